@@ -12,8 +12,8 @@ subdir('fs')
 
 test_support_lib = static_library(
   'test_support',
+  '../lib/test.c',
   '../lib/fixtures/corruption.c',
-  '../lib/fixtures/db_contract.c',
   '../lib/fixtures/loopback.c',
   '../lib/fixtures/program.c',
   '../lib/fixtures/records.c',

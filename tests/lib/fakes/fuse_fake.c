@@ -4,22 +4,14 @@
  *
  * Thread: any; replies also come from the node's threads.
  */
-#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdatomic.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include "fs/cache/helper.h"
 #include "store/base/check.h"
 #include "tests/lib/fakes/fuse_fake.h"
+#include "tests/lib/test.h"
 
 enum { DEADLINE_MS = 60000 };
 

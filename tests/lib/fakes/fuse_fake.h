@@ -63,6 +63,10 @@ int fuse_fake_set_up_caching(void **state);
 enum { FAKE_QUOTA_BYTES = 1 << 20, FAKE_INODES_MAX = 100 };
 int fuse_fake_set_up_with_quota(void **state);
 
+#define FUSE_FAKE struct fuse_fake *f, fuse_fake_set_up, fuse_fake_tear_down
+#define FUSE_FAKE_CACHING                                                      \
+	struct fuse_fake *f, fuse_fake_set_up_caching, fuse_fake_tear_down
+
 /* Returns the total number of inode invalidations sent to the kernel. */
 unsigned fuse_fake_invalidations(void);
 /* Returns how many names were invalidated since the previous call. */

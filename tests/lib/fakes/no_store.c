@@ -3,14 +3,7 @@
  * They are for tests that do not depend on them; a test defines or wraps the
  * rest.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <sys/stat.h>
-
-#include <cmocka.h>
 
 #include "cluster/net/address.h"
 #include "cluster/node/metrics.h"
@@ -19,6 +12,7 @@
 #include "store/backup/writer.h"
 #include "store/format/version.h"
 #include "store/store.h"
+#include "tests/lib/test.h"
 
 bool node_read_barrier(struct node *node, struct read_barrier *barrier)
 {

@@ -12,6 +12,9 @@ db_map_dep = declare_dependency(
   dependencies: xxhash_dep,
 )
 
+# The tests that both implementations of store/db must pass.
+db_contract_dep = declare_dependency(sources: files('../../lib/fixtures/db_contract.c'))
+
 unit_tests += {
   'store/backup/backup': {'deps': [store_dep]},
   'store/base/base': {
@@ -24,14 +27,14 @@ unit_tests += {
     'deps': [store_dep],
     'wrap': ['clock_ms'],
   },
-  'store/db/db_map': {'deps': [db_map_dep, store_dep]},
+  'store/db/db_map': {'deps': [db_contract_dep, db_map_dep, store_dep]},
   'store/db/manifest': {'deps': [store_dep, rocksdb_dep]},
   'store/db/record_cache': {
     'deps': [store_dep, rocksdb_dep],
     'wrap': ['rocksdb_create_snapshot', 'rocksdb_get_pinned', 'rocksdb_write'],
   },
   'store/db/rocksdb': {
-    'deps': [store_dep, rocksdb_dep],
+    'deps': [db_contract_dep, store_dep, rocksdb_dep],
     'wrap': ['clock_ms', 'rocksdb_property_int', 'rocksdb_write'],
   },
   'store/format/command': {'deps': [store_dep]},

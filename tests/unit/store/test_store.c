@@ -2,29 +2,19 @@
  * Tests opening, replacing and closing a store, and detecting corruption.
  */
 #include <dirent.h>
-#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include "store/base/check.h"
 #include "store/db/db.h"
 #include "store/fsck/verify.h"
 #include "tests/lib/fixtures/records.h"
 #include "tests/lib/fixtures/store_fixture.h"
+#include "tests/lib/test.h"
 
 enum { ROOT = STORE_ROOT_INO };
 
@@ -40,7 +30,7 @@ static int tear_down(void **state)
 	return 0;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define FIXTURE struct store_fixture *f, set_up, tear_down
 
 static int try_open(struct store_fixture *f, struct err *err)
 {
@@ -50,7 +40,7 @@ static int try_open(struct store_fixture *f, struct err *err)
 
 /* ---- An intact store ------------------------------------------------ */
 
-static void a_new_store_has_a_root(void **state)
+TEST(a_new_store_has_a_root)
 {
 	struct store_fixture *f = fixture_new_closed();
 	const struct inode want = {.ino = ROOT,
@@ -62,7 +52,6 @@ static void a_new_store_has_a_root(void **state)
 	struct store_usage usage;
 	struct inode got;
 
-	(void)state;
 	fixture_open(f);
 	got = fixture_getattr(f, ROOT);
 	assert_memory_equal(&got, &want, sizeof(want));
@@ -78,12 +67,11 @@ static void a_new_store_has_a_root(void **state)
 	fixture_free(f);
 }
 
-static void a_new_store_matches_the_golden_dump(void **state)
+TEST(a_new_store_matches_the_golden_dump)
 {
 	struct store_fixture *f = fixture_new_closed();
 	char *dump;
 
-	(void)state;
 	fixture_open(f);
 	dump = fixture_dump(f->store);
 	assert_string_equal(dump, "meta 666f726d6174 01000000\n"
@@ -102,9 +90,8 @@ static void a_new_store_matches_the_golden_dump(void **state)
 	fixture_free(f);
 }
 
-static void the_state_survives_reopening(void **state)
+TEST(the_state_survives_reopening, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t index;
 	char *before;
 	char *after;
@@ -121,9 +108,8 @@ static void the_state_survives_reopening(void **state)
 	free(after);
 }
 
-static void a_second_open_fails(void **state)
+TEST(a_second_open_fails, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct store *second;
 	struct err err;
 
@@ -132,9 +118,8 @@ static void a_second_open_fails(void **state)
 	assert_non_null(strstr(err.text, f->db));
 }
 
-static void an_invalid_path_is_an_error(void **state)
+TEST(an_invalid_path_is_an_error, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	char dir[PATH_MAX + 100];
 	struct err err;
 
@@ -164,9 +149,8 @@ static void count_replacements(void *ctx, const struct store_change *change)
 	*(unsigned *)ctx += change == NULL ? 1 : 0;
 }
 
-static void replacing_the_database_calls_changed_cb(void **state)
+TEST(replacing_the_database_calls_changed_cb, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	char copy[TEMPDIR_MAX + 16];
 	unsigned n_replaced = 0;
 	uint64_t index = 0;
@@ -189,9 +173,8 @@ static void replacing_the_database_calls_changed_cb(void **state)
 	assert_int_equal(n_replaced, 1);
 }
 
-static void a_snapshot_replaces_the_state(void **state)
+TEST(a_snapshot_replaces_the_state, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t kept = fixture_create(f, STORE_ROOT_INO, "kept", "as it was");
 	char copy[TEMPDIR_MAX + 16];
 	struct store_view *view;
@@ -243,9 +226,8 @@ static void a_snapshot_replaces_the_state(void **state)
 }
 
 /* The checkpoint may still be in transit to another node. */
-static void a_checkpoint_outlives_its_replaced_database(void **state)
+TEST(a_checkpoint_outlives_its_replaced_database, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	char copy[TEMPDIR_MAX + 16];
 	struct err err;
 	uint64_t index;
@@ -263,9 +245,8 @@ static void a_checkpoint_outlives_its_replaced_database(void **state)
 	assert_int_not_equal(access(f->db, F_OK), 0);
 }
 
-static void an_invalid_snapshot_changes_nothing(void **state)
+TEST(an_invalid_snapshot_changes_nothing, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, STORE_ROOT_INO, "k", "v");
 	char copy[TEMPDIR_MAX + 16];
 	char path[TEMPDIR_MAX + 32];
@@ -284,9 +265,8 @@ static void an_invalid_snapshot_changes_nothing(void **state)
 	(void)fixture_create(f, STORE_ROOT_INO, "k2", "v2");
 }
 
-static void closing_with_an_open_view_aborts(void **state)
+TEST(closing_with_an_open_view_aborts, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct store_view *view = store_view_open(f->store);
 	int status;
 	pid_t pid = fork();
@@ -332,9 +312,8 @@ static void assert_open_fails(struct store_fixture *f, int rv,
 	}
 }
 
-static void a_newer_format_is_refused(void **state)
+TEST(a_newer_format_is_refused, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct key key;
 
 	fixture_close(f);
@@ -347,9 +326,8 @@ static void a_newer_format_is_refused(void **state)
 	assert_open_fails(f, -EBADMSG, ERR_EXIT_CORRUPT, "meta 666f726d6174");
 }
 
-static void corrupt_core_records_prevent_opening(void **state)
+TEST(corrupt_core_records_prevent_opening, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct key key;
 
 	fixture_close(f);
@@ -366,9 +344,8 @@ static void corrupt_core_records_prevent_opening(void **state)
 	assert_open_fails(f, -EBADMSG, ERR_EXIT_CORRUPT, "meta 7374617465");
 }
 
-static void a_corrupt_record_fails_only_its_readers(void **state)
+TEST(a_corrupt_record_fails_only_its_readers, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t good = fixture_create(f, ROOT, "good", "g");
 	uint64_t bad = fixture_create(f, ROOT, "bad", "b");
 	struct inode inode;
@@ -393,9 +370,8 @@ static void a_corrupt_record_fails_only_its_readers(void **state)
 	assert_non_null(strstr(err.text, "corrupt record: inode 000"));
 }
 
-static void applying_stops_at_a_corrupt_record(void **state)
+TEST(applying_stops_at_a_corrupt_record, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t bad = fixture_create(f, ROOT, "bad", "b");
 	struct command cmds[] = {
 		{.type = COMMAND_CREATE,
@@ -418,9 +394,8 @@ static void applying_stops_at_a_corrupt_record(void **state)
 	assert_int_equal(fixture_apply(f, fixture_entry(f, cmds, 1)), -EBADMSG);
 }
 
-static void a_dentry_without_an_inode_is_corruption(void **state)
+TEST(a_dentry_without_an_inode_is_corruption, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct inode inode;
 	struct key key;
 
@@ -489,9 +464,8 @@ static void fill(struct store_fixture *f)
 	fixture_close(f);
 }
 
-static void a_missing_file_is_named(void **state)
+TEST(a_missing_file_is_named, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	char path[PATH_MAX];
 
 	fill(f);
@@ -500,9 +474,8 @@ static void a_missing_file_is_named(void **state)
 	assert_open_fails(f, -EBADMSG, ERR_EXIT_CORRUPT, ".sst");
 }
 
-static void a_truncated_file_is_named(void **state)
+TEST(a_truncated_file_is_named, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	char path[PATH_MAX];
 
 	fill(f);
@@ -511,9 +484,8 @@ static void a_truncated_file_is_named(void **state)
 	assert_open_fails(f, -EBADMSG, ERR_EXIT_CORRUPT, ".sst");
 }
 
-static void a_missing_current_does_not_make_a_new_database(void **state)
+TEST(a_missing_current_does_not_make_a_new_database, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	char path[PATH_MAX];
 
 	fill(f);
@@ -523,9 +495,8 @@ static void a_missing_current_does_not_make_a_new_database(void **state)
 }
 
 /* Simulates a crash during the first start: RocksDB creates CURRENT last. */
-static void an_interrupted_creation_starts_again(void **state)
+TEST(an_interrupted_creation_starts_again, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	char path[PATH_MAX];
 
 	(void)fixture_create(f, STORE_ROOT_INO, "k", "v");
@@ -539,9 +510,8 @@ static void an_interrupted_creation_starts_again(void **state)
 	assert_int_equal(store_applied_index(f->store), 0);
 }
 
-static void a_corrupt_manifest_is_refused(void **state)
+TEST(a_corrupt_manifest_is_refused, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	char path[PATH_MAX];
 
 	fill(f);
@@ -551,9 +521,8 @@ static void a_corrupt_manifest_is_refused(void **state)
 }
 
 /* RocksDB's message includes the path, which here contains "lock". */
-static void corruption_is_not_mistaken_for_a_lock(void **state)
+TEST(corruption_is_not_mistaken_for_a_lock, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	char path[PATH_MAX];
 	char dir[TEMPDIR_MAX + 16];
 
@@ -568,9 +537,8 @@ static void corruption_is_not_mistaken_for_a_lock(void **state)
 }
 
 /* With any table byte corrupted, reads return correct data or an error. */
-static void a_flipped_bit_is_never_served(void **state)
+TEST(a_flipped_bit_is_never_served, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	char path[PATH_MAX];
 	char good[PATH_MAX];
 	char *before;
@@ -630,9 +598,8 @@ static void a_flipped_bit_is_never_served(void **state)
 
 /* ---- Write errors --------------------------------------------------- */
 
-static void a_failed_flush_leaves_a_consistent_state(void **state)
+TEST(a_failed_flush_leaves_a_consistent_state, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const struct rlimit small = {512, RLIM_INFINITY};
 	struct rlimit before;
 	uint64_t flushed;
@@ -658,35 +625,4 @@ static void a_failed_flush_leaves_a_consistent_state(void **state)
 	assert_true(index >= flushed);
 	assert_true(fixture_lookup(f, ROOT, "early") != 0);
 	assert_int_equal(fixture_lookup(f, ROOT, "late") != 0, index > flushed);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_snapshot_replaces_the_state),
-		TEST(replacing_the_database_calls_changed_cb),
-		TEST(a_checkpoint_outlives_its_replaced_database),
-		TEST(an_invalid_snapshot_changes_nothing),
-		cmocka_unit_test(a_new_store_has_a_root),
-		cmocka_unit_test(a_new_store_matches_the_golden_dump),
-		TEST(the_state_survives_reopening),
-		TEST(a_second_open_fails),
-		TEST(an_invalid_path_is_an_error),
-		TEST(closing_with_an_open_view_aborts),
-		TEST(a_newer_format_is_refused),
-		TEST(corrupt_core_records_prevent_opening),
-		TEST(a_corrupt_record_fails_only_its_readers),
-		TEST(applying_stops_at_a_corrupt_record),
-		TEST(a_dentry_without_an_inode_is_corruption),
-		TEST(a_missing_file_is_named),
-		TEST(a_truncated_file_is_named),
-		TEST(a_missing_current_does_not_make_a_new_database),
-		TEST(an_interrupted_creation_starts_again),
-		TEST(a_corrupt_manifest_is_refused),
-		TEST(corruption_is_not_mistaken_for_a_lock),
-		TEST(a_flipped_bit_is_never_served),
-		TEST(a_failed_flush_leaves_a_consistent_state),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

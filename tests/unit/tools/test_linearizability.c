@@ -2,18 +2,9 @@
  * Tests the linearizability checker on hand-written histories, and against a
  * brute-force search on random ones.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 
+#include "tests/lib/test.h"
 #include "tests/tools/linearizability/history.h"
 #include "tests/tools/tool.h"
 
@@ -87,7 +78,7 @@ static void assert_all(const struct example *examples, size_t n,
 
 #define N(array) (sizeof(array) / sizeof((array)[0]))
 
-static void linearizable_histories_pass(void **state)
+TEST(linearizable_histories_pass)
 {
 	static const struct example examples[] = {
 		{"an empty history", "# none\n\n"},
@@ -139,11 +130,10 @@ static void linearizable_histories_pass(void **state)
 		 "1 2 1 ok lock l\n2 - 1 maybe unlock l\n5 6 2 ok lock l\n"},
 	};
 
-	(void)state;
 	assert_all(examples, N(examples), HISTORY_LINEARIZABLE);
 }
 
-static void violations_are_found(void **state)
+TEST(violations_are_found)
 {
 	static const struct example examples[] = {
 		{"a stale read", "1 2 1 ok set k a\n3 4 1 ok set k b\n"
@@ -211,7 +201,6 @@ static void violations_are_found(void **state)
 		 "7 8 2 ok read k a\n"},
 	};
 
-	(void)state;
 	assert_all(examples, N(examples), HISTORY_VIOLATION);
 }
 
@@ -226,14 +215,13 @@ static size_t count_lines(const char *text)
 }
 
 /* An explanation is one heading line followed by the counterexample. */
-static void explanations_are_short(void **state)
+TEST(explanations_are_short)
 {
 	char text[TEXT_MAX];
 	char output[TEXT_MAX];
 	int len = 0;
 	int i;
 
-	(void)state;
 	for (i = 0; i < 50; i++) {
 		len += snprintf(text + len, TEXT_MAX - (size_t)len,
 				"%d %d 1 ok set k s%d\n%d %d 2 ok read k s%d\n",
@@ -279,7 +267,7 @@ static void explanations_are_short(void **state)
 	assert_int_equal(count_lines(output), 1 + 2);
 }
 
-static void malformed_lines_are_rejected(void **state)
+TEST(malformed_lines_are_rejected)
 {
 	static const char *const lines[] = {
 		"1",
@@ -313,7 +301,6 @@ static void malformed_lines_are_rejected(void **state)
 	char line[2 * HISTORY_NAME_MAX];
 	size_t i;
 
-	(void)state;
 	for (i = 0; i < N(lines); i++) {
 		(void)snprintf(line, sizeof(line), "%s", lines[i]);
 		if (history_add(history, line) == NULL) {
@@ -326,7 +313,7 @@ static void malformed_lines_are_rejected(void **state)
 	history_free(history);
 }
 
-static void long_histories_are_quick(void **state)
+TEST(long_histories_are_quick)
 {
 	enum { LONG = 4000 };
 	struct history *history = history_new();
@@ -334,7 +321,6 @@ static void long_histories_are_quick(void **state)
 	char line[128];
 	int i;
 
-	(void)state;
 	for (i = 0; i < LONG; i++) {
 		(void)snprintf(line, sizeof(line), "%d %d %d ok set k v%d",
 			       10 * i, 10 * i + 25, i % 3, i);
@@ -355,7 +341,7 @@ static void long_histories_are_quick(void **state)
 }
 
 /* Thirty concurrent appends have 30! orders, and none matches the read. */
-static void hard_histories_are_undecided(void **state)
+TEST(hard_histories_are_undecided)
 {
 	struct history *history = history_new();
 	struct history_limits steps = {.steps = 1000, .memo_bytes = 64 << 20};
@@ -368,7 +354,6 @@ static void hard_histories_are_undecided(void **state)
 	FILE *out = open_memstream(&output, &size);
 	int i;
 
-	(void)state;
 	for (i = 0; i < 30; i++) {
 		(void)snprintf(line, sizeof(line), "1 100 %d ok append k t%d",
 			       i, i);
@@ -590,14 +575,13 @@ static void assert_counterexample(char *output)
 	assert_false(brute_force(text));
 }
 
-static void brute_force_search_agrees(void **state)
+TEST(brute_force_search_agrees)
 {
 	unsigned violations = 0;
 	char text[TEXT_MAX];
 	char output[TEXT_MAX];
 	uint64_t seed;
 
-	(void)state;
 	for (seed = 1; seed <= ROUNDS; seed++) {
 		bool is_linearizable = seed % 4 == 0;
 		enum history_outcome outcome;
@@ -614,19 +598,4 @@ static void brute_force_search_agrees(void **state)
 		}
 	}
 	assert_in_range(violations, ROUNDS / 20, ROUNDS / 4 * 3);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(linearizable_histories_pass),
-		cmocka_unit_test(violations_are_found),
-		cmocka_unit_test(explanations_are_short),
-		cmocka_unit_test(malformed_lines_are_rejected),
-		cmocka_unit_test(long_histories_are_quick),
-		cmocka_unit_test(hard_histories_are_undecided),
-		cmocka_unit_test(brute_force_search_agrees),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,17 +3,7 @@
  * loopback: replication, failover and membership changes. Longer scenarios are
  * in tests/integration.
  */
-#include <errno.h>
 #include <poll.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
 
 #include "cluster/api/handle_i.h"
 #include "cluster/huffleraft.h"
@@ -21,10 +11,12 @@
 #include "store/base/check.h"
 #include "store/base/thread.h"
 #include "tests/lib/fixtures/library_fixture.h"
+#include "tests/lib/test.h"
 
-static void writes_are_visible_on_all_nodes(void **state)
+#define FIXTURE struct fixture *f, set_up_cluster, tear_down
+
+TEST(writes_are_visible_on_all_nodes, FIXTURE)
 {
-	struct fixture *f = *state;
 	char value[16];
 	int i;
 
@@ -42,9 +34,8 @@ static void writes_are_visible_on_all_nodes(void **state)
  * After a restart, libraft holds only the terms of old entries, so their data
  * has to be read from the log.
  */
-static void entries_from_before_a_restart_are_replicated(void **state)
+TEST(entries_from_before_a_restart_are_replicated, FIXTURE)
 {
-	struct fixture *f = *state;
 	char key[16];
 	int i;
 
@@ -67,9 +58,8 @@ static void entries_from_before_a_restart_are_replicated(void **state)
 	}
 }
 
-static void two_nodes_continue_when_the_leader_closes(void **state)
+TEST(two_nodes_continue_when_the_leader_closes, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct huffle_status status;
 	uint64_t deadline_ms;
 
@@ -107,9 +97,8 @@ static int leader_of(struct fixture *f)
 }
 
 /* The failed node stays open, as if its program had not noticed yet. */
-static void two_nodes_continue_when_the_leader_fails(void **state)
+TEST(two_nodes_continue_when_the_leader_fails, FIXTURE)
 {
-	struct fixture *f = *state;
 	int leader = leader_of(f);
 
 	node_report_corruption(f->nodes[leader]->node);
@@ -118,9 +107,8 @@ static void two_nodes_continue_when_the_leader_fails(void **state)
 	assert_value(f, (leader + 2) % NODES, "k", "without");
 }
 
-static void a_removed_member_rejects_changes(void **state)
+TEST(a_removed_member_rejects_changes, FIXTURE)
 {
-	struct fixture *f = *state;
 	uint64_t deadline_ms = clock_ms() + READY_MS;
 	struct huffle_status status;
 
@@ -208,9 +196,8 @@ static void make_leader(struct fixture *f, int by, int to, const char *member,
 	} while (strcmp(status.leader_address, f->listen[to]) != 0);
 }
 
-static void membership_changes_work_asynchronously(void **state)
+TEST(membership_changes_work_asynchronously, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct completion w = {.done = false};
 
 	mutex_init(&w.lock);
@@ -236,9 +223,8 @@ static void membership_changes_work_asynchronously(void **state)
 }
 
 /* Without a leader, the change would wait for the whole request timeout. */
-static void closing_cancels_a_membership_change(void **state)
+TEST(closing_cancels_a_membership_change, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct completion w = {.done = false};
 	struct huffle_status status;
 	uint64_t deadline_ms;
@@ -264,9 +250,8 @@ static void closing_cancels_a_membership_change(void **state)
 	mutex_fini(&w.lock);
 }
 
-static void a_tenth_member_is_rejected(void **state)
+TEST(a_tenth_member_is_rejected, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct huffle_status status;
 	int i;
 
@@ -380,9 +365,8 @@ static void change_root(struct renamer *r, enum command_type type,
  * Commands identify a directory by inode number. A lookup on a node that has
  * not yet applied a completed rename would find the wrong directory.
  */
-static void writes_follow_completed_renames(void **state)
+TEST(writes_follow_completed_renames, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct renamer r;
 	char text[16];
 	int i;
@@ -405,24 +389,4 @@ static void writes_follow_completed_renames(void **state)
 		set(f, 0, "a/k", text);
 	}
 	close_renamer(&r);
-}
-
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, set_up_cluster, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(writes_are_visible_on_all_nodes),
-		TEST(entries_from_before_a_restart_are_replicated),
-		TEST(two_nodes_continue_when_the_leader_closes),
-		TEST(two_nodes_continue_when_the_leader_fails),
-		TEST(a_removed_member_rejects_changes),
-		TEST(membership_changes_work_asynchronously),
-		TEST(closing_cancels_a_membership_change),
-		TEST(a_tenth_member_is_rejected),
-		TEST(writes_follow_completed_renames),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,19 +2,8 @@
  * Tests the library's options for forming and securing a cluster, and the calls
  * for learners and upgrades, on nodes in one process.
  */
-#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include "cluster/huffleraft.h"
 #include "store/base/check.h"
@@ -23,6 +12,7 @@
 #include "tests/lib/fixtures/certificates.h"
 #include "tests/lib/fixtures/loopback.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 enum {
 	NODES = 4,
@@ -70,6 +60,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+
 static int open_node(struct fixture *f, int i, struct huffle_config config)
 {
 	char data_dir[PATH_BYTES];
@@ -100,9 +92,8 @@ static void assert_member(struct fixture *f, int i, unsigned voters,
 		 status.cluster_version != CLUSTER_VERSION_NEWEST);
 }
 
-static void nodes_form_a_cluster_from_one_configuration(void **state)
+TEST(nodes_form_a_cluster_from_one_configuration, FIXTURE)
 {
-	struct fixture *f = *state;
 	char join[2 * LOOPBACK_MAX];
 	struct huffle_config config = {
 		.join = join,
@@ -117,9 +108,8 @@ static void nodes_form_a_cluster_from_one_configuration(void **state)
 	assert_member(f, 1, 2, 0);
 }
 
-static void a_token_file_is_checked_against_other_nodes(void **state)
+TEST(a_token_file_is_checked_against_other_nodes, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct huffle_config config = {.token = TOKEN,
 				       .token_len = sizeof(TOKEN) - 1};
 
@@ -159,10 +149,8 @@ static int open_certified(struct fixture *f, int i, const char *issuer)
 	return open_node(f, i, config);
 }
 
-static void certificates_admit_only_nodes_of_the_ca(void **state)
+TEST(certificates_admit_only_nodes_of_the_ca, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	certificates_write(f->dir, "ca", NULL, VALID_S);
 	certificates_write(f->dir, "other", NULL, VALID_S);
 	assert_int_equal(open_certified(f, 0, "ca"), 0);
@@ -174,9 +162,8 @@ static void certificates_admit_only_nodes_of_the_ca(void **state)
 	assert_member(f, 1, 2, 0);
 }
 
-static void learners_serve_and_can_be_promoted(void **state)
+TEST(learners_serve_and_can_be_promoted, FIXTURE)
 {
-	struct fixture *f = *state;
 	const struct huffle_config learner = {.join = f->listen[0],
 					      .learner = 1};
 
@@ -196,9 +183,8 @@ static void learners_serve_and_can_be_promoted(void **state)
 	assert_member(f, 2, 2, 1);
 }
 
-static void a_new_cluster_needs_no_upgrade(void **state)
+TEST(a_new_cluster_needs_no_upgrade, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct huffle_status status;
 
 	assert_int_equal(
@@ -209,9 +195,8 @@ static void a_new_cluster_needs_no_upgrade(void **state)
 	assert_int_equal(huffle_finish_upgrade(f->nodes[0]), 0);
 }
 
-static void a_learner_reads_under_a_lease(void **state)
+TEST(a_learner_reads_under_a_lease, FIXTURE)
 {
-	struct fixture *f = *state;
 	const uint64_t deadline_ms = clock_ms() + READY_MS;
 	struct huffle_config config = {
 		.join = f->listen[0], .learner = 1, .read_mode = 2};
@@ -238,20 +223,4 @@ static void a_learner_reads_under_a_lease(void **state)
 	}
 	huffle_status(f->nodes[0], &status);
 	assert_false(status.holds_lease);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(nodes_form_a_cluster_from_one_configuration),
-		TEST(a_token_file_is_checked_against_other_nodes),
-		TEST(certificates_admit_only_nodes_of_the_ca),
-		TEST(learners_serve_and_can_be_promoted),
-		TEST(a_new_cluster_needs_no_upgrade),
-		TEST(a_learner_reads_under_a_lease),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

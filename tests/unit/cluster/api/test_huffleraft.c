@@ -2,18 +2,8 @@
  * Tests the public library on a one-node cluster: keys and values, limits,
  * asynchronous calls, closing, and configuration errors.
  */
-#include <errno.h>
 #include <poll.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdatomic.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
 
 #include "cluster/huffleraft.h"
 #include "cluster/node/node.h"
@@ -21,6 +11,7 @@
 #include "store/base/thread.h"
 #include "tests/lib/fixtures/loopback.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 enum {
 	READY_MS = 60000,
@@ -122,6 +113,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+
 static void assert_value(struct fixture *f, const char *key, const char *value)
 {
 	void *found = NULL;
@@ -133,9 +126,8 @@ static void assert_value(struct fixture *f, const char *key, const char *value)
 	free(found);
 }
 
-static void deeply_nested_parents_are_created(void **state)
+TEST(deeply_nested_parents_are_created, FIXTURE)
 {
-	struct fixture *f = *state;
 	char key[2 * 100 + 2] = "";
 
 	for (size_t i = 0; i < sizeof(key) - 2; i += 2) {
@@ -147,9 +139,8 @@ static void deeply_nested_parents_are_created(void **state)
 	assert_value(f, key, "v");
 }
 
-static void a_key_can_be_set_read_and_deleted(void **state)
+TEST(a_key_can_be_set_read_and_deleted, FIXTURE)
 {
-	struct fixture *f = *state;
 	void *value = NULL;
 	size_t len = 0;
 
@@ -164,9 +155,8 @@ static void a_key_can_be_set_read_and_deleted(void **state)
 	assert_null(value);
 }
 
-static void keys_are_paths(void **state)
+TEST(keys_are_paths, FIXTURE)
 {
-	struct fixture *f = *state;
 	void *value = NULL;
 	size_t len = 0;
 
@@ -188,9 +178,8 @@ static uint64_t applied(struct fixture *f)
 	return status.applied;
 }
 
-static void deleting_a_missing_key_writes_no_entry(void **state)
+TEST(deleting_a_missing_key_writes_no_entry, FIXTURE)
 {
-	struct fixture *f = *state;
 	uint64_t before;
 	int i;
 
@@ -207,11 +196,10 @@ static void deleting_a_missing_key_writes_no_entry(void **state)
 	assert_int_equal(huffle_delete(f->node, "a/b/c"), 0);
 }
 
-static void malformed_keys_are_rejected(void **state)
+TEST(malformed_keys_are_rejected, FIXTURE)
 {
 	static const char *const bad[] = {"",     "/", "/a", "a/",
 					  "a//b", ".", "..", "a/../b"};
-	struct fixture *f = *state;
 	char name[300];
 	size_t i;
 
@@ -226,9 +214,8 @@ static void malformed_keys_are_rejected(void **state)
 	assert_int_equal(huffle_set(f->node, "...", "v", 1), 0);
 }
 
-static void the_largest_value_fits(void **state)
+TEST(the_largest_value_fits, FIXTURE)
 {
-	struct fixture *f = *state;
 	char *large = check_malloc(HUFFLE_VALUE_MAX + 1);
 	void *found = NULL;
 	size_t len = 0;
@@ -244,9 +231,8 @@ static void the_largest_value_fits(void **state)
 	free(large);
 }
 
-static void byte_and_inode_quotas_are_enforced(void **state)
+TEST(byte_and_inode_quotas_are_enforced, FIXTURE)
 {
-	struct fixture *f = *state;
 	char *value = check_calloc(1, HUFFLE_VALUE_MAX);
 	char key[16];
 	int rv = 0;
@@ -298,9 +284,8 @@ static void wait_for(struct fixture *f, unsigned n)
 	assert_int_equal(atomic_load(&f->error), 0);
 }
 
-static void many_calls_can_be_in_flight(void **state)
+TEST(many_calls_can_be_in_flight, FIXTURE)
 {
-	struct fixture *f = *state;
 	char key[32];
 	unsigned i;
 
@@ -350,9 +335,8 @@ static void write_next(void *ctx, int status)
 	atomic_fetch_add(&chain->ended, 1);
 }
 
-static void closing_rejects_calls_from_callbacks(void **state)
+TEST(closing_rejects_calls_from_callbacks, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct write_chain chain = {.node = f->node,
 				    .end_ms = clock_ms() + READY_MS};
 
@@ -366,9 +350,8 @@ static void closing_rejects_calls_from_callbacks(void **state)
 	assert_int_equal(atomic_load(&chain.refused), -EROFS);
 }
 
-static void data_survives_reopening(void **state)
+TEST(data_survives_reopening, FIXTURE)
 {
-	struct fixture *f = *state;
 	char error[HUFFLE_ERROR_MAX] = "";
 
 	assert_int_equal(huffle_set(f->node, "d/k", "kept", 4), 0);
@@ -378,9 +361,8 @@ static void data_survives_reopening(void **state)
 	assert_value(f, "d/k", "kept");
 }
 
-static void a_failed_node_returns_errors(void **state)
+TEST(a_failed_node_returns_errors, FIXTURE)
 {
-	struct fixture *f = *state;
 	void *value = NULL;
 	size_t len = 0;
 
@@ -393,10 +375,8 @@ static void a_failed_node_returns_errors(void **state)
 }
 
 /* The lookup of the parent directory fails before anything is proposed. */
-static void a_nested_write_that_was_never_proposed_has_no_effect(void **state)
+TEST(a_nested_write_that_was_never_proposed_has_no_effect, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_int_equal(huffle_set(f->node, "d/k", "v", 1), 0);
 	node_report_corruption(inner_node);
 	assert_int_equal(huffle_wait(f->node, READY_MS), -EIO);
@@ -407,9 +387,8 @@ static void a_nested_write_that_was_never_proposed_has_no_effect(void **state)
 /*
  * huffle_wait() polls an unjoined node, each time with the remaining timeout.
  */
-static void wait_respects_its_timeout(void **state)
+TEST(wait_respects_its_timeout, FIXTURE)
 {
-	struct fixture *f = *state;
 	char error[HUFFLE_ERROR_MAX] = "";
 	char dir[TEMPDIR_MAX + 8];
 	const struct huffle_config config = {
@@ -444,9 +423,8 @@ static void assert_refused(struct fixture *f, struct huffle_config config,
 }
 
 /* A configuration must not open the node to the network by accident. */
-static void unsafe_configurations_are_rejected(void **state)
+TEST(unsafe_configurations_are_rejected, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct huffle_config config = {.listen = "0.0.0.0:8740",
 				       .advertise = "10.0.0.1:8740"};
 
@@ -486,10 +464,9 @@ static void unsafe_configurations_are_rejected(void **state)
 	assert_refused(f, config, "value_max_bytes");
 }
 
-static void value_limit_and_disk_reserve_are_enforced(void **state)
+TEST(value_limit_and_disk_reserve_are_enforced, FIXTURE)
 {
 	static const char value[1001];
-	struct fixture *f = *state;
 	char error[HUFFLE_ERROR_MAX] = "";
 	struct huffle_config config = {
 		.data_dir = f->dir,
@@ -514,9 +491,8 @@ static void value_limit_and_disk_reserve_are_enforced(void **state)
 	assert_int_equal(huffle_delete(f->node, "k"), 0);
 }
 
-static void open_and_membership_errors_are_specific(void **state)
+TEST(open_and_membership_errors_are_specific, FIXTURE)
 {
-	struct fixture *f = *state;
 	char error[HUFFLE_ERROR_MAX] = "";
 	struct huffle_config config = {.data_dir = f->dir, .listen = "x"};
 	struct huffle_node *node;
@@ -543,9 +519,8 @@ static void open_and_membership_errors_are_specific(void **state)
 	assert_int_equal(huffle_remove(f->node, "127.0.0.1:1"), -ENOENT);
 }
 
-static void structs_of_a_later_version_work(void **state)
+TEST(structs_of_a_later_version_work, FIXTURE)
 {
-	struct fixture *f = *state;
 	char error[HUFFLE_ERROR_MAX] = "";
 	struct {
 		struct huffle_config known;
@@ -574,10 +549,9 @@ static void structs_of_a_later_version_work(void **state)
 			 0);
 }
 
-static void a_thread_that_cannot_start_is_explained(void **state)
+TEST(a_thread_that_cannot_start_is_explained, FIXTURE)
 {
 	static const char *const names[] = {"api-worker", "watch"};
-	struct fixture *f = *state;
 	char error[HUFFLE_ERROR_MAX] = "";
 
 	huffle_close(f->node);
@@ -589,32 +563,4 @@ static void a_thread_that_cannot_start_is_explained(void **state)
 		assert_non_null(strstr(error, "cannot start a thread"));
 	}
 	assert_int_equal(try_open(f, &f->node, error), 0);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_key_can_be_set_read_and_deleted),
-		TEST(deeply_nested_parents_are_created),
-		TEST(keys_are_paths),
-		TEST(deleting_a_missing_key_writes_no_entry),
-		TEST(malformed_keys_are_rejected),
-		TEST(the_largest_value_fits),
-		TEST(byte_and_inode_quotas_are_enforced),
-		TEST(many_calls_can_be_in_flight),
-		TEST(closing_rejects_calls_from_callbacks),
-		TEST(data_survives_reopening),
-		TEST(a_failed_node_returns_errors),
-		TEST(a_nested_write_that_was_never_proposed_has_no_effect),
-		TEST(wait_respects_its_timeout),
-		TEST(unsafe_configurations_are_rejected),
-		TEST(value_limit_and_disk_reserve_are_enforced),
-		TEST(open_and_membership_errors_are_specific),
-		TEST(structs_of_a_later_version_work),
-		TEST(a_thread_that_cannot_start_is_explained),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

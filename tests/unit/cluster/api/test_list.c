@@ -1,16 +1,9 @@
 /* Tests the library's listings. */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "tests/lib/fixtures/library_fixture.h"
+#include "tests/lib/test.h"
+
+#define ONE_NODE struct fixture *f, set_up_one, tear_down
+#define CLUSTER  struct fixture *f, set_up_cluster, tear_down
 
 /* Expects these names, each followed by a space. */
 static void assert_page(struct fixture *f, const char *directory,
@@ -30,10 +23,8 @@ static void assert_page(struct fixture *f, const char *directory,
 	free(entries);
 }
 
-static void a_listing_continues_after_any_name(void **state)
+TEST(a_listing_continues_after_any_name, ONE_NODE)
 {
-	struct fixture *f = *state;
-
 	assert_page(f, "", NULL, 9, "");
 	set(f, 0, "d/c", "");
 	set(f, 0, "d/ab", "");
@@ -48,9 +39,8 @@ static void a_listing_continues_after_any_name(void **state)
 	assert_page(f, "d", "\xff", 9, "");
 }
 
-static void entries_have_a_type_and_a_revision(void **state)
+TEST(entries_have_a_type_and_a_revision, ONE_NODE)
 {
-	struct fixture *f = *state;
 	struct huffle_entry *entries = NULL;
 	char name[256] = "";
 
@@ -67,9 +57,8 @@ static void entries_have_a_type_and_a_revision(void **state)
 	free(entries);
 }
 
-static void bad_listings_are_rejected(void **state)
+TEST(bad_listings_are_rejected, ONE_NODE)
 {
-	struct fixture *f = *state;
 	struct huffle_node *node = f->nodes[0];
 	struct huffle_entry *e = NULL;
 	char name[257] = "";
@@ -96,9 +85,8 @@ static void ignore(void *ctx, int status, uint64_t revision, size_t failed)
 }
 
 /* Each transaction replaces the directory's only entry. */
-static void a_listing_never_shows_half_a_transaction(void **state)
+TEST(a_listing_never_shows_half_a_transaction, CLUSTER)
 {
-	struct fixture *f = *state;
 	struct huffle_entry *entries = NULL;
 	const char *const keys[] = {"d/a", "d/z"};
 
@@ -118,19 +106,4 @@ static void a_listing_never_shows_half_a_transaction(void **state)
 		assert_null(entries->next);
 		free(entries);
 	}
-}
-
-#define TEST(name, set_up)                                                     \
-	cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_listing_continues_after_any_name, set_up_one),
-		TEST(entries_have_a_type_and_a_revision, set_up_one),
-		TEST(bad_listings_are_rejected, set_up_one),
-		TEST(a_listing_never_shows_half_a_transaction, set_up_cluster),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,16 +1,13 @@
 /* Tests the library's reads while a write is being applied. */
 #include <semaphore.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdatomic.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "cluster/api/waiter.h"
 #include "store/state/txn.h"
 #include "tests/lib/fixtures/library_fixture.h"
+#include "tests/lib/test.h"
+
+#define FIXTURE struct fixture *f, set_up_one, tear_down
 
 static atomic_bool pauses;
 static sem_t written;
@@ -34,9 +31,8 @@ int __wrap_txn_commit(struct txn *txn)
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
 /* The read barrier of a single voter does not wait for the apply thread. */
-static void the_revision_never_trails_that_of_a_key(void **state)
+TEST(the_revision_never_trails_that_of_a_key, FIXTURE)
 {
-	struct fixture *f = *state;
 	uint64_t before;
 	uint64_t of_key;
 	uint64_t of_tree;
@@ -58,15 +54,4 @@ static void the_revision_never_trails_that_of_a_key(void **state)
 	assert_int_equal(waiter_wait(&w, rv), 0);
 	assert_int_equal(of_key, before + 1);
 	assert_int_equal(of_tree, of_key);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(
-			the_revision_never_trails_that_of_a_key, set_up_one,
-			tear_down),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,19 +1,12 @@
 /* Tests the library's transactions, revisions and TTLs. */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "cluster/api/handle_i.h"
 #include "store/base/check.h"
 #include "store/base/thread.h"
 #include "tests/lib/fixtures/library_fixture.h"
+#include "tests/lib/test.h"
+
+#define ONE_NODE struct fixture *f, set_up_one, tear_down
+#define CLUSTER  struct fixture *f, set_up_cluster, tear_down
 
 enum { TRANSFERS = 30, HOUR_MS = 3600 * 1000 };
 
@@ -30,9 +23,8 @@ static void assert_absent(struct fixture *f, int i, const char *key)
 	assert_int_equal(huffle_get(f->nodes[i], key, &value, &len), -ENOENT);
 }
 
-static void changes_apply_only_if_all_comparisons_hold(void **state)
+TEST(changes_apply_only_if_all_comparisons_hold, ONE_NODE)
 {
-	struct fixture *f = *state;
 	struct huffle_step steps[] = {
 		{.op = HUFFLE_PUT, .key = "d/e/new", .value = "n", .len = 1},
 		{.op = HUFFLE_IF_EXISTS, .key = "a"},
@@ -68,7 +60,7 @@ static void changes_apply_only_if_all_comparisons_hold(void **state)
 	assert_absent(f, 0, "a");
 }
 
-static void bad_steps_are_rejected(void **state)
+TEST(bad_steps_are_rejected, ONE_NODE)
 {
 	static const char large[HUFFLE_VALUE_MAX];
 	static const struct {
@@ -95,7 +87,6 @@ static void bad_steps_are_rejected(void **state)
 		{-EISDIR, {.op = HUFFLE_DELETE, .key = "d"}},
 		{-ENOTDIR, {.op = HUFFLE_PUT, .key = "d/k/x"}},
 	};
-	struct fixture *f = *state;
 	struct huffle_step many[HUFFLE_STEPS_MAX + 1];
 	uint64_t before;
 
@@ -117,9 +108,8 @@ static void bad_steps_are_rejected(void **state)
 	assert_int_equal(tree_revision(f, 0), before);
 }
 
-static void steps_of_a_later_version_work(void **state)
+TEST(steps_of_a_later_version_work, ONE_NODE)
 {
-	struct fixture *f = *state;
 	struct {
 		struct huffle_step known;
 		uint64_t added;
@@ -186,9 +176,8 @@ static void *transfer(void *node)
 	return node;
 }
 
-static void concurrent_transfers_are_neither_lost_nor_repeated(void **state)
+TEST(concurrent_transfers_are_neither_lost_nor_repeated, CLUSTER)
 {
-	struct fixture *f = *state;
 	pthread_t threads[NODES];
 	void *results[NODES];
 
@@ -215,9 +204,8 @@ static void put_with_ttl(struct fixture *f, const char *key, uint64_t ttl_ms)
 	assert_int_equal(run_step(f, 0, step), 0);
 }
 
-static void a_key_with_a_ttl_expires(void **state)
+TEST(a_key_with_a_ttl_expires, ONE_NODE)
 {
-	struct fixture *f = *state;
 	struct huffle_watcher *w = start_watcher(f, 0, "k", 0);
 	struct huffle_event event;
 
@@ -247,9 +235,8 @@ static struct record_expiry expiry_of(struct fixture *f, const char *name)
 	return expiry;
 }
 
-static void a_ttl_is_renewed_until_it_is_removed(void **state)
+TEST(a_ttl_is_renewed_until_it_is_removed, ONE_NODE)
 {
-	struct fixture *f = *state;
 	struct huffle_node *node = f->nodes[0];
 	uint64_t renewed;
 
@@ -270,9 +257,8 @@ static void a_ttl_is_renewed_until_it_is_removed(void **state)
 	assert_int_equal(huffle_set_ttl(node, "", HOUR_MS), -EINVAL);
 }
 
-static void an_ephemeral_key_ends_with_its_session(void **state)
+TEST(an_ephemeral_key_ends_with_its_session, CLUSTER)
 {
-	struct fixture *f = *state;
 	const struct huffle_step step = {
 		.op = HUFFLE_PUT, .key = "k", .ephemeral = 1};
 	struct huffle_watcher *w;
@@ -285,23 +271,4 @@ static void an_ephemeral_key_ends_with_its_session(void **state)
 	expect_event(w, HUFFLE_EVENT_DELETE, "k");
 	assert_absent(f, 1, "k");
 	huffle_watch_close(w);
-}
-
-#define TEST(name, set_up)                                                     \
-	cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(changes_apply_only_if_all_comparisons_hold, set_up_one),
-		TEST(bad_steps_are_rejected, set_up_one),
-		TEST(steps_of_a_later_version_work, set_up_one),
-		TEST(concurrent_transfers_are_neither_lost_nor_repeated,
-		     set_up_cluster),
-		TEST(a_key_with_a_ttl_expires, set_up_one),
-		TEST(a_ttl_is_renewed_until_it_is_removed, set_up_one),
-		TEST(an_ephemeral_key_ends_with_its_session, set_up_cluster),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

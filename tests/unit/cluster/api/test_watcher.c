@@ -1,17 +1,14 @@
 /* Tests the library's watchers. */
-#include <errno.h>
 #include <poll.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdatomic.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "cluster/watch/watch.h"
 #include "store/base/thread.h"
 #include "tests/lib/fixtures/library_fixture.h"
+#include "tests/lib/test.h"
+
+#define ONE_NODE struct fixture *f, set_up_one, tear_down
+#define CLUSTER  struct fixture *f, set_up_cluster, tear_down
 
 static void expect_nothing(struct huffle_watcher *w)
 {
@@ -20,9 +17,8 @@ static void expect_nothing(struct huffle_watcher *w)
 	assert_int_equal(huffle_watch_next(w, 5, &event), -ETIMEDOUT);
 }
 
-static void a_watcher_reports_its_key_and_those_below(void **state)
+TEST(a_watcher_reports_its_key_and_those_below, ONE_NODE)
 {
-	struct fixture *f = *state;
 	struct huffle_watcher *w = start_watcher(f, 0, "d", 0);
 	struct huffle_event event;
 
@@ -42,9 +38,8 @@ static void a_watcher_reports_its_key_and_those_below(void **state)
 	assert_int_equal(huffle_watch(f->nodes[0], "d/", 0, &w), -EINVAL);
 }
 
-static void from_is_inclusive_and_may_be_too_old(void **state)
+TEST(from_is_inclusive_and_may_be_too_old, ONE_NODE)
 {
-	struct fixture *f = *state;
 	struct huffle_watcher *w;
 	uint64_t from;
 
@@ -64,10 +59,8 @@ static void from_is_inclusive_and_may_be_too_old(void **state)
 	huffle_watch_close(w);
 }
 
-static void the_start_is_linearizable(void **state)
+TEST(the_start_is_linearizable, CLUSTER)
 {
-	struct fixture *f = *state;
-
 	for (int i = 0; i < 60; i++) {
 		struct huffle_watcher *w;
 
@@ -81,9 +74,8 @@ static void the_start_is_linearizable(void **state)
 }
 
 /* Long keys fill the ring sooner. */
-static void a_slow_watcher_gets_a_gap_and_delays_no_other(void **state)
+TEST(a_slow_watcher_gets_a_gap_and_delays_no_other, ONE_NODE)
 {
-	struct fixture *f = *state;
 	struct huffle_watcher *slow;
 	struct huffle_watcher *fast;
 	char key[HUFFLE_KEY_MAX + 1] = "";
@@ -107,9 +99,8 @@ static void a_slow_watcher_gets_a_gap_and_delays_no_other(void **state)
 	huffle_watch_close(fast);
 }
 
-static void the_loss_of_the_quorum_is_reported(void **state)
+TEST(the_loss_of_the_quorum_is_reported, CLUSTER)
 {
-	struct fixture *f = *state;
 	struct huffle_watcher *w = start_watcher(f, 0, "k", 0);
 
 	close_node(f, 1);
@@ -122,9 +113,8 @@ static void the_loss_of_the_quorum_is_reported(void **state)
 	huffle_watch_close(w);
 }
 
-static void the_descriptor_is_readable_while_events_wait(void **state)
+TEST(the_descriptor_is_readable_while_events_wait, ONE_NODE)
 {
-	struct fixture *f = *state;
 	struct huffle_watcher *w = start_watcher(f, 0, "", 0);
 	struct pollfd p = {.events = POLLIN};
 	struct huffle_event event;
@@ -149,9 +139,8 @@ static void the_descriptor_is_readable_while_events_wait(void **state)
 	huffle_watch_close(w);
 }
 
-static void events_of_a_later_version_work(void **state)
+TEST(events_of_a_later_version_work, ONE_NODE)
 {
-	struct fixture *f = *state;
 	struct huffle_watcher *w = start_watcher(f, 0, "", 0);
 	struct {
 		struct huffle_event known;
@@ -221,9 +210,8 @@ static void expect_cancelled(struct reader *r)
 	assert_int_equal(r->status, -ECANCELED);
 }
 
-static void stopping_or_closing_ends_a_wait(void **state)
+TEST(stopping_or_closing_ends_a_wait, ONE_NODE)
 {
-	struct fixture *f = *state;
 	struct reader r = {.closes = false};
 
 	start_reader(f, &r);
@@ -238,23 +226,4 @@ static void stopping_or_closing_ends_a_wait(void **state)
 	start_reader(f, &r);
 	close_node(f, 0);
 	expect_cancelled(&r);
-}
-
-#define TEST(name, set_up)                                                     \
-	cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_watcher_reports_its_key_and_those_below, set_up_one),
-		TEST(from_is_inclusive_and_may_be_too_old, set_up_one),
-		TEST(the_start_is_linearizable, set_up_cluster),
-		TEST(a_slow_watcher_gets_a_gap_and_delays_no_other, set_up_one),
-		TEST(the_loss_of_the_quorum_is_reported, set_up_cluster),
-		TEST(the_descriptor_is_readable_while_events_wait, set_up_one),
-		TEST(events_of_a_later_version_work, set_up_one),
-		TEST(stopping_or_closing_ends_a_wait, set_up_one),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,23 +2,13 @@
  * Tests batching, forwarding and timeouts of proposals. Each proposal must
  * complete once, in time, and with a status that matches its outcome.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "store/base/check.h"
 #include "store/format/transaction.h"
 #include "tests/lib/fixtures/propose_fixture.h"
+#include "tests/lib/test.h"
 
-static void queued_commands_share_an_entry(void **state)
+TEST(queued_commands_share_an_entry, PROPOSE_FIXTURE)
 {
-	struct propose_fixture *f = *state;
 	struct tracked_proposal a[5];
 	struct command command;
 	unsigned i;
@@ -41,9 +31,8 @@ static void queued_commands_share_an_entry(void **state)
 	propose_close(&f->propose); /* The proposals are on the stack. */
 }
 
-static void uncommitted_entries_are_limited(void **state)
+TEST(uncommitted_entries_are_limited, PROPOSE_FIXTURE)
 {
-	struct propose_fixture *f = *state;
 	struct tracked_proposal a[4];
 	unsigned i;
 
@@ -67,9 +56,8 @@ static void uncommitted_entries_are_limited(void **state)
 	propose_close(&f->propose); /* The proposals are on the stack. */
 }
 
-static void leader_loss_shortens_the_deadline(void **state)
+TEST(leader_loss_shortens_the_deadline, PROPOSE_FIXTURE)
 {
-	struct propose_fixture *f = *state;
 	struct tracked_proposal early;
 	struct tracked_proposal late;
 
@@ -86,9 +74,8 @@ static void leader_loss_shortens_the_deadline(void **state)
 	assert_int_equal(f->n_entries, 0);
 }
 
-static void timeout_status_depends_on_submission(void **state)
+TEST(timeout_status_depends_on_submission, PROPOSE_FIXTURE)
 {
-	struct propose_fixture *f = *state;
 	struct tracked_proposal sent;
 	struct tracked_proposal queued;
 
@@ -111,9 +98,8 @@ static void timeout_status_depends_on_submission(void **state)
 	propose_close(&f->propose); /* The proposals are on the stack. */
 }
 
-static void cancel_needs_abandon_once_submitted(void **state)
+TEST(cancel_needs_abandon_once_submitted, PROPOSE_FIXTURE)
 {
-	struct propose_fixture *f = *state;
 	struct tracked_proposal sent;
 	struct tracked_proposal queued;
 
@@ -133,9 +119,8 @@ static void cancel_needs_abandon_once_submitted(void **state)
 	propose_close(&f->propose); /* The proposals are on the stack. */
 }
 
-static void a_full_disk_lets_files_be_removed(void **state)
+TEST(a_full_disk_lets_files_be_removed, PROPOSE_FIXTURE)
 {
-	struct propose_fixture *f = *state;
 	struct tracked_proposal create;
 	struct tracked_proposal rm;
 
@@ -151,9 +136,8 @@ static void a_full_disk_lets_files_be_removed(void **state)
 	propose_close(&f->propose); /* The proposals are on the stack. */
 }
 
-static void a_full_disk_lets_a_ttl_be_cleared(void **state)
+TEST(a_full_disk_lets_a_ttl_be_cleared, PROPOSE_FIXTURE)
 {
-	struct propose_fixture *f = *state;
 	struct tracked_proposal set = {
 		.proposal = {.cb = propose_fixture_done,
 			     .command = {.type = COMMAND_SET_EXPIRY,
@@ -171,7 +155,7 @@ static void a_full_disk_lets_a_ttl_be_cleared(void **state)
 	propose_close(&f->propose); /* The proposals are on the stack. */
 }
 
-static void a_full_disk_refuses_only_transactions_with_puts(void **state)
+TEST(a_full_disk_refuses_only_transactions_with_puts, PROPOSE_FIXTURE)
 {
 	static const enum transaction_op ops[] = {TRANSACTION_PUT,
 						  TRANSACTION_DELETE};
@@ -179,7 +163,6 @@ static void a_full_disk_refuses_only_transactions_with_puts(void **state)
 		{.op = TRANSACTION_IF_VALUE, .path = "a", .path_len = 1},
 		{.path = "a", .path_len = 1},
 	};
-	struct propose_fixture *f = *state;
 	struct tracked_proposal a[2];
 	uint8_t *data[2];
 	size_t len;
@@ -206,9 +189,8 @@ static void a_full_disk_refuses_only_transactions_with_puts(void **state)
 	free(data[1]);
 }
 
-static void commands_wait_for_the_session_to_open(void **state)
+TEST(commands_wait_for_the_session_to_open, PROPOSE_FIXTURE)
 {
-	struct propose_fixture *f = *state;
 	struct tracked_proposal create;
 	struct tracked_proposal opening;
 
@@ -247,9 +229,8 @@ static void add_large(struct propose_fixture *f, struct tracked_proposal *a,
 	propose_add(&f->propose, &a->proposal, now_ms);
 }
 
-static void a_large_command_has_an_entry_of_its_own(void **state)
+TEST(a_large_command_has_an_entry_of_its_own, PROPOSE_FIXTURE)
 {
-	struct propose_fixture *f = *state;
 	struct tracked_proposal a[2];
 	unsigned i;
 
@@ -278,10 +259,9 @@ static void send_all(struct propose_fixture *f) ON_LOOP
 	} while (f->n_entries > before);
 }
 
-static void bytes_in_flight_are_limited(void **state)
+TEST(bytes_in_flight_are_limited, PROPOSE_FIXTURE)
 {
 	enum { MAX = PROPOSE_BYTES_MAX / COMMAND_DATA_MAX };
-	struct propose_fixture *f = *state;
 	struct tracked_proposal a[MAX + 2];
 	unsigned sent;
 	size_t i;
@@ -316,10 +296,9 @@ static void bytes_in_flight_are_limited(void **state)
 	propose_close(&f->propose); /* The proposals are on the stack. */
 }
 
-static void a_full_queue_refuses_proposals(void **state)
+TEST(a_full_queue_refuses_proposals, PROPOSE_FIXTURE)
 {
 	enum { MAX = PROPOSE_WAITING_BYTES_MAX / COMMAND_DATA_MAX };
-	struct propose_fixture *f = *state;
 	struct tracked_proposal *a = check_calloc(MAX, sizeof(*a));
 	struct tracked_proposal small;
 	size_t i;
@@ -341,9 +320,8 @@ static void a_full_queue_refuses_proposals(void **state)
 	free(a);
 }
 
-static void closing_fails_all_proposals(void **state)
+TEST(closing_fails_all_proposals, PROPOSE_FIXTURE)
 {
-	struct propose_fixture *f = *state;
 	struct tracked_proposal sent;
 	struct tracked_proposal later;
 
@@ -374,9 +352,8 @@ static struct command sent_command(struct propose_fixture *f, unsigned i,
 	return command;
 }
 
-static void a_follower_sends_to_the_leader(void **state)
+TEST(a_follower_sends_to_the_leader, PROPOSE_FIXTURE)
 {
-	struct propose_fixture *f = *state;
 	struct tracked_proposal a[3];
 	unsigned i;
 
@@ -396,9 +373,8 @@ static void a_follower_sends_to_the_leader(void **state)
 	}
 }
 
-static void unsent_commands_time_out_as_not_applied(void **state)
+TEST(unsent_commands_time_out_as_not_applied, PROPOSE_FIXTURE)
 {
-	struct propose_fixture *f = *state;
 	struct tracked_proposal a;
 	struct tracked_proposal b;
 
@@ -415,9 +391,8 @@ static void unsent_commands_time_out_as_not_applied(void **state)
 	assert_int_equal(b.status, -EROFS);
 }
 
-static void commands_in_flight_are_resent_to_a_new_leader(void **state)
+TEST(commands_in_flight_are_resent_to_a_new_leader, PROPOSE_FIXTURE)
 {
-	struct propose_fixture *f = *state;
 	struct tracked_proposal a[2];
 
 	thread_become_loop();
@@ -443,9 +418,8 @@ static void commands_in_flight_are_resent_to_a_new_leader(void **state)
 	assert_int_equal(a[1].status, 0);
 }
 
-static void a_former_leader_drops_its_expiries(void **state)
+TEST(a_former_leader_drops_its_expiries, PROPOSE_FIXTURE)
 {
-	struct propose_fixture *f = *state;
 	struct tracked_proposal sent;
 	struct tracked_proposal queued;
 	struct tracked_proposal other;
@@ -465,9 +439,8 @@ static void a_former_leader_drops_its_expiries(void **state)
 	propose_close(&f->propose); /* The proposals are on the stack. */
 }
 
-static void forwarded_commands_go_into_the_entry(void **state)
+TEST(forwarded_commands_go_into_the_entry, PROPOSE_FIXTURE)
 {
-	struct propose_fixture *f = *state;
 	struct tracked_proposal theirs;
 	struct tracked_proposal own;
 
@@ -508,10 +481,9 @@ static void submit_entries(struct propose_fixture *f, unsigned n) ON_LOOP
 }
 
 /* Under load neither list may ever become empty. */
-static void local_and_forwarded_commands_take_turns(void **state)
+TEST(local_and_forwarded_commands_take_turns, PROPOSE_FIXTURE)
 {
 	static const uint64_t seqs[] = {1, 2, 1, 3, 1, 4};
-	struct propose_fixture *f = *state;
 	struct tracked_proposal a[3];
 
 	thread_become_loop();
@@ -534,9 +506,8 @@ static void local_and_forwarded_commands_take_turns(void **state)
 	}
 }
 
-static void resent_commands_are_not_overtaken(void **state)
+TEST(resent_commands_are_not_overtaken, PROPOSE_FIXTURE)
 {
-	struct propose_fixture *f = *state;
 	struct tracked_proposal a[3];
 
 	thread_become_loop();
@@ -553,9 +524,8 @@ static void resent_commands_are_not_overtaken(void **state)
 	}
 }
 
-static void a_full_leader_refuses_commands_that_need_space(void **state)
+TEST(a_full_leader_refuses_commands_that_need_space, PROPOSE_FIXTURE)
 {
-	struct propose_fixture *f = *state;
 	struct tracked_proposal a[2];
 
 	thread_become_loop();
@@ -579,33 +549,4 @@ static void a_full_leader_refuses_commands_that_need_space(void **state)
 	assert_int_equal(f->n_entries, 2);
 	assert_int_equal(propose_fixture_command(f, 1, 0).type, COMMAND_UNLINK);
 	propose_close(&f->propose);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		PROPOSE_TEST(queued_commands_share_an_entry),
-		PROPOSE_TEST(uncommitted_entries_are_limited),
-		PROPOSE_TEST(leader_loss_shortens_the_deadline),
-		PROPOSE_TEST(timeout_status_depends_on_submission),
-		PROPOSE_TEST(cancel_needs_abandon_once_submitted),
-		PROPOSE_TEST(a_full_disk_lets_files_be_removed),
-		PROPOSE_TEST(a_full_disk_lets_a_ttl_be_cleared),
-		PROPOSE_TEST(a_full_disk_refuses_only_transactions_with_puts),
-		PROPOSE_TEST(commands_wait_for_the_session_to_open),
-		PROPOSE_TEST(a_large_command_has_an_entry_of_its_own),
-		PROPOSE_TEST(bytes_in_flight_are_limited),
-		PROPOSE_TEST(a_full_queue_refuses_proposals),
-		PROPOSE_TEST(closing_fails_all_proposals),
-		PROPOSE_TEST(a_follower_sends_to_the_leader),
-		PROPOSE_TEST(unsent_commands_time_out_as_not_applied),
-		PROPOSE_TEST(commands_in_flight_are_resent_to_a_new_leader),
-		PROPOSE_TEST(a_former_leader_drops_its_expiries),
-		PROPOSE_TEST(forwarded_commands_go_into_the_entry),
-		PROPOSE_TEST(local_and_forwarded_commands_take_turns),
-		PROPOSE_TEST(resent_commands_are_not_overtaken),
-		PROPOSE_TEST(a_full_leader_refuses_commands_that_need_space),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,20 +1,12 @@
 /*
  * Tests what happens to queued and in-flight proposals when a session ends.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "tests/lib/fixtures/propose_fixture.h"
+#include "tests/lib/test.h"
 
 /* Commands in flight were not applied, or they would have completed. */
-static void commands_in_flight_move_to_the_next_session(void **state)
+TEST(commands_in_flight_move_to_the_next_session, PROPOSE_FIXTURE)
 {
-	struct propose_fixture *f = *state;
 	struct tracked_proposal a;
 	struct tracked_proposal b;
 	struct tracked_proposal waits;
@@ -47,9 +39,8 @@ static void commands_in_flight_move_to_the_next_session(void **state)
 }
 
 /* The snapshot may contain the commands that were in flight. */
-static void a_snapshot_leaves_the_outcome_unknown(void **state)
+TEST(a_snapshot_leaves_the_outcome_unknown, PROPOSE_FIXTURE)
 {
-	struct propose_fixture *f = *state;
 	struct tracked_proposal a;
 	struct tracked_proposal b;
 	struct tracked_proposal later;
@@ -87,9 +78,8 @@ static void add_fenced(struct propose_fixture *f, struct tracked_proposal *a,
 	propose_add(&f->propose, &a->proposal, 1000);
 }
 
-static void fenced_commands_fail_with_their_session(void **state)
+TEST(fenced_commands_fail_with_their_session, PROPOSE_FIXTURE)
 {
-	struct propose_fixture *f = *state;
 	struct tracked_proposal sent[2];
 	struct tracked_proposal waits;
 	struct tracked_proposal unfenced;
@@ -134,9 +124,8 @@ static void apply_expire(struct propose_fixture *f, struct tracked_proposal *a,
 	propose_fixture_apply(f, f->n_entries - 1, code);
 }
 
-static void expiry_of_the_own_session_is_reported(void **state)
+TEST(expiry_of_the_own_session_is_reported, PROPOSE_FIXTURE)
 {
-	struct propose_fixture *f = *state;
 	struct tracked_proposal a;
 
 	thread_become_loop();
@@ -152,9 +141,8 @@ static void expiry_of_the_own_session_is_reported(void **state)
 }
 
 /* SESSION_OPEN is at the head of the queue but has the latest deadline. */
-static void session_open_does_not_hide_earlier_deadlines(void **state)
+TEST(session_open_does_not_hide_earlier_deadlines, PROPOSE_FIXTURE)
 {
-	struct propose_fixture *f = *state;
 	struct tracked_proposal waits[2];
 	struct tracked_proposal opens;
 
@@ -173,17 +161,4 @@ static void session_open_does_not_hide_earlier_deadlines(void **state)
 	assert_int_equal(waits[1].status, -EROFS);
 	assert_int_equal(opens.status, NOT_YET);
 	propose_close(&f->propose); /* The proposals are on the stack. */
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		PROPOSE_TEST(commands_in_flight_move_to_the_next_session),
-		PROPOSE_TEST(a_snapshot_leaves_the_outcome_unknown),
-		PROPOSE_TEST(fenced_commands_fail_with_their_session),
-		PROPOSE_TEST(expiry_of_the_own_session_is_reported),
-		PROPOSE_TEST(session_open_does_not_hide_earlier_deadlines),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

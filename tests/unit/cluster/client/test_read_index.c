@@ -1,15 +1,8 @@
 /*
  * Tests read barriers: confirmation by the leader, timeouts, cancellation.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "cluster/client/read_index.h"
+#include "tests/lib/test.h"
 
 enum { TIMEOUT_MS = 100, NOT_YET = 1, SELF = 1 };
 
@@ -78,13 +71,12 @@ static void add(struct read_index *r, struct waiter *w, uint64_t request_id,
 	read_index_add(r, &w->barrier, now_ms);
 }
 
-static void barriers_complete_when_local_reads_are_linearizable(void **state)
+TEST(barriers_complete_when_local_reads_are_linearizable)
 {
 	struct read_index r;
 	struct waiter a;
 	struct waiter b;
 
-	(void)state;
 	thread_become_loop();
 	read_index_init(&r, &fake_io, SELF, TIMEOUT_MS);
 	assert_false(read_index_is_linearizable(&r));
@@ -98,14 +90,13 @@ static void barriers_complete_when_local_reads_are_linearizable(void **state)
 }
 
 /* One system call may add several barriers in a row. */
-static void leader_loss_shortens_the_deadline(void **state)
+TEST(leader_loss_shortens_the_deadline)
 {
 	struct read_index r;
 	struct waiter a;
 	struct waiter b;
 	struct waiter c;
 
-	(void)state;
 	thread_become_loop();
 	read_index_init(&r, &fake_io, SELF, TIMEOUT_MS);
 	add(&r, &a, 1, 1000);
@@ -121,13 +112,12 @@ static void leader_loss_shortens_the_deadline(void **state)
 	assert_int_equal(read_index_deadline_ms(&r), 0);
 }
 
-static void a_barrier_fails_at_its_deadline(void **state)
+TEST(a_barrier_fails_at_its_deadline)
 {
 	struct read_index r;
 	struct waiter a;
 	struct waiter b;
 
-	(void)state;
 	thread_become_loop();
 	read_index_init(&r, &fake_io, SELF, TIMEOUT_MS);
 	assert_int_equal(read_index_deadline_ms(&r), 0);
@@ -143,13 +133,12 @@ static void a_barrier_fails_at_its_deadline(void **state)
 	assert_int_equal(b.status, 0);
 }
 
-static void a_cancelled_barrier_completes_once(void **state)
+TEST(a_cancelled_barrier_completes_once)
 {
 	struct read_index r;
 	struct waiter a;
 	struct waiter b;
 
-	(void)state;
 	thread_become_loop();
 	read_index_init(&r, &fake_io, SELF, TIMEOUT_MS);
 	add(&r, &a, 1, 1000);
@@ -162,12 +151,11 @@ static void a_cancelled_barrier_completes_once(void **state)
 	assert_int_equal(a.status, -ETIMEDOUT);
 }
 
-static void refused_barriers_fail_at_once(void **state)
+TEST(refused_barriers_fail_at_once)
 {
 	struct read_index r;
 	struct waiter a;
 
-	(void)state;
 	thread_become_loop();
 	read_index_init(&r, &fake_io, SELF, TIMEOUT_MS);
 	read_index_refuse(&r, -ETIMEDOUT);
@@ -192,13 +180,12 @@ static void begin(struct read_index *r, enum read_index_role role) ON_LOOP
 	set_leader(r, role, 7, role == READ_INDEX_LEADER ? SELF : 2, 1, 3);
 }
 
-static void a_round_needs_a_quorum_in_the_same_term(void **state)
+TEST(a_round_needs_a_quorum_in_the_same_term)
 {
 	struct read_index r;
 	struct waiter a;
 	struct waiter late;
 
-	(void)state;
 	thread_become_loop();
 	begin(&r, READ_INDEX_LEADER);
 	add(&r, &a, 1, 1000);
@@ -227,13 +214,12 @@ static void a_round_needs_a_quorum_in_the_same_term(void **state)
 }
 
 /* A voter ignores a PING while in an older term or installing a snapshot. */
-static void a_ping_that_was_not_answered_is_sent_again(void **state)
+TEST(a_ping_that_was_not_answered_is_sent_again)
 {
 	struct read_index r;
 	struct waiter a;
 	uint64_t id;
 
-	(void)state;
 	thread_become_loop();
 	begin(&r, READ_INDEX_LEADER);
 	read_index_resend_ping(&r, 1000, 10);
@@ -257,11 +243,10 @@ static void a_ping_that_was_not_answered_is_sent_again(void **state)
 	assert_int_equal(sent.pings, 2);
 }
 
-static void a_leader_answers_a_follower_after_a_round(void **state)
+TEST(a_leader_answers_a_follower_after_a_round)
 {
 	struct read_index r;
 
-	(void)state;
 	thread_become_loop();
 	begin(&r, READ_INDEX_LEADER);
 	read_index_receive_request(&r, &(struct read_index_remote){
@@ -275,12 +260,11 @@ static void a_leader_answers_a_follower_after_a_round(void **state)
 }
 
 /* The request confirms only its own reads; local barriers need the round. */
-static void a_request_from_one_of_three_voters_needs_no_round(void **state)
+TEST(a_request_from_one_of_three_voters_needs_no_round)
 {
 	struct read_index r;
 	struct waiter a;
 
-	(void)state;
 	thread_become_loop();
 	begin(&r, READ_INDEX_LEADER);
 	add(&r, &a, 1, 1000);
@@ -312,11 +296,10 @@ assert_waits_for_a_round(struct read_index *r,
 	sent.answer_peer = 0;
 }
 
-static void other_requests_wait_for_a_round(void **state)
+TEST(other_requests_wait_for_a_round)
 {
 	struct read_index r;
 
-	(void)state;
 	thread_become_loop();
 	begin(&r, READ_INDEX_LEADER);
 	/* An older term, a newer term, and a sender that is not a voter. */
@@ -332,11 +315,10 @@ static void other_requests_wait_for_a_round(void **state)
 					     .peer = 3, .id = 94, .term = 7});
 }
 
-static void a_request_survives_a_change_of_the_voters(void **state)
+TEST(a_request_survives_a_change_of_the_voters)
 {
 	struct read_index r;
 
-	(void)state;
 	thread_become_loop();
 	begin(&r, READ_INDEX_LEADER);
 	read_index_receive_request(&r, &(struct read_index_remote){
@@ -348,12 +330,11 @@ static void a_request_survives_a_change_of_the_voters(void **state)
 	assert_int_equal(sent.answer_index, 52);
 }
 
-static void a_follower_asks_and_waits_for_the_index(void **state)
+TEST(a_follower_asks_and_waits_for_the_index)
 {
 	struct read_index r;
 	struct waiter a;
 
-	(void)state;
 	thread_become_loop();
 	begin(&r, READ_INDEX_FOLLOWER);
 	add(&r, &a, 1, 1000);
@@ -368,13 +349,12 @@ static void a_follower_asks_and_waits_for_the_index(void **state)
 	assert_int_equal(a.status, 0);
 }
 
-static void the_next_leader_is_asked_again(void **state)
+TEST(the_next_leader_is_asked_again)
 {
 	struct read_index r;
 	struct waiter a;
 	uint64_t first;
 
-	(void)state;
 	thread_become_loop();
 	begin(&r, READ_INDEX_FOLLOWER);
 	add(&r, &a, 1, 1000);
@@ -391,27 +371,4 @@ static void the_next_leader_is_asked_again(void **state)
 	read_index_receive_answer(&r, sent.request_id, 60);
 	read_index_flush(&r, 3, 60);
 	assert_int_equal(a.status, 0);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(
-			barriers_complete_when_local_reads_are_linearizable),
-		cmocka_unit_test(a_barrier_fails_at_its_deadline),
-		cmocka_unit_test(leader_loss_shortens_the_deadline),
-		cmocka_unit_test(a_cancelled_barrier_completes_once),
-		cmocka_unit_test(refused_barriers_fail_at_once),
-		cmocka_unit_test(a_round_needs_a_quorum_in_the_same_term),
-		cmocka_unit_test(a_ping_that_was_not_answered_is_sent_again),
-		cmocka_unit_test(a_leader_answers_a_follower_after_a_round),
-		cmocka_unit_test(
-			a_request_from_one_of_three_voters_needs_no_round),
-		cmocka_unit_test(other_requests_wait_for_a_round),
-		cmocka_unit_test(a_request_survives_a_change_of_the_voters),
-		cmocka_unit_test(a_follower_asks_and_waits_for_the_index),
-		cmocka_unit_test(the_next_leader_is_asked_again),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

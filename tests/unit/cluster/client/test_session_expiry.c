@@ -2,21 +2,11 @@
  * Tests which sessions the leader expires, and when. Peers, proposals, the
  * store and the clock are faked; the loop, its timer and the pool are real.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
 #include <stdatomic.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "cluster/client/session_expiry.h"
 #include "store/base/check.h"
+#include "tests/lib/test.h"
 
 enum {
 	SELF = 1,
@@ -156,7 +146,7 @@ static int tear_down(void **state)
 	return 0;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define FIXTURE struct fixture *f, set_up, tear_down
 
 /* Fires the timer, which starts a scan in the pool. */
 static void fire_timer(struct fixture *f)
@@ -218,10 +208,8 @@ static void lead(struct fixture *f) ON_LOOP
 
 /* ---- Tests ------------------------------------------------------------ */
 
-static void a_connected_node_keeps_its_session(void **state)
+TEST(a_connected_node_keeps_its_session, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	lead(f);
 	tick_after(f, TIMEOUT_MS + 1);
@@ -230,10 +218,8 @@ static void a_connected_node_keeps_its_session(void **state)
 }
 
 /* The timeout counts from the last tick at which the node was connected. */
-static void a_disconnected_node_loses_its_session(void **state)
+TEST(a_disconnected_node_loses_its_session, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	lead(f);
 	connect_peer(f, 2, false);
@@ -247,10 +233,8 @@ static void a_disconnected_node_loses_its_session(void **state)
 	assert_int_equal(f->n_proposed, 1);
 }
 
-static void reconnecting_restarts_the_timeout(void **state)
+TEST(reconnecting_restarts_the_timeout, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	lead(f);
 	connect_peer(f, 2, false);
@@ -265,10 +249,8 @@ static void reconnecting_restarts_the_timeout(void **state)
 }
 
 /* The node connects twice between ticks, the second time after a restart. */
-static void a_brief_connection_restarts_the_timeout(void **state)
+TEST(a_brief_connection_restarts_the_timeout, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	lead(f);
 	connect_peer(f, 2, false);
@@ -283,9 +265,8 @@ static void a_brief_connection_restarts_the_timeout(void **state)
 	assert_int_equal(complete_proposal(f, 0, true), 0x23);
 }
 
-static void a_gap_does_not_count(void **state)
+TEST(a_gap_does_not_count, FIXTURE)
 {
-	struct fixture *f = *state;
 	const struct expiry_gap gap = {BEGIN_MS + 1, BEGIN_MS + 1 + 60000};
 
 	assert_on_loop();
@@ -300,10 +281,8 @@ static void a_gap_does_not_count(void **state)
 }
 
 /* For example a member that has been removed. */
-static void an_unknown_node_counts_as_disconnected(void **state)
+TEST(an_unknown_node_counts_as_disconnected, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	open_session(f, 0x99, 99);
 	lead(f);
@@ -314,10 +293,8 @@ static void an_unknown_node_counts_as_disconnected(void **state)
 }
 
 /* The timer repeats, and a scan does not start while another is running. */
-static void scans_are_periodic_and_do_not_overlap(void **state)
+TEST(scans_are_periodic_and_do_not_overlap, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	session_expiry_set_leading(&f->expiry, true);
 	wait_for_scans(f, 2);
@@ -330,10 +307,8 @@ static void scans_are_periodic_and_do_not_overlap(void **state)
 }
 
 /* It does not know how long a node has been disconnected. */
-static void a_new_leader_restarts_all_timeouts(void **state)
+TEST(a_new_leader_restarts_all_timeouts, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	connect_peer(f, 2, false);
 	lead(f);
@@ -348,10 +323,8 @@ static void a_new_leader_restarts_all_timeouts(void **state)
 	assert_int_equal(f->n_proposed, 1);
 }
 
-static void a_new_session_gets_the_full_timeout(void **state)
+TEST(a_new_session_gets_the_full_timeout, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	lead(f);
 	tick_after(f, (uint64_t)5 * TIMEOUT_MS);
@@ -364,10 +337,8 @@ static void a_new_session_gets_the_full_timeout(void **state)
 }
 
 /* A restarted daemon has both an old and a new session. */
-static void every_session_of_a_disconnected_node_expires(void **state)
+TEST(every_session_of_a_disconnected_node_expires, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	open_session(f, 0x23, 2);
 	lead(f);
@@ -381,10 +352,9 @@ static void every_session_of_a_disconnected_node_expires(void **state)
 	assert_int_equal(complete_proposal(f, 0, true), 0x23);
 }
 
-static void a_failed_expiry_is_retried(void **state)
+TEST(a_failed_expiry_is_retried, FIXTURE)
 {
 	static const int errors[] = {-EROFS, -ETIMEDOUT};
-	struct fixture *f = *state;
 	unsigned i;
 
 	assert_on_loop();
@@ -401,10 +371,8 @@ static void a_failed_expiry_is_retried(void **state)
 }
 
 /* Reporting the corruption is left to the apply thread. */
-static void sessions_that_cannot_be_read_are_not_ended(void **state)
+TEST(sessions_that_cannot_be_read_are_not_ended, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	lead(f);
 	connect_peer(f, 2, false);
@@ -416,10 +384,8 @@ static void sessions_that_cannot_be_read_are_not_ended(void **state)
 	assert_int_equal(f->n_proposed, 1);
 }
 
-static void a_full_session_table_is_scanned(void **state)
+TEST(a_full_session_table_is_scanned, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	while (f->n_sessions < STORE_SESSIONS_MAX) {
 		open_session(f, 1000 + f->n_sessions, 1000 + f->n_sessions);
@@ -439,10 +405,8 @@ static void a_full_session_table_is_scanned(void **state)
 
 /* ---- Not leading ------------------------------------------------------ */
 
-static void a_follower_does_not_scan(void **state)
+TEST(a_follower_does_not_scan, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
 	session_expiry_set_leading(&f->expiry, true);
@@ -452,10 +416,8 @@ static void a_follower_does_not_scan(void **state)
 }
 
 /* Leadership is lost while the scan is running. */
-static void a_deposed_leader_expires_nothing(void **state)
+TEST(a_deposed_leader_expires_nothing, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	lead(f);
 	connect_peer(f, 2, false);
@@ -466,10 +428,8 @@ static void a_deposed_leader_expires_nothing(void **state)
 	assert_int_equal(f->n_proposed, 0);
 }
 
-static void stopping_during_a_scan_expires_nothing(void **state)
+TEST(stopping_during_a_scan_expires_nothing, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	lead(f);
 	connect_peer(f, 2, false);
@@ -479,28 +439,4 @@ static void stopping_during_a_scan_expires_nothing(void **state)
 	assert_int_equal(f->n_proposed, 0);
 	/* Harmless after stopping. */
 	session_expiry_set_leading(&f->expiry, false);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_connected_node_keeps_its_session),
-		TEST(a_disconnected_node_loses_its_session),
-		TEST(reconnecting_restarts_the_timeout),
-		TEST(a_brief_connection_restarts_the_timeout),
-		TEST(a_gap_does_not_count),
-		TEST(an_unknown_node_counts_as_disconnected),
-		TEST(scans_are_periodic_and_do_not_overlap),
-		TEST(a_new_leader_restarts_all_timeouts),
-		TEST(a_new_session_gets_the_full_timeout),
-		TEST(every_session_of_a_disconnected_node_expires),
-		TEST(a_failed_expiry_is_retried),
-		TEST(sessions_that_cannot_be_read_are_not_ended),
-		TEST(a_full_session_table_is_scanned),
-		TEST(a_follower_does_not_scan),
-		TEST(a_deposed_leader_expires_nothing),
-		TEST(stopping_during_a_scan_expires_nothing),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,25 +2,13 @@
  * Tests the ballast file: reserving and releasing space, and the state found at
  * start-up. The free space of the disk is faked.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
 #include <fcntl.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "cluster/disk/ballast.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 enum {
 	BYTES = 256 * 1024,
@@ -90,6 +78,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+
 static int try_open(struct fixture *f, uint64_t bytes)
 {
 	return ballast_open(&f->ballast, &f->datadir, bytes, &f->err);
@@ -110,9 +100,8 @@ static int64_t size_of(const char *path)
 	return stat(path, &st) == 0 ? (int64_t)st.st_size : -1;
 }
 
-static void space_is_reserved_and_released(void **state)
+TEST(space_is_reserved_and_released, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct stat st;
 
 	must_open(f, BYTES, BALLAST_NONE);
@@ -132,10 +121,8 @@ static void space_is_reserved_and_released(void **state)
 	must_open(f, BYTES, BALLAST_RESERVED);
 }
 
-static void a_start_on_a_full_disk_releases_the_ballast(void **state)
+TEST(a_start_on_a_full_disk_releases_the_ballast, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	must_open(f, BYTES, BALLAST_NONE);
 	assert_int_equal(ballast_reserve(&f->ballast), 0);
 	f->free_bytes = 0;
@@ -144,10 +131,8 @@ static void a_start_on_a_full_disk_releases_the_ballast(void **state)
 	assert_int_equal(size_of(f->ballast.path), 0);
 }
 
-static void a_start_without_free_space_says_what_to_do(void **state)
+TEST(a_start_without_free_space_says_what_to_do, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->free_bytes = BALLAST_START_BYTES - 1;
 	assert_int_equal(try_open(f, BYTES), -ENOSPC);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_FAILURE);
@@ -158,10 +143,8 @@ static void a_start_without_free_space_says_what_to_do(void **state)
 }
 
 /* --disk-reserve was changed. */
-static void a_ballast_of_another_size_is_removed(void **state)
+TEST(a_ballast_of_another_size_is_removed, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	must_open(f, BYTES, BALLAST_NONE);
 	assert_int_equal(ballast_reserve(&f->ballast), 0);
 	must_open(f, BYTES + 1, BALLAST_NONE);
@@ -171,10 +154,9 @@ static void a_ballast_of_another_size_is_removed(void **state)
 	assert_int_equal(size_of(f->ballast.path), -1);
 }
 
-static void a_failed_reservation_leaves_no_file(void **state)
+TEST(a_failed_reservation_leaves_no_file, FIXTURE)
 {
 	static const int errors[] = {ENOSPC, EDQUOT, EOPNOTSUPP};
-	struct fixture *f = *state;
 	char tmp[DATADIR_PATH_MAX + 4];
 
 	must_open(f, BYTES, BALLAST_NONE);
@@ -188,10 +170,9 @@ static void a_failed_reservation_leaves_no_file(void **state)
 }
 
 /* As on ZFS. */
-static void a_sparse_ballast_is_filled(void **state)
+TEST(a_sparse_ballast_is_filled, FIXTURE)
 {
 	static const uint8_t zeros[64];
-	struct fixture *f = *state;
 	uint8_t last[sizeof(zeros)];
 	int fd;
 
@@ -208,20 +189,4 @@ static void a_sparse_ballast_is_filled(void **state)
 			 sizeof(last));
 	(void)close(fd);
 	assert_memory_not_equal(last, zeros, sizeof(zeros));
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(space_is_reserved_and_released),
-		TEST(a_start_on_a_full_disk_releases_the_ballast),
-		TEST(a_start_without_free_space_says_what_to_do),
-		TEST(a_sparse_ballast_is_filled),
-		TEST(a_ballast_of_another_size_is_removed),
-		TEST(a_failed_reservation_leaves_no_file),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

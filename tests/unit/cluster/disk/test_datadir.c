@@ -2,25 +2,14 @@
  * Tests the data directory: creation, locking, the metadata files, switching
  * databases and read-only access.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
-#include <unistd.h>
 
 #include "cluster/disk/datadir.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 enum { CHILD_S = 60 };
 
@@ -71,6 +60,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+
 static int try_open(struct fixture *f)
 {
 	datadir_close(&f->d);
@@ -119,9 +110,8 @@ static void make_dir(struct fixture *f, const char *name)
 	assert_int_equal(mkdir(path, 0700), 0);
 }
 
-static void a_trailing_slash_leaves_a_new_directory_private(void **state)
+TEST(a_trailing_slash_leaves_a_new_directory_private, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct stat st;
 
 	(void)strncat(f->path, "//", sizeof(f->path) - strlen(f->path) - 1);
@@ -130,9 +120,8 @@ static void a_trailing_slash_leaves_a_new_directory_private(void **state)
 	assert_int_equal(st.st_mode & 0777, 0700);
 }
 
-static void a_new_directory_is_created_with_its_parents(void **state)
+TEST(a_new_directory_is_created_with_its_parents, FIXTURE)
 {
-	struct fixture *f = *state;
 	mode_t mask = umask(077); /* As in the daemon. */
 	char parent[512];
 	struct stat st;
@@ -154,9 +143,8 @@ static void a_new_directory_is_created_with_its_parents(void **state)
 	assert_non_null(strstr(f->d.log, "/a/b/data/log"));
 }
 
-static void the_identity_persists(void **state)
+TEST(the_identity_persists, FIXTURE)
 {
-	struct fixture *f = *state;
 	uint64_t id;
 
 	must_open(f);
@@ -167,9 +155,8 @@ static void the_identity_persists(void **state)
 	assert_int_equal(f->d.cluster_id, 77);
 }
 
-static void a_second_open_in_one_process_is_refused(void **state)
+TEST(a_second_open_in_one_process_is_refused, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct datadir second;
 	char pid[32];
 
@@ -182,9 +169,8 @@ static void a_second_open_in_one_process_is_refused(void **state)
 	assert_int_equal(datadir_open(&second, f->path, &f->err), -EBUSY);
 }
 
-static void another_process_is_refused(void **state)
+TEST(another_process_is_refused, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct datadir second;
 	int status;
 	pid_t pid;
@@ -211,9 +197,8 @@ static void *close_later(void *datadir)
 	return NULL;
 }
 
-static void a_holder_that_is_stopping_is_waited_for(void **state)
+TEST(a_holder_that_is_stopping_is_waited_for, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct datadir first;
 	pthread_t thread;
 	int rv;
@@ -227,9 +212,8 @@ static void a_holder_that_is_stopping_is_waited_for(void **state)
 }
 
 /* Between fork(2) and execve(2) each child has a copy of the descriptor. */
-static void a_child_does_not_keep_the_lock(void **state)
+TEST(a_child_does_not_keep_the_lock, FIXTURE)
 {
-	struct fixture *f = *state;
 	pid_t pid;
 	int rv;
 
@@ -248,10 +232,8 @@ static void a_child_does_not_keep_the_lock(void **state)
 	assert_int_equal(rv, 0);
 }
 
-static void an_unrelated_directory_is_left_alone(void **state)
+TEST(an_unrelated_directory_is_left_alone, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	must_open(f);
 	datadir_close(&f->d);
 	tempdir_remove(f->path);
@@ -264,10 +246,8 @@ static void an_unrelated_directory_is_left_alone(void **state)
 }
 
 /* The directory may be the mount point of a disk. */
-static void lost_and_found_is_ignored(void **state)
+TEST(lost_and_found_is_ignored, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	must_open(f);
 	datadir_close(&f->d);
 	tempdir_remove(f->path);
@@ -278,10 +258,9 @@ static void lost_and_found_is_ignored(void **state)
 }
 
 /* Flips one bit in each byte of `identity` and `current`. */
-static void one_flipped_bit_is_corruption(void **state)
+TEST(one_flipped_bit_is_corruption, FIXTURE)
 {
 	static const char *const names[] = {"identity", "current"};
-	struct fixture *f = *state;
 	char path[512];
 	struct stat st;
 	uint8_t byte;
@@ -315,10 +294,9 @@ static void one_flipped_bit_is_corruption(void **state)
 }
 
 /* Appends bytes after the checksum line. */
-static void trailing_bytes_are_corruption(void **state)
+TEST(trailing_bytes_are_corruption, FIXTURE)
 {
 	static const char *const names[] = {"identity", "current", "address"};
-	struct fixture *f = *state;
 	char path[512];
 	struct stat st;
 	size_t i;
@@ -356,9 +334,8 @@ static void put_text(struct fixture *f, const char *name, const char *text)
 }
 
 /* Pins the formats in huffleraft-log(5). */
-static void the_files_have_the_documented_bytes(void **state)
+TEST(the_files_have_the_documented_bytes, FIXTURE)
 {
-	struct fixture *f = *state;
 	char path[512];
 
 	must_open(f);
@@ -390,10 +367,8 @@ static void the_files_have_the_documented_bytes(void **state)
 	assert_true(f->d.log_aligned);
 }
 
-static void a_newer_format_is_refused(void **state)
+TEST(a_newer_format_is_refused, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	must_open(f);
 	datadir_close(&f->d);
 	put_text(f, "identity",
@@ -406,9 +381,8 @@ static void a_newer_format_is_refused(void **state)
 	assert_non_null(strstr(f->err.text, "identity: format 255 is newer"));
 }
 
-static void a_missing_file_is_corruption(void **state)
+TEST(a_missing_file_is_corruption, FIXTURE)
 {
-	struct fixture *f = *state;
 	char path[512];
 
 	must_open(f);
@@ -425,9 +399,8 @@ static void a_missing_file_is_corruption(void **state)
 	assert_true(exists(f, "db-1"));
 }
 
-static void leftovers_are_removed_and_links_not_followed(void **state)
+TEST(leftovers_are_removed_and_links_not_followed, FIXTURE)
 {
-	struct fixture *f = *state;
 	char outside[512];
 	char link_path[512];
 
@@ -457,9 +430,8 @@ static void leftovers_are_removed_and_links_not_followed(void **state)
 	assert_int_equal(access(outside, F_OK), 0);
 }
 
-static void the_database_can_be_switched(void **state)
+TEST(the_database_can_be_switched, FIXTURE)
 {
-	struct fixture *f = *state;
 	char next[DATADIR_PATH_MAX];
 	char path[512];
 
@@ -488,9 +460,8 @@ static void the_database_can_be_switched(void **state)
 }
 
 /* datadir->db must match `current`, which the next start will use. */
-static void a_failed_switch_reports_the_current_database(void **state)
+TEST(a_failed_switch_reports_the_current_database, FIXTURE)
 {
-	struct fixture *f = *state;
 	char old[DATADIR_PATH_MAX];
 	char next[DATADIR_PATH_MAX];
 
@@ -512,9 +483,8 @@ static void a_failed_switch_reports_the_current_database(void **state)
 	assert_string_equal(f->d.db, next);
 }
 
-static void a_regular_file_is_refused(void **state)
+TEST(a_regular_file_is_refused, FIXTURE)
 {
-	struct fixture *f = *state;
 	int fd;
 
 	(void)snprintf(f->path, sizeof(f->path), "%s/file", f->dir);
@@ -525,9 +495,8 @@ static void a_regular_file_is_refused(void **state)
 	assert_non_null(strstr(f->err.text, f->path));
 }
 
-static void a_path_that_is_too_long_is_refused(void **state)
+TEST(a_path_that_is_too_long_is_refused, FIXTURE)
 {
-	struct fixture *f = *state;
 	char path[5000];
 
 	memset(path, 'x', sizeof(path));
@@ -543,9 +512,8 @@ static int try_read_only(struct fixture *f, struct datadir *d)
 	return datadir_open_read_only(d, f->path, &f->err);
 }
 
-static void a_read_only_open_changes_nothing(void **state)
+TEST(a_read_only_open_changes_nothing, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct datadir a;
 	struct datadir b;
 
@@ -567,9 +535,8 @@ static void a_read_only_open_changes_nothing(void **state)
 	must_open(f);
 }
 
-static void a_read_only_open_needs_a_data_directory(void **state)
+TEST(a_read_only_open_needs_a_data_directory, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct datadir d;
 	char path[512];
 
@@ -602,9 +569,8 @@ static void a_read_only_open_needs_a_data_directory(void **state)
 	assert_false(exists(f, "identity"));
 }
 
-static void the_address_persists(void **state)
+TEST(the_address_persists, FIXTURE)
 {
-	struct fixture *f = *state;
 	char path[512];
 	int fd;
 
@@ -622,37 +588,4 @@ static void the_address_persists(void **state)
 	assert_int_equal(try_open(f), -EBADMSG);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_CORRUPT);
 	assert_non_null(strstr(f->err.text, path));
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(the_database_can_be_switched,
-						set_up, tear_down),
-		TEST(a_failed_switch_reports_the_current_database),
-		TEST(a_trailing_slash_leaves_a_new_directory_private),
-		TEST(a_new_directory_is_created_with_its_parents),
-		TEST(the_identity_persists),
-		TEST(a_second_open_in_one_process_is_refused),
-		TEST(another_process_is_refused),
-		TEST(a_holder_that_is_stopping_is_waited_for),
-		TEST(a_child_does_not_keep_the_lock),
-		TEST(an_unrelated_directory_is_left_alone),
-		TEST(lost_and_found_is_ignored),
-		TEST(one_flipped_bit_is_corruption),
-		TEST(trailing_bytes_are_corruption),
-		TEST(the_files_have_the_documented_bytes),
-		TEST(a_newer_format_is_refused),
-		TEST(a_missing_file_is_corruption),
-		TEST(leftovers_are_removed_and_links_not_followed),
-		TEST(a_regular_file_is_refused),
-		TEST(a_read_only_open_changes_nothing),
-		TEST(a_read_only_open_needs_a_data_directory),
-		TEST(a_path_that_is_too_long_is_refused),
-		TEST(the_address_persists),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

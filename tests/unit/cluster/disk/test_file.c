@@ -1,25 +1,13 @@
 /*
  * Tests file I/O: complete reads and writes, and atomic replacement.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "cluster/disk/file.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 struct fixture {
 	char dir[TEMPDIR_MAX];
@@ -126,6 +114,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+
 static void assert_holds(struct fixture *f, const char *text)
 {
 	char buf[64] = "";
@@ -141,9 +131,8 @@ static void assert_holds(struct fixture *f, const char *text)
 	(void)close(fd);
 }
 
-static void a_file_is_replaced(void **state)
+TEST(a_file_is_replaced, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct stat st;
 
 	assert_int_equal(file_replace(f->path, "one", 3), 0);
@@ -156,9 +145,8 @@ static void a_file_is_replaced(void **state)
 }
 
 /* A crash can leave the temporary file behind. */
-static void an_old_temporary_file_is_overwritten(void **state)
+TEST(an_old_temporary_file_is_overwritten, FIXTURE)
 {
-	struct fixture *f = *state;
 	int fd = open(f->tmp, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 
 	assert_int_equal(write(fd, "longer than the new one", 23), 23);
@@ -167,9 +155,8 @@ static void an_old_temporary_file_is_overwritten(void **state)
 	assert_holds(f, "new");
 }
 
-static void a_text_is_read_whole_or_not_at_all(void **state)
+TEST(a_text_is_read_whole_or_not_at_all, FIXTURE)
 {
-	struct fixture *f = *state;
 	char text[8] = "";
 
 	assert_int_equal(file_read_text(f->path, text, sizeof(text)), -ENOENT);
@@ -195,10 +182,9 @@ static void a_text_is_read_whole_or_not_at_all(void **state)
 /*
  * After any failed step the file is unchanged, and no temporary file remains.
  */
-static void a_failed_replacement_keeps_the_old_file(void **state)
+TEST(a_failed_replacement_keeps_the_old_file, FIXTURE)
 {
 	static const enum call calls[] = {CALL_PWRITE, CALL_FSYNC, CALL_RENAME};
-	struct fixture *f = *state;
 
 	for (size_t round = 0; round < 2; round++) {
 		for (size_t i = 0; i < sizeof(calls) / sizeof(calls[0]); i++) {
@@ -219,9 +205,8 @@ static void a_failed_replacement_keeps_the_old_file(void **state)
 	assert_int_equal(file_replace(f->path, "new", 3), -EIO);
 }
 
-static void a_missing_directory_is_an_error(void **state)
+TEST(a_missing_directory_is_an_error, FIXTURE)
 {
-	struct fixture *f = *state;
 	char path[TEMPDIR_MAX + 32];
 
 	(void)snprintf(path, sizeof(path), "%s/none/file", f->dir);
@@ -231,11 +216,10 @@ static void a_missing_directory_is_an_error(void **state)
 	assert_int_equal(file_sync_parent("name-without-a-directory"), 0);
 }
 
-static void a_path_that_is_too_long_is_refused(void **state)
+TEST(a_path_that_is_too_long_is_refused, FIXTURE)
 {
 	char path[PATH_MAX + 1];
 
-	(void)state;
 	memset(path, 'a', sizeof(path) - 1);
 	path[sizeof(path) - 1] = '\0';
 	assert_int_equal(file_sync_parent(path), -ENAMETOOLONG);
@@ -243,9 +227,8 @@ static void a_path_that_is_too_long_is_refused(void **state)
 	assert_int_equal(file_replace(path, "x", 1), -ENAMETOOLONG);
 }
 
-static void partial_and_interrupted_calls_are_resumed(void **state)
+TEST(partial_and_interrupted_calls_are_resumed, FIXTURE)
 {
-	struct fixture *f = *state;
 	char buf[11] = "";
 	int fd;
 
@@ -262,9 +245,8 @@ static void partial_and_interrupted_calls_are_resumed(void **state)
 	(void)close(fd);
 }
 
-static void a_file_that_is_too_short_is_corrupt(void **state)
+TEST(a_file_that_is_too_short_is_corrupt, FIXTURE)
 {
-	struct fixture *f = *state;
 	char buf[8];
 	int fd;
 
@@ -277,22 +259,4 @@ static void a_file_that_is_too_short_is_corrupt(void **state)
 	failing_errno = EIO;
 	assert_int_equal(file_read(fd, buf, 1, 0), -EIO);
 	(void)close(fd);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_file_is_replaced),
-		TEST(an_old_temporary_file_is_overwritten),
-		TEST(a_text_is_read_whole_or_not_at_all),
-		TEST(a_failed_replacement_keeps_the_old_file),
-		TEST(a_missing_directory_is_an_error),
-		TEST(a_path_that_is_too_long_is_refused),
-		TEST(partial_and_interrupted_calls_are_resumed),
-		TEST(a_file_that_is_too_short_is_corrupt),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

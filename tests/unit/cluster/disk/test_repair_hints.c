@@ -1,23 +1,11 @@
 /*
  * Tests the repair hint files: their format, and that corrupt ones are ignored.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "cluster/disk/repair_hints.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 enum { TEXT_MAX = 8192 };
 
@@ -57,6 +45,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+
 static void read_file(struct fixture *f, const char *name)
 {
 	char path[TEMPDIR_MAX + 16];
@@ -82,9 +72,8 @@ static void write_file(const struct fixture *f, const char *name, size_t len)
 	assert_int_equal(fclose(file), 0);
 }
 
-static void saved_members_are_loaded(void **state)
+TEST(saved_members_are_loaded, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct repair_hints_members found = {0};
 	unsigned i;
 
@@ -109,12 +98,11 @@ static void saved_members_are_loaded(void **state)
 }
 
 /* Pins the formats in huffleraft-log(5). */
-static void the_text_is_as_documented(void **state)
+TEST(the_text_is_as_documented, FIXTURE)
 {
 	static const char text[] = "member 0123456789abcdef 10.0.0.1:8740\n"
 				   "member 0000000000000007 [::1]:8741\n"
 				   "checksum = ";
-	struct fixture *f = *state;
 
 	assert_int_equal(repair_hints_save_members(&f->datadir, &f->members),
 			 0);
@@ -171,10 +159,8 @@ static bool is_marked_corrupt(struct fixture *f)
 	return repair_hints_is_corrupt(&f->datadir, &err);
 }
 
-static void corrupt_hints_are_ignored(void **state)
+TEST(corrupt_hints_are_ignored, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_int_equal(repair_hints_save_members(&f->datadir, &f->members),
 			 0);
 	assert_corruption_is_rejected(f, "members", has_members);
@@ -182,9 +168,8 @@ static void corrupt_hints_are_ignored(void **state)
 	assert_corruption_is_rejected(f, "damaged", is_marked_corrupt);
 }
 
-static void a_corruption_mark_names_one_database(void **state)
+TEST(a_corruption_mark_names_one_database, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct err err = {0};
 
 	assert_false(repair_hints_is_corrupt(&f->datadir, &err));
@@ -198,9 +183,8 @@ static void a_corruption_mark_names_one_database(void **state)
 }
 
 /* The node is already stopping because of corruption, so errors are ignored. */
-static void a_hint_that_cannot_be_written_is_harmless(void **state)
+TEST(a_hint_that_cannot_be_written_is_harmless, FIXTURE)
 {
-	struct fixture *f = *state;
 	char path[TEMPDIR_MAX + 16];
 
 	(void)snprintf(path, sizeof(path), "%s/damaged", f->dir);
@@ -213,24 +197,4 @@ static void a_hint_that_cannot_be_written_is_harmless(void **state)
 	repair_hints_mark_corrupt(&f->datadir, f->datadir.db, "broken");
 	assert_int_equal(repair_hints_save_members(&f->datadir, &f->members),
 			 -ENOENT);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(saved_members_are_loaded,
-						set_up, tear_down),
-		cmocka_unit_test_setup_teardown(the_text_is_as_documented,
-						set_up, tear_down),
-		cmocka_unit_test_setup_teardown(corrupt_hints_are_ignored,
-						set_up, tear_down),
-		cmocka_unit_test_setup_teardown(
-			a_corruption_mark_names_one_database, set_up,
-			tear_down),
-		cmocka_unit_test_setup_teardown(
-			a_hint_that_cannot_be_written_is_harmless, set_up,
-			tear_down),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,23 +2,14 @@
  * Tests the free-space monitor on a real loop and the file system of the
  * temporary directory. The ballast is faked and counts its calls.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
 #include <poll.h>
 #include <stdatomic.h>
-#include <stdbool.h>
-#include <stdlib.h>
 
 #include "cluster/disk/space.h"
 #include "store/base/check.h"
 #include "store/base/thread.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 enum { DEADLINE_MS = 60000 };
 
@@ -96,6 +87,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+
 static void on_checked(void *ctx)
 {
 	struct fixture *f = ctx;
@@ -157,9 +150,8 @@ static void wait_reported(struct fixture *f, int what)
 	assert_int_equal(f->reported, what);
 }
 
-static void the_free_space_is_known(void **state)
+TEST(the_free_space_is_known, FIXTURE)
 {
-	struct fixture *f = *state;
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 
 	loop_call(&f->loop, begin, f);
@@ -173,10 +165,8 @@ static void the_free_space_is_known(void **state)
 	loop_call(&f->loop, add_written, f);
 }
 
-static void low_space_and_recovery_are_reported(void **state)
+TEST(low_space_and_recovery_are_reported, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->reserve_bytes = UINT64_MAX;
 	loop_call(&f->loop, begin, f);
 	wait_reported(f, 1);
@@ -203,20 +193,16 @@ static void wait_reports(struct fixture *f, unsigned n)
 	assert_true(f->reports >= n);
 }
 
-static void every_check_of_a_full_disk_is_reported(void **state)
+TEST(every_check_of_a_full_disk_is_reported, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->reserve_bytes = UINT64_MAX;
 	loop_call(&f->loop, begin, f);
 	wait_reports(f, 3);
 	assert_int_equal(f->reported, 1);
 }
 
-static void checks_repeat_while_the_log_is_full(void **state)
+TEST(checks_repeat_while_the_log_is_full, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	loop_call(&f->loop, begin, f);
 	f->log_full = true;
 	loop_call(&f->loop, set_log_full, f);
@@ -247,10 +233,8 @@ static void wait_ballast(struct fixture *f)
 	assert_false(f->busy);
 }
 
-static void the_ballast_is_released_before_reporting(void **state)
+TEST(the_ballast_is_released_before_reporting, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->reserve_bytes = UINT64_MAX;
 	f->ballast.bytes = 1;
 	f->ballast.state = BALLAST_RESERVED;
@@ -262,10 +246,8 @@ static void the_ballast_is_released_before_reporting(void **state)
 }
 
 /* A full log releases the ballast, however much space is reported free. */
-static void a_full_log_releases_the_ballast(void **state)
+TEST(a_full_log_releases_the_ballast, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->ballast.bytes = 1;
 	f->ballast.state = BALLAST_RESERVED;
 	loop_call(&f->loop, begin, f);
@@ -281,10 +263,8 @@ static void a_full_log_releases_the_ballast(void **state)
 }
 
 /* After a release, space for the reserve alone is not enough. */
-static void the_disk_is_full_until_the_ballast_fits(void **state)
+TEST(the_disk_is_full_until_the_ballast_fits, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->ballast.bytes = UINT64_MAX / 2;
 	f->ballast.state = BALLAST_RELEASED;
 	loop_call(&f->loop, begin, f);
@@ -299,10 +279,8 @@ static void the_disk_is_full_until_the_ballast_fits(void **state)
 }
 
 /* Another process takes the space between the check and the allocation. */
-static void the_disk_stays_full_if_reserving_fails(void **state)
+TEST(the_disk_stays_full_if_reserving_fails, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->ballast.bytes = 1;
 	f->ballast.state = BALLAST_RELEASED;
 	f->reserve_rv = -ENOSPC;
@@ -313,10 +291,8 @@ static void the_disk_stays_full_if_reserving_fails(void **state)
 	assert_true(f->reservations >= 2);
 }
 
-static void a_ballast_that_cannot_be_created_is_harmless(void **state)
+TEST(a_ballast_that_cannot_be_created_is_harmless, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->ballast.bytes = 1;
 	f->reserve_rv = -ENOSPC;
 	loop_call(&f->loop, begin, f);
@@ -333,23 +309,4 @@ static void a_ballast_that_cannot_be_created_is_harmless(void **state)
 	assert_int_equal(f->reservations, 2);
 	assert_int_equal(f->seen.bytes, 0);
 	assert_int_equal(f->reported, 0);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(the_free_space_is_known),
-		TEST(low_space_and_recovery_are_reported),
-		TEST(every_check_of_a_full_disk_is_reported),
-		TEST(checks_repeat_while_the_log_is_full),
-		TEST(the_ballast_is_released_before_reporting),
-		TEST(a_full_log_releases_the_ballast),
-		TEST(the_disk_is_full_until_the_ballast_fits),
-		TEST(the_disk_stays_full_if_reserving_fails),
-		TEST(a_ballast_that_cannot_be_created_is_harmless),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

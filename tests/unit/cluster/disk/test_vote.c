@@ -1,25 +1,13 @@
 /*
  * Tests the vote file: a saved vote survives any failure of a later save.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
 #include <fcntl.h>
-#include <stdbool.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
 
 #include <xxhash.h>
 
 #include "cluster/disk/vote.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 enum { SLOT = 4096, USED = 48 };
 
@@ -120,6 +108,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+
 static void reopen(struct fixture *f)
 {
 	vote_close(f->vote);
@@ -151,20 +141,16 @@ static void poke(struct fixture *f, off_t at, uint8_t mask)
 	(void)close(fd);
 }
 
-static void a_new_file_has_no_vote(void **state)
+TEST(a_new_file_has_no_vote, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	reopen(f);
 	assert_vote(f, 0, 0);
 	reopen(f);
 	assert_vote(f, 0, 0);
 }
 
-static void the_last_save_persists(void **state)
+TEST(the_last_save_persists, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	reopen(f);
 	save(f, 1, 5);
 	save(f, 7, 0);
@@ -177,9 +163,8 @@ static void the_last_save_persists(void **state)
 }
 
 /* Corrupts each byte of one slot; the other must be used. */
-static void one_copy_is_enough(void **state)
+TEST(one_copy_is_enough, FIXTURE)
 {
-	struct fixture *f = *state;
 	off_t at;
 	int slot;
 
@@ -199,9 +184,8 @@ static void one_copy_is_enough(void **state)
 }
 
 /* A disk can lose a sector. Rewriting it usually repairs that. */
-static void an_unreadable_copy_counts_as_corrupt(void **state)
+TEST(an_unreadable_copy_counts_as_corrupt, FIXTURE)
 {
-	struct fixture *f = *state;
 	int slot;
 
 	reopen(f);
@@ -232,9 +216,8 @@ static int read_second_copy(const struct fixture *f, uint8_t copy[SLOT])
 }
 
 /* A save that was interrupted between the two slots has taken effect. */
-static void the_newer_copy_counts(void **state)
+TEST(the_newer_copy_counts, FIXTURE)
 {
-	struct fixture *f = *state;
 	uint8_t old[SLOT];
 	int fd;
 
@@ -262,9 +245,8 @@ static void open_read_only(struct fixture *f, bool torn)
 	assert_int_equal(reported, torn);
 }
 
-static void a_read_only_open_repairs_nothing(void **state)
+TEST(a_read_only_open_repairs_nothing, FIXTURE)
 {
-	struct fixture *f = *state;
 	bool torn;
 
 	assert_int_equal(vote_open_read_only(&f->vote, f->path, &torn, &f->err),
@@ -288,9 +270,8 @@ static void a_read_only_open_repairs_nothing(void **state)
 	open_read_only(f, false);
 }
 
-static void two_corrupt_copies_are_refused(void **state)
+TEST(two_corrupt_copies_are_refused, FIXTURE)
 {
-	struct fixture *f = *state;
 	off_t at;
 
 	reopen(f);
@@ -311,10 +292,8 @@ static void two_corrupt_copies_are_refused(void **state)
 	assert_vote(f, 3, 4);
 }
 
-static void a_truncated_file_is_refused(void **state)
+TEST(a_truncated_file_is_refused, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	reopen(f);
 	vote_close(f->vote);
 	f->vote = NULL;
@@ -328,9 +307,8 @@ static void a_truncated_file_is_refused(void **state)
  * A save writes and syncs each slot. A failure of any of these four calls is
  * reported, and leaves either the previous vote or the new one.
  */
-static void a_failed_save_is_reported(void **state)
+TEST(a_failed_save_is_reported, FIXTURE)
 {
-	struct fixture *f = *state;
 	unsigned number;
 
 	assert_on_loop();
@@ -355,10 +333,8 @@ static void a_failed_save_is_reported(void **state)
 	save(f, 100, 1); /* There is no fifth call. */
 }
 
-static void a_failed_save_returns_its_cause(void **state)
+TEST(a_failed_save_returns_its_cause, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	reopen(f);
 	fail_errno = ENOSPC;
@@ -369,10 +345,8 @@ static void a_failed_save_returns_its_cause(void **state)
 }
 
 /* Opening rewrites the slots, and reports a failure to do so. */
-static void a_failed_repair_is_reported(void **state)
+TEST(a_failed_repair_is_reported, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	reopen(f);
 	save(f, 3, 4);
 	poke(f, SLOT, 1);
@@ -390,9 +364,8 @@ static void a_failed_repair_is_reported(void **state)
  * process uses that vote. The power then fails during that process's first
  * save.
  */
-static void a_recovered_vote_survives_a_power_cut(void **state)
+TEST(a_recovered_vote_survives_a_power_cut, FIXTURE)
 {
-	struct fixture *f = *state;
 	uint8_t old[SLOT];
 	int fd;
 
@@ -419,7 +392,7 @@ static void a_recovered_vote_survives_a_power_cut(void **state)
 }
 
 /* Pins the format in huffleraft-log(5). */
-static void a_slot_has_the_documented_bytes(void **state)
+TEST(a_slot_has_the_documented_bytes, FIXTURE)
 {
 	static const uint8_t expected[USED] = {
 		'H',  'U',  'F',  'F',  'V',  'O',  'T',  '\n',  /* Magic. */
@@ -428,7 +401,6 @@ static void a_slot_has_the_documented_bytes(void **state)
 		8,    7,    6,    5,    4,    3,    2,    1,     /* Term. */
 		0x18, 0x17, 0x16, 0x15, 0x14, 0x13, 0x12, 0x11,  /* Vote. */
 		0x24, 0x89, 0x25, 0x60, 0x0f, 0x38, 0xcf, 0x93}; /* Checksum. */
-	struct fixture *f = *state;
 	uint8_t slot[SLOT];
 	int which;
 	int at;
@@ -450,9 +422,8 @@ static void a_slot_has_the_documented_bytes(void **state)
 }
 
 /* One such slot is enough, because it may hold the newer vote. */
-static void a_newer_format_is_refused(void **state)
+TEST(a_newer_format_is_refused, FIXTURE)
 {
-	struct fixture *f = *state;
 	uint8_t slot[SLOT];
 	uint64_t sum;
 	int fd;
@@ -474,28 +445,4 @@ static void a_newer_format_is_refused(void **state)
 	assert_int_equal(vote_open(&f->vote, f->path, &f->err), -EOPNOTSUPP);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_MISMATCH);
 	assert_non_null(strstr(f->err.text, f->path));
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_new_file_has_no_vote),
-		TEST(the_last_save_persists),
-		TEST(one_copy_is_enough),
-		TEST(an_unreadable_copy_counts_as_corrupt),
-		TEST(the_newer_copy_counts),
-		TEST(a_read_only_open_repairs_nothing),
-		TEST(two_corrupt_copies_are_refused),
-		TEST(a_truncated_file_is_refused),
-		TEST(a_failed_save_is_reported),
-		TEST(a_failed_save_returns_its_cause),
-		TEST(a_failed_repair_is_reported),
-		TEST(a_recovered_vote_survives_a_power_cut),
-		TEST(a_slot_has_the_documented_bytes),
-		TEST(a_newer_format_is_refused),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

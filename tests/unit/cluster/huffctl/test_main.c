@@ -2,24 +2,14 @@
  * Runs the huffctl program on prepared data directories, and checks its output
  * and exit status.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <fcntl.h>
 #include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
 
 #include "cluster/disk/datadir.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/corruption.h"
 #include "tests/lib/fixtures/program.h"
+#include "tests/lib/test.h"
 
 enum { ARGS_MAX = 6, PATH_BYTES = TEMPDIR_MAX + 16 };
 
@@ -54,6 +44,8 @@ static int tear_down(void **state)
 	free(f);
 	return 0;
 }
+
+#define FIXTURE struct fixture *f, set_up, tear_down
 
 /* Creates the data directory, which stays locked until datadir_close(). */
 static void create_locked(struct fixture *f)
@@ -98,7 +90,7 @@ static void assert_complains(const struct program *p, const char *text)
 
 /* ---- The command line ------------------------------------------------- */
 
-static void invalid_arguments_are_refused(void **state)
+TEST(invalid_arguments_are_refused)
 {
 	static const struct {
 		const char *argv[ARGS_MAX];
@@ -119,7 +111,6 @@ static void invalid_arguments_are_refused(void **state)
 	static struct program p;
 	size_t i;
 
-	(void)state;
 	for (i = 0; i < ARRAY_SIZE(cases); i++) {
 		program_run(&p, "HUFFCTL", cases[i].argv, NULL);
 		assert_int_equal(p.status, ERR_EXIT_USAGE);
@@ -128,13 +119,12 @@ static void invalid_arguments_are_refused(void **state)
 	}
 }
 
-static void help_and_version_are_printed(void **state)
+TEST(help_and_version_are_printed)
 {
 	static const char *const help[] = {"huffctl", "--help", NULL};
 	static const char *const version[] = {"huffctl", "-V", NULL};
 	static struct program p;
 
-	(void)state;
 	program_run(&p, "HUFFCTL", help, NULL);
 	assert_int_equal(p.status, 0);
 	assert_string_equal(p.err, "");
@@ -150,9 +140,8 @@ static void help_and_version_are_printed(void **state)
 
 /* ---- The database ----------------------------------------------------- */
 
-static void a_sound_database_has_no_findings(void **state)
+TEST(a_sound_database_has_no_findings, FIXTURE)
 {
-	struct fixture *f = *state;
 	const struct fsck_counts *counts = &f->database->counts;
 	char want[DATADIR_PATH_MAX + 256];
 
@@ -179,9 +168,8 @@ static void collect_finding(void *ctx, const char *record, const char *problem)
 		       record, problem);
 }
 
-static void findings_are_printed_and_set_the_status(void **state)
+TEST(findings_are_printed_and_set_the_status, FIXTURE)
 {
-	struct fixture *f = *state;
 	char want[CORRUPTION_TEXT_MAX] = "";
 	struct fsck_counts counts;
 	struct key key;
@@ -201,9 +189,8 @@ static void findings_are_printed_and_set_the_status(void **state)
 		corruption_text(": %llu findings\n", U(counts.findings))));
 }
 
-static void the_dump_matches_the_store(void **state)
+TEST(the_dump_matches_the_store, FIXTURE)
 {
-	struct fixture *f = *state;
 	char *want = fixture_dump(f->database->f->store);
 
 	create_stopped(f);
@@ -214,10 +201,8 @@ static void the_dump_matches_the_store(void **state)
 }
 
 /* Truncated output must not look like success. */
-static void an_output_error_is_a_failure(void **state)
+TEST(an_output_error_is_a_failure, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	create_stopped(f);
 	assert_int_equal(run_to_file(f, "dump", "/dev/full"), ERR_EXIT_FAILURE);
 	assert_complains(&f->program, "standard output: ");
@@ -229,10 +214,8 @@ static void an_output_error_is_a_failure(void **state)
 
 /* ---- Unusable directories --------------------------------------------- */
 
-static void a_running_node_is_refused(void **state)
+TEST(a_running_node_is_refused, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	create_locked(f);
 	assert_int_equal(run(f, "check"), ERR_EXIT_IN_USE);
 	assert_complains(&f->program, corruption_text("in use by process %ld",
@@ -241,9 +224,8 @@ static void a_running_node_is_refused(void **state)
 	assert_int_equal(run(f, "check"), 0);
 }
 
-static void an_incomplete_data_directory_is_refused(void **state)
+TEST(an_incomplete_data_directory_is_refused, FIXTURE)
 {
-	struct fixture *f = *state;
 	char current[PATH_BYTES + 16];
 	struct err err;
 
@@ -261,9 +243,8 @@ static void an_incomplete_data_directory_is_refused(void **state)
 	assert_complains(&f->program, "not a data directory");
 }
 
-static void a_newer_format_is_refused(void **state)
+TEST(a_newer_format_is_refused, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct key key;
 
 	key_format(&key);
@@ -274,9 +255,8 @@ static void a_newer_format_is_refused(void **state)
 	assert_int_equal(run(f, "dump"), ERR_EXIT_MISMATCH);
 }
 
-static void a_corrupt_database_is_reported(void **state)
+TEST(a_corrupt_database_is_reported, FIXTURE)
 {
-	struct fixture *f = *state;
 	char current[DATADIR_PATH_MAX + 16];
 
 	create_stopped(f);
@@ -286,24 +266,4 @@ static void a_corrupt_database_is_reported(void **state)
 	assert_complains(&f->program, f->datadir.db);
 	assert_int_equal(run(f, "dump"), ERR_EXIT_CORRUPT);
 	assert_string_equal(f->program.out, "");
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(invalid_arguments_are_refused),
-		cmocka_unit_test(help_and_version_are_printed),
-		TEST(a_sound_database_has_no_findings),
-		TEST(findings_are_printed_and_set_the_status),
-		TEST(the_dump_matches_the_store),
-		TEST(an_output_error_is_a_failure),
-		TEST(a_running_node_is_refused),
-		TEST(an_incomplete_data_directory_is_refused),
-		TEST(a_newer_format_is_refused),
-		TEST(a_corrupt_database_is_reported),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,20 +2,11 @@
  * Tests what huffctl makes of the control files: the parsed report, the table,
  * the findings of doctor, and the reason in .error.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "cluster/huffctl/diagnose.h"
 #include "cluster/huffctl/reason.h"
 #include "cluster/huffctl/table.h"
 #include "store/base/check.h"
+#include "tests/lib/test.h"
 
 enum { NOW_S = 1800000000 }; /* 2027-01-15T08:00:00Z */
 
@@ -133,13 +124,12 @@ static void assert_printed(const char *text)
 
 /* ---- Parsing ----------------------------------------------------------- */
 
-static void malformed_files_are_refused(void **state)
+TEST(malformed_files_are_refused)
 {
 	static const char status[] = "{\"state\":\"leader\"}";
 	char many[4 * REPORT_MEMBERS_MAX] = "[";
 	size_t len = 1;
 
-	(void)state;
 	assert_null(report_combine("", "[]", "ok\n"));
 	assert_null(report_combine("{}", "[]", "ok\n"));
 	assert_null(report_combine(status, "{}", "ok\n"));
@@ -152,9 +142,8 @@ static void malformed_files_are_refused(void **state)
 	assert_null(report_combine(status, many, "ok\n"));
 }
 
-static void control_characters_are_escaped(void **state)
+TEST(control_characters_are_escaped)
 {
-	(void)state;
 	parse_changed("{'name':'a\\u001b[2J\\u007f'}",
 		      "{'name':'\\u009b\\n\\u00e9'}", "failed: \a\xff\n");
 	assert_string_equal(report.name, "a\\0033[2J\\0177");
@@ -163,11 +152,10 @@ static void control_characters_are_escaped(void **state)
 	assert_string_equal(report.problems[0].text, "failed: \\0007\\0377");
 }
 
-static void members_are_found_by_address_id_or_unique_name(void **state)
+TEST(members_are_found_by_address_id_or_unique_name)
 {
 	const struct report_member *found = NULL;
 
-	(void)state;
 	parse_changed("{}", "{'name':'n2'}", "ok\n");
 	assert_int_equal(report_find(&report, "n2", &found), -ENOTUNIQ);
 	assert_int_equal(report_find(&report, "n3", &found), -ENOENT);
@@ -183,12 +171,11 @@ static void members_are_found_by_address_id_or_unique_name(void **state)
 	assert_int_equal(report_find(&report, "", &found), -ENOENT);
 }
 
-static void only_the_reason_of_this_call_is_used(void **state)
+TEST(only_the_reason_of_this_call_is_used)
 {
 	static const char line[] =
 		"2027-01-15T08:00:00Z join /.join/host:1: not applied: why\n";
 
-	(void)state;
 	assert_string_equal(reason_find(line, "host:1", NOW_S),
 			    "not applied: why\n");
 	assert_null(reason_find(line, "host:1", NOW_S + 1));
@@ -200,9 +187,8 @@ static void only_the_reason_of_this_call_is_used(void **state)
 
 /* ---- The table --------------------------------------------------------- */
 
-static void the_status_has_a_summary_and_a_table(void **state)
+TEST(the_status_has_a_summary_and_a_table)
 {
-	(void)state;
 	parse_changed("{}", "{}", "ok\n");
 	print_status();
 	assert_string_equal(
@@ -218,7 +204,7 @@ static void the_status_has_a_summary_and_a_table(void **state)
 			"n3    10.0.0.3:1  a3  voter   12   0.2.0    ok\n");
 }
 
-static void rows_and_reminders_follow_the_state(void **state)
+TEST(rows_and_reminders_follow_the_state)
 {
 	static const char *const cases[][3] = {
 		{"{}", "{'online':false,'error':'No route'}",
@@ -240,7 +226,6 @@ static void rows_and_reminders_follow_the_state(void **state)
 		 "version 3 waits for n1 (old), n2 (old)\n"},
 	};
 
-	(void)state;
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
 		parse_changed(cases[i][0], cases[i][1], "ok\n");
 		print_status();
@@ -308,9 +293,8 @@ static const struct {
 	{"{'cluster_version':1}", "{}", FINDING_WARNING, "upgrade finish"},
 };
 
-static void each_finding_has_its_level(void **state)
+TEST(each_finding_has_its_level)
 {
-	(void)state;
 	for (size_t i = 0; i < ARRAY_SIZE(findings); i++) {
 		enum finding_level level;
 
@@ -324,9 +308,8 @@ static void each_finding_has_its_level(void **state)
 	}
 }
 
-static void each_line_of_health_is_an_error_with_a_remedy(void **state)
+TEST(each_line_of_health_is_an_error_with_a_remedy)
 {
-	(void)state;
 	parse_changed("{}", "{}", "duplicate-id: a\nunheard-of: b\n");
 	assert_int_equal(run_doctor("6.16.0"), FINDING_ERROR);
 	assert_printed("error    health       duplicate-id: a\n"
@@ -334,9 +317,8 @@ static void each_line_of_health_is_an_error_with_a_remedy(void **state)
 	assert_printed("unheard-of: b\n                      Read the");
 }
 
-static void the_daemon_supplies_the_remedy_of_a_problem(void **state)
+TEST(the_daemon_supplies_the_remedy_of_a_problem)
 {
-	(void)state;
 	parse_changed("{\"problems\": [{\"kind\": \"unjoined\", \"detail\": "
 		      "\"a\\u001b\", \"remedy\": \"copy the token\"}]}",
 		      "{}", "unjoined: a?; copy the token\n");
@@ -346,9 +328,8 @@ static void the_daemon_supplies_the_remedy_of_a_problem(void **state)
 		       "                      Copy the token.\n");
 }
 
-static void many_locks_get_a_warning_with_their_user(void **state)
+TEST(many_locks_get_a_warning_with_their_user)
 {
-	(void)state;
 	parse_changed("{}", "{}", "ok\n");
 	report.locks = (struct report_locks){16383, 1000, 16000};
 	assert_int_equal(run_doctor("6.16.0"), FINDING_OK);
@@ -359,9 +340,8 @@ static void many_locks_get_a_warning_with_their_user(void **state)
 		"are in use; user 1000 has 16000\n");
 }
 
-static void old_kernels_get_notes(void **state)
+TEST(old_kernels_get_notes)
 {
-	(void)state;
 	parse_changed("{}", "{}", "ok\n");
 	assert_int_equal(run_doctor("7.0.1"), FINDING_OK);
 	assert_int_equal(run_doctor("6.12.0-amd64"), FINDING_OK);
@@ -373,9 +353,8 @@ static void old_kernels_get_notes(void **state)
 	assert_null(strstr(output, "cannot cache names"));
 }
 
-static void a_daemon_of_0_1_0_is_understood(void **state)
+TEST(a_daemon_of_0_1_0_is_understood)
 {
-	(void)state;
 	parse(load(old_status), load(old_members), "ok\n");
 	print_status();
 	assert_printed("Cluster: c1\n");
@@ -387,25 +366,4 @@ static void a_daemon_of_0_1_0_is_understood(void **state)
 	assert_printed("does not encrypt");
 	assert_null(strstr(output, " sync "));
 	assert_null(strstr(output, " clock "));
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(malformed_files_are_refused),
-		cmocka_unit_test(control_characters_are_escaped),
-		cmocka_unit_test(
-			members_are_found_by_address_id_or_unique_name),
-		cmocka_unit_test(only_the_reason_of_this_call_is_used),
-		cmocka_unit_test(the_status_has_a_summary_and_a_table),
-		cmocka_unit_test(rows_and_reminders_follow_the_state),
-		cmocka_unit_test(each_finding_has_its_level),
-		cmocka_unit_test(each_line_of_health_is_an_error_with_a_remedy),
-		cmocka_unit_test(the_daemon_supplies_the_remedy_of_a_problem),
-		cmocka_unit_test(many_locks_get_a_warning_with_their_user),
-		cmocka_unit_test(old_kernels_get_notes),
-		cmocka_unit_test(a_daemon_of_0_1_0_is_understood),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

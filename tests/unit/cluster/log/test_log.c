@@ -2,21 +2,12 @@
  * Tests the Raft log on a real directory: entries that were reported durable
  * survive any crash. test_recover.c covers torn and corrupt files.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
 #include <poll.h>
 #include <stdatomic.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "cluster/log/log_i.h"
 #include "tests/lib/fixtures/log_fixture.h"
+#include "tests/lib/test.h"
 
 static atomic_bool is_unreadable; /* Makes pread(2) fail. */
 static _Atomic uint64_t free_bytes = UINT64_MAX;
@@ -47,10 +38,8 @@ int __wrap_disk_free_bytes(const char *path, uint64_t *out)
 
 /* ---- Tests -------------------------------------------------------------- */
 
-static void a_new_log_is_empty(void **state)
+TEST(a_new_log_is_empty, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
-
 	logs_open(f);
 	assert_int_equal(log_first(f->log), 1);
 	assert_int_equal(log_last(f->log), 0);
@@ -59,11 +48,10 @@ static void a_new_log_is_empty(void **state)
 	assert_int_equal(log_last(f->log), 0);
 }
 
-static void the_typical_sync_time_ignores_outliers(void **state)
+TEST(the_typical_sync_time_ignores_outliers, SYNCED_LOG_FIXTURE)
 {
 	static const uint64_t durations_us[] = {900, 5000000, 1, 700, 800};
 	static struct log log;
-	struct log_fixture *f = *state;
 
 	assert_int_equal(log_typical_sync_us(&log), 0);
 	for (size_t i = 0; i < sizeof(durations_us) / sizeof(uint64_t); i++) {
@@ -80,10 +68,8 @@ static void the_typical_sync_time_ignores_outliers(void **state)
 		    LOG_RECENT_SYNCS);
 }
 
-static void entries_are_readable_at_once_and_after_reopening(void **state)
+TEST(entries_are_readable_at_once_and_after_reopening, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
-
 	logs_open(f);
 	logs_append(f, 1, 1, 10, 100);
 	/* Readable even before they are written. */
@@ -98,9 +84,8 @@ static void entries_are_readable_at_once_and_after_reopening(void **state)
 	logs_assert_holds(f, 1, 14);
 }
 
-static void the_log_spans_many_segments(void **state)
+TEST(the_log_spans_many_segments, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	char path[SEGMENT_PATH_MAX];
 	uint64_t index = 1;
 
@@ -114,10 +99,8 @@ static void the_log_spans_many_segments(void **state)
 	logs_assert_holds(f, 1, index - 1);
 }
 
-static void appending_at_a_lower_index_truncates(void **state)
+TEST(appending_at_a_lower_index_truncates, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
-
 	logs_open(f);
 	logs_put(f, 1, 1, 60, 1000);
 	logs_put(f, 61, 1, 60, 1000); /* In a second segment. */
@@ -132,9 +115,8 @@ static void appending_at_a_lower_index_truncates(void **state)
 	logs_assert_holds(f, 1, 53);
 }
 
-static void compaction_removes_whole_segments(void **state)
+TEST(compaction_removes_whole_segments, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	uint64_t index;
 	uint64_t bytes;
 
@@ -159,10 +141,8 @@ static void compaction_removes_whole_segments(void **state)
 	logs_assert_holds(f, 451, index - 1);
 }
 
-static void compacting_past_the_end_restarts_the_log(void **state)
+TEST(compacting_past_the_end_restarts_the_log, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
-
 	assert_on_loop();
 	logs_open(f);
 	logs_put(f, 1, 1, 5, 10);
@@ -184,9 +164,8 @@ static void compacting_past_the_end_restarts_the_log(void **state)
 }
 
 /* Fails each I/O call in turn. Nothing is reported durable afterwards. */
-static void an_io_error_fails_the_log(void **state)
+TEST(an_io_error_fails_the_log, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	uint64_t durable;
 	unsigned number;
 
@@ -237,20 +216,19 @@ static void assert_waits_for_space(struct log_fixture *f, int error)
 	logs_assert_holds(f, 1, 201);
 }
 
-static void a_full_disk_is_reported_early_and_waited_for(void **state)
+TEST(a_full_disk_is_reported_early_and_waited_for, SYNCED_LOG_FIXTURE)
 {
-	assert_waits_for_space(*state, ENOSPC);
+	assert_waits_for_space(f, ENOSPC);
 }
 
-static void an_exceeded_quota_is_a_full_disk(void **state)
+TEST(an_exceeded_quota_is_a_full_disk, SYNCED_LOG_FIXTURE)
 {
-	assert_waits_for_space(*state, EDQUOT);
+	assert_waits_for_space(f, EDQUOT);
 }
 
 /* The case of a follower whose disk is full while the cluster continues. */
-static void compaction_frees_space_on_a_full_disk(void **state)
+TEST(compaction_frees_space_on_a_full_disk, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	char path[SEGMENT_PATH_MAX];
 
 	assert_on_loop();
@@ -272,9 +250,8 @@ static void compaction_frees_space_on_a_full_disk(void **state)
 }
 
 /* No segment is allocated while compaction keeps up with the appends. */
-static void a_compacted_segment_is_recycled(void **state)
+TEST(a_compacted_segment_is_recycled, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	char path[SEGMENT_PATH_MAX];
 	uint64_t number;
 
@@ -300,9 +277,8 @@ static void a_compacted_segment_is_recycled(void **state)
 }
 
 /* A failing allocation would briefly take the database's free space. */
-static void no_spare_is_created_when_space_is_low(void **state)
+TEST(no_spare_is_created_when_space_is_low, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	uint64_t bytes;
 
 	free_bytes = LOG_DISK_HEADROOM_BYTES;
@@ -315,9 +291,8 @@ static void no_spare_is_created_when_space_is_low(void **state)
 	logs_wait_spare(f);
 }
 
-static void a_full_log_can_be_closed(void **state)
+TEST(a_full_log_can_be_closed, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	uint64_t durable;
 
 	logs_open(f);
@@ -337,9 +312,8 @@ static void a_full_log_can_be_closed(void **state)
 }
 
 /* The record is corrupted after the log was opened, and before it is read. */
-static void reading_a_corrupt_record_fails_the_log(void **state)
+TEST(reading_a_corrupt_record_fails_the_log, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	const off_t second = SEGMENT_HEADER + (off_t)segment_record_size(20);
 	char path[SEGMENT_PATH_MAX];
 	struct entry *entries[3];
@@ -364,9 +338,8 @@ static void reading_a_corrupt_record_fails_the_log(void **state)
 	assert_false(logs_wait_durable(f));
 }
 
-static void a_read_error_fails_the_log(void **state)
+TEST(a_read_error_fails_the_log, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	char path[SEGMENT_PATH_MAX];
 	struct entry *entry;
 	size_t n = 0;
@@ -394,10 +367,8 @@ static int read_missing(struct log_fixture *f, uint64_t index)
 }
 
 /* A reader can race with compaction. */
-static void reading_a_missing_entry_is_no_fault(void **state)
+TEST(reading_a_missing_entry_is_no_fault, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
-
 	assert_on_loop();
 	logs_open(f);
 	logs_put(f, 1, 1, 3, 20);
@@ -483,9 +454,8 @@ static void run_random_operations(struct log_fixture *f, unsigned seed)
 	logs_assert_holds(f, compacted + 1, f->last);
 }
 
-static void random_operations_lose_no_durable_entry(void **state)
+TEST(random_operations_lose_no_durable_entry, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	const char *given = getenv("SEED");
 	unsigned seed = given != NULL ? (unsigned)strtoul(given, NULL, 10) : 1;
 	unsigned rounds = given != NULL ? 1 : 60;
@@ -516,10 +486,8 @@ static void claim_when_marked(struct log_fixture *f)
 	assert_true(f->log->marked);
 }
 
-static void a_claiming_thread_writes_the_log(void **state)
+TEST(a_claiming_thread_writes_the_log, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
-
 	logs_open(f);
 	for (uint64_t index = 1; index <= 2; index++) {
 		claim_when_marked(f);
@@ -533,10 +501,8 @@ static void a_claiming_thread_writes_the_log(void **state)
 	logs_assert_holds(f, 1, 3);
 }
 
-static void a_failed_claimed_write_ends_all_writing(void **state)
+TEST(a_failed_claimed_write_ends_all_writing, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
-
 	logs_open(f);
 	logs_wait_spare(f);
 	claim_when_marked(f);
@@ -567,10 +533,8 @@ static void compact(struct log_fixture *f, uint64_t index)
 }
 
 /* Work that the callback leaves to its thread must not wait for a hung disk. */
-static void no_io_follows_the_last_callback_of_a_group(void **state)
+TEST(no_io_follows_the_last_callback_of_a_group, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
-
 	f->config.after_durable_cb = look_for_first_segment;
 	logs_open(f);
 	for (uint64_t index = 1; index <= 300; index += 50) {
@@ -581,37 +545,4 @@ static void no_io_follows_the_last_callback_of_a_group(void **state)
 	compact(f, 290);
 	log_run_claimed(f->log);
 	assert_false(had_first_segment);
-}
-
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, logs_set_up_synced,              \
-					logs_tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_new_log_is_empty),
-		TEST(entries_are_readable_at_once_and_after_reopening),
-		TEST(the_typical_sync_time_ignores_outliers),
-		TEST(the_log_spans_many_segments),
-		TEST(appending_at_a_lower_index_truncates),
-		TEST(compaction_removes_whole_segments),
-		TEST(compacting_past_the_end_restarts_the_log),
-		TEST(an_io_error_fails_the_log),
-		TEST(a_claiming_thread_writes_the_log),
-		TEST(a_failed_claimed_write_ends_all_writing),
-		TEST(no_io_follows_the_last_callback_of_a_group),
-		TEST(a_full_disk_is_reported_early_and_waited_for),
-		TEST(an_exceeded_quota_is_a_full_disk),
-		TEST(compaction_frees_space_on_a_full_disk),
-		TEST(a_compacted_segment_is_recycled),
-		TEST(no_spare_is_created_when_space_is_low),
-		TEST(a_full_log_can_be_closed),
-		TEST(reading_a_corrupt_record_fails_the_log),
-		TEST(a_read_error_fails_the_log),
-		TEST(reading_a_missing_entry_is_no_fault),
-		TEST(random_operations_lose_no_durable_entry),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,27 +2,16 @@
  * Tests log recovery: a torn tail is discarded, corruption and lost records are
  * detected, and stale records in a recycled segment are ignored.
  */
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdatomic.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
-#include <errno.h>
 #include <fcntl.h>
-#include <stdbool.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include <xxhash.h>
 
 #include "store/base/check.h"
 #include "tests/lib/fixtures/log_fixture.h"
+#include "tests/lib/test.h"
 
 /* fstat() fails for this inode, and records the descriptor. */
 static ino_t unreadable_ino;
@@ -45,9 +34,8 @@ int __wrap_fstat64(int fd, struct stat *st)
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-static void a_spare_that_cannot_be_examined_is_closed(void **state)
+TEST(a_spare_that_cannot_be_examined_is_closed, LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	char spare[SEGMENT_PATH_MAX];
 	struct stat st;
 	int rv;
@@ -68,9 +56,8 @@ static void a_spare_that_cannot_be_examined_is_closed(void **state)
  * Tears the last write at each byte, and erases the MARK of the clean shutdown.
  * Earlier entries must survive, and the log must accept new ones.
  */
-static void a_torn_tail_is_cut_at_every_byte(void **state)
+TEST(a_torn_tail_is_cut_at_every_byte, LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	const off_t first = SEGMENT_HEADER;
 	const off_t second = first + 2 * (off_t)segment_record_size(20);
 	const off_t end = second + (off_t)segment_record_size(20);
@@ -98,9 +85,8 @@ static void a_torn_tail_is_cut_at_every_byte(void **state)
 }
 
 /* Records of a torn group that did reach the disk must never come back. */
-static void later_records_of_a_torn_group_are_erased(void **state)
+TEST(later_records_of_a_torn_group_are_erased, LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	const off_t first = SEGMENT_HEADER;
 	const off_t size = (off_t)segment_record_size(20);
 	char path[SEGMENT_PATH_MAX];
@@ -124,9 +110,8 @@ static void later_records_of_a_torn_group_are_erased(void **state)
 }
 
 /* Flips one bit in each byte before the final MARK. */
-static void one_flipped_bit_is_corruption(void **state)
+TEST(one_flipped_bit_is_corruption, LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	const off_t end = SEGMENT_HEADER + 4 * (off_t)segment_record_size(20);
 	char path[SEGMENT_PATH_MAX];
 	char text[64];
@@ -192,9 +177,8 @@ static uint64_t sum_of(const char *path)
 
 /* A read-only log has the entries that log_open() finds, and is not repaired.
  */
-static void verifying_changes_nothing(void **state)
+TEST(verifying_changes_nothing, LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	const off_t third = SEGMENT_HEADER + 2 * (off_t)segment_record_size(20);
 	char path[SEGMENT_PATH_MAX];
 	char spare[SEGMENT_PATH_MAX];
@@ -232,10 +216,8 @@ static void verifying_changes_nothing(void **state)
 }
 
 /* A log that was ever opened has at least one segment. */
-static void a_log_without_segments_is_corrupt(void **state)
+TEST(a_log_without_segments_is_corrupt, LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
-
 	assert_int_equal(mkdir(f->log_dir, 0700), 0);
 	assert_not_verified(f);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_CORRUPT);
@@ -245,9 +227,8 @@ static void a_log_without_segments_is_corrupt(void **state)
 }
 
 /* Covers the boundary between two segments. */
-static void corruption_at_the_end_of_a_segment_is_found(void **state)
+TEST(corruption_at_the_end_of_a_segment_is_found, LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	char path[SEGMENT_PATH_MAX];
 	uint64_t index;
 	off_t size;
@@ -304,7 +285,7 @@ static void fill_up_to(struct log_fixture *f, uint64_t number)
 }
 
 /* The size alone reveals the truncation, even without a synced file. */
-static void a_truncated_segment_is_refused(void **state)
+TEST(a_truncated_segment_is_refused, LOG_FIXTURE)
 {
 	static const off_t sizes[] = {
 		0,
@@ -314,7 +295,6 @@ static void a_truncated_segment_is_refused(void **state)
 		LOGS_SEGMENT - 1,
 		LOGS_SEGMENT + 1,
 	};
-	struct log_fixture *f = *state;
 	char path[SEGMENT_PATH_MAX];
 
 	logs_open(f);
@@ -331,9 +311,8 @@ static void a_truncated_segment_is_refused(void **state)
 }
 
 /* The synced file is current as soon as an entry is reported durable. */
-static void a_zeroed_end_is_refused_at_every_byte(void **state)
+TEST(a_zeroed_end_is_refused_at_every_byte, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	const off_t end = SEGMENT_HEADER + 3 * (off_t)segment_record_size(24);
 	char path[SEGMENT_PATH_MAX];
 	char text[64];
@@ -355,9 +334,8 @@ static void a_zeroed_end_is_refused_at_every_byte(void **state)
 	}
 }
 
-static void each_missing_segment_is_named(void **state)
+TEST(each_missing_segment_is_named, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	char path[SEGMENT_PATH_MAX];
 
 	logs_open(f);
@@ -375,10 +353,8 @@ static void each_missing_segment_is_named(void **state)
 	assert_refused(f, path);
 }
 
-static void a_log_that_must_exist_is_not_created(void **state)
+TEST(a_log_that_must_exist_is_not_created, LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
-
 	f->config.must_exist = true;
 	assert_refused(f, f->log_dir);
 	assert_int_equal(mkdir(f->log_dir, 0700), 0);
@@ -386,9 +362,8 @@ static void a_log_that_must_exist_is_not_created(void **state)
 	assert_int_equal(rmdir(f->log_dir), 0);
 }
 
-static void an_older_copy_is_refused(void **state)
+TEST(an_older_copy_is_refused, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	char path[SEGMENT_PATH_MAX];
 
 	logs_open(f);
@@ -409,9 +384,8 @@ static void an_older_copy_is_refused(void **state)
 	assert_refused(f, path);
 }
 
-static void the_log_of_another_node_is_refused(void **state)
+TEST(the_log_of_another_node_is_refused, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	char path[SEGMENT_PATH_MAX];
 
 	logs_open(f);
@@ -425,9 +399,8 @@ static void the_log_of_another_node_is_refused(void **state)
 }
 
 /* A power cut can leave the file torn. */
-static void a_torn_synced_file_is_ignored_and_rewritten(void **state)
+TEST(a_torn_synced_file_is_ignored_and_rewritten, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	const off_t record_bytes = 56;
 	char path[SEGMENT_PATH_MAX];
 
@@ -449,9 +422,8 @@ static void a_torn_synced_file_is_ignored_and_rewritten(void **state)
 }
 
 /* An older version removes segments without updating the synced file. */
-static void a_downgrade_causes_no_false_alarm(void **state)
+TEST(a_downgrade_causes_no_false_alarm, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	char path[SEGMENT_PATH_MAX];
 
 	assert_on_loop();
@@ -487,9 +459,8 @@ static ssize_t pwrite_without_space(int fd, const void *buf, size_t n,
 }
 
 /* On a copy-on-write file system the overwrite needs free space. */
-static void a_synced_file_that_cannot_be_updated_is_removed(void **state)
+TEST(a_synced_file_that_cannot_be_updated_is_removed, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	static struct log_io io;
 
 	assert_on_loop();
@@ -512,9 +483,8 @@ static void a_synced_file_that_cannot_be_updated_is_removed(void **state)
 
 /* ---- A newer version ------------------------------------------------ */
 
-static void a_segment_of_a_newer_version_is_refused(void **state)
+TEST(a_segment_of_a_newer_version_is_refused, LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	char path[SEGMENT_PATH_MAX];
 	uint8_t block[SEGMENT_HEADER];
 	uint64_t sum;
@@ -681,20 +651,19 @@ static void assert_torn_tail_is_cut(struct log_fixture *f, uint32_t len)
 	}
 }
 
-static void a_torn_tail_over_old_records_is_cut(void **state)
+TEST(a_torn_tail_over_old_records_is_cut, LOG_FIXTURE)
 {
 	/* Empty entries are as long as a MARK, so all records are aligned. */
-	assert_torn_tail_is_cut(*state, 0);
+	assert_torn_tail_is_cut(f, 0);
 }
 
-static void a_torn_tail_over_old_records_with_data_is_cut(void **state)
+TEST(a_torn_tail_over_old_records_with_data_is_cut, LOG_FIXTURE)
 {
-	assert_torn_tail_is_cut(*state, 21);
+	assert_torn_tail_is_cut(f, 21);
 }
 
-static void one_flipped_bit_in_a_recycled_segment_is_corruption(void **state)
+TEST(one_flipped_bit_in_a_recycled_segment_is_corruption, LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	char path[SEGMENT_PATH_MAX];
 	uint64_t old_epoch;
 	uint32_t begin;
@@ -723,10 +692,9 @@ static void one_flipped_bit_in_a_recycled_segment_is_corruption(void **state)
 }
 
 /* A recycled segment with only a new header is empty, despite stale records. */
-static void a_recycled_segment_may_have_its_header_only(void **state)
+TEST(a_recycled_segment_may_have_its_header_only, LOG_FIXTURE)
 {
 	static uint8_t buf[LOGS_SEGMENT];
-	struct log_fixture *f = *state;
 	struct segment_header header;
 	struct segment_record old;
 	char path[SEGMENT_PATH_MAX];
@@ -981,9 +949,8 @@ static const struct log_io cached = {
 	.unlink = cached_unlink,
 };
 
-static void recovered_entries_survive_a_power_cut(void **state)
+TEST(recovered_entries_survive_a_power_cut, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
 	unsigned number;
 
 	mutex_init(&cache.lock);
@@ -1029,10 +996,8 @@ static void recycle_until_power_cut(struct log_fixture *f, unsigned number)
 	logs_remove(f);
 }
 
-static void recycling_survives_a_power_cut(void **state)
+TEST(recycling_survives_a_power_cut, SYNCED_LOG_FIXTURE)
 {
-	struct log_fixture *f = *state;
-
 	mutex_init(&cache.lock);
 	f->config.io = &cached;
 	for (unsigned number = 1; number < 64; number++) {
@@ -1042,41 +1007,4 @@ static void recycling_survives_a_power_cut(void **state)
 		recycle_until_power_cut(f, number);
 	}
 	mutex_fini(&cache.lock);
-}
-
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, logs_set_up, logs_tear_down)
-#define SYNCED_TEST(name)                                                      \
-	cmocka_unit_test_setup_teardown(name, logs_set_up_synced,              \
-					logs_tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_spare_that_cannot_be_examined_is_closed),
-		TEST(a_torn_tail_is_cut_at_every_byte),
-		TEST(later_records_of_a_torn_group_are_erased),
-		TEST(one_flipped_bit_is_corruption),
-		TEST(verifying_changes_nothing),
-		TEST(a_log_without_segments_is_corrupt),
-		TEST(corruption_at_the_end_of_a_segment_is_found),
-		TEST(a_truncated_segment_is_refused),
-		SYNCED_TEST(a_zeroed_end_is_refused_at_every_byte),
-		SYNCED_TEST(each_missing_segment_is_named),
-		TEST(a_log_that_must_exist_is_not_created),
-		SYNCED_TEST(an_older_copy_is_refused),
-		SYNCED_TEST(the_log_of_another_node_is_refused),
-		SYNCED_TEST(a_torn_synced_file_is_ignored_and_rewritten),
-		SYNCED_TEST(a_downgrade_causes_no_false_alarm),
-		SYNCED_TEST(a_synced_file_that_cannot_be_updated_is_removed),
-		TEST(a_segment_of_a_newer_version_is_refused),
-		TEST(a_torn_tail_over_old_records_is_cut),
-		TEST(a_torn_tail_over_old_records_with_data_is_cut),
-		TEST(one_flipped_bit_in_a_recycled_segment_is_corruption),
-		TEST(a_recycled_segment_may_have_its_header_only),
-		SYNCED_TEST(recovered_entries_survive_a_power_cut),
-		SYNCED_TEST(recycling_survives_a_power_cut),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,22 +1,12 @@
 /*
  * Tests the segment encoding against the format in huffleraft-log(5).
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
-#include <stdlib.h>
-#include <string.h>
-
 #include "cluster/log/segment.h"
+#include "tests/lib/test.h"
 
 enum { SIZE = 512 };
 
-static void a_header_has_the_documented_bytes(void **state)
+TEST(a_header_has_the_documented_bytes)
 {
 	const struct segment_header header = {
 		.number = 0x0102030405060708,
@@ -33,7 +23,6 @@ static void a_header_has_the_documented_bytes(void **state)
 	uint8_t block[SEGMENT_HEADER];
 	size_t at;
 
-	(void)state;
 	memset(block, 0xff, sizeof(block));
 	segment_encode_header(&header, block);
 	assert_memory_equal(block, expected, sizeof(expected));
@@ -43,7 +32,7 @@ static void a_header_has_the_documented_bytes(void **state)
 	assert_memory_equal(block + SEGMENT_HEADER - 8, checksum, 8);
 }
 
-static void a_record_has_the_documented_bytes(void **state)
+TEST(a_record_has_the_documented_bytes)
 {
 	const struct segment_record record = {
 		.kind = SEGMENT_COMMAND,
@@ -61,7 +50,6 @@ static void a_record_has_the_documented_bytes(void **state)
 		1,    0,    0,    0,    'a', 'b', 'c', 0, 0, 0, 0, 0};
 	uint8_t buf[SIZE];
 
-	(void)state;
 	memset(buf, 0xff, sizeof(buf));
 	segment_encode_record(&record, 0x5566778811223344, 0x2000, buf);
 	assert_int_equal(segment_record_size(3), 8 + sizeof(expected));
@@ -70,7 +58,7 @@ static void a_record_has_the_documented_bytes(void **state)
 	assert_int_equal(buf[8 + sizeof(expected)], 0xff);
 }
 
-static void a_record_is_valid_only_for_its_offset_and_epoch(void **state)
+TEST(a_record_is_valid_only_for_its_offset_and_epoch)
 {
 	struct segment_record record = {
 		.kind = SEGMENT_MARK, .index = 1, .term = 2, .group = 8};
@@ -78,7 +66,6 @@ static void a_record_is_valid_only_for_its_offset_and_epoch(void **state)
 	uint8_t buf[SIZE];
 	size_t at;
 
-	(void)state;
 	segment_encode_record(&record, 77, 4096, buf);
 	assert_int_equal(segment_decode_record(buf, SIZE, 77, 4096, &got), 0);
 	assert_int_equal(got.kind, SEGMENT_MARK);
@@ -103,13 +90,12 @@ static void a_record_is_valid_only_for_its_offset_and_epoch(void **state)
 	}
 }
 
-static void records_are_found_after_garbage(void **state)
+TEST(records_are_found_after_garbage)
 {
 	const struct segment_record record = {.kind = SEGMENT_MARK};
 	struct segment_record got;
 	uint8_t buf[SIZE];
 
-	(void)state;
 	memset(buf, 77, sizeof(buf));
 	segment_encode_record(&record, 77, 200, buf + 200);
 	assert_int_equal(segment_find_record(buf, SIZE, 77, 0, &got), 200);
@@ -117,12 +103,11 @@ static void records_are_found_after_garbage(void **state)
 	assert_int_equal(segment_find_record(buf, 200 + 39, 77, 0, &got), 0);
 }
 
-static void a_header_is_checked(void **state)
+TEST(a_header_is_checked)
 {
 	struct segment_header header;
 	uint8_t block[SEGMENT_HEADER];
 
-	(void)state;
 	header = (struct segment_header){1, 77, 1};
 	segment_encode_header(&header, block);
 	assert_int_equal(segment_decode_header(block, &header), 0);
@@ -132,28 +117,12 @@ static void a_header_is_checked(void **state)
 	assert_int_equal(segment_decode_header(block, &header), -EBADMSG);
 }
 
-static void only_segment_names_are_parsed(void **state)
+TEST(only_segment_names_are_parsed)
 {
-	(void)state;
 	assert_int_equal(segment_parse_name("log-00000000000000ff"), 255);
 	assert_int_equal(segment_parse_name("log-00000000000000FF"), 0);
 	assert_int_equal(segment_parse_name("log-ff"), 0);
 	assert_int_equal(segment_parse_name("log-00000000000000ff.tmp"), 0);
 	assert_int_equal(segment_parse_name("spare"), 0);
 	assert_int_equal(segment_parse_name("x"), 0);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_header_has_the_documented_bytes),
-		cmocka_unit_test(a_record_has_the_documented_bytes),
-		cmocka_unit_test(
-			a_record_is_valid_only_for_its_offset_and_epoch),
-		cmocka_unit_test(records_are_found_after_garbage),
-		cmocka_unit_test(a_header_is_checked),
-		cmocka_unit_test(only_segment_names_are_parsed),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

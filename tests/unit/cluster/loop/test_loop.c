@@ -2,17 +2,11 @@
  * Tests the event loop: tasks run once, in order, on one thread at a time.
  */
 #include <poll.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdatomic.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-
-#include <cmocka.h>
 
 #include "cluster/loop/loop.h"
 #include "store/base/check.h"
+#include "tests/lib/test.h"
 
 enum { N_TASKS = 1000, N_THREADS = 4, DEADLINE_MS = 60000 };
 
@@ -48,6 +42,8 @@ static int set_up(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, NULL
+
 static void run_numbered(struct loop_task *task)
 {
 	struct numbered *n = CONTAINER_OF(task, struct numbered, task);
@@ -71,9 +67,8 @@ static void *post_all(void *arg)
 	return NULL;
 }
 
-static void tasks_run_in_the_order_of_posting(void **state)
+TEST(tasks_run_in_the_order_of_posting, FIXTURE)
 {
-	struct fixture *f = *state;
 	pthread_t threads[N_THREADS];
 	unsigned i;
 	unsigned j;
@@ -132,9 +127,8 @@ static void post_twice(void *arg)
 	loop_post(p[0].loop, &p[0].task, run_posted);
 }
 
-static void a_task_that_is_posted_again_before_it_runs_runs_once(void **state)
+TEST(a_task_that_is_posted_again_before_it_runs_runs_once, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct posted p[2] = {{.loop = &f->loop}, {.loop = &f->loop}};
 	bool done;
 
@@ -194,9 +188,8 @@ static void await_sleep(struct loop *loop)
 	} while (!sleeps);
 }
 
-static void the_posting_thread_runs_tasks_inline(void **state)
+TEST(the_posting_thread_runs_tasks_inline, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct probe h = {.loop = &f->loop};
 
 	thread_become_apply();
@@ -239,9 +232,8 @@ static void post_from_elsewhere(void *arg)
 	CHECK(!atomic_load(&h->done));
 }
 
-static void the_owner_of_the_loop_runs_the_tasks(void **state)
+TEST(the_owner_of_the_loop_runs_the_tasks, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct probe h = {.loop = &f->loop};
 
 	loop_call(&f->loop, post_from_elsewhere, &h);
@@ -268,9 +260,8 @@ static void start_timer(struct loop_task *task)
 }
 
 /* The sleeping loop threads must wake up for the new timer. */
-static void a_timer_started_inline_fires(void **state)
+TEST(a_timer_started_inline_fires, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct probe h = {.loop = &f->loop};
 
 	await_sleep(&f->loop);
@@ -319,9 +310,8 @@ static void try_more_blocking_work(void *arg)
 	b->other_may_block = loop_can_run_after(b->started.loop);
 }
 
-static void tasks_and_timers_run_during_blocking_work(void **state)
+TEST(tasks_and_timers_run_during_blocking_work, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct blocker b = {.started.loop = &f->loop,
 			    .released.loop = &f->loop};
 
@@ -336,9 +326,8 @@ static void tasks_and_timers_run_during_blocking_work(void **state)
 
 /* ---- Calls -------------------------------------------------------------- */
 
-static void a_call_waits_for_completion(void **state)
+TEST(a_call_waits_for_completion, FIXTURE)
 {
-	struct fixture *f = *state;
 	bool flag = false;
 
 	loop_call(&f->loop, set_flag, &flag);
@@ -397,9 +386,8 @@ static void offload(void *arg)
 	loop_post(&f->loop, &f->tasks[0][1].task, run_numbered);
 }
 
-static void only_chosen_tasks_run_during_offloaded_work(void **state)
+TEST(only_chosen_tasks_run_during_offloaded_work, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct offloaded o = {.fixture = f};
 
 	loop_call(&f->loop, offload, &o);
@@ -443,9 +431,8 @@ static void offload_and_defer(void *arg)
 }
 
 /* A reply must not wait for a vote that a hung disk cannot save. */
-static void blocking_work_does_not_wait_for_offloaded_work(void **state)
+TEST(blocking_work_does_not_wait_for_offloaded_work, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct offloaded before = {.fixture = f};
 	struct offloaded during = {.fixture = f};
 
@@ -456,29 +443,4 @@ static void blocking_work_does_not_wait_for_offloaded_work(void **state)
 	assert_true(atomic_load(&before.released));
 	assert_true(atomic_load(&during.released));
 	free(f);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup(tasks_run_in_the_order_of_posting,
-				       set_up),
-		cmocka_unit_test_setup(
-			a_task_that_is_posted_again_before_it_runs_runs_once,
-			set_up),
-		cmocka_unit_test_setup(the_posting_thread_runs_tasks_inline,
-				       set_up),
-		cmocka_unit_test_setup(the_owner_of_the_loop_runs_the_tasks,
-				       set_up),
-		cmocka_unit_test_setup(a_timer_started_inline_fires, set_up),
-		cmocka_unit_test_setup(
-			tasks_and_timers_run_during_blocking_work, set_up),
-		cmocka_unit_test_setup(
-			blocking_work_does_not_wait_for_offloaded_work, set_up),
-		cmocka_unit_test_setup(a_call_waits_for_completion, set_up),
-		cmocka_unit_test_setup(
-			only_chosen_tasks_run_during_offloaded_work, set_up),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

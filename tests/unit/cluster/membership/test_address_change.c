@@ -2,21 +2,9 @@
  * Tests a member that restarts at a new address. The membership request and the
  * write to the data directory are fakes.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
-
 #include "cluster/membership/address_change.h"
 #include "store/base/check.h"
+#include "tests/lib/test.h"
 
 enum { SELF = 5, CLUSTER = 77, OTHER = 6 };
 
@@ -117,6 +105,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+
 static int detect(struct fixture *f)
 {
 	return address_change_detect(&f->change, &f->err);
@@ -173,10 +163,8 @@ static unsigned logged(struct fixture *f, const char *text)
 
 /* ---- Detection at the start ---------------------------------------------- */
 
-static void at_the_same_address_there_is_nothing_to_do(void **state)
+TEST(at_the_same_address_there_is_nothing_to_do, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->replica.config.address = "h1:1";
 	assert_int_equal(detect(f), 0);
 	thread_become_loop();
@@ -186,10 +174,8 @@ static void at_the_same_address_there_is_nothing_to_do(void **state)
 }
 
 /* No cluster knows its old address, so the new one is only saved. */
-static void a_new_node_has_not_moved(void **state)
+TEST(a_new_node_has_not_moved, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->datadir.address[0] = '\0';
 	assert_int_equal(detect(f), 0);
 	assert_int_equal(f->saves, 1);
@@ -204,10 +190,8 @@ static void a_new_node_has_not_moved(void **state)
 
 /* ---- The request --------------------------------------------------------- */
 
-static void the_address_is_saved_after_it_is_committed(void **state)
+TEST(the_address_is_saved_after_it_is_committed, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_int_equal(detect(f), 0);
 	assert_int_equal(f->saves, 0); /* Not before the commit. */
 	thread_become_loop();
@@ -240,9 +224,8 @@ static void the_address_is_saved_after_it_is_committed(void **state)
 	assert_int_equal(f->requests, 2);
 }
 
-static void a_permanent_error_is_logged_once(void **state)
+TEST(a_permanent_error_is_logged_once, FIXTURE)
 {
-	struct fixture *f = *state;
 	int i;
 
 	assert_int_equal(detect(f), 0);
@@ -264,10 +247,8 @@ static void a_permanent_error_is_logged_once(void **state)
 	assert_int_equal(logged(f, "address-not-taken"), 1);
 }
 
-static void a_non_member_sends_no_request(void **state)
+TEST(a_non_member_sends_no_request, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_int_equal(detect(f), 0);
 	thread_become_loop();
 	f->view.n_members = 1;
@@ -278,10 +259,8 @@ static void a_non_member_sends_no_request(void **state)
 	assert_int_equal(f->requests, 0);
 }
 
-static void a_closing_node_does_not_retry(void **state)
+TEST(a_closing_node_does_not_retry, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_int_equal(detect(f), 0);
 	thread_become_loop();
 	update(f);
@@ -291,10 +270,8 @@ static void a_closing_node_does_not_retry(void **state)
 }
 
 /* The next start repeats the request. */
-static void a_failed_save_is_logged(void **state)
+TEST(a_failed_save_is_logged, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_int_equal(detect(f), 0);
 	thread_become_loop();
 	set_listed_address(f, "h9:9");
@@ -309,32 +286,12 @@ static void a_failed_save_is_logged(void **state)
 	assert_int_equal(f->saves, 1);
 }
 
-static void a_wildcard_is_refused_unless_it_is_in_use(void **state)
+TEST(a_wildcard_is_refused_unless_it_is_in_use, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->replica.config.address = "0:9";
 	assert_int_equal(detect(f), -EINVAL);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_USAGE);
 	assert_int_equal(f->saves, 0);
 	strcpy(f->datadir.address, "0:9");
 	assert_int_equal(detect(f), 0);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(at_the_same_address_there_is_nothing_to_do),
-		TEST(a_new_node_has_not_moved),
-		TEST(a_wildcard_is_refused_unless_it_is_in_use),
-		TEST(the_address_is_saved_after_it_is_committed),
-		TEST(a_permanent_error_is_logged_once),
-		TEST(a_non_member_sends_no_request),
-		TEST(a_closing_node_does_not_retry),
-		TEST(a_failed_save_is_logged),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,25 +2,14 @@
  * Tests the leader side of membership changes: add, remove, move and leadership
  * transfer. Raft, the peers and the clock are mocks.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
-#include <stdio.h>
-
 #include "store/base/check.h"
 #include "tests/lib/fixtures/membership_fixture.h"
+#include "tests/lib/test.h"
 
 /* ---- Joining ---------------------------------------------------------- */
 
-static void a_node_joins(void **state)
+TEST(a_node_joins, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	static struct requester a;
 
 	assert_on_loop();
@@ -39,10 +28,9 @@ static void a_node_joins(void **state)
 	assert_int_equal(f->membership.phase, MEMBERSHIP_IDLE);
 }
 
-static void a_node_that_does_not_answer_changes_nothing(void **state)
+TEST(a_node_that_does_not_answer_changes_nothing, MEMBERSHIP_FIXTURE)
 {
 	static const int errors[] = {-ECONNREFUSED, -ENOTEMPTY, -ETIMEDOUT};
-	struct membership_fixture *f = *state;
 	unsigned i;
 
 	assert_on_loop();
@@ -58,9 +46,8 @@ static void a_node_that_does_not_answer_changes_nothing(void **state)
 	assert_int_equal(f->added, 0);
 }
 
-static void invalid_additions_are_refused(void **state)
+TEST(invalid_additions_are_refused, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	static struct requester a;
 
 	assert_on_loop();
@@ -86,10 +73,9 @@ static void invalid_additions_are_refused(void **state)
 	assert_string_equal(f->invited, "other:1");
 }
 
-static void an_addition_is_retried_while_raft_is_busy(void **state)
+TEST(an_addition_is_retried_while_raft_is_busy, MEMBERSHIP_FIXTURE)
 {
 	static const int errors[] = {-EBUSY, -EAGAIN};
-	struct membership_fixture *f = *state;
 	static struct requester a;
 	unsigned i;
 
@@ -108,9 +94,8 @@ static void an_addition_is_retried_while_raft_is_busy(void **state)
 	assert_int_equal(f->added, 9);
 }
 
-static void a_failure_to_save_is_a_fault(void **state)
+TEST(a_failure_to_save_is_a_fault, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	static struct requester a;
 
 	assert_on_loop();
@@ -122,9 +107,8 @@ static void a_failure_to_save_is_a_fault(void **state)
 	assert_int_equal(f->fault, -EIO);
 }
 
-static void a_disconnect_before_the_change_fails_the_addition(void **state)
+TEST(a_disconnect_before_the_change_fails_the_addition, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	static struct requester a;
 
 	assert_on_loop();
@@ -148,9 +132,8 @@ static void start_catching_up(struct membership_fixture *f,
 }
 
 /* Progress by log entries or by snapshot restarts the timeout. */
-static void a_stalled_standby_is_removed(void **state)
+TEST(a_stalled_standby_is_removed, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	static struct requester a;
 
 	assert_on_loop();
@@ -169,9 +152,8 @@ static void a_stalled_standby_is_removed(void **state)
 	assert_int_equal(f->removed, 9);
 }
 
-static void removing_the_standby_fails_the_addition(void **state)
+TEST(removing_the_standby_fails_the_addition, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	static struct requester a;
 
 	assert_on_loop();
@@ -182,10 +164,8 @@ static void removing_the_standby_fails_the_addition(void **state)
 }
 
 /* The leader that added it is gone, and no request is waiting. */
-static void a_standby_that_was_left_behind_is_promoted(void **state)
+TEST(a_standby_that_was_left_behind_is_promoted, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
-
 	assert_on_loop();
 	mock_lead(f, false);
 	f->view.members[f->view.n_members++].id = 9;
@@ -193,9 +173,8 @@ static void a_standby_that_was_left_behind_is_promoted(void **state)
 	assert_int_equal(f->promoted, 9);
 }
 
-static void a_dead_standby_does_not_keep_others_out(void **state)
+TEST(a_dead_standby_does_not_keep_others_out, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	static struct requester a;
 
 	assert_on_loop();
@@ -211,10 +190,8 @@ static void a_dead_standby_does_not_keep_others_out(void **state)
 }
 
 /* A second promotion would overlap the first change or follow a fault. */
-static void one_standby_is_promoted_at_a_time(void **state)
+TEST(one_standby_is_promoted_at_a_time, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
-
 	assert_on_loop();
 	mock_lead(f, false);
 	f->view.members[f->view.n_members++].id = 8;
@@ -230,10 +207,9 @@ static void one_standby_is_promoted_at_a_time(void **state)
 }
 
 /* A different node answers at its address, so it could never catch up. */
-static void a_standby_that_was_wiped_is_removed(void **state)
+TEST(a_standby_that_was_wiped_is_removed, MEMBERSHIP_FIXTURE)
 {
 	static const int restarting[] = {-ECONNREFUSED, -EAGAIN, -ESTALE, 0};
-	struct membership_fixture *f = *state;
 	unsigned i;
 
 	assert_on_loop();
@@ -255,9 +231,8 @@ static void a_standby_that_was_wiped_is_removed(void **state)
 	assert_int_equal(f->removed, 9);
 }
 
-static void an_addition_continues_with_the_wiped_node(void **state)
+TEST(an_addition_continues_with_the_wiped_node, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	static struct requester a;
 
 	assert_on_loop();
@@ -283,10 +258,9 @@ static void an_addition_continues_with_the_wiped_node(void **state)
 
 /* ---- Leaving ---------------------------------------------------------- */
 
-static void a_member_is_removed(void **state)
+TEST(a_member_is_removed, MEMBERSHIP_FIXTURE)
 {
 	static const char *const words[] = {"h2:1", "n2", "0000000000000002"};
-	struct membership_fixture *f = *state;
 	unsigned i;
 
 	assert_on_loop();
@@ -310,11 +284,10 @@ static void a_member_is_removed(void **state)
 			 -ENOENT);
 }
 
-static void an_ambiguous_name_is_refused(void **state)
+TEST(an_ambiguous_name_is_refused, MEMBERSHIP_FIXTURE)
 {
 	static const enum wire_member_op ops[] = {
 		WIRE_MEMBER_ADD, WIRE_MEMBER_REMOVE, WIRE_MEMBER_TRANSFER};
-	struct membership_fixture *f = *state;
 	static struct requester a;
 	unsigned i;
 
@@ -333,9 +306,8 @@ static void an_ambiguous_name_is_refused(void **state)
 	assert_int_equal(f->removed, 3);
 }
 
-static void a_removal_that_loses_the_quorum_is_refused(void **state)
+TEST(a_removal_that_loses_the_quorum_is_refused, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	static struct requester a;
 
 	assert_on_loop();
@@ -357,10 +329,9 @@ static void a_removal_that_loses_the_quorum_is_refused(void **state)
 }
 
 /* A new leader may not be connected to all members yet. */
-static void a_removal_waits_for_connections(void **state)
+TEST(a_removal_waits_for_connections, MEMBERSHIP_FIXTURE)
 {
 	static const char *const words[] = {"n1", "n2"};
-	struct membership_fixture *f = *state;
 	static struct requester requesters[ARRAY_SIZE(words)];
 	unsigned i;
 
@@ -384,9 +355,8 @@ static void a_removal_waits_for_connections(void **state)
 	assert_int_equal(f->removed, 2);
 }
 
-static void a_removal_is_retried_while_raft_is_busy(void **state)
+TEST(a_removal_is_retried_while_raft_is_busy, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	static struct requester a;
 
 	assert_on_loop();
@@ -403,9 +373,8 @@ static void a_removal_is_retried_while_raft_is_busy(void **state)
 }
 
 /* The next leader is asked to remove it. */
-static void a_leader_transfers_leadership_before_its_removal(void **state)
+TEST(a_leader_transfers_leadership_before_its_removal, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	static struct requester a;
 
 	assert_on_loop();
@@ -425,9 +394,8 @@ static void a_leader_transfers_leadership_before_its_removal(void **state)
 	assert_int_equal(a.status, 0);
 }
 
-static void a_leader_without_a_successor_is_not_removed(void **state)
+TEST(a_leader_without_a_successor_is_not_removed, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	static struct requester a;
 
 	assert_on_loop();
@@ -442,9 +410,8 @@ static void a_leader_without_a_successor_is_not_removed(void **state)
 
 /* ---- Leadership transfer ---------------------------------------------- */
 
-static void leadership_is_transferred(void **state)
+TEST(leadership_is_transferred, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	static struct requester a;
 
 	assert_on_loop();
@@ -462,9 +429,8 @@ static void leadership_is_transferred(void **state)
 	assert_int_equal(a.status, 0);
 }
 
-static void a_transfer_times_out_without_a_new_leader(void **state)
+TEST(a_transfer_times_out_without_a_new_leader, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	static struct requester a;
 
 	assert_on_loop();
@@ -477,9 +443,8 @@ static void a_transfer_times_out_without_a_new_leader(void **state)
 	assert_int_equal(a.status, -ETIMEDOUT);
 }
 
-static void a_transfer_needs_a_suitable_voter(void **state)
+TEST(a_transfer_needs_a_suitable_voter, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	static struct requester a;
 
 	assert_on_loop();
@@ -518,10 +483,8 @@ static void move(struct membership_fixture *f, uint64_t peer,
 	assert_int_equal(f->sent.member.id, 5);
 }
 
-static void a_member_changes_its_address(void **state)
+TEST(a_member_changes_its_address, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
-
 	assert_on_loop();
 	move(f, 2, "other:1");
 	assert_int_equal(f->sent.member.error, 0);
@@ -542,10 +505,8 @@ static void a_member_changes_its_address(void **state)
 }
 
 /* Member 3 has not sent its own request yet. */
-static void two_members_swap_their_addresses(void **state)
+TEST(two_members_swap_their_addresses, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
-
 	assert_on_loop();
 	(void)snprintf(f->known[3].address, sizeof(f->known[3].address),
 		       "h2:1");
@@ -562,9 +523,8 @@ static void two_members_swap_their_addresses(void **state)
 
 /* ---- Concurrent and repeated requests --------------------------------- */
 
-static void one_operation_runs_at_a_time(void **state)
+TEST(one_operation_runs_at_a_time, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	struct wire_member m = {.id = 5, .op = WIRE_MEMBER_ADD};
 	static struct requester a;
 
@@ -592,7 +552,7 @@ static void one_operation_runs_at_a_time(void **state)
 	assert_int_equal(f->sent.member.error, 0);
 }
 
-static void a_retry_of_a_completed_change_succeeds(void **state)
+TEST(a_retry_of_a_completed_change_succeeds, MEMBERSHIP_FIXTURE)
 {
 	static const struct {
 		enum wire_member_op op;
@@ -605,7 +565,6 @@ static void a_retry_of_a_completed_change_succeeds(void **state)
 		/* May be a member whose name is not known yet. */
 		{WIRE_MEMBER_REMOVE, "n7", ENOENT, ENOENT},
 	};
-	struct membership_fixture *f = *state;
 	unsigned i;
 
 	assert_on_loop();
@@ -622,9 +581,8 @@ static void a_retry_of_a_completed_change_succeeds(void **state)
 	}
 }
 
-static void an_unknown_operation_is_refused(void **state)
+TEST(an_unknown_operation_is_refused, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	struct wire_member m = {.op = 200, .argument = "n2"};
 
 	assert_on_loop();
@@ -640,9 +598,8 @@ static void an_unknown_operation_is_refused(void **state)
  * Otherwise the invited node would answer a former leader, and the pending
  * invitation would block the next one when this node leads again.
  */
-static void losing_leadership_cancels_the_invitation(void **state)
+TEST(losing_leadership_cancels_the_invitation, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	static struct requester a;
 
 	assert_on_loop();
@@ -654,43 +611,4 @@ static void losing_leadership_cancels_the_invitation(void **state)
 	assert_null(f->invited_cb);
 	assert_int_equal(f->added, 0);
 	assert_int_equal(a.status, NOT_YET);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		MEMBERSHIP_TEST(a_node_joins),
-		MEMBERSHIP_TEST(a_node_that_does_not_answer_changes_nothing),
-		MEMBERSHIP_TEST(invalid_additions_are_refused),
-		MEMBERSHIP_TEST(an_addition_is_retried_while_raft_is_busy),
-		MEMBERSHIP_TEST(a_failure_to_save_is_a_fault),
-		MEMBERSHIP_TEST(
-			a_disconnect_before_the_change_fails_the_addition),
-		MEMBERSHIP_TEST(a_stalled_standby_is_removed),
-		MEMBERSHIP_TEST(removing_the_standby_fails_the_addition),
-		MEMBERSHIP_TEST(a_standby_that_was_left_behind_is_promoted),
-		MEMBERSHIP_TEST(a_dead_standby_does_not_keep_others_out),
-		MEMBERSHIP_TEST(one_standby_is_promoted_at_a_time),
-		MEMBERSHIP_TEST(a_standby_that_was_wiped_is_removed),
-		MEMBERSHIP_TEST(an_addition_continues_with_the_wiped_node),
-		MEMBERSHIP_TEST(a_member_is_removed),
-		MEMBERSHIP_TEST(an_ambiguous_name_is_refused),
-		MEMBERSHIP_TEST(a_removal_that_loses_the_quorum_is_refused),
-		MEMBERSHIP_TEST(a_removal_waits_for_connections),
-		MEMBERSHIP_TEST(a_removal_is_retried_while_raft_is_busy),
-		MEMBERSHIP_TEST(
-			a_leader_transfers_leadership_before_its_removal),
-		MEMBERSHIP_TEST(a_leader_without_a_successor_is_not_removed),
-		MEMBERSHIP_TEST(leadership_is_transferred),
-		MEMBERSHIP_TEST(a_transfer_times_out_without_a_new_leader),
-		MEMBERSHIP_TEST(a_transfer_needs_a_suitable_voter),
-		MEMBERSHIP_TEST(a_member_changes_its_address),
-		MEMBERSHIP_TEST(two_members_swap_their_addresses),
-		MEMBERSHIP_TEST(one_operation_runs_at_a_time),
-		MEMBERSHIP_TEST(a_retry_of_a_completed_change_succeeds),
-		MEMBERSHIP_TEST(an_unknown_operation_is_refused),
-		MEMBERSHIP_TEST(losing_leadership_cancels_the_invitation),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,22 +1,11 @@
 /* Tests the new node's side of joining: --join requests and invitations. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
-#include <stdlib.h>
-#include <string.h>
-
 #include "store/base/check.h"
 #include "tests/lib/fixtures/dispatch_fixture.h"
+#include "tests/lib/test.h"
 
-static void the_addresses_are_tried_in_turn(void **state)
+TEST(the_addresses_are_tried_in_turn, DISPATCH_FIXTURE)
 {
 	static const char *const want[] = {"h2:2", "h3:3", "h2:2"};
-	struct dispatch_fixture *f = *state;
 	size_t i;
 
 	f->view.role = CONSENSUS_IDLE;
@@ -38,10 +27,8 @@ static void the_addresses_are_tried_in_turn(void **state)
 }
 
 /* The catch-up with a large database outlasts the request's connection. */
-static void an_error_is_ignored_once_there_is_a_leader(void **state)
+TEST(an_error_is_ignored_once_there_is_a_leader, DISPATCH_FIXTURE)
 {
-	struct dispatch_fixture *f = *state;
-
 	f->view.role = CONSENSUS_IDLE;
 	f->node.join.timer.timer_cb(&f->node.join.timer);
 	f->joined_cb(f->joined_ctx, -EHOSTUNREACH);
@@ -57,9 +44,8 @@ static void join_with_result(struct dispatch_fixture *f, int error)
 	f->joined_cb(f->joined_ctx, error);
 }
 
-static void an_answer_is_reported_while_another_member_is_down(void **state)
+TEST(an_answer_is_reported_while_another_member_is_down, DISPATCH_FIXTURE)
 {
-	struct dispatch_fixture *f = *state;
 	struct problem problem;
 
 	thread_become_loop();
@@ -76,9 +62,9 @@ static void an_answer_is_reported_while_another_member_is_down(void **state)
 	assert_non_null(strstr(problem.detail, "no answer"));
 }
 
-static void only_a_node_without_a_cluster_is_uninitialised(void **state)
+TEST(only_a_node_without_a_cluster_is_uninitialised, DISPATCH_FIXTURE)
 {
-	struct node *node = &((struct dispatch_fixture *)*state)->node;
+	struct node *node = &f->node;
 	const char *join = node->join.addresses;
 
 	thread_become_loop();
@@ -98,7 +84,7 @@ static void only_a_node_without_a_cluster_is_uninitialised(void **state)
 	assert_false(join_is_uninitialised(&node->join));
 }
 
-static void the_own_address_is_skipped(void **state)
+TEST(the_own_address_is_skipped, DISPATCH_FIXTURE)
 {
 	static const struct {
 		const char *list;
@@ -114,7 +100,6 @@ static void the_own_address_is_skipped(void **state)
 	size_t i;
 	char *others;
 
-	(void)state;
 	for (i = 0; i < ARRAY_SIZE(all); i++) {
 		others = join_without_self(all[i].list, "h2:2");
 		if (all[i].others == NULL) {
@@ -126,10 +111,8 @@ static void the_own_address_is_skipped(void **state)
 	}
 }
 
-static void an_invitation_is_answered_when_it_is_durable(void **state)
+TEST(an_invitation_is_answered_when_it_is_durable, DISPATCH_FIXTURE)
 {
-	struct dispatch_fixture *f = *state;
-
 	thread_become_loop();
 	f->set_cluster_rv = -ENOSPC;
 	f->on.adopt_cb(&f->node, CLUSTER);
@@ -147,22 +130,4 @@ static void an_invitation_is_answered_when_it_is_durable(void **state)
 	assert_int_equal(f->node.datadir.cluster_id, CLUSTER);
 	f->on.adopt_cb(&f->node, CLUSTER); /* Adopted already. */
 	assert_int_equal(f->adoptions, 3);
-}
-
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, dispatch_fixture_set_up,         \
-					dispatch_fixture_tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(the_addresses_are_tried_in_turn),
-		TEST(an_error_is_ignored_once_there_is_a_leader),
-		TEST(an_answer_is_reported_while_another_member_is_down),
-		TEST(only_a_node_without_a_cluster_is_uninitialised),
-		TEST(the_own_address_is_skipped),
-		TEST(an_invitation_is_answered_when_it_is_durable),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,17 +1,9 @@
 /*
  * Tests how learners are added, promoted and replaced, against mocks.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
-
 #include "store/format/version.h"
 #include "tests/lib/fixtures/membership_fixture.h"
+#include "tests/lib/test.h"
 
 /* Makes the members from `first` to n learners. */
 static void list_learners(struct membership_fixture *f, unsigned first,
@@ -24,10 +16,9 @@ static void list_learners(struct membership_fixture *f, unsigned first,
 	}
 }
 
-static void a_learner_is_added_once_it_has_caught_up(void **state)
+TEST(a_learner_is_added_once_it_has_caught_up, MEMBERSHIP_FIXTURE)
 {
 	static struct requester a;
-	struct membership_fixture *f = *state;
 
 	assert_on_loop();
 	mock_submit(f, &a, WIRE_MEMBER_ADD_LEARNER, "h4:1");
@@ -42,10 +33,8 @@ static void a_learner_is_added_once_it_has_caught_up(void **state)
 	assert_int_equal(f->promoted, 0);
 }
 
-static void a_new_leader_leaves_a_learner_alone(void **state)
+TEST(a_new_leader_leaves_a_learner_alone, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
-
 	assert_on_loop();
 	list_learners(f, 4, 5);
 	mock_connect_peer(f, 5, false);
@@ -56,10 +45,8 @@ static void a_new_leader_leaves_a_learner_alone(void **state)
 	assert_false(uv_is_active((uv_handle_t *)&f->membership.timer));
 }
 
-static void a_member_cannot_be_added_in_another_role(void **state)
+TEST(a_member_cannot_be_added_in_another_role, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
-
 	assert_on_loop();
 	list_learners(f, 4, 4);
 	assert_int_equal(mock_result_of(f, WIRE_MEMBER_ADD, "h4:1"), -EEXIST);
@@ -69,10 +56,9 @@ static void a_member_cannot_be_added_in_another_role(void **state)
 			 -EEXIST);
 }
 
-static void a_wiped_learner_is_replaced_on_request(void **state)
+TEST(a_wiped_learner_is_replaced_on_request, MEMBERSHIP_FIXTURE)
 {
 	static struct requester a;
-	struct membership_fixture *f = *state;
 
 	assert_on_loop();
 	list_learners(f, 4, 4);
@@ -86,10 +72,9 @@ static void a_wiped_learner_is_replaced_on_request(void **state)
 	assert_true(mock_listed(5)->learner);
 }
 
-static void a_promotion_waits_for_the_learner(void **state)
+TEST(a_promotion_waits_for_the_learner, MEMBERSHIP_FIXTURE)
 {
 	static struct requester a;
-	struct membership_fixture *f = *state;
 
 	assert_on_loop();
 	list_learners(f, 4, 4);
@@ -115,10 +100,9 @@ static void a_promotion_waits_for_the_learner(void **state)
 }
 
 /* The new voter is needed for the commit, but its disk hangs. */
-static void a_promotion_that_is_not_committed_times_out(void **state)
+TEST(a_promotion_that_is_not_committed_times_out, MEMBERSHIP_FIXTURE)
 {
 	static struct requester a;
-	struct membership_fixture *f = *state;
 
 	assert_on_loop();
 	list_learners(f, 2, 2);
@@ -128,10 +112,9 @@ static void a_promotion_that_is_not_committed_times_out(void **state)
 	assert_int_equal(a.status, -ETIMEDOUT);
 }
 
-static void voters_and_members_have_separate_limits(void **state)
+TEST(voters_and_members_have_separate_limits, MEMBERSHIP_FIXTURE)
 {
 	static struct requester a;
-	struct membership_fixture *f = *state;
 
 	assert_on_loop();
 	list_learners(f, 4, CONSENSUS_MEMBERS_MAX);
@@ -146,29 +129,11 @@ static void voters_and_members_have_separate_limits(void **state)
 	assert_string_equal(f->invited, "h20:1");
 }
 
-static void the_first_cluster_version_has_no_learners(void **state)
+TEST(the_first_cluster_version_has_no_learners, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
-
 	assert_on_loop();
 	f->identity.cluster_version = CLUSTER_VERSION_FIRST;
 	assert_int_equal(mock_result_of(f, WIRE_MEMBER_ADD_LEARNER, "h4:1"),
 			 -EOPNOTSUPP);
 	assert_string_equal(f->invited, "");
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		MEMBERSHIP_TEST(a_learner_is_added_once_it_has_caught_up),
-		MEMBERSHIP_TEST(a_new_leader_leaves_a_learner_alone),
-		MEMBERSHIP_TEST(a_member_cannot_be_added_in_another_role),
-		MEMBERSHIP_TEST(a_wiped_learner_is_replaced_on_request),
-		MEMBERSHIP_TEST(a_promotion_waits_for_the_learner),
-		MEMBERSHIP_TEST(a_promotion_that_is_not_committed_times_out),
-		MEMBERSHIP_TEST(voters_and_members_have_separate_limits),
-		MEMBERSHIP_TEST(the_first_cluster_version_has_no_learners),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,23 +2,13 @@
  * Tests the requester side of membership changes: forwarding to the leader,
  * retries and timeouts. Raft, the peers and the clock are mocks.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
-
 #include "store/base/check.h"
 #include "tests/lib/fixtures/membership_fixture.h"
+#include "tests/lib/test.h"
 
 /* The request to the next leader is marked as a retry. */
-static void a_request_is_retried_with_a_new_leader(void **state)
+TEST(a_request_is_retried_with_a_new_leader, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	static struct requester a;
 
 	assert_on_loop();
@@ -42,10 +32,9 @@ static void a_request_is_retried_with_a_new_leader(void **state)
  * The next leader may not know the name yet and consider the member removed, or
  * another node may have the name or address by then.
  */
-static void a_retry_identifies_the_member_by_id(void **state)
+TEST(a_retry_identifies_the_member_by_id, MEMBERSHIP_FIXTURE)
 {
 	static const char *const texts[] = {"n3", "h3:1", "0000000000000003"};
-	struct membership_fixture *f = *state;
 	static struct requester requesters[ARRAY_SIZE(texts)];
 	unsigned i;
 
@@ -69,9 +58,8 @@ static void a_retry_identifies_the_member_by_id(void **state)
 }
 
 /* A member that has just joined may only be connected to the leader. */
-static void a_request_waits_for_unknown_names(void **state)
+TEST(a_request_waits_for_unknown_names, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	static struct requester a;
 
 	assert_on_loop();
@@ -95,7 +83,7 @@ static void a_request_waits_for_unknown_names(void **state)
 }
 
 /* This node appended the change, and the next leader has committed it. */
-static void a_change_started_locally_is_resent_as_a_retry(void **state)
+TEST(a_change_started_locally_is_resent_as_a_retry, MEMBERSHIP_FIXTURE)
 {
 	static const struct {
 		enum wire_member_op op;
@@ -104,7 +92,6 @@ static void a_change_started_locally_is_resent_as_a_retry(void **state)
 		{WIRE_MEMBER_ADD, "h9:1"},
 		{WIRE_MEMBER_REMOVE, "n3"},
 	};
-	struct membership_fixture *f = *state;
 	static struct requester requesters[ARRAY_SIZE(begun)];
 	unsigned i;
 
@@ -129,9 +116,8 @@ static void a_change_started_locally_is_resent_as_a_retry(void **state)
 }
 
 /* The operation never started, so "already done" must still be an error. */
-static void a_change_never_started_is_not_marked_as_a_retry(void **state)
+TEST(a_change_never_started_is_not_marked_as_a_retry, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	static struct requester a;
 
 	assert_on_loop();
@@ -144,9 +130,8 @@ static void a_change_never_started_is_not_marked_as_a_retry(void **state)
 }
 
 /* The leader reports success before this node's configuration changes. */
-static void success_waits_for_the_local_configuration(void **state)
+TEST(success_waits_for_the_local_configuration, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	static struct requester a;
 
 	assert_on_loop();
@@ -172,9 +157,8 @@ static void success_waits_for_the_local_configuration(void **state)
 }
 
 /* The result is -EROFS if it was never sent, otherwise -ETIMEDOUT. */
-static void a_request_times_out_without_a_leader(void **state)
+TEST(a_request_times_out_without_a_leader, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	static struct requester a;
 
 	assert_on_loop();
@@ -196,9 +180,8 @@ static void a_request_times_out_without_a_leader(void **state)
 }
 
 /* A non-member never learns the new leader. */
-static void retries_to_a_former_leader_time_out(void **state)
+TEST(retries_to_a_former_leader_time_out, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	static struct requester a;
 	unsigned i;
 
@@ -227,9 +210,8 @@ static void retries_to_a_former_leader_time_out(void **state)
 }
 
 /* Raft is suspended then, and answers from the leader are dropped. */
-static void timeouts_run_during_a_snapshot_installation(void **state)
+TEST(timeouts_run_during_a_snapshot_installation, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	struct consensus *consensus = f->consensus;
 	static struct requester a;
 	static struct requester b;
@@ -256,9 +238,8 @@ static void timeouts_run_during_a_snapshot_installation(void **state)
 	assert_true(f->sent.member.is_retry);
 }
 
-static void a_request_waits_for_a_snapshot_installation(void **state)
+TEST(a_request_waits_for_a_snapshot_installation, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
 	struct consensus *consensus = f->consensus;
 	static struct requester a;
 
@@ -275,10 +256,9 @@ static void a_request_waits_for_a_snapshot_installation(void **state)
 	assert_false(f->sent.member.is_retry);
 }
 
-static void requests_are_limited_cancelled_and_stopped(void **state)
+TEST(requests_are_limited_cancelled_and_stopped, MEMBERSHIP_FIXTURE)
 {
 	static struct requester requesters[MEMBERSHIP_REQUESTS_MAX + 1];
-	struct membership_fixture *f = *state;
 	unsigned i;
 
 	assert_on_loop();
@@ -301,24 +281,4 @@ static void requests_are_limited_cancelled_and_stopped(void **state)
 	assert_int_equal(requesters[0].status, -EROFS);
 	assert_int_equal(requesters[2].status, -ETIMEDOUT);
 	assert_int_equal(mock_result_of(f, WIRE_MEMBER_REMOVE, "n3"), -EROFS);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		MEMBERSHIP_TEST(a_request_is_retried_with_a_new_leader),
-		MEMBERSHIP_TEST(a_retry_identifies_the_member_by_id),
-		MEMBERSHIP_TEST(a_request_waits_for_unknown_names),
-		MEMBERSHIP_TEST(a_change_started_locally_is_resent_as_a_retry),
-		MEMBERSHIP_TEST(
-			a_change_never_started_is_not_marked_as_a_retry),
-		MEMBERSHIP_TEST(success_waits_for_the_local_configuration),
-		MEMBERSHIP_TEST(a_request_times_out_without_a_leader),
-		MEMBERSHIP_TEST(retries_to_a_former_leader_time_out),
-		MEMBERSHIP_TEST(timeouts_run_during_a_snapshot_installation),
-		MEMBERSHIP_TEST(a_request_waits_for_a_snapshot_installation),
-		MEMBERSHIP_TEST(requests_are_limited_cancelled_and_stopped),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,17 +1,9 @@
 /*
  * Tests how the leader raises the cluster version, against mocks.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
-
 #include "store/format/version.h"
 #include "tests/lib/fixtures/membership_fixture.h"
+#include "tests/lib/test.h"
 
 static void request_upgrade(struct membership_fixture *f,
 			    struct requester *a) ON_LOOP
@@ -20,10 +12,9 @@ static void request_upgrade(struct membership_fixture *f,
 	mock_submit(f, a, WIRE_MEMBER_UPGRADE, "2");
 }
 
-static void an_upgrade_excludes_other_changes_until_it_is_applied(void **state)
+TEST(an_upgrade_excludes_other_changes_until_it_is_applied, MEMBERSHIP_FIXTURE)
 {
 	static struct requester a;
-	struct membership_fixture *f = *state;
 
 	assert_on_loop();
 	request_upgrade(f, &a);
@@ -35,20 +26,17 @@ static void an_upgrade_excludes_other_changes_until_it_is_applied(void **state)
 	assert_int_equal(a.status, 0);
 }
 
-static void a_finished_upgrade_succeeds_again_without_all_members(void **state)
+TEST(a_finished_upgrade_succeeds_again_without_all_members, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
-
 	assert_on_loop();
 	mock_connect_peer(f, 3, false);
 	assert_int_equal(mock_result_of(f, WIRE_MEMBER_UPGRADE, "2"), 0);
 	assert_int_equal(f->raised, 0);
 }
 
-static void an_old_standby_prevents_an_upgrade(void **state)
+TEST(an_old_standby_prevents_an_upgrade, MEMBERSHIP_FIXTURE)
 {
 	static struct requester a;
-	struct membership_fixture *f = *state;
 
 	assert_on_loop();
 	mock_listed(3)->voter = false;
@@ -61,10 +49,8 @@ static void an_old_standby_prevents_an_upgrade(void **state)
 
 /* A later release asks for its version. Raising part of the way is final too.
  */
-static void an_upgrade_does_not_settle_for_a_lower_version(void **state)
+TEST(an_upgrade_does_not_settle_for_a_lower_version, MEMBERSHIP_FIXTURE)
 {
-	struct membership_fixture *f = *state;
-
 	assert_on_loop();
 	f->identity.cluster_version = CLUSTER_VERSION_FIRST;
 	assert_int_equal(mock_result_of(f, WIRE_MEMBER_UPGRADE, "1000"),
@@ -72,10 +58,9 @@ static void an_upgrade_does_not_settle_for_a_lower_version(void **state)
 	assert_int_equal(f->raised, 0);
 }
 
-static void a_member_that_is_down_prevents_an_upgrade(void **state)
+TEST(a_member_that_is_down_prevents_an_upgrade, MEMBERSHIP_FIXTURE)
 {
 	static struct requester a;
-	struct membership_fixture *f = *state;
 
 	assert_on_loop();
 	mock_connect_peer(f, 3, false);
@@ -85,10 +70,9 @@ static void a_member_that_is_down_prevents_an_upgrade(void **state)
 	assert_int_equal(f->raised, 0);
 }
 
-static void an_upgrade_waits_for_an_uncommitted_change(void **state)
+TEST(an_upgrade_waits_for_an_uncommitted_change, MEMBERSHIP_FIXTURE)
 {
 	static struct requester a;
-	struct membership_fixture *f = *state;
 
 	assert_on_loop();
 	f->view.changing = true;
@@ -99,10 +83,9 @@ static void an_upgrade_waits_for_an_uncommitted_change(void **state)
 }
 
 /* The previous leader has raised the version, and this one applies it late. */
-static void an_old_node_is_not_added_behind_an_unapplied_upgrade(void **state)
+TEST(an_old_node_is_not_added_behind_an_unapplied_upgrade, MEMBERSHIP_FIXTURE)
 {
 	static struct requester a;
-	struct membership_fixture *f = *state;
 
 	assert_on_loop();
 	f->identity.cluster_version = CLUSTER_VERSION_FIRST;
@@ -119,10 +102,9 @@ static void an_old_node_is_not_added_behind_an_unapplied_upgrade(void **state)
 	assert_int_equal(f->added, 0);
 }
 
-static void a_released_leader_counts_as_an_old_member(void **state)
+TEST(a_released_leader_counts_as_an_old_member, MEMBERSHIP_FIXTURE)
 {
 	static struct requester a;
-	struct membership_fixture *f = *state;
 
 	assert_on_loop();
 	mock_lead(f, false);
@@ -130,23 +112,4 @@ static void a_released_leader_counts_as_an_old_member(void **state)
 	f->sent.member.error = EINVAL;
 	membership_on_answer(&f->membership, &f->sent.member);
 	assert_int_equal(a.status, -EPROTONOSUPPORT);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		MEMBERSHIP_TEST(
-			an_upgrade_excludes_other_changes_until_it_is_applied),
-		MEMBERSHIP_TEST(
-			a_finished_upgrade_succeeds_again_without_all_members),
-		MEMBERSHIP_TEST(an_old_standby_prevents_an_upgrade),
-		MEMBERSHIP_TEST(an_upgrade_does_not_settle_for_a_lower_version),
-		MEMBERSHIP_TEST(a_member_that_is_down_prevents_an_upgrade),
-		MEMBERSHIP_TEST(an_upgrade_waits_for_an_uncommitted_change),
-		MEMBERSHIP_TEST(
-			an_old_node_is_not_added_behind_an_unapplied_upgrade),
-		MEMBERSHIP_TEST(a_released_leader_counts_as_an_old_member),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,18 +1,11 @@
 /*
  * Tests the parsing and classification of HOST:PORT addresses.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "cluster/net/address.h"
 #include "store/base/check.h"
+#include "tests/lib/test.h"
 
-static void addresses_are_split(void **state)
+TEST(addresses_are_split)
 {
 	static const char *const bad[] = {
 		"",      "host",   ":1",   "host:",   "host:0", "host:65536",
@@ -22,7 +15,6 @@ static void addresses_are_split(void **state)
 	char port[ADDRESS_PORT_MAX];
 	size_t i;
 
-	(void)state;
 	assert_int_equal(address_split("[fe80::1]:8740", host, port), 0);
 	assert_string_equal(host, "fe80::1");
 	assert_string_equal(port, "8740");
@@ -33,9 +25,8 @@ static void addresses_are_split(void **state)
 	}
 }
 
-static void wildcards_are_recognised(void **state)
+TEST(wildcards_are_recognised)
 {
-	(void)state;
 	assert_true(address_is_wildcard("0.0.0.0:8740"));
 	assert_true(address_is_wildcard("[::]:8740"));
 	assert_true(address_is_wildcard("[0::0]:8740"));
@@ -44,9 +35,8 @@ static void wildcards_are_recognised(void **state)
 	assert_false(address_is_wildcard("n1:8740"));
 }
 
-static void loopback_is_recognised(void **state)
+TEST(loopback_is_recognised)
 {
-	(void)state;
 	assert_true(address_is_loopback("127.0.0.1:8740"));
 	assert_true(address_is_loopback("127.8.0.1:8740"));
 	assert_true(address_is_loopback("[::1]:8740"));
@@ -60,7 +50,7 @@ static void loopback_is_recognised(void **state)
 	assert_false(address_is_loopback("127.0.0.1"));
 }
 
-static void resolved_addresses_are_classified(void **state)
+TEST(resolved_addresses_are_classified)
 {
 	static const struct {
 		const char *text;
@@ -81,7 +71,6 @@ static void resolved_addresses_are_classified(void **state)
 	struct sockaddr_storage storage;
 	const struct sockaddr *address = (struct sockaddr *)&storage;
 
-	(void)state;
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
 		assert_true(address_parse(cases[i].text, &storage));
 		assert_int_equal(address_resolved_is_loopback(address),
@@ -91,16 +80,4 @@ static void resolved_addresses_are_classified(void **state)
 	}
 	assert_false(address_parse("localhost:1", &storage));
 	assert_false(address_parse("10.0.0.1", &storage));
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(addresses_are_split),
-		cmocka_unit_test(wildcards_are_recognised),
-		cmocka_unit_test(loopback_is_recognised),
-		cmocka_unit_test(resolved_addresses_are_classified),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,28 +2,17 @@
  * Tests dialling, name lookup and framing, with both ends of a connection
  * on loopback in one loop.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/socket.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include "cluster/net/connection.h"
 #include "store/base/check.h"
 #include "tests/lib/fakes/names_fake.h"
 #include "tests/lib/fixtures/connection_fixture.h"
 #include "tests/lib/fixtures/loopback.h"
+#include "tests/lib/test.h"
 
-static void both_ends_exchange_messages(void **state)
+TEST(both_ends_exchange_messages, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
 	struct wire_message m = {.type = WIRE_PING};
 	unsigned i;
 
@@ -44,7 +33,7 @@ static void both_ends_exchange_messages(void **state)
 }
 
 /* Without a token any caller gets this far, and could waste memory. */
-static void only_a_peer_may_send_large_frames(void **state)
+TEST(only_a_peer_may_send_large_frames, CONNECTION_FIXTURE)
 {
 	static const uint8_t data[5000];
 	const struct wire_message m = {
@@ -52,7 +41,6 @@ static void only_a_peer_may_send_large_frames(void **state)
 		.data = data,
 		.data_len = sizeof(data),
 	};
-	struct connection_fixture *f = *state;
 
 	thread_become_loop();
 	connection_fixture_dial(f);
@@ -68,10 +56,8 @@ static void only_a_peer_may_send_large_frames(void **state)
 	assert_int_equal(f->accepting.messages, 1);
 }
 
-static void a_refusal_carries_its_errno(void **state)
+TEST(a_refusal_carries_its_errno, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	f->accepting.refuse = ENOTEMPTY;
 	connection_fixture_dial(f);
@@ -79,9 +65,8 @@ static void a_refusal_carries_its_errno(void **state)
 	assert_int_equal(f->dialling.ended, ENOTEMPTY);
 }
 
-static void a_closed_port_gives_econnrefused(void **state)
+TEST(a_closed_port_gives_econnrefused, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
 	char address[LOOPBACK_MAX];
 	int fd = loopback_hold(address); /* It does not listen. */
 
@@ -93,10 +78,8 @@ static void a_closed_port_gives_econnrefused(void **state)
 	(void)close(fd);
 }
 
-static void a_malformed_address_gives_einval(void **state)
+TEST(a_malformed_address_gives_einval, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	f->dialling.connection =
 		connection_dial(&f->dialling.config, "127.0.0.1", WIRE_PEER);
@@ -119,11 +102,10 @@ static void dial_several(struct connection_fixture *f,
 }
 
 /* For example IPv6 and IPv4, of which only one has a listener. */
-static void all_addresses_of_a_name_are_tried(void **state)
+TEST(all_addresses_of_a_name_are_tried, CONNECTION_FIXTURE)
 {
 	static const char *const addresses[] = {"127.0.0.4", "127.0.0.2",
 						"127.0.0.1", "127.0.0.4"};
-	struct connection_fixture *f = *state;
 
 	thread_become_loop();
 	dial_several(f, addresses, 4);
@@ -131,10 +113,9 @@ static void all_addresses_of_a_name_are_tried(void **state)
 	assert_int_equal(f->dialling.ended, NOT_YET);
 }
 
-static void dialling_fails_when_every_address_fails(void **state)
+TEST(dialling_fails_when_every_address_fails, CONNECTION_FIXTURE)
 {
 	static const char *const addresses[] = {"127.0.0.4", "127.0.0.2"};
-	struct connection_fixture *f = *state;
 
 	thread_become_loop();
 	dial_several(f, addresses, 2);
@@ -142,19 +123,16 @@ static void dialling_fails_when_every_address_fails(void **state)
 	assert_int_equal(f->dialling.ended, -ECONNREFUSED);
 }
 
-static void a_failed_lookup_has_its_own_error(void **state)
+TEST(a_failed_lookup_has_its_own_error, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	dial_several(f, NULL, 0);
 	connection_fixture_until_ended(f, &f->dialling);
 	assert_int_equal(f->dialling.ended, -CONNECTION_LOOKUP_FAILED);
 }
 
-static void the_fallback_replaces_a_failed_lookup(void **state)
+TEST(the_fallback_replaces_a_failed_lookup, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
 	struct sockaddr_storage fallback;
 
 	thread_become_loop();
@@ -165,9 +143,8 @@ static void the_fallback_replaces_a_failed_lookup(void **state)
 }
 
 /* It lives until the lookup ends, and its timer would dial the fallback. */
-static void closing_during_a_lookup_stops_the_timer(void **state)
+TEST(closing_during_a_lookup_stops_the_timer, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
 	struct connection *c;
 
 	thread_become_loop();
@@ -179,10 +156,8 @@ static void closing_during_a_lookup_stops_the_timer(void **state)
 	assert_false(uv_is_active((uv_handle_t *)&c->timer));
 }
 
-static void a_numeric_address_is_not_looked_up(void **state)
+TEST(a_numeric_address_is_not_looked_up, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	connection_fixture_dial(f);
 	assert_false(f->dialling.connection->looking_up);
@@ -217,10 +192,9 @@ static void open_full_listener(const struct connection_fixture *f, int fds[4])
 	}
 }
 
-static void an_address_that_does_not_answer_costs_a_second(void **state)
+TEST(an_address_that_does_not_answer_costs_a_second, CONNECTION_FIXTURE)
 {
 	static const char *const addresses[] = {"127.0.0.3", "127.0.0.1"};
-	struct connection_fixture *f = *state;
 	uint64_t began_ms;
 	int fds[4];
 	int i;
@@ -237,10 +211,8 @@ static void an_address_that_does_not_answer_costs_a_second(void **state)
 	}
 }
 
-static void a_remote_close_is_reported(void **state)
+TEST(a_remote_close_is_reported, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	connection_fixture_dial(f);
 	connection_fixture_until_up(f);
@@ -248,25 +220,4 @@ static void a_remote_close_is_reported(void **state)
 	f->dialling.connection = NULL;
 	connection_fixture_until_ended(f, &f->accepting);
 	assert_true(f->accepting.ended <= 0);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		CONNECTION_TEST(both_ends_exchange_messages),
-		CONNECTION_TEST(only_a_peer_may_send_large_frames),
-		CONNECTION_TEST(a_refusal_carries_its_errno),
-		CONNECTION_TEST(a_closed_port_gives_econnrefused),
-		CONNECTION_TEST(a_malformed_address_gives_einval),
-		CONNECTION_TEST(all_addresses_of_a_name_are_tried),
-		CONNECTION_TEST(dialling_fails_when_every_address_fails),
-		CONNECTION_TEST(a_failed_lookup_has_its_own_error),
-		CONNECTION_TEST(the_fallback_replaces_a_failed_lookup),
-		CONNECTION_TEST(closing_during_a_lookup_stops_the_timer),
-		CONNECTION_TEST(a_numeric_address_is_not_looked_up),
-		CONNECTION_TEST(an_address_that_does_not_answer_costs_a_second),
-		CONNECTION_TEST(a_remote_close_is_reported),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,22 +1,12 @@
 /* Tests loading credentials: which files are refused, and with what message. */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <time.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include "cluster/net/credentials.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/certificates.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 enum { DAY_S = 86400 };
 
@@ -61,6 +51,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+
 static int load(struct fixture *f)
 {
 	credentials_fini(&f->loaded);
@@ -75,10 +67,8 @@ static void assert_refused(struct fixture *f, const char *text)
 	assert_false(credentials_exist(&f->loaded));
 }
 
-static void the_expiry_dates_are_known(void **state)
+TEST(the_expiry_dates_are_known, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_int_equal(load(f), 0);
 	assert_in_range(f->loaded.verdict.cert_expiry_s - time(NULL), DAY_S / 2,
 			DAY_S);
@@ -86,10 +76,8 @@ static void the_expiry_dates_are_known(void **state)
 			2 * DAY_S);
 }
 
-static void the_accepted_token_may_be_absent_or_empty(void **state)
+TEST(the_accepted_token_may_be_absent_or_empty, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_int_equal(load(f), 0);
 	assert_int_equal(f->loaded.n_tokens, 1);
 	write_text("accepted", "w", "");
@@ -105,9 +93,8 @@ static void the_accepted_token_may_be_absent_or_empty(void **state)
 }
 
 /* Releases before 0.5.0 know only those, and see only the first two. */
-static void the_tokens_come_first_as_they_were_given(void **state)
+TEST(the_tokens_come_first_as_they_were_given, FIXTURE)
 {
-	struct fixture *f = *state;
 	const struct credentials *c = &f->loaded;
 	char clean[TOKEN_FINGERPRINT];
 
@@ -125,10 +112,8 @@ static void the_tokens_come_first_as_they_were_given(void **state)
 	assert_string_not_equal(c->fingerprints[1], clean);
 }
 
-static void the_files_must_go_together(void **state)
+TEST(the_files_must_go_together, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->source.paths[CREDENTIALS_CA] = "";
 	assert_refused(f, "together");
 	f->source.token.len = TOKEN_MIN;
@@ -138,10 +123,8 @@ static void the_files_must_go_together(void **state)
 	assert_refused(f, "requires a cluster token");
 }
 
-static void the_key_must_be_private_and_match(void **state)
+TEST(the_key_must_be_private_and_match, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->source.paths[CREDENTIALS_KEY] = "ca.key";
 	assert_refused(f, "does not match the certificate");
 	f->source.paths[CREDENTIALS_KEY] = "n1.crt";
@@ -150,10 +133,8 @@ static void the_key_must_be_private_and_match(void **state)
 	assert_refused(f, "chmod 600");
 }
 
-static void a_half_written_ca_file_is_refused(void **state)
+TEST(a_half_written_ca_file_is_refused, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	write_text("ca.crt", "a", "-----BEGIN CERTIFICATE-----\nMIIB\n");
 	assert_refused(f, "ca.crt: expected whole certificates");
 	write_text("ca.crt", "w", "text\n");
@@ -162,20 +143,4 @@ static void a_half_written_ca_file_is_refused(void **state)
 	assert_refused(f, "empty");
 	CHECK(truncate("ca.crt", 1 << 20) == 0);
 	assert_refused(f, "larger");
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(the_expiry_dates_are_known),
-		TEST(the_accepted_token_may_be_absent_or_empty),
-		TEST(the_tokens_come_first_as_they_were_given),
-		TEST(the_files_must_go_together),
-		TEST(the_key_must_be_private_and_match),
-		TEST(a_half_written_ca_file_is_refused),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

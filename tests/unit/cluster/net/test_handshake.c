@@ -2,19 +2,8 @@
  * Tests whom the handshake accepts and what it logs: versions, tokens,
  * certificates, and release 0.1.0.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/socket.h>
 #include <time.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include <openssl/ssl.h>
 
@@ -24,6 +13,7 @@
 #include "tests/lib/fixtures/certificates.h"
 #include "tests/lib/fixtures/connection_fixture.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 #define OURS  "a secret of theirs"
 #define OTHER "a secret of others"
@@ -32,24 +22,14 @@ enum { DAY_S = 86400 };
 
 static char dir[TEMPDIR_MAX]; /* Holds the certificates. */
 
-static int write_certificates(void **state)
+static void write_certificates(void)
 {
-	(void)state;
-	tempdir_create(dir);
 	certificates_write(dir, "ca", NULL, DAY_S);
 	certificates_write(dir, "n1", "ca", DAY_S);
 	certificates_write(dir, "n2", "ca", DAY_S);
 	certificates_write(dir, "expired", "ca", -60);
 	certificates_write(dir, "other-ca", NULL, DAY_S);
 	certificates_write(dir, "stranger", "other-ca", DAY_S);
-	return 0;
-}
-
-static int remove_certificates(void **state)
-{
-	(void)state;
-	tempdir_remove(dir);
-	return 0;
 }
 
 /* Replaces all credentials of an end with a certificate. */
@@ -110,10 +90,8 @@ static void assert_rejected(struct connection_fixture *f,
 
 /* ---- Versions --------------------------------------------------------- */
 
-static void both_ends_learn_the_other_program(void **state)
+TEST(both_ends_learn_the_other_program, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	f->accepting.identity.cluster_version = CLUSTER_VERSION_NEWEST;
 	connection_fixture_dial(f);
@@ -137,28 +115,22 @@ static void assert_both_refuse(struct connection_fixture *f, int error) ON_LOOP
 	assert_int_equal(f->dialling.ups + f->accepting.ups, 0);
 }
 
-static void a_newer_cluster_refuses_a_dialler(void **state)
+TEST(a_newer_cluster_refuses_a_dialler, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	f->accepting.identity.cluster_version = CLUSTER_VERSION_NEWEST + 1;
 	assert_both_refuse(f, CONNECTION_TOO_OLD);
 }
 
-static void a_newer_cluster_refuses_an_acceptor(void **state)
+TEST(a_newer_cluster_refuses_an_acceptor, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	f->dialling.identity.cluster_version = CLUSTER_VERSION_NEWEST + 1;
 	assert_both_refuse(f, CONNECTION_TOO_OLD);
 }
 
-static void a_rising_version_ends_an_older_connection(void **state)
+TEST(a_rising_version_ends_an_older_connection, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	connection_fixture_dial(f);
 	connection_fixture_until_up(f);
@@ -174,9 +146,8 @@ static void a_rising_version_ends_an_older_connection(void **state)
 
 /* ---- Tokens ----------------------------------------------------------- */
 
-static void frames_of_any_size_pass_through_tls(void **state)
+TEST(frames_of_any_size_pass_through_tls, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
 	static const uint8_t data[WIRE_BODY_MAX];
 	struct wire_message m = {.type = WIRE_FORWARD, .data = data};
 	size_t bytes = 0;
@@ -196,20 +167,16 @@ static void frames_of_any_size_pass_through_tls(void **state)
 	}
 }
 
-static void a_final_cr_does_not_matter(void **state)
+TEST(a_final_cr_does_not_matter, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	add_token(&f->dialling, OURS "\r");
 	add_token(&f->accepting, OURS);
 	assert_connects(f, HANDSHAKE_TOKEN);
 }
 
-static void one_common_token_suffices(void **state)
+TEST(one_common_token_suffices, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	add_token(&f->dialling, OTHER);
 	add_token(&f->dialling, OURS);
@@ -218,10 +185,8 @@ static void one_common_token_suffices(void **state)
 	assert_connects(f, HANDSHAKE_TOKEN);
 }
 
-static void the_last_of_four_tokens_suffices(void **state)
+TEST(the_last_of_four_tokens_suffices, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	add_token(&f->dialling, OTHER " ");
 	add_token(&f->dialling, OURS " ");
@@ -231,39 +196,31 @@ static void the_last_of_four_tokens_suffices(void **state)
 	assert_connects(f, HANDSHAKE_TOKEN);
 }
 
-static void a_wrong_token_is_refused(void **state)
+TEST(a_wrong_token_is_refused, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	add_token(&f->dialling, OURS);
 	add_token(&f->accepting, OTHER);
 	assert_rejected(f, "the tokens do not match");
 }
 
-static void a_dialler_without_credentials_is_refused(void **state)
+TEST(a_dialler_without_credentials_is_refused, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	add_token(&f->accepting, OURS);
 	assert_rejected(f, "that node has no token");
 	assert_true(connection_fixture_has_logged(f, "this node has no token"));
 }
 
-static void an_acceptor_without_credentials_is_refused(void **state)
+TEST(an_acceptor_without_credentials_is_refused, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	add_token(&f->dialling, OURS);
 	assert_rejected(f, "that node has no token");
 }
 
-static void a_token_covers_the_hellos(void **state)
+TEST(a_token_covers_the_hellos, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	add_token(&f->dialling, OURS);
 	add_token(&f->accepting, OURS);
@@ -271,10 +228,8 @@ static void a_token_covers_the_hellos(void **state)
 	assert_rejected(f, "the tokens do not match");
 }
 
-static void a_dropped_token_ends_its_connection(void **state)
+TEST(a_dropped_token_ends_its_connection, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	add_token(&f->dialling, OURS);
 	add_token(&f->accepting, OTHER);
@@ -292,20 +247,16 @@ static void a_dropped_token_ends_its_connection(void **state)
 
 /* ---- Certificates ----------------------------------------------------- */
 
-static void certificates_of_one_ca_connect(void **state)
+TEST(certificates_of_one_ca_connect, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	set_certificate(&f->dialling, "n1", "ca");
 	set_certificate(&f->accepting, "n2", "ca");
 	assert_connects(f, HANDSHAKE_CERTIFICATE);
 }
 
-static void a_dialler_of_another_ca_is_refused(void **state)
+TEST(a_dialler_of_another_ca_is_refused, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	set_certificate(&f->dialling, "stranger", "ca");
 	set_certificate(&f->accepting, "n2", "ca");
@@ -313,40 +264,32 @@ static void a_dialler_of_another_ca_is_refused(void **state)
 	assert_true(connection_fixture_has_logged(f, "this one: unknown CA"));
 }
 
-static void an_acceptor_of_another_ca_is_refused(void **state)
+TEST(an_acceptor_of_another_ca_is_refused, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	set_certificate(&f->dialling, "n1", "ca");
 	set_certificate(&f->accepting, "stranger", "ca");
 	assert_rejected(f, "unable to get local issuer");
 }
 
-static void an_expired_certificate_is_refused(void **state)
+TEST(an_expired_certificate_is_refused, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	set_certificate(&f->dialling, "expired", "ca");
 	set_certificate(&f->accepting, "n2", "ca");
 	assert_rejected(f, "certificate has expired");
 }
 
-static void a_token_is_no_certificate(void **state)
+TEST(a_token_is_no_certificate, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	set_certificate(&f->dialling, "n1", "ca");
 	add_token(&f->accepting, OURS);
 	assert_rejected(f, "only a token");
 }
 
-static void the_certificate_suffices_if_the_tokens_differ(void **state)
+TEST(the_certificate_suffices_if_the_tokens_differ, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	set_certificate(&f->dialling, "n1", "ca");
 	set_certificate(&f->accepting, "n2", "ca");
@@ -355,10 +298,8 @@ static void the_certificate_suffices_if_the_tokens_differ(void **state)
 	assert_connects(f, HANDSHAKE_CERTIFICATE);
 }
 
-static void the_token_suffices_if_the_cas_differ(void **state)
+TEST(the_token_suffices_if_the_cas_differ, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	set_certificate(&f->dialling, "n1", "ca");
 	set_certificate(&f->accepting, "stranger", "other-ca");
@@ -367,10 +308,8 @@ static void the_token_suffices_if_the_cas_differ(void **state)
 	assert_connects(f, HANDSHAKE_TOKEN);
 }
 
-static void certificates_cover_the_hellos(void **state)
+TEST(certificates_cover_the_hellos, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	set_certificate(&f->dialling, "n1", "ca");
 	set_certificate(&f->accepting, "n2", "ca");
@@ -378,10 +317,8 @@ static void certificates_cover_the_hellos(void **state)
 	assert_rejected(f, "the handshake was altered");
 }
 
-static void a_dropped_ca_ends_its_connection(void **state)
+TEST(a_dropped_ca_ends_its_connection, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	set_certificate(&f->dialling, "n1", "ca");
 	set_certificate(&f->accepting, "n2", "ca");
@@ -395,9 +332,8 @@ static void a_dropped_ca_ends_its_connection(void **state)
 	assert_int_equal(f->dialling.ended, EKEYREJECTED);
 }
 
-static void a_certificate_that_expires_ends_its_connection(void **state)
+TEST(a_certificate_that_expires_ends_its_connection, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
 	struct connection *c;
 
 	thread_become_loop();
@@ -418,9 +354,8 @@ static void a_certificate_that_expires_ends_its_connection(void **state)
 	assert_true(connection_fixture_has_logged(f, "has expired"));
 }
 
-static void plain_text_behind_the_offer_is_refused(void **state)
+TEST(plain_text_behind_the_offer_is_refused, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
 	const struct wire_message frames[] = {
 		{.type = WIRE_HELLO,
 		 .hello = {WIRE_VERSION, WIRE_PEER, 77, 1, "OFFER", "", ""}},
@@ -451,10 +386,8 @@ static void plain_text_behind_the_offer_is_refused(void **state)
 
 /* ---- Release 0.1.0 ---------------------------------------------------- */
 
-static void the_release_connects_in_plain_text(void **state)
+TEST(the_release_connects_in_plain_text, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	f->unmarked = true;
 	add_token(&f->dialling, OURS);
@@ -464,10 +397,8 @@ static void the_release_connects_in_plain_text(void **state)
 	assert_int_equal(f->dialling.connection->newest_version, 1);
 }
 
-static void the_dialler_drops_its_final_cr(void **state)
+TEST(the_dialler_drops_its_final_cr, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	f->unmarked = true;
 	add_token(&f->dialling, OURS "\r");
@@ -477,10 +408,8 @@ static void the_dialler_drops_its_final_cr(void **state)
 }
 
 /* An older dialler accepts only the form that the acceptor's file has. */
-static void the_acceptor_keeps_its_final_cr(void **state)
+TEST(the_acceptor_keeps_its_final_cr, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	f->unmarked = true;
 	add_token(&f->dialling, OURS);
@@ -489,10 +418,8 @@ static void the_acceptor_keeps_its_final_cr(void **state)
 	assert_false(f->accepting.connection->handshake.toggles_cr);
 }
 
-static void the_release_needs_the_right_token(void **state)
+TEST(the_release_needs_the_right_token, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	f->unmarked = true;
 	add_token(&f->dialling, OURS);
@@ -500,20 +427,16 @@ static void the_release_needs_the_right_token(void **state)
 	assert_rejected(f, "the tokens do not match");
 }
 
-static void the_release_cannot_pass_a_certificate(void **state)
+TEST(the_release_cannot_pass_a_certificate, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	f->unmarked = true;
 	set_certificate(&f->accepting, "n2", "ca");
 	assert_rejected(f, "cannot use certificates");
 }
 
-static void an_upgraded_cluster_refuses_the_release(void **state)
+TEST(an_upgraded_cluster_refuses_the_release, CONNECTION_FIXTURE)
 {
-	struct connection_fixture *f = *state;
-
 	thread_become_loop();
 	f->unmarked = true;
 	add_token(&f->dialling, OURS);
@@ -526,41 +449,13 @@ static void an_upgraded_cluster_refuses_the_release(void **state)
 		connection_fixture_has_logged(f, "0.1.0, which is too old"));
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
-	const struct CMUnitTest tests[] = {
-		CONNECTION_TEST(both_ends_learn_the_other_program),
-		CONNECTION_TEST(a_newer_cluster_refuses_a_dialler),
-		CONNECTION_TEST(a_newer_cluster_refuses_an_acceptor),
-		CONNECTION_TEST(a_rising_version_ends_an_older_connection),
-		CONNECTION_TEST(frames_of_any_size_pass_through_tls),
-		CONNECTION_TEST(a_final_cr_does_not_matter),
-		CONNECTION_TEST(one_common_token_suffices),
-		CONNECTION_TEST(the_last_of_four_tokens_suffices),
-		CONNECTION_TEST(a_wrong_token_is_refused),
-		CONNECTION_TEST(a_dialler_without_credentials_is_refused),
-		CONNECTION_TEST(an_acceptor_without_credentials_is_refused),
-		CONNECTION_TEST(a_token_covers_the_hellos),
-		CONNECTION_TEST(a_dropped_token_ends_its_connection),
-		CONNECTION_TEST(certificates_of_one_ca_connect),
-		CONNECTION_TEST(a_dialler_of_another_ca_is_refused),
-		CONNECTION_TEST(an_acceptor_of_another_ca_is_refused),
-		CONNECTION_TEST(an_expired_certificate_is_refused),
-		CONNECTION_TEST(a_token_is_no_certificate),
-		CONNECTION_TEST(the_certificate_suffices_if_the_tokens_differ),
-		CONNECTION_TEST(the_token_suffices_if_the_cas_differ),
-		CONNECTION_TEST(certificates_cover_the_hellos),
-		CONNECTION_TEST(a_dropped_ca_ends_its_connection),
-		CONNECTION_TEST(a_certificate_that_expires_ends_its_connection),
-		CONNECTION_TEST(plain_text_behind_the_offer_is_refused),
-		CONNECTION_TEST(the_release_connects_in_plain_text),
-		CONNECTION_TEST(the_dialler_drops_its_final_cr),
-		CONNECTION_TEST(the_acceptor_keeps_its_final_cr),
-		CONNECTION_TEST(the_release_needs_the_right_token),
-		CONNECTION_TEST(the_release_cannot_pass_a_certificate),
-		CONNECTION_TEST(an_upgraded_cluster_refuses_the_release),
-	};
+	int status;
 
-	return cmocka_run_group_tests(tests, write_certificates,
-				      remove_certificates);
+	tempdir_create(dir);
+	write_certificates();
+	status = test_main(argc, argv);
+	tempdir_remove(dir);
+	return status;
 }

@@ -1,17 +1,8 @@
 /*
  * Tests invitations into a cluster and client requests (cluster/net/peer.c).
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
-#include <unistd.h>
-
 #include "tests/lib/fixtures/peer_fixture.h"
+#include "tests/lib/test.h"
 
 static void invited_cb(void *ctx, int error, const struct wire_hello *hello)
 {
@@ -58,10 +49,8 @@ static int invite(struct peer_fixture *f, const char *address) ON_LOOP
 	return await_answer(f, &f->a);
 }
 
-static void an_uninitialised_node_adopts_the_cluster(void **state)
+TEST(an_uninitialised_node_adopts_the_cluster, PEER_FIXTURE)
 {
-	struct peer_fixture *f = *state;
-
 	thread_become_loop();
 	f->b.identity.cluster_id = 0;
 	assert_int_equal(invite(f, f->b.identity.address), 0);
@@ -70,11 +59,10 @@ static void an_uninitialised_node_adopts_the_cluster(void **state)
 	assert_non_null(peer_fixture_connection(&f->b, 1));
 }
 
-static void a_failed_invitation_reports_its_cause(void **state)
+TEST(a_failed_invitation_reports_its_cause, PEER_FIXTURE)
 {
 	static const struct credentials token = {.tokens = {{.len = 20}},
 						 .n_tokens = 1};
-	struct peer_fixture *f = *state;
 
 	thread_become_loop();
 	assert_int_equal(invite(f, f->refusing), -ECONNREFUSED);
@@ -88,10 +76,8 @@ static void a_failed_invitation_reports_its_cause(void **state)
 }
 
 /* Both inviters authenticate before the first cluster id is saved. */
-static void only_one_of_two_inviting_clusters_is_adopted(void **state)
+TEST(only_one_of_two_inviting_clusters_is_adopted, PEER_FIXTURE)
 {
-	struct peer_fixture *f = *state;
-
 	thread_become_loop();
 	f->b.identity.cluster_id = 0;
 	f->b.mute = true;
@@ -114,10 +100,8 @@ static void only_one_of_two_inviting_clusters_is_adopted(void **state)
 }
 
 /* The node adopts a cluster between another inviter's HELLO and AUTH. */
-static void adoption_during_the_handshake_refuses_the_inviter(void **state)
+TEST(adoption_during_the_handshake_refuses_the_inviter, PEER_FIXTURE)
 {
-	struct peer_fixture *f = *state;
-
 	thread_become_loop();
 	f->b.identity.cluster_id = 0;
 	f->c.identity.cluster_id = CLUSTER + 1;
@@ -129,10 +113,8 @@ static void adoption_during_the_handshake_refuses_the_inviter(void **state)
 }
 
 /* The node learns of its removal between HELLO and AUTH. */
-static void removal_during_the_handshake_refuses_the_inviter(void **state)
+TEST(removal_during_the_handshake_refuses_the_inviter, PEER_FIXTURE)
 {
-	struct peer_fixture *f = *state;
-
 	thread_become_loop();
 	f->b.identity.cluster_id = 0;
 	begin_to_invite(f, &f->a);
@@ -142,10 +124,9 @@ static void removal_during_the_handshake_refuses_the_inviter(void **state)
 	assert_null(peer_fixture_connection(&f->b, 1));
 }
 
-static void a_client_is_answered(void **state)
+TEST(a_client_is_answered, PEER_FIXTURE)
 {
 	const struct wire_member request = {.op = WIRE_MEMBER_ADD, .id = 5};
-	struct peer_fixture *f = *state;
 
 	thread_become_loop();
 	assert_int_equal(peers_request(&f->a.peers, f->b.identity.address,
@@ -158,10 +139,9 @@ static void a_client_is_answered(void **state)
 }
 
 /* An authenticated client may wait long for its answer. */
-static void unauthenticated_callers_do_not_evict_a_client(void **state)
+TEST(unauthenticated_callers_do_not_evict_a_client, PEER_FIXTURE)
 {
 	const struct wire_member request = {.op = WIRE_MEMBER_ADD, .id = 5};
-	struct peer_fixture *f = *state;
 	int fds[2 * PEERS_INBOUND_MAX];
 	int i;
 
@@ -189,10 +169,9 @@ static void unauthenticated_callers_do_not_evict_a_client(void **state)
 }
 
 /* As after a power failure: no answer arrives, and no end of file. */
-static void unanswered_invitations_and_requests_time_out(void **state)
+TEST(unanswered_invitations_and_requests_time_out, PEER_FIXTURE)
 {
 	const struct wire_member request = {.op = WIRE_MEMBER_ADD, .id = 5};
-	struct peer_fixture *f = *state;
 
 	thread_become_loop();
 	f->b.identity.cluster_id = 0;
@@ -216,20 +195,4 @@ static void unanswered_invitations_and_requests_time_out(void **state)
 	}
 	assert_int_equal(f->a.invited, -ETIMEDOUT);
 	assert_int_equal(f->a.answer, -ETIMEDOUT);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		PEER_TEST(an_uninitialised_node_adopts_the_cluster),
-		PEER_TEST(a_failed_invitation_reports_its_cause),
-		PEER_TEST(only_one_of_two_inviting_clusters_is_adopted),
-		PEER_TEST(adoption_during_the_handshake_refuses_the_inviter),
-		PEER_TEST(removal_during_the_handshake_refuses_the_inviter),
-		PEER_TEST(a_client_is_answered),
-		PEER_TEST(unauthenticated_callers_do_not_evict_a_client),
-		PEER_TEST(unanswered_invitations_and_requests_time_out),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

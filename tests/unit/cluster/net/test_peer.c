@@ -2,24 +2,13 @@
  * Tests the peer table on loopback: reconnecting, refusals, clones, and
  * connections from non-peers.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
 #include <fcntl.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
 #include <utlist.h>
 
 #include "store/base/check.h"
 #include "store/format/version.h"
 #include "tests/lib/fixtures/peer_fixture.h"
+#include "tests/lib/test.h"
 
 enum { PINGS = 100 };
 
@@ -41,9 +30,8 @@ static void connect_members(struct peer_fixture *f) ON_LOOP
 	}
 }
 
-static void members_connect_and_keep_the_order(void **state)
+TEST(members_connect_and_keep_the_order, PEER_FIXTURE)
 {
-	struct peer_fixture *f = *state;
 	struct wire_message m = {.type = WIRE_PING};
 	unsigned i;
 
@@ -63,10 +51,8 @@ static void members_connect_and_keep_the_order(void **state)
 	assert_false(peers_send(&f->a.peers, 3, &m, NULL));
 }
 
-static void a_lost_connection_is_redialled(void **state)
+TEST(a_lost_connection_is_redialled, PEER_FIXTURE)
 {
-	struct peer_fixture *f = *state;
-
 	thread_become_loop();
 	connect_members(f);
 	peers_refuse(&f->a.peers, 2, EAGAIN);
@@ -77,10 +63,8 @@ static void a_lost_connection_is_redialled(void **state)
 	assert_int_equal(f->b.refused_with, EAGAIN);
 }
 
-static void a_leader_that_closes_its_port_is_gone(void **state)
+TEST(a_leader_that_closes_its_port_is_gone, PEER_FIXTURE)
 {
-	struct peer_fixture *f = *state;
-
 	thread_become_loop();
 	connect_members(f);
 	peers_set_leader(&f->b.peers, 1);
@@ -91,10 +75,8 @@ static void a_leader_that_closes_its_port_is_gone(void **state)
 	assert_int_equal(f->b.downs, 1);
 }
 
-static void a_leader_that_answers_is_not_gone(void **state)
+TEST(a_leader_that_answers_is_not_gone, PEER_FIXTURE)
 {
-	struct peer_fixture *f = *state;
-
 	thread_become_loop();
 	connect_members(f);
 	peers_set_leader(&f->b.peers, 1);
@@ -106,10 +88,8 @@ static void a_leader_that_answers_is_not_gone(void **state)
 	assert_int_equal(f->b.leaders_gone, 0);
 }
 
-static void peers_exchange_status(void **state)
+TEST(peers_exchange_status, PEER_FIXTURE)
 {
-	struct peer_fixture *f = *state;
-
 	thread_become_loop();
 	connect_members(f);
 	while (f->a.last_status.n_matches == 0 ||
@@ -123,9 +103,8 @@ static void peers_exchange_status(void **state)
 	assert_int_equal(f->b.last_status.matches[0].index, 42);
 }
 
-static void a_peer_is_described_and_measured(void **state)
+TEST(a_peer_is_described_and_measured, PEER_FIXTURE)
 {
-	struct peer_fixture *f = *state;
 	const struct peer *peer;
 
 	thread_become_loop();
@@ -142,9 +121,8 @@ static void a_peer_is_described_and_measured(void **state)
 	assert_true(peer->sent_bytes > 0 && peer->received_bytes > 0);
 }
 
-static void the_higher_id_dials_if_the_lower_cannot(void **state)
+TEST(the_higher_id_dials_if_the_lower_cannot, PEER_FIXTURE)
 {
-	struct peer_fixture *f = *state;
 	const struct peer_address wrong[] = {{2, f->refusing}};
 	const struct peer_address right[] = {{1, f->a.identity.address}};
 
@@ -161,9 +139,8 @@ static void the_higher_id_dials_if_the_lower_cannot(void **state)
 			    f->b.identity.address);
 }
 
-static void a_dead_address_is_an_error_of_the_peer(void **state)
+TEST(a_dead_address_is_an_error_of_the_peer, PEER_FIXTURE)
 {
-	struct peer_fixture *f = *state;
 	const struct peer_address dead[] = {{2, f->refusing}};
 
 	thread_become_loop();
@@ -176,9 +153,8 @@ static void a_dead_address_is_an_error_of_the_peer(void **state)
 	assert_null(peers_find(&f->a.peers, 2));
 }
 
-static void a_changed_member_address_is_dialled(void **state)
+TEST(a_changed_member_address_is_dialled, PEER_FIXTURE)
 {
-	struct peer_fixture *f = *state;
 	const struct peer_address old[] = {{2, f->refusing}};
 	const struct peer_address new[] = {{2, f->b.identity.address}};
 
@@ -194,9 +170,8 @@ static void a_changed_member_address_is_dialled(void **state)
 }
 
 /* The refusal is sent after both sides have authenticated. */
-static void a_non_member_is_refused_with_eidrm(void **state)
+TEST(a_non_member_is_refused_with_eidrm, PEER_FIXTURE)
 {
-	struct peer_fixture *f = *state;
 	const struct peer_address members[] = {{2, f->b.identity.address}};
 
 	thread_become_loop();
@@ -212,10 +187,8 @@ static void a_non_member_is_refused_with_eidrm(void **state)
 	assert_null(peer_fixture_connection(&f->b, 1));
 }
 
-static void the_dialler_can_refuse_too(void **state)
+TEST(the_dialler_can_refuse_too, PEER_FIXTURE)
 {
-	struct peer_fixture *f = *state;
-
 	thread_become_loop();
 	f->a.admits = EIDRM;
 	set_members(f);
@@ -227,10 +200,8 @@ static void the_dialler_can_refuse_too(void **state)
 	assert_int_equal(f->a.ups, 0);
 }
 
-static void an_excluded_peer_learns_the_term(void **state)
+TEST(an_excluded_peer_learns_the_term, PEER_FIXTURE)
 {
-	struct peer_fixture *f = *state;
-
 	thread_become_loop();
 	connect_members(f);
 	peers_exclude(&f->a.peers, 2, 7);
@@ -271,18 +242,14 @@ static void refuse_clone(struct peer_fixture *f, struct side *original,
 			    original->identity.address);
 }
 
-static void a_clone_with_the_lower_id_is_refused(void **state)
+TEST(a_clone_with_the_lower_id_is_refused, PEER_FIXTURE)
 {
-	struct peer_fixture *f = *state;
-
 	thread_become_loop();
 	refuse_clone(f, &f->a, &f->b);
 }
 
-static void a_clone_with_the_higher_id_is_refused(void **state)
+TEST(a_clone_with_the_higher_id_is_refused, PEER_FIXTURE)
 {
-	struct peer_fixture *f = *state;
-
 	thread_become_loop();
 	refuse_clone(f, &f->b, &f->a);
 }
@@ -304,16 +271,15 @@ static void move_member(struct peer_fixture *f) ON_LOOP
 	assert_non_null(moved->connection);
 }
 
-static void a_moved_member_replaces_its_silent_connection(void **state)
+TEST(a_moved_member_replaces_its_silent_connection, PEER_FIXTURE)
 {
 	thread_become_loop();
-	connect_members(*state);
-	move_member(*state);
+	connect_members(f);
+	move_member(f);
 }
 
-static void an_earlier_clone_does_not_count_against_a_move(void **state)
+TEST(an_earlier_clone_does_not_count_against_a_move, PEER_FIXTURE)
 {
-	struct peer_fixture *f = *state;
 	struct peer *peer;
 
 	thread_become_loop();
@@ -323,9 +289,8 @@ static void an_earlier_clone_does_not_count_against_a_move(void **state)
 	move_member(f);
 }
 
-static void an_isolated_node_refuses_its_peers(void **state)
+TEST(an_isolated_node_refuses_its_peers, PEER_FIXTURE)
 {
-	struct peer_fixture *f = *state;
 	struct peer *peer;
 
 	thread_become_loop();
@@ -355,11 +320,10 @@ static void write_frame(int fd, const struct wire_message *m)
 	free(frame.bytes);
 }
 
-static void an_unauthenticated_refusal_is_ignored(void **state)
+TEST(an_unauthenticated_refusal_is_ignored, PEER_FIXTURE)
 {
 	static const struct credentials token = {.tokens = {{.len = 20}},
 						 .n_tokens = 1};
-	struct peer_fixture *f = *state;
 	struct wire_message hello = {.type = WIRE_HELLO};
 	const struct wire_message refused = {.type = WIRE_REFUSED,
 					     .refused = EIDRM};
@@ -450,10 +414,9 @@ static bool log_has(struct peer_fixture *f, const char *text)
 	return false;
 }
 
-static void a_client_may_have_only_one_request(void **state)
+TEST(a_client_may_have_only_one_request, PEER_FIXTURE)
 {
 	const struct wire_message request = {.type = WIRE_MEMBER_REQUEST};
-	struct peer_fixture *f = *state;
 	int fd;
 
 	thread_become_loop();
@@ -475,10 +438,9 @@ static void a_client_may_have_only_one_request(void **state)
 }
 
 /* Otherwise unread answers would pile up in the node's memory. */
-static void a_client_must_read_its_answers(void **state)
+TEST(a_client_must_read_its_answers, PEER_FIXTURE)
 {
 	const struct wire_message request = {.type = WIRE_MEMBER_REQUEST};
-	struct peer_fixture *f = *state;
 	struct peers *peers = &f->b.peers;
 	unsigned i;
 	int fd;
@@ -505,10 +467,9 @@ static void a_client_must_read_its_answers(void **state)
 	peer_fixture_until_closed(f, fd);
 }
 
-static void handshake_timeouts_are_counted_in_the_log(void **state)
+TEST(handshake_timeouts_are_counted_in_the_log, PEER_FIXTURE)
 {
 	const char half[] = "\x40\0\0\0\x01\0\0\0half";
-	struct peer_fixture *f = *state;
 	struct peers *peers = &f->a.peers;
 	struct inbound *inbound;
 	unsigned drops;
@@ -552,9 +513,8 @@ static void handshake_timeouts_are_counted_in_the_log(void **state)
 	}
 }
 
-static void inbound_connections_are_limited(void **state)
+TEST(inbound_connections_are_limited, PEER_FIXTURE)
 {
-	struct peer_fixture *f = *state;
 	int fds[2 * PEERS_INBOUND_MAX];
 	unsigned drops;
 	int i;
@@ -576,7 +536,7 @@ static void inbound_connections_are_limited(void **state)
 	}
 }
 
-static void a_flood_does_not_evict_a_handshake(void **state)
+TEST(a_flood_does_not_evict_a_handshake, PEER_FIXTURE)
 {
 	const struct wire_message hello = {
 		.type = WIRE_HELLO,
@@ -584,7 +544,6 @@ static void a_flood_does_not_evict_a_handshake(void **state)
 			  .purpose = WIRE_CLIENT,
 			  .node_id = 9},
 	};
-	struct peer_fixture *f = *state;
 	int fds[2 * PEERS_INBOUND_MAX];
 	struct peers *peers = &f->a.peers;
 	int fd;
@@ -620,10 +579,9 @@ static unsigned count_descriptors(void)
 	return n;
 }
 
-static void refused_connections_keep_few_descriptors(void **state)
+TEST(refused_connections_keep_few_descriptors, PEER_FIXTURE)
 {
 	const struct wire_message unexpected = {.type = WIRE_AUTH};
-	struct peer_fixture *f = *state;
 	const unsigned before = count_descriptors();
 
 	thread_become_loop();
@@ -640,37 +598,4 @@ static void refused_connections_keep_few_descriptors(void **state)
 		(void)close(fd);
 	}
 	assert_true(count_descriptors() <= before + TCP_LINGERING_MAX);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		PEER_TEST(members_connect_and_keep_the_order),
-		PEER_TEST(a_lost_connection_is_redialled),
-		PEER_TEST(a_leader_that_closes_its_port_is_gone),
-		PEER_TEST(a_leader_that_answers_is_not_gone),
-		PEER_TEST(peers_exchange_status),
-		PEER_TEST(a_peer_is_described_and_measured),
-		PEER_TEST(the_higher_id_dials_if_the_lower_cannot),
-		PEER_TEST(a_changed_member_address_is_dialled),
-		PEER_TEST(a_dead_address_is_an_error_of_the_peer),
-		PEER_TEST(a_non_member_is_refused_with_eidrm),
-		PEER_TEST(the_dialler_can_refuse_too),
-		PEER_TEST(an_excluded_peer_learns_the_term),
-		PEER_TEST(a_clone_with_the_lower_id_is_refused),
-		PEER_TEST(a_clone_with_the_higher_id_is_refused),
-		PEER_TEST(a_moved_member_replaces_its_silent_connection),
-		PEER_TEST(an_earlier_clone_does_not_count_against_a_move),
-		PEER_TEST(an_isolated_node_refuses_its_peers),
-		PEER_TEST(an_unauthenticated_refusal_is_ignored),
-		PEER_TEST(a_client_may_have_only_one_request),
-		PEER_TEST(a_client_must_read_its_answers),
-		PEER_TEST(handshake_timeouts_are_counted_in_the_log),
-		PEER_TEST(inbound_connections_are_limited),
-		PEER_TEST(a_flood_does_not_evict_a_handshake),
-		PEER_TEST(refused_connections_keep_few_descriptors),
-	};
-
-	cmocka_set_message_output(CM_OUTPUT_TAP);
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

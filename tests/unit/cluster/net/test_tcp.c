@@ -1,24 +1,14 @@
 /*
  * Tests TCP streams, with both ends on loopback in one loop.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
 #include <netinet/in.h>
 #include <signal.h>
-#include <stdbool.h>
-#include <stdlib.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
 #include "cluster/net/tcp.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/loopback.h"
+#include "tests/lib/test.h"
 
 enum {
 	DEADLINE_MS = 60000,
@@ -173,6 +163,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+
 static int start(struct fixture *f) ON_LOOP
 {
 	const struct tcp_config config = config_of(f, &f->a);
@@ -213,10 +205,8 @@ static void write_next(struct side *side, size_t len) ON_LOOP
 
 /* ---- Bytes ------------------------------------------------------------ */
 
-static void bytes_go_both_ways(void **state)
+TEST(bytes_go_both_ways, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	thread_become_loop();
 	connect_both(f);
 	write_next(&f->a, 3);
@@ -231,10 +221,8 @@ static void bytes_go_both_ways(void **state)
 	assert_int_equal(f->a.ends, 0);
 }
 
-static void drain_cb_follows_a_full_queue(void **state)
+TEST(drain_cb_follows_a_full_queue, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	thread_become_loop();
 	connect_both(f);
 	write_next(&f->a, 1); /* A small write causes no drain_cb. */
@@ -251,10 +239,8 @@ static void drain_cb_follows_a_full_queue(void **state)
 
 /* ---- Ends ------------------------------------------------------------- */
 
-static void a_remote_close_is_not_an_error(void **state)
+TEST(a_remote_close_is_not_an_error, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	thread_become_loop();
 	connect_both(f);
 	close_side(&f->b);
@@ -267,10 +253,8 @@ static void a_remote_close_is_not_an_error(void **state)
 }
 
 /* Closing with unread bytes makes the kernel reset the connection. */
-static void a_reset_is_an_error(void **state)
+TEST(a_reset_is_an_error, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	thread_become_loop();
 	connect_both(f);
 	write_next(&f->a, LARGE);
@@ -279,9 +263,8 @@ static void a_reset_is_an_error(void **state)
 	assert_true(f->a.end_rv == -ECONNRESET || f->a.end_rv == -EPIPE);
 }
 
-static void a_closed_port_is_an_error(void **state)
+TEST(a_closed_port_is_an_error, FIXTURE)
 {
-	struct fixture *f = *state;
 	socklen_t len = sizeof(f->address);
 	char address[LOOPBACK_MAX];
 	int fd = loopback_hold(address); /* It does not listen. */
@@ -296,19 +279,16 @@ static void a_closed_port_is_an_error(void **state)
 	(void)close(fd);
 }
 
-static void a_bad_address_family_fails_at_once(void **state)
+TEST(a_bad_address_family_fails_at_once, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	thread_become_loop();
 	f->address.sin_family = AF_UNIX;
 	assert_int_equal(start(f), -EINVAL);
 	assert_null(f->a.stream);
 }
 
-static void without_a_connection_nothing_is_accepted(void **state)
+TEST(without_a_connection_nothing_is_accepted, FIXTURE)
 {
-	struct fixture *f = *state;
 	const struct tcp_config config = config_of(f, &f->b);
 
 	thread_become_loop();
@@ -320,10 +300,8 @@ static void without_a_connection_nothing_is_accepted(void **state)
 
 /* ---- Closing ---------------------------------------------------------- */
 
-static void no_callback_runs_after_closing(void **state)
+TEST(no_callback_runs_after_closing, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	thread_become_loop();
 	assert_int_equal(start(f), 0);
 	close_side(&f->a); /* Before it was connected. */
@@ -334,10 +312,8 @@ static void no_callback_runs_after_closing(void **state)
 	assert_int_equal(f->a.ends, 0);
 }
 
-static void data_cb_may_close_the_stream(void **state)
+TEST(data_cb_may_close_the_stream, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	thread_become_loop();
 	connect_both(f);
 	f->b.closes = true;
@@ -348,9 +324,8 @@ static void data_cb_may_close_the_stream(void **state)
 }
 
 /* Queued bytes are delivered, and incoming bytes are discarded. */
-static void lingering_delivers_queued_bytes(void **state)
+TEST(lingering_delivers_queued_bytes, FIXTURE)
 {
-	struct fixture *f = *state;
 	uint64_t began_ms;
 
 	thread_become_loop();
@@ -371,10 +346,8 @@ static void lingering_delivers_queued_bytes(void **state)
 	assert_true(uv_now(&f->uv) - began_ms >= LINGER_MS - 1);
 }
 
-static void closing_at_once_ends_the_lingering(void **state)
+TEST(closing_at_once_ends_the_lingering, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	thread_become_loop();
 	connect_both(f);
 	tcp_close_linger(f->a.stream, DEADLINE_MS);
@@ -383,25 +356,9 @@ static void closing_at_once_ends_the_lingering(void **state)
 	assert_int_equal(f->b.end_rv, 0);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
+int main(int argc, char **argv)
 {
-	const struct CMUnitTest tests[] = {
-		TEST(bytes_go_both_ways),
-		TEST(drain_cb_follows_a_full_queue),
-		TEST(a_remote_close_is_not_an_error),
-		TEST(a_reset_is_an_error),
-		TEST(a_closed_port_is_an_error),
-		TEST(a_bad_address_family_fails_at_once),
-		TEST(without_a_connection_nothing_is_accepted),
-		TEST(no_callback_runs_after_closing),
-		TEST(data_cb_may_close_the_stream),
-		TEST(lingering_delivers_queued_bytes),
-		TEST(closing_at_once_ends_the_lingering),
-	};
-
 	/* The loop of a node has all signals blocked. */
 	(void)signal(SIGPIPE, SIG_IGN);
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return test_main(argc, argv);
 }

@@ -1,20 +1,11 @@
 /* Tests TLS sessions with a pre-shared key, with both ends in memory. */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <unistd.h>
-
-#include <cmocka.h>
-
 #include <openssl/ssl.h>
 
 #include "cluster/net/tls.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/certificates.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 static const uint8_t key[TLS_KEY] = {1};
 
@@ -70,6 +61,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+
 /* Delivers the output, with `flip` applied to its last byte, and reads. */
 static ssize_t deliver(struct tls *from, struct tls *to, uint8_t flip)
 {
@@ -96,33 +89,27 @@ static bool shake_hands(struct fixture *f, const uint8_t *client_key)
 	return tls_is_established(f->client) || tls_is_established(f->server);
 }
 
-static void a_shared_key_has_forward_secrecy(void **state)
+TEST(a_shared_key_has_forward_secrecy, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_true(shake_hands(f, key));
 	assert_int_equal(seen.key_shares, 2);
 }
 
-static void another_key_fails(void **state)
+TEST(another_key_fails, FIXTURE)
 {
-	struct fixture *f = *state;
 	static const uint8_t other[TLS_KEY] = {2};
 
 	assert_false(shake_hands(f, other));
 }
 
-static void no_key_fails(void **state)
+TEST(no_key_fails, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_false(shake_hands(f, NULL));
 }
 
 /* TLS lets a server ignore the key and present a certificate instead. */
-static void a_certificate_does_not_replace_the_key(void **state)
+TEST(a_certificate_does_not_replace_the_key, FIXTURE)
 {
-	struct fixture *f = *state;
 	SSL_CTX *context = tls_context_new();
 	char dir[TEMPDIR_MAX];
 
@@ -143,10 +130,8 @@ static void a_certificate_does_not_replace_the_key(void **state)
 			    "TLS has failed: certificate verify failed");
 }
 
-static void an_altered_record_ends_the_session(void **state)
+TEST(an_altered_record_ends_the_session, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_true(shake_hands(f, key));
 	tls_write(f->server, key, 1);
 	assert_int_equal(deliver(f->server, f->client, 1), -EBADMSG);
@@ -155,30 +140,12 @@ static void an_altered_record_ends_the_session(void **state)
 			    "that node rejects this one: bad record mac");
 }
 
-static void the_traffic_key_is_renewed(void **state)
+TEST(the_traffic_key_is_renewed, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_true(shake_hands(f, key));
 	for (unsigned i = 0; i < TLS_WRITES_PER_KEY + 2; i++) {
 		tls_write(f->client, key, 1);
 		assert_int_equal(deliver(f->client, f->server, 0), 1);
 	}
 	assert_int_equal(seen.key_updates, 1);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_shared_key_has_forward_secrecy),
-		TEST(another_key_fails),
-		TEST(no_key_fails),
-		TEST(a_certificate_does_not_replace_the_key),
-		TEST(an_altered_record_ends_the_session),
-		TEST(the_traffic_key_is_renewed),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

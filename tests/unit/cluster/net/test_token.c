@@ -2,21 +2,12 @@
  * Tests reading the cluster token: its length, its trimmed form, and the file's
  * type and permissions.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
-
-#include <cmocka.h>
 
 #include "cluster/net/token.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 struct fixture {
 	char dir[TEMPDIR_MAX];
@@ -44,6 +35,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+
 static void write_file(struct fixture *f, const char *text, size_t len,
 		       mode_t mode)
 {
@@ -60,20 +53,16 @@ static int read_token(struct fixture *f)
 	return token_read(f->path, &f->token, &f->err);
 }
 
-static void the_final_newline_is_removed(void **state)
+TEST(the_final_newline_is_removed, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	write_file(f, "0123456789abcdef\n", 17, 0600);
 	assert_int_equal(read_token(f), 0);
 	assert_int_equal(f->token.len, 16);
 	assert_memory_equal(f->token.bytes, "0123456789abcdef", 16);
 }
 
-static void a_group_readable_file_is_rejected(void **state)
+TEST(a_group_readable_file_is_rejected, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	write_file(f, "0123456789abcdef\n", 17, 0640);
 	assert_int_equal(read_token(f), -EACCES);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_USAGE);
@@ -82,10 +71,8 @@ static void a_group_readable_file_is_rejected(void **state)
 }
 
 /* With LoadCredential= and User=, the group bits are the mask of an ACL. */
-static void a_systemd_credential_may_be_group_readable(void **state)
+TEST(a_systemd_credential_may_be_group_readable, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	write_file(f, "0123456789abcdef\n", 17, 0440);
 	assert_int_equal(read_token(f), -EACCES);
 	assert_int_equal(setenv("CREDENTIALS_DIRECTORY", f->dir, 1), 0);
@@ -98,9 +85,8 @@ static void a_systemd_credential_may_be_group_readable(void **state)
 	assert_int_equal(unsetenv("CREDENTIALS_DIRECTORY"), 0);
 }
 
-static void the_length_is_limited(void **state)
+TEST(the_length_is_limited, FIXTURE)
 {
-	struct fixture *f = *state;
 	char *text = check_calloc(1, TOKEN_MAX + 2);
 
 	memset(text, 'x', TOKEN_MAX + 2);
@@ -114,10 +100,8 @@ static void the_length_is_limited(void **state)
 	free(text);
 }
 
-static void a_missing_file_or_a_directory_is_rejected(void **state)
+TEST(a_missing_file_or_a_directory_is_rejected, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_int_equal(read_token(f), -ENOENT);
 	assert_int_equal(mkdir(f->path, 0700), 0);
 	assert_int_equal(read_token(f), -EINVAL);
@@ -139,10 +123,8 @@ static void check_trimmed(struct fixture *f, const char *text, size_t len,
 	assert_false(token_trim(&f->token));
 }
 
-static void trimming_removes_what_editors_add(void **state)
+TEST(trimming_removes_what_editors_add, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	ASSERT_TRIMMED(f, "the  secret token\n\n", "the  secret token");
 	ASSERT_TRIMMED(f, "\xef\xbb\xbfthe secret token\r\n\x1a",
 		       "the secret token");
@@ -156,9 +138,8 @@ static void trimming_removes_what_editors_add(void **state)
 	ASSERT_TRIMMED(f, "\xff\xfe is not UTF-16 ", "\xff\xfe is not UTF-16");
 }
 
-static void white_space_does_not_make_a_token_too_long(void **state)
+TEST(white_space_does_not_make_a_token_too_long, FIXTURE)
 {
-	struct fixture *f = *state;
 	char text[TOKEN_MAX + 8];
 
 	memset(text, '\n', sizeof(text));
@@ -169,28 +150,8 @@ static void white_space_does_not_make_a_token_too_long(void **state)
 	assert_memory_equal(f->token.bytes, text + 1, TOKEN_MAX);
 }
 
-static void a_blank_file_is_empty(void **state)
+TEST(a_blank_file_is_empty, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	write_file(f, "\xef\xbb\xbf              \r\n", 19, 0600);
 	assert_int_equal(read_token(f), -ENODATA);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(the_final_newline_is_removed),
-		TEST(a_group_readable_file_is_rejected),
-		TEST(a_systemd_credential_may_be_group_readable),
-		TEST(the_length_is_limited),
-		TEST(a_missing_file_or_a_directory_is_rejected),
-		TEST(trimming_removes_what_editors_add),
-		TEST(white_space_does_not_make_a_token_too_long),
-		TEST(a_blank_file_is_empty),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

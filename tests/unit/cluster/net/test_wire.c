@@ -1,20 +1,11 @@
 /*
  * Tests the wire codec: golden bytes, round trips and malformed frames.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
 #include <xxhash.h>
 
 #include "cluster/net/wire.h"
 #include "store/base/check.h"
+#include "tests/lib/test.h"
 
 static const struct wire_message samples[] = {
 	{.type = WIRE_HELLO,
@@ -135,7 +126,7 @@ static void assert_bytes(const struct wire_frame *frame, const char *hex)
 	free(found);
 }
 
-static void bytes_do_not_change(void **state)
+TEST(bytes_do_not_change)
 {
 	struct wire_message append = {.type = WIRE_APPEND,
 				      .append = {5, 41, 4, 40, 1}};
@@ -143,7 +134,6 @@ static void bytes_do_not_change(void **state)
 	struct wire_frame frame;
 	size_t i;
 
-	(void)state;
 	assert_int_equal(ARRAY_SIZE(golden), ARRAY_SIZE(samples));
 	for (i = 0; i < ARRAY_SIZE(samples); i++) {
 		frame = wire_encode(&samples[i], NULL);
@@ -162,13 +152,12 @@ static void bytes_do_not_change(void **state)
 	entry_unref(entry);
 }
 
-static void every_message_round_trips(void **state)
+TEST(every_message_round_trips)
 {
 	struct wire_message m;
 	size_t wanted;
 	size_t i;
 
-	(void)state;
 	for (i = 0; i < ARRAY_SIZE(samples); i++) {
 		struct wire_frame frame = wire_encode(&samples[i], NULL);
 		struct wire_frame again;
@@ -186,14 +175,13 @@ static void every_message_round_trips(void **state)
 	}
 }
 
-static void an_incomplete_frame_needs_more_bytes(void **state)
+TEST(an_incomplete_frame_needs_more_bytes)
 {
 	struct wire_frame frame = wire_encode(&samples[0], NULL);
 	struct wire_message m;
 	size_t wanted;
 	size_t len;
 
-	(void)state;
 	for (len = 0; len < frame.len; len++) {
 		assert_int_equal(wire_decode(frame.bytes, len, WIRE_BODY_MAX,
 					     &m, &wanted),
@@ -203,14 +191,13 @@ static void an_incomplete_frame_needs_more_bytes(void **state)
 	free(frame.bytes);
 }
 
-static void a_flipped_bit_is_refused(void **state)
+TEST(a_flipped_bit_is_refused)
 {
 	struct wire_message m;
 	size_t wanted;
 	size_t i;
 	size_t bit;
 
-	(void)state;
 	for (i = 0; i < ARRAY_SIZE(samples); i++) {
 		struct wire_frame frame = wire_encode(&samples[i], NULL);
 
@@ -226,13 +213,12 @@ static void a_flipped_bit_is_refused(void **state)
 	}
 }
 
-static void long_bodies_are_refused_from_the_header(void **state)
+TEST(long_bodies_are_refused_from_the_header)
 {
 	uint8_t header[WIRE_HEADER] = {0};
 	struct wire_message m;
 	size_t wanted;
 
-	(void)state;
 	header[3] = 0x40; /* A gigabyte. */
 	header[4] = WIRE_FORWARD;
 	assert_int_equal(
@@ -274,14 +260,13 @@ static void assert_refused(uint8_t type, const void *body, size_t len)
 	free(frame.bytes);
 }
 
-static void invalid_fields_are_refused(void **state)
+TEST(invalid_fields_are_refused)
 {
 	uint8_t status[2 + 17 * 16] = {2, 0};
 	struct wire_frame frame;
 	struct wire_message m;
 	size_t wanted;
 
-	(void)state;
 	assert_refused(99, "x", 1); /* No such type. */
 	assert_refused(WIRE_STATUS, status, 2);
 	status[0] = 1;
@@ -298,7 +283,7 @@ static void invalid_fields_are_refused(void **state)
 	assert_refused(WIRE_STATUS, status, 2 + 16);
 }
 
-static void random_bytes_never_crash(void **state)
+TEST(random_bytes_never_crash)
 {
 	unsigned random = 20261124;
 	uint8_t bytes[600];
@@ -307,7 +292,6 @@ static void random_bytes_never_crash(void **state)
 	size_t i;
 	int n;
 
-	(void)state;
 	for (n = 0; n < 20000; n++) {
 		size_t len = (size_t)rand_r(&random) % sizeof(bytes);
 
@@ -322,7 +306,7 @@ static void random_bytes_never_crash(void **state)
 	}
 }
 
-static void entries_follow_the_append_fields(void **state)
+TEST(entries_follow_the_append_fields)
 {
 	struct entry *entries[2];
 	struct wire_message m = {.type = WIRE_APPEND,
@@ -332,7 +316,6 @@ static void entries_follow_the_append_fields(void **state)
 	struct entry *entry;
 	size_t wanted;
 
-	(void)state;
 	entries[0] = entry_new(ENTRY_COMMAND, 3);
 	memcpy(entries[0]->data, "abc", 3);
 	entries[0]->term = 4;
@@ -358,7 +341,7 @@ static void entries_follow_the_append_fields(void **state)
 	entry_unref(entries[1]);
 }
 
-static void invalid_entries_are_refused(void **state)
+TEST(invalid_entries_are_refused)
 {
 	static const uint8_t type_9[16] = {1, 0, 0, 0, 0, 0, 0, 0, 9};
 	static const uint8_t long_one[16] = {1, 0, 0, 0, 0,    0,    0,    0,
@@ -366,42 +349,22 @@ static void invalid_entries_are_refused(void **state)
 	struct wire_message m = {.data = type_9, .data_len = 16};
 	struct entry *entry;
 
-	(void)state;
 	assert_int_equal(wire_append_next(&m, 1, &entry), -EBADMSG);
 	m = (struct wire_message){.data = long_one, .data_len = 16};
 	assert_int_equal(wire_append_next(&m, 1, &entry), -EBADMSG);
 }
 
-static void a_text_with_a_space_is_refused(void **state)
+TEST(a_text_with_a_space_is_refused)
 {
 	struct wire_message m = samples[15];
 	struct wire_frame frame;
 	struct wire_message got;
 	size_t wanted;
 
-	(void)state;
 	strcpy(m.member.argument, "a b");
 	frame = wire_encode(&m, NULL);
 	assert_int_equal(wire_decode(frame.bytes, frame.len, WIRE_BODY_MAX,
 				     &got, &wanted),
 			 -EBADMSG);
 	free(frame.bytes);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(bytes_do_not_change),
-		cmocka_unit_test(every_message_round_trips),
-		cmocka_unit_test(an_incomplete_frame_needs_more_bytes),
-		cmocka_unit_test(a_flipped_bit_is_refused),
-		cmocka_unit_test(long_bodies_are_refused_from_the_header),
-		cmocka_unit_test(invalid_fields_are_refused),
-		cmocka_unit_test(random_bytes_never_crash),
-		cmocka_unit_test(entries_follow_the_append_fields),
-		cmocka_unit_test(invalid_entries_are_refused),
-		cmocka_unit_test(a_text_with_a_space_is_refused),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,20 +2,10 @@
  * Tests how a node routes the messages of its peers (node/dispatch.c), and how
  * it translates them to and from the consensus core (replica/rpc.c).
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
-#include <stdlib.h>
-#include <string.h>
-
 #include "cluster/replica/rpc.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/dispatch_fixture.h"
+#include "tests/lib/test.h"
 
 static void receive_type(struct dispatch_fixture *f, enum wire_type type)
 {
@@ -40,9 +30,8 @@ static void assert_arrives(struct dispatch_fixture *f,
 	assert_int_equal(f->received.type, m->type);
 }
 
-static void votes_arrive_as_they_were_sent(void **state)
+TEST(votes_arrive_as_they_were_sent, DISPATCH_FIXTURE)
 {
-	struct dispatch_fixture *f = *state;
 	const struct raft_message request = {
 		.type = RAFT_REQUEST_VOTE,
 		.request_vote = {.version = 2,
@@ -77,9 +66,8 @@ static void votes_arrive_as_they_were_sent(void **state)
 	assert_true(f->received.request_vote_result.pre_vote);
 }
 
-static void other_raft_messages_arrive_as_they_were_sent(void **state)
+TEST(other_raft_messages_arrive_as_they_were_sent, DISPATCH_FIXTURE)
 {
-	struct dispatch_fixture *f = *state;
 	const struct raft_message append = {
 		.type = RAFT_APPEND_ENTRIES,
 		.append_entries = {.term = 1,
@@ -116,9 +104,8 @@ static void other_raft_messages_arrive_as_they_were_sent(void **state)
 	assert_int_equal(f->received.timeout_now.last_log_term, 10);
 }
 
-static void install_snapshot_messages_are_not_sent(void **state)
+TEST(install_snapshot_messages_are_not_sent, DISPATCH_FIXTURE)
 {
-	struct dispatch_fixture *f = *state;
 	const struct raft_message m = {.type = RAFT_INSTALL_SNAPSHOT};
 
 	thread_become_loop();
@@ -156,10 +143,8 @@ static void receive_append(struct dispatch_fixture *f, int cut)
 	entry_unref(entries[1]);
 }
 
-static void entries_get_their_indexes(void **state)
+TEST(entries_get_their_indexes, DISPATCH_FIXTURE)
 {
-	struct dispatch_fixture *f = *state;
-
 	receive_append(f, 0);
 	assert_int_equal(f->refused, 0);
 	assert_int_equal(f->received_n, 1);
@@ -169,10 +154,8 @@ static void entries_get_their_indexes(void **state)
 	assert_int_equal(f->entries[1]->len, 5);
 }
 
-static void malformed_entries_close_the_connection(void **state)
+TEST(malformed_entries_close_the_connection, DISPATCH_FIXTURE)
 {
-	struct dispatch_fixture *f = *state;
-
 	receive_append(f, 1);
 	assert_int_equal(f->refused, EPROTO);
 	f->refused = 0;
@@ -182,10 +165,8 @@ static void malformed_entries_close_the_connection(void **state)
 }
 
 /* The backlog of a slow disk has to fit into memory. */
-static void a_backlog_drops_new_entries(void **state)
+TEST(a_backlog_drops_new_entries, DISPATCH_FIXTURE)
 {
-	struct dispatch_fixture *f = *state;
-
 	f->log_queued = LOG_QUEUE_BYTES_MAX;
 	receive_append(f, 0);
 	assert_int_equal(f->received_n, 1); /* As a heartbeat. */
@@ -200,9 +181,8 @@ static void a_backlog_drops_new_entries(void **state)
 	assert_int_equal(f->received.append_entries.n_entries, 2);
 }
 
-static void backpressure_reaches_the_core(void **state)
+TEST(backpressure_reaches_the_core, DISPATCH_FIXTURE)
 {
-	struct dispatch_fixture *f = *state;
 	const struct raft_message m = {.type = RAFT_TIMEOUT_NOW};
 
 	thread_become_loop();
@@ -218,10 +198,8 @@ static void backpressure_reaches_the_core(void **state)
 
 /* ---- Other messages ------------------------------------------------------ */
 
-static void a_protocol_error_closes_the_connection(void **state)
+TEST(a_protocol_error_closes_the_connection, DISPATCH_FIXTURE)
 {
-	struct dispatch_fixture *f = *state;
-
 	receive_type(f, WIRE_HELLO); /* The handshake is over. */
 	assert_int_equal(f->refused, EPROTO);
 	f->refused = 0;
@@ -242,10 +220,8 @@ static void a_protocol_error_closes_the_connection(void **state)
  * A new leader announces itself at once. Forwarded commands may arrive in the
  * same loop round, and the followers do not send them a second time.
  */
-static void a_new_leader_accepts_forwarded_commands_at_once(void **state)
+TEST(a_new_leader_accepts_forwarded_commands_at_once, DISPATCH_FIXTURE)
 {
-	struct dispatch_fixture *f = *state;
-
 	f->node.replica.changed = true;
 	receive_type(f, WIRE_FORWARD);
 	assert_int_equal(f->reconciled_before, 1);
@@ -256,10 +232,8 @@ static void a_new_leader_accepts_forwarded_commands_at_once(void **state)
 }
 
 /* Any number from the wire is reduced to the range of errno. */
-static void a_forwarding_error_is_an_errno(void **state)
+TEST(a_forwarding_error_is_an_errno, DISPATCH_FIXTURE)
 {
-	struct dispatch_fixture *f = *state;
-
 	dispatch_fixture_receive(
 		f, (struct wire_message){.type = WIRE_FORWARD_REFUSED,
 					 .forward_refused = {8, 9, ENOSPC}});
@@ -271,10 +245,8 @@ static void a_forwarding_error_is_an_errno(void **state)
 	assert_int_equal(f->refused_error, 1);
 }
 
-static void only_the_leader_answers_reads(void **state)
+TEST(only_the_leader_answers_reads, DISPATCH_FIXTURE)
 {
-	struct dispatch_fixture *f = *state;
-
 	f->node.replica.read_index.leader.id = OTHER;
 	receive_type(f, WIRE_READ_ANSWER);
 	assert_int_equal(f->calls, 0);
@@ -284,9 +256,8 @@ static void only_the_leader_answers_reads(void **state)
 }
 
 /* A PONG would wrongly confirm the leadership of that term. */
-static void a_ping_of_another_term_is_not_answered(void **state)
+TEST(a_ping_of_another_term_is_not_answered, DISPATCH_FIXTURE)
 {
-	struct dispatch_fixture *f = *state;
 	struct wire_message m = {.type = WIRE_PING, .ping = {TERM - 1, 5}};
 
 	dispatch_fixture_receive(f, m);
@@ -301,10 +272,9 @@ static void a_ping_of_another_term_is_not_answered(void **state)
 }
 
 /* Messages count as lost, and clients get EAGAIN. */
-static void messages_are_dropped_during_an_install(void **state)
+TEST(messages_are_dropped_during_an_install, DISPATCH_FIXTURE)
 {
 	const struct wire_member request = {.id = 5, .op = WIRE_MEMBER_ADD};
-	struct dispatch_fixture *f = *state;
 
 	f->node.replica.phase = REPLICA_INSTALLING;
 	receive_type(f, WIRE_VOTE);
@@ -322,10 +292,8 @@ static void messages_are_dropped_during_an_install(void **state)
 
 /* ---- Fetching ------------------------------------------------------------ */
 
-static void a_fetch_is_dropped_if_the_connection_changes(void **state)
+TEST(a_fetch_is_dropped_if_the_connection_changes, DISPATCH_FIXTURE)
 {
-	struct dispatch_fixture *f = *state;
-
 	thread_become_loop();
 	rpc_fetch(&f->node.replica, PEER, 20, 3);
 	dispatch_fixture_run_jobs(f);
@@ -341,10 +309,8 @@ static void a_fetch_is_dropped_if_the_connection_changes(void **state)
 	assert_int_equal(f->fetches, 1);
 }
 
-static void a_failed_fetch_returns_no_entries(void **state)
+TEST(a_failed_fetch_returns_no_entries, DISPATCH_FIXTURE)
 {
-	struct dispatch_fixture *f = *state;
-
 	thread_become_loop();
 	f->read_rv = -EIO;
 	rpc_fetch(&f->node.replica, PEER, 20, 3);
@@ -356,10 +322,8 @@ static void a_failed_fetch_returns_no_entries(void **state)
 /* ---- Members ------------------------------------------------------------- */
 
 /* An outdated leader does not know the members that a newer one added. */
-static void only_a_current_leader_removes_a_member(void **state)
+TEST(only_a_current_leader_removes_a_member, DISPATCH_FIXTURE)
 {
-	struct dispatch_fixture *f = *state;
-
 	f->on.refused_cb(&f->node, PEER, EIDRM, TERM - 1);
 	f->on.refused_cb(&f->node, PEER, EBUSY, TERM);
 	f->view.leader = PEER + 1; /* A newer leader exists. */
@@ -380,10 +344,9 @@ static void only_a_current_leader_removes_a_member(void **state)
 	assert_int_equal(f->on.admit_cb(&f->node, &f->connection), ENOTEMPTY);
 }
 
-static void a_client_may_change_members_but_not_addresses(void **state)
+TEST(a_client_may_change_members_but_not_addresses, DISPATCH_FIXTURE)
 {
 	struct wire_member request = {.id = 5, .op = WIRE_MEMBER_MOVE};
-	struct dispatch_fixture *f = *state;
 
 	/* A node without a cluster answers at once. */
 	f->on.client_cb(&f->node, 4, &request);
@@ -399,10 +362,8 @@ static void a_client_may_change_members_but_not_addresses(void **state)
 	assert_int_equal(f->client_error, -ENOENT);
 }
 
-static void a_reconnected_peer_gets_the_pending_ping(void **state)
+TEST(a_reconnected_peer_gets_the_pending_ping, DISPATCH_FIXTURE)
 {
-	struct dispatch_fixture *f = *state;
-
 	f->on.up_cb(&f->node, &f->peer);
 	assert_int_equal(f->connected_epoch, EPOCH);
 	assert_int_equal(f->sent_n, 0);
@@ -414,9 +375,8 @@ static void a_reconnected_peer_gets_the_pending_ping(void **state)
 	assert_int_equal(f->sent.ping.term, TERM);
 }
 
-static void the_leader_reports_the_match_indexes(void **state)
+TEST(the_leader_reports_the_match_indexes, DISPATCH_FIXTURE)
 {
-	struct dispatch_fixture *f = *state;
 	struct wire_status status = {.n_matches = 0};
 
 	f->view.n_members = 2;
@@ -440,35 +400,4 @@ static void the_leader_reports_the_match_indexes(void **state)
 	f->node.replica.propose.target_leader = PEER;
 	f->on.status_cb(&f->node, &f->peer, &status);
 	assert_int_equal(f->node.status.n_matches, 2);
-}
-
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, dispatch_fixture_set_up,         \
-					dispatch_fixture_tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(votes_arrive_as_they_were_sent),
-		TEST(other_raft_messages_arrive_as_they_were_sent),
-		TEST(install_snapshot_messages_are_not_sent),
-		TEST(entries_get_their_indexes),
-		TEST(malformed_entries_close_the_connection),
-		TEST(a_backlog_drops_new_entries),
-		TEST(backpressure_reaches_the_core),
-		TEST(a_protocol_error_closes_the_connection),
-		TEST(a_new_leader_accepts_forwarded_commands_at_once),
-		TEST(a_forwarding_error_is_an_errno),
-		TEST(only_the_leader_answers_reads),
-		TEST(a_ping_of_another_term_is_not_answered),
-		TEST(messages_are_dropped_during_an_install),
-		TEST(a_fetch_is_dropped_if_the_connection_changes),
-		TEST(a_failed_fetch_returns_no_entries),
-		TEST(only_a_current_leader_removes_a_member),
-		TEST(a_client_may_change_members_but_not_addresses),
-		TEST(a_reconnected_peer_gets_the_pending_ping),
-		TEST(the_leader_reports_the_match_indexes),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

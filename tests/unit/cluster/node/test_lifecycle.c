@@ -1,18 +1,11 @@
 /* Tests opening and closing a node while other threads are working for it. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
 #include <poll.h>
 #include <stdatomic.h>
 
 #include "cluster/node/node_i.h"
 #include "cluster/replica/rpc.h"
 #include "tests/lib/fixtures/node_fixture.h"
+#include "tests/lib/test.h"
 
 enum { READING_MS = 200 };
 
@@ -91,9 +84,10 @@ static int set_up(void **state)
 	return rv;
 }
 
-static void a_full_disk_is_reported_while_the_log_opens(void **state)
+#define FIXTURE struct node_fixture *f, set_up, node_fixture_tear_down
+
+TEST(a_full_disk_is_reported_while_the_log_opens, FIXTURE)
 {
-	struct node_fixture *f = *state;
 	uint64_t deadline_ms = clock_ms() + NODE_DEADLINE_MS;
 	struct node_status status;
 
@@ -113,9 +107,8 @@ static void fetch_first(void *node)
 	rpc_fetch(&((struct node *)node)->replica, 1, 1, 1);
 }
 
-static void closing_waits_for_reads_of_the_log(void **state)
+TEST(closing_waits_for_reads_of_the_log, FIXTURE)
 {
-	struct node_fixture *f = *state;
 	uint64_t deadline_ms = clock_ms() + NODE_DEADLINE_MS;
 
 	assert_int_equal(node_fixture_open(f), 0);
@@ -127,17 +120,4 @@ static void closing_waits_for_reads_of_the_log(void **state)
 	node_close(f->node);
 	f->node = NULL;
 	assert_false(atomic_load(&closed_meanwhile));
-}
-
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, set_up, node_fixture_tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_full_disk_is_reported_while_the_log_opens),
-		TEST(closing_waits_for_reads_of_the_log),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,18 +3,7 @@
  * restart, proposals and reads. This also covers the normal paths of the
  * replica, log compaction and sessions.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
 #include <poll.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 
 #include "cluster/disk/datadir.h"
@@ -23,6 +12,7 @@
 #include "store/base/thread.h"
 #include "tests/lib/fakes/names_fake.h"
 #include "tests/lib/fixtures/node_fixture.h"
+#include "tests/lib/test.h"
 
 enum { MANY = 300 };
 
@@ -113,9 +103,8 @@ static bool exists(struct node_fixture *f, const char *name)
 			    strlen(name), &inode) == 0;
 }
 
-static void a_new_cluster_of_one_serves(void **state)
+TEST(a_new_cluster_of_one_serves, NODE_FIXTURE)
 {
-	struct node_fixture *f = *state;
 	struct node_status status;
 
 	node_fixture_start(f);
@@ -128,9 +117,8 @@ static void a_new_cluster_of_one_serves(void **state)
 	assert_string_equal(status.leader_address, "127.0.0.1:8740");
 }
 
-static void an_uninitialised_node_stays_unjoined(void **state)
+TEST(an_uninitialised_node_stays_unjoined, NODE_FIXTURE)
 {
-	struct node_fixture *f = *state;
 	struct node_status status;
 
 	f->config.bootstrap = false;
@@ -142,9 +130,8 @@ static void an_uninitialised_node_stays_unjoined(void **state)
 	assert_int_equal(make_directory(f, "a"), -EROFS);
 }
 
-static void acknowledged_writes_survive_a_restart(void **state)
+TEST(acknowledged_writes_survive_a_restart, NODE_FIXTURE)
 {
-	struct node_fixture *f = *state;
 	struct node_status before;
 	struct node_status after;
 
@@ -164,9 +151,8 @@ static void acknowledged_writes_survive_a_restart(void **state)
 }
 
 /* libraft would start, but never commit. */
-static void a_missing_log_is_corruption(void **state)
+TEST(a_missing_log_is_corruption, NODE_FIXTURE)
 {
-	struct node_fixture *f = *state;
 	char path[sizeof(f->dir) + 8];
 
 	node_fixture_start(f);
@@ -180,9 +166,8 @@ static void a_missing_log_is_corruption(void **state)
 	assert_non_null(strstr(f->err.text, f->dir));
 }
 
-static void concurrent_proposals_all_complete(void **state)
+TEST(concurrent_proposals_all_complete, NODE_FIXTURE)
 {
-	struct node_fixture *f = *state;
 	struct waiting *all = calloc(MANY, sizeof(*all));
 	char names[MANY][16];
 	int i;
@@ -204,9 +189,8 @@ static void concurrent_proposals_all_complete(void **state)
 	free(all);
 }
 
-static void a_file_above_the_limit_is_refused(void **state)
+TEST(a_file_above_the_limit_is_refused, NODE_FIXTURE)
 {
-	struct node_fixture *f = *state;
 	struct waiting w;
 	struct command *c = &w.proposal.command;
 
@@ -255,9 +239,8 @@ static void replace_large(struct node_fixture *f, const uint8_t *data)
  * A flush starts only after a write, and the entries that it covers are
  * compacted after the following flush.
  */
-static void flushed_entries_are_compacted(void **state)
+TEST(flushed_entries_are_compacted, NODE_FIXTURE)
 {
-	struct node_fixture *f = *state;
 	uint8_t *data = calloc(1, COMMAND_DATA_MAX);
 	struct node_status status;
 	uint64_t deadline_ms;
@@ -283,9 +266,8 @@ static void flushed_entries_are_compacted(void **state)
 }
 
 /* The session releases a removed file that is not open. */
-static void removed_files_are_released(void **state)
+TEST(removed_files_are_released, NODE_FIXTURE)
 {
-	struct node_fixture *f = *state;
 	struct store_usage before;
 	struct store_usage now;
 	struct waiting w;
@@ -312,9 +294,8 @@ static void removed_files_are_released(void **state)
 }
 
 /* The free space is below the reserve from the start. */
-static void a_node_starts_on_a_full_disk(void **state)
+TEST(a_node_starts_on_a_full_disk, NODE_FIXTURE)
 {
-	struct node_fixture *f = *state;
 	struct node_status status;
 
 	f->config.disk_reserve_bytes = UINT64_MAX / 2;
@@ -328,9 +309,8 @@ static void a_node_starts_on_a_full_disk(void **state)
 }
 
 /* It already belongs to a cluster, whose members wait for it. */
-static void an_invited_node_does_not_bootstrap(void **state)
+TEST(an_invited_node_does_not_bootstrap, NODE_FIXTURE)
 {
-	struct node_fixture *f = *state;
 	struct node_status status;
 	struct datadir d;
 
@@ -348,9 +328,8 @@ static void an_invited_node_does_not_bootstrap(void **state)
 	assert_int_equal(status.voters, 0);
 }
 
-static void a_second_node_on_the_same_data_is_refused(void **state)
+TEST(a_second_node_on_the_same_data_is_refused, NODE_FIXTURE)
 {
-	struct node_fixture *f = *state;
 	struct node *second = NULL;
 
 	node_fixture_start(f);
@@ -359,9 +338,8 @@ static void a_second_node_on_the_same_data_is_refused(void **state)
 	assert_null(second);
 }
 
-static void cancelling_a_completed_proposal_does_nothing(void **state)
+TEST(cancelling_a_completed_proposal_does_nothing, NODE_FIXTURE)
 {
-	struct node_fixture *f = *state;
 	struct waiting w;
 
 	node_fixture_start(f);
@@ -374,9 +352,8 @@ static void cancelling_a_completed_proposal_does_nothing(void **state)
 	assert_int_equal(make_directory(f, "b"), 0);
 }
 
-static void closing_completes_pending_proposals(void **state)
+TEST(closing_completes_pending_proposals, NODE_FIXTURE)
 {
-	struct node_fixture *f = *state;
 	struct waiting *all = calloc(MANY, sizeof(*all));
 	int status;
 	int i;
@@ -410,9 +387,8 @@ static uint64_t take_ino(struct node_fixture *f)
 	return ino;
 }
 
-static void reserved_inode_numbers_are_not_reused(void **state)
+TEST(reserved_inode_numbers_are_not_reused, NODE_FIXTURE)
 {
-	struct node_fixture *f = *state;
 	uint64_t first;
 	uint64_t second;
 
@@ -433,9 +409,8 @@ static void never_called(struct read_barrier *barrier, int status)
 	fail();
 }
 
-static void a_lone_leader_passes_read_barriers_at_once(void **state)
+TEST(a_lone_leader_passes_read_barriers_at_once, NODE_FIXTURE)
 {
-	struct node_fixture *f = *state;
 	struct read_barrier barrier = {.cb = never_called};
 
 	node_fixture_start(f);
@@ -576,9 +551,8 @@ static void assert_requires_upgrade(struct node_fixture *f, uint64_t applied)
 	assert_int_equal(pass_barrier(f), -ETIMEDOUT);
 }
 
-static void a_command_of_a_newer_version_stops_the_node(void **state)
+TEST(a_command_of_a_newer_version_stops_the_node, NODE_FIXTURE)
 {
-	struct node_fixture *f = *state;
 	struct node_status status;
 	uint64_t applied;
 
@@ -616,10 +590,8 @@ static void await_member_address(struct node_fixture *f, const char *address)
 }
 
 /* tests/integration/cluster/address_change.sh tests this in a cluster. */
-static void the_member_list_follows_an_address_change(void **state)
+TEST(the_member_list_follows_an_address_change, NODE_FIXTURE)
 {
-	struct node_fixture *f = *state;
-
 	node_fixture_start(f);
 	await_member_address(f, "127.0.0.1:8740");
 	f->config.advertise = "[::1]:8741";
@@ -638,10 +610,9 @@ static void the_member_list_follows_an_address_change(void **state)
 }
 
 /* A name may resolve to several addresses, of which not all are local. */
-static void it_listens_on_the_first_usable_address(void **state)
+TEST(it_listens_on_the_first_usable_address, NODE_FIXTURE)
 {
 	static const char *const addresses[] = {"192.0.2.1", "127.0.0.1"};
-	struct node_fixture *f = *state;
 	char listen[64];
 	int rv;
 
@@ -664,34 +635,4 @@ static void it_listens_on_the_first_usable_address(void **state)
 	names_fake_set(addresses, 0);
 	assert_int_equal(node_fixture_open(f), -EAGAIN);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_FAILURE);
-}
-
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, node_fixture_set_up,             \
-					node_fixture_tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_new_cluster_of_one_serves),
-		TEST(an_uninitialised_node_stays_unjoined),
-		TEST(acknowledged_writes_survive_a_restart),
-		TEST(a_missing_log_is_corruption),
-		TEST(concurrent_proposals_all_complete),
-		TEST(a_file_above_the_limit_is_refused),
-		TEST(flushed_entries_are_compacted),
-		TEST(removed_files_are_released),
-		TEST(a_node_starts_on_a_full_disk),
-		TEST(an_invited_node_does_not_bootstrap),
-		TEST(a_second_node_on_the_same_data_is_refused),
-		TEST(cancelling_a_completed_proposal_does_nothing),
-		TEST(closing_completes_pending_proposals),
-		TEST(reserved_inode_numbers_are_not_reused),
-		TEST(a_lone_leader_passes_read_barriers_at_once),
-		TEST(a_command_of_a_newer_version_stops_the_node),
-		TEST(the_member_list_follows_an_address_change),
-		TEST(it_listens_on_the_first_usable_address),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,8 @@
 /*
  * Tests the detection of stalls and lag (node/progress.c) with a fake clock.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "cluster/node/progress.h"
+#include "tests/lib/test.h"
 
 enum { TIMEOUT_MS = 10000, LIMIT_MS = TIMEOUT_MS / 2 };
 
@@ -48,9 +42,10 @@ static int set_up(void **state)
 	return 0;
 }
 
-static void a_busy_node_that_keeps_up_has_no_delay(void **state)
+#define FIXTURE void *unused, set_up, NULL
+
+TEST(a_busy_node_that_keeps_up_has_no_delay, FIXTURE)
 {
-	(void)state;
 	for (unsigned i = 0; i < 1000; i++) {
 		in.applied = in.commit;
 		in.commit += 10;
@@ -60,12 +55,11 @@ static void a_busy_node_that_keeps_up_has_no_delay(void **state)
 	}
 }
 
-static void an_uncommitted_entry_stalls_writes_only(void **state)
+TEST(an_uncommitted_entry_stalls_writes_only, FIXTURE)
 {
 	uint64_t began_ms = in.now_ms;
 	struct node_delays delays;
 
-	(void)state;
 	in.log_last = in.leader_stored = 101;
 	(void)after(0);
 	assert_no_delay(after(LIMIT_MS - 1));
@@ -76,12 +70,11 @@ static void an_uncommitted_entry_stalls_writes_only(void **state)
 	assert_no_delay(after(TIMEOUT_MS));
 }
 
-static void an_unapplied_commit_stalls_reads_too(void **state)
+TEST(an_unapplied_commit_stalls_reads_too, FIXTURE)
 {
 	uint64_t began_ms = in.now_ms;
 	struct node_delays delays;
 
-	(void)state;
 	in.commit = in.log_last = in.leader_stored = 101;
 	(void)after(0);
 	delays = after(LIMIT_MS);
@@ -89,9 +82,8 @@ static void an_unapplied_commit_stalls_reads_too(void **state)
 	assert_int_equal(delays.write_ms, began_ms);
 }
 
-static void a_returning_leader_gets_a_whole_timeout(void **state)
+TEST(a_returning_leader_gets_a_whole_timeout, FIXTURE)
 {
-	(void)state;
 	in.log_last = 101;
 	(void)after(0);
 	in.term = 0;
@@ -100,9 +92,8 @@ static void a_returning_leader_gets_a_whole_timeout(void **state)
 	assert_no_delay(after(1));
 }
 
-static void a_timeout_counts_until_the_next_attempt_is_due(void **state)
+TEST(a_timeout_counts_until_the_next_attempt_is_due, FIXTURE)
 {
-	(void)state;
 	in.expired_ms = in.now_ms;
 	assert_int_equal(after(0).write_ms, in.expired_ms - TIMEOUT_MS);
 	assert_int_not_equal(after(TIMEOUT_MS - 1).write_ms, 0);
@@ -112,9 +103,8 @@ static void a_timeout_counts_until_the_next_attempt_is_due(void **state)
 	assert_no_delay(after(1));
 }
 
-static void a_lag_lasts_until_the_node_keeps_up(void **state)
+TEST(a_lag_lasts_until_the_node_keeps_up, FIXTURE)
 {
-	(void)state;
 	in.leader_stored = 1000;
 	(void)after(0);
 	in.applied = in.commit = in.log_last = 500;
@@ -127,9 +117,8 @@ static void a_lag_lasts_until_the_node_keeps_up(void **state)
 	assert_no_delay(after(1000));
 }
 
-static void a_report_of_the_previous_leader_is_ignored(void **state)
+TEST(a_report_of_the_previous_leader_is_ignored, FIXTURE)
 {
-	(void)state;
 	in.timeout_ms = 200;
 	in.term = 4;
 	in.leader_stored = 105;
@@ -137,9 +126,8 @@ static void a_report_of_the_previous_leader_is_ignored(void **state)
 	assert_no_delay(after(PROGRESS_LEADER_REPORT_MS - 1));
 }
 
-static void a_leader_that_stores_nothing_is_noticed(void **state)
+TEST(a_leader_that_stores_nothing_is_noticed, FIXTURE)
 {
-	(void)state;
 	in.applied = in.commit = in.log_last = 102;
 	(void)after(0);
 	assert_int_not_equal(after(LIMIT_MS).leader_log_ms, 0);
@@ -147,31 +135,11 @@ static void a_leader_that_stores_nothing_is_noticed(void **state)
 	assert_no_delay(after(1));
 }
 
-static void a_missing_session_is_noticed(void **state)
+TEST(a_missing_session_is_noticed, FIXTURE)
 {
-	(void)state;
 	in.has_session = false;
 	assert_no_delay(after(0));
 	assert_int_not_equal(after(LIMIT_MS).session_ms, 0);
 	in.has_session = true;
 	assert_no_delay(after(1));
-}
-
-#define TEST(name) cmocka_unit_test_setup(name, set_up)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_busy_node_that_keeps_up_has_no_delay),
-		TEST(an_uncommitted_entry_stalls_writes_only),
-		TEST(an_unapplied_commit_stalls_reads_too),
-		TEST(a_returning_leader_gets_a_whole_timeout),
-		TEST(a_timeout_counts_until_the_next_attempt_is_due),
-		TEST(a_lag_lasts_until_the_node_keeps_up),
-		TEST(a_report_of_the_previous_leader_is_ignored),
-		TEST(a_leader_that_stores_nothing_is_noticed),
-		TEST(a_missing_session_is_noticed),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

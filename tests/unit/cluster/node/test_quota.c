@@ -1,16 +1,8 @@
 /*
  * Tests when the byte and inode quotas are reported as exhausted.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
-
 #include "cluster/node/quota.h"
+#include "tests/lib/test.h"
 
 enum { LIMIT = 10 * COMMAND_DATA_MAX, INODES = 10 };
 
@@ -41,11 +33,10 @@ static bool exhausted(struct quota *quota, uint64_t bytes, int code)
 		.bytes_exhausted;
 }
 
-static void enospc_near_the_limit_counts_until_usage_changes(void **state)
+TEST(enospc_near_the_limit_counts_until_usage_changes)
 {
 	struct quota quota = {0};
 
-	(void)state;
 	assert_false(exhausted(&quota, LIMIT - 5, 0));
 	assert_true(exhausted(&quota, LIMIT - 5, -ENOSPC));
 	assert_true(exhausted(&quota, LIMIT - 5, 0));
@@ -54,43 +45,39 @@ static void enospc_near_the_limit_counts_until_usage_changes(void **state)
 	assert_true(exhausted(&quota, LIMIT, 0));
 }
 
-static void an_oversized_request_exhausts_nothing(void **state)
+TEST(an_oversized_request_exhausts_nothing)
 {
 	struct quota quota = {0};
 
-	(void)state;
 	assert_false(exhausted(&quota, LIMIT - COMMAND_DATA_MAX - 1, -ENOSPC));
 }
 
-static void a_new_limit_ends_the_exhaustion(void **state)
+TEST(a_new_limit_ends_the_exhaustion)
 {
 	const struct store_usage usage = {.bytes = LIMIT - 5};
 	struct quota quota = {0};
 
-	(void)state;
 	assert_true(exhausted(&quota, usage.bytes, -ENOSPC));
 	assert_false(apply(&quota, LIMIT + 9000, usage, 0).bytes_exhausted);
 	assert_false(apply(&quota, 0, usage, -ENOSPC).bytes_exhausted);
 }
 
-static void a_refused_inode_does_not_count_against_the_bytes(void **state)
+TEST(a_refused_inode_does_not_count_against_the_bytes)
 {
 	const struct store_usage usage = {.bytes = LIMIT - 5, .inodes = INODES};
 	struct quota quota = {0};
 	struct node_quota status = apply(&quota, LIMIT, usage, -ENOSPC);
 
-	(void)state;
 	assert_true(status.inodes_exhausted);
 	assert_false(status.bytes_exhausted);
 }
 
-static void a_new_leader_counts_before_its_first_entry(void **state)
+TEST(a_new_leader_counts_before_its_first_entry)
 {
 	const struct wire_settings leader = {.quota_bytes = LIMIT + 9000};
 	const struct store_usage usage = {.bytes = LIMIT - 5};
 	struct quota quota = {0};
 
-	(void)state;
 	assert_true(exhausted(&quota, usage.bytes, -ENOSPC));
 	quota_set_leader(&quota, &leader);
 	assert_int_equal(quota_status(&quota, &usage).bytes_max, LIMIT + 9000);
@@ -98,19 +85,4 @@ static void a_new_leader_counts_before_its_first_entry(void **state)
 	assert_false(quota_status(&quota, &usage).bytes_exhausted);
 	quota_set_leader(&quota, NULL);
 	assert_int_equal(quota_status(&quota, &usage).bytes_max, LIMIT);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(
-			enospc_near_the_limit_counts_until_usage_changes),
-		cmocka_unit_test(an_oversized_request_exhausts_nothing),
-		cmocka_unit_test(a_new_limit_ends_the_exhaustion),
-		cmocka_unit_test(
-			a_refused_inode_does_not_count_against_the_bytes),
-		cmocka_unit_test(a_new_leader_counts_before_its_first_entry),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,19 +2,9 @@
  * Tests encoding, decoding and comparing configurations. They come from the
  * disk and the network, and malformed ones must not reach libraft.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
-#include <stdlib.h>
-#include <string.h>
-
 #include "cluster/raft/configuration.h"
 #include "store/base/check.h"
+#include "tests/lib/test.h"
 
 struct member {
 	uint64_t id;
@@ -62,13 +52,12 @@ static int decode(const uint8_t *bytes, size_t len)
 	return rv;
 }
 
-static void a_configuration_survives_encoding(void **state)
+TEST(a_configuration_survives_encoding)
 {
 	struct raft_configuration original = create(three, 3);
 	struct raft_configuration again;
 	struct entry *entry = configuration_entry(&original);
 
-	(void)state;
 	assert_int_equal(entry->type, ENTRY_CHANGE);
 	assert_int_equal(
 		configuration_decode(entry->data, entry->len, false, &again),
@@ -83,7 +72,7 @@ static void a_configuration_survives_encoding(void **state)
 }
 
 /* Pins libraft's encoding, which the log and wire formats depend on. */
-static void the_encoding_is_stable(void **state)
+TEST(the_encoding_is_stable)
 {
 	static const uint8_t expected[] = {
 		1,                                    /* Version. */
@@ -98,21 +87,19 @@ static void the_encoding_is_stable(void **state)
 	struct raft_configuration original = create(three + 1, 2);
 	struct entry *entry = configuration_entry(&original);
 
-	(void)state;
 	assert_int_equal(entry->len, sizeof(expected));
 	assert_memory_equal(entry->data, expected, sizeof(expected));
 	raft_configuration_close(&original);
 	entry_unref(entry);
 }
 
-static void truncated_input_is_refused(void **state)
+TEST(truncated_input_is_refused)
 {
 	struct raft_configuration original = create(three, 3);
 	struct entry *entry = configuration_entry(&original);
 	size_t used = 1 + 8 + 3 * (8 + sizeof("127.0.0.1:1") + 1);
 	size_t len;
 
-	(void)state;
 	for (len = 0; len < used; len++) {
 		assert_int_equal(decode(entry->data, len), -EBADMSG);
 	}
@@ -121,14 +108,13 @@ static void truncated_input_is_refused(void **state)
 	entry_unref(entry);
 }
 
-static void flipped_bits_are_handled_safely(void **state)
+TEST(flipped_bits_are_handled_safely)
 {
 	struct raft_configuration original = create(three, 3);
 	struct entry *entry = configuration_entry(&original);
 	size_t at;
 	unsigned bit;
 
-	(void)state;
 	for (at = 0; at < entry->len; at++) {
 		for (bit = 0; bit < 8; bit++) {
 			int rv;
@@ -156,7 +142,7 @@ static bool is_step(const struct member *from, unsigned from_n,
 	return step;
 }
 
-static void a_step_is_one_member_or_one_role(void **state)
+TEST(a_step_is_one_member_or_one_role)
 {
 	const struct member added[] = {{1, RAFT_VOTER},
 				       {2, RAFT_VOTER},
@@ -171,7 +157,6 @@ static void a_step_is_one_member_or_one_role(void **state)
 		{2, RAFT_VOTER}, {1, RAFT_VOTER}, {3, RAFT_STANDBY}};
 	const struct member both[] = {{1, RAFT_VOTER}, {3, RAFT_VOTER}};
 
-	(void)state;
 	assert_true(is_step(three, 3, added, 4));
 	assert_true(is_step(three, 3, removed, 2));
 	assert_true(is_step(three, 3, promoted, 3));
@@ -183,7 +168,7 @@ static void a_step_is_one_member_or_one_role(void **state)
 	assert_false(is_step(removed, 2, added, 4));
 }
 
-static void addresses_change_alone(void **state)
+TEST(addresses_change_alone)
 {
 	struct raft_configuration original = create(three, 3);
 	struct raft_configuration moved;
@@ -193,7 +178,6 @@ static void addresses_change_alone(void **state)
 	const char *empty[] = {"127.0.0.1:1", "", "h:3"};
 	const char *old[] = {"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"};
 
-	(void)state;
 	assert_int_equal(configuration_readdress(&original, twice, &moved),
 			 -EEXIST);
 	assert_int_equal(configuration_readdress(&original, empty, &moved),
@@ -213,7 +197,7 @@ static void addresses_change_alone(void **state)
 	raft_configuration_close(&original);
 }
 
-static void a_learner_keeps_its_mark_until_it_is_promoted(void **state)
+TEST(a_learner_keeps_its_mark_until_it_is_promoted)
 {
 	static const char *const moved[] = {"a:1", "b:1", "c:1"};
 	static const char *const clashing[] = {"a:1", "c:1", "c:1"};
@@ -221,7 +205,6 @@ static void a_learner_keeps_its_mark_until_it_is_promoted(void **state)
 	struct raft_configuration changed;
 	struct raft_configuration promoted;
 
-	(void)state;
 	assert_int_equal(
 		configuration_add(&added, 3, "127.0.0.1:2", RAFT_STANDBY, true),
 		-EEXIST);
@@ -248,19 +231,4 @@ static void a_learner_keeps_its_mark_until_it_is_promoted(void **state)
 	raft_configuration_close(&promoted);
 	raft_configuration_close(&changed);
 	raft_configuration_close(&added);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_configuration_survives_encoding),
-		cmocka_unit_test(the_encoding_is_stable),
-		cmocka_unit_test(truncated_input_is_refused),
-		cmocka_unit_test(flipped_bits_are_handled_safely),
-		cmocka_unit_test(a_step_is_one_member_or_one_role),
-		cmocka_unit_test(addresses_change_alone),
-		cmocka_unit_test(a_learner_keeps_its_mark_until_it_is_promoted),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

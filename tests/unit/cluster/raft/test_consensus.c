@@ -2,20 +2,10 @@
  * Tests the consensus object (consensus.c, start.c and receive.c) with fake
  * disks, network and clock. test_guards.c covers the libraft guards.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
-#include <stdlib.h>
-#include <string.h>
-
 #include "cluster/raft/consensus_i.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/cluster_harness.h"
+#include "tests/lib/test.h"
 
 static int set_up(void **state)
 {
@@ -30,11 +20,12 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct harness *h, set_up, tear_down
+
 /* ---- Replication, membership and leadership ----------------------------- */
 
-static void a_sole_voter_leads_at_once_in_a_new_term(void **state)
+TEST(a_sole_voter_leads_at_once_in_a_new_term, FIXTURE)
 {
-	struct harness *h = *state;
 	struct consensus_view view;
 
 	harness_begin(h, 1, 0);
@@ -50,9 +41,8 @@ static void a_sole_voter_leads_at_once_in_a_new_term(void **state)
 	assert_int_equal(harness_elect(h), 1);
 }
 
-static void a_majority_commits_an_entry(void **state)
+TEST(a_majority_commits_an_entry, FIXTURE)
 {
-	struct harness *h = *state;
 	uint64_t leader;
 	uint64_t before;
 	unsigned id;
@@ -72,9 +62,8 @@ static void a_majority_commits_an_entry(void **state)
 	}
 }
 
-static void nothing_is_committed_without_a_majority(void **state)
+TEST(nothing_is_committed_without_a_majority, FIXTURE)
 {
-	struct harness *h = *state;
 	uint64_t leader;
 	uint64_t before;
 
@@ -92,9 +81,8 @@ static void nothing_is_committed_without_a_majority(void **state)
 }
 
 /* The commit index does not wait for the next heartbeat. */
-static void an_idle_follower_gets_entries_at_once(void **state)
+TEST(an_idle_follower_gets_entries_at_once, FIXTURE)
 {
-	struct harness *h = *state;
 	uint64_t follower;
 	uint64_t leader;
 
@@ -115,9 +103,8 @@ static void an_idle_follower_gets_entries_at_once(void **state)
 	}
 }
 
-static void followers_learn_of_a_commit_at_once(void **state)
+TEST(followers_learn_of_a_commit_at_once, FIXTURE)
 {
-	struct harness *h = *state;
 	uint64_t leader;
 
 	harness_begin(h, 3, 0);
@@ -139,9 +126,8 @@ static uint64_t isolate_follower(struct harness *h, uint64_t leader)
 	return away;
 }
 
-static void a_reconnected_follower_catches_up_from_the_log(void **state)
+TEST(a_reconnected_follower_catches_up_from_the_log, FIXTURE)
 {
-	struct harness *h = *state;
 	uint64_t leader;
 	uint64_t away;
 	int i;
@@ -164,9 +150,8 @@ static void a_reconnected_follower_catches_up_from_the_log(void **state)
 }
 
 /* The follower's log ends just before the entries that the leader retains. */
-static void a_follower_at_the_compaction_point_needs_no_snapshot(void **state)
+TEST(a_follower_at_the_compaction_point_needs_no_snapshot, FIXTURE)
 {
-	struct harness *h = *state;
 	struct harness_node *node;
 	uint64_t compact_to;
 	uint64_t away;
@@ -194,9 +179,8 @@ static void a_follower_at_the_compaction_point_needs_no_snapshot(void **state)
 }
 
 /* The first transfer may have failed, and the log has grown since. */
-static void a_missing_snapshot_is_requested_again(void **state)
+TEST(a_missing_snapshot_is_requested_again, FIXTURE)
 {
-	struct harness *h = *state;
 	struct harness_node *node;
 	unsigned asked;
 	uint64_t compact_to;
@@ -223,9 +207,8 @@ static void a_missing_snapshot_is_requested_again(void **state)
 	}
 }
 
-static void failing_to_save_a_vote_is_fatal(void **state)
+TEST(failing_to_save_a_vote_is_fatal, FIXTURE)
 {
-	struct harness *h = *state;
 	unsigned sent;
 
 	harness_begin(h, 3, 0);
@@ -254,9 +237,8 @@ static void failing_to_save_a_vote_is_fatal(void **state)
 	assert_int_equal(harness_propose(h, 1, 1), -EIO);
 }
 
-static void replaced_entries_are_not_reported_durable(void **state)
+TEST(replaced_entries_are_not_reported_durable, FIXTURE)
 {
-	struct harness *h = *state;
 	struct entry *old[3];
 	struct entry *new[1];
 	struct consensus_view view;
@@ -294,9 +276,8 @@ static void replaced_entries_are_not_reported_durable(void **state)
 }
 
 /* The sender may be a member of a configuration that has not arrived yet. */
-static void messages_from_non_members_are_handled(void **state)
+TEST(messages_from_non_members_are_handled, FIXTURE)
 {
-	struct harness *h = *state;
 	const struct raft_append_entries m = {
 		.term = 7,
 		.prev_log_index = 1,
@@ -314,9 +295,8 @@ static void messages_from_non_members_are_handled(void **state)
 	assert_int_equal(h->nodes[1].last_sent.server_id, 4);
 }
 
-static void invalid_messages_are_dropped(void **state)
+TEST(invalid_messages_are_dropped, FIXTURE)
 {
-	struct harness *h = *state;
 	struct entry *entries[2];
 	struct consensus_view before;
 	struct consensus_view after;
@@ -352,9 +332,8 @@ static void invalid_messages_are_dropped(void **state)
  * Snapshots bypass libraft, because during an installation it rejects entries
  * that it has already acknowledged.
  */
-static void install_snapshot_is_dropped(void **state)
+TEST(install_snapshot_is_dropped, FIXTURE)
 {
-	struct harness *h = *state;
 	struct raft_message m = {
 		.type = RAFT_INSTALL_SNAPSHOT,
 		.server_address = "peer",
@@ -373,17 +352,14 @@ static void install_snapshot_is_dropped(void **state)
 }
 
 /* With a capacity threshold, winning an election fails on full disks. */
-static void libraft_has_no_capacity_threshold(void **state)
+TEST(libraft_has_no_capacity_threshold, FIXTURE)
 {
-	struct harness *h = *state;
-
 	harness_begin(h, 3, 0);
 	assert_int_equal(h->nodes[1].c->raft.capacity_threshold, 0);
 }
 
-static void inconsistent_durable_state_is_refused(void **state)
+TEST(inconsistent_durable_state_is_refused, FIXTURE)
 {
-	struct harness *h = *state;
 	struct harness_node *node;
 
 	harness_begin(h, 1, 0);
@@ -409,9 +385,8 @@ static void inconsistent_durable_state_is_refused(void **state)
 	assert_int_equal(harness_start(h, 1), 0);
 }
 
-static void members_change_one_at_a_time(void **state)
+TEST(members_change_one_at_a_time, FIXTURE)
 {
-	struct harness *h = *state;
 	struct consensus *c;
 	uint64_t leader;
 
@@ -451,9 +426,8 @@ static uint64_t begin_with_standby(struct harness *h, uint64_t *standby)
 }
 
 /* The standby has the whole log, but promoting it would lose the quorum. */
-static void a_disconnected_standby_is_not_promoted(void **state)
+TEST(a_disconnected_standby_is_not_promoted, FIXTURE)
 {
-	struct harness *h = *state;
 	uint64_t standby;
 	uint64_t leader = begin_with_standby(h, &standby);
 	struct consensus *c = h->nodes[leader].c;
@@ -465,9 +439,8 @@ static void a_disconnected_standby_is_not_promoted(void **state)
 }
 
 /* The newest entry is always still in flight to the standby. */
-static void a_standby_catches_up_under_load(void **state)
+TEST(a_standby_catches_up_under_load, FIXTURE)
 {
-	struct harness *h = *state;
 	uint64_t standby;
 	uint64_t leader = begin_with_standby(h, &standby);
 	uint64_t end_ms = h->now_ms + 1000;
@@ -482,9 +455,8 @@ static void a_standby_catches_up_under_load(void **state)
 	assert_int_equal(rv, 0);
 }
 
-static void voters_are_limited_to_nine(void **state)
+TEST(voters_are_limited_to_nine, FIXTURE)
 {
-	struct harness *h = *state;
 	struct consensus *c;
 	uint64_t leader;
 
@@ -502,11 +474,10 @@ static void voters_are_limited_to_nine(void **state)
 }
 
 /* The members keep their identity, and so their match indexes. */
-static void members_may_get_other_addresses(void **state)
+TEST(members_may_get_other_addresses, FIXTURE)
 {
 	const char *moved[] = {"new1", "a3", "a2"};
 	const char *twice[] = {"new1", "new1", "a3"};
-	struct harness *h = *state;
 	struct consensus_view view;
 	struct consensus *c;
 	uint64_t leader;
@@ -542,9 +513,8 @@ static void members_may_get_other_addresses(void **state)
 	assert_string_equal(harness_view(h, 2).members[0].address, "new1");
 }
 
-static void leadership_can_be_transferred(void **state)
+TEST(leadership_can_be_transferred, FIXTURE)
 {
-	struct harness *h = *state;
 	uint64_t leader;
 	uint64_t transferee;
 
@@ -578,9 +548,8 @@ static uint64_t transfer_to_slow_voter(struct harness *h)
 }
 
 /* A transferee that lacks entries would ignore TimeoutNow. */
-static void the_transferee_gets_all_entries_first(void **state)
+TEST(the_transferee_gets_all_entries_first, FIXTURE)
 {
-	struct harness *h = *state;
 	uint64_t leader = transfer_to_slow_voter(h);
 	uint64_t transferee = leader % 3 + 1;
 
@@ -592,9 +561,8 @@ static void the_transferee_gets_all_entries_first(void **state)
 	assert_int_equal(harness_leader(h), transferee);
 }
 
-static void a_stalled_transfer_times_out(void **state)
+TEST(a_stalled_transfer_times_out, FIXTURE)
 {
-	struct harness *h = *state;
 	uint64_t leader = transfer_to_slow_voter(h);
 
 	harness_run(h, 1000, 0, NULL);
@@ -606,9 +574,8 @@ static void a_stalled_transfer_times_out(void **state)
 }
 
 /* In an idle cluster a disconnected voter looks up to date to libraft. */
-static void leadership_goes_to_a_connected_voter(void **state)
+TEST(leadership_goes_to_a_connected_voter, FIXTURE)
 {
-	struct harness *h = *state;
 	uint64_t leader;
 	uint64_t reachable;
 	uint64_t id;
@@ -720,7 +687,7 @@ static void run_random_faults(struct harness *h, unsigned seed)
 	}
 }
 
-static void nodes_agree_under_random_faults(void **state)
+TEST(nodes_agree_under_random_faults, FIXTURE)
 {
 	const char *given = getenv("SEED");
 	const char *many = getenv("RUNS");
@@ -729,45 +696,9 @@ static void nodes_agree_under_random_faults(void **state)
 
 	for (; runs > 0; runs--, seed++) {
 		print_message("# seed %u\n", seed);
-		run_random_faults(*state, seed);
-		print_message(
-			"# %llu entries in %llu ms\n",
-			(unsigned long long)harness_view(*state, 1).commit,
-			(unsigned long long)((struct harness *)*state)->now_ms);
+		run_random_faults(h, seed);
+		print_message("# %llu entries in %llu ms\n",
+			      (unsigned long long)harness_view(h, 1).commit,
+			      (unsigned long long)h->now_ms);
 	}
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_sole_voter_leads_at_once_in_a_new_term),
-		TEST(a_majority_commits_an_entry),
-		TEST(nothing_is_committed_without_a_majority),
-		TEST(an_idle_follower_gets_entries_at_once),
-		TEST(followers_learn_of_a_commit_at_once),
-		TEST(a_reconnected_follower_catches_up_from_the_log),
-		TEST(a_follower_at_the_compaction_point_needs_no_snapshot),
-		TEST(a_missing_snapshot_is_requested_again),
-		TEST(failing_to_save_a_vote_is_fatal),
-		TEST(replaced_entries_are_not_reported_durable),
-		TEST(messages_from_non_members_are_handled),
-		TEST(invalid_messages_are_dropped),
-		TEST(install_snapshot_is_dropped),
-		TEST(libraft_has_no_capacity_threshold),
-		TEST(inconsistent_durable_state_is_refused),
-		TEST(members_change_one_at_a_time),
-		TEST(a_disconnected_standby_is_not_promoted),
-		TEST(a_standby_catches_up_under_load),
-		TEST(voters_are_limited_to_nine),
-		TEST(members_may_get_other_addresses),
-		TEST(leadership_can_be_transferred),
-		TEST(the_transferee_gets_all_entries_first),
-		TEST(a_stalled_transfer_times_out),
-		TEST(leadership_goes_to_a_connected_voter),
-		TEST(nodes_agree_under_random_faults),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

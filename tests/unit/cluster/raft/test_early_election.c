@@ -2,17 +2,9 @@
  * Tests the early election with fake disks, network and clock.
  * tests/sim/test_failover.c tests it with whole nodes.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <stdlib.h>
-
 #include "store/base/check.h"
 #include "tests/lib/fixtures/cluster_harness.h"
+#include "tests/lib/test.h"
 
 /* These follow from the harness's election timeout. */
 enum { TIMEOUT_MS = 300, TURN_MS = 30 };
@@ -48,6 +40,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+
 static void run(struct fixture *f, uint64_t ms)
 {
 	harness_run(&f->h, ms, 0, NULL);
@@ -82,29 +76,23 @@ static void give_longer_log(struct fixture *f, uint64_t id)
 	run(f, 5);
 }
 
-static void the_first_voter_wins_its_turn(void **state)
+TEST(the_first_voter_wins_its_turn, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	kill_leader(f);
 	run(f, TURN_MS);
 	expect_leader(f, f->first, f->term + 1);
 }
 
-static void an_older_log_loses_its_turn(void **state)
+TEST(an_older_log_loses_its_turn, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	give_longer_log(f, f->second);
 	kill_leader(f);
 	run(f, TURN_MS + TURN_MS);
 	expect_leader(f, f->second, f->term + 1);
 }
 
-static void a_turn_comes_again_for_late_evidence(void **state)
+TEST(a_turn_comes_again_for_late_evidence, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	give_longer_log(f, f->first);
 	harness_crash(&f->h, f->leader);
 	report_gone(f, f->first, f->leader);
@@ -115,10 +103,8 @@ static void a_turn_comes_again_for_late_evidence(void **state)
 	expect_leader(f, f->first, f->term + 1);
 }
 
-static void simultaneous_turns_do_not_split_the_vote(void **state)
+TEST(simultaneous_turns_do_not_split_the_vote, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	harness_crash(&f->h, f->leader);
 	report_gone(f, f->second, f->leader);
 	run(f, TURN_MS);
@@ -128,10 +114,8 @@ static void simultaneous_turns_do_not_split_the_vote(void **state)
 }
 
 /* The second voter never gets the evidence, as in an older release. */
-static void the_turns_outlast_the_timeout_of_another_voter(void **state)
+TEST(the_turns_outlast_the_timeout_of_another_voter, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	give_longer_log(f, f->first);
 	harness_crash(&f->h, f->leader);
 	report_gone(f, f->first, f->leader);
@@ -142,10 +126,8 @@ static void the_turns_outlast_the_timeout_of_another_voter(void **state)
 	expect_leader(f, f->first, f->term + 1);
 }
 
-static void one_voter_cannot_depose_the_leader(void **state)
+TEST(one_voter_cannot_depose_the_leader, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	report_gone(f, f->first, f->leader);
 	run(f, TIMEOUT_MS);
 	assert_int_equal(harness_view(&f->h, f->first).role,
@@ -161,19 +143,16 @@ static void one_voter_cannot_depose_the_leader(void **state)
 	expect_leader(f, f->leader, f->term);
 }
 
-static void the_end_of_a_follower_is_ignored(void **state)
+TEST(the_end_of_a_follower_is_ignored, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	report_gone(f, f->first, f->second);
 	report_gone(f, f->leader, f->second);
 	assert_int_equal(harness_view(&f->h, f->first).leader, f->leader);
 	expect_leader(f, f->leader, f->term);
 }
 
-static void the_turns_end_without_a_quorum(void **state)
+TEST(the_turns_end_without_a_quorum, FIXTURE)
 {
-	struct fixture *f = *state;
 	unsigned sent;
 
 	kill_leader(f);
@@ -183,22 +162,4 @@ static void the_turns_end_without_a_quorum(void **state)
 	run(f, TIMEOUT_MS);
 	assert_in_range(f->h.nodes[f->first].sent - sent, 0, 1);
 	assert_int_equal(harness_view(&f->h, f->first).term, f->term);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(the_first_voter_wins_its_turn),
-		TEST(an_older_log_loses_its_turn),
-		TEST(a_turn_comes_again_for_late_evidence),
-		TEST(simultaneous_turns_do_not_split_the_vote),
-		TEST(the_turns_outlast_the_timeout_of_another_voter),
-		TEST(one_voter_cannot_depose_the_leader),
-		TEST(the_end_of_a_follower_is_ignored),
-		TEST(the_turns_end_without_a_quorum),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

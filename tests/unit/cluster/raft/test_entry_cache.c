@@ -1,17 +1,9 @@
 /*
  * Tests growing, truncating and trimming the cache of log entries.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <stdlib.h>
-
 #include "cluster/raft/entry_cache.h"
 #include "store/base/check.h"
+#include "tests/lib/test.h"
 
 static int set_up(void **state)
 {
@@ -29,6 +21,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct entry_cache *cache, set_up, tear_down
+
 static void push(struct entry_cache *cache, uint64_t index, uint32_t len)
 {
 	struct entry *entry = entry_new(ENTRY_COMMAND, len);
@@ -38,9 +32,8 @@ static void push(struct entry_cache *cache, uint64_t index, uint32_t len)
 	entry_unref(entry);
 }
 
-static void growing_keeps_the_order(void **state)
+TEST(growing_keeps_the_order, FIXTURE)
 {
-	struct entry_cache *cache = *state;
 	uint64_t index;
 
 	assert_int_equal(entry_cache_last(cache), 4);
@@ -55,9 +48,8 @@ static void growing_keeps_the_order(void **state)
 	assert_null(entry_cache_get(cache, 1000));
 }
 
-static void the_end_can_be_replaced(void **state)
+TEST(the_end_can_be_replaced, FIXTURE)
 {
-	struct entry_cache *cache = *state;
 	uint64_t index;
 
 	for (index = 5; index < 20; index++) {
@@ -73,9 +65,8 @@ static void the_end_can_be_replaced(void **state)
 	assert_int_equal(cache->bytes, 0);
 }
 
-static void trimming_drops_the_oldest_entries(void **state)
+TEST(trimming_drops_the_oldest_entries, FIXTURE)
 {
-	struct entry_cache *cache = *state;
 	uint64_t index;
 
 	for (index = 5; index < 25; index++) {
@@ -89,17 +80,4 @@ static void trimming_drops_the_oldest_entries(void **state)
 	assert_non_null(entry_cache_get(cache, 21));
 	push(cache, 25, 1);
 	assert_int_equal(entry_cache_last(cache), 25);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(growing_keeps_the_order),
-		TEST(the_end_can_be_replaced),
-		TEST(trimming_drops_the_oldest_entries),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

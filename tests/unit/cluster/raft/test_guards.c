@@ -3,20 +3,10 @@
  * twice: with all guards, where the bug must not appear, and without one guard,
  * where it must. A guard that has become unnecessary therefore fails its test.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
-#include <stdlib.h>
-#include <string.h>
-
 #include "cluster/raft/consensus_i.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/cluster_harness.h"
+#include "tests/lib/test.h"
 
 static int set_up(void **state)
 {
@@ -31,15 +21,17 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct harness *h, set_up, tear_down
+
 /* ---- Guards ------------------------------------------------------------- */
 
 /* Returns true if the bug appeared. */
 typedef bool (*scenario)(struct harness *h, unsigned guards_off);
 
-static void needs_guard(void **state, scenario run, unsigned guard)
+static void needs_guard(struct harness *h, scenario run, unsigned guard)
 {
-	assert_false(run(*state, 0));
-	assert_true(run(*state, guard));
+	assert_false(run(h, 0));
+	assert_true(run(h, guard));
 }
 
 /* A new leader accepts a CHANGE before it has committed in its term. */
@@ -64,10 +56,9 @@ static bool change_before_first_commit(struct harness *h, unsigned guards_off)
 	return consensus_add(h->nodes[leader].c, 4, "a4", h->now_ms) == 0;
 }
 
-static void guard_change_after_commit(void **state)
+TEST(guard_change_after_commit, FIXTURE)
 {
-	needs_guard(state, change_before_first_commit,
-		    GUARD_CHANGE_AFTER_COMMIT);
+	needs_guard(h, change_before_first_commit, GUARD_CHANGE_AFTER_COMMIT);
 }
 
 /* A member that replaces another in one CHANGE inherits its match index. */
@@ -105,9 +96,9 @@ static bool swapped_member_inherits(struct harness *h, unsigned guards_off)
 	return false;
 }
 
-static void guard_single_change(void **state)
+TEST(guard_single_change, FIXTURE)
 {
-	needs_guard(state, swapped_member_inherits, GUARD_SINGLE_CHANGE);
+	needs_guard(h, swapped_member_inherits, GUARD_SINGLE_CHANGE);
 }
 
 /* A follower records a CHANGE at the wrong index if it is not first. */
@@ -137,9 +128,9 @@ static bool change_behind_others(struct harness *h, unsigned guards_off)
 	return h->nodes[1].c->raft.configuration_uncommitted_index != 0;
 }
 
-static void guard_change_first(void **state)
+TEST(guard_change_first, FIXTURE)
 {
-	needs_guard(state, change_behind_others, GUARD_CHANGE_FIRST);
+	needs_guard(h, change_behind_others, GUARD_CHANGE_FIRST);
 }
 
 /* The leader sends a CHANGE behind other entries. */
@@ -167,9 +158,9 @@ static bool change_is_sent_behind_others(struct harness *h, unsigned guards_off)
 	return h->nodes[leader].changes_not_first != 0;
 }
 
-static void guard_change_first_at_the_sender(void **state)
+TEST(guard_change_first_at_the_sender, FIXTURE)
 {
-	needs_guard(state, change_is_sent_behind_others, GUARD_CHANGE_FIRST);
+	needs_guard(h, change_is_sent_behind_others, GUARD_CHANGE_FIRST);
 }
 
 /* A follower rejects a message that starts in its compacted log. */
@@ -208,9 +199,9 @@ static bool compacted_follower_rejects(struct harness *h, unsigned guards_off)
 	return h->nodes[1].last_sent.append_entries_result.rejected != 0;
 }
 
-static void guard_compacted_prefix(void **state)
+TEST(guard_compacted_prefix, FIXTURE)
 {
-	needs_guard(state, compacted_follower_rejects, GUARD_COMPACTED_PREFIX);
+	needs_guard(h, compacted_follower_rejects, GUARD_COMPACTED_PREFIX);
 }
 
 /* A message from an old connection takes effect. */
@@ -232,9 +223,9 @@ static bool old_connection_is_accepted(struct harness *h, unsigned guards_off)
 	return harness_view(h, 1).term == 7;
 }
 
-static void guard_connection_epoch(void **state)
+TEST(guard_connection_epoch, FIXTURE)
 {
-	needs_guard(state, old_connection_is_accepted, GUARD_CONNECTION_EPOCH);
+	needs_guard(h, old_connection_is_accepted, GUARD_CONNECTION_EPOCH);
 }
 
 /*
@@ -242,9 +233,8 @@ static void guard_connection_epoch(void **state)
  * its messages. In an idle cluster that rejection looks stale, but it must
  * still reach libraft and depose the leader.
  */
-static void rejection_with_a_higher_term_deposes_the_leader(void **state)
+TEST(rejection_with_a_higher_term_deposes_the_leader, FIXTURE)
 {
-	struct harness *h = *state;
 	struct raft_message m = {
 		.type = RAFT_APPEND_ENTRIES_RESULT,
 		.server_address = "peer",
@@ -296,9 +286,9 @@ static bool refused_entry_stays(struct harness *h, unsigned guards_off)
 	return harness_view(h, leader).last != last;
 }
 
-static void guard_change_alone(void **state)
+TEST(guard_change_alone, FIXTURE)
 {
-	needs_guard(state, refused_entry_stays, GUARD_CHANGE_ALONE);
+	needs_guard(h, refused_entry_stays, GUARD_CHANGE_ALONE);
 }
 
 /* Demoting a member to spare leaves libraft's timer in the past. */
@@ -321,9 +311,9 @@ static bool spare_spins_the_timer(struct harness *h, unsigned guards_off)
 	return h->nodes[leader].armed_late > 0;
 }
 
-static void guard_no_timer_spin(void **state)
+TEST(guard_no_timer_spin, FIXTURE)
 {
-	needs_guard(state, spare_spins_the_timer, GUARD_NO_TIMER_SPIN);
+	needs_guard(h, spare_spins_the_timer, GUARD_NO_TIMER_SPIN);
 }
 
 /*
@@ -340,9 +330,9 @@ static bool leader_removes_itself(struct harness *h, unsigned guards_off)
 	return consensus_remove(h->nodes[leader].c, leader, h->now_ms) == 0;
 }
 
-static void guard_no_self_removal(void **state)
+TEST(guard_no_self_removal, FIXTURE)
 {
-	needs_guard(state, leader_removes_itself, GUARD_NO_SELF_REMOVAL);
+	needs_guard(h, leader_removes_itself, GUARD_NO_SELF_REMOVAL);
 }
 
 /*
@@ -386,10 +376,9 @@ static bool sole_voter_leads_a_term_twice(struct harness *h,
 	return after->term == before->term && after->type != before->type;
 }
 
-static void guard_new_term_at_start(void **state)
+TEST(guard_new_term_at_start, FIXTURE)
 {
-	needs_guard(state, sole_voter_leads_a_term_twice,
-		    GUARD_NEW_TERM_AT_START);
+	needs_guard(h, sole_voter_leads_a_term_twice, GUARD_NEW_TERM_AT_START);
 }
 
 /* The second of two CHANGEs is truncated, and the first is lost with it. */
@@ -426,9 +415,9 @@ static bool forgets_a_committed_change(struct harness *h, unsigned guards_off)
 	return harness_view(h, 1).n_members != 4;
 }
 
-static void guard_previous_change(void **state)
+TEST(guard_previous_change, FIXTURE)
 {
-	needs_guard(state, forgets_a_committed_change, GUARD_PREVIOUS_CHANGE);
+	needs_guard(h, forgets_a_committed_change, GUARD_PREVIOUS_CHANGE);
 }
 
 /* Connects a node to all running nodes, or disconnects it from them. */
@@ -469,9 +458,9 @@ static bool new_voter_does_not_vote(struct harness *h, unsigned guards_off)
 	return harness_leader(h) == 0;
 }
 
-static void guard_standby_votes(void **state)
+TEST(guard_standby_votes, FIXTURE)
 {
-	needs_guard(state, new_voter_does_not_vote, GUARD_STANDBY_VOTES);
+	needs_guard(h, new_voter_does_not_vote, GUARD_STANDBY_VOTES);
 }
 
 /*
@@ -492,9 +481,9 @@ static bool higher_term_is_never_learnt(struct harness *h, unsigned guards_off)
 	return harness_leader(h) == 0;
 }
 
-static void guard_pre_vote_term(void **state)
+TEST(guard_pre_vote_term, FIXTURE)
 {
-	needs_guard(state, higher_term_is_never_learnt, GUARD_PRE_VOTE_TERM);
+	needs_guard(h, higher_term_is_never_learnt, GUARD_PRE_VOTE_TERM);
 }
 
 /* A follower enters the term of a pre-vote that it has already given up. */
@@ -516,9 +505,9 @@ static bool late_refusal_raises_the_term(struct harness *h, unsigned guards_off)
 	return harness_view(h, 1).term == 2;
 }
 
-static void guard_late_pre_vote(void **state)
+TEST(guard_late_pre_vote, FIXTURE)
 {
-	needs_guard(state, late_refusal_raises_the_term, GUARD_LATE_PRE_VOTE);
+	needs_guard(h, late_refusal_raises_the_term, GUARD_LATE_PRE_VOTE);
 }
 
 /* The reply to a leader of an older term looks like success. */
@@ -540,9 +529,9 @@ static bool old_leader_is_not_refused(struct harness *h, unsigned guards_off)
 	return h->nodes[follower].last_sent.append_entries_result.rejected == 0;
 }
 
-static void guard_reject_old_term(void **state)
+TEST(guard_reject_old_term, FIXTURE)
 {
-	needs_guard(state, old_leader_is_not_refused, GUARD_REJECT_OLD_TERM);
+	needs_guard(h, old_leader_is_not_refused, GUARD_REJECT_OLD_TERM);
 }
 
 /* A message that ends before the follower's commit index lowers it. */
@@ -570,9 +559,9 @@ static bool commit_index_goes_back(struct harness *h, unsigned guards_off)
 	return harness_view(h, 1).commit < 4;
 }
 
-static void guard_commit_monotonic(void **state)
+TEST(guard_commit_monotonic, FIXTURE)
 {
-	needs_guard(state, commit_index_goes_back, GUARD_COMMIT_MONOTONIC);
+	needs_guard(h, commit_index_goes_back, GUARD_COMMIT_MONOTONIC);
 }
 
 /* Delivers a rejection that carries the given term. */
@@ -617,9 +606,9 @@ static bool sole_voter_leads_without_a_vote(struct harness *h,
 	return harness_view(h, leader).term == term;
 }
 
-static void guard_new_term_at_timeout(void **state)
+TEST(guard_new_term_at_timeout, FIXTURE)
 {
-	needs_guard(state, sole_voter_leads_without_a_vote,
+	needs_guard(h, sole_voter_leads_without_a_vote,
 		    GUARD_NEW_TERM_AT_TIMEOUT);
 }
 
@@ -653,37 +642,8 @@ static bool transferee_keeps_deposing_leaders(struct harness *h,
 	return harness_view(h, leader).term > term;
 }
 
-static void guard_transfer_expires(void **state)
+TEST(guard_transfer_expires, FIXTURE)
 {
-	needs_guard(state, transferee_keeps_deposing_leaders,
+	needs_guard(h, transferee_keeps_deposing_leaders,
 		    GUARD_TRANSFER_EXPIRES);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(guard_change_after_commit),
-		TEST(guard_single_change),
-		TEST(guard_change_first),
-		TEST(guard_change_first_at_the_sender),
-		TEST(guard_compacted_prefix),
-		TEST(guard_connection_epoch),
-		TEST(guard_change_alone),
-		TEST(guard_no_timer_spin),
-		TEST(guard_no_self_removal),
-		TEST(guard_new_term_at_start),
-		TEST(guard_standby_votes),
-		TEST(guard_previous_change),
-		TEST(guard_pre_vote_term),
-		TEST(guard_late_pre_vote),
-		TEST(guard_reject_old_term),
-		TEST(guard_commit_monotonic),
-		TEST(guard_new_term_at_timeout),
-		TEST(guard_transfer_expires),
-		TEST(rejection_with_a_higher_term_deposes_the_leader),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,19 +2,9 @@
  * Tests the send queues of cluster/raft/send.c. The tests set libraft's role
  * and commit index directly, and record what is sent and fetched.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
-#include <stdlib.h>
-#include <string.h>
-
 #include "cluster/raft/consensus_i.h"
 #include "store/base/check.h"
+#include "tests/lib/test.h"
 
 enum {
 	TERM = 3,
@@ -145,6 +135,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+
 /* Sends libraft's AppendEntries for the n entries after `prev`. */
 static void append(struct fixture *f, uint64_t prev, unsigned n)
 {
@@ -188,10 +180,8 @@ static void assert_sent(const struct fixture *f, unsigned i, uint64_t first,
 
 /* ---- Cached and fetched entries --------------------------------------- */
 
-static void cached_entries_are_sent_at_once(void **state)
+TEST(cached_entries_are_sent_at_once, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	append(f, FIRST - 1, HELD);
 	assert_int_equal(f->sent_n, 1);
 	assert_sent(f, 0, FIRST, HELD);
@@ -199,10 +189,8 @@ static void cached_entries_are_sent_at_once(void **state)
 	assert_int_equal(f->fetches, 0);
 }
 
-static void uncached_entries_are_fetched(void **state)
+TEST(uncached_entries_are_fetched, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	append(f, FIRST - 4, 3);
 	assert_int_equal(f->sent_n, 0);
 	assert_int_equal(f->fetched_first, FIRST - 3);
@@ -218,10 +206,8 @@ static void uncached_entries_are_fetched(void **state)
 }
 
 /* The log may return fewer entries than requested. */
-static void a_partial_fetch_is_continued(void **state)
+TEST(a_partial_fetch_is_continued, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	append(f, FIRST - 3, 4);
 	answer_fetch(f, FIRST - 2, 1);
 	assert_sent(f, 0, FIRST - 2, 1);
@@ -233,10 +219,8 @@ static void a_partial_fetch_is_continued(void **state)
 	assert_int_equal(f->sent_n, 3);
 }
 
-static void surplus_fetched_entries_are_not_sent(void **state)
+TEST(surplus_fetched_entries_are_not_sent, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	append(f, FIRST - 4, 1);
 	answer_fetch(f, FIRST - 3, 3);
 	assert_int_equal(f->sent_n, 1);
@@ -244,10 +228,8 @@ static void surplus_fetched_entries_are_not_sent(void **state)
 }
 
 /* The entries were compacted in the meantime; libraft will retry. */
-static void an_empty_fetch_drops_the_message(void **state)
+TEST(an_empty_fetch_drops_the_message, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	append(f, FIRST - 4, 3);
 	append(f, FIRST - 1, 1);
 	answer_fetch(f, FIRST - 3, 0);
@@ -255,10 +237,8 @@ static void an_empty_fetch_drops_the_message(void **state)
 	assert_sent(f, 0, FIRST, 1);
 }
 
-static void a_fetch_at_the_wrong_index_is_not_sent(void **state)
+TEST(a_fetch_at_the_wrong_index_is_not_sent, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	append(f, FIRST - 4, 3);
 	answer_fetch(f, FIRST - 2, 3);
 	assert_int_equal(f->sent_n, 0);
@@ -267,10 +247,8 @@ static void a_fetch_at_the_wrong_index_is_not_sent(void **state)
 
 /* ---- Splitting -------------------------------------------------------- */
 
-static void large_messages_are_split(void **state)
+TEST(large_messages_are_split, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	/* Oversized, so sent alone. */
 	push(f, ENTRY_COMMAND, CONSENSUS_MESSAGE_BYTES);
 	push(f, ENTRY_COMMAND, CONSENSUS_MESSAGE_BYTES / 2);
@@ -284,10 +262,8 @@ static void large_messages_are_split(void **state)
 }
 
 /* libraft handles a CHANGE correctly only in that position. */
-static void a_change_comes_first_in_its_message(void **state)
+TEST(a_change_comes_first_in_its_message, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	push(f, ENTRY_CHANGE, 10);
 	push(f, ENTRY_COMMAND, 10);
 	append(f, FIRST - 1, HELD + 2);
@@ -302,9 +278,8 @@ static void a_change_comes_first_in_its_message(void **state)
 
 /* ---- Queueing and dropping -------------------------------------------- */
 
-static void messages_to_unconnected_peers_are_dropped(void **state)
+TEST(messages_to_unconnected_peers_are_dropped, FIXTURE)
 {
-	struct fixture *f = *state;
 	const struct raft_message m = {.type = RAFT_REQUEST_VOTE,
 				       .server_id = ID + 1};
 
@@ -314,11 +289,10 @@ static void messages_to_unconnected_peers_are_dropped(void **state)
 	assert_null(send_find_peer(&f->c, 0)); /* A free slot is not a peer. */
 }
 
-static void votes_wait_behind_entries(void **state)
+TEST(votes_wait_behind_entries, FIXTURE)
 {
 	const struct raft_message vote = {.type = RAFT_REQUEST_VOTE,
 					  .server_id = ID};
-	struct fixture *f = *state;
 
 	send_message(&f->c, &vote);
 	assert_int_equal(f->sent_n, 1);
@@ -331,10 +305,8 @@ static void votes_wait_behind_entries(void **state)
 }
 
 /* The next leader may have replaced the entries. */
-static void entries_of_an_earlier_leadership_are_dropped(void **state)
+TEST(entries_of_an_earlier_leadership_are_dropped, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	append(f, FIRST - 2, 1);
 	f->c.raft.state = RAFT_FOLLOWER;
 	answer_fetch(f, FIRST - 1, 1);
@@ -347,9 +319,8 @@ static void entries_of_an_earlier_leadership_are_dropped(void **state)
 	assert_int_equal(send_find_peer(&f->c, ID)->queue_n, 0);
 }
 
-static void the_queue_is_bounded(void **state)
+TEST(the_queue_is_bounded, FIXTURE)
 {
-	struct fixture *f = *state;
 	unsigned i;
 
 	append(f, FIRST - 2, 1);
@@ -361,11 +332,10 @@ static void the_queue_is_bounded(void **state)
 }
 
 /* Otherwise the whole backlog of each slow peer would be held in memory. */
-static void congestion_pauses_the_queue(void **state)
+TEST(congestion_pauses_the_queue, FIXTURE)
 {
 	const struct raft_message vote = {.type = RAFT_REQUEST_VOTE,
 					  .server_id = ID};
-	struct fixture *f = *state;
 
 	push(f, ENTRY_COMMAND, CONSENSUS_MESSAGE_BYTES);
 	push(f, ENTRY_COMMAND, CONSENSUS_MESSAGE_BYTES);
@@ -390,9 +360,8 @@ static void congestion_pauses_the_queue(void **state)
 }
 
 /* A follower that is installing a snapshot is silent while the log grows. */
-static void repeated_messages_are_merged(void **state)
+TEST(repeated_messages_are_merged, FIXTURE)
 {
-	struct fixture *f = *state;
 	unsigned n;
 
 	f->congested = true;
@@ -407,10 +376,8 @@ static void repeated_messages_are_merged(void **state)
 	assert_sent(f, 1, FIRST, HELD);
 }
 
-static void reconnecting_clears_the_queue(void **state)
+TEST(reconnecting_clears_the_queue, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	append(f, FIRST - 2, 1);
 	consensus_connected(&f->c, ID, EPOCH + 1);
 	answer_fetch(f, FIRST - 1, 1); /* Requested for the old connection. */
@@ -423,9 +390,8 @@ static void reconnecting_clears_the_queue(void **state)
 	assert_null(send_find_peer(&f->c, ID));
 }
 
-static void the_number_of_peers_is_limited(void **state)
+TEST(the_number_of_peers_is_limited, FIXTURE)
 {
-	struct fixture *f = *state;
 	uint64_t id;
 
 	for (id = ID; id < ID + CONSENSUS_PEERS_MAX; id++) {
@@ -439,10 +405,8 @@ static void the_number_of_peers_is_limited(void **state)
 	assert_non_null(send_find_peer(&f->c, id));
 }
 
-static void after_a_failure_nothing_goes_out(void **state)
+TEST(after_a_failure_nothing_goes_out, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	append(f, FIRST - 2, 1);
 	f->c.failed = -EIO;
 	assert_int_equal(consensus_fetched(&f->c, ID, FIRST - 1, NULL, 0),
@@ -451,9 +415,8 @@ static void after_a_failure_nothing_goes_out(void **state)
 	assert_int_equal(f->sent_n, 0);
 }
 
-static void install_snapshot_becomes_a_callback(void **state)
+TEST(install_snapshot_becomes_a_callback, FIXTURE)
 {
-	struct fixture *f = *state;
 	const struct raft_message m = {.type = RAFT_INSTALL_SNAPSHOT,
 				       .server_id = ID};
 
@@ -479,10 +442,8 @@ static bool reply(struct fixture *f, uint64_t term, uint64_t last,
 	return f->sent_n > before;
 }
 
-static void only_a_repeated_recent_success_is_omitted(void **state)
+TEST(only_a_repeated_recent_success_is_omitted, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->c.config.heartbeat_ms = 100;
 	f->c.raft.now = NOW_MS;
 	assert_true(reply(f, TERM, 7, 0));
@@ -502,10 +463,8 @@ static void only_a_repeated_recent_success_is_omitted(void **state)
 
 /* ---- The commit index ------------------------------------------------- */
 
-static void flush_sends_a_new_commit_index(void **state)
+TEST(flush_sends_a_new_commit_index, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_false(consensus_flush(&f->c, NOW_MS));
 	assert_int_equal(f->sent_n, 0); /* No prev_log_index is known yet. */
 	append(f, FIRST - 1, HELD);
@@ -524,10 +483,8 @@ static void flush_sends_a_new_commit_index(void **state)
 }
 
 /* Entries that are sent soon afterwards carry the commit index. */
-static void flush_postpones_an_idle_follower(void **state)
+TEST(flush_postpones_an_idle_follower, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	append(f, FIRST - 1, 1);
 	f->c.raft.commit_index = FIRST + 1;
 	f->c.released = FIRST + 1;
@@ -543,10 +500,8 @@ static void flush_postpones_an_idle_follower(void **state)
 	assert_int_equal(f->sent_n, 3);
 }
 
-static void flush_does_not_postpone_a_waiting_follower(void **state)
+TEST(flush_does_not_postpone_a_waiting_follower, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	append(f, FIRST - 1, HELD);
 	consensus_note_request(&f->c, ID, NOW_MS);
 	f->c.raft.commit_index = FIRST + 1;
@@ -562,10 +517,8 @@ static void flush_does_not_postpone_a_waiting_follower(void **state)
 	assert_int_equal(f->sent_n, 3);
 }
 
-static void flush_skips_peers_that_cannot_use_it(void **state)
+TEST(flush_skips_peers_that_cannot_use_it, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	append(f, FIRST - 1, 1);
 	f->c.raft.commit_index = FIRST + 1;
 	f->c.released = FIRST + 1;
@@ -586,37 +539,4 @@ static void flush_skips_peers_that_cannot_use_it(void **state)
 	raft_configuration_init(&f->c.raft.configuration);
 	assert_false(consensus_flush(&f->c, NOW_MS)); /* No longer a member. */
 	assert_int_equal(f->sent_n, 2);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(cached_entries_are_sent_at_once),
-		TEST(uncached_entries_are_fetched),
-		TEST(a_partial_fetch_is_continued),
-		TEST(surplus_fetched_entries_are_not_sent),
-		TEST(an_empty_fetch_drops_the_message),
-		TEST(a_fetch_at_the_wrong_index_is_not_sent),
-		TEST(large_messages_are_split),
-		TEST(a_change_comes_first_in_its_message),
-		TEST(messages_to_unconnected_peers_are_dropped),
-		TEST(votes_wait_behind_entries),
-		TEST(entries_of_an_earlier_leadership_are_dropped),
-		TEST(the_queue_is_bounded),
-		TEST(congestion_pauses_the_queue),
-		TEST(repeated_messages_are_merged),
-		TEST(reconnecting_clears_the_queue),
-		TEST(the_number_of_peers_is_limited),
-		TEST(after_a_failure_nothing_goes_out),
-		TEST(install_snapshot_becomes_a_callback),
-		TEST(only_a_repeated_recent_success_is_omitted),
-		TEST(flush_sends_a_new_commit_index),
-		TEST(flush_postpones_an_idle_follower),
-		TEST(flush_does_not_postpone_a_waiting_follower),
-		TEST(flush_skips_peers_that_cannot_use_it),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,22 +3,12 @@
  * and how a fault or an unknown command stops it. node/test_node.c tests the
  * normal paths.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
 #include <poll.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "cluster/node/node_i.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/node_fixture.h"
+#include "tests/lib/test.h"
 
 enum { NOT_YET = 1 };
 
@@ -115,6 +105,8 @@ static int set_up(void **state)
 	node_fixture_start(*state);
 	return rv;
 }
+
+#define FIXTURE struct node_fixture *f, set_up, node_fixture_tear_down
 
 static int await(const struct waiting *w)
 {
@@ -234,9 +226,8 @@ static void run_unanswered_rounds(void *arg)
 	node->replica.changed = true; /* Back to a lone voter. */
 }
 
-static void an_unanswered_ping_is_repeated(void **state)
+TEST(an_unanswered_ping_is_repeated, FIXTURE)
 {
-	struct node_fixture *f = *state;
 	struct round round = {
 		.node = f->node,
 		.reader = {.barrier = {.cb = barrier_cb}, .status = NOT_YET},
@@ -275,9 +266,8 @@ static void suspend(void *arg)
 	node->replica.changed = true;
 }
 
-static void a_read_can_time_out_during_an_install(void **state)
+TEST(a_read_can_time_out_during_an_install, FIXTURE)
 {
-	struct node_fixture *f = *state;
 	struct suspended c = {
 		.node = f->node,
 		.reader = {.barrier = {.cb = barrier_cb}, .status = NOT_YET},
@@ -313,10 +303,8 @@ static void await_two_indexes(void *arg)
 	assert_true(node->replica.changed);
 }
 
-static void local_reads_begin_after_a_full_apply_queue(void **state)
+TEST(local_reads_begin_after_a_full_apply_queue, FIXTURE)
 {
-	struct node_fixture *f = *state;
-
 	loop_call(&f->node->loop, await_two_indexes, f->node);
 	assert_int_equal(pass_barrier(f), 0);
 }
@@ -350,9 +338,8 @@ static void follow(void *arg)
 	assert_int_equal(node->replica.throttle.next_ms, 0);
 }
 
-static void the_store_throttles_only_a_leader(void **state)
+TEST(the_store_throttles_only_a_leader, FIXTURE)
 {
-	struct node_fixture *f = *state;
 	uint64_t begun_ms = clock_ms();
 
 	loop_call(&f->node->loop, add_delay, f->node);
@@ -379,10 +366,8 @@ static void assert_no_delay(void *arg)
 			uv_now(&node->loop.uv));
 }
 
-static void a_long_queue_lifts_the_throttle(void **state)
+TEST(a_long_queue_lifts_the_throttle, FIXTURE)
 {
-	struct node_fixture *f = *state;
-
 	loop_call(&f->node->loop, add_delay_with_long_queue, f->node);
 	assert_int_equal(make_directory(f, "first"), 0);
 	loop_call(&f->node->loop, assert_no_delay, f->node);
@@ -412,10 +397,8 @@ static void learn_of_removal(void *arg)
  * A removed node receives no entries. A node that finds its removal in the log
  * is therefore being added again, and a later entry will say so.
  */
-static void a_removal_in_the_log_does_not_remove_the_node(void **state)
+TEST(a_removal_in_the_log_does_not_remove_the_node, FIXTURE)
 {
-	struct node_fixture *f = *state;
-
 	loop_call(&f->node->loop, learn_of_removal, f->node);
 }
 
@@ -438,10 +421,8 @@ static void see_a_leader(void *arg)
 	assert_false(status.has_quorum);
 }
 
-static void a_node_that_is_not_a_member_yet_has_no_quorum(void **state)
+TEST(a_node_that_is_not_a_member_yet_has_no_quorum, FIXTURE)
 {
-	struct node_fixture *f = *state;
-
 	loop_call(&f->node->loop, see_a_leader, f->node);
 }
 
@@ -461,9 +442,8 @@ static void assert_failed(struct node_fixture *f, const char *reason)
 	assert_int_equal(node_wait_serving(f->node, NODE_DEADLINE_MS), -EIO);
 }
 
-static void corruption_fails_the_node_and_is_reported_once(void **state)
+TEST(corruption_fails_the_node_and_is_reported_once, FIXTURE)
 {
-	struct node_fixture *f = *state;
 	char reason[512];
 
 	assert_int_equal(make_directory(f, "before"), 0);
@@ -477,10 +457,8 @@ static void corruption_fails_the_node_and_is_reported_once(void **state)
 	assert_failed(f, reason);
 }
 
-static void an_io_error_is_not_corruption(void **state)
+TEST(an_io_error_is_not_corruption, FIXTURE)
 {
-	struct node_fixture *f = *state;
-
 	replica_fail_database(&f->node->replica, -EIO);
 	assert_int_equal(f->fault.exit_status, ERR_EXIT_FAILURE);
 	assert_non_null(strstr(f->fault.text, strerror(EIO)));
@@ -488,9 +466,8 @@ static void an_io_error_is_not_corruption(void **state)
 }
 
 /* Only the log knows the file's name. */
-static void a_fault_of_the_log_keeps_its_text(void **state)
+TEST(a_fault_of_the_log_keeps_its_text, FIXTURE)
 {
-	struct node_fixture *f = *state;
 	struct err err;
 
 	err_set(&err, ERR_EXIT_CORRUPT, "log/7: corrupt");
@@ -502,9 +479,8 @@ static void a_fault_of_the_log_keeps_its_text(void **state)
 /* ---- Conditions that are not faults -------------------------------------- */
 
 /* The node stays up only to report its state. */
-static void a_newer_command_stops_the_node_without_a_fault(void **state)
+TEST(a_newer_command_stops_the_node_without_a_fault, FIXTURE)
 {
-	struct node_fixture *f = *state;
 	struct entry *entry = entry_new(ENTRY_COMMAND, 0);
 
 	entry->index = 1000;
@@ -515,9 +491,8 @@ static void a_newer_command_stops_the_node_without_a_fault(void **state)
 	assert_int_equal(node_wait_serving(f->node, NODE_DEADLINE_MS), 0);
 }
 
-static void a_full_log_refuses_writes_that_need_space(void **state)
+TEST(a_full_log_refuses_writes_that_need_space, FIXTURE)
 {
-	struct node_fixture *f = *state;
 	uint64_t deadline_ms = clock_ms() + NODE_DEADLINE_MS;
 	int rv;
 
@@ -538,9 +513,8 @@ static void a_full_log_refuses_writes_that_need_space(void **state)
 }
 
 /* Two reports of the same loss open one new session. */
-static void a_lost_session_is_replaced(void **state)
+TEST(a_lost_session_is_replaced, FIXTURE)
 {
-	struct node_fixture *f = *state;
 	const struct propose_io *io = &f->node->replica.propose.io;
 	const uint64_t lost = session_of(f);
 	uint64_t deadline_ms = clock_ms() + NODE_DEADLINE_MS;
@@ -592,38 +566,11 @@ static void lose_session(void *arg)
 	queued_first = (int)node->replica.propose.queue->command.type;
 }
 
-static void a_queued_reservation_does_not_block_a_new_session(void **state)
+TEST(a_queued_reservation_does_not_block_a_new_session, FIXTURE)
 {
-	struct node_fixture *f = *state;
-
 	await_reservation(f);
 	loop_call(&f->node->loop, lose_session, f->node);
 	assert_int_equal(queued_first, COMMAND_SESSION_OPEN);
 	assert_int_equal(make_directory(f, "a"), 0);
 	await_reservation(f);
-}
-
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, set_up, node_fixture_tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(an_unanswered_ping_is_repeated),
-		TEST(a_read_can_time_out_during_an_install),
-		TEST(local_reads_begin_after_a_full_apply_queue),
-		TEST(the_store_throttles_only_a_leader),
-		TEST(a_long_queue_lifts_the_throttle),
-		TEST(a_removal_in_the_log_does_not_remove_the_node),
-		TEST(a_node_that_is_not_a_member_yet_has_no_quorum),
-		TEST(corruption_fails_the_node_and_is_reported_once),
-		TEST(an_io_error_is_not_corruption),
-		TEST(a_fault_of_the_log_keeps_its_text),
-		TEST(a_newer_command_stops_the_node_without_a_fault),
-		TEST(a_full_log_refuses_writes_that_need_space),
-		TEST(a_lost_session_is_replaced),
-		TEST(a_queued_reservation_does_not_block_a_new_session),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,8 @@
 /*
  * Tests write throttling: when the leader delays entries, and for how long.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "cluster/replica/throttle.h"
+#include "tests/lib/test.h"
 
 enum { MIB = 1024 * 1024, SLOW_MS = MIB / THROTTLE_LAGGING_RATE };
 
@@ -56,32 +50,30 @@ static int set_up(void **state)
 	return 0;
 }
 
-static void throttling_ends_when_the_voter_catches_up(void **state)
+#define FIXTURE void *unused, set_up, NULL
+
+TEST(throttling_ends_when_the_voter_catches_up, FIXTURE)
 {
-	(void)state;
 	other->match = 7;
 	assert_int_equal(submit(), SLOW_MS);
 	other->match = 8;
 	assert_int_equal(submit(), 0);
 }
 
-static void a_voter_that_needs_a_snapshot_is_not_waited_for(void **state)
+TEST(a_voter_that_needs_a_snapshot_is_not_waited_for, FIXTURE)
 {
-	(void)state;
 	input.log_first = 2;
 	assert_int_equal(submit(), 0);
 }
 
-static void a_standby_is_not_waited_for(void **state)
+TEST(a_standby_is_not_waited_for, FIXTURE)
 {
-	(void)state;
 	other->voter = false;
 	assert_int_equal(submit(), 0);
 }
 
-static void the_lower_of_voter_and_database_rates_applies(void **state)
+TEST(the_lower_of_voter_and_database_rates_applies, FIXTURE)
 {
-	(void)state;
 	input.store_throttle_rate = THROTTLE_LAGGING_RATE / 2;
 	assert_int_equal(submit(), 2 * SLOW_MS);
 	input.store_throttle_rate = THROTTLE_LAGGING_RATE * 2;
@@ -90,55 +82,33 @@ static void the_lower_of_voter_and_database_rates_applies(void **state)
 	assert_int_equal(submit(), SLOW_MS / 2);
 }
 
-static void delays_add_up_and_idle_time_earns_no_credit(void **state)
+TEST(delays_add_up_and_idle_time_earns_no_credit, FIXTURE)
 {
-	(void)state;
 	submit_at(5000, MIB);
 	submit_at(5000, MIB);
 	assert_int_equal(throttle.next_ms, 5000 + 2 * SLOW_MS);
 }
 
-static void small_entries_cause_the_same_delay_per_byte(void **state)
+TEST(small_entries_cause_the_same_delay_per_byte, FIXTURE)
 {
-	(void)state;
 	for (int i = 0; i < 1024; i++) {
 		submit_at(5000, 1024);
 	}
 	assert_int_equal(throttle.next_ms, 5000 + SLOW_MS);
 }
 
-static void writes_below_the_rate_are_not_delayed(void **state)
+TEST(writes_below_the_rate_are_not_delayed, FIXTURE)
 {
-	(void)state;
 	for (uint64_t now_ms = 5000; now_ms < 6000; now_ms++) {
 		submit_at(now_ms, THROTTLE_LAGGING_RATE / 2);
 		assert_true(throttle.next_ms <= now_ms);
 	}
 }
 
-static void a_long_queue_shortens_the_delay(void **state)
+TEST(a_long_queue_shortens_the_delay, FIXTURE)
 {
-	(void)state;
 	input.waiting = 32ULL * MIB;
 	assert_int_equal(submit(), SLOW_MS);
 	input.waiting = 100ULL * MIB;
 	assert_int_equal(100 * submit(), input.timeout_ms / 4);
-}
-
-#define TEST(name) cmocka_unit_test_setup(name, set_up)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(throttling_ends_when_the_voter_catches_up),
-		TEST(a_voter_that_needs_a_snapshot_is_not_waited_for),
-		TEST(a_standby_is_not_waited_for),
-		TEST(the_lower_of_voter_and_database_rates_applies),
-		TEST(delays_add_up_and_idle_time_earns_no_credit),
-		TEST(small_entries_cause_the_same_delay_per_byte),
-		TEST(writes_below_the_rate_are_not_delayed),
-		TEST(a_long_queue_shortens_the_delay),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

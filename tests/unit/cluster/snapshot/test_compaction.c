@@ -3,21 +3,10 @@
  * space is reclaimed. The store, Raft and the log are mocks. The loop and the
  * worker threads are real.
  */
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdatomic.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "cluster/snapshot/compaction.h"
+#include "tests/lib/test.h"
 
 enum { INTERVAL = 1000 };
 
@@ -201,6 +190,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+
 /* Commits and applies entries, and waits for the resulting work. */
 static void commit(struct fixture *f, uint64_t applied, size_t bytes) ON_LOOP
 {
@@ -209,10 +200,8 @@ static void commit(struct fixture *f, uint64_t applied, size_t bytes) ON_LOOP
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
 }
 
-static void each_interval_triggers_a_flush(void **state)
+TEST(each_interval_triggers_a_flush, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	commit(f, 110, INTERVAL - 1);
 	assert_int_equal(f->flushes, 0);
@@ -225,10 +214,8 @@ static void each_interval_triggers_a_flush(void **state)
 }
 
 /* One interval is retained for members that were briefly away. */
-static void the_log_is_discarded_up_to_the_previous_flush(void **state)
+TEST(the_log_is_discarded_up_to_the_previous_flush, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	commit(f, 150, INTERVAL);
 	assert_int_equal(f->compact_index, 150);
@@ -240,10 +227,8 @@ static void the_log_is_discarded_up_to_the_previous_flush(void **state)
 	assert_int_equal(f->compactions, 2);
 }
 
-static void only_one_flush_runs_at_a_time(void **state)
+TEST(only_one_flush_runs_at_a_time, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	f->applied = 150;
 	compaction_committed(&f->compaction, INTERVAL);
@@ -259,10 +244,8 @@ static void only_one_flush_runs_at_a_time(void **state)
 /*
  * A member receives a snapshot at index 142 and then needs the later entries.
  */
-static void retained_entries_are_not_compacted(void **state)
+TEST(retained_entries_are_not_compacted, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	f->retained = 142;
 	commit(f, 150, INTERVAL);
@@ -281,10 +264,8 @@ static void retained_entries_are_not_compacted(void **state)
 }
 
 /* The log is kept, and the flush is retried. */
-static void enospc_postpones_compaction(void **state)
+TEST(enospc_postpones_compaction, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	f->flush_rv = -ENOSPC;
 	commit(f, 150, INTERVAL);
@@ -299,10 +280,9 @@ static void enospc_postpones_compaction(void **state)
 	assert_int_equal(f->discarded, 100);
 }
 
-static void a_flush_that_fails_is_a_fault(void **state)
+TEST(a_flush_that_fails_is_a_fault, FIXTURE)
 {
 	static const int errors[] = {-EIO, -EBADMSG};
-	struct fixture *f = *state;
 
 	assert_on_loop();
 	for (size_t i = 0; i < 2; i++) {
@@ -315,10 +295,8 @@ static void a_flush_that_fails_is_a_fault(void **state)
 }
 
 /* For example while a snapshot is being installed. */
-static void a_refused_compaction_is_retried(void **state)
+TEST(a_refused_compaction_is_retried, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	f->compact_rv = -EBUSY;
 	commit(f, 150, INTERVAL);
@@ -333,10 +311,8 @@ static void a_refused_compaction_is_retried(void **state)
 	assert_int_equal(f->discarded, 100);
 }
 
-static void installing_a_snapshot_restarts_the_interval(void **state)
+TEST(installing_a_snapshot_restarts_the_interval, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	compaction_committed(&f->compaction, INTERVAL - 1);
 	compaction_installed(&f->compaction, 500);
@@ -362,10 +338,8 @@ static void report_space(struct fixture *f) ON_LOOP
 }
 
 /* The flush must run while there is still space for it. */
-static void a_full_disk_triggers_a_flush(void **state)
+TEST(a_full_disk_triggers_a_flush, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	report_space(f);
 	assert_int_equal(f->flushes, 0);
@@ -383,10 +357,8 @@ static void a_full_disk_triggers_a_flush(void **state)
 }
 
 /* The deletion is flushed first, because reclaiming needs space too. */
-static void deletions_on_a_full_disk_are_reclaimed(void **state)
+TEST(deletions_on_a_full_disk_are_reclaimed, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	report_full(f, 1000);
 	report_full(f, 999);
@@ -404,10 +376,8 @@ static void deletions_on_a_full_disk_are_reclaimed(void **state)
 	assert_int_equal(f->reclaim_stops, 0);
 }
 
-static void a_removal_stays_due_until_it_is_reclaimed(void **state)
+TEST(a_removal_stays_due_until_it_is_reclaimed, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	f->cannot_reclaim = true;
 	report_full(f, 1000);
@@ -423,10 +393,8 @@ static void a_removal_stays_due_until_it_is_reclaimed(void **state)
 }
 
 /* With active readers, each reclaim may leave some behind, without end. */
-static void reclaim_retries_stop_when_space_is_free(void **state)
+TEST(reclaim_retries_stop_when_space_is_free, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	f->cannot_reclaim = true;
 	report_full(f, 1000);
@@ -439,10 +407,8 @@ static void reclaim_retries_stop_when_space_is_free(void **state)
 }
 
 /* A reclaim uses space before it frees any, so the flush would fail. */
-static void a_full_disk_is_not_flushed_while_it_is_reclaimed(void **state)
+TEST(a_full_disk_is_not_flushed_while_it_is_reclaimed, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	report_full(f, 1000);
 	report_full(f, 900);
@@ -458,10 +424,8 @@ static void a_full_disk_is_not_flushed_while_it_is_reclaimed(void **state)
 	assert_int_equal(f->flushes, 3);
 }
 
-static void a_flush_is_retried_after_enospc(void **state)
+TEST(a_flush_is_retried_after_enospc, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	report_full(f, 1000);
 	f->flush_rv = -ENOSPC;
@@ -483,10 +447,8 @@ static void a_flush_is_retried_after_enospc(void **state)
 }
 
 /* A background compaction might use the space that deletions need. */
-static void background_compaction_is_off_on_a_full_disk(void **state)
+TEST(background_compaction_is_off_on_a_full_disk, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	compaction_disk_full(&f->compaction, false);
 	/* Before the mode was set. */
@@ -504,10 +466,8 @@ static void background_compaction_is_off_on_a_full_disk(void **state)
 	assert_int_equal(f->mode, STORE_COMPACT_ON);
 }
 
-static void background_compaction_is_postponed_in_a_burst(void **state)
+TEST(background_compaction_is_postponed_in_a_burst, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	commit(f, 110, INTERVAL);
 	report_space(f);
@@ -525,10 +485,8 @@ static void background_compaction_is_postponed_in_a_burst(void **state)
 }
 
 /* Otherwise the next writer would be throttled for a backlog that is gone. */
-static void the_throttle_rate_is_refreshed_while_not_zero(void **state)
+TEST(the_throttle_rate_is_refreshed_while_not_zero, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	f->throttle_rate = 1;
 	report_space(f);
@@ -539,9 +497,8 @@ static void the_throttle_rate_is_refreshed_while_not_zero(void **state)
 }
 
 /* The flush may be retried for hours. */
-static void enospc_is_logged_once(void **state)
+TEST(enospc_is_logged_once, FIXTURE)
 {
-	struct fixture *f = *state;
 	char line[512];
 	FILE *file = tmpfile();
 	unsigned lines = 0;
@@ -565,10 +522,8 @@ static void enospc_is_logged_once(void **state)
 	(void)fclose(file);
 }
 
-static void large_deletions_are_reclaimed_on_any_disk(void **state)
+TEST(large_deletions_are_reclaimed_on_any_disk, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	f->used = 1000;
 	f->reclaimable = COMPACTION_REMOVED_BYTES_MIN + 250;
@@ -584,10 +539,8 @@ static void large_deletions_are_reclaimed_on_any_disk(void **state)
 }
 
 /* For example after a compaction that failed without reporting it. */
-static void leftover_space_is_reclaimed_later(void **state)
+TEST(leftover_space_is_reclaimed_later, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	report_full(f, 1000);
 	f->reclaimable = COMPACTION_RECLAIM_BYTES_MIN + 250;
@@ -606,10 +559,8 @@ static void leftover_space_is_reclaimed_later(void **state)
 	assert_int_equal(f->reclaims, 2);
 }
 
-static void stopping_interrupts_a_reclaim(void **state)
+TEST(stopping_interrupts_a_reclaim, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	report_full(f, 1000);
 	report_full(f, 900);
@@ -622,10 +573,8 @@ static void stopping_interrupts_a_reclaim(void **state)
 	assert_int_equal(f->reclaims, 1);
 }
 
-static void nothing_is_started_or_compacted_after_stopping(void **state)
+TEST(nothing_is_started_or_compacted_after_stopping, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	f->applied = 150;
 	compaction_committed(&f->compaction, INTERVAL);
@@ -635,36 +584,4 @@ static void nothing_is_started_or_compacted_after_stopping(void **state)
 	assert_int_equal(f->compactions, 0);
 	commit(f, 160, INTERVAL);
 	assert_int_equal(f->flushes, 1);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(each_interval_triggers_a_flush),
-		TEST(the_log_is_discarded_up_to_the_previous_flush),
-		TEST(only_one_flush_runs_at_a_time),
-		TEST(retained_entries_are_not_compacted),
-		TEST(enospc_postpones_compaction),
-		TEST(a_flush_that_fails_is_a_fault),
-		TEST(a_refused_compaction_is_retried),
-		TEST(installing_a_snapshot_restarts_the_interval),
-		TEST(a_full_disk_triggers_a_flush),
-		TEST(deletions_on_a_full_disk_are_reclaimed),
-		TEST(a_removal_stays_due_until_it_is_reclaimed),
-		TEST(reclaim_retries_stop_when_space_is_free),
-		TEST(a_full_disk_is_not_flushed_while_it_is_reclaimed),
-		TEST(a_flush_is_retried_after_enospc),
-		TEST(background_compaction_is_off_on_a_full_disk),
-		TEST(background_compaction_is_postponed_in_a_burst),
-		TEST(the_throttle_rate_is_refreshed_while_not_zero),
-		TEST(enospc_is_logged_once),
-		TEST(large_deletions_are_reclaimed_on_any_disk),
-		TEST(leftover_space_is_reclaimed_later),
-		TEST(stopping_interrupts_a_reclaim),
-		TEST(nothing_is_started_or_compacted_after_stopping),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

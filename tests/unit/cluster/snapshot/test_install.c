@@ -3,23 +3,10 @@
  * nothing changes. Both databases, the data directory, the loop and its pool
  * are real; the log and the consensus core are fakes.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
-
 #include "cluster/snapshot/install.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/store_fixture.h"
+#include "tests/lib/test.h"
 
 enum { TERM = 1, NOT_REPORTED = 1 };
 
@@ -374,7 +361,7 @@ static int tear_down(void **state)
 	return 0;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define FIXTURE struct fixture *f, set_up, tear_down
 
 /* Runs an installation as far as it gets. */
 static ON_LOOP void install(struct fixture *f)
@@ -423,10 +410,8 @@ static void assert_as_before(struct fixture *f, int reported)
 
 /* ---- Successful installation --------------------------------------------- */
 
-static void the_new_database_is_in_use(void **state)
+TEST(the_new_database_is_in_use, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	receive_snapshot(f, 10);
 	install_received(&f->install);
@@ -455,10 +440,8 @@ static void the_new_database_is_in_use(void **state)
 }
 
 /* Later entries may have been acknowledged. */
-static void a_matching_log_keeps_later_entries(void **state)
+TEST(a_matching_log_keeps_later_entries, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	receive_snapshot(f, 10);
 	f->log_term = TERM;
@@ -468,10 +451,8 @@ static void a_matching_log_keeps_later_entries(void **state)
 }
 
 /* Later entries were never committed. */
-static void a_conflicting_log_is_reset(void **state)
+TEST(a_conflicting_log_is_reset, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	receive_snapshot(f, 10);
 	f->log_term = TERM + 1;
@@ -480,10 +461,8 @@ static void a_conflicting_log_is_reset(void **state)
 	assert_int_equal(f->reset, 10);
 }
 
-static void a_log_that_ends_before_the_snapshot_is_reset(void **state)
+TEST(a_log_that_ends_before_the_snapshot_is_reset, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	receive_snapshot(f, 10);
 	install(f);
@@ -492,10 +471,8 @@ static void a_log_that_ends_before_the_snapshot_is_reset(void **state)
 }
 
 /* Neither a flush nor another installation may be in progress. */
-static void it_waits_for_a_flush_and_for_another_install(void **state)
+TEST(it_waits_for_a_flush_and_for_another_install, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	receive_snapshot(f, 10);
 	f->compaction.flush.running = true;
@@ -519,10 +496,8 @@ static void it_waits_for_a_flush_and_for_another_install(void **state)
 
 /* ---- Rejected snapshots -------------------------------------------------- */
 
-static void an_old_snapshot_is_rejected(void **state)
+TEST(an_old_snapshot_is_rejected, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	receive_snapshot(f, (unsigned)f->old->index);
 	install(f);
@@ -530,10 +505,8 @@ static void an_old_snapshot_is_rejected(void **state)
 }
 
 /* Queued entries are applied first, and may reach the snapshot's index. */
-static void a_snapshot_that_the_applier_overtakes_is_rejected(void **state)
+TEST(a_snapshot_that_the_applier_overtakes_is_rejected, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	receive_snapshot(f, (unsigned)f->old->index + 2);
 	f->left = 2;
@@ -542,9 +515,8 @@ static void a_snapshot_that_the_applier_overtakes_is_rejected(void **state)
 	assert_as_before(f, -EALREADY);
 }
 
-static void a_corrupt_snapshot_is_rejected(void **state)
+TEST(a_corrupt_snapshot_is_rejected, FIXTURE)
 {
-	struct fixture *f = *state;
 	char path[DATADIR_PATH_MAX + 16];
 
 	assert_on_loop();
@@ -557,10 +529,8 @@ static void a_corrupt_snapshot_is_rejected(void **state)
 }
 
 /* The core must not start with a term older than its database's. */
-static void a_snapshot_of_a_later_term_is_rejected(void **state)
+TEST(a_snapshot_of_a_later_term_is_rejected, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	receive_snapshot(f, 10);
 	f->vote_term = TERM - 1;
@@ -568,10 +538,8 @@ static void a_snapshot_of_a_later_term_is_rejected(void **state)
 	assert_as_before(f, -EAGAIN);
 }
 
-static void a_full_disk_rejects_the_snapshot(void **state)
+TEST(a_full_disk_rejects_the_snapshot, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	receive_snapshot(f, 10);
 	f->switch_rv = -ENOSPC;
@@ -595,10 +563,8 @@ static void assert_faulted(struct fixture *f, int fault)
  * the old one. The receiver gets 0, because it deletes the files after an
  * error.
  */
-static void a_failed_open_after_the_switch_is_a_fault(void **state)
+TEST(a_failed_open_after_the_switch_is_a_fault, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	receive_snapshot(f, 10);
 	f->replace_rv = -EIO;
@@ -611,10 +577,8 @@ static void a_failed_open_after_the_switch_is_a_fault(void **state)
 }
 
 /* A power cut could leave `current` at either database. */
-static void a_failed_sync_of_the_switch_is_a_fault(void **state)
+TEST(a_failed_sync_of_the_switch_is_a_fault, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	receive_snapshot(f, 10);
 	f->sync_rv = -EIO;
@@ -628,10 +592,8 @@ static void a_failed_sync_of_the_switch_is_a_fault(void **state)
 	assert_current(f, f->next_db, 10);
 }
 
-static void a_failed_applier_start_is_a_fault(void **state)
+TEST(a_failed_applier_start_is_a_fault, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	receive_snapshot(f, 10);
 	f->applier_rv = -EAGAIN;
@@ -643,10 +605,8 @@ static void a_failed_applier_start_is_a_fault(void **state)
 }
 
 /* `current` is unchanged, so the receiver may delete the snapshot. */
-static void a_failed_applier_start_on_a_full_disk_is_a_fault(void **state)
+TEST(a_failed_applier_start_on_a_full_disk_is_a_fault, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	receive_snapshot(f, 10);
 	f->switch_rv = -ENOSPC;
@@ -659,10 +619,8 @@ static void a_failed_applier_start_on_a_full_disk_is_a_fault(void **state)
 	assert_current(f, f->old_db, 0);
 }
 
-static void a_log_that_cannot_be_read_is_a_fault(void **state)
+TEST(a_log_that_cannot_be_read_is_a_fault, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	receive_snapshot(f, 10);
 	f->load_rv = -EBADMSG;
@@ -671,10 +629,8 @@ static void a_log_that_cannot_be_read_is_a_fault(void **state)
 	assert_int_equal(f->cores, 0);
 }
 
-static void a_failed_replica_start_is_a_fault(void **state)
+TEST(a_failed_replica_start_is_a_fault, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	receive_snapshot(f, 10);
 	f->core_rv = -EPROTO;
@@ -685,10 +641,8 @@ static void a_failed_replica_start_is_a_fault(void **state)
 
 /* ---- Closing ------------------------------------------------------------- */
 
-static void a_closing_node_installs_nothing(void **state)
+TEST(a_closing_node_installs_nothing, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	receive_snapshot(f, 10);
 	f->replica.phase = REPLICA_CLOSING;
@@ -698,10 +652,8 @@ static void a_closing_node_installs_nothing(void **state)
 	assert_current(f, f->old_db, 0);
 }
 
-static void a_failed_node_installs_nothing(void **state)
+TEST(a_failed_node_installs_nothing, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	receive_snapshot(f, 10);
 	atomic_store(&f->replica.faulted, true);
@@ -710,10 +662,8 @@ static void a_failed_node_installs_nothing(void **state)
 	assert_int_equal(f->freed, 0);
 }
 
-static void closing_during_an_install_starts_no_core(void **state)
+TEST(closing_during_an_install_starts_no_core, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	receive_snapshot(f, 10);
 	install_received(&f->install);
@@ -728,10 +678,8 @@ static void closing_during_an_install_starts_no_core(void **state)
 }
 
 /* Otherwise a power cut could lose acknowledged entries. */
-static void a_core_waits_until_the_log_is_on_disk(void **state)
+TEST(a_core_waits_until_the_log_is_on_disk, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	receive_snapshot(f, 10);
 	f->log_term = TERM;
@@ -754,10 +702,8 @@ static void a_core_waits_until_the_log_is_on_disk(void **state)
 	assert_int_equal(f->cores, 1);
 }
 
-static void a_stuck_log_does_not_block_closing(void **state)
+TEST(a_stuck_log_does_not_block_closing, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	receive_snapshot(f, 10);
 	f->queued = 1;
@@ -771,9 +717,8 @@ static void a_stuck_log_does_not_block_closing(void **state)
 	assert_int_equal(f->released, 1);
 }
 
-static void only_a_usable_snapshot_is_wanted(void **state)
+TEST(only_a_usable_snapshot_is_wanted, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct replica *r = &f->replica;
 
 	assert_on_loop();
@@ -792,34 +737,4 @@ static void only_a_usable_snapshot_is_wanted(void **state)
 	assert_false(install_wants(&f->install, UINT64_MAX));
 	atomic_store(&r->upgrade_required, false);
 	assert_true(install_wants(&f->install, UINT64_MAX));
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(the_new_database_is_in_use),
-		TEST(a_matching_log_keeps_later_entries),
-		TEST(a_conflicting_log_is_reset),
-		TEST(a_log_that_ends_before_the_snapshot_is_reset),
-		TEST(it_waits_for_a_flush_and_for_another_install),
-		TEST(an_old_snapshot_is_rejected),
-		TEST(a_snapshot_that_the_applier_overtakes_is_rejected),
-		TEST(a_corrupt_snapshot_is_rejected),
-		TEST(a_snapshot_of_a_later_term_is_rejected),
-		TEST(a_full_disk_rejects_the_snapshot),
-		TEST(a_failed_open_after_the_switch_is_a_fault),
-		TEST(a_failed_sync_of_the_switch_is_a_fault),
-		TEST(a_failed_applier_start_is_a_fault),
-		TEST(a_failed_applier_start_on_a_full_disk_is_a_fault),
-		TEST(a_log_that_cannot_be_read_is_a_fault),
-		TEST(a_failed_replica_start_is_a_fault),
-		TEST(a_closing_node_installs_nothing),
-		TEST(a_failed_node_installs_nothing),
-		TEST(closing_during_an_install_starts_no_core),
-		TEST(a_core_waits_until_the_log_is_on_disk),
-		TEST(a_stuck_log_does_not_block_closing),
-		TEST(only_a_usable_snapshot_is_wanted),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,17 +2,7 @@
  * Tests the restart of a node whose database was installed from a snapshot,
  * with and without the log entries that followed the snapshot.
  */
-#include <errno.h>
 #include <poll.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
 
 #include "cluster/disk/datadir.h"
 #include "cluster/disk/file.h"
@@ -22,6 +12,7 @@
 #include "store/store.h"
 #include "tests/lib/fixtures/loopback.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 enum { READY_MS = 60000, FILE_PATH_MAX = TEMPDIR_MAX + 16, TEXT_MAX = 512 };
 
@@ -147,6 +138,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+
 /* Imitates a power cut, after which only the log has the later writes. */
 static void roll_back_db(struct fixture *f)
 {
@@ -155,9 +148,8 @@ static void roll_back_db(struct fixture *f)
 }
 
 /* Otherwise the writes after the snapshot would be lost silently. */
-static void a_lost_log_after_a_snapshot_is_corruption(void **state)
+TEST(a_lost_log_after_a_snapshot_is_corruption, FIXTURE)
 {
-	struct fixture *f = *state;
 	uint64_t deadline_ms = clock_ms() + READY_MS;
 	char text[TEXT_MAX];
 
@@ -176,9 +168,8 @@ static void a_lost_log_after_a_snapshot_is_corruption(void **state)
 }
 
 /* The power failed before `current` recorded that the log is aligned. */
-static void entries_after_a_snapshot_are_kept(void **state)
+TEST(entries_after_a_snapshot_are_kept, FIXTURE)
 {
-	struct fixture *f = *state;
 	void *value;
 	size_t len;
 
@@ -191,16 +182,4 @@ static void entries_after_a_snapshot_are_kept(void **state)
 	assert_int_equal(huffle_wait(f->node, READY_MS), 0);
 	assert_int_equal(huffle_get(f->node, "b", &value, &len), 0);
 	free(value);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_lost_log_after_a_snapshot_is_corruption),
-		TEST(entries_after_a_snapshot_are_kept),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,27 +3,15 @@
  * transfers. The test plays the sender. The loop, the worker threads and the
  * files are real.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <dirent.h>
-#include <errno.h>
 #include <fcntl.h>
 #include <stdatomic.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "cluster/snapshot/receive.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/store_fixture.h"
+#include "tests/lib/test.h"
 
 enum {
 	PEER = 7,
@@ -175,7 +163,7 @@ static int tear_down(void **state)
 	return 0;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define FIXTURE struct fixture *f, set_up, tear_down
 
 /* ---- The sender ------------------------------------------------------- */
 
@@ -363,9 +351,8 @@ static void assert_has_file(struct fixture *f)
 
 /* ---- Normal operation ------------------------------------------------- */
 
-static void a_database_is_received(void **state)
+TEST(a_database_is_received, FIXTURE)
 {
-	struct fixture *f = *state;
 	uint64_t bytes;
 	unsigned i;
 
@@ -389,9 +376,8 @@ static void a_database_is_received(void **state)
 }
 
 /* The acknowledgements open the sender's window. */
-static void written_bytes_are_acknowledged(void **state)
+TEST(written_bytes_are_acknowledged, FIXTURE)
 {
-	struct fixture *f = *state;
 	static const uint8_t bytes[3000];
 
 	assert_on_loop();
@@ -407,10 +393,8 @@ static void written_bytes_are_acknowledged(void **state)
 	assert_int_equal(last_ack(f), 3001); /* The total of all files. */
 }
 
-static void an_unwanted_snapshot_is_declined(void **state)
+TEST(an_unwanted_snapshot_is_declined, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	f->wanted = false;
 	assert_int_equal(begin(f, 9), 0);
@@ -426,9 +410,8 @@ static void an_unwanted_snapshot_is_declined(void **state)
 }
 
 /* A crash during an earlier transfer left the directory behind. */
-static void a_stale_directory_is_removed(void **state)
+TEST(a_stale_directory_is_removed, FIXTURE)
 {
-	struct fixture *f = *state;
 	char path[DATADIR_PATH_MAX + 16];
 	FILE *stale;
 
@@ -442,10 +425,8 @@ static void a_stale_directory_is_removed(void **state)
 	assert_int_not_equal(access(path, F_OK), 0);
 }
 
-static void a_failed_installation_removes_the_snapshot(void **state)
+TEST(a_failed_installation_removes_the_snapshot, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	send_all(f, 1, INTACT);
 	settle(f);
@@ -459,10 +440,9 @@ static void a_failed_installation_removes_the_snapshot(void **state)
 
 /* ---- Corruption ------------------------------------------------------- */
 
-static void a_corrupt_snapshot_is_not_installed(void **state)
+TEST(a_corrupt_snapshot_is_not_installed, FIXTURE)
 {
 	static const enum corruption how[] = {FLIPPED_BIT, TRUNCATED, MISSING};
-	struct fixture *f = *state;
 	size_t i;
 
 	assert_on_loop();
@@ -487,9 +467,8 @@ static struct problem explain(struct fixture *f)
 	return problem;
 }
 
-static void repeated_rejections_are_a_problem(void **state)
+TEST(repeated_rejections_are_a_problem, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct problem problem;
 
 	assert_on_loop();
@@ -508,10 +487,8 @@ static void repeated_rejections_are_a_problem(void **state)
 	assert_int_equal(explain(f).kind, PROBLEM_NONE);
 }
 
-static void an_empty_snapshot_is_not_installed(void **state)
+TEST(an_empty_snapshot_is_not_installed, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	assert_int_equal(begin(f, 1), 0);
 	assert_int_equal(end(f), 0);
@@ -522,9 +499,8 @@ static void an_empty_snapshot_is_not_installed(void **state)
 }
 
 /* Fails each fsync(2) in turn. */
-static void an_fsync_failure_aborts_the_transfer(void **state)
+TEST(an_fsync_failure_aborts_the_transfer, FIXTURE)
 {
-	struct fixture *f = *state;
 	unsigned n;
 
 	assert_on_loop();
@@ -549,12 +525,11 @@ static void an_fsync_failure_aborts_the_transfer(void **state)
 
 /* ---- Protocol violations ---------------------------------------------- */
 
-static void invalid_file_names_are_refused(void **state)
+TEST(invalid_file_names_are_refused, FIXTURE)
 {
 	static const char *const bad[] = {
 		"",        ".",   "..",   "../up",       "/tmp/x", "a/b",
 		".hidden", "a b", "a\nb", "caf\xc3\xa9", "x\\y"};
-	struct fixture *f = *state;
 	char name[WIRE_TEXT];
 	size_t i;
 
@@ -575,10 +550,8 @@ static void invalid_file_names_are_refused(void **state)
 	assert_int_equal(count_acks(f, WIRE_ACK_END), 0);
 }
 
-static void a_chunk_without_a_file_aborts_the_transfer(void **state)
+TEST(a_chunk_without_a_file_aborts_the_transfer, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	assert_int_equal(begin(f, 1), 0);
 	assert_int_equal(chunk(f, "x", 1), 0);
@@ -588,10 +561,8 @@ static void a_chunk_without_a_file_aborts_the_transfer(void **state)
 	assert_receives(f, 2);
 }
 
-static void a_duplicate_file_aborts_the_transfer(void **state)
+TEST(a_duplicate_file_aborts_the_transfer, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	begin_file(f, 1);
 	assert_int_equal(file(f, "CURRENT"), 0);
@@ -603,9 +574,8 @@ static void a_duplicate_file_aborts_the_transfer(void **state)
 }
 
 /* The sender ignores the window. */
-static void exceeding_the_queue_limit_is_refused(void **state)
+TEST(exceeding_the_queue_limit_is_refused, FIXTURE)
 {
-	struct fixture *f = *state;
 	uint8_t *bytes = check_calloc(1, WIRE_CHUNK_MAX);
 	size_t taken = 0;
 
@@ -633,12 +603,11 @@ static void exceeding_the_queue_limit_is_refused(void **state)
 	assert_aborted(f);
 }
 
-static void frames_from_other_connections_are_ignored(void **state)
+TEST(frames_from_other_connections_are_ignored, FIXTURE)
 {
 	struct wire_message m = {.type = WIRE_SNAPSHOT_CHUNK,
 				 .data = (const uint8_t *)"wrong",
 				 .data_len = 5};
-	struct fixture *f = *state;
 
 	assert_on_loop();
 	begin_file(f, 1);
@@ -658,9 +627,8 @@ static void frames_from_other_connections_are_ignored(void **state)
 
 /* ---- Interrupted transfers -------------------------------------------- */
 
-static void a_sender_that_dies_leaves_nothing(void **state)
+TEST(a_sender_that_dies_leaves_nothing, FIXTURE)
 {
-	struct fixture *f = *state;
 	bool settled;
 
 	assert_on_loop();
@@ -689,10 +657,8 @@ static void a_sender_that_dies_leaves_nothing(void **state)
 }
 
 /* The snapshot is complete, although no ACK can be delivered. */
-static void a_disconnect_after_end_does_not_abort(void **state)
+TEST(a_disconnect_after_end_does_not_abort, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	send_all(f, 1, INTACT);
 	f->connected = false;
@@ -706,10 +672,8 @@ static void a_disconnect_after_end_does_not_abort(void **state)
 }
 
 /* An ACK must not go to a new connection of the same peer. */
-static void acks_do_not_go_to_a_new_connection(void **state)
+TEST(acks_do_not_go_to_a_new_connection, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	begin_file(f, 1);
 	f->peer.epoch++;
@@ -717,10 +681,8 @@ static void acks_do_not_go_to_a_new_connection(void **state)
 	assert_int_equal(f->n_acks, 0);
 }
 
-static void a_second_begin_aborts_both_transfers(void **state)
+TEST(a_second_begin_aborts_both_transfers, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	begin_file(f, 1);
 	assert_int_equal(begin(f, 2), 0);
@@ -736,10 +698,8 @@ static void a_second_begin_aborts_both_transfers(void **state)
  * The sender times out, starts again, and sends more frames before it learns
  * that this node is still busy with the first snapshot.
  */
-static void frames_after_end_are_ignored(void **state)
+TEST(frames_after_end_are_ignored, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	send_all(f, 1, INTACT);
 	assert_int_equal(begin(f, 2), 0); /* The first is being written. */
@@ -766,10 +726,8 @@ static void stop(struct fixture *f) ON_LOOP
 	settle(f);
 }
 
-static void stopping_during_a_transfer_leaves_nothing(void **state)
+TEST(stopping_during_a_transfer_leaves_nothing, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	begin_file(f, 1);
 	assert_int_equal(chunk(f, "x", 1), 0);
@@ -777,10 +735,8 @@ static void stopping_during_a_transfer_leaves_nothing(void **state)
 	assert_aborted(f);
 }
 
-static void stopping_after_end_leaves_nothing(void **state)
+TEST(stopping_after_end_leaves_nothing, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	send_all(f, 1, INTACT);
 	stop(f);
@@ -788,10 +744,8 @@ static void stopping_after_end_leaves_nothing(void **state)
 }
 
 /* The installer owns the directory by then. */
-static void stopping_during_installation_keeps_the_files(void **state)
+TEST(stopping_during_installation_keeps_the_files, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_on_loop();
 	send_all(f, 1, INTACT);
 	settle(f);
@@ -800,34 +754,4 @@ static void stopping_during_installation_keeps_the_files(void **state)
 	assert_true(dir_exists(f));
 	snapshot_receiver_installed(&f->receiver, 0);
 	assert_true(dir_exists(f));
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_database_is_received),
-		TEST(written_bytes_are_acknowledged),
-		TEST(an_unwanted_snapshot_is_declined),
-		TEST(a_stale_directory_is_removed),
-		TEST(a_failed_installation_removes_the_snapshot),
-		TEST(a_corrupt_snapshot_is_not_installed),
-		TEST(repeated_rejections_are_a_problem),
-		TEST(an_empty_snapshot_is_not_installed),
-		TEST(an_fsync_failure_aborts_the_transfer),
-		TEST(invalid_file_names_are_refused),
-		TEST(a_chunk_without_a_file_aborts_the_transfer),
-		TEST(a_duplicate_file_aborts_the_transfer),
-		TEST(exceeding_the_queue_limit_is_refused),
-		TEST(frames_from_other_connections_are_ignored),
-		TEST(a_sender_that_dies_leaves_nothing),
-		TEST(a_disconnect_after_end_does_not_abort),
-		TEST(acks_do_not_go_to_a_new_connection),
-		TEST(a_second_begin_aborts_both_transfers),
-		TEST(frames_after_end_are_ignored),
-		TEST(stopping_during_a_transfer_leaves_nothing),
-		TEST(stopping_after_end_leaves_nothing),
-		TEST(stopping_during_installation_keeps_the_files),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,22 +3,9 @@
  * nodes run in this process over loopback; a test closes a node to corrupt its
  * files.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <dirent.h>
-#include <errno.h>
 #include <poll.h>
 #include <stdatomic.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
 
 #include "cluster/disk/datadir.h"
 #include "cluster/disk/file.h"
@@ -29,6 +16,7 @@
 #include "store/base/thread.h"
 #include "tests/lib/fixtures/loopback.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 enum { NODES = 3, READY_MS = 60000 };
 
@@ -141,6 +129,11 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+#define ALONE   struct fixture *f, set_up_alone, tear_down
+#define WITH_FAILING_SAVES                                                     \
+	struct fixture *f, set_up_with_failing_saves, tear_down
+
 /* ---- Files ------------------------------------------------------------ */
 
 static void open_datadir(const struct fixture *f, int i, struct datadir *out)
@@ -234,9 +227,8 @@ static void assert_state(struct fixture *f, int i, const char *state)
 
 /* ---- Tests ------------------------------------------------------------ */
 
-static void a_corrupt_database_is_repaired_from_a_peer(void **state)
+TEST(a_corrupt_database_is_repaired_from_a_peer, FIXTURE)
 {
-	struct fixture *f = *state;
 	uint64_t term;
 
 	close_node(f, 2);
@@ -263,9 +255,8 @@ static void a_corrupt_database_is_repaired_from_a_peer(void **state)
 }
 
 /* Without a peer it serves nothing and reports that it is repairing. */
-static void a_repair_waits_for_a_peer(void **state)
+TEST(a_repair_waits_for_a_peer, FIXTURE)
 {
-	struct fixture *f = *state;
 	void *found;
 	size_t len;
 
@@ -288,10 +279,8 @@ static void a_repair_waits_for_a_peer(void **state)
 }
 
 /* No leader can be elected until one of them is repaired. */
-static void two_of_three_are_repaired_from_one(void **state)
+TEST(two_of_three_are_repaired_from_one, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	close_node(f, 2);
 	close_node(f, 1);
 	corrupt_database(f, 1);
@@ -304,9 +293,8 @@ static void two_of_three_are_repaired_from_one(void **state)
 	assert_value(f, 2, "v");
 }
 
-static void a_corruption_mark_starts_a_repair(void **state)
+TEST(a_corruption_mark_starts_a_repair, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct datadir d;
 
 	close_node(f, 2);
@@ -321,9 +309,8 @@ static void a_corruption_mark_starts_a_repair(void **state)
 }
 
 /* Otherwise it could vote twice in one term. */
-static void a_missing_vote_prevents_a_repair(void **state)
+TEST(a_missing_vote_prevents_a_repair, FIXTURE)
 {
-	struct fixture *f = *state;
 	char path[TEMPDIR_MAX + 32];
 
 	close_node(f, 2);
@@ -335,10 +322,9 @@ static void a_missing_vote_prevents_a_repair(void **state)
 }
 
 /* Otherwise it would lose entries that it has acknowledged. */
-static void a_missing_log_prevents_a_repair(void **state)
+TEST(a_missing_log_prevents_a_repair, FIXTURE)
 {
 	const struct repair_hints_members others = {1, {{77, "127.0.0.1:1"}}};
-	struct fixture *f = *state;
 	char path[TEMPDIR_MAX + 32];
 	struct datadir d;
 
@@ -371,9 +357,8 @@ static void await_aligned(struct fixture *f, int i)
 /*
  * The database ends at the snapshot, so it cannot show that entries are lost.
  */
-static void a_log_lost_after_a_repair_is_corruption(void **state)
+TEST(a_log_lost_after_a_repair_is_corruption, FIXTURE)
 {
-	struct fixture *f = *state;
 	char kept[TEMPDIR_MAX + 32];
 	char path[TEMPDIR_MAX + 32];
 
@@ -396,10 +381,8 @@ static void a_log_lost_after_a_repair_is_corruption(void **state)
 	assert_non_null(strstr(f->error, "/d2/log: missing"));
 }
 
-static void a_lone_node_cannot_be_repaired(void **state)
+TEST(a_lone_node_cannot_be_repaired, ALONE)
 {
-	struct fixture *f = *state;
-
 	close_node(f, 0);
 	corrupt_database(f, 0);
 	assert_int_equal(open_node(f, 0), -EBADMSG);
@@ -407,9 +390,8 @@ static void a_lone_node_cannot_be_repaired(void **state)
 }
 
 /* No peer could repair it, so it ignores the corruption mark. */
-static void a_lone_node_serves_what_it_can_read(void **state)
+TEST(a_lone_node_serves_what_it_can_read, ALONE)
 {
-	struct fixture *f = *state;
 	struct datadir d;
 
 	close_node(f, 0);
@@ -422,9 +404,8 @@ static void a_lone_node_serves_what_it_can_read(void **state)
 }
 
 /* A later repair needs the saved members to find its peers. */
-static void a_failed_save_of_the_members_is_retried(void **state)
+TEST(a_failed_save_of_the_members_is_retried, WITH_FAILING_SAVES)
 {
-	struct fixture *f = *state;
 	uint64_t deadline_ms = clock_ms() + READY_MS;
 
 	while (!exists(f, 0, "members")) {
@@ -432,36 +413,4 @@ static void a_failed_save_of_the_members_is_retried(void **state)
 		(void)usleep(10 * 1000);
 	}
 	assert_int_equal(saves_to_fail, 0);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(
-			a_corrupt_database_is_repaired_from_a_peer, set_up,
-			tear_down),
-		cmocka_unit_test_setup_teardown(a_repair_waits_for_a_peer,
-						set_up, tear_down),
-		cmocka_unit_test_setup_teardown(
-			two_of_three_are_repaired_from_one, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(
-			a_corruption_mark_starts_a_repair, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(
-			a_missing_vote_prevents_a_repair, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(a_missing_log_prevents_a_repair,
-						set_up, tear_down),
-		cmocka_unit_test_setup_teardown(
-			a_log_lost_after_a_repair_is_corruption, set_up,
-			tear_down),
-		cmocka_unit_test_setup_teardown(a_lone_node_cannot_be_repaired,
-						set_up_alone, tear_down),
-		cmocka_unit_test_setup_teardown(
-			a_lone_node_serves_what_it_can_read, set_up_alone,
-			tear_down),
-		cmocka_unit_test_setup_teardown(
-			a_failed_save_of_the_members_is_retried,
-			set_up_with_failing_saves, tear_down),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

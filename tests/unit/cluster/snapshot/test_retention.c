@@ -3,16 +3,8 @@
  * snapshot. tests/integration/cluster/catchup.sh shows that such a follower
  * catches up.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <stdlib.h>
-
 #include "cluster/snapshot/retention.h"
+#include "tests/lib/test.h"
 
 /* Node 1 leads and has flushed up to 20; node 2 received a snapshot at 10. */
 struct fixture {
@@ -95,10 +87,10 @@ static int tear_down(void **state)
 	return 0;
 }
 
-static void the_log_is_retained_until_the_follower_catches_up(void **state)
-{
-	struct fixture *f = *state;
+#define FIXTURE struct fixture *f, set_up, tear_down
 
+TEST(the_log_is_retained_until_the_follower_catches_up, FIXTURE)
+{
 	assert_int_equal(retained(f), 10);
 	f->view.members[1].match = 19;
 	assert_int_equal(retained(f), 19);
@@ -109,46 +101,36 @@ static void the_log_is_retained_until_the_follower_catches_up(void **state)
 }
 
 /* Otherwise the core would compact past the follower. */
-static void the_log_is_retained_until_the_follower_acknowledges(void **state)
+TEST(the_log_is_retained_until_the_follower_acknowledges, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->sender.follower_index = 25;
 	assert_int_equal(retained(f), 25);
 	f->view.members[1].match = 25;
 	assert_int_equal(retained(f), 0);
 }
 
-static void only_a_leader_retains_the_log(void **state)
+TEST(only_a_leader_retains_the_log, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->view.role = CONSENSUS_FOLLOWER;
 	assert_int_equal(retained(f), 0);
 }
 
-static void nothing_is_retained_for_a_removed_member(void **state)
+TEST(nothing_is_retained_for_a_removed_member, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->view.n_members = 1;
 	assert_int_equal(retained(f), 0);
 }
 
-static void nothing_is_retained_after_a_gap(void **state)
+TEST(nothing_is_retained_after_a_gap, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->log_first = 11;
 	assert_int_equal(retained(f), 10);
 	f->log_first = 12;
 	assert_int_equal(retained(f), 0);
 }
 
-static void retention_ends_at_the_size_of_the_database(void **state)
+TEST(retention_ends_at_the_size_of_the_database, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->log_bytes = RETENTION_BYTES - 1;
 	assert_int_equal(retained(f), 10);
 	f->log_bytes = RETENTION_BYTES;
@@ -159,31 +141,12 @@ static void retention_ends_at_the_size_of_the_database(void **state)
 	assert_int_equal(retained(f), 0);
 }
 
-static void a_full_disk_retains_less(void **state)
+TEST(a_full_disk_retains_less, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->used = 3 * (uint64_t)RETENTION_BYTES;
 	f->log_bytes = RETENTION_BYTES;
 	f->compaction.full = true;
 	assert_int_equal(retained(f), 0);
 	f->log_bytes--;
 	assert_int_equal(retained(f), 10);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(the_log_is_retained_until_the_follower_catches_up),
-		TEST(the_log_is_retained_until_the_follower_acknowledges),
-		TEST(only_a_leader_retains_the_log),
-		TEST(nothing_is_retained_for_a_removed_member),
-		TEST(nothing_is_retained_after_a_gap),
-		TEST(retention_ends_at_the_size_of_the_database),
-		TEST(a_full_disk_retains_less),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

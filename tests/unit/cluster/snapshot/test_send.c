@@ -2,27 +2,11 @@
  * Tests the snapshot sender: completeness, flow control, log retention, and
  * cleanup after every kind of failure.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "store/base/check.h"
 #include "tests/lib/fixtures/sender_fixture.h"
-
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, sender_fixture_set_up,           \
-					sender_fixture_tear_down)
+#include "tests/lib/test.h"
 
 /* ---- The receiver ----------------------------------------------------- */
 
@@ -150,9 +134,8 @@ static void assert_has_large(struct sender_fixture *f)
 
 /* ---- Normal operation ------------------------------------------------- */
 
-static void the_sent_files_form_a_database(void **state)
+TEST(the_sent_files_form_a_database, SENDER_FIXTURE)
 {
-	struct sender_fixture *f = *state;
 	const struct wire_snapshot *m;
 	uint64_t left = 0;
 	unsigned i;
@@ -183,9 +166,8 @@ static void the_sent_files_form_a_database(void **state)
 	assert_has_large(f);
 }
 
-static void the_window_limits_unacknowledged_bytes(void **state)
+TEST(the_window_limits_unacknowledged_bytes, SENDER_FIXTURE)
 {
-	struct sender_fixture *f = *state;
 	uint64_t sent;
 
 	assert_on_loop();
@@ -220,9 +202,8 @@ static void the_window_limits_unacknowledged_bytes(void **state)
 /*
  * With the clock frozen, at most one millisecond's worth and a chunk is sent.
  */
-static void the_rate_is_limited(void **state)
+TEST(the_rate_is_limited, SENDER_FIXTURE)
 {
-	struct sender_fixture *f = *state;
 	unsigned i;
 
 	assert_on_loop();
@@ -239,9 +220,8 @@ static void the_rate_is_limited(void **state)
 	assert_true(f->bytes >= WIRE_SNAPSHOT_WINDOW_BYTES);
 }
 
-static void only_one_snapshot_is_sent_at_a_time(void **state)
+TEST(only_one_snapshot_is_sent_at_a_time, SENDER_FIXTURE)
 {
-	struct sender_fixture *f = *state;
 	uint64_t stream;
 
 	assert_on_loop();
@@ -264,10 +244,8 @@ static void only_one_snapshot_is_sent_at_a_time(void **state)
 	assert_int_not_equal(f->sender.stream, stream);
 }
 
-static void a_disconnected_peer_is_sent_nothing(void **state)
+TEST(a_disconnected_peer_is_sent_nothing, SENDER_FIXTURE)
 {
-	struct sender_fixture *f = *state;
-
 	assert_on_loop();
 	f->peer.connection = NULL;
 	send_to(f, PEER);
@@ -278,9 +256,8 @@ static void a_disconnected_peer_is_sent_nothing(void **state)
 }
 
 /* The receiver needs the entries that follow the snapshot. */
-static void the_log_is_retained_during_a_transfer(void **state)
+TEST(the_log_is_retained_during_a_transfer, SENDER_FIXTURE)
 {
-	struct sender_fixture *f = *state;
 	uint64_t index = f->source->index;
 
 	assert_on_loop();
@@ -299,9 +276,8 @@ static void the_log_is_retained_during_a_transfer(void **state)
 }
 
 /* Much may have been written since the checkpoint was created. */
-static void the_log_is_retained_until_the_follower_catches_up(void **state)
+TEST(the_log_is_retained_until_the_follower_catches_up, SENDER_FIXTURE)
 {
-	struct sender_fixture *f = *state;
 	uint64_t index = f->source->index;
 
 	assert_on_loop();
@@ -325,9 +301,8 @@ static void the_log_is_retained_until_the_follower_catches_up(void **state)
 }
 
 /* Callers use this to distinguish a slow transfer from a stalled one. */
-static void progress_is_reported(void **state)
+TEST(progress_is_reported, SENDER_FIXTURE)
 {
-	struct sender_fixture *f = *state;
 	uint64_t before;
 
 	assert_on_loop();
@@ -344,9 +319,8 @@ static void progress_is_reported(void **state)
 
 /* ---- Failures --------------------------------------------------------- */
 
-static void a_send_failure_at_any_frame_is_cleaned_up(void **state)
+TEST(a_send_failure_at_any_frame_is_cleaned_up, SENDER_FIXTURE)
 {
-	struct sender_fixture *f = *state;
 	unsigned i;
 
 	assert_on_loop();
@@ -367,9 +341,8 @@ static void a_send_failure_at_any_frame_is_cleaned_up(void **state)
 	assert_ended(f);
 }
 
-static void a_lost_connection_ends_the_transfer(void **state)
+TEST(a_lost_connection_ends_the_transfer, SENDER_FIXTURE)
 {
-	struct sender_fixture *f = *state;
 	unsigned n;
 
 	assert_on_loop();
@@ -401,10 +374,8 @@ static void a_lost_connection_ends_the_transfer(void **state)
 }
 
 /* The peer reconnected before the sender was notified of the loss. */
-static void a_transfer_does_not_continue_on_a_new_connection(void **state)
+TEST(a_transfer_does_not_continue_on_a_new_connection, SENDER_FIXTURE)
 {
-	struct sender_fixture *f = *state;
-
 	assert_on_loop();
 	send_to(f, PEER);
 	f->peer.epoch++;
@@ -412,10 +383,8 @@ static void a_transfer_does_not_continue_on_a_new_connection(void **state)
 	assert_int_equal(f->n, 0);
 }
 
-static void a_silent_receiver_times_out(void **state)
+TEST(a_silent_receiver_times_out, SENDER_FIXTURE)
 {
-	struct sender_fixture *f = *state;
-
 	assert_on_loop();
 	send_all(f); /* The final ACK never comes. */
 	f->frozen_ms = uv_now(&f->loop.uv) + WIRE_SNAPSHOT_TIMEOUT_MS;
@@ -437,9 +406,8 @@ static void a_silent_receiver_times_out(void **state)
 	assert_ended(f);
 }
 
-static void a_declined_transfer_ends_at_once(void **state)
+TEST(a_declined_transfer_ends_at_once, SENDER_FIXTURE)
 {
-	struct sender_fixture *f = *state;
 	unsigned n;
 
 	assert_on_loop();
@@ -453,9 +421,8 @@ static void a_declined_transfer_ends_at_once(void **state)
 }
 
 /* Otherwise adding a node that lacks disk space would never time out. */
-static void repeating_a_declined_transfer_is_not_progress(void **state)
+TEST(repeating_a_declined_transfer_is_not_progress, SENDER_FIXTURE)
 {
-	struct sender_fixture *f = *state;
 	uint64_t declined_at;
 
 	assert_on_loop();
@@ -478,10 +445,8 @@ static void repeating_a_declined_transfer_is_not_progress(void **state)
 }
 
 /* Raft asks for a snapshot again with each heartbeat. */
-static void transfers_on_one_connection_are_spaced_out(void **state)
+TEST(transfers_on_one_connection_are_spaced_out, SENDER_FIXTURE)
 {
-	struct sender_fixture *f = *state;
-
 	assert_on_loop();
 	send_to(f, PEER);
 	settle(f);
@@ -507,10 +472,8 @@ static void transfers_on_one_connection_are_spaced_out(void **state)
 	assert_ended(f);
 }
 
-static void nothing_is_sent_if_the_checkpoint_fails(void **state)
+TEST(nothing_is_sent_if_the_checkpoint_fails, SENDER_FIXTURE)
 {
-	struct sender_fixture *f = *state;
-
 	assert_on_loop();
 	f->checkpoint_rv = -ENOSPC;
 	send_to(f, PEER);
@@ -522,10 +485,8 @@ static void nothing_is_sent_if_the_checkpoint_fails(void **state)
 	(void)frame(f, f->n - 1, WIRE_SNAPSHOT_END);
 }
 
-static void a_removed_member_is_sent_nothing(void **state)
+TEST(a_removed_member_is_sent_nothing, SENDER_FIXTURE)
 {
-	struct sender_fixture *f = *state;
-
 	assert_on_loop();
 	f->peer.is_member = false;
 	send_to(f, PEER);
@@ -534,9 +495,8 @@ static void a_removed_member_is_sent_nothing(void **state)
 	assert_int_equal(f->checkpoints, 1);
 }
 
-static void a_listing_failure_leaks_no_descriptor(void **state)
+TEST(a_listing_failure_leaks_no_descriptor, SENDER_FIXTURE)
 {
-	struct sender_fixture *f = *state;
 	struct stat st;
 
 	assert_on_loop();
@@ -551,12 +511,11 @@ static void a_listing_failure_leaks_no_descriptor(void **state)
 	}
 }
 
-static void an_overlong_file_name_ends_the_transfer(void **state)
+TEST(an_overlong_file_name_ends_the_transfer, SENDER_FIXTURE)
 {
 	static const char name[] =
 		"a-name-of-sixty-four-bytes-that-no-receiver-would-take-"
 		"123456789";
-	struct sender_fixture *f = *state;
 
 	assert_on_loop();
 	assert_int_equal(strlen(name), 64);
@@ -571,10 +530,8 @@ static void an_overlong_file_name_ends_the_transfer(void **state)
 
 /* ---- Corruption ------------------------------------------------------- */
 
-static void reported_corruption_is_verified_locally(void **state)
+TEST(reported_corruption_is_verified_locally, SENDER_FIXTURE)
 {
-	struct sender_fixture *f = *state;
-
 	assert_on_loop();
 	send_all(f); /* The corruption was on the receiver's disk. */
 	ack(f, WIRE_ACK_CORRUPT);
@@ -599,10 +556,8 @@ static void reported_corruption_is_verified_locally(void **state)
 }
 
 /* Verification is expensive, so only a complete transfer can trigger it. */
-static void corruption_reported_before_end_is_not_verified(void **state)
+TEST(corruption_reported_before_end_is_not_verified, SENDER_FIXTURE)
 {
-	struct sender_fixture *f = *state;
-
 	assert_on_loop();
 	send_to(f, PEER);
 	ack(f, WIRE_ACK_CORRUPT); /* The checkpoint does not exist yet. */
@@ -617,9 +572,8 @@ static void corruption_reported_before_end_is_not_verified(void **state)
 
 /* ---- Stopping --------------------------------------------------------- */
 
-static void stopping_during_the_checkpoint_cleans_up(void **state)
+TEST(stopping_during_the_checkpoint_cleans_up, SENDER_FIXTURE)
 {
-	struct sender_fixture *f = *state;
 	unsigned n;
 
 	assert_on_loop();
@@ -633,10 +587,8 @@ static void stopping_during_the_checkpoint_cleans_up(void **state)
 	assert_int_equal(f->sender.phase, SENDER_IDLE);
 }
 
-static void stopping_before_the_final_ack_cleans_up(void **state)
+TEST(stopping_before_the_final_ack_cleans_up, SENDER_FIXTURE)
 {
-	struct sender_fixture *f = *state;
-
 	assert_on_loop();
 	send_all(f);
 	sender_fixture_stop(f);
@@ -644,46 +596,12 @@ static void stopping_before_the_final_ack_cleans_up(void **state)
 	assert_int_equal(f->ends, 1);
 }
 
-static void stopping_during_verification_cleans_up(void **state)
+TEST(stopping_during_verification_cleans_up, SENDER_FIXTURE)
 {
-	struct sender_fixture *f = *state;
-
 	assert_on_loop();
 	send_all(f);
 	ack(f, WIRE_ACK_CORRUPT);
 	sender_fixture_stop(f);
 	assert_int_equal(f->sender.phase, SENDER_IDLE);
 	assert_int_equal(f->ends, 1);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(the_sent_files_form_a_database),
-		TEST(the_window_limits_unacknowledged_bytes),
-		TEST(the_rate_is_limited),
-		TEST(only_one_snapshot_is_sent_at_a_time),
-		TEST(a_disconnected_peer_is_sent_nothing),
-		TEST(the_log_is_retained_during_a_transfer),
-		TEST(the_log_is_retained_until_the_follower_catches_up),
-		TEST(progress_is_reported),
-		TEST(a_send_failure_at_any_frame_is_cleaned_up),
-		TEST(a_lost_connection_ends_the_transfer),
-		TEST(a_transfer_does_not_continue_on_a_new_connection),
-		TEST(a_silent_receiver_times_out),
-		TEST(a_declined_transfer_ends_at_once),
-		TEST(repeating_a_declined_transfer_is_not_progress),
-		TEST(transfers_on_one_connection_are_spaced_out),
-		TEST(nothing_is_sent_if_the_checkpoint_fails),
-		TEST(a_removed_member_is_sent_nothing),
-		TEST(a_listing_failure_leaks_no_descriptor),
-		TEST(an_overlong_file_name_ends_the_transfer),
-		TEST(reported_corruption_is_verified_locally),
-		TEST(corruption_reported_before_end_is_not_verified),
-		TEST(stopping_during_the_checkpoint_cleans_up),
-		TEST(stopping_before_the_final_ack_cleans_up),
-		TEST(stopping_during_verification_cleans_up),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,20 +1,13 @@
 /*
  * Tests the ring of events and its watchers. The store is only a revision.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <semaphore.h>
 #include <stdatomic.h>
-#include <string.h>
 #include <time.h>
 
 #include "cluster/watch/watch.h"
 #include "store/store.h"
+#include "tests/lib/test.h"
 
 enum { START = 100 }; /* The store's revision when the watch opens. */
 
@@ -66,6 +59,8 @@ static int tear_down(void **state)
 	watch_close(watch);
 	return sem_destroy(&called) | sem_destroy(&resumed);
 }
+
+#define FIXTURE void *unused, set_up, tear_down
 
 static void reopen(uint64_t from, void (*ready_cb)(void *ctx))
 {
@@ -154,9 +149,8 @@ static void expect_nothing(void)
 	assert_false(watcher_next(watcher, &item));
 }
 
-static void a_new_watcher_sees_only_later_events(void **state)
+TEST(a_new_watcher_sees_only_later_events, FIXTURE)
 {
-	(void)state;
 	add(3, 5);
 	reopen(0, count_call);
 	expect_nothing();
@@ -165,9 +159,8 @@ static void a_new_watcher_sees_only_later_events(void **state)
 	expect_nothing();
 }
 
-static void from_is_inclusive_and_may_be_in_the_future(void **state)
+TEST(from_is_inclusive_and_may_be_in_the_future, FIXTURE)
 {
-	(void)state;
 	add(3, 5);
 	reopen(START + 2, count_call);
 	expect_events(START + 2, START + 3, 5);
@@ -178,9 +171,8 @@ static void from_is_inclusive_and_may_be_in_the_future(void **state)
 	expect_events(START + 6, START + 6, 5);
 }
 
-static void events_before_the_start_are_too_old(void **state)
+TEST(events_before_the_start_are_too_old, FIXTURE)
 {
-	(void)state;
 	add(1, 5);
 	reopen(START + 1, count_call);
 	expect_events(START + 1, START + 1, 5);
@@ -189,9 +181,8 @@ static void events_before_the_start_are_too_old(void **state)
 	expect_events(START + 1, START + 1, 5);
 }
 
-static void a_full_ring_loses_nothing_until_the_next_event(void **state)
+TEST(a_full_ring_loses_nothing_until_the_next_event, FIXTURE)
 {
-	(void)state;
 	add(WATCH_EVENTS_MAX, 1);
 	expect_events(START + 1, START + 1, 1);
 	add(2, 1);
@@ -201,19 +192,17 @@ static void a_full_ring_loses_nothing_until_the_next_event(void **state)
 	assert_int_equal(watch_gaps(watch), 1);
 }
 
-static void long_paths_wrap_around_and_displace_events(void **state)
+TEST(long_paths_wrap_around_and_displace_events, FIXTURE)
 {
 	const unsigned fit = WATCH_PATH_BYTES_MAX / EVENT_PATH_MAX;
 
-	(void)state;
 	add(3 * fit + 7, EVENT_PATH_MAX);
 	expect_gap(WATCH_GAP_SLOW, revision - fit);
 	expect_events(revision - fit + 1, revision, EVENT_PATH_MAX);
 }
 
-static void a_snapshot_is_a_gap_unless_it_skips_no_event(void **state)
+TEST(a_snapshot_is_a_gap_unless_it_skips_no_event, FIXTURE)
 {
-	(void)state;
 	add(1, 5);
 	install(START + 1);
 	expect_events(START + 1, START + 1, 5);
@@ -234,9 +223,8 @@ static void restart_before_the_upgrade(uint64_t from)
 	watcher = watcher_open(watch, from, count_call, NULL);
 }
 
-static void an_upgrade_is_no_gap(void **state)
+TEST(an_upgrade_is_no_gap, FIXTURE)
 {
-	(void)state;
 	for (uint64_t from = 0; from <= STORE_FIRST_REVISION; from++) {
 		restart_before_the_upgrade(from);
 		revision = STORE_FIRST_REVISION;
@@ -245,9 +233,8 @@ static void an_upgrade_is_no_gap(void **state)
 	}
 }
 
-static void revisions_that_a_restore_skips_are_too_old(void **state)
+TEST(revisions_that_a_restore_skips_are_too_old, FIXTURE)
 {
-	(void)state;
 	restart_before_the_upgrade(50);
 	revision = START;
 	add(1, 5);
@@ -255,9 +242,8 @@ static void revisions_that_a_restore_skips_are_too_old(void **state)
 	expect_events(START + 1, START + 1, 5);
 }
 
-static void the_offline_notice_follows_the_events_and_comes_once(void **state)
+TEST(the_offline_notice_follows_the_events_and_comes_once, FIXTURE)
 {
-	(void)state;
 	add(1, 5);
 	watch_set_offline(watch, true);
 	expect_events(START + 1, START + 1, 5);
@@ -287,11 +273,10 @@ static void block(void *ctx)
 	has_returned = true;
 }
 
-static void a_stuck_callback_delays_the_close_but_no_event(void **state)
+TEST(a_stuck_callback_delays_the_close_but_no_event, FIXTURE)
 {
 	pthread_t thread;
 
-	(void)state;
 	reopen(0, block);
 	expect_nothing();
 	add(1, 5);
@@ -310,9 +295,8 @@ static void close_itself(void *ctx)
 	count_call(ctx);
 }
 
-static void a_callback_may_close_its_watcher(void **state)
+TEST(a_callback_may_close_its_watcher, FIXTURE)
 {
-	(void)state;
 	reopen(0, close_itself);
 	expect_nothing();
 	add(1, 5);
@@ -326,13 +310,12 @@ static void *add_many(void *arg)
 	return arg;
 }
 
-static void no_wakeup_is_lost_while_events_arrive(void **state)
+TEST(no_wakeup_is_lost_while_events_arrive, FIXTURE)
 {
 	struct watch_item item;
 	uint64_t last = START;
 	pthread_t thread;
 
-	(void)state;
 	assert_int_equal(pthread_create(&thread, NULL, add_many, NULL), 0);
 	while (last < START + WATCH_EVENTS_MAX) {
 		if (watcher_next(watcher, &item)) {
@@ -342,26 +325,4 @@ static void no_wakeup_is_lost_while_events_arrive(void **state)
 		}
 	}
 	assert_int_equal(pthread_join(thread, NULL), 0);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_new_watcher_sees_only_later_events),
-		TEST(from_is_inclusive_and_may_be_in_the_future),
-		TEST(events_before_the_start_are_too_old),
-		TEST(a_full_ring_loses_nothing_until_the_next_event),
-		TEST(long_paths_wrap_around_and_displace_events),
-		TEST(a_snapshot_is_a_gap_unless_it_skips_no_event),
-		TEST(an_upgrade_is_no_gap),
-		TEST(revisions_that_a_restore_skips_are_too_old),
-		TEST(the_offline_notice_follows_the_events_and_comes_once),
-		TEST(a_stuck_callback_delays_the_close_but_no_event),
-		TEST(a_callback_may_close_its_watcher),
-		TEST(no_wakeup_is_lost_while_events_arrive),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

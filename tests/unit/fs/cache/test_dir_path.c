@@ -1,14 +1,7 @@
 /* Tests the paths of directories in a real store. */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "fs/cache/dir_path.h"
 #include "tests/lib/fakes/fuse_fake.h"
+#include "tests/lib/test.h"
 
 static uint64_t create_dir(struct fuse_fake *f, uint64_t parent,
 			   const char *name)
@@ -26,9 +19,8 @@ static void assert_path(struct dir_paths *paths, uint64_t ino,
 	assert_string_equal(path, wanted);
 }
 
-static void a_path_is_found_whatever_the_hints_say(void **state)
+TEST(a_path_is_found_whatever_the_hints_say, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t a = create_dir(f, STORE_ROOT_INO, "a");
 	uint64_t b = create_dir(f, a, "b");
 	uint64_t c = create_dir(f, a, "c");
@@ -44,9 +36,8 @@ static void a_path_is_found_whatever_the_hints_say(void **state)
 	dir_path_fini(&paths);
 }
 
-static void only_a_directory_whose_path_fits_is_found(void **state)
+TEST(only_a_directory_whose_path_fits_is_found, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t a = create_dir(f, STORE_ROOT_INO, "a");
 	uint64_t b = create_dir(f, a, "b");
 	uint64_t file = fuse_fake_file(f, "k", "value");
@@ -65,9 +56,8 @@ static void only_a_directory_whose_path_fits_is_found(void **state)
 }
 
 /* Otherwise a burst of renames would list the parent once for each of them. */
-static void one_listing_finds_all_directories_of_the_parent(void **state)
+TEST(one_listing_finds_all_directories_of_the_parent, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t a = create_dir(f, STORE_ROOT_INO, "a");
 	uint64_t b = create_dir(f, STORE_ROOT_INO, "b");
 	struct dir_paths paths;
@@ -79,19 +69,4 @@ static void one_listing_finds_all_directories_of_the_parent(void **state)
 	assert_string_equal(paths.hints[b % DIR_PATH_HINTS_MAX], "b");
 	mutex_unlock(&paths.lock);
 	dir_path_fini(&paths);
-}
-
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, fuse_fake_set_up,                \
-					fuse_fake_tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_path_is_found_whatever_the_hints_say),
-		TEST(only_a_directory_whose_path_fits_is_found),
-		TEST(one_listing_finds_all_directories_of_the_parent),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,18 +1,10 @@
 /*
  * Tests the table of last LOOKUPs and the generations of directories.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "fs/cache/generation.h"
 #include "store/base/check.h"
 #include "store/format/command.h"
+#include "tests/lib/test.h"
 
 enum { TID = 7, PARENT = 1, DIR = 100 };
 
@@ -32,10 +24,10 @@ static int tear_down(void **state)
 	return 0;
 }
 
-static void only_the_last_lookup_is_remembered(void **state)
-{
-	struct generations *generations = *state;
+#define FIXTURE struct generations *generations, set_up, tear_down
 
+TEST(only_the_last_lookup_is_remembered, FIXTURE)
+{
 	assert_int_equal(generation_last_lookup(generations, TID, PARENT, "d"),
 			 0);
 	generation_lookup_begin(generations, TID);
@@ -58,10 +50,8 @@ static void only_the_last_lookup_is_remembered(void **state)
 			 0);
 }
 
-static void lookups_are_per_thread(void **state)
+TEST(lookups_are_per_thread, FIXTURE)
 {
-	struct generations *generations = *state;
-
 	generation_lookup_end(generations, TID, PARENT, "d", DIR);
 	generation_lookup_end(generations, TID + 1, PARENT, "d", DIR + 1);
 	assert_int_equal(generation_last_lookup(generations, TID, PARENT, "d"),
@@ -81,9 +71,8 @@ static void lookups_are_per_thread(void **state)
 			 0);
 }
 
-static void the_longest_name_fits(void **state)
+TEST(the_longest_name_fits, FIXTURE)
 {
-	struct generations *generations = *state;
 	char name[COMMAND_NAME_MAX + 1];
 
 	memset(name, 'n', sizeof(name) - 1);
@@ -96,9 +85,8 @@ static void the_longest_name_fits(void **state)
 			 0);
 }
 
-static void each_bump_gives_a_new_generation(void **state)
+TEST(each_bump_gives_a_new_generation, FIXTURE)
 {
-	struct generations *generations = *state;
 	uint64_t first;
 	uint64_t second;
 
@@ -121,9 +109,8 @@ static void each_bump_gives_a_new_generation(void **state)
 	assert_true(generation_of(generations, DIR) > second);
 }
 
-static void a_full_table_evicts_the_oldest(void **state)
+TEST(a_full_table_evicts_the_oldest, FIXTURE)
 {
-	struct generations *generations = *state;
 	uint64_t n;
 
 	for (n = 0; n < GENERATION_BUMPED_MAX; n++) {
@@ -139,19 +126,4 @@ static void a_full_table_evicts_the_oldest(void **state)
 	assert_int_equal(generation_of(generations, DIR + 1), GENERATION_FIRST);
 	assert_true(generation_of(generations, DIR + 2) > GENERATION_FIRST);
 	assert_int_equal(generations->bumped_n, GENERATION_BUMPED_MAX);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(only_the_last_lookup_is_remembered),
-		TEST(lookups_are_per_thread),
-		TEST(the_longest_name_fits),
-		TEST(each_bump_gives_a_new_generation),
-		TEST(a_full_table_evicts_the_oldest),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,19 +1,10 @@
 /* Tests the helper process, which is a second instance of this program. */
-#include <errno.h>
 #include <fcntl.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include "fs/cache/helper.h"
 #include "store/base/check.h"
+#include "tests/lib/test.h"
 
 #define NAME "test-helper"
 
@@ -50,54 +41,47 @@ static int tear_down(void **state)
 	return 0;
 }
 
-static void the_helper_inherits_no_descriptor(void **state)
+#define FIXTURE struct helper *f, set_up, tear_down
+
+TEST(the_helper_inherits_no_descriptor, FIXTURE)
 {
-	assert_int_equal(helper_call(*state, "descriptor"), -1);
+	assert_int_equal(helper_call(f, "descriptor"), -1);
 }
 
 /* systemd and a terminal signal all processes of the daemon. */
-static void the_helper_survives_termination_signals(void **state)
+TEST(the_helper_survives_termination_signals, FIXTURE)
 {
-	pid_t pid = helper_call(*state, "pid");
+	pid_t pid = helper_call(f, "pid");
 
 	assert_true(pid > 0);
 	assert_int_equal(kill(pid, SIGTERM), 0);
 	assert_int_equal(kill(pid, SIGINT), 0);
-	assert_int_equal(helper_call(*state, "pid"), pid);
+	assert_int_equal(helper_call(f, "pid"), pid);
 }
 
-static void a_dead_helper_is_replaced(void **state)
+TEST(a_dead_helper_is_replaced, FIXTURE)
 {
-	pid_t first = helper_call(*state, "pid");
+	pid_t first = helper_call(f, "pid");
 	pid_t second;
 
-	assert_true(helper_is_caller(*state, first));
-	assert_int_equal(helper_call(*state, "die"), -EPIPE);
-	assert_false(helper_is_caller(*state, 0));
-	second = helper_call(*state, "pid");
-	assert_true(helper_is_caller(*state, second));
-	assert_false(helper_is_caller(*state, first));
+	assert_true(helper_is_caller(f, first));
+	assert_int_equal(helper_call(f, "die"), -EPIPE);
+	assert_false(helper_is_caller(f, 0));
+	second = helper_call(f, "pid");
+	assert_true(helper_is_caller(f, second));
+	assert_false(helper_is_caller(f, first));
 }
 
-static void a_cancelled_call_does_not_wait(void **state)
+TEST(a_cancelled_call_does_not_wait, FIXTURE)
 {
-	helper_cancel(*state);
-	assert_int_equal(helper_call(*state, "hang"), -ECANCELED);
+	helper_cancel(f);
+	assert_int_equal(helper_call(f, "hang"), -ECANCELED);
 }
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(int argc, char **argv)
 {
-	const struct CMUnitTest tests[] = {
-		TEST(the_helper_inherits_no_descriptor),
-		TEST(the_helper_survives_termination_signals),
-		TEST(a_dead_helper_is_replaced),
-		TEST(a_cancelled_call_does_not_wait),
-	};
-
 	if (argc == 1 && strcmp(argv[0], NAME) == 0) {
 		return helper_serve(NAME, answer);
 	}
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return test_main(argc, argv);
 }

@@ -3,24 +3,15 @@
  * the notifications and can block, a fake helper looks names up, and a fake
  * store resolves every name alike.
  */
-#include <errno.h>
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <time.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include "fs/cache/invalidate.h"
 #include "fs/cache/revalidate.h"
 #include "fs/request/request.h"
 #include "store/base/check.h"
+#include "tests/lib/test.h"
 
 enum {
 	CACHE_S = 10,
@@ -219,6 +210,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+
 static void hang(struct fixture *f, bool hangs)
 {
 	mutex_lock(&f->lock);
@@ -383,10 +376,8 @@ static void end_rename(struct fixture *f, struct rename_refs *m,
 
 /* ---- Attributes ----------------------------------------------------- */
 
-static void changed_attributes_are_invalidated_once(void **state)
+TEST(changed_attributes_are_invalidated_once, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_true(cache_attributes(f, INO) == (double)CACHE_S);
 	change_inode(f, INO);
 	settle(f);
@@ -401,9 +392,8 @@ static void changed_attributes_are_invalidated_once(void **state)
 	assert_int_equal(revalidations(f), 0);
 }
 
-static void uncached_entries_are_not_invalidated(void **state)
+TEST(uncached_entries_are_not_invalidated, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct cache_ref ref;
 
 	assert_true(cache_attributes(f, INO) > 0);
@@ -418,9 +408,8 @@ static void uncached_entries_are_not_invalidated(void **state)
 }
 
 /* The store is read before the change, and the reply is sent after it. */
-static void a_change_during_a_reply_is_not_lost(void **state)
+TEST(a_change_during_a_reply_is_not_lost, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct cache_ref ref;
 	struct cache_ref second;
 
@@ -441,10 +430,8 @@ static void a_change_during_a_reply_is_not_lost(void **state)
 }
 
 /* Only the invalidation thread waits, and repeated changes are merged. */
-static void a_blocked_notification_blocks_no_caller(void **state)
+TEST(a_blocked_notification_blocks_no_caller, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_true(cache_attributes(f, INO) > 0);
 	hang(f, true);
 	change_inode(f, INO);
@@ -460,10 +447,8 @@ static void a_blocked_notification_blocks_no_caller(void **state)
 	assert_int_equal(invalidations(f, OTHER_INO), 1);
 }
 
-static void a_full_table_disables_new_caching(void **state)
+TEST(a_full_table_disables_new_caching, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	for (unsigned i = 0; i < INVALIDATE_RECORDS_MAX; i++) {
 		assert_true(cache_attributes(f, FAR_INO + i) > 0);
 	}
@@ -474,9 +459,8 @@ static void a_full_table_disables_new_caching(void **state)
 }
 
 /* The kernel caches a renamed name even if the table is full. */
-static void a_rename_is_tracked_in_a_full_table(void **state)
+TEST(a_rename_is_tracked_in_a_full_table, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct rename_refs m;
 
 	assert_true(cache_name(f, "b", INO) > 0);
@@ -490,9 +474,8 @@ static void a_rename_is_tracked_in_a_full_table(void **state)
 	await_count(f, &f->revalidations, 1);
 }
 
-static void renaming_uncached_names_does_not_grow_a_full_table(void **state)
+TEST(renaming_uncached_names_does_not_grow_a_full_table, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct rename_refs m;
 
 	for (unsigned i = 0; i < INVALIDATE_RECORDS_MAX; i++) {
@@ -506,10 +489,8 @@ static void renaming_uncached_names_does_not_grow_a_full_table(void **state)
 
 /* ---- Names ---------------------------------------------------------- */
 
-static void a_changed_target_is_revalidated(void **state)
+TEST(a_changed_target_is_revalidated, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	set_target(f, INO);
 	assert_true(cache_name(f, "a", INO) == (double)CACHE_S);
 	change_name(f, "a"); /* The target stays the same. */
@@ -531,9 +512,8 @@ static void a_changed_target_is_revalidated(void **state)
 }
 
 /* The order in which the kernel consumed the two replies is unknown. */
-static void an_ambiguous_name_is_invalidated(void **state)
+TEST(an_ambiguous_name_is_invalidated, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct cache_ref old;
 	struct cache_ref new;
 
@@ -549,10 +529,8 @@ static void an_ambiguous_name_is_invalidated(void **state)
 
 /* A late reply to an earlier LOOKUP may renew the name that the helper found.
  */
-static void a_name_that_was_right_stays_tracked(void **state)
+TEST(a_name_that_was_right_stays_tracked, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	set_target(f, INO);
 	assert_true(cache_name(f, "a", INO) > 0);
 	assert_true(cache_name(f, "b", OTHER_INO) > 0);
@@ -565,10 +543,8 @@ static void a_name_that_was_right_stays_tracked(void **state)
 	assert_int_equal(revalidations(f), 1);
 }
 
-static void a_failure_of_the_helper_is_logged_and_retried(void **state)
+TEST(a_failure_of_the_helper_is_logged_and_retried, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	mutex_lock(&f->lock);
 	f->failures_left = 7;
 	mutex_unlock(&f->lock);
@@ -579,10 +555,8 @@ static void a_failure_of_the_helper_is_logged_and_retried(void **state)
 }
 
 /* Otherwise a program that polls the name would keep all locks waiting. */
-static void a_name_that_the_helper_cannot_reach_is_not_renewed(void **state)
+TEST(a_name_that_the_helper_cannot_reach_is_not_renewed, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	mutex_lock(&f->lock);
 	f->failures_left = UINT32_MAX;
 	mutex_unlock(&f->lock);
@@ -592,20 +566,16 @@ static void a_name_that_the_helper_cannot_reach_is_not_renewed(void **state)
 	assert_true(cache_name(f, "a", OTHER_INO) <= 0);
 }
 
-static void an_old_kernel_caches_no_names(void **state)
+TEST(an_old_kernel_caches_no_names, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	invalidate_set_protocol(&f->invalidator, MINOR - 1);
 	assert_logged(f, " warning cache-of-names ");
 	assert_true(cache_name(f, "a", INO) <= 0);
 	assert_true(cache_attributes(f, INO) > 0);
 }
 
-static void no_names_are_cached_without_a_helper(void **state)
+TEST(no_names_are_cached_without_a_helper, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	invalidate_stop(&f->invalidator);
 	invalidate_fini(&f->invalidator);
 	start(f, NULL);
@@ -614,9 +584,8 @@ static void no_names_are_cached_without_a_helper(void **state)
 	assert_true(cache_attributes(f, INO) > 0);
 }
 
-static void an_unprivileged_daemon_caches_only_its_users_names(void **state)
+TEST(an_unprivileged_daemon_caches_only_its_users_names, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct cache_ref ref;
 
 	f->invalidator.uid = 1000;
@@ -635,9 +604,8 @@ static void begin_removal(struct fixture *f, struct cache_ref *ref)
 	invalidate_change_begin(&f->invalidator, ref, PARENT, "a", false);
 }
 
-static void a_local_removal_needs_no_helper(void **state)
+TEST(a_local_removal_needs_no_helper, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct cache_ref ref;
 
 	set_target(f, INO);
@@ -652,9 +620,8 @@ static void a_local_removal_needs_no_helper(void **state)
 }
 
 /* rmdir needs the cached target, even if it is being invalidated. */
-static void a_removal_reports_the_cached_target(void **state)
+TEST(a_removal_reports_the_cached_target, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct cache_ref ref;
 
 	begin_removal(f, &ref);
@@ -681,9 +648,8 @@ static void a_removal_reports_the_cached_target(void **state)
 }
 
 /* The removal times out with an unknown outcome, and is applied later. */
-static void a_removal_applied_late_is_revalidated(void **state)
+TEST(a_removal_applied_late_is_revalidated, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct cache_ref ref;
 
 	set_target(f, INO);
@@ -698,9 +664,8 @@ static void a_removal_applied_late_is_revalidated(void **state)
 	assert_int_equal(revalidations(f), 1);
 }
 
-static void a_renamed_name_stays_cached_and_tracked(void **state)
+TEST(a_renamed_name_stays_cached_and_tracked, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct rename_refs m;
 
 	assert_true(cache_name(f, "a", INO) > 0);
@@ -725,9 +690,8 @@ static void a_renamed_name_stays_cached_and_tracked(void **state)
 }
 
 /* As in a user's directory that an unprivileged daemon may not search. */
-static void a_rename_of_uncached_names_needs_no_helper(void **state)
+TEST(a_rename_of_uncached_names_needs_no_helper, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct rename_refs m;
 
 	begin_rename(f, &m);
@@ -740,9 +704,8 @@ static void a_rename_of_uncached_names_needs_no_helper(void **state)
 	assert_int_equal(revalidations(f), 0);
 }
 
-static void a_rename_that_failed_changes_nothing(void **state)
+TEST(a_rename_that_failed_changes_nothing, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct rename_refs m;
 
 	set_target(f, INO);
@@ -758,9 +721,8 @@ static void a_rename_that_failed_changes_nothing(void **state)
 	assert_int_equal(revalidations(f), 1);
 }
 
-static void a_remote_change_during_a_rename_is_not_lost(void **state)
+TEST(a_remote_change_during_a_rename_is_not_lost, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct rename_refs m;
 
 	assert_true(cache_name(f, "b", OTHER_INO) > 0);
@@ -776,9 +738,8 @@ static void a_remote_change_during_a_rename_is_not_lost(void **state)
 }
 
 /* Stale lookups can make the kernel send a rename of a name to itself. */
-static void rename_to_the_same_name_shares_one_record(void **state)
+TEST(rename_to_the_same_name_shares_one_record, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct rename_refs m;
 
 	assert_true(cache_name(f, "a", INO) > 0);
@@ -793,9 +754,8 @@ static void rename_to_the_same_name_shares_one_record(void **state)
 }
 
 /* The kernel has not yet learnt that the old name has a new target. */
-static void an_uncertain_rename_is_revalidated(void **state)
+TEST(an_uncertain_rename_is_revalidated, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct rename_refs m;
 	struct cache_ref lookup;
 
@@ -829,9 +789,8 @@ static void an_uncertain_rename_is_revalidated(void **state)
 
 /* ---- Invalidating everything ---------------------------------------- */
 
-static void nothing_is_cached_without_contact(void **state)
+TEST(nothing_is_cached_without_contact, FIXTURE)
 {
-	struct fixture *f = *state;
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 	const struct timespec pause = {.tv_nsec = 1000000};
 	struct cache_ref ref;
@@ -856,10 +815,8 @@ static void nothing_is_cached_without_contact(void **state)
 	assert_int_equal(invalidations(f, INO), 1);
 }
 
-static void a_snapshot_install_invalidates_everything(void **state)
+TEST(a_snapshot_install_invalidates_everything, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	set_target(f, INO);
 	assert_true(cache_name(f, "a", INO) > 0); /* It stays right. */
 	assert_true(cache_name(f, "b", OTHER_INO) > 0);
@@ -874,12 +831,11 @@ static void a_snapshot_install_invalidates_everything(void **state)
 	assert_int_equal(revalidations(f), 1);
 }
 
-static void zero_seconds_disables_caching(void **state)
+TEST(zero_seconds_disables_caching)
 {
 	struct invalidator invalidator = {0};
 	struct cache_ref ref;
 
-	(void)state;
 	invalidate_init(&invalidator, 0);
 	assert_int_equal(invalidate_start(&invalidator, NULL, NULL, NULL, NULL),
 			 0);
@@ -895,41 +851,4 @@ static void zero_seconds_disables_caching(void **state)
 	invalidate_set_contact(&invalidator, false);
 	invalidate_stop(&invalidator);
 	invalidate_fini(&invalidator);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(changed_attributes_are_invalidated_once),
-		TEST(uncached_entries_are_not_invalidated),
-		TEST(a_change_during_a_reply_is_not_lost),
-		TEST(a_blocked_notification_blocks_no_caller),
-		TEST(a_full_table_disables_new_caching),
-		TEST(a_rename_is_tracked_in_a_full_table),
-		TEST(renaming_uncached_names_does_not_grow_a_full_table),
-		TEST(a_changed_target_is_revalidated),
-		TEST(an_ambiguous_name_is_invalidated),
-		TEST(a_name_that_was_right_stays_tracked),
-		TEST(a_failure_of_the_helper_is_logged_and_retried),
-		TEST(a_name_that_the_helper_cannot_reach_is_not_renewed),
-		TEST(an_old_kernel_caches_no_names),
-		TEST(no_names_are_cached_without_a_helper),
-		TEST(an_unprivileged_daemon_caches_only_its_users_names),
-		TEST(a_local_removal_needs_no_helper),
-		TEST(a_removal_reports_the_cached_target),
-		TEST(a_removal_applied_late_is_revalidated),
-		TEST(a_renamed_name_stays_cached_and_tracked),
-		TEST(a_rename_of_uncached_names_needs_no_helper),
-		TEST(a_rename_that_failed_changes_nothing),
-		TEST(rename_to_the_same_name_shares_one_record),
-		TEST(an_uncertain_rename_is_revalidated),
-		TEST(a_remote_change_during_a_rename_is_not_lost),
-		TEST(nothing_is_cached_without_contact),
-		TEST(a_snapshot_install_invalidates_everything),
-		cmocka_unit_test(zero_seconds_disables_caching),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

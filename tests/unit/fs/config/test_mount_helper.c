@@ -1,16 +1,8 @@
 /*
  * Tests parsing the arguments that mount(8) passes to mount.huffleraft.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "fs/config/mount_helper.h"
+#include "tests/lib/test.h"
 
 enum { WORDS_MAX = 64 };
 
@@ -34,9 +26,8 @@ static int parse(const char *const *words)
 
 #define PARSE(...) parse((const char *const[]){__VA_ARGS__, NULL})
 
-static void the_program_name_selects_the_helper(void **state)
+TEST(the_program_name_selects_the_helper)
 {
-	(void)state;
 	assert_true(mount_helper_is_invoked("mount.huffleraft"));
 	assert_true(mount_helper_is_invoked("/sbin/mount.huffleraft"));
 	assert_true(mount_helper_is_invoked("/sbin/mount.fuse.huffleraft"));
@@ -45,9 +36,8 @@ static void the_program_name_selects_the_helper(void **state)
 	assert_false(mount_helper_is_invoked(""));
 }
 
-static void options_may_precede_or_follow_operands(void **state)
+TEST(options_may_precede_or_follow_operands)
 {
-	(void)state;
 	assert_int_equal(PARSE("kv", "/mnt", "-sfnv", "-o", "ro,a=b", "-t",
 			       "huffleraft", "-o", "noexec"),
 			 0);
@@ -66,13 +56,12 @@ static void options_may_precede_or_follow_operands(void **state)
 	assert_string_equal(helper.directory, "-mnt");
 }
 
-static void invalid_arguments_are_rejected(void **state)
+TEST(invalid_arguments_are_rejected)
 {
 	const char *words[2 * (MOUNT_HELPER_OPTIONS_MAX + 1) + 3];
 	char source[MOUNT_HELPER_SOURCE_MAX + 1];
 	int n = 0;
 
-	(void)state;
 	assert_int_equal(PARSE("kv"), -EINVAL);
 	assert_int_equal(PARSE("kv", "/mnt", "/more"), -EINVAL);
 	assert_int_equal(PARSE("kv", "/mnt", "-x"), -EINVAL);
@@ -102,23 +91,10 @@ static void invalid_arguments_are_rejected(void **state)
 	assert_int_equal(parse(words), 0);
 }
 
-static void exit_statuses_follow_mount(void **state)
+TEST(exit_statuses_follow_mount)
 {
-	(void)state;
 	assert_int_equal(mount_helper_exit_status(ERR_EXIT_USAGE), 1);
 	assert_int_equal(mount_helper_exit_status(ERR_EXIT_FAILURE), 32);
 	assert_int_equal(mount_helper_exit_status(ERR_EXIT_IN_USE), 32);
 	assert_int_equal(mount_helper_exit_status(ERR_EXIT_CORRUPT), 32);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_program_name_selects_the_helper),
-		cmocka_unit_test(options_may_precede_or_follow_operands),
-		cmocka_unit_test(invalid_arguments_are_rejected),
-		cmocka_unit_test(exit_statuses_follow_mount),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

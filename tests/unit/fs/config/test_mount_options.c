@@ -1,16 +1,8 @@
 /*
  * Tests the parser of -o, and which options it passes on to libfuse.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "fs/config/mount_options.h"
+#include "tests/lib/test.h"
 
 static unsigned add(unsigned flags, const char *text)
 {
@@ -28,17 +20,15 @@ static void assert_format(unsigned flags, const char *want)
 	assert_string_equal(text, want);
 }
 
-static void supported_options_reach_libfuse(void **state)
+TEST(supported_options_reach_libfuse)
 {
-	(void)state;
 	assert_format(0, "default_permissions");
 	assert_format(add(0, "noatime,allow_other,noexec,ro"),
 		      "default_permissions,allow_other,ro,noexec,noatime");
 }
 
-static void other_options_do_not_reach_libfuse(void **state)
+TEST(other_options_do_not_reach_libfuse)
 {
-	(void)state;
 	assert_format(add(0, "defaults,relatime,strictatime,lazytime,"
 			     "nodiratime,nofail,_netdev,user,noauto,auto,"
 			     "x-systemd.automount,X-mount.mkdir,comment=a b,"
@@ -55,21 +45,19 @@ static void other_options_do_not_reach_libfuse(void **state)
 	assert_format(add(0, ","), "default_permissions");
 }
 
-static void the_last_option_wins(void **state)
+TEST(the_last_option_wins)
 {
-	(void)state;
 	assert_int_equal(add(0, "ro,rw"), 0);
 	assert_int_equal(add(0, "rw,ro"), MOUNT_READ_ONLY);
 	assert_int_equal(add(add(0, "ro,noexec"), "exec"), MOUNT_READ_ONLY);
 	assert_int_equal(add(0, "noatime,relatime"), 0);
 }
 
-static void contexts_may_have_commas_in_quotes(void **state)
+TEST(contexts_may_have_commas_in_quotes)
 {
 	struct mount_options options = {0};
 	struct err err;
 
-	(void)state;
 	assert_int_equal(
 		mount_options_add(&options,
 				  "context=a,rootcontext=b,x-note=\"c,d\","
@@ -88,7 +76,7 @@ static void contexts_may_have_commas_in_quotes(void **state)
 			 -EINVAL);
 }
 
-static void errors_name_the_unknown_option(void **state)
+TEST(errors_name_the_unknown_option)
 {
 	static const char *const texts[] = {"ro,sticky,rw", "sticky", ",sticky",
 					    "sticky,"};
@@ -96,7 +84,6 @@ static void errors_name_the_unknown_option(void **state)
 	struct err err;
 	size_t i;
 
-	(void)state;
 	for (i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
 		memset(&err, 0, sizeof(err));
 		assert_int_equal(
@@ -115,7 +102,7 @@ static void errors_name_the_unknown_option(void **state)
 			 -EINVAL);
 }
 
-static void cache_takes_whole_seconds(void **state)
+TEST(cache_takes_whole_seconds)
 {
 	static const char *const wrong[] = {
 		"cache",      "cache=",    "cache=-1",
@@ -125,7 +112,6 @@ static void cache_takes_whole_seconds(void **state)
 	struct mount_options options = {0};
 	struct err err;
 
-	(void)state;
 	assert_int_equal(mount_options_add(&options, "cache=10,ro", "-o", &err),
 			 0);
 	assert_int_equal(options.cache_s, 10);
@@ -155,14 +141,13 @@ static int handle_ours(void *ctx, const char *name, const char *value,
 	return value == NULL ? 0 : -EINVAL;
 }
 
-static void unknown_options_go_to_the_callback(void **state)
+TEST(unknown_options_go_to_the_callback)
 {
 	const char *seen = NULL;
 	struct mount_options options = {.unknown_cb = handle_ours,
 					.ctx = &seen};
 	struct err err;
 
-	(void)state;
 	assert_int_equal(mount_options_add(&options, "ro,ours", "-o", &err), 0);
 	assert_string_equal(seen, "");
 	assert_int_equal(mount_options_add(&options, "ours=1", "-o", &err),
@@ -174,19 +159,4 @@ static void unknown_options_go_to_the_callback(void **state)
 	assert_int_equal(mount_options_add(&options, "their=1", "-o", &err), 0);
 	assert_int_equal(mount_options_add(&options, "ours=1", "-o", &err),
 			 -EINVAL);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(supported_options_reach_libfuse),
-		cmocka_unit_test(other_options_do_not_reach_libfuse),
-		cmocka_unit_test(the_last_option_wins),
-		cmocka_unit_test(contexts_may_have_commas_in_quotes),
-		cmocka_unit_test(errors_name_the_unknown_option),
-		cmocka_unit_test(cache_takes_whole_seconds),
-		cmocka_unit_test(unknown_options_go_to_the_callback),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,19 +3,8 @@
  * valid, its range is enforced, and its --help entry fits a terminal.
  * test_options.c covers the combination of options.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
-
-#include <cmocka.h>
-
 #include "fs/config/option_table.h"
+#include "tests/lib/test.h"
 
 enum { WIDTH_MAX = 79, TEXT_MAX = 4096 };
 
@@ -48,12 +37,11 @@ static uint64_t field_of(const struct option_spec *spec)
 	return number;
 }
 
-static void names_and_letters_are_unique(void **state)
+TEST(names_and_letters_are_unique)
 {
 	size_t i;
 	size_t j;
 
-	(void)state;
 	for (i = 0; i < OPTION_TABLE_LEN; i++) {
 		const struct option_spec *spec = &option_table[i];
 
@@ -69,9 +57,8 @@ static void names_and_letters_are_unique(void **state)
 	assert_null(option_table_find(""));
 }
 
-static void defaults_are_valid(void **state)
+TEST(defaults_are_valid)
 {
-	(void)state;
 	for (size_t i = 0; i < OPTION_TABLE_LEN; i++) {
 		const struct option_spec *spec = &option_table[i];
 
@@ -103,9 +90,8 @@ static void check_number(const struct option_spec *spec, uint64_t number,
 	}
 }
 
-static void ranges_are_enforced(void **state)
+TEST(ranges_are_enforced)
 {
-	(void)state;
 	for (size_t i = 0; i < OPTION_TABLE_LEN; i++) {
 		const struct option_spec *spec = &option_table[i];
 
@@ -124,9 +110,8 @@ static void ranges_are_enforced(void **state)
 	}
 }
 
-static void errors_name_their_origin(void **state)
+TEST(errors_name_their_origin)
 {
-	(void)state;
 	for (size_t i = 0; i < OPTION_TABLE_LEN; i++) {
 		const struct option_spec *spec = &option_table[i];
 
@@ -143,11 +128,10 @@ static void errors_name_their_origin(void **state)
 	}
 }
 
-static void overlong_values_are_rejected(void **state)
+TEST(overlong_values_are_rejected)
 {
 	static char text[2 * OPTIONS_PATH_MAX];
 
-	(void)state;
 	memset(text, 'a', sizeof(text) - 1);
 	text[0] = '/';
 	assert_int_equal(set(option_table_find("data-dir"), text), -EINVAL);
@@ -176,12 +160,11 @@ static void print(const struct option_spec *spec, char text[TEXT_MAX])
 	(void)fclose(file);
 }
 
-static void help_fits_a_terminal(void **state)
+TEST(help_fits_a_terminal)
 {
 	char text[TEXT_MAX];
 	char wanted[128];
 
-	(void)state;
 	for (size_t i = 0; i < OPTION_TABLE_LEN; i++) {
 		const struct option_spec *spec = &option_table[i];
 		const char *line = text;
@@ -208,18 +191,4 @@ static void help_fits_a_terminal(void **state)
 			line += len + 1;
 		}
 	}
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(names_and_letters_are_unique),
-		cmocka_unit_test(defaults_are_valid),
-		cmocka_unit_test(ranges_are_enforced),
-		cmocka_unit_test(errors_name_their_origin),
-		cmocka_unit_test(overlong_values_are_rejected),
-		cmocka_unit_test(help_fits_a_terminal),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

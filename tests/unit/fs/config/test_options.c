@@ -2,23 +2,13 @@
  * Tests options_parse(): the precedence of defaults, file, environment and
  * command line, and the message for each kind of invalid input.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include "fs/config/mount_options.h"
 #include "fs/config/options.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 enum { ARGUMENTS_MAX = 16 };
 
@@ -61,6 +51,8 @@ static int tear_down(void **state)
 	free(f);
 	return 0;
 }
+
+#define FIXTURE struct fixture *f, set_up, tear_down
 
 /*
  * Parses a command line. `words` follows the program name and ends with NULL.
@@ -109,9 +101,8 @@ static bool is_read_only(const struct options *o)
 	return (o->mount_flags & MOUNT_READ_ONLY) != 0;
 }
 
-static void defaults_match_the_manual(void **state)
+TEST(defaults_match_the_manual, FIXTURE)
 {
-	struct fixture *f = *state;
 	const struct options *o = &f->options;
 
 	assert_int_equal(PARSE(f, "--name", "n1", "m"), 0);
@@ -132,9 +123,8 @@ static void defaults_match_the_manual(void **state)
 		     is_read_only(o));
 }
 
-static void name_defaults_to_the_host_name(void **state)
+TEST(name_defaults_to_the_host_name, FIXTURE)
 {
-	struct fixture *f = *state;
 	char host[256] = "";
 
 	assert_int_equal(gethostname(host, sizeof(host) - 1), 0);
@@ -145,9 +135,8 @@ static void name_defaults_to_the_host_name(void **state)
 	}
 }
 
-static void values_follow_a_space_or_an_equals_sign(void **state)
+TEST(values_follow_a_space_or_an_equals_sign, FIXTURE)
 {
-	struct fixture *f = *state;
 	const struct options *o = &f->options;
 
 	assert_int_equal(PARSE(f, "--name=n1", "--bootstrap", "--data-dir", "d",
@@ -168,19 +157,16 @@ static void values_follow_a_space_or_an_equals_sign(void **state)
 	assert_true(o->debug);
 }
 
-static void debug_implies_foreground_and_its_level(void **state)
+TEST(debug_implies_foreground_and_its_level, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_int_equal(PARSE(f, "--name=n", "-d", "--log-level=error", "m"),
 			 0);
 	assert_true(f->options.foreground);
 	assert_int_equal(f->options.log_level, LOGGER_DEBUG);
 }
 
-static void the_command_line_is_checked(void **state)
+TEST(the_command_line_is_checked, FIXTURE)
 {
-	struct fixture *f = *state;
 	char path[2 * OPTIONS_PATH_MAX];
 
 	ASSERT_REJECTED(f, "MOUNTPOINT is missing", "--bootstrap");
@@ -208,9 +194,8 @@ static void the_command_line_is_checked(void **state)
 	assert_non_null(strstr(f->err.text, "mount point 'mmm"));
 }
 
-static void values_are_checked(void **state)
+TEST(values_are_checked, FIXTURE)
 {
-	struct fixture *f = *state;
 	char name[NODE_NAME_MAX + 1];
 
 	ASSERT_REJECTED(f,
@@ -250,10 +235,8 @@ static void values_are_checked(void **state)
 			"m");
 }
 
-static void conflicting_values_are_rejected(void **state)
+TEST(conflicting_values_are_rejected, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	ASSERT_REJECTED(f,
 			"--election-timeout: 299ms is less than three times "
 			"the --heartbeat-interval of 100ms",
@@ -291,10 +274,8 @@ static void conflicting_values_are_rejected(void **state)
 	assert_string_equal(f->options.token_file, "/t");
 }
 
-static void nested_paths_are_rejected(void **state)
+TEST(nested_paths_are_rejected, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	ASSERT_REJECTED(f, "--data-dir: must not be inside the mount point",
 			"--name=n", "--data-dir=m/d", "m");
 	ASSERT_REJECTED(f, "--data-dir: must not be inside the mount point",
@@ -316,10 +297,8 @@ static void nested_paths_are_rejected(void **state)
 	assert_int_equal(PARSE(f, "--name=n", "--data-dir=md", "m"), 0);
 }
 
-static void later_sources_override_earlier_ones(void **state)
+TEST(later_sources_override_earlier_ones, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	write_file("c", "name = file\ndata-dir = from-file\n"
 			"bootstrap = true\nlog-level=error\n");
 	assert_int_equal(setenv("HUFFLERAFT_CONFIG", "c", 1), 0);
@@ -341,10 +320,8 @@ static void later_sources_override_earlier_ones(void **state)
 	assert_string_equal(f->options.data_dir, "/var/lib/huffleraft/default");
 }
 
-static void mount_options_accumulate_across_sources(void **state)
+TEST(mount_options_accumulate_across_sources, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	write_file("c", "options = ro,noexec\n");
 	assert_int_equal(setenv("HUFFLERAFT_CONFIG", "c", 1), 0);
 	assert_int_equal(setenv("HUFFLERAFT_OPTIONS", "noatime", 1), 0);
@@ -356,10 +333,8 @@ static void mount_options_accumulate_across_sources(void **state)
 		strstr(f->options.mount_options, "default_permissions"));
 }
 
-static void caching_is_off_by_default(void **state)
+TEST(caching_is_off_by_default, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_int_equal(PARSE(f, "--name=n", "m"), 0);
 	assert_int_equal(f->options.cache_s, 0);
 	write_file("c", "options = cache=5\n");
@@ -376,9 +351,8 @@ static void caching_is_off_by_default(void **state)
 	assert_null(strstr(f->options.mount_options, "cache"));
 }
 
-static void daemon_options_work_as_mount_options(void **state)
+TEST(daemon_options_work_as_mount_options, FIXTURE)
 {
-	struct fixture *f = *state;
 	const struct options *o = &f->options;
 
 	assert_int_equal(
@@ -414,10 +388,8 @@ static void daemon_options_work_as_mount_options(void **state)
 			"help", "m");
 }
 
-static void a_mount_option_can_name_the_config_file(void **state)
+TEST(a_mount_option_can_name_the_config_file, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	write_file("c", "name = from-c\ndata-dir = d\n");
 	assert_int_equal(PARSE(f, "-o", "ro,conf=c", "m"), 0);
 	assert_string_equal(f->options.name, "from-c");
@@ -449,9 +421,8 @@ static int parse_as_helper(struct fixture *f, const char *const *words)
 #define PARSE_AS_HELPER(f, ...)                                                \
 	parse_as_helper(f, (const char *const[]){__VA_ARGS__, NULL})
 
-static void mount_helper_arguments_are_accepted(void **state)
+TEST(mount_helper_arguments_are_accepted, FIXTURE)
 {
-	struct fixture *f = *state;
 	const struct options *o = &f->options;
 
 	write_file("c", "name = from-c\nforeground = true\n");
@@ -490,10 +461,8 @@ static void mount_helper_arguments_are_accepted(void **state)
 			 -EINVAL);
 }
 
-static void unknown_variables_are_refused(void **state)
+TEST(unknown_variables_are_refused, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_int_equal(setenv("HUFFLERAFT_TYPO", "1", 1), 0);
 	ASSERT_REJECTED(f, "unknown environment variable 'HUFFLERAFT_TYPO'",
 			"m");
@@ -507,7 +476,7 @@ static void unknown_variables_are_refused(void **state)
 }
 
 /* Kubernetes sets these in a pod if a service is named huffleraft. */
-static void kubernetes_service_variables_are_ignored(void **state)
+TEST(kubernetes_service_variables_are_ignored, FIXTURE)
 {
 	static const char *const variables[][2] = {
 		{"HUFFLERAFT_SERVICE_HOST", "10.0.0.1"},
@@ -519,7 +488,6 @@ static void kubernetes_service_variables_are_ignored(void **state)
 		{"HUFFLERAFT_METRICS_SERVICE_HOST", "10.0.0.1"},
 		{"HUFFLERAFT_METRICS_PORT_80_TCP_ADDR", "10.0.0.1"},
 	};
-	struct fixture *f = *state;
 
 	for (size_t i = 0; i < ARRAY_SIZE(variables); i++) {
 		assert_int_equal(setenv(variables[i][0], variables[i][1], 1),
@@ -536,10 +504,8 @@ static void kubernetes_service_variables_are_ignored(void **state)
 	assert_int_equal(unsetenv("HUFFLERAFT_PORT"), 0);
 }
 
-static void help_works_despite_other_errors(void **state)
+TEST(help_works_despite_other_errors, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_int_equal(setenv("HUFFLERAFT_TYPO", "1", 1), 0);
 	assert_int_equal(PARSE(f, "-h", "--name=in valid", "a", "b"), 0);
 	assert_true(f->options.show_help);
@@ -547,10 +513,8 @@ static void help_works_despite_other_errors(void **state)
 	assert_true(f->options.show_version);
 }
 
-static void files_may_have_comments_and_white_space(void **state)
+TEST(files_may_have_comments_and_white_space, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	write_file("c", "# a comment\n\n; another\r\n"
 			"  name = n1  \n\tdata-dir=a b ; why\n"
 			"listen: [::1]:1\r\nforeground = yes");
@@ -561,10 +525,8 @@ static void files_may_have_comments_and_white_space(void **state)
 	assert_true(f->options.foreground);
 }
 
-static void values_in_a_file_may_be_quoted(void **state)
+TEST(values_in_a_file_may_be_quoted, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	write_file("c", "name = \"n1\"\n"
 			"data-dir = 'a # b' # why\r\n"
 			"log-file = l\"o'g#1\t# here\n"
@@ -590,10 +552,8 @@ static void assert_file_rejected(struct fixture *f, const char *text,
 
 #define SPLIT "join cannot continue on another line; put all addresses on one"
 
-static void file_errors_name_the_line(void **state)
+TEST(file_errors_name_the_line, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_file_rejected(f, "name=n\n\ntypo = 1\nname=x\n",
 			     ":3: typo: unknown key");
 	assert_file_rejected(f, "config = x\n", ":1: config: unknown key");
@@ -639,10 +599,8 @@ static void file_errors_name_the_line(void **state)
 			"m");
 }
 
-static void unambiguous_spellings_are_accepted(void **state)
+TEST(unambiguous_spellings_are_accepted, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	write_file("c", "\xef\xbb\xbf# CR line ends\r"
 			"Bootstrap = True\r"
 			"NAME\xc2\xa0=\xc2\xa0n1\xc2\xa0\r"
@@ -666,9 +624,8 @@ static void unambiguous_spellings_are_accepted(void **state)
 	assert_string_equal(f->options.data_dir, in_dir(f, "a ; b"));
 }
 
-static void lines_may_be_long(void **state)
+TEST(lines_may_be_long, FIXTURE)
 {
-	struct fixture *f = *state;
 	char text[4096];
 
 	(void)snprintf(text, sizeof(text), "#%1000s\nname = %1000s\n", "",
@@ -688,10 +645,9 @@ static int parse_bytes(struct fixture *f, const char *bytes, size_t len)
 	return PARSE(f, "m", "--config=c");
 }
 
-static void utf16_needs_its_byte_order_mark(void **state)
+TEST(utf16_needs_its_byte_order_mark, FIXTURE)
 {
 	static const char text[] = "\xff\xfen\0a\0m\0e\0=\0x\0\r\0\n\0";
-	struct fixture *f = *state;
 
 	assert_int_equal(parse_bytes(f, text, sizeof(text) - 1), 0);
 	assert_string_equal(f->options.name, "x");
@@ -701,9 +657,8 @@ static void utf16_needs_its_byte_order_mark(void **state)
 	assert_non_null(strstr(f->err.text, ": not a text"));
 }
 
-static void an_explicit_config_file_must_be_readable(void **state)
+TEST(an_explicit_config_file_must_be_readable, FIXTURE)
 {
-	struct fixture *f = *state;
 	char want[TEMPDIR_MAX + 256];
 
 	(void)snprintf(want, sizeof(want), "%s: No such file or directory",
@@ -714,46 +669,9 @@ static void an_explicit_config_file_must_be_readable(void **state)
 	ASSERT_REJECTED(f, want, "--config=m", "m");
 }
 
-static void an_error_leaves_the_result_unchanged(void **state)
+TEST(an_error_leaves_the_result_unchanged, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_int_equal(PARSE(f, "--name=n1", "m"), 0);
 	assert_int_equal(PARSE(f, "--name=n2", "m", "--data-dir=m"), -EINVAL);
 	assert_string_equal(f->options.name, "n1");
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(defaults_match_the_manual),
-		TEST(name_defaults_to_the_host_name),
-		TEST(values_follow_a_space_or_an_equals_sign),
-		TEST(debug_implies_foreground_and_its_level),
-		TEST(the_command_line_is_checked),
-		TEST(values_are_checked),
-		TEST(conflicting_values_are_rejected),
-		TEST(nested_paths_are_rejected),
-		TEST(later_sources_override_earlier_ones),
-		TEST(mount_options_accumulate_across_sources),
-		TEST(caching_is_off_by_default),
-		TEST(daemon_options_work_as_mount_options),
-		TEST(a_mount_option_can_name_the_config_file),
-		TEST(mount_helper_arguments_are_accepted),
-		TEST(unknown_variables_are_refused),
-		TEST(kubernetes_service_variables_are_ignored),
-		TEST(help_works_despite_other_errors),
-		TEST(files_may_have_comments_and_white_space),
-		TEST(values_in_a_file_may_be_quoted),
-		TEST(file_errors_name_the_line),
-		TEST(unambiguous_spellings_are_accepted),
-		TEST(lines_may_be_long),
-		TEST(utf16_needs_its_byte_order_mark),
-		TEST(an_explicit_config_file_must_be_readable),
-		TEST(an_error_leaves_the_result_unchanged),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,21 +2,12 @@
  * Tests the parsers of option values with valid and invalid durations, sizes,
  * names, addresses and paths.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include "fs/config/parse.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 static uint64_t duration(const char *text)
 {
@@ -34,9 +25,8 @@ static uint64_t size_of(const char *text)
 	return bytes;
 }
 
-static void durations_have_units(void **state)
+TEST(durations_have_units)
 {
-	(void)state;
 	assert_int_equal(duration("100ms"), 100);
 	assert_int_equal(duration("3s"), 3000);
 	assert_int_equal(duration("2m"), 120 * 1000);
@@ -48,18 +38,17 @@ static void durations_have_units(void **state)
 	assert_int_equal(duration("0.05 S"), 50);
 }
 
-static void a_number_alone_is_a_duration_only_if_allowed(void **state)
+TEST(a_number_alone_is_a_duration_only_if_allowed)
 {
 	uint64_t ms = 7;
 
-	(void)state;
 	assert_int_equal(parse_duration("250", true, &ms), 0);
 	assert_int_equal(ms, 250);
 	assert_int_equal(parse_duration("300", false, &ms), -EINVAL);
 	assert_int_equal(ms, 250);
 }
 
-static void invalid_durations_are_rejected(void **state)
+TEST(invalid_durations_are_rejected)
 {
 	static const char *const texts[] = {
 		"",     "s",   "-1s",    "+1s",     " 1s",
@@ -69,7 +58,6 @@ static void invalid_durations_are_rejected(void **state)
 	uint64_t ms = 7;
 	size_t i;
 
-	(void)state;
 	for (i = 0; i < ARRAY_SIZE(texts); i++) {
 		assert_int_equal(parse_duration(texts[i], true, &ms), -EINVAL);
 	}
@@ -80,11 +68,10 @@ static void invalid_durations_are_rejected(void **state)
 	assert_int_equal(ms, 7);
 }
 
-static void a_ttl_is_a_duration_or_seconds_within_limits(void **state)
+TEST(a_ttl_is_a_duration_or_seconds_within_limits)
 {
 	uint64_t ms = 0;
 
-	(void)state;
 	assert_int_equal(parse_ttl("30", &ms), 0);
 	assert_int_equal(ms, 30000);
 	assert_int_equal(parse_ttl("3650d", &ms), 0);
@@ -98,9 +85,8 @@ static void a_ttl_is_a_duration_or_seconds_within_limits(void **state)
 	assert_int_equal(ms, 1500);
 }
 
-static void sizes_count_in_powers_of_1024(void **state)
+TEST(sizes_count_in_powers_of_1024)
 {
-	(void)state;
 	assert_int_equal(size_of("0"), 0);
 	assert_int_equal(size_of("1048576"), 1048576);
 	assert_int_equal(size_of("512K"), 512 * 1024);
@@ -116,14 +102,13 @@ static void sizes_count_in_powers_of_1024(void **state)
 	assert_int_equal(size_of("0.0001K"), 1);
 }
 
-static void invalid_sizes_are_rejected(void **state)
+TEST(invalid_sizes_are_rejected)
 {
 	static const char *const texts[] = {
 		"", "K", "-1", "1KB", "1.000", "1.5B", "1,5G", "1G1M", "1E"};
 	uint64_t bytes = 7;
 	size_t i;
 
-	(void)state;
 	for (i = 0; i < ARRAY_SIZE(texts); i++) {
 		assert_int_equal(parse_size(texts[i], &bytes), -EINVAL);
 	}
@@ -131,11 +116,10 @@ static void invalid_sizes_are_rejected(void **state)
 	assert_int_equal(bytes, 7);
 }
 
-static void booleans_have_several_spellings(void **state)
+TEST(booleans_have_several_spellings)
 {
 	bool on = false;
 
-	(void)state;
 	assert_int_equal(parse_bool("true", &on), 0);
 	assert_true(on);
 	assert_int_equal(parse_bool("no", &on), 0);
@@ -151,11 +135,10 @@ static void booleans_have_several_spellings(void **state)
 	assert_true(on);
 }
 
-static void names_have_plain_characters(void **state)
+TEST(names_have_plain_characters)
 {
 	char name[8] = "old";
 
-	(void)state;
 	assert_int_equal(parse_name("n-1.a_B", name, sizeof(name)), 0);
 	assert_string_equal(name, "n-1.a_B");
 	assert_int_equal(parse_name("12345678", name, sizeof(name)), -ERANGE);
@@ -165,7 +148,7 @@ static void names_have_plain_characters(void **state)
 	assert_string_equal(name, "n-1.a_B");
 }
 
-static void addresses_are_host_and_port(void **state)
+TEST(addresses_are_host_and_port)
 {
 	static const char *const good[] = {
 		"127.0.0.1:8740", "[::1]:8740",      "n1:1",
@@ -181,7 +164,6 @@ static void addresses_are_host_and_port(void **state)
 	char address[32] = "old";
 	size_t i;
 
-	(void)state;
 	for (i = 0; i < ARRAY_SIZE(bad); i++) {
 		assert_int_equal(
 			parse_address(bad[i], address, sizeof(address)),
@@ -226,6 +208,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE void *unused, set_up, tear_down
+
 static void assert_path(const char *text, const char *want)
 {
 	char all[TEMPDIR_MAX + 64];
@@ -236,11 +220,10 @@ static void assert_path(const char *text, const char *want)
 	assert_string_equal(path, all);
 }
 
-static void paths_become_absolute_as_far_as_they_exist(void **state)
+TEST(paths_become_absolute_as_far_as_they_exist, FIXTURE)
 {
 	char path[4096];
 
-	(void)state;
 	assert_int_equal(mkdir("there", 0700), 0);
 	assert_int_equal(symlink("there", "link"), 0);
 	assert_path(".", "");
@@ -257,12 +240,11 @@ static void paths_become_absolute_as_far_as_they_exist(void **state)
 	assert_string_equal(path, "/");
 }
 
-static void invalid_paths_are_rejected(void **state)
+TEST(invalid_paths_are_rejected, FIXTURE)
 {
 	char path[4096] = "old";
 	char text[5000];
 
-	(void)state;
 	assert_int_equal(parse_path("", path, sizeof(path)), -EINVAL);
 	assert_int_equal(parse_path("new/../x", path, sizeof(path)), -EINVAL);
 	/* These were meant to be expanded by a shell. */
@@ -284,35 +266,11 @@ static void invalid_paths_are_rejected(void **state)
 	assert_int_equal(mkdir(fixture.dir, 0700), 0);
 }
 
-static void is_within_compares_whole_components(void **state)
+TEST(is_within_compares_whole_components)
 {
-	(void)state;
 	assert_true(parse_path_is_within("/a/b", "/a"));
 	assert_true(parse_path_is_within("/a", "/a"));
 	assert_true(parse_path_is_within("/a", "/"));
 	assert_false(parse_path_is_within("/ab", "/a"));
 	assert_false(parse_path_is_within("/", "/a"));
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(durations_have_units),
-		cmocka_unit_test(a_number_alone_is_a_duration_only_if_allowed),
-		cmocka_unit_test(invalid_durations_are_rejected),
-		cmocka_unit_test(a_ttl_is_a_duration_or_seconds_within_limits),
-		cmocka_unit_test(sizes_count_in_powers_of_1024),
-		cmocka_unit_test(invalid_sizes_are_rejected),
-		cmocka_unit_test(booleans_have_several_spellings),
-		cmocka_unit_test(names_have_plain_characters),
-		cmocka_unit_test(addresses_are_host_and_port),
-		cmocka_unit_test_setup_teardown(
-			paths_become_absolute_as_far_as_they_exist, set_up,
-			tear_down),
-		cmocka_unit_test_setup_teardown(invalid_paths_are_rejected,
-						set_up, tear_down),
-		cmocka_unit_test(is_within_compares_whole_components),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,17 +1,7 @@
 /*
  * Tests the control files, on a real node without a mount.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
 #include <poll.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 
 #include <jansson.h>
@@ -21,6 +11,7 @@
 #include "fs/control/last_error.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 enum { DEADLINE_MS = 60000, ROOT = STORE_ROOT_INO };
 
@@ -71,6 +62,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+
 static char *read_file(struct fixture *f, const char *name, size_t *len)
 {
 	char *text;
@@ -83,9 +76,8 @@ static char *read_file(struct fixture *f, const char *name, size_t *len)
 	return text;
 }
 
-static void the_status_is_lines_of_text(void **state)
+TEST(the_status_is_lines_of_text, FIXTURE)
 {
-	struct fixture *f = *state;
 	size_t len;
 	char *text = read_file(f, ".status", &len);
 
@@ -97,9 +89,8 @@ static void the_status_is_lines_of_text(void **state)
 	free(text);
 }
 
-static void status_json_is_valid_json(void **state)
+TEST(status_json_is_valid_json, FIXTURE)
 {
-	struct fixture *f = *state;
 	size_t len;
 	char *text = read_file(f, ".status.json", &len);
 	json_error_t error;
@@ -114,9 +105,8 @@ static void status_json_is_valid_json(void **state)
 	free(text);
 }
 
-static void control_files_exist_only_in_the_root(void **state)
+TEST(control_files_exist_only_in_the_root, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct inode inode;
 	uint64_t ino = control_find(&f->control, ROOT, ".status");
 
@@ -131,9 +121,8 @@ static void control_files_exist_only_in_the_root(void **state)
 		-ENOENT);
 }
 
-static void members_are_directories(void **state)
+TEST(members_are_directories, FIXTURE)
 {
-	struct fixture *f = *state;
 	uint64_t join = control_find(&f->control, ROOT, ".join");
 	uint64_t dir = control_find(&f->control, join, "127.0.0.1:8740");
 	struct control_name names[CONTROL_NAMES_MAX];
@@ -161,9 +150,8 @@ static void members_are_directories(void **state)
 	assert_int_equal(control_list(&f->control, dir + 1, names), -ENOTDIR);
 }
 
-static void leader_and_members_describe_the_cluster(void **state)
+TEST(leader_and_members_describe_the_cluster, FIXTURE)
 {
-	struct fixture *f = *state;
 	json_error_t error;
 	json_t *root;
 	size_t len;
@@ -179,9 +167,8 @@ static void leader_and_members_describe_the_cluster(void **state)
 }
 
 /* Polls, because the node is healthy only after its first log writes. */
-static void a_leader_reports_health_ok(void **state)
+TEST(a_leader_reports_health_ok, FIXTURE)
 {
-	struct fixture *f = *state;
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 	struct inode inode;
 	bool ok = false;
@@ -205,46 +192,27 @@ static void a_leader_reports_health_ok(void **state)
 	assert_int_equal(inode.mode, S_IFREG | 0444);
 }
 
-static void metrics_escape_their_labels(void **state)
+TEST(metrics_escape_their_labels, FIXTURE)
 {
 	size_t len;
-	char *text = read_file(*state, ".metrics", &len);
+	char *text = read_file(f, ".metrics", &len);
 
 	assert_non_null(strstr(text, ",name=\"n\\\"1\","));
 	free(text);
 }
 
 /* This includes the names of future control files. */
-static void names_of_control_files_are_reserved(void **state)
+TEST(names_of_control_files_are_reserved, FIXTURE)
 {
 	static const char *const names[] = {".status",  ".status.json",
 					    ".join",    ".leader",
 					    ".members", ".metrics"};
 	size_t i;
 
-	(void)state;
 	for (i = 0; i < ARRAY_SIZE(names); i++) {
 		assert_true(control_is_reserved(ROOT, names[i]));
 		assert_false(control_is_reserved(ROOT + 1, names[i]));
 	}
 	assert_false(control_is_reserved(ROOT, ".profile"));
 	assert_false(control_is_reserved(ROOT, "status"));
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(the_status_is_lines_of_text),
-		TEST(status_json_is_valid_json),
-		TEST(control_files_exist_only_in_the_root),
-		TEST(names_of_control_files_are_reserved),
-		TEST(members_are_directories),
-		TEST(leader_and_members_describe_the_cluster),
-		TEST(a_leader_reports_health_ok),
-		TEST(metrics_escape_their_labels),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,19 +1,9 @@
 /*
  * Tests each problem that .health reports, alone and in combination.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "fs/control/health.h"
 #include "store/base/check.h"
+#include "tests/lib/test.h"
 
 static struct node_status healthy_status(enum node_state state)
 {
@@ -62,21 +52,19 @@ static void assert_health(const struct node_status *s, const char *expected)
 	free(text);
 }
 
-static void healthy_leaders_and_followers_are_ok(void **state)
+TEST(healthy_leaders_and_followers_are_ok)
 {
 	struct node_status leader = healthy_status(NODE_LEADER);
 	struct node_status follower = healthy_status(NODE_FOLLOWER);
 
-	(void)state;
 	assert_health(&leader, "ok\n");
 	assert_health(&follower, "ok\n");
 }
 
-static void quorum_loss_is_reported_with_its_duration(void **state)
+TEST(quorum_loss_is_reported_with_its_duration)
 {
 	struct node_status s = healthy_status(NODE_CANDIDATE);
 
-	(void)state;
 	s.has_quorum = false;
 	s.leader_id = 0;
 	s.no_quorum_ms = 8200;
@@ -91,7 +79,7 @@ static void quorum_loss_is_reported_with_its_duration(void **state)
 }
 
 /* These states have no quorum either, but only the state is reported. */
-static void a_state_that_cannot_serve_is_the_only_reason(void **state)
+TEST(a_state_that_cannot_serve_is_the_only_reason)
 {
 	static const struct {
 		enum node_state state;
@@ -106,7 +94,6 @@ static void a_state_that_cannot_serve_is_the_only_reason(void **state)
 	};
 	size_t i;
 
-	(void)state;
 	for (i = 0; i < ARRAY_SIZE(states); i++) {
 		struct node_status s = healthy_status(states[i].state);
 		char *text;
@@ -122,22 +109,20 @@ static void a_state_that_cannot_serve_is_the_only_reason(void **state)
 }
 
 /* The message stays on one line, whatever bytes it contains. */
-static void corruption_differs_from_other_failures(void **state)
+TEST(corruption_differs_from_other_failures)
 {
 	struct node_status s = healthy_status(NODE_FAILED);
 
-	(void)state;
 	(void)snprintf(s.reason, sizeof(s.reason), "/d/log/1: no\nok");
 	assert_health(&s, "failed: /d/log/1: no\\0012ok\n");
 	s.corrupt = true;
 	assert_health(&s, "damaged: /d/log/1: no\\0012ok\n");
 }
 
-static void a_disk_is_slow_after_a_second(void **state)
+TEST(a_disk_is_slow_after_a_second)
 {
 	struct node_status s = healthy_status(NODE_LEADER);
 
-	(void)state;
 	s.log_stall_ms = HEALTH_SLOW_DISK_MS - 1;
 	assert_health(&s, "ok\n");
 	s.log_stall_ms = 3400;
@@ -146,22 +131,20 @@ static void a_disk_is_slow_after_a_second(void **state)
 }
 
 /* A full disk also delays log writes, but only the cause is reported. */
-static void a_full_disk_is_not_slow(void **state)
+TEST(a_full_disk_is_not_slow)
 {
 	struct node_status s = healthy_status(NODE_LEADER);
 
-	(void)state;
 	s.disk_full = true;
 	s.log_stall_ms = 3400;
 	assert_health(&s, "disk-full: this node's disk has only 4096 bytes "
 			  "free; remove files or add space\n");
 }
 
-static void several_reasons_are_several_lines(void **state)
+TEST(several_reasons_are_several_lines)
 {
 	struct node_status s = healthy_status(NODE_FOLLOWER);
 
-	(void)state;
 	s.has_quorum = false;
 	s.leader_id = 0;
 	s.disk_full = true;
@@ -182,11 +165,10 @@ static void assert_reason(const struct node_status *s, const char *start)
 	free(text);
 }
 
-static void a_delay_is_reported_by_its_cause(void **state)
+TEST(a_delay_is_reported_by_its_cause)
 {
 	struct node_status s = healthy_status(NODE_FOLLOWER);
 
-	(void)state;
 	s.delays.session_ms = 5000;
 	assert_reason(&s, "no-session: ");
 	s.delays.lag_ms = 5000;
@@ -206,11 +188,10 @@ static void a_delay_is_reported_by_its_cause(void **state)
 	assert_reason(&s, "no-quorum: ");
 }
 
-static void an_idle_loop_is_not_blocked(void **state)
+TEST(an_idle_loop_is_not_blocked)
 {
 	struct node_status s = healthy_status(NODE_FOLLOWER);
 
-	(void)state;
 	s.loop_idle_ms = HEALTH_BLOCKED_MS - 1;
 	assert_health(&s, "ok\n");
 	s.loop_idle_ms = HEALTH_BLOCKED_MS;
@@ -218,21 +199,19 @@ static void an_idle_loop_is_not_blocked(void **state)
 }
 
 /* The text contains an address from an unauthenticated connection. */
-static void the_admission_text_stays_on_one_line(void **state)
+TEST(the_admission_text_stays_on_one_line)
 {
 	struct node_status s = healthy_status(NODE_UNJOINED);
 
-	(void)state;
 	problem_set(&s.membership, PROBLEM_UNJOINED, "h\nok");
 	assert_health(&s, "unjoined: this node is not a member of a cluster "
 			  "yet; h\\0012ok\n");
 }
 
-static void keywords_are_distinct_and_name_no_file(void **state)
+TEST(keywords_are_distinct_and_name_no_file)
 {
 	struct node_status s = healthy_status(NODE_LEADER);
 
-	(void)state;
 	assert_string_equal(keywords_of(&s, PROBLEM_REPORTED), "");
 	s.quota.bytes_exhausted = true;
 	s.quota.inodes_exhausted = true;
@@ -246,11 +225,10 @@ static void keywords_are_distinct_and_name_no_file(void **state)
 			    "failed disk-full ");
 }
 
-static void a_restart_mends_neither_quorum_nor_disk(void **state)
+TEST(a_restart_mends_neither_quorum_nor_disk)
 {
 	struct node_status s = healthy_status(NODE_CANDIDATE);
 
-	(void)state;
 	s.has_quorum = false;
 	s.disk_full = true;
 	s.log_stall_ms = HEALTH_STUCK_MS;
@@ -264,9 +242,8 @@ static void a_restart_mends_neither_quorum_nor_disk(void **state)
 	assert_string_equal(keywords_of(&s, PROBLEM_RESTART), "failed ");
 }
 
-static void every_kind_has_a_keyword_and_a_remedy(void **state)
+TEST(every_kind_has_a_keyword_and_a_remedy)
 {
-	(void)state;
 	for (unsigned kind = PROBLEM_NONE + 1; kind < PROBLEM_KINDS; kind++) {
 		const struct problem p = {.kind = (enum problem_kind)kind};
 		const char *keyword = problem_keyword(p.kind);
@@ -276,25 +253,4 @@ static void every_kind_has_a_keyword_and_a_remedy(void **state)
 		assert_string_equal(problem_keyword(problem_kind_of(keyword)),
 				    keyword);
 	}
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(healthy_leaders_and_followers_are_ok),
-		cmocka_unit_test(quorum_loss_is_reported_with_its_duration),
-		cmocka_unit_test(a_state_that_cannot_serve_is_the_only_reason),
-		cmocka_unit_test(corruption_differs_from_other_failures),
-		cmocka_unit_test(a_disk_is_slow_after_a_second),
-		cmocka_unit_test(a_full_disk_is_not_slow),
-		cmocka_unit_test(several_reasons_are_several_lines),
-		cmocka_unit_test(a_delay_is_reported_by_its_cause),
-		cmocka_unit_test(an_idle_loop_is_not_blocked),
-		cmocka_unit_test(the_admission_text_stays_on_one_line),
-		cmocka_unit_test(keywords_are_distinct_and_name_no_file),
-		cmocka_unit_test(a_restart_mends_neither_quorum_nor_disk),
-		cmocka_unit_test(every_kind_has_a_keyword_and_a_remedy),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,23 +1,13 @@
 /*
  * Tests the lines of .error, on a real node without a mount.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
 #include <regex.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "cluster/node/node.h"
 #include "fs/control/last_error.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 enum { DEADLINE_MS = 60000, ROOT = STORE_ROOT_INO };
 
@@ -65,6 +55,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+
 /* Asserts that `text` matches the regular expression, and frees it. */
 static void assert_matches(char *text, const char *pattern)
 {
@@ -100,13 +92,12 @@ static void fill_minority(struct node_status *status,
 	members[1].error = -EHOSTUNREACH;
 }
 
-static void unreachable_voters_are_named(void **state)
+TEST(unreachable_voters_are_named)
 {
 	const struct failed_call call = {.verb = VERB_WRITE, .status = -EROFS};
 	struct node_status status;
 	struct node_member members[3];
 
-	(void)state;
 	fill_minority(&status, members);
 	assert_matches(
 		last_error_format("/app.conf", &call, &status, members, 3),
@@ -115,13 +106,12 @@ static void unreachable_voters_are_named(void **state)
 		      "host, n3 not connected\n$");
 }
 
-static void timeouts_state_the_outcome_and_cause(void **state)
+TEST(timeouts_state_the_outcome_and_cause)
 {
 	struct failed_call call = {.verb = VERB_WRITE, .status = -ETIMEDOUT};
 	struct node_status status;
 	struct node_member members[3];
 
-	(void)state;
 	fill_minority(&status, members);
 	assert_matches(last_error_format("/k", &call, &status, members, 3),
 		       "write /k: outcome unknown: no leader");
@@ -137,7 +127,7 @@ static void timeouts_state_the_outcome_and_cause(void **state)
 		       "the leader has had no quorum for 8.2s");
 }
 
-static void states_and_errors_are_explained(void **state)
+TEST(states_and_errors_are_explained)
 {
 	static const struct {
 		enum verb verb;
@@ -170,7 +160,6 @@ static void states_and_errors_are_explained(void **state)
 	};
 	struct node_status status = {.reason = "disk on fire"};
 
-	(void)state;
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
 		const struct failed_call call = {.verb = cases[i].verb,
 						 .status = cases[i].status};
@@ -181,7 +170,7 @@ static void states_and_errors_are_explained(void **state)
 	}
 }
 
-static void enospc_names_one_limit(void **state)
+TEST(enospc_names_one_limit)
 {
 	struct failed_call call = {.verb = VERB_WRITE, .status = -ENOSPC};
 	struct node_member full = {.name = "n2", .voter = true};
@@ -191,7 +180,6 @@ static void enospc_names_one_limit(void **state)
 					       .inodes_max = 5,
 					       .inodes_exhausted = true}};
 
-	(void)state;
 	assert_matches(last_error_format("/k", &call, &status, &full, 1),
 		       "--quota-bytes .* 900 of 1000 bytes");
 	call.name = "k";
@@ -209,7 +197,7 @@ static void enospc_names_one_limit(void **state)
 		       "the disk of n2 is full");
 }
 
-static void a_refused_change_names_one_cause(void **state)
+TEST(a_refused_change_names_one_cause)
 {
 	static const struct {
 		enum verb verb;
@@ -232,7 +220,6 @@ static void a_refused_change_names_one_cause(void **state)
 	};
 	struct failed_call call;
 
-	(void)state;
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
 		call = (struct failed_call){.verb = cases[i].verb,
 					    .status = cases[i].status,
@@ -247,13 +234,12 @@ static void a_refused_change_names_one_cause(void **state)
 		       "n1 is the only voter");
 }
 
-static void join_timeout_names_the_new_node_given_a_quorum(void **state)
+TEST(join_timeout_names_the_new_node_given_a_quorum)
 {
 	const struct failed_call call = {.verb = VERB_JOIN,
 					 .status = -ETIMEDOUT};
 	struct node_status status = {.state = NODE_LEADER, .has_quorum = true};
 
-	(void)state;
 	assert_matches(last_error_format("/k", &call, &status, NULL, 0),
 		       "that node did not respond");
 	status.has_quorum = false;
@@ -275,9 +261,8 @@ static void record_failure(struct fixture *f, uid_t uid, uint64_t ino,
 	last_error_record(&f->last_errors, f->node, &call);
 }
 
-static void each_user_sees_their_own_last_error(void **state)
+TEST(each_user_sees_their_own_last_error, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct last_errors *r = &f->last_errors;
 
 	assert_matches(last_error_text(r, 1000), "^$");
@@ -291,11 +276,10 @@ static void each_user_sees_their_own_last_error(void **state)
 	assert_matches(last_error_text(r, 0), "^$");
 }
 
-static void routine_results_are_not_recorded(void **state)
+TEST(routine_results_are_not_recorded, FIXTURE)
 {
 	static const int results[] = {-ENOENT, -EINTR, -ENODATA, -EOPNOTSUPP,
 				      0};
-	struct fixture *f = *state;
 
 	for (size_t i = 0; i < ARRAY_SIZE(results); i++) {
 		const struct failed_call call = {
@@ -306,9 +290,8 @@ static void routine_results_are_not_recorded(void **state)
 	assert_matches(last_error_text(&f->last_errors, 0), "^$");
 }
 
-static void paths_are_shown_as_far_as_they_are_known(void **state)
+TEST(paths_are_shown_as_far_as_they_are_known, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct last_errors *r = &f->last_errors;
 
 	last_error_note_name(r, 10, ROOT, "etc");
@@ -331,9 +314,8 @@ static void paths_are_shown_as_far_as_they_are_known(void **state)
 	assert_matches(last_error_text(r, 0), "mkdir /\\.\\.\\./a");
 }
 
-static void cyclic_and_long_paths_are_truncated(void **state)
+TEST(cyclic_and_long_paths_are_truncated, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct last_errors *r = &f->last_errors;
 	char name[COMMAND_NAME_MAX + 1];
 	char *text;
@@ -348,9 +330,8 @@ static void cyclic_and_long_paths_are_truncated(void **state)
 	assert_matches(text, "\\.\\.\\.: not applied");
 }
 
-static void the_oldest_user_is_evicted(void **state)
+TEST(the_oldest_user_is_evicted, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct last_errors *r = &f->last_errors;
 	uid_t uid;
 
@@ -363,31 +344,4 @@ static void the_oldest_user_is_evicted(void **state)
 	assert_matches(last_error_text(r, 2), "^$");
 	assert_matches(last_error_text(r, 3), "/k: ");
 	assert_matches(last_error_text(r, 1000), "/k: ");
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(unreachable_voters_are_named),
-		cmocka_unit_test(timeouts_state_the_outcome_and_cause),
-		cmocka_unit_test(states_and_errors_are_explained),
-		cmocka_unit_test(enospc_names_one_limit),
-		cmocka_unit_test(a_refused_change_names_one_cause),
-		cmocka_unit_test(
-			join_timeout_names_the_new_node_given_a_quorum),
-		cmocka_unit_test_setup_teardown(
-			each_user_sees_their_own_last_error, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(
-			routine_results_are_not_recorded, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(
-			paths_are_shown_as_far_as_they_are_known, set_up,
-			tear_down),
-		cmocka_unit_test_setup_teardown(
-			cyclic_and_long_paths_are_truncated, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(the_oldest_user_is_evicted,
-						set_up, tear_down),
-	};
-
-	cmocka_set_message_output(CM_OUTPUT_TAP);
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

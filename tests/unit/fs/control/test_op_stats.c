@@ -1,20 +1,11 @@
 /*
  * Tests how the replies on the FUSE device are matched and counted.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
-#include <stdlib.h>
-
 #include <linux/fuse.h>
 
 #include "fs/control/op_stats.h"
 #include "store/base/check.h"
+#include "tests/lib/test.h"
 
 static int set_up(void **state)
 {
@@ -27,6 +18,8 @@ static int tear_down(void **state)
 	free(*state);
 	return 0;
 }
+
+#define FIXTURE struct op_stats *stats, set_up, tear_down
 
 static void request(struct op_stats *stats, uint64_t unique, uint32_t opcode)
 {
@@ -42,10 +35,8 @@ static void reply(struct op_stats *stats, uint64_t unique, int32_t error)
 	op_stats_reply(stats, &out, sizeof(out));
 }
 
-static void replies_may_come_in_any_order(void **state)
+TEST(replies_may_come_in_any_order, FIXTURE)
 {
-	struct op_stats *stats = *state;
-
 	request(stats, 2, FUSE_SETLKW);
 	for (uint64_t unique = 4; unique < 100004; unique += 2) {
 		request(stats, unique, FUSE_LOOKUP);
@@ -58,10 +49,8 @@ static void replies_may_come_in_any_order(void **state)
 			 50000);
 }
 
-static void messages_without_a_partner_are_ignored(void **state)
+TEST(messages_without_a_partner_are_ignored, FIXTURE)
 {
-	struct op_stats *stats = *state;
-
 	request(stats, 2, FUSE_FORGET);
 	request(stats, 4, FUSE_BATCH_FORGET);
 	request(stats, 5, FUSE_INTERRUPT);
@@ -75,10 +64,9 @@ static void messages_without_a_partner_are_ignored(void **state)
 	}
 }
 
-static void a_full_table_loses_no_reply(void **state)
+TEST(a_full_table_loses_no_reply, FIXTURE)
 {
 	const uint64_t n = 2 * (uint64_t)OP_STATS_SLOTS;
-	struct op_stats *stats = *state;
 
 	for (uint64_t i = 1; i <= n; i++) {
 		request(stats, 2 * i, FUSE_SETLKW);
@@ -93,25 +81,9 @@ static void a_full_table_loses_no_reply(void **state)
 			 n);
 }
 
-static void an_unknown_error_counts_as_eio(void **state)
+TEST(an_unknown_error_counts_as_eio, FIXTURE)
 {
-	struct op_stats *stats = *state;
-
 	reply(stats, 2, -OP_STATS_ERRNOS);
 	reply(stats, 4, 1);
 	assert_int_equal(stats->replies[OP_STATS_OTHER][EIO], 2);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(replies_may_come_in_any_order),
-		TEST(messages_without_a_partner_are_ignored),
-		TEST(a_full_table_loses_no_reply),
-		TEST(an_unknown_error_counts_as_eio),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

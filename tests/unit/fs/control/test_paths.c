@@ -1,20 +1,12 @@
 /*
  * Tests the search for the paths of inodes, and its limits.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <limits.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "fs/control/paths.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/store_fixture.h"
+#include "tests/lib/test.h"
 
 enum { ROOT = STORE_ROOT_INO, NAMES_MAX = 25 };
 
@@ -30,6 +22,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct store_fixture *f, set_up, tear_down
+
 static char *find(struct store_fixture *f, uint64_t ino)
 {
 	struct wanted_path wanted = {.ino = ino};
@@ -38,9 +32,8 @@ static char *find(struct store_fixture *f, uint64_t ino)
 	return wanted.path;
 }
 
-static void the_shallowest_name_is_found(void **state)
+TEST(the_shallowest_name_is_found, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint64_t a = fixture_mkdir(f, ROOT, "a");
 	const uint64_t b = fixture_mkdir(f, a, "bb");
 	struct wanted_path wanted[] = {{.ino = 0}, {.ino = 0}, {.ino = 0}};
@@ -59,9 +52,8 @@ static void the_shallowest_name_is_found(void **state)
 	free(wanted[1].path);
 }
 
-static void a_path_is_shorter_than_path_max(void **state)
+TEST(a_path_is_shorter_than_path_max, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	char name[NAME_MAX + 1] = "";
 	uint64_t dir = ROOT;
 	char *path;
@@ -77,9 +69,8 @@ static void a_path_is_shorter_than_path_max(void **state)
 	free(path);
 }
 
-static void the_search_ends_at_its_limit(void **state)
+TEST(the_search_ends_at_its_limit, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = 0;
 	char *path;
 
@@ -90,17 +81,4 @@ static void the_search_ends_at_its_limit(void **state)
 	assert_string_equal(path, "/y");
 	free(path);
 	assert_null(find(f, fixture_create(f, ROOT, "z", "")));
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(the_shallowest_name_is_found),
-		TEST(a_path_is_shorter_than_path_max),
-		TEST(the_search_ends_at_its_limit),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

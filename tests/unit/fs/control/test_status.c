@@ -2,21 +2,12 @@
  * Tests the exact contents of .status, .status.json, .members, .leader and the
  * member files under .join.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
 #include <jansson.h>
 
 #include "fs/control/status.h"
 #include "store/base/check.h"
 #include "store/format/version.h"
+#include "tests/lib/test.h"
 
 #define BIG (UINT64_MAX / 4)
 
@@ -102,11 +93,10 @@ static void assert_json(json_t *json, json_t *expected)
 
 /* ---- .status ---------------------------------------------------------- */
 
-static void the_text_has_every_field(void **state)
+TEST(the_text_has_every_field)
 {
 	struct node_status s = follower_status();
 
-	(void)state;
 	assert_text(&s, "id: 00000000000000ab\n"
 			"name: n1\n"
 			"address: 10.0.0.1:8740\n"
@@ -136,11 +126,10 @@ static void the_text_has_every_field(void **state)
 			"trouble: none\n");
 }
 
-static void unknown_values_are_shown_as_none(void **state)
+TEST(unknown_values_are_shown_as_none)
 {
 	struct node_status s = unjoined_status();
 
-	(void)state;
 	s.disk_full = true;
 	(void)snprintf(s.reason, sizeof(s.reason), "no space");
 	assert_text(&s, "id: 0000000000000001\n"
@@ -172,7 +161,7 @@ static void unknown_values_are_shown_as_none(void **state)
 			"trouble: no space\n");
 }
 
-static void every_state_has_a_name(void **state)
+TEST(every_state_has_a_name)
 {
 	static const struct {
 		enum node_state state;
@@ -191,7 +180,6 @@ static void every_state_has_a_name(void **state)
 	struct node_status s = follower_status();
 	size_t i;
 
-	(void)state;
 	for (i = 0; i < ARRAY_SIZE(states); i++) {
 		char *text;
 
@@ -204,12 +192,11 @@ static void every_state_has_a_name(void **state)
 }
 
 /* The two indexes are read at different times, so applied can exceed commit. */
-static void a_lag_is_never_negative(void **state)
+TEST(a_lag_is_never_negative)
 {
 	struct node_status s = follower_status();
 	char *text;
 
-	(void)state;
 	s.applied = s.commit + 1;
 	text = status_text(&s);
 	assert_non_null(strstr(text, "\nlag: 0\n"));
@@ -220,7 +207,7 @@ static void a_lag_is_never_negative(void **state)
 
 static const struct health no_problems;
 
-static void the_json_has_every_field(void **state)
+TEST(the_json_has_every_field)
 {
 	struct node_status s = follower_status();
 	json_t *expected = json_pack(
@@ -243,7 +230,6 @@ static void the_json_has_every_field(void **state)
 		"reserve_bytes", 0, "election_timeout_ms", 1000, "used_bytes",
 		1, "quota_bytes", 2, "used_inodes", 3, "max_inodes", 4);
 
-	(void)state;
 	s.election_timeout_ms = 1000;
 	s.quota = (struct node_quota){
 		.bytes = 1, .bytes_max = 2, .inodes = 3, .inodes_max = 4};
@@ -253,12 +239,11 @@ static void the_json_has_every_field(void **state)
 	assert_json(load(status_json(&s, &no_problems)), expected);
 }
 
-static void an_unknown_leader_is_empty_in_json(void **state)
+TEST(an_unknown_leader_is_empty_in_json)
 {
 	struct node_status s = unjoined_status();
 	json_t *json;
 
-	(void)state;
 	s.disk_full = true;
 	json = load(status_json(&s, &no_problems));
 	assert_string_equal(json_string_value(json_object_get(json, "leader")),
@@ -274,7 +259,7 @@ static void an_unknown_leader_is_empty_in_json(void **state)
  * The message can contain file names with any bytes, and can be truncated. The
  * status must still be parseable, because it is needed most after an error.
  */
-static void the_trouble_field_is_sanitised(void **state)
+TEST(the_trouble_field_is_sanitised)
 {
 	static const struct {
 		const char *reason;
@@ -291,7 +276,6 @@ static void the_trouble_field_is_sanitised(void **state)
 	char line[64];
 	size_t i;
 
-	(void)state;
 	for (i = 0; i < ARRAY_SIZE(reasons); i++) {
 		struct node_status s = follower_status();
 		json_t *json;
@@ -346,7 +330,7 @@ static json_t *member(const char *words[5], int online, json_int_t match,
 			 "error", "", "settings");
 }
 
-static void members_are_a_list_in_json(void **state)
+TEST(members_are_a_list_in_json)
 {
 	const char *first[] = {"0000000000000001", "n1", "10.0.0.1:8740",
 			       "voter", "follower"};
@@ -355,7 +339,6 @@ static void members_are_a_list_in_json(void **state)
 	const char *third[] = {"0000000000000003", "", "10.0.0.3:8740",
 			       "standby", "unreachable"};
 
-	(void)state;
 	assert_json(load(status_members(members, 3)),
 		    json_pack("[o, o, o]", member(first, 1, 99, 0),
 			      member(second, 1, BIG, 12),
@@ -363,12 +346,11 @@ static void members_are_a_list_in_json(void **state)
 	assert_json(load(status_members(members, 0)), json_array());
 }
 
-static void only_a_reachable_leader_is_shown(void **state)
+TEST(only_a_reachable_leader_is_shown)
 {
 	struct node_member changed[3];
 	char *text = status_leader(members, 3);
 
-	(void)state;
 	assert_string_equal(text, "n2 10.0.0.2:8740\n");
 	free(text);
 	memcpy(changed, members, sizeof(changed));
@@ -381,7 +363,7 @@ static void only_a_reachable_leader_is_shown(void **state)
 	free(text);
 }
 
-static void a_member_has_a_file_for_each_field(void **state)
+TEST(a_member_has_a_file_for_each_field)
 {
 	static const struct {
 		unsigned index;
@@ -402,7 +384,6 @@ static void a_member_has_a_file_for_each_field(void **state)
 	};
 	size_t i;
 
-	(void)state;
 	for (i = 0; i < ARRAY_SIZE(fields); i++) {
 		unsigned field = 0;
 		char *text;
@@ -415,22 +396,4 @@ static void a_member_has_a_file_for_each_field(void **state)
 		assert_string_equal(text, fields[i].text);
 		free(text);
 	}
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_text_has_every_field),
-		cmocka_unit_test(unknown_values_are_shown_as_none),
-		cmocka_unit_test(every_state_has_a_name),
-		cmocka_unit_test(a_lag_is_never_negative),
-		cmocka_unit_test(the_json_has_every_field),
-		cmocka_unit_test(an_unknown_leader_is_empty_in_json),
-		cmocka_unit_test(the_trouble_field_is_sanitised),
-		cmocka_unit_test(members_are_a_list_in_json),
-		cmocka_unit_test(only_a_reachable_leader_is_shown),
-		cmocka_unit_test(a_member_has_a_file_for_each_field),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,18 +1,8 @@
 /* Tests the JSON documents of .txn. Here, ' stands for " in a document. */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "fs/control/txn_document.h"
 #include "store/base/check.h"
 #include "store/format/transaction.h"
+#include "tests/lib/test.h"
 
 struct parsed {
 	struct txn_document document;
@@ -45,12 +35,11 @@ static int parse(struct parsed *p, const char *text)
 	return rv != 0 ? rv : transaction_decode(&p->transaction, p->data, len);
 }
 
-static void every_key_reaches_its_step(void **state)
+TEST(every_key_reaches_its_step)
 {
 	struct parsed p = {0};
 	const struct transaction_step *s = p.transaction.steps;
 
-	(void)state;
 	assert_int_equal(
 		parse(&p,
 		      "\n{'delete':['f'],'put':[{'path':'d','value':'\\u0000"
@@ -74,7 +63,7 @@ static void every_key_reaches_its_step(void **state)
 	clear(&p);
 }
 
-static void base64_must_be_padded_and_may_have_newlines(void **state)
+TEST(base64_must_be_padded_and_may_have_newlines)
 {
 	static const char *const cases[][2] = {
 		{"", ""},
@@ -94,7 +83,6 @@ static void base64_must_be_padded_and_may_have_newlines(void **state)
 	const struct transaction_step *s = p.transaction.steps;
 	char text[128];
 
-	(void)state;
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
 		const char *value = cases[i][1];
 
@@ -110,17 +98,16 @@ static void base64_must_be_padded_and_may_have_newlines(void **state)
 	}
 }
 
-static void a_byte_order_mark_is_skipped(void **state)
+TEST(a_byte_order_mark_is_skipped)
 {
 	struct parsed p = {0};
 
-	(void)state;
 	assert_int_equal(parse(&p, "\xef\xbb\xbf{'delete':['a']}\r\n"), 0);
 	assert_int_equal(p.transaction.n, 1);
 	clear(&p);
 }
 
-static void an_invalid_document_ends_and_names_its_cause(void **state)
+TEST(an_invalid_document_ends_and_names_its_cause)
 {
 	static const char *const cases[][2] = {
 		{"[", "must be a JSON object"},
@@ -157,7 +144,6 @@ static void an_invalid_document_ends_and_names_its_cause(void **state)
 	};
 	struct parsed p = {0};
 
-	(void)state;
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
 		if (parse(&p, cases[i][0]) != -EINVAL ||
 		    strstr(p.err.text, cases[i][1]) == NULL) {
@@ -167,11 +153,10 @@ static void an_invalid_document_ends_and_names_its_cause(void **state)
 	}
 }
 
-static void brackets_in_strings_do_not_end_a_document(void **state)
+TEST(brackets_in_strings_do_not_end_a_document)
 {
 	struct parsed p = {0};
 
-	(void)state;
 	assert_int_equal(parse(&p, "{'delete':['\\']}','\\\\']"), -EAGAIN);
 	assert_int_equal(parse(&p, "}"), 0);
 	clear(&p);
@@ -191,9 +176,8 @@ static int repeat(const char *start, const char *text)
 	return rv;
 }
 
-static void an_endless_document_is_refused(void **state)
+TEST(an_endless_document_is_refused)
 {
-	(void)state;
 	assert_int_equal(repeat("", " "), -EFBIG);
 	assert_int_equal(repeat("{'put':[", "{},"), -EFBIG);
 	assert_int_equal(repeat("{'put':", "["), -EINVAL);
@@ -207,12 +191,11 @@ static void append(struct parsed *p, const char *text)
 }
 
 /* The scan ends at the nesting, and so does not count the comparisons. */
-static void valid_json_that_is_nested_too_deeply_is_refused(void **state)
+TEST(valid_json_that_is_nested_too_deeply_is_refused)
 {
 	enum { DEPTH = 64, COMPARISONS = 1000 };
 	struct parsed p = {0};
 
-	(void)state;
 	assert_int_equal(parse(&p, "{'delete':"), -EAGAIN);
 	for (int i = 0; i < 2 * DEPTH; i++) {
 		append(&p, i < DEPTH ? "[" : "]");
@@ -224,20 +207,4 @@ static void valid_json_that_is_nested_too_deeply_is_refused(void **state)
 	assert_int_equal(parse(&p, "{'path':'a','rev':1}]}"), -EINVAL);
 	assert_non_null(strstr(p.err.text, "nested too deeply"));
 	clear(&p);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(every_key_reaches_its_step),
-		cmocka_unit_test(base64_must_be_padded_and_may_have_newlines),
-		cmocka_unit_test(a_byte_order_mark_is_skipped),
-		cmocka_unit_test(an_invalid_document_ends_and_names_its_cause),
-		cmocka_unit_test(brackets_in_strings_do_not_end_a_document),
-		cmocka_unit_test(an_endless_document_is_refused),
-		cmocka_unit_test(
-			valid_json_that_is_nested_too_deeply_is_refused),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

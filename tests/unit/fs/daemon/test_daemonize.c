@@ -3,22 +3,13 @@
  * daemon. A child of the test plays the command, and becomes the waiting parent
  * of the daemon.
  */
-#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/wait.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include "fs/daemon/daemonize.h"
+#include "tests/lib/test.h"
 
 enum { DEADLINE_MS = 60000 };
 
@@ -126,29 +117,26 @@ static int check_session(struct daemon *daemon)
 	return 0;
 }
 
-static void the_parent_exits_0_when_the_daemon_is_ready(void **state)
+TEST(the_parent_exits_0_when_the_daemon_is_ready)
 {
 	struct outcome outcome = detach(report_ready);
 
-	(void)state;
 	assert_int_equal(outcome.status, 0);
 	assert_string_equal(outcome.text, "");
 }
 
-static void the_parent_reports_message_and_status(void **state)
+TEST(the_parent_reports_message_and_status)
 {
 	struct outcome outcome = detach(report_failure);
 
-	(void)state;
 	assert_int_equal(outcome.status, ERR_EXIT_CORRUPT);
 	assert_string_equal(outcome.text, "huffleraft: log/1: damaged\n");
 }
 
-static void a_mount_helper_uses_the_statuses_of_mount(void **state)
+TEST(a_mount_helper_uses_the_statuses_of_mount)
 {
 	struct daemon daemon = {.is_mount_helper = true, .report_fd = -1};
 
-	(void)state;
 	assert_int_equal(daemonize_exit_status(&daemon, 0), 0);
 	assert_int_equal(daemonize_exit_status(&daemon, ERR_EXIT_USAGE), 1);
 	assert_int_equal(daemonize_exit_status(&daemon, ERR_EXIT_FAILURE), 32);
@@ -158,11 +146,10 @@ static void a_mount_helper_uses_the_statuses_of_mount(void **state)
 			 ERR_EXIT_CORRUPT);
 }
 
-static void the_parent_fails_if_the_daemon_dies(void **state)
+TEST(the_parent_fails_if_the_daemon_dies)
 {
 	struct outcome outcome = detach(die);
 
-	(void)state;
 	assert_int_equal(outcome.status, ERR_EXIT_FAILURE);
 	assert_non_null(strstr(outcome.text, "killed by signal 9 (Killed)"));
 
@@ -171,11 +158,10 @@ static void the_parent_fails_if_the_daemon_dies(void **state)
 	assert_non_null(strstr(outcome.text, "exited before it was ready"));
 }
 
-static void a_daemon_has_a_session_of_its_own(void **state)
+TEST(a_daemon_has_a_session_of_its_own)
 {
 	struct outcome outcome = detach(check_session);
 
-	(void)state;
 	assert_int_equal(outcome.status, 0);
 	assert_string_equal(outcome.text, "");
 }
@@ -194,13 +180,12 @@ static int check_descriptors(struct daemon *daemon)
 }
 
 /* The daemon would otherwise hold the shell's locks for its whole life. */
-static void inherited_descriptors_are_closed(void **state)
+TEST(inherited_descriptors_are_closed)
 {
 	struct outcome outcome;
 	int low = dup(STDOUT_FILENO);
 	int high = fcntl(STDOUT_FILENO, F_DUPFD, 500);
 
-	(void)state;
 	assert_true(low > STDERR_FILENO && high >= 500);
 	outcome = detach(check_descriptors);
 	assert_int_equal(outcome.status, 0);
@@ -208,13 +193,12 @@ static void inherited_descriptors_are_closed(void **state)
 	(void)close(high);
 }
 
-static void an_exited_parent_is_detected(void **state)
+TEST(an_exited_parent_is_detected)
 {
 	struct daemon daemon;
 	int fds[2];
 	int saved;
 
-	(void)state;
 	saved = dup(STDERR_FILENO);
 	daemonize_prepare(&daemon);
 	assert_int_equal(daemonize_notify_ready(&daemon, -1),
@@ -227,12 +211,11 @@ static void an_exited_parent_is_detected(void **state)
 	(void)close(saved);
 }
 
-static void closed_standard_descriptors_are_reopened(void **state)
+TEST(closed_standard_descriptors_are_reopened)
 {
 	pid_t child = fork();
 	int status;
 
-	(void)state;
 	assert_true(child >= 0);
 	if (child == 0) {
 		struct daemon daemon;
@@ -250,20 +233,4 @@ static void closed_standard_descriptors_are_reopened(void **state)
 	}
 	assert_int_equal(waitpid(child, &status, 0), child);
 	assert_int_equal(status, 0);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_parent_exits_0_when_the_daemon_is_ready),
-		cmocka_unit_test(the_parent_reports_message_and_status),
-		cmocka_unit_test(a_mount_helper_uses_the_statuses_of_mount),
-		cmocka_unit_test(the_parent_fails_if_the_daemon_dies),
-		cmocka_unit_test(a_daemon_has_a_session_of_its_own),
-		cmocka_unit_test(inherited_descriptors_are_closed),
-		cmocka_unit_test(an_exited_parent_is_detected),
-		cmocka_unit_test(closed_standard_descriptors_are_reopened),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

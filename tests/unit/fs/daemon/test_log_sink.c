@@ -2,24 +2,15 @@
  * Tests the log sink's destinations, and that neither logging nor closing
  * blocks.
  */
-#include <errno.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <string.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include "fs/daemon/log_sink.h"
 #include "store/base/check.h"
 #include "store/base/thread.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 enum { DEADLINE_MS = 60000 };
 
@@ -37,14 +28,39 @@ static size_t count_lines(const char *path, const char *word)
 	return n;
 }
 
-static void a_file_is_appended_to(void **state)
+/* Comes first, because it forks and later tests start threads. */
+TEST(the_message_of_a_failed_check_arrives)
+{
+	static struct log_sink sink;
+	char text[256] = "";
+	int status;
+	int fds[2];
+	pid_t pid;
+
+	assert_int_equal(pipe(fds), 0);
+	pid = fork();
+	assert_true(pid >= 0);
+	if (pid == 0) {
+		(void)prctl(PR_SET_DUMPABLE, 0);
+		(void)dup2(fds[1], STDERR_FILENO);
+		(void)log_sink_open(&sink, "", false, LOGGER_INFO, NULL);
+		check_failed("last words", "file.c", 1);
+	}
+	(void)close(fds[1]);
+	assert_int_equal(waitpid(pid, &status, 0), pid);
+	assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT);
+	assert_true(read(fds[0], text, sizeof(text) - 1) > 0);
+	assert_non_null(strstr(text, "check failed: last words\n"));
+	(void)close(fds[0]);
+}
+
+TEST(a_file_is_appended_to)
 {
 	char path[TEMPDIR_MAX + 8];
 	char dir[TEMPDIR_MAX];
 	static struct log_sink sink;
 	int i;
 
-	(void)state;
 	tempdir_create(dir);
 	(void)snprintf(path, sizeof(path), "%s/log", dir);
 	for (i = 0; i < 2; i++) {
@@ -60,12 +76,11 @@ static void a_file_is_appended_to(void **state)
 	tempdir_remove(dir);
 }
 
-static void a_file_that_cannot_be_opened_is_named(void **state)
+TEST(a_file_that_cannot_be_opened_is_named)
 {
 	static struct log_sink sink;
 	struct err err = {0};
 
-	(void)state;
 	assert_int_equal(
 		log_sink_open(&sink, "/nowhere/log", false, LOGGER_INFO, &err),
 		-ENOENT);
@@ -98,7 +113,7 @@ static void read_until_overflow(struct reader *r)
 	assert_int_equal(fclose(file), 0);
 }
 
-static void a_full_stderr_drops_lines_and_reports_it(void **state)
+TEST(a_full_stderr_drops_lines_and_reports_it)
 {
 	enum { LINES = 100000 };
 	static struct log_sink sink;
@@ -106,7 +121,6 @@ static void a_full_stderr_drops_lines_and_reports_it(void **state)
 	struct reader reader = {0};
 	int fds[2];
 
-	(void)state;
 	(void)alarm(DEADLINE_MS / 1000);
 	assert_int_equal(pipe(fds), 0);
 	assert_int_equal(dup2(fds[1], STDERR_FILENO), STDERR_FILENO);
@@ -128,41 +142,14 @@ static void a_full_stderr_drops_lines_and_reports_it(void **state)
 	assert_in_range(reader.lines, 2, LINES - 1);
 }
 
-static void the_message_of_a_failed_check_arrives(void **state)
-{
-	static struct log_sink sink;
-	char text[256] = "";
-	int status;
-	int fds[2];
-	pid_t pid;
-
-	(void)state;
-	assert_int_equal(pipe(fds), 0);
-	pid = fork();
-	assert_true(pid >= 0);
-	if (pid == 0) {
-		(void)prctl(PR_SET_DUMPABLE, 0);
-		(void)dup2(fds[1], STDERR_FILENO);
-		(void)log_sink_open(&sink, "", false, LOGGER_INFO, NULL);
-		check_failed("last words", "file.c", 1);
-	}
-	(void)close(fds[1]);
-	assert_int_equal(waitpid(pid, &status, 0), pid);
-	assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT);
-	assert_true(read(fds[0], text, sizeof(text) - 1) > 0);
-	assert_non_null(strstr(text, "check failed: last words\n"));
-	(void)close(fds[0]);
-}
-
 /* Must pass with or without a syslog daemon on the machine. */
-static void syslog_never_blocks_logging(void **state)
+TEST(syslog_never_blocks_logging)
 {
 	static struct log_sink sink;
 	uint64_t start_ms;
 	int saved = dup(STDERR_FILENO);
 	int i;
 
-	(void)state;
 	assert_int_equal(log_sink_open(&sink, "", true, LOGGER_DEBUG, NULL), 0);
 	assert_true(sink.logger.fd > STDERR_FILENO);
 	start_ms = clock_ms();
@@ -175,20 +162,4 @@ static void syslog_never_blocks_logging(void **state)
 	assert_int_equal(dup2(saved, STDERR_FILENO), STDERR_FILENO);
 	(void)close(saved);
 	(void)close(sink.logger.fd);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		/*
-		 * Runs first, because it forks and later tests start threads.
-		 */
-		cmocka_unit_test(the_message_of_a_failed_check_arrives),
-		cmocka_unit_test(a_file_is_appended_to),
-		cmocka_unit_test(a_file_that_cannot_be_opened_is_named),
-		cmocka_unit_test(a_full_stderr_drops_lines_and_reports_it),
-		cmocka_unit_test(syslog_never_blocks_logging),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,23 +2,11 @@
  * Runs the huffleraft program and checks its messages and exit statuses, mainly
  * for start-up failures. tests/integration covers the mounted daemon.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
-#include <unistd.h>
 
 #include "cluster/disk/datadir.h"
 #include "fs/config/mount_helper.h"
@@ -27,6 +15,7 @@
 #include "tests/lib/fixtures/loopback.h"
 #include "tests/lib/fixtures/program.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 enum { PATH_BYTES = TEMPDIR_MAX + 16, ARGS_MAX = 20 };
 
@@ -82,6 +71,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+
 /*
  * Starts the daemon with the required options and the NULL-terminated
  * `options`.
@@ -120,11 +111,10 @@ static void assert_stderr_has(const struct program *p, const char *text)
 
 /* ---- Option handling -------------------------------------------------- */
 
-static void invalid_arguments_are_a_usage_error(void **state)
+TEST(invalid_arguments_are_a_usage_error, FIXTURE)
 {
 	static const char *const options[] = {"--milk", NULL};
 	static const char *const none[] = {"huffleraft", NULL};
-	struct fixture *f = *state;
 
 	assert_int_equal(run(f, options), ERR_EXIT_USAGE);
 	assert_stderr_has(&f->program, "--milk");
@@ -135,11 +125,10 @@ static void invalid_arguments_are_a_usage_error(void **state)
 	assert_int_equal(strncmp(f->program.err, "huffleraft: ", 12), 0);
 }
 
-static void help_and_version_are_printed(void **state)
+TEST(help_and_version_are_printed, FIXTURE)
 {
 	static const char *const help[] = {"huffleraft", "--help", NULL};
 	static const char *const version[] = {"huffleraft", "-V", NULL};
-	struct fixture *f = *state;
 
 	program_run(&f->program, "HUFFLERAFT", help, NULL);
 	assert_int_equal(f->program.status, 0);
@@ -152,9 +141,8 @@ static void help_and_version_are_printed(void **state)
 }
 
 /* As a mount helper it takes the arguments and exit statuses of mount(8). */
-static void the_mount_helper_follows_mount_conventions(void **state)
+TEST(the_mount_helper_follows_mount_conventions, FIXTURE)
 {
-	struct fixture *f = *state;
 	char options[2 * PATH_BYTES];
 	const char *const fake[] = {"/sbin/mount.huffleraft",
 				    "n7",
@@ -188,9 +176,8 @@ static void lock_data_dir(struct fixture *f)
 	assert_int_equal(datadir_open(&f->datadir, f->data, &err), 0);
 }
 
-static void a_directory_in_use_is_refused(void **state)
+TEST(a_directory_in_use_is_refused, FIXTURE)
 {
-	struct fixture *f = *state;
 	char pid[64];
 
 	lock_data_dir(f);
@@ -203,9 +190,8 @@ static void a_directory_in_use_is_refused(void **state)
 	assert_stderr_has(&f->program, " info stopped exit-status=6\n");
 }
 
-static void the_parent_prints_a_background_failure(void **state)
+TEST(the_parent_prints_a_background_failure, FIXTURE)
 {
-	struct fixture *f = *state;
 	const char *const options[] = {"--log-file", f->log, NULL};
 	char pid[64];
 	struct stat st;
@@ -223,9 +209,8 @@ static void the_parent_prints_a_background_failure(void **state)
 	assert_true(st.st_size > 0);
 }
 
-static void a_failure_reaches_stderr_despite_a_log_file(void **state)
+TEST(a_failure_reaches_stderr_despite_a_log_file, FIXTURE)
 {
-	struct fixture *f = *state;
 	const char *const options[] = {"-f", "--log-file", f->log, NULL};
 
 	lock_data_dir(f);
@@ -235,9 +220,8 @@ static void a_failure_reaches_stderr_despite_a_log_file(void **state)
 			 strlen(f->program.err) - 1);
 }
 
-static void an_unusable_log_file_prevents_the_start(void **state)
+TEST(an_unusable_log_file_prevents_the_start, FIXTURE)
 {
-	struct fixture *f = *state;
 	char path[PATH_BYTES + 16];
 	const char *const options[] = {"--log-file", path, NULL};
 
@@ -247,9 +231,8 @@ static void an_unusable_log_file_prevents_the_start(void **state)
 	assert_int_equal(access(f->data, F_OK), -1);
 }
 
-static void a_missing_token_file_prevents_the_start(void **state)
+TEST(a_missing_token_file_prevents_the_start, FIXTURE)
 {
-	struct fixture *f = *state;
 	char path[PATH_BYTES + 16];
 	const char *const options[] = {"-f", "--cluster-token-file", path,
 				       NULL};
@@ -260,18 +243,15 @@ static void a_missing_token_file_prevents_the_start(void **state)
 	assert_int_equal(access(f->data, F_OK), -1);
 }
 
-static void an_address_in_use_is_named(void **state)
+TEST(an_address_in_use_is_named, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_int_equal(run(f, in_background), ERR_EXIT_IN_USE);
 	assert_stderr_has(&f->program, f->address);
 	assert_stderr_has(&f->program, strerror(EADDRINUSE));
 }
 
-static void corruption_has_its_own_exit_status(void **state)
+TEST(corruption_has_its_own_exit_status, FIXTURE)
 {
-	struct fixture *f = *state;
 	char identity[PATH_BYTES + 16];
 
 	lock_data_dir(f);
@@ -299,9 +279,8 @@ static bool can_mount(void)
 }
 
 /* Also checks that a directory survives the restart. */
-static void sigterm_and_unmount_stop_the_daemon(void **state)
+TEST(sigterm_and_unmount_stop_the_daemon, FIXTURE)
 {
-	struct fixture *f = *state;
 	char path[PATH_BYTES + 16];
 
 	if (!can_mount()) {
@@ -328,25 +307,9 @@ static void sigterm_and_unmount_stop_the_daemon(void **state)
 	assert_stderr_has(&f->program, " info stopping unmounted=");
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
+int main(int argc, char **argv)
 {
-	const struct CMUnitTest tests[] = {
-		TEST(invalid_arguments_are_a_usage_error),
-		TEST(help_and_version_are_printed),
-		TEST(the_mount_helper_follows_mount_conventions),
-		TEST(a_directory_in_use_is_refused),
-		TEST(the_parent_prints_a_background_failure),
-		TEST(a_failure_reaches_stderr_despite_a_log_file),
-		TEST(an_unusable_log_file_prevents_the_start),
-		TEST(a_missing_token_file_prevents_the_start),
-		TEST(an_address_in_use_is_named),
-		TEST(corruption_has_its_own_exit_status),
-		TEST(sigterm_and_unmount_stop_the_daemon),
-	};
-
 	/* Ignore this machine's configuration file. */
 	(void)setenv("HUFFLERAFT_CONFIG", "/dev/null", 1);
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return test_main(argc, argv);
 }

@@ -2,26 +2,16 @@
  * fs/file/deferred: how writes, closes and the timer commit deferred creates
  * and truncations. The test decides the result of each proposal.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
 #include <fcntl.h>
-#include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "tests/lib/fixtures/deferred_fixture.h"
+#include "tests/lib/test.h"
 
 /* ---- Writes and closes ---------------------------------------------- */
 
-static void the_first_write_carries_the_truncation(void **state)
+TEST(the_first_write_carries_the_truncation, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 
 	handle_truncate(&f->fs->files, h, SEEN, 0);
@@ -41,9 +31,8 @@ static void the_first_write_carries_the_truncation(void **state)
 	assert_int_equal(f->proposed_n, 0);
 }
 
-static void the_next_write_retries_a_failed_truncation(void **state)
+TEST(the_next_write_retries_a_failed_truncation, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 
 	handle_truncate(&f->fs->files, h, SEEN, 0);
@@ -58,9 +47,8 @@ static void the_next_write_retries_a_failed_truncation(void **state)
 }
 
 /* The write fails, and the program retries after another has written. */
-static void a_retried_truncation_keeps_a_newer_value(void **state)
+TEST(a_retried_truncation_keeps_a_newer_value, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 
 	handle_truncate(&f->fs->files, h, SEEN, 0);
@@ -76,9 +64,8 @@ static void a_retried_truncation_keeps_a_newer_value(void **state)
 	assert_int_equal(f->proposed_n, 0);
 }
 
-static void a_retried_create_keeps_a_newer_value(void **state)
+TEST(a_retried_create_keeps_a_newer_value, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct handle *h = deferred_fixture_create(f, true);
 
 	deferred_fixture_write(f, h, 0, O_WRONLY);
@@ -97,9 +84,8 @@ static void a_retried_create_keeps_a_newer_value(void **state)
 }
 
 /* The node cannot rule out a newer value, so it changes nothing. */
-static void a_retried_truncation_needs_a_read_barrier(void **state)
+TEST(a_retried_truncation_needs_a_read_barrier, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 
 	handle_truncate(&f->fs->files, h, SEEN, 0);
@@ -117,9 +103,8 @@ static void a_retried_truncation_needs_a_read_barrier(void **state)
 	assert_int_equal(f->proposed_n, 0);
 }
 
-static void release_commits_a_truncation_without_a_write(void **state)
+TEST(release_commits_a_truncation_without_a_write, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 
 	handle_truncate(&f->fs->files, h, SEEN, 0);
@@ -130,9 +115,8 @@ static void release_commits_a_truncation_without_a_write(void **state)
 	deferred_fixture_apply(f, 0, INO);
 }
 
-static void a_truncation_by_non_root_clears_set_user_id(void **state)
+TEST(a_truncation_by_non_root_clears_set_user_id, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	const struct file_name name = {.parent = 1, .bytes = "new"};
 	const struct inode created = {
 		.ino = INO, .mode = S_IFREG | 0600, .uid = 5};
@@ -155,9 +139,8 @@ static void a_truncation_by_non_root_clears_set_user_id(void **state)
 	deferred_fixture_apply(f, 0, INO);
 }
 
-static void only_the_truncating_process_sees_size_zero(void **state)
+TEST(only_the_truncating_process_sees_size_zero, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 	struct inode inode = {.ino = INO, .mode = S_IFREG | 04755, .size = 5};
 
@@ -172,9 +155,8 @@ static void only_the_truncating_process_sees_size_zero(void **state)
 	deferred_fixture_apply(f, 0, INO);
 }
 
-static void a_new_file_is_created_with_its_first_bytes(void **state)
+TEST(a_new_file_is_created_with_its_first_bytes, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	const struct file_name name = {.parent = 1, .bytes = "new"};
 	struct handle *h = deferred_fixture_create(f, true);
 	struct inode inode;
@@ -193,9 +175,8 @@ static void a_new_file_is_created_with_its_first_bytes(void **state)
 	release_handle(f->fs, h);
 }
 
-static void losing_the_race_to_create_gives_an_alias(void **state)
+TEST(losing_the_race_to_create_gives_an_alias, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct handle *h = deferred_fixture_create(f, true);
 
 	deferred_fixture_write(f, h, 0, O_WRONLY);
@@ -211,9 +192,8 @@ static void losing_the_race_to_create_gives_an_alias(void **state)
 	assert_int_equal(files_real_ino(&f->fs->files, INO), INO);
 }
 
-static void an_append_that_loses_the_race_still_appends(void **state)
+TEST(an_append_that_loses_the_race_still_appends, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct handle *h = deferred_fixture_create(f, false);
 
 	deferred_fixture_write(f, h, 0, O_WRONLY | O_APPEND);
@@ -231,13 +211,12 @@ static void an_append_that_loses_the_race_still_appends(void **state)
 }
 
 /* The result of the first attempt was lost. */
-static void a_retried_create_accepts_its_own_file(void **state)
+TEST(a_retried_create_accepts_its_own_file, DEFERRED_FIXTURE)
 {
 	const struct file_name name = {.parent = 1, .bytes = "new"};
 	const struct inode created = {
 		.ino = INO, .mode = S_IFREG | 0444, .uid = 5};
 	const struct fuse_ctx caller = {.pid = getpid(), .uid = 5};
-	struct deferred_fixture *f = *state;
 	struct inode out;
 	struct handle *h = handle_create(&f->fs->files, &name, &created,
 					 O_WRONLY, &caller, &out);
@@ -255,9 +234,8 @@ static void a_retried_create_accepts_its_own_file(void **state)
 }
 
 /* Another node created the name, and removed it before the result arrived. */
-static void a_create_that_hits_a_removed_file_is_stale(void **state)
+TEST(a_create_that_hits_a_removed_file_is_stale, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct handle *h = deferred_fixture_create(f, false);
 
 	deferred_fixture_write(f, h, 0, O_WRONLY | O_APPEND);
@@ -268,9 +246,8 @@ static void a_create_that_hits_a_removed_file_is_stale(void **state)
 	assert_int_equal(f->proposed_n, 0);
 }
 
-static void a_write_waits_for_a_commit_in_flight(void **state)
+TEST(a_write_waits_for_a_commit_in_flight, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct handle *h = deferred_fixture_create(f, true);
 
 	deferred_commit(&f->fs->files, h);
@@ -285,9 +262,8 @@ static void a_write_waits_for_a_commit_in_flight(void **state)
 	release_handle(f->fs, h);
 }
 
-static void a_failed_create_is_discarded_after_release(void **state)
+TEST(a_failed_create_is_discarded_after_release, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct handle *h = deferred_fixture_create(f, true);
 	struct inode inode;
 
@@ -312,9 +288,8 @@ static void write_page(struct deferred_fixture *f, struct handle *h,
 	deferred_fixture_write_start(r, 0);
 }
 
-static void a_page_is_written_in_place(void **state)
+TEST(a_page_is_written_in_place, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 
 	write_page(f, h, 4096);
@@ -328,9 +303,8 @@ static void a_page_is_written_in_place(void **state)
 	release_handle(f->fs, h);
 }
 
-static void a_page_does_not_carry_the_truncation(void **state)
+TEST(a_page_does_not_carry_the_truncation, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 
 	handle_truncate(&f->fs->files, h, SEEN, 0);
@@ -345,9 +319,8 @@ static void a_page_does_not_carry_the_truncation(void **state)
 	assert_int_equal(f->proposed_n, 0);
 }
 
-static void a_page_of_a_new_file_waits_for_its_creation(void **state)
+TEST(a_page_of_a_new_file_waits_for_its_creation, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct handle *h = deferred_fixture_create(f, true);
 
 	write_page(f, h, 0);
@@ -377,10 +350,9 @@ static void tick_at(struct deferred_fixture *f, uint64_t ms)
 }
 
 /* During `(sleep 9999999; echo v) > k`, k keeps its old value. */
-static void the_timer_commits_no_truncation(void **state)
+TEST(the_timer_commits_no_truncation, DEFERRED_FIXTURE)
 {
 	const pid_t openers[] = {getpid(), 0};
-	struct deferred_fixture *f = *state;
 
 	for (unsigned i = 0; i < 2; i++) {
 		struct handle *h = handle_open(&f->fs->files, INO, openers[i]);
@@ -404,10 +376,9 @@ static void the_timer_commits_no_truncation(void **state)
 /*
  * The file is created empty, and the first write still replaces its contents.
  */
-static void the_timer_creates_an_unwritten_file(void **state)
+TEST(the_timer_creates_an_unwritten_file, DEFERRED_FIXTURE)
 {
 	static const uint64_t created[] = {INO, OTHER_INO};
-	struct deferred_fixture *f = *state;
 
 	for (unsigned i = 0; i < 2; i++) {
 		struct handle *h = deferred_fixture_create(f, true);
@@ -437,9 +408,8 @@ static void the_timer_creates_an_unwritten_file(void **state)
 }
 
 /* The handle never wrote, so its truncation must keep what others wrote. */
-static void release_after_a_timed_create_keeps_other_data(void **state)
+TEST(release_after_a_timed_create_keeps_other_data, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct handle *h = deferred_fixture_create(f, true);
 
 	tick_at(f, DEFERRED_CREATE_MS);
@@ -451,9 +421,8 @@ static void release_after_a_timed_create_keeps_other_data(void **state)
 	deferred_fixture_apply(f, 0, INO);
 }
 
-static void a_write_before_the_timer_creates_the_file(void **state)
+TEST(a_write_before_the_timer_creates_the_file, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct handle *h = deferred_fixture_create(f, true);
 
 	tick_at(f, DEFERRED_RETRY_MS);
@@ -467,9 +436,8 @@ static void a_write_before_the_timer_creates_the_file(void **state)
 	assert_int_equal(f->proposed_n, 0);
 }
 
-static void the_timer_retries_a_failed_create(void **state)
+TEST(the_timer_retries_a_failed_create, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct handle *h = deferred_fixture_create(f, false);
 
 	tick_at(f, DEFERRED_CREATE_MS);
@@ -483,9 +451,8 @@ static void the_timer_retries_a_failed_create(void **state)
 }
 
 /* As in `sleep 9999 > d/x` while another node runs `rmdir d`. */
-static void the_timer_does_not_retry_a_rejected_create(void **state)
+TEST(the_timer_does_not_retry_a_rejected_create, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct handle *created[] = {deferred_fixture_create(f, true),
 				    deferred_fixture_create(f, false)};
 
@@ -497,9 +464,8 @@ static void the_timer_does_not_retry_a_rejected_create(void **state)
 	assert_int_equal(f->proposed_n, 0);
 }
 
-static void the_timer_backs_off_without_free_space(void **state)
+TEST(the_timer_backs_off_without_free_space, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct handle *h = deferred_fixture_create(f, true);
 
 	tick_at(f, DEFERRED_RETRY_MS);
@@ -511,37 +477,4 @@ static void the_timer_backs_off_without_free_space(void **state)
 	deferred_fixture_apply(f, 0, INO);
 	release_handle(f->fs, h);
 	deferred_fixture_apply(f, 0, INO); /* The truncation, at release. */
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		DEFERRED_TEST(the_first_write_carries_the_truncation),
-		DEFERRED_TEST(the_next_write_retries_a_failed_truncation),
-		DEFERRED_TEST(a_retried_truncation_keeps_a_newer_value),
-		DEFERRED_TEST(a_retried_create_keeps_a_newer_value),
-		DEFERRED_TEST(a_retried_truncation_needs_a_read_barrier),
-		DEFERRED_TEST(release_commits_a_truncation_without_a_write),
-		DEFERRED_TEST(a_truncation_by_non_root_clears_set_user_id),
-		DEFERRED_TEST(only_the_truncating_process_sees_size_zero),
-		DEFERRED_TEST(a_new_file_is_created_with_its_first_bytes),
-		DEFERRED_TEST(losing_the_race_to_create_gives_an_alias),
-		DEFERRED_TEST(an_append_that_loses_the_race_still_appends),
-		DEFERRED_TEST(a_retried_create_accepts_its_own_file),
-		DEFERRED_TEST(a_create_that_hits_a_removed_file_is_stale),
-		DEFERRED_TEST(a_write_waits_for_a_commit_in_flight),
-		DEFERRED_TEST(a_failed_create_is_discarded_after_release),
-		DEFERRED_TEST(a_page_is_written_in_place),
-		DEFERRED_TEST(a_page_does_not_carry_the_truncation),
-		DEFERRED_TEST(a_page_of_a_new_file_waits_for_its_creation),
-		DEFERRED_TEST(the_timer_commits_no_truncation),
-		DEFERRED_TEST(the_timer_creates_an_unwritten_file),
-		DEFERRED_TEST(release_after_a_timed_create_keeps_other_data),
-		DEFERRED_TEST(a_write_before_the_timer_creates_the_file),
-		DEFERRED_TEST(the_timer_retries_a_failed_create),
-		DEFERRED_TEST(the_timer_does_not_retry_a_rejected_create),
-		DEFERRED_TEST(the_timer_backs_off_without_free_space),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

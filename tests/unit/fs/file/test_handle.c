@@ -2,21 +2,13 @@
  * fs/file/handle: when a file counts as open, which decides whether the store
  * may delete an orphan inode.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "tests/lib/fixtures/deferred_fixture.h"
+#include "tests/lib/test.h"
 
-static void a_file_is_open_until_its_last_handle_is_closed(void **state)
+TEST(a_file_is_open_until_its_last_handle_is_closed, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct handle *one;
 	struct handle *two;
 
@@ -31,9 +23,8 @@ static void a_file_is_open_until_its_last_handle_is_closed(void **state)
 }
 
 /* The store deletes an orphan inode once it is reported as not open. */
-static void an_open_during_deletion_is_marked_late(void **state)
+TEST(an_open_during_deletion_is_marked_late, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 
 	assert_false(h->opened_late);
@@ -49,10 +40,9 @@ static void an_open_during_deletion_is_marked_late(void **state)
 }
 
 /* The kernel opens FIFOs and sockets without a request. */
-static void a_fifo_is_open_while_the_kernel_knows_it(void **state)
+TEST(a_fifo_is_open_while_the_kernel_knows_it, DEFERRED_FIXTURE)
 {
 	static const uint32_t types[] = {S_IFIFO, S_IFSOCK};
-	struct deferred_fixture *f = *state;
 	size_t i;
 
 	for (i = 0; i < 2; i++) {
@@ -72,9 +62,8 @@ static void a_fifo_is_open_while_the_kernel_knows_it(void **state)
 	assert_false(files_are_open(&f->fs->files, INO));
 }
 
-static void the_known_fifos_are_limited(void **state)
+TEST(the_known_fifos_are_limited, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct inode inode = {.ino = INO, .mode = S_IFIFO};
 
 	for (; inode.ino <= INO + FILES_LOOKED_UP_MAX; inode.ino++) {
@@ -86,9 +75,8 @@ static void the_known_fifos_are_limited(void **state)
 }
 
 /* The kernel may cache the name of each failed create indefinitely. */
-static void a_discarded_create_leaves_nothing_behind(void **state)
+TEST(a_discarded_create_leaves_nothing_behind, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct files *files = &f->fs->files;
 	struct handle *h = deferred_fixture_create(f, true);
 	const struct file *file;
@@ -101,38 +89,20 @@ static void a_discarded_create_leaves_nothing_behind(void **state)
 	assert_null(file);
 }
 
-static void a_lookup_does_not_open_a_regular_file(void **state)
+TEST(a_lookup_does_not_open_a_regular_file, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
-
 	files_note_lookup(&f->fs->files,
 			  &(struct inode){.ino = INO, .mode = S_IFREG});
 	assert_false(files_are_open(&f->fs->files, INO));
 }
 
 /* The file may be unlinked before the result of its create arrives. */
-static void a_create_in_flight_does_not_keep_a_file_open(void **state)
+TEST(a_create_in_flight_does_not_keep_a_file_open, DEFERRED_FIXTURE)
 {
-	struct deferred_fixture *f = *state;
 	struct handle *h = deferred_fixture_create(f, true);
 
 	release_handle(f->fs, h);
 	assert_false(files_are_open(&f->fs->files, INO));
 	deferred_fixture_apply(f, 0, INO);
 	assert_false(files_are_open(&f->fs->files, INO));
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		DEFERRED_TEST(a_file_is_open_until_its_last_handle_is_closed),
-		DEFERRED_TEST(an_open_during_deletion_is_marked_late),
-		DEFERRED_TEST(a_fifo_is_open_while_the_kernel_knows_it),
-		DEFERRED_TEST(the_known_fifos_are_limited),
-		DEFERRED_TEST(a_discarded_create_leaves_nothing_behind),
-		DEFERRED_TEST(a_lookup_does_not_open_a_regular_file),
-		DEFERRED_TEST(a_create_in_flight_does_not_keep_a_file_open),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

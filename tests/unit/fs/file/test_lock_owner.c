@@ -1,18 +1,9 @@
 /*
  * fs/file/lock_owner: the identity, lifetime and fences of lock owners.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
-
 #include "fs/file/lock_owner.h"
 #include "tests/lib/fixtures/request_fixture.h"
+#include "tests/lib/test.h"
 
 enum {
 	OWNER = 0xa,
@@ -66,9 +57,8 @@ static void lock(struct request_fixture *f, struct handle *handle,
 
 /* ---- Identity ------------------------------------------------------- */
 
-static void the_handles_of_a_file_share_an_owner(void **state)
+TEST(the_handles_of_a_file_share_an_owner, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct handle *a = open_file(f);
 	struct handle *b = open_file(f);
 	struct handle *elsewhere = handle_open(&f->fs->files, INO + 1, TID);
@@ -98,9 +88,8 @@ static void the_handles_of_a_file_share_an_owner(void **state)
 }
 
 /* The kernel reuses its numbers, but the cluster's IDs must be unique. */
-static void an_owner_id_is_never_reused(void **state)
+TEST(an_owner_id_is_never_reused, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct handle *handle = open_file(f);
 	uint64_t id;
 
@@ -117,9 +106,8 @@ static void an_owner_id_is_never_reused(void **state)
 	release_handle(f->fs, handle);
 }
 
-static void an_owner_without_locks_needs_no_unlock(void **state)
+TEST(an_owner_without_locks_needs_no_unlock, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct handle *handle = open_file(f);
 	struct lock_owner *holder;
 
@@ -144,9 +132,8 @@ static void an_owner_without_locks_needs_no_unlock(void **state)
 
 /* ---- Outcomes ------------------------------------------------------- */
 
-static void an_unknown_outcome_does_not_override_a_grant(void **state)
+TEST(an_unknown_outcome_does_not_override_a_grant, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct handle *handle = open_file(f);
 	struct lock_owner *holder =
 		lock_owner_begin(&f->fs->files, handle, OWNER, FLOCK);
@@ -168,9 +155,8 @@ static void an_unknown_outcome_does_not_override_a_grant(void **state)
 }
 
 /* Another thread of the process requests a lock during the unlock. */
-static void only_the_last_request_clears_the_session(void **state)
+TEST(only_the_last_request_clears_the_session, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct handle *handle = open_file(f);
 	struct lock_owner *holder;
 
@@ -187,9 +173,8 @@ static void only_the_last_request_clears_the_session(void **state)
 	release_handle(f->fs, handle);
 }
 
-static void a_lock_granted_after_close_must_be_unlocked(void **state)
+TEST(a_lock_granted_after_close_must_be_unlocked, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct handle *handle = open_file(f);
 	struct lock_owner *holder =
 		lock_owner_begin(&f->fs->files, handle, OWNER, FLOCK);
@@ -206,9 +191,8 @@ static void a_lock_granted_after_close_must_be_unlocked(void **state)
 	assert_int_equal(identity.kind, FLOCK);
 }
 
-static void a_lock_denied_after_close_needs_no_unlock(void **state)
+TEST(a_lock_denied_after_close_needs_no_unlock, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct handle *handle = open_file(f);
 	struct lock_owner *holder =
 		lock_owner_begin(&f->fs->files, handle, OWNER, FLOCK);
@@ -218,9 +202,8 @@ static void a_lock_denied_after_close_needs_no_unlock(void **state)
 }
 
 /* Only the handles that the owner has used count. */
-static void closing_the_last_used_handle_unlocks(void **state)
+TEST(closing_the_last_used_handle_unlocks, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct handle *a = open_file(f);
 	struct handle *b = open_file(f);
 	struct handle *unrelated = open_file(f);
@@ -237,9 +220,8 @@ static void closing_the_last_used_handle_unlocks(void **state)
 }
 
 /* After a failed unlock, a background cleanup unlocks the old ID. */
-static void a_renewed_owner_has_a_new_id_and_no_locks(void **state)
+TEST(a_renewed_owner_has_a_new_id_and_no_locks, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct handle *handle = open_file(f);
 	struct lock_identity identity = {0};
 	struct lock_owner *holder;
@@ -265,9 +247,8 @@ static void a_renewed_owner_has_a_new_id_and_no_locks(void **state)
 	assert_int_equal(unlocked_n, 0);
 }
 
-static void an_unknown_owner_has_no_identity(void **state)
+TEST(an_unknown_owner_has_no_identity, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct handle *handle = open_file(f);
 	struct lock_identity identity;
 
@@ -283,9 +264,8 @@ static void an_unknown_owner_has_no_identity(void **state)
 
 /* ---- Fences --------------------------------------------------------- */
 
-static void a_handle_is_bound_to_the_session_of_its_locks(void **state)
+TEST(a_handle_is_bound_to_the_session_of_its_locks, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct handle *a = open_file(f);
 	struct handle *b = open_file(f);
 
@@ -298,9 +278,8 @@ static void a_handle_is_bound_to_the_session_of_its_locks(void **state)
 	release_handle(f->fs, b);
 }
 
-static void posix_locks_fence_all_handles_of_the_process(void **state)
+TEST(posix_locks_fence_all_handles_of_the_process, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct handle *a = open_file(f);
 	struct handle *b = open_file(f);
 
@@ -313,9 +292,8 @@ static void posix_locks_fence_all_handles_of_the_process(void **state)
 }
 
 /* At least one of the two sessions has ended. */
-static void locks_of_two_sessions_count_as_lost(void **state)
+TEST(locks_of_two_sessions_count_as_lost, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct handle *a = open_file(f);
 	struct handle *b = open_file(f);
 	struct lock_owner *holder;
@@ -340,10 +318,8 @@ static void locks_of_two_sessions_count_as_lost(void **state)
 	release_handle(f->fs, b);
 }
 
-static void a_fence_holds_while_its_session_exists(void **state)
+TEST(a_fence_holds_while_its_session_exists, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
-
 	assert_int_equal(lock_owner_check_fence(&f->fs->files, SESSION), 0);
 	f->session_rv = -EIO;
 	assert_int_equal(lock_owner_check_fence(&f->fs->files, SESSION), -EIO);
@@ -352,26 +328,4 @@ static void a_fence_holds_while_its_session_exists(void **state)
 			 -ESTALE);
 	/* 0 means no fence. */
 	assert_int_equal(lock_owner_check_fence(&f->fs->files, 0), 0);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		REQUEST_TEST(the_handles_of_a_file_share_an_owner),
-		REQUEST_TEST(an_owner_id_is_never_reused),
-		REQUEST_TEST(an_owner_without_locks_needs_no_unlock),
-		REQUEST_TEST(an_unknown_outcome_does_not_override_a_grant),
-		REQUEST_TEST(only_the_last_request_clears_the_session),
-		REQUEST_TEST(a_lock_granted_after_close_must_be_unlocked),
-		REQUEST_TEST(a_lock_denied_after_close_needs_no_unlock),
-		REQUEST_TEST(closing_the_last_used_handle_unlocks),
-		REQUEST_TEST(a_renewed_owner_has_a_new_id_and_no_locks),
-		REQUEST_TEST(an_unknown_owner_has_no_identity),
-		REQUEST_TEST(a_handle_is_bound_to_the_session_of_its_locks),
-		REQUEST_TEST(posix_locks_fence_all_handles_of_the_process),
-		REQUEST_TEST(locks_of_two_sessions_count_as_lost),
-		REQUEST_TEST(a_fence_holds_while_its_session_exists),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

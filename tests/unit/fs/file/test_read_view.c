@@ -3,20 +3,11 @@
  * use a real store, first through the FUSE handlers and then through the
  * module's own functions.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
 #include <fcntl.h>
 #include <stdatomic.h>
-#include <string.h>
-#include <unistd.h>
 
 #include "tests/lib/fakes/fuse_fake.h"
+#include "tests/lib/test.h"
 
 enum { DEADLINE_MS = 60000, SIZE = 50 };
 
@@ -55,6 +46,8 @@ static int set_up(void **state)
 	return fuse_fake_set_up(state);
 }
 
+#define FIXTURE struct fuse_fake *f, set_up, fuse_fake_tear_down
+
 static uint64_t file(struct fuse_fake *f)
 {
 	char value[SIZE + 1];
@@ -86,9 +79,8 @@ static void assert_read(struct fuse_fake *f, uint64_t ino,
 	assert_memory_equal(f->req.bytes, expected, f->req.len);
 }
 
-static void a_concurrent_replacement_is_not_mixed_in(void **state)
+TEST(a_concurrent_replacement_is_not_mixed_in, FIXTURE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "abcdef");
 	struct fuse_file_info fi = open_file(f, ino, O_RDONLY);
 
@@ -126,9 +118,8 @@ static void expire_views(struct fuse_fake *f)
 }
 
 /* tail -f reads up to the size, and never reads the end of file. */
-static void a_reader_continues_into_appended_bytes(void **state)
+TEST(a_reader_continues_into_appended_bytes, FIXTURE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "abc");
 	struct fuse_file_info fi = open_file(f, ino, O_RDONLY);
 	const struct command protect = {.type = COMMAND_SETATTR,
@@ -153,9 +144,8 @@ static void a_reader_continues_into_appended_bytes(void **state)
 }
 
 /* Otherwise cat would chase a busy writer for ever. */
-static void a_young_view_ends_before_appended_bytes(void **state)
+TEST(a_young_view_ends_before_appended_bytes, FIXTURE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "abc");
 	struct fuse_file_info fi = open_file(f, ino, O_RDONLY);
 
@@ -168,9 +158,8 @@ static void a_young_view_ends_before_appended_bytes(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
-static void appended_bytes_are_read_once_getattr_reports_them(void **state)
+TEST(appended_bytes_are_read_once_getattr_reports_them, FIXTURE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "abc");
 	struct fuse_file_info fi = open_file(f, ino, O_RDONLY);
 
@@ -191,9 +180,8 @@ static void appended_bytes_are_read_once_getattr_reports_them(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
-static void expiry_after_the_last_byte_gives_end_of_file(void **state)
+TEST(expiry_after_the_last_byte_gives_end_of_file, FIXTURE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "abc");
 	struct fuse_file_info fi = open_file(f, ino, O_RDONLY);
 
@@ -206,9 +194,8 @@ static void expiry_after_the_last_byte_gives_end_of_file(void **state)
 }
 
 /* A program polls an open file for the changes of others. */
-static void a_polling_reader_sees_new_values(void **state)
+TEST(a_polling_reader_sees_new_values, FIXTURE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "abcdefgh");
 	struct fuse_file_info fi = open_file(f, ino, O_RDONLY);
 
@@ -236,9 +223,8 @@ static void a_polling_reader_sees_new_values(void **state)
 }
 
 /* bash reads a block for each line, and seeks back to the line's end. */
-static void a_short_seek_back_keeps_the_view(void **state)
+TEST(a_short_seek_back_keeps_the_view, FIXTURE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "a\nb\nc\n");
 	struct fuse_file_info fi = open_file(f, ino, O_RDONLY);
 
@@ -250,9 +236,8 @@ static void a_short_seek_back_keeps_the_view(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
-static void a_view_outlives_a_read_of_the_whole_file(void **state)
+TEST(a_view_outlives_a_read_of_the_whole_file, FIXTURE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "abc");
 	struct fuse_file_info fi = open_file(f, ino, O_RDONLY);
 
@@ -264,9 +249,8 @@ static void a_view_outlives_a_read_of_the_whole_file(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
-static void a_writable_handle_sees_all_writes(void **state)
+TEST(a_writable_handle_sees_all_writes, FIXTURE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "abcdef");
 	struct fuse_file_info fi = open_file(f, ino, O_RDWR);
 
@@ -279,9 +263,8 @@ static void a_writable_handle_sees_all_writes(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
-static void a_read_only_create_keeps_a_view(void **state)
+TEST(a_read_only_create_keeps_a_view, FIXTURE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_RDONLY | O_CREAT};
 	uint64_t ino;
 
@@ -356,9 +339,8 @@ static struct read_view *read_at(struct fuse_fake *f, struct handle *h,
 	return view;
 }
 
-static void the_reads_of_a_handle_share_one_view(void **state)
+TEST(the_reads_of_a_handle_share_one_view, FIXTURE)
 {
-	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
 	struct read_view *first = read_at(f, h, 0, 10, 50);
 
@@ -372,9 +354,8 @@ static void the_reads_of_a_handle_share_one_view(void **state)
 }
 
 /* tac reads the first byte last. */
-static void reading_backwards_uses_one_view(void **state)
+TEST(reading_backwards_uses_one_view, FIXTURE)
 {
-	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
 	struct read_view *last = read_at(f, h, 40, 10, 50);
 
@@ -384,9 +365,8 @@ static void reading_backwards_uses_one_view(void **state)
 	release_handle(f->fs, h);
 }
 
-static void a_second_read_of_offset_0_starts_afresh(void **state)
+TEST(a_second_read_of_offset_0_starts_afresh, FIXTURE)
 {
-	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
 	unsigned epoch;
 	struct read_view *view;
@@ -402,9 +382,8 @@ static void a_second_read_of_offset_0_starts_afresh(void **state)
 	release_handle(f->fs, h);
 }
 
-static void the_read_after_end_of_file_starts_afresh(void **state)
+TEST(the_read_after_end_of_file_starts_afresh, FIXTURE)
 {
-	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
 	unsigned epoch;
 	struct read_view *view;
@@ -425,9 +404,8 @@ static void the_read_after_end_of_file_starts_afresh(void **state)
 	release_handle(f->fs, h);
 }
 
-static void a_writable_handle_keeps_no_view(void **state)
+TEST(a_writable_handle_keeps_no_view, FIXTURE)
 {
-	struct fuse_fake *f = *state;
 	struct handle *h = handle_open(&f->fs->files, file(f), getpid());
 
 	assert_null(read_at(f, h, 0, 10, 50));
@@ -437,9 +415,8 @@ static void a_writable_handle_keeps_no_view(void **state)
 }
 
 /* Two threads, or the parts of a large read, pass the barrier together. */
-static void concurrent_first_reads_share_one_view(void **state)
+TEST(concurrent_first_reads_share_one_view, FIXTURE)
 {
-	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
 	struct read_view *view[2];
 	unsigned epoch[2];
@@ -465,9 +442,8 @@ static void concurrent_first_reads_share_one_view(void **state)
 }
 
 /* Its barrier may have covered an older state than later READs need. */
-static void a_read_of_an_old_epoch_gets_a_private_view(void **state)
+TEST(a_read_of_an_old_epoch_gets_a_private_view, FIXTURE)
 {
-	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
 	struct read_view *late;
 	unsigned epoch;
@@ -491,9 +467,8 @@ static void age_at(struct fuse_fake *f, uint64_t ms)
 	read_view_tick(&f->fs->files); /* The work queue ticks as well. */
 }
 
-static void an_old_view_of_an_unchanged_file_is_renewed(void **state)
+TEST(an_old_view_of_an_unchanged_file_is_renewed, FIXTURE)
 {
-	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
 
 	(void)read_at(f, h, 0, 10, 50);
@@ -508,9 +483,8 @@ static void an_old_view_of_an_unchanged_file_is_renewed(void **state)
 	release_handle(f->fs, h);
 }
 
-static void an_expired_view_of_a_replaced_file_is_stale(void **state)
+TEST(an_expired_view_of_a_replaced_file_is_stale, FIXTURE)
 {
-	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
 	struct read_view *view;
 	unsigned epoch;
@@ -532,9 +506,8 @@ static void an_expired_view_of_a_replaced_file_is_stale(void **state)
 	release_handle(f->fs, h);
 }
 
-static void a_view_that_is_being_read_is_closed_by_its_reader(void **state)
+TEST(a_view_that_is_being_read_is_closed_by_its_reader, FIXTURE)
 {
-	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
 	struct read_view *view;
 	unsigned epoch;
@@ -547,35 +520,4 @@ static void a_view_that_is_being_read_is_closed_by_its_reader(void **state)
 	read_view_end(&f->fs->files, h, epoch, 10, 50, view);
 	assert_views(f, 0);
 	release_handle(f->fs, h);
-}
-
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, set_up, fuse_fake_tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_concurrent_replacement_is_not_mixed_in),
-		TEST(a_reader_continues_into_appended_bytes),
-		TEST(a_young_view_ends_before_appended_bytes),
-		TEST(appended_bytes_are_read_once_getattr_reports_them),
-		TEST(expiry_after_the_last_byte_gives_end_of_file),
-		TEST(a_polling_reader_sees_new_values),
-		TEST(a_short_seek_back_keeps_the_view),
-		TEST(a_view_outlives_a_read_of_the_whole_file),
-		TEST(a_writable_handle_sees_all_writes),
-		TEST(a_read_only_create_keeps_a_view),
-		TEST(the_reads_of_a_handle_share_one_view),
-		TEST(reading_backwards_uses_one_view),
-		TEST(a_second_read_of_offset_0_starts_afresh),
-		TEST(the_read_after_end_of_file_starts_afresh),
-		TEST(a_writable_handle_keeps_no_view),
-		TEST(concurrent_first_reads_share_one_view),
-		TEST(a_read_of_an_old_epoch_gets_a_private_view),
-		TEST(an_old_view_of_an_unchanged_file_is_renewed),
-		TEST(an_expired_view_of_a_replaced_file_is_stale),
-		TEST(a_view_that_is_being_read_is_closed_by_its_reader),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

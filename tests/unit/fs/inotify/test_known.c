@@ -1,18 +1,11 @@
 /*
  * Tests which names may be hidden, and the wait for a program's GETATTR.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
 #include <sys/stat.h>
-
-#include <cmocka.h>
 
 #include "fs/inotify/known.h"
 #include "store/base/check.h"
+#include "tests/lib/test.h"
 
 enum { PARENT = 5, INO = 100, EVENT = 40, TID = 7 };
 
@@ -51,6 +44,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct known *f, set_up, tear_down
+
 static bool look_up(struct known *known, uint32_t type, uint64_t revision,
 		    bool held)
 {
@@ -68,109 +63,89 @@ static int hide_later(struct known *known)
 	return known_hide(known, PARENT, INO, EVENT, false, false);
 }
 
-static void an_inode_is_known_until_its_last_forget(void **state)
+TEST(an_inode_is_known_until_its_last_forget, FIXTURE)
 {
-	assert_true(look_up(*state, S_IFLNK, EVENT, true));
-	assert_true(look_up(*state, S_IFLNK, EVENT, false));
-	known_forget(*state, INO, 1);
-	assert_int_equal(known_type(*state, INO), S_IFLNK);
-	assert_int_equal(hide_later(*state), -EEXIST);
-	known_forget(*state, INO, 1);
-	assert_int_equal(known_type(*state, INO), 0);
-	assert_int_equal(hide_later(*state), 0);
+	assert_true(look_up(f, S_IFLNK, EVENT, true));
+	assert_true(look_up(f, S_IFLNK, EVENT, false));
+	known_forget(f, INO, 1);
+	assert_int_equal(known_type(f, INO), S_IFLNK);
+	assert_int_equal(hide_later(f), -EEXIST);
+	known_forget(f, INO, 1);
+	assert_int_equal(known_type(f, INO), 0);
+	assert_int_equal(hide_later(f), 0);
 }
 
-static void a_name_is_busy_while_it_may_be_open(void **state)
+TEST(a_name_is_busy_while_it_may_be_open, FIXTURE)
 {
-	assert_true(look_up(*state, S_IFREG, EVENT, false));
-	assert_int_equal(known_hide(*state, PARENT, INO, EVENT, false, false),
+	assert_true(look_up(f, S_IFREG, EVENT, false));
+	assert_int_equal(known_hide(f, PARENT, INO, EVENT, false, false),
 			 -EBUSY);
-	assert_int_equal(hide_later(*state), 0);
-	assert_int_equal(known_hide(*state, PARENT, INO, EVENT, true, false),
+	assert_int_equal(hide_later(f), 0);
+	assert_int_equal(known_hide(f, PARENT, INO, EVENT, true, false),
 			 -EBUSY);
 }
 
-static void insisting_hides_a_polled_name_but_no_other_in_use(void **state)
+TEST(insisting_hides_a_polled_name_but_no_other_in_use, FIXTURE)
 {
-	assert_true(look_up(*state, S_IFREG, EVENT, false));
-	assert_int_equal(known_hide(*state, PARENT, INO, EVENT, true, true), 0);
-	known_unhide(*state);
+	assert_true(look_up(f, S_IFREG, EVENT, false));
+	assert_int_equal(known_hide(f, PARENT, INO, EVENT, true, true), 0);
+	known_unhide(f);
 	now_ms += KNOWN_POLLED_MS;
-	assert_int_equal(known_hide(*state, PARENT, INO, EVENT, true, true),
-			 -EBUSY);
-	assert_true(look_up(*state, S_IFREG, EVENT, true));
-	assert_int_equal(known_hide(*state, PARENT, INO, EVENT, true, true),
+	assert_int_equal(known_hide(f, PARENT, INO, EVENT, true, true), -EBUSY);
+	assert_true(look_up(f, S_IFREG, EVENT, true));
+	assert_int_equal(known_hide(f, PARENT, INO, EVENT, true, true),
 			 -EEXIST);
 }
 
-static void a_link_is_never_busy(void **state)
+TEST(a_link_is_never_busy, FIXTURE)
 {
-	assert_true(look_up(*state, S_IFLNK, EVENT, false));
-	assert_int_equal(known_hide(*state, PARENT, INO, EVENT, false, false),
-			 0);
+	assert_true(look_up(f, S_IFLNK, EVENT, false));
+	assert_int_equal(known_hide(f, PARENT, INO, EVENT, false, false), 0);
 }
 
-static void only_a_directory_brings_its_use_to_a_new_name(void **state)
+TEST(only_a_directory_brings_its_use_to_a_new_name, FIXTURE)
 {
-	assert_true(look_up(*state, S_IFREG, EVENT - 1, true));
-	assert_true(look_up(*state, S_IFREG, EVENT, false));
-	assert_int_equal(hide_later(*state), 0);
-	known_unhide(*state);
-	known_forget(*state, INO, 2);
+	assert_true(look_up(f, S_IFREG, EVENT - 1, true));
+	assert_true(look_up(f, S_IFREG, EVENT, false));
+	assert_int_equal(hide_later(f), 0);
+	known_unhide(f);
+	known_forget(f, INO, 2);
 
-	assert_true(look_up(*state, S_IFDIR, EVENT - 1, false));
-	assert_int_equal(hide_later(*state), 0);
-	assert_true(look_up(*state, S_IFDIR, EVENT, false));
-	assert_int_equal(hide_later(*state), -EEXIST);
+	assert_true(look_up(f, S_IFDIR, EVENT - 1, false));
+	assert_int_equal(hide_later(f), 0);
+	assert_true(look_up(f, S_IFDIR, EVENT, false));
+	assert_int_equal(hide_later(f), -EEXIST);
 }
 
-static void a_directory_is_in_use_once_another_has_moved(void **state)
+TEST(a_directory_is_in_use_once_another_has_moved, FIXTURE)
 {
 	struct inode other = {.ino = INO + 1, .mode = S_IFDIR, .revision = 1};
 
-	assert_true(known_add(*state, &other, (struct known_use){0}));
-	assert_true(look_up(*state, S_IFDIR, EVENT, false));
+	assert_true(known_add(f, &other, (struct known_use){0}));
+	assert_true(look_up(f, S_IFDIR, EVENT, false));
 	other.parent = INO;
 	other.revision = EVENT + 1;
-	assert_true(known_add(*state, &other, (struct known_use){0}));
-	assert_int_equal(hide_later(*state), -EEXIST);
+	assert_true(known_add(f, &other, (struct known_use){0}));
+	assert_int_equal(hide_later(f), -EEXIST);
 }
 
-static void a_lookup_of_a_hidden_name_is_repeated_once(void **state)
+TEST(a_lookup_of_a_hidden_name_is_repeated_once, FIXTURE)
 {
-	assert_true(look_up(*state, S_IFDIR, EVENT, false));
-	assert_int_equal(hide_later(*state), 0);
-	assert_false(look_up(*state, S_IFDIR, EVENT, true));
-	assert_true(look_up(*state, S_IFDIR, EVENT, true));
+	assert_true(look_up(f, S_IFDIR, EVENT, false));
+	assert_int_equal(hide_later(f), 0);
+	assert_false(look_up(f, S_IFDIR, EVENT, true));
+	assert_true(look_up(f, S_IFDIR, EVENT, true));
 }
 
-static void the_helper_waits_for_a_getattr_but_not_for_long(void **state)
+TEST(the_helper_waits_for_a_getattr_but_not_for_long, FIXTURE)
 {
 	const uint64_t start_ms = now_ms;
 
-	assert_true(look_up(*state, S_IFREG, EVENT, false));
-	known_note_getattr(*state, INO, false);
-	known_await_getattr(*state, INO);
+	assert_true(look_up(f, S_IFREG, EVENT, false));
+	known_note_getattr(f, INO, false);
+	known_await_getattr(f, INO);
 	assert_int_equal(now_ms, start_ms + KNOWN_GETATTR_MS);
-	known_note_getattr(*state, INO, true);
-	known_await_getattr(*state, INO);
+	known_note_getattr(f, INO, true);
+	known_await_getattr(f, INO);
 	assert_int_equal(waits, 1);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(an_inode_is_known_until_its_last_forget),
-		TEST(a_name_is_busy_while_it_may_be_open),
-		TEST(insisting_hides_a_polled_name_but_no_other_in_use),
-		TEST(a_link_is_never_busy),
-		TEST(only_a_directory_brings_its_use_to_a_new_name),
-		TEST(a_directory_is_in_use_once_another_has_moved),
-		TEST(a_lookup_of_a_hidden_name_is_repeated_once),
-		TEST(the_helper_waits_for_a_getattr_but_not_for_long),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

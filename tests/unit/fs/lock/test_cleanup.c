@@ -1,19 +1,10 @@
 /*
  * fs/lock/cleanup: background unlocks and cancels, and their retries.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
-
 #include "fs/file/lock_owner.h"
 #include "fs/lock/cleanup.h"
 #include "tests/lib/fixtures/request_fixture.h"
+#include "tests/lib/test.h"
 
 enum { OWNER_ID = 9, SEQ = 33, WAITER_ID = 55 };
 
@@ -89,10 +80,8 @@ static void tick_after(struct request_fixture *f, uint64_t ms)
 	cleanups_tick(&f->fs->cleanups);
 }
 
-static void an_unlock_covers_the_whole_file(void **state)
+TEST(an_unlock_covers_the_whole_file, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
-
 	unlock(f, false);
 	assert_unlocks(f, 0);
 	request_fixture_apply(f, 0, LOCK_GRANTED);
@@ -103,9 +92,8 @@ static void an_unlock_covers_the_whole_file(void **state)
 	assert_int_equal(f->proposed_n, 0); /* No retry after success. */
 }
 
-static void a_cancel_names_the_request(void **state)
+TEST(a_cancel_names_the_request, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	const struct proposal *p;
 
 	cancel(f, WAITER_ID);
@@ -125,19 +113,16 @@ static void a_cancel_names_the_request(void **state)
 	assert_false(reported.waited);
 }
 
-static void a_cancel_without_an_id_is_not_reported(void **state)
+TEST(a_cancel_without_an_id_is_not_reported, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
-
 	cancel(f, 0);
 	request_fixture_apply(f, 0, 1);
 	assert_int_equal(reported.id, 0);
 }
 
-static void transient_errors_are_retried(void **state)
+TEST(transient_errors_are_retried, REQUEST_FIXTURE)
 {
 	static const int failures[] = {-EROFS, -ETIMEDOUT, -ENOSPC};
-	struct request_fixture *f = *state;
 	size_t i;
 
 	unlock(f, true);
@@ -152,10 +137,9 @@ static void transient_errors_are_retried(void **state)
 }
 
 /* -ENOENT: there is nothing to unlock. -ESTALE: the session has ended. */
-static void final_errors_are_not_retried(void **state)
+TEST(final_errors_are_not_retried, REQUEST_FIXTURE)
 {
 	static const int last_errors[] = {-ENOENT, -ESTALE, -EINVAL};
-	struct request_fixture *f = *state;
 	size_t i;
 
 	for (i = 0; i < sizeof(last_errors) / sizeof(last_errors[0]); i++) {
@@ -167,10 +151,8 @@ static void final_errors_are_not_retried(void **state)
 }
 
 /* The waiter has timed out, but must still leave the cluster's queue. */
-static void a_failed_cancel_is_reported_once_and_retried(void **state)
+TEST(a_failed_cancel_is_reported_once_and_retried, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
-
 	cancel(f, WAITER_ID);
 	request_fixture_end(f, -ETIMEDOUT);
 	assert_int_equal(reported.id, WAITER_ID);
@@ -183,10 +165,8 @@ static void a_failed_cancel_is_reported_once_and_retried(void **state)
 	assert_int_equal(reported.id, 0);
 }
 
-static void one_tick_retries_all_that_are_due(void **state)
+TEST(one_tick_retries_all_that_are_due, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
-
 	unlock(f, true);
 	request_fixture_end(f, -EROFS);
 	cancel(f, 0);
@@ -204,10 +184,8 @@ static void one_tick_retries_all_that_are_due(void **state)
 }
 
 /* Closing the session releases the locks anyway. */
-static void shutdown_stops_new_retries(void **state)
+TEST(shutdown_stops_new_retries, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
-
 	unlock(f, true);
 	unlock(f, true);
 	request_fixture_end(f, -EROFS);
@@ -220,29 +198,10 @@ static void shutdown_stops_new_retries(void **state)
 	assert_int_equal(f->proposed_n, 0);
 }
 
-static void pending_retries_are_freed(void **state)
+TEST(pending_retries_are_freed, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
-
 	unlock(f, true);
 	unlock(f, true);
 	request_fixture_end(f, -EROFS);
 	request_fixture_end(f, -EROFS); /* ASan checks the tear-down. */
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		REQUEST_TEST(an_unlock_covers_the_whole_file),
-		REQUEST_TEST(a_cancel_names_the_request),
-		REQUEST_TEST(a_cancel_without_an_id_is_not_reported),
-		REQUEST_TEST(transient_errors_are_retried),
-		REQUEST_TEST(final_errors_are_not_retried),
-		REQUEST_TEST(a_failed_cancel_is_reported_once_and_retried),
-		REQUEST_TEST(one_tick_retries_all_that_are_due),
-		REQUEST_TEST(shutdown_stops_new_retries),
-		REQUEST_TEST(pending_retries_are_freed),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

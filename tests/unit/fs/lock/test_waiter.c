@@ -1,20 +1,11 @@
 /*
  * fs/lock/waiter: how the wait of a queued lock request ends.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
-
 #include "fs/lock/cleanup.h"
 #include "fs/lock/waiter.h"
 #include "fs/request/request.h"
 #include "tests/lib/fixtures/request_fixture.h"
+#include "tests/lib/test.h"
 
 /* The calls of cleanup_cancel(). */
 static unsigned cancels_n;
@@ -118,9 +109,8 @@ static bool is_waiting(struct request_fixture *f, unsigned i)
 
 /* ---- Grants ----------------------------------------------------------- */
 
-static void a_grant_ends_only_the_wait_that_it_names(void **state)
+TEST(a_grant_ends_only_the_wait_that_it_names, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct lock_ids w = enqueue(f, 0);
 	struct lock_ids other = enqueue(f, 1);
 
@@ -135,9 +125,8 @@ static void a_grant_ends_only_the_wait_that_it_names(void **state)
 	assert_int_equal(cancels_n, 0);
 }
 
-static void a_request_that_is_not_queued_does_not_wait(void **state)
+TEST(a_request_that_is_not_queued_does_not_wait, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct lock_ids w = propose_lock(f, 0, applied);
 
 	request_fixture_apply(f, 0, LOCK_BUSY);
@@ -154,10 +143,8 @@ static void grant_at_once(struct request *r)
 	assert_int_equal(r->req->error, NOT_ANSWERED);
 }
 
-static void a_grant_may_precede_waiter_watch(void **state)
+TEST(a_grant_may_precede_waiter_watch, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
-
 	(void)propose_lock(f, 0, grant_at_once);
 	request_fixture_apply(f, 0, LOCK_QUEUED);
 	assert_int_equal(f->req[0].error, 0);
@@ -179,7 +166,7 @@ static struct lock_ids interrupted(struct request_fixture *f)
 	return w;
 }
 
-static void the_result_of_the_cancel_decides_the_reply(void **state)
+TEST(the_result_of_the_cancel_decides_the_reply, REQUEST_FIXTURE)
 {
 	static const struct {
 		int status;
@@ -192,7 +179,6 @@ static void the_result_of_the_cancel_decides_the_reply(void **state)
 		{-EROFS, false, ETIMEDOUT}, /* The cancel is retried. */
 		{-ETIMEDOUT, false, ETIMEDOUT},
 	};
-	struct request_fixture *f = *state;
 	struct lock_ids w;
 	size_t i;
 
@@ -206,9 +192,8 @@ static void the_result_of_the_cancel_decides_the_reply(void **state)
 	}
 }
 
-static void an_interrupt_after_the_grant_finds_nothing(void **state)
+TEST(an_interrupt_after_the_grant_finds_nothing, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct lock_ids w = enqueue(f, 0);
 	fuse_interrupt_func_t interrupt = f->req[0].interrupt;
 	void *data = f->req[0].interrupt_data;
@@ -219,10 +204,8 @@ static void an_interrupt_after_the_grant_finds_nothing(void **state)
 }
 
 /* A process that is being killed cannot exit before the reply. */
-static void a_dying_process_does_not_wait_for_its_cancel(void **state)
+TEST(a_dying_process_does_not_wait_for_its_cancel, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
-
 	(void)interrupted(f);
 	waiters_tick(&f->fs->waiters);
 	assert_int_equal(f->inspected_n, 1);
@@ -233,9 +216,8 @@ static void a_dying_process_does_not_wait_for_its_cancel(void **state)
 	assert_int_equal(cancels_n, 1); /* No second cancel. */
 }
 
-static void one_tick_ends_the_waits_of_all_dying_processes(void **state)
+TEST(one_tick_ends_the_waits_of_all_dying_processes, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	unsigned i;
 
 	for (i = 0; i < REQUESTS; i++) {
@@ -249,9 +231,8 @@ static void one_tick_ends_the_waits_of_all_dying_processes(void **state)
 	}
 }
 
-static void only_interrupted_callers_are_inspected(void **state)
+TEST(only_interrupted_callers_are_inspected, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct lock_ids w = enqueue(f, 0);
 
 	f->dying = true;
@@ -262,17 +243,14 @@ static void only_interrupted_callers_are_inspected(void **state)
 
 /* ---- The probe -------------------------------------------------------- */
 
-static void there_is_no_probe_without_waiters(void **state)
+TEST(there_is_no_probe_without_waiters, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
-
 	waiters_tick(&f->fs->waiters);
 	assert_null(f->barrier);
 }
 
-static void probes_come_one_at_a_time_and_not_too_often(void **state)
+TEST(probes_come_one_at_a_time_and_not_too_often, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct lock_ids w = enqueue(f, 0);
 	struct read_barrier *first;
 
@@ -296,9 +274,8 @@ static void probes_come_one_at_a_time_and_not_too_often(void **state)
 	waiters_granted(&f->fs->waiters, SESSION, w.seq);
 }
 
-static void a_failed_probe_ends_the_older_waits(void **state)
+TEST(a_failed_probe_ends_the_older_waits, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct lock_ids first = enqueue(f, 0);
 	struct lock_ids later;
 
@@ -314,10 +291,8 @@ static void a_failed_probe_ends_the_older_waits(void **state)
 	waiters_granted(&f->fs->waiters, SESSION, later.seq);
 }
 
-static void an_expired_session_ends_its_waits(void **state)
+TEST(an_expired_session_ends_its_waits, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
-
 	(void)enqueue(f, 0);
 	(void)enqueue(f, 1);
 	f->barrier_passes = true;
@@ -328,10 +303,8 @@ static void an_expired_session_ends_its_waits(void **state)
 }
 
 /* An installed snapshot contained the entry that granted the lock. */
-static void a_grant_inside_a_snapshot_is_found(void **state)
+TEST(a_grant_inside_a_snapshot_is_found, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
-
 	(void)enqueue(f, 0);
 	f->barrier_passes = true;
 	waiters_tick(&f->fs->waiters); /* No snapshot yet, so no check. */
@@ -343,9 +316,8 @@ static void a_grant_inside_a_snapshot_is_found(void **state)
 	assert_int_equal(cancels_n, 0);
 }
 
-static void each_snapshot_is_checked_once(void **state)
+TEST(each_snapshot_is_checked_once, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct lock_ids w = enqueue(f, 0);
 
 	f->barrier_passes = true;
@@ -362,9 +334,8 @@ static void each_snapshot_is_checked_once(void **state)
 }
 
 /* The request may have left the queue through its cancel, not a grant. */
-static void the_probe_does_not_grant_an_interrupted_wait(void **state)
+TEST(the_probe_does_not_grant_an_interrupted_wait, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct lock_ids w = interrupted(f);
 
 	f->barrier_passes = true;
@@ -375,9 +346,8 @@ static void the_probe_does_not_grant_an_interrupted_wait(void **state)
 	assert_int_equal(f->req[0].error, EINTR);
 }
 
-static void store_errors_are_reported_as_corruption(void **state)
+TEST(store_errors_are_reported_as_corruption, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct lock_ids w = enqueue(f, 0);
 
 	f->barrier_passes = true;
@@ -395,10 +365,8 @@ static void store_errors_are_reported_as_corruption(void **state)
 
 /* ---- Shutdown ------------------------------------------------------- */
 
-static void shutdown_ends_present_and_future_waits(void **state)
+TEST(shutdown_ends_present_and_future_waits, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
-
 	(void)enqueue(f, 0);
 	(void)enqueue(f, 1);
 	waiters_shutdown(&f->fs->waiters);
@@ -409,29 +377,4 @@ static void shutdown_ends_present_and_future_waits(void **state)
 	request_fixture_apply(f, 0, LOCK_QUEUED);
 	assert_int_equal(f->req[2].error, ETIMEDOUT);
 	assert_int_equal(cancels_n, 1);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		REQUEST_TEST(a_grant_ends_only_the_wait_that_it_names),
-		REQUEST_TEST(a_request_that_is_not_queued_does_not_wait),
-		REQUEST_TEST(a_grant_may_precede_waiter_watch),
-		REQUEST_TEST(the_result_of_the_cancel_decides_the_reply),
-		REQUEST_TEST(an_interrupt_after_the_grant_finds_nothing),
-		REQUEST_TEST(a_dying_process_does_not_wait_for_its_cancel),
-		REQUEST_TEST(one_tick_ends_the_waits_of_all_dying_processes),
-		REQUEST_TEST(only_interrupted_callers_are_inspected),
-		REQUEST_TEST(there_is_no_probe_without_waiters),
-		REQUEST_TEST(probes_come_one_at_a_time_and_not_too_often),
-		REQUEST_TEST(a_failed_probe_ends_the_older_waits),
-		REQUEST_TEST(an_expired_session_ends_its_waits),
-		REQUEST_TEST(a_grant_inside_a_snapshot_is_found),
-		REQUEST_TEST(each_snapshot_is_checked_once),
-		REQUEST_TEST(the_probe_does_not_grant_an_interrupted_wait),
-		REQUEST_TEST(store_errors_are_reported_as_corruption),
-		REQUEST_TEST(shutdown_ends_present_and_future_waits),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

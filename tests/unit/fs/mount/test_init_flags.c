@@ -1,17 +1,10 @@
 /*
  * Tests how the reply to INIT is amended, on raw FUSE messages.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include <linux/fuse.h>
 
 #include "fs/mount/init_flags.h"
+#include "tests/lib/test.h"
 
 enum { UNIQUE = 2, ALLOW_MMAP = 1 << 4, FLAGS = FUSE_ASYNC_READ };
 
@@ -48,12 +41,11 @@ static struct fuse_init_out amended(struct init_flags *init, uint64_t unique,
 	return out;
 }
 
-static void mmap_is_requested_if_offered(void **state)
+TEST(mmap_is_requested_if_offered)
 {
 	struct init_flags init = {0};
 	struct fuse_init_out out;
 
-	(void)state;
 	send_init(&init, FUSE_INIT_EXT, ALLOW_MMAP);
 	out = amended(&init, UNIQUE, 0);
 	assert_int_equal(out.flags, FLAGS | FUSE_INIT_EXT);
@@ -64,11 +56,10 @@ static void mmap_is_requested_if_offered(void **state)
 	assert_int_equal(out.flags2, 0);
 }
 
-static void mmap_is_not_requested_unless_offered(void **state)
+TEST(mmap_is_not_requested_unless_offered)
 {
 	struct init_flags init = {0};
 
-	(void)state;
 	send_init(&init, FUSE_INIT_EXT, ~(uint32_t)ALLOW_MMAP);
 	assert_int_equal(amended(&init, UNIQUE, 0).flags, FLAGS);
 	/* flags2 is meaningless without FUSE_INIT_EXT. */
@@ -76,7 +67,7 @@ static void mmap_is_not_requested_unless_offered(void **state)
 	assert_int_equal(amended(&init, UNIQUE, 0).flags, FLAGS);
 }
 
-static void parallel_lookups_do_not_depend_on_mappings(void **state)
+TEST(parallel_lookups_do_not_depend_on_mappings)
 {
 	struct init_flags init = {0};
 	struct request_bytes bytes = {
@@ -84,7 +75,6 @@ static void parallel_lookups_do_not_depend_on_mappings(void **state)
 		.in = {.flags = FUSE_PARALLEL_DIROPS},
 	};
 
-	(void)state;
 	send_init(&init, FUSE_INIT_EXT | FUSE_PARALLEL_DIROPS, 0);
 	assert_int_equal(amended(&init, UNIQUE, 0).flags,
 			 FLAGS | FUSE_PARALLEL_DIROPS);
@@ -95,26 +85,24 @@ static void parallel_lookups_do_not_depend_on_mappings(void **state)
 			 FLAGS | FUSE_PARALLEL_DIROPS);
 }
 
-static void an_unaligned_buffer_gets_one_more_page(void **state)
+TEST(an_unaligned_buffer_gets_one_more_page)
 {
 	struct init_flags init = {0};
 	struct fuse_out_header header = {.unique = UNIQUE};
 	struct fuse_init_out out = {.flags = FUSE_MAX_PAGES, .max_pages = 16};
 	struct iovec iov[] = {{&header, sizeof(header)}, {&out, sizeof(out)}};
 
-	(void)state;
 	send_init(&init, FUSE_MAX_PAGES, 0);
 	init_flags_amend(&init, iov, 2);
 	assert_int_equal(out.max_pages, 17);
 }
 
-static void other_messages_are_left_alone(void **state)
+TEST(other_messages_are_left_alone)
 {
 	struct init_flags init = {0};
 	struct request_bytes bytes = {
 		.header = {.opcode = FUSE_GETATTR, .unique = UNIQUE}};
 
-	(void)state;
 	bytes.in.flags = FUSE_INIT_EXT;
 	bytes.in.flags2 = ALLOW_MMAP;
 	init_flags_inspect(&init, &bytes, sizeof(bytes));
@@ -125,17 +113,4 @@ static void other_messages_are_left_alone(void **state)
 	send_init(&init, FUSE_INIT_EXT, ALLOW_MMAP);
 	assert_int_equal(amended(&init, UNIQUE + 1, 0).flags, FLAGS);
 	assert_int_equal(amended(&init, UNIQUE, -71).flags, FLAGS);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(mmap_is_requested_if_offered),
-		cmocka_unit_test(mmap_is_not_requested_unless_offered),
-		cmocka_unit_test(parallel_lookups_do_not_depend_on_mappings),
-		cmocka_unit_test(an_unaligned_buffer_gets_one_more_page),
-		cmocka_unit_test(other_messages_are_left_alone),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,29 +2,19 @@
  * Tests mounting and unmounting without a kernel. The libfuse session is faked
  * here, and the kernel is the other end of a socket pair.
  */
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdatomic.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
-#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "fs/mount/mount.h"
 #include "fs/mount/mountpoint.h"
 #include "fs/ops/handlers.h"
 #include "fs/ops/reply.h"
 #include "store/base/check.h"
+#include "tests/lib/test.h"
 
 enum {
 	DEADLINE_MS = 60000,
@@ -423,6 +413,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+
 static int start_mount(struct fixture *f)
 {
 	memset(&f->err, 0, sizeof(f->err));
@@ -460,7 +452,7 @@ static void await_contact(struct fixture *f, int contact)
 
 /* ---- Helpers of the handlers ------------------------------------------ */
 
-static void inode_attributes_convert_to_stat(void **state)
+TEST(inode_attributes_convert_to_stat, FIXTURE)
 {
 	const struct inode inode = {
 		.ino = 7,
@@ -475,7 +467,6 @@ static void inode_attributes_convert_to_stat(void **state)
 	};
 	struct fuse_entry_param entry;
 
-	(void)state;
 	reply_fill_entry(&entry, &inode);
 	assert_int_equal(entry.ino, 7);
 	assert_true(entry.generation != 0);
@@ -497,10 +488,9 @@ static void inode_attributes_convert_to_stat(void **state)
 }
 
 /* The kernel never received the entry, so it will send no FORGET. */
-static void a_failed_entry_reply_is_not_counted(void **state)
+TEST(a_failed_entry_reply_is_not_counted, FIXTURE)
 {
 	const struct inode fifo = {.ino = 7, .mode = S_IFIFO, .nlink = 1};
-	struct fixture *f = *state;
 	unsigned n;
 
 	f->reply_rv = -ENOENT;
@@ -518,7 +508,7 @@ static void a_failed_entry_reply_is_not_counted(void **state)
 	release_all(f->fs);
 }
 
-static void states_that_cannot_serve_reject_writes(void **state)
+TEST(states_that_cannot_serve_reject_writes, FIXTURE)
 {
 	static const struct {
 		enum node_state state;
@@ -530,7 +520,6 @@ static void states_that_cannot_serve_reject_writes(void **state)
 		{NODE_FAILED, -EROFS},    {NODE_UPGRADE_REQUIRED, -EROFS},
 		{NODE_REPAIRING, -EROFS},
 	};
-	struct fixture *f = *state;
 	size_t i;
 
 	for (i = 0; i < ARRAY_SIZE(cases); i++) {
@@ -543,10 +532,8 @@ static void states_that_cannot_serve_reject_writes(void **state)
 
 /* ---- Mounting --------------------------------------------------------- */
 
-static void a_mount_serves_and_is_unmounted(void **state)
+TEST(a_mount_serves_and_is_unmounted, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	mount_on_unmounted(f->mount, unmounted_cb, f);
 	atomic_store(&f->interruptions, 4);
 	assert_int_equal(start_mount(f), 0);
@@ -564,20 +551,16 @@ static void a_mount_serves_and_is_unmounted(void **state)
 	assert_int_equal(f->detached, 1);
 }
 
-static void stop_without_start_does_nothing(void **state)
+TEST(stop_without_start_does_nothing, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	mount_stop(NULL);
 	mount_stop(f->mount);
 	assert_int_equal(f->detached, 0);
 	mount_free(NULL);
 }
 
-static void init_negotiates_capabilities(void **state)
+TEST(init_negotiates_capabilities, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->conn.capable = FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_SPLICE_READ;
 	f->conn.want = FUSE_CAP_HANDLE_KILLPRIV | FUSE_CAP_WRITEBACK_CACHE |
 		       FUSE_CAP_SPLICE_READ | FUSE_CAP_ASYNC_READ;
@@ -589,10 +572,8 @@ static void init_negotiates_capabilities(void **state)
 	mount_stop(f->mount);
 }
 
-static void mount_options_are_escaped_for_libfuse(void **state)
+TEST(mount_options_are_escaped_for_libfuse, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_int_equal(start_mount(f), 0);
 	assert_string_equal(f->session_options,
 			    "default_permissions,nosuid,nodev,"
@@ -612,40 +593,32 @@ static void mount_options_are_escaped_for_libfuse(void **state)
 	assert_non_null(strstr(f->err.text, "allow_other"));
 }
 
-static void a_mount_point_in_use_is_left_alone(void **state)
+TEST(a_mount_point_in_use_is_left_alone, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->check_rv = -EBUSY;
 	assert_int_equal(start_mount(f), -EBUSY);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_IN_USE);
 	assert_string_equal(f->session_options, ""); /* No session. */
 }
 
-static void a_denied_mount_is_reported(void **state)
+TEST(a_denied_mount_is_reported, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->mount_rv = -1;
 	assert_int_equal(start_mount(f), -EPERM);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_FAILURE);
 	assert_non_null(strstr(f->err.text, "cannot mount on /mnt/point"));
 }
 
-static void out_of_memory_undoes_the_mount(void **state)
+TEST(out_of_memory_undoes_the_mount, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->attach_rv = -ENOMEM;
 	assert_int_equal(start_mount(f), -ENOMEM);
 	assert_int_equal(f->detached, 1);
 	assert_non_null(strstr(f->err.text, "out of memory"));
 }
 
-static void start_fails_without_init(void **state)
+TEST(start_fails_without_init, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->no_init = true;
 	assert_int_equal(start_mount(f), -EIO);
 	assert_non_null(strstr(f->err.text, "mounting on /mnt/point failed"));
@@ -654,11 +627,10 @@ static void start_fails_without_init(void **state)
 }
 
 /* Thread creation fails at the first, a middle and a late thread. */
-static void a_thread_failure_undoes_the_mount(void **state)
+TEST(a_thread_failure_undoes_the_mount, FIXTURE)
 {
 	static const int failing[] = {1, WORKQUEUE_THREADS + 1,
 				      WORKQUEUE_THREADS + MOUNT_WORKERS};
-	struct fixture *f = *state;
 	size_t i;
 
 	for (i = 0; i < ARRAY_SIZE(failing); i++) {
@@ -675,10 +647,8 @@ static void a_thread_failure_undoes_the_mount(void **state)
 
 /* ---- Unmounting ------------------------------------------------------- */
 
-static void an_external_unmount_runs_the_callback(void **state)
+TEST(an_external_unmount_runs_the_callback, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	mount_on_unmounted(f->mount, unmounted_cb, f);
 	assert_int_equal(start_mount(f), 0);
 	kernel_disconnects();
@@ -690,10 +660,8 @@ static void an_external_unmount_runs_the_callback(void **state)
 }
 
 /* Programs have files open in it, so the workers would sleep for ever. */
-static void a_busy_mount_is_detached(void **state)
+TEST(a_busy_mount_is_detached, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->busy = true;
 	assert_int_equal(start_mount(f), 0);
 	mount_stop(f->mount);
@@ -702,10 +670,8 @@ static void a_busy_mount_is_detached(void **state)
 	assert_int_equal(f->sessions, 0);
 }
 
-static void stop_waits_for_a_late_request(void **state)
+TEST(stop_waits_for_a_late_request, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->busy = true;
 	f->late_request = true;
 	assert_int_equal(start_mount(f), 0);
@@ -715,10 +681,8 @@ static void stop_waits_for_a_late_request(void **state)
 }
 
 /* The mount and its session are leaked, because the request uses them. */
-static void a_stuck_request_does_not_block_stop(void **state)
+TEST(a_stuck_request_does_not_block_stop, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_int_equal(start_mount(f), 0);
 	(void)atomic_fetch_add(&f->fs->requests.in_flight, 1);
 	mount_stop(f->mount);
@@ -730,9 +694,8 @@ static void a_stuck_request_does_not_block_stop(void **state)
 	release_all(f->fs);
 }
 
-static void drain_returns_when_idle_or_at_the_timeout(void **state)
+TEST(drain_returns_when_idle_or_at_the_timeout, FIXTURE)
 {
-	struct fixture *f = *state;
 	uint64_t began_ms = clock_ms();
 
 	mount_drain(f->mount, DEADLINE_MS);
@@ -747,10 +710,8 @@ static void drain_returns_when_idle_or_at_the_timeout(void **state)
 /* ---- The tick --------------------------------------------------------- */
 
 /* The kernel may cache only while this node receives every change. */
-static void the_tick_tracks_contact_with_the_quorum(void **state)
+TEST(the_tick_tracks_contact_with_the_quorum, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->options.cache_s = 10;
 	assert_int_equal(start_mount(f), 0);
 	await_contact(f, false); /* A leader without a quorum. */
@@ -763,32 +724,4 @@ static void the_tick_tracks_contact_with_the_quorum(void **state)
 	atomic_store(&f->state, NODE_CANDIDATE);
 	await_contact(f, false);
 	mount_stop(f->mount);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(inode_attributes_convert_to_stat),
-		TEST(a_failed_entry_reply_is_not_counted),
-		TEST(states_that_cannot_serve_reject_writes),
-		TEST(a_mount_serves_and_is_unmounted),
-		TEST(stop_without_start_does_nothing),
-		TEST(init_negotiates_capabilities),
-		TEST(mount_options_are_escaped_for_libfuse),
-		TEST(a_mount_point_in_use_is_left_alone),
-		TEST(a_denied_mount_is_reported),
-		TEST(out_of_memory_undoes_the_mount),
-		TEST(start_fails_without_init),
-		TEST(a_thread_failure_undoes_the_mount),
-		TEST(an_external_unmount_runs_the_callback),
-		TEST(a_busy_mount_is_detached),
-		TEST(stop_waits_for_a_late_request),
-		TEST(a_stuck_request_does_not_block_stop),
-		TEST(drain_returns_when_idle_or_at_the_timeout),
-		TEST(the_tick_tracks_contact_with_the_quorum),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

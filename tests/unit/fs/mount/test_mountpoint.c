@@ -2,27 +2,15 @@
  * Tests the checks of the mount point, and that a hung fusermount3 does not
  * block an unmount. Real mounts are covered by tests/integration.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
 #include <fcntl.h>
-#include <stdbool.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
-#include <unistd.h>
 
 #include "fs/mount/mountinfo.h"
 #include "fs/mount/mountpoint.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 struct fixture {
 	char dir[TEMPDIR_MAX];
@@ -77,25 +65,22 @@ static int tear_down(void **state)
 	return 0;
 }
 
-static void a_directory_is_accepted(void **state)
-{
-	struct fixture *f = *state;
+#define FIXTURE struct fixture *f, set_up, tear_down
 
+TEST(a_directory_is_accepted, FIXTURE)
+{
 	assert_int_equal(mountpoint_check(f->dir, &f->err), 0);
 }
 
-static void a_missing_path_is_named(void **state)
+TEST(a_missing_path_is_named, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	assert_int_equal(mountpoint_check(f->path, &f->err), -ENOENT);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_USAGE);
 	assert_non_null(strstr(f->err.text, f->path));
 }
 
-static void a_regular_file_is_rejected(void **state)
+TEST(a_regular_file_is_rejected, FIXTURE)
 {
-	struct fixture *f = *state;
 	int fd = open(f->path, O_CREAT | O_WRONLY | O_CLOEXEC, 0600);
 
 	assert_true(fd >= 0);
@@ -121,9 +106,8 @@ static void write_fake_fusermount(const struct fixture *f)
 	assert_int_equal(mkfifo(path, 0600), 0);
 }
 
-static void a_hung_fusermount_is_abandoned(void **state)
+TEST(a_hung_fusermount_is_abandoned, FIXTURE)
 {
-	struct fixture *f = *state;
 	char path[TEMPDIR_MAX + 32];
 	static struct options options;
 	struct mountpoint mp = {.options = &options};
@@ -151,18 +135,4 @@ static void a_hung_fusermount_is_abandoned(void **state)
 	assert_true(waitpid(-1, NULL, 0) > 0);
 	assert_true(waitpid(-1, NULL, 0) > 0);
 	(void)close(fd);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_directory_is_accepted),
-		TEST(a_missing_path_is_named),
-		TEST(a_regular_file_is_rejected),
-		TEST(a_hung_fusermount_is_abandoned),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,15 +1,10 @@
 /*
  * Tests when a FUSE worker pauses.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <time.h>
 
-#include <cmocka.h>
-
 #include "fs/mount/surplus.h"
+#include "tests/lib/test.h"
 
 enum { TID = 7 };
 
@@ -38,21 +33,19 @@ static bool receive(struct surplus *surplus, pid_t tid)
 	return paused;
 }
 
-static void the_only_free_worker_never_pauses(void **state)
+TEST(the_only_free_worker_never_pauses)
 {
 	struct surplus surplus = {0};
 
-	(void)state;
 	for (unsigned i = 0; i < 2 * SURPLUS_RUN_MIN; i++) {
 		assert_false(receive(&surplus, TID));
 	}
 }
 
-static void a_second_worker_pauses_while_one_thread_calls(void **state)
+TEST(a_second_worker_pauses_while_one_thread_calls)
 {
 	struct surplus surplus = {0};
 
-	(void)state;
 	surplus_receive_begin(&surplus);
 	for (unsigned i = 0; i < SURPLUS_RUN_MIN; i++) {
 		assert_false(receive(&surplus, TID));
@@ -64,11 +57,10 @@ static void a_second_worker_pauses_while_one_thread_calls(void **state)
 }
 
 /* Any number of threads in another PID namespace may be behind ID 0. */
-static void unknown_callers_end_the_run(void **state)
+TEST(unknown_callers_end_the_run)
 {
 	struct surplus surplus = {0};
 
-	(void)state;
 	surplus_receive_begin(&surplus);
 	for (unsigned i = 0; i < 10 * SURPLUS_RUN_MIN; i++) {
 		(void)receive(&surplus, TID);
@@ -77,15 +69,4 @@ static void unknown_callers_end_the_run(void **state)
 		(void)receive(&surplus, 0);
 	}
 	assert_false(receive(&surplus, 0));
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_only_free_worker_never_pauses),
-		cmocka_unit_test(a_second_worker_pauses_while_one_thread_calls),
-		cmocka_unit_test(unknown_callers_end_the_run),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

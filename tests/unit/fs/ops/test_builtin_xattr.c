@@ -1,18 +1,10 @@
 /* Tests the attributes user.huffleraft.* without a kernel. */
-#include <errno.h>
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/xattr.h>
-
-#include <cmocka.h>
 
 #include "store/base/check.h"
 #include "tests/lib/fakes/fuse_fake.h"
+#include "tests/lib/test.h"
 
 #define REV       "user.huffleraft.rev"
 #define FENCE     "user.huffleraft.fence"
@@ -48,9 +40,8 @@ static void assert_explained(struct fuse_fake *f, const char *reason)
 	free(text);
 }
 
-static void settings_are_read_back_and_not_listed(void **state)
+TEST(settings_are_read_back_and_not_listed, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	const uint64_t ino = fuse_fake_file(f, "a", "1");
 
 	assert_int_equal(FAKE(f, fs_op_getxattr, ino, TTL, 0), ENODATA);
@@ -72,10 +63,9 @@ static void settings_are_read_back_and_not_listed(void **state)
 	assert_string_equal(get(f, ino, EPHEMERAL), "1");
 }
 
-static void bad_values_and_names_are_explained(void **state)
+TEST(bad_values_and_names_are_explained, FUSE_FAKE)
 {
 	static const char *const ttls[] = {"", "0", "-1", "soon", "3651d"};
-	struct fuse_fake *f = *state;
 	const uint64_t ino = fuse_fake_file(f, "a", "1");
 	char digits[100];
 
@@ -101,10 +91,9 @@ static void bad_values_and_names_are_explained(void **state)
 	assert_int_equal(FAKE(f, fs_op_removexattr, ino, FENCE), EPERM);
 }
 
-static void a_stored_attribute_hides_the_computed_one(void **state)
+TEST(a_stored_attribute_hides_the_computed_one, FUSE_FAKE)
 {
 	static const char *const names[] = {REV, TTL, UNKNOWN};
-	struct fuse_fake *f = *state;
 	const uint64_t ino = fuse_fake_file(f, "a", "1");
 
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
@@ -127,9 +116,8 @@ static void a_stored_attribute_hides_the_computed_one(void **state)
 	assert_int_equal(revision_of(f, ino), store_revision(f->fs->store));
 }
 
-static void reading_a_revision_commits_a_deferred_create(void **state)
+TEST(reading_a_revision_commits_a_deferred_create, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY | O_TRUNC};
 	const uint64_t before = store_revision(f->fs->store);
 	uint64_t ino;
@@ -144,9 +132,8 @@ static void reading_a_revision_commits_a_deferred_create(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
-static void only_a_revision_commits_a_deferred_truncation(void **state)
+TEST(only_a_revision_commits_a_deferred_truncation, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_WRONLY | O_TRUNC};
 	const uint64_t ino = fuse_fake_file(f, "a", "1");
 	const uint64_t before = revision_of(f, ino);
@@ -160,31 +147,12 @@ static void only_a_revision_commits_a_deferred_truncation(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
-static void control_files_have_no_revision(void **state)
+TEST(control_files_have_no_revision, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino;
 
 	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, ".status"), 0);
 	ino = f->req.entry.ino;
 	assert_int_equal(FAKE(f, fs_op_getxattr, ino, REV, 0), ENODATA);
 	assert_int_equal(set(f, ino, TTL, "1"), EOPNOTSUPP);
-}
-
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, fuse_fake_set_up,                \
-					fuse_fake_tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(settings_are_read_back_and_not_listed),
-		TEST(bad_values_and_names_are_explained),
-		TEST(a_stored_attribute_hides_the_computed_one),
-		TEST(reading_a_revision_commits_a_deferred_create),
-		TEST(only_a_revision_commits_a_deferred_truncation),
-		TEST(control_files_have_no_revision),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,24 +2,14 @@
  * Tests how deferred creates and truncates appear to the process that made them
  * and to other processes, through the handlers and without a kernel.
  */
-#include <errno.h>
 #include <fcntl.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include "store/base/check.h"
 #include "tests/lib/fakes/fuse_fake.h"
+#include "tests/lib/test.h"
 
 enum {
 	ROOT = STORE_ROOT_INO,
@@ -127,10 +117,9 @@ static void assert_contents(struct fuse_fake *f, struct fuse_file_info *fi,
 }
 
 /* r = open(k, O_RDWR), w = open(k, O_TRUNC): read(r) agrees with fstat(r). */
-static void a_process_reads_what_it_truncated(void **state)
+TEST(a_process_reads_what_it_truncated, FUSE_FAKE)
 {
 	static const int flags[] = {O_RDWR, O_RDONLY};
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "old value");
 	size_t i;
 
@@ -158,9 +147,8 @@ static void a_process_reads_what_it_truncated(void **state)
 }
 
 /* After open(k, O_RDONLY | O_TRUNC) no write can follow. */
-static void a_read_only_truncate_commits_at_once(void **state)
+TEST(a_read_only_truncate_commits_at_once, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "old value");
 	struct fuse_file_info fi = {.flags = O_RDONLY | O_TRUNC};
 
@@ -172,9 +160,8 @@ static void a_read_only_truncate_commits_at_once(void **state)
 }
 
 /* Listing a directory commits the files that were created but not written. */
-static void a_process_lists_its_deferred_creates(void **state)
+TEST(a_process_lists_its_deferred_creates, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info x;
 	struct fuse_file_info y;
 	struct fuse_file_info z;
@@ -199,9 +186,8 @@ static void a_process_lists_its_deferred_creates(void **state)
 }
 
 /* exec 3>x; chmod 600 x; ls */
-static void a_child_finds_its_parents_deferred_create(void **state)
+TEST(a_child_finds_its_parents_deferred_create, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_RDONLY | O_DIRECTORY};
 	struct fuse_file_info x;
 	char names[NAMES_MAX];
@@ -245,9 +231,8 @@ static void backdate(struct fuse_fake *f, const struct fuse_file_info *fi)
 }
 
 /* (exec 3>x 4>y; sleep 9) & chmod 600 x; ls */
-static void other_processes_commit_an_unwritten_file(void **state)
+TEST(other_processes_commit_an_unwritten_file, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_RDONLY | O_DIRECTORY};
 	struct fuse_file_info x;
 	struct fuse_file_info y;
@@ -281,9 +266,8 @@ static void other_processes_commit_an_unwritten_file(void **state)
 }
 
 /* Another caller's stat(2) can replace the size that lseek(2) returns. */
-static void a_write_at_the_old_size_after_lseek_is_refused(void **state)
+TEST(a_write_at_the_old_size_after_lseek_is_refused, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "value");
 	struct fuse_file_info fi = {.flags = O_WRONLY | O_TRUNC};
 	fuse_req_t req;
@@ -303,9 +287,8 @@ static void a_write_at_the_old_size_after_lseek_is_refused(void **state)
 }
 
 /* The kernel may apply the reply to the stat(2) and discard the later one. */
-static void a_later_lseek_does_not_hide_the_old_size(void **state)
+TEST(a_later_lseek_does_not_hide_the_old_size, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "value");
 	struct fuse_file_info fi = {.flags = O_WRONLY | O_TRUNC};
 
@@ -323,9 +306,8 @@ static void a_later_lseek_does_not_hide_the_old_size(void **state)
 	fuse_fake_assert_reads(f, ino, "value");
 }
 
-static void a_process_sees_the_times_that_it_changes(void **state)
+TEST(a_process_sees_the_times_that_it_changes, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t dir = make_dir(f);
 	uint64_t ino = fuse_fake_file(f, "k", "value");
 	struct stat old = {.st_mtim = {.tv_sec = 5}};
@@ -358,9 +340,8 @@ static void a_process_sees_the_times_that_it_changes(void **state)
 }
 
 /* tar(1) sets a directory's times last, and they must not change afterwards. */
-static void directory_setattr_follows_deferred_creates(void **state)
+TEST(directory_setattr_follows_deferred_creates, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t dir = make_dir(f);
 	struct stat st = {
 		.st_mode = 02755, .st_gid = 7, .st_mtim = {.tv_sec = 5}};
@@ -383,9 +364,8 @@ static void directory_setattr_follows_deferred_creates(void **state)
 
 /* ---- Names that another node created first -------------------------- */
 
-static void writing_a_remote_file_needs_permission(void **state)
+TEST(writing_a_remote_file_needs_permission, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = create_as(f, 5, O_WRONLY | O_TRUNC, 0666);
 	uint64_t ino;
 
@@ -396,10 +376,9 @@ static void writing_a_remote_file_needs_permission(void **state)
 	fuse_fake_assert_reads(f, ino, "secret");
 }
 
-static void reading_a_remote_file_needs_permission(void **state)
+TEST(reading_a_remote_file_needs_permission, FUSE_FAKE)
 {
 	static const mode_t modes[] = {0600, 0622};
-	struct fuse_fake *f = *state;
 	size_t i;
 
 	for (i = 0; i < ARRAY_SIZE(modes); i++) {
@@ -422,9 +401,8 @@ static void reading_a_remote_file_needs_permission(void **state)
 }
 
 /* fchmod(2): the kernel believes that the file is the caller's. */
-static void chmod_of_a_remote_file_needs_ownership(void **state)
+TEST(chmod_of_a_remote_file_needs_ownership, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = create_as(f, 5, O_WRONLY, 0600);
 	uint64_t alias = f->req.entry.ino;
 	struct stat st = {.st_mode = 0777, .st_size = 3};
@@ -445,9 +423,8 @@ static void chmod_of_a_remote_file_needs_ownership(void **state)
 }
 
 /* exec 7>x; another node then creates x, and `rm x` removes that file. */
-static void a_removed_remote_name_is_not_recreated(void **state)
+TEST(a_removed_remote_name_is_not_recreated, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = create(f, ROOT, "x");
 	uint64_t ino;
 
@@ -469,9 +446,8 @@ static void a_removed_remote_name_is_not_recreated(void **state)
 }
 
 /* exec 7>>x, which another node creates first; : >/dev/fd/7; echo >>x */
-static void a_truncate_through_an_alias_precedes_appends(void **state)
+TEST(a_truncate_through_an_alias_precedes_appends, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = create(f, ROOT, "x");
 	uint64_t alias = f->req.entry.ino;
 	uint64_t ino = create_remotely(f, 0600);
@@ -499,9 +475,8 @@ static void a_truncate_through_an_alias_precedes_appends(void **state)
 }
 
 /* (umask 222; sleep 1; echo v) >x: the kernel does not know the name yet. */
-static void reopening_a_deferred_create_checks_its_mode(void **state)
+TEST(reopening_a_deferred_create_checks_its_mode, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = create_as(f, 5, O_WRONLY, 0444);
 	struct fuse_file_info other = {.flags = O_CREAT | O_WRONLY};
 	fuse_req_t req = fuse_fake_request(f);
@@ -515,9 +490,8 @@ static void reopening_a_deferred_create_checks_its_mode(void **state)
 }
 
 /* The kernel reports pid 0 for a caller in another pid namespace. */
-static void an_invisible_callers_create_commits_at_once(void **state)
+TEST(an_invisible_callers_create_commits_at_once, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY};
 	fuse_req_t req = fuse_fake_request(f);
 
@@ -527,32 +501,4 @@ static void an_invisible_callers_create_commits_at_once(void **state)
 	fi = f->req.fi;
 	assert_true(is_committed(f, ROOT, "x"));
 	release(f, &fi);
-}
-
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, fuse_fake_set_up,                \
-					fuse_fake_tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_process_reads_what_it_truncated),
-		TEST(a_read_only_truncate_commits_at_once),
-		TEST(a_process_lists_its_deferred_creates),
-		TEST(a_child_finds_its_parents_deferred_create),
-		TEST(other_processes_commit_an_unwritten_file),
-		TEST(a_write_at_the_old_size_after_lseek_is_refused),
-		TEST(a_later_lseek_does_not_hide_the_old_size),
-		TEST(a_process_sees_the_times_that_it_changes),
-		TEST(directory_setattr_follows_deferred_creates),
-		TEST(writing_a_remote_file_needs_permission),
-		TEST(reading_a_remote_file_needs_permission),
-		TEST(chmod_of_a_remote_file_needs_ownership),
-		TEST(a_removed_remote_name_is_not_recreated),
-		TEST(a_truncate_through_an_alias_precedes_appends),
-		TEST(reopening_a_deferred_create_checks_its_mode),
-		TEST(an_invisible_callers_create_commits_at_once),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,24 +2,15 @@
  * Tests the flock(2) and fcntl(2) handlers without a kernel. Each simulated
  * process has its own handle and lock owner ID.
  */
-#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/file.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include "fs/file/deferred.h"
 #include "store/base/check.h"
 #include "store/state/store_i.h"
 #include "tests/lib/fakes/fuse_fake.h"
+#include "tests/lib/test.h"
 
 enum { ROOT = STORE_ROOT_INO, DEADLINE_MS = 60000, PID = 4711 };
 
@@ -183,9 +174,8 @@ static void lose_session(struct fuse_fake *f)
 
 /* ---- Mutual exclusion ----------------------------------------------- */
 
-static void a_conflicting_flock_waits(void **state)
+TEST(a_conflicting_flock_waits, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct open_file a;
 	struct open_file b;
 
@@ -205,9 +195,8 @@ static void a_conflicting_flock_waits(void **state)
 	close_file(f, &a);
 }
 
-static void an_interrupt_cancels_the_wait(void **state)
+TEST(an_interrupt_cancels_the_wait, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct open_file a;
 	struct open_file b;
 
@@ -225,9 +214,8 @@ static void an_interrupt_cancels_the_wait(void **state)
 }
 
 /* The signal may arrive before the request is queued. */
-static void an_early_interrupt_is_not_missed(void **state)
+TEST(an_early_interrupt_is_not_missed, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct open_file a;
 	struct open_file b;
 	int i;
@@ -246,9 +234,8 @@ static void an_early_interrupt_is_not_missed(void **state)
 }
 
 /* When a signal races with the grant, the reply matches the lock's state. */
-static void an_interrupt_may_race_with_the_grant(void **state)
+TEST(an_interrupt_may_race_with_the_grant, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct open_file a;
 	struct open_file b;
 	int error;
@@ -276,9 +263,8 @@ static void an_interrupt_may_race_with_the_grant(void **state)
 
 /* ---- fcntl ---------------------------------------------------------- */
 
-static void a_process_loses_its_ranges_when_it_closes(void **state)
+TEST(a_process_loses_its_ranges_when_it_closes, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct flock lock = range(F_WRLCK, 5, 1);
 	struct open_file a;
 	struct open_file a2;
@@ -315,9 +301,8 @@ static void a_process_loses_its_ranges_when_it_closes(void **state)
 }
 
 /* An open file description lock has a different owner from the FLUSH. */
-static void release_unlocks_open_file_description_locks(void **state)
+TEST(release_unlocks_open_file_description_locks, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct open_file a;
 	struct open_file b;
 
@@ -333,9 +318,8 @@ static void release_unlocks_open_file_description_locks(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, b.ino, &b.fi), 0);
 }
 
-static void unlocking_without_a_lock_proposes_nothing(void **state)
+TEST(unlocking_without_a_lock_proposes_nothing, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 	struct open_file a;
 	uint64_t before;
@@ -352,9 +336,8 @@ static void unlocking_without_a_lock_proposes_nothing(void **state)
 }
 
 /* The kernel reuses the ID of a lock owner that no longer exists. */
-static void a_late_release_spares_a_reused_owner_id(void **state)
+TEST(a_late_release_spares_a_reused_owner_id, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct open_file a;
 	struct open_file b;
 	struct open_file c;
@@ -374,9 +357,8 @@ static void a_late_release_spares_a_reused_owner_id(void **state)
 
 /* ---- Files ---------------------------------------------------------- */
 
-static void locking_commits_a_deferred_create(void **state)
+TEST(locking_commits_a_deferred_create, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct open_file a = {.fi = {.flags = O_CREAT | O_WRONLY}};
 	struct open_file b;
 
@@ -393,9 +375,8 @@ static void locking_commits_a_deferred_create(void **state)
 }
 
 /* A granted lock discards the read view that the handle was reading from. */
-static void reads_under_a_lock_see_earlier_writes(void **state)
+TEST(reads_under_a_lock_see_earlier_writes, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct open_file a;
 	struct open_file b;
 
@@ -415,9 +396,8 @@ static void reads_under_a_lock_see_earlier_writes(void **state)
 	close_file(f, &b);
 }
 
-static void control_files_cannot_be_locked(void **state)
+TEST(control_files_cannot_be_locked, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct open_file a = open_as(f, ".status", 1, O_RDONLY);
 
 	assert_int_equal(do_flock(f, &a, LOCK_SH), EOPNOTSUPP);
@@ -431,9 +411,8 @@ static void control_files_cannot_be_locked(void **state)
  * exec 9>k; flock 9: the shell defers a truncate, and flock(1) takes the lock.
  * Losing that lock must not affect other writers.
  */
-static void a_lost_lock_does_not_affect_other_writers(void **state)
+TEST(a_lost_lock_does_not_affect_other_writers, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "old");
 	struct open_file a = {.ino = ino, .fi = {.flags = O_WRONLY | O_TRUNC}};
 	struct open_file b;
@@ -456,9 +435,8 @@ static void a_lost_lock_does_not_affect_other_writers(void **state)
 }
 
 /* I/O through the descriptor fails until the lost lock is unlocked. */
-static void a_lost_lock_fails_io_with_estale(void **state)
+TEST(a_lost_lock_fails_io_with_estale, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "kept");
 	struct stat attr = {.st_size = 0};
 	struct open_file a;
@@ -499,9 +477,8 @@ static void a_lost_lock_fails_io_with_estale(void **state)
 }
 
 /* exec 9>k; flock 9: the truncate is still deferred when the lock is lost. */
-static void a_deferred_truncate_is_lost_with_the_lock(void **state)
+TEST(a_deferred_truncate_is_lost_with_the_lock, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "kept");
 	struct open_file a;
 	fuse_req_t req;
@@ -522,9 +499,8 @@ static void a_deferred_truncate_is_lost_with_the_lock(void **state)
 }
 
 /* The fence covers all descriptors of the process, not only the locking one. */
-static void a_process_with_ranges_is_fenced_as_a_whole(void **state)
+TEST(a_process_with_ranges_is_fenced_as_a_whole, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "kept");
 	struct open_file a = open_as(f, "k", 1, O_RDWR);
 	struct open_file a2 = open_as(f, "k", 1, O_RDWR);
@@ -552,9 +528,8 @@ static void a_process_with_ranges_is_fenced_as_a_whole(void **state)
  * msync(2) after fcntl(2): the kernel writes a page through any descriptor of
  * the file, and names no lock owner.
  */
-static void pages_are_fenced_by_all_locks_of_the_file(void **state)
+TEST(pages_are_fenced_by_all_locks_of_the_file, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "kept");
 	struct open_file a = open_as(f, "k", 2, O_RDWR);
 	struct open_file b = open_as(f, "k", 3, O_RDWR);
@@ -575,9 +550,8 @@ static void pages_are_fenced_by_all_locks_of_the_file(void **state)
 	fuse_fake_assert_reads(f, ino, "kept");
 }
 
-static void session_expiry_fails_a_waiter_with_estale(void **state)
+TEST(session_expiry_fails_a_waiter_with_estale, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct open_file a;
 	struct open_file b;
 
@@ -594,9 +568,8 @@ static void session_expiry_fails_a_waiter_with_estale(void **state)
 }
 
 /* Simulates a grant that arrives in a snapshot instead of in a log entry. */
-static void a_grant_inside_a_snapshot_is_found(void **state)
+TEST(a_grant_inside_a_snapshot_is_found, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct open_file a;
 	struct open_file b;
 
@@ -619,9 +592,8 @@ static void a_grant_inside_a_snapshot_is_found(void **state)
 	close_file(f, &b);
 }
 
-static void shutdown_ends_all_waits(void **state)
+TEST(shutdown_ends_all_waits, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct open_file a;
 	struct open_file b;
 
@@ -639,9 +611,8 @@ static void shutdown_ends_all_waits(void **state)
 }
 
 /* Otherwise other nodes would wait for the lock until the session expires. */
-static void a_lock_granted_during_shutdown_is_released(void **state)
+TEST(a_lock_granted_during_shutdown_is_released, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct open_file a;
 	struct open_file b;
 
@@ -660,9 +631,8 @@ static void a_lock_granted_during_shutdown_is_released(void **state)
 }
 
 /* The kernel also forgets single lookups of an inode that it keeps. */
-static void a_wal_index_is_known_until_it_is_forgotten(void **state)
+TEST(a_wal_index_is_known_until_it_is_forgotten, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	const struct store_lock lock = {
 		.start = 128, .end = 128, .kind = LOCK_KIND_POSIX};
 	uint64_t other = fuse_fake_file(f, "db-shm.old", "");
@@ -678,9 +648,9 @@ static void a_wal_index_is_known_until_it_is_forgotten(void **state)
 	assert_false(sqlite_wal_is_user_lock(&f->fs->wal, ino, &lock));
 }
 
-static void too_many_wal_indexes_make_every_file_one(void **state)
+TEST(too_many_wal_indexes_make_every_file_one, FUSE_FAKE)
 {
-	struct sqlite_wal *wal = &((struct fuse_fake *)*state)->fs->wal;
+	struct sqlite_wal *wal = &f->fs->wal;
 	struct store_lock lock = {
 		.start = 128, .end = 128, .kind = LOCK_KIND_POSIX};
 	uint64_t ino = 100;
@@ -694,38 +664,4 @@ static void too_many_wal_indexes_make_every_file_one(void **state)
 	assert_true(sqlite_wal_is_user_lock(wal, ino + 1, &lock));
 	lock.end = 129;
 	assert_false(sqlite_wal_is_user_lock(wal, ino, &lock));
-}
-
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, fuse_fake_set_up,                \
-					fuse_fake_tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_conflicting_flock_waits),
-		TEST(an_interrupt_cancels_the_wait),
-		TEST(an_early_interrupt_is_not_missed),
-		TEST(an_interrupt_may_race_with_the_grant),
-		TEST(a_process_loses_its_ranges_when_it_closes),
-		TEST(release_unlocks_open_file_description_locks),
-		TEST(unlocking_without_a_lock_proposes_nothing),
-		TEST(a_late_release_spares_a_reused_owner_id),
-		TEST(locking_commits_a_deferred_create),
-		TEST(reads_under_a_lock_see_earlier_writes),
-		TEST(control_files_cannot_be_locked),
-		TEST(a_lost_lock_does_not_affect_other_writers),
-		TEST(a_lost_lock_fails_io_with_estale),
-		TEST(a_deferred_truncate_is_lost_with_the_lock),
-		TEST(a_process_with_ranges_is_fenced_as_a_whole),
-		TEST(pages_are_fenced_by_all_locks_of_the_file),
-		TEST(session_expiry_fails_a_waiter_with_estale),
-		TEST(a_grant_inside_a_snapshot_is_found),
-		TEST(shutdown_ends_all_waits),
-		TEST(a_lock_granted_during_shutdown_is_released),
-		TEST(a_wal_index_is_known_until_it_is_forgotten),
-		TEST(too_many_wal_indexes_make_every_file_one),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,22 +1,12 @@
 /*
  * Tests membership changes and leadership transfer through the control files.
  */
-#include <errno.h>
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include "store/base/check.h"
 #include "tests/lib/fakes/fuse_fake.h"
 #include "tests/lib/fixtures/loopback.h"
+#include "tests/lib/test.h"
 
 enum { ROOT = STORE_ROOT_INO };
 
@@ -26,9 +16,8 @@ static uint64_t lookup_join(struct fuse_fake *f)
 	return f->req.entry.ino;
 }
 
-static void invalid_membership_changes_fail(void **state)
+TEST(invalid_membership_changes_fail, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t join = lookup_join(f);
 	char dead_address[LOOPBACK_MAX];
 	int fd = loopback_hold(dead_address); /* Reserved, but not listening. */
@@ -58,9 +47,8 @@ static void assert_error_names(struct fuse_fake *f, const char *member)
 	free(text);
 }
 
-static void a_single_node_transfers_only_to_itself(void **state)
+TEST(a_single_node_transfers_only_to_itself, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_WRONLY | O_TRUNC};
 	struct stat st = {.st_size = 0};
 	uint64_t ino;
@@ -80,28 +68,12 @@ static void a_single_node_transfers_only_to_itself(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
-static void the_join_directory_rejects_other_changes(void **state)
+TEST(the_join_directory_rejects_other_changes, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t join = lookup_join(f);
 
 	assert_int_equal(FAKE(f, fs_op_mknod, join, "f", S_IFREG | 0644, 0),
 			 EPERM);
 	assert_int_equal(FAKE(f, fs_op_unlink, join, "127.0.0.1:8740"), EPERM);
 	assert_int_equal(FAKE(f, fs_op_lookup, join, "127.0.0.1:1"), ENOENT);
-}
-
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, fuse_fake_set_up,                \
-					fuse_fake_tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(invalid_membership_changes_fail),
-		TEST(a_single_node_transfers_only_to_itself),
-		TEST(the_join_directory_rejects_other_changes),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

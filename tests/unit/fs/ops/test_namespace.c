@@ -1,27 +1,16 @@
 /*
  * Tests the handlers that change names and attributes, without a kernel.
  */
-#include <errno.h>
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include "store/base/check.h"
 #include "tests/lib/fakes/fuse_fake.h"
+#include "tests/lib/test.h"
 
 enum { ROOT = STORE_ROOT_INO };
 
-static void directories_are_created_and_removed(void **state)
+TEST(directories_are_created_and_removed, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t dir;
 
 	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, "d", 0750), 0);
@@ -36,9 +25,8 @@ static void directories_are_created_and_removed(void **state)
 	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "d"), ENOENT);
 }
 
-static void rename_honours_its_flags(void **state)
+TEST(rename_honours_its_flags, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t a = fuse_fake_file(f, "a", "1");
 	uint64_t b = fuse_fake_file(f, "b", "2");
 
@@ -84,9 +72,8 @@ static uint64_t generation(struct fuse_fake *f, const char *name, uint64_t ino)
 	return f->req.entry.generation;
 }
 
-static void a_raced_rmdir_bumps_the_generation(void **state)
+TEST(a_raced_rmdir_bumps_the_generation, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t dir = move_away(f);
 	uint64_t first;
 
@@ -102,9 +89,8 @@ static void a_raced_rmdir_bumps_the_generation(void **state)
 			 GENERATION_FIRST);
 }
 
-static void a_raced_rename_bumps_the_generation(void **state)
+TEST(a_raced_rename_bumps_the_generation, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t dir = move_away(f);
 
 	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, "s", 0755), 0);
@@ -112,9 +98,8 @@ static void a_raced_rename_bumps_the_generation(void **state)
 	assert_true(generation(f, "e", dir) != GENERATION_FIRST);
 }
 
-static void the_generation_is_unchanged_without_a_race(void **state)
+TEST(the_generation_is_unchanged_without_a_race, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t dir = move_away(f);
 	uint64_t other;
 
@@ -142,9 +127,8 @@ static void the_generation_is_unchanged_without_a_race(void **state)
 }
 
 /* Another thread has looked the name up since, and the kernel cached that. */
-static void a_cached_name_overrides_the_last_lookup(void **state)
+TEST(a_cached_name_overrides_the_last_lookup, FUSE_FAKE_CACHING)
 {
-	struct fuse_fake *f = *state;
 	uint64_t dir = move_away(f);
 
 	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "d"), 0);
@@ -154,10 +138,8 @@ static void a_cached_name_overrides_the_last_lookup(void **state)
 	assert_int_equal(generation(f, "e", dir), GENERATION_FIRST);
 }
 
-static void reserved_names_are_refused(void **state)
+TEST(reserved_names_are_refused, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
-
 	(void)fuse_fake_file(f, "a", "1");
 	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, ".locks", 0755), EPERM);
 	assert_int_equal(FAKE(f, fs_op_unlink, ROOT, ".status"), EPERM);
@@ -165,9 +147,8 @@ static void reserved_names_are_refused(void **state)
 			 EPERM);
 }
 
-static void attributes_are_set(void **state)
+TEST(attributes_are_set, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "a", "12345");
 	struct stat st = {.st_mode = 0600, .st_size = 2, .st_uid = 7};
 
@@ -185,9 +166,8 @@ static void attributes_are_set(void **state)
 		EFBIG);
 }
 
-static void out_of_range_times_are_clamped(void **state)
+TEST(out_of_range_times_are_clamped, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "a", "1");
 	struct stat st = {
 		.st_atim = {.tv_sec = INT64_MAX, .tv_nsec = 999999999},
@@ -210,9 +190,8 @@ static void out_of_range_times_are_clamped(void **state)
 	assert_int_equal(f->req.attr.st_mtim.tv_nsec, 7);
 }
 
-static void symlinks_are_created_and_read(void **state)
+TEST(symlinks_are_created_and_read, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	char target[COMMAND_TARGET_MAX + 2];
 	uint64_t ino;
 
@@ -238,9 +217,8 @@ static void symlinks_are_created_and_read(void **state)
 	assert_int_equal(f->req.len, COMMAND_TARGET_MAX);
 }
 
-static void hard_links_share_an_inode(void **state)
+TEST(hard_links_share_an_inode, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "a", "1");
 
 	assert_int_equal(FAKE(f, fs_op_link, ino, ROOT, "b"), 0);
@@ -258,9 +236,8 @@ static void hard_links_share_an_inode(void **state)
 }
 
 /* The kernel got the inode number from a name that may have been reused. */
-static void a_deleted_inode_returns_estale(void **state)
+TEST(a_deleted_inode_returns_estale, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct handle *handle = handle_open(&f->fs->files, 99, getpid());
 	struct fuse_file_info fi = {.fh = (uintptr_t)handle};
 	struct stat st = {.st_size = 2};
@@ -275,9 +252,8 @@ static void a_deleted_inode_returns_estale(void **state)
 	release_handle(f->fs, handle);
 }
 
-static void a_removed_parent_returns_estale(void **state)
+TEST(a_removed_parent_returns_estale, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY};
 	uint64_t ino = fuse_fake_file(f, "a", "1");
 	uint64_t dir;
@@ -302,9 +278,8 @@ static void a_removed_parent_returns_estale(void **state)
 }
 
 /* Other nodes do not know the inode until its create is committed. */
-static void link_commits_a_deferred_create(void **state)
+TEST(link_commits_a_deferred_create, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY | O_TRUNC};
 	uint64_t ino;
 
@@ -327,10 +302,9 @@ static void link_commits_a_deferred_create(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, f->req.entry.ino, &fi), 0);
 }
 
-static void mknod_creates_files_fifos_and_sockets(void **state)
+TEST(mknod_creates_files_fifos_and_sockets, FUSE_FAKE)
 {
 	static const mode_t types[] = {S_IFREG, S_IFIFO, S_IFSOCK};
-	struct fuse_fake *f = *state;
 	size_t i;
 
 	for (i = 0; i < ARRAY_SIZE(types); i++) {
@@ -349,9 +323,8 @@ static void mknod_creates_files_fifos_and_sockets(void **state)
 }
 
 /* ESTALE makes the kernel look the name up again and find the symlink. */
-static void create_over_a_new_symlink_returns_estale(void **state)
+TEST(create_over_a_new_symlink_returns_estale, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_CREAT | O_RDONLY};
 
 	assert_int_equal(FAKE(f, fs_op_symlink, "k", ROOT, "s"), 0);
@@ -365,34 +338,4 @@ static void create_over_a_new_symlink_returns_estale(void **state)
 	assert_int_equal(FAKE(f, fs_op_write, f->req.entry.ino, "x", 1, 0, &fi),
 			 EEXIST);
 	assert_int_equal(FAKE(f, fs_op_release, f->req.entry.ino, &fi), 0);
-}
-
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, fuse_fake_set_up,                \
-					fuse_fake_tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(directories_are_created_and_removed),
-		TEST(rename_honours_its_flags),
-		TEST(a_raced_rmdir_bumps_the_generation),
-		TEST(a_raced_rename_bumps_the_generation),
-		TEST(the_generation_is_unchanged_without_a_race),
-		cmocka_unit_test_setup_teardown(
-			a_cached_name_overrides_the_last_lookup,
-			fuse_fake_set_up_caching, fuse_fake_tear_down),
-		TEST(reserved_names_are_refused),
-		TEST(attributes_are_set),
-		TEST(out_of_range_times_are_clamped),
-		TEST(symlinks_are_created_and_read),
-		TEST(hard_links_share_an_inode),
-		TEST(a_deleted_inode_returns_estale),
-		TEST(a_removed_parent_returns_estale),
-		TEST(link_commits_a_deferred_create),
-		TEST(mknod_creates_files_fifos_and_sockets),
-		TEST(create_over_a_new_symlink_returns_estale),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

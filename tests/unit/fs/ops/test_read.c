@@ -1,24 +1,18 @@
 /*
  * Tests LOOKUP, GETATTR, OPEN, READ and STATFS without a kernel.
  */
-#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdatomic.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/syscall.h>
-
-#include <cmocka.h>
 
 #include "fs/proc/caller.h"
 #include "store/base/check.h"
 #include "tests/lib/fakes/fuse_fake.h"
+#include "tests/lib/test.h"
+
+#define FIXTURE                                                                \
+	struct fuse_fake *f, fuse_fake_set_up_with_quota, fuse_fake_tear_down
 
 enum { ROOT = STORE_ROOT_INO, DEADLINE_MS = 60000 };
 
@@ -57,9 +51,8 @@ bool __wrap_caller_get_syscall(pid_t tid, struct caller_syscall *out)
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-static void a_value_is_found_and_read(void **state)
+TEST(a_value_is_found_and_read, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "value");
 	struct fuse_file_info fi = {.flags = O_RDONLY};
 
@@ -88,9 +81,8 @@ static bool uses_barrier(struct fuse_fake *f, uint64_t ino, int flags)
 }
 
 /* The preceding LOOKUP has already passed the read barrier. */
-static void open_needs_no_read_barrier(void **state)
+TEST(open_needs_no_read_barrier, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "value");
 
 	assert_false(uses_barrier(f, ino, O_RDONLY));
@@ -98,9 +90,8 @@ static void open_needs_no_read_barrier(void **state)
 	assert_false(uses_barrier(f, ino, O_WRONLY | O_TRUNC));
 }
 
-static void open_needs_a_read_barrier_with_caching(void **state)
+TEST(open_needs_a_read_barrier_with_caching, FUSE_FAKE_CACHING)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "value");
 
 	assert_true(uses_barrier(f, ino, O_RDONLY));
@@ -121,21 +112,20 @@ static unsigned count_open_barriers(struct fuse_fake *f)
 	return atomic_load(&barriers_n) - before;
 }
 
-static void a_system_call_needs_one_read_barrier(void **state)
+TEST(a_system_call_needs_one_read_barrier, FUSE_FAKE)
 {
-	assert_int_equal(count_open_barriers(*state), 2);
+	assert_int_equal(count_open_barriers(f), 2);
 }
 
 /* With a cache, the kernel omits some of a system call's requests. */
-static void barriers_are_not_reused_with_caching(void **state)
+TEST(barriers_are_not_reused_with_caching, FUSE_FAKE_CACHING)
 {
-	assert_int_equal(count_open_barriers(*state), 4);
+	assert_int_equal(count_open_barriers(f), 4);
 }
 
 /* A page read returns the newest value, whatever the handle's read view is. */
-static void page_reads_return_the_newest_value(void **state)
+TEST(page_reads_return_the_newest_value, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "value");
 	struct fuse_file_info fi = {.flags = O_RDONLY};
 	struct fuse_file_info page;
@@ -157,9 +147,8 @@ static void page_reads_return_the_newest_value(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
-static void missing_names_and_inodes_fail(void **state)
+TEST(missing_names_and_inodes_fail, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_RDONLY};
 	char name[300];
 
@@ -171,9 +160,8 @@ static void missing_names_and_inodes_fail(void **state)
 	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, name), ENAMETOOLONG);
 }
 
-static void getattr_returns_the_stored_attributes(void **state)
+TEST(getattr_returns_the_stored_attributes, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "value");
 
 	assert_int_equal(FAKE(f, fs_op_getattr, ino, NULL), 0);
@@ -184,9 +172,8 @@ static void getattr_returns_the_stored_attributes(void **state)
 	assert_true(S_ISDIR(f->req.attr.st_mode));
 }
 
-static void control_files_are_read_from_the_handle(void **state)
+TEST(control_files_are_read_from_the_handle, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_WRONLY};
 	uint64_t ino;
 
@@ -203,9 +190,8 @@ static void control_files_are_read_from_the_handle(void **state)
 	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, ".rev"), ENOENT);
 }
 
-static void statfs_counts_inodes(void **state)
+TEST(statfs_counts_inodes, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	fsfilcnt_t before;
 
 	assert_int_equal(FAKE(f, fs_op_statfs, ROOT), 0);
@@ -217,14 +203,13 @@ static void statfs_counts_inodes(void **state)
 }
 
 /* df(1) shows the quota and its unused part. */
-static void statfs_shows_the_limits(void **state)
+TEST(statfs_shows_the_limits, FIXTURE)
 {
 	enum {
 		QUOTA = FAKE_QUOTA_BYTES,
 		INODES = FAKE_INODES_MAX,
 		BLOCK = 4096
 	};
-	struct fuse_fake *f = *state;
 	const struct statvfs *st = &f->req.statvfs;
 
 	(void)fuse_fake_file(f, "k", "value");
@@ -272,18 +257,16 @@ static void wait_contact(struct fuse_fake *f)
 	}
 }
 
-static void nothing_is_cached_by_default(void **state)
+TEST(nothing_is_cached_by_default, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "value");
 
 	assert_true(cached_name(f, ROOT, "k") <= 0);
 	assert_true(cached_attributes(f, ino) <= 0);
 }
 
-static void stored_names_and_attributes_are_cached(void **state)
+TEST(stored_names_and_attributes_are_cached, FUSE_FAKE_CACHING)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "value");
 
 	wait_contact(f);
@@ -306,9 +289,8 @@ static bool is_deferred(struct fuse_fake *f, const struct fuse_file_info *fi)
 	return deferred;
 }
 
-static void deferred_changes_are_not_cached(void **state)
+TEST(deferred_changes_are_not_cached, FUSE_FAKE_CACHING)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "value");
 	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY};
 	uint64_t new_ino;
@@ -366,9 +348,8 @@ static void move_and_remove(struct fuse_fake *f)
 	(void)fuse_fake_file(f, "k", "value");
 }
 
-static void changes_invalidate_the_cache(void **state)
+TEST(changes_invalidate_the_cache, FUSE_FAKE_CACHING)
 {
-	struct fuse_fake *f = *state;
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 	uint64_t ino = fuse_fake_file(f, "k", "value");
 	unsigned before;
@@ -428,9 +409,8 @@ static void assert_not_invalidated(unsigned before)
 }
 
 /* Otherwise a killed daemon could wait for its own reply for ever. */
-static void invalidation_waits_for_page_reads_and_writers(void **state)
+TEST(invalidation_waits_for_page_reads_and_writers, FUSE_FAKE_CACHING)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "v1");
 	const struct command append = {.type = COMMAND_WRITE,
 				       .ino = ino,
@@ -465,37 +445,4 @@ static void invalidation_waits_for_page_reads_and_writers(void **state)
 	page_cache_stop(&f->fs->page_cache);
 	assert_int_equal(atomic_load(&stored_size), 4);
 	assert_int_equal(FAKE(f, fs_op_release, ino, &reader), 0);
-}
-
-#define CACHING(name)                                                          \
-	cmocka_unit_test_setup_teardown(name, fuse_fake_set_up_caching,        \
-					fuse_fake_tear_down)
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, fuse_fake_set_up,                \
-					fuse_fake_tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_value_is_found_and_read),
-		TEST(open_needs_no_read_barrier),
-		CACHING(open_needs_a_read_barrier_with_caching),
-		TEST(a_system_call_needs_one_read_barrier),
-		CACHING(barriers_are_not_reused_with_caching),
-		TEST(page_reads_return_the_newest_value),
-		TEST(missing_names_and_inodes_fail),
-		TEST(getattr_returns_the_stored_attributes),
-		TEST(control_files_are_read_from_the_handle),
-		TEST(statfs_counts_inodes),
-		cmocka_unit_test_setup_teardown(statfs_shows_the_limits,
-						fuse_fake_set_up_with_quota,
-						fuse_fake_tear_down),
-		TEST(nothing_is_cached_by_default),
-		CACHING(stored_names_and_attributes_are_cached),
-		CACHING(deferred_changes_are_not_cached),
-		CACHING(changes_invalidate_the_cache),
-		CACHING(invalidation_waits_for_page_reads_and_writers),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,24 +1,14 @@
 /*
  * Tests the directory handlers without a kernel.
  */
-#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <pthread.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdatomic.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include "store/base/check.h"
 #include "tests/lib/fakes/fuse_fake.h"
+#include "tests/lib/test.h"
 
 enum {
 	ROOT = STORE_ROOT_INO,
@@ -59,9 +49,8 @@ static struct fuse_file_info open_dir(struct fuse_fake *f, uint64_t ino)
 	return f->req.fi;
 }
 
-static void each_name_is_listed_once(void **state)
+TEST(each_name_is_listed_once, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi;
 	char names[NAMES_MAX] = "";
 	off_t next = 0;
@@ -79,9 +68,8 @@ static void each_name_is_listed_once(void **state)
 	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
 }
 
-static void a_listing_reads_one_view(void **state)
+TEST(a_listing_reads_one_view, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi;
 	char names[NAMES_MAX] = "";
 	off_t next = 0;
@@ -106,9 +94,8 @@ static void a_listing_reads_one_view(void **state)
 }
 
 /* The directory may have been opened long before it is read. */
-static void the_first_readdir_pins_the_view(void **state)
+TEST(the_first_readdir_pins_the_view, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi;
 	char names[NAMES_MAX] = "";
 	off_t next = 0;
@@ -121,9 +108,8 @@ static void the_first_readdir_pins_the_view(void **state)
 	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
 }
 
-static void an_open_removed_directory_has_attributes(void **state)
+TEST(an_open_removed_directory_has_attributes, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct stat st = {.st_mode = 0700};
 	struct fuse_file_info fi;
 	uint64_t dir;
@@ -151,9 +137,8 @@ static void an_open_removed_directory_has_attributes(void **state)
 }
 
 /* The name may have been reused. ESTALE makes the kernel look it up again. */
-static void opening_a_removed_directory_returns_estale(void **state)
+TEST(opening_a_removed_directory_returns_estale, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi;
 	uint64_t dir;
 
@@ -170,9 +155,8 @@ static void opening_a_removed_directory_returns_estale(void **state)
 }
 
 /* telldir(3) and seekdir(3) stay exact while the directory changes. */
-static void offsets_are_exact_in_a_pinned_view(void **state)
+TEST(offsets_are_exact_in_a_pinned_view, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi;
 	char names[NAMES_MAX] = "";
 	off_t after_b;
@@ -205,9 +189,8 @@ static void offsets_are_exact_in_a_pinned_view(void **state)
 }
 
 /* A name that existed throughout is returned exactly once. */
-static void an_idle_listing_resumes_after_the_last_name(void **state)
+TEST(an_idle_listing_resumes_after_the_last_name, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi;
 	char names[NAMES_MAX] = "";
 	off_t next = 0;
@@ -250,10 +233,9 @@ static void an_idle_listing_resumes_after_the_last_name(void **state)
 	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
 }
 
-static void a_listing_that_is_being_read_releases_an_old_view(void **state)
+TEST(a_listing_that_is_being_read_releases_an_old_view, FUSE_FAKE)
 {
 	const uint64_t deadline_ms = clock_ms() + UINT64_C(1000) * DEADLINE_S;
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = open_dir(f, ROOT);
 	char names[NAMES_MAX] = "";
 	off_t next = 0;
@@ -272,10 +254,9 @@ static void a_listing_that_is_being_read_releases_an_old_view(void **state)
 /*
  * seekdir(3) to offsets of a released view, while names are added and removed.
  */
-static void an_idle_listing_seeks_to_earlier_offsets(void **state)
+TEST(an_idle_listing_seeks_to_earlier_offsets, FUSE_FAKE)
 {
 	static const char *const letters[] = {"b", "d", "f", "h"};
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi;
 	char names[NAMES_MAX] = "";
 	off_t after[ARRAY_SIZE(letters)];
@@ -332,9 +313,8 @@ static void an_idle_listing_seeks_to_earlier_offsets(void **state)
  * After so many seeks that cookies are dropped, names may repeat, but none is
  * skipped.
  */
-static void dropped_cookies_skip_no_name(void **state)
+TEST(dropped_cookies_skip_no_name, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi;
 	char names[NAMES_MAX];
 	char name[COMMAND_NAME_MAX + 1];
@@ -391,10 +371,9 @@ static long take_first(struct fuse_fake *f, struct fuse_file_info *fi,
 	return strtol((const char *)f->req.bytes + 24, NULL, 10);
 }
 
-static void seeks_in_a_large_directory_are_exact(void **state)
+TEST(seeks_in_a_large_directory_are_exact, FUSE_FAKE)
 {
 	static const off_t positions[] = {LARGE_NAMES - 1, 1, 515, 514, 0};
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = open_large_dir(f);
 	off_t next;
 
@@ -453,9 +432,8 @@ static void *reader_main(void *arg)
 }
 
 /* Otherwise the tick would wait for the reader, and OPENDIR for the tick. */
-static void unpinning_skips_a_listing_that_is_being_read(void **state)
+TEST(unpinning_skips_a_listing_that_is_being_read, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct reader reader = {.f = f, .fi = {.flags = O_RDONLY}};
 	pthread_t thread;
 
@@ -476,9 +454,8 @@ static void unpinning_skips_a_listing_that_is_being_read(void **state)
 	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &reader.fi), 0);
 }
 
-static void control_directories_are_listed(void **state)
+TEST(control_directories_are_listed, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi;
 	char names[NAMES_MAX] = "";
 	off_t next = 0;
@@ -491,29 +468,4 @@ static void control_directories_are_listed(void **state)
 	list(f, &fi, join, 4096, &next, names);
 	assert_string_equal(names, ".\n..\n127.0.0.1:8740\n");
 	assert_int_equal(FAKE(f, fs_op_releasedir, join, &fi), 0);
-}
-
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, fuse_fake_set_up,                \
-					fuse_fake_tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(each_name_is_listed_once),
-		TEST(a_listing_reads_one_view),
-		TEST(the_first_readdir_pins_the_view),
-		TEST(an_open_removed_directory_has_attributes),
-		TEST(opening_a_removed_directory_returns_estale),
-		TEST(offsets_are_exact_in_a_pinned_view),
-		TEST(an_idle_listing_resumes_after_the_last_name),
-		TEST(an_idle_listing_seeks_to_earlier_offsets),
-		TEST(dropped_cookies_skip_no_name),
-		TEST(seeks_in_a_large_directory_are_exact),
-		TEST(a_listing_that_is_being_read_releases_an_old_view),
-		TEST(unpinning_skips_a_listing_that_is_being_read),
-		TEST(control_directories_are_listed),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

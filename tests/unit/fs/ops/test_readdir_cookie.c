@@ -1,17 +1,9 @@
 /*
  * Tests the map from readdir cookies to names, and its memory bound.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-
-#include <cmocka.h>
-
 #include "fs/ops/readdir_cookie.h"
 #include "store/format/command.h"
+#include "tests/lib/test.h"
 
 enum { MANY = 200000 };
 
@@ -42,11 +34,10 @@ static unsigned long long find(const struct readdir_cookies *cookies,
 	return strtoull(name, NULL, 10);
 }
 
-static void a_small_directory_keeps_every_name(void **state)
+TEST(a_small_directory_keeps_every_name)
 {
 	struct readdir_cookies cookies = {0};
 
-	(void)state;
 	assert_int_equal(find(&cookies, 1), 0);
 	for (uint64_t i = 1; i <= 100; i++) {
 		add(&cookies, i, i, false);
@@ -59,11 +50,10 @@ static void a_small_directory_keeps_every_name(void **state)
 }
 
 /* The name found is never a later one, so resuming after it skips nothing. */
-static void a_large_directory_finds_an_earlier_name(void **state)
+TEST(a_large_directory_finds_an_earlier_name)
 {
 	struct readdir_cookies cookies = {0};
 
-	(void)state;
 	for (uint64_t i = 1; i <= MANY; i++) {
 		add(&cookies, i, i, false);
 		assert_true(cookies.capacity <= READDIR_COOKIE_BYTES_MAX);
@@ -77,11 +67,10 @@ static void a_large_directory_finds_an_earlier_name(void **state)
 }
 
 /* The names restart from the first one at every tenth cookie. */
-static void a_search_never_falls_back_past_a_restart(void **state)
+TEST(a_search_never_falls_back_past_a_restart)
 {
 	struct readdir_cookies cookies = {0};
 
-	(void)state;
 	for (uint64_t i = 1; i <= MANY; i++) {
 		add(&cookies, i, i % 10 + 1, i % 10 == 0);
 	}
@@ -92,13 +81,12 @@ static void a_search_never_falls_back_past_a_restart(void **state)
 	readdir_cookie_clear(&cookies);
 }
 
-static void a_user_without_a_share_left_keeps_fewer_names(void **state)
+TEST(a_user_without_a_share_left_keeps_fewer_names)
 {
 	struct readdir_cookies cookies = {0};
 	struct shares shares;
 	struct charge rest;
 
-	(void)state;
 	shares_init(&shares);
 	rest = charge_new(&shares, 1, SHARE_COOKIES);
 	cookies.charge = rest;
@@ -115,16 +103,4 @@ static void a_user_without_a_share_left_keeps_fewer_names(void **state)
 	readdir_cookie_clear(&cookies);
 	charge_clear(&rest);
 	shares_fini(&shares);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_small_directory_keeps_every_name),
-		cmocka_unit_test(a_large_directory_finds_an_earlier_name),
-		cmocka_unit_test(a_search_never_falls_back_past_a_restart),
-		cmocka_unit_test(a_user_without_a_share_left_keeps_fewer_names),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,18 +2,10 @@
  * Tests that the handlers refuse a user whose share is used, and only that
  * user, and that they return what they have charged.
  */
-#include <errno.h>
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
 
 #include "tests/lib/fakes/fuse_fake.h"
+#include "tests/lib/test.h"
 
 enum { ROOT = STORE_ROOT_INO, USER = 100000, OTHER = 100001, GIB = 1 << 30 };
 
@@ -76,9 +68,8 @@ static void assert_reason(struct fuse_fake *f, const char *text)
 	release(f, ino, &fi);
 }
 
-static void open_files_and_directories_are_limited(void **state)
+TEST(open_files_and_directories_are_limited, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	const uint64_t ino = fuse_fake_file(f, "k", "old");
 	struct charge used = use_share(f, SHARE_HANDLES, 2);
 	struct fuse_file_info fi = {.flags = O_WRONLY | O_TRUNC};
@@ -106,11 +97,10 @@ static void open_files_and_directories_are_limited(void **state)
 	charge_clear(&used);
 }
 
-static void open_control_files_are_limited(void **state)
+TEST(open_control_files_are_limited, FUSE_FAKE)
 {
 	static const char *const names[] = {".status", ".members", ".health",
 					    ".metrics", ".locks"};
-	struct fuse_fake *f = *state;
 	struct charge used = use_share(f, SHARE_CONTROL, 0);
 
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
@@ -127,9 +117,8 @@ static void open_control_files_are_limited(void **state)
 	charge_clear(&used);
 }
 
-static void a_refused_write_keeps_the_old_value(void **state)
+TEST(a_refused_write_keeps_the_old_value, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	const uint64_t ino = fuse_fake_file(f, "k", "old");
 	struct charge used = use_share(f, SHARE_CHANGES, 0);
 	struct fuse_file_info fi = open_as(f, USER, ino, O_WRONLY | O_TRUNC);
@@ -156,9 +145,8 @@ static int lock_as(struct fuse_fake *f, uint64_t ino, struct fuse_file_info fi,
 	return AS(f, USER, fs_op_setlk, ino, &fi, &lock, 0);
 }
 
-static void only_owners_with_locks_count(void **state)
+TEST(only_owners_with_locks_count, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	const uint64_t ino = fuse_fake_file(f, "k", "");
 	struct charge used = use_share(f, SHARE_LOCK_OWNERS, 2);
 	struct fuse_file_info fi = open_as(f, USER, ino, O_RDONLY);
@@ -176,9 +164,8 @@ static void only_owners_with_locks_count(void **state)
 	charge_clear(&used);
 }
 
-static void a_request_is_charged_for_the_locks_of_its_file(void **state)
+TEST(a_request_is_charged_for_the_locks_of_its_file, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	const uint64_t ino = fuse_fake_file(f, "k", "");
 	struct charge used = use_share(f, SHARE_CHANGES, 10);
 	struct fuse_file_info fi = open_as(f, USER, ino, O_RDONLY);
@@ -191,21 +178,4 @@ static void a_request_is_charged_for_the_locks_of_its_file(void **state)
 	assert_int_equal(lock_as(f, ino, fi, 1, F_UNLCK), 0);
 	release(f, ino, &fi);
 	charge_clear(&used);
-}
-
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, fuse_fake_set_up,                \
-					fuse_fake_tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(open_files_and_directories_are_limited),
-		TEST(open_control_files_are_limited),
-		TEST(a_refused_write_keeps_the_old_value),
-		TEST(only_owners_with_locks_count),
-		TEST(a_request_is_charged_for_the_locks_of_its_file),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

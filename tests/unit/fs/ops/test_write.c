@@ -1,27 +1,17 @@
 /*
  * Tests CREATE, WRITE and deferred truncates without a kernel.
  */
-#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include "store/base/check.h"
 #include "tests/lib/fakes/fuse_fake.h"
+#include "tests/lib/test.h"
 
 enum { ROOT = STORE_ROOT_INO, DEADLINE_MS = 60000 };
 
-static void create_and_write_take_one_log_entry(void **state)
+TEST(create_and_write_take_one_log_entry, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct node_status before;
 	struct node_status after;
 	unsigned tries = 0;
@@ -41,9 +31,8 @@ static void create_and_write_take_one_log_entry(void **state)
 	fuse_fake_assert_reads(f, ino, "v2");
 }
 
-static void exclusive_creation_has_one_winner(void **state)
+TEST(exclusive_creation_has_one_winner, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_CREAT | O_EXCL | O_WRONLY};
 	uint64_t ino;
 
@@ -69,9 +58,8 @@ static void change_remotely(struct fuse_fake *f, enum command_type type)
 	assert_int_equal(fuse_fake_apply_remote(f, &command), 0);
 }
 
-static void a_rejected_create_is_not_retried(void **state)
+TEST(a_rejected_create_is_not_retried, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY};
 
 	assert_int_equal(FAKE(f, fs_op_create, ROOT, "k", 0600, &fi), 0);
@@ -90,9 +78,8 @@ static void a_rejected_create_is_not_retried(void **state)
 }
 
 /* The create fails in the background, with no request waiting for it. */
-static void a_background_error_is_reported_once(void **state)
+TEST(a_background_error_is_reported_once, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY};
 
 	fuse_fake_stop_tick(f);
@@ -109,9 +96,8 @@ static void a_background_error_is_reported_once(void **state)
  * (umask 077; sleep 1; echo secret) >k: the kernel checks no file mode for a
  * CREATE.
  */
-static void other_users_cannot_share_a_deferred_create(void **state)
+TEST(other_users_cannot_share_a_deferred_create, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY};
 	struct fuse_file_info other = {.flags = O_CREAT | O_RDWR};
 	fuse_req_t req;
@@ -127,9 +113,8 @@ static void other_users_cannot_share_a_deferred_create(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, 0, &fi), 0);
 }
 
-static void appends_ignore_the_offset(void **state)
+TEST(appends_ignore_the_offset, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "log", "one\n");
 	struct fuse_file_info fi = {.flags = O_WRONLY | O_APPEND};
 
@@ -144,9 +129,8 @@ static void appends_ignore_the_offset(void **state)
 }
 
 /* Writing back a page is never an append, even with O_APPEND. */
-static void page_writeback_keeps_the_size_and_offset(void **state)
+TEST(page_writeback_keeps_the_size_and_offset, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "value");
 	struct fuse_file_info fi = {.flags = O_RDWR | O_APPEND};
 
@@ -159,9 +143,8 @@ static void page_writeback_keeps_the_size_and_offset(void **state)
 	fuse_fake_assert_reads(f, ino, "VALUE");
 }
 
-static void exceeding_the_size_limit_fails(void **state)
+TEST(exceeding_the_size_limit_fails, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "v");
 	struct fuse_file_info fi = {.flags = O_WRONLY};
 
@@ -176,9 +159,8 @@ static void exceeding_the_size_limit_fails(void **state)
 	fuse_fake_assert_reads(f, ino, "v");
 }
 
-static void fallocate_grows_the_file(void **state)
+TEST(fallocate_grows_the_file, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "val");
 	struct fuse_file_info fi = {.flags = O_WRONLY};
 
@@ -215,9 +197,8 @@ static void close_file(struct fuse_fake *f, uint64_t ino,
 }
 
 /* exec 7>k; (echo new >k); exec 7>&- */
-static void a_deferred_truncate_keeps_a_later_value(void **state)
+TEST(a_deferred_truncate_keeps_a_later_value, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "old");
 	struct fuse_file_info fi = truncate_file(f, ino);
 
@@ -227,9 +208,8 @@ static void a_deferred_truncate_keeps_a_later_value(void **state)
 }
 
 /* exec 7>k; sh -c 'echo new >>k'; exec 7>&- */
-static void a_deferred_truncate_precedes_other_appends(void **state)
+TEST(a_deferred_truncate_precedes_other_appends, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "old");
 	struct fuse_file_info fi = truncate_file(f, ino);
 	struct fuse_file_info other = {.flags = O_WRONLY | O_APPEND};
@@ -250,9 +230,8 @@ static void a_deferred_truncate_precedes_other_appends(void **state)
 }
 
 /* exec 7>k; chmod 600 k; exec 7>&- */
-static void a_deferred_truncate_survives_a_chmod(void **state)
+TEST(a_deferred_truncate_survives_a_chmod, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "old");
 	struct fuse_file_info fi = truncate_file(f, ino);
 	struct stat st = {.st_mode = 0600};
@@ -263,9 +242,8 @@ static void a_deferred_truncate_survives_a_chmod(void **state)
 	fuse_fake_assert_reads(f, ino, "");
 }
 
-static void an_open_orphan_stays_readable(void **state)
+TEST(an_open_orphan_stays_readable, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "kept");
 	struct fuse_file_info fi = {.flags = O_RDONLY};
 
@@ -279,9 +257,8 @@ static void an_open_orphan_stays_readable(void **state)
 }
 
 /* The LOOKUP preceded the unlink, and open(2) retries only once on ESTALE. */
-static void a_file_just_unlinked_can_be_opened(void **state)
+TEST(a_file_just_unlinked_can_be_opened, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 	struct fuse_file_info fi;
 	uint64_t later;
@@ -308,30 +285,4 @@ static void a_file_just_unlinked_can_be_opened(void **state)
 	assert_int_equal(f->req.len, 4);
 	assert_memory_equal(f->req.bytes, "kept", 4);
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
-}
-
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, fuse_fake_set_up,                \
-					fuse_fake_tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(create_and_write_take_one_log_entry),
-		TEST(exclusive_creation_has_one_winner),
-		TEST(a_rejected_create_is_not_retried),
-		TEST(a_background_error_is_reported_once),
-		TEST(other_users_cannot_share_a_deferred_create),
-		TEST(appends_ignore_the_offset),
-		TEST(page_writeback_keeps_the_size_and_offset),
-		TEST(exceeding_the_size_limit_fails),
-		TEST(fallocate_grows_the_file),
-		TEST(a_deferred_truncate_keeps_a_later_value),
-		TEST(a_deferred_truncate_precedes_other_appends),
-		TEST(a_deferred_truncate_survives_a_chmod),
-		TEST(an_open_orphan_stays_readable),
-		TEST(a_file_just_unlinked_can_be_opened),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,22 +1,13 @@
 /*
  * Tests the extended attribute handlers without a kernel.
  */
-#include <errno.h>
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/xattr.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include "fs/proc/caller.h"
 #include "store/base/check.h"
 #include "tests/lib/fakes/fuse_fake.h"
+#include "tests/lib/test.h"
 
 enum { ROOT = STORE_ROOT_INO, NOBODY = 65534 };
 
@@ -32,9 +23,8 @@ static void assert_reply(struct fuse_fake *f, const void *bytes, size_t len)
 	assert_memory_equal(f->req.bytes, bytes, len);
 }
 
-static void attributes_are_set_read_listed_and_removed(void **state)
+TEST(attributes_are_set_read_listed_and_removed, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "a", "1");
 
 	assert_int_equal(FAKE(f, fs_op_listxattr, ino, 0), 0);
@@ -54,9 +44,8 @@ static void attributes_are_set_read_listed_and_removed(void **state)
 	assert_reply(f, "", 0);
 }
 
-static void the_buffer_size_is_reported_and_checked(void **state)
+TEST(the_buffer_size_is_reported_and_checked, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "a", "1");
 
 	assert_int_equal(set(f, ino, "user.a", "value"), 0);
@@ -68,9 +57,8 @@ static void the_buffer_size_is_reported_and_checked(void **state)
 	assert_int_equal(FAKE(f, fs_op_listxattr, ino, 6), ERANGE);
 }
 
-static void flags_and_limits_are_those_of_setxattr(void **state)
+TEST(flags_and_limits_are_those_of_setxattr, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "a", "1");
 	char *value = check_calloc(1, COMMAND_XATTR_MAX + 1);
 
@@ -96,10 +84,8 @@ static void flags_and_limits_are_those_of_setxattr(void **state)
 }
 
 /* ESTALE makes the kernel look the name up again. */
-static void a_deleted_file_returns_estale(void **state)
+TEST(a_deleted_file_returns_estale, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
-
 	assert_int_equal(FAKE(f, fs_op_getxattr, 99, "user.a", 0), ESTALE);
 	assert_int_equal(FAKE(f, fs_op_listxattr, 99, 0), ESTALE);
 	assert_int_equal(set(f, 99, "user.a", "1"), ESTALE);
@@ -107,12 +93,11 @@ static void a_deleted_file_returns_estale(void **state)
 }
 
 /* The handler replies before it returns, so it needs no quorum. */
-static void unsupported_namespaces_fail_at_once(void **state)
+TEST(unsupported_namespaces_fail_at_once, FUSE_FAKE)
 {
 	static const char *const names[] = {"security.capability",
 					    "security.selinux",
 					    "system.posix_acl_access"};
-	struct fuse_fake *f = *state;
 
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
 		fs_op_getxattr(fuse_fake_request(f), ROOT, names[i], 100);
@@ -127,9 +112,8 @@ static void unsupported_namespaces_fail_at_once(void **state)
 	assert_int_equal(FAKE(f, fs_op_getxattr, ROOT, "user.", 0), EINVAL);
 }
 
-static void control_files_have_no_attributes(void **state)
+TEST(control_files_have_no_attributes, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino;
 
 	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, ".status"), 0);
@@ -142,9 +126,8 @@ static void control_files_have_no_attributes(void **state)
 }
 
 /* Reading attributes leaves the create deferred; setting one commits it. */
-static void setxattr_commits_a_deferred_create(void **state)
+TEST(setxattr_commits_a_deferred_create, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY | O_TRUNC};
 	struct inode inode;
 	uint64_t ino;
@@ -166,9 +149,8 @@ static void setxattr_commits_a_deferred_create(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
-static void an_open_orphan_keeps_its_attributes(void **state)
+TEST(an_open_orphan_keeps_its_attributes, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_RDONLY};
 	uint64_t ino = fuse_fake_file(f, "a", "1");
 
@@ -192,10 +174,9 @@ static void list_as(struct fuse_fake *f, uid_t uid, pid_t pid, uint64_t ino)
 	assert_int_equal(fuse_fake_wait(f), 0);
 }
 
-static void only_administrators_see_trusted_names(void **state)
+TEST(only_administrators_see_trusted_names, FUSE_FAKE)
 {
 	static const char all[] = "trusted.a\0trusted.b\0user.a";
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "a", "1");
 
 	assert_int_equal(set(f, ino, "trusted.a", "1"), 0);
@@ -211,9 +192,8 @@ static void only_administrators_see_trusted_names(void **state)
 	}
 }
 
-static void the_last_error_names_the_file(void **state)
+TEST(the_last_error_names_the_file, FUSE_FAKE)
 {
-	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "a", "1");
 	char *text;
 
@@ -230,26 +210,4 @@ static void the_last_error_names_the_file(void **state)
 	text = last_error_text(&f->fs->last_errors, 0);
 	assert_non_null(strstr(text, " set an attribute of /a: file exists"));
 	free(text);
-}
-
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, fuse_fake_set_up,                \
-					fuse_fake_tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(attributes_are_set_read_listed_and_removed),
-		TEST(the_buffer_size_is_reported_and_checked),
-		TEST(flags_and_limits_are_those_of_setxattr),
-		TEST(a_deleted_file_returns_estale),
-		TEST(unsupported_namespaces_fail_at_once),
-		TEST(control_files_have_no_attributes),
-		TEST(setxattr_commits_a_deferred_create),
-		TEST(an_open_orphan_keeps_its_attributes),
-		TEST(only_administrators_see_trusted_names),
-		TEST(the_last_error_names_the_file),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,14 +3,6 @@
  * Finding a descriptor on the mount itself needs a mount, and is covered by the
  * integration tests of shell redirection (`> key`).
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
 #include <grp.h>
@@ -20,20 +12,17 @@
 #include <semaphore.h>
 #include <signal.h>
 #include <stdatomic.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/ptrace.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "fs/proc/caller.h"
 #include "fs/proc/inspect.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 static atomic_bool reads_fail;
 
@@ -54,12 +43,11 @@ static void *find_own_pid(void *arg)
 	return NULL;
 }
 
-static void a_thread_maps_to_its_process(void **state)
+TEST(a_thread_maps_to_its_process)
 {
 	pthread_t thread;
 	pid_t found = 0;
 
-	(void)state;
 	assert_int_equal(caller_pid(getpid()), getpid());
 	assert_int_equal(pthread_create(&thread, NULL, find_own_pid, &found),
 			 0);
@@ -68,11 +56,10 @@ static void a_thread_maps_to_its_process(void **state)
 	assert_int_equal(caller_pid(0), 0);
 }
 
-static void the_ancestry_includes_the_parent(void **state)
+TEST(the_ancestry_includes_the_parent)
 {
 	struct caller_ancestry ancestry;
 
-	(void)state;
 	caller_get_ancestry(getpid(), &ancestry);
 	assert_true(ancestry.n >= 2);
 	assert_true(ancestry.n <= CALLER_ANCESTRY_MAX);
@@ -83,29 +70,26 @@ static void the_ancestry_includes_the_parent(void **state)
 	assert_int_equal(ancestry.n, 0);
 }
 
-static void a_failed_status_read_is_discarded(void **state)
+TEST(a_failed_status_read_is_discarded)
 {
 	struct caller_ancestry ancestry;
 
-	(void)state;
 	reads_fail = true;
 	caller_get_ancestry(getpid(), &ancestry);
 	reads_fail = false;
 	assert_in_range(ancestry.n, 0, 1); /* The parent is unknown. */
 }
 
-static void a_running_process_is_not_dying(void **state)
+TEST(a_running_process_is_not_dying)
 {
-	(void)state;
 	assert_false(caller_is_dying(getpid()));
 	assert_false(caller_is_dying(0)); /* In another pid namespace. */
 }
 
-static void an_exited_process_is_dying(void **state)
+TEST(an_exited_process_is_dying)
 {
 	pid_t pid = fork();
 
-	(void)state;
 	if (pid == 0) {
 		_exit(0);
 	}
@@ -174,9 +158,8 @@ static bool is_killed_after(int signal_number)
 	return killed;
 }
 
-static void a_fatal_signal_differs_from_an_exit(void **state)
+TEST(a_fatal_signal_differs_from_an_exit)
 {
-	(void)state;
 	assert_false(was_killed(getpid()));
 	assert_false(was_killed(0)); /* In another pid namespace. */
 	assert_true(is_killed_after(SIGKILL));
@@ -194,7 +177,7 @@ static void await_exit(pid_t pid)
 }
 
 /* Root in a container without CAP_SYS_ADMIN is not an administrator. */
-static void an_administrator_has_the_capability(void **state)
+TEST(an_administrator_has_the_capability)
 {
 	struct __user_cap_header_struct header = {
 		.version = _LINUX_CAPABILITY_VERSION_3};
@@ -203,7 +186,6 @@ static void an_administrator_has_the_capability(void **state)
 	int status;
 	pid_t pid;
 
-	(void)state;
 	assert_int_equal(syscall(SYS_capget, &header, data), 0);
 	is_admin = (data[0].effective & 1U << CAP_SYS_ADMIN) != 0;
 	assert_int_equal(caller_is_admin(getpid()), is_admin);
@@ -220,7 +202,7 @@ static void an_administrator_has_the_capability(void **state)
 }
 
 /* The status file lists the groups before the signals and capabilities. */
-static void many_groups_do_not_hide_capabilities(void **state)
+TEST(many_groups_do_not_hide_capabilities)
 {
 	enum { GROUPS = 5000, USER = 1000 };
 	static const gid_t groups[GROUPS];
@@ -228,7 +210,6 @@ static void many_groups_do_not_hide_capabilities(void **state)
 	bool lacks;
 	int status;
 
-	(void)state;
 	if (pid == 0) {
 		if (setgroups(GROUPS, groups) != 0 || setuid(USER) != 0) {
 			_exit(2);
@@ -245,31 +226,28 @@ static void many_groups_do_not_hide_capabilities(void **state)
 	assert_int_equal(status, 0);
 }
 
-static void no_descriptor_left_means_last_close(void **state)
+TEST(no_descriptor_left_means_last_close)
 {
-	(void)state;
 	assert_int_equal(flush_result(getpid(), UINT64_MAX, 0),
 			 CALLER_LAST_CLOSE);
 	assert_int_equal(flush_result(0, 1, 0), CALLER_NOT_VISIBLE);
 }
 
-static void only_the_opener_makes_the_last_close(void **state)
+TEST(only_the_opener_makes_the_last_close)
 {
 	const struct caller_flush flush = {.tid = getpid(),
 					   .opener = getppid()};
 
-	(void)state;
 	assert_int_equal(check_flush(&flush), CALLER_STILL_OPEN);
 }
 
-static void only_writable_descriptors_count(void **state)
+TEST(only_writable_descriptors_count)
 {
 	struct stat st;
 	int path = open("/proc/self/comm", O_PATH | O_CLOEXEC);
 	int readable = open("/proc/self/comm", O_RDONLY | O_CLOEXEC);
 	int fd;
 
-	(void)state;
 	assert_true(path >= 0 && readable >= 0);
 	assert_int_equal(fstat(path, &st), 0);
 	assert_int_equal(flush_result(getpid(), st.st_ino, st.st_dev),
@@ -336,13 +314,12 @@ static void assert_opening(struct opener *opener, bool is_modifying)
 	assert_int_equal(close(fd), 0);
 }
 
-static void an_open_call_is_seen(void **state)
+TEST(an_open_call_is_seen)
 {
 	char dir[TEMPDIR_MAX];
 	char path[TEMPDIR_MAX + 8];
 	struct opener opener = {.path = path, .flags = O_WRONLY | O_CREAT};
 
-	(void)state;
 	tempdir_create(dir);
 	(void)snprintf(path, sizeof(path), "%s/fifo", dir);
 	assert_int_equal(mkfifo(path, 0600), 0);
@@ -381,7 +358,7 @@ static pid_t find_io_thread(void)
 }
 
 /* All operations of such a thread would look like one system call. */
-static void an_io_uring_thread_is_in_no_call(void **state)
+TEST(an_io_uring_thread_is_in_no_call)
 {
 	const struct timespec pause = {.tv_nsec = 1000000};
 	struct io_uring_params params = {.flags = IORING_SETUP_SQPOLL,
@@ -391,7 +368,6 @@ static void an_io_uring_thread_is_in_no_call(void **state)
 	unsigned tries = 0;
 	pid_t tid;
 
-	(void)state;
 	if (ring < 0 || (params.features & IORING_FEAT_NATIVE_WORKERS) == 0) {
 		skip();
 	}
@@ -439,9 +415,8 @@ static bool is_seen_sequential(bool use_pread)
 	return seen;
 }
 
-static void only_a_visible_read_is_sequential(void **state)
+TEST(only_a_visible_read_is_sequential)
 {
-	(void)state;
 	assert_false(is_seen_sequential(true));
 	assert_true(is_seen_sequential(false));
 	assert_true(caller_may_use_offset(0)); /* In another pid namespace. */
@@ -473,13 +448,12 @@ static void expect_timeout(void *ctx, const void *data)
 	CHECK(sem_post(&timed_out) == 0);
 }
 
-static void blocked_jobs_time_out_and_the_pool_recovers(void **state)
+TEST(blocked_jobs_time_out_and_the_pool_recovers)
 {
 	enum { JOBS = 2 * INSPECT_THREADS_MAX };
 	const struct timespec pause = {.tv_nsec = 1000000};
 	int value = 0;
 
-	(void)state;
 	assert_int_equal(sem_init(&unblocked, 0, 0), 0);
 	assert_int_equal(sem_init(&timed_out, 0, 0), 0);
 	assert_false(inspect_wait(blocking_job, &value, sizeof(value)));
@@ -496,27 +470,4 @@ static void blocked_jobs_time_out_and_the_pool_recovers(void **state)
 		(void)nanosleep(&pause, NULL);
 	}
 	assert_int_equal(value, 2);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_thread_maps_to_its_process),
-		cmocka_unit_test(the_ancestry_includes_the_parent),
-		cmocka_unit_test(a_failed_status_read_is_discarded),
-		cmocka_unit_test(a_running_process_is_not_dying),
-		cmocka_unit_test(an_exited_process_is_dying),
-		cmocka_unit_test(a_fatal_signal_differs_from_an_exit),
-		cmocka_unit_test(an_administrator_has_the_capability),
-		cmocka_unit_test(many_groups_do_not_hide_capabilities),
-		cmocka_unit_test(no_descriptor_left_means_last_close),
-		cmocka_unit_test(only_writable_descriptors_count),
-		cmocka_unit_test(an_open_call_is_seen),
-		cmocka_unit_test(an_io_uring_thread_is_in_no_call),
-		cmocka_unit_test(only_the_opener_makes_the_last_close),
-		cmocka_unit_test(only_a_visible_read_is_sequential),
-		cmocka_unit_test(blocked_jobs_time_out_and_the_pool_recovers),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

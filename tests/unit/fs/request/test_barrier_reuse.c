@@ -2,18 +2,12 @@
  * Tests which FUSE requests may reuse the read barrier of an earlier one.
  */
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include "fs/proc/caller.h"
 #include "fs/request/barrier_reuse.h"
+#include "tests/lib/test.h"
 
 enum { TID = 7, KEY = 100, OTHER = 101, DIR = 102 };
 
@@ -75,30 +69,31 @@ static int tear_down(void **state)
 	return 0;
 }
 
-static void lookup_reuses_the_previous_barrier(void **state)
+#define FIXTURE struct barrier_reuse *f, set_up, tear_down
+
+TEST(lookup_reuses_the_previous_barrier, FIXTURE)
 {
-	assert_false(barrier_reuse_take(*state, TID, 0));
-	barrier_reuse_record(*state, TID, 0, false);
-	assert_true(barrier_reuse_take(*state, TID, 0));
+	assert_false(barrier_reuse_take(f, TID, 0));
+	barrier_reuse_record(f, TID, 0, false);
+	assert_true(barrier_reuse_take(f, TID, 0));
 }
 
-static void any_request_consumes_the_record(void **state)
+TEST(any_request_consumes_the_record, FIXTURE)
 {
-	barrier_reuse_record(*state, TID, 0, false);
-	assert_false(barrier_reuse_take(*state, TID, KEY));
-	assert_false(barrier_reuse_take(*state, TID, 0));
+	barrier_reuse_record(f, TID, 0, false);
+	assert_false(barrier_reuse_take(f, TID, KEY));
+	assert_false(barrier_reuse_take(f, TID, 0));
 }
 
-static void records_are_per_thread(void **state)
+TEST(records_are_per_thread, FIXTURE)
 {
-	barrier_reuse_record(*state, TID, 0, false);
-	assert_false(barrier_reuse_take(*state, TID + 1, 0));
-	assert_false(
-		barrier_reuse_take(*state, TID + BARRIER_REUSE_THREADS_MAX, 0));
-	assert_true(barrier_reuse_take(*state, TID, 0));
+	barrier_reuse_record(f, TID, 0, false);
+	assert_false(barrier_reuse_take(f, TID + 1, 0));
+	assert_false(barrier_reuse_take(f, TID + BARRIER_REUSE_THREADS_MAX, 0));
+	assert_true(barrier_reuse_take(f, TID, 0));
 	/* All callers in other PID namespaces have thread ID 0. */
-	barrier_reuse_record(*state, 0, 0, false);
-	assert_false(barrier_reuse_take(*state, 0, 0));
+	barrier_reuse_record(f, 0, 0, false);
+	assert_false(barrier_reuse_take(f, 0, 0));
 }
 
 static bool getattr_reuses_lookup(struct barrier_reuse *reuse, uint64_t ino)
@@ -107,38 +102,38 @@ static bool getattr_reuses_lookup(struct barrier_reuse *reuse, uint64_t ino)
 	return barrier_reuse_take(reuse, TID, ino);
 }
 
-static void getattr_of_the_found_file_reuses_the_barrier(void **state)
+TEST(getattr_of_the_found_file_reuses_the_barrier, FIXTURE)
 {
-	assert_true(getattr_reuses_lookup(*state, KEY));
-	assert_false(getattr_reuses_lookup(*state, OTHER));
+	assert_true(getattr_reuses_lookup(f, KEY));
+	assert_false(getattr_reuses_lookup(f, OTHER));
 	in.number = SYS_newfstatat;
-	assert_true(getattr_reuses_lookup(*state, KEY));
+	assert_true(getattr_reuses_lookup(f, KEY));
 }
 
-static void a_different_call_does_not_reuse_it(void **state)
+TEST(a_different_call_does_not_reuse_it, FIXTURE)
 {
-	barrier_reuse_record(*state, TID, KEY, false);
+	barrier_reuse_record(f, TID, KEY, false);
 	in.stack++;
-	assert_false(barrier_reuse_take(*state, TID, KEY));
-	barrier_reuse_record(*state, TID, KEY, false);
+	assert_false(barrier_reuse_take(f, TID, KEY));
+	barrier_reuse_record(f, TID, KEY, false);
 	in.args[5]++;
-	assert_false(barrier_reuse_take(*state, TID, KEY));
-	barrier_reuse_record(*state, TID, KEY, false);
+	assert_false(barrier_reuse_take(f, TID, KEY));
+	barrier_reuse_record(f, TID, KEY, false);
 	is_visible = false;
-	assert_false(barrier_reuse_take(*state, TID, KEY));
-	assert_false(getattr_reuses_lookup(*state, KEY));
+	assert_false(barrier_reuse_take(f, TID, KEY));
+	assert_false(getattr_reuses_lookup(f, KEY));
 }
 
 /* Such a call may end with its LOOKUP, and the next call may look the same. */
-static void calls_without_a_getattr_do_not_reuse_it(void **state)
+TEST(calls_without_a_getattr_do_not_reuse_it, FIXTURE)
 {
 	in.args[2] = O_PATH;
-	assert_false(getattr_reuses_lookup(*state, KEY));
+	assert_false(getattr_reuses_lookup(f, KEY));
 	in.args[2] = 0;
 	in.number = SYS_mkdirat;
-	assert_false(getattr_reuses_lookup(*state, KEY));
+	assert_false(getattr_reuses_lookup(f, KEY));
 	in.number = SYS_io_uring_enter;
-	assert_false(getattr_reuses_lookup(*state, KEY));
+	assert_false(getattr_reuses_lookup(f, KEY));
 }
 
 static bool getattr_reuses_dir_lookup(struct barrier_reuse *reuse)
@@ -148,86 +143,66 @@ static bool getattr_reuses_dir_lookup(struct barrier_reuse *reuse)
 	return barrier_reuse_take(reuse, TID, DIR);
 }
 
-static void a_walk_reuses_one_barrier(void **state)
+TEST(a_walk_reuses_one_barrier, FIXTURE)
 {
-	assert_true(getattr_reuses_dir_lookup(*state));
-	barrier_reuse_record(*state, TID, 0, false);
-	assert_true(barrier_reuse_take(*state, TID, 0));
-	assert_true(getattr_reuses_lookup(*state, KEY));
-	barrier_reuse_record(*state, TID, 0, false);
-	assert_false(barrier_reuse_take(*state, TID, KEY));
+	assert_true(getattr_reuses_dir_lookup(f));
+	barrier_reuse_record(f, TID, 0, false);
+	assert_true(barrier_reuse_take(f, TID, 0));
+	assert_true(getattr_reuses_lookup(f, KEY));
+	barrier_reuse_record(f, TID, 0, false);
+	assert_false(barrier_reuse_take(f, TID, KEY));
 }
 
-static void an_unanswered_request_ends_the_walk(void **state)
+TEST(an_unanswered_request_ends_the_walk, FIXTURE)
 {
-	assert_true(getattr_reuses_dir_lookup(*state));
-	assert_false(barrier_reuse_take(*state, TID, 0));
+	assert_true(getattr_reuses_dir_lookup(f));
+	assert_false(barrier_reuse_take(f, TID, 0));
 }
 
-static void calls_that_can_end_at_a_directory_do_not_reuse_it(void **state)
+TEST(calls_that_can_end_at_a_directory_do_not_reuse_it, FIXTURE)
 {
 	const unsigned long flags[] = {O_WRONLY, O_RDWR, O_CREAT, O_TRUNC,
 				       O_PATH};
 
 	for (size_t i = 0; i < sizeof(flags) / sizeof(flags[0]); i++) {
 		in.args[2] = flags[i];
-		assert_false(getattr_reuses_dir_lookup(*state));
+		assert_false(getattr_reuses_dir_lookup(f));
 	}
 	in = (struct caller_syscall){.number = SYS_faccessat2};
-	assert_true(getattr_reuses_dir_lookup(*state));
+	assert_true(getattr_reuses_dir_lookup(f));
 	in.args[2] = W_OK;
-	assert_false(getattr_reuses_dir_lookup(*state));
+	assert_false(getattr_reuses_dir_lookup(f));
 	in = (struct caller_syscall){.number = SYS_statx};
-	assert_false(getattr_reuses_dir_lookup(*state));
+	assert_false(getattr_reuses_dir_lookup(f));
 	in.args[3] = STATX_MODE;
-	assert_true(getattr_reuses_dir_lookup(*state));
+	assert_true(getattr_reuses_dir_lookup(f));
 	in.args[2] = AT_STATX_DONT_SYNC;
-	assert_false(getattr_reuses_dir_lookup(*state));
+	assert_false(getattr_reuses_dir_lookup(f));
 }
 
-static void a_possible_submount_prevents_reuse_at_directories(void **state)
+TEST(a_possible_submount_prevents_reuse_at_directories, FIXTURE)
 {
 	shares_mounts = false;
-	assert_false(getattr_reuses_dir_lookup(*state));
+	assert_false(getattr_reuses_dir_lookup(f));
 	shares_mounts = true;
 	mounts = 0;
-	assert_false(getattr_reuses_dir_lookup(*state));
-	assert_true(getattr_reuses_lookup(*state, KEY));
+	assert_false(getattr_reuses_dir_lookup(f));
+	assert_true(getattr_reuses_lookup(f, KEY));
 	mounts = 1;
-	barrier_reuse_record(*state, TID, DIR, true);
+	barrier_reuse_record(f, TID, DIR, true);
 	mounts = 2; /* One may have come and gone. */
-	assert_false(barrier_reuse_take(*state, TID, DIR));
+	assert_false(barrier_reuse_take(f, TID, DIR));
 }
 
-static void a_create_covers_one_getattr_of_its_open(void **state)
+TEST(a_create_covers_one_getattr_of_its_open, FIXTURE)
 {
-	barrier_reuse_record_create(*state, TID, KEY);
-	assert_true(barrier_reuse_take(*state, TID, KEY));
-	barrier_reuse_record(*state, TID, 0, false);
-	assert_false(barrier_reuse_take(*state, TID, KEY));
-	barrier_reuse_record_create(*state, TID, KEY);
-	assert_false(barrier_reuse_take(*state, TID, OTHER));
-	barrier_reuse_record_create(*state, TID, KEY);
+	barrier_reuse_record_create(f, TID, KEY);
+	assert_true(barrier_reuse_take(f, TID, KEY));
+	barrier_reuse_record(f, TID, 0, false);
+	assert_false(barrier_reuse_take(f, TID, KEY));
+	barrier_reuse_record_create(f, TID, KEY);
+	assert_false(barrier_reuse_take(f, TID, OTHER));
+	barrier_reuse_record_create(f, TID, KEY);
 	in.number = SYS_fstat;
-	assert_false(barrier_reuse_take(*state, TID, KEY));
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-	const struct CMUnitTest tests[] = {
-		TEST(lookup_reuses_the_previous_barrier),
-		TEST(any_request_consumes_the_record),
-		TEST(records_are_per_thread),
-		TEST(getattr_of_the_found_file_reuses_the_barrier),
-		TEST(a_different_call_does_not_reuse_it),
-		TEST(calls_without_a_getattr_do_not_reuse_it),
-		TEST(a_walk_reuses_one_barrier),
-		TEST(an_unanswered_request_ends_the_walk),
-		TEST(calls_that_can_end_at_a_directory_do_not_reuse_it),
-		TEST(a_possible_submount_prevents_reuse_at_directories),
-		TEST(a_create_covers_one_getattr_of_its_open),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	assert_false(barrier_reuse_take(f, TID, KEY));
 }

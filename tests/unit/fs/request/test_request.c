@@ -1,22 +1,13 @@
 /*
  * Tests the steps, cancellation and replies of requests, with a fake node.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
-#include <errno.h>
 #include <fcntl.h>
 
 #include "fs/file/deferred.h"
 #include "fs/request/request.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/request_fixture.h"
+#include "tests/lib/test.h"
 
 enum { NOT_YET = 1 };
 
@@ -43,9 +34,8 @@ static void step(struct request *r, int status)
 
 /* ---- Contents --------------------------------------------------------- */
 
-static void a_request_records_its_caller(void **state)
+TEST(a_request_records_its_caller, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_READ);
 
 	assert_int_equal(r->tid, TID);
@@ -57,9 +47,8 @@ static void a_request_records_its_caller(void **state)
 	assert_int_equal(atomic_load(&f->fs->requests.in_flight), 0);
 }
 
-static void names_and_data_are_copied(void **state)
+TEST(names_and_data_are_copied, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_MKDIR);
 	const struct command *c = &r->proposal.command;
 	char name[] = "name";
@@ -81,10 +70,8 @@ static void names_and_data_are_copied(void **state)
 
 /* ---- Read barriers ---------------------------------------------------- */
 
-static void a_ready_barrier_runs_the_step_at_once(void **state)
+TEST(a_ready_barrier_runs_the_step_at_once, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
-
 	f->barrier_passes = true;
 	request_read_barrier(begin(f, 0, VERB_READ), step);
 	assert_int_equal(stepped, 0);
@@ -93,10 +80,8 @@ static void a_ready_barrier_runs_the_step_at_once(void **state)
 }
 
 /* The thread that completes the barrier must not read the database. */
-static void a_delayed_barrier_continues_on_the_queue(void **state)
+TEST(a_delayed_barrier_continues_on_the_queue, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
-
 	request_read_barrier(begin(f, 0, VERB_READ), step);
 	assert_non_null(f->barrier);
 	assert_non_null(f->req[0].interrupt);
@@ -107,10 +92,8 @@ static void a_delayed_barrier_continues_on_the_queue(void **state)
 	assert_int_equal(f->req[0].error, 0);
 }
 
-static void a_barrier_timeout_fails_the_request(void **state)
+TEST(a_barrier_timeout_fails_the_request, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
-
 	request_read_barrier(begin(f, 0, VERB_READ), step);
 	request_fixture_end_barrier(f, -ETIMEDOUT);
 	request_fixture_run_queue(f);
@@ -118,9 +101,8 @@ static void a_barrier_timeout_fails_the_request(void **state)
 	assert_int_equal(f->req[0].error, ETIMEDOUT);
 }
 
-static void the_root_of_an_unjoined_node_does_not_wait(void **state)
+TEST(the_root_of_an_unjoined_node_does_not_wait, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_STAT);
 
 	r->ino = STORE_ROOT_INO;
@@ -135,9 +117,8 @@ static void the_root_of_an_unjoined_node_does_not_wait(void **state)
 	assert_int_equal(stepped, -EINTR);
 }
 
-static void only_an_uninitialised_node_shows_its_empty_tree(void **state)
+TEST(only_an_uninitialised_node_shows_its_empty_tree, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_LIST);
 
 	r->ino = STORE_ROOT_INO;
@@ -152,9 +133,8 @@ static void only_an_uninitialised_node_shows_its_empty_tree(void **state)
 }
 
 /* If the lookup before a change fails, the change was not applied. */
-static void a_barrier_timeout_before_a_change_is_erofs(void **state)
+TEST(a_barrier_timeout_before_a_change_is_erofs, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_LOOKUP);
 
 	assert_int_equal(request_read_status(r, -ETIMEDOUT), -ETIMEDOUT);
@@ -183,9 +163,8 @@ static void step_of_applied(struct request *r, int status)
 	step(r, status);
 }
 
-static void a_proposal_ends_with_its_result(void **state)
+TEST(a_proposal_ends_with_its_result, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_MKDIR);
 
 	result_seen = false;
@@ -197,10 +176,8 @@ static void a_proposal_ends_with_its_result(void **state)
 	assert_int_equal(f->req[0].error, 0);
 }
 
-static void the_step_gets_the_result_code_or_error(void **state)
+TEST(the_step_gets_the_result_code_or_error, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
-
 	request_propose(begin(f, 0, VERB_MKDIR), step);
 	request_fixture_apply(f, -EEXIST, 0);
 	assert_int_equal(f->req[0].error, EEXIST);
@@ -209,9 +186,8 @@ static void the_step_gets_the_result_code_or_error(void **state)
 	assert_int_equal(f->req[0].error, ETIMEDOUT);
 }
 
-static void a_background_request_sends_no_reply(void **state)
+TEST(a_background_request_sends_no_reply, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct request *r = request_new(&f->fs->requests, NULL, VERB_LOCK, 0);
 
 	stepped = NOT_YET;
@@ -221,9 +197,8 @@ static void a_background_request_sends_no_reply(void **state)
 	assert_int_equal(f->req[0].error, NOT_ANSWERED);
 }
 
-static void a_membership_change_ends_on_the_queue(void **state)
+TEST(a_membership_change_ends_on_the_queue, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_JOIN);
 
 	request_change_members(r, NODE_ADD, "h2:1", step);
@@ -238,9 +213,8 @@ static void a_membership_change_ends_on_the_queue(void **state)
 
 /* ---- Interrupts ------------------------------------------------------- */
 
-static void a_dying_caller_is_cancelled_at_once(void **state)
+TEST(a_dying_caller_is_cancelled_at_once, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_MKDIR);
 
 	request_propose(r, step);
@@ -254,9 +228,8 @@ static void a_dying_caller_is_cancelled_at_once(void **state)
 }
 
 /* The node could not cancel a request that it has not received yet. */
-static void an_early_interrupt_cancels_after_submission(void **state)
+TEST(an_early_interrupt_cancels_after_submission, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_MKDIR);
 
 	f->dying = true;
@@ -270,9 +243,8 @@ static void an_early_interrupt_cancels_after_submission(void **state)
 }
 
 /* The program handles the signal and does not expect EINTR. */
-static void a_surviving_caller_gets_a_grace_period(void **state)
+TEST(a_surviving_caller_gets_a_grace_period, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_MKDIR);
 
 	request_propose(r, step);
@@ -294,10 +266,8 @@ static void a_surviving_caller_gets_a_grace_period(void **state)
 }
 
 /* The kernel reports only the first signal, and a later one may be fatal. */
-static void the_tick_detects_a_later_fatal_signal(void **state)
+TEST(the_tick_detects_a_later_fatal_signal, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
-
 	request_propose(begin(f, 0, VERB_MKDIR), step);
 	request_fixture_interrupt(f, 0);
 	f->dying = true;
@@ -308,9 +278,8 @@ static void the_tick_detects_a_later_fatal_signal(void **state)
 }
 
 /* Surviving callers must not hide a dying one, however many there are. */
-static void the_tick_checks_every_interrupted_request(void **state)
+TEST(the_tick_checks_every_interrupted_request, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	unsigned i;
 
 	for (i = 0; i < REQUESTS; i++) {
@@ -326,9 +295,8 @@ static void the_tick_checks_every_interrupted_request(void **state)
 	}
 }
 
-static void a_deadline_cancels_the_request(void **state)
+TEST(a_deadline_cancels_the_request, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_CLOSE);
 
 	r->deadline_ms = f->clock_ms + 50;
@@ -344,10 +312,8 @@ static void a_deadline_cancels_the_request(void **state)
 }
 
 /* The node ends all other requests. */
-static void shutdown_cancels_membership_waits(void **state)
+TEST(shutdown_cancels_membership_waits, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
-
 	request_propose(begin(f, 0, VERB_MKDIR), step);
 	request_propose(begin(f, 1, VERB_JOIN), step);
 	requests_tick(&f->fs->requests);
@@ -363,9 +329,8 @@ static void shutdown_cancels_membership_waits(void **state)
 }
 
 /* The wait for another request's commit may last the whole request timeout. */
-static void a_wait_for_a_deferred_commit_is_cancelled(void **state)
+TEST(a_wait_for_a_deferred_commit_is_cancelled, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct handle *handle = handle_open(&f->fs->files, INO, TID);
 	unsigned i;
 
@@ -427,9 +392,8 @@ static void write_by(struct request_fixture *f, unsigned i,
 }
 
 /* `cat large >k` runs concurrently with `echo line >>k`. */
-static void a_rejected_write_does_not_fail_others(void **state)
+TEST(a_rejected_write_does_not_fail_others, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct handle *one = handle_open(&f->fs->files, INO, TID);
 	struct handle *two = handle_open(&f->fs->files, INO, TID);
 
@@ -447,9 +411,8 @@ static void a_rejected_write_does_not_fail_others(void **state)
 	release_handle(f->fs, two);
 }
 
-static void uninterruptible_requests_are_not_watched(void **state)
+TEST(uninterruptible_requests_are_not_watched, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_CLOSE);
 
 	r->uninterruptible = true;
@@ -460,9 +423,8 @@ static void uninterruptible_requests_are_not_watched(void **state)
 }
 
 /* libfuse may call the interrupt callback while another thread replies. */
-static void a_late_interrupt_is_ignored(void **state)
+TEST(a_late_interrupt_is_ignored, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	fuse_interrupt_func_t interrupt;
 	void *data;
 
@@ -492,10 +454,8 @@ static void assert_last_error(struct request_fixture *f, uid_t uid,
 	free(text);
 }
 
-static void an_error_is_recorded_for_its_user(void **state)
+TEST(an_error_is_recorded_for_its_user, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
-
 	request_reject(request_fixture_request(f, 0), VERB_MKDIR, 1, "a",
 		       -EROFS);
 	assert_int_equal(f->req[0].error, EROFS);
@@ -504,9 +464,8 @@ static void an_error_is_recorded_for_its_user(void **state)
 }
 
 /* .error names the user's operation, not the lookup that preceded it. */
-static void a_lookup_before_a_change_is_recorded_as_a_change(void **state)
+TEST(a_lookup_before_a_change_is_recorded_as_a_change, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_LOOKUP);
 
 	r->ino = 0;
@@ -516,9 +475,8 @@ static void a_lookup_before_a_change_is_recorded_as_a_change(void **state)
 	assert_last_error(f, UID, " change /a: ");
 }
 
-static void an_error_on_an_open_file_names_its_path(void **state)
+TEST(an_error_on_an_open_file_names_its_path, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	struct handle *handle = handle_open(&f->fs->files, INO, TID);
 	struct request *r = begin(f, 0, VERB_WRITE);
 
@@ -530,11 +488,10 @@ static void an_error_on_an_open_file_names_its_path(void **state)
 }
 
 /* After ESTALE the kernel looks the name up again and repeats the call. */
-static void errors_that_the_kernel_retries_are_not_recorded(void **state)
+TEST(errors_that_the_kernel_retries_are_not_recorded, REQUEST_FIXTURE)
 {
 	static const enum verb verbs[] = {VERB_LOOKUP, VERB_STAT, VERB_LIST,
 					  VERB_SETATTR, VERB_MKDIR};
-	struct request_fixture *f = *state;
 	struct handle *handle = handle_open(&f->fs->files, INO, TID);
 	struct request *r;
 	size_t i;
@@ -557,19 +514,16 @@ static void errors_that_the_kernel_retries_are_not_recorded(void **state)
 	release_handle(f->fs, handle);
 }
 
-static void corruption_is_reported_and_returns_eio(void **state)
+TEST(corruption_is_reported_and_returns_eio, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
-
 	request_reply(begin(f, 0, VERB_READ), -EBADMSG);
 	assert_int_equal(f->req[0].error, EIO);
 	assert_int_equal(f->corruptions_n, 1);
 }
 
 /* For example, the directory of a new file is corrupt. */
-static void request_reject_reports_corruption_too(void **state)
+TEST(request_reject_reports_corruption_too, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
 	fuse_req_t req = request_fixture_request(f, 0);
 
 	request_reject(req, VERB_CREATE, 1, "a", -EBADMSG);
@@ -577,50 +531,10 @@ static void request_reject_reports_corruption_too(void **state)
 	assert_int_equal(f->corruptions_n, 1);
 }
 
-static void a_posted_step_runs_on_the_queue(void **state)
+TEST(a_posted_step_runs_on_the_queue, REQUEST_FIXTURE)
 {
-	struct request_fixture *f = *state;
-
 	request_post(begin(f, 0, VERB_READ), step, -EAGAIN);
 	assert_int_equal(stepped, NOT_YET);
 	request_fixture_run_queue(f);
 	assert_int_equal(f->req[0].error, EAGAIN);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		REQUEST_TEST(a_request_records_its_caller),
-		REQUEST_TEST(names_and_data_are_copied),
-		REQUEST_TEST(a_ready_barrier_runs_the_step_at_once),
-		REQUEST_TEST(a_delayed_barrier_continues_on_the_queue),
-		REQUEST_TEST(a_barrier_timeout_fails_the_request),
-		REQUEST_TEST(the_root_of_an_unjoined_node_does_not_wait),
-		REQUEST_TEST(only_an_uninitialised_node_shows_its_empty_tree),
-		REQUEST_TEST(a_barrier_timeout_before_a_change_is_erofs),
-		REQUEST_TEST(a_proposal_ends_with_its_result),
-		REQUEST_TEST(the_step_gets_the_result_code_or_error),
-		REQUEST_TEST(a_background_request_sends_no_reply),
-		REQUEST_TEST(a_membership_change_ends_on_the_queue),
-		REQUEST_TEST(a_dying_caller_is_cancelled_at_once),
-		REQUEST_TEST(an_early_interrupt_cancels_after_submission),
-		REQUEST_TEST(a_surviving_caller_gets_a_grace_period),
-		REQUEST_TEST(the_tick_detects_a_later_fatal_signal),
-		REQUEST_TEST(the_tick_checks_every_interrupted_request),
-		REQUEST_TEST(a_deadline_cancels_the_request),
-		REQUEST_TEST(shutdown_cancels_membership_waits),
-		REQUEST_TEST(a_wait_for_a_deferred_commit_is_cancelled),
-		REQUEST_TEST(a_rejected_write_does_not_fail_others),
-		REQUEST_TEST(uninterruptible_requests_are_not_watched),
-		REQUEST_TEST(a_late_interrupt_is_ignored),
-		REQUEST_TEST(an_error_is_recorded_for_its_user),
-		REQUEST_TEST(a_lookup_before_a_change_is_recorded_as_a_change),
-		REQUEST_TEST(an_error_on_an_open_file_names_its_path),
-		REQUEST_TEST(errors_that_the_kernel_retries_are_not_recorded),
-		REQUEST_TEST(corruption_is_reported_and_returns_eio),
-		REQUEST_TEST(request_reject_reports_corruption_too),
-		REQUEST_TEST(a_posted_step_runs_on_the_queue),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,8 @@
 /*
  * Tests how the pools are divided among users.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "fs/request/share.h"
+#include "tests/lib/test.h"
 
 enum { POOL = 65536, FIRST_USER = 100000, DAEMON = 99999, USERS = 40 };
 
@@ -29,6 +23,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct shares *f, set_up, tear_down
+
 static struct charge take_all(struct shares *shares, uid_t uid)
 {
 	struct charge charge = charge_new(shares, uid, SHARE_HANDLES);
@@ -38,10 +34,10 @@ static struct charge take_all(struct shares *shares, uid_t uid)
 	return charge;
 }
 
-static void each_user_can_take_half_of_what_is_left(void **state)
+TEST(each_user_can_take_half_of_what_is_left, FIXTURE)
 {
-	struct charge first = take_all(*state, FIRST_USER);
-	struct charge second = take_all(*state, FIRST_USER + 1);
+	struct charge first = take_all(f, FIRST_USER);
+	struct charge second = take_all(f, FIRST_USER + 1);
 
 	assert_int_equal(first.amount, POOL / 2);
 	assert_int_equal(second.amount, POOL / 4);
@@ -51,11 +47,11 @@ static void each_user_can_take_half_of_what_is_left(void **state)
 	charge_clear(&second);
 }
 
-static void all_charges_of_a_user_and_kind_count_together(void **state)
+TEST(all_charges_of_a_user_and_kind_count_together, FIXTURE)
 {
-	struct charge all = take_all(*state, FIRST_USER);
-	struct charge more = charge_new(*state, FIRST_USER, SHARE_HANDLES);
-	struct charge other = charge_new(*state, FIRST_USER, SHARE_ERROR);
+	struct charge all = take_all(f, FIRST_USER);
+	struct charge more = charge_new(f, FIRST_USER, SHARE_HANDLES);
+	struct charge other = charge_new(f, FIRST_USER, SHARE_ERROR);
 	struct charge moved = charge_move(&all);
 
 	charge_clear(&all);
@@ -67,7 +63,7 @@ static void all_charges_of_a_user_and_kind_count_together(void **state)
 	charge_clear(&other);
 }
 
-static void many_users_leave_the_privileged_pool_alone(void **state)
+TEST(many_users_leave_the_privileged_pool_alone, FIXTURE)
 {
 	struct charge users[USERS];
 	struct charge daemon;
@@ -75,12 +71,12 @@ static void many_users_leave_the_privileged_pool_alone(void **state)
 	size_t total = 0;
 
 	for (uid_t i = 0; i < USERS; i++) {
-		users[i] = take_all(*state, FIRST_USER + i);
+		users[i] = take_all(f, FIRST_USER + i);
 		total += users[i].amount;
 	}
 	assert_int_equal(total, POOL - 1);
-	daemon = take_all(*state, DAEMON);
-	root = take_all(*state, 0);
+	daemon = take_all(f, DAEMON);
+	root = take_all(f, 0);
 	assert_int_equal(daemon.amount, POOL);
 	assert_int_equal(root.amount, POOL / 2);
 	for (uid_t i = 0; i < USERS; i++) {
@@ -88,17 +84,4 @@ static void many_users_leave_the_privileged_pool_alone(void **state)
 	}
 	charge_clear(&daemon);
 	charge_clear(&root);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(each_user_can_take_half_of_what_is_left),
-		TEST(all_charges_of_a_user_and_kind_count_together),
-		TEST(many_users_leave_the_privileged_pool_alone),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,18 +1,11 @@
 /*
  * Tests the work queue and its tick, with real threads.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <poll.h>
-#include <stdlib.h>
 
 #include "fs/request/workqueue.h"
 #include "store/base/check.h"
+#include "tests/lib/test.h"
 
 enum { DEADLINE_MS = 60000, MANY = 1000 };
 
@@ -68,6 +61,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+
 static void post(struct fixture *f)
 {
 	struct item *item = check_calloc(1, sizeof(*item));
@@ -77,9 +72,8 @@ static void post(struct fixture *f)
 	workqueue_post(&f->queue, &item->work);
 }
 
-static void each_item_runs_once(void **state)
+TEST(each_item_runs_once, FIXTURE)
 {
-	struct fixture *f = *state;
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 	unsigned i;
 
@@ -92,9 +86,8 @@ static void each_item_runs_once(void **state)
 	assert_int_equal(f->done, MANY);
 }
 
-static void stop_finishes_queued_work(void **state)
+TEST(stop_finishes_queued_work, FIXTURE)
 {
-	struct fixture *f = *state;
 	unsigned i;
 
 	for (i = 0; i < MANY; i++) {
@@ -104,9 +97,8 @@ static void stop_finishes_queued_work(void **state)
 	assert_int_equal(f->done, MANY);
 }
 
-static void ticks_do_not_overlap(void **state)
+TEST(ticks_do_not_overlap, FIXTURE)
 {
-	struct fixture *f = *state;
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 
 	while (f->ticks < 3 && clock_ms() < deadline_ms) {
@@ -114,17 +106,4 @@ static void ticks_do_not_overlap(void **state)
 	}
 	assert_true(f->ticks >= 3);
 	assert_int_equal(f->overlaps, 0);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(each_item_runs_once),
-		TEST(stop_finishes_queued_work),
-		TEST(ticks_do_not_overlap),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,20 +1,11 @@
 /* Tests the backup writer and reader against each other and a real store. */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-
-#include <cmocka.h>
-
 #include "store/backup/detach.h"
 #include "store/backup/loader.h"
 #include "store/backup/reader.h"
 #include "store/backup/writer.h"
 #include "store/format/version.h"
 #include "tests/lib/fixtures/store_fixture.h"
+#include "tests/lib/test.h"
 
 enum { CLUSTER = 0xc1, BACKUP_MAX = 2 * 1024 * 1024, LARGE = 900 * 1024 };
 
@@ -39,6 +30,8 @@ static int tear_down(void **state)
 	fixture_free(*state);
 	return 0;
 }
+
+#define FIXTURE struct store_fixture *f, set_up, tear_down
 
 /* Reads the rest of a backup in pieces of `step` bytes. */
 static void drain(struct backup_writer *writer, struct backup *out, size_t step)
@@ -103,10 +96,8 @@ static uint64_t create_large(struct store_fixture *f, const char *name)
 	return ino;
 }
 
-static void a_backup_has_the_tree_without_orphans(void **state)
+TEST(a_backup_has_the_tree_without_orphans, FIXTURE)
 {
-	struct store_fixture *f = *state;
-
 	(void)create_large(f, "kept");
 	(void)create_large(f, "orphan");
 	assert_int_equal(fixture_unlink(f, STORE_ROOT_INO, "orphan"), 0);
@@ -121,9 +112,8 @@ static void a_backup_has_the_tree_without_orphans(void **state)
 	assert_int_equal(records[FAMILY_DATA], LARGE / BLOCK_SIZE + 1);
 }
 
-static void later_writes_and_a_snapshot_do_not_show(void **state)
+TEST(later_writes_and_a_snapshot_do_not_show, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint64_t ino = create_large(f, "a");
 	struct backup_writer *writer = open_writer(f);
 	char dir[TEMPDIR_MAX + 8];
@@ -139,10 +129,8 @@ static void later_writes_and_a_snapshot_do_not_show(void **state)
 	assert_int_equal(records[FAMILY_DATA], LARGE / BLOCK_SIZE + 1);
 }
 
-static void every_cut_and_every_flipped_bit_is_refused(void **state)
+TEST(every_cut_and_every_flipped_bit_is_refused, FIXTURE)
 {
-	struct store_fixture *f = *state;
-
 	(void)fixture_create(f, STORE_ROOT_INO, "a", "value");
 	drain(open_writer(f), &backup, 1);
 	assert_int_equal(verify(&backup, backup.len), 0);
@@ -164,14 +152,14 @@ static size_t chunk_end(const struct backup *b, size_t at)
 	return at + BACKUP_LENGTH_LEN + bytes_get_u32(&r) + BACKUP_CHECKSUM_LEN;
 }
 
-static void a_missing_or_moved_chunk_is_refused(void **state)
+TEST(a_missing_or_moved_chunk_is_refused, FIXTURE)
 {
 	size_t second;
 	size_t third;
 	size_t fourth;
 
-	(void)create_large(*state, "a");
-	drain(open_writer(*state), &backup, 65536);
+	(void)create_large(f, "a");
+	drain(open_writer(f), &backup, 65536);
 	second = chunk_end(&backup, BACKUP_HEADER_LEN);
 	third = chunk_end(&backup, second);
 	fourth = chunk_end(&backup, third);
@@ -206,7 +194,7 @@ static int verify_built(const struct backup_header *h,
 	return verify(&backup, backup.len);
 }
 
-static void valid_checksums_do_not_excuse_invalid_contents(void **state)
+TEST(valid_checksums_do_not_excuse_invalid_contents)
 {
 	static const uint8_t root_key[] = {FAMILY_INODE, [8] = 1};
 	static const uint8_t lock_key[] = {FAMILY_LOCK, [8] = 1};
@@ -222,7 +210,6 @@ static void valid_checksums_do_not_excuse_invalid_contents(void **state)
 	struct backup_header h = {.cluster_version = CLUSTER_VERSION_FIRST,
 				  .state = {.next_ino = 2, .inodes = 1}};
 
-	(void)state;
 	assert_int_equal(verify_built(&h, all, 1), 0);
 	/* The last checksum covers every byte, so this pins the format. */
 	assert_int_equal(bytes_get_be64(backup.bytes + backup.len - 8),
@@ -289,9 +276,8 @@ static void assert_far_above(uint64_t counter, uint64_t old)
 	assert_in_range(counter, old + RESTORE_GAP, UINT64_C(1) << 53);
 }
 
-static void a_restore_keeps_revisions_and_skips_the_counters_ahead(void **state)
+TEST(a_restore_keeps_revisions_and_skips_the_counters_ahead, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct inode before;
 	struct inode after;
 	uint64_t ino;
@@ -313,9 +299,8 @@ static void a_restore_keeps_revisions_and_skips_the_counters_ahead(void **state)
 }
 
 /* The former cluster may have been upgraded after the backup. */
-static void counters_start_high_after_restoring_an_older_version(void **state)
+TEST(counters_start_high_after_restoring_an_older_version, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint64_t ino = fixture_create(f, STORE_ROOT_INO, "a", "");
 
 	restore(f);
@@ -323,22 +308,4 @@ static void counters_start_high_after_restoring_an_older_version(void **state)
 	fixture_raise_version(f, CLUSTER_VERSION_EVENTS);
 	assert_far_above(store_revision(f->store), 0);
 	assert_far_above(next_fence(f, ino), 0);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_backup_has_the_tree_without_orphans),
-		TEST(later_writes_and_a_snapshot_do_not_show),
-		TEST(every_cut_and_every_flipped_bit_is_refused),
-		TEST(a_restore_keeps_revisions_and_skips_the_counters_ahead),
-		TEST(counters_start_high_after_restoring_an_older_version),
-		TEST(a_missing_or_moved_chunk_is_refused),
-		cmocka_unit_test(
-			valid_checksums_do_not_excuse_invalid_contents),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

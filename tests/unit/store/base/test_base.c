@@ -2,20 +2,10 @@
  * Tests the primitives of store/base: byte cursors, error texts, log lines,
  * assertions, random numbers and threads.
  */
-#include <errno.h>
 #include <fcntl.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include "store/base/bytes.h"
 #include "store/base/check.h"
@@ -23,8 +13,9 @@
 #include "store/base/logger.h"
 #include "store/base/random.h"
 #include "store/base/thread.h"
+#include "tests/lib/test.h"
 
-static void integers_are_little_endian(void **state)
+TEST(integers_are_little_endian)
 {
 	static const uint8_t want[] = {1,    3,    2,    7,    6,    5, 4, 0x0f,
 				       0x0e, 0x0d, 0x0c, 0x0b, 0x0a, 9, 8};
@@ -32,7 +23,6 @@ static void integers_are_little_endian(void **state)
 	struct bytes_writer w = bytes_writer_init(buf, sizeof(buf));
 	struct bytes_reader r = bytes_reader_init(buf, sizeof(buf));
 
-	(void)state;
 	bytes_put_u8(&w, 1);
 	bytes_put_u16(&w, 0x0203);
 	bytes_put_u32(&w, 0x04050607);
@@ -49,13 +39,12 @@ static void integers_are_little_endian(void **state)
 	assert_int_equal(r.left, 0);
 }
 
-static void a_cursor_never_passes_its_end(void **state)
+TEST(a_cursor_never_passes_its_end)
 {
 	uint8_t buf[4] = {1, 2, 3, 4};
 	struct bytes_writer w = bytes_writer_init(buf, 3);
 	struct bytes_reader r = bytes_reader_init(buf, 3);
 
-	(void)state;
 	bytes_put_u32(&w, 0xffffffff);
 	assert_true(w.failed);
 	assert_int_equal(buf[0], 1);
@@ -67,24 +56,22 @@ static void a_cursor_never_passes_its_end(void **state)
 	assert_null(bytes_get(&r, 1));
 }
 
-static void big_endian_keys_sort_as_their_numbers(void **state)
+TEST(big_endian_keys_sort_as_their_numbers)
 {
 	uint8_t a[8];
 	uint8_t b[8];
 
-	(void)state;
 	bytes_put_be64(a, 0xff);
 	bytes_put_be64(b, 0x100);
 	assert_true(memcmp(a, b, 8) < 0);
 	assert_int_equal(bytes_get_be64(b), 0x100);
 }
 
-static void a_long_error_text_is_truncated(void **state)
+TEST(a_long_error_text_is_truncated)
 {
 	char text[2 * ERR_TEXT_MAX];
 	struct err err;
 
-	(void)state;
 	memset(text, 'x', sizeof(text) - 1);
 	text[sizeof(text) - 1] = '\0';
 	err_set(&err, ERR_EXIT_CORRUPT, "%s", text);
@@ -93,14 +80,13 @@ static void a_long_error_text_is_truncated(void **state)
 	err_set(NULL, ERR_EXIT_FAILURE, "ignored");
 }
 
-static void a_log_line_has_no_control_characters(void **state)
+TEST(a_log_line_has_no_control_characters)
 {
 	char line[2048];
 	struct logger logger = {.level = LOGGER_INFO};
 	ssize_t n;
 	int fds[2];
 
-	(void)state;
 	assert_int_equal(pipe(fds), 0);
 	logger.fd = fds[1];
 	logger_event(&logger, LOGGER_DEBUG, "left-out", "%s", "");
@@ -118,12 +104,11 @@ static void a_log_line_has_no_control_characters(void **state)
 }
 
 /* Logs to a full disk and to a pipe without a reader. */
-static void log_write_errors_are_ignored(void **state)
+TEST(log_write_errors_are_ignored)
 {
 	struct logger logger = {.level = LOGGER_INFO};
 	int fds[2];
 
-	(void)state;
 	logger.fd = open("/dev/full", O_WRONLY | O_CLOEXEC);
 	assert_true(logger.fd >= 0);
 	logger_event(&logger, LOGGER_ERROR, "lost", "%s", "");
@@ -138,7 +123,7 @@ static void log_write_errors_are_ignored(void **state)
 	logger_event(&logger, LOGGER_ERROR, "lost", "%s", "");
 }
 
-static void a_long_log_line_is_truncated(void **state)
+TEST(a_long_log_line_is_truncated)
 {
 	struct logger logger = {.level = LOGGER_INFO};
 	char text[4000];
@@ -146,7 +131,6 @@ static void a_long_log_line_is_truncated(void **state)
 	ssize_t n;
 	int fds[2];
 
-	(void)state;
 	memset(text, 'x', sizeof(text));
 	text[sizeof(text) - 1] = '\0';
 	assert_int_equal(pipe(fds), 0);
@@ -159,11 +143,10 @@ static void a_long_log_line_is_truncated(void **state)
 	(void)close(fds[1]);
 }
 
-static void levels_have_names(void **state)
+TEST(levels_have_names)
 {
 	enum logger_level level = LOGGER_ERROR;
 
-	(void)state;
 	assert_int_equal(logger_level_parse("debug", &level), 0);
 	assert_int_equal(level, LOGGER_DEBUG);
 	assert_int_equal(logger_level_parse("loud", &level), -EINVAL);
@@ -225,9 +208,8 @@ static void start_with_long_name(void)
 	(void)thread_start(&thread, "sixteen-letters!", NULL, NULL);
 }
 
-static void a_failed_check_aborts(void **state)
+TEST(a_failed_check_aborts)
 {
-	(void)state;
 	assert_aborts(fail_check, "test_base.c");
 	assert_aborts(fail_check, "check failed: 1 + 1 == 3\n");
 	assert_aborts(reach_the_unreachable, "unreachable: here\n");
@@ -235,12 +217,11 @@ static void a_failed_check_aborts(void **state)
 	assert_aborts(start_with_long_name, "thread.c");
 }
 
-static void checked_allocators_never_return_null(void **state)
+TEST(checked_allocators_never_return_null)
 {
 	uint8_t *p = check_calloc(0, 0);
 	char *copy = check_strdup("copy");
 
-	(void)state;
 	assert_non_null(p);
 	p = check_realloc(p, 0);
 	assert_non_null(p);
@@ -254,7 +235,7 @@ static void checked_allocators_never_return_null(void **state)
 	free(copy);
 }
 
-static void ids_are_random_and_never_0(void **state)
+TEST(ids_are_random_and_never_0)
 {
 	enum { N = 1000 };
 	uint8_t bytes[256] = {0};
@@ -262,7 +243,6 @@ static void ids_are_random_and_never_0(void **state)
 	int zeros = 0;
 	int i;
 
-	(void)state;
 	for (i = 0; i < N; i++) {
 		ids[i] = random_id();
 		assert_true(ids[i] != 0);
@@ -302,12 +282,11 @@ static void *do_nothing(void *arg)
 }
 
 /* The caller's signal mask is restored after the failure. */
-static void a_failed_thread_start_restores_the_signal_mask(void **state)
+TEST(a_failed_thread_start_restores_the_signal_mask)
 {
 	sigset_t blocked;
 	pthread_t thread;
 
-	(void)state;
 	no_threads = true;
 	assert_int_equal(thread_start(&thread, "none", do_nothing, NULL),
 			 -EAGAIN);
@@ -324,11 +303,10 @@ static void *become_loop(void *arg)
 	return NULL;
 }
 
-static void a_role_belongs_to_its_thread(void **state)
+TEST(a_role_belongs_to_its_thread)
 {
 	pthread_t thread;
 
-	(void)state;
 	thread_become_apply();
 	assert_int_equal(thread_start(&thread, "loop", become_loop, NULL), 0);
 	assert_int_equal(pthread_join(thread, NULL), 0);
@@ -337,13 +315,12 @@ static void a_role_belongs_to_its_thread(void **state)
 	assert_on_loop();
 }
 
-static void a_wait_ends_at_its_deadline(void **state)
+TEST(a_wait_ends_at_its_deadline)
 {
 	struct mutex mutex;
 	struct cond cond;
 	uint64_t start = clock_ms();
 
-	(void)state;
 	mutex_init(&mutex);
 	cond_init(&cond);
 	mutex_lock(&mutex);
@@ -386,13 +363,12 @@ static void *count(void *arg)
 	return NULL;
 }
 
-static void a_mutex_excludes_other_threads(void **state)
+TEST(a_mutex_excludes_other_threads)
 {
 	struct counter c = {0};
 	pthread_t threads[4];
 	sigset_t blocked;
 
-	(void)state;
 	mutex_init(&c.mutex);
 	cond_init(&c.cond);
 	for (int i = 0; i < 4; i++) {
@@ -417,28 +393,4 @@ static void a_mutex_excludes_other_threads(void **state)
 	assert_int_equal(sigismember(&blocked, SIGTERM), 0);
 	cond_fini(&c.cond);
 	mutex_fini(&c.mutex);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(integers_are_little_endian),
-		cmocka_unit_test(a_cursor_never_passes_its_end),
-		cmocka_unit_test(big_endian_keys_sort_as_their_numbers),
-		cmocka_unit_test(a_long_error_text_is_truncated),
-		cmocka_unit_test(a_log_line_has_no_control_characters),
-		cmocka_unit_test(log_write_errors_are_ignored),
-		cmocka_unit_test(a_long_log_line_is_truncated),
-		cmocka_unit_test(levels_have_names),
-		cmocka_unit_test(a_failed_check_aborts),
-		cmocka_unit_test(checked_allocators_never_return_null),
-		cmocka_unit_test(ids_are_random_and_never_0),
-		cmocka_unit_test(
-			a_failed_thread_start_restores_the_signal_mask),
-		cmocka_unit_test(a_role_belongs_to_its_thread),
-		cmocka_unit_test(a_wait_ends_at_its_deadline),
-		cmocka_unit_test(a_mutex_excludes_other_threads),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

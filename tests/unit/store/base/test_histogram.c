@@ -1,21 +1,14 @@
 /*
  * Tests the histogram of durations.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "store/base/histogram.h"
+#include "tests/lib/test.h"
 
-static void a_bucket_includes_its_bound(void **state)
+TEST(a_bucket_includes_its_bound)
 {
 	struct histogram histogram = {0};
 	struct histogram_totals totals;
 
-	(void)state;
 	histogram_record(&histogram, 0);
 	histogram_record(&histogram, 50);
 	histogram_record(&histogram, 51);
@@ -28,21 +21,10 @@ static void a_bucket_includes_its_bound(void **state)
 	assert_int_equal(totals.sum_us, 300000102);
 }
 
-static void the_bounds_ascend(void **state)
+TEST(the_bounds_ascend)
 {
-	(void)state;
 	for (unsigned i = 1; i < HISTOGRAM_BOUNDS; i++) {
 		assert_true(histogram_bounds_us[i - 1] <
 			    histogram_bounds_us[i]);
 	}
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_bucket_includes_its_bound),
-		cmocka_unit_test(the_bounds_ascend),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,18 +1,8 @@
 /*
  * Tests the logger's rate limits with a simulated clock.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
 #include "store/base/logger.h"
+#include "tests/lib/test.h"
 
 static uint64_t now_ms = 1;
 static struct logger logger;
@@ -43,6 +33,8 @@ static int tear_down(void **state)
 	return fclose(file);
 }
 
+#define FIXTURE void *unused, set_up, tear_down
+
 static void emit(const char *event, unsigned value)
 {
 	logger_event(&logger, LOGGER_WARNING, event, "value=%u", value);
@@ -65,9 +57,8 @@ static unsigned long count(const char *text)
 	return n;
 }
 
-static void a_flood_is_counted_and_hides_nothing_else(void **state)
+TEST(a_flood_is_counted_and_hides_nothing_else, FIXTURE)
 {
-	(void)state;
 	for (unsigned i = 0; i < 2000; i++) {
 		emit("flood", 1);
 	}
@@ -82,9 +73,8 @@ static void a_flood_is_counted_and_hides_nothing_else(void **state)
 			 2000 - LOGGER_REPEATS_MAX);
 }
 
-static void different_lines_are_limited_too(void **state)
+TEST(different_lines_are_limited_too, FIXTURE)
 {
-	(void)state;
 	for (unsigned i = 0; i < 2000; i++) {
 		emit("flood", i);
 	}
@@ -93,9 +83,8 @@ static void different_lines_are_limited_too(void **state)
 	assert_int_equal(count("event=flood "), 2000 - LOGGER_LINES_MAX);
 }
 
-static void a_long_flood_costs_one_line_a_minute(void **state)
+TEST(a_long_flood_costs_one_line_a_minute, FIXTURE)
 {
-	(void)state;
 	for (unsigned i = 0; i < 3600; i++) {
 		emit("flood", 1);
 		logger_flush(&logger, false);
@@ -106,9 +95,8 @@ static void a_long_flood_costs_one_line_a_minute(void **state)
 	assert_int_equal(count(" flood ") + count("event=flood "), 3600);
 }
 
-static void the_level_debug_has_no_limit(void **state)
+TEST(the_level_debug_has_no_limit, FIXTURE)
 {
-	(void)state;
 	logger.level = LOGGER_DEBUG;
 	for (unsigned i = 0; i < 200; i++) {
 		emit("flood", 1);
@@ -116,29 +104,13 @@ static void the_level_debug_has_no_limit(void **state)
 	assert_int_equal(count(" flood "), 200);
 }
 
-static void a_full_table_loses_no_line(void **state)
+TEST(a_full_table_loses_no_line, FIXTURE)
 {
 	char event[32];
 
-	(void)state;
 	for (unsigned i = 0; i < 1000; i++) {
 		(void)snprintf(event, sizeof(event), "event-%u", i);
 		emit(event, 1);
 	}
 	assert_int_equal(count(" event-"), 1000);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_flood_is_counted_and_hides_nothing_else),
-		TEST(different_lines_are_limited_too),
-		TEST(a_long_flood_costs_one_line_a_minute),
-		TEST(the_level_debug_has_no_limit),
-		TEST(a_full_table_loses_no_line),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

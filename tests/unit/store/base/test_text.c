@@ -2,21 +2,13 @@
  * Tests the escaping of messages. test_event_line.c covers names, and which
  * characters are printable.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "store/base/text.h"
+#include "tests/lib/test.h"
 
-static void escaping_a_message_again_changes_nothing(void **state)
+TEST(escaping_a_message_again_changes_nothing)
 {
 	char text[128] = " a\\b\n\x7f\xc2\x9b\xe2\x80\xae\xff\xc3\xa9 ";
 
-	(void)state;
 	for (int i = 0; i < 2; i++) {
 		text_escape_in_place(text, sizeof(text));
 		assert_string_equal(text, " a\\b\\0012\\0177\\0302\\0233\\0342"
@@ -24,13 +16,12 @@ static void escaping_a_message_again_changes_nothing(void **state)
 	}
 }
 
-static void a_cut_splits_no_character_or_escape(void **state)
+TEST(a_cut_splits_no_character_or_escape)
 {
 	static const char whole[] = "\xc3\xa9\\0012z";
 	static const size_t lens[] = {0, 0, 2, 2, 2, 2, 2, 7, 8, 8};
 	char out[sizeof(whole) + 1];
 
-	(void)state;
 	for (size_t size = 1; size <= sizeof(out); size++) {
 		const size_t len = lens[size - 1];
 
@@ -40,14 +31,4 @@ static void a_cut_splits_no_character_or_escape(void **state)
 		assert_int_equal(strlen(out), len);
 		assert_int_equal(strncmp(out, whole, len), 0);
 	}
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(escaping_a_message_again_changes_nothing),
-		cmocka_unit_test(a_cut_splits_no_character_or_escape),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,17 +2,10 @@
  * Tests the simulator's fake database: it meets the contract of store/db/db.h,
  * and a crash loses exactly the unflushed writes.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "store/db/db.h"
 #include "tests/lib/fakes/db_map.h"
-#include "tests/lib/fixtures/db_contract.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 static void put(struct db *db, const char *key)
 {
@@ -23,7 +16,7 @@ static void put(struct db *db, const char *key)
 	db_batch_free(batch);
 }
 
-static void unflushed_writes_are_lost(void **state)
+TEST(unflushed_writes_are_lost)
 {
 	char dir[TEMPDIR_MAX];
 	const struct db_config config = {.dir = dir};
@@ -31,7 +24,6 @@ static void unflushed_writes_are_lost(void **state)
 	struct db_record r;
 	struct db *db;
 
-	(void)state;
 	tempdir_create(dir);
 	assert_int_equal(db_open(&db, &config, NULL), 0);
 	put(db, "a");
@@ -51,14 +43,13 @@ static void unflushed_writes_are_lost(void **state)
 	tempdir_remove(dir);
 }
 
-static void the_batch_hash_depends_only_on_its_contents(void **state)
+TEST(the_batch_hash_depends_only_on_its_contents)
 {
 	char dir[TEMPDIR_MAX];
 	const struct db_config config = {.dir = dir};
 	struct db *db;
 	uint64_t a;
 
-	(void)state;
 	tempdir_create(dir);
 	assert_int_equal(db_open(&db, &config, NULL), 0);
 	put(db, "a");
@@ -69,14 +60,4 @@ static void the_batch_hash_depends_only_on_its_contents(void **state)
 	assert_true(db_map_written() == a);
 	db_close(db);
 	tempdir_remove(dir);
-}
-
-int main(void)
-{
-	const struct CMUnitTest more[DB_CONTRACT_MORE] = {
-		cmocka_unit_test(unflushed_writes_are_lost),
-		cmocka_unit_test(the_batch_hash_depends_only_on_its_contents),
-	};
-
-	return db_contract_run(more);
 }

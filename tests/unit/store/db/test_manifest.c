@@ -2,22 +2,13 @@
  * Tests the conversion of a newer RocksDB's manifest, on one whose keys were
  * given the newer type afterwards. mixed_rocksdb.sh tests a genuine one.
  */
-#include <errno.h>
 #include <glob.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
 
 #include "store/base/bytes.h"
 #include "store/base/check.h"
 #include "store/db/db_i.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 enum {
 	TABLES = 8,
@@ -165,6 +156,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct fixture *f, set_up, tear_down
+
 static void assert_records(const char *dir, enum db_mode mode)
 {
 	struct db_record record;
@@ -181,29 +174,24 @@ static void assert_records(const char *dir, enum db_mode mode)
 	db_close(db);
 }
 
-static void only_types_and_checksums_change(void **state)
+TEST(only_types_and_checksums_change, FIXTURE)
 {
-	const struct fixture *f = *state;
-
 	for (int i = 0; i < 2; i++) {
 		assert_int_equal(db_manifest_convert(f->dir, NULL), 0);
 		assert_file(f->path, &f->converted);
 	}
 }
 
-static void the_database_opens_in_each_mode(void **state)
+TEST(the_database_opens_in_each_mode, FIXTURE)
 {
-	const struct fixture *f = *state;
-
 	assert_records(f->dir, DB_READ_ONLY);
 	assert_records(f->dir, DB_VERIFY);
 	assert_file(f->path, &f->newer);
 	assert_records(f->dir, DB_READ_WRITE);
 }
 
-static void corruption_gets_no_valid_checksum(void **state)
+TEST(corruption_gets_no_valid_checksum, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct db *db;
 
 	f->newer.bytes[BLOCK_BYTES + KEY_BYTES / 2] ^= 1;
@@ -212,28 +200,12 @@ static void corruption_gets_no_valid_checksum(void **state)
 	assert_int_equal(open_db(&db, f->dir, DB_READ_WRITE), -EBADMSG);
 }
 
-static void a_truncated_manifest_is_converted_up_to_its_end(void **state)
+TEST(a_truncated_manifest_is_converted_up_to_its_end, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	f->newer.size = f->converted.size = BLOCK_BYTES + HEADER_BYTES + 1;
 	write_file(f->path, &f->newer);
 	assert_int_equal(db_manifest_convert(f->dir, NULL), 0);
 	memcpy(f->converted.bytes + BLOCK_BYTES, f->newer.bytes + BLOCK_BYTES,
 	       HEADER_BYTES + 1);
 	assert_file(f->path, &f->converted);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(only_types_and_checksums_change),
-		TEST(the_database_opens_in_each_mode),
-		TEST(corruption_gets_no_valid_checksum),
-		TEST(a_truncated_manifest_is_converted_up_to_its_end),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

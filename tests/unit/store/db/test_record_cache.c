@@ -2,18 +2,9 @@
  * Tests the record cache through db.h, on the real RocksDB. Hooks in RocksDB's
  * functions stand for another thread that runs at the worst moment.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "store/db/record_cache.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 enum { CACHE_BYTES = 1024 * 1024 };
 
@@ -104,7 +95,7 @@ static int tear_down(void **state)
 	return 0;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define FIXTURE void *unused, set_up, tear_down
 
 static void write_batch(struct db_batch *batch)
 {
@@ -156,9 +147,8 @@ static void open_snapshot(void)
 	f.snapshot = db_snapshot_open(f.db);
 }
 
-static void written_and_missing_keys_are_cached(void **state)
+TEST(written_and_missing_keys_are_cached, FIXTURE)
 {
-	(void)state;
 	put("k", "old");
 	put("empty", "");
 	expect(NULL, "missing", NULL);
@@ -173,11 +163,10 @@ static void written_and_missing_keys_are_cached(void **state)
 	expect(NULL, "missing", "found");
 }
 
-static void the_oldest_records_are_evicted(void **state)
+TEST(the_oldest_records_are_evicted, FIXTURE)
 {
 	char key[16];
 
-	(void)state;
 	put("k", "old");
 	for (unsigned i = 0; i < CACHE_BYTES / 256; i++) {
 		(void)snprintf(key, sizeof(key), "%u", i);
@@ -190,12 +179,11 @@ static void the_oldest_records_are_evicted(void **state)
 	assert_int_equal(f.gets, 1);
 }
 
-static void the_last_change_of_a_batch_counts(void **state)
+TEST(the_last_change_of_a_batch_counts, FIXTURE)
 {
 	static char large[RECORD_CACHE_VALUE_MAX + 2];
 	struct db_batch *batch = db_batch_new();
 
-	(void)state;
 	memset(large, 'x', sizeof(large) - 1);
 	db_batch_put(batch, "a", 1, "small", 5);
 	db_batch_put(batch, "a", 1, large, strlen(large));
@@ -208,11 +196,10 @@ static void the_last_change_of_a_batch_counts(void **state)
 	assert_int_equal(f.gets, 2); /* Only the large value is not cached. */
 }
 
-static void a_range_deletion_leaves_no_old_value(void **state)
+TEST(a_range_deletion_leaves_no_old_value, FIXTURE)
 {
 	struct db_batch *batch = db_batch_new();
 
-	(void)state;
 	put("b", "gone");
 	put("k", "old");
 	db_batch_delete_range(batch, "a", "c", 1);
@@ -222,18 +209,16 @@ static void a_range_deletion_leaves_no_old_value(void **state)
 	expect_new();
 }
 
-static void a_failed_write_is_not_cached(void **state)
+TEST(a_failed_write_is_not_cached, FIXTURE)
 {
-	(void)state;
 	put("k", "old");
 	f.write_fails = true;
 	put_new();
 	expect_old();
 }
 
-static void reads_during_a_write_follow_the_database(void **state)
+TEST(reads_during_a_write_follow_the_database, FIXTURE)
 {
-	(void)state;
 	put("k", "old");
 	f.before_write = expect_old;
 	f.after_write = expect_new;
@@ -241,17 +226,15 @@ static void reads_during_a_write_follow_the_database(void **state)
 	expect_new();
 }
 
-static void a_read_that_a_write_overtakes_is_not_cached(void **state)
+TEST(a_read_that_a_write_overtakes_is_not_cached, FIXTURE)
 {
-	(void)state;
 	f.after_get = put_new;
 	expect(NULL, "k", NULL);
 	expect_new();
 }
 
-static void a_snapshot_neither_gets_nor_adds_wrong_values(void **state)
+TEST(a_snapshot_neither_gets_nor_adds_wrong_values, FIXTURE)
 {
-	(void)state;
 	put("k", "old");
 	f.after_snapshot = put_new;
 	open_snapshot();
@@ -260,30 +243,12 @@ static void a_snapshot_neither_gets_nor_adds_wrong_values(void **state)
 	expect(f.snapshot, "k", "old");
 }
 
-static void a_snapshot_may_be_opened_during_a_write(void **state)
+TEST(a_snapshot_may_be_opened_during_a_write, FIXTURE)
 {
-	(void)state;
 	put("k", "old");
 	f.before_write = open_snapshot;
 	f.after_write = expect_new;
 	put_new();
 	expect(f.snapshot, "k", "old");
 	expect_new();
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(written_and_missing_keys_are_cached),
-		TEST(the_oldest_records_are_evicted),
-		TEST(the_last_change_of_a_batch_counts),
-		TEST(a_range_deletion_leaves_no_old_value),
-		TEST(a_failed_write_is_not_cached),
-		TEST(reads_during_a_write_follow_the_database),
-		TEST(a_read_that_a_write_overtakes_is_not_cached),
-		TEST(a_snapshot_neither_gets_nor_adds_wrong_values),
-		TEST(a_snapshot_may_be_opened_during_a_write),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,25 +2,15 @@
  * Tests the RocksDB backend: the contract of db.h, error translation,
  * compaction and table formats. test_store.c covers corrupt files.
  */
-#include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <string.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include <rocksdb/c.h>
 
 #include "store/base/check.h"
 #include "store/db/db.h"
-#include "tests/lib/fixtures/db_contract.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/lib/test.h"
 
 static const char *injected; /* Injected error message, or NULL. */
 
@@ -63,7 +53,7 @@ uint64_t __wrap_clock_ms(void)
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-static void rocksdb_errors_are_translated(void **state)
+TEST(rocksdb_errors_are_translated)
 {
 	static const struct {
 		const char *injected;
@@ -89,7 +79,6 @@ static void rocksdb_errors_are_translated(void **state)
 	struct err err;
 	size_t i;
 
-	(void)state;
 	tempdir_create(dir);
 	assert_int_equal(db_open(&db, &config, &err), 0);
 	for (i = 0; i < ARRAY_SIZE(all); i++) {
@@ -107,7 +96,7 @@ static void rocksdb_errors_are_translated(void **state)
 }
 
 /* db_open() starts with a small write buffer and must enlarge it. */
-static void the_write_buffer_has_its_configured_size(void **state)
+TEST(the_write_buffer_has_its_configured_size)
 {
 	static const char value[64 * 1024];
 	char dir[TEMPDIR_MAX];
@@ -115,7 +104,6 @@ static void the_write_buffer_has_its_configured_size(void **state)
 	struct db *db;
 	struct err err;
 
-	(void)state;
 	tempdir_create(dir);
 	assert_int_equal(db_open(&db, &config, &err), 0);
 	for (int i = 0; i < 64; i++) {
@@ -149,7 +137,7 @@ static void assert_option(const char *dir, const char *line)
 	globfree(&found);
 }
 
-static void a_backlog_is_counted_and_compacted(void **state)
+TEST(a_backlog_is_counted_and_compacted)
 {
 	static const char value[64 * 1024];
 	char dir[TEMPDIR_MAX];
@@ -158,7 +146,6 @@ static void a_backlog_is_counted_and_compacted(void **state)
 	struct db *db;
 	struct err err;
 
-	(void)state;
 	tempdir_create(dir);
 	assert_int_equal(db_open(&db, &config, &err), 0);
 	db_set_auto_compaction(db, DB_AUTO_STRICT);
@@ -188,14 +175,13 @@ static void a_backlog_is_counted_and_compacted(void **state)
  * Testing that RocksDB then recovers needs a full disk; see
  * tests/integration/faults/full_backlog.sh.
  */
-static void after_a_failure_a_tiny_compaction_comes_first(void **state)
+TEST(after_a_failure_a_tiny_compaction_comes_first)
 {
 	char dir[TEMPDIR_MAX];
 	struct db_config config = {.dir = dir, .buffer_bytes = 1 << 20};
 	struct db_batch *batch = db_batch_new();
 	struct db *db;
 
-	(void)state;
 	tempdir_create(dir);
 	assert_int_equal(db_open(&db, &config, NULL), 0);
 	assert_true(db_compact_prepare(db));
@@ -238,7 +224,7 @@ static bool has_logged(int fd, const char *text)
 	return strstr(lines, text) != NULL;
 }
 
-static void failed_compactions_are_logged_once(void **state)
+TEST(failed_compactions_are_logged_once)
 {
 	char dir[TEMPDIR_MAX];
 	struct logger logger = {.level = LOGGER_INFO};
@@ -247,7 +233,6 @@ static void failed_compactions_are_logged_once(void **state)
 	struct db *db;
 	int fds[2];
 
-	(void)state;
 	assert_int_equal(pipe2(fds, O_NONBLOCK | O_CLOEXEC), 0);
 	logger.fd = fds[1];
 	tempdir_create(dir);
@@ -316,13 +301,12 @@ static void patch_footer(const char *path, long at, const char bytes[4])
 }
 
 /* RocksDB 7.8 must be able to read them, whichever version writes them. */
-static void tables_have_the_pinned_format(void **state)
+TEST(tables_have_the_pinned_format)
 {
 	char dir[TEMPDIR_MAX];
 	struct db_config config = {.dir = dir, .buffer_bytes = 1 << 20};
 	struct db *db;
 
-	(void)state;
 	tempdir_create(dir);
 	assert_int_equal(db_open(&db, &config, NULL), 0);
 	put_key(db, 1);
@@ -363,7 +347,7 @@ static void write_tables(const char *dir, int format)
 }
 
 /* Format 4 stands in for format 6, which RocksDB 7.8 cannot write. */
-static void tables_of_another_format_are_rewritten(void **state)
+TEST(tables_of_another_format_are_rewritten)
 {
 	char dir[TEMPDIR_MAX];
 	struct db_config config = {
@@ -371,7 +355,6 @@ static void tables_of_another_format_are_rewritten(void **state)
 	struct db_value value;
 	struct db *db;
 
-	(void)state;
 	tempdir_create(dir);
 	write_tables(dir, 4);
 	assert_int_equal(db_open(&db, &config, NULL), 0);
@@ -387,7 +370,7 @@ static void tables_of_another_format_are_rewritten(void **state)
 }
 
 /* Patches the last table, which RocksDB does not read when it opens. */
-static void an_unsupported_format_is_not_corruption(void **state)
+TEST(an_unsupported_format_is_not_corruption)
 {
 	char dir[TEMPDIR_MAX];
 	struct db_config config = {.dir = dir, .buffer_bytes = 1 << 20};
@@ -396,7 +379,6 @@ static void an_unsupported_format_is_not_corruption(void **state)
 	struct db *db;
 	glob_t found;
 
-	(void)state;
 	tempdir_create(dir);
 	write_tables(dir, 5);
 	find_tables(dir, &found);
@@ -416,7 +398,7 @@ static void an_unsupported_format_is_not_corruption(void **state)
 }
 
 /* Earlier versions used several column families. */
-static void several_column_families_are_refused(void **state)
+TEST(several_column_families_are_refused)
 {
 	char dir[TEMPDIR_MAX];
 	struct db_config config = {.dir = dir, .buffer_bytes = 1 << 20};
@@ -426,7 +408,6 @@ static void several_column_families_are_refused(void **state)
 	struct db *db;
 	struct err err;
 
-	(void)state;
 	tempdir_create(dir);
 	rocksdb_options_set_create_if_missing(options, 1);
 	rocksdb = rocksdb_open(options, dir, &message);
@@ -440,21 +421,4 @@ static void several_column_families_are_refused(void **state)
 	assert_int_equal(err.exit_status, ERR_EXIT_MISMATCH);
 	assert_non_null(strstr(err.text, "another version"));
 	tempdir_remove(dir);
-}
-
-int main(void)
-{
-	const struct CMUnitTest more[DB_CONTRACT_MORE] = {
-		cmocka_unit_test(rocksdb_errors_are_translated),
-		cmocka_unit_test(the_write_buffer_has_its_configured_size),
-		cmocka_unit_test(a_backlog_is_counted_and_compacted),
-		cmocka_unit_test(after_a_failure_a_tiny_compaction_comes_first),
-		cmocka_unit_test(failed_compactions_are_logged_once),
-		cmocka_unit_test(tables_have_the_pinned_format),
-		cmocka_unit_test(tables_of_another_format_are_rewritten),
-		cmocka_unit_test(an_unsupported_format_is_not_corruption),
-		cmocka_unit_test(several_column_families_are_refused),
-	};
-
-	return db_contract_run(more);
 }

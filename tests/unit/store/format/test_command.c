@@ -2,20 +2,11 @@
  * Tests the command encoding against golden bytes, and that invalid batches are
  * rejected.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
-
-#include <cmocka.h>
 
 #include "store/base/check.h"
 #include "store/format/command.h"
+#include "tests/lib/test.h"
 
 #define NAME(field, text) .field = (text), .field##_len = sizeof(text) - 1
 #define DATA(text)        .data = (const uint8_t *)(text), .data_len = sizeof(text) - 1
@@ -287,7 +278,7 @@ static int decode_exact(const uint8_t *buf, size_t len)
 
 /* ---- Golden --------------------------------------------------------- */
 
-static void commands_match_the_golden_bytes(void **state)
+TEST(commands_match_the_golden_bytes)
 {
 	struct command_reader reader;
 	struct command got;
@@ -296,7 +287,6 @@ static void commands_match_the_golden_bytes(void **state)
 	size_t i;
 	size_t j;
 
-	(void)state;
 	for (i = 0; i < ARRAY_SIZE(goldens); i++) {
 		const struct golden *g = &goldens[i];
 		uint8_t *buf;
@@ -319,7 +309,7 @@ static void commands_match_the_golden_bytes(void **state)
 	}
 }
 
-static void a_batch_holds_many_commands(void **state)
+TEST(a_batch_holds_many_commands)
 {
 	struct command cmds[ARRAY_SIZE(goldens)];
 	struct command_reader reader;
@@ -328,7 +318,6 @@ static void a_batch_holds_many_commands(void **state)
 	size_t len;
 	size_t i;
 
-	(void)state;
 	for (i = 0; i < ARRAY_SIZE(goldens); i++) {
 		cmds[i] = goldens[i].command;
 	}
@@ -342,12 +331,11 @@ static void a_batch_holds_many_commands(void **state)
 	free(buf);
 }
 
-static void a_batch_may_be_empty(void **state)
+TEST(a_batch_may_be_empty)
 {
 	uint8_t *buf;
 	size_t len = encode(NULL, 0, &buf);
 
-	(void)state;
 	assert_int_equal(len, COMMAND_HEADER);
 	assert_int_equal(decode(buf, len), 0);
 	free(buf);
@@ -369,12 +357,11 @@ static int decode_changed(const struct command *cmd, size_t at, uint8_t byte)
 	return rv;
 }
 
-static void a_truncated_batch_is_refused(void **state)
+TEST(a_truncated_batch_is_refused)
 {
 	size_t i;
 	size_t cut;
 
-	(void)state;
 	for (i = 0; i < ARRAY_SIZE(goldens); i++) {
 		uint8_t *buf;
 		size_t len = encode(&goldens[i].command, 1, &buf);
@@ -386,26 +373,24 @@ static void a_truncated_batch_is_refused(void **state)
 	}
 }
 
-static void bytes_after_the_last_command_are_refused(void **state)
+TEST(bytes_after_the_last_command_are_refused)
 {
 	uint8_t *buf;
 	size_t len = encode(&goldens[0].command, 1, &buf);
 	uint8_t *longer = check_calloc(1, len + 1);
 
-	(void)state;
 	memcpy(longer, buf, len);
 	assert_int_equal(decode(longer, len + 1), -EBADMSG);
 	free(longer);
 	free(buf);
 }
 
-static void a_newer_version_or_type_is_not_corruption(void **state)
+TEST(a_newer_version_or_type_is_not_corruption)
 {
 	const struct command *open = &goldens[0].command;
 	const struct command *create = &goldens[3].command;
 	const struct command *setattr = &goldens[5].command;
 
-	(void)state;
 	assert_int_equal(decode_changed(open, 0, 0), -EBADMSG);
 	assert_int_equal(decode_changed(open, 0, 1), -EBADMSG);
 	assert_int_equal(decode_changed(open, 0, 3), -EOPNOTSUPP);
@@ -437,14 +422,13 @@ static int decode_lock(struct store_lock lock)
 	return rv;
 }
 
-static void lock_kind_type_and_range_are_validated(void **state)
+TEST(lock_kind_type_and_range_are_validated)
 {
 	struct store_lock lock = {.kind = LOCK_KIND_POSIX,
 				  .type = LOCK_TYPE_UNLOCK,
 				  .start = 5,
 				  .end = 5};
 
-	(void)state;
 	assert_int_equal(decode_lock(lock), 0);
 	lock.end = 4;
 	assert_int_equal(decode_lock(lock), -EBADMSG);
@@ -467,11 +451,10 @@ static void lock_kind_type_and_range_are_validated(void **state)
 	assert_int_equal(decode_lock(lock), 0);
 }
 
-static void session_seq_and_floor_are_validated(void **state)
+TEST(session_seq_and_floor_are_validated)
 {
 	struct command cmd = goldens[1].command;
 
-	(void)state;
 	assert_int_equal(decode_changed(&cmd, SESSION_AT, 0), -EBADMSG);
 	assert_int_equal(decode_changed(&cmd, SEQ_AT, 0), -EBADMSG);
 	/* The floor is at most seq. */
@@ -496,12 +479,11 @@ static int decode_name(enum command_type type, const char *name, size_t len)
 	return rv;
 }
 
-static void file_names_are_validated(void **state)
+TEST(file_names_are_validated)
 {
 	const enum command_type type = COMMAND_UNLINK;
 	char longest[COMMAND_NAME_MAX + 1];
 
-	(void)state;
 	memset(longest, 'x', sizeof(longest));
 	assert_int_equal(decode_name(type, longest, COMMAND_NAME_MAX), 0);
 	assert_int_equal(decode_name(type, longest, COMMAND_NAME_MAX + 1),
@@ -516,12 +498,11 @@ static void file_names_are_validated(void **state)
 	assert_int_equal(decode_name(type, "\xff\n ", 3), 0);
 }
 
-static void names_of_attributes_may_hold_slashes(void **state)
+TEST(names_of_attributes_may_hold_slashes)
 {
 	const enum command_type type = COMMAND_REMOVEXATTR;
 	char longest[COMMAND_NAME_MAX + 1];
 
-	(void)state;
 	memset(longest, '/', sizeof(longest));
 	assert_int_equal(decode_name(type, longest, COMMAND_NAME_MAX), 0);
 	assert_int_equal(decode_name(type, longest, COMMAND_NAME_MAX + 1),
@@ -531,7 +512,7 @@ static void names_of_attributes_may_hold_slashes(void **state)
 	assert_int_equal(decode_name(type, "a\0b", 3), -EBADMSG);
 }
 
-static void lengths_have_a_limit(void **state)
+TEST(lengths_have_a_limit)
 {
 	static uint8_t data[COMMAND_DATA_MAX + 8];
 	struct command cmd = {.type = COMMAND_WRITE,
@@ -542,7 +523,6 @@ static void lengths_have_a_limit(void **state)
 	uint8_t *buf;
 	size_t len;
 
-	(void)state;
 	len = encode(&cmd, 1, &buf);
 	assert_int_equal(decode(buf, len), 0);
 	free(buf);
@@ -577,11 +557,10 @@ static int decode_target(const uint8_t *target, uint32_t len)
 	return rv;
 }
 
-static void symlink_targets_are_validated(void **state)
+TEST(symlink_targets_are_validated)
 {
 	uint8_t longest[COMMAND_TARGET_MAX + 1];
 
-	(void)state;
 	memset(longest, '/', sizeof(longest));
 	assert_int_equal(decode_target(longest, 1), 0);
 	assert_int_equal(decode_target(longest, COMMAND_TARGET_MAX), 0);
@@ -593,9 +572,8 @@ static void symlink_targets_are_validated(void **state)
 	assert_int_equal(decode_target(longest, 1), 0);
 }
 
-static void an_impossible_command_count_is_refused(void **state)
+TEST(an_impossible_command_count_is_refused)
 {
-	(void)state;
 	assert_int_equal(decode_changed(&goldens[0].command, 4, 2), -EBADMSG);
 	assert_int_equal(decode_changed(&goldens[0].command, 7, 0xff),
 			 -EBADMSG);
@@ -603,7 +581,7 @@ static void an_impossible_command_count_is_refused(void **state)
 	assert_int_equal(decode_changed(&goldens[0].command, 2, 1), -EBADMSG);
 }
 
-static void corrupt_batches_never_crash(void **state)
+TEST(corrupt_batches_never_crash)
 {
 	struct command cmds[ARRAY_SIZE(goldens)];
 	unsigned seed = 1;
@@ -613,7 +591,6 @@ static void corrupt_batches_never_crash(void **state)
 	size_t i;
 	int round;
 
-	(void)state;
 	for (i = 0; i < ARRAY_SIZE(goldens); i++) {
 		cmds[i] = goldens[i].command;
 	}
@@ -634,14 +611,13 @@ static void corrupt_batches_never_crash(void **state)
 	free(buf);
 }
 
-static void the_version_command_has_no_session(void **state)
+TEST(the_version_command_has_no_session)
 {
 	const struct command cmd = {.type = COMMAND_RAISE_VERSION, .count = 2};
 	const uint8_t golden[33] = {29, 0, 0, 0, 20, [29] = 2};
 	uint8_t *buf;
 	size_t len = encode(&cmd, 1, &buf);
 
-	(void)state;
 	assert_int_equal(len, COMMAND_HEADER + sizeof(golden));
 	assert_memory_equal(buf + COMMAND_HEADER, golden, sizeof(golden));
 	assert_int_equal(decode(buf, len), 0);
@@ -650,7 +626,7 @@ static void the_version_command_has_no_session(void **state)
 	free(buf);
 }
 
-static void the_caller_follows_the_floor(void **state)
+TEST(the_caller_follows_the_floor)
 {
 	const struct command cmd = {.type = COMMAND_INO_RESERVE,
 				    .session = 1,
@@ -665,7 +641,6 @@ static void the_caller_follows_the_floor(void **state)
 	uint8_t *buf;
 	size_t len = encode(&cmd, 1, &buf);
 
-	(void)state;
 	assert_int_equal(len, COMMAND_HEADER + sizeof(golden));
 	assert_memory_equal(buf + COMMAND_HEADER, golden, sizeof(golden));
 	assert_int_equal(command_reader_init(&reader, buf, len), 0);
@@ -675,28 +650,4 @@ static void the_caller_follows_the_floor(void **state)
 	assert_int_equal(got.caller_uid, 7);
 	assert_int_equal(got.count, 9);
 	free(buf);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(commands_match_the_golden_bytes),
-		cmocka_unit_test(the_version_command_has_no_session),
-		cmocka_unit_test(the_caller_follows_the_floor),
-		cmocka_unit_test(a_batch_holds_many_commands),
-		cmocka_unit_test(a_batch_may_be_empty),
-		cmocka_unit_test(a_truncated_batch_is_refused),
-		cmocka_unit_test(bytes_after_the_last_command_are_refused),
-		cmocka_unit_test(a_newer_version_or_type_is_not_corruption),
-		cmocka_unit_test(lock_kind_type_and_range_are_validated),
-		cmocka_unit_test(session_seq_and_floor_are_validated),
-		cmocka_unit_test(file_names_are_validated),
-		cmocka_unit_test(names_of_attributes_may_hold_slashes),
-		cmocka_unit_test(lengths_have_a_limit),
-		cmocka_unit_test(symlink_targets_are_validated),
-		cmocka_unit_test(an_impossible_command_count_is_refused),
-		cmocka_unit_test(corrupt_batches_never_crash),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

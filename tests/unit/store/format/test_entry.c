@@ -1,24 +1,16 @@
 /*
  * Tests the reference counting of log entries, also across threads.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "store/base/thread.h"
 #include "store/format/entry.h"
+#include "tests/lib/test.h"
 
 enum { THREADS = 4, ROUNDS = 10000 };
 
-static void a_new_entry_has_one_reference(void **state)
+TEST(a_new_entry_has_one_reference)
 {
 	struct entry *entry = entry_new(ENTRY_CHANGE, 5);
 
-	(void)state;
 	assert_int_equal(entry->refs, 1);
 	assert_int_equal(entry->type, ENTRY_CHANGE);
 	assert_int_equal(entry->len, 5);
@@ -31,11 +23,10 @@ static void a_new_entry_has_one_reference(void **state)
 	entry_unref(NULL);
 }
 
-static void an_entry_may_be_empty_or_of_maximum_size(void **state)
+TEST(an_entry_may_be_empty_or_of_maximum_size)
 {
 	struct entry *entry = entry_new(ENTRY_BARRIER, 0);
 
-	(void)state;
 	assert_int_equal(entry->len, 0);
 	entry_unref(entry);
 	entry = entry_new(ENTRY_COMMAND, ENTRY_LEN_MAX);
@@ -54,12 +45,11 @@ static void *ref_and_unref(void *arg)
 	return NULL;
 }
 
-static void reference_counting_is_thread_safe(void **state)
+TEST(reference_counting_is_thread_safe)
 {
 	struct entry *entry = entry_new(ENTRY_COMMAND, 8);
 	pthread_t threads[THREADS];
 
-	(void)state;
 	for (int i = 0; i < THREADS; i++) {
 		assert_int_equal(thread_start(&threads[i], "holder",
 					      ref_and_unref, entry_ref(entry)),
@@ -70,15 +60,4 @@ static void reference_counting_is_thread_safe(void **state)
 	}
 	assert_int_equal(entry->refs, 1);
 	entry_unref(entry);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_new_entry_has_one_reference),
-		cmocka_unit_test(an_entry_may_be_empty_or_of_maximum_size),
-		cmocka_unit_test(reference_counting_is_thread_safe),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,16 +1,8 @@
 /*
  * Tests the lines of .watch and the path filter.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "store/format/event_line.h"
+#include "tests/lib/test.h"
 
 static char text[EVENT_LINE_MAX];
 static struct event_line parsed;
@@ -27,26 +19,23 @@ static void assert_line(const char *path, const char *expected)
 	assert_int_equal(parsed.event.path_len, strlen(path));
 }
 
-static void printable_names_stay_readable(void **state)
+TEST(printable_names_stay_readable)
 {
-	(void)state;
 	assert_line("etc/a b%s\"'.conf", "etc/a b%s\"'.conf");
 	assert_line("\xc3\xa9\xe2\x82\xac\xf0\x9f\x98\x80",
 		    "\xc3\xa9\xe2\x82\xac\xf0\x9f\x98\x80");
 }
 
-static void controls_backslashes_and_outer_spaces_are_escaped(void **state)
+TEST(controls_backslashes_and_outer_spaces_are_escaped)
 {
-	(void)state;
 	assert_line("a\n1\t\033\177\\", "a\\00121\\0011\\0033\\0177\\0134");
 	assert_line("  a  ", "\\0040 a \\0040");
 	assert_line("\xc2\x9b", "\\0302\\0233");
 	assert_line("\xe2\x80\xa8", "\\0342\\0200\\0250");
 }
 
-static void invalid_utf8_is_escaped(void **state)
+TEST(invalid_utf8_is_escaped)
 {
-	(void)state;
 	assert_line("\xff\x80", "\\0377\\0200");
 	assert_line("\xc3x\xe2\x82", "\\0303x\\0342\\0202");
 	assert_line("\xc0\xaf", "\\0300\\0257");
@@ -54,12 +43,11 @@ static void invalid_utf8_is_escaped(void **state)
 	assert_line("\xf4\x90\x80\x80", "\\0364\\0220\\0200\\0200");
 }
 
-static void the_longest_line_fits(void **state)
+TEST(the_longest_line_fits)
 {
 	char path[EVENT_PATH_MAX];
 	size_t len;
 
-	(void)state;
 	memset(path, '\n', sizeof(path));
 	len = event_line_format(text, UINT64_MAX, "abcdefghijklmno", path,
 				sizeof(path));
@@ -72,9 +60,8 @@ static void the_longest_line_fits(void **state)
 	assert_int_equal(event_line_parse(text, len + 1, &parsed), -EINVAL);
 }
 
-static void events_have_an_op_and_notices_have_none(void **state)
+TEST(events_have_an_op_and_notices_have_none)
 {
-	(void)state;
 	for (enum event_op op = EVENT_CREATE; op <= EVENT_MOVED_TO; op++) {
 		size_t len =
 			event_line_format(text, 1, event_op_name(op), ".", 1);
@@ -88,7 +75,7 @@ static void events_have_an_op_and_notices_have_none(void **state)
 	assert_string_equal(parsed.path, "too-old");
 }
 
-static void malformed_lines_are_refused(void **state)
+TEST(malformed_lines_are_refused)
 {
 	static const char *const lines[] = {
 		"",
@@ -109,7 +96,6 @@ static void malformed_lines_are_refused(void **state)
 		"1 abcdefghijklmnop a\n",
 	};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
 		assert_int_equal(
 			event_line_parse(lines[i], strlen(lines[i]), &parsed),
@@ -124,9 +110,8 @@ static bool affects(enum event_op op, const char *at, const char *path)
 	return event_affects(&event, path, strlen(path));
 }
 
-static void the_filter_passes_a_subtree_and_moved_ancestors(void **state)
+TEST(the_filter_passes_a_subtree_and_moved_ancestors)
 {
-	(void)state;
 	assert_true(affects(EVENT_MODIFY, "a/b", "."));
 	assert_true(affects(EVENT_MODIFY, "a/b", ""));
 	assert_true(affects(EVENT_MODIFY, "a/b", "a"));
@@ -138,21 +123,4 @@ static void the_filter_passes_a_subtree_and_moved_ancestors(void **state)
 	assert_false(affects(EVENT_MOVED_TO, "a", "ab/c"));
 	assert_false(affects(EVENT_ATTRIB, "a", "a/b"));
 	assert_false(affects(EVENT_ATTRIB, ".", ".a"));
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(printable_names_stay_readable),
-		cmocka_unit_test(
-			controls_backslashes_and_outer_spaces_are_escaped),
-		cmocka_unit_test(invalid_utf8_is_escaped),
-		cmocka_unit_test(the_longest_line_fits),
-		cmocka_unit_test(events_have_an_op_and_notices_have_none),
-		cmocka_unit_test(malformed_lines_are_refused),
-		cmocka_unit_test(
-			the_filter_passes_a_subtree_and_moved_ancestors),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

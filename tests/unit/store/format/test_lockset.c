@@ -1,19 +1,9 @@
 /*
  * Tests the lockset: ranges, conflicts, queue order and encoding.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "store/base/check.h"
 #include "store/format/lockset.h"
+#include "tests/lib/test.h"
 
 enum {
 	FLOCK = LOCK_KIND_FLOCK,
@@ -84,7 +74,7 @@ static const char *text_of(const struct lockset *set)
 
 /* ---- Ranges --------------------------------------------------------- */
 
-static void a_new_range_splits_and_merges_existing_ones(void **state)
+TEST(a_new_range_splits_and_merges_existing_ones)
 {
 	static const struct {
 		uint8_t type;
@@ -108,7 +98,6 @@ static void a_new_range_splits_and_merges_existing_ones(void **state)
 	struct lockset set = {0};
 	size_t i;
 
-	(void)state;
 	for (i = 0; i < ARRAY_SIZE(steps); i++) {
 		put(&set,
 		    range_of(1, steps[i].type, steps[i].start, steps[i].end));
@@ -117,12 +106,11 @@ static void a_new_range_splits_and_merges_existing_ones(void **state)
 	lockset_fini(&set);
 }
 
-static void conflicts_depend_on_owner_kind_and_range(void **state)
+TEST(conflicts_depend_on_owner_kind_and_range)
 {
 	struct lockset set = {0};
 	struct store_lock want;
 
-	(void)state;
 	put(&set, range_of(2, EXCLUSIVE, 0, 9));
 	put(&set, flock_of(1, EXCLUSIVE));
 	put(&set, range_of(1, EXCLUSIVE, 10, 19));
@@ -144,12 +132,11 @@ static void conflicts_depend_on_owner_kind_and_range(void **state)
 	lockset_fini(&set);
 }
 
-static void put_reports_unlocks_and_downgrades(void **state)
+TEST(put_reports_unlocks_and_downgrades)
 {
 	struct store_lock lock = range_of(1, EXCLUSIVE, 0, 9);
 	struct lockset set = {0};
 
-	(void)state;
 	assert_false(lockset_put(&set, &lock));
 	lock = range_of(1, EXCLUSIVE, 5, 15);
 	assert_false(lockset_put(&set, &lock));
@@ -187,12 +174,11 @@ static struct granted grant(struct lockset *set)
 }
 
 /* Otherwise the owner would wait for a request that waits for it. */
-static void a_new_holder_skips_the_queue(void **state)
+TEST(a_new_holder_skips_the_queue)
 {
 	struct lockset set = {0};
 	struct granted granted;
 
-	(void)state;
 	put(&set, range_of(2, EXCLUSIVE, 0, 0));
 	enqueue(&set, range_of(3, EXCLUSIVE, 0, 30), 1);
 	enqueue(&set, range_of(1, SHARED, 5, 5), 2);
@@ -211,13 +197,12 @@ static void a_new_holder_skips_the_queue(void **state)
 	lockset_fini(&set);
 }
 
-static void readers_do_not_overtake_a_writer(void **state)
+TEST(readers_do_not_overtake_a_writer)
 {
 	struct store_lock want = flock_of(4, SHARED);
 	struct lockset set = {0};
 	struct granted granted;
 
-	(void)state;
 	put(&set, flock_of(1, SHARED));
 	assert_false(lockset_must_wait(&set, &want, 0));
 	enqueue(&set, flock_of(2, EXCLUSIVE), 2);
@@ -243,12 +228,11 @@ static void readers_do_not_overtake_a_writer(void **state)
 }
 
 /* Otherwise the holder would wait for a request that waits for it. */
-static void a_holder_waits_only_for_other_holders(void **state)
+TEST(a_holder_waits_only_for_other_holders)
 {
 	struct lockset set = {0};
 	struct store_lock want;
 
-	(void)state;
 	put(&set, range_of(1, EXCLUSIVE, 0, 9));
 	enqueue(&set, range_of(2, EXCLUSIVE, 0, 29), 2);
 	want = range_of(1, EXCLUSIVE, 10, 19);
@@ -261,12 +245,11 @@ static void a_holder_waits_only_for_other_holders(void **state)
 }
 
 /* Granting owner 3 downgrades 0-9, which unblocks the earlier owner 2. */
-static void a_downgrade_unblocks_an_earlier_request(void **state)
+TEST(a_downgrade_unblocks_an_earlier_request)
 {
 	struct lockset set = {0};
 	struct granted granted;
 
-	(void)state;
 	put(&set, range_of(1, EXCLUSIVE, 10, 19));
 	put(&set, range_of(3, EXCLUSIVE, 0, 9));
 	enqueue(&set, range_of(2, SHARED, 0, 9), 2);
@@ -280,13 +263,12 @@ static void a_downgrade_unblocks_an_earlier_request(void **state)
 	lockset_fini(&set);
 }
 
-static void cancelling_unblocks_later_requests(void **state)
+TEST(cancelling_unblocks_later_requests)
 {
 	struct lockset set = {0};
 	struct granted granted;
 	struct store_lock owner = flock_of(3, SHARED);
 
-	(void)state;
 	put(&set, flock_of(1, SHARED));
 	enqueue(&set, flock_of(2, EXCLUSIVE), 2);
 	enqueue(&set, flock_of(3, SHARED), 3);
@@ -338,7 +320,7 @@ static void assert_is_model(const struct lockset *set,
 	assert_memory_equal(found, model, sizeof(found));
 }
 
-static void random_ranges_match_a_per_byte_model(void **state)
+TEST(random_ranges_match_a_per_byte_model)
 {
 	uint8_t model[MODEL_OWNERS][MODEL_BYTES] = {{0}};
 	struct lockset set = {0};
@@ -346,7 +328,6 @@ static void random_ranges_match_a_per_byte_model(void **state)
 	uint8_t bytes[8192];
 	int i;
 
-	(void)state;
 	for (i = 0; i < 20000; i++) {
 		uint64_t owner = next_random(&random) % MODEL_OWNERS;
 		uint8_t type = (uint8_t)(1 + next_random(&random) % 3);
@@ -387,7 +368,7 @@ static const uint8_t golden[] = {
 	0, 255, 255, 255, 255, 255, 255, 255, 127, 16, 15, 0, 0, 1, 2, 18, 17,
 	0, 0, 0, 0, 0, 0};
 
-static void a_lockset_matches_the_golden_bytes(void **state)
+TEST(a_lockset_matches_the_golden_bytes)
 {
 	const struct store_lock held = {
 		.session = 0x0102,
@@ -411,7 +392,6 @@ static void a_lockset_matches_the_golden_bytes(void **state)
 	struct lockset got;
 	uint8_t bytes[sizeof(golden)];
 
-	(void)state;
 	put(&set, held);
 	lockset_enqueue(&set, &waiting);
 	assert_int_equal(lockset_len(&set), sizeof(golden));
@@ -441,13 +421,12 @@ static int decode(const uint8_t *bytes, size_t len)
 	return rv;
 }
 
-static void user_ids_follow_the_locks(void **state)
+TEST(user_ids_follow_the_locks)
 {
 	static const uint8_t uids[] = {255, 255, 255, 255, 0x14, 0x13, 0, 0};
 	uint8_t bytes[sizeof(golden) + sizeof(uids)];
 	struct lockset set;
 
-	(void)state;
 	assert_int_equal(lockset_decode(&set, golden, sizeof(golden)), 0);
 	set.waiting[0].lock.has_uid = true;
 	set.waiting[0].lock.uid = 0x1314;
@@ -466,7 +445,7 @@ static void user_ids_follow_the_locks(void **state)
 	assert_int_equal(decode(bytes, sizeof(bytes)), -EBADMSG);
 }
 
-static void corrupt_locksets_are_refused(void **state)
+TEST(corrupt_locksets_are_refused)
 {
 	static const struct {
 		size_t at;
@@ -479,7 +458,6 @@ static void corrupt_locksets_are_refused(void **state)
 	uint8_t bytes[sizeof(golden) + 1];
 	size_t i;
 
-	(void)state;
 	memcpy(bytes, golden, sizeof(golden));
 	bytes[sizeof(golden)] = 0;
 	for (i = 0; i < sizeof(golden); i++) {
@@ -502,14 +480,13 @@ static void corrupt_locksets_are_refused(void **state)
 	assert_int_equal(decode(bytes, LOCKSET_HEADER_LEN), -EBADMSG);
 }
 
-static void unsorted_or_overlapping_locks_are_refused(void **state)
+TEST(unsorted_or_overlapping_locks_are_refused)
 {
 	struct lockset set = {0};
 	struct store_lock swap;
 	uint8_t bytes[256];
 	size_t len;
 
-	(void)state;
 	put(&set, range_of(1, EXCLUSIVE, 0, 9));
 	put(&set, range_of(1, SHARED, 5, 9));
 	len = lockset_len(&set);
@@ -525,25 +502,4 @@ static void unsorted_or_overlapping_locks_are_refused(void **state)
 	lockset_encode(&set, bytes);
 	assert_int_equal(decode(bytes, len), -EBADMSG);
 	lockset_fini(&set);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_new_range_splits_and_merges_existing_ones),
-		cmocka_unit_test(conflicts_depend_on_owner_kind_and_range),
-		cmocka_unit_test(put_reports_unlocks_and_downgrades),
-		cmocka_unit_test(a_new_holder_skips_the_queue),
-		cmocka_unit_test(readers_do_not_overtake_a_writer),
-		cmocka_unit_test(a_holder_waits_only_for_other_holders),
-		cmocka_unit_test(a_downgrade_unblocks_an_earlier_request),
-		cmocka_unit_test(cancelling_unblocks_later_requests),
-		cmocka_unit_test(random_ranges_match_a_per_byte_model),
-		cmocka_unit_test(a_lockset_matches_the_golden_bytes),
-		cmocka_unit_test(user_ids_follow_the_locks),
-		cmocka_unit_test(corrupt_locksets_are_refused),
-		cmocka_unit_test(unsorted_or_overlapping_locks_are_refused),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,20 +2,11 @@
  * Tests the key and record encodings against golden bytes, and that invalid
  * records are rejected.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
-
-#include <cmocka.h>
 
 #include "store/base/check.h"
 #include "store/format/record.h"
+#include "tests/lib/test.h"
 
 static void assert_hex(const void *buf, size_t len, const char *want)
 {
@@ -36,11 +27,10 @@ static void assert_key(const struct key *key, const char *want)
 
 /* ---- Golden --------------------------------------------------------- */
 
-static void keys_match_the_golden_bytes(void **state)
+TEST(keys_match_the_golden_bytes)
 {
 	struct key key;
 
-	(void)state;
 	key_state(&key);
 	assert_key(&key, "7374617465");
 	key_format(&key);
@@ -71,7 +61,7 @@ static void keys_match_the_golden_bytes(void **state)
 	assert_key(&key, "6c0000000000005e550000000000000009");
 }
 
-static void the_first_key_byte_is_the_family(void **state)
+TEST(the_first_key_byte_is_the_family)
 {
 	static const struct {
 		const char *name;
@@ -87,7 +77,6 @@ static void the_first_key_byte_is_the_family(void **state)
 	struct key key;
 	int i;
 
-	(void)state;
 	key_state(&key);
 	assert_int_equal(ARRAY_SIZE(kinds), FAMILY_COUNT);
 	for (i = 0; i < FAMILY_COUNT; i++) {
@@ -105,13 +94,12 @@ static const struct record_state a_state = {
 	.inodes = 0x0807060504030201,
 };
 
-static void the_state_matches_the_golden_bytes(void **state)
+TEST(the_state_matches_the_golden_bytes)
 {
 	uint8_t buf[RECORD_STATE_MAX];
 	struct record_state counted = a_state;
 	struct record_state got;
 
-	(void)state;
 	assert_hex(buf, record_state_encode(&a_state, buf),
 		   "0100000000000000"
 		   "0200000000000000"
@@ -189,13 +177,12 @@ static const char a_dir_hex[] = "ed410000"
 				"0400000000000000"
 				"1100000000000000";
 
-static void inodes_match_the_golden_bytes(void **state)
+TEST(inodes_match_the_golden_bytes)
 {
 	uint8_t buf[RECORD_INODE_MAX];
 	struct record_inode got;
 	size_t len;
 
-	(void)state;
 	len = record_inode_encode(&a_file, buf);
 	assert_hex(buf, len, a_file_hex);
 	assert_int_equal(record_inode_decode(&got, 7, buf, len), 0);
@@ -210,7 +197,7 @@ static void inodes_match_the_golden_bytes(void **state)
 	assert_int_equal(got.names, 0x11);
 }
 
-static void a_revision_follows_the_rest_of_an_inode(void **state)
+TEST(a_revision_follows_the_rest_of_an_inode)
 {
 	uint8_t buf[RECORD_INODE_MAX];
 	const size_t rest = record_inode_encode(&a_file, buf);
@@ -218,7 +205,6 @@ static void a_revision_follows_the_rest_of_an_inode(void **state)
 	struct record_inode got;
 	size_t len;
 
-	(void)state;
 	file.attr.revision = 2;
 	file.attr.mod_node = 3;
 	file.attr.mod_uid = 4;
@@ -252,7 +238,7 @@ static struct record_inode special(uint32_t mode, uint64_t size,
 	};
 }
 
-static void a_symbolic_link_has_its_target_in_its_record(void **state)
+TEST(a_symbolic_link_has_its_target_in_its_record)
 {
 	struct record_inode link = special(S_IFLNK | 0777, 4, "../a");
 	char longest[COMMAND_TARGET_MAX];
@@ -260,7 +246,6 @@ static void a_symbolic_link_has_its_target_in_its_record(void **state)
 	struct record_inode got;
 	size_t len = record_inode_encode(&link, buf);
 
-	(void)state;
 	assert_hex(buf, len,
 		   "ffa10000"
 		   "00000000"
@@ -286,14 +271,13 @@ static void a_symbolic_link_has_its_target_in_its_record(void **state)
 	assert_memory_equal(got.data, longest, sizeof(longest));
 }
 
-static void fifos_and_sockets_are_empty(void **state)
+TEST(fifos_and_sockets_are_empty)
 {
 	static const uint32_t types[] = {S_IFIFO, S_IFSOCK};
 	uint8_t buf[RECORD_INODE_MAX];
 	struct record_inode got;
 	size_t i;
 
-	(void)state;
 	for (i = 0; i < ARRAY_SIZE(types); i++) {
 		struct record_inode node = special(types[i] | 0600, 0, NULL);
 
@@ -305,7 +289,7 @@ static void fifos_and_sockets_are_empty(void **state)
 }
 
 /* Invalid combinations of type and size. */
-static void invalid_special_inodes_are_refused(void **state)
+TEST(invalid_special_inodes_are_refused)
 {
 	const struct record_inode bad[] = {
 		special(S_IFLNK | 0777, 3, "a\0b"),
@@ -321,7 +305,6 @@ static void invalid_special_inodes_are_refused(void **state)
 	size_t len;
 	size_t i;
 
-	(void)state;
 	for (i = 0; i < ARRAY_SIZE(bad); i++) {
 		len = record_inode_encode(&bad[i], buf);
 		assert_int_equal(record_inode_decode(&got, 7, buf, len),
@@ -337,13 +320,12 @@ static void invalid_special_inodes_are_refused(void **state)
 			 -EBADMSG);
 }
 
-static void a_large_file_has_no_bytes_in_its_record(void **state)
+TEST(a_large_file_has_no_bytes_in_its_record)
 {
 	struct record_inode large = a_file;
 	uint8_t buf[RECORD_INODE_MAX];
 	uint8_t data[INLINE_MAX] = {1};
 
-	(void)state;
 	large.attr.size = INLINE_MAX;
 	large.data = data;
 	assert_int_equal(record_inode_encode(&large, buf), 72 + INLINE_MAX);
@@ -353,13 +335,12 @@ static void a_large_file_has_no_bytes_in_its_record(void **state)
 	assert_null(large.data);
 }
 
-static void dentries_match_the_golden_bytes(void **state)
+TEST(dentries_match_the_golden_bytes)
 {
 	struct record_dentry dentry = {.ino = 0x0102, .type = S_IFREG};
 	uint8_t buf[RECORD_DENTRY_LEN];
 	struct record_dentry got;
 
-	(void)state;
 	record_dentry_encode(&dentry, buf);
 	assert_hex(buf, sizeof(buf), "020100000000000008");
 	assert_int_equal(record_dentry_decode(&got, buf, sizeof(buf)), 0);
@@ -381,13 +362,12 @@ static void dentries_match_the_golden_bytes(void **state)
 			 -EBADMSG);
 }
 
-static void xattr_totals_match_the_golden_bytes(void **state)
+TEST(xattr_totals_match_the_golden_bytes)
 {
 	struct record_xattrs totals = {.n = 2, .list_len = 16, .bytes = 0x0114};
 	uint8_t buf[RECORD_XATTRS_LEN];
 	struct record_xattrs got;
 
-	(void)state;
 	record_xattrs_encode(&totals, buf);
 	assert_hex(buf, sizeof(buf),
 		   "02000000"
@@ -405,12 +385,11 @@ static const struct record_session a_session = {
 	.ranges = {{.first = 5, .count = 6}, {.first = 7, .count = 8}},
 };
 
-static void sessions_match_the_golden_bytes(void **state)
+TEST(sessions_match_the_golden_bytes)
 {
 	uint8_t buf[RECORD_SESSION_LEN];
 	struct record_session got;
 
-	(void)state;
 	record_session_encode(&a_session, buf);
 	assert_hex(buf, sizeof(buf),
 		   "0100000000000000"
@@ -431,14 +410,13 @@ static const struct record_results two_results = {
 		    {.seq = 127, .code = -EEXIST}},
 };
 
-static void results_match_the_golden_bytes(void **state)
+TEST(results_match_the_golden_bytes)
 {
 	uint8_t buf[RECORD_RESULTS_MAX];
 	uint8_t again[RECORD_RESULTS_MAX];
 	struct record_results got;
 	size_t len;
 
-	(void)state;
 	len = record_results_encode(&two_results, buf);
 	assert_hex(buf, len,
 		   "00"
@@ -456,13 +434,12 @@ static void results_match_the_golden_bytes(void **state)
 	assert_memory_equal(again, buf, len);
 }
 
-static void a_result_is_appendable_only_in_order(void **state)
+TEST(a_result_is_appendable_only_in_order)
 {
 	uint8_t buf[RECORD_RESULTS_MAX];
 	struct record_results results = {.n = 1, .results = {{.seq = 70}}};
 	size_t len = record_results_encode(&results, buf);
 
-	(void)state;
 	assert_true(record_results_appendable(buf, len, 70, 71));
 	assert_false(record_results_appendable(buf, len, 71, 71));
 	assert_false(record_results_appendable(buf, len, 60, 70));
@@ -495,7 +472,7 @@ static int decode_inode(struct record_inode *out, const void *buf, size_t len)
 	return record_inode_decode(out, 7, buf, len);
 }
 
-static void records_of_a_wrong_length_are_refused(void **state)
+TEST(records_of_a_wrong_length_are_refused)
 {
 	uint8_t buf[RECORD_INODE_MAX];
 	struct record_state s;
@@ -505,7 +482,6 @@ static void records_of_a_wrong_length_are_refused(void **state)
 	struct record_xattrs xattrs;
 	size_t len;
 
-	(void)state;
 	record_state_encode(&a_state, buf);
 	ASSERT_LENGTH(record_state_decode, &s, buf, RECORD_STATE_LEN);
 	len = record_inode_encode(&a_file, buf);
@@ -529,7 +505,7 @@ static void records_of_a_wrong_length_are_refused(void **state)
 	ASSERT_LENGTH(record_xattrs_decode, &xattrs, buf, RECORD_XATTRS_LEN);
 }
 
-static void impossible_xattr_totals_are_refused(void **state)
+TEST(impossible_xattr_totals_are_refused)
 {
 	static const struct record_xattrs wrong[] = {
 		{.n = 0, .list_len = 0, .bytes = 0},
@@ -544,7 +520,6 @@ static void impossible_xattr_totals_are_refused(void **state)
 	struct record_xattrs got;
 	size_t i;
 
-	(void)state;
 	for (i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
 		record_xattrs_encode(&wrong[i], buf);
 		assert_int_equal(record_xattrs_decode(&got, buf, sizeof(buf)),
@@ -552,13 +527,12 @@ static void impossible_xattr_totals_are_refused(void **state)
 	}
 }
 
-static void results_out_of_order_are_refused(void **state)
+TEST(results_out_of_order_are_refused)
 {
 	uint8_t buf[RECORD_RESULTS_MAX + RECORD_RESULT_LEN] = {0};
 	struct record_results results = two_results;
 	size_t len;
 
-	(void)state;
 	results.results[1].seq = 64;
 	len = record_results_encode(&results, buf);
 	assert_int_equal(record_results_decode(&results, 64, buf, len),
@@ -576,24 +550,22 @@ static void results_out_of_order_are_refused(void **state)
 			 -EBADMSG);
 }
 
-static void an_inode_of_another_type_is_refused(void **state)
+TEST(an_inode_of_another_type_is_refused)
 {
 	struct record_inode inode = a_file;
 	uint8_t buf[RECORD_INODE_MAX];
 	size_t len;
 
-	(void)state;
 	inode.attr.mode = S_IFIFO | 0600;
 	len = record_inode_encode(&inode, buf);
 	assert_int_equal(record_inode_decode(&inode, 7, buf, len), -EBADMSG);
 }
 
-static void random_bytes_never_crash_a_decoder(void **state)
+TEST(random_bytes_never_crash_a_decoder)
 {
 	unsigned seed = 1;
 	int round;
 
-	(void)state;
 	for (round = 0; round < 200000; round++) {
 		size_t len = (size_t)(rand_r(&seed) % 130);
 		uint8_t *buf = malloc(len + 1);
@@ -617,31 +589,4 @@ static void random_bytes_never_crash_a_decoder(void **state)
 		(void)record_results_decode(&results, 1, buf, len);
 		free(buf);
 	}
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(keys_match_the_golden_bytes),
-		cmocka_unit_test(the_first_key_byte_is_the_family),
-		cmocka_unit_test(the_state_matches_the_golden_bytes),
-		cmocka_unit_test(inodes_match_the_golden_bytes),
-		cmocka_unit_test(a_revision_follows_the_rest_of_an_inode),
-		cmocka_unit_test(a_large_file_has_no_bytes_in_its_record),
-		cmocka_unit_test(a_symbolic_link_has_its_target_in_its_record),
-		cmocka_unit_test(fifos_and_sockets_are_empty),
-		cmocka_unit_test(invalid_special_inodes_are_refused),
-		cmocka_unit_test(dentries_match_the_golden_bytes),
-		cmocka_unit_test(xattr_totals_match_the_golden_bytes),
-		cmocka_unit_test(sessions_match_the_golden_bytes),
-		cmocka_unit_test(results_match_the_golden_bytes),
-		cmocka_unit_test(a_result_is_appendable_only_in_order),
-		cmocka_unit_test(records_of_a_wrong_length_are_refused),
-		cmocka_unit_test(impossible_xattr_totals_are_refused),
-		cmocka_unit_test(results_out_of_order_are_refused),
-		cmocka_unit_test(an_inode_of_another_type_is_refused),
-		cmocka_unit_test(random_bytes_never_crash_a_decoder),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

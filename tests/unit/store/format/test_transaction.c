@@ -1,18 +1,9 @@
 /* Tests the encoding and validation of transactions. */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "store/base/check.h"
 #include "store/format/command.h"
 #include "store/format/expiry.h"
 #include "store/format/transaction.h"
+#include "tests/lib/test.h"
 
 static struct transaction_step step(enum transaction_op op, const char *path)
 {
@@ -42,7 +33,7 @@ static int encode_path(const char *path)
 	return encode(&one, 1);
 }
 
-static void the_encoding_is_the_documented_one(void **state)
+TEST(the_encoding_is_the_documented_one)
 {
 	static const uint8_t expected[] =
 		"\1\1\0a\14\0\0\0\0\0\0\0"
@@ -57,7 +48,6 @@ static void the_encoding_is_the_documented_one(void **state)
 	uint8_t *data;
 	size_t len;
 
-	(void)state;
 	for (unsigned i = 0; i < ARRAY_SIZE(steps); i++) {
 		steps[i] = step(TRANSACTION_IF_REVISION + i, paths[i]);
 		steps[i].revision = 12;
@@ -80,7 +70,7 @@ static void the_encoding_is_the_documented_one(void **state)
 	free(data);
 }
 
-static void paths_are_plain_and_not_reserved(void **state)
+TEST(paths_are_plain_and_not_reserved)
 {
 	static const char *const invalid[] = {
 		"",   "/a",     "a/",   "a//b",     ".",
@@ -88,7 +78,6 @@ static void paths_are_plain_and_not_reserved(void **state)
 	};
 	struct transaction_step nul = step(TRANSACTION_IF_ABSENT, "a");
 
-	(void)state;
 	for (size_t i = 0; i < ARRAY_SIZE(invalid); i++) {
 		assert_int_equal(encode_path(invalid[i]), -EINVAL);
 	}
@@ -110,9 +99,8 @@ static int encode_components(size_t n, size_t len)
 	return encode_path(path);
 }
 
-static void paths_have_limits(void **state)
+TEST(paths_have_limits)
 {
-	(void)state;
 	assert_int_equal(encode_components(16, 255), 0);
 	assert_int_equal(encode_components(17, 240), -ENAMETOOLONG);
 	assert_int_equal(encode_components(1, 256), -ENAMETOOLONG);
@@ -129,9 +117,8 @@ static int encode_two(const char *put, enum transaction_op op, const char *path)
 	return encode(steps, 2);
 }
 
-static void changes_must_not_overlap(void **state)
+TEST(changes_must_not_overlap)
 {
-	(void)state;
 	assert_int_equal(encode_two("a", TRANSACTION_PUT, "a"), -EINVAL);
 	assert_int_equal(encode_two("a", TRANSACTION_PUT, "a/b"), -EINVAL);
 	assert_int_equal(encode_two("a/b", TRANSACTION_DELETE, "a"), -EINVAL);
@@ -139,13 +126,12 @@ static void changes_must_not_overlap(void **state)
 	assert_int_equal(encode_two("a", TRANSACTION_IF_ABSENT, "a"), 0);
 }
 
-static void steps_and_their_fields_have_limits(void **state)
+TEST(steps_and_their_fields_have_limits)
 {
 	struct transaction_step steps[TRANSACTION_STEPS_MAX + 1];
 	struct transaction_step put = step(TRANSACTION_PUT, "a");
 	uint8_t *value = check_calloc(1, COMMAND_DATA_MAX);
 
-	(void)state;
 	for (size_t i = 0; i < ARRAY_SIZE(steps); i++) {
 		steps[i] = step(TRANSACTION_IF_ABSENT, "a");
 	}
@@ -165,17 +151,4 @@ static void steps_and_their_fields_have_limits(void **state)
 	put.mode = 010000;
 	assert_int_equal(encode(&put, 1), -EINVAL);
 	free(value);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_encoding_is_the_documented_one),
-		cmocka_unit_test(paths_are_plain_and_not_reserved),
-		cmocka_unit_test(paths_have_limits),
-		cmocka_unit_test(changes_must_not_overlap),
-		cmocka_unit_test(steps_and_their_fields_have_limits),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

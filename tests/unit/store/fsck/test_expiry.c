@@ -1,12 +1,6 @@
 /* Tests the integrity check's findings about the records of expiring files. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "tests/lib/fixtures/corruption.h"
+#include "tests/lib/test.h"
 
 /* Stores a record, and expects this finding about it, or none for NULL. */
 static void expect(struct corruption *c, uint64_t ino,
@@ -25,9 +19,8 @@ static void expect(struct corruption *c, uint64_t ino,
 	corruption_delete(c, FAMILY_EXPIRY, &key);
 }
 
-static void a_record_needs_a_regular_file_and_its_session(void **state)
+TEST(a_record_needs_a_regular_file_and_its_session, CORRUPTION_FIXTURE)
 {
-	struct corruption *c = *state;
 	const struct record_expiry valid = {1000, FIXTURE_SESSION, 1, 0};
 
 	expect(c, c->small, valid, NULL);
@@ -39,23 +32,11 @@ static void a_record_needs_a_regular_file_and_its_session(void **state)
 	expect(c, c->small, valid, "not a regular file with one link");
 }
 
-static void impossible_values_are_found(void **state)
+TEST(impossible_values_are_found, CORRUPTION_FIXTURE)
 {
-	struct corruption *c = *state;
-
 	expect(c, c->small, (struct record_expiry){0}, "corrupt");
 	expect(c, c->small, (struct record_expiry){.ttl_ms = UINT64_MAX},
 	       "corrupt");
 	expect(c, c->small, (struct record_expiry){.ttl_ms = 1, .renewed = 999},
 	       "renewed by entry 999, which was not applied");
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		CORRUPTION_TEST(a_record_needs_a_regular_file_and_its_session),
-		CORRUPTION_TEST(impossible_values_are_found),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

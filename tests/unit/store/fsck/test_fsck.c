@@ -3,28 +3,17 @@
  * stores opened read-only.
  */
 #include <endian.h>
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
-
-#include <cmocka.h>
 
 #include "store/base/check.h"
 #include "store/state/store_i.h"
 #include "tests/lib/fixtures/corruption.h"
+#include "tests/lib/test.h"
 
 enum { ROOT = STORE_ROOT_INO };
 
-static void a_valid_store_has_no_findings(void **state)
+TEST(a_valid_store_has_no_findings, CORRUPTION_FIXTURE)
 {
-	struct corruption *c = *state;
-
 	corruption_expect(c, "");
 	assert_int_equal(c->counts.inodes, 7);
 	assert_int_equal(c->counts.names, 6);
@@ -35,9 +24,8 @@ static void a_valid_store_has_no_findings(void **state)
 
 /* ---- meta ------------------------------------------------------------ */
 
-static void wrong_meta_records_are_found(void **state)
+TEST(wrong_meta_records_are_found, CORRUPTION_FIXTURE)
 {
-	struct corruption *c = *state;
 	struct record_state s = c->f->store->state;
 	struct raw_record record = {.len = RECORD_STATE_LEN};
 	struct key key;
@@ -108,9 +96,8 @@ static char *dir_listing(const char *dir)
 	return out;
 }
 
-static void a_read_only_check_changes_no_file(void **state)
+TEST(a_read_only_check_changes_no_file, CORRUPTION_FIXTURE)
 {
-	struct corruption *c = *state;
 	struct key key;
 	char *before;
 	char *dump;
@@ -144,9 +131,8 @@ static void a_read_only_check_changes_no_file(void **state)
 /*
  * A corrupt root prevents a normal open, but is just a finding for the check.
  */
-static void a_store_with_a_corrupt_root_can_be_checked(void **state)
+TEST(a_store_with_a_corrupt_root_can_be_checked, CORRUPTION_FIXTURE)
 {
-	struct corruption *c = *state;
 	struct err err = {.text = ""};
 	struct store *store;
 	struct key key;
@@ -161,9 +147,8 @@ static void a_store_with_a_corrupt_root_can_be_checked(void **state)
 }
 
 /* A crash before the first flush leaves an empty database. */
-static void an_empty_database_is_valid(void **state)
+TEST(an_empty_database_is_valid, CORRUPTION_FIXTURE)
 {
-	struct corruption *c = *state;
 	enum family family;
 	struct key key;
 	int i;
@@ -182,9 +167,8 @@ static void an_empty_database_is_valid(void **state)
 	assert_int_equal(c->counts.inodes, 0);
 }
 
-static void a_read_only_open_creates_no_database(void **state)
+TEST(a_read_only_open_creates_no_database, CORRUPTION_FIXTURE)
 {
-	struct corruption *c = *state;
 	struct err err = {.text = ""};
 	struct stat st;
 
@@ -196,18 +180,4 @@ static void a_read_only_open_creates_no_database(void **state)
 	assert_int_equal(err.exit_status, ERR_EXIT_CORRUPT);
 	assert_non_null(strstr(err.text, c->f->db));
 	assert_int_equal(stat(c->f->db, &st), -1);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		CORRUPTION_TEST(a_valid_store_has_no_findings),
-		CORRUPTION_TEST(wrong_meta_records_are_found),
-		CORRUPTION_TEST(a_read_only_check_changes_no_file),
-		CORRUPTION_TEST(a_store_with_a_corrupt_root_can_be_checked),
-		CORRUPTION_TEST(an_empty_database_is_valid),
-		CORRUPTION_TEST(a_read_only_open_creates_no_database),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

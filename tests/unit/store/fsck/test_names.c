@@ -1,13 +1,7 @@
 /* Tests that the integrity check finds a wrong name index and counters. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "store/format/version.h"
 #include "tests/lib/fixtures/corruption.h"
+#include "tests/lib/test.h"
 
 enum { ROOT = STORE_ROOT_INO };
 
@@ -23,9 +17,10 @@ static int set_up(void **state)
 	return 0;
 }
 
-static void a_wrong_primary_name_is_found(void **state)
+#define FIXTURE struct corruption *c, set_up, corruption_tear_down
+
+TEST(a_wrong_primary_name_is_found, FIXTURE)
 {
-	struct corruption *c = *state;
 	struct raw_record record;
 	struct key key;
 
@@ -46,10 +41,9 @@ static void a_wrong_primary_name_is_found(void **state)
 		corruption_text("name of %llu: missing\n", U(c->large)));
 }
 
-static void a_wrong_further_name_is_found(void **state)
+TEST(a_wrong_further_name_is_found, FIXTURE)
 {
 	const struct raw_record empty = {.exists = true};
-	struct corruption *c = *state;
 	struct key key;
 
 	key_further_name(&key, c->small,
@@ -73,9 +67,8 @@ static void a_wrong_further_name_is_found(void **state)
 			U(c->gone)));
 }
 
-static void wrong_counters_are_found(void **state)
+TEST(wrong_counters_are_found, FIXTURE)
 {
-	struct corruption *c = *state;
 	struct raw_record record;
 	struct record_inode inode = corruption_get_inode(c, c->large, &record);
 	const uint64_t revision = store_revision(c->f->store);
@@ -97,18 +90,4 @@ static void wrong_counters_are_found(void **state)
 		corruption_text(
 			"meta \"format\": version 3, but the revision is %llu\n",
 			U(revision)));
-}
-
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, set_up, corruption_tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_wrong_primary_name_is_found),
-		TEST(a_wrong_further_name_is_found),
-		TEST(wrong_counters_are_found),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

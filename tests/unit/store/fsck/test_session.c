@@ -3,21 +3,12 @@
  * check reports exactly the expected findings.
  */
 #include <endian.h>
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
-
-#include <cmocka.h>
 
 #include "store/format/lockset.h"
 #include "store/state/store_i.h"
 #include "tests/lib/fixtures/corruption.h"
+#include "tests/lib/test.h"
 
 /* ---- Sessions -------------------------------------------------------- */
 
@@ -33,9 +24,8 @@ static void replace_session(struct corruption *c,
 	corruption_replace(c, FAMILY_SESSION, &key, &record, lines);
 }
 
-static void a_missing_or_invalid_session_is_found(void **state)
+TEST(a_missing_or_invalid_session_is_found, CORRUPTION_FIXTURE)
 {
-	struct corruption *c = *state;
 	struct record_session session;
 	struct raw_record record;
 	struct key key;
@@ -100,9 +90,8 @@ static void a_missing_or_invalid_session_is_found(void **state)
 			   "session key 7300000000: corrupt key\n");
 }
 
-static void invalid_records_of_a_session_are_found(void **state)
+TEST(invalid_records_of_a_session_are_found, CORRUPTION_FIXTURE)
 {
-	struct corruption *c = *state;
 	struct raw_record record = {.len = RECORD_RESULT_LEN};
 	struct key key;
 
@@ -208,9 +197,7 @@ static int set_up_locks(void **state)
 	return 0;
 }
 
-#define LOCK_TEST(name)                                                        \
-	cmocka_unit_test_setup_teardown(name, set_up_locks,                    \
-					corruption_tear_down)
+#define FIXTURE struct corruption *c, set_up_locks, corruption_tear_down
 
 /* Decodes the file's lockset. The caller calls lockset_fini(). */
 static struct lockset get_set(struct corruption *c)
@@ -240,14 +227,13 @@ static void replace_set(struct corruption *c, struct lockset *set,
 	lockset_fini(set);
 }
 
-static void valid_locks_have_no_findings(void **state)
+TEST(valid_locks_have_no_findings, FIXTURE)
 {
-	corruption_expect(*state, "");
+	corruption_expect(c, "");
 }
 
-static void corrupt_locksets_are_found(void **state)
+TEST(corrupt_locksets_are_found, FIXTURE)
 {
-	struct corruption *c = *state;
 	const char *corrupt =
 		corruption_text("locks on %llu: corrupt\n", U(c->small));
 	struct lockset set;
@@ -267,9 +253,8 @@ static void corrupt_locksets_are_found(void **state)
 	replace_set(c, &set, corrupt);
 }
 
-static void locks_on_invalid_inodes_are_found(void **state)
+TEST(locks_on_invalid_inodes_are_found, FIXTURE)
 {
-	struct corruption *c = *state;
 	struct raw_record record;
 	struct key key;
 
@@ -298,9 +283,8 @@ static void locks_on_invalid_inodes_are_found(void **state)
 			   "lock key 00000000000003: corrupt key\n");
 }
 
-static void conflicts_and_needless_waits_are_found(void **state)
+TEST(conflicts_and_needless_waits_are_found, FIXTURE)
 {
-	struct corruption *c = *state;
 	struct lockset set = get_set(c);
 
 	set.held[0].session = OTHER;
@@ -319,9 +303,8 @@ static void conflicts_and_needless_waits_are_found(void **state)
 			U(c->small)));
 }
 
-static void locks_without_a_session_or_key_are_found(void **state)
+TEST(locks_without_a_session_or_key_are_found, FIXTURE)
 {
-	struct corruption *c = *state;
 	struct lockset set = get_set(c);
 	struct key key;
 
@@ -345,9 +328,8 @@ static void locks_without_a_session_or_key_are_found(void **state)
 			U(c->small), U(OTHER)));
 }
 
-static void stray_lock_keys_are_found(void **state)
+TEST(stray_lock_keys_are_found, FIXTURE)
 {
-	struct corruption *c = *state;
 	struct raw_record record = {.len = 0};
 	struct key key;
 
@@ -365,9 +347,8 @@ static void stray_lock_keys_are_found(void **state)
 					   U(c->small), U(OTHER)));
 }
 
-static void a_wrong_lock_total_is_found(void **state)
+TEST(a_wrong_lock_total_is_found, FIXTURE)
 {
-	struct corruption *c = *state;
 	struct raw_record record;
 	struct key key;
 
@@ -381,9 +362,8 @@ static void a_wrong_lock_total_is_found(void **state)
 			   "meta \"locks\": says 6, the locks count 5\n");
 }
 
-static void a_wrong_count_of_a_user_is_found(void **state)
+TEST(a_wrong_count_of_a_user_is_found, FIXTURE)
 {
-	struct corruption *c = *state;
 	struct lockset set = get_set(c);
 	struct raw_record record = {.len = RECORD_LOCKS_LEN, .bytes = {2}};
 	struct key key;
@@ -400,22 +380,4 @@ static void a_wrong_count_of_a_user_is_found(void **state)
 	corruption_put(c, FAMILY_SESSION, &key, record.bytes, record.len);
 	corruption_expect(c, "locks of user 7: corrupt\n");
 	corruption_delete(c, FAMILY_SESSION, &key);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		CORRUPTION_TEST(a_missing_or_invalid_session_is_found),
-		CORRUPTION_TEST(invalid_records_of_a_session_are_found),
-		LOCK_TEST(valid_locks_have_no_findings),
-		LOCK_TEST(corrupt_locksets_are_found),
-		LOCK_TEST(locks_on_invalid_inodes_are_found),
-		LOCK_TEST(conflicts_and_needless_waits_are_found),
-		LOCK_TEST(locks_without_a_session_or_key_are_found),
-		LOCK_TEST(stray_lock_keys_are_found),
-		LOCK_TEST(a_wrong_lock_total_is_found),
-		LOCK_TEST(a_wrong_count_of_a_user_is_found),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

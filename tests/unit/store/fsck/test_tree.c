@@ -3,28 +3,18 @@
  * that the integrity check reports exactly the expected findings.
  */
 #include <endian.h>
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
-
-#include <cmocka.h>
 
 #include "store/state/store_i.h"
 #include "tests/lib/fixtures/corruption.h"
+#include "tests/lib/test.h"
 
 enum { ROOT = STORE_ROOT_INO };
 
 /* ---- Inodes ---------------------------------------------------------- */
 
-static void a_corrupt_inode_is_found(void **state)
+TEST(a_corrupt_inode_is_found, CORRUPTION_FIXTURE)
 {
-	struct corruption *c = *state;
 	struct raw_record record = {.len = 3};
 	struct key key;
 
@@ -40,9 +30,8 @@ static void a_corrupt_inode_is_found(void **state)
 				(unsigned)c->dir));
 }
 
-static void a_missing_inode_is_found(void **state)
+TEST(a_missing_inode_is_found, CORRUPTION_FIXTURE)
 {
-	struct corruption *c = *state;
 	struct key key;
 
 	key_inode(&key, c->small);
@@ -85,9 +74,8 @@ static void a_missing_inode_is_found(void **state)
 			"meta \"state\": says 7 inodes, there are 6\n"));
 }
 
-static void wrong_counts_and_parents_are_found(void **state)
+TEST(wrong_counts_and_parents_are_found, CORRUPTION_FIXTURE)
 {
-	struct corruption *c = *state;
 	struct raw_record record;
 	struct record_inode inode = corruption_get_inode(c, c->small, &record);
 
@@ -125,9 +113,8 @@ static void wrong_counts_and_parents_are_found(void **state)
 			U(c->dir), U(c->inner), U(c->dir)));
 }
 
-static void invalid_attributes_are_found(void **state)
+TEST(invalid_attributes_are_found, CORRUPTION_FIXTURE)
 {
-	struct corruption *c = *state;
 	struct raw_record record;
 	struct record_inode inode = corruption_get_inode(c, c->small, &record);
 
@@ -162,9 +149,8 @@ static void invalid_attributes_are_found(void **state)
 			LARGE_FILE_BYTES + 3, U(STORE_VALUE_BYTES_LIMIT + 4)));
 }
 
-static void unallocated_inode_numbers_are_found(void **state)
+TEST(unallocated_inode_numbers_are_found, CORRUPTION_FIXTURE)
 {
-	struct corruption *c = *state;
 	struct raw_record record;
 	struct record_inode inode;
 	uint64_t next = c->f->store->state.next_ino;
@@ -196,9 +182,8 @@ static void unallocated_inode_numbers_are_found(void **state)
 }
 
 /* Orphans are local to the node, so each is checked only on its own. */
-static void invalid_orphans_are_found(void **state)
+TEST(invalid_orphans_are_found, CORRUPTION_FIXTURE)
 {
-	struct corruption *c = *state;
 	struct raw_record record;
 	struct key key;
 
@@ -226,9 +211,8 @@ static struct raw_record dentry(uint64_t ino, uint32_t type)
 	return record;
 }
 
-static void inconsistent_dentries_are_found(void **state)
+TEST(inconsistent_dentries_are_found, CORRUPTION_FIXTURE)
 {
-	struct corruption *c = *state;
 	struct raw_record record = dentry(c->small, S_IFREG);
 	struct key key;
 
@@ -272,7 +256,7 @@ static void inconsistent_dentries_are_found(void **state)
 			U(c->inner), U(c->sub), U(c->inner)));
 }
 
-static void invalid_names_are_found(void **state)
+TEST(invalid_names_are_found, CORRUPTION_FIXTURE)
 {
 	static const struct {
 		const char *name;
@@ -282,7 +266,6 @@ static void invalid_names_are_found(void **state)
 		{"", 0, ""},       {".", 1, "."},          {"..", 2, ".."},
 		{"a/b", 3, "a/b"}, {"a\0b", 3, "a\\x00b"}, {"\"\xff", 2, NULL},
 	};
-	struct corruption *c = *state;
 	struct raw_record record = dentry(c->small, S_IFREG);
 	struct key key;
 	size_t i;
@@ -309,9 +292,8 @@ static void invalid_names_are_found(void **state)
 }
 
 /* Two directories that contain each other. */
-static void a_directory_cycle_is_found(void **state)
+TEST(a_directory_cycle_is_found, CORRUPTION_FIXTURE)
 {
-	struct corruption *c = *state;
 	struct raw_record record;
 	struct record_inode inode = corruption_get_inode(c, c->sub, &record);
 	struct key sub;
@@ -346,9 +328,8 @@ static void a_directory_cycle_is_found(void **state)
 
 /* ---- Contents -------------------------------------------------------- */
 
-static void stray_blocks_are_found(void **state)
+TEST(stray_blocks_are_found, CORRUPTION_FIXTURE)
 {
-	struct corruption *c = *state;
 	struct raw_record record = {.len = 101};
 	struct key key;
 
@@ -389,31 +370,11 @@ static void stray_blocks_are_found(void **state)
 			   "data key 00000000000003e7000000: corrupt key\n");
 }
 
-static void a_missing_block_is_a_valid_hole(void **state)
+TEST(a_missing_block_is_a_valid_hole, CORRUPTION_FIXTURE)
 {
-	struct corruption *c = *state;
 	struct key key;
 
 	key_block(&key, c->large, 1);
 	corruption_delete(c, FAMILY_DATA, &key);
 	corruption_expect(c, "");
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		CORRUPTION_TEST(a_corrupt_inode_is_found),
-		CORRUPTION_TEST(a_missing_inode_is_found),
-		CORRUPTION_TEST(wrong_counts_and_parents_are_found),
-		CORRUPTION_TEST(invalid_attributes_are_found),
-		CORRUPTION_TEST(unallocated_inode_numbers_are_found),
-		CORRUPTION_TEST(invalid_orphans_are_found),
-		CORRUPTION_TEST(inconsistent_dentries_are_found),
-		CORRUPTION_TEST(invalid_names_are_found),
-		CORRUPTION_TEST(a_directory_cycle_is_found),
-		CORRUPTION_TEST(stray_blocks_are_found),
-		CORRUPTION_TEST(a_missing_block_is_a_valid_hole),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,23 +2,13 @@
  * Tests that verification finds a flipped bit or a missing file in any table.
  */
 #include <dirent.h>
-#include <errno.h>
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include "store/base/check.h"
 #include "store/fsck/verify.h"
 #include "tests/lib/fixtures/store_fixture.h"
+#include "tests/lib/test.h"
 
 enum {
 	FILES = 60,
@@ -79,6 +69,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct store_fixture *f, set_up, tear_down
+
 static int verify(const char *dir, struct err *err)
 {
 	struct store_verify *v;
@@ -137,9 +129,8 @@ static void flip(const struct store_fixture *f, const struct table *table,
 	(void)close(fd);
 }
 
-static void an_intact_database_passes(void **state)
+TEST(an_intact_database_passes, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct err err;
 	char *before = fixture_dump(f->store);
 	char *after;
@@ -158,9 +149,8 @@ static void an_intact_database_passes(void **state)
  * Flips bits in the first nine tenths of a table, which hold data blocks. The
  * rest holds metadata that is read on open or never used.
  */
-static void a_flipped_bit_is_found_in_any_table(void **state)
+TEST(a_flipped_bit_is_found_in_any_table, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct table tables[TABLES_MAX] = {0};
 	unsigned random = 20261126;
 	struct err err;
@@ -200,9 +190,8 @@ static void a_flipped_bit_is_found_in_any_table(void **state)
  * Compaction still reads blocks covered by a range deletion, and RocksDB
  * refuses writes if they are corrupt.
  */
-static void a_flipped_bit_is_found_in_deleted_data(void **state)
+TEST(a_flipped_bit_is_found_in_deleted_data, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, STORE_ROOT_INO, "large", "");
 	struct table tables[TABLES_MAX] = {0};
 	unsigned random = 20261127;
@@ -237,9 +226,8 @@ static void a_flipped_bit_is_found_in_deleted_data(void **state)
 	fail();
 }
 
-static void a_missing_file_is_corruption(void **state)
+TEST(a_missing_file_is_corruption, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct table tables[TABLES_MAX] = {0};
 	char path[TEMPDIR_MAX + 64];
 	struct err err;
@@ -257,9 +245,8 @@ static void a_missing_file_is_corruption(void **state)
 }
 
 /* The sender of a corrupt snapshot verifies its own checkpoint this way. */
-static void verifying_a_checkpoint_verifies_the_database(void **state)
+TEST(verifying_a_checkpoint_verifies_the_database, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct table tables[TABLES_MAX] = {0};
 	char copy[TEMPDIR_MAX + 16];
 	char other[TEMPDIR_MAX + 16];
@@ -293,19 +280,4 @@ static void verifying_a_checkpoint_verifies_the_database(void **state)
 	assert_int_equal(store_verify_checkpoint(f->store), -ESTALE);
 	(void)close(fd);
 	store_checkpoint_end(f->store);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(an_intact_database_passes),
-		TEST(a_flipped_bit_is_found_in_any_table),
-		TEST(a_flipped_bit_is_found_in_deleted_data),
-		TEST(a_missing_file_is_corruption),
-		TEST(verifying_a_checkpoint_verifies_the_database),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

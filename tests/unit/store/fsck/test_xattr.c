@@ -2,19 +2,10 @@
  * Corrupts extended attributes one at a time, and tests that the integrity
  * check reports exactly the expected findings.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "store/base/check.h"
 #include "store/state/store_i.h"
 #include "tests/lib/fixtures/corruption.h"
+#include "tests/lib/test.h"
 
 enum { FILES = LARGE_FILE_BYTES + 3, ATTRIBUTES = 6 + 2 + 8 + 1 + 9 };
 
@@ -34,20 +25,16 @@ static int set_up(void **state)
 	return 0;
 }
 
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, set_up, corruption_tear_down)
+#define FIXTURE struct corruption *c, set_up, corruption_tear_down
 
-static void valid_attributes_have_no_findings(void **state)
+TEST(valid_attributes_have_no_findings, FIXTURE)
 {
-	struct corruption *c = *state;
-
 	corruption_expect(c, "");
 	assert_int_equal(c->counts.bytes, FILES + ATTRIBUTES);
 }
 
-static void a_missing_attribute_is_found(void **state)
+TEST(a_missing_attribute_is_found, FIXTURE)
 {
-	struct corruption *c = *state;
 	struct key key;
 
 	key_xattr(&key, c->small, "user.a", 6);
@@ -69,9 +56,8 @@ static void a_missing_attribute_is_found(void **state)
 			FILES + ATTRIBUTES - 1));
 }
 
-static void wrong_totals_are_found(void **state)
+TEST(wrong_totals_are_found, FIXTURE)
 {
-	struct corruption *c = *state;
 	struct key key;
 
 	key_xattr(&key, c->dir, NULL, 0);
@@ -118,20 +104,16 @@ static const char *wrong_sum(size_t more)
 		FILES + ATTRIBUTES, FILES + ATTRIBUTES + more);
 }
 
-static void an_unsupported_name_is_found(void **state)
+TEST(an_unsupported_name_is_found, FIXTURE)
 {
-	struct corruption *c = *state;
-
 	add(c, c->large, "security.a", 1);
 	corruption_expect(
 		c, corruption_text("xattr %llu/\"security.a\": corrupt key\n%s",
 				   U(c->large), wrong_sum(11)));
 }
 
-static void an_oversized_value_is_found(void **state)
+TEST(an_oversized_value_is_found, FIXTURE)
 {
-	struct corruption *c = *state;
-
 	add(c, c->large, "user.a", COMMAND_XATTR_MAX + 1);
 	corruption_expect(c,
 			  corruption_text("xattr %llu/\"user.a\": corrupt: %d "
@@ -140,19 +122,16 @@ static void an_oversized_value_is_found(void **state)
 					  wrong_sum(COMMAND_XATTR_MAX + 7)));
 }
 
-static void an_attribute_without_an_inode_is_found(void **state)
+TEST(an_attribute_without_an_inode_is_found, FIXTURE)
 {
-	struct corruption *c = *state;
-
 	add(c, 999, "user.a", 1);
 	corruption_expect(
 		c, corruption_text("xattr 999: there is no inode 999\n%s",
 				   wrong_sum(7)));
 }
 
-static void a_short_key_is_found(void **state)
+TEST(a_short_key_is_found, FIXTURE)
 {
-	struct corruption *c = *state;
 	struct raw_record record = {.len = 1};
 	struct key key;
 
@@ -160,19 +139,4 @@ static void a_short_key_is_found(void **state)
 	key.len = 7;
 	corruption_replace(c, FAMILY_XATTR, &key, &record,
 			   "xattr key 00000000000000: corrupt key\n");
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(valid_attributes_have_no_findings),
-		TEST(a_missing_attribute_is_found),
-		TEST(wrong_totals_are_found),
-		TEST(an_unsupported_name_is_found),
-		TEST(an_oversized_value_is_found),
-		TEST(an_attribute_without_an_inode_is_found),
-		TEST(a_short_key_is_found),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

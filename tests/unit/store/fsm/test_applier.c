@@ -1,20 +1,12 @@
 /*
  * Tests that the applier applies entries in order, on one thread at a time.
  */
-#include <errno.h>
 #include <poll.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
 
 #include "store/base/check.h"
 #include "store/fsm/applier.h"
 #include "tests/lib/fixtures/store_fixture.h"
+#include "tests/lib/test.h"
 
 enum { ROOT = STORE_ROOT_INO, DEADLINE_MS = 60000 };
 
@@ -110,7 +102,7 @@ static int tear_down(void **state)
 	return 0;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define FIXTURE struct watch *w, set_up, tear_down
 
 static struct entry *mkdir_entry(struct watch *w, const char *name)
 {
@@ -135,9 +127,8 @@ static void wait_for(struct watch *w, uint64_t index)
 	assert_int_equal(rv, 0);
 }
 
-static void an_entry_is_applied_and_reported(void **state)
+TEST(an_entry_is_applied_and_reported, FIXTURE)
 {
-	struct watch *w = *state;
 	struct entry *entry = mkdir_entry(w, "d");
 
 	applier_push(w->applier, entry);
@@ -151,9 +142,8 @@ static void an_entry_is_applied_and_reported(void **state)
 	entry_unref(entry);
 }
 
-static void closing_applies_what_is_queued(void **state)
+TEST(closing_applies_what_is_queued, FIXTURE)
 {
-	struct watch *w = *state;
 	struct entry *barrier;
 	int i;
 
@@ -234,16 +224,15 @@ static void assert_orphan_is_swept(struct watch *w, bool is_claimed)
 	assert_int_equal(usage.inodes, 1);
 }
 
-static void an_idle_thread_sweeps_orphans(void **state)
+TEST(an_idle_thread_sweeps_orphans, FIXTURE)
 {
-	assert_orphan_is_swept(*state, false);
+	assert_orphan_is_swept(w, false);
 	/* The thread sleeps without a deadline. */
-	assert_orphan_is_swept(*state, true);
+	assert_orphan_is_swept(w, true);
 }
 
-static void queued_bytes_are_counted(void **state)
+TEST(queued_bytes_are_counted, FIXTURE)
 {
-	struct watch *w = *state;
 	struct entry *entry = mkdir_entry(w, "d");
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 
@@ -260,9 +249,8 @@ static void queued_bytes_are_counted(void **state)
 	entry_unref(entry);
 }
 
-static void a_fault_is_reported_once_and_stops_applying(void **state)
+TEST(a_fault_is_reported_once_and_stops_applying, FIXTURE)
 {
-	struct watch *w = *state;
 	struct entry *bad = mkdir_entry(w, "a");
 	struct entry *next = mkdir_entry(w, "b");
 
@@ -286,9 +274,8 @@ static void a_fault_is_reported_once_and_stops_applying(void **state)
 
 /* ---- Claiming ---------------------------------------------------------- */
 
-static void the_claiming_thread_applies(void **state)
+TEST(the_claiming_thread_applies, FIXTURE)
 {
-	struct watch *w = *state;
 	struct entry *entry = mkdir_entry(w, "d");
 
 	claim(w);
@@ -310,9 +297,8 @@ static void the_claiming_thread_applies(void **state)
 }
 
 /* A sweep may be slow, and the claiming thread has other work. */
-static void the_claiming_thread_does_not_sweep(void **state)
+TEST(the_claiming_thread_does_not_sweep, FIXTURE)
 {
-	struct watch *w = *state;
 	struct entry *entry = unlink_entry(w);
 	uint64_t due_ms;
 
@@ -347,9 +333,8 @@ static void *push_and_close(void *arg)
 	return NULL;
 }
 
-static void closing_waits_for_the_claiming_thread(void **state)
+TEST(closing_waits_for_the_claiming_thread, FIXTURE)
 {
-	struct watch *w = *state;
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 	pthread_t thread;
 
@@ -366,25 +351,7 @@ static void closing_waits_for_the_claiming_thread(void **state)
 	assert_true(pthread_equal(w->applied_by, pthread_self()));
 }
 
-static void closing_an_idle_or_null_applier_succeeds(void **state)
+TEST(closing_an_idle_or_null_applier_succeeds, FIXTURE)
 {
-	(void)state;
 	applier_close(NULL);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(an_entry_is_applied_and_reported),
-		TEST(closing_applies_what_is_queued),
-		TEST(an_idle_thread_sweeps_orphans),
-		TEST(queued_bytes_are_counted),
-		TEST(a_fault_is_reported_once_and_stops_applying),
-		TEST(the_claiming_thread_applies),
-		TEST(the_claiming_thread_does_not_sweep),
-		TEST(closing_waits_for_the_claiming_thread),
-		TEST(closing_an_idle_or_null_applier_succeeds),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

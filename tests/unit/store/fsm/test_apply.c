@@ -2,22 +2,12 @@
  * Tests that entries are applied in order, once, atomically and
  * deterministically.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "store/base/check.h"
 #include "store/format/version.h"
 #include "tests/lib/fixtures/store_check.h"
 #include "tests/lib/fixtures/store_fixture.h"
 #include "tests/lib/fixtures/store_random.h"
+#include "tests/lib/test.h"
 
 enum { FIRST_INO = STORE_ROOT_INO + 1 };
 
@@ -33,7 +23,7 @@ static int tear_down(void **state)
 	return 0;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define FIXTURE struct store_fixture *f, set_up, tear_down
 
 static void assert_dumps_equal(struct store *a, struct store *b)
 {
@@ -47,9 +37,8 @@ static void assert_dumps_equal(struct store *a, struct store *b)
 
 /* ---- One entry ------------------------------------------------------ */
 
-static void commands_of_an_entry_see_those_before_them(void **state)
+TEST(commands_of_an_entry_see_those_before_them, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct command cmds[] = {
 		{.type = COMMAND_MKDIR,
 		 .parent = STORE_ROOT_INO,
@@ -87,9 +76,8 @@ static void commands_of_an_entry_see_those_before_them(void **state)
 	assert_int_equal(f->results[2].inode.mtime_ns, f->time_ns);
 }
 
-static void the_applied_index_and_term_are_stored(void **state)
+TEST(the_applied_index_and_term_are_stored, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct entry *entry = entry_new(ENTRY_BARRIER, 0);
 
 	entry->index = ++f->index;
@@ -104,9 +92,8 @@ static void the_applied_index_and_term_are_stored(void **state)
 	assert_int_equal(store_applied_term(f->store), 7);
 }
 
-static void a_change_entry_is_kept_with_its_index(void **state)
+TEST(a_change_entry_is_kept_with_its_index, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct entry *entry = entry_new(ENTRY_CHANGE, 3);
 	uint64_t index;
 	void *buf;
@@ -127,9 +114,8 @@ static void a_change_entry_is_kept_with_its_index(void **state)
 }
 
 /* After a crash, the log replays entries that the database already has. */
-static void a_replayed_entry_changes_nothing(void **state)
+TEST(a_replayed_entry_changes_nothing, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct command cmd = {.type = COMMAND_CREATE,
 			      .parent = STORE_ROOT_INO,
 			      .name = "k",
@@ -181,9 +167,8 @@ static struct entry *two_commands(struct store_fixture *f)
 	return fixture_entry(f, cmds, 2);
 }
 
-static void a_newer_command_stops_the_whole_entry(void **state)
+TEST(a_newer_command_stops_the_whole_entry, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct entry *entry = two_commands(f);
 
 	entry->data[entry->len - 29] = 200; /* The last command's type. */
@@ -211,10 +196,9 @@ static int raise_version(struct store_fixture *f, unsigned version)
 				    .count = version});
 }
 
-static void the_lease_mark_needs_version_3_and_is_stored(void **state)
+TEST(the_lease_mark_needs_version_3_and_is_stored, FIXTURE)
 {
 	const struct command mark = {.type = COMMAND_USE_LEASES};
-	struct store_fixture *f = *state;
 
 	assert_int_equal(apply_without_session(f, mark), 0);
 	assert_int_equal(raise_version(f, CLUSTER_VERSION_LEASES), 0);
@@ -228,10 +212,8 @@ static void the_lease_mark_needs_version_3_and_is_stored(void **state)
 	store_check(f->store);
 }
 
-static void the_cluster_version_only_rises_and_is_stored(void **state)
+TEST(the_cluster_version_only_rises_and_is_stored, FIXTURE)
 {
-	struct store_fixture *f = *state;
-
 	assert_int_equal(store_cluster_version(f->store), 1);
 	assert_int_equal(raise_version(f, 2), 0);
 	assert_int_equal(store_cluster_version(f->store), 2);
@@ -243,37 +225,32 @@ static void the_cluster_version_only_rises_and_is_stored(void **state)
 	store_check(f->store);
 }
 
-static void a_newer_cluster_version_stops_applying(void **state)
+TEST(a_newer_cluster_version_stops_applying, FIXTURE)
 {
-	struct store_fixture *f = *state;
-
 	assert_int_equal(raise_version(f, CLUSTER_VERSION_NEWEST + 1),
 			 -EOPNOTSUPP);
 	assert_int_equal(store_cluster_version(f->store), 1);
 	assert_int_equal(store_applied_index(f->store), f->index - 1);
 }
 
-static void a_newer_batch_version_changes_nothing(void **state)
+TEST(a_newer_batch_version_changes_nothing, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct entry *entry = two_commands(f);
 
 	entry->data[0] = 3;
 	assert_refused_whole(f, entry, -EOPNOTSUPP);
 }
 
-static void a_newer_entry_type_changes_nothing(void **state)
+TEST(a_newer_entry_type_changes_nothing, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct entry *entry = two_commands(f);
 
 	entry->type = (enum entry_type)4;
 	assert_refused_whole(f, entry, -EOPNOTSUPP);
 }
 
-static void a_corrupt_batch_changes_nothing(void **state)
+TEST(a_corrupt_batch_changes_nothing, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct entry *entry = two_commands(f);
 
 	entry->len--;
@@ -361,9 +338,8 @@ static void run_two_stores(uint64_t seed, int entries)
 	fixture_free(b);
 }
 
-static void equal_entries_make_equal_stores(void **state)
+TEST(equal_entries_make_equal_stores)
 {
-	(void)state;
 	run_two_stores(1, 700);
 	run_two_stores(2, 700);
 	run_two_stores(3, 700);
@@ -484,16 +460,15 @@ static void run_with_restarts(uint64_t seed, unsigned entries)
 	fixture_free(steady);
 }
 
-static void stores_are_equal_however_they_were_restarted(void **state)
+TEST(stores_are_equal_however_they_were_restarted)
 {
-	(void)state;
 	for (uint64_t seed = 1; seed <= 5; seed++) {
 		run_with_restarts(seed, 400);
 	}
 }
 
 /* The random tests are only useful if they reach every type and result code. */
-static void random_entries_reach_every_rule(void **state)
+TEST(random_entries_reach_every_rule)
 {
 	static const int codes[] = {
 		0,          -EEXIST, -ENOENT,     -EISDIR,  -ENOTDIR,
@@ -511,7 +486,6 @@ static void random_entries_reach_every_rule(void **state)
 	size_t k;
 	int i;
 
-	(void)state;
 	random_init(r, 1);
 	fixture_open(f);
 	for (i = 0; i < 1500; i++) {
@@ -580,13 +554,12 @@ static void assert_changes(struct changes *changes, const char *text)
 	changes->text[0] = '\0';
 }
 
-static void changed_inodes_and_names_are_reported(void **state)
+TEST(changed_inodes_and_names_are_reported)
 {
 	struct store_fixture *f = fixture_new_closed();
 	struct changes changes = {.f = f};
 	uint64_t ino;
 
-	(void)state;
 	f->config.changed_cb = note_change;
 	f->config.ctx = &changes;
 	fixture_open(f);
@@ -620,27 +593,4 @@ static void changed_inodes_and_names_are_reported(void **state)
 	assert_int_equal(fixture_unlink(f, STORE_ROOT_INO, "none"), -ENOENT);
 	assert_changes(&changes, "");
 	fixture_free(f);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(commands_of_an_entry_see_those_before_them),
-		TEST(the_applied_index_and_term_are_stored),
-		TEST(a_change_entry_is_kept_with_its_index),
-		TEST(a_replayed_entry_changes_nothing),
-		TEST(a_newer_command_stops_the_whole_entry),
-		TEST(the_cluster_version_only_rises_and_is_stored),
-		TEST(the_lease_mark_needs_version_3_and_is_stored),
-		TEST(a_newer_cluster_version_stops_applying),
-		TEST(a_newer_batch_version_changes_nothing),
-		TEST(a_newer_entry_type_changes_nothing),
-		TEST(a_corrupt_batch_changes_nothing),
-		cmocka_unit_test(equal_entries_make_equal_stores),
-		cmocka_unit_test(stores_are_equal_however_they_were_restarted),
-		cmocka_unit_test(random_entries_reach_every_rule),
-		cmocka_unit_test(changed_inodes_and_names_are_reported),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

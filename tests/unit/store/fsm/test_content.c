@@ -1,21 +1,12 @@
 /*
  * Tests file contents, inline and in blocks, also against a model.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "store/base/check.h"
 #include "store/format/record.h"
 #include "tests/lib/fixtures/store_check.h"
 #include "tests/lib/fixtures/store_fixture.h"
 #include "tests/lib/fixtures/store_random.h"
+#include "tests/lib/test.h"
 
 enum { MODEL_MAX = 5 * BLOCK_SIZE };
 
@@ -32,7 +23,7 @@ static int tear_down(void **state)
 	return 0;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define FIXTURE struct store_fixture *f, set_up, tear_down
 
 static uint8_t *pattern(size_t len, uint8_t first)
 {
@@ -46,7 +37,7 @@ static uint8_t *pattern(size_t len, uint8_t first)
 }
 
 /* Checks sizes around every boundary, also after a restart. */
-static void contents_of_every_size_come_back(void **state)
+TEST(contents_of_every_size_come_back, FIXTURE)
 {
 	static const size_t sizes[] = {
 		0,
@@ -60,7 +51,6 @@ static void contents_of_every_size_come_back(void **state)
 		(size_t)3 * BLOCK_SIZE,
 		COMMAND_DATA_MAX,
 	};
-	struct store_fixture *f = *state;
 	uint8_t *data = pattern(COMMAND_DATA_MAX, 1);
 	uint64_t inos[ARRAY_SIZE(sizes)];
 	size_t i;
@@ -84,11 +74,10 @@ static void contents_of_every_size_come_back(void **state)
 	free(data);
 }
 
-static void a_write_past_the_end_leaves_zeros_between(void **state)
+TEST(a_write_past_the_end_leaves_zeros_between, FIXTURE)
 {
 	static const uint64_t offsets[] = {10, INLINE_MAX + 5,
 					   2 * BLOCK_SIZE + 7};
-	struct store_fixture *f = *state;
 	uint8_t *want = check_calloc(1, MODEL_MAX);
 	size_t i;
 
@@ -108,7 +97,7 @@ static void a_write_past_the_end_leaves_zeros_between(void **state)
 }
 
 /* So the reader of an append-only file can continue in the latest state. */
-static void appending_does_not_count_as_rewriting(void **state)
+TEST(appending_does_not_count_as_rewriting, FIXTURE)
 {
 	static const struct {
 		uint64_t offset;
@@ -120,7 +109,6 @@ static void appending_does_not_count_as_rewriting(void **state)
 		      {0, COMMAND_REPLACE, true},
 		      {0, COMMAND_NO_EXTEND, true},
 		      {0, COMMAND_APPEND, false}};
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, STORE_ROOT_INO, "k", "");
 	uint64_t before = 0;
 	struct inode now;
@@ -142,11 +130,10 @@ static void appending_does_not_count_as_rewriting(void **state)
 }
 
 /* Writing back a mapped page changes existing bytes, but never the size. */
-static void a_no_extend_write_keeps_the_size(void **state)
+TEST(a_no_extend_write_keeps_the_size, FIXTURE)
 {
 	static const uint64_t sizes[] = {0, 10, INLINE_MAX, INLINE_MAX + 100,
 					 BLOCK_SIZE + 10};
-	struct store_fixture *f = *state;
 	uint8_t *data = pattern(MODEL_MAX, 1);
 	uint8_t *page = pattern(4096, 100);
 	size_t i;
@@ -179,10 +166,9 @@ static void a_no_extend_write_keeps_the_size(void **state)
 }
 
 /* Truncated bytes must not reappear when the file grows. */
-static void truncated_bytes_read_as_zeros(void **state)
+TEST(truncated_bytes_read_as_zeros, FIXTURE)
 {
 	static const uint64_t cuts[] = {3, INLINE_MAX + 3, BLOCK_SIZE + 3};
-	struct store_fixture *f = *state;
 	uint8_t *data = pattern(MODEL_MAX, 1);
 	uint8_t *want = check_calloc(1, MODEL_MAX);
 	size_t i;
@@ -204,9 +190,8 @@ static void truncated_bytes_read_as_zeros(void **state)
 	free(want);
 }
 
-static void a_large_hole_takes_no_space(void **state)
+TEST(a_large_hole_takes_no_space, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, STORE_ROOT_INO, "hole", "x");
 	uint8_t buf[10];
 	struct store_usage usage;
@@ -226,9 +211,8 @@ static void a_large_hole_takes_no_space(void **state)
 	fixture_assert_contents(f, ino, "x", 1);
 }
 
-static void a_value_above_the_limit_is_refused_and_unchanged(void **state)
+TEST(a_value_above_the_limit_is_refused_and_unchanged, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, STORE_ROOT_INO, "k", "0123456789");
 
 	f->limits.value_max = 12; /* The leader's limit. */
@@ -248,9 +232,8 @@ static void a_value_above_the_limit_is_refused_and_unchanged(void **state)
 }
 
 /* The limit may have been lowered after the file was written. */
-static void an_oversized_file_can_change_but_not_grow(void **state)
+TEST(an_oversized_file_can_change_but_not_grow, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, STORE_ROOT_INO, "k", "0123456789");
 	struct command cmd = {
 		.type = COMMAND_CREATE,
@@ -277,9 +260,8 @@ static void an_oversized_file_can_change_but_not_grow(void **state)
 	fixture_assert_contents(f, ino, "012345678", 9);
 }
 
-static void appends_of_one_entry_follow_each_other(void **state)
+TEST(appends_of_one_entry_follow_each_other, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, STORE_ROOT_INO, "log", "");
 	struct command cmds[64];
 	uint8_t *line = pattern(1000, 1);
@@ -367,9 +349,8 @@ static void step(struct store_random *r, struct model *m, uint64_t ino,
 	}
 }
 
-static void random_changes_match_a_model(void **state)
+TEST(random_changes_match_a_model, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct store_random *r = check_malloc(sizeof(*r));
 	struct model *m = check_calloc(1, sizeof(*m));
 	uint64_t ino = fixture_create(f, STORE_ROOT_INO, "k", "");
@@ -400,9 +381,8 @@ static void random_changes_match_a_model(void **state)
 	free(r);
 }
 
-static void a_large_file_is_truncated_and_grows_again(void **state)
+TEST(a_large_file_is_truncated_and_grows_again, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, STORE_ROOT_INO, "big", "");
 	uint8_t *mib = pattern(COMMAND_DATA_MAX, 3);
 	uint8_t *buf = check_malloc(COMMAND_DATA_MAX);
@@ -429,23 +409,4 @@ static void a_large_file_is_truncated_and_grows_again(void **state)
 	}
 	free(mib);
 	free(buf);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(contents_of_every_size_come_back),
-		TEST(a_write_past_the_end_leaves_zeros_between),
-		TEST(appending_does_not_count_as_rewriting),
-		TEST(a_no_extend_write_keeps_the_size),
-		TEST(truncated_bytes_read_as_zeros),
-		TEST(a_large_hole_takes_no_space),
-		TEST(a_value_above_the_limit_is_refused_and_unchanged),
-		TEST(an_oversized_file_can_change_but_not_grow),
-		TEST(appends_of_one_entry_follow_each_other),
-		TEST(random_changes_match_a_model),
-		TEST(a_large_file_is_truncated_and_grows_again),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

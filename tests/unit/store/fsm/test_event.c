@@ -1,21 +1,11 @@
 /* Tests the events and revisions that commands produce. */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "store/base/check.h"
 #include "store/format/event_line.h"
 #include "store/format/version.h"
 #include "tests/lib/fixtures/store_check.h"
 #include "tests/lib/fixtures/store_fixture.h"
 #include "tests/lib/fixtures/store_random.h"
+#include "tests/lib/test.h"
 
 enum { ROOT = STORE_ROOT_INO, TEXT_MAX = 1024 * 1024, USER = 1000 };
 
@@ -95,6 +85,9 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define OLD_VERSION struct recorder *r, set_up_old, tear_down
+#define FIXTURE     struct recorder *r, set_up, tear_down
+
 static uint64_t revision_of(struct store_fixture *f, uint64_t ino)
 {
 	return fixture_getattr(f, ino).revision;
@@ -105,9 +98,8 @@ static void append(struct store_fixture *f, uint64_t ino)
 	assert_int_equal(fixture_write(f, ino, 0, "x", 1, COMMAND_APPEND), 0);
 }
 
-static void events_begin_with_their_cluster_version(void **state)
+TEST(events_begin_with_their_cluster_version, OLD_VERSION)
 {
-	struct recorder *r = *state;
 	struct store_fixture *f = r->f;
 	const uint64_t ino =
 		fixture_create(f, fixture_mkdir(f, ROOT, "d"), "old", "1");
@@ -133,9 +125,8 @@ static void events_begin_with_their_cluster_version(void **state)
 	assert_int_equal(revision_of(f, ino), first + 1);
 }
 
-static void new_and_removed_names_are_reported(void **state)
+TEST(new_and_removed_names_are_reported, FIXTURE)
 {
-	struct recorder *r = *state;
 	struct store_fixture *f = r->f;
 	const uint64_t dir = fixture_mkdir(f, ROOT, "d");
 	const struct command fifo = {.type = COMMAND_MKNOD,
@@ -158,9 +149,8 @@ static void new_and_removed_names_are_reported(void **state)
 	assert_int_equal(r->last.type, S_IFDIR);
 }
 
-static void contents_and_attributes_are_told_apart(void **state)
+TEST(contents_and_attributes_are_told_apart, FIXTURE)
 {
-	struct recorder *r = *state;
 	struct store_fixture *f = r->f;
 	const uint64_t ino = fixture_create(f, ROOT, "a", "1");
 	struct command cmd = {.type = COMMAND_TRUNCATE, .ino = ino};
@@ -179,9 +169,9 @@ static void contents_and_attributes_are_told_apart(void **state)
 	assert_int_equal(revision_of(f, ino), store_revision(f->store));
 }
 
-static void two_changes_in_one_entry_have_two_revisions(void **state)
+TEST(two_changes_in_one_entry_have_two_revisions, FIXTURE)
 {
-	struct store_fixture *f = ((struct recorder *)*state)->f;
+	struct store_fixture *f = r->f;
 	const struct command touch = {.type = COMMAND_SETATTR,
 				      .ino = fixture_create(f, ROOT, "a", "")};
 	struct command cmds[] = {touch, touch};
@@ -196,9 +186,9 @@ static void two_changes_in_one_entry_have_two_revisions(void **state)
 	assert_int_equal(fixture_getattr(f, touch.ino).mod_node, FIXTURE_NODE);
 }
 
-static void a_directory_changes_with_its_entries_only(void **state)
+TEST(a_directory_changes_with_its_entries_only, FIXTURE)
 {
-	struct store_fixture *f = ((struct recorder *)*state)->f;
+	struct store_fixture *f = r->f;
 	const uint64_t dir = fixture_mkdir(f, ROOT, "d");
 	const uint64_t ino = fixture_create(f, dir, "a", "");
 
@@ -212,9 +202,8 @@ static void a_directory_changes_with_its_entries_only(void **state)
 	assert_int_equal(revision_of(f, ROOT), 7);
 }
 
-static void commands_without_effect_take_no_revision(void **state)
+TEST(commands_without_effect_take_no_revision, FIXTURE)
 {
-	struct recorder *r = *state;
 	struct store_fixture *f = r->f;
 	const uint64_t ino = fixture_create(f, ROOT, "a", "1");
 	const struct command retry = {.type = COMMAND_SETATTR,
@@ -236,9 +225,8 @@ static void commands_without_effect_take_no_revision(void **state)
 	assert_int_equal(store_revision(f->store), 3);
 }
 
-static void renames_report_both_paths(void **state)
+TEST(renames_report_both_paths, FIXTURE)
 {
-	struct recorder *r = *state;
 	struct store_fixture *f = r->f;
 	const uint64_t dir = fixture_mkdir(f, ROOT, "d");
 	const uint64_t inner = fixture_create(f, dir, "a", "");
@@ -257,9 +245,8 @@ static void renames_report_both_paths(void **state)
 	expect(r, "moved_from e\nmoved_to f\ncreate e\nmodify f/a\nmodify e\n");
 }
 
-static void a_linked_file_is_reported_under_its_first_name(void **state)
+TEST(a_linked_file_is_reported_under_its_first_name, FIXTURE)
 {
-	struct recorder *r = *state;
 	struct store_fixture *f = r->f;
 	const uint64_t ino = fixture_create(f, ROOT, "m", "");
 
@@ -283,9 +270,8 @@ static void a_linked_file_is_reported_under_its_first_name(void **state)
 	expect(r, "create new\nmoved_from new\nmoved_to z\nmodify b\n");
 }
 
-static void a_path_that_is_too_long_is_reported_at_an_ancestor(void **state)
+TEST(a_path_that_is_too_long_is_reported_at_an_ancestor, FIXTURE)
 {
-	struct recorder *r = *state;
 	struct store_fixture *f = r->f;
 	char name[COMMAND_NAME_MAX + 1] = "";
 	uint64_t deepest = ROOT;
@@ -320,9 +306,8 @@ static uint64_t nest(struct recorder *r, uint64_t dir, const char *name,
 	return dir;
 }
 
-static void the_depth_limit_begins_with_its_cluster_version(void **state)
+TEST(the_depth_limit_begins_with_its_cluster_version, FIXTURE)
 {
-	struct recorder *r = *state;
 	struct store_fixture *f = r->f;
 	const uint64_t last = nest(r, ROOT, "d", TREE_DEPTH_MAX);
 	const uint64_t beyond = nest(r, last, "d", 1);
@@ -343,9 +328,8 @@ static void the_depth_limit_begins_with_its_cluster_version(void **state)
 	assert_int_equal(fixture_rmdir(f, last, "d"), 0);
 }
 
-static void paths_follow_renamed_ancestors(void **state)
+TEST(paths_follow_renamed_ancestors, FIXTURE)
 {
-	struct recorder *r = *state;
 	struct store_fixture *f = r->f;
 	const uint64_t top = nest(r, ROOT, "fifteen_letters", 1);
 	const uint64_t ino =
@@ -361,9 +345,8 @@ static void paths_follow_renamed_ancestors(void **state)
 	expect(r, "modify b/a\n");
 }
 
-static void a_snapshot_is_reported_and_brings_its_revision(void **state)
+TEST(a_snapshot_is_reported_and_brings_its_revision, FIXTURE)
 {
-	struct recorder *r = *state;
 	struct store_fixture *other = fixture_new();
 	char copy[TEMPDIR_MAX + 8];
 	struct err err;
@@ -387,13 +370,12 @@ static void a_snapshot_is_reported_and_brings_its_revision(void **state)
 	fixture_free(other);
 }
 
-static void restarts_and_sweeps_do_not_change_random_events(void **state)
+TEST(restarts_and_sweeps_do_not_change_random_events)
 {
 	struct recorder *a = recorder_new(fixture_new_closed());
 	struct recorder *b = recorder_new(fixture_new_closed());
 	struct store_random *random = check_malloc(sizeof(*random));
 
-	(void)state;
 	random_init(random, 7);
 	for (int i = 0; i < 3000; i++) {
 		struct entry *entry;
@@ -422,30 +404,4 @@ static void restarts_and_sweeps_do_not_change_random_events(void **state)
 	free(random);
 	(void)tear_down((void **)&a);
 	(void)tear_down((void **)&b);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(
-			events_begin_with_their_cluster_version, set_up_old,
-			tear_down),
-		TEST(new_and_removed_names_are_reported),
-		TEST(contents_and_attributes_are_told_apart),
-		TEST(two_changes_in_one_entry_have_two_revisions),
-		TEST(a_directory_changes_with_its_entries_only),
-		TEST(commands_without_effect_take_no_revision),
-		TEST(renames_report_both_paths),
-		TEST(a_linked_file_is_reported_under_its_first_name),
-		TEST(a_path_that_is_too_long_is_reported_at_an_ancestor),
-		TEST(the_depth_limit_begins_with_its_cluster_version),
-		TEST(paths_follow_renamed_ancestors),
-		TEST(a_snapshot_is_reported_and_brings_its_revision),
-		cmocka_unit_test(
-			restarts_and_sweeps_do_not_change_random_events),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,21 +1,12 @@
 /* Tests TTLs and ephemeral files, on a clock that the tests set. */
 #include <endian.h>
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
 
 #include "store/backup/detach.h"
 #include "store/base/check.h"
 #include "store/format/version.h"
 #include "tests/lib/fixtures/store_check.h"
 #include "tests/lib/fixtures/store_fixture.h"
+#include "tests/lib/test.h"
 
 enum { ROOT = STORE_ROOT_INO, TTL_MS = 5000, OTHER = 0x07e4, USER = 1000 };
 
@@ -72,6 +63,10 @@ static int tear_down(void **state)
 	fixture_free(*state);
 	return 0;
 }
+
+#define FIXTURE     struct store_fixture *f, set_up, tear_down
+#define OLD_VERSION struct store_fixture *f, set_up_old, tear_down
+#define USERS       struct store_fixture *f, set_up_users, tear_down
 
 static struct command setting(uint64_t ino, uint64_t target, uint32_t flags)
 {
@@ -138,9 +133,8 @@ static void open_session(struct store_fixture *f, uint64_t id, uint64_t node)
 		0);
 }
 
-static void a_file_expires_under_its_current_name(void **state)
+TEST(a_file_expires_under_its_current_name, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint64_t dir = fixture_mkdir(f, ROOT, "d");
 	const uint64_t ino = create_with(f, "a", TTL_MS, 0);
 
@@ -155,9 +149,8 @@ static void a_file_expires_under_its_current_name(void **state)
 	assert_int_equal(due_after(f, TTL_MS).data_len, 0);
 }
 
-static void an_expired_file_can_be_read_but_not_renewed(void **state)
+TEST(an_expired_file_can_be_read_but_not_renewed, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint64_t ino = create_with(f, "a", TTL_MS, 0);
 	const uint64_t unlinked = create_with(f, "b", TTL_MS, 0);
 	struct command renewals[] = {
@@ -179,9 +172,8 @@ static void an_expired_file_can_be_read_but_not_renewed(void **state)
 	assert_int_equal(fixture_write(f, unlinked, 1, "w", 1, 0), 0);
 }
 
-static void a_renewal_defeats_an_expire_in_flight(void **state)
+TEST(a_renewal_defeats_an_expire_in_flight, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint64_t ino = create_with(f, "a", TTL_MS, 0);
 	const uint8_t *x = (const uint8_t *)"x";
 	struct command renewals[] = {
@@ -210,9 +202,8 @@ static void a_renewal_defeats_an_expire_in_flight(void **state)
 	}
 }
 
-static void other_changes_do_not_renew(void **state)
+TEST(other_changes_do_not_renew, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint64_t ino = create_with(f, "a", TTL_MS, 0);
 	const struct command chmod = {
 		.type = COMMAND_SETATTR, .ino = ino, .set = COMMAND_SET_MODE};
@@ -224,9 +215,8 @@ static void other_changes_do_not_renew(void **state)
 	assert_string_equal(deleted, "a ");
 }
 
-static void clearing_removing_and_replacing_end_a_ttl(void **state)
+TEST(clearing_removing_and_replacing_end_a_ttl, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint64_t a = create_with(f, "a", TTL_MS, 0);
 	struct command expire;
 
@@ -244,9 +234,8 @@ static void clearing_removing_and_replacing_end_a_ttl(void **state)
 	assert_int_equal(due_after(f, TTL_MS).data_len, 0);
 }
 
-static void only_an_owned_regular_file_with_one_link_expires(void **state)
+TEST(only_an_owned_regular_file_with_one_link_expires, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint64_t ino = fixture_create(f, ROOT, "a", "");
 	const struct command chown = {.type = COMMAND_SETATTR,
 				      .ino = ino,
@@ -270,9 +259,8 @@ static void only_an_owned_regular_file_with_one_link_expires(void **state)
 	assert_string_equal(deleted, "b ");
 }
 
-static void ephemeral_files_go_with_the_session_that_set_them(void **state)
+TEST(ephemeral_files_go_with_the_session_that_set_them, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint64_t first = fixture_create(f, ROOT, "first", "");
 	const uint64_t moved = create_with(f, "moved", 1, COMMAND_EPHEMERAL);
 	const uint64_t kept = create_with(f, "kept", 1, COMMAND_EPHEMERAL);
@@ -291,10 +279,8 @@ static void ephemeral_files_go_with_the_session_that_set_them(void **state)
 	assert_string_equal(deleted, "first second moved ");
 }
 
-static void reopening_begins_a_ttl_in_full_and_a_gap_postpones_it(void **state)
+TEST(reopening_begins_a_ttl_in_full_and_a_gap_postpones_it, FIXTURE)
 {
-	struct store_fixture *f = *state;
-
 	(void)create_with(f, "a", TTL_MS, 0);
 	pass(f, TTL_MS);
 	fixture_close(f);
@@ -308,9 +294,8 @@ static void reopening_begins_a_ttl_in_full_and_a_gap_postpones_it(void **state)
 	assert_string_equal(deleted, "a ");
 }
 
-static void a_snapshot_replaces_the_expiring_files(void **state)
+TEST(a_snapshot_replaces_the_expiring_files, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct store_fixture *leader = fixture_new();
 	struct err err;
 
@@ -332,9 +317,8 @@ static void a_snapshot_replaces_the_expiring_files(void **state)
 	fixture_open(f);
 }
 
-static void a_recovered_tree_keeps_ttls_and_loses_ephemeral_files(void **state)
+TEST(a_recovered_tree_keeps_ttls_and_loses_ephemeral_files, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct store_detached detached;
 	struct err err;
 
@@ -385,10 +369,9 @@ static void fill(struct store_fixture *f, unsigned n, uint32_t flags,
 	free(cmds);
 }
 
-static void the_number_of_files_and_each_batch_are_limited(void **state)
+TEST(the_number_of_files_and_each_batch_are_limited, FIXTURE)
 {
 	static const uint8_t zeros[8 * (EXPIRY_BATCH_MAX + 1)];
-	struct store_fixture *f = *state;
 	const uint64_t ino = fixture_create(f, ROOT, "a", "");
 	struct command expire = {.type = COMMAND_EXPIRE,
 				 .data = zeros,
@@ -410,9 +393,8 @@ static void the_number_of_files_and_each_batch_are_limited(void **state)
 	assert_int_equal(set(f, ino, 1, COMMAND_EPHEMERAL), 0);
 }
 
-static void an_attribute_from_an_older_version_is_plain_data(void **state)
+TEST(an_attribute_from_an_older_version_is_plain_data, OLD_VERSION)
 {
-	struct store_fixture *f = *state;
 	const uint64_t ino = fixture_create(f, ROOT, "a", "");
 
 	assert_int_equal(set(f, ino, 1, 0), -EOPNOTSUPP);
@@ -462,7 +444,7 @@ static uint64_t create_for_user(struct store_fixture *f, uint64_t dir,
 	return ino;
 }
 
-static void a_user_needs_a_writable_directory(void **state)
+TEST(a_user_needs_a_writable_directory, USERS)
 {
 	static const struct {
 		uint32_t uid;
@@ -472,7 +454,6 @@ static void a_user_needs_a_writable_directory(void **state)
 		{0, 0755, -EACCES}, {OTHER, 01755, -EACCES}, {USER, 0700, 0},
 		{0, 0770, 0},       {0, 01757, 0},
 	};
-	struct store_fixture *f = *state;
 	const uint64_t dir = fixture_mkdir(f, ROOT, "d");
 	const uint64_t ino = create_for_user(f, dir, "a");
 
@@ -487,9 +468,8 @@ static void a_user_needs_a_writable_directory(void **state)
 	assert_string_equal(deleted, "d/a ");
 }
 
-static void a_file_that_has_become_protected_stays(void **state)
+TEST(a_file_that_has_become_protected_stays, USERS)
 {
-	struct store_fixture *f = *state;
 	const uint64_t open = fixture_mkdir(f, ROOT, "open");
 	const uint64_t closed = fixture_mkdir(f, ROOT, "closed");
 	const uint64_t moved = create_for_user(f, open, "moved");
@@ -514,9 +494,8 @@ static void a_file_that_has_become_protected_stays(void **state)
 	assert_int_equal(expiry_of(f, bound).session, 0);
 }
 
-static void a_chown_clears_the_settings_unless_root_was_the_owner(void **state)
+TEST(a_chown_clears_the_settings_unless_root_was_the_owner, USERS)
 {
-	struct store_fixture *f = *state;
 	const uint64_t ino = create_with(f, "a", TTL_MS, 0);
 
 	assert_int_equal(set(f, ino, 1, COMMAND_EPHEMERAL), 0);
@@ -528,9 +507,8 @@ static void a_chown_clears_the_settings_unless_root_was_the_owner(void **state)
 	assert_int_equal(expiry_of(f, ino).session, 0);
 }
 
-static void version_4_ignores_directories_and_chown(void **state)
+TEST(version_4_ignores_directories_and_chown, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint64_t ino = create_for_user(f, ROOT, "a");
 
 	set_owner(f, ROOT, 0, 0755);
@@ -551,9 +529,8 @@ static void assert_refused(struct store_fixture *f, uint64_t ino, uint32_t uid,
 	assert_int_equal(f->results[0].value, limit);
 }
 
-static void users_leave_room_for_each_other_and_for_root(void **state)
+TEST(users_leave_room_for_each_other_and_for_root, USERS)
 {
-	struct store_fixture *f = *state;
 	const uint64_t ino = fixture_create(f, ROOT, "a", "");
 
 	set_owner(f, ROOT, 0, 0777);
@@ -571,36 +548,4 @@ static void users_leave_room_for_each_other_and_for_root(void **state)
 	assert_int_equal(set(f, ino + 1, TTL_MS, COMMAND_BY_USER), 0);
 	pass(f, 2);
 	assert_int_equal(set(f, ino, 1, COMMAND_BY_USER), 0);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-#define USER_TEST(name)                                                        \
-	cmocka_unit_test_setup_teardown(name, set_up_users, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_file_expires_under_its_current_name),
-		TEST(an_expired_file_can_be_read_but_not_renewed),
-		TEST(a_renewal_defeats_an_expire_in_flight),
-		TEST(other_changes_do_not_renew),
-		TEST(clearing_removing_and_replacing_end_a_ttl),
-		TEST(only_an_owned_regular_file_with_one_link_expires),
-		TEST(ephemeral_files_go_with_the_session_that_set_them),
-		TEST(reopening_begins_a_ttl_in_full_and_a_gap_postpones_it),
-		TEST(a_snapshot_replaces_the_expiring_files),
-		TEST(a_recovered_tree_keeps_ttls_and_loses_ephemeral_files),
-		TEST(the_number_of_files_and_each_batch_are_limited),
-		cmocka_unit_test_setup_teardown(
-			an_attribute_from_an_older_version_is_plain_data,
-			set_up_old, tear_down),
-		USER_TEST(a_user_needs_a_writable_directory),
-		USER_TEST(a_file_that_has_become_protected_stays),
-		USER_TEST(
-			a_chown_clears_the_settings_unless_root_was_the_owner),
-		TEST(version_4_ignores_directories_and_chown),
-		USER_TEST(users_leave_room_for_each_other_and_for_root),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,21 +2,12 @@
  * Tests the SYMLINK, LINK and MKNOD commands.
  */
 #include <endian.h>
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
-
-#include <cmocka.h>
 
 #include "store/base/check.h"
 #include "tests/lib/fixtures/store_check.h"
 #include "tests/lib/fixtures/store_fixture.h"
+#include "tests/lib/test.h"
 
 enum { ROOT = STORE_ROOT_INO, NOWHERE = 999 };
 
@@ -33,7 +24,7 @@ static int tear_down(void **state)
 	return 0;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define FIXTURE struct store_fixture *f, set_up, tear_down
 
 static struct command named(enum command_type type, uint64_t parent,
 			    const char *name)
@@ -83,9 +74,8 @@ static uint64_t bytes_used(struct store_fixture *f)
 
 /* ---- SYMLINK -------------------------------------------------------- */
 
-static void a_symbolic_link_gets_the_given_attributes(void **state)
+TEST(a_symbolic_link_gets_the_given_attributes, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct command cmd = symlink_command(ROOT, "l", "../some where/else");
 	struct inode inode;
 
@@ -106,9 +96,8 @@ static void a_symbolic_link_gets_the_given_attributes(void **state)
 	assert_int_equal(bytes_used(f), 18);
 }
 
-static void the_longest_target_survives(void **state)
+TEST(the_longest_target_survives, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	char target[COMMAND_TARGET_MAX + 1];
 	uint64_t ino;
 
@@ -130,9 +119,8 @@ static void the_longest_target_survives(void **state)
 	assert_int_equal(fixture_getattr(f, ino).nlink, 2);
 }
 
-static void a_symbolic_link_is_neither_file_nor_directory(void **state)
+TEST(a_symbolic_link_is_neither_file_nor_directory, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t file = fixture_create(f, ROOT, "k", "v");
 	uint64_t link = fixture_symlink(f, ROOT, "l", "k");
 	struct command over = named(COMMAND_CREATE, ROOT, "l");
@@ -155,9 +143,8 @@ static void a_symbolic_link_is_neither_file_nor_directory(void **state)
 }
 
 /* A caller that has looked it up can still follow it. */
-static void a_symbolic_link_outlives_its_last_name(void **state)
+TEST(a_symbolic_link_outlives_its_last_name, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t link = fixture_symlink(f, ROOT, "l", "here");
 	struct inode gone;
 
@@ -175,9 +162,8 @@ static void a_symbolic_link_outlives_its_last_name(void **state)
 
 /* ---- LINK ----------------------------------------------------------- */
 
-static void hard_links_share_one_inode(void **state)
+TEST(hard_links_share_one_inode, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "a", "one");
 	uint64_t d = fixture_mkdir(f, ROOT, "d");
 	struct inode before = fixture_getattr(f, ino);
@@ -204,9 +190,8 @@ static void hard_links_share_one_inode(void **state)
 	assert_int_equal(f->results[0].inode.nlink, 0);
 }
 
-static void link_refuses_invalid_targets_and_orphans(void **state)
+TEST(link_refuses_invalid_targets_and_orphans, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "a", "one");
 	uint64_t d = fixture_mkdir(f, ROOT, "d");
 
@@ -224,10 +209,9 @@ static void link_refuses_invalid_targets_and_orphans(void **state)
 	assert_int_equal(fixture_getattr(f, ino).nlink, 0);
 }
 
-static void links_have_a_limit(void **state)
+TEST(links_have_a_limit, FIXTURE)
 {
 	enum { AT_ONCE = 1000 };
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "v");
 	struct command *cmds = check_calloc(AT_ONCE, sizeof(cmds[0]));
 	char(*names)[16] = check_calloc(AT_ONCE, sizeof(names[0]));
@@ -259,10 +243,9 @@ static void links_have_a_limit(void **state)
 
 /* ---- MKNOD ---------------------------------------------------------- */
 
-static void fifos_and_sockets_have_no_contents(void **state)
+TEST(fifos_and_sockets_have_no_contents, FIXTURE)
 {
 	static const uint32_t types[] = {S_IFIFO, S_IFSOCK};
-	struct store_fixture *f = *state;
 	size_t i;
 
 	for (i = 0; i < 2; i++) {
@@ -289,10 +272,8 @@ static void fifos_and_sockets_have_no_contents(void **state)
 	}
 }
 
-static void mknod_refuses_other_types(void **state)
+TEST(mknod_refuses_other_types, FIXTURE)
 {
-	struct store_fixture *f = *state;
-
 	assert_int_equal(fixture_run(f, mknod_command(ROOT, "n", S_IFCHR)),
 			 -EOPNOTSUPP);
 	assert_int_equal(fixture_run(f, mknod_command(ROOT, "n", S_IFBLK)),
@@ -309,9 +290,8 @@ static void mknod_refuses_other_types(void **state)
 
 /* ---- Common rules --------------------------------------------------- */
 
-static void reserved_inode_numbers_are_used(void **state)
+TEST(reserved_inode_numbers_are_used, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct command link = symlink_command(ROOT, "l", "k");
 	struct command fifo = mknod_command(ROOT, "p", S_IFIFO);
 	uint64_t first;
@@ -333,9 +313,8 @@ static void reserved_inode_numbers_are_used(void **state)
 	assert_true(f->results[0].inode.ino >= first + 8);
 }
 
-static void a_setgid_directory_gives_its_group(void **state)
+TEST(a_setgid_directory_gives_its_group, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct command dir = named(COMMAND_MKDIR, ROOT, "d");
 	uint64_t d;
 
@@ -356,9 +335,8 @@ static void a_setgid_directory_gives_its_group(void **state)
 	assert_int_equal(f->results[0].inode.gid, 0);
 }
 
-static void a_new_name_needs_a_directory_and_must_be_free(void **state)
+TEST(a_new_name_needs_a_directory_and_must_be_free, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t file = fixture_create(f, ROOT, "k", "");
 	const struct {
 		uint64_t parent;
@@ -381,24 +359,4 @@ static void a_new_name_needs_a_directory_and_must_be_free(void **state)
 						     cases[i].name, S_IFIFO)),
 			cases[i].code);
 	}
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_symbolic_link_gets_the_given_attributes),
-		TEST(the_longest_target_survives),
-		TEST(a_symbolic_link_is_neither_file_nor_directory),
-		TEST(a_symbolic_link_outlives_its_last_name),
-		TEST(hard_links_share_one_inode),
-		TEST(link_refuses_invalid_targets_and_orphans),
-		TEST(links_have_a_limit),
-		TEST(fifos_and_sockets_have_no_contents),
-		TEST(mknod_refuses_other_types),
-		TEST(reserved_inode_numbers_are_used),
-		TEST(a_setgid_directory_gives_its_group),
-		TEST(a_new_name_needs_a_directory_and_must_be_free),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,22 +2,13 @@
  * Tests granting, queueing and releasing file locks between sessions.
  */
 #include <endian.h>
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
 
 #include "store/base/check.h"
 #include "store/format/lockset.h"
 #include "store/format/version.h"
 #include "tests/lib/fixtures/store_check.h"
 #include "tests/lib/fixtures/store_fixture.h"
+#include "tests/lib/test.h"
 
 enum {
 	ROOT = STORE_ROOT_INO,
@@ -50,7 +41,7 @@ static int tear_down(void **state)
 	return 0;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define FIXTURE struct store_fixture *f, set_up, tear_down
 
 static int run(struct store_fixture *f, struct party *p, struct command cmd)
 {
@@ -159,9 +150,8 @@ static void expire(struct store_fixture *f, const struct party *p)
 
 /* ---- flock ---------------------------------------------------------- */
 
-static void an_exclusive_lock_excludes_all(void **state)
+TEST(an_exclusive_lock_excludes_all, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	struct party p[3];
 
@@ -179,9 +169,8 @@ static void an_exclusive_lock_excludes_all(void **state)
 	assert_int_equal(grants(f), 0);
 }
 
-static void shared_locks_do_not_overtake_a_writer(void **state)
+TEST(shared_locks_do_not_overtake_a_writer, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	struct party p[3];
 	uint64_t writer;
@@ -201,9 +190,8 @@ static void shared_locks_do_not_overtake_a_writer(void **state)
 }
 
 /* As in Linux, an upgrade is an unlock followed by a new request. */
-static void a_flock_upgrade_releases_the_lock_first(void **state)
+TEST(a_flock_upgrade_releases_the_lock_first, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	struct party p[3];
 	uint64_t first;
@@ -229,9 +217,8 @@ static void a_flock_upgrade_releases_the_lock_first(void **state)
 	assert_int_equal(flock_it(f, &p[0], ino, EXCLUSIVE, 0), LOCK_GRANTED);
 }
 
-static void a_flock_downgrade_is_atomic(void **state)
+TEST(a_flock_downgrade_is_atomic, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	struct party p[3];
 	uint64_t writer;
@@ -249,9 +236,8 @@ static void a_flock_downgrade_is_atomic(void **state)
 	assert_granted(f, &p[2], writer);
 }
 
-static void waiters_are_granted_in_arrival_order(void **state)
+TEST(waiters_are_granted_in_arrival_order, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	struct store_lock l = {
 		.end = LOCK_END_MAX, .kind = FLOCK, .type = EXCLUSIVE};
@@ -285,9 +271,8 @@ static void waiters_are_granted_in_arrival_order(void **state)
 
 /* ---- fcntl ---------------------------------------------------------- */
 
-static void a_new_holder_skips_the_queue(void **state)
+TEST(a_new_holder_skips_the_queue, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	struct party p[3];
 	uint64_t seq;
@@ -306,9 +291,8 @@ static void a_new_holder_skips_the_queue(void **state)
 	assert_granted(f, &p[2], seq);
 }
 
-static void ranges_exclude_where_they_overlap(void **state)
+TEST(ranges_exclude_where_they_overlap, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	struct store_lock found;
 	struct store_lock want;
@@ -342,9 +326,8 @@ static void ranges_exclude_where_they_overlap(void **state)
 	assert_int_equal(store_lock_test(f->store, 999, &want, &found), 0);
 }
 
-static void a_range_upgrade_keeps_the_shared_lock(void **state)
+TEST(a_range_upgrade_keeps_the_shared_lock, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	struct party p[3];
 	uint64_t first;
@@ -377,9 +360,8 @@ static void a_range_upgrade_keeps_the_shared_lock(void **state)
 
 /* ---- Cancellation and retries --------------------------------------- */
 
-static void cancelling_unblocks_later_requests(void **state)
+TEST(cancelling_unblocks_later_requests, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	struct party p[3];
 	uint64_t writer;
@@ -407,9 +389,8 @@ static void cancelling_unblocks_later_requests(void **state)
 	assert_int_equal(cancel(f, &p[0], 999, 1), 0);
 }
 
-static void owner_gone_cancels_waiting_requests(void **state)
+TEST(owner_gone_cancels_waiting_requests, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	struct party p[3];
 
@@ -424,9 +405,8 @@ static void owner_gone_cancels_waiting_requests(void **state)
 	assert_granted(f, &p[2], p[2].seq);
 }
 
-static void a_retried_request_gets_its_current_state(void **state)
+TEST(a_retried_request_gets_its_current_state, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	struct party p[3];
 
@@ -449,9 +429,8 @@ static void a_retried_request_gets_its_current_state(void **state)
 
 /* ---- Sessions ------------------------------------------------------- */
 
-static void ending_a_session_releases_its_locks(void **state)
+TEST(ending_a_session_releases_its_locks, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t a = fixture_create(f, ROOT, "a", "");
 	uint64_t b = fixture_create(f, ROOT, "b", "");
 	const struct store_grant *granted;
@@ -481,9 +460,8 @@ static void ending_a_session_releases_its_locks(void **state)
 }
 
 /* Fencing: a write sent under a lock is not applied after the lock was lost. */
-static void commands_of_an_ended_session_are_refused(void **state)
+TEST(commands_of_an_ended_session_are_refused, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "kept");
 	struct command write = {
 		.type = COMMAND_WRITE,
@@ -504,9 +482,8 @@ static void commands_of_an_ended_session_are_refused(void **state)
 	assert_int_equal(lock_range(f, &p[1], ino, l, 0), LOCK_GRANTED);
 }
 
-static void a_restarted_node_loses_its_locks(void **state)
+TEST(a_restarted_node_loses_its_locks, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	struct party again = {.session = 0x99};
 	struct party p[3];
@@ -522,9 +499,8 @@ static void a_restarted_node_loses_its_locks(void **state)
 /* ---- Files ---------------------------------------------------------- */
 
 /* All nodes must decide alike, whether or not they have swept the orphan. */
-static void an_orphan_can_be_locked(void **state)
+TEST(an_orphan_can_be_locked, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	struct party self = {.session = f->session, .seq = 50};
 	struct party p[3];
@@ -557,9 +533,8 @@ static void an_orphan_can_be_locked(void **state)
 	assert_int_equal(lock(f, &p[0], ROOT, range(SHARED, 0, 0), 0), -EINVAL);
 }
 
-static void commands_of_one_entry_see_each_other(void **state)
+TEST(commands_of_one_entry_see_each_other, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	const struct store_grant *granted;
 	struct command cmds[4];
@@ -588,9 +563,8 @@ static void commands_of_one_entry_see_each_other(void **state)
 	assert_int_equal(granted[0].seq, cmds[1].seq);
 }
 
-static void a_restart_changes_nothing(void **state)
+TEST(a_restart_changes_nothing, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	struct party p[3];
 	uint64_t seq;
@@ -635,9 +609,8 @@ static int lock_many(struct store_fixture *f, uint64_t ino, uint32_t n,
 	return f->results[n - 1].code;
 }
 
-static void waiters_per_file_are_limited(void **state)
+TEST(waiters_per_file_are_limited, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	uint32_t i;
 
@@ -652,9 +625,8 @@ static void waiters_per_file_are_limited(void **state)
 	expire(f, &(struct party){.session = f->session});
 }
 
-static void ranges_per_file_are_limited(void **state)
+TEST(ranges_per_file_are_limited, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	struct party self = {.session = f->session, .seq = 10000};
 	uint32_t i;
@@ -674,9 +646,8 @@ static void ranges_per_file_are_limited(void **state)
 	assert_int_equal(lock(f, &self, ino, range(SHARED, 0, 1), 0), 0);
 }
 
-static void splitting_a_range_counts_against_the_limit(void **state)
+TEST(splitting_a_range_counts_against_the_limit, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	struct party self = {.session = f->session, .seq = 20000};
 	uint64_t at = UINT64_C(1) << 20;
@@ -698,9 +669,8 @@ static void splitting_a_range_counts_against_the_limit(void **state)
 		lock(f, &self, ino, range(UNLOCK, at + 90, at + 99), 0), 0);
 }
 
-static void the_total_number_of_locks_is_limited(void **state)
+TEST(the_total_number_of_locks_is_limited, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint32_t each = 100; /* More per file would be slow. */
 	char name[16];
 	uint64_t ino = 0;
@@ -773,9 +743,8 @@ static void assert_usage(struct store_fixture *f, uint64_t used,
 	assert_int_equal(usage.top_used, top_used);
 }
 
-static void users_leave_locks_for_each_other_and_for_root(void **state)
+TEST(users_leave_locks_for_each_other_and_for_root, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint64_t ino = fixture_create(f, ROOT, "k", "");
 	const uint64_t half = (STORE_LOCKS_MAX - RESERVE) / 2 - 2;
 	struct store_lock_usage usage;
@@ -814,9 +783,8 @@ static void users_leave_locks_for_each_other_and_for_root(void **state)
 	assert_usage(f, 0, STORE_UID_UNKNOWN, 0);
 }
 
-static void users_leave_locks_on_a_file_for_root(void **state)
+TEST(users_leave_locks_on_a_file_for_root, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint64_t ino = fixture_create(f, ROOT, "k", "");
 
 	fixture_raise_version(f, CLUSTER_VERSION_LOCK_USERS);
@@ -826,9 +794,8 @@ static void users_leave_locks_on_a_file_for_root(void **state)
 	assert_int_equal(fill_file(f, 0, ino, 250), LOCK_GRANTED);
 }
 
-static void a_waiter_counts_for_its_user_until_it_is_granted(void **state)
+TEST(a_waiter_counts_for_its_user_until_it_is_granted, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint64_t ino = fixture_create(f, ROOT, "k", "");
 	struct command wait = command_of(BOB, ino, range(EXCLUSIVE, 0, 0));
 
@@ -855,9 +822,8 @@ static uint64_t fence_of(struct store_fixture *f, uint64_t ino)
 	return fence;
 }
 
-static void each_exclusive_grant_raises_the_fence(void **state)
+TEST(each_exclusive_grant_raises_the_fence, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint64_t ino = fixture_create(f, ROOT, "a", "");
 	const uint64_t other = fixture_create(f, ROOT, "b", "");
 	struct party p[3];
@@ -893,9 +859,8 @@ static void count_changes_cb(void *ctx, const struct store_change *change)
 	++*(unsigned *)ctx;
 }
 
-static void a_grant_changes_nothing_but_the_fence(void **state)
+TEST(a_grant_changes_nothing_but_the_fence, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint64_t ino = fixture_create(f, ROOT, "a", "value");
 	const struct inode before = fixture_getattr(f, ino);
 	static unsigned changes;
@@ -918,9 +883,8 @@ static void a_grant_changes_nothing_but_the_fence(void **state)
 	assert_int_equal(changes, 0);
 }
 
-static void an_orphan_has_a_fence_while_it_lasts(void **state)
+TEST(an_orphan_has_a_fence_while_it_lasts, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint64_t ino = fixture_create(f, ROOT, "a", "");
 	const uint64_t other = fixture_create(f, ROOT, "b", "");
 	struct party p[3];
@@ -934,39 +898,4 @@ static void an_orphan_has_a_fence_while_it_lasts(void **state)
 	(void)lock_range(f, &p[0], ino, range(EXCLUSIVE, 1, 2), 0);
 	(void)flock_it(f, &p[0], other, EXCLUSIVE, 0);
 	assert_int_equal(fence_of(f, other), 3);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(an_exclusive_lock_excludes_all),
-		TEST(a_new_holder_skips_the_queue),
-		TEST(shared_locks_do_not_overtake_a_writer),
-		TEST(a_flock_upgrade_releases_the_lock_first),
-		TEST(a_flock_downgrade_is_atomic),
-		TEST(waiters_are_granted_in_arrival_order),
-		TEST(ranges_exclude_where_they_overlap),
-		TEST(a_range_upgrade_keeps_the_shared_lock),
-		TEST(cancelling_unblocks_later_requests),
-		TEST(owner_gone_cancels_waiting_requests),
-		TEST(a_retried_request_gets_its_current_state),
-		TEST(ending_a_session_releases_its_locks),
-		TEST(commands_of_an_ended_session_are_refused),
-		TEST(a_restarted_node_loses_its_locks),
-		TEST(an_orphan_can_be_locked),
-		TEST(commands_of_one_entry_see_each_other),
-		TEST(a_restart_changes_nothing),
-		TEST(waiters_per_file_are_limited),
-		TEST(ranges_per_file_are_limited),
-		TEST(splitting_a_range_counts_against_the_limit),
-		TEST(the_total_number_of_locks_is_limited),
-		TEST(users_leave_locks_for_each_other_and_for_root),
-		TEST(users_leave_locks_on_a_file_for_root),
-		TEST(a_waiter_counts_for_its_user_until_it_is_granted),
-		TEST(each_exclusive_grant_raises_the_fence),
-		TEST(a_grant_changes_nothing_but_the_fence),
-		TEST(an_orphan_has_a_fence_while_it_lasts),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,15 +1,4 @@
 /* Tests the name index, and building it when the cluster version is raised. */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "store/backup/reader.h"
 #include "store/backup/writer.h"
 #include "store/base/check.h"
@@ -18,6 +7,7 @@
 #include "tests/lib/fixtures/records.h"
 #include "tests/lib/fixtures/store_check.h"
 #include "tests/lib/fixtures/store_fixture.h"
+#include "tests/lib/test.h"
 
 /* The index of so many names takes several batches. */
 enum { ROOT = STORE_ROOT_INO, MANY = 2500, NAME_SIZE = 8 };
@@ -94,6 +84,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+#define FIXTURE struct store_fixture *f, set_up, tear_down
+
 /* Compares the records with those of an upgrade that nothing has disturbed. */
 static void assert_like_undisturbed(struct store_fixture *f, bool is_raised)
 {
@@ -126,19 +118,15 @@ static void interrupt_upgrade(struct store_fixture *f)
 	assert_int_equal(db_flush(records_db(f->store), &err), 0);
 }
 
-static void raising_the_version_indexes_every_name(void **state)
+TEST(raising_the_version_indexes_every_name, FIXTURE)
 {
-	struct store_fixture *f = *state;
-
 	fixture_raise_version(f, CLUSTER_VERSION_EVENTS);
 	fixture_assert_record(f, "name 0000000000000002 000000000000000130");
 	fixture_assert_record(f, "name 000000000000000200000000000009c67a ");
 }
 
-static void an_interrupted_upgrade_is_repeated(void **state)
+TEST(an_interrupted_upgrade_is_repeated, FIXTURE)
 {
-	struct store_fixture *f = *state;
-
 	interrupt_upgrade(f);
 	fixture_close(f);
 	fixture_open(f);
@@ -147,10 +135,9 @@ static void an_interrupted_upgrade_is_repeated(void **state)
 }
 
 /* A recovery may drop the entry that raised the version. */
-static void a_snapshot_with_half_an_index_can_change_first(void **state)
+TEST(a_snapshot_with_half_an_index_can_change_first, FIXTURE)
 {
 	struct store_fixture *sender = old_tree();
-	struct store_fixture *f = *state;
 	char copy[TEMPDIR_MAX + 8];
 	struct err err;
 
@@ -174,11 +161,10 @@ static int reject_names_cb(void *ctx, const struct backup_record *record,
 	return 0;
 }
 
-static void half_an_index_is_not_part_of_the_state(void **state)
+TEST(half_an_index_is_not_part_of_the_state, FIXTURE)
 {
 	struct backup_reader *reader =
 		backup_reader_new("b", reject_names_cb, NULL);
-	struct store_fixture *f = *state;
 	struct backup_writer *writer;
 	struct backup_header header;
 	uint8_t buf[4096];
@@ -198,19 +184,18 @@ static void half_an_index_is_not_part_of_the_state(void **state)
 	backup_reader_free(reader);
 }
 
-static void the_upgrade_waits_for_free_space(void **state)
+TEST(the_upgrade_waits_for_free_space, FIXTURE)
 {
 	writes_left = 1;
 	failures_left = 2;
 	write_error = -ENOSPC;
-	fixture_raise_version(*state, CLUSTER_VERSION_EVENTS);
+	fixture_raise_version(f, CLUSTER_VERSION_EVENTS);
 	assert_int_equal(failures_left, 0);
-	assert_like_undisturbed(*state, true);
+	assert_like_undisturbed(f, true);
 }
 
-static void the_upgrade_must_begin_its_entry(void **state)
+TEST(the_upgrade_must_begin_its_entry, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct command cmds[] = {
 		{.type = COMMAND_MKDIR,
 		 .parent = ROOT,
@@ -225,7 +210,7 @@ static void the_upgrade_must_begin_its_entry(void **state)
 }
 
 /* The next name is in the database, in the same entry, or deleted by it. */
-static void another_link_takes_over_from_the_primary_name(void **state)
+TEST(another_link_takes_over_from_the_primary_name)
 {
 	struct store_fixture *f = fixture_new();
 	struct command cmds[] = {
@@ -235,7 +220,6 @@ static void another_link_takes_over_from_the_primary_name(void **state)
 	};
 	uint64_t ino;
 
-	*state = f;
 	fixture_raise_version(f, CLUSTER_VERSION_EVENTS);
 	ino = fixture_create(f, ROOT, "a", "");
 	run_for_many(f, (struct command){.type = COMMAND_LINK, .ino = ino});
@@ -251,23 +235,6 @@ static void another_link_takes_over_from_the_primary_name(void **state)
 	fixture_assert_record(f, "name 0000000000000002 000000000000000130");
 	store_check(f->store);
 	run_for_many(f, (struct command){.type = COMMAND_UNLINK});
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(raising_the_version_indexes_every_name),
-		TEST(an_interrupted_upgrade_is_repeated),
-		TEST(a_snapshot_with_half_an_index_can_change_first),
-		TEST(half_an_index_is_not_part_of_the_state),
-		TEST(the_upgrade_waits_for_free_space),
-		TEST(the_upgrade_must_begin_its_entry),
-		cmocka_unit_test_teardown(
-			another_link_takes_over_from_the_primary_name,
-			tear_down),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	store_check(f->store);
+	fixture_free(f);
 }

@@ -2,20 +2,11 @@
  * Tests that orphan inodes live while they are open, and never affect
  * replicated state.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-
-#include <cmocka.h>
-
 #include "store/base/check.h"
 #include "store/state/store_i.h"
 #include "tests/lib/fixtures/store_check.h"
 #include "tests/lib/fixtures/store_fixture.h"
+#include "tests/lib/test.h"
 
 enum { ROOT = STORE_ROOT_INO, MANY = 2000 };
 
@@ -61,7 +52,7 @@ static int tear_down(void **state)
 	return 0;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define FIXTURE struct nodes *n, set_up, tear_down
 
 static bool exists(struct store_fixture *f, uint64_t ino)
 {
@@ -126,9 +117,8 @@ static void run_on_both(struct nodes *n, struct command cmd, int here)
 	assert_same_state(n);
 }
 
-static void an_open_orphan_is_read_and_written(void **state)
+TEST(an_open_orphan_is_read_and_written, FIXTURE)
 {
-	struct nodes *n = *state;
 	struct store_fixture *f = n->here;
 	uint64_t ino = create_and_unlink(n, "abc");
 
@@ -154,9 +144,8 @@ static void an_open_orphan_is_read_and_written(void **state)
 	assert_int_equal(fixture_write(f, ino, 0, "d", 1, 0), -ENOENT);
 }
 
-static void an_orphan_is_kept_for_the_grace_period(void **state)
+TEST(an_orphan_is_kept_for_the_grace_period, FIXTURE)
 {
-	struct nodes *n = *state;
 	struct store_fixture *f = n->there;
 	uint64_t ino = create_and_unlink(n, "abc");
 	uint64_t next_ms;
@@ -172,9 +161,8 @@ static void an_orphan_is_kept_for_the_grace_period(void **state)
 	assert_false(exists(f, ino));
 }
 
-static void changing_an_orphan_keeps_the_replicas_equal(void **state)
+TEST(changing_an_orphan_keeps_the_replicas_equal, FIXTURE)
 {
-	struct nodes *n = *state;
 	uint64_t ino = create_and_unlink(n, "abc");
 	struct command cmd = {.type = COMMAND_WRITE,
 			      .ino = ino,
@@ -219,9 +207,8 @@ static void changing_an_orphan_keeps_the_replicas_equal(void **state)
 	free(large);
 }
 
-static void an_orphan_can_be_locked_but_not_linked(void **state)
+TEST(an_orphan_can_be_locked_but_not_linked, FIXTURE)
 {
-	struct nodes *n = *state;
 	uint64_t ino = create_and_unlink(n, "abc");
 	const struct command lock = {.type = COMMAND_LOCK,
 				     .ino = ino,
@@ -239,9 +226,8 @@ static void an_orphan_can_be_locked_but_not_linked(void **state)
 }
 
 /* An orphan's size is not counted, but it cannot grow beyond the free quota. */
-static void an_orphan_does_not_count_against_the_quota(void **state)
+TEST(an_orphan_does_not_count_against_the_quota, FIXTURE)
 {
-	struct nodes *n = *state;
 	uint64_t ino;
 
 	n->here->limits.bytes_max = 5;
@@ -263,9 +249,8 @@ static void an_orphan_does_not_count_against_the_quota(void **state)
 	assert_same_state(n);
 }
 
-static void a_restart_deletes_all_orphans(void **state)
+TEST(a_restart_deletes_all_orphans, FIXTURE)
 {
-	struct nodes *n = *state;
 	struct store_fixture *f = n->here;
 	uint64_t ino = create_and_unlink(n, "abc");
 
@@ -279,9 +264,8 @@ static void a_restart_deletes_all_orphans(void **state)
 }
 
 /* The snapshot comes from a node that had an orphan open. */
-static void installing_a_snapshot_deletes_all_orphans(void **state)
+TEST(installing_a_snapshot_deletes_all_orphans, FIXTURE)
 {
-	struct nodes *n = *state;
 	struct store_fixture *f = n->there;
 	uint64_t ino = create_and_unlink(n, "abc");
 	char dir[TEMPDIR_MAX + 16];
@@ -297,9 +281,8 @@ static void installing_a_snapshot_deletes_all_orphans(void **state)
 	fixture_open(n->here);
 }
 
-static void sweeping_deletes_blocks_and_attributes(void **state)
+TEST(sweeping_deletes_blocks_and_attributes, FIXTURE)
 {
-	struct nodes *n = *state;
 	struct store_fixture *f = n->here;
 	uint8_t *data = check_calloc(1, COMMAND_DATA_MAX);
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
@@ -324,9 +307,8 @@ static void sweeping_deletes_blocks_and_attributes(void **state)
 	free(data);
 }
 
-static void a_sweep_is_limited_by_count(void **state)
+TEST(a_sweep_is_limited_by_count, FIXTURE)
 {
-	struct nodes *n = *state;
 	struct store_fixture *f = n->here;
 	uint64_t next_ms;
 	unsigned calls;
@@ -346,9 +328,8 @@ static void a_sweep_is_limited_by_count(void **state)
 }
 
 /* Entries wait while the blocks are deleted. */
-static void a_sweep_is_limited_by_size(void **state)
+TEST(a_sweep_is_limited_by_size, FIXTURE)
 {
-	struct nodes *n = *state;
 	struct store_fixture *f = n->here;
 	uint64_t next_ms;
 	unsigned calls;
@@ -366,22 +347,4 @@ static void a_sweep_is_limited_by_size(void **state)
 	}
 	assert_in_range(calls, 5, 40);
 	assert_usage(f, 0, 1, 0, 0);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(an_open_orphan_is_read_and_written),
-		TEST(an_orphan_is_kept_for_the_grace_period),
-		TEST(changing_an_orphan_keeps_the_replicas_equal),
-		TEST(an_orphan_can_be_locked_but_not_linked),
-		TEST(an_orphan_does_not_count_against_the_quota),
-		TEST(a_restart_deletes_all_orphans),
-		TEST(installing_a_snapshot_deletes_all_orphans),
-		TEST(sweeping_deletes_blocks_and_attributes),
-		TEST(a_sweep_is_limited_by_count),
-		TEST(a_sweep_is_limited_by_size),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

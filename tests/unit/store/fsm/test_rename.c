@@ -1,19 +1,10 @@
 /*
  * Tests the RENAME command against the semantics of renameat2(2).
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "store/format/version.h"
 #include "tests/lib/fixtures/store_check.h"
 #include "tests/lib/fixtures/store_fixture.h"
+#include "tests/lib/test.h"
 
 enum { ROOT = STORE_ROOT_INO };
 
@@ -52,12 +43,10 @@ static int tear_down(void **state)
 	return 0;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define FIXTURE struct tree *t, set_up, tear_down
 
-static void a_file_moves(void **state)
+TEST(a_file_moves, FIXTURE)
 {
-	struct tree *t = *state;
-
 	assert_int_equal(fixture_rename(t->f, ROOT, "a", t->d, "x", 0), 0);
 	assert_int_equal(t->f->results[0].inode.ino, t->a);
 	assert_int_equal(t->f->results[0].inode.ctime_ns, t->f->time_ns);
@@ -68,10 +57,8 @@ static void a_file_moves(void **state)
 	assert_int_equal(fixture_rmdir(t->f, ROOT, "d"), -ENOTEMPTY);
 }
 
-static void a_file_replaces_a_file(void **state)
+TEST(a_file_replaces_a_file, FIXTURE)
 {
-	struct tree *t = *state;
-
 	assert_int_equal(fixture_rename(t->f, ROOT, "a", ROOT, "b", 0), 0);
 	assert_int_equal(fixture_lookup(t->f, ROOT, "a"), 0);
 	assert_int_equal(fixture_lookup(t->f, ROOT, "b"), t->a);
@@ -79,10 +66,8 @@ static void a_file_replaces_a_file(void **state)
 	fixture_assert_contents(t->f, t->b, "B", 1);
 }
 
-static void a_directory_moves_with_its_contents(void **state)
+TEST(a_directory_moves_with_its_contents, FIXTURE)
 {
-	struct tree *t = *state;
-
 	assert_int_equal(fixture_rename(t->f, ROOT, "e", t->d, "x", 0), 0);
 	assert_int_equal(fixture_lookup(t->f, t->d, "x"), t->e);
 	assert_int_equal(fixture_lookup(t->f, t->e, "in"), t->in);
@@ -91,9 +76,8 @@ static void a_directory_moves_with_its_contents(void **state)
 	assert_int_equal(fixture_getattr(t->f, t->d).nlink, 3);
 }
 
-static void a_directory_replaces_an_empty_one_only(void **state)
+TEST(a_directory_replaces_an_empty_one_only, FIXTURE)
 {
-	struct tree *t = *state;
 	struct inode gone;
 
 	assert_int_equal(fixture_rename(t->f, ROOT, "d", ROOT, "e", 0),
@@ -106,10 +90,8 @@ static void a_directory_replaces_an_empty_one_only(void **state)
 	assert_int_equal(fixture_getattr(t->f, ROOT).nlink, 3);
 }
 
-static void files_and_directories_do_not_replace_each_other(void **state)
+TEST(files_and_directories_do_not_replace_each_other, FIXTURE)
 {
-	struct tree *t = *state;
-
 	assert_int_equal(fixture_rename(t->f, ROOT, "a", ROOT, "d", 0),
 			 -EISDIR);
 	assert_int_equal(fixture_rename(t->f, ROOT, "d", ROOT, "a", 0),
@@ -122,10 +104,9 @@ static void files_and_directories_do_not_replace_each_other(void **state)
 }
 
 /* POSIX requires that both links remain. */
-static void renaming_onto_a_link_to_the_same_file_does_nothing(void **state)
+TEST(renaming_onto_a_link_to_the_same_file_does_nothing, FIXTURE)
 {
 	static const uint32_t flags[] = {0, COMMAND_EXCHANGE};
-	struct tree *t = *state;
 	struct inode inode;
 	struct inode root;
 	size_t i;
@@ -148,10 +129,8 @@ static void renaming_onto_a_link_to_the_same_file_does_nothing(void **state)
 		-EEXIST);
 }
 
-static void a_replaced_file_keeps_its_other_links(void **state)
+TEST(a_replaced_file_keeps_its_other_links, FIXTURE)
 {
-	struct tree *t = *state;
-
 	assert_int_equal(fixture_link(t->f, t->b, t->d, "b2"), 0);
 	assert_int_equal(fixture_rename(t->f, ROOT, "a", ROOT, "b", 0), 0);
 	assert_int_equal(fixture_getattr(t->f, t->b).nlink, 1);
@@ -160,9 +139,8 @@ static void a_replaced_file_keeps_its_other_links(void **state)
 	fixture_assert_contents(t->f, t->b, "B", 1);
 }
 
-static void symbolic_links_are_renamed_themselves(void **state)
+TEST(symbolic_links_are_renamed_themselves, FIXTURE)
 {
-	struct tree *t = *state;
 	uint64_t link = fixture_symlink(t->f, ROOT, "l", "d");
 
 	assert_int_equal(fixture_rename(t->f, ROOT, "l", ROOT, "d", 0),
@@ -181,10 +159,8 @@ static void symbolic_links_are_renamed_themselves(void **state)
 	assert_int_equal(fixture_lookup(t->f, t->e, "in"), t->b);
 }
 
-static void a_missing_source_or_parent_is_refused(void **state)
+TEST(a_missing_source_or_parent_is_refused, FIXTURE)
 {
-	struct tree *t = *state;
-
 	assert_int_equal(fixture_rename(t->f, ROOT, "x", ROOT, "y", 0),
 			 -ENOENT);
 	assert_int_equal(fixture_rename(t->f, 999, "a", ROOT, "y", 0), -ENOENT);
@@ -195,9 +171,8 @@ static void a_missing_source_or_parent_is_refused(void **state)
 			 -ENOTDIR);
 }
 
-static void a_directory_does_not_move_below_itself(void **state)
+TEST(a_directory_does_not_move_below_itself, FIXTURE)
 {
-	struct tree *t = *state;
 	uint64_t deep = fixture_mkdir(t->f, t->d, "deep");
 
 	assert_int_equal(fixture_rename(t->f, ROOT, "d", t->d, "x", 0),
@@ -218,9 +193,8 @@ static void a_directory_does_not_move_below_itself(void **state)
 		-EINVAL);
 }
 
-static void no_directory_is_put_below_the_depth_limit(void **state)
+TEST(no_directory_is_put_below_the_depth_limit, FIXTURE)
 {
-	struct tree *t = *state;
 	struct store_fixture *f = t->f;
 	struct command mkdir = {
 		.type = COMMAND_MKDIR, .name = "new", .name_len = 3};
@@ -251,9 +225,8 @@ static void no_directory_is_put_below_the_depth_limit(void **state)
 	(void)fixture_mkdir(f, inner, "new");
 }
 
-static void the_same_name_is_left_alone(void **state)
+TEST(the_same_name_is_left_alone, FIXTURE)
 {
-	struct tree *t = *state;
 	struct inode inode = fixture_getattr(t->f, t->a);
 
 	assert_int_equal(fixture_rename(t->f, ROOT, "a", ROOT, "a", 0), 0);
@@ -266,10 +239,8 @@ static void the_same_name_is_left_alone(void **state)
 	assert_int_equal(fixture_lookup(t->f, ROOT, "a"), t->a);
 }
 
-static void noreplace_replaces_nothing(void **state)
+TEST(noreplace_replaces_nothing, FIXTURE)
 {
-	struct tree *t = *state;
-
 	assert_int_equal(
 		fixture_rename(t->f, ROOT, "a", ROOT, "b", COMMAND_NOREPLACE),
 		-EEXIST);
@@ -285,10 +256,8 @@ static void noreplace_replaces_nothing(void **state)
 			 -EINVAL);
 }
 
-static void exchange_swaps_inodes_of_any_type(void **state)
+TEST(exchange_swaps_inodes_of_any_type, FIXTURE)
 {
-	struct tree *t = *state;
-
 	assert_int_equal(
 		fixture_rename(t->f, ROOT, "a", ROOT, "b", COMMAND_EXCHANGE),
 		0);
@@ -303,26 +272,4 @@ static void exchange_swaps_inodes_of_any_type(void **state)
 	assert_int_equal(fixture_getattr(t->f, t->d).parent, t->e);
 	assert_int_equal(fixture_getattr(t->f, t->e).nlink, 3);
 	assert_int_equal(fixture_getattr(t->f, ROOT).nlink, 3);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_file_moves),
-		TEST(a_file_replaces_a_file),
-		TEST(a_directory_moves_with_its_contents),
-		TEST(a_directory_replaces_an_empty_one_only),
-		TEST(files_and_directories_do_not_replace_each_other),
-		TEST(renaming_onto_a_link_to_the_same_file_does_nothing),
-		TEST(a_replaced_file_keeps_its_other_links),
-		TEST(symbolic_links_are_renamed_themselves),
-		TEST(a_missing_source_or_parent_is_refused),
-		TEST(a_directory_does_not_move_below_itself),
-		TEST(no_directory_is_put_below_the_depth_limit),
-		TEST(the_same_name_is_left_alone),
-		TEST(noreplace_replaces_nothing),
-		TEST(exchange_swaps_inodes_of_any_type),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

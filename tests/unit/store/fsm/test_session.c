@@ -1,22 +1,13 @@
 /*
  * Tests sessions: deduplication, opening and ending, and inode reservations.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "store/base/bytes.h"
 #include "store/db/db.h"
 #include "store/format/record.h"
 #include "tests/lib/fixtures/records.h"
 #include "tests/lib/fixtures/store_check.h"
 #include "tests/lib/fixtures/store_fixture.h"
+#include "tests/lib/test.h"
 
 enum { ROOT = STORE_ROOT_INO, OTHER = 0x07e4 };
 
@@ -33,7 +24,7 @@ static int tear_down(void **state)
 	return 0;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define FIXTURE struct store_fixture *f, set_up, tear_down
 
 static int open_as(struct store_fixture *f, uint64_t session, uint64_t node_id)
 {
@@ -65,9 +56,8 @@ static uint64_t size_of(struct store_fixture *f, uint64_t ino)
 
 /* ---- Deduplication -------------------------------------------------- */
 
-static void a_retried_command_is_applied_once(void **state)
+TEST(a_retried_command_is_applied_once, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "ab");
 
 	assert_int_equal(append(f, f->session, 10, 3, ino), 0);
@@ -83,9 +73,8 @@ static void a_retried_command_is_applied_once(void **state)
 	assert_int_equal(size_of(f, ino), 4);
 }
 
-static void stored_results_survive_a_restart(void **state)
+TEST(stored_results_survive_a_restart, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "ab");
 	uint64_t last_seq;
 
@@ -104,9 +93,8 @@ static void stored_results_survive_a_restart(void **state)
 	assert_int_equal(store_session(f->store, OTHER, &last_seq), -ENOENT);
 }
 
-static void a_duplicate_within_an_entry_is_applied_once(void **state)
+TEST(a_duplicate_within_an_entry_is_applied_once, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	struct command cmd = {.type = COMMAND_WRITE,
 			      .session = f->session,
@@ -125,9 +113,8 @@ static void a_duplicate_within_an_entry_is_applied_once(void **state)
 	assert_int_equal(size_of(f, ino), 1);
 }
 
-static void an_overtaken_command_is_new(void **state)
+TEST(an_overtaken_command_is_new, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 
 	assert_int_equal(append(f, f->session, 12, 10, ino), 0);
@@ -140,9 +127,8 @@ static void an_overtaken_command_is_new(void **state)
 	assert_int_equal(size_of(f, ino), 3);
 }
 
-static void a_command_below_the_floor_gets_ealready(void **state)
+TEST(a_command_below_the_floor_gets_ealready, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 
 	assert_int_equal(append(f, f->session, 10, 3, ino), 0);
@@ -169,9 +155,8 @@ static size_t count_keys(struct store_fixture *f, const char *prefix)
 	return n;
 }
 
-static void results_below_the_floor_are_deleted(void **state)
+TEST(results_below_the_floor_are_deleted, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	struct command cmds[300];
 	uint32_t i;
@@ -199,9 +184,8 @@ static void results_below_the_floor_are_deleted(void **state)
 
 /* ---- Opening and ending --------------------------------------------- */
 
-static void an_unknown_session_is_refused(void **state)
+TEST(an_unknown_session_is_refused, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 
 	assert_int_equal(append(f, OTHER, 1, 1, ino), -ESTALE);
@@ -212,10 +196,8 @@ static void an_unknown_session_is_refused(void **state)
 	assert_int_equal(count_keys(f, "session 73"), 1);
 }
 
-static void only_the_same_node_may_reopen_a_session(void **state)
+TEST(only_the_same_node_may_reopen_a_session, FIXTURE)
 {
-	struct store_fixture *f = *state;
-
 	assert_int_equal(open_as(f, OTHER, 5), 0);
 	assert_int_equal(open_as(f, OTHER, 5), 0);
 	assert_true(f->results[0].duplicate);
@@ -231,9 +213,8 @@ static void only_the_same_node_may_reopen_a_session(void **state)
 	assert_int_equal(open_as(f, 0x999, 0), -EINVAL);
 }
 
-static void a_new_session_ends_the_node_s_old_one(void **state)
+TEST(a_new_session_ends_the_node_s_old_one, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	uint64_t last_seq;
 
@@ -253,9 +234,8 @@ static void a_new_session_ends_the_node_s_old_one(void **state)
 	assert_int_equal(open_as(f, f->session, FIXTURE_NODE), -ESTALE);
 }
 
-static void an_expired_session_leaves_only_a_tombstone(void **state)
+TEST(an_expired_session_leaves_only_a_tombstone, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	struct command cmd = {.type = COMMAND_SESSION_EXPIRE, .target = OTHER};
 
@@ -278,10 +258,8 @@ static void an_expired_session_leaves_only_a_tombstone(void **state)
 	assert_int_equal(f->results[0].ended, 0);
 }
 
-static void a_session_may_end_itself(void **state)
+TEST(a_session_may_end_itself, FIXTURE)
 {
-	struct store_fixture *f = *state;
-
 	assert_int_equal(
 		fixture_run(f, (struct command){.type = COMMAND_SESSION_EXPIRE,
 						.target = f->session}),
@@ -290,9 +268,8 @@ static void a_session_may_end_itself(void **state)
 	assert_int_equal(count_keys(f, "session 73"), 0);
 }
 
-static void sessions_have_a_maximum(void **state)
+TEST(sessions_have_a_maximum, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct command cmds[1024];
 	uint32_t i;
 
@@ -322,11 +299,10 @@ static void put_tombstone(struct db *db, uint64_t session, uint64_t index)
 }
 
 /* Pruning is incremental, so that many restarts do not slow SESSION_OPEN. */
-static void old_tombstones_are_pruned_incrementally(void **state)
+TEST(old_tombstones_are_pruned_incrementally, FIXTURE)
 {
 	/* Spreads the session IDs evenly. */
 	const uint64_t step = UINT64_MAX / 256;
-	struct store_fixture *f = *state;
 	uint8_t record[RECORD_STATE_MAX];
 	struct record_state all;
 	struct key key;
@@ -392,9 +368,8 @@ static void assert_not_used(struct store_fixture *f, const char *name,
 			 f->results[0].inode.ino);
 }
 
-static void a_session_uses_inode_numbers_from_its_range(void **state)
+TEST(a_session_uses_inode_numbers_from_its_range, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t first = reserve(f, 2000);
 
 	assert_int_equal(create_numbered(f, "a", first), 0);
@@ -406,9 +381,8 @@ static void a_session_uses_inode_numbers_from_its_range(void **state)
 	assert_not_used(f, "e", first - 1);
 }
 
-static void an_inode_number_is_used_once(void **state)
+TEST(an_inode_number_is_used_once, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t first = reserve(f, 10);
 
 	assert_int_equal(create_numbered(f, "a", first), 0);
@@ -424,9 +398,8 @@ static void an_inode_number_is_used_once(void **state)
 	assert_int_equal(create_numbered(f, "d", first + 2), 0);
 }
 
-static void the_last_two_ranges_stay_valid(void **state)
+TEST(the_last_two_ranges_stay_valid, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t first = reserve(f, 10);
 	uint64_t second = reserve(f, 10);
 	uint64_t third;
@@ -442,9 +415,8 @@ static void the_last_two_ranges_stay_valid(void **state)
 	assert_int_equal(count_keys(f, "session 6e"), 2);
 }
 
-static void another_session_cannot_use_a_range(void **state)
+TEST(another_session_cannot_use_a_range, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t first = reserve(f, 10);
 	struct command cmd = {.type = COMMAND_CREATE,
 			      .session = OTHER,
@@ -465,9 +437,8 @@ static void another_session_cannot_use_a_range(void **state)
 
 /* ---- Encoding ------------------------------------------------------- */
 
-static void the_inode_bitmap_matches_the_golden_bytes(void **state)
+TEST(the_inode_bitmap_matches_the_golden_bytes, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	/* Reserves 2 to 2001, and uses offsets 0, 9 and 1024 + 1. */
 	uint64_t first = reserve(f, 2000);
 
@@ -487,40 +458,12 @@ static void the_inode_bitmap_matches_the_golden_bytes(void **state)
 				 "0200" ZEROS_126);
 }
 
-static void a_tombstone_matches_the_golden_bytes(void **state)
+TEST(a_tombstone_matches_the_golden_bytes, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct command cmd = {.type = COMMAND_SESSION_EXPIRE, .target = OTHER};
 
 	assert_int_equal(open_as(f, OTHER, 5), 0);
 	assert_int_equal(fixture_run(f, cmd), 0);
 	assert_int_equal(f->index, 3);
 	fixture_assert_record(f, "session 6500000000000007e4 0300000000000000");
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_retried_command_is_applied_once),
-		TEST(stored_results_survive_a_restart),
-		TEST(a_duplicate_within_an_entry_is_applied_once),
-		TEST(an_overtaken_command_is_new),
-		TEST(a_command_below_the_floor_gets_ealready),
-		TEST(results_below_the_floor_are_deleted),
-		TEST(an_unknown_session_is_refused),
-		TEST(only_the_same_node_may_reopen_a_session),
-		TEST(a_new_session_ends_the_node_s_old_one),
-		TEST(an_expired_session_leaves_only_a_tombstone),
-		TEST(a_session_may_end_itself),
-		TEST(sessions_have_a_maximum),
-		TEST(old_tombstones_are_pruned_incrementally),
-		TEST(a_session_uses_inode_numbers_from_its_range),
-		TEST(an_inode_number_is_used_once),
-		TEST(the_last_two_ranges_stay_valid),
-		TEST(another_session_cannot_use_a_range),
-		TEST(the_inode_bitmap_matches_the_golden_bytes),
-		TEST(a_tombstone_matches_the_golden_bytes),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,15 +1,5 @@
 /* Tests the TRANSACTION command. */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
-
-#include <cmocka.h>
 
 #include "store/base/check.h"
 #include "store/format/expiry.h"
@@ -17,6 +7,7 @@
 #include "store/format/version.h"
 #include "tests/lib/fixtures/store_check.h"
 #include "tests/lib/fixtures/store_fixture.h"
+#include "tests/lib/test.h"
 
 enum { ROOT = STORE_ROOT_INO, USER = 1000, GROUP = 100 };
 
@@ -46,6 +37,8 @@ static int tear_down(void **state)
 	fixture_free(*state);
 	return 0;
 }
+
+#define FIXTURE struct store_fixture *f, set_up, tear_down
 
 static struct transaction_step step(enum transaction_op op, const char *path,
 				    const char *value)
@@ -125,9 +118,8 @@ static void assert_refused(struct store_fixture *f,
 	assert_int_not_equal(fixture_lookup(f, ROOT, "old"), 0);
 }
 
-static void puts_create_files_and_shared_parents(void **state)
+TEST(puts_create_files_and_shared_parents, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint64_t before = store_revision(f->store);
 	struct inode dir;
 	struct inode file;
@@ -146,9 +138,8 @@ static void puts_create_files_and_shared_parents(void **state)
 	fixture_assert_contents(f, file.ino, "2", 1);
 }
 
-static void a_put_keeps_the_inode_owner_and_mode(void **state)
+TEST(a_put_keeps_the_inode_owner_and_mode, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint64_t ino = fixture_create(f, ROOT, "a", "longer");
 
 	assert_int_equal(RUN(f, PUT("a", "new")), 0);
@@ -157,9 +148,8 @@ static void a_put_keeps_the_inode_owner_and_mode(void **state)
 	assert_int_equal(fixture_getattr(f, ino).uid, 0);
 }
 
-static void comparisons_see_the_state_before_the_changes(void **state)
+TEST(comparisons_see_the_state_before_the_changes, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint64_t ino = fixture_create(f, ROOT, "a", "1");
 	const uint64_t revision = fixture_getattr(f, ino).revision;
 
@@ -172,9 +162,8 @@ static void comparisons_see_the_state_before_the_changes(void **state)
 	assert_int_not_equal(fixture_lookup(f, ROOT, "b"), 0);
 }
 
-static void a_failed_comparison_changes_nothing(void **state)
+TEST(a_failed_comparison_changes_nothing, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint64_t ino = fixture_create(f, ROOT, "old", "12");
 	const uint64_t revision = fixture_getattr(f, ino).revision;
 
@@ -192,10 +181,9 @@ static void a_failed_comparison_changes_nothing(void **state)
 	assert_refused(f, IF_ABSENT("dir"), -ECANCELED);
 }
 
-static void values_are_compared_across_blocks_and_holes(void **state)
+TEST(values_are_compared_across_blocks_and_holes, FIXTURE)
 {
 	static uint8_t value[100000];
-	struct store_fixture *f = *state;
 	const uint64_t ino = fixture_create(f, ROOT, "a", "x");
 	struct transaction_step same = IF_VALUE("a", "");
 
@@ -213,9 +201,8 @@ static void values_are_compared_across_blocks_and_holes(void **state)
 	}
 }
 
-static void a_refused_change_changes_nothing(void **state)
+TEST(a_refused_change_changes_nothing, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint64_t ino = fixture_create(f, ROOT, "file", "");
 
 	(void)fixture_create(f, ROOT, "old", "");
@@ -242,9 +229,8 @@ static void a_refused_change_changes_nothing(void **state)
 	assert_int_equal(RUN(f, DELETE("link"), DELETE("fifo")), 0);
 }
 
-static void the_quota_applies_to_the_net_effect(void **state)
+TEST(the_quota_applies_to_the_net_effect, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint64_t ino = fixture_create(f, ROOT, "a", "1234");
 
 	assert_int_equal(fixture_link(f, ino, ROOT, "b"), 0);
@@ -258,10 +244,8 @@ static void the_quota_applies_to_the_net_effect(void **state)
 	assert_int_equal(RUN(f, PUT("d", "123"), PUT("c", "123")), 0);
 }
 
-static void the_inode_limit_counts_each_new_parent_once(void **state)
+TEST(the_inode_limit_counts_each_new_parent_once, FIXTURE)
 {
-	struct store_fixture *f = *state;
-
 	for (int missing = 1; missing >= 0; missing--) {
 		/* The root, d, d/e, d/ee and four files. */
 		f->limits.inodes_max = 8 - (uint64_t)missing;
@@ -273,9 +257,8 @@ static void the_inode_limit_counts_each_new_parent_once(void **state)
 	assert_int_equal(RUN(f, PUT("d/b", ""), DELETE("d/a")), 0);
 }
 
-static void a_put_sets_or_keeps_the_expiry(void **state)
+TEST(a_put_sets_or_keeps_the_expiry, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct record_expiry expiry;
 
 	assert_int_equal(RUN(f, expiring("a", 5000, true)), 0);
@@ -288,10 +271,9 @@ static void a_put_sets_or_keeps_the_expiry(void **state)
 	assert_int_equal(expiry.renewed, f->index);
 }
 
-static void the_limit_on_ephemeral_files_counts_all_puts(void **state)
+TEST(the_limit_on_ephemeral_files_counts_all_puts, FIXTURE)
 {
 	enum { BATCH = 65 };
-	struct store_fixture *f = *state;
 	struct transaction_step steps[BATCH];
 	char names[BATCH][16];
 
@@ -310,9 +292,8 @@ static void the_limit_on_ephemeral_files_counts_all_puts(void **state)
 			 0);
 }
 
-static void a_retry_gets_the_first_result(void **state)
+TEST(a_retry_gets_the_first_result, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const struct command first = {.session = f->session, .seq = 10};
 	const struct command second = {.session = f->session, .seq = 11};
 	uint64_t revision;
@@ -331,7 +312,7 @@ static void a_retry_gets_the_first_result(void **state)
 	assert_int_equal(f->results[0].value, revision);
 }
 
-static void malformed_data_is_refused(void **state)
+TEST(malformed_data_is_refused, FIXTURE)
 {
 	const struct command cmd = {
 		.type = COMMAND_TRANSACTION,
@@ -339,38 +320,14 @@ static void malformed_data_is_refused(void **state)
 		.data_len = 5,
 	};
 
-	assert_int_equal(fixture_run(*state, cmd), -EINVAL);
+	assert_int_equal(fixture_run(f, cmd), -EINVAL);
 }
 
-static void an_older_cluster_refuses_transactions(void **state)
+TEST(an_older_cluster_refuses_transactions)
 {
 	struct store_fixture *f = fixture_new();
 
-	(void)state;
 	fixture_raise_version(f, CLUSTER_VERSION_TRANSACTIONS - 1);
 	assert_int_equal(RUN(f, PUT("a", "")), -EOPNOTSUPP);
 	fixture_free(f);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(puts_create_files_and_shared_parents),
-		TEST(a_put_keeps_the_inode_owner_and_mode),
-		TEST(comparisons_see_the_state_before_the_changes),
-		TEST(a_failed_comparison_changes_nothing),
-		TEST(values_are_compared_across_blocks_and_holes),
-		TEST(a_refused_change_changes_nothing),
-		TEST(the_quota_applies_to_the_net_effect),
-		TEST(the_inode_limit_counts_each_new_parent_once),
-		TEST(a_put_sets_or_keeps_the_expiry),
-		TEST(the_limit_on_ephemeral_files_counts_all_puts),
-		TEST(a_retry_gets_the_first_result),
-		TEST(malformed_data_is_refused),
-		cmocka_unit_test(an_older_cluster_refuses_transactions),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,19 +1,11 @@
 /*
  * Tests the commands that create, remove and modify files and directories.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
-
-#include <cmocka.h>
 
 #include "tests/lib/fixtures/store_check.h"
 #include "tests/lib/fixtures/store_fixture.h"
+#include "tests/lib/test.h"
 
 enum { ROOT = STORE_ROOT_INO, NOWHERE = 999 };
 
@@ -30,7 +22,7 @@ static int tear_down(void **state)
 	return 0;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define FIXTURE struct store_fixture *f, set_up, tear_down
 
 static struct command named(enum command_type type, uint64_t parent,
 			    const char *name)
@@ -43,9 +35,8 @@ static struct command named(enum command_type type, uint64_t parent,
 
 /* ---- CREATE --------------------------------------------------------- */
 
-static void a_new_file_gets_the_given_attributes(void **state)
+TEST(a_new_file_gets_the_given_attributes, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct command cmd = named(COMMAND_CREATE, ROOT, "k");
 	struct inode inode;
 	struct inode root;
@@ -75,9 +66,8 @@ static void a_new_file_gets_the_given_attributes(void **state)
 	assert_int_equal(root.nlink, 2);
 }
 
-static void create_over_a_file_replaces_its_contents(void **state)
+TEST(create_over_a_file_replaces_its_contents, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "old value");
 	struct command cmd = named(COMMAND_CREATE, ROOT, "k");
 	struct inode before = fixture_getattr(f, ino);
@@ -98,7 +88,7 @@ static void create_over_a_file_replaces_its_contents(void **state)
 }
 
 /* The sender's kernel saw no file, so it checked no permissions. */
-static void create_over_a_file_needs_write_permission(void **state)
+TEST(create_over_a_file_needs_write_permission, FIXTURE)
 {
 	static const struct {
 		uint32_t mode;
@@ -115,7 +105,6 @@ static void create_over_a_file_needs_write_permission(void **state)
 		{0775, 6, 8, -EACCES},
 		{0002, 6, 8, -EACCES}, /* The user may also be in group 7. */
 	};
-	struct store_fixture *f = *state;
 	struct command cmd = named(COMMAND_CREATE, ROOT, "k");
 	struct command set = {.type = COMMAND_SETATTR,
 			      .set = COMMAND_SET_MODE | COMMAND_SET_UID |
@@ -143,9 +132,8 @@ static void create_over_a_file_needs_write_permission(void **state)
 	fixture_assert_contents(f, set.ino, "", 0);
 }
 
-static void exclusive_create_refuses_any_name_that_exists(void **state)
+TEST(exclusive_create_refuses_any_name_that_exists, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct command cmd = named(COMMAND_CREATE, ROOT, "k");
 	uint64_t ino;
 
@@ -164,11 +152,10 @@ static void exclusive_create_refuses_any_name_that_exists(void **state)
 	assert_int_equal(fixture_run(f, cmd), -EISDIR);
 }
 
-static void names_need_a_directory(void **state)
+TEST(names_need_a_directory, FIXTURE)
 {
 	static const enum command_type types[] = {
 		COMMAND_CREATE, COMMAND_MKDIR, COMMAND_UNLINK, COMMAND_RMDIR};
-	struct store_fixture *f = *state;
 	uint64_t file = fixture_create(f, ROOT, "k", "");
 	size_t i;
 
@@ -180,9 +167,8 @@ static void names_need_a_directory(void **state)
 	}
 }
 
-static void a_create_above_the_size_limit_creates_nothing(void **state)
+TEST(a_create_above_the_size_limit_creates_nothing, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct command cmd = named(COMMAND_CREATE, ROOT, "k");
 
 	f->limits.value_max = 2;
@@ -192,9 +178,8 @@ static void a_create_above_the_size_limit_creates_nothing(void **state)
 	assert_int_equal(fixture_lookup(f, ROOT, "k"), 0);
 }
 
-static void inode_numbers_are_never_reused(void **state)
+TEST(inode_numbers_are_never_reused, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t a = fixture_create(f, ROOT, "a", "");
 	uint64_t d;
 	uint64_t b;
@@ -208,9 +193,8 @@ static void inode_numbers_are_never_reused(void **state)
 
 /* ---- Directories ---------------------------------------------------- */
 
-static void directories_count_their_subdirectories(void **state)
+TEST(directories_count_their_subdirectories, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t d = fixture_mkdir(f, ROOT, "d");
 	uint64_t sub = fixture_mkdir(f, d, "sub");
 	struct inode inode = fixture_getattr(f, d);
@@ -228,9 +212,8 @@ static void directories_count_their_subdirectories(void **state)
 	assert_int_equal(fixture_getattr(f, d).mtime_ns, f->time_ns);
 }
 
-static void only_an_empty_directory_is_removed(void **state)
+TEST(only_an_empty_directory_is_removed, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t d = fixture_mkdir(f, ROOT, "d");
 	struct inode gone;
 
@@ -251,9 +234,8 @@ static void only_an_empty_directory_is_removed(void **state)
 			 -EEXIST);
 }
 
-static void a_setgid_directory_passes_its_group_on(void **state)
+TEST(a_setgid_directory_passes_its_group_on, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct command cmd = named(COMMAND_MKDIR, ROOT, "d");
 	uint64_t d;
 
@@ -277,9 +259,8 @@ static void a_setgid_directory_passes_its_group_on(void **state)
 
 /* ---- WRITE ---------------------------------------------------------- */
 
-static void a_write_returns_its_offset(void **state)
+TEST(a_write_returns_its_offset, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
 
 	assert_int_equal(fixture_write(f, ino, 77, "de", 2, COMMAND_APPEND), 0);
@@ -291,9 +272,8 @@ static void a_write_returns_its_offset(void **state)
 	assert_int_equal(f->results[0].inode.change, f->index);
 }
 
-static void a_write_of_nothing_changes_nothing(void **state)
+TEST(a_write_of_nothing_changes_nothing, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
 	struct inode before = fixture_getattr(f, ino);
 	struct inode after;
@@ -307,9 +287,8 @@ static void a_write_of_nothing_changes_nothing(void **state)
 	fixture_assert_contents(f, ino, "", 0);
 }
 
-static void only_files_are_written_to(void **state)
+TEST(only_files_are_written_to, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
 
 	assert_int_equal(fixture_write(f, ROOT, 0, "x", 1, 0), -EISDIR);
@@ -336,9 +315,8 @@ static uint64_t create_mode(struct store_fixture *f, const char *name,
 	return f->results[0].inode.ino;
 }
 
-static void an_unprivileged_write_clears_set_user_id(void **state)
+TEST(an_unprivileged_write_clears_set_user_id, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = create_mode(f, "k", 06755);
 
 	assert_int_equal(fixture_write(f, ino, 0, "x", 1, 0), 0);
@@ -353,9 +331,8 @@ static void an_unprivileged_write_clears_set_user_id(void **state)
 	assert_int_equal(f->results[0].inode.mode, S_IFREG | 02745);
 }
 
-static void other_changes_clear_set_user_id_as_linux_does(void **state)
+TEST(other_changes_clear_set_user_id_as_linux_does, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct command cmd = {.type = COMMAND_SETATTR,
 			      .ino = create_mode(f, "k", 06755),
 			      .set = COMMAND_SET_UID,
@@ -409,9 +386,8 @@ static void other_changes_clear_set_user_id_as_linux_does(void **state)
 
 /* ---- SETATTR -------------------------------------------------------- */
 
-static void setattr_changes_only_the_selected_attributes(void **state)
+TEST(setattr_changes_only_the_selected_attributes, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
 	struct command cmd = {.type = COMMAND_SETATTR,
 			      .ino = ino,
@@ -462,9 +438,8 @@ static void setattr_changes_only_the_selected_attributes(void **state)
 	fixture_assert_contents(f, ino, "abc\0\0\0\0\0\0", 9);
 }
 
-static void a_file_is_emptied_unless_it_was_written_since(void **state)
+TEST(a_file_is_emptied_unless_it_was_written_since, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
 	struct command cmd = {.type = COMMAND_TRUNCATE,
 			      .ino = ino,
@@ -487,9 +462,8 @@ static void a_file_is_emptied_unless_it_was_written_since(void **state)
 	assert_int_equal(fixture_run(f, cmd), -EISDIR);
 }
 
-static void truncating_to_the_same_size_updates_the_times(void **state)
+TEST(truncating_to_the_same_size_updates_the_times, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
 	struct inode want = fixture_getattr(f, ino);
 
@@ -500,9 +474,8 @@ static void truncating_to_the_same_size_updates_the_times(void **state)
 	fixture_assert_contents(f, ino, "abc", 3);
 }
 
-static void the_grow_flag_never_shrinks_a_file(void **state)
+TEST(the_grow_flag_never_shrinks_a_file, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
 	struct command cmd = {.type = COMMAND_SETATTR,
 			      .ino = ino,
@@ -517,7 +490,7 @@ static void the_grow_flag_never_shrinks_a_file(void **state)
 	fixture_assert_contents(f, ino, "abc\0\0", 5);
 }
 
-static void a_non_owner_may_change_only_what_a_write_would(void **state)
+TEST(a_non_owner_may_change_only_what_a_write_would, FIXTURE)
 {
 	static const struct {
 		uint32_t uid;
@@ -535,7 +508,6 @@ static void a_non_owner_may_change_only_what_a_write_would(void **state)
 		{6, COMMAND_SET_MODE, 0755, 0},
 		{6, COMMAND_SET_MODE, 04755, -EPERM},
 	};
-	struct store_fixture *f = *state;
 	struct command cmd = {.type = COMMAND_SETATTR,
 			      .ino = fixture_create(f, ROOT, "k", "abc"),
 			      .set = COMMAND_SET_UID,
@@ -555,9 +527,8 @@ static void a_non_owner_may_change_only_what_a_write_would(void **state)
 
 /* ---- Limits --------------------------------------------------------- */
 
-static void files_grow_up_to_the_quota(void **state)
+TEST(files_grow_up_to_the_quota, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "a", "123456");
 	struct command create = named(COMMAND_CREATE, ROOT, "b");
 	struct command over = named(COMMAND_CREATE, ROOT, "a");
@@ -591,9 +562,8 @@ static void files_grow_up_to_the_quota(void **state)
 }
 
 /* The quota may have been lowered after the files were written. */
-static void files_above_the_quota_can_shrink(void **state)
+TEST(files_above_the_quota_can_shrink, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "a", "1234567890");
 
 	(void)fixture_create(f, ROOT, "b", "12345");
@@ -617,11 +587,10 @@ static void files_above_the_quota_can_shrink(void **state)
 	assert_int_equal(fixture_resize(f, ino, 9), -ENOSPC);
 }
 
-static void inodes_have_a_limit(void **state)
+TEST(inodes_have_a_limit, FIXTURE)
 {
 	static const enum command_type types[] = {
 		COMMAND_CREATE, COMMAND_MKDIR, COMMAND_MKNOD, COMMAND_SYMLINK};
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "a", "");
 	struct command cmd;
 	size_t i;
@@ -647,9 +616,8 @@ static void inodes_have_a_limit(void **state)
 	assert_int_equal(fixture_run(f, cmd), 0);
 }
 
-static void usage_counts_bytes_and_inodes(void **state)
+TEST(usage_counts_bytes_and_inodes, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct store_usage usage;
 	uint64_t ino;
 
@@ -666,36 +634,4 @@ static void usage_counts_bytes_and_inodes(void **state)
 	store_usage(f->store, &usage);
 	assert_int_equal(usage.bytes, 1);
 	assert_int_equal(usage.inodes, 2);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_new_file_gets_the_given_attributes),
-		TEST(create_over_a_file_replaces_its_contents),
-		TEST(create_over_a_file_needs_write_permission),
-		TEST(exclusive_create_refuses_any_name_that_exists),
-		TEST(names_need_a_directory),
-		TEST(a_create_above_the_size_limit_creates_nothing),
-		TEST(inode_numbers_are_never_reused),
-		TEST(directories_count_their_subdirectories),
-		TEST(only_an_empty_directory_is_removed),
-		TEST(a_setgid_directory_passes_its_group_on),
-		TEST(a_write_returns_its_offset),
-		TEST(a_write_of_nothing_changes_nothing),
-		TEST(only_files_are_written_to),
-		TEST(an_unprivileged_write_clears_set_user_id),
-		TEST(other_changes_clear_set_user_id_as_linux_does),
-		TEST(setattr_changes_only_the_selected_attributes),
-		TEST(a_file_is_emptied_unless_it_was_written_since),
-		TEST(truncating_to_the_same_size_updates_the_times),
-		TEST(the_grow_flag_never_shrinks_a_file),
-		TEST(a_non_owner_may_change_only_what_a_write_would),
-		TEST(files_grow_up_to_the_quota),
-		TEST(files_above_the_quota_can_shrink),
-		TEST(inodes_have_a_limit),
-		TEST(usage_counts_bytes_and_inodes),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

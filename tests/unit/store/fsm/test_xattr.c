@@ -2,22 +2,13 @@
  * Tests extended attributes: commands, reads, limits and deletion.
  */
 #include <endian.h>
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
-
-#include <cmocka.h>
 
 #include "store/base/check.h"
 #include "store/format/record.h"
 #include "tests/lib/fixtures/store_check.h"
 #include "tests/lib/fixtures/store_fixture.h"
+#include "tests/lib/test.h"
 
 enum { ROOT = STORE_ROOT_INO, OTHER = 0x07e4, MANY = 300 };
 
@@ -36,7 +27,7 @@ static int tear_down(void **state)
 	return 0;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define FIXTURE struct store_fixture *f, set_up, tear_down
 
 static int set(struct store_fixture *f, uint64_t ino, const char *name,
 	       const char *value)
@@ -103,9 +94,8 @@ static void assert_no_records(struct store_fixture *f)
 
 /* ---- Commands and reads --------------------------------------------- */
 
-static void attributes_are_set_read_listed_and_removed(void **state)
+TEST(attributes_are_set_read_listed_and_removed, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
 	uint64_t dir = fixture_mkdir(f, ROOT, "d");
 
@@ -133,9 +123,8 @@ static void attributes_are_set_read_listed_and_removed(void **state)
 	fixture_assert_contents(f, ino, "abc", 3);
 }
 
-static void a_view_ignores_later_changes(void **state)
+TEST(a_view_ignores_later_changes, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	char *names = check_malloc(STORE_XATTR_LIST_MAX);
 	struct store_view *view;
@@ -157,9 +146,8 @@ static void a_view_ignores_later_changes(void **state)
 	free(names);
 }
 
-static void only_the_change_time_changes(void **state)
+TEST(only_the_change_time_changes, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
 	struct inode before = fixture_getattr(f, ino);
 	struct inode after;
@@ -176,9 +164,8 @@ static void only_the_change_time_changes(void **state)
 	assert_int_equal(fixture_getattr(f, ino).ctime_ns, f->time_ns);
 }
 
-static void a_change_that_is_refused_changes_nothing(void **state)
+TEST(a_change_that_is_refused_changes_nothing, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
 	struct inode before = fixture_getattr(f, ino);
 	struct inode after;
@@ -190,9 +177,8 @@ static void a_change_that_is_refused_changes_nothing(void **state)
 	assert_no_records(f);
 }
 
-static void create_and_replace_flags_are_enforced(void **state)
+TEST(create_and_replace_flags_are_enforced, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const uint32_t both = COMMAND_XATTR_CREATE | COMMAND_XATTR_REPLACE;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 
@@ -216,9 +202,8 @@ static void create_and_replace_flags_are_enforced(void **state)
 	assert_value(f, ino, "user.a", "2");
 }
 
-static void attributes_survive_overwrite_and_rename(void **state)
+TEST(attributes_survive_overwrite_and_rename, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
 
 	assert_int_equal(set(f, ino, "user.a", "1"), 0);
@@ -229,7 +214,7 @@ static void attributes_survive_overwrite_and_rename(void **state)
 
 /* ---- Limits --------------------------------------------------------- */
 
-static void other_namespaces_are_unsupported(void **state)
+TEST(other_namespaces_are_unsupported, FIXTURE)
 {
 	static const char *const names[] = {"security.capability",
 					    "system.posix_acl_access",
@@ -238,7 +223,6 @@ static void other_namespaces_are_unsupported(void **state)
 					    "trusted",
 					    "User.a",
 					    "x"};
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	size_t i;
 
@@ -253,9 +237,8 @@ static void other_namespaces_are_unsupported(void **state)
 }
 
 /* As in Linux, where the permission bits of other types mean something else. */
-static void user_attributes_need_a_file_or_directory(void **state)
+TEST(user_attributes_need_a_file_or_directory, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t link = fixture_symlink(f, ROOT, "l", "k");
 	uint64_t fifo;
 
@@ -278,9 +261,8 @@ static void user_attributes_need_a_file_or_directory(void **state)
 	assert_int_equal(get(f, link, "trusted.a"), -ENOENT);
 }
 
-static void attributes_count_against_the_quota(void **state)
+TEST(attributes_count_against_the_quota, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "123");
 
 	f->limits.bytes_max = 12;
@@ -293,9 +275,8 @@ static void attributes_count_against_the_quota(void **state)
 	assert_int_equal(fixture_removexattr(f, ino, "user.a"), 0);
 }
 
-static void names_and_values_have_a_limit(void **state)
+TEST(names_and_values_have_a_limit, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	char name[COMMAND_NAME_MAX + 2] = "user.";
 
@@ -311,9 +292,8 @@ static void names_and_values_have_a_limit(void **state)
 }
 
 /* The list must fit in the 64 KiB that listxattr(2) can return. */
-static void the_list_of_names_has_a_limit(void **state)
+TEST(the_list_of_names_has_a_limit, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	char name[COMMAND_NAME_MAX + 1] = "user.";
 	uint32_t n = 0;
@@ -338,9 +318,8 @@ static void the_list_of_names_has_a_limit(void **state)
 	assert_int_equal(set(f, ino, "user.a", "v"), 0);
 }
 
-static void a_missing_inode_gives_enoent(void **state)
+TEST(a_missing_inode_gives_enoent, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	char *names = check_malloc(STORE_XATTR_LIST_MAX);
 
 	assert_int_equal(set(f, 99, "user.a", "1"), -ENOENT);
@@ -352,9 +331,8 @@ static void a_missing_inode_gives_enoent(void **state)
 
 /* ---- Accounting and deletion ---------------------------------------- */
 
-static void attribute_bytes_are_counted(void **state)
+TEST(attribute_bytes_are_counted, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
 
 	assert_int_equal(set(f, ino, "user.a", "1234"), 0);
@@ -381,9 +359,8 @@ static void set_many(struct store_fixture *f, uint64_t ino, int n)
 	}
 }
 
-static void an_orphan_keeps_its_attributes(void **state)
+TEST(an_orphan_keeps_its_attributes, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 
 	assert_int_equal(set(f, ino, "user.a", "1"), 0);
@@ -397,9 +374,8 @@ static void an_orphan_keeps_its_attributes(void **state)
 	assert_no_records(f);
 }
 
-static void attributes_are_deleted_with_the_inode(void **state)
+TEST(attributes_are_deleted_with_the_inode, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t few = fixture_create(f, ROOT, "few", "");
 	uint64_t many = fixture_create(f, ROOT, "many", "");
 	uint64_t dir = fixture_mkdir(f, ROOT, "dir");
@@ -424,9 +400,8 @@ static void attributes_are_deleted_with_the_inode(void **state)
 }
 
 /* Sets attributes and unlinks the file in one entry. */
-static void attributes_set_in_the_same_entry_are_deleted(void **state)
+TEST(attributes_set_in_the_same_entry_are_deleted, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	struct command cmds[] = {
 		{.type = COMMAND_SETXATTR,
@@ -456,9 +431,8 @@ static void attributes_set_in_the_same_entry_are_deleted(void **state)
 	assert_no_records(f);
 }
 
-static void commands_of_an_entry_see_each_other(void **state)
+TEST(commands_of_an_entry_see_each_other, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	struct command set_it = {.type = COMMAND_SETXATTR,
 				 .ino = ino,
@@ -480,29 +454,4 @@ static void commands_of_an_entry_see_each_other(void **state)
 	assert_int_equal(f->results[3].code, -ENODATA);
 	assert_int_equal(f->results[4].code, 0);
 	assert_list(f, ino, "user.a ");
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(attributes_are_set_read_listed_and_removed),
-		TEST(a_view_ignores_later_changes),
-		TEST(only_the_change_time_changes),
-		TEST(a_change_that_is_refused_changes_nothing),
-		TEST(create_and_replace_flags_are_enforced),
-		TEST(attributes_survive_overwrite_and_rename),
-		TEST(other_namespaces_are_unsupported),
-		TEST(user_attributes_need_a_file_or_directory),
-		TEST(attributes_count_against_the_quota),
-		TEST(names_and_values_have_a_limit),
-		TEST(the_list_of_names_has_a_limit),
-		TEST(a_missing_inode_gives_enoent),
-		TEST(attribute_bytes_are_counted),
-		TEST(an_orphan_keeps_its_attributes),
-		TEST(attributes_are_deleted_with_the_inode),
-		TEST(attributes_set_in_the_same_entry_are_deleted),
-		TEST(commands_of_an_entry_see_each_other),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

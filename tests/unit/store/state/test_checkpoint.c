@@ -2,20 +2,13 @@
  * Tests that the remains of an interrupted checkpoint are removed. test_store.c
  * covers installing a checkpoint.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
 #include <sys/stat.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include "tests/lib/fixtures/store_fixture.h"
+#include "tests/lib/test.h"
 
 /* A crash in the middle of a checkpoint leaves its directory there. */
-static void a_stale_checkpoint_is_removed(void **state)
+TEST(a_stale_checkpoint_is_removed)
 {
 	struct store_fixture *f = fixture_new_closed();
 	char path[TEMPDIR_MAX + 48];
@@ -24,7 +17,6 @@ static void a_stale_checkpoint_is_removed(void **state)
 	FILE *file;
 	int fd;
 
-	(void)state;
 	fixture_open(f);
 	fixture_close(f);
 	(void)snprintf(path, sizeof(path), "%s/copy.tmp", f->db);
@@ -42,13 +34,4 @@ static void a_stale_checkpoint_is_removed(void **state)
 	store_checkpoint_end(f->store);
 	assert_int_equal(stat(path, &st), -1);
 	fixture_free(f);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_stale_checkpoint_is_removed),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

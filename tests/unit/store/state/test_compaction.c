@@ -6,26 +6,16 @@
  * The crashing process is this program, executed again with arguments, because
  * a plain fork would lack RocksDB's threads.
  */
-#include <errno.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
-#include <unistd.h>
-
-#include <cmocka.h>
 
 #include "store/base/check.h"
 #include "store/db/db.h"
 #include "tests/lib/fixtures/store_check.h"
 #include "tests/lib/fixtures/store_fixture.h"
 #include "tests/lib/fixtures/store_random.h"
+#include "tests/lib/test.h"
 
 enum {
 	SMALL_BUFFERS = 128 * 1024,
@@ -107,7 +97,7 @@ static int tear_down(void **state)
 	return 0;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define FIXTURE struct store_fixture *f, set_up, tear_down
 
 /* ---- The process that crashes --------------------------------------- */
 
@@ -228,9 +218,8 @@ static uint64_t assert_state_of_an_entry(struct store_fixture *f,
 
 /* ---- Tests ---------------------------------------------------------- */
 
-static void flushed_entries_survive_a_crash(void **state)
+TEST(flushed_entries_survive_a_crash, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const struct crash crash = {
 		.seed = 1,
 		.entries = 300,
@@ -242,9 +231,8 @@ static void flushed_entries_survive_a_crash(void **state)
 	assert_int_equal(assert_state_of_an_entry(f, &crash), 200);
 }
 
-static void without_a_flush_a_crash_leaves_an_empty_store(void **state)
+TEST(without_a_flush_a_crash_leaves_an_empty_store, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	const struct crash crash = {
 		.seed = 2,
 		.entries = 50,
@@ -256,12 +244,11 @@ static void without_a_flush_a_crash_leaves_an_empty_store(void **state)
 }
 
 /* RocksDB flushes by itself when its buffers are full. */
-static void an_automatic_flush_ends_at_an_entry_boundary(void **state)
+TEST(an_automatic_flush_ends_at_an_entry_boundary)
 {
 	uint64_t flushed = 0;
 	uint64_t seed;
 
-	(void)state;
 	for (seed = 1; seed <= 6; seed++) {
 		struct store_fixture *f = fixture_new_closed();
 		const struct crash crash = {
@@ -277,9 +264,8 @@ static void an_automatic_flush_ends_at_an_entry_boundary(void **state)
 	assert_true(flushed >= 4); /* Otherwise the test proves nothing. */
 }
 
-static void a_flush_returns_the_durable_index(void **state)
+TEST(a_flush_returns_the_durable_index, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t index = 99;
 
 	fixture_open(f);
@@ -305,9 +291,8 @@ static void open_with_session(struct store_fixture *f)
 }
 
 /* The flush would fail, and RocksDB would then refuse even deletions. */
-static void no_flush_starts_on_a_full_disk(void **state)
+TEST(no_flush_starts_on_a_full_disk, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t index = 99;
 	int fd;
 
@@ -345,9 +330,8 @@ static uint64_t create_large(struct store_fixture *f, const char *name)
 	return ino;
 }
 
-static void deleted_data_needs_no_flush_space(void **state)
+TEST(deleted_data_needs_no_flush_space, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t index;
 	uint64_t ino;
 
@@ -361,9 +345,8 @@ static void deleted_data_needs_no_flush_space(void **state)
 }
 
 /* An orphan is flushed like any other file until it is swept. */
-static void an_orphan_still_needs_flush_space(void **state)
+TEST(an_orphan_still_needs_flush_space, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t index;
 
 	open_with_session(f);
@@ -377,9 +360,8 @@ static void an_orphan_still_needs_flush_space(void **state)
 }
 
 /* The compaction needs space for a copy of the live data. */
-static void reclaiming_does_not_start_without_space(void **state)
+TEST(reclaiming_does_not_start_without_space, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t index;
 	uint64_t ino;
 
@@ -422,10 +404,8 @@ static void open_with_holes(struct store_fixture *f)
 	assert_int_equal(fixture_resize(f, ino, 100 << 20), 0);
 }
 
-static void holes_do_not_hide_deleted_data(void **state)
+TEST(holes_do_not_hide_deleted_data, FIXTURE)
 {
-	struct store_fixture *f = *state;
-
 	open_with_holes(f);
 	remove_large(f, NULL);
 	assert_in_range(store_reclaimable(f->store), 2900000, 3100000);
@@ -434,9 +414,8 @@ static void holes_do_not_hide_deleted_data(void **state)
 	assert_true(store_disk_bytes(f->store) < 1 << 20);
 }
 
-static void pinned_data_is_reclaimed_after_the_view_closes(void **state)
+TEST(pinned_data_is_reclaimed_after_the_view_closes, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	struct store_view *older;
 	struct store_view *newer;
 
@@ -472,20 +451,20 @@ static void assert_reclaims_all(struct store_fixture *f)
 	assert_true(store_disk_bytes(f->store) < 1 << 20);
 }
 
-static void continuous_readers_do_not_block_reclaiming(void **state)
+TEST(continuous_readers_do_not_block_reclaiming, FIXTURE)
 {
-	open_with_holes(*state);
-	reclaim_with_open_views(*state);
-	assert_reclaims_all(*state);
+	open_with_holes(f);
+	reclaim_with_open_views(f);
+	assert_reclaims_all(f);
 }
 
-static void pinned_data_is_reclaimed_after_a_restart(void **state)
+TEST(pinned_data_is_reclaimed_after_a_restart, FIXTURE)
 {
-	open_with_session(*state);
-	reclaim_with_open_views(*state);
-	fixture_close(*state);
-	fixture_open(*state);
-	assert_reclaims_all(*state);
+	open_with_session(f);
+	reclaim_with_open_views(f);
+	fixture_close(f);
+	fixture_open(f);
+	assert_reclaims_all(f);
 }
 
 static void assert_fails_once(struct store_fixture *f)
@@ -496,10 +475,8 @@ static void assert_fails_once(struct store_fixture *f)
 	assert_false(store_reclaim(f->store));
 }
 
-static void a_failed_compaction_is_retried_when_space_is_freed(void **state)
+TEST(a_failed_compaction_is_retried_when_space_is_freed, FIXTURE)
 {
-	struct store_fixture *f = *state;
-
 	open_with_holes(f);
 	free_bytes = 80 << 20;
 	assert_fails_once(f);
@@ -514,10 +491,9 @@ static void a_failed_compaction_is_retried_when_space_is_freed(void **state)
 }
 
 /* Another process may have filled the disk only briefly. */
-static void a_failed_compaction_is_retried_with_backoff(void **state)
+TEST(a_failed_compaction_is_retried_with_backoff, FIXTURE)
 {
 	static const uint64_t pauses[] = {30, 90, 210, 450, 930, 1890, 3600};
-	struct store_fixture *f = *state;
 
 	open_with_holes(f);
 	remove_large(f, NULL);
@@ -534,20 +510,19 @@ static void a_failed_compaction_is_retried_with_backoff(void **state)
 	assert_true(store_reclaim(f->store));
 }
 
-static void data_pinned_in_a_failed_compaction_is_reclaimed(void **state)
+TEST(data_pinned_in_a_failed_compaction_is_reclaimed, FIXTURE)
 {
-	open_with_holes(*state);
+	open_with_holes(f);
 	failures_left = 1;
 	fails_late = true;
-	reclaim_with_open_views(*state);
+	reclaim_with_open_views(f);
 	fails_late = false;
 	now_ms += 30000;
-	assert_reclaims_all(*state);
+	assert_reclaims_all(f);
 }
 
-static void automatic_compaction_follows_the_free_space(void **state)
+TEST(automatic_compaction_follows_the_free_space, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t index;
 	uint64_t ino;
 
@@ -573,9 +548,8 @@ static void automatic_compaction_follows_the_free_space(void **state)
 	assert_int_equal(last_mode, DB_AUTO_OFF);
 }
 
-static void reclaiming_waits_until_the_backlog_fits(void **state)
+TEST(reclaiming_waits_until_the_backlog_fits, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t inos[30];
 	uint64_t index;
 
@@ -597,7 +571,7 @@ static void reclaiming_waits_until_the_backlog_fits(void **state)
 	assert_true(store_reclaim(f->store));
 }
 
-static void compaction_is_deferred_within_limits(void **state)
+TEST(compaction_is_deferred_within_limits, FIXTURE)
 {
 	enum { MIB = 1 << 20 };
 	static const struct {
@@ -623,7 +597,6 @@ static void compaction_is_deferred_within_limits(void **state)
 		{{MIB, 3, 0}, 3, false, DB_AUTO_STRICT, 0},
 		{{MIB, 20, 0}, 3, false, DB_AUTO_STRICT, 35840},
 	};
-	struct store_fixture *f = *state;
 	uint64_t index;
 	uint64_t ino;
 
@@ -644,10 +617,8 @@ static void compaction_is_deferred_within_limits(void **state)
 	}
 }
 
-static void compaction_is_not_deferred_if_space_is_unknown(void **state)
+TEST(compaction_is_not_deferred_if_space_is_unknown, FIXTURE)
 {
-	struct store_fixture *f = *state;
-
 	fixture_open(f);
 	last_mode = -1;
 	store_set_auto_compaction(f->store, STORE_COMPACT_DEFERRED);
@@ -656,30 +627,8 @@ static void compaction_is_not_deferred_if_space_is_unknown(void **state)
 
 int main(int argc, char **argv)
 {
-	const struct CMUnitTest tests[] = {
-		TEST(flushed_entries_survive_a_crash),
-		TEST(without_a_flush_a_crash_leaves_an_empty_store),
-		cmocka_unit_test(an_automatic_flush_ends_at_an_entry_boundary),
-		TEST(a_flush_returns_the_durable_index),
-		TEST(no_flush_starts_on_a_full_disk),
-		TEST(deleted_data_needs_no_flush_space),
-		TEST(an_orphan_still_needs_flush_space),
-		TEST(reclaiming_does_not_start_without_space),
-		TEST(holes_do_not_hide_deleted_data),
-		TEST(pinned_data_is_reclaimed_after_the_view_closes),
-		TEST(continuous_readers_do_not_block_reclaiming),
-		TEST(pinned_data_is_reclaimed_after_a_restart),
-		TEST(a_failed_compaction_is_retried_when_space_is_freed),
-		TEST(a_failed_compaction_is_retried_with_backoff),
-		TEST(data_pinned_in_a_failed_compaction_is_reclaimed),
-		TEST(automatic_compaction_follows_the_free_space),
-		TEST(reclaiming_waits_until_the_backlog_fits),
-		TEST(compaction_is_deferred_within_limits),
-		TEST(compaction_is_not_deferred_if_space_is_unknown),
-	};
-
 	if (argc == 7 && strcmp(argv[1], "crash") == 0) {
 		crash_main(argv);
 	}
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return test_main(argc, argv);
 }

@@ -1,13 +1,7 @@
 /* Compares the table of expiring files with a plain array. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "store/state/expiry_table.h"
 #include "tests/lib/fixtures/store_random.h"
+#include "tests/lib/test.h"
 
 enum { FILES = 600, STEPS = 20000, TTL_MAX_MS = 3000 };
 
@@ -46,13 +40,12 @@ static void postpone(struct expiry_table *table, uint64_t *due_ms,
 	}
 }
 
-static void exactly_the_due_files_are_listed(void **state)
+TEST(exactly_the_due_files_are_listed)
 {
 	uint64_t due_ms[FILES] = {0}; /* 0: the file has no TTL. */
 	struct expiry_table table;
 	struct store_random r;
 
-	(void)state;
 	random_init(&r, 1);
 	expiry_table_init(&table);
 	for (uint64_t now_ms = 1; now_ms < STEPS; now_ms++) {
@@ -82,13 +75,4 @@ static void exactly_the_due_files_are_listed(void **state)
 		assert_due(&table, due_ms, now_ms + random_below(&r, 2000));
 	}
 	expiry_table_fini(&table);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(exactly_the_due_files_are_listed),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

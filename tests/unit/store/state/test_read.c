@@ -1,23 +1,14 @@
 /*
  * Tests read views, lookups, directory iterators and concurrent reads.
  */
-#include <errno.h>
 #include <pthread.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdatomic.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
-
-#include <cmocka.h>
 
 #include "store/base/check.h"
 #include "store/format/record.h"
 #include "tests/lib/fixtures/store_fixture.h"
+#include "tests/lib/test.h"
 
 enum { ROOT = STORE_ROOT_INO };
 
@@ -33,11 +24,10 @@ static int tear_down(void **state)
 	return 0;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define FIXTURE struct store_fixture *f, set_up, tear_down
 
-static void a_view_does_not_change(void **state)
+TEST(a_view_does_not_change, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "old");
 	struct store_view *view = store_view_open(f->store);
 	struct inode inode;
@@ -61,9 +51,8 @@ static void a_view_does_not_change(void **state)
 	fixture_assert_contents(f, ino, "newer", 5);
 }
 
-static void reads_return_the_right_errors(void **state)
+TEST(reads_return_the_right_errors, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
 	char longest[COMMAND_NAME_MAX + 1];
 	struct store_dir *dir;
@@ -92,9 +81,8 @@ static void reads_return_the_right_errors(void **state)
 	assert_int_equal(store_dir_open(f->store, ino, &dir), -ENOTDIR);
 }
 
-static void a_read_stops_at_the_end_of_the_file(void **state)
+TEST(a_read_stops_at_the_end_of_the_file, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
 	uint64_t size = 0;
 	char buf[8];
@@ -135,9 +123,8 @@ static void assert_end(struct store_dir *dir)
 	assert_int_equal(store_dir_next(dir, &entry), 0);
 }
 
-static void a_directory_is_walked_in_order(void **state)
+TEST(a_directory_is_walked_in_order, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t d = fixture_mkdir(f, ROOT, "d");
 	uint64_t e = fixture_mkdir(f, ROOT, "e");
 	uint64_t c = fixture_create(f, d, "\xc3\xa9", "");
@@ -171,9 +158,8 @@ static void a_directory_is_walked_in_order(void **state)
 	store_dir_close(dir);
 }
 
-static void an_empty_directory_has_no_names(void **state)
+TEST(an_empty_directory_has_no_names, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t d = fixture_mkdir(f, ROOT, "d");
 	struct store_dir *dir;
 
@@ -183,9 +169,8 @@ static void an_empty_directory_has_no_names(void **state)
 	store_dir_close(NULL);
 }
 
-static void a_directory_iterator_ignores_later_changes(void **state)
+TEST(a_directory_iterator_ignores_later_changes, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	uint64_t a = fixture_create(f, ROOT, "a", "abc");
 	uint64_t b = fixture_create(f, ROOT, "b", "");
 	struct store_dir *dir;
@@ -202,9 +187,8 @@ static void a_directory_iterator_ignores_later_changes(void **state)
 	store_dir_close(dir);
 }
 
-static void names_of_every_length_are_walked(void **state)
+TEST(names_of_every_length_are_walked, FIXTURE)
 {
-	struct store_fixture *f = *state;
 	char name[COMMAND_NAME_MAX + 1];
 	struct store_dirent entry;
 	struct store_dir *dir;
@@ -263,11 +247,10 @@ static void *read_all_the_time(void *arg)
 	return NULL;
 }
 
-static void a_reader_never_sees_half_a_change(void **state)
+TEST(a_reader_never_sees_half_a_change, FIXTURE)
 {
 	static const size_t sizes[] = {1, INLINE_MAX, (size_t)3 * BLOCK_SIZE,
 				       100, BLOCK_SIZE + 1};
-	struct store_fixture *f = *state;
 	struct reader reader = {.store = f->store};
 	uint8_t *data = check_malloc((size_t)3 * BLOCK_SIZE);
 	pthread_t threads[2];
@@ -292,20 +275,4 @@ static void a_reader_never_sees_half_a_change(void **state)
 	assert_int_equal(pthread_join(threads[0], NULL), 0);
 	assert_int_equal(pthread_join(threads[1], NULL), 0);
 	free(data);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_view_does_not_change),
-		TEST(reads_return_the_right_errors),
-		TEST(a_read_stops_at_the_end_of_the_file),
-		TEST(a_directory_is_walked_in_order),
-		TEST(an_empty_directory_has_no_names),
-		TEST(a_directory_iterator_ignores_later_changes),
-		TEST(names_of_every_length_are_walked),
-		TEST(a_reader_never_sees_half_a_change),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,19 +1,11 @@
 /*
  * Tests that a transaction reads its own writes and commits atomically.
  */
-#include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
-
-#include <cmocka.h>
 
 #include "store/state/txn.h"
 #include "tests/lib/fixtures/store_fixture.h"
+#include "tests/lib/test.h"
 
 enum { INO = 100, OTHER_INO = 101, MANY = 200, INDEX = 77 };
 
@@ -69,7 +61,7 @@ static int tear_down(void **state)
 	return 0;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define FIXTURE struct fixture *f, set_up, tear_down
 
 static void begin(struct fixture *f)
 {
@@ -121,9 +113,8 @@ static void put(struct fixture *f, enum family family, struct key key,
 	txn_put(&f->txn, family, &key, value, strlen(value));
 }
 
-static void a_transaction_sees_its_own_changes(void **state)
+TEST(a_transaction_sees_its_own_changes, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct key key = ended_key(1);
 
 	begin(f);
@@ -140,9 +131,8 @@ static void a_transaction_sees_its_own_changes(void **state)
 	txn_end(&f->txn);
 }
 
-static void without_a_commit_nothing_is_written(void **state)
+TEST(without_a_commit_nothing_is_written, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct key key = ended_key(1);
 	char *before = fixture_dump(f->store->store);
 	char *after;
@@ -157,9 +147,8 @@ static void without_a_commit_nothing_is_written(void **state)
 	free(after);
 }
 
-static void a_commit_writes_all_families(void **state)
+TEST(a_commit_writes_all_families, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct key key = ended_key(1);
 
 	begin(f);
@@ -182,9 +171,8 @@ static void a_commit_writes_all_families(void **state)
 	txn_end(&f->txn);
 }
 
-static void a_borrowed_value_is_not_copied_until_it_is_changed(void **state)
+TEST(a_borrowed_value_is_not_copied_until_it_is_changed, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct key key = block_key(INO, 0);
 	uint8_t mine[] = {'a', 'b', 'c'};
 	const uint8_t *bytes;
@@ -209,9 +197,8 @@ static void a_borrowed_value_is_not_copied_until_it_is_changed(void **state)
 }
 
 /* Truncated bytes must not reappear. */
-static void an_edit_truncates_and_pads_with_zeros(void **state)
+TEST(an_edit_truncates_and_pads_with_zeros, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct key key = block_key(INO, 0);
 	uint8_t *edited;
 
@@ -271,18 +258,16 @@ static void drop(struct fixture *f, uint32_t n)
 	commit(f);
 }
 
-static void small_and_large_block_ranges_are_dropped(void **state)
+TEST(small_and_large_block_ranges_are_dropped, FIXTURE)
 {
-	drop(*state, 5);
-	drop(*state, 64);
-	drop(*state, 65);
-	drop(*state, MANY);
+	drop(f, 5);
+	drop(f, 64);
+	drop(f, 65);
+	drop(f, MANY);
 }
 
-static void two_dropped_ranges_are_merged(void **state)
+TEST(two_dropped_ranges_are_merged, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	commit_blocks(f, INO, 10);
 	begin(f);
 	txn_drop_blocks(&f->txn, INO, 5, 10);
@@ -301,9 +286,8 @@ static void two_dropped_ranges_are_merged(void **state)
 	txn_end(&f->txn);
 }
 
-static void a_list_merges_database_and_transaction_in_order(void **state)
+TEST(a_list_merges_database_and_transaction_in_order, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct key prefix;
 	struct key key;
 	uint64_t *ids;
@@ -332,9 +316,8 @@ static void a_list_merges_database_and_transaction_in_order(void **state)
 	txn_end(&f->txn);
 }
 
-static void a_key_of_the_wrong_length_is_corruption(void **state)
+TEST(a_key_of_the_wrong_length_is_corruption, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct key key = ended_key(300);
 	struct key prefix;
 	struct err err;
@@ -354,9 +337,8 @@ static void a_key_of_the_wrong_length_is_corruption(void **state)
 	assert_non_null(strstr(err.text, "session"));
 }
 
-static void writing_an_inode_sets_its_change_index(void **state)
+TEST(writing_an_inode_sets_its_change_index, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct record_inode inode = {
 		.attr = {.ino = INO,
 			 .mode = S_IFREG | 0644,
@@ -380,9 +362,8 @@ static void writing_an_inode_sets_its_change_index(void **state)
 	txn_end(&f->txn);
 }
 
-static void a_corrupt_inode_is_reported(void **state)
+TEST(a_corrupt_inode_is_reported, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct record_inode got;
 	struct err err;
 	struct key key;
@@ -411,9 +392,8 @@ static void begin_with_failing_writes(struct fixture *f, int why)
 }
 
 /* RocksDB notices free space only after a delay. */
-static void a_commit_waits_for_free_space(void **state)
+TEST(a_commit_waits_for_free_space, FIXTURE)
 {
-	struct fixture *f = *state;
 	struct record_inode got;
 
 	begin_with_failing_writes(f, -ENOSPC);
@@ -424,10 +404,8 @@ static void a_commit_waits_for_free_space(void **state)
 	txn_end(&f->txn);
 }
 
-static void stop_waiting_cancels_a_commit_on_a_full_disk(void **state)
+TEST(stop_waiting_cancels_a_commit_on_a_full_disk, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	begin_with_failing_writes(f, -ENOSPC);
 	store_stop_waiting(f->store->store);
 	assert_int_equal(txn_commit(&f->txn), -ECANCELED);
@@ -436,35 +414,11 @@ static void stop_waiting_cancels_a_commit_on_a_full_disk(void **state)
 	txn_end(&f->txn);
 }
 
-static void other_write_errors_are_not_retried(void **state)
+TEST(other_write_errors_are_not_retried, FIXTURE)
 {
-	struct fixture *f = *state;
-
 	begin_with_failing_writes(f, -EIO);
 	assert_int_equal(txn_commit(&f->txn), -EIO);
 	assert_int_equal(failures_left, 1);
 	failures_left = 0;
 	txn_end(&f->txn);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_transaction_sees_its_own_changes),
-		TEST(without_a_commit_nothing_is_written),
-		TEST(a_commit_writes_all_families),
-		TEST(a_borrowed_value_is_not_copied_until_it_is_changed),
-		TEST(an_edit_truncates_and_pads_with_zeros),
-		TEST(small_and_large_block_ranges_are_dropped),
-		TEST(two_dropped_ranges_are_merged),
-		TEST(a_list_merges_database_and_transaction_in_order),
-		TEST(a_key_of_the_wrong_length_is_corruption),
-		TEST(writing_an_inode_sets_its_change_index),
-		TEST(a_corrupt_inode_is_reported),
-		TEST(a_commit_waits_for_free_space),
-		TEST(stop_waiting_cancels_a_commit_on_a_full_disk),
-		TEST(other_write_errors_are_not_retried),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,9 +4,10 @@
 # Debian's kernels, new simulator seeds, sanitizers, a clang build and some
 # fuzzing. This takes about two hours on two cores.
 #
-# The last line is "N passed, N failed", and the exit status is non-zero if
-# anything failed. A failed installation or build counts as one failure, and the
-# run continues. A test that cannot run here (no /dev/fuse) also fails.
+# It prints like tests/run.sh, and all other output goes to build/long.log. The
+# exit status is non-zero if anything failed. A failed installation or build
+# counts as one failure, and the run continues. A test that cannot run here (no
+# /dev/fuse) also fails.
 #
 # Usage: tests/run.sh --long [FUZZ_SECONDS]
 #   FUZZ_SECONDS  the total time for fuzzing (default: 60)
@@ -38,16 +39,20 @@ status=0
 logs=()
 failed=()
 
+mkdir -p build
+echo "The full output is in $top/build/long.log."
+exec 3>&1 >build/long.log 2>&1
+
 heading() {
-	printf '\n==== %s (%d s)\n' "$1" "$SECONDS"
+	echo "==== $1 ($SECONDS s)"
+	echo "$1... ($SECONDS s)" >&3
 }
 
 # Prints the totals, also if the script exits unexpectedly.
 finish() {
 	[ "$?" = 0 ] || fail "the run itself"
 	trap - EXIT
-	heading "all"
-	tests/lib/count_tests.py "${failed[@]}" "${logs[@]}" || status=1
+	tests/lib/count_tests.py "${failed[@]}" "${logs[@]}" >&3 2>&3 || status=1
 	exit "$status"
 }
 trap finish EXIT
@@ -74,7 +79,7 @@ run() {
 	shift 2
 	rm -f "$build/meson-logs/$name.json"
 	meson test -C "$build" --no-rebuild --print-errorlogs \
-		--logbase "$name" "$@" || status=1
+		--logbase "$name" "$@" 3>&- || status=1
 	logs+=("$build/meson-logs/$name.json")
 }
 

@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 #
 # Installs the dependencies, builds, and runs the quick, deterministic tests.
-# Repeated runs rebuild only what changed. The last line is always "N passed, N
-# failed", even if the installation or the build fails.
+# Repeated runs rebuild only what changed. It prints a line for each suite and
+# the failures; all other output goes to build/tests.log. The last line is
+# always "N passed, N failed", even if the installation or the build fails.
 #
 # Usage: tests/run.sh [SUITE...]   (default: lint unit sim shell)
 #        tests/run.sh --long       every test, for about two hours
@@ -33,17 +34,28 @@ for suite; do
 	fi
 done
 
+mkdir -p "$build"
+output=$build/tests.log
+echo "The full output is in $output."
+exec 3>&1 >"$output" 2>&1
+
+begin() {
+	doing=$1
+	echo "$doing..." >&3
+}
+
 # Reports an exit before the tests are counted as one failure.
 give_up() {
 	echo "==== FAILED: $doing"
+	tail -n 60 "$output"
 	echo "0 passed, 1 failed"
 	exit 1
-}
+} >&3
 trap give_up EXIT
 
-doing="installing dependencies"
+begin "installing dependencies"
 "$top/.ci/install" tests
-doing="building"
+begin "building"
 configure=$top/tests/lib/configure.sh
 "$configure" "$build" -Dwerror=true
 meson compile -C "$build"
@@ -55,7 +67,7 @@ if [ -n "$asan" ]; then
 	meson compile -C "$asan" unit-programs
 fi
 
-doing="running the tests"
+begin "running the tests"
 # Fill allocated memory with a fixed byte; meson would choose a random one.
 export MALLOC_PERTURB_=85
 status=0
@@ -68,11 +80,11 @@ run() {
 	logs+=("$log")
 	# Many tests spend part of their time waiting.
 	meson test -C "$1" --no-rebuild --print-errorlogs \
-		--num-processes $(($(nproc) + 1)) "${@:2}" || status=1
+		--num-processes $(($(nproc) + 1)) "${@:2}" 3>&- || status=1
 }
 
 [ ${#suites[@]} = 0 ] || run "$build" "${suites[@]}"
 [ -z "$asan" ] || run "$asan" --suite unit
 trap - EXIT
-"$top/tests/lib/count_tests.py" "${logs[@]}" || status=1
+"$top/tests/lib/count_tests.py" "${logs[@]}" >&3 2>&3 || status=1
 exit "$status"

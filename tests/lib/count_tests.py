@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Prints "N passed, N failed" for meson's testlog.json files.
+"""Summarises meson's testlog.json files: suites, failures and totals.
 
 Usage: count_tests.py [-f NAME]... LOG...
 
@@ -9,14 +9,16 @@ Each TAP result counts as one test, and so does a program that prints no TAP. A
 program that fails without a "not ok" line adds one failure. Skipped tests are
 counted separately, or as failures if CI is "true" in the environment.
 
-Each failure is repeated above the totals, with its diagnostics and the end of
-its output, because a CI log may keep only the last lines of a run.
+Each failure is printed with its diagnostics and the end of its output. The last
+line is "N passed, N failed".
 
 Exit status: 0 if no test failed and at least one passed.
 """
 import argparse
+import collections
 import json
 import os
+import pathlib
 import re
 import sys
 
@@ -84,24 +86,41 @@ def tests_of(path):
         return [{"name": str(error), "result": "NOT RUN"}]
 
 
+def suite_of(path, test):
+    """Returns "BUILD SUITE" for a test that meson calls "PROJECT:SUITE / NAME"."""
+    match = re.match(r"\w+:(\w+)", test["name"])
+    if not match:
+        return "other"
+    return f"{pathlib.Path(path).absolute().parts[-3]} {match.group(1)}"
+
+
+def add(counts):
+    """Returns the sums of (passed, failed, skipped)."""
+    return [sum(column) for column in zip((0, 0, 0), *counts)]
+
+
 def main(arguments):
     options = argparse.ArgumentParser()
     options.add_argument("-f", action="append", default=[], metavar="NAME")
     options.add_argument("logs", nargs="*")
     given = options.parse_args(arguments)
-    total = [0, 0, 0]
     tests = [("-", {"name": name, "result": "FAIL"}) for name in given.f]
     for path in given.logs:
         tests += [(path, test) for test in tests_of(path)]
+    suites = collections.defaultdict(list)
     for path, test in tests:
-        counts = count(test)
-        if counts[1]:
+        suites[suite_of(path, test)].append(count(test))
+    for suite, counts in sorted(suites.items()):
+        passed, failed, _ = add(counts)
+        print(f"{suite:20} {passed:5} ok" + (f", {failed} FAILED" if failed else ""))
+    for path, test in tests:
+        if count(test)[1]:
             report_failure(path, test)
-        total = [a + b for a, b in zip(total, counts)]
-    if total[2]:
-        print(f"{total[2]} skipped")
-    print(f"{total[0]} passed, {total[1]} failed")
-    return 1 if total[1] or not total[0] else 0
+    passed, failed, skipped = add(count(test) for _, test in tests)
+    if skipped:
+        print(f"{skipped} skipped")
+    print(f"{passed} passed, {failed} failed")
+    return 1 if failed or not passed else 0
 
 
 if __name__ == "__main__":

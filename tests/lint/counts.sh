@@ -9,27 +9,29 @@
 export CI=false
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
+logs=$work/build/meson-logs
+mkdir -p "$logs"
 
 python3 -c 'import json, sys
 def log(name, *tests):
     with open(sys.argv[1] + "/" + name, "w", encoding="utf-8") as out:
         for test in tests:
             print(json.dumps(test), file=out)
-right = {"name": "right", "result": "OK", "stdout": "ok 1 - a\nok 2 # SKIP b\n"}
+right = {"name": "p:unit+fuzz / right", "result": "OK", "stdout": "ok 1 - a\nok 2 # SKIP b\n"}
 wrong = {
-    "name": "wrong", "result": "FAIL", "stderr": "the end\n",
+    "name": "p:shell / wrong", "result": "FAIL", "stderr": "the end\n",
     "stdout": "# before\nnot ok 1 - a\n# because\n# and so\nok 2 - b\n# after\n"
               + "ok - c\n" * 100,
 }
 log("right.json", right, {"name": "no tap", "result": "OK", "stdout": ""})
 log("wrong.json", right, wrong)
 log("died.json", {"name": "died", "result": "TIMEOUT", "stdout": "ok 1\n"})
-log("none.json")' "$work"
+log("none.json")' "$logs"
 
 # expect STATUS TEXT LOG: expects that exit status, and TEXT as the last line.
 expect() {
 	status=0
-	tests/lib/count_tests.py "$work/$3" >"$work/output" || status=$?
+	tests/lib/count_tests.py "$logs/$3" >"$work/output" || status=$?
 	[ "$status" = "$1" ] || fail "$3: exit status $status, not $1"
 	[ "$(tail -n 1 "$work/output")" = "$2" ] ||
 		fail "$3: '$(tail -n 1 "$work/output")', not '$2'"
@@ -42,10 +44,11 @@ CI=false
 expect 1 '1 passed, 1 failed' died.json
 expect 1 '0 passed, 0 failed' none.json
 expect 1 '102 passed, 1 failed' wrong.json
-printf '%s\n' '==== FAILED: wrong' 'not ok 1 - a' '# because' '# and so' \
-	'    ok - c' >"$work/expected"
-grep -v '^1' "$work/output" | sed 's/ (.*//' | uniq | head -n 5 |
-	diff "$work/expected" - || fail "wrong.json: wrong diagnostics"
+printf '%s\n' 'build shell 101 ok, 1 FAILED' 'build unit 1 ok' \
+	'==== FAILED: p:shell / wrong' 'not ok 1 - a' '# because' '# and so' \
+	' ok - c' >"$work/expected"
+sed 's/ (.*//' "$work/output" | tr -s ' ' | uniq | head -n 7 |
+	diff "$work/expected" - || fail "wrong.json: wrong summary or diagnostics"
 grep -qx '    the end' "$work/output" ||
 	fail "wrong.json: the end of the output is missing"
 exit "$failed"

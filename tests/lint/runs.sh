@@ -22,6 +22,7 @@ printf '#!/bin/sh\n[ "$BREAK" != fuzz ]\n' >"$work/tree/tests/fuzz/run.sh"
 cat >"$work/bin/meson" <<'END'
 #!/bin/sh
 command=$1
+echo "meson $command speaks"
 case $command in
 setup) build=$2 ;;
 *) build=$3 ;;
@@ -65,6 +66,8 @@ expect() {
 }
 
 expect 0 '2 passed, 0 failed' nothing tests/run.sh
+! grep speaks "$work/output" || fail "meson's output is printed"
+grep -q 'test speaks' "$work/tree/build/tests.log" || fail "it is not in the log"
 expect 0 '4 passed, 0 failed' nothing tests/run.sh unit asan
 expect 0 '2 passed, 0 failed' nothing tests/run.sh unit lint
 expect 0 '2 passed, 0 failed' nothing tests/run.sh asan
@@ -72,6 +75,7 @@ for broken in install setup compile; do
 	expect 1 '0 passed, 1 failed' "$broken" tests/run.sh
 	expect 1 '0 passed, 1 failed' "$broken" .ci/run
 done
+grep -q 'compile speaks' "$work/output" || fail "a build's errors are hidden"
 expect 1 '0 passed, 1 failed' 'compile build-asan' tests/run.sh unit asan
 expect 1 '2 passed, 1 failed' 'test build-asan' tests/run.sh unit asan
 expect 1 '0 passed, 1 failed' test .ci/run

@@ -74,7 +74,7 @@ subdir('examples')
 
 # The manual pages refer to these guides.
 doc_dir = get_option('datadir') / 'doc' / 'huffleraft'
-install_data('README.md', 'LICENSE', install_dir: doc_dir)
+install_data('README.md', 'CHANGELOG.md', 'LICENSE', install_dir: doc_dir)
 install_subdir('docs', install_dir: doc_dir)
 
 install_man(

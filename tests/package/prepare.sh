@@ -22,7 +22,8 @@ mkdir -p "${2:?a directory}/archives/partial"
 cd "$2"
 
 # The part of the tree that the packages are made from.
-SOURCES=(LICENSE README.md cluster debian docs examples fs meson.build store)
+SOURCES=(CHANGELOG.md LICENSE README.md cluster debian docs examples fs
+	meson.build store)
 
 # inside ROOT SCRIPT: runs a shell script in ROOT. Its mounts and processes end
 # with it.

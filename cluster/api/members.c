@@ -105,56 +105,42 @@ int huffle_finish_upgrade_async(struct huffle_node *node, huffle_cb cb,
 	return change_members(node, NODE_UPGRADE, "", cb, ctx);
 }
 
-int huffle_join(struct huffle_node *node, const char *address)
+static int change_and_wait(struct huffle_node *h, enum node_change_op op,
+			   const char *argument)
 {
 	struct waiter w;
 
 	waiter_init(&w);
 	return waiter_wait(&w,
-			   huffle_join_async(node, address, waiter_wake, &w));
+			   change_members(h, op, argument, waiter_wake, &w));
+}
+
+int huffle_join(struct huffle_node *node, const char *address)
+{
+	return change_and_wait(node, NODE_ADD, address);
 }
 
 int huffle_join_learner(struct huffle_node *node, const char *address)
 {
-	struct waiter w;
-
-	waiter_init(&w);
-	return waiter_wait(
-		&w, huffle_join_learner_async(node, address, waiter_wake, &w));
+	return change_and_wait(node, NODE_ADD_LEARNER, address);
 }
 
 int huffle_promote(struct huffle_node *node, const char *member)
 {
-	struct waiter w;
-
-	waiter_init(&w);
-	return waiter_wait(&w,
-			   huffle_promote_async(node, member, waiter_wake, &w));
+	return change_and_wait(node, NODE_PROMOTE, member);
 }
 
 int huffle_remove(struct huffle_node *node, const char *member)
 {
-	struct waiter w;
-
-	waiter_init(&w);
-	return waiter_wait(&w,
-			   huffle_remove_async(node, member, waiter_wake, &w));
+	return change_and_wait(node, NODE_REMOVE, member);
 }
 
 int huffle_transfer(struct huffle_node *node, const char *member)
 {
-	struct waiter w;
-
-	waiter_init(&w);
-	return waiter_wait(
-		&w, huffle_transfer_async(node, member, waiter_wake, &w));
+	return change_and_wait(node, NODE_TRANSFER, member);
 }
 
 int huffle_finish_upgrade(struct huffle_node *node)
 {
-	struct waiter w;
-
-	waiter_init(&w);
-	return waiter_wait(&w,
-			   huffle_finish_upgrade_async(node, waiter_wake, &w));
+	return change_and_wait(node, NODE_UPGRADE, "");
 }

@@ -145,8 +145,7 @@ struct read_index {
 
 	/* Shared. */
 	atomic_bool linearizable;
-	_Atomic uint64_t
-		failures; /* Barriers that timed out or were refused. */
+	_Atomic uint64_t failures; /* Barriers timed out or refused. */
 };
 
 /* `self` is this node's id. */

@@ -96,8 +96,8 @@ struct report {
 
 	struct report_member members[REPORT_MEMBERS_MAX];
 	unsigned members_n;
-	char health[REPORT_PROBLEMS_MAX]
-		   [REPORT_LINE_MAX]; /* Lines, without "ok". */
+	/* Lines, without "ok". */
+	char health[REPORT_PROBLEMS_MAX][REPORT_LINE_MAX];
 	unsigned health_n;
 	struct report_problem problems[REPORT_PROBLEMS_MAX];
 	unsigned problems_n;

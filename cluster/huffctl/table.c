@@ -40,8 +40,8 @@ static void set_health(struct row *row, const struct report *report,
 		(void)snprintf(cell, size, "%.*s",
 			       (int)strcspn(report->health[0], ":"),
 			       report->health[0]);
-		text_escape_in_place(cell,
-				     size); /* It may end inside a character. */
+		/* It may end inside a character. */
+		text_escape_in_place(cell, size);
 	} else if (!member->online && member->error[0] != '\0') {
 		(void)snprintf(cell, size, "unreachable (%s)", member->error);
 	} else if (!member->online) {

@@ -1,4 +1,6 @@
-/* Reads a file with a token, a key or certificates. Thread: any but the loop.
+/*
+ * Reads a file with a token, a key or certificates.
+ * Thread: any but the loop.
  */
 #pragma once
 

@@ -555,8 +555,7 @@ static void on_up(void *ctx, struct connection *c) ON_LOOP
 		m.member = peers->request;
 		connection_send(c, &m, NULL);
 	} else if (c->purpose == WIRE_INVITE && inbound != NULL) {
-		/* This node may have joined or been removed since the HELLO.
-		 */
+		/* This node may have joined or been removed since HELLO. */
 		error = may_adopt(peers, c)
 				? peers->config.admit_cb(peers->config.ctx, c)
 				: ENOTEMPTY;

@@ -58,8 +58,7 @@ struct node_config {
 	bool bootstrap; /* Create a cluster of one if there is none. */
 	/* Create a cluster with this many nodes of `join`; 0: do not. */
 	unsigned bootstrap_expect;
-	bool learner; /* Ask the members in `join` for a place without a vote.
-		       */
+	bool learner; /* Join the members in `join` without a vote. */
 	enum node_read_mode read_mode;
 	unsigned request_timeout_ms;
 	unsigned election_timeout_ms;

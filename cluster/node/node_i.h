@@ -39,11 +39,9 @@ enum open_stage {
 
 struct node {
 	/* Constant after node_open(). */
-	struct node_config
-		config; /* Its strings are valid only while opening. */
+	struct node_config config; /* Its strings last only while opening. */
 	struct logger logger;
-	struct connection_identity
-		identity; /* The loop sets cluster_id later. */
+	struct connection_identity identity; /* The loop adds cluster_id. */
 	enum open_stage stage;
 
 	/* The modules, from the lowest layer up. */

@@ -34,8 +34,7 @@ struct rollback {
 	struct wire_match floors[ROLLBACK_FLOORS_MAX]; /* Of the members. */
 	unsigned n_floors;
 	uint64_t own_floor; /* As last checked against the log. */
-	/* The leader's last APPEND, and its last status message in the same
-	 * term. */
+	/* The leader's last APPEND, and its last status in the same term. */
 	uint64_t epoch;
 	uint64_t term;
 	uint64_t commit;

@@ -10,8 +10,7 @@ enum {
 	TURNS_PER_TIMEOUT = 10,
 	/* The others get this part of a turn to find the evidence too. */
 	FIRST_DELAY_DIVISOR = 5,
-	/* A candidate gets this long to finish its pre-vote and save its vote.
-	 */
+	/* A candidate's time to finish its pre-vote and save its vote. */
 	YIELDED_TURNS = 2,
 	/* libraft waits for up to two timeouts. */
 	DURATION_TIMEOUTS = 3,

@@ -93,8 +93,8 @@ struct app {
 
 	/* Protected by the mutex. */
 	struct mutex mutex;
-	struct cond
-		cond; /* Signals has_opened, has_stopped and root_chown_done. */
+	/* Signals has_opened, has_stopped and root_chown_done. */
+	struct cond cond;
 	bool has_opened;
 	bool has_fault;
 	struct err fault;

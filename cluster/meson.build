@@ -37,6 +37,7 @@ cluster_lib = static_library(
   'membership/join.c',
   'membership/other_cluster.c',
   'membership/own_address.c',
+  'membership/request.c',
   'net/address.c',
   'net/connection.c',
   'net/credential_file.c',

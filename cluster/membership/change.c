@@ -1,8 +1,6 @@
 /*
- * Both sides of a membership change: the leader that runs it and the requester
- * that waits for it.
- *
- * The leader's phases:
+ * The leader's side of a membership change, and the timer that also drives the
+ * requester's side (request.c). The leader's phases:
  *
  *   add       IDLE -> INVITING -> ADDING -> CATCHING_UP -> IDLE
  *                         ^------ REPLACING <---'
@@ -11,34 +9,18 @@
  *   promote   IDLE -> PROMOTING -> IDLE
  *   upgrade   IDLE -> CHECKING_VERSIONS -> RAISING_VERSION -> IDLE
  *
- * tick() inspects the configuration and takes the next step. It runs after
- * every change, and every MEMBERSHIP_TICK_MS while work is pending.
- *
- * If the leader loses leadership, the operation ends with NOT_LEADER and the
- * requester retries with the next leader. A request that finds no leader within
- * the request timeout fails with -EROFS if no leader ever received it, and
- * otherwise with -ETIMEDOUT.
+ * If the leader loses leadership, the operation ends with NOT_LEADER.
  */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
-#include <utlist.h>
-
-#include "cluster/membership/change.h"
+#include "cluster/membership/change_i.h"
 #include "cluster/net/address.h"
 #include "store/base/check.h"
 #include "store/format/version.h"
-
-enum {
-	/* The answer that makes a requester retry with the next leader. */
-	NOT_LEADER = -ENOLINK,
-	/* How long a successful change may take to reach the requester. */
-	VISIBLE_WAIT_MS = 2000,
-};
 
 /* How a text identifies a member, from the weakest match to the strongest. */
 enum match {
@@ -48,37 +30,11 @@ enum match {
 	MATCH_CONFIGURED, /* By its id or configured address. */
 };
 
-static void tick(struct membership *m) ON_LOOP;
-static void on_answer(struct membership *m, uint64_t id, int status) ON_LOOP;
-
-static struct consensus *consensus_of(const struct membership *m)
-{
-	return *m->config.consensus;
-}
-
-static uint64_t now_ms(const struct membership *m)
-{
-	return uv_now(&m->config.loop->uv);
-}
-
 /* Returns for how long the current operation has made no progress. */
 static uint64_t waited_ms(const struct membership *m)
 {
 	return now_ms(m) - m->progress_ms;
 }
-
-static unsigned cluster_version(const struct membership *m)
-{
-	return m->config.peers->config.identity->cluster_version;
-}
-
-/* Returns the cluster version that an UPGRADE asks for. */
-static unsigned long wanted_version(const struct wire_member *message)
-{
-	return strtoul(message->argument, NULL, 10);
-}
-
-/* ---- Leader side ------------------------------------------------------ */
 
 static void send_answer(struct membership *m, uint64_t origin,
 			const struct wire_member *message, int status) ON_LOOP
@@ -86,7 +42,7 @@ static void send_answer(struct membership *m, uint64_t origin,
 	struct wire_message frame = {.type = WIRE_MEMBER_ANSWER};
 
 	if (origin == 0) {
-		on_answer(m, message->id, status);
+		membership_answered(m, message->id, status);
 		return;
 	}
 	frame.member.id = message->id;
@@ -146,13 +102,8 @@ static enum match match_member(struct membership *m,
 	return strcmp(name, text) == 0 ? MATCH_NAME : MATCH_NONE;
 }
 
-/*
- * Finds a member by address, id or name.
- * Errors: -ENOENT, or -EINVAL if several members match equally well.
- */
-static int resolve_member(struct membership *m,
-			  const struct consensus_view *view, const char *text,
-			  const struct consensus_member **out) ON_LOOP
+int membership_resolve(struct membership *m, const struct consensus_view *view,
+		       const char *text, const struct consensus_member **out)
 {
 	const struct consensus_member *found = NULL;
 	enum match best = MATCH_NONE;
@@ -287,14 +238,14 @@ static void invited_cb(void *ctx, int error,
 	m->target = hello->node_id;
 	m->phase = MEMBERSHIP_ADDING;
 	m->progress_ms = now_ms(m);
-	tick(m);
+	membership_tick(m);
 }
 
 static void start_add(struct membership *m,
 		      const struct consensus_view *view) ON_LOOP
 {
 	const struct consensus_member *found = NULL;
-	int rv = resolve_member(m, view, m->operation.argument, &found);
+	int rv = membership_resolve(m, view, m->operation.argument, &found);
 
 	if (rv == -EINVAL) {
 		finish(m, rv);
@@ -349,7 +300,7 @@ static void start_remove(struct membership *m,
 {
 	const struct consensus_member *found = NULL;
 	const struct wire_member *message = &m->operation;
-	int rv = resolve_member(m, view, message->argument, &found);
+	int rv = membership_resolve(m, view, message->argument, &found);
 
 	if (rv == -ENOENT && message->is_retry && is_id(message->argument)) {
 		rv = 0;
@@ -366,7 +317,7 @@ static void start_transfer(struct membership *m,
 			   const struct consensus_view *view) ON_LOOP
 {
 	const struct consensus_member *found = NULL;
-	int rv = resolve_member(m, view, m->operation.argument, &found);
+	int rv = membership_resolve(m, view, m->operation.argument, &found);
 
 	if (rv != 0 || !found->voter) {
 		finish(m, -EINVAL);
@@ -386,7 +337,7 @@ static void start_promote(struct membership *m,
 			  const struct consensus_view *view) ON_LOOP
 {
 	const struct consensus_member *found = NULL;
-	int rv = resolve_member(m, view, m->operation.argument, &found);
+	int rv = membership_resolve(m, view, m->operation.argument, &found);
 
 	if (rv != 0) {
 		finish(m, -EINVAL);
@@ -512,7 +463,7 @@ static void start_operation(struct membership *m,
 		finish(m, -EINVAL);
 		break;
 	}
-	tick(m);
+	membership_tick(m);
 }
 
 /*
@@ -867,273 +818,12 @@ static void tick_leader(struct membership *m,
 	tick_standbys(m, view);
 }
 
-/* ---- Requester side --------------------------------------------------- */
-
-static void complete(struct membership *m, struct membership_request *request,
-		     int status)
-{
-	DL_DELETE(m->requests, request);
-	m->n_requests--;
-	request->cb(request, status);
-}
-
-static struct membership_request *find_request(struct membership *m,
-					       uint64_t id)
-{
-	struct membership_request *request;
-
-	DL_FOREACH (m->requests, request) {
-		if (request->message.id == id) {
-			return request;
-		}
-	}
-	return NULL;
-}
-
-/* Marks an unanswered request to be sent again, and starts its timeout. */
-static void requeue(struct membership *m, struct membership_request *request)
-{
-	if (request->done) {
-		return;
-	}
-	request->sent = false;
-	if (request->waiting_since_ms == 0) {
-		request->waiting_since_ms = now_ms(m);
-	}
-}
-
-/* Returns whether this node's configuration shows the requested change. */
-static bool is_visible(struct membership *m,
-		       const struct membership_request *request) ON_LOOP
-{
-	const struct consensus_member *found = NULL;
-	struct consensus_view view;
-
-	consensus_view(consensus_of(m), &view);
-	(void)resolve_member(m, &view, request->message.argument, &found);
-	switch (request->message.op) {
-	case WIRE_MEMBER_ADD:
-	case WIRE_MEMBER_PROMOTE:
-		return found != NULL && found->voter;
-	case WIRE_MEMBER_ADD_LEARNER:
-		return found != NULL;
-	case WIRE_MEMBER_UPGRADE:
-		return cluster_version(m) >= wanted_version(&request->message);
-	case WIRE_MEMBER_REMOVE:
-		/* A removed node never receives its own removal. */
-		return found == NULL || found->id == m->config.node_id;
-	default:
-		return true;
-	}
-}
-
-/* A leader of release 0.1.0 answers -EINVAL to operations that it lacks. */
-static int translate_answer(const struct membership *m, uint8_t op, int status)
-{
-	if (status != -EINVAL || cluster_version(m) > CLUSTER_VERSION_FIRST) {
-		return status;
-	}
-	switch (op) {
-	case WIRE_MEMBER_ADD_LEARNER:
-	case WIRE_MEMBER_PROMOTE:
-		return -EOPNOTSUPP;
-	case WIRE_MEMBER_UPGRADE:
-		return -EPROTONOSUPPORT;
-	default:
-		return status;
-	}
-}
-
-/*
- * Handles the leader's answer. Success is reported only once the change is
- * visible on this node, or after VISIBLE_WAIT_MS.
- *
- * NOT_LEADER schedules a retry. A non-member never learns the new leader, so
- * the timeout keeps running across such retries until the leader changes.
- */
-static void on_answer(struct membership *m, uint64_t id, int status)
-{
-	struct membership_request *request = find_request(m, id);
-
-	if (request == NULL) {
-		return;
-	}
-	if (status == NOT_LEADER) {
-		requeue(m, request);
-		request->redirected = true;
-	} else if (status != 0 || is_visible(m, request)) {
-		complete(m, request,
-			 translate_answer(m, request->message.op, status));
-	} else {
-		request->done = true;
-		request->waiting_since_ms = now_ms(m);
-	}
-}
-
-static bool knows_all_names(struct membership *m,
-			    const struct consensus_view *view) ON_LOOP
-{
-	for (unsigned i = 0; i < view->n_members; i++) {
-		uint64_t id = view->members[i].id;
-		const struct peer *peer = peers_find(m->config.peers, id);
-
-		if (id != m->config.node_id &&
-		    (peer == NULL || peer->name[0] == '\0')) {
-			return false;
-		}
-	}
-	return true;
-}
-
-/*
- * Replaces a member's name or address in a request by its id before the request
- * is first sent. By the time of a retry, the name or address may belong to
- * another node, and a new leader that does not know the name yet would consider
- * the member removed. Returns false if the request should wait because some
- * names are still unknown.
- */
-static bool pin_member_id(struct membership *m,
-			  struct membership_request *request) ON_LOOP
-{
-	struct wire_member *message = &request->message;
-	const struct consensus_member *found;
-	struct consensus_view view;
-	int rv;
-
-	if (message->is_retry || (message->op != WIRE_MEMBER_REMOVE &&
-				  message->op != WIRE_MEMBER_TRANSFER &&
-				  message->op != WIRE_MEMBER_PROMOTE)) {
-		return true;
-	}
-	consensus_view(consensus_of(m), &view);
-	rv = resolve_member(m, &view, message->argument, &found);
-	if (rv == 0) {
-		(void)snprintf(message->argument, sizeof(message->argument),
-			       "%016" PRIx64, found->id);
-	}
-	return rv != -ENOENT || knows_all_names(m, &view) ||
-	       now_ms(m) - request->waiting_since_ms >=
-		       MEMBERSHIP_CONNECT_WAIT_MS;
-}
-
-static void send_request(struct membership *m,
-			 struct membership_request *request) ON_LOOP
-{
-	struct wire_message frame = {.type = WIRE_MEMBER_REQUEST};
-	uint64_t leader = m->leader;
-	bool is_local = leader == m->config.node_id;
-
-	frame.member = request->message;
-	if (!is_local && (leader == 0 ||
-			  !peers_send(m->config.peers, leader, &frame, NULL))) {
-		return;
-	}
-	request->sent = true;
-	if (!request->redirected) {
-		request->waiting_since_ms = 0;
-	}
-	if (is_local) {
-		membership_on_request(m, 0, &frame.member);
-		/* That call may have completed the request. */
-		request = find_request(m, frame.member.id);
-	}
-	if (request != NULL && request->sent) {
-		request->message.is_retry = true;
-	}
-}
-
-/* Completes a request that has timed out, and returns whether it did. */
-static bool expire(struct membership *m, struct membership_request *request)
-{
-	uint64_t age_ms = now_ms(m) - request->waiting_since_ms;
-
-	if (request->done && age_ms >= VISIBLE_WAIT_MS) {
-		complete(m, request, 0);
-		return true;
-	}
-	if (!request->sent && age_ms >= m->config.request_timeout_ms) {
-		complete(m, request,
-			 request->message.is_retry ? -ETIMEDOUT : -EROFS);
-		return true;
-	}
-	return false;
-}
-
-static void tick_requests(struct membership *m) ON_LOOP
-{
-	struct membership_request *request;
-	struct membership_request *next;
-
-	DL_FOREACH_SAFE (m->requests, request, next) {
-		if (request->done && is_visible(m, request)) {
-			complete(m, request, 0);
-		} else if (!expire(m, request) && !request->sent &&
-			   pin_member_id(m, request)) {
-			send_request(m, request);
-			/* Callbacks may have freed `next`. */
-			return;
-		}
-	}
-}
-
-/* Runs timeouts while Raft is suspended and no leader can be reached. */
-static void tick_suspended(struct membership *m) ON_LOOP
-{
-	struct membership_request *request;
-	struct membership_request *next;
-
-	DL_FOREACH_SAFE (m->requests, request, next) {
-		requeue(m, request);
-		(void)expire(m, request);
-	}
-}
-
-void membership_submit(struct membership *m, struct membership_request *request)
-{
-	request->message.id = ++m->next_id;
-	request->sent = false;
-	request->done = false;
-	request->redirected = false;
-	request->waiting_since_ms = now_ms(m);
-	DL_APPEND(m->requests, request);
-	m->n_requests++;
-	if (m->closing) {
-		complete(m, request, -EROFS);
-	} else if (m->n_requests > MEMBERSHIP_REQUESTS_MAX) {
-		complete(m, request, -EBUSY);
-	} else {
-		tick(m);
-	}
-}
-
-void membership_on_answer(struct membership *m,
-			  const struct wire_member *answer)
-{
-	const struct membership_request *request = find_request(m, answer->id);
-
-	if (request != NULL && request->sent) {
-		on_answer(m, answer->id, -(int)(answer->error & 0xfff));
-	}
-}
-
-void membership_cancel(struct membership *m, uint64_t request_id)
-{
-	struct membership_request *request;
-
-	DL_FOREACH (m->requests, request) {
-		if (request->request_id == request_id) {
-			complete(m, request, -EINTR);
-			return;
-		}
-	}
-}
-
 /* ---- Timer and lifecycle ---------------------------------------------- */
 
 static void timer_cb(uv_timer_t *timer)
 {
 	assert_on_loop();
-	tick(timer->data);
+	membership_tick(timer->data);
 }
 
 static void start_timer(struct membership *m)
@@ -1144,7 +834,7 @@ static void start_timer(struct membership *m)
 	}
 }
 
-static void tick(struct membership *m)
+void membership_tick(struct membership *m)
 {
 	struct consensus_view view;
 
@@ -1153,7 +843,7 @@ static void tick(struct membership *m)
 	}
 	if (consensus_of(m) == NULL) {
 		/* A snapshot is being installed, which may take long. */
-		tick_suspended(m);
+		membership_tick_requests(m);
 		if (m->requests != NULL) {
 			start_timer(m);
 		}
@@ -1166,28 +856,11 @@ static void tick(struct membership *m)
 		/* A transfer ends this way too: the next leader confirms it. */
 		finish(m, NOT_LEADER);
 	}
-	tick_requests(m);
+	membership_tick_requests(m);
 	if (m->phase != MEMBERSHIP_IDLE || m->requests != NULL ||
 	    (view.established && has_standby(&view))) {
 		start_timer(m);
 	}
-}
-
-void membership_update(struct membership *m, uint64_t term, uint64_t leader,
-		       uint64_t epoch)
-{
-	struct membership_request *request;
-
-	if (term != m->term || leader != m->leader || epoch != m->epoch) {
-		m->term = term;
-		m->leader = leader;
-		m->epoch = epoch;
-		DL_FOREACH (m->requests, request) {
-			requeue(m, request);
-			request->redirected = false;
-		}
-	}
-	tick(m);
 }
 
 void membership_init(struct membership *m,
@@ -1203,9 +876,6 @@ void membership_stop(struct membership *m)
 {
 	m->closing = true;
 	m->phase = MEMBERSHIP_IDLE;
-	while (m->requests != NULL) {
-		complete(m, m->requests,
-			 m->requests->message.is_retry ? -ETIMEDOUT : -EROFS);
-	}
+	membership_fail_requests(m);
 	uv_close((uv_handle_t *)&m->timer, NULL);
 }

@@ -231,8 +231,7 @@ static void refused_cb(void *ctx, uint64_t id, int error, uint64_t term)
 		   accepts_removal(node, id, term)) {
 		logger_event(&node->logger, LOGGER_WARNING, "removed",
 			     "said_by=%016llx", (unsigned long long)id);
-		node->replica.removed = true;
-		replica_mark_changed(&node->replica);
+		replica_mark_removed(&node->replica);
 	}
 }
 

@@ -151,7 +151,7 @@ static int open_storage(struct node *node, const char *join, struct err *err)
 		rv = address_change_detect(&node->address_change, err);
 	}
 	if (rv == 0) {
-		rv = vote_open(&r->vote, node->datadir.vote, err);
+		rv = replica_open_vote(r, err);
 	}
 	if (rv == 0) {
 		rv = loop_open(&node->loop, wiring_end_round, node);
@@ -485,7 +485,7 @@ static void stop_modules(void *arg)
 	struct node *node = arg;
 
 	assert_on_loop();
-	node->replica.phase = REPLICA_CLOSING;
+	replica_begin_close(&node->replica);
 	if (node->stage >= OPENED_MODULES) {
 		compaction_stop(&node->compaction);
 		membership_stop(&node->membership);

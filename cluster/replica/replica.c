@@ -622,6 +622,11 @@ void replica_init(struct replica *r)
 			r->config.request_timeout_ms);
 }
 
+int replica_open_vote(struct replica *r, struct err *err)
+{
+	return vote_open(&r->vote, r->datadir->vote, err);
+}
+
 int replica_open_log(struct replica *r, struct err *err)
 {
 	const struct log_config config = {
@@ -725,6 +730,13 @@ int replica_bootstrap(struct replica *r, struct err *err)
 	return 0;
 }
 
+void replica_begin_repair(struct replica *r)
+{
+	r->phase = REPLICA_REPAIRING;
+	propose_refuse(&r->propose, -EROFS);
+	read_index_refuse(&r->read_index, -ETIMEDOUT);
+}
+
 int replica_start(struct replica *r, const struct consensus_start *stored)
 {
 	const struct consensus_config config = {
@@ -795,6 +807,23 @@ void replica_suspend(struct replica *r)
 	propose_set_target(&r->propose, PROPOSE_NO_LEADER, 0, 0, 0);
 	propose_entries_skipped(&r->propose);
 	read_index_set_leader(&r->read_index, &none, NULL, 0);
+}
+
+void replica_close_store(struct replica *r)
+{
+	store_close(r->store);
+	r->store = NULL;
+}
+
+void replica_close_applier(struct replica *r)
+{
+	applier_close(r->applier);
+	r->applier = NULL;
+}
+
+void replica_begin_close(struct replica *r)
+{
+	r->phase = REPLICA_CLOSING;
 }
 
 void replica_stop(struct replica *r)

@@ -18,6 +18,8 @@
  *
  * A fault (an I/O error or corruption) is final. The replica reports it once,
  * fails all waiting requests, and accepts no new ones.
+ *
+ * After replica_init(), only this folder assigns the fields of the struct.
  */
 #pragma once
 
@@ -171,11 +173,15 @@ struct replica {
 
 /* The data directory must be open. */
 void replica_init(struct replica *r);
-/* Errors: those of log_open(), store_open() and applier_open(). */
+/* Errors: those of vote_open(), log_open(), store_open() and applier_open(). */
+int replica_open_vote(struct replica *r, struct err *err) OFF_LOOP;
 int replica_open_log(struct replica *r, struct err *err) OFF_LOOP;
 int replica_open_store(struct replica *r, const char *dir,
 		       struct err *err) OFF_LOOP;
 int replica_open_applier(struct replica *r) OFF_LOOP;
+/* A repair or a snapshot closes these in order to open them again. */
+void replica_close_store(struct replica *r) OFF_LOOP;
+void replica_close_applier(struct replica *r) OFF_LOOP;
 /* Creates the timers. Owns: replica_stop() closes them. */
 void replica_attach(struct replica *r) ON_LOOP;
 
@@ -184,6 +190,9 @@ void replica_attach(struct replica *r) ON_LOOP;
  * the empty log, and waits until it is durable. Errors: -EIO, `err` is filled.
  */
 int replica_bootstrap(struct replica *r, struct err *err) OFF_LOOP;
+
+/* Enters REPAIRING, in which all requests are refused. */
+void replica_begin_repair(struct replica *r) ON_LOOP;
 
 /*
  * Creates the consensus core from the state on disk (stored_state.h) and enters
@@ -198,7 +207,9 @@ int replica_start(struct replica *r,
  */
 void replica_suspend(struct replica *r) ON_LOOP;
 
-/* Fails all requests and closes the timers. The phase must be CLOSING. */
+/* Enters CLOSING, before any module stops. */
+void replica_begin_close(struct replica *r) ON_LOOP;
+/* Fails all requests and closes the timers. */
 void replica_stop(struct replica *r) ON_LOOP;
 /* Ends the log writer and the apply thread. The loop must still run. */
 void replica_close(struct replica *r) OFF_LOOP;
@@ -218,6 +229,12 @@ void replica_poll(struct replica *r) ON_LOOP;
 static inline void replica_mark_changed(struct replica *r)
 {
 	r->changed = true;
+}
+
+static inline void replica_mark_removed(struct replica *r)
+{
+	r->removed = true;
+	replica_mark_changed(r);
 }
 
 static inline void replica_flush_changes(struct replica *r)

@@ -315,8 +315,7 @@ static int swap_work(struct job *job)
 	 * Closing applies the queued entries. That is needed for a rejected
 	 * snapshot too: the next core starts from the applied index.
 	 */
-	applier_close(r->applier);
-	r->applier = NULL;
+	replica_close_applier(r);
 	rv = a->rv == 0 ? swap(r, a) : a->rv;
 	a->no_applier = replica_open_applier(r) != 0;
 	return a->no_applier ? -EAGAIN : rv;

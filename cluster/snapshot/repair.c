@@ -120,8 +120,7 @@ static OFF_LOOP int open_own_store(struct repair *repair, struct err *err)
 	}
 	rv = replica_open_store(r, r->datadir->db, err);
 	if (rv == 0 && ends_before_log(r, err) && has_other_members(repair)) {
-		store_close(r->store);
-		r->store = NULL;
+		replica_close_store(r);
 		repair->needed = true;
 		return -EBADMSG;
 	}
@@ -209,10 +208,8 @@ void repair_begin(struct repair *repair)
 		members[i] = (struct peer_address){known->members[i].id,
 						   known->members[i].address};
 	}
-	r->phase = REPLICA_REPAIRING;
+	replica_begin_repair(r);
 	peers_set_members(r->peers, members, known->n);
-	propose_refuse(&r->propose, -EROFS);
-	read_index_refuse(&r->read_index, -ETIMEDOUT);
 	repair->leader_seen_ms = uv_now(&r->loop->uv);
 	logger_event(r->logger, LOGGER_WARNING, "repairing",
 		     "members=%llu log=%llu-%llu", (unsigned long long)known->n,

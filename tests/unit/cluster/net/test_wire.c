@@ -248,39 +248,78 @@ static struct wire_frame seal(uint8_t type, const void *body, size_t len)
 	return frame;
 }
 
-static void assert_refused(uint8_t type, const void *body, size_t len)
+static bool is_accepted(uint8_t type, const void *body, size_t len)
 {
 	struct wire_frame frame = seal(type, body, len);
 	struct wire_message m;
 	size_t wanted;
+	ptrdiff_t rv =
+		wire_decode(frame.bytes, frame.len, WIRE_BODY_MAX, &m, &wanted);
 
-	assert_int_equal(
-		wire_decode(frame.bytes, frame.len, WIRE_BODY_MAX, &m, &wanted),
-		-EBADMSG);
+	assert_true(rv == -EBADMSG || rv == (ptrdiff_t)frame.len);
 	free(frame.bytes);
+	return rv > 0;
 }
 
 TEST(invalid_fields_are_refused)
 {
 	uint8_t status[2 + 17 * 16] = {2, 0};
-	struct wire_frame frame;
-	struct wire_message m;
-	size_t wanted;
 
-	assert_refused(99, "x", 1); /* No such type. */
-	assert_refused(WIRE_STATUS, status, 2);
+	assert_false(is_accepted(99, NULL, 0)); /* No such type. */
+	assert_false(is_accepted(WIRE_STATUS, status, 2));
 	status[0] = 1;
-	frame = seal(WIRE_STATUS, status, 2);
-	assert_int_equal(
-		wire_decode(frame.bytes, frame.len, WIRE_BODY_MAX, &m, &wanted),
-		frame.len);
-	free(frame.bytes);
+	assert_true(is_accepted(WIRE_STATUS, status, 2));
 	status[1] = 17; /* More matches than allowed. */
-	assert_refused(WIRE_STATUS, status, sizeof(status));
+	assert_false(is_accepted(WIRE_STATUS, status, sizeof(status)));
 	status[1] = 2; /* More matches than the body holds. */
-	assert_refused(WIRE_STATUS, status, 2 + 16);
+	assert_false(is_accepted(WIRE_STATUS, status, 2 + 16));
 	status[1] = 0; /* Fewer than the body holds. */
-	assert_refused(WIRE_STATUS, status, 2 + 16);
+	assert_false(is_accepted(WIRE_STATUS, status, 2 + 16));
+}
+
+TEST(counts_and_chunks_have_limits)
+{
+	static const uint8_t chunk[WIRE_CHUNK_MAX + 1];
+	uint8_t offer[13 + 3 * WIRE_MAC] = {[12] = WIRE_TOKEN_IDS_MAX};
+	uint8_t append[36] = {[33] = WIRE_ENTRIES_MAX >> 8};
+
+	assert_true(is_accepted(WIRE_SNAPSHOT_CHUNK, chunk, WIRE_CHUNK_MAX));
+	assert_false(is_accepted(WIRE_SNAPSHOT_CHUNK, chunk, sizeof(chunk)));
+	assert_true(is_accepted(WIRE_OFFER, offer, sizeof(offer)));
+	offer[12]++;
+	assert_false(is_accepted(WIRE_OFFER, offer, sizeof(offer)));
+	assert_true(is_accepted(WIRE_APPEND, append, sizeof(append)));
+	append[32]++;
+	assert_false(is_accepted(WIRE_APPEND, append, sizeof(append)));
+}
+
+TEST(a_hello_needs_the_magic_and_only_a_newer_one_may_be_longer)
+{
+	uint8_t hello[44] = {'H', 'U', 'F', 'L', WIRE_VERSION_NEGOTIATED};
+
+	assert_true(is_accepted(WIRE_HELLO, hello, 43));
+	assert_false(is_accepted(WIRE_HELLO, hello, 44));
+	hello[4]++;
+	assert_true(is_accepted(WIRE_HELLO, hello, 44));
+	hello[3] = 'X';
+	assert_false(is_accepted(WIRE_HELLO, hello, 44));
+}
+
+TEST(texts_are_short_and_printable)
+{
+	uint8_t file[26 + WIRE_TEXT] = {[24] = WIRE_TEXT - 1};
+
+	memset(file + 26, 'x', WIRE_TEXT);
+	assert_true(is_accepted(WIRE_SNAPSHOT_FILE, file, sizeof(file) - 1));
+	for (const char *bad = " \x7f\xff"; *bad != '\0'; bad++) {
+		file[27] = (uint8_t)*bad;
+		assert_false(is_accepted(WIRE_SNAPSHOT_FILE, file,
+					 sizeof(file) - 1));
+	}
+	file[24] = 0;
+	file[25] = WIRE_TEXT >> 8; /* No room for the NUL. */
+	file[27] = 'x';
+	assert_false(is_accepted(WIRE_SNAPSHOT_FILE, file, sizeof(file)));
 }
 
 TEST(random_bytes_never_crash)
@@ -352,19 +391,4 @@ TEST(invalid_entries_are_refused)
 	assert_int_equal(wire_append_next(&m, 1, &entry), -EBADMSG);
 	m = (struct wire_message){.data = long_one, .data_len = 16};
 	assert_int_equal(wire_append_next(&m, 1, &entry), -EBADMSG);
-}
-
-TEST(a_text_with_a_space_is_refused)
-{
-	struct wire_message m = samples[15];
-	struct wire_frame frame;
-	struct wire_message got;
-	size_t wanted;
-
-	strcpy(m.member.argument, "a b");
-	frame = wire_encode(&m, NULL);
-	assert_int_equal(wire_decode(frame.bytes, frame.len, WIRE_BODY_MAX,
-				     &got, &wanted),
-			 -EBADMSG);
-	free(frame.bytes);
 }

@@ -172,14 +172,14 @@ static const struct golden {
 	  .flags = COMMAND_LOCK_WAIT,
 	  .ino = 5,
 	  .lock = {.kind = LOCK_KIND_POSIX,
-		   .type = LOCK_TYPE_EXCLUSIVE,
+		   .type = LOCK_TYPE_SHARED,
 		   .owner = 6,
 		   .start = 7,
 		   .end = LOCK_END_MAX,
 		   .pid = 8}},
 	 "43000000" COMMON("12") "00010000"
 				 "0500000000000000"
-				 "0202"
+				 "0201"
 				 "0600000000000000"
 				 "0700000000000000"
 				 "ffffffffffffff7f"
@@ -187,6 +187,19 @@ static const struct golden {
 	{{.type = COMMAND_LOCK_CANCEL, FROM, .target = 3, .ino = 5},
 	 "29000000" COMMON("13") "0300000000000000"
 				 "0500000000000000"},
+	{{.type = COMMAND_USE_LEASES},
+	 "1900000015000000000000000000000000000000000000000000000000"},
+	{{.type = COMMAND_SET_EXPIRY, FROM, .target = 3, .ino = 5, .uid = 6},
+	 "39000000" COMMON("16") "00000000"
+				 "0300000000000000"
+				 "0500000000000000"
+				 "000000000600000000000000"},
+	{{.type = COMMAND_EXPIRE, FROM, .target = 3, DATA("v")},
+	 "26000000" COMMON("17") "0300000000000000"
+				 "0100000076"},
+	{{.type = COMMAND_TRANSACTION, FROM, .uid = 6, .gid = 7, DATA("v")},
+	 "2a000000" COMMON("18") "000000000600000007000000"
+				 "0100000076"},
 };
 
 /* Version 2, one command, time 0x0102, limits 3, 4 and 5. */
@@ -496,6 +509,8 @@ TEST(file_names_are_validated)
 	assert_int_equal(decode_name(type, "a/b", 3), -EBADMSG);
 	assert_int_equal(decode_name(type, "a\0b", 3), -EBADMSG);
 	assert_int_equal(decode_name(type, "\xff\n ", 3), 0);
+	/* The new name is empty. */
+	assert_int_equal(decode_name(COMMAND_RENAME, "a", 1), -EBADMSG);
 }
 
 TEST(names_of_attributes_may_hold_slashes)

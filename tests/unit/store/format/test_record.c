@@ -402,6 +402,9 @@ TEST(sessions_match_the_golden_bytes)
 		   "0800000000000000");
 	assert_int_equal(record_session_decode(&got, buf, sizeof(buf)), 0);
 	assert_memory_equal(&got, &a_session, sizeof(got));
+	buf[sizeof(buf) - 1] = 1; /* More than COMMAND_RESERVE_MAX. */
+	assert_int_equal(record_session_decode(&got, buf, sizeof(buf)),
+			 -EBADMSG);
 }
 
 static const struct record_results two_results = {

@@ -1,7 +1,9 @@
 /*
- * huffctl, the administration tool: its command line. Each group of commands
- * has a file of its own. A command works on the data directory of a stopped
- * node, or on a running node through the control files of its mount.
+ * huffctl, the administration tool: its command line. A command works on a
+ * running node through the control files of its mount (online/), or on the data
+ * directory of a stopped node (offline/). The tables `subcommands` and
+ * `options` drive the parser and the help, and through the help the bash
+ * completion.
  *
  * huffctl links neither libuv nor libraft, because it must work where a node
  * cannot run. An error prints one line on stderr and exits with a status from
@@ -9,22 +11,16 @@
  */
 #include <errno.h>
 #include <getopt.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/huffctl/arguments.h"
-#include "cluster/huffctl/export.h"
-#include "cluster/huffctl/inspect.h"
-#include "cluster/huffctl/member.h"
-#include "cluster/huffctl/mount.h"
+#include "cluster/huffctl/commands.h"
+#include "cluster/huffctl/online/mount.h"
+#include "cluster/huffctl/online/path.h"
+#include "cluster/huffctl/online/stream.h"
 #include "cluster/huffctl/output.h"
-#include "cluster/huffctl/path.h"
-#include "cluster/huffctl/recover.h"
-#include "cluster/huffctl/snapshot.h"
-#include "cluster/huffctl/status.h"
-#include "cluster/huffctl/transaction.h"
-#include "cluster/huffctl/watch.h"
 #include "store/base/check.h"
 #include "store/format/value.h"
 
@@ -46,23 +42,54 @@ enum {
 	OPTION_PLACES = OPTION_DATA_DIR | OPTION_MOUNT,
 };
 
-enum { WORDS_MAX = 3, SYNOPSIS_WIDTH = 34 };
+enum { WORDS_MAX = 3, SYNOPSIS_WIDTH = 34, OPTION_WIDTH = 17 };
 
-static const struct option options[] = {
-	{"data-dir", required_argument, NULL, OPTION_DATA_DIR},
-	{"mount", required_argument, NULL, OPTION_MOUNT},
-	{"json", no_argument, NULL, OPTION_JSON},
-	{"learner", no_argument, NULL, OPTION_LEARNER},
-	{"watch", no_argument, NULL, OPTION_WATCH},
-	{"yes", no_argument, NULL, OPTION_YES},
-	{"wait", no_argument, NULL, OPTION_WAIT},
-	{"from", required_argument, NULL, OPTION_FROM},
-	{"if-rev", required_argument, NULL, OPTION_IF_REV},
-	{"ttl", required_argument, NULL, OPTION_TTL},
-	{"ephemeral", no_argument, NULL, OPTION_EPHEMERAL},
-	{"help", no_argument, NULL, 'h'},
-	{"version", no_argument, NULL, 'V'},
-	{NULL, 0, NULL, 0},
+/* The type of an option's field in struct arguments. */
+enum kind {
+	KIND_FLAG,     /* bool */
+	KIND_DIR,      /* const char * */
+	KIND_TIME,     /* const char *, which parse_ttl() accepts */
+	KIND_REVISION, /* int64_t */
+};
+
+/* How the help shows the value. */
+static const char *const value_names[] = {
+	[KIND_FLAG] = "",
+	[KIND_DIR] = " DIR",
+	[KIND_TIME] = " TIME",
+	[KIND_REVISION] = " REVISION",
+};
+
+#define FIELD(name) offsetof(struct arguments, name)
+
+static const struct option_spec {
+	const char *name;
+	int bit;
+	enum kind kind;
+	size_t offset;
+	const char *summary; /* At most 55 columns. */
+} options[] = {
+	{"data-dir", OPTION_DATA_DIR, KIND_DIR, FIELD(data_dir),
+	 "the node's data directory"},
+	{"mount", OPTION_MOUNT, KIND_DIR, FIELD(mount),
+	 "the node's mount point, if there are several"},
+	{"json", OPTION_JSON, KIND_FLAG, FIELD(json), "print JSON"},
+	{"learner", OPTION_LEARNER, KIND_FLAG, FIELD(learner),
+	 "add a member that does not vote"},
+	{"watch", OPTION_WATCH, KIND_FLAG, FIELD(watch),
+	 "print the status every second"},
+	{"yes", OPTION_YES, KIND_FLAG, FIELD(yes),
+	 "do not ask for confirmation"},
+	{"wait", OPTION_WAIT, KIND_FLAG, FIELD(wait),
+	 "wait for the daemon and a quorum at the start"},
+	{"from", OPTION_FROM, KIND_REVISION, FIELD(from),
+	 "start with the event of this revision"},
+	{"if-rev", OPTION_IF_REV, KIND_REVISION, FIELD(if_rev),
+	 "only if the file has this revision (0: does not exist)"},
+	{"ttl", OPTION_TTL, KIND_TIME, FIELD(ttl),
+	 "remove the file after this time, such as 30s"},
+	{"ephemeral", OPTION_EPHEMERAL, KIND_FLAG, FIELD(ephemeral),
+	 "remove the file when this node's session ends"},
 };
 
 static const struct subcommand {
@@ -125,21 +152,14 @@ struct command_line {
 
 /* ---- Help, which the bash completion parses ---------------------------- */
 
-static const char *value_name(const struct option *o)
-{
-	if (o->has_arg == no_argument) {
-		return "";
-	}
-	return o->val == OPTION_TTL ? " TIME" : " REVISION";
-}
-
 static void print_subcommand(const struct subcommand *c)
 {
 	int len = printf("  %s", c->name);
 
-	for (const struct option *o = options; o->name != NULL; o++) {
-		if ((o->val & c->options & ~OPTION_PLACES) != 0) {
-			len += printf(" [--%s%s]", o->name, value_name(o));
+	for (size_t i = 0; i < ARRAY_SIZE(options); i++) {
+		if ((options[i].bit & c->options & ~OPTION_PLACES) != 0) {
+			len += printf(" [--%s%s]", options[i].name,
+				      value_names[options[i].kind]);
 		}
 	}
 	if (c->operand != NULL) {
@@ -174,25 +194,15 @@ static int print_help(void)
 	print_group("Commands for a stopped node, which need --data-dir:",
 		    OPTION_DATA_DIR);
 	print_group("Commands that need no node:", 0);
+	(void)printf("\nOptions:\n");
+	for (size_t i = 0; i < ARRAY_SIZE(options); i++) {
+		const struct option_spec *o = &options[i];
+
+		(void)printf("      --%s%-*s%s\n", o->name,
+			     OPTION_WIDTH - (int)strlen(o->name),
+			     value_names[o->kind], o->summary);
+	}
 	(void)printf(
-		"\n"
-		"Options:\n"
-		"      --data-dir DIR     the node's data directory\n"
-		"      --mount DIR        the node's mount point, if there are "
-		"several\n"
-		"      --json             print JSON\n"
-		"      --learner          add a member that does not vote\n"
-		"      --watch            print the status every second\n"
-		"      --yes              do not ask for confirmation\n"
-		"      --wait             wait for the daemon and a quorum at the "
-		"start\n"
-		"      --from REVISION    start with the event of this revision\n"
-		"      --if-rev REVISION  only if the file has this revision "
-		"(0: does not exist)\n"
-		"      --ttl TIME         remove the file after this time, such "
-		"as 30s\n"
-		"      --ephemeral        remove the file when this node's "
-		"session ends\n"
 		"  -h, --help             show this help\n"
 		"  -V, --version          show the version\n"
 		"\n"
@@ -243,11 +253,11 @@ static int check_usage(const struct subcommand *c,
 	if (line->args.command != NULL && line->args.command[0] == NULL) {
 		return output_fail(ERR_EXIT_USAGE, "COMMAND is missing");
 	}
-	for (const struct option *o = options; o->name != NULL; o++) {
-		if ((o->val & line->options & ~c->options) != 0) {
+	for (size_t i = 0; i < ARRAY_SIZE(options); i++) {
+		if ((options[i].bit & line->options & ~c->options) != 0) {
 			return output_fail(ERR_EXIT_USAGE,
 					   "%s does not accept --%s", c->name,
-					   o->name);
+					   options[i].name);
 		}
 	}
 	if ((c->options & ~line->options & OPTION_DATA_DIR) != 0) {
@@ -268,7 +278,7 @@ static int resolve(const struct arguments *args, struct path *out,
 		if (!args->wait || !mount_may_appear(rv)) {
 			return rv;
 		}
-		watch_pause(err, &is_reported);
+		stream_pause(err, &is_reported);
 	}
 }
 
@@ -284,7 +294,6 @@ static int run_subcommand(const struct subcommand *c,
 		return status;
 	}
 	args.operand = line->words[name_words];
-	args.wait = (line->options & OPTION_WAIT) != 0;
 	if ((c->options & OPTION_PATH) != 0) {
 		if (resolve(&args, &path, &err) != 0) {
 			return output_error(&err);
@@ -297,11 +306,6 @@ static int run_subcommand(const struct subcommand *c,
 		}
 		args.mount = path.mount;
 	}
-	args.ephemeral = (line->options & OPTION_EPHEMERAL) != 0;
-	args.json = (line->options & OPTION_JSON) != 0;
-	args.learner = (line->options & OPTION_LEARNER) != 0;
-	args.watch = (line->options & OPTION_WATCH) != 0;
-	args.yes = (line->options & OPTION_YES) != 0;
 	return output_flush(c->run(&args));
 }
 
@@ -383,36 +387,46 @@ static int check_ttl(const char *text)
 }
 
 /* Stores an option's value. Returns 0 or the exit status. */
-static int set_value(struct arguments *args, int option, const char *value)
+static int set_option(struct command_line *line, const struct option_spec *o,
+		      const char *value)
 {
-	switch (option) {
-	case OPTION_DATA_DIR:
-		args->data_dir = value;
-		return 0;
-	case OPTION_MOUNT:
-		args->mount = value;
-		return 0;
-	case OPTION_TTL:
-		args->ttl = value;
-		return check_ttl(value);
-	case OPTION_FROM:
-		return parse_revision(value, &args->from);
-	case OPTION_IF_REV:
-		return parse_revision(value, &args->if_rev);
-	default:
+	void *field = (char *)&line->args + o->offset;
+
+	line->options |= o->bit;
+	if (o->kind == KIND_FLAG) {
+		*(bool *)field = true;
 		return 0;
 	}
+	if (o->kind == KIND_REVISION) {
+		return parse_revision(value, field);
+	}
+	*(const char **)field = value;
+	return o->kind == KIND_TIME ? check_ttl(value) : 0;
 }
 
 int main(int argc, char **argv)
 {
 	struct command_line line = {.args = {.from = -1, .if_rev = -1}};
+	/* Ends with --help, --version and an empty entry. */
+	struct option known[ARRAY_SIZE(options) + 3] = {
+		[ARRAY_SIZE(options)] = {"help", no_argument, NULL, 'h'},
+		{"version", no_argument, NULL, 'V'},
+	};
 	int option;
+	int at;
 
+	for (size_t i = 0; i < ARRAY_SIZE(options); i++) {
+		known[i] = (struct option){
+			.name = options[i].name,
+			.has_arg = options[i].kind == KIND_FLAG
+					   ? no_argument
+					   : required_argument,
+			.val = options[i].bit,
+		};
+	}
 	opterr = 0;
 	/* With "-", options may follow words even under POSIXLY_CORRECT. */
-	while ((option = getopt_long(argc, argv, "-:hV", options, NULL)) !=
-	       -1) {
+	while ((option = getopt_long(argc, argv, "-:hV", known, &at)) != -1) {
 		switch (option) {
 		case 1:
 			add_word(&line, optarg);
@@ -431,10 +445,9 @@ int main(int argc, char **argv)
 		default:
 			break;
 		}
-		if (set_value(&line.args, option, optarg) != 0) {
+		if (set_option(&line, &options[at], optarg) != 0) {
 			return ERR_EXIT_USAGE;
 		}
-		line.options |= option;
 	}
 	if (optind < argc || strcmp(argv[argc - 1], "--") == 0) {
 		add_rest(&line, argv + optind);

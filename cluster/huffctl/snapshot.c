@@ -3,8 +3,6 @@
  * through the verifying reader once, and keeps its result only if the whole
  * backup was valid.
  */
-#include "cluster/huffctl/snapshot.h"
-
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -16,8 +14,9 @@
 #include <unistd.h>
 
 #include "cluster/disk/file.h"
-#include "cluster/huffctl/mount.h"
-#include "cluster/huffctl/new_cluster.h"
+#include "cluster/huffctl/commands.h"
+#include "cluster/huffctl/offline/new_cluster.h"
+#include "cluster/huffctl/online/mount.h"
 #include "cluster/huffctl/output.h"
 #include "cluster/huffctl/progress.h"
 #include "store/backup/loader.h"

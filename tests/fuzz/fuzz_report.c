@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/huffctl/diagnose.h"
-#include "cluster/huffctl/reason.h"
-#include "cluster/huffctl/table.h"
+#include "cluster/huffctl/online/diagnose.h"
+#include "cluster/huffctl/online/report.h"
+#include "cluster/huffctl/online/table.h"
 #include "fs/control/health.h"
 #include "fs/control/status.h"
 #include "store/base/check.h"
@@ -47,7 +47,7 @@ void fuzz_one(const uint8_t *data, size_t size)
 	char *health = fuzz_text(&in);
 	char *error = fuzz_text(&in);
 	json_t *json = report_combine(status, members, health);
-	const char *reason = reason_find(error, "h:1", 0);
+	const char *reason = report_reason(error, "h:1", 0);
 
 	CHECK(reason == NULL || strlen(reason) < strlen(error));
 	if (json != NULL) {

@@ -3,6 +3,7 @@
 # Enforces the direction of includes; docs/architecture.md describes the layers.
 #
 # - A folder includes only itself and the folders after it in LAYERS.
+# - The folders of huffctl may also include the headers in cluster/huffctl.
 # - A private header (*_i.h) stays in its folder.
 # - Only fs/ uses libfuse, only cluster/ libuv and libraft, and only store/db/
 #   RocksDB.
@@ -14,7 +15,8 @@
 LAYERS='
 fs/daemon fs/mount fs/ops fs/lock fs/inotify fs/cache fs/file fs/request fs/control
 fs/config fs/proc
-cluster/api cluster cluster/huffctl cluster/node cluster/quarantine
+cluster/api cluster cluster/huffctl cluster/huffctl/online
+cluster/huffctl/offline cluster/node cluster/quarantine
 cluster/membership cluster/snapshot cluster/replica cluster/client cluster/raft
 cluster/watch cluster/net cluster/log cluster/disk cluster/loop
 store/backup store/fsck store store/fsm store/state store/format store/db
@@ -54,6 +56,8 @@ violations() {
 		if (!from) return "but its folder is not in LAYERS"
 		if ($2 ~ /^(tests|examples)\//) return "which is not part of the product"
 		if (!to || $2 == "store/store.h" && $1 ~ /^store\//) return ""
+		if (folder($2) == "cluster/huffctl" && $1 ~ /^cluster\/huffctl\//)
+			return ""
 		if (to < from) return "a higher layer"
 		if (private()) return "a private header"
 		if (needs_node()) return "which needs a running node"
@@ -127,6 +131,8 @@ test_violations() {
 		'cluster/log/x.c store/state/store_i.h' \
 		'fs/daemon/x.c fs/ops/context.h' 'fs/ops/x.c tests/lib/x.h' \
 		'cluster/net/wire.c store/store.h' \
+		'cluster/huffctl/offline/x.c cluster/huffctl/online/x.h' \
+		'cluster/node/x.c cluster/huffctl/x.h' \
 		'cluster/huffctl/main.c cluster/node/node.h'; do
 		[ -n "$(echo "$pair" | violations)" ] ||
 			fail "forbidden, but accepted: $pair"
@@ -137,6 +143,7 @@ test_violations() {
 		'store/state/x.c store/store.h' 'store/x.c store/state/store_i.h' \
 		'tests/unit/x.c uv.h' 'cluster/node/x.c cluster/node/node_i.h' \
 		'fs/mount/x.c fs/ops/context.h' 'cluster/net/wire.c stdint.h' \
+		'cluster/huffctl/online/x.c cluster/huffctl/x.h' \
 		'cluster/huffctl/main.c store/fsck/fsck.h'; do
 		[ -z "$(echo "$pair" | violations)" ] ||
 			fail "allowed, but refused: $pair"

@@ -145,8 +145,8 @@ unit_tests += {
     'deps': [cluster_dep],
     'wrap': ['fdatasync', 'pread64', 'pwrite64'],
   },
-  'cluster/huffctl/deadline': {'deps': [report_dep]},
-  'cluster/huffctl/report': {'deps': [report_dep]},
+  'cluster/huffctl/online/deadline': {'deps': [report_dep]},
+  'cluster/huffctl/online/report': {'deps': [report_dep]},
   'cluster/huffctl/main': {
     'deps': [cluster_dep],
     'programs': {'HUFFCTL': huffctl},

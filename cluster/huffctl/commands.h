@@ -1,0 +1,53 @@
+/*
+ * The function of each command. main.c checks the command line against the
+ * command's row in its table, and then calls the function. That prints its own
+ * errors and returns the exit status.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct arguments {
+	const char *operand;  /* NULL if there is none. */
+	const char *data_dir; /* Set if the command accepts --data-dir. */
+	/* If the command accepts --mount: the root of a mount that answers. */
+	const char *mount;
+	/* An operand PATH, relative to the root of `mount`. */
+	const char *path;
+	char *const *command; /* The words after "--", or NULL. */
+	const char *ttl;      /* Valid, or NULL. */
+	int64_t from;         /* Both revisions are -1 if they are not given. */
+	int64_t if_rev;
+	bool ephemeral;
+	bool yes;
+	bool json;
+	bool wait;
+	bool watch;
+	bool learner;
+};
+
+/* For a running node, in online/. The first word of a name is its file. */
+int member_add(const struct arguments *args);
+int member_remove(const struct arguments *args);
+int member_promote(const struct arguments *args);
+int member_leader(const struct arguments *args);
+int member_finish_upgrade(const struct arguments *args);
+int status_show(const struct arguments *args);
+int status_list_members(const struct arguments *args);
+int status_doctor(const struct arguments *args);
+int transaction_run(const struct arguments *args);
+int transaction_put(const struct arguments *args);
+int watch_run(const struct arguments *args); /* Returns only after an error. */
+
+/* For a stopped node, in offline/. */
+int export_run(const struct arguments *args);
+int inspect_check(const struct arguments *args);
+int inspect_dump(const struct arguments *args);
+int inspect_verify(const struct arguments *args);
+int recover_run(const struct arguments *args);
+
+/* For a backup, in snapshot.c. */
+int snapshot_save(const struct arguments *args);
+int snapshot_verify(const struct arguments *args);
+int snapshot_restore(const struct arguments *args);

@@ -1,0 +1,96 @@
+/*
+ * Exports a data directory without modifying it. The log is applied to a clone
+ * of the database in a private temporary directory.
+ *
+ * The purpose is to get the files out, so corruption is reported but does not
+ * end the export.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "cluster/disk/file.h"
+#include "cluster/huffctl/commands.h"
+#include "cluster/huffctl/offline/replay.h"
+#include "cluster/huffctl/offline/tar.h"
+#include "cluster/huffctl/output.h"
+#include "cluster/huffctl/progress.h"
+
+static int export_store(struct store *store, const struct datadir *datadir)
+{
+	struct err err = {.text = ""};
+	int rv = replay_log(store, datadir, &err);
+	const uint64_t index = store_applied_index(store);
+	int status = 0;
+
+	progress_erase();
+	if (rv == -EINTR || (rv != 0 && index == 0)) {
+		return output_error(&err);
+	}
+	if (index == 0) {
+		return output_fail(ERR_EXIT_USAGE, "%s: this node has no data",
+				   datadir->path);
+	}
+	if (rv != 0) {
+		status = output_fail(err.exit_status,
+				     "%s; the archive lacks the changes after "
+				     "entry %" PRIu64,
+				     err.text, index);
+	}
+	rv = tar_write(store, STDOUT_FILENO, &err);
+	progress_erase();
+	return rv == 0 ? status : output_error(&err);
+}
+
+static int export_datadir(const struct datadir *datadir)
+{
+	const char *parent = getenv("TMPDIR");
+	char scratch[DATADIR_PATH_MAX];
+	char clone[DATADIR_PATH_MAX + 4];
+	struct err err = {.text = ""};
+	struct store *store;
+	int status;
+
+	(void)snprintf(scratch, sizeof(scratch), "%s/huffctl-XXXXXX",
+		       parent == NULL || parent[0] == '\0' ? "/tmp" : parent);
+	if (mkdtemp(scratch) == NULL) {
+		(void)file_error(&err, scratch, -errno);
+		return output_error(&err);
+	}
+	(void)snprintf(clone, sizeof(clone), "%s/db", scratch);
+	if (replay_open_clone(&store, datadir, clone, STORE_CLONE_TEMPORARY,
+			      &err) == 0) {
+		status = export_store(store, datadir);
+		store_close(store);
+	} else {
+		status = output_fail(err.exit_status, "%s: cannot be read: %s",
+				     datadir->db, err.text);
+	}
+	if (datadir_remove_db(scratch) != 0) {
+		status = output_fail(ERR_EXIT_FAILURE, "%s: cannot be removed",
+				     scratch);
+	}
+	return status;
+}
+
+int export_run(const struct arguments *args)
+{
+	struct err err = {.text = ""};
+	struct datadir datadir;
+	int status;
+
+	if (isatty(STDOUT_FILENO)) {
+		return output_fail(ERR_EXIT_USAGE,
+				   "standard output is a terminal; redirect it "
+				   "to a file or to tar");
+	}
+	if (datadir_open_read_only(&datadir, args->data_dir, &err) != 0) {
+		return output_error(&err);
+	}
+	progress_begin();
+	status = export_datadir(&datadir);
+	datadir_close(&datadir);
+	return status;
+}

@@ -1,0 +1,58 @@
+/* Reads and changes the control files of a mount, within time limits. */
+#pragma once
+
+#include <time.h>
+
+#include "cluster/huffctl/online/report.h"
+#include "store/base/err.h"
+
+/*
+ * Reads the node's report. Owns: unless `json` is NULL, the caller releases
+ * *json, the result of report_combine().
+ */
+int control_report(const char *mount, struct report *out, json_t **json,
+		   struct err *err);
+
+/* Adds the tokens' fingerprints, if the daemon shows them to this user. */
+void control_add_fingerprints(const char *mount, struct report *report);
+
+/* Adds the counts of .locks, if the daemon has them. */
+void control_add_locks(const char *mount, struct report *report);
+
+/* Opens a control file, without a time limit. Returns a negative errno. */
+int control_open(const char *mount, const char *file, int flags);
+
+/* Returns true if this user may not write the control file. */
+bool control_is_denied(const char *mount, const char *file);
+
+/*
+ * Explains the error `rv` of opening or reading a control file that depends on
+ * the cluster, in a call that began at `start`. Returns `rv`.
+ */
+int control_explain_read(const char *mount, const char *file, int rv,
+			 time_t start, struct err *err);
+
+enum control_action {
+	CONTROL_MKDIR, /* Of `file`/`argument`. */
+	CONTROL_RMDIR,
+	CONTROL_WRITE, /* Of `argument` to `file`. */
+	CONTROL_CALL,  /* Of `call`, which changes the ordinary file `file`. */
+};
+
+struct control_change {
+	enum control_action action;
+	const char *file;
+	const char *argument;
+	const char *subject; /* How .error names it, if not by `argument`. */
+	int64_t timeout_ms;  /* Applies while the daemon still answers. */
+	/*
+	 * Runs in a child process, and returns 0 or a negative errno. It fills
+	 * `err` if it knows the reason better than .error does.
+	 */
+	int (*call)(const void *ctx, struct err *err);
+	const void *ctx;
+};
+
+/* Makes the change. On failure, `err` has the daemon's reason, if any. */
+int control_apply(const char *mount, const struct control_change *change,
+		  struct err *err);

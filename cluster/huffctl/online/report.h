@@ -1,0 +1,146 @@
+/*
+ * What a running node reports in .status.json, .members, .health and .error,
+ * parsed. The daemon may be older or newer than huffctl, so a field may be
+ * missing. Nothing here does I/O.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <time.h>
+
+#include <jansson.h>
+
+enum {
+	REPORT_FILE_MAX = 64 * 1024, /* Bytes, including the NUL. */
+	REPORT_MEMBERS_MAX = 64,
+	REPORT_PROBLEMS_MAX = 16, /* Further ones are dropped. */
+	REPORT_WORD_MAX = 64,
+	REPORT_ADDRESS_MAX = 256,
+	REPORT_LINE_MAX = 1024,
+	REPORT_UNKNOWN = -1,
+};
+
+/* The settings that must be equal on all members. */
+enum { REPORT_SETTINGS = 4 };
+extern const struct report_setting {
+	const char *key; /* In .members. */
+	const char *option;
+	const char *unit;
+} report_settings[REPORT_SETTINGS];
+
+/*
+ * In both structs a missing number is REPORT_UNKNOWN and a missing text is "".
+ * Numbers lie within +-2^53, so small multiples of them do not overflow. Texts
+ * are safe for a terminal.
+ */
+struct report_member {
+	char id[REPORT_WORD_MAX];
+	char name[REPORT_WORD_MAX];
+	char address[REPORT_ADDRESS_MAX];
+	char role[REPORT_WORD_MAX];
+	char version[REPORT_WORD_MAX];
+	char error[REPORT_WORD_MAX]; /* Of the last attempt to connect. */
+	bool is_self;
+	bool is_leader;
+	bool online;
+	bool encrypted;
+	bool disk_full;
+	int64_t match;
+	int64_t newest_version;
+	int64_t round_trip_us;
+	int64_t clock_offset_ms; /* Known only if round_trip_us is. */
+	int64_t settings[REPORT_SETTINGS];
+};
+
+struct report_problem {
+	char text[REPORT_LINE_MAX];   /* "KEYWORD: DETAIL" */
+	char remedy[REPORT_LINE_MAX]; /* A sentence. */
+};
+
+/* From .locks. Zero if it is unknown. */
+struct report_locks {
+	json_int_t used;
+	json_int_t top_uid;
+	json_int_t top_used;
+};
+
+struct report {
+	char id[REPORT_WORD_MAX];
+	char name[REPORT_WORD_MAX];
+	char address[REPORT_ADDRESS_MAX];
+	char cluster[REPORT_WORD_MAX];
+	char state[REPORT_WORD_MAX];
+	char version[REPORT_WORD_MAX];
+	char encryption[REPORT_WORD_MAX];
+	bool has_quorum;
+	int64_t term;
+	int64_t voters;
+	int64_t voters_reachable;
+	int64_t cluster_version; /* Unknown only for a daemon of 0.1.0. */
+	int64_t request_timeout_ms;
+	int64_t election_timeout_ms;
+	int64_t sync_us;
+	int64_t db_bytes;
+	int64_t free_bytes;
+	int64_t reserve_bytes;
+	int64_t used_bytes;
+	int64_t quota_bytes;
+	int64_t used_inodes;
+	int64_t max_inodes;
+	int64_t cert_expiry_s;
+	int64_t ca_expiry_s;
+	/* From report_add_fingerprints(). */
+	char token[REPORT_WORD_MAX];
+	char accepted_token[REPORT_WORD_MAX];
+	struct report_locks locks; /* From control_add_locks(). */
+
+	struct report_member members[REPORT_MEMBERS_MAX];
+	unsigned members_n;
+	/* Lines, without "ok". */
+	char health[REPORT_PROBLEMS_MAX][REPORT_LINE_MAX];
+	unsigned health_n;
+	struct report_problem problems[REPORT_PROBLEMS_MAX];
+	unsigned problems_n;
+};
+
+/*
+ * Combines the texts of the three files into {"status": {...}, "members":
+ * [...], "health": [LINE...]}. Returns NULL if they are malformed.
+ * Owns: the caller releases the result.
+ */
+json_t *report_combine(const char *status, const char *members,
+		       const char *health);
+
+/* Fills `out` from a result of report_combine(). */
+void report_parse(const json_t *json, struct report *out);
+
+/* Adds what the text of .ctl/fingerprints holds, unless it is malformed. */
+void report_add_fingerprints(struct report *report, const char *text);
+
+/* Returns the member's name, or its address until the name is known. */
+const char *report_label(const struct report_member *member);
+
+/* Returns the leader, or NULL if the node has no quorum. */
+const struct report_member *report_leader(const struct report *report);
+
+/* A member with this lag is behind: writes in flight explain far less. */
+enum { REPORT_LAG_BEHIND = 100 };
+
+/* Counts the leader's log entries that the member lacks, or REPORT_UNKNOWN. */
+int64_t report_lag(const struct report *report,
+		   const struct report_member *member);
+
+/*
+ * Finds a member by its address or ID, or else by its name.
+ * Errors: -ENOENT, or -ENOTUNIQ if several members have that name.
+ */
+int report_find(const struct report *report, const char *text,
+		const struct report_member **out);
+
+/*
+ * Returns the reason within `line`, the text of .error, if it describes a call
+ * on `subject`, a file name or a member, that failed at or after `since`.
+ * Otherwise the line belongs to another call, and the result is NULL.
+ */
+const char *report_reason(const char *line, const char *subject, time_t since);

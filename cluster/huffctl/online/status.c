@@ -1,0 +1,87 @@
+/* The commands status, member list and doctor. They need no quorum. */
+#include <sys/utsname.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "cluster/huffctl/commands.h"
+#include "cluster/huffctl/online/control.h"
+#include "cluster/huffctl/online/diagnose.h"
+#include "cluster/huffctl/online/table.h"
+#include "cluster/huffctl/output.h"
+
+#define CLEAR_SCREEN "\033[H\033[J"
+
+static int print_status(const struct arguments *args)
+{
+	struct err err = {.text = ""};
+	struct report report;
+	json_t *json = NULL;
+	int rv = control_report(args->mount, &report, &json, &err);
+
+	if (args->watch && !args->json) {
+		(void)fputs(isatty(STDOUT_FILENO) ? CLEAR_SCREEN : "\n",
+			    stdout);
+	}
+	if (rv != 0) {
+		(void)fflush(stdout); /* The caller checks for errors. */
+		return output_error(&err);
+	}
+	if (args->json) {
+		output_json(json);
+	} else {
+		table_print_status(stdout, &report);
+	}
+	json_decref(json);
+	return 0;
+}
+
+int status_show(const struct arguments *args)
+{
+	int status = print_status(args);
+
+	/* Watching continues after an error: the node may be restarting. */
+	while (args->watch && fflush(stdout) == 0 && !ferror(stdout)) {
+		(void)sleep(1);
+		status = print_status(args);
+	}
+	return status;
+}
+
+int status_list_members(const struct arguments *args)
+{
+	struct err err = {.text = ""};
+	struct report report;
+	json_t *json;
+
+	if (control_report(args->mount, &report, &json, &err) != 0) {
+		return output_error(&err);
+	}
+	if (args->json) {
+		output_json(json_object_get(json, "members"));
+	} else {
+		table_print_members(stdout, &report);
+	}
+	json_decref(json);
+	return 0;
+}
+
+int status_doctor(const struct arguments *args)
+{
+	struct err err = {.text = ""};
+	struct utsname system = {.release = ""};
+	const struct machine machine = {
+		.now_s = time(NULL),
+		.kernel = system.release,
+	};
+	struct report report;
+
+	if (control_report(args->mount, &report, NULL, &err) != 0) {
+		return output_error(&err);
+	}
+	control_add_fingerprints(args->mount, &report);
+	control_add_locks(args->mount, &report);
+	(void)uname(&system); /* It fails only for an invalid pointer. */
+	return diagnose(stdout, &report, &machine) >= FINDING_WARNING
+		       ? ERR_EXIT_FAILURE
+		       : 0;
+}

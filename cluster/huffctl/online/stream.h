@@ -1,0 +1,48 @@
+/*
+ * Reads the lines of a mount's .watch, and resumes after a restart of the
+ * daemon. It adds notices of its own, which huffctl(1) lists.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "store/base/err.h"
+#include "store/format/event_line.h"
+
+enum { STREAM_RETRY_MS = 250 }; /* Between attempts to reach the daemon. */
+
+struct stream {
+	/* The caller may read these. */
+	uint64_t revision; /* The next event has a higher one. */
+	bool is_online;
+	int fd; /* -1 while there is no daemon. */
+
+	const char *mount;
+	size_t used; /* The bytes of `buffer` that were returned as lines. */
+	size_t len;
+	char buffer[4 * EVENT_LINE_MAX];
+};
+
+/*
+ * Starts at the revision `from`, or after the current one if it is negative.
+ * The stream stays open until the process exits.
+ * Errors: -EAGAIN there is no daemon or no quorum now, and lasting ones.
+ */
+int stream_open(struct stream *stream, const char *mount, int64_t from,
+		struct err *err);
+
+/*
+ * Waits for more lines, for at most `timeout_ms` unless that is negative. May
+ * return without any. Call it when stream_next() has returned 0.
+ * Errors: those that a restarted daemon would repeat, and -EPIPE as soon as
+ * standard output has no reader.
+ */
+int stream_wait(struct stream *stream, int timeout_ms, struct err *err);
+
+/* Returns 1 and the next line, 0 if none has arrived, or -EINVAL. */
+int stream_next(struct stream *stream, struct event_line *out, struct err *err);
+
+/* Pauses before the next attempt of --wait. Prints the first `cause`. */
+void stream_pause(const struct err *cause, bool *is_reported);

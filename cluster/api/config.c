@@ -146,7 +146,7 @@ static const char *check_config(const struct node_config *c, bool insecure)
 	    !is_address_list(c->join)) {
 		return "join is not HOST:PORT[,HOST:PORT...]";
 	}
-	if (c->election_timeout_ms < HEARTBEATS_MIN * c->heartbeat_ms) {
+	if (c->election_timeout_ms / HEARTBEATS_MIN < c->heartbeat_ms) {
 		return "election_timeout_ms is less than three times "
 		       "heartbeat_ms";
 	}

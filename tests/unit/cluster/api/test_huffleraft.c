@@ -456,6 +456,8 @@ TEST(unsafe_configurations_are_rejected, FIXTURE)
 	config.listen = "[::1]:8740";
 	config.heartbeat_ms = 500;
 	assert_refused(f, config, "three times");
+	config.heartbeat_ms = UINT32_MAX / 3 + 1; /* Three times this wraps. */
+	assert_refused(f, config, "three times");
 	config.heartbeat_ms = 0;
 	config.request_timeout_ms = 500;
 	assert_refused(f, config, "request_timeout_ms");

@@ -11,7 +11,6 @@ parse_lib = static_library(
 fs_lib = static_library(
   'fs',
   'cache/backlog.c',
-  'cache/dir_path.c',
   'cache/generation.c',
   'cache/helper.c',
   'cache/invalidate.c',

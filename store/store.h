@@ -429,6 +429,20 @@ int store_lookup(struct store *store, const struct store_view *view,
 		 uint64_t parent, const char *name, size_t name_len,
 		 struct inode *out) ANY_THREAD;
 
+struct store_name {
+	uint64_t parent;
+	size_t len;
+	char bytes[COMMAND_NAME_MAX]; /* Not NUL-terminated. */
+};
+
+/*
+ * Reads the name under which the inode's events are reported, from
+ * CLUSTER_VERSION_EVENTS on. `view` must not be NULL.
+ * Errors: -ENOENT (also for the root and for orphans), -EBADMSG, -EIO.
+ */
+int store_name(struct store *store, const struct store_view *view, uint64_t ino,
+	       struct store_name *out) ANY_THREAD;
+
 /*
  * Reads up to `len` bytes at `offset`; holes read as zeros. Returns the number
  * of bytes, 0 at or past the end. *size, if not NULL, receives the file size

@@ -374,10 +374,6 @@ double invalidate_lookup_end(struct invalidator *inv, struct cache_ref *ref,
 	if (ref->record == NULL) {
 		return 0;
 	}
-	if (found != NULL && S_ISDIR(found->mode)) {
-		revalidate_note_directory(inv->revalidator, found->ino,
-					  ref->record->name);
-	}
 	mutex_lock(&inv->lock);
 	if (ref->revalidates && ref->record == inv->current) {
 		inv->revalidated = true;

@@ -18,13 +18,13 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "fs/cache/dir_path.h"
 #include "fs/cache/helper.h"
+#include "fs/control/paths.h"
 #include "store/base/check.h"
 
 struct revalidator {
 	struct helper helper;
-	struct dir_paths paths;
+	struct paths paths;
 	size_t prefix_len; /* Of the request, up to the mount point's end. */
 	char request[HELPER_REQUEST_MAX];
 };
@@ -50,7 +50,7 @@ int revalidate_open(struct revalidator **out, struct store *store,
 		free(reval);
 		return rv;
 	}
-	dir_path_init(&reval->paths, store);
+	paths_init(&reval->paths, store);
 	(void)snprintf(reval->request, sizeof(reval->request), "%ju %zu %s",
 		       (uintmax_t)device_of(AT_FDCWD, mountpoint),
 		       strlen(mountpoint), mountpoint);
@@ -63,7 +63,7 @@ void revalidate_close(struct revalidator *reval)
 {
 	if (reval != NULL) {
 		helper_close(&reval->helper);
-		dir_path_fini(&reval->paths);
+		paths_fini(&reval->paths);
 		free(reval);
 	}
 }
@@ -71,15 +71,16 @@ void revalidate_close(struct revalidator *reval)
 /* Puts a directory's path in the request, with space left for a name. */
 static int set_path(struct revalidator *reval, uint64_t ino)
 {
-	return dir_path_find(&reval->paths, ino,
-			     reval->request + reval->prefix_len,
-			     sizeof(reval->request) - reval->prefix_len -
-				     (1 + COMMAND_NAME_MAX));
+	return paths_find(&reval->paths, ino,
+			  reval->request + reval->prefix_len,
+			  sizeof(reval->request) - reval->prefix_len -
+				  (1 + COMMAND_NAME_MAX));
 }
 
 int revalidate_name(struct revalidator *reval, uint64_t parent,
 		    const char *name, uint64_t cached)
 {
+	struct inode inode;
 	size_t len;
 	int rv;
 
@@ -87,7 +88,9 @@ int revalidate_name(struct revalidator *reval, uint64_t parent,
 	 * The kernel cannot move the directory during another rename. After any
 	 * other failure, the directory is merely dropped.
 	 */
-	if (cached != 0 && set_path(reval, cached) == 0 &&
+	if (cached != 0 &&
+	    store_getattr(reval->paths.store, NULL, cached, &inode) == 0 &&
+	    S_ISDIR(inode.mode) && set_path(reval, cached) == 0 &&
 	    helper_call(&reval->helper, reval->request) == -ESTALE) {
 		return -ESTALE;
 	}
@@ -104,12 +107,6 @@ int revalidate_name(struct revalidator *reval, uint64_t parent,
 void revalidate_cancel(struct revalidator *reval)
 {
 	helper_cancel(&reval->helper);
-}
-
-void revalidate_note_directory(struct revalidator *reval, uint64_t ino,
-			       const char *name)
-{
-	dir_path_hint(&reval->paths, ino, name);
 }
 
 bool revalidate_is_helper(const struct revalidator *reval, pid_t tid)

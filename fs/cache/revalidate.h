@@ -49,17 +49,13 @@ void revalidate_close(struct revalidator *reval);
  *
  * Errors: -EIDRM if `parent` no longer exists; -EXDEV if the path leaves our
  * file system; -ESTALE if the kernel cannot move the directory now; those of
- * dir_path_find(), helper_call() and the path walk.
+ * paths_find(), helper_call() and the path walk.
  */
 int revalidate_name(struct revalidator *reval, uint64_t parent,
 		    const char *name, uint64_t cached);
 
 /* Makes the current revalidate_name() and later ones fail. Thread: any. */
 void revalidate_cancel(struct revalidator *reval);
-
-/* Records a directory's name, to find its path faster. Thread: any. */
-void revalidate_note_directory(struct revalidator *reval, uint64_t ino,
-			       const char *name);
 
 /* Returns true if a FUSE request from `tid` is the helper's. Thread: any. */
 bool revalidate_is_helper(const struct revalidator *reval, pid_t tid);

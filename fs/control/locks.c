@@ -15,12 +15,14 @@
 #include "store/base/check.h"
 #include "store/base/text.h"
 
-/* The search for paths occupies a FUSE worker. */
-enum { SEARCHED_NAMES_MAX = 100 * 1000 };
+struct locked_file {
+	uint64_t ino;
+	char *path; /* NULL if it is unknown. */
+};
 
 struct listed_lock {
 	struct store_lock lock;
-	const struct wanted_path *file;
+	const struct locked_file *file;
 	bool waiting;
 };
 
@@ -29,7 +31,7 @@ struct lock_list {
 	size_t locks_n;
 	bool truncated;
 	struct store_lock_usage usage;
-	struct wanted_path files[LOCKS_LISTED_MAX];
+	struct locked_file files[LOCKS_LISTED_MAX];
 	size_t files_n;
 	struct store_session_info sessions[STORE_SESSIONS_MAX];
 	size_t sessions_n;
@@ -54,6 +56,25 @@ static bool add_lock(void *ctx, uint64_t ino, const struct store_lock *lock,
 	return true;
 }
 
+static int find_paths(struct store *store, struct lock_list *list)
+{
+	char path[PATH_MAX];
+	struct paths paths;
+	int rv = 0;
+
+	paths_init(&paths, store);
+	for (size_t i = 0; rv == 0 && i < list->files_n; i++) {
+		rv = paths_find(&paths, list->files[i].ino, path, sizeof(path));
+		if (rv == 0) {
+			list->files[i].path = check_strdup(path);
+		} else if (rv == -ENOENT || rv == -ENAMETOOLONG) {
+			rv = 0;
+		}
+	}
+	paths_fini(&paths);
+	return rv;
+}
+
 static int collect(struct node *node, bool with_paths, struct lock_list *list)
 {
 	struct store *store = node_store(node);
@@ -66,8 +87,7 @@ static int collect(struct node *node, bool with_paths, struct lock_list *list)
 		rv = store_sessions(store, list->sessions, &list->sessions_n);
 	}
 	if (rv == 0 && with_paths) {
-		rv = paths_find(store, list->files, list->files_n,
-				SEARCHED_NAMES_MAX);
+		rv = find_paths(store, list);
 	}
 	list->members_n = node_members(node, list->members);
 	if (rv == -EBADMSG) {

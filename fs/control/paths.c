@@ -1,126 +1,181 @@
-/* Searches the tree for inodes; see paths.h. */
+/* Builds a path from its end, one parent at a time, in one read view. */
 #include "fs/control/paths.h"
 
 #include <errno.h>
-#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include <uthash.h>
+
 #include "store/base/check.h"
+#include "store/format/version.h"
 
-/* A directory that the search has seen. The root is the first. */
-struct directory {
+/* ---- Without the name index ------------------------------------------- */
+
+struct listed_name {
+	UT_hash_handle hh;
 	uint64_t ino;
-	size_t parent; /* Its index among the directories. */
-	char *name;
-	size_t path_len;
+	uint64_t parent;
+	uint32_t type;
+	char name[];
 };
 
-struct search {
-	struct store *store;
-	struct wanted_path *wanted;
-	size_t wanted_n;
-	size_t missing_n;
-	size_t names_left;
-	struct directory *dirs;
-	size_t dirs_n;
-	size_t dirs_size;
-};
-
-static bool is_over(const struct search *s)
+static struct listed_name *find(struct paths *paths, uint64_t ino)
 {
-	return s->missing_n == 0 || s->names_left == 0;
+	struct listed_name *listed;
+
+	HASH_FIND(hh, paths->names, &ino, sizeof(ino), listed);
+	return listed;
 }
 
-static void add_directory(struct search *s, struct directory dir)
+static void add(struct paths *paths, uint64_t parent,
+		const struct store_dirent *entry)
 {
-	check_grow((void **)&s->dirs, s->dirs_n, &s->dirs_size, sizeof(dir));
-	s->dirs[s->dirs_n++] = dir;
+	struct listed_name *listed =
+		check_calloc(1, sizeof(*listed) + entry->name_len + 1);
+
+	listed->ino = entry->ino;
+	listed->parent = parent;
+	listed->type = entry->type;
+	memcpy(listed->name, entry->name, entry->name_len);
+	HASH_ADD(hh, paths->names, ino, sizeof(listed->ino), listed);
 }
 
-/* Builds the path of `name` in the directory `at`, from its end. */
-static char *build_path(const struct search *s, size_t at, const char *name)
+void paths_init(struct paths *paths, struct store *store)
 {
-	char *path = check_calloc(s->dirs[at].path_len + strlen(name) + 2, 1);
+	const struct store_dirent root = {STORE_ROOT_INO, S_IFDIR, "", 0};
 
-	for (;;) {
-		const struct directory *dir = &s->dirs[at];
+	*paths = (struct paths){.store = store, .names_left = PATHS_LISTED_MAX};
+	add(paths, 0, &root);
+	paths->next = paths->names;
+}
 
-		path[dir->path_len] = '/';
-		(void)mempcpy(path + dir->path_len + 1, name, strlen(name));
-		if (at == 0) {
-			return path;
-		}
-		name = dir->name;
-		at = dir->parent;
+void paths_fini(struct paths *paths)
+{
+	struct listed_name *listed = paths->names;
+
+	HASH_CLEAR(hh, paths->names);
+	while (listed != NULL) {
+		struct listed_name *next = listed->hh.next;
+
+		free(listed);
+		listed = next;
 	}
 }
 
-static int compare_wanted(const void *key, const void *item)
+/* Adds the entries of `parent`; only its directories if `wanted` is one. */
+static int list(struct paths *paths, const struct store_view *view,
+		uint64_t parent, const struct inode *wanted)
 {
-	const uint64_t ino = *(const uint64_t *)key;
-	const struct wanted_path *wanted = item;
-
-	return (ino > wanted->ino) - (ino < wanted->ino);
-}
-
-static void visit(struct search *s, size_t at, const struct store_dirent *entry)
-{
-	const size_t path_len = s->dirs[at].path_len + 1 + entry->name_len;
-	struct wanted_path *wanted =
-		bsearch(&entry->ino, s->wanted, s->wanted_n, sizeof(*wanted),
-			compare_wanted);
-
-	s->names_left--;
-	if (path_len >= PATH_MAX) {
-		return;
-	}
-	if (wanted != NULL && wanted->path == NULL) {
-		wanted->path = build_path(s, at, entry->name);
-		s->missing_n--;
-	}
-	if (S_ISDIR(entry->type)) {
-		add_directory(s, (struct directory){entry->ino, at,
-						    check_strdup(entry->name),
-						    path_len});
-	}
-}
-
-static int search_directory(struct search *s, size_t at)
-{
+	const bool wants_dir = S_ISDIR(wanted->mode);
 	struct store_dirent entry;
 	struct store_dir *dir;
-	int rv = store_dir_open(s->store, s->dirs[at].ino, &dir);
+	int rv = store_dir_open_in(paths->store, view, parent, &dir);
 
 	if (rv != 0) {
-		return rv == -ENOENT ? 0 : rv; /* It was removed meanwhile. */
+		return rv == -ENOENT ? 0 : rv; /* Removed since it was added. */
 	}
-	while (!is_over(s) && (rv = store_dir_next(dir, &entry)) > 0) {
-		visit(s, at, &entry);
+	while ((wants_dir || paths->names_left > 0) &&
+	       (rv = store_dir_next(dir, &entry)) > 0) {
+		const bool keeps = paths->names_left > 0 &&
+				   (!wants_dir || S_ISDIR(entry.type));
+
+		if ((keeps || entry.ino == wanted->ino) &&
+		    find(paths, entry.ino) == NULL) {
+			add(paths, parent, &entry);
+		}
+		paths->names_left -= keeps ? 1 : 0;
 	}
 	store_dir_close(dir);
 	return rv < 0 ? rv : 0;
 }
 
-int paths_find(struct store *store, struct wanted_path *wanted, size_t n,
-	       size_t names_max)
+/* A directory knows its parent. Other files need a breadth-first search. */
+static int search(struct paths *paths, const struct store_view *view,
+		  const struct inode *wanted)
 {
-	struct search s = {
-		.store = store,
-		.wanted = wanted,
-		.wanted_n = n,
-		.missing_n = n,
-		.names_left = names_max,
-	};
 	int rv = 0;
 
-	add_directory(&s, (struct directory){.ino = STORE_ROOT_INO});
-	for (size_t at = 0; rv == 0 && at < s.dirs_n && !is_over(&s); at++) {
-		rv = search_directory(&s, at);
+	if (S_ISDIR(wanted->mode)) {
+		return list(paths, view, wanted->parent, wanted);
 	}
-	for (size_t at = 0; at < s.dirs_n; at++) {
-		free(s.dirs[at].name);
+	while (rv == 0 && paths->next != NULL && paths->names_left > 0 &&
+	       find(paths, wanted->ino) == NULL) {
+		if (S_ISDIR(paths->next->type)) {
+			rv = list(paths, view, paths->next->ino, wanted);
+		}
+		paths->next = paths->next->hh.next;
 	}
-	free(s.dirs);
+	return rv;
+}
+
+static bool is_current(struct paths *paths, const struct store_view *view,
+		       const struct listed_name *listed)
+{
+	struct inode inode;
+
+	return store_lookup(paths->store, view, listed->parent, listed->name,
+			    strlen(listed->name), &inode) == 0 &&
+	       inode.ino == listed->ino;
+}
+
+/* Stands in for store_name(). */
+static int find_name(struct paths *paths, const struct store_view *view,
+		     uint64_t ino, struct store_name *out)
+{
+	const struct listed_name *listed = find(paths, ino);
+	struct inode inode;
+	int rv = store_getattr(paths->store, view, ino, &inode);
+
+	if (rv != 0 || inode.nlink == 0) {
+		return rv != 0 ? rv : -ENOENT;
+	}
+	if (listed == NULL || !is_current(paths, view, listed)) {
+		/* Start afresh if the names are outdated or leave no space. */
+		if (listed != NULL ||
+		    (S_ISDIR(inode.mode) && paths->names_left == 0)) {
+			paths_fini(paths);
+			paths_init(paths, paths->store);
+		}
+		rv = search(paths, view, &inode);
+		listed = find(paths, ino);
+	}
+	if (rv != 0 || listed == NULL) {
+		return rv != 0 ? rv : -ENOENT;
+	}
+	out->parent = listed->parent;
+	out->len = strlen(listed->name);
+	memcpy(out->bytes, listed->name, out->len);
+	return 0;
+}
+
+/* ---- Paths ------------------------------------------------------------ */
+
+int paths_find(struct paths *paths, uint64_t ino, char *out, size_t size)
+{
+	/* Read first, so that the view is not older than the index. */
+	const bool has_index =
+		store_cluster_version(paths->store) >= CLUSTER_VERSION_EVENTS;
+	struct store_view *view = store_view_open(paths->store);
+	size_t start = size - 1;
+	int rv = 0;
+
+	out[start] = '\0';
+	while (ino != STORE_ROOT_INO) {
+		struct store_name name;
+
+		rv = has_index ? store_name(paths->store, view, ino, &name)
+			       : find_name(paths, view, ino, &name);
+		if (rv != 0 || name.len >= start) {
+			rv = rv != 0 ? rv : -ENAMETOOLONG;
+			break;
+		}
+		start -= name.len + 1;
+		out[start] = '/';
+		memcpy(out + start + 1, name.bytes, name.len);
+		ino = name.parent;
+	}
+	store_view_close(paths->store, view);
+	memmove(out, out + start, size - start);
 	return rv;
 }

@@ -25,7 +25,7 @@ int replay_init(struct replay *replay)
 	mutex_init(&replay->lock);
 	mutex_init(&replay->answers.lock);
 	known_init(&replay->known);
-	dir_path_init(&replay->paths, replay->answers.files->store);
+	paths_init(&replay->paths, replay->answers.files->store);
 	replay->answers.helper = &replay->helper;
 	replay->answers.known = &replay->known;
 	return helper_open(&replay->helper, CALLS_HELPER_NAME, replay->logger);
@@ -33,7 +33,7 @@ int replay_init(struct replay *replay)
 
 void replay_fini(struct replay *replay)
 {
-	dir_path_fini(&replay->paths);
+	paths_fini(&replay->paths);
 	known_fini(&replay->known);
 	mutex_fini(&replay->answers.lock);
 	mutex_fini(&replay->lock);
@@ -102,7 +102,7 @@ static bool is_obsolete(struct replay *replay, const struct change *change,
 static int find_path(struct replay *replay, uint64_t dir, const char *name)
 {
 	char *path = replay->path;
-	int rv = dir_path_find(&replay->paths, dir, path + 1, PATH_MAX - 1);
+	int rv = paths_find(&replay->paths, dir, path + 1, PATH_MAX - 1);
 	size_t len;
 
 	path[0] = '.';
@@ -355,9 +355,6 @@ static void replay_change(struct replay *replay, const struct change *change)
 	const bool in_parent = may_be_watched(replay, change->parent);
 	const bool on_self = may_be_watched(replay, change->ino);
 
-	if (S_ISDIR(change->type) && change->parent != 0) {
-		dir_path_hint(&replay->paths, change->ino, change->name);
-	}
 	switch (change->op) {
 	case EVENT_CREATE:
 	case EVENT_MOVED_TO:

@@ -10,7 +10,7 @@
 
 #include <limits.h>
 
-#include "fs/cache/dir_path.h"
+#include "fs/control/paths.h"
 #include "fs/inotify/answer.h"
 #include "store/format/event.h"
 
@@ -41,7 +41,7 @@ struct replay {
 	struct helper helper;
 	struct known known;
 	struct answers answers;
-	struct dir_paths paths;
+	struct paths paths;
 	char path[PATH_MAX];
 	atomic_bool cancelled;
 

@@ -190,6 +190,30 @@ int store_lookup(struct store *store, const struct store_view *view,
 	return rv;
 }
 
+int store_name(struct store *store, const struct store_view *view, uint64_t ino,
+	       struct store_name *out)
+{
+	struct record_name name;
+	struct db_value value;
+	struct key key;
+	int rv;
+
+	key_inode(&key, ino);
+	rv = store_get(store, view, FAMILY_NAME, &key, &value);
+	if (rv != 0) {
+		return rv;
+	}
+	if (record_name_decode(&name, value.bytes, value.len) == 0) {
+		out->parent = name.parent;
+		out->len = name.len;
+		memcpy(out->bytes, name.bytes, name.len);
+	} else {
+		rv = store_note_corruption(store, FAMILY_NAME, &key);
+	}
+	db_value_free(&value);
+	return rv;
+}
+
 int store_readlink(struct store *store, const struct store_view *view,
 		   uint64_t ino, char out[COMMAND_TARGET_MAX + 1])
 {

@@ -332,6 +332,23 @@ int store_dir_open(struct store *store, uint64_t ino, struct store_dir **out)
 	return -ENOENT;
 }
 
+int store_dir_open_in(struct store *store, const struct store_view *view,
+		      uint64_t ino, struct store_dir **out)
+{
+	(void)view;
+	return store_dir_open(store, ino, out);
+}
+
+int store_name(struct store *store, const struct store_view *view, uint64_t ino,
+	       struct store_name *out)
+{
+	(void)store;
+	(void)view;
+	(void)ino;
+	(void)out;
+	return -ENOENT;
+}
+
 int store_dir_next(struct store_dir *dir, struct store_dirent *out)
 {
 	(void)dir;

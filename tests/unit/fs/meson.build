@@ -52,7 +52,6 @@ deferred_wrapped = ['clock_ms', 'store_getattr', 'node_read_barrier']
 
 unit_tests += {
   'fs/cache/backlog': {'deps': [fs_dep]},
-  'fs/cache/dir_path': {'deps': [fake_dep, fs_dep, cluster_dep]},
   'fs/cache/generation': {'deps': [fs_dep]},
   'fs/cache/helper': {'deps': [fs_dep]},
   'fs/cache/invalidate': {'deps': [fs_dep]},

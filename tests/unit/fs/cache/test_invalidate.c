@@ -123,14 +123,6 @@ void revalidate_cancel(struct revalidator *reval)
 	(void)reval;
 }
 
-void revalidate_note_directory(struct revalidator *reval, uint64_t ino,
-			       const char *name)
-{
-	(void)reval;
-	(void)ino;
-	(void)name;
-}
-
 bool revalidate_is_helper(const struct revalidator *reval, pid_t tid)
 {
 	(void)reval;

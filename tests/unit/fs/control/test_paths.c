@@ -1,84 +1,100 @@
 /*
- * Tests the search for the paths of inodes, and its limits.
+ * Tests the paths of inodes, with the name index and without it.
  */
-#include <limits.h>
-
 #include "fs/control/paths.h"
-#include "store/base/check.h"
+#include "store/format/version.h"
 #include "tests/lib/fixtures/store_fixture.h"
 #include "tests/lib/test.h"
 
-enum { ROOT = STORE_ROOT_INO, NAMES_MAX = 25 };
+enum { ROOT = STORE_ROOT_INO };
+
+static struct paths paths;
 
 static int set_up(void **state)
 {
-	*state = fixture_new();
+	struct store_fixture *f = fixture_new();
+
+	paths_init(&paths, f->store);
+	*state = f;
 	return 0;
 }
 
 static int tear_down(void **state)
 {
+	paths_fini(&paths);
 	fixture_free(*state);
 	return 0;
 }
 
 #define FIXTURE struct store_fixture *f, set_up, tear_down
 
-static char *find(struct store_fixture *f, uint64_t ino)
+/* Returns the path, or the name of the error. */
+static const char *find(uint64_t ino)
 {
-	struct wanted_path wanted = {.ino = ino};
+	static char path[sizeof("/a/b/longest")];
+	int rv = paths_find(&paths, ino, path, sizeof(path));
 
-	assert_int_equal(paths_find(f->store, &wanted, 1, NAMES_MAX), 0);
-	return wanted.path;
+	return rv == 0 ? path : strerrorname_np(-rv);
 }
 
-TEST(the_shallowest_name_is_found, FIXTURE)
+static void check_paths(struct store_fixture *f)
 {
 	const uint64_t a = fixture_mkdir(f, ROOT, "a");
-	const uint64_t b = fixture_mkdir(f, a, "bb");
-	struct wanted_path wanted[] = {{.ino = 0}, {.ino = 0}, {.ino = 0}};
+	const uint64_t b = fixture_mkdir(f, a, "b");
+	const uint64_t c = fixture_mkdir(f, a, "c");
+	const uint64_t file = fixture_create(f, b, "longest", "");
+	const uint64_t too_long = fixture_create(f, b, "too long", "");
 
-	wanted[0].ino = fixture_create(f, b, "deep", "");
-	wanted[1].ino = fixture_create(f, b, "linked", "");
-	wanted[2].ino = fixture_create(f, b, "removed", "");
-	assert_int_equal(fixture_link(f, wanted[1].ino, ROOT, "z"), 0);
-	assert_int_equal(fixture_unlink(f, b, "removed"), 0);
-	assert_int_equal(
-		paths_find(f->store, wanted, ARRAY_SIZE(wanted), NAMES_MAX), 0);
-	assert_string_equal(wanted[0].path, "/a/bb/deep");
-	assert_string_equal(wanted[1].path, "/z");
-	assert_null(wanted[2].path);
-	free(wanted[0].path);
-	free(wanted[1].path);
+	assert_string_equal(find(ROOT), "");
+	assert_string_equal(find(c), "/a/c");
+	assert_string_equal(find(file), "/a/b/longest");
+	assert_string_equal(find(too_long), "ENAMETOOLONG");
+
+	assert_int_equal(fixture_rename(f, a, "c", b, "moved", 0), 0);
+	assert_string_equal(find(c), "/a/b/moved");
+	assert_int_equal(fixture_rmdir(f, b, "moved"), 0);
+	assert_string_equal(find(c), "ENOENT");
+
+	assert_int_equal(fixture_link(f, file, a, "link"), 0);
+	assert_int_equal(fixture_unlink(f, b, "longest"), 0);
+	assert_string_equal(find(file), "/a/link");
+	assert_int_equal(fixture_unlink(f, a, "link"), 0);
+	assert_string_equal(find(file), "ENOENT");
 }
 
-TEST(a_path_is_shorter_than_path_max, FIXTURE)
+TEST(paths_follow_changes_without_the_index, FIXTURE)
 {
-	char name[NAME_MAX + 1] = "";
-	uint64_t dir = ROOT;
-	char *path;
-
-	memset(name, 'x', NAME_MAX);
-	for (int depth = 0; depth < 15; depth++) {
-		dir = fixture_mkdir(f, dir, name);
-	}
-	assert_null(find(f, fixture_create(f, dir, name, "")));
-	path = find(f, fixture_create(f, dir, name + 1, ""));
-	assert_non_null(path);
-	assert_int_equal(strlen(path), PATH_MAX - 1);
-	free(path);
+	check_paths(f);
 }
 
-TEST(the_search_ends_at_its_limit, FIXTURE)
+TEST(paths_follow_changes_with_the_index, FIXTURE)
 {
-	uint64_t ino = 0;
-	char *path;
+	fixture_raise_version(f, CLUSTER_VERSION_EVENTS);
+	check_paths(f);
+}
 
-	for (char name[] = "a"; name[0] < 'a' + NAMES_MAX; name[0]++) {
-		ino = fixture_create(f, ROOT, name, "");
-	}
-	path = find(f, ino);
-	assert_string_equal(path, "/y");
-	free(path);
-	assert_null(find(f, fixture_create(f, ROOT, "z", "")));
+TEST(only_files_without_the_index_have_a_limit, FIXTURE)
+{
+	const uint64_t a = fixture_create(f, ROOT, "a", "");
+	const uint64_t b = fixture_create(f, ROOT, "b", "");
+	const uint64_t c = fixture_mkdir(f, ROOT, "c");
+
+	paths.names_left = 1;
+	assert_string_equal(find(b), "ENOENT");
+	assert_string_equal(find(a), "/a");
+	assert_string_equal(find(c), "/c");
+	paths.names_left = 0;
+	fixture_raise_version(f, CLUSTER_VERSION_EVENTS);
+	assert_string_equal(find(b), "/b");
+}
+
+/* Otherwise a burst of renames would list the parent once for each of them. */
+TEST(one_listing_finds_all_directories_of_the_parent, FIXTURE)
+{
+	const uint64_t a = fixture_mkdir(f, ROOT, "a");
+	const uint64_t b = fixture_mkdir(f, ROOT, "b");
+
+	assert_string_equal(find(a), "/a");
+	assert_string_equal(find(b), "/b");
+	assert_int_equal(paths.names_left, PATHS_LISTED_MAX - 2);
 }

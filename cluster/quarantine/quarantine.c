@@ -32,7 +32,7 @@ static const struct problem problems[] = {
 		{PROBLEM_DIVERGED,
 		 "the leader lacks committed entries that this node has, so "
 		 "another member was restored from an old copy",
-		 "see \"Copied and restored data directories\" in operations.md"},
+		 "see \"Copied and restored data directories\" in backup.md"},
 	[QUARANTINE_SUPERSEDED] =
 		{PROBLEM_SUPERSEDED,
 		 "huffctl recover has replaced this node's cluster with a new one",

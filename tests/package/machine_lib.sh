@@ -10,7 +10,7 @@
 SOURCE=$(cd "$(dirname "$0")/../.." && pwd)
 # shellcheck source=tests/integration/lib/docs_lib.sh
 . "$SOURCE/tests/integration/lib/docs_lib.sh"
-OPERATIONS=$SOURCE/docs/operations.md
+DOCS=$SOURCE/docs
 # shellcheck disable=SC2034 # lib.sh uses it.
 POLL_PERIOD=0.2
 
@@ -114,7 +114,7 @@ on() {
 		PATH=/usr/sbin:/usr/bin:/sbin:/bin "$@"
 }
 
-# follow_docs I HEADING [N]: runs a code block of operations.md on machine I.
+# follow_docs I HEADING [N]: runs a code block of the guides on machine I.
 follow_docs() {
 	block=$(documented "$2" "${3:-1}") && on "$1" sh -exc "$block"
 }

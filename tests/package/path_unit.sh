@@ -22,7 +22,6 @@ start() {
 # Installs and enables the documented units. As a stand-in for a reload, the
 # service copies the file.
 add_units() {
-	OPERATIONS=$SOURCE/docs/changes.md
 	documented inotify 2 | write_file 2 /etc/systemd/system/reload-app.path &&
 		documented inotify 3 |
 		sed "s#^ExecStart=.*#ExecStart=sh -c '(cat $FILE || echo gone) >/opt/seen'#" |

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Tests the installed units and the package's scripts under a real systemd, with
-# the commands of docs/operations.md.
+# the commands of the guides.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
@@ -142,7 +142,7 @@ check "a new cluster replaces the corrupt one" run "systemctl stop huffleraft
 	rm -r $DATA; systemctl start huffleraft; echo value >/mnt/kv/key"
 
 check "the token becomes a credential as documented" eval \
-	'documented Security |
+	'documented "Use a systemd credential" |
 		write_file 1 /etc/systemd/system/huffleraft.service.d/token.conf'
 check "the daemon needs no other token" run "sed -i /token/d $CONFIG
 	systemctl daemon-reload; systemctl restart huffleraft"

@@ -14,7 +14,7 @@
 . "$(dirname "$0")/../lib/docs_lib.sh"
 
 need_fuse
-RULES=$(dirname "$OPERATIONS")/../examples/huffleraft-alerts.yml
+RULES=$DOCS/../examples/huffleraft-alerts.yml
 SERVER=$(address_of 10)
 POLL_PERIOD=0.5
 

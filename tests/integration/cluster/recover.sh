@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Loses two of three nodes, recovers the third as docs/operations.md says, and
+# Loses two of three nodes, recovers the third as docs/backup.md says, and
 # grows the new cluster back to three.
 
 # shellcheck source=tests/integration/lib/lib.sh

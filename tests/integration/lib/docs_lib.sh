@@ -1,23 +1,26 @@
 # shellcheck shell=sh
-# Runs the commands that docs/operations.md shows; source after lib.sh.
+# Runs the commands that the users' guides show; source after lib.sh.
 
-OPERATIONS=$(cd "$(dirname "$0")/../../.." && pwd)/docs/operations.md
+DOCS=$(cd "$(dirname "$0")/../../.." && pwd)/docs
 
 # documented HEADING [N]: prints the Nth (default: first) code block below the
-# heading, before the next heading. Fails if there is none.
-documented() {
+# heading, before the next heading, in whichever guide has it. Fails if there is
+# none.
+documented() (
+	cd "$DOCS" || exit
 	awk -v heading="$1" -v wanted="${2:-1}" '
 	/^```/ { in_block = !in_block; n += in_section && in_block; next }
 	!in_block && sub(/^#+ /, "") { in_section = $0 == heading }
 	in_section && in_block && n == wanted { print; found = 1 }
-	END { exit !found }' "$OPERATIONS"
-}
+	END { exit !found }' install.md operations.md backup.md security.md \
+		upgrade.md watching.md
+)
 
 # run_documented HEADING [N]: runs that block until a command fails. The
 # selected node's directories and addresses replace those of the examples.
 run_documented() {
 	documented "$@" >"$WORK/documented.in" || {
-		echo "$OPERATIONS has no such block: $*"
+		echo "no guide has this block: $*"
 		return 1
 	}
 	mkdir -p "$WORK/etc" "$WORK/backup"

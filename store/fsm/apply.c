@@ -4,7 +4,7 @@
  *   store_apply()
  *     check_batch()     decodes every command before changing anything
  *     apply_command()   per command: deduplicates it, then runs its rule
- *     txn_commit()      writes the changes together with the entry's index
+ *     delta_commit()    writes the changes together with the entry's index
  *     publish()         updates the counters that other threads read
  *
  * A fault part-way (a corrupt record, a RocksDB error) leaves the database
@@ -19,49 +19,49 @@
 #include "store/format/version.h"
 #include "store/fsm/rules.h"
 
-static int dispatch(struct txn *txn, struct session *session,
+static int dispatch(struct delta *delta, struct session *session,
 		    const struct command *cmd, struct command_result *out)
 {
 	switch (cmd->type) {
 	case COMMAND_SESSION_EXPIRE:
-		return session_expire(txn, cmd, out);
+		return session_expire(delta, cmd, out);
 	case COMMAND_INO_RESERVE:
-		return session_reserve(txn, session, cmd, out);
+		return session_reserve(delta, session, cmd, out);
 	case COMMAND_CREATE:
-		return tree_create(txn, session, cmd, out);
+		return tree_create(delta, session, cmd, out);
 	case COMMAND_WRITE:
-		return tree_write(txn, cmd, out);
+		return tree_write(delta, cmd, out);
 	case COMMAND_SETATTR:
-		return tree_setattr(txn, cmd, out);
+		return tree_setattr(delta, cmd, out);
 	case COMMAND_MKDIR:
-		return tree_mkdir(txn, cmd, out);
+		return tree_mkdir(delta, cmd, out);
 	case COMMAND_UNLINK:
 	case COMMAND_RMDIR:
-		return tree_remove(txn, cmd, out);
+		return tree_remove(delta, cmd, out);
 	case COMMAND_RENAME:
-		return tree_rename(txn, cmd, out);
+		return tree_rename(delta, cmd, out);
 	case COMMAND_SYMLINK:
-		return links_symlink(txn, session, cmd, out);
+		return links_symlink(delta, session, cmd, out);
 	case COMMAND_LINK:
-		return links_link(txn, cmd, out);
+		return links_link(delta, cmd, out);
 	case COMMAND_MKNOD:
-		return links_mknod(txn, session, cmd, out);
+		return links_mknod(delta, session, cmd, out);
 	case COMMAND_SETXATTR:
-		return xattr_set(txn, cmd, out);
+		return xattr_set(delta, cmd, out);
 	case COMMAND_REMOVEXATTR:
-		return xattr_remove(txn, cmd, out);
+		return xattr_remove(delta, cmd, out);
 	case COMMAND_LOCK:
-		return lock_apply(txn, cmd, out);
+		return lock_apply(delta, cmd, out);
 	case COMMAND_LOCK_CANCEL:
-		return lock_cancel(txn, cmd, out);
+		return lock_cancel(delta, cmd, out);
 	case COMMAND_TRUNCATE:
-		return tree_truncate(txn, cmd, out);
+		return tree_truncate(delta, cmd, out);
 	case COMMAND_SET_EXPIRY:
-		return expiry_set(txn, cmd, out);
+		return expiry_set(delta, cmd, out);
 	case COMMAND_EXPIRE:
-		return expiry_expire(txn, cmd, out);
+		return expiry_expire(delta, cmd, out);
 	case COMMAND_TRANSACTION:
-		return transaction_apply(txn, cmd, out);
+		return transaction_apply(delta, cmd, out);
 	case COMMAND_SESSION_OPEN:
 	case COMMAND_RAISE_VERSION:
 	case COMMAND_USE_LEASES:
@@ -82,23 +82,23 @@ static bool targets_inode(enum command_type type)
  * Applies a command to an orphan inode. Other nodes may have deleted the orphan
  * already, so the outcome must not affect replicated state.
  */
-static int apply_to_orphan(struct txn *txn, struct session *session,
+static int apply_to_orphan(struct delta *delta, struct session *session,
 			   const struct command *cmd,
 			   struct command_result *out)
 {
-	const struct record_state before = txn->state;
+	const struct record_state before = delta->state;
 	int rv;
 
 	out->orphan = true;
-	if (orphan_has_expired(txn->store, cmd->ino)) {
+	if (orphan_has_expired(delta->store, cmd->ino)) {
 		return REFUSED; /* Success would pass for a renewal. */
 	}
 	out->code = 0;
-	txn->see_orphans = true;
-	rv = dispatch(txn, session, cmd, out);
-	txn->see_orphans = false;
-	orphan_count_bytes(txn->store, txn->state.bytes, before.bytes);
-	txn->state = before;
+	delta->see_orphans = true;
+	rv = dispatch(delta, session, cmd, out);
+	delta->see_orphans = false;
+	orphan_count_bytes(delta->store, delta->state.bytes, before.bytes);
+	delta->state = before;
 	return rv;
 }
 
@@ -107,24 +107,24 @@ static int apply_to_orphan(struct txn *txn, struct session *session,
  * at its index, because the cluster that it replaces may have reached
  * CLUSTER_VERSION_EVENTS after the backup.
  */
-static int start_events(struct txn *txn, struct command_result *out)
+static int start_events(struct delta *delta, struct command_result *out)
 {
-	if (txn->items != NULL) {
+	if (delta->items != NULL) {
 		/* The index would miss earlier changes of this entry. */
 		return refuse(out, -EINVAL);
 	}
-	if (txn->index >= RESTORE_GAP) {
-		txn->state.fence = MIN(txn->index, COUNTER_START_LIMIT);
+	if (delta->index >= RESTORE_GAP) {
+		delta->state.fence = MIN(delta->index, COUNTER_START_LIMIT);
 	}
-	txn->state.revision = txn->state.fence + STORE_FIRST_REVISION;
-	if (txn->state.inodes > 1) { /* Their revisions are their numbers. */
-		txn->state.revision =
-			MAX(txn->state.revision, txn->state.next_ino);
+	delta->state.revision = delta->state.fence + STORE_FIRST_REVISION;
+	if (delta->state.inodes > 1) { /* Their revisions are their numbers. */
+		delta->state.revision =
+			MAX(delta->state.revision, delta->state.next_ino);
 	}
-	return names_build(txn->store);
+	return names_build(delta->store);
 }
 
-static int raise_version(struct txn *txn, unsigned version,
+static int raise_version(struct delta *delta, unsigned version,
 			 struct command_result *out)
 {
 	uint8_t record[RECORD_FORMAT_LEN];
@@ -132,50 +132,51 @@ static int raise_version(struct txn *txn, unsigned version,
 	struct key key;
 	int rv;
 
-	if (version <= txn->cluster_version) {
+	if (version <= delta->cluster_version) {
 		return 0;
 	}
-	if (txn->cluster_version < CLUSTER_VERSION_EVENTS &&
+	if (delta->cluster_version < CLUSTER_VERSION_EVENTS &&
 	    version >= CLUSTER_VERSION_EVENTS) {
-		rv = start_events(txn, out);
+		rv = start_events(delta, out);
 		if (rv != 0) {
 			return rv;
 		}
 	}
-	txn->cluster_version = version;
+	delta->cluster_version = version;
 	bytes_put_u32(&w, version);
 	key_format(&key);
-	txn_put(txn, FAMILY_META, &key, record, sizeof(record));
+	delta_put(delta, FAMILY_META, &key, record, sizeof(record));
 	return 0;
 }
 
-static void use_leases(struct txn *txn)
+static void use_leases(struct delta *delta)
 {
 	static const uint8_t record = 1;
 	struct key key;
 
-	if (txn->cluster_version >= CLUSTER_VERSION_LEASES) {
-		txn->adds_lease_mark = true;
+	if (delta->cluster_version >= CLUSTER_VERSION_LEASES) {
+		delta->adds_lease_mark = true;
 		key_leases(&key);
-		txn_put(txn, FAMILY_META, &key, &record, sizeof(record));
+		delta_put(delta, FAMILY_META, &key, &record, sizeof(record));
 	}
 }
 
 /* Sets the source of a command's events. `session` may be NULL. */
-static void set_source(struct txn *txn, const struct session *session,
+static void set_source(struct delta *delta, const struct session *session,
 		       const struct command *cmd)
 {
-	txn->origin = session != NULL ? session->id : 0;
-	txn->node_id = session != NULL ? session->record.node_id : 0;
-	txn->caller_uid = cmd->has_caller ? cmd->caller_uid : STORE_UID_UNKNOWN;
+	delta->origin = session != NULL ? session->id : 0;
+	delta->node_id = session != NULL ? session->record.node_id : 0;
+	delta->caller_uid =
+		cmd->has_caller ? cmd->caller_uid : STORE_UID_UNKNOWN;
 }
 
 /* Returns 0, REFUSED, or a fault. */
-static int apply_command(struct txn *txn, const struct command *cmd,
+static int apply_command(struct delta *delta, const struct command *cmd,
 			 struct command_result *out)
 {
 	static const struct command_result done = {.code = 0};
-	struct session *session = session_find(txn, cmd->session);
+	struct session *session = session_find(delta, cmd->session);
 	bool apply;
 	int rv;
 
@@ -183,41 +184,42 @@ static int apply_command(struct txn *txn, const struct command *cmd,
 		.session = cmd->session,
 		.seq = cmd->seq,
 	};
-	set_source(txn, session, cmd);
+	set_source(delta, session, cmd);
 	if (cmd->type == COMMAND_SESSION_OPEN) {
-		return session_open(txn, cmd, out);
+		return session_open(delta, cmd, out);
 	}
 	if (cmd->type == COMMAND_RAISE_VERSION) {
-		return raise_version(txn, cmd->count, out);
+		return raise_version(delta, cmd->count, out);
 	}
 	if (cmd->type == COMMAND_USE_LEASES) {
-		use_leases(txn);
+		use_leases(delta);
 		return 0;
 	}
 	if (session == NULL) {
 		out->ended = cmd->session;
 		return refuse(out, -ESTALE);
 	}
-	rv = session_admit(txn, session, cmd, out, &apply);
+	rv = session_admit(delta, session, cmd, out, &apply);
 	if (rv == 0 && !apply && cmd->type == COMMAND_LOCK) {
-		rv = lock_refresh_result(txn, cmd, out);
+		rv = lock_refresh_result(delta, cmd, out);
 	}
 	if (rv != 0 || !apply) {
 		return rv;
 	}
-	rv = dispatch(txn, session, cmd, out);
+	rv = dispatch(delta, session, cmd, out);
 	/* An inode that is not in the tree may be an orphan. */
 	if (rv == REFUSED && out->code == -ENOENT && targets_inode(cmd->type)) {
-		rv = apply_to_orphan(txn, session, cmd, out);
+		rv = apply_to_orphan(delta, session, cmd, out);
 	}
 	if (rv < 0) {
 		return rv;
 	}
 	CHECK((rv == REFUSED) == (out->code != 0));
-	session = session_find(txn, cmd->session); /* The command may end it. */
+	/* The command may have ended the session. */
+	session = session_find(delta, cmd->session);
 	return session == NULL
 		       ? 0
-		       : session_store_result(txn, session, cmd,
+		       : session_store_result(delta, session, cmd,
 					      out->orphan ? &done : out);
 }
 
@@ -238,41 +240,41 @@ static uint64_t limit(uint64_t value, uint64_t most)
 }
 
 /* Sets the entry's limits, applying the defaults and the hard limits. */
-static void set_limits(struct txn *txn, const struct command_limits *limits)
+static void set_limits(struct delta *delta, const struct command_limits *limits)
 {
 	uint64_t value_max =
 		limits->value_max != 0 ? limits->value_max : STORE_VALUE_BYTES;
 
-	txn->limits = (struct command_limits){
+	delta->limits = (struct command_limits){
 		.value_max = limit(value_max, STORE_VALUE_BYTES_LIMIT),
 		.bytes_max = limit(limits->bytes_max, STORE_BYTES_LIMIT),
 		.inodes_max = limit(limits->inodes_max, STORE_INODES_LIMIT),
 	};
 }
 
-static int apply_batch(struct txn *txn, struct command_reader reader,
+static int apply_batch(struct delta *delta, struct command_reader reader,
 		       struct command_result *results, uint32_t *n)
 {
 	struct command cmd;
 	uint32_t i;
 	int rv;
 
-	txn->time_ns = reader.time_ns;
-	set_limits(txn, &reader.limits);
+	delta->time_ns = reader.time_ns;
+	set_limits(delta, &reader.limits);
 	for (i = 0; reader.n > 0; i++) {
 		rv = command_reader_next(&reader, &cmd);
 		CHECK(rv == 0); /* check_batch() read the same bytes. */
-		rv = apply_command(txn, &cmd, &results[i]);
+		rv = apply_command(delta, &cmd, &results[i]);
 		if (rv < 0) {
 			return rv;
 		}
 	}
-	session_put_dirty(txn);
+	session_put_dirty(delta);
 	*n = i;
 	return 0;
 }
 
-static void put_members(struct txn *txn, const struct entry *entry)
+static void put_members(struct delta *delta, const struct entry *entry)
 {
 	uint8_t *record = check_malloc(8 + (size_t)entry->len);
 	struct bytes_writer w = bytes_writer_init(record, 8);
@@ -281,19 +283,19 @@ static void put_members(struct txn *txn, const struct entry *entry)
 	bytes_put_u64(&w, entry->index);
 	memcpy(record + 8, entry->data, entry->len);
 	key_members(&key);
-	txn_put(txn, FAMILY_META, &key, record, 8 + (size_t)entry->len);
+	delta_put(delta, FAMILY_META, &key, record, 8 + (size_t)entry->len);
 	free(record);
 }
 
-static void publish(struct store *store, const struct txn *txn)
+static void publish(struct store *store, const struct delta *delta)
 {
-	const struct record_state *state = &txn->state;
+	const struct record_state *state = &delta->state;
 
 	store->state = *state;
-	if (txn->adds_lease_mark) {
+	if (delta->adds_lease_mark) {
 		atomic_store(&store->uses_leases, true);
 	}
-	atomic_store_explicit(&store->cluster_version, txn->cluster_version,
+	atomic_store_explicit(&store->cluster_version, delta->cluster_version,
 			      memory_order_relaxed);
 	atomic_store_explicit(&store->revision, state->revision,
 			      memory_order_release);
@@ -312,32 +314,32 @@ static int apply_entry(struct store *store, const struct entry *entry,
 		       const struct command_reader *reader,
 		       struct command_result *results, uint32_t *n)
 {
-	struct txn txn;
+	struct delta delta;
 	int rv = 0;
 
-	txn_begin(&txn, store, entry->index);
-	txn.state.index = entry->index;
-	txn.state.term = entry->term;
+	delta_begin(&delta, store, entry->index);
+	delta.state.index = entry->index;
+	delta.state.term = entry->term;
 	if (entry->type == ENTRY_COMMAND) {
-		rv = apply_batch(&txn, *reader, results, n);
+		rv = apply_batch(&delta, *reader, results, n);
 	} else if (entry->type == ENTRY_CHANGE) {
-		put_members(&txn, entry);
+		put_members(&delta, entry);
 	}
 	if (rv == 0) {
-		rv = txn_commit(&txn);
+		rv = delta_commit(&delta);
 	}
 	if (rv == 0) {
 		if (store->config.changed_cb != NULL) {
-			txn_notify_changes(&txn);
+			delta_notify_changes(&delta);
 		}
-		publish(store, &txn);
+		publish(store, &delta);
 		if (store->config.event_cb != NULL) {
-			event_deliver(&txn);
+			event_deliver(&delta);
 		}
 	} else {
 		store->failed = rv;
 	}
-	txn_end(&txn);
+	delta_end(&delta);
 	return rv;
 }
 

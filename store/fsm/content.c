@@ -20,18 +20,18 @@ static uint32_t block_count(uint64_t size)
 }
 
 /* Records a new size after a change that left the first `kept` bytes intact. */
-static void set_size(struct txn *txn, struct record_inode *inode, uint64_t kept,
-		     uint64_t size)
+static void set_size(struct delta *delta, struct record_inode *inode,
+		     uint64_t kept, uint64_t size)
 {
 	if (kept < inode->attr.size) {
-		inode->attr.rewritten = txn->index;
+		inode->attr.rewritten = delta->index;
 	}
-	txn->state.bytes = txn->state.bytes - inode->attr.size + size;
+	delta->state.bytes = delta->state.bytes - inode->attr.size + size;
 	inode->attr.size = size;
-	inode->attr.written = txn->index;
+	inode->attr.written = delta->index;
 }
 
-void content_replace(struct txn *txn, struct record_inode *inode,
+void content_replace(struct delta *delta, struct record_inode *inode,
 		     const uint8_t *data, size_t len)
 {
 	uint64_t ino = inode->attr.ino;
@@ -42,27 +42,27 @@ void content_replace(struct txn *txn, struct record_inode *inode,
 		size_t at = (size_t)i * BLOCK_SIZE;
 
 		key_block(&key, ino, i);
-		txn_put_borrowed(txn, FAMILY_DATA, &key, data + at,
-				 MIN(len - at, (size_t)BLOCK_SIZE));
+		delta_put_borrowed(delta, FAMILY_DATA, &key, data + at,
+				   MIN(len - at, (size_t)BLOCK_SIZE));
 	}
-	txn_drop_blocks(txn, ino, n, block_count(inode->attr.size));
+	delta_drop_blocks(delta, ino, n, block_count(inode->attr.size));
 	inode->data = data;
-	set_size(txn, inode, 0, len);
+	set_size(delta, inode, 0, len);
 }
 
 /* Moves inline contents to block 0 before the file outgrows its inode. */
-static void spill(struct txn *txn, const struct record_inode *inode)
+static void spill(struct delta *delta, const struct record_inode *inode)
 {
 	struct key key;
 
 	if (inode->attr.size > 0 && inode->attr.size <= INLINE_MAX) {
 		key_block(&key, inode->attr.ino, 0);
-		txn_put(txn, FAMILY_DATA, &key, inode->data,
-			(size_t)inode->attr.size);
+		delta_put(delta, FAMILY_DATA, &key, inode->data,
+			  (size_t)inode->attr.size);
 	}
 }
 
-static int write_block(struct txn *txn, uint64_t ino, uint64_t offset,
+static int write_block(struct delta *delta, uint64_t ino, uint64_t offset,
 		       const uint8_t *data, size_t len)
 {
 	uint32_t block = (uint32_t)(offset / BLOCK_SIZE);
@@ -75,16 +75,16 @@ static int write_block(struct txn *txn, uint64_t ino, uint64_t offset,
 
 	key_block(&key, ino, block);
 	if (len == BLOCK_SIZE) {
-		txn_put_borrowed(txn, FAMILY_DATA, &key, data, len);
+		delta_put_borrowed(delta, FAMILY_DATA, &key, data, len);
 		return 0;
 	}
-	rv = txn_get(txn, FAMILY_DATA, &key, &old, &size);
+	rv = delta_get(delta, FAMILY_DATA, &key, &old, &size);
 	if (rv == 0 && size > BLOCK_SIZE) {
-		return store_note_corruption(txn->store, FAMILY_DATA, &key);
+		return store_note_corruption(delta->store, FAMILY_DATA, &key);
 	}
 	if (rv == 0 || rv == -ENOENT) {
-		rv = txn_edit(txn, FAMILY_DATA, &key, MAX(size, from + len),
-			      &value);
+		rv = delta_edit(delta, FAMILY_DATA, &key, MAX(size, from + len),
+				&value);
 	}
 	if (rv != 0) {
 		return rv;
@@ -94,18 +94,18 @@ static int write_block(struct txn *txn, uint64_t ino, uint64_t offset,
 }
 
 /* Copies `kept` bytes to the scratch buffer and pads them to `size` bytes. */
-static void set_inline(struct txn *txn, struct record_inode *inode,
+static void set_inline(struct delta *delta, struct record_inode *inode,
 		       const uint8_t *data, size_t kept, size_t size)
 {
 	if (kept > 0) {
-		memmove(txn->inline_data, data, kept);
+		memmove(delta->inline_data, data, kept);
 	}
-	memset(txn->inline_data + kept, 0, size - kept);
-	inode->data = txn->inline_data;
+	memset(delta->inline_data + kept, 0, size - kept);
+	inode->data = delta->inline_data;
 }
 
-int content_write(struct txn *txn, struct record_inode *inode, uint64_t offset,
-		  const uint8_t *data, size_t len)
+int content_write(struct delta *delta, struct record_inode *inode,
+		  uint64_t offset, const uint8_t *data, size_t len)
 {
 	uint64_t old_size = inode->attr.size;
 	uint64_t size = MAX(offset + len, old_size);
@@ -113,24 +113,24 @@ int content_write(struct txn *txn, struct record_inode *inode, uint64_t offset,
 	int rv = 0;
 
 	if (size <= INLINE_MAX) {
-		set_inline(txn, inode, inode->data, old_size, size);
-		memcpy(txn->inline_data + offset, data, len);
-		set_size(txn, inode, offset, size);
+		set_inline(delta, inode, inode->data, old_size, size);
+		memcpy(delta->inline_data + offset, data, len);
+		set_size(delta, inode, offset, size);
 		return 0;
 	}
-	spill(txn, inode);
+	spill(delta, inode);
 	for (size_t done = 0; rv == 0 && done < len; done += n) {
 		n = MIN(len - done, BLOCK_SIZE - (offset + done) % BLOCK_SIZE);
-		rv = write_block(txn, inode->attr.ino, offset + done,
+		rv = write_block(delta, inode->attr.ino, offset + done,
 				 data + done, n);
 	}
 	inode->data = NULL;
-	set_size(txn, inode, offset, size);
+	set_size(delta, inode, offset, size);
 	return rv;
 }
 
 /* Copies the first `size` bytes of block 0 into the inode record. */
-static int shrink_to_inline(struct txn *txn, struct record_inode *inode,
+static int shrink_to_inline(struct delta *delta, struct record_inode *inode,
 			    size_t size)
 {
 	const uint8_t *value = NULL;
@@ -139,16 +139,16 @@ static int shrink_to_inline(struct txn *txn, struct record_inode *inode,
 	int rv;
 
 	key_block(&key, inode->attr.ino, 0);
-	rv = txn_get(txn, FAMILY_DATA, &key, &value, &len);
+	rv = delta_get(delta, FAMILY_DATA, &key, &value, &len);
 	if (rv != 0 && rv != -ENOENT) {
 		return rv;
 	}
-	set_inline(txn, inode, value, MIN(len, size), size);
+	set_inline(delta, inode, value, MIN(len, size), size);
 	return 0;
 }
 
 /* Truncates the last block: nothing may be stored past the end of file. */
-static int truncate_last_block(struct txn *txn, uint64_t ino, uint64_t size)
+static int truncate_last_block(struct delta *delta, uint64_t ino, uint64_t size)
 {
 	size_t tail = (size_t)(size % BLOCK_SIZE);
 	const uint8_t *old;
@@ -161,35 +161,37 @@ static int truncate_last_block(struct txn *txn, uint64_t ino, uint64_t size)
 		return 0;
 	}
 	key_block(&key, ino, (uint32_t)(size / BLOCK_SIZE));
-	rv = txn_get(txn, FAMILY_DATA, &key, &old, &len);
+	rv = delta_get(delta, FAMILY_DATA, &key, &old, &len);
 	if (rv == -ENOENT || (rv == 0 && len <= tail)) {
 		return 0;
 	}
-	return rv != 0 ? rv : txn_edit(txn, FAMILY_DATA, &key, tail, &value);
+	return rv != 0 ? rv
+		       : delta_edit(delta, FAMILY_DATA, &key, tail, &value);
 }
 
-int content_resize(struct txn *txn, struct record_inode *inode, uint64_t size)
+int content_resize(struct delta *delta, struct record_inode *inode,
+		   uint64_t size)
 {
 	uint64_t old_size = inode->attr.size;
 	int rv = 0;
 
 	if (size > INLINE_MAX) {
-		spill(txn, inode);
+		spill(delta, inode);
 		if (size < old_size) {
-			rv = truncate_last_block(txn, inode->attr.ino, size);
+			rv = truncate_last_block(delta, inode->attr.ino, size);
 		}
 		inode->data = NULL;
 	} else if (old_size > INLINE_MAX) {
-		rv = shrink_to_inline(txn, inode, (size_t)size);
+		rv = shrink_to_inline(delta, inode, (size_t)size);
 	} else if (size > old_size) {
-		set_inline(txn, inode, inode->data, old_size, size);
+		set_inline(delta, inode, inode->data, old_size, size);
 	}
 	if (rv != 0) {
 		return rv;
 	}
-	txn_drop_blocks(txn, inode->attr.ino, block_count(size),
-			block_count(old_size));
-	set_size(txn, inode, size, size);
+	delta_drop_blocks(delta, inode->attr.ino, block_count(size),
+			  block_count(old_size));
+	set_size(delta, inode, size, size);
 	return 0;
 }
 
@@ -203,13 +205,13 @@ static bool part_equals(const uint8_t *data, size_t size, const uint8_t *stored,
 	return size == len && (len == 0 || memcmp(data, stored, len) == 0);
 }
 
-int content_equals(struct txn *txn, uint64_t ino, const uint8_t *data,
+int content_equals(struct delta *delta, uint64_t ino, const uint8_t *data,
 		   bool *equal)
 {
 	struct record_inode inode;
 	struct key key;
 	size_t size;
-	int rv = txn_get_inode(txn, ino, &inode);
+	int rv = delta_get_inode(delta, ino, &inode);
 
 	if (rv != 0) {
 		return rv;
@@ -222,7 +224,7 @@ int content_equals(struct txn *txn, uint64_t ino, const uint8_t *data,
 		size_t len = 0;
 
 		key_block(&key, ino, i);
-		rv = txn_get(txn, FAMILY_DATA, &key, &block, &len);
+		rv = delta_get(delta, FAMILY_DATA, &key, &block, &len);
 		if (rv != 0 && rv != -ENOENT) {
 			return rv;
 		}

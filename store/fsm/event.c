@@ -1,6 +1,6 @@
 /*
  * Derives the events of a log entry and gives each its revision. They wait in
- * the transaction until its changes are visible.
+ * the delta until its changes are visible.
  *
  * A path comes from the name index, one step for each level, and depends only
  * on replicated records.
@@ -18,43 +18,43 @@ struct position {
 	struct record_name name; /* Unused for the root. */
 };
 
-static int go_up(struct txn *txn, struct position *at)
+static int go_up(struct delta *delta, struct position *at)
 {
 	at->ino = at->name.parent;
 	return at->ino == STORE_ROOT_INO
 		       ? 0
-		       : names_get_ancestor(txn, at->ino, &at->name);
+		       : names_get_ancestor(delta, at->ino, &at->name);
 }
 
 /*
  * Computes the length of a path with a separator after each name. Returns 1 if
  * the parent is too deep for that.
  */
-static int measure(struct txn *txn, struct position at, size_t *size)
+static int measure(struct delta *delta, struct position at, size_t *size)
 {
 	const bool is_limited =
-		txn->cluster_version >= CLUSTER_VERSION_DEPTH_LIMIT;
+		delta->cluster_version >= CLUSTER_VERSION_DEPTH_LIMIT;
 	struct key key;
 	int rv = 0;
 
 	*size = 0;
 	for (uint64_t n = 0; rv == 0 && at.ino != STORE_ROOT_INO; n++) {
-		if (n > txn->state.inodes) { /* A cycle. */
+		if (n > delta->state.inodes) { /* A cycle. */
 			key_inode(&key, at.ino);
-			return store_note_corruption(txn->store, FAMILY_NAME,
+			return store_note_corruption(delta->store, FAMILY_NAME,
 						     &key);
 		}
 		if (is_limited && n > TREE_DEPTH_MAX) {
 			return 1;
 		}
 		*size += at.name.len + 1;
-		rv = go_up(txn, &at);
+		rv = go_up(delta, &at);
 	}
 	return rv;
 }
 
 /* Writes a path of `size` bytes, including the NUL, from its end. */
-static int write_path(struct txn *txn, struct position at, char *path,
+static int write_path(struct delta *delta, struct position at, char *path,
 		      size_t size)
 {
 	char separator = '\0';
@@ -62,25 +62,25 @@ static int write_path(struct txn *txn, struct position at, char *path,
 
 	while (rv == 0 && at.ino != STORE_ROOT_INO) {
 		if (at.name.bytes == NULL) {
-			rv = names_get(txn, at.ino, &at.name);
+			rv = names_get(delta, at.ino, &at.name);
 			continue;
 		}
 		path[--size] = separator;
 		separator = '/';
 		size -= at.name.len;
 		memcpy(path + size, at.name.bytes, at.name.len);
-		rv = go_up(txn, &at);
+		rv = go_up(delta, &at);
 	}
 	return rv;
 }
 
 /* Completes `event` with the path of `at`, and appends it. */
-static int append(struct txn *txn, struct event event, struct position at)
+static int append(struct delta *delta, struct event event, struct position at)
 {
 	const uint64_t changed = at.ino;
-	struct txn_event *item;
+	struct delta_event *item;
 	size_t size;
-	int rv = measure(txn, at, &size);
+	int rv = measure(delta, at, &size);
 
 	if (rv > 0) {
 		at.ino = STORE_ROOT_INO;
@@ -88,7 +88,7 @@ static int append(struct txn *txn, struct event event, struct position at)
 	}
 	while (rv == 0 && size > EVENT_PATH_MAX + 1) {
 		size -= at.name.len + 1;
-		rv = go_up(txn, &at);
+		rv = go_up(delta, &at);
 	}
 	if (rv < 0) {
 		return rv;
@@ -103,8 +103,8 @@ static int append(struct txn *txn, struct event event, struct position at)
 	event.path = size == 0 ? "." : item->path;
 	event.path_len = size == 0 ? 1 : size - 1;
 	item->event = event;
-	DL_APPEND(txn->events, item);
-	return write_path(txn, at, item->path, size);
+	DL_APPEND(delta->events, item);
+	return write_path(delta, at, item->path, size);
 }
 
 /* Keeps the two events of a rename paired if only one of its paths fits. */
@@ -117,56 +117,57 @@ static void unpair_move(struct event *from, struct event *to)
 	}
 }
 
-void event_stamp(const struct txn *txn, struct record_inode *inode)
+void event_stamp(const struct delta *delta, struct record_inode *inode)
 {
-	if (txn->cluster_version >= CLUSTER_VERSION_EVENTS) {
-		inode->attr.revision = txn->state.revision;
-		inode->attr.mod_node = txn->node_id;
-		inode->attr.mod_uid = txn->caller_uid;
+	if (delta->cluster_version >= CLUSTER_VERSION_EVENTS) {
+		inode->attr.revision = delta->state.revision;
+		inode->attr.mod_node = delta->node_id;
+		inode->attr.mod_uid = delta->caller_uid;
 	}
 }
 
-int event_report(struct txn *txn, enum event_op op, struct record_inode *inode,
-		 const struct record_name *name)
+int event_report(struct delta *delta, enum event_op op,
+		 struct record_inode *inode, const struct record_name *name)
 {
 	const struct event event = {
-		.revision = txn->state.revision + 1,
-		.origin = txn->origin,
+		.revision = delta->state.revision + 1,
+		.origin = delta->origin,
 		.op = op,
 		.type = inode->attr.mode & S_IFMT,
 	};
 	struct position at = {.ino = inode->attr.ino};
 	int rv = 0;
 
-	if (txn->cluster_version < CLUSTER_VERSION_EVENTS || txn->see_orphans) {
+	if (delta->cluster_version < CLUSTER_VERSION_EVENTS ||
+	    delta->see_orphans) {
 		return 0;
 	}
 	if (name != NULL) {
 		at.name = *name;
 	} else if (at.ino != STORE_ROOT_INO) {
-		rv = names_get(txn, at.ino, &at.name);
+		rv = names_get(delta, at.ino, &at.name);
 	}
 	if (rv == 0) {
-		rv = append(txn, event, at);
+		rv = append(delta, event, at);
 	}
 	if (rv != 0) {
 		return rv;
 	}
 	if (op == EVENT_MOVED_TO) {
-		struct txn_event *last = txn->events->prev;
+		struct delta_event *last = delta->events->prev;
 
 		unpair_move(&last->prev->event, &last->event);
 	}
-	txn->state.revision++;
-	event_stamp(txn, inode);
+	delta->state.revision++;
+	event_stamp(delta, inode);
 	return 0;
 }
 
-void event_deliver(const struct txn *txn)
+void event_deliver(const struct delta *delta)
 {
-	const struct store_config *config = &txn->store->config;
+	const struct store_config *config = &delta->store->config;
 
-	for (const struct txn_event *item = txn->events; item != NULL;
+	for (const struct delta_event *item = delta->events; item != NULL;
 	     item = item->next) {
 		config->event_cb(config->ctx, &item->event);
 	}

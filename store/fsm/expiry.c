@@ -25,59 +25,60 @@
 
 /* ---- Records -------------------------------------------------------- */
 
-static struct record_expiry get_record(const struct txn *txn, uint64_t ino)
+static struct record_expiry get_record(const struct delta *delta, uint64_t ino)
 {
-	return expiry_table_get(&txn->store->expiring, ino);
+	return expiry_table_get(&delta->store->expiring, ino);
 }
 
-void expiry_forget(struct txn *txn, uint64_t ino)
+void expiry_forget(struct delta *delta, uint64_t ino)
 {
 	struct key key;
 
-	if (expiry_table_remove(&txn->store->expiring, ino)) {
+	if (expiry_table_remove(&delta->store->expiring, ino)) {
 		key_inode(&key, ino);
-		txn_delete(txn, FAMILY_EXPIRY, &key);
+		delta_delete(delta, FAMILY_EXPIRY, &key);
 	}
 }
 
 /* Writes a record and restarts its TTL, or deletes an empty one. */
-static void put_record(struct txn *txn, uint64_t ino,
+static void put_record(struct delta *delta, uint64_t ino,
 		       struct record_expiry expiry)
 {
 	uint8_t record[RECORD_EXPIRY_MAX];
 	struct key key;
 
 	if (expiry.ttl_ms == 0 && expiry.session == 0) {
-		expiry_forget(txn, ino);
+		expiry_forget(delta, ino);
 		return;
 	}
-	expiry.renewed = txn->index;
-	expiry_table_put(&txn->store->expiring, ino, &expiry, clock_ms());
+	expiry.renewed = delta->index;
+	expiry_table_put(&delta->store->expiring, ino, &expiry, clock_ms());
 	key_inode(&key, ino);
-	txn_put(txn, FAMILY_EXPIRY, &key, record,
-		record_expiry_encode(&expiry, record));
+	delta_put(delta, FAMILY_EXPIRY, &key, record,
+		  record_expiry_encode(&expiry, record));
 }
 
-bool expiry_is_set(const struct txn *txn, uint64_t ino)
+bool expiry_is_set(const struct delta *delta, uint64_t ino)
 {
-	const struct record_expiry expiry = get_record(txn, ino);
+	const struct record_expiry expiry = get_record(delta, ino);
 
 	return expiry.ttl_ms != 0 || expiry.session != 0;
 }
 
-void expiry_renew(struct txn *txn, uint64_t ino)
+void expiry_renew(struct delta *delta, uint64_t ino)
 {
-	const struct record_expiry expiry = get_record(txn, ino);
+	const struct record_expiry expiry = get_record(delta, ino);
 
 	if (expiry.ttl_ms != 0) {
-		put_record(txn, ino, expiry);
+		put_record(delta, ino, expiry);
 	}
 }
 
-void expiry_disown(struct txn *txn, uint64_t ino, uint32_t owner)
+void expiry_disown(struct delta *delta, uint64_t ino, uint32_t owner)
 {
-	if (owner != 0 && txn->cluster_version >= CLUSTER_VERSION_USER_EXPIRY) {
-		expiry_forget(txn, ino);
+	if (owner != 0 &&
+	    delta->cluster_version >= CLUSTER_VERSION_USER_EXPIRY) {
+		expiry_forget(delta, ino);
 	}
 }
 
@@ -111,15 +112,15 @@ int expiry_load(struct store *store)
  * by its group or others. The user's groups are not known here. A sticky bit
  * does not matter, because the user owns the file.
  */
-static int check_directory(struct txn *txn, uint64_t ino, uint32_t uid,
+static int check_directory(struct delta *delta, uint64_t ino, uint32_t uid,
 			   struct command_result *out)
 {
 	struct record_name name;
 	struct record_inode dir;
-	int rv = names_get(txn, ino, &name);
+	int rv = names_get(delta, ino, &name);
 
 	if (rv == 0) {
-		rv = tree_get_dir(txn, name.parent, &dir, out);
+		rv = tree_get_dir(delta, name.parent, &dir, out);
 	}
 	if (rv == 0 && dir.attr.uid != uid &&
 	    (dir.attr.mode & (S_IWGRP | S_IWOTH)) == 0) {
@@ -139,10 +140,10 @@ static bool exceeds(struct expiry_count used, struct expiry_count added,
 			EXPIRY_EPHEMERAL_MAX * quarters / 4);
 }
 
-static int check_share(const struct txn *txn, uint32_t uid,
+static int check_share(const struct delta *delta, uint32_t uid,
 		       struct expiry_count added, struct command_result *out)
 {
-	const struct expiry_table *table = &txn->store->expiring;
+	const struct expiry_table *table = &delta->store->expiring;
 	const struct expiry_count root = expiry_table_count(table, 0);
 	const struct expiry_count users = {table->n - root.files,
 					   table->n_ephemeral - root.ephemeral};
@@ -159,11 +160,11 @@ static int check_share(const struct txn *txn, uint32_t uid,
 
 /* ---- Setting -------------------------------------------------------- */
 
-int expiry_check(const struct txn *txn, const struct inode *inode,
+int expiry_check(const struct delta *delta, const struct inode *inode,
 		 bool ephemeral, struct expiry_count *added,
 		 struct command_result *out)
 {
-	const struct expiry_table *table = &txn->store->expiring;
+	const struct expiry_table *table = &delta->store->expiring;
 	const uint64_t ino = inode != NULL ? inode->ino : 0;
 
 	if (inode != NULL && !S_ISREG(inode->mode)) {
@@ -172,9 +173,9 @@ int expiry_check(const struct txn *txn, const struct inode *inode,
 	if (inode != NULL && inode->nlink > 1) {
 		return refuse(out, -EMLINK);
 	}
-	added->files += expiry_is_set(txn, ino) ? 0 : 1;
+	added->files += expiry_is_set(delta, ino) ? 0 : 1;
 	added->ephemeral +=
-		ephemeral && get_record(txn, ino).session == 0 ? 1 : 0;
+		ephemeral && get_record(delta, ino).session == 0 ? 1 : 0;
 	if (table->n + added->files > EXPIRY_FILES_MAX ||
 	    table->n_ephemeral + added->ephemeral > EXPIRY_EPHEMERAL_MAX) {
 		return refuse(out, -EDQUOT);
@@ -183,22 +184,22 @@ int expiry_check(const struct txn *txn, const struct inode *inode,
 }
 
 /* A stored attribute of the same name would hide the setting, so it goes. */
-int expiry_put(struct txn *txn, uint64_t ino, struct record_expiry setting)
+int expiry_put(struct delta *delta, uint64_t ino, struct record_expiry setting)
 {
-	struct record_expiry expiry = get_record(txn, ino);
+	struct record_expiry expiry = get_record(delta, ino);
 	int rv = 0;
 
 	CHECK(setting.ttl_ms <= EXPIRY_TTL_MAX_MS);
 	expiry.uid = setting.uid;
 	if (setting.ttl_ms != 0) {
 		expiry.ttl_ms = setting.ttl_ms;
-		rv = xattr_discard(txn, ino, EXPIRY_TTL_XATTR);
+		rv = xattr_discard(delta, ino, EXPIRY_TTL_XATTR);
 	}
 	if (rv == 0 && setting.session != 0) {
 		expiry.session = setting.session;
-		rv = xattr_discard(txn, ino, EXPIRY_EPHEMERAL_XATTR);
+		rv = xattr_discard(delta, ino, EXPIRY_EPHEMERAL_XATTR);
 	}
-	put_record(txn, ino, expiry);
+	put_record(delta, ino, expiry);
 	return rv;
 }
 
@@ -213,37 +214,37 @@ static const char *xattr_of(const struct command *cmd)
 }
 
 /* Returns the user whose rights and share a SET_EXPIRY uses, or 0 for root. */
-static uint32_t user_of(const struct txn *txn, const struct command *cmd)
+static uint32_t user_of(const struct delta *delta, const struct command *cmd)
 {
 	return (cmd->flags & COMMAND_BY_USER) != 0 &&
-			       txn->cluster_version >=
+			       delta->cluster_version >=
 				       CLUSTER_VERSION_USER_EXPIRY
 		       ? cmd->uid
 		       : 0;
 }
 
-static int check_setting(struct txn *txn, const struct command *cmd,
+static int check_setting(struct delta *delta, const struct command *cmd,
 			 const struct inode *inode, struct command_result *out)
 {
-	const uint32_t uid = user_of(txn, cmd);
+	const uint32_t uid = user_of(delta, cmd);
 	struct expiry_count added = {0};
-	int rv = expiry_check(txn, inode, sets_session(cmd), &added, out);
+	int rv = expiry_check(delta, inode, sets_session(cmd), &added, out);
 
 	if (rv != 0 || uid == 0) {
 		return rv;
 	}
-	rv = check_directory(txn, cmd->ino, uid, out);
-	return rv != 0 ? rv : check_share(txn, uid, added, out);
+	rv = check_directory(delta, cmd->ino, uid, out);
+	return rv != 0 ? rv : check_share(delta, uid, added, out);
 }
 
 /* Checks the caller and the flags, which also count a stored attribute. */
-static int check_request(struct txn *txn, const struct command *cmd,
+static int check_request(struct delta *delta, const struct command *cmd,
 			 const struct inode *inode, struct command_result *out)
 {
-	const struct record_expiry expiry = get_record(txn, cmd->ino);
+	const struct record_expiry expiry = get_record(delta, cmd->ino);
 	const bool is_set =
 		(sets_session(cmd) ? expiry.session : expiry.ttl_ms) != 0;
-	int stored = xattr_exists(txn, cmd->ino, xattr_of(cmd));
+	int stored = xattr_exists(delta, cmd->ino, xattr_of(cmd));
 	const bool exists = is_set || stored > 0;
 
 	if (stored < 0) {
@@ -259,66 +260,67 @@ static int check_request(struct txn *txn, const struct command *cmd,
 	if (!exists && (cmd->flags & COMMAND_XATTR_REPLACE) != 0) {
 		return refuse(out, -ENODATA);
 	}
-	return cmd->target != 0 ? check_setting(txn, cmd, inode, out) : 0;
+	return cmd->target != 0 ? check_setting(delta, cmd, inode, out) : 0;
 }
 
-static int clear(struct txn *txn, const struct command *cmd)
+static int clear(struct delta *delta, const struct command *cmd)
 {
-	struct record_expiry expiry = get_record(txn, cmd->ino);
+	struct record_expiry expiry = get_record(delta, cmd->ino);
 
 	if (sets_session(cmd)) {
 		expiry.session = 0;
 	} else {
 		expiry.ttl_ms = 0;
 	}
-	put_record(txn, cmd->ino, expiry);
-	return xattr_discard(txn, cmd->ino, xattr_of(cmd));
+	put_record(delta, cmd->ino, expiry);
+	return xattr_discard(delta, cmd->ino, xattr_of(cmd));
 }
 
-int expiry_set(struct txn *txn, const struct command *cmd,
+int expiry_set(struct delta *delta, const struct command *cmd,
 	       struct command_result *out)
 {
 	struct record_inode inode;
 	int rv;
 
-	if (txn->cluster_version < CLUSTER_VERSION_EXPIRY) {
+	if (delta->cluster_version < CLUSTER_VERSION_EXPIRY) {
 		return refuse(out, -EOPNOTSUPP);
 	}
 	if (cmd->target > EXPIRY_TTL_MAX_MS) {
 		return refuse(out, -EINVAL);
 	}
-	rv = tree_get_inode(txn, cmd->ino, &inode, out);
+	rv = tree_get_inode(delta, cmd->ino, &inode, out);
 	if (rv == 0) {
-		rv = check_request(txn, cmd, &inode.attr, out);
+		rv = check_request(delta, cmd, &inode.attr, out);
 	}
 	if (rv != 0) {
 		return rv;
 	}
 	if (cmd->target == 0) {
-		rv = clear(txn, cmd);
+		rv = clear(delta, cmd);
 	} else {
 		const struct record_expiry setting = {
 			.ttl_ms = sets_session(cmd) ? 0 : cmd->target,
 			.session = sets_session(cmd) ? cmd->session : 0,
-			.uid = user_of(txn, cmd),
+			.uid = user_of(delta, cmd),
 		};
 
-		rv = expiry_put(txn, cmd->ino, setting);
+		rv = expiry_put(delta, cmd->ino, setting);
 	}
-	inode.attr.ctime_ns = txn->time_ns;
-	return rv != 0 ? rv : tree_put_changed(txn, EVENT_ATTRIB, &inode, out);
+	inode.attr.ctime_ns = delta->time_ns;
+	return rv != 0 ? rv
+		       : tree_put_changed(delta, EVENT_ATTRIB, &inode, out);
 }
 
 /* ---- Removing ------------------------------------------------------- */
 
-static int unlink_file(struct txn *txn, uint64_t ino,
+static int unlink_file(struct delta *delta, uint64_t ino,
 		       struct command_result *out)
 {
-	const bool has_ttl = get_record(txn, ino).ttl_ms != 0;
+	const bool has_ttl = get_record(delta, ino).ttl_ms != 0;
 	struct command cmd = {.type = COMMAND_UNLINK};
 	char bytes[COMMAND_NAME_MAX];
 	struct record_name name;
-	int rv = names_get(txn, ino, &name);
+	int rv = names_get(delta, ino, &name);
 
 	if (rv != 0) {
 		return rv;
@@ -326,57 +328,58 @@ static int unlink_file(struct txn *txn, uint64_t ino,
 	cmd.parent = name.parent;
 	cmd.name = memcpy(bytes, name.bytes, name.len);
 	cmd.name_len = (uint16_t)name.len;
-	rv = tree_remove(txn, &cmd, out);
-	if (rv == 0 && has_ttl && !expiry_is_set(txn, ino)) {
-		orphan_mark_expired(txn->store, ino);
+	rv = tree_remove(delta, &cmd, out);
+	if (rv == 0 && has_ttl && !expiry_is_set(delta, ino)) {
+		orphan_mark_expired(delta->store, ino);
 	}
 	return rv;
 }
 
 /* Deletes the record and keeps the file. */
-static int spare_file(struct txn *txn, uint64_t ino, struct command_result *out)
+static int spare_file(struct delta *delta, uint64_t ino,
+		      struct command_result *out)
 {
 	struct record_inode inode;
-	int rv = tree_get_inode(txn, ino, &inode, out);
+	int rv = tree_get_inode(delta, ino, &inode, out);
 
 	if (rv != 0) {
 		return rv;
 	}
-	expiry_forget(txn, ino);
-	inode.attr.ctime_ns = txn->time_ns;
-	return tree_put_changed(txn, EVENT_ATTRIB, &inode, out);
+	expiry_forget(delta, ino);
+	inode.attr.ctime_ns = delta->time_ns;
+	return tree_put_changed(delta, EVENT_ATTRIB, &inode, out);
 }
 
 /* Unlinks a file that has a record, if its user may. Errors: -EBADMSG, -EIO. */
-static int remove_file(struct txn *txn, uint64_t ino)
+static int remove_file(struct delta *delta, uint64_t ino)
 {
-	const uint32_t uid = get_record(txn, ino).uid;
+	const uint32_t uid = get_record(delta, ino).uid;
 	struct command_result result = {.code = 0};
 	struct key key;
-	int rv = uid != 0 ? check_directory(txn, ino, uid, &result) : 0;
+	int rv = uid != 0 ? check_directory(delta, ino, uid, &result) : 0;
 
-	txn->origin = 0;
-	txn->node_id = 0;
-	txn->caller_uid = STORE_UID_UNKNOWN;
+	delta->origin = 0;
+	delta->node_id = 0;
+	delta->caller_uid = STORE_UID_UNKNOWN;
 	if (rv == 0) {
-		rv = unlink_file(txn, ino, &result);
+		rv = unlink_file(delta, ino, &result);
 	} else if (result.code == -EACCES) {
-		rv = spare_file(txn, ino, &result);
+		rv = spare_file(delta, ino, &result);
 	}
-	if (rv >= 0 && expiry_is_set(txn, ino)) {
+	if (rv >= 0 && expiry_is_set(delta, ino)) {
 		key_inode(&key, ino);
-		return store_note_corruption(txn->store, FAMILY_EXPIRY, &key);
+		return store_note_corruption(delta->store, FAMILY_EXPIRY, &key);
 	}
 	return rv;
 }
 
-int expiry_expire(struct txn *txn, const struct command *cmd,
+int expiry_expire(struct delta *delta, const struct command *cmd,
 		  struct command_result *out)
 {
 	struct bytes_reader r = bytes_reader_init(cmd->data, cmd->data_len);
 	int rv = 0;
 
-	if (txn->cluster_version < CLUSTER_VERSION_EXPIRY) {
+	if (delta->cluster_version < CLUSTER_VERSION_EXPIRY) {
 		return refuse(out, -EOPNOTSUPP);
 	}
 	if (r.left % sizeof(uint64_t) != 0 ||
@@ -385,18 +388,18 @@ int expiry_expire(struct txn *txn, const struct command *cmd,
 	}
 	while (rv == 0 && r.left > 0) {
 		const uint64_t ino = bytes_get_u64(&r);
-		const struct record_expiry expiry = get_record(txn, ino);
+		const struct record_expiry expiry = get_record(delta, ino);
 
 		if (expiry.ttl_ms != 0 && expiry.renewed <= cmd->target) {
-			rv = remove_file(txn, ino);
+			rv = remove_file(delta, ino);
 		}
 	}
 	return rv;
 }
 
-int expiry_remove_abandoned(struct txn *txn)
+int expiry_remove_abandoned(struct delta *delta)
 {
-	const struct expiry_table *table = &txn->store->expiring;
+	const struct expiry_table *table = &delta->store->expiring;
 	uint64_t *inos;
 	size_t n = 0;
 	int rv = 0;
@@ -408,14 +411,14 @@ int expiry_remove_abandoned(struct txn *txn)
 	for (const struct expiring_file *file = table->files; file != NULL;
 	     file = file->hh.next) {
 		if (file->record.session != 0 &&
-		    session_find(txn, file->record.session) == NULL) {
+		    session_find(delta, file->record.session) == NULL) {
 			inos[n++] = file->ino;
 		}
 	}
 	/* The order of the table differs between nodes. */
 	qsort(inos, n, sizeof(*inos), compare_ids);
 	for (size_t i = 0; rv == 0 && i < n; i++) {
-		rv = remove_file(txn, inos[i]);
+		rv = remove_file(delta, inos[i]);
 	}
 	free(inos);
 	return rv;

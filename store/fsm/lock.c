@@ -35,7 +35,7 @@
 
 /* The decoded locks of one file. */
 struct file_locks {
-	struct txn *txn;
+	struct delta *delta;
 	uint64_t ino;
 	struct lockset set;
 	bool needs_fence;        /* An exclusive lock was granted. */
@@ -47,21 +47,21 @@ struct file_locks {
 /* ---- Records -------------------------------------------------------- */
 
 /* Reads a file's locks. Call file_fini() even on error. */
-static int file_get(struct txn *txn, uint64_t ino, struct file_locks *file)
+static int file_get(struct delta *delta, uint64_t ino, struct file_locks *file)
 {
 	const uint8_t *value;
 	struct key key;
 	size_t len;
 	int rv;
 
-	*file = (struct file_locks){.txn = txn, .ino = ino};
+	*file = (struct file_locks){.delta = delta, .ino = ino};
 	key_inode(&key, ino);
-	rv = txn_get(txn, FAMILY_LOCK, &key, &value, &len);
+	rv = delta_get(delta, FAMILY_LOCK, &key, &value, &len);
 	if (rv != 0) {
 		return rv == -ENOENT ? 0 : rv;
 	}
 	if (lockset_decode(&file->set, value, len) != 0) {
-		return store_note_corruption(txn->store, FAMILY_LOCK, &key);
+		return store_note_corruption(delta->store, FAMILY_LOCK, &key);
 	}
 	file->weight = lockset_weight(&file->set);
 	file->n_held = file->set.n_held;
@@ -76,24 +76,25 @@ static void file_fini(struct file_locks *file)
 }
 
 /* The counter advances whether or not this node still has an orphan. */
-static int raise_fence(struct txn *txn, uint64_t ino)
+static int raise_fence(struct delta *delta, uint64_t ino)
 {
 	struct record_inode inode;
 	int rv;
 
-	txn->state.fence++;
-	txn->see_orphans = true;
-	rv = txn_get_inode(txn, ino, &inode);
-	txn->see_orphans = false;
+	delta->state.fence++;
+	delta->see_orphans = true;
+	rv = delta_get_inode(delta, ino, &inode);
+	delta->see_orphans = false;
 	if (rv == 0) {
-		inode.fence = txn->state.fence;
-		txn_put_inode_quietly(txn, &inode);
+		inode.fence = delta->state.fence;
+		delta_put_inode_quietly(delta, &inode);
 	}
 	return rv == -ENOENT ? 0 : rv;
 }
 
 /* Writes a file's locks and fence, the counts, and the key of `session`. */
-static int file_put(struct txn *txn, struct file_locks *file, uint64_t session)
+static int file_put(struct delta *delta, struct file_locks *file,
+		    uint64_t session)
 {
 	size_t weight = lockset_weight(&file->set);
 	size_t len = lockset_len(&file->set);
@@ -102,36 +103,36 @@ static int file_put(struct txn *txn, struct file_locks *file, uint64_t session)
 	int rv;
 
 	if (file->needs_fence &&
-	    txn->cluster_version >= CLUSTER_VERSION_EVENTS) {
-		rv = raise_fence(txn, file->ino);
+	    delta->cluster_version >= CLUSTER_VERSION_EVENTS) {
+		rv = raise_fence(delta, file->ino);
 		if (rv != 0) {
 			return rv;
 		}
 	}
 	lock_tally_add_set(&file->users, &file->set, 1);
-	rv = lock_limit_count(txn, (int64_t)weight - (int64_t)file->weight,
+	rv = lock_limit_count(delta, (int64_t)weight - (int64_t)file->weight,
 			      &file->users);
 	if (rv != 0) {
 		return rv;
 	}
-	atomic_store_explicit(&txn->store->locks_held,
-			      store_locks_held(txn->store) - file->n_held +
+	atomic_store_explicit(&delta->store->locks_held,
+			      store_locks_held(delta->store) - file->n_held +
 				      file->set.n_held,
 			      memory_order_relaxed);
 	key_locked(&key, session, file->ino);
 	if (lockset_has_session(&file->set, session)) {
-		txn_put(txn, FAMILY_SESSION, &key, NULL, 0);
+		delta_put(delta, FAMILY_SESSION, &key, NULL, 0);
 	} else {
-		txn_delete(txn, FAMILY_SESSION, &key);
+		delta_delete(delta, FAMILY_SESSION, &key);
 	}
 	key_inode(&key, file->ino);
 	if (len == 0) {
-		txn_delete(txn, FAMILY_LOCK, &key);
+		delta_delete(delta, FAMILY_LOCK, &key);
 		return 0;
 	}
 	record = check_malloc(len);
 	lockset_encode(&file->set, record);
-	txn_put(txn, FAMILY_LOCK, &key, record, len);
+	delta_put(delta, FAMILY_LOCK, &key, record, len);
 	free(record);
 	return 0;
 }
@@ -141,7 +142,7 @@ static int file_put(struct txn *txn, struct file_locks *file, uint64_t session)
 static void granted(void *ctx, const struct lockset_waiter *waiter)
 {
 	struct file_locks *file = ctx;
-	struct store *store = file->txn->store;
+	struct store *store = file->delta->store;
 
 	file->needs_fence |= waiter->lock.type == LOCK_TYPE_EXCLUSIVE;
 	check_grow((void **)&store->grants, store->n_grants,
@@ -171,14 +172,14 @@ const struct store_grant *store_grants(const struct store *store, size_t *n)
  * handles locks on other types locally. An orphan is accepted unchecked,
  * because only the nodes that have it open know its type.
  */
-static int check_inode(struct txn *txn, uint64_t ino,
+static int check_inode(struct delta *delta, uint64_t ino,
 		       struct command_result *out)
 {
 	struct record_inode inode;
-	int rv = txn_get_inode(txn, ino, &inode);
+	int rv = delta_get_inode(delta, ino, &inode);
 
 	if (rv == -ENOENT) {
-		return ino == 0 || ino >= txn->state.next_ino
+		return ino == 0 || ino >= delta->state.next_ino
 			       ? refuse(out, -ENOENT) /* Never allocated. */
 			       : 0;
 	}
@@ -188,7 +189,7 @@ static int check_inode(struct txn *txn, uint64_t ino,
 	return rv;
 }
 
-static int unlock(struct txn *txn, struct file_locks *file,
+static int unlock(struct delta *delta, struct file_locks *file,
 		  const struct command *cmd, const struct store_lock *want,
 		  struct command_result *out)
 {
@@ -200,7 +201,7 @@ static int unlock(struct txn *txn, struct file_locks *file,
 		freed = true;
 	}
 	/* Unlocking the middle of a range splits it in two. */
-	rv = lock_limit_check(txn, cmd, file->weight,
+	rv = lock_limit_check(delta, cmd, file->weight,
 			      lockset_weight(&file->set), out);
 	if (rv == 0 && freed) {
 		grant(file);
@@ -242,7 +243,7 @@ static enum lock_result request_lock(struct file_locks *file,
 	return LOCK_QUEUED;
 }
 
-int lock_apply(struct txn *txn, const struct command *cmd,
+int lock_apply(struct delta *delta, const struct command *cmd,
 	       struct command_result *out)
 {
 	struct store_lock want = cmd->lock;
@@ -250,22 +251,22 @@ int lock_apply(struct txn *txn, const struct command *cmd,
 	int rv = 0;
 
 	want.session = cmd->session;
-	if (txn->cluster_version >= CLUSTER_VERSION_LOCK_USERS) {
-		want.has_uid = txn->caller_uid != STORE_UID_UNKNOWN;
-		want.uid = txn->caller_uid;
+	if (delta->cluster_version >= CLUSTER_VERSION_LOCK_USERS) {
+		want.has_uid = delta->caller_uid != STORE_UID_UNKNOWN;
+		want.uid = delta->caller_uid;
 	}
 	if (want.type != LOCK_TYPE_UNLOCK) {
-		rv = check_inode(txn, cmd->ino, out);
+		rv = check_inode(delta, cmd->ino, out);
 	}
 	if (rv != 0) {
 		return rv;
 	}
-	rv = file_get(txn, cmd->ino, &file);
+	rv = file_get(delta, cmd->ino, &file);
 	if (rv == 0 && want.type == LOCK_TYPE_UNLOCK) {
-		rv = unlock(txn, &file, cmd, &want, out);
+		rv = unlock(delta, &file, cmd, &want, out);
 	} else if (rv == 0) {
 		/* Check the worst case first: a request cannot be undone. */
-		rv = lock_limit_check(txn, cmd, file.weight,
+		rv = lock_limit_check(delta, cmd, file.weight,
 				      file.weight + LOCKSET_WAITING_WEIGHT,
 				      out);
 		if (rv == 0) {
@@ -273,28 +274,28 @@ int lock_apply(struct txn *txn, const struct command *cmd,
 		}
 	}
 	if (rv == 0) {
-		rv = file_put(txn, &file, cmd->session);
+		rv = file_put(delta, &file, cmd->session);
 	}
 	file_fini(&file);
 	return rv;
 }
 
-int lock_cancel(struct txn *txn, const struct command *cmd,
+int lock_cancel(struct delta *delta, const struct command *cmd,
 		struct command_result *out)
 {
 	struct file_locks file;
-	int rv = file_get(txn, cmd->ino, &file);
+	int rv = file_get(delta, cmd->ino, &file);
 
 	if (rv == 0 && lockset_cancel(&file.set, cmd->session, cmd->target)) {
 		out->value = 1;
 		grant(&file);
-		rv = file_put(txn, &file, cmd->session);
+		rv = file_put(delta, &file, cmd->session);
 	}
 	file_fini(&file);
 	return rv;
 }
 
-int lock_refresh_result(struct txn *txn, const struct command *cmd,
+int lock_refresh_result(struct delta *delta, const struct command *cmd,
 			struct command_result *out)
 {
 	struct file_locks file;
@@ -303,7 +304,7 @@ int lock_refresh_result(struct txn *txn, const struct command *cmd,
 	if (out->code != 0 || out->value != LOCK_QUEUED) {
 		return 0;
 	}
-	rv = file_get(txn, cmd->ino, &file);
+	rv = file_get(delta, cmd->ino, &file);
 	/* A cancelled request is never retried, so this one was granted. */
 	if (rv == 0 && !lockset_is_waiting(&file.set, cmd->session, cmd->seq)) {
 		out->value = LOCK_GRANTED;
@@ -314,21 +315,22 @@ int lock_refresh_result(struct txn *txn, const struct command *cmd,
 
 /* ---- End of a session ----------------------------------------------- */
 
-static int release_session_on(struct txn *txn, uint64_t session, uint64_t ino)
+static int release_session_on(struct delta *delta, uint64_t session,
+			      uint64_t ino)
 {
 	struct file_locks file;
-	int rv = file_get(txn, ino, &file);
+	int rv = file_get(delta, ino, &file);
 
 	if (rv == 0) {
 		lockset_drop_session(&file.set, session);
 		grant(&file);
-		rv = file_put(txn, &file, session);
+		rv = file_put(delta, &file, session);
 	}
 	file_fini(&file);
 	return rv;
 }
 
-int lock_release_session(struct txn *txn, uint64_t session)
+int lock_release_session(struct delta *delta, uint64_t session)
 {
 	struct key prefix;
 	uint64_t *inos;
@@ -336,12 +338,12 @@ int lock_release_session(struct txn *txn, uint64_t session)
 	int rv;
 
 	key_of(&prefix, KEY_LOCKED, session);
-	rv = txn_list(txn, &prefix, &inos, &n);
+	rv = delta_list(delta, &prefix, &inos, &n);
 	if (rv != 0) {
 		return rv;
 	}
 	for (size_t i = 0; rv == 0 && i < n; i++) {
-		rv = release_session_on(txn, session, inos[i]);
+		rv = release_session_on(delta, session, inos[i]);
 	}
 	free(inos);
 	return rv;

@@ -53,49 +53,49 @@ static int decode_count(const uint8_t *value, size_t len, uint64_t *count)
 	return r.failed || r.left > 0 ? -EBADMSG : 0;
 }
 
-static int get_count(struct txn *txn, enum family family, const struct key *key,
-		     uint64_t *count)
+static int get_count(struct delta *delta, enum family family,
+		     const struct key *key, uint64_t *count)
 {
 	const uint8_t *value;
 	size_t len;
-	int rv = txn_get(txn, family, key, &value, &len);
+	int rv = delta_get(delta, family, key, &value, &len);
 
 	*count = 0;
 	if (rv == 0 && decode_count(value, len, count) != 0) {
-		return store_note_corruption(txn->store, family, key);
+		return store_note_corruption(delta->store, family, key);
 	}
 	return rv == -ENOENT ? 0 : rv;
 }
 
 /* The total stays when it is 0, but the record of a user does not. */
-static int add_count(struct txn *txn, enum family family, const struct key *key,
-		     int64_t change)
+static int add_count(struct delta *delta, enum family family,
+		     const struct key *key, int64_t change)
 {
 	uint8_t record[RECORD_LOCKS_LEN];
 	struct bytes_writer w = bytes_writer_init(record, sizeof(record));
 	uint64_t count;
-	int rv = get_count(txn, family, key, &count);
+	int rv = get_count(delta, family, key, &count);
 
 	if (rv != 0) {
 		return rv;
 	}
 	count += (uint64_t)change;
 	if (count == 0 && family != FAMILY_META) {
-		txn_delete(txn, family, key);
+		delta_delete(delta, family, key);
 	} else {
 		bytes_put_u64(&w, count);
-		txn_put(txn, family, key, record, sizeof(record));
+		delta_put(delta, family, key, record, sizeof(record));
 	}
 	return 0;
 }
 
 /* ---- Rules ---------------------------------------------------------- */
 
-int lock_limit_check(struct txn *txn, const struct command *cmd, size_t before,
-		     size_t after, struct command_result *out)
+int lock_limit_check(struct delta *delta, const struct command *cmd,
+		     size_t before, size_t after, struct command_result *out)
 {
 	const bool has_users =
-		txn->cluster_version >= CLUSTER_VERSION_LOCK_USERS;
+		delta->cluster_version >= CLUSTER_VERSION_LOCK_USERS;
 	const bool by_user = has_users && (cmd->flags & COMMAND_BY_USER) != 0;
 	struct lock_demand demand = {.file = after};
 	enum lock_result limit;
@@ -106,10 +106,10 @@ int lock_limit_check(struct txn *txn, const struct command *cmd, size_t before,
 		return 0;
 	}
 	key_locks(&key);
-	rv = get_count(txn, FAMILY_META, &key, &demand.total);
+	rv = get_count(delta, FAMILY_META, &key, &demand.total);
 	if (rv == 0 && by_user) {
-		key_of(&key, KEY_LOCK_USER, txn->caller_uid);
-		rv = get_count(txn, FAMILY_SESSION, &key, &demand.user);
+		key_of(&key, KEY_LOCK_USER, delta->caller_uid);
+		rv = get_count(delta, FAMILY_SESSION, &key, &demand.user);
 	}
 	if (rv != 0) {
 		return rv;
@@ -123,19 +123,21 @@ int lock_limit_check(struct txn *txn, const struct command *cmd, size_t before,
 	return limit == LOCK_GRANTED ? 0 : refuse(out, -ENOLCK);
 }
 
-int lock_limit_count(struct txn *txn, int64_t change, struct lock_tally *users)
+int lock_limit_count(struct delta *delta, int64_t change,
+		     struct lock_tally *users)
 {
 	struct key key;
 	int rv = 0;
 
 	if (change != 0) {
 		key_locks(&key);
-		rv = add_count(txn, FAMILY_META, &key, change);
+		rv = add_count(delta, FAMILY_META, &key, change);
 	}
 	lock_tally_sum(users);
 	for (size_t i = 0; rv == 0 && i < users->n; i++) {
 		key_of(&key, KEY_LOCK_USER, users->at[i].uid);
-		rv = add_count(txn, FAMILY_SESSION, &key, users->at[i].weight);
+		rv = add_count(delta, FAMILY_SESSION, &key,
+			       users->at[i].weight);
 	}
 	return rv;
 }

@@ -2,17 +2,18 @@
 #pragma once
 
 #include "store/format/lockset.h"
-#include "store/state/txn.h"
+#include "store/state/delta.h"
 
 /*
  * Refuses with -ENOLCK if the command may not raise a file's weight from
  * `before` to `after`.
  */
-int lock_limit_check(struct txn *txn, const struct command *cmd, size_t before,
-		     size_t after, struct command_result *out);
+int lock_limit_check(struct delta *delta, const struct command *cmd,
+		     size_t before, size_t after, struct command_result *out);
 
 /* Adds a change to the total, and the changes in `users` to their counts. */
-int lock_limit_count(struct txn *txn, int64_t change, struct lock_tally *users);
+int lock_limit_count(struct delta *delta, int64_t change,
+		     struct lock_tally *users);
 
 /* Reads a file's latest locks. Call lockset_fini() even on error. */
 int lock_read_set(struct store *store, uint64_t ino, struct lockset *out);

@@ -39,9 +39,9 @@ static struct ancestor *slot_of(struct store *store, uint64_t ino)
 	return &store->ancestors[ino % ANCESTOR_SLOTS];
 }
 
-static bool is_indexed(const struct txn *txn)
+static bool is_indexed(const struct delta *delta)
 {
-	return family_is_used(FAMILY_NAME, txn->cluster_version);
+	return family_is_used(FAMILY_NAME, delta->cluster_version);
 }
 
 static bool has_one_name(const struct record_inode *inode)
@@ -49,10 +49,10 @@ static bool has_one_name(const struct record_inode *inode)
 	return S_ISDIR(inode->attr.mode) || inode->attr.nlink == 1;
 }
 
-static void put_primary(struct txn *txn, uint64_t ino,
+static void put_primary(struct delta *delta, uint64_t ino,
 			const struct record_name *name)
 {
-	struct ancestor *slot = slot_of(txn->store, ino);
+	struct ancestor *slot = slot_of(delta->store, ino);
 	struct key value;
 	struct key key;
 
@@ -61,28 +61,28 @@ static void put_primary(struct txn *txn, uint64_t ino,
 	}
 	key_inode(&key, ino);
 	key_dentry(&value, name->parent, name->bytes, name->len);
-	txn_put(txn, FAMILY_NAME, &key, value.bytes, value.len);
+	delta_put(delta, FAMILY_NAME, &key, value.bytes, value.len);
 }
 
-static void put_further(struct txn *txn, uint64_t ino,
+static void put_further(struct delta *delta, uint64_t ino,
 			const struct record_name *name)
 {
 	struct key key;
 
 	key_further_name(&key, ino, name);
-	txn_put(txn, FAMILY_NAME, &key, NULL, 0);
+	delta_put(delta, FAMILY_NAME, &key, NULL, 0);
 }
 
-static void delete_further(struct txn *txn, uint64_t ino,
+static void delete_further(struct delta *delta, uint64_t ino,
 			   const struct record_name *name)
 {
 	struct key key;
 
 	key_further_name(&key, ino, name);
-	txn_delete(txn, FAMILY_NAME, &key);
+	delta_delete(delta, FAMILY_NAME, &key);
 }
 
-int names_get(struct txn *txn, uint64_t ino, struct record_name *out)
+int names_get(struct delta *delta, uint64_t ino, struct record_name *out)
 {
 	const uint8_t *value;
 	struct key key;
@@ -90,17 +90,18 @@ int names_get(struct txn *txn, uint64_t ino, struct record_name *out)
 	int rv;
 
 	key_inode(&key, ino);
-	rv = txn_get(txn, FAMILY_NAME, &key, &value, &len);
+	rv = delta_get(delta, FAMILY_NAME, &key, &value, &len);
 	if (rv == -ENOENT ||
 	    (rv == 0 && record_name_decode(out, value, len) != 0)) {
-		return store_note_corruption(txn->store, FAMILY_NAME, &key);
+		return store_note_corruption(delta->store, FAMILY_NAME, &key);
 	}
 	return rv;
 }
 
-int names_get_ancestor(struct txn *txn, uint64_t ino, struct record_name *out)
+int names_get_ancestor(struct delta *delta, uint64_t ino,
+		       struct record_name *out)
 {
-	struct ancestor *slot = slot_of(txn->store, ino);
+	struct ancestor *slot = slot_of(delta->store, ino);
 	int rv;
 
 	if (slot->ino == ino) {
@@ -110,7 +111,7 @@ int names_get_ancestor(struct txn *txn, uint64_t ino, struct record_name *out)
 			out->len <= sizeof(slot->bytes) ? slot->bytes : NULL;
 		return 0;
 	}
-	rv = names_get(txn, ino, out);
+	rv = names_get(delta, ino, out);
 	if (rv == 0) {
 		*slot = (struct ancestor){.ino = ino,
 					  .parent = out->parent,
@@ -122,7 +123,7 @@ int names_get_ancestor(struct txn *txn, uint64_t ino, struct record_name *out)
 }
 
 /* Returns 1 if `name` is the inode's primary name, 0 if not, or a fault. */
-static int is_primary(struct txn *txn, const struct record_inode *inode,
+static int is_primary(struct delta *delta, const struct record_inode *inode,
 		      const struct record_name *name)
 {
 	struct record_name primary = {0};
@@ -131,7 +132,7 @@ static int is_primary(struct txn *txn, const struct record_inode *inode,
 	if (has_one_name(inode)) {
 		return 1;
 	}
-	rv = names_get(txn, inode->attr.ino, &primary);
+	rv = names_get(delta, inode->attr.ino, &primary);
 	return rv != 0 ? rv : record_name_equals(&primary, name);
 }
 
@@ -140,7 +141,8 @@ static int is_primary(struct txn *txn, const struct record_inode *inode,
  * first. Always taking the first would step over the deleted keys of all
  * earlier names.
  */
-static int promote(struct txn *txn, uint64_t ino, const struct record_name *old)
+static int promote(struct delta *delta, uint64_t ino,
+		   const struct record_name *old)
 {
 	struct record_name name;
 	struct key prefix;
@@ -150,70 +152,72 @@ static int promote(struct txn *txn, uint64_t ino, const struct record_name *old)
 
 	key_inode(&prefix, ino);
 	key_further_name(&after, ino, old);
-	rv = txn_next_key(txn, FAMILY_NAME, &prefix, &after, &next);
+	rv = delta_next_key(delta, FAMILY_NAME, &prefix, &after, &next);
 	if (rv == -ENOENT) {
-		rv = txn_next_key(txn, FAMILY_NAME, &prefix, &prefix, &next);
+		rv = delta_next_key(delta, FAMILY_NAME, &prefix, &prefix,
+				    &next);
 	}
 	if (rv == -ENOENT ||
 	    (rv == 0 && record_name_decode(&name, next.bytes + prefix.len,
 					   next.len - prefix.len) != 0)) {
-		return store_note_corruption(txn->store, FAMILY_NAME, &prefix);
+		return store_note_corruption(delta->store, FAMILY_NAME,
+					     &prefix);
 	}
 	if (rv == 0) {
-		txn_delete(txn, FAMILY_NAME, &next);
-		put_primary(txn, ino, &name);
+		delta_delete(delta, FAMILY_NAME, &next);
+		put_primary(delta, ino, &name);
 	}
 	return rv;
 }
 
-void names_add(struct txn *txn, const struct record_inode *inode,
+void names_add(struct delta *delta, const struct record_inode *inode,
 	       const struct record_name *name)
 {
-	if (!is_indexed(txn)) {
+	if (!is_indexed(delta)) {
 		return;
 	}
 	if (has_one_name(inode)) {
-		put_primary(txn, inode->attr.ino, name);
+		put_primary(delta, inode->attr.ino, name);
 	} else {
-		put_further(txn, inode->attr.ino, name);
+		put_further(delta, inode->attr.ino, name);
 	}
 }
 
-int names_remove(struct txn *txn, const struct record_inode *inode,
+int names_remove(struct delta *delta, const struct record_inode *inode,
 		 const struct record_name *name)
 {
 	struct key key;
 	int rv;
 
-	if (!is_indexed(txn)) {
+	if (!is_indexed(delta)) {
 		return 0;
 	}
 	if (has_one_name(inode)) {
 		key_inode(&key, inode->attr.ino);
-		txn_delete(txn, FAMILY_NAME, &key);
+		delta_delete(delta, FAMILY_NAME, &key);
 		return 0;
 	}
-	rv = is_primary(txn, inode, name);
+	rv = is_primary(delta, inode, name);
 	if (rv == 0) {
-		delete_further(txn, inode->attr.ino, name);
+		delete_further(delta, inode->attr.ino, name);
 	}
-	return rv > 0 ? promote(txn, inode->attr.ino, name) : rv;
+	return rv > 0 ? promote(delta, inode->attr.ino, name) : rv;
 }
 
-int names_move(struct txn *txn, const struct record_inode *inode,
+int names_move(struct delta *delta, const struct record_inode *inode,
 	       const struct record_name *from, const struct record_name *to)
 {
 	int rv;
 
-	if (!is_indexed(txn)) {
+	if (!is_indexed(delta)) {
 		return 0;
 	}
-	rv = is_primary(txn, inode, from);
+	rv = is_primary(delta, inode, from);
 	if (rv > 0) {
-		put_primary(txn, inode->attr.ino, to);
+		put_primary(delta, inode->attr.ino, to);
 	} else if (rv == 0) {
-		delete_further(txn, inode->attr.ino, from);
-		put_further(txn, inode->attr.ino, to);
+		delete_further(delta, inode->attr.ino, from);
+		put_further(delta, inode->attr.ino, to);
 	}
 	return rv < 0 ? rv : 0;
 }
@@ -221,7 +225,7 @@ int names_move(struct txn *txn, const struct record_inode *inode,
 /* ---- Building the index --------------------------------------------- */
 
 /* Indexes the directory entry at `walk`. */
-static int index_dentry(struct txn *txn, const struct walk *walk)
+static int index_dentry(struct delta *delta, const struct walk *walk)
 {
 	struct record_dentry dentry;
 	struct record_name name;
@@ -232,17 +236,17 @@ static int index_dentry(struct txn *txn, const struct walk *walk)
 
 	if (record_name_decode(&name, walk->key.bytes, walk->key.len) != 0 ||
 	    record_dentry_decode(&dentry, walk->value, walk->len) != 0) {
-		return store_note_corruption(txn->store, FAMILY_DENTRY,
+		return store_note_corruption(delta->store, FAMILY_DENTRY,
 					     &walk->key);
 	}
 	key_inode(&key, dentry.ino);
-	rv = txn_get(txn, FAMILY_NAME, &key, &value, &len);
+	rv = delta_get(delta, FAMILY_NAME, &key, &value, &len);
 	if (rv == -ENOENT) {
-		put_primary(txn, dentry.ino, &name);
+		put_primary(delta, dentry.ino, &name);
 		return 0;
 	}
 	if (rv == 0) {
-		put_further(txn, dentry.ino, &name);
+		put_further(delta, dentry.ino, &name);
 	}
 	return rv;
 }
@@ -250,19 +254,19 @@ static int index_dentry(struct txn *txn, const struct walk *walk)
 /* Returns 1 if more entries may follow, 0 at the end, or an error. */
 static int index_batch(struct store *store, struct walk *walk)
 {
-	struct txn txn;
+	struct delta delta;
 	int more = 1;
 	int rv = 0;
 
-	txn_begin(&txn, store, store->state.index);
+	delta_begin(&delta, store, store->state.index);
 	for (int i = 0; rv == 0 && more > 0 && i < BUILD_BATCH_NAMES; i++) {
 		more = walk_next(walk);
-		rv = more > 0 ? index_dentry(&txn, walk) : more;
+		rv = more > 0 ? index_dentry(&delta, walk) : more;
 	}
 	if (rv == 0) {
-		rv = txn_commit(&txn);
+		rv = delta_commit(&delta);
 	}
-	txn_end(&txn);
+	delta_end(&delta);
 	return rv != 0 ? rv : more;
 }
 

@@ -35,23 +35,23 @@ void orphan_count_bytes(struct store *store, uint64_t more, uint64_t less)
 			      memory_order_relaxed);
 }
 
-int orphan_add(struct txn *txn, struct record_inode *inode)
+int orphan_add(struct delta *delta, struct record_inode *inode)
 {
-	struct store *store = txn->store;
+	struct store *store = delta->store;
 	struct orphan *orphan;
 	uint64_t bytes;
 	struct key key;
-	int rv = xattr_bytes(txn, inode->attr.ino, &bytes);
+	int rv = xattr_bytes(delta, inode->attr.ino, &bytes);
 
 	if (rv != 0) {
 		return rv;
 	}
 	bytes += inode->attr.size;
-	txn->state.bytes -= bytes;
-	txn->state.inodes--;
+	delta->state.bytes -= bytes;
+	delta->state.inodes--;
 	key_inode(&key, inode->attr.ino);
-	txn_delete(txn, FAMILY_INODE, &key);
-	txn_put_inode(txn, inode);
+	delta_delete(delta, FAMILY_INODE, &key);
+	delta_put_inode(delta, inode);
 
 	orphan = check_calloc(1, sizeof(*orphan));
 	orphan->ino = inode->attr.ino;
@@ -89,47 +89,48 @@ static void orphan_free(struct store *store, struct orphan *orphan)
 
 /* ---- Deleting ------------------------------------------------------- */
 
-static int delete_records(struct txn *txn, uint64_t ino)
+static int delete_records(struct delta *delta, uint64_t ino)
 {
 	struct record_inode inode;
 	struct key key;
 	int rv;
 
-	txn->see_orphans = true;
-	rv = txn_get_inode(txn, ino, &inode);
+	delta->see_orphans = true;
+	rv = delta_get_inode(delta, ino, &inode);
 	key_inode(&key, ino);
 	if (rv == -ENOENT || (rv == 0 && inode.attr.nlink != 0)) {
-		return store_note_corruption(txn->store, FAMILY_ORPHAN, &key);
+		return store_note_corruption(delta->store, FAMILY_ORPHAN, &key);
 	}
 	if (rv == 0) {
-		rv = xattr_remove_all(txn, ino);
+		rv = xattr_remove_all(delta, ino);
 	}
 	if (rv != 0) {
 		return rv;
 	}
 	if (S_ISREG(inode.attr.mode)) {
-		content_replace(txn, &inode, NULL, 0);
+		content_replace(delta, &inode, NULL, 0);
 	} else {
-		txn->state.bytes -= inode.attr.size;
+		delta->state.bytes -= inode.attr.size;
 	}
-	txn_delete(txn, FAMILY_ORPHAN, &key);
+	delta_delete(delta, FAMILY_ORPHAN, &key);
 	return 0;
 }
 
 /* Deletes an orphan in its own write batch, outside any log entry. */
 static int delete_orphan(struct store *store, uint64_t ino)
 {
-	struct txn txn;
+	struct delta delta;
 	int rv;
 
-	txn_begin(&txn, store, store->state.index);
-	rv = delete_records(&txn, ino);
+	delta_begin(&delta, store, store->state.index);
+	rv = delete_records(&delta, ino);
 	if (rv == 0) {
-		orphan_count_bytes(store, txn.state.bytes, store->state.bytes);
-		txn.state = store->state;
-		rv = txn_commit(&txn);
+		orphan_count_bytes(store, delta.state.bytes,
+				   store->state.bytes);
+		delta.state = store->state;
+		rv = delta_commit(&delta);
 	}
-	txn_end(&txn);
+	delta_end(&delta);
 	if (rv == 0) {
 		(void)atomic_fetch_add(&store->sweeps, 1);
 	}

@@ -13,14 +13,15 @@ struct side {
 };
 
 /* Looks up the name and its inode, and sets side->exists. */
-static int side_get(struct txn *txn, struct side *side,
+static int side_get(struct delta *delta, struct side *side,
 		    struct command_result *out)
 {
-	int rv = tree_get_dentry(txn, side->name.parent, side->name.bytes,
+	int rv = tree_get_dentry(delta, side->name.parent, side->name.bytes,
 				 side->name.len, &side->dentry, out);
 
 	side->exists = rv == 0;
-	return rv != 0 ? rv : tree_get_child(txn, &side->dentry, &side->inode);
+	return rv != 0 ? rv
+		       : tree_get_child(delta, &side->dentry, &side->inode);
 }
 
 static bool side_is_dir(const struct side *side)
@@ -29,7 +30,7 @@ static bool side_is_dir(const struct side *side)
 }
 
 /* Validates the rename, checking errors in the same order as Linux. */
-static int check(struct txn *txn, const struct command *cmd,
+static int check(struct delta *delta, const struct command *cmd,
 		 const struct side *from, const struct side *to,
 		 struct command_result *out)
 {
@@ -44,12 +45,12 @@ static int check(struct txn *txn, const struct command *cmd,
 		return refuse(out, -ENOENT);
 	}
 	if (changes_parent && side_is_dir(from)) {
-		rv = tree_check_ancestors(txn, to->name.parent,
+		rv = tree_check_ancestors(delta, to->name.parent,
 					  from->inode.attr.ino, -EINVAL, out);
 	}
 	if (rv == 0 && changes_parent && to->exists && side_is_dir(to) &&
 	    to->inode.names > 0) {
-		rv = tree_check_ancestors(txn, from->name.parent,
+		rv = tree_check_ancestors(delta, from->name.parent,
 					  to->inode.attr.ino,
 					  exchange ? -EINVAL : -ENOTEMPTY, out);
 	}
@@ -68,85 +69,88 @@ static int check(struct txn *txn, const struct command *cmd,
 }
 
 /* Links the inode of `moved` under the name of `dest`. */
-static int move(struct txn *txn, struct side *moved, const struct side *dest)
+static int move(struct delta *delta, struct side *moved,
+		const struct side *dest)
 {
 	if (side_is_dir(moved)) {
 		moved->inode.attr.parent = dest->name.parent;
 	}
-	moved->inode.attr.ctime_ns = txn->time_ns;
-	txn_put_inode(txn, &moved->inode);
-	tree_put_dentry(txn, &dest->name, &moved->inode);
-	return names_move(txn, &moved->inode, &moved->name, &dest->name);
+	moved->inode.attr.ctime_ns = delta->time_ns;
+	delta_put_inode(delta, &moved->inode);
+	tree_put_dentry(delta, &dest->name, &moved->inode);
+	return names_move(delta, &moved->inode, &moved->name, &dest->name);
 }
 
 /* Updates a parent's counts. Rereads it, since both parents may be the same. */
-static void adjust_dir(struct txn *txn, uint64_t ino, int names, int dirs)
+static void adjust_dir(struct delta *delta, uint64_t ino, int names, int dirs)
 {
 	struct record_inode dir;
-	int rv = txn_get_inode(txn, ino, &dir);
+	int rv = delta_get_inode(delta, ino, &dir);
 
-	CHECK(rv == 0); /* Already in the transaction. */
+	CHECK(rv == 0); /* Already in the delta. */
 	dir.names += (uint64_t)(int64_t)names;
 	dir.attr.nlink += (uint32_t)dirs;
-	tree_touch_dir(txn, &dir);
+	tree_touch_dir(delta, &dir);
 }
 
-static int report_move(struct txn *txn, struct side *from,
+static int report_move(struct delta *delta, struct side *from,
 		       const struct side *to)
 {
-	int rv = event_report(txn, EVENT_MOVED_FROM, &from->inode, &from->name);
+	int rv = event_report(delta, EVENT_MOVED_FROM, &from->inode,
+			      &from->name);
 
 	return rv != 0 ? rv
-		       : event_report(txn, EVENT_MOVED_TO, &from->inode,
+		       : event_report(delta, EVENT_MOVED_TO, &from->inode,
 				      &to->name);
 }
 
-static int do_rename(struct txn *txn, struct side *from, struct side *to)
+static int do_rename(struct delta *delta, struct side *from, struct side *to)
 {
 	int moved_dirs = side_is_dir(from) ? 1 : 0;
 	int lost_dirs = to->exists && side_is_dir(to) ? 1 : 0;
-	int rv = report_move(txn, from, to);
+	int rv = report_move(delta, from, to);
 
 	if (rv == 0 && to->exists) {
-		if (txn->events != NULL) {
-			txn->events->prev->event.replaced = to->inode.attr.ino;
+		if (delta->events != NULL) {
+			delta->events->prev->event.replaced =
+				to->inode.attr.ino;
 		}
-		rv = tree_drop_link(txn, &to->inode, &to->name);
+		rv = tree_drop_link(delta, &to->inode, &to->name);
 	}
 	if (rv != 0) {
 		return rv;
 	}
-	tree_delete_dentry(txn, &from->name);
-	adjust_dir(txn, from->name.parent, -1, -moved_dirs);
-	adjust_dir(txn, to->name.parent, to->exists ? 0 : 1,
+	tree_delete_dentry(delta, &from->name);
+	adjust_dir(delta, from->name.parent, -1, -moved_dirs);
+	adjust_dir(delta, to->name.parent, to->exists ? 0 : 1,
 		   moved_dirs - lost_dirs);
-	return move(txn, from, to);
+	return move(delta, from, to);
 }
 
 /*
  * Reports a move and a creation. After two moves, a watcher would take the
  * second name for gone.
  */
-static int do_exchange(struct txn *txn, struct side *from, struct side *to)
+static int do_exchange(struct delta *delta, struct side *from, struct side *to)
 {
 	int dirs = (side_is_dir(to) ? 1 : 0) - (side_is_dir(from) ? 1 : 0);
-	int rv = report_move(txn, from, to);
+	int rv = report_move(delta, from, to);
 
 	if (rv == 0) {
-		rv = event_report(txn, EVENT_CREATE, &to->inode, &from->name);
+		rv = event_report(delta, EVENT_CREATE, &to->inode, &from->name);
 	}
 	if (rv == 0) {
-		rv = move(txn, from, to);
+		rv = move(delta, from, to);
 	}
 	if (rv != 0) {
 		return rv;
 	}
-	adjust_dir(txn, from->name.parent, 0, dirs);
-	adjust_dir(txn, to->name.parent, 0, -dirs);
-	return move(txn, to, from);
+	adjust_dir(delta, from->name.parent, 0, dirs);
+	adjust_dir(delta, to->name.parent, 0, -dirs);
+	return move(delta, to, from);
 }
 
-int tree_rename(struct txn *txn, const struct command *cmd,
+int tree_rename(struct delta *delta, const struct command *cmd,
 		struct command_result *out)
 {
 	struct side from = {.name = {cmd->parent, cmd->name, cmd->name_len}};
@@ -159,22 +163,22 @@ int tree_rename(struct txn *txn, const struct command *cmd,
 	    (cmd->flags & COMMAND_EXCHANGE) != 0) {
 		return refuse(out, -EINVAL);
 	}
-	rv = tree_get_dir(txn, from.name.parent, &dir, out);
+	rv = tree_get_dir(delta, from.name.parent, &dir, out);
 	if (rv == 0) {
-		rv = tree_get_dir(txn, to.name.parent, &dir, out);
+		rv = tree_get_dir(delta, to.name.parent, &dir, out);
 	}
 	if (rv == 0) {
-		rv = side_get(txn, &from, out);
+		rv = side_get(delta, &from, out);
 	}
 	if (rv != 0) {
 		return rv;
 	}
-	rv = side_get(txn, &to, out);
+	rv = side_get(delta, &to, out);
 	if (rv < 0) {
 		return rv;
 	}
 	out->code = 0; /* The destination need not exist. */
-	rv = check(txn, cmd, &from, &to, out);
+	rv = check(delta, cmd, &from, &to, out);
 	if (rv != 0) {
 		return rv;
 	}
@@ -184,9 +188,9 @@ int tree_rename(struct txn *txn, const struct command *cmd,
 		return 0;
 	}
 	if ((cmd->flags & COMMAND_EXCHANGE) != 0) {
-		rv = do_exchange(txn, &from, &to);
+		rv = do_exchange(delta, &from, &to);
 	} else {
-		rv = do_rename(txn, &from, &to);
+		rv = do_rename(delta, &from, &to);
 	}
 	out->inode = from.inode.attr;
 	return rv;

@@ -68,16 +68,16 @@ void session_unload(struct store *store)
 
 /* ---- Deduplication -------------------------------------------------- */
 
-struct session *session_find(struct txn *txn, uint64_t id)
+struct session *session_find(struct delta *delta, uint64_t id)
 {
 	struct session *session = NULL;
 
-	HASH_FIND(hh, txn->store->sessions, &id, sizeof(id), session);
+	HASH_FIND(hh, delta->store->sessions, &id, sizeof(id), session);
 	return session;
 }
 
 /* Deletes the records with the keys {kind, id, part} for all part < end. */
-static int delete_parts(struct txn *txn, enum key_kind kind, uint64_t id,
+static int delete_parts(struct delta *delta, enum key_kind kind, uint64_t id,
 			uint64_t end)
 {
 	struct key key;
@@ -86,20 +86,20 @@ static int delete_parts(struct txn *txn, enum key_kind kind, uint64_t id,
 	int rv;
 
 	key_of(&key, kind, id);
-	rv = txn_list(txn, &key, &parts, &n);
+	rv = delta_list(delta, &key, &parts, &n);
 	if (rv != 0) {
 		return rv;
 	}
 	for (size_t i = 0; i < n && parts[i] < end; i++) {
 		key_pair(&key, kind, id, parts[i]);
-		txn_delete(txn, FAMILY_SESSION, &key);
+		delta_delete(delta, FAMILY_SESSION, &key);
 	}
 	free(parts);
 	return 0;
 }
 
 /* Deletes the result records that lie entirely below the floor. */
-static int drop_results(struct txn *txn, const struct session *session,
+static int drop_results(struct delta *delta, const struct session *session,
 			uint64_t old_floor)
 {
 	uint64_t from = old_floor / RESULTS_PER_RECORD;
@@ -112,16 +112,17 @@ static int drop_results(struct txn *txn, const struct session *session,
 		return 0;
 	}
 	if (end - from > COMMAND_BATCH_MAX) {
-		return delete_parts(txn, KEY_RESULTS, session->id, end);
+		return delete_parts(delta, KEY_RESULTS, session->id, end);
 	}
 	for (; from < end; from++) {
 		key_pair(&key, KEY_RESULTS, session->id, from);
-		txn_delete(txn, FAMILY_SESSION, &key);
+		delta_delete(delta, FAMILY_SESSION, &key);
 	}
 	return 0;
 }
 
-static int raise_floor(struct txn *txn, struct session *session, uint64_t floor)
+static int raise_floor(struct delta *delta, struct session *session,
+		       uint64_t floor)
 {
 	uint64_t old_floor = session->record.floor;
 
@@ -130,10 +131,10 @@ static int raise_floor(struct txn *txn, struct session *session, uint64_t floor)
 	}
 	session->record.floor = floor;
 	session->dirty = true;
-	return drop_results(txn, session, old_floor);
+	return drop_results(delta, session, old_floor);
 }
 
-static int get_results(struct txn *txn, const struct session *session,
+static int get_results(struct delta *delta, const struct session *session,
 		       uint64_t seq, struct record_results *results)
 {
 	const uint8_t *value;
@@ -142,19 +143,21 @@ static int get_results(struct txn *txn, const struct session *session,
 	int rv;
 
 	key_results(&key, session->id, seq);
-	rv = txn_get(txn, FAMILY_SESSION, &key, &value, &len);
+	rv = delta_get(delta, FAMILY_SESSION, &key, &value, &len);
 	if (rv == -ENOENT) {
 		results->n = 0;
 		return 0;
 	}
 	if (rv == 0 && record_results_decode(results, seq, value, len) != 0) {
-		return store_note_corruption(txn->store, FAMILY_SESSION, &key);
+		return store_note_corruption(delta->store, FAMILY_SESSION,
+					     &key);
 	}
 	return rv;
 }
 
 /* Fills *out from the stored result of a retried command. */
-static int replay_result(struct txn *txn, const struct record_result *result,
+static int replay_result(struct delta *delta,
+			 const struct record_result *result,
 			 struct command_result *out)
 {
 	struct record_inode inode;
@@ -166,7 +169,7 @@ static int replay_result(struct txn *txn, const struct record_result *result,
 	if (result->ino == 0) {
 		return 0;
 	}
-	rv = txn_get_inode(txn, result->ino, &inode);
+	rv = delta_get_inode(delta, result->ino, &inode);
 	if (rv == 0) {
 		out->inode = inode.attr;
 	} else if (rv == -ENOENT) {
@@ -176,12 +179,12 @@ static int replay_result(struct txn *txn, const struct record_result *result,
 	return rv;
 }
 
-int session_admit(struct txn *txn, struct session *session,
+int session_admit(struct delta *delta, struct session *session,
 		  const struct command *cmd, struct command_result *out,
 		  bool *apply)
 {
 	struct record_results results;
-	int rv = raise_floor(txn, session, cmd->floor);
+	int rv = raise_floor(delta, session, cmd->floor);
 
 	*apply = false;
 	if (rv != 0) {
@@ -196,13 +199,13 @@ int session_admit(struct txn *txn, struct session *session,
 		out->code = -EALREADY;
 		return 0;
 	}
-	rv = get_results(txn, session, cmd->seq, &results);
+	rv = get_results(delta, session, cmd->seq, &results);
 	if (rv != 0) {
 		return rv;
 	}
 	for (uint32_t i = 0; i < results.n; i++) {
 		if (results.results[i].seq == cmd->seq) {
-			return replay_result(txn, &results.results[i], out);
+			return replay_result(delta, &results.results[i], out);
 		}
 	}
 	*apply = true;
@@ -231,7 +234,7 @@ static void insert_result(struct record_results *results,
 	}
 }
 
-int session_store_result(struct txn *txn, struct session *session,
+int session_store_result(struct delta *delta, struct session *session,
 			 const struct command *cmd,
 			 const struct command_result *out)
 {
@@ -252,42 +255,42 @@ int session_store_result(struct txn *txn, struct session *session,
 	session->dirty = true;
 	session->record.last_seq = MAX(session->record.last_seq, cmd->seq);
 	key_results(&key, session->id, cmd->seq);
-	rv = txn_get(txn, FAMILY_SESSION, &key, &old, &len);
+	rv = delta_get(delta, FAMILY_SESSION, &key, &old, &len);
 	if (rv == 0 && record_results_appendable(
 			       old, len, session->record.floor, cmd->seq)) {
 		/* Fast path: append to the encoded record. */
-		rv = txn_edit(txn, FAMILY_SESSION, &key,
-			      len + RECORD_RESULT_LEN, &value);
+		rv = delta_edit(delta, FAMILY_SESSION, &key,
+				len + RECORD_RESULT_LEN, &value);
 		if (rv == 0) {
 			record_result_encode(&result, value + len);
 		}
 		return rv;
 	}
 	if (rv == 0 || rv == -ENOENT) {
-		rv = get_results(txn, session, cmd->seq, &results);
+		rv = get_results(delta, session, cmd->seq, &results);
 	}
 	if (rv != 0) {
 		return rv;
 	}
 	insert_result(&results, &result, session->record.floor);
 	len = record_results_encode(&results, record);
-	txn_put(txn, FAMILY_SESSION, &key, record, len);
+	delta_put(delta, FAMILY_SESSION, &key, record, len);
 	return 0;
 }
 
-void session_put_dirty(struct txn *txn)
+void session_put_dirty(struct delta *delta)
 {
 	uint8_t record[RECORD_SESSION_LEN];
 	struct key key;
 
-	for (struct session *session = txn->store->sessions; session != NULL;
+	for (struct session *session = delta->store->sessions; session != NULL;
 	     session = session->hh.next) {
 		if (session->dirty) {
 			session->dirty = false;
 			record_session_encode(&session->record, record);
 			key_of(&key, KEY_SESSION, session->id);
-			txn_put(txn, FAMILY_SESSION, &key, record,
-				sizeof(record));
+			delta_put(delta, FAMILY_SESSION, &key, record,
+				  sizeof(record));
 		}
 	}
 }
@@ -295,77 +298,77 @@ void session_put_dirty(struct txn *txn)
 /* ---- Opening and ending --------------------------------------------- */
 
 /* Deletes the bitmap of a reserved range that can no longer be used. */
-static int drop_range(struct txn *txn, const struct record_range *range)
+static int drop_range(struct delta *delta, const struct record_range *range)
 {
 	if (range->count == 0) {
 		return 0;
 	}
-	return delete_parts(txn, KEY_INO_BITMAP, range->first, UINT64_MAX);
+	return delete_parts(delta, KEY_INO_BITMAP, range->first, UINT64_MAX);
 }
 
 /* Ends a session and frees it. */
-static int session_end(struct txn *txn, struct session *session)
+static int session_end(struct delta *delta, struct session *session)
 {
 	uint8_t ended[8];
 	struct bytes_writer w = bytes_writer_init(ended, sizeof(ended));
 	struct key key;
-	int rv = delete_parts(txn, KEY_RESULTS, session->id, UINT64_MAX);
+	int rv = delete_parts(delta, KEY_RESULTS, session->id, UINT64_MAX);
 
 	for (int i = 0; rv == 0 && i < RANGE_COUNT; i++) {
-		rv = drop_range(txn, &session->record.ranges[i]);
+		rv = drop_range(delta, &session->record.ranges[i]);
 	}
 	if (rv == 0) {
-		rv = lock_release_session(txn, session->id);
+		rv = lock_release_session(delta, session->id);
 	}
 	key_of(&key, KEY_SESSION, session->id);
-	txn_delete(txn, FAMILY_SESSION, &key);
+	delta_delete(delta, FAMILY_SESSION, &key);
 	key_of(&key, KEY_ENDED, session->id);
-	bytes_put_u64(&w, txn->index);
-	txn_put(txn, FAMILY_SESSION, &key, ended, sizeof(ended));
-	HASH_DEL(txn->store->sessions, session);
+	bytes_put_u64(&w, delta->index);
+	delta_put(delta, FAMILY_SESSION, &key, ended, sizeof(ended));
+	HASH_DEL(delta->store->sessions, session);
 	free(session);
 	return rv;
 }
 
-static int expire_others_of_node(struct txn *txn, uint64_t node_id)
+static int expire_others_of_node(struct delta *delta, uint64_t node_id)
 {
 	struct session *session;
 	struct session *next;
 	int rv = 0;
 
-	for (session = txn->store->sessions; rv == 0 && session != NULL;
+	for (session = delta->store->sessions; rv == 0 && session != NULL;
 	     session = next) {
 		next = session->hh.next;
 		if (session->record.node_id == node_id) {
-			rv = session_end(txn, session);
+			rv = session_end(delta, session);
 		}
 	}
 	return rv;
 }
 
 /* Returns 0 if the session has a tombstone, -ENOENT if not, or a fault. */
-static int find_tombstone(struct txn *txn, uint64_t session)
+static int find_tombstone(struct delta *delta, uint64_t session)
 {
 	const uint8_t *value;
 	struct key key;
 	size_t len;
 
 	key_of(&key, KEY_ENDED, session);
-	return txn_get(txn, FAMILY_SESSION, &key, &value, &len);
+	return delta_get(delta, FAMILY_SESSION, &key, &value, &len);
 }
 
 /* Deletes the tombstone at `walk` if it is old enough. */
-static int prune_tombstone(struct txn *txn, const struct walk *walk)
+static int prune_tombstone(struct delta *delta, const struct walk *walk)
 {
 	struct bytes_reader r = bytes_reader_init(walk->value, walk->len);
 	uint64_t index = bytes_get_u64(&r);
 
 	if (r.failed || r.left > 0) {
-		return store_note_corruption(txn->store, FAMILY_SESSION,
+		return store_note_corruption(delta->store, FAMILY_SESSION,
 					     &walk->key);
 	}
-	if (txn->index - index > TOMBSTONE_ENTRIES) {
-		txn_delete(txn, FAMILY_SESSION, &walk->key);
+	if (delta->index - index > TOMBSTONE_ENTRIES) {
+		delta_delete(delta, FAMILY_SESSION, &walk->key);
 	}
 	return 0;
 }
@@ -374,9 +377,9 @@ static int prune_tombstone(struct txn *txn, const struct walk *walk)
  * Deletes old tombstones. A node that keeps restarting leaves many, so each
  * call examines only a few: those that follow the new session's random ID.
  */
-static int prune_tombstones(struct txn *txn, uint64_t session)
+static int prune_tombstones(struct delta *delta, uint64_t session)
 {
-	struct store *store = txn->store;
+	struct store *store = delta->store;
 	struct walk walk;
 	struct key key;
 	int rv = 0;
@@ -390,16 +393,16 @@ static int prune_tombstones(struct txn *txn, uint64_t session)
 		if (rv <= 0) {
 			break;
 		}
-		rv = prune_tombstone(txn, &walk);
+		rv = prune_tombstone(delta, &walk);
 	}
 	walk_end(&walk);
 	return rv;
 }
 
-int session_open(struct txn *txn, const struct command *cmd,
+int session_open(struct delta *delta, const struct command *cmd,
 		 struct command_result *out)
 {
-	struct session *session = session_find(txn, cmd->session);
+	struct session *session = session_find(delta, cmd->session);
 	bool apply;
 	int rv;
 
@@ -407,9 +410,9 @@ int session_open(struct txn *txn, const struct command *cmd,
 		if (session->record.node_id != cmd->node_id) {
 			return refuse(out, -EEXIST);
 		}
-		rv = session_admit(txn, session, cmd, out, &apply);
+		rv = session_admit(delta, session, cmd, out, &apply);
 		if (rv == 0 && apply) {
-			rv = session_store_result(txn, session, cmd, out);
+			rv = session_store_result(delta, session, cmd, out);
 		}
 		out->code = 0; /* Opening an open session succeeds. */
 		return rv;
@@ -417,7 +420,7 @@ int session_open(struct txn *txn, const struct command *cmd,
 	if (cmd->node_id == 0) {
 		return refuse(out, -EINVAL);
 	}
-	rv = find_tombstone(txn, cmd->session);
+	rv = find_tombstone(delta, cmd->session);
 	if (rv == 0) {
 		out->ended = cmd->session;
 		return refuse(out, -ESTALE);
@@ -425,42 +428,42 @@ int session_open(struct txn *txn, const struct command *cmd,
 	if (rv != -ENOENT) {
 		return rv;
 	}
-	rv = expire_others_of_node(txn, cmd->node_id);
+	rv = expire_others_of_node(delta, cmd->node_id);
 	if (rv != 0) {
 		return rv;
 	}
-	if (HASH_COUNT(txn->store->sessions) >= STORE_SESSIONS_MAX) {
+	if (HASH_COUNT(delta->store->sessions) >= STORE_SESSIONS_MAX) {
 		return refuse(out, -EUSERS); /* No session was ended above. */
 	}
-	rv = prune_tombstones(txn, cmd->session);
+	rv = prune_tombstones(delta, cmd->session);
 	if (rv != 0) {
 		return rv;
 	}
-	session = session_add(txn->store, cmd->session);
+	session = session_add(delta->store, cmd->session);
 	session->record.node_id = cmd->node_id;
-	session->record.opened = txn->index;
+	session->record.opened = delta->index;
 	session->record.floor = cmd->floor;
-	rv = expiry_remove_abandoned(txn);
-	return rv != 0 ? rv : session_store_result(txn, session, cmd, out);
+	rv = expiry_remove_abandoned(delta);
+	return rv != 0 ? rv : session_store_result(delta, session, cmd, out);
 }
 
-int session_expire(struct txn *txn, const struct command *cmd,
+int session_expire(struct delta *delta, const struct command *cmd,
 		   struct command_result *out)
 {
-	struct session *target = session_find(txn, cmd->target);
+	struct session *target = session_find(delta, cmd->target);
 	int rv;
 
 	if (target == NULL) {
 		return refuse(out, -ESTALE);
 	}
 	out->ended = cmd->target;
-	rv = session_end(txn, target);
-	return rv != 0 ? rv : expiry_remove_abandoned(txn);
+	rv = session_end(delta, target);
+	return rv != 0 ? rv : expiry_remove_abandoned(delta);
 }
 
 /* ---- Inode numbers -------------------------------------------------- */
 
-int session_reserve(struct txn *txn, struct session *session,
+int session_reserve(struct delta *delta, struct session *session,
 		    const struct command *cmd, struct command_result *out)
 {
 	struct record_range *ranges = session->record.ranges;
@@ -469,22 +472,22 @@ int session_reserve(struct txn *txn, struct session *session,
 	if (cmd->count == 0) {
 		return refuse(out, -EINVAL);
 	}
-	rv = drop_range(txn, &ranges[0]);
+	rv = drop_range(delta, &ranges[0]);
 	if (rv != 0) {
 		return rv;
 	}
 	memmove(&ranges[0], &ranges[1], (RANGE_COUNT - 1) * sizeof(ranges[0]));
 	ranges[RANGE_COUNT - 1] = (struct record_range){
-		.first = txn->state.next_ino,
+		.first = delta->state.next_ino,
 		.count = cmd->count,
 	};
-	out->value = txn->state.next_ino;
-	txn->state.next_ino += cmd->count;
+	out->value = delta->state.next_ino;
+	delta->state.next_ino += cmd->count;
 	session->dirty = true;
 	return 0;
 }
 
-int session_claim_ino(struct txn *txn, const struct session *session,
+int session_claim_ino(struct delta *delta, const struct session *session,
 		      uint64_t ino, bool *may_use)
 {
 	const struct record_range *range = NULL;
@@ -509,16 +512,17 @@ int session_claim_ino(struct txn *txn, const struct session *session,
 	nth = ino - range->first;
 	key_ino_bitmap(&key, range->first, nth);
 	nth %= INOS_PER_BITMAP;
-	rv = txn_get(txn, FAMILY_SESSION, &key, &old, &len);
+	rv = delta_get(delta, FAMILY_SESSION, &key, &old, &len);
 	if (rv == 0 && len != RECORD_INO_BITMAP_LEN) {
-		return store_note_corruption(txn->store, FAMILY_SESSION, &key);
+		return store_note_corruption(delta->store, FAMILY_SESSION,
+					     &key);
 	}
 	if (rv == 0 && (old[nth / 8] >> (nth % 8) & 1) != 0) {
 		return 0;
 	}
 	if (rv == 0 || rv == -ENOENT) {
-		rv = txn_edit(txn, FAMILY_SESSION, &key, RECORD_INO_BITMAP_LEN,
-			      &bitmap);
+		rv = delta_edit(delta, FAMILY_SESSION, &key,
+				RECORD_INO_BITMAP_LEN, &bitmap);
 	}
 	if (rv == 0) {
 		bitmap[nth / 8] |= (uint8_t)(1U << (nth % 8));

@@ -7,7 +7,7 @@
  *   check_usage()   checks the quota and the inode limit
  *   change()        runs the rules for MKDIR, CREATE, WRITE and UNLINK
  *
- * A struct txn cannot roll back, so only the last stage changes anything, and
+ * A delta cannot roll back, so only the last stage changes anything, and
  * the earlier ones rule out every refusal in it. That relies on the decoder: no
  * changed path is at or below another.
  */
@@ -33,7 +33,7 @@ struct place {
 };
 
 struct plan {
-	struct txn *txn;
+	struct delta *delta;
 	const struct command *cmd;
 	struct transaction transaction;
 	struct place places[TRANSACTION_STEPS_MAX];
@@ -49,11 +49,11 @@ static bool is_last_name(const struct transaction_step *step, size_t at)
 }
 
 /* Reads the entry for the name at offset `at`. Its ino is 0 if none exists. */
-static int find_name(struct txn *txn, const struct transaction_step *step,
+static int find_name(struct delta *delta, const struct transaction_step *step,
 		     uint64_t dir, size_t at, struct record_dentry *dentry)
 {
 	struct command_result ignored;
-	int rv = tree_get_dentry(txn, dir, step->path + at,
+	int rv = tree_get_dentry(delta, dir, step->path + at,
 				 transaction_name_len(step, at), dentry,
 				 &ignored);
 
@@ -73,7 +73,8 @@ static int resolve(struct plan *plan, size_t i, struct command_result *out)
 
 	*place = (struct place){.dir = STORE_ROOT_INO};
 	for (;;) {
-		rv = find_name(plan->txn, step, place->dir, place->at, &dentry);
+		rv = find_name(plan->delta, step, place->dir, place->at,
+			       &dentry);
 		if (rv != 0 || dentry.ino == 0) {
 			return rv;
 		}
@@ -91,7 +92,7 @@ static int resolve(struct plan *plan, size_t i, struct command_result *out)
 		place->dir = dentry.ino;
 		place->at += transaction_name_len(step, place->at) + 1;
 	}
-	rv = tree_get_child(plan->txn, &dentry, &inode);
+	rv = tree_get_child(plan->delta, &dentry, &inode);
 	if (rv == 0) {
 		place->inode = inode.attr;
 	}
@@ -114,8 +115,8 @@ static int compare(struct plan *plan, size_t i, struct command_result *out)
 	case TRANSACTION_IF_VALUE:
 		holds = S_ISREG(inode->mode) && inode->size == step->value_len;
 		if (holds) {
-			rv = content_equals(plan->txn, inode->ino, step->value,
-					    &holds);
+			rv = content_equals(plan->delta, inode->ino,
+					    step->value, &holds);
 		}
 		break;
 	case TRANSACTION_IF_EXISTS:
@@ -189,11 +190,11 @@ static int check_put(struct plan *plan, size_t i, struct command_result *out)
 	if (old != NULL && count_same_file(plan, i) > 0) {
 		return refuse(out, -EINVAL);
 	}
-	if (step->value_len > MAX(inode->size, plan->txn->limits.value_max)) {
+	if (step->value_len > MAX(inode->size, plan->delta->limits.value_max)) {
 		return refuse(out, -EFBIG);
 	}
 	if (step->ttl_ms != 0 || step->ephemeral) {
-		rv = expiry_check(plan->txn, old, step->ephemeral,
+		rv = expiry_check(plan->delta, old, step->ephemeral,
 				  &plan->expiring, out);
 	}
 	plan->bytes = plan->bytes - inode->size + step->value_len;
@@ -209,7 +210,7 @@ static int count_delete(struct plan *plan, size_t i)
 	int rv = 0;
 
 	if (inode->ino != 0 && count_same_file(plan, i) + 1 == inode->nlink) {
-		rv = xattr_bytes(plan->txn, inode->ino, &bytes);
+		rv = xattr_bytes(plan->delta, inode->ino, &bytes);
 		plan->bytes -= inode->size + bytes;
 		plan->inodes--;
 	}
@@ -233,10 +234,10 @@ static int check_change(struct plan *plan, size_t i, struct command_result *out)
 /* Only the net effect counts, and only growth is refused. */
 static int check_usage(const struct plan *plan, struct command_result *out)
 {
-	const struct txn *txn = plan->txn;
+	const struct delta *delta = plan->delta;
 
-	if (plan->bytes > MAX(txn->state.bytes, txn->limits.bytes_max) ||
-	    plan->inodes > MAX(txn->state.inodes, txn->limits.inodes_max)) {
+	if (plan->bytes > MAX(delta->state.bytes, delta->limits.bytes_max) ||
+	    plan->inodes > MAX(delta->state.inodes, delta->limits.inodes_max)) {
 		out->value = plan->transaction.n;
 		return refuse(out, -ENOSPC);
 	}
@@ -269,13 +270,13 @@ static int create_parents(struct plan *plan,
 			name_command(plan, step, place->dir, place->at);
 		struct command_result result = {0};
 		struct record_dentry dentry;
-		int rv = find_name(plan->txn, step, place->dir, place->at,
+		int rv = find_name(plan->delta, step, place->dir, place->at,
 				   &dentry);
 
 		if (rv == 0 && dentry.ino == 0) {
 			cmd.type = COMMAND_MKDIR;
 			cmd.mode = PARENT_MODE;
-			rv = tree_mkdir(plan->txn, &cmd, &result);
+			rv = tree_mkdir(plan->delta, &cmd, &result);
 			dentry.ino = result.inode.ino;
 		}
 		if (rv != 0) {
@@ -304,11 +305,11 @@ static int put(struct plan *plan, const struct transaction_step *step,
 		cmd.type = COMMAND_WRITE;
 		cmd.flags = COMMAND_REPLACE;
 		cmd.ino = place->inode.ino;
-		rv = tree_write(plan->txn, &cmd, &result);
+		rv = tree_write(plan->delta, &cmd, &result);
 	} else {
 		cmd.type = COMMAND_CREATE;
 		cmd.mode = step->mode;
-		rv = tree_create(plan->txn, NULL, &cmd, &result);
+		rv = tree_create(plan->delta, NULL, &cmd, &result);
 	}
 	if (rv == 0 && (step->ttl_ms != 0 || step->ephemeral)) {
 		const struct record_expiry setting = {
@@ -316,7 +317,7 @@ static int put(struct plan *plan, const struct transaction_step *step,
 			.session = step->ephemeral ? plan->cmd->session : 0,
 		};
 
-		rv = expiry_put(plan->txn, result.inode.ino, setting);
+		rv = expiry_put(plan->delta, result.inode.ino, setting);
 	}
 	return rv;
 }
@@ -335,7 +336,7 @@ static int change(struct plan *plan, size_t i, struct command_result *out)
 	} else if (step->op == TRANSACTION_DELETE && place->inode.ino != 0) {
 		cmd = name_command(plan, step, place->dir, place->at);
 		cmd.type = COMMAND_UNLINK;
-		rv = tree_remove(plan->txn, &cmd, &result);
+		rv = tree_remove(plan->delta, &cmd, &result);
 	}
 	CHECK(rv != REFUSED);
 	return rv;
@@ -360,8 +361,8 @@ static int run_stage(struct plan *plan,
 
 static int run_plan(struct plan *plan, struct command_result *out)
 {
-	struct txn *txn = plan->txn;
-	const struct command_limits limits = txn->limits;
+	struct delta *delta = plan->delta;
+	const struct command_limits limits = delta->limits;
 	int rv = run_stage(plan, resolve, out);
 
 	if (rv == 0) {
@@ -376,30 +377,30 @@ static int run_plan(struct plan *plan, struct command_result *out)
 	if (rv != 0) {
 		return rv;
 	}
-	txn->origin = 0; /* No kernel knows of the changes. */
+	delta->origin = 0; /* No kernel knows of the changes. */
 	/* The usage may exceed the limits between two steps. */
-	txn->limits.bytes_max = UINT64_MAX;
-	txn->limits.inodes_max = UINT64_MAX;
+	delta->limits.bytes_max = UINT64_MAX;
+	delta->limits.inodes_max = UINT64_MAX;
 	rv = run_stage(plan, change, out);
-	txn->limits = limits;
-	out->value = txn->state.revision;
+	delta->limits = limits;
+	out->value = delta->state.revision;
 	return rv;
 }
 
-int transaction_apply(struct txn *txn, const struct command *cmd,
+int transaction_apply(struct delta *delta, const struct command *cmd,
 		      struct command_result *out)
 {
 	struct plan *plan;
 	int rv;
 
-	if (txn->cluster_version < CLUSTER_VERSION_TRANSACTIONS) {
+	if (delta->cluster_version < CLUSTER_VERSION_TRANSACTIONS) {
 		return refuse(out, -EOPNOTSUPP);
 	}
 	plan = check_calloc(1, sizeof(*plan));
-	plan->txn = txn;
+	plan->delta = delta;
 	plan->cmd = cmd;
-	plan->bytes = txn->state.bytes;
-	plan->inodes = txn->state.inodes;
+	plan->bytes = delta->state.bytes;
+	plan->inodes = delta->state.inodes;
 	rv = transaction_decode(&plan->transaction, cmd->data, cmd->data_len);
 	rv = rv == 0 ? run_plan(plan, out) : refuse(out, rv);
 	free(plan);

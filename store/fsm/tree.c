@@ -10,18 +10,18 @@
 
 /* ---- Shared helpers ------------------------------------------------- */
 
-int tree_get_inode(struct txn *txn, uint64_t ino, struct record_inode *inode,
-		   struct command_result *out)
+int tree_get_inode(struct delta *delta, uint64_t ino,
+		   struct record_inode *inode, struct command_result *out)
 {
-	int rv = txn_get_inode(txn, ino, inode);
+	int rv = delta_get_inode(delta, ino, inode);
 
 	return rv == -ENOENT ? refuse(out, -ENOENT) : rv;
 }
 
-int tree_get_dir(struct txn *txn, uint64_t ino, struct record_inode *dir,
+int tree_get_dir(struct delta *delta, uint64_t ino, struct record_inode *dir,
 		 struct command_result *out)
 {
-	int rv = tree_get_inode(txn, ino, dir, out);
+	int rv = tree_get_inode(delta, ino, dir, out);
 
 	if (rv == 0 && !S_ISDIR(dir->attr.mode)) {
 		return refuse(out, -ENOTDIR);
@@ -29,7 +29,7 @@ int tree_get_dir(struct txn *txn, uint64_t ino, struct record_inode *dir,
 	return rv;
 }
 
-int tree_get_dentry(struct txn *txn, uint64_t parent, const char *name,
+int tree_get_dentry(struct delta *delta, uint64_t parent, const char *name,
 		    size_t name_len, struct record_dentry *dentry,
 		    struct command_result *out)
 {
@@ -39,31 +39,31 @@ int tree_get_dentry(struct txn *txn, uint64_t parent, const char *name,
 	int rv;
 
 	key_dentry(&key, parent, name, name_len);
-	rv = txn_get(txn, FAMILY_DENTRY, &key, &value, &len);
+	rv = delta_get(delta, FAMILY_DENTRY, &key, &value, &len);
 	if (rv == -ENOENT) {
 		return refuse(out, -ENOENT);
 	}
 	if (rv == 0 && record_dentry_decode(dentry, value, len) != 0) {
-		return store_note_corruption(txn->store, FAMILY_DENTRY, &key);
+		return store_note_corruption(delta->store, FAMILY_DENTRY, &key);
 	}
 	return rv;
 }
 
-int tree_get_child(struct txn *txn, const struct record_dentry *dentry,
+int tree_get_child(struct delta *delta, const struct record_dentry *dentry,
 		   struct record_inode *inode)
 {
 	struct key key;
-	int rv = txn_get_inode(txn, dentry->ino, inode);
+	int rv = delta_get_inode(delta, dentry->ino, inode);
 
 	if (rv == -ENOENT ||
 	    (rv == 0 && (inode->attr.mode & S_IFMT) != dentry->type)) {
 		key_inode(&key, dentry->ino);
-		return store_note_corruption(txn->store, FAMILY_INODE, &key);
+		return store_note_corruption(delta->store, FAMILY_INODE, &key);
 	}
 	return rv;
 }
 
-void tree_put_dentry(struct txn *txn, const struct record_name *name,
+void tree_put_dentry(struct delta *delta, const struct record_name *name,
 		     const struct record_inode *inode)
 {
 	const struct record_dentry dentry = {
@@ -75,86 +75,86 @@ void tree_put_dentry(struct txn *txn, const struct record_name *name,
 
 	record_dentry_encode(&dentry, record);
 	key_dentry(&key, name->parent, name->bytes, name->len);
-	txn_put(txn, FAMILY_DENTRY, &key, record, sizeof(record));
+	delta_put(delta, FAMILY_DENTRY, &key, record, sizeof(record));
 }
 
-void tree_delete_dentry(struct txn *txn, const struct record_name *name)
+void tree_delete_dentry(struct delta *delta, const struct record_name *name)
 {
 	struct key key;
 
 	key_dentry(&key, name->parent, name->bytes, name->len);
-	txn_delete(txn, FAMILY_DENTRY, &key);
+	delta_delete(delta, FAMILY_DENTRY, &key);
 }
 
-void tree_touch_dir(struct txn *txn, struct record_inode *dir)
+void tree_touch_dir(struct delta *delta, struct record_inode *dir)
 {
-	dir->attr.mtime_ns = txn->time_ns;
-	dir->attr.ctime_ns = txn->time_ns;
-	event_stamp(txn, dir);
-	txn_put_inode(txn, dir);
+	dir->attr.mtime_ns = delta->time_ns;
+	dir->attr.ctime_ns = delta->time_ns;
+	event_stamp(delta, dir);
+	delta_put_inode(delta, dir);
 }
 
-int tree_put_changed(struct txn *txn, enum event_op op,
+int tree_put_changed(struct delta *delta, enum event_op op,
 		     struct record_inode *inode, struct command_result *out)
 {
-	int rv = event_report(txn, op, inode, NULL);
+	int rv = event_report(delta, op, inode, NULL);
 
 	if (op == EVENT_MODIFY) {
-		expiry_renew(txn, inode->attr.ino);
+		expiry_renew(delta, inode->attr.ino);
 	}
-	txn_put_inode(txn, inode);
+	delta_put_inode(delta, inode);
 	out->inode = inode->attr;
 	return rv;
 }
 
-static int remove_dir(struct txn *txn, struct record_inode *dir)
+static int remove_dir(struct delta *delta, struct record_inode *dir)
 {
 	struct key key;
-	int rv = xattr_remove_all(txn, dir->attr.ino);
+	int rv = xattr_remove_all(delta, dir->attr.ino);
 
 	if (rv != 0) {
 		return rv;
 	}
 	dir->attr.nlink = 0;
-	dir->attr.change = txn->index;
-	txn->state.inodes--;
+	dir->attr.change = delta->index;
+	delta->state.inodes--;
 	key_inode(&key, dir->attr.ino);
-	txn_delete(txn, FAMILY_INODE, &key);
+	delta_delete(delta, FAMILY_INODE, &key);
 	return 0;
 }
 
-int tree_drop_link(struct txn *txn, struct record_inode *inode,
+int tree_drop_link(struct delta *delta, struct record_inode *inode,
 		   const struct record_name *name)
 {
-	int rv = names_remove(txn, inode, name);
+	int rv = names_remove(delta, inode, name);
 
 	if (rv != 0) {
 		return rv;
 	}
-	event_stamp(txn, inode);
-	inode->attr.ctime_ns = txn->time_ns;
+	event_stamp(delta, inode);
+	inode->attr.ctime_ns = delta->time_ns;
 	if (S_ISDIR(inode->attr.mode)) {
-		return remove_dir(txn, inode);
+		return remove_dir(delta, inode);
 	}
 	inode->attr.nlink--;
 	if (inode->attr.nlink == 0) {
-		expiry_forget(txn, inode->attr.ino);
-		return orphan_add(txn, inode);
+		expiry_forget(delta, inode->attr.ino);
+		return orphan_add(delta, inode);
 	}
-	txn_put_inode(txn, inode);
+	delta_put_inode(delta, inode);
 	return 0;
 }
 
-int tree_prepare_create(struct txn *txn, const struct command *cmd,
+int tree_prepare_create(struct delta *delta, const struct command *cmd,
 			struct record_inode *dir, struct command_result *out)
 {
 	struct record_dentry dentry;
-	int rv = tree_get_dir(txn, cmd->parent, dir, out);
+	int rv = tree_get_dir(delta, cmd->parent, dir, out);
 
 	if (rv != 0) {
 		return rv;
 	}
-	rv = tree_get_dentry(txn, cmd->parent, cmd->name, cmd->name_len,
+	rv = tree_get_dentry(delta, cmd->parent, cmd->name, cmd->name_len,
 			     &dentry, out);
 	if (rv == REFUSED) {
 		out->code = 0; /* The name is free, as required. */
@@ -164,18 +164,18 @@ int tree_prepare_create(struct txn *txn, const struct command *cmd,
 }
 
 /* Replaces *dir with its parent. Returns -ENOENT if it is no directory. */
-static int go_to_parent(struct txn *txn, uint64_t *dir)
+static int go_to_parent(struct delta *delta, uint64_t *dir)
 {
 	struct record_inode inode;
 	struct record_name name;
 	int rv;
 
-	if (txn->cluster_version >= CLUSTER_VERSION_EVENTS) {
-		rv = names_get_ancestor(txn, *dir, &name);
+	if (delta->cluster_version >= CLUSTER_VERSION_EVENTS) {
+		rv = names_get_ancestor(delta, *dir, &name);
 		*dir = rv == 0 ? name.parent : *dir;
 		return rv;
 	}
-	rv = txn_get_inode(txn, *dir, &inode);
+	rv = delta_get_inode(delta, *dir, &inode);
 	if (rv != 0 || !S_ISDIR(inode.attr.mode)) {
 		return rv != 0 ? rv : -ENOENT;
 	}
@@ -183,11 +183,11 @@ static int go_to_parent(struct txn *txn, uint64_t *dir)
 	return 0;
 }
 
-int tree_check_ancestors(struct txn *txn, uint64_t dir, uint64_t ino, int code,
-			 struct command_result *out)
+int tree_check_ancestors(struct delta *delta, uint64_t dir, uint64_t ino,
+			 int code, struct command_result *out)
 {
 	const bool is_limited =
-		txn->cluster_version >= CLUSTER_VERSION_DEPTH_LIMIT;
+		delta->cluster_version >= CLUSTER_VERSION_DEPTH_LIMIT;
 	struct key key;
 
 	for (uint64_t depth = 1; dir != ino; depth++) {
@@ -199,10 +199,10 @@ int tree_check_ancestors(struct txn *txn, uint64_t dir, uint64_t ino, int code,
 		if (is_limited && depth == TREE_DEPTH_MAX) {
 			return refuse(out, -ENAMETOOLONG);
 		}
-		rv = go_to_parent(txn, &dir);
-		if (rv == -ENOENT || depth > txn->state.inodes) {
+		rv = go_to_parent(delta, &dir);
+		if (rv == -ENOENT || depth > delta->state.inodes) {
 			key_inode(&key, dir);
-			return store_note_corruption(txn->store, FAMILY_INODE,
+			return store_note_corruption(delta->store, FAMILY_INODE,
 						     &key);
 		}
 		if (rv != 0) {
@@ -212,14 +212,14 @@ int tree_check_ancestors(struct txn *txn, uint64_t dir, uint64_t ino, int code,
 	return refuse(out, code);
 }
 
-int tree_check_inode_limit(struct txn *txn, struct command_result *out)
+int tree_check_inode_limit(struct delta *delta, struct command_result *out)
 {
-	return txn->state.inodes >= txn->limits.inodes_max
+	return delta->state.inodes >= delta->limits.inodes_max
 		       ? refuse(out, -ENOSPC)
 		       : 0;
 }
 
-int tree_new_inode(struct txn *txn, const struct session *session,
+int tree_new_inode(struct delta *delta, const struct session *session,
 		   const struct command *cmd, const struct record_inode *dir,
 		   uint32_t mode, struct record_inode *out)
 {
@@ -227,42 +227,42 @@ int tree_new_inode(struct txn *txn, const struct session *session,
 	int rv = 0;
 
 	if (session != NULL && cmd->ino != 0) {
-		rv = session_claim_ino(txn, session, cmd->ino, &may_use);
+		rv = session_claim_ino(delta, session, cmd->ino, &may_use);
 	}
 	if (rv != 0) {
 		return rv;
 	}
 	*out = (struct record_inode){
-		.attr = {.ino = may_use ? cmd->ino : txn->state.next_ino++,
+		.attr = {.ino = may_use ? cmd->ino : delta->state.next_ino++,
 			 .mode = mode,
 			 .uid = cmd->uid,
 			 .gid = cmd->gid,
 			 .nlink = 1,
-			 .atime_ns = txn->time_ns,
-			 .mtime_ns = txn->time_ns,
-			 .ctime_ns = txn->time_ns,
+			 .atime_ns = delta->time_ns,
+			 .mtime_ns = delta->time_ns,
+			 .ctime_ns = delta->time_ns,
 			 .mod_uid = STORE_UID_UNKNOWN},
 	};
 	out->attr.revision = out->attr.ino;
 	if ((dir->attr.mode & S_ISGID) != 0) {
 		out->attr.gid = dir->attr.gid;
 	}
-	txn->state.inodes++;
+	delta->state.inodes++;
 	return 0;
 }
 
-int tree_add_link(struct txn *txn, const struct command *cmd,
+int tree_add_link(struct delta *delta, const struct command *cmd,
 		  struct record_inode *dir, struct record_inode *inode)
 {
 	const struct record_name name = {cmd->parent, cmd->name, cmd->name_len};
-	int rv = event_report(txn, EVENT_CREATE, inode, &name);
+	int rv = event_report(delta, EVENT_CREATE, inode, &name);
 
-	txn_put_inode(txn, inode);
-	tree_put_dentry(txn, &name, inode);
-	names_add(txn, inode, &name);
+	delta_put_inode(delta, inode);
+	tree_put_dentry(delta, &name, inode);
+	names_add(delta, inode, &name);
 	dir->names++;
 	dir->attr.nlink += S_ISDIR(inode->attr.mode) ? 1 : 0;
-	tree_touch_dir(txn, dir);
+	tree_touch_dir(delta, dir);
 	return rv;
 }
 
@@ -272,35 +272,35 @@ int tree_add_link(struct txn *txn, const struct command *cmd,
  * Checks the size limits. Limits can be lowered, so a file may already exceed
  * them; only growth is refused.
  */
-static int check_size(struct txn *txn, uint64_t old_size, uint64_t size,
+static int check_size(struct delta *delta, uint64_t old_size, uint64_t size,
 		      struct command_result *out)
 {
-	if (size > old_size && size > txn->limits.value_max) {
+	if (size > old_size && size > delta->limits.value_max) {
 		return refuse(out, -EFBIG);
 	}
-	return txn_exceeds_quota(txn, old_size, size) ? refuse(out, -ENOSPC)
-						      : 0;
+	return delta_exceeds_quota(delta, old_size, size) ? refuse(out, -ENOSPC)
+							  : 0;
 }
 
 /* Updates the times and set-ID bits after a write, and writes the inode. */
-static int put_written(struct txn *txn, struct record_inode *inode,
+static int put_written(struct delta *delta, struct record_inode *inode,
 		       const struct command *cmd, struct command_result *out)
 {
-	inode->attr.mtime_ns = txn->time_ns;
-	inode->attr.ctime_ns = txn->time_ns;
+	inode->attr.mtime_ns = delta->time_ns;
+	inode->attr.ctime_ns = delta->time_ns;
 	if ((cmd->flags & COMMAND_KILL_SUID) != 0) {
 		inode_kill_suid(&inode->attr);
 	}
-	return tree_put_changed(txn, EVENT_MODIFY, inode, out);
+	return tree_put_changed(delta, EVENT_MODIFY, inode, out);
 }
 
 /* Handles a CREATE whose name already exists. */
-static int create_existing(struct txn *txn, const struct command *cmd,
+static int create_existing(struct delta *delta, const struct command *cmd,
 			   const struct record_dentry *dentry,
 			   struct command_result *out)
 {
 	struct record_inode inode;
-	int rv = tree_get_child(txn, dentry, &inode);
+	int rv = tree_get_child(delta, dentry, &inode);
 
 	if (rv != 0) {
 		return rv;
@@ -316,69 +316,69 @@ static int create_existing(struct txn *txn, const struct command *cmd,
 		/* The caller's kernel saw no file to check access to. */
 		return refuse(out, -EACCES);
 	}
-	rv = check_size(txn, inode.attr.size, cmd->data_len, out);
+	rv = check_size(delta, inode.attr.size, cmd->data_len, out);
 	if (rv != 0) {
 		return rv;
 	}
-	content_replace(txn, &inode, cmd->data, cmd->data_len);
-	return put_written(txn, &inode, cmd, out);
+	content_replace(delta, &inode, cmd->data, cmd->data_len);
+	return put_written(delta, &inode, cmd, out);
 }
 
-int tree_create(struct txn *txn, struct session *session,
+int tree_create(struct delta *delta, struct session *session,
 		const struct command *cmd, struct command_result *out)
 {
 	struct record_dentry dentry;
 	struct record_inode child;
 	struct record_inode dir;
-	int rv = tree_get_dir(txn, cmd->parent, &dir, out);
+	int rv = tree_get_dir(delta, cmd->parent, &dir, out);
 
 	if (rv != 0) {
 		return rv;
 	}
-	rv = tree_get_dentry(txn, cmd->parent, cmd->name, cmd->name_len,
+	rv = tree_get_dentry(delta, cmd->parent, cmd->name, cmd->name_len,
 			     &dentry, out);
 	if (rv == 0) {
-		return create_existing(txn, cmd, &dentry, out);
+		return create_existing(delta, cmd, &dentry, out);
 	}
 	if (rv < 0) {
 		return rv;
 	}
 	out->code = 0; /* The name is free, as required. */
-	rv = tree_check_inode_limit(txn, out);
+	rv = tree_check_inode_limit(delta, out);
 	if (rv == 0) {
-		rv = check_size(txn, 0, cmd->data_len, out);
+		rv = check_size(delta, 0, cmd->data_len, out);
 	}
 	if (rv == 0) {
-		rv = tree_new_inode(txn, session, cmd, &dir,
+		rv = tree_new_inode(delta, session, cmd, &dir,
 				    S_IFREG | (cmd->mode & MODE_BITS), &child);
 	}
 	if (rv != 0) {
 		return rv;
 	}
-	content_replace(txn, &child, cmd->data, cmd->data_len);
+	content_replace(delta, &child, cmd->data, cmd->data_len);
 	if (cmd->data_len > 0 && (cmd->flags & COMMAND_KILL_SUID) != 0) {
 		inode_kill_suid(&child.attr);
 	}
-	rv = tree_add_link(txn, cmd, &dir, &child);
+	rv = tree_add_link(delta, cmd, &dir, &child);
 	out->inode = child.attr;
 	return rv;
 }
 
-int tree_mkdir(struct txn *txn, const struct command *cmd,
+int tree_mkdir(struct delta *delta, const struct command *cmd,
 	       struct command_result *out)
 {
 	struct record_inode child;
 	struct record_inode dir;
-	int rv = tree_prepare_create(txn, cmd, &dir, out);
+	int rv = tree_prepare_create(delta, cmd, &dir, out);
 
-	if (rv == 0 && txn->cluster_version >= CLUSTER_VERSION_DEPTH_LIMIT) {
-		rv = tree_check_ancestors(txn, cmd->parent, 0, 0, out);
+	if (rv == 0 && delta->cluster_version >= CLUSTER_VERSION_DEPTH_LIMIT) {
+		rv = tree_check_ancestors(delta, cmd->parent, 0, 0, out);
 	}
 	if (rv == 0) {
-		rv = tree_check_inode_limit(txn, out);
+		rv = tree_check_inode_limit(delta, out);
 	}
 	if (rv == 0) {
-		rv = tree_new_inode(txn, NULL, cmd, &dir,
+		rv = tree_new_inode(delta, NULL, cmd, &dir,
 				    S_IFDIR | (cmd->mode & MODE_BITS) |
 					    (dir.attr.mode & S_ISGID),
 				    &child);
@@ -388,14 +388,14 @@ int tree_mkdir(struct txn *txn, const struct command *cmd,
 	}
 	child.attr.parent = cmd->parent;
 	child.attr.nlink = 2;
-	rv = tree_add_link(txn, cmd, &dir, &child);
+	rv = tree_add_link(delta, cmd, &dir, &child);
 	out->inode = child.attr;
 	return rv;
 }
 
 /* ---- Removing ------------------------------------------------------- */
 
-int tree_remove(struct txn *txn, const struct command *cmd,
+int tree_remove(struct delta *delta, const struct command *cmd,
 		struct command_result *out)
 {
 	const struct record_name name = {cmd->parent, cmd->name, cmd->name_len};
@@ -403,11 +403,11 @@ int tree_remove(struct txn *txn, const struct command *cmd,
 	struct record_dentry dentry;
 	struct record_inode inode;
 	struct record_inode dir;
-	int rv = tree_get_dir(txn, cmd->parent, &dir, out);
+	int rv = tree_get_dir(delta, cmd->parent, &dir, out);
 
 	if (rv == 0) {
-		rv = tree_get_dentry(txn, cmd->parent, cmd->name, cmd->name_len,
-				     &dentry, out);
+		rv = tree_get_dentry(delta, cmd->parent, cmd->name,
+				     cmd->name_len, &dentry, out);
 	}
 	if (rv != 0) {
 		return rv;
@@ -415,22 +415,22 @@ int tree_remove(struct txn *txn, const struct command *cmd,
 	if (is_dir != (dentry.type == S_IFDIR)) {
 		return refuse(out, is_dir ? -ENOTDIR : -EISDIR);
 	}
-	rv = tree_get_child(txn, &dentry, &inode);
+	rv = tree_get_child(delta, &dentry, &inode);
 	if (rv != 0) {
 		return rv;
 	}
 	if (is_dir && inode.names > 0) {
 		return refuse(out, -ENOTEMPTY);
 	}
-	rv = event_report(txn, EVENT_DELETE, &inode, &name);
+	rv = event_report(delta, EVENT_DELETE, &inode, &name);
 	if (rv != 0) {
 		return rv;
 	}
-	tree_delete_dentry(txn, &name);
+	tree_delete_dentry(delta, &name);
 	dir.names--;
 	dir.attr.nlink -= is_dir ? 1 : 0;
-	tree_touch_dir(txn, &dir);
-	rv = tree_drop_link(txn, &inode, &name);
+	tree_touch_dir(delta, &dir);
+	rv = tree_drop_link(delta, &inode, &name);
 	out->inode = inode.attr;
 	return rv;
 }
@@ -438,10 +438,10 @@ int tree_remove(struct txn *txn, const struct command *cmd,
 /* ---- Changing ------------------------------------------------------- */
 
 /* Reads the inode of a regular file, and refuses other types. */
-static int get_file(struct txn *txn, uint64_t ino, struct record_inode *inode,
-		    struct command_result *out)
+static int get_file(struct delta *delta, uint64_t ino,
+		    struct record_inode *inode, struct command_result *out)
 {
-	int rv = tree_get_inode(txn, ino, inode, out);
+	int rv = tree_get_inode(delta, ino, inode, out);
 
 	if (rv == 0 && !S_ISREG(inode->attr.mode)) {
 		return refuse(out,
@@ -460,7 +460,7 @@ static void clip_to_file(struct command *cmd, uint64_t size)
 	}
 }
 
-int tree_write(struct txn *txn, const struct command *cmd,
+int tree_write(struct delta *delta, const struct command *cmd,
 	       struct command_result *out)
 {
 	const uint32_t how = cmd->flags & (COMMAND_REPLACE | COMMAND_APPEND |
@@ -468,7 +468,7 @@ int tree_write(struct txn *txn, const struct command *cmd,
 	struct record_inode inode;
 	struct command clipped;
 	uint64_t offset = 0;
-	int rv = get_file(txn, cmd->ino, &inode, out);
+	int rv = get_file(delta, cmd->ino, &inode, out);
 
 	if (rv != 0) {
 		return rv;
@@ -492,37 +492,37 @@ int tree_write(struct txn *txn, const struct command *cmd,
 	if (offset > UINT64_MAX - cmd->data_len) {
 		return refuse(out, -EFBIG);
 	}
-	rv = check_size(txn, inode.attr.size, offset + cmd->data_len, out);
+	rv = check_size(delta, inode.attr.size, offset + cmd->data_len, out);
 	if (rv == 0 && how == COMMAND_REPLACE) {
-		content_replace(txn, &inode, cmd->data, cmd->data_len);
+		content_replace(delta, &inode, cmd->data, cmd->data_len);
 	} else if (rv == 0) {
-		rv = content_write(txn, &inode, offset, cmd->data,
+		rv = content_write(delta, &inode, offset, cmd->data,
 				   cmd->data_len);
 	}
 	if (rv != 0) {
 		return rv;
 	}
-	return put_written(txn, &inode, cmd, out);
+	return put_written(delta, &inode, cmd, out);
 }
 
-int tree_truncate(struct txn *txn, const struct command *cmd,
+int tree_truncate(struct delta *delta, const struct command *cmd,
 		  struct command_result *out)
 {
 	struct record_inode inode;
-	int rv = get_file(txn, cmd->ino, &inode, out);
+	int rv = get_file(delta, cmd->ino, &inode, out);
 
 	if (rv != 0) {
 		return rv;
 	}
 	if (inode.attr.written == cmd->target) {
-		content_replace(txn, &inode, cmd->data, cmd->data_len);
-		return put_written(txn, &inode, cmd, out);
+		content_replace(delta, &inode, cmd->data, cmd->data_len);
+		return put_written(delta, &inode, cmd, out);
 	}
 	out->inode = inode.attr;
 	return 0;
 }
 
-static int set_size(struct txn *txn, const struct command *cmd,
+static int set_size(struct delta *delta, const struct command *cmd,
 		    struct record_inode *inode, struct command_result *out)
 {
 	uint64_t old_size = inode->attr.size;
@@ -538,11 +538,11 @@ static int set_size(struct txn *txn, const struct command *cmd,
 	if ((cmd->flags & COMMAND_GROW) != 0 && size < old_size) {
 		size = old_size;
 	}
-	rv = check_size(txn, old_size, size, out);
+	rv = check_size(delta, old_size, size, out);
 	if (rv == 0) {
 		/* Like ext4, update mtime even if the size is unchanged. */
-		inode->attr.mtime_ns = txn->time_ns;
-		rv = content_resize(txn, inode, size);
+		inode->attr.mtime_ns = delta->time_ns;
+		rv = content_resize(delta, inode, size);
 	}
 	return rv;
 }
@@ -564,22 +564,22 @@ static void set_owner_and_mode(const struct command *cmd, struct inode *attr)
 	}
 }
 
-static void set_times(const struct txn *txn, const struct command *cmd,
+static void set_times(const struct delta *delta, const struct command *cmd,
 		      struct inode *attr)
 {
 	if ((cmd->set & COMMAND_SET_ATIME) != 0) {
 		attr->atime_ns = cmd->atime_ns;
 	}
 	if ((cmd->set & COMMAND_SET_ATIME_NOW) != 0) {
-		attr->atime_ns = txn->time_ns;
+		attr->atime_ns = delta->time_ns;
 	}
 	if ((cmd->set & COMMAND_SET_MTIME) != 0) {
 		attr->mtime_ns = cmd->mtime_ns;
 	}
 	if ((cmd->set & COMMAND_SET_MTIME_NOW) != 0) {
-		attr->mtime_ns = txn->time_ns;
+		attr->mtime_ns = delta->time_ns;
 	}
-	attr->ctime_ns = txn->time_ns;
+	attr->ctime_ns = delta->time_ns;
 }
 
 /*
@@ -599,12 +599,12 @@ static bool is_write_equivalent(const struct command *cmd,
 	return (cmd->set & ~may) == 0;
 }
 
-int tree_setattr(struct txn *txn, const struct command *cmd,
+int tree_setattr(struct delta *delta, const struct command *cmd,
 		 struct command_result *out)
 {
 	const bool sets_size = (cmd->set & COMMAND_SET_SIZE) != 0;
 	struct record_inode inode;
-	int rv = tree_get_inode(txn, cmd->ino, &inode, out);
+	int rv = tree_get_inode(delta, cmd->ino, &inode, out);
 
 	if (rv != 0) {
 		return rv;
@@ -614,21 +614,21 @@ int tree_setattr(struct txn *txn, const struct command *cmd,
 		return refuse(out, -EPERM);
 	}
 	if (sets_size) {
-		rv = set_size(txn, cmd, &inode, out);
+		rv = set_size(delta, cmd, &inode, out);
 	}
 	if (rv != 0) {
 		return rv;
 	}
 	if ((cmd->set & COMMAND_SET_UID) != 0 && cmd->uid != inode.attr.uid) {
-		expiry_disown(txn, cmd->ino, inode.attr.uid);
+		expiry_disown(delta, cmd->ino, inode.attr.uid);
 	}
 	/* Like chown(-1, -1), an empty `set` still changes the ctime. */
 	set_owner_and_mode(cmd, &inode.attr);
-	set_times(txn, cmd, &inode.attr);
+	set_times(delta, cmd, &inode.attr);
 	if ((cmd->set & (COMMAND_SET_MTIME | COMMAND_SET_MTIME_NOW |
 			 COMMAND_SET_ATIME | COMMAND_SET_ATIME_NOW)) != 0) {
-		expiry_renew(txn, cmd->ino);
+		expiry_renew(delta, cmd->ino);
 	}
-	return tree_put_changed(txn, sets_size ? EVENT_MODIFY : EVENT_ATTRIB,
+	return tree_put_changed(delta, sets_size ? EVENT_MODIFY : EVENT_ATTRIB,
 				&inode, out);
 }

@@ -62,7 +62,7 @@ bool store_xattr_is_trusted(const char *name)
 /* ---- Totals --------------------------------------------------------- */
 
 /* Reads an inode's totals, which are 0 if it has no attributes. */
-static int get_totals(struct txn *txn, uint64_t ino,
+static int get_totals(struct delta *delta, uint64_t ino,
 		      struct record_xattrs *totals)
 {
 	const uint8_t *value;
@@ -71,18 +71,18 @@ static int get_totals(struct txn *txn, uint64_t ino,
 	int rv;
 
 	key_xattr(&key, ino, NULL, 0);
-	rv = txn_get(txn, FAMILY_XATTR, &key, &value, &len);
+	rv = delta_get(delta, FAMILY_XATTR, &key, &value, &len);
 	if (rv == -ENOENT) {
 		*totals = (struct record_xattrs){.n = 0};
 		return 0;
 	}
 	if (rv == 0 && record_xattrs_decode(totals, value, len) != 0) {
-		return store_note_corruption(txn->store, FAMILY_XATTR, &key);
+		return store_note_corruption(delta->store, FAMILY_XATTR, &key);
 	}
 	return rv;
 }
 
-static void put_totals(struct txn *txn, uint64_t ino,
+static void put_totals(struct delta *delta, uint64_t ino,
 		       const struct record_xattrs *totals)
 {
 	uint8_t record[RECORD_XATTRS_LEN];
@@ -90,18 +90,18 @@ static void put_totals(struct txn *txn, uint64_t ino,
 
 	key_xattr(&key, ino, NULL, 0);
 	if (totals->n == 0) {
-		txn_delete(txn, FAMILY_XATTR, &key);
+		delta_delete(delta, FAMILY_XATTR, &key);
 		return;
 	}
 	record_xattrs_encode(totals, record);
-	txn_put(txn, FAMILY_XATTR, &key, record, sizeof(record));
+	delta_put(delta, FAMILY_XATTR, &key, record, sizeof(record));
 }
 
-static void count_bytes(struct txn *txn, struct record_xattrs *totals,
+static void count_bytes(struct delta *delta, struct record_xattrs *totals,
 			uint64_t more, uint64_t less)
 {
 	totals->bytes = totals->bytes + more - less;
-	txn->state.bytes = txn->state.bytes + more - less;
+	delta->state.bytes = delta->state.bytes + more - less;
 }
 
 /* ---- Rules ---------------------------------------------------------- */
@@ -115,11 +115,11 @@ struct xattr_change {
 	bool exists;
 };
 
-static int find_attribute(struct txn *txn, const struct command *cmd,
+static int find_attribute(struct delta *delta, const struct command *cmd,
 			  struct xattr_change *change)
 {
 	const uint8_t *value;
-	int rv = get_totals(txn, cmd->ino, &change->totals);
+	int rv = get_totals(delta, cmd->ino, &change->totals);
 
 	if (rv != 0) {
 		return rv;
@@ -127,14 +127,15 @@ static int find_attribute(struct txn *txn, const struct command *cmd,
 	key_xattr(&change->key, cmd->ino, cmd->name, cmd->name_len);
 	change->exists = false;
 	change->old_len = 0;
-	rv = txn_get(txn, FAMILY_XATTR, &change->key, &value, &change->old_len);
+	rv = delta_get(delta, FAMILY_XATTR, &change->key, &value,
+		       &change->old_len);
 	if (rv == -ENOENT) {
 		return 0;
 	}
 	if (rv == 0 &&
 	    (change->old_len > COMMAND_XATTR_MAX || change->totals.n == 0 ||
 	     change->totals.bytes < cmd->name_len + change->old_len)) {
-		return store_note_corruption(txn->store, FAMILY_XATTR,
+		return store_note_corruption(delta->store, FAMILY_XATTR,
 					     &change->key);
 	}
 	change->exists = rv == 0;
@@ -142,7 +143,7 @@ static int find_attribute(struct txn *txn, const struct command *cmd,
 }
 
 /* Validates the command and looks up its inode and attribute. */
-static int begin_change(struct txn *txn, const struct command *cmd,
+static int begin_change(struct delta *delta, const struct command *cmd,
 			struct xattr_change *change, struct command_result *out)
 {
 	int rv = store_xattr_check(cmd->name, cmd->name_len);
@@ -153,40 +154,41 @@ static int begin_change(struct txn *txn, const struct command *cmd,
 	if (rv != 0) {
 		return refuse(out, rv);
 	}
-	rv = tree_get_inode(txn, cmd->ino, &change->inode, out);
+	rv = tree_get_inode(delta, cmd->ino, &change->inode, out);
 	if (rv == 0 && !store_xattr_allowed(change->inode.attr.mode, cmd->name,
 					    cmd->name_len)) {
 		return refuse(out, -EPERM);
 	}
-	return rv != 0 ? rv : find_attribute(txn, cmd, change);
+	return rv != 0 ? rv : find_attribute(delta, cmd, change);
 }
 
 /* Returns whether the name list or the total size would exceed its limit. */
-static bool exceeds_limits(const struct txn *txn, const struct command *cmd,
+static bool exceeds_limits(const struct delta *delta, const struct command *cmd,
 			   const struct xattr_change *change)
 {
 	if (change->exists) {
-		return txn_exceeds_quota(txn, change->old_len, cmd->data_len);
+		return delta_exceeds_quota(delta, change->old_len,
+					   cmd->data_len);
 	}
 	return cmd->name_len + 1U >
 		       STORE_XATTR_LIST_MAX - change->totals.list_len ||
-	       txn_exceeds_quota(txn, 0,
-				 (uint64_t)cmd->name_len + cmd->data_len);
+	       delta_exceeds_quota(delta, 0,
+				   (uint64_t)cmd->name_len + cmd->data_len);
 }
 
-static int end_change(struct txn *txn, struct xattr_change *change,
+static int end_change(struct delta *delta, struct xattr_change *change,
 		      struct command_result *out)
 {
-	put_totals(txn, change->inode.attr.ino, &change->totals);
-	change->inode.attr.ctime_ns = txn->time_ns;
-	return tree_put_changed(txn, EVENT_ATTRIB, &change->inode, out);
+	put_totals(delta, change->inode.attr.ino, &change->totals);
+	change->inode.attr.ctime_ns = delta->time_ns;
+	return tree_put_changed(delta, EVENT_ATTRIB, &change->inode, out);
 }
 
-int xattr_set(struct txn *txn, const struct command *cmd,
+int xattr_set(struct delta *delta, const struct command *cmd,
 	      struct command_result *out)
 {
 	struct xattr_change change;
-	int rv = begin_change(txn, cmd, &change, out);
+	int rv = begin_change(delta, cmd, &change, out);
 
 	if (rv != 0) {
 		return rv;
@@ -197,36 +199,37 @@ int xattr_set(struct txn *txn, const struct command *cmd,
 	if (!change.exists && (cmd->flags & COMMAND_XATTR_REPLACE) != 0) {
 		return refuse(out, -ENODATA);
 	}
-	if (exceeds_limits(txn, cmd, &change)) {
+	if (exceeds_limits(delta, cmd, &change)) {
 		return refuse(out, -ENOSPC);
 	}
 	if (change.exists) {
-		count_bytes(txn, &change.totals, cmd->data_len, change.old_len);
+		count_bytes(delta, &change.totals, cmd->data_len,
+			    change.old_len);
 	} else {
 		change.totals.n++;
 		change.totals.list_len += cmd->name_len + 1U;
-		count_bytes(txn, &change.totals,
+		count_bytes(delta, &change.totals,
 			    (uint64_t)cmd->name_len + cmd->data_len, 0);
 	}
-	txn_put_borrowed(txn, FAMILY_XATTR, &change.key, cmd->data,
-			 cmd->data_len);
-	return end_change(txn, &change, out);
+	delta_put_borrowed(delta, FAMILY_XATTR, &change.key, cmd->data,
+			   cmd->data_len);
+	return end_change(delta, &change, out);
 }
 
-static void delete_attribute(struct txn *txn, const struct command *cmd,
+static void delete_attribute(struct delta *delta, const struct command *cmd,
 			     struct xattr_change *change)
 {
 	change->totals.n--;
 	change->totals.list_len -= cmd->name_len + 1U;
-	count_bytes(txn, &change->totals, 0, cmd->name_len + change->old_len);
-	txn_delete(txn, FAMILY_XATTR, &change->key);
+	count_bytes(delta, &change->totals, 0, cmd->name_len + change->old_len);
+	delta_delete(delta, FAMILY_XATTR, &change->key);
 }
 
-int xattr_remove(struct txn *txn, const struct command *cmd,
+int xattr_remove(struct delta *delta, const struct command *cmd,
 		 struct command_result *out)
 {
 	struct xattr_change change;
-	int rv = begin_change(txn, cmd, &change, out);
+	int rv = begin_change(delta, cmd, &change, out);
 
 	if (rv != 0) {
 		return rv;
@@ -234,11 +237,11 @@ int xattr_remove(struct txn *txn, const struct command *cmd,
 	if (!change.exists) {
 		return refuse(out, -ENODATA);
 	}
-	delete_attribute(txn, cmd, &change);
-	return end_change(txn, &change, out);
+	delete_attribute(delta, cmd, &change);
+	return end_change(delta, &change, out);
 }
 
-int xattr_exists(struct txn *txn, uint64_t ino, const char *name)
+int xattr_exists(struct delta *delta, uint64_t ino, const char *name)
 {
 	const uint8_t *value;
 	struct key key;
@@ -246,43 +249,43 @@ int xattr_exists(struct txn *txn, uint64_t ino, const char *name)
 	int rv;
 
 	key_xattr(&key, ino, name, strlen(name));
-	rv = txn_get(txn, FAMILY_XATTR, &key, &value, &len);
+	rv = delta_get(delta, FAMILY_XATTR, &key, &value, &len);
 	return rv < 0 && rv != -ENOENT ? rv : rv == 0;
 }
 
-int xattr_discard(struct txn *txn, uint64_t ino, const char *name)
+int xattr_discard(struct delta *delta, uint64_t ino, const char *name)
 {
 	const struct command cmd = {
 		.ino = ino, .name = name, .name_len = (uint16_t)strlen(name)};
 	struct xattr_change change;
-	int rv = find_attribute(txn, &cmd, &change);
+	int rv = find_attribute(delta, &cmd, &change);
 
 	if (rv == 0 && change.exists) {
-		delete_attribute(txn, &cmd, &change);
-		put_totals(txn, ino, &change.totals);
+		delete_attribute(delta, &cmd, &change);
+		put_totals(delta, ino, &change.totals);
 	}
 	return rv;
 }
 
-int xattr_bytes(struct txn *txn, uint64_t ino, uint64_t *bytes)
+int xattr_bytes(struct delta *delta, uint64_t ino, uint64_t *bytes)
 {
 	struct record_xattrs totals;
-	int rv = get_totals(txn, ino, &totals);
+	int rv = get_totals(delta, ino, &totals);
 
 	*bytes = rv == 0 ? totals.bytes : 0;
 	return rv;
 }
 
-int xattr_remove_all(struct txn *txn, uint64_t ino)
+int xattr_remove_all(struct delta *delta, uint64_t ino)
 {
 	struct record_xattrs totals;
-	int rv = get_totals(txn, ino, &totals);
+	int rv = get_totals(delta, ino, &totals);
 
 	if (rv != 0 || totals.n == 0) {
 		return rv;
 	}
-	txn->state.bytes -= totals.bytes;
-	return txn_drop_xattrs(txn, ino);
+	delta->state.bytes -= totals.bytes;
+	return delta_drop_xattrs(delta, ino);
 }
 
 /* ---- Reading -------------------------------------------------------- */

@@ -33,7 +33,7 @@ enum {
 struct session {
 	uint64_t id;
 	struct record_session record;
-	bool dirty; /* Changed, and not yet put into the transaction. */
+	bool dirty; /* Changed, and not yet put into the delta. */
 	UT_hash_handle hh;
 };
 

@@ -114,7 +114,7 @@ unit_tests += {
     'wrap': ['node_wait_serving', 'thread_start'],
   },
   'cluster/api/list': {'deps': [library_dep]},
-  'cluster/api/read': {'deps': [library_dep], 'wrap': ['txn_commit']},
+  'cluster/api/read': {'deps': [library_dep], 'wrap': ['delta_commit']},
   'cluster/api/transaction': {'deps': [library_dep]},
   'cluster/api/watcher': {'deps': [library_dep], 'wrap': ['watcher_next']},
   'cluster/client/propose': {'deps': [fixture_deps['propose']]},

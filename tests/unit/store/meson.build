@@ -82,11 +82,11 @@ unit_tests += {
       'disk_free_bytes',
     ],
   },
-  'store/state/expiry_table': {'deps': [store_dep]},
-  'store/state/read': {'deps': [store_dep]},
-  'store/state/txn': {
+  'store/state/delta': {
     'deps': [store_dep],
     'wrap': ['db_write'],
   },
+  'store/state/expiry_table': {'deps': [store_dep]},
+  'store/state/read': {'deps': [store_dep]},
   'store/store': {'deps': [store_dep]},
 }

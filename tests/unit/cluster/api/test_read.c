@@ -3,7 +3,7 @@
 #include <stdatomic.h>
 
 #include "cluster/api/waiter.h"
-#include "store/state/txn.h"
+#include "store/state/delta.h"
 #include "tests/lib/fixtures/library_fixture.h"
 #include "tests/lib/test.h"
 
@@ -15,14 +15,14 @@ static sem_t resumed;
 
 /* Pauses the apply thread after a change, through the linker's --wrap. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-int __real_txn_commit(struct txn *txn);
-int __wrap_txn_commit(struct txn *txn);
+int __real_delta_commit(struct delta *delta);
+int __wrap_delta_commit(struct delta *delta);
 
-int __wrap_txn_commit(struct txn *txn)
+int __wrap_delta_commit(struct delta *delta)
 {
-	const int rv = __real_txn_commit(txn);
+	const int rv = __real_delta_commit(delta);
 
-	if (txn->events != NULL && atomic_exchange(&pauses, false)) {
+	if (delta->events != NULL && atomic_exchange(&pauses, false)) {
 		(void)sem_post(&written);
 		(void)sem_wait(&resumed);
 	}

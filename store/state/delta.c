@@ -1,11 +1,12 @@
 /*
  * The write set of one log entry, as a hash table of records over the database.
  *
- * A value is either borrowed from the entry or held in a buffer that txn_edit()
- * changes in place. Deleted data blocks are tracked as one range per inode, in
- * an item whose key is the inode number alone. A block in that range and not in
- * the table does not exist, whatever the database holds. txn_commit() writes
- * the range deletions first, so that later writes to those blocks survive.
+ * A value is either borrowed from the entry or held in a buffer that
+ * delta_edit() changes in place. Deleted data blocks are tracked as one range
+ * per inode, in an item whose key is the inode number alone. A block in that
+ * range and not in the table does not exist, whatever the database holds.
+ * delta_commit() writes the range deletions first, so that later writes to
+ * those blocks survive.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -14,7 +15,7 @@
 #include <time.h>
 
 #include "store/base/bytes.h"
-#include "store/state/txn.h"
+#include "store/state/delta.h"
 
 enum {
 	/* More blocks than this are deleted with a range deletion. */
@@ -32,7 +33,7 @@ enum item_kind {
 	ITEM_DROPPED, /* Not a record: delete blocks [drop_first, drop_end). */
 };
 
-struct txn_item {
+struct delta_item {
 	enum item_kind kind;
 	bool is_quiet; /* changed_cb need not report the ITEM_PUT. */
 	const uint8_t *value;
@@ -47,30 +48,30 @@ struct txn_item {
 
 /* ---- The table ------------------------------------------------------ */
 
-static struct txn_item *item_find(struct txn *txn, enum family family,
-				  const struct key *key)
+static struct delta_item *item_find(struct delta *delta, enum family family,
+				    const struct key *key)
 {
-	struct txn_item *item = NULL;
+	struct delta_item *item = NULL;
 	uint8_t encoded[ENCODED_KEY_MAX];
 	size_t len = key_encode(encoded, family, key);
 
-	HASH_FIND(hh, txn->items, encoded, (unsigned)len, item);
+	HASH_FIND(hh, delta->items, encoded, (unsigned)len, item);
 	return item;
 }
 
-static struct txn_item *item_add(struct txn *txn, enum family family,
-				 const struct key *key)
+static struct delta_item *item_add(struct delta *delta, enum family family,
+				   const struct key *key)
 {
-	struct txn_item *item = check_malloc(sizeof(*item) + 1 + key->len);
+	struct delta_item *item = check_malloc(sizeof(*item) + 1 + key->len);
 	unsigned len;
 
-	*item = (struct txn_item){.kind = ITEM_ABSENT};
+	*item = (struct delta_item){.kind = ITEM_ABSENT};
 	len = (unsigned)key_encode(item->key, family, key);
-	HASH_ADD_KEYPTR(hh, txn->items, item->key, len, item);
+	HASH_ADD_KEYPTR(hh, delta->items, item->key, len, item);
 	return item;
 }
 
-static void item_reserve(struct txn_item *item, size_t capacity)
+static void item_reserve(struct delta_item *item, size_t capacity)
 {
 	if (item->capacity < capacity) {
 		item->owned = check_realloc(item->owned, capacity);
@@ -78,7 +79,7 @@ static void item_reserve(struct txn_item *item, size_t capacity)
 	}
 }
 
-static void item_copy(struct txn_item *item, const void *value, size_t len)
+static void item_copy(struct delta_item *item, const void *value, size_t len)
 {
 	item_reserve(item, len > 0 ? len : 1);
 	if (len > 0) {
@@ -88,51 +89,51 @@ static void item_copy(struct txn_item *item, const void *value, size_t len)
 	item->len = len;
 }
 
-static bool item_exists(const struct txn_item *item)
+static bool item_exists(const struct delta_item *item)
 {
 	return item->kind == ITEM_CLEAN || item->kind == ITEM_PUT;
 }
 
-void txn_begin(struct txn *txn, struct store *store, uint64_t index)
+void delta_begin(struct delta *delta, struct store *store, uint64_t index)
 {
-	txn->store = store;
-	txn->index = index;
-	txn->time_ns = 0;
-	txn->limits = (struct command_limits){0};
-	txn->state = store->state;
-	txn->cluster_version = store_cluster_version(store);
-	txn->adds_lease_mark = false;
-	txn->see_orphans = false;
-	txn->events = NULL;
-	txn->items = NULL;
+	delta->store = store;
+	delta->index = index;
+	delta->time_ns = 0;
+	delta->limits = (struct command_limits){0};
+	delta->state = store->state;
+	delta->cluster_version = store_cluster_version(store);
+	delta->adds_lease_mark = false;
+	delta->see_orphans = false;
+	delta->events = NULL;
+	delta->items = NULL;
 }
 
-void txn_end(struct txn *txn)
+void delta_end(struct delta *delta)
 {
-	struct txn_item *item = txn->items;
-	struct txn_item *next;
+	struct delta_item *item = delta->items;
+	struct delta_item *next;
 
 	/* HASH_CLEAR reads the first item, so free the items afterwards. */
-	HASH_CLEAR(hh, txn->items);
+	HASH_CLEAR(hh, delta->items);
 	for (; item != NULL; item = next) {
 		next = item->hh.next;
 		free(item->owned);
 		free(item);
 	}
-	while (txn->events != NULL) {
-		struct txn_event *event = txn->events;
+	while (delta->events != NULL) {
+		struct delta_event *event = delta->events;
 
-		txn->events = event->next;
+		delta->events = event->next;
 		free(event);
 	}
 }
 
 /* ---- Reading and writing -------------------------------------------- */
 
-static bool is_dropped(struct txn *txn, enum family family,
+static bool is_dropped(struct delta *delta, enum family family,
 		       const struct key *key)
 {
-	const struct txn_item *drop;
+	const struct delta_item *drop;
 	struct key ino;
 	uint32_t block;
 
@@ -140,18 +141,18 @@ static bool is_dropped(struct txn *txn, enum family family,
 		return false;
 	}
 	key_inode(&ino, bytes_get_be64(key->bytes));
-	drop = item_find(txn, FAMILY_DATA, &ino);
+	drop = item_find(delta, FAMILY_DATA, &ino);
 	block = bytes_get_be32(key->bytes + 8);
 	return drop != NULL && block >= drop->drop_first &&
 	       block < drop->drop_end;
 }
 
 /* Returns the item for a key, loading it from the database if necessary. */
-static int item_get(struct txn *txn, enum family family, const struct key *key,
-		    struct txn_item **out)
+static int item_get(struct delta *delta, enum family family,
+		    const struct key *key, struct delta_item **out)
 {
-	struct store *store = txn->store;
-	struct txn_item *item = item_find(txn, family, key);
+	struct store *store = delta->store;
+	struct delta_item *item = item_find(delta, family, key);
 	struct db_value value;
 	int rv;
 
@@ -159,15 +160,15 @@ static int item_get(struct txn *txn, enum family family, const struct key *key,
 		*out = item;
 		return 0;
 	}
-	if (is_dropped(txn, family, key)) {
-		*out = item_add(txn, family, key);
+	if (is_dropped(delta, family, key)) {
+		*out = item_add(delta, family, key);
 		return 0;
 	}
 	rv = store_get(store, &store->newest, family, key, &value);
 	if (rv != 0 && rv != -ENOENT) {
 		return rv;
 	}
-	item = item_add(txn, family, key);
+	item = item_add(delta, family, key);
 	if (rv == 0) {
 		item_copy(item, value.bytes, value.len);
 		item->kind = ITEM_CLEAN;
@@ -177,11 +178,11 @@ static int item_get(struct txn *txn, enum family family, const struct key *key,
 	return 0;
 }
 
-int txn_get(struct txn *txn, enum family family, const struct key *key,
-	    const uint8_t **value, size_t *len)
+int delta_get(struct delta *delta, enum family family, const struct key *key,
+	      const uint8_t **value, size_t *len)
 {
-	struct txn_item *item;
-	int rv = item_get(txn, family, key, &item);
+	struct delta_item *item;
+	int rv = item_get(delta, family, key, &item);
 
 	if (rv != 0) {
 		return rv;
@@ -194,41 +195,41 @@ int txn_get(struct txn *txn, enum family family, const struct key *key,
 	return 0;
 }
 
-static struct txn_item *item_for_put(struct txn *txn, enum family family,
-				     const struct key *key)
+static struct delta_item *item_for_put(struct delta *delta, enum family family,
+				       const struct key *key)
 {
-	struct txn_item *item = item_find(txn, family, key);
+	struct delta_item *item = item_find(delta, family, key);
 
 	if (item == NULL) {
-		item = item_add(txn, family, key);
+		item = item_add(delta, family, key);
 	}
 	item->kind = ITEM_PUT;
 	item->is_quiet = false;
 	return item;
 }
 
-void txn_put(struct txn *txn, enum family family, const struct key *key,
-	     const void *value, size_t len)
+void delta_put(struct delta *delta, enum family family, const struct key *key,
+	       const void *value, size_t len)
 {
-	item_copy(item_for_put(txn, family, key), value, len);
+	item_copy(item_for_put(delta, family, key), value, len);
 }
 
-void txn_put_borrowed(struct txn *txn, enum family family,
-		      const struct key *key, const void *value, size_t len)
+void delta_put_borrowed(struct delta *delta, enum family family,
+			const struct key *key, const void *value, size_t len)
 {
-	struct txn_item *item = item_for_put(txn, family, key);
+	struct delta_item *item = item_for_put(delta, family, key);
 
 	item->value = value;
 	item->len = len;
 }
 
-int txn_edit(struct txn *txn, enum family family, const struct key *key,
-	     size_t len, uint8_t **value)
+int delta_edit(struct delta *delta, enum family family, const struct key *key,
+	       size_t len, uint8_t **value)
 {
-	struct txn_item *item;
+	struct delta_item *item;
 	bool in_place;
 	size_t kept;
-	int rv = item_get(txn, family, key, &item);
+	int rv = item_get(delta, family, key, &item);
 
 	CHECK(len <= BLOCK_SIZE);
 	if (rv != 0) {
@@ -248,17 +249,18 @@ int txn_edit(struct txn *txn, enum family family, const struct key *key,
 	return 0;
 }
 
-void txn_delete(struct txn *txn, enum family family, const struct key *key)
+void delta_delete(struct delta *delta, enum family family,
+		  const struct key *key)
 {
-	item_for_put(txn, family, key)->kind = ITEM_DELETED;
+	item_for_put(delta, family, key)->kind = ITEM_DELETED;
 }
 
 /* ---- Dropping blocks ------------------------------------------------ */
 
-static void drop_from_table(struct txn *txn, uint64_t ino, uint32_t first,
+static void drop_from_table(struct delta *delta, uint64_t ino, uint32_t first,
 			    uint32_t end)
 {
-	struct txn_item *item;
+	struct delta_item *item;
 	struct key key;
 	uint32_t block;
 	uint8_t prefix[9] = {FAMILY_DATA};
@@ -266,7 +268,7 @@ static void drop_from_table(struct txn *txn, uint64_t ino, uint32_t first,
 	if (end - first <= DROP_LOOK_UP_MAX) {
 		for (block = first; block < end; block++) {
 			key_block(&key, ino, block);
-			item = item_find(txn, FAMILY_DATA, &key);
+			item = item_find(delta, FAMILY_DATA, &key);
 			if (item != NULL) {
 				item->kind = ITEM_DELETED;
 			}
@@ -274,7 +276,7 @@ static void drop_from_table(struct txn *txn, uint64_t ino, uint32_t first,
 		return;
 	}
 	bytes_put_be64(prefix + 1, ino);
-	for (item = txn->items; item != NULL; item = item->hh.next) {
+	for (item = delta->items; item != NULL; item = item->hh.next) {
 		if (item->hh.keylen == sizeof(prefix) + 4 &&
 		    memcmp(item->key, prefix, sizeof(prefix)) == 0) {
 			block = bytes_get_be32(item->key + sizeof(prefix));
@@ -285,20 +287,20 @@ static void drop_from_table(struct txn *txn, uint64_t ino, uint32_t first,
 	}
 }
 
-void txn_drop_blocks(struct txn *txn, uint64_t ino, uint32_t first,
-		     uint32_t end)
+void delta_drop_blocks(struct delta *delta, uint64_t ino, uint32_t first,
+		       uint32_t end)
 {
-	struct txn_item *drop;
+	struct delta_item *drop;
 	struct key key;
 
 	if (first >= end) {
 		return;
 	}
-	drop_from_table(txn, ino, first, end);
+	drop_from_table(delta, ino, first, end);
 	key_inode(&key, ino);
-	drop = item_find(txn, FAMILY_DATA, &key);
+	drop = item_find(delta, FAMILY_DATA, &key);
 	if (drop == NULL) {
-		drop = item_add(txn, FAMILY_DATA, &key);
+		drop = item_add(delta, FAMILY_DATA, &key);
 		drop->kind = ITEM_DROPPED;
 		drop->drop_first = first;
 		drop->drop_end = end;
@@ -313,7 +315,7 @@ void txn_drop_blocks(struct txn *txn, uint64_t ino, uint32_t first,
 	drop->drop_end = MAX(drop->drop_end, end);
 }
 
-static void batch_drop(struct db_batch *batch, const struct txn_item *drop)
+static void batch_drop(struct db_batch *batch, const struct delta_item *drop)
 {
 	uint64_t ino = bytes_get_be64(drop->key + 1);
 	uint8_t first[ENCODED_KEY_MAX];
@@ -339,13 +341,14 @@ static void batch_drop(struct db_batch *batch, const struct txn_item *drop)
 
 /* ---- Dropping attributes -------------------------------------------- */
 
-static void drop_xattrs_from_table(struct txn *txn, const struct key *totals)
+static void drop_xattrs_from_table(struct delta *delta,
+				   const struct key *totals)
 {
 	uint8_t prefix[ENCODED_KEY_MAX];
 	size_t len = key_encode(prefix, FAMILY_XATTR, totals);
-	struct txn_item *item;
+	struct delta_item *item;
 
-	for (item = txn->items; item != NULL; item = item->hh.next) {
+	for (item = delta->items; item != NULL; item = item->hh.next) {
 		if (item->hh.keylen >= len &&
 		    memcmp(item->key, prefix, len) == 0) {
 			item->kind = ITEM_DELETED;
@@ -353,25 +356,26 @@ static void drop_xattrs_from_table(struct txn *txn, const struct key *totals)
 	}
 }
 
-int txn_drop_xattrs(struct txn *txn, uint64_t ino)
+int delta_drop_xattrs(struct delta *delta, uint64_t ino)
 {
-	struct store *store = txn->store;
-	struct txn_item *item;
+	struct store *store = delta->store;
+	struct delta_item *item;
 	struct walk walk;
 	struct key key;
 	int rv;
 
 	key_xattr(&key, ino, NULL, 0);
-	rv = item_get(txn, FAMILY_XATTR, &key, &item);
+	rv = item_get(delta, FAMILY_XATTR, &key, &item);
 	if (rv != 0) {
 		return rv;
 	}
 	if (item->kind == ITEM_PUT) {
-		drop_xattrs_from_table(txn, &key); /* This entry added some. */
+		/* This entry added some. */
+		drop_xattrs_from_table(delta, &key);
 	}
 	walk_begin(&walk, store, &store->newest, FAMILY_XATTR, &key);
 	while ((rv = walk_next(&walk)) > 0) {
-		txn_delete(txn, FAMILY_XATTR, &walk.key);
+		delta_delete(delta, FAMILY_XATTR, &walk.key);
 	}
 	walk_end(&walk);
 	return rv;
@@ -379,10 +383,10 @@ int txn_drop_xattrs(struct txn *txn, uint64_t ino)
 
 /* ---- Listing -------------------------------------------------------- */
 
-static int list_database(struct txn *txn, const struct key *prefix,
+static int list_database(struct delta *delta, const struct key *prefix,
 			 struct id_list *list)
 {
-	struct store *store = txn->store;
+	struct store *store = delta->store;
 	struct walk walk;
 	int rv;
 
@@ -393,7 +397,7 @@ static int list_database(struct txn *txn, const struct key *prefix,
 						   &walk.key);
 			break;
 		}
-		if (item_find(txn, FAMILY_SESSION, &walk.key) == NULL) {
+		if (item_find(delta, FAMILY_SESSION, &walk.key) == NULL) {
 			id_list_add(list, walk.key.bytes + prefix->len);
 		}
 	}
@@ -401,18 +405,18 @@ static int list_database(struct txn *txn, const struct key *prefix,
 	return rv;
 }
 
-int txn_list(struct txn *txn, const struct key *prefix, uint64_t **ids,
-	     size_t *n)
+int delta_list(struct delta *delta, const struct key *prefix, uint64_t **ids,
+	       size_t *n)
 {
 	struct id_list list = {.ids = NULL};
-	const struct txn_item *item;
-	int rv = list_database(txn, prefix, &list);
+	const struct delta_item *item;
+	int rv = list_database(delta, prefix, &list);
 
 	if (rv != 0) {
 		free(list.ids);
 		return rv;
 	}
-	for (item = txn->items; item != NULL; item = item->hh.next) {
+	for (item = delta->items; item != NULL; item = item->hh.next) {
 		if (item_exists(item) && item->key[0] == FAMILY_SESSION &&
 		    item->hh.keylen == 1 + prefix->len + 8 &&
 		    memcmp(item->key + 1, prefix->bytes, prefix->len) == 0) {
@@ -427,25 +431,27 @@ int txn_list(struct txn *txn, const struct key *prefix, uint64_t **ids,
 	return 0;
 }
 
-int txn_next_key(struct txn *txn, enum family family, const struct key *prefix,
-		 const struct key *after, struct key *out)
+int delta_next_key(struct delta *delta, enum family family,
+		   const struct key *prefix, const struct key *after,
+		   struct key *out)
 {
-	const struct txn_item *item;
+	const struct delta_item *item;
 	struct walk walk;
 	struct key key;
 	int rv;
 
-	walk_begin(&walk, txn->store, &txn->store->newest, family, prefix);
+	walk_begin(&walk, delta->store, &delta->store->newest, family, prefix);
 	walk_seek(&walk, after);
 	while ((rv = walk_next(&walk)) > 0) {
 		if (key_compare(&walk.key, after) > 0 &&
-		    item_find(txn, family, &walk.key) == NULL) {
+		    item_find(delta, family, &walk.key) == NULL) {
 			*out = walk.key;
 			break;
 		}
 	}
 	walk_end(&walk);
-	for (item = txn->items; rv >= 0 && item != NULL; item = item->hh.next) {
+	for (item = delta->items; rv >= 0 && item != NULL;
+	     item = item->hh.next) {
 		key.len = item->hh.keylen - 1;
 		if (item->key[0] != family || !item_exists(item) ||
 		    key.len < prefix->len ||
@@ -464,7 +470,7 @@ int txn_next_key(struct txn *txn, enum family family, const struct key *prefix,
 
 /* ---- Inodes --------------------------------------------------------- */
 
-int txn_get_inode(struct txn *txn, uint64_t ino, struct record_inode *out)
+int delta_get_inode(struct delta *delta, uint64_t ino, struct record_inode *out)
 {
 	enum family family = FAMILY_INODE;
 	const uint8_t *value;
@@ -473,62 +479,64 @@ int txn_get_inode(struct txn *txn, uint64_t ino, struct record_inode *out)
 	int rv;
 
 	key_inode(&key, ino);
-	rv = txn_get(txn, family, &key, &value, &len);
-	if (rv == -ENOENT && txn->see_orphans) {
+	rv = delta_get(delta, family, &key, &value, &len);
+	if (rv == -ENOENT && delta->see_orphans) {
 		family = FAMILY_ORPHAN;
-		rv = txn_get(txn, family, &key, &value, &len);
+		rv = delta_get(delta, family, &key, &value, &len);
 	}
 	if (rv != 0) {
 		return rv;
 	}
 	rv = record_inode_decode(out, ino, value, len);
-	return rv == 0 ? 0 : store_note_corruption(txn->store, family, &key);
+	return rv == 0 ? 0 : store_note_corruption(delta->store, family, &key);
 }
 
 /* Returns the inode's item. */
-static struct txn_item *put_inode(struct txn *txn,
-				  const struct record_inode *inode)
+static struct delta_item *put_inode(struct delta *delta,
+				    const struct record_inode *inode)
 {
 	uint8_t record[RECORD_INODE_MAX];
 	size_t len = record_inode_encode(inode, record);
-	struct txn_item *item;
+	struct delta_item *item;
 	struct key key;
 
 	key_inode(&key, inode->attr.ino);
 	item = item_for_put(
-		txn, inode->attr.nlink == 0 ? FAMILY_ORPHAN : FAMILY_INODE,
+		delta, inode->attr.nlink == 0 ? FAMILY_ORPHAN : FAMILY_INODE,
 		&key);
 	item_copy(item, record, len);
 	return item;
 }
 
-void txn_put_inode(struct txn *txn, struct record_inode *inode)
+void delta_put_inode(struct delta *delta, struct record_inode *inode)
 {
-	inode->attr.change = txn->index;
-	(void)put_inode(txn, inode);
+	inode->attr.change = delta->index;
+	(void)put_inode(delta, inode);
 }
 
-void txn_put_inode_quietly(struct txn *txn, const struct record_inode *inode)
+void delta_put_inode_quietly(struct delta *delta,
+			     const struct record_inode *inode)
 {
-	put_inode(txn, inode)->is_quiet = inode->attr.change != txn->index;
+	put_inode(delta, inode)->is_quiet = inode->attr.change != delta->index;
 }
 
-bool txn_exceeds_quota(const struct txn *txn, uint64_t old_size, uint64_t size)
+bool delta_exceeds_quota(const struct delta *delta, uint64_t old_size,
+			 uint64_t size)
 {
 	/* May wrap for an orphan, whose size is not in the total. */
-	uint64_t others = txn->state.bytes - old_size;
+	uint64_t others = delta->state.bytes - old_size;
 
-	return size > old_size && others + size > txn->limits.bytes_max;
+	return size > old_size && others + size > delta->limits.bytes_max;
 }
 
 /* ---- Commit --------------------------------------------------------- */
 
-void txn_notify_changes(const struct txn *txn)
+void delta_notify_changes(const struct delta *delta)
 {
-	const struct store_config *config = &txn->store->config;
-	const struct txn_item *item;
+	const struct store_config *config = &delta->store->config;
+	const struct delta_item *item;
 
-	for (item = txn->items; item != NULL; item = item->hh.next) {
+	for (item = delta->items; item != NULL; item = item->hh.next) {
 		const uint8_t *key = item->key + 1;
 		struct store_change change = {0};
 
@@ -571,26 +579,26 @@ static int write_batch(struct store *store, const struct db_batch *batch)
 	}
 }
 
-int txn_commit(struct txn *txn)
+int delta_commit(struct delta *delta)
 {
-	struct database *database = txn->store->newest.database;
+	struct database *database = delta->store->newest.database;
 	struct db_batch *batch = db_batch_new();
-	const struct txn_item *item;
+	const struct delta_item *item;
 	uint8_t state[RECORD_STATE_MAX];
 	uint64_t deleted_blocks = 0;
 	struct key key;
 	int rv;
 
 	key_state(&key);
-	txn_put(txn, FAMILY_META, &key, state,
-		record_state_encode(&txn->state, state));
-	for (item = txn->items; item != NULL; item = item->hh.next) {
+	delta_put(delta, FAMILY_META, &key, state,
+		  record_state_encode(&delta->state, state));
+	for (item = delta->items; item != NULL; item = item->hh.next) {
 		if (item->kind == ITEM_DROPPED) {
 			batch_drop(batch, item);
 			deleted_blocks += item->drop_end - item->drop_first;
 		}
 	}
-	for (item = txn->items; item != NULL; item = item->hh.next) {
+	for (item = delta->items; item != NULL; item = item->hh.next) {
 		if (item->kind == ITEM_PUT) {
 			db_batch_put(batch, item->key, item->hh.keylen,
 				     item->value, item->len);
@@ -598,7 +606,7 @@ int txn_commit(struct txn *txn)
 			db_batch_delete(batch, item->key, item->hh.keylen);
 		}
 	}
-	rv = write_batch(txn->store, batch);
+	rv = write_batch(delta->store, batch);
 	db_batch_free(batch);
 	if (rv == 0) {
 		(void)atomic_fetch_add(&database->deleted_blocks,

@@ -1,9 +1,9 @@
 /*
- * Tests that a transaction reads its own writes and commits atomically.
+ * Tests that a delta reads its own writes and commits atomically.
  */
 #include <sys/stat.h>
 
-#include "store/state/txn.h"
+#include "store/state/delta.h"
 #include "tests/lib/fixtures/store_fixture.h"
 #include "tests/lib/test.h"
 
@@ -11,7 +11,7 @@ enum { INO = 100, OTHER_INO = 101, MANY = 200, INDEX = 77 };
 
 struct fixture {
 	struct store_fixture *store;
-	struct txn txn;
+	struct delta delta;
 };
 
 /* How many of the next writes fail, and with which error. */
@@ -65,13 +65,13 @@ static int tear_down(void **state)
 
 static void begin(struct fixture *f)
 {
-	txn_begin(&f->txn, f->store->store, INDEX);
+	delta_begin(&f->delta, f->store->store, INDEX);
 }
 
 static void commit(struct fixture *f)
 {
-	assert_int_equal(txn_commit(&f->txn), 0);
-	txn_end(&f->txn);
+	assert_int_equal(delta_commit(&f->delta), 0);
+	delta_end(&f->delta);
 }
 
 static struct key ended_key(uint64_t id)
@@ -96,7 +96,7 @@ static void assert_value(struct fixture *f, enum family family, struct key key,
 {
 	const uint8_t *bytes;
 	size_t len;
-	int rv = txn_get(&f->txn, family, &key, &bytes, &len);
+	int rv = delta_get(&f->delta, family, &key, &bytes, &len);
 
 	if (value == NULL) {
 		assert_int_equal(rv, -ENOENT);
@@ -110,10 +110,10 @@ static void assert_value(struct fixture *f, enum family family, struct key key,
 static void put(struct fixture *f, enum family family, struct key key,
 		const char *value)
 {
-	txn_put(&f->txn, family, &key, value, strlen(value));
+	delta_put(&f->delta, family, &key, value, strlen(value));
 }
 
-TEST(a_transaction_sees_its_own_changes, FIXTURE)
+TEST(a_delta_sees_its_own_changes, FIXTURE)
 {
 	struct key key = ended_key(1);
 
@@ -124,11 +124,11 @@ TEST(a_transaction_sees_its_own_changes, FIXTURE)
 	put(f, FAMILY_SESSION, key, "two, longer");
 	assert_value(f, FAMILY_SESSION, key, "two, longer");
 	assert_value(f, FAMILY_META, key, NULL); /* Same key, other family. */
-	txn_delete(&f->txn, FAMILY_SESSION, &key);
+	delta_delete(&f->delta, FAMILY_SESSION, &key);
 	assert_value(f, FAMILY_SESSION, key, NULL);
 	put(f, FAMILY_SESSION, key, "");
 	assert_value(f, FAMILY_SESSION, key, "");
-	txn_end(&f->txn);
+	delta_end(&f->delta);
 }
 
 TEST(without_a_commit_nothing_is_written, FIXTURE)
@@ -139,8 +139,8 @@ TEST(without_a_commit_nothing_is_written, FIXTURE)
 
 	begin(f);
 	put(f, FAMILY_SESSION, key, "lost");
-	txn_drop_blocks(&f->txn, INO, 0, MANY);
-	txn_end(&f->txn);
+	delta_drop_blocks(&f->delta, INO, 0, MANY);
+	delta_end(&f->delta);
 	after = fixture_dump(f->store->store);
 	assert_string_equal(before, after);
 	free(before);
@@ -155,7 +155,7 @@ TEST(a_commit_writes_all_families, FIXTURE)
 	put(f, FAMILY_SESSION, key, "a");
 	put(f, FAMILY_DATA, block_key(INO, 0), "b");
 	put(f, FAMILY_DENTRY, key, "c");
-	f->txn.state.bytes = 12345;
+	f->delta.state.bytes = 12345;
 	commit(f);
 	fixture_close(f->store);
 	fixture_open(f->store);
@@ -163,12 +163,12 @@ TEST(a_commit_writes_all_families, FIXTURE)
 	assert_value(f, FAMILY_SESSION, key, "a");
 	assert_value(f, FAMILY_DATA, block_key(INO, 0), "b");
 	assert_value(f, FAMILY_DENTRY, key, "c");
-	assert_int_equal(f->txn.state.bytes, 12345);
-	txn_delete(&f->txn, FAMILY_SESSION, &key);
+	assert_int_equal(f->delta.state.bytes, 12345);
+	delta_delete(&f->delta, FAMILY_SESSION, &key);
 	commit(f);
 	begin(f);
 	assert_value(f, FAMILY_SESSION, key, NULL);
-	txn_end(&f->txn);
+	delta_end(&f->delta);
 }
 
 TEST(a_borrowed_value_is_not_copied_until_it_is_changed, FIXTURE)
@@ -180,20 +180,23 @@ TEST(a_borrowed_value_is_not_copied_until_it_is_changed, FIXTURE)
 	size_t len;
 
 	begin(f);
-	txn_put_borrowed(&f->txn, FAMILY_DATA, &key, mine, sizeof(mine));
-	assert_int_equal(txn_get(&f->txn, FAMILY_DATA, &key, &bytes, &len), 0);
+	delta_put_borrowed(&f->delta, FAMILY_DATA, &key, mine, sizeof(mine));
+	assert_int_equal(delta_get(&f->delta, FAMILY_DATA, &key, &bytes, &len),
+			 0);
 	assert_ptr_equal(bytes, mine);
-	assert_int_equal(txn_edit(&f->txn, FAMILY_DATA, &key, 4, &edited), 0);
+	assert_int_equal(delta_edit(&f->delta, FAMILY_DATA, &key, 4, &edited),
+			 0);
 	assert_ptr_not_equal(edited, mine);
 	edited[0] = 'A';
 	assert_memory_equal(edited, "Abc\0", 4);
 	assert_int_equal(mine[0], 'a');
 	commit(f);
 	begin(f);
-	assert_int_equal(txn_get(&f->txn, FAMILY_DATA, &key, &bytes, &len), 0);
+	assert_int_equal(delta_get(&f->delta, FAMILY_DATA, &key, &bytes, &len),
+			 0);
 	assert_int_equal(len, 4);
 	assert_memory_equal(bytes, "Abc\0", 4);
-	txn_end(&f->txn);
+	delta_end(&f->delta);
 }
 
 /* Truncated bytes must not reappear. */
@@ -203,22 +206,27 @@ TEST(an_edit_truncates_and_pads_with_zeros, FIXTURE)
 	uint8_t *edited;
 
 	begin(f);
-	assert_int_equal(txn_edit(&f->txn, FAMILY_DATA, &key, 2, &edited), 0);
+	assert_int_equal(delta_edit(&f->delta, FAMILY_DATA, &key, 2, &edited),
+			 0);
 	assert_memory_equal(edited, "\0\0", 2); /* The record was missing. */
 	put(f, FAMILY_DATA, key, "abcdef");
 	commit(f);
 	begin(f);
-	assert_int_equal(txn_edit(&f->txn, FAMILY_DATA, &key, 3, &edited), 0);
+	assert_int_equal(delta_edit(&f->delta, FAMILY_DATA, &key, 3, &edited),
+			 0);
 	assert_memory_equal(edited, "abc", 3);
-	assert_int_equal(txn_edit(&f->txn, FAMILY_DATA, &key, 6, &edited), 0);
+	assert_int_equal(delta_edit(&f->delta, FAMILY_DATA, &key, 6, &edited),
+			 0);
 	assert_memory_equal(edited, "abc\0\0\0", 6);
-	txn_delete(&f->txn, FAMILY_DATA, &key);
-	assert_int_equal(txn_edit(&f->txn, FAMILY_DATA, &key, 6, &edited), 0);
+	delta_delete(&f->delta, FAMILY_DATA, &key);
+	assert_int_equal(delta_edit(&f->delta, FAMILY_DATA, &key, 6, &edited),
+			 0);
 	assert_memory_equal(edited, "\0\0\0\0\0\0", 6);
 	assert_int_equal(
-		txn_edit(&f->txn, FAMILY_DATA, &key, BLOCK_SIZE, &edited), 0);
+		delta_edit(&f->delta, FAMILY_DATA, &key, BLOCK_SIZE, &edited),
+		0);
 	assert_int_equal(edited[BLOCK_SIZE - 1], 0);
-	txn_end(&f->txn);
+	delta_end(&f->delta);
 }
 
 /* Commits blocks 0 to n - 1. */
@@ -238,13 +246,13 @@ static void drop(struct fixture *f, uint32_t n)
 	commit_blocks(f, OTHER_INO, n + 2);
 	begin(f);
 	put(f, FAMILY_DATA, block_key(INO, 2), "written before");
-	txn_drop_blocks(&f->txn, INO, 1, n + 1);
+	delta_drop_blocks(&f->delta, INO, 1, n + 1);
 	assert_value(f, FAMILY_DATA, block_key(INO, 0), "old");
 	assert_value(f, FAMILY_DATA, block_key(INO, 1), NULL);
 	assert_value(f, FAMILY_DATA, block_key(INO, 2), NULL);
 	assert_value(f, FAMILY_DATA, block_key(INO, n + 1), "old");
 	put(f, FAMILY_DATA, block_key(INO, 3), "written after");
-	txn_drop_blocks(&f->txn, INO, n, n); /* An empty range. */
+	delta_drop_blocks(&f->delta, INO, n, n); /* An empty range. */
 	commit(f);
 	begin(f);
 	for (uint32_t i = 0; i < n + 2; i++) {
@@ -254,7 +262,7 @@ static void drop(struct fixture *f, uint32_t n)
 						    : NULL);
 		assert_value(f, FAMILY_DATA, block_key(OTHER_INO, i), "old");
 	}
-	txn_drop_blocks(&f->txn, INO, 0, UINT32_MAX);
+	delta_drop_blocks(&f->delta, INO, 0, UINT32_MAX);
 	commit(f);
 }
 
@@ -270,9 +278,9 @@ TEST(two_dropped_ranges_are_merged, FIXTURE)
 {
 	commit_blocks(f, INO, 10);
 	begin(f);
-	txn_drop_blocks(&f->txn, INO, 5, 10);
+	delta_drop_blocks(&f->delta, INO, 5, 10);
 	put(f, FAMILY_DATA, block_key(INO, 7), "new");
-	txn_drop_blocks(&f->txn, INO, 2, 5);
+	delta_drop_blocks(&f->delta, INO, 2, 5);
 	assert_value(f, FAMILY_DATA, block_key(INO, 1), "old");
 	assert_value(f, FAMILY_DATA, block_key(INO, 2), NULL);
 	assert_value(f, FAMILY_DATA, block_key(INO, 7), "new");
@@ -283,10 +291,10 @@ TEST(two_dropped_ranges_are_merged, FIXTURE)
 	assert_value(f, FAMILY_DATA, block_key(INO, 4), NULL);
 	assert_value(f, FAMILY_DATA, block_key(INO, 7), "new");
 	assert_value(f, FAMILY_DATA, block_key(INO, 9), NULL);
-	txn_end(&f->txn);
+	delta_end(&f->delta);
 }
 
-TEST(a_list_merges_database_and_transaction_in_order, FIXTURE)
+TEST(a_list_merges_database_and_delta_in_order, FIXTURE)
 {
 	struct key prefix;
 	struct key key;
@@ -295,7 +303,7 @@ TEST(a_list_merges_database_and_transaction_in_order, FIXTURE)
 
 	key_kind(&prefix, KEY_ENDED);
 	begin(f);
-	assert_int_equal(txn_list(&f->txn, &prefix, &ids, &n), 0);
+	assert_int_equal(delta_list(&f->delta, &prefix, &ids, &n), 0);
 	assert_int_equal(n, 0);
 	free(ids);
 	put(f, FAMILY_SESSION, ended_key(300), "");
@@ -304,16 +312,16 @@ TEST(a_list_merges_database_and_transaction_in_order, FIXTURE)
 	commit(f);
 	begin(f);
 	key = ended_key(20);
-	txn_delete(&f->txn, FAMILY_SESSION, &key);
+	delta_delete(&f->delta, FAMILY_SESSION, &key);
 	put(f, FAMILY_SESSION, ended_key(300), "again");
 	put(f, FAMILY_SESSION, ended_key(4), "");
 	key_of(&key, KEY_SESSION, 5); /* A different prefix. */
 	put(f, FAMILY_SESSION, key, "");
-	assert_int_equal(txn_list(&f->txn, &prefix, &ids, &n), 0);
+	assert_int_equal(delta_list(&f->delta, &prefix, &ids, &n), 0);
 	assert_int_equal(n, 3);
 	assert_true(ids[0] == 4 && ids[1] == 300 && ids[2] == UINT64_MAX);
 	free(ids);
-	txn_end(&f->txn);
+	delta_end(&f->delta);
 }
 
 TEST(a_key_of_the_wrong_length_is_corruption, FIXTURE)
@@ -330,8 +338,8 @@ TEST(a_key_of_the_wrong_length_is_corruption, FIXTURE)
 	put(f, FAMILY_SESSION, key, "");
 	commit(f);
 	begin(f);
-	assert_int_equal(txn_list(&f->txn, &prefix, &ids, &n), -EBADMSG);
-	txn_end(&f->txn);
+	assert_int_equal(delta_list(&f->delta, &prefix, &ids, &n), -EBADMSG);
+	delta_end(&f->delta);
 	store_fault(f->store->store, &err);
 	assert_int_equal(err.exit_status, ERR_EXIT_CORRUPT);
 	assert_non_null(strstr(err.text, "session"));
@@ -350,16 +358,16 @@ TEST(writing_an_inode_sets_its_change_index, FIXTURE)
 	struct record_inode got;
 
 	begin(f);
-	assert_int_equal(txn_get_inode(&f->txn, INO, &got), -ENOENT);
-	txn_put_inode(&f->txn, &inode);
+	assert_int_equal(delta_get_inode(&f->delta, INO, &got), -ENOENT);
+	delta_put_inode(&f->delta, &inode);
 	assert_int_equal(inode.attr.change, INDEX);
 	commit(f);
 	begin(f);
-	assert_int_equal(txn_get_inode(&f->txn, INO, &got), 0);
+	assert_int_equal(delta_get_inode(&f->delta, INO, &got), 0);
 	assert_int_equal(got.attr.change, INDEX);
 	assert_int_equal(got.attr.size, 3);
 	assert_memory_equal(got.data, "abc", 3);
-	txn_end(&f->txn);
+	delta_end(&f->delta);
 }
 
 TEST(a_corrupt_inode_is_reported, FIXTURE)
@@ -373,13 +381,13 @@ TEST(a_corrupt_inode_is_reported, FIXTURE)
 	put(f, FAMILY_INODE, key, "short");
 	commit(f);
 	begin(f);
-	assert_int_equal(txn_get_inode(&f->txn, INO, &got), -EBADMSG);
-	txn_end(&f->txn);
+	assert_int_equal(delta_get_inode(&f->delta, INO, &got), -EBADMSG);
+	delta_end(&f->delta);
 	store_fault(f->store->store, &err);
 	assert_int_equal(err.exit_status, ERR_EXIT_CORRUPT);
 }
 
-/* Begins a transaction whose first two writes fail with `why`. */
+/* Begins a delta whose first two writes fail with `why`. */
 static void begin_with_failing_writes(struct fixture *f, int why)
 {
 	struct key key;
@@ -400,25 +408,25 @@ TEST(a_commit_waits_for_free_space, FIXTURE)
 	commit(f);
 	assert_int_equal(failures_left, 0);
 	begin(f);
-	assert_int_equal(txn_get_inode(&f->txn, INO, &got), -EBADMSG);
-	txn_end(&f->txn);
+	assert_int_equal(delta_get_inode(&f->delta, INO, &got), -EBADMSG);
+	delta_end(&f->delta);
 }
 
 TEST(stop_waiting_cancels_a_commit_on_a_full_disk, FIXTURE)
 {
 	begin_with_failing_writes(f, -ENOSPC);
 	store_stop_waiting(f->store->store);
-	assert_int_equal(txn_commit(&f->txn), -ECANCELED);
+	assert_int_equal(delta_commit(&f->delta), -ECANCELED);
 	assert_int_equal(failures_left, 1);
 	failures_left = 0;
-	txn_end(&f->txn);
+	delta_end(&f->delta);
 }
 
 TEST(other_write_errors_are_not_retried, FIXTURE)
 {
 	begin_with_failing_writes(f, -EIO);
-	assert_int_equal(txn_commit(&f->txn), -EIO);
+	assert_int_equal(delta_commit(&f->delta), -EIO);
 	assert_int_equal(failures_left, 1);
 	failures_left = 0;
-	txn_end(&f->txn);
+	delta_end(&f->delta);
 }

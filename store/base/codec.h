@@ -97,6 +97,7 @@ static inline void codec_span(struct codec *c, const uint8_t **field,
 	if (c->decodes) {
 		*field = bytes_get(&c->in, len);
 	} else {
+		CHECK(*field != NULL || len == 0);
 		bytes_put(&c->out, *field, len);
 	}
 }

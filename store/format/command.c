@@ -148,13 +148,29 @@ static void code_fixed_fields(struct codec *c, struct command *command,
 	}
 }
 
-static void code_name(struct codec *c, const char **name, uint16_t *len)
+static bool is_text(const char *name, size_t len)
 {
+	return len > 0 && len <= COMMAND_NAME_MAX &&
+	       memchr(name, '\0', len) == NULL;
+}
+
+bool command_is_name(const char *name, size_t len)
+{
+	return is_text(name, len) && memchr(name, '/', len) == NULL &&
+	       !(len == 1 && name[0] == '.') &&
+	       !(len == 2 && name[0] == '.' && name[1] == '.');
+}
+
+static void code_name(struct codec *c, enum command_type type,
+		      const char **name, uint16_t *len)
+{
+	bool is_xattr = type == COMMAND_SETXATTR || type == COMMAND_REMOVEXATTR;
+
 	codec_u16(c, len);
-	if (c->decodes) {
-		*name = (const char *)bytes_get(&c->in, *len);
-	} else {
-		bytes_put(&c->out, *name, *len);
+	codec_span(c, (const uint8_t **)name, *len);
+	if (c->decodes && *name != NULL) {
+		codec_require(c, is_xattr ? is_text(*name, *len)
+					  : command_is_name(*name, *len));
 	}
 }
 
@@ -170,10 +186,11 @@ static void code_command(struct codec *c, struct command *command,
 	}
 	code_fixed_fields(c, command, fields);
 	if ((fields & FIELD_NAME) != 0) {
-		code_name(c, &command->name, &command->name_len);
+		code_name(c, command->type, &command->name, &command->name_len);
 	}
 	if ((fields & FIELD_NEW_NAME) != 0) {
-		code_name(c, &command->new_name, &command->new_name_len);
+		code_name(c, command->type, &command->new_name,
+			  &command->new_name_len);
 	}
 	if ((fields & FIELD_DATA) != 0) {
 		codec_u32(c, &command->data_len);
@@ -277,26 +294,6 @@ int command_reader_init(struct command_reader *reader, const void *buf,
 	return 0;
 }
 
-static bool is_text(const char *name, size_t len)
-{
-	return len > 0 && len <= COMMAND_NAME_MAX &&
-	       memchr(name, '\0', len) == NULL;
-}
-
-bool command_is_name(const char *name, size_t len)
-{
-	return is_text(name, len) && memchr(name, '/', len) == NULL &&
-	       !(len == 1 && name[0] == '.') &&
-	       !(len == 2 && name[0] == '.' && name[1] == '.');
-}
-
-static bool is_name(enum command_type type, const char *name, size_t len)
-{
-	bool is_xattr = type == COMMAND_SETXATTR || type == COMMAND_REMOVEXATTR;
-
-	return is_xattr ? is_text(name, len) : command_is_name(name, len);
-}
-
 static bool is_target(const uint8_t *data, size_t len)
 {
 	return data != NULL && len > 0 && len <= COMMAND_TARGET_MAX &&
@@ -319,12 +316,6 @@ static bool is_session_valid(const struct command *c)
 /* Checks a decoded command. The fields that its type lacks are zero. */
 static bool is_valid(const struct command *c, unsigned fields)
 {
-	if (((fields & FIELD_NAME) != 0 &&
-	     !is_name(c->type, c->name, c->name_len)) ||
-	    ((fields & FIELD_NEW_NAME) != 0 &&
-	     !is_name(c->type, c->new_name, c->new_name_len))) {
-		return false;
-	}
 	if (c->type == COMMAND_SYMLINK && !is_target(c->data, c->data_len)) {
 		return false;
 	}

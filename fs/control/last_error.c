@@ -372,17 +372,7 @@ static const char *special_reason(const struct failed_call *call)
 	    call->verb == VERB_OPEN) {
 		return "too many descriptors of control files are open";
 	}
-	switch (control_is_snapshot(call->ino) ? rv : 0) {
-	case -EBUSY:
-		return "too many backups are being read at this node";
-	case -ESTALE:
-		return "the backup was not read for a minute; start it again";
-	case -EINVAL:
-		return "the file must be read in order and to its end, with "
-		       "read(2); use cp or cat";
-	default:
-		return NULL;
-	}
+	return NULL;
 }
 
 static void put_reason(FILE *f, const struct failed_call *call,

@@ -13,17 +13,8 @@
 #include <jansson.h>
 
 #include "fs/control/cause.h"
-#include "store/base/check.h"
 #include "store/base/text.h"
 #include "store/format/version.h"
-
-const char *const status_field_names[STATUS_FIELDS] = {
-	[STATUS_ID] = "id",
-	[STATUS_ROLE] = "role",
-	[STATUS_STATE] = "state",
-	[STATUS_MATCH] = "match",
-	[STATUS_LAST_CONTACT] = "last_contact",
-};
 
 static uint64_t lag(const struct node_status *s)
 {
@@ -370,8 +361,6 @@ char *status_field_text(const struct node_member *member,
 			      : asprintf(&text, "%" PRId64 "ms\n",
 					 member->last_contact_ms);
 		break;
-	case STATUS_FIELDS:
-		UNREACHABLE("no field");
 	}
 	return len < 0 ? NULL : text;
 }

@@ -31,10 +31,7 @@ enum status_field {
 	STATUS_STATE,
 	STATUS_MATCH,
 	STATUS_LAST_CONTACT,
-	STATUS_FIELDS,
 };
-
-extern const char *const status_field_names[STATUS_FIELDS];
 
 /* Returns the contents of one of a member's files. */
 char *status_field_text(const struct node_member *member,

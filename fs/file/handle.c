@@ -442,17 +442,26 @@ void handle_put(struct files *files, struct handle *handle)
 	}
 }
 
-struct handle *handle_open_control(struct files *files, char *text,
-				   size_t text_len)
+struct handle *handle_open_control(struct files *files,
+				   const struct control_ops *ops, void *state)
 {
 	struct handle *handle = check_calloc(1, sizeof(*handle));
 
-	handle->text = text;
-	handle->text_len = text_len;
+	handle->ops = ops;
+	handle->state = state;
 	mutex_lock(&files->lock);
 	DL_APPEND(files->control_handles, handle);
 	mutex_unlock(&files->lock);
 	return handle;
+}
+
+void handle_close_control(struct files *files, struct handle *handle)
+{
+	mutex_lock(&files->lock);
+	DL_DELETE(files->control_handles, handle);
+	mutex_unlock(&files->lock);
+	charge_clear(&handle->charge);
+	free(handle);
 }
 
 struct read_view *handle_drop_view(struct files *files, struct handle *handle)
@@ -473,15 +482,6 @@ struct read_view *handle_close(struct files *files, struct handle *handle)
 	struct file *file = handle->file;
 	struct read_view *view;
 
-	if (file == NULL) { /* A control file. */
-		mutex_lock(&files->lock);
-		DL_DELETE(files->control_handles, handle);
-		mutex_unlock(&files->lock);
-		charge_clear(&handle->charge);
-		free(handle->text);
-		free(handle);
-		return NULL;
-	}
 	mutex_lock(&files->lock);
 	handle_clear_deferred(files, handle);
 	view = handle_drop_view(files, handle);

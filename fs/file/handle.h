@@ -36,9 +36,8 @@ enum { FILE_BLOCK_BYTES = 1024 * 1024 };
 
 enum { FILES_LOOKED_UP_MAX = 16384 }; /* See files_note_lookup(). */
 
-struct backup;
 struct caller_ancestry;
-struct txn_file;
+struct control_ops;
 
 /* A reference-counted, unchanging view of the store; see read_view.h. */
 struct read_view {
@@ -61,12 +60,9 @@ struct handle {
 	bool keeps_view;   /* Opened read-only; see read_view.h. */
 	bool opened_late;  /* Opened after the orphan's deletion began. */
 	bool unreadable;   /* An alias that the opener may not read. */
-	char *text;        /* The contents of a control file. */
-	size_t text_len;
-	struct backup *backup; /* Instead of `text`, for .snapshot. */
-	struct txn_file *txn;  /* For .txn. */
-	struct watch_stream *watch_stream; /* Likewise, for .watch. */
-	struct charge charge; /* To its user; set before the reply. */
+	const struct control_ops *ops; /* NULL unless it is a control file. */
+	void *state;                   /* Belongs to `ops`. */
+	struct charge charge;          /* To its user; set before the reply. */
 
 	atomic_bool for_exec; /* Opened by execve(2). */
 
@@ -214,9 +210,10 @@ struct handle *handle_create(struct files *files, const struct file_name *name,
 			     const struct inode *attr, int flags,
 			     const struct fuse_ctx *caller, struct inode *out);
 
-/* Opens a control file. Owns: takes `text`. */
-struct handle *handle_open_control(struct files *files, char *text,
-				   size_t text_len);
+/* Open and close a control file. The caller frees `state`. */
+struct handle *handle_open_control(struct files *files,
+				   const struct control_ops *ops, void *state);
+void handle_close_control(struct files *files, struct handle *handle);
 
 /*
  * Closes the handle. The caller has started the commit of its deferred changes

@@ -18,7 +18,10 @@
 
 #include <linux/fuse.h>
 
+#include "fs/control_ops/backup.h"
+#include "fs/control_ops/watch.h"
 #include "fs/mount/init_flags.h"
+#include "fs/mount/modules.h"
 #include "fs/mount/mountpoint.h"
 #include "fs/mount/surplus.h"
 #include "fs/ops/handlers.h"
@@ -377,7 +380,7 @@ void mount_stop(struct mount *mount)
 	invalidate_stop(&mount->fs.invalidator);
 	page_cache_stop(&mount->fs.page_cache);
 	waiters_shutdown(&mount->fs.waiters);
-	watch_streams_shutdown(&mount->fs.watch_streams);
+	watch_streams_shutdown(mount->fs.watch_streams);
 	cleanups_shutdown(&mount->fs.cleanups);
 	end_workers(mount);
 	disconnect(mount);

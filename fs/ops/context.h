@@ -1,7 +1,7 @@
 /*
  * The state that the FUSE handlers share: one instance of each module below
- * ops/. Only ops/ and mount/ see it. The modules hold pointers to the lower
- * modules that they need, and report upwards through callbacks.
+ * ops/. Only ops/, control_ops/ and mount/ see it. The modules hold pointers to
+ * the lower modules that they need, and report upwards through callbacks.
  */
 #pragma once
 
@@ -19,9 +19,6 @@
 #include "fs/lock/cleanup.h"
 #include "fs/lock/sqlite_wal.h"
 #include "fs/lock/waiter.h"
-#include "fs/ops/backup.h"
-#include "fs/ops/txn_file.h"
-#include "fs/ops/watch.h"
 #include "fs/request/request.h"
 #include "fs/request/share.h"
 
@@ -59,8 +56,10 @@ struct fs {
 	struct waiters waiters;
 	struct sqlite_wal wal;
 	struct listings listings;
-	struct backups backups;
-	struct watch_streams watch_streams;
+
+	/* The state of fs/control_ops/, which the handlers do not use. */
+	struct backups *backups;
+	struct watch_streams *watch_streams;
 	_Atomic size_t txn_bytes; /* The buffers of all descriptors of .txn. */
 
 	/* Until this time, a GETATTR of the root skips the read barrier. */
@@ -102,20 +101,6 @@ static inline struct handle *handle_of(const struct fuse_file_info *fi)
 {
 	return pointer_from_u64(fi->fh);
 }
-
-/*
- * Initialises a zeroed context and starts no thread. The node's callbacks may
- * run from now on, before fs_attach().
- */
-void fs_init(struct fs *fs, const struct options *options,
-	     const struct logger *logger);
-void fs_fini(struct fs *fs);
-
-/* Sets the node. Must precede the first request. */
-void fs_attach(struct fs *fs, struct node *node);
-
-/* Passes an applied change to the caches, as store_config.changed_cb. */
-void fs_note_change(struct fs *fs, const struct store_change *change);
 
 /*
  * Checks a name that a call is about to create, remove or rename.

@@ -13,6 +13,8 @@ void fs_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
 void fs_op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
 void fs_op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 		struct fuse_file_info *fi);
+void fs_op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
+		struct fuse_pollhandle *poll);
 void fs_op_readlink(fuse_req_t req, fuse_ino_t ino);
 void fs_op_statfs(fuse_req_t req, fuse_ino_t ino);
 void fs_op_forget(fuse_req_t req, fuse_ino_t ino, uint64_t lookups);
@@ -24,12 +26,6 @@ void fs_op_copy_file_range(fuse_req_t req, fuse_ino_t ino_in, off_t off_in,
 			   struct fuse_file_info *fi_in, fuse_ino_t ino_out,
 			   off_t off_out, struct fuse_file_info *fi_out,
 			   size_t len, int flags);
-
-/* membership.c; called by the MKDIR, RMDIR and WRITE handlers. */
-void membership_op_join(fuse_req_t req, uint64_t parent, const char *address);
-void membership_op_leave(fuse_req_t req, uint64_t parent, const char *address);
-void membership_op_write(fuse_req_t req, uint64_t ino, const char *buf,
-			 size_t size);
 
 /* readdir.c */
 void fs_op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
@@ -85,10 +81,6 @@ void fs_op_create(fuse_req_t req, fuse_ino_t parent, const char *name,
 		  mode_t mode, struct fuse_file_info *fi);
 void fs_op_write(fuse_req_t req, fuse_ino_t ino, const char *buf, size_t size,
 		 off_t offset, struct fuse_file_info *fi);
-
-/* watch.c */
-void fs_op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
-		struct fuse_pollhandle *poll);
 
 /* release.c */
 void fs_op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);

@@ -18,6 +18,7 @@
 
 #include "fs/file/deferred.h"
 #include "fs/file/lock_owner.h"
+#include "fs/ops/control_file.h"
 #include "fs/ops/handlers.h"
 #include "fs/ops/reply.h"
 #include "fs/proc/caller.h"
@@ -106,10 +107,11 @@ static void reply_created(struct request *r, int status)
 void fs_op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name,
 		 mode_t mode)
 {
+	const struct control_ops *ops = control_ops_of(fs_of_req(req), parent);
 	struct request *r;
 
-	if (control_is_join(parent)) {
-		membership_op_join(req, parent, name);
+	if (ops->mkdir != NULL) {
+		ops->mkdir(req, parent, name);
 		return;
 	}
 	r = new_name_request(req, parent, name, VERB_MKDIR, COMMAND_MKDIR);
@@ -214,10 +216,11 @@ static void rmdir_done(struct request *r, int status)
 
 void fs_op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
+	const struct control_ops *ops = control_ops_of(fs_of_req(req), parent);
 	struct request *r;
 
-	if (control_is_join(parent)) {
-		membership_op_leave(req, parent, name);
+	if (ops->rmdir != NULL) {
+		ops->rmdir(req, parent, name);
 		return;
 	}
 	r = new_name_request(req, parent, name, VERB_RMDIR, COMMAND_RMDIR);

@@ -1,6 +1,7 @@
 /*
- * Handlers that read: LOOKUP, GETATTR, READLINK, OPEN, READ and STATFS. To be
- * linearizable, a request passes the read barrier before it reads the store.
+ * Handlers that read: LOOKUP, GETATTR, READLINK, OPEN, READ, POLL and STATFS.
+ * To be linearizable, a request passes the read barrier before it reads the
+ * store.
  *
  *   FUSE worker    fs_op_lookup()          answers control and deferred names
  *   FUSE worker    request_read_barrier()  passes at once, later, or times out
@@ -16,6 +17,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -25,6 +27,7 @@
 #include "fs/file/deferred.h"
 #include "fs/file/lock_owner.h"
 #include "fs/file/read_view.h"
+#include "fs/ops/control_file.h"
 #include "fs/ops/handlers.h"
 #include "fs/ops/reply.h"
 #include "fs/proc/caller.h"
@@ -363,44 +366,6 @@ void fs_op_readlink(fuse_req_t req, fuse_ino_t ino)
 
 /* ---- OPEN ----------------------------------------------------------- */
 
-static void open_control(struct fs *fs, fuse_req_t req, uint64_t ino,
-			 struct fuse_file_info *fi)
-{
-	const uid_t uid = fuse_req_ctx(req)->uid;
-	struct charge charge =
-		charge_new(&fs->shares, uid,
-			   control_is_error(ino) ? SHARE_ERROR : SHARE_CONTROL);
-	struct handle *handle;
-	size_t len;
-	char *text;
-	int rv;
-
-	if ((fi->flags & O_ACCMODE) != O_RDONLY && control_write_op(ino) == 0) {
-		request_reject(req, VERB_OPEN, ino, NULL, -EACCES);
-		return;
-	}
-	rv = control_read(&fs->control, ino, uid, &text, &len);
-	if (rv != 0) {
-		(void)fuse_reply_err(req, -rv);
-		return;
-	}
-	if (!charge_add(&charge, sizeof(*handle) + len)) {
-		free(text);
-		request_reject(req, VERB_OPEN, ino, NULL, -ENFILE);
-		return;
-	}
-	/* A text may come in a much larger buffer. */
-	handle = handle_open_control(&fs->files, check_realloc(text, len + 1),
-				     len);
-	handle->charge = charge;
-	fi->fh = (uintptr_t)handle;
-	fi->direct_io = 1;
-	fi->noflush = 1;
-	if (fuse_reply_open(req, fi) != 0) {
-		release_handle(fs, handle); /* It was interrupted. */
-	}
-}
-
 /*
  * With -o cache, a removed or replaced file may be reached through a name that
  * is not invalidated yet. A program that has just created a lock file must not
@@ -551,20 +516,8 @@ void fs_op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	struct fs *fs = fs_of_req(req);
 	struct request *r;
 
-	if (control_is_watch(ino) || control_is_revision(ino)) {
-		watch_op_open(req, ino, fi);
-		return;
-	}
-	if (control_is_txn(ino)) {
-		txn_file_op_open(req, ino, fi);
-		return;
-	}
-	if (control_is_snapshot(ino)) {
-		backup_op_open(req, ino, fi);
-		return;
-	}
 	if (ino >= CONTROL_INO_MIN) {
-		open_control(fs, req, ino, fi);
+		control_op_open(req, ino, fi->flags);
 		return;
 	}
 	if (open_check_writable(fs, ino, fi->flags) != 0) {
@@ -581,23 +534,6 @@ void fs_op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 }
 
 /* ---- READ ----------------------------------------------------------- */
-
-static void read_control(fuse_req_t req, const struct handle *handle,
-			 size_t size, uint64_t offset)
-{
-	char *copy;
-
-	if (offset >= handle->text_len) {
-		(void)fuse_reply_buf(req, NULL, 0);
-		return;
-	}
-	size = MIN(size, handle->text_len - (size_t)offset);
-	/* A RELEASE may free the handle's text while the reply is sent. */
-	copy = check_malloc(size);
-	memcpy(copy, handle->text + offset, size);
-	(void)fuse_reply_buf(req, copy, size);
-	free(copy);
-}
 
 /* Replies from `view` and releases it. With NULL, reads the newest state. */
 static void read_reply(struct request *r, struct read_view *view)
@@ -781,16 +717,12 @@ void fs_op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 	struct handle *handle = handle_of(fi);
 	struct io_request *io;
 
-	if (handle->watch_stream != NULL) {
-		watch_op_read(req, size, fi);
+	if (handle->ops != NULL && handle->ops->read != NULL) {
+		handle->ops->read(req, ino, size, (uint64_t)offset, fi);
 		return;
 	}
-	if (handle->backup != NULL) {
-		backup_op_read(req, ino, size, (uint64_t)offset, fi);
-		return;
-	}
-	if (handle->file == NULL) {
-		read_control(req, handle, size, (uint64_t)offset);
+	if (handle->ops != NULL) {
+		control_read_text(req, handle, size, (uint64_t)offset);
 		return;
 	}
 	io = request_new_embedded(&fs_of_req(req)->requests, req, VERB_READ,
@@ -806,6 +738,23 @@ void fs_op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 	/* A read(2) has a lock owner; a read for the page cache has none. */
 	io->page = fi->lock_owner == 0;
 	read_start(&io->base, 0);
+}
+
+/* ENOSYS for any file would make the kernel stop asking about .watch too. */
+void fs_op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
+		struct fuse_pollhandle *poll)
+{
+	const struct handle *handle = handle_of(fi);
+	unsigned events = POLLIN | POLLRDNORM | POLLOUT | POLLWRNORM;
+
+	(void)ino;
+	if (handle->ops != NULL && handle->ops->poll != NULL) {
+		events = handle->ops->poll(handle->state, &poll);
+	}
+	if (poll != NULL) {
+		fuse_pollhandle_destroy(poll);
+	}
+	(void)fuse_reply_poll(req, events);
 }
 
 /* ---- STATFS --------------------------------------------------------- */

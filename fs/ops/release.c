@@ -18,6 +18,7 @@
 
 #include "fs/file/deferred.h"
 #include "fs/file/lock_owner.h"
+#include "fs/ops/control_file.h"
 #include "fs/ops/handlers.h"
 #include "fs/ops/reply.h"
 #include "fs/proc/caller.h"
@@ -138,6 +139,15 @@ static void inspected_cb(void *ctx, enum caller_flush_result result)
 	}
 }
 
+static void flush_control(fuse_req_t req, uint64_t ino, struct handle *handle)
+{
+	if (handle->ops->flush != NULL) {
+		handle->ops->flush(req, ino, handle->state);
+	} else {
+		(void)fuse_reply_err(req, 0);
+	}
+}
+
 /*
  * Shells cause a FLUSH before the first WRITE (open, dup2, close), and so does
  * every child that inherited the descriptor. Only the opener's last FLUSH shows
@@ -149,15 +159,14 @@ void fs_op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	struct handle *handle = handle_of(fi);
 	struct caller_flush flush = {.tid = fuse_req_ctx(req)->pid};
 	struct request *r;
-	bool pending = handle->file != NULL &&
-		       deferred_is_pending(&fs->files, handle, &flush);
+	bool pending;
 
-	if (handle->txn != NULL) {
-		txn_file_op_flush(req, ino, handle->txn);
+	if (handle->ops != NULL) {
+		flush_control(req, ino, handle);
 		return;
 	}
-	if (handle->file == NULL ||
-	    (!pending && !lock_owner_any_on_file(&fs->files, handle))) {
+	pending = deferred_is_pending(&fs->files, handle, &flush);
+	if (!pending && !lock_owner_any_on_file(&fs->files, handle)) {
 		(void)fuse_reply_err(req, 0);
 		return;
 	}
@@ -185,12 +194,8 @@ void fs_op_fsync(fuse_req_t req, fuse_ino_t ino, int datasync,
 	struct request *r;
 
 	(void)datasync; /* Every WRITE is already durable. */
-	if (handle->txn != NULL) {
-		txn_file_op_flush(req, ino, handle->txn);
-		return;
-	}
-	if (handle->file == NULL) {
-		(void)fuse_reply_err(req, 0);
+	if (handle->ops != NULL) {
+		flush_control(req, ino, handle);
 		return;
 	}
 	r = request_new(&fs->requests, req, VERB_CLOSE, 0);
@@ -218,22 +223,14 @@ void release_handle(struct fs *fs, struct handle *handle)
 {
 	struct lock_identity identity;
 
-	if (handle->watch_stream != NULL) {
-		watch_stream_free(&fs->watch_streams, handle->watch_stream);
+	if (handle->ops != NULL) {
+		control_close(fs, handle);
+		return;
 	}
-	if (handle->txn != NULL) {
-		txn_file_free(fs, handle->txn);
-	}
-	if (handle->backup != NULL) {
-		backup_free(&fs->backups, handle->backup);
-	}
-	if (handle->file != NULL) {
-		/* Takes its own references. */
-		deferred_commit(&fs->files, handle);
-		while (lock_owner_detach(&fs->files, handle, &identity)) {
-			if (identity.session != 0) {
-				cleanup_unlock(&fs->cleanups, &identity, true);
-			}
+	deferred_commit(&fs->files, handle); /* Takes its own references. */
+	while (lock_owner_detach(&fs->files, handle, &identity)) {
+		if (identity.session != 0) {
+			cleanup_unlock(&fs->cleanups, &identity, true);
 		}
 	}
 	read_view_put(&fs->files, handle_close(&fs->files, handle));

@@ -19,6 +19,7 @@
 
 #include "fs/file/deferred.h"
 #include "fs/file/lock_owner.h"
+#include "fs/ops/control_file.h"
 #include "fs/ops/handlers.h"
 #include "fs/ops/reply.h"
 #include "fs/proc/caller.h"
@@ -244,16 +245,8 @@ void fs_op_write(fuse_req_t req, fuse_ino_t ino, const char *buf, size_t size,
 	struct io_request *io;
 	struct request *r;
 
-	if (handle->watch_stream != NULL) {
-		watch_op_write(req, ino, buf, size, fi);
-		return;
-	}
-	if (handle->txn != NULL) {
-		txn_file_op_write(req, ino, buf, size, handle);
-		return;
-	}
-	if (control_write_op(ino) != 0) {
-		membership_op_write(req, ino, buf, size);
+	if (handle->ops != NULL && handle->ops->write != NULL) {
+		handle->ops->write(req, ino, buf, size, handle);
 		return;
 	}
 	if (handle->file == NULL || size > COMMAND_DATA_MAX) {

@@ -16,8 +16,8 @@
 #include <jansson.h>
 
 #include "cluster/node/metrics.h"
-#include "fs/control/control.h"
 #include "fs/control/last_error.h"
+#include "fs/control_ops/table.h"
 #include "store/base/check.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -112,18 +112,15 @@ static void read_one(struct control *control, uint64_t ino, bool is_json)
 
 	if (rv != 0) {
 		CHECK(rv == -ENOENT);
-		CHECK(control_read(control, ino, 0, &text, &len) == -ENOENT);
+		CHECK(control_read(control, ino, 0, &text) == -ENOENT);
 		return;
 	}
-	if (control_is_snapshot(ino) || control_is_watch(ino) ||
-	    control_is_revision(ino) || control_is_txn(ino)) {
-		return; /* These have handlers of their own. */
-	}
-	CHECK(inode.ino == ino && inode.size == 0);
-	rv = control_read(control, ino, 0, &text, &len);
+	CHECK(inode.ino == ino &&
+	      inode.size == control_file_of(control, ino)->size);
+	rv = control_read(control, ino, 0, &text);
 	CHECK(rv == (S_ISDIR(inode.mode) ? -EISDIR : 0));
 	if (rv == 0) {
-		CHECK(strlen(text) == len);
+		len = strlen(text);
 		CHECK(len == 0 || text[len - 1] == '\n');
 		root = is_json ? json_loadb(text, len, 0, NULL) : NULL;
 		CHECK((root != NULL) == is_json);
@@ -188,7 +185,7 @@ void fuzz_one(const uint8_t *data, size_t size)
 	size_t i;
 
 	last_error_init(&last_errors);
-	control_init(control, &last_errors);
+	control_init(control, control_files, &last_errors);
 	get_members(&in);
 	for (i = 0; i < ARRAY_SIZE(json); i++) {
 		read_one(control,

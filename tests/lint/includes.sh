@@ -8,13 +8,14 @@
 # - Only fs/ uses libfuse, only cluster/ libuv and libraft, and only store/db/
 #   RocksDB.
 # - huffctl and the wire codec use nothing that needs a running node.
+# - The files of fs/ops do not use each other in a cycle.
 
 # shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
 
 LAYERS='
-fs/daemon fs/mount fs/ops fs/lock fs/inotify fs/cache fs/file fs/request fs/control
-fs/config fs/proc
+fs/daemon fs/mount fs/control_ops fs/ops fs/lock fs/inotify fs/cache fs/file
+fs/request fs/control fs/config fs/proc
 cluster/api cluster cluster/huffctl cluster/huffctl/online
 cluster/huffctl/offline cluster/node cluster/quarantine
 cluster/membership cluster/snapshot cluster/replica cluster/client cluster/raft
@@ -38,7 +39,7 @@ violations() {
 	function private() {
 		if ($2 ~ /^store\/(state\/store_i|fsm\/rules)\.h$/)
 			return $1 !~ /^store\//
-		if ($2 == "fs/ops/context.h") return $1 !~ /^fs\/(ops|mount)\//
+		if ($2 == "fs/ops/context.h") return $1 !~ /^fs\/(ops|control_ops|mount)\//
 		return $2 ~ /_i\.h$/ && folder($1) != folder($2)
 	}
 	function needs_node() {
@@ -111,6 +112,16 @@ indirect() {
 	}'
 }
 
+# Prints "USER USED" for the files of fs/ops that include or call each other.
+# Their common header, handlers.h, hides the calls from the includes.
+ops_uses() {
+	for file in fs/ops/*.c; do
+		sed -nE '/^static/d; s,^[a-z].*[ *](\w+)\(.*,^\\s+([^[:space:]/*].*)?\\b\1\\b,p' "$file" |
+			grep -lE -e "^#include \"${file%c}h" -f - fs/ops/*.c |
+			sed "s,\$, $file,"
+	done
+}
+
 test_indirect() {
 	[ -n "$(printf '%s\n' 'fs/x.c cluster/a.h' 'cluster/a.h cluster/b.h' \
 		'cluster/b.h uv.h' | indirect)" ] || fail "indirect include not found"
@@ -153,6 +164,7 @@ test_violations() {
 
 test_violations
 test_indirect
+ops_uses | tsort >/dev/null
 pairs=$(all_includes | need_some includes)
 found=$(echo "$pairs" | violations && wrong_quotes && echo "$pairs" | indirect)
 [ -z "$found" ] || {

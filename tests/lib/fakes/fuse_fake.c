@@ -9,6 +9,7 @@
 #include <stdatomic.h>
 
 #include "fs/cache/helper.h"
+#include "fs/mount/modules.h"
 #include "store/base/check.h"
 #include "tests/lib/fakes/fuse_fake.h"
 #include "tests/lib/test.h"

@@ -7,8 +7,8 @@
 #include <jansson.h>
 
 #include "cluster/node/node.h"
-#include "fs/control/control.h"
 #include "fs/control/last_error.h"
+#include "fs/control_ops/table.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/tempdir.h"
 #include "tests/lib/test.h"
@@ -42,7 +42,7 @@ static int set_up(void **state)
 		.logger = &f->logger,
 	};
 	last_error_init(&f->last_errors);
-	control_init(&f->control, &f->last_errors);
+	control_init(&f->control, control_files, &f->last_errors);
 	assert_int_equal(node_open(&f->node, &config, &err), 0);
 	assert_int_equal(node_wait_serving(f->node, DEADLINE_MS), 0);
 	control_attach(&f->control, f->node);
@@ -64,24 +64,21 @@ static int tear_down(void **state)
 
 #define FIXTURE struct fixture *f, set_up, tear_down
 
-static char *read_file(struct fixture *f, const char *name, size_t *len)
+static char *read_file(struct fixture *f, const char *name)
 {
+	uint64_t ino = control_find(&f->control, ROOT, name);
 	char *text;
 
-	assert_int_equal(control_read(&f->control,
-				      control_find(&f->control, ROOT, name), 0,
-				      &text, len),
-			 0);
-	assert_int_equal(strlen(text), *len);
+	assert_int_equal(control_read(&f->control, ino, 0, &text), 0);
+	assert_non_null(text);
 	return text;
 }
 
 TEST(the_status_is_lines_of_text, FIXTURE)
 {
-	size_t len;
-	char *text = read_file(f, ".status", &len);
+	char *text = read_file(f, ".status");
 
-	assert_int_equal(text[len - 1], '\n');
+	assert_int_equal(text[strlen(text) - 1], '\n');
 	assert_non_null(strstr(text, "\nstate: leader\n"));
 	assert_non_null(strstr(text, "\nname: n\"1\n"));
 	assert_non_null(strstr(text, "\naddress: 127.0.0.1:8740\n"));
@@ -91,10 +88,9 @@ TEST(the_status_is_lines_of_text, FIXTURE)
 
 TEST(status_json_is_valid_json, FIXTURE)
 {
-	size_t len;
-	char *text = read_file(f, ".status.json", &len);
+	char *text = read_file(f, ".status.json");
 	json_error_t error;
-	json_t *root = json_loadb(text, len, 0, &error);
+	json_t *root = json_loads(text, 0, &error);
 
 	assert_non_null(root);
 	assert_string_equal(json_string_value(json_object_get(root, "name")),
@@ -127,21 +123,18 @@ TEST(members_are_directories, FIXTURE)
 	uint64_t dir = control_find(&f->control, join, "127.0.0.1:8740");
 	struct control_name names[CONTROL_NAMES_MAX];
 	struct inode inode;
-	size_t len;
 	char *text;
 
-	assert_true(control_is_join(join));
 	assert_int_equal(control_list(&f->control, join, names), 1);
 	assert_string_equal(names[0].name, "127.0.0.1:8740");
 	assert_int_equal(names[0].ino, dir);
 	assert_int_equal(control_getattr(&f->control, dir, &inode), 0);
 	assert_true(S_ISDIR(inode.mode));
 	assert_int_equal(control_list(&f->control, dir, names), 5);
-	assert_int_equal(control_read(&f->control, dir, 0, &text, &len),
-			 -EISDIR);
+	assert_int_equal(control_read(&f->control, dir, 0, &text), -EISDIR);
 	assert_int_equal(control_read(&f->control,
 				      control_find(&f->control, dir, "role"), 0,
-				      &text, &len),
+				      &text),
 			 0);
 	assert_string_equal(text, "voter\n");
 	free(text);
@@ -154,13 +147,12 @@ TEST(leader_and_members_describe_the_cluster, FIXTURE)
 {
 	json_error_t error;
 	json_t *root;
-	size_t len;
-	char *text = read_file(f, ".leader", &len);
+	char *text = read_file(f, ".leader");
 
 	assert_string_equal(text, "n\"1 127.0.0.1:8740\n");
 	free(text);
-	text = read_file(f, ".members", &len);
-	root = json_loadb(text, len, 0, &error);
+	text = read_file(f, ".members");
+	root = json_loads(text, 0, &error);
 	assert_int_equal(json_array_size(root), 1);
 	json_decref(root);
 	free(text);
@@ -172,11 +164,10 @@ TEST(a_leader_reports_health_ok, FIXTURE)
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 	struct inode inode;
 	bool ok = false;
-	size_t len;
 	char *text;
 
 	while (!ok) {
-		text = read_file(f, ".health", &len);
+		text = read_file(f, ".health");
 		ok = strcmp(text, "ok\n") == 0;
 		if (!ok && clock_ms() >= deadline_ms) {
 			fail_msg("%s", text);
@@ -194,24 +185,19 @@ TEST(a_leader_reports_health_ok, FIXTURE)
 
 TEST(metrics_escape_their_labels, FIXTURE)
 {
-	size_t len;
-	char *text = read_file(f, ".metrics", &len);
+	char *text = read_file(f, ".metrics");
 
 	assert_non_null(strstr(text, ",name=\"n\\\"1\","));
 	free(text);
 }
 
-/* This includes the names of future control files. */
 TEST(names_of_control_files_are_reserved, FIXTURE)
 {
-	static const char *const names[] = {".status",  ".status.json",
-					    ".join",    ".leader",
-					    ".members", ".metrics"};
-	size_t i;
-
-	for (i = 0; i < ARRAY_SIZE(names); i++) {
-		assert_true(control_is_reserved(ROOT, names[i]));
-		assert_false(control_is_reserved(ROOT + 1, names[i]));
+	for (const struct control_file *c = control_files; c->name != NULL;
+	     c++) {
+		assert_true(c->dir != NULL ||
+			    control_is_reserved(ROOT, c->name));
+		assert_false(control_is_reserved(ROOT + 1, c->name));
 	}
 	assert_false(control_is_reserved(ROOT, ".profile"));
 	assert_false(control_is_reserved(ROOT, "status"));

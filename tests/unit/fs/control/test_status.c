@@ -5,6 +5,7 @@
 #include <jansson.h>
 
 #include "fs/control/status.h"
+#include "fs/control_ops/table.h"
 #include "store/base/check.h"
 #include "store/format/version.h"
 #include "tests/lib/test.h"
@@ -385,14 +386,14 @@ TEST(a_member_has_a_file_for_each_field)
 	size_t i;
 
 	for (i = 0; i < ARRAY_SIZE(fields); i++) {
-		unsigned field = 0;
+		struct control_query q = {.file = control_files,
+					  .member = members[fields[i].index]};
 		char *text;
 
-		while (strcmp(status_field_names[field], fields[i].name) != 0) {
-			assert_true(++field < STATUS_FIELDS);
+		while (strcmp(q.file->name, fields[i].name) != 0) {
+			assert_non_null((++q.file)->name);
 		}
-		text = status_field_text(&members[fields[i].index],
-					 (enum status_field)field);
+		text = q.file->text(&q);
 		assert_string_equal(text, fields[i].text);
 		free(text);
 	}

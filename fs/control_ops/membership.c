@@ -1,22 +1,10 @@
-/*
- * Membership changes and leadership transfer through the control files.
- *
- *   mkdir .join/HOST:PORT          adds an empty node; returns once it votes
- *   mkdir .join/learner@HOST:PORT  adds one that does not vote
- *   rmdir .join/HOST:PORT          removes a member
- *   echo NAME > .leader            transfers leadership
- *   echo NAME > .ctl/promote       makes a learner a voter
- *   echo finish > .ctl/upgrade     raises the cluster version
- *
- * An interrupted caller stops waiting, but the change continues.
- * Errors: those of node_change().
- * Thread: FUSE workers and the work queue.
- */
+/* Turns calls on control files into node_change(); see membership.h. */
+#include "fs/control_ops/membership.h"
+
 #include <ctype.h>
 #include <errno.h>
 #include <string.h>
 
-#include "fs/ops/handlers.h"
 #include "fs/ops/reply.h"
 
 struct member_request {
@@ -44,8 +32,8 @@ static void reply_joined(struct request *r, int status)
 		request_reply(r, status);
 		return;
 	}
-	control_member_getattr(&fs_of(r)->control, r->proposal.command.name,
-			       &r->inode);
+	control_member_getattr(&fs_of(r)->control, r->proposal.command.parent,
+			       r->proposal.command.name, &r->inode);
 	reply_entry(fs_of(r), r->req, &r->inode, 0);
 	request_free(r);
 }
@@ -58,7 +46,7 @@ static const char *address_of(const struct request *r)
 	return learner != NULL ? learner : r->proposal.command.name;
 }
 
-void membership_op_join(fuse_req_t req, uint64_t parent, const char *address)
+static void join(fuse_req_t req, uint64_t parent, const char *address)
 {
 	const bool learner = control_learner_address(address) != NULL;
 	struct request *r = new_member_request(req, VERB_JOIN, parent, address);
@@ -69,7 +57,7 @@ void membership_op_join(fuse_req_t req, uint64_t parent, const char *address)
 	}
 }
 
-void membership_op_leave(fuse_req_t req, uint64_t parent, const char *address)
+static void leave(fuse_req_t req, uint64_t parent, const char *address)
 {
 	struct request *r =
 		new_member_request(req, VERB_LEAVE, parent, address);
@@ -94,14 +82,17 @@ static enum verb verb_of(enum node_change_op op)
 	return op == NODE_PROMOTE ? VERB_PROMOTE : VERB_TRANSFER;
 }
 
-void membership_op_write(fuse_req_t req, uint64_t ino, const char *buf,
-			 size_t size)
+static void write_change(fuse_req_t req, uint64_t ino, const char *buf,
+			 size_t size, struct handle *handle)
 {
-	const enum node_change_op op = control_write_op(ino);
+	const struct control *control = &fs_of_req(req)->control;
+	const enum node_change_op op =
+		(enum node_change_op)control_file_of(control, ino)->arg;
 	char name[NODE_ADDRESS_MAX] = "";
 	struct request *r;
 	size_t len = size;
 
+	(void)handle;
 	while (len > 0 && isspace((unsigned char)buf[len - 1])) {
 		len--;
 	}
@@ -121,3 +112,6 @@ void membership_op_write(fuse_req_t req, uint64_t ino, const char *buf,
 				       reply_changed);
 	}
 }
+
+const struct control_ops join_ops = {.mkdir = join, .rmdir = leave};
+const struct control_ops change_ops = {.write = write_change};

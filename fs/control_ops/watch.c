@@ -1,5 +1,5 @@
 /* Connects descriptors of .watch to watchers; see watch.h. */
-#include "fs/ops/watch.h"
+#include "fs/control_ops/watch.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -7,11 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
-#include <unistd.h>
 
-#include <linux/fuse.h>
-
-#include "fs/ops/handlers.h"
 #include "store/format/event_line.h"
 #include "store/format/version.h"
 
@@ -212,7 +208,7 @@ static void interrupt_read(struct watch_stream *s, fuse_req_t req)
 /* The READ may have been answered meanwhile, and its stream freed. */
 static void interrupt_cb(fuse_req_t req, void *stream)
 {
-	struct watch_streams *streams = &fs_of_req(req)->watch_streams;
+	struct watch_streams *streams = fs_of_req(req)->watch_streams;
 	struct watch_stream *s;
 
 	mutex_lock(&streams->lock);
@@ -225,10 +221,13 @@ static void interrupt_cb(fuse_req_t req, void *stream)
 	mutex_unlock(&streams->lock);
 }
 
-void watch_op_read(fuse_req_t req, size_t size, const struct fuse_file_info *fi)
+static void watch_read(fuse_req_t req, uint64_t ino, size_t size,
+		       uint64_t offset, const struct fuse_file_info *fi)
 {
-	struct watch_stream *s = handle_of(fi)->watch_stream;
+	struct watch_stream *s = handle_of(fi)->state;
 
+	(void)ino;
+	(void)offset;
 	if (fi->lock_owner == 0) { /* A read for the page cache has none. */
 		(void)fuse_reply_err(req, EINVAL);
 		return;
@@ -253,41 +252,33 @@ void watch_op_read(fuse_req_t req, size_t size, const struct fuse_file_info *fi)
 	mutex_unlock(&s->lock);
 }
 
-/* ENOSYS for any file would make the kernel stop asking about .watch too. */
-void fs_op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
-		struct fuse_pollhandle *poll)
+static unsigned watch_poll(void *state, struct fuse_pollhandle **poll)
 {
-	struct watch_stream *s = handle_of(fi)->watch_stream;
-	unsigned events = POLLIN | POLLRDNORM | POLLOUT | POLLWRNORM;
+	struct watch_stream *s = state;
+	unsigned events = POLLOUT | POLLWRNORM;
 
-	(void)ino;
-	if (s != NULL) {
-		mutex_lock(&s->lock);
-		if (s->watcher == NULL) {
-			events |= POLLERR;
-		} else if (!has_line(s)) {
-			events = POLLOUT | POLLWRNORM;
-		}
+	mutex_lock(&s->lock);
+	if (is_readable(s)) {
+		events |= POLLIN | POLLRDNORM;
+	}
+	if (s->watcher == NULL) {
+		events |= POLLERR;
+	} else if (*poll != NULL) {
 		/* Edge-triggered epoll does not ask again after EAGAIN. */
-		if (poll != NULL && s->watcher != NULL) {
-			set_poll(s, poll);
-			poll = NULL;
-		}
-		mutex_unlock(&s->lock);
+		set_poll(s, *poll);
+		*poll = NULL;
 	}
-	if (poll != NULL) {
-		fuse_pollhandle_destroy(poll);
-	}
-	(void)fuse_reply_poll(req, events);
+	mutex_unlock(&s->lock);
+	return events;
 }
 
 /* ---- Resuming ------------------------------------------------------- */
 
-void watch_op_write(fuse_req_t req, uint64_t ino, const char *buf, size_t size,
-		    const struct fuse_file_info *fi)
+static void watch_write(fuse_req_t req, uint64_t ino, const char *buf,
+			size_t size, struct handle *handle)
 {
 	struct watch *watch = node_watch(fs_of_req(req)->node);
-	struct watch_stream *s = handle_of(fi)->watch_stream;
+	struct watch_stream *s = handle->state;
 	const uint64_t from = event_line_parse_from(buf, size);
 	struct watcher *old;
 	int rv = 0;
@@ -314,12 +305,16 @@ void watch_op_write(fuse_req_t req, uint64_t ino, const char *buf, size_t size,
 
 /* ---- Opening and closing -------------------------------------------- */
 
-static int open_stream(struct fs *fs, struct handle **out)
+static int open_stream(struct request *r)
 {
-	struct watch_streams *streams = &fs->watch_streams;
+	struct fs *fs = fs_of(r);
+	struct watch_streams *streams = fs->watch_streams;
 	struct watch_stream *s = NULL;
-	int rv = 0;
+	int rv = fs_charge(r, SHARE_CONTROL, sizeof(*r->handle));
 
+	if (rv != 0) {
+		return rv;
+	}
 	mutex_lock(&streams->lock);
 	if (streams->is_closing) {
 		rv = -ENOTCONN;
@@ -335,8 +330,7 @@ static int open_stream(struct fs *fs, struct handle **out)
 	}
 	mutex_unlock(&streams->lock);
 	if (rv == 0) {
-		*out = handle_open_control(&fs->files, NULL, 0);
-		(*out)->watch_stream = s;
+		control_hold(r, s);
 	}
 	return rv;
 }
@@ -355,9 +349,11 @@ static void stream_end(struct watch_stream *s)
 	}
 }
 
-void watch_stream_free(struct watch_streams *streams,
-		       struct watch_stream *stream)
+static void watch_release(struct fs *fs, void *state)
 {
+	struct watch_streams *streams = fs->watch_streams;
+	struct watch_stream *stream = state;
+
 	mutex_lock(&streams->lock);
 	DL_DELETE(streams->head, stream);
 	streams->n--;
@@ -380,8 +376,9 @@ void watch_streams_shutdown(struct watch_streams *streams)
 	mutex_unlock(&streams->lock);
 }
 
-static int open_revision(struct fs *fs, struct handle **out)
+static int open_revision(struct request *r)
 {
+	struct fs *fs = fs_of(r);
 	uint64_t revision = store_revision(fs->store);
 	char text[24];
 	/* The database can have a change that is not in the backlog yet. */
@@ -391,37 +388,9 @@ static int open_revision(struct fs *fs, struct handle **out)
 
 	if (rv == 0) {
 		(void)snprintf(text, sizeof(text), "%" PRIu64 "\n", revision);
-		*out = handle_open_control(&fs->files, check_strdup(text),
-					   strlen(text));
+		rv = control_hold_text(r, text);
 	}
 	return rv;
-}
-
-static void open_reply(struct request *r, int status)
-{
-	struct fuse_open_out out = {
-		.fh = (uintptr_t)r->handle,
-		.open_flags = FOPEN_DIRECT_IO | FOPEN_NOFLUSH,
-	};
-	struct fs *fs = fs_of(r);
-
-	if (status != 0) {
-		release_handle(fs, r->handle);
-		request_reply(r, status);
-		return;
-	}
-	if (control_is_watch(r->ino)) {
-		out.open_flags |= FOPEN_NONSEEKABLE | FOPEN_STREAM;
-	}
-	/*
-	 * fuse_reply_open() cannot set FOPEN_STREAM. Without that flag, a
-	 * second reader of one descriptor would wait for the file position's
-	 * lock, where not even SIGKILL reaches it.
-	 */
-	if (fuse_reply_buf(r->req, (const char *)&out, sizeof(out)) != 0) {
-		release_handle(fs, r->handle); /* It was interrupted. */
-	}
-	request_free(r);
 }
 
 static void open_after_barrier(struct request *r, int status)
@@ -433,38 +402,28 @@ static void open_after_barrier(struct request *r, int status)
 		status = -EOPNOTSUPP;
 	}
 	if (status == 0) {
-		status = fs_charge(r, SHARE_CONTROL, sizeof(*r->handle));
-	}
-	if (status == 0) {
-		status = control_is_watch(r->ino)
-				 ? open_stream(fs, &r->handle)
-				 : open_revision(fs, &r->handle);
+		status = control_ops_of(fs, r->ino)->is_stream
+				 ? open_stream(r)
+				 : open_revision(r);
 	}
 	if (status != 0) {
 		request_reply(r, status);
 	} else {
-		r->handle->charge = charge_move(&r->charge);
-		fs_await_invalidation(r, open_reply);
+		fs_await_invalidation(r, control_reply_open);
 	}
 }
 
-void watch_op_open(fuse_req_t req, uint64_t ino,
-		   const struct fuse_file_info *fi)
-{
-	const uid_t uid = fuse_req_ctx(req)->uid;
-	/* The mode alone would admit a process with CAP_DAC_READ_SEARCH. */
-	const bool is_allowed = control_is_watch(ino)
-					? uid == 0 || uid == geteuid()
-					: open_is_read_only(fi->flags);
-	struct request *r;
+const struct control_ops watch_ops = {
+	.open = open_after_barrier,
+	.passes_barrier = true,
+	.read = watch_read,
+	.write = watch_write,
+	.poll = watch_poll,
+	.release = watch_release,
+	.is_stream = true,
+};
 
-	if (!is_allowed) {
-		request_reject(req, VERB_OPEN, ino, NULL, -EACCES);
-		return;
-	}
-	r = request_new(&fs_of_req(req)->requests, req, VERB_OPEN, 0);
-	if (r != NULL) {
-		r->ino = ino;
-		request_read_barrier(r, open_after_barrier);
-	}
-}
+const struct control_ops revision_ops = {
+	.open = open_after_barrier,
+	.passes_barrier = true,
+};

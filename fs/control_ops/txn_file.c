@@ -1,14 +1,12 @@
 /* Serves .txn; txn_file.h describes the steps. */
-#include "fs/ops/txn_file.h"
+#include "fs/control_ops/txn_file.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #include "fs/control/txn_document.h"
 #include "fs/file/deferred.h"
-#include "fs/ops/handlers.h"
 #include "fs/ops/reply.h"
 #include "store/format/transaction.h"
 #include "store/format/version.h"
@@ -65,30 +63,19 @@ static void finish(struct fs *fs, struct txn_file *file, int result)
 	file->result = result;
 }
 
-void txn_file_op_open(fuse_req_t req, uint64_t ino, struct fuse_file_info *fi)
+static void txn_file_open(struct request *r, int status)
 {
-	struct fs *fs = fs_of_req(req);
-	const uid_t uid = fuse_req_ctx(req)->uid;
-	struct handle *handle;
+	struct txn_file *file = check_calloc(1, sizeof(*file));
 
-	if ((uid != 0 && uid != geteuid()) ||
-	    (fi->flags & O_ACCMODE) != O_WRONLY) {
-		request_reject(req, VERB_OPEN, ino, NULL, -EACCES);
-		return;
-	}
-	handle = handle_open_control(&fs->files, NULL, 0);
-	handle->txn = check_calloc(1, sizeof(*handle->txn));
-	mutex_init(&handle->txn->lock);
-	fi->fh = (uintptr_t)handle;
-	fi->direct_io = 1;
-	fi->nonseekable = 1;
-	if (fuse_reply_open(req, fi) != 0) {
-		release_handle(fs, handle); /* It was interrupted. */
-	}
+	mutex_init(&file->lock);
+	control_hold(r, file);
+	control_reply_open(r, status);
 }
 
-void txn_file_op_flush(fuse_req_t req, uint64_t ino, struct txn_file *file)
+/* The document stays, since the descriptor may have a duplicate. */
+static void txn_file_flush(fuse_req_t req, uint64_t ino, void *state)
 {
+	struct txn_file *file = state;
 	bool incomplete;
 
 	mutex_lock(&file->lock);
@@ -102,8 +89,10 @@ void txn_file_op_flush(fuse_req_t req, uint64_t ino, struct txn_file *file)
 	}
 }
 
-void txn_file_free(struct fs *fs, struct txn_file *file)
+static void txn_file_free(struct fs *fs, void *state)
 {
+	struct txn_file *file = state;
+
 	mutex_lock(&file->lock);
 	finish(fs, file, 0);
 	mutex_unlock(&file->lock);
@@ -148,7 +137,7 @@ static const char *refusal_text(const struct transaction_step *step, int code)
 static void reply_result(struct request *r, int status, const char *why)
 {
 	struct txn_request *t = txn_request_of(r);
-	struct txn_file *file = r->handle->txn;
+	struct txn_file *file = r->handle->state;
 
 	mutex_lock(&file->lock);
 	if (status == -EINTR) {
@@ -344,11 +333,11 @@ static int take_bytes(struct fs *fs, struct txn_file *file, const char *buf,
 	return -EINVAL;
 }
 
-void txn_file_op_write(fuse_req_t req, uint64_t ino, const char *buf,
-		       size_t size, struct handle *handle)
+static void txn_file_write(fuse_req_t req, uint64_t ino, const char *buf,
+			   size_t size, struct handle *handle)
 {
 	struct fs *fs = fs_of_req(req);
-	struct txn_file *file = handle->txn;
+	struct txn_file *file = handle->state;
 	struct collected c = {0};
 	struct txn_request *t;
 	int rv;
@@ -375,3 +364,11 @@ void txn_file_op_write(fuse_req_t req, uint64_t ino, const char *buf,
 		free(c.data);
 	}
 }
+
+const struct control_ops txn_file_ops = {
+	.open = txn_file_open,
+	.write = txn_file_write,
+	.flush = txn_file_flush,
+	.release = txn_file_free,
+	.is_nonseekable = true,
+};

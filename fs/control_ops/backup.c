@@ -1,11 +1,9 @@
 /* Connects descriptors of .snapshot to backup writers; see backup.h. */
-#include "fs/ops/backup.h"
+#include "fs/control_ops/backup.h"
 
 #include <errno.h>
 #include <stdlib.h>
-#include <unistd.h>
 
-#include "fs/ops/handlers.h"
 #include "fs/ops/reply.h"
 #include "store/backup/writer.h"
 
@@ -36,7 +34,7 @@ static void backup_end(struct backups *backups, struct backup *b, int status)
 /* Begins a backup of the newest state. */
 static int backup_new(struct fs *fs, struct backup **out)
 {
-	struct backups *backups = &fs->backups;
+	struct backups *backups = fs->backups;
 	struct backup_writer *writer = NULL;
 	struct node_status status;
 	struct backup *b;
@@ -61,8 +59,11 @@ static int backup_new(struct fs *fs, struct backup **out)
 	return 0;
 }
 
-void backup_free(struct backups *backups, struct backup *backup)
+static void backup_free(struct fs *fs, void *state)
 {
+	struct backups *backups = fs->backups;
+	struct backup *backup = state;
+
 	mutex_lock(&backups->lock);
 	DL_DELETE(backups->head, backup);
 	mutex_unlock(&backups->lock);
@@ -96,45 +97,15 @@ void backups_tick(struct backups *backups)
  */
 static void open_after_barrier(struct request *r, int status)
 {
-	struct fuse_file_info fi = {
-		.direct_io = 1,
-		.noflush = 1,
-		.nonseekable = 1,
-	};
-	struct fs *fs = fs_of(r);
 	struct backup *backup = NULL;
-	struct handle *handle;
-	int rv = status != 0 ? status : backup_new(fs, &backup);
+	int rv = status != 0 ? status : backup_new(fs_of(r), &backup);
 
-	if (rv != 0) {
-		request_reply(r, rv);
-		return;
+	if (rv == 0) {
+		control_hold(r, backup);
+	} else if (rv == -EBUSY) {
+		r->reason = "too many backups are being read at this node";
 	}
-	handle = handle_open_control(&fs->files, NULL, 0);
-	handle->backup = backup;
-	fi.fh = (uintptr_t)handle;
-	if (fuse_reply_open(r->req, &fi) != 0) {
-		release_handle(fs, handle); /* It was interrupted. */
-	}
-	request_free(r);
-}
-
-void backup_op_open(fuse_req_t req, uint64_t ino,
-		    const struct fuse_file_info *fi)
-{
-	const uid_t uid = fuse_req_ctx(req)->uid;
-	struct request *r;
-
-	/* The mode alone would admit a process with CAP_DAC_READ_SEARCH. */
-	if ((uid != 0 && uid != geteuid()) || !open_is_read_only(fi->flags)) {
-		request_reject(req, VERB_OPEN, ino, NULL, -EACCES);
-		return;
-	}
-	r = request_new(&fs_of_req(req)->requests, req, VERB_OPEN, 0);
-	if (r != NULL) {
-		r->ino = ino;
-		request_read_barrier(r, open_after_barrier);
-	}
+	control_reply_open(r, rv);
 }
 
 /* Returns the number of bytes, 0 at the end, or an error. */
@@ -162,17 +133,16 @@ static ssize_t read_next(struct backups *backups, struct backup *b, char *buf,
 	return n;
 }
 
-void backup_op_read(fuse_req_t req, uint64_t ino, size_t size, uint64_t offset,
-		    const struct fuse_file_info *fi)
+static void backup_read(fuse_req_t req, uint64_t ino, size_t size,
+			uint64_t offset, const struct fuse_file_info *fi)
 {
 	struct fs *fs = fs_of_req(req);
 	struct handle *handle = handle_of(fi);
-	struct backup *b = handle->backup;
+	struct backup *b = handle->state;
 	struct request *r = request_new(&fs->requests, req, VERB_READ, size);
 	/* A read for the page cache has no lock owner. */
 	const bool stops_at_size =
-		fi->lock_owner == 0 ||
-		(offset == 0 && size == CONTROL_SNAPSHOT_SIZE);
+		fi->lock_owner == 0 || (offset == 0 && size == BACKUP_SIZE);
 	ssize_t n = -EINVAL;
 
 	if (r == NULL) {
@@ -182,12 +152,27 @@ void backup_op_read(fuse_req_t req, uint64_t ino, size_t size, uint64_t offset,
 	r->handle = handle;
 	if (!stops_at_size) {
 		mutex_lock(&b->lock);
-		n = read_next(&fs->backups, b, (char *)r->bytes, size, offset);
+		n = read_next(fs->backups, b, (char *)r->bytes, size, offset);
 		mutex_unlock(&b->lock);
 	}
-	if (n < 0) {
-		request_reply(r, (int)n);
-	} else {
+	if (n >= 0) {
 		reply_data(r, 0, (const char *)r->bytes, (size_t)n);
+		return;
 	}
+	if (n == -ESTALE) {
+		r->reason = "the backup was not read for a minute; start it "
+			    "again";
+	} else if (n == -EINVAL) {
+		r->reason = "the file must be read in order and to its end, "
+			    "with read(2); use cp or cat";
+	}
+	request_reply(r, (int)n);
 }
+
+const struct control_ops backup_ops = {
+	.open = open_after_barrier,
+	.passes_barrier = true,
+	.read = backup_read,
+	.release = backup_free,
+	.is_nonseekable = true,
+};

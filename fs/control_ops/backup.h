@@ -5,21 +5,34 @@
  * in time. Each READ takes the next bytes from that writer.
  *
  * The length of a backup is unknown in advance, and its bytes come only once
- * and in order. A READ that depends on either gets an error; see
- * CONTROL_SNAPSHOT_SIZE.
+ * and in order. A READ that depends on either gets an error; see BACKUP_SIZE.
  *
  * Thread: FUSE workers and the work queue.
  */
 #pragma once
 
 #include "fs/file/read_view.h"
+#include "fs/ops/control_file.h"
 
 enum {
 	/* Fewer than the FUSE workers, so that one is free for other calls. */
 	BACKUPS_RUNNING_MAX = 3,
 	/* A backup that is not read for this long releases its view. */
 	BACKUP_IDLE_MS = READ_VIEW_AGE_MAX_MS,
+	/*
+	 * The size of .snapshot. With 0, sendfile(2), tar(1) and others that
+	 * stop at the size would copy nothing and report success. With 1 they
+	 * ask for a page or for that one byte, and the READ can fail.
+	 */
+	BACKUP_SIZE = 1,
 };
+
+/*
+ * Errors of OPEN: -EBUSY too many backups are running; -ETIMEDOUT; -EIO.
+ * Errors of READ: -EINVAL it is not the next read(2) of a program that reads to
+ * the end; -ESTALE the backup was idle for too long; -EIO.
+ */
+extern const struct control_ops backup_ops;
 
 /* The open descriptors of .snapshot. */
 struct backups {
@@ -27,23 +40,6 @@ struct backups {
 	struct backup *head GUARDED_BY(lock);
 	_Atomic unsigned running_n; /* Those that have a writer. */
 };
-
-/*
- * Answers an OPEN. Errors: -EACCES the caller is neither root nor the daemon's
- * user; -EBUSY too many backups are running; -ETIMEDOUT; -EIO.
- */
-void backup_op_open(fuse_req_t req, uint64_t ino,
-		    const struct fuse_file_info *fi);
-
-/*
- * Answers a READ. Errors: -EINVAL it is not the next read(2) of a program that
- * reads to the end; -ESTALE the backup was idle for too long; -EIO.
- */
-void backup_op_read(fuse_req_t req, uint64_t ino, size_t size, uint64_t offset,
-		    const struct fuse_file_info *fi);
-
-/* Frees the backup of a handle that is being closed. */
-void backup_free(struct backups *backups, struct backup *backup);
 
 /* Ends the backups that have been idle for too long. Thread: the tick. */
 void backups_tick(struct backups *backups);

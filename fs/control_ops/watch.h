@@ -12,7 +12,19 @@
  */
 #pragma once
 
-#include "fs/request/request.h"
+#include "fs/ops/control_file.h"
+
+/*
+ * A READ of .watch returns whole lines, unless the first one does not fit.
+ * A WRITE takes "from REVISION".
+ *
+ * Errors of OPEN: -EOPNOTSUPP the cluster version is too low; -ENFILE too many
+ * streams; -ETIMEDOUT; -ENOTCONN the mount is stopping.
+ * Errors of READ: -EAGAIN; -EINTR; -ENOTCONN; -EINVAL it is for the page cache.
+ * Errors of WRITE: -EINVAL it is malformed, or follows a READ; -ENOTCONN.
+ */
+extern const struct control_ops watch_ops;
+extern const struct control_ops revision_ops;
 
 enum { WATCH_STREAMS_MAX = 4096 };
 
@@ -26,32 +38,6 @@ struct watch_streams {
 	struct work resume; /* See watch_streams_resume(). */
 	atomic_bool is_resume_posted;
 };
-
-/*
- * Answers an OPEN of either file. Errors: -EACCES; -EOPNOTSUPP the cluster
- * version is too low; -ENFILE too many streams; -ETIMEDOUT; -ENOTCONN.
- */
-void watch_op_open(fuse_req_t req, uint64_t ino,
-		   const struct fuse_file_info *fi);
-
-/*
- * Answers a READ with whole lines, unless the first one is longer than `size`.
- * Errors: -EAGAIN; -EINTR; -ENOTCONN the mount is stopping; -EINVAL the read is
- * for the page cache.
- */
-void watch_op_read(fuse_req_t req, size_t size,
-		   const struct fuse_file_info *fi);
-
-/*
- * Answers the WRITE of "from REVISION".
- * Errors: -EINVAL it is malformed, or follows a READ; -ENOTCONN.
- */
-void watch_op_write(fuse_req_t req, uint64_t ino, const char *buf, size_t size,
-		    const struct fuse_file_info *fi);
-
-/* Frees the stream of a handle that is being closed. */
-void watch_stream_free(struct watch_streams *streams,
-		       struct watch_stream *stream);
 
 /* Has the work queue pass on the lines that waited for the backlog. */
 void watch_streams_resume(struct watch_streams *streams,

@@ -1,0 +1,109 @@
+/* Lists the control files; docs/architecture.md says how to add one. */
+#include "fs/control_ops/table.h"
+
+#include <sys/stat.h>
+
+#include "fs/control/locks.h"
+#include "fs/control/metrics.h"
+#include "fs/control/status.h"
+#include "fs/control_ops/backup.h"
+#include "fs/control_ops/membership.h"
+#include "fs/control_ops/txn_file.h"
+#include "fs/control_ops/watch.h"
+
+static char *get_status(struct control_query *q)
+{
+	return status_text(&q->status);
+}
+
+static char *get_status_json(struct control_query *q)
+{
+	struct health health;
+
+	health_examine(&q->status, &q->control->mount, &health);
+	return status_json(&q->status, &health);
+}
+
+static char *get_members(struct control_query *q)
+{
+	struct node_member members[NODE_MEMBERS_MAX];
+
+	return status_members(members, node_members(q->control->node, members));
+}
+
+static char *get_leader(struct control_query *q)
+{
+	struct node_member members[NODE_MEMBERS_MAX];
+
+	return status_leader(members, node_members(q->control->node, members));
+}
+
+static char *get_error(struct control_query *q)
+{
+	return last_error_text(q->control->last_errors, q->uid);
+}
+
+static char *get_health(struct control_query *q)
+{
+	struct health health;
+
+	health_examine(&q->status, &q->control->mount, &health);
+	return health_text(&health);
+}
+
+static char *get_metrics(struct control_query *q)
+{
+	return metrics_text(q->control->node, &q->control->op_stats,
+			    &q->control->mount);
+}
+
+static char *get_locks(struct control_query *q)
+{
+	char *text = NULL;
+
+	q->error = locks_json(q->control->node, q->uid, &text);
+	return q->error == 0 ? text : NULL;
+}
+
+static char *get_fingerprints(struct control_query *q)
+{
+	return status_fingerprints(&q->status);
+}
+
+static char *get_field(struct control_query *q)
+{
+	return status_field_text(&q->member, (enum status_field)q->file->arg);
+}
+
+const struct control_file control_files[] = {
+	{".status", S_IFREG | 0444, .text = get_status},
+	{".status.json", S_IFREG | 0444, .text = get_status_json},
+	{".members", S_IFREG | 0444, .text = get_members},
+	{".leader", S_IFREG | 0644, .text = get_leader, .ops = &change_ops,
+	 .arg = NODE_TRANSFER},
+	{".error", S_IFREG | 0444, .text = get_error, .has_own_share = true},
+	{".health", S_IFREG | 0444, .text = get_health},
+	{".metrics", S_IFREG | 0444, .text = get_metrics},
+	{".locks", S_IFREG | 0444, .text = get_locks},
+	{".snapshot", S_IFREG | 0400, .ops = &backup_ops, .size = BACKUP_SIZE},
+	{".watch", S_IFREG | 0600, .ops = &watch_ops},
+	{".revision", S_IFREG | 0444, .ops = &revision_ops},
+	{".txn", S_IFREG | 0200, .ops = &txn_file_ops},
+
+	{".ctl", S_IFDIR | 0555, .ops = NULL},
+	{"promote", S_IFREG | 0644, ".ctl", .ops = &change_ops,
+	 .arg = NODE_PROMOTE},
+	{"upgrade", S_IFREG | 0644, ".ctl", .ops = &change_ops,
+	 .arg = NODE_UPGRADE},
+	{"fingerprints", S_IFREG | 0400, ".ctl", .text = get_fingerprints},
+
+	{".join", S_IFDIR | 0755, .ops = &join_ops},
+	{"*", S_IFDIR | 0555, ".join", .ops = NULL},
+	{"id", S_IFREG | 0444, "*", get_field, .arg = STATUS_ID},
+	{"role", S_IFREG | 0444, "*", get_field, .arg = STATUS_ROLE},
+	{"state", S_IFREG | 0444, "*", get_field, .arg = STATUS_STATE},
+	{"match", S_IFREG | 0444, "*", get_field, .arg = STATUS_MATCH},
+	{"last_contact", S_IFREG | 0444, "*", get_field,
+	 .arg = STATUS_LAST_CONTACT},
+	{0},
+};

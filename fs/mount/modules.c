@@ -1,0 +1,135 @@
+/* Creates, connects and frees the modules of the mount; see modules.h. */
+#include "fs/mount/modules.h"
+
+#include <stdlib.h>
+
+#include "fs/control_ops/backup.h"
+#include "fs/control_ops/table.h"
+#include "fs/control_ops/watch.h"
+#include "fs/file/deferred.h"
+#include "fs/ops/handlers.h"
+
+/* Returns false if the node may be missing changes without knowing it. */
+static bool has_contact(struct fs *fs)
+{
+	struct node_status status;
+
+	node_status(fs->node, &status);
+	switch (status.state) {
+	case NODE_LEADER:
+		return status.has_quorum;
+	case NODE_FOLLOWER:
+		return status.leader_id != 0;
+	default:
+		return false;
+	}
+}
+
+static void fs_tick(void *ctx)
+{
+	struct fs *fs = ctx;
+	bool contact = has_contact(fs);
+
+	invalidate_set_contact(&fs->invalidator, contact);
+	page_cache_set_contact(&fs->page_cache, contact);
+	backlog_tick(&fs->invalidator.backlog);
+	atomic_store(&fs->control.mount.is_cache_stale,
+		     backlog_is_overdue(&fs->invalidator.backlog));
+	requests_tick(&fs->requests);
+	deferred_tick(&fs->files);
+	read_view_tick(&fs->files);
+	readdir_unpin_idle(fs, LISTING_IDLE_MS);
+	backups_tick(fs->backups);
+	waiters_tick(&fs->waiters);
+	cleanups_tick(&fs->cleanups);
+}
+
+static void cancelled_cb(void *waiters, uint64_t id, int status, bool waited)
+{
+	waiters_cancelled(waiters, id, status, waited);
+}
+
+static void delay_cb(void *ctx, uint64_t ino)
+{
+	struct fs *fs = ctx;
+
+	inotify_await_move(fs->inotify, ino);
+}
+
+static void backlog_wake_cb(void *r, int status)
+{
+	request_wake(r, status);
+}
+
+static void backlog_ready_cb(void *ctx)
+{
+	struct fs *fs = ctx;
+
+	watch_streams_resume(fs->watch_streams, &fs->requests.workqueue);
+}
+
+void fs_init(struct fs *fs, const struct options *options,
+	     const struct logger *logger)
+{
+	fs->options = options;
+	fs->logger = *logger;
+	last_error_init(&fs->last_errors);
+	control_init(&fs->control, control_files, &fs->last_errors);
+	shares_init(&fs->shares);
+	requests_init(&fs->requests, &fs->last_errors, options->cache_s == 0,
+		      fs_tick, fs);
+	files_init(&fs->files, &fs->requests);
+	invalidate_init(&fs->invalidator, options->cache_s);
+	fs->invalidator.delay_cb = delay_cb;
+	fs->invalidator.ctx = fs;
+	fs->invalidator.backlog.timeout_ms = options->request_timeout_ms;
+	fs->invalidator.backlog.wake_cb = backlog_wake_cb;
+	fs->invalidator.backlog.ready_cb = backlog_ready_cb;
+	fs->invalidator.backlog.ctx = fs;
+	page_cache_init(&fs->page_cache, &fs->files);
+	generation_init(&fs->generations);
+	cleanups_init(&fs->cleanups, &fs->requests, cancelled_cb, &fs->waiters);
+	waiters_init(&fs->waiters, &fs->requests, &fs->cleanups);
+	sqlite_wal_init(&fs->wal);
+	mutex_init(&fs->listings.lock);
+	fs->backups = check_calloc(1, sizeof(*fs->backups));
+	mutex_init(&fs->backups->lock);
+	fs->watch_streams = check_calloc(1, sizeof(*fs->watch_streams));
+	mutex_init(&fs->watch_streams->lock);
+}
+
+void fs_fini(struct fs *fs)
+{
+	inotify_free(fs->inotify);
+	mutex_fini(&fs->watch_streams->lock);
+	free(fs->watch_streams);
+	mutex_fini(&fs->backups->lock);
+	free(fs->backups);
+	mutex_fini(&fs->listings.lock);
+	sqlite_wal_fini(&fs->wal);
+	waiters_fini(&fs->waiters);
+	cleanups_fini(&fs->cleanups);
+	generation_fini(&fs->generations);
+	page_cache_fini(&fs->page_cache);
+	invalidate_fini(&fs->invalidator);
+	files_fini(&fs->files);
+	requests_fini(&fs->requests);
+	shares_fini(&fs->shares);
+	control_fini(&fs->control);
+	last_error_fini(&fs->last_errors);
+}
+
+void fs_attach(struct fs *fs, struct node *node)
+{
+	fs->node = node;
+	fs->store = node_store(node);
+	control_attach(&fs->control, node);
+	requests_attach(&fs->requests, node);
+	files_attach(&fs->files, fs->store);
+}
+
+void fs_note_change(struct fs *fs, const struct store_change *change)
+{
+	invalidate_changed(&fs->invalidator, change);
+	page_cache_changed(&fs->page_cache, change);
+}

@@ -1,0 +1,164 @@
+/* Opens, reads and closes the handles of control files; see control_file.h. */
+#include "fs/ops/control_file.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+#include <linux/fuse.h>
+
+/* The state of an open text file. */
+struct control_text {
+	size_t len;
+	char bytes[];
+};
+
+const struct control_ops *control_ops_of(struct fs *fs, uint64_t ino)
+{
+	static const struct control_ops none;
+	const struct control_file *file = control_file_of(&fs->control, ino);
+
+	return file != NULL && file->ops != NULL ? file->ops : &none;
+}
+
+void control_hold(struct request *r, void *state)
+{
+	struct fs *fs = fs_of(r);
+
+	r->handle = handle_open_control(&fs->files, control_ops_of(fs, r->ino),
+					state);
+	r->handle->charge = charge_move(&r->charge);
+}
+
+int control_hold_text(struct request *r, const char *text)
+{
+	const struct control_file *file =
+		control_file_of(&fs_of(r)->control, r->ino);
+	const size_t len = strlen(text);
+	struct control_text *state;
+	int rv = fs_charge(r, file->has_own_share ? SHARE_ERROR : SHARE_CONTROL,
+			   sizeof(*r->handle) + len);
+
+	if (rv == 0) {
+		state = check_malloc(sizeof(*state) + len);
+		state->len = len;
+		memcpy(state->bytes, text, len);
+		control_hold(r, state);
+	}
+	return rv;
+}
+
+void control_close(struct fs *fs, struct handle *handle)
+{
+	if (handle->ops->release != NULL) {
+		handle->ops->release(fs, handle->state);
+	} else {
+		free(handle->state);
+	}
+	handle_close_control(&fs->files, handle);
+}
+
+static int send_handle(fuse_req_t req, const struct handle *handle)
+{
+	const struct fuse_file_info fi = {
+		.fh = (uintptr_t)handle,
+		.direct_io = 1,
+		.noflush = handle->ops->flush == NULL,
+		.nonseekable = handle->ops->is_nonseekable,
+	};
+	/*
+	 * fuse_reply_open() cannot set FOPEN_STREAM. Without that flag, a
+	 * second reader of one descriptor would wait for the file position's
+	 * lock, where not even SIGKILL reaches it.
+	 */
+	const struct fuse_open_out stream = {
+		.fh = fi.fh,
+		.open_flags = FOPEN_DIRECT_IO | FOPEN_NOFLUSH |
+			      FOPEN_NONSEEKABLE | FOPEN_STREAM,
+	};
+
+	return handle->ops->is_stream
+		       ? fuse_reply_buf(req, (const char *)&stream,
+					sizeof(stream))
+		       : fuse_reply_open(req, &fi);
+}
+
+void control_reply_open(struct request *r, int status)
+{
+	if (status != 0) {
+		if (r->handle != NULL) {
+			control_close(fs_of(r), r->handle);
+		}
+		request_reply(r, status);
+		return;
+	}
+	if (send_handle(r->req, r->handle) != 0) {
+		control_close(fs_of(r), r->handle); /* It was interrupted. */
+	}
+	request_free(r);
+}
+
+/* The kernel's check would admit a process with CAP_DAC_READ_SEARCH. */
+static bool mode_allows(const struct request *r, uint32_t mode, int flags)
+{
+	return ((mode & S_IRWXO) != 0 ||
+		shares_is_privileged(&fs_of(r)->shares, r->uid)) &&
+	       ((mode & S_IRUSR) != 0 || (flags & O_ACCMODE) == O_WRONLY) &&
+	       ((mode & S_IWUSR) != 0 || open_is_read_only(flags));
+}
+
+static int open_text(struct request *r)
+{
+	char *text;
+	int rv = control_read(&fs_of(r)->control, r->ino, r->uid, &text);
+
+	if (rv == 0) {
+		rv = control_hold_text(r, text);
+		free(text);
+	}
+	return rv;
+}
+
+void control_op_open(fuse_req_t req, uint64_t ino, int flags)
+{
+	struct fs *fs = fs_of_req(req);
+	const struct control_ops *ops = control_ops_of(fs, ino);
+	struct request *r = request_new(&fs->requests, req, VERB_OPEN, 0);
+
+	if (r == NULL) {
+		return;
+	}
+	r->ino = ino;
+	if (ops->open == NULL) {
+		const bool is_allowed =
+			(flags & O_ACCMODE) == O_RDONLY || ops->write != NULL;
+
+		control_reply_open(r, is_allowed ? open_text(r) : -EACCES);
+	} else if (!mode_allows(r, control_file_of(&fs->control, ino)->mode,
+				flags)) {
+		request_reply(r, -EACCES);
+	} else if (ops->passes_barrier) {
+		request_read_barrier(r, ops->open);
+	} else {
+		ops->open(r, 0);
+	}
+}
+
+void control_read_text(fuse_req_t req, const struct handle *handle, size_t size,
+		       uint64_t offset)
+{
+	const struct control_text *text = handle->state;
+	char *copy;
+
+	if (offset >= text->len) {
+		(void)fuse_reply_buf(req, NULL, 0);
+		return;
+	}
+	size = MIN(size, text->len - (size_t)offset);
+	/* A RELEASE may free the handle's text while the reply is sent. */
+	copy = check_malloc(size);
+	memcpy(copy, text->bytes + offset, size);
+	(void)fuse_reply_buf(req, copy, size);
+	free(copy);
+}

@@ -1,0 +1,65 @@
+/*
+ * Opens control files, and serves those that are plain text.
+ *
+ * The text is generated once, at open, so that a slow reader sees one state.
+ * A file that takes writes or waits for the cluster has a struct control_ops.
+ * The handlers call it through the handle, so they know no file by name.
+ *
+ * Thread: FUSE workers and the work queue.
+ */
+#pragma once
+
+#include "fs/ops/context.h"
+
+/*
+ * The operations that differ from those of a read-only text file; the others
+ * are NULL. Those that take a request reply to it, at once or later.
+ */
+struct control_ops {
+	/* Opens r->handle, and ends in control_reply_open(). */
+	request_step open;
+	bool passes_barrier; /* `open` follows the read barrier. */
+	/* Required if a handle of control_hold() is open for reading. */
+	void (*read)(fuse_req_t req, uint64_t ino, size_t size, uint64_t offset,
+		     const struct fuse_file_info *fi);
+	void (*write)(fuse_req_t req, uint64_t ino, const char *buf,
+		      size_t size, struct handle *handle);
+	/* Answers FLUSH and FSYNC. */
+	void (*flush)(fuse_req_t req, uint64_t ino, void *state);
+	/* Returns the events. Sets *poll to NULL if it keeps that handle. */
+	unsigned (*poll)(void *state, struct fuse_pollhandle **poll);
+	/* Frees the state. The default is free(). */
+	void (*release)(struct fs *fs, void *state);
+	bool is_nonseekable;
+	bool is_stream; /* It has no file position, like a pipe. */
+
+	/* For a directory. */
+	void (*mkdir)(fuse_req_t req, uint64_t parent, const char *name);
+	void (*rmdir)(fuse_req_t req, uint64_t parent, const char *name);
+};
+
+/* Returns the operations of any inode. Most have none, but it is never NULL. */
+const struct control_ops *control_ops_of(struct fs *fs, uint64_t ino);
+
+/*
+ * Answers an OPEN. The mode of a file with its own `open` binds even root.
+ * Errors: -EACCES; -ENFILE the user's share is used; those of control_read()
+ * and of `open`.
+ */
+void control_op_open(fuse_req_t req, uint64_t ino, int flags);
+
+/* Answers a READ of a file that has no `read`. */
+void control_read_text(fuse_req_t req, const struct handle *handle, size_t size,
+		       uint64_t offset);
+
+/* Opens r->handle, which takes `state` and the request's charge. */
+void control_hold(struct request *r, void *state);
+
+/* Opens r->handle with a copy of `text`. Errors: -ENFILE. */
+int control_hold_text(struct request *r, const char *text);
+
+/* Replies with r->handle, or fails and closes it if it is open. Frees r. */
+void control_reply_open(struct request *r, int status);
+
+/* Closes the handle of a control file. */
+void control_close(struct fs *fs, struct handle *handle);

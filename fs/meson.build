@@ -69,7 +69,6 @@ fs_lib = static_library(
   'request/request.c',
   'request/retries.c',
   'request/share.c',
-  'request/workqueue.c',
   include_directories: root,
   dependencies: [store_dep, fuse_dep, jansson_dep, uv_dep, threads_dep],
 )

@@ -4,45 +4,20 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include <utlist.h>
-
 #include "cluster/api/handle_i.h"
 #include "store/base/check.h"
 #include "store/format/version.h"
 
-static struct call *next_call(struct huffle_node *h)
-{
-	struct call *call;
-
-	mutex_lock(&h->lock);
-	while (h->queue == NULL && !h->stop_worker) {
-		cond_wait(&h->cond, &h->lock);
-	}
-	call = h->queue;
-	if (call != NULL) {
-		DL_DELETE(h->queue, call);
-	}
-	mutex_unlock(&h->lock);
-	return call;
-}
-
-static void *worker_main(void *arg)
-{
-	struct huffle_node *h = arg;
-	struct call *call;
-
-	while ((call = next_call(h)) != NULL) {
-		if (call->status == 0 && !call_is_supported(call)) {
-			call->status = -EOPNOTSUPP;
-		}
-		call->run(call, call->status);
-	}
-	return NULL;
-}
-
 int call_start_worker(struct huffle_node *h)
 {
-	return thread_start(&h->worker, "api-worker", worker_main, h);
+	int rv;
+
+	workqueue_init(&h->worker, "api-worker", 1, NULL, NULL);
+	rv = workqueue_start(&h->worker);
+	if (rv != 0) {
+		call_stop_worker(h);
+	}
+	return rv;
 }
 
 void call_stop_worker(struct huffle_node *h)
@@ -51,10 +26,9 @@ void call_stop_worker(struct huffle_node *h)
 	while (h->in_flight > 0) {
 		cond_wait(&h->cond, &h->lock);
 	}
-	h->stop_worker = true;
-	cond_broadcast(&h->cond);
 	mutex_unlock(&h->lock);
-	CHECK(pthread_join(h->worker, NULL) == 0);
+	workqueue_stop(&h->worker);
+	workqueue_fini(&h->worker);
 }
 
 int call_begin(struct huffle_node *h, struct call *call)
@@ -85,16 +59,23 @@ void call_end(struct call *call)
 	mutex_unlock(&h->lock);
 }
 
+static void run_call(struct work *work)
+{
+	struct call *call = CONTAINER_OF(work, struct call, work);
+
+	if (call->status == 0 && !call_is_supported(call)) {
+		call->status = -EOPNOTSUPP;
+	}
+	call->run(call, call->status);
+}
+
 static void barrier_cb(struct read_barrier *barrier, int status)
 {
 	struct call *call = CONTAINER_OF(barrier, struct call, barrier);
-	struct huffle_node *h = call->h;
 
 	call->status = status;
-	mutex_lock(&h->lock);
-	DL_APPEND(h->queue, call);
-	cond_broadcast(&h->cond);
-	mutex_unlock(&h->lock);
+	call->work.run = run_call;
+	workqueue_post(&call->h->worker, &call->work);
 }
 
 /*

@@ -18,6 +18,7 @@
 
 #include "cluster/huffleraft.h"
 #include "cluster/node/node.h"
+#include "store/base/workqueue.h"
 
 /* The first member of each kind of call, which is one allocation. */
 struct call {
@@ -33,14 +34,13 @@ struct call {
 	struct huffle_node *h;
 	struct read_barrier barrier;
 	int status;
-	struct call *prev; /* In the worker's queue. */
-	struct call *next;
+	struct work work;
 };
 
 /* Starts the worker. Errors: -EAGAIN. */
 int call_start_worker(struct huffle_node *h);
 
-/* Waits for all calls to end, then stops the worker. h->closing must be set. */
+/* Waits for all calls to end, then stops the worker. No new call may begin. */
 void call_stop_worker(struct huffle_node *h);
 
 /* Owns: takes `call`. Errors: -EROFS the node is closing; `call` is freed. */

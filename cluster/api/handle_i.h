@@ -6,21 +6,21 @@
 
 #include "cluster/huffleraft.h"
 #include "cluster/node/node.h"
+#include "store/base/workqueue.h"
 
 struct huffle_node {
 	/* Constant while the node is open. */
 	struct node *node;
 	struct store *store;
 	struct logger logger;
-	pthread_t worker;
+
+	struct workqueue worker; /* One thread. */
 
 	struct mutex lock;
-	struct cond cond;
-	struct call *queue GUARDED_BY(lock);             /* For the worker. */
+	struct cond cond; /* Signals the end of a call. */
 	struct pending_change *changes GUARDED_BY(lock); /* For cancellation. */
 	unsigned in_flight GUARDED_BY(lock); /* Calls not yet completed. */
 	bool closing GUARDED_BY(lock);       /* New calls are rejected. */
-	bool stop_worker GUARDED_BY(lock);
 
 	/* Not `lock`, which the loop and the apply thread wait for. */
 	struct mutex watchers_lock;

@@ -26,7 +26,8 @@ void requests_init(struct requests *requests, struct last_errors *last_errors,
 {
 	requests->last_errors = last_errors;
 	requests->reuses_barriers = reuses_barriers;
-	workqueue_init(&requests->workqueue, tick, ctx);
+	workqueue_init(&requests->workqueue, "fs-helper", WORKQUEUE_THREADS_MAX,
+		       tick, ctx);
 	barrier_reuse_init(&requests->barrier_reuse);
 	retries_init(&requests->retries);
 	mutex_init(&requests->lock);

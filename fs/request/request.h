@@ -28,7 +28,7 @@
 #include "fs/request/barrier_reuse.h"
 #include "fs/request/retries.h"
 #include "fs/request/share.h"
-#include "fs/request/workqueue.h"
+#include "store/base/workqueue.h"
 
 enum { INTERRUPT_GRACE_MS = 1000 };
 

@@ -150,5 +150,4 @@ unit_tests += {
     'wrap': requests_wrapped,
   },
   'fs/request/share': {'deps': [fs_dep]},
-  'fs/request/workqueue': {'deps': [fs_dep]},
 }

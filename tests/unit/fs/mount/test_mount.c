@@ -629,8 +629,8 @@ TEST(start_fails_without_init, FIXTURE)
 /* Thread creation fails at the first, a middle and a late thread. */
 TEST(a_thread_failure_undoes_the_mount, FIXTURE)
 {
-	static const int failing[] = {1, WORKQUEUE_THREADS + 1,
-				      WORKQUEUE_THREADS + MOUNT_WORKERS};
+	static const int failing[] = {1, WORKQUEUE_THREADS_MAX + 1,
+				      WORKQUEUE_THREADS_MAX + MOUNT_WORKERS};
 	size_t i;
 
 	for (i = 0; i < ARRAY_SIZE(failing); i++) {

@@ -3,10 +3,16 @@
  * finds it due, so the other threads keep serving the queue. A slow tick delays
  * the next one.
  */
-#include "fs/request/workqueue.h"
+#include "store/base/workqueue.h"
 
-void workqueue_init(struct workqueue *queue, void (*tick)(void *ctx), void *ctx)
+#include "store/base/check.h"
+
+void workqueue_init(struct workqueue *queue, const char *name, unsigned threads,
+		    void (*tick)(void *ctx), void *ctx)
 {
+	CHECK(threads <= WORKQUEUE_THREADS_MAX);
+	queue->name = name;
+	queue->threads_wanted = threads;
 	queue->ctx = ctx;
 	queue->tick = tick;
 	mutex_init(&queue->lock);
@@ -18,7 +24,7 @@ static void run_once(struct workqueue *queue) REQUIRES(queue->lock)
 {
 	struct work *work = queue->head;
 
-	if (!queue->ticking && !queue->stopping &&
+	if (queue->tick != NULL && !queue->ticking && !queue->stopping &&
 	    clock_ms() >= queue->next_tick_ms) {
 		queue->ticking = true;
 		mutex_unlock(&queue->lock);
@@ -34,6 +40,8 @@ static void run_once(struct workqueue *queue) REQUIRES(queue->lock)
 		mutex_unlock(&queue->lock);
 		work->run(work);
 		mutex_lock(&queue->lock);
+	} else if (queue->tick == NULL) {
+		cond_wait(&queue->cond, &queue->lock);
 	} else {
 		(void)cond_wait_until(&queue->cond, &queue->lock,
 				      clock_ms() + WORKQUEUE_TICK_MS);
@@ -56,9 +64,9 @@ int workqueue_start(struct workqueue *queue)
 {
 	int rv = 0;
 
-	while (rv == 0 && queue->threads_n < WORKQUEUE_THREADS) {
+	while (rv == 0 && queue->threads_n < queue->threads_wanted) {
 		rv = thread_start(&queue->threads[queue->threads_n],
-				  "fs-helper", workqueue_main, queue);
+				  queue->name, workqueue_main, queue);
 		if (rv == 0) {
 			queue->threads_n++;
 		}

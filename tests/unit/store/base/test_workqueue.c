@@ -3,8 +3,8 @@
  */
 #include <poll.h>
 
-#include "fs/request/workqueue.h"
 #include "store/base/check.h"
+#include "store/base/workqueue.h"
 #include "tests/lib/test.h"
 
 enum { DEADLINE_MS = 60000, MANY = 1000 };
@@ -45,7 +45,7 @@ static int set_up(void **state)
 {
 	struct fixture *f = check_calloc(1, sizeof(*f));
 
-	workqueue_init(&f->queue, tick, f);
+	workqueue_init(&f->queue, "test", WORKQUEUE_THREADS_MAX, tick, f);
 	assert_int_equal(workqueue_start(&f->queue), 0);
 	*state = f;
 	return 0;

@@ -1,7 +1,7 @@
 /*
- * The mount's background threads. They run work for the loop and the apply
- * thread, whose callbacks must neither block nor read the database, and a
- * periodic tick that handles timeouts.
+ * Background threads. They run work for the loop and the apply thread, whose
+ * callbacks must neither block nor read the database, and optionally a periodic
+ * tick. A queue with one thread runs its work in order.
  */
 #pragma once
 
@@ -11,7 +11,7 @@
 #include "store/base/thread.h"
 
 enum {
-	WORKQUEUE_THREADS = 2,
+	WORKQUEUE_THREADS_MAX = 2,
 	WORKQUEUE_TICK_MS = 100,
 };
 
@@ -23,6 +23,8 @@ struct work {
 
 struct workqueue {
 	/* Constant. */
+	const char *name; /* Of the threads. */
+	unsigned threads_wanted;
 	void *ctx;
 	void (*tick)(void *ctx); /* Periodic; calls never overlap. */
 
@@ -33,12 +35,13 @@ struct workqueue {
 	uint64_t next_tick_ms GUARDED_BY(lock);
 	bool ticking GUARDED_BY(lock);
 	bool stopping GUARDED_BY(lock);
-	pthread_t threads[WORKQUEUE_THREADS];
+	pthread_t threads[WORKQUEUE_THREADS_MAX];
 	unsigned threads_n;
 };
 
-void workqueue_init(struct workqueue *queue, void (*tick)(void *ctx),
-		    void *ctx);
+/* `tick` may be NULL. */
+void workqueue_init(struct workqueue *queue, const char *name, unsigned threads,
+		    void (*tick)(void *ctx), void *ctx);
 
 /* Starts the threads. Errors: -EAGAIN; workqueue_stop() is still needed. */
 int workqueue_start(struct workqueue *queue);

@@ -67,6 +67,7 @@ unit_tests += {
   'fs/control/paths': {'deps': [fs_dep]},
   'fs/control/status': {'deps': [fs_dep, cluster_dep]},
   'fs/control/txn_document': {'deps': [fs_dep, cluster_dep]},
+  'fs/control_ops/membership': {'deps': [fake_dep, fs_dep, cluster_dep]},
   'fs/daemon/daemonize': {'deps': [daemon_dep]},
   'fs/daemon/log_sink': {'deps': [daemon_dep]},
   'fs/daemon/main': {
@@ -117,7 +118,6 @@ unit_tests += {
   'fs/mount/surplus': {'deps': [fs_dep], 'wrap': ['nanosleep']},
   'fs/ops/deferred_visibility': {'deps': [fake_dep, fs_dep, cluster_dep]},
   'fs/ops/lock': {'deps': [fake_dep, fs_dep, cluster_dep]},
-  'fs/ops/membership': {'deps': [fake_dep, fs_dep, cluster_dep]},
   'fs/ops/namespace': {'deps': [fake_dep, fs_dep, cluster_dep]},
   'fs/ops/read': {
     'deps': [fake_dep, fs_dep, cluster_dep],

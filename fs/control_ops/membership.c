@@ -34,7 +34,7 @@ static void reply_joined(struct request *r, int status)
 	}
 	control_member_getattr(&fs_of(r)->control, r->proposal.command.parent,
 			       r->proposal.command.name, &r->inode);
-	reply_entry(fs_of(r), r->req, &r->inode, 0);
+	reply_entry(fs_of(r), r->req, &r->inode, NULL);
 	request_free(r);
 }
 

@@ -24,6 +24,7 @@
 #include <sys/stat.h>
 
 #include "fs/file/lock_owner.h"
+#include "fs/file/refs.h"
 #include "fs/proc/caller.h"
 
 enum { COMMITS_PER_TICK_MAX = 64 };
@@ -139,8 +140,8 @@ static void mark_committed(struct files *files, struct file *file,
 	if (is_alias) {
 		file->real = file_get(files, inode->ino);
 		file->real->opens += file->opens;
-	} else if (file->lookups > 0) {
-		file_drop_lookups(files, file); /* The caller keeps it alive. */
+	} else {
+		refs_release_file(files, file);
 	}
 	DL_FOREACH (file->handles, h) {
 		h->unreadable =

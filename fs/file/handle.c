@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "fs/file/refs.h"
 #include "fs/proc/caller.h"
 
 void files_init(struct files *files, struct requests *requests)
@@ -22,6 +23,7 @@ void files_attach(struct files *files, struct store *store)
 
 void files_fini(struct files *files)
 {
+	refs_forget_all(files);
 	mutex_fini(&files->lock);
 }
 
@@ -150,24 +152,6 @@ bool file_is_opened_in(const struct file *file,
 	return false;
 }
 
-/* All kernel references together hold one of file->refs. */
-static void add_lookup(struct files *files, struct file *file)
-	REQUIRES(files->lock)
-{
-	if (file->lookups == 0) {
-		files->looked_up_n++;
-		file->refs++;
-	}
-	file->lookups++;
-}
-
-void file_drop_lookups(struct files *files, struct file *file)
-{
-	file->lookups = 0;
-	files->looked_up_n--;
-	file_put(files, file);
-}
-
 bool files_lookup_provisional(struct files *files, const struct file_name *name,
 			      pid_t tid, struct inode *out)
 {
@@ -186,7 +170,6 @@ bool files_lookup_provisional(struct files *files, const struct file_name *name,
 	file = file_find_named(files, name);
 	found = file != NULL && file_is_opened_in(file, &ancestry);
 	if (found) {
-		add_lookup(files, file);
 		*out = file->attr;
 	}
 	mutex_unlock(&files->lock);
@@ -234,40 +217,13 @@ bool files_is_creating(struct files *files, uint64_t parent, const char *name)
 	return found;
 }
 
-void files_note_lookup(struct files *files, const struct inode *inode)
+static bool is_in_use(struct files *files, uint64_t ino) REQUIRES(files->lock)
 {
-	struct file *file;
+	const struct file *file = file_find(files, ino);
+	const struct inode_ref *ref = refs_find(files, ino);
 
-	if (!S_ISFIFO(inode->mode) && !S_ISSOCK(inode->mode)) {
-		return;
-	}
-	mutex_lock(&files->lock);
-	file = file_get(files, inode->ino);
-	if (file->lookups > 0 || files->looked_up_n < FILES_LOOKED_UP_MAX) {
-		add_lookup(files, file);
-	}
-	file_put(files, file);
-	mutex_unlock(&files->lock);
-}
-
-void files_forget(struct files *files, uint64_t ino, uint64_t lookups)
-{
-	struct file *file;
-
-	mutex_lock(&files->lock);
-	file = files->looked_up_n == 0 ? NULL : file_find(files, ino);
-	if (file != NULL && file->lookups > lookups) {
-		file->lookups -= lookups;
-	} else if (file != NULL && file->lookups > 0) {
-		file_drop_lookups(files, file);
-	}
-	mutex_unlock(&files->lock);
-}
-
-static bool is_in_use(const struct file *file)
-{
-	return file != NULL &&
-	       (file->opens > 0 || (file->lookups > 0 && !file->provisional));
+	return (file != NULL && file->opens > 0) ||
+	       (ref != NULL && ref->keeps_open);
 }
 
 bool files_are_open(struct files *files, uint64_t ino)
@@ -275,8 +231,7 @@ bool files_are_open(struct files *files, uint64_t ino)
 	bool open;
 
 	mutex_lock(&files->lock);
-	open = is_in_use(file_find(files, ino)) ||
-	       is_in_use(file_find(files, ino | STALE_INO_FLAG));
+	open = is_in_use(files, ino) || is_in_use(files, ino | STALE_INO_FLAG);
 	if (!open) {
 		files->deleting_ino = ino;
 	}
@@ -354,7 +309,6 @@ struct handle *handle_create(struct files *files, const struct file_name *name,
 			 offsetof(struct file_name, bytes) + file->name_len,
 			 file);
 	}
-	add_lookup(files, file);
 	handle = handle_new(files, file, caller->pid);
 	handle->process = process;
 	handle->truncate = truncate;
@@ -398,10 +352,7 @@ void file_discard_provisional(struct files *files, struct file *file)
 	if (file->provisional && !file->creating && file->opens == 0) {
 		HASH_DELETE(hh_name, files->by_name, file);
 		file->provisional = false;
-		if (file->lookups > 0) {
-			/* The caller keeps it alive. */
-			file_drop_lookups(files, file);
-		}
+		refs_release_file(files, file);
 	}
 }
 
@@ -518,23 +469,3 @@ struct handle *files_abandon_handle(struct files *files)
 	mutex_unlock(&files->lock);
 	return found;
 }
-
-/* The analyser misreads uthash's links. NOLINTBEGIN(*-analyzer-*) */
-void files_forget_all(struct files *files)
-{
-	mutex_lock(&files->lock);
-	/*
-	 * Restart each time, because freeing an alias can free its target too.
-	 * A file with a commit in flight stays until the commit ends.
-	 */
-	while (files->looked_up_n > 0) {
-		struct file *file = files->by_ino;
-
-		while (file->lookups == 0) {
-			file = file->hh.next;
-		}
-		file_drop_lookups(files, file);
-	}
-	mutex_unlock(&files->lock);
-}
-/* NOLINTEND(*-analyzer-*) */

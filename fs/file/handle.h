@@ -1,6 +1,6 @@
 /*
  * The table of open files and their handles. It also holds the state of
- * deferred.h, read_view.h and lock_owner.h.
+ * deferred.h, read_view.h, lock_owner.h and refs.h.
  *
  * A new file is provisional until its create is committed, but the kernel gets
  * its inode number at once. If another node creates the same name first, that
@@ -33,8 +33,6 @@ enum {
 
 /* st_blksize. It makes cp(1) and others write up to 1 MiB in one call. */
 enum { FILE_BLOCK_BYTES = 1024 * 1024 };
-
-enum { FILES_LOOKED_UP_MAX = 16384 }; /* See files_note_lookup(). */
 
 struct caller_ancestry;
 struct control_ops;
@@ -111,8 +109,6 @@ struct file {
 	struct inode attr;   /* Attributes while provisional. */
 	uint64_t created_ms; /* When it became provisional. */
 	gid_t gid; /* The creator's; attr.gid may be the directory's. */
-	/* Kernel references to a provisional file, alias, FIFO or socket. */
-	uint64_t lookups;
 	struct handle *handles; /* Includes the handles of its aliases. */
 	struct lock_owner *lock_owners; /* Includes those of its aliases. */
 	UT_hash_handle hh;
@@ -130,6 +126,7 @@ struct files {
 	/* Constant once attached. */
 	struct requests *requests;
 	struct store *store;
+	bool counts_all; /* Every inode gets a record in refs.h. */
 
 	struct mutex lock;
 	struct file *by_ino GUARDED_BY(lock);
@@ -141,7 +138,8 @@ struct files {
 	uint64_t last_park_id GUARDED_BY(lock);
 	/* The orphan inode that the store is deleting, or deleted last. */
 	uint64_t deleting_ino GUARDED_BY(lock);
-	unsigned looked_up_n GUARDED_BY(lock); /* Files with lookups > 0. */
+	struct inode_ref *refs GUARDED_BY(lock);
+	unsigned kept_open_n GUARDED_BY(lock); /* Those with `keeps_open`. */
 	uint64_t last_owner_id GUARDED_BY(lock);
 };
 
@@ -175,25 +173,11 @@ void files_attach(struct files *files, struct store *store);
  */
 struct handle *files_abandon_handle(struct files *files);
 
-/* Drops all of the kernel's references after the unmount. */
-void files_forget_all(struct files *files);
-
 /*
  * Returns true if the orphan inode is in use; see mount_is_open(). Otherwise
  * the store deletes it, and later handles of it are `opened_late`.
  */
 bool files_are_open(struct files *files, uint64_t ino);
-
-/*
- * Counts a kernel reference before the inode is sent in a reply. The kernel
- * opens FIFOs and sockets without a request, so they count as open for as long
- * as it knows them, up to FILES_LOOKED_UP_MAX. A further one that is removed
- * while it is open keeps working, but has no attributes.
- */
-void files_note_lookup(struct files *files, const struct inode *inode);
-
-/* Drops kernel references, for FORGET. */
-void files_forget(struct files *files, uint64_t ino, uint64_t lookups);
 
 /*
  * Opens a handle. Call it before reading the inode from the store, so that an
@@ -238,8 +222,8 @@ bool files_get_provisional(struct files *files, uint64_t ino,
 			   struct inode *out);
 
 /*
- * Returns true, and counts a kernel reference, if the process of `tid` or an
- * ancestor has the provisional file of that name open.
+ * Returns true, and the attributes, if the process of `tid` or an ancestor has
+ * the provisional file of that name open.
  */
 bool files_lookup_provisional(struct files *files, const struct file_name *name,
 			      pid_t tid, struct inode *out);
@@ -273,9 +257,6 @@ struct file *file_find_named(struct files *files, const struct file_name *name)
 /* Finds or adds the file and takes a reference. */
 struct file *file_get(struct files *files, uint64_t ino) REQUIRES(files->lock);
 void file_put(struct files *files, struct file *file) REQUIRES(files->lock);
-/* Drops all kernel references. There must be at least one. */
-void file_drop_lookups(struct files *files, struct file *file)
-	REQUIRES(files->lock);
 /* Forgets a provisional file that is neither open nor in flight. */
 void file_discard_provisional(struct files *files, struct file *file)
 	REQUIRES(files->lock);

@@ -164,8 +164,8 @@ static int fill_entry(struct answers *answers, const struct fuse_in_header *in,
 		const struct known_use use = {.by_number = in->nodeid ==
 							   SCRATCH_INO};
 
+		refs_add(answers->files, inode, NULL);
 		(void)known_add(answers->known, inode, use);
-		files_note_lookup(answers->files, inode);
 	}
 	out->entry.nodeid = inode->ino;
 	out->entry.generation = generation_of(answers->generations, inode->ino);

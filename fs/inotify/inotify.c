@@ -468,13 +468,6 @@ void inotify_note_getattr(struct inotify *inotify, uint64_t ino,
 	}
 }
 
-void inotify_forget(struct inotify *inotify, uint64_t ino, uint64_t lookups)
-{
-	if (inotify != NULL) {
-		known_forget(&inotify->replay.known, ino, lookups);
-	}
-}
-
 void inotify_await_move(struct inotify *inotify, uint64_t ino)
 {
 	const struct timespec pause = {.tv_nsec = 1000000};

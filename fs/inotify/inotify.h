@@ -10,7 +10,7 @@
  *   replay.c   chooses the calls for each change
  *   calls.c    makes them, in the helper process
  *   answer.c   answers their FUSE requests
- *   known.c    tracks the kernel's inodes, and which names are in use
+ *   known.c    tracks which of the kernel's inodes and names are in use
  *
  * For example, after another node has deleted d/f, the helper calls unlink() on
  * d/f. Its LOOKUP gets a made-up inode and its UNLINK succeeds, so the kernel
@@ -60,7 +60,7 @@ bool inotify_is_helper(const struct inotify *inotify, const void *message,
 		       size_t len);
 void inotify_answer(struct inotify *inotify, const void *message, size_t len);
 
-/* Counts a kernel reference before the inode is sent in a reply. */
+/* Records that a reply will name the inode. Call it after refs_add(). */
 void inotify_note_entry(struct inotify *inotify, const struct inode *inode);
 
 /*
@@ -73,9 +73,6 @@ int inotify_note_lookup(struct inotify *inotify, const struct request *r,
 /* As known_note_getattr(). */
 void inotify_note_getattr(struct inotify *inotify, uint64_t ino,
 			  bool is_answered);
-
-/* Drops kernel references, for FORGET. */
-void inotify_forget(struct inotify *inotify, uint64_t ino, uint64_t lookups);
 
 /*
  * If `ino` is a directory that was just renamed, waits up to REPLAY_BUSY_MS for

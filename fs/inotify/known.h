@@ -1,7 +1,6 @@
 /*
- * Tracks the inodes that the kernel knows, from the reply that names one to its
- * FORGET. Only those can have an inotify watch. A record is a tenth of the size
- * of the kernel's inode, and lives as long.
+ * Tracks how the inodes that the kernel knows are used. Only those can have an
+ * inotify watch. The records are those of fs/file/refs.h.
  *
  * The helper can raise IN_CREATE and IN_MOVED_TO only for a name that the
  * kernel takes to be absent. If a program has already looked the new name up,
@@ -19,8 +18,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "store/base/thread.h"
-#include "store/store.h"
+#include "fs/file/refs.h"
 
 enum {
 	/* By then, an open(2) that has looked a name up has sent its OPEN. */
@@ -29,23 +27,20 @@ enum {
 	KNOWN_GETATTR_MS = 50, /* See known_await_getattr(). */
 };
 
-struct known_inode;
-
 struct known {
+	struct files *files; /* Constant. */
 	/* No event up to this revision needs a name hidden any more. */
 	_Atomic uint64_t replayed;
 
-	struct mutex lock;
 	struct cond getattr_ended;
-	struct known_inode *by_ino GUARDED_BY(lock);
 	/* The last revision at which a LOOKUP moved a cached directory. */
-	uint64_t moved GUARDED_BY(lock);
+	uint64_t moved GUARDED_BY(files->lock);
 	/* The cached name that is being dropped; `ino` is 0 if none is. */
 	struct {
 		uint64_t parent;
 		uint64_t ino;
 		pid_t repeated_tid;
-	} hidden GUARDED_BY(lock);
+	} hidden GUARDED_BY(files->lock);
 };
 
 /* The use of a name in a reply. */
@@ -57,20 +52,20 @@ struct known_use {
 	bool by_number; /* The name is one in the scratch directory. */
 };
 
-void known_init(struct known *known);
+/* Call it before the first reply that names an inode. */
+void known_init(struct known *known, struct files *files);
 void known_fini(struct known *known);
 
 /* Returns true if an event of the inode may still have to be replayed. */
 bool known_is_recent(const struct known *known, const struct inode *inode);
 
 /*
- * Counts a kernel reference, before the reply. Returns false instead if the
+ * Records a use, between refs_add() and the reply. Returns false instead if the
  * LOOKUP would confirm the name that is being dropped. It must then fail with
  * ESTALE, and the kernel repeats it when the helper has unlocked the directory.
  */
 bool known_add(struct known *known, const struct inode *inode,
 	       struct known_use use);
-void known_forget(struct known *known, uint64_t ino, uint64_t lookups);
 
 /* Keeps known_hide() from hiding any name that the inode has got so far. */
 void known_hold(struct known *known, const struct inode *inode);

@@ -24,7 +24,7 @@ int replay_init(struct replay *replay)
 {
 	mutex_init(&replay->lock);
 	mutex_init(&replay->answers.lock);
-	known_init(&replay->known);
+	known_init(&replay->known, replay->answers.files);
 	paths_init(&replay->paths, replay->answers.files->store);
 	replay->answers.helper = &replay->helper;
 	replay->answers.known = &replay->known;

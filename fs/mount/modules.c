@@ -90,7 +90,6 @@ void fs_init(struct fs *fs, const struct options *options,
 	generation_init(&fs->generations);
 	cleanups_init(&fs->cleanups, &fs->requests, cancelled_cb, &fs->waiters);
 	waiters_init(&fs->waiters, &fs->requests, &fs->cleanups);
-	sqlite_wal_init(&fs->wal);
 	mutex_init(&fs->listings.lock);
 	fs->backups = check_calloc(1, sizeof(*fs->backups));
 	mutex_init(&fs->backups->lock);
@@ -106,7 +105,6 @@ void fs_fini(struct fs *fs)
 	mutex_fini(&fs->backups->lock);
 	free(fs->backups);
 	mutex_fini(&fs->listings.lock);
-	sqlite_wal_fini(&fs->wal);
 	waiters_fini(&fs->waiters);
 	cleanups_fini(&fs->cleanups);
 	generation_fini(&fs->generations);

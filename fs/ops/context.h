@@ -17,7 +17,6 @@
 #include "fs/file/handle.h"
 #include "fs/inotify/inotify.h"
 #include "fs/lock/cleanup.h"
-#include "fs/lock/sqlite_wal.h"
 #include "fs/lock/waiter.h"
 #include "fs/request/request.h"
 #include "fs/request/share.h"
@@ -54,7 +53,6 @@ struct fs {
 	struct generations generations;
 	struct cleanups cleanups;
 	struct waiters waiters;
-	struct sqlite_wal wal;
 	struct listings listings;
 
 	/* The state of fs/control_ops/, which the handlers do not use. */

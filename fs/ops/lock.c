@@ -9,7 +9,7 @@
  *
  * Errors: -EROFS not locked; -ETIMEDOUT outcome unknown, so unlock or close;
  * -ESTALE the session expired, and the handle's locks with it; -EAGAIN; -EINTR;
- * -ENOLCK too many locks, or under .stale; -EBUSY see sqlite_wal.h. Never
+ * -ENOLCK too many locks, or under .stale; -EBUSY see is_wal_lock(). Never
  * -EDEADLK.
  * Thread: FUSE workers, the work queue, the loop and the apply thread.
  */
@@ -20,6 +20,7 @@
 #include "fs/file/deferred.h"
 #include "fs/file/lock_owner.h"
 #include "fs/file/read_view.h"
+#include "fs/file/refs.h"
 #include "fs/ops/handlers.h"
 #include "store/base/check.h"
 #include "store/format/version.h"
@@ -254,8 +255,25 @@ static void lock_granted(struct request *r)
 }
 
 /*
- * Undoes the lock if another node uses the WAL index (see sqlite_wal.h). The
- * check follows the grant, so of two racing nodes at least one sees the other.
+ * Returns true for the lock that marks the users of SQLite's WAL index.
+ *
+ * The connections to a database in WAL mode share a mapping of DATABASE-shm.
+ * Two machines cannot share memory: each would overwrite the transactions of
+ * the other, without any error. Every connection holds a shared POSIX lock on
+ * one byte of that file, and takes it before it maps the file. This lock, and
+ * the F_GETLK before it, are refused while another node holds it.
+ */
+static bool is_wal_lock(struct request *r, const struct store_lock *lock)
+{
+	const uint64_t byte = 128; /* UNIX_SHM_DMS in SQLite's os_unix.c. */
+
+	return lock->kind == LOCK_KIND_POSIX && lock->start == byte &&
+	       lock->end == byte && refs_is_wal_index(&fs_of(r)->files, r->ino);
+}
+
+/*
+ * Undoes the lock if another node uses the WAL index. The check follows the
+ * grant, so of two racing nodes at least one sees the other.
  */
 static void wal_granted(struct request *r, int status)
 {
@@ -288,7 +306,7 @@ static void lock_end(struct request *r, int status)
 	}
 	if (status != 0) {
 		lock_reply(r, lock_outcome_of(r, status), status);
-	} else if (sqlite_wal_is_user_lock(&fs_of(r)->wal, r->ino, lock)) {
+	} else if (is_wal_lock(r, lock)) {
 		request_post(r, wal_granted, 0); /* It reads the database. */
 	} else {
 		lock_granted(r);
@@ -522,8 +540,7 @@ static void getlk_after_barrier(struct request *r, int status)
 		 * SQLite trusts an index that has a user, even if that user's
 		 * node fails before the lock is requested.
 		 */
-		if (found.type == LOCK_TYPE_SHARED &&
-		    sqlite_wal_is_user_lock(&fs->wal, r->ino, &want)) {
+		if (found.type == LOCK_TYPE_SHARED && is_wal_lock(r, &want)) {
 			rv = -EBUSY;
 		}
 	}

@@ -100,7 +100,7 @@ static void reply_created(struct request *r, int status)
 		request_reply(r, request_ino_status(status));
 		return;
 	}
-	reply_entry(fs_of(r), r->req, &r->inode, 0);
+	reply_entry(fs_of(r), r->req, &r->inode, NULL);
 	request_free(r);
 }
 

@@ -27,6 +27,7 @@
 #include "fs/file/deferred.h"
 #include "fs/file/lock_owner.h"
 #include "fs/file/read_view.h"
+#include "fs/file/refs.h"
 #include "fs/ops/control_file.h"
 #include "fs/ops/handlers.h"
 #include "fs/ops/reply.h"
@@ -56,7 +57,7 @@ static void lookup_stale_root(struct fs *fs, fuse_req_t req, const char *name)
 		return;
 	}
 	last_error_note_name(&fs->last_errors, inode.ino, STORE_ROOT_INO, name);
-	reply_entry(fs, req, &inode, 0);
+	reply_entry(fs, req, &inode, name);
 }
 
 /* Answers control names and the caller's deferred creates. False: neither. */
@@ -73,7 +74,7 @@ static bool lookup_local(struct fs *fs, fuse_req_t req, uint64_t parent,
 	}
 	if (ino != 0 && control_getattr(&fs->control, ino, &inode) == 0) {
 		last_error_note_name(&fs->last_errors, ino, parent, name);
-		reply_entry(fs, req, &inode, 0);
+		reply_entry(fs, req, &inode, name);
 		return true;
 	}
 	if (ino != 0 || parent >= CONTROL_INO_MIN ||
@@ -84,8 +85,7 @@ static bool lookup_local(struct fs *fs, fuse_req_t req, uint64_t parent,
 	memcpy(key.bytes, name, strlen(name) + 1);
 	if (files_lookup_provisional(&fs->files, &key, fuse_req_ctx(req)->pid,
 				     &inode)) {
-		sqlite_wal_lookup(&fs->wal, inode.ino, name);
-		reply_entry(fs, req, &inode, 0);
+		reply_entry(fs, req, &inode, name);
 		return true;
 	}
 	return false;
@@ -118,7 +118,7 @@ static void lookup_dots_after_barrier(struct request *r, int status)
 		request_reply(r, rv);
 		return;
 	}
-	reply_entry(fs, r->req, &inode, 0);
+	reply_entry(fs, r->req, &inode, NULL);
 	request_free(r);
 }
 
@@ -157,7 +157,6 @@ static void lookup_after_barrier(struct request *r, int status)
 				      c->name, inode.ino);
 	}
 	last_error_note_name(&fs->last_errors, inode.ino, c->parent, c->name);
-	sqlite_wal_lookup(&fs->wal, inode.ino, c->name);
 	/* The result is unused: a LOOKUP's attributes are never cached. */
 	(void)deferred_overlay(&fs->files, inode.ino, r->tid, &inode);
 	reply_lookup(r, &inode, cache_s);
@@ -211,9 +210,7 @@ void fs_op_forget_multi(fuse_req_t req, size_t n,
 	struct fs *fs = fs_of_req(req);
 
 	for (size_t i = 0; i < n; i++) {
-		files_forget(&fs->files, forgets[i].ino, forgets[i].nlookup);
-		inotify_forget(fs->inotify, forgets[i].ino, forgets[i].nlookup);
-		sqlite_wal_forget(&fs->wal, forgets[i].ino, forgets[i].nlookup);
+		refs_forget(&fs->files, forgets[i].ino, forgets[i].nlookup);
 	}
 	fuse_reply_none(req);
 }

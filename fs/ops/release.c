@@ -243,5 +243,4 @@ void release_all(struct fs *fs)
 	while ((handle = files_abandon_handle(&fs->files)) != NULL) {
 		release_handle(fs, handle);
 	}
-	files_forget_all(&fs->files);
 }

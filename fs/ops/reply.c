@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "fs/file/deferred.h"
+#include "fs/file/refs.h"
 
 static struct timespec to_timespec(int64_t time_ns)
 {
@@ -56,27 +57,28 @@ static void send_entry(struct fs *fs, fuse_req_t req, const struct inode *inode,
 	reply_fill_entry(&entry, inode);
 	entry.generation = generation_of(&fs->generations, inode->ino);
 	entry.entry_timeout = cache_s;
-	files_note_lookup(&fs->files, inode);
 	if (fuse_reply_entry(req, &entry) != 0) {
-		/* It was interrupted. */
-		files_forget(&fs->files, inode->ino, 1);
-		inotify_forget(fs->inotify, inode->ino, 1);
+		refs_forget(&fs->files, inode->ino, 1); /* Interrupted. */
 	}
 }
 
 void reply_entry(struct fs *fs, fuse_req_t req, const struct inode *inode,
-		 double cache_s)
+		 const char *name)
 {
+	refs_add(&fs->files, inode, name);
 	inotify_note_entry(fs->inotify, inode);
-	send_entry(fs, req, inode, cache_s);
+	send_entry(fs, req, inode, 0);
 }
 
 void reply_lookup(struct request *r, const struct inode *inode, double cache_s)
 {
 	struct fs *fs = fs_of(r);
-	int rv = inotify_note_lookup(fs->inotify, r, inode, &cache_s);
+	int rv;
 
+	refs_add(&fs->files, inode, r->proposal.command.name);
+	rv = inotify_note_lookup(fs->inotify, r, inode, &cache_s);
 	if (rv != 0) {
+		refs_forget(&fs->files, inode->ino, 1);
 		request_reply(r, rv);
 		return;
 	}

@@ -19,6 +19,7 @@
 
 #include "fs/file/deferred.h"
 #include "fs/file/lock_owner.h"
+#include "fs/file/refs.h"
 #include "fs/ops/control_file.h"
 #include "fs/ops/handlers.h"
 #include "fs/ops/reply.h"
@@ -39,7 +40,7 @@ static void reply_create(struct request *r, struct handle *handle,
 	last_error_note_name(&fs->last_errors, inode->ino,
 			     r->proposal.command.parent,
 			     r->proposal.command.name);
-	sqlite_wal_lookup(&fs->wal, inode->ino, r->proposal.command.name);
+	refs_add(&fs->files, inode, r->proposal.command.name);
 	handle->charge = charge_move(&r->charge);
 	handle->keeps_view = open_is_read_only(flags);
 	reply_fill_entry(&entry, inode);
@@ -49,8 +50,7 @@ static void reply_create(struct request *r, struct handle *handle,
 	if (fuse_reply_create(r->req, &entry, &fi) != 0) {
 		/* It was interrupted, so the kernel holds no reference. */
 		page_cache_release(&fs->page_cache, inode->ino, flags);
-		files_forget(&fs->files, inode->ino, 1);
-		inotify_forget(fs->inotify, inode->ino, 1);
+		refs_forget(&fs->files, inode->ino, 1);
 		release_handle(fs, handle);
 	}
 	request_free(r);

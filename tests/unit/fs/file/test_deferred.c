@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
+#include "fs/file/refs.h"
 #include "tests/lib/fixtures/deferred_fixture.h"
 #include "tests/lib/test.h"
 
@@ -188,7 +189,7 @@ TEST(losing_the_race_to_create_gives_an_alias, DEFERRED_FIXTURE)
 	release_handle(f->fs, h);
 	assert_false(files_are_open(&f->fs->files, OTHER_INO));
 	assert_int_equal(files_real_ino(&f->fs->files, INO), OTHER_INO);
-	files_forget(&f->fs->files, INO, 1);
+	refs_forget(&f->fs->files, INO, 1);
 	assert_int_equal(files_real_ino(&f->fs->files, INO), INO);
 }
 
@@ -401,7 +402,7 @@ TEST(the_timer_creates_an_unwritten_file, DEFERRED_FIXTURE)
 				 COMMAND_REPLACE);
 		deferred_fixture_apply(f, 0, created[i]);
 		release_handle(f->fs, h);
-		files_forget(&f->fs->files, INO, 1);
+		refs_forget(&f->fs->files, INO, 1);
 		assert_int_equal(f->proposed_n, 0);
 		f->now_ms = 1000;
 	}

@@ -4,6 +4,7 @@
  */
 #include <sys/stat.h>
 
+#include "fs/file/refs.h"
 #include "tests/lib/fixtures/deferred_fixture.h"
 #include "tests/lib/test.h"
 
@@ -48,30 +49,28 @@ TEST(a_fifo_is_open_while_the_kernel_knows_it, DEFERRED_FIXTURE)
 	for (i = 0; i < 2; i++) {
 		const struct inode inode = {.ino = INO, .mode = types[i]};
 
-		files_note_lookup(&f->fs->files, &inode);
-		files_note_lookup(&f->fs->files, &inode);
-		files_note_lookup(&f->fs->files, &inode);
-		files_forget(&f->fs->files, INO, 2);
+		refs_add(&f->fs->files, &inode, NULL);
+		refs_add(&f->fs->files, &inode, NULL);
+		refs_add(&f->fs->files, &inode, NULL);
+		refs_forget(&f->fs->files, INO, 2);
 		assert_true(files_are_open(&f->fs->files, INO));
-		files_forget(&f->fs->files, INO, 1);
+		refs_forget(&f->fs->files, INO, 1);
 		assert_false(files_are_open(&f->fs->files, INO));
 	}
-	files_note_lookup(&f->fs->files,
-			  &(struct inode){.ino = INO, .mode = S_IFIFO});
-	release_all(f->fs);
-	assert_false(files_are_open(&f->fs->files, INO));
 }
 
 TEST(the_known_fifos_are_limited, DEFERRED_FIXTURE)
 {
 	struct inode inode = {.ino = INO, .mode = S_IFIFO};
 
-	for (; inode.ino <= INO + FILES_LOOKED_UP_MAX; inode.ino++) {
-		files_note_lookup(&f->fs->files, &inode);
+	for (; inode.ino <= INO + REFS_KEPT_OPEN_MAX; inode.ino++) {
+		refs_add(&f->fs->files, &inode, NULL);
 	}
 	assert_true(files_are_open(&f->fs->files, inode.ino - 2));
 	assert_false(files_are_open(&f->fs->files, inode.ino - 1));
-	release_all(f->fs);
+	refs_forget(&f->fs->files, INO, 1);
+	refs_add(&f->fs->files, &inode, NULL);
+	assert_true(files_are_open(&f->fs->files, inode.ino));
 }
 
 /* The kernel may cache the name of each failed create indefinitely. */
@@ -91,8 +90,8 @@ TEST(a_discarded_create_leaves_nothing_behind, DEFERRED_FIXTURE)
 
 TEST(a_lookup_does_not_open_a_regular_file, DEFERRED_FIXTURE)
 {
-	files_note_lookup(&f->fs->files,
-			  &(struct inode){.ino = INO, .mode = S_IFREG});
+	refs_add(&f->fs->files, &(struct inode){.ino = INO, .mode = S_IFREG},
+		 NULL);
 	assert_false(files_are_open(&f->fs->files, INO));
 }
 
@@ -105,4 +104,16 @@ TEST(a_create_in_flight_does_not_keep_a_file_open, DEFERRED_FIXTURE)
 	assert_false(files_are_open(&f->fs->files, INO));
 	deferred_fixture_apply(f, 0, INO);
 	assert_false(files_are_open(&f->fs->files, INO));
+}
+
+TEST(a_committed_create_leaves_no_record, DEFERRED_FIXTURE)
+{
+	struct files *files = &f->fs->files;
+
+	release_handle(f->fs, deferred_fixture_create(f, true));
+	deferred_fixture_apply(f, 0, INO);
+	mutex_lock(&files->lock);
+	assert_null(refs_find(files, INO));
+	assert_null(file_find(files, INO));
+	mutex_unlock(&files->lock);
 }

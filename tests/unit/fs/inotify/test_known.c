@@ -9,6 +9,7 @@
 
 enum { PARENT = 5, INO = 100, EVENT = 40, TID = 7 };
 
+static struct files files;
 static uint64_t now_ms;
 static unsigned waits;
 
@@ -31,7 +32,8 @@ int __wrap_cond_wait_until(struct cond *cond, struct mutex *mutex, uint64_t ms)
 static int set_up(void **state)
 {
 	*state = check_calloc(1, sizeof(struct known));
-	known_init(*state);
+	files_init(&files, NULL);
+	known_init(*state, &files);
 	now_ms = 1000;
 	waits = 0;
 	return 0;
@@ -40,6 +42,7 @@ static int set_up(void **state)
 static int tear_down(void **state)
 {
 	known_fini(*state);
+	files_fini(&files);
 	free(*state);
 	return 0;
 }
@@ -52,6 +55,7 @@ static bool look_up(struct known *known, uint32_t type, uint64_t revision,
 	const struct inode inode = {
 		.ino = INO, .mode = type, .revision = revision};
 
+	refs_add(&files, &inode, NULL);
 	return known_add(
 		known, &inode,
 		(struct known_use){.parent = PARENT, .tid = TID, .held = held});
@@ -67,10 +71,10 @@ TEST(an_inode_is_known_until_its_last_forget, FIXTURE)
 {
 	assert_true(look_up(f, S_IFLNK, EVENT, true));
 	assert_true(look_up(f, S_IFLNK, EVENT, false));
-	known_forget(f, INO, 1);
+	refs_forget(&files, INO, 1);
 	assert_int_equal(known_type(f, INO), S_IFLNK);
 	assert_int_equal(hide_later(f), -EEXIST);
-	known_forget(f, INO, 1);
+	refs_forget(&files, INO, 1);
 	assert_int_equal(known_type(f, INO), 0);
 	assert_int_equal(hide_later(f), 0);
 }
@@ -109,7 +113,7 @@ TEST(only_a_directory_brings_its_use_to_a_new_name, FIXTURE)
 	assert_true(look_up(f, S_IFREG, EVENT, false));
 	assert_int_equal(hide_later(f), 0);
 	known_unhide(f);
-	known_forget(f, INO, 2);
+	refs_forget(&files, INO, 2);
 
 	assert_true(look_up(f, S_IFDIR, EVENT - 1, false));
 	assert_int_equal(hide_later(f), 0);
@@ -121,6 +125,7 @@ TEST(a_directory_is_in_use_once_another_has_moved, FIXTURE)
 {
 	struct inode other = {.ino = INO + 1, .mode = S_IFDIR, .revision = 1};
 
+	refs_add(&files, &other, NULL);
 	assert_true(known_add(f, &other, (struct known_use){0}));
 	assert_true(look_up(f, S_IFDIR, EVENT, false));
 	other.parent = INO;

@@ -9,6 +9,7 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 
+#include "fs/file/refs.h"
 #include "fs/mount/mount.h"
 #include "fs/mount/mountpoint.h"
 #include "fs/ops/handlers.h"
@@ -491,21 +492,14 @@ TEST(inode_attributes_convert_to_stat, FIXTURE)
 TEST(a_failed_entry_reply_is_not_counted, FIXTURE)
 {
 	const struct inode fifo = {.ino = 7, .mode = S_IFIFO, .nlink = 1};
-	unsigned n;
 
 	f->reply_rv = -ENOENT;
-	reply_entry(f->fs, NULL, &fifo, 0);
-	mutex_lock(&f->fs->files.lock);
-	n = f->fs->files.looked_up_n;
-	mutex_unlock(&f->fs->files.lock);
-	assert_int_equal(n, 0);
+	reply_entry(f->fs, NULL, &fifo, "db-shm");
+	assert_false(files_are_open(&f->fs->files, fifo.ino));
+	assert_false(refs_is_wal_index(&f->fs->files, fifo.ino));
 	f->reply_rv = 0;
-	reply_entry(f->fs, NULL, &fifo, 0);
-	mutex_lock(&f->fs->files.lock);
-	n = f->fs->files.looked_up_n;
-	mutex_unlock(&f->fs->files.lock);
-	assert_int_equal(n, 1);
-	release_all(f->fs);
+	reply_entry(f->fs, NULL, &fifo, NULL);
+	assert_true(files_are_open(&f->fs->files, fifo.ino));
 }
 
 TEST(states_that_cannot_serve_reject_writes, FIXTURE)

@@ -7,6 +7,7 @@
 #include <sys/file.h>
 
 #include "fs/file/deferred.h"
+#include "fs/file/refs.h"
 #include "store/base/check.h"
 #include "store/state/store_i.h"
 #include "tests/lib/fakes/fuse_fake.h"
@@ -633,35 +634,26 @@ TEST(a_lock_granted_during_shutdown_is_released, FUSE_FAKE)
 /* The kernel also forgets single lookups of an inode that it keeps. */
 TEST(a_wal_index_is_known_until_it_is_forgotten, FUSE_FAKE)
 {
-	const struct store_lock lock = {
-		.start = 128, .end = 128, .kind = LOCK_KIND_POSIX};
 	uint64_t other = fuse_fake_file(f, "db-shm.old", "");
 	uint64_t ino = fuse_fake_file(f, "my-db-shm", "");
 
-	assert_false(sqlite_wal_is_user_lock(&f->fs->wal, other, &lock));
+	assert_false(refs_is_wal_index(&f->fs->files, other));
 	assert_int_equal(FAKE(f, fs_op_forget, ino, 100), 0);
 	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "my-db-shm"), 0);
 	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "my-db-shm"), 0);
 	assert_int_equal(FAKE(f, fs_op_forget, ino, 1), 0);
-	assert_true(sqlite_wal_is_user_lock(&f->fs->wal, ino, &lock));
+	assert_true(refs_is_wal_index(&f->fs->files, ino));
 	assert_int_equal(FAKE(f, fs_op_forget, ino, 1), 0);
-	assert_false(sqlite_wal_is_user_lock(&f->fs->wal, ino, &lock));
+	assert_false(refs_is_wal_index(&f->fs->files, ino));
 }
 
-TEST(too_many_wal_indexes_make_every_file_one, FUSE_FAKE)
+TEST(many_wal_indexes_make_no_other_file_one, FUSE_FAKE)
 {
-	struct sqlite_wal *wal = &f->fs->wal;
-	struct store_lock lock = {
-		.start = 128, .end = 128, .kind = LOCK_KIND_POSIX};
-	uint64_t ino = 100;
+	struct inode inode = {.mode = S_IFREG};
 
-	for (int i = 0; i < SQLITE_WAL_INDEXES_MAX; i++) {
-		sqlite_wal_lookup(wal, ino++, "db-shm");
+	for (inode.ino = 100; inode.ino < 100 * 1000; inode.ino++) {
+		refs_add(&f->fs->files, &inode, "db-shm");
 	}
-	assert_false(sqlite_wal_is_user_lock(wal, ino, &lock));
-	sqlite_wal_lookup(wal, ino, "db-shm");
-	assert_true(sqlite_wal_is_user_lock(wal, ino, &lock));
-	assert_true(sqlite_wal_is_user_lock(wal, ino + 1, &lock));
-	lock.end = 129;
-	assert_false(sqlite_wal_is_user_lock(wal, ino, &lock));
+	assert_true(refs_is_wal_index(&f->fs->files, inode.ino - 1));
+	assert_false(refs_is_wal_index(&f->fs->files, inode.ino));
 }

@@ -1,0 +1,75 @@
+/*
+ * Counts the kernel's references to inodes, from the reply that names one to
+ * its FORGET. Inode numbers are never reused, so most inodes need no record.
+ * These have one:
+ *
+ *   - a provisional file or an alias (handle.h), which the record keeps alive;
+ *   - a FIFO or socket. The kernel opens it without a request, so it counts as
+ *     open for as long as the kernel knows it;
+ *   - a file that was looked up as *-shm, because a lock request carries no
+ *     name (see SQLite in fs/ops/lock.c);
+ *   - with -o inotify, every inode (fs/inotify/known.h).
+ *
+ * A record is a tenth of the size of the kernel's inode and lives no longer, so
+ * the kernel's inode cache bounds the table. files->lock guards it.
+ *
+ * Thread: any.
+ */
+#pragma once
+
+#include "fs/file/handle.h"
+
+/*
+ * Open orphans escape --max-inodes. A further FIFO or socket that is removed
+ * while it is open keeps working, but has no attributes.
+ */
+enum { REFS_KEPT_OPEN_MAX = 16384 };
+
+/* How an inode was used, for fs/inotify/known.c. */
+struct known_inode {
+	uint64_t parent; /* Of a directory, in the last reply. */
+	/* Its revisions in the first reply, the last, and the last held one. */
+	uint64_t first;
+	uint64_t last;
+	uint64_t held;
+	uint64_t looked_up_ms; /* By a program. */
+	uint64_t getattr_ms;   /* The arrival of an unanswered one, or 0. */
+	unsigned getattrs;     /* Counts the answered ones. */
+	uint32_t type;         /* 0 if this struct is unused. */
+};
+
+struct inode_ref {
+	UT_hash_handle hh;
+	uint64_t ino; /* As the kernel numbers it. */
+	uint64_t lookups;
+	bool keeps_file; /* Holds one of the `refs` of its struct file. */
+	bool keeps_open;
+	bool is_wal_index;
+	struct known_inode known;
+};
+
+/*
+ * Counts a reference, before the reply. `name` is that of a LOOKUP or CREATE,
+ * and otherwise NULL.
+ */
+void refs_add(struct files *files, const struct inode *inode, const char *name);
+
+/* Drops references, for a FORGET or a reply that has failed. */
+void refs_forget(struct files *files, uint64_t ino, uint64_t lookups);
+
+/* Drops all references after the unmount. */
+void refs_forget_all(struct files *files);
+
+/* Returns true if the kernel may know the inode by a name that ends in -shm. */
+bool refs_is_wal_index(struct files *files, uint64_t ino);
+
+/* Returns the inode's record, or NULL. */
+struct inode_ref *refs_find(struct files *files, uint64_t ino)
+	REQUIRES(files->lock);
+
+/*
+ * Stops keeping a file alive that has ceased to be provisional without becoming
+ * an alias. The caller has a reference of its own.
+ */
+void refs_release_file(struct files *files, struct file *file)
+	REQUIRES(files->lock);

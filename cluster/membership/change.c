@@ -18,6 +18,7 @@
 #include <sys/param.h>
 
 #include "cluster/membership/change_i.h"
+#include "cluster/membership/transferee.h"
 #include "cluster/net/address.h"
 #include "store/base/check.h"
 #include "store/format/version.h"
@@ -319,7 +320,8 @@ static void start_transfer(struct membership *m,
 	const struct consensus_member *found = NULL;
 	int rv = membership_resolve(m, view, m->operation.argument, &found);
 
-	if (rv != 0 || !found->voter) {
+	if (rv != 0 || !found->voter ||
+	    transferee_is_witness(peers_find(m->config.peers, found->id))) {
 		finish(m, -EINVAL);
 	} else if (found->id == m->config.node_id) {
 		finish(m, 0);
@@ -615,9 +617,12 @@ static void tick_await_quorum(struct membership *m,
 		}
 	} else if (m->target == m->config.node_id) {
 		/* Any voter can take over and then remove this node. */
+		const uint64_t next =
+			transferee_preferred(m->config.peers, view);
+
 		m->phase = MEMBERSHIP_STEPPING_DOWN;
 		m->progress_ms = now_ms(m);
-		if (consensus_transfer(consensus_of(m), 0, now_ms(m)) != 0) {
+		if (consensus_transfer(consensus_of(m), next, now_ms(m)) != 0) {
 			finish(m, -EBUSY);
 		}
 	} else {

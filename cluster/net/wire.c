@@ -98,6 +98,7 @@ static void code_settings(struct codec *c, struct wire_settings *m)
 	codec_u64(c, &m->value_max_bytes);
 	codec_u64(c, &m->quota_bytes);
 	codec_u64(c, &m->inodes_max);
+	code_bool(c, &m->is_witness);
 }
 
 static void code_lease(struct codec *c, struct wire_lease *m)

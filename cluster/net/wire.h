@@ -222,12 +222,13 @@ struct wire_clock {
 	uint64_t wall_ms;  /* The sender's time since the epoch. */
 };
 
-/* The settings that members should share. Later releases may append more. */
+/* Members should share the numbers. Later releases may append fields. */
 struct wire_settings {
 	uint64_t election_timeout_ms;
 	uint64_t value_max_bytes;
 	uint64_t quota_bytes;
 	uint64_t inodes_max;
+	bool is_witness;
 };
 
 /*

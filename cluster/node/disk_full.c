@@ -1,6 +1,8 @@
 /* The cluster's reaction to full disks; see disk_full.h. */
 #include "cluster/node/disk_full.h"
 
+#include "cluster/membership/transferee.h"
+
 /* Election timeouts between two attempts to transfer leadership. */
 enum { ATTEMPT_TIMEOUTS = 30 };
 
@@ -44,12 +46,20 @@ bool disk_full_elsewhere(const struct disk_full *d,
 	return majority_is_full(d, view);
 }
 
-/* Returns the connected voter with free space and the longest log, or 0. */
+/*
+ * Returns the preferred voter, else the connected one with free space and the
+ * longest log, or 0.
+ */
 static ON_LOOP uint64_t find_transferee(const struct disk_full *d,
 					const struct consensus_view *view)
 {
+	const uint64_t preferred =
+		transferee_preferred(d->replica->peers, view);
 	const struct consensus_member *best = NULL;
 
+	if (preferred != 0) {
+		return preferred;
+	}
 	for (unsigned i = 0; i < view->n_members; i++) {
 		const struct consensus_member *m = &view->members[i];
 

@@ -19,6 +19,7 @@
 
 #include "cluster/membership/bootstrap.h"
 #include "cluster/membership/own_address.h"
+#include "cluster/membership/transferee.h"
 #include "cluster/net/address.h"
 #include "cluster/net/listen_address.h"
 #include "cluster/node/node_i.h"
@@ -441,10 +442,16 @@ int node_open(struct node **out, const struct node_config *config,
 static void transfer_on_loop(void *arg)
 {
 	struct call *call = arg;
+	struct replica *r = &call->node->replica;
+	struct consensus_view view = {0};
 
 	assert_on_loop();
-	lease_leave(&call->node->replica);
-	call->rv = replica_transfer_leadership(&call->node->replica, 0);
+	lease_leave(r);
+	if (r->phase == REPLICA_RUNNING) {
+		consensus_view(r->consensus, &view);
+	}
+	call->rv = replica_transfer_leadership(
+		r, transferee_preferred(r->peers, &view));
 }
 
 static void hand_over(struct node *node)

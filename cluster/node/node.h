@@ -59,6 +59,7 @@ struct node_config {
 	/* Create a cluster with this many nodes of `join`; 0: do not. */
 	unsigned bootstrap_expect;
 	bool learner; /* Join the members in `join` without a vote. */
+	bool witness; /* Hand leadership to other voters; see witness.h. */
 	enum node_read_mode read_mode;
 	unsigned request_timeout_ms;
 	unsigned election_timeout_ms;
@@ -384,6 +385,7 @@ struct node_member {
 	int64_t clock_offset_ms; /* Its wall clock minus this node's. */
 	uint64_t sent_bytes;     /* Since this node started. */
 	uint64_t received_bytes;
+	bool witness;      /* False until it has connected. */
 	bool has_settings; /* Releases before 0.5.0 do not report them. */
 	struct wire_settings settings;
 };

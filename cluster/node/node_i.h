@@ -17,6 +17,7 @@
 #include "cluster/node/node.h"
 #include "cluster/node/quota.h"
 #include "cluster/node/status.h"
+#include "cluster/node/witness.h"
 #include "cluster/quarantine/quarantine.h"
 #include "cluster/quarantine/rollback.h"
 #include "cluster/quarantine/superseded.h"
@@ -69,6 +70,7 @@ struct node {
 	struct rollback rollback;
 	struct superseded superseded;
 	struct disk_full disk_full;
+	struct witness witness;
 	struct quota quota;
 	struct events events;
 	struct status status;

@@ -11,6 +11,7 @@
  */
 #include <errno.h>
 
+#include "cluster/membership/transferee.h"
 #include "cluster/node/node_i.h"
 
 static ON_LOOP void connect_members(struct node *node,
@@ -59,6 +60,18 @@ static ON_LOOP bool is_untrusted(struct node *node,
 	       formation_is_incomplete(&node->formation, view);
 }
 
+static ON_LOOP void step_down_as_witness(struct node *node,
+					 const struct consensus_view *view)
+{
+	const uint64_t transferee = transferee_preferred(&node->peers, view);
+
+	if (witness_should_transfer(&node->witness, view, transferee,
+				    node->config.election_timeout_ms,
+				    uv_now(&node->loop.uv))) {
+		(void)replica_transfer_leadership(&node->replica, transferee);
+	}
+}
+
 static ON_LOOP void reconcile_running(struct node *node)
 {
 	struct replica *r = &node->replica;
@@ -78,6 +91,9 @@ static ON_LOOP void reconcile_running(struct node *node)
 	cluster_version_update(&node->cluster_version, &view);
 	replica_set_leader(r, &view);
 	disk_full_update(&node->disk_full, &view);
+	if (node->config.witness) {
+		step_down_as_witness(node, &view);
+	}
 	compaction_disk_full(&node->compaction,
 			     disk_full_here(&node->disk_full));
 

@@ -162,6 +162,7 @@ static ON_LOOP void fill_member(struct node *node,
 		name = peer->name;
 		fill_from_peer(peer, out);
 	}
+	out->witness = out->has_settings && out->settings.is_witness;
 	(void)snprintf(out->name, sizeof(out->name), "%.*s", NODE_NAME_MAX - 1,
 		       name);
 	(void)snprintf(out->address, sizeof(out->address), "%s",

@@ -308,6 +308,7 @@ void wiring_init(struct node *node)
 		.value_max_bytes = node->config.value_max_bytes,
 		.quota_bytes = node->config.quota_bytes,
 		.inodes_max = node->config.inodes_max,
+		.is_witness = node->config.witness,
 	};
 	node->quota.bytes_max = node->config.quota_bytes;
 	node->quota.inodes_max = node->config.inodes_max;

@@ -78,6 +78,11 @@ const struct option_spec option_table[] = {
 	 .kind = KIND_SWITCH,
 	 .offset = OFFSET(learner),
 	 .help = "join as a member that does not vote"},
+	{.name = "witness",
+	 .kind = KIND_SWITCH,
+	 .offset = OFFSET(witness),
+	 .help = "vote and keep all data, but mount nothing and\n"
+		 "leave leadership to the other members"},
 	{.name = "exit-on-remove",
 	 .kind = KIND_SWITCH,
 	 .offset = OFFSET(exit_on_remove),

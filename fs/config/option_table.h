@@ -56,7 +56,7 @@ struct option_spec {
 	bool is_reread;
 };
 
-enum { OPTION_TABLE_LEN = 34, OPTION_NAME_MAX = 32 };
+enum { OPTION_TABLE_LEN = 35, OPTION_NAME_MAX = 32 };
 
 extern const struct option_spec option_table[OPTION_TABLE_LEN];
 

@@ -48,7 +48,7 @@ struct parser {
 	struct mount_options mount;
 	struct mount_helper helper;
 	bool is_helper;
-	const char *mountpoint; /* As given on the command line. */
+	const char *mountpoint; /* As given on the command line, or NULL. */
 
 	bool seen[OPTION_TABLE_LEN]; /* Keys found in the configuration file. */
 	bool in_file;                /* The configuration file is being read. */
@@ -298,14 +298,11 @@ static int set_early_option(struct parser *p, const struct option_spec *spec,
 
 static int read_mountpoint(struct parser *p, int argc, char **argv)
 {
-	if (optind >= argc) {
-		return fail(p, "MOUNTPOINT is missing");
-	}
 	if (optind + 1 < argc) {
 		return fail(p, "unexpected argument '%s' after MOUNTPOINT",
 			    argv[optind + 1]);
 	}
-	p->mountpoint = argv[optind];
+	p->mountpoint = optind < argc ? argv[optind] : NULL;
 	return 0;
 }
 
@@ -591,6 +588,28 @@ static int finish_mountpoint(struct parser *p)
 	return 0;
 }
 
+/* Whoever names a mount point must not be told that the start succeeded. */
+static int check_witness(struct parser *p)
+{
+	const struct options *o = &p->options;
+
+	if (p->mountpoint != NULL) {
+		return fail(p,
+			    "--witness: a witness mounts nothing; "
+			    "omit the mount point '%s'",
+			    p->mountpoint);
+	}
+	if (o->learner) {
+		return fail(p, "--witness: cannot be combined with --learner");
+	}
+	if (o->log_file[0] != '\0' &&
+	    parse_path_is_within(o->log_file, o->data_dir)) {
+		return fail(
+			p, "--log-file: must not be inside the data directory");
+	}
+	return 0;
+}
+
 static int finish(struct parser *p)
 {
 	struct options *o = &p->options;
@@ -616,12 +635,18 @@ static int finish(struct parser *p)
 	if (o->inotify && (o->mount_flags & MOUNT_READ_ONLY) != 0) {
 		return fail(p, "--inotify: cannot be combined with -o ro");
 	}
+	if (p->mountpoint == NULL && !o->witness) {
+		return fail(p, "MOUNTPOINT is missing");
+	}
 	rv = finish_names(p);
 	if (rv == 0) {
 		rv = check_timeouts(p);
 	}
 	if (rv == 0) {
 		rv = check_network(p);
+	}
+	if (rv == 0 && o->witness) {
+		return check_witness(p);
 	}
 	if (rv == 0) {
 		rv = finish_mountpoint(p);
@@ -717,6 +742,7 @@ int options_parse(struct options *out, int argc, char **argv, struct err *err)
 void options_print_help(void)
 {
 	printf("Usage: huffleraft [options] MOUNTPOINT\n"
+	       "       huffleraft [options] --witness\n"
 	       "       mount -t huffleraft [-o OPT[,OPT]] SOURCE MOUNTPOINT\n"
 	       "\n"
 	       "Runs one node of a Raft cluster and mounts the cluster's "

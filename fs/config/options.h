@@ -17,7 +17,7 @@
 enum { OPTIONS_PATH_MAX = 4096 };
 
 struct options {
-	char mountpoint[OPTIONS_PATH_MAX]; /* Absolute. */
+	char mountpoint[OPTIONS_PATH_MAX]; /* Absolute; "" for a witness. */
 	/* The source column of mount(8). */
 	char source[MOUNT_HELPER_SOURCE_MAX];
 	char data_dir[OPTIONS_PATH_MAX]; /* Absolute. */
@@ -35,6 +35,7 @@ struct options {
 	char metrics_listen[NODE_ADDRESS_MAX]; /* "": no HTTP server. */
 	uint64_t bootstrap_expect;             /* 0: not given. */
 	bool learner;
+	bool witness;
 	bool insecure;
 	bool bootstrap;
 	bool exit_on_remove;

@@ -224,6 +224,10 @@ static bool explain_bad_target(const struct search *s, unsigned found,
 		return say(s,
 			   "no member has this name; see huffctl member list");
 	}
+	if (s->call->verb == VERB_TRANSFER && target->witness) {
+		return say(s, "%s is a witness; choose a full member",
+			   label(target));
+	}
 	return s->call->verb == VERB_TRANSFER && !target->voter &&
 	       say(s, "%s does not vote; only a voter can lead", label(target));
 }

@@ -265,10 +265,11 @@ static json_t *connection_json(const struct node_member *member)
 	const bool measured = member->round_trip_us != 0;
 
 	return json_pack(
-		"{s:s, s:i, s:b, s:b, s:o, s:o, s:s}", "version",
+		"{s:s, s:i, s:b, s:b, s:b, s:o, s:o, s:s}", "version",
 		member->release, "newest_version", (int)member->newest_version,
-		"encrypted", (int)member->encrypted, "disk_full",
-		(int)member->disk_full, "round_trip_us",
+		"witness", (int)member->witness, "encrypted",
+		(int)member->encrypted, "disk_full", (int)member->disk_full,
+		"round_trip_us",
 		integer_or_null(measured, (int64_t)member->round_trip_us),
 		"clock_offset_ms",
 		integer_or_null(measured, member->clock_offset_ms), "error",

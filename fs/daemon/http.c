@@ -15,6 +15,7 @@
 #include "cluster/net/listen_address.h"
 #include "fs/control/health.h"
 #include "fs/control/metrics.h"
+#include "fs/control/status.h"
 
 enum { PROBE_BODY_MAX = 32 * HEALTH_PROBLEMS_MAX };
 
@@ -31,6 +32,19 @@ static struct http_answer answer_metrics(struct http *http, struct node *node)
 	return (struct http_answer){MHD_HTTP_OK,
 				    metrics_text(node, &http->control->op_stats,
 						 &http->control->mount)};
+}
+
+static struct http_answer answer_status(struct http *http, struct node *node)
+{
+	struct node_status status;
+	struct health health;
+
+	if (node == NULL) {
+		return plain(MHD_HTTP_SERVICE_UNAVAILABLE, "starting\n");
+	}
+	node_status(node, &status);
+	health_examine(&status, &http->control->mount, &health);
+	return (struct http_answer){MHD_HTTP_OK, status_json(&status, &health)};
 }
 
 /* Fails with the keywords of the problems that have at least that impact. */
@@ -75,7 +89,7 @@ static struct http_answer answer_readyz(struct http *http, struct node *node)
 		const struct http_answer answer =
 			answer_probe(http, node, PROBLEM_UNREADY);
 
-		if (answer.code != MHD_HTTP_OK || phase == HTTP_MOUNTED) {
+		if (answer.code != MHD_HTTP_OK || phase == HTTP_STARTED) {
 			return answer;
 		}
 		free(answer.body);
@@ -100,11 +114,15 @@ static struct http_answer route(void *ctx, const char *method, const char *path)
 	if (strcmp(path, "/readyz") == 0) {
 		return answer_readyz(http, node);
 	}
+	if (strcmp(path, "/status.json") == 0 && http->serves_status) {
+		return answer_status(http, node);
+	}
 	return plain(MHD_HTTP_NOT_FOUND, "try /metrics, /livez or /readyz\n");
 }
 
 int http_open(struct http *http, const char *address,
-	      const struct control *control, struct err *err)
+	      const struct control *control, bool serves_status,
+	      struct err *err)
 {
 	struct sockaddr_storage resolved = {0};
 	int rv;
@@ -117,6 +135,7 @@ int http_open(struct http *http, const char *address,
 		return rv;
 	}
 	http->control = control;
+	http->serves_status = serves_status;
 	rv = http_server_open(&http->server, &resolved, route, http);
 	if (rv != 0) {
 		err_set(err,

@@ -1,7 +1,8 @@
 /*
- * The HTTP server of --metrics-listen: /metrics, /livez and /readyz. It has a
- * thread of its own and waits neither for the cluster nor for the event loop.
- * No answer contains the name or the contents of a file.
+ * The HTTP server of --metrics-listen: /metrics, /livez and /readyz, and on a
+ * witness /status.json. It has a thread of its own and waits neither for the
+ * cluster nor for the event loop. No answer contains the name or the contents
+ * of a replicated file.
  *
  * Thread: main. A zeroed struct is a closed server; all functions accept one.
  */
@@ -13,13 +14,14 @@
 
 enum http_phase {
 	HTTP_STARTING, /* Not mounted yet. */
-	HTTP_MOUNTED,
+	HTTP_STARTED,
 	HTTP_STOPPING,
 };
 
 struct http {
 	struct http_server server;
 	const struct control *control;
+	bool serves_status;
 
 	/* Shared with the server's thread. */
 	_Atomic(struct node *) node; /* NULL while the node is being opened. */
@@ -29,10 +31,12 @@ struct http {
 /*
  * Listens on HOST:PORT and starts the thread, so call it after the fork. Does
  * nothing if `address` is "". `control` must stay valid until http_close().
+ * `serves_status` enables /status.json, for a node that has no mount.
  * Errors: `err` is filled, with ERR_EXIT_IN_USE if the address is in use.
  */
 int http_open(struct http *http, const char *address,
-	      const struct control *control, struct err *err);
+	      const struct control *control, bool serves_status,
+	      struct err *err);
 
 /* Sets the node, which must stay open until http_close(). */
 void http_attach(struct http *http, struct node *node);

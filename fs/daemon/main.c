@@ -5,6 +5,8 @@
  *   start:  options -> fork -> log sink -> HTTP -> node -> mount -> "ready"
  *   stop:   transfer leadership -> unmount -> close HTTP, node and log sink
  *
+ * A witness takes the same steps, except that it never starts its mount.
+ *
  *   reason to exit                    shutdown   exit status
  *   SIGTERM, SIGINT                   orderly    0
  *   unmounted from outside            orderly    0
@@ -263,6 +265,7 @@ static void *opener_thread(void *arg)
 		.bootstrap = o->bootstrap,
 		.bootstrap_expect = (unsigned)o->bootstrap_expect,
 		.learner = o->learner,
+		.witness = o->witness,
 		.read_mode = o->read_mode,
 		.request_timeout_ms = o->request_timeout_ms,
 		.election_timeout_ms = o->election_timeout_ms,
@@ -429,10 +432,13 @@ static int wait_serving(struct app *a, struct err *err)
 			return rv == 0 ? 0 : collect_fault(a, err);
 		}
 		if (may_mount_without_quorum(a, clock_ms() - start_ms)) {
-			logger_event(&a->sink.logger, LOGGER_WARNING,
-				     "no-quorum", "%s",
-				     "mounting anyway; file operations "
-				     "fail until there is a quorum");
+			logger_event(
+				&a->sink.logger, LOGGER_WARNING, "no-quorum",
+				"%s",
+				a->options.witness
+					? "starting anyway"
+					: "mounting anyway; file operations "
+					  "fail until there is a quorum");
 			return 0;
 		}
 		if (report_replay(a)) {
@@ -465,7 +471,8 @@ static void root_chown_cb(struct proposal *p, int status,
 /*
  * Gives the root directory of a new cluster to the unprivileged user who
  * bootstraps it. The directory starts out owned by root, so that user could not
- * write to it otherwise. Does nothing if the directory has ever been modified.
+ * write to it otherwise. Does nothing if the directory has ever been modified,
+ * or on a witness, whose user does not work with the files.
  */
 static int chown_root(struct app *a, struct err *err)
 {
@@ -473,7 +480,8 @@ static int chown_root(struct app *a, struct err *err)
 	struct inode root;
 	int rv;
 
-	if (geteuid() == 0 || store_applied_index(store) == 0 ||
+	if (geteuid() == 0 || a->options.witness ||
+	    store_applied_index(store) == 0 ||
 	    store_getattr(store, NULL, STORE_ROOT_INO, &root) != 0 ||
 	    root.change != 0) {
 		return 0;
@@ -507,6 +515,23 @@ static int chown_root(struct app *a, struct err *err)
 	return rv;
 }
 
+static int start_mount(struct app *a, struct err *err)
+{
+	const struct options *o = &a->options;
+	int rv;
+
+	mount_on_unmounted(a->mount, unmounted_cb, a);
+	rv = mount_start(a->mount, a->node, &a->mountpoint, err);
+	if (rv != 0) {
+		return rv;
+	}
+	a->is_mounted = true;
+	logger_event(&a->sink.logger, LOGGER_INFO, "mounted",
+		     "mountpoint=%s options=%s", o->mountpoint,
+		     o->mount_options);
+	return 0;
+}
+
 /* Opens the node and mounts it. After an error, stop() cleans up. */
 static int start(struct app *a, struct err *err)
 {
@@ -523,7 +548,7 @@ static int start(struct app *a, struct err *err)
 	rlimits_warn(logger);
 	a->mount = mount_new(o, logger);
 	rv = http_open(&a->http, o->metrics_listen, mount_control(a->mount),
-		       err);
+		       o->witness, err);
 	if (rv == 0) {
 		rv = open_node(a, err);
 	}
@@ -534,18 +559,13 @@ static int start(struct app *a, struct err *err)
 	if (rv == 0 && o->bootstrap) {
 		rv = chown_root(a, err);
 	}
+	if (rv == 0 && !o->witness) {
+		rv = start_mount(a, err);
+	}
 	if (rv != 0) {
 		return rv;
 	}
-	mount_on_unmounted(a->mount, unmounted_cb, a);
-	rv = mount_start(a->mount, a->node, &a->mountpoint, err);
-	if (rv != 0) {
-		return rv;
-	}
-	a->is_mounted = true;
-	http_set_phase(&a->http, HTTP_MOUNTED);
-	logger_event(logger, LOGGER_INFO, "mounted", "mountpoint=%s options=%s",
-		     o->mountpoint, o->mount_options);
+	http_set_phase(&a->http, HTTP_STARTED);
 	rv = daemonize_notify_ready(&a->daemon, logger->fd);
 	if (rv != 0) {
 		err_set(err, ERR_EXIT_FAILURE,
@@ -675,8 +695,8 @@ static void exit_after_fault(struct app *a)
 	daemonize_notify_stopping();
 	mount_drain(a->mount, DRAIN_TIMEOUT_MS);
 	logger_event(&a->sink.logger, LOGGER_INFO, "stopped",
-		     "exit-status=%d mount=left-dead",
-		     (int)a->exit_reason.exit_status);
+		     "exit-status=%d%s", (int)a->exit_reason.exit_status,
+		     a->is_mounted ? " mount=left-dead" : "");
 	log_sink_close(&a->sink);
 	_exit((int)a->exit_reason.exit_status);
 }

@@ -78,6 +78,7 @@ quick_tests = {
   'admin/user_limits': [],
   'faults/verify': ['flip'],
   'cluster/watch': [],
+  'cluster/witness': [],
   'posix/write_forms': [],
   'cluster/wrong_restore': [],
 }
@@ -208,6 +209,8 @@ long_serial_tests = {
   'user_limits_all': ['admin/user_limits', ['all'], 600],
   'user_limits_released': ['admin/user_limits', ['released', '55ae1f3'], 300],
   'watch_notices': ['faults/watch_notices', [], 300],
+  'witness_all': ['cluster/witness', ['slow'], 600],
+  'witness_released': ['cluster/witness', ['released', '1e72871'], 1200],
   'write_forms_no_ptrace': ['posix/write_forms', ['3', 'ptrace'], 600],
   'write_forms_pid_namespace': ['posix/write_forms', ['3', 'pid'], 600],
   'write_forms_three': ['posix/write_forms', ['3'], 600],

@@ -131,7 +131,8 @@ static void put_unreachable(struct diagnosis *d, const struct report_member *m)
 			       : "start it, or check the network");
 	remedy[0] = (char)toupper((unsigned char)remedy[0]);
 	put(d, FINDING_WARNING, remedy, "the %s %s is unreachable%s%.*s",
-	    m->role, report_label(m), len == 0 ? "" : ": ", len, m->error);
+	    report_role(m), report_label(m), len == 0 ? "" : ": ", len,
+	    m->error);
 }
 
 static void examine_quorum(struct diagnosis *d)
@@ -143,7 +144,10 @@ static void examine_quorum(struct diagnosis *d)
 	}
 	examine_margin(d);
 	if (r->voters % 2 == 0) {
-		put(d, FINDING_NOTE, "Use three or five voters.",
+		put(d, FINDING_NOTE,
+		    r->voters == 2 ? "Add a third voter. A small machine will "
+				     "do, with \"huffctl join --witness\"."
+				   : "Use three or five voters.",
 		    "%" PRId64
 		    " voters tolerate no more failures than %" PRId64,
 		    r->voters, r->voters - 1);
@@ -155,10 +159,41 @@ static void examine_quorum(struct diagnosis *d)
 			put_unreachable(d, m);
 		} else if (report_lag(r, m) >= REPORT_LAG_BEHIND) {
 			put(d, FINDING_WARNING,
-			    "If this lasts, run \"huffctl doctor\" on that "
-			    "machine, and check its disk.",
+			    m->is_witness
+				    ? "If this lasts, check that machine's "
+				      "log and disk."
+				    : "If this lasts, run \"huffctl doctor\" on that "
+				      "machine, and check its disk.",
 			    "the %s %s is behind by %" PRId64 " log entries",
-			    m->role, report_label(m), report_lag(r, m));
+			    report_role(m), report_label(m), report_lag(r, m));
+		}
+	}
+}
+
+static void examine_witnesses(struct diagnosis *d)
+{
+	const struct report *r = d->report;
+
+	for (unsigned i = 0; takes_part(r) && i < r->members_n; i++) {
+		const struct report_member *m = &r->members[i];
+
+		if (!m->is_witness || !m->online) {
+			continue;
+		}
+		if (strcmp(m->role, "learner") == 0) {
+			put(d, FINDING_WARNING,
+			    "Run \"huffctl member promote\".",
+			    "the witness %s is a learner, so it does not vote",
+			    report_label(m));
+		} else if (m == report_leader(r)) {
+			put(d, FINDING_NOTE,
+			    "It hands over when a full member has caught up "
+			    "and has free disk space.",
+			    "the witness %s is the leader", report_label(m));
+		} else {
+			put(d, FINDING_OK, NULL,
+			    "%s is a witness, and holds all data",
+			    report_label(m));
 		}
 	}
 }
@@ -553,6 +588,7 @@ enum finding_level diagnose(FILE *f, const struct report *report,
 	} topics[] = {
 		{"health", examine_health},
 		{"quorum", examine_quorum},
+		{"witness", examine_witnesses},
 		{"sync", examine_sync},
 		{"network", examine_network},
 		{"clock", examine_clocks},

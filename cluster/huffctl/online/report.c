@@ -123,6 +123,7 @@ static void parse_member(const json_t *json, struct report *report)
 	GET_TEXT(json, "state", state);
 	out->is_self = strcmp(out->id, report->id) == 0;
 	out->is_leader = strcmp(state, "leader") == 0;
+	out->is_witness = get_flag(json, "witness");
 	out->online = get_flag(json, "online");
 	out->encrypted = get_flag(json, "encrypted");
 	out->disk_full = get_flag(json, "disk_full");
@@ -214,6 +215,13 @@ void report_add_fingerprints(struct report *report, const char *text)
 const char *report_label(const struct report_member *member)
 {
 	return member->name[0] != '\0' ? member->name : member->address;
+}
+
+const char *report_role(const struct report_member *member)
+{
+	return member->is_witness && strcmp(member->role, "voter") == 0
+		       ? "witness"
+		       : member->role;
 }
 
 const struct report_member *report_leader(const struct report *report)

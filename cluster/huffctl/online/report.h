@@ -43,6 +43,7 @@ struct report_member {
 	char error[REPORT_WORD_MAX]; /* Of the last attempt to connect. */
 	bool is_self;
 	bool is_leader;
+	bool is_witness;
 	bool online;
 	bool encrypted;
 	bool disk_full;
@@ -120,6 +121,9 @@ void report_add_fingerprints(struct report *report, const char *text);
 
 /* Returns the member's name, or its address until the name is known. */
 const char *report_label(const struct report_member *member);
+
+/* Returns the member's role, but "witness" for a voter that is one. */
+const char *report_role(const struct report_member *member);
 
 /* Returns the leader, or NULL if the node has no quorum. */
 const struct report_member *report_leader(const struct report *report);

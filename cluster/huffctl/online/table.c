@@ -65,7 +65,7 @@ static void fill_row(struct row *row, const struct report *report,
 	set_cell(row, NAME, member->name);
 	set_cell(row, ADDRESS, member->address);
 	set_cell(row, ID, member->id);
-	set_cell(row, ROLE, member == leader ? "leader" : member->role);
+	set_cell(row, ROLE, member == leader ? "leader" : report_role(member));
 	set_lag(row, report_lag(report, member));
 	set_cell(row, VERSION, member->version);
 	set_health(row, report, member);
@@ -106,8 +106,10 @@ static void print_cluster(FILE *f, const struct report *report)
 			      report->cluster_version);
 	}
 	if (leader != NULL) {
-		(void)fprintf(f, "\nLeader:  %s, term %" PRId64 "\n",
-			      report_label(leader), report->term);
+		(void)fprintf(f, "\nLeader:  %s%s, term %" PRId64 "\n",
+			      report_label(leader),
+			      leader->is_witness ? " (witness)" : "",
+			      report->term);
 	} else {
 		(void)fputs("\nLeader:  none\n", f);
 	}

@@ -2,6 +2,7 @@
  * Tests the leader side of membership changes: add, remove, move and leadership
  * transfer. Raft, the peers and the clock are mocks.
  */
+#include "cluster/membership/transferee.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/membership_fixture.h"
 #include "tests/lib/test.h"
@@ -409,6 +410,52 @@ TEST(a_leader_without_a_successor_is_not_removed, MEMBERSHIP_FIXTURE)
 }
 
 /* ---- Leadership transfer ---------------------------------------------- */
+
+static void make_witness(struct peer *peer)
+{
+	peer->has_settings = true;
+	peer->settings.is_witness = true;
+}
+
+TEST(a_transfer_to_a_witness_is_refused, MEMBERSHIP_FIXTURE)
+{
+	assert_on_loop();
+	make_witness(&f->known[2]);
+	assert_int_equal(mock_result_of(f, WIRE_MEMBER_TRANSFER, "n2"),
+			 -EINVAL);
+	assert_int_equal(f->transfers, 0);
+}
+
+static uint64_t preferred(struct membership_fixture *f) ON_LOOP
+{
+	return transferee_preferred(f->membership.config.peers, &f->view);
+}
+
+TEST(a_full_member_that_has_caught_up_is_preferred, MEMBERSHIP_FIXTURE)
+{
+	assert_on_loop();
+	f->view.commit = 7;
+	mock_listed(2)->match = 8;
+	mock_listed(3)->match = 7;
+	assert_int_equal(preferred(f), 0); /* Either could be a witness. */
+	f->known[2].has_status = true;
+	f->known[3].has_status = true;
+	assert_int_equal(preferred(f), 2);
+	make_witness(&f->known[2]);
+	assert_int_equal(preferred(f), 3);
+
+	f->known[3].disk_full = true;
+	assert_int_equal(preferred(f), 0);
+	f->known[3].disk_full = false;
+	mock_listed(3)->voter = false;
+	assert_int_equal(preferred(f), 0);
+	mock_listed(3)->voter = true;
+	f->view.commit = 8;
+	assert_int_equal(preferred(f), 0);
+	f->view.commit = 7;
+	mock_connect_peer(f, 3, false);
+	assert_int_equal(preferred(f), 0);
+}
 
 TEST(leadership_is_transferred, MEMBERSHIP_FIXTURE)
 {

@@ -55,7 +55,7 @@ static const struct wire_message samples[] = {
 	{.type = WIRE_LEASE_REQUEST, .lease = {37, 38, 39}},
 	{.type = WIRE_LEASE_GRANT, .lease = {37, 38, 0}},
 	{.type = WIRE_LEASE_CONFIRM, .lease = {37, 38, 40}},
-	{.type = WIRE_SETTINGS, .settings = {41, 42, 43, 44}},
+	{.type = WIRE_SETTINGS, .settings = {41, 42, 43, 44, true}},
 };
 
 /* The samples in hexadecimal, as huffleraft-protocol(7) specifies them. */
@@ -110,8 +110,8 @@ static const char *const golden[] = {
 	"0000000000000000",
 	"180000002e000000d413297553cfbd2d25000000000000002600000000000000"
 	"2800000000000000",
-	"200000003a0000001a083090b3247f0729000000000000002a00000000000000"
-	"2b000000000000002c00000000000000",
+	"210000003a000000030b2b1de0f6ef3129000000000000002a00000000000000"
+	"2b000000000000002c0000000000000001",
 };
 
 static void assert_bytes(const struct wire_frame *frame, const char *hex)

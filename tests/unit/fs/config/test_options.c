@@ -675,3 +675,21 @@ TEST(an_error_leaves_the_result_unchanged, FIXTURE)
 	assert_int_equal(PARSE(f, "--name=n2", "m", "--data-dir=m"), -EINVAL);
 	assert_string_equal(f->options.name, "n1");
 }
+
+TEST(a_witness_has_no_mount_point, FIXTURE)
+{
+	static const char *const words[] = {"--name=n", "--witness", NULL};
+
+	assert_int_equal(parse(f, words), 0);
+	assert_true(f->options.witness);
+	assert_string_equal(f->options.mountpoint, "");
+	ASSERT_REJECTED(
+		f,
+		"--witness: a witness mounts nothing; omit the mount point 'm'",
+		"--name=n", "--witness", "m");
+	ASSERT_REJECTED(f, "--witness: cannot be combined with --learner",
+			"--name=n", "--witness", "--learner", "--join=h:1");
+	ASSERT_REJECTED(f, "--log-file: must not be inside the data directory",
+			"--name=n", "--witness", "--data-dir=m",
+			"--log-file=m/log");
+}

@@ -1,0 +1,23 @@
+/*
+ * Chooses the next leader when this one gives up leadership.
+ *
+ * Thread: loop.
+ */
+#pragma once
+
+#include "cluster/net/peer.h"
+#include "cluster/raft/consensus.h"
+
+/* Whether the peer has said that it is a witness. Accepts NULL. */
+static inline bool transferee_is_witness(const struct peer *peer)
+{
+	return peer != NULL && peer->has_settings && peer->settings.is_witness;
+}
+
+/*
+ * Returns a connected voter that can take over at once and would stay leader:
+ * it has all committed entries and free disk space, and is no witness. Of
+ * several it returns the one with the longest log, and 0 if there is none.
+ */
+uint64_t transferee_preferred(struct peers *peers,
+			      const struct consensus_view *view) ON_LOOP;

@@ -1,0 +1,47 @@
+/*
+ * Makes a witness hand leadership to a full member.
+ *
+ * To Raft a witness is an ordinary voter with all data. It has to be able to
+ * lead: if one full member was down and then the other fails, only the witness
+ * has the newest entries. It serves like any leader in the meantime, so a late
+ * transfer costs only speed.
+ *
+ * Being a witness is not part of the Raft configuration. A node tells its peers
+ * in SETTINGS, so a restart can change it, and older releases ignore it.
+ *
+ * Thread: loop.
+ */
+#pragma once
+
+#include "cluster/raft/consensus.h"
+
+enum {
+	/*
+	 * The previous leader may have chosen the witness because it is
+	 * stopping or is to be removed. It gets this long to go away.
+	 */
+	WITNESS_SETTLE_MS = 1000,
+	/*
+	 * A transfer blocks writes for up to an election timeout. The pause
+	 * after it doubles between these multiples of that timeout.
+	 */
+	WITNESS_PAUSE_MIN = 2,
+	WITNESS_PAUSE_MAX = 32,
+};
+
+/* Starts zeroed. */
+struct witness {
+	uint64_t leads_since_ms; /* 0: it is not an established leader. */
+	uint64_t attempt_ms;     /* The start of the last transfer. */
+	uint64_t pause_ms;       /* From then until the next one. */
+};
+
+/*
+ * Returns true if the caller must now transfer leadership to `transferee`,
+ * which is 0 if no full member is ready. Call it whenever the view has changed,
+ * and periodically.
+ */
+bool witness_should_transfer(struct witness *w,
+			     const struct consensus_view *view,
+			     uint64_t transferee, uint64_t election_timeout_ms,
+			     uint64_t now_ms);

@@ -38,6 +38,7 @@ static void add(struct paths *paths, uint64_t parent,
 	listed->parent = parent;
 	listed->type = entry->type;
 	memcpy(listed->name, entry->name, entry->name_len);
+	/* NOLINTNEXTLINE(*-analyzer-*): paths_init() empties the table. */
 	HASH_ADD(hh, paths->names, ino, sizeof(listed->ino), listed);
 }
 

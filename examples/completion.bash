@@ -114,6 +114,9 @@ _huffctl() {
 		_huffleraft_paths "$expected"
 		return
 	fi
+	if [[ ${words[0]-} == help ]]; then
+		words=("${words[@]:1}")
+	fi
 	if [[ $2 == -* && ${#words[@]} == 0 ]]; then
 		_huffleraft_offer "$2" "${!kinds[@]}"
 		return

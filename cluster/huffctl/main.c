@@ -98,49 +98,135 @@ static const struct subcommand {
 	int options;
 	int (*run)(const struct arguments *args); /* Returns the exit status. */
 	const char *summary;                      /* At most 44 columns. */
+	const char *help; /* A few lines, an empty one, and an example. */
 } subcommands[] = {
 	{"status", NULL, OPTION_MOUNT | OPTION_JSON | OPTION_WATCH, status_show,
-	 "show the cluster and its members"},
+	 "show the cluster and its members",
+	 "Shows this node's state, the leader, the quorum and the members.\n"
+	 "It needs no quorum, and exits with 0 whatever the state is.\n"
+	 "\n"
+	 "  $ huffctl status --watch\n"},
 	{"doctor", NULL, OPTION_MOUNT, status_doctor,
-	 "look for problems and name their remedies"},
+	 "look for problems and name their remedies",
+	 "Examines the quorum, disks, network, clocks and settings, and gives\n"
+	 "a remedy for each problem. Exits with 1 after a warning or an error.\n"
+	 "\n"
+	 "  $ huffctl doctor\n"},
 	{"member list", NULL, OPTION_MOUNT | OPTION_JSON, status_list_members,
-	 "list the members"},
+	 "list the members",
+	 "Lists the members as this node sees them. LAG is the number of the\n"
+	 "leader's log entries that a member lacks.\n"
+	 "\n"
+	 "  $ huffctl member list --json\n"},
 	{"member add", "HOST:PORT", OPTION_MOUNT | OPTION_LEARNER, member_add,
-	 "add a running, uninitialised node"},
+	 "add a running, uninitialised node",
+	 "Adds a node that is running with an empty data directory, and waits\n"
+	 "until it has caught up. Interrupting huffctl does not cancel that.\n"
+	 "\n"
+	 "  $ huffctl member add 10.0.0.4:8740\n"},
 	{"member remove", "MEMBER", OPTION_MOUNT, member_remove,
-	 "remove a member, by address, name or ID"},
+	 "remove a member, by address, name or ID",
+	 "Removes a member, unless the others would have no quorum. MEMBER is\n"
+	 "an address, a name or an ID, and need not be running.\n"
+	 "\n"
+	 "  $ huffctl member remove n3\n"},
 	{"member promote", "MEMBER", OPTION_MOUNT, member_promote,
-	 "make a learner a voter"},
+	 "make a learner a voter",
+	 "Makes a learner a voter. MEMBER is an address, a name or an ID.\n"
+	 "\n"
+	 "  $ huffctl member promote n4\n"},
 	{"leader", "[MEMBER]", OPTION_MOUNT, member_leader,
-	 "show the leader, or transfer leadership"},
+	 "show the leader, or transfer leadership",
+	 "Prints the leader's name and address. With MEMBER, which is an\n"
+	 "address, a name or an ID, transfers leadership to that voter.\n"
+	 "\n"
+	 "  $ huffctl leader n2\n"},
 	{"upgrade finish", NULL, OPTION_MOUNT, member_finish_upgrade,
-	 "raise the cluster version, irreversibly"},
+	 "raise the cluster version, irreversibly",
+	 "Raises the cluster version to the newest one. All members must be\n"
+	 "running and support it. Afterwards, no node can be downgraded.\n"
+	 "\n"
+	 "  $ huffctl upgrade finish\n"},
 	{"watch", "[PATH]",
 	 OPTION_MOUNT | OPTION_PATH | OPTION_JSON | OPTION_WAIT | OPTION_FROM |
 		 OPTION_COMMAND,
-	 watch_run, "print changes, and run COMMAND after them"},
+	 watch_run, "print changes, and run COMMAND after them",
+	 "Prints each change at or below PATH, also across restarts of the\n"
+	 "daemon. COMMAND runs at the start, unless --from is given, and after\n"
+	 "each burst of changes. For root and the daemon's user.\n"
+	 "\n"
+	 "  $ huffctl watch /mnt/kv/nginx -- systemctl reload nginx\n"},
 	{"put", "PATH",
 	 OPTION_MOUNT | OPTION_PATH | OPTION_IF_REV | OPTION_TTL |
 		 OPTION_EPHEMERAL,
-	 transaction_put, "store stdin in a file, atomically"},
+	 transaction_put, "store stdin in a file, atomically",
+	 "Stores standard input, less than 1 MiB, and creates missing parent\n"
+	 "directories. Outside a mount, a PATH such as app/port starts at the\n"
+	 "mount's root. --if-rev is for root and the daemon's user, and exits\n"
+	 "with 7 if the file has another revision.\n"
+	 "\n"
+	 "  $ echo 8080 | huffctl put app/port --if-rev 42\n"},
 	{"txn", NULL, OPTION_MOUNT | OPTION_PATH, transaction_run,
-	 "apply the JSON transaction on stdin"},
+	 "apply the JSON transaction on stdin",
+	 "Compares files, and then puts and deletes several as one change.\n"
+	 "Paths start at the mount's root. Exits with 7 if a comparison fails.\n"
+	 "For root and the daemon's user; see .txn in huffleraft(8).\n"
+	 "\n"
+	 "  $ echo '{\"compare\": [{\"path\": \"a\", \"value\": \"blue\"}],\n"
+	 "           \"put\": [{\"path\": \"a\", \"value\": \"green\"}]}' | huffctl txn\n"},
 	{"check", NULL, OPTION_DATA_DIR, inspect_check,
-	 "check that the database is consistent"},
+	 "check that the database is consistent",
+	 "Checks that the records of a stopped node's database agree with each\n"
+	 "other. Changes nothing, and exits with 4 if it has findings.\n"
+	 "\n"
+	 "  $ huffctl check --data-dir /var/lib/huffleraft/default\n"},
 	{"dump", NULL, OPTION_DATA_DIR, inspect_dump,
-	 "print all database records as text"},
+	 "print all database records as text",
+	 "Prints each record of a stopped node's database in hexadecimal.\n"
+	 "Nodes that have applied the same entries print the same output.\n"
+	 "\n"
+	 "  $ huffctl dump --data-dir /var/lib/huffleraft/default | sha256sum\n"},
 	{"verify", NULL, OPTION_DATA_DIR, inspect_verify,
-	 "verify the checksums of all files"},
+	 "verify the checksums of all files",
+	 "Verifies the checksums of a stopped node's vote, log and database.\n"
+	 "Changes nothing, and exits with 4 if a file is corrupt.\n"
+	 "\n"
+	 "  $ huffctl verify --data-dir /var/lib/huffleraft/default\n"},
 	{"export", NULL, OPTION_DATA_DIR, export_run,
-	 "write all files to stdout as a tar archive"},
+	 "write all files to stdout as a tar archive",
+	 "Writes a stopped node's tree as a tar archive, including the changes\n"
+	 "that are only in its log. It needs no other node.\n"
+	 "\n"
+	 "  $ huffctl export --data-dir /var/lib/huffleraft/default >files.tar\n"},
 	{"recover", NULL, OPTION_DATA_DIR | OPTION_YES, recover_run,
-	 "make this node a new cluster of one"},
-	{"snapshot save", "FILE", OPTION_MOUNT, snapshot_save,
-	 "write a backup"},
+	 "make this node a new cluster of one",
+	 "Makes a stopped node a new cluster of one, after a majority of the\n"
+	 "voters is lost for good. Changes that this node lacks are lost.\n"
+	 "Other nodes join the new cluster with empty data directories.\n"
+	 "\n"
+	 "  $ huffctl recover --data-dir /var/lib/huffleraft/default\n"},
+	{"snapshot save", "FILE", OPTION_MOUNT, snapshot_save, "write a backup",
+	 "Writes a verified backup of the whole tree to FILE, or with - to\n"
+	 "standard output. It needs a quorum, and root or the daemon's user.\n"
+	 "\n"
+	 "  $ huffctl snapshot save /var/backups/kv.backup\n"},
 	{"snapshot verify", "FILE", 0, snapshot_verify,
-	 "check that a backup is intact"},
+	 "check that a backup is intact",
+	 "Verifies all checksums of a backup, and prints its cluster, index,\n"
+	 "time and size. A FILE of - is standard input.\n"
+	 "\n"
+	 "  $ huffctl snapshot verify /var/backups/kv.backup\n"},
 	{"snapshot restore", "FILE", OPTION_DATA_DIR, snapshot_restore,
-	 "create a new cluster from a backup"},
+	 "create a new cluster from a backup",
+	 "Creates a new cluster of one node from a backup. DIR must be missing\n"
+	 "or empty. Other nodes join it with empty data directories.\n"
+	 "\n"
+	 "  $ huffctl snapshot restore kv.backup --data-dir /srv/kv\n"},
+	/* add_word() takes this one for --help. */
+	{"help", "[COMMAND]", 0, NULL, "explain a command, with an example",
+	 "Explains a command, or all commands of a group. huffctl(1) has more.\n"
+	 "\n"
+	 "  $ huffctl help member\n"},
 };
 
 struct command_line {
@@ -148,9 +234,24 @@ struct command_line {
 	int options;
 	const char *words[WORDS_MAX + 1]; /* One more shows an excess. */
 	unsigned words_n;
+	bool wants_help;
 };
 
 /* ---- Help, which the bash completion parses ---------------------------- */
+
+/* Returns the length. */
+static int print_operands(const struct subcommand *c)
+{
+	int len = 0;
+
+	if (c->operand != NULL) {
+		len += printf(" %s", c->operand);
+	}
+	if ((c->options & OPTION_COMMAND) != 0) {
+		len += printf(" [-- COMMAND...]");
+	}
+	return len;
+}
 
 static void print_subcommand(const struct subcommand *c)
 {
@@ -162,12 +263,7 @@ static void print_subcommand(const struct subcommand *c)
 				      value_names[options[i].kind]);
 		}
 	}
-	if (c->operand != NULL) {
-		len += printf(" %s", c->operand);
-	}
-	if ((c->options & OPTION_COMMAND) != 0) {
-		len += printf(" [-- COMMAND...]");
-	}
+	len += print_operands(c);
 	if (len > SYNOPSIS_WIDTH) {
 		(void)putchar('\n');
 		len = 0;
@@ -185,6 +281,37 @@ static void print_group(const char *heading, int place)
 	}
 }
 
+static void print_options(int bits)
+{
+	(void)printf("\nOptions:\n");
+	for (size_t i = 0; i < ARRAY_SIZE(options); i++) {
+		const struct option_spec *o = &options[i];
+
+		if ((o->bit & bits) != 0) {
+			(void)printf("      --%s%-*s%s\n", o->name,
+				     OPTION_WIDTH - (int)strlen(o->name),
+				     value_names[o->kind], o->summary);
+		}
+	}
+}
+
+static int print_command_help(const struct subcommand *c)
+{
+	(void)printf("Usage: huffctl %s", c->name);
+	if ((c->options & OPTION_PLACES) == OPTION_DATA_DIR) {
+		(void)printf(" --data-dir DIR");
+	}
+	if ((c->options & ~OPTION_DATA_DIR) != 0) {
+		(void)printf(" [OPTION...]");
+	}
+	(void)print_operands(c);
+	(void)printf("\n\n%s", c->help);
+	if (c->options != 0) {
+		print_options(c->options);
+	}
+	return 0;
+}
+
 static int print_help(void)
 {
 	(void)printf("Usage: huffctl COMMAND --data-dir DIR\n"
@@ -194,16 +321,9 @@ static int print_help(void)
 	print_group("Commands for a stopped node, which need --data-dir:",
 		    OPTION_DATA_DIR);
 	print_group("Commands that need no node:", 0);
-	(void)printf("\nOptions:\n");
-	for (size_t i = 0; i < ARRAY_SIZE(options); i++) {
-		const struct option_spec *o = &options[i];
-
-		(void)printf("      --%s%-*s%s\n", o->name,
-			     OPTION_WIDTH - (int)strlen(o->name),
-			     value_names[o->kind], o->summary);
-	}
+	print_options(~0);
 	(void)printf(
-		"  -h, --help             show this help\n"
+		"  -h, --help             show this help, or that of a command\n"
 		"  -V, --version          show the version\n"
 		"\n"
 		"Exit status: 0 no problem found, 1 failure, 2 usage error, "
@@ -245,7 +365,8 @@ static int check_usage(const struct subcommand *c,
 {
 	if (operands_n > (c->operand == NULL ? 0 : 1)) {
 		return output_fail(ERR_EXIT_USAGE,
-				   "too many arguments; see huffctl --help");
+				   "too many arguments; see huffctl help %s",
+				   c->name);
 	}
 	if (operands_n == 0 && c->operand != NULL && c->operand[0] != '[') {
 		return output_fail(ERR_EXIT_USAGE, "%s is missing", c->operand);
@@ -309,10 +430,27 @@ static int run_subcommand(const struct subcommand *c,
 	return output_flush(c->run(&args));
 }
 
+static int print_group_help(const char *group)
+{
+	const char *separator = "";
+
+	for (size_t i = 0; i < ARRAY_SIZE(subcommands); i++) {
+		if (is_in_group(subcommands[i].name, group)) {
+			(void)fputs(separator, stdout);
+			(void)print_command_help(&subcommands[i]);
+			separator = "\n";
+		}
+	}
+	return 0;
+}
+
 static int run(const struct command_line *line)
 {
 	bool is_group = false;
 
+	if (line->words_n == 0 && line->wants_help) {
+		return output_flush(print_help());
+	}
 	if (line->words_n == 0) {
 		return output_fail(ERR_EXIT_USAGE,
 				   "no command; see huffctl --help");
@@ -320,17 +458,24 @@ static int run(const struct command_line *line)
 	for (size_t i = 0; i < ARRAY_SIZE(subcommands); i++) {
 		unsigned name_words = match(subcommands[i].name, line);
 
+		if (name_words != 0 && line->wants_help) {
+			return output_flush(
+				print_command_help(&subcommands[i]));
+		}
 		if (name_words != 0) {
 			return run_subcommand(&subcommands[i], line,
 					      name_words);
 		}
 		is_group |= is_in_group(subcommands[i].name, line->words[0]);
 	}
+	if (is_group && line->wants_help) {
+		return output_flush(print_group_help(line->words[0]));
+	}
 	if (is_group) {
 		return output_fail(ERR_EXIT_USAGE,
 				   "%s needs one of its subcommands; see "
-				   "huffctl --help",
-				   line->words[0]);
+				   "huffctl help %s",
+				   line->words[0], line->words[0]);
 	}
 	return output_fail(ERR_EXIT_USAGE,
 			   "unknown command \"%s\"; see huffctl --help",
@@ -339,7 +484,10 @@ static int run(const struct command_line *line)
 
 static void add_word(struct command_line *line, const char *word)
 {
-	if (line->words_n < ARRAY_SIZE(line->words)) {
+	if (line->words_n == 0 && !line->wants_help &&
+	    strcmp(word, "help") == 0) {
+		line->wants_help = true;
+	} else if (line->words_n < ARRAY_SIZE(line->words)) {
 		line->words[line->words_n++] = word;
 	}
 }
@@ -432,7 +580,8 @@ int main(int argc, char **argv)
 			add_word(&line, optarg);
 			continue;
 		case 'h':
-			return output_flush(print_help());
+			line.wants_help = true;
+			continue;
 		case 'V':
 			(void)printf("huffctl %s\n", HUFFLERAFT_VERSION);
 			return output_flush(0);

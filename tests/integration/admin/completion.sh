@@ -46,6 +46,8 @@ check "the mount point" is "<dirnames>" offers "$HUFFLERAFT" -f ""
 
 check "the start of a command" is "doctor dump" offers "$HUFFCTL" d
 check "a second word" is "add list promote remove" offers "$HUFFCTL" member ""
+check "the command of help" is "member" offers "$HUFFCTL" help m
+check "and its second word" is "promote" offers "$HUFFCTL" help member p
 check "options may precede it" is "finish" \
 	offers "$HUFFCTL" --mount /mnt upgrade ""
 check "only the command's options" is "--help --learner --mount" \

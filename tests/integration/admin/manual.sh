@@ -59,6 +59,32 @@ check "huffctl's commands, each with its options" agree \
 	"$("$HUFFCTL" --help | grep -oP '^  \K[a-z].*?(?=  |$)' | synopsis_words)" \
 	"$(grep '^\.It Cm ' "$CTL_PAGE" | synopsis_words)"
 
+# explains COMMAND: expects the same help in both forms, within 80 columns, with
+# an example and with the options that the list of commands gives it.
+# shellcheck disable=SC2086 # A command may have two words.
+explains() {
+	"$HUFFCTL" help $1 >"$WORK/help" &&
+		"$HUFFCTL" $1 --help | cmp - "$WORK/help" &&
+		grep -q "^Usage: huffctl $1" "$WORK/help" &&
+		grep -q "^  .*huffctl $1" "$WORK/help" &&
+		! grep '.\{81\}' "$WORK/help" || return
+	for option in $("$HUFFCTL" --help | grep "^  $1 " | grep -oP '\[\K--[a-z-]+'); do
+		grep -q "^      $option " "$WORK/help" || return
+	done
+}
+
+explains_all() {
+	"$HUFFCTL" --help | grep -oP '^  \K(?!help)[a-z]+( [a-z]+)?' >"$WORK/commands" &&
+		while read -r command; do
+			explains "$command" || ! echo "wrong help: $command" || return
+		done <"$WORK/commands"
+}
+
+check "each command has its help" explains_all
+check "and so has a group" explains member
+check "the list of commands fits 80 columns" is "" \
+	in_shell sh '"$1" help | sed -n "/.\{81\}/p"' "$HUFFCTL"
+
 # ---- Sources ----------------------------------------------------------
 
 # Prints the first string of each call that logs an event, and its alternative

@@ -98,6 +98,8 @@ TEST(invalid_arguments_are_refused)
 	} cases[] = {
 		{{"huffctl"}, "no command; see huffctl --help"},
 		{{"huffctl", "tea"}, "unknown command \"tea\""},
+		{{"huffctl", "help", "tea"}, "unknown command \"tea\""},
+		{{"huffctl", "member", "tea"}, "see huffctl help member"},
 		{{"huffctl", "check", "dump"}, "too many arguments"},
 		{{"huffctl", "check", "--milk"}, "unknown option --milk"},
 		{{"huffctl", "-x", "check"}, "unknown option -x"},

@@ -5,7 +5,6 @@
 #include "fs/config/config_file.h"
 
 #include <errno.h>
-#include <iconv.h>
 #include <limits.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -42,27 +41,46 @@ static int fail(const struct reader *r, const char *message)
 	return -EINVAL;
 }
 
-/* Replaces *text by a UTF-8 string. Returns false for invalid UTF-16. */
+/* Stores the character at `out`, and returns its end. */
+static char *put_utf8(char *out, uint32_t c)
+{
+	static const uint8_t marks[] = {0x00, 0xc0, 0xe0, 0xf0};
+	int more = (c >= 0x80) + (c >= 0x800) + (c >= 0x10000);
+
+	*out++ = (char)(marks[more] | (c >> (6 * more)));
+	while (more-- > 0) {
+		*out++ = (char)(0x80 | ((c >> (6 * more)) & 0x3f));
+	}
+	return out;
+}
+
+/*
+ * Replaces *text by a UTF-8 string. Returns false for invalid UTF-16. iconv(3)
+ * would need a module, which a static program cannot load.
+ */
 static bool convert_utf16(char **text, size_t *len)
 {
-	iconv_t converter = iconv_open("UTF-8", "UTF-16");
-	size_t space = 2 * *len;
-	char *in = *text;
-	char *utf8;
-	char *out;
-	size_t rv;
+	const uint8_t *in = (const uint8_t *)*text;
+	const size_t high = in[0] == 0xff ? 1 : 0; /* A unit's high byte. */
+	char *utf8 = check_calloc(2, *len);
+	char *out = utf8;
+	bool is_valid = *len % 2 == 0;
+	uint32_t lead = 0; /* The first half of a surrogate pair. */
 
-	if ((intptr_t)converter == -1) {
-		return false;
+	for (size_t i = 2; is_valid && i < *len; i += 2) {
+		uint32_t c = (uint32_t)in[i + high] << 8 | in[i + 1 - high];
+
+		is_valid = (lead != 0) == ((c & 0xfc00) == 0xdc00);
+		if (lead != 0) {
+			c = 0x10000 + ((lead & 0x3ff) << 10) + (c & 0x3ff);
+		}
+		lead = c >= 0xd800 && c < 0xdc00 ? c : 0;
+		out = lead == 0 ? put_utf8(out, c) : out;
 	}
-	utf8 = check_calloc(1, space + 1);
-	out = utf8;
-	rv = iconv(converter, &in, len, &out, &space);
-	(void)iconv_close(converter);
 	free(*text);
 	*text = utf8;
 	*len = (size_t)(out - utf8);
-	return rv != (size_t)-1;
+	return is_valid && lead == 0;
 }
 
 /* Returns true if `line` lists addresses, and is no setting such as "key:1". */

@@ -657,6 +657,21 @@ TEST(utf16_needs_its_byte_order_mark, FIXTURE)
 	assert_non_null(strstr(f->err.text, ": not a text"));
 }
 
+TEST(utf16_has_all_of_unicode, FIXTURE)
+{
+	/* U+00FC, U+20AC and U+1D11E, big-endian. */
+	char text[] = "\xfe\xff\0l\0o\0g\0-\0f\0i\0l\0e\0=\0/"
+		      "\0\xfc\x20\xac\xd8\x34\xdd\x1e";
+	const size_t len = sizeof(text) - 1;
+
+	assert_int_equal(parse_bytes(f, text, len), 0);
+	assert_string_equal(f->options.log_file, "/\u00fc\u20ac\U0001d11e");
+	/* Either half of a surrogate pair alone is invalid. */
+	assert_int_equal(parse_bytes(f, text, len - 2), -EINVAL);
+	text[len - 4] = 0;
+	assert_int_equal(parse_bytes(f, text, len), -EINVAL);
+}
+
 TEST(an_explicit_config_file_must_be_readable, FIXTURE)
 {
 	char want[TEMPDIR_MAX + 256];

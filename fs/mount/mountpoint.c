@@ -465,6 +465,26 @@ static bool has_sys_admin(void)
 	       (data[0].effective & CAP_TO_MASK(CAP_SYS_ADMIN)) != 0;
 }
 
+/* libfuse looks for it in its own directory, and then in PATH. */
+static bool has_fusermount(void)
+{
+	const char *dir = getenv("PATH");
+	char path[PATH_MAX] = "/usr/bin/fusermount3";
+
+	while (access(path, F_OK) != 0) {
+		size_t len;
+
+		if (dir == NULL || *dir == '\0') {
+			return false;
+		}
+		len = strcspn(dir, ":");
+		(void)snprintf(path, sizeof(path), "%.*s/fusermount3", (int)len,
+			       dir);
+		dir += len + (dir[len] == ':');
+	}
+	return true;
+}
+
 /* Returns why this process may not mount with these options. */
 static const char *why_refused(const struct options *o)
 {
@@ -479,6 +499,9 @@ static const char *why_refused(const struct options *o)
 	if (needs_privileges(o)) {
 		return "nosymfollow and SELinux contexts need root";
 	}
+	if (!has_fusermount()) {
+		return "users other than root need fusermount3; install the package fuse3";
+	}
 	if (access(o->mountpoint, W_OK) != 0 && errno == EACCES) {
 		return "this user may not write to the directory; change its "
 		       "owner";
@@ -486,8 +509,7 @@ static const char *why_refused(const struct options *o)
 	return (o->mount_flags & MOUNT_ALLOW_OTHER) != 0
 		       ? "fusermount3 refused it; allow_other needs "
 			 "user_allow_other in /etc/fuse.conf"
-		       : "fusermount3 refused it; it must be installed and "
-			 "set-user-ID root";
+		       : "fusermount3 refused it; it must be set-user-ID root";
 }
 
 static int fail_refused(const struct options *o, struct err *err)

@@ -342,7 +342,9 @@ static int open_failed(struct db *db, char *message, struct err *err)
 	if (strstr(message, "format_version") != NULL &&
 	    db_table_find(db->dir, db_table_is_newer, path)) {
 		err_set(err, ERR_EXIT_MISMATCH,
-			"%s: its table format needs a newer version of RocksDB",
+			"%s: its table format needs a newer version of RocksDB; "
+			"start the node once with a huffleraft built on "
+			"Debian 13, which converts the tables",
 			path);
 		rv = -EOPNOTSUPP;
 	} else if (strstr(message, "Column families not opened") != NULL) {

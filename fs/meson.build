@@ -103,6 +103,7 @@ daemon_dep = declare_dependency(
 huffleraft = executable(
   'huffleraft',
   'daemon/http.c',
+  'daemon/http_probe.c',
   'daemon/http_server.c',
   'daemon/main.c',
   include_directories: root,

@@ -37,7 +37,7 @@ enum option_kind {
 enum option_scope {
 	SCOPE_ALL,
 	SCOPE_NOT_FILE,     /* --config: a file cannot include another. */
-	SCOPE_COMMAND_LINE, /* --help, --version */
+	SCOPE_COMMAND_LINE, /* Actions, such as --help. */
 };
 
 struct option_spec {
@@ -56,7 +56,7 @@ struct option_spec {
 	bool is_reread;
 };
 
-enum { OPTION_TABLE_LEN = 35, OPTION_NAME_MAX = 32 };
+enum { OPTION_TABLE_LEN = 36, OPTION_NAME_MAX = 32 };
 
 extern const struct option_spec option_table[OPTION_TABLE_LEN];
 

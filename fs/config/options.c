@@ -675,7 +675,7 @@ static int parse(struct parser *p, int argc, char **argv)
 	if (rv != 0 || p->options.show_help || p->options.show_version) {
 		return rv;
 	}
-	rv = read_mountpoint(p, argc, argv);
+	rv = p->options.check_ready ? 0 : read_mountpoint(p, argc, argv);
 	if (rv == 0 && p->options.config[0] == '\0') {
 		rv = read_environment(p, set_early_option);
 	}
@@ -688,7 +688,7 @@ static int parse(struct parser *p, int argc, char **argv)
 	if (rv == 0) {
 		rv = read_arguments(p, argc, argv, set_option);
 	}
-	if (rv == 0) {
+	if (rv == 0 && !p->options.check_ready) {
 		rv = finish(p);
 		if (rv != 0) {
 			options_name_file(&p->options, p->err);
@@ -758,7 +758,8 @@ void options_print_help(void)
 	       "number of bytes,\n"
 	       "optionally followed by K, M, G or T (powers of 1024).\n"
 	       "\n"
-	       "Options other than --help and --version can also be set\n"
+	       "Options other than --check-ready, --help and --version can "
+	       "also be set\n"
 	       "  in the environment   HUFFLERAFT_DATA_DIR=DIR\n"
 	       "  in the config file   data-dir = DIR    (except --config)\n"
 	       "  as mount options     -o data-dir=DIR   (except -o, -f and "

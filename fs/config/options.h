@@ -48,6 +48,7 @@ struct options {
 	unsigned cache_s; /* -o cache=SECONDS; 0: no kernel caching. */
 	bool fake;        /* mount -f: validate, but do not mount. */
 	bool verbose;     /* mount -v */
+	bool check_ready;
 	bool show_help;
 	bool show_version;
 	enum node_read_mode read_mode;
@@ -69,8 +70,9 @@ struct options {
  * of mount(8); see mount_helper.h. Reorders `argv`.
  *
  * If show_help or show_version is set in the result, the other options have not
- * been read. The mount point must exist, but may be the dead mount of a killed
- * daemon. The data directory need not exist.
+ * been read. With check_ready they have not been checked against each other,
+ * and there is no mount point. Otherwise it must exist, but may be the dead
+ * mount of a killed daemon. The data directory need not exist.
  *
  * Errors: -EINVAL, with ERR_EXIT_USAGE and a message that names the option, the
  * variable or the line of the file.

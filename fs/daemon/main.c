@@ -45,6 +45,7 @@
 #include "fs/config/options.h"
 #include "fs/daemon/daemonize.h"
 #include "fs/daemon/http.h"
+#include "fs/daemon/http_probe.h"
 #include "fs/daemon/log_sink.h"
 #include "fs/daemon/rlimits.h"
 #include "fs/inotify/calls.h"
@@ -813,6 +814,11 @@ int main(int argc, char **argv)
 	if (app.options.show_version) {
 		printf("huffleraft %s\n", HUFFLERAFT_VERSION);
 		return 0;
+	}
+	if (app.options.check_ready) {
+		return http_probe_ready(app.options.metrics_listen, &err) == 0
+			       ? 0
+			       : print_error(&app, &err);
 	}
 	if (app.options.verbose) {
 		printf("huffleraft: %s on %s, data in %s\n", app.options.source,

@@ -82,6 +82,10 @@ run_http_example() {
 		is ok limit env no_proxy='*' sh -e "$WORK/example.sh"
 }
 
+check_ready() {
+	limit env "HUFFLERAFT_METRICS_LISTEN=$(http_address_of "$1")" "$HUFFLERAFT" --check-ready
+}
+
 launch_node 1 --bootstrap --quota-bytes 100000 --max-inodes 50
 check "a node starts" node_becomes 1 leader
 check "it becomes ready" poll answers 1 /readyz "ok 200"
@@ -139,9 +143,12 @@ check "that node has created no cluster" [ ! -e "$WORK/d3" ]
 
 launch_node 2
 check "a new node is not ready" poll answers 2 /readyz "unjoined 503"
+check "--check-ready says why" exits_with 1 "not ready: unjoined" check_ready 2
 check "it is live" answers 2 /livez "ok 200"
 check "it joins" limit mkdir "$M1/.join/$(address_of 2)"
 check "it becomes ready" poll answers 2 /readyz "ok 200"
+check "--check-ready succeeds" poll check_ready 2
+check "it needs an address" exits_with 2 "needs --metrics-listen" "$HUFFLERAFT" --check-ready
 PEER="{to=\"$(address_of 2)\"}"
 check "there are two voters" poll metric_is 2 server_voters_reachable "== 2"
 check "the follower does not lead" metric_is 2 server_is_leader "== 0"
@@ -157,6 +164,7 @@ check "it is killed" kill_node_of 3
 check "all samples are valid" samples_are_valid
 
 check "the follower is killed" kill_node_of 2
+check "--check-ready reports that" exits_with 1 "Connection refused" check_ready 2
 check "the other node is not ready" poll answers 1 /readyz "no-(quorum|leader) 503"
 check "it stays live" answers 1 /livez "ok 200"
 check "it has no leader" metric_is 1 server_has_leader "== 0"

@@ -34,6 +34,7 @@ add_project_arguments(
 )
 
 root = include_directories('.')
+static = get_option('static')
 
 # The driver in cluster/raft/consensus.c is written for this one version: others
 # own the memory of events differently. Its main branch has the same number.
@@ -48,7 +49,7 @@ if meson.can_run_host_binaries()
   endif
 endif
 fuse_dep = dependency('fuse3', version: '>=3.14', include_type: 'system')
-uv_dep = dependency('libuv', version: '>=1.44')
+uv_dep = dependency(static ? 'libuv-static' : 'libuv', version: '>=1.44')
 rocksdb_dep = dependency('rocksdb', version: '>=7.8')
 xxhash_dep = dependency('libxxhash', version: '>=0.8')
 crypto_dep = dependency('libcrypto', version: '>=3.0')
@@ -63,6 +64,7 @@ if not cc.has_header('uthash.h')
   error('uthash is required: run .ci/install')
 endif
 
+subdir('packaging')
 subdir('store')
 subdir('cluster')
 subdir('fs')

@@ -132,7 +132,7 @@ huffctl = executable(
   'huffctl/snapshot.c',
   include_directories: root,
   link_with: disk_lib,
-  dependencies: [store_dep, xxhash_dep, archive_dep, report_dep],
+  dependencies: [store_dep, xxhash_dep, archive_dep, report_dep, program_dep],
   install: true,
 )
 
@@ -162,13 +162,17 @@ huffleraft_lib = static_library(
   include_directories: root,
   dependencies: [store_dep, uv_dep, threads_dep],
   link_whole: [cluster_lib, disk_lib, store_lib],
-  install: true,
+  install: not static,
 )
 huffleraft_dep = declare_dependency(
   link_with: huffleraft_lib,
   include_directories: [root, include_directories('.')],
   dependencies: api_dependencies,
 )
+
+if static
+  subdir_done()
+endif
 
 # The first number is the soname's. It changes only if compiled programs break.
 huffleraft_shared = shared_library(

@@ -107,7 +107,7 @@ huffleraft = executable(
   'daemon/http_server.c',
   'daemon/main.c',
   include_directories: root,
-  dependencies: [daemon_dep, fs_dep, cluster_dep, microhttpd_dep],
+  dependencies: [daemon_dep, fs_dep, cluster_dep, microhttpd_dep, program_dep],
   install: true,
 )
 

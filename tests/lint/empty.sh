@@ -25,7 +25,7 @@ must_fail() {
 
 # Run each lint in a tree that has no sources.
 mkdir "$work/empty"
-for dir in .ci cluster docs examples fs store tests/lint; do
+for dir in .ci cluster docs examples fs packaging store tests/lint; do
 	mkdir -p "$work/empty/$dir"
 done
 cp tests/lint/*.sh "$work/empty/tests/lint"

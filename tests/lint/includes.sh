@@ -14,6 +14,7 @@
 . "$(dirname "$0")/lib.sh"
 
 LAYERS='
+packaging
 fs/daemon fs/mount fs/control_ops fs/ops fs/lock fs/inotify fs/cache fs/file
 fs/request fs/control fs/config fs/proc
 cluster/api cluster cluster/huffctl cluster/huffctl/online

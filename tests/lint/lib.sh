@@ -13,7 +13,7 @@ cd "$top"
 # list of a for loop, the shell would ignore the failure.
 list() {
 	for pattern; do
-		find .ci cluster docs examples fs store tests -type f \
+		find .ci cluster docs examples fs packaging store tests -type f \
 			-name "$pattern" -not -path '*/__pycache__/*' |
 			need_some "$pattern" || return 1
 	done
@@ -32,6 +32,8 @@ ci_files() {
 text_files() {
 	list '*.c' '*.h' '*.sh' '*.py' 'meson.build' '*.[1-8]' || return 1
 	find . docs -maxdepth 1 -name '*.md' | need_some '*.md' || return 1
+	find packaging -type f ! -name '*.sh' ! -name '*.c' ! -name meson.build |
+		need_some packaging || return 1
 	ci_files
 }
 

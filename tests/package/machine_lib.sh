@@ -59,10 +59,11 @@ connect_machine() {
 		ip -n "machine$1" link set lo up
 }
 
-# create_machine I: installs machine I afresh and boots it.
+# create_machine I [SYSTEM]: installs machine I afresh and boots it. The SYSTEM
+# "base" lacks the packages.
 create_machine() {
 	[ -e "/run/netns/machine$1" ] || connect_machine "$1" || return 1
-	copy_system installed "$WORK/root$1" &&
+	copy_system "${2:-installed}" "$WORK/root$1" &&
 		echo "machine$1" >"$WORK/root$1/etc/hostname" &&
 		: >"$WORK/root$1/etc/machine-id" &&
 		boot_machine "$1"

@@ -16,62 +16,15 @@ set -euo pipefail
 
 release=${1:?a Debian release}
 top=$(cd "$(dirname "$0")/../.." && pwd)
-# shellcheck source=tests/lib/apt_lib.sh
-. "$top/tests/lib/apt_lib.sh"
-mkdir -p "${2:?a directory}/archives/partial"
+# shellcheck source=packaging/root_lib.sh
+. "$top/packaging/root_lib.sh"
+mkdir -p "${2:?a directory}"
 cd "$2"
-
-# The part of the tree that the packages are made from.
-SOURCES=(CHANGELOG.md LICENSE README.md cluster debian docs examples fs
-	meson.build store)
-
-# inside ROOT SCRIPT: runs a shell script in ROOT. Its mounts and processes end
-# with it.
-inside() {
-	unshare --mount --pid --fork --kill-child sh -ec '
-		mount -t proc proc "$1/proc"
-		mount --bind archives "$1/var/cache/apt/archives"
-		exec chroot "$1" env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin \
-			DEBIAN_FRONTEND=noninteractive DEB_BUILD_OPTIONS="$3" \
-			http_proxy="${http_proxy:-}" sh -ec "$2"' \
-		sh "$1" "$2" "${DEB_BUILD_OPTIONS:-}"
-}
-
-# step NAME INPUT: runs make_NAME, unless it has succeeded with the same INPUT.
-step() {
-	[ "$(cat "$1.done" 2>/dev/null)" != "$2" ] || return 0
-	rm -f "$1.done"
-	"make_$1"
-	echo "$2" >"$1.done"
-}
-
-copy_base() {
-	rm -rf --one-file-system "$1"
-	cp -a base "$1"
-}
-
-make_base() {
-	local mirror
-
-	mirror=$(own_mirror)
-	rm -rf --one-file-system base
-	unshare --mount debootstrap --variant=minbase \
-		--include=systemd,dbus,e2fsprogs "$release" base "$mirror"
-	rm -f base/var/cache/apt/archives/*.deb
-	[ "$release" != bookworm ] ||
-		echo "deb $mirror bookworm-backports main" >>base/etc/apt/sources.list
-	echo force-unsafe-io >base/etc/dpkg/dpkg.cfg.d/unsafe-io
-	echo 'APT::Install-Recommends "false";' >base/etc/apt/apt.conf.d/minimal
-}
 
 make_builder() {
 	copy_base builder
 	mkdir builder/build
 	cp -r "$top/debian" builder/build
-	# Debian 12 has the required libraft in its backports only.
-	[ "$release" != bookworm ] || printf '%s\n' 'Package: libraft*' \
-		'Pin: release n=bookworm-backports' 'Pin-Priority: 500' \
-		>builder/etc/apt/preferences.d/libraft
 	inside builder 'apt-get -qq update
 		apt-get -qq build-dep /build
 		apt-get -qq install lintian'
@@ -79,8 +32,7 @@ make_builder() {
 
 make_installed() {
 	rm -rf builder/build
-	mkdir -p builder/build/huffleraft
-	tar -C "$top" -c "${SOURCES[@]}" | tar -C builder/build/huffleraft -x
+	copy_sources builder/build/huffleraft
 	inside builder 'cd /build/huffleraft; dpkg-buildpackage --no-sign'
 	copy_base installed
 	mkdir installed/packages
@@ -96,6 +48,5 @@ make_installed() {
 
 step base "$release"
 step builder "$(sha256sum <"$top/debian/control")"
-step installed "${DEB_BUILD_OPTIONS:-} $(cd "$top" &&
-	find "${SOURCES[@]}" tests/package/prepare.sh -type f -exec sha256sum {} + |
-	sort | sha256sum)"
+step installed "${DEB_BUILD_OPTIONS:-} $(hash_sources)
+	$(sha256sum <"$top/tests/package/prepare.sh")"

@@ -1,0 +1,150 @@
+#!/bin/sh
+#
+# Installs, upgrades or removes huffleraft. It never touches the configuration,
+# the tokens or the data, and it neither starts nor restarts a daemon.
+
+set -eu
+umask 022
+
+PREFIX=/usr/local
+UNITS=$PREFIX/lib/systemd/system
+# The installed files, one on each line.
+LIST=$PREFIX/share/doc/huffleraft/installed-files
+# A file is first copied under this suffix, and then renamed. A running daemon
+# keeps its old program that way, and a full disk leaves the old version whole.
+NEW=.huffleraft-new
+
+usage() {
+	echo "Usage: install.sh               install or upgrade, under $PREFIX"
+	echo "       install.sh --uninstall   stop the services and remove the programs"
+}
+
+fail() {
+	echo "install.sh: $*" >&2
+	exit 1
+}
+
+has_systemd() {
+	[ -d /run/systemd/system ]
+}
+
+has_debian_package() {
+	case $(dpkg-query -W -f '${db:Status-Status}' huffleraft 2>/dev/null) in
+	'' | not-installed | config-files) return 1 ;;
+	esac
+}
+
+is_running() {
+	mount 2>/dev/null | grep -q ' type fuse\.huffleraft '
+}
+
+# Prints the files to install. Only mount(8) needs those in /sbin, which some
+# distributions keep read-only.
+archive_files() {
+	(cd "$root" && find ".$PREFIX" ! -type d) | sed 's/^\.//'
+	if [ -w /sbin ]; then
+		(cd "$root" && find ./sbin ! -type d) | sed 's/^\.//'
+	else
+		echo "/sbin is not writable, so fstab cannot mount huffleraft." >&2
+	fi
+}
+
+# remove FILE: also removes our directories that become empty.
+remove() {
+	# A Debian package that was installed later has taken over the links in /sbin.
+	case $1 in /sbin/*) ! has_debian_package || return 0 ;; esac
+	rm -f "$1"
+	directory=${1%/*}
+	while [ "${directory#*/huffleraft}" != "$directory" ] &&
+		rmdir "$directory" 2>/dev/null; do
+		directory=${directory%/*}
+	done
+}
+
+discard_copies() {
+	for file in $files $LIST; do
+		rm -f "$file$NEW"
+	done
+}
+
+copy_files() {
+	for file in $files; do
+		mkdir -p "${file%/*}"
+		cp -P "$root$file" "$file$NEW"
+		# Unpacking may have applied a umask.
+		[ -L "$file$NEW" ] || chmod u=rwX,go=rX "$file$NEW"
+	done
+	echo "$files" >"$LIST$NEW"
+}
+
+install_files() {
+	root=$(dirname "$0")/root
+	[ -d "$root" ] || fail "run this script from the unpacked archive"
+	! has_debian_package ||
+		fail "the Debian package is installed. Upgrade that, or first run" \
+			"'apt-get remove huffleraft', which keeps the data."
+	files=$(archive_files)
+	old_files=$(cat "$LIST" 2>/dev/null) || true
+
+	trap discard_copies EXIT
+	trap 'exit 1' HUP INT TERM
+	discard_copies
+	copy_files
+	version=$("$PREFIX/bin/huffleraft$NEW" --version 2>/dev/null) ||
+		fail "the programs do not run here; is this the archive for $(uname -m)?"
+	# After a power failure, a renamed file must not be empty.
+	sync "$PREFIX/bin/huffleraft$NEW" "$PREFIX/bin/huffctl$NEW"
+
+	for file in $files; do
+		mv -f "$file$NEW" "$file"
+	done
+	for file in $old_files; do
+		echo "$files" | grep -qxF "$file" || remove "$file"
+	done
+	mv -f "$LIST$NEW" "$LIST"
+	mkdir -p /etc/huffleraft
+	! has_systemd || systemctl daemon-reload
+
+	echo "Installed $version in $PREFIX."
+	if [ -n "$old_files" ]; then
+		echo "A running daemon keeps its old version until you restart it."
+		echo "Restart one machine at a time: $PREFIX/share/doc/huffleraft/docs/upgrade.md"
+	else
+		echo "Run 'huffctl init' on the first machine to create a cluster."
+	fi
+}
+
+stop_units() {
+	for file in $files; do
+		case $file in "$UNITS"/*)
+			unit=${file##*/}
+			systemctl stop "$(echo "$unit" | sed 's/@\./@*./')"
+			systemctl --quiet disable "$unit"
+			;;
+		esac
+	done
+}
+
+uninstall() {
+	files=$(cat "$LIST" 2>/dev/null) || fail "huffleraft is not installed in $PREFIX"
+	! has_systemd || stop_units
+	for file in $files $LIST; do
+		remove "$file"
+	done
+	! has_systemd || systemctl daemon-reload
+
+	echo "Removed huffleraft. /etc/huffleraft and the data directories remain."
+	! is_running || echo "A daemon still runs. Unmount its directory to stop it."
+}
+
+case $* in
+'') action=install_files ;;
+--uninstall) action=uninstall ;;
+-h | --help) action=usage ;;
+*)
+	usage >&2
+	exit 2
+	;;
+esac
+[ "$action" = usage ] || [ "$(id -u)" = 0 ] || fail "run this script as root"
+"$action"

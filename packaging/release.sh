@@ -1,0 +1,67 @@
+#!/usr/bin/env bash
+#
+# Builds the archives with the static programs, in clean systems of Debian 12.
+# Everything comes from the mirrors that this machine uses. Only the steps whose
+# input has changed are repeated; delete work/ to get the newest libraries. Needs
+# Debian 12 or 13, root and debootstrap.
+#
+# Usage: release.sh [ARCH...]      ARCH: amd64 or arm64 (default: both)
+# Result, in build/release or $BUILD/release:
+#   huffleraft-VERSION-linux-ARCH.tar.gz
+#   SHA256SUMS
+#   work/ARCH    the system that built the archive
+
+set -euo pipefail
+umask 022
+
+top=$(cd "$(dirname "$0")/.." && pwd)
+release=bookworm
+# shellcheck source=packaging/root_lib.sh
+. "$top/packaging/root_lib.sh"
+
+[ $# != 0 ] || set -- amd64 arm64
+for arch; do
+	[[ $arch = amd64 || $arch = arm64 ]] || {
+		echo "usage: $0 [amd64|arm64]..." >&2
+		exit 2
+	}
+done
+if [ "$(id -u)" != 0 ] || ! command -v debootstrap >/dev/null; then
+	echo "$0: needs root and debootstrap" >&2
+	exit 1
+fi
+
+# Prints the source of Debian 12's security updates, if this machine has one.
+security_source() {
+	apt-get indextargets 'Created-By: Packages' 'Label: Debian-Security' \
+		--format "deb \$(REPO_URI) $release-security main" | sed -n 1p
+}
+
+# make_builder: creates the system $arch with the compilers and the libraries.
+make_builder() {
+	copy_base "$arch"
+	security_source >>"$arch/etc/apt/sources.list"
+	sed -i 'p; s/^deb /deb-src /' "$arch/etc/apt/sources.list"
+	copy_sources "$arch/source"
+	inside "$arch" "/source/packaging/libraries.sh $arch"
+}
+
+make_archive() {
+	copy_sources "$arch/source"
+	inside "$arch" "/source/packaging/archive.sh $arch"
+}
+
+mkdir -p "${BUILD:-$top/build}/release/work"
+cd "${BUILD:-$top/build}/release/work"
+exec 9>lock
+flock 9
+step base "$release"
+for arch; do
+	builder=$(cat "$top/debian/control" "$top/packaging/libraries.sh" | sha256sum)
+	step builder "$builder" "$arch"
+	step archive "$builder $(hash_sources)" "$arch"
+	rm -f ../huffleraft-*-linux-"$arch".tar.gz
+	cp "$arch"/result/*.tar.gz ..
+done
+cd ..
+sha256sum huffleraft-*.tar.gz | tee SHA256SUMS

@@ -1,0 +1,42 @@
+# shellcheck shell=sh
+# Helpers for the tests of the release archives; source after lib.sh.
+
+ARCHIVES=${BUILD:?run this test with tests/archive/run.sh}/release
+
+# unpack ARCH DIR: verifies the archive's checksum, and unpacks it as DIR.
+unpack() {
+	(cd "$ARCHIVES" && grep -F -- "-linux-$1.tar.gz" SHA256SUMS | sha256sum --check) &&
+		mkdir -p "$2" &&
+		tar -C "$2" --strip-components 1 -xf "$ARCHIVES"/huffleraft-*-linux-"$1".tar.gz
+}
+
+# use_archive ARCH: makes the functions of lib.sh run the archive's programs.
+# shellcheck disable=SC2034 # lib.sh and the tests use them.
+use_archive() {
+	HUFFLERAFT=$WORK/$1/root/usr/local/bin/huffleraft
+	HUFFCTL=$WORK/$1/root/usr/local/bin/huffctl
+	[ -d "$WORK/$1" ] || unpack "$1" "$WORK/$1"
+}
+
+# new_token FILE
+new_token() {
+	(umask 077 && head -c 32 /dev/urandom | base64 >"$1")
+}
+
+# start_dns NAME,ADDRESS...: serves these names on the test's own loopback.
+start_dns() {
+	for record; do
+		shift
+		set -- "$@" "--host-record=$record"
+	done
+	dnsmasq --no-daemon --conf-file=/dev/null --no-resolv --no-hosts --local=/#/ \
+		--listen-address 127.0.0.1 --bind-interfaces "$@" >"$WORK/dns.log" 2>&1 &
+	track_pid "$!"
+	poll grep -q started "$WORK/dns.log"
+}
+
+# has_voters MOUNTPOINT N: succeeds if the node is healthy and reaches N voters.
+has_voters() {
+	limit grep -sx "quorum: yes, $2 of $2 voters reachable" "$1/.status" &&
+		limit grep -x ok "$1/.health"
+}

@@ -1,0 +1,103 @@
+#!/bin/sh
+#
+# Builds the image with buildah, and runs the Compose file with docker-compose on
+# Podman and runc. The test's namespaces stand for the host.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../integration/lib/lib.sh"
+# shellcheck source=tests/archive/archive_lib.sh
+. "$(dirname "$0")/archive_lib.sh"
+
+PROJECT=$WORK/demo
+export DOCKER_HOST="unix://$WORK/podman.sock"
+export CONTAINERS_CONF="$WORK/containers.conf" CONTAINERS_STORAGE_CONF="$WORK/storage.conf"
+
+# These settings need no systemd, and keep all state in the test's namespaces.
+cat >"$CONTAINERS_CONF" <<-END
+	[containers]
+	default_ulimits = []
+	log_driver = "k8s-file"
+	[engine]
+	cgroup_manager = "cgroupfs"
+	events_logger = "none"
+	lock_type = "file"
+	runtime = "runc"
+	[network]
+	network_backend = "netavark"
+	network_config_dir = "$WORK/networks"
+END
+cat >"$CONTAINERS_STORAGE_CONF" <<-END
+	[storage]
+	driver = "vfs"
+	graphroot = "/var/lib/containers/storage"
+	runroot = "/run/containers/storage"
+END
+mkdir -p /var/lib/containers && mount -t tmpfs tmpfs /var/lib/containers || exit
+# As systemd does for the host's mounts.
+mount --make-rshared /run || exit
+
+# The exit handler. Podman leaves its empty cgroups behind.
+clean_up_containers() {
+	status=$?
+	limit podman rm --all --force --time 0 >/dev/null
+	find /sys/fs/cgroup -depth -type d -path '*/libpod_parent*' -exec rmdir {} + 2>/dev/null
+	(exit "$status")
+	clean_up
+}
+trap clean_up_containers EXIT
+
+start_podman() {
+	podman system service --time 0 "$DOCKER_HOST" >>"$NODE_LOG" 2>&1 &
+	track_pid "$!"
+	poll test -S "${DOCKER_HOST#unix://}"
+}
+
+# container_of I: prints the ID of node I's container.
+container_of() {
+	limit podman ps --all --quiet --filter "name=node$1"
+}
+
+is_healthy() {
+	limit podman healthcheck run "$(container_of "$1")"
+}
+
+logs_of() {
+	limit podman logs "$(container_of "$1")" 2>&1
+}
+
+check "the archive is unpacked" unpack amd64 "$PROJECT"
+cd "$PROJECT" || exit
+check "buildah builds the image" limit buildah bud --isolation chroot --format docker \
+	--file Containerfile --tag huffleraft .
+new_token token
+mkdir -p node1/kv node2/kv node3/kv
+check "Podman serves Docker's API" start_podman
+check "Compose starts three containers" limit docker-compose up --detach
+[ "$FAILED" = 0 ] || finish
+for i in 1 2 3; do
+	track_mount "$PROJECT/node$i/kv"
+	check "the host sees node $i as one of three voters" poll has_voters "node$i/kv" 3
+	check "its health check passes" poll is_healthy "$i"
+done
+check "the host writes" in_shell sh 'echo value >node1/kv/key'
+check "and reads on another node" holds node3/kv/key value
+check "the daemon can inspect the host's programs" \
+	eval 'logs_of 1 | grep mounted && ! logs_of 1 | grep caller-not-inspectable'
+check "huffctl works in a container" exits_with 0 node3:8740 \
+	limit podman exec "$(container_of 1)" huffctl status
+
+check "a container is killed" limit podman kill "$(container_of 2)"
+check "the host keeps a dead mount" poll fails_with "not connected" limit ls node2/kv
+check "another stops" limit podman stop "$(container_of 3)"
+check "with status 0" \
+	is 0 limit podman inspect --format '{{.State.ExitCode}}' "$(container_of 3)"
+check "the last one's health check fails" poll not is_healthy 1
+check "the containers are replaced" \
+	eval 'limit docker-compose down && limit docker-compose up --detach'
+for i in 1 2 3; do
+	check "node $i has its data" poll holds "node$i/kv/key" value
+done
+check "they are removed" limit docker-compose down
+check "no mount is left" not grep fuse.huffleraft /proc/self/mounts
+
+finish

@@ -1,0 +1,77 @@
+#!/bin/sh
+#
+# Opens data directories that releases wrote on Debian 13 with the archive, which
+# has the older RocksDB of Debian 12. The releases run with the loader and the
+# libraries of Debian 13, as in mixed_rocksdb.sh.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../integration/lib/lib.sh"
+# shellcheck source=tests/archive/archive_lib.sh
+. "$(dirname "$0")/archive_lib.sh"
+
+COMPAT=$(dirname "$0")/../compat
+SYSTEM=${DEBIAN:?run this test with tests/package/run.sh}/installed
+LIBS=$SYSTEM/usr/lib/x86_64-linux-gnu
+DEBIAN_13="$LIBS/ld-linux-x86-64.so.2 --library-path $WORK/lib:$LIBS"
+
+mkdir "$WORK/lib"
+ln -s "$LIBS/librocksdb.so.9.10" "$WORK/lib/librocksdb.so.7.8"
+head -c 40M /dev/urandom >"$WORK/large"
+
+# start_release COMMIT: starts it on a new data directory, and writes a tree.
+start_release() {
+	"$COMPAT/build_release.sh" "$1" "${RELEASES:?}/$1" || return 1
+	HUFFLERAFT=$RELEASES/$1/build/fs/huffleraft NODE_PREFIX=$DEBIAN_13 DATA=$WORK/$1
+	start_node && grep -F rocksdb_version=9.10 "$DATA"/db-*/OPTIONS-* &&
+		limit "$COMPAT/tree.py" create "$MNT/tree" &&
+		limit "$COMPAT/tree.py" list "$MNT/tree" >"$WORK/list" &&
+		limit cp "$WORK/large" "$MNT/large0"
+}
+
+# Overwrites files until the manifest has a key of type 26, which RocksDB 7.8
+# does not know. About 100 writes are needed.
+write_until_newer_boundary() {
+	for n in $(seq 600); do
+		limit cp "$WORK/large" "$MNT/large$((n % 8))" || return 1
+		! LC_ALL=C grep -qaP '\x15\x07\x00{6}..\x00\x00..\x1a' "$DATA"/db-*/MANIFEST-* ||
+			return 0
+	done
+	return 1
+}
+
+select_archive() {
+	NODE_PREFIX=
+	use_archive amd64
+}
+
+has_files() {
+	limit "$COMPAT/tree.py" list "$MNT/tree" | diff "$WORK/list" - || return 1
+	for file in "$MNT"/large*; do
+		limit cmp "$WORK/large" "$file" || return 1
+	done
+}
+
+check "0.4.0 writes a tree on Debian 13" start_release 1e72871
+check "and a table boundary that RocksDB 7.8 rejects" write_until_newer_boundary
+check "it stops" stop_node
+check "the archive is unpacked" select_archive
+check "it verifies the data" limit "$HUFFCTL" verify --data-dir "$DATA"
+check "its daemon starts" start_node
+check "it has the files" has_files
+check "it stops" stop_node
+rm -r "$DATA"
+
+check "0.1.0 writes a tree on Debian 13" start_release 3ab7e81
+check "it writes its tables" eval 'restart_node && stop_node'
+select_archive
+check "the archive's daemon says how to migrate" refuses 5 "built on Debian 13"
+check "so does huffctl" exits_with 5 "built on Debian 13" \
+	limit "$HUFFCTL" verify --data-dir "$DATA"
+check "the data is not called corrupt" not grep -i corrupt "$NODE_LOG" "$WORK/captured"
+HUFFLERAFT=$SYSTEM/usr/bin/huffleraft NODE_PREFIX=$DEBIAN_13
+check "the package of Debian 13 runs once" eval 'start_node && stop_node'
+select_archive
+check "the archive's daemon then starts" start_node
+check "it has the files" has_files
+
+finish

@@ -1,10 +1,13 @@
 #!/bin/sh
 #
 # Builds the image with buildah, and runs the Compose file with docker-compose on
-# Podman and runc. The test's namespaces stand for the host.
+# Podman and runc. It follows docs/containers.md. The test's namespaces stand for
+# the host.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
+# shellcheck source=tests/integration/lib/docs_lib.sh
+. "$(dirname "$0")/../integration/lib/docs_lib.sh"
 # shellcheck source=tests/archive/archive_lib.sh
 . "$(dirname "$0")/archive_lib.sh"
 
@@ -52,6 +55,14 @@ start_podman() {
 	poll test -S "${DOCKER_HOST#unix://}"
 }
 
+# follow HEADING: runs that block of the guide, with this test's programs and paths.
+follow() {
+	documented "$1" >"$WORK/block" &&
+		sed "s,docker compose,docker-compose,; s,docker run,podman run,
+			s,/srv/,$WORK/srv/,; s,/etc/huffleraft/,$PROJECT/," "$WORK/block" \
+			>"$WORK/block.sh" && limit sh -ex "$WORK/block.sh"
+}
+
 # container_of I: prints the ID of node I's container.
 container_of() {
 	limit podman ps --all --quiet --filter "name=node$1"
@@ -69,10 +80,8 @@ check "the archive is unpacked" unpack amd64 "$PROJECT"
 cd "$PROJECT" || exit
 check "buildah builds the image" limit buildah bud --isolation chroot --format docker \
 	--file Containerfile --tag huffleraft .
-new_token token
-mkdir -p node1/kv node2/kv node3/kv
 check "Podman serves Docker's API" start_podman
-check "Compose starts three containers" limit docker-compose up --detach
+check "Compose starts three containers" follow "Try three nodes"
 [ "$FAILED" = 0 ] || finish
 for i in 1 2 3; do
 	track_mount "$PROJECT/node$i/kv"
@@ -97,7 +106,20 @@ check "the containers are replaced" \
 for i in 1 2 3; do
 	check "node $i has its data" poll holds "node$i/kv/key" value
 done
-check "they are removed" limit docker-compose down
+check "a witness starts without privileges" limit podman run --detach --name node4 \
+	--network demo_default --volume "$PROJECT/token:/token:ro" \
+	--env HUFFLERAFT_CLUSTER_TOKEN_FILE=/token --env HUFFLERAFT_JOIN=node1:8740 \
+	--env HUFFLERAFT_ADVERTISE=node4:8740 huffleraft huffleraft --foreground --witness
+check "it joins" poll has_voters node1/kv 4
+check "its health check passes" poll is_healthy 4
+check "the containers are removed" \
+	eval 'limit podman rm --force node4 && limit docker-compose down --volumes'
 check "no mount is left" not grep fuse.huffleraft /proc/self/mounts
+
+ip address add 10.0.0.1/32 dev lo
+check "a node starts on the host's network" follow "Run a node on each machine"
+track_mount "$WORK/srv/shared/kv"
+check "the host sees it wait for the others" \
+	poll limit grep -s 10.0.0.2:8740 "$WORK/srv/shared/kv/.health"
 
 finish

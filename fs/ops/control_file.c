@@ -99,7 +99,7 @@ void control_reply_open(struct request *r, int status)
 	request_free(r);
 }
 
-/* The kernel's check would admit a process with CAP_DAC_READ_SEARCH. */
+/* The kernel's check admits root and CAP_DAC_* whatever the mode. */
 static bool mode_allows(const struct request *r, uint32_t mode, int flags)
 {
 	return ((mode & S_IRWXO) != 0 ||
@@ -123,6 +123,7 @@ static int open_text(struct request *r)
 void control_op_open(fuse_req_t req, uint64_t ino, int flags)
 {
 	struct fs *fs = fs_of_req(req);
+	const struct control_file *file = control_file_of(&fs->control, ino);
 	const struct control_ops *ops = control_ops_of(fs, ino);
 	struct request *r = request_new(&fs->requests, req, VERB_OPEN, 0);
 
@@ -130,14 +131,10 @@ void control_op_open(fuse_req_t req, uint64_t ino, int flags)
 		return;
 	}
 	r->ino = ino;
-	if (ops->open == NULL) {
-		const bool is_allowed =
-			(flags & O_ACCMODE) == O_RDONLY || ops->write != NULL;
-
-		control_reply_open(r, is_allowed ? open_text(r) : -EACCES);
-	} else if (!mode_allows(r, control_file_of(&fs->control, ino)->mode,
-				flags)) {
-		request_reply(r, -EACCES);
+	if (file == NULL || !mode_allows(r, file->mode, flags)) {
+		request_reply(r, file == NULL ? -ENOENT : -EACCES);
+	} else if (ops->open == NULL) {
+		control_reply_open(r, open_text(r));
 	} else if (ops->passes_barrier) {
 		request_read_barrier(r, ops->open);
 	} else {

@@ -42,7 +42,8 @@ struct control_ops {
 const struct control_ops *control_ops_of(struct fs *fs, uint64_t ino);
 
 /*
- * Answers an OPEN. The mode of a file with its own `open` binds even root.
+ * Answers an OPEN. The owner's bits of the mode bind even root. If the mode
+ * gives others nothing, no capability admits them.
  * Errors: -EACCES; -ENFILE the user's share is used; those of control_read()
  * and of `open`.
  */

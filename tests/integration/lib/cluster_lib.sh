@@ -27,7 +27,8 @@ select_node() {
 	DATA=$WORK/d$1
 	NODE_LOG=$WORK/n$1.log
 	ADDRESS=$(address_of "$1")
-	mkdir -p "$MNT"
+	# mkdir would examine a mount, whose daemon may be dead or stopped.
+	is_mounted "$MNT" || mkdir -p "$MNT"
 	[ -e "$NODE_LOG" ] || : >"$NODE_LOG"
 }
 

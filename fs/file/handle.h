@@ -139,7 +139,9 @@ struct files {
 	/* The orphan inode that the store is deleting, or deleted last. */
 	uint64_t deleting_ino GUARDED_BY(lock);
 	struct inode_ref *refs GUARDED_BY(lock);
-	unsigned kept_open_n GUARDED_BY(lock); /* Those with `keeps_open`. */
+	unsigned kept_open_n GUARDED_BY(lock);   /* Those with `keeps_open`. */
+	unsigned wal_indexes_n GUARDED_BY(lock); /* With `is_wal_index`. */
+	bool wal_indexes_overflowed GUARDED_BY(lock);
 	uint64_t last_owner_id GUARDED_BY(lock);
 };
 

@@ -37,7 +37,14 @@ void refs_add(struct files *files, const struct inode *inode, const char *name)
 	ref = refs_find(files, inode->ino);
 	ref = ref == NULL ? &first : ref;
 	ref->lookups++;
-	ref->is_wal_index = ref->is_wal_index || is_wal_index_name(name);
+	if (!ref->is_wal_index && is_wal_index_name(name)) {
+		if (files->wal_indexes_n < REFS_WAL_INDEXES_MAX) {
+			ref->is_wal_index = true;
+			files->wal_indexes_n++;
+		} else {
+			files->wal_indexes_overflowed = true;
+		}
+	}
 	file = ref->keeps_file ? NULL : file_find(files, inode->ino);
 	if (file != NULL && (file->provisional || file->real != NULL)) {
 		ref->keeps_file = true;
@@ -64,6 +71,9 @@ static void discard(struct files *files, struct inode_ref *ref)
 	}
 	if (ref->keeps_open) {
 		files->kept_open_n--;
+	}
+	if (ref->is_wal_index) {
+		files->wal_indexes_n--;
 	}
 	/* NOLINTNEXTLINE(*-analyzer-*): it misreads uthash's links. */
 	HASH_DELETE(hh, files->refs, ref);
@@ -101,7 +111,8 @@ bool refs_is_wal_index(struct files *files, uint64_t ino)
 
 	mutex_lock(&files->lock);
 	ref = refs_find(files, ino);
-	is_index = ref != NULL && ref->is_wal_index;
+	is_index = files->wal_indexes_overflowed ||
+		   (ref != NULL && ref->is_wal_index);
 	mutex_unlock(&files->lock);
 	return is_index;
 }

@@ -10,8 +10,9 @@
  *     name (see SQLite in fs/ops/lock.c);
  *   - with -o inotify, every inode (fs/inotify/known.h).
  *
- * A record is a tenth of the size of the kernel's inode and lives no longer, so
- * the kernel's inode cache bounds the table. files->lock guards it.
+ * With -o inotify, only the kernel's inode cache bounds the table: a record is
+ * a fraction of the size of the kernel's inode, and lives no longer.
+ * files->lock guards the table.
  *
  * Thread: any.
  */
@@ -24,6 +25,13 @@
  * while it is open keeps working, but has no attributes.
  */
 enum { REFS_KEPT_OPEN_MAX = 16384 };
+
+/*
+ * The kernel also keeps inodes that were removed without its knowledge, so
+ * --max-inodes does not limit these either. After one too many, every file is
+ * taken for a WAL index, which at worst refuses a lock.
+ */
+enum { REFS_WAL_INDEXES_MAX = 65536 };
 
 /* How an inode was used, for fs/inotify/known.c. */
 struct known_inode {

@@ -647,13 +647,23 @@ TEST(a_wal_index_is_known_until_it_is_forgotten, FUSE_FAKE)
 	assert_false(refs_is_wal_index(&f->fs->files, ino));
 }
 
-TEST(many_wal_indexes_make_no_other_file_one, FUSE_FAKE)
+/* The kernel may cache any number of them, since removed files count too. */
+TEST(beyond_the_limit_every_file_is_a_wal_index, FUSE_FAKE)
 {
-	struct inode inode = {.mode = S_IFREG};
+	struct files *files = &f->fs->files;
+	struct inode inode = {.ino = 100, .mode = S_IFREG};
 
-	for (inode.ino = 100; inode.ino < 100 * 1000; inode.ino++) {
-		refs_add(&f->fs->files, &inode, "db-shm");
+	for (int i = 0; i < REFS_WAL_INDEXES_MAX; i++, inode.ino++) {
+		refs_add(files, &inode, "db-shm");
 	}
-	assert_true(refs_is_wal_index(&f->fs->files, inode.ino - 1));
-	assert_false(refs_is_wal_index(&f->fs->files, inode.ino));
+	refs_forget(files, 100, 1);
+	refs_add(files, &inode, "db-shm");
+	inode.ino++;
+	assert_false(refs_is_wal_index(files, inode.ino));
+	refs_add(files, &inode, "db-shm");
+	assert_true(refs_is_wal_index(files, inode.ino));
+	assert_true(refs_is_wal_index(files, inode.ino + 1));
+	mutex_lock(&files->lock);
+	assert_int_equal(HASH_COUNT(files->refs), REFS_WAL_INDEXES_MAX);
+	mutex_unlock(&files->lock);
 }

@@ -6,6 +6,7 @@ foreach name : [
   'headers',
   'includes',
   'manuals',
+  'markdown',
   'python',
   'runs',
   'spelling',

@@ -152,8 +152,8 @@ static char *path_of(struct last_errors *last_errors,
 		return NULL;
 	}
 	if (len > PATH_TEXT_MAX) {
-		text_escape_in_place(text, PATH_TEXT_MAX -
-						   2); /* Cuts no character. */
+		/* Cuts no character. */
+		text_escape_in_place(text, PATH_TEXT_MAX - 2);
 		memcpy(text + strlen(text), "...", sizeof("..."));
 	}
 	return text;

@@ -40,8 +40,8 @@ static void add(struct known *known, const struct inode *inode,
 	struct inode_ref *ref = refs_find(known->files, inode->ino);
 	struct known_inode *record;
 
-	CHECK(ref !=
-	      NULL); /* The kernel cannot forget the reply's reference. */
+	/* The kernel cannot forget the reply's reference. */
+	CHECK(ref != NULL);
 	record = &ref->known;
 	if (record->type == 0) {
 		record->type = inode->mode & S_IFMT;

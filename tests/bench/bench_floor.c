@@ -54,7 +54,8 @@ static void log_open(struct log *log, const char *path)
 	if (log->fd < 0) {
 		tool_die(errno, "%s", path);
 	}
-	/* Larger writes would create large folios, which take longer to sync.
+	/*
+	 * Larger writes would create large folios, which take longer to sync.
 	 */
 	for (unsigned i = 0; i < LOG_LEN / PAGE_LEN; i++) {
 		write_all(log->fd, page, sizeof(page));

@@ -332,8 +332,8 @@ static void arrived(struct sim_event *event)
 	}
 	pipe->held_since_us = 0;
 	if (event->host != tcp->host) {
-		schedule_arrival(
-			pipe); /* It must run on the receiver's loop. */
+		/* It must run on the receiver's loop. */
+		schedule_arrival(pipe);
 		return;
 	}
 	if (end != 0) {

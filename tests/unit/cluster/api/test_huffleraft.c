@@ -43,7 +43,8 @@ static struct node *inner_node;
 
 static const char *failing_thread = "";
 
-/* Replaces node_wait_serving() and thread_start() through the linker's --wrap.
+/*
+ * Replaces node_wait_serving() and thread_start() through the linker's --wrap.
  */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 int __real_node_wait_serving(struct node *node, unsigned timeout_ms);

@@ -175,7 +175,8 @@ static uint64_t sum_of(const char *path)
 	return XXH3_64bits(bytes, sizeof(bytes));
 }
 
-/* A read-only log has the entries that log_open() finds, and is not repaired.
+/*
+ * A read-only log has the entries that log_open() finds, and is not repaired.
  */
 TEST(verifying_changes_nothing, LOG_FIXTURE)
 {

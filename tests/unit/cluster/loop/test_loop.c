@@ -203,8 +203,8 @@ TEST(the_posting_thread_runs_tasks_inline, FIXTURE)
 	assert_true(pthread_equal(h.thread, pthread_self()));
 
 	atomic_store(&h.done, false);
-	loop_post(&f->loop, &h.task,
-		  record_thread); /* Wakes the loop thread. */
+	/* Wakes the loop thread. */
+	loop_post(&f->loop, &h.task, record_thread);
 	await_done(&h);
 	assert_false(pthread_equal(h.thread, pthread_self()));
 	loop_close(&f->loop);

@@ -511,8 +511,8 @@ TEST(a_transfer_needs_a_suitable_voter, MEMBERSHIP_FIXTURE)
 			 -EAGAIN);
 	f->transfer_rv = 0;
 	mock_submit(f, &a, WIRE_MEMBER_TRANSFER, "n2");
-	mock_tick_after(f, (uint64_t)2 * ELECTION_TIMEOUT_MS +
-				   1); /* The transfer times out. */
+	/* The transfer times out. */
+	mock_tick_after(f, (uint64_t)2 * ELECTION_TIMEOUT_MS + 1);
 	assert_int_equal(a.status, -EAGAIN);
 }
 

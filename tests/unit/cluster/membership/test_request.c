@@ -24,8 +24,8 @@ TEST(a_request_is_retried_with_a_new_leader, MEMBERSHIP_FIXTURE)
 	f->sent.member.error = EBUSY;
 	membership_on_answer(&f->membership, &f->sent.member);
 	assert_int_equal(a.status, -EBUSY);
-	membership_on_answer(&f->membership,
-			     &f->sent.member); /* A duplicate. */
+	/* A duplicate. */
+	membership_on_answer(&f->membership, &f->sent.member);
 }
 
 /*
@@ -171,8 +171,8 @@ TEST(a_request_times_out_without_a_leader, MEMBERSHIP_FIXTURE)
 	assert_int_equal(a.status, -EROFS);
 	f->cut = false;
 	mock_submit(f, &a, WIRE_MEMBER_REMOVE, "n3");
-	mock_tick_after(f, (uint64_t)10 *
-				   REQUEST_TIMEOUT_MS); /* A leader has it. */
+	/* A leader has it. */
+	mock_tick_after(f, (uint64_t)10 * REQUEST_TIMEOUT_MS);
 	assert_int_equal(a.status, NOT_YET);
 	membership_update(&f->membership, ++f->view.term, 0, 0);
 	mock_tick_after(f, REQUEST_TIMEOUT_MS);

@@ -47,7 +47,8 @@ TEST(an_old_standby_prevents_an_upgrade, MEMBERSHIP_FIXTURE)
 	assert_int_equal(f->raised, 0);
 }
 
-/* A later release asks for its version. Raising part of the way is final too.
+/*
+ * A later release asks for its version. Raising part of the way is final too.
  */
 TEST(an_upgrade_does_not_settle_for_a_lower_version, MEMBERSHIP_FIXTURE)
 {

@@ -355,8 +355,8 @@ TEST(congestion_pauses_the_queue, FIXTURE)
 	consensus_peer_writable(&f->c, ID);
 	assert_int_equal(f->sent_n, 3);
 	assert_int_equal(f->sent[2].type, RAFT_REQUEST_VOTE);
-	consensus_peer_writable(&f->c,
-				ID + 1); /* An unknown peer is ignored. */
+	/* An unknown peer is ignored. */
+	consensus_peer_writable(&f->c, ID + 1);
 }
 
 /* A follower that is installing a snapshot is silent while the log grows. */

@@ -644,8 +644,8 @@ TEST(a_sender_that_dies_leaves_nothing, FIXTURE)
 		}
 		f->connected = false;
 		snapshot_receiver_peer_lost(&f->receiver, PEER);
-		snapshot_receiver_peer_lost(&f->receiver,
-					    PEER); /* Repeating is harmless. */
+		/* Repeating is harmless. */
+		snapshot_receiver_peer_lost(&f->receiver, PEER);
 		assert_int_equal(chunk(f, "x", 1), 0);
 		settle(f);
 		assert_int_equal(f->n_acks, 0); /* There is no connection. */

@@ -286,8 +286,8 @@ TEST(the_log_is_retained_until_the_follower_catches_up, SENDER_FIXTURE)
 	settle(f);
 	assert_int_equal(f->sender.follower, PEER);
 	assert_int_equal(snapshot_sender_retained_index(&f->sender), index);
-	snapshot_sender_follower_matched(&f->sender,
-					 0); /* It has not answered yet. */
+	/* It has not answered yet. */
+	snapshot_sender_follower_matched(&f->sender, 0);
 	assert_int_equal(snapshot_sender_retained_index(&f->sender), index);
 	snapshot_sender_follower_matched(&f->sender, index + 5);
 	assert_int_equal(snapshot_sender_retained_index(&f->sender), index + 5);

@@ -44,8 +44,7 @@ struct fixture {
 
 static struct fixture *current;
 
-/* ---- Fake kernel, store and helper ----------------------------------------
- */
+/* ---- Fake kernel, store and helper ------------------------------------ */
 
 int fuse_lowlevel_notify_inval_inode(struct fuse_session *se, fuse_ino_t ino,
 				     off_t off, off_t len)
@@ -519,7 +518,8 @@ TEST(an_ambiguous_name_is_invalidated, FIXTURE)
 	assert_int_equal(revalidations(f), 1);
 }
 
-/* A late reply to an earlier LOOKUP may renew the name that the helper found.
+/*
+ * A late reply to an earlier LOOKUP may renew the name that the helper found.
  */
 TEST(a_name_that_was_right_stays_tracked, FIXTURE)
 {

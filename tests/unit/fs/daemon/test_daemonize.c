@@ -201,8 +201,8 @@ TEST(an_exited_parent_is_detected)
 
 	saved = dup(STDERR_FILENO);
 	daemonize_prepare(&daemon);
-	assert_int_equal(daemonize_notify_ready(&daemon, -1),
-			 0); /* No parent. */
+	/* No parent. */
+	assert_int_equal(daemonize_notify_ready(&daemon, -1), 0);
 	assert_int_equal(pipe2(fds, O_CLOEXEC), 0);
 	(void)close(fds[0]);
 	daemon.report_fd = fds[1];

@@ -397,8 +397,8 @@ TEST(the_read_after_end_of_file_starts_afresh, FIXTURE)
 			 READ_AFTER_BARRIER);
 	assert_int_equal(read_view_acquire(&f->fs->files, h, 10, epoch, &view),
 			 0);
-	read_view_end(&f->fs->files, h, epoch, 0, 10,
-		      view); /* Still nothing. */
+	/* Still nothing. */
+	read_view_end(&f->fs->files, h, epoch, 0, 10, view);
 	assert_views(f, 0);
 	assert_non_null(read_at(f, h, 10, 5, 15)); /* After an append. */
 	release_handle(f->fs, h);

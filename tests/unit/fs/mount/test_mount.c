@@ -377,8 +377,8 @@ int __wrap_thread_start(pthread_t *out, const char *name, void *(*fn)(void *),
 static void new_mount(struct fixture *f)
 {
 	f->mount = mount_new(&f->options, &f->logger);
-	f->fs = (void *)f->mount; /* Its first member; create_session() checks.
-				   */
+	/* Its first member; create_session() checks. */
+	f->fs = (void *)f->mount;
 }
 
 static int set_up(void **state)

@@ -65,8 +65,8 @@ TEST(the_ancestry_includes_the_parent)
 	assert_true(ancestry.n <= CALLER_ANCESTRY_MAX);
 	assert_int_equal(ancestry.processes[0], getpid());
 	assert_int_equal(ancestry.processes[1], getppid());
-	caller_get_ancestry(
-		0, &ancestry); /* 0: a caller in another pid namespace. */
+	/* 0: a caller in another pid namespace. */
+	caller_get_ancestry(0, &ancestry);
 	assert_int_equal(ancestry.n, 0);
 }
 

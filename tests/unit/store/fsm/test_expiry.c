@@ -543,7 +543,8 @@ TEST(users_leave_room_for_each_other_and_for_root, USERS)
 	fill(f, EXPIRY_EPHEMERAL_MAX / 4, COMMAND_EPHEMERAL, 0);
 	fill(f, (EXPIRY_FILES_MAX - EXPIRY_EPHEMERAL_MAX) / 2, 0, USER);
 	assert_refused(f, ino, USER, 0, EXPIRY_LIMIT_USER);
-	/* A file that is counted already can be renewed, and frees its place.
+	/*
+	 * A file that is counted already can be renewed, and frees its place.
 	 */
 	assert_int_equal(set(f, ino + 1, TTL_MS, COMMAND_BY_USER), 0);
 	pass(f, 2);

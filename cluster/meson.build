@@ -99,6 +99,7 @@ cluster_lib = static_library(
 # The parts of huffctl that unit tests and fuzz targets link.
 report_lib = static_library(
   'report',
+  'huffctl/online/columns.c',
   'huffctl/online/deadline.c',
   'huffctl/online/diagnose.c',
   'huffctl/online/report.c',
@@ -120,10 +121,12 @@ huffctl = executable(
   'huffctl/offline/tar.c',
   'huffctl/online/child.c',
   'huffctl/online/control.c',
+  'huffctl/online/get.c',
   'huffctl/online/member.c',
   'huffctl/online/mount.c',
   'huffctl/online/path.c',
   'huffctl/online/replacement.c',
+  'huffctl/online/spool.c',
   'huffctl/online/status.c',
   'huffctl/online/stream.c',
   'huffctl/online/transaction.c',

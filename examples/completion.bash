@@ -72,9 +72,10 @@ _huffleraft() {
 
 # _huffctl_members PROGRAM CURRENT: offers the names of the members.
 _huffctl_members() {
-	local name
-	while read -r name _; do
-		[[ $name == - ]] || _huffleraft_offer "$2" "$name"
+	local line name
+	while IFS= read -r line; do
+		name=${line%% *} # Empty in the indented lines below a row.
+		[[ ${name:--} == - ]] || _huffleraft_offer "$2" "$name"
 	done < <("${1/#\~\//$HOME/}" member list ${mount:+--mount "$mount"} \
 		2>/dev/null | tail -n +2)
 }

@@ -28,6 +28,7 @@ struct arguments {
 };
 
 /* For a running node, in online/. The first word of a name is its file. */
+int get_run(const struct arguments *args);
 int member_add(const struct arguments *args);
 int member_remove(const struct arguments *args);
 int member_promote(const struct arguments *args);
@@ -35,6 +36,7 @@ int member_leader(const struct arguments *args);
 int member_finish_upgrade(const struct arguments *args);
 int status_show(const struct arguments *args);
 int status_list_members(const struct arguments *args);
+int status_list_locks(const struct arguments *args);
 int status_doctor(const struct arguments *args);
 int transaction_run(const struct arguments *args);
 int transaction_put(const struct arguments *args);

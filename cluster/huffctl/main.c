@@ -106,12 +106,18 @@ static const struct subcommand {
 	 "It needs no quorum, and exits with 0 whatever the state is.\n"
 	 "\n"
 	 "  $ huffctl status --watch\n"},
-	{"doctor", NULL, OPTION_MOUNT, status_doctor,
+	{"doctor", NULL, OPTION_MOUNT | OPTION_JSON, status_doctor,
 	 "look for problems and name their remedies",
 	 "Examines the quorum, disks, network, clocks and settings, and gives\n"
 	 "a remedy for each problem. Exits with 1 after a warning or an error.\n"
 	 "\n"
 	 "  $ huffctl doctor\n"},
+	{"locks", NULL, OPTION_MOUNT | OPTION_JSON, status_list_locks,
+	 "list who holds and who waits for locks",
+	 "Lists the file locks of all machines. A file's holders come before\n"
+	 "its waiters. Only root and the daemon's user see paths.\n"
+	 "\n"
+	 "  $ huffctl locks\n"},
 	{"member list", NULL, OPTION_MOUNT | OPTION_JSON, status_list_members,
 	 "list the members",
 	 "Lists the members as this node sees them. LAG is the number of the\n"
@@ -156,6 +162,13 @@ static const struct subcommand {
 	 "each burst of changes. For root and the daemon's user.\n"
 	 "\n"
 	 "  $ huffctl watch /mnt/kv/nginx -- systemctl reload nginx\n"},
+	{"get", "PATH", OPTION_MOUNT | OPTION_PATH | OPTION_JSON, get_run,
+	 "print a file's value and its revision",
+	 "Prints a file's value, and on standard error the revision of that\n"
+	 "value, for put --if-rev. With --json, prints both in one object.\n"
+	 "Outside a mount, a PATH such as app/port starts at the mount's root.\n"
+	 "\n"
+	 "  $ huffctl get app/port --json\n"},
 	{"put", "PATH",
 	 OPTION_MOUNT | OPTION_PATH | OPTION_IF_REV | OPTION_TTL |
 		 OPTION_EPHEMERAL,

@@ -21,12 +21,15 @@ static void print(const json_t *json)
 	char *text = NULL;
 	size_t len = 0;
 	FILE *f = open_memstream(&text, &len);
+	json_t *diagnosis;
 	json_t *utf8;
 
 	CHECK(f != NULL);
 	report_parse(json, report);
 	table_print_status(f, report);
-	(void)diagnose(f, report, &machine);
+	(void)diagnose(report, &machine, &diagnosis);
+	table_print_findings(f, diagnosis);
+	json_decref(diagnosis);
 	CHECK(fclose(f) == 0);
 	utf8 = json_stringn(text, len);
 	CHECK(utf8 != NULL);

@@ -11,6 +11,7 @@
 
 #include "cluster/huffctl/online/deadline.h"
 #include "cluster/huffctl/online/mount.h"
+#include "cluster/huffctl/online/spool.h"
 #include "store/base/thread.h"
 
 enum { PROBE_INTERVAL_MS = 1000 };
@@ -51,6 +52,15 @@ int control_open(const char *mount, const char *file, int flags)
 	}
 	rv = open(path, flags | O_NOFOLLOW | O_CLOEXEC);
 	return rv < 0 ? -errno : rv;
+}
+
+static void explain_missing(const char *mount, const char *file,
+			    struct err *err)
+{
+	err_set(err, ERR_EXIT_MISMATCH,
+		"the daemon of %s is of an older release, which has no %s; "
+		"restart it with the new version",
+		mount, file);
 }
 
 /* ---- Reading ----------------------------------------------------------- */
@@ -132,39 +142,68 @@ void control_add_fingerprints(const char *mount, struct report *report)
 	}
 }
 
-struct counting {
+/* .locks is too large for a struct reading. */
+struct spooling {
 	const char *mount;
-	struct report_locks locks;
+	struct spool spool;
+	int rv;
 };
+
+static void run_spool(void *data)
+{
+	struct spooling *s = data;
+	/* Exit closes it. */
+	int fd = control_open(s->mount, ".locks", O_RDONLY);
+
+	s->rv = fd < 0 ? fd : spool_fill(&s->spool, fd);
+}
+
+static int spool_locks(struct spooling *s, json_t **out)
+{
+	int rv = deadline_run(run_spool, NULL, s, sizeof(*s), MOUNT_TIMEOUT_MS);
+
+	if (rv == 0) {
+		rv = s->rv != 0 ? s->rv : spool_map(&s->spool);
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	*out = json_loadb(s->spool.data, s->spool.len, 0, NULL);
+	return *out == NULL ? -EBADMSG : 0;
+}
+
+int control_locks(const char *mount, json_t **out, struct err *err)
+{
+	struct spooling s = {.mount = mount};
+	int rv = spool_open(&s.spool);
+
+	if (rv == 0) {
+		rv = spool_locks(&s, out);
+		spool_close(&s.spool);
+	}
+	if (rv == -ENOENT) {
+		explain_missing(mount, ".locks", err);
+		return rv;
+	}
+	return rv == 0 ? 0 : mount_explain(mount, ".locks", rv, err);
+}
 
 static json_int_t get_count(const json_t *json, const char *key)
 {
 	return json_integer_value(json_object_get(json, key));
 }
 
-/* The file is too large for a struct reading. */
-static void run_count(void *data)
-{
-	struct counting *c = data;
-	int fd = control_open(c->mount, ".locks", O_RDONLY);
-	FILE *f = fd < 0 ? NULL : fdopen(fd, "r"); /* Exit closes it. */
-	json_t *json = f == NULL ? NULL : json_loadf(f, 0, NULL);
-
-	c->locks = (struct report_locks){
-		.used = get_count(json, "used"),
-		.top_uid = get_count(json, "top_uid"),
-		.top_used = get_count(json, "top_used"),
-	};
-	json_decref(json);
-}
-
 void control_add_locks(const char *mount, struct report *report)
 {
-	struct counting c = {.mount = mount};
+	json_t *json = NULL;
 
-	if (deadline_run(run_count, NULL, &c, sizeof(c), MOUNT_TIMEOUT_MS) ==
-	    0) {
-		report->locks = c.locks;
+	if (control_locks(mount, &json, NULL) == 0) {
+		report->locks = (struct report_locks){
+			.used = get_count(json, "used"),
+			.top_uid = get_count(json, "top_uid"),
+			.top_used = get_count(json, "top_used"),
+		};
+		json_decref(json);
 	}
 }
 
@@ -313,15 +352,6 @@ static void quote_daemon(const char *mount, const char *subject, int rv,
 	}
 	err_set(err, exit_status_of(rv), "%.*s", (int)strcspn(reason, "\n"),
 		reason);
-}
-
-static void explain_missing(const char *mount, const char *file,
-			    struct err *err)
-{
-	err_set(err, ERR_EXIT_MISMATCH,
-		"the daemon of %s is of an older release, which has no %s; "
-		"restart it with the new version",
-		mount, file);
 }
 
 int control_explain_read(const char *mount, const char *file, int rv,

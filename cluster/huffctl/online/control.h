@@ -16,6 +16,9 @@ int control_report(const char *mount, struct report *out, json_t **json,
 /* Adds the tokens' fingerprints, if the daemon shows them to this user. */
 void control_add_fingerprints(const char *mount, struct report *report);
 
+/* Reads .locks. Owns: the caller releases *out. */
+int control_locks(const char *mount, json_t **out, struct err *err);
+
 /* Adds the counts of .locks, if the daemon has them. */
 void control_add_locks(const char *mount, struct report *report);
 

@@ -1,5 +1,5 @@
 /*
- * One function for each topic of huffctl doctor. A topic prints nothing if the
+ * One function for each topic of huffctl doctor. A topic finds nothing if the
  * daemon does not report its figures. huffctl(1) lists the thresholds.
  */
 #include "cluster/huffctl/online/diagnose.h"
@@ -7,6 +7,7 @@
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -31,30 +32,33 @@ enum {
 #define UNLIMITED_BYTES (1LL << 50)
 
 struct diagnosis {
-	FILE *f;
+	json_t *findings;
 	const struct report *report;
 	const struct machine *machine;
 	const char *topic;
 	enum finding_level worst;
 };
 
-/* Prints a finding. The remedy is omitted for FINDING_OK. */
+static const char *const level_names[] = {"ok", "note", "warning", "error"};
+
+/* Adds a finding. The remedy is omitted for FINDING_OK. */
 __attribute__((format(printf, 4, 5))) static void put(struct diagnosis *d,
 						      enum finding_level level,
 						      const char *remedy,
 						      const char *format, ...)
 {
-	static const char *const levels[] = {"ok", "note", "warning", "error"};
+	char text[REPORT_LINE_MAX];
+	json_t *finding;
 	va_list ap;
 
-	(void)fprintf(d->f, "%-8s %-12s ", levels[level], d->topic);
 	va_start(ap, format);
-	(void)vfprintf(d->f, format, ap);
+	(void)vsnprintf(text, sizeof(text), format, ap);
 	va_end(ap);
-	(void)fputc('\n', d->f);
-	if (level != FINDING_OK) {
-		(void)fprintf(d->f, "%-21s %s\n", "", remedy);
-	}
+	text_escape_in_place(text, sizeof(text));
+	finding = json_pack("{s:s, s:s, s:s, s:s?}", "level",
+			    level_names[level], "topic", d->topic, "text", text,
+			    "remedy", level == FINDING_OK ? NULL : remedy);
+	CHECK(json_array_append_new(d->findings, finding) == 0);
 	d->worst = MAX(d->worst, level);
 }
 
@@ -374,7 +378,8 @@ static void examine_locks(struct diagnosis *d)
 			       locks->top_uid, locks->top_used);
 	}
 	put(d, FINDING_WARNING,
-	    "Find the programs in .locks, and stop those that need no locks.",
+	    "Find the programs with \"huffctl locks\", and stop those that "
+	    "need no locks.",
 	    "%lld of the cluster's %d locks are in use%s", locks->used,
 	    STORE_LOCKS_MAX, top);
 }
@@ -579,8 +584,8 @@ static void examine_upgrade(struct diagnosis *d)
 	}
 }
 
-enum finding_level diagnose(FILE *f, const struct report *report,
-			    const struct machine *machine)
+enum finding_level diagnose(const struct report *report,
+			    const struct machine *machine, json_t **out)
 {
 	static const struct {
 		const char *name;
@@ -602,11 +607,15 @@ enum finding_level diagnose(FILE *f, const struct report *report,
 		{"certificate", examine_certificates},
 		{"upgrade", examine_upgrade},
 	};
-	struct diagnosis d = {.f = f, .report = report, .machine = machine};
+	struct diagnosis d = {
+		.findings = json_array(), .report = report, .machine = machine};
 
 	for (size_t i = 0; i < ARRAY_SIZE(topics); i++) {
 		d.topic = topics[i].name;
 		topics[i].examine(&d);
 	}
+	*out = json_pack("{s:s, s:o}", "level", level_names[d.worst],
+			 "findings", d.findings);
+	CHECK(*out != NULL);
 	return d.worst;
 }

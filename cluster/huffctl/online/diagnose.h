@@ -1,8 +1,6 @@
 /* The judgement of huffctl doctor. It depends only on its arguments. */
 #pragma once
 
-#include <stdio.h>
-
 #include "cluster/huffctl/online/report.h"
 
 enum finding_level {
@@ -24,11 +22,11 @@ struct machine {
 };
 
 /*
- * Prints a line "LEVEL TOPIC TEXT" for each finding and, unless the level is
- * "ok", an indented line with the remedy. Returns the highest level.
+ * Returns the highest level, and in *out what doctor --json prints. Its texts
+ * are safe for a terminal. Owns: the caller releases *out.
  */
-enum finding_level diagnose(FILE *f, const struct report *report,
-			    const struct machine *machine);
+enum finding_level diagnose(const struct report *report,
+			    const struct machine *machine, json_t **out);
 
 /* Returns true, and describes the next step, if an upgrade is unfinished. */
 bool diagnose_upgrade(const struct report *report, struct finding *out);

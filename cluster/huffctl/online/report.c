@@ -4,6 +4,7 @@
 #include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -140,6 +141,16 @@ static void parse_member(const json_t *json, struct report *report)
 	}
 }
 
+/* Numbers count by their value, so that n2 precedes n10. */
+static int compare_members(const void *left, const void *right)
+{
+	const struct report_member *a = left;
+	const struct report_member *b = right;
+	const int order = strverscmp(a->name, b->name);
+
+	return order != 0 ? order : strverscmp(a->address, b->address);
+}
+
 static void add_problem(struct report *report, const char *text,
 			const char *remedy)
 {
@@ -185,6 +196,8 @@ void report_parse(const json_t *json, struct report *out)
 	for (size_t i = 0; i < json_array_size(members); i++) {
 		parse_member(json_array_get(members, i), out);
 	}
+	qsort(out->members, out->members_n, sizeof(out->members[0]),
+	      compare_members);
 	for (size_t i = 0;
 	     i < MIN(json_array_size(problems), REPORT_PROBLEMS_MAX); i++) {
 		parse_problem(json_array_get(problems, i), out);

@@ -96,7 +96,7 @@ struct report {
 	char accepted_token[REPORT_WORD_MAX];
 	struct report_locks locks; /* From control_add_locks(). */
 
-	struct report_member members[REPORT_MEMBERS_MAX];
+	struct report_member members[REPORT_MEMBERS_MAX]; /* Sorted by name. */
 	unsigned members_n;
 	/* Lines, without "ok". */
 	char health[REPORT_PROBLEMS_MAX][REPORT_LINE_MAX];

@@ -1,4 +1,4 @@
-/* The commands status, member list and doctor. They need no quorum. */
+/* The commands status, member list, locks and doctor. They need no quorum. */
 #include <sys/utsname.h>
 #include <time.h>
 #include <unistd.h>
@@ -65,6 +65,23 @@ int status_list_members(const struct arguments *args)
 	return 0;
 }
 
+int status_list_locks(const struct arguments *args)
+{
+	struct err err = {.text = ""};
+	json_t *json;
+
+	if (control_locks(args->mount, &json, &err) != 0) {
+		return output_error(&err);
+	}
+	if (args->json) {
+		output_json(json);
+	} else {
+		table_print_locks(stdout, json);
+	}
+	json_decref(json);
+	return 0;
+}
+
 int status_doctor(const struct arguments *args)
 {
 	struct err err = {.text = ""};
@@ -73,7 +90,9 @@ int status_doctor(const struct arguments *args)
 		.now_s = time(NULL),
 		.kernel = system.release,
 	};
+	enum finding_level worst;
 	struct report report;
+	json_t *json;
 
 	if (control_report(args->mount, &report, NULL, &err) != 0) {
 		return output_error(&err);
@@ -81,7 +100,12 @@ int status_doctor(const struct arguments *args)
 	control_add_fingerprints(args->mount, &report);
 	control_add_locks(args->mount, &report);
 	(void)uname(&system); /* It fails only for an invalid pointer. */
-	return diagnose(stdout, &report, &machine) >= FINDING_WARNING
-		       ? ERR_EXIT_FAILURE
-		       : 0;
+	worst = diagnose(&report, &machine, &json);
+	if (args->json) {
+		output_json(json);
+	} else {
+		table_print_findings(stdout, json);
+	}
+	json_decref(json);
+	return worst >= FINDING_WARNING ? ERR_EXIT_FAILURE : 0;
 }

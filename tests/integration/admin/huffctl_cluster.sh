@@ -58,6 +58,9 @@ check "status --json" poll json_is "leader 3 ['ok']" \
 check "member list --json" json_is "n1 n2 n3" \
 	'*sorted(m["name"] for m in j)' member list
 check "doctor is content" poll ctl doctor
+check "and has the same topics in JSON" poll eval 'json_is \
+	"$(ctl doctor | grep -oP "^\w+ +\K\w+" | paste -sd " ")" \
+	"*(f[\"topic\"] for f in j[\"findings\"])" doctor'
 for topic in health quorum sync network clock disk quota encryption upgrade; do
 	check "it examines: $topic" poll eval \
 		"ctl doctor | grep -E '^(ok|note) +$topic '"
@@ -67,6 +70,9 @@ check "a put beyond it gets the figures" exits_with 1 \
 	"--quota-bytes would be exceeded, with 921600 of 1048576 bytes in use" \
 	in_shell sh 'head -c 200000 /dev/zero | "$1" put "$2"' "$HUFFCTL" "$WORK/m2/more"
 check "doctor warns of it" exits_with 1 "87% of --quota-bytes" ctl doctor
+check "also in JSON" exits_with 1 \
+	'{"level":"warning","topic":"quota","text":"87% of --quota-bytes is used","remedy":"Remove' \
+	ctl doctor --json
 check "the file is removed" limit rm "$WORK/m1/big"
 
 # ---- Errors -----------------------------------------------------------
@@ -122,7 +128,8 @@ check "a removal that would cost the quorum" exits_with 75 \
 rm -r "$WORK/d2"
 check "the follower is reinstalled" start_empty 2
 select_node 1
-check "the table says so" poll row_is n2 ".*no data of this cluster; run huffctl member remove)"
+check "the table says so" poll eval 'ctl member list | grep -A 1 "^n2 .* unreachable" |
+	grep "^  .*no data of this cluster; run huffctl member remove"'
 check "and doctor has the remedy" exits_with 1 "Run huffctl member remove." ctl doctor
 check "member remove, by name" is "n2 was removed" ctl member remove n2
 check "node 1 restarts alone" eval 'stop_cluster &&

@@ -79,7 +79,11 @@ start_ctl add member add "$ADDRESS"
 check "node 1 waits for it" poll is_inviting
 check "node 1 is stopped too" freeze "$(pid_of 1)"
 start_ctl status status
+start_ctl get get f
+start_ctl locks locks
 check "status gives up" ctl_ended status 75 "does not answer"
+check "so does get" ctl_ended get 75 "does not answer"
+check "and locks" ctl_ended locks 75 "does not answer"
 check "the change has an unknown outcome" ctl_ended add 76 "outcome unknown"
 check "--watch reports it" poll grep -q "does not answer" "$WORK/watch"
 check "node 4 is killed" kill_node_of 4

@@ -2,6 +2,7 @@
  * Tests what huffctl makes of the control files: the parsed report, the table,
  * the findings of doctor, and the reason in .error.
  */
+#include "cluster/huffctl/online/columns.h"
 #include "cluster/huffctl/online/diagnose.h"
 #include "cluster/huffctl/online/report.h"
 #include "cluster/huffctl/online/table.h"
@@ -9,6 +10,8 @@
 #include "tests/lib/test.h"
 
 enum { NOW_S = 1800000000 }; /* 2027-01-15T08:00:00Z */
+
+#define INDENT "                      " /* Of the texts of doctor. */
 
 /* In these texts ' stands for ". They have the fields of 0.1.0. */
 static const char old_status[] =
@@ -35,7 +38,7 @@ static const char new_member[] =
 	"'settings':{'election_timeout_ms':1000,'quota_bytes':100}}";
 
 static struct report report;
-static char output[16384];
+static char output[32768];
 
 static json_t *load(const char *quoted)
 {
@@ -109,8 +112,11 @@ static enum finding_level run_doctor(const char *kernel)
 {
 	const struct machine machine = {.now_s = NOW_S, .kernel = kernel};
 	FILE *f = open_output();
-	enum finding_level level = diagnose(f, &report, &machine);
+	json_t *diagnosis;
+	enum finding_level level = diagnose(&report, &machine, &diagnosis);
 
+	table_print_findings(f, diagnosis);
+	json_decref(diagnosis);
 	assert_int_equal(fclose(f), 0);
 	return level;
 }
@@ -147,7 +153,7 @@ TEST(control_characters_are_escaped)
 	parse_changed("{'name':'a\\u001b[2J\\u007f'}",
 		      "{'name':'\\u009b\\n\\u00e9'}", "failed: \a\xff\n");
 	assert_string_equal(report.name, "a\\0033[2J\\0177");
-	assert_string_equal(report.members[2].name,
+	assert_string_equal(report.members[0].name,
 			    "\\0302\\0233\\0012\xc3\xa9");
 	assert_string_equal(report.problems[0].text, "failed: \\0007\\0377");
 }
@@ -208,7 +214,7 @@ TEST(rows_and_reminders_follow_the_state)
 {
 	static const char *const cases[][3] = {
 		{"{}", "{'online':false,'error':'No route'}",
-		 "unreachable (No route)\n"},
+		 "unreachable\n  No route\n"},
 		{"{}", "{'disk_full':true}", "0.2.0    disk-full\n"},
 		{"{}", "{'role':'standby','match':0}",
 		 "standby  -    0.2.0    catching-up\n"},
@@ -237,6 +243,94 @@ TEST(rows_and_reminders_follow_the_state)
 	assert_printed("leader  0    0.2.0    slow-disk\n");
 }
 
+static void assert_fits(void)
+{
+	for (const char *line = output; *line != '\0';) {
+		const size_t len = strcspn(line, "\n");
+
+		assert_in_range(len, 0, 80);
+		line += len + 1;
+	}
+}
+
+TEST(a_column_without_room_goes_below_each_row)
+{
+	parse_changed("{}",
+		      "{'name':'n10','id':'db73aa14ef98f59a','address':"
+		      "'[2001:db8:aaaa:bbbb:cccc:dddd:eeee:ffff]:8740'}",
+		      "ok\n");
+	report.members[0].online = false;
+	print_status();
+	assert_printed(
+		"NAME  ID                ROLE    LAG  VERSION  HEALTH\n"
+		"n1    a1                leader  0    0.2.0    unreachable\n"
+		"  ADDRESS: 10.0.0.1:1\n"
+		"n2    a2                voter   0    0.2.0    ok\n"
+		"  ADDRESS: 10.0.0.2:1\n"
+		"n10   db73aa14ef98f59a  voter   12   0.2.0    ok\n"
+		"  ADDRESS: [2001:db8:aaaa:bbbb:cccc:dddd:eeee:ffff]:8740\n");
+}
+
+TEST(names_and_addresses_of_any_length_fit)
+{
+	for (int len = 1; len < REPORT_ADDRESS_MAX; len++) {
+		json_t *members = json_array();
+
+		for (int i = 15; i > 0; i--) {
+			json_t *member =
+				load("{'role':'standby','error':'Why'}");
+
+			json_object_set_new(member, "name",
+					    json_sprintf("%0*d", len % 64, i));
+			json_object_set_new(member, "address",
+					    json_sprintf("%0*d", len, i));
+			json_array_append_new(members, member);
+		}
+		parse(load(old_status), members, "ok\n");
+		print_status();
+		assert_fits();
+		(void)run_doctor("5.10.0");
+		assert_fits();
+	}
+}
+
+TEST(lines_break_outside_quotes_and_between_characters)
+{
+	FILE *f = open_output();
+
+	columns_wrap(f, 70, "Run \"a b c\" now");
+	columns_wrap(f, 70, "12345678\xc3\xa9xyz");
+	assert_int_equal(fclose(f), 0);
+	assert_printed("Run\n");
+	assert_printed(" \"a b c\"\n");
+	assert_printed("\n12345678\\\n");
+	assert_printed(" \xc3\xa9xyz\n");
+}
+
+TEST(locks_are_sorted_by_path_and_keep_their_queue)
+{
+	json_t *locks = load(
+		"{'truncated':true,'locks':["
+		"{'path':'/b','node':'n2','pid':9,'uid':0,'type':'exclusive',"
+		"'kind':'fcntl','start':5,'end':null},"
+		"{'path':'/b','node':'n1','pid':1,'uid':null,'type':'shared',"
+		"'kind':'fcntl','start':0,'end':7,'waiting':true},"
+		"{'path':'/a\\u009b'},{'path':null,'inode':7}]}");
+	FILE *f = open_output();
+
+	table_print_locks(f, locks);
+	assert_int_equal(fclose(f), 0);
+	json_decref(locks);
+	assert_string_equal(
+		output,
+		"STATE  TYPE       KIND   RANGE  NODE  PID  UID  FILE\n"
+		"holds  -          -      all    -     -    -    (inode 7)\n"
+		"holds  -          -      all    -     -    -    a\\0302\\0233\n"
+		"holds  exclusive  fcntl  5-end  n2    9    0    b\n"
+		"waits  shared     fcntl  0-7    n1    1    -    b\n"
+		"\nThe daemon lists only these 4 locks.\n");
+}
+
 /* ---- Doctor ------------------------------------------------------------ */
 
 static const struct {
@@ -255,7 +349,7 @@ static const struct {
 	{"{'voters':5,'voters_reachable':4}", "{'online':false,'error':'Why'}",
 	 FINDING_WARNING, "the voter n3 is unreachable: Why"},
 	{"{'quorum':false,'voters_reachable':1}", "{}", FINDING_ERROR,
-	 "1 of 3 voters and needs 2"},
+	 "1 of 3 voters and\n" INDENT "needs 2"},
 	{"{'quorum':false}", "{'online':false}", FINDING_ERROR,
 	 "Start it, or check the network.\n"},
 	{"{'state':'removed','quorum':false}", "{}", FINDING_OK,
@@ -308,6 +402,7 @@ TEST(each_finding_has_its_level)
 		parse_changed(findings[i].status, findings[i].n3, "ok\n");
 		level = run_doctor("6.16.0");
 		assert_printed(findings[i].text);
+		assert_fits();
 		if (level != findings[i].level) {
 			fail_msg("case %zu has level %d:\n%s", i, level,
 				 output);
@@ -344,7 +439,7 @@ TEST(many_locks_get_a_warning_with_their_user)
 	assert_int_equal(run_doctor("6.16.0"), FINDING_WARNING);
 	assert_printed(
 		"warning  locks        16384 of the cluster's 65536 locks "
-		"are in use; user 1000 has 16000\n");
+		"are in use; user 1000\n" INDENT "has 16000\n");
 }
 
 TEST(old_kernels_get_notes)

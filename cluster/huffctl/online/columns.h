@@ -1,0 +1,31 @@
+/*
+ * Prints tables and sentences within 80 columns, and omits nothing. All text
+ * must be safe for a terminal. A byte counts as a column, which is never too
+ * little.
+ */
+#pragma once
+
+#include <stdio.h>
+
+#include <jansson.h>
+
+enum { COLUMNS_MAX = 8 };
+
+struct column {
+	const char *heading; /* NULL after the last column. */
+	int rank;            /* From 0, the first to be given room. */
+};
+
+/*
+ * Prints the headings and `rows`, an array of arrays of strings. A column that
+ * finds no room goes below each row, as an indented line "HEADING: CELL". A row
+ * may end with a remark, which goes below it too.
+ */
+void columns_print(FILE *f, const struct column *columns, const json_t *rows);
+
+/*
+ * Completes a line that has `indent` columns, and indents further lines alike.
+ * Lines break at a space, if possible outside quotation marks. A word that is
+ * too long continues on the next line after a backslash.
+ */
+void columns_wrap(FILE *f, int indent, const char *text);

@@ -1,0 +1,168 @@
+#!/bin/sh
+#
+# Tests huffctl get and locks. Node 2 has read leases and caches names.
+#
+# Arguments: the number of changes that race with get (default 60).
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/background_lib.sh
+. "$(dirname "$0")/../lib/background_lib.sh"
+
+need_fuse
+[ "$(id -u)" = 0 ] || skip_all "needs root"
+CHANGES=${1:-60}
+M1=$WORK/m1
+M2=$WORK/m2
+
+# The build directory may be closed to other users.
+chmod 755 "$WORK"
+cp "$HUFFCTL" "$WORK"
+
+ctl() {
+	limit "$HUFFCTL" "$@" --mount "$M2"
+}
+
+user_ctl() {
+	limit setpriv --reuid 65534 --regid 65534 --clear-groups \
+		"$WORK/huffctl" "$@" --mount "$M2"
+}
+
+revision_of() {
+	limit getfattr --absolute-names --only-values -n user.huffleraft.rev "$M1/$1"
+}
+
+# gets_bytes N: expects a value of N random bytes in both forms.
+gets_bytes() {
+	head -c "$1" /dev/urandom >"$WORK/bytes" &&
+		limit cp "$WORK/bytes" "$M1/bytes" &&
+		ctl get bytes 2>"$WORK/revision" | cmp - "$WORK/bytes" &&
+		holds "$WORK/revision" "revision $(revision_of bytes)" &&
+		ctl get bytes --json | python3 -c 'import base64, json, sys
+j = json.load(sys.stdin)
+sys.stdout.buffer.write(j["value"].encode() if "value" in j
+                        else base64.b64decode(j["value_base64"]))' |
+		cmp - "$WORK/bytes"
+}
+
+# json_has NAME VALUE FIELDS: stores both as printf's %b, and expects the fields.
+json_has() {
+	name=$(printf %b "$1")
+	in_shell sh 'printf %b "$2" >"$1"' "$M1/$name" "$2" &&
+		is "{\"revision\":$(revision_of "$name"),$3}" ctl get "$name" --json
+}
+
+# increment MOUNT N: adds 1 to the counter N times, and creates it if necessary.
+increment() {
+	in_shell sh 'for _ in $(seq "$3"); do
+		until
+			rev=$("$1" get "$2" 2>&1 >"$4") || rev=0
+			echo $(($(cat "$4") + 1)) | "$1" put "$2" --if-rev "${rev#revision }"
+		do :; done
+	done' "$HUFFCTL" "$1/counter" "$2" "$1.value"
+}
+
+counts_on_both() {
+	increment "$M1" "$1" &
+	other=$!
+	increment "$M2" "$1" && wait "$other" && holds "$M1/counter" $((2 * $1))
+}
+
+# races MODE: changes a file on node 1, in place or by renaming, and notes each
+# value with its revision. Expects get on node 2 to print only such pairs.
+races() {
+	limit python3 - "$HUFFCTL" "$M1/race" "$M2/race" "$1" "$CHANGES" <<'END'
+import json, os, pathlib, subprocess, sys, threading
+huffctl, path, remote, mode, changes = sys.argv[1:]
+written, seen = set(), set()
+
+def write(values):
+    for value in map(str, values):
+        target = path + ".new" if mode == "rename" else path
+        pathlib.Path(target).write_text(value)
+        os.rename(target, path)
+        written.add((int(os.getxattr(path, "user.huffleraft.rev")), value))
+
+write([0])
+writer = threading.Thread(target=write, args=[range(1, int(changes) + 1)])
+writer.start()
+while writer.is_alive() or not seen:
+    got = json.loads(subprocess.check_output([huffctl, "get", remote, "--json"]))
+    seen.add((got["revision"], got["value"]))
+print(len(seen), "pairs, of which never existed:", seen - written)
+sys.exit(len(written) <= int(changes) or not seen <= written)
+END
+}
+
+check "two nodes start" eval \
+	'start_cluster 1 && join_node 2 --read-mode lease -o cache=60,allow_other'
+
+# ---- get --------------------------------------------------------------
+
+for size in 0 1 3000000; do
+	check "$size random bytes and their revision" gets_bytes "$size"
+done
+check "text stays text in JSON" json_has 'a\033' '"\0177\033\0303\0251\n' \
+	'"path":"a\u001B","value":"\"\u007F\u001B\u00E9\n"'
+check "other bytes become base64" json_has '\0377' 'a\0' \
+	'"path_base64":"/w==","value_base64":"YQA="'
+check "a missing file" exits_with 1 '"no/key": no such file' ctl get no/key
+check "has the revision 0" exits_with 1 '{"revision":0,"path":"no/key"}' \
+	ctl get no/key --json
+
+check "more files are created" in_shell sh 'cd "$1" && mkdir d && echo v >d/key &&
+	ln -s d link && mkfifo fifo && truncate -s 65M huge &&
+	(umask 077 && echo v >secret)' "$M1"
+check "any user may get a file" is v user_ctl get d/key
+check "but only a readable one" exits_with 77 "may not read" user_ctl get secret
+check "an absolute path selects its mount" is v limit "$HUFFCTL" get "$M1/d/key"
+check "a directory is refused" exits_with 1 "not a regular file" ctl get d
+check "and a FIFO" exits_with 1 "not a regular file" ctl get fifo
+check "and a link" exits_with 1 "symbolic link" ctl get link
+check "and a path through one" exits_with 1 "symbolic link" ctl get link/key
+check "and a control file" exits_with 1 "no revision" ctl get .watch
+check "and a huge value in JSON" exits_with 1 "above 64 MiB" ctl get huge --json
+check "lost output is a failure" exits_with 1 "No space left" \
+	in_shell sh '"$1" get "$2" >/dev/full' "$HUFFCTL" "$M2/bytes"
+check "standard input may be closed" is v \
+	in_shell sh '"$1" get "$2" <&-' "$HUFFCTL" "$M2/d/key"
+check "a cached directory is replaced" in_shell sh \
+	'cd "$1" && mv d old && mkdir d && echo w >d/key' "$M1"
+check "get has the new file" is w ctl get d/key
+
+check "no increment is lost" counts_on_both $((CHANGES / 12))
+check "value and revision agree during writes" races write
+check "and during renames" races rename
+
+# ---- locks ------------------------------------------------------------
+
+locks_are() {
+	ctl locks | tr -s ' ' | cut -d ' ' -f 1-5,7- >"$WORK/locks" &&
+		is "$1" sed 1d "$WORK/locks"
+}
+
+NAME=$(printf 'a b\033')
+check "there are no locks" locks_are ""
+background holder flock --no-fork "$M1/z" sh -c 'echo held && exec sleep 1000'
+check "a lock is taken" prints holder held
+background waiter flock -s "$M2/z" true
+background range python3 -c 'import fcntl, signal, sys
+f = open(sys.argv[1], "w")
+fcntl.lockf(f, fcntl.LOCK_EX, 10, 5)
+signal.pause()' "$M1/$NAME"
+check "locks are sorted by path, with holders first" poll locks_are \
+	'holds exclusive fcntl 5-14 n1 0 a b\0033
+holds exclusive flock all n1 0 z
+waits shared flock all n2 0 z'
+check "other users see inodes" exits_with 0 \
+	"(inode $(limit stat -c %i "$M1/z"))" user_ctl locks
+check "--json prints .locks" is "$(limit python3 -m json.tool "$M2/.locks")" \
+	eval 'ctl locks --json | python3 -m json.tool'
+check "the holders end" eval 'ends_on holder TERM 143 && ends_on range TERM 143'
+check "the waiter gets the lock" exits waiter 0
+
+check "all stop" stop_cluster
+
+finish

@@ -43,8 +43,10 @@ configure() {
 # from which the linker took a member, those that libraries.sh has rebuilt, and
 # uthash, which is a header.
 linked_packages() {
-	grep -ho '^/usr/[^ (]*\.a' /build/fs/huffleraft.map /build/cluster/huffctl.map |
-		sort -u | xargs realpath | xargs dpkg-query --search | sed 's/: .*//'
+	grep -ho '^/[^ (]*\.a' /build/fs/huffleraft.map /build/cluster/huffctl.map |
+		grep -v ^/opt/static/ | sort -u | xargs realpath |
+		xargs dpkg-query --search >/owners
+	sed 's/: .*//' /owners
 	echo libarchive-dev libmicrohttpd-dev uthash-dev
 }
 

@@ -18,6 +18,16 @@ use_archive() {
 	[ -d "$WORK/$1" ] || unpack "$1" "$WORK/$1"
 }
 
+# has_notices ROOT: expects the version and the licence of the main libraries.
+has_notices() (
+	cd "$1/usr/local/share/doc/huffleraft/licenses" || exit
+	for source in fuse3 glibc jansson libarchive libmicrohttpd libuv1 openssl raft \
+		rocksdb snappy uthash xxhash zlib; do
+		grep "^$source=[0-9]" NOTICE.txt && grep -qi copyright "$source.txt" || exit
+	done
+	test -s common-licenses/LGPL-2.1
+)
+
 # new_token FILE
 new_token() {
 	(umask 077 && head -c 32 /dev/urandom | base64 >"$1")

@@ -27,8 +27,10 @@ check "the amd64 archive is unpacked" use_archive amd64
 check "its node starts" start_cluster 1
 check "it writes a tree" limit "$TREE" create "$WORK/m1/tree"
 check "the arm64 archive is unpacked" use_archive arm64
+check "its libraries have their notices" has_notices "$WORK/arm64/root"
 launch_node 2 --join "$(address_of 1)"
 check "its node joins" poll has_voters "$WORK/m2" 2
+[ "$FAILED" = 0 ] || finish
 check "it has the tree" have_same_tree
 check "it takes the leadership" \
 	poll limit qemu-aarch64-static "$HUFFCTL" leader n2 --mount "$WORK/m2"

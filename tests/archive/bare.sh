@@ -13,7 +13,6 @@
 
 BARE=$WORK/bare
 PACKAGED=$WORK/packaged
-LICENSES=$BARE/usr/local/share/doc/huffleraft/licenses
 NAME='grüße 𝄞'
 
 # in_root ROOT SCRIPT: runs a shell script there, and records the files it opens.
@@ -68,14 +67,6 @@ stop() {
 		wait "$(cat "$WORK/n$2.pid")"
 }
 
-has_notices() {
-	for source; do
-		grep "^$source=[0-9]" "$LICENSES/NOTICE.txt" &&
-			grep -qi copyright "$LICENSES/$source.txt" || return 1
-	done
-	test -s "$LICENSES/common-licenses/LGPL-2.1"
-}
-
 sees_event() {
 	inotifywait --event close_write "$BARE/m2" >"$WORK/event" 2>"$WORK/watching" &
 	track_pid "$!"
@@ -90,8 +81,7 @@ check "there is a system with only BusyBox" create_bare
 check "and one with Debian's package" eval \
 	'copy_system installed "$PACKAGED" && prepare "$PACKAGED"'
 check "install.sh works" exits_with 0 "Installed huffleraft" bare /archive/install.sh
-check "the libraries have their notices" has_notices fuse3 gcc-12 glibc jansson libarchive \
-	libmicrohttpd libuv1 openssl raft rocksdb snappy uthash xxhash zlib
+check "the libraries have their notices" has_notices "$BARE"
 
 printf 'log-file = "/tmp/%s"\r\n' "$NAME" | iconv -f UTF-8 -t UTF-16 >"$BARE/utf16.conf"
 start "$BARE" 1 --config /utf16.conf --metrics-listen n1.test:8742 -o cache=60

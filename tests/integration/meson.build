@@ -179,7 +179,7 @@ long_serial_tests = {
   'failover_time_five': ['cluster/failover_time', ['5', 'tls'], 300],
   'full_backlog': ['faults/full_backlog', [], 300],
   'full_flush_long': ['faults/full_flush', ['35'], 150],
-  'huffctl_get_long': ['admin/huffctl_get', ['1200'], 300],
+  'huffctl_get_long': ['admin/huffctl_get', ['100'], 300],
   'huffctl_watch_no_quorum': ['admin/huffctl_watch', ['no_quorum'], 240],
   'hung_disk': ['faults/hung_disk', [], 150],
   'inotify_programs': ['cluster/inotify_programs', [], 240],

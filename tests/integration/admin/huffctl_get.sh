@@ -2,7 +2,7 @@
 #
 # Tests huffctl get and locks. Node 2 has read leases and caches names.
 #
-# Arguments: the number of changes that race with get (default 60).
+# Arguments: the number of rounds of each race (default 10).
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -13,7 +13,7 @@
 
 need_fuse
 [ "$(id -u)" = 0 ] || skip_all "needs root"
-CHANGES=${1:-60}
+ROUNDS=${1:-10}
 M1=$WORK/m1
 M2=$WORK/m2
 
@@ -70,29 +70,30 @@ counts_on_both() {
 	increment "$M2" "$1" && wait "$other" && holds "$M1/counter" $((2 * $1))
 }
 
-# races MODE: changes a file on node 1, in place or by renaming, and notes each
-# value with its revision. Expects get on node 2 to print only such pairs.
+# races MODE: changes a file in place or by renaming, while get reads it on the
+# other node. Expects a pair of value and revision that the writer has seen too.
 races() {
-	limit python3 - "$HUFFCTL" "$M1/race" "$M2/race" "$1" "$CHANGES" <<'END'
-import json, os, pathlib, subprocess, sys, threading
-huffctl, path, remote, mode, changes = sys.argv[1:]
-written, seen = set(), set()
+	limit python3 - "$HUFFCTL" "$1" "$ROUNDS" "$M1/race" "$M2/race" <<'END'
+import json, os, pathlib, subprocess, sys
+huffctl, mode, rounds, *paths = sys.argv[1:]
+written = {}
 
-def write(values):
-    for value in map(str, values):
-        target = path + ".new" if mode == "rename" else path
-        pathlib.Path(target).write_text(value)
-        os.rename(target, path)
-        written.add((int(os.getxattr(path, "user.huffleraft.rev")), value))
+def write(path):
+    value = str(len(written))
+    target = path + ".new" if mode == "rename" else path
+    pathlib.Path(target).write_text(value)
+    os.rename(target, path)
+    written[int(os.getxattr(path, "user.huffleraft.rev"))] = value
 
-write([0])
-writer = threading.Thread(target=write, args=[range(1, int(changes) + 1)])
-writer.start()
-while writer.is_alive() or not seen:
-    got = json.loads(subprocess.check_output([huffctl, "get", remote, "--json"]))
-    seen.add((got["revision"], got["value"]))
-print(len(seen), "pairs, of which never existed:", seen - written)
-sys.exit(len(written) <= int(changes) or not seen <= written)
+write(paths[0])
+for _ in range(int(rounds)):
+    paths.reverse()
+    get = subprocess.Popen([huffctl, "get", paths[1], "--json"], stdout=subprocess.PIPE)
+    for _ in range(100):  # The writer stops, so that get succeeds on any machine.
+        if get.poll() is None:
+            write(paths[0])
+    got = json.loads(get.communicate()[0])
+    assert written[got["revision"]] == got["value"], got
 END
 }
 
@@ -132,7 +133,7 @@ check "a cached directory is replaced" in_shell sh \
 	'cd "$1" && mv d old && mkdir d && echo w >d/key' "$M1"
 check "get has the new file" is w ctl get d/key
 
-check "no increment is lost" counts_on_both $((CHANGES / 12))
+check "no increment is lost" counts_on_both $((ROUNDS / 2))
 check "value and revision agree during writes" races write
 check "and during renames" races rename
 

@@ -7,6 +7,7 @@
 #include <netdb.h>
 #include <netinet/in.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -57,6 +58,45 @@ bool address_is_valid(const char *address)
 	char host[ADDRESS_MAX];
 
 	return address_split(address, host, port) == 0;
+}
+
+static bool is_number(const char *text)
+{
+	return text[strspn(text, "0123456789")] == '\0';
+}
+
+/* Returns false if the last group looks like the port of a shorter address. */
+static bool is_bare_ipv6(const char *text)
+{
+	const char *colon = strrchr(text, ':');
+	char before[INET6_ADDRSTRLEN];
+	struct in6_addr ipv6;
+
+	if (colon == NULL || inet_pton(AF_INET6, text, &ipv6) != 1) {
+		return false;
+	}
+	(void)snprintf(before, sizeof(before), "%.*s", (int)(colon - text),
+		       text);
+	return strlen(colon + 1) < 4 || !is_number(colon + 1) ||
+	       inet_pton(AF_INET6, before, &ipv6) != 1;
+}
+
+int address_complete(const char *text, const char *default_port,
+		     char out[ADDRESS_MAX])
+{
+	int len;
+
+	if (address_is_valid(text)) {
+		len = snprintf(out, ADDRESS_MAX, "%s", text);
+	} else if (is_bare_ipv6(text)) {
+		len = snprintf(out, ADDRESS_MAX, "[%s]:%s", text, default_port);
+	} else {
+		len = snprintf(out, ADDRESS_MAX, "%s:%s", text, default_port);
+	}
+	/* The resolver would take a port without a host for an IPv4 address. */
+	return len < ADDRESS_MAX && !is_number(text) && address_is_valid(out)
+		       ? 0
+		       : -EINVAL;
 }
 
 bool address_is_loopback(const char *address)

@@ -10,6 +10,8 @@
 #include <stdbool.h>
 #include <sys/socket.h>
 
+#define ADDRESS_DEFAULT_PORT "8740"
+
 enum {
 	ADDRESS_MAX = 256, /* Bytes, including the NUL. */
 	ADDRESS_PORT_MAX = 8,
@@ -18,6 +20,16 @@ enum {
 /* Splits an address, and strips IPv6 brackets. Errors: -EINVAL. */
 int address_split(const char *address, char host[ADDRESS_MAX],
 		  char port[ADDRESS_PORT_MAX]);
+
+/*
+ * Turns HOST or HOST:PORT, as a user may write it, into HOST:PORT. An IPv6
+ * address without a port needs no brackets. `out` must not overlap `text`.
+ *
+ * Errors: -EINVAL, also for a bare number and for text such as ::1:8740, which
+ * could be an address with or without a port. `out` is undefined then.
+ */
+int address_complete(const char *text, const char *default_port,
+		     char out[ADDRESS_MAX]);
 
 /* Returns whether address_split() would succeed. */
 bool address_is_valid(const char *address);

@@ -32,6 +32,11 @@ static const char *const kind_texts[] = {
 #define SECONDS      UINT64_C(1000)
 
 const struct option_spec option_table[] = {
+	{.name = "mountpoint",
+	 .kind = KIND_PATH,
+	 .argument = "DIR",
+	 .offset = OFFSET(mountpoint),
+	 .help = "where to mount, unless MOUNTPOINT is given"},
 	{.name = "data-dir",
 	 .kind = KIND_PATH,
 	 .argument = "DIR",

@@ -56,7 +56,7 @@ struct option_spec {
 	bool is_reread;
 };
 
-enum { OPTION_TABLE_LEN = 36, OPTION_NAME_MAX = 32 };
+enum { OPTION_TABLE_LEN = 37, OPTION_NAME_MAX = 32 };
 
 extern const struct option_spec option_table[OPTION_TABLE_LEN];
 

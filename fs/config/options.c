@@ -548,42 +548,40 @@ static int check_paths(struct parser *p)
 	return check_reread_paths(p);
 }
 
-/*
- * Checks that the mount point exists and makes its path absolute.
- *
- * An O_PATH open sends no request to a file system mounted there, so it works
- * on a dead or hung mount. A trailing slash would cause a request, and is
- * removed first.
- */
-static int finish_mountpoint(struct parser *p)
+/* Chooses the mount point. The argument overrides the option. */
+static int choose_mountpoint(struct parser *p)
 {
-	size_t len = strlen(p->mountpoint);
 	struct options *o = &p->options;
-	char path[OPTIONS_PATH_MAX];
-	int rv = 0;
-	int fd;
 
-	while (len > 1 && p->mountpoint[len - 1] == '/') {
-		len--;
+	if (p->mountpoint != NULL &&
+	    parse_path(p->mountpoint, o->mountpoint, sizeof(o->mountpoint)) !=
+		    0) {
+		return fail(p, "mount point '%s': not a usable path",
+			    p->mountpoint);
 	}
-	if (len >= sizeof(path)) {
-		len = sizeof(path) - 1; /* Too long for open() as well. */
+	if (o->mountpoint[0] == '\0') {
+		return fail(p, "MOUNTPOINT is missing; give it as an argument "
+			       "or set 'mountpoint'");
 	}
-	memcpy(path, p->mountpoint, len);
-	path[len] = '\0';
-	fd = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
-	if (fd < 0 && errno != ENOTCONN) {
-		rv = errno;
-	} else if (parse_path(path, o->mountpoint, sizeof(o->mountpoint)) !=
-		   0) {
-		rv = EINVAL;
-	}
+	return 0;
+}
+
+/*
+ * Checks that the mount point exists. An O_PATH open sends no request to a file
+ * system mounted there, so it works on a dead or hung mount.
+ */
+static int check_mountpoint(struct parser *p)
+{
+	const struct options *o = &p->options;
+	int fd = open(o->mountpoint, O_PATH | O_DIRECTORY | O_CLOEXEC);
+
 	if (fd >= 0) {
 		(void)close(fd);
-	}
-	if (rv != 0) {
-		return fail(p, "mount point '%s': %s", p->mountpoint,
-			    strerror(rv));
+	} else if (errno != ENOTCONN) {
+		return fail(p, "mount point '%s': %s",
+			    p->mountpoint != NULL ? p->mountpoint
+						  : o->mountpoint,
+			    strerror(errno));
 	}
 	return 0;
 }
@@ -593,11 +591,12 @@ static int check_witness(struct parser *p)
 {
 	const struct options *o = &p->options;
 
-	if (p->mountpoint != NULL) {
+	if (p->mountpoint != NULL || o->mountpoint[0] != '\0') {
 		return fail(p,
 			    "--witness: a witness mounts nothing; "
 			    "omit the mount point '%s'",
-			    p->mountpoint);
+			    p->mountpoint != NULL ? p->mountpoint
+						  : o->mountpoint);
 	}
 	if (o->learner) {
 		return fail(p, "--witness: cannot be combined with --learner");
@@ -635,10 +634,10 @@ static int finish(struct parser *p)
 	if (o->inotify && (o->mount_flags & MOUNT_READ_ONLY) != 0) {
 		return fail(p, "--inotify: cannot be combined with -o ro");
 	}
-	if (p->mountpoint == NULL && !o->witness) {
-		return fail(p, "MOUNTPOINT is missing");
+	rv = o->witness ? 0 : choose_mountpoint(p);
+	if (rv == 0) {
+		rv = finish_names(p);
 	}
-	rv = finish_names(p);
 	if (rv == 0) {
 		rv = check_timeouts(p);
 	}
@@ -649,7 +648,7 @@ static int finish(struct parser *p)
 		return check_witness(p);
 	}
 	if (rv == 0) {
-		rv = finish_mountpoint(p);
+		rv = check_mountpoint(p);
 	}
 	if (rv == 0) {
 		rv = check_paths(p);
@@ -741,7 +740,7 @@ int options_parse(struct options *out, int argc, char **argv, struct err *err)
 
 void options_print_help(void)
 {
-	printf("Usage: huffleraft [options] MOUNTPOINT\n"
+	printf("Usage: huffleraft [options] [MOUNTPOINT]\n"
 	       "       huffleraft [options] --witness\n"
 	       "       mount -t huffleraft [-o OPT[,OPT]] SOURCE MOUNTPOINT\n"
 	       "\n"

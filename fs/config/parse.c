@@ -119,7 +119,12 @@ static int resolve_existing(const char *text, char real[PATH_MAX],
 	char prefix[PATH_MAX];
 	size_t len = strlen(text);
 
-	memcpy(prefix, text, len + 1);
+	/* A trailing slash would cause a request to a file system there. */
+	while (len > 1 && text[len - 1] == '/') {
+		len--;
+	}
+	memcpy(prefix, text, len);
+	prefix[len] = '\0';
 	while (realpath(prefix, real) == NULL) {
 		while (len > 0 && prefix[len - 1] == '/') {
 			len--;

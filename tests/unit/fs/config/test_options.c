@@ -169,7 +169,10 @@ TEST(the_command_line_is_checked, FIXTURE)
 {
 	char path[2 * OPTIONS_PATH_MAX];
 
-	ASSERT_REJECTED(f, "MOUNTPOINT is missing", "--bootstrap");
+	ASSERT_REJECTED(f,
+			"MOUNTPOINT is missing; give it as an argument or set "
+			"'mountpoint'",
+			"--bootstrap");
 	ASSERT_REJECTED(f, "unexpected argument 'b' after MOUNTPOINT", "m",
 			"b");
 	ASSERT_REJECTED(f, "unknown or ambiguous option '--bogus'", "--bogus",

@@ -114,14 +114,16 @@ struct huffle_config {
 	/* 1 to 63 printable characters, without spaces. Default: "node". */
 	const char *name;
 	/*
-	 * The HOST:PORT to listen on for other nodes. HOST is a name, an IPv4
-	 * address, or an IPv6 address in square brackets.
+	 * The HOST[:PORT] to listen on for other nodes. HOST is a name, an IPv4
+	 * address, or an IPv6 address, which needs square brackets before a
+	 * port. The default port is 8740, in all addresses but `advertise`.
 	 */
 	const char *listen;
 	/*
-	 * The HOST:PORT at which other nodes reach this one. Default: `listen`.
-	 * A wildcard address such as 0.0.0.0:8740 stands for this machine's
-	 * entry in `join`, and is an error without one.
+	 * The HOST[:PORT] at which other nodes reach this one. Default: the
+	 * host and the port of `listen`. A wildcard address such as 0.0.0.0
+	 * stands for this machine's entry in `join`, and is an error without
+	 * one.
 	 */
 	const char *advertise;
 	/*
@@ -709,7 +711,7 @@ HUFFLE_EXPORT void huffle_watch_close(struct huffle_watcher *watcher);
  * is a voter. That can take longer than request_timeout_ms. The call fails if
  * the new node makes no progress for 30 seconds.
  *
- * @address  the HOST:PORT of the new node.
+ * @address  the HOST[:PORT] of the new node.
  *
  * Errors:
  *   -EEXIST        The node is already a member.

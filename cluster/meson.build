@@ -105,6 +105,7 @@ report_lib = static_library(
   'huffctl/online/report.c',
   'huffctl/online/table.c',
   'huffctl/output.c',
+  'net/address.c',
   include_directories: root,
   dependencies: [store_dep, jansson_dep, crypto_dep],
 )

@@ -1,6 +1,7 @@
-# Parses the values of options, and the TTL of a file.
+# Parses the values of options, the TTL of a file, and the addresses in .join.
 parse_lib = static_library(
   'parse',
+  '../cluster/net/address.c',
   'config/parse.c',
   include_directories: root,
   dependencies: [store_dep, uv_dep],
@@ -87,6 +88,7 @@ daemon_lib = static_library(
   'config/mount_options.c',
   'config/option_table.c',
   'config/options.c',
+  'config/origin.c',
   'daemon/daemonize.c',
   'daemon/log_sink.c',
   'daemon/rlimits.c',
@@ -102,6 +104,7 @@ daemon_dep = declare_dependency(
 
 huffleraft = executable(
   'huffleraft',
+  'daemon/check_config.c',
   'daemon/http.c',
   'daemon/http_probe.c',
   'daemon/http_server.c',

@@ -79,22 +79,49 @@ static struct node_config build_node_config(const struct huffle_config *config)
 	};
 }
 
-static bool is_address_list(const char *list)
+/* Returns false if an address is malformed, or the result does not fit. */
+static bool complete_list(const char *list, char *out, size_t size)
 {
 	/* One spare byte, so that a truncated address is still too long. */
-	char address[ADDRESS_MAX + 1];
+	char given[ADDRESS_MAX + 1];
+	size_t used = 0;
 	size_t len;
 
 	do {
 		len = strcspn(list, ",");
-		(void)snprintf(address, sizeof(address), "%.*s", (int)len,
-			       list);
-		if (!address_is_valid(address)) {
+		(void)snprintf(given, sizeof(given), "%.*s", (int)len, list);
+		if (size - used < ADDRESS_MAX ||
+		    address_complete(given, ADDRESS_DEFAULT_PORT, out + used) !=
+			    0) {
 			return false;
 		}
 		list += len;
+		used += strlen(out + used);
+		out[used++] = *list; /* A comma, or the final NUL. */
 	} while (*list++ == ',');
 	return true;
+}
+
+/* Points the addresses of `c` into `a`. Returns an error message, or NULL. */
+static const char *complete_addresses(struct node_config *c,
+				      struct config_addresses *a)
+{
+	if (address_complete(c->listen, ADDRESS_DEFAULT_PORT, a->listen) != 0) {
+		return "listen is not HOST[:PORT]";
+	}
+	c->listen = a->listen;
+	if (address_complete(c->advertise, strrchr(a->listen, ':') + 1,
+			     a->advertise) != 0) {
+		return "advertise is not HOST[:PORT]";
+	}
+	c->advertise = a->advertise;
+	a->join[0] = '\0';
+	if (c->join != NULL && c->join[0] != '\0' &&
+	    !complete_list(c->join, a->join, sizeof(a->join))) {
+		return "join is not HOST[:PORT][,HOST[:PORT]...]";
+	}
+	c->join = a->join;
+	return NULL;
 }
 
 /* Returns an error message, or NULL if the credentials fit together. */
@@ -118,9 +145,13 @@ static const char *check_credentials(const struct node_config *c, bool insecure)
 	return NULL;
 }
 
-/* Returns an error message, or NULL if the configuration is valid. */
-static const char *check_config(const struct node_config *c, bool insecure)
+/* Completes and checks the configuration. Returns an error message, or NULL. */
+static const char *check_config(struct node_config *c,
+				struct config_addresses *addresses,
+				bool insecure)
 {
+	const char *problem;
+
 	if (c->data_dir == NULL || c->listen == NULL) {
 		return "data_dir and listen are required";
 	}
@@ -130,21 +161,14 @@ static const char *check_config(const struct node_config *c, bool insecure)
 	if (c->name[0] == '\0' || strlen(c->name) >= NODE_NAME_MAX) {
 		return "name must be 1 to 63 bytes long";
 	}
-	if (!address_is_valid(c->listen)) {
-		return "listen is not HOST:PORT";
-	}
-	if (!address_is_valid(c->advertise)) {
-		return "advertise is not HOST:PORT";
+	problem = complete_addresses(c, addresses);
+	if (problem != NULL) {
+		return problem;
 	}
 	/* With `join`, the node finds its address in that list. */
-	if (address_is_wildcard(c->advertise) &&
-	    (c->join == NULL || c->join[0] == '\0')) {
+	if (address_is_wildcard(c->advertise) && c->join[0] == '\0') {
 		return "advertise (by default, listen) is a wildcard address; "
 		       "set it to an address that other nodes can reach";
-	}
-	if (c->join != NULL && c->join[0] != '\0' &&
-	    !is_address_list(c->join)) {
-		return "join is not HOST:PORT[,HOST:PORT...]";
 	}
 	if (c->election_timeout_ms / HEARTBEATS_MIN < c->heartbeat_ms) {
 		return "election_timeout_ms is less than three times "
@@ -160,6 +184,7 @@ static const char *check_config(const struct node_config *c, bool insecure)
 }
 
 int config_translate(const struct huffle_config *config, size_t size,
+		     struct config_addresses *addresses,
 		     struct node_config *out, struct err *err)
 {
 	struct huffle_config known;
@@ -179,7 +204,7 @@ int config_translate(const struct huffle_config *config, size_t size,
 	*out = build_node_config(&known);
 	problem = known.read_mode > HUFFLE_READ_LEASE
 			  ? "read_mode is not an enum huffle_read_mode"
-			  : check_config(out, known.insecure != 0);
+			  : check_config(out, addresses, known.insecure != 0);
 	if (problem != NULL) {
 		err_set(err, ERR_EXIT_USAGE, "%s", problem);
 		return -EINVAL;

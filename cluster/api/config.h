@@ -9,11 +9,19 @@
 /* The size of struct huffle_config in version 0.1.0. */
 #define CONFIG_FIRST_SIZE offsetof(struct huffle_config, token_file)
 
+/* The addresses of a configuration, each with its port. */
+struct config_addresses {
+	char listen[NODE_ADDRESS_MAX];
+	char advertise[NODE_ADDRESS_MAX];
+	char join[32 * NODE_ADDRESS_MAX];
+};
+
 /*
  * Checks `config`, which has `size` bytes in the caller's version of the
  * header, and fills `out` with it and the defaults. `out` borrows the strings
- * and has no logger. Errors, with `err` filled: -EINVAL; -E2BIG if an unknown
- * field is set.
+ * and `addresses`, and has no logger. Errors, with `err` filled: -EINVAL;
+ * -E2BIG if an unknown field is set.
  */
 int config_translate(const struct huffle_config *config, size_t size,
+		     struct config_addresses *addresses,
 		     struct node_config *out, struct err *err);

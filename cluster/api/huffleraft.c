@@ -56,9 +56,11 @@ int huffle_open_sized(size_t config_size, struct huffle_node **out,
 		      const struct huffle_config *config, char *error)
 {
 	struct huffle_node *h = check_calloc(1, sizeof(*h));
+	struct config_addresses addresses;
 	struct node_config node_config;
 	struct err err = {.text = ""};
-	int rv = config_translate(config, config_size, &node_config, &err);
+	int rv = config_translate(config, config_size, &addresses, &node_config,
+				  &err);
 
 	mutex_init(&h->lock);
 	cond_init(&h->cond);

@@ -710,6 +710,21 @@ int datadir_open_read_only(struct datadir *out, const char *path,
 	return 0;
 }
 
+int datadir_peek(struct datadir *out, const char *path, struct err *err)
+{
+	int rv;
+
+	*out = (struct datadir){.lock_fd = -1};
+	rv = resolve_existing(out, path, err);
+	if (rv == 0) {
+		rv = read_identity(out, err);
+	}
+	if (rv == 0) {
+		rv = datadir_read_address(out, err);
+	}
+	return rv == -ENOENT ? 0 : rv;
+}
+
 int datadir_set_cluster(struct datadir *datadir, uint64_t cluster_id,
 			struct err *err)
 {

@@ -96,6 +96,14 @@ int datadir_open_read_only(struct datadir *out, const char *path,
 			   struct err *err) OFF_LOOP;
 
 /*
+ * Reads the identity and the address without a lock, and needs no
+ * datadir_close(). They are zero if datadir_open() would create the directory
+ * or its identity. Errors, with `err` filled: those of datadir_open().
+ */
+int datadir_peek(struct datadir *out, const char *path,
+		 struct err *err) OFF_LOOP;
+
+/*
  * Returns true if a log must exist. A node creates its log before its database,
  * and before it joins a cluster.
  */

@@ -124,12 +124,12 @@ static const struct subcommand {
 	 "leader's log entries that a member lacks.\n"
 	 "\n"
 	 "  $ huffctl member list --json\n"},
-	{"member add", "HOST:PORT", OPTION_MOUNT | OPTION_LEARNER, member_add,
+	{"member add", "HOST[:PORT]", OPTION_MOUNT | OPTION_LEARNER, member_add,
 	 "add a running, uninitialised node",
 	 "Adds a node that is running with an empty data directory, and waits\n"
 	 "until it has caught up. Interrupting huffctl does not cancel that.\n"
 	 "\n"
-	 "  $ huffctl member add 10.0.0.4:8740\n"},
+	 "  $ huffctl member add 10.0.0.4\n"},
 	{"member remove", "MEMBER", OPTION_MOUNT, member_remove,
 	 "remove a member, by address, name or ID",
 	 "Removes a member, unless the others would have no quorum. MEMBER is\n"

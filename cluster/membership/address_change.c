@@ -9,22 +9,32 @@
 
 enum { RETRY_MS = 1000 };
 
-int address_change_detect(struct address_change *c, struct err *err)
+int address_change_check(const struct datadir *datadir, const char *address,
+			 struct err *err)
 {
-	const char *address = c->replica->config.address;
-	struct datadir *d = c->replica->datadir;
 	struct sockaddr_storage numeric;
 
-	if (strcmp(d->address, address) == 0) {
-		return 0; /* A wildcard that is in use causes only a warning. */
-	}
-	if (address_parse(address, &numeric) &&
+	/* A wildcard that is in use causes only a warning. */
+	if (strcmp(datadir->address, address) != 0 &&
+	    address_parse(address, &numeric) &&
 	    address_resolved_is_wildcard((struct sockaddr *)&numeric)) {
 		err_set(err, ERR_EXIT_USAGE,
 			"--advertise: '%s' is a wildcard, at which no other "
 			"machine can reach this one",
 			address);
 		return -EINVAL;
+	}
+	return 0;
+}
+
+int address_change_detect(struct address_change *c, struct err *err)
+{
+	const char *address = c->replica->config.address;
+	struct datadir *d = c->replica->datadir;
+	int rv = address_change_check(d, address, err);
+
+	if (rv != 0 || strcmp(d->address, address) == 0) {
+		return rv;
 	}
 	c->pending = d->address[0] != '\0' && d->cluster_id != 0;
 	return c->pending ? 0 : datadir_set_address(d, address, err);

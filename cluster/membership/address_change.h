@@ -34,6 +34,10 @@ struct address_change {
 	struct datadir datadir; /* A copy that save_job may change. */
 };
 
+/* Refuses a new address that is a wildcard. Errors: -EINVAL, with `err`. */
+int address_change_check(const struct datadir *datadir, const char *address,
+			 struct err *err);
+
 /*
  * Sets `pending`, or saves the address of a node that is in no cluster yet.
  * Errors, with `err` filled: -EINVAL a wildcard; those of

@@ -26,6 +26,7 @@
 /* How a text identifies a member, from the weakest match to the strongest. */
 enum match {
 	MATCH_NONE,
+	MATCH_HOST,       /* By its address without the default port. */
 	MATCH_NAME,       /* By name, which need not be unique. */
 	MATCH_ADVERTISED, /* By an address not yet in the configuration. */
 	MATCH_CONFIGURED, /* By its id or configured address. */
@@ -84,6 +85,7 @@ static enum match match_member(struct membership *m,
 	const struct peer *peer = peers_find(m->config.peers, member->id);
 	const char *address = "";
 	const char *name = "";
+	char complete[ADDRESS_MAX];
 	char id[17];
 
 	if (member->id == self->node_id) {
@@ -100,7 +102,14 @@ static enum match match_member(struct membership *m,
 	if (strcmp(address, text) == 0) {
 		return MATCH_ADVERTISED;
 	}
-	return strcmp(name, text) == 0 ? MATCH_NAME : MATCH_NONE;
+	if (strcmp(name, text) == 0) {
+		return MATCH_NAME;
+	}
+	if (address_complete(text, ADDRESS_DEFAULT_PORT, complete) == 0 &&
+	    strcmp(member->address, complete) == 0) {
+		return MATCH_HOST;
+	}
+	return MATCH_NONE;
 }
 
 int membership_resolve(struct membership *m, const struct consensus_view *view,

@@ -29,12 +29,12 @@ static const char *find_conflict(const struct credentials_source *source)
 	}
 	if (has(source, CREDENTIALS_ACCEPTED_TOKEN) && !in_memory &&
 	    !has(source, CREDENTIALS_TOKEN)) {
-		return "an accepted token file requires a cluster token";
+		return "--accepted-token-file: requires a cluster token";
 	}
 	if (has(source, CREDENTIALS_CERT) != has(source, CREDENTIALS_KEY) ||
 	    has(source, CREDENTIALS_CERT) != has(source, CREDENTIALS_CA)) {
-		return "give the certificate file, the key file and the "
-		       "trusted CA file together";
+		return "give --cert-file, --key-file and --trusted-ca-file "
+		       "together";
 	}
 	return NULL;
 }

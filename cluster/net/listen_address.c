@@ -9,24 +9,29 @@
 
 #include "cluster/net/address.h"
 
-/* Returns whether this machine has the address. Ignores the port. */
-static bool is_local(const struct addrinfo *at)
+bool listen_address_is_local(const struct sockaddr *address)
 {
-	struct sockaddr_storage any_port = {0};
-	struct sockaddr *address = (struct sockaddr *)&any_port;
-	int fd = socket(at->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	const socklen_t len = address->sa_family == AF_INET
+				      ? sizeof(struct sockaddr_in)
+				      : sizeof(struct sockaddr_in6);
+	const int fd =
+		socket(address->sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	struct sockaddr_storage no_port = {0};
+	const int on = 1;
 	bool local;
 
 	if (fd < 0) {
 		return false;
 	}
-	memcpy(&any_port, at->ai_addr, at->ai_addrlen);
+	memcpy(&no_port, address, len);
 	if (address->sa_family == AF_INET) {
-		((struct sockaddr_in *)address)->sin_port = 0;
-	} else if (address->sa_family == AF_INET6) {
-		((struct sockaddr_in6 *)address)->sin6_port = 0;
+		((struct sockaddr_in *)&no_port)->sin_port = 0;
+	} else {
+		((struct sockaddr_in6 *)&no_port)->sin6_port = 0;
 	}
-	local = bind(fd, address, at->ai_addrlen) == 0;
+	(void)setsockopt(fd, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &on,
+			 sizeof(on));
+	local = bind(fd, (struct sockaddr *)&no_port, len) == 0;
 	(void)close(fd);
 	return local;
 }
@@ -58,7 +63,8 @@ int listen_address_resolve(const char *listen, struct sockaddr_storage *out,
 	}
 	/* If none is local, binding the last one reports the error. */
 	chosen = found;
-	while (chosen->ai_next != NULL && !is_local(chosen)) {
+	while (chosen->ai_next != NULL &&
+	       !listen_address_is_local(chosen->ai_addr)) {
 		chosen = chosen->ai_next;
 	}
 	memcpy(out, chosen->ai_addr, chosen->ai_addrlen);

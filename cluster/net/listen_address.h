@@ -1,6 +1,7 @@
 /* Turns the text of --listen into the socket address that a node binds. */
 #pragma once
 
+#include <stdbool.h>
 #include <sys/socket.h>
 
 #include "store/base/err.h"
@@ -16,6 +17,9 @@
  */
 int listen_address_resolve(const char *listen, struct sockaddr_storage *out,
 			   struct err *err) OFF_LOOP;
+
+/* Returns whether this machine can listen on the host. Takes no port. */
+bool listen_address_is_local(const struct sockaddr *address);
 
 /* Warns if `listen` resolved to an address that other machines cannot reach. */
 void listen_address_warn(const char *listen, const char *advertise,

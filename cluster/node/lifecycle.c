@@ -82,34 +82,34 @@ static void copy_config(struct node *node, const struct node_config *config)
 	(void)snprintf(identity->address, sizeof(identity->address), "%s",
 		       config->advertise);
 	node->config = *config;
-	node->config.join = NULL; /* See read_join_list(). */
+	node->config.join = NULL; /* See open_storage(). */
 }
 
 /*
- * Finds this node in the list and keeps the others. A member's list need not
- * fit --bootstrap-expect, because the cluster may have changed since.
+ * Finds this node in the list. `own` is the advertised address, and is replaced
+ * if it is a wildcard. A member's list need not fit --bootstrap-expect, because
+ * the cluster may have changed since.
  */
-static int read_join_list(struct node *node, const char *list, struct err *err)
+static int read_join_list(const struct node_config *config, const char *list,
+			  const struct datadir *datadir, char own[WIRE_TEXT],
+			  struct err *err)
 {
-	char *own = node->identity.address;
 	int rv = 0;
 
 	if (list[0] != '\0' && address_is_wildcard(own)) {
-		rv = own_address_find(list, node->config.advertise,
-				      node->datadir.address, own, err);
+		rv = own_address_find(list, config->advertise, datadir->address,
+				      own, err);
 	}
-	if (rv == 0 && node->config.bootstrap_expect != 0 &&
-	    node->datadir.cluster_id == 0) {
-		rv = formation_check_list(list, node->config.bootstrap_expect,
-					  own, err);
+	if (rv == 0 && config->bootstrap_expect != 0 &&
+	    datadir->cluster_id == 0) {
+		rv = formation_check_list(list, config->bootstrap_expect, own,
+					  err);
 	}
-	node->config.join = join_without_self(list, own);
 	return rv;
 }
 
-static int open_credentials(struct node *node, struct err *err)
+static struct credentials_source source_of(const struct node_config *config)
 {
-	const struct node_config *config = &node->config;
 	struct credentials_source source = {
 		.paths = {[CREDENTIALS_TOKEN] = config->token_file,
 			  [CREDENTIALS_ACCEPTED_TOKEN] =
@@ -124,6 +124,13 @@ static int open_credentials(struct node *node, struct err *err)
 		CHECK(config->token_len <= TOKEN_MAX);
 		memcpy(source.token.bytes, config->token, config->token_len);
 	}
+	return source;
+}
+
+static int open_credentials(struct node *node, struct err *err)
+{
+	const struct credentials_source source = source_of(&node->config);
+
 	node->identity.credentials = &node->credentials.current;
 	return credential_watch_open(&node->credentials, &source, &node->logger,
 				     err);
@@ -137,11 +144,13 @@ static int open_storage(struct node *node, const char *join, struct err *err)
 	if (rv != 0) {
 		return rv;
 	}
-	rv = read_join_list(node, join == NULL ? "" : join, err);
+	rv = read_join_list(&node->config, join, &node->datadir,
+			    node->identity.address, err);
 	if (rv != 0) {
 		datadir_close(&node->datadir);
 		return rv;
 	}
+	node->config.join = join_without_self(join, node->identity.address);
 	node->identity.cluster_id = node->datadir.cluster_id;
 	node->identity.node_id = node->datadir.node_id;
 	wiring_init(node);
@@ -421,7 +430,7 @@ int node_open(struct node **out, const struct node_config *config,
 	err_set(err, ERR_EXIT_FAILURE, "%s: cannot be opened",
 		config->data_dir);
 	copy_config(node, config);
-	rv = open_all(node, config->join, err);
+	rv = open_all(node, config->join == NULL ? "" : config->join, err);
 	if (rv != 0) {
 		node_close(node);
 		return rv;
@@ -435,6 +444,48 @@ int node_open(struct node **out, const struct node_config *config,
 		(unsigned long long)log_last(node->replica.log));
 	*out = node;
 	return 0;
+}
+
+/* ---- Checking ---------------------------------------------------------- */
+
+/* A node starts with a flawed certificate, but no other node accepts it. */
+static int check_credentials(const struct node_config *config, struct err *err)
+{
+	const struct credentials_source source = source_of(config);
+	struct credentials credentials;
+	int rv = credentials_load(&credentials, &source, err);
+
+	if (rv != 0) {
+		return rv;
+	}
+	if (credentials.verdict.flaw != NULL) {
+		err_set(err, ERR_EXIT_USAGE, "certificate file %s: %s",
+			config->cert_file, credentials.verdict.flaw);
+		rv = -EKEYREJECTED;
+	}
+	credentials_fini(&credentials);
+	return rv;
+}
+
+int node_check(const struct node_config *config, struct err *err)
+{
+	struct datadir datadir;
+	char own[WIRE_TEXT];
+	int rv = check_config(config, err);
+
+	(void)snprintf(own, sizeof(own), "%s", config->advertise);
+	if (rv == 0) {
+		rv = check_credentials(config, err);
+	}
+	if (rv == 0) {
+		rv = datadir_peek(&datadir, config->data_dir, err);
+	}
+	if (rv == 0) {
+		rv = read_join_list(config,
+				    config->join == NULL ? "" : config->join,
+				    &datadir, own, err);
+	}
+	return rv == 0 ? address_change_check(&datadir, own, err) : rv;
 }
 
 /* ---- Closing ----------------------------------------------------------- */

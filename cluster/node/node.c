@@ -175,7 +175,9 @@ void node_change(struct node *node, const struct node_change *change)
 {
 	struct change *c = check_calloc(1, sizeof(*c));
 	struct wire_member *message = &c->request.message;
+	char address[ADDRESS_MAX];
 
+	_Static_assert(sizeof(message->argument) >= sizeof(address), "it fits");
 	_Static_assert((int)NODE_ADD == (int)WIRE_MEMBER_ADD &&
 			       (int)NODE_UPGRADE == (int)WIRE_MEMBER_UPGRADE,
 		       "they are the same numbers");
@@ -186,6 +188,10 @@ void node_change(struct node *node, const struct node_change *change)
 	if (change->op == NODE_UPGRADE) {
 		(void)snprintf(message->argument, sizeof(message->argument),
 			       "%d", CLUSTER_VERSION_NEWEST);
+	} else if ((change->op == NODE_ADD || change->op == NODE_ADD_LEARNER) &&
+		   address_complete(change->argument, ADDRESS_DEFAULT_PORT,
+				    address) == 0) {
+		memcpy(message->argument, address, strlen(address) + 1);
 	} else if (strlen(change->argument) < sizeof(message->argument)) {
 		(void)snprintf(message->argument, sizeof(message->argument),
 			       "%s", change->argument);

@@ -118,6 +118,14 @@ int node_open(struct node **out, const struct node_config *config,
 	      struct err *err) OFF_LOOP;
 
 /*
+ * Makes the checks of node_open() that concern the configuration, except those
+ * of `listen`, and refuses a flawed certificate too. It only reads, so a node
+ * may be running in the data directory.
+ * Errors: `err` has the text.
+ */
+int node_check(const struct node_config *config, struct err *err) OFF_LOOP;
+
+/*
  * Prepares a stop. If this node leads, it transfers leadership to a connected
  * voter, so that the cluster needs no election timeout. Returns when that is
  * done, or after two election timeouts but at most four seconds. The node keeps
@@ -224,7 +232,7 @@ bool node_read_barrier(struct node *node,
 		       struct read_barrier *barrier) ANY_THREAD;
 
 enum node_change_op {
-	NODE_ADD = 1,         /* argument: HOST:PORT of an empty node. */
+	NODE_ADD = 1,         /* argument: HOST[:PORT] of an empty node. */
 	NODE_REMOVE = 2,      /* argument: a member's address, id or name. */
 	NODE_TRANSFER = 3,    /* Transfer leadership; argument: a member. */
 	NODE_ADD_LEARNER = 5, /* As NODE_ADD, but the node will not vote. */

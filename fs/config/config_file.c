@@ -88,12 +88,13 @@ static bool lists_addresses(const char *line)
 {
 	char *key = check_strdup(line);
 	char *list = check_strdup(line);
+	char addresses[OPTIONS_PATH_MAX];
 	bool result;
 
 	key[strcspn(key, "=: \t")] = '\0';
 	result = option_table_find(key) == NULL &&
 		 parse_unquote(list) == NULL &&
-		 parse_addresses(list, list, strlen(line) + 1) == 0;
+		 parse_addresses(list, addresses, sizeof(addresses)) == 0;
 	free(list);
 	free(key);
 	return result;
@@ -140,7 +141,7 @@ static int read_line(struct reader *r, char *line)
 	if (r->follows_join && strchr(value, '\\') != NULL) {
 		return fail(r, ONE_LINE);
 	}
-	return r->cb(r->ctx, key, value, origin);
+	return r->cb(r->ctx, key, value, origin, r->line);
 }
 
 /* Parses each line. A line ends with LF, CRLF or CR. text[len] must be NUL. */

@@ -17,7 +17,7 @@
  * `err` that was passed to config_file_read().
  */
 typedef int (*config_file_cb)(void *ctx, const char *key, const char *value,
-			      const char *origin);
+			      const char *origin, unsigned line);
 
 /*
  * Calls `cb` for each setting in `file`, and stops at the first error. `path`

@@ -5,7 +5,9 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "cluster/net/address.h"
 #include "fs/config/parse.h"
 #include "store/base/check.h"
 
@@ -15,9 +17,8 @@ static const char *const kind_texts[] = {
 	[KIND_PATH] =
 		"a usable path (~, $VARIABLE and quotes are not expanded)",
 	[KIND_NAME] = "a name of letters, digits, '.', '_' and '-'",
-	[KIND_ADDRESS] = "HOST:PORT, such as 10.0.0.5:8740 or [::1]:8740",
-	[KIND_ADDRESSES] =
-		"an address list such as 10.0.0.5:8740,10.0.0.6:8740",
+	[KIND_ADDRESS] = "HOST[:PORT], such as 10.0.0.5 or [::1]:8740",
+	[KIND_ADDRESSES] = "an address list such as 10.0.0.5,[fd00::6]:8740",
 	[KIND_TIMER] = "a duration such as 100ms or 1s",
 	[KIND_DURATION] = "a duration with a unit, such as 100ms, 3s or 1m30s",
 	[KIND_SIZE] = "a size such as 64MiB or 1.5G (MB and GB are ambiguous)",
@@ -63,16 +64,17 @@ const struct option_spec option_table[] = {
 	 .help = "name of this node (default: the host name)"},
 	{.name = "listen",
 	 .kind = KIND_ADDRESS,
-	 .argument = "HOST:PORT",
+	 .argument = "HOST[:PORT]",
 	 .offset = OFFSET(listen),
+	 .default_port = ADDRESS_DEFAULT_PORT,
 	 .default_value = "127.0.0.1:8740",
 	 .help = "address to listen on for other nodes"},
 	{.name = "advertise",
 	 .kind = KIND_ADDRESS,
-	 .argument = "HOST:PORT",
+	 .argument = "HOST[:PORT]",
 	 .offset = OFFSET(advertise),
 	 .help = "address at which other nodes reach this one\n"
-		 "(default: the --listen address)"},
+		 "(default: the host and port of --listen)"},
 	{.name = "join",
 	 .kind = KIND_ADDRESSES,
 	 .argument = "ADDR[,ADDR]",
@@ -212,9 +214,11 @@ const struct option_spec option_table[] = {
 		 "ENOSPC; removing still works"},
 	{.name = "metrics-listen",
 	 .kind = KIND_ADDRESS,
-	 .argument = "HOST:PORT",
+	 .argument = "HOST[:PORT]",
 	 .offset = OFFSET(metrics_listen),
-	 .help = "serve /metrics, /livez and /readyz over HTTP"},
+	 .default_port = "8742",
+	 .help = "serve /metrics, /livez and /readyz over HTTP\n"
+		 "(default port: 8742)"},
 	{.name = "log-level",
 	 .kind = KIND_LEVEL,
 	 .argument = "LEVEL",
@@ -254,11 +258,27 @@ const struct option_spec option_table[] = {
 	 .kind = KIND_SWITCH,
 	 .offset = OFFSET(debug),
 	 .help = "stay in the foreground and log at debug level"},
+	{.name = "check-config",
+	 .kind = KIND_SWITCH,
+	 .scope = SCOPE_COMMAND_LINE,
+	 .offset = OFFSET(check_config),
+	 .help = "check and print the settings, and exit"},
 	{.name = "check-ready",
 	 .kind = KIND_SWITCH,
 	 .scope = SCOPE_COMMAND_LINE,
 	 .offset = OFFSET(check_ready),
 	 .help = "ask the running node for /readyz and exit"},
+	{.name = "default-mountpoint",
+	 .kind = KIND_PATH,
+	 .scope = SCOPE_COMMAND_LINE,
+	 .argument = "DIR",
+	 .offset = OFFSET(default_mountpoint),
+	 .help = "where to mount if no mount point is set"},
+	{.name = "print-mountpoint",
+	 .kind = KIND_SWITCH,
+	 .scope = SCOPE_COMMAND_LINE,
+	 .offset = OFFSET(print_mountpoint),
+	 .help = "print the mount point, and exit"},
 	{.name = "version",
 	 .letter = 'V',
 	 .kind = KIND_SWITCH,
@@ -275,11 +295,17 @@ const struct option_spec option_table[] = {
 
 _Static_assert(ARRAY_SIZE(option_table) == OPTION_TABLE_LEN,
 	       "update OPTION_TABLE_LEN");
+_Static_assert((int)OPTION_TABLE_LEN <= (int)OPTIONS_ROWS_MAX,
+	       "raise OPTIONS_ROWS_MAX");
+
+static char normalise(char c)
+{
+	return (char)(c == '_' ? '-' : tolower((unsigned char)c));
+}
 
 static bool is_spelling_of(const char *text, const char *name)
 {
-	while (*name != '\0' &&
-	       (*text == '_' ? '-' : tolower((unsigned char)*text)) == *name) {
+	while (*name != '\0' && normalise(*text) == *name) {
 		text++;
 		name++;
 	}
@@ -297,6 +323,72 @@ const struct option_spec *option_table_find(const char *name)
 		}
 	}
 	return NULL;
+}
+
+/* Counts the insertions, deletions and replacements that make `text` `name`. */
+static size_t edit_distance(const char *text, const char *name)
+{
+	const size_t len = strlen(name);
+	size_t row[OPTION_NAME_MAX];
+
+	for (size_t j = 0; j <= len; j++) {
+		row[j] = j;
+	}
+	for (; *text != '\0'; text++) {
+		size_t diagonal = row[0]++;
+
+		for (size_t j = 1; j <= len; j++) {
+			const size_t replaced =
+				diagonal + (*text == name[j - 1] ? 0 : 1);
+
+			diagonal = row[j];
+			row[j] = MIN(replaced, MIN(row[j], row[j - 1]) + 1);
+		}
+	}
+	return row[len];
+}
+
+const struct option_spec *option_table_nearest(const char *text, size_t len,
+					       enum option_scope scope)
+{
+	const struct option_spec *nearest = NULL;
+	char name[OPTION_NAME_MAX] = "";
+	size_t best;
+
+	len = MIN(len, sizeof(name) - 1);
+	for (size_t i = 0; i < len; i++) {
+		name[i] = normalise(text[i]);
+	}
+	best = len / 3 + 2; /* Anything further away is another word. */
+	for (size_t i = 0; len >= 3 && i < OPTION_TABLE_LEN; i++) {
+		const struct option_spec *spec = &option_table[i];
+		/* A part of a name, such as "token-file", is near to it. */
+		const size_t distance =
+			strstr(spec->name, name) != NULL
+				? 1
+				: edit_distance(name, spec->name);
+
+		if (spec->scope <= scope && distance < best) {
+			best = distance;
+			nearest = spec;
+		}
+	}
+	return nearest;
+}
+
+void option_table_variable(const struct option_spec *spec,
+			   char out[OPTION_VARIABLE_MAX])
+{
+	int n = snprintf(out, OPTION_VARIABLE_MAX, "%s%s",
+			 OPTION_VARIABLE_PREFIX, spec->name);
+
+	CHECK(n > 0 && n < OPTION_VARIABLE_MAX);
+	for (size_t i = strlen(OPTION_VARIABLE_PREFIX); out[i] != '\0'; i++) {
+		out[i] = (char)toupper((unsigned char)out[i]);
+		if (out[i] == '-') {
+			out[i] = '_';
+		}
+	}
 }
 
 static int set_number(const struct option_spec *spec, const char *value,
@@ -350,7 +442,8 @@ static int set_field(const struct option_spec *spec, const char *value,
 	case KIND_NAME:
 		return parse_name(value, field, NODE_NAME_MAX);
 	case KIND_ADDRESS:
-		return parse_address(value, field, NODE_ADDRESS_MAX);
+		return parse_address(value, spec->default_port, field,
+				     NODE_ADDRESS_MAX);
 	case KIND_ADDRESSES:
 		return parse_addresses(value, field, OPTIONS_PATH_MAX);
 	case KIND_TIMER:
@@ -408,6 +501,10 @@ void option_table_print(const struct option_spec *spec)
 	if (spec->default_value != NULL) {
 		(void)snprintf(right, sizeof(right), "(default: %s)",
 			       spec->default_value);
+	}
+	if (strlen(left) >= HELP_COLUMN) {
+		printf("%s\n", left);
+		left[0] = '\0';
 	}
 	for (;;) {
 		len = strcspn(line, "\n");

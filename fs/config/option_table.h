@@ -16,6 +16,7 @@
 #include "store/base/err.h"
 
 #define OPTIONS_CONFIG_DEFAULT "/etc/huffleraft/huffleraft.conf"
+#define OPTION_VARIABLE_PREFIX "HUFFLERAFT_"
 
 /* The syntax of an option's value, and the C type of its field. */
 enum option_kind {
@@ -33,11 +34,11 @@ enum option_kind {
 	KIND_MOUNT,     /* -o, which has no field; see mount_options.h. */
 };
 
-/* The sources that may set an option. */
+/* The sources that may set an option, from all to the fewest. */
 enum option_scope {
 	SCOPE_ALL,
 	SCOPE_NOT_FILE,     /* --config: a file cannot include another. */
-	SCOPE_COMMAND_LINE, /* Actions, such as --help. */
+	SCOPE_COMMAND_LINE, /* Such as --help; these are no settings. */
 };
 
 struct option_spec {
@@ -48,6 +49,7 @@ struct option_spec {
 	const char *argument; /* Placeholder in --help; NULL for a switch. */
 	size_t offset;        /* Of the field in struct options. */
 	const char *default_value; /* NULL: empty, or false. */
+	const char *default_port;  /* NULL: the address stays without one. */
 	uint64_t min;              /* In milliseconds or bytes, or a count. */
 	uint64_t max;
 	const char *range; /* `min` and `max` as shown in error messages. */
@@ -56,7 +58,8 @@ struct option_spec {
 	bool is_reread;
 };
 
-enum { OPTION_TABLE_LEN = 37, OPTION_NAME_MAX = 32 };
+enum { OPTION_TABLE_LEN = 40, OPTION_NAME_MAX = 32 };
+enum { OPTION_VARIABLE_MAX = OPTION_NAME_MAX + sizeof(OPTION_VARIABLE_PREFIX) };
 
 extern const struct option_spec option_table[OPTION_TABLE_LEN];
 
@@ -65,6 +68,17 @@ extern const struct option_spec option_table[OPTION_TABLE_LEN];
  * and accepts '_' for '-'.
  */
 const struct option_spec *option_table_find(const char *name);
+
+/*
+ * Returns the option that the `len` bytes of a mistyped name most resemble, or
+ * NULL if none is close. Only options up to `scope` are considered.
+ */
+const struct option_spec *option_table_nearest(const char *text, size_t len,
+					       enum option_scope scope);
+
+/* Builds an option's variable name: HUFFLERAFT_DATA_DIR for data-dir. */
+void option_table_variable(const struct option_spec *spec,
+			   char out[OPTION_VARIABLE_MAX]);
 
 /*
  * Parses `value` and stores it in the option's field of `out`. The option must

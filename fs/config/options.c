@@ -11,8 +11,8 @@
  * because an fstab(5) line has no other place for them.
  *
  * The command line and the environment are read twice. The first pass looks
- * only for --help, --version and the path of the configuration file; the second
- * follows the file, so that it overrides it.
+ * only for actions such as --help and for the path of the configuration file;
+ * the second follows the file, so that it overrides it.
  */
 #include "fs/config/options.h"
 
@@ -32,15 +32,14 @@
 #include "fs/config/mount_helper.h"
 #include "fs/config/mount_options.h"
 #include "fs/config/option_table.h"
+#include "fs/config/origin.h"
 #include "fs/config/parse.h"
 #include "store/base/check.h"
 
-#define ENVIRONMENT_PREFIX "HUFFLERAFT_"
+/* The units in fs/systemd have the same default. */
+#define SERVICE_MOUNTPOINT "/mnt/kv"
 
-enum {
-	ORIGIN_MAX = OPTIONS_PATH_MAX + 64,
-	KEY_MAX = OPTION_NAME_MAX + sizeof(ENVIRONMENT_PREFIX)
-};
+enum { ORIGIN_MAX = OPTIONS_PATH_MAX + 64 };
 
 struct parser {
 	struct options options;
@@ -51,7 +50,7 @@ struct parser {
 	const char *mountpoint; /* As given on the command line, or NULL. */
 
 	bool seen[OPTION_TABLE_LEN]; /* Keys found in the configuration file. */
-	bool in_file;                /* The configuration file is being read. */
+	struct option_origin origin; /* Of the option that is being read. */
 	bool append_addresses;       /* The current -o has already set join=. */
 };
 
@@ -70,6 +69,25 @@ fail(struct parser *p, const char *format, ...)
 	va_end(args);
 	err_set(p->err, ERR_EXIT_USAGE, "%s", text);
 	return -EINVAL;
+}
+
+/* Adds a suggestion to the error about an unknown name. Returns -EINVAL. */
+static int suggest(struct parser *p, const char *prefix, const char *name)
+{
+	err_append(p->err, "; did you mean '%s%s'?", prefix, name);
+	return -EINVAL;
+}
+
+static struct option_origin *origin_of(struct parser *p, const char *name)
+{
+	return &p->options.origins[option_table_find(name) - option_table];
+}
+
+static int store(struct parser *p, const struct option_spec *spec,
+		 const char *value, const char *origin)
+{
+	*origin_of(p, spec->name) = p->origin;
+	return option_table_set(spec, value, origin, &p->options, p->err);
 }
 
 static bool is_config(const char *name)
@@ -108,7 +126,7 @@ static int add_addresses(struct parser *p, const struct option_spec *spec,
 	if (n >= (int)sizeof(list)) {
 		return fail(p, "%s: the value is too long", origin);
 	}
-	return option_table_set(spec, value, origin, &p->options, p->err);
+	return store(p, spec, value, origin);
 }
 
 /* The unknown_cb of the first pass: handles only -o conf=FILE. */
@@ -123,8 +141,7 @@ static int set_early_mount_option(void *ctx, const char *name,
 	if (value == NULL) {
 		return fail(p, "%s: conf: the value is missing", origin);
 	}
-	return option_table_set(option_table_find("config"), value, origin,
-				&p->options, p->err);
+	return store(p, option_table_find("config"), value, origin);
 }
 
 /* Handles a daemon option in -o. This is the unknown_cb of the second pass. */
@@ -135,7 +152,7 @@ static int set_mount_option(void *ctx, const char *name, const char *value,
 	struct parser *p = ctx;
 	char where[ORIGIN_MAX];
 
-	if (is_config(name) && !p->in_file) {
+	if (is_config(name) && p->origin.source != SOURCE_FILE) {
 		return set_early_mount_option(ctx, name, value, origin);
 	}
 	if (!is_allowed_in_mount_options(spec)) {
@@ -150,8 +167,7 @@ static int set_mount_option(void *ctx, const char *name, const char *value,
 	}
 	return spec->kind == KIND_ADDRESSES
 		       ? add_addresses(p, spec, value, where)
-		       : option_table_set(spec, value, where, &p->options,
-					  p->err);
+		       : store(p, spec, value, where);
 }
 
 /* Stores one option from any source. */
@@ -160,9 +176,10 @@ static int set_option(struct parser *p, const struct option_spec *spec,
 {
 	if (spec->kind == KIND_MOUNT) {
 		p->append_addresses = false;
+		*origin_of(p, spec->name) = p->origin;
 		return mount_options_add(&p->mount, value, origin, p->err);
 	}
-	return option_table_set(spec, value, origin, &p->options, p->err);
+	return store(p, spec, value, origin);
 }
 
 static void set_defaults(struct parser *p)
@@ -210,7 +227,8 @@ static void build_getopt_tables(struct option *long_options, char *letters)
 		int has_arg = spec->argument != NULL ? required_argument
 						     : optional_argument;
 
-		if (spec->scope == SCOPE_COMMAND_LINE) {
+		if (spec->scope == SCOPE_COMMAND_LINE &&
+		    spec->argument == NULL) {
 			has_arg = no_argument;
 		}
 		long_options[i] = (struct option){
@@ -242,7 +260,11 @@ static int fail_argument(struct parser *p, int code, const char *argument)
 	if (optopt != 0) {
 		return fail(p, "unknown option '-%c'", optopt);
 	}
-	return fail(p, "unknown or ambiguous option '%s'", argument);
+	(void)fail(p, "unknown or ambiguous option '%s'", argument);
+	argument += strspn(argument, "-");
+	spec = option_table_nearest(argument, strcspn(argument, "="),
+				    SCOPE_COMMAND_LINE);
+	return spec == NULL ? -EINVAL : suggest(p, "--", spec->name);
 }
 
 /* Calls visit() for each option in argv. */
@@ -251,7 +273,7 @@ static int read_arguments(struct parser *p, int argc, char **argv,
 {
 	struct option long_options[OPTION_TABLE_LEN + 1];
 	char letters[2 * OPTION_TABLE_LEN + 2];
-	char origin[KEY_MAX];
+	char origin[OPTION_VARIABLE_MAX];
 	int code;
 	int rv;
 
@@ -267,6 +289,7 @@ static int read_arguments(struct parser *p, int argc, char **argv,
 		}
 		CHECK(spec != NULL);
 		(void)snprintf(origin, sizeof(origin), "--%s", spec->name);
+		p->origin = (struct option_origin){SOURCE_FLAG, 0, spec};
 		rv = visit(p, spec, optarg == NULL ? "true" : optarg, origin);
 		if (rv != 0) {
 			return rv;
@@ -276,9 +299,9 @@ static int read_arguments(struct parser *p, int argc, char **argv,
 }
 
 /*
- * Stores an option in the first pass: --config, -o conf=, --help or --version.
- * Other values are not checked yet, so that --help works even if they are
- * wrong.
+ * Stores an option in the first pass: --config, -o conf=, or one that is no
+ * setting. Other values are not checked yet, so that --help works even if they
+ * are wrong.
  */
 static int set_early_option(struct parser *p, const struct option_spec *spec,
 			    const char *value, const char *origin)
@@ -308,20 +331,6 @@ static int read_mountpoint(struct parser *p, int argc, char **argv)
 
 /* ---- Environment ------------------------------------------------------ */
 
-/* Builds an option's variable name: HUFFLERAFT_DATA_DIR for data-dir. */
-static void variable_name(const struct option_spec *spec, char out[KEY_MAX])
-{
-	int n = snprintf(out, KEY_MAX, "%s%s", ENVIRONMENT_PREFIX, spec->name);
-
-	CHECK(n > 0 && n < KEY_MAX);
-	for (size_t i = strlen(ENVIRONMENT_PREFIX); out[i] != '\0'; i++) {
-		out[i] = (char)toupper((unsigned char)out[i]);
-		if (out[i] == '-') {
-			out[i] = '_';
-		}
-	}
-}
-
 static bool contains(const char *name, size_t len, const char *part)
 {
 	return memmem(name, len, part, strlen(part)) != NULL;
@@ -350,34 +359,50 @@ static bool is_service_variable(const char *variable, size_t len)
 	       (at[0] == '=' && strstr(at, "://") != NULL);
 }
 
+static int fail_variable(struct parser *p, const char *variable, size_t len)
+{
+	const size_t skip = strlen(OPTION_VARIABLE_PREFIX);
+	const struct option_spec *nearest = option_table_nearest(
+		variable + skip, len - skip, SCOPE_NOT_FILE);
+	char name[OPTION_VARIABLE_MAX];
+
+	(void)fail(p, "unknown environment variable '%.*s'", (int)len,
+		   variable);
+	if (nearest == NULL) {
+		return -EINVAL;
+	}
+	option_table_variable(nearest, name);
+	return suggest(p, "", name);
+}
+
 static int read_variable(struct parser *p, const char *variable, visit_fn visit)
 {
 	size_t len = strcspn(variable, "=");
-	char name[KEY_MAX];
+	char name[OPTION_VARIABLE_MAX];
 
 	for (size_t i = 0; i < OPTION_TABLE_LEN; i++) {
-		variable_name(&option_table[i], name);
-		if (option_table[i].scope != SCOPE_COMMAND_LINE &&
-		    strlen(name) == len && memcmp(name, variable, len) == 0 &&
-		    variable[len] == '=') {
-			return visit(p, &option_table[i], variable + len + 1,
-				     name);
+		const struct option_spec *spec = &option_table[i];
+
+		option_table_variable(spec, name);
+		if (spec->scope != SCOPE_COMMAND_LINE && strlen(name) == len &&
+		    memcmp(name, variable, len) == 0 && variable[len] == '=') {
+			p->origin = (struct option_origin){SOURCE_VARIABLE, 0,
+							   spec};
+			return visit(p, spec, variable + len + 1, name);
 		}
 	}
-	if (is_service_variable(variable, len)) {
-		return 0;
-	}
-	return fail(p, "unknown environment variable '%.*s'", (int)len,
-		    variable);
+	return is_service_variable(variable, len)
+		       ? 0
+		       : fail_variable(p, variable, len);
 }
 
 static int read_environment(struct parser *p, visit_fn visit)
 {
-	size_t len = strlen(ENVIRONMENT_PREFIX);
+	size_t len = strlen(OPTION_VARIABLE_PREFIX);
 	int rv = 0;
 
 	for (char **at = environ; rv == 0 && at != NULL && *at != NULL; at++) {
-		if (strncmp(*at, ENVIRONMENT_PREFIX, len) == 0) {
+		if (strncmp(*at, OPTION_VARIABLE_PREFIX, len) == 0) {
 			rv = read_variable(p, *at, visit);
 		}
 	}
@@ -386,21 +411,37 @@ static int read_environment(struct parser *p, visit_fn visit)
 
 /* ---- Configuration file ----------------------------------------------- */
 
-/* Stores one setting of the file. Implements config_file_cb. */
-static int set_from_file(void *ctx, const char *key, const char *value,
-			 const char *origin)
+static int set_key(struct parser *p, const char *key, const char *value,
+		   const char *origin)
 {
 	const struct option_spec *spec = option_table_find(key);
-	struct parser *p = ctx;
 
 	if (spec == NULL || spec->scope != SCOPE_ALL) {
-		return fail(p, "%s: unknown key", origin);
+		(void)fail(p, "%s: unknown key", origin);
+		spec = option_table_nearest(key, strlen(key), SCOPE_ALL);
+		return spec == NULL ? -EINVAL : suggest(p, "", spec->name);
 	}
 	if (p->seen[spec - option_table]) {
 		return fail(p, "%s: duplicate key", origin);
 	}
 	p->seen[spec - option_table] = true;
 	return set_option(p, spec, value, origin);
+}
+
+/*
+ * Stores one setting of the file. Implements config_file_cb. The units protect
+ * the mount point even if the daemon cannot start, so --print-mountpoint reads
+ * on after an error.
+ */
+static int set_from_file(void *ctx, const char *key, const char *value,
+			 const char *origin, unsigned line)
+{
+	struct parser *p = ctx;
+	int rv;
+
+	p->origin = (struct option_origin){SOURCE_FILE, line, NULL};
+	rv = set_key(p, key, value, origin);
+	return p->options.print_mountpoint ? 0 : rv;
 }
 
 /* Reads the file named by --config, or else the default file if it exists. */
@@ -422,10 +463,8 @@ static int read_file(struct parser *p)
 	if (file == NULL) {
 		return fail(p, "%s: %s", p->options.config, strerror(errno));
 	}
-	p->in_file = true;
 	rv = config_file_read(file, p->options.config, set_from_file, p,
 			      p->err);
-	p->in_file = false;
 	(void)fclose(file);
 	return rv;
 }
@@ -448,8 +487,10 @@ static int finish_names(struct parser *p)
 	}
 	(void)snprintf(o->source, sizeof(o->source), "%s",
 		       p->is_helper ? p->helper.source : o->name);
-	if (o->advertise[0] == '\0') {
-		memcpy(o->advertise, o->listen, sizeof(o->advertise));
+	if (parse_address(o->advertise[0] == '\0' ? o->listen : o->advertise,
+			  strrchr(o->listen, ':') + 1, o->advertise,
+			  sizeof(o->advertise)) != 0) {
+		return fail(p, "--advertise: the value is too long");
 	}
 	/* With --join, the node finds its address in that list. */
 	if (address_is_wildcard(o->advertise) && o->join[0] == '\0') {
@@ -548,36 +589,48 @@ static int check_paths(struct parser *p)
 	return check_reread_paths(p);
 }
 
-/* Chooses the mount point. The argument overrides the option. */
+/* Chooses the argument, or else the setting, or else a default. */
 static int choose_mountpoint(struct parser *p)
 {
+	struct option_origin *origin = origin_of(p, "mountpoint");
 	struct options *o = &p->options;
+	const char *path;
 
-	if (p->mountpoint != NULL &&
-	    parse_path(p->mountpoint, o->mountpoint, sizeof(o->mountpoint)) !=
-		    0) {
-		return fail(p, "mount point '%s': not a usable path",
-			    p->mountpoint);
-	}
-	if (o->mountpoint[0] == '\0') {
+	if (p->mountpoint != NULL) {
+		path = p->mountpoint;
+		origin->source = SOURCE_ARGUMENT;
+	} else if (o->mountpoint[0] != '\0') {
+		return 0;
+	} else if (o->default_mountpoint[0] != '\0') {
+		path = o->default_mountpoint;
+		*origin = *origin_of(p, "default-mountpoint");
+	} else if (o->check_config) {
+		path = SERVICE_MOUNTPOINT;
+		origin->source = SOURCE_SERVICE;
+	} else {
 		return fail(p, "MOUNTPOINT is missing; give it as an argument "
 			       "or set 'mountpoint'");
+	}
+	if (parse_path(path, o->mountpoint, sizeof(o->mountpoint)) != 0) {
+		return fail(p, "mount point '%s': not a usable path", path);
 	}
 	return 0;
 }
 
 /*
  * Checks that the mount point exists. An O_PATH open sends no request to a file
- * system mounted there, so it works on a dead or hung mount.
+ * system mounted there, so it works on a dead or hung mount. --check-config
+ * accepts a missing directory that the units would create.
  */
 static int check_mountpoint(struct parser *p)
 {
 	const struct options *o = &p->options;
 	int fd = open(o->mountpoint, O_PATH | O_DIRECTORY | O_CLOEXEC);
+	const bool may_be_missing = o->check_config && p->mountpoint == NULL;
 
 	if (fd >= 0) {
 		(void)close(fd);
-	} else if (errno != ENOTCONN) {
+	} else if (errno != ENOTCONN && !(errno == ENOENT && may_be_missing)) {
 		return fail(p, "mount point '%s': %s",
 			    p->mountpoint != NULL ? p->mountpoint
 						  : o->mountpoint,
@@ -656,15 +709,61 @@ static int finish(struct parser *p)
 	return rv;
 }
 
-void options_name_file(const struct options *o, struct err *err)
+/* The units make the result immutable, so refuse a mistake such as /var. */
+static int finish_for_printing(struct parser *p)
 {
-	const size_t len = strlen(err->text);
+	int rv;
 
-	if (o->config[0] != '\0' && strcmp(o->config, "/dev/null") != 0) {
-		(void)snprintf(err->text + len, sizeof(err->text) - len,
-			       " (options were also read from %.*s)",
-			       ERR_TEXT_MAX / 2, o->config);
+	if (p->options.witness) {
+		p->options.mountpoint[0] = '\0';
+		return 0;
 	}
+	rv = choose_mountpoint(p);
+	return rv == 0 ? check_paths(p) : rv;
+}
+
+static bool has_variables(void)
+{
+	for (char **at = environ; at != NULL && *at != NULL; at++) {
+		if (strncmp(*at, OPTION_VARIABLE_PREFIX,
+			    strlen(OPTION_VARIABLE_PREFIX)) == 0) {
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Does what huffleraft.service does: it requires the file, and runs in /. */
+static int imitate_service(struct parser *p)
+{
+	if (chdir("/") != 0) {
+		return fail(p, "/: %s", strerror(errno));
+	}
+	p->origin.source = SOURCE_SERVICE;
+	return store(p, option_table_find("config"), OPTIONS_CONFIG_DEFAULT,
+		     "--config");
+}
+
+/* Reads the settings from all sources, in the order of their precedence. */
+static int read_settings(struct parser *p, int argc, char **argv)
+{
+	int rv = 0;
+
+	if (p->options.check_config && argc == 2 && !has_variables()) {
+		rv = imitate_service(p);
+	} else if (p->options.config[0] == '\0') {
+		rv = read_environment(p, set_early_option);
+	}
+	if (rv == 0) {
+		rv = read_file(p);
+	}
+	if (rv == 0 || p->options.print_mountpoint) {
+		rv = read_environment(p, set_option);
+	}
+	if (rv == 0 || p->options.print_mountpoint) {
+		rv = read_arguments(p, argc, argv, set_option);
+	}
+	return rv;
 }
 
 static int parse(struct parser *p, int argc, char **argv)
@@ -674,23 +773,18 @@ static int parse(struct parser *p, int argc, char **argv)
 	if (rv != 0 || p->options.show_help || p->options.show_version) {
 		return rv;
 	}
-	rv = p->options.check_ready ? 0 : read_mountpoint(p, argc, argv);
-	if (rv == 0 && p->options.config[0] == '\0') {
-		rv = read_environment(p, set_early_option);
+	rv = read_mountpoint(p, argc, argv);
+	if (rv != 0) {
+		return rv;
 	}
-	if (rv == 0) {
-		rv = read_file(p);
-	}
-	if (rv == 0) {
-		rv = read_environment(p, set_option);
-	}
-	if (rv == 0) {
-		rv = read_arguments(p, argc, argv, set_option);
+	rv = read_settings(p, argc, argv);
+	if (p->options.print_mountpoint) {
+		return finish_for_printing(p);
 	}
 	if (rv == 0 && !p->options.check_ready) {
 		rv = finish(p);
 		if (rv != 0) {
-			options_name_file(&p->options, p->err);
+			origin_explain(&p->options, p->err);
 		}
 	}
 	return rv;
@@ -755,10 +849,10 @@ void options_print_help(void)
 	printf("\n"
 	       "TIME is a duration such as 100ms, 1.5s or 1m30s. SIZE is a "
 	       "number of bytes,\n"
-	       "optionally followed by K, M, G or T (powers of 1024).\n"
+	       "optionally followed by K, M, G or T (powers of 1024). "
+	       "The default PORT is " ADDRESS_DEFAULT_PORT ".\n"
 	       "\n"
-	       "Options other than --check-ready, --help and --version can "
-	       "also be set\n"
+	       "The options before --check-config can also be set\n"
 	       "  in the environment   HUFFLERAFT_DATA_DIR=DIR\n"
 	       "  in the config file   data-dir = DIR    (except --config)\n"
 	       "  as mount options     -o data-dir=DIR   (except -o, -f and "

@@ -14,10 +14,28 @@
 #include "store/base/err.h"
 #include "store/base/logger.h"
 
-enum { OPTIONS_PATH_MAX = 4096 };
+enum { OPTIONS_PATH_MAX = 4096, OPTIONS_ROWS_MAX = 64 };
+
+enum option_source {
+	SOURCE_DEFAULT,
+	SOURCE_SERVICE, /* What a check assumes of huffleraft.service. */
+	SOURCE_FILE,
+	SOURCE_VARIABLE,
+	SOURCE_FLAG,
+	SOURCE_ARGUMENT,
+};
+
+/* Where an option was last set. */
+struct option_origin {
+	enum option_source source;
+	unsigned line; /* Of the file. */
+	/* Of the variable or flag, which is "options" for -o key=value. */
+	const struct option_spec *spec;
+};
 
 struct options {
 	char mountpoint[OPTIONS_PATH_MAX]; /* Absolute; "" for a witness. */
+	char default_mountpoint[OPTIONS_PATH_MAX];
 	/* The source column of mount(8). */
 	char source[MOUNT_HELPER_SOURCE_MAX];
 	char data_dir[OPTIONS_PATH_MAX]; /* Absolute. */
@@ -49,6 +67,8 @@ struct options {
 	bool fake;        /* mount -f: validate, but do not mount. */
 	bool verbose;     /* mount -v */
 	bool check_ready;
+	bool check_config;
+	bool print_mountpoint;
 	bool show_help;
 	bool show_version;
 	enum node_read_mode read_mode;
@@ -62,6 +82,8 @@ struct options {
 	uint64_t disk_reserve_bytes;
 	enum logger_level log_level;
 	char mount_options[OPTIONS_PATH_MAX]; /* The -o string for libfuse. */
+	struct option_origin
+		origins[OPTIONS_ROWS_MAX]; /* As in option_table. */
 };
 
 /*
@@ -71,8 +93,9 @@ struct options {
  *
  * If show_help or show_version is set in the result, the other options have not
  * been read. With check_ready they have not been checked against each other,
- * and there is no mount point. Otherwise it must exist, but may be the dead
- * mount of a killed daemon. The data directory need not exist.
+ * and with print_mountpoint only the mount point is valid. Otherwise the mount
+ * point must exist, but may be the dead mount of a killed daemon. The data
+ * directory need not exist.
  *
  * Errors: -EINVAL, with ERR_EXIT_USAGE and a message that names the option, the
  * variable or the line of the file.
@@ -80,12 +103,6 @@ struct options {
  * thread-safe).
  */
 int options_parse(struct options *out, int argc, char **argv, struct err *err);
-
-/*
- * Appends the configuration file, if there is one, to an error at start-up. It
- * may be the source of an option that the user never typed.
- */
-void options_name_file(const struct options *o, struct err *err);
 
 /* Prints the --help text on stdout. */
 void options_print_help(void);

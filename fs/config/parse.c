@@ -1,6 +1,6 @@
 /*
  * Parsers for option values. They reject input whose meaning they would have to
- * guess, such as an IPv6 address without brackets.
+ * guess, such as an IPv6 address with a port but without brackets.
  */
 #include "fs/config/parse.h"
 
@@ -64,28 +64,33 @@ static bool is_host(const char *host, bool in_brackets)
 	       host[strspn(host, name_characters)] == '\0';
 }
 
-int parse_address(const char *text, char *out, size_t size)
+int parse_address(const char *text, const char *default_port, char *out,
+		  size_t size)
 {
+	char address[ADDRESS_MAX];
 	char host[ADDRESS_MAX];
 	char port[ADDRESS_PORT_MAX];
 
 	if (strlen(text) >= ADDRESS_MAX) {
 		return -ERANGE;
 	}
-	if (address_split(text, host, port) != 0 ||
-	    !is_host(host, text[0] == '[')) {
+	if (address_complete(text,
+			     default_port == NULL ? ADDRESS_DEFAULT_PORT
+						  : default_port,
+			     address) != 0 ||
+	    address_split(address, host, port) != 0 ||
+	    !is_host(host, address[0] == '[')) {
 		return -EINVAL;
 	}
-	return copy(text, out, size);
+	return copy(default_port == NULL ? text : address, out, size);
 }
 
 int parse_addresses(const char *text, char *out, size_t size)
 {
 	char *items = check_strdup(text);
-	char *list = check_calloc(1, strlen(text) + 1);
-	char address[ADDRESS_MAX];
+	char *list = check_calloc(1, size + 1);
 	char *rest = items;
-	char *end = list;
+	size_t len = 0;
 	int rv = 0;
 
 	while (rv == 0 && rest != NULL) {
@@ -94,14 +99,15 @@ int parse_addresses(const char *text, char *out, size_t size)
 		if (item[0] == '\0') {
 			continue;
 		}
-		rv = parse_address(item, address, sizeof(address));
-		if (end != list) {
-			*end++ = ',';
+		if (len > 0) {
+			list[len++] = ',';
 		}
-		end = stpcpy(end, item);
+		rv = parse_address(item, ADDRESS_DEFAULT_PORT, list + len,
+				   size - len);
+		len += strlen(list + len);
 	}
 	if (rv == 0) {
-		rv = end == list ? -EINVAL : copy(list, out, size);
+		rv = len == 0 ? -EINVAL : copy(list, out, size);
 	}
 	free(list);
 	free(items);

@@ -19,12 +19,16 @@ int parse_log_level(const char *text, enum logger_level *out);
 int parse_name(const char *text, char *out, size_t size);
 
 /*
- * Copies a HOST:PORT address. The host is a name, an IPv4 address, or an IPv6
- * address in square brackets. The port is 1 to 65535. Names are not resolved.
+ * Copies a HOST[:PORT] address, and adds `default_port` unless that is NULL;
+ * see address_complete(). The port is 1 to 65535. Names are not resolved.
  */
-int parse_address(const char *text, char *out, size_t size);
+int parse_address(const char *text, const char *default_port, char *out,
+		  size_t size);
 
-/* Parses addresses separated by commas or spaces. `out` has only commas. */
+/*
+ * Parses addresses of nodes, separated by commas or spaces. `out` has only
+ * commas, and a port in every address.
+ */
 int parse_addresses(const char *text, char *out, size_t size);
 
 /*

@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cluster/net/address.h"
 #include "store/base/check.h"
 #include "store/format/reserved.h"
 
@@ -70,7 +71,10 @@ static uint64_t member_ino(struct control *control, unsigned row,
 	return CONTROL_INO_MIN + ROWS_MAX * (1 + (uint64_t)slot) + row;
 }
 
-/* A learner is listed under its address, but "learner@ADDRESS" finds it too. */
+/*
+ * A member is listed under its address. The address without the default port
+ * finds it too, and so does "learner@ADDRESS" if it is a learner.
+ */
 static int find_address(struct control *control, const char *name,
 			struct node_member *out)
 {
@@ -78,9 +82,14 @@ static int find_address(struct control *control, const char *name,
 	const char *address = learner != NULL ? learner : name;
 	struct node_member members[NODE_MEMBERS_MAX];
 	unsigned n = node_members(control->node, members);
+	char complete[ADDRESS_MAX];
 
+	if (address_complete(address, ADDRESS_DEFAULT_PORT, complete) != 0) {
+		(void)snprintf(complete, sizeof(complete), "%s", address);
+	}
 	for (unsigned i = 0; i < n; i++) {
-		if (strcmp(members[i].address, address) == 0 &&
+		if ((strcmp(members[i].address, address) == 0 ||
+		     strcmp(members[i].address, complete) == 0) &&
 		    (learner == NULL || members[i].learner)) {
 			*out = members[i];
 			return 0;

@@ -194,7 +194,7 @@ static const struct {
 	 "second link"},
 	{-EAGAIN, VERB_TRANSFER,
 	 "that member did not become leader: it is behind; try again"},
-	{-EINVAL, VERB_JOIN, "the name is not HOST:PORT"},
+	{-EINVAL, VERB_JOIN, "the name is not HOST[:PORT]"},
 	{-EEXIST, VERB_JOIN,
 	 "that node is a member already; see huffctl member list"},
 	{-ECONNREFUSED, VERB_JOIN,

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "cluster/net/address.h"
 #include "fs/ops/reply.h"
 
 struct member_request {
@@ -61,11 +62,18 @@ static void leave(fuse_req_t req, uint64_t parent, const char *address)
 {
 	struct request *r =
 		new_member_request(req, VERB_LEAVE, parent, address);
+	char complete[ADDRESS_MAX];
+	const char *member;
 
-	if (r != NULL) {
-		request_change_members(r, NODE_REMOVE, address_of(r),
-				       request_reply);
+	if (r == NULL) {
+		return;
 	}
+	/* Without its port, the host could be taken for another's name. */
+	member = address_of(r);
+	if (address_complete(member, ADDRESS_DEFAULT_PORT, complete) == 0) {
+		member = complete;
+	}
+	request_change_members(r, NODE_REMOVE, member, request_reply);
 }
 
 static void reply_changed(struct request *r, int status)

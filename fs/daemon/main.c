@@ -43,6 +43,8 @@
 #include "fs/config/mount_helper.h"
 #include "fs/config/mount_options.h"
 #include "fs/config/options.h"
+#include "fs/config/origin.h"
+#include "fs/daemon/check_config.h"
 #include "fs/daemon/daemonize.h"
 #include "fs/daemon/http.h"
 #include "fs/daemon/http_probe.h"
@@ -247,11 +249,11 @@ static int next_signal(struct app *a)
 	return (int)info.ssi_signo;
 }
 
-static void *opener_thread(void *arg)
+static struct node_config node_config_of(struct app *a)
 {
-	struct app *a = arg;
 	const struct options *o = &a->options;
-	struct node_config config = {
+
+	return (struct node_config){
 		.data_dir = o->data_dir,
 		.name = o->name,
 		.advertise = o->advertise,
@@ -284,6 +286,12 @@ static void *opener_thread(void *arg)
 		.removed_cb = removed_cb,
 		.fault_cb = node_fault_cb,
 	};
+}
+
+static void *opener_thread(void *arg)
+{
+	struct app *a = arg;
+	const struct node_config config = node_config_of(a);
 
 	a->open_status = node_open(&a->node, &config, &a->open_err);
 	mutex_lock(&a->mutex);
@@ -741,7 +749,7 @@ static int run(struct app *a)
 	} else if (rv != -EINTR || !o->foreground) {
 		/* A signal during a foreground start is no error. */
 		a->exit_reason = err;
-		options_name_file(o, &a->exit_reason);
+		origin_explain(o, &a->exit_reason);
 	}
 	if (a->exit_reason.exit_status != 0) {
 		log_failure(a);
@@ -769,6 +777,23 @@ static int print_error(const struct app *a, const struct err *err)
 			      ? "Try 'huffleraft --help'.\n"
 			      : "");
 	return daemonize_exit_status(&a->daemon, (int)err->exit_status);
+}
+
+/* Runs --check-config. Returns the exit status. */
+static int check(struct app *a)
+{
+	const struct node_config config = node_config_of(a);
+	struct err err;
+
+	origin_print_settings(&a->options);
+	(void)fflush(stdout); /* The verdict comes last. */
+	if (check_config(&a->options, &config, &err) != 0) {
+		origin_explain(&a->options, &err);
+		(void)fprintf(stderr, "huffleraft: %s\n", err.text);
+		return ERR_EXIT_USAGE;
+	}
+	printf("# The configuration is valid.\n");
+	return 0;
 }
 
 /*
@@ -819,6 +844,13 @@ int main(int argc, char **argv)
 		return http_probe_ready(app.options.metrics_listen, &err) == 0
 			       ? 0
 			       : print_error(&app, &err);
+	}
+	if (app.options.print_mountpoint) {
+		printf("%s\n", app.options.mountpoint);
+		return 0;
+	}
+	if (app.options.check_config) {
+		return check(&app);
 	}
 	if (app.options.verbose) {
 		printf("huffleraft: %s on %s, data in %s\n", app.options.source,

@@ -4,10 +4,18 @@
 # is not mounted there. The systemd units run this before and after the daemon.
 #
 # Usage: protect-mountpoint DIR
+#        protect-mountpoint --of DAEMON [OPTION]...
+#
+# The second form asks the daemon where it mounts with these options, if at all.
 
 set -eu
 
 dir=${1:?usage: protect-mountpoint DIR}
+if [ "$dir" = --of ]; then
+	shift
+	dir=$("$@" --print-mountpoint)
+	[ -n "$dir" ] || exit 0
+fi
 
 # A mount of huffleraft, dead or alive, covers the directory already, and so does
 # the fallback below.

@@ -26,3 +26,7 @@ struct err {
 /* Fills `err` unless it is NULL. A long text is truncated. Thread: any. */
 void err_set(struct err *err, enum err_exit exit_status, const char *format,
 	     ...) __attribute__((format(printf, 3, 4)));
+
+/* Adds to the text of `err`, as far as it fits. Thread: any. */
+void err_append(struct err *err, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));

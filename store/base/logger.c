@@ -226,6 +226,11 @@ void logger_flush(const struct logger *logger, bool final)
 	mutex_unlock(&limits_lock);
 }
 
+const char *logger_level_name(enum logger_level level)
+{
+	return level_names[level];
+}
+
 int logger_level_parse(const char *name, enum logger_level *out)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(level_names); i++) {

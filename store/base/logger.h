@@ -55,3 +55,6 @@ void logger_flush(const struct logger *logger, bool final);
 
 /* Parses "error", "warning", "info" or "debug", or returns -EINVAL. */
 int logger_level_parse(const char *name, enum logger_level *out);
+
+/* Returns the name that logger_level_parse() accepts. */
+const char *logger_level_name(enum logger_level level);

@@ -109,7 +109,7 @@ done
 check "a witness starts without privileges" limit podman run --detach --name node4 \
 	--network demo_default --volume "$PROJECT/token:/token:ro" \
 	--env HUFFLERAFT_CLUSTER_TOKEN_FILE=/token --env HUFFLERAFT_JOIN=node1:8740 \
-	--env HUFFLERAFT_ADVERTISE=node4:8740 huffleraft huffleraft --foreground --witness
+	--env HUFFLERAFT_ADVERTISE=node4 --env HUFFLERAFT_WITNESS=true huffleraft
 check "it joins" poll has_voters node1/kv 4
 check "its health check passes" poll is_healthy 4
 check "the containers are removed" \

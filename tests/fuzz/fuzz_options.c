@@ -55,8 +55,8 @@ static void check_accepted(const struct options *o)
 	}
 	CHECK(o->mountpoint[0] == '/' && o->data_dir[0] == '/');
 	CHECK(parse_name(o->name, out, sizeof(out)) == 0);
-	CHECK(parse_address(o->listen, out, sizeof(out)) == 0);
-	CHECK(parse_address(o->advertise, out, sizeof(out)) == 0);
+	CHECK(parse_address(o->listen, NULL, out, sizeof(out)) == 0);
+	CHECK(parse_address(o->advertise, NULL, out, sizeof(out)) == 0);
 	CHECK(strlen(o->mount_options) < sizeof(o->mount_options));
 	fuzz_accept();
 }

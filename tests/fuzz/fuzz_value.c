@@ -12,7 +12,7 @@
 #include "store/base/check.h"
 #include "tests/fuzz/fuzz.h"
 
-enum { SIZE = 256 };
+enum { SIZE = ADDRESS_MAX };
 
 static void check_copy(int rv, const char *text, const char *out)
 {
@@ -28,13 +28,15 @@ static void check_address(const char *text)
 	char *out = check_malloc(SIZE);
 	char *host = check_malloc(ADDRESS_MAX);
 	char *port = check_malloc(ADDRESS_PORT_MAX);
-	int rv = parse_address(text, out, SIZE);
+	int rv = parse_address(text, NULL, out, SIZE);
 	int split = address_split(text, host, port);
 
 	check_copy(rv, text, out);
 	CHECK(split == 0 || split == -EINVAL);
 	if (rv == 0) {
-		CHECK(split == 0);
+		CHECK(address_complete(text, "1", out) == 0);
+		CHECK(split != 0 || strcmp(text, out) == 0);
+		CHECK(address_is_valid(out));
 	}
 	if (split == 0) {
 		CHECK(strlen(host) > 0 && strlen(host) < ADDRESS_MAX);

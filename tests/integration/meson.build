@@ -10,6 +10,7 @@ quick_tests = {
   'cluster/bootstrap_expect': [],
   'cluster/cache_locks': [],
   'cluster/cache_names': [],
+  'admin/check_config': [],
   'cluster/cluster': [],
   'posix/compare': ['150', '3600', '1', '397'], # Sequences, seconds, seed, step.
   'faults/copied_data': [],
@@ -17,6 +18,7 @@ quick_tests = {
   'posix/crud': [],
   'admin/cycles': ['16'],
   'posix/deep': [],
+  'cluster/default_port': [],
   'faults/dead_mount': ['1', 'native', 'old_kernel', 'failed_starts', 'directory_below'],
   'cluster/embedded_node': [],
   'cluster/empty_node': [],

@@ -45,7 +45,8 @@ violations() {
 	}
 	function needs_node() {
 		if ($1 ~ /^cluster\/huffctl\//)
-			return $2 !~ /^(store|cluster\/(huffctl|log|disk))\//
+			return $2 !~ /^(store|cluster\/(huffctl|log|disk))\// &&
+			    $2 !~ /^cluster\/net\/(address|token)\.h$/
 		if ($1 ~ /^cluster\/net\/wire\./)
 			return $2 !~ /^(store\/base\/|store\/format\/entry|cluster\/net\/wire)/
 		return 0

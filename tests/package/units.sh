@@ -73,6 +73,8 @@ check "systemd accepts the units" is "" run \
 
 check "the unit does not start unconfigured" not run 'systemctl start huffleraft'
 check "it is not restarted" gives_up_with 2
+check "the check says why" exits_with 2 "$CONFIG: No such file" \
+	on 1 huffleraft --check-config
 check "the mount point is protected before the first mount" \
 	fails_with "not permitted" run 'echo lost >/mnt/kv/key'
 
@@ -80,6 +82,8 @@ run 'umask 077; head -c 32 /dev/urandom | base64 >/etc/huffleraft/token'
 configure 10.0.0.1
 check "a service depends on the unit" add_dependent
 check "the documented commands start the node" follow_docs 1 "Start with systemd"
+check "the check shows what the unit runs" exits_with 0 "mountpoint = /mnt/kv " \
+	follow_docs 1 "Check the configuration"
 check "the service starts after the mount" becomes app SubState running
 check "other users can use the mount" run 'mkdir -m 777 /mnt/kv/all
 	setpriv --reuid 1000 --regid 1000 --clear-groups \
@@ -147,13 +151,18 @@ check "the token becomes a credential as documented" eval \
 check "the daemon needs no other token" run "sed -i /token/d $CONFIG
 	systemctl daemon-reload; systemctl restart huffleraft"
 
-check "the mount point is changed as documented" eval \
-	'documented "Change the mount point" |
-		write_file 1 /etc/systemd/system/huffleraft.service.d/override.conf'
+printf '%s\n' '[Service]' Environment=MOUNTPOINT=/mnt/edited |
+	write_file 1 /etc/systemd/system/huffleraft.service.d/override.conf
+check "a drop-in changes the default mount point" is value run \
+	'systemctl disable --quiet --now app; systemctl daemon-reload
+	systemctl restart huffleraft; cat /mnt/edited/key; systemctl stop huffleraft'
+check "which is protected" fails_with "not permitted" run 'echo lost >/mnt/edited/key'
+
+check "the mount point is set as documented" eval \
+	'documented "Change the mount point" | on 1 tee -a "$CONFIG"'
 # ramfs has no immutable flag.
 check "the unit mounts on a file system without chattr" run \
-	'systemctl disable --now app; mount -t ramfs ramfs /srv
-	systemctl daemon-reload; systemctl restart huffleraft'
+	'mount -t ramfs ramfs /srv; systemctl start huffleraft'
 check "the data is at the new place" is value on 1 cat /srv/shared/kv/key
 check "a killed daemon is replaced there too" restarts_after \
 	'systemctl kill --signal KILL huffleraft'
@@ -173,6 +182,11 @@ printf '%s\n' "bootstrap = true" "listen = 127.0.0.1:8741" |
 check "an instance of the template starts" follow_docs 1 "Several clusters on one machine"
 check "it has its own tree and data" run 'echo other >/mnt/web/key
 	grep -x value /srv/shared/kv/key; test -s /var/lib/huffleraft/web/LOCK'
+
+printf '%s\n' "witness = true" "listen = 127.0.0.2" |
+	write_file 1 /etc/huffleraft/vote.conf
+check "a witness starts, and has no directory to protect" run \
+	'systemctl start huffleraft@vote; systemctl stop huffleraft@vote; test ! -e /mnt/vote'
 
 PIDS=$(property 'huffleraft*' MainPID)
 check "the package is installed over itself" run 'dpkg --install /packages/huffleraft_*.deb'

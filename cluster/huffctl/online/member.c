@@ -3,7 +3,6 @@
  * reads the node's report first, to resolve its operand and to refuse what the
  * daemon cannot explain, and then makes one call on a control file.
  */
-#include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -14,6 +13,7 @@
 #include "cluster/huffctl/commands.h"
 #include "cluster/huffctl/online/control.h"
 #include "cluster/huffctl/output.h"
+#include "cluster/net/address.h"
 
 /*
  * The daemon ends a change that makes no progress. These limits are for a
@@ -29,22 +29,7 @@ enum {
 /* Accepts only names that stay inside .join; the daemon checks the rest. */
 static bool is_address(const char *text)
 {
-	const char *colon = strrchr(text, ':');
-	char *end;
-	long port;
-
-	for (const char *c = text; *c != '\0'; c++) {
-		if (!isgraph((unsigned char)*c) || strchr("/\\@", *c) != NULL) {
-			return false;
-		}
-	}
-	if (colon == NULL || colon == text ||
-	    !isdigit((unsigned char)colon[1])) {
-		return false;
-	}
-	port = strtol(colon + 1, &end, 10);
-	return *end == '\0' && port >= 1 && port <= UINT16_MAX &&
-	       strlen(text) < REPORT_ADDRESS_MAX;
+	return address_is_valid(text) && strpbrk(text, "\\@") == NULL;
 }
 
 /* These helpers print their error, and return 0 or the exit status. */
@@ -120,11 +105,14 @@ int member_add(const struct arguments *args)
 {
 	char entry[sizeof(LEARNER_PREFIX) + REPORT_ADDRESS_MAX];
 	const struct report_member *member;
+	char address[ADDRESS_MAX];
 	struct report report;
 	int status;
 
-	if (!is_address(args->operand)) {
-		return output_fail(ERR_EXIT_USAGE, "\"%s\" is not HOST:PORT",
+	if (address_complete(args->operand, ADDRESS_DEFAULT_PORT, address) !=
+		    0 ||
+	    !is_address(address)) {
+		return output_fail(ERR_EXIT_USAGE, "\"%s\" is not HOST[:PORT]",
 				   args->operand);
 	}
 	status = read_report(args, &report);
@@ -134,12 +122,12 @@ int member_add(const struct arguments *args)
 	if (status != 0) {
 		return status;
 	}
-	if (report_find(&report, args->operand, &member) == 0) {
+	if (report_find(&report, address, &member) == 0) {
 		return output_fail(ERR_EXIT_FAILURE, "%s is already a %s",
-				   args->operand, member->role);
+				   address, member->role);
 	}
 	(void)snprintf(entry, sizeof(entry), "%s%s",
-		       args->learner ? LEARNER_PREFIX : "", args->operand);
+		       args->learner ? LEARNER_PREFIX : "", address);
 	status = apply(args, &report,
 		       (struct control_change){
 			       .action = CONTROL_MKDIR,
@@ -148,7 +136,7 @@ int member_add(const struct arguments *args)
 			       .timeout_ms = CATCH_UP_TIMEOUT_MS,
 		       });
 	if (status == 0) {
-		(void)printf("%s is now a %s\n", args->operand,
+		(void)printf("%s is now a %s\n", address,
 			     args->learner ? "learner" : "voter");
 	}
 	return status;

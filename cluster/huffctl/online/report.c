@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/net/address.h"
 #include "store/base/problem.h"
 #include "store/base/text.h"
 
@@ -258,8 +259,8 @@ int64_t report_lag(const struct report *report,
 	return MAX(leader->match - member->match, 0);
 }
 
-int report_find(const struct report *report, const char *text,
-		const struct report_member **out)
+static int find_exactly(const struct report *report, const char *text,
+			const struct report_member **out)
 {
 	const struct report_member *named = NULL;
 	unsigned named_n = 0;
@@ -282,6 +283,19 @@ int report_find(const struct report *report, const char *text,
 	}
 	*out = named;
 	return 0;
+}
+
+int report_find(const struct report *report, const char *text,
+		const struct report_member **out)
+{
+	char address[ADDRESS_MAX];
+	int rv = find_exactly(report, text, out);
+
+	if (rv == -ENOENT &&
+	    address_complete(text, ADDRESS_DEFAULT_PORT, address) == 0) {
+		rv = find_exactly(report, address, out);
+	}
+	return rv;
 }
 
 /* The line is "2026-11-23T03:31:07Z VERB PATH: REASON"; see last_error.h. */

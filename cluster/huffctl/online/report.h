@@ -136,7 +136,8 @@ int64_t report_lag(const struct report *report,
 		   const struct report_member *member);
 
 /*
- * Finds a member by its address or ID, or else by its name.
+ * Finds a member by its address or ID, or else by its name, or else by its
+ * address without the default port.
  * Errors: -ENOENT, or -ENOTUNIQ if several members have that name.
  */
 int report_find(const struct report *report, const char *text,

@@ -34,9 +34,11 @@ check "all stop" stop_cluster
 select_node 3
 echo "bootstrap-expect = 3" >>"$CONFIG"
 check "an error of the node names the file" \
-	refuses 2 "read from $CONFIG" --config "$CONFIG" --bootstrap
+	refuses 2 "set by $CONFIG:2" --config "$CONFIG" --bootstrap
 echo "election-timeout = 20s" >"$CONFIG"
 check "so does a conflict between options" \
-	refuses 2 "read from $CONFIG" --config "$CONFIG"
+	refuses 2 "set by $CONFIG:1" --config "$CONFIG"
+check "and an error that mentions none of its settings" \
+	refuses 2 "read from $CONFIG" --config "$CONFIG" --election-timeout 1s --learner
 
 finish

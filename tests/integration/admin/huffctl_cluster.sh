@@ -84,10 +84,10 @@ check "the next failure has its own" exits_with 1 "is already a voter" \
 	ctl member add "$(address_of 2)"
 check "an unknown member" exits_with 1 'no member has' ctl member remove n9
 for bad in host:port host:0 host:65536 host:1x :1; do
-	check "$bad is no address" exits_with 2 "not HOST:PORT" ctl member add "$bad"
+	check "$bad is no address" exits_with 2 "not HOST" ctl member add "$bad"
 done
 check "a directory of the user" limit mkdir "$WORK/m1/a:1"
-check "add cannot leave .join" exits_with 2 "not HOST:PORT" ctl member add ../b:1
+check "add cannot leave .join" exits_with 2 "not HOST" ctl member add ../b:1
 check "nor can remove" exits_with 1 "no member has" ctl member remove ../a:1
 check "the tree is unchanged" is "a:1" limit ls "$WORK/m1"
 check "errors have no control characters" exits_with 1 '"\0033[2J"' \

@@ -66,7 +66,7 @@ check "an existing member cannot be added" fails_with "File exists" \
 	limit mkdir "$M3/.join/$A2"
 check "mkdir -p of an existing member succeeds" limit mkdir -p "$M3/.join/$A2"
 check "an invalid address is refused" \
-	fails_with "Invalid argument" limit mkdir "$M1/.join/nonsense"
+	fails_with "Invalid argument" limit mkdir "$M1/.join/host:port"
 check "an address without a listener is refused" \
 	fails_with "Connection refused" \
 	limit mkdir "$M2/.join/$(address_of 9)"

@@ -5,7 +5,6 @@
  */
 #include <sys/stat.h>
 
-#include "cluster/net/address.h"
 #include "cluster/node/metrics.h"
 #include "cluster/node/node.h"
 #include "cluster/watch/watch.h"
@@ -436,13 +435,4 @@ ssize_t backup_writer_read(struct backup_writer *writer, void *buf, size_t len)
 void backup_writer_close(struct backup_writer *writer)
 {
 	(void)writer;
-}
-
-int address_split(const char *address, char host[ADDRESS_MAX],
-		  char port[ADDRESS_PORT_MAX])
-{
-	(void)address;
-	host[0] = '\0';
-	port[0] = '\0';
-	return -EINVAL;
 }

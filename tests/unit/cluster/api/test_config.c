@@ -92,6 +92,24 @@ static void assert_member(struct fixture *f, int i, unsigned voters,
 		 status.cluster_version != CLUSTER_VERSION_NEWEST);
 }
 
+/* Each process has a loopback host of its own, so port 8740 is free there. */
+TEST(ports_may_be_left_out, FIXTURE)
+{
+	char host[LOOPBACK_MAX];
+	struct huffle_config second = {.advertise = host, .join = host};
+
+	*strrchr(f->listen[0], ':') = '\0';
+	memcpy(host, f->listen[0], sizeof(host));
+	assert_int_equal(
+		open_node(f, 0, (struct huffle_config){.bootstrap = 1}), 0);
+	assert_int_equal(open_node(f, 1, second), 0);
+	assert_member(f, 1, 2, 0);
+	assert_int_equal(huffle_join(f->nodes[1], host), -EEXIST);
+	assert_int_equal(huffle_promote(f->nodes[1], host), -EEXIST);
+	/* The second node advertises the port on which it listens. */
+	assert_int_equal(huffle_promote(f->nodes[0], f->listen[1]), -EEXIST);
+}
+
 TEST(nodes_form_a_cluster_from_one_configuration, FIXTURE)
 {
 	char join[2 * LOOPBACK_MAX];

@@ -504,7 +504,7 @@ TEST(open_and_membership_errors_are_specific, FIXTURE)
 	assert_int_equal(try_open(f, &node, error), -EBUSY);
 	assert_non_null(strstr(error, f->dir));
 	config.listen = f->listen;
-	config.join = "h1:1,h2";
+	config.join = "h1:1,h2:";
 	assert_int_equal(huffle_open(&node, &config, error), -EINVAL);
 	assert_non_null(strstr(error, "join"));
 	config.join = "h1:1,h2:2,";

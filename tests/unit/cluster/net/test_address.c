@@ -25,6 +25,41 @@ TEST(addresses_are_split)
 	}
 }
 
+TEST(a_missing_port_is_added)
+{
+	static const char *const good[][2] = {
+		{"n1", "n1:9"},
+		{"n1:1", "n1:1"},
+		{"10.0.0.5", "10.0.0.5:9"},
+		{"::", "[::]:9"},
+		{"::1", "[::1]:9"},
+		{"fd00::8740", "[fd00::8740]:9"},
+		{"fd00::1:25", "[fd00::1:25]:9"},
+		{"1:2:3:4:5:6:7:8740", "[1:2:3:4:5:6:7:8740]:9"},
+		{"[::1]", "[::1]:9"},
+		{"[::1:8740]", "[::1:8740]:9"},
+		{"[::1]:1", "[::1]:1"},
+	};
+	static const char *const bad[] = {
+		"",     "8740",  ":8740",    "n1:",          "n1:0",
+		"n1:x", "a:b:1", "[::1",     "[::1]:",       "[]",
+		"a b",  "a/b",   "::1:8740", "fd00::5:8741",
+	};
+	char text[ADDRESS_MAX] = "";
+	char out[ADDRESS_MAX];
+
+	for (size_t i = 0; i < ARRAY_SIZE(good); i++) {
+		assert_int_equal(address_complete(good[i][0], "9", out), 0);
+		assert_string_equal(out, good[i][1]);
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(bad); i++) {
+		assert_int_equal(address_complete(bad[i], "9", out), -EINVAL);
+	}
+	memset(text, 'n', ADDRESS_MAX - sizeof(":9"));
+	assert_int_equal(address_complete(text, "9", out), 0);
+	assert_int_equal(address_complete(text, "99", out), -EINVAL);
+}
+
 TEST(wildcards_are_recognised)
 {
 	assert_true(address_is_wildcard("0.0.0.0:8740"));

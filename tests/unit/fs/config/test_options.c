@@ -210,8 +210,8 @@ TEST(values_are_checked, FIXTURE)
 			"10m)",
 			"--request-timeout=2h", "m");
 	ASSERT_REJECTED(f,
-			"--listen: '8740' is not HOST:PORT, such as "
-			"10.0.0.5:8740 or [::1]:8740",
+			"--listen: '8740' is not HOST[:PORT], such as "
+			"10.0.0.5 or [::1]:8740",
 			"--listen", "8740", "m");
 	ASSERT_REJECTED(f,
 			"--log-level: 'loud' is not error, warning, info or "
@@ -266,15 +266,33 @@ TEST(conflicting_values_are_rejected, FIXTURE)
 			"--insecure",
 			"--name=n", "--listen=10.0.0.5:8740", "m");
 	ASSERT_REJECTED(f,
-			"--join: 'a:1,b' is not an address list such as "
-			"10.0.0.5:8740,10.0.0.6:8740",
-			"--name=n", "--join=a:1,b", "m");
+			"--join: 'a:1,b:' is not an address list such as "
+			"10.0.0.5,[fd00::6]:8740",
+			"--name=n", "--join=a:1,b:", "m");
 	assert_int_equal(PARSE(f, "--name=n", "--join=a:1,[::1]:2",
 			       "--listen=localhost:3",
 			       "--cluster-token-file=/t", "m"),
 			 0);
 	assert_string_equal(f->options.join, "a:1,[::1]:2");
 	assert_string_equal(f->options.token_file, "/t");
+}
+
+TEST(a_port_may_be_left_out, FIXTURE)
+{
+	const struct options *o = &f->options;
+
+	assert_int_equal(PARSE(f, "--name=n", "--listen=::1", "--join=a,b:1",
+			       "--metrics-listen=[::]", "m"),
+			 0);
+	assert_string_equal(o->listen, "[::1]:8740");
+	assert_string_equal(o->advertise, "[::1]:8740");
+	assert_string_equal(o->join, "a:8740,b:1");
+	assert_string_equal(o->metrics_listen, "[::]:8742");
+	assert_int_equal(PARSE(f, "--name=n", "--advertise=a", "--join=b",
+			       "--listen=localhost:9", "m"),
+			 0);
+	assert_string_equal(o->advertise, "a:9");
+	assert_string_equal(o->join, "b:8740");
 }
 
 TEST(nested_paths_are_rejected, FIXTURE)
@@ -378,8 +396,8 @@ TEST(daemon_options_work_as_mount_options, FIXTURE)
 	assert_string_equal(o->join, "b:2");
 
 	ASSERT_REJECTED(f,
-			"--options: listen: '1' is not HOST:PORT, such as "
-			"10.0.0.5:8740 or [::1]:8740",
+			"--options: listen: '1' is not HOST[:PORT], such as "
+			"10.0.0.5 or [::1]:8740",
 			"-o", "listen=1", "m");
 	ASSERT_REJECTED(f, "--options: name: the value is missing", "-o",
 			"name", "m");
@@ -555,6 +573,45 @@ static void assert_file_rejected(struct fixture *f, const char *text,
 
 #define SPLIT "join cannot continue on another line; put all addresses on one"
 
+TEST(the_nearest_name_is_suggested, FIXTURE)
+{
+	assert_file_rejected(f, "lisetn = a\n",
+			     ":1: lisetn: unknown key; did you mean 'listen'?");
+	assert_file_rejected(
+		f, "Mount_Point = a\n",
+		":1: Mount_Point: unknown key; did you mean 'mountpoint'?");
+	assert_file_rejected(f, "token-file = a\n",
+			     ":1: token-file: unknown key; did you mean "
+			     "'cluster-token-file'?");
+	ASSERT_REJECTED(f,
+			"unknown or ambiguous option '--datadir=d'; did you "
+			"mean '--data-dir'?",
+			"--datadir=d", "m");
+	assert_int_equal(setenv("HUFFLERAFT_NAEM", "n", 1), 0);
+	ASSERT_REJECTED(f,
+			"unknown environment variable 'HUFFLERAFT_NAEM'; did "
+			"you mean 'HUFFLERAFT_NAME'?",
+			"m");
+	assert_int_equal(unsetenv("HUFFLERAFT_NAEM"), 0);
+}
+
+TEST(the_mount_point_is_the_argument_the_setting_or_a_default, FIXTURE)
+{
+	const struct options *o = &f->options;
+
+	assert_int_equal(mkdir("set", 0700), 0);
+	write_file("c", "name = n\nmountpoint = set/\n");
+	assert_int_equal(PARSE(f, "--config=c", "m"), 0);
+	assert_string_equal(o->mountpoint, in_dir(f, "m"));
+	assert_int_equal(PARSE(f, "--config=c", "--default-mountpoint=m"), 0);
+	assert_string_equal(o->mountpoint, in_dir(f, "set"));
+	assert_int_equal(PARSE(f, "--name=n", "--default-mountpoint=m"), 0);
+	assert_string_equal(o->mountpoint, in_dir(f, "m"));
+	assert_int_equal(
+		PARSE(f, "--name=n", "--default-mountpoint=m", "--witness"), 0);
+	assert_string_equal(o->mountpoint, "");
+}
+
 TEST(file_errors_name_the_line, FIXTURE)
 {
 	assert_file_rejected(f, "name=n\n\ntypo = 1\nname=x\n",
@@ -593,7 +650,7 @@ TEST(file_errors_name_the_line, FIXTURE)
 			     ":3: b: unknown key");
 	assert_file_rejected(f, "join = ,\n",
 			     ":1: join: ',' is not an address list such as "
-			     "10.0.0.5:8740,10.0.0.6:8740");
+			     "10.0.0.5,[fd00::6]:8740");
 	assert_file_rejected(
 		f, "quota-bytes = 2GB\n",
 		":1: quota-bytes: '2GB' is not a size such as 64MiB or "

@@ -155,9 +155,9 @@ TEST(addresses_are_host_and_port)
 		"n1.example:1",   "[2001:db8::5]:2", "10.0.0.5:65535",
 	};
 	static const char *const bad[] = {
-		"",          "n1",         "n1:",     ":8740",    "n1:0",
+		"",          "8740",       "n1:",     ":8740",    "n1:0",
 		"n1:65536",  "n1:-1",      "n1: 1",   "n1:1x",    "::1:8740",
-		"[::1]",     "[::1:8740",  "[]:8740", "[x]:1",    "n 1:1",
+		"[x]",       "[::1:8740",  "[]:8740", "[x]:1",    "n 1:1",
 		"a:b:1",     "[::1%lo]:1", "-n:1",    "n1:8740 ", "n/1:1",
 		"n1:008740",
 	};
@@ -166,18 +166,33 @@ TEST(addresses_are_host_and_port)
 
 	for (i = 0; i < ARRAY_SIZE(bad); i++) {
 		assert_int_equal(
-			parse_address(bad[i], address, sizeof(address)),
+			parse_address(bad[i], "9", address, sizeof(address)),
 			-EINVAL);
 	}
 	assert_string_equal(address, "old");
 	for (i = 0; i < ARRAY_SIZE(good); i++) {
 		assert_int_equal(
-			parse_address(good[i], address, sizeof(address)), 0);
+			parse_address(good[i], "9", address, sizeof(address)),
+			0);
 		assert_string_equal(address, good[i]);
 	}
 	assert_int_equal(parse_address("a-very-very-very-long-host-name:8740",
-				       address, sizeof(address)),
+				       "9", address, sizeof(address)),
 			 -ERANGE);
+}
+
+TEST(each_address_of_a_list_gets_its_port)
+{
+	char list[sizeof("a:8740,[::1]:8740,b:1")];
+
+	assert_int_equal(parse_addresses("a, ::1 b:1", list, sizeof(list)), 0);
+	assert_string_equal(list, "a:8740,[::1]:8740,b:1");
+	assert_int_equal(parse_addresses("a ::1 b:12", list, sizeof(list)),
+			 -ERANGE);
+	assert_int_equal(parse_addresses("a ::1 b:1 c", list, sizeof(list)),
+			 -ERANGE);
+	assert_int_equal(parse_addresses("a 8740", list, sizeof(list)),
+			 -EINVAL);
 }
 
 struct fixture {

@@ -150,7 +150,7 @@ TEST(states_and_errors_are_explained)
 		{VERB_TRANSFER, -EINVAL, NODE_LEADER, "no member has"},
 		{VERB_TRANSFER, -EAGAIN, NODE_LEADER, "it is behind"},
 		{VERB_JOIN, -EAGAIN, NODE_LEADER, "still starting"},
-		{VERB_JOIN, -EINVAL, NODE_LEADER, "not HOST:PORT"},
+		{VERB_JOIN, -EINVAL, NODE_LEADER, "not HOST.:PORT."},
 		{VERB_JOIN, -EKEYREJECTED, NODE_LEADER, "cluster token"},
 		{VERB_JOIN, -EHOSTUNREACH, NODE_LEADER, "cannot be found"},
 		{VERB_JOIN, -EADDRNOTAVAIL, NODE_LEADER, "loopback"},

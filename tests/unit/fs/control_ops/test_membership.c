@@ -24,7 +24,7 @@ TEST(invalid_membership_changes_fail, FUSE_FAKE)
 
 	assert_int_equal(FAKE(f, fs_op_mkdir, join, "127.0.0.1:8740", 0755),
 			 EEXIST);
-	assert_int_equal(FAKE(f, fs_op_mkdir, join, "nonsense", 0755), EINVAL);
+	assert_int_equal(FAKE(f, fs_op_mkdir, join, "host:port", 0755), EINVAL);
 	assert_int_equal(FAKE(f, fs_op_mkdir, join, "a b:1", 0755), EINVAL);
 	assert_int_equal(FAKE(f, fs_op_mkdir, join, dead_address, 0755),
 			 ECONNREFUSED);

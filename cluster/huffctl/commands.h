@@ -9,7 +9,8 @@
 #include <stdint.h>
 
 struct arguments {
-	const char *operand;  /* NULL if there is none. */
+	const char *operand; /* NULL if there is none. */
+	const char *second_operand;
 	const char *data_dir; /* Set if the command accepts --data-dir. */
 	/* If the command accepts --mount: the root of a mount that answers. */
 	const char *mount;
@@ -19,6 +20,7 @@ struct arguments {
 	const char *ttl;      /* Valid, or NULL. */
 	int64_t from;         /* Both revisions are -1 if they are not given. */
 	int64_t if_rev;
+	int64_t keep; /* 0 if it is not given. */
 	bool ephemeral;
 	bool yes;
 	bool json;
@@ -49,7 +51,9 @@ int inspect_dump(const struct arguments *args);
 int inspect_verify(const struct arguments *args);
 int recover_run(const struct arguments *args);
 
-/* For a backup, in snapshot.c. */
+/* For a backup, in snapshot.c and rotation.c. */
 int snapshot_save(const struct arguments *args);
+int snapshot_rotate(const struct arguments *args);
+int snapshot_export(const struct arguments *args);
 int snapshot_verify(const struct arguments *args);
 int snapshot_restore(const struct arguments *args);

@@ -39,10 +39,11 @@ enum {
 	OPTION_COMMAND = 1 << 18, /* The words after "--" are a program. */
 	OPTION_PATH = 1 << 19,    /* path_resolve() selects the mount. */
 	OPTION_WAIT = 1 << 20,
+	OPTION_KEEP = 1 << 21,
 	OPTION_PLACES = OPTION_DATA_DIR | OPTION_MOUNT,
 };
 
-enum { WORDS_MAX = 3, SYNOPSIS_WIDTH = 34, OPTION_WIDTH = 17 };
+enum { WORDS_MAX = 4, SYNOPSIS_WIDTH = 34, OPTION_WIDTH = 17 };
 
 /* The type of an option's field in struct arguments. */
 enum kind {
@@ -50,14 +51,14 @@ enum kind {
 	KIND_DIR,      /* const char * */
 	KIND_TIME,     /* const char *, which parse_ttl() accepts */
 	KIND_REVISION, /* int64_t */
+	KIND_COUNT,    /* int64_t, at least 1 */
 };
 
 /* How the help shows the value. */
 static const char *const value_names[] = {
-	[KIND_FLAG] = "",
-	[KIND_DIR] = " DIR",
-	[KIND_TIME] = " TIME",
-	[KIND_REVISION] = " REVISION",
+	[KIND_FLAG] = "",      [KIND_DIR] = " DIR",
+	[KIND_TIME] = " TIME", [KIND_REVISION] = " REVISION",
+	[KIND_COUNT] = " N",
 };
 
 #define FIELD(name) offsetof(struct arguments, name)
@@ -90,11 +91,13 @@ static const struct option_spec {
 	 "remove the file after this time, such as 30s"},
 	{"ephemeral", OPTION_EPHEMERAL, KIND_FLAG, FIELD(ephemeral),
 	 "remove the file when this node's session ends"},
+	{"keep", OPTION_KEEP, KIND_COUNT, FIELD(keep),
+	 "the number of backups to keep (default 7)"},
 };
 
 static const struct subcommand {
 	const char *name;    /* One or two words. */
-	const char *operand; /* "FILE", "[MEMBER]" if optional, or NULL. */
+	const char *operand; /* "FILE", "[MEMBER]", "FILE [PATH]" or NULL. */
 	int options;
 	int (*run)(const struct arguments *args); /* Returns the exit status. */
 	const char *summary;                      /* At most 44 columns. */
@@ -223,12 +226,25 @@ static const struct subcommand {
 	 "standard output. It needs a quorum, and root or the daemon's user.\n"
 	 "\n"
 	 "  $ huffctl snapshot save /var/backups/kv.backup\n"},
+	{"snapshot rotate", "DIR", OPTION_MOUNT | OPTION_KEEP, snapshot_rotate,
+	 "add a backup to DIR, and delete old ones",
+	 "Saves a backup in DIR, and then deletes the oldest ones that it has\n"
+	 "saved there for this cluster. huffleraft-backup.timer runs it daily.\n"
+	 "\n"
+	 "  $ huffctl snapshot rotate --keep 30 /var/backups/kv\n"},
 	{"snapshot verify", "FILE", 0, snapshot_verify,
 	 "check that a backup is intact",
 	 "Verifies all checksums of a backup, and prints its cluster, index,\n"
 	 "time and size. A FILE of - is standard input.\n"
 	 "\n"
 	 "  $ huffctl snapshot verify /var/backups/kv.backup\n"},
+	{"snapshot export", "FILE [PATH]", 0, snapshot_export,
+	 "write a backup to stdout as a tar archive",
+	 "Writes the files of a backup as a tar archive. PATH selects a file or\n"
+	 "directory, from the root of the tree. $TMPDIR or /tmp needs space for\n"
+	 "the whole backup.\n"
+	 "\n"
+	 "  $ huffctl snapshot export kv.backup app/config | tar -x\n"},
 	{"snapshot restore", "FILE", OPTION_DATA_DIR, snapshot_restore,
 	 "create a new cluster from a backup",
 	 "Creates a new cluster of one node from a backup. DIR must be missing\n"
@@ -373,16 +389,25 @@ static unsigned match(const char *name, const struct command_line *line)
 	return 0;
 }
 
+static unsigned count_operands(const struct subcommand *c)
+{
+	if (c->operand == NULL) {
+		return 0;
+	}
+	return strchr(c->operand, ' ') == NULL ? 1 : 2;
+}
+
 static int check_usage(const struct subcommand *c,
 		       const struct command_line *line, unsigned operands_n)
 {
-	if (operands_n > (c->operand == NULL ? 0 : 1)) {
+	if (operands_n > count_operands(c)) {
 		return output_fail(ERR_EXIT_USAGE,
 				   "too many arguments; see huffctl help %s",
 				   c->name);
 	}
 	if (operands_n == 0 && c->operand != NULL && c->operand[0] != '[') {
-		return output_fail(ERR_EXIT_USAGE, "%s is missing", c->operand);
+		return output_fail(ERR_EXIT_USAGE, "%.*s is missing",
+				   (int)strcspn(c->operand, " "), c->operand);
 	}
 	if (line->args.command != NULL && line->args.command[0] == NULL) {
 		return output_fail(ERR_EXIT_USAGE, "COMMAND is missing");
@@ -428,6 +453,7 @@ static int run_subcommand(const struct subcommand *c,
 		return status;
 	}
 	args.operand = line->words[name_words];
+	args.second_operand = line->words[name_words + 1];
 	if ((c->options & OPTION_PATH) != 0) {
 		if (resolve(&args, &path, &err) != 0) {
 			return output_error(&err);
@@ -521,15 +547,17 @@ static void add_rest(struct command_line *line, char *const *words)
 	}
 }
 
-static int parse_revision(const char *text, int64_t *out)
+static int parse_number(const char *text, int64_t min, const char *what,
+			int64_t *out)
 {
 	char *end;
 
 	errno = 0;
 	*out = strtoll(text, &end, 10);
-	if (text[0] < '0' || text[0] > '9' || *end != '\0' || errno != 0) {
-		return output_fail(ERR_EXIT_USAGE, "\"%s\" is not a revision",
-				   text);
+	if (text[0] < '0' || text[0] > '9' || *end != '\0' || errno != 0 ||
+	    *out < min) {
+		return output_fail(ERR_EXIT_USAGE, "\"%s\" is not %s", text,
+				   what);
 	}
 	return 0;
 }
@@ -559,7 +587,10 @@ static int set_option(struct command_line *line, const struct option_spec *o,
 		return 0;
 	}
 	if (o->kind == KIND_REVISION) {
-		return parse_revision(value, field);
+		return parse_number(value, 0, "a revision", field);
+	}
+	if (o->kind == KIND_COUNT) {
+		return parse_number(value, 1, "a number from 1 up", field);
 	}
 	*(const char **)field = value;
 	return o->kind == KIND_TIME ? check_ttl(value) : 0;

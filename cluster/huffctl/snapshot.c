@@ -1,7 +1,7 @@
 /*
- * The commands `snapshot save`, `verify` and `restore`. Each passes a backup
- * through the verifying reader once, and keeps its result only if the whole
- * backup was valid.
+ * The commands `snapshot save`, `verify`, `export` and `restore`. Each passes a
+ * backup through the verifying reader once, and keeps its result only if the
+ * whole backup was valid.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -16,14 +16,21 @@
 #include "cluster/disk/file.h"
 #include "cluster/huffctl/commands.h"
 #include "cluster/huffctl/offline/new_cluster.h"
+#include "cluster/huffctl/offline/scratch.h"
+#include "cluster/huffctl/offline/tar.h"
 #include "cluster/huffctl/online/mount.h"
 #include "cluster/huffctl/output.h"
 #include "cluster/huffctl/progress.h"
 #include "store/backup/loader.h"
 #include "store/backup/reader.h"
 #include "store/base/check.h"
+#include "store/fsck/fsck.h"
 
-enum { READ_BYTES = 128 * 1024, NS_PER_S = 1000000000 };
+enum {
+	READ_BYTES = 128 * 1024,
+	CACHE_BYTES = 4 * 1024 * 1024,
+	NS_PER_S = 1000000000,
+};
 
 /* One pass over a backup. */
 struct pass {
@@ -82,6 +89,22 @@ static int pass_run(struct pass *pass, struct err *err)
 	} while (rv > 0);
 	backup_reader_free(reader);
 	progress_erase();
+	return rv;
+}
+
+/* Runs the pass, and creates the database `db` from the records. */
+static int pass_load(struct pass *pass, const char *db, struct err *err)
+{
+	int rv = backup_loader_open(&pass->loader, db, err);
+
+	if (rv != 0) {
+		return rv;
+	}
+	rv = pass_run(pass, err);
+	if (rv == 0) {
+		rv = backup_loader_finish(pass->loader, &pass->header, err);
+	}
+	backup_loader_close(pass->loader);
 	return rv;
 }
 
@@ -206,21 +229,65 @@ int snapshot_verify(const struct arguments *args)
 	return 0;
 }
 
+/* ---- Export ----------------------------------------------------------- */
+
+struct export
+{
+	struct pass pass;
+	const char *path;
+};
+
+/* tar_write() needs the records in another order than the backup has. */
+static int export_through(void *ctx, const char *db)
+{
+	const struct store_config config = {.dir = db,
+					    .cache_bytes = CACHE_BYTES};
+	struct export *export = ctx;
+	struct err err = {.text = ""};
+	struct store *store;
+	int rv;
+
+	if (pass_load(&export->pass, db, &err) != 0 ||
+	    store_open(&store, &config, &err) != 0) {
+		return output_error(&err);
+	}
+	rv = tar_write(store, export->path, STDOUT_FILENO, &err);
+	progress_erase();
+	/* Last, so that an inconsistent backup still yields its files. */
+	if (rv == 0 && (rv = fsck_verify(store)) != 0) {
+		store_fault(store, &err);
+	}
+	store_close(store);
+	return rv == 0 ? 0 : output_error(&err);
+}
+
+int snapshot_export(const struct arguments *args)
+{
+	struct export export = {
+		.pass = {.activity = "reading"},
+		.path = args->second_operand != NULL ? args->second_operand
+						     : ".",
+	};
+	struct err err = {.text = ""};
+	int status;
+
+	if (tar_check_stdout(&err) != 0 ||
+	    open_input(&export.pass, args->operand, &err) != 0) {
+		return output_error(&err);
+	}
+	progress_begin();
+	status = scratch_run(export_through, &export);
+	(void)close(export.pass.in);
+	return status;
+}
+
 /* ---- Restore ---------------------------------------------------------- */
 
 static int fill_datadir(struct pass *pass, struct datadir *datadir,
 			struct err *err)
 {
-	int rv = backup_loader_open(&pass->loader, datadir->db, err);
+	int rv = pass_load(pass, datadir->db, err);
 
-	if (rv != 0) {
-		return rv;
-	}
-	rv = pass_run(pass, err);
-	if (rv == 0) {
-		rv = backup_loader_finish(pass->loader, &pass->header, err);
-	}
-	backup_loader_close(pass->loader);
 	if (rv != 0) {
 		return rv;
 	}

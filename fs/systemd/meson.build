@@ -1,29 +1,38 @@
-# The plain unit and the template, both made from one file.
+# Each unit comes plain and as a template, both made from one file.
+bin_dir = get_option('prefix') / get_option('bindir')
 helper_dir = get_option('prefix') / get_option('libexecdir') / 'huffleraft'
 install_data('protect-mountpoint.sh', rename: 'protect-mountpoint', install_dir: helper_dir)
+install_data('backup.sh', rename: 'backup', install_dir: helper_dir)
 
 units = {
-  'huffleraft.service': {
+  '': {
     'label': '',
+    'node': 'huffleraft.service',
     'data': 'default',
     'mount': 'kv',
     'options': '--config /etc/huffleraft/huffleraft.conf',
   },
-  'huffleraft@.service': {
+  '@': {
     'label': ' %i',
+    'node': 'huffleraft@%i.service',
     'data': '%i',
     'mount': '%i',
     'options': '--config /etc/huffleraft/%i.conf --data-dir /var/lib/huffleraft/%i',
   },
 }
-foreach name, values : units
-  configure_file(
-    input: 'huffleraft.service.in',
-    output: name,
-    configuration: values + {
-      'daemon': get_option('prefix') / get_option('bindir') / 'huffleraft',
-      'protect': helper_dir / 'protect-mountpoint',
-    },
-    install_dir: 'lib/systemd/system',
-  )
+paths = {
+  'bindir': bin_dir,
+  'daemon': bin_dir / 'huffleraft',
+  'protect': helper_dir / 'protect-mountpoint',
+  'backup': helper_dir / 'backup',
+}
+foreach unit : ['huffleraft.service', 'huffleraft-backup.service', 'huffleraft-backup.timer']
+  foreach suffix, values : units
+    configure_file(
+      input: unit + '.in',
+      output: unit.replace('.', suffix + '.'),
+      configuration: values + paths,
+      install_dir: 'lib/systemd/system',
+    )
+  endforeach
 endforeach

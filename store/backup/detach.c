@@ -100,27 +100,6 @@ static int rewrite(struct store *store, const void *members, size_t len,
 	return rv;
 }
 
-static void keep_first_cb(void *ctx, const char *record, const char *problem)
-{
-	struct err *first = ctx;
-
-	if (first->text[0] == '\0') {
-		err_set(first, ERR_EXIT_CORRUPT,
-			"the tree is inconsistent: %s: %s", record, problem);
-	}
-}
-
-static int check_tree(struct store *store)
-{
-	struct err first = {.text = ""};
-	struct fsck_counts counts;
-	int rv = fsck_run(store, keep_first_cb, &first, &counts);
-
-	return rv == 0 && counts.findings > 0
-		       ? store_note_error(store, -EBADMSG, &first)
-		       : rv;
-}
-
 int store_detach(const char *dir, const void *members, size_t len,
 		 struct store_detached *out, struct err *err)
 {
@@ -134,7 +113,7 @@ int store_detach(const char *dir, const void *members, size_t len,
 	}
 	rv = rewrite(store, members, len, out);
 	if (rv == 0) {
-		rv = check_tree(store);
+		rv = fsck_verify(store);
 	}
 	if (rv != 0) {
 		store_fault(store, err);

@@ -8,6 +8,7 @@
  */
 #include "store/fsck/fsck.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -150,4 +151,25 @@ int fsck_run(struct store *store, fsck_found_cb found_cb, void *ctx,
 	f.counts.index = f.state.index;
 	*out = f.counts;
 	return rv;
+}
+
+static void keep_first_cb(void *ctx, const char *record, const char *problem)
+{
+	struct err *first = ctx;
+
+	if (first->text[0] == '\0') {
+		err_set(first, ERR_EXIT_CORRUPT,
+			"the tree is inconsistent: %s: %s", record, problem);
+	}
+}
+
+int fsck_verify(struct store *store)
+{
+	struct err first = {.text = ""};
+	struct fsck_counts counts;
+	int rv = fsck_run(store, keep_first_cb, &first, &counts);
+
+	return rv == 0 && counts.findings > 0
+		       ? store_note_error(store, -EBADMSG, &first)
+		       : rv;
 }

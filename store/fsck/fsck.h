@@ -44,3 +44,6 @@ struct fsck_counts {
  */
 int fsck_run(struct store *store, fsck_found_cb found_cb, void *ctx,
 	     struct fsck_counts *out) OFF_LOOP;
+
+/* Like fsck_run(), but the first finding is an error -EBADMSG. */
+int fsck_verify(struct store *store) OFF_LOOP;

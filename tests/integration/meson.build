@@ -6,6 +6,7 @@
 # {script: arguments}
 quick_tests = {
   'admin/backup': [],
+  'admin/backup_rotate': [],
   'faults/blocked_proc': [],
   'cluster/bootstrap_expect': [],
   'cluster/cache_locks': [],

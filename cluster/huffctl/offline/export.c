@@ -7,13 +7,11 @@
  */
 #include <errno.h>
 #include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <unistd.h>
 
-#include "cluster/disk/file.h"
 #include "cluster/huffctl/commands.h"
 #include "cluster/huffctl/offline/replay.h"
+#include "cluster/huffctl/offline/scratch.h"
 #include "cluster/huffctl/offline/tar.h"
 #include "cluster/huffctl/output.h"
 #include "cluster/huffctl/progress.h"
@@ -39,39 +37,25 @@ static int export_store(struct store *store, const struct datadir *datadir)
 				     "entry %" PRIu64,
 				     err.text, index);
 	}
-	rv = tar_write(store, STDOUT_FILENO, &err);
+	rv = tar_write(store, ".", STDOUT_FILENO, &err);
 	progress_erase();
 	return rv == 0 ? status : output_error(&err);
 }
 
-static int export_datadir(const struct datadir *datadir)
+static int export_clone(void *ctx, const char *clone)
 {
-	const char *parent = getenv("TMPDIR");
-	char scratch[DATADIR_PATH_MAX];
-	char clone[DATADIR_PATH_MAX + 4];
+	const struct datadir *datadir = ctx;
 	struct err err = {.text = ""};
 	struct store *store;
 	int status;
 
-	(void)snprintf(scratch, sizeof(scratch), "%s/huffctl-XXXXXX",
-		       parent == NULL || parent[0] == '\0' ? "/tmp" : parent);
-	if (mkdtemp(scratch) == NULL) {
-		(void)file_error(&err, scratch, -errno);
-		return output_error(&err);
-	}
-	(void)snprintf(clone, sizeof(clone), "%s/db", scratch);
 	if (replay_open_clone(&store, datadir, clone, STORE_CLONE_TEMPORARY,
-			      &err) == 0) {
-		status = export_store(store, datadir);
-		store_close(store);
-	} else {
-		status = output_fail(err.exit_status, "%s: cannot be read: %s",
-				     datadir->db, err.text);
+			      &err) != 0) {
+		return output_fail(err.exit_status, "%s: cannot be read: %s",
+				   datadir->db, err.text);
 	}
-	if (datadir_remove_db(scratch) != 0) {
-		status = output_fail(ERR_EXIT_FAILURE, "%s: cannot be removed",
-				     scratch);
-	}
+	status = export_store(store, datadir);
+	store_close(store);
 	return status;
 }
 
@@ -81,16 +65,12 @@ int export_run(const struct arguments *args)
 	struct datadir datadir;
 	int status;
 
-	if (isatty(STDOUT_FILENO)) {
-		return output_fail(ERR_EXIT_USAGE,
-				   "standard output is a terminal; redirect it "
-				   "to a file or to tar");
-	}
-	if (datadir_open_read_only(&datadir, args->data_dir, &err) != 0) {
+	if (tar_check_stdout(&err) != 0 ||
+	    datadir_open_read_only(&datadir, args->data_dir, &err) != 0) {
 		return output_error(&err);
 	}
 	progress_begin();
-	status = export_datadir(&datadir);
+	status = scratch_run(export_clone, &datadir);
 	datadir_close(&datadir);
 	return status;
 }

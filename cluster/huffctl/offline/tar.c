@@ -320,22 +320,57 @@ static int get_directory(struct tar *tar, uint64_t ino, struct inode *out)
 	return 0;
 }
 
-static int write_tree(struct tar *tar)
+/* Makes `path` the current name, and reads its inode. */
+static int descend(struct tar *tar, const char *path, struct inode *out)
 {
-	uint64_t ino = STORE_ROOT_INO;
-	const char *after = "";
-	struct inode dir;
-	int rv = get_directory(tar, ino, &dir);
+	int rv = path[0] == '\0' ? -ENOENT
+				 : get_directory(tar, STORE_ROOT_INO, out);
+	char *copy = check_strdup(path);
+	char *rest = copy;
+	const char *name;
 
 	path_append(tar, ".");
-	if (rv == 0) {
-		rv = write_name(tar, &dir);
+	while (rv == 0 && (name = strsep(&rest, "/")) != NULL) {
+		if (name[0] != '\0' && strcmp(name, ".") != 0) {
+			path_append(tar, "/");
+			path_append(tar, name);
+			rv = store_lookup(tar->store, NULL, out->ino, name,
+					  strlen(name), out);
+		}
 	}
+	free(copy);
+	if (rv == -EBADMSG || rv == -EIO) {
+		store_fault(tar->store, tar->err);
+		return -EIO;
+	}
+	if (rv != 0) {
+		err_set(tar->err, ERR_EXIT_FAILURE, "%.200s: %s", path,
+			strerror(-rv));
+		return -ENOENT;
+	}
+	return 0;
+}
+
+static int write_tree(struct tar *tar, const char *path)
+{
+	const char *after = "";
+	struct inode top;
+	struct inode dir;
+	uint64_t ino;
+	int rv = descend(tar, path, &top);
+
+	if (rv == 0) {
+		rv = write_name(tar, &top);
+	}
+	if (rv != 0 || !S_ISDIR(top.mode)) {
+		return rv;
+	}
+	ino = top.ino;
 	while (rv == 0 && (rv = write_names(tar, &ino, after)) >= 0) {
 		if (rv > 0) {
 			after = "";
 			rv = 0;
-		} else if (ino == STORE_ROOT_INO) {
+		} else if (ino == top.ino) {
 			break;
 		} else if ((rv = get_directory(tar, ino, &dir)) == 0) {
 			ino = dir.parent;
@@ -345,7 +380,7 @@ static int write_tree(struct tar *tar)
 	return rv;
 }
 
-static int write_archive(struct tar *tar)
+static int write_archive(struct tar *tar, const char *path)
 {
 	struct archive *archive = tar->archive;
 	int rv;
@@ -358,7 +393,7 @@ static int write_archive(struct tar *tar)
 		    ARCHIVE_OK) {
 		return archive_failed(tar);
 	}
-	rv = write_tree(tar);
+	rv = write_tree(tar, path);
 	if (rv != 0) {
 		tar->fd = -1; /* Closing must not pad and end the archive. */
 		return rv;
@@ -375,7 +410,18 @@ static int write_archive(struct tar *tar)
 	return 0;
 }
 
-int tar_write(struct store *store, int fd, struct err *err)
+int tar_check_stdout(struct err *err)
+{
+	if (isatty(STDOUT_FILENO)) {
+		err_set(err, ERR_EXIT_USAGE,
+			"standard output is a terminal; redirect it to a file "
+			"or to tar");
+		return -EINVAL;
+	}
+	return 0;
+}
+
+int tar_write(struct store *store, const char *path, int fd, struct err *err)
 {
 	struct tar *tar = check_calloc(1, sizeof(*tar));
 	struct store_usage usage;
@@ -391,7 +437,7 @@ int tar_write(struct store *store, int fd, struct err *err)
 	tar->total = usage.bytes + usage.inodes + 1;
 	tar->archive = archive_write_new();
 	CHECK(tar->archive != NULL);
-	rv = write_archive(tar);
+	rv = write_archive(tar, path);
 	(void)archive_write_free(tar->archive); /* It is closed, or failed. */
 	next = tar->first_names;
 	HASH_CLEAR(hh, tar->first_names);

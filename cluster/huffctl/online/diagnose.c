@@ -24,7 +24,8 @@ enum {
 	CLOCK_SKEW_MS_MAX = 1000,
 	QUOTA_PERCENT_MAX = 80,
 	EXPIRY_DAYS_MIN = 30,
-	DAY_S = 24 * 60 * 60,
+	HOUR_S = 60 * 60,
+	DAY_S = 24 * HOUR_S,
 	MIB = 1024 * 1024,
 };
 
@@ -517,6 +518,44 @@ static void examine_certificates(struct diagnosis *d)
 		       "--trusted-ca-file.");
 }
 
+/* ---- Backups ----------------------------------------------------------- */
+
+static void examine_backup(struct diagnosis *d, const struct backup_job *job)
+{
+	const char *remedy =
+		job->is_timer
+			? "Start the timer's service with systemctl, and read "
+			  "its journal."
+			: "Run the job, or delete its file in " BACKUP_JOBS_DIR
+			  ".";
+	const int64_t age_s = d->machine->now_s - job->success_s;
+	const bool is_overdue = age_s > job->max_age_s;
+
+	if (job->success_s == 0) {
+		put(d, FINDING_WARNING, remedy, "%s has never succeeded",
+		    job->name);
+	} else if (job->max_age_s < 0) {
+		put(d, FINDING_WARNING,
+		    "Have the job write a time such as 30h there.",
+		    BACKUP_JOBS_DIR "/%s holds no time", job->name);
+	} else if (age_s < -HOUR_S) {
+		put(d, FINDING_WARNING, "Check the clock, and take a backup.",
+		    "the last success of %s is in the future", job->name);
+	} else {
+		put(d, warn_if(is_overdue), remedy,
+		    "%s %slast succeeded %.1f hours ago", job->name,
+		    is_overdue ? "is overdue: it " : "",
+		    (double)MAX(age_s, 0) / HOUR_S);
+	}
+}
+
+static void examine_backups(struct diagnosis *d)
+{
+	for (unsigned i = 0; i < d->machine->backup_jobs_n; i++) {
+		examine_backup(d, &d->machine->backup_jobs[i]);
+	}
+}
+
 /* ---- Upgrade ----------------------------------------------------------- */
 
 static void append(struct finding *finding, const char *text)
@@ -605,6 +644,7 @@ enum finding_level diagnose(const struct report *report,
 		{"encryption", examine_encryption},
 		{"token", examine_tokens},
 		{"certificate", examine_certificates},
+		{"backup", examine_backups},
 		{"upgrade", examine_upgrade},
 	};
 	struct diagnosis d = {

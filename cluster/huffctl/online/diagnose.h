@@ -1,6 +1,7 @@
 /* The judgement of huffctl doctor. It depends only on its arguments. */
 #pragma once
 
+#include "cluster/huffctl/online/backup_jobs.h"
 #include "cluster/huffctl/online/report.h"
 
 enum finding_level {
@@ -19,6 +20,8 @@ struct finding {
 struct machine {
 	int64_t now_s;      /* Since the epoch. */
 	const char *kernel; /* As from `uname -r`. */
+	const struct backup_job *backup_jobs;
+	unsigned backup_jobs_n;
 };
 
 /*

@@ -86,9 +86,12 @@ int status_doctor(const struct arguments *args)
 {
 	struct err err = {.text = ""};
 	struct utsname system = {.release = ""};
+	struct backup_job jobs[BACKUP_JOBS_MAX];
 	const struct machine machine = {
 		.now_s = time(NULL),
 		.kernel = system.release,
+		.backup_jobs = jobs,
+		.backup_jobs_n = backup_jobs_find(jobs),
 	};
 	enum finding_level worst;
 	struct report report;

@@ -31,9 +31,11 @@ restore_from_pipe() {
 	save - | restore - "$1"
 }
 
-# is_refused TEXT: neither command accepts $BAD, and nothing is created.
+# is_refused TEXT: no command accepts $BAD, and nothing is created.
 is_refused() {
 	exits_with 4 "$1" ctl snapshot verify "$BAD" &&
+		exits_with 4 "$1" save_output "$WORK/tar" ctl snapshot export "$BAD" &&
+		[ ! -s "$WORK/tar" ] &&
 		exits_with 4 "$1" restore "$BAD" "$NEW/a/b" && [ ! -e "$NEW" ]
 }
 
@@ -50,23 +52,10 @@ interrupt_restore() {
 	[ $? = 1 ] && [ ! -e "$NEW" ]
 }
 
-# Gives the root a wrong link count, and the backup valid checksums again.
+# Gives the root a wrong link count.
 make_inconsistent() {
-	python3 -c 'import ctypes, struct, sys
-lib = ctypes.CDLL("libxxhash.so.0")
-xxh3 = lib.XXH3_64bits_withSeed
-xxh3.argtypes = [ctypes.c_char_p, ctypes.c_size_t, ctypes.c_uint64]
-xxh3.restype = ctypes.c_uint64
-data = bytearray(open(sys.argv[1], "rb").read())
-root_key = bytes([1, 0, 0, 0, 0, 0, 0, 0, 1])
-data[data.index(root_key, 80) + len(root_key) + 12] += 1
-at = 80
-while at < len(data):
-    seed, length = struct.unpack_from("<QI", data, at - 8)
-    end = at + 4 + length
-    struct.pack_into("<Q", data, end, xxh3(bytes(data[at:end]), end - at, seed))
-    at = end + 8
-open(sys.argv[2], "wb").write(data)' "$SNAP" "$BAD"
+	alter_backup "$SNAP" "$BAD" 'root_key = bytes([1, 0, 0, 0, 0, 0, 0, 0, 1])
+data[data.index(root_key, 80) + len(root_key) + 12] += 1'
 }
 
 index_of() {
@@ -86,7 +75,7 @@ is_far_above() {
 check "the node starts" start_node
 check "a tree is written" limit "$COMPAT/tree.py" create "$MNT/tree"
 check "it is listed" save_output "$WORK/tree" tree_of "$MNT/tree"
-check "the documented commands save a backup" run_documented "Back up"
+check "the documented commands save a backup" run_documented "Take one backup"
 check "only its owner can read it" is 600 stat -c %a "$SNAP"
 cp "$SNAP" "$WORK/good.snap"
 check "a save that cannot write fails" exits_with 1 "too large" save_with_size_limit
@@ -108,6 +97,8 @@ seq 100 >"$BAD"
 check "another kind of file is refused" is_refused "not a huffleraft backup"
 check "a backup has a wrong link count" make_inconsistent
 check "it is not restored" exits_with 4 "inconsistent: inode 1" restore "$BAD" "$NEW"
+check "its export fails too" \
+	exits_with 4 "inconsistent: inode 1" save_output "$WORK/tar" ctl snapshot export "$BAD"
 check "nothing remains of it" [ ! -e "$NEW" ]
 check "nothing remains of an interrupted restore" interrupt_restore
 

@@ -17,7 +17,7 @@ CALL_LIMIT=300
 # figure is never below that of Python, from which the process is forked.
 peak_kib() {
 	limit python3 -c 'import resource, subprocess, sys
-subprocess.run(sys.argv[1:], check=True, stdout=sys.stderr)
+subprocess.run(sys.argv[1:], check=True, stdout=subprocess.DEVNULL)
 print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)' "$HUFFCTL" "$@"
 }
 
@@ -48,6 +48,7 @@ check_memory "the daemon" $(($(memory_kib "$NODE_PID") - before))
 check "the node stops" stop_node
 rm -r "$DATA"
 measure verify "$WORK/snap"
+measure export "$WORK/snap"
 measure restore "$WORK/snap" --data-dir "$DATA"
 check "the restored node starts" start_node
 check "it has the same contents" is "$(cat "$WORK/sums")" checksums

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# Exports data directories, extracts the archives with GNU tar, and compares the
-# result with what the mount showed.
+# Exports data directories and backups, extracts the archives with GNU tar, and
+# compares the result with what the mount showed.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -13,8 +13,9 @@
 need_fuse
 FILES=$WORK/backup/files
 ARCHIVE=$WORK/backup/kv.tar
+SNAP=$WORK/backup/kv.snap
 export TMPDIR="$WORK/tmp"
-mkdir "$TMPDIR"
+mkdir "$TMPDIR" "$WORK/backup"
 
 create_odd_files() {
 	limit python3 -c 'import os, sys
@@ -66,6 +67,37 @@ export_to_closed_pipe() {
 	} | true
 }
 
+# export_backup [PATH]
+export_backup() {
+	ctl snapshot export "$SNAP" "$@" >"$ARCHIVE"
+}
+
+names_of() {
+	export_backup "$1" && tar -tf "$ARCHIVE" | xargs
+}
+
+export_as_nobody() {
+	chmod 755 "$WORK" && chmod 1777 "$TMPDIR" && cp "$HUFFCTL" "$WORK/huffctl" &&
+		limit setpriv --reuid 65534 --regid 65534 --clear-groups \
+			"$WORK/huffctl" snapshot export - <"$SNAP" >"$ARCHIVE"
+}
+
+has_temporary_files() {
+	[ -n "$(ls "$TMPDIR")" ]
+}
+
+# interrupt_export SIGNAL: signals the process group of an export that has filled
+# its output pipe, and waits until its temporary files are gone.
+interrupt_export() {
+	mkfifo "$WORK/$1" || return 1
+	setsid "$HUFFCTL" snapshot export "$SNAP" >"$WORK/$1" &
+	exporting=$!
+	{
+		head -c 1 >/dev/null && has_temporary_files &&
+			kill -s "$1" -- "-$exporting" && ! wait "$exporting"
+	} <"$WORK/$1" && poll not has_temporary_files
+}
+
 copy_data() {
 	rm -rf "$WORK/copy" && cp -a "$DATA" "$WORK/copy"
 }
@@ -74,23 +106,43 @@ check "the node starts" start_node
 check "a large file is written" \
 	in_shell sh 'head -c 4000000 /dev/urandom >"$1"' "$MNT/large"
 check "a tree is written" limit "$COMPAT/tree.py" create "$MNT/flushed"
+check "a file has names in two directories" in_shell sh 'cd "$1" && mkdir app other &&
+	echo linked >app/file && ln app/file other/a && ln app/file other/b &&
+	ln -s app link' "$MNT"
 check "a restart flushes them" restart_node
 check "another tree is only in the log" limit "$COMPAT/tree.py" create "$MNT/logged"
 check "so are files with odd names and holes" create_odd_files
 for dir in flushed logged odd; do
 	comparable "$MNT/$dir" >"$WORK/$dir.tree"
 done
+check "a backup is saved" ctl snapshot save --mount "$MNT" "$SNAP"
 check "a running node is refused" exits_with 6 "in use" ctl export --data-dir "$DATA"
 check "the node is killed" kill_node
 fingerprint "$DATA" >"$WORK/before"
 
 check "a terminal is refused" \
 	exits_with 2 "is a terminal" on_terminal "" export --data-dir "$DATA"
-mkdir "$WORK/backup"
 check "a socket causes a warning" \
 	exits_with 0 "cannot store a socket" export_to_archive "$DATA"
 check "so does an odd attribute name" grep -q "user.a b: .*encoded" "$WORK/captured"
 check "a path may be longer than PATH_MAX" archive_has '/deepest$'
+mv "$ARCHIVE" "$WORK/whole.tar"
+check "any user can export the backup" export_as_nobody
+check "that gives the same archive" cmp "$ARCHIVE" "$WORK/whole.tar"
+check "a path selects a directory" is "./other/ ./other/a ./other/b" names_of /other/
+check "a hard link to outside has the contents" is linked tar -xOf "$ARCHIVE"
+check "a path selects a file" is ./app/file names_of ./app//file
+check "or a symbolic link" is ./link names_of link
+for path in missing app/file/below link/file app/.. ""; do
+	check "the path '$path' is an error" exits_with 1 "$path: No" export_backup "$path"
+	check "it has no archive" [ ! -s "$ARCHIVE" ]
+done
+check "the documented command gets a directory back" run_documented "Get files back"
+check "it has the file" holds "$WORK/backup/old/app/file" linked
+check "no space for temporary files is an error" exits_with 1 "too large" \
+	limit prlimit --fsize=1000000 "$HUFFCTL" snapshot export "$SNAP"
+check "an interrupted export leaves nothing" interrupt_export TERM
+check "nor does a killed one" interrupt_export KILL
 check "a closed pipe is an error" exits_with 0 "status 1" export_to_closed_pipe
 check "the data directory is unchanged" is_unchanged "$DATA" "$WORK/before"
 
@@ -106,7 +158,7 @@ check "holes stay holes" [ "$(kibibytes "$FILES/odd")" -lt 400 ]
 
 copy_data && : >"$WORK/copy/vote"
 check "a corrupt vote does not matter" export_to_archive "$WORK/copy"
-check "the log is corrupt near its end" flip "$WORK/copy/log/log-0000000000000002" 99 99
+check "the log is corrupt near its end" flip "$WORK/copy/log/log-0000000000000002" 98 99
 check "the export says what it lacks" \
 	exits_with 4 "lacks the changes after entry" export_to_archive "$WORK/copy"
 check "it has the changes before the corruption" archive_has '^./logged/hard$'

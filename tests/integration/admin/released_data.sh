@@ -3,7 +3,7 @@
 # Opens a data directory that a released version wrote, and checks that nothing
 # is lost: every kind of file, extended attributes, hard links, and changes that
 # were only in the log when the daemon was killed. tests/compat/make_fixture.sh
-# describes the contents. Then restores a backup of the same tree.
+# describes the contents. Then exports and restores a backup of the same tree.
 #
 # Usage: released_data.sh COMMIT
 
@@ -66,6 +66,16 @@ check_learner_follows() {
 	select_node 1
 }
 
+exports_backup() {
+	mkdir "$WORK/files" &&
+		limit "$HUFFCTL" snapshot export "$WORK/backup" >"$WORK/tar" &&
+		tar -xf "$WORK/tar" -C "$WORK/files"
+}
+
+checksums() {
+	(cd "$1" && limit find ./* -type f -exec cksum {} + | sort)
+}
+
 starts() {
 	launch_node 1 --bootstrap && node_serves 1
 }
@@ -93,10 +103,12 @@ check "the records are consistent" ctl check
 rm -r "$DATA"
 # Release 0.1.0 has no backups, so 0.2.0 wrote one of that release's fixture.
 release_has 2 || xz -dc "$COMPAT/backup_1.xz" >"$WORK/backup"
+check "an old backup is exported" exports_backup
 check "an old backup is restored" \
 	limit "$HUFFCTL" snapshot restore "$WORK/backup" --data-dir "$DATA"
 check "the node starts on it" starts
 check "it has the same tree" has_listed_tree "$MNT"
+check "the export has the same files" is "$(checksums "$MNT")" checksums "$WORK/files"
 check "its upgrade is finished" poll finish_upgrade 1
 check_old_files flushed 1
 check "the node stops" stop_node_of 1

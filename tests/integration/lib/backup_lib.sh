@@ -46,6 +46,26 @@ flip() {
 	python3 "$(dirname "$0")/../lib/corrupt_file.py" 1 flip "$@"
 }
 
+# alter_backup FROM TO STATEMENT: copies a backup, with a Python statement that
+# changes its `data`, and with valid checksums again.
+alter_backup() {
+	python3 -c 'import ctypes, struct, sys
+lib = ctypes.CDLL("libxxhash.so.0")
+xxh3 = lib.XXH3_64bits_withSeed
+xxh3.argtypes = [ctypes.c_char_p, ctypes.c_size_t, ctypes.c_uint64]
+xxh3.restype = ctypes.c_uint64
+data = bytearray(open(sys.argv[1], "rb").read())
+exec(sys.argv[3])
+struct.pack_into("<Q", data, 72, xxh3(bytes(data[:72]), 72, 0))
+at = 80
+while at < len(data):
+    seed, length = struct.unpack_from("<QI", data, at - 8)
+    end = at + 4 + length
+    struct.pack_into("<Q", data, end, xxh3(bytes(data[at:end]), end - at, seed))
+    at = end + 8
+open(sys.argv[2], "wb").write(data)' "$@"
+}
+
 # on_terminal INPUT ARGUMENT...: runs huffctl on a terminal and types a line.
 on_terminal() {
 	typed=$1

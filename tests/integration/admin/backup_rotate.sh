@@ -1,0 +1,138 @@
+#!/bin/sh
+#
+# Tests which files `huffctl snapshot rotate` deletes, also after failures and a
+# jump of the clock, and what `huffctl doctor` says about scheduled backups.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/backup_lib.sh
+. "$(dirname "$0")/../lib/backup_lib.sh"
+
+need_fuse
+strace -o /dev/null true || skip_all "strace cannot trace here"
+DIR=$WORK/disk/backups
+JOBS=$WORK/lib/huffleraft-backup
+TIMERS=$WORK/etc/systemd/system/timers.target.wants
+mkdir -p "$WORK/disk" "$JOBS" "$TIMERS"
+
+rotate() {
+	ctl snapshot rotate --mount "$MNT" --keep "${1:-2}" "$DIR"
+}
+
+# back_up VALUE [KEEP]: adds a backup in which the file "key" has this value.
+back_up() {
+	in_shell sh 'echo "$2" >"$1"' "$MNT/key" "$1" && rotate "${2:-}"
+}
+
+# Prints the values in the directory's backups, sorted, on one line.
+values() {
+	for file in "$DIR"/huffleraft-2*.snap; do
+		ctl snapshot export "$file" key | tar -xO
+	done | sort | xargs
+}
+
+# fails_harmlessly STATUS TEXT COMMAND...
+fails_harmlessly() {
+	fingerprint "$DIR" >"$WORK/before"
+	exits_with "$@" && is_unchanged "$DIR" "$WORK/before"
+}
+
+# Redates the only backup, as if the clock had been in the year 2096.
+move_to_future() {
+	set -- "$DIR"/*.snap
+	alter_backup "$1" "$DIR/huffleraft-20961002T070640Z-${1##*Z-}" \
+		'struct.pack_into("<q", data, 24, 4 * 10**18)' && rm "$1"
+}
+
+add_foreign_files() {
+	set -- "$DIR"/*.snap
+	cp "$1" "$1.keep" && cp "$1" "$DIR/huffleraft-before-upgrade.snap" &&
+		echo notes >"$DIR/huffleraft-19700101T000000Z-${1##*Z-}" &&
+		ln -s "$1" "$DIR/huffleraft-latest.snap" &&
+		mkfifo "$DIR/huffleraft-fifo.snap" && mkdir "$DIR/huffleraft-dir.snap"
+}
+
+foreign_files() {
+	find "$DIR" -mindepth 1 ! -name 'huffleraft-2*.snap' | sort
+}
+
+# killed_at CALL: kills a backup when it makes this system call.
+killed_at() {
+	! limit strace -o /dev/null -e "inject=$1:signal=KILL" \
+		"$HUFFCTL" snapshot rotate --mount "$MNT" --keep 1 "$DIR"
+}
+
+# Prints doctor's findings about backups, on a machine with $JOBS and $TIMERS.
+findings() {
+	limit unshare --mount sh -ec 'mount --bind "$1/lib" /var/lib
+		mount --bind "$1/etc" /etc
+		"$2" doctor --json --mount "$3"' sh "$WORK" "$HUFFCTL" "$MNT" |
+		python3 -c 'import json, sys
+for finding in json.load(sys.stdin)["findings"]:
+    if finding["topic"] == "backup":
+        print(finding["level"] + ":", finding["text"])'
+}
+
+finds() {
+	findings >"$WORK/findings" && cat "$WORK/findings" &&
+		grep -q "^$1" "$WORK/findings"
+}
+
+check "a small disk is mounted" mount -t tmpfs -o size=1m tmpfs "$WORK/disk"
+track_mount "$WORK/disk"
+check "two nodes start" start_cluster 2 --request-timeout 2s --election-timeout 1s
+select_node 1
+check "a first backup creates the directory" back_up a
+check "nothing there is open to other users" is "" find "$DIR" -perm /077
+check "its date is far ahead" move_to_future
+check "other files are added" add_foreign_files
+FOREIGN=$(foreign_files)
+check "a second backup is taken" back_up b
+check "both are kept" is "a b" values
+check "a third is taken" back_up c
+check "the first is deleted, whatever its date" is "b c" values
+check "at least one must be kept" \
+	fails_harmlessly 2 "not a number from 1" rotate 0
+
+head -c 1M /dev/zero >"$WORK/disk/else" 2>/dev/null
+check "a full disk deletes nothing" fails_harmlessly 1 "No space" rotate 1
+rm "$WORK/disk/else"
+check "two backups do not run at once" fails_harmlessly 75 "in progress" \
+	limit flock "$DIR/.huffleraft-lock" "$HUFFCTL" snapshot rotate --mount "$MNT" "$DIR"
+check "a backup is killed before it is synced" killed_at fsync
+check "it leaves a temporary file" not is "$FOREIGN" foreign_files
+check "it deletes nothing" is "b c" values
+check "the next one succeeds" back_up d
+check "it deletes one backup" is "c d" values
+check "and the temporary file, but no other" is "$FOREIGN" foreign_files
+
+check "doctor is silent without a job" is "" findings
+ln -s nowhere "$TIMERS/huffleraft-backup@a.timer"
+check "it warns of a timer that has never succeeded" \
+	is "warning: huffleraft-backup@a.timer has never succeeded" findings
+echo 30h >"$JOBS/huffleraft-backup@a.timer"
+check "it accepts a recent success" finds "ok: .*succeeded 0.0 hours ago"
+touch -d '-31 hours' "$JOBS/huffleraft-backup@a.timer"
+check "it warns of an old one" finds "warning: .*overdue.* 31.0 hours ago"
+rm "$TIMERS/huffleraft-backup@a.timer"
+check "it is silent once the timer is disabled" is "" findings
+: >"$JOBS/cron"
+check "another job needs no timer" is "warning: cron has never succeeded" findings
+echo soon >"$JOBS/cron"
+check "an invalid age is a warning" finds "warning: .*holds no time"
+echo 2d >"$JOBS/cron" && touch -d '+1 day' "$JOBS/cron"
+check "so is a success in the future" finds "warning: .*in the future"
+
+check "the quorum is lost" kill_node_of 2
+select_node 1
+check "that deletes nothing" fails_harmlessly 75 "needs a quorum" rotate 1
+check "the other node stops" stop_node_of 1
+rm -r "$DATA"
+check "it founds an empty cluster" eval 'launch_node 1 --bootstrap && node_serves 1'
+check "that is backed up twice" eval 'back_up x 1 && back_up y 1'
+check "the former cluster's backups remain" is "c d y" values
+check "the node stops" stop_node_of 1
+
+finish

@@ -231,8 +231,7 @@ int snapshot_verify(const struct arguments *args)
 
 /* ---- Export ----------------------------------------------------------- */
 
-struct export
-{
+struct selection {
 	struct pass pass;
 	const char *path;
 };
@@ -242,16 +241,16 @@ static int export_through(void *ctx, const char *db)
 {
 	const struct store_config config = {.dir = db,
 					    .cache_bytes = CACHE_BYTES};
-	struct export *export = ctx;
+	struct selection *selection = ctx;
 	struct err err = {.text = ""};
 	struct store *store;
 	int rv;
 
-	if (pass_load(&export->pass, db, &err) != 0 ||
+	if (pass_load(&selection->pass, db, &err) != 0 ||
 	    store_open(&store, &config, &err) != 0) {
 		return output_error(&err);
 	}
-	rv = tar_write(store, export->path, STDOUT_FILENO, &err);
+	rv = tar_write(store, selection->path, STDOUT_FILENO, &err);
 	progress_erase();
 	/* Last, so that an inconsistent backup still yields its files. */
 	if (rv == 0 && (rv = fsck_verify(store)) != 0) {
@@ -263,7 +262,7 @@ static int export_through(void *ctx, const char *db)
 
 int snapshot_export(const struct arguments *args)
 {
-	struct export export = {
+	struct selection selection = {
 		.pass = {.activity = "reading"},
 		.path = args->second_operand != NULL ? args->second_operand
 						     : ".",
@@ -272,12 +271,12 @@ int snapshot_export(const struct arguments *args)
 	int status;
 
 	if (tar_check_stdout(&err) != 0 ||
-	    open_input(&export.pass, args->operand, &err) != 0) {
+	    open_input(&selection.pass, args->operand, &err) != 0) {
 		return output_error(&err);
 	}
 	progress_begin();
-	status = scratch_run(export_through, &export);
-	(void)close(export.pass.in);
+	status = scratch_run(export_through, &selection);
+	(void)close(selection.pass.in);
 	return status;
 }
 

@@ -12,8 +12,11 @@ disk_lib = static_library(
   'log/segment.c',
   'log/synced.c',
   'log/writer.c',
+  'net/address.c',
+  'net/credential_file.c',
+  'net/token.c',
   include_directories: root,
-  dependencies: [store_dep, xxhash_dep, threads_dep],
+  dependencies: [store_dep, xxhash_dep, crypto_dep, threads_dep],
 )
 
 cluster_lib = static_library(
@@ -39,9 +42,7 @@ cluster_lib = static_library(
   'membership/own_address.c',
   'membership/request.c',
   'membership/transferee.c',
-  'net/address.c',
   'net/connection.c',
-  'net/credential_file.c',
   'net/credential_watch.c',
   'net/credentials.c',
   'net/handshake.c',
@@ -49,7 +50,6 @@ cluster_lib = static_library(
   'net/peer.c',
   'net/tcp.c',
   'net/tls.c',
-  'net/token.c',
   'net/wire.c',
   'node/applied_file.c',
   'node/disk_full.c',
@@ -105,9 +105,10 @@ report_lib = static_library(
   'huffctl/online/report.c',
   'huffctl/online/table.c',
   'huffctl/output.c',
-  'net/address.c',
+  'huffctl/setup/invitation.c',
+  link_with: disk_lib,
   include_directories: root,
-  dependencies: [store_dep, jansson_dep, crypto_dep],
+  dependencies: [store_dep, jansson_dep, crypto_dep, xxhash_dep],
 )
 report_dep = declare_dependency(link_with: report_lib, dependencies: [store_dep, jansson_dep])
 
@@ -136,10 +137,17 @@ huffctl = executable(
   'huffctl/online/watch.c',
   'huffctl/progress.c',
   'huffctl/rotation.c',
+  'huffctl/setup/arrival.c',
+  'huffctl/setup/init.c',
+  'huffctl/setup/invite.c',
+  'huffctl/setup/join.c',
+  'huffctl/setup/layout.c',
+  'huffctl/setup/listen.c',
+  'huffctl/setup/service.c',
   'huffctl/snapshot.c',
   include_directories: root,
   link_with: disk_lib,
-  dependencies: [store_dep, xxhash_dep, archive_dep, report_dep, program_dep],
+  dependencies: [store_dep, xxhash_dep, archive_dep, crypto_dep, report_dep, program_dep],
   install: true,
 )
 

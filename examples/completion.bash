@@ -81,11 +81,11 @@ _huffctl_members() {
 }
 
 # _huffctl_command PROGRAM CURRENT SYNOPSIS PLACE: offers what may follow the
-# words so far in one command. PLACE is the option that its group accepts.
+# words so far in one command. PLACE has the options that its group accepts.
 _huffctl_command() {
-	local parts part names=() options=(--help ${4:+"$4"}) operand=''
+	local parts part names=() options=(--help) operand=''
 	local synopsis=${3% \[-- *}
-	read -ra parts <<<"${synopsis//[][]/}"
+	read -ra parts <<<"${synopsis//[][]/} $4"
 	for part in "${parts[@]}"; do
 		case $part in
 		--*) options+=("$part") ;;
@@ -123,8 +123,8 @@ _huffctl() {
 		return
 	fi
 	while IFS= read -r line; do
-		if [[ $line =~ ^Commands[^-]*(--[a-z-]+)?: ]]; then
-			place=${BASH_REMATCH[1]}
+		if [[ $line =~ ^Commands[^-]*(--.*)?: ]]; then
+			place=${BASH_REMATCH[1]/ and / }
 		elif [[ $line == '  '[[:lower:]]* ]]; then
 			line=${line#  }
 			_huffctl_command "$1" "$2" "${line%%  *}" "$place"

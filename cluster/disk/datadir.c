@@ -870,7 +870,8 @@ static bool is_old_state(const struct datadir *d, const char *name)
 
 static bool is_any_state(const struct datadir *d, const char *name)
 {
-	return is_old_state(d, name) || is_db_name(name);
+	return is_old_state(d, name) || is_db_name(name) ||
+	       strcmp(name, "ballast") == 0;
 }
 
 static int check_restorable(const struct datadir *d, struct err *err)

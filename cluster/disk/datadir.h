@@ -218,5 +218,5 @@ int datadir_reset(struct datadir *datadir, enum datadir_origin command,
 int datadir_finish(struct datadir *datadir, uint64_t node_id,
 		   uint64_t cluster_id, struct err *err) OFF_LOOP;
 
-/* Empties the directory after a failed restore, as far as possible. */
+/* Empties the directory after a failed restore or join, as far as possible. */
 void datadir_abandon(struct datadir *datadir) OFF_LOOP;

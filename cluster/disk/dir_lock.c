@@ -6,7 +6,9 @@
 #include <limits.h>
 #include <poll.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "cluster/disk/dir_lock.h"
@@ -33,19 +35,31 @@ static bool holder_is_stopping(int fd)
 	return fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type == F_UNLCK;
 }
 
+/* Returns 0 if the pid is unknown. */
+static pid_t read_pid(int fd)
+{
+	char text[10] = "";
+
+	return pread(fd, text, sizeof(text) - 1, 0) > 0
+		       ? (pid_t)MAX(strtol(text, NULL, 10), 0)
+		       : 0;
+}
+
 static int report_holder(int fd, const char *dir, struct err *err)
 {
-	char pid[32] = "";
-	ssize_t n = pread(fd, pid, sizeof(pid) - 1, 0);
+	const pid_t pid = read_pid(fd);
 
-	pid[n > 0 ? n : 0] = '\0';
-	pid[strspn(pid, "0123456789")] = '\0';
-	err_set(err, ERR_EXIT_IN_USE, "%s: in use by process %s", dir,
-		pid[0] == '\0' ? "(unknown)" : pid);
+	if (pid == 0) {
+		err_set(err, ERR_EXIT_IN_USE, "%s: in use by process (unknown)",
+			dir);
+	} else {
+		err_set(err, ERR_EXIT_IN_USE, "%s: in use by process %ld", dir,
+			(long)pid);
+	}
 	return -EBUSY;
 }
 
-/* The pid serves only the message of report_holder(), so errors are ignored. */
+/* The lock works without the pid, so errors are ignored. */
 static void write_pid(int fd)
 {
 	char pid[32];
@@ -95,6 +109,25 @@ int dir_lock_acquire(const char *dir, bool exclusive, int *fd, struct err *err)
 	}
 	*fd = opened;
 	return 0;
+}
+
+pid_t dir_lock_holder(const char *dir)
+{
+	struct flock lock = {.l_type = F_RDLCK, .l_whence = SEEK_SET};
+	char path[PATH_MAX];
+	pid_t pid = 0;
+	int fd;
+
+	(void)snprintf(path, sizeof(path), "%s/LOCK", dir);
+	fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+	if (fd < 0) {
+		return 0;
+	}
+	if (fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK) {
+		pid = read_pid(fd);
+	}
+	(void)close(fd);
+	return pid;
 }
 
 void dir_lock_mark_stopping(int fd)

@@ -11,6 +11,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <sys/types.h>
 
 #include "store/base/err.h"
 #include "store/base/thread.h"
@@ -24,6 +25,9 @@
  */
 int dir_lock_acquire(const char *dir, bool exclusive, int *fd,
 		     struct err *err) OFF_LOOP;
+
+/* Returns the process that has locked `dir` exclusively, or 0. */
+pid_t dir_lock_holder(const char *dir) OFF_LOOP;
 
 /* Signals to other processes that the lock is about to be released. */
 void dir_lock_mark_stopping(int fd) ANY_THREAD;

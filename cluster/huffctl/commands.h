@@ -18,7 +18,9 @@ struct arguments {
 	const char *path;
 	char *const *command; /* The words after "--", or NULL. */
 	const char *ttl;      /* Valid, or NULL. */
-	int64_t from;         /* Both revisions are -1 if they are not given. */
+	const char *config;   /* Both are NULL if they are not given. */
+	const char *listen;
+	int64_t from; /* Both revisions are -1 if they are not given. */
 	int64_t if_rev;
 	int64_t keep; /* 0 if it is not given. */
 	bool ephemeral;
@@ -27,7 +29,14 @@ struct arguments {
 	bool wait;
 	bool watch;
 	bool learner;
+	bool witness;
 };
+
+/* For a new node, in setup/. init and join get --mount and --data-dir as given.
+ */
+int init_run(const struct arguments *args);
+int join_run(const struct arguments *args);
+int invite_run(const struct arguments *args);
 
 /* For a running node, in online/. The first word of a name is its file. */
 int get_run(const struct arguments *args);

@@ -26,7 +26,7 @@
 
 /* Bits, above the characters that getopt_long() returns. */
 enum {
-	OPTION_DATA_DIR = 1 << 8, /* Required where it is accepted. */
+	OPTION_DATA_DIR = 1 << 8, /* Required, except with OPTION_SETUP. */
 	OPTION_MOUNT = 1 << 9,
 	OPTION_JSON = 1 << 10,
 	OPTION_LEARNER = 1 << 11,
@@ -40,7 +40,12 @@ enum {
 	OPTION_PATH = 1 << 19,    /* path_resolve() selects the mount. */
 	OPTION_WAIT = 1 << 20,
 	OPTION_KEEP = 1 << 21,
+	OPTION_CONFIG = 1 << 22,
+	OPTION_LISTEN = 1 << 23,
+	OPTION_WITNESS = 1 << 24,
 	OPTION_PLACES = OPTION_DATA_DIR | OPTION_MOUNT,
+	/* Setting up a node takes both places, and needs neither. */
+	OPTION_SETUP = OPTION_PLACES | OPTION_CONFIG | OPTION_LISTEN,
 };
 
 enum { WORDS_MAX = 4, SYNOPSIS_WIDTH = 34, OPTION_WIDTH = 17 };
@@ -49,6 +54,8 @@ enum { WORDS_MAX = 4, SYNOPSIS_WIDTH = 34, OPTION_WIDTH = 17 };
 enum kind {
 	KIND_FLAG,     /* bool */
 	KIND_DIR,      /* const char * */
+	KIND_FILE,     /* const char * */
+	KIND_ADDRESS,  /* const char * */
 	KIND_TIME,     /* const char *, which parse_ttl() accepts */
 	KIND_REVISION, /* int64_t */
 	KIND_COUNT,    /* int64_t, at least 1 */
@@ -56,9 +63,13 @@ enum kind {
 
 /* How the help shows the value. */
 static const char *const value_names[] = {
-	[KIND_FLAG] = "",      [KIND_DIR] = " DIR",
-	[KIND_TIME] = " TIME", [KIND_REVISION] = " REVISION",
+	[KIND_FLAG] = "",
+	[KIND_DIR] = " DIR",
+	[KIND_TIME] = " TIME",
+	[KIND_REVISION] = " REVISION",
 	[KIND_COUNT] = " N",
+	[KIND_FILE] = " FILE",
+	[KIND_ADDRESS] = " ADDRESS",
 };
 
 #define FIELD(name) offsetof(struct arguments, name)
@@ -74,9 +85,15 @@ static const struct option_spec {
 	 "the node's data directory"},
 	{"mount", OPTION_MOUNT, KIND_DIR, FIELD(mount),
 	 "the node's mount point, if there are several"},
+	{"config", OPTION_CONFIG, KIND_FILE, FIELD(config),
+	 "keep the node beside FILE, and use no service"},
+	{"listen", OPTION_LISTEN, KIND_ADDRESS, FIELD(listen),
+	 "this machine's address, as HOST or HOST:PORT"},
 	{"json", OPTION_JSON, KIND_FLAG, FIELD(json), "print JSON"},
 	{"learner", OPTION_LEARNER, KIND_FLAG, FIELD(learner),
 	 "add a member that does not vote"},
+	{"witness", OPTION_WITNESS, KIND_FLAG, FIELD(witness),
+	 "add a voter that has no mount"},
 	{"watch", OPTION_WATCH, KIND_FLAG, FIELD(watch),
 	 "print the status every second"},
 	{"yes", OPTION_YES, KIND_FLAG, FIELD(yes),
@@ -103,6 +120,25 @@ static const struct subcommand {
 	const char *summary;                      /* At most 44 columns. */
 	const char *help; /* A few lines, an empty one, and an example. */
 } subcommands[] = {
+	{"init", NULL, OPTION_SETUP, init_run,
+	 "create a cluster, and print its invitation",
+	 "Writes a token and a configuration, creates a cluster of one node,\n"
+	 "starts the service, and prints the line to run on the other machines.\n"
+	 "It never overwrites a configuration or data.\n"
+	 "\n"
+	 "  # huffctl init --listen 10.0.0.1\n"},
+	{"join", NULL, OPTION_SETUP | OPTION_LEARNER | OPTION_WITNESS, join_run,
+	 "join with the invitation on stdin",
+	 "Sets up this machine like init, and returns when the node has caught up.\n"
+	 "A failed or interrupted join can be repeated.\n"
+	 "\n"
+	 "  # echo INVITATION | huffctl join\n"},
+	{"invite", NULL, OPTION_MOUNT, invite_run,
+	 "print the line that adds a machine",
+	 "The line holds the cluster's token, so keep it secret. Only root and the\n"
+	 "daemon's user can print it.\n"
+	 "\n"
+	 "  # huffctl invite | ssh root@10.0.0.4 huffctl join\n"},
 	{"status", NULL, OPTION_MOUNT | OPTION_JSON | OPTION_WATCH, status_show,
 	 "show the cluster and its members",
 	 "Shows this node's state, the leader, the quorum and the members.\n"
@@ -345,6 +381,9 @@ static int print_help(void)
 {
 	(void)printf("Usage: huffctl COMMAND --data-dir DIR\n"
 		     "   or: huffctl COMMAND [--mount DIR]\n");
+	print_group(
+		"Commands for a new node, which accept --mount and --data-dir:",
+		OPTION_PLACES);
 	print_group("Commands for a running node, which accept --mount:",
 		    OPTION_MOUNT);
 	print_group("Commands for a stopped node, which need --data-dir:",
@@ -400,6 +439,11 @@ static unsigned count_operands(const struct subcommand *c)
 static int check_usage(const struct subcommand *c,
 		       const struct command_line *line, unsigned operands_n)
 {
+	if (operands_n > 0 && c->run == join_run) {
+		return output_fail(ERR_EXIT_USAGE,
+				   "all users can see arguments; give the "
+				   "invitation on standard input");
+	}
 	if (operands_n > count_operands(c)) {
 		return output_fail(ERR_EXIT_USAGE,
 				   "too many arguments; see huffctl help %s",
@@ -419,7 +463,8 @@ static int check_usage(const struct subcommand *c,
 					   options[i].name);
 		}
 	}
-	if ((c->options & ~line->options & OPTION_DATA_DIR) != 0) {
+	if ((c->options & OPTION_PLACES) == OPTION_DATA_DIR &&
+	    line->args.data_dir == NULL) {
 		return output_fail(ERR_EXIT_USAGE, "--data-dir is missing");
 	}
 	return 0;
@@ -460,7 +505,7 @@ static int run_subcommand(const struct subcommand *c,
 		}
 		args.mount = path.mount;
 		args.path = path.relative;
-	} else if ((c->options & OPTION_MOUNT) != 0) {
+	} else if ((c->options & OPTION_PLACES) == OPTION_MOUNT) {
 		if (mount_find(args.mount, path.mount, &err) != 0) {
 			return output_error(&err);
 		}

@@ -19,17 +19,33 @@ int output_error(const struct err *err)
 	return output_fail(err->exit_status, "%s", err->text);
 }
 
-int output_fail(enum err_exit status, const char *format, ...)
+static void __attribute__((format(printf, 2, 0)))
+print_line(const char *prefix, const char *format, va_list ap)
 {
 	char text[2 * ERR_TEXT_MAX];
+
+	(void)vsnprintf(text, sizeof(text), format, ap);
+	text_escape_in_place(text, sizeof(text));
+	(void)fprintf(stderr, "%s%s\n", prefix, text);
+}
+
+int output_fail(enum err_exit status, const char *format, ...)
+{
 	va_list ap;
 
 	va_start(ap, format);
-	(void)vsnprintf(text, sizeof(text), format, ap);
+	print_line("huffctl: ", format, ap);
 	va_end(ap);
-	text_escape_in_place(text, sizeof(text));
-	(void)fprintf(stderr, "huffctl: %s\n", text);
 	return (int)status;
+}
+
+void output_note(const char *format, ...)
+{
+	va_list ap;
+
+	va_start(ap, format);
+	print_line("", format, ap);
+	va_end(ap);
 }
 
 void output_json(const json_t *json)

@@ -14,6 +14,9 @@ int output_error(const struct err *err);
 int output_fail(enum err_exit status, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 
+/* Prints a line for the user on stderr, which leaves stdout to the result. */
+void output_note(const char *format, ...) __attribute__((format(printf, 1, 2)));
+
 /* Prints one line of ASCII, so that a series is a stream for jq. */
 void output_json(const json_t *json);
 

@@ -6,6 +6,7 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
 
@@ -15,8 +16,7 @@
 
 static atomic_bool interrupted;
 static bool has_terminal;
-static const char *shown_activity; /* NULL if the line is empty. */
-static int shown_percent;
+static char shown[80]; /* The line on the terminal. */
 
 static void signal_cb(int number)
 {
@@ -45,29 +45,29 @@ void progress_begin(void)
 int progress_report(const char *activity, double part, struct err *err)
 {
 	const int percent = (int)(MIN(part, 1) * 100);
+	char line[sizeof(shown)];
 
 	if (interrupted) {
 		err_set(err, ERR_EXIT_FAILURE, "interrupted");
 		return -EINTR;
 	}
-	if (!has_terminal ||
-	    (activity == shown_activity && percent == shown_percent)) {
-		return 0;
-	}
-	shown_activity = activity;
-	shown_percent = percent;
 	if (percent < 0) {
-		(void)fprintf(stderr, ERASE_LINE "%s...", activity);
+		(void)snprintf(line, sizeof(line), "%s...", activity);
 	} else {
-		(void)fprintf(stderr, ERASE_LINE "%s: %d%%", activity, percent);
+		(void)snprintf(line, sizeof(line), "%s: %d%%", activity,
+			       percent);
+	}
+	if (has_terminal && strcmp(line, shown) != 0) {
+		memcpy(shown, line, sizeof(shown));
+		(void)fprintf(stderr, ERASE_LINE "%s", shown);
 	}
 	return 0;
 }
 
 void progress_erase(void)
 {
-	if (shown_activity != NULL) {
+	if (shown[0] != '\0') {
 		(void)fputs(ERASE_LINE, stderr);
-		shown_activity = NULL;
+		shown[0] = '\0';
 	}
 }

@@ -274,7 +274,7 @@ static void timer_cb(uv_timer_t *timer)
 	if (view.role != CONSENSUS_IDLE) {
 		/* A member, but the addresses that it knows may be outdated. */
 		peers_probe(r->peers, next_address(join));
-	} else if (r->peers->client == NULL) {
+	} else if (r->peers->client == NULL && !join->is_deferred) {
 		/* One at a time, so that `address` names the responder. */
 		memcpy(request.argument, join->identity->address, WIRE_TEXT);
 		(void)peers_request(r->peers, next_address(join), &request,
@@ -331,7 +331,8 @@ bool join_is_dialled_by_other_cluster(const struct join *join)
 bool join_looks_new(const struct join *join)
 {
 	return join->identity->cluster_id == 0 && join->addresses == NULL &&
-	       !join->paused && join->replica->peers->foreign_ms == 0;
+	       !join->is_listed && !join->paused &&
+	       join->replica->peers->foreign_ms == 0;
 }
 
 bool join_is_uninitialised(const struct join *join)
@@ -371,7 +372,9 @@ void join_explain(const struct join *join, const struct consensus_view *view,
 			       "and then mkdir .join/%s on a member",
 			       own);
 	} else {
-		problem_append(out, "it has no --join");
+		problem_append(out, join->is_listed
+					    ? "--join names no other node"
+					    : "it has no --join");
 		problem_advise(out, "run huffctl member add %s on a member",
 			       own);
 	}

@@ -22,12 +22,14 @@ struct join {
 	struct replica *replica;
 	struct connection_identity *identity;
 	const char *addresses; /* Of --join, with commas; or NULL. */
+	bool is_listed;        /* --join also named this node itself. */
 	bool as_learner;
 	/* The node has saved the id of the cluster that invited it. */
 	void (*adopted_cb)(void *ctx);
 	void *ctx;
 
-	bool paused; /* No listed node has a cluster; see formation.h. */
+	bool paused;      /* No listed node has a cluster; see formation.h. */
+	bool is_deferred; /* The node must not ask for admission yet. */
 	uv_timer_t timer;
 	uint64_t listening_ms;   /* When the port was opened. */
 	char address[WIRE_TEXT]; /* The member that was asked last. */

@@ -39,8 +39,9 @@ struct credential_watch {
 	struct credentials current;
 	char kept[ERR_TEXT_MAX]; /* Why the files are not in use, or "". */
 
+	struct credentials_source source; /* Constant. Its paths are copies. */
+
 	/* Private. */
-	struct credentials_source source; /* Its paths are copies. */
 	bool has_files;
 	const struct logger *logger;
 	struct loop *loop;

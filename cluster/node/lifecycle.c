@@ -150,6 +150,7 @@ static int open_storage(struct node *node, const char *join, struct err *err)
 		datadir_close(&node->datadir);
 		return rv;
 	}
+	node->join.is_listed = join_has(join, node->identity.address);
 	node->config.join = join_without_self(join, node->identity.address);
 	node->identity.cluster_id = node->datadir.cluster_id;
 	node->identity.node_id = node->datadir.node_id;
@@ -528,6 +529,20 @@ static void begin_grace(void *arg)
 
 	assert_on_loop();
 	node->give_up_ms = uv_now(&node->loop.uv) + LEAVE_GRACE_MS;
+}
+
+static void begin_join(void *arg)
+{
+	struct join *join = arg;
+
+	assert_on_loop();
+	join->is_deferred = false;
+	join_retry_now(join);
+}
+
+void node_begin_join(struct node *node)
+{
+	loop_call(&node->loop, begin_join, &node->join);
 }
 
 void node_leave(struct node *node)

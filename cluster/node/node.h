@@ -60,6 +60,7 @@ struct node_config {
 	unsigned bootstrap_expect;
 	bool learner; /* Join the members in `join` without a vote. */
 	bool witness; /* Hand leadership to other voters; see witness.h. */
+	bool defers_join; /* Ask to join only after node_begin_join(). */
 	enum node_read_mode read_mode;
 	unsigned request_timeout_ms;
 	unsigned election_timeout_ms;
@@ -124,6 +125,12 @@ int node_open(struct node **out, const struct node_config *config,
  * Errors: `err` has the text.
  */
 int node_check(const struct node_config *config, struct err *err) OFF_LOOP;
+
+/*
+ * Ends config->defers_join. A program that may still fail to start must not
+ * become a voter, because a cluster of one would then lose its quorum.
+ */
+void node_begin_join(struct node *node) OFF_LOOP;
 
 /*
  * Prepares a stop. If this node leads, it transfers leadership to a connected
@@ -352,6 +359,7 @@ struct node_status {
 	unsigned cluster_version; /* See version.h; 0 without a cluster. */
 	/* The highest version that all members are known to support. */
 	unsigned supported_version;
+	bool is_voter;
 	bool is_learner;
 	enum node_read_mode read_mode;
 	bool holds_lease;
@@ -367,6 +375,7 @@ struct node_status {
 	char credentials_kept[ERR_TEXT_MAX];
 	/* Of the token and the accepted token, or "". Not for other users. */
 	char token_fingerprints[2][NODE_FINGERPRINT_MAX];
+	const char *token_file; /* NULL or "" if there is none. */
 	uint64_t sync_us; /* Typical time of recent log syncs; 0: unknown. */
 	uint64_t disk_reserve_bytes;
 };

@@ -28,6 +28,7 @@ static void set_credentials(struct node_status *out,
 	out->cert_expiry_s = credentials->verdict.cert_expiry_s;
 	out->ca_expiry_s = credentials->verdict.ca_expiry_s;
 	out->cert_flaw = credentials->verdict.flaw;
+	out->token_file = watch->source.paths[CREDENTIALS_TOKEN];
 	memcpy(out->credentials_kept, watch->kept, sizeof(watch->kept));
 	memcpy(out->token_fingerprints, credentials->fingerprints,
 	       sizeof(credentials->fingerprints));
@@ -181,6 +182,7 @@ static ON_LOOP void fill_members(struct node *node,
 	out->leader_address[0] = '\0';
 	out->supported_version =
 		view->n_members == 0 ? 0 : CLUSTER_VERSION_NEWEST;
+	out->is_voter = false;
 	out->is_learner = false;
 	for (unsigned i = 0; i < view->n_members; i++) {
 		struct node_member *member = &status->members[i];
@@ -192,6 +194,7 @@ static ON_LOOP void fill_members(struct node *node,
 			MIN(out->supported_version,
 			    member->reachable ? member->newest_version : 0);
 		if (member->id == node->identity.node_id) {
+			out->is_voter = member->voter;
 			out->is_learner = member->learner;
 		}
 		if (member->leader) {

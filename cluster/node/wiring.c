@@ -288,6 +288,7 @@ void wiring_init(struct node *node)
 	node->join.replica = r;
 	node->join.identity = &node->identity;
 	node->join.addresses = node->config.join;
+	node->join.is_deferred = node->config.defers_join;
 	node->join.as_learner = node->config.learner;
 	node->join.adopted_cb = cluster_adopted;
 	node->join.ctx = node;

@@ -58,6 +58,14 @@ static const char *encryption_of(const struct node_status *s)
 	return s->has_token ? "token" : "none";
 }
 
+static const char *own_role_of(const struct node_status *s)
+{
+	if (s->is_learner) {
+		return "learner";
+	}
+	return s->is_voter ? "voter" : "none";
+}
+
 static const char *read_mode_of(const struct node_status *s)
 {
 	return s->read_mode == NODE_READ_LEASE ? "lease" : "quorum";
@@ -153,6 +161,7 @@ char *status_json(const struct node_status *s, const struct health *health)
 		(json_int_t)s->disk_free_bytes, "version", HUFFLERAFT_VERSION,
 		"request_timeout_ms", (int)s->request_timeout_ms, "trouble",
 		reason);
+	json = merge(json, json_pack("{s:s}", "role", own_role_of(s)));
 	json = merge(merge(json, setup_json(s)), limits_json(s));
 	json = merge(merge(json, lease_json(s)), problems_json(health));
 	return dump_json(json);
@@ -238,9 +247,10 @@ char *status_text(const struct node_status *s)
 
 char *status_fingerprints(const struct node_status *s)
 {
-	return dump_json(json_pack("{s:s, s:s}", "token",
+	return dump_json(json_pack("{s:s, s:s, s:o?}", "token",
 				   s->token_fingerprints[0], "accepted_token",
-				   s->token_fingerprints[1]));
+				   s->token_fingerprints[1], "token_file",
+				   json_string(s->token_file)));
 }
 
 static const char *role_of(const struct node_member *member)

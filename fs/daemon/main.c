@@ -269,6 +269,7 @@ static struct node_config node_config_of(struct app *a)
 		.bootstrap_expect = (unsigned)o->bootstrap_expect,
 		.learner = o->learner,
 		.witness = o->witness,
+		.defers_join = true,
 		.read_mode = o->read_mode,
 		.request_timeout_ms = o->request_timeout_ms,
 		.election_timeout_ms = o->election_timeout_ms,
@@ -582,6 +583,7 @@ static int start(struct app *a, struct err *err)
 		return rv;
 	}
 	mountpoint_commit(&a->mountpoint);
+	node_begin_join(a->node);
 	return 0;
 }
 

@@ -90,10 +90,13 @@ static void parse_status(const json_t *json, struct report *out)
 	GET_TEXT(json, "address", out->address);
 	GET_TEXT(json, "cluster", out->cluster);
 	GET_TEXT(json, "state", out->state);
+	GET_TEXT(json, "role", out->role);
 	GET_TEXT(json, "version", out->version);
 	GET_TEXT(json, "encryption", out->encryption);
 	out->has_quorum = get_flag(json, "quorum");
 	out->term = get_number(json, "term");
+	out->applied = get_number(json, "applied");
+	out->lag = get_number(json, "lag");
 	out->voters = get_number(json, "voters");
 	out->voters_reachable = get_number(json, "voters_reachable");
 	out->cluster_version = get_number(json, "cluster_version");
@@ -222,6 +225,7 @@ void report_add_fingerprints(struct report *report, const char *text)
 	json_t *json = json_loads(text, 0, NULL);
 
 	GET_TEXT(json, "token", report->token);
+	GET_TEXT(json, "token_file", report->token_file);
 	GET_TEXT(json, "accepted_token", report->accepted_token);
 	json_decref(json);
 }

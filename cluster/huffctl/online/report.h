@@ -5,6 +5,7 @@
  */
 #pragma once
 
+#include <limits.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <time.h>
@@ -72,10 +73,13 @@ struct report {
 	char address[REPORT_ADDRESS_MAX];
 	char cluster[REPORT_WORD_MAX];
 	char state[REPORT_WORD_MAX];
+	char role[REPORT_WORD_MAX];
 	char version[REPORT_WORD_MAX];
 	char encryption[REPORT_WORD_MAX];
 	bool has_quorum;
 	int64_t term;
+	int64_t applied;
+	int64_t lag;
 	int64_t voters;
 	int64_t voters_reachable;
 	int64_t cluster_version; /* Unknown only for a daemon of 0.1.0. */
@@ -94,6 +98,7 @@ struct report {
 	/* From report_add_fingerprints(). */
 	char token[REPORT_WORD_MAX];
 	char accepted_token[REPORT_WORD_MAX];
+	char token_file[PATH_MAX];
 	struct report_locks locks; /* From control_add_locks(). */
 
 	struct report_member members[REPORT_MEMBERS_MAX]; /* Sorted by name. */

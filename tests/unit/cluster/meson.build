@@ -147,6 +147,7 @@ unit_tests += {
   },
   'cluster/huffctl/online/deadline': {'deps': [report_dep]},
   'cluster/huffctl/online/report': {'deps': [report_dep]},
+  'cluster/huffctl/setup/invitation': {'deps': [report_dep]},
   'cluster/huffctl/main': {
     'deps': [cluster_dep],
     'programs': {'HUFFCTL': huffctl},

@@ -1,0 +1,249 @@
+/* Runs the daemon and systemctl; see service.h. */
+#include "cluster/huffctl/setup/service.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <linux/magic.h>
+#include <poll.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/auxv.h>
+#include <sys/ioctl.h>
+#include <sys/mman.h>
+#include <sys/mount.h>
+#include <sys/statfs.h>
+#include <sys/statvfs.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/* After <sys/mount.h>, whose constants it defines again. */
+#include <linux/fs.h>
+
+#include "cluster/disk/dir_lock.h"
+#include "cluster/huffctl/output.h"
+#include "store/base/check.h"
+
+#define UNIT "huffleraft.service"
+
+#define SYSTEMCTL(err, ...)                                                    \
+	run((const char *[]){"systemctl", __VA_ARGS__, UNIT, NULL}, err)
+
+enum { STOP_MS = 25 * 1000, STOP_POLL_MS = 10 };
+
+/* ---- Running a program ------------------------------------------------- */
+
+/* The daemon must get its settings from the file alone, as at later starts. */
+static void clear_settings_in_environment(void)
+{
+	for (size_t i = 0; environ[i] != NULL;) {
+		char *name = strndup(environ[i], strcspn(environ[i], "="));
+
+		CHECK(name != NULL);
+		if (strncmp(name, "HUFFLERAFT_", strlen("HUFFLERAFT_")) != 0 ||
+		    getenv(name) == NULL || unsetenv(name) != 0) {
+			i++;
+		}
+		free(name);
+	}
+}
+
+/* In a session of its own, so that Ctrl-C leaves huffctl to clean up. */
+static int spawn(const char *const *argv, int output, pid_t *pid)
+{
+	posix_spawn_file_actions_t actions;
+	posix_spawnattr_t attributes;
+	int rv;
+
+	CHECK(posix_spawn_file_actions_init(&actions) == 0 &&
+	      posix_spawn_file_actions_adddup2(&actions, output, 1) == 0 &&
+	      posix_spawn_file_actions_adddup2(&actions, output, 2) == 0 &&
+	      posix_spawnattr_init(&attributes) == 0 &&
+	      posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID) == 0);
+	rv = -posix_spawnp(pid, argv[0], &actions, &attributes,
+			   (char *const *)argv, environ);
+	(void)posix_spawnattr_destroy(&attributes);
+	(void)posix_spawn_file_actions_destroy(&actions);
+	return rv;
+}
+
+/*
+ * Runs a program that limits its own time. Even if it succeeds, `err` gets its
+ * exit status and the last line of its output that is no hint at --help.
+ */
+static int run(const char *const *argv, struct err *err)
+{
+	const int output = memfd_create("output", MFD_CLOEXEC);
+	char text[4 * ERR_TEXT_MAX] = "";
+	const char *last = "";
+	int status = 0;
+	pid_t pid = 0;
+	int rv = output < 0 ? -errno : spawn(argv, output, &pid);
+
+	while (rv == 0 && waitpid(pid, &status, 0) < 0 && errno == EINTR) {
+	}
+	if (rv == 0 && pread(output, text, sizeof(text) - 1, 0) < 0) {
+		rv = -errno;
+	}
+	(void)close(output);
+	if (rv != 0) {
+		err_set(err, ERR_EXIT_FAILURE, "cannot run %s: %s", argv[0],
+			strerror(-rv));
+		return -EIO;
+	}
+	for (char *rest = text; rest != NULL;) {
+		const char *line = strsep(&rest, "\n");
+
+		if (line[0] != '\0' && strncmp(line, "Try '", 5) != 0) {
+			last = line;
+		}
+	}
+	err_set(err, WIFEXITED(status) ? WEXITSTATUS(status) : ERR_EXIT_FAILURE,
+		"%s", WIFEXITED(status) ? last : "the program was killed");
+	return status == 0 ? 0 : -EIO;
+}
+
+/* ---- The daemon, without systemd --------------------------------------- */
+
+/* Prefers the daemon of this huffctl's installation or build directory. */
+static const char *find_daemon(char out[PATH_MAX])
+{
+	static const char *const places[] = {"huffleraft", "../fs/huffleraft"};
+	/* NOLINTNEXTLINE(performance-no-int-to-ptr) */
+	const char *self = (const char *)getauxval(AT_EXECFN);
+	char resolved[PATH_MAX];
+	const char *dir;
+
+	if (self == NULL || realpath(self, resolved) == NULL) {
+		return "huffleraft";
+	}
+	dir = dirname(resolved);
+	for (size_t i = 0; i < ARRAY_SIZE(places); i++) {
+		if (snprintf(out, PATH_MAX, "%s/%s", dir, places[i]) <
+			    PATH_MAX &&
+		    access(out, X_OK) == 0) {
+			return out;
+		}
+	}
+	return "huffleraft";
+}
+
+/* `option` may be NULL. */
+static int start_daemon(const struct layout *layout, const char *option,
+			struct err *err)
+{
+	char path[PATH_MAX];
+
+	return run((const char *[]){find_daemon(path), "--config",
+				    layout->config, option, NULL},
+		   err);
+}
+
+static void stop_daemon(const struct layout *layout)
+{
+	const pid_t pid = dir_lock_holder(layout->data_dir);
+
+	if (pid == 0 || kill(pid, SIGTERM) != 0) {
+		return;
+	}
+	for (int ms = 0; ms < STOP_MS && dir_lock_holder(layout->data_dir) != 0;
+	     ms += STOP_POLL_MS) {
+		(void)poll(NULL, 0, STOP_POLL_MS);
+	}
+}
+
+/* ---- The unit ---------------------------------------------------------- */
+
+static int start_unit(struct err *err)
+{
+	struct err status;
+	int rv = SYSTEMCTL(err, "enable", "--quiet", "--now");
+
+	if (rv == 0) {
+		return 0;
+	}
+	err->exit_status = ERR_EXIT_FAILURE;
+	/* The daemon has told systemd why it failed. */
+	if (SYSTEMCTL(&status, "show", "--value", "--property=StatusText") ==
+		    0 &&
+	    status.text[0] != '\0') {
+		err_set(err, ERR_EXIT_FAILURE, UNIT " failed: %s", status.text);
+	}
+	return rv;
+}
+
+/* Undoes fs/systemd/protect-mountpoint.sh, as far as possible. */
+static void unprotect(const char *mount)
+{
+	struct statfs fs;
+	int flags = 0;
+	int fd;
+
+	if (statfs(mount, &fs) == 0 && fs.f_type == TMPFS_MAGIC &&
+	    (fs.f_flags & ST_RDONLY) != 0) {
+		(void)umount2(mount, 0);
+	}
+	fd = open(mount, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (fd >= 0 && ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0) {
+		flags &= ~FS_IMMUTABLE_FL;
+		(void)ioctl(fd, FS_IOC_SETFLAGS, &flags);
+	}
+	(void)close(fd);
+}
+
+/* ---- Either ------------------------------------------------------------ */
+
+void service_init(struct service *out, const struct layout *layout,
+		  const struct arguments *args)
+{
+	/* The parent may have left it ignored, which discards exit statuses. */
+	(void)signal(SIGCHLD, SIG_DFL);
+	clear_settings_in_environment();
+	out->layout = layout;
+	out->uses_systemd = args->config == NULL &&
+			    access("/run/systemd/system", F_OK) == 0 &&
+			    SYSTEMCTL(NULL, "cat") == 0;
+}
+
+int service_bootstrap(const struct service *service, struct err *err)
+{
+	const int rv = start_daemon(service->layout, "--bootstrap", err);
+
+	if (rv == 0) {
+		stop_daemon(service->layout);
+	}
+	return rv;
+}
+
+int service_start(const struct service *service, struct err *err)
+{
+	if (service->uses_systemd) {
+		return start_unit(err);
+	}
+	return dir_lock_holder(service->layout->data_dir) != 0
+		       ? 0
+		       : start_daemon(service->layout, NULL, err);
+}
+
+void service_stop(const struct service *service)
+{
+	if (!service->uses_systemd) {
+		stop_daemon(service->layout);
+		return;
+	}
+	(void)SYSTEMCTL(NULL, "disable", "--now");
+	(void)SYSTEMCTL(NULL, "reset-failed");
+	unprotect(service->layout->mount);
+}
+
+void service_explain(const struct service *service)
+{
+	if (!service->uses_systemd) {
+		output_note("No service starts it after a boot. The command "
+			    "is: huffleraft --config %s",
+			    service->layout->config);
+	}
+}

@@ -1,0 +1,39 @@
+/*
+ * Starts and stops the daemon of a new node: through huffleraft.service if
+ * systemd runs and has that unit, and otherwise directly.
+ */
+#pragma once
+
+#include "cluster/huffctl/setup/layout.h"
+
+struct service {
+	const struct layout *layout;
+	bool uses_systemd;
+};
+
+/* The unit reads only the system's configuration, so --config rules it out. */
+void service_init(struct service *out, const struct layout *layout,
+		  const struct arguments *args);
+
+/*
+ * Makes the node a cluster of one, in a run of the daemon that ends at once. No
+ * configuration or lasting process thus has --bootstrap, which could found a
+ * second cluster after a loss of the data. Errors: as service_start().
+ */
+int service_bootstrap(const struct service *service, struct err *err);
+
+/*
+ * Starts the daemon unless it runs, and enables the unit. Returns when the
+ * daemon has mounted, which it also does outside a cluster.
+ * Errors, with `err` filled: -EIO, with the daemon's message and exit status.
+ */
+int service_start(const struct service *service, struct err *err);
+
+/*
+ * Undoes service_start(), also a failed one, and the unit's protection of the
+ * mount point. Returns when the daemon has exited or is overdue.
+ */
+void service_stop(const struct service *service);
+
+/* Says what starts the daemon after a boot, unless systemd does. */
+void service_explain(const struct service *service);

@@ -1,0 +1,62 @@
+# shellcheck shell=sh
+# Nodes that huffctl init and join set up. Node I has its files in $WORK/nI, and
+# $WORK/line holds the invitation.
+
+BASE_PORT=$(($(free_port 10) - 1))
+
+address_of() {
+	echo "127.0.0.1:$((BASE_PORT + $1))"
+}
+
+mount_of() {
+	echo "$WORK/n$1/node.mount"
+}
+
+daemon_of() {
+	cat "$WORK/n$1/node.data/LOCK"
+}
+
+# set_up COMMAND I [OPTION...]: runs init or join for node I.
+set_up() {
+	verb=$1
+	node=$2
+	shift 2
+	track_mount "$(mount_of "$node")"
+	limit "$HUFFCTL" "$verb" --config "$WORK/n$node/node.conf" \
+		--listen "$(address_of "$node")" "$@"
+	result=$?
+	track_daemon "$node"
+	return "$result"
+}
+
+track_daemon() {
+	lock=$(sed -n 's/^data-dir = //p' "$WORK/n$1/node.conf" 2>/dev/null)/LOCK
+	[ ! -s "$lock" ] || track_pid "$(cat "$lock")"
+}
+
+init_node() {
+	set_up init "$@" >"$WORK/line" 2>"$WORK/notes" || ! cat "$WORK/notes"
+}
+
+join_node() {
+	set_up join "$@" <"$WORK/line"
+}
+
+invite_at() {
+	limit "$HUFFCTL" invite --mount "$(mount_of "$1")"
+}
+
+# stop_daemon DATA_DIR
+stop_daemon() {
+	pid=$(cat "$1/LOCK") && kill "$pid" && poll has_ended "$pid" &&
+		untrack_pid "$pid"
+}
+
+# leaves_nothing I STATUS TEXT COMMAND...: like exits_with, and node I must have
+# neither files nor a daemon afterwards.
+leaves_nothing() {
+	gone=$WORK/n$1
+	shift
+	exits_with "$@" && not find "$gone" &&
+		poll not pgrep -f -- "--config $gone/"
+}

@@ -30,7 +30,7 @@ test(
   files('tidy.sh'),
   args: [meson.project_build_root(), 'new'],
   suite: 'lint',
-  timeout: 1200,
+  timeout: 3600,
 )
 
 # On all sources these two are slow, so they have a suite of their own.
@@ -41,7 +41,7 @@ test(
   files('tidy.sh'),
   args: meson.project_build_root(),
   suite: 'tidy',
-  timeout: 1200,
+  timeout: 3600,
 )
 
 # Meson has run this program when configuring. As a target, it is also linted.

@@ -58,8 +58,8 @@ struct node_config {
 	bool bootstrap; /* Create a cluster of one if there is none. */
 	/* Create a cluster with this many nodes of `join`; 0: do not. */
 	unsigned bootstrap_expect;
-	bool learner; /* Join the members in `join` without a vote. */
-	bool witness; /* Hand leadership to other voters; see witness.h. */
+	bool learner;     /* Join the members in `join` without a vote. */
+	bool witness;     /* Hand leadership to other voters; see witness.h. */
 	bool defers_join; /* Ask to join only after node_begin_join(). */
 	enum node_read_mode read_mode;
 	unsigned request_timeout_ms;

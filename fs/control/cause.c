@@ -271,7 +271,7 @@ bool cause_find(const struct failed_call *call,
 	if (call->status == -EKEYREJECTED && !status->has_certificate) {
 		return say(&s,
 			   "that node does not share the cluster token; give "
-			   "both nodes the same --token-file");
+			   "both nodes the same --cluster-token-file");
 	}
 	if (call->status == -ENOMEDIUM && status->state == NODE_REMOVED) {
 		return say(&s,

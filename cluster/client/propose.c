@@ -2,7 +2,7 @@
  * Batches commands into log entries or messages to the leader, and tracks them
  * until they complete. propose.h describes the path of a command.
  *
- * The leader keeps at most PROPOSE_ENTRIES_MAX entries uncommitted. Meanwhile
+ * The leader limits the number and the size of uncommitted entries. At a limit,
  * commands collect in `queue` and `forwarded` and then form one entry, so
  * batches grow with the load. If they do not all fit, the two lists take turns.
  * A follower forwards its queue in one message at the end of each loop
@@ -342,6 +342,7 @@ static void drop_taken(struct propose *propose, const struct taken *taken)
 	struct forwarded *f;
 
 	while ((f = propose->forwarded) != taken->whole_end) {
+		CHECK(f != NULL);
 		propose->forwarded_bytes -= f->reader.left;
 		DL_DELETE(propose->forwarded, f);
 		free(f);
@@ -352,21 +353,32 @@ static void drop_taken(struct propose *propose, const struct taken *taken)
 	}
 }
 
+static bool has_room(const struct propose *propose)
+{
+	size_t bytes = 0;
+
+	for (unsigned i = 0; i < propose->uncommitted_n; i++) {
+		bytes += propose->uncommitted[i].len;
+	}
+	return propose->uncommitted_n < PROPOSE_ENTRIES_MAX &&
+	       bytes < PROPOSE_UNCOMMITTED_BYTES_MAX;
+}
+
 static void submit_entries(struct propose *propose, int64_t time_ns)
 {
+	struct uncommitted submitted;
 	struct entry *entry;
 	struct taken taken;
 	uint32_t n_queued;
-	uint64_t index;
 	int rv;
 
-	while (propose->uncommitted_n < PROPOSE_ENTRIES_MAX) {
+	while (has_room(propose)) {
 		entry = build_entry(propose, time_ns, &taken, &n_queued);
 		if (entry == NULL) {
 			return;
 		}
 		rv = propose->io.submit(propose->io.ctx, entry);
-		index = entry->index;
+		submitted = (struct uncommitted){entry->index, entry->len};
 		entry_unref(entry);
 		if (rv != 0) {
 			return; /* Leadership is lost or being transferred. */
@@ -379,7 +391,7 @@ static void submit_entries(struct propose *propose, int64_t time_ns)
 		mark_submitted(propose, n_queued);
 		propose->queue_skipped =
 			n_queued == 0 && propose->queue != NULL;
-		propose->uncommitted[propose->uncommitted_n++] = index;
+		propose->uncommitted[propose->uncommitted_n++] = submitted;
 	}
 }
 
@@ -609,7 +621,7 @@ void propose_committed(struct propose *propose, uint64_t index)
 	unsigned kept = 0;
 
 	for (unsigned i = 0; i < propose->uncommitted_n; i++) {
-		if (propose->uncommitted[i] > index) {
+		if (propose->uncommitted[i].index > index) {
 			propose->uncommitted[kept++] = propose->uncommitted[i];
 		}
 	}

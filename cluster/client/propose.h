@@ -82,8 +82,9 @@ struct proposal {
 };
 
 enum {
-	/* Uncommitted entries. Further commands wait and are batched. */
-	PROPOSE_ENTRIES_MAX = 2,
+	/* Uncommitted entries and bytes. Further commands are batched. */
+	PROPOSE_ENTRIES_MAX = 16,
+	PROPOSE_UNCOMMITTED_BYTES_MAX = 2 * 1024 * 1024,
 	/* Bytes submitted and not completed. Further commands stay queued. */
 	PROPOSE_BYTES_MAX = 64 * 1024 * 1024,
 	/*
@@ -126,6 +127,12 @@ struct forwarded {
 	uint8_t batch[];
 };
 
+/* An entry that the leader has built from commands. */
+struct uncommitted {
+	uint64_t index;
+	uint32_t len;
+};
+
 struct propose {
 	/* Constant. */
 	struct propose_io io;
@@ -144,7 +151,7 @@ struct propose {
 	bool queue_skipped; /* The last entry took nothing from `queue`. */
 	uint64_t next_seq;
 	unsigned uncommitted_n;
-	uint64_t uncommitted[PROPOSE_ENTRIES_MAX]; /* Indexes of our entries. */
+	struct uncommitted uncommitted[PROPOSE_ENTRIES_MAX];
 	int refuse;          /* Error for every new proposal, or 0. */
 	uint64_t lost_ms;    /* See propose_set_leader_lost(). */
 	uint64_t expired_ms; /* When a proposal last timed out, or 0. */
@@ -242,7 +249,10 @@ void propose_flush(struct propose *propose, int64_t time_ns) ON_LOOP;
 /* Returns the bytes waiting for propose_flush(), forwarded ones included. */
 uint64_t propose_queued_bytes(const struct propose *propose) ON_LOOP;
 
-/* Reports that the log is committed up to `index`. */
+/*
+ * Reports that the log is committed up to `index`. This node's own disk need
+ * not have those entries yet.
+ */
 void propose_committed(struct propose *propose, uint64_t index) ON_LOOP;
 
 /* Completes this session's proposals among the results of an applied entry. */

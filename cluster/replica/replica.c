@@ -184,7 +184,6 @@ static void io_commit(void *ctx, struct entry *entry)
 
 	assert_on_loop();
 	atomic_store(&r->commit, entry->index);
-	propose_committed(&r->propose, entry->index);
 	if (writer_may_apply(r) && applier_claim(r->applier)) {
 		r->applier_claimed = true;
 	} else if (loop_can_run_after(r->loop) && applier_claim(r->applier)) {
@@ -504,11 +503,23 @@ static ON_LOOP void poll_again_in(struct replica *r, uint64_t delay_ms)
 	}
 }
 
+/* Whether a leader must wait for its own disk; see replica.h. */
+static ON_LOOP bool is_too_far_ahead(const struct replica *r)
+{
+	const uint64_t busy_ms = atomic_load(&r->log_busy_ms);
+
+	return r->propose.target == PROPOSE_LOCAL &&
+	       (log_queued_bytes(r->log) >= REPLICA_AHEAD_BYTES ||
+		(busy_ms != 0 && now_ms(r) - busy_ms >= REPLICA_AHEAD_MS));
+}
+
 static ON_LOOP void flush(struct replica *r)
 {
+	propose_committed(&r->propose, consensus_released(r->consensus));
 	if (now_ms(r) < r->throttle.next_ms) {
 		poll_again_in(r, 1);
-	} else if (!applier_is_full(r) && !atomic_load(&r->faulted)) {
+	} else if (!applier_is_full(r) && !is_too_far_ahead(r) &&
+		   !atomic_load(&r->faulted)) {
 		propose_flush(&r->propose, clock_realtime_ns());
 	}
 	if (consensus_flush(r->consensus, now_ms(r))) {

@@ -16,6 +16,13 @@
  * free. In a cluster of one the log writer also applies, so that a write wakes
  * only one thread.
  *
+ * The quorum sets the pace: followers can commit entries, apply them and answer
+ * their own requests before the leader's disk has them. The leader, like every
+ * node, applies and answers only what is on its own disk. It stops submitting
+ * while REPLICA_AHEAD_BYTES wait for that disk, which bounds its memory, or
+ * when the disk has completed nothing for REPLICA_AHEAD_MS. Otherwise it would
+ * serve for ever with an old database, and no new TTL or session would expire.
+ *
  * A fault (an I/O error or corruption) is final. The replica reports it once,
  * fails all waiting requests, and accepts no new ones.
  *
@@ -41,6 +48,11 @@
 #include "cluster/replica/throttle.h"
 #include "store/base/check.h"
 #include "store/fsm/applier.h"
+
+enum {
+	REPLICA_AHEAD_BYTES = 8 * 1024 * 1024,
+	REPLICA_AHEAD_MS = 1000,
+};
 
 /*
  *   STARTING -----> RUNNING <--> INSTALLING

@@ -1,10 +1,11 @@
 /*
- * Measures in simulated time how long requests wait when the leader fails, and
- * checks that faults of other parts leave the leader alone; see
- * cluster/raft/early_election.h.
+ * Measures in simulated time how long requests wait when the leader or its disk
+ * fails, and checks that faults of other parts leave the leader alone; see
+ * cluster/raft/early_election.h and cluster/replica/replica.h.
  *
  * Usage: test_failover [SEEDS]
  */
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -297,6 +298,96 @@ static void silent_leader(void)
 	expect_wait(fail_over(true, false), 400 * MS, 5000 * MS);
 }
 
+/* ---- The leader's disk hangs -------------------------------------------- */
+
+static struct consensus_view leader_view(void)
+{
+	struct consensus_view view;
+
+	CHECK(machine_view(leader, &view));
+	return view;
+}
+
+/* Hangs the disk, and runs probes at the followers for half of the limit. */
+static void run_ahead_of_disk(void)
+{
+	settle();
+	leader->host->hung_until_us = sim.now_us + 2 * MS * REPLICA_AHEAD_MS;
+	probes_start(leader, 5 * MS);
+	run_for(REPLICA_AHEAD_MS / 2 * MS);
+	expect_wait(probes_stop(NULL), 0, 20 * MS);
+	if (store_applied_index(node_store(leader->node)) >
+	    leader_view().stored) {
+		invariant_violated("the leader has applied too much");
+	}
+}
+
+/* The leader restarts without entries that the followers have acknowledged. */
+static void crash_ahead_of_disk(void)
+{
+	run_ahead_of_disk();
+	crash(leader, false);
+	leader->host->hung_until_us = 0;
+	machine_power_on(leader);
+	settle();
+	probes_start(NULL, 5 * MS);
+	run_for(100 * MS);
+	expect_wait(probes_stop(NULL), 0, 20 * MS);
+}
+
+static void rejected_cb(struct proposal *proposal, int status,
+			const struct command_result *result)
+{
+	(void)proposal;
+	CHECK(status == 0 && result->code == -EISDIR);
+}
+
+static void large_writes_ahead_of_disk(void)
+{
+	static const uint8_t data[COMMAND_DATA_MAX];
+	static struct proposal writes[REPLICA_AHEAD_BYTES / sizeof(data) * 2];
+	struct sim_host *before;
+	size_t bytes;
+
+	run_ahead_of_disk();
+	before = sim_enter(follower(1)->host);
+	for (size_t i = 0; i < ARRAY_SIZE(writes); i++) {
+		writes[i] = (struct proposal){
+			.command = {.type = COMMAND_WRITE,
+				    .ino = STORE_ROOT_INO,
+				    .data = data,
+				    .data_len = sizeof(data)},
+			.cb = rejected_cb,
+		};
+		node_propose(follower(1)->node, &writes[i]);
+	}
+	(void)sim_enter(before);
+	run_for(REPLICA_AHEAD_MS * MS);
+	bytes = log_queued_bytes(leader->node->replica.log);
+	if (bytes < REPLICA_AHEAD_BYTES ||
+	    bytes > REPLICA_AHEAD_BYTES + PROPOSE_UNCOMMITTED_BYTES_MAX +
+			    ENTRY_LEN_MAX) {
+		invariant_violated("%zu bytes wait for the disk", bytes);
+	}
+	run_for(REPLICA_AHEAD_MS * MS);
+}
+
+static void disk_stays_hung(void)
+{
+	uint64_t last;
+
+	run_ahead_of_disk();
+	run_for(REPLICA_AHEAD_MS * MS);
+	last = leader_view().last;
+	probes_start(leader, 5 * MS);
+	run_for(100 * MS);
+	if (leader_view().last != last) {
+		invariant_violated("the leader still appends entries");
+	}
+	expect_wait(probes_stop(NULL), 100 * MS, REPLICA_AHEAD_MS * MS);
+	expect_elections(0);
+}
+
 /* ---- The leader is healthy ---------------------------------------------- */
 
 static void reset_link(const struct machine *m)
@@ -387,6 +478,9 @@ static const struct scenario scenarios[] = {
 	{"delays split no vote", 0, 3, 0, killed_leader_far_away, NULL},
 	{"delays split no vote", 0, 5, 0, killed_leader_far_away, NULL},
 	{"a silent leader gets the timeout", 0, 3, 0, silent_leader, NULL},
+	{"a lost log tail loses no write", 0, 3, 0, crash_ahead_of_disk, NULL},
+	{"memory is bounded", 0, 3, 0, large_writes_ahead_of_disk, NULL},
+	{"a hung disk stops the leader", 0, 3, 0, disk_stays_hung, NULL},
 	{"resets change no term", 0, 3, 0, reset_links, NULL},
 	{"a flapping link changes no term", 0, 3, 0, flapping_link, NULL},
 	{"a flapping link changes no term", 0, 5, 0, flapping_link, NULL},

@@ -90,9 +90,10 @@ check "a mkdir that got EROFS is not applied" refused_are_absent
 
 check "n1 leads" poll first_leads
 freeze_disk 1
-# The followers commit the entries that the leader has already sent.
-in_shell sh 'mkdir "$1/c1"; mkdir "$1/c2"' "$WORK/m2/d" 2>/dev/null
-check "frozen leader: five mkdir fail in time" five_fail 2 'mkdir "$1/d$i"'
+check "frozen leader: the followers commit without it" \
+	in_shell sh 'mkdir "$1/c"' "$WORK/m2/d"
+check "it reports its disk" poll health_matches 1 "^slow-disk: "
+check "then five mkdir fail in time" five_fail 2 'mkdir "$1/d$i"'
 check "that follower reports it" health_matches 2 "^stalled: "
 check "an idle follower reports it too" \
 	poll health_matches 3 "^stalled: the leader's disk"

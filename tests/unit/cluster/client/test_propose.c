@@ -33,26 +33,26 @@ TEST(queued_commands_share_an_entry, PROPOSE_FIXTURE)
 
 TEST(uncommitted_entries_are_limited, PROPOSE_FIXTURE)
 {
-	struct tracked_proposal a[4];
-	unsigned i;
+	enum { MAX = PROPOSE_ENTRIES_MAX };
+	struct tracked_proposal a[MAX + 2];
 
 	thread_become_loop();
-	for (i = 0; i < 4; i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(a); i++) {
 		propose_fixture_add(f, &a[i], COMMAND_MKDIR, 1000);
 		propose_flush(&f->propose, 42);
 	}
-	assert_int_equal(f->n_entries, PROPOSE_ENTRIES_MAX);
+	assert_int_equal(f->n_entries, MAX);
 	propose_committed(&f->propose, 1);
 	propose_flush(&f->propose, 42);
-	assert_int_equal(f->n_entries, PROPOSE_ENTRIES_MAX + 1);
-	/* The third entry holds both waiting commands; the first is pending. */
-	assert_int_equal(propose_fixture_command(f, 2, 1).seq, 4);
-	assert_int_equal(propose_fixture_command(f, 2, 1).floor, 1);
+	assert_int_equal(f->n_entries, MAX + 1);
+	/* The last entry holds both waiting commands; the first is pending. */
+	assert_int_equal(propose_fixture_command(f, MAX, 1).seq, MAX + 2);
+	assert_int_equal(propose_fixture_command(f, MAX, 1).floor, 1);
 	propose_fixture_apply(f, 0, 0);
 	propose_fixture_add(f, &a[0], COMMAND_MKDIR, 1000);
 	propose_committed(&f->propose, 3);
 	propose_flush(&f->propose, 42);
-	assert_int_equal(propose_fixture_command(f, 3, 0).floor, 2);
+	assert_int_equal(propose_fixture_command(f, MAX + 1, 0).floor, 2);
 	propose_close(&f->propose); /* The proposals are on the stack. */
 }
 
@@ -244,6 +244,23 @@ TEST(a_large_command_has_an_entry_of_its_own, PROPOSE_FIXTURE)
 	propose_fixture_apply(f, 0, 0);
 	propose_fixture_apply(f, 1, 0);
 	assert_int_equal(a[1].status, 0);
+	propose_close(&f->propose); /* The proposals are on the stack. */
+}
+
+TEST(uncommitted_bytes_are_limited, PROPOSE_FIXTURE)
+{
+	enum { MAX = PROPOSE_UNCOMMITTED_BYTES_MAX / COMMAND_DATA_MAX };
+	struct tracked_proposal a[MAX + 2];
+
+	thread_become_loop();
+	for (size_t i = 0; i < ARRAY_SIZE(a); i++) {
+		add_large(f, &a[i], 1000);
+	}
+	propose_flush(&f->propose, 42);
+	assert_int_equal(f->n_entries, MAX);
+	propose_committed(&f->propose, 1);
+	propose_flush(&f->propose, 42);
+	assert_int_equal(f->n_entries, MAX + 1);
 	propose_close(&f->propose); /* The proposals are on the stack. */
 }
 

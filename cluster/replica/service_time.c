@@ -37,12 +37,21 @@ static ON_LOOP uint64_t heard_from_quorum(struct replica *r,
 	return heard_ms[(n - 1) / 2];
 }
 
+/* A leader whose own disk hangs takes no changes, although it can commit. */
+static uint64_t completed_index(const struct consensus_view *view)
+{
+	return view->role == CONSENSUS_LEADER ? MIN(view->commit, view->stored)
+					      : view->commit;
+}
+
 /* Returns the latest time at which the cluster is known to serve, or 0. */
 static ON_LOOP uint64_t find_proof(struct replica *r,
 				   const struct consensus_view *view)
 {
-	if (view->leader == 0 || (view->commit < view->last &&
-				  view->commit == r->service_time.commit)) {
+	const uint64_t completed = completed_index(view);
+
+	if (view->leader == 0 || (completed < view->last &&
+				  completed == r->service_time.completed)) {
 		return 0;
 	}
 	if (view->role != CONSENSUS_LEADER) {
@@ -74,7 +83,7 @@ void service_time_update(struct replica *r, const struct consensus_view *view)
 	struct service_time *service = &r->service_time;
 	const uint64_t proof_ms = find_proof(r, view);
 
-	service->commit = view->commit;
+	service->completed = completed_index(view);
 	if (proof_ms > service->served_ms + SERVICE_OUTAGE_MS) {
 		postpone(r, SERVICE_TICK_MS, proof_ms + SERVICE_GRACE_MS);
 	} else {

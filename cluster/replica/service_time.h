@@ -6,7 +6,8 @@
  * Every node looks for proof of service once per tick. The proof is that
  *
  * - a leader has heard from a quorum, or a follower from its leader, and
- * - the log is committed to its end, or the commit index has risen.
+ * - the log is committed to its end, or the commit index has risen. A leader
+ *   counts only the entries that its own disk has.
  *
  * Timeouts are compared with the time of the last proof, never with the present
  * time, so none ends during an outage or just after a pause. The next proof
@@ -44,7 +45,7 @@ struct service_time {
 	uv_timer_t timer;
 	uint64_t served_ms;    /* The time of the last proof, or 0. */
 	uint64_t postponed_ms; /* The end of the last time left out. */
-	uint64_t commit;       /* The commit index at the last update. */
+	uint64_t completed;    /* The commit index at the last update. */
 };
 
 /* Starts the timer. Owns: service_time_stop() closes it. */

@@ -203,6 +203,13 @@ static void hung_disks(void)
 	expect_no_loss();
 }
 
+static void hung_disk_of_leader(void)
+{
+	begin();
+	leader->host->hung_until_us = sim.now_us + LONG_MS * MS;
+	expect_no_loss();
+}
+
 /* ---- Time that counts --------------------------------------------------- */
 
 static void cut_off_follower(void)
@@ -283,6 +290,7 @@ static const struct test {
 	{"a pause of all nodes does not count", 5, paused_cluster},
 	{"time without a quorum does not count", 2, paused_follower},
 	{"time without commits does not count", 3, hung_disks},
+	{"nor does a hang of the leader's disk", 3, hung_disk_of_leader},
 	{"a follower that is cut off delays nothing", 3, cut_off_follower},
 	{"repeated pauses do not stop a TTL", 1, repeated_pauses},
 	{"transfers add nothing to a TTL", 3, transfers},

@@ -80,7 +80,9 @@ static void complete(struct propose *propose, struct proposal *p, int status,
 	if (p->submitted) {
 		atomic_fetch_sub(&propose->flight_bytes, size);
 	}
-	if (status != 0 && status != -EINTR) {
+	if (status == 0) {
+		propose->waited_us += histogram_clock_us() - p->began_us;
+	} else if (status != -EINTR) {
 		counter_increment(&propose->failures);
 	}
 	p->cb(p, status, result);
@@ -165,6 +167,7 @@ void propose_add(struct propose *propose, struct proposal *p, uint64_t now_ms)
 
 	p->submitted = false;
 	p->resent = false;
+	p->began_us = histogram_clock_us();
 	p->deadline_ms = request_deadline_ms(now_ms, propose->timeout_ms,
 					     propose->lost_ms);
 	p->maybe_applied = false;

@@ -75,6 +75,7 @@ struct proposal {
 	struct node *node;
 	struct proposal *prev; /* In the list `queue` or `submitted`. */
 	struct proposal *next;
+	uint64_t began_us;
 	uint64_t deadline_ms;
 	bool submitted;     /* It was put in an entry or sent to the leader. */
 	bool resent;        /* It was submitted more than once. */
@@ -165,6 +166,7 @@ struct propose {
 	_Atomic uint64_t bytes;        /* Their total size. */
 	_Atomic uint64_t flight_bytes; /* Size of the submitted ones. */
 	_Atomic uint64_t failures;     /* Not counting cancellations. */
+	_Atomic uint64_t waited_us;    /* The total of the applied ones. */
 	struct mutex lock;
 	/* In flight, ordered by sequence number. */
 	struct proposal *submitted GUARDED_BY(lock);

@@ -51,6 +51,7 @@ void read_index_add(struct read_index *r, struct read_barrier *barrier,
 		barrier->cb(barrier, -ETIMEDOUT);
 	} else {
 		barrier->index = 0;
+		barrier->began_us = histogram_clock_us();
 		DL_APPEND(r->next.barriers, barrier);
 	}
 }
@@ -234,6 +235,10 @@ void read_index_flush(struct read_index *r, uint64_t index, uint64_t applied)
 		}
 	}
 	while (r->confirmed != NULL && r->confirmed->index <= applied) {
+		if (!r->confirmed->needs_quorum) {
+			r->waited_us +=
+				histogram_clock_us() - r->confirmed->began_us;
+		}
 		complete_head(&r->confirmed, 0);
 	}
 }

@@ -76,6 +76,7 @@ struct read_barrier {
 	struct node *node;
 	struct read_barrier *prev;
 	struct read_barrier *next;
+	uint64_t began_us;
 	uint64_t deadline_ms;
 	uint64_t index; /* Once confirmed: the index that must be applied. */
 };
@@ -146,6 +147,8 @@ struct read_index {
 	/* Shared. */
 	atomic_bool linearizable;
 	_Atomic uint64_t failures; /* Barriers timed out or refused. */
+	/* The total wait of passed barriers that a lease could have saved. */
+	_Atomic uint64_t waited_us;
 };
 
 /* `self` is this node's id. */

@@ -377,6 +377,9 @@ struct node_status {
 	char token_fingerprints[2][NODE_FINGERPRINT_MAX];
 	const char *token_file; /* NULL or "" if there is none. */
 	uint64_t sync_us; /* Typical time of recent log syncs; 0: unknown. */
+	/* Total waits for the cluster since the start. */
+	uint64_t read_wait_us;
+	uint64_t write_wait_us;
 	uint64_t disk_reserve_bytes;
 };
 

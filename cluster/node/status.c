@@ -455,6 +455,8 @@ void node_status(struct node *node, struct node_status *out)
 	out->db_bytes = store_disk_bytes(r->store);
 	out->log_bytes = log_disk_bytes(r->log);
 	out->sync_us = log_typical_sync_us(r->log);
+	out->read_wait_us = atomic_load(&r->read_index.waited_us);
+	out->write_wait_us = atomic_load(&r->propose.waited_us);
 	out->disk_free_bytes = atomic_load(&node->space.free_bytes);
 	out->pending = atomic_load(&r->propose.n);
 	out->log_stall_ms = elapsed_ms(atomic_load(&r->log_busy_ms));

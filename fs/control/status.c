@@ -82,9 +82,11 @@ static const char *lease_of(const struct node_status *s)
 
 static json_t *lease_json(const struct node_status *s)
 {
-	return json_pack("{s:s, s:s, s:b}", "read_mode", read_mode_of(s),
-			 "lease", lease_of(s), "leases_used",
-			 (int)s->leases_used);
+	return json_pack("{s:s, s:s, s:b, s:I, s:I}", "read_mode",
+			 read_mode_of(s), "lease", lease_of(s), "leases_used",
+			 (int)s->leases_used, "read_wait_us",
+			 (json_int_t)s->read_wait_us, "write_wait_us",
+			 (json_int_t)s->write_wait_us);
 }
 
 /* The versions, credentials and disk figures that huffctl doctor examines. */

@@ -21,6 +21,7 @@ enum {
 	/* A timeout should be this many times a round trip or a sync. */
 	TIMEOUT_FACTOR = 10,
 	SYNC_SLOW_US = 10 * 1000,
+	READ_WAIT_US_MIN = 10 * 1000 * 1000, /* Less is not worth advice. */
 	CLOCK_SKEW_MS_MAX = 1000,
 	QUOTA_PERCENT_MAX = 80,
 	EXPIRY_DAYS_MIN = 30,
@@ -249,6 +250,22 @@ static void examine_network(struct diagnosis *d)
 			    "a round trip to %s takes %.1f ms", report_label(m),
 			    (double)m->round_trip_us / 1000.0);
 		}
+	}
+}
+
+static void examine_reads(struct diagnosis *d)
+{
+	const struct report *r = d->report;
+
+	if (strcmp(r->read_mode, "quorum") == 0 &&
+	    r->read_wait_us >= READ_WAIT_US_MIN &&
+	    r->read_wait_us > r->write_wait_us) {
+		put(d, FINDING_NOTE,
+		    "Try --read-mode lease, unless this machine is ever paused or "
+		    "migrated.",
+		    "reads have waited %.0f s for the cluster, and changes %.0f s",
+		    (double)r->read_wait_us / 1e6,
+		    (double)r->write_wait_us / 1e6);
 	}
 }
 
@@ -635,6 +652,7 @@ enum finding_level diagnose(const struct report *report,
 		{"witness", examine_witnesses},
 		{"sync", examine_sync},
 		{"network", examine_network},
+		{"reads", examine_reads},
 		{"clock", examine_clocks},
 		{"disk", examine_disks},
 		{"quota", examine_quota},

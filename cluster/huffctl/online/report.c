@@ -93,6 +93,7 @@ static void parse_status(const json_t *json, struct report *out)
 	GET_TEXT(json, "role", out->role);
 	GET_TEXT(json, "version", out->version);
 	GET_TEXT(json, "encryption", out->encryption);
+	GET_TEXT(json, "read_mode", out->read_mode);
 	out->has_quorum = get_flag(json, "quorum");
 	out->term = get_number(json, "term");
 	out->applied = get_number(json, "applied");
@@ -103,6 +104,8 @@ static void parse_status(const json_t *json, struct report *out)
 	out->request_timeout_ms = get_number(json, "request_timeout_ms");
 	out->election_timeout_ms = get_number(json, "election_timeout_ms");
 	out->sync_us = get_number(json, "sync_us");
+	out->read_wait_us = get_number(json, "read_wait_us");
+	out->write_wait_us = get_number(json, "write_wait_us");
 	out->db_bytes = get_number(json, "db_bytes");
 	out->free_bytes = get_number(json, "free_bytes");
 	out->reserve_bytes = get_number(json, "reserve_bytes");

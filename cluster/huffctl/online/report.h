@@ -76,6 +76,7 @@ struct report {
 	char role[REPORT_WORD_MAX];
 	char version[REPORT_WORD_MAX];
 	char encryption[REPORT_WORD_MAX];
+	char read_mode[REPORT_WORD_MAX];
 	bool has_quorum;
 	int64_t term;
 	int64_t applied;
@@ -86,6 +87,8 @@ struct report {
 	int64_t request_timeout_ms;
 	int64_t election_timeout_ms;
 	int64_t sync_us;
+	int64_t read_wait_us;
+	int64_t write_wait_us;
 	int64_t db_bytes;
 	int64_t free_bytes;
 	int64_t reserve_bytes;

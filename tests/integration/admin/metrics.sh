@@ -109,6 +109,8 @@ check "the applied index is right" poll like_status server_proposals_applied_tot
 check "the log's size is right" poll like_status disk_wal_size_bytes log-bytes
 check "the status has the sync time" \
 	limit grep -E '"sync_us": [1-9]' "$M1/.status.json"
+check "it has the wait for changes" \
+	limit grep -E '"write_wait_us": [1-9]' "$M1/.status.json"
 while read -r sample value; do
 	check "$sample is $value" poll metric_is 1 "$sample" "== $value"
 done <<EOF

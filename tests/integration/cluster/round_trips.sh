@@ -98,5 +98,7 @@ else
 	skip "submounts" "only root can mount"
 fi
 
+check "the status has the wait for barriers" \
+	limit grep -E '"read_wait_us": [1-9]' "$WORK/m2/.status.json"
 check "the nodes stop" stop_cluster
 finish

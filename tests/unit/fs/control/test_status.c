@@ -225,12 +225,16 @@ TEST(the_json_has_every_field)
 		HUFFLERAFT_VERSION, "request_timeout_ms", 10000, "trouble", "",
 		"read_mode", "lease", "lease", "held", "leases_used", 1);
 	json_t *only_in_json = json_pack(
-		"{s:i, s:i, s:s, s:n, s:n, s:n, s:i, s:i, s:i, s:i, s:i, s:i}",
+		"{s:i, s:i, s:s, s:n, s:n, s:n, s:i, s:i, s:i, s:i, s:i, s:i,"
+		" s:i, s:i}",
 		"cluster_version", 0, "newest_version", CLUSTER_VERSION_NEWEST,
 		"encryption", "none", "cert_expiry", "ca_expiry", "sync_us",
 		"reserve_bytes", 0, "election_timeout_ms", 1000, "used_bytes",
-		1, "quota_bytes", 2, "used_inodes", 3, "max_inodes", 4);
+		1, "quota_bytes", 2, "used_inodes", 3, "max_inodes", 4,
+		"read_wait_us", 5, "write_wait_us", 6);
 
+	s.read_wait_us = 5;
+	s.write_wait_us = 6;
 	s.election_timeout_ms = 1000;
 	s.quota = (struct node_quota){
 		.bytes = 1, .bytes_max = 2, .inodes = 3, .inodes_max = 4};

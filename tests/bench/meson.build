@@ -41,6 +41,14 @@ bench_watch = executable(
   dependencies: threads_dep,
 )
 
+slow_disk = executable(
+  'slow_disk',
+  'slow_disk.c',
+  include_directories: root,
+  link_with: tool_lib,
+  dependencies: threads_dep,
+)
+
 test(
   'bench_smoke',
   isolated,
@@ -48,7 +56,16 @@ test(
   suite: 'long',
   protocol: 'tap',
   is_parallel: false,
-  depends: [bench_floor, bench_library, bench_mount, bench_scale, bench_watch, huffleraft],
+  depends: [
+    bench_floor,
+    bench_library,
+    bench_mount,
+    bench_scale,
+    bench_watch,
+    huffctl,
+    huffleraft,
+    slow_disk,
+  ],
   env: integration_env + {'REAL_DISK': 'true', 'TEST_TIMEOUT': '1490'},
   timeout: 1500,
 )

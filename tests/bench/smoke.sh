@@ -22,19 +22,17 @@ prints() {
 	"$BENCH/$script" "$@" >"$WORK/printed" && grep -E "$pattern" "$WORK/printed"
 }
 
-# has_rows N: the page has N rows with a time for the release, and a time and a
-# ratio for each of the three modes.
+# has_rows N: the page has N rows with a figure for each of the three modes.
 has_rows() {
 	cat "$PAGE"
-	cell='[0-9.,]+ (µs|ms|s)'
-	[ "$(grep -cE "^\|[^|]+\| $cell( \| $cell \(\*\*[0-9.,]+×\*\*\)){3}" \
-		"$PAGE")" = "$1" ]
+	[ "$(grep -cE '^\|[^|]+( \| [0-9.,]+( µs| ms| s|/s)){3}' "$PAGE")" = "$1" ]
 }
 
-# A write at a follower needs two round trips, however fast the machine is.
-is_delayed() {
-	grep -E '^\| Overwrite, 20 ms round trip \| (([4-9].|[0-9]{3})[0-9.]* ms|[0-9.]+ s) ' \
-		"$PAGE"
+# takes_at_least MS HEADING: checks the first overwrite after that heading.
+takes_at_least() {
+	sed -n "/^### $2/,\$p" "$PAGE" | awk -v ms="$1" '/^\| Overwrite \|/ && !seen++ {
+		print; is_slow = $5 == "s" || ($5 == "ms" && $4 >= ms)
+	} END { exit !is_slow }'
 }
 
 has_only_its_own_text() {
@@ -42,10 +40,12 @@ has_only_its_own_text() {
 }
 
 echo before >"$PAGE"
-check "every row is measured" prints '^The floor is [0-9]' run.sh \
+check "every row is measured" prints '^\| Write to an open .*s \|$' run.sh \
 	-b "$BUILD" -t 0.1 -n 1 -x -w "$PAGE"
-check "the table is complete" has_rows 26
-check "the round-trip time takes effect" is_delayed
+check "the tables are complete" has_rows 36
+# A write at a follower needs a sync and two round trips on any machine.
+check "the slow disk takes effect" takes_at_least 7 "5 ms sync"
+check "the round-trip time takes effect" takes_at_least 40 "Fast disk, 20 ms"
 check "the chart is well-formed, and shows the rows" python3 -c '
 import sys, xml.dom.minidom
 assert "Replace by rename" in xml.dom.minidom.parse(sys.argv[1]).toxml()' \
@@ -53,14 +53,17 @@ assert "Replace by rename" in xml.dom.minidom.parse(sys.argv[1]).toxml()' \
 
 echo after >>"$PAGE"
 check "systems and rows can be selected" prints '^Lease: three idle nodes' run.sh \
-	-b "$BUILD" -t 0.1 -i 1 -s release,default,lease,cache -o read,mix -w "$PAGE"
+	-b "$BUILD" -t 0.1 -i 1 -p fast -s default,lease,cache -o read,mix -w "$PAGE"
 check "the new table replaces the old one" has_rows 2
 check "the rest of the page stays" has_only_its_own_text
+
+check "another daemon is compared" prints '^\| Overwrite .*×\) \|$' run.sh \
+	-b "$BUILD" -t 0.1 -p fast -s default -o overwrite -r "$HUFFLERAFT"
 
 check "an unknown row is refused" fails_with "unknown: nothing" \
 	"$BENCH/run.sh" -o nothing
 check "a daemon that does not start ends the run" fails_with "has exited" \
-	"$BENCH/run.sh" -b "$BUILD" -s release -r /bin/false
+	"$BENCH/run.sh" -b "$BUILD" -s default -r /bin/false
 echo short >"$WORK/short"
 check "a wrong result is not measured" fails_with "read 6 bytes" \
 	"$BUILD/tests/bench/bench_mount" read 1 "$WORK/short"

@@ -1,16 +1,16 @@
-"""Compares this build with release 3ab7e81, GlusterFS and etcd, side by side.
+"""Compares this build with GlusterFS and etcd, side by side.
 
 All systems run at the same time and take turns, so that changes in the speed of
-the machine affect them alike. Prints a Markdown table of medians and ratios.
+the machine affect them alike. Prints a Markdown table of medians for each profile.
 docs/performance.md describes the method.
 """
 
 import argparse
+import json
 import os
 import random
 import shutil
 import signal
-import statistics
 import subprocess
 import sys
 import tempfile
@@ -19,14 +19,13 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import report
-from network import Network
+from network import MACHINES, Network
 from processes import Failure, run
 from systems import Etcd, Floor, Gluster, Huffleraft
-from workloads import EXTRA_ROWS, REST_S, ROWS, Failover
+from workloads import EXTRA_ROWS, PROFILES, REST_S, Failover, slow_disk
 
 TOP = Path(__file__).resolve().parents[3]
-RELEASE = "3ab7e81"
-SYSTEMS = ["release", "default", "lease", "cache", "gluster", "etcd", "floor"]
+SYSTEMS = ["default", "lease", "cache", "gluster", "etcd", "floor"]
 STEP_LIMIT_S = 600  # Only detects hangs.
 
 
@@ -50,31 +49,35 @@ def seconds(text):
 
 
 def parse_arguments():
-    rows = [row.name for row in ROWS + EXTRA_ROWS]
+    rows = list({row.name: None for profile in PROFILES.values() for row in profile.rows})
     parser = argparse.ArgumentParser(prog="tests/bench/run.sh", description=__doc__)
     add = parser.add_argument
     add("-b", dest="build", type=Path, default=TOP / "build",
         help="build directory, already compiled (default: build)")
     add("-d", dest="directory", type=Path,
         help="directory on the disk to measure (default: $TMPDIR or /tmp)")
-    add("-r", dest="release", type=Path, metavar="DAEMON",
-        help=f"the daemon of {RELEASE} (default: build it from the history)")
+    add("-r", dest="others", type=Path, action="append", default=[], metavar="DAEMON",
+        help="also measure this daemon, in the default mode; may be repeated")
+    add("-p", dest="profiles", type=names_from(PROFILES), default=list(PROFILES),
+        metavar="PROFILE,...", help=f"some of: {', '.join(PROFILES)} (default: all)")
     add("-s", dest="systems", type=names_from(SYSTEMS), metavar="SYSTEM,...",
         help=f"some of: {', '.join(SYSTEMS)} (default: all that are installed)")
     add("-o", dest="rows", type=names_from(rows), metavar="ROW,...",
-        help=f"some of: {', '.join(rows)} (default: up to failover)")
+        help=f"some of: {', '.join(rows)} "
+             f"(default: all but {', '.join(EXTRA_ROWS)})")
     add("-x", dest="extra", action="store_true", help="measure all of these rows")
     add("-t", dest="seconds", type=seconds, default=1.5,
         help="time for each system in a row of single operations (default: 1.5)")
     add("-n", dest="repeats", type=int, choices=range(1, 100), default=5, metavar="TIMES",
-        help="turns of each system in the other rows (default: 5; at most 3 in the slowest)")
+        help="turns of each system in the other rows (default: 5; fewer in the slowest)")
     add("-i", dest="idle", type=seconds, default=0, metavar="SECONDS",
         help="also measure the cost of idle nodes for this long")
     add("-w", dest="write", type=Path, metavar="FILE.md",
-        help="put the table into this file, and a chart into FILE.svg")
+        help="put the tables into this file, and a chart into FILE.svg")
     add("--inside", type=Path, help=argparse.SUPPRESS)
     settings = parser.parse_args()
-    settings.programs = settings.build.resolve() / "tests/bench"
+    settings.build = settings.build.resolve()
+    settings.programs = settings.build / "tests/bench"
     if settings.systems is None:
         settings.systems = [name for name in SYSTEMS if not missing_programs(name)]
     if set(settings.systems) == {"floor"}:
@@ -83,7 +86,7 @@ def parse_arguments():
         if missing := missing_programs(name):
             parser.error(f"{name} needs {', '.join(missing)}: see .ci/install bench")
     if settings.rows is None:
-        settings.rows = rows if settings.extra else [row.name for row in ROWS]
+        settings.rows = [name for name in rows if settings.extra or name not in EXTRA_ROWS]
     if settings.write and not settings.write.parent.is_dir():
         parser.error(f"{settings.write.parent} is not a directory")
     return settings
@@ -96,10 +99,9 @@ def missing_programs(system):
 
 def create_systems(settings):
     work = settings.inside
-    daemon = [settings.build.resolve() / "fs/huffleraft"]
+    daemon = [settings.build / "fs/huffleraft"]
     lease = [*daemon, "--read-mode", "lease"]
     systems = {
-        "release": Huffleraft(RELEASE, work / "release", 8740, [settings.release]),
         "default": Huffleraft("Default", work / "default", 8741, daemon),
         "lease": Huffleraft("Lease", work / "lease", 8742, lease),
         "cache": Huffleraft("Lease and cache", work / "cache", 8743, [*lease, "-o", "cache=60"]),
@@ -107,18 +109,24 @@ def create_systems(settings):
         "etcd": Etcd("etcd", work / "etcd"),
         "floor": Floor("Floor", work / "floor", settings.programs / "bench_floor"),
     }
-    return [system for name, system in systems.items() if name in settings.systems]
+    others = [
+        Huffleraft(str(path), work / f"other{number}", 8744 + number, [path.resolve()])
+        for number, path in enumerate(settings.others)
+    ]
+    return [system for name, system in systems.items() if name in settings.systems] + others
 
 
 def measure_row(row, systems, settings, network):
-    """Returns each system's median. An election voids it, because the roles may change."""
+    """Returns each system's times. An election voids them, because the roles may change."""
     times = {system: [] for system in systems}
-    terms = {system: system.find_roles() for system in systems}
+    for system in systems:
+        system.find_roles()
     with ThreadPoolExecutor(len(systems)) as pool:
         list(pool.map(lambda system: row.prepare(system, settings), systems))
-    if row.round_trip_ms > 0:
+    terms = {system: system.find_roles() for system in systems}
+    if settings.profile.round_trip_ms > 0:
         time.sleep(REST_S)  # The preparation may have left a lease.
-    with network.round_trip(row.round_trip_ms):
+    with network.round_trip(settings.profile.round_trip_ms):
         for turn in range(row.turns(settings)):
             for system in random.sample(systems, len(systems)):
                 signal.alarm(STEP_LIMIT_S)
@@ -128,7 +136,7 @@ def measure_row(row, systems, settings, network):
             note(f"{system.title} has held an election, so its figure is left out")
             del times[system]
         row.check(system)
-    return {system.title: statistics.median(values) for system, values in times.items()}
+    return {system.title: values for system, values in times.items()}
 
 
 def idle_cost(systems, duration):
@@ -155,7 +163,8 @@ def idle_cost(systems, duration):
 
 
 def describe_machine(settings):
-    file_system = run("df", "--output=fstype", settings.inside).split()[-1]
+    directory = settings.directory or tempfile.gettempdir()
+    file_system = run("df", "--output=fstype", directory).split()[-1]
     facts = [f"{os.cpu_count()} processors", f"Linux {os.uname().release}", file_system]
     if "gluster" in settings.systems:
         facts.append("GlusterFS " + run("glusterfs", "--version").split()[1])
@@ -164,74 +173,81 @@ def describe_machine(settings):
     return f"Measured on {time.strftime('%F')}: {', '.join(facts)}."
 
 
-def describe_floor(results):
-    for times in results.values():
-        if floor := times.pop("Floor", None):
-            multiples = (f"{name} {value / floor:.2f}" for name, value in times.items())
-            yield (
-                f"The floor is {report.duration(floor)}. A write at the leader takes this many"
-                f" times as long: {', '.join(multiples)}."
-            )
-
-
 def on_alarm(*_):
     # Threads may be blocked on a mount, so an exception would not end the process.
     note(f"a step has not finished within {STEP_LIMIT_S} s")
     os._exit(1)
 
 
-def compare(settings):
+def measure_profile(settings):
+    """Runs inside the namespaces, and prints the profile's results as JSON."""
     signal.signal(signal.SIGALRM, on_alarm)
     signal.alarm(STEP_LIMIT_S)
+    settings.profile = PROFILES[settings.profiles[0]]
     network = Network()
     systems = create_systems(settings)
+    if settings.profile.slow_disks:
+        for system in systems:
+            system.prefixes = dict.fromkeys(MACHINES, slow_disk(settings))
     with ThreadPoolExecutor(len(systems)) as pool:
         list(pool.map(lambda system: system.start(), systems))
-    idle = list(idle_cost(systems, settings.idle)) if settings.idle else []
-    results = {}
-    for row in ROWS + EXTRA_ROWS:
+    notes = list(idle_cost(systems, settings.idle)) if settings.idle else []
+    rows = []
+    for row in settings.profile.rows:
         taking_part = [system for system in systems if row.applies_to(system)]
         if row.name in settings.rows and taking_part:
             begin = time.monotonic()
-            times = results[row.title] = measure_row(row, taking_part, settings, network)
-            figures = ", ".join(f"{name} {report.duration(t)}" for name, t in times.items())
+            times = measure_row(row, taking_part, settings, network)
+            rows.append({"title": row.title, "is_rate": row.threads > 1, "times": times})
+            figures = ", ".join(f"{name} {report.cell(rows[-1], name)}" for name in times)
             note(f"{row.name} ({time.monotonic() - begin:.0f} s): {figures}")
-    floor = list(describe_floor(results))
-    titles = [system.title for system in systems if not isinstance(system, Floor)]
-    table = report.table(results, titles)
-    markdown = "\n\n".join([describe_machine(settings), table, *floor, *idle])
-    print(markdown)
-    if settings.write:
-        report.write(settings.write, markdown, report.chart(results, titles))
+    titles = [system.title for system in systems]
+    result = {"title": settings.profile.title, "systems": titles, "rows": rows, "notes": notes}
+    print(json.dumps(result))
 
 
-def isolate(settings):
+def isolate(settings, profile):
     """Runs this program again, in namespaces whose end removes all servers and mounts."""
+    environment = dict(
+        os.environ, REAL_DISK="true", HUFFLERAFT_CONFIG="/dev/null", LC_ALL="C.UTF-8",
+        ETCDCTL_API="3", GIT_CONFIG_GLOBAL="/dev/null", GIT_CONFIG_NOSYSTEM="1",
+    )
+    note(f"profile {profile}")
+    with tempfile.TemporaryDirectory(prefix="huffleraft-bench-", dir=settings.directory) as work:
+        command = [
+            TOP / "tests/integration/lib/isolated.sh", sys.executable, "-B", *sys.argv,
+            "-p", profile, "--inside", os.path.abspath(work),
+        ]
+        result = subprocess.run(command, env=environment, stdout=subprocess.PIPE)
+    if result.returncode != 0:
+        raise Failure(f"the profile {profile} has failed")
+    return json.loads(result.stdout)
+
+
+def compare(settings):
     if os.geteuid() != 0:
         raise Failure("the benchmark needs root to create namespaces")
     for name in SYSTEMS:
         if missing_programs(name):
             note(f"{name} is not installed, and is left out")
-    if "release" in settings.systems and not settings.release:
-        note(f"building release {RELEASE}")
-        directory = settings.build / "releases" / RELEASE
-        run(TOP / "tests/compat/build_release.sh", RELEASE, directory)
-        sys.argv += ["-r", str(directory / "build/fs/huffleraft")]
-    environment = dict(
-        os.environ, REAL_DISK="true", HUFFLERAFT_CONFIG="/dev/null", LC_ALL="C.UTF-8",
-        ETCDCTL_API="3", GIT_CONFIG_GLOBAL="/dev/null", GIT_CONFIG_NOSYSTEM="1",
-    )
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    with tempfile.TemporaryDirectory(prefix="huffleraft-bench-", dir=settings.directory) as work:
-        command = [sys.executable, "-B", *sys.argv, "--inside", os.path.abspath(work)]
-        isolated = TOP / "tests/integration/lib/isolated.sh"
-        return subprocess.run([isolated, *command], env=environment).returncode
+    results = [
+        isolate(settings, name)
+        for name in settings.profiles
+        if any(row.name in settings.rows for row in PROFILES[name].rows)
+    ]
+    others = [str(path) for path in settings.others]
+    sections = (report.section(result, others) for result in results)
+    markdown = "\n\n".join([describe_machine(settings), *sections])
+    print(markdown)
+    if settings.write:
+        report.write(settings.write, markdown, report.chart(results))
 
 
 def main():
     settings = parse_arguments()
     try:
-        return compare(settings) if settings.inside else isolate(settings)
+        return measure_profile(settings) if settings.inside else compare(settings)
     except (Failure, OSError) as error:
         return f"tests/bench/run.sh: {error}"
     except KeyboardInterrupt:

@@ -1,11 +1,12 @@
-"""Formats the results as a Markdown table and an SVG chart.
+"""Formats the results as Markdown tables and an SVG chart.
 
-`results` maps each row's title to {system's title: seconds per operation}.
-Ratios are speeds relative to the first system: its time divided by the other's.
+A result describes one profile, as main.py's measure_profile() prints it. The
+`times` of a row map each system's title to its seconds per operation in each turn.
 """
 
 import math
 import re
+import statistics
 from html import escape
 
 BEGIN = "<!-- tests/bench/run.sh -w replaces the text from here... -->"
@@ -19,15 +20,17 @@ MARKERS = [
     ("#a45fd0", "M0,-6l6,10h-12z"),
     ("#858585", "M0,6l6,-10h-12z"),
 ]
+CHARTED = ["Default", "Lease", "Lease and cache", "GlusterFS", "etcd"]
 STYLE = """
 text { font: 13px sans-serif; fill: #1f2328 }
-.page { fill: #ffffff } .band { fill: #f3f5f7 } line { stroke: #d0d7de } .one { stroke: #59636e }
+.page { fill: #ffffff } .band { fill: #f3f5f7 } line { stroke: #d0d7de }
+.heading { font-weight: bold }
 @media (prefers-color-scheme: dark) {
   text { fill: #e6edf3 }
-  .page { fill: #0d1117 } .band { fill: #171c24 } line { stroke: #30363d } .one { stroke: #9198a1 }
+  .page { fill: #0d1117 } .band { fill: #171c24 } line { stroke: #30363d }
 }
 """
-WIDTH, PLOT_LEFT, PLOT_RIGHT, PLOT_TOP, ROW_HEIGHT = 860, 290, 830, 84, 28
+WIDTH, PLOT_LEFT, PLOT_RIGHT, PLOT_TOP, ROW_HEIGHT = 860, 270, 830, 56, 26
 
 
 def digits(number):
@@ -42,24 +45,35 @@ def duration(seconds):
     return f"{digits(seconds * 1e6)} µs"
 
 
-def ratios(times, systems):
-    if systems[0] not in times:
-        return {}
-    return {name: times[systems[0]] / times[name] for name in systems[1:] if name in times}
+def cell(row, system):
+    if system not in row["times"]:
+        return ""
+    seconds = statistics.median(row["times"][system])
+    return f"{digits(1 / seconds)}/s" if row["is_rate"] else duration(seconds)
 
 
-def table(results, systems):
+def relative_speed(row, system):
+    """Compares with the default mode turn by turn, which cancels most of the noise."""
+    times = row["times"]
+    if system not in times or "Default" not in times:
+        return ""
+    ratio = statistics.median(a / b for a, b in zip(times["Default"], times[system]))
+    return f" ({ratio:.2f}×)"
+
+
+def section(result, others):
+    """Returns a profile's table. The cells of `others` have a relative speed."""
+    systems = result["systems"]
     lines = [["Work", *systems], ["---", *["--:"] * len(systems)]]
-    for title, times in results.items():
-        cells = {name: duration(seconds) for name, seconds in times.items()}
-        for name, ratio in ratios(times, systems).items():
-            cells[name] += f" (**{digits(ratio)}×**)"
-        lines.append([title, *(cells.get(name, "") for name in systems)])
-    return "\n".join(f"| {' | '.join(line)} |" for line in lines)
+    for row in result["rows"]:
+        cells = (cell(row, s) + (relative_speed(row, s) if s in others else "") for s in systems)
+        lines.append([row["title"], *cells])
+    table = "\n".join(f"| {' | '.join(line)} |" for line in lines)
+    return "\n\n".join([f"### {result['title']}", table, *result["notes"]])
 
 
-def text(x, y, content, anchor="start"):
-    return f'<text x="{x:.0f}" y="{y:.0f}" text-anchor="{anchor}">{escape(content)}</text>'
+def text(x, y, content, attributes=""):
+    return f'<text x="{x:.0f}" y="{y:.0f}"{attributes}>{escape(content)}</text>'
 
 
 def marker(index, x, y):
@@ -67,47 +81,62 @@ def marker(index, x, y):
     return f'<path transform="translate({x:.0f},{y:.0f})" fill="{colour}" d="{shape}"/>'
 
 
-def chart(results, systems):
-    """Returns a dot plot of the ratios, on a logarithmic axis."""
-    rows = {title: ratios(times, systems) for title, times in results.items()}
-    every = [1, *(ratio for row in rows.values() for ratio in row.values())]
-    low, high = min(every) / 1.3, max(every) * 1.3
-    bottom = PLOT_TOP + ROW_HEIGHT * len(rows)
+def medians(row):
+    times = row["times"]
+    return {name: statistics.median(times[name]) for name in CHARTED if name in times}
 
-    def x_of(ratio):
-        return PLOT_LEFT + (PLOT_RIGHT - PLOT_LEFT) * math.log(ratio / low, high / low)
 
-    parts = [
-        f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{bottom + 12}"'
-        f' viewBox="0 0 {WIDTH} {bottom + 12}">',
+def plot(result, top, powers):
+    """Yields the elements for one profile. Its axis spans these powers of ten."""
+
+    def x_of(seconds):
+        share = (math.log10(seconds) - powers[0]) / (powers[-1] - powers[0])
+        return round(PLOT_LEFT + (PLOT_RIGHT - PLOT_LEFT) * share)
+
+    bottom = top + ROW_HEIGHT * len(result["rows"])
+    yield text(12, top - 8, result["title"], ' class="heading"')
+    for y in range(top, bottom, 2 * ROW_HEIGHT):
+        yield f'<rect class="band" y="{y}" width="100%" height="{ROW_HEIGHT}"/>'
+    for tick in (10.0**power for power in powers):
+        yield f'<line x1="{x_of(tick)}" x2="{x_of(tick)}" y1="{top}" y2="{bottom}"/>'
+        yield text(x_of(tick), top - 8, duration(tick), ' text-anchor="middle"')
+    for number, row in enumerate(result["rows"]):
+        middle = top + ROW_HEIGHT * (number + 0.5)
+        yield text(12, middle + 4, row["title"].replace("`", ""))
+        for name, seconds in medians(row).items():
+            index = CHARTED.index(name)
+            # The offset keeps equal results apart.
+            yield marker(index, x_of(seconds), middle + 3.5 * (index - 2))
+
+
+def chart(results):
+    """Returns a dot plot of the times, on a logarithmic axis."""
+    rows = [medians(row) for result in results for row in result["rows"]]
+    logs = [math.log10(seconds) for row in rows for seconds in row.values()]
+    powers = range(math.floor(min(logs, default=0)), math.floor(max(logs, default=0)) + 2)
+    parts = [text(12, 22, "Time for each operation (logarithmic; left is faster)")]
+    for index, name in enumerate(CHARTED):
+        if any(name in row for row in rows):
+            parts += [marker(index, 18 + 160 * index, 44), text(30 + 160 * index, 48, name)]
+    height = PLOT_TOP
+    for result in results:
+        parts += plot(result, height + 2 * ROW_HEIGHT - 12, powers)
+        height += ROW_HEIGHT * (len(result["rows"]) + 2)
+    return "\n".join([
+        f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{height}"'
+        f' viewBox="0 0 {WIDTH} {height}">',
         f"<style>{STYLE}</style>",
         '<rect class="page" width="100%" height="100%"/>',
-        text(12, 22, f"Speed relative to {systems[0]} (logarithmic; right is faster)"),
-    ]
-    for index, name in enumerate(systems[1:]):
-        parts += [marker(index, 18 + 160 * index, 44), text(30 + 160 * index, 48, name)]
-    for y in range(PLOT_TOP, bottom, 2 * ROW_HEIGHT):
-        parts.append(f'<rect class="band" y="{y}" width="100%" height="{ROW_HEIGHT}"/>')
-    for tick in (factor * 10.0**power for power in range(-4, 5) for factor in (1, 3)):
-        if low <= tick <= high:
-            x, kind = round(x_of(tick)), ' class="one"' if tick == 1 else ""
-            parts.append(f'<line{kind} x1="{x}" x2="{x}" y1="{PLOT_TOP}" y2="{bottom}"/>')
-            parts.append(text(x, PLOT_TOP - 6, f"{digits(tick)}×", "middle"))
-    for number, (title, row) in enumerate(rows.items()):
-        middle = PLOT_TOP + ROW_HEIGHT * (number + 0.5)
-        parts.append(text(12, middle + 4, title.replace("`", "")))
-        for name, ratio in row.items():
-            index = systems.index(name) - 1
-            # The offset keeps equal results apart.
-            parts.append(marker(index, x_of(ratio), middle + 3.5 * (index - 2)))
-    return "\n".join([*parts, "</svg>", ""])
+        *parts,
+        "</svg>\n",
+    ])
 
 
 def write(path, markdown, svg):
     """Writes the chart beside `path`. If `path` has results, only those are replaced."""
     image = path.with_suffix(".svg")
     image.write_text(svg)
-    block = f"{BEGIN}\n\n{markdown}\n\n![The table's ratios as a chart]({image.name})\n\n{END}"
+    block = f"{BEGIN}\n\n{markdown}\n\n![The tables as a chart]({image.name})\n\n{END}"
     old = path.read_text() if path.exists() else ""
     new, count = re.subn(f"(?s){re.escape(BEGIN)}.*{re.escape(END)}", lambda _: block, old)
     path.write_text(new if count else f"{old}{block}\n")

@@ -1,7 +1,8 @@
 """The systems under test. Each runs one server on each of the three machines.
 
 A subclass of System implements start_server(machine). If it has elections, it also
-implements write_once(), which returns when a write at the follower has succeeded.
+implements write_once(), which returns when a write at the follower has succeeded,
+and transfer_leadership(machine).
 """
 
 import json
@@ -24,13 +25,19 @@ class System:
         self.title = title
         self.directory = directory
         self.servers = {}
+        self.prefixes = {}  # {machine: the command that runs its servers}
 
     def start(self):
         self.directory.mkdir()
         for machine in MACHINES:
             self.start_server(machine)
 
+    def kill_server(self, machine):
+        self.servers[machine].kill()
+        self.servers[machine].wait()
+
     def spawn_on(self, machine, *command, **options):
+        command = [*self.prefixes.get(machine, []), *command]
         with on(machine):
             return spawn(self.directory / f"{machine}.log", *command, **options)
 
@@ -96,6 +103,9 @@ class Huffleraft(FileSystem):
 
     def write_once(self):
         (self.mount(self.follower) / "failover").write_text("value")
+
+    def transfer_leadership(self, machine):
+        (self.mount(machine) / ".leader").write_text(self.status(machine)["id"])
 
 
 class Gluster(FileSystem):
@@ -183,11 +193,17 @@ class Etcd(System):
         self.find_roles()
         self.write_once()
 
-    def statuses(self):
+    def etcdctl(self, *arguments):
         endpoints = ",".join(self.url(machine) for machine in MACHINES)
         with on(1):
-            text = run("etcdctl", "--endpoints", endpoints, "-w", "json", "endpoint", "status")
+            return run("etcdctl", "--endpoints", endpoints, *arguments)
+
+    def statuses(self):
+        text = self.etcdctl("-w", "json", "endpoint", "status")
         return [member["Status"] for member in json.loads(text)]
+
+    def transfer_leadership(self, machine):
+        self.etcdctl("move-leader", f"{self.statuses()[machine - 1]['header']['member_id']:x}")
 
     def revision(self):
         return max(member["header"]["revision"] for member in self.statuses())
@@ -272,4 +288,5 @@ class Floor(System):
     def repeat(self, milliseconds):
         """Returns the median duration of a write."""
         command = [self.program, self.directory / "log1", *self.connections, milliseconds]
-        return float(run(*command, pass_fds=self.connections)) / 1000
+        prefix = self.prefixes.get(self.leader, [])
+        return float(run(*prefix, *command, pass_fds=self.connections)) / 1000

@@ -1,15 +1,20 @@
-"""The rows of the table, and the work that each one measures."""
+"""The profiles, the rows of their tables, and the work that each one measures."""
 
 import random
 import statistics
 import time
 from concurrent.futures import ThreadPoolExecutor
+from typing import NamedTuple
 
 from processes import Failure, run, timed, wait_for
 from systems import VALUE_LEN, Etcd, FileSystem, Floor, Huffleraft
 
-TREE_FILES = 200
+SLOW_SYNC_MS = 5
+TREE_FILES = 1000
+REPOSITORY_FILES = 200
 SLICE_MS = 100
+SLICE_WRITES = 20  # A slice on a slow disk or network has time for about this many.
+THREAD_MS = 5  # Starting and ending many threads must not dominate a slice.
 SLOW_TURNS = 3  # For rows in which a round of all systems takes ten seconds.
 REST_S = 1.1  # Longer than a read lease, and than GlusterFS's cache timeouts.
 
@@ -29,22 +34,33 @@ def expect(what, actual, expected):
         raise Failure(f"{what}: got {actual!r:.200}, not {expected!r:.200}")
 
 
+def slow_disk(settings):
+    """Returns the command that runs a server on a slow disk."""
+    return [settings.programs / "slow_disk", SLOW_SYNC_MS]
+
+
+def slice_ms(settings):
+    profile = settings.profile
+    return max(SLICE_MS, SLICE_WRITES * (profile.round_trip_ms + profile.slow_disks * SLOW_SYNC_MS))
+
+
 class Workload:
     """One row. main.py calls prepare() for each system that it applies to, then
     measure() in turns, and then check()."""
 
-    def __init__(self, name, title, round_trip_ms=0):
+    threads = 1  # With more, the table shows operations per second.
+
+    def __init__(self, name, title, turns_max=None):
         self.name = name
         self.title = title
-        self.round_trip_ms = round_trip_ms
-        self.slice_ms = max(SLICE_MS, 20 * round_trip_ms)
+        self.turns_max = turns_max
         self.written = {}  # {system: (path in the mount, contents)}
 
     def applies_to(self, system):
         return isinstance(system, FileSystem)
 
     def turns(self, settings):
-        return settings.repeats
+        return min(settings.repeats, self.turns_max or settings.repeats)
 
     def prepare(self, system, settings):
         pass
@@ -65,16 +81,19 @@ class Workload:
 class Loop(Workload):
     """Repeats an operation of bench_mount, or etcd's counterpart, for one slice."""
 
-    def __init__(self, name, title, operation, path=None, threads=1, round_trip_ms=0):
-        super().__init__(name, title, round_trip_ms)
+    def __init__(self, name, title, operation, path=None, threads=1):
+        super().__init__(name, title)
         self.operation = operation
         self.threads = threads
         # The kernel serialises changes within a directory.
         separate = [f"{name}/{thread}/key" for thread in range(threads)]
         self.paths = separate if threads > 1 else [path or name]
 
+    def slice_ms(self, settings):
+        return max(slice_ms(settings), THREAD_MS * self.threads)
+
     def turns(self, settings):
-        return max(1, round(settings.seconds * 1000 / self.slice_ms))
+        return max(1, round(settings.seconds * 1000 / self.slice_ms(settings)))
 
     def applies_to(self, system):
         if isinstance(system, Etcd):
@@ -91,8 +110,8 @@ class Loop(Workload):
 
     def measure(self, system, settings, turn):
         if isinstance(system, Etcd):
-            machine = self.machine(system)
-            rate, median = system.repeat(machine, self.operation, self.slice_ms, self.threads)
+            machine, length = self.machine(system), self.slice_ms(settings)
+            rate, median = system.repeat(machine, self.operation, length, self.threads)
         else:
             rate, median = self.repeat(system, settings, self.paths)
         # The median of a mix would ignore its writes.
@@ -100,7 +119,7 @@ class Loop(Workload):
 
     def repeat(self, system, settings, paths):
         mount = system.mount(self.machine(system))
-        command = [settings.programs / "bench_mount", self.operation, self.slice_ms]
+        command = [settings.programs / "bench_mount", self.operation, self.slice_ms(settings)]
         count, rate, median_ms, *_ = run(*command, *(mount / path for path in paths)).split()
         last = int(count) - 1
         if self.operation == "create":
@@ -124,28 +143,48 @@ class LeaderWrite(Loop):
 
     def measure(self, system, settings, turn):
         if isinstance(system, Floor):
-            return system.repeat(self.slice_ms)
+            return system.repeat(self.slice_ms(settings))
         return super().measure(system, settings, turn)
+
+
+class SlowLeader(Loop):
+    """Restarts the leader on a slow disk. It stays there, so no other row may follow."""
+
+    def applies_to(self, system):
+        return isinstance(system, (Huffleraft, Etcd))
+
+    def prepare(self, system, settings):
+        machine = system.leader
+        system.kill_server(machine)
+        system.prefixes[machine] = slow_disk(settings)
+        system.start_server(machine)
+
+        def leads():
+            system.find_roles()
+            return system.leader == machine or system.transfer_leadership(machine)
+
+        wait_for(f"the slow machine to lead {system.title}", leads)
+        super().prepare(system, settings)
 
 
 class Command(Workload):
     """Times a program, with its start. Without a round-trip time it is repeated
     for a slice. With one it runs once after a rest, as if a person typed it."""
 
-    def __init__(self, name, title, round_trip_ms=0):
-        super().__init__(name, title, round_trip_ms)
+    def __init__(self, name, title, turns_max=None):
+        super().__init__(name, title, turns_max)
         self.rested_at = {}
 
     def measure(self, system, settings, turn):
         path = system.mount(system.follower) / self.name
-        if self.round_trip_ms > 0:
+        if settings.profile.round_trip_ms > 0:
             time.sleep(max(0, self.rested_at.get(system, 0) - time.monotonic()))
             seconds = self.run_once(path)
             self.rested_at[system] = time.monotonic() + REST_S
             return seconds
         self.run_once(path)
         times = []
-        while sum(times) < self.slice_ms / 1000:
+        while sum(times) < SLICE_MS / 1000:
             times.append(self.run_once(path))
         return statistics.median(times)
 
@@ -160,7 +199,7 @@ class Cat(Command):
 
     def measure(self, system, settings, turn):
         if isinstance(system, Etcd):
-            return system.repeat(system.follower, "read", self.slice_ms, 1)[1]
+            return system.repeat(system.follower, "read", slice_ms(settings), 1)[1]
         return super().measure(system, settings, turn)
 
     def run_once(self, path):
@@ -170,12 +209,9 @@ class Cat(Command):
 
 
 class List(Command):
-    def __init__(self, name, title, files, round_trip_ms=0):
-        super().__init__(name, title, round_trip_ms)
+    def __init__(self, name, title, files, turns_max=None):
+        super().__init__(name, title, turns_max)
         self.files = files
-
-    def turns(self, settings):
-        return min(settings.repeats, SLOW_TURNS) if self.round_trip_ms >= 20 else settings.repeats
 
     def fill(self, directory):
         directory.mkdir()
@@ -195,9 +231,6 @@ class List(Command):
 class FirstList(List):
     """Lists a directory that another machine has written, once."""
 
-    def turns(self, settings):
-        return min(settings.repeats, SLOW_TURNS)
-
     def prepare(self, system, settings):
         mount = system.mount(system.leader)
         directories = [mount / f"{self.name}{turn}" for turn in range(self.turns(settings))]
@@ -208,17 +241,17 @@ class FirstList(List):
         return self.run_once(system.mount(system.follower) / f"{self.name}{turn}")
 
 
-def tree():
+def tree(files):
     """Returns the names and contents of files of 100 to 8,000 bytes, 20 to a directory."""
     generator = random.Random(1)
     return [
         (f"d{number // 20}/f{number}", generator.randbytes(generator.randrange(100, 8000)))
-        for number in range(TREE_FILES)
+        for number in range(files)
     ]
 
 
-def write_tree(directory):
-    for name, contents in tree():
+def write_tree(directory, files):
+    for name, contents in tree(files):
         (directory / name).parent.mkdir(parents=True, exist_ok=True)
         (directory / name).write_bytes(contents)
 
@@ -226,22 +259,33 @@ def write_tree(directory):
 class Tar(Workload):
     def prepare(self, system, settings):
         source = system.directory / "tree"
-        write_tree(source)
+        write_tree(source, TREE_FILES)
         run("tar", "-c", "-f", system.directory / "tree.tar", "-C", source, ".")
+
+    def command(self, system, settings, target):
+        return ["tar", "-x", "-f", system.directory / "tree.tar", "-C", target]
 
     def measure(self, system, settings, turn):
         target = system.mount(system.follower) / f"{self.name}{turn}"
         target.mkdir()
-        name, contents = tree()[-1]
+        name, contents = tree(TREE_FILES)[-1]
         self.written[system] = f"{target.name}/{name}", contents
-        return timed("tar", "-x", "-f", system.directory / "tree.tar", "-C", target)[0]
+        return timed(*self.command(system, settings, target))[0]
+
+
+class Import(Tar):
+    def applies_to(self, system):
+        return isinstance(system, Huffleraft)
+
+    def command(self, system, settings, target):
+        return [settings.build / "cluster/huffctl", "import", system.directory / "tree", target]
 
 
 class GitStatus(Command):
     def prepare(self, system, settings):
         # Committing on the local disk is faster, and leaves the objects in one pack.
         source = system.directory / "repository"
-        write_tree(source)
+        write_tree(source, REPOSITORY_FILES)
         git = ["git", "-C", source, "-c", "user.name=bench", "-c", "user.email="]
         for step in ("init --template=", "add .", "commit -m files", "gc"):
             run(*git, *step.split())
@@ -268,8 +312,7 @@ class Failover(Workload):
         term = system.find_roles()
         killed = system.leader
         begin = time.perf_counter()
-        system.servers[killed].kill()
-        system.servers[killed].wait()
+        system.kill_server(killed)
         system.write_once()
         seconds = time.perf_counter() - begin
         system.start_server(killed)
@@ -277,41 +320,56 @@ class Failover(Workload):
         return seconds
 
 
-def round_trip_rows(milliseconds):
-    suffix = f", {milliseconds} ms round trip"
-    return [
-        Cat(f"cat-{milliseconds}ms", "`cat a/b/c/key`" + suffix, milliseconds),
-        List(f"ls-{milliseconds}ms", "`ls -l` of 100 files" + suffix, 100, milliseconds),
-        Loop(
-            f"overwrite-{milliseconds}ms", "Overwrite" + suffix, "overwrite",
-            round_trip_ms=milliseconds,
-        ),
-    ]
+class Profile(NamedTuple):
+    """The conditions for one table. Each profile has its own servers."""
+
+    title: str
+    slow_disks: bool
+    round_trip_ms: int
+    rows: list
 
 
-ROWS = [
-    Loop("read", "Open, read, close", "read"),
-    Loop("read-deep", "The same at depth 6", "read", path="a/b/c/d/e/f/key"),
-    List("ls", "`ls -l` of 1,000 files, repeated", 1000),
-    FirstList("ls-first", "`ls -l` of 1,000 files, first time", 1000),
-    GitStatus("git", f"`git status` of {TREE_FILES} files"),
-    Loop("mix", "90 % reads, 10 % overwrites", "mix"),
-    Loop("overwrite", "Overwrite", "overwrite"),
-    Create("create", "Create", "create"),
-    Loop("replace", "Replace by rename", "replace"),
-    Tar("tar", f"`tar x` of {TREE_FILES} files"),
-    Loop("lock", "`flock` and unlock", "lock"),
-    Loop("read-8", "Open, read, close, 8 threads", "read", threads=8),
-    Loop("overwrite-8", "Overwrite, 8 threads", "overwrite", threads=8),
-    LeaderWrite("write", "Write to an open file at the leader", "write"),
-    *round_trip_rows(1),
-    *round_trip_rows(20),
-    Failover("failover", "Leader killed to next write"),
+READ = Loop("read", "Open, read, close", "read")
+CAT = Cat("cat", "`cat a/b/c/key`")
+LIST_100 = List("ls", "`ls -l` of 100 files", 100, SLOW_TURNS)
+MIX = Loop("mix", "90 % reads, 10 % overwrites", "mix")
+OVERWRITE = Loop("overwrite", "Overwrite", "overwrite")
+REPLACE = Loop("replace", "Replace by rename", "replace")
+WRITERS = [
+    Loop(f"overwrite-{n}", f"Overwrite, {n} threads", "overwrite", threads=n) for n in (8, 64)
 ]
-EXTRA_ROWS = [
-    Loop("stat", "`stat`", "stat"),
-    Loop("append", "Append", "append"),
-    Loop("big", "Overwrite with 1 MiB", "big"),
-    Loop("read-64", "Open, read, close, 64 threads", "read", threads=64),
-    Loop("overwrite-64", "Overwrite, 64 threads", "overwrite", threads=64),
-]
+WRITE = LeaderWrite("write", "Write to an open file at the leader", "write")
+TAR_TITLE = f"`tar x` of {TREE_FILES:,} files"
+IMPORT = Import("import", "`huffctl import` of the same files")
+
+PROFILES = {
+    "fast": Profile("Fast disk and network", False, 0, [
+        READ,
+        Loop("read-deep", "The same at depth 6", "read", path="a/b/c/d/e/f/key"),
+        Loop("read-8", "Open, read, close, 8 threads", "read", threads=8),
+        List("ls", "`ls -l` of 1,000 files, repeated", 1000),
+        FirstList("ls-first", "`ls -l` of 1,000 files, first time", 1000, SLOW_TURNS),
+        GitStatus("git", f"`git status` of {REPOSITORY_FILES} files"),
+        MIX,
+        OVERWRITE,
+        *WRITERS,
+        WRITE,
+        Create("create", "Create", "create"),
+        REPLACE,
+        Loop("lock", "`flock` and unlock", "lock"),
+        Tar("tar", TAR_TITLE, SLOW_TURNS),
+        IMPORT,
+        Loop("stat", "`stat`", "stat"),
+        Loop("append", "Append", "append"),
+        Loop("big", "Overwrite with 1 MiB", "big"),
+        Loop("read-64", "Open, read, close, 64 threads", "read", threads=64),
+        Failover("failover", "Leader killed to next write"),
+        SlowLeader("slow-leader", f"Overwrite, {SLOW_SYNC_MS} ms sync at the leader", "overwrite"),
+    ]),
+    "slow": Profile(f"{SLOW_SYNC_MS} ms sync, 1 ms round trip", True, 1, [
+        READ, CAT, LIST_100, MIX, OVERWRITE, *WRITERS, WRITE, REPLACE,
+        Tar("tar", TAR_TITLE, turns_max=1), IMPORT,
+    ]),
+    "distant": Profile("Fast disk, 20 ms round trip", False, 20, [CAT, LIST_100, OVERWRITE]),
+}
+EXTRA_ROWS = ["stat", "append", "big", "read-64"]  # Measured only on request.

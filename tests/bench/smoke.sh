@@ -79,7 +79,7 @@ check "run_catchup.sh" prints 'MB/s$' run_catchup.sh -b "$BUILD" -m 200 -t 3
 check "run_scale.sh" prints '^2000 files found' run_scale.sh -b "$BUILD" \
 	-n 2000 -r 20
 check "run_watch.sh" prints '^inotify +follower +[0-9]' run_watch.sh -b "$BUILD" \
-	-e 10 -n 1
+	-e 10
 check "no file is left behind" rmdir "$TMPDIR"
 
 finish

@@ -3,13 +3,12 @@
 # Builds the daemon of a released commit from this repository's history, as
 # DIR/build/fs/huffleraft. A second call has nothing to do.
 #
-# Usage: build_release.sh COMMIT DIR [MESON_OPTION...]
+# Usage: build_release.sh COMMIT DIR
 
 set -eu
 
 commit=${1:?a commit}
 dir=${2:?a directory}
-shift 2
 top=$(cd "$(dirname "$0")/../.." && pwd)
 
 if [ ! -e "$dir/build/build.ninja" ]; then
@@ -19,5 +18,4 @@ if [ ! -e "$dir/build/build.ninja" ]; then
 	git -C "$top" archive "$commit" | tar -x -C "$dir"
 	meson setup "$dir/build" "$dir"
 fi
-[ $# = 0 ] || meson configure "$dir/build" "$@"
 ninja -C "$dir/build" fs/huffleraft

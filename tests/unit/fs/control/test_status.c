@@ -226,12 +226,12 @@ TEST(the_json_has_every_field)
 		"read_mode", "lease", "lease", "held", "leases_used", 1);
 	json_t *only_in_json = json_pack(
 		"{s:i, s:i, s:s, s:n, s:n, s:n, s:i, s:i, s:i, s:i, s:i, s:i,"
-		" s:i, s:i}",
+		" s:i, s:i, s:s}",
 		"cluster_version", 0, "newest_version", CLUSTER_VERSION_NEWEST,
 		"encryption", "none", "cert_expiry", "ca_expiry", "sync_us",
 		"reserve_bytes", 0, "election_timeout_ms", 1000, "used_bytes",
 		1, "quota_bytes", 2, "used_inodes", 3, "max_inodes", 4,
-		"read_wait_us", 5, "write_wait_us", 6);
+		"read_wait_us", 5, "write_wait_us", 6, "role", "none");
 
 	s.read_wait_us = 5;
 	s.write_wait_us = 6;

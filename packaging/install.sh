@@ -5,6 +5,7 @@
 
 set -eu
 umask 022
+unset CDPATH
 
 PREFIX=/usr/local
 UNITS=$PREFIX/lib/systemd/system
@@ -109,6 +110,8 @@ install_files() {
 	if [ -n "$old_files" ]; then
 		echo "A running daemon keeps its old version until you restart it."
 		echo "Restart one machine at a time: $PREFIX/share/doc/huffleraft/docs/upgrade.md"
+	elif [ -e /etc/huffleraft/huffleraft.conf ]; then
+		echo "This machine is already configured. Enable and start its daemon."
 	else
 		echo "Run 'huffctl init' on the first machine to create a cluster."
 	fi

@@ -93,8 +93,9 @@ check "it restarts" on 1 systemctl restart huffleraft
 check "with the new program" is /usr/local/bin/huffleraft program_on 1
 check "as a member" poll is_healthy 1
 
-check "the archive replaces the package" run 3 \
-	'apt-get --yes remove huffleraft; /archive/install.sh; systemctl enable --now huffleraft'
+check "the archive replaces the package" exits_with 0 "already configured" run 3 \
+	'apt-get --yes remove huffleraft; cd /; CDPATH=/ archive/install.sh
+	systemctl enable --now huffleraft'
 check "its node runs the static program" is /usr/local/bin/huffleraft program_on 3
 check "as a member" poll is_healthy 3
 

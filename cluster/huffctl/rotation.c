@@ -3,9 +3,10 @@
  * deletes older ones.
  *
  * A file counts as ours if its name is the one that its header yields, so a
- * renamed copy is safe. Backups are ordered by their log index, because a clock
- * can jump. Those of other clusters stay: a node that has lost its data and
- * founded an empty cluster must not displace them.
+ * renamed copy is safe. A truncated copy does not count, or it would displace a
+ * complete backup. Backups are ordered by their log index, because a clock can
+ * jump. Those of other clusters stay: a node that has lost its data and founded
+ * an empty cluster must not displace them.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -41,6 +42,21 @@ struct backup {
 	char name[BACKUP_NAME_MAX];
 };
 
+/* A backup ends with an empty chunk, after the checksum that seeds it. */
+static bool is_complete(int fd)
+{
+	uint8_t end[2 * BACKUP_CHECKSUM_LEN + BACKUP_LENGTH_LEN];
+	const off_t at = lseek(fd, -(off_t)sizeof(end), SEEK_END);
+	struct bytes_reader reader = bytes_reader_init(end, sizeof(end));
+	uint64_t checksum;
+
+	if (at < 0 || file_read(fd, end, sizeof(end), (uint64_t)at) != 0) {
+		return false;
+	}
+	checksum = bytes_get_u64(&reader);
+	return backup_chunk_verify(end + BACKUP_CHECKSUM_LEN, 0, &checksum);
+}
+
 /* Reads the header of the file `name`, and derives the proper name from it. */
 static int identify(const struct rotation *r, const char *name,
 		    struct backup *out)
@@ -58,7 +74,7 @@ static int identify(const struct rotation *r, const char *name,
 	if (fd < 0) {
 		return -errno;
 	}
-	rv = file_read(fd, buf, sizeof(buf), 0);
+	rv = is_complete(fd) ? file_read(fd, buf, sizeof(buf), 0) : -EBADMSG;
 	(void)close(fd);
 	if (rv == 0) {
 		rv = backup_header_decode(buf, &out->header, &checksum, &err);

@@ -108,6 +108,14 @@ check "the next one succeeds" back_up d
 check "it deletes one backup" is "c d" values
 check "and the temporary file, but no other" is "$FOREIGN" foreign_files
 
+check "another backup is taken" back_up e
+for newest in "$DIR"/huffleraft-2*.snap; do
+	[ "$(ctl snapshot export "$newest" key | tar -xO)" = e ] && break
+done
+truncate -s -1 "$newest"
+check "a truncated backup does not count" eval 'back_up f && rm "$newest"'
+check "so it displaces no complete one" is "d f" values
+
 check "doctor is silent without a job" is "" findings
 ln -s nowhere "$TIMERS/huffleraft-backup@a.timer"
 check "it warns of a timer that has never succeeded" \
@@ -132,7 +140,7 @@ check "the other node stops" stop_node_of 1
 rm -r "$DATA"
 check "it founds an empty cluster" eval 'launch_node 1 --bootstrap && node_serves 1'
 check "that is backed up twice" eval 'back_up x 1 && back_up y 1'
-check "the former cluster's backups remain" is "c d y" values
+check "the former cluster's backups remain" is "d f y" values
 check "the node stops" stop_node_of 1
 
 finish

@@ -6,6 +6,7 @@
 #include "cluster/huffctl/offline/tar.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <locale.h>
 #include <stdlib.h>
@@ -412,6 +413,11 @@ static int write_archive(struct tar *tar, const char *path)
 
 int tar_check_stdout(struct err *err)
 {
+	/* The archive would go into the next file that huffctl opens. */
+	if (fcntl(STDOUT_FILENO, F_GETFD) < 0) {
+		err_set(err, ERR_EXIT_USAGE, "standard output is closed");
+		return -EINVAL;
+	}
 	if (isatty(STDOUT_FILENO)) {
 		err_set(err, ERR_EXIT_USAGE,
 			"standard output is a terminal; redirect it to a file "

@@ -3,7 +3,7 @@
 
 #include "store/store.h"
 
-/* Errors, with `err` filled: -EINVAL standard output is a terminal. */
+/* Errors, with `err` filled: -EINVAL stdout is a terminal, or closed. */
 int tar_check_stdout(struct err *err);
 
 /*

@@ -122,6 +122,8 @@ fingerprint "$DATA" >"$WORK/before"
 
 check "a terminal is refused" \
 	exits_with 2 "is a terminal" on_terminal "" export --data-dir "$DATA"
+check "and so is closed output" exits_with 2 "is closed" \
+	in_shell sh '"$1" export --data-dir "$2" <&- >&-' "$HUFFCTL" "$DATA"
 check "a socket causes a warning" \
 	exits_with 0 "cannot store a socket" export_to_archive "$DATA"
 check "so does an odd attribute name" grep -q "user.a b: .*encoded" "$WORK/captured"

@@ -57,15 +57,39 @@ static int check_writable(const char *path, unsigned missing)
 {
 	char copy[OPTIONS_PATH_MAX];
 	char *at = copy;
+	struct stat st;
 
 	(void)snprintf(copy, sizeof(copy), "%s", path);
 	while (faccessat(AT_FDCWD, at, W_OK, AT_EACCESS) != 0) {
 		if (errno != ENOENT || missing-- == 0) {
 			return -errno;
 		}
+		if (lstat(at, &st) == 0) {
+			return -ENOENT; /* A dangling link is in the way. */
+		}
 		at = dirname(at);
 	}
 	return 0;
+}
+
+/* The units create a missing mount point, as root. */
+static int check_mountpoint(const char *path, struct err *err)
+{
+	/* Unlike access(2), this does not wait for a running node. */
+	const int fd = open(path, O_PATH | O_CLOEXEC);
+	int rv = 0;
+
+	if (fd >= 0) {
+		(void)close(fd);
+	} else if (errno == ENOENT) {
+		rv = check_writable(path, OPTIONS_PATH_MAX);
+	}
+	if (rv == 0 || rv == -EACCES) {
+		return 0;
+	}
+	err_set(err, ERR_EXIT_USAGE, "mount point '%s': cannot be created: %s",
+		path, strerror(-rv));
+	return rv;
 }
 
 static int check_files(const struct options *o, struct err *err)
@@ -98,6 +122,9 @@ int check_config(const struct options *o, const struct node_config *node,
 
 	if (rv == 0) {
 		rv = check_addresses(o, err);
+	}
+	if (rv == 0 && !o->witness) {
+		rv = check_mountpoint(o->mountpoint, err);
 	}
 	return rv == 0 ? check_files(o, err) : rv;
 }

@@ -108,6 +108,10 @@ mkdir -p "$WORK/other/files"
 check "a foreign directory" both_refuse 2 "not empty" "data-dir = $WORK/other"
 check "a file as the mount point" both_refuse 2 "Not a directory" "mountpoint = $CONFIG"
 check "a log in a missing directory" both_refuse 2 "No such file" "log-file = $WORK/no/log"
+ln -s "$WORK/no/disk" "$WORK/link"
+check "a dangling link as the data directory" both_refuse 1 "No such file" \
+	"data-dir = $WORK/link"
+check "or as the mount point" both_refuse 2 "No such file" "mountpoint = $WORK/link"
 check "a witness with a mount point" both_refuse 2 "mounts nothing" "witness = true"
 
 # ---- What the units protect -------------------------------------------

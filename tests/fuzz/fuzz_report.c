@@ -26,9 +26,9 @@ static void print(const json_t *json)
 
 	CHECK(f != NULL);
 	report_parse(json, report);
-	table_print_status(f, report);
+	table_print_status(&(struct page){f, true}, report);
 	(void)diagnose(report, &machine, &diagnosis);
-	table_print_findings(f, diagnosis);
+	table_print_findings(&(struct page){f, true}, diagnosis);
 	json_decref(diagnosis);
 	CHECK(fclose(f) == 0);
 	utf8 = json_stringn(text, len);

@@ -1,13 +1,18 @@
 /* Lays out tables and sentences; see columns.h. */
 #include "cluster/huffctl/online/columns.h"
 
-#include <stdbool.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "store/base/check.h"
 
-enum { LINE_WIDTH = 80, GAP = 2 };
+enum { LINE_WIDTH = 80 };
+
+struct layout {
+	size_t n;
+	int widths[COLUMNS_MAX]; /* 0 for a column that goes below its row. */
+	int gap;
+};
 
 /* Returns the position of the best space up to text[room], or 0. */
 static int find_break(const char *text, int room)
@@ -26,11 +31,12 @@ static int find_break(const char *text, int room)
 	return unquoted > 0 ? unquoted : any;
 }
 
-void columns_wrap(FILE *f, int indent, const char *text)
+void columns_wrap(const struct page *page, int indent, const char *text)
 {
 	const int room = LINE_WIDTH - indent;
+	FILE *f = page->f;
 
-	while (strlen(text) > (size_t)room) {
+	while (page->must_fit && strlen(text) > (size_t)room) {
 		int len = find_break(text, room);
 
 		if (len > 0) {
@@ -53,77 +59,96 @@ static const char *cell(const json_t *row, size_t column)
 	return json_string_value(json_array_get(row, column));
 }
 
-/* Sets the width of each column that has room. Returns the number of all. */
-static size_t lay_out(const struct column *columns, const json_t *rows,
-		      int widths[COLUMNS_MAX])
+/* Gives each column its full width, and narrows the gaps if that is too wide.
+ */
+static struct layout measure(const struct column *columns, const json_t *rows)
 {
-	size_t by_rank[COLUMNS_MAX] = {0};
-	size_t room = LINE_WIDTH + GAP;
-	size_t n;
+	struct layout layout = {0};
+	size_t total = 0;
 
-	for (n = 0; columns[n].heading != NULL; n++) {
-		CHECK(n < COLUMNS_MAX);
-		by_rank[columns[n].rank] = n;
-	}
-	for (size_t rank = 0; rank < n; rank++) {
-		const size_t c = by_rank[rank];
+	for (size_t c = 0; columns[c].heading != NULL; c++) {
 		size_t width = strlen(columns[c].heading);
 
+		CHECK(c < COLUMNS_MAX);
 		for (size_t i = 0; i < json_array_size(rows); i++) {
 			width = MAX(width,
 				    strlen(cell(json_array_get(rows, i), c)));
 		}
-		if (width + GAP <= room) {
-			widths[c] = (int)width;
-			room -= width + GAP;
+		layout.widths[layout.n++] = (int)width;
+		total += width;
+	}
+	layout.gap = total + 2 * (layout.n - 1) <= LINE_WIDTH ? 2 : 1;
+	return layout;
+}
+
+/* Takes the columns that find no room out of the rows. */
+static void fit(struct layout *layout, const struct column *columns)
+{
+	size_t by_rank[COLUMNS_MAX] = {0};
+	int room = LINE_WIDTH + layout->gap;
+
+	for (size_t c = 0; c < layout->n; c++) {
+		by_rank[columns[c].rank] = c;
+	}
+	for (size_t rank = 0; rank < layout->n; rank++) {
+		int *width = &layout->widths[by_rank[rank]];
+
+		if (*width + layout->gap <= room) {
+			room -= *width + layout->gap;
+		} else {
+			*width = 0;
 		}
 	}
-	return n;
 }
 
 /* Prints the cells that have room, or their headings if `row` is NULL. */
-static void print_line(FILE *f, const struct column *columns, const int *widths,
-		       const json_t *row)
+static void print_line(FILE *f, const struct column *columns,
+		       const struct layout *layout, const json_t *row)
 {
 	int padding = 0;
 
-	for (size_t c = 0; columns[c].heading != NULL; c++) {
+	for (size_t c = 0; c < layout->n; c++) {
 		const char *text =
 			row == NULL ? columns[c].heading : cell(row, c);
 
-		if (widths[c] > 0) {
+		if (layout->widths[c] > 0) {
 			(void)fprintf(f, "%*s%s", padding, "", text);
-			padding = widths[c] - (int)strlen(text) + GAP;
+			padding = layout->widths[c] - (int)strlen(text) +
+				  layout->gap;
 		}
 	}
 	(void)fputc('\n', f);
 }
 
-static void print_below(FILE *f, const char *heading, const char *text)
+static void print_below(const struct page *page, const char *heading,
+			const char *text)
 {
-	(void)fprintf(f, "  %s: ", heading);
-	columns_wrap(f, (int)(strlen(heading) + strlen("  : ")), text);
+	(void)fprintf(page->f, "  %s: ", heading);
+	columns_wrap(page, (int)(strlen(heading) + strlen("  : ")), text);
 }
 
-void columns_print(FILE *f, const struct column *columns, const json_t *rows)
+void columns_print(const struct page *page, const struct column *columns,
+		   const json_t *rows)
 {
-	int widths[COLUMNS_MAX] = {0};
-	const size_t n = lay_out(columns, rows, widths);
+	struct layout layout = measure(columns, rows);
 
-	print_line(f, columns, widths, NULL);
+	if (page->must_fit) {
+		fit(&layout, columns);
+	}
+	print_line(page->f, columns, &layout, NULL);
 	for (size_t i = 0; i < json_array_size(rows); i++) {
 		const json_t *row = json_array_get(rows, i);
 
-		print_line(f, columns, widths, row);
-		for (size_t c = 0; c < n; c++) {
-			if (widths[c] == 0) {
-				print_below(f, columns[c].heading,
+		print_line(page->f, columns, &layout, row);
+		for (size_t c = 0; c < layout.n; c++) {
+			if (layout.widths[c] == 0) {
+				print_below(page, columns[c].heading,
 					    cell(row, c));
 			}
 		}
-		if (cell(row, n) != NULL) {
-			(void)fputs("  ", f);
-			columns_wrap(f, 2, cell(row, n));
+		if (cell(row, layout.n) != NULL) {
+			(void)fputs("  ", page->f);
+			columns_wrap(page, 2, cell(row, layout.n));
 		}
 	}
 }

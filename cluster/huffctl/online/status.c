@@ -11,8 +11,15 @@
 
 #define CLEAR_SCREEN "\033[H\033[J"
 
+/* Scripts rely on whole rows and findings, so only a terminal's must fit. */
+static struct page standard_output(void)
+{
+	return (struct page){stdout, isatty(STDOUT_FILENO) == 1};
+}
+
 static int print_status(const struct arguments *args)
 {
+	const struct page page = standard_output();
 	struct err err = {.text = ""};
 	struct report report;
 	json_t *json = NULL;
@@ -29,7 +36,7 @@ static int print_status(const struct arguments *args)
 	if (args->json) {
 		output_json(json);
 	} else {
-		table_print_status(stdout, &report);
+		table_print_status(&page, &report);
 	}
 	json_decref(json);
 	return 0;
@@ -49,6 +56,7 @@ int status_show(const struct arguments *args)
 
 int status_list_members(const struct arguments *args)
 {
+	const struct page page = standard_output();
 	struct err err = {.text = ""};
 	struct report report;
 	json_t *json;
@@ -59,7 +67,7 @@ int status_list_members(const struct arguments *args)
 	if (args->json) {
 		output_json(json_object_get(json, "members"));
 	} else {
-		table_print_members(stdout, &report);
+		table_print_members(&page, &report);
 	}
 	json_decref(json);
 	return 0;
@@ -76,7 +84,7 @@ int status_list_locks(const struct arguments *args)
 	if (args->json) {
 		output_json(json);
 	} else {
-		table_print_locks(stdout, json);
+		table_print_locks(&(struct page){stdout, true}, json);
 	}
 	json_decref(json);
 	return 0;
@@ -84,6 +92,7 @@ int status_list_locks(const struct arguments *args)
 
 int status_doctor(const struct arguments *args)
 {
+	const struct page page = standard_output();
 	struct err err = {.text = ""};
 	struct utsname system = {.release = ""};
 	struct backup_job jobs[BACKUP_JOBS_MAX];
@@ -107,7 +116,7 @@ int status_doctor(const struct arguments *args)
 	if (args->json) {
 		output_json(json);
 	} else {
-		table_print_findings(stdout, json);
+		table_print_findings(&page, json);
 	}
 	json_decref(json);
 	return worst >= FINDING_WARNING ? ERR_EXIT_FAILURE : 0;

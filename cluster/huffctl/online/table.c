@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/huffctl/online/columns.h"
 #include "cluster/huffctl/online/diagnose.h"
 #include "store/base/check.h"
 #include "store/base/text.h"
@@ -61,7 +60,7 @@ static json_t *health_cell(const struct report *report,
 }
 
 static json_t *member_row(const struct report *report,
-			  const struct report_member *member)
+			  const struct report_member *member, bool with_reason)
 {
 	const char *role = member == report_leader(report)
 				   ? "leader"
@@ -72,10 +71,11 @@ static json_t *member_row(const struct report *report,
 			 or_dash(member->address), or_dash(member->id),
 			 or_dash(role), number_cell(report_lag(report, member)),
 			 or_dash(member->version), health_cell(report, member),
-			 has_error ? member->error : NULL);
+			 with_reason && has_error ? member->error : NULL);
 }
 
-void table_print_members(FILE *f, const struct report *report)
+static void print_members(const struct page *page, const struct report *report,
+			  bool with_reasons)
 {
 	static const struct column columns[] = {
 		{"NAME", 0}, {"ADDRESS", 5}, {"ID", 6},     {"ROLE", 1},
@@ -85,17 +85,23 @@ void table_print_members(FILE *f, const struct report *report)
 
 	for (unsigned i = 0; i < report->members_n; i++) {
 		CHECK(json_array_append_new(
-			      rows, member_row(report, &report->members[i])) ==
-		      0);
+			      rows, member_row(report, &report->members[i],
+					       with_reasons)) == 0);
 	}
-	columns_print(f, columns, rows);
+	columns_print(page, columns, rows);
 	json_decref(rows);
+}
+
+void table_print_members(const struct page *page, const struct report *report)
+{
+	/* A script would take the line with a reason for another member. */
+	print_members(page, report, page->must_fit);
 }
 
 /* ---- Status ------------------------------------------------------------ */
 
 __attribute__((format(printf, 3, 4))) static void
-print_field(FILE *f, const char *label, const char *format, ...)
+print_field(const struct page *page, const char *label, const char *format, ...)
 {
 	char text[REPORT_LINE_MAX];
 	va_list ap;
@@ -103,84 +109,85 @@ print_field(FILE *f, const char *label, const char *format, ...)
 	va_start(ap, format);
 	(void)vsnprintf(text, sizeof(text), format, ap);
 	va_end(ap);
-	(void)fprintf(f, "%-*s", LABEL_WIDTH, label);
-	columns_wrap(f, LABEL_WIDTH, text);
+	(void)fprintf(page->f, "%-*s", LABEL_WIDTH, label);
+	columns_wrap(page, LABEL_WIDTH, text);
 }
 
-static void print_cluster(FILE *f, const struct report *report)
+static void print_cluster(const struct page *page, const struct report *report)
 {
 	const struct report_member *leader = report_leader(report);
 
 	if (report->cluster_version > 0) {
-		print_field(f, "Cluster:", "%s, cluster version %" PRId64,
+		print_field(page, "Cluster:", "%s, cluster version %" PRId64,
 			    report->cluster, report->cluster_version);
 	} else {
-		print_field(f, "Cluster:", "%s", report->cluster);
+		print_field(page, "Cluster:", "%s", report->cluster);
 	}
 	if (leader != NULL) {
-		print_field(f, "Leader:", "%s%s, term %" PRId64,
+		print_field(page, "Leader:", "%s%s, term %" PRId64,
 			    report_label(leader),
 			    leader->is_witness ? " (witness)" : "",
 			    report->term);
 	} else {
-		print_field(f, "Leader:", "none");
+		print_field(page, "Leader:", "none");
 	}
-	print_field(
-		f, "Quorum:", "%s, %" PRId64 " of %" PRId64 " voters reachable",
-		report->has_quorum ? "yes" : "no", report->voters_reachable,
-		report->voters);
+	print_field(page, "Quorum:",
+		    "%s, %" PRId64 " of %" PRId64 " voters reachable",
+		    report->has_quorum ? "yes" : "no", report->voters_reachable,
+		    report->voters);
 }
 
-void table_print_status(FILE *f, const struct report *report)
+void table_print_status(const struct page *page, const struct report *report)
 {
 	/* A removed node's list of members is outdated. */
 	const bool has_cluster =
 		report->members_n > 0 && strcmp(report->state, "removed") != 0;
 	struct finding upgrade;
 
-	print_field(f, "Node:", "%s at %s, %s", report->name, report->address,
-		    report->state);
+	print_field(page, "Node:", "%s at %s, %s", report->name,
+		    report->address, report->state);
 	if (has_cluster) {
-		print_cluster(f, report);
+		print_cluster(page, report);
 	}
 	if (report->health_n == 0) {
-		print_field(f, "Health:", "ok");
+		print_field(page, "Health:", "ok");
 	}
 	for (unsigned i = 0; i < report->health_n; i++) {
-		print_field(f, "Health:", "%s", report->health[i]);
+		print_field(page, "Health:", "%s", report->health[i]);
 	}
 	if (has_cluster) {
-		(void)fputc('\n', f);
-		table_print_members(f, report);
+		(void)fputc('\n', page->f);
+		print_members(page, report, true);
 	}
 	if (diagnose_upgrade(report, &upgrade)) {
-		(void)fputc('\n', f);
-		print_field(f, "Upgrade:", "%s", upgrade.text);
-		print_field(f, "", "%s", upgrade.remedy);
+		(void)fputc('\n', page->f);
+		print_field(page, "Upgrade:", "%s", upgrade.text);
+		print_field(page, "", "%s", upgrade.remedy);
 	}
 }
 
 /* ---- Findings ---------------------------------------------------------- */
 
-static void print_finding(FILE *f, const char *level, const char *topic,
-			  const char *text)
+static void print_finding(const struct page *page, const char *level,
+			  const char *topic, const char *text)
 {
-	(void)fprintf(f, "%-*s%-*s", LEVEL_WIDTH, level, TOPIC_WIDTH, topic);
-	columns_wrap(f, LEVEL_WIDTH + TOPIC_WIDTH, text);
+	(void)fprintf(page->f, "%-*s%-*s", LEVEL_WIDTH, level, TOPIC_WIDTH,
+		      topic);
+	columns_wrap(page, LEVEL_WIDTH + TOPIC_WIDTH, text);
 }
 
-void table_print_findings(FILE *f, const json_t *diagnosis)
+void table_print_findings(const struct page *page, const json_t *diagnosis)
 {
 	const json_t *findings = json_object_get(diagnosis, "findings");
 
 	for (size_t i = 0; i < json_array_size(findings); i++) {
 		const json_t *finding = json_array_get(findings, i);
 
-		print_finding(f, text_of(finding, "level"),
+		print_finding(page, text_of(finding, "level"),
 			      text_of(finding, "topic"),
 			      text_of(finding, "text"));
 		if (text_of(finding, "remedy") != NULL) {
-			print_finding(f, "", "", text_of(finding, "remedy"));
+			print_finding(page, "", "", text_of(finding, "remedy"));
 		}
 	}
 }
@@ -245,7 +252,7 @@ static int compare_listed(const void *left, const void *right)
 			  : (a->index > b->index) - (a->index < b->index);
 }
 
-void table_print_locks(FILE *f, const json_t *contents)
+void table_print_locks(const struct page *page, const json_t *contents)
 {
 	static const struct column columns[] = {
 		{"STATE", 0}, {"TYPE", 1}, {"KIND", 2},
@@ -268,10 +275,10 @@ void table_print_locks(FILE *f, const json_t *contents)
 
 		CHECK(json_array_append_new(rows, lock_row(lock)) == 0);
 	}
-	columns_print(f, columns, rows);
+	columns_print(page, columns, rows);
 	if (json_is_true(json_object_get(contents, "truncated"))) {
-		(void)fprintf(f, "\nThe daemon lists only these %zu locks.\n",
-			      n);
+		(void)fprintf(page->f,
+			      "\nThe daemon lists only these %zu locks.\n", n);
 	}
 	json_decref(rows);
 	free(sorted);

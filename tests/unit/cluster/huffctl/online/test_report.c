@@ -104,7 +104,7 @@ static void print_status(void)
 {
 	FILE *f = open_output();
 
-	table_print_status(f, &report);
+	table_print_status(&(struct page){f, true}, &report);
 	assert_int_equal(fclose(f), 0);
 }
 
@@ -115,7 +115,7 @@ static enum finding_level run_doctor(const char *kernel)
 	json_t *diagnosis;
 	enum finding_level level = diagnose(&report, &machine, &diagnosis);
 
-	table_print_findings(f, diagnosis);
+	table_print_findings(&(struct page){f, true}, diagnosis);
 	json_decref(diagnosis);
 	assert_int_equal(fclose(f), 0);
 	return level;
@@ -262,13 +262,36 @@ TEST(a_column_without_room_goes_below_each_row)
 	report.members[0].online = false;
 	print_status();
 	assert_printed(
-		"NAME  ID                ROLE    LAG  VERSION  HEALTH\n"
-		"n1    a1                leader  0    0.2.0    unreachable\n"
+		"NAME ID               ROLE   LAG VERSION HEALTH\n"
+		"n1   a1               leader 0   0.2.0   unreachable\n"
 		"  ADDRESS: 10.0.0.1:1\n"
-		"n2    a2                voter   0    0.2.0    ok\n"
+		"n2   a2               voter  0   0.2.0   ok\n"
 		"  ADDRESS: 10.0.0.2:1\n"
-		"n10   db73aa14ef98f59a  voter   12   0.2.0    ok\n"
+		"n10  db73aa14ef98f59a voter  12  0.2.0   ok\n"
 		"  ADDRESS: [2001:db8:aaaa:bbbb:cccc:dddd:eeee:ffff]:8740\n");
+}
+
+TEST(a_script_gets_whole_rows_and_findings)
+{
+	const struct machine machine = {.now_s = NOW_S, .kernel = "6.16.0"};
+	const struct page page = {open_output(), false};
+	json_t *diagnosis;
+
+	parse_changed("{}",
+		      "{'name':'storage-3.rack-7.example.org','online':false,"
+		      "'id':'db73aa14ef98f59a','error':'Connection refused'}",
+		      "ok\n");
+	table_print_members(&page, &report);
+	(void)fputs("END\n", page.f);
+	(void)diagnose(&report, &machine, &diagnosis);
+	table_print_findings(&page, diagnosis);
+	json_decref(diagnosis);
+	assert_int_equal(fclose(page.f), 0);
+	assert_printed(
+		"\nstorage-3.rack-7.example.org 10.0.0.3:1 "
+		"db73aa14ef98f59a voter  12  0.2.0   unreachable\nEND\n");
+	assert_printed("the voter storage-3.rack-7.example.org is unreachable: "
+		       "Connection refused\n");
 }
 
 TEST(names_and_addresses_of_any_length_fit)
@@ -298,8 +321,8 @@ TEST(lines_break_outside_quotes_and_between_characters)
 {
 	FILE *f = open_output();
 
-	columns_wrap(f, 70, "Run \"a b c\" now");
-	columns_wrap(f, 70, "12345678\xc3\xa9xyz");
+	columns_wrap(&(struct page){f, true}, 70, "Run \"a b c\" now");
+	columns_wrap(&(struct page){f, true}, 70, "12345678\xc3\xa9xyz");
 	assert_int_equal(fclose(f), 0);
 	assert_printed("Run\n");
 	assert_printed(" \"a b c\"\n");
@@ -318,7 +341,7 @@ TEST(locks_are_sorted_by_path_and_keep_their_queue)
 		"{'path':'/a\\u009b'},{'path':null,'inode':7}]}");
 	FILE *f = open_output();
 
-	table_print_locks(f, locks);
+	table_print_locks(&(struct page){f, true}, locks);
 	assert_int_equal(fclose(f), 0);
 	json_decref(locks);
 	assert_string_equal(

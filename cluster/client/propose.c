@@ -106,7 +106,8 @@ static bool needs_space(const struct command *command)
 	case COMMAND_SET_EXPIRY:
 		return command->target != 0;
 	case COMMAND_TRANSACTION:
-		return transaction_has_put(command->data, command->data_len);
+		return transaction_needs_space(command->data,
+					       command->data_len);
 	case COMMAND_SETATTR:
 	case COMMAND_TRUNCATE:
 	case COMMAND_UNLINK:

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 
 #include <jansson.h>
 
@@ -15,10 +16,13 @@
 
 enum {
 	DEPTH_MAX = 64, /* The bits in txn_scan.arrays. */
-	/* Bounds Jansson's memory. A valid step has at most 6 items. */
+	/* Bounds Jansson's memory. A valid step has at most 9 items. */
 	ITEMS_MAX = 32 * TRANSACTION_STEPS_MAX,
 	DEFAULT_MODE = 0644,
 };
+
+#define MODE_RULE                                                              \
+	"\"mode\" must be a string of 3 or 4 octal digits, such as \"0600\""
 
 /* ---- Finding the end -------------------------------------------------- */
 
@@ -176,30 +180,46 @@ static bool decode_base64(struct parser *p, const char *text, size_t len)
 	return padding <= 2 && bits_n == 2 * padding;
 }
 
-static int parse_value(struct parser *p, const json_t *object,
-		       struct transaction_step *step)
+/* Parses the string under `key`, or its base64 under KEY_base64. */
+static int parse_bytes(struct parser *p, const json_t *object, const char *key,
+		       const uint8_t **bytes, size_t *len)
 {
-	const json_t *plain = json_object_get(object, "value");
-	const json_t *base64 = json_object_get(object, "value_base64");
-	const json_t *value = plain != NULL ? plain : base64;
+	const json_t *plain = json_object_get(object, key);
 	const size_t start = p->binary_len;
+	char why[ERR_TEXT_MAX];
+	char base64_key[16];
+	const json_t *base64;
+	const json_t *value;
 
+	(void)snprintf(base64_key, sizeof(base64_key), "%s_base64", key);
+	base64 = json_object_get(object, base64_key);
+	value = plain != NULL ? plain : base64;
 	if ((plain == NULL) == (base64 == NULL) || !json_is_string(value)) {
-		return invalid(p, "either \"value\" or \"value_base64\" must "
-				  "be a string");
+		(void)snprintf(why, sizeof(why),
+			       "either \"%s\" or \"%s\" must be a string", key,
+			       base64_key);
+		return invalid(p, why);
 	}
 	if (plain != NULL) {
-		step->value = (const uint8_t *)json_string_value(value);
-		step->value_len = json_string_length(value);
+		*bytes = (const uint8_t *)json_string_value(value);
+		*len = json_string_length(value);
 		return 0;
 	}
 	if (!decode_base64(p, json_string_value(value),
 			   json_string_length(value))) {
-		return invalid(p, "\"value_base64\" is not valid base64");
+		(void)snprintf(why, sizeof(why), "\"%s\" is not valid base64",
+			       base64_key);
+		return invalid(p, why);
 	}
-	step->value = p->binary + start;
-	step->value_len = p->binary_len - start;
+	*bytes = p->binary + start;
+	*len = p->binary_len - start;
 	return 0;
+}
+
+static int parse_value(struct parser *p, const json_t *object,
+		       struct transaction_step *step)
+{
+	return parse_bytes(p, object, "value", &step->value, &step->value_len);
 }
 
 static int parse_step_path(struct parser *p, const json_t *path,
@@ -292,8 +312,7 @@ static int parse_put(struct parser *p, json_t *object,
 	step->mode = DEFAULT_MODE;
 	step->ephemeral = json_is_true(ephemeral);
 	if (mode != NULL && !parse_mode(text_of(mode), &step->mode)) {
-		return invalid(p, "\"mode\" must be a string of 3 or 4 octal "
-				  "digits, such as \"0600\"");
+		return invalid(p, MODE_RULE);
 	}
 	if (ttl != NULL && parse_ttl(text_of(ttl), &step->ttl_ms) != 0) {
 		return invalid(p, "\"ttl\" must be a string with a duration "
@@ -312,14 +331,86 @@ static int parse_delete(struct parser *p, json_t *path,
 	return parse_step_path(p, path, step);
 }
 
+static bool parse_id(const json_t *value, uint32_t *out)
+{
+	*out = (uint32_t)json_integer_value(value);
+	return json_is_integer(value) && json_integer_value(value) == *out;
+}
+
+static int parse_attributes(struct parser *p, const json_t *object,
+			    struct transaction_step *step)
+{
+	static const uint32_t types[] = {S_IFREG, S_IFDIR, S_IFLNK, S_IFIFO,
+					 S_IFSOCK};
+	const char *type = text_of(json_object_get(object, "type"));
+	const json_t *mtime = json_object_get(object, "mtime_ns");
+
+	if (!parse_mode(text_of(json_object_get(object, "mode")),
+			&step->mode)) {
+		return invalid(p, MODE_RULE);
+	}
+	if (!parse_id(json_object_get(object, "uid"), &step->uid) ||
+	    !parse_id(json_object_get(object, "gid"), &step->gid) ||
+	    !json_is_integer(mtime)) {
+		return invalid(p,
+			       "\"uid\" and \"gid\" must be numeric IDs, and "
+			       "\"mtime_ns\" an integer");
+	}
+	step->mtime_ns = json_integer_value(mtime);
+	for (size_t i = 0; i < ARRAY_SIZE(types); i++) {
+		if (strcmp(type, transaction_type_name(types[i])) == 0) {
+			step->mode |= types[i];
+			return 0;
+		}
+	}
+	return invalid(p, "\"type\" is missing or unknown");
+}
+
+/* An edit has no optional keys, so counting them finds an unknown one. */
+static int parse_edit(struct parser *p, json_t *object,
+		      struct transaction_step *step)
+{
+	const char *op = text_of(json_object_get(object, "op"));
+	const uint8_t *bytes = NULL;
+	size_t keys_n = 2;
+	int rv;
+
+	for (step->op = TRANSACTION_MAKE;
+	     strcmp(op, transaction_edit_name(step->op)) != 0; step->op++) {
+		if (transaction_edit_name(step->op + 1) == NULL) {
+			return invalid(p, "\"op\" is missing or unknown");
+		}
+	}
+	rv = parse_bytes(p, object, "path", &bytes, &step->path_len);
+	step->path = (const char *)bytes;
+	if (rv == 0 && transaction_has(step, TRANSACTION_HAS_ATTRIBUTES)) {
+		rv = parse_attributes(p, object, step);
+		keys_n += 5;
+	}
+	if (rv == 0 && transaction_has(step, TRANSACTION_HAS_NAME)) {
+		rv = parse_bytes(p, object, "name", &bytes, &step->name_len);
+		step->name = (const char *)bytes;
+		keys_n++;
+	}
+	if (rv == 0 && transaction_has(step, TRANSACTION_HAS_VALUE)) {
+		rv = parse_value(p, object, step);
+		keys_n++;
+	}
+	return rv != 0 || json_object_size(object) == keys_n
+		       ? rv
+		       : invalid(p, "a key does not belong to this operation");
+}
+
 static int parse_root(struct parser *p, json_t *root)
 {
-	static const char *const lists[] = {"compare", "put", "delete", NULL};
+	static const char *const lists[] = {"compare", "put", "delete", "edit",
+					    NULL};
 	static int (*const parsers[])(struct parser *, json_t *,
 				      struct transaction_step *) = {
 		parse_compare,
 		parse_put,
 		parse_delete,
+		parse_edit,
 	};
 	const char *unknown = find_unknown_key(root, lists);
 	int rv = 0;
@@ -327,7 +418,7 @@ static int parse_root(struct parser *p, json_t *root)
 	if (unknown != NULL) {
 		err_set(p->err, ERR_EXIT_USAGE,
 			"unknown key \"%.64s\"; the keys are \"compare\", "
-			"\"put\" and \"delete\"",
+			"\"put\", \"delete\" and \"edit\"",
 			unknown);
 		return -EINVAL;
 	}

@@ -43,8 +43,8 @@ int txn_document_append(struct txn_document *document, const char *buf,
 			size_t len, struct err *err);
 
 /*
- * Parses a document that has ended, and encodes its comparisons, puts and
- * deletes in this order. Errors: those of transaction_encode(). Owns: the
+ * Parses a document that has ended, and encodes its comparisons, puts, deletes
+ * and edits in this order. Errors: those of transaction_encode(). Owns: the
  * caller frees *data.
  */
 int txn_document_encode(const struct txn_document *document, uint8_t **data,

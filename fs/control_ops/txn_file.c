@@ -102,9 +102,39 @@ static void txn_file_free(struct fs *fs, void *state)
 
 /* ---- Applying --------------------------------------------------------- */
 
+static const char *edit_refusal_text(int code)
+{
+	switch (code) {
+	case -ENOENT:
+		return "the file or a parent does not exist";
+	case -ENOTDIR:
+		return "a parent is not a directory, or a directory would "
+		       "replace a file";
+	case -EISDIR:
+		return "a file cannot replace a directory";
+	case -ENOTEMPTY:
+		return "the directory is not empty";
+	case -EEXIST:
+		return "another file has this name";
+	case -EINVAL:
+		return "a directory cannot move into itself";
+	case -EPERM:
+		return "the file's type or its expiry rules out this edit";
+	case -EMLINK:
+		return "the file has too many links";
+	case -ENOSPC:
+		return "the file has too many extended attributes";
+	default:
+		return NULL;
+	}
+}
+
 /* Returns why the state machine has refused a step. */
 static const char *refusal_text(const struct transaction_step *step, int code)
 {
+	if (transaction_is_edit(step) && edit_refusal_text(code) != NULL) {
+		return edit_refusal_text(code);
+	}
 	switch (code) {
 	case -ECANCELED:
 		return step->op == TRANSACTION_IF_REVISION
@@ -245,9 +275,12 @@ static void await_deferred(struct request *r, int status)
 	}
 }
 
-static bool is_supported(struct fs *fs)
+static bool is_supported(struct request *r)
 {
-	return store_cluster_version(fs->store) >= CLUSTER_VERSION_TRANSACTIONS;
+	return store_cluster_version(fs_of(r)->store) >=
+	       (transaction_has_edits(&txn_request_of(r)->transaction)
+			? CLUSTER_VERSION_EDITS
+			: CLUSTER_VERSION_TRANSACTIONS);
 }
 
 /* Follows a read barrier, since this node may not have applied the upgrade. */
@@ -256,8 +289,13 @@ static void recheck_version(struct request *r, int status)
 	if (status != 0) {
 		/* Nothing was proposed. */
 		reply_result(r, status == -EINTR ? status : -EROFS, NULL);
-	} else if (is_supported(fs_of(r))) {
+	} else if (is_supported(r)) {
 		await_deferred(r, 0);
+	} else if (transaction_has_edits(&txn_request_of(r)->transaction)) {
+		reply_result(
+			r, -EOPNOTSUPP,
+			"edits need cluster version 5; upgrade all members "
+			"and run huffctl upgrade finish");
 	} else {
 		reply_result(r, -EOPNOTSUPP,
 			     "transactions need cluster version 4; upgrade all "
@@ -275,7 +313,7 @@ static void start(struct txn_request *t, const uint8_t *data, size_t len)
 	rv = fs_check_writable(fs_of(r));
 	if (rv != 0) {
 		reply_result(r, rv, NULL);
-	} else if (is_supported(fs_of(r))) {
+	} else if (is_supported(r)) {
 		await_deferred(r, 0);
 	} else {
 		request_read_barrier(r, recheck_version);

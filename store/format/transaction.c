@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 
 #include "store/base/bytes.h"
 #include "store/base/check.h"
@@ -16,6 +17,59 @@
 #include "store/format/reserved.h"
 
 enum { PATH_SHOWN_MAX = 200 }; /* Bytes of a path in an error message. */
+
+static const struct {
+	unsigned fields; /* enum transaction_field */
+	bool needs_space;
+	const char *edit_name;
+} ops[] = {
+	[TRANSACTION_IF_REVISION] = {TRANSACTION_HAS_REVISION, false, NULL},
+	[TRANSACTION_IF_VALUE] = {TRANSACTION_HAS_VALUE, false, NULL},
+	[TRANSACTION_PUT] = {TRANSACTION_HAS_PUT_OPTIONS |
+				     TRANSACTION_HAS_VALUE,
+			     true, NULL},
+	[TRANSACTION_MAKE] = {TRANSACTION_HAS_ATTRIBUTES |
+				      TRANSACTION_HAS_VALUE,
+			      true, "make"},
+	[TRANSACTION_SETATTR] = {TRANSACTION_HAS_ATTRIBUTES, false, "setattr"},
+	[TRANSACTION_REMOVE] = {0, false, "remove"},
+	[TRANSACTION_LINK] = {TRANSACTION_HAS_VALUE, true, "link"},
+	[TRANSACTION_MOVE] = {TRANSACTION_HAS_VALUE, false, "move"},
+	[TRANSACTION_SETXATTR] = {TRANSACTION_HAS_NAME | TRANSACTION_HAS_VALUE,
+				  true, "setxattr"},
+	[TRANSACTION_REMOVEXATTR] = {TRANSACTION_HAS_NAME, false,
+				     "removexattr"},
+};
+
+bool transaction_has(const struct transaction_step *step,
+		     enum transaction_field field)
+{
+	return step->op < ARRAY_SIZE(ops) &&
+	       (ops[step->op].fields & field) != 0;
+}
+
+const char *transaction_edit_name(enum transaction_op op)
+{
+	return op < ARRAY_SIZE(ops) ? ops[op].edit_name : NULL;
+}
+
+const char *transaction_type_name(uint32_t mode)
+{
+	switch (mode & ~(uint32_t)ALLPERMS) {
+	case S_IFREG:
+		return "file";
+	case S_IFDIR:
+		return "dir";
+	case S_IFLNK:
+		return "symlink";
+	case S_IFIFO:
+		return "fifo";
+	case S_IFSOCK:
+		return "socket";
+	default:
+		return NULL;
+	}
+}
 
 /* ---- Validation ------------------------------------------------------- */
 
@@ -90,61 +144,112 @@ static bool overlap(const struct transaction_step *a,
 	       (longer->path_len == len || longer->path[len] == '/');
 }
 
+bool transaction_allows_xattr(const char *name, size_t len)
+{
+	static const char user[] = "user.";
+	static const char builtin[] = "user.huffleraft.";
+
+	return len > strlen(user) && memcmp(name, user, strlen(user)) == 0 &&
+	       (len < strlen(builtin) ||
+		memcmp(name, builtin, strlen(builtin)) != 0);
+}
+
+static bool is_text(const void *text, size_t len, size_t len_max)
+{
+	return len > 0 && len <= len_max && memchr(text, '\0', len) == NULL;
+}
+
+/* Returns what is wrong with the fields other than paths, or NULL. */
+static const char *find_flaw(const struct transaction_step *step)
+{
+	const bool is_make = step->op == TRANSACTION_MAKE;
+
+	if (step->op < TRANSACTION_IF_REVISION || step->op >= ARRAY_SIZE(ops)) {
+		return "unknown operation";
+	}
+	if (step->op == TRANSACTION_PUT && step->mode > 07777) {
+		return "the mode exceeds 07777";
+	}
+	if (step->op == TRANSACTION_PUT && step->ttl_ms > EXPIRY_TTL_MAX_MS) {
+		return "the TTL exceeds ten years";
+	}
+	if (transaction_has(step, TRANSACTION_HAS_ATTRIBUTES) &&
+	    transaction_type_name(step->mode) == NULL) {
+		return "a file of this type, such as a device, cannot be stored";
+	}
+	if (transaction_has(step, TRANSACTION_HAS_ATTRIBUTES) &&
+	    (step->uid == UINT32_MAX || step->gid == UINT32_MAX)) {
+		return "the owner or the group is out of range";
+	}
+	if (is_make && S_ISLNK(step->mode) &&
+	    !is_text(step->value, step->value_len, COMMAND_TARGET_MAX)) {
+		return "a link's target must have 1 to 4095 bytes other than NUL";
+	}
+	if (is_make && !S_ISLNK(step->mode) && !S_ISREG(step->mode) &&
+	    step->value_len > 0) {
+		return "only a regular file or a symbolic link has a value";
+	}
+	if (transaction_has(step, TRANSACTION_HAS_NAME) &&
+	    (!is_text(step->name, step->name_len, COMMAND_NAME_MAX) ||
+	     !transaction_allows_xattr(step->name, step->name_len))) {
+		return "an attribute's name may have 255 bytes, and must begin "
+		       "with \"user.\" but not with \"user.huffleraft.\"";
+	}
+	if (step->op == TRANSACTION_SETXATTR &&
+	    step->value_len > COMMAND_XATTR_MAX) {
+		return "an attribute's value may have 64 KiB";
+	}
+	return NULL;
+}
+
+int transaction_check_step(const struct transaction_step *step, struct err *err)
+{
+	const bool may_be_root = step->op == TRANSACTION_SETATTR ||
+				 transaction_has(step, TRANSACTION_HAS_NAME);
+	const char *flaw = find_flaw(step);
+	int rv = may_be_root && transaction_is_root(step)
+			 ? 0
+			 : check_path(step, err);
+
+	if (rv == 0 &&
+	    (step->op == TRANSACTION_LINK || step->op == TRANSACTION_MOVE)) {
+		const struct transaction_step from = transaction_from(step);
+
+		rv = check_path(&from, err);
+	}
+	return rv != 0 || flaw == NULL ? rv : reject(step, -EINVAL, flaw, err);
+}
+
 /* Checks steps[i], given that the steps before it are valid. */
 static int check_step(const struct transaction_step *steps, size_t i,
 		      struct err *err)
 {
 	const struct transaction_step *step = &steps[i];
-	int rv = check_path(step, err);
+	int rv = transaction_check_step(step, err);
 
-	if (rv != 0) {
-		return rv;
-	}
-	if (step->op < TRANSACTION_IF_REVISION ||
-	    step->op > TRANSACTION_DELETE) {
-		return reject(step, -EINVAL, "unknown operation", err);
-	}
-	if (step->op == TRANSACTION_PUT && step->mode > 07777) {
-		return reject(step, -EINVAL, "the mode exceeds 07777", err);
-	}
-	if (step->op == TRANSACTION_PUT && step->ttl_ms > EXPIRY_TTL_MAX_MS) {
-		return reject(step, -EINVAL, "the TTL exceeds ten years", err);
-	}
-	for (size_t k = 0; k < i && transaction_is_change(step); k++) {
-		if (transaction_is_change(&steps[k]) &&
-		    overlap(&steps[k], step)) {
-			return reject(step, -EINVAL,
-				      "another put or delete has the same "
-				      "path, or one above or below it",
-				      err);
+	for (size_t k = 0; rv == 0 && k < i; k++) {
+		const struct transaction_step *other = &steps[k];
+
+		if (transaction_is_change(step) &&
+		    transaction_is_change(other) && overlap(other, step)) {
+			rv = reject(step, -EINVAL,
+				    "another put or delete has the same path, "
+				    "or one above or below it",
+				    err);
+		} else if ((transaction_is_change(step) &&
+			    transaction_is_edit(other)) ||
+			   (transaction_is_edit(step) &&
+			    transaction_is_change(other))) {
+			rv = reject(step, -EINVAL,
+				    "edits cannot be mixed with puts and "
+				    "deletes",
+				    err);
 		}
 	}
-	return 0;
+	return rv;
 }
 
 /* ---- Encoding --------------------------------------------------------- */
-
-static bool has_value(const struct transaction_step *step)
-{
-	return step->op == TRANSACTION_IF_VALUE || step->op == TRANSACTION_PUT;
-}
-
-static size_t step_size(const struct transaction_step *step)
-{
-	size_t size = 1 + 2 + step->path_len;
-
-	if (step->op == TRANSACTION_IF_REVISION) {
-		size += 8;
-	}
-	if (step->op == TRANSACTION_PUT) {
-		size += 2 + 1 + 8;
-	}
-	if (has_value(step)) {
-		/* The limit prevents an overflow, and is still too large. */
-		size += 4 + MIN(step->value_len, (size_t)COMMAND_DATA_MAX);
-	}
-	return size;
-}
 
 static void put_step(struct bytes_writer *w,
 		     const struct transaction_step *step)
@@ -152,18 +257,38 @@ static void put_step(struct bytes_writer *w,
 	bytes_put_u8(w, (uint8_t)step->op);
 	bytes_put_u16(w, (uint16_t)step->path_len);
 	bytes_put(w, step->path, step->path_len);
-	if (step->op == TRANSACTION_IF_REVISION) {
+	if (transaction_has(step, TRANSACTION_HAS_REVISION)) {
 		bytes_put_u64(w, step->revision);
 	}
-	if (step->op == TRANSACTION_PUT) {
+	if (transaction_has(step, TRANSACTION_HAS_PUT_OPTIONS)) {
 		bytes_put_u16(w, (uint16_t)step->mode);
 		bytes_put_u8(w, step->ephemeral ? 1 : 0);
 		bytes_put_u64(w, step->ttl_ms);
 	}
-	if (has_value(step)) {
-		bytes_put_u32(w, (uint32_t)step->value_len);
-		bytes_put(w, step->value, step->value_len);
+	if (transaction_has(step, TRANSACTION_HAS_ATTRIBUTES)) {
+		bytes_put_u16(w, (uint16_t)step->mode);
+		bytes_put_u32(w, step->uid);
+		bytes_put_u32(w, step->gid);
+		bytes_put_u64(w, (uint64_t)step->mtime_ns);
 	}
+	if (transaction_has(step, TRANSACTION_HAS_NAME)) {
+		bytes_put_u16(w, (uint16_t)step->name_len);
+		bytes_put(w, step->name, step->name_len);
+	}
+	if (transaction_has(step, TRANSACTION_HAS_VALUE)) {
+		bytes_put_u32(w, (uint32_t)step->value_len);
+		/* The limit prevents an overflow, and is still too large. */
+		bytes_put(w, step->value,
+			  MIN(step->value_len, (size_t)COMMAND_DATA_MAX));
+	}
+}
+
+size_t transaction_step_size(const struct transaction_step *step)
+{
+	struct bytes_writer w = bytes_writer_init(NULL, SIZE_MAX);
+
+	put_step(&w, step);
+	return SIZE_MAX - w.left;
 }
 
 int transaction_encode(const struct transaction_step *steps, size_t n,
@@ -185,7 +310,7 @@ int transaction_encode(const struct transaction_step *steps, size_t n,
 		if (rv != 0) {
 			return rv;
 		}
-		size += step_size(&steps[i]);
+		size += transaction_step_size(&steps[i]);
 	}
 	if (size > COMMAND_DATA_MAX) {
 		err_set(err, ERR_EXIT_USAGE,
@@ -212,16 +337,26 @@ static void get_step(struct bytes_reader *r, struct transaction_step *step)
 	*step = (struct transaction_step){.op = bytes_get_u8(r)};
 	step->path_len = bytes_get_u16(r);
 	step->path = (const char *)bytes_get(r, step->path_len);
-	if (step->op == TRANSACTION_IF_REVISION) {
+	if (transaction_has(step, TRANSACTION_HAS_REVISION)) {
 		step->revision = bytes_get_u64(r);
 	}
-	if (step->op == TRANSACTION_PUT) {
+	if (transaction_has(step, TRANSACTION_HAS_PUT_OPTIONS)) {
 		step->mode = bytes_get_u16(r);
 		ephemeral = bytes_get_u8(r);
 		step->ephemeral = ephemeral == 1;
 		step->ttl_ms = bytes_get_u64(r);
 	}
-	if (has_value(step)) {
+	if (transaction_has(step, TRANSACTION_HAS_ATTRIBUTES)) {
+		step->mode = bytes_get_u16(r);
+		step->uid = bytes_get_u32(r);
+		step->gid = bytes_get_u32(r);
+		step->mtime_ns = (int64_t)bytes_get_u64(r);
+	}
+	if (transaction_has(step, TRANSACTION_HAS_NAME)) {
+		step->name_len = bytes_get_u16(r);
+		step->name = (const char *)bytes_get(r, step->name_len);
+	}
+	if (transaction_has(step, TRANSACTION_HAS_VALUE)) {
 		step->value_len = bytes_get_u32(r);
 		step->value = bytes_get(r, step->value_len);
 	}
@@ -246,14 +381,24 @@ int transaction_decode(struct transaction *out, const uint8_t *data, size_t len)
 	return 0;
 }
 
-bool transaction_has_put(const uint8_t *data, size_t len)
+bool transaction_needs_space(const uint8_t *data, size_t len)
 {
 	struct bytes_reader r = bytes_reader_init(data, len);
 	struct transaction_step step;
 
 	while (r.left > 0 && !r.failed) {
 		get_step(&r, &step);
-		if (step.op == TRANSACTION_PUT) {
+		if (step.op < ARRAY_SIZE(ops) && ops[step.op].needs_space) {
+			return true;
+		}
+	}
+	return false;
+}
+
+bool transaction_has_edits(const struct transaction *transaction)
+{
+	for (size_t i = 0; i < transaction->n; i++) {
+		if (transaction_is_edit(&transaction->steps[i])) {
 			return true;
 		}
 	}

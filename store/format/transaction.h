@@ -1,6 +1,8 @@
 /*
  * Encodes and decodes the data of COMMAND_TRANSACTION: comparisons, and the
- * puts and deletes that take effect together if all comparisons hold.
+ * changes that take effect together if all comparisons hold. These are either
+ * puts and deletes, which are independent of each other, or edits, each of
+ * which sees the tree as the previous one left it.
  * huffleraft-format(5) specifies the encoding.
  *
  * Thread: any.
@@ -30,26 +32,81 @@ enum transaction_op {
 	TRANSACTION_PUT = 5,
 	/* Removes a file other than a directory, if it exists. */
 	TRANSACTION_DELETE = 6,
+
+	/* The edits, from CLUSTER_VERSION_EDITS on. They create no parents. */
+
+	/*
+	 * Creates a file of any type, or replaces the contents of a regular
+	 * one, and sets its attributes. `value` may be a link's target.
+	 */
+	TRANSACTION_MAKE = 7,
+	TRANSACTION_SETATTR = 8, /* The file must have the type in `mode`. */
+	/* Removes a file or an empty directory, if it exists. */
+	TRANSACTION_REMOVE = 9,
+	/* For these two, `value` is the path of an existing file. */
+	TRANSACTION_LINK = 10,
+	TRANSACTION_MOVE = 11, /* The file stops expiring. */
+	TRANSACTION_SETXATTR = 12,
+	TRANSACTION_REMOVEXATTR = 13, /* If it exists. */
 };
 
 struct transaction_step {
 	enum transaction_op op;
-	/* Relative to the root, not NUL-terminated. Links are not followed. */
+	/*
+	 * Relative to the root, not NUL-terminated. Links are not followed. An
+	 * edit of attributes may name the root as ".".
+	 */
 	const char *path;
 	size_t path_len;
 	uint64_t revision;
 	const uint8_t *value;
 	size_t value_len;
-	/* The rest is for TRANSACTION_PUT. */
-	uint32_t mode;   /* The permissions of a new file. */
+	/* The permissions of a put's new file. In an edit, with the type. */
+	uint32_t mode;
+	/* For TRANSACTION_PUT. */
 	uint64_t ttl_ms; /* 0 keeps the file's TTL, if it has one. */
 	bool ephemeral;  /* Binds the file to the command's session. */
+	/* For TRANSACTION_MAKE and TRANSACTION_SETATTR. */
+	uint32_t uid;
+	uint32_t gid;
+	int64_t mtime_ns;
+	const char *name; /* Of an extended attribute. Not NUL-terminated. */
+	size_t name_len;
 };
+
+/* What a step holds besides its operation and its path. */
+enum transaction_field {
+	TRANSACTION_HAS_REVISION = 1 << 0,
+	TRANSACTION_HAS_PUT_OPTIONS = 1 << 1, /* mode, ephemeral, ttl_ms */
+	TRANSACTION_HAS_ATTRIBUTES = 1 << 2,  /* mode, uid, gid, mtime_ns */
+	TRANSACTION_HAS_NAME = 1 << 3,
+	TRANSACTION_HAS_VALUE = 1 << 4,
+};
+
+bool transaction_has(const struct transaction_step *step,
+		     enum transaction_field field);
+
+/* Returns the number of bytes that a step takes of COMMAND_DATA_MAX. */
+size_t transaction_step_size(const struct transaction_step *step);
+
+/*
+ * Validates one step on its own, without reading the value of a regular file or
+ * an attribute. Errors, with `err` filled: -EINVAL, -ENAMETOOLONG.
+ */
+int transaction_check_step(const struct transaction_step *step,
+			   struct err *err);
+
+/* The words for an edit and for a file type in .txn, or NULL for others. */
+const char *transaction_edit_name(enum transaction_op op);
+const char *transaction_type_name(uint32_t mode);
+
+/* Returns whether an edit may change the extended attribute of this name. */
+bool transaction_allows_xattr(const char *name, size_t len);
 
 /*
  * Validates and encodes the steps, which may be in any order. No path may begin
  * with a reserved name (reserved.h), and the path of a put or delete may not be
- * at or below that of another.
+ * at or below that of another. Edits may not be mixed with puts and deletes.
  * Errors, with `err` filled: -EINVAL, -ENAMETOOLONG, -EFBIG (too many steps or
  * more than COMMAND_DATA_MAX bytes). Owns: the caller frees *data.
  */
@@ -68,12 +125,32 @@ struct transaction {
 int transaction_decode(struct transaction *out, const uint8_t *data,
 		       size_t len);
 
-/* Returns whether an encoded transaction contains a put. */
-bool transaction_has_put(const uint8_t *data, size_t len);
+/* Returns whether a step of an encoded transaction may add to the tree. */
+bool transaction_needs_space(const uint8_t *data, size_t len);
+
+bool transaction_has_edits(const struct transaction *transaction);
+
+static inline bool transaction_is_edit(const struct transaction_step *step)
+{
+	return step->op >= TRANSACTION_MAKE;
+}
 
 static inline bool transaction_is_change(const struct transaction_step *step)
 {
 	return step->op == TRANSACTION_PUT || step->op == TRANSACTION_DELETE;
+}
+
+static inline bool transaction_is_root(const struct transaction_step *step)
+{
+	return step->path_len == 1 && step->path[0] == '.';
+}
+
+/* Returns a step with the path at which a link or a move finds its file. */
+static inline struct transaction_step
+transaction_from(const struct transaction_step *step)
+{
+	return (struct transaction_step){.path = (const char *)step->value,
+					 .path_len = step->value_len};
 }
 
 /* Returns the length of the path's component that begins at offset `at`. */

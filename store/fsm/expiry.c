@@ -34,7 +34,8 @@ void expiry_forget(struct delta *delta, uint64_t ino)
 {
 	struct key key;
 
-	if (expiry_table_remove(&delta->store->expiring, ino)) {
+	if (!delta->is_trial &&
+	    expiry_table_remove(&delta->store->expiring, ino)) {
 		key_inode(&key, ino);
 		delta_delete(delta, FAMILY_EXPIRY, &key);
 	}
@@ -69,7 +70,7 @@ void expiry_renew(struct delta *delta, uint64_t ino)
 {
 	const struct record_expiry expiry = get_record(delta, ino);
 
-	if (expiry.ttl_ms != 0) {
+	if (expiry.ttl_ms != 0 && !delta->is_trial) {
 		put_record(delta, ino, expiry);
 	}
 }

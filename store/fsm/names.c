@@ -112,7 +112,7 @@ int names_get_ancestor(struct delta *delta, uint64_t ino,
 		return 0;
 	}
 	rv = names_get(delta, ino, out);
-	if (rv == 0) {
+	if (rv == 0 && !delta->is_trial) {
 		*slot = (struct ancestor){.ino = ino,
 					  .parent = out->parent,
 					  .len = (uint8_t)out->len};

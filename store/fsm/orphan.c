@@ -52,6 +52,9 @@ int orphan_add(struct delta *delta, struct record_inode *inode)
 	key_inode(&key, inode->attr.ino);
 	delta_delete(delta, FAMILY_INODE, &key);
 	delta_put_inode(delta, inode);
+	if (delta->is_trial) {
+		return 0;
+	}
 
 	orphan = check_calloc(1, sizeof(*orphan));
 	orphan->ino = inode->attr.ino;

@@ -10,6 +10,7 @@
  */
 #pragma once
 
+#include "store/format/transaction.h"
 #include "store/state/delta.h"
 
 enum {
@@ -219,6 +220,9 @@ int expiry_load(struct store *store);
 
 int transaction_apply(struct delta *delta, const struct command *cmd,
 		      struct command_result *out);
+/* Applies a valid edit of a transaction. Changes only the code in `out`. */
+int edit_apply(struct delta *delta, const struct transaction_step *step,
+	       struct command_result *out);
 
 /* ---- Sessions ------------------------------------------------------- */
 

@@ -4,12 +4,14 @@
  *   resolve()       finds each path in the tree
  *   compare()       evaluates each comparison
  *   check_change()  checks each put and delete, and adds up their usage
+ *   try_edits()     runs the edits on a trial delta, and takes its usage
  *   check_usage()   checks the quota and the inode limit
- *   change()        runs the rules for MKDIR, CREATE, WRITE and UNLINK
+ *   change()        runs the rules for MKDIR, CREATE, WRITE and UNLINK, or
+ * edits
  *
  * A delta cannot roll back, so only the last stage changes anything, and
  * the earlier ones rule out every refusal in it. That relies on the decoder: no
- * changed path is at or below another.
+ * path of a put or delete is at or below another, and none is mixed with edits.
  */
 #include "store/format/transaction.h"
 
@@ -72,6 +74,9 @@ static int resolve(struct plan *plan, size_t i, struct command_result *out)
 	int rv;
 
 	*place = (struct place){.dir = STORE_ROOT_INO};
+	if (transaction_is_edit(step)) {
+		return 0; /* An earlier edit may change where it leads. */
+	}
 	for (;;) {
 		rv = find_name(plan->delta, step, place->dir, place->at,
 			       &dentry);
@@ -125,8 +130,7 @@ static int compare(struct plan *plan, size_t i, struct command_result *out)
 	case TRANSACTION_IF_ABSENT:
 		holds = inode->ino == 0;
 		break;
-	case TRANSACTION_PUT:
-	case TRANSACTION_DELETE:
+	default:
 		break;
 	}
 	return rv != 0 || holds ? rv : refuse(out, -ECANCELED);
@@ -232,12 +236,14 @@ static int check_change(struct plan *plan, size_t i, struct command_result *out)
 }
 
 /* Only the net effect counts, and only growth is refused. */
-static int check_usage(const struct plan *plan, struct command_result *out)
+static int check_usage(const struct plan *plan,
+		       const struct command_limits *limits,
+		       struct command_result *out)
 {
 	const struct delta *delta = plan->delta;
 
-	if (plan->bytes > MAX(delta->state.bytes, delta->limits.bytes_max) ||
-	    plan->inodes > MAX(delta->state.inodes, delta->limits.inodes_max)) {
+	if (plan->bytes > MAX(delta->state.bytes, limits->bytes_max) ||
+	    plan->inodes > MAX(delta->state.inodes, limits->inodes_max)) {
 		out->value = plan->transaction.n;
 		return refuse(out, -ENOSPC);
 	}
@@ -330,15 +336,16 @@ static int change(struct plan *plan, size_t i, struct command_result *out)
 	struct command cmd;
 	int rv = 0;
 
-	(void)out;
-	if (step->op == TRANSACTION_PUT) {
+	if (transaction_is_edit(step)) {
+		rv = edit_apply(plan->delta, step, out);
+	} else if (step->op == TRANSACTION_PUT) {
 		rv = put(plan, step, place);
 	} else if (step->op == TRANSACTION_DELETE && place->inode.ino != 0) {
 		cmd = name_command(plan, step, place->dir, place->at);
 		cmd.type = COMMAND_UNLINK;
 		rv = tree_remove(plan->delta, &cmd, &result);
 	}
-	CHECK(rv != REFUSED);
+	CHECK(rv != REFUSED || plan->delta->is_trial);
 	return rv;
 }
 
@@ -359,31 +366,48 @@ static int run_stage(struct plan *plan,
 	return rv;
 }
 
+static int try_edits(struct plan *plan, struct command_result *out)
+{
+	struct delta *delta = plan->delta;
+	struct delta trial;
+	int rv;
+
+	delta_begin_trial(&trial, delta);
+	plan->delta = &trial;
+	rv = run_stage(plan, change, out);
+	plan->delta = delta;
+	plan->bytes = trial.state.bytes;
+	plan->inodes = trial.state.inodes;
+	delta_end(&trial);
+	return rv;
+}
+
 static int run_plan(struct plan *plan, struct command_result *out)
 {
 	struct delta *delta = plan->delta;
 	const struct command_limits limits = delta->limits;
 	int rv = run_stage(plan, resolve, out);
 
+	/* The usage may exceed the limits between two steps. */
+	delta->limits.bytes_max = UINT64_MAX;
+	delta->limits.inodes_max = UINT64_MAX;
 	if (rv == 0) {
 		rv = run_stage(plan, compare, out);
 	}
 	if (rv == 0) {
-		rv = run_stage(plan, check_change, out);
+		rv = transaction_has_edits(&plan->transaction)
+			     ? try_edits(plan, out)
+			     : run_stage(plan, check_change, out);
 	}
 	if (rv == 0) {
-		rv = check_usage(plan, out);
+		rv = check_usage(plan, &limits, out);
 	}
-	if (rv != 0) {
-		return rv;
+	if (rv == 0) {
+		delta->origin = 0; /* No kernel knows of the changes. */
+		rv = run_stage(plan, change, out);
+		out->value = delta->state.revision;
 	}
-	delta->origin = 0; /* No kernel knows of the changes. */
-	/* The usage may exceed the limits between two steps. */
-	delta->limits.bytes_max = UINT64_MAX;
-	delta->limits.inodes_max = UINT64_MAX;
-	rv = run_stage(plan, change, out);
 	delta->limits = limits;
-	out->value = delta->state.revision;
 	return rv;
 }
 
@@ -402,6 +426,10 @@ int transaction_apply(struct delta *delta, const struct command *cmd,
 	plan->bytes = delta->state.bytes;
 	plan->inodes = delta->state.inodes;
 	rv = transaction_decode(&plan->transaction, cmd->data, cmd->data_len);
+	if (rv == 0 && delta->cluster_version < CLUSTER_VERSION_EDITS &&
+	    transaction_has_edits(&plan->transaction)) {
+		rv = -EINVAL; /* As in the releases that cannot decode them. */
+	}
 	rv = rv == 0 ? run_plan(plan, out) : refuse(out, rv);
 	free(plan);
 	return rv;

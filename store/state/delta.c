@@ -104,8 +104,27 @@ void delta_begin(struct delta *delta, struct store *store, uint64_t index)
 	delta->cluster_version = store_cluster_version(store);
 	delta->adds_lease_mark = false;
 	delta->see_orphans = false;
+	delta->is_trial = false;
 	delta->events = NULL;
 	delta->items = NULL;
+}
+
+void delta_begin_trial(struct delta *trial, const struct delta *delta)
+{
+	*trial = *delta;
+	trial->is_trial = true;
+	trial->events = NULL;
+	trial->items = NULL;
+	for (const struct delta_item *item = delta->items; item != NULL;
+	     item = item->hh.next) {
+		const unsigned len = item->hh.keylen;
+		struct delta_item *copy = check_malloc(sizeof(*copy) + len);
+
+		memcpy(copy, item, sizeof(*copy) + len);
+		copy->owned = NULL; /* The copy borrows the value. */
+		copy->capacity = 0;
+		HASH_ADD_KEYPTR(hh, trial->items, copy->key, len, copy);
+	}
 }
 
 void delta_end(struct delta *delta)

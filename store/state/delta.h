@@ -39,6 +39,7 @@ struct delta {
 	unsigned cluster_version;
 	bool adds_lease_mark; /* See store_uses_leases(). */
 	bool see_orphans;     /* See delta_get_inode(). */
+	bool is_trial;        /* See delta_begin_trial(). */
 	/* The source of the current command's events. A rule may change it. */
 	uint64_t origin;     /* For event.origin. */
 	uint64_t node_id;    /* For inode.mod_node. */
@@ -50,6 +51,12 @@ struct delta {
 };
 
 void delta_begin(struct delta *delta, struct store *store, uint64_t index);
+/*
+ * Begins a delta that continues `delta` but is never committed, to learn
+ * whether some rules would refuse. `delta` must not change until it ends. A
+ * rule leaves the store's tables in memory alone during a trial.
+ */
+void delta_begin_trial(struct delta *trial, const struct delta *delta);
 void delta_end(struct delta *delta);
 
 /*

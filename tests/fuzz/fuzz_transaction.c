@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "store/base/check.h"
 #include "store/format/transaction.h"
@@ -12,9 +13,9 @@
 
 void fuzz_one(const uint8_t *data, size_t size)
 {
-	const bool has_put = transaction_has_put(data, size);
+	const bool needs_space = transaction_needs_space(data, size);
 	struct transaction decoded;
-	bool found_put = false;
+	bool grows = false;
 	uint8_t *again;
 	size_t len;
 	int rv = transaction_decode(&decoded, data, size);
@@ -28,15 +29,19 @@ void fuzz_one(const uint8_t *data, size_t size)
 	CHECK(size == 0 || memcmp(again, data, size) == 0);
 	free(again);
 	for (size_t i = 0; i < decoded.n; i++) {
-		found_put |= decoded.steps[i].op == TRANSACTION_PUT;
+		const enum transaction_op op = decoded.steps[i].op;
+
+		grows |= op == TRANSACTION_PUT || op == TRANSACTION_MAKE ||
+			 op == TRANSACTION_LINK || op == TRANSACTION_SETXATTR;
 	}
-	CHECK(has_put == found_put);
+	CHECK(needs_space == grows);
 	fuzz_accept();
 }
 
-void fuzz_make_seeds(void)
+static void make_seed(const char *name, unsigned first, unsigned last)
 {
-	static const char *const paths[] = {"a", "b", "c/d", "e", "c/e", "f"};
+	static const char *const paths[] = {"a",   "b", "c/d", "e",
+					    "c/e", "f", "g"};
 	struct transaction_step steps[ARRAY_SIZE(paths)];
 	uint8_t *data;
 	size_t len;
@@ -44,19 +49,28 @@ void fuzz_make_seeds(void)
 
 	for (unsigned i = 0; i < ARRAY_SIZE(paths); i++) {
 		steps[i] = (struct transaction_step){
-			.op = TRANSACTION_IF_REVISION + i,
+			.op = first + i,
 			.path = paths[i],
 			.path_len = strlen(paths[i]),
 			.revision = 12,
 			.value = (const uint8_t *)"value",
 			.value_len = 5,
-			.mode = 0644,
+			.mode = first + i == TRANSACTION_PUT ? 0644
+							     : S_IFREG | 0644,
+			.name = "user.a",
+			.name_len = 6,
 			.ttl_ms = 30000,
 			.ephemeral = true,
 		};
 	}
-	rv = transaction_encode(steps, ARRAY_SIZE(steps), &data, &len, NULL);
+	rv = transaction_encode(steps, last - first + 1, &data, &len, NULL);
 	CHECK(rv == 0);
-	fuzz_seed("all", data, len);
+	fuzz_seed(name, data, len);
 	free(data);
+}
+
+void fuzz_make_seeds(void)
+{
+	make_seed("all", TRANSACTION_IF_REVISION, TRANSACTION_DELETE);
+	make_seed("edits", TRANSACTION_MAKE, TRANSACTION_REMOVEXATTR);
 }

@@ -52,6 +52,13 @@ void fuzz_make_seeds(void)
 		"\"put\":[{\"path\":\"d/e\",\"value_base64\":\"YQ==\","
 		"\"ttl\":\"30s\",\"ephemeral\":true,\"mode\":\"0600\"}],\n"
 		"\"delete\":[\"c\"]}\n";
+	static const char edits[] =
+		"{\"edit\":[{\"op\":\"make\",\"path_base64\":\"YQ==\","
+		"\"type\":\"file\",\"mode\":\"0600\",\"uid\":1,\"gid\":2,"
+		"\"mtime_ns\":3,\"value\":\"v\"},"
+		"{\"op\":\"move\",\"path\":\"b\",\"value\":\"a\"},"
+		"{\"op\":\"removexattr\",\"path\":\".\",\"name\":\"user.a\"}]}";
 
 	fuzz_seed("all", all, sizeof(all) - 1);
+	fuzz_seed("edits", edits, sizeof(edits) - 1);
 }

@@ -208,3 +208,42 @@ TEST(valid_json_that_is_nested_too_deeply_is_refused)
 	assert_non_null(strstr(p.err.text, "nested too deeply"));
 	clear(&p);
 }
+
+#define MAKE "{'edit':[{'op':'make','path':'a','mode':'0644','mtime_ns':0,"
+
+TEST(an_invalid_edit_is_explained)
+{
+	static const char *const cases[][2] = {
+		{"{'edit':[1]}", "\"op\" is missing"},
+		{"{'edit':[{'op':'copy','path':'a'}]}", "or unknown"},
+		{"{'edit':[{'op':'remove','path':'a','uid':0}]}", "not belong"},
+		{"{'edit':[{'op':'remove','path':'.'}]}", "a component"},
+		{"{'edit':[{'op':'remove','path':'a'}],'delete':['b']}",
+		 "mixed"},
+		{"{'edit':[{'op':'link','path':'a','value':'../b'}]}",
+		 "a component"},
+		{"{'edit':[{'op':'move','path':'a','value':'.txn'}]}",
+		 "reserved"},
+		{"{'edit':[{'op':'removexattr','path':'a','name':'trusted.a'}]}",
+		 "must begin"},
+		{"{'edit':[{'op':'setxattr','path':'a','value':'','name':'user.huffleraft.ttl'}]}",
+		 "must begin"},
+		{MAKE "'type':'file','value':'','uid':-1,'gid':0}]}",
+		 "numeric"},
+		{MAKE "'type':'file','value':'','uid':4294967295,'gid':0}]}",
+		 "out of range"},
+		{MAKE "'type':'device','value':'','uid':0,'gid':0}]}",
+		 "\"type\""},
+		{MAKE "'type':'dir','value':'v','uid':0,'gid':0}]}",
+		 "has a value"},
+		{MAKE "'type':'symlink','value':'','uid':0,'gid':0}]}",
+		 "target"},
+	};
+	struct parsed p = {0};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		assert_int_equal(parse(&p, cases[i][0]), -EINVAL);
+		assert_non_null(strstr(p.err.text, cases[i][1]));
+		clear(&p);
+	}
+}

@@ -331,3 +331,123 @@ TEST(an_older_cluster_refuses_transactions)
 	assert_int_equal(RUN(f, PUT("a", "")), -EOPNOTSUPP);
 	fixture_free(f);
 }
+
+/* ---- Edits ------------------------------------------------------------ */
+
+static int set_up_edits(void **state)
+{
+	(void)set_up(state);
+	fixture_raise_version(*state, CLUSTER_VERSION_EDITS);
+	return 0;
+}
+
+#define EDITS struct store_fixture *f, set_up_edits, tear_down
+
+static struct transaction_step edit(enum transaction_op op, const char *path,
+				    uint32_t type, const char *value)
+{
+	struct transaction_step s = step(op, path, value);
+
+	s.mode = type | 06750;
+	s.uid = 7;
+	s.gid = 8;
+	s.mtime_ns = -9;
+	s.name = "user.a";
+	s.name_len = strlen(s.name);
+	return s;
+}
+
+#define MAKE(path, type, value) edit(TRANSACTION_MAKE, path, type, value)
+#define EDIT(op, path, value)   edit(TRANSACTION_##op, path, S_IFREG, value)
+
+TEST(edits_are_malformed_below_their_version, FIXTURE)
+{
+	assert_int_equal(RUN(f, MAKE("a", S_IFDIR, "")), -EINVAL);
+}
+
+TEST(make_sets_all_attributes_with_one_event, EDITS)
+{
+	const uint64_t before = store_revision(f->store);
+	struct transaction_step file = MAKE("d/f", S_IFREG, "abc");
+	struct inode inode;
+
+	file.gid = 5; /* Not that of the set-group-ID directory. */
+	assert_int_equal(RUN(f, MAKE("d", S_IFDIR, ""), file), 0);
+	assert_int_equal(store_revision(f->store), before + 2);
+	inode = fixture_getattr(
+		f, fixture_lookup(f, fixture_lookup(f, ROOT, "d"), "f"));
+	assert_int_equal(inode.mode, S_IFREG | 06750);
+	assert_int_equal(inode.uid, 7);
+	assert_int_equal(inode.gid, 5);
+	assert_int_equal(inode.mtime_ns, -9);
+	assert_int_equal(inode.size, 3);
+}
+
+TEST(a_refused_edit_undoes_the_earlier_ones, EDITS)
+{
+	const struct {
+		struct transaction_step step;
+		int code;
+	} cases[] = {
+		{MAKE("no/f", S_IFREG, ""), -ENOENT},
+		{MAKE("d/f/g", S_IFREG, ""), -ENOTDIR},
+		{MAKE("l/g", S_IFREG, ""), -ELOOP},
+		{MAKE("l", S_IFREG, ""), -EEXIST},
+		{EDIT(SETATTR, "d", ""), -EEXIST},
+		{EDIT(SETATTR, "old", ""), -ENOENT},
+		{EDIT(REMOVE, "d", ""), -ENOTEMPTY},
+		{EDIT(LINK, "g", "d"), -EPERM},
+		{EDIT(LINK, "g", "l/f"), -ELOOP},
+		{EDIT(MOVE, "d/g", "d"), -EINVAL},
+		{EDIT(SETXATTR, "l", ""), -EPERM},
+	};
+	struct record_expiry expiry;
+
+	assert_int_equal(RUN(f, expiring("old", 1000, false)), 0);
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		assert_int_equal(RUN(f, MAKE("d", S_IFDIR, ""),
+				     EDIT(MOVE, "d/f", "old"),
+				     MAKE("l", S_IFLNK, "d"), cases[i].step),
+				 cases[i].code);
+		assert_int_equal(f->results[0].value, 3);
+		assert_int_equal(fixture_lookup(f, ROOT, "d"), 0);
+	}
+	assert_int_equal(
+		store_expiry(f->store, fixture_lookup(f, ROOT, "old"), &expiry),
+		0);
+	assert_int_equal(expiry.ttl_ms, 1000);
+	assert_int_equal(RUN(f, EDIT(LINK, "link", "old")), -EPERM);
+	assert_int_equal(RUN(f, EDIT(MOVE, "new", "old")), 0);
+	assert_int_equal(RUN(f, EDIT(LINK, "link", "new")), 0);
+}
+
+TEST(removing_what_is_missing_changes_nothing, EDITS)
+{
+	const uint64_t before = store_revision(f->store);
+
+	assert_int_equal(RUN(f, EDIT(REMOVE, "a", ""), EDIT(REMOVE, "b/c", ""),
+			     EDIT(REMOVEXATTR, ".", "")),
+			 0);
+	assert_int_equal(store_revision(f->store), before);
+}
+
+TEST(only_the_net_usage_of_edits_counts, EDITS)
+{
+	f->limits.bytes_max = 5;
+	assert_int_equal(RUN(f, MAKE("a", S_IFREG, "1234")), 0);
+	assert_int_equal(RUN(f, MAKE("b", S_IFREG, "12")), -ENOSPC);
+	assert_int_equal(RUN(f, EDIT(SETXATTR, "a", "")), -ENOSPC);
+	assert_int_equal(
+		RUN(f, MAKE("b", S_IFREG, "12"), EDIT(REMOVE, "a", "")), 0);
+}
+
+TEST(a_refused_move_is_not_remembered, EDITS)
+{
+	assert_int_equal(RUN(f, MAKE("a", S_IFDIR, ""), MAKE("b", S_IFDIR, "")),
+			 0);
+	assert_int_equal(RUN(f, EDIT(MOVE, "a/b", "b"),
+			     MAKE("a/b/f", S_IFREG, ""), EDIT(REMOVE, "a", "")),
+			 -ENOTEMPTY);
+	/* If b were still taken to be in a, this would be a cycle. */
+	assert_int_equal(RUN(f, EDIT(MOVE, "b/a", "a")), 0);
+}

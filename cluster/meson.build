@@ -114,6 +114,12 @@ report_dep = declare_dependency(link_with: report_lib, dependencies: [store_dep,
 
 huffctl = executable(
   'huffctl',
+  'huffctl/import/apply.c',
+  'huffctl/import/archive.c',
+  'huffctl/import/import.c',
+  'huffctl/import/plan.c',
+  'huffctl/import/source.c',
+  'huffctl/import/spool.c',
   'huffctl/main.c',
   'huffctl/offline/export.c',
   'huffctl/offline/inspect.c',

@@ -19,7 +19,7 @@ _huffleraft_offer() {
 _huffleraft_paths() {
 	case $1 in
 	DIR) compopt -o dirnames ;;
-	FILE | PATH) compopt -o default ;;
+	FILE | PATH | SOURCE) compopt -o default ;;
 	esac
 }
 
@@ -83,12 +83,13 @@ _huffctl_members() {
 # _huffctl_command PROGRAM CURRENT SYNOPSIS PLACE: offers what may follow the
 # words so far in one command. PLACE has the options that its group accepts.
 _huffctl_command() {
-	local parts part names=() options=(--help) operand=''
+	local parts part names=() options=(--help) first='' operand=''
 	local synopsis=${3% \[-- *}
 	read -ra parts <<<"${synopsis//[][]/} $4"
 	for part in "${parts[@]}"; do
 		case $part in
 		--*) options+=("$part") ;;
+		SOURCE) first=$part ;;
 		[[:upper:]]*) operand=$part ;; # The last, after any option's value.
 		*) names+=("$part") ;;
 		esac
@@ -102,6 +103,8 @@ _huffctl_command() {
 	elif ((typed == n)) && [[ $operand == MEMBER ]]; then
 		_huffctl_members "$1" "$2"
 	elif ((typed == n)); then
+		_huffleraft_paths "${first:-$operand}"
+	elif ((typed == n + 1)) && [[ $first ]]; then
 		_huffleraft_paths "$operand"
 	fi
 }

@@ -40,4 +40,7 @@ configure libarchive --disable-maintainer-mode --disable-bsdtar --disable-bsdcat
 	--without-lzma --without-libb2
 # huffctl asks for the locale C.UTF-8, whose files not every system has.
 printf '%s\n' '#define HAVE_LOCALE_CHARSET 1' '#define locale_charset() "UTF-8"' >>config.h
+# With that character set, it would normalise the names that huffctl imports.
+sed -i 's/^\(#define SCONV_NORMALIZATION_C\)\s*(1<<6)/\1 0/' libarchive/archive_string.c
+grep -q '^#define SCONV_NORMALIZATION_C 0' libarchive/archive_string.c
 make --silent -j "$(nproc)" install

@@ -14,7 +14,7 @@ struct arguments {
 	const char *data_dir; /* Set if the command accepts --data-dir. */
 	/* If the command accepts --mount: the root of a mount that answers. */
 	const char *mount;
-	/* An operand PATH, relative to the root of `mount`. */
+	/* The last operand as a PATH, relative to the root of `mount`. */
 	const char *path;
 	char *const *command; /* The words after "--", or NULL. */
 	const char *ttl;      /* Valid, or NULL. */
@@ -30,6 +30,9 @@ struct arguments {
 	bool watch;
 	bool learner;
 	bool witness;
+	bool deletes;
+	bool dry_run;
+	bool atomic;
 };
 
 /* For a new node, in setup/. init and join get --mount and --data-dir as given.
@@ -52,6 +55,9 @@ int status_doctor(const struct arguments *args);
 int transaction_run(const struct arguments *args);
 int transaction_put(const struct arguments *args);
 int watch_run(const struct arguments *args); /* Returns only after an error. */
+
+/* For a running node, in import/. */
+int import_run(const struct arguments *args);
 
 /* For a stopped node, in offline/. */
 int export_run(const struct arguments *args);

@@ -43,6 +43,9 @@ enum {
 	OPTION_CONFIG = 1 << 22,
 	OPTION_LISTEN = 1 << 23,
 	OPTION_WITNESS = 1 << 24,
+	OPTION_DELETE = 1 << 25,
+	OPTION_DRY_RUN = 1 << 26,
+	OPTION_ATOMIC = 1 << 27,
 	OPTION_PLACES = OPTION_DATA_DIR | OPTION_MOUNT,
 	/* Setting up a node takes both places, and needs neither. */
 	OPTION_SETUP = OPTION_PLACES | OPTION_CONFIG | OPTION_LISTEN,
@@ -110,6 +113,12 @@ static const struct option_spec {
 	 "remove the file when this node's session ends"},
 	{"keep", OPTION_KEEP, KIND_COUNT, FIELD(keep),
 	 "the number of backups to keep (default 7)"},
+	{"delete", OPTION_DELETE, KIND_FLAG, FIELD(deletes),
+	 "also remove what the source lacks"},
+	{"dry-run", OPTION_DRY_RUN, KIND_FLAG, FIELD(dry_run),
+	 "only list the changes"},
+	{"atomic", OPTION_ATOMIC, KIND_FLAG, FIELD(atomic),
+	 "apply all changes in one transaction, or none"},
 };
 
 static const struct subcommand {
@@ -226,6 +235,15 @@ static const struct subcommand {
 	 "\n"
 	 "  $ echo '{\"compare\": [{\"path\": \"a\", \"value\": \"blue\"}],\n"
 	 "           \"put\": [{\"path\": \"a\", \"value\": \"green\"}]}' | huffctl txn\n"},
+	{"import", "SOURCE DIR",
+	 OPTION_MOUNT | OPTION_PATH | OPTION_DELETE | OPTION_DRY_RUN |
+		 OPTION_ATOMIC,
+	 import_run, "copy a directory or an archive into DIR",
+	 "Makes DIR in the mount match the directory SOURCE, or with - a tar\n"
+	 "archive on standard input. It changes only what differs, and can be\n"
+	 "repeated after an interruption. For root and the daemon's user.\n"
+	 "\n"
+	 "  $ huffctl import --delete /etc/nginx /mnt/kv/nginx\n"},
 	{"check", NULL, OPTION_DATA_DIR, inspect_check,
 	 "check that the database is consistent",
 	 "Checks that the records of a stopped node's database agree with each\n"
@@ -449,9 +467,15 @@ static int check_usage(const struct subcommand *c,
 				   "too many arguments; see huffctl help %s",
 				   c->name);
 	}
-	if (operands_n == 0 && c->operand != NULL && c->operand[0] != '[') {
-		return output_fail(ERR_EXIT_USAGE, "%.*s is missing",
-				   (int)strcspn(c->operand, " "), c->operand);
+	if (operands_n < count_operands(c)) {
+		const char *next = operands_n == 0
+					   ? c->operand
+					   : strchr(c->operand, ' ') + 1;
+
+		if (next[0] != '[') {
+			return output_fail(ERR_EXIT_USAGE, "%.*s is missing",
+					   (int)strcspn(next, " "), next);
+		}
 	}
 	if (line->args.command != NULL && line->args.command[0] == NULL) {
 		return output_fail(ERR_EXIT_USAGE, "COMMAND is missing");
@@ -474,10 +498,12 @@ static int check_usage(const struct subcommand *c,
 static int resolve(const struct arguments *args, struct path *out,
 		   struct err *err)
 {
+	const char *text = args->second_operand != NULL ? args->second_operand
+							: args->operand;
 	bool is_reported = false;
 
 	for (;;) {
-		int rv = path_resolve(args->mount, args->operand, out, err);
+		int rv = path_resolve(args->mount, text, out, err);
 
 		if (!args->wait || !mount_may_appear(rv)) {
 			return rv;

@@ -98,6 +98,11 @@ check "the change reaches a kernel cache" poll holds "$BARE/m1/$NAME" two
 check "and inotify" sees_event
 check "HTTP works" bare 'huffleraft --check-ready --metrics-listen n1.test:8742'
 check "huffctl sees the members" exits_with 0 n3.test:8740 bare 'huffctl status --mount /m1'
+DECOMPOSED=$(printf 'e\314\201')
+mkdir "$WORK/tree" && echo three >"$WORK/tree/$DECOMPOSED"
+tar cf "$BARE/tmp/tree.tar" --posix -C "$WORK/tree" .
+check "it imports an archive" bare 'huffctl import - /m2/tree </tmp/tree.tar'
+check "and keeps the bytes of a name" holds "$PACKAGED/m3/tree/$DECOMPOSED" three
 check "it takes a backup" bare 'huffctl snapshot save --mount /m2 /tmp/backup'
 check "the nodes stop" eval 'stop "$BARE" 1 && stop "$BARE" 2 && stop "$PACKAGED" 3'
 

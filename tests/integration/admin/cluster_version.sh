@@ -59,6 +59,13 @@ fi
 
 check "the tree is the released one" has_listed_tree "$WORK/m2"
 check_events_refused 2
+if ! release_has 5; then
+	check "an import is refused" exits_with 5 "cluster version" \
+		limit "$HUFFCTL" import "$COMPAT" "$WORK/m2/imported"
+	check "and so is an edit" exits_with 5 "edits need cluster version 5" \
+		in_shell sh 'echo "$1" | "$HUFFCTL" txn --mount "$2"' \
+		'{"edit": [{"op": "remove", "path": "a"}]}' "$WORK/m2"
+fi
 limit "$COMPAT/tree.py" list "$WORK/m2" >"$WORK/listing" # The root has new times.
 
 check "an unknown request is refused" fails_with "Invalid argument" \
@@ -87,6 +94,7 @@ check "a learner joins" node_serves 4
 check "and saves the version" poll has_version 4 "$NEWEST"
 check "it has the released tree" has_listed_tree "$WORK/m4"
 check_old_files flushed 2 1 3 4
+check "an import works" limit "$HUFFCTL" import "$COMPAT" "$WORK/m2/imported"
 check "-o inotify takes effect without a restart" raises_inotify_event
 check "all stop" stop_cluster
 check "the records are consistent" limit "$HUFFCTL" check --data-dir "$WORK/d1"

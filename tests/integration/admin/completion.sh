@@ -58,6 +58,8 @@ check "options with values" is "--from --help --json --mount --wait" \
 	offers "$HUFFCTL" watch -
 check "a path after them" is "<default>" offers "$HUFFCTL" watch --from 7 ""
 check "but not as their value" is "" offers "$HUFFCTL" put --ttl ""
+check "a source" is "<default>" offers "$HUFFCTL" import --delete ""
+check "and a directory after it" is "<dirnames>" offers "$HUFFCTL" import /etc ""
 check "no options in a COMMAND" is "<default>" offers "$HUFFCTL" watch -- ls -
 check "nothing after a complete command" is "" offers "$HUFFCTL" status ""
 

@@ -173,6 +173,18 @@ check "the archive lacks it" not archive_has '^./large$'
 check "the archive has the files after it" archive_has '^./odd/holes$'
 check "recover refuses that database" \
 	exits_with 4 .sst ctl recover --yes --data-dir "$WORK/copy"
+
+check "the node starts again" start_node
+check "the deep directory is removed" in_shell sh 'rm -r "$1"/ddd*' "$MNT"
+check "the node stops" stop_node
+check "the rest is exported" export_to_archive "$DATA"
+check "the node starts once more" start_node
+check "the archive is imported" eval 'ctl import - "$MNT/copy" <"$ARCHIVE"'
+for dir in flushed logged odd; do
+	sed -i 's/ trusted[^ ]*//' "$WORK/$dir.tree"
+	check "with the same directory $dir, but for trusted attributes" \
+		has_comparable_tree "$MNT/copy/$dir" "$WORK/$dir.tree"
+done
 check "no temporary files remain" rmdir "$TMPDIR"
 
 finish

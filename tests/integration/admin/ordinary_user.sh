@@ -39,6 +39,17 @@ check "the user may write a transaction" \
 check "its file is the user's" is "$OWNER" owner_of "$MNT/dir/new"
 check "the user may watch" is "$NEXT create dir/new" in_shell sh \
 	'exec 3<>"$1" && echo "from $2" >&3 && head -n 1 <&3' "$MNT/.watch" "$NEXT"
+mkdir -p "$WORK/source/read-only"
+truncate -s 2M "$WORK/source/read-only/large"
+chmod 500 "$WORK/source/read-only"
+check "the user may import" limit "$HUFFCTL" import "$WORK/source" "$MNT/tree"
+chmod 700 "$WORK/source/read-only"
+check "also a large file into a read-only directory" \
+	limit diff -r "$WORK/source" "$MNT/tree"
+check "an archive of root's files is imported" in_shell sh \
+	'tar c --owner 0 --group 0 -C "$1" . | "$HUFFCTL" import - "$2"' \
+	"$WORK/source" "$MNT/roots"
+check "as the user's" is "$OWNER" owner_of "$MNT/roots/read-only/large"
 check "the node is killed" kill_node
 if ! grep -q '^user_allow_other' /etc/fuse.conf; then
 	check "fusermount3 refuses an option" \

@@ -59,6 +59,9 @@ check "a write fails with ENOSPC" fails_with "No space left on device" \
 	in_shell bash 'echo v2 >"$1"' "$MNT/key"
 check "mkdir fails with ENOSPC" \
 	fails_with "No space left on device" limit mkdir "$MNT/dir"
+mkdir "$WORK/tree"
+check "so does an import" exits_with 1 "disk" \
+	limit "$HUFFCTL" import "$WORK/tree" "$MNT/dir"
 check ".status and .health report the full disk" poll reports_full_disk
 check "the other file is removed" rm -f "$DISK/else"
 check "existing keys can be read" holds "$MNT/key" v1

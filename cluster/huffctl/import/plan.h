@@ -1,0 +1,53 @@
+/*
+ * The list of edits that make a directory of a mount match a source. Making it
+ * changes nothing, and it does not depend on the source afterwards.
+ *
+ * Removals come first, so that they free space. Parents precede their entries,
+ * and the times of directories come last.
+ */
+#pragma once
+
+#include <limits.h>
+#include <stdbool.h>
+#include <stdio.h>
+
+#include "cluster/huffctl/import/spool.h"
+#include "store/format/event.h"
+#include "store/format/transaction.h"
+
+struct plan_request {
+	const char *source; /* A directory, or NULL for an archive. */
+	int archive;        /* Its descriptor, above the standard ones. */
+	const char *mount;
+	const char *dir; /* Relative to the mount's root, which is ".". */
+	bool deletes;    /* What the source lacks. */
+};
+
+struct plan {
+	FILE *edits;
+	int values; /* A spool. */
+	uint64_t edits_n;
+	uint64_t bytes; /* The sum of transaction_step_size(). */
+	bool is_source_empty;
+};
+
+struct plan_edit {
+	/*
+	 * Its value is at `offset` in plan->values. A TRANSACTION_MOVE has the
+	 * contents of a file that is too large for a transaction, which must
+	 * first be written under another name.
+	 */
+	struct transaction_step step;
+	uint64_t offset;
+	enum event_op summary; /* For the user; 0 if the edit is a detail. */
+	bool is_joined;        /* No reader should see the state before it. */
+	char text[PATH_MAX + NAME_MAX]; /* The step's path and name. */
+};
+
+/* Owns: the caller calls plan_close(), also after an error. */
+int plan_make(const struct plan_request *request, struct plan *out,
+	      struct err *err);
+void plan_close(struct plan *plan);
+
+/* Reads the edit at the position of plan->edits, which begins at the first. */
+int plan_read(struct plan *plan, struct plan_edit *out, struct err *err);

@@ -1,0 +1,45 @@
+/*
+ * An unnamed temporary file that holds the values of an import, so that they
+ * take no memory and do not change. It keeps the holes of sparse files.
+ *
+ * The functions return 0 or a negative errno, and -ENODATA if a file ends
+ * early.
+ */
+#pragma once
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include "store/base/err.h"
+
+struct spool {
+	int fd;
+	uint64_t size;
+};
+
+/* A range of a file. */
+struct spool_range {
+	uint64_t offset;
+	uint64_t len;
+};
+
+/* Creates an unnamed file in $TMPDIR. Returns its descriptor or an error. */
+int spool_create_file(void);
+
+/* Fills `err` for the error `rv` of such a file, and returns `rv`. */
+int spool_explain(int rv, struct err *err);
+
+/* Appends `len` zeros. */
+int spool_reserve(struct spool *spool, uint64_t len, struct spool_range *out);
+int spool_append(struct spool *spool, const void *data, size_t len,
+		 struct spool_range *out);
+
+int spool_read(int fd, void *buf, struct spool_range range);
+int spool_write(int fd, const void *buf, struct spool_range range);
+
+/*
+ * Copies a range of `from` to `offset` in `to`, and skips its holes. Sets
+ * *failed to the descriptor that had the error.
+ */
+int spool_copy(int from, struct spool_range range, int to, uint64_t offset,
+	       int *failed);

@@ -1,0 +1,202 @@
+#!/bin/sh
+#
+# Tests huffctl import on one node.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/import_lib.sh
+. "$(dirname "$0")/../lib/import_lib.sh"
+# shellcheck source=tests/integration/lib/docs_lib.sh
+. "$(dirname "$0")/../lib/docs_lib.sh"
+
+need_fuse
+need_local_disk 64
+S=$LOCAL/source
+D=$MNT/above/dir
+AS_USER="setpriv --reuid 65534 --regid 65534 --clear-groups"
+
+# events_of COMMAND...: prints the events of the command on one line.
+events_of() {
+	from=$(($(limit cat "$MNT/.revision") + 1))
+	"$@" && limit touch "$MNT/end" &&
+		in_shell sh 'exec 3<>"$1/.watch" && echo "from $2" >&3 &&
+			sed -n "/ end$/q; /huffctl-import/!s/^[0-9]* //p" <&3' \
+			"$MNT" "$from" | sed 's,above/dir/,,' | paste -sd ,
+}
+
+import_file() {
+	import --delete - "$D" <"$1"
+}
+
+# Runs huffctl as root without the right to override permissions.
+import_unprivileged() {
+	limit setpriv --bounding-set -dac_override,-dac_read_search \
+		"$HUFFCTL" import "$@"
+}
+
+edit() {
+	echo "{\"edit\": [$1]}" | limit "$HUFFCTL" txn --mount "$MNT"
+}
+
+check "the node starts" start_node --quota-bytes 40M --max-value-bytes 30M
+mkdir -p "$S/empty" "$S/sub/closed"
+echo one >"$S/file"
+echo two >"$S/sub/closed/key"
+ln "$S/file" "$S/sub/link"
+ln -s ../nowhere "$S/symlink"
+mkfifo "$S/fifo"
+python3 -c 'import socket, sys
+socket.socket(socket.AF_UNIX).bind(sys.argv[1])' "$S/socket"
+head -c 3000000 /dev/urandom >"$S/large"
+truncate -s 20M "$S/large"
+setfattr -n user.colour -v blue "$S/file" "$S/sub" "$S/large"
+setfattr -n user.huffleraft.ttl -v 1ms "$S/sub/closed/key"
+ln "$S/large" "$S/large-link"
+chown -h 12:34 "$S/symlink" "$S/large" "$S/sub"
+chmod 6711 "$S/large"
+chmod 2555 "$S/sub/closed"
+
+check "a dry run changes nothing" changes_nothing import --dry-run "$S" "$D"
+check "a tree is imported" import "$S" "$D"
+setfattr -x user.huffleraft.ttl "$S/sub/closed/key"
+check "with everything but the TTL" trees same "$S" "$D"
+check "and leaves no upload" is "" uploads
+check "a repetition changes nothing" changes_nothing import --delete "$S" "$D"
+limit rm "$S/socket" "$D/socket" "$D/large-link"
+rm "$S/large" "$S/large-link"
+
+# ---- Changes ----------------------------------------------------------
+
+check "without --delete, other files stay" import "$S" "$D"
+check "such as this one" limit test -f "$D/large"
+cp -p "$S/sub/closed/key" "$LOCAL/time"
+echo 2nd >"$S/sub/closed/key"
+touch -r "$LOCAL/time" "$S/sub/closed/key"
+chmod 600 "$S/fifo"
+check "a dry run lists the differences" is "delete above/dir/large
+attrib above/dir/fifo
+modify above/dir/sub/closed/key" import --dry-run --delete "$S" "$D"
+exec 5<"$D/sub/closed/key"
+check "a file is locked" limit flock -n 5
+check "watchers see only those, and the directory's time" \
+	is "delete large,attrib fifo,modify sub/closed/key,attrib above/dir" \
+	events_of import --delete "$S" "$D"
+check "an open file shows the new contents" is 2nd limit cat <&5
+check "and is still locked" not limit flock -n "$D/sub/closed/key" true
+exec 5<&-
+
+limit ln "$D/sub/closed/key" "$MNT/outside"
+echo 3rd >"$S/sub/closed/key"
+check "a file with a link outside DIR is replaced" import "$S" "$D"
+check "so that link keeps its contents" holds "$MNT/outside" 2nd
+
+rm -r "$S/sub" "$S/symlink"
+echo file >"$S/sub"
+mkdir "$S/symlink"
+check "a full directory is not replaced" \
+	refused 1 "only with --delete" import "$S" "$D"
+check "--atomic changes types" import --delete --atomic "$S" "$D"
+check "as in the source" trees same "$S" "$D"
+check "a source in the mount is copied" import "$D" "$MNT/copy"
+check "exactly" trees same "$S" "$MNT/copy"
+
+trees many "$LOCAL/many" 300
+check "--atomic refuses many files" \
+	refused 1 "--atomic is limited" import --atomic "$LOCAL/many" "$D"
+check "they take several transactions" import "$LOCAL/many" "$MNT/many"
+check "and all arrive" trees same "$LOCAL/many" "$MNT/many"
+mkdir "$LOCAL/big"
+truncate -s 2M "$LOCAL/big/file"
+check "--atomic refuses a large file" \
+	refused 1 "--atomic is limited" import --atomic "$LOCAL/big" "$D"
+check "which otherwise appears at once" \
+	is "create big,moved_to big/file,attrib big/file,attrib big" \
+	events_of import "$LOCAL/big" "$MNT/big"
+truncate -s 31M "$LOCAL/big/file"
+check "a file above the limit fails" \
+	exits_with 1 max-value-bytes import "$LOCAL/big" "$MNT/big"
+check "and leaves the old one" is 2097152 limit stat -c %s "$MNT/big/file"
+check "and no upload" is "" uploads
+truncate -s 25M "$LOCAL/big/file" "$LOCAL/big/second"
+check "so does the quota" exits_with 1 quota import "$LOCAL/big" "$MNT/big"
+
+# ---- Sources that must delete nothing ---------------------------------
+
+check "a missing source" refused 1 "No such file" import --delete "$S/no" "$D"
+check "a file" refused 1 "not a directory" import --delete "$S/file" "$D"
+check "an empty directory" refused 1 "is empty" import --delete "$S/empty" "$D"
+for path in file empty; do
+	chmod 0 "$S/$path"
+	check "an unreadable $path" refused 1 "$path: Permission denied" \
+		import_unprivileged --delete "$S" "$D"
+	chmod 700 "$S/$path"
+done
+mknod "$S/device" c 1 3
+check "a device" refused 2 "such as a device" import --delete "$S" "$D"
+rm "$S/device"
+check "an archive without members" refused 1 "is empty" import_members "$D"
+check "or with only its root" refused 1 "is empty" import_members "$D" d:.
+head -c 2048 /dev/zero >"$S/zeros"
+tar c --posix -b 1 -C "$S" file zeros empty >"$LOCAL/archive"
+check "each truncation of an archive" trees truncate "$LOCAL/archive" "$D"
+gzip "$LOCAL/archive"
+check "a compressed archive" refused 1 uncompressed import_file "$LOCAL/archive.gz"
+check "unreadable input" refused 1 "Is a directory" import_file "$S"
+check "closed input" refused 2 "must be an archive" import --delete - "$D" <&-
+check "no temporary directory" refused 1 TMPDIR \
+	limit env TMPDIR="$S/no" "$HUFFCTL" import --delete "$S" "$D"
+check "a source in DIR" refused 2 contain import --delete "$D/symlink" "$D"
+check "DIR in the source" refused 2 contain import --delete "$D" "$D/symlink"
+
+# ---- Archives ---------------------------------------------------------
+
+check "a name with .." refused 1 "contain .." import_members "$D" f:a/../../x:1
+check "a name below a link" refused 1 "no directory" \
+	import_members "$D" "l:a:$MNT/copy" f:a/x:1
+check "a hard link to another file" refused 1 "earlier file" \
+	import_members "$D" h:a:file
+check "or out of the archive" refused 1 "contain .." \
+	import_members "$D" h:a:../../outside
+check "a file as the root" refused 1 "not a directory" import_members "$D" f:.:1
+limit ln -s ../../copy "$D/way"
+check "members come in any order, and twice" import_members "$D" \
+	f:/way/x:old h:first:way/x f:way/x:new d:way
+check "the last one counts" holds "$D/way/x" new
+check "but not for an earlier link" holds "$D/first" old
+check "a link in DIR is replaced" is "directory 750" limit stat -c '%F %a' "$D/way"
+check "and not followed" not limit test -e "$MNT/copy/x"
+
+# ---- DIR and the caller -----------------------------------------------
+
+limit ln -s copy "$MNT/current"
+check "DIR is a link" refused 1 "symbolic links" import "$S" "$MNT/current"
+check "or below one" refused 1 "symbolic links" import "$S" "$MNT/current/a"
+check "or a file" refused 1 "not a directory" import "$S" "$MNT/outside"
+check "or reserved" refused 2 reserved import "$S" "$MNT/.stale/a"
+check "or missing from the command" refused 2 "DIR is missing" import "$S"
+check "a reserved name in the root" refused 2 reserved \
+	import_members "$MNT" f:a:1 f:.status:1
+ln -s "$S" "$LOCAL/build"
+cd "$LOCAL" || exit
+check "the guide's commands work" run_documented "Import a tree"
+check "and so does its swap" run_documented "Import a tree" 2
+cd / || exit
+check "which leads to the tree" trees same "$S/" "$MNT/site/"
+truncate -s 2M "$S/large"
+check "the root is imported" import --delete "$S" "$MNT"
+check "with its attributes" trees same "$S" "$MNT"
+chmod 755 "$WORK"
+cp "$HUFFCTL" "$WORK"
+# shellcheck disable=SC2086 # A list of words.
+check "another user may not import" refused 77 "only root" \
+	limit $AS_USER "$WORK/huffctl" import "$S" "$MNT/other"
+
+# ---- Edits in .txn ----------------------------------------------------
+
+check "edits run in their order" edit '{"op": "make", "path": "d", "value": "",
+	"type": "dir", "mode": "0700", "uid": 1, "gid": 2, "mtime_ns": 0},
+	{"op": "link", "path": "d/f", "value": "file"}'
+check "a refused edit undoes all" refused 1 '"d": the directory is not empty' \
+	edit '{"op": "remove", "path": "file"}, {"op": "remove", "path": "d"}'
+
+finish

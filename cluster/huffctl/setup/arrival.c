@@ -10,6 +10,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "cluster/disk/dir_lock.h"
 #include "cluster/huffctl/online/control.h"
 #include "cluster/huffctl/online/deadline.h"
 #include "cluster/huffctl/online/mount.h"
@@ -67,6 +68,28 @@ static int fetch_report(const char *address, struct report *out,
 }
 
 /* ---- Judging the status ------------------------------------------------ */
+
+/* The daemon of an earlier, killed command may still be starting. */
+static int await_report(const struct layout *l, struct report *out,
+			struct err *err)
+{
+	const uint64_t deadline_ms = clock_ms() + STALL_MS;
+
+	for (;; (void)poll(NULL, 0, POLL_MS)) {
+		int rv = l->mount[0] == '\0'
+				 ? fetch_report(l->http, out, err)
+				 : control_report(l->mount, out, NULL, err);
+
+		if (rv == 0 || dir_lock_holder(l->data_dir) == 0 ||
+		    clock_ms() >= deadline_ms) {
+			return rv;
+		}
+		rv = progress_report("Waiting for the daemon", -1, err);
+		if (rv != 0) {
+			return rv;
+		}
+	}
+}
 
 struct lookup {
 	const char *mount;
@@ -144,7 +167,7 @@ static int show(const struct arrival *a, int64_t bytes, struct err *err)
 {
 	char activity[64] = "Asking the cluster to add this node";
 
-	if (a->has_cluster) {
+	if (layout_has_cluster(a->layout)) {
 		(void)snprintf(activity, sizeof(activity),
 			       "Catching up: %lld MiB stored",
 			       (long long)(bytes / MIB));
@@ -180,13 +203,10 @@ int arrival_await(struct arrival *a, struct err *err)
 	for (;; (void)poll(NULL, 0, POLL_MS)) {
 		const int64_t bytes = measure(l->data_dir);
 
-		rv = l->mount[0] == '\0'
-			     ? fetch_report(l->http, &r, err)
-			     : control_report(l->mount, &r, NULL, err);
+		rv = await_report(l, &r, err);
 		if (rv != 0 || has_arrived(l, &r)) {
 			break;
 		}
-		a->has_cluster = r.cluster[strspn(r.cluster, "0")] != '\0';
 		if (bytes > most_bytes || r.applied > applied ||
 		    patience_ms(a, &r) < patience) {
 			since_ms = clock_ms();

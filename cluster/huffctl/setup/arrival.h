@@ -9,7 +9,6 @@ struct arrival {
 	const struct layout *layout;
 	unsigned addresses_n; /* The members that the daemon asks in turn. */
 
-	bool has_cluster; /* A cluster has begun to add the node. */
 	char role[REPORT_WORD_MAX];
 };
 
@@ -17,6 +16,6 @@ struct arrival {
  * Shows the progress, so call progress_begin() first. Gives up once the daemon
  * has had time to ask every member in vain, or after a minute without progress.
  * Errors, with the daemon's reason in `err`: -ETIMEDOUT, -EINTR, and those of
- * reading its status.
+ * reading its status once the daemon has exited or is overdue.
  */
 int arrival_await(struct arrival *arrival, struct err *err);

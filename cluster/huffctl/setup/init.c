@@ -57,12 +57,13 @@ int init_run(const struct arguments *args)
 	}
 	output_note("This node's address is %s.", layout.listen);
 	service_init(&service, &layout, args);
-	if (service_bootstrap(&service, &err) != 0) {
+	if (service_bootstrap(&service, &err) != 0 ||
+	    service_start(&service, &err) != 0) {
+		service_stop(&service);
 		(void)layout_remove(&layout, false); /* It has never served. */
 		return output_error(&err);
 	}
-	if (service_start(&service, &err) != 0 ||
-	    arrival_await(&arrival, &err) != 0) {
+	if (arrival_await(&arrival, &err) != 0) {
 		(void)output_error(&err);
 		output_note("The cluster was created, with its settings in %s. "
 			    "Once its daemon runs, huffctl invite prints the "

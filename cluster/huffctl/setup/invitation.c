@@ -14,8 +14,7 @@
 
 enum {
 	CHECKSUM_BYTES = sizeof(XXH32_canonical_t),
-	BYTES_MAX = INVITATION_ADDRESSES_MAX * ADDRESS_MAX + TOKEN_MAX +
-		    CHECKSUM_BYTES,
+	BYTES_MAX = INVITATION_LIST_MAX + TOKEN_MAX + CHECKSUM_BYTES,
 };
 
 _Static_assert(sizeof(PREFIX) + BYTES_MAX * 4 / 3 + 1 < INVITATION_TEXT_MAX,
@@ -55,18 +54,26 @@ static size_t decode(const char *text, uint8_t out[BYTES_MAX])
 	return len;
 }
 
+void invitation_list(const struct invitation *invitation,
+		     char out[INVITATION_LIST_MAX])
+{
+	CHECK(invitation->addresses_n > 0);
+	for (unsigned i = 0; i < invitation->addresses_n; i++) {
+		out = stpcpy(stpcpy(out, i == 0 ? "" : ","),
+			     invitation->addresses[i]);
+	}
+}
+
 void invitation_format(const struct invitation *invitation,
 		       char out[INVITATION_TEXT_MAX])
 {
 	uint8_t bytes[BYTES_MAX];
 	XXH32_canonical_t checksum;
-	uint8_t *end = bytes;
+	uint8_t *end;
 
-	CHECK(invitation->addresses_n > 0);
-	for (unsigned i = 0; i < invitation->addresses_n; i++) {
-		end = (uint8_t *)stpcpy((char *)end, invitation->addresses[i]);
-		*end++ = i + 1 < invitation->addresses_n ? ',' : '\n';
-	}
+	invitation_list(invitation, (char *)bytes);
+	end = bytes + strlen((char *)bytes);
+	*end++ = '\n';
 	end = mempcpy(end, invitation->token.bytes, invitation->token.len);
 	XXH32_canonicalFromHash(&checksum,
 				XXH32(bytes, (size_t)(end - bytes), 0));

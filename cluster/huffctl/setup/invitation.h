@@ -14,6 +14,7 @@
 
 enum {
 	INVITATION_ADDRESSES_MAX = 5,
+	INVITATION_LIST_MAX = INVITATION_ADDRESSES_MAX * ADDRESS_MAX,
 	INVITATION_TEXT_MAX = 8192, /* Bytes, including the NUL. */
 };
 
@@ -22,6 +23,11 @@ struct invitation {
 	unsigned addresses_n; /* At least 1. */
 	struct token token;
 };
+
+/* Writes the addresses with commas between them, as the setting join has them.
+ */
+void invitation_list(const struct invitation *invitation,
+		     char out[INVITATION_LIST_MAX]);
 
 void invitation_format(const struct invitation *invitation,
 		       char out[INVITATION_TEXT_MAX]);

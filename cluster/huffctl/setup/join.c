@@ -4,6 +4,7 @@
  */
 #include <errno.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "cluster/huffctl/output.h"
@@ -48,13 +49,40 @@ static int create_files(struct layout *layout, const struct arguments *args,
 	return rv == 0 ? layout_create(layout, invitation, err) : rv;
 }
 
+/*
+ * A node without data asks the members in its configuration, which may be gone;
+ * the first node lists only itself. It then asks those of the invitation.
+ */
+static int start_and_await(const struct service *service,
+			   const struct invitation *invitation,
+			   struct arrival *arrival, struct err *err)
+{
+	char members[INVITATION_LIST_MAX];
+	struct err ignored;
+	int rv;
+
+	invitation_list(invitation, members);
+	if (strcmp(members, service->layout->join) != 0 &&
+	    !layout_has_cluster(service->layout)) {
+		rv = service_redirect(service, members, err);
+		if (rv == 0) {
+			rv = arrival_await(arrival, err);
+		}
+		if (rv != 0) {
+			(void)service_start(service, &ignored);
+			return rv;
+		}
+	}
+	rv = service_start(service, err);
+	return rv == 0 ? arrival_await(arrival, err) : rv;
+}
+
 /* Removes a new node that no cluster knows. Returns false if it has to stay. */
-static bool undo(struct layout *layout, const struct service *service,
-		 const struct arrival *arrival)
+static bool undo(struct layout *layout, const struct service *service)
 {
 	struct err ignored;
 
-	if (arrival->has_cluster) {
+	if (layout_has_cluster(layout)) {
 		return false;
 	}
 	service_stop(service);
@@ -101,10 +129,9 @@ int join_run(const struct arguments *args)
 	output_note("This node's address is %s.", layout.listen);
 	service_init(&service, &layout, args);
 	arrival.addresses_n = invitation.addresses_n;
-	if (service_start(&service, &err) != 0 ||
-	    arrival_await(&arrival, &err) != 0) {
+	if (start_and_await(&service, &invitation, &arrival, &err) != 0) {
 		(void)output_error(&err);
-		if (is_new && undo(&layout, &service, &arrival)) {
+		if (is_new && undo(&layout, &service)) {
 			output_note("Nothing was kept, so you can repeat the "
 				    "command.");
 		} else {

@@ -113,6 +113,14 @@ bool layout_exists(const struct layout *layout)
 	return exists(layout->config);
 }
 
+bool layout_has_cluster(const struct layout *layout)
+{
+	struct datadir datadir;
+
+	return datadir_peek(&datadir, layout->data_dir, NULL) == 0 &&
+	       datadir.cluster_id != 0;
+}
+
 /* ---- An existing configuration ----------------------------------------- */
 
 /*
@@ -157,6 +165,7 @@ static const char *load_settings(struct layout *l, const char *text,
 	(void)load_setting(text, "cluster-token-file", false, l->token,
 			   PATH_MAX);
 	(void)load_setting(text, "metrics-listen", false, l->http, ADDRESS_MAX);
+	(void)load_setting(text, "join", false, l->join, sizeof(l->join));
 	if (!has_token(l->token, token)) {
 		return "has another token than the invitation";
 	}
@@ -171,7 +180,8 @@ static const char *load_settings(struct layout *l, const char *text,
 			  sizeof(learner))) {
 		return "has other settings than this command's options";
 	}
-	if (l->data_dir[0] != '/' ||
+	if (l->data_dir[0] != '/' || l->join[0] == '\0' ||
+	    strstr(text, "\nbootstrap") != NULL ||
 	    (l->mount[0] != '/' && strstr(text, "\nwitness = true") == NULL)) {
 		return "was not written by huffctl";
 	}
@@ -343,8 +353,7 @@ static void put_setting(FILE *f, const char *key, const char *value)
 	}
 }
 
-static int write_config(struct layout *l, const struct invitation *invitation,
-			struct err *err)
+static int write_config(struct layout *l, struct err *err)
 {
 	char *text = NULL;
 	size_t len = 0;
@@ -364,14 +373,10 @@ static int write_config(struct layout *l, const struct invitation *invitation,
 	put_setting(f, "listen", l->listen);
 	put_setting(f, "metrics-listen", l->http);
 	(void)fputs("\n# Members of the cluster. If this node loses its data, "
-		    "it waits for them\n# instead of showing an empty tree.\n"
-		    "join = ",
+		    "it waits for them\n# instead of showing an empty tree.\n",
 		    f);
-	for (unsigned i = 0; i < invitation->addresses_n; i++) {
-		(void)fprintf(f, "%s%s", i == 0 ? "" : ",",
-			      invitation->addresses[i]);
-	}
-	(void)fputs("\n\n# The second file exists only while you rotate the "
+	put_setting(f, "join", l->join);
+	(void)fputs("\n# The second file exists only while you rotate the "
 		    "token.\n",
 		    f);
 	put_setting(f, "cluster-token-file", l->token);
@@ -415,9 +420,11 @@ int layout_create(struct layout *l, const struct invitation *invitation,
 		rv = create_file(l, l->log, 0600, "", 0, err);
 	}
 	if (rv == 0) {
-		rv = write_config(l, invitation, err);
+		invitation_list(invitation, l->join);
+		rv = write_config(l, err);
 	}
-	if (rv != 0) {
+	/* A command that ran at the same time and won may use these files. */
+	if (rv != 0 && (rv != -EEXIST || !layout_exists(l))) {
 		remove_created(l);
 	}
 	return rv;
@@ -425,16 +432,22 @@ int layout_create(struct layout *l, const struct invitation *invitation,
 
 /* ---- Removing ---------------------------------------------------------- */
 
-static bool empty_data_dir(const char *path, bool spare_member)
+static bool empty_data_dir(const struct layout *l, bool spare_member)
 {
+	char lock[PATH_MAX + SUFFIX_MAX];
 	struct datadir datadir;
 	bool is_spared;
 	int rv;
 
-	if (check_empty(path) != -ENOTEMPTY) {
+	if (check_empty(l->data_dir) != -ENOTEMPTY) {
 		return true;
 	}
-	rv = datadir_open(&datadir, path, NULL);
+	rv = datadir_open(&datadir, l->data_dir, NULL);
+	if (rv == -ENOSPC && !layout_has_cluster(l)) {
+		/* There was no room for the identity, so this is all. */
+		(void)snprintf(lock, sizeof(lock), "%s/LOCK", l->data_dir);
+		return unlink(lock) == 0;
+	}
 	if (rv != 0) {
 		return rv == -ENOTEMPTY; /* The daemon has refused it too. */
 	}
@@ -449,7 +462,7 @@ static bool empty_data_dir(const char *path, bool spare_member)
 
 bool layout_remove(struct layout *layout, bool spare_member)
 {
-	if (!empty_data_dir(layout->data_dir, spare_member)) {
+	if (!empty_data_dir(layout, spare_member)) {
 		return false;
 	}
 	remove_created(layout);

@@ -21,6 +21,7 @@ struct layout {
 	char mount[PATH_MAX]; /* "" for a witness. */
 	char listen[ADDRESS_MAX];
 	char http[ADDRESS_MAX]; /* Only for a witness. */
+	char join[INVITATION_LIST_MAX];
 	bool is_learner;
 
 	/* The first `len` bytes of one of the paths above, oldest first. */
@@ -41,10 +42,14 @@ int layout_init(struct layout *out, const struct arguments *args,
 /* Returns whether the configuration file exists. */
 bool layout_exists(const struct layout *layout);
 
+/* Returns whether a cluster has begun to add the node. The daemon may run. */
+bool layout_has_cluster(const struct layout *layout);
+
 /*
  * Takes the settings of the existing configuration file.
  * Errors, with `err` filled: -EEXIST it does not have `token`, contradicts
- * `args`, or lacks a setting that layout_create() writes.
+ * `args`, lacks a setting that layout_create() writes, or could found a
+ * cluster.
  */
 int layout_load(struct layout *layout, const struct arguments *args,
 		const struct token *token, struct err *err);

@@ -157,22 +157,35 @@ static void stop_daemon(const struct layout *layout)
 
 /* ---- The unit ---------------------------------------------------------- */
 
-static int start_unit(struct err *err)
+/* Returns the value of one of the unit's properties, or "". */
+static const char *show_unit(const char *property, struct err *out)
 {
-	struct err status;
-	int rv = SYSTEMCTL(err, "enable", "--quiet", "--now");
+	return SYSTEMCTL(out, "show", "--value", "--property", property) == 0
+		       ? out->text
+		       : "";
+}
 
-	if (rv == 0) {
+static int start_unit(const struct layout *layout, struct err *err)
+{
+	struct err shown;
+	const char *reason;
+
+	if (strcmp(show_unit("MainPID", &shown), "0") == 0) {
+		stop_daemon(layout);
+	}
+	if (SYSTEMCTL(err, "enable", "--quiet", "--now") == 0) {
 		return 0;
 	}
-	err->exit_status = ERR_EXIT_FAILURE;
-	/* The daemon has told systemd why it failed. */
-	if (SYSTEMCTL(&status, "show", "--value", "--property=StatusText") ==
-		    0 &&
-	    status.text[0] != '\0') {
-		err_set(err, ERR_EXIT_FAILURE, UNIT " failed: %s", status.text);
+	/* The daemon has told systemd why it failed, if it has run. */
+	reason = show_unit("StatusText", &shown);
+	if (reason[0] != '\0') {
+		err_set(err, ERR_EXIT_FAILURE, UNIT " failed: %s", reason);
+	} else if (err->text[0] == '\0') {
+		err_set(err, ERR_EXIT_FAILURE,
+			UNIT " failed; see journalctl -u " UNIT);
 	}
-	return rv;
+	err->exit_status = ERR_EXIT_FAILURE;
+	return -EIO;
 }
 
 /* Undoes fs/systemd/protect-mountpoint.sh, as far as possible. */
@@ -218,14 +231,32 @@ int service_bootstrap(const struct service *service, struct err *err)
 	return rv;
 }
 
+int service_redirect(const struct service *service, const char *members,
+		     struct err *err)
+{
+	char option[sizeof("--join=") + INVITATION_LIST_MAX];
+
+	if (service->uses_systemd) {
+		(void)SYSTEMCTL(NULL, "stop");
+	}
+	stop_daemon(service->layout);
+	(void)snprintf(option, sizeof(option), "--join=%s", members);
+	return start_daemon(service->layout, option, err);
+}
+
 int service_start(const struct service *service, struct err *err)
 {
+	const struct layout *l = service->layout;
+
 	if (service->uses_systemd) {
-		return start_unit(err);
+		return start_unit(l, err);
 	}
-	return dir_lock_holder(service->layout->data_dir) != 0
-		       ? 0
-		       : start_daemon(service->layout, NULL, err);
+	if (dir_lock_holder(l->data_dir) != 0 ||
+	    start_daemon(l, NULL, err) == 0) {
+		return 0;
+	}
+	/* The daemon of another command may have come first. */
+	return dir_lock_holder(l->data_dir) != 0 ? 0 : -EIO;
 }
 
 void service_stop(const struct service *service)

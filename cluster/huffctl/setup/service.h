@@ -23,8 +23,15 @@ void service_init(struct service *out, const struct layout *layout,
 int service_bootstrap(const struct service *service, struct err *err);
 
 /*
- * Starts the daemon unless it runs, and enables the unit. Returns when the
- * daemon has mounted, which it also does outside a cluster.
+ * Restarts the daemon, outside the unit, with `members` in place of its setting
+ * join. Errors: as service_start().
+ */
+int service_redirect(const struct service *service, const char *members,
+		     struct err *err);
+
+/*
+ * Starts the daemon unless it runs, and enables the unit, which takes over from
+ * a daemon outside it. The daemon also starts without a cluster.
  * Errors, with `err` filled: -EIO, with the daemon's message and exit status.
  */
 int service_start(const struct service *service, struct err *err);

@@ -93,6 +93,12 @@ check "other options are refused then" keeps_files 2 \
 check "and so is another token" keeps_files 2 \
 	exits_with 2 "another token" set_up join 2 <"$WORK/old"
 
+mkdir "$WORK/n4"
+sed "s,/n2/node\.\([dml]\),/n4/node.\1,; s/^listen.*/listen = $(address_of 4)/
+	s/^join.*/bootstrap = true/" "$WORK/n2/node.conf" >"$WORK/n4/node.conf"
+check "and a configuration that would found a cluster" \
+	exits_with 2 "not written by huffctl" join_node 4
+
 invite_at 2 2>/dev/null | sed 's/$/\r/' >"$WORK/line"
 check "a learner joins with the line of another member" join_node 3 --learner \
 	--mount "$WORK/a learner/" --data-dir "$WORK/disk/data"

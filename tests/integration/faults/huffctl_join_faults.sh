@@ -79,6 +79,12 @@ for round in $(seq 20); do
 	check "a node that cannot mount is not added ($round)" leaves_nothing 2 1 \
 		"mount" wrapped "$NO_MOUNT" join_node 2
 done
+mkdir "$WORK/full"
+mount -t tmpfs -o size=4k tmpfs "$WORK/full" && track_mount "$WORK/full"
+echo >"$WORK/full/other"
+check "a full disk" leaves_nothing 2 1 "No space" \
+	join_node 2 --data-dir "$WORK/full/data"
+check "keeps no data directory" is other ls "$WORK/full"
 check "the cluster has one member" members_are 1
 
 # ---- A long catch-up
@@ -139,9 +145,36 @@ check "and knows it" poll grep -x 'state: removed' "$(mount_of 4)/.status"
 check "join does not call that a success" exits_with 1 removed join_node 4
 check "node 4 stops again" stop_daemon "$WORK/n4/node.data"
 rm -r "$WORK/n4"
+
+# kill_join I: kills the command as soon as it has started the daemon.
+kill_join() {
+	track_mount "$(mount_of "$1")"
+	nsenter --net="/run/netns/$PREFIX$1" "$HUFFCTL" join \
+		--config "$WORK/n$1/node.conf" <"$WORK/line" &
+	command=$!
+	in_shell sh 'until [ -s "$1" ]; do :; done' "$WORK/n$1/node.data/LOCK" &&
+		kill -KILL "$command"
+}
+check "a killed join can be repeated at once" eval 'kill_join 4 && join_node 4'
+check "that node leaves" limit "$HUFFCTL" member remove 10.77.0.4:8740 \
+	--mount "$(mount_of 1)"
+check "and stops" stop_daemon "$WORK/n4/node.data"
+rm -r "$WORK/n4"
 alone 2
 check "a join passes over a member that is down" join_node 4
 heal
+
+# ---- The first node loses its data
+
+check "node 1 stops" stop_daemon "$WORK/n1/node.data"
+rm -r "$WORK/n1/node.data"
+check "it is removed" poll limit "$HUFFCTL" member remove 10.77.0.1:8740 \
+	--mount "$(mount_of 2)"
+invite_at 2 >"$WORK/line" 2>/dev/null
+before=$(cat "$WORK/n1/node.conf")
+check "it joins through the members in the invitation" join_node 1
+check "has the data" limit cmp "$(mount_of 1)/large" "$(mount_of 2)/large"
+check "and its old configuration" is "$before" cat "$WORK/n1/node.conf"
 
 check_net_gone
 finish

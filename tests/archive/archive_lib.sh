@@ -33,14 +33,16 @@ new_token() {
 	(umask 077 && head -c 32 /dev/urandom | base64 >"$1")
 }
 
-# start_dns NAME,ADDRESS...: serves these names on the test's own loopback.
+# start_dns LISTEN [NAME,ADDRESS...]: starts a name server that knows only these.
 start_dns() {
+	listen=$1
+	shift
 	for record; do
 		shift
 		set -- "$@" "--host-record=$record"
 	done
 	dnsmasq --no-daemon --conf-file=/dev/null --no-resolv --no-hosts --local=/#/ \
-		--listen-address 127.0.0.1 --bind-interfaces "$@" >"$WORK/dns.log" 2>&1 &
+		--listen-address "$listen" --bind-interfaces "$@" >"$WORK/dns.log" 2>&1 &
 	track_pid "$!"
 	poll grep -q started "$WORK/dns.log"
 }

@@ -11,6 +11,7 @@
 # shellcheck source=tests/archive/archive_lib.sh
 . "$(dirname "$0")/archive_lib.sh"
 
+DOCS=$(cd "$(dirname "$0")/../../docs" && pwd)
 PROJECT=$WORK/demo
 export DOCKER_HOST="unix://$WORK/podman.sock"
 export CONTAINERS_CONF="$WORK/containers.conf" CONTAINERS_STORAGE_CONF="$WORK/storage.conf"
@@ -42,12 +43,19 @@ mount --make-rshared /run || exit
 # The exit handler. Podman leaves its empty cgroups behind.
 clean_up_containers() {
 	status=$?
-	limit podman rm --all --force --time 0 >/dev/null
+	limit podman rm --all --force --time 0 >/dev/null 2>&1
 	find /sys/fs/cgroup -depth -type d -path '*/libpod_parent*' -exec rmdir {} + 2>/dev/null
 	(exit "$status")
 	clean_up
 }
 trap clean_up_containers EXIT
+
+# Podman passes the names of stopped containers on to the host's name server.
+give_host_a_network() {
+	ip address add 10.0.0.1/32 dev lo && start_dns 10.0.0.1 &&
+		echo "nameserver 10.0.0.1" >"$WORK/resolv.conf" &&
+		mount --bind "$WORK/resolv.conf" /etc/resolv.conf
+}
 
 start_podman() {
 	podman system service --time 0 "$DOCKER_HOST" >>"$NODE_LOG" 2>&1 &
@@ -76,10 +84,16 @@ logs_of() {
 	limit podman logs "$(container_of "$1")" 2>&1
 }
 
+stops() {
+	limit podman stop "$(container_of "$1")" && logs_of "$1" | tail -n 10 &&
+		is 0 limit podman inspect --format '{{.State.ExitCode}}' "$(container_of "$1")"
+}
+
 check "the archive is unpacked" unpack amd64 "$PROJECT"
 cd "$PROJECT" || exit
 check "buildah builds the image" limit buildah bud --isolation chroot --format docker \
 	--file Containerfile --tag huffleraft .
+check "the host has an address and a name server" give_host_a_network
 check "Podman serves Docker's API" start_podman
 check "Compose starts three containers" follow "Try three nodes"
 [ "$FAILED" = 0 ] || finish
@@ -97,9 +111,7 @@ check "huffctl works in a container" exits_with 0 node3:8740 \
 
 check "a container is killed" limit podman kill "$(container_of 2)"
 check "the host keeps a dead mount" poll fails_with "not connected" limit ls node2/kv
-check "another stops" limit podman stop "$(container_of 3)"
-check "with status 0" \
-	is 0 limit podman inspect --format '{{.State.ExitCode}}' "$(container_of 3)"
+check "another stops with status 0" stops 3
 check "the last one's health check fails" poll not is_healthy 1
 check "the containers are replaced" \
 	eval 'limit docker-compose down && limit docker-compose up --detach'
@@ -116,7 +128,6 @@ check "the containers are removed" \
 	eval 'limit podman rm --force node4 && limit docker-compose down --volumes'
 check "no mount is left" not grep fuse.huffleraft /proc/self/mounts
 
-ip address add 10.0.0.1/32 dev lo
 check "a node starts on the host's network" follow "Run a node on each machine"
 track_mount "$WORK/srv/shared/kv"
 check "the host sees it wait for the others" \

@@ -6,6 +6,7 @@ archive_tests = {
   'bare': ['amd64', with_debian_13],
   'container': ['amd64', isolated],
   'debian13_data': ['amd64', with_debian_13],
+  'setup': ['amd64', with_debian_13],
   'systemd': ['amd64', with_debian_13],
 }
 foreach name, needs : archive_tests

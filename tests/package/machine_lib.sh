@@ -112,7 +112,7 @@ on() {
 	init=$(init_of "$1") || return 1
 	shift
 	limit nsenter --target "$init" --all env -i LC_ALL=C.UTF-8 \
-		PATH=/usr/sbin:/usr/bin:/sbin:/bin "$@"
+		PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin "$@"
 }
 
 # follow_docs I HEADING [N]: runs a code block of the guides on machine I.

@@ -6,8 +6,7 @@
  *   check_change()  checks each put and delete, and adds up their usage
  *   try_edits()     runs the edits on a trial delta, and takes its usage
  *   check_usage()   checks the quota and the inode limit
- *   change()        runs the rules for MKDIR, CREATE, WRITE and UNLINK, or
- * edits
+ *   change()        runs the ordinary rules for each put, delete and edit
  *
  * A delta cannot roll back, so only the last stage changes anything, and
  * the earlier ones rule out every refusal in it. That relies on the decoder: no

@@ -34,10 +34,10 @@ static int print_plan(struct plan *plan, struct err *err)
 static int use_plan(const struct arguments *args, struct plan *plan,
 		    struct err *err)
 {
-	/* It may be a mount point, or the output of a command that failed. */
-	if (args->deletes && plan->is_source_empty) {
+	/* It may be the output of a command that failed. */
+	if (args->deletes && plan->is_archive_empty) {
 		err_set(err, ERR_EXIT_FAILURE,
-			"not applied: the source is empty, and --delete would "
+			"not applied: the archive is empty, and --delete would "
 			"remove everything");
 		return -EINVAL;
 	}

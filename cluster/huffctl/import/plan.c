@@ -601,10 +601,10 @@ static int read_source(struct planner *p)
 
 	if (rv == 0 && request->source == NULL) {
 		rv = source_read_archive(source, request->archive);
+		p->plan.is_archive_empty = HASH_COUNT(source->names) == above_n;
 	} else if (rv == 0 && (rv = check_overlap(p)) == 0) {
 		rv = source_read_directory(source, request->source);
 	}
-	p->plan.is_source_empty = HASH_COUNT(source->names) == above_n;
 	return rv;
 }
 

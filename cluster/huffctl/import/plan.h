@@ -28,7 +28,7 @@ struct plan {
 	int values; /* A spool. */
 	uint64_t edits_n;
 	uint64_t bytes; /* The sum of transaction_step_size(). */
-	bool is_source_empty;
+	bool is_archive_empty;
 };
 
 struct plan_edit {

@@ -99,6 +99,8 @@ check "--atomic changes types" import --delete --atomic "$S" "$D"
 check "as in the source" trees same "$S" "$D"
 check "a source in the mount is copied" import "$D" "$MNT/copy"
 check "exactly" trees same "$S" "$MNT/copy"
+check "an empty directory is a source too" import --delete "$S/empty" "$MNT/copy"
+check "and empties DIR" trees same "$S/empty" "$MNT/copy"
 
 trees many "$LOCAL/many" 300
 check "--atomic refuses many files" \
@@ -124,7 +126,6 @@ check "so does the quota" exits_with 1 quota import "$LOCAL/big" "$MNT/big"
 
 check "a missing source" refused 1 "No such file" import --delete "$S/no" "$D"
 check "a file" refused 1 "not a directory" import --delete "$S/file" "$D"
-check "an empty directory" refused 1 "is empty" import --delete "$S/empty" "$D"
 for path in file empty; do
 	chmod 0 "$S/$path"
 	check "an unreadable $path" refused 1 "$path: Permission denied" \

@@ -4,6 +4,7 @@
  *   look()           finds the inode at each name
  *   remove_extra()   removes the entries that the source lacks
  *   update()         makes or changes each file
+ *   update_link()    gives files their other names
  *   finish_dir()     sets the times of directories
  *
  * Contents are compared byte by byte, because equal sizes and times prove
@@ -183,10 +184,15 @@ static int look(struct planner *p, struct source_name *name)
 					   ? "import follows no symbolic links"
 					   : "it is not a directory");
 	}
-	if (file != NULL) {
-		file->first = file->first != NULL ? file->first : name;
-		file->links_found += name->old_ino == file->first->old_ino;
+	if (file == NULL) {
+		return 0;
 	}
+	if (file->first == NULL ||
+	    (file->first->old_ino == 0 && st.st_ino != 0)) {
+		file->first = name;
+		file->links_found = 0;
+	}
+	file->links_found += name->old_ino == file->first->old_ino;
 	return 0;
 }
 
@@ -407,19 +413,6 @@ static int make_parent(struct planner *p, struct source_name *name)
 			      (struct spool_range){0});
 }
 
-static int make_link(struct planner *p, struct source_name *name)
-{
-	const char *first = name->file->first->path;
-	struct spool_range value;
-	int rv = spool_append(&p->source.spool, first, strlen(first), &value);
-
-	rv = rv != 0 ? spool_explain(rv, &p->err) : vacate(p, name);
-	return rv != 0 ? rv
-		       : emit(p, name->path, EVENT_CREATE,
-			      (struct transaction_step){.op = TRANSACTION_LINK},
-			      value);
-}
-
 /* Leaves room for the removal that may precede it. */
 static bool fits(const struct source_name *name)
 {
@@ -534,9 +527,7 @@ static int update(struct planner *p, struct source_name *name)
 		return name->was_dir ? 0 : make_parent(p, name);
 	}
 	if (name != file->first) {
-		return file->is_kept && name->old_ino == file->first->old_ino
-			       ? 0
-			       : make_link(p, name);
+		return 0;
 	}
 	if (name->old_ino != 0 && lstat(in_mount(p, name->path), &st) != 0 &&
 	    errno != ENOENT) {
@@ -546,6 +537,27 @@ static int update(struct planner *p, struct source_name *name)
 	return (st.st_mode & S_IFMT) == (file->attr.mode & S_IFMT)
 		       ? change(p, name, &st)
 		       : make(p, name);
+}
+
+static int update_link(struct planner *p, struct source_name *name)
+{
+	const struct source_name *first =
+		name->file != NULL ? name->file->first : name;
+	struct spool_range value;
+	int rv;
+
+	if (name == first ||
+	    (name->file->is_kept && name->old_ino == first->old_ino)) {
+		return 0;
+	}
+	p->joins = false;
+	rv = spool_append(&p->source.spool, first->path, strlen(first->path),
+			  &value);
+	rv = rv != 0 ? spool_explain(rv, &p->err) : vacate(p, name);
+	return rv != 0 ? rv
+		       : emit(p, name->path, EVENT_CREATE,
+			      (struct transaction_step){.op = TRANSACTION_LINK},
+			      value);
 }
 
 static int finish_dir(struct planner *p, struct source_name *name)
@@ -633,10 +645,7 @@ static int by_path(const struct source_name *a, const struct source_name *b)
 static void run_child(void *data)
 {
 	static int (*const passes[])(struct planner *, struct source_name *) = {
-		look,
-		remove_extra,
-		update,
-		finish_dir,
+		look, remove_extra, update, update_link, finish_dir,
 	};
 	struct planner *p = data;
 	const char *dir = p->request->dir;

@@ -33,7 +33,10 @@ struct source_file {
 	struct source_attributes attr;
 	struct spool_range value; /* The contents, or a link's target. */
 	struct source_xattr *xattrs;
-	/* For plan.c: its first name, and how many lead to that one's inode. */
+	/*
+	 * For plan.c: its first name that exists in the mount, or else its
+	 * first name, and how many of its names lead to that one's inode.
+	 */
 	struct source_name *first;
 	uint32_t links_found;
 	bool is_kept; /* That inode stays. */

@@ -90,7 +90,11 @@ echo 3rd >"$S/sub/closed/key"
 check "a file with a link outside DIR is replaced" import "$S" "$D"
 check "so that link keeps its contents" holds "$MNT/outside" 2nd
 
-rm -r "$S/sub" "$S/symlink"
+ln "$S/sub/closed/key" "$S/a-link"
+check "a new hard link leaves its file alone" is "attrib above/dir
+create above/dir/a-link" import --dry-run "$S" "$D"
+
+rm -r "$S/sub" "$S/symlink" "$S/a-link"
 echo file >"$S/sub"
 mkdir "$S/symlink"
 check "a full directory is not replaced" \

@@ -88,6 +88,12 @@ int import_run(const struct arguments *args)
 		rv = use_plan(args, &plan, &err);
 	}
 	progress_erase();
+	if (rv == 0 && plan.devices_n > 0) {
+		output_note(
+			"huffctl: devices cannot be stored; left out %" PRIu64
+			", such as \"%s\"",
+			plan.devices_n, plan.device);
+	}
 	plan_close(&plan);
 	return rv == 0 ? 0 : output_error(&err);
 }

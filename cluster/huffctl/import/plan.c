@@ -1,7 +1,7 @@
 /*
  * Compares the source with the mount, in a child process (deadline.h).
  *
- *   look()           finds the inode at each name
+ *   look()           finds the inode at each name, and drops devices
  *   remove_extra()   removes the entries that the source lacks
  *   update()         makes or changes each file
  *   update_link()    gives files their other names
@@ -185,6 +185,13 @@ static int look(struct planner *p, struct source_name *name)
 					   : "it is not a directory");
 	}
 	if (file == NULL) {
+		return 0;
+	}
+	if (S_ISCHR(file->attr.mode) || S_ISBLK(file->attr.mode)) {
+		p->plan.devices_n++;
+		(void)snprintf(p->plan.device, sizeof(p->plan.device), "%s",
+			       name->path);
+		HASH_DEL(p->source.names, name);
 		return 0;
 	}
 	if (file->first == NULL ||
@@ -661,8 +668,12 @@ static void run_child(void *data)
 		p->rv = await_barrier(p);
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(passes); i++) {
-		for (struct source_name *name = p->source.names;
-		     p->rv == 0 && name != NULL; name = name->hh.next) {
+		struct source_name *next = p->source.names;
+
+		while (p->rv == 0 && next != NULL) {
+			struct source_name *name = next;
+
+			next = name->hh.next;
 			p->rv = passes[i](p, name);
 		}
 	}

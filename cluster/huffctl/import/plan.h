@@ -27,7 +27,9 @@ struct plan {
 	FILE *edits;
 	int values; /* A spool. */
 	uint64_t edits_n;
-	uint64_t bytes; /* The sum of transaction_step_size(). */
+	uint64_t bytes;     /* The sum of transaction_step_size(). */
+	uint64_t devices_n; /* They are left out. */
+	char device[256];   /* The path of one of them, perhaps truncated. */
 	bool is_archive_empty;
 };
 

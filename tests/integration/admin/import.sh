@@ -101,6 +101,12 @@ check "a full directory is not replaced" \
 	refused 1 "only with --delete" import "$S" "$D"
 check "--atomic changes types" import --delete --atomic "$S" "$D"
 check "as in the source" trees same "$S" "$D"
+mknod "$S/device" c 1 3
+check "a device is left out with a warning" exits_with 0 \
+	'left out 1, such as "with/device"' import "$S" "$MNT/with"
+rm "$S/device"
+limit touch -r "$D" "$S" "$MNT/with"
+check "and the rest is imported" trees same "$S" "$MNT/with"
 check "a source in the mount is copied" import "$D" "$MNT/copy"
 check "exactly" trees same "$S" "$MNT/copy"
 check "an empty directory is a source too" import --delete "$S/empty" "$MNT/copy"
@@ -136,9 +142,6 @@ for path in file empty; do
 		import_unprivileged --delete "$S" "$D"
 	chmod 700 "$S/$path"
 done
-mknod "$S/device" c 1 3
-check "a device" refused 2 "such as a device" import --delete "$S" "$D"
-rm "$S/device"
 check "an archive without members" refused 1 "is empty" import_members "$D"
 check "or with only its root" refused 1 "is empty" import_members "$D" d:.
 head -c 2048 /dev/zero >"$S/zeros"

@@ -1,6 +1,7 @@
 /* The command import: makes a plan, and prints or applies it. */
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <string.h>
 #include <unistd.h>
@@ -56,6 +57,16 @@ static int use_plan(const struct arguments *args, struct plan *plan,
 	return print_plan(plan, err);
 }
 
+/*
+ * path_resolve() follows no link in the mount. For "link/..", an import would
+ * therefore change another directory than the one that ls(1) shows.
+ */
+static bool is_ambiguous(const char *dir)
+{
+	return fnmatch("*[!./]*/..", dir, 0) == 0 ||
+	       fnmatch("*[!./]*/../*", dir, 0) == 0;
+}
+
 int import_run(const struct arguments *args)
 {
 	struct plan_request request = {
@@ -73,6 +84,10 @@ int import_run(const struct arguments *args)
 		return output_fail(
 			ERR_EXIT_DENIED,
 			"only root and the daemon's user can import");
+	}
+	if (is_ambiguous(args->second_operand)) {
+		return output_fail(ERR_EXIT_USAGE,
+				   "\"..\" may not follow a name in DIR");
 	}
 	if (request.source == NULL) {
 		request.archive =

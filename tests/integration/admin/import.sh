@@ -179,6 +179,8 @@ check "and not followed" not limit test -e "$MNT/copy/x"
 limit ln -s copy "$MNT/current"
 check "DIR is a link" refused 1 "symbolic links" import "$S" "$MNT/current"
 check "or below one" refused 1 "symbolic links" import "$S" "$MNT/current/a"
+check "or leaves one with .." refused 2 "follow a name" \
+	import --delete "$S" "$MNT/current/../above"
 check "or a file" refused 1 "not a directory" import "$S" "$MNT/outside"
 check "or reserved" refused 2 reserved import "$S" "$MNT/.stale/a"
 check "or missing from the command" refused 2 "DIR is missing" import "$S"

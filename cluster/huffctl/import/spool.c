@@ -12,11 +12,15 @@
 
 #include "store/format/command.h"
 
+/* Prefers /var/tmp, because /tmp is often in memory. */
 static const char *directory(void)
 {
 	const char *dir = getenv("TMPDIR");
 
-	return dir != NULL && dir[0] != '\0' ? dir : P_tmpdir;
+	if (dir != NULL && dir[0] != '\0') {
+		return dir;
+	}
+	return access("/var/tmp", W_OK | X_OK) == 0 ? "/var/tmp" : P_tmpdir;
 }
 
 int spool_create_file(void)

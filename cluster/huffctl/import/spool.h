@@ -23,7 +23,7 @@ struct spool_range {
 	uint64_t len;
 };
 
-/* Creates an unnamed file in $TMPDIR. Returns its descriptor or an error. */
+/* Creates an unnamed temporary file. Returns its descriptor or an error. */
 int spool_create_file(void);
 
 /* Fills `err` for the error `rv` of such a file, and returns `rv`. */

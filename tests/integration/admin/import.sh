@@ -153,6 +153,8 @@ check "unreadable input" refused 1 "Is a directory" import_file "$S"
 check "closed input" refused 2 "must be an archive" import --delete - "$D" <&-
 check "no temporary directory" refused 1 TMPDIR \
 	limit env TMPDIR="$S/no" "$HUFFCTL" import --delete "$S" "$D"
+check "or no room in the default one" refused 1 "in /var/tmp: File too large" \
+	limit env -u TMPDIR prlimit --fsize=1024 "$HUFFCTL" import --delete "$S" "$D"
 check "a source in DIR" refused 2 contain import --delete "$D/symlink" "$D"
 check "DIR in the source" refused 2 contain import --delete "$D" "$D/symlink"
 

@@ -73,10 +73,12 @@ static int commit(const struct applier *a, json_t *document, struct err *err)
 	return rv;
 }
 
-static int report_progress(const struct applier *a)
+/* `part` is how much of the next transaction is uploaded, from 0 to 1. */
+static int report_progress(const struct applier *a, double part)
 {
-	return progress_report("importing",
-			       (double)a->done / (double)a->plan->edits_n,
+	const double done = (double)a->done + part * (double)a->n;
+
+	return progress_report("importing", done / (double)a->plan->edits_n,
 			       a->err);
 }
 
@@ -90,6 +92,11 @@ static int write_piece(const void *ctx, struct err *err)
 	int failed = fd;
 	int rv = MIN(fd, 0);
 
+	if (fd == -ENOENT) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"%s was removed, or expired after a pause of " UPLOAD_TTL,
+			a->temporary);
+	}
 	/* A limit refuses the size at once, and a hole restarts the TTL too. */
 	if (rv == 0 && ftruncate(fd, (off_t)a->large.len) != 0) {
 		rv = -errno;
@@ -126,7 +133,7 @@ static int upload(struct applier *a)
 		a->piece = (struct spool_range){
 			a->large.offset + at,
 			MIN(a->large.len - at, (uint64_t)PIECE_BYTES)};
-		rv = report_progress(a);
+		rv = report_progress(a, (double)at / (double)a->large.len);
 		rv = rv != 0 ? rv : control_apply(a->mount, &change, a->err);
 	}
 	return rv;
@@ -223,7 +230,7 @@ static int add_edit(struct applier *a, const struct plan_edit *edit,
 static int apply_next(struct applier *a)
 {
 	json_t *list = json_array();
-	int rv = report_progress(a);
+	int rv = report_progress(a, 0);
 
 	a->large.len = 0;
 	(void)snprintf(a->temporary, sizeof(a->temporary),

@@ -124,10 +124,13 @@ check "--atomic refuses a large file" \
 check "which otherwise appears at once" \
 	is "create big,moved_to big/file,attrib big/file,attrib big" \
 	events_of import "$LOCAL/big" "$MNT/big"
+truncate -s 16M "$LOCAL/big/file"
+check "a terminal shows the progress within it" exits_with 0 "importing: 50%" \
+	limit script -qec "'$HUFFCTL' import '$LOCAL/big' '$MNT/big'" /dev/null
 truncate -s 31M "$LOCAL/big/file"
 check "a file above the limit fails" \
 	exits_with 1 max-value-bytes import "$LOCAL/big" "$MNT/big"
-check "and leaves the old one" is 2097152 limit stat -c %s "$MNT/big/file"
+check "and leaves the old one" is 16777216 limit stat -c %s "$MNT/big/file"
 check "and no upload" is "" uploads
 truncate -s 25M "$LOCAL/big/file" "$LOCAL/big/second"
 check "so does the quota" exits_with 1 quota import "$LOCAL/big" "$MNT/big"

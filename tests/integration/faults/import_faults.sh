@@ -103,6 +103,11 @@ send toucher KILL
 
 mkdir "$LOCAL/large"
 head -c 100M /dev/zero >"$LOCAL/large/file"
+background lost "$HUFFCTL" import "$LOCAL/large" "$MNT/large"
+check "an upload begins" poll not is "" uploads
+limit rm "$(uploads)"
+check "its loss fails the import" exits lost 1
+check "with the reason" prints lost "was removed, or expired"
 background upload "$HUFFCTL" import "$LOCAL/large" "$MNT/large"
 check "an upload begins" poll not is "" uploads
 check "huffctl is killed" ends_on upload KILL 137

@@ -156,10 +156,10 @@ static pid_t read_pid(pid_t tid, const char *key)
 	return value == NULL ? 0 : (pid_t)strtol(value, NULL, 10);
 }
 
-/* Recognises the main thread of a process without /proc. Sends no signal. */
-static bool is_main_thread(pid_t tid)
+/* Tests a guess without /proc. Sends no signal. */
+static bool is_thread_of(pid_t pid, pid_t tid)
 {
-	return tgkill(tid, tid, 0) == 0 || errno == EPERM;
+	return tgkill(pid, tid, 0) == 0 || errno == EPERM;
 }
 
 static void pid_job(void *data, const atomic_bool *expired)
@@ -172,12 +172,24 @@ static void pid_job(void *data, const atomic_bool *expired)
 
 pid_t caller_pid(pid_t tid)
 {
+	static _Atomic pid_t last_found;
+	pid_t pid = atomic_load(&last_found);
+
 	if (tid <= 0) {
 		return 0;
 	}
-	return is_main_thread(tid) || inspect_wait(pid_job, &tid, sizeof(tid))
-		       ? tid
-		       : 0;
+	if (is_thread_of(tid, tid)) {
+		return tid;
+	}
+	if (is_thread_of(pid, tid)) {
+		return pid;
+	}
+	pid = tid;
+	if (!inspect_wait(pid_job, &pid, sizeof(pid))) {
+		return 0;
+	}
+	atomic_store(&last_found, pid);
+	return pid;
 }
 
 /* Appends the ancestors of the first process in the list. */
@@ -706,7 +718,7 @@ static void flush_job(void *data, const atomic_bool *expired)
 {
 	struct flush_query *q = data;
 	pid_t tid = q->flush.tid;
-	pid_t process = is_main_thread(tid) ? tid : read_pid(tid, "Tgid:");
+	pid_t process = is_thread_of(tid, tid) ? tid : read_pid(tid, "Tgid:");
 
 	if (process != q->flush.opener) {
 		q->result =

@@ -49,10 +49,13 @@ TEST(a_thread_maps_to_its_process)
 	pid_t found = 0;
 
 	assert_int_equal(caller_pid(getpid()), getpid());
-	assert_int_equal(pthread_create(&thread, NULL, find_own_pid, &found),
-			 0);
-	assert_int_equal(pthread_join(thread, NULL), 0);
-	assert_int_equal(found, getpid());
+	for (int i = 0; i < 2; i++) { /* The second thread needs no /proc. */
+		found = 0;
+		assert_int_equal(
+			pthread_create(&thread, NULL, find_own_pid, &found), 0);
+		assert_int_equal(pthread_join(thread, NULL), 0);
+		assert_int_equal(found, getpid());
+	}
 	assert_int_equal(caller_pid(0), 0);
 }
 

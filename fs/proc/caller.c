@@ -30,7 +30,7 @@ enum {
 	PROC_PATH_MAX = 64,
 	PROC_TEXT_MAX = 4096,
 	SYSCALL_TEXT_MAX = 256,
-	SYSCALL_FILES_MAX = 8,
+	SYSCALL_FILES_MAX = 64,
 	/* Back-off while a caller is still running. */
 	RUNNING_PAUSE_MIN_US = 50,
 	RUNNING_PAUSE_MAX_US = 12800,

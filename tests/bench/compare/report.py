@@ -63,7 +63,7 @@ def relative_speed(row, system):
 
 def section(result, others):
     """Returns a profile's table. The cells of `others` have a relative speed."""
-    systems = result["systems"]
+    systems = [s for s in result["systems"] if any(s in row["times"] for row in result["rows"])]
     lines = [["Work", *systems], ["---", *["--:"] * len(systems)]]
     for row in result["rows"]:
         cells = (cell(row, s) + (relative_speed(row, s) if s in others else "") for s in systems)

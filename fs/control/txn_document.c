@@ -157,17 +157,21 @@ static bool decode_base64(struct parser *p, const char *text, size_t len)
 {
 	static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 				     "abcdefghijklmnopqrstuvwxyz0123456789+/";
+	uint8_t ranks[UINT8_MAX + 1] = {0}; /* A digit's value plus 1. */
 	unsigned padding = 0;
 	unsigned bits_n = 0;
 	uint32_t bits = 0;
 
+	for (size_t i = 0; digits[i] != '\0'; i++) {
+		ranks[(uint8_t)digits[i]] = (uint8_t)(i + 1);
+	}
 	for (size_t i = 0; i < len; i++) {
-		const char *digit = memchr(digits, text[i], sizeof(digits) - 1);
+		const unsigned rank = ranks[(uint8_t)text[i]];
 
 		if (text[i] == '=') {
 			padding++;
-		} else if (digit != NULL && padding == 0) {
-			bits = bits << 6 | (uint32_t)(digit - digits);
+		} else if (rank != 0 && padding == 0) {
+			bits = bits << 6 | (rank - 1);
 			bits_n += 6;
 		} else if (text[i] != '\n') {
 			return false;

@@ -2,7 +2,7 @@
  * Checks the resource limits of the process at start-up. The thresholds are
  * based on what a member of a three-node cluster uses:
  *
- *   descriptors    40 when idle, and 30 more for snapshots and /proc; 256 table
+ *   descriptors    40 when idle, and 90 more for snapshots and /proc; 256 table
  *                  files, and during a snapshot transfer as many again for a
  *                  second database or for log segments; 70 connections of
  *                  peers; 64 each of other callers, of refused ones and of HTTP

@@ -14,8 +14,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <openssl/evp.h>
+
 #include "cluster/huffctl/online/control.h"
-#include "cluster/huffctl/output.h"
 #include "cluster/huffctl/progress.h"
 #include "store/base/check.h"
 #include "store/base/random.h"
@@ -29,6 +30,7 @@ enum {
 	PIECE_BYTES = 8 * COMMAND_DATA_MAX,
 	/* Beyond --request-timeout, for a daemon with a blocked event loop. */
 	TIMEOUT_MS = 60 * 1000,
+	SHORT_DOCUMENT_MAX = 128,
 };
 
 struct applier {
@@ -53,10 +55,8 @@ bool apply_is_atomic(const struct plan *plan)
 	       plan->bytes <= COMMAND_DATA_MAX;
 }
 
-/* Releases `document`. */
-static int commit(const struct applier *a, json_t *document, struct err *err)
+static int commit(const struct applier *a, const char *text, struct err *err)
 {
-	char *text = json_dumps(document, JSON_COMPACT);
 	const struct control_change change = {
 		.action = CONTROL_WRITE,
 		.file = ".txn",
@@ -64,13 +64,8 @@ static int commit(const struct applier *a, json_t *document, struct err *err)
 		.subject = ".txn",
 		.timeout_ms = a->timeout_ms,
 	};
-	int rv;
 
-	CHECK(text != NULL);
-	json_decref(document);
-	rv = control_apply(a->mount, &change, err);
-	free(text);
-	return rv;
+	return control_apply(a->mount, &change, err);
 }
 
 /* `part` is how much of the next transaction is uploaded, from 0 to 1. */
@@ -123,12 +118,14 @@ static int upload(struct applier *a)
 		.call = write_piece,
 		.ctx = a,
 	};
-	int rv = commit(a,
-			json_pack("{s:[{s:s, s:s, s:s, s:s}]}", "put", "path",
-				  a->temporary, "value", "", "mode", "0600",
-				  "ttl", UPLOAD_TTL),
-			a->err);
+	char text[SHORT_DOCUMENT_MAX];
+	int rv;
 
+	(void)snprintf(text, sizeof(text),
+		       "{\"put\":[{\"path\":\"%s\",\"value\":\"\","
+		       "\"mode\":\"0600\",\"ttl\":\"" UPLOAD_TTL "\"}]}",
+		       a->temporary);
+	rv = commit(a, text, a->err);
 	for (uint64_t at = 0; rv == 0 && at < a->large.len; at += PIECE_BYTES) {
 		a->piece = (struct spool_range){
 			a->large.offset + at,
@@ -186,70 +183,97 @@ static int fill(struct applier *a)
 	return 0;
 }
 
-static void set(json_t *object, const char *key, json_t *value)
+static void put_base64(FILE *f, const char *key, const void *data, size_t len)
 {
-	int rv = json_object_set_new(object, key, value);
+	uint8_t *text = check_malloc((len + 2) / 3 * 4 + 1);
 
-	CHECK(rv == 0);
+	(void)EVP_EncodeBlock(text, data, (int)len);
+	(void)fprintf(f, ",\"%s_base64\":\"%s\"", key, text);
+	free(text);
 }
 
-/* Appends an edit to the list, and notes a large file. */
-static int add_edit(struct applier *a, const struct plan_edit *edit,
-		    json_t *list)
+/*
+ * Prints an edit as JSON, and notes a large file. No string needs escaping, and
+ * jansson would take a sixth of an import's time to find that out.
+ */
+static int put_edit(struct applier *a, const struct plan_edit *edit, FILE *f)
 {
 	const struct transaction_step *step = &edit->step;
 	const struct spool_range value = {edit->offset, step->value_len};
-	json_t *json = json_object();
-	int rv = json_array_append_new(list, json);
+	int rv = 0;
 
-	CHECK(rv == 0);
-	set(json, "op", json_string(transaction_edit_name(step->op)));
-	set(json, "path_base64", output_base64(edit->text, step->path_len));
+	(void)fprintf(f, "{\"op\":\"%s\"", transaction_edit_name(step->op));
+	put_base64(f, "path", edit->text, step->path_len);
 	if (transaction_has(step, TRANSACTION_HAS_ATTRIBUTES)) {
-		set(json, "type",
-		    json_string(transaction_type_name(step->mode)));
-		set(json, "mode", json_sprintf("%04o", step->mode & ALLPERMS));
-		set(json, "uid", json_integer(step->uid));
-		set(json, "gid", json_integer(step->gid));
-		set(json, "mtime_ns", json_integer(step->mtime_ns));
+		(void)fprintf(f,
+			      ",\"type\":\"%s\",\"mode\":\"%04o\",\"uid\":%u,"
+			      "\"gid\":%u,\"mtime_ns\":%" PRId64,
+			      transaction_type_name(step->mode),
+			      step->mode & ALLPERMS, step->uid, step->gid,
+			      step->mtime_ns);
 	}
 	if (transaction_has(step, TRANSACTION_HAS_NAME)) {
-		set(json, "name_base64",
-		    output_base64(edit->text + step->path_len, step->name_len));
+		put_base64(f, "name", edit->text + step->path_len,
+			   step->name_len);
 	}
 	if (step->op == TRANSACTION_MOVE) {
-		set(json, "value", json_string(a->temporary));
+		(void)fprintf(f, ",\"value\":\"%s\"", a->temporary);
 		a->large = value;
 	} else if (transaction_has(step, TRANSACTION_HAS_VALUE)) {
 		rv = spool_read(a->plan->values, a->value, value);
-		set(json, "value_base64", output_base64(a->value, value.len));
+		put_base64(f, "value", a->value, value.len);
 	}
+	(void)fputc('}', f);
 	return rv == 0 ? 0 : spool_explain(rv, a->err);
+}
+
+/* Owns: the caller frees *text, also after an error. */
+static int format_edits(struct applier *a, char **text)
+{
+	size_t len;
+	FILE *f = open_memstream(text, &len);
+	int rv = 0;
+
+	CHECK(f != NULL);
+	(void)fputs("{\"edit\":[", f);
+	for (size_t i = 0; rv == 0 && i < a->n; i++) {
+		(void)fputs(i == 0 ? "" : ",", f);
+		rv = put_edit(a, &a->edits[i], f);
+	}
+	(void)fputs("]}", f);
+	CHECK(ferror(f) == 0 && fclose(f) == 0);
+	return rv;
+}
+
+static void remove_upload(const struct applier *a)
+{
+	char text[SHORT_DOCUMENT_MAX];
+
+	(void)snprintf(text, sizeof(text), "{\"delete\":[\"%s\"]}",
+		       a->temporary);
+	(void)commit(a, text, &(struct err){0});
 }
 
 static int apply_next(struct applier *a)
 {
-	json_t *list = json_array();
+	char *text = NULL;
 	int rv = report_progress(a, 0);
 
 	a->large.len = 0;
 	(void)snprintf(a->temporary, sizeof(a->temporary),
 		       ".huffctl-import-%016" PRIx64, random_id());
 	rv = rv != 0 ? rv : fill(a);
-	for (size_t i = 0; rv == 0 && i < a->n; i++) {
-		rv = add_edit(a, &a->edits[i], list);
-	}
+	rv = rv != 0 ? rv : format_edits(a, &text);
 	if (rv == 0 && a->large.len > 0) {
 		rv = upload(a);
 	}
 	if (rv == 0) {
-		rv = commit(a, json_pack("{s:O}", "edit", list), a->err);
+		rv = commit(a, text, a->err);
 	}
-	json_decref(list);
+	free(text);
 	/* While the cluster does not answer, that is left to the TTL. */
 	if (rv != 0 && rv != -EROFS && rv != -ETIMEDOUT && a->large.len > 0) {
-		(void)commit(a, json_pack("{s:[s]}", "delete", a->temporary),
-			     &(struct err){0});
+		remove_upload(a);
 	}
 	a->done += rv == 0 ? a->n : 0;
 	return rv;

@@ -98,7 +98,7 @@ for i in 1 2; do
 done
 BEFORE_1=$(written 1) BEFORE_2=$(written 2)
 on 3 mkdir /backup
-check "machine 3 takes a backup" follow_docs 3 "Back up"
+check "machine 3 takes a backup" follow_docs 3 "Take one backup"
 # A write may have been applied, but not recorded yet.
 AFTER_1=$(($(written 1) + 1)) AFTER_2=$(($(written 2) + 1))
 cp -a "$WORK/root3/backup" "$WORK/backup"

@@ -123,8 +123,8 @@ static bool has_arrived(const struct layout *layout, const struct report *r)
 	       (layout->mount[0] == '\0' || can_read(layout->mount));
 }
 
-/* Returns how long the node may stay as it is. See join_explain(). */
-static uint64_t patience_ms(const struct arrival *a, const struct report *r)
+/* Returns how long to wait without progress. See join_explain(). */
+static uint64_t stall_limit_ms(const struct arrival *a, const struct report *r)
 {
 	const struct report_problem *p = &r->problems[0];
 
@@ -193,7 +193,7 @@ int arrival_await(struct arrival *a, struct err *err)
 {
 	const struct layout *l = a->layout;
 	const int64_t empty_bytes = measure(l->data_dir);
-	uint64_t patience = STALL_MS;
+	uint64_t limit_ms = STALL_MS;
 	uint64_t since_ms = clock_ms();
 	int64_t most_bytes = empty_bytes;
 	int64_t applied = 0;
@@ -202,19 +202,21 @@ int arrival_await(struct arrival *a, struct err *err)
 
 	for (;; (void)poll(NULL, 0, POLL_MS)) {
 		const int64_t bytes = measure(l->data_dir);
+		const uint64_t previous_limit_ms = limit_ms;
 
 		rv = await_report(l, &r, err);
 		if (rv != 0 || has_arrived(l, &r)) {
 			break;
 		}
+		limit_ms = stall_limit_ms(a, &r);
+		/* Progress and a new failure each restart the time. */
 		if (bytes > most_bytes || r.applied > applied ||
-		    patience_ms(a, &r) < patience) {
+		    limit_ms < previous_limit_ms) {
 			since_ms = clock_ms();
 		}
 		most_bytes = MAX(most_bytes, bytes);
 		applied = MAX(applied, r.applied);
-		patience = patience_ms(a, &r);
-		rv = clock_ms() - since_ms >= patience
+		rv = clock_ms() - since_ms >= limit_ms
 			     ? give_up(&r, err)
 			     : show(a, most_bytes - empty_bytes, err);
 		if (rv != 0) {

@@ -32,8 +32,6 @@
 #include "store/format/command.h"
 #include "store/format/reserved.h"
 
-enum { PROBE_INTERVAL_MS = 1000 };
-
 /* An inode with several links that a file of the source keeps. */
 struct claim {
 	uint64_t ino;
@@ -711,7 +709,7 @@ int plan_make(const struct plan_request *request, struct plan *out,
 	}
 	p.plan = *out;
 	rv = deadline_run(run_child, may_complete, &p, sizeof(p),
-			  PROBE_INTERVAL_MS);
+			  MOUNT_PROBE_MS);
 	if (progress_report("comparing", -1, err) != 0) {
 		return -EINTR;
 	}

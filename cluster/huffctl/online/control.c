@@ -14,8 +14,6 @@
 #include "cluster/huffctl/online/spool.h"
 #include "store/base/thread.h"
 
-enum { PROBE_INTERVAL_MS = 1000 };
-
 struct reading {
 	const char *mount;
 	const char *name;
@@ -412,7 +410,7 @@ int control_apply(const char *mount, const struct control_change *change,
 		.deadline_ms = clock_ms() + (uint64_t)change->timeout_ms,
 	};
 	int rv = deadline_run(run_change, may_complete, &c, sizeof(c),
-			      PROBE_INTERVAL_MS);
+			      MOUNT_PROBE_MS);
 
 	if (rv == -ETIMEDOUT || rv == -ECANCELED || c.rv == -ENOTCONN ||
 	    c.rv == -ECONNABORTED) {

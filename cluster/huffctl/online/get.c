@@ -27,10 +27,8 @@
 
 enum {
 	RETRY_MS = 10 * 1000,
-	/* For a daemon that answers, but whose disk or event loop is blocked.
-	 */
+	/* For a daemon that answers, but whose disk or loop is blocked. */
 	GET_TIMEOUT_MS = 5 * 60 * 1000,
-	PROBE_INTERVAL_MS = 1000,
 	JSON_VALUE_MAX = 64 * 1024 * 1024,
 };
 
@@ -248,7 +246,7 @@ static int get(struct getting *g)
 	const time_t start = time(NULL);
 	struct err err = {.text = ""};
 	int rv = deadline_run(run_get, may_complete, g, sizeof(*g),
-			      PROBE_INTERVAL_MS);
+			      MOUNT_PROBE_MS);
 
 	if (rv != 0 || g->rv == -ENOTCONN || g->rv == -ECONNABORTED) {
 		(void)mount_explain(args->mount, args->path,

@@ -8,6 +8,8 @@
 
 /* The control files never wait for the cluster, so a daemon needs far less. */
 enum { MOUNT_TIMEOUT_MS = 10 * 1000 };
+/* How often a longer call checks that the daemon still answers. */
+enum { MOUNT_PROBE_MS = 1000 };
 
 /*
  * Checks that `given` is the root of a huffleraft mount whose daemon answers,

@@ -117,6 +117,8 @@ void join_adopt(struct join *join, uint64_t cluster_id)
 
 	if (join->identity->cluster_id == cluster_id) {
 		peers_adopted(r->peers, 0);
+	} else if (join->is_deferred) {
+		join->cluster_id = cluster_id; /* For join_end_deferral(). */
 	} else if (!join->adopt_job.running) {
 		/* The end of the job answers all invitations that wait. */
 		join->datadir = *r->datadir;
@@ -295,6 +297,15 @@ void join_retry_now(struct join *join)
 		CHECK(uv_timer_start(&join->timer, timer_cb, 0,
 				     JOIN_RETRY_MS) == 0);
 	}
+}
+
+void join_end_deferral(struct join *join)
+{
+	join->is_deferred = false;
+	if (join->cluster_id != 0 && join->identity->cluster_id == 0) {
+		join_adopt(join, join->cluster_id);
+	}
+	join_retry_now(join);
 }
 
 void join_resume_at(struct join *join, const char *address)

@@ -29,7 +29,7 @@ struct join {
 	void *ctx;
 
 	bool paused;      /* No listed node has a cluster; see formation.h. */
-	bool is_deferred; /* The node must not ask for admission yet. */
+	bool is_deferred; /* The node must not enter a cluster yet. */
 	uv_timer_t timer;
 	uint64_t listening_ms;   /* When the port was opened. */
 	char address[WIRE_TEXT]; /* The member that was asked last. */
@@ -58,6 +58,8 @@ char *join_without_self(const char *list, const char *own);
 void join_start(struct join *join) ON_LOOP;
 /* Makes the next request now instead of within a second. */
 void join_retry_now(struct join *join) ON_LOOP;
+/* Accepts an invitation that waits, and starts asking for admission. */
+void join_end_deferral(struct join *join) ON_LOOP;
 /* Ends a pause with a request to `address`, which must be in the list. */
 void join_resume_at(struct join *join, const char *address) ON_LOOP;
 void join_stop(struct join *join) ON_LOOP;

@@ -531,13 +531,10 @@ static void begin_grace(void *arg)
 	node->give_up_ms = uv_now(&node->loop.uv) + LEAVE_GRACE_MS;
 }
 
-static void begin_join(void *arg)
+static void begin_join(void *join)
 {
-	struct join *join = arg;
-
 	assert_on_loop();
-	join->is_deferred = false;
-	join_retry_now(join);
+	join_end_deferral(join);
 }
 
 void node_begin_join(struct node *node)

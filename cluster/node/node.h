@@ -60,7 +60,7 @@ struct node_config {
 	unsigned bootstrap_expect;
 	bool learner;     /* Join the members in `join` without a vote. */
 	bool witness;     /* Hand leadership to other voters; see witness.h. */
-	bool defers_join; /* Ask to join only after node_begin_join(). */
+	bool defers_join; /* Join only after node_begin_join(). */
 	enum node_read_mode read_mode;
 	unsigned request_timeout_ms;
 	unsigned election_timeout_ms;

@@ -16,6 +16,7 @@ store_lib = static_library(
   'base/random.c',
   'base/text.c',
   'base/thread.c',
+  'base/timestamp.c',
   'base/workqueue.c',
   'db/clone.c',
   'db/manifest.c',

@@ -22,6 +22,7 @@ unit_tests += {
     'wrap': ['pthread_create'],
   },
   'store/base/text': {'deps': [store_dep]},
+  'store/base/timestamp': {'deps': [store_dep]},
   'store/base/histogram': {'deps': [store_dep]},
   'store/base/logger': {
     'deps': [store_dep],

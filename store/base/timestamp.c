@@ -1,0 +1,165 @@
+/* Dates as users write them; see timestamp.h. */
+#include "store/base/timestamp.h"
+
+#include <errno.h>
+#include <string.h>
+#include <time.h>
+
+#include "store/base/check.h"
+
+enum { NS_PER_S = 1000000000, S_PER_DAY = 86400 };
+
+/* Consumes one character if it is among `choices`. */
+static bool skip(const char **at, const char *choices)
+{
+	if (**at == '\0' || strchr(choices, **at) == NULL) {
+		return false;
+	}
+	(*at)++;
+	return true;
+}
+
+/* Consumes a number of exactly `digits` digits. */
+static bool take(const char **at, int digits, int max, int *out)
+{
+	*out = 0;
+	for (int i = 0; i < digits; i++) {
+		if (!skip(at, "0123456789")) {
+			return false;
+		}
+		*out = *out * 10 + ((*at)[-1] - '0');
+	}
+	return *out <= max;
+}
+
+/* Returns the start of the day in UTC. */
+static bool take_date(const char **at, time_t *out)
+{
+	struct tm tm = {0};
+	int month;
+
+	if (!take(at, 4, 9999, &tm.tm_year) || !skip(at, "-") ||
+	    !take(at, 2, 12, &month) || !skip(at, "-") ||
+	    !take(at, 2, 31, &tm.tm_mday)) {
+		return false;
+	}
+	tm.tm_year -= 1900;
+	tm.tm_mon = month - 1;
+	*out = timegm(&tm);
+	/* timegm() moves a day that does not exist into another month. */
+	return tm.tm_mon == month - 1;
+}
+
+static bool take_time_of_day(const char **at, int64_t *ns)
+{
+	int hour;
+	int minute;
+	int second;
+	int digit;
+	int unit = NS_PER_S / 10;
+
+	if (!take(at, 2, 23, &hour) || !skip(at, ":") ||
+	    !take(at, 2, 59, &minute)) {
+		return false;
+	}
+	*ns = (int64_t)(hour * 60 + minute) * 60 * NS_PER_S;
+	if (!skip(at, ":")) {
+		return true;
+	}
+	if (!take(at, 2, 59, &second)) {
+		return false;
+	}
+	*ns += (int64_t)second * NS_PER_S;
+	if (!skip(at, ".")) {
+		return true;
+	}
+	for (; take(at, 1, 9, &digit); unit /= 10) {
+		*ns += (int64_t)digit * unit;
+	}
+	return (*at)[-1] != '.';
+}
+
+/* `zone` must be the rest of the text. Returns seconds east of UTC. */
+static bool parse_zone(const char *zone, long *offset)
+{
+	const char *at = zone;
+	int hours;
+	int minutes = 0;
+
+	*offset = 0;
+	if (strcmp(zone, "Z") == 0) {
+		return true;
+	}
+	if (!skip(&at, "+-") || !take(&at, 2, 23, &hours)) {
+		return false;
+	}
+	if (*at != '\0') {
+		(void)skip(&at, ":");
+		if (!take(&at, 2, 59, &minutes)) {
+			return false;
+		}
+	}
+	*offset = (hours * 60L + minutes) * (zone[0] == '-' ? -60 : 60);
+	return *at == '\0';
+}
+
+static long offset_at(time_t instant)
+{
+	struct tm tm;
+
+	CHECK(localtime_r(&instant, &tm) != NULL);
+	return tm.tm_gmtoff;
+}
+
+/*
+ * Finds the offset at which local clocks first show `wall`. For a time that
+ * occurs twice, the answer of mktime() would depend on its previous call.
+ */
+static bool find_local_offset(time_t wall, long *offset)
+{
+	tzset();
+	for (time_t day = -1; day <= 1; day++) {
+		*offset = offset_at(wall + day * S_PER_DAY);
+		if (offset_at(wall - *offset) == *offset) {
+			return true;
+		}
+	}
+	return false;
+}
+
+int timestamp_parse(const char *text, int64_t *time_ns)
+{
+	time_t day;
+	int64_t ns = 0;
+	long offset;
+
+	if (!take_date(&text, &day) ||
+	    (skip(&text, "T ") && !take_time_of_day(&text, &ns))) {
+		return -EINVAL;
+	}
+	if (*text == '\0' ? !find_local_offset(day + ns / NS_PER_S, &offset)
+			  : !parse_zone(text, &offset)) {
+		return -EINVAL;
+	}
+	if (__builtin_mul_overflow(day - offset, NS_PER_S, time_ns) ||
+	    __builtin_add_overflow(*time_ns, ns, time_ns)) {
+		return -EINVAL;
+	}
+	return 0;
+}
+
+void timestamp_format(int64_t time_ns, bool seconds, char out[TIMESTAMP_MAX])
+{
+	const time_t instant = time_ns / NS_PER_S - (time_ns % NS_PER_S < 0);
+	struct tm tm;
+	long offset;
+	size_t len;
+
+	tzset();
+	CHECK(localtime_r(&instant, &tm) != NULL);
+	len = strftime(out, TIMESTAMP_MAX, seconds ? "%FT%T" : "%FT%R", &tm);
+	if (!find_local_offset(instant + tm.tm_gmtoff, &offset) ||
+	    offset != tm.tm_gmtoff) {
+		(void)strftime(out + len, TIMESTAMP_MAX - len, "%z", &tm);
+	}
+}

@@ -1,0 +1,28 @@
+/*
+ * Converts between nanoseconds since the epoch and dates as users write them:
+ *
+ *   YYYY-MM-DD[THH:MM[:SS[.FRACTION]]][Z|+HH|+HH:MM|+HHMM]
+ *
+ * A space may replace the T, and a minus the plus. A time without a zone is
+ * local. If the end of daylight saving time repeats it, it means the first.
+ *
+ * Thread: any.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+enum { TIMESTAMP_MAX = sizeof("2026-12-26T09:30:00+0100") };
+
+/*
+ * Returns 0, or -EINVAL for another form, for a date or local time that does
+ * not exist, and for one that does not fit into `time_ns`.
+ */
+int timestamp_parse(const char *text, int64_t *time_ns);
+
+/*
+ * Writes the local time, rounded down to seconds or else to minutes. It adds
+ * the zone only if the text would otherwise mean another instant.
+ */
+void timestamp_format(int64_t time_ns, bool seconds, char out[TIMESTAMP_MAX]);

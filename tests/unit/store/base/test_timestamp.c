@@ -1,0 +1,105 @@
+/* Tests dates in a zone with daylight saving time, which needs no tzdata. */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "store/base/check.h"
+#include "store/base/timestamp.h"
+#include "tests/lib/test.h"
+
+#define SECOND   INT64_C(1000000000)
+#define HOUR     (3600 * SECOND)
+#define WINTER   (1798273800 * SECOND) /* 2026-12-26T08:30Z */
+#define REPEATED (1792888200 * SECOND) /* 2026-10-25T00:30Z */
+
+static void use_central_european_time(void)
+{
+	assert_int_equal(setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3", 1), 0);
+}
+
+static int64_t parsed(const char *text)
+{
+	int64_t time_ns;
+
+	assert_int_equal(timestamp_parse(text, &time_ns), 0);
+	return time_ns;
+}
+
+TEST(a_time_is_local_unless_it_has_a_zone)
+{
+	use_central_european_time();
+	assert_int_equal(parsed("2026-12-26T09:30"), WINTER);
+	assert_int_equal(parsed("2026-12-26 09:30:07"), WINTER + 7 * SECOND);
+	assert_int_equal(parsed("2026-12-26"), WINTER - 19 * HOUR / 2);
+	assert_int_equal(parsed("2026-12-26Z"), WINTER - 17 * HOUR / 2);
+	assert_int_equal(parsed("2026-12-26T08:30Z"), WINTER);
+	assert_int_equal(parsed("2026-12-26T10:30+02"), WINTER);
+	assert_int_equal(parsed("2026-12-26T14:00+05:30"), WINTER);
+	assert_int_equal(parsed("2026-12-26T05:00-0330"), WINTER);
+	assert_int_equal(parsed("2028-02-29Z"), 1835395200 * SECOND);
+}
+
+TEST(a_fraction_is_cut_after_nanoseconds)
+{
+	assert_int_equal(parsed("2026-12-26T08:30:00.5Z"), WINTER + SECOND / 2);
+	assert_int_equal(parsed("2026-12-26T08:30:00.0000000019Z"), WINTER + 1);
+}
+
+TEST(other_forms_and_times_that_do_not_exist_are_refused)
+{
+	static const char *const texts[] = {
+		"",
+		"2026",
+		"2026-1-26",
+		" 2026-12-26",
+		"2026-12-26T",
+		"2026-12-26T09",
+		"2026-12-26T09:30:",
+		"2026-12-26T09:30.5",
+		"2026-12-26T09:30:00.",
+		"2026-12-26T09:30Zx",
+		"2026-12-26T09:30+1",
+		"2026-12-26T09:30+01:",
+		"2026-12-26T09:30+01000",
+		"2026-12-26T09:30+24",
+		"2026-12-26T24:00",
+		"2026-12-26T09:60",
+		"2026-12-26T09:30:60",
+		"2026-00-26",
+		"2026-13-26",
+		"2026-12-00",
+		"2026-02-29",
+		"2026-03-29T02:30", /* The clocks skip it. */
+		"0000-01-01",
+		"2262-04-11T23:59Z",
+	};
+	int64_t time_ns;
+
+	use_central_european_time();
+	for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
+		if (timestamp_parse(texts[i], &time_ns) != -EINVAL) {
+			fail_msg("\"%s\" is accepted", texts[i]);
+		}
+	}
+}
+
+TEST(only_the_second_of_two_equal_local_times_gets_a_zone)
+{
+	char text[TIMESTAMP_MAX];
+
+	use_central_european_time();
+	timestamp_format(REPEATED + SECOND, false, text);
+	assert_string_equal(text, "2026-10-25T02:30");
+	timestamp_format(REPEATED + HOUR + 2 * SECOND - 1, true, text);
+	assert_string_equal(text, "2026-10-25T02:30:01+0100");
+}
+
+TEST(each_hour_of_a_year_is_read_as_it_was_written)
+{
+	char text[TIMESTAMP_MAX];
+
+	use_central_european_time();
+	for (int64_t hours = 0; hours < 366L * 24; hours++) {
+		timestamp_format(WINTER - hours * HOUR, hours % 2 == 0, text);
+		assert_int_equal(parsed(text), WINTER - hours * HOUR);
+	}
+}

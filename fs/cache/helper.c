@@ -191,6 +191,8 @@ int helper_serve(const char *name, int (*cb)(char *request))
 	int result = 0;
 
 	(void)prctl(PR_SET_NAME, name); /* ps(1) would show "exe". */
+	/* If the daemon has died before this, the first send() fails. */
+	(void)prctl(PR_SET_PDEATHSIG, SIGKILL);
 	while (send(STDIN_FILENO, &result, sizeof(result), MSG_NOSIGNAL) > 0) {
 		ssize_t len =
 			recv(STDIN_FILENO, request, sizeof(request) - 1, 0);

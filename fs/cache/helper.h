@@ -10,6 +10,10 @@
  * The helper is the daemon's executable, started under another name. It exits
  * when the daemon closes its socket, and blocks all signals that it can.
  *
+ * It is killed when the thread that started it ends. On a mount that outlives
+ * the daemon, the next daemon would otherwise take its calls for a program's,
+ * and apply them.
+ *
  * Thread: one at a time, unless a prototype says otherwise.
  */
 #pragma once

@@ -137,7 +137,7 @@ static void backup_read(fuse_req_t req, uint64_t ino, size_t size,
 			uint64_t offset, const struct fuse_file_info *fi)
 {
 	struct fs *fs = fs_of_req(req);
-	struct handle *handle = handle_of(fi);
+	struct handle *handle = handle_find(&fs->files, fi->fh);
 	struct backup *b = handle->state;
 	struct request *r = request_new(&fs->requests, req, VERB_READ, size);
 	/* A read for the page cache has no lock owner. */

@@ -224,7 +224,8 @@ static void interrupt_cb(fuse_req_t req, void *stream)
 static void watch_read(fuse_req_t req, uint64_t ino, size_t size,
 		       uint64_t offset, const struct fuse_file_info *fi)
 {
-	struct watch_stream *s = handle_of(fi)->state;
+	struct watch_stream *s =
+		handle_find(&fs_of_req(req)->files, fi->fh)->state;
 
 	(void)ino;
 	(void)offset;

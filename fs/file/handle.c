@@ -13,6 +13,7 @@
 void files_init(struct files *files, struct requests *requests)
 {
 	files->requests = requests;
+	atomic_init(&files->next_id, HANDLE_ID_FIRST);
 	mutex_init(&files->lock);
 }
 
@@ -241,10 +242,35 @@ bool files_are_open(struct files *files, uint64_t ino)
 
 /* ---- Handles -------------------------------------------------------- */
 
+struct handle *handle_find(struct files *files, uint64_t id)
+{
+	struct handle *handle;
+
+	mutex_lock(&files->lock);
+	HASH_FIND(hh, files->by_id, &id, sizeof(id), handle);
+	mutex_unlock(&files->lock);
+	return handle;
+}
+
+static struct handle *handle_add(struct files *files) REQUIRES(files->lock)
+{
+	struct handle *handle = check_calloc(1, sizeof(*handle));
+
+	handle->id = files->next_id++;
+	HASH_ADD(hh, files->by_id, id, sizeof(handle->id), handle);
+	return handle;
+}
+
+static void handle_remove(struct files *files, struct handle *handle)
+	REQUIRES(files->lock)
+{
+	HASH_DELETE(hh, files->by_id, handle);
+}
+
 static struct handle *handle_new(struct files *files, struct file *file,
 				 pid_t tid) REQUIRES(files->lock)
 {
-	struct handle *handle = check_calloc(1, sizeof(*handle));
+	struct handle *handle = handle_add(files);
 
 	handle->file = file;
 	handle->tid = tid;
@@ -396,12 +422,12 @@ void handle_put(struct files *files, struct handle *handle)
 struct handle *handle_open_control(struct files *files,
 				   const struct control_ops *ops, void *state)
 {
-	struct handle *handle = check_calloc(1, sizeof(*handle));
+	struct handle *handle;
 
+	mutex_lock(&files->lock);
+	handle = handle_add(files);
 	handle->ops = ops;
 	handle->state = state;
-	mutex_lock(&files->lock);
-	DL_APPEND(files->control_handles, handle);
 	mutex_unlock(&files->lock);
 	return handle;
 }
@@ -409,7 +435,7 @@ struct handle *handle_open_control(struct files *files,
 void handle_close_control(struct files *files, struct handle *handle)
 {
 	mutex_lock(&files->lock);
-	DL_DELETE(files->control_handles, handle);
+	handle_remove(files, handle);
 	mutex_unlock(&files->lock);
 	charge_clear(&handle->charge);
 	free(handle);
@@ -436,6 +462,7 @@ struct read_view *handle_close(struct files *files, struct handle *handle)
 	mutex_lock(&files->lock);
 	handle_clear_deferred(files, handle);
 	view = handle_drop_view(files, handle);
+	handle_remove(files, handle);
 	DL_DELETE(file_real(file)->handles, handle);
 	file->opens--;
 	if (file->real != NULL) {
@@ -452,16 +479,9 @@ struct read_view *handle_close(struct files *files, struct handle *handle)
 struct handle *files_abandon_handle(struct files *files)
 {
 	struct handle *found;
-	struct file *file;
-	struct file *tmp;
 
 	mutex_lock(&files->lock);
-	found = files->control_handles;
-	HASH_ITER (hh, files->by_ino, file, tmp) {
-		if (found == NULL) {
-			found = file->handles;
-		}
-	}
+	found = files->by_id;
 	if (found != NULL && found->file != NULL) {
 		handle_clear_deferred(files, found);
 		found->file->creating = true; /* Prevents a commit. */

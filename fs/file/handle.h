@@ -6,6 +6,9 @@
  * its inode number at once. If another node creates the same name first, that
  * number is an alias of the other node's file until the kernel forgets it.
  *
+ * The kernel names a handle by its ID. No two daemons of one mount assign the
+ * same ID, so a descriptor that has outlived its daemon finds no handle.
+ *
  * files->lock guards all mutable fields. It is held only briefly, and never
  * during a call to the store, the node or libfuse.
  *
@@ -34,6 +37,9 @@ enum {
 /* st_blksize. It makes cp(1) and others write up to 1 MiB in one call. */
 enum { FILE_BLOCK_BYTES = 1024 * 1024 };
 
+/* The lowest ID. fs/inotify/answer.c uses the one below. */
+enum { HANDLE_ID_FIRST = 2 };
+
 struct caller_ancestry;
 struct control_ops;
 
@@ -52,6 +58,7 @@ struct read_view {
 /* One open(2) of a file. */
 struct handle {
 	/* Constant. */
+	uint64_t id;
 	struct file *file; /* NULL for a control file. */
 	pid_t tid;         /* The thread that opened it. */
 	pid_t process;     /* Its process if it deferred a change, or 0. */
@@ -64,6 +71,7 @@ struct handle {
 
 	atomic_bool for_exec; /* Opened by execve(2). */
 
+	UT_hash_handle hh;   /* In files->by_id, until it is closed. */
 	struct handle *prev; /* In file_real(file)->handles. */
 	struct handle *next;
 	unsigned refs;
@@ -128,12 +136,14 @@ struct files {
 	struct store *store;
 	bool counts_all; /* Every inode gets a record in refs.h. */
 
+	_Atomic uint64_t next_id; /* Of handles and open directories. */
+
 	struct mutex lock;
+	struct handle *by_id GUARDED_BY(lock);
 	struct file *by_ino GUARDED_BY(lock);
 	struct file *by_name GUARDED_BY(lock);
 	struct handle *deferred GUARDED_BY(lock);
 	struct read_view *views GUARDED_BY(lock);
-	struct handle *control_handles GUARDED_BY(lock);
 	struct work *parked GUARDED_BY(lock); /* See deferred.c. */
 	uint64_t last_park_id GUARDED_BY(lock);
 	/* The orphan inode that the store is deleting, or deleted last. */
@@ -180,6 +190,9 @@ struct handle *files_abandon_handle(struct files *files);
  * the store deletes it, and later handles of it are `opened_late`.
  */
 bool files_are_open(struct files *files, uint64_t ino);
+
+/* Returns the open handle with this ID, or NULL. */
+struct handle *handle_find(struct files *files, uint64_t id);
 
 /*
  * Opens a handle. Call it before reading the inode from the store, so that an

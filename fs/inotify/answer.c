@@ -20,7 +20,7 @@
 #define SCRATCH_INO (CONTROL_INO_MIN + ((uint64_t)1 << 60))
 
 enum {
-	HELPER_FH = 1, /* Other handles are pointers. */
+	HELPER_FH = HANDLE_ID_FIRST - 1,
 	/* The only error of a LOOKUP that leaves the cached name alone. */
 	LOOKUP_REFUSED = -ENOMEM,
 };

@@ -6,6 +6,33 @@
 
 enum { ORPHAN_BYTES_ALLOWED = 1 << 30 }; /* Whatever the quota. */
 
+void fs_reject_old_handle(fuse_req_t req, enum verb verb, uint64_t ino)
+{
+	struct fs *fs = fs_of_req(req);
+	const struct failed_call call = {
+		.verb = verb,
+		.uid = fuse_req_ctx(req)->uid,
+		.ino = ino,
+		.status = -ESTALE,
+		.reason = "the daemon has restarted since this file was "
+			  "opened; open it again",
+	};
+
+	last_error_record(&fs->last_errors, fs->node, &call);
+	(void)fuse_reply_err(req, ESTALE);
+}
+
+struct handle *handle_of(fuse_req_t req, enum verb verb, uint64_t ino,
+			 const struct fuse_file_info *fi)
+{
+	struct handle *handle = handle_find(&fs_of_req(req)->files, fi->fh);
+
+	if (handle == NULL) {
+		fs_reject_old_handle(req, verb, ino);
+	}
+	return handle;
+}
+
 int fs_check_name(uint64_t parent, const char *name)
 {
 	if (parent >= CONTROL_INO_MIN) {

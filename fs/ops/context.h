@@ -31,7 +31,7 @@ enum {
 /* The open directories. Private to readdir.c. */
 struct listings {
 	struct mutex lock;
-	struct listing *head GUARDED_BY(lock);
+	struct listing *by_id GUARDED_BY(lock);
 };
 
 struct fs {
@@ -95,10 +95,15 @@ static inline struct fs *fs_of_req(fuse_req_t req)
 	return CONTAINER_OF(fuse_req_userdata(req), struct fs, requests);
 }
 
-static inline struct handle *handle_of(const struct fuse_file_info *fi)
-{
-	return pointer_from_u64(fi->fh);
-}
+/*
+ * Returns the handle of a request for the inode `ino`. If the daemon that
+ * opened it has crashed, replies with ESTALE and returns NULL.
+ */
+struct handle *handle_of(fuse_req_t req, enum verb verb, uint64_t ino,
+			 const struct fuse_file_info *fi);
+
+/* Sends that reply. */
+void fs_reject_old_handle(fuse_req_t req, enum verb verb, uint64_t ino);
 
 /*
  * Checks a name that a call is about to create, remove or rename.

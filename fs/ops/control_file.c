@@ -62,7 +62,7 @@ void control_close(struct fs *fs, struct handle *handle)
 static int send_handle(fuse_req_t req, const struct handle *handle)
 {
 	const struct fuse_file_info fi = {
-		.fh = (uintptr_t)handle,
+		.fh = handle->id,
 		.direct_io = 1,
 		.noflush = handle->ops->flush == NULL,
 		.nonseekable = handle->ops->is_nonseekable,

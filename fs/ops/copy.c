@@ -254,11 +254,16 @@ void fs_op_copy_file_range(fuse_req_t req, fuse_ino_t ino_in, off_t off_in,
 			   off_t off_out, struct fuse_file_info *fi_out,
 			   size_t len, int flags)
 {
-	struct handle *source = handle_of(fi_in);
-	struct handle *target = handle_of(fi_out);
+	struct handle *source = handle_of(req, VERB_READ, ino_in, fi_in);
+	struct handle *target =
+		source == NULL ? NULL
+			       : handle_of(req, VERB_WRITE, ino_out, fi_out);
 	struct copy *c;
 
 	(void)flags; /* The kernel accepts none, and refuses O_APPEND. */
+	if (target == NULL) {
+		return;
+	}
 	if (source->file == NULL || target->file == NULL) {
 		/* A control file: the kernel falls back to READ and WRITE. */
 		(void)fuse_reply_err(req, EOPNOTSUPP);

@@ -55,9 +55,12 @@ static struct request *new_lock_request(fuse_req_t req, fuse_ino_t ino,
 					const struct fuse_file_info *fi,
 					const struct store_lock *lock)
 {
-	struct handle *handle = handle_of(fi);
+	struct handle *handle = handle_of(req, VERB_LOCK, ino, fi);
 	struct request *r;
 
+	if (handle == NULL) {
+		return NULL;
+	}
 	if (handle->file == NULL) { /* A control file. */
 		request_reject(req, VERB_LOCK, ino, NULL, -EOPNOTSUPP);
 		return NULL;

@@ -506,8 +506,13 @@ static void setattr_start(struct request *r, int status)
 void fs_op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr,
 		   int to_set, struct fuse_file_info *fi)
 {
+	struct handle *handle =
+		fi == NULL ? NULL : handle_of(req, VERB_SETATTR, ino, fi);
 	struct request *r;
 
+	if (fi != NULL && handle == NULL) {
+		return;
+	}
 	if (ino >= CONTROL_INO_MIN) {
 		request_reject(req, VERB_SETATTR, ino, NULL, -EPERM);
 		return;
@@ -521,7 +526,7 @@ void fs_op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr,
 		return;
 	}
 	r->ino = ino;
-	r->handle = fi == NULL ? NULL : handle_of(fi);
+	r->handle = handle;
 	setattr_fill(&r->proposal.command, attr, to_set);
 	setattr_start(r, r->proposal.command.size > 0 ? fs_admit_data(r) : 0);
 }
@@ -533,9 +538,12 @@ void fs_op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr,
 void fs_op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
 		     off_t length, struct fuse_file_info *fi)
 {
-	struct handle *handle = handle_of(fi);
+	struct handle *handle = handle_of(req, VERB_WRITE, ino, fi);
 	struct request *r;
 
+	if (handle == NULL) {
+		return;
+	}
 	if (mode != 0 || handle->file == NULL) {
 		(void)fuse_reply_err(req, EOPNOTSUPP);
 		return;

@@ -297,14 +297,20 @@ static void getattr_after_barrier(struct request *r, int status)
 void fs_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
 	struct fs *fs = fs_of_req(req);
-	struct request *r = request_new(&fs->requests, req, VERB_STAT, 0);
+	/* The kernel sends the handle for lseek(2), but not for fstat(2). */
+	struct handle *handle =
+		fi == NULL ? NULL : handle_of(req, VERB_STAT, ino, fi);
+	struct request *r;
 	struct inode inode;
 
+	if (fi != NULL && handle == NULL) {
+		return;
+	}
+	r = request_new(&fs->requests, req, VERB_STAT, 0);
 	if (r == NULL) {
 		return;
 	}
-	/* The kernel sends the handle for lseek(2), but not for fstat(2). */
-	r->handle = fi == NULL ? NULL : handle_of(fi);
+	r->handle = handle;
 	r->ino = ino;
 	page_cache_getattr_begin(&fs->page_cache, ino);
 	inotify_note_getattr(fs->inotify, ino, false);
@@ -405,7 +411,7 @@ static void open_reply(struct request *r, bool noflush)
 	struct open_request *args = open_request_of(r);
 	const struct fuse_file_info fi = {
 		.flags = args->open_flags,
-		.fh = (uintptr_t)r->handle,
+		.fh = r->handle->id,
 		.direct_io = 1,
 		.noflush = noflush,
 	};
@@ -611,10 +617,13 @@ static void page_after_barrier(struct request *r, int status)
 	}
 }
 
+/* r->handle is NULL for a mapping that has outlived a crashed daemon. */
 static void read_page(struct request *r)
 {
 	struct fs *fs = fs_of(r);
-	enum read_source source = read_view_begin_page(&fs->files, r->handle);
+	enum read_source source =
+		r->handle == NULL ? READ_AFTER_BARRIER
+				  : read_view_begin_page(&fs->files, r->handle);
 	struct read_view *view;
 
 	if (source == READ_DENIED || source == READ_EMPTY) {
@@ -626,6 +635,7 @@ static void read_page(struct request *r)
 		page_reply(r, view);
 	} else {
 		r->barrier.needs_quorum =
+			r->handle != NULL &&
 			lock_owner_page_fence(&fs->files, r->handle) != 0;
 		fs_begin_read(r, r->ino, page_after_barrier);
 	}
@@ -678,7 +688,8 @@ static void read_start(struct request *r, int status)
 						  : request_ino_status(status));
 		return;
 	}
-	if (deferred_resolve_for_read(&fs->files, r, read_start)) {
+	if (handle != NULL &&
+	    deferred_resolve_for_read(&fs->files, r, read_start)) {
 		return;
 	}
 	if (io->page) {
@@ -711,15 +722,22 @@ static void read_start(struct request *r, int status)
 void fs_op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 		struct fuse_file_info *fi)
 {
-	struct handle *handle = handle_of(fi);
+	struct handle *handle = handle_find(&fs_of_req(req)->files, fi->fh);
+	/* A read(2) has a lock owner; a read for the page cache has none. */
+	const bool page = fi->lock_owner == 0;
 	struct io_request *io;
 
-	if (handle->ops != NULL && handle->ops->read != NULL) {
-		handle->ops->read(req, ino, size, (uint64_t)offset, fi);
+	/* An error for a page would kill the program that has mapped it. */
+	if (handle == NULL && (!page || ino >= CONTROL_INO_MIN)) {
+		fs_reject_old_handle(req, VERB_READ, ino);
 		return;
 	}
-	if (handle->ops != NULL) {
-		control_read_text(req, handle, size, (uint64_t)offset);
+	if (handle != NULL && handle->ops != NULL) {
+		if (handle->ops->read != NULL) {
+			handle->ops->read(req, ino, size, (uint64_t)offset, fi);
+		} else {
+			control_read_text(req, handle, size, (uint64_t)offset);
+		}
 		return;
 	}
 	io = request_new_embedded(&fs_of_req(req)->requests, req, VERB_READ,
@@ -732,8 +750,7 @@ void fs_op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 	io->offset = (uint64_t)offset;
 	io->size = size;
 	io->lock_owner = fi->lock_owner;
-	/* A read(2) has a lock owner; a read for the page cache has none. */
-	io->page = fi->lock_owner == 0;
+	io->page = page;
 	read_start(&io->base, 0);
 }
 
@@ -741,11 +758,14 @@ void fs_op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 void fs_op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
 		struct fuse_pollhandle *poll)
 {
-	const struct handle *handle = handle_of(fi);
+	const struct handle *handle =
+		handle_find(&fs_of_req(req)->files, fi->fh);
 	unsigned events = POLLIN | POLLRDNORM | POLLOUT | POLLWRNORM;
 
 	(void)ino;
-	if (handle->ops != NULL && handle->ops->poll != NULL) {
+	if (handle == NULL) {
+		events |= POLLERR;
+	} else if (handle->ops != NULL && handle->ops->poll != NULL) {
 		events = handle->ops->poll(handle->state, &poll);
 	}
 	if (poll != NULL) {

@@ -42,11 +42,11 @@ enum {
 
 struct listing {
 	/* Under listings.lock. */
-	struct listing *prev;
-	struct listing *next;
+	UT_hash_handle hh;
 	struct inode attr; /* For fstat(2) after the directory is removed. */
 
 	/* Constant. */
+	uint64_t id;                /* Like that of a handle. */
 	uint64_t ino;               /* As the kernel knows it, like `parent`. */
 	struct control_name *names; /* NULL unless it is a control directory. */
 	unsigned names_n;
@@ -89,15 +89,22 @@ struct list_buf {
 	size_t used;
 };
 
-static struct listing *listing_of(const struct fuse_file_info *fi)
+/* Returns NULL if the daemon that opened the directory has crashed. */
+static struct listing *listing_of(struct fs *fs,
+				  const struct fuse_file_info *fi)
 {
-	return pointer_from_u64(fi->fh);
+	struct listing *l;
+
+	mutex_lock(&fs->listings.lock);
+	HASH_FIND(hh, fs->listings.by_id, &fi->fh, sizeof(fi->fh), l);
+	mutex_unlock(&fs->listings.lock);
+	return l;
 }
 
 static void listing_free(struct fs *fs, struct listing *l)
 {
 	mutex_lock(&fs->listings.lock);
-	DL_DELETE(fs->listings.head, l);
+	HASH_DELETE(hh, fs->listings.by_id, l);
 	mutex_unlock(&fs->listings.lock);
 	mutex_lock(&l->lock);
 	store_dir_close(l->dir);
@@ -115,7 +122,7 @@ void readdir_unpin_idle(struct fs *fs, uint64_t idle_ms)
 	struct listing *l;
 
 	mutex_lock(&fs->listings.lock);
-	DL_FOREACH (fs->listings.head, l) {
+	for (l = fs->listings.by_id; l != NULL; l = l->hh.next) {
 		const uint64_t due_ms =
 			MIN(atomic_load(&l->used_ms) + idle_ms,
 			    atomic_load(&l->pinned_ms) +
@@ -137,7 +144,7 @@ static struct listing *any_listing(struct fs *fs)
 	struct listing *l;
 
 	mutex_lock(&fs->listings.lock);
-	l = fs->listings.head;
+	l = fs->listings.by_id;
 	mutex_unlock(&fs->listings.lock);
 	return l;
 }
@@ -157,7 +164,7 @@ static struct listing *find_listing(struct fs *fs, uint64_t ino)
 {
 	struct listing *l;
 
-	DL_FOREACH (fs->listings.head, l) {
+	for (l = fs->listings.by_id; l != NULL; l = l->hh.next) {
 		if (l->ino == ino && l->names == NULL) {
 			return l;
 		}
@@ -242,6 +249,7 @@ static struct listing *listing_new(struct fs *fs, uint64_t ino, uid_t uid,
 	}
 	l = check_calloc(1, sizeof(*l));
 	mutex_init(&l->lock);
+	l->id = fs->files.next_id++;
 	l->ino = ino;
 	l->charge = charge;
 	mutex_lock(&l->lock);
@@ -249,14 +257,14 @@ static struct listing *listing_new(struct fs *fs, uint64_t ino, uid_t uid,
 	mutex_unlock(&l->lock);
 	atomic_init(&l->used_ms, clock_ms());
 	mutex_lock(&fs->listings.lock);
-	DL_APPEND(fs->listings.head, l);
+	HASH_ADD(hh, fs->listings.by_id, id, sizeof(l->id), l);
 	mutex_unlock(&fs->listings.lock);
 	return l;
 }
 
 static void reply_listing(struct fs *fs, fuse_req_t req, struct listing *l)
 {
-	const struct fuse_file_info fi = {.fh = (uintptr_t)l};
+	const struct fuse_file_info fi = {.fh = l->id};
 
 	if (fuse_reply_open(req, &fi) != 0) {
 		listing_free(fs, l); /* It was interrupted. */
@@ -336,8 +344,12 @@ void fs_op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 
 void fs_op_releasedir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
+	struct listing *l = listing_of(fs_of_req(req), fi);
+
 	(void)ino;
-	listing_free(fs_of_req(req), listing_of(fi));
+	if (l != NULL) {
+		listing_free(fs_of_req(req), l);
+	}
 	(void)fuse_reply_err(req, 0);
 }
 
@@ -568,12 +580,17 @@ static void readdir_start(struct request *r, int status)
 void fs_op_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 		   struct fuse_file_info *fi)
 {
-	struct readdir_request *args = request_new_embedded(
-		&fs_of_req(req)->requests, req, VERB_LIST, sizeof(*args), 0);
-	struct listing *l = listing_of(fi);
+	struct fs *fs = fs_of_req(req);
+	struct listing *l = listing_of(fs, fi);
+	struct readdir_request *args;
 	bool pinned;
 
-	(void)ino;
+	if (l == NULL) {
+		fs_reject_old_handle(req, VERB_LIST, ino);
+		return;
+	}
+	args = request_new_embedded(&fs->requests, req, VERB_LIST,
+				    sizeof(*args), 0);
 	if (args == NULL) {
 		return;
 	}

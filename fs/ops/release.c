@@ -156,11 +156,14 @@ static void flush_control(fuse_req_t req, uint64_t ino, struct handle *handle)
 void fs_op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
 	struct fs *fs = fs_of_req(req);
-	struct handle *handle = handle_of(fi);
+	struct handle *handle = handle_of(req, VERB_CLOSE, ino, fi);
 	struct caller_flush flush = {.tid = fuse_req_ctx(req)->pid};
 	struct request *r;
 	bool pending;
 
+	if (handle == NULL) {
+		return;
+	}
 	if (handle->ops != NULL) {
 		flush_control(req, ino, handle);
 		return;
@@ -190,10 +193,13 @@ void fs_op_fsync(fuse_req_t req, fuse_ino_t ino, int datasync,
 		 struct fuse_file_info *fi)
 {
 	struct fs *fs = fs_of_req(req);
-	struct handle *handle = handle_of(fi);
+	struct handle *handle = handle_of(req, VERB_CLOSE, ino, fi);
 	struct request *r;
 
 	(void)datasync; /* Every WRITE is already durable. */
+	if (handle == NULL) {
+		return;
+	}
 	if (handle->ops != NULL) {
 		flush_control(req, ino, handle);
 		return;
@@ -212,11 +218,15 @@ void fs_op_fsync(fuse_req_t req, fuse_ino_t ino, int datasync,
 void fs_op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
 	struct fs *fs = fs_of_req(req);
-	struct handle *handle = handle_of(fi);
+	struct handle *handle = handle_find(&fs->files, fi->fh);
 
-	page_cache_release(&fs->page_cache, ino, fi->flags);
+	/* The handle of a crashed daemon can no longer write. */
+	page_cache_release(&fs->page_cache, ino,
+			   handle != NULL ? fi->flags : O_RDONLY);
 	(void)fuse_reply_err(req, 0);
-	release_handle(fs, handle);
+	if (handle != NULL) {
+		release_handle(fs, handle);
+	}
 }
 
 void release_handle(struct fs *fs, struct handle *handle)

@@ -44,7 +44,7 @@ static void reply_create(struct request *r, struct handle *handle,
 	handle->charge = charge_move(&r->charge);
 	handle->keeps_view = open_is_read_only(flags);
 	reply_fill_entry(&entry, inode);
-	fi.fh = (uintptr_t)handle;
+	fi.fh = handle->id;
 	page_cache_open(&fs->page_cache, inode->ino, flags);
 	inotify_note_entry(fs->inotify, inode);
 	if (fuse_reply_create(r->req, &entry, &fi) != 0) {
@@ -241,10 +241,13 @@ static void write_start(struct request *r, int status)
 void fs_op_write(fuse_req_t req, fuse_ino_t ino, const char *buf, size_t size,
 		 off_t offset, struct fuse_file_info *fi)
 {
-	struct handle *handle = handle_of(fi);
+	struct handle *handle = handle_of(req, VERB_WRITE, ino, fi);
 	struct io_request *io;
 	struct request *r;
 
+	if (handle == NULL) {
+		return;
+	}
 	if (handle->ops != NULL && handle->ops->write != NULL) {
 		handle->ops->write(req, ino, buf, size, handle);
 		return;

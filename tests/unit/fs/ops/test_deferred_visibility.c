@@ -223,7 +223,7 @@ TEST(a_child_finds_its_parents_deferred_create, FUSE_FAKE)
 /* Backdates a deferred create, so that no caller waits for its first write. */
 static void backdate(struct fuse_fake *f, const struct fuse_file_info *fi)
 {
-	struct handle *handle = handle_of(fi);
+	struct handle *handle = handle_find(&f->fs->files, fi->fh);
 
 	mutex_lock(&f->fs->files.lock);
 	handle->file->created_ms -= DEFERRED_WAIT_LONG_MS;

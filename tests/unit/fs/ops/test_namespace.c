@@ -239,7 +239,7 @@ TEST(hard_links_share_an_inode, FUSE_FAKE)
 TEST(a_deleted_inode_returns_estale, FUSE_FAKE)
 {
 	struct handle *handle = handle_open(&f->fs->files, 99, getpid());
-	struct fuse_file_info fi = {.fh = (uintptr_t)handle};
+	struct fuse_file_info fi = {.fh = handle->id};
 	struct stat st = {.st_size = 2};
 
 	assert_int_equal(

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <stdatomic.h>
+#include <sys/file.h>
 #include <sys/syscall.h>
 
 #include "fs/proc/caller.h"
@@ -280,7 +281,7 @@ TEST(stored_names_and_attributes_are_cached, FUSE_FAKE_CACHING)
 /* Returns false if the change was committed meanwhile, as on a busy machine. */
 static bool is_deferred(struct fuse_fake *f, const struct fuse_file_info *fi)
 {
-	const struct handle *handle = handle_of(fi);
+	const struct handle *handle = handle_find(&f->fs->files, fi->fh);
 	bool deferred;
 
 	mutex_lock(&f->fs->files.lock);
@@ -445,4 +446,28 @@ TEST(invalidation_waits_for_page_reads_and_writers, FUSE_FAKE_CACHING)
 	page_cache_stop(&f->fs->page_cache);
 	assert_int_equal(atomic_load(&stored_size), 4);
 	assert_int_equal(FAKE(f, fs_op_release, ino, &reader), 0);
+}
+
+TEST(a_handle_of_an_earlier_daemon_is_stale, FUSE_FAKE)
+{
+	const uint64_t ino = fuse_fake_file(f, "k", "v1");
+	struct fuse_file_info fi = {.fh = UINT32_MAX, .lock_owner = 1};
+	struct stat st = {0};
+
+	assert_int_equal(FAKE(f, fs_op_read, ino, 2, 0, &fi), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_write, ino, "v2", 2, 0, &fi), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_getattr, ino, &fi), ESTALE);
+	assert_int_equal(
+		FAKE(f, fs_op_setattr, ino, &st, FUSE_SET_ATTR_SIZE, &fi),
+		ESTALE);
+	assert_int_equal(FAKE(f, fs_op_fallocate, ino, 0, 0, 9, &fi), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_flock, ino, &fi, LOCK_EX), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_fsync, ino, 0, &fi), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_flush, ino, &fi), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_readdir, ROOT, 4096, 0, &fi), ESTALE);
+	fi.lock_owner = 0; /* A mapping goes on working. */
+	assert_int_equal(FAKE(f, fs_op_read, ino, 4096, 0, &fi), 0);
+	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
+	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
+	fuse_fake_assert_reads(f, ino, "v1");
 }

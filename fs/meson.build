@@ -7,6 +7,13 @@ parse_lib = static_library(
   dependencies: [store_dep, uv_dep],
 )
 
+# The daemon reports to its keeper, and the file system gets its mount from it.
+keeper_link_lib = static_library(
+  'keeper_link',
+  'mount/keeper_link.c',
+  include_directories: root,
+)
+
 # The file system is a library, so that the daemon and the tests link the same
 # objects. Each must also link a node, real or fake.
 fs_lib = static_library(
@@ -75,7 +82,7 @@ fs_lib = static_library(
 )
 
 fs_dep = declare_dependency(
-  link_with: [fs_lib, parse_lib],
+  link_with: [fs_lib, keeper_link_lib, parse_lib],
   include_directories: root,
   dependencies: [store_dep, fuse_dep, jansson_dep, uv_dep, threads_dep],
 )
@@ -97,7 +104,7 @@ daemon_lib = static_library(
 )
 
 daemon_dep = declare_dependency(
-  link_with: [daemon_lib, parse_lib],
+  link_with: [daemon_lib, keeper_link_lib, parse_lib],
   include_directories: root,
   dependencies: [cluster_dep, store_dep],
 )
@@ -108,7 +115,9 @@ huffleraft = executable(
   'daemon/http.c',
   'daemon/http_probe.c',
   'daemon/http_server.c',
+  'daemon/keeper.c',
   'daemon/main.c',
+  'daemon/reload.c',
   include_directories: root,
   dependencies: [daemon_dep, fs_dep, cluster_dep, microhttpd_dep, program_dep],
   install: true,

@@ -687,6 +687,10 @@ static int finish(struct parser *p)
 	if (o->inotify && (o->mount_flags & MOUNT_READ_ONLY) != 0) {
 		return fail(p, "--inotify: cannot be combined with -o ro");
 	}
+	/* Later daemons would find neither that namespace nor the program. */
+	if (o->keep_mount && p->helper.namespace != NULL) {
+		return fail(p, "--keep-mount: cannot be combined with -N");
+	}
 	rv = o->witness ? 0 : choose_mountpoint(p);
 	if (rv == 0) {
 		rv = finish_names(p);

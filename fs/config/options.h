@@ -58,6 +58,7 @@ struct options {
 	bool bootstrap;
 	bool exit_on_remove;
 	bool inotify;
+	bool keep_mount;
 	bool foreground;
 	bool debug;
 	unsigned mount_flags;  /* enum mount_flag, from -o. */

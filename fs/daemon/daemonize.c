@@ -65,8 +65,7 @@ void daemonize_prepare(struct daemon *daemon)
 {
 	int fd;
 
-	daemon->is_mount_helper = false;
-	daemon->report_fd = -1;
+	*daemon = (struct daemon){.report_fd = -1};
 	/* Occupy descriptors 0 to 2, or a database file could become stderr. */
 	do {
 		fd = open("/dev/null", O_RDWR | O_CLOEXEC);
@@ -81,6 +80,23 @@ void daemonize_prepare(struct daemon *daemon)
 	/* If it were ignored, a dead child's ID could be reused unnoticed. */
 	(void)signal(SIGCHLD, SIG_DFL);
 	raise_descriptor_limit();
+}
+
+bool daemonize_is_ignored(int signal_number)
+{
+	struct sigaction action;
+
+	return sigaction(signal_number, NULL, &action) == 0 &&
+	       action.sa_handler == SIG_IGN;
+}
+
+void daemonize_stop_signals(sigset_t *out)
+{
+	(void)sigemptyset(out);
+	(void)sigaddset(out, SIGTERM);
+	if (!daemonize_is_ignored(SIGINT)) {
+		(void)sigaddset(out, SIGINT);
+	}
 }
 
 int daemonize_exit_status(const struct daemon *daemon, int exit_status)
@@ -173,9 +189,10 @@ int daemonize_detach(struct daemon *daemon, struct err *err)
 		await_report(daemon, fds[0], child);
 	}
 	daemon->report_fd = fds[1];
+	daemon->is_detached = true;
 	close_inherited(fds[1]);
 	CHECK(setsid() >= 0);
-	CHECK(chdir("/") == 0);
+	CHECK(daemon->keeps_directory || chdir("/") == 0);
 	redirect_to_null(STDIN_FILENO);
 	redirect_to_null(STDOUT_FILENO);
 	return 0;
@@ -225,22 +242,33 @@ static void notify_supervisor(const char *message)
 	(void)close(fd);
 }
 
+/* Returns false if there is no keeper. The process dies with its keeper. */
+static bool notify_keeper(const struct daemon *daemon,
+			  enum keeper_message_type type, const char *text)
+{
+	if (daemon->keeper.page == NULL) {
+		return false;
+	}
+	(void)keeper_link_send(&daemon->keeper, type, text, -1);
+	return true;
+}
+
 int daemonize_notify_ready(struct daemon *daemon, int stderr_fd)
 {
 	char message[64];
 
+	if (daemon->is_detached && stderr_fd >= 0) {
+		(void)dup2(stderr_fd, STDERR_FILENO);
+	} else if (daemon->is_detached) {
+		redirect_to_null(STDERR_FILENO);
+	}
+	if (notify_keeper(daemon, KEEPER_READY, "")) {
+		return 0;
+	}
 	(void)snprintf(message, sizeof(message),
 		       "READY=1\nSTATUS=\nMAINPID=%ld", (long)getpid());
 	notify_supervisor(message);
-	if (daemon->report_fd < 0) {
-		return 0;
-	}
-	if (stderr_fd >= 0) {
-		(void)dup2(stderr_fd, STDERR_FILENO);
-	} else {
-		redirect_to_null(STDERR_FILENO);
-	}
-	return send_report(daemon, 0, "");
+	return daemon->report_fd < 0 ? 0 : send_report(daemon, 0, "");
 }
 
 void daemonize_notify_progress(const struct daemon *daemon, const char *text)
@@ -248,6 +276,9 @@ void daemonize_notify_progress(const struct daemon *daemon, const char *text)
 	struct pollfd writable = {.fd = STDERR_FILENO, .events = POLLOUT};
 	char message[ERR_TEXT_MAX];
 
+	if (notify_keeper(daemon, KEEPER_PROGRESS, text)) {
+		return;
+	}
 	(void)snprintf(message, sizeof(message),
 		       "EXTEND_TIMEOUT_USEC=60000000\nSTATUS=%s", text);
 	notify_supervisor(message);
@@ -260,6 +291,9 @@ void daemonize_notify_failed(struct daemon *daemon, const struct err *err)
 {
 	char message[sizeof("STATUS=") + ERR_TEXT_MAX];
 
+	if (notify_keeper(daemon, KEEPER_FAILED, err->text)) {
+		return;
+	}
 	/* A second line would be read as another assignment. */
 	(void)snprintf(message, sizeof(message), "STATUS=%.*s",
 		       (int)strcspn(err->text, "\n"), err->text);
@@ -269,7 +303,9 @@ void daemonize_notify_failed(struct daemon *daemon, const struct err *err)
 	}
 }
 
-void daemonize_notify_stopping(void)
+void daemonize_notify_stopping(const struct daemon *daemon)
 {
-	notify_supervisor("STOPPING=1");
+	if (!notify_keeper(daemon, KEEPER_STOPPING, "")) {
+		notify_supervisor("STOPPING=1");
+	}
 }

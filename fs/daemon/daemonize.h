@@ -1,16 +1,22 @@
 /*
  * Moves the process to the background, and reports the result of the start-up
- * to the waiting parent process and to systemd.
+ * to the waiting parent process and to systemd. A daemon with a keeper reports
+ * to the keeper, which passes it on.
  */
 #pragma once
 
+#include <signal.h>
 #include <stdbool.h>
 
+#include "fs/mount/keeper_link.h"
 #include "store/base/err.h"
 
 struct daemon {
 	bool is_mount_helper; /* Use the exit statuses of mount(8). */
 	int report_fd; /* Pipe to the parent; -1: no parent is waiting. */
+	bool keeps_directory; /* daemonize_detach() does not change it. */
+	bool is_detached;     /* It runs in the background. */
+	struct keeper_link keeper;
 };
 
 /* Returns `exit_status`, or its mount(8) equivalent in a mount helper. */
@@ -23,6 +29,11 @@ int daemonize_exit_status(const struct daemon *daemon, int exit_status);
  * Thread: main, before other threads exist.
  */
 void daemonize_prepare(struct daemon *daemon);
+
+/* Returns SIGTERM, and SIGINT unless the shell has ignored that. */
+void daemonize_stop_signals(sigset_t *out);
+
+bool daemonize_is_ignored(int signal_number);
 
 /*
  * Forks, and returns in the child. The child has its own session, / as its
@@ -39,9 +50,8 @@ void daemonize_prepare(struct daemon *daemon);
 int daemonize_detach(struct daemon *daemon, struct err *err);
 
 /*
- * Reports a successful start to systemd and to the parent. If a parent is
- * waiting, first redirects stderr to `stderr_fd`, or to /dev/null if that is
- * -1.
+ * Reports a successful start to systemd and to the parent. A detached process
+ * first redirects stderr to `stderr_fd`, or to /dev/null if that is -1.
  * Errors: -EPIPE if the parent has exited, for example after Ctrl-C.
  */
 int daemonize_notify_ready(struct daemon *daemon, int stderr_fd);
@@ -56,4 +66,4 @@ void daemonize_notify_progress(const struct daemon *daemon, const char *text);
 void daemonize_notify_failed(struct daemon *daemon, const struct err *err);
 
 /* Notifies systemd that the shutdown has begun. */
-void daemonize_notify_stopping(void);
+void daemonize_notify_stopping(const struct daemon *daemon);

@@ -5,12 +5,15 @@
  *   start:  options -> fork -> log sink -> HTTP -> node -> mount -> "ready"
  *   stop:   transfer leadership -> unmount -> close HTTP, node and log sink
  *
- * A witness takes the same steps, except that it never starts its mount.
+ * A witness takes the same steps, except that it never starts its mount. With
+ * --keep-mount the first process becomes the keeper (keeper.h), and its child
+ * takes these steps.
  *
  *   reason to exit                    shutdown   exit status
  *   SIGTERM, SIGINT                   orderly    0
  *   unmounted from outside            orderly    0
  *   removed, with --exit-on-remove    orderly    3
+ *   the keeper asks for a reload      reload.h
  *   the node failed                   immediate  that of the node's error
  *
  * After a node failure the process exits as if it had crashed, which loses no
@@ -36,6 +39,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/mman.h>
 #include <sys/signalfd.h>
 #include <unistd.h>
 
@@ -48,7 +52,9 @@
 #include "fs/daemon/daemonize.h"
 #include "fs/daemon/http.h"
 #include "fs/daemon/http_probe.h"
+#include "fs/daemon/keeper.h"
 #include "fs/daemon/log_sink.h"
+#include "fs/daemon/reload.h"
 #include "fs/daemon/rlimits.h"
 #include "fs/inotify/calls.h"
 #include "fs/mount/mount.h"
@@ -76,6 +82,7 @@ enum {
 #define NOT_READY "stopped by a signal before it was ready"
 
 struct app {
+	char **argv;
 	struct options options;
 	struct daemon daemon;
 	struct log_sink sink;
@@ -92,6 +99,7 @@ struct app {
 	int signal_fd;
 	int wake_fd; /* An eventfd; callbacks use it to wake the main thread. */
 	bool is_mounted;
+	bool is_reloaded;          /* It continues from a saved state. */
 	atomic_bool was_unmounted; /* By umount(8), not by the daemon. */
 	atomic_bool was_removed;
 	atomic_bool began_serving;
@@ -195,12 +203,9 @@ static bool get_fault(struct app *a, struct err *out)
 	return has_fault;
 }
 
-static bool is_ignored(int signal_number)
+static bool has_keeper(const struct app *a)
 {
-	struct sigaction action;
-
-	return sigaction(signal_number, NULL, &action) == 0 &&
-	       action.sa_handler == SIG_IGN;
+	return a->daemon.keeper.page != NULL;
 }
 
 /*
@@ -208,21 +213,18 @@ static bool is_ignored(int signal_number)
  * started later, including those of libraries, inherit the signal mask.
  *
  * SIGINT and SIGHUP stay ignored if the shell or nohup(1) ignored them. In the
- * background there is no terminal to lose, so SIGHUP is always ignored.
+ * background there is no terminal to lose, so SIGHUP is always ignored. With a
+ * keeper it means a reload, and stays blocked here.
  */
 static int open_signals(struct app *a, struct err *err)
 {
 	sigset_t set;
 	int rv;
 
-	(void)sigemptyset(&set);
-	(void)sigaddset(&set, SIGTERM);
-	if (!is_ignored(SIGINT)) {
-		(void)sigaddset(&set, SIGINT);
-	}
+	daemonize_stop_signals(&set);
 	if (!a->options.foreground) {
 		(void)signal(SIGHUP, SIG_IGN);
-	} else if (!is_ignored(SIGHUP)) {
+	} else if (!has_keeper(a) && !daemonize_is_ignored(SIGHUP)) {
 		(void)sigaddset(&set, SIGHUP);
 	}
 	CHECK(pthread_sigmask(SIG_BLOCK, &set, NULL) == 0);
@@ -542,6 +544,58 @@ static int start_mount(struct app *a, struct err *err)
 	return 0;
 }
 
+/* Continues where the keeper's last daemon ended, if there was one. */
+static int restore(struct app *a, struct err *err)
+{
+	const struct keeper_page *page = a->daemon.keeper.page;
+	int rv;
+
+	if (!has_keeper(a)) {
+		return mount_restore(a->mount, 0, -1, err);
+	}
+	rv = reload_begin(&a->daemon.keeper, &a->options, err);
+	if (rv == 0 && !a->options.witness) {
+		rv = mount_restore(a->mount, page->epoch, page->state_fd, err);
+	}
+	a->is_reloaded = page->state_fd >= 0;
+	if (a->is_reloaded) {
+		(void)close(page->state_fd);
+	}
+	return rv;
+}
+
+/* In other data, the kernel's inode numbers would mean other files. */
+static int check_same_node(struct app *a, struct err *err)
+{
+	struct keeper_page *page = a->daemon.keeper.page;
+	struct node_status status;
+
+	node_status(a->node, &status);
+	if (page->epoch > 1 && page->node_id != status.id) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"the data directory was replaced; restart the node");
+		return -ESTALE;
+	}
+	page->node_id = status.id;
+	return 0;
+}
+
+/* Waits for the cluster, unless programs are already waiting for us. */
+static int prepare_to_serve(struct app *a, struct err *err)
+{
+	int rv = has_keeper(a) ? check_same_node(a, err) : 0;
+
+	if (rv != 0) {
+		return rv;
+	}
+	mountpoint_resume(&a->mountpoint);
+	if (a->mountpoint.is_resumed || a->is_reloaded) {
+		return 0;
+	}
+	rv = wait_serving(a, err);
+	return rv == 0 && a->options.bootstrap ? chown_root(a, err) : rv;
+}
+
 /* Opens the node and mounts it. After an error, stop() cleans up. */
 static int start(struct app *a, struct err *err)
 {
@@ -557,17 +611,17 @@ static int start(struct app *a, struct err *err)
 	a->next_report_ms = a->started_ms + SLOW_START_MS;
 	rlimits_warn(logger);
 	a->mount = mount_new(o, logger);
-	rv = http_open(&a->http, o->metrics_listen, mount_control(a->mount),
-		       o->witness, err);
+	rv = restore(a, err);
+	if (rv == 0) {
+		rv = http_open(&a->http, o->metrics_listen,
+			       mount_control(a->mount), o->witness, err);
+	}
 	if (rv == 0) {
 		rv = open_node(a, err);
 	}
 	if (rv == 0) {
 		http_attach(&a->http, a->node);
-		rv = wait_serving(a, err);
-	}
-	if (rv == 0 && o->bootstrap) {
-		rv = chown_root(a, err);
+		rv = prepare_to_serve(a, err);
 	}
 	if (rv == 0 && !o->witness) {
 		rv = start_mount(a, err);
@@ -600,12 +654,39 @@ static void chown_root_once_serving(struct app *a)
 	}
 }
 
-/* Waits for a reason to exit. Sets a->exit_reason if it is an error. */
-static void wait_for_exit_reason(struct app *a)
+/* Returns true if the keeper asks for a reload, and the check passes. */
+static bool may_reload(struct app *a)
+{
+	const struct keeper_link *keeper = &a->daemon.keeper;
+	struct keeper_message message;
+	struct err err;
+
+	if (!has_keeper(a) || keeper_link_receive(keeper, &message) != 0 ||
+	    message.type != KEEPER_RELOAD) {
+		return false;
+	}
+	if (reload_check(keeper, a->argv,
+			 store_cluster_version(node_store(a->node)),
+			 a->signal_fd, &err) == 0) {
+		return true;
+	}
+	logger_event(&a->sink.logger, LOGGER_ERROR, "reload-refused",
+		     "reason=%s", err.text);
+	(void)keeper_link_send(keeper, KEEPER_REFUSED, err.text, -1);
+	return false;
+}
+
+/*
+ * Waits for a reason to exit, and returns true if that is a reload. Sets
+ * a->exit_reason if it is an error.
+ */
+static bool wait_for_exit_reason(struct app *a)
 {
 	struct pollfd fds[] = {
 		{.fd = a->signal_fd, .events = POLLIN},
 		{.fd = a->wake_fd, .events = POLLIN},
+		{.fd = has_keeper(a) ? a->daemon.keeper.socket_fd : -1,
+		 .events = POLLIN},
 	};
 	eventfd_t wakeups;
 
@@ -614,20 +695,23 @@ static void wait_for_exit_reason(struct app *a)
 		/* Reset wake_fd before the checks, so as to miss no event. */
 		(void)eventfd_read(a->wake_fd, &wakeups);
 		if (get_fault(a, &a->exit_reason)) {
-			return;
+			return false;
 		}
 		if (atomic_load(&a->was_removed) && a->options.exit_on_remove) {
 			err_set(&a->exit_reason, ERR_EXIT_REMOVED,
 				"removed from the cluster");
-			return;
+			return false;
 		}
 		if (atomic_load(&a->was_unmounted)) {
 			logger_event(&a->sink.logger, LOGGER_INFO, "stopping",
 				     "unmounted=%s", a->options.mountpoint);
-			return;
+			return false;
 		}
 		if (next_signal(a) != 0) {
-			return;
+			return false;
+		}
+		if (may_reload(a)) {
+			return true;
 		}
 		chown_root_once_serving(a);
 	}
@@ -668,7 +752,7 @@ static void stop(struct app *a)
 	struct err fault;
 	bool has_watchdog;
 
-	daemonize_notify_stopping();
+	daemonize_notify_stopping(&a->daemon);
 	http_set_phase(&a->http, HTTP_STOPPING);
 	a->stop_deadline_ms =
 		clock_ms() + (get_fault(a, &fault) ? FAULT_STOP_TIMEOUT_MS
@@ -703,11 +787,15 @@ static void stop(struct app *a)
  */
 static void exit_after_fault(struct app *a)
 {
-	daemonize_notify_stopping();
+	if (has_keeper(a)) { /* It may start another daemon. */
+		daemonize_notify_failed(&a->daemon, &a->exit_reason);
+	} else {
+		daemonize_notify_stopping(&a->daemon);
+	}
 	mount_drain(a->mount, DRAIN_TIMEOUT_MS);
 	logger_event(&a->sink.logger, LOGGER_INFO, "stopped",
 		     "exit-status=%d%s", (int)a->exit_reason.exit_status,
-		     a->is_mounted ? " mount=left-dead" : "");
+		     a->is_mounted && !has_keeper(a) ? " mount=left-dead" : "");
 	log_sink_close(&a->sink);
 	_exit((int)a->exit_reason.exit_status);
 }
@@ -729,6 +817,47 @@ static void log_failure(const struct app *a)
 	}
 }
 
+/*
+ * Saves the state and executes the installed program. After an error it exits,
+ * which the keeper treats as a crash.
+ */
+static _Noreturn void hand_over(struct app *a)
+{
+	const int state_fd = memfd_create("huffleraft-state", MFD_CLOEXEC);
+	int rv = state_fd < 0 ? -errno : 0;
+
+	logger_event(&a->sink.logger, LOGGER_INFO, "reloading", "program=%s",
+		     reload_program());
+	a->mountpoint.must_stay = true;
+	a->stop_deadline_ms =
+		clock_ms() + a->options.request_timeout_ms + STOP_TIMEOUT_MS;
+	if (rv == 0) {
+		rv = thread_start(&a->watchdog, "watchdog", watchdog_thread, a);
+	}
+	if (rv == 0 && a->is_mounted) {
+		rv = mount_save(a->mount, state_fd);
+	}
+	if (rv == 0) {
+		http_close(&a->http);
+		node_close(a->node);
+		rv = keeper_link_send(&a->daemon.keeper, KEEPER_PAUSED, "",
+				      a->is_mounted ? mount_channel(a->mount)
+						    : -1);
+	}
+	if (rv == 0) {
+		log_sink_close(&a->sink);
+		reload_exec(&a->daemon.keeper, a->argv, state_fd,
+			    &a->exit_reason);
+	} else {
+		err_set(&a->exit_reason, ERR_EXIT_FAILURE,
+			"cannot save the open files: %s", strerror(-rv));
+		log_failure(a);
+		log_sink_close(&a->sink);
+	}
+	daemonize_notify_failed(&a->daemon, &a->exit_reason);
+	_exit(ERR_EXIT_FAILURE);
+}
+
 /* Runs the daemon from the fork to the shutdown. Returns the exit status. */
 static int run(struct app *a)
 {
@@ -736,8 +865,11 @@ static int run(struct app *a)
 	struct err err = {0};
 	int rv;
 
-	a->mountpoint =
-		(struct mountpoint){.options = o, .logger = &a->sink.logger};
+	a->mountpoint = (struct mountpoint){
+		.options = o,
+		.logger = &a->sink.logger,
+		.keeper = has_keeper(a) ? &a->daemon.keeper : NULL,
+	};
 	rv = log_sink_open(&a->sink, o->log_file, !o->foreground, o->log_level,
 			   &err);
 	if (rv == 0) {
@@ -746,9 +878,10 @@ static int run(struct app *a)
 	if (rv == 0) {
 		rv = start(a, &err);
 	}
-	if (rv == 0) {
-		wait_for_exit_reason(a);
-	} else if (rv != -EINTR || !o->foreground) {
+	if (rv == 0 && wait_for_exit_reason(a)) {
+		hand_over(a);
+	}
+	if (rv != 0 && (rv != -EINTR || !o->foreground)) {
 		/* A signal during a foreground start is no error. */
 		a->exit_reason = err;
 		origin_explain(o, &a->exit_reason);
@@ -772,8 +905,11 @@ static int run(struct app *a)
 }
 
 /* Prints an error before the log is open, and returns the exit status. */
-static int print_error(const struct app *a, const struct err *err)
+static int print_error(struct app *a, const struct err *err)
 {
+	if (has_keeper(a)) {
+		daemonize_notify_failed(&a->daemon, err);
+	}
 	(void)fprintf(stderr, "huffleraft: %s\n%s", err->text,
 		      err->exit_status == ERR_EXIT_USAGE
 			      ? "Try 'huffleraft --help'.\n"
@@ -798,6 +934,38 @@ static int check(struct app *a)
 	return 0;
 }
 
+/* Tells the running daemon whether this program could take over. */
+static int answer_check(struct app *a)
+{
+	const struct node_config config = node_config_of(a);
+	struct err err;
+
+	if (check_config(&a->options, &config, &err) != 0) {
+		origin_explain(&a->options, &err);
+		return print_error(a, &err);
+	}
+	return reload_answer_check(&a->daemon.keeper, &a->options, &err) == 0
+		       ? 0
+		       : print_error(a, &err);
+}
+
+/* Becomes the daemon or its keeper. Returns the exit status. */
+static int launch(struct app *a)
+{
+	struct err err;
+
+	/* Each of a keeper's daemons resolves relative paths again. */
+	a->daemon.keeps_directory = a->options.keep_mount;
+	if (rlimits_check(&err) != 0 ||
+	    (!a->options.foreground &&
+	     daemonize_detach(&a->daemon, &err) != 0)) {
+		return print_error(a, &err);
+	}
+	return a->options.keep_mount
+		       ? keeper_run(&a->options, &a->daemon, a->argv)
+		       : run(a);
+}
+
 /*
  * Makes malloc keep freed memory. Large values allocate and free their buffers
  * about a hundred times a second, and returning that memory to the kernel each
@@ -818,6 +986,7 @@ static void tune_malloc(void)
 int main(int argc, char **argv)
 {
 	static struct app app;
+	bool is_check = false;
 	struct err err;
 
 	if (strcmp(argv[0], REVALIDATE_HELPER_NAME) == 0) {
@@ -830,9 +999,18 @@ int main(int argc, char **argv)
 	daemonize_prepare(&app.daemon);
 	mutex_init(&app.mutex);
 	cond_init(&app.cond);
-	app.daemon.is_mount_helper = mount_helper_is_invoked(argv[0]);
+	app.argv = argv;
+	if (reload_attach(&app.daemon.keeper, &is_check, &err) != 0) {
+		return print_error(&app, &err);
+	}
+	app.daemon.is_mount_helper =
+		!has_keeper(&app) && mount_helper_is_invoked(argv[0]);
 	if (options_parse(&app.options, argc, argv, &err) != 0) {
 		return print_error(&app, &err);
+	}
+	if (has_keeper(&app)) {
+		app.daemon.is_detached = !app.options.foreground;
+		return is_check ? answer_check(&app) : run(&app);
 	}
 	if (app.options.show_help) {
 		options_print_help();
@@ -870,10 +1048,5 @@ int main(int argc, char **argv)
 			       ? 0
 			       : print_error(&app, &err);
 	}
-	if (rlimits_check(&err) != 0 ||
-	    (!app.options.foreground &&
-	     daemonize_detach(&app.daemon, &err) != 0)) {
-		return print_error(&app, &err);
-	}
-	return run(&app);
+	return launch(&app);
 }

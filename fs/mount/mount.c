@@ -47,6 +47,7 @@ struct mount {
 	pthread_t workers[MOUNT_WORKERS];
 	unsigned workers_n;
 
+	bool replays_init; /* Set only before other threads use the session. */
 	struct init_flags init_flags;
 	struct surplus surplus;
 
@@ -394,6 +395,56 @@ void mount_stop(struct mount *mount)
 	workqueue_stop(&mount->fs.requests.workqueue);
 }
 
+/* ---- Reloading ------------------------------------------------------ */
+
+int mount_restore(struct mount *mount, uint64_t epoch, int fd, struct err *err)
+{
+	(void)mount;
+	(void)epoch;
+	(void)fd;
+	(void)err;
+	return 0;
+}
+
+int mount_save(struct mount *mount, int fd)
+{
+	(void)fd;
+	inotify_stop(mount->fs.inotify);
+	invalidate_stop(&mount->fs.invalidator);
+	page_cache_stop(&mount->fs.page_cache);
+	waiters_shutdown(&mount->fs.waiters);
+	watch_streams_shutdown(mount->fs.watch_streams);
+	end_workers(mount);
+	workqueue_stop(&mount->fs.requests.workqueue);
+	return 0;
+}
+
+int mount_channel(struct mount *mount)
+{
+	return fuse_session_fd(mount->session);
+}
+
+/* The kernel sends INIT only once, and libfuse serves nothing without it. */
+static void remember_init(const struct mount *mount, const void *buf, size_t n)
+{
+	const struct keeper_link *keeper = mount->mountpoint->keeper;
+
+	if (keeper != NULL && n <= sizeof(keeper->page->init)) {
+		memcpy(keeper->page->init, buf, n);
+	}
+}
+
+static void replay_init(struct mount *mount)
+{
+	struct fuse_in_header *header =
+		(void *)mount->mountpoint->keeper->page->init;
+	const struct fuse_buf buf = {.mem = header, .size = header->len};
+
+	mount->replays_init = true;
+	fuse_session_process_buf(mount->session, &buf);
+	mount->replays_init = false;
+}
+
 /* ---- Mounting ------------------------------------------------------- */
 
 /* Appends ",key=value", escaping commas and backslashes for libfuse. */
@@ -442,6 +493,9 @@ static ssize_t session_read(int fd, void *buf, size_t len, void *userdata)
 
 	if (n >= (ssize_t)sizeof(*header) &&
 	    !inotify_is_helper(mount->fs.inotify, buf, (size_t)n)) {
+		if (header->opcode == FUSE_INIT) {
+			remember_init(mount, buf, (size_t)n);
+		}
 		init_flags_inspect(&mount->init_flags, buf, (size_t)n);
 		op_stats_request(&mount->fs.control.op_stats, buf, (size_t)n);
 		surplus_note_caller(&mount->surplus, (pid_t)header->pid);
@@ -451,6 +505,9 @@ static ssize_t session_read(int fd, void *buf, size_t len, void *userdata)
 
 static ssize_t session_writev(int fd, struct iovec *iov, int n, void *userdata)
 {
+	if (mount_of(userdata)->replays_init) {
+		return 0; /* The kernel has had its reply. */
+	}
 	init_flags_amend(&mount_of(userdata)->init_flags, iov, n);
 	op_stats_reply(&mount_of(userdata)->fs.control.op_stats,
 		       iov[0].iov_base, iov[0].iov_len);
@@ -481,6 +538,9 @@ static int mount_session(struct mount *mount, struct err *err)
 		mountpoint_unmount(mount->mountpoint, false);
 		return -ENOMEM;
 	}
+	if (mount->mountpoint->is_resumed) {
+		replay_init(mount);
+	}
 	return 0;
 }
 
@@ -503,7 +563,10 @@ static int start_inotify(struct mount *mount)
 int mount_start(struct mount *mount, struct node *node,
 		struct mountpoint *mountpoint, struct err *err)
 {
-	int rv = mountpoint_check(mount->fs.options->mountpoint, err);
+	/* Nobody would answer the check of a kept mount. */
+	int rv = mountpoint->is_resumed
+			 ? 0
+			 : mountpoint_check(mount->fs.options->mountpoint, err);
 
 	if (rv != 0) {
 		return rv;

@@ -12,6 +12,9 @@ enum {
 	MOUNT_WORKERS = 4,
 	/* The limit on asynchronous kernel requests, such as RELEASE. */
 	MOUNT_BACKGROUND_MAX = 256,
+	/* The formats that mount_restore() reads; mount_save() writes this. */
+	MOUNT_STATE_VERSION = 1,
+	MOUNT_STATE_VERSION_OLDEST = 1,
 };
 
 struct control;
@@ -34,8 +37,25 @@ void mount_granted(struct mount *mount, uint64_t session, uint64_t seq);
 void mount_changed(struct mount *mount, const struct store_change *change);
 
 /*
+ * Must precede node_open(). `epoch` counts the daemons of this keeper, and is 0
+ * without one. `fd` has the output of mount_save(), or is -1 unless this is a
+ * reload. Errors: `err` is filled.
+ */
+int mount_restore(struct mount *mount, uint64_t epoch, int fd, struct err *err);
+
+/*
+ * Stops serving without unmounting, and writes to `fd` what the next daemon
+ * needs. Only mount_channel() and the node's callbacks may follow.
+ */
+int mount_save(struct mount *mount, int fd);
+
+/* Returns the descriptor from which the requests are read. */
+int mount_channel(struct mount *mount);
+
+/*
  * Mounts on options->mountpoint, replacing a dead daemon's mount, and serves
- * `node`. Returns once the kernel's INIT has arrived.
+ * `node`. Returns once the kernel's INIT has arrived. A resumed mount point is
+ * served as it is.
  * Errors: `err` is filled, with ERR_EXIT_USAGE if the mount point is missing or
  * not a directory, and ERR_EXIT_IN_USE if it is a live huffleraft mount.
  */

@@ -577,8 +577,8 @@ static void adopt_connection(struct fuse_session *session, int fuse_fd)
 	CHECK(fuse_session_mount(session, path) == 0);
 }
 
-int mountpoint_mount(struct mountpoint *mp, struct fuse_session *session,
-		     struct err *err)
+static int mount_anew(struct mountpoint *mp, struct fuse_session *session,
+		      struct err *err)
 {
 	const char *path = mp->options->mountpoint;
 	int fuse_fd = open("/dev/fuse", O_RDWR | O_CLOEXEC);
@@ -615,6 +615,56 @@ int mountpoint_mount(struct mountpoint *mp, struct fuse_session *session,
 		/* Read last, to include files written until the mount. */
 		warn_of_hidden_files(mp, below);
 		(void)closedir(below);
+	}
+	return rv;
+}
+
+/* Gives the connection to the keeper, and puts a channel in its place. */
+static int give_to_keeper(const struct mountpoint *mp, int fuse_fd)
+{
+	int rv = keeper_link_send(mp->keeper, KEEPER_MOUNTED, "", fuse_fd);
+	const int channel_fd = rv == 0 ? keeper_link_ask(mp->keeper) : rv;
+
+	if (channel_fd < 0) {
+		return channel_fd;
+	}
+	(void)dup3(channel_fd, fuse_fd, O_CLOEXEC); /* Both are open. */
+	(void)close(channel_fd);
+	mp->keeper->page->device = mp->device;
+	mp->keeper->page->covered = mp->covered;
+	return 0;
+}
+
+void mountpoint_resume(struct mountpoint *mp)
+{
+	mp->channel_fd = mp->keeper == NULL ? -1 : keeper_link_ask(mp->keeper);
+	if (mp->channel_fd >= 0) {
+		mp->is_resumed = true;
+		mp->must_stay = true;
+		mp->device = mp->keeper->page->device;
+		mp->covered = mp->keeper->page->covered;
+	}
+}
+
+int mountpoint_mount(struct mountpoint *mp, struct fuse_session *session,
+		     struct err *err)
+{
+	int rv;
+
+	if (mp->is_resumed) {
+		adopt_connection(session, mp->channel_fd);
+		return 0;
+	}
+	rv = mount_anew(mp, session, err);
+	if (rv != 0 || mp->keeper == NULL) {
+		return rv;
+	}
+	rv = give_to_keeper(mp, fuse_session_fd(session));
+	if (rv != 0) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"cannot pass the mount to the keeper: %s",
+			strerror(-rv));
+		mountpoint_unmount(mp, false);
 	}
 	return rv;
 }

@@ -14,18 +14,23 @@
 #include <sys/types.h>
 
 #include "fs/config/options.h"
+#include "fs/mount/keeper_link.h"
 #include "store/base/err.h"
 #include "store/base/logger.h"
 
 struct fuse_session;
 
-/* The caller sets `options` and `logger`, and zeroes the rest. */
+/* The caller sets the first three fields, and zeroes the rest. */
 struct mountpoint {
 	const struct options *options;
 	const struct logger *logger;
+	const struct keeper_link *keeper; /* NULL: there is none. */
+	/* It serves the mount of an earlier daemon, through channel_fd. */
+	bool is_resumed;
+	int channel_fd;
 	dev_t device;  /* Device of this daemon's mount; 0: not mounted. */
 	dev_t covered; /* Device of a dead mount left below it; 0: none. */
-	/* The mount replaced a dead one, and the start-up can still fail. */
+	/* Leave a dead mount: the start can still fail, or a start follows. */
 	bool must_stay;
 };
 
@@ -40,9 +45,16 @@ struct mountpoint {
 int mountpoint_check(const char *path, struct err *err);
 
 /*
+ * Takes the mount over from the keeper, if that holds one, and then sets
+ * is_resumed. From here on, the keeper no longer limits how long calls wait.
+ */
+void mountpoint_resume(struct mountpoint *mp);
+
+/*
  * Mounts `session` on a path that passed mountpoint_check(), in place of a dead
  * mount if there is one. After an error, a dead mount still covers the path if
- * one did before. Errors fill `err`.
+ * one did before. Errors fill `err`. The keeper, if any, gets the connection.
+ * A resumed mount is only attached to `session`.
  */
 int mountpoint_mount(struct mountpoint *mp, struct fuse_session *session,
 		     struct err *err);

@@ -1,0 +1,451 @@
+/*
+ * The keeper's loop. When a daemon ends, it exits too, unless all of this
+ * holds:
+ *
+ * - The daemon had become ready. A start that fails would fail again.
+ * - Nobody asked it to stop, and its exit status names no permanent error.
+ * - No program held a lock. Such a program cannot be told of the loss, so its
+ *   service has to be restarted along with ours.
+ * - It is not in a crash loop.
+ *
+ * Calls wait for the next daemon, some of them unkillably. After the request
+ * timeout the keeper closes its descriptors, which fails them with ENOTCONN.
+ */
+#include "fs/daemon/keeper.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/fuse.h>
+#include <poll.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/mman.h>
+#include <sys/signalfd.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "fs/daemon/log_sink.h"
+#include "fs/daemon/reload.h"
+#include "fs/mount/keeper_link.h"
+#include "store/base/check.h"
+#include "store/base/reload_socket.h"
+#include "store/base/thread.h"
+
+enum {
+	/* More restarts than this within the period are a crash loop. */
+	RESTARTS_MAX = 5,
+	RESTARTS_PERIOD_MS = 10 * 1000,
+	EXIT_SIGNAL_BASE = 128,
+};
+
+enum phase {
+	PHASE_STARTING,
+	PHASE_SERVING,
+	PHASE_ASKED,    /* The daemon checks a reload, and saves its state. */
+	PHASE_RESUMING, /* The new program starts from that state. */
+	PHASE_OVERDUE,  /* It took too long, and has been killed. */
+};
+
+struct keeper {
+	struct daemon *daemon;
+	char **argv;
+	struct log_sink sink;
+	struct keeper_link link;
+	int signal_fd;
+
+	pid_t pid; /* The daemon; 0: the last one has ended. */
+	enum phase phase;
+	bool is_stopping;
+	struct err failure; /* Why the daemon ends, if it does. */
+	uint64_t period_end_ms;
+	unsigned restarts_n; /* In that period. */
+
+	/* See keeper_link.h. Both are -1 if no mount is kept. */
+	int connection_fd;
+	int channel_fd;       /* Only during a reload. */
+	uint64_t deadline_ms; /* Of the wait for a daemon; 0: none. */
+
+	int listen_fd;
+	int client_fd; /* The huffctl that waits for this reload, or -1. */
+	bool wants_reload;
+};
+
+static void close_fd(int *fd)
+{
+	if (*fd >= 0) {
+		(void)close(*fd);
+	}
+	*fd = -1;
+}
+
+static int fail(struct keeper *k, const char *what, int rv)
+{
+	err_set(&k->failure, ERR_EXIT_FAILURE, "%s: %s", what, strerror(-rv));
+	return rv;
+}
+
+/* ---- The mount -------------------------------------------------------- */
+
+static void begin_wait(struct keeper *k)
+{
+	if (k->connection_fd >= 0 && k->deadline_ms == 0) {
+		k->deadline_ms = clock_ms() + k->link.page->request_timeout_ms;
+	}
+}
+
+static void release_mount(struct keeper *k)
+{
+	close_fd(&k->channel_fd);
+	close_fd(&k->connection_fd);
+	k->deadline_ms = 0;
+}
+
+static void end_overdue_wait(struct keeper *k)
+{
+	if (k->deadline_ms == 0 || clock_ms() < k->deadline_ms) {
+		return;
+	}
+	logger_event(&k->sink.logger, LOGGER_ERROR, "mount-released",
+		     "reason=\"%s\"", "no daemon within the request timeout");
+	release_mount(k);
+	/* Its state describes open files that no longer exist. */
+	if (k->phase == PHASE_RESUMING) {
+		k->phase = PHASE_OVERDUE;
+		err_set(&k->failure, ERR_EXIT_FAILURE,
+			"the reload exceeded the request timeout");
+		(void)kill(k->pid, SIGKILL);
+	}
+}
+
+/* Keeps no copy, so that the requests in flight fail if the daemon dies. */
+static void send_channel(struct keeper *k)
+{
+	uint32_t original = (uint32_t)k->connection_fd;
+
+	if (k->channel_fd < 0 && k->connection_fd >= 0) {
+		k->channel_fd = open("/dev/fuse", O_RDWR | O_CLOEXEC);
+		if (ioctl(k->channel_fd, FUSE_DEV_IOC_CLONE, &original) != 0) {
+			release_mount(k);
+		}
+	}
+	(void)keeper_link_send(&k->link, KEEPER_CHANNEL, "", k->channel_fd);
+	close_fd(&k->channel_fd);
+	k->deadline_ms = 0;
+}
+
+/* ---- Requests for a reload -------------------------------------------- */
+
+/* SIGHUP still works if another process has taken the name. */
+static void listen_for_clients(struct keeper *k)
+{
+	struct sockaddr_un address;
+	const socklen_t len = reload_socket_address(getpid(), &address);
+
+	k->listen_fd = socket(AF_UNIX,
+			      SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	if (bind(k->listen_fd, (struct sockaddr *)&address, len) != 0 ||
+	    listen(k->listen_fd, SOMAXCONN) != 0) {
+		logger_event(&k->sink.logger, LOGGER_WARNING,
+			     "reload-unavailable", "reason=\"%s\"",
+			     strerror(errno));
+		close_fd(&k->listen_fd);
+	}
+}
+
+static void answer_client(struct keeper *k, int exit_status, const char *text)
+{
+	char packet[1 + ERR_TEXT_MAX];
+
+	if (k->client_fd >= 0) {
+		(void)snprintf(packet, sizeof(packet), "%c%s", exit_status,
+			       text);
+		(void)send(k->client_fd, packet, 1 + strlen(packet + 1), 0);
+	}
+	close_fd(&k->client_fd);
+}
+
+/* A process that we cannot see, with the ID 0, means another keeper. */
+static void accept_client(struct keeper *k)
+{
+	struct ucred peer = {0};
+	socklen_t len = sizeof(peer);
+
+	k->client_fd =
+		accept4(k->listen_fd, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
+	(void)getsockopt(k->client_fd, SOL_SOCKET, SO_PEERCRED, &peer, &len);
+	if (peer.pid != 0 && (peer.uid == 0 || peer.uid == geteuid())) {
+		k->wants_reload = true;
+	} else {
+		answer_client(k, ERR_EXIT_DENIED,
+			      "only root and the daemon's user may reload it");
+	}
+}
+
+/* ---- The daemon ------------------------------------------------------- */
+
+/* The daemon inherits our blocked signals, so none is lost during its start. */
+static int spawn_daemon(struct keeper *k, int socket_fd)
+{
+	const int page_fd = k->link.page_fd;
+	posix_spawn_file_actions_t actions;
+	int rv;
+
+	k->link.page->socket_fd = socket_fd;
+	k->link.page->state_fd = -1;
+	CHECK(posix_spawn_file_actions_init(&actions) == 0 &&
+	      posix_spawn_file_actions_adddup2(&actions, page_fd, page_fd) ==
+		      0 &&
+	      posix_spawn_file_actions_adddup2(&actions, socket_fd,
+					       socket_fd) == 0);
+	if (k->sink.logger.fd == STDERR_FILENO) {
+		CHECK(posix_spawn_file_actions_adddup2(&actions, k->sink.out_fd,
+						       STDERR_FILENO) == 0);
+	}
+	rv = -posix_spawn(&k->pid, reload_program(), &actions, NULL, k->argv,
+			  environ);
+	(void)posix_spawn_file_actions_destroy(&actions);
+	return rv;
+}
+
+static void start_daemon(struct keeper *k)
+{
+	int fds[2];
+	int rv;
+
+	k->phase = PHASE_STARTING;
+	k->failure = (struct err){0};
+	if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) != 0) {
+		(void)fail(k, "socketpair", -errno);
+		return;
+	}
+	k->link.socket_fd = fds[0];
+	rv = spawn_daemon(k, fds[1]);
+	(void)close(fds[1]);
+	if (rv != 0) {
+		k->pid = 0;
+		(void)fail(k, reload_program(), rv);
+	}
+}
+
+static void handle_message(struct keeper *k, struct keeper_message *m)
+{
+	switch (m->type) {
+	case KEEPER_MOUNTED:
+		k->connection_fd = m->fd;
+		return;
+	case KEEPER_PAUSED:
+		k->channel_fd = m->fd;
+		k->phase = PHASE_RESUMING;
+		begin_wait(k);
+		return;
+	case KEEPER_ASK:
+		send_channel(k);
+		break;
+	case KEEPER_PROGRESS:
+		daemonize_notify_progress(k->daemon, m->text);
+		break;
+	case KEEPER_READY:
+		k->phase = PHASE_SERVING;
+		answer_client(k, 0, "");
+		if (daemonize_notify_ready(k->daemon, k->sink.logger.fd) != 0) {
+			(void)kill(k->pid, SIGTERM);
+		}
+		break;
+	case KEEPER_REFUSED:
+		k->phase = PHASE_SERVING;
+		answer_client(k, ERR_EXIT_USAGE, m->text);
+		break;
+	case KEEPER_STOPPING:
+		k->is_stopping = true;
+		release_mount(k);
+		daemonize_notify_stopping(k->daemon);
+		break;
+	case KEEPER_FAILED:
+		err_set(&k->failure, 0, "%s", m->text);
+		break;
+	default:
+		break;
+	}
+	close_fd(&m->fd);
+}
+
+static void read_messages(struct keeper *k)
+{
+	struct keeper_message message;
+	int rv;
+
+	while ((rv = keeper_link_receive(&k->link, &message)) == 0) {
+		handle_message(k, &message);
+	}
+	if (rv == -EPIPE) {
+		close_fd(&k->link.socket_fd);
+	}
+}
+
+/* Returns why no daemon may follow the one that has ended, or NULL. */
+static const char *why_final(struct keeper *k)
+{
+	const enum err_exit status = k->failure.exit_status;
+
+	if (k->phase == PHASE_STARTING || k->phase == PHASE_RESUMING) {
+		return "the daemon did not start";
+	}
+	if (status == ERR_EXIT_USAGE || status == ERR_EXIT_REMOVED ||
+	    status == ERR_EXIT_MISMATCH) {
+		return "the error is permanent";
+	}
+	if (k->link.page->lock_owners != 0) {
+		return "programs held locks";
+	}
+	if (clock_ms() >= k->period_end_ms) {
+		k->period_end_ms = clock_ms() + RESTARTS_PERIOD_MS;
+		k->restarts_n = 0;
+	}
+	return ++k->restarts_n > RESTARTS_MAX ? "it crashes repeatedly" : NULL;
+}
+
+static void daemon_ended(struct keeper *k, int status)
+{
+	const char *reason;
+
+	read_messages(k);
+	close_fd(&k->link.socket_fd);
+	close_fd(&k->channel_fd);
+	k->pid = 0;
+	k->failure.exit_status = WIFEXITED(status)
+					 ? WEXITSTATUS(status)
+					 : EXIT_SIGNAL_BASE + WTERMSIG(status);
+	if (WIFSIGNALED(status) && k->failure.text[0] == '\0') {
+		err_append(&k->failure,
+			   "the daemon was killed by signal %d (%s)",
+			   WTERMSIG(status), strsignal(WTERMSIG(status)));
+	}
+	if (k->is_stopping) {
+		return;
+	}
+	reason = why_final(k);
+	if (reason != NULL) {
+		logger_event(&k->sink.logger, LOGGER_ERROR, "not-restarting",
+			     "exit-status=%d reason=\"%s\"",
+			     (int)k->failure.exit_status, reason);
+		return;
+	}
+	logger_event(&k->sink.logger, LOGGER_WARNING, "restarting",
+		     "exit-status=%d", (int)k->failure.exit_status);
+	answer_client(k, ERR_EXIT_FAILURE, k->failure.text);
+	begin_wait(k);
+	start_daemon(k);
+}
+
+/* ---- The loop --------------------------------------------------------- */
+
+static void read_signals(struct keeper *k)
+{
+	struct signalfd_siginfo info;
+	int status;
+	pid_t pid;
+
+	while (read(k->signal_fd, &info, sizeof(info)) > 0) {
+		if (info.ssi_signo == SIGHUP) {
+			k->wants_reload = true;
+		} else if (info.ssi_signo != SIGCHLD) {
+			k->is_stopping = true;
+			(void)kill(k->pid, (int)info.ssi_signo);
+		}
+	}
+	/* As a container's first process, we also inherit orphans. */
+	while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
+		if (pid == k->pid) {
+			daemon_ended(k, status);
+		}
+	}
+}
+
+/* Further requests for a reload wait until the daemon serves again. */
+static void run_once(struct keeper *k)
+{
+	const bool is_idle = k->phase == PHASE_SERVING && !k->is_stopping;
+	const uint64_t now_ms = clock_ms();
+	struct pollfd fds[] = {
+		{.fd = is_idle ? k->listen_fd : -1, .events = POLLIN},
+		{.fd = k->link.socket_fd, .events = POLLIN},
+		{.fd = k->signal_fd, .events = POLLIN},
+	};
+	int timeout_ms = -1;
+
+	if (is_idle && k->wants_reload) {
+		k->wants_reload = false;
+		k->phase = PHASE_ASKED;
+		(void)keeper_link_send(&k->link, KEEPER_RELOAD, "", -1);
+		return;
+	}
+	if (k->deadline_ms != 0) {
+		timeout_ms = k->deadline_ms > now_ms
+				     ? (int)(k->deadline_ms - now_ms)
+				     : 0;
+	}
+	(void)poll(fds, ARRAY_SIZE(fds), timeout_ms);
+	if (fds[0].revents != 0) {
+		accept_client(k);
+	}
+	read_messages(k);
+	end_overdue_wait(k);
+	read_signals(k);
+}
+
+static int open_page(struct keeper *k)
+{
+	const int fd = memfd_create("huffleraft-keeper", MFD_CLOEXEC);
+	char number[16];
+
+	if (fd < 0 || ftruncate(fd, KEEPER_PAGE_BYTES) != 0 ||
+	    keeper_link_map(&k->link, fd) != 0) {
+		return fail(k, "memfd_create", -errno);
+	}
+	k->link.page->version = KEEPER_VERSION;
+	k->link.page->keeper_pid = getpid();
+	(void)snprintf(number, sizeof(number), "%d", fd);
+	CHECK(setenv(KEEPER_VARIABLE, number, 1) == 0);
+	return 0;
+}
+
+static int open_signals(struct keeper *k)
+{
+	sigset_t set;
+
+	daemonize_stop_signals(&set);
+	(void)sigaddset(&set, SIGHUP);
+	(void)sigaddset(&set, SIGCHLD);
+	CHECK(pthread_sigmask(SIG_BLOCK, &set, NULL) == 0);
+	k->signal_fd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
+	return k->signal_fd < 0 ? fail(k, "signalfd", -errno) : 0;
+}
+
+int keeper_run(const struct options *o, struct daemon *daemon, char **argv)
+{
+	static struct keeper k = {
+		.connection_fd = -1,
+		.channel_fd = -1,
+		.client_fd = -1,
+	};
+
+	k.daemon = daemon;
+	k.argv = argv;
+	if (open_signals(&k) == 0 && open_page(&k) == 0 &&
+	    log_sink_open(&k.sink, o->log_file, !o->foreground, o->log_level,
+			  &k.failure) == 0) {
+		listen_for_clients(&k);
+		start_daemon(&k);
+	}
+	while (k.pid != 0) {
+		run_once(&k);
+	}
+	release_mount(&k);
+	answer_client(&k, ERR_EXIT_FAILURE, k.failure.text);
+	log_sink_close(&k.sink);
+	daemonize_notify_failed(daemon, &k.failure);
+	return (int)k.failure.exit_status;
+}

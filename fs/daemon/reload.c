@@ -1,0 +1,267 @@
+/* Checks and executes the next program; see reload.h. */
+#include "fs/daemon/reload.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/auxv.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "fs/mount/mount.h"
+#include "store/base/check.h"
+#include "store/base/thread.h"
+#include "store/format/version.h"
+
+/* The end of a check's output. Any program could merely exit with 0. */
+#define CHECK_PASSED "huffleraft can take over\n"
+
+enum { CHECK_TIMEOUT_MS = 30 * 1000, CHECK_POLL_MS = 5, VARIABLE_MAX = 64 };
+
+const char *reload_program(void)
+{
+	/* NOLINTNEXTLINE(performance-no-int-to-ptr) */
+	return (const char *)getauxval(AT_EXECFN);
+}
+
+/* ---- The new program -------------------------------------------------- */
+
+int reload_attach(struct keeper_link *link, bool *is_check, struct err *err)
+{
+	const char *name = getenv(KEEPER_VARIABLE) != NULL
+				   ? KEEPER_VARIABLE
+				   : KEEPER_CHECK_VARIABLE;
+	const char *number = getenv(name);
+
+	if (number == NULL) {
+		return 0;
+	}
+	*is_check = strcmp(name, KEEPER_CHECK_VARIABLE) == 0;
+	if (keeper_link_map(link, (int)strtol(number, NULL, 10)) != 0 ||
+	    link->page->version != KEEPER_VERSION) {
+		link->page = NULL;
+		err_set(err, ERR_EXIT_MISMATCH,
+			"this program does not know the keeper's version; "
+			"restart the node");
+		return -EPROTO;
+	}
+	(void)unsetenv(name);
+	link->socket_fd = *is_check ? -1 : link->page->socket_fd;
+	(void)fcntl(link->page_fd, F_SETFD, FD_CLOEXEC);
+	(void)fcntl(link->socket_fd, F_SETFD, FD_CLOEXEC);
+	(void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+	if (!*is_check && getppid() != link->page->keeper_pid) {
+		err_set(err, ERR_EXIT_FAILURE, "the keeper has exited");
+		return -EPIPE;
+	}
+	return 0;
+}
+
+/*
+ * Lists the settings that belong to the mount or to the keeper. Each is
+ * "NAME=VALUE" between two newlines. The kernel has cached names according to
+ * `cache`, and `inotify` must have seen every lookup.
+ */
+static void list_fixed(const struct options *o, char *out, size_t size)
+{
+	int len = snprintf(out, size,
+			   "\nkeep-mount=%d\nforeground=%d\nwitness=%d"
+			   "\nmountpoint=%s\ndata-dir=%s\nname=%s"
+			   "\ninotify=%d\ncache=%u\noptions=%s",
+			   o->keep_mount, o->foreground, o->witness,
+			   o->mountpoint, o->data_dir, o->source, o->inotify,
+			   o->cache_s, o->mount_options);
+
+	for (size_t i = 0; i < MOUNT_LABELS; i++) {
+		const struct mount_label *label = &o->mount_labels[i];
+
+		if (label->option != NULL) {
+			len += snprintf(out + len, size - (size_t)len, ",%s=%s",
+					label->option, label->context);
+		}
+	}
+	(void)snprintf(out + len, size - (size_t)len, "\n");
+}
+
+static int check_fixed(const struct keeper_page *page, const struct options *o,
+		       struct err *err)
+{
+	char fixed[sizeof(page->fixed)];
+	size_t len;
+
+	list_fixed(o, fixed, sizeof(fixed));
+	for (const char *at = fixed; at[1] != '\0'; at += len) {
+		len = 1 + strcspn(at + 1, "\n");
+		if (memmem(page->fixed, strlen(page->fixed), at, len + 1) ==
+		    NULL) {
+			err_set(err, ERR_EXIT_FAILURE,
+				"a change of '%.*s' needs a new mount; restart "
+				"the node",
+				(int)strcspn(at + 1, "="), at + 1);
+			return -EINVAL;
+		}
+	}
+	return 0;
+}
+
+int reload_begin(const struct keeper_link *link, const struct options *o,
+		 struct err *err)
+{
+	struct keeper_page *page = link->page;
+
+	/* The last program's helpers are our children. */
+	while (waitpid(-1, NULL, WNOHANG) > 0) {
+	}
+	if (page->epoch++ > 0 && check_fixed(page, o, err) != 0) {
+		return -EINVAL;
+	}
+	list_fixed(o, page->fixed, sizeof(page->fixed));
+	page->request_timeout_ms = o->request_timeout_ms;
+	return 0;
+}
+
+int reload_answer_check(const struct keeper_link *link, const struct options *o,
+			struct err *err)
+{
+	const struct keeper_page *page = link->page;
+
+	if (page->cluster_version > CLUSTER_VERSION_NEWEST) {
+		err_set(err, ERR_EXIT_MISMATCH,
+			"release %s does not support cluster version %u",
+			HUFFLERAFT_VERSION, page->cluster_version);
+		return -EINVAL;
+	}
+	if (page->state_version < MOUNT_STATE_VERSION_OLDEST ||
+	    page->state_version > MOUNT_STATE_VERSION) {
+		err_set(err, ERR_EXIT_MISMATCH,
+			"release %s cannot take over the running daemon's open "
+			"files; restart the node",
+			HUFFLERAFT_VERSION);
+		return -EINVAL;
+	}
+	if (check_fixed(page, o, err) != 0) {
+		return -EINVAL;
+	}
+	(void)fputs(CHECK_PASSED, stderr);
+	return 0;
+}
+
+/* ---- The old program -------------------------------------------------- */
+
+/* Returns the environment with `name` added, in `buffer`. Owns: free(). */
+static char **environment_with(const char *name, int page_fd,
+			       char buffer[VARIABLE_MAX])
+{
+	size_t n = 0;
+	char **out;
+
+	while (environ[n] != NULL) {
+		n++;
+	}
+	out = (char **)check_calloc(n + 2, sizeof(*out));
+	memcpy((void *)out, (void *)environ, n * sizeof(*out));
+	(void)snprintf(buffer, VARIABLE_MAX, "%s=%d", name, page_fd);
+	out[n] = buffer;
+	return out;
+}
+
+static int spawn_check(int page_fd, char **argv, int output_fd, pid_t *pid)
+{
+	char variable[VARIABLE_MAX];
+	char **env = environment_with(KEEPER_CHECK_VARIABLE, page_fd, variable);
+	posix_spawn_file_actions_t actions;
+	int rv;
+
+	CHECK(posix_spawn_file_actions_init(&actions) == 0 &&
+	      posix_spawn_file_actions_adddup2(&actions, page_fd, page_fd) ==
+		      0 &&
+	      posix_spawn_file_actions_adddup2(&actions, output_fd,
+					       STDERR_FILENO) == 0);
+	rv = -posix_spawn(pid, reload_program(), &actions, NULL, argv, env);
+	(void)posix_spawn_file_actions_destroy(&actions);
+	free((void *)env);
+	return rv;
+}
+
+/* A check that hangs on a disk cannot be reaped, and is left behind. */
+static int await_check(pid_t pid, int cancel_fd)
+{
+	const uint64_t deadline_ms = clock_ms() + CHECK_TIMEOUT_MS;
+	struct pollfd cancelled = {.fd = cancel_fd, .events = POLLIN};
+	int rv = 0;
+
+	while (waitpid(pid, NULL, WNOHANG) == 0) {
+		if (poll(&cancelled, 1, CHECK_POLL_MS) == 1) {
+			rv = -ECANCELED;
+		} else if (clock_ms() >= deadline_ms) {
+			rv = -ETIMEDOUT;
+		}
+		if (rv != 0) {
+			(void)kill(pid, SIGKILL);
+			break;
+		}
+	}
+	return rv;
+}
+
+int reload_check(const struct keeper_link *link, char **argv,
+		 unsigned cluster_version, int cancel_fd, struct err *err)
+{
+	const int output_fd = memfd_create("check", MFD_CLOEXEC);
+	const char *prefix = "huffleraft: ";
+	char output[4 * ERR_TEXT_MAX] = "";
+	const char *reason;
+	pid_t pid = 0;
+	int rv;
+
+	link->page->state_version = MOUNT_STATE_VERSION;
+	link->page->cluster_version = cluster_version;
+	rv = output_fd < 0 ? -errno
+			   : spawn_check(link->page_fd, argv, output_fd, &pid);
+	if (rv == 0) {
+		rv = await_check(pid, cancel_fd);
+	}
+	if (rv == 0 && pread(output_fd, output, sizeof(output) - 1, 0) < 0) {
+		rv = -errno;
+	}
+	(void)close(output_fd);
+	if (rv == 0 && strstr(output, CHECK_PASSED) != NULL) {
+		return 0;
+	}
+	if (rv != 0 || output[0] == '\0') {
+		err_set(err, ERR_EXIT_USAGE, "cannot check %s: %s",
+			reload_program(),
+			rv != 0 ? strerror(-rv) : "it gave no answer");
+		return -EINVAL;
+	}
+	reason = strncmp(output, prefix, strlen(prefix)) == 0
+			 ? output + strlen(prefix)
+			 : output;
+	err_set(err, ERR_EXIT_USAGE, "%.*s", (int)strcspn(reason, "\n"),
+		reason);
+	return -EINVAL;
+}
+
+void reload_exec(const struct keeper_link *link, char **argv, int state_fd,
+		 struct err *err)
+{
+	const int inherited[] = {link->page_fd, link->socket_fd, state_fd};
+	char variable[VARIABLE_MAX];
+	char **env = environment_with(KEEPER_VARIABLE, link->page_fd, variable);
+
+	for (size_t i = 0; i < ARRAY_SIZE(inherited); i++) {
+		(void)fcntl(inherited[i], F_SETFD, 0);
+	}
+	link->page->state_fd = state_fd;
+	(void)execve(reload_program(), argv, env);
+	err_set(err, ERR_EXIT_FAILURE, "cannot execute %s: %s",
+		reload_program(), strerror(errno));
+	free((void *)env);
+}

@@ -1,0 +1,59 @@
+/*
+ * The daemon's part in --keep-mount: it attaches to the keeper, and replaces
+ * itself with the installed program when the keeper asks for a reload.
+ *
+ *   old program                         new program
+ *   reload_check() ---- as a child ---> reload_answer_check(), and exits
+ *   saves its state, closes the node
+ *   reload_exec() ----- execve(2) ----> reload_begin(), restores the state
+ *
+ * Only the process that saved the state has it, so a crash discards it.
+ *
+ * Thread: main.
+ */
+#pragma once
+
+#include <stdbool.h>
+
+#include "fs/config/options.h"
+#include "fs/mount/keeper_link.h"
+
+/* Returns the path by which this program was started. */
+const char *reload_program(void);
+
+/*
+ * Fills `link` if the environment names a keeper, and removes that variable.
+ * Sets *is_check if this process is only to answer a check. Otherwise it is
+ * killed when the keeper dies, so that killing the keeper kills the node.
+ * Errors: `err` is filled. Must precede options_parse().
+ */
+int reload_attach(struct keeper_link *link, bool *is_check, struct err *err);
+
+/*
+ * Begins a new epoch, and records the settings for later daemons.
+ * Errors: -EINVAL, with `err` filled, if this program and these settings cannot
+ * follow the last daemon.
+ */
+int reload_begin(const struct keeper_link *link, const struct options *o,
+		 struct err *err);
+
+/*
+ * Has the installed program check that it could take over. Gives up if
+ * `cancel_fd` becomes readable. Errors: -EINVAL, with the reason in `err`.
+ */
+int reload_check(const struct keeper_link *link, char **argv,
+		 unsigned cluster_version, int cancel_fd, struct err *err);
+
+/*
+ * Answers that check, once check_config() has accepted `o`.
+ * Errors: as reload_begin(). The caller prints the text on stderr.
+ */
+int reload_answer_check(const struct keeper_link *link, const struct options *o,
+			struct err *err);
+
+/*
+ * Executes the installed program, which inherits `state_fd`. Returns only after
+ * an error, with `err` filled.
+ */
+void reload_exec(const struct keeper_link *link, char **argv, int state_fd,
+		 struct err *err);

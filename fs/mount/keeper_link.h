@@ -1,0 +1,102 @@
+/*
+ * The interface between the keeper (fs/daemon/keeper.h) and its daemons: a
+ * socket for messages, and a page of shared memory that outlives each daemon.
+ *
+ * After a reload the keeper and the daemon are different releases. Therefore
+ * never renumber a message or move a field. A release may append to the page,
+ * where a field is zero until a daemon sets it, and may add messages, which
+ * older programs ignore.
+ *
+ * Thread: any.
+ */
+#pragma once
+
+#include <stdatomic.h>
+#include <stdint.h>
+
+#include "store/base/err.h"
+
+/*
+ * Each of these variables holds the number of the page's descriptor. Releases
+ * without a keeper refuse to start with them.
+ */
+#define KEEPER_VARIABLE       "HUFFLERAFT_KEEPER"
+#define KEEPER_CHECK_VARIABLE "HUFFLERAFT_KEEPER_CHECK" /* See reload.h. */
+
+enum { KEEPER_VERSION = 1, KEEPER_PAGE_BYTES = 64 * 1024 };
+
+struct keeper_page {
+	/* The keeper sets these before it starts a daemon. */
+	uint32_t version;
+	int32_t keeper_pid;
+	int32_t socket_fd; /* The daemon's end. */
+	int32_t state_fd;  /* Set by a reload: the saved state. Otherwise -1. */
+
+	/* The keeper reads these. */
+	_Atomic uint32_t lock_owners; /* See lock_owner_publish(). */
+	_Atomic uint32_t request_timeout_ms;
+
+	/* Each daemon leaves these for the next. */
+	uint64_t epoch; /* The number of daemons so far. */
+	uint64_t node_id;
+	uint64_t device; /* As in struct mountpoint. */
+	uint64_t covered;
+	uint32_t state_version; /* What a successor must be able to read. */
+	uint32_t cluster_version;
+	uint64_t init[64];     /* The kernel's INIT request. */
+	char fixed[16 * 1024]; /* The settings that a reload cannot change. */
+};
+
+_Static_assert(sizeof(struct keeper_page) <= KEEPER_PAGE_BYTES,
+	       "a running keeper's page cannot grow");
+
+/*
+ * The "connection" is the descriptor of /dev/fuse that was mounted. While it is
+ * open, calls wait for a daemon. A "channel" is a clone of it. The kernel takes
+ * a reply only from the channel that read the request, and fails the unanswered
+ * requests of a channel when that is closed.
+ */
+enum keeper_message_type {
+	/* From the daemon. */
+	KEEPER_MOUNTED = 1,  /* With the connection. */
+	KEEPER_ASK = 2,      /* For KEEPER_CHANNEL. */
+	KEEPER_PROGRESS = 3, /* The text says why the start is slow. */
+	KEEPER_READY = 4,
+	KEEPER_REFUSED = 5,  /* No reload; the text says why. */
+	KEEPER_PAUSED = 6,   /* With the channel, for the next program. */
+	KEEPER_STOPPING = 7, /* For good; no daemon is to follow. */
+	KEEPER_FAILED = 8,   /* The text says why the daemon exits. */
+	/* From the keeper. */
+	KEEPER_CHANNEL = 9, /* With a channel, unless no mount is kept. */
+	KEEPER_RELOAD = 10,
+};
+
+struct keeper_message {
+	int type;
+	int fd; /* -1: none. The receiver closes it. */
+	char text[ERR_TEXT_MAX];
+};
+
+/* One end of the link. Without a keeper, `page` is NULL. */
+struct keeper_link {
+	struct keeper_page *page;
+	int page_fd;
+	int socket_fd;
+};
+
+/* Maps the page of `fd` into `link`. Errors: those of mmap(2). */
+int keeper_link_map(struct keeper_link *link, int fd);
+
+/* Sends a message with a copy of `fd`, unless that is -1. Never blocks. */
+int keeper_link_send(const struct keeper_link *link,
+		     enum keeper_message_type type, const char *text, int fd);
+
+/* Never blocks. Errors: -EAGAIN; -EPIPE if the other end is closed. */
+int keeper_link_receive(const struct keeper_link *link,
+			struct keeper_message *out);
+
+/*
+ * Asks the keeper for a channel, and returns its descriptor.
+ * Errors: -ENOTCONN if it keeps no mount; -ETIMEDOUT; -EPIPE.
+ */
+int keeper_link_ask(const struct keeper_link *link);

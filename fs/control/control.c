@@ -1,7 +1,9 @@
 /*
  * Maps the names and inode numbers of the control files to their contents.
  * An inode number is CONTROL_INO_MIN + ROWS_MAX * n + the index of the row.
- * n is 0, except for a member's directory and files: 1 + its address's slot.
+ * n is 0, except for a member's directory and files; see member_number().
+ * The numbers depend on no state, because the kernel keeps them when the daemon
+ * is replaced.
  */
 #include "fs/control/control.h"
 
@@ -17,6 +19,7 @@
 #include "store/format/reserved.h"
 
 enum { ROWS_MAX = 64 };
+enum { AS_LEARNER = 1, WITHOUT_PORT = 2, SPELLINGS = 4 };
 
 bool control_is_reserved(uint64_t parent, const char *name)
 {
@@ -33,7 +36,6 @@ void control_init(struct control *control, const struct control_file *files,
 	}
 	CHECK(control->files_n <= ROWS_MAX);
 	control->last_errors = last_errors;
-	mutex_init(&control->lock);
 }
 
 void control_attach(struct control *control, struct node *node)
@@ -41,61 +43,60 @@ void control_attach(struct control *control, struct node *node)
 	control->node = node;
 }
 
-void control_fini(struct control *control)
-{
-	mutex_fini(&control->lock);
-}
-
 /* ---- Inode numbers ---------------------------------------------------- */
 
-static uint64_t member_ino(struct control *control, unsigned row,
-			   const char *address)
+/* Adds the default port to `address`, if it is one. */
+static void complete_address(const char *address, char out[ADDRESS_MAX])
 {
-	unsigned slot;
-	unsigned n;
+	if (address_complete(address, ADDRESS_DEFAULT_PORT, out) != 0) {
+		(void)snprintf(out, ADDRESS_MAX, "%s", address);
+	}
+}
 
-	mutex_lock(&control->lock);
-	n = control->assigned_n < CONTROL_ADDRESSES ? control->assigned_n
-						    : CONTROL_ADDRESSES;
-	for (slot = 0; slot < n; slot++) {
-		if (strcmp(control->addresses[slot], address) == 0) {
-			break;
-		}
+/*
+ * Returns n for a member's `name`: the FNV-1a hash of its address, and two bits
+ * for the spelling, because the kernel allows a directory only one name.
+ */
+static uint64_t member_number(const char *name)
+{
+	const char *learner = control_learner_address(name);
+	const char *address = learner != NULL ? learner : name;
+	char complete[ADDRESS_MAX];
+	uint32_t hash = 2166136261U;
+
+	complete_address(address, complete);
+	for (const char *c = complete; *c != '\0'; c++) {
+		hash = (hash ^ (uint8_t)*c) * 16777619U;
 	}
-	if (slot == n) {
-		slot = control->assigned_n++ % CONTROL_ADDRESSES;
-		(void)snprintf(control->addresses[slot],
-			       sizeof(control->addresses[slot]), "%s", address);
-	}
-	mutex_unlock(&control->lock);
-	return CONTROL_INO_MIN + ROWS_MAX * (1 + (uint64_t)slot) + row;
+	return SPELLINGS * (1 + (uint64_t)hash) +
+	       (learner != NULL ? AS_LEARNER : 0) +
+	       (strcmp(address, complete) != 0 ? WITHOUT_PORT : 0);
+}
+
+static uint64_t member_ino(unsigned row, const char *name)
+{
+	return CONTROL_INO_MIN + ROWS_MAX * member_number(name) + row;
 }
 
 /*
  * A member is listed under its address. The address without the default port
  * finds it too, and so does "learner@ADDRESS" if it is a learner.
  */
-static int find_address(struct control *control, const char *name,
+static bool find_member(struct control *control, uint64_t number,
 			struct node_member *out)
 {
-	const char *learner = control_learner_address(name);
-	const char *address = learner != NULL ? learner : name;
 	struct node_member members[NODE_MEMBERS_MAX];
 	unsigned n = node_members(control->node, members);
-	char complete[ADDRESS_MAX];
 
-	if (address_complete(address, ADDRESS_DEFAULT_PORT, complete) != 0) {
-		(void)snprintf(complete, sizeof(complete), "%s", address);
-	}
 	for (unsigned i = 0; i < n; i++) {
-		if ((strcmp(members[i].address, address) == 0 ||
-		     strcmp(members[i].address, complete) == 0) &&
-		    (learner == NULL || members[i].learner)) {
+		if (member_number(members[i].address) / SPELLINGS ==
+			    number / SPELLINGS &&
+		    ((number & AS_LEARNER) == 0 || members[i].learner)) {
 			*out = members[i];
-			return 0;
+			return true;
 		}
 	}
-	return -ENOENT;
+	return false;
 }
 
 static bool is_member_dir(const char *name)
@@ -110,7 +111,7 @@ const struct control_file *control_file_of(const struct control *control,
 	const struct control_file *file;
 	bool of_member;
 
-	if (ino < CONTROL_INO_MIN || n > CONTROL_ADDRESSES ||
+	if (ino < CONTROL_INO_MIN || n / SPELLINGS > 1ULL << 32 ||
 	    ino % ROWS_MAX >= control->files_n) {
 		return NULL;
 	}
@@ -125,15 +126,11 @@ static const struct control_file *resolve(struct control *control, uint64_t ino,
 {
 	const struct control_file *file = control_file_of(control, ino);
 	const uint64_t n = (ino - CONTROL_INO_MIN) / ROWS_MAX;
-	char address[NODE_ADDRESS_MAX];
 
 	if (file == NULL || n == 0) {
 		return file;
 	}
-	mutex_lock(&control->lock);
-	memcpy(address, control->addresses[n - 1], sizeof(address));
-	mutex_unlock(&control->lock);
-	return find_address(control, address, member) == 0 ? file : NULL;
+	return find_member(control, n, member) ? file : NULL;
 }
 
 const char *control_learner_address(const char *name)
@@ -191,8 +188,8 @@ uint64_t control_find(struct control *control, uint64_t parent,
 	}
 	row = find_row(control, dir, name);
 	if (is_member_dir(control->files[row].name)) {
-		return find_address(control, name, &member) == 0
-			       ? member_ino(control, row, name)
+		return find_member(control, member_number(name), &member)
+			       ? member_ino(row, name)
 			       : 0;
 	}
 	return row < control->files_n ? entry_ino(parent, row) : 0;
@@ -237,8 +234,7 @@ void control_member_getattr(struct control *control, uint64_t parent,
 	unsigned row =
 		find_row(control, control_file_of(control, parent), address);
 
-	fill_attributes(member_ino(control, row, address), &control->files[row],
-			out);
+	fill_attributes(member_ino(row, address), &control->files[row], out);
 }
 
 /* ---- Contents --------------------------------------------------------- */
@@ -286,8 +282,7 @@ int control_list(struct control *control, uint64_t ino,
 			for (unsigned i = 0; i < n; i++) {
 				const char *name = members[i].address;
 
-				set_name(&out[i],
-					 member_ino(control, row, name), file,
+				set_name(&out[i], member_ino(row, name), file,
 					 name);
 			}
 		} else if (is_in(file, dir)) {

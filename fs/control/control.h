@@ -26,11 +26,7 @@
 struct control_ops;
 struct last_errors;
 
-enum {
-	/* Member addresses that keep their inode numbers at one time. */
-	CONTROL_ADDRESSES = 64,
-	CONTROL_NAMES_MAX = NODE_MEMBERS_MAX,
-};
+enum { CONTROL_NAMES_MAX = NODE_MEMBERS_MAX };
 
 /* The arguments of a text function. */
 struct control_query {
@@ -65,17 +61,11 @@ struct control {
 	/* The mount feeds these. */
 	struct op_stats op_stats;
 	struct health_mount mount;
-
-	struct mutex lock;
-	/* A ring. An address's slot determines its member's inode numbers. */
-	char addresses[CONTROL_ADDRESSES][NODE_ADDRESS_MAX] GUARDED_BY(lock);
-	unsigned assigned_n GUARDED_BY(lock); /* Slots assigned so far. */
 };
 
 /* The last row of `files` has no name. */
 void control_init(struct control *control, const struct control_file *files,
 		  struct last_errors *last_errors);
-void control_fini(struct control *control);
 
 /* Sets the node that the files describe. Must precede the first lookup. */
 void control_attach(struct control *control, struct node *node);

@@ -75,6 +75,7 @@ static char *get_field(struct control_query *q)
 	return status_field_text(&q->member, (enum status_field)q->file->arg);
 }
 
+/* A row's position is part of its inode number, so new rows go last. */
 const struct control_file control_files[] = {
 	{".status", S_IFREG | 0444, .text = get_status},
 	{".status.json", S_IFREG | 0444, .text = get_status_json},

@@ -113,7 +113,6 @@ void fs_fini(struct fs *fs)
 	files_fini(&fs->files);
 	requests_fini(&fs->requests);
 	shares_fini(&fs->shares);
-	control_fini(&fs->control);
 	last_error_fini(&fs->last_errors);
 }
 

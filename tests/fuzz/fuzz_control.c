@@ -193,7 +193,6 @@ void fuzz_one(const uint8_t *data, size_t size)
 	}
 	list(control, control_find(control, STORE_ROOT_INO, ".join"));
 	look_up(control, &in);
-	control_fini(control);
 	last_error_fini(&last_errors);
 }
 

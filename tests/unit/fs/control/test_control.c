@@ -55,7 +55,6 @@ static int tear_down(void **state)
 	struct fixture *f = *state;
 
 	node_close(f->node);
-	control_fini(&f->control);
 	last_error_fini(&f->last_errors);
 	tempdir_remove(f->dir);
 	free(f);
@@ -141,6 +140,23 @@ TEST(members_are_directories, FIXTURE)
 	assert_int_equal(control_find(&f->control, dir, "roles"), 0);
 	assert_int_equal(control_find(&f->control, join, "127.0.0.1:1"), 0);
 	assert_int_equal(control_list(&f->control, dir + 1, names), -ENOTDIR);
+}
+
+/* The kernel keeps these numbers when a later release takes over. */
+TEST(inode_numbers_never_change, FIXTURE)
+{
+	const uint64_t join = control_find(&f->control, ROOT, ".join");
+	const uint64_t dir = control_find(&f->control, join, "127.0.0.1:8740");
+
+	assert_int_equal(control_find(&f->control, ROOT, ".watch"),
+			 CONTROL_INO_MIN + 9);
+	assert_int_equal(join, CONTROL_INO_MIN + 16);
+	assert_int_equal(control_find(&f->control, dir, "last_contact"),
+			 CONTROL_INO_MIN + 0x8428541e16);
+	assert_int_equal(control_find(&f->control, join, "127.0.0.1"),
+			 dir + 128);
+	assert_int_equal(control_find(&f->control, join, "learner@127.0.0.1"),
+			 0);
 }
 
 TEST(leader_and_members_describe_the_cluster, FIXTURE)

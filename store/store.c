@@ -198,7 +198,7 @@ static int load_state(struct store *store)
 		lock_count_held(store);
 		rv = names_delete_unfinished(store);
 	}
-	return rv != 0 ? rv : orphan_delete_all(store);
+	return rv != 0 ? rv : orphan_load(store);
 }
 
 static int load(struct store *store, struct err *err)
@@ -307,6 +307,7 @@ int store_replace(struct store *store, const char *dir, struct err *err)
 
 	config.dir = dir;
 	config.rewrite_tables = false; /* The sender would time out. */
+	config.keeps_orphans = false;  /* They are the sender's. */
 	rv = store_open(&fresh, &config, err);
 	if (rv != 0) {
 		return rv;

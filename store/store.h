@@ -136,7 +136,14 @@ struct store_config {
 	 * prevent opening.
 	 */
 	bool read_only;
-	bool rewrite_tables;         /* See db.h. Ignored by store_replace(). */
+	bool rewrite_tables; /* See db.h. Ignored by store_replace(). */
+	/*
+	 * Leaves the orphans to store_sweep(), because programs may still have
+	 * them open. `expired` is from store_expired_orphans().
+	 */
+	bool keeps_orphans;
+	const uint64_t *expired;
+	size_t expired_n;
 	const struct logger *logger; /* NULL disables logging. */
 
 	/*
@@ -266,6 +273,12 @@ bool store_waits_for_space(const struct store *store) ANY_THREAD;
  */
 int store_sweep(struct store *store, uint64_t now_ms,
 		uint64_t *next_ms) ON_APPLY;
+
+/*
+ * Lists the orphans whose TTL has expired, and returns their number. No entry
+ * may be applied meanwhile. Owns: free(*out).
+ */
+size_t store_expired_orphans(const struct store *store, uint64_t **out);
 
 struct store_grant {
 	uint64_t session;

@@ -145,6 +145,39 @@ static void proposal_done(struct proposal *p, int status,
 	}
 }
 
+/*
+ * The session is not opened again. If it has ended and its tombstone is gone,
+ * that would revive it without its locks, and their holders would not be
+ * fenced.
+ */
+static void inherit(struct session *session, const struct session_state *state)
+{
+	atomic_store(&session->propose->session, state->id);
+	session->propose->next_seq = state->next_seq;
+	session->propose->session_open = true;
+	mutex_lock(&session->lock);
+	session->open = true;
+	session->inos = state->inos;
+	session->spare = state->spare;
+	mutex_unlock(&session->lock);
+	session->open_cb(session->ctx);
+}
+
+struct session_state session_get_state(struct session *session)
+{
+	struct session_state state;
+
+	mutex_lock(&session->lock);
+	state = (struct session_state){
+		.id = session->open ? session->propose->session : 0,
+		.next_seq = session->propose->next_seq,
+		.inos = session->inos,
+		.spare = session->spare,
+	};
+	mutex_unlock(&session->lock);
+	return state;
+}
+
 void session_init(struct session *session, const struct session_config *config)
 {
 	memset(session, 0, sizeof(*session));
@@ -158,6 +191,9 @@ void session_init(struct session *session, const struct session_config *config)
 	mutex_init(&session->lock);
 	CHECK(uv_timer_init(&session->loop->uv, &session->timer) == 0);
 	session->timer.data = session;
+	if (config->inherited.id != 0) {
+		inherit(session, &config->inherited);
+	}
 }
 
 void session_start(struct session *session)

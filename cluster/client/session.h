@@ -11,13 +11,9 @@
 #include <stdint.h>
 
 #include "cluster/client/propose.h"
+#include "cluster/client/session_state.h"
 #include "cluster/loop/loop.h"
 #include "store/base/logger.h"
-
-struct session_range {
-	uint64_t next;
-	uint64_t end; /* One past the last; next == end: empty. */
-};
 
 struct session {
 	/* Constant. */
@@ -53,10 +49,11 @@ struct session_config {
 	uint64_t node_id;
 	/*
 	 * Called when the session is open and has inode numbers, and again
-	 * after each session_restart(). Thread: apply.
+	 * after each session_restart(). Thread: apply or loop.
 	 */
 	void (*open_cb)(void *ctx);
 	void *ctx;
+	struct session_state inherited; /* From session_get_state(). */
 };
 
 void session_init(struct session *session,
@@ -70,6 +67,9 @@ void session_restart(struct session *session) ON_LOOP;
 
 /* Stops proposing. propose_close() completes a command that is in flight. */
 void session_stop(struct session *session) ON_LOOP;
+
+/* Returns the final state, after the loop has ended. */
+struct session_state session_get_state(struct session *session);
 
 /* Frees the session's resources after the loop has ended. */
 void session_fini(struct session *session);

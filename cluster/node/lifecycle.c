@@ -83,6 +83,7 @@ static void copy_config(struct node *node, const struct node_config *config)
 		       config->advertise);
 	node->config = *config;
 	node->config.join = NULL; /* See open_storage(). */
+	node->events.quorum_lost_ms = config->inherited.quorum_lost_ms;
 }
 
 /*
@@ -186,6 +187,8 @@ static int open_storage(struct node *node, const char *join, struct err *err)
 			strerror(-rv));
 		return rv;
 	}
+	watch_inherit(node->watch, node->config.inherited.events,
+		      node->config.inherited.events_n);
 	applied_file_open(&node->applied_file, &node->datadir, &node->logger);
 	if (!node->repair.needed) {
 		applied_file_replay(&node->applied_file, r->log, r->store);
@@ -576,11 +579,8 @@ static void stop_modules(void *arg)
 	space_stop(&node->space);
 }
 
-void node_close(struct node *node)
+static OFF_LOOP void halt(struct node *node)
 {
-	if (node == NULL) {
-		return;
-	}
 	if (node->stage >= OPENED_MODULES) {
 		node_leave(node);
 	}
@@ -592,7 +592,26 @@ void node_close(struct node *node)
 		install_wait(&node->install);
 		replica_close(&node->replica);
 		loop_close(&node->loop);
+		node->stage = OPENED_DATADIR;
 	}
+}
+
+void node_halt(struct node *node, struct node_memory *out)
+{
+	halt(node);
+	*out = (struct node_memory){
+		.session = session_get_state(&node->replica.session),
+		.quorum_lost_ms = node->events.quorum_lost_ms,
+	};
+	out->expired_n = store_expired_orphans(node_store(node), &out->expired);
+}
+
+void node_close(struct node *node)
+{
+	if (node == NULL) {
+		return;
+	}
+	halt(node);
 	if (node->stage >= OPENED_DATADIR) {
 		wiring_fini(node);
 		datadir_close(&node->datadir);

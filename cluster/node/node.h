@@ -13,6 +13,7 @@
 
 #include "cluster/client/propose.h"
 #include "cluster/client/read_index.h"
+#include "cluster/client/session_state.h"
 #include "cluster/net/wire.h"
 #include "cluster/watch/watch.h"
 #include "store/base/err.h"
@@ -34,6 +35,17 @@ struct node;
 enum node_read_mode {
 	NODE_READ_QUORUM, /* A quorum confirms every read. */
 	NODE_READ_LEASE,  /* Reads are local while the node holds a lease. */
+};
+
+/* What a node keeps only in memory, and another process can take over. */
+struct node_memory {
+	bool has_open_files; /* Orphan inodes survive the start. */
+	struct session_state session;
+	uint64_t quorum_lost_ms; /* When watchers went offline, or 0. */
+	uint64_t *expired;       /* See store_expired_orphans(). */
+	size_t expired_n;
+	struct event *events; /* See watch_each(). */
+	size_t events_n;
 };
 
 struct node_config {
@@ -74,7 +86,8 @@ struct node_config {
 	const struct logger *logger;
 	/* Log bytes between two flushes of the database; 0: the default. */
 	uint64_t flush_interval_bytes;
-	unsigned guards_off; /* For tests; see consensus_config. */
+	unsigned guards_off;          /* For tests; see consensus_config. */
+	struct node_memory inherited; /* Zeroed, except after a reload. */
 
 	/* The callbacks must not block. All may be NULL. */
 	void *ctx;
@@ -94,7 +107,7 @@ struct node_config {
 	 * time.
 	 */
 	void (*changed_cb)(void *ctx, const struct store_change *change);
-	/* The node has opened a session, and so can write. Thread: apply. */
+	/* The node has a session, and so can write. Thread: apply or loop. */
 	void (*serving_cb)(void *ctx);
 	/*
 	 * The cluster has removed this node, now or before it started. Called
@@ -143,8 +156,15 @@ void node_begin_join(struct node *node) OFF_LOOP;
 void node_leave(struct node *node) OFF_LOOP;
 
 /*
- * Calls node_leave(), fails the requests in flight (-EROFS, -ETIMEDOUT), stops
- * the threads and flushes the database. Accepts NULL.
+ * Calls node_leave(), fails the requests in flight (-EROFS, -ETIMEDOUT) and
+ * stops the threads. Afterwards the store and the watch can be read, and no
+ * longer change. Fills *out, except for its events. Owns: free(out->expired).
+ */
+void node_halt(struct node *node, struct node_memory *out) OFF_LOOP;
+
+/*
+ * Stops like node_halt(), unless that was called, and flushes the database.
+ * Accepts NULL.
  */
 void node_close(struct node *node) OFF_LOOP;
 

@@ -244,6 +244,7 @@ void wiring_end_round(void *ctx)
 static struct replica_config replica_config_of(struct node *node)
 {
 	const struct node_config *config = &node->config;
+	const struct node_memory *inherited = &config->inherited;
 
 	return (struct replica_config){
 		.address = node->identity.address,
@@ -256,7 +257,11 @@ static struct replica_config replica_config_of(struct node *node)
 		.limits = {.value_max = config->value_max_bytes,
 			   .bytes_max = config->quota_bytes,
 			   .inodes_max = config->inodes_max},
+		.session = inherited->session,
 		.store = {.rewrite_tables = true,
+			  .keeps_orphans = inherited->has_open_files,
+			  .expired = inherited->expired,
+			  .expired_n = inherited->expired_n,
 			  .logger = &node->logger,
 			  .changed_cb = config->changed_cb == NULL
 						? NULL

@@ -685,6 +685,7 @@ void replica_attach(struct replica *r)
 		.node_id = r->datadir->node_id,
 		.open_cb = r->config.on->session_opened,
 		.ctx = r->config.ctx,
+		.inherited = r->config.session,
 	};
 	const struct session_expiry_config expiry = {
 		.loop = r->loop,

@@ -103,7 +103,8 @@ struct replica_config {
 	bool reads_by_lease;
 	unsigned guards_off; /* See consensus_config. */
 	struct command_limits limits;
-	struct store_config store; /* replica_open_store() sets `dir`. */
+	struct store_config store;    /* replica_open_store() sets `dir`. */
+	struct session_state session; /* To continue, if its id is not 0. */
 	const struct replica_callbacks *on;
 	void *ctx;
 };

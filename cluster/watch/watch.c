@@ -230,6 +230,37 @@ int watch_open(struct watch **out, const struct store *store)
 	return 0;
 }
 
+void watch_inherit(struct watch *watch, const struct event *events, size_t n)
+{
+	const uint64_t newest = watch->revision;
+
+	if (n == 0 || events[0].revision <= STORE_FIRST_REVISION ||
+	    events[0].revision > newest) {
+		return;
+	}
+	watch->revision = events[0].revision - 1;
+	watch->dropped = watch->revision;
+	for (size_t i = 0; i < n && watch->revision < newest &&
+			   events[i].revision == watch->revision + 1;
+	     i++) {
+		append(watch, &events[i]);
+	}
+	skip_to(watch, newest, WATCH_GAP_TOO_OLD);
+}
+
+void watch_each(struct watch *watch,
+		void (*cb)(void *ctx, const struct event *event), void *ctx)
+{
+	struct watch_item item;
+
+	mutex_lock(&watch->lock);
+	for (uint64_t r = watch->dropped + 1; r <= watch->revision; r++) {
+		copy_event(watch, r, &item);
+		cb(ctx, &item.event);
+	}
+	mutex_unlock(&watch->lock);
+}
+
 void watch_close(struct watch *watch)
 {
 	if (watch == NULL) {
@@ -297,6 +328,13 @@ struct watcher *watcher_open(struct watch *watch, uint64_t from,
 	mutex_unlock(&watch->lock);
 	(void)atomic_fetch_add(&watch->watchers, 1);
 	return watcher;
+}
+
+void watcher_set_offline(struct watcher *watcher)
+{
+	mutex_lock(&watcher->watch->lock);
+	watcher->is_offline = true;
+	mutex_unlock(&watcher->watch->lock);
 }
 
 static void fill_notice(const struct watcher *watcher, enum watch_kind kind,

@@ -66,12 +66,19 @@ struct watcher *watcher_open(struct watch *watch, uint64_t from,
  */
 bool watcher_next(struct watcher *watcher, struct watch_item *out);
 
+/* Continues a watcher whose last notice was WATCH_OFFLINE. */
+void watcher_set_offline(struct watcher *watcher);
+
 /* Waits for a running ready_cb, unless called from it. None runs later. */
 void watcher_close(struct watcher *watcher);
 
 /* Return the number of open watchers, and of the gaps reported so far. */
 unsigned watch_watchers(const struct watch *watch);
 uint64_t watch_gaps(const struct watch *watch);
+
+/* Calls `cb` for each event in the ring, oldest first, under its lock. */
+void watch_each(struct watch *watch,
+		void (*cb)(void *ctx, const struct event *event), void *ctx);
 
 /* ---- For the node ------------------------------------------------------ */
 
@@ -80,6 +87,12 @@ uint64_t watch_gaps(const struct watch *watch);
  * Errors: -EAGAIN the thread cannot be started.
  */
 int watch_open(struct watch **out, const struct store *store);
+
+/*
+ * Fills a new ring with the events of watch_each() in an earlier process,
+ * provided that they lead up to the store's revision.
+ */
+void watch_inherit(struct watch *watch, const struct event *events, size_t n);
 
 /* All watchers must be closed. Accepts NULL. */
 void watch_close(struct watch *watch);

@@ -8,7 +8,8 @@
  *                        unless it has expired
  *   store_sweep()        checks every STORE_ORPHAN_GRACE_MS whether it is
  *                        open, and deletes it if not
- *   orphan_delete_all()  runs in store_open(), when no file can be open
+ *   orphan_load()        runs in store_open(), and deletes it unless open
+ *                        files have outlived the last process
  *
  * The separate family keeps applying deterministic: rules that affect
  * replicated state never see an orphan.
@@ -35,10 +36,18 @@ void orphan_count_bytes(struct store *store, uint64_t more, uint64_t less)
 			      memory_order_relaxed);
 }
 
+static void enqueue(struct store *store, uint64_t ino, uint64_t bytes)
+{
+	struct orphan *orphan = check_calloc(1, sizeof(*orphan));
+
+	orphan->ino = ino;
+	DL_APPEND(store->orphans, orphan);
+	orphan_count_bytes(store, bytes, 0);
+	(void)atomic_fetch_add(&store->orphan_inodes, 1);
+}
+
 int orphan_add(struct delta *delta, struct record_inode *inode)
 {
-	struct store *store = delta->store;
-	struct orphan *orphan;
 	uint64_t bytes;
 	struct key key;
 	int rv = xattr_bytes(delta, inode->attr.ino, &bytes);
@@ -52,15 +61,9 @@ int orphan_add(struct delta *delta, struct record_inode *inode)
 	key_inode(&key, inode->attr.ino);
 	delta_delete(delta, FAMILY_INODE, &key);
 	delta_put_inode(delta, inode);
-	if (delta->is_trial) {
-		return 0;
+	if (!delta->is_trial) {
+		enqueue(delta->store, inode->attr.ino, bytes);
 	}
-
-	orphan = check_calloc(1, sizeof(*orphan));
-	orphan->ino = inode->attr.ino;
-	DL_APPEND(store->orphans, orphan);
-	orphan_count_bytes(store, bytes, 0);
-	(void)atomic_fetch_add(&store->orphan_inodes, 1);
 	return 0;
 }
 
@@ -79,6 +82,19 @@ bool orphan_has_expired(const struct store *store, uint64_t ino)
 
 	HASH_FIND(hh, store->expired_orphans, &ino, sizeof(ino), orphan);
 	return orphan != NULL;
+}
+
+size_t store_expired_orphans(const struct store *store, uint64_t **out)
+{
+	size_t n = 0;
+
+	*out = check_calloc(HASH_COUNT(store->expired_orphans) + 1,
+			    sizeof(**out));
+	for (const struct orphan *orphan = store->expired_orphans;
+	     orphan != NULL; orphan = orphan->hh.next) {
+		(*out)[n++] = orphan->ino;
+	}
+	return n;
 }
 
 static void orphan_free(struct store *store, struct orphan *orphan)
@@ -198,17 +214,48 @@ int store_sweep(struct store *store, uint64_t now_ms, uint64_t *next_ms)
 	return rv;
 }
 
-int orphan_delete_all(struct store *store)
+static int keep_orphan(struct store *store, uint64_t ino)
 {
+	struct record_inode inode;
+	struct delta delta;
+	uint64_t bytes;
+	int rv;
+
+	delta_begin(&delta, store, store->state.index);
+	delta.see_orphans = true;
+	rv = delta_get_inode(&delta, ino, &inode);
+	if (rv == 0) {
+		rv = xattr_bytes(&delta, ino, &bytes);
+	}
+	delta_end(&delta);
+	if (rv != 0) {
+		return rv;
+	}
+	enqueue(store, ino, bytes + inode.attr.size);
+	for (size_t i = 0; i < store->config.expired_n; i++) {
+		if (store->config.expired[i] == ino) {
+			orphan_mark_expired(store, ino);
+			break;
+		}
+	}
+	return 0;
+}
+
+int orphan_load(struct store *store)
+{
+	const bool keeps = store->config.keeps_orphans;
 	struct id_list list;
 	int rv = orphan_list_read(store, &store->newest, &list);
 
 	for (size_t i = 0; rv == 0 && i < list.n; i++) {
-		rv = delete_orphan(store, list.ids[i]);
+		rv = keeps ? keep_orphan(store, list.ids[i])
+			   : delete_orphan(store, list.ids[i]);
 	}
 	free(list.ids);
-	/* These orphans were never counted. */
-	atomic_store(&store->orphan_bytes, 0);
+	if (!keeps) {
+		/* These orphans were never counted. */
+		atomic_store(&store->orphan_bytes, 0);
+	}
 	return rv;
 }
 

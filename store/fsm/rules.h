@@ -275,8 +275,8 @@ void orphan_mark_expired(struct store *store, uint64_t ino);
 bool orphan_has_expired(const struct store *store, uint64_t ino);
 /* Adds `more` to the total size of orphans and subtracts `less`. */
 void orphan_count_bytes(struct store *store, uint64_t more, uint64_t less);
-/* Deletes all orphans from the database, when the store opens. */
-int orphan_delete_all(struct store *store);
+/* Deletes all orphans when the store opens, unless it `keeps_orphans`. */
+int orphan_load(struct store *store);
 /* Frees the sweep queue. */
 void orphan_unload(struct store *store);
 

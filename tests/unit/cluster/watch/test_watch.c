@@ -326,3 +326,53 @@ TEST(no_wakeup_is_lost_while_events_arrive, FIXTURE)
 	}
 	assert_int_equal(pthread_join(thread, NULL), 0);
 }
+
+struct copies {
+	struct event events[8];
+	char paths[8][4];
+	size_t n;
+};
+
+static void copy(void *ctx, const struct event *event)
+{
+	struct copies *c = ctx;
+
+	c->events[c->n] = *event;
+	c->events[c->n].path = memcpy(c->paths[c->n], event->path, 3);
+	c->n++;
+}
+
+/* Passes five events on to a ring whose store is at `at`. */
+static void inherit_at(uint64_t at)
+{
+	struct copies c = {0};
+
+	add(5, 3);
+	watch_each(watch, copy, &c);
+	watcher_close(watcher);
+	watch_close(watch);
+	revision = at;
+	assert_int_equal(watch_open(&watch, NULL), 0);
+	watch_inherit(watch, c.events, c.n);
+	watcher = watcher_open(watch, START + 1, count_call, NULL);
+}
+
+TEST(an_inherited_ring_has_no_gap, FIXTURE)
+{
+	inherit_at(START + 5);
+	add(1, 3);
+	expect_events(START + 1, START + 6, 3);
+}
+
+TEST(inherited_events_beyond_the_store_are_applied_again, FIXTURE)
+{
+	inherit_at(START + 2);
+	add(4, 3);
+	expect_events(START + 1, START + 6, 3);
+}
+
+TEST(inherited_events_that_end_too_early_leave_a_gap, FIXTURE)
+{
+	inherit_at(START + 9);
+	expect_gap(WATCH_GAP_TOO_OLD, START + 9);
+}

@@ -263,6 +263,42 @@ TEST(a_restart_deletes_all_orphans, FIXTURE)
 	assert_usage(f, 0, 1, 0, 0);
 }
 
+TEST(a_reload_keeps_orphans_until_they_are_closed, FIXTURE)
+{
+	struct store_fixture *f = n->here;
+	uint64_t ino = create_and_unlink(n, "abc");
+
+	fixture_close(f);
+	f->config.keeps_orphans = true;
+	n->open = ino;
+	fixture_open(f);
+	fixture_sweep(f);
+	assert_int_equal(fixture_write(f, ino, 0, "d", 1, COMMAND_APPEND), 0);
+	fixture_assert_contents(f, ino, "abcd", 4);
+	assert_usage(f, 0, 1, 4, 1);
+	n->open = 0;
+	fixture_sweep(f);
+	assert_false(exists(f, ino));
+	assert_usage(f, 0, 1, 0, 0);
+}
+
+TEST(an_expired_orphan_refuses_writes_after_a_reload, FIXTURE)
+{
+	struct store_fixture *f = n->here;
+	const uint64_t ino = create_and_unlink(n, "abc");
+	uint64_t *expired;
+
+	fixture_close(f);
+	f->config.keeps_orphans = true;
+	f->config.expired = &ino;
+	f->config.expired_n = 1;
+	fixture_open(f);
+	assert_int_equal(fixture_write(f, ino, 0, "d", 1, 0), -ENOENT);
+	assert_int_equal(store_expired_orphans(f->store, &expired), 1);
+	assert_int_equal(expired[0], ino);
+	free(expired);
+}
+
 /* The snapshot comes from a node that had an orphan open. */
 TEST(installing_a_snapshot_deletes_all_orphans, FIXTURE)
 {

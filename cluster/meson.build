@@ -135,6 +135,7 @@ huffctl = executable(
   'huffctl/online/member.c',
   'huffctl/online/mount.c',
   'huffctl/online/path.c',
+  'huffctl/online/reload.c',
   'huffctl/online/replacement.c',
   'huffctl/online/spool.c',
   'huffctl/online/status.c',

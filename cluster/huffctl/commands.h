@@ -48,6 +48,7 @@ int member_remove(const struct arguments *args);
 int member_promote(const struct arguments *args);
 int member_leader(const struct arguments *args);
 int member_finish_upgrade(const struct arguments *args);
+int reload_run(const struct arguments *args); /* Gets --mount as given. */
 int status_show(const struct arguments *args);
 int status_list_members(const struct arguments *args);
 int status_list_locks(const struct arguments *args);

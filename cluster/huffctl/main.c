@@ -195,6 +195,13 @@ static const struct subcommand {
 	 "address, a name or an ID, transfers leadership to that voter.\n"
 	 "\n"
 	 "  $ huffctl leader n2\n"},
+	{"reload", "[PID]", OPTION_MOUNT, reload_run,
+	 "switch to the installed program and settings",
+	 "Switches a node that runs with --keep-mount to the installed program and\n"
+	 "the current configuration. Open files and locks continue. PID is the\n"
+	 "node's first process, and takes the place of the mount.\n"
+	 "\n"
+	 "  # huffctl reload\n"},
 	{"upgrade finish", NULL, OPTION_MOUNT, member_finish_upgrade,
 	 "raise the cluster version, irreversibly",
 	 "Raises the cluster version to the newest one. All members must be\n"
@@ -531,7 +538,8 @@ static int run_subcommand(const struct subcommand *c,
 		}
 		args.mount = path.mount;
 		args.path = path.relative;
-	} else if ((c->options & OPTION_PLACES) == OPTION_MOUNT) {
+	} else if ((c->options & OPTION_PLACES) == OPTION_MOUNT &&
+		   c->run != reload_run) {
 		if (mount_find(args.mount, path.mount, &err) != 0) {
 			return output_error(&err);
 		}

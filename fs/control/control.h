@@ -57,6 +57,7 @@ struct control {
 	unsigned files_n;
 	struct node *node;
 	struct last_errors *last_errors;
+	pid_t keeper_pid; /* 0 without --keep-mount. */
 
 	/* The mount feeds these. */
 	struct op_stats op_stats;

@@ -30,6 +30,7 @@ struct lock_list {
 	struct listed_lock locks[LOCKS_LISTED_MAX];
 	size_t locks_n;
 	bool truncated;
+	struct node *only_of; /* If set, lists only this node's holders. */
 	struct store_lock_usage usage;
 	struct locked_file files[LOCKS_LISTED_MAX];
 	size_t files_n;
@@ -44,6 +45,10 @@ static bool add_lock(void *ctx, uint64_t ino, const struct store_lock *lock,
 {
 	struct lock_list *list = ctx;
 
+	if (list->only_of != NULL &&
+	    (waiting || !node_is_own_session(list->only_of, lock->session))) {
+		return true;
+	}
 	if (list->locks_n == LOCKS_LISTED_MAX) {
 		list->truncated = true;
 		return false;
@@ -199,6 +204,14 @@ static int format(const struct lock_list *list, char **text)
 	return ok ? 0 : -ENOMEM;
 }
 
+static void free_list(struct lock_list *list)
+{
+	for (size_t i = 0; i < list->files_n; i++) {
+		free(list->files[i].path);
+	}
+	free(list);
+}
+
 int locks_json(struct node *node, uid_t uid, char **text)
 {
 	struct lock_list *list = check_calloc(1, sizeof(*list));
@@ -207,9 +220,24 @@ int locks_json(struct node *node, uid_t uid, char **text)
 	if (rv == 0) {
 		rv = format(list, text);
 	}
-	for (size_t i = 0; i < list->files_n; i++) {
-		free(list->files[i].path);
-	}
-	free(list);
+	free_list(list);
 	return rv;
+}
+
+void locks_log_own(struct node *node, const struct logger *logger)
+{
+	struct lock_list *list = check_calloc(1, sizeof(*list));
+
+	list->only_of = node;
+	(void)collect(node, true, list); /* It keeps what it has found. */
+	for (size_t i = 0; i < list->locks_n; i++) {
+		const struct listed_lock *listed = &list->locks[i];
+		const char *path = listed->file->path;
+
+		logger_event(logger, LOGGER_WARNING, "lock-given-up",
+			     "pid=%ld inode=%" PRIu64 " path=%s",
+			     (long)listed->lock.pid, listed->file->ino,
+			     path == NULL ? "unknown" : path);
+	}
+	free_list(list);
 }

@@ -16,3 +16,6 @@ enum { LOCKS_LISTED_MAX = 1000 };
  * Errors: -EIO, -ENOMEM. Owns: the caller frees *text.
  */
 int locks_json(struct node *node, uid_t uid, char **text);
+
+/* Logs the locks that this node's programs hold, before a stop ends them. */
+void locks_log_own(struct node *node, const struct logger *logger);

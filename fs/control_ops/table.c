@@ -1,6 +1,7 @@
 /* Lists the control files; docs/architecture.md says how to add one. */
 #include "fs/control_ops/table.h"
 
+#include <stdio.h>
 #include <sys/stat.h>
 
 #include "fs/control/locks.h"
@@ -70,6 +71,15 @@ static char *get_fingerprints(struct control_query *q)
 	return status_fingerprints(&q->status);
 }
 
+static char *get_keeper(struct control_query *q)
+{
+	char *text;
+
+	return asprintf(&text, "%ld\n", (long)q->control->keeper_pid) < 0
+		       ? NULL
+		       : text;
+}
+
 static char *get_field(struct control_query *q)
 {
 	return status_field_text(&q->member, (enum status_field)q->file->arg);
@@ -97,6 +107,7 @@ const struct control_file control_files[] = {
 	{"upgrade", S_IFREG | 0644, ".ctl", .ops = &change_ops,
 	 .arg = NODE_UPGRADE},
 	{"fingerprints", S_IFREG | 0400, ".ctl", .text = get_fingerprints},
+	{"keeper", S_IFREG | 0444, ".ctl", .text = get_keeper},
 
 	{".join", S_IFDIR | 0755, .ops = &join_ops},
 	{"*", S_IFDIR | 0555, ".join", .ops = NULL},

@@ -2,7 +2,7 @@
  * The keeper's loop. When a daemon ends, it exits too, unless all of this
  * holds:
  *
- * - The daemon had become ready. A start that fails would fail again.
+ * - The node has been up, and this was no start that gave up with an error.
  * - Nobody asked it to stop, and its exit status names no permanent error.
  * - No program held a lock. Such a program cannot be told of the loss, so its
  *   service has to be restarted along with ours.
@@ -45,8 +45,7 @@ enum phase {
 	PHASE_STARTING,
 	PHASE_SERVING,
 	PHASE_ASKED,    /* The daemon checks a reload, and saves its state. */
-	PHASE_RESUMING, /* The new program starts from that state. */
-	PHASE_OVERDUE,  /* It took too long, and has been killed. */
+	PHASE_RESUMING, /* It starts, and has the saved state or a channel. */
 };
 
 struct keeper {
@@ -58,6 +57,7 @@ struct keeper {
 
 	pid_t pid; /* The daemon; 0: the last one has ended. */
 	enum phase phase;
+	bool has_been_up;
 	bool is_stopping;
 	struct err failure; /* Why the daemon ends, if it does. */
 	uint64_t period_end_ms;
@@ -111,11 +111,10 @@ static void end_overdue_wait(struct keeper *k)
 	logger_event(&k->sink.logger, LOGGER_ERROR, "mount-released",
 		     "reason=\"%s\"", "no daemon within the request timeout");
 	release_mount(k);
-	/* Its state describes open files that no longer exist. */
+	/* The daemon must not go on with a mount that we have given up. */
 	if (k->phase == PHASE_RESUMING) {
-		k->phase = PHASE_OVERDUE;
 		err_set(&k->failure, ERR_EXIT_FAILURE,
-			"the reload exceeded the request timeout");
+			"the start exceeded the request timeout");
 		(void)kill(k->pid, SIGKILL);
 	}
 }
@@ -131,9 +130,11 @@ static void send_channel(struct keeper *k)
 			release_mount(k);
 		}
 	}
+	if (k->channel_fd >= 0) {
+		k->phase = PHASE_RESUMING;
+	}
 	(void)keeper_link_send(&k->link, KEEPER_CHANNEL, "", k->channel_fd);
 	close_fd(&k->channel_fd);
-	k->deadline_ms = 0;
 }
 
 /* ---- Requests for a reload -------------------------------------------- */
@@ -189,17 +190,18 @@ static void accept_client(struct keeper *k)
 /* The daemon inherits our blocked signals, so none is lost during its start. */
 static int spawn_daemon(struct keeper *k, int socket_fd)
 {
-	const int page_fd = k->link.page_fd;
+	const int inherited[] = {k->link.page_fd, k->link.page->ledger_fd,
+				 socket_fd};
 	posix_spawn_file_actions_t actions;
 	int rv;
 
 	k->link.page->socket_fd = socket_fd;
 	k->link.page->state_fd = -1;
-	CHECK(posix_spawn_file_actions_init(&actions) == 0 &&
-	      posix_spawn_file_actions_adddup2(&actions, page_fd, page_fd) ==
-		      0 &&
-	      posix_spawn_file_actions_adddup2(&actions, socket_fd,
-					       socket_fd) == 0);
+	CHECK(posix_spawn_file_actions_init(&actions) == 0);
+	for (size_t i = 0; i < ARRAY_SIZE(inherited); i++) {
+		CHECK(posix_spawn_file_actions_adddup2(&actions, inherited[i],
+						       inherited[i]) == 0);
+	}
 	if (k->sink.logger.fd == STDERR_FILENO) {
 		CHECK(posix_spawn_file_actions_adddup2(&actions, k->sink.out_fd,
 						       STDERR_FILENO) == 0);
@@ -235,6 +237,7 @@ static void handle_message(struct keeper *k, struct keeper_message *m)
 	switch (m->type) {
 	case KEEPER_MOUNTED:
 		k->connection_fd = m->fd;
+		k->has_been_up = true;
 		return;
 	case KEEPER_PAUSED:
 		k->channel_fd = m->fd;
@@ -249,6 +252,8 @@ static void handle_message(struct keeper *k, struct keeper_message *m)
 		break;
 	case KEEPER_READY:
 		k->phase = PHASE_SERVING;
+		k->has_been_up = true;
+		k->deadline_ms = 0;
 		answer_client(k, 0, "");
 		if (daemonize_notify_ready(k->daemon, k->sink.logger.fd) != 0) {
 			(void)kill(k->pid, SIGTERM);
@@ -286,11 +291,13 @@ static void read_messages(struct keeper *k)
 }
 
 /* Returns why no daemon may follow the one that has ended, or NULL. */
-static const char *why_final(struct keeper *k)
+static const char *why_final(struct keeper *k, bool was_killed)
 {
 	const enum err_exit status = k->failure.exit_status;
+	const bool was_starting =
+		k->phase == PHASE_STARTING || k->phase == PHASE_RESUMING;
 
-	if (k->phase == PHASE_STARTING || k->phase == PHASE_RESUMING) {
+	if (!k->has_been_up || (was_starting && !was_killed)) {
 		return "the daemon did not start";
 	}
 	if (status == ERR_EXIT_USAGE || status == ERR_EXIT_REMOVED ||
@@ -326,7 +333,7 @@ static void daemon_ended(struct keeper *k, int status)
 	if (k->is_stopping) {
 		return;
 	}
-	reason = why_final(k);
+	reason = why_final(k, WIFSIGNALED(status));
 	if (reason != NULL) {
 		logger_event(&k->sink.logger, LOGGER_ERROR, "not-restarting",
 			     "exit-status=%d reason=\"%s\"",
@@ -399,14 +406,16 @@ static void run_once(struct keeper *k)
 static int open_page(struct keeper *k)
 {
 	const int fd = memfd_create("huffleraft-keeper", MFD_CLOEXEC);
+	const int ledger_fd = memfd_create("huffleraft-ledger", MFD_CLOEXEC);
 	char number[16];
 
-	if (fd < 0 || ftruncate(fd, KEEPER_PAGE_BYTES) != 0 ||
+	if (fd < 0 || ledger_fd < 0 || ftruncate(fd, KEEPER_PAGE_BYTES) != 0 ||
 	    keeper_link_map(&k->link, fd) != 0) {
 		return fail(k, "memfd_create", -errno);
 	}
 	k->link.page->version = KEEPER_VERSION;
 	k->link.page->keeper_pid = getpid();
+	k->link.page->ledger_fd = ledger_fd;
 	(void)snprintf(number, sizeof(number), "%d", fd);
 	CHECK(setenv(KEEPER_VARIABLE, number, 1) == 0);
 	return 0;

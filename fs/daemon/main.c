@@ -37,6 +37,7 @@
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <sys/mman.h>
@@ -48,6 +49,8 @@
 #include "fs/config/mount_options.h"
 #include "fs/config/options.h"
 #include "fs/config/origin.h"
+#include "fs/control/control.h"
+#include "fs/control/locks.h"
 #include "fs/daemon/check_config.h"
 #include "fs/daemon/daemonize.h"
 #include "fs/daemon/http.h"
@@ -238,7 +241,12 @@ static int open_signals(struct app *a, struct err *err)
 	return 0;
 }
 
-/* Logs and returns a pending termination signal. Returns 0 if there is none. */
+/*
+ * Logs and returns a pending termination signal. Returns 0 if there is none.
+ *
+ * The units send SIGINT for a restart. The mount then stays, dead, until the
+ * next daemon replaces it, so that no program sees an empty directory.
+ */
 static int next_signal(struct app *a)
 {
 	struct signalfd_siginfo info;
@@ -248,6 +256,10 @@ static int next_signal(struct app *a)
 	}
 	logger_event(&a->sink.logger, LOGGER_INFO, "stopping", "signal=%s",
 		     sigabbrev_np((int)info.ssi_signo));
+	if (info.ssi_signo == SIGINT && has_keeper(a) &&
+	    getenv("NOTIFY_SOCKET") != NULL) {
+		a->mountpoint.must_stay = true;
+	}
 	return (int)info.ssi_signo;
 }
 
@@ -553,6 +565,7 @@ static int restore(struct app *a, struct err *err)
 	if (!has_keeper(a)) {
 		return mount_restore(a->mount, 0, -1, err);
 	}
+	mount_control(a->mount)->keeper_pid = page->keeper_pid;
 	rv = reload_begin(&a->daemon.keeper, &a->options, err);
 	if (rv == 0 && !a->options.witness) {
 		rv = mount_restore(a->mount, page->epoch, page->state_fd, err);
@@ -766,6 +779,7 @@ static void stop(struct app *a)
 		 * leader even if the unmount blocks.
 		 */
 		node_leave(a->node);
+		locks_log_own(a->node, &a->sink.logger);
 		mount_stop(a->mount);
 	}
 	http_close(&a->http);

@@ -15,6 +15,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "cluster/net/listen_address.h"
 #include "fs/mount/mount.h"
 #include "store/base/check.h"
 #include "store/base/thread.h"
@@ -55,6 +56,7 @@ int reload_attach(struct keeper_link *link, bool *is_check, struct err *err)
 	(void)unsetenv(name);
 	link->socket_fd = *is_check ? -1 : link->page->socket_fd;
 	(void)fcntl(link->page_fd, F_SETFD, FD_CLOEXEC);
+	(void)fcntl(link->page->ledger_fd, F_SETFD, FD_CLOEXEC);
 	(void)fcntl(link->socket_fd, F_SETFD, FD_CLOEXEC);
 	(void)prctl(PR_SET_PDEATHSIG, SIGKILL);
 	if (!*is_check && getppid() != link->page->keeper_pid) {
@@ -111,6 +113,40 @@ static int check_fixed(const struct keeper_page *page, const struct options *o,
 	return 0;
 }
 
+static uint32_t port_of(const char *address)
+{
+	const char *colon = strrchr(address, ':');
+
+	return colon == NULL ? 0 : (uint32_t)strtoul(colon + 1, NULL, 10);
+}
+
+/* Checks that a port is free, unless the running daemon has it. */
+static int check_port(const struct keeper_page *page, const char *text,
+		      struct err *err)
+{
+	const uint32_t port = port_of(text);
+	struct sockaddr_storage address;
+	const int on = 1;
+	int rv = 0;
+	int fd;
+
+	if (port == 0 || port == page->ports[0] || port == page->ports[1]) {
+		return 0;
+	}
+	if (listen_address_resolve(text, &address, err) != 0) {
+		return -EINVAL;
+	}
+	fd = socket(address.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	(void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
+	if (bind(fd, (struct sockaddr *)&address, sizeof(address)) != 0) {
+		err_set(err, ERR_EXIT_IN_USE, "cannot listen on %s: %s", text,
+			strerror(errno));
+		rv = -EINVAL;
+	}
+	(void)close(fd);
+	return rv;
+}
+
 int reload_begin(const struct keeper_link *link, const struct options *o,
 		 struct err *err)
 {
@@ -123,6 +159,8 @@ int reload_begin(const struct keeper_link *link, const struct options *o,
 		return -EINVAL;
 	}
 	list_fixed(o, page->fixed, sizeof(page->fixed));
+	page->ports[0] = port_of(o->listen);
+	page->ports[1] = port_of(o->metrics_listen);
 	page->request_timeout_ms = o->request_timeout_ms;
 	return 0;
 }
@@ -146,7 +184,9 @@ int reload_answer_check(const struct keeper_link *link, const struct options *o,
 			HUFFLERAFT_VERSION);
 		return -EINVAL;
 	}
-	if (check_fixed(page, o, err) != 0) {
+	if (check_fixed(page, o, err) != 0 ||
+	    check_port(page, o->listen, err) != 0 ||
+	    check_port(page, o->metrics_listen, err) != 0) {
 		return -EINVAL;
 	}
 	(void)fputs(CHECK_PASSED, stderr);
@@ -252,7 +292,8 @@ int reload_check(const struct keeper_link *link, char **argv,
 void reload_exec(const struct keeper_link *link, char **argv, int state_fd,
 		 struct err *err)
 {
-	const int inherited[] = {link->page_fd, link->socket_fd, state_fd};
+	const int inherited[] = {link->page_fd, link->page->ledger_fd,
+				 link->socket_fd, state_fd};
 	char variable[VARIABLE_MAX];
 	char **env = environment_with(KEEPER_VARIABLE, link->page_fd, variable);
 

@@ -153,6 +153,7 @@ struct files {
 	unsigned wal_indexes_n GUARDED_BY(lock); /* With `is_wal_index`. */
 	bool wal_indexes_overflowed GUARDED_BY(lock);
 	uint64_t last_owner_id GUARDED_BY(lock);
+	_Atomic uint32_t *owners_n GUARDED_BY(lock); /* lock_owner_publish() */
 };
 
 /* A READ, a WRITE or a copy through base.handle. */

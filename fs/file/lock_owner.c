@@ -22,11 +22,45 @@ static struct lock_owner *find(const struct files *files, struct file *file,
 	return NULL;
 }
 
+static bool may_hold(const struct lock_owner *owner)
+{
+	return owner->requests > 0 ||
+	       (owner->session != 0 && owner->handles > 0);
+}
+
+/* Must follow each change of the fields that may_hold() reads. */
+static void recount(const struct files *files, struct lock_owner *owner)
+	REQUIRES(files->lock)
+{
+	if (files->owners_n != NULL && owner->counted != may_hold(owner)) {
+		owner->counted = !owner->counted;
+		*files->owners_n += owner->counted ? 1 : UINT32_MAX;
+	}
+}
+
+void lock_owner_publish(struct files *files, _Atomic uint32_t *out)
+{
+	struct lock_owner *owner;
+	uint32_t n = 0;
+
+	mutex_lock(&files->lock);
+	for (struct file *f = files->by_ino; f != NULL; f = f->hh.next) {
+		DL_FOREACH (f->lock_owners, owner) {
+			owner->counted = may_hold(owner);
+			n += owner->counted;
+		}
+	}
+	*out = n;
+	files->owners_n = out;
+	mutex_unlock(&files->lock);
+}
+
 /*
  * Frees a reference, and its owner if that has no other reference and no
  * request. Returns true in that case.
  */
-static bool drop_ref(struct handle *handle, struct lock_owner_ref **link)
+static bool drop_ref(const struct files *files, struct handle *handle,
+		     struct lock_owner_ref **link) REQUIRES(files->lock)
 {
 	struct lock_owner_ref *ref = *link;
 	struct lock_owner *owner = ref->owner;
@@ -34,7 +68,9 @@ static bool drop_ref(struct handle *handle, struct lock_owner_ref **link)
 	*link = ref->next;
 	charge_clear(&ref->charge);
 	free(ref);
-	if (--owner->handles > 0) {
+	owner->handles--;
+	recount(files, owner);
+	if (owner->handles > 0) {
 		return false;
 	}
 	DL_DELETE(file_real(handle->file)->lock_owners, owner);
@@ -46,7 +82,8 @@ static bool drop_ref(struct handle *handle, struct lock_owner_ref **link)
 }
 
 /* Drops the references to owners that hold nothing. */
-static void drop_idle_refs(struct handle *handle)
+static void drop_idle_refs(const struct files *files, struct handle *handle)
+	REQUIRES(files->lock)
 {
 	struct lock_owner_ref **link = &handle->owner_refs;
 
@@ -54,7 +91,7 @@ static void drop_idle_refs(struct handle *handle)
 		const struct lock_owner *owner = (*link)->owner;
 
 		if (owner->session == 0 && owner->requests == 0) {
-			(void)drop_ref(handle, link);
+			(void)drop_ref(files, handle, link);
 		} else {
 			link = &(*link)->next;
 		}
@@ -87,7 +124,7 @@ struct lock_owner *lock_owner_begin(struct files *files, struct handle *handle,
 	owner = find(files, handle->file, kernel_id, kind);
 	LL_SEARCH_SCALAR(handle->owner_refs, ref, owner, owner);
 	if (ref == NULL) {
-		drop_idle_refs(handle);
+		drop_idle_refs(files, handle);
 		if (!charge_add(&charge, 1)) {
 			mutex_unlock(&files->lock);
 			return NULL;
@@ -103,6 +140,7 @@ struct lock_owner *lock_owner_begin(struct files *files, struct handle *handle,
 		owner->handles++;
 	}
 	owner->requests++;
+	recount(files, owner);
 	mutex_unlock(&files->lock);
 	return owner;
 }
@@ -168,6 +206,7 @@ bool lock_owner_end(struct files *files, struct lock_owner *owner,
 	mutex_lock(&files->lock);
 	apply_outcome(owner, outcome, session);
 	owner->requests--;
+	recount(files, owner);
 	unused = owner->requests == 0 && owner->handles == 0;
 	if (unused && owner->session != 0) {
 		*identity = identity_of(owner);
@@ -328,7 +367,7 @@ bool lock_owner_detach(struct files *files, struct handle *handle,
 		const struct lock_identity last =
 			identity_of(handle->owner_refs->owner);
 
-		if (drop_ref(handle, &handle->owner_refs)) {
+		if (drop_ref(files, handle, &handle->owner_refs)) {
 			*identity = last;
 		}
 	}

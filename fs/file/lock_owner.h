@@ -33,6 +33,7 @@ struct lock_owner {
 	uint64_t ino;       /* The store's inode number. */
 	uint64_t session;   /* The session of its locks; 0: it holds none. */
 	bool granted;       /* It is known to hold a lock. */
+	bool counted;       /* In files->owners_n. */
 	uint8_t kind;
 	unsigned handles;  /* Open handles that it has used. */
 	unsigned requests; /* Requests in flight. */
@@ -51,6 +52,13 @@ struct lock_identity {
 	uint64_t session;
 	uint8_t kind;
 };
+
+/*
+ * Keeps *out at the number of owners that may hold a lock, which includes those
+ * with a request in flight. An owner is counted before its program is told of a
+ * lock, so the number is safe to read after a crash. Call it at most once.
+ */
+void lock_owner_publish(struct files *files, _Atomic uint32_t *out);
 
 /*
  * Begins a request, adding the owner if needed. lock_owner_end() follows.

@@ -30,6 +30,7 @@ struct keeper_page {
 	uint32_t version;
 	int32_t keeper_pid;
 	int32_t socket_fd; /* The daemon's end. */
+	int32_t ledger_fd; /* A memfd for all daemons, which it never reads. */
 	int32_t state_fd;  /* Set by a reload: the saved state. Otherwise -1. */
 
 	/* The keeper reads these. */
@@ -43,6 +44,7 @@ struct keeper_page {
 	uint64_t covered;
 	uint32_t state_version; /* What a successor must be able to read. */
 	uint32_t cluster_version;
+	uint32_t ports[2];     /* Those that it listens on, or 0. */
 	uint64_t init[64];     /* The kernel's INIT request. */
 	char fixed[16 * 1024]; /* The settings that a reload cannot change. */
 };

@@ -20,6 +20,7 @@
 
 #include "fs/control_ops/backup.h"
 #include "fs/control_ops/watch.h"
+#include "fs/file/lock_owner.h"
 #include "fs/mount/init_flags.h"
 #include "fs/mount/modules.h"
 #include "fs/mount/mountpoint.h"
@@ -440,6 +441,9 @@ static void replay_init(struct mount *mount)
 		(void *)mount->mountpoint->keeper->page->init;
 	const struct fuse_buf buf = {.mem = header, .size = header->len};
 
+	if (header->len == 0) {
+		return; /* The first daemon died before it read INIT. */
+	}
 	mount->replays_init = true;
 	fuse_session_process_buf(mount->session, &buf);
 	mount->replays_init = false;
@@ -594,6 +598,10 @@ int mount_start(struct mount *mount, struct node *node,
 	}
 	if (rv == 0) {
 		rv = start_inotify(mount);
+	}
+	if (rv == 0 && mountpoint->keeper != NULL) {
+		lock_owner_publish(&mount->fs.files,
+				   &mountpoint->keeper->page->lock_owners);
 	}
 	if (rv == 0) {
 		rv = start_workers(mount);

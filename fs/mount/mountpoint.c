@@ -630,8 +630,6 @@ static int give_to_keeper(const struct mountpoint *mp, int fuse_fd)
 	}
 	(void)dup3(channel_fd, fuse_fd, O_CLOEXEC); /* Both are open. */
 	(void)close(channel_fd);
-	mp->keeper->page->device = mp->device;
-	mp->keeper->page->covered = mp->covered;
 	return 0;
 }
 
@@ -659,6 +657,8 @@ int mountpoint_mount(struct mountpoint *mp, struct fuse_session *session,
 	if (rv != 0 || mp->keeper == NULL) {
 		return rv;
 	}
+	mp->keeper->page->device = mp->device;
+	mp->keeper->page->covered = mp->covered;
 	rv = give_to_keeper(mp, fuse_session_fd(session));
 	if (rv != 0) {
 		err_set(err, ERR_EXIT_FAILURE,

@@ -46,7 +46,7 @@ int mountpoint_check(const char *path, struct err *err);
 
 /*
  * Takes the mount over from the keeper, if that holds one, and then sets
- * is_resumed. From here on, the keeper no longer limits how long calls wait.
+ * is_resumed.
  */
 void mountpoint_resume(struct mountpoint *mp);
 

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -138,6 +139,15 @@ void control_add_fingerprints(const char *mount, struct report *report)
 	if (read_file(mount, ".ctl/fingerprints", &file, NULL) == 0) {
 		report_add_fingerprints(report, file.text);
 	}
+}
+
+int control_keeper(const char *mount, pid_t *out, struct err *err)
+{
+	struct reading file;
+	int rv = read_file(mount, ".ctl/keeper", &file, err);
+
+	*out = rv == 0 ? (pid_t)strtol(file.text, NULL, 10) : 0;
+	return rv == -ENOENT ? 0 : rv; /* Older releases lack the file. */
 }
 
 /* .locks is too large for a struct reading. */

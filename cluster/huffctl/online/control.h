@@ -1,6 +1,7 @@
 /* Reads and changes the control files of a mount, within time limits. */
 #pragma once
 
+#include <sys/types.h>
 #include <time.h>
 
 #include "cluster/huffctl/online/report.h"
@@ -15,6 +16,9 @@ int control_report(const char *mount, struct report *out, json_t **json,
 
 /* Adds the tokens' fingerprints, if the daemon shows them to this user. */
 void control_add_fingerprints(const char *mount, struct report *report);
+
+/* Reads the process ID of the daemon's keeper, or 0 if it has none. */
+int control_keeper(const char *mount, pid_t *out, struct err *err);
 
 /* Reads .locks. Owns: the caller releases *out. */
 int control_locks(const char *mount, json_t **out, struct err *err);

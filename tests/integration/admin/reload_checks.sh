@@ -1,0 +1,166 @@
+#!/bin/sh
+#
+# Tests how a reload is requested, checked and refused, what happens if the new
+# program then fails, and the restart that systemd asks for.
+#
+# Usage: reload_checks.sh [released COMMIT]    only: a release is left alone
+
+# shellcheck disable=SC2016 # The inner shells expand their scripts.
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+need_fuse
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/release_lib.sh
+. "$(dirname "$0")/../lib/release_lib.sh"
+# shellcheck source=tests/integration/lib/keeper_lib.sh
+. "$(dirname "$0")/../lib/keeper_lib.sh"
+
+CONF=$WORK/conf
+: >"$CONF"
+
+start() {
+	start_node --keep-mount --config "$CONF" --request-timeout 60s "$@"
+}
+is_left_alone() {
+	exits_with 5 "restart it" reload --mount "$MNT" &&
+		exits_with 5 "restart it" reload "$NODE_PID" &&
+		in_shell sh 'echo value >"$1/key"' "$MNT" && logged 0 stopping
+}
+
+if [ "${1:-}" = released ]; then
+	select_release "$2"
+	check "the release is built" build_release
+	install_program "$OLD"
+	check "it starts" start_node
+	install_program "$BUILT"
+	check "a reload leaves it alone" is_left_alone
+	check "it stops" stop_node
+	check "the new program starts" start
+	install_program "$OLD"
+	check "it does not reload into the release" exits_with 2 "not reloaded" reload
+	check "it still serves" holds "$MNT/key" value
+	finish
+fi
+
+check "a node starts without a keeper" start_node
+check "a reload leaves it alone" is_left_alone
+check "it stops" stop_node
+check "a process ID must be a number" exits_with 2 "process ID" reload 1x
+
+# ---- Requests -----------------------------------------------------------------
+
+check "a node starts with a keeper" start
+echo "max-value-bytes = 10" >"$CONF"
+check "it reloads" reload
+check "the new setting applies" fails_with "too large" \
+	in_shell bash 'echo 0123456789 >"$1/big"' "$MNT"
+: >"$CONF"
+cp "$BUILT" "$WORK/copy"
+install_program "$WORK/copy"
+check "it reloads by its process ID" reload "$NODE_PID"
+check "the installed program runs" is "$WORK/copy" readlink "/proc/$(daemon_pid)/exe"
+install_program "$BUILT"
+check "all its processes get SIGHUP" kill -HUP "$(daemon_pid)" "$NODE_PID"
+check "that reloads too" poll logged 3 reloading
+in_background first '"$1" reload "$2"' "$HUFFCTL" "$NODE_PID"
+check "two more requests overlap with that" reload "$NODE_PID"
+check "both succeed" job_ends first 0
+check "each had its own reload" logged 5 reloading
+if [ "$(id -u)" = 0 ]; then
+	as_nobody() {
+		limit setpriv --reuid 65534 --regid 65534 --clear-groups \
+			/proc/self/fd/3 reload "$NODE_PID" 3<"$HUFFCTL"
+	}
+	check "another user may not reload" exits_with 77 "only root" as_nobody
+fi
+
+# ---- Refusals -----------------------------------------------------------------
+
+# refuses_setting LINE MESSAGE
+refuses_setting() {
+	echo "$1" >"$CONF"
+	exits_with 2 "$2" reload
+}
+check "an unknown key is refused" refuses_setting "nonsense = 1" "unknown key"
+check "so is a missing token" refuses_setting "cluster-token-file = $WORK/none" "$WORK/none"
+check "so is another mount flag" \
+	refuses_setting "options = noexec" "'options' needs a new mount"
+check "so is a cache" refuses_setting "options = cache=5" "'cache' needs a new mount"
+check "so is inotify" refuses_setting "inotify = true" "'inotify' needs a new mount"
+python3 -c 'import signal, socket, sys
+with socket.create_server(("127.0.0.1", int(sys.argv[1]))):
+    open(sys.argv[2], "w").close()
+    signal.pause()' "$((BASE_PORT + 1))" "$WORK/listening" &
+track_pid "$!"
+check "another program listens" poll test -e "$WORK/listening"
+check "its port is refused" \
+	refuses_setting "metrics-listen = $(address_of 1)" "already in use"
+: >"$CONF"
+install_program "$WORK/none"
+check "a missing program is refused" exits_with 2 "No such file" reload
+install_program /bin/true
+check "so is another program" exits_with 2 "no answer" reload
+install_program "$BUILT"
+check "the daemon has gone on" logged 5 reloading
+check "it serves" holds "$MNT/key" value
+
+# ---- A new program that passes the check, and then fails ------------------------
+
+install_script '[ -n "$HUFFLERAFT_KEEPER_CHECK" ] || exit 4'
+check "the failure is reported" exits_with 1 "the reload failed" reload
+check "the keeper exits with its status" ends_with 4
+check "calls fail" is_dead "$MNT"
+
+install_program "$BUILT"
+check "a node has a short timeout" start --request-timeout 1s
+hold_start
+check "a slow reload fails" exits_with 1 "exceeded the request timeout" reload "$NODE_PID"
+check "calls do not wait for it" is_dead "$MNT"
+let_start
+check "the node mounts again" poll holds "$MNT/key" value
+check "this node stops" stop_node
+
+# ---- Requests before the daemon serves ------------------------------------------
+
+check "a node starts again" start
+hold_start
+check "it crashes" crash_daemon
+check "its recovery is slow" poll test -e "$WORK/held"
+in_background early '"$1" reload "$2"' "$HUFFCTL" "$NODE_PID"
+let_start
+check "a reload follows the recovery" job_ends early 0
+
+# ---- A witness ------------------------------------------------------------------
+
+witness_joins() {
+	"$HUFFLERAFT" -f --keep-mount --witness --name w --data-dir "$WORK/witness" \
+		--listen "$(address_of 2)" --join "$ADDRESS" 2>"$WORK/witness.log" &
+	witness=$!
+	track_pid "$witness"
+	poll has_voters 2
+}
+has_voters() {
+	is "yes, $1 of $1 voters reachable" status_of quorum
+}
+check "a witness joins" witness_joins
+check "it reloads" reload "$witness"
+check "it crashes" kill -KILL "$(cat "$WORK/witness/LOCK")"
+check "it votes again" in_shell sh 'echo new >"$1/key"' "$MNT"
+check "the witness is removed" limit "$HUFFCTL" member remove w
+check "it stops" kill "$witness"
+check "that node stops" stop_node
+
+# ---- The restart of a unit ------------------------------------------------------
+
+export NOTIFY_SOCKET="$WORK/supervisor"
+NODE_PREFIX="env --default-signal=INT" # The shell ignores it for its jobs.
+check "a node starts under a supervisor" start
+check "it gets the signal for a restart" kill -INT "$NODE_PID"
+check "it exits with 0" ends_with 0
+check "the directory does not appear empty" is_dead "$MNT"
+check "the next start replaces the mount" start
+check "a stop" stop_node
+check "unmounts" not is_mounted "$MNT"
+
+finish

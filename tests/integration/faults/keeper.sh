@@ -1,0 +1,157 @@
+#!/bin/sh
+#
+# Tests what --keep-mount does when the daemon or the keeper ends: when the mount
+# survives, when it must die, and that no call is left waiting.
+#
+# Usage: keeper.sh [user]        user: run without privileges
+
+# shellcheck disable=SC2016 # The inner shells expand their scripts.
+# shellcheck source=tests/integration/lib/user_lib.sh
+. "$(dirname "$0")/../lib/user_lib.sh"
+[ "${1:-}" != user ] || rerun_as_user "$@"
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+need_fuse
+# shellcheck source=tests/integration/lib/keeper_lib.sh
+. "$(dirname "$0")/../lib/keeper_lib.sh"
+
+start() {
+	start_node --keep-mount --request-timeout 60s "$@"
+}
+recovers() {
+	crash_daemon && holds "$MNT/key" value
+}
+# Waits in a script until the test creates $WORK/next.
+AWAIT="echo waiting; until [ -e $WORK/next ]; do sleep 0.02; done; rm $WORK/next"
+
+# ---- The mount survives -------------------------------------------------
+
+check "a node starts" start -o cache=1,inotify
+check "a value is written" in_shell sh 'mkdir "$1/d" && echo value >"$1/key"' "$MNT"
+in_background cwd 'cd "$1/d" && '"$AWAIT"' && cat ../key' "$MNT"
+check "a program works in a directory" job_says cwd waiting
+in_background watcher 'exec 3<"$1/.watch" && echo open && cat <&3' "$MNT"
+check "another has opened .watch" job_says watcher open
+check "the mount serves after a crash" recovers
+: >"$WORK/next"
+check "the working directory still works" job_ends cwd 0 value
+check "the reader of .watch has failed" job_ends watcher 1
+check "the keeper logs the crash" grep -q " restarting exit-status=137" "$NODE_LOG"
+
+# Each append that returned is there once. One that failed is there at most once.
+in_background appends 'i=0; until [ -e "$2" ]; do
+	i=$((i + 1)); { echo "$i" >>"$1/log"; } 2>/dev/null && echo "$i"; done; exit 0' \
+	"$MNT" "$WORK/enough"
+has_appended() {
+	[ "$(wc -l <"$WORK/appends.out")" -gt "$1" ]
+}
+crashes_under_appends() {
+	for _ in 1 2 3; do
+		poll has_appended $(($(wc -l <"$WORK/appends.out") + 5)) &&
+			recovers || return 1
+	done
+	: >"$WORK/enough"
+	job_ends appends 0 && limit cat "$MNT/log" >"$WORK/log" &&
+		sort -nuc "$WORK/log" && ! grep -vxFf "$WORK/log" "$WORK/appends.out"
+}
+check "crashes neither lose nor repeat an append" crashes_under_appends
+check "the daemon's own SIGTERM ends the node" kill -TERM "$(daemon_pid)"
+check "the keeper exits with 0" ends_with 0
+check "nothing is mounted" not is_mounted "$MNT"
+
+# ---- Locks ----------------------------------------------------------------
+
+check "the node starts again" start
+in_background idle 'exec 3<"$1/key" && flock 3 && flock -u 3 && '"$AWAIT" "$MNT"
+check "a program has released its lock" job_says idle waiting
+check "the mount survives that" recovers
+: >"$WORK/next"
+check "the program ends" job_ends idle 0
+in_background holder 'exec 3<"$1/key" && flock 3 && '"$AWAIT" "$MNT"
+check "a program holds a lock" job_says holder waiting
+check "the daemon crashes" crash_daemon
+check "the keeper exits" ends_with 137
+check "it says why" grep -q " not-restarting .*programs held locks" "$NODE_LOG"
+check "the mount is dead" is_dead "$MNT"
+: >"$WORK/next"
+check "the holder ends" job_ends holder 0
+
+check "a new keeper replaces the dead mount" start
+in_background holder 'exec 3<"$1/log" && flock 3 && '"$AWAIT" "$MNT"
+check "a program holds another lock" job_says holder waiting
+check "the node stops" stop_node
+check "the stop logs the lock" grep -q " lock-given-up pid=[1-9].* path=/log$" "$NODE_LOG"
+check "it logs no other" logged 1 lock-given-up
+: >"$WORK/next"
+check "that holder ends" job_ends holder 0
+
+# ---- Waits end --------------------------------------------------------------
+
+call_waits() {
+	hold_start && crash_daemon && poll test -e "$WORK/held" &&
+		in_background call 'echo calling; cat "$1/key"' "$MNT" &&
+		job_says call calling
+}
+check "a node has a short timeout" start --request-timeout 1s
+check "a call waits for a slow recovery" call_waits
+check "it fails after the timeout" job_ends call 1 "not connected\|abort"
+check "the keeper logs that" poll logged 1 mount-released
+let_start
+check "the recovery mounts again" poll holds "$MNT/key" value
+check "this node stops" stop_node
+
+check "a node starts with the long timeout" start
+check "a call waits again" call_waits
+held=$(pgrep -P "$NODE_PID")
+check "the keeper is killed" kill_node
+check "the call fails" job_ends call 1 "not connected\|abort"
+let_start
+check "the daemon does not start without its keeper" poll has_ended "$held"
+
+check "a node starts once more" start
+daemon=$(daemon_pid)
+check "its keeper is killed" kill_node
+check "the daemon dies with it" poll has_ended "$daemon"
+check "that leaves a dead mount" is_dead "$MNT"
+
+# ---- Permanent failures -------------------------------------------------------
+
+: >"$WORK/conf"
+check "a node has a configuration file" start --config "$WORK/conf"
+echo "nonsense = 1" >"$WORK/conf"
+check "it crashes after a bad edit" crash_daemon
+check "the keeper exits with the daemon's status" ends_with 2
+check "calls fail" is_dead "$MNT"
+
+check "a node starts on the data" start
+mv "$DATA" "$DATA.old"
+check "it crashes after the data was moved" kill -KILL "$(cat "$DATA.old/LOCK")"
+check "the mount does not pass to other data" ends_with 1
+check "the log says so" grep -q "the data directory was replaced" "$NODE_LOG"
+rm -r "$DATA" && mv "$DATA.old" "$DATA"
+
+# A slow machine needs more crashes to reach the limit within its period.
+crashes_for_good() {
+	! recovers && ends_with 137
+}
+check "a node starts on the old data" start
+check "a crash loop ends" poll crashes_for_good
+check "the keeper says so" grep -q " not-restarting .*crashes repeatedly" "$NODE_LOG"
+
+# ---- In the background --------------------------------------------------------
+
+starts_with_relative_paths() {
+	# The substitution ends only when no process has the pipe open any more.
+	output=$(cd "$WORK" && limit ./huffleraft --keep-mount --data-dir data \
+		--listen "$ADDRESS" --name n1 --log-file node.log mnt 2>&1) &&
+		is "" echo "$output" && keeper=$(limit cat "$MNT/.ctl/keeper") &&
+		track_pid "$keeper"
+}
+check "a node starts in the background" starts_with_relative_paths
+check "it recovers" recovers
+check "a second one is refused" exits_with 6 "in use" limit "$HUFFLERAFT" \
+	--keep-mount --data-dir "$DATA" --listen "$ADDRESS" --name n1 "$MNT"
+check "the first is unmounted" limit fusermount3 -u "$MNT"
+check "its keeper exits" poll has_ended "$keeper"
+
+finish

@@ -47,6 +47,7 @@ cluster_lib = static_library(
   'net/credentials.c',
   'net/handshake.c',
   'net/listen_address.c',
+  'net/lookup.c',
   'net/peer.c',
   'net/tcp.c',
   'net/tls.c',

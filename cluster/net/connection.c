@@ -14,8 +14,7 @@
  * address is tried once a second.
  *
  * Every way of ending goes through connection_close(). The memory is freed once
- * no lookup is pending, no frame is being delivered, and libuv has closed the
- * timer.
+ * no frame is being delivered and libuv has closed the timer.
  */
 #include <errno.h>
 #include <netdb.h>
@@ -25,6 +24,7 @@
 
 #include "cluster/net/connection.h"
 #include "cluster/net/handshake.h"
+#include "cluster/net/lookup.h"
 #include "cluster/net/tls.h"
 #include "store/base/check.h"
 
@@ -55,8 +55,7 @@ static void timer_closed_cb(uv_handle_t *handle)
 
 static void release(struct connection *c)
 {
-	if (!c->looking_up && !c->delivering &&
-	    !uv_is_closing((uv_handle_t *)&c->timer)) {
+	if (!c->delivering && !uv_is_closing((uv_handle_t *)&c->timer)) {
 		uv_close((uv_handle_t *)&c->timer, timer_closed_cb);
 	}
 }
@@ -114,8 +113,9 @@ void connection_close(struct connection *c, uint32_t refused)
 	}
 	c->stream = NULL;
 	CHECK(uv_timer_stop(&c->timer) == 0);
-	if (c->looking_up) {
-		(void)uv_cancel((uv_req_t *)&c->lookup);
+	if (c->lookup != NULL) {
+		lookup_cancel(c->lookup);
+		c->lookup = NULL;
 	}
 	release(c);
 }
@@ -248,17 +248,16 @@ static void fail_attempt(struct connection *c, int error) ON_LOOP
 		return;
 	}
 	end_attempt(c);
-	if (!c->looking_up) { /* Else timer_cb() or resolved_cb() retries. */
+	if (c->lookup == NULL) { /* Else timer_cb() or resolved_cb() retries. */
 		try_next(c, error);
 	}
 }
 
-static void fail_lookup(struct connection *c, int status)
+static void fail_lookup(struct connection *c, const char *reason)
 {
-	c->lookup_rv =
-		status == UV_EINVAL ? -EINVAL : -CONNECTION_LOOKUP_FAILED;
+	c->lookup_rv = -CONNECTION_LOOKUP_FAILED;
 	logger_event(c->config.logger, LOGGER_WARNING, "lookup-failed",
-		     "host=%s reason=\"%s\"", c->host, uv_strerror(status));
+		     "host=%s reason=\"%s\"", c->host, reason);
 }
 
 /* Runs every CONNECTION_ATTEMPT_MS until the lookup ends. */
@@ -266,7 +265,7 @@ static void wait_for_lookup(struct connection *c) ON_LOOP
 {
 	end_attempt(c);
 	if (uv_now(c->config.uv) >= c->deadline_ms) {
-		fail_lookup(c, UV_ETIMEDOUT);
+		fail_lookup(c, "timed out");
 		finish(c, c->lookup_rv, 0);
 		return;
 	}
@@ -281,30 +280,25 @@ static void timer_cb(uv_timer_t *timer)
 	struct connection *c = timer->data;
 
 	assert_on_loop();
-	if (c->looking_up && !c->opened) {
+	if (c->lookup != NULL && !c->opened) {
 		wait_for_lookup(c);
 	} else {
 		fail_attempt(c, -ETIMEDOUT);
 	}
 }
 
-static void resolved_cb(uv_getaddrinfo_t *request, int status,
-			struct addrinfo *found)
+static void resolved_cb(void *ctx, int status, struct addrinfo *found)
 {
-	struct connection *c = CONTAINER_OF(request, struct connection, lookup);
+	struct connection *c = ctx;
 
 	assert_on_loop();
-	c->looking_up = false;
+	c->lookup = NULL;
 	c->found = found;
-	if (c->closed) {
-		release(c);
-		return;
-	}
 	if (c->opened) {
 		return; /* The fallback address was faster. */
 	}
 	if (status != 0) {
-		fail_lookup(c, status);
+		fail_lookup(c, gai_strerror(status));
 	}
 	end_attempt(c);
 	start_handshake_clock(c);
@@ -316,8 +310,6 @@ struct connection *connection_dial(const struct connection_config *config,
 				   const char *address,
 				   enum wire_purpose purpose)
 {
-	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
-				       .ai_flags = AI_NUMERICSERV};
 	struct connection *c = new_connection(config);
 	char port[ADDRESS_PORT_MAX] = "";
 	int rv = address_split(address, c->host, port);
@@ -327,23 +319,23 @@ struct connection *connection_dial(const struct connection_config *config,
 	c->own.purpose = (uint8_t)purpose;
 	/* A numeric address must not wait behind slow lookups. */
 	if (rv == 0 && !address_parse(address, &c->direct)) {
-		rv = uv_getaddrinfo(config->uv, &c->lookup, resolved_cb,
-				    c->host, port, &hints);
-		c->looking_up = rv == 0;
+		c->lookup =
+			lookup_start(config->uv, c->host, port, resolved_cb, c);
+		rv = c->lookup == NULL ? -CONNECTION_LOOKUP_FAILED : 0;
 	}
 	c->lookup_rv = rv;
-	if (c->looking_up) {
+	if (c->lookup != NULL) {
 		c->deadline_ms = c->received_ms + CONNECTION_LOOKUP_MS;
 	}
 	/* timer_cb() takes the next step, so that no callback runs in here. */
-	start_timer(c, c->looking_up ? CONNECTION_ATTEMPT_MS : 0);
+	start_timer(c, c->lookup != NULL ? CONNECTION_ATTEMPT_MS : 0);
 	return c;
 }
 
 void connection_set_fallback(struct connection *c,
 			     const struct sockaddr_storage *address)
 {
-	if (c->looking_up) {
+	if (c->lookup != NULL) {
 		c->direct = *address;
 	}
 }
@@ -380,7 +372,7 @@ static void open_cb(void *ctx)
 	struct connection *c = ctx;
 
 	c->opened = true;
-	if (c->looking_up) {
+	if (c->lookup != NULL) {
 		start_handshake_clock(c);
 	}
 	start_timer(c, CONNECTION_HANDSHAKE_MS);

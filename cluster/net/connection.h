@@ -49,6 +49,7 @@ enum {
 };
 
 struct connection;
+struct lookup;
 struct tls;
 
 /* This node's identity. It is shared by all connections and outlives them. */
@@ -142,9 +143,8 @@ struct connection {
 	struct connection_config config;
 	struct tcp_stream *stream;
 	uv_timer_t timer;
-	uv_getaddrinfo_t lookup;
+	struct lookup *lookup; /* NULL unless one is running. */
 	char host[ADDRESS_MAX];
-	bool looking_up;
 	int lookup_rv; /* The error of the name lookup, or 0. */
 	/* The numeric or fallback address, or AF_UNSPEC. */
 	struct sockaddr_storage direct;

@@ -37,8 +37,6 @@ static struct {
 	uv_loop_t loop;
 	bool has_loop;
 	struct tcp_stream stream;
-	uv_getaddrinfo_cb resolved_cb;
-	uv_getaddrinfo_t *lookup;
 	struct connection *connection;
 	bool has_hello; /* hello_cb was called. */
 	bool up;
@@ -58,10 +56,6 @@ size_t __wrap_tcp_queued_bytes(const struct tcp_stream *stream);
 void __wrap_tcp_close(struct tcp_stream *stream);
 void __wrap_tcp_close_linger(struct tcp_stream *stream, unsigned linger_ms);
 void __wrap_random_bytes(void *out, size_t len);
-int __wrap_uv_getaddrinfo(uv_loop_t *loop, uv_getaddrinfo_t *request,
-			  uv_getaddrinfo_cb cb, const char *host,
-			  const char *port, const struct addrinfo *hints);
-void __wrap_uv_freeaddrinfo(struct addrinfo *found);
 
 int __wrap_tcp_connect(struct tcp_stream **out, const struct tcp_config *config,
 		       const struct sockaddr *address)
@@ -113,24 +107,6 @@ void __wrap_tcp_close_linger(struct tcp_stream *stream, unsigned linger_ms)
 void __wrap_random_bytes(void *out, size_t len)
 {
 	memset(out, 0x5a, len);
-}
-
-int __wrap_uv_getaddrinfo(uv_loop_t *loop, uv_getaddrinfo_t *request,
-			  uv_getaddrinfo_cb cb, const char *host,
-			  const char *port, const struct addrinfo *hints)
-{
-	(void)loop;
-	(void)host;
-	(void)port;
-	(void)hints;
-	now.lookup = request;
-	now.resolved_cb = cb;
-	return 0;
-}
-
-void __wrap_uv_freeaddrinfo(struct addrinfo *found)
-{
-	(void)found; /* Static. */
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
@@ -191,15 +167,13 @@ static void ended_cb(void *ctx, struct connection *connection, int error)
 static struct connection *
 open_connection(const struct connection_config *config) ON_LOOP
 {
-	static struct sockaddr address;
-	static struct addrinfo found = {.ai_addr = &address};
 	struct connection *connection;
 
 	if ((now.flags & DIALLED) == 0) {
 		return connection_accept(config, NULL);
 	}
-	connection = connection_dial(config, "member.example:8740", WIRE_PEER);
-	now.resolved_cb(now.lookup, 0, &found);
+	connection = connection_dial(config, "192.0.2.1:8740", WIRE_PEER);
+	(void)uv_run(&now.loop, UV_RUN_NOWAIT); /* Calls tcp_connect(). */
 	now.stream.config.open_cb(now.stream.config.ctx);
 	return connection;
 }

@@ -52,8 +52,6 @@ fuzz_wrapped = {
     'tcp_connect',
     'tcp_queued_bytes',
     'tcp_write',
-    'uv_freeaddrinfo',
-    'uv_getaddrinfo',
   ],
   # Recovery needs no writer thread.
   'recover': ['log_writer_start', 'log_writer_stop'],

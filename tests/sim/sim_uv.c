@@ -6,17 +6,17 @@
  * completion callback. The host may crash before or between them, or at a file
  * operation during the work (sim_files.c).
  */
-#include <arpa/inet.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include <uv.h>
 
+#include "cluster/net/lookup.h"
 #include "store/base/check.h"
 #include "store/base/disk.h"
 #include "tests/sim/sim_uv.h"
 
-enum { LOOKUP_MAX_US = 2000, CLOSE_US = 1 };
+enum { CLOSE_US = 1 };
 
 /* ---- Handles ------------------------------------------------------------ */
 
@@ -219,65 +219,24 @@ int uv_queue_work(uv_loop_t *loop, uv_work_t *request, uv_work_cb work_cb,
 	return 0;
 }
 
-int uv_cancel(uv_req_t *request)
-{
-	(void)request;
-	return UV_EBUSY; /* As if it had already started. */
-}
-
 /* ---- Name resolution and free space ------------------------------------- */
 
-struct sim_lookup {
-	struct sim_event event;
-	uv_getaddrinfo_t *request;
-	struct sockaddr_in address;
-	int status;
-};
-
-static void lookup_done(struct sim_event *event)
+/* Simulated hosts have only numeric addresses, so every lookup fails. */
+struct lookup *lookup_start(uv_loop_t *uv, const char *host, const char *port,
+			    lookup_cb cb, void *ctx)
 {
-	struct sim_lookup *lookup =
-		CONTAINER_OF(event, struct sim_lookup, event);
-	uv_getaddrinfo_t *request = lookup->request;
-	struct addrinfo *found = NULL;
-	int status = lookup->status;
-
-	if (status == 0) {
-		found = check_calloc(1, sizeof(*found) +
-						sizeof(struct sockaddr_in));
-		found->ai_addr = (struct sockaddr *)(void *)(found + 1);
-		memcpy(found->ai_addr, &lookup->address,
-		       sizeof(lookup->address));
-	}
-	sim_uv_host(request->loop)->handles--;
-	free(lookup);
-	request->cb(request, status, found);
+	(void)uv;
+	(void)host;
+	(void)port;
+	(void)cb;
+	(void)ctx;
+	return NULL;
 }
 
-int uv_getaddrinfo(uv_loop_t *loop, uv_getaddrinfo_t *request,
-		   uv_getaddrinfo_cb cb, const char *node, const char *service,
-		   const struct addrinfo *hints)
+void lookup_cancel(struct lookup *lookup)
 {
-	struct sim_lookup *lookup = check_calloc(1, sizeof(*lookup));
-
-	(void)hints;
-	request->loop = loop;
-	request->cb = cb;
-	lookup->request = request;
-	lookup->address.sin_family = AF_INET;
-	lookup->address.sin_port = htons((uint16_t)strtoul(service, NULL, 10));
-	if (inet_pton(AF_INET, node, &lookup->address.sin_addr) != 1) {
-		lookup->status = UV_EAI_NONAME;
-	}
-	sim_uv_host(loop)->handles++;
-	sim_schedule(&lookup->event, sim_random_below(LOOKUP_MAX_US),
-		     lookup_done, sim_uv_host(loop));
-	return 0;
-}
-
-void uv_freeaddrinfo(struct addrinfo *found)
-{
-	free(found);
+	(void)lookup;
+	UNREACHABLE("no lookup has started");
 }
 
 int disk_free_bytes(const char *path, uint64_t *out)

@@ -77,6 +77,12 @@ check ".error blames the lookup" poll blames_lookup
 check "the log names the host" grep -q " lookup-failed host=n2.test" "$WORK/n1.log"
 check "both stop" stop_cluster
 
+# A lookup then takes minutes, which is far longer than a stop may take.
+printf 'nameserver 127.0.0.51\noptions timeout:30 attempts:5\n' >"$WORK/resolv.conf"
+check "both start while the name server is silent" restart_both --request-timeout 3s
+check "they mount" poll test -e "$WORK/m1/.status" -a -e "$WORK/m2/.status"
+check "a stop does not wait for the lookup" stop_cluster
+
 # ---- Addresses that resolve to loopback or to a wildcard ------------------
 
 launch_node 3 --bootstrap --insecure --listen "myhost:$((BASE_PORT + 3))"

@@ -142,7 +142,7 @@ TEST(the_fallback_replaces_a_failed_lookup, CONNECTION_FIXTURE)
 	connection_fixture_until_up(f);
 }
 
-/* It lives until the lookup ends, and its timer would dial the fallback. */
+/* Its timer would dial the fallback. */
 TEST(closing_during_a_lookup_stops_the_timer, CONNECTION_FIXTURE)
 {
 	struct connection *c;
@@ -151,7 +151,7 @@ TEST(closing_during_a_lookup_stops_the_timer, CONNECTION_FIXTURE)
 	dial_several(f, NULL, 0);
 	c = f->dialling.connection;
 	f->dialling.connection = NULL;
-	assert_true(c->looking_up);
+	assert_non_null(c->lookup);
 	connection_close(c, 0);
 	assert_false(uv_is_active((uv_handle_t *)&c->timer));
 }
@@ -160,7 +160,7 @@ TEST(a_numeric_address_is_not_looked_up, CONNECTION_FIXTURE)
 {
 	thread_become_loop();
 	connection_fixture_dial(f);
-	assert_false(f->dialling.connection->looking_up);
+	assert_null(f->dialling.connection->lookup);
 	connection_fixture_until_up(f);
 }
 

@@ -192,6 +192,9 @@ static int load_state(struct store *store)
 		rv = session_load(store);
 	}
 	if (rv == 0) {
+		rv = undo_load(store);
+	}
+	if (rv == 0) {
 		rv = expiry_load(store);
 	}
 	if (rv == 0) {
@@ -248,6 +251,7 @@ static int open_database(struct store *store, struct err *err)
 		store->database->db = db;
 		store->database->dir = check_strdup(store->dir);
 		store->database->refs = 1;
+		mutex_init(&store->database->write_lock);
 		store->newest.database = store->database;
 	}
 	return rv;
@@ -308,6 +312,7 @@ int store_replace(struct store *store, const char *dir, struct err *err)
 	config.dir = dir;
 	config.rewrite_tables = false; /* The sender would time out. */
 	config.keeps_orphans = false;  /* They are the sender's. */
+	config.expired_n = 0;
 	rv = store_open(&fresh, &config, err);
 	if (rv != 0) {
 		return rv;
@@ -321,11 +326,15 @@ int store_replace(struct store *store, const char *dir, struct err *err)
 	fresh->sessions = sessions;
 	expiry_table_swap(&store->expiring, &fresh->expiring);
 	store->state = fresh->state;
+	store->history.recording = fresh->history.recording;
+	store->history.points = fresh->history.points;
 	free(store->ancestors);
 	store->ancestors = NULL;
 	orphan_unload(store); /* Descriptors of old orphans now get ESTALE. */
-	atomic_store(&store->orphan_bytes, 0);
-	atomic_store(&store->orphan_inodes, 0);
+	store->orphans = fresh->orphans;
+	fresh->orphans = NULL;
+	atomic_store(&store->orphan_bytes, atomic_load(&fresh->orphan_bytes));
+	atomic_store(&store->orphan_inodes, atomic_load(&fresh->orphan_inodes));
 	mutex_lock(&store->database_lock);
 	old = store->database;
 	store->database = fresh->database;

@@ -125,6 +125,13 @@ struct store_change {
 	size_t name_len;
 };
 
+/* How much history a store keeps; see store/history/history.h. */
+struct history_limits {
+	uint64_t retention_ms; /* With 0, only named points are kept. */
+	uint64_t bytes;
+	uint64_t free_bytes_min; /* The same with less free disk space. */
+};
+
 struct store_config {
 	const char *dir;           /* Database directory, created if missing. */
 	size_t cache_bytes;        /* Block cache size; 0 means 32 MiB. */
@@ -144,6 +151,7 @@ struct store_config {
 	bool keeps_orphans;
 	const uint64_t *expired;
 	size_t expired_n;
+	struct history_limits history;
 	const struct logger *logger; /* NULL disables logging. */
 
 	/*
@@ -326,8 +334,8 @@ int store_membership(struct store *store, uint64_t *index, void **buf,
 int store_flush(struct store *store, uint64_t *index) OFF_LOOP;
 
 /*
- * Compacts file contents to release the disk space of deleted data. The
- * duration grows with the uncompacted data, and some free space is needed
+ * Compacts file contents and the history to release the space of deleted data.
+ * The duration grows with the uncompacted data, and some free space is needed
  * meanwhile. Returns false if work is left for another call, because free space
  * is short now or was in a recent call, or because an open view pins deleted
  * data.
@@ -647,6 +655,7 @@ struct store_usage {
 	/* This node's orphan inodes, which the counters above exclude. */
 	uint64_t orphan_bytes;
 	uint64_t orphan_inodes;
+	uint64_t history_bytes;
 };
 
 void store_usage(struct store *store, struct store_usage *out) ANY_THREAD;

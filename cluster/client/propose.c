@@ -102,6 +102,7 @@ static bool needs_space(const struct command *command)
 	case COMMAND_LINK:
 	case COMMAND_MKNOD:
 	case COMMAND_SETXATTR:
+	case COMMAND_ADD_POINT:
 		return true;
 	case COMMAND_SET_EXPIRY:
 		return command->target != 0;
@@ -122,6 +123,8 @@ static bool needs_space(const struct command *command)
 	case COMMAND_SESSION_OPEN:
 	case COMMAND_SESSION_EXPIRE:
 	case COMMAND_INO_RESERVE:
+	case COMMAND_REMOVE_POINT:
+	case COMMAND_FORGET:
 		return false;
 	}
 	UNREACHABLE("unknown command type");

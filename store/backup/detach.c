@@ -10,6 +10,21 @@
 
 enum { CACHE_BYTES = 4 * 1024 * 1024 };
 
+/*
+ * Named points outlast a recovery. The other revisions cannot, because the
+ * counter skips ahead; the next pruning deletes their records.
+ */
+static bool serves_points(enum family family, const struct key *key)
+{
+	struct key points;
+
+	key_points(&points);
+	return family == FAMILY_HISTORY
+		       ? key->len > 1
+		       : family == FAMILY_META &&
+				 key_compare(key, &points) == 0;
+}
+
 static int delete_family(struct store *store, enum family family,
 			 struct db_batch *batch)
 {
@@ -19,7 +34,10 @@ static int delete_family(struct store *store, enum family family,
 
 	walk_begin(&walk, store, &store->newest, family, NULL);
 	while ((rv = walk_next(&walk)) > 0) {
-		db_batch_delete(batch, key, key_encode(key, family, &walk.key));
+		if (!serves_points(family, &walk.key)) {
+			db_batch_delete(batch, key,
+					key_encode(key, family, &walk.key));
+		}
 	}
 	walk_end(&walk);
 	return rv;

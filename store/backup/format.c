@@ -35,6 +35,7 @@ bool backup_has_family(enum family family)
 	case FAMILY_ORPHAN:
 	case FAMILY_SESSION:
 	case FAMILY_LOCK:
+	case FAMILY_HISTORY:
 	case FAMILY_COUNT:
 		break;
 	}

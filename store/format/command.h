@@ -145,6 +145,15 @@ enum command_type {
 	 * step that was refused.
 	 */
 	COMMAND_TRANSACTION = 24,
+	/*
+	 * Names the tree's current revision, which every node then keeps.
+	 * Fields: name. Result: value is the revision.
+	 */
+	COMMAND_ADD_POINT = 25,
+	/* Fields: name. */
+	COMMAND_REMOVE_POINT = 26,
+	/* Deletes the history before a revision. Fields: target. */
+	COMMAND_FORGET = 27,
 };
 
 enum command_flag {

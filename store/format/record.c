@@ -16,12 +16,13 @@ const char *const family_names[FAMILY_COUNT] = {
 	[FAMILY_SESSION] = "session", [FAMILY_XATTR] = "xattr",
 	[FAMILY_LOCK] = "lock",       [FAMILY_DATA] = "data",
 	[FAMILY_NAME] = "name",       [FAMILY_EXPIRY] = "expiry",
+	[FAMILY_HISTORY] = "history",
 };
 
 bool family_is_used(enum family family, unsigned cluster_version)
 {
-	return family != FAMILY_NAME ||
-	       cluster_version >= CLUSTER_VERSION_EVENTS;
+	return family == FAMILY_NAME ? cluster_version >= CLUSTER_VERSION_EVENTS
+				     : family != FAMILY_HISTORY;
 }
 
 /* ---- Keys ----------------------------------------------------------- */
@@ -70,6 +71,11 @@ void key_locks(struct key *key)
 void key_leases(struct key *key)
 {
 	key_text(key, "leases");
+}
+
+void key_points(struct key *key)
+{
+	key_text(key, "points");
 }
 
 void key_inode(struct key *key, uint64_t ino)

@@ -27,14 +27,15 @@ enum family {
 	FAMILY_XATTR = 5,   /* Extended attributes. */
 	FAMILY_LOCK = 6,    /* See lockset.h. */
 	FAMILY_DATA = 7,
-	FAMILY_NAME = 8,   /* The name index; see store/fsm/names.c. */
-	FAMILY_EXPIRY = 9, /* See expiry.h. */
+	FAMILY_NAME = 8,     /* The name index; see store/fsm/names.c. */
+	FAMILY_EXPIRY = 9,   /* See expiry.h. */
+	FAMILY_HISTORY = 10, /* Local to this node; see history.h. */
 	FAMILY_COUNT,
 };
 
 extern const char *const family_names[FAMILY_COUNT];
 
-/* Returns whether the family is part of the state at a cluster version. */
+/* Returns whether the family is replicated state at a cluster version. */
 bool family_is_used(enum family family, unsigned cluster_version);
 
 enum {
@@ -44,7 +45,8 @@ enum {
 	BLOCK_SIZE = 16 * 1024,
 
 	DENTRY_KEY_MAX = 8 + COMMAND_NAME_MAX,
-	KEY_MAX = 8 + DENTRY_KEY_MAX,
+	UNDO_KEY_EXTRA = 10, /* What key_undo() adds to a key. */
+	KEY_MAX = UNDO_KEY_EXTRA + DENTRY_KEY_MAX,
 	ENCODED_KEY_MAX = 1 + KEY_MAX, /* With the family byte. */
 	/* A session's results are grouped into records by seq / 64. */
 	RESULTS_PER_RECORD = 64,
@@ -89,12 +91,13 @@ size_t key_encode(uint8_t out[ENCODED_KEY_MAX], enum family family,
 /* Compares two keys in the order of the database, as memcmp() does. */
 int key_compare(const struct key *a, const struct key *b);
 
-/* Build the keys of the five `meta` records. */
+/* Build the keys of the `meta` records. */
 void key_state(struct key *key);
 void key_format(struct key *key);
 void key_members(struct key *key);
 void key_locks(struct key *key);
 void key_leases(struct key *key);
+void key_points(struct key *key);
 
 void key_inode(struct key *key, uint64_t ino);
 

@@ -46,6 +46,15 @@ static void check_format(struct fsck *f, const struct walk *r)
 	}
 }
 
+static void check_points(struct fsck *f, const struct walk *r)
+{
+	struct history_points points;
+
+	if (history_points_decode(&points, r->value, r->len) != 0) {
+		FSCK_REPORT(f, r, "corrupt");
+	}
+}
+
 static void check_meta(struct fsck *f, const struct walk *r)
 {
 	struct key state;
@@ -53,12 +62,14 @@ static void check_meta(struct fsck *f, const struct walk *r)
 	struct key members;
 	struct key locks;
 	struct key leases;
+	struct key points;
 
 	key_state(&state);
 	key_format(&format);
 	key_members(&members);
 	key_locks(&locks);
 	key_leases(&leases);
+	key_points(&points);
 	if (keys_equal(&r->key, &locks)) {
 		check_lock_total(f, r);
 	} else if (keys_equal(&r->key, &state)) {
@@ -84,6 +95,8 @@ static void check_meta(struct fsck *f, const struct walk *r)
 		}
 	} else if (keys_equal(&r->key, &format)) {
 		check_format(f, r);
+	} else if (keys_equal(&r->key, &points)) {
+		check_points(f, r);
 	} else {
 		FSCK_REPORT(f, r, "unknown record");
 	}

@@ -62,6 +62,10 @@ static int dispatch(struct delta *delta, struct session *session,
 		return expiry_expire(delta, cmd, out);
 	case COMMAND_TRANSACTION:
 		return transaction_apply(delta, cmd, out);
+	case COMMAND_ADD_POINT:
+	case COMMAND_REMOVE_POINT:
+	case COMMAND_FORGET:
+		return points_apply(delta, cmd, out);
 	case COMMAND_SESSION_OPEN:
 	case COMMAND_RAISE_VERSION:
 	case COMMAND_USE_LEASES:
@@ -87,6 +91,7 @@ static int apply_to_orphan(struct delta *delta, struct session *session,
 			   struct command_result *out)
 {
 	const struct record_state before = delta->state;
+	struct record_inode orphan;
 	int rv;
 
 	out->orphan = true;
@@ -95,7 +100,11 @@ static int apply_to_orphan(struct delta *delta, struct session *session,
 	}
 	out->code = 0;
 	delta->see_orphans = true;
-	rv = dispatch(delta, session, cmd, out);
+	rv = tree_get_inode(delta, cmd->ino, &orphan, out);
+	if (rv == 0) {
+		undo_begin_orphan(delta, &orphan.attr);
+		rv = dispatch(delta, session, cmd, out);
+	}
 	delta->see_orphans = false;
 	orphan_count_bytes(delta->store, delta->state.bytes, before.bytes);
 	delta->state = before;
@@ -264,10 +273,12 @@ static int apply_batch(struct delta *delta, struct command_reader reader,
 	for (i = 0; reader.n > 0; i++) {
 		rv = command_reader_next(&reader, &cmd);
 		CHECK(rv == 0); /* check_batch() read the same bytes. */
+		undo_begin_command(delta);
 		rv = apply_command(delta, &cmd, &results[i]);
 		if (rv < 0) {
 			return rv;
 		}
+		undo_end_command(delta);
 	}
 	session_put_dirty(delta);
 	*n = i;

@@ -38,6 +38,7 @@ void content_replace(struct delta *delta, struct record_inode *inode,
 	uint32_t n = block_count(len);
 	struct key key;
 
+	undo_save_blocks(delta, &inode->attr, 0, UINT64_MAX);
 	for (uint32_t i = 0; i < n; i++) {
 		size_t at = (size_t)i * BLOCK_SIZE;
 
@@ -118,6 +119,7 @@ int content_write(struct delta *delta, struct record_inode *inode,
 		set_size(delta, inode, offset, size);
 		return 0;
 	}
+	undo_save_blocks(delta, &inode->attr, offset, offset + len);
 	spill(delta, inode);
 	for (size_t done = 0; rv == 0 && done < len; done += n) {
 		n = MIN(len - done, BLOCK_SIZE - (offset + done) % BLOCK_SIZE);
@@ -175,6 +177,9 @@ int content_resize(struct delta *delta, struct record_inode *inode,
 	uint64_t old_size = inode->attr.size;
 	int rv = 0;
 
+	/* Becoming inline deletes the first block, too. */
+	undo_save_blocks(delta, &inode->attr, size > INLINE_MAX ? size : 0,
+			 UINT64_MAX);
 	if (size > INLINE_MAX) {
 		spill(delta, inode);
 		if (size < old_size) {

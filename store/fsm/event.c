@@ -103,6 +103,8 @@ static int append(struct delta *delta, struct event event, struct position at)
 	event.path = size == 0 ? "." : item->path;
 	event.path_len = size == 0 ? 1 : size - 1;
 	item->event = event;
+	item->node_id = delta->node_id;
+	item->uid = delta->caller_uid;
 	DL_APPEND(delta->events, item);
 	return write_path(delta, at, item->path, size);
 }

@@ -24,8 +24,9 @@
 
 /* Limits per sweep, so that entries are not delayed for long. */
 enum {
-	SWEEP_MAX = 512,                    /* Orphans checked. */
-	SWEEP_BYTES_MAX = 64 * 1024 * 1024, /* Bytes deleted. */
+	SWEEP_MAX = 512, /* Orphans checked. */
+	SWEEP_BYTES_MAX =
+		8 * 1024 * 1024, /* Bytes deleted, and copied to the history. */
 };
 
 void orphan_count_bytes(struct store *store, uint64_t more, uint64_t less)
@@ -121,6 +122,7 @@ static int delete_records(struct delta *delta, uint64_t ino)
 		return store_note_corruption(delta->store, FAMILY_ORPHAN, &key);
 	}
 	if (rv == 0) {
+		undo_begin_orphan(delta, &inode.attr);
 		rv = xattr_remove_all(delta, ino);
 	}
 	if (rv != 0) {
@@ -182,8 +184,9 @@ static int sweep(struct store *store, uint64_t now_ms)
 			break;
 		}
 		DL_DELETE(store->orphans, first);
-		if (config->is_open_cb != NULL &&
-		    config->is_open_cb(config->ctx, first->ino)) {
+		if (undo_keeps_orphan(store, first->ino) ||
+		    (config->is_open_cb != NULL &&
+		     config->is_open_cb(config->ctx, first->ino))) {
 			first->due_ms = now_ms + STORE_ORPHAN_GRACE_MS;
 			DL_APPEND(store->orphans, first);
 			continue;
@@ -243,19 +246,22 @@ static int keep_orphan(struct store *store, uint64_t ino)
 
 int orphan_load(struct store *store)
 {
-	const bool keeps = store->config.keeps_orphans;
 	struct id_list list;
 	int rv = orphan_list_read(store, &store->newest, &list);
 
 	for (size_t i = 0; rv == 0 && i < list.n; i++) {
-		rv = keeps ? keep_orphan(store, list.ids[i])
-			   : delete_orphan(store, list.ids[i]);
+		const uint64_t counted = atomic_load(&store->orphan_bytes);
+
+		if (store->config.keeps_orphans ||
+		    undo_keeps_orphan(store, list.ids[i])) {
+			rv = keep_orphan(store, list.ids[i]);
+		} else {
+			rv = delete_orphan(store, list.ids[i]);
+			/* This orphan was never counted. */
+			atomic_store(&store->orphan_bytes, counted);
+		}
 	}
 	free(list.ids);
-	if (!keeps) {
-		/* These orphans were never counted. */
-		atomic_store(&store->orphan_bytes, 0);
-	}
 	return rv;
 }
 

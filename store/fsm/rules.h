@@ -11,7 +11,7 @@
 #pragma once
 
 #include "store/format/transaction.h"
-#include "store/state/delta.h"
+#include "store/state/undo.h"
 
 enum {
 	REFUSED = 1,
@@ -223,6 +223,12 @@ int transaction_apply(struct delta *delta, const struct command *cmd,
 /* Applies a valid edit of a transaction. Changes only the code in `out`. */
 int edit_apply(struct delta *delta, const struct transaction_step *step,
 	       struct command_result *out);
+
+/* ---- History -------------------------------------------------------- */
+
+/* Applies ADD_POINT, REMOVE_POINT and FORGET. */
+int points_apply(struct delta *delta, const struct command *cmd,
+		 struct command_result *out);
 
 /* ---- Sessions ------------------------------------------------------- */
 

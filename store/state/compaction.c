@@ -60,7 +60,7 @@ static uint64_t space_needed(struct store *store, uint64_t bytes)
 	uint64_t in_use;
 
 	store_usage(store, &usage);
-	in_use = usage.bytes + usage.orphan_bytes +
+	in_use = usage.bytes + usage.orphan_bytes + usage.history_bytes +
 		 (usage.inodes + usage.orphan_inodes) * INODE_BYTES;
 	return MIN(in_use, bytes);
 }
@@ -212,15 +212,26 @@ static bool waits_for_view(struct database *database)
 }
 
 /*
- * Returns a lower bound on the deleted data in `files` bytes of tables. Holes
- * and compression hide some of it.
+ * Returns a lower bound on the deleted data in the tables of FAMILY_DATA or
+ * FAMILY_HISTORY. Holes and compression hide some of it.
  */
-static uint64_t garbage_bytes(struct store *store, uint64_t files)
+static uint64_t garbage_bytes(struct store *store, struct db *db,
+			      enum family family)
 {
+	const uint64_t files = db_disk_bytes_of(db, family);
 	struct store_usage usage;
 
 	store_usage(store, &usage);
-	return files - MIN(files, usage.bytes + usage.orphan_bytes);
+	return files - MIN(files, family == FAMILY_DATA
+					  ? usage.bytes + usage.orphan_bytes
+					  : usage.history_bytes);
+}
+
+static bool has_much_garbage(struct store *store, struct db *db,
+			     enum family family)
+{
+	return garbage_bytes(store, db, family) >
+	       db_disk_bytes_of(db, family) / 4;
 }
 
 /*
@@ -260,12 +271,13 @@ static bool would_fail_again(const struct database *database)
 	       removed * BLOCK_SIZE < RETRY_BYTES;
 }
 
-static bool compact(struct database *database, enum db_compact what)
+static bool compact(struct database *database, enum family family,
+		    enum db_compact what)
 {
 	database->attempt_free_bytes = free_space(database);
 	database->attempt_deleted_blocks =
 		atomic_load(&database->deleted_blocks);
-	if (db_compact(database->db, FAMILY_DATA, what)) {
+	if (db_compact(database->db, family, what)) {
 		return true;
 	}
 	database->backoff_ms =
@@ -284,17 +296,19 @@ static bool reclaim(struct store *store, struct database *database)
 	uint64_t deleted = atomic_load(&database->deleted_blocks);
 	bool is_pinned = deleted > database->wait_deleted_blocks &&
 			 db_has_snapshot_before(db, db_sequence(db));
-	uint64_t files;
 
-	if (!compact(database, DB_COMPACT_NEW)) {
+	if (!compact(database, FAMILY_DATA, DB_COMPACT_NEW)) {
 		database->was_pinned = database->was_pinned || is_pinned;
 		return false;
 	}
-	files = db_disk_bytes_of(db, FAMILY_DATA);
 	if ((database->was_pinned ||
-	     (!is_pinned && garbage_bytes(store, files) > files / 4)) &&
+	     (!is_pinned && has_much_garbage(store, db, FAMILY_DATA))) &&
 	    has_reclaim_space(store, database) &&
-	    !compact(database, DB_COMPACT_ALL)) {
+	    !compact(database, FAMILY_DATA, DB_COMPACT_ALL)) {
+		return false;
+	}
+	if (has_much_garbage(store, db, FAMILY_HISTORY) &&
+	    !compact(database, FAMILY_HISTORY, DB_COMPACT_ALL)) {
 		return false;
 	}
 	(void)atomic_fetch_sub(&database->deleted_blocks,
@@ -323,10 +337,11 @@ uint64_t store_reclaimable(struct store *store)
 	struct database *database = database_ref(store);
 	uint64_t files = db_disk_bytes_of(database->db, FAMILY_DATA);
 	uint64_t deleted = atomic_load(&database->deleted_blocks) * BLOCK_SIZE;
-	uint64_t unused = garbage_bytes(store, files);
+	uint64_t unused = garbage_bytes(store, database->db, FAMILY_DATA);
+	uint64_t pruned = garbage_bytes(store, database->db, FAMILY_HISTORY);
 
 	database_unref(store, database);
-	return MAX(unused, MIN(files, deleted));
+	return MAX(unused, MIN(files, deleted)) + pruned;
 }
 
 void store_reclaim_stop(struct store *store)

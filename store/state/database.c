@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "store/state/store_i.h"
+#include "store/state/past.h"
 
 /* ---- References ----------------------------------------------------- */
 
@@ -35,6 +35,7 @@ void database_unref(struct store *store, struct database *database)
 			/* The next start removes anything that remains. */
 			(void)db_remove(database->dir);
 		}
+		mutex_fini(&database->write_lock);
 		free(database->dir);
 		free(database);
 	}
@@ -85,12 +86,28 @@ int store_get(struct store *store, const struct store_view *view,
 	      enum family family, const struct key *key, struct db_value *out)
 {
 	uint8_t encoded[ENCODED_KEY_MAX];
-	size_t len = key_encode(encoded, family, key);
 	struct err err;
-	int rv = db_get(view->database->db, view->snapshot, encoded, len, out,
-			&err);
+	int rv;
 
+	if (view->revision != 0) {
+		return past_get(store, view, family, key, out);
+	}
+	rv = db_get(view->database->db, view->snapshot, encoded,
+		    key_encode(encoded, family, key), out, &err);
 	return store_note_error(store, rv, &err);
+}
+
+int database_write(struct store *store, struct database *database,
+		   const struct db_batch *batch)
+{
+	struct err err;
+	int rv;
+
+	mutex_lock(&database->write_lock);
+	rv = db_write(database->db, batch, &err);
+	mutex_unlock(&database->write_lock);
+	/* Writers wait for space, so that is no fault. */
+	return rv == -ENOSPC ? rv : store_note_error(store, rv, &err);
 }
 
 void batch_put_record(struct db_batch *batch, enum family family,
@@ -113,6 +130,11 @@ void walk_begin(struct walk *walk, struct store *store,
 
 	walk->store = store;
 	walk->family = family;
+	walk->past = NULL;
+	if (view->revision != 0) {
+		past_walk_begin(walk, view, prefix);
+		return;
+	}
 	walk->iter =
 		db_iter_open(view->database->db, view->snapshot, encoded, len);
 }
@@ -124,6 +146,7 @@ void walk_begin_uncached(struct walk *walk, struct store *store,
 
 	walk->store = store;
 	walk->family = family;
+	walk->past = NULL;
 	walk->iter = db_iter_open_uncached(view->database->db, view->snapshot,
 					   &prefix, sizeof(prefix));
 }
@@ -132,8 +155,12 @@ int walk_next(struct walk *walk)
 {
 	struct db_record record;
 	struct err err;
-	int rv = db_iter_next(walk->iter, &record, &err);
+	int rv;
 
+	if (walk->past != NULL) {
+		return past_walk_next(walk);
+	}
+	rv = db_iter_next(walk->iter, &record, &err);
 	if (rv <= 0) {
 		return store_note_error(walk->store, rv, &err);
 	}
@@ -150,10 +177,18 @@ void walk_seek(struct walk *walk, const struct key *key)
 	uint8_t encoded[ENCODED_KEY_MAX];
 	size_t len = key_encode(encoded, walk->family, key);
 
-	db_iter_seek(walk->iter, encoded, len);
+	if (walk->past != NULL) {
+		walk->from = *key;
+	} else {
+		db_iter_seek(walk->iter, encoded, len);
+	}
 }
 
 void walk_end(struct walk *walk)
 {
-	db_iter_close(walk->iter);
+	if (walk->past != NULL) {
+		past_walk_end(walk);
+	} else {
+		db_iter_close(walk->iter);
+	}
 }

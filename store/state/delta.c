@@ -15,7 +15,7 @@
 #include <time.h>
 
 #include "store/base/bytes.h"
-#include "store/state/delta.h"
+#include "store/state/undo.h"
 
 enum {
 	/* More blocks than this are deleted with a range deletion. */
@@ -107,6 +107,9 @@ void delta_begin(struct delta *delta, struct store *store, uint64_t index)
 	delta->is_trial = false;
 	delta->events = NULL;
 	delta->items = NULL;
+	delta->batch = db_batch_new();
+	delta->undo =
+		(struct delta_undo){.recording = store->history.recording};
 }
 
 void delta_begin_trial(struct delta *trial, const struct delta *delta)
@@ -115,6 +118,8 @@ void delta_begin_trial(struct delta *trial, const struct delta *delta)
 	trial->is_trial = true;
 	trial->events = NULL;
 	trial->items = NULL;
+	trial->batch = NULL;
+	trial->undo.tag = 0;
 	for (const struct delta_item *item = delta->items; item != NULL;
 	     item = item->hh.next) {
 		const unsigned len = item->hh.keylen;
@@ -144,6 +149,9 @@ void delta_end(struct delta *delta)
 
 		delta->events = event->next;
 		free(event);
+	}
+	if (delta->batch != NULL) {
+		db_batch_free(delta->batch);
 	}
 }
 
@@ -214,11 +222,39 @@ int delta_get(struct delta *delta, enum family family, const struct key *key,
 	return 0;
 }
 
-static struct delta_item *item_for_put(struct delta *delta, enum family family,
-				       const struct key *key)
+int delta_peek(struct delta *delta, enum family family, const struct key *key,
+	       struct db_value *out)
 {
-	struct delta_item *item = item_find(delta, family, key);
+	struct store *store = delta->store;
+	const struct delta_item *item = item_find(delta, family, key);
 
+	if (item == NULL && !is_dropped(delta, family, key)) {
+		return store_get(store, &store->newest, family, key, out);
+	}
+	if (item == NULL || !item_exists(item)) {
+		return -ENOENT;
+	}
+	*out = (struct db_value){.bytes = item->value, .len = item->len};
+	return 0;
+}
+
+bool delta_mark(struct delta *delta, enum family family, const struct key *key)
+{
+	return item_find(delta, family, key) == NULL &&
+	       item_add(delta, family, key) != NULL;
+}
+
+/* An unchanged inode needs no undo record. */
+static struct delta_item *item_for_put(struct delta *delta, enum family family,
+				       const struct key *key, bool is_change)
+{
+	struct delta_item *item;
+
+	if (is_change && (family == FAMILY_INODE || family == FAMILY_DENTRY ||
+			  family == FAMILY_XATTR)) {
+		undo_save(delta, family, key);
+	}
+	item = item_find(delta, family, key);
 	if (item == NULL) {
 		item = item_add(delta, family, key);
 	}
@@ -230,13 +266,13 @@ static struct delta_item *item_for_put(struct delta *delta, enum family family,
 void delta_put(struct delta *delta, enum family family, const struct key *key,
 	       const void *value, size_t len)
 {
-	item_copy(item_for_put(delta, family, key), value, len);
+	item_copy(item_for_put(delta, family, key, true), value, len);
 }
 
 void delta_put_borrowed(struct delta *delta, enum family family,
 			const struct key *key, const void *value, size_t len)
 {
-	struct delta_item *item = item_for_put(delta, family, key);
+	struct delta_item *item = item_for_put(delta, family, key, true);
 
 	item->value = value;
 	item->len = len;
@@ -271,7 +307,7 @@ int delta_edit(struct delta *delta, enum family family, const struct key *key,
 void delta_delete(struct delta *delta, enum family family,
 		  const struct key *key)
 {
-	item_for_put(delta, family, key)->kind = ITEM_DELETED;
+	item_for_put(delta, family, key, true)->kind = ITEM_DELETED;
 }
 
 /* ---- Dropping blocks ------------------------------------------------ */
@@ -369,8 +405,11 @@ static void drop_xattrs_from_table(struct delta *delta,
 
 	for (item = delta->items; item != NULL; item = item->hh.next) {
 		if (item->hh.keylen >= len &&
-		    memcmp(item->key, prefix, len) == 0) {
-			item->kind = ITEM_DELETED;
+		    memcmp(item->key, prefix, len) == 0 && item_exists(item)) {
+			struct key key = {.len = item->hh.keylen - 1};
+
+			memcpy(key.bytes, item->key + 1, key.len);
+			delta_delete(delta, FAMILY_XATTR, &key);
 		}
 	}
 }
@@ -511,8 +550,8 @@ int delta_get_inode(struct delta *delta, uint64_t ino, struct record_inode *out)
 }
 
 /* Returns the inode's item. */
-static struct delta_item *put_inode(struct delta *delta,
-				    const struct record_inode *inode)
+static struct delta_item *
+put_inode(struct delta *delta, const struct record_inode *inode, bool is_change)
 {
 	uint8_t record[RECORD_INODE_MAX];
 	size_t len = record_inode_encode(inode, record);
@@ -522,7 +561,7 @@ static struct delta_item *put_inode(struct delta *delta,
 	key_inode(&key, inode->attr.ino);
 	item = item_for_put(
 		delta, inode->attr.nlink == 0 ? FAMILY_ORPHAN : FAMILY_INODE,
-		&key);
+		&key, is_change);
 	item_copy(item, record, len);
 	return item;
 }
@@ -530,13 +569,14 @@ static struct delta_item *put_inode(struct delta *delta,
 void delta_put_inode(struct delta *delta, struct record_inode *inode)
 {
 	inode->attr.change = delta->index;
-	(void)put_inode(delta, inode);
+	(void)put_inode(delta, inode, true);
 }
 
 void delta_put_inode_quietly(struct delta *delta,
 			     const struct record_inode *inode)
 {
-	put_inode(delta, inode)->is_quiet = inode->attr.change != delta->index;
+	put_inode(delta, inode, false)->is_quiet =
+		inode->attr.change != delta->index;
 }
 
 bool delta_exceeds_quota(const struct delta *delta, uint64_t old_size,
@@ -576,20 +616,23 @@ void delta_notify_changes(const struct delta *delta)
 }
 
 /*
- * Writes the batch, retrying while the disk is full. After a flush runs out of
- * space, RocksDB refuses all writes until some seconds after space is freed.
+ * Retries while the disk is full. After a flush runs out of space, RocksDB
+ * refuses all writes until some seconds after space is freed.
  */
-static int write_batch(struct store *store, const struct db_batch *batch)
+int delta_write_batch(struct delta *delta)
 {
 	const struct timespec pause = {.tv_nsec = DISK_FULL_POLL_MS * 1000000L};
-	struct err err;
+	struct store *store = delta->store;
 	int rv;
 
 	for (;;) {
-		rv = db_write(store->newest.database->db, batch, &err);
+		rv = database_write(store, store->newest.database,
+				    delta->batch);
 		atomic_store(&store->waits_for_space, rv == -ENOSPC);
 		if (rv != -ENOSPC) {
-			return store_note_error(store, rv, &err);
+			db_batch_free(delta->batch);
+			delta->batch = db_batch_new();
+			return rv;
 		}
 		if (atomic_load(&store->closing)) {
 			return -ECANCELED;
@@ -600,14 +643,18 @@ static int write_batch(struct store *store, const struct db_batch *batch)
 
 int delta_commit(struct delta *delta)
 {
-	struct database *database = delta->store->newest.database;
-	struct db_batch *batch = db_batch_new();
+	struct store *store = delta->store;
+	struct db_batch *batch = delta->batch;
 	const struct delta_item *item;
 	uint8_t state[RECORD_STATE_MAX];
 	uint64_t deleted_blocks = 0;
 	struct key key;
 	int rv;
 
+	if (delta->undo.fault != 0) {
+		return delta->undo.fault;
+	}
+	undo_end_entry(delta);
 	key_state(&key);
 	delta_put(delta, FAMILY_META, &key, state,
 		  record_state_encode(&delta->state, state));
@@ -625,11 +672,11 @@ int delta_commit(struct delta *delta)
 			db_batch_delete(batch, item->key, item->hh.keylen);
 		}
 	}
-	rv = write_batch(delta->store, batch);
-	db_batch_free(batch);
+	rv = delta_write_batch(delta);
 	if (rv == 0) {
-		(void)atomic_fetch_add(&database->deleted_blocks,
+		(void)atomic_fetch_add(&store->newest.database->deleted_blocks,
 				       deleted_blocks);
+		undo_committed(delta);
 	}
 	return rv;
 }

@@ -24,8 +24,18 @@ struct delta_item;
 struct delta_event {
 	struct delta_event *prev;
 	struct delta_event *next;
+	uint64_t node_id;
+	uint32_t uid;
 	struct event event;
 	char path[];
+};
+
+/* Private to undo.c. */
+struct delta_undo {
+	uint64_t tag;   /* For new undo records; 0: none are saved. */
+	bool is_orphan; /* They may exist already. */
+	int fault;
+	struct history_recording recording; /* With the changes so far. */
 };
 
 struct delta {
@@ -46,6 +56,8 @@ struct delta {
 	uint32_t caller_uid; /* For inode.mod_uid. */
 	struct delta_event *events;
 	struct delta_item *items;
+	struct db_batch *batch; /* Only the history, until delta_commit(). */
+	struct delta_undo undo;
 	/* Scratch space for the inline contents of the current inode. */
 	uint8_t inline_data[INLINE_MAX];
 };
@@ -65,6 +77,16 @@ void delta_end(struct delta *delta);
  */
 int delta_get(struct delta *delta, enum family family, const struct key *key,
 	      const uint8_t **value, size_t *len);
+
+/*
+ * Like delta_get(), but keeps no copy of a record that the delta does not have.
+ * The caller frees *out with db_value_free().
+ */
+int delta_peek(struct delta *delta, enum family family, const struct key *key,
+	       struct db_value *out);
+
+/* Returns true in the first call for a key that the delta does not use. */
+bool delta_mark(struct delta *delta, enum family family, const struct key *key);
 
 /* Writes a record, copying the value. */
 void delta_put(struct delta *delta, enum family family, const struct key *key,
@@ -135,6 +157,9 @@ void delta_notify_changes(const struct delta *delta);
 /*
  * Writes all changes and delta->state in one atomic batch. On a full disk it
  * waits for free space until store_stop_waiting().
- * Errors: -EIO, -ECANCELED; nothing was written.
+ * Errors: -EBADMSG, -EIO, -ECANCELED; nothing was changed.
  */
 int delta_commit(struct delta *delta);
+
+/* Writes and empties delta->batch. Errors: as delta_commit(). */
+int delta_write_batch(struct delta *delta);

@@ -30,6 +30,7 @@ static void view_open(struct store *store, struct store_view *view)
 {
 	view->database = database_ref(store);
 	view->snapshot = db_snapshot_open(view->database->db);
+	view->revision = 0;
 	(void)atomic_fetch_add(&store->views, 1);
 }
 
@@ -420,7 +421,7 @@ static void dir_resume(struct store_dir *dir)
 	walk_begin(dir->walk, dir->store, dir->view, FAMILY_DENTRY, &key);
 	if (dir->name_len > 0) {
 		key_dentry(&key, dir->ino, dir->name, dir->name_len);
-		key.bytes[key.len++] = '\0'; /* The least greater key. */
+		key.bytes[key.len++] = 1; /* The least greater name. */
 		walk_seek(dir->walk, &key);
 	}
 }
@@ -637,6 +638,7 @@ void store_usage(struct store *store, struct store_usage *out)
 						 memory_order_relaxed);
 	out->orphan_inodes = atomic_load_explicit(&store->orphan_inodes,
 						  memory_order_relaxed);
+	out->history_bytes = atomic_load(&store->history.bytes);
 }
 
 uint64_t store_disk_bytes(struct store *store)

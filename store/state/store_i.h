@@ -11,7 +11,7 @@
 
 #include "store/base/check.h"
 #include "store/db/db.h"
-#include "store/format/record.h"
+#include "store/format/history.h"
 #include "store/state/expiry_table.h"
 #include "store/store.h"
 
@@ -44,8 +44,9 @@ struct session {
 struct database {
 	struct db *db;
 	char *dir;
-	unsigned refs; /* Guarded by store->database_lock. */
-	bool obsolete; /* Delete the directory on close. */
+	unsigned refs;           /* Guarded by store->database_lock. */
+	struct mutex write_lock; /* Pruning writes beside the apply thread. */
+	bool obsolete;           /* Delete the directory on close. */
 	/* Guarded by store->compact_lock. */
 	enum db_auto_compaction auto_compaction;
 	atomic_bool was_deferred; /* Compaction was deferred since opening. */
@@ -66,6 +67,17 @@ struct database {
 struct store_view {
 	struct database *database;
 	struct db_snapshot *snapshot; /* NULL reads the latest state. */
+	uint64_t revision; /* Of a view of the past (past.h); otherwise 0. */
+};
+
+struct store_history {
+	/* Copies of the records, owned by the apply thread. */
+	struct history_recording recording;
+	struct history_points points;
+
+	/* Written by the apply thread and by pruning. */
+	atomic_bool lacks_space;
+	atomic_uint_fast64_t bytes;
 };
 
 /* An orphan inode in the queue of store_sweep(). */
@@ -97,6 +109,7 @@ struct store {
 	struct orphan *expired_orphans; /* By inode number. */
 	struct ancestor *ancestors;     /* A cache; see store/fsm/names.c. */
 
+	struct store_history history;
 	struct expiry_table expiring; /* Has its own lock. */
 
 	/* Written by the apply thread, read by any. */
@@ -110,7 +123,7 @@ struct store {
 	atomic_uint_fast64_t locks_held;
 	atomic_uint_fast64_t orphan_bytes;
 	atomic_uint_fast64_t orphan_inodes;
-	atomic_uint_fast64_t sweeps; /* Orphans deleted so far. */
+	atomic_uint_fast64_t sweeps; /* Counts writes that are no entry. */
 	atomic_bool waits_for_space;
 
 	atomic_uint_fast64_t installs; /* Written by store_replace(). */
@@ -150,6 +163,10 @@ void store_set_fault(struct store *store, const struct err *err);
 int store_get(struct store *store, const struct store_view *view,
 	      enum family family, const struct key *key, struct db_value *out);
 
+/* Writes a batch. Errors: as db_write(). */
+int database_write(struct store *store, struct database *database,
+		   const struct db_batch *batch);
+
 void batch_put_record(struct db_batch *batch, enum family family,
 		      const struct key *key, const void *value, size_t len);
 
@@ -165,6 +182,8 @@ struct walk {
 	/* Private. */
 	struct store *store;
 	struct db_iter *iter;
+	struct past_walk *past; /* In place of `iter`, in a view of the past. */
+	struct key from;        /* Where that continues. */
 };
 
 /* A NULL `prefix` selects the whole family. `view` must outlive the walk. */

@@ -22,8 +22,8 @@ cluster/huffctl/import cluster/huffctl/online
 cluster/huffctl/offline cluster/node cluster/quarantine
 cluster/membership cluster/snapshot cluster/replica cluster/client cluster/raft
 cluster/watch cluster/net cluster/log cluster/disk cluster/loop
-store/backup store/fsck store store/fsm store/state store/format store/db
-store/base'
+store/backup store/fsck store/history store store/fsm store/state store/format
+store/db store/base'
 
 # Reads lines "FILE INCLUDED" and prints each violation.
 violations() {

@@ -325,7 +325,7 @@ void __wrap_watch_add(struct watch *watch, const struct event *event)
 
 /* ---- States ------------------------------------------------------------- */
 
-/* Hashes the replicated records, which excludes the node's orphan inodes. */
+/* Hashes the replicated records, which excludes orphans and the history. */
 static uint64_t hash_all(struct store *store)
 {
 	struct id_list own;
@@ -334,7 +334,7 @@ static uint64_t hash_all(struct store *store)
 	int family;
 
 	CHECK(orphan_list_read(store, &store->newest, &own) == 0);
-	for (family = 0; family < FAMILY_COUNT; family++) {
+	for (family = 0; family < FAMILY_HISTORY; family++) {
 		walk_begin(&walk, store, &store->newest, (enum family)family,
 			   NULL);
 		while (walk_next(&walk) > 0) {

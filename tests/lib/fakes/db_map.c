@@ -546,7 +546,10 @@ int db_get(struct db *db, const struct db_snapshot *at, const void *key,
 
 void db_value_free(struct db_value *value)
 {
-	unref(value->pin);
+	if (value->pin != NULL) {
+		unref(value->pin);
+	}
+	free(value->copy);
 }
 
 struct db_iter *db_iter_open(struct db *db, const struct db_snapshot *at,

@@ -220,7 +220,7 @@ enum {
 	FIELDS_AT = AT + 25,
 };
 
-enum { NEXT_TYPE = COMMAND_TRANSACTION + 1 };
+enum { NEXT_TYPE = COMMAND_FORGET + 1 };
 
 static size_t encode(const struct command *cmds, uint32_t n, uint8_t **out)
 {

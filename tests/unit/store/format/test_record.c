@@ -72,6 +72,7 @@ TEST(the_first_key_byte_is_the_family)
 		{"session", "047374617465"}, {"xattr", "057374617465"},
 		{"lock", "067374617465"},    {"data", "077374617465"},
 		{"name", "087374617465"},    {"expiry", "097374617465"},
+		{"history", "0a7374617465"},
 	};
 	uint8_t encoded[ENCODED_KEY_MAX];
 	struct key key;

@@ -1,0 +1,251 @@
+/* The keys and records of the history; see history.h. */
+#include "store/format/history.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "store/base/codec.h"
+
+enum {
+	TYPE_SHIFT = 12, /* The position of S_IFMT in a mode. */
+	HOUR_LEN = 24,
+};
+
+static int decoded(const struct codec *c)
+{
+	return c->in.failed || c->in.left > 0 ? -EBADMSG : 0;
+}
+
+/* ---- Keys ----------------------------------------------------------- */
+
+void key_history(struct key *key, enum history_kind kind)
+{
+	key->bytes[0] = (uint8_t)kind;
+	key->len = 1;
+}
+
+void key_history_event(struct key *key, uint64_t revision)
+{
+	key->bytes[0] = HISTORY_EVENT;
+	bytes_put_be64(key->bytes + 1, revision);
+	key->len = 9;
+}
+
+/* No name contains a NUL, so the versions of one record are adjacent. */
+void key_undo(struct key *key, enum family family, const struct key *of,
+	      uint64_t tag)
+{
+	CHECK(of->len <= DENTRY_KEY_MAX);
+	key->bytes[0] = (uint8_t)family;
+	memcpy(key->bytes + 1, of->bytes, of->len);
+	key->bytes[1 + of->len] = '\0';
+	bytes_put_be64(key->bytes + 2 + of->len, tag);
+	key->len = of->len + UNDO_KEY_EXTRA;
+}
+
+int key_undo_decode(const struct key *key, enum family *family, struct key *of,
+		    uint64_t *tag)
+{
+	if (key->len < 8 + UNDO_KEY_EXTRA || key->bytes[0] > FAMILY_DATA ||
+	    key->bytes[key->len - 9] != '\0') {
+		return -EBADMSG;
+	}
+	*family = (enum family)key->bytes[0];
+	of->len = key->len - UNDO_KEY_EXTRA;
+	memcpy(of->bytes, key->bytes + 1, of->len);
+	*tag = bytes_get_be64(key->bytes + key->len - 8);
+	return *family == FAMILY_DATA && of->len != 12 ? -EBADMSG : 0;
+}
+
+/* ---- Events --------------------------------------------------------- */
+
+static void code_event(struct codec *c, struct history_event *e)
+{
+	struct event *event = &e->event;
+	uint32_t before = (uint32_t)(event->revision - e->first);
+	uint32_t after = (uint32_t)(e->last - event->revision);
+	uint16_t path_len = (uint16_t)event->path_len;
+	uint8_t type = (uint8_t)(event->type >> TYPE_SHIFT);
+	uint8_t op = (uint8_t)event->op;
+
+	codec_u32(c, &before);
+	codec_u32(c, &after);
+	codec_i64(c, &e->time_ns);
+	codec_u64(c, &e->node_id);
+	codec_u32(c, &e->uid);
+	codec_u8(c, &op);
+	codec_u8(c, &type);
+	codec_u64(c, &event->ino);
+	codec_u64(c, &event->parent);
+	codec_u64(c, &event->replaced);
+	codec_u64(c, &event->origin);
+	codec_u16(c, &path_len);
+	codec_span(c, (const uint8_t **)&event->path, path_len);
+	if (c->decodes) {
+		e->first = event->revision - before;
+		e->last = event->revision + after;
+		event->op = (enum event_op)op;
+		event->type = (uint32_t)type << TYPE_SHIFT;
+		event->path_len = path_len;
+	}
+	codec_require(c, before < event->revision && op >= EVENT_CREATE &&
+				 op <= EVENT_MOVED_TO && path_len > 0 &&
+				 path_len <= EVENT_PATH_MAX);
+}
+
+size_t history_event_encode(const struct history_event *event,
+			    uint8_t out[HISTORY_EVENT_MAX])
+{
+	struct codec c = codec_encoder(out, HISTORY_EVENT_MAX);
+
+	code_event(&c, (struct history_event *)event);
+	return codec_encoded(&c, HISTORY_EVENT_MAX);
+}
+
+int history_event_decode(struct history_event *out, uint64_t revision,
+			 const void *buf, size_t len)
+{
+	struct codec c = codec_decoder(buf, len);
+
+	*out = (struct history_event){.event.revision = revision};
+	code_event(&c, out);
+	return decoded(&c);
+}
+
+/* ---- What this node keeps ------------------------------------------- */
+
+static void code_recording(struct codec *c, struct history_recording *recording)
+{
+	codec_u64(c, &recording->since);
+	codec_i64(c, &recording->since_ns);
+	codec_u64(c, &recording->saved_bytes);
+}
+
+void history_recording_encode(const struct history_recording *recording,
+			      uint8_t out[HISTORY_RECORDING_LEN])
+{
+	struct codec c = codec_encoder(out, HISTORY_RECORDING_LEN);
+
+	code_recording(&c, (struct history_recording *)recording);
+}
+
+int history_recording_decode(struct history_recording *out, const void *buf,
+			     size_t len)
+{
+	struct codec c = codec_decoder(buf, len);
+
+	code_recording(&c, out);
+	return decoded(&c);
+}
+
+static void code_kept(struct codec *c, struct history_kept *kept)
+{
+	codec_u64(c, &kept->horizon);
+	codec_u64(c, &kept->scanned);
+	codec_u64(c, &kept->pruned_bytes);
+	codec_u64(c, &kept->named_bytes);
+	codec_u64(c, &kept->hourly_bytes);
+	codec_u32(c, &kept->n_hours);
+	if (!codec_require(c, kept->n_hours <= c->in.left / HOUR_LEN)) {
+		return;
+	}
+	if (c->decodes) {
+		kept->hours =
+			check_calloc(kept->n_hours + 1, sizeof(kept->hours[0]));
+	}
+	for (uint32_t i = 0; i < kept->n_hours; i++) {
+		codec_u64(c, &kept->hours[i].revision);
+		codec_i64(c, &kept->hours[i].from_ns);
+		codec_i64(c, &kept->hours[i].until_ns);
+	}
+}
+
+uint8_t *history_kept_encode(const struct history_kept *kept, size_t *len)
+{
+	const size_t size = sizeof(*kept) + (size_t)kept->n_hours * HOUR_LEN;
+	uint8_t *record = check_malloc(size);
+	struct codec c = codec_encoder(record, size);
+
+	code_kept(&c, (struct history_kept *)kept);
+	*len = codec_encoded(&c, size);
+	return record;
+}
+
+int history_kept_decode(struct history_kept *out, const void *buf, size_t len)
+{
+	struct codec c = codec_decoder(buf, len);
+
+	out->hours = NULL;
+	code_kept(&c, out);
+	return decoded(&c);
+}
+
+/* ---- Named points --------------------------------------------------- */
+
+bool history_is_point_name(const char *name, size_t len)
+{
+	return len <= HISTORY_NAME_MAX && command_is_name(name, len) &&
+	       !isdigit((unsigned char)name[0]) &&
+	       !(len == 3 && memcmp(name, "now", len) == 0);
+}
+
+const struct history_point *
+history_points_find(const struct history_points *points, const char *name,
+		    size_t len)
+{
+	for (uint32_t i = 0; i < points->n; i++) {
+		if (strlen(points->at[i].name) == len &&
+		    memcmp(points->at[i].name, name, len) == 0) {
+			return &points->at[i];
+		}
+	}
+	return NULL;
+}
+
+static void code_point(struct codec *c, struct history_point *point)
+{
+	const char *name = point->name;
+	uint8_t len = c->decodes ? 0 : (uint8_t)strlen(name);
+
+	codec_u64(c, &point->revision);
+	codec_i64(c, &point->time_ns);
+	codec_u8(c, &len);
+	codec_span(c, (const uint8_t **)&name, len);
+	if (c->decodes && name != NULL &&
+	    codec_require(c, history_is_point_name(name, len))) {
+		memcpy(point->name, name, len);
+		point->name[len] = '\0';
+	}
+}
+
+static void code_points(struct codec *c, struct history_points *points)
+{
+	codec_u64(c, &points->index);
+	codec_u64(c, &points->forgotten);
+	codec_u32(c, &points->n);
+	for (uint32_t i = 0;
+	     i < points->n && codec_require(c, i < HISTORY_POINTS_MAX); i++) {
+		code_point(c, &points->at[i]);
+	}
+}
+
+uint8_t *history_points_encode(const struct history_points *points, size_t *len)
+{
+	uint8_t *record = check_malloc(sizeof(*points));
+	struct codec c = codec_encoder(record, sizeof(*points));
+
+	code_points(&c, (struct history_points *)points);
+	*len = codec_encoded(&c, sizeof(*points));
+	return record;
+}
+
+int history_points_decode(struct history_points *out, const void *buf,
+			  size_t len)
+{
+	struct codec c = codec_decoder(buf, len);
+
+	code_points(&c, out);
+	return decoded(&c);
+}

@@ -1,0 +1,101 @@
+/*
+ * The history: the tree at earlier revisions, and the events in between.
+ *
+ * From CLUSTER_VERSION_HISTORY on, each node saves an undo log while it applies
+ * entries (store/state/undo.h). It is part of the database, so snapshots carry
+ * it. A node keeps
+ *
+ *   - every revision from its horizon on,
+ *   - before that, the tree at each full hour, within the retention time,
+ *   - the named points, which are replicated (store/fsm/points.c).
+ *
+ * A command is atomic, so the tree exists only at the last revision of each.
+ *
+ * Pruning records that a revision is gone before it deletes anything. A view of
+ * a revision checks that record in its own snapshot, and is thus complete.
+ *
+ * Errors, besides those listed: -EBADMSG, -EIO.
+ */
+#pragma once
+
+#include "store/format/history.h"
+
+enum { HISTORY_HOUR_S = 3600 };
+
+/* What the store keeps, in one state of the database. Thread: one at a time. */
+struct history {
+	uint64_t revision; /* The current one. */
+	/* The oldest revision after which all are kept; 0: not recording. */
+	uint64_t horizon;
+	int64_t horizon_ns; /* When the tree reached it. */
+	struct history_points points;
+
+	/* Private. */
+	struct store *store;
+	struct store_view *view;
+	struct history_recording recording;
+	struct history_kept kept;
+};
+
+/* Errors: -EOPNOTSUPP the cluster version is too low. */
+int history_open(struct history **out, struct store *store) OFF_LOOP;
+void history_close(struct history *history); /* Accepts NULL. */
+
+/*
+ * Find the revision of the tree at a revision or a time. A revision within a
+ * command gives the tree before it.
+ * Errors: -ENODATA it is not kept; -ERANGE it lies in the future.
+ */
+int history_find_revision(struct history *history, uint64_t revision,
+			  uint64_t *out);
+int history_find_time(struct history *history, int64_t time_ns, uint64_t *out);
+
+/* Returns the oldest kept revision that was current at or after the time. */
+uint64_t history_oldest_after(const struct history *history, int64_t time_ns);
+
+/* Lists all hourly points, oldest first. The caller frees *hours. */
+int history_list_hours(struct history *history, struct history_hour **hours,
+		       uint32_t *n);
+
+/* Returns the first full hour at or after a time. */
+int64_t history_next_hour(int64_t time_ns);
+
+/*
+ * Reads an event after the horizon, with its path in `path`, which may be NULL.
+ * Errors: -ENODATA it is not kept.
+ */
+int history_get_event(struct history *history, uint64_t revision,
+		      struct history_event *out, char path[EVENT_PATH_MAX + 1]);
+
+/*
+ * Opens a read view of a revision that one of the functions above has found,
+ * for store_view_close(). It has inodes, names, contents and attributes.
+ * store_read() fails with -EFBIG beyond HISTORY_FILE_BYTES_MAX if the file has
+ * been overwritten or deleted since.
+ * Errors: -ENODATA it is no longer kept.
+ */
+int history_view_open(struct store *store, uint64_t revision,
+		      struct store_view **out) OFF_LOOP;
+
+/* ---- Pruning -------------------------------------------------------- */
+
+struct history_status {
+	uint64_t horizon; /* These two as in struct history. */
+	int64_t horizon_ns;
+	int64_t oldest_ns; /* Of any point or revision; 0 if there is none. */
+	uint64_t
+		named_bytes; /* What the named points need, at the last scan. */
+	unsigned named_points;
+	bool lacks_space; /* The disk is nearly full, so only those are kept. */
+};
+
+/*
+ * Deletes what the limits of store_config do not allow at the time `now_ns`,
+ * and fills *out. Call it every second, and sooner if it returns 1: then it has
+ * scanned the history. That can take seconds, but delays entries only by one
+ * small write at a time.
+ * Errors: -ENOSPC, -ECANCELED after store_stop_waiting() or store_replace().
+ * Thread: a pool thread, one call at a time.
+ */
+int history_prune(struct store *store, int64_t now_ns,
+		  struct history_status *out) OFF_LOOP;

@@ -1,0 +1,55 @@
+/*
+ * Saves the history while entries are applied: the old value of each record
+ * that a command changes, and the command's events.
+ *
+ *   undo_begin_command()
+ *     undo_save()         the delta calls it for inodes, entries and attributes
+ *     undo_save_blocks()  the rules call it for file contents
+ *   undo_end_command()
+ *
+ * The records go into the delta's write batch, so they are atomic with the
+ * changes. A large batch is written early. That is harmless, because the first
+ * undo record of a key equals the value that the database still has, and a
+ * replay of the entry writes the same records again.
+ *
+ * No rule reads the history, so it cannot make the replicas differ. Errors are
+ * kept in delta->undo.fault for delta_commit(). Thread: apply.
+ */
+#pragma once
+
+#include "store/state/delta.h"
+
+/* Loads the store's state of recording. Errors: -EBADMSG, -EIO. */
+int undo_load(struct store *store);
+
+void undo_begin_command(struct delta *delta);
+void undo_end_command(struct delta *delta);
+/* delta_commit() calls these two. */
+void undo_end_entry(struct delta *delta);
+void undo_committed(const struct delta *delta);
+
+/*
+ * Precedes any change of an orphan. That has no revision and differs between
+ * nodes, so it counts as a part of the change that removed the file.
+ */
+void undo_begin_orphan(struct delta *delta, const struct inode *orphan);
+
+/* Precedes a change of the record. */
+void undo_save(struct delta *delta, enum family family, const struct key *key);
+
+/*
+ * Precedes a change of the bytes [from, end) of a file. Bytes past its end need
+ * no record, because no earlier size covers them unless a truncation has saved
+ * them. Appends thus cost nothing.
+ */
+void undo_save_blocks(struct delta *delta, const struct inode *inode,
+		      uint64_t from, uint64_t end);
+
+/*
+ * Returns whether deleting the orphan would copy it to the history, and the
+ * disk has no space for that. Its deletion would free nothing, and must wait.
+ */
+bool undo_keeps_orphan(struct store *store, uint64_t ino);
+
+/* Measures the disk, and updates store->history.lacks_space. Thread: any. */
+void undo_check_space(struct store *store, const struct database *database);

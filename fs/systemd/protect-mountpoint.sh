@@ -10,18 +10,36 @@
 
 set -eu
 
+# fs_at DIR: prints the type and the source of each mount there.
+fs_at() {
+	findmnt --list --noheadings --nocanonicalize --output FSTYPE,SOURCE \
+		--mountpoint "$(realpath --canonicalize-missing -- "$1")"
+}
+
+# A restart leaves a dead mount for the next daemon to replace. Removes it if
+# that daemon mounts elsewhere.
+remove_former() {
+	memo=$RUNTIME_DIRECTORY.mountpoint
+	former=$(cat -- "$memo" 2>/dev/null) || true
+	printf '%s\n' "$dir" >"$memo"
+	if [ -n "$former" ] && [ "$former" != "$dir" ] &&
+		fs_at "$former" | grep -q '^fuse\.huffleraft ' &&
+		LC_ALL=C timeout 5 stat -f -- "$former" 2>&1 | grep -q 'not connected'; then
+		umount --lazy --no-canonicalize -- "$former" || true
+	fi
+}
+
 dir=${1:?usage: protect-mountpoint DIR}
 if [ "$dir" = --of ]; then
 	shift
 	dir=$("$@" --print-mountpoint)
+	[ -z "${RUNTIME_DIRECTORY:-}" ] || remove_former
 	[ -n "$dir" ] || exit 0
 fi
 
 # A mount of huffleraft, dead or alive, covers the directory already, and so does
 # the fallback below.
-if findmnt --list --noheadings --nocanonicalize --output FSTYPE,SOURCE \
-	--mountpoint "$(realpath --canonicalize-missing -- "$dir")" |
-	grep -qE '^fuse\.huffleraft | huffleraft-guard$'; then
+if fs_at "$dir" | grep -qE '^fuse\.huffleraft | huffleraft-guard$'; then
 	exit 0
 fi
 

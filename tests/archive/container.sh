@@ -67,6 +67,7 @@ start_podman() {
 follow() {
 	documented "$1" >"$WORK/block" &&
 		sed "s,docker compose,docker-compose,; s,docker run,podman run,
+			s,docker exec,podman exec,
 			s,/srv/,$WORK/srv/,; s,/etc/huffleraft/,$PROJECT/," "$WORK/block" \
 			>"$WORK/block.sh" && limit sh -ex "$WORK/block.sh"
 }
@@ -109,6 +110,12 @@ check "the daemon can inspect the host's programs" \
 check "huffctl works in a container" exits_with 0 node3:8740 \
 	limit podman exec "$(container_of 1)" huffctl status
 
+check "a node reloads" limit podman exec "$(container_of 1)" huffctl reload
+check "its daemon crashes" limit pkill -KILL --parent "$(limit cat node1/kv/.ctl/keeper)"
+check "the host's mount works on" poll holds node1/kv/key value
+check "in the same container" is 0 limit podman inspect --format '{{.RestartCount}}' \
+	"$(container_of 1)"
+
 check "a container is killed" limit podman kill "$(container_of 2)"
 check "the host keeps a dead mount" poll fails_with "not connected" limit ls node2/kv
 check "another stops with status 0" stops 3
@@ -124,6 +131,8 @@ check "a witness starts without privileges" limit podman run --detach --name nod
 	--env HUFFLERAFT_ADVERTISE=node4 --env HUFFLERAFT_WITNESS=true huffleraft
 check "it joins" poll has_voters node1/kv 4
 check "its health check passes" poll is_healthy 4
+check "its keeper, the first process, reloads" \
+	limit podman exec "$(container_of 4)" huffctl reload 1
 check "the containers are removed" \
 	eval 'limit podman rm --force node4 && limit docker-compose down --volumes'
 check "no mount is left" not grep fuse.huffleraft /proc/self/mounts
@@ -132,5 +141,6 @@ check "a node starts on the host's network" follow "Run a node on each machine"
 track_mount "$WORK/srv/shared/kv"
 check "the host sees it wait for the others" \
 	poll limit grep -s 10.0.0.2:8740 "$WORK/srv/shared/kv/.health"
+check "it reloads as documented" follow "Reload or upgrade a container"
 
 finish

@@ -85,10 +85,13 @@ check "a full disk ends an upgrade" exits_with 1 "No space" run 1 \
 	'trap "umount /usr/local/share/man" EXIT
 	mount -t tmpfs -o size=4k tmpfs /usr/local/share/man; /archive/install.sh'
 check "neither has changed a file" is "$BEFORE" installed_on 1
-check "an upgrade asks for a restart" exits_with 0 "until you restart" on 1 /archive/install.sh
+check "an upgrade asks for a reload" exits_with 0 "until you reload" on 1 /archive/install.sh
 check "it has removed the obsolete file" not on 1 test -e "/${OLD#archive/root/}"
 check "the daemon was not restarted" is "$PID" pid_on 1
 check "it serves" run 1 'echo two >/mnt/kv/key'
+check "it reloads" on 1 systemctl reload huffleraft
+check "into the new program" is /usr/local/bin/huffleraft \
+	run 1 'readlink "/proc/$(cat /var/lib/huffleraft/default/LOCK)/exe"'
 check "it restarts" on 1 systemctl restart huffleraft
 check "with the new program" is /usr/local/bin/huffleraft program_on 1
 check "as a member" poll is_healthy 1

@@ -99,6 +99,32 @@ check "a container binds the parent directory, and the mount itself" run \
 check "it reads through both" is "value
 value" in_container cat /parent/kv/all/key /direct/all/key
 
+PIDS=$(property huffleraft MainPID; property app MainPID)
+pids() {
+	property huffleraft MainPID && property app MainPID
+}
+check "the package is upgraded" run 'dpkg --install /packages/huffleraft_*.deb'
+check "the node reloads as documented" follow_docs 1 "Upgrade a node"
+check "it runs the new program" \
+	is /usr/bin/huffleraft run "readlink /proc/\$(cat $DATA/LOCK)/exe"
+check "a reload refuses a bad configuration" not run "echo nonsense = 1 >>$CONFIG
+	systemctl reload huffleraft"
+check "the journal says why" run "sed -i /nonsense/d $CONFIG
+	journalctl --unit huffleraft | grep 'not reloaded: .*unknown key'"
+check "the daemon crashes" run "kill -KILL \$(cat $DATA/LOCK)"
+check "the container's mount works on" poll is value in_container cat /direct/all/key
+check "no unit was restarted" is "$PIDS" pids
+
+check "systemd restarts a node that crashed with a lock" restarts_after \
+	"flock /mnt/kv/all/lock sh -c 'kill -KILL \$(cat $DATA/LOCK)'"
+check "the service is restarted with it" becomes app SubState running
+check "it is a new process" not is "${PIDS#*[!0-9]}" property app MainPID
+check "a restart never shows an empty directory" run '
+	(while [ ! -e /tmp/done ]; do
+		! names=$(ls /mnt/kv 2>/dev/null) || [ -n "$names" ] || : >/tmp/empty
+	done) &
+	systemctl restart huffleraft; : >/tmp/done; wait; test ! -e /tmp/empty'
+
 check "systemd restarts a killed daemon" restarts_after \
 	'systemctl kill --signal KILL huffleraft'
 check "the data is there" is value on 1 cat /mnt/kv/all/key
@@ -138,10 +164,12 @@ check "the node starts with its intact vote" \
 # The database is read from its files only after a restart.
 check "a large file is stored" run 'head -c 8M /dev/urandom >/mnt/kv/large
 	systemctl restart huffleraft'
-check "corruption that is found while running causes a restart" restarts_after "
+check "corruption that is found while running fails the read" run "
 	table=\$(ls -S $DATA/*/*.sst | head -n 1)
 	dd if=/dev/zero of=\$table bs=4096 seek=1000 count=1 conv=notrunc
 	! cat /mnt/kv/large >/dev/null"
+check "it causes a restart" \
+	poll run 'journalctl --unit huffleraft | grep "restarting exit-status=4"'
 check "a new cluster replaces the corrupt one" run "systemctl stop huffleraft
 	rm -r $DATA; systemctl start huffleraft; echo value >/mnt/kv/key"
 
@@ -156,7 +184,8 @@ printf '%s\n' '[Service]' Environment=MOUNTPOINT=/mnt/edited |
 check "a drop-in changes the default mount point" is value run \
 	'systemctl disable --quiet --now app; systemctl daemon-reload
 	systemctl restart huffleraft; cat /mnt/edited/key; systemctl stop huffleraft'
-check "which is protected" fails_with "not permitted" run 'echo lost >/mnt/edited/key'
+check "no dead mount stays at the old one" not run 'grep fuse.huffleraft /proc/mounts'
+check "the new one is protected" fails_with "not permitted" run 'echo lost >/mnt/edited/key'
 
 check "the mount point is set as documented" eval \
 	'documented "Change the mount point" | on 1 tee -a "$CONFIG"'
@@ -185,8 +214,9 @@ check "it has its own tree and data" run 'echo other >/mnt/web/key
 
 printf '%s\n' "witness = true" "listen = 127.0.0.2" |
 	write_file 1 /etc/huffleraft/vote.conf
-check "a witness starts, and has no directory to protect" run \
-	'systemctl start huffleraft@vote; systemctl stop huffleraft@vote; test ! -e /mnt/vote'
+check "a witness starts, reloads, and has no directory to protect" run \
+	'systemctl start huffleraft@vote; systemctl reload huffleraft@vote
+	systemctl stop huffleraft@vote; test ! -e /mnt/vote'
 
 PIDS=$(property 'huffleraft*' MainPID)
 check "the package is installed over itself" run 'dpkg --install /packages/huffleraft_*.deb'

@@ -51,7 +51,10 @@ static void clear_settings_in_environment(void)
 	}
 }
 
-/* In a session of its own, so that Ctrl-C leaves huffctl to clean up. */
+/*
+ * In a session of its own, so that Ctrl-C leaves huffctl to clean up, and in /,
+ * because a keeper stays in its working directory.
+ */
 static int spawn(const char *const *argv, int output, pid_t *pid)
 {
 	posix_spawn_file_actions_t actions;
@@ -61,6 +64,7 @@ static int spawn(const char *const *argv, int output, pid_t *pid)
 	CHECK(posix_spawn_file_actions_init(&actions) == 0 &&
 	      posix_spawn_file_actions_adddup2(&actions, output, 1) == 0 &&
 	      posix_spawn_file_actions_adddup2(&actions, output, 2) == 0 &&
+	      posix_spawn_file_actions_addchdir_np(&actions, "/") == 0 &&
 	      posix_spawnattr_init(&attributes) == 0 &&
 	      posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID) == 0);
 	rv = -posix_spawnp(pid, argv[0], &actions, &attributes,
@@ -137,11 +141,12 @@ static int start_daemon(const struct layout *layout, const char *option,
 {
 	char path[PATH_MAX];
 
-	return run((const char *[]){find_daemon(path), "--config",
-				    layout->config, option, NULL},
+	return run((const char *[]){find_daemon(path), "--keep-mount",
+				    "--config", layout->config, option, NULL},
 		   err);
 }
 
+/* The keeper exits with a daemon that was told to stop. */
 static void stop_daemon(const struct layout *layout)
 {
 	const pid_t pid = dir_lock_holder(layout->data_dir);
@@ -274,7 +279,7 @@ void service_explain(const struct service *service)
 {
 	if (!service->uses_systemd) {
 		output_note("No service starts it after a boot. The command "
-			    "is: huffleraft --config %s",
+			    "is: huffleraft --keep-mount --config %s",
 			    service->layout->config);
 	}
 }

@@ -42,6 +42,7 @@ check "the mount serves at once" in_shell sh 'echo one >"$1/key"' "$(mount_of 1)
 check "the token is private" is 600 stat -c %a "$WORK/n1/node.token"
 check "nothing would bootstrap again" not grep -a bootstrap \
 	"$WORK/n1/node.conf" "/proc/$(daemon_of 1)/cmdline"
+check "the node can be reloaded" limit "$HUFFCTL" reload --mount "$(mount_of 1)"
 check "invite prints the same line" is "$(cat "$WORK/line")" invite_at 1
 check "a second init changes nothing" keeps_files 1 \
 	exits_with 2 "node.conf exists" set_up init 1

@@ -97,7 +97,7 @@ check "an interrupted catch-up keeps the node" exits_with 1 "to resume" \
 	wrapped "timeout --preserve-status --foreground -s INT 2" join_node 2
 check "join has taken the address that leads to the cluster" \
 	grep -x 'listen = 10.77.0.2:8740' "$WORK/n2/node.conf"
-kill -KILL "$(daemon_of 2)"
+kill -KILL "$(parent_of "$(daemon_of 2)")"
 check "the join resumes, also after a crash" join_node 2
 check "the node has the data" limit cmp "$(mount_of 1)/large" \
 	"$(mount_of 2)/.stale/large"

@@ -16,6 +16,11 @@ daemon_of() {
 	cat "$WORK/n$1/node.data/LOCK"
 }
 
+# parent_of PID: prints the parent, which for a daemon is its keeper.
+parent_of() {
+	sed -n 's/^PPid:[^0-9]*//p' "/proc/$1/status" 2>/dev/null | grep -vx '[01]'
+}
+
 # set_up COMMAND I [OPTION...]: runs init or join for node I.
 set_up() {
 	verb=$1
@@ -31,7 +36,8 @@ set_up() {
 
 track_daemon() {
 	lock=$(sed -n 's/^data-dir = //p' "$WORK/n$1/node.conf" 2>/dev/null)/LOCK
-	[ ! -s "$lock" ] || track_pid "$(cat "$lock")"
+	[ -s "$lock" ] && keeper=$(parent_of "$(cat "$lock")") || return 0
+	track_pid "$keeper"
 }
 
 init_node() {
@@ -48,8 +54,9 @@ invite_at() {
 
 # stop_daemon DATA_DIR
 stop_daemon() {
-	pid=$(cat "$1/LOCK") && kill "$pid" && poll has_ended "$pid" &&
-		untrack_pid "$pid"
+	pid=$(cat "$1/LOCK") || return 1
+	keeper=$(parent_of "$pid") || keeper=$pid
+	kill "$pid" && poll has_ended "$keeper" && untrack_pid "$keeper"
 }
 
 # leaves_nothing I STATUS TEXT COMMAND...: like exits_with, and node I must have

@@ -214,21 +214,22 @@ static int spawn_daemon(struct keeper *k, int socket_fd)
 
 static void start_daemon(struct keeper *k)
 {
-	int fds[2];
-	int rv;
+	int fds[2] = {-1, -1};
+	const int rv =
+		socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) == 0
+			? spawn_daemon(k, fds[1])
+			: -errno;
 
 	k->phase = PHASE_STARTING;
 	k->failure = (struct err){0};
-	if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) != 0) {
-		(void)fail(k, "socketpair", -errno);
-		return;
-	}
 	k->link.socket_fd = fds[0];
-	rv = spawn_daemon(k, fds[1]);
-	(void)close(fds[1]);
+	close_fd(&fds[1]);
 	if (rv != 0) {
 		k->pid = 0;
 		(void)fail(k, reload_program(), rv);
+		logger_event(&k->sink.logger, LOGGER_ERROR, "not-restarting",
+			     "exit-status=%d reason=\"%s\"",
+			     (int)k->failure.exit_status, k->failure.text);
 	}
 }
 
@@ -270,6 +271,7 @@ static void handle_message(struct keeper *k, struct keeper_message *m)
 		break;
 	case KEEPER_FAILED:
 		err_set(&k->failure, 0, "%s", m->text);
+		begin_wait(k); /* A hung disk can delay its exit. */
 		break;
 	default:
 		break;
@@ -448,6 +450,8 @@ int keeper_run(const struct options *o, struct daemon *daemon, char **argv)
 			  &k.failure) == 0) {
 		listen_for_clients(&k);
 		start_daemon(&k);
+	} else if (o->foreground) {
+		(void)fprintf(stderr, "huffleraft: %s\n", k.failure.text);
 	}
 	while (k.pid != 0) {
 		run_once(&k);

@@ -178,8 +178,28 @@ void mountpoint_remove_covered(const struct mountpoint *mp)
 	}
 }
 
+/*
+ * Closes the channel, unless libfuse has. The exit would not, for as long as
+ * any thread is blocked on a disk. Its number stays in use.
+ */
+static void close_channel(const struct mountpoint *mp)
+{
+	const int null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
+	struct stat channel;
+	struct stat fuse;
+
+	if (fstat(mp->channel_fd, &channel) == 0 &&
+	    stat("/dev/fuse", &fuse) == 0 && channel.st_rdev == fuse.st_rdev) {
+		(void)dup3(null_fd, mp->channel_fd, O_CLOEXEC);
+	}
+	(void)close(null_fd);
+}
+
 void mountpoint_unmount(const struct mountpoint *mp, bool force)
 {
+	if (force && mp->keeper != NULL) {
+		close_channel(mp);
+	}
 	if (!mp->must_stay) {
 		detach_device(mp->options->mountpoint, mp->device,
 			      force ? MNT_FORCE : 0);
@@ -620,8 +640,9 @@ static int mount_anew(struct mountpoint *mp, struct fuse_session *session,
 }
 
 /* Gives the connection to the keeper, and puts a channel in its place. */
-static int give_to_keeper(const struct mountpoint *mp, int fuse_fd)
+static int give_to_keeper(const struct mountpoint *mp)
 {
+	const int fuse_fd = mp->channel_fd;
 	int rv = keeper_link_send(mp->keeper, KEEPER_MOUNTED, "", fuse_fd);
 	const int channel_fd = rv == 0 ? keeper_link_ask(mp->keeper) : rv;
 
@@ -659,7 +680,8 @@ int mountpoint_mount(struct mountpoint *mp, struct fuse_session *session,
 	}
 	mp->keeper->page->device = mp->device;
 	mp->keeper->page->covered = mp->covered;
-	rv = give_to_keeper(mp, fuse_session_fd(session));
+	mp->channel_fd = fuse_session_fd(session);
+	rv = give_to_keeper(mp);
 	if (rv != 0) {
 		err_set(err, ERR_EXIT_FAILURE,
 			"cannot pass the mount to the keeper: %s",

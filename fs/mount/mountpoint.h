@@ -25,11 +25,10 @@ struct mountpoint {
 	const struct options *options;
 	const struct logger *logger;
 	const struct keeper_link *keeper; /* NULL: there is none. */
-	/* It serves the mount of an earlier daemon, through channel_fd. */
-	bool is_resumed;
-	int channel_fd;
-	dev_t device;  /* Device of this daemon's mount; 0: not mounted. */
-	dev_t covered; /* Device of a dead mount left below it; 0: none. */
+	bool is_resumed; /* It serves the mount of an earlier daemon. */
+	int channel_fd;  /* With a keeper: see keeper_link.h. */
+	dev_t device;    /* Device of this daemon's mount; 0: not mounted. */
+	dev_t covered;   /* Device of a dead mount left below it; 0: none. */
 	/* Leave a dead mount: the start can still fail, or a start follows. */
 	bool must_stay;
 };

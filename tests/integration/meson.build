@@ -118,6 +118,7 @@ long_tests = {
   'faults/huffctl_faults': 240,
   'faults/import_faults': 600,
   'posix/interrupts': 120,
+  'faults/keeper_cluster': 300,
   'cluster/large_cluster': 240,
   'posix/large_value': 120,
   'faults/loadcheck': 60,

@@ -116,6 +116,9 @@ check "that leaves a dead mount" is_dead "$MNT"
 
 # ---- Permanent failures -------------------------------------------------------
 
+check "the keeper reports an error of its own" \
+	refuses 2 "--log-file" --keep-mount --log-file "$WORK/none/log"
+
 : >"$WORK/conf"
 check "a node has a configuration file" start --config "$WORK/conf"
 echo "nonsense = 1" >"$WORK/conf"

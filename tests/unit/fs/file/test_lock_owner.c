@@ -55,6 +55,33 @@ static void lock(struct request_fixture *f, struct handle *handle,
 	    LOCK_OUTCOME_HELD, session);
 }
 
+TEST(owners_that_may_hold_a_lock_are_counted, REQUEST_FIXTURE)
+{
+	struct files *files = &f->fs->files;
+	struct handle *handle = open_file(f);
+	static _Atomic uint32_t n;
+	struct lock_owner *other;
+
+	lock(f, handle, OWNER, FLOCK, SESSION);
+	lock_owner_publish(files, &n);
+	assert_int_equal(n, 1);
+
+	other = lock_owner_begin(files, handle, OTHER, POSIX);
+	assert_int_equal(n, 2);
+	end(f, other, LOCK_OUTCOME_UNCHANGED, 0);
+	assert_int_equal(n, 1);
+
+	end(f, lock_owner_begin(files, handle, OTHER, POSIX),
+	    LOCK_OUTCOME_UNKNOWN, SESSION);
+	assert_int_equal(n, 2);
+	end(f, lock_owner_begin_unlock(files, handle, OTHER, POSIX),
+	    LOCK_OUTCOME_RELEASED, 0);
+	assert_int_equal(n, 1);
+
+	release_handle(f->fs, handle);
+	assert_int_equal(n, 0);
+}
+
 /* ---- Identity ------------------------------------------------------- */
 
 TEST(the_handles_of_a_file_share_an_owner, REQUEST_FIXTURE)

@@ -101,6 +101,14 @@ install_program "$WORK/none"
 check "a missing program is refused" exits_with 2 "No such file" reload
 install_program /bin/true
 check "so is another program" exits_with 2 "no answer" reload
+# is_too_old OFFSET MESSAGE: raises a version in struct keeper_page before the
+# check, as a daemon of a later release would. The offsets must never change.
+is_too_old() {
+	install_script "printf c | dd of=/dev/fd/\$HUFFLERAFT_KEEPER_CHECK \\
+		bs=1 seek=$1 conv=notrunc status=none" && exits_with 2 "$2" reload
+}
+check "so is one that cannot read the state" is_too_old 64 "cannot take over"
+check "or the cluster's data" is_too_old 68 "does not support cluster version 99"
 install_program "$BUILT"
 check "the daemon has gone on" logged 5 reloading
 check "it serves" holds "$MNT/key" value

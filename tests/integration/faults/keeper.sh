@@ -133,12 +133,11 @@ check "the mount does not pass to other data" ends_with 1
 check "the log says so" grep -q "the data directory was replaced" "$NODE_LOG"
 rm -r "$DATA" && mv "$DATA.old" "$DATA"
 
-# A slow machine needs more crashes to reach the limit within its period.
-crashes_for_good() {
-	! recovers && ends_with 137
-}
 check "a node starts on the old data" start
-check "a crash loop ends" poll crashes_for_good
+install_script 'kill -KILL $$'
+check "every daemon crashes" crash_daemon
+check "the loop ends" ends_with 137
+install_program "$BUILT"
 check "the keeper says so" grep -q " not-restarting .*crashes repeatedly" "$NODE_LOG"
 
 # ---- In the background --------------------------------------------------------

@@ -95,6 +95,7 @@ struct peer {
 	bool has_status;   /* STATUS has arrived on this connection. */
 	bool has_settings; /* SETTINGS has, too. */
 	struct wire_settings settings;
+	struct wire_check check; /* Its last CHECK, or zeros. */
 	/* When a second connection first competed with this one, or 0. */
 	uint64_t contested_ms;
 	char contender[WIRE_TEXT]; /* The address of that connection's node. */

@@ -101,6 +101,16 @@ static void code_settings(struct codec *c, struct wire_settings *m)
 	code_bool(c, &m->is_witness);
 }
 
+static void code_check(struct codec *c, struct wire_check *m)
+{
+	codec_u64(c, &m->index);
+	codec_u64(c, &m->revision);
+	codec_u64(c, &m->bytes);
+	codec_u64(c, &m->hash);
+	code_bool(c, &m->has_ended);
+	code_bool(c, &m->has_failed);
+}
+
 static void code_lease(struct codec *c, struct wire_lease *m)
 {
 	codec_u64(c, &m->term);
@@ -252,6 +262,9 @@ static void code_fields(struct codec *c, struct wire_message *m)
 		return;
 	case WIRE_SETTINGS:
 		code_settings(c, &m->settings);
+		return;
+	case WIRE_CHECK:
+		code_check(c, &m->check);
 		return;
 	case WIRE_SNAPSHOT_CHUNK:
 		codec_require(c, c->in.left <= WIRE_CHUNK_MAX);

@@ -82,6 +82,7 @@ enum wire_type {
 	WIRE_CLOCK = 57, /* Only between nodes that negotiate. */
 	/* Only to peers that support CLUSTER_VERSION_SETTINGS. */
 	WIRE_SETTINGS = 58,
+	WIRE_CHECK = 59, /* It needs CLUSTER_VERSION_CHECK. */
 	/* Snapshot transfer. */
 	WIRE_SNAPSHOT_BEGIN = 64,
 	WIRE_SNAPSHOT_FILE = 65,
@@ -231,6 +232,16 @@ struct wire_settings {
 	bool is_witness;
 };
 
+/* How far the sender has hashed its tree for a COMMAND_CHECK. */
+struct wire_check {
+	uint64_t index; /* The entry with that command. */
+	uint64_t revision;
+	uint64_t bytes; /* Read so far. */
+	uint64_t hash;
+	bool has_ended;
+	bool has_failed; /* It has ended, but the hash is incomplete. */
+};
+
 /*
  * Special values of `size` in a SNAPSHOT_ACK. END means that the snapshot was
  * installed or declined, CORRUPT that it failed verification.
@@ -271,6 +282,7 @@ struct wire_message {
 		struct wire_status status;
 		struct wire_clock clock;
 		struct wire_settings settings;
+		struct wire_check check;
 		struct wire_snapshot snapshot;
 	};
 	/* The rest of the body: commands, a snapshot chunk, or log entries. */

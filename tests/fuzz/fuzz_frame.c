@@ -188,6 +188,7 @@ void fuzz_make_seeds(void)
 		WIRE_TIMEOUT_NOW, WIRE_FORWARD,     WIRE_FORWARD_REFUSED,
 		WIRE_READ_ANSWER, WIRE_PONG,        WIRE_SNAPSHOT_CHUNK,
 		WIRE_OFFER,       WIRE_CLOCK,       WIRE_SETTINGS,
+		WIRE_CHECK,
 	};
 	struct seed seed = {{REPAIR}, 1};
 	struct wire_message m;

@@ -56,6 +56,7 @@ static const struct wire_message samples[] = {
 	{.type = WIRE_LEASE_GRANT, .lease = {37, 38, 0}},
 	{.type = WIRE_LEASE_CONFIRM, .lease = {37, 38, 40}},
 	{.type = WIRE_SETTINGS, .settings = {41, 42, 43, 44, true}},
+	{.type = WIRE_CHECK, .check = {45, 46, 47, 48, true, false}},
 };
 
 /* The samples in hexadecimal, as huffleraft-protocol(7) specifies them. */
@@ -112,6 +113,8 @@ static const char *const golden[] = {
 	"2800000000000000",
 	"210000003a000000030b2b1de0f6ef3129000000000000002a00000000000000"
 	"2b000000000000002c0000000000000001",
+	"220000003b000000ec334d9f21ffa9542d000000000000002e00000000000000"
+	"2f0000000000000030000000000000000100",
 };
 
 static void assert_bytes(const struct wire_frame *frame, const char *hex)

@@ -61,6 +61,7 @@ cluster_lib = static_library(
   'node/metrics.c',
   'node/node.c',
   'node/progress.c',
+  'node/pruning.c',
   'node/quota.c',
   'node/reconcile.c',
   'node/status.c',

@@ -132,6 +132,16 @@ struct history_limits {
 	uint64_t free_bytes_min; /* The same with less free disk space. */
 };
 
+struct history_status {
+	uint64_t horizon;   /* All revisions from it on are kept; 0: none. */
+	int64_t horizon_ns; /* When the tree reached it. */
+	int64_t oldest_ns;  /* Of any point or revision; 0 if there is none. */
+	uint64_t
+		named_bytes; /* What the named points need, at the last scan. */
+	unsigned named_points;
+	bool lacks_space; /* The disk is nearly full, so only those are kept. */
+};
+
 struct store_config {
 	const char *dir;           /* Database directory, created if missing. */
 	size_t cache_bytes;        /* Block cache size; 0 means 32 MiB. */

@@ -16,9 +16,11 @@ enum {
 	HEARTBEATS_MIN = 3, /* Per election timeout. */
 };
 
-#define VALUE_LIMIT          (UINT64_C(1) << 40)
-#define DEFAULT_VALUE_MAX    (UINT64_C(1) << 30)
-#define DEFAULT_DISK_RESERVE (UINT64_C(64) << 20)
+#define VALUE_LIMIT           (UINT64_C(1) << 40)
+#define DEFAULT_VALUE_MAX     (UINT64_C(1) << 30)
+#define DEFAULT_DISK_RESERVE  (UINT64_C(64) << 20)
+#define DEFAULT_HISTORY_BYTES (UINT64_C(256) << 20)
+#define DEFAULT_HISTORY_MS    (UINT64_C(7) * 24 * 3600 * 1000)
 
 /*
  * A later field must not start in what is padding today, because compiled
@@ -76,6 +78,8 @@ static struct node_config build_node_config(const struct huffle_config *config)
 		.disk_reserve_bytes = config->disk_reserve_bytes != 0
 					      ? config->disk_reserve_bytes
 					      : DEFAULT_DISK_RESERVE,
+		.history_retention_ms = DEFAULT_HISTORY_MS,
+		.history_bytes = DEFAULT_HISTORY_BYTES,
 	};
 }
 

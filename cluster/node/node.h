@@ -83,6 +83,8 @@ struct node_config {
 	uint64_t inodes_max;  /* The number of files; 0: no limit. */
 	/* The free space to keep on the data disk, and the ballast's size. */
 	uint64_t disk_reserve_bytes;
+	uint64_t history_retention_ms; /* 0: only named points are kept. */
+	uint64_t history_bytes;
 	const struct logger *logger;
 	/* Log bytes between two flushes of the database; 0: the default. */
 	uint64_t flush_interval_bytes;
@@ -401,6 +403,9 @@ struct node_status {
 	uint64_t read_wait_us;
 	uint64_t write_wait_us;
 	uint64_t disk_reserve_bytes;
+	struct history_status history;
+	uint64_t history_bytes;
+	uint64_t history_bytes_max;
 };
 
 enum { NODE_MEMBERS_MAX = 15 };

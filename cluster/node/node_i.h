@@ -15,6 +15,7 @@
 #include "cluster/node/disk_full.h"
 #include "cluster/node/events.h"
 #include "cluster/node/node.h"
+#include "cluster/node/pruning.h"
 #include "cluster/node/quota.h"
 #include "cluster/node/status.h"
 #include "cluster/node/witness.h"
@@ -70,6 +71,7 @@ struct node {
 	struct rollback rollback;
 	struct superseded superseded;
 	struct disk_full disk_full;
+	struct pruning pruning;
 	struct witness witness;
 	struct quota quota;
 	struct events events;

@@ -253,6 +253,7 @@ void status_publish(struct node *node, const struct consensus_view *view,
 	explain_membership(node, view, &out->membership);
 	out->leader_id = view->leader;
 	out->term = view->term;
+	out->history = node->pruning.status;
 	out->cluster_full = disk_full_elsewhere(&node->disk_full, view);
 	out->in_snapshot =
 		node->receiver.active && leader_stored(node) > view->last;
@@ -470,4 +471,6 @@ void node_status(struct node *node, struct node_status *out)
 	out->saving_vote = atomic_load(&r->saving_vote);
 	store_usage(r->store, &usage);
 	out->quota = quota_status(&node->quota, &usage);
+	out->history_bytes = usage.history_bytes;
+	out->history_bytes_max = node->config.history_bytes;
 }

@@ -3,6 +3,8 @@
  * and each event that a module reports is passed on to the modules that need
  * it. dispatch.c does the same for the events of the network.
  */
+#include <sys/param.h>
+
 #include "cluster/node/node_i.h"
 #include "cluster/replica/rpc.h"
 #include "cluster/snapshot/retention.h"
@@ -241,6 +243,20 @@ void wiring_end_round(void *ctx)
 
 /* ---- Dependencies ------------------------------------------------------ */
 
+/* The history gives way early enough to be compacted before the disk is full.
+ */
+static struct history_limits history_limits_of(const struct node_config *config)
+{
+	const uint64_t margin_max = 64 * 1024 * 1024;
+
+	return (struct history_limits){
+		.retention_ms = config->history_retention_ms,
+		.bytes = config->history_bytes,
+		.free_bytes_min = config->disk_reserve_bytes +
+				  MIN(config->disk_reserve_bytes, margin_max),
+	};
+}
+
 static struct replica_config replica_config_of(struct node *node)
 {
 	const struct node_config *config = &node->config;
@@ -262,6 +278,7 @@ static struct replica_config replica_config_of(struct node *node)
 			  .keeps_orphans = inherited->has_open_files,
 			  .expired = inherited->expired,
 			  .expired_n = inherited->expired_n,
+			  .history = history_limits_of(config),
 			  .logger = &node->logger,
 			  .changed_cb = config->changed_cb == NULL
 						? NULL
@@ -309,6 +326,8 @@ void wiring_init(struct node *node)
 	node->disk_full.replica = r;
 	node->disk_full.space = &node->space;
 	node->disk_full.receiver = &node->receiver;
+	node->pruning.replica = r;
+	node->pruning.compaction = &node->compaction;
 	node->identity.settings = (struct wire_settings){
 		.election_timeout_ms = node->config.election_timeout_ms,
 		.value_max_bytes = node->config.value_max_bytes,

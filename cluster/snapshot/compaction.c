@@ -180,6 +180,13 @@ static void reclaim(struct compaction *c) ON_LOOP
 	job_start(&c->reclaim, c->config.loop, reclaim_work, reclaim_done_cb);
 }
 
+void compaction_reclaim_soon(struct compaction *c)
+{
+	c->flush_due = true;
+	c->reclaim_due = true;
+	c->wait_until_ms = 0;
+}
+
 /*
  * Schedules a flush when the disk has just become full, and a flush and a
  * reclaim when usage has dropped since the last call.
@@ -192,9 +199,7 @@ static void schedule_when_full(struct compaction *c, uint64_t usage) ON_LOOP
 		c->reclaim_due = false;
 		c->wait_until_ms = 0;
 	} else if (usage < c->full_usage) {
-		c->flush_due = true;
-		c->reclaim_due = true;
-		c->wait_until_ms = 0;
+		compaction_reclaim_soon(c);
 	}
 	c->full_usage = usage;
 }

@@ -102,6 +102,9 @@ void compaction_committed(struct compaction *compaction, size_t bytes) ON_LOOP;
  */
 void compaction_disk_full(struct compaction *compaction, bool full) ON_LOOP;
 
+/* Flushes and reclaims as soon as possible, because the disk is filling up. */
+void compaction_reclaim_soon(struct compaction *compaction) ON_LOOP;
+
 /* Restarts the accounting after a snapshot at `index` has been installed. */
 void compaction_installed(struct compaction *compaction,
 			  uint64_t index) ON_LOOP;

@@ -17,7 +17,7 @@
 
 #include "store/base/check.h"
 #include "store/base/thread.h"
-#include "store/store.h"
+#include "store/history/history.h"
 
 enum { TYPE_SHIFT = 12 }; /* The position of S_IFMT in a mode. */
 
@@ -37,7 +37,7 @@ struct watcher {
 	void (*ready_cb)(void *ctx);
 	void *ctx;
 	uint64_t wanted; /* The lowest revision that it has not read. */
-	bool is_too_old; /* The ring had dropped `wanted` before the open. */
+	bool is_too_old; /* It has not reached the ring since the open. */
 	bool is_offline; /* As last reported. */
 	bool is_closing;
 	bool is_listed; /* It is in `waiting`. */
@@ -47,7 +47,7 @@ struct watcher {
 };
 
 struct watch {
-	const struct store *store;
+	struct store *store;
 	pthread_t thread;
 	_Atomic unsigned watchers;
 	_Atomic uint64_t gaps;
@@ -208,7 +208,7 @@ static void watch_free(struct watch *watch)
 	free(watch);
 }
 
-int watch_open(struct watch **out, const struct store *store)
+int watch_open(struct watch **out, struct store *store)
 {
 	struct watch *watch = check_calloc(1, sizeof(*watch));
 	int rv;
@@ -384,12 +384,54 @@ static bool take_item(struct watcher *watcher, struct watch_item *out)
 	return true;
 }
 
+/*
+ * Reads the next event from the history, or else skips to its oldest one if
+ * that is older than the ring. After an error, the ring reports a gap.
+ */
+static bool take_from_history(struct watcher *watcher, uint64_t dropped,
+			      struct watch_item *out)
+{
+	struct history_event event;
+	struct history *history;
+	bool found;
+
+	if (history_open(&history, watcher->watch->store) != 0) {
+		return false;
+	}
+	found = history_get_event(history, watcher->wanted, &event,
+				  out->path) == 0;
+	if (found) {
+		out->kind = WATCH_EVENT;
+		out->event = event.event;
+		watcher->wanted++;
+	} else if (watcher->wanted <= history->horizon &&
+		   history->horizon < dropped) {
+		watcher->wanted = history->horizon + 1;
+		out->gap = WATCH_GAP_TOO_OLD;
+		fill_notice(watcher, WATCH_GAP, out);
+		(void)atomic_fetch_add(&watcher->watch->gaps, 1);
+		found = true;
+	}
+	history_close(history);
+	return found;
+}
+
 bool watcher_next(struct watcher *watcher, struct watch_item *out)
 {
 	struct watch *watch = watcher->watch;
+	uint64_t dropped;
 	bool found;
 
 	mutex_lock(&watch->lock);
+	dropped = watch->dropped;
+	watcher->is_too_old = watcher->is_too_old && watcher->wanted <= dropped;
+	if (watcher->is_too_old) {
+		mutex_unlock(&watch->lock);
+		if (take_from_history(watcher, dropped, out)) {
+			return true;
+		}
+		mutex_lock(&watch->lock);
+	}
 	found = take_item(watcher, out);
 	if (!found && !watcher->is_listed && !watcher->is_closing) {
 		watcher->is_listed = true;

@@ -3,7 +3,8 @@
  * .watch, the library and the inotify replay all read from here.
  *
  * A watcher is only a position in the ring, so it never delays the apply
- * thread. One that misses events gets a WATCH_GAP in their place.
+ * thread. One that misses events gets a WATCH_GAP in their place. One that
+ * starts before the ring reads the store's history until it has caught up.
  *
  * Thread: any, unless a prototype says otherwise.
  */
@@ -35,7 +36,7 @@ enum watch_kind {
 
 enum watch_gap {
 	WATCH_GAP_SLOW,     /* The ring has overtaken the watcher. */
-	WATCH_GAP_TOO_OLD,  /* The ring did not reach back to `from`. */
+	WATCH_GAP_TOO_OLD,  /* No event as old as `from` is kept. */
 	WATCH_GAP_SNAPSHOT, /* The node has installed a snapshot. */
 };
 
@@ -62,7 +63,8 @@ struct watcher *watcher_open(struct watch *watch, uint64_t from,
 
 /*
  * Fills *out with the next item, or returns false if there is none yet. Reads
- * of this node's store already see the event. Thread: one at a time.
+ * of this node's store already see the event. It may read the store.
+ * Thread: one at a time.
  */
 bool watcher_next(struct watcher *watcher, struct watch_item *out);
 
@@ -86,7 +88,7 @@ void watch_each(struct watch *watch,
  * Starts with an empty ring, at the store's revision.
  * Errors: -EAGAIN the thread cannot be started.
  */
-int watch_open(struct watch **out, const struct store *store);
+int watch_open(struct watch **out, struct store *store);
 
 /*
  * Fills a new ring with the events of watch_each() in an earlier process,

@@ -21,6 +21,7 @@ static const char *const kind_texts[] = {
 	[KIND_ADDRESSES] = "an address list such as 10.0.0.5,[fd00::6]:8740",
 	[KIND_TIMER] = "a duration such as 100ms or 1s",
 	[KIND_DURATION] = "a duration with a unit, such as 100ms, 3s or 1m30s",
+	[KIND_PERIOD] = "0 or a duration with a unit, such as 12h or 30d",
 	[KIND_SIZE] = "a size such as 64MiB or 1.5G (MB and GB are ambiguous)",
 	[KIND_COUNT] = "a number such as 50000, 64K or 1M",
 	[KIND_LEVEL] = "error, warning, info or debug",
@@ -31,6 +32,7 @@ static const char *const kind_texts[] = {
 #define TIB          (UINT64_C(1) << 40)
 #define COUNT_MAX    (UINT64_C(1) << 30)
 #define SECONDS      UINT64_C(1000)
+#define DAYS         (SECONDS * 24 * 3600)
 
 const struct option_spec option_table[] = {
 	{.name = "mountpoint",
@@ -212,6 +214,24 @@ const struct option_spec option_table[] = {
 	 .range = "0 to 1024TiB",
 	 .help = "free disk space below which writes fail with\n"
 		 "ENOSPC; removing still works"},
+	{.name = "history-retention",
+	 .kind = KIND_PERIOD,
+	 .argument = "TIME",
+	 .offset = OFFSET(history_retention_ms),
+	 .default_value = "7d",
+	 .max = 366 * DAYS,
+	 .range = "0 to 366d",
+	 .help = "how long earlier states stay readable under\n"
+		 ".rev; 0 turns the history off"},
+	{.name = "history-bytes",
+	 .kind = KIND_SIZE,
+	 .argument = "SIZE",
+	 .offset = OFFSET(history_bytes),
+	 .default_value = "256MiB",
+	 .min = UINT64_C(64) * 1024,
+	 .max = TIB,
+	 .range = "64KiB to 1TiB",
+	 .help = "size at which the history is thinned"},
 	{.name = "metrics-listen",
 	 .kind = KIND_ADDRESS,
 	 .argument = "HOST[:PORT]",
@@ -398,11 +418,14 @@ void option_table_variable(const struct option_spec *spec,
 static int set_number(const struct option_spec *spec, const char *value,
 		      void *field)
 {
-	bool is_uint64 = spec->kind == KIND_SIZE || spec->kind == KIND_COUNT;
+	const bool is_size =
+		spec->kind == KIND_SIZE || spec->kind == KIND_COUNT;
+	const bool is_period = spec->kind == KIND_PERIOD;
+	const bool plain_ms =
+		is_period ? strcmp(value, "0") == 0 : spec->kind == KIND_TIMER;
 	uint64_t number = 0;
-	int rv = is_uint64 ? parse_size(value, &number)
-			   : parse_duration(value, spec->kind == KIND_TIMER,
-					    &number);
+	int rv = is_size ? parse_size(value, &number)
+			 : parse_duration(value, plain_ms, &number);
 
 	if (rv != 0) {
 		return rv;
@@ -410,7 +433,7 @@ static int set_number(const struct option_spec *spec, const char *value,
 	if (number < spec->min || number > spec->max) {
 		return -ERANGE;
 	}
-	if (is_uint64) {
+	if (is_size || is_period) {
 		*(uint64_t *)field = number;
 	} else {
 		*(unsigned *)field = (unsigned)number;
@@ -452,6 +475,7 @@ static int set_field(const struct option_spec *spec, const char *value,
 		return parse_addresses(value, field, OPTIONS_PATH_MAX);
 	case KIND_TIMER:
 	case KIND_DURATION:
+	case KIND_PERIOD:
 	case KIND_SIZE:
 	case KIND_COUNT:
 		return set_number(spec, value, field);

@@ -27,6 +27,7 @@ enum option_kind {
 	KIND_ADDRESSES, /* char[OPTIONS_PATH_MAX] */
 	KIND_TIMER,     /* unsigned, in ms; the unit may be omitted. */
 	KIND_DURATION,  /* unsigned, in ms; the unit is required. */
+	KIND_PERIOD,    /* uint64_t, in ms; only 0 needs no unit. */
 	KIND_SIZE,      /* uint64_t */
 	KIND_COUNT,     /* uint64_t */
 	KIND_LEVEL,     /* enum logger_level */
@@ -58,7 +59,7 @@ struct option_spec {
 	bool is_reread;
 };
 
-enum { OPTION_TABLE_LEN = 41, OPTION_NAME_MAX = 32 };
+enum { OPTION_TABLE_LEN = 43, OPTION_NAME_MAX = 32 };
 enum { OPTION_VARIABLE_MAX = OPTION_NAME_MAX + sizeof(OPTION_VARIABLE_PREFIX) };
 
 extern const struct option_spec option_table[OPTION_TABLE_LEN];

@@ -49,12 +49,16 @@ static void format_size(uint64_t bytes, char buf[TEXT_MAX])
 	(void)snprintf(buf, TEXT_MAX, "%" PRIu64 "%s", bytes, units[i]);
 }
 
-static void format_duration(unsigned ms, char buf[TEXT_MAX])
+static void format_duration(uint64_t ms, char buf[TEXT_MAX])
 {
-	if (ms % 1000 == 0) {
-		(void)snprintf(buf, TEXT_MAX, "%us", ms / 1000);
+	const uint64_t day_ms = UINT64_C(24) * 3600 * 1000;
+
+	if (ms != 0 && ms % day_ms == 0) {
+		(void)snprintf(buf, TEXT_MAX, "%" PRIu64 "d", ms / day_ms);
+	} else if (ms % 1000 == 0) {
+		(void)snprintf(buf, TEXT_MAX, "%" PRIu64 "s", ms / 1000);
 	} else {
-		(void)snprintf(buf, TEXT_MAX, "%ums", ms);
+		(void)snprintf(buf, TEXT_MAX, "%" PRIu64 "ms", ms);
 	}
 }
 
@@ -94,6 +98,9 @@ static const char *format_value(const struct options *o,
 	case KIND_TIMER:
 	case KIND_DURATION:
 		format_duration(*(const unsigned *)field, buf);
+		break;
+	case KIND_PERIOD:
+		format_duration(*(const uint64_t *)field, buf);
 		break;
 	case KIND_SIZE:
 		format_size(*(const uint64_t *)field, buf);

@@ -179,6 +179,12 @@ static void examine_member(struct health *h, const struct node_status *s)
 			    "disk space");
 	}
 	examine_quota(h, &s->quota);
+	if (s->history.named_bytes > s->history_bytes_max) {
+		problem_set(add(h), PROBLEM_HISTORY_FULL,
+			    "the named points in .rev hold %" PRIu64
+			    " bytes, but the limit is %" PRIu64,
+			    s->history.named_bytes, s->history_bytes_max);
+	}
 }
 
 static void examine_disk(struct health *h, const struct node_status *s)

@@ -49,6 +49,7 @@ static const char *const verb_names[VERB_N] = {
 	[VERB_TRANSFER] = "transfer leadership to",
 	[VERB_PROMOTE] = "promote",
 	[VERB_UPGRADE] = "upgrade",
+	[VERB_FORGET] = "forget the history before",
 	[VERB_LOCK] = "lock",
 };
 
@@ -119,9 +120,10 @@ static void put_path(FILE *f, struct last_errors *last_errors,
 		(void)fputs("the cluster", f);
 		return;
 	}
-	if ((call->verb == VERB_TRANSFER || call->verb == VERB_PROMOTE) &&
+	if ((call->verb == VERB_TRANSFER || call->verb == VERB_PROMOTE ||
+	     call->verb == VERB_FORGET) &&
 	    call->name != NULL) {
-		put_name(f, call->name); /* A member, not a file. */
+		put_name(f, call->name); /* It is no file. */
 		return;
 	}
 	mutex_lock(&last_errors->lock);
@@ -359,11 +361,30 @@ static void put_fixed_reason(FILE *f, const struct failed_call *call)
 	put_error(f, strerror(-call->status));
 }
 
-/* Returns the reason if it is peculiar to .stale or a control file. */
+static const char *past_reason(int status)
+{
+	switch (status) {
+	case -EROFS:
+		return "not applied: files under .rev cannot be changed";
+	case -ESTALE:
+		return "this revision is no longer kept, or was not used for "
+		       "long; open the file again by its path";
+	case -EFBIG:
+		return "not kept: the file was larger than 16 MiB, and has "
+		       "changed since";
+	default:
+		return NULL;
+	}
+}
+
+/* Returns the reason if it is peculiar to .rev, .stale or a control file. */
 static const char *special_reason(const struct failed_call *call)
 {
 	int rv = call->status;
 
+	if (past_contains(call->ino)) {
+		return past_reason(rv);
+	}
 	if (stale_contains(call->ino) && (rv == -EROFS || rv == -ENOLCK)) {
 		return "not applied: files under .stale cannot be changed or "
 		       "locked";

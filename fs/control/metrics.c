@@ -262,6 +262,27 @@ static void put_space(struct output *out, const struct node_status *s)
 		  "The free space below which writes fail.");
 }
 
+static void put_history(struct output *out, const struct node_status *s)
+{
+	const struct history_status *h = &s->history;
+	const uint64_t second_ns = 1000000000;
+
+	put_gauge(out, "history_size_bytes", s->history_bytes,
+		  "The size of the history, before compression.");
+	put_gauge(out, "history_limit_bytes", s->history_bytes_max,
+		  "The size at which the history is thinned.");
+	put_gauge(out, "history_revision", h->horizon,
+		  "The revision from which all are kept, or 0.");
+	put_gauge(out, "history_since_timestamp_seconds",
+		  (uint64_t)h->horizon_ns / second_ns,
+		  "The time from which all revisions are kept, or 0.");
+	put_gauge(out, "history_oldest_timestamp_seconds",
+		  (uint64_t)h->oldest_ns / second_ns,
+		  "The time of the oldest kept tree, or 0.");
+	put_gauge(out, "history_points", h->named_points,
+		  "The number of named points.");
+}
+
 /* Only the kernel knows this sum of the log's and RocksDB's writes. */
 static void put_bytes_written(struct output *out)
 {
@@ -398,6 +419,7 @@ char *metrics_text(struct node *node, const struct op_stats *ops,
 	put_consensus(&out, &status, &metrics);
 	put_durations(&out, &metrics);
 	put_space(&out, &status);
+	put_history(&out, &status);
 	put_bytes_written(&out);
 	put_peers(&out, node, status.id);
 	put_certificates(&out, &status);

@@ -4,7 +4,8 @@
  * The kernel knows a file under .stale/ by the store's inode number with
  * STALE_INO_FLAG set. It is thus a separate file to the kernel and to programs,
  * and to the tables of open files: it shares no cached pages, deferred changes
- * or locks with the same file in the normal tree.
+ * or locks with the same file in the normal tree. The trees under .rev/ have
+ * the flag too, and further bits (past.h).
  *
  * Thread: any.
  */
@@ -14,6 +15,7 @@
 #include <stdint.h>
 #include <string.h>
 
+#include "fs/control/past.h"
 #include "store/store.h"
 
 /* Above the store's inode numbers, and below CONTROL_INO_MIN. */
@@ -25,27 +27,29 @@ static inline bool stale_is_root_name(uint64_t parent, const char *name)
 	return parent == STORE_ROOT_INO && strcmp(name, ".stale") == 0;
 }
 
-/* Returns true if the kernel's inode is .stale or below it. */
+/* Returns true if the kernel's inode is in .stale or in a tree of .rev. */
 static inline bool stale_contains(uint64_t ino)
 {
 	return (ino & STALE_INO_FLAG) != 0;
 }
 
-/* Converts the kernel's inode number, in either tree, to the store's. */
+/* Converts the kernel's inode number, in any tree, to the store's. */
 static inline uint64_t stale_to_store(uint64_t ino)
 {
-	return ino & ~STALE_INO_FLAG;
+	return past_contains(ino) ? ino % (1ULL << PAST_STORE_BITS)
+				  : ino & ~STALE_INO_FLAG;
 }
 
 /* Converts the store's `ino` to the kernel's, in the same tree as `origin`. */
 static inline uint64_t stale_to_kernel(uint64_t ino, uint64_t origin)
 {
-	return ino | (origin & STALE_INO_FLAG);
+	return ino | (origin - stale_to_store(origin));
 }
 
 /* Does the same for the store's `parent` of the kernel's directory `dir`. */
 static inline uint64_t stale_parent_to_kernel(uint64_t parent, uint64_t dir)
 {
-	return dir == STALE_ROOT_INO ? STORE_ROOT_INO
-				     : stale_to_kernel(parent, dir);
+	return stale_to_store(dir) == STORE_ROOT_INO
+		       ? STORE_ROOT_INO
+		       : stale_to_kernel(parent, dir);
 }

@@ -14,6 +14,7 @@
 
 #include "fs/control/cause.h"
 #include "store/base/text.h"
+#include "store/base/timestamp.h"
 #include "store/format/version.h"
 
 static uint64_t lag(const struct node_status *s)
@@ -115,6 +116,22 @@ static json_t *limits_json(const struct node_status *s)
 			 (json_int_t)s->quota.inodes_max);
 }
 
+static json_t *history_json(const struct node_status *s)
+{
+	const struct history_status *h = &s->history;
+
+	return json_pack(
+		"{s:I, s:I, s:o, s:o, s:o, s:i}", "history_bytes",
+		(json_int_t)s->history_bytes, "history_max_bytes",
+		(json_int_t)s->history_bytes_max, "history_revision",
+		integer_or_null(h->horizon != 0, (int64_t)h->horizon),
+		"history_since",
+		integer_or_null(h->horizon != 0, h->horizon_ns / 1000000000),
+		"history_oldest",
+		integer_or_null(h->oldest_ns != 0, h->oldest_ns / 1000000000),
+		"history_points", (int)h->named_points);
+}
+
 static json_t *problems_json(const struct health *health)
 {
 	json_t *list = json_array();
@@ -166,6 +183,7 @@ char *status_json(const struct node_status *s, const struct health *health)
 	json = merge(json, json_pack("{s:s}", "role", own_role_of(s)));
 	json = merge(merge(json, setup_json(s)), limits_json(s));
 	json = merge(merge(json, lease_json(s)), problems_json(health));
+	json = merge(json, history_json(s));
 	return dump_json(json);
 }
 
@@ -204,6 +222,33 @@ static void put_versions(FILE *f, const struct node_status *s)
 	}
 }
 
+static void put_time(FILE *f, const char *field, int64_t time_ns)
+{
+	char text[TIMESTAMP_MAX] = "none";
+
+	if (time_ns != 0) {
+		timestamp_format(time_ns, true, text);
+	}
+	(void)fprintf(f, "%s: %s\n", field, text);
+}
+
+static void put_history(FILE *f, const struct node_status *s)
+{
+	const struct history_status *h = &s->history;
+
+	(void)fprintf(f, "history-bytes: %" PRIu64 "\n", s->history_bytes);
+	(void)fprintf(f, "history-max-bytes: %" PRIu64 "\n",
+		      s->history_bytes_max);
+	if (h->horizon != 0) {
+		(void)fprintf(f, "history-revision: %" PRIu64 "\n", h->horizon);
+	} else {
+		(void)fprintf(f, "history-revision: none\n");
+	}
+	put_time(f, "history-since", h->horizon_ns);
+	put_time(f, "history-oldest", h->oldest_ns);
+	(void)fprintf(f, "history-points: %u\n", h->named_points);
+}
+
 char *status_text(const struct node_status *s)
 {
 	char reason[sizeof(s->reason)];
@@ -239,6 +284,7 @@ char *status_text(const struct node_status *s)
 	(void)fprintf(f, "read-mode: %s\n", read_mode_of(s));
 	(void)fprintf(f, "lease: %s\n", lease_of(s));
 	(void)fprintf(f, "leases-used: %s\n", s->leases_used ? "yes" : "no");
+	put_history(f, s);
 	(void)fprintf(f, "trouble: %s\n", reason[0] == '\0' ? "none" : reason);
 	if (fclose(f) != 0) {
 		free(text);

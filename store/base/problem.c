@@ -68,6 +68,9 @@ static const struct {
 		{"certificate-invalid", PROBLEM_REPORTED,
 		 "check the clock, and install a valid certificate for clients "
 		 "and servers whose CA is in --trusted-ca-file"},
+	[PROBLEM_HISTORY_FULL] =
+		{"history-full", PROBLEM_REPORTED,
+		 "remove a named point with rmdir, or raise --history-bytes"},
 };
 
 void problem_set(struct problem *p, enum problem_kind kind, const char *format,

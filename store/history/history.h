@@ -79,16 +79,6 @@ int history_view_open(struct store *store, uint64_t revision,
 
 /* ---- Pruning -------------------------------------------------------- */
 
-struct history_status {
-	uint64_t horizon; /* These two as in struct history. */
-	int64_t horizon_ns;
-	int64_t oldest_ns; /* Of any point or revision; 0 if there is none. */
-	uint64_t
-		named_bytes; /* What the named points need, at the last scan. */
-	unsigned named_points;
-	bool lacks_space; /* The disk is nearly full, so only those are kept. */
-};
-
 /*
  * Deletes what the limits of store_config do not allow at the time `now_ns`,
  * and fills *out. Call it every second, and sooner if it returns 1: then it has

@@ -22,7 +22,8 @@
 
 enum {
 	LATE_SHARE = 16, /* A scan for age waits 1/16 of the retention. */
-	/* Named points leave 1/8 of their size to the rest, in any case. */
+	/* Beside named points, the rest may always be this large. */
+	REST_BYTES_MIN = 32 * 1024,
 	REST_SHARE = 8,
 	BATCH_RECORDS = 256, /* Entries wait for one such batch. */
 	NS_PER_MS = 1000000,
@@ -65,15 +66,15 @@ static int expire(struct prune *p, int64_t cutoff_ns)
 {
 	struct history_kept *kept = &p->kept;
 	uint32_t n = 0;
-	int rv = 0;
+	int rv;
 
 	while (n < kept->n_hours && kept->hours[n].until_ns <= cutoff_ns) {
 		n++;
 	}
 	drop_oldest_hours(kept, n);
-	if (cutoff_ns > p->history->horizon_ns) {
-		rv = history_find_time(p->history, cutoff_ns, &kept->horizon);
-	}
+	/* A leader's clock may have been ahead at the horizon. */
+	p->history->horizon_ns = MIN(p->history->horizon_ns, cutoff_ns);
+	rv = history_find_time(p->history, cutoff_ns, &kept->horizon);
 	return rv == -ERANGE ? 0 : rv; /* The clock was set back. */
 }
 
@@ -130,7 +131,8 @@ static int choose(struct prune *p, int64_t now_ns)
 	const uint64_t named = MIN(h->kept.named_bytes, bytes_of(h));
 	const uint64_t limit = is_on ? limits->bytes : 0;
 	const uint64_t rest_max =
-		MAX(limit - MIN(limit, named), named / REST_SHARE);
+		MAX(limit - MIN(limit, named),
+		    h->points.n == 0 ? 0 : REST_BYTES_MIN + named / REST_SHARE);
 	const bool is_large = bytes_of(h) - named > rest_max;
 	int rv = has_expired(h, now_ns - retention_ns - late_ns);
 

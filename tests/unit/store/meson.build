@@ -73,6 +73,7 @@ unit_tests += {
   'store/fsm/transaction': {'deps': [store_dep]},
   'store/fsm/tree': {'deps': [store_dep]},
   'store/fsm/xattr': {'deps': [store_dep]},
+  'store/history/history': {'deps': [store_dep]},
   'store/state/checkpoint': {'deps': [store_dep]},
   'store/state/compaction': {
     'deps': [store_dep],

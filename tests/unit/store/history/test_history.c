@@ -1,0 +1,647 @@
+/* Tests saving, reading and pruning the history, with a real store. */
+#include "tests/lib/test.h"
+
+#include <inttypes.h>
+
+#include <xxhash.h>
+
+#include "store/backup/detach.h"
+#include "store/base/bytes.h"
+#include "store/base/check.h"
+#include "store/format/version.h"
+#include "store/history/history.h"
+#include "tests/lib/fixtures/store_fixture.h"
+#include "tests/lib/fixtures/store_random.h"
+
+#define SECOND_NS INT64_C(1000000000)
+#define HOUR_NS   (HISTORY_HOUR_S * SECOND_NS)
+#define HOUR_MS   (HISTORY_HOUR_S * UINT64_C(1000))
+#define KIB       UINT64_C(1024)
+#define MIB       (UINT64_C(1) << 20)
+
+enum { ROOT = STORE_ROOT_INO };
+
+static void open_session(struct store_fixture *f)
+{
+	assert_int_equal(
+		fixture_run(f, (struct command){.type = COMMAND_SESSION_OPEN,
+						.node_id = FIXTURE_NODE}),
+		0);
+}
+
+static int set_up(void **state)
+{
+	struct store_fixture *f = fixture_new_closed();
+
+	f->config.history =
+		(struct history_limits){100 * HOUR_MS, 256 * MIB, 0};
+	fixture_open(f);
+	open_session(f);
+	fixture_raise_version(f, CLUSTER_VERSION_HISTORY);
+	*state = f;
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	fixture_free(*state);
+	return 0;
+}
+
+#define FIXTURE struct store_fixture *f, set_up, tear_down
+
+static void reopen(struct store_fixture *f, struct history_limits limits)
+{
+	uint64_t index;
+
+	assert_int_equal(store_flush(f->store, &index), 0);
+	fixture_close(f);
+	f->config.history = limits;
+	fixture_open(f);
+}
+
+static int point(struct store_fixture *f, enum command_type type,
+		 const char *name)
+{
+	return fixture_run(f, (struct command){
+				      .type = type,
+				      .name = name,
+				      .name_len = (uint16_t)strlen(name),
+			      });
+}
+
+static int forget(struct store_fixture *f, uint64_t revision)
+{
+	return fixture_run(f, (struct command){.type = COMMAND_FORGET,
+					       .target = revision});
+}
+
+/* Prunes until nothing is left to do. */
+static struct history_status prune(struct store_fixture *f)
+{
+	struct history_status status;
+	int rounds = 0;
+	int rv;
+
+	while ((rv = history_prune(f->store, f->time_ns, &status)) > 0) {
+		assert_true(++rounds < 100);
+	}
+	assert_int_equal(rv, 0);
+	return status;
+}
+
+static uint64_t size_of(struct store_fixture *f)
+{
+	struct store_usage usage;
+
+	store_usage(f->store, &usage);
+	return usage.history_bytes;
+}
+
+static void overwrite(struct store_fixture *f, uint64_t ino, const char *text)
+{
+	assert_int_equal(
+		fixture_write(f, ino, 0, text, strlen(text), COMMAND_REPLACE),
+		0);
+}
+
+static void fill(struct store_fixture *f, uint64_t ino, size_t len, int byte)
+{
+	void *data = memset(check_malloc(len), byte, len);
+
+	assert_int_equal(fixture_write(f, ino, 0, data, len, COMMAND_REPLACE),
+			 0);
+	free(data);
+}
+
+/* Returns a byte of a file at a revision, or an error. */
+static int byte_at(struct store_fixture *f, uint64_t revision, const char *name,
+		   uint64_t offset)
+{
+	struct store_view *view;
+	struct history *history;
+	struct inode inode;
+	uint8_t byte = 0;
+	int rv = history_open(&history, f->store);
+
+	assert_int_equal(rv, 0);
+	rv = history_find_revision(history, revision, &revision);
+	history_close(history);
+	if (rv != 0) {
+		return rv;
+	}
+	assert_int_equal(history_view_open(f->store, revision, &view), 0);
+	rv = store_lookup(f->store, view, ROOT, name, strlen(name), &inode);
+	if (rv == 0) {
+		rv = (int)store_read(f->store, view, inode.ino, offset, &byte,
+				     1, NULL);
+	}
+	store_view_close(f->store, view);
+	return rv == 1 ? byte : rv;
+}
+
+static int64_t revision_at(struct store_fixture *f, int64_t time_ns)
+{
+	struct history *history;
+	uint64_t revision;
+	int rv;
+
+	assert_int_equal(history_open(&history, f->store), 0);
+	rv = history_find_time(history, time_ns, &revision);
+	history_close(history);
+	return rv != 0 ? rv : (int64_t)revision;
+}
+
+/* ---- Saving ------------------------------------------------------------- */
+
+TEST(there_is_no_history_below_its_cluster_version)
+{
+	struct store_fixture *f = fixture_new();
+	struct history_status status = {0};
+	struct history *history;
+
+	fixture_raise_version(f, CLUSTER_VERSION_HISTORY - 1);
+	assert_int_equal(history_open(&history, f->store), -EOPNOTSUPP);
+	assert_int_equal(history_prune(f->store, 0, &status), 0);
+	assert_int_equal(point(f, COMMAND_ADD_POINT, "a"), -EOPNOTSUPP);
+	fixture_free(f);
+}
+
+TEST(each_command_of_an_entry_has_its_own_tree, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "0");
+	const uint64_t before = store_revision(f->store);
+	struct command cmds[3];
+
+	for (size_t i = 0; i < 3; i++) {
+		cmds[i] = (struct command){.type = COMMAND_WRITE,
+					   .ino = ino,
+					   .data = (const uint8_t *)"123" + i,
+					   .data_len = 1};
+	}
+	assert_int_equal(fixture_apply(f, fixture_entry(f, cmds, 3)), 0);
+	for (uint64_t i = 0; i <= 3; i++) {
+		assert_int_equal(byte_at(f, before + i, "a", 0), '0' + i);
+	}
+	assert_int_equal(byte_at(f, before + 4, "a", 0), -ERANGE);
+}
+
+TEST(a_revision_within_a_command_shows_the_tree_before_it, FIXTURE)
+{
+	uint64_t after;
+
+	(void)fixture_create(f, ROOT, "a", "x");
+	assert_int_equal(fixture_rename(f, ROOT, "a", ROOT, "b", 0), 0);
+	after = store_revision(f->store);
+	assert_int_equal(byte_at(f, after - 1, "a", 0), 'x');
+	assert_int_equal(byte_at(f, after - 1, "b", 0), -ENOENT);
+	assert_int_equal(byte_at(f, after, "a", 0), -ENOENT);
+	assert_int_equal(byte_at(f, after, "b", 0), 'x');
+}
+
+TEST(an_append_saves_no_block_and_does_not_show_in_a_hole, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "");
+	uint64_t sparse;
+	uint64_t bytes;
+
+	assert_int_equal(fixture_resize(f, ino, 30000), 0);
+	sparse = store_revision(f->store);
+	assert_int_equal(fixture_resize(f, ino, 20000), 0);
+	bytes = size_of(f);
+	for (int i = 0; i < 10; i++) {
+		assert_int_equal(
+			fixture_write(f, ino, 0, "x", 1, COMMAND_APPEND), 0);
+	}
+	assert_in_range(size_of(f) - bytes, 1, 10 * 300);
+	assert_int_equal(byte_at(f, sparse, "a", 20000), 0);
+	assert_int_equal(byte_at(f, sparse + 2, "a", 20000), 'x');
+}
+
+TEST(only_a_large_file_that_was_overwritten_is_lost, FIXTURE)
+{
+	const uint64_t end = HISTORY_FILE_BYTES_MAX;
+	const uint64_t ino = fixture_create(f, ROOT, "a", "");
+	uint64_t small;
+
+	assert_int_equal(fixture_write(f, ino, end - 1, "s", 1, 0), 0);
+	small = store_revision(f->store);
+	assert_int_equal(fixture_write(f, ino, end, "l", 1, 0), 0);
+	assert_int_equal(fixture_write(f, ino, end + 1, "m", 1, 0), 0);
+	assert_int_equal(byte_at(f, small + 1, "a", end), 'l');
+	assert_int_equal(fixture_unlink(f, ROOT, "a"), 0);
+	fixture_sweep(f);
+	assert_int_equal(byte_at(f, small + 1, "a", end), -EFBIG);
+	assert_int_equal(byte_at(f, small, "a", end - 1), 's');
+}
+
+TEST(a_removed_file_keeps_the_contents_that_it_had, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "");
+	uint64_t before;
+
+	fill(f, ino, 50000, 'a');
+	before = store_revision(f->store);
+	assert_int_equal(fixture_unlink(f, ROOT, "a"), 0);
+	fill(f, ino, 50000, 'b');
+	(void)fixture_create(f, ROOT, "other", "");
+	fill(f, ino, 50000, 'c');
+	fixture_sweep(f);
+	assert_int_equal(byte_at(f, before, "a", 49999), 'a');
+}
+
+TEST(a_time_finds_the_tree_after_the_last_earlier_change, FIXTURE)
+{
+	const int64_t began_ns = f->time_ns;
+	const uint64_t ino = fixture_create(f, ROOT, "a", "0");
+	const int64_t first = (int64_t)store_revision(f->store);
+	const int64_t first_ns = f->time_ns;
+
+	for (int i = 0; i < 20; i++) {
+		overwrite(f, ino, "x");
+	}
+	for (int i = 0; i <= 20; i++) {
+		const int64_t time_ns = first_ns + i * SECOND_NS;
+
+		assert_int_equal(revision_at(f, time_ns), first + i);
+		assert_int_equal(revision_at(f, time_ns - 1), first + i - 1);
+	}
+	assert_int_equal(revision_at(f, began_ns - 1), -ENODATA);
+	assert_int_equal(revision_at(f, INT64_MAX), -ERANGE);
+}
+
+/* ---- Pruning ------------------------------------------------------------ */
+
+TEST(the_retention_ends_all_but_named_points, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "0");
+	const uint64_t first = store_revision(f->store);
+
+	assert_int_equal(point(f, COMMAND_ADD_POINT, "p"), 0);
+	overwrite(f, ino, "1");
+	overwrite(f, ino, "2");
+	f->time_ns += 50 * HOUR_NS;
+	overwrite(f, ino, "3");
+	f->time_ns += 52 * HOUR_NS;
+	assert_int_equal(prune(f).horizon, first + 2);
+	assert_int_equal(byte_at(f, first, "a", 0), '0');
+	assert_int_equal(byte_at(f, first + 1, "a", 0), -ENODATA);
+	assert_int_equal(byte_at(f, first + 2, "a", 0), '2');
+	assert_int_equal(point(f, COMMAND_REMOVE_POINT, "p"), 0);
+	f->time_ns += 50 * HOUR_NS;
+	(void)prune(f);
+	assert_int_equal(byte_at(f, first, "a", 0), -ENODATA);
+	assert_int_equal(size_of(f), 0);
+}
+
+TEST(a_leaders_wrong_clock_does_not_stop_the_retention, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "0");
+
+	f->time_ns += 1000 * HOUR_NS;
+	overwrite(f, ino, "1");
+	assert_int_equal(forget(f, store_revision(f->store)), 0);
+	f->time_ns -= 1000 * HOUR_NS;
+	overwrite(f, ino, "2");
+	f->time_ns += 102 * HOUR_NS;
+	assert_int_equal(prune(f).horizon, store_revision(f->store));
+}
+
+TEST(a_busy_file_thins_the_history_to_hourly_points, FIXTURE)
+{
+	const uint64_t quiet = fixture_create(f, ROOT, "quiet", "a");
+	const uint64_t busy = fixture_create(f, ROOT, "busy", "");
+	int64_t at_one;
+
+	reopen(f, (struct history_limits){100 * HOUR_MS, 64 * KIB, 0});
+	for (int i = 0; i < 1500; i++) {
+		f->time_ns += 9 * SECOND_NS;
+		overwrite(f, i == 500 ? quiet : busy, "b");
+		if (i % 50 == 0) {
+			(void)prune(f);
+			assert_in_range(size_of(f), 0, 64 * KIB);
+		}
+	}
+	assert_true(prune(f).horizon_ns > 3 * HOUR_NS);
+	assert_in_range(size_of(f), 32 * KIB, 64 * KIB);
+	at_one = revision_at(f, HOUR_NS);
+	assert_int_equal(byte_at(f, (uint64_t)at_one, "quiet", 0), 'a');
+	assert_int_equal(
+		byte_at(f, (uint64_t)revision_at(f, 2 * HOUR_NS), "quiet", 0),
+		'b');
+	assert_int_equal(byte_at(f, (uint64_t)at_one + 1, "quiet", 0),
+			 -ENODATA);
+	assert_int_equal(revision_at(f, HOUR_NS + HOUR_NS / 2), -ENODATA);
+}
+
+TEST(a_named_point_holds_nothing_of_later_temporary_files, FIXTURE)
+{
+	char name[16];
+
+	assert_int_equal(point(f, COMMAND_ADD_POINT, "p"), 0);
+	for (int i = 0; i < 50; i++) {
+		uint64_t ino;
+
+		(void)snprintf(name, sizeof(name), "tmp%d", i);
+		ino = fixture_create(f, ROOT, name, "");
+		fill(f, ino, 20000, 'x');
+		assert_int_equal(fixture_setxattr(f, ino, "user.a", "b", 1, 0),
+				 0);
+		assert_int_equal(fixture_unlink(f, ROOT, name), 0);
+		fixture_sweep(f);
+	}
+	f->time_ns += 102 * HOUR_NS;
+	assert_in_range(prune(f).named_bytes, 1, 200); /* The root's inode. */
+	assert_in_range(size_of(f), 1, 200);
+}
+
+TEST(named_points_outgrow_the_limit_and_leave_some_history, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "");
+	uint64_t named;
+
+	reopen(f, (struct history_limits){100 * HOUR_MS, 64 * KIB, 0});
+	fill(f, ino, 200000, 'a');
+	assert_int_equal(point(f, COMMAND_ADD_POINT, "p"), 0);
+	named = store_revision(f->store);
+	overwrite(f, ino, "b");
+	assert_true(prune(f).named_bytes > 200000);
+	overwrite(f, ino, "c");
+	(void)prune(f);
+	assert_int_equal(byte_at(f, named, "a", 199999), 'a');
+	assert_int_equal(byte_at(f, named + 1, "a", 0), 'b');
+}
+
+TEST(forget_holds_at_once_and_respects_named_points, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "");
+	uint64_t secret;
+
+	fill(f, ino, 50000, 's');
+	secret = store_revision(f->store);
+	assert_int_equal(point(f, COMMAND_ADD_POINT, "p"), 0);
+	assert_int_equal(fixture_unlink(f, ROOT, "a"), 0);
+	assert_int_equal(forget(f, secret + 2), -ERANGE);
+	assert_int_equal(forget(f, secret + 1), -EBUSY);
+	assert_int_equal(point(f, COMMAND_REMOVE_POINT, "p"), 0);
+	assert_int_equal(forget(f, secret + 1), 0);
+	assert_int_equal(byte_at(f, secret, "a", 0), -ENODATA);
+	assert_int_equal(byte_at(f, secret + 1, "a", 0), -ENOENT);
+	(void)prune(f);
+	fixture_sweep(f); /* It must not save the blocks afterwards. */
+	assert_int_equal(size_of(f), 0);
+}
+
+TEST(names_of_points_are_checked, FIXTURE)
+{
+	char name[HISTORY_NAME_MAX + 2] = "";
+
+	assert_int_equal(point(f, COMMAND_ADD_POINT, "1st"), -EINVAL);
+	assert_int_equal(point(f, COMMAND_ADD_POINT, "now"), -EINVAL);
+	memset(name, 'a', HISTORY_NAME_MAX + 1);
+	assert_int_equal(point(f, COMMAND_ADD_POINT, name), -EINVAL);
+	assert_int_equal(point(f, COMMAND_REMOVE_POINT, name), -ENOENT);
+	for (int i = 0; i <= HISTORY_POINTS_MAX; i++) {
+		(void)snprintf(name, sizeof(name), "p%063d", i);
+		assert_int_equal(point(f, COMMAND_ADD_POINT, name),
+				 i < HISTORY_POINTS_MAX ? 0 : -EMLINK);
+	}
+	name[HISTORY_NAME_MAX - 1] = '0';
+	assert_int_equal(point(f, COMMAND_ADD_POINT, name), -EEXIST);
+}
+
+TEST(revisions_that_were_not_recorded_stay_missing, FIXTURE)
+{
+	const struct history_limits on = f->config.history;
+	const uint64_t ino = fixture_create(f, ROOT, "a", "0");
+	const uint64_t first = store_revision(f->store);
+
+	reopen(f, (struct history_limits){0});
+	overwrite(f, ino, "1");
+	overwrite(f, ino, "2");
+	reopen(f, on);
+	overwrite(f, ino, "3");
+	assert_int_equal(byte_at(f, first, "a", 0), -ENODATA);
+	assert_int_equal(byte_at(f, first + 1, "a", 0), -ENODATA);
+	assert_int_equal(byte_at(f, first + 2, "a", 0), '2');
+}
+
+TEST(a_full_disk_keeps_only_named_points_and_copies_no_orphan, FIXTURE)
+{
+	const uint64_t old = fixture_create(f, ROOT, "old", "");
+	struct store_usage usage;
+	uint64_t named;
+
+	fill(f, old, 50000, 'o');
+	assert_int_equal(point(f, COMMAND_ADD_POINT, "p"), 0);
+	named = store_revision(f->store);
+	fill(f, fixture_create(f, ROOT, "new", ""), 90000, 'n');
+	assert_int_equal(fixture_unlink(f, ROOT, "old"), 0);
+	assert_int_equal(fixture_unlink(f, ROOT, "new"), 0);
+	reopen(f, (struct history_limits){HOUR_MS, MIB, UINT64_MAX});
+	fixture_sweep(f);
+	assert_true(prune(f).lacks_space);
+	store_usage(f->store, &usage);
+	assert_int_equal(usage.orphan_bytes, 50000);
+	assert_in_range(usage.history_bytes, 1, 2000);
+	assert_int_equal(byte_at(f, named, "old", 49999), 'o');
+	assert_int_equal(byte_at(f, named + 2, "new", 0), -ENODATA);
+	assert_int_equal(point(f, COMMAND_REMOVE_POINT, "p"), 0);
+	fixture_sweep(f);
+	(void)prune(f);
+	store_usage(f->store, &usage);
+	assert_int_equal(usage.orphan_bytes + usage.history_bytes, 0);
+}
+
+TEST(named_points_outlast_a_recovery, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "0");
+	const uint64_t named = store_revision(f->store);
+	struct store_detached detached;
+	struct err err;
+
+	assert_int_equal(point(f, COMMAND_ADD_POINT, "p"), 0);
+	overwrite(f, ino, "1");
+	overwrite(f, ino, "2");
+	reopen(f, f->config.history);
+	fixture_close(f);
+	assert_int_equal(store_detach(f->db, "", 0, &detached, &err), 0);
+	fixture_open(f);
+	f->index = detached.index;
+	open_session(f);
+	overwrite(f, ino, "3");
+	(void)prune(f);
+	assert_int_equal(byte_at(f, named, "a", 0), '0');
+	assert_int_equal(byte_at(f, named + 1, "a", 0), -ENODATA);
+	assert_int_equal(byte_at(f, store_revision(f->store) - 1, "a", 0), '2');
+}
+
+/* ---- A model ------------------------------------------------------------ */
+
+enum { ENTRIES = 750, FILE_BYTES_MAX = 256 * 1024 };
+
+static uint64_t mix(uint64_t hash, const void *bytes, size_t len)
+{
+	return XXH3_64bits_withSeed(bytes, len, hash + len);
+}
+
+static uint64_t hash_xattrs(struct store *store, const struct store_view *view,
+			    uint64_t ino, uint64_t hash)
+{
+	static char names[STORE_XATTR_LIST_MAX];
+	static char value[COMMAND_XATTR_MAX];
+	const ssize_t len = store_listxattr(store, view, ino, names);
+
+	assert_true(len >= 0);
+	for (const char *name = names; name < names + len;
+	     name += strlen(name) + 1) {
+		const ssize_t n = store_getxattr(store, view, ino, name, value,
+						 sizeof(value));
+
+		assert_true(n >= 0);
+		hash = mix(mix(hash, name, strlen(name)), value, (size_t)n);
+	}
+	return hash;
+}
+
+static uint64_t hash_tree(struct store *store, const struct store_view *view,
+			  uint64_t ino)
+{
+	static char data[FILE_BYTES_MAX];
+	struct store_dirent entry;
+	struct store_dir *dir;
+	struct inode inode;
+	uint64_t hash;
+	ssize_t n = 0;
+
+	assert_int_equal(store_getattr(store, view, ino, &inode), 0);
+	hash = hash_xattrs(store, view, ino, mix(0, &inode, sizeof(inode)));
+	if (S_ISREG(inode.mode)) {
+		n = store_read(store, view, ino, 0, data, sizeof(data), NULL);
+	} else if (S_ISLNK(inode.mode)) {
+		assert_int_equal(store_readlink(store, view, ino, data), 0);
+		n = (ssize_t)strlen(data);
+	}
+	assert_true(n >= 0);
+	hash = mix(hash, data, (size_t)n);
+	if (store_dir_open_in(store, view, ino, &dir) != 0) {
+		return hash;
+	}
+	while (store_dir_next(dir, &entry) > 0) {
+		hash = mix(hash + hash_tree(store, view, entry.ino), entry.name,
+			   entry.name_len);
+		store_dir_pause(dir);
+	}
+	store_dir_close(dir);
+	return hash;
+}
+
+struct model {
+	struct store_fixture *f;
+	struct store_random random;
+	uint64_t revisions[ENTRIES];
+	uint64_t hashes[ENTRIES];
+	size_t n;
+	uint64_t named[4]; /* 0: that point does not exist. */
+	size_t compared;
+};
+
+static void apply_random(struct model *m)
+{
+	struct store_fixture *f = m->f;
+	struct store_view *view;
+	struct entry *entry;
+
+	m->random.index = f->index;
+	entry = random_entry(&m->random);
+	f->index = entry->index;
+	f->time_ns += 60 * SECOND_NS;
+	if (entry->type == ENTRY_COMMAND) {
+		struct bytes_writer w = bytes_writer_init(entry->data + 8, 8);
+
+		bytes_put_u64(&w, (uint64_t)f->time_ns);
+	}
+	assert_int_equal(fixture_apply(f, entry), 0);
+	random_learn(&m->random, f->results, f->n);
+	m->revisions[m->n] = store_revision(f->store);
+	view = store_view_open(f->store);
+	m->hashes[m->n++] = hash_tree(f->store, view, ROOT);
+	store_view_close(f->store, view);
+}
+
+static void toggle_point(struct model *m, size_t i)
+{
+	const char name[] = {(char)('a' + i), '\0'};
+
+	assert_int_equal(point(m->f,
+			       m->named[i] == 0 ? COMMAND_ADD_POINT
+						: COMMAND_REMOVE_POINT,
+			       name),
+			 0);
+	m->named[i] = m->named[i] == 0 ? m->f->results[0].value : 0;
+}
+
+static void compare(struct model *m, uint64_t horizon)
+{
+	struct store *store = m->f->store;
+
+	for (size_t i = 0; i < m->n; i++) {
+		const uint64_t revision = m->revisions[i];
+		bool is_due = horizon != 0 && revision >= horizon;
+		struct store_view *view;
+		int rv;
+
+		for (size_t k = 0; k < ARRAY_SIZE(m->named); k++) {
+			is_due = is_due || m->named[k] == revision;
+		}
+		rv = history_view_open(store, revision, &view);
+		assert_true(rv == 0 || (rv == -ENODATA && !is_due));
+		if (rv == 0 && (revision < horizon || i % 7 == m->n % 7)) {
+			if (hash_tree(store, view, ROOT) != m->hashes[i]) {
+				fail_msg("revision %" PRIu64 " differs",
+					 revision);
+			}
+			m->compared++;
+		}
+		if (rv == 0) {
+			store_view_close(store, view);
+		}
+	}
+}
+
+/* HISTORY_SEEDS=N tries more histories. */
+TEST(every_kept_tree_is_as_it_was)
+{
+	const char *seeds = getenv("HISTORY_SEEDS");
+	const uint64_t n_seeds = seeds == NULL ? 1 : strtoull(seeds, NULL, 10);
+
+	for (uint64_t seed = 1; seed <= n_seeds; seed++) {
+		struct model *m = check_calloc(1, sizeof(*m));
+		struct store_random *r = &m->random;
+
+		(void)set_up((void **)&m->f);
+		random_init(r, seed);
+		while (m->n < ENTRIES) {
+			apply_random(m);
+			if (random_below(r, 20) == 0) {
+				fixture_sweep(m->f);
+			}
+			if (random_below(r, 100) == 0) {
+				toggle_point(m, random_below(r, 4));
+			}
+			if (random_below(r, 300) == 0) {
+				(void)forget(m->f, m->revisions[m->n / 2] + 1);
+			}
+			if (m->n % 75 == 0) {
+				compare(m, prune(m->f).horizon);
+				reopen(m->f,
+				       (struct history_limits){
+					       random_below(r, 5) * 4 * HOUR_MS,
+					       MIB >> random_below(r, 4), 0});
+			}
+		}
+		assert_true(m->compared > 20);
+		fixture_free(m->f);
+		free(m);
+	}
+}

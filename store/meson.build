@@ -40,6 +40,7 @@ store_lib = static_library(
   'fsck/scan.c',
   'fsck/session.c',
   'fsck/tree.c',
+  'fsck/tree_hash.c',
   'fsck/verify.c',
   'fsck/xattr.c',
   'fsm/applier.c',

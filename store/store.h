@@ -230,6 +230,8 @@ struct command_result {
 	 * success on all nodes.
 	 */
 	bool orphan;
+	/* A COMMAND_CHECK. A retry counts, as a snapshot may hide the first. */
+	bool begins_check;
 	uint64_t value; /* The meaning depends on the command type. */
 	/*
 	 * The created, changed or removed inode, after the command. If a CREATE

@@ -120,6 +120,7 @@ static bool needs_space(const struct command *command)
 	case COMMAND_RAISE_VERSION:
 	case COMMAND_USE_LEASES:
 	case COMMAND_EXPIRE:
+	case COMMAND_CHECK:
 	case COMMAND_SESSION_OPEN:
 	case COMMAND_SESSION_EXPIRE:
 	case COMMAND_INO_RESERVE:

@@ -154,6 +154,11 @@ enum command_type {
 	COMMAND_REMOVE_POINT = 26,
 	/* Deletes the history before a revision. Fields: target. */
 	COMMAND_FORGET = 27,
+	/*
+	 * Changes nothing, and makes each node hash its tree after the entry;
+	 * see cluster/node/tree_check.h. It has no fields.
+	 */
+	COMMAND_CHECK = 28,
 };
 
 enum command_flag {

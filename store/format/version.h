@@ -21,6 +21,7 @@ enum {
 	CLUSTER_VERSION_SETTINGS = 5, /* Peers tell each other theirs. */
 	CLUSTER_VERSION_LOCK_USERS = 5,
 	CLUSTER_VERSION_EDITS = 5, /* In transactions. */
+	CLUSTER_VERSION_CHECK = 5,
 	CLUSTER_VERSION_HISTORY = 5,
 	/* The highest version that this program supports. */
 	CLUSTER_VERSION_NEWEST = 5,

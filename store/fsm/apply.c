@@ -62,6 +62,8 @@ static int dispatch(struct delta *delta, struct session *session,
 		return expiry_expire(delta, cmd, out);
 	case COMMAND_TRANSACTION:
 		return transaction_apply(delta, cmd, out);
+	case COMMAND_CHECK:
+		return 0;
 	case COMMAND_ADD_POINT:
 	case COMMAND_REMOVE_POINT:
 	case COMMAND_FORGET:
@@ -192,6 +194,7 @@ static int apply_command(struct delta *delta, const struct command *cmd,
 	*out = (struct command_result){
 		.session = cmd->session,
 		.seq = cmd->seq,
+		.begins_check = cmd->type == COMMAND_CHECK,
 	};
 	set_source(delta, session, cmd);
 	if (cmd->type == COMMAND_SESSION_OPEN) {

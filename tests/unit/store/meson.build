@@ -51,6 +51,7 @@ unit_tests += {
   'store/fsck/names': {'deps': [store_dep]},
   'store/fsck/session': {'deps': [store_dep]},
   'store/fsck/tree': {'deps': [store_dep]},
+  'store/fsck/tree_hash': {'deps': [store_dep]},
   'store/fsck/verify': {'deps': [store_dep]},
   'store/fsck/xattr': {'deps': [store_dep]},
   'store/fsm/applier': {'deps': [store_dep]},

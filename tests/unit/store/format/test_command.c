@@ -200,6 +200,7 @@ static const struct golden {
 	{{.type = COMMAND_TRANSACTION, FROM, .uid = 6, .gid = 7, DATA("v")},
 	 "2a000000" COMMON("18") "000000000600000007000000"
 				 "0100000076"},
+	{{.type = COMMAND_CHECK, FROM}, "19000000" COMMON("1c")},
 };
 
 /* Version 2, one command, time 0x0102, limits 3, 4 and 5. */
@@ -220,7 +221,7 @@ enum {
 	FIELDS_AT = AT + 25,
 };
 
-enum { NEXT_TYPE = COMMAND_FORGET + 1 };
+enum { NEXT_TYPE = COMMAND_CHECK + 1 };
 
 static size_t encode(const struct command *cmds, uint32_t n, uint8_t **out)
 {

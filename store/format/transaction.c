@@ -148,7 +148,12 @@ bool transaction_allows_xattr(const char *name, size_t len)
 {
 	static const char user[] = "user.";
 	static const char builtin[] = "user.huffleraft.";
+	static const char trusted[] = "trusted.";
 
+	if (len > strlen(trusted) &&
+	    memcmp(name, trusted, strlen(trusted)) == 0) {
+		return true;
+	}
 	return len > strlen(user) && memcmp(name, user, strlen(user)) == 0 &&
 	       (len < strlen(builtin) ||
 		memcmp(name, builtin, strlen(builtin)) != 0);
@@ -193,7 +198,8 @@ static const char *find_flaw(const struct transaction_step *step)
 	    (!is_text(step->name, step->name_len, COMMAND_NAME_MAX) ||
 	     !transaction_allows_xattr(step->name, step->name_len))) {
 		return "an attribute's name may have 255 bytes, and must begin "
-		       "with \"user.\" but not with \"user.huffleraft.\"";
+		       "with \"user.\" or \"trusted.\", but not with "
+		       "\"user.huffleraft.\"";
 	}
 	if (step->op == TRANSACTION_SETXATTR &&
 	    step->value_len > COMMAND_XATTR_MAX) {

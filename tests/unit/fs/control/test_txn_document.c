@@ -224,7 +224,7 @@ TEST(an_invalid_edit_is_explained)
 		 "a component"},
 		{"{'edit':[{'op':'move','path':'a','value':'.txn'}]}",
 		 "reserved"},
-		{"{'edit':[{'op':'removexattr','path':'a','name':'trusted.a'}]}",
+		{"{'edit':[{'op':'removexattr','path':'a','name':'security.a'}]}",
 		 "must begin"},
 		{"{'edit':[{'op':'setxattr','path':'a','value':'','name':'user.huffleraft.ttl'}]}",
 		 "must begin"},

@@ -20,9 +20,11 @@ struct arguments {
 	const char *ttl;      /* Valid, or NULL. */
 	const char *config;   /* Both are NULL if they are not given. */
 	const char *listen;
-	int64_t from; /* Both revisions are -1 if they are not given. */
+	const char *when; /* --since, --to or --before, or NULL. */
+	int64_t from;     /* Both revisions are -1 if they are not given. */
 	int64_t if_rev;
-	int64_t keep; /* 0 if it is not given. */
+	int64_t keep; /* Both are 0 if they are not given. */
+	int64_t count;
 	bool ephemeral;
 	bool yes;
 	bool json;
@@ -33,6 +35,7 @@ struct arguments {
 	bool deletes;
 	bool dry_run;
 	bool atomic;
+	bool patch;
 };
 
 /* For a new node, in setup/. init and join get --mount and --data-dir as given.
@@ -59,6 +62,11 @@ int watch_run(const struct arguments *args); /* Returns only after an error. */
 
 /* For a running node, in import/. */
 int import_run(const struct arguments *args);
+
+/* For a running node, in history/. */
+int forget_run(const struct arguments *args);
+int log_run(const struct arguments *args);
+int revert_run(const struct arguments *args);
 
 /* For a stopped node, in offline/. */
 int export_run(const struct arguments *args);

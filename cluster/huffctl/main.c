@@ -11,6 +11,7 @@
  */
 #include <errno.h>
 #include <getopt.h>
+#include <limits.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -24,28 +25,33 @@
 #include "store/base/check.h"
 #include "store/format/value.h"
 
-/* Bits, above the characters that getopt_long() returns. */
 enum {
-	OPTION_DATA_DIR = 1 << 8, /* Required, except with OPTION_SETUP. */
-	OPTION_MOUNT = 1 << 9,
-	OPTION_JSON = 1 << 10,
-	OPTION_LEARNER = 1 << 11,
-	OPTION_WATCH = 1 << 12,
-	OPTION_YES = 1 << 13,
-	OPTION_FROM = 1 << 14,
-	OPTION_IF_REV = 1 << 15,
-	OPTION_TTL = 1 << 16,
-	OPTION_EPHEMERAL = 1 << 17,
-	OPTION_COMMAND = 1 << 18, /* The words after "--" are a program. */
-	OPTION_PATH = 1 << 19,    /* path_resolve() selects the mount. */
-	OPTION_WAIT = 1 << 20,
-	OPTION_KEEP = 1 << 21,
-	OPTION_CONFIG = 1 << 22,
-	OPTION_LISTEN = 1 << 23,
-	OPTION_WITNESS = 1 << 24,
-	OPTION_DELETE = 1 << 25,
-	OPTION_DRY_RUN = 1 << 26,
-	OPTION_ATOMIC = 1 << 27,
+	OPTION_DATA_DIR = 1 << 0, /* Required, except with OPTION_SETUP. */
+	OPTION_MOUNT = 1 << 1,
+	OPTION_JSON = 1 << 2,
+	OPTION_LEARNER = 1 << 3,
+	OPTION_WATCH = 1 << 4,
+	OPTION_YES = 1 << 5,
+	OPTION_FROM = 1 << 6,
+	OPTION_IF_REV = 1 << 7,
+	OPTION_TTL = 1 << 8,
+	OPTION_EPHEMERAL = 1 << 9,
+	OPTION_COMMAND = 1 << 10, /* The words after "--" are a program. */
+	OPTION_PATH = 1 << 11,    /* path_resolve() selects the mount. */
+	OPTION_WAIT = 1 << 12,
+	OPTION_KEEP = 1 << 13,
+	OPTION_CONFIG = 1 << 14,
+	OPTION_LISTEN = 1 << 15,
+	OPTION_WITNESS = 1 << 16,
+	OPTION_DELETE = 1 << 17,
+	OPTION_DRY_RUN = 1 << 18,
+	OPTION_ATOMIC = 1 << 19,
+	OPTION_SINCE = 1 << 20,
+	OPTION_COUNT = 1 << 21,
+	OPTION_PATCH = 1 << 22,
+	OPTION_TO = 1 << 23,
+	OPTION_BEFORE = 1 << 24,
+	OPTION_REQUIRED = OPTION_TO | OPTION_BEFORE,
 	OPTION_PLACES = OPTION_DATA_DIR | OPTION_MOUNT,
 	/* Setting up a node takes both places, and needs neither. */
 	OPTION_SETUP = OPTION_PLACES | OPTION_CONFIG | OPTION_LISTEN,
@@ -60,6 +66,7 @@ enum kind {
 	KIND_FILE,     /* const char * */
 	KIND_ADDRESS,  /* const char * */
 	KIND_TIME,     /* const char *, which parse_ttl() accepts */
+	KIND_WHEN,     /* const char *, for past_parse() */
 	KIND_REVISION, /* int64_t */
 	KIND_COUNT,    /* int64_t, at least 1 */
 };
@@ -69,56 +76,71 @@ static const char *const value_names[] = {
 	[KIND_FLAG] = "",
 	[KIND_DIR] = " DIR",
 	[KIND_TIME] = " TIME",
+	[KIND_WHEN] = " WHEN",
 	[KIND_REVISION] = " REVISION",
 	[KIND_COUNT] = " N",
 	[KIND_FILE] = " FILE",
 	[KIND_ADDRESS] = " ADDRESS",
 };
 
+/* With "-", options may follow words even under POSIXLY_CORRECT. */
+#define LETTERS     "-:hn:pV"
+
 #define FIELD(name) offsetof(struct arguments, name)
 
 static const struct option_spec {
 	const char *name;
+	char letter; /* Or 0. It must also be in LETTERS. */
 	int bit;
 	enum kind kind;
 	size_t offset;
 	const char *summary; /* At most 55 columns. */
 } options[] = {
-	{"data-dir", OPTION_DATA_DIR, KIND_DIR, FIELD(data_dir),
+	{"data-dir", 0, OPTION_DATA_DIR, KIND_DIR, FIELD(data_dir),
 	 "the node's data directory"},
-	{"mount", OPTION_MOUNT, KIND_DIR, FIELD(mount),
+	{"mount", 0, OPTION_MOUNT, KIND_DIR, FIELD(mount),
 	 "the node's mount point, if there are several"},
-	{"config", OPTION_CONFIG, KIND_FILE, FIELD(config),
+	{"config", 0, OPTION_CONFIG, KIND_FILE, FIELD(config),
 	 "keep the node beside FILE, and use no service"},
-	{"listen", OPTION_LISTEN, KIND_ADDRESS, FIELD(listen),
+	{"listen", 0, OPTION_LISTEN, KIND_ADDRESS, FIELD(listen),
 	 "this machine's address, as HOST or HOST:PORT"},
-	{"json", OPTION_JSON, KIND_FLAG, FIELD(json), "print JSON"},
-	{"learner", OPTION_LEARNER, KIND_FLAG, FIELD(learner),
+	{"json", 0, OPTION_JSON, KIND_FLAG, FIELD(json), "print JSON"},
+	{"learner", 0, OPTION_LEARNER, KIND_FLAG, FIELD(learner),
 	 "add a member that does not vote"},
-	{"witness", OPTION_WITNESS, KIND_FLAG, FIELD(witness),
+	{"witness", 0, OPTION_WITNESS, KIND_FLAG, FIELD(witness),
 	 "add a voter that has no mount"},
-	{"watch", OPTION_WATCH, KIND_FLAG, FIELD(watch),
+	{"watch", 0, OPTION_WATCH, KIND_FLAG, FIELD(watch),
 	 "print the status every second"},
-	{"yes", OPTION_YES, KIND_FLAG, FIELD(yes),
+	{"yes", 0, OPTION_YES, KIND_FLAG, FIELD(yes),
 	 "do not ask for confirmation"},
-	{"wait", OPTION_WAIT, KIND_FLAG, FIELD(wait),
+	{"wait", 0, OPTION_WAIT, KIND_FLAG, FIELD(wait),
 	 "wait for the daemon and a quorum at the start"},
-	{"from", OPTION_FROM, KIND_REVISION, FIELD(from),
+	{"from", 0, OPTION_FROM, KIND_REVISION, FIELD(from),
 	 "start with the event of this revision"},
-	{"if-rev", OPTION_IF_REV, KIND_REVISION, FIELD(if_rev),
+	{"if-rev", 0, OPTION_IF_REV, KIND_REVISION, FIELD(if_rev),
 	 "only if the file has this revision (0: does not exist)"},
-	{"ttl", OPTION_TTL, KIND_TIME, FIELD(ttl),
+	{"ttl", 0, OPTION_TTL, KIND_TIME, FIELD(ttl),
 	 "remove the file after this time, such as 30s"},
-	{"ephemeral", OPTION_EPHEMERAL, KIND_FLAG, FIELD(ephemeral),
+	{"ephemeral", 0, OPTION_EPHEMERAL, KIND_FLAG, FIELD(ephemeral),
 	 "remove the file when this node's session ends"},
-	{"keep", OPTION_KEEP, KIND_COUNT, FIELD(keep),
+	{"keep", 0, OPTION_KEEP, KIND_COUNT, FIELD(keep),
 	 "the number of backups to keep (default 7)"},
-	{"delete", OPTION_DELETE, KIND_FLAG, FIELD(deletes),
+	{"delete", 0, OPTION_DELETE, KIND_FLAG, FIELD(deletes),
 	 "also remove what the source lacks"},
-	{"dry-run", OPTION_DRY_RUN, KIND_FLAG, FIELD(dry_run),
+	{"dry-run", 0, OPTION_DRY_RUN, KIND_FLAG, FIELD(dry_run),
 	 "only list the changes"},
-	{"atomic", OPTION_ATOMIC, KIND_FLAG, FIELD(atomic),
+	{"atomic", 0, OPTION_ATOMIC, KIND_FLAG, FIELD(atomic),
 	 "apply all changes in one transaction, or none"},
+	{"since", 0, OPTION_SINCE, KIND_WHEN, FIELD(when),
+	 "only changes after this revision, time or named point"},
+	{"max-count", 'n', OPTION_COUNT, KIND_COUNT, FIELD(count),
+	 "only the newest N changes"},
+	{"patch", 'p', OPTION_PATCH, KIND_FLAG, FIELD(patch),
+	 "also print a unified diff of each changed file"},
+	{"to", 0, OPTION_TO, KIND_WHEN, FIELD(when),
+	 "the revision, time or named point to return to"},
+	{"before", 0, OPTION_BEFORE, KIND_WHEN, FIELD(when),
+	 "the oldest revision, time or named point to keep"},
 };
 
 static const struct subcommand {
@@ -251,6 +273,30 @@ static const struct subcommand {
 	 "repeated after an interruption. For root and the daemon's user.\n"
 	 "\n"
 	 "  $ huffctl import --delete /etc/nginx /mnt/kv/nginx\n"},
+	{"log", "[PATH]",
+	 OPTION_MOUNT | OPTION_PATH | OPTION_JSON | OPTION_SINCE |
+		 OPTION_COUNT | OPTION_PATCH,
+	 log_run, "list who changed what, newest first",
+	 "Lists the revision, time, node, user, operation and path of each change\n"
+	 "at or below PATH, which may be deleted. WHEN is a revision, a time such as\n"
+	 "10m or 2026-12-26T09:30, or a named point. For root and the daemon's user.\n"
+	 "\n"
+	 "  $ huffctl log -p --since 1h /mnt/kv/app\n"},
+	{"revert", "PATH",
+	 OPTION_MOUNT | OPTION_PATH | OPTION_TO | OPTION_YES | OPTION_DRY_RUN,
+	 revert_run, "make a file or directory as it was",
+	 "Lists the changes that make PATH as it was, asks, and applies them. That\n"
+	 "can be undone too. WHEN is a revision, a time such as 10m or\n"
+	 "2026-12-26T09:30, or a named point. For root and the daemon's user.\n"
+	 "\n"
+	 "  $ huffctl revert /mnt/kv/app --to 10m\n"},
+	{"history forget", NULL, OPTION_MOUNT | OPTION_BEFORE, forget_run,
+	 "remove the past from all members",
+	 "Removes the history before WHEN from all members, irreversibly, but does\n"
+	 "not wipe their disks. It refuses while an older named point exists. WHEN is\n"
+	 "a revision, a time such as 10m or 2026-12-26T09:30, a named point, or now.\n"
+	 "\n"
+	 "  $ huffctl history forget --before now\n"},
 	{"check", NULL, OPTION_DATA_DIR, inspect_check,
 	 "check that the database is consistent",
 	 "Checks that the records of a stopped node's database agree with each\n"
@@ -349,7 +395,10 @@ static void print_subcommand(const struct subcommand *c)
 
 	for (size_t i = 0; i < ARRAY_SIZE(options); i++) {
 		if ((options[i].bit & c->options & ~OPTION_PLACES) != 0) {
-			len += printf(" [--%s%s]", options[i].name,
+			len += printf((options[i].bit & OPTION_REQUIRED) != 0
+					      ? " --%s%s"
+					      : " [--%s%s]",
+				      options[i].name,
 				      value_names[options[i].kind]);
 		}
 	}
@@ -378,7 +427,10 @@ static void print_options(int bits)
 		const struct option_spec *o = &options[i];
 
 		if ((o->bit & bits) != 0) {
-			(void)printf("      --%s%-*s%s\n", o->name,
+			const char letter[] = {'-', o->letter, ',', '\0'};
+
+			(void)printf("  %3s --%s%-*s%s\n",
+				     o->letter != 0 ? letter : "", o->name,
 				     OPTION_WIDTH - (int)strlen(o->name),
 				     value_names[o->kind], o->summary);
 		}
@@ -491,6 +543,13 @@ static int check_usage(const struct subcommand *c,
 		if ((options[i].bit & line->options & ~c->options) != 0) {
 			return output_fail(ERR_EXIT_USAGE,
 					   "%s does not accept --%s", c->name,
+					   options[i].name);
+		}
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(options); i++) {
+		if ((options[i].bit & OPTION_REQUIRED & c->options &
+		     ~line->options) != 0) {
+			return output_fail(ERR_EXIT_USAGE, "--%s is missing",
 					   options[i].name);
 		}
 	}
@@ -675,6 +734,23 @@ static int set_option(struct command_line *line, const struct option_spec *o,
 	return o->kind == KIND_TIME ? check_ttl(value) : 0;
 }
 
+/* What getopt_long() returns for an option. */
+static int code_of(size_t i)
+{
+	return options[i].letter != 0 ? options[i].letter
+				      : UCHAR_MAX + 1 + (int)i;
+}
+
+static const struct option_spec *find_option(int code)
+{
+	size_t i = 0;
+
+	while (code_of(i) != code) {
+		i++;
+	}
+	return &options[i];
+}
+
 int main(int argc, char **argv)
 {
 	struct command_line line = {.args = {.from = -1, .if_rev = -1}};
@@ -684,7 +760,6 @@ int main(int argc, char **argv)
 		{"version", no_argument, NULL, 'V'},
 	};
 	int option;
-	int at;
 
 	for (size_t i = 0; i < ARRAY_SIZE(options); i++) {
 		known[i] = (struct option){
@@ -692,12 +767,11 @@ int main(int argc, char **argv)
 			.has_arg = options[i].kind == KIND_FLAG
 					   ? no_argument
 					   : required_argument,
-			.val = options[i].bit,
+			.val = code_of(i),
 		};
 	}
 	opterr = 0;
-	/* With "-", options may follow words even under POSIXLY_CORRECT. */
-	while ((option = getopt_long(argc, argv, "-:hV", known, &at)) != -1) {
+	while ((option = getopt_long(argc, argv, LETTERS, known, NULL)) != -1) {
 		switch (option) {
 		case 1:
 			add_word(&line, optarg);
@@ -717,7 +791,7 @@ int main(int argc, char **argv)
 		default:
 			break;
 		}
-		if (set_option(&line, &options[at], optarg) != 0) {
+		if (set_option(&line, find_option(option), optarg) != 0) {
 			return ERR_EXIT_USAGE;
 		}
 	}

@@ -8,6 +8,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
+#include <unistd.h>
 
 #include <openssl/evp.h>
 
@@ -71,6 +73,40 @@ json_t *output_base64(const void *data, size_t len)
 	json = json_string(text);
 	free(text);
 	return json;
+}
+
+void output_add_bytes(json_t *json, const char *key, const char *data,
+		      size_t len)
+{
+	json_t *text = memchr(data, '\0', len) == NULL ? json_stringn(data, len)
+						       : NULL;
+	char name[32];
+
+	(void)snprintf(name, sizeof(name), "%s%s", key,
+		       text != NULL ? "" : "_base64");
+	CHECK(json_object_set_new(
+		      json, name,
+		      text != NULL ? text : output_base64(data, len)) == 0);
+}
+
+int output_confirm(struct err *err)
+{
+	char answer[8];
+
+	if (!isatty(STDIN_FILENO)) {
+		err_set(err, ERR_EXIT_USAGE,
+			"no terminal to ask for confirmation; use --yes");
+		return -EINVAL;
+	}
+	(void)fputs("Continue? [y/N] ", stderr);
+	if (fgets(answer, sizeof(answer), stdin) == NULL ||
+	    (strcasecmp(answer, "y\n") != 0 &&
+	     strcasecmp(answer, "yes\n") != 0)) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"cancelled; nothing was changed");
+		return -ECANCELED;
+	}
+	return 0;
 }
 
 int output_flush(int status)

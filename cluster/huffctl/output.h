@@ -23,5 +23,12 @@ void output_json(const json_t *json);
 /* Returns the bytes as a base64 string. Owns: the caller releases it. */
 json_t *output_base64(const void *data, size_t len);
 
+/* Adds the bytes as `key` if they are text, and otherwise as KEY_base64. */
+void output_add_bytes(json_t *json, const char *key, const char *data,
+		      size_t len);
+
+/* Asks whether to continue. Errors: -ECANCELED, -EINVAL without a terminal. */
+int output_confirm(struct err *err);
+
 /* Flushes stdout. Returns `status`, or a failure if output was lost. */
 int output_flush(int status);

@@ -18,7 +18,7 @@ packaging
 fs/daemon fs/mount fs/control_ops fs/ops fs/lock fs/inotify fs/cache fs/file
 fs/request fs/control fs/config fs/proc
 cluster/api cluster cluster/huffctl cluster/huffctl/setup
-cluster/huffctl/import cluster/huffctl/online
+cluster/huffctl/history cluster/huffctl/import cluster/huffctl/online
 cluster/huffctl/offline cluster/node cluster/quarantine
 cluster/membership cluster/snapshot cluster/replica cluster/client cluster/raft
 cluster/watch cluster/net cluster/log cluster/disk cluster/loop

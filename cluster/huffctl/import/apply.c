@@ -308,7 +308,7 @@ int apply_plan(const char *mount, struct plan *plan, struct err *err)
 		const struct err cause = *err;
 
 		err_set(err, cause.exit_status,
-			"the import is incomplete and can be repeated; its "
+			"the command is incomplete and can be repeated; its "
 			"last step: %s",
 			cause.text);
 	}

@@ -1,7 +1,6 @@
 /* The command import: makes a plan, and prints or applies it. */
 #include <errno.h>
 #include <fcntl.h>
-#include <fnmatch.h>
 #include <inttypes.h>
 #include <string.h>
 #include <unistd.h>
@@ -9,28 +8,9 @@
 #include "cluster/huffctl/commands.h"
 #include "cluster/huffctl/import/apply.h"
 #include "cluster/huffctl/online/control.h"
+#include "cluster/huffctl/online/path.h"
 #include "cluster/huffctl/output.h"
 #include "cluster/huffctl/progress.h"
-#include "store/base/text.h"
-#include "store/format/event_line.h"
-
-static int print_plan(struct plan *plan, struct err *err)
-{
-	char path[EVENT_LINE_MAX];
-	struct plan_edit edit;
-	int rv = 0;
-
-	for (uint64_t i = 0; rv == 0 && i < plan->edits_n; i++) {
-		rv = plan_read(plan, &edit, err);
-		if (rv == 0 && edit.summary != 0) {
-			(void)text_escape(path, sizeof(path), edit.step.path,
-					  edit.step.path_len, TEXT_NAME);
-			(void)printf("%s %s\n", event_op_name(edit.summary),
-				     path);
-		}
-	}
-	return rv;
-}
 
 static int use_plan(const struct arguments *args, struct plan *plan,
 		    struct err *err)
@@ -54,17 +34,7 @@ static int use_plan(const struct arguments *args, struct plan *plan,
 		return apply_plan(args->mount, plan, err);
 	}
 	progress_erase();
-	return print_plan(plan, err);
-}
-
-/*
- * path_resolve() follows no link in the mount. For "link/..", an import would
- * therefore change another directory than the one that ls(1) shows.
- */
-static bool is_ambiguous(const char *dir)
-{
-	return fnmatch("*[!./]*/..", dir, 0) == 0 ||
-	       fnmatch("*[!./]*/../*", dir, 0) == 0;
+	return plan_print(plan, err);
 }
 
 int import_run(const struct arguments *args)
@@ -85,7 +55,7 @@ int import_run(const struct arguments *args)
 			ERR_EXIT_DENIED,
 			"only root and the daemon's user can import");
 	}
-	if (is_ambiguous(args->second_operand)) {
+	if (path_is_ambiguous(args->second_operand)) {
 		return output_fail(ERR_EXIT_USAGE,
 				   "\"..\" may not follow a name in DIR");
 	}
@@ -103,11 +73,11 @@ int import_run(const struct arguments *args)
 		rv = use_plan(args, &plan, &err);
 	}
 	progress_erase();
-	if (rv == 0 && plan.devices_n > 0) {
+	if (rv == 0 && plan.left_out.n > 0) {
 		output_note(
 			"huffctl: devices cannot be stored; left out %" PRIu64
 			", such as \"%s\"",
-			plan.devices_n, plan.device);
+			plan.left_out.n, plan.left_out.example);
 	}
 	plan_close(&plan);
 	return rv == 0 ? 0 : output_error(&err);

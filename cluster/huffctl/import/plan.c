@@ -29,7 +29,10 @@
 #include "cluster/huffctl/online/mount.h"
 #include "cluster/huffctl/progress.h"
 #include "store/base/check.h"
+#include "store/base/text.h"
 #include "store/format/command.h"
+#include "store/format/event_line.h"
+#include "store/format/history.h"
 #include "store/format/reserved.h"
 
 /* An inode with several links that a file of the source keeps. */
@@ -101,6 +104,30 @@ int plan_read(struct plan *plan, struct plan_edit *out, struct err *err)
 	return 0;
 }
 
+int plan_print(struct plan *plan, struct err *err)
+{
+	char path[EVENT_LINE_MAX];
+	struct plan_edit edit;
+	int rv = 0;
+
+	for (uint64_t i = 0; rv == 0 && i < plan->edits_n; i++) {
+		rv = plan_read(plan, &edit, err);
+		if (rv == 0 && edit.summary != 0) {
+			(void)text_escape(path, sizeof(path), edit.step.path,
+					  edit.step.path_len, TEXT_NAME);
+			(void)printf("%s %s\n", event_op_name(edit.summary),
+				     path);
+		}
+	}
+	return rv;
+}
+
+static void note_file(struct plan_files *files, const char *path)
+{
+	files->n++;
+	(void)snprintf(files->example, sizeof(files->example), "%s", path);
+}
+
 static struct transaction_step with_attributes(enum transaction_op op,
 					       struct source_attributes attr)
 {
@@ -159,9 +186,38 @@ static bool is_dir(const struct source_name *name)
 	return name->file == NULL || S_ISDIR(name->file->attr.mode);
 }
 
+/*
+ * A file that expires belongs to a running program, so a revert of its
+ * directory neither removes nor restores it.
+ */
+static bool expires(const struct planner *p, const char *path)
+{
+	return p->request->is_revert && source_expires(in_mount(p, path));
+}
+
+/* Call it for each file that the plan removes or overwrites. */
+static void note_loss(struct planner *p, const char *path)
+{
+	struct stat st;
+
+	if (p->request->is_revert && lstat(in_mount(p, path), &st) == 0 &&
+	    S_ISREG(st.st_mode) && st.st_size > HISTORY_FILE_BYTES_MAX) {
+		note_file(&p->plan.unkept, path);
+	}
+}
+
+static bool is_above_dir(const struct planner *p,
+			 const struct source_name *name)
+{
+	return strlen(name->path) < strlen(p->source.dir);
+}
+
 static int look(struct planner *p, struct source_name *name)
 {
-	const bool leads_to_dir = strlen(name->path) <= strlen(p->source.dir);
+	const bool leads_to_dir =
+		p->request->is_revert
+			? is_above_dir(p, name)
+			: strlen(name->path) <= strlen(p->source.dir);
 	struct source_file *file = name->file;
 	struct stat st = {0};
 
@@ -179,16 +235,16 @@ static int look(struct planner *p, struct source_name *name)
 	    (!is_dir(name) || (st.st_ino != 0 && !name->was_dir))) {
 		return source_fail(&p->source, name->path,
 				   S_ISLNK(st.st_mode)
-					   ? "import follows no symbolic links"
+					   ? "symbolic links are not followed"
 					   : "it is not a directory");
 	}
-	if (file == NULL) {
+	if (file == NULL || (name->was_dir && is_above_dir(p, name))) {
+		name->file = NULL; /* A parent that exists stays as it is. */
 		return 0;
 	}
-	if (S_ISCHR(file->attr.mode) || S_ISBLK(file->attr.mode)) {
-		p->plan.devices_n++;
-		(void)snprintf(p->plan.device, sizeof(p->plan.device), "%s",
-			       name->path);
+	if (S_ISCHR(file->attr.mode) || S_ISBLK(file->attr.mode) ||
+	    (file->expires && strcmp(name->path, p->source.dir) != 0)) {
+		note_file(&p->plan.left_out, name->path);
 		HASH_DEL(p->source.names, name);
 		return 0;
 	}
@@ -283,7 +339,7 @@ static int visit_xattrs(struct planner *p, const struct source_name *name,
 		const struct transaction_step step = {
 			.op = TRANSACTION_REMOVEXATTR, .name = old};
 
-		if (transaction_allows_xattr(old, strlen(old)) &&
+		if (source_copies_xattr(&p->source, old) &&
 		    !wants_xattr(name->file, old)) {
 			rv = job == XATTRS_COMPARE
 				     ? 1
@@ -309,6 +365,7 @@ static int visit_xattrs(struct planner *p, const struct source_name *name,
 
 static int emit_removal(struct planner *p, const char *path)
 {
+	note_loss(p, path);
 	return emit(p, path, EVENT_DELETE,
 		    (struct transaction_step){.op = TRANSACTION_REMOVE},
 		    (struct spool_range){0});
@@ -355,6 +412,11 @@ static int remove_entries(struct planner *p, char path[PATH_MAX],
 		if (rv != 0 || source_find(&p->source, path) != NULL) {
 			continue;
 		}
+		if (known != NULL && is_dir(known) && !p->source.is_absent &&
+		    expires(p, path)) {
+			note_file(&p->plan.left_out, path);
+			continue;
+		}
 		if (known != NULL) {
 			known->is_touched = true;
 		}
@@ -372,7 +434,7 @@ static int remove_extra(struct planner *p, struct source_name *name)
 {
 	char path[PATH_MAX];
 
-	if (!name->was_dir || strlen(name->path) < strlen(p->source.dir) ||
+	if (!name->was_dir || is_above_dir(p, name) ||
 	    (is_dir(name) && !p->request->deletes)) {
 		return 0;
 	}
@@ -442,6 +504,9 @@ static int make_large(struct planner *p, struct source_name *name)
 
 	name->parent->is_touched = true;
 	source_find(&p->source, "")->is_touched = true; /* By the upload. */
+	if (replaces) {
+		note_loss(p, name->path);
+	}
 	if (rv == 0) {
 		rv = emit(p, name->path, replaces ? EVENT_MODIFY : EVENT_CREATE,
 			  (struct transaction_step){.op = TRANSACTION_MOVE},
@@ -513,6 +578,9 @@ static int change(struct planner *p, struct source_name *name,
 	if (is_same) {
 		return 0;
 	}
+	if (!same_value) {
+		note_loss(p, name->path);
+	}
 	rv = same_value
 		     ? emit_attributes(p, name->path, EVENT_ATTRIB, file->attr)
 		     : emit(p, name->path, EVENT_MODIFY,
@@ -528,6 +596,9 @@ static int update(struct planner *p, struct source_name *name)
 	struct stat st = {0};
 
 	p->joins = false;
+	if (p->source.is_absent) {
+		return is_above_dir(p, name) ? 0 : vacate(p, name);
+	}
 	if (file == NULL) {
 		return name->was_dir ? 0 : make_parent(p, name);
 	}
@@ -538,8 +609,12 @@ static int update(struct planner *p, struct source_name *name)
 	    errno != ENOENT) {
 		return fail_errno(p, name->path);
 	}
-	limit_owner(&file->attr, &st);
-	return (st.st_mode & S_IFMT) == (file->attr.mode & S_IFMT)
+	if (!p->request->is_revert) {
+		limit_owner(&file->attr, &st);
+	}
+	/* Only a new inode is rid of an expiry that the file did not have. */
+	return (st.st_mode & S_IFMT) == (file->attr.mode & S_IFMT) &&
+			       (file->expires || !expires(p, name->path))
 		       ? change(p, name, &st)
 		       : make(p, name);
 }
@@ -568,7 +643,8 @@ static int update_link(struct planner *p, struct source_name *name)
 static int finish_dir(struct planner *p, struct source_name *name)
 {
 	p->joins = false;
-	return name->is_touched && name->file != NULL && is_dir(name)
+	return name->is_touched && name->file != NULL && is_dir(name) &&
+			       !p->source.is_absent
 		       ? emit_attributes(p, name->path, 0, name->file->attr)
 		       : 0;
 }
@@ -616,7 +692,9 @@ static int read_source(struct planner *p)
 	int rv = source_add(source, source->dir, NULL);
 	const unsigned above_n = HASH_COUNT(source->names);
 
-	if (rv == 0 && request->source == NULL) {
+	if (rv == 0 && request->is_revert) {
+		rv = source_read_past(source, request->source);
+	} else if (rv == 0 && request->source == NULL) {
 		rv = source_read_archive(source, request->archive);
 		p->plan.is_archive_empty = HASH_COUNT(source->names) == above_n;
 	} else if (rv == 0 && (rv = check_overlap(p)) == 0) {
@@ -629,17 +707,11 @@ static int read_source(struct planner *p)
 static int await_barrier(struct planner *p)
 {
 	const time_t start = time(NULL);
-	const int fd = control_open(p->request->mount, ".revision", O_RDONLY);
-	char digit;
-	int rv = fd;
+	const int64_t rv = control_revision(p->request->mount);
 
-	if (fd >= 0) {
-		rv = read(fd, &digit, 1) < 0 ? -errno : 0;
-		(void)close(fd);
-	}
-	return rv == 0 ? 0
+	return rv >= 0 ? 0
 		       : control_explain_read(p->request->mount, ".revision",
-					      rv, start, &p->err);
+					      (int)rv, start, &p->err);
 }
 
 static int by_path(const struct source_name *a, const struct source_name *b)
@@ -657,6 +729,7 @@ static void run_child(void *data)
 
 	p->source = (struct source){
 		.dir = strcmp(dir, ".") == 0 ? "" : dir,
+		.is_past = p->request->is_revert,
 		.spool.fd = p->plan.values,
 		.err = &p->err,
 	};

@@ -11,7 +11,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-#include "cluster/huffctl/import/spool.h"
+#include "cluster/huffctl/online/spool.h"
 #include "store/format/event.h"
 #include "store/format/transaction.h"
 
@@ -21,15 +21,27 @@ struct plan_request {
 	const char *mount;
 	const char *dir; /* Relative to the mount's root, which is ".". */
 	bool deletes;    /* What the source lacks. */
+	/*
+	 * The source is a tree in .rev, in which `dir` may be any file or none.
+	 * Missing parents, all owners and trusted.* are restored too.
+	 */
+	bool is_revert;
+};
+
+/* Files that the user must be told of. */
+struct plan_files {
+	uint64_t n;
+	char example[256]; /* The path of one of them, perhaps truncated. */
 };
 
 struct plan {
 	FILE *edits;
 	int values; /* A spool. */
 	uint64_t edits_n;
-	uint64_t bytes;     /* The sum of transaction_step_size(). */
-	uint64_t devices_n; /* They are left out. */
-	char device[256];   /* The path of one of them, perhaps truncated. */
+	uint64_t bytes;             /* The sum of transaction_step_size(). */
+	struct plan_files left_out; /* Devices, or files that expire. */
+	/* A revert destroys them, and they are too large for the history. */
+	struct plan_files unkept;
 	bool is_archive_empty;
 };
 
@@ -53,3 +65,6 @@ void plan_close(struct plan *plan);
 
 /* Reads the edit at the position of plan->edits, which begins at the first. */
 int plan_read(struct plan *plan, struct plan_edit *out, struct err *err);
+
+/* Reads all edits, and prints their summaries. */
+int plan_print(struct plan *plan, struct err *err);

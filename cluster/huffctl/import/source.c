@@ -14,7 +14,9 @@
 #include <unistd.h>
 
 #include "store/base/check.h"
+#include "store/format/expiry.h"
 #include "store/format/transaction.h"
+#include "store/store.h"
 
 enum { NS_PER_S = 1000000000 };
 
@@ -106,14 +108,26 @@ struct source_attributes source_attributes_of(const struct stat *st)
 	};
 }
 
+bool source_expires(const char *path)
+{
+	return lgetxattr(path, EXPIRY_TTL_XATTR, NULL, 0) >= 0 ||
+	       lgetxattr(path, EXPIRY_EPHEMERAL_XATTR, NULL, 0) >= 0;
+}
+
+bool source_copies_xattr(const struct source *source, const char *name)
+{
+	return transaction_allows_xattr(name, strlen(name)) &&
+	       (source->is_past || !store_xattr_is_trusted(name));
+}
+
 int source_add_xattr(struct source *source, struct source_file *file,
 		     const char *name, const void *value, size_t len)
 {
 	struct source_xattr *xattr;
 	int rv;
 
-	if (!transaction_allows_xattr(name, strlen(name)) ||
-	    (!S_ISREG(file->attr.mode) && !S_ISDIR(file->attr.mode))) {
+	if (!source_copies_xattr(source, name) ||
+	    !store_xattr_allowed(file->attr.mode, name, strlen(name))) {
 		return 0;
 	}
 	xattr = check_malloc(sizeof(*xattr) + strlen(name) + 1);
@@ -129,6 +143,7 @@ int source_add_xattr(struct source *source, struct source_file *file,
 struct walk {
 	struct source *source;
 	const char *root;
+	size_t root_len;     /* The part of `path` that `root` stands for. */
 	char path[PATH_MAX]; /* Where the current file goes. */
 	char names[XATTR_LIST_MAX];
 	char value[XATTR_SIZE_MAX];
@@ -137,7 +152,7 @@ struct walk {
 /* Names the current file by its path in the source. */
 static int fail(struct walk *w, const char *why)
 {
-	const char *below = w->path + strlen(w->source->dir);
+	const char *below = w->path + w->root_len;
 
 	below += below[0] == '/' ? 1 : 0;
 	err_set(w->source->err, ERR_EXIT_FAILURE, "%.200s%s%.200s: %s", w->root,
@@ -145,19 +160,24 @@ static int fail(struct walk *w, const char *why)
 	return -EIO;
 }
 
-static int read_xattrs(struct walk *w, int fd, struct source_file *file)
+/* Goes by the name, because a link or a socket cannot be opened. */
+static int read_xattrs(struct walk *w, int dir, const char *entry,
+		       struct source_file *file)
 {
-	const ssize_t len = flistxattr(fd, w->names, sizeof(w->names));
+	const ssize_t len = fchdir(dir) != 0 ? -1
+					     : llistxattr(entry, w->names,
+							  sizeof(w->names));
 	int rv = len >= 0 || errno == ENOTSUP ? 0 : fail(w, strerror(errno));
 
+	file->expires = rv == 0 && w->source->is_past && source_expires(entry);
 	for (const char *name = w->names; rv == 0 && name - w->names < len;
 	     name += strlen(name) + 1) {
 		ssize_t n;
 
-		if (!transaction_allows_xattr(name, strlen(name))) {
+		if (!source_copies_xattr(w->source, name)) {
 			continue;
 		}
-		n = fgetxattr(fd, name, w->value, sizeof(w->value));
+		n = lgetxattr(entry, name, w->value, sizeof(w->value));
 		rv = n < 0 ? fail(w, strerror(errno))
 			   : source_add_xattr(w->source, file, name, w->value,
 					      (size_t)n);
@@ -235,6 +255,30 @@ static int read_entries(struct walk *w, int fd)
 	return rv;
 }
 
+/* Closes `fd`, a parent of source->dir, and reads only the way to that. */
+static int read_towards_dir(struct walk *w, int fd)
+{
+	const char *rest = w->source->dir + strlen(w->path);
+	char name[NAME_MAX + 1];
+	struct stat st;
+	int rv;
+
+	rest += rest[0] == '/' ? 1 : 0;
+	(void)snprintf(name, sizeof(name), "%.*s", (int)strcspn(rest, "/"),
+		       rest);
+	rv = source_join(w->source, w->path, name);
+	if (rv == 0 && fstatat(fd, name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
+		w->source->is_absent = true;
+		rv = errno == ENOENT ? 0 : fail(w, strerror(errno));
+	} else if (rv == 0) {
+		w->source->is_absent =
+			strchr(rest, '/') != NULL && !S_ISDIR(st.st_mode);
+		rv = w->source->is_absent ? 0 : read_name(w, fd, name);
+	}
+	(void)close(fd);
+	return rv;
+}
+
 static int read_file(struct walk *w, int dir, const char *name,
 		     const struct stat *st, struct source_file *file)
 {
@@ -242,21 +286,26 @@ static int read_file(struct walk *w, int dir, const char *name,
 	int rv;
 
 	file->attr = source_attributes_of(st);
-	if (S_ISLNK(st->st_mode)) {
+	rv = read_xattrs(w, dir, name, file);
+	if (rv == 0 && S_ISLNK(st->st_mode)) {
 		return read_target(w, dir, name, file);
 	}
-	if (!S_ISREG(st->st_mode) && !S_ISDIR(st->st_mode)) {
-		return 0;
+	if (rv != 0 || (!S_ISREG(st->st_mode) && !S_ISDIR(st->st_mode))) {
+		return rv;
 	}
 	fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY);
 	if (fd < 0) {
-		return fail(w, strerror(errno));
+		return fail(w,
+			    errno == EFBIG && w->source->is_past
+				    ? "the history keeps no file above 16 MiB"
+				    : strerror(errno));
 	}
-	rv = read_xattrs(w, fd, file);
-	if (rv == 0 && S_ISDIR(st->st_mode)) {
-		return read_entries(w, fd);
+	if (S_ISDIR(st->st_mode)) {
+		return strlen(w->path) < strlen(w->source->dir)
+			       ? read_towards_dir(w, fd)
+			       : read_entries(w, fd);
 	}
-	rv = rv != 0 ? rv : read_contents(w, fd, st, file);
+	rv = read_contents(w, fd, st, file);
 	(void)close(fd);
 	return rv;
 }
@@ -290,7 +339,8 @@ static int read_name(struct walk *w, int dir, const char *name)
 	return rv != 0 ? rv : read_file(w, dir, name, &st, file);
 }
 
-int source_read_directory(struct source *source, const char *path)
+/* Reads the directory `path` as the name `start`. */
+static int walk(struct source *source, const char *path, const char *start)
 {
 	struct walk *w = check_calloc(1, sizeof(*w));
 	const int fd = open(path, O_PATH | O_DIRECTORY);
@@ -298,7 +348,8 @@ int source_read_directory(struct source *source, const char *path)
 
 	w->source = source;
 	w->root = path;
-	(void)snprintf(w->path, sizeof(w->path), "%s", source->dir);
+	w->root_len = strlen(start);
+	(void)snprintf(w->path, sizeof(w->path), "%s", start);
 	if (fd >= 0) {
 		rv = read_name(w, fd, ".");
 		(void)close(fd);
@@ -309,4 +360,14 @@ int source_read_directory(struct source *source, const char *path)
 	}
 	free(w);
 	return rv;
+}
+
+int source_read_directory(struct source *source, const char *path)
+{
+	return walk(source, path, source->dir);
+}
+
+int source_read_past(struct source *source, const char *tree)
+{
+	return walk(source, tree, "");
 }

@@ -13,7 +13,7 @@
 
 #include <uthash.h>
 
-#include "cluster/huffctl/import/spool.h"
+#include "cluster/huffctl/online/spool.h"
 
 struct source_xattr {
 	struct source_xattr *next;
@@ -33,6 +33,7 @@ struct source_file {
 	struct source_attributes attr;
 	struct spool_range value; /* The contents, or a link's target. */
 	struct source_xattr *xattrs;
+	bool expires; /* Only source_read_past() sets it. */
 	/*
 	 * For plan.c: its first name that exists in the mount, or else its
 	 * first name, and how many of its names lead to that one's inode.
@@ -56,6 +57,8 @@ struct source_name {
 
 struct source {
 	const char *dir; /* Where the tree goes, in the form of such a path. */
+	bool is_past;    /* It is for source_read_past(). */
+	bool is_absent;  /* That has found no file at `dir`. */
 	struct spool spool;
 	struct source_name *names; /* By path, with all parents. */
 	struct source_inode *inodes;
@@ -65,6 +68,9 @@ struct source {
 int source_read_directory(struct source *source, const char *path);
 int source_read_archive(struct source *source, int fd); /* In archive.c. */
 
+/* Reads source->dir in a tree of .rev, and the attributes of its parents. */
+int source_read_past(struct source *source, const char *tree);
+
 struct source_name *source_find(const struct source *source, const char *path);
 
 /* Adds a name and its parents, or gives an existing name another file. */
@@ -73,7 +79,13 @@ int source_add(struct source *source, const char *path,
 
 struct source_attributes source_attributes_of(const struct stat *st);
 
-/* Ignores an attribute that an import does not copy. */
+/* Returns whether a file in a mount has a TTL or is ephemeral. */
+bool source_expires(const char *path);
+
+/* An import leaves trusted.* alone, which belongs to the local system. */
+bool source_copies_xattr(const struct source *source, const char *name);
+
+/* Ignores an attribute that is not copied, or that the file cannot have. */
 int source_add_xattr(struct source *source, struct source_file *file,
 		     const char *name, const void *value, size_t len);
 

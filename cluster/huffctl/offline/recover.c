@@ -28,8 +28,6 @@ enum { VERIFY_STEP_BYTES = 16 * 1024 * 1024 };
 
 static int confirm(const struct datadir *datadir, bool yes, struct err *err)
 {
-	char answer[8];
-
 	(void)fprintf(
 		stderr,
 		"This node will leave cluster %016" PRIx64
@@ -40,23 +38,7 @@ static int confirm(const struct datadir *datadir, bool yes, struct err *err)
 		"- The old members must stay down until their data directories "
 		"are emptied.\n",
 		datadir->cluster_id);
-	if (yes) {
-		return 0;
-	}
-	if (!isatty(STDIN_FILENO)) {
-		err_set(err, ERR_EXIT_USAGE,
-			"no terminal to ask for confirmation; use --yes");
-		return -EINVAL;
-	}
-	(void)fputs("Continue? [y/N] ", stderr);
-	if (fgets(answer, sizeof(answer), stdin) == NULL ||
-	    (strcasecmp(answer, "y\n") != 0 &&
-	     strcasecmp(answer, "yes\n") != 0)) {
-		err_set(err, ERR_EXIT_FAILURE,
-			"cancelled; nothing was changed");
-		return -ECANCELED;
-	}
-	return 0;
+	return yes ? 0 : output_confirm(err);
 }
 
 static int reject_unjoined(const struct datadir *datadir, struct err *err)

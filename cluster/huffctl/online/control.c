@@ -53,6 +53,21 @@ int control_open(const char *mount, const char *file, int flags)
 	return rv < 0 ? -errno : rv;
 }
 
+int64_t control_revision(const char *mount)
+{
+	char text[sizeof("9223372036854775807\n")] = "";
+	const int fd = control_open(mount, ".revision", O_RDONLY);
+	int64_t rv;
+
+	if (fd < 0) {
+		return fd;
+	}
+	rv = read(fd, text, sizeof(text) - 1) < 0 ? -errno
+						  : strtoll(text, NULL, 10);
+	(void)close(fd); /* Nothing was written. */
+	return rv;
+}
+
 static void explain_missing(const char *mount, const char *file,
 			    struct err *err)
 {
@@ -213,6 +228,50 @@ void control_add_locks(const char *mount, struct report *report)
 		};
 		json_decref(json);
 	}
+}
+
+struct calling {
+	const char *mount;
+	int64_t (*call)(const char *mount, const void *ctx, struct err *err);
+	const void *ctx;
+	int64_t result;
+	struct err err;
+};
+
+static void run_call(void *data)
+{
+	struct calling *c = data;
+
+	c->result = c->call(c->mount, c->ctx, &c->err);
+}
+
+static bool daemon_answers(const void *data)
+{
+	const struct calling *c = data;
+	struct reading probe;
+
+	return read_file(c->mount, ".status", &probe, NULL) != -ETIMEDOUT;
+}
+
+int64_t control_read(const char *mount, const char *file,
+		     int64_t (*call)(const char *mount, const void *ctx,
+				     struct err *err),
+		     const void *ctx, struct err *err)
+{
+	const time_t start = time(NULL);
+	struct calling c = {.mount = mount, .call = call, .ctx = ctx};
+	int rv = deadline_run(run_call, daemon_answers, &c, sizeof(c),
+			      MOUNT_PROBE_MS);
+
+	if (rv != 0) {
+		return mount_explain(mount, file, rv, err);
+	}
+	*err = c.err;
+	if (c.result < 0 && c.err.text[0] == '\0') {
+		(void)control_explain_read(mount, file, (int)c.result, start,
+					   err);
+	}
+	return c.result;
 }
 
 /* ---- Changing ---------------------------------------------------------- */

@@ -29,6 +29,19 @@ void control_add_locks(const char *mount, struct report *report);
 /* Opens a control file, without a time limit. Returns a negative errno. */
 int control_open(const char *mount, const char *file, int flags);
 
+/* Reads .revision, without a time limit. Returns a negative errno. */
+int64_t control_revision(const char *mount);
+
+/*
+ * Runs `call`, which reads `file`, in a child process, for as long as the
+ * daemon answers. Returns its result, a number or a negative errno. Explains an
+ * error like control_explain_read(), unless `call` has filled `err`.
+ */
+int64_t control_read(const char *mount, const char *file,
+		     int64_t (*call)(const char *mount, const void *ctx,
+				     struct err *err),
+		     const void *ctx, struct err *err);
+
 /* Returns true if this user may not write the control file. */
 bool control_is_denied(const char *mount, const char *file);
 

@@ -19,6 +19,7 @@
 #include "cluster/huffctl/online/control.h"
 #include "cluster/huffctl/online/deadline.h"
 #include "cluster/huffctl/online/mount.h"
+#include "cluster/huffctl/online/path.h"
 #include "cluster/huffctl/online/spool.h"
 #include "cluster/huffctl/output.h"
 #include "store/base/check.h"
@@ -43,31 +44,11 @@ struct getting {
 
 /* ---- In the child process ---------------------------------------------- */
 
-/* Like put, follows no symbolic link. Returns a descriptor with O_PATH. */
-static int open_parent(const char *mount, char **path)
-{
-	int dir = open(mount, O_PATH | O_DIRECTORY);
-	int rv = dir < 0 ? -errno : 0;
-
-	while (rv == 0 && strchr(*path, '/') != NULL) {
-		int next = openat(dir, strsep(path, "/"),
-				  O_PATH | O_DIRECTORY | O_NOFOLLOW);
-
-		rv = next < 0 ? -errno : 0;
-		(void)close(dir);
-		dir = next;
-	}
-	return rv == 0 ? dir : rv;
-}
-
 /* Opens the file that has the path now, and fills `st`. */
 static int open_current(struct getting *g, int flags, struct stat *st)
 {
 	/* With -o cache, this waits until no name in the cache is outdated. */
 	int fd = control_open(g->args->mount, ".revision", O_RDONLY);
-	char path[PATH_MAX];
-	char *name = path;
-	int dir;
 	int rv;
 
 	if (fd < 0) {
@@ -75,17 +56,12 @@ static int open_current(struct getting *g, int flags, struct stat *st)
 		return fd;
 	}
 	(void)close(fd);
-	(void)snprintf(path, sizeof(path), "%s", g->args->path);
-	dir = open_parent(g->args->mount, &name);
-	if (dir < 0) {
-		return dir;
+	fd = path_open(g->args->mount, g->args->path, flags);
+	if (fd < 0 || fstat(fd, st) == 0) {
+		return fd;
 	}
-	fd = openat(dir, name, flags | O_NOFOLLOW);
-	rv = fd < 0 || fstat(fd, st) != 0 ? -errno : fd;
-	if (rv < 0 && fd >= 0) {
-		(void)close(fd);
-	}
-	(void)close(dir);
+	rv = -errno;
+	(void)close(fd);
 	return rv;
 }
 
@@ -191,27 +167,15 @@ static int explain(const char *path, int rv)
 	return output_fail(ERR_EXIT_FAILURE, "\"%s\": %s", path, strerror(-rv));
 }
 
-/* Adds the bytes as `key` if they are text, and otherwise as `base64_key`. */
-static void add_bytes(json_t *json, const char *key, const char *base64_key,
-		      const char *data, size_t len)
-{
-	json_t *text = memchr(data, '\0', len) == NULL ? json_stringn(data, len)
-						       : NULL;
-
-	CHECK(json_object_set_new(
-		      json, text != NULL ? key : base64_key,
-		      text != NULL ? text : output_base64(data, len)) == 0);
-}
-
 /* `value` is NULL if the file does not exist. */
 static void print_json(const char *path, int64_t revision, const char *value,
 		       size_t len)
 {
 	json_t *json = json_pack("{s:I}", "revision", (json_int_t)revision);
 
-	add_bytes(json, "path", "path_base64", path, strlen(path));
+	output_add_bytes(json, "path", path, strlen(path));
 	if (value != NULL) {
-		add_bytes(json, "value", "value_base64", value, len);
+		output_add_bytes(json, "value", value, len);
 	}
 	output_json(json);
 	json_decref(json);

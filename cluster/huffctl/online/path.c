@@ -5,7 +5,8 @@
 #include "cluster/huffctl/online/path.h"
 
 #include <errno.h>
-#include <stdbool.h>
+#include <fcntl.h>
+#include <fnmatch.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -209,4 +210,30 @@ int path_resolve(const char *mount, const char *text, struct path *out,
 		       w.len > w.mount_len ? w.path + w.mount_len + 1 : ".");
 	w.path[w.mount_len] = '\0';
 	return mount_find(w.path, out->mount, err);
+}
+
+bool path_is_ambiguous(const char *text)
+{
+	return fnmatch("*[!./]*/..", text, 0) == 0 ||
+	       fnmatch("*[!./]*/../*", text, 0) == 0;
+}
+
+int path_open(const char *root, const char *relative, int flags)
+{
+	char path[PATH_MAX];
+	char *rest = path;
+	int fd = open(root, O_PATH | O_DIRECTORY | O_CLOEXEC);
+	int rv = fd < 0 ? -errno : fd;
+
+	(void)snprintf(path, sizeof(path), "%s", relative);
+	while (rv >= 0 && rest != NULL) {
+		const char *name = strsep(&rest, "/");
+		const int how = rest != NULL ? O_PATH | O_DIRECTORY : flags;
+		const int dir = rv;
+
+		fd = openat(dir, name, how | O_NOFOLLOW | O_CLOEXEC);
+		rv = fd < 0 ? -errno : fd;
+		(void)close(dir);
+	}
+	return rv;
 }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <limits.h>
+#include <stdbool.h>
 
 #include "store/base/err.h"
 
@@ -21,3 +22,15 @@ struct path {
  */
 int path_resolve(const char *mount, const char *text, struct path *out,
 		 struct err *err);
+
+/*
+ * Returns true if ".." follows a name. If that name is a link in the mount,
+ * path_resolve() selects another file than the one that ls(1) shows.
+ */
+bool path_is_ambiguous(const char *text);
+
+/*
+ * Opens a path below `root`, without a time limit, and follows no symbolic
+ * link in it. Returns the descriptor or a negative errno.
+ */
+int path_open(const char *root, const char *relative, int flags);

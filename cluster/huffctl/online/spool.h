@@ -1,24 +1,57 @@
 /*
- * Carries a file of any size from the child process of deadline_run() to
- * huffctl, in memory. Each function returns 0 or a negative errno.
+ * An unnamed file, in memory or on disk, that carries data of any size from the
+ * child process of deadline_run() to huffctl. It keeps the holes of sparse
+ * files.
+ *
+ * The functions return 0 or a negative errno, and -ENODATA if a file ends
+ * early.
  */
 #pragma once
 
 #include <stddef.h>
+#include <stdint.h>
+
+#include "store/base/err.h"
 
 struct spool {
 	int fd;
+	uint64_t len;
 	char *data; /* After spool_map(); read-only. */
-	size_t len;
 };
 
-/* Before deadline_run(). Owns: on success, spool_close(). */
-int spool_open(struct spool *spool);
+/* A range of a file. */
+struct spool_range {
+	uint64_t offset;
+	uint64_t len;
+};
 
-/* In the child: replaces the contents with all that `fd` returns. */
+/* Creates a spool in memory. Owns: on success, spool_close(). */
+int spool_open(struct spool *spool);
+void spool_close(struct spool *spool);
+
+/* Replaces the contents with all that `fd` returns. */
 int spool_fill(const struct spool *spool, int fd);
 
-/* After deadline_run(): sets `data` and `len`. */
+/* Sets `data` and `len` to what any process has written. */
 int spool_map(struct spool *spool);
 
-void spool_close(struct spool *spool);
+/* Creates a spool's file on disk. Returns its descriptor or an error. */
+int spool_create_file(void);
+
+/* Fills `err` for the error `rv` of such a file, and returns `rv`. */
+int spool_explain(int rv, struct err *err);
+
+/* Appends `len` zeros. */
+int spool_reserve(struct spool *spool, uint64_t len, struct spool_range *out);
+int spool_append(struct spool *spool, const void *data, size_t len,
+		 struct spool_range *out);
+
+int spool_read(int fd, void *buf, struct spool_range range);
+int spool_write(int fd, const void *buf, struct spool_range range);
+
+/*
+ * Copies a range of `from` to `offset` in `to`, and skips its holes. Sets
+ * *failed to the descriptor that had the error.
+ */
+int spool_copy(int from, struct spool_range range, int to, uint64_t offset,
+	       int *failed);

@@ -32,17 +32,10 @@ static void add_notice(struct stream *s, uint64_t revision, const char *op,
 
 static int read_revision(const char *mount, uint64_t *out)
 {
-	char text[NUMBER_MAX] = "";
-	int fd = control_open(mount, ".revision", O_RDONLY);
-	int rv;
+	const int64_t revision = control_revision(mount);
 
-	if (fd < 0) {
-		return fd;
-	}
-	rv = read(fd, text, sizeof(text) - 1) < 0 ? -errno : 0;
-	(void)close(fd); /* Nothing was written. */
-	*out = strtoull(text, NULL, 10);
-	return rv;
+	*out = (uint64_t)MAX(revision, 0);
+	return (int)MIN(revision, 0);
 }
 
 static int open_watch(const char *mount, uint64_t from)

@@ -69,7 +69,7 @@ explains() {
 		grep -q "^  .*huffctl $1" "$WORK/help" &&
 		! grep '.\{81\}' "$WORK/help" || return
 	for option in $("$HUFFCTL" --help | grep "^  $1 " | grep -oP '\[\K--[a-z-]+'); do
-		grep -q "^      $option " "$WORK/help" || return
+		grep -qE "^  (-.,|   ) $option " "$WORK/help" || return
 	done
 }
 

@@ -1,0 +1,54 @@
+/*
+ * Turns the events in .ctl/log into the changes that a user would recognise,
+ * newest first. A rename is one change. A file that a rename replaces is
+ * modified, and an editor's save hides its temporary or backup file.
+ *
+ * The calls have no time limit; see control_read().
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include "store/format/event.h"
+
+struct change {
+	uint64_t revision; /* The first tree that has the change. */
+	uint64_t before;   /* The last tree that has no part of it. */
+	int64_t time_ns;
+	char node[sizeof("0123456789abcdef")];
+	int64_t uid;      /* Or -1. */
+	char type;        /* As in find(1). */
+	enum event_op op; /* EVENT_MOVED_TO stands for a rename. */
+	char *from;       /* The former path of the file, or NULL. */
+	bool is_save;     /* It consists of several commands. */
+
+	bool is_hidden;
+	struct change *prev; /* The newer one. */
+	struct change *next;
+	char path[];
+};
+
+struct changes {
+	const char *mount;
+	const char *path;
+	FILE *log;
+	struct change *window; /* Read, but not yet returned. */
+	unsigned window_n;
+};
+
+/*
+ * Selects the changes that affect `path`, as event_affects() does. The log
+ * stays open until the process exits.
+ */
+int changes_open(struct changes *changes, const char *mount, const char *path);
+
+/*
+ * Returns 1 and the next change, or 0 at the end of the history. It also
+ * returns changes that are not selected, with is_hidden set, so that the caller
+ * can stop at a revision or a time. Owns: the caller calls change_free().
+ */
+int changes_next(struct changes *changes, struct change **out);
+
+void change_free(struct change *change);

@@ -1,0 +1,271 @@
+/*
+ * The command log. A child process reads the history and prints it as it goes,
+ * so that a pager shows the newest changes at once.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <pwd.h>
+#include <signal.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "cluster/huffctl/commands.h"
+#include "cluster/huffctl/history/diff.h"
+#include "cluster/huffctl/history/past.h"
+#include "cluster/huffctl/online/control.h"
+#include "cluster/huffctl/output.h"
+#include "store/base/check.h"
+#include "store/base/text.h"
+#include "store/base/timestamp.h"
+#include "store/format/event_line.h"
+
+struct listing {
+	const struct arguments *args;
+	struct past since; /* A revision or a time. */
+	struct report report;
+	int node_width;
+	int output; /* Standard output, which deadline_run() closes. */
+};
+
+/* ---- In the child process ---------------------------------------------- */
+
+/* Both return NULL if the change has no such author, as after a TTL. */
+static const char *node_of(const struct listing *l, const struct change *c)
+{
+	const struct report_member *member;
+
+	if (c->node[strspn(c->node, "0")] == '\0') {
+		return NULL;
+	}
+	return report_find(&l->report, c->node, &member) == 0
+		       ? report_label(member)
+		       : c->node;
+}
+
+static const char *user_of(const struct change *c)
+{
+	static char name[LOGIN_NAME_MAX];
+	static int64_t uid = -1; /* A lookup may ask a directory server. */
+
+	if (c->uid >= 0 && c->uid != uid) {
+		const struct passwd *user = getpwuid((uid_t)c->uid);
+
+		uid = c->uid;
+		(void)snprintf(name, sizeof(name), "%" PRId64, uid);
+		if (user != NULL) {
+			(void)text_escape(name, sizeof(name), user->pw_name,
+					  strlen(user->pw_name), TEXT_NAME);
+		}
+	}
+	return c->uid >= 0 ? name : NULL;
+}
+
+static const char *op_of(const struct change *c)
+{
+	return c->op == EVENT_MOVED_TO ? "rename" : event_op_name(c->op);
+}
+
+static void print_path(const char *prefix, const char *path, const char *suffix)
+{
+	char text[EVENT_LINE_MAX];
+
+	(void)text_escape(text, sizeof(text), path, strlen(path), TEXT_NAME);
+	(void)printf("%s%s%s", prefix, text, suffix);
+}
+
+static void print_line(const struct listing *l, const struct change *c)
+{
+	const char *node = node_of(l, c);
+	const char *user = user_of(c);
+	char time[TIMESTAMP_MAX];
+
+	timestamp_format(c->time_ns, true, time);
+	(void)printf("%" PRIu64 "  %s  %-*s  %-8s  %-6s  ", c->revision, time,
+		     l->node_width, node != NULL ? node : "-",
+		     user != NULL ? user : "-", op_of(c));
+	if (c->op == EVENT_MOVED_TO) {
+		print_path("", c->from, " -> ");
+	}
+	print_path("", c->path, "");
+	if (c->op != EVENT_MOVED_TO && c->from != NULL) {
+		print_path(" (renamed from ", c->from, ")");
+	}
+	if (c->is_save) { /* The preceding revision lacks the file. */
+		(void)printf(" (old version at %" PRIu64 ")", c->before);
+	}
+	(void)putchar('\n');
+}
+
+/* Escapes all that is not printable, except tabs and newlines. */
+static void print_diff(const struct spool *diff)
+{
+	for (size_t at = 0; at < diff->len;) {
+		const char *text = diff->data + at;
+		size_t len = 0;
+		char *escaped;
+
+		while (at + len < diff->len && text[len] != '\t' &&
+		       text[len] != '\n') {
+			len++;
+		}
+		escaped = check_malloc(len * TEXT_ESCAPE_LEN + 1);
+		(void)text_escape(escaped, len * TEXT_ESCAPE_LEN + 1, text, len,
+				  TEXT_MESSAGE);
+		(void)fputs(escaped, stdout);
+		(void)putchar(at + len < diff->len ? text[len] : '\n');
+		free(escaped);
+		at += len + 1;
+	}
+}
+
+static void print_json(const struct listing *l, const struct change *c,
+		       const struct spool *diff)
+{
+	char time[PAST_TIME_MAX];
+	json_t *json;
+
+	past_format_time(c->time_ns, time);
+	json = json_pack(
+		"{s:I, s:I, s:s, s:s?, s:s?, s:o?, s:s}", "revision",
+		(json_int_t)c->revision, "before", (json_int_t)c->before,
+		"time", time, "node", node_of(l, c), "user", user_of(c), "uid",
+		c->uid >= 0 ? json_integer(c->uid) : NULL, "op", op_of(c));
+	output_add_bytes(json, "path", c->path, strlen(c->path));
+	if (c->from != NULL) {
+		output_add_bytes(json, "from", c->from, strlen(c->from));
+	}
+	if (diff->len > 0) {
+		output_add_bytes(json, "diff", diff->data, diff->len);
+	}
+	output_json(json);
+	json_decref(json);
+}
+
+static int print_change(const struct listing *l, const struct change *c,
+			struct err *err)
+{
+	struct spool diff = {.fd = -1};
+	int rv = 0;
+
+	if (l->args->patch && c->type == 'f' && c->op != EVENT_ATTRIB &&
+	    c->op != EVENT_MOVED_TO) {
+		rv = spool_open(&diff);
+		rv = rv != 0 ? rv : diff_make(l->args->mount, c, &diff, err);
+		rv = rv != 0 ? rv : spool_map(&diff);
+	}
+	if (rv == 0 && l->args->json) {
+		print_json(l, c, &diff);
+	} else if (rv == 0) {
+		print_line(l, c);
+		print_diff(&diff);
+	}
+	if (diff.fd >= 0) {
+		spool_close(&diff);
+	}
+	return rv;
+}
+
+static bool is_too_old(const struct past *since, const struct change *c)
+{
+	return since->kind == PAST_TIME ? c->time_ns <= since->time_ns
+					: c->revision <= since->revision;
+}
+
+/* Returns 0 if the history has ended, and 1 if the listing has ended first. */
+static int64_t list(const char *mount, const void *ctx, struct err *err)
+{
+	const struct listing *l = ctx;
+	int64_t left = l->args->count > 0 ? l->args->count : INT64_MAX;
+	struct changes changes;
+	struct change *c;
+	int rv;
+
+	(void)dup2(l->output, STDOUT_FILENO);
+	(void)signal(SIGPIPE, SIG_IGN);
+	rv = changes_open(&changes, mount, l->args->path);
+	while (rv == 0 && (rv = changes_next(&changes, &c)) > 0) {
+		if (!is_too_old(&l->since, c)) {
+			rv = c->is_hidden ? 0 : print_change(l, c, err);
+			left -= c->is_hidden ? 0 : 1;
+		}
+		change_free(c);
+		if (rv == 0 && (left == 0 || ferror(stdout))) {
+			rv = 1;
+		}
+	}
+	if (fflush(stdout) != 0 || ferror(stdout)) {
+		rv = errno == EPIPE ? -EPIPE : -EIO;
+		err_set(err, ERR_EXIT_FAILURE, "standard output: %s",
+			strerror(errno));
+	}
+	return rv;
+}
+
+/* ---- In huffctl -------------------------------------------------------- */
+
+static int parse_since(const struct arguments *args, struct past *since,
+		       struct err *err)
+{
+	int rv = past_parse(args->when != NULL ? args->when : "0", since, err);
+	int64_t revision;
+
+	if (rv != 0 || since->kind == PAST_REVISION ||
+	    since->kind == PAST_TIME) {
+		return rv;
+	}
+	revision = past_resolve(args->mount, since, err);
+	since->kind = PAST_REVISION;
+	since->revision = (uint64_t)revision;
+	return (int)MIN(revision, 0);
+}
+
+static void warn_if_incomplete(const struct listing *l)
+{
+	const char *mount = l->args->mount;
+	const int64_t since =
+		l->since.kind == PAST_REVISION
+			? (int64_t)l->since.revision
+			: past_resolve(mount, &l->since, &(struct err){0});
+	struct report report; /* The history may have shrunk meanwhile. */
+
+	if (control_report(mount, &report, NULL, NULL) == 0 &&
+	    since < report.history_revision) {
+		output_note("huffctl: --since reaches further back than the "
+			    "history, which lists the changes after revision "
+			    "%" PRId64,
+			    report.history_revision);
+	}
+}
+
+int log_run(const struct arguments *args)
+{
+	struct listing l = {.args = args};
+	struct err err = {.text = ""};
+	int64_t rv;
+
+	if (past_check_path(args->path, &err) != 0 ||
+	    parse_since(args, &l.since, &err) != 0 ||
+	    control_report(args->mount, &l.report, NULL, &err) != 0) {
+		return output_error(&err);
+	}
+	for (unsigned i = 0; i < l.report.members_n; i++) {
+		const size_t len = strlen(report_label(&l.report.members[i]));
+
+		l.node_width = MAX(l.node_width, (int)len);
+	}
+	l.output = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+	if (l.output < 0) {
+		return output_fail(ERR_EXIT_FAILURE, "standard output: %s",
+				   strerror(errno));
+	}
+	rv = control_read(args->mount, ".ctl/log", list, &l, &err);
+	if (rv == -EPIPE) {
+		(void)raise(SIGPIPE);
+	}
+	if (rv == 0 && args->when != NULL) {
+		warn_if_incomplete(&l);
+	}
+	return rv < 0 ? output_error(&err) : 0;
+}

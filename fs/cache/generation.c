@@ -7,6 +7,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <uthash.h>
 
@@ -25,6 +26,7 @@ struct bumped_inode {
 	UT_hash_handle hh;
 	uint64_t ino;
 	uint64_t generation;
+	size_t slot; /* In the ledger. */
 };
 
 void generation_init(struct generations *generations)
@@ -41,6 +43,7 @@ static void remove_bumped(struct generations *generations,
 	REQUIRES(generations->lock)
 {
 	HASH_DEL(generations->bumped, bumped);
+	ledger_drop(generations->ledger, &bumped->slot);
 	free(bumped);
 	atomic_fetch_sub(&generations->bumped_n, 1);
 }
@@ -122,7 +125,26 @@ void generation_bump(struct generations *generations, uint64_t ino)
 	}
 	bumped->ino = ino;
 	bumped->generation = ++generations->generation;
+	ledger_put(generations->ledger, &bumped->slot,
+		   &(struct saved){.kind = SAVED_GENERATION,
+				   .generation = {ino, bumped->generation}});
 	HASH_ADD(hh, generations->bumped, ino, sizeof(ino), bumped);
+	atomic_fetch_add(&generations->bumped_n, 1);
+	mutex_unlock(&generations->lock);
+}
+
+void generation_restore(struct generations *generations,
+			const struct saved *record)
+{
+	struct bumped_inode *bumped = check_calloc(1, sizeof(*bumped));
+
+	bumped->ino = record->generation.ino;
+	bumped->generation = record->generation.generation;
+	bumped->slot = record->slot;
+	mutex_lock(&generations->lock);
+	generations->generation =
+		MAX(generations->generation, bumped->generation);
+	HASH_ADD(hh, generations->bumped, ino, sizeof(bumped->ino), bumped);
 	atomic_fetch_add(&generations->bumped_n, 1);
 	mutex_unlock(&generations->lock);
 }

@@ -33,6 +33,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "fs/saved/ledger.h"
 #include "store/base/thread.h"
 
 enum {
@@ -51,6 +52,8 @@ struct last_lookup;
 struct bumped_inode;
 
 struct generations {
+	struct ledger *ledger; /* Constant. NULL without a keeper. */
+
 	struct mutex lock;
 	struct last_lookup *lookups GUARDED_BY(lock); /* By thread ID. */
 	struct bumped_inode *bumped GUARDED_BY(lock); /* Oldest first. */
@@ -73,6 +76,9 @@ uint64_t generation_last_lookup(struct generations *generations, pid_t tid,
 
 /* Gives the directory a new generation. */
 void generation_bump(struct generations *generations, uint64_t ino);
+/* Adopts a record of the ledger. */
+void generation_restore(struct generations *generations,
+			const struct saved *record);
 /* Discards the generation of a directory that no longer exists. */
 void generation_forget(struct generations *generations, uint64_t ino);
 /* Returns the generation of any inode, for a LOOKUP reply. */

@@ -165,11 +165,13 @@ int helper_call(struct helper *helper, const char *request)
 	if (rv == 0) {
 		return result;
 	}
-	if (rv != -ECANCELED) {
-		logger_event(helper->logger, LOGGER_WARNING, "helper-failed",
-			     "name=%s reason=\"%s\"", helper->name,
-			     strerror(-rv));
+	if (rv == -ECANCELED) {
+		/* It may need a reply to exit, which a reload would delay. */
+		(void)kill(atomic_load(&helper->pid), SIGKILL);
+		return rv;
 	}
+	logger_event(helper->logger, LOGGER_WARNING, "helper-failed",
+		     "name=%s reason=\"%s\"", helper->name, strerror(-rv));
 	(void)end_process(helper); /* If not, the next call tries again. */
 	return rv;
 }

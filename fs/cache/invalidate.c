@@ -45,6 +45,7 @@ struct cache_record {
 	struct cache_record *queue_next;
 	/* NULL unless the store has changed since the reply. */
 	struct backlog_entry *changed;
+	size_t slot;       /* In the ledger, once the kernel may cache it. */
 	uint64_t until_ms; /* The kernel's copy has expired by then. */
 	uint64_t target;   /* The inode in the last reply; 0: none cached. */
 	unsigned replies;  /* Replies in flight. */
@@ -104,6 +105,7 @@ static void record_free(struct invalidator *inv, struct cache_record *record)
 	DL_DELETE(inv->by_age, record);
 	dequeue(record);
 	backlog_remove(&inv->backlog, record->changed);
+	ledger_drop(inv->ledger, &record->slot);
 	free(record);
 	inv->records_n--;
 }
@@ -214,11 +216,36 @@ static void touch(struct invalidator *inv, struct cache_record *record,
 static void update(struct invalidator *inv, struct cache_record *record)
 	REQUIRES(inv->lock)
 {
+	const struct saved saved = {
+		.kind = SAVED_CACHED,
+		.cached = {record->ino, record->target, record->ambiguous,
+			   record->until_ms},
+		.bytes = (const uint8_t *)record->name,
+		.len = record->name_len,
+	};
+
 	if (!is_in_use(inv, record) && !is_cached(record)) {
 		record_free(inv, record);
 	} else {
+		ledger_put(inv->ledger, &record->slot, &saved);
 		enqueue_if_changed(inv, record);
 	}
+}
+
+void invalidate_restore(struct invalidator *inv, const struct saved *saved)
+{
+	struct cache_record *record;
+
+	mutex_lock(&inv->lock);
+	record = record_new(inv, saved->cached.ino, (const char *)saved->bytes,
+			    saved->len);
+	record->slot = saved->slot;
+	record->until_ms = saved->cached.until_ms;
+	record->target = saved->cached.target;
+	record->ambiguous = saved->cached.is_ambiguous != 0;
+	record->changed = backlog_add(&inv->backlog, 0); /* At any time. */
+	enqueue_if_changed(inv, record);
+	mutex_unlock(&inv->lock);
 }
 
 void invalidate_fini(struct invalidator *inv)
@@ -647,7 +674,9 @@ static bool run_helper(struct invalidator *inv, struct cache_record *record)
 	if (inv->delay_cb != NULL) {
 		inv->delay_cb(inv->ctx, cached);
 	}
-	if (is_deeper(inv, record->ino, INVALIDATE_HELPER_DEPTH_MAX)) {
+	/* Without a helper, only the last daemon can have cached the name. */
+	if (inv->revalidator == NULL ||
+	    is_deeper(inv, record->ino, INVALIDATE_HELPER_DEPTH_MAX)) {
 		mutex_lock(&inv->lock);
 		return true;
 	}

@@ -36,6 +36,7 @@
 #include <sys/types.h>
 
 #include "fs/cache/backlog.h"
+#include "fs/saved/ledger.h"
 #include "store/base/logger.h"
 #include "store/base/thread.h"
 #include "store/store.h"
@@ -71,6 +72,7 @@ struct invalidator {
 	/* Optional, constant. May delay the helper's lookups of an inode. */
 	void (*delay_cb)(void *ctx, uint64_t ino);
 	void *ctx;
+	struct ledger *ledger;  /* Constant. NULL without a keeper. */
 	struct backlog backlog; /* Its lock is taken after `lock`. */
 
 	/* Constant between invalidate_start() and invalidate_fini(). */
@@ -114,6 +116,9 @@ struct cache_ref {
 
 void invalidate_init(struct invalidator *inv, unsigned cache_s);
 void invalidate_fini(struct invalidator *inv);
+
+/* Adopts a record of the ledger as changed, before invalidate_start(). */
+void invalidate_restore(struct invalidator *inv, const struct saved *saved);
 
 /*
  * Starts the threads and the helper, before the first request is served.

@@ -28,6 +28,7 @@ struct cached_file {
 	unsigned handles;
 	unsigned writers; /* Handles that are open for writing. */
 	unsigned reads;   /* Page READs in flight. */
+	size_t slot;      /* In the ledger, while it has handles. */
 	struct extent cached;
 	uint64_t size; /* The kernel's cached size is at least this. */
 	bool changed;  /* Since the last refresh began. */
@@ -193,6 +194,37 @@ static bool is_writable(int flags)
 	return (flags & O_ACCMODE) != O_RDONLY;
 }
 
+static void record_handles(struct page_cache *cache, struct cached_file *file)
+{
+	const struct saved record = {
+		.kind = SAVED_PAGES,
+		.pages = {file->ino, file->handles, file->writers},
+	};
+
+	if (file->handles > 0) {
+		ledger_put(cache->files->ledger, &file->slot, &record);
+	} else {
+		ledger_drop(cache->files->ledger, &file->slot);
+	}
+}
+
+void page_cache_restore(struct page_cache *cache, const struct saved *record,
+			bool was_reloaded)
+{
+	struct cached_file *file;
+
+	mutex_lock(&cache->lock);
+	file = find_or_add(cache, record->pages.ino);
+	file->handles = (unsigned)record->pages.handles;
+	file->writers = was_reloaded ? (unsigned)record->pages.writers : 0;
+	file->slot = record->slot;
+	file->cached.end = INT64_MAX;
+	file->changed = true;
+	record_handles(cache, file);
+	update(cache, file);
+	mutex_unlock(&cache->lock);
+}
+
 void page_cache_open(struct page_cache *cache, uint64_t ino, int flags)
 {
 	struct cached_file *file;
@@ -202,6 +234,7 @@ void page_cache_open(struct page_cache *cache, uint64_t ino, int flags)
 	file = find_or_add(cache, ino);
 	file->handles++;
 	file->writers += is_writable(flags) ? 1 : 0;
+	record_handles(cache, file);
 	if (file->handles == 1) {
 		/* The file may have grown since the kernel got its size. */
 		file->size = 0;
@@ -229,6 +262,7 @@ void page_cache_release(struct page_cache *cache, uint64_t ino, int flags)
 			file->size = 0; /* O_TRUNC may have zeroed it. */
 			file->changed = true;
 		}
+		record_handles(cache, file);
 		if (file->handles == 0 && !file->refreshing) {
 			stat_view = file->stat_view;
 			file->stat_view = NULL;
@@ -606,7 +640,9 @@ static void serve(struct page_cache *cache, struct cached_file *file)
 	file->waiters = NULL;
 	if (cache->running && file->changed && is_read_only(file) &&
 	    file->reads == 0) {
+		cache->is_refreshing = true;
 		refresh(cache, file);
+		cache->is_refreshing = false;
 	}
 	update(cache, file);
 	mutex_unlock(&cache->lock);
@@ -672,4 +708,20 @@ void page_cache_stop(struct page_cache *cache)
 	if (ran) {
 		(void)pthread_join(cache->thread, NULL);
 	}
+}
+
+bool page_cache_try_stop(struct page_cache *cache, bool (*may_stop)(void *ctx),
+			 void *ctx)
+{
+	bool stops;
+
+	mutex_lock(&cache->lock);
+	stops = !cache->is_refreshing && may_stop(ctx);
+	cache->running = !stops;
+	mutex_unlock(&cache->lock);
+	if (stops) {
+		cond_signal(&cache->cond);
+		(void)pthread_join(cache->thread, NULL);
+	}
+	return stops;
 }

@@ -58,6 +58,7 @@ struct page_cache {
 	struct cached_file *queue GUARDED_BY(lock);  /* Work for the thread. */
 	uint64_t wake_ms GUARDED_BY(lock); /* The thread's next wake-up time. */
 	bool lost_contact GUARDED_BY(lock);
+	bool is_refreshing GUARDED_BY(lock);
 	bool running GUARDED_BY(lock);
 };
 
@@ -68,6 +69,19 @@ void page_cache_fini(struct page_cache *cache);
 int page_cache_start(struct page_cache *cache, struct fuse_session *session);
 /* Stops the thread, if it runs. READs must still be answered meanwhile. */
 void page_cache_stop(struct page_cache *cache);
+/*
+ * Stops the thread and returns true if it needs no READ to be answered, and
+ * may_stop(ctx) agrees. That callback runs under the lock.
+ */
+bool page_cache_try_stop(struct page_cache *cache, bool (*may_stop)(void *ctx),
+			 void *ctx);
+
+/*
+ * Adopts a record of the ledger, and has its pages invalidated. Unless the
+ * daemon `was_reloaded`, the file's handles can no longer write.
+ */
+void page_cache_restore(struct page_cache *cache, const struct saved *record,
+			bool was_reloaded);
 
 /*
  * Register a handle before the reply to OPEN or CREATE, and unregister it at

@@ -107,7 +107,6 @@ const struct control_file control_files[] = {
 	{"upgrade", S_IFREG | 0644, ".ctl", .ops = &change_ops,
 	 .arg = NODE_UPGRADE},
 	{"fingerprints", S_IFREG | 0400, ".ctl", .text = get_fingerprints},
-	{"keeper", S_IFREG | 0444, ".ctl", .text = get_keeper},
 
 	{".join", S_IFDIR | 0755, .ops = &join_ops},
 	{"*", S_IFDIR | 0555, ".join", .ops = NULL},
@@ -117,5 +116,7 @@ const struct control_file control_files[] = {
 	{"match", S_IFREG | 0444, "*", get_field, .arg = STATUS_MATCH},
 	{"last_contact", S_IFREG | 0444, "*", get_field,
 	 .arg = STATUS_LAST_CONTACT},
+
+	{"keeper", S_IFREG | 0444, ".ctl", .text = get_keeper},
 	{0},
 };

@@ -63,13 +63,49 @@ static void finish(struct fs *fs, struct txn_file *file, int result)
 	file->result = result;
 }
 
-static void txn_file_open(struct request *r, int status)
+static struct txn_file *txn_file_new(void)
 {
 	struct txn_file *file = check_calloc(1, sizeof(*file));
 
 	mutex_init(&file->lock);
-	control_hold(r, file);
+	return file;
+}
+
+static void txn_file_open(struct request *r, int status)
+{
+	control_hold(r, txn_file_new());
 	control_reply_open(r, status);
+}
+
+static void txn_file_save(void *state, struct saved *record, struct ledger *out)
+{
+	struct txn_file *file = state;
+
+	mutex_lock(&file->lock);
+	record->control.has_ended = file->ended;
+	record->control.result_errno = (uint64_t)-file->result;
+	record->bytes = (const uint8_t *)file->document.text;
+	record->len = file->document.scan.len;
+	ledger_add(out, record);
+	mutex_unlock(&file->lock);
+}
+
+static void *txn_file_restore(struct fs *fs, const struct saved *record)
+{
+	struct txn_file *file = txn_file_new();
+	struct err err;
+	int rv;
+
+	mutex_lock(&file->lock);
+	rv = txn_document_append(&file->document, (const char *)record->bytes,
+				 record->len, &err);
+	fs->txn_bytes += file->document.capacity;
+	if (rv != 0 || record->control.has_ended != 0) {
+		finish(fs, file,
+		       rv != 0 ? rv : -(uint16_t)record->control.result_errno);
+	}
+	mutex_unlock(&file->lock);
+	return file;
 }
 
 /* The document stays, since the descriptor may have a duplicate. */
@@ -408,5 +444,7 @@ const struct control_ops txn_file_ops = {
 	.write = txn_file_write,
 	.flush = txn_file_flush,
 	.release = txn_file_free,
+	.save = txn_file_save,
+	.restore = txn_file_restore,
 	.is_nonseekable = true,
 };

@@ -8,6 +8,9 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include <linux/fuse.h>
+
+#include "fs/request/message.h"
 #include "store/format/event_line.h"
 #include "store/format/version.h"
 
@@ -17,12 +20,15 @@ enum { REPLY_BYTES_MAX = 32 * 1024 };
 struct parked_read {
 	fuse_req_t req;
 	size_t size;
+	struct message message;
 	struct parked_read *prev;
 	struct parked_read *next;
 };
 
 struct watch_stream {
-	struct backlog *backlog; /* Constant. */
+	/* Constant. */
+	struct backlog *backlog;
+	struct ledger *ledger;
 
 	/* Under watch_streams.lock. */
 	struct watch_stream *prev;
@@ -32,12 +38,14 @@ struct watch_stream {
 	struct mutex lock;
 	struct watcher *watcher; /* NULL once the mount is stopping. */
 	bool was_read;
+	bool is_offline; /* According to the lines so far. */
 	char *line; /* Taken from the watcher but not fully read; or NULL. */
-	uint64_t line_revision;
+	uint64_t line_revision; /* The watcher goes on after it. */
 	size_t line_len;
 	size_t line_read;
 	struct parked_read *reads;    /* Oldest first. */
 	struct fuse_pollhandle *poll; /* Waits for a notification; or NULL. */
+	size_t poll_slot;             /* In the ledger. */
 };
 
 /* ---- Lines ---------------------------------------------------------- */
@@ -92,6 +100,8 @@ static bool has_line(struct watch_stream *s) REQUIRES(s->lock)
 	if (s->line == NULL && watcher_next(s->watcher, &item)) {
 		s->line_len = format_item(line, &item);
 		s->line_revision = item.event.revision;
+		s->is_offline = item.kind == WATCH_OFFLINE ||
+				(s->is_offline && item.kind != WATCH_ONLINE);
 		s->line_read = 0;
 		s->line = check_strdup(line);
 	}
@@ -248,9 +258,22 @@ static void watch_read(fuse_req_t req, uint64_t ino, size_t size,
 
 		read->req = req;
 		read->size = size;
+		read->message = message_copy();
 		DL_APPEND(s->reads, read);
 	}
 	mutex_unlock(&s->lock);
+}
+
+/* After a crash, the next daemon has to wake the poller. */
+static void record_poller(struct watch_stream *s) REQUIRES(s->lock)
+{
+	const struct message message = message_copy();
+	const struct fuse_poll_in *in =
+		(const void *)((const struct fuse_in_header *)message.words +
+			       1);
+
+	ledger_put(s->ledger, &s->poll_slot,
+		   &(struct saved){.kind = SAVED_POLL, .poll_handle = in->kh});
 }
 
 static unsigned watch_poll(void *state, struct fuse_pollhandle **poll)
@@ -268,6 +291,7 @@ static unsigned watch_poll(void *state, struct fuse_pollhandle **poll)
 		/* Edge-triggered epoll does not ask again after EAGAIN. */
 		set_poll(s, *poll);
 		*poll = NULL;
+		record_poller(s);
 	}
 	mutex_unlock(&s->lock);
 	return events;
@@ -292,6 +316,8 @@ static void watch_write(fuse_req_t req, uint64_t ino, const char *buf,
 		rv = -EINVAL;
 	} else {
 		s->watcher = watcher_open(watch, from, ready_cb, s);
+		s->line_revision = from - 1;
+		s->is_offline = false;
 		drop_line(s);
 		serve(s);
 	}
@@ -305,6 +331,22 @@ static void watch_write(fuse_req_t req, uint64_t ino, const char *buf,
 }
 
 /* ---- Opening and closing -------------------------------------------- */
+
+static struct watch_stream *stream_new(struct fs *fs, uint64_t revision)
+	REQUIRES(fs->watch_streams->lock)
+{
+	struct watch_stream *s = check_calloc(1, sizeof(*s));
+
+	s->backlog = &fs->invalidator.backlog;
+	s->ledger = fs->files.ledger;
+	mutex_init(&s->lock);
+	s->line_revision = revision;
+	s->watcher =
+		watcher_open(node_watch(fs->node), revision + 1, ready_cb, s);
+	DL_APPEND(fs->watch_streams->head, s);
+	fs->watch_streams->n++;
+	return s;
+}
 
 static int open_stream(struct request *r)
 {
@@ -322,12 +364,7 @@ static int open_stream(struct request *r)
 	} else if (streams->n == WATCH_STREAMS_MAX) {
 		rv = -ENFILE;
 	} else {
-		s = check_calloc(1, sizeof(*s));
-		s->backlog = &fs->invalidator.backlog;
-		mutex_init(&s->lock);
-		s->watcher = watcher_open(node_watch(fs->node), 0, ready_cb, s);
-		DL_APPEND(streams->head, s);
-		streams->n++;
+		s = stream_new(fs, store_revision(fs->store));
 	}
 	mutex_unlock(&streams->lock);
 	if (rv == 0) {
@@ -361,8 +398,51 @@ static void watch_release(struct fs *fs, void *state)
 	mutex_unlock(&streams->lock);
 	stream_end(stream);
 	drop_line(stream);
+	ledger_drop(stream->ledger, &stream->poll_slot);
 	mutex_fini(&stream->lock);
 	free(stream);
+}
+
+/* The next daemon answers the parked READs. */
+static void watch_save(void *state, struct saved *record, struct ledger *out)
+{
+	struct watch_stream *s = state;
+
+	mutex_lock(&s->lock);
+	record->control.revision = s->line_revision;
+	record->control.was_read = s->was_read;
+	record->control.is_offline = s->is_offline;
+	if (s->line != NULL) {
+		record->bytes = (const uint8_t *)s->line + s->line_read;
+		record->len = s->line_len - s->line_read;
+	}
+	ledger_add(out, record);
+	while (s->reads != NULL) {
+		message_save(&s->reads->message, out);
+		fuse_reply_none(s->reads->req);
+		unpark(s, s->reads);
+	}
+	mutex_unlock(&s->lock);
+}
+
+static void *watch_restore(struct fs *fs, const struct saved *record)
+{
+	struct watch_stream *s;
+
+	mutex_lock(&fs->watch_streams->lock);
+	s = stream_new(fs, record->control.revision);
+	s->was_read = record->control.was_read != 0;
+	s->is_offline = record->control.is_offline != 0;
+	if (s->is_offline) {
+		watcher_set_offline(s->watcher);
+	}
+	if (record->len > 0) {
+		s->line = memcpy(check_malloc(record->len), record->bytes,
+				 record->len);
+		s->line_len = record->len;
+	}
+	mutex_unlock(&fs->watch_streams->lock);
+	return s;
 }
 
 void watch_streams_shutdown(struct watch_streams *streams)
@@ -421,6 +501,8 @@ const struct control_ops watch_ops = {
 	.write = watch_write,
 	.poll = watch_poll,
 	.release = watch_release,
+	.save = watch_save,
+	.restore = watch_restore,
 	.is_stream = true,
 };
 

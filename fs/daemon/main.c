@@ -306,8 +306,9 @@ static struct node_config node_config_of(struct app *a)
 static void *opener_thread(void *arg)
 {
 	struct app *a = arg;
-	const struct node_config config = node_config_of(a);
+	struct node_config config = node_config_of(a);
 
+	config.inherited = *mount_inherited(a->mount);
 	a->open_status = node_open(&a->node, &config, &a->open_err);
 	mutex_lock(&a->mutex);
 	a->has_opened = true;
@@ -848,11 +849,11 @@ static _Noreturn void hand_over(struct app *a)
 	if (rv == 0) {
 		rv = thread_start(&a->watchdog, "watchdog", watchdog_thread, a);
 	}
+	http_close(&a->http);
 	if (rv == 0 && a->is_mounted) {
 		rv = mount_save(a->mount, state_fd);
 	}
 	if (rv == 0) {
-		http_close(&a->http);
 		node_close(a->node);
 		rv = keeper_link_send(&a->daemon.keeper, KEEPER_PAUSED, "",
 				      a->is_mounted ? mount_channel(a->mount)

@@ -252,11 +252,12 @@ struct handle *handle_find(struct files *files, uint64_t id)
 	return handle;
 }
 
-static struct handle *handle_add(struct files *files) REQUIRES(files->lock)
+static struct handle *handle_add(struct files *files, uint64_t id)
+	REQUIRES(files->lock)
 {
 	struct handle *handle = check_calloc(1, sizeof(*handle));
 
-	handle->id = files->next_id++;
+	handle->id = id;
 	HASH_ADD(hh, files->by_id, id, sizeof(handle->id), handle);
 	return handle;
 }
@@ -267,10 +268,10 @@ static void handle_remove(struct files *files, struct handle *handle)
 	HASH_DELETE(hh, files->by_id, handle);
 }
 
-static struct handle *handle_new(struct files *files, struct file *file,
-				 pid_t tid) REQUIRES(files->lock)
+struct handle *handle_new(struct files *files, uint64_t id, struct file *file,
+			  pid_t tid)
 {
-	struct handle *handle = handle_add(files);
+	struct handle *handle = handle_add(files, id);
 
 	handle->file = file;
 	handle->tid = tid;
@@ -290,7 +291,7 @@ struct handle *handle_open(struct files *files, uint64_t ino, pid_t tid)
 	struct handle *handle;
 
 	mutex_lock(&files->lock);
-	handle = handle_new(files, file_get(files, ino), tid);
+	handle = handle_new(files, files->next_id++, file_get(files, ino), tid);
 	mutex_unlock(&files->lock);
 	return handle;
 }
@@ -304,6 +305,23 @@ static bool may_open(const struct file *file, int flags,
 	return file->attr.uid == caller->uid && file->gid == caller->gid &&
 	       inode_allows(&file->attr, caller->uid, caller->gid,
 			    INODE_WRITE | (reads ? INODE_READ : 0));
+}
+
+struct file *file_get_provisional(struct files *files,
+				  const struct file_name *name,
+				  const struct inode *attr, gid_t gid)
+{
+	struct file *file = file_get(files, attr->ino);
+
+	file->provisional = true;
+	file->attr = *attr;
+	file->created_ms = clock_ms();
+	file->gid = gid;
+	file->name = *name;
+	file->name_len = (uint16_t)strlen(name->bytes);
+	HASH_ADD(hh_name, files->by_name, name,
+		 offsetof(struct file_name, bytes) + file->name_len, file);
+	return file;
 }
 
 struct handle *handle_create(struct files *files, const struct file_name *name,
@@ -324,18 +342,9 @@ struct handle *handle_create(struct files *files, const struct file_name *name,
 	if (file != NULL) {
 		file->refs++;
 	} else {
-		file = file_get(files, attr->ino);
-		file->provisional = true;
-		file->attr = *attr;
-		file->created_ms = clock_ms();
-		file->gid = caller->gid;
-		file->name = *name;
-		file->name_len = (uint16_t)strlen(name->bytes);
-		HASH_ADD(hh_name, files->by_name, name,
-			 offsetof(struct file_name, bytes) + file->name_len,
-			 file);
+		file = file_get_provisional(files, name, attr, caller->gid);
 	}
-	handle = handle_new(files, file, caller->pid);
+	handle = handle_new(files, files->next_id++, file, caller->pid);
 	handle->process = process;
 	handle->truncate = truncate;
 	handle->truncated_ns = truncate ? attr->mtime_ns : 0;
@@ -419,13 +428,15 @@ void handle_put(struct files *files, struct handle *handle)
 	}
 }
 
-struct handle *handle_open_control(struct files *files,
-				   const struct control_ops *ops, void *state)
+struct handle *handle_open_control(struct files *files, uint64_t id,
+				   uint64_t ino, const struct control_ops *ops,
+				   void *state)
 {
 	struct handle *handle;
 
 	mutex_lock(&files->lock);
-	handle = handle_add(files);
+	handle = handle_add(files, id);
+	handle->control_ino = ino;
 	handle->ops = ops;
 	handle->state = state;
 	mutex_unlock(&files->lock);
@@ -439,6 +450,22 @@ void handle_close_control(struct files *files, struct handle *handle)
 	mutex_unlock(&files->lock);
 	charge_clear(&handle->charge);
 	free(handle);
+}
+
+size_t files_list_controls(struct files *files, struct handle ***out)
+{
+	size_t n = 0;
+
+	mutex_lock(&files->lock);
+	*out = (struct handle **)check_calloc(HASH_COUNT(files->by_id) + 1,
+					      sizeof(struct handle *));
+	for (struct handle *h = files->by_id; h != NULL; h = h->hh.next) {
+		if (h->ops != NULL) {
+			(*out)[n++] = h;
+		}
+	}
+	mutex_unlock(&files->lock);
+	return n;
 }
 
 struct read_view *handle_drop_view(struct files *files, struct handle *handle)

@@ -23,6 +23,7 @@
 
 #include "fs/control/stale.h"
 #include "fs/request/request.h"
+#include "fs/saved/ledger.h"
 #include "store/base/check.h"
 
 /* The timing of deferred creates; see deferred.h. */
@@ -66,8 +67,9 @@ struct handle {
 	bool opened_late;  /* Opened after the orphan's deletion began. */
 	bool unreadable;   /* An alias that the opener may not read. */
 	const struct control_ops *ops; /* NULL unless it is a control file. */
-	void *state;                   /* Belongs to `ops`. */
-	struct charge charge;          /* To its user; set before the reply. */
+	uint64_t control_ino;
+	void *state;          /* Belongs to `ops`. */
+	struct charge charge; /* To its user; set before the reply. */
 
 	atomic_bool for_exec; /* Opened by execve(2). */
 
@@ -134,7 +136,8 @@ struct files {
 	/* Constant once attached. */
 	struct requests *requests;
 	struct store *store;
-	bool counts_all; /* Every inode gets a record in refs.h. */
+	struct ledger *ledger; /* NULL without a keeper. */
+	bool counts_all;       /* Every inode gets a record in refs.h. */
 
 	_Atomic uint64_t next_id; /* Of handles and open directories. */
 
@@ -211,9 +214,13 @@ struct handle *handle_create(struct files *files, const struct file_name *name,
 			     const struct fuse_ctx *caller, struct inode *out);
 
 /* Open and close a control file. The caller frees `state`. */
-struct handle *handle_open_control(struct files *files,
-				   const struct control_ops *ops, void *state);
+struct handle *handle_open_control(struct files *files, uint64_t id,
+				   uint64_t ino, const struct control_ops *ops,
+				   void *state);
 void handle_close_control(struct files *files, struct handle *handle);
+
+/* Lists the handles of control files. Owns: free(*out). */
+size_t files_list_controls(struct files *files, struct handle ***out);
 
 /*
  * Closes the handle. The caller has started the commit of its deferred changes
@@ -273,9 +280,17 @@ struct file *file_find_named(struct files *files, const struct file_name *name)
 /* Finds or adds the file and takes a reference. */
 struct file *file_get(struct files *files, uint64_t ino) REQUIRES(files->lock);
 void file_put(struct files *files, struct file *file) REQUIRES(files->lock);
+/* Like file_get(), and makes the file provisional. `gid` is the creator's. */
+struct file *file_get_provisional(struct files *files,
+				  const struct file_name *name,
+				  const struct inode *attr, gid_t gid)
+	REQUIRES(files->lock);
 /* Forgets a provisional file that is neither open nor in flight. */
 void file_discard_provisional(struct files *files, struct file *file)
 	REQUIRES(files->lock);
+/* Opens a handle, which takes the caller's reference to `file`. */
+struct handle *handle_new(struct files *files, uint64_t id, struct file *file,
+			  pid_t tid) REQUIRES(files->lock);
 void handle_put(struct files *files, struct handle *handle)
 	REQUIRES(files->lock);
 

@@ -112,6 +112,16 @@ static struct lock_owner *add_owner(struct files *files, struct file *file,
 	return owner;
 }
 
+static void add_ref(struct handle *handle, struct lock_owner *owner,
+		    struct charge charge)
+{
+	struct lock_owner_ref *ref = check_malloc(sizeof(*ref));
+
+	*ref = (struct lock_owner_ref){.owner = owner, .charge = charge};
+	LL_PREPEND(handle->owner_refs, ref);
+	owner->handles++;
+}
+
 struct lock_owner *lock_owner_begin(struct files *files, struct handle *handle,
 				    uint64_t kernel_id, uint8_t kind)
 {
@@ -133,11 +143,7 @@ struct lock_owner *lock_owner_begin(struct files *files, struct handle *handle,
 			owner = add_owner(files, file_real(handle->file),
 					  kernel_id, kind);
 		}
-		ref = check_malloc(sizeof(*ref));
-		*ref = (struct lock_owner_ref){.owner = owner,
-					       .charge = charge};
-		LL_PREPEND(handle->owner_refs, ref);
-		owner->handles++;
+		add_ref(handle, owner, charge);
 	}
 	owner->requests++;
 	recount(files, owner);
@@ -373,4 +379,43 @@ bool lock_owner_detach(struct files *files, struct handle *handle,
 	}
 	mutex_unlock(&files->lock);
 	return found;
+}
+
+void lock_owner_save(const struct handle *handle, struct ledger *state)
+{
+	for (const struct lock_owner_ref *ref = handle->owner_refs; ref != NULL;
+	     ref = ref->next) {
+		const struct lock_owner *o = ref->owner;
+		const struct saved record = {
+			.kind = SAVED_OWNER,
+			.owner = {handle->id, o->kernel_id, o->kind, o->id,
+				  o->session, o->granted},
+		};
+
+		ledger_add(state, &record);
+	}
+}
+
+void lock_owner_restore(struct files *files, const struct saved_owner *saved)
+{
+	struct handle *handle = handle_find(files, saved->handle);
+	const uint8_t kind = (uint8_t)saved->kind;
+	struct lock_owner *owner;
+
+	if (handle == NULL || handle->file == NULL) {
+		return;
+	}
+	mutex_lock(&files->lock);
+	owner = find(files, handle->file, saved->kernel_id, kind);
+	if (owner == NULL) {
+		owner = add_owner(files, file_real(handle->file),
+				  saved->kernel_id, kind);
+	}
+	owner->id = saved->id;
+	owner->session = saved->session;
+	owner->granted = saved->granted != 0;
+	add_ref(handle, owner,
+		charge_inherit(handle->charge.shares, handle->charge.uid,
+			       SHARE_LOCK_OWNERS, 1));
+	mutex_unlock(&files->lock);
 }

@@ -140,3 +140,7 @@ bool lock_owner_any_on_file(struct files *files, const struct handle *handle);
  */
 bool lock_owner_detach(struct files *files, struct handle *handle,
 		       struct lock_identity *identity);
+
+/* Saves the owners that have used the handle. The caller has files->lock. */
+void lock_owner_save(const struct handle *handle, struct ledger *state);
+void lock_owner_restore(struct files *files, const struct saved_owner *saved);

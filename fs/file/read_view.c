@@ -397,7 +397,7 @@ static void expire(struct files *files, struct read_view *view, uint64_t ino)
 	read_view_put(files, view);
 }
 
-void read_view_tick(struct files *files)
+bool read_view_expire(struct files *files, uint64_t age_ms)
 {
 	struct {
 		struct read_view *view;
@@ -411,7 +411,7 @@ void read_view_tick(struct files *files)
 	DL_FOREACH (files->views, view) {
 		/* Oldest first. */
 		if (n == EXPIRED_PER_TICK_MAX ||
-		    view->opened_ms + READ_VIEW_AGE_MAX_MS > now_ms) {
+		    view->opened_ms + age_ms > now_ms) {
 			break;
 		}
 		if (view->owner != NULL) {
@@ -425,4 +425,10 @@ void read_view_tick(struct files *files)
 	for (unsigned i = 0; i < n; i++) {
 		expire(files, old[i].view, old[i].ino);
 	}
+	return n == EXPIRED_PER_TICK_MAX;
+}
+
+void read_view_tick(struct files *files)
+{
+	(void)read_view_expire(files, READ_VIEW_AGE_MAX_MS);
 }

@@ -23,10 +23,10 @@
  *   - the first READ after a lock was granted, and all READs under the lock.
  *
  * Appending does not make a new version: a reader at the end of its view goes
- * on into the appended bytes. A view expires after READ_VIEW_AGE_MAX_MS, and
- * its reader likewise goes on in the latest state. If the file was overwritten
- * by then, the reader gets -ESTALE until it starts afresh, or end of file if it
- * had read everything.
+ * on into the appended bytes. A view expires after READ_VIEW_AGE_MAX_MS or
+ * at a reload, and its reader likewise goes on in the latest state. If the file
+ * was overwritten by then, the reader gets -ESTALE until it starts afresh, or
+ * end of file if it had read everything.
  *
  * A READ calls read_view_begin(), then read_view_acquire() if it had to pass
  * the read barrier, and finally read_view_end().
@@ -95,6 +95,9 @@ struct read_view *read_view_new(struct files *files);
 struct read_view *read_view_get(struct files *files, struct read_view *view);
 /* Drops a reference; the last one closes the view. Accepts NULL. */
 void read_view_put(struct files *files, struct read_view *view);
+
+/* Expires some views of at least this age. Returns true if more may be left. */
+bool read_view_expire(struct files *files, uint64_t age_ms);
 
 /* Expires old views. Thread: the tick. */
 void read_view_tick(struct files *files);

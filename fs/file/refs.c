@@ -27,6 +27,47 @@ static bool is_needed(const struct files *files, const struct inode_ref *ref)
 	       ref->is_wal_index;
 }
 
+void refs_record(struct files *files, struct inode_ref *ref)
+{
+	const struct saved record = {
+		.kind = SAVED_REF,
+		.ref = {ref->ino, ref->lookups, ref->keeps_file,
+			ref->keeps_open, ref->is_wal_index, ref->known.type},
+	};
+
+	ledger_put(files->ledger, &ref->slot, &record);
+}
+
+void refs_restore(struct files *files, const struct saved *record)
+{
+	const struct saved_ref *saved = &record->ref;
+	const uint64_t revision = store_revision(files->store);
+	struct inode_ref *ref = check_malloc(sizeof(*ref));
+
+	*ref = (struct inode_ref){
+		.ino = saved->ino,
+		.lookups = saved->lookups,
+		.keeps_file = saved->keeps_file != 0,
+		.keeps_open = saved->keeps_open != 0,
+		.is_wal_index = saved->is_wal_index != 0,
+		/* Any name that it has had so far may be in use. */
+		.known = {.last = revision,
+			  .held = revision,
+			  .type = (uint32_t)saved->type},
+		.slot = record->slot,
+	};
+	mutex_lock(&files->lock);
+	if (ref->keeps_file) {
+		(void)file_get(files, ref->ino);
+	}
+	files->kept_open_n += ref->keeps_open;
+	files->wal_indexes_n += ref->is_wal_index;
+	files->wal_indexes_overflowed =
+		files->wal_indexes_n >= REFS_WAL_INDEXES_MAX;
+	HASH_ADD(hh, files->refs, ino, sizeof(ref->ino), ref);
+	mutex_unlock(&files->lock);
+}
+
 void refs_add(struct files *files, const struct inode *inode, const char *name)
 {
 	struct inode_ref first = {.ino = inode->ino};
@@ -60,6 +101,9 @@ void refs_add(struct files *files, const struct inode *inode, const char *name)
 		*ref = first;
 		HASH_ADD(hh, files->refs, ino, sizeof(ref->ino), ref);
 	}
+	if (ref != &first) {
+		refs_record(files, ref);
+	}
 	mutex_unlock(&files->lock);
 }
 
@@ -75,6 +119,7 @@ static void discard(struct files *files, struct inode_ref *ref)
 	if (ref->is_wal_index) {
 		files->wal_indexes_n--;
 	}
+	ledger_drop(files->ledger, &ref->slot);
 	/* NOLINTNEXTLINE(*-analyzer-*): it misreads uthash's links. */
 	HASH_DELETE(hh, files->refs, ref);
 	free(ref);
@@ -88,6 +133,7 @@ void refs_forget(struct files *files, uint64_t ino, uint64_t lookups)
 	ref = refs_find(files, ino);
 	if (ref != NULL && ref->lookups > lookups) {
 		ref->lookups -= lookups;
+		refs_record(files, ref);
 	} else if (ref != NULL) {
 		discard(files, ref);
 	}
@@ -126,7 +172,9 @@ void refs_release_file(struct files *files, struct file *file)
 	}
 	ref->keeps_file = false;
 	file_put(files, file);
-	if (!is_needed(files, ref)) {
+	if (is_needed(files, ref)) {
+		refs_record(files, ref);
+	} else {
 		discard(files, ref);
 	}
 }

@@ -54,6 +54,7 @@ struct inode_ref {
 	bool keeps_open;
 	bool is_wal_index;
 	struct known_inode known;
+	size_t slot; /* In files->ledger. */
 };
 
 /*
@@ -70,6 +71,13 @@ void refs_forget_all(struct files *files);
 
 /* Returns true if the kernel may know the inode by a name that ends in -shm. */
 bool refs_is_wal_index(struct files *files, uint64_t ino);
+
+/* Adopts a record of the ledger. */
+void refs_restore(struct files *files, const struct saved *record);
+
+/* Updates the ledger after a change of the record. */
+void refs_record(struct files *files, struct inode_ref *ref)
+	REQUIRES(files->lock);
 
 /* Returns the inode's record, or NULL. */
 struct inode_ref *refs_find(struct files *files, uint64_t ino)

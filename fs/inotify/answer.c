@@ -104,7 +104,7 @@ static struct inode made_up(uint64_t ino, uint32_t type)
 static struct inode new_placeholder(struct answers *answers)
 	REQUIRES(answers->lock)
 {
-	return made_up(SCRATCH_INO + ++answers->placeholders,
+	return made_up(SCRATCH_INO + answers->files->next_id++,
 		       S_ISDIR(answers->call->type) ? S_IFDIR : S_IFREG);
 }
 

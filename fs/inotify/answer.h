@@ -39,7 +39,6 @@ struct answers {
 	/* The call's LOOKUP was answered as the call needs it. */
 	bool prepared GUARDED_BY(lock);
 	int refusal GUARDED_BY(lock); /* The error of known_hide(), or 0. */
-	uint64_t placeholders GUARDED_BY(lock);
 };
 
 /* Bracket a call. The second returns the error of known_hide(), or 0. */

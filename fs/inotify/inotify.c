@@ -47,6 +47,7 @@ struct inotify {
 
 	/* Owned by the thread. */
 	uint64_t revision; /* Of the last item read. */
+	size_t slot;       /* In the ledger. */
 	/* Local events up to here are replayed; see is_unreported(). */
 	uint64_t unreported_until;
 	uint64_t settled_id; /* The requests.unknown_id that this covers. */
@@ -332,6 +333,13 @@ static void warn_if_too_old(struct inotify *inotify)
 	}
 }
 
+static void record_revision(struct inotify *inotify)
+{
+	ledger_put(inotify->replay.known.files->ledger, &inotify->slot,
+		   &(struct saved){.kind = SAVED_INOTIFY,
+				   .replayed = inotify->revision});
+}
+
 static void *inotify_main(void *arg)
 {
 	struct inotify *inotify = arg;
@@ -346,6 +354,9 @@ static void *inotify_main(void *arg)
 		replay_batch(inotify);
 		atomic_store(&inotify->replay.known.replayed,
 			     inotify->revision);
+		if (!is_stopping(inotify)) { /* Or the batch is incomplete. */
+			record_revision(inotify);
+		}
 		if (!has_more) {
 			wait_for_events(inotify, next_ms);
 		}
@@ -355,11 +366,27 @@ static void *inotify_main(void *arg)
 
 /* ---- Starting and stopping -------------------------------------------- */
 
+/* Starts where the last daemon of this mount stopped, if there was one. */
+static void find_start(struct inotify *inotify, struct files *files)
+{
+	struct saved record = {0};
+
+	inotify->revision =
+		MAX(store_revision(files->store), STORE_FIRST_REVISION);
+	while (ledger_next(files->ledger, &record)) {
+		if (record.kind == SAVED_INOTIFY) {
+			inotify->revision = record.replayed;
+			inotify->slot = record.slot;
+			break;
+		}
+	}
+	record_revision(inotify);
+}
+
 int inotify_start(struct inotify **out, const struct inotify_config *config)
 {
 	struct inotify *inotify = check_calloc(1, sizeof(*inotify));
 	struct replay *replay = &inotify->replay;
-	struct store *store = config->files->store;
 	int rv;
 
 	*out = inotify;
@@ -379,11 +406,12 @@ int inotify_start(struct inotify **out, const struct inotify_config *config)
 	if (rv != 0) {
 		return rv;
 	}
-	inotify->revision = MAX(store_revision(store), STORE_FIRST_REVISION);
+	find_start(inotify, config->files);
 	atomic_store(&replay->known.replayed, inotify->revision);
 	atomic_store(&inotify->moves_replayed, inotify->revision);
-	inotify->watcher = watcher_open(node_watch(inotify->requests->node), 0,
-					ready_cb, inotify);
+	inotify->watcher =
+		watcher_open(node_watch(inotify->requests->node),
+			     inotify->revision + 1, ready_cb, inotify);
 	rv = thread_start(&inotify->thread, "fs-inotify", inotify_main,
 			  inotify);
 	inotify->has_thread = rv == 0;

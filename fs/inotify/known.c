@@ -46,6 +46,7 @@ static void add(struct known *known, const struct inode *inode,
 	if (record->type == 0) {
 		record->type = inode->mode & S_IFMT;
 		record->first = inode->revision;
+		refs_record(known->files, ref);
 	} else if (S_ISDIR(inode->mode) && record->parent != inode->parent) {
 		known->moved = MAX(known->moved, inode->revision);
 	}

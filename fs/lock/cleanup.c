@@ -177,3 +177,36 @@ void cleanups_shutdown(struct cleanups *cleanups)
 	cleanups->closing = true;
 	mutex_unlock(&cleanups->lock);
 }
+
+void cleanups_save(struct cleanups *cleanups, struct ledger *state)
+{
+	mutex_lock(&cleanups->lock);
+	for (struct cleanup *r = cleanups->retries; r != NULL; r = r->next) {
+		const struct command *c = &r->command;
+		const struct saved record = {
+			.kind = SAVED_CLEANUP,
+			.cleanup = {c->ino, r->session, c->target,
+				    c->lock.owner, c->lock.kind,
+				    (c->flags & COMMAND_LOCK_OWNER_GONE) != 0},
+		};
+
+		ledger_add(state, &record);
+	}
+	mutex_unlock(&cleanups->lock);
+}
+
+void cleanup_restore(struct cleanups *cleanups,
+		     const struct saved_cleanup *saved)
+{
+	const struct command lock = {.ino = saved->ino,
+				     .session = saved->session,
+				     .seq = saved->seq};
+	const struct lock_identity identity = {
+		saved->ino, saved->owner, saved->session, (uint8_t)saved->kind};
+
+	if (saved->seq != 0) {
+		cleanup_cancel(cleanups, &lock, 0);
+	} else {
+		cleanup_unlock(cleanups, &identity, saved->is_gone != 0);
+	}
+}

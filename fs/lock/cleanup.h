@@ -10,6 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "fs/saved/ledger.h"
 #include "store/base/thread.h"
 #include "store/format/command.h"
 
@@ -59,3 +60,8 @@ void cleanup_cancel(struct cleanups *cleanups, const struct command *lock,
 void cleanups_tick(struct cleanups *cleanups);
 /* Stops retrying the requests that fail from now on. */
 void cleanups_shutdown(struct cleanups *cleanups);
+
+/* Saves the requests that wait for a retry. None may be in flight. */
+void cleanups_save(struct cleanups *cleanups, struct ledger *state);
+void cleanup_restore(struct cleanups *cleanups,
+		     const struct saved_cleanup *saved);

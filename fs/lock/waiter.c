@@ -69,6 +69,7 @@ void waiter_prepare(struct waiter *waiter, struct request *r, request_step done)
 {
 	waiter->r = r;
 	waiter->done = done;
+	waiter->message = message_copy();
 	atomic_init(&waiter->parties, 2);
 }
 
@@ -82,12 +83,27 @@ void waiter_begin(struct waiters *waiters, struct waiter *waiter)
 	}
 	waiter->id = r->id;
 	waiter->command = (struct waiter_key){c->session, c->seq};
-	waiter->installs = store_install_count(waiters->requests->store);
+	waiter->installs =
+		waiter_is_inherited(waiter)
+			? UINT64_MAX /* The probe checks the store. */
+			: store_install_count(waiters->requests->store);
 	mutex_lock(&waiters->lock);
 	HASH_ADD(hh_id, waiters->by_id, id, sizeof(waiter->id), waiter);
 	HASH_ADD(hh_command, waiters->by_command, command,
 		 sizeof(waiter->command), waiter);
 	mutex_unlock(&waiters->lock);
+}
+
+void waiter_inherit(struct waiters *waiters, struct waiter *waiter)
+{
+	struct request *r = waiter->r;
+
+	r->id = node_new_request_id(waiters->requests->node);
+	r->value = LOCK_QUEUED;
+	r->proposal.submitted = true;
+	r->proposal.command.session = waiter->message.queued.session;
+	r->proposal.command.seq = waiter->message.queued.seq;
+	waiter_begin(waiters, waiter);
 }
 
 void waiters_interrupt(struct waiters *waiters, uint64_t id)
@@ -235,6 +251,37 @@ void waiters_shutdown(struct waiters *waiters)
 		abort_wait(waiters, copies[n].id, -ETIMEDOUT);
 	}
 	free(copies);
+}
+
+bool waiters_suspend(struct waiters *waiters)
+{
+	uint64_t n = 0;
+	bool suspends;
+
+	mutex_lock(&waiters->lock);
+	for (struct waiter *w = waiters->by_id; w != NULL; w = w->hh_id.next) {
+		n += !w->interrupted && atomic_load(&w->parties) == 1;
+	}
+	suspends = n == atomic_load(&waiters->requests->in_flight);
+	if (suspends) {
+		HASH_CLEAR(hh_command, waiters->by_command);
+		waiters->suspended = waiters->by_id;
+		waiters->by_id = NULL;
+	}
+	mutex_unlock(&waiters->lock);
+	return suspends;
+}
+
+void waiters_save(struct waiters *waiters, struct ledger *state)
+{
+	mutex_lock(&waiters->lock);
+	for (struct waiter *w = waiters->suspended; w != NULL;
+	     w = w->hh_id.next) {
+		w->message.queued = (struct saved_request){w->command.session,
+							   w->command.seq};
+		message_save(&w->message, state);
+	}
+	mutex_unlock(&waiters->lock);
 }
 
 /* A process that is being killed does not wait for its cancel. */

@@ -9,10 +9,15 @@
  * checked for expired sessions, and for grants that arrived inside a snapshot,
  * which are not reported through waiters_granted().
  *
+ * A wait outlives a reload and keeps its place in the queue. The next daemon
+ * processes the request again, and takes its LOCK over instead of proposing
+ * one. The probe finds a grant that has come in between.
+ *
  * Thread: any.
  */
 #pragma once
 
+#include "fs/request/message.h"
 #include "fs/request/request.h"
 
 enum { WAITERS_PROBE_MS = 500 };
@@ -27,6 +32,7 @@ struct waiter_key {
 struct waiter {
 	struct request *r;
 	request_step done;
+	struct message message;
 	uint64_t id;
 	struct waiter_key command;
 	uint64_t installs; /* store_install_count() at the last check. */
@@ -46,6 +52,7 @@ struct waiters {
 	struct waiter *by_id GUARDED_BY(lock);
 	struct waiter *by_command GUARDED_BY(lock);
 	bool closing GUARDED_BY(lock);
+	struct waiter *suspended GUARDED_BY(lock); /* By ID. */
 
 	/* The probe. Setting `probing` grants the use of these fields. */
 	struct read_barrier barrier;
@@ -69,6 +76,15 @@ void waiters_fini(struct waiters *waiters);
  */
 void waiter_prepare(struct waiter *waiter, struct request *r,
 		    request_step done);
+
+/* Returns true if the last daemon has queued the request's LOCK. */
+static inline bool waiter_is_inherited(const struct waiter *waiter)
+{
+	return waiter->message.queued.seq != 0;
+}
+
+/* Stands in for the proposal of that LOCK, and for waiter_begin(). */
+void waiter_inherit(struct waiters *waiters, struct waiter *waiter);
 
 /* Begins the wait if the LOCK was queued. Call it from r->result_cb. */
 void waiter_begin(struct waiters *waiters, struct waiter *waiter);
@@ -97,3 +113,10 @@ void waiters_tick(struct waiters *waiters);
 
 /* Ends all present and future waits with -ETIMEDOUT. */
 void waiters_shutdown(struct waiters *waiters);
+
+/*
+ * Returns true if no other request is in flight. The waits then never end in
+ * this daemon, and waiters_save() passes them on. No request may arrive.
+ */
+bool waiters_suspend(struct waiters *waiters);
+void waiters_save(struct waiters *waiters, struct ledger *state);

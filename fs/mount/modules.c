@@ -114,6 +114,7 @@ void fs_fini(struct fs *fs)
 	requests_fini(&fs->requests);
 	shares_fini(&fs->shares);
 	last_error_fini(&fs->last_errors);
+	ledger_close(fs->files.ledger);
 }
 
 void fs_attach(struct fs *fs, struct node *node)

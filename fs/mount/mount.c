@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,6 +25,7 @@
 #include "fs/mount/init_flags.h"
 #include "fs/mount/modules.h"
 #include "fs/mount/mountpoint.h"
+#include "fs/mount/resume.h"
 #include "fs/mount/surplus.h"
 #include "fs/ops/handlers.h"
 #include "store/base/check.h"
@@ -32,6 +34,12 @@ enum {
 	INIT_TIMEOUT_MS = 10 * 1000,
 	DETACH_WAIT_MS = 500,
 	MOUNT_ARG_MAX = OPTIONS_PATH_MAX + 256,
+	/* See pause_serving(). The time for an attempt doubles. */
+	PAUSE_FIRST_MS = 50,
+	PAUSE_PATIENT_MS = PAUSE_FIRST_MS << 5,
+	PAUSE_LAST_MS = PAUSE_FIRST_MS << 7,
+	PAUSE_BETWEEN_MS = 20,
+	WAKE_SIGNAL = SIGURG, /* Ignored by default, should one be left over. */
 };
 
 _Static_assert((int)BACKUPS_RUNNING_MAX < (int)MOUNT_WORKERS,
@@ -51,6 +59,8 @@ struct mount {
 	bool replays_init; /* Set only before other threads use the session. */
 	struct init_flags init_flags;
 	struct surplus surplus;
+	struct resume resume;
+	atomic_bool is_pausing; /* See pause_workers(). */
 
 	struct mutex lock;
 	struct cond cond;
@@ -91,6 +101,7 @@ void mount_free(struct mount *mount)
 	}
 	cond_fini(&mount->cond);
 	mutex_fini(&mount->lock);
+	resume_fini(&mount->resume);
 	fs_fini(&mount->fs);
 	free(mount);
 }
@@ -102,7 +113,8 @@ struct control *mount_control(struct mount *mount)
 
 bool mount_is_open(struct mount *mount, uint64_t ino)
 {
-	return files_are_open(&mount->fs.files, ino);
+	return mount->resume.is_pending ||
+	       files_are_open(&mount->fs.files, ino);
 }
 
 void mount_granted(struct mount *mount, uint64_t session, uint64_t seq)
@@ -207,7 +219,7 @@ static void free_buf(void *arg)
 
 static void serve(struct mount *mount, struct fuse_buf *buf)
 {
-	while (!fuse_session_exited(mount->session)) {
+	while (!mount->is_pausing && !fuse_session_exited(mount->session)) {
 		int old;
 		int n;
 
@@ -226,6 +238,7 @@ static void serve(struct mount *mount, struct fuse_buf *buf)
 			inotify_answer(mount->fs.inotify, buf->mem, (size_t)n);
 			continue;
 		}
+		message_begin(buf->mem, (size_t)n, (struct saved_request){0});
 		node_defer_wakeup(mount->fs.node);
 		fuse_session_process_buf(mount->session, buf);
 		node_run_inline(mount->fs.node);
@@ -236,8 +249,12 @@ static void *worker_main(void *arg)
 {
 	struct mount *mount = arg;
 	struct fuse_buf buf = {0};
+	sigset_t wake;
 	int old;
 
+	(void)sigemptyset(&wake);
+	(void)sigaddset(&wake, WAKE_SIGNAL);
+	CHECK(pthread_sigmask(SIG_UNBLOCK, &wake, NULL) == 0);
 	(void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &old);
 	pthread_cleanup_push(free_buf, &buf);
 	serve(mount, &buf);
@@ -319,6 +336,13 @@ static void wait_replies(struct mount *mount)
 	mount_drain(mount, mount->fs.options->request_timeout_ms + 1000);
 }
 
+static void join_workers(struct mount *mount)
+{
+	while (mount->workers_n > 0) {
+		(void)pthread_join(mount->workers[--mount->workers_n], NULL);
+	}
+}
+
 static void end_workers(struct mount *mount)
 {
 	bool ended = wait_workers(mount, clock_ms() + DETACH_WAIT_MS);
@@ -331,9 +355,7 @@ static void end_workers(struct mount *mount)
 			(void)pthread_cancel(mount->workers[i]);
 		}
 	}
-	while (mount->workers_n > 0) {
-		(void)pthread_join(mount->workers[--mount->workers_n], NULL);
-	}
+	join_workers(mount);
 	wait_replies(mount);
 }
 
@@ -400,24 +422,124 @@ void mount_stop(struct mount *mount)
 
 int mount_restore(struct mount *mount, uint64_t epoch, int fd, struct err *err)
 {
-	(void)mount;
-	(void)epoch;
-	(void)fd;
-	(void)err;
-	return 0;
+	int rv = resume_begin(&mount->resume, &mount->fs, epoch, fd);
+
+	if (rv != 0) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"cannot take over from the last daemon: %s",
+			strerror(-rv));
+	}
+	return rv;
+}
+
+const struct node_memory *mount_inherited(const struct mount *mount)
+{
+	return &mount->resume.memory;
+}
+
+static void on_wake_signal(int signal_number)
+{
+	(void)signal_number;
+}
+
+/*
+ * Ends the workers between two requests. Cancelling them, or ending the
+ * session, could drop a request that was just read. The signal ends a read(2),
+ * and is repeated in case it comes too early.
+ */
+static void pause_workers(struct mount *mount)
+{
+	const struct sigaction action = {.sa_handler = on_wake_signal};
+
+	CHECK(sigaction(WAKE_SIGNAL, &action, NULL) == 0);
+	atomic_store(&mount->is_pausing, true);
+	do {
+		for (unsigned i = 0; i < mount->workers_n; i++) {
+			(void)pthread_kill(mount->workers[i], WAKE_SIGNAL);
+		}
+	} while (!wait_workers(mount, clock_ms() + 2));
+	join_workers(mount);
+	atomic_store(&mount->is_pausing, false);
+}
+
+static bool suspend_waiters(void *waiters)
+{
+	return waiters_suspend(waiters);
+}
+
+/* Returns true if only waits are left in flight within `patience_ms`. */
+static bool try_pause(struct mount *mount, unsigned patience_ms)
+{
+	uint64_t deadline_ms;
+
+	pause_workers(mount);
+	deadline_ms = clock_ms() + patience_ms;
+	while (!page_cache_try_stop(&mount->fs.page_cache, suspend_waiters,
+				    &mount->fs.waiters)) {
+		if (clock_ms() >= deadline_ms) {
+			return false;
+		}
+		(void)poll(NULL, 0, 1);
+	}
+	return true;
+}
+
+/*
+ * A request in flight may depend on one that is not read yet: a lookup waits
+ * for a new file's first write, and a lock for the helper of -o cache. So the
+ * mount serves for a moment between attempts. After about three seconds, the
+ * remaining waits are made to fail as they do at a stop.
+ */
+static int pause_serving(struct mount *mount)
+{
+	int rv = 0;
+
+	for (unsigned ms = PAUSE_FIRST_MS; rv == 0 && !try_pause(mount, ms);
+	     ms *= 2) {
+		if (ms == PAUSE_LAST_MS) {
+			return -ETIMEDOUT;
+		}
+		rv = start_workers(mount);
+		if (ms == PAUSE_PATIENT_MS) {
+			requests_shutdown(&mount->fs.requests);
+			backlog_shutdown(&mount->fs.invalidator.backlog);
+			node_leave(mount->fs.node);
+		}
+		(void)poll(NULL, 0, PAUSE_BETWEEN_MS);
+	}
+	return rv;
 }
 
 int mount_save(struct mount *mount, int fd)
 {
-	(void)fd;
-	inotify_stop(mount->fs.inotify);
+	int rv;
+
+	mutex_lock(&mount->lock);
+	mount->unmounting = true;
+	mutex_unlock(&mount->lock);
+	inotify_stop(mount->fs.inotify); /* Its helper needs the workers. */
+	rv = pause_serving(mount);
+	if (rv != 0) {
+		return rv;
+	}
 	invalidate_stop(&mount->fs.invalidator);
-	page_cache_stop(&mount->fs.page_cache);
-	waiters_shutdown(&mount->fs.waiters);
-	watch_streams_shutdown(mount->fs.watch_streams);
-	end_workers(mount);
 	workqueue_stop(&mount->fs.requests.workqueue);
-	return 0;
+	return resume_save(&mount->fs, fd);
+}
+
+/* A new mount has no use for what the kernel knew of the last one. */
+static int open_ledger(struct mount *mount)
+{
+	const struct mountpoint *mp = mount->mountpoint;
+
+	if (mp->keeper == NULL) {
+		return 0;
+	}
+	if (!mp->is_resumed && ftruncate(mp->keeper->page->ledger_fd, 0) != 0) {
+		return -errno;
+	}
+	return resume_ledger(&mount->resume, &mount->fs, mount->session,
+			     mp->keeper->page->ledger_fd);
 }
 
 int mount_channel(struct mount *mount)
@@ -564,6 +686,37 @@ static int start_inotify(struct mount *mount)
 	return fs->options->inotify ? inotify_start(&fs->inotify, &config) : 0;
 }
 
+static int start_serving(struct mount *mount)
+{
+	const struct keeper_link *keeper = mount->mountpoint->keeper;
+	struct fs *fs = &mount->fs;
+	int rv = page_cache_start(&fs->page_cache, mount->session);
+
+	if (rv == 0) {
+		rv = open_ledger(mount);
+	}
+	if (rv == 0) {
+		rv = invalidate_start(&fs->invalidator, mount->session,
+				      fs->store, fs->options->mountpoint,
+				      &fs->logger);
+	}
+	if (rv == 0) {
+		rv = workqueue_start(&fs->requests.workqueue);
+	}
+	if (rv == 0) {
+		rv = start_inotify(mount);
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	resume_state(&mount->resume, fs, mount->session);
+	if (keeper != NULL) {
+		lock_owner_publish(&fs->files, &keeper->page->lock_owners);
+	}
+	rv = start_workers(mount);
+	return rv == 0 ? wait_initialised(mount) : rv;
+}
+
 int mount_start(struct mount *mount, struct node *node,
 		struct mountpoint *mountpoint, struct err *err)
 {
@@ -587,28 +740,7 @@ int mount_start(struct mount *mount, struct node *node,
 		mount->session = NULL;
 		return rv;
 	}
-	rv = invalidate_start(&mount->fs.invalidator, mount->session,
-			      mount->fs.store, mount->fs.options->mountpoint,
-			      &mount->fs.logger);
-	if (rv == 0) {
-		rv = page_cache_start(&mount->fs.page_cache, mount->session);
-	}
-	if (rv == 0) {
-		rv = workqueue_start(&mount->fs.requests.workqueue);
-	}
-	if (rv == 0) {
-		rv = start_inotify(mount);
-	}
-	if (rv == 0 && mountpoint->keeper != NULL) {
-		lock_owner_publish(&mount->fs.files,
-				   &mountpoint->keeper->page->lock_owners);
-	}
-	if (rv == 0) {
-		rv = start_workers(mount);
-	}
-	if (rv == 0) {
-		rv = wait_initialised(mount);
-	}
+	rv = start_serving(mount);
 	if (rv != 0) {
 		err_set(err, ERR_EXIT_FAILURE, "mounting on %s failed: %s",
 			mount->fs.options->mountpoint, strerror(-rv));

@@ -6,6 +6,7 @@
 
 #include "cluster/node/node.h"
 #include "fs/config/options.h"
+#include "fs/saved/record.h"
 #include "store/base/err.h"
 
 enum {
@@ -13,7 +14,7 @@ enum {
 	/* The limit on asynchronous kernel requests, such as RELEASE. */
 	MOUNT_BACKGROUND_MAX = 256,
 	/* The formats that mount_restore() reads; mount_save() writes this. */
-	MOUNT_STATE_VERSION = 1,
+	MOUNT_STATE_VERSION = SAVED_VERSION,
 	MOUNT_STATE_VERSION_OLDEST = 1,
 };
 
@@ -43,9 +44,13 @@ void mount_changed(struct mount *mount, const struct store_change *change);
  */
 int mount_restore(struct mount *mount, uint64_t epoch, int fd, struct err *err);
 
+/* Returns node_config.inherited, which is valid until mount_start(). */
+const struct node_memory *mount_inherited(const struct mount *mount);
+
 /*
- * Stops serving without unmounting, and writes to `fd` what the next daemon
- * needs. Only mount_channel() and the node's callbacks may follow.
+ * Stops serving without unmounting, halts the node, and writes to the empty
+ * memfd `fd` what the next daemon needs. Only mount_channel() and node_close()
+ * may follow. Errors: -ETIMEDOUT a request does not end; those of mmap(2).
  */
 int mount_save(struct mount *mount, int fd);
 

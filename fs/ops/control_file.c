@@ -26,9 +26,23 @@ void control_hold(struct request *r, void *state)
 {
 	struct fs *fs = fs_of(r);
 
-	r->handle = handle_open_control(&fs->files, control_ops_of(fs, r->ino),
-					state);
+	r->handle = handle_open_control(&fs->files, fs->files.next_id++, r->ino,
+					control_ops_of(fs, r->ino), state);
 	r->handle->charge = charge_move(&r->charge);
+}
+
+static struct control_text *text_new(const void *bytes, size_t len)
+{
+	struct control_text *text = check_malloc(sizeof(*text) + len);
+
+	text->len = len;
+	memcpy(text->bytes, bytes, len);
+	return text;
+}
+
+static enum share_kind share_of(const struct control_file *file)
+{
+	return file->has_own_share ? SHARE_ERROR : SHARE_CONTROL;
 }
 
 int control_hold_text(struct request *r, const char *text)
@@ -36,15 +50,10 @@ int control_hold_text(struct request *r, const char *text)
 	const struct control_file *file =
 		control_file_of(&fs_of(r)->control, r->ino);
 	const size_t len = strlen(text);
-	struct control_text *state;
-	int rv = fs_charge(r, file->has_own_share ? SHARE_ERROR : SHARE_CONTROL,
-			   sizeof(*r->handle) + len);
+	int rv = fs_charge(r, share_of(file), sizeof(*r->handle) + len);
 
 	if (rv == 0) {
-		state = check_malloc(sizeof(*state) + len);
-		state->len = len;
-		memcpy(state->bytes, text, len);
-		control_hold(r, state);
+		control_hold(r, text_new(text, len));
 	}
 	return rv;
 }
@@ -158,4 +167,54 @@ void control_read_text(fuse_req_t req, const struct handle *handle, size_t size,
 	memcpy(copy, text->bytes + offset, size);
 	(void)fuse_reply_buf(req, copy, size);
 	free(copy);
+}
+
+static void save_handle(const struct handle *h, struct ledger *state)
+{
+	struct saved record = {.kind = SAVED_CONTROL,
+			       .control = {.id = h->id,
+					   .ino = h->control_ino,
+					   .uid = h->charge.uid}};
+
+	if (h->ops->save != NULL) {
+		h->ops->save(h->state, &record, state);
+	} else if (h->ops->release == NULL) {
+		const struct control_text *text = h->state;
+
+		record.bytes = (const uint8_t *)text->bytes;
+		record.len = text->len;
+		ledger_add(state, &record);
+	}
+}
+
+void control_save(struct fs *fs, struct ledger *state)
+{
+	struct handle **handles;
+	const size_t n = files_list_controls(&fs->files, &handles);
+
+	for (size_t i = 0; i < n; i++) {
+		save_handle(handles[i], state);
+		control_close(fs, handles[i]);
+	}
+	free((void *)handles);
+}
+
+void control_restore(struct fs *fs, const struct saved *record)
+{
+	const struct saved_control *s = &record->control;
+	const struct control_file *file = control_file_of(&fs->control, s->ino);
+	const struct control_ops *ops = control_ops_of(fs, s->ino);
+	struct handle *handle;
+
+	/* Another release may have other files. */
+	if (file == NULL || (ops->restore == NULL && ops->release != NULL)) {
+		return;
+	}
+	handle = handle_open_control(
+		&fs->files, s->id, s->ino, ops,
+		ops->restore != NULL ? ops->restore(fs, record)
+				     : text_new(record->bytes, record->len));
+	handle->charge =
+		charge_inherit(&fs->shares, (uid_t)s->uid, share_of(file),
+			       sizeof(*handle) + record->len);
 }

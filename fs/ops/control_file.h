@@ -30,6 +30,13 @@ struct control_ops {
 	unsigned (*poll)(void *state, struct fuse_pollhandle **poll);
 	/* Frees the state. The default is free(). */
 	void (*release)(struct fs *fs, void *state);
+	/*
+	 * For a reload: completes the record and adds it to `out`, and makes a
+	 * state from it. If they are NULL but `release` is not, the descriptor
+	 * gets ESTALE afterwards.
+	 */
+	void (*save)(void *state, struct saved *record, struct ledger *out);
+	void *(*restore)(struct fs *fs, const struct saved *record);
 	bool is_nonseekable;
 	bool is_stream; /* It has no file position, like a pipe. */
 
@@ -64,3 +71,7 @@ void control_reply_open(struct request *r, int status);
 
 /* Closes the handle of a control file. */
 void control_close(struct fs *fs, struct handle *handle);
+
+/* Saves the open control files and closes them. */
+void control_save(struct fs *fs, struct ledger *state);
+void control_restore(struct fs *fs, const struct saved *record);

@@ -45,6 +45,11 @@ void readdir_unpin_idle(struct fs *fs, uint64_t idle_ms);
 /* Closes the directories that programs still had open at the unmount. */
 void readdir_close_all(struct fs *fs);
 
+/* Saves the open directories and closes them. */
+void readdir_save(struct fs *fs, struct ledger *state);
+void readdir_restore(struct fs *fs, const struct saved *record);
+void readdir_restore_cookie(struct fs *fs, const struct saved *record);
+
 /* Records the last attributes of a removed directory, if it is open here. */
 void readdir_note_removed(struct fs *fs, const struct inode *inode);
 /* Returns those attributes, or false if the directory is not open here. */

@@ -373,12 +373,14 @@ static void lock_start(struct request *r, int status)
 	struct fs *fs = fs_of(r);
 	struct lock_request *lock = lock_of(r);
 	struct command *c = &r->proposal.command;
+	const bool is_inherited = waiter_is_inherited(&lock->waiter);
 
-	if (status != 0) {
+	if (status != 0 && !is_inherited) {
 		request_reply(r, status);
 		return;
 	}
-	if (deferred_resolve(&fs->files, r->ino, DEFERRED_OF_CALLER, r,
+	if (!is_inherited &&
+	    deferred_resolve(&fs->files, r->ino, DEFERRED_OF_CALLER, r,
 			     lock_start)) {
 		return;
 	}
@@ -397,7 +399,12 @@ static void lock_start(struct request *r, int status)
 	if (fs->options->cache_s > 0) {
 		lock->prior_type = find_prior_type(r, r->proposal.fence);
 	}
-	request_propose(r, lock_proposed);
+	if (is_inherited) {
+		waiter_inherit(&fs->waiters, &lock->waiter);
+		lock_proposed(r, 0);
+	} else {
+		request_propose(r, lock_proposed);
+	}
 }
 
 /*

@@ -652,8 +652,9 @@ static void read_after_barrier(struct request *r, int status)
 				       io->view_epoch, &view);
 	}
 	if (rv == -ESTALE) {
-		r->reason = "the file changed during a read that took over a "
-			    "minute; read it again from its start";
+		r->reason =
+			"the file changed during a read that took over a "
+			"minute or spanned a reload; read it again from its start";
 	}
 	if (rv == 0) {
 		read_reply(r, view);

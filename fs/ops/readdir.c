@@ -90,13 +90,12 @@ struct list_buf {
 };
 
 /* Returns NULL if the daemon that opened the directory has crashed. */
-static struct listing *listing_of(struct fs *fs,
-				  const struct fuse_file_info *fi)
+static struct listing *listing_of(struct fs *fs, uint64_t id)
 {
 	struct listing *l;
 
 	mutex_lock(&fs->listings.lock);
-	HASH_FIND(hh, fs->listings.by_id, &fi->fh, sizeof(fi->fh), l);
+	HASH_FIND(hh, fs->listings.by_id, &id, sizeof(id), l);
 	mutex_unlock(&fs->listings.lock);
 	return l;
 }
@@ -237,29 +236,42 @@ static int listing_rewind(struct fs *fs, struct listing *l) REQUIRES(l->lock)
 	return rv;
 }
 
-/* Returns NULL if the user may not hold `handles` more. */
-static struct listing *listing_new(struct fs *fs, uint64_t ino, uid_t uid,
-				   size_t handles)
+static struct listing *listing_add(struct fs *fs, uint64_t id, uint64_t ino,
+				   struct charge charge)
 {
-	struct charge charge = charge_new(&fs->shares, uid, SHARE_HANDLES);
-	struct listing *l;
+	struct listing *l = check_calloc(1, sizeof(*l));
 
-	if (!charge_add(&charge, handles)) {
-		return NULL;
-	}
-	l = check_calloc(1, sizeof(*l));
 	mutex_init(&l->lock);
-	l->id = fs->files.next_id++;
+	l->id = id;
 	l->ino = ino;
 	l->charge = charge;
 	mutex_lock(&l->lock);
-	l->cookies.charge = charge_new(&fs->shares, uid, SHARE_COOKIES);
+	l->cookies.charge = charge_new(&fs->shares, charge.uid, SHARE_COOKIES);
 	mutex_unlock(&l->lock);
 	atomic_init(&l->used_ms, clock_ms());
 	mutex_lock(&fs->listings.lock);
 	HASH_ADD(hh, fs->listings.by_id, id, sizeof(l->id), l);
 	mutex_unlock(&fs->listings.lock);
 	return l;
+}
+
+/* Returns NULL if the user may not hold `handles` more. */
+static struct listing *listing_new(struct fs *fs, uint64_t ino, uid_t uid,
+				   size_t handles)
+{
+	struct charge charge = charge_new(&fs->shares, uid, SHARE_HANDLES);
+
+	return charge_add(&charge, handles)
+		       ? listing_add(fs, fs->files.next_id++, ino, charge)
+		       : NULL;
+}
+
+static void set_names(struct listing *l, const struct control_name *names,
+		      int n)
+{
+	l->names = check_calloc((size_t)n + 1, sizeof(l->names[0]));
+	memcpy(l->names, names, (size_t)n * sizeof(l->names[0]));
+	l->names_n = (unsigned)n;
 }
 
 static void reply_listing(struct fs *fs, fuse_req_t req, struct listing *l)
@@ -287,9 +299,7 @@ static void open_control_dir(struct fs *fs, fuse_req_t req, uint64_t ino)
 		request_reject(req, VERB_LIST, ino, NULL, -ENFILE);
 		return;
 	}
-	l->names = check_calloc((size_t)n + 1, sizeof(l->names[0]));
-	memcpy(l->names, names, (size_t)n * sizeof(l->names[0]));
-	l->names_n = (unsigned)n;
+	set_names(l, names, n);
 	reply_listing(fs, req, l);
 }
 
@@ -344,7 +354,7 @@ void fs_op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 
 void fs_op_releasedir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
-	struct listing *l = listing_of(fs_of_req(req), fi);
+	struct listing *l = listing_of(fs_of_req(req), fi->fh);
 
 	(void)ino;
 	if (l != NULL) {
@@ -581,7 +591,7 @@ void fs_op_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 		   struct fuse_file_info *fi)
 {
 	struct fs *fs = fs_of_req(req);
-	struct listing *l = listing_of(fs, fi);
+	struct listing *l = listing_of(fs, fi->fh);
 	struct readdir_request *args;
 	bool pinned;
 
@@ -604,5 +614,80 @@ void fs_op_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 		list_reply(&args->base, 0);
 	} else {
 		readdir_start(&args->base, 0);
+	}
+}
+
+/* ---- Reloading ------------------------------------------------------ */
+
+static void save_listing(struct listing *l, struct ledger *state)
+	REQUIRES(l->lock)
+{
+	const struct inode *attr = &l->attr;
+	const struct saved record = {
+		.kind = SAVED_LISTING,
+		.listing = {l->id, l->ino, l->charge.uid, l->highest,
+			    l->last_number, attr->mode, attr->uid, attr->gid,
+			    (uint64_t)attr->atime_ns, (uint64_t)attr->mtime_ns},
+		.bytes = (const uint8_t *)l->last_name,
+		.len = l->last_len,
+	};
+
+	ledger_add(state, &record);
+	readdir_cookie_save(&l->cookies, l->id, state);
+}
+
+void readdir_save(struct fs *fs, struct ledger *state)
+{
+	struct listing *l;
+
+	while ((l = any_listing(fs)) != NULL) {
+		mutex_lock(&l->lock);
+		save_listing(l, state);
+		mutex_unlock(&l->lock);
+		listing_free(fs, l);
+	}
+}
+
+void readdir_restore(struct fs *fs, const struct saved *record)
+{
+	const struct saved_listing *s = &record->listing;
+	struct control_name names[CONTROL_NAMES_MAX];
+	struct listing *l =
+		listing_add(fs, s->id, s->ino,
+			    charge_inherit(&fs->shares, (uid_t)s->opener,
+					   SHARE_HANDLES, LISTING_HANDLES));
+
+	if (s->ino >= CONTROL_INO_MIN) {
+		const int n = control_list(&fs->control, s->ino, names);
+
+		set_names(l, names, MAX(n, 0));
+	}
+	l->attr = (struct inode){
+		.ino = s->ino,
+		.mode = (uint32_t)s->mode,
+		.uid = (uint32_t)s->uid,
+		.gid = (uint32_t)s->gid,
+		.nlink = 2, /* readdir_find_removed() clears it. */
+		.atime_ns = (int64_t)s->atime_ns,
+		.mtime_ns = (int64_t)s->mtime_ns,
+	};
+	mutex_lock(&l->lock);
+	l->highest = s->highest;
+	l->last_number = s->last_number;
+	l->last_len = record->len;
+	memcpy(l->last_name, record->bytes, record->len);
+	mutex_unlock(&l->lock);
+}
+
+void readdir_restore_cookie(struct fs *fs, const struct saved *record)
+{
+	struct listing *l = listing_of(fs, record->cookie.listing);
+
+	if (l != NULL) {
+		mutex_lock(&l->lock);
+		readdir_cookie_add(&l->cookies, record->cookie.number,
+				   (const char *)record->bytes, record->len,
+				   record->cookie.restarts != 0);
+		mutex_unlock(&l->lock);
 	}
 }

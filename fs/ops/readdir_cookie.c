@@ -120,6 +120,24 @@ uint64_t readdir_cookie_find(const struct readdir_cookies *cookies,
 	return found.number;
 }
 
+void readdir_cookie_save(const struct readdir_cookies *cookies,
+			 uint64_t listing, struct ledger *state)
+{
+	for (size_t at = 0; at < cookies->used;) {
+		const struct cookie cookie = cookie_at(cookies, at);
+		const struct saved record = {
+			.kind = SAVED_COOKIE,
+			.cookie = {listing, cookie.number, cookie.restarts},
+			.bytes =
+				(uint8_t *)cookies->bytes + at + sizeof(cookie),
+			.len = cookie.len,
+		};
+
+		ledger_add(state, &record);
+		at += cookie_size(&cookie);
+	}
+}
+
 void readdir_cookie_clear(struct readdir_cookies *cookies)
 {
 	free(cookies->bytes);

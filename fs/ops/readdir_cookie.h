@@ -13,6 +13,7 @@
 #include <stdint.h>
 
 #include "fs/request/share.h"
+#include "fs/saved/ledger.h"
 
 enum { READDIR_COOKIE_BYTES_MAX = 64 * 1024 };
 
@@ -38,5 +39,8 @@ void readdir_cookie_add(struct readdir_cookies *cookies, uint64_t number,
  */
 uint64_t readdir_cookie_find(const struct readdir_cookies *cookies,
 			     uint64_t number, char *name, size_t *len);
+
+void readdir_cookie_save(const struct readdir_cookies *cookies,
+			 uint64_t listing, struct ledger *state);
 
 void readdir_cookie_clear(struct readdir_cookies *cookies);

@@ -67,6 +67,16 @@ static inline struct charge charge_new(struct shares *shares, uid_t uid,
 /* Adds to the charge, or returns false if that exceeds the user's share. */
 bool charge_add(struct charge *charge, size_t amount);
 
+/* Charges for an object of the last daemon. One beyond the share is free. */
+static inline struct charge charge_inherit(struct shares *shares, uid_t uid,
+					   enum share_kind kind, size_t amount)
+{
+	struct charge charge = charge_new(shares, uid, kind);
+
+	(void)charge_add(&charge, amount);
+	return charge;
+}
+
 /* Returns the whole amount to the pool. The charge can be used again. */
 void charge_clear(struct charge *charge);
 

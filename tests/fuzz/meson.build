@@ -23,6 +23,7 @@ fuzz_targets = {
   'record': [store_dep],
   'recover': [cluster_dep],
   'report': [report_dep, fs_dep, cluster_dep],
+  'saved': [fs_dep],
   'segment': [cluster_dep],
   'token': [cluster_dep],
   'transaction': [store_dep],

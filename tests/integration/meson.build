@@ -65,6 +65,7 @@ quick_tests = {
   'faults/recover_killed': ['rename'], # System calls.
   'cluster/learner': [],
   'cluster/leases': [],
+  'admin/reload': [],
   'admin/reload_checks': [],
   'posix/rename': [],
   'admin/recipes': [],

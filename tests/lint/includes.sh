@@ -16,7 +16,7 @@
 LAYERS='
 packaging
 fs/daemon fs/mount fs/control_ops fs/ops fs/lock fs/inotify fs/cache fs/file
-fs/request fs/control fs/config fs/proc
+fs/request fs/saved fs/control fs/config fs/proc
 cluster/api cluster cluster/huffctl cluster/huffctl/setup
 cluster/huffctl/history cluster/huffctl/import cluster/huffctl/online
 cluster/huffctl/offline cluster/node cluster/quarantine

@@ -143,6 +143,30 @@ void watcher_close(struct watcher *watcher)
 	(void)watcher;
 }
 
+void watcher_set_offline(struct watcher *watcher)
+{
+	(void)watcher;
+}
+
+void watch_each(struct watch *watch,
+		void (*cb)(void *ctx, const struct event *event), void *ctx)
+{
+	(void)watch;
+	(void)cb;
+	(void)ctx;
+}
+
+void node_leave(struct node *node)
+{
+	(void)node;
+}
+
+void node_halt(struct node *node, struct node_memory *out)
+{
+	(void)node;
+	*out = (struct node_memory){0};
+}
+
 int store_session(struct store *store, uint64_t session, uint64_t *last_seq)
 {
 	(void)store;

@@ -50,6 +50,12 @@ deferred_lib = static_library(
 deferred_dep = declare_dependency(link_with: deferred_lib)
 deferred_wrapped = ['clock_ms', 'store_getattr', 'node_read_barrier']
 
+saved_sample_dep = declare_dependency(
+  compile_args: '-DSAMPLE="@0@"'.format(
+    meson.project_source_root() / 'tests' / 'compat' / 'saved_state_1',
+  ),
+)
+
 unit_tests += {
   'fs/cache/backlog': {'deps': [fs_dep]},
   'fs/cache/generation': {'deps': [fs_dep]},
@@ -150,4 +156,6 @@ unit_tests += {
     'wrap': requests_wrapped,
   },
   'fs/request/share': {'deps': [fs_dep]},
+  'fs/saved/ledger': {'deps': [fs_dep]},
+  'fs/saved/record': {'deps': [fs_dep, saved_sample_dep]},
 }

@@ -1,0 +1,73 @@
+/*
+ * Carries the state of fs/ over to the next daemon of a kept mount. This list
+ * accounts for all of it, and must name every new field or module.
+ *
+ * The ledger (fs/saved/ledger.h) has what the kernel was given. Its modules
+ * update it as they run, so that it also survives a crash:
+ *
+ *   refs.h, known.h   the kernel's references; their use counts as recent
+ *   page_cache.h      the open files; their pages are invalidated
+ *   invalidate.h      the cached names and attributes; all are checked
+ *   generation.h      the new generations
+ *   inotify.h         the last revision replayed
+ *   .watch            the kernel's poll handles; the pollers are woken
+ *
+ * The saved state is written for a reload, once only waits are in flight:
+ *
+ *   struct node_memory   the session, expired orphans and recent events
+ *   handle.h             provisional files, aliases, handles and lock owners
+ *   cleanup.h            unlocks and cancels that wait for a retry
+ *   readdir.c            listings and their cookies
+ *   control_file.h       open control files
+ *   waiter.h, .watch     the requests that wait; they are processed again
+ *
+ * These are rebuilt:
+ *
+ *   share.h              each restored object charges its user again
+ *   IDs and counters     start from the epoch, so none is used twice
+ *   control.h            inode numbers depend only on names
+ *
+ * These are lost:
+ *
+ *   views of the store   read views and listings go on as when they expire;
+ *                        a descriptor of .snapshot gets ESTALE
+ *   hints and shortcuts  barrier_reuse.h, retries.h, surplus.h, fs/proc, the
+ *                        last LOOKUPs of generation.h, root_local_until_ms
+ *   reports              .error, the metrics, the warnings that are given once
+ *
+ * Thread: the one that starts and stops the mount.
+ */
+#pragma once
+
+#include "fs/ops/context.h"
+
+struct resume {
+	struct ledger *state;      /* NULL except during a reload. */
+	struct node_memory memory; /* Its events point into `state`. */
+	atomic_bool is_pending;    /* The open files are not known yet. */
+};
+
+/*
+ * Reads the saved state in `fd`, or none with -1, and fills resume->memory.
+ * Errors: -EOVERFLOW too many epochs; those of ledger_open(). Owns:
+ * resume_fini().
+ */
+int resume_begin(struct resume *resume, struct fs *fs, uint64_t epoch, int fd);
+void resume_fini(struct resume *resume);
+
+/*
+ * Opens the ledger in `fd` and restores its records. The page cache's thread
+ * must run, and the other threads must not. Errors: those of ledger_open().
+ */
+int resume_ledger(const struct resume *resume, struct fs *fs,
+		  struct fuse_session *session, int fd);
+
+/* Restores the saved state and frees it. Only the workers may be missing. */
+void resume_state(struct resume *resume, struct fs *fs,
+		  struct fuse_session *session);
+
+/*
+ * Halts the node and writes the state to `fd`. The mount's threads must have
+ * stopped, after waiters_suspend(). Errors: those of ledger_open().
+ */
+int resume_save(struct fs *fs, int fd);

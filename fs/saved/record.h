@@ -1,0 +1,187 @@
+/*
+ * The format in which a daemon leaves its state to the next one, which may be a
+ * later release. fs/mount/resume.h says what is saved, and huffleraft-format(5)
+ * describes the bytes.
+ *
+ * A record has a kind, the numbers of that kind's struct, and a string of
+ * bytes. So the structs below are the format: never renumber a kind or move a
+ * field. A release may add kinds and append fields. A reader skips those that
+ * it does not know, and takes missing fields for 0. Only a change that makes
+ * this unsafe needs a new SAVED_VERSION.
+ *
+ * Times in ms are those of clock_ms(), which all processes share.
+ *
+ * Thread: any.
+ */
+#pragma once
+
+#include <stddef.h>
+#include <stdint.h>
+
+#define SAVED_MAGIC UINT64_C(0x4556415346465548) /* "HUFFSAVE" */
+
+enum {
+	SAVED_VERSION = 1,
+	SAVED_ALIGNMENT = 32, /* The size of a record is a multiple of this. */
+	SAVED_NUMBERS_MAX = 24,
+	SAVED_REQUEST_MAX = 128,
+};
+
+enum saved_kind {
+	SAVED_FREE = 0, /* Unused space. */
+	SAVED_HEADER = 1,
+	/* What the kernel has been given. These also survive a crash. */
+	SAVED_REF = 2,
+	SAVED_PAGES = 3,
+	SAVED_CACHED = 4,
+	SAVED_GENERATION = 5,
+	SAVED_POLL = 6,
+	SAVED_INOTIFY = 7,
+	/* These are written for a reload. */
+	SAVED_NODE = 8,
+	SAVED_EXPIRED = 9,
+	SAVED_EVENT = 10,
+	SAVED_PROVISIONAL = 11,
+	SAVED_ALIAS = 12,
+	SAVED_HANDLE = 13,
+	SAVED_OWNER = 14,
+	SAVED_CLEANUP = 15,
+	SAVED_LISTING = 16,
+	SAVED_COOKIE = 17,
+	SAVED_CONTROL = 18,
+	SAVED_REQUEST = 19,
+	SAVED_KINDS,
+};
+
+struct saved_header {
+	uint64_t magic, version;
+};
+
+/* A struct inode_ref. `type` is that of its known_inode. */
+struct saved_ref {
+	uint64_t ino, lookups, keeps_file, keeps_open, is_wal_index, type;
+};
+
+/* An open file, whose pages may be cached. */
+struct saved_pages {
+	uint64_t ino, handles, writers;
+};
+
+/* A name in the directory `ino`, or without bytes the attributes of `ino`. */
+struct saved_cached {
+	uint64_t ino, target, is_ambiguous, until_ms;
+};
+
+struct saved_generation {
+	uint64_t ino, generation;
+};
+
+/* A struct node_memory, and whether a proposal has had an unknown outcome. */
+struct saved_node {
+	uint64_t session, next_seq, inos_next, inos_end, spare_next, spare_end;
+	uint64_t quorum_lost_ms, had_unknown_outcome;
+};
+
+/* The bytes are the path. */
+struct saved_event {
+	uint64_t revision, ino, parent, replaced, origin, op, type;
+};
+
+/* The bytes are the name. */
+struct saved_provisional {
+	uint64_t ino, parent, mode, uid, gid, creator_gid, time_ns, created_ms;
+};
+
+struct saved_alias {
+	uint64_t ino, real;
+};
+
+struct saved_handle {
+	uint64_t id, ino, uid, tid, process, keeps_view, unreadable, for_exec;
+	uint64_t pending, truncate, truncated_ns, seen_written, truncated_by;
+	uint64_t unreported_errno, reported_size, seeked_end, due_ms;
+	uint64_t view_read_start, view_ended, view_released, view_end;
+	uint64_t view_rewritten, last_from, last_to;
+};
+
+/* A lock owner that has used the handle. It follows that handle. */
+struct saved_owner {
+	uint64_t handle, kernel_id, kind, id, session, granted;
+};
+
+/* The cancellation of the LOCK command `seq`, or with 0 an unlock. */
+struct saved_cleanup {
+	uint64_t ino, session, seq, owner, kind, is_gone;
+};
+
+/* An open directory. The bytes are the last name returned. */
+struct saved_listing {
+	uint64_t id, ino, opener, highest, last_number;
+	uint64_t mode, uid, gid, atime_ns, mtime_ns;
+};
+
+/* The bytes are the name. It follows its listing. */
+struct saved_cookie {
+	uint64_t listing, number, restarts;
+};
+
+/* An open control file. The bytes are its text, line or document. */
+struct saved_control {
+	uint64_t id, ino, uid;
+	uint64_t revision, was_read, is_offline; /* Of .watch. */
+	uint64_t has_ended, result_errno;        /* Of .txn. */
+};
+
+/* The bytes are the kernel's message. The numbers name its queued LOCK. */
+struct saved_request {
+	uint64_t session, seq;
+};
+
+struct saved {
+	uint32_t kind;
+	union {
+		uint64_t numbers[SAVED_NUMBERS_MAX];
+		struct saved_header header;
+		struct saved_ref ref;
+		struct saved_pages pages;
+		struct saved_cached cached;
+		struct saved_generation generation;
+		uint64_t poll_handle; /* The kernel's, for .watch. */
+		uint64_t replayed;    /* The last revision, for -o inotify. */
+		struct saved_node node;
+		uint64_t expired_ino;
+		struct saved_event event;
+		struct saved_provisional provisional;
+		struct saved_alias alias;
+		struct saved_handle handle;
+		struct saved_owner owner;
+		struct saved_cleanup cleanup;
+		struct saved_listing listing;
+		struct saved_cookie cookie;
+		struct saved_control control;
+		struct saved_request request;
+	};
+	const uint8_t *bytes;
+	size_t len;
+
+	size_t slot; /* Its offset, if it was read from a ledger. */
+	size_t size; /* Set by saved_decode(). */
+};
+
+/* Returns the size of the encoded record. */
+size_t saved_size(const struct saved *record);
+
+/*
+ * Writes saved_size() bytes to `out`, which is aligned. The size and the kind
+ * are stored last and at once, so a killed process leaves no partial record.
+ */
+void saved_encode(const struct saved *record, uint8_t *out);
+
+/* Turns an encoded record into one of the kind SAVED_FREE, of the same size. */
+void saved_erase(uint8_t *encoded);
+
+/*
+ * Decodes the record at the start of `buf`; out->bytes points into it. Returns
+ * 1, or 0 if no record follows. Errors: -EBADMSG.
+ */
+int saved_decode(struct saved *out, const uint8_t *buf, size_t len);

@@ -65,6 +65,7 @@ cluster_lib = static_library(
   'node/quota.c',
   'node/reconcile.c',
   'node/status.c',
+  'node/tree_check.c',
   'node/wiring.c',
   'node/witness.c',
   'quarantine/duplicate.c',

@@ -37,6 +37,7 @@ fs_lib = static_library(
   'control_ops/backup.c',
   'control_ops/membership.c',
   'control_ops/table.c',
+  'control_ops/tree_check.c',
   'control_ops/txn_file.c',
   'control_ops/watch.c',
   'file/deferred.c',

@@ -5,10 +5,11 @@
  *   SNAPSHOT_REQUEST, _ACK   snapshot/send.h
  *   other SNAPSHOT_*         snapshot/receive.h
  *   status messages          quarantine/rollback.h, snapshot/repair.h, status.h
+ *   CHECK                    status.h
  *   all others               replica/rpc.h: Raft, forwarded writes, ReadIndex
  *
- * Without a consensus core the node drops all messages, as if the network had
- * lost them. Only a repair still receives its snapshot.
+ * Without a consensus core the node drops messages, as if the network had lost
+ * them. It keeps only CHECK, and during a repair its snapshot.
  *
  * Thread: loop.
  */
@@ -84,7 +85,10 @@ static void message_cb(void *ctx, struct peer *peer, struct wire_message *m)
 	int rv = 0;
 
 	assert_on_loop();
-	if (node->replica.phase == REPLICA_RUNNING) {
+	if (m->type == WIRE_CHECK) {
+		peer->check = m->check;
+		replica_mark_changed(&node->replica);
+	} else if (node->replica.phase == REPLICA_RUNNING) {
 		rv = route(node, peer, m);
 	} else if (node->replica.phase == REPLICA_REPAIRING &&
 		   m->type >= WIRE_SNAPSHOT_BEGIN &&
@@ -160,6 +164,7 @@ static void up_cb(void *ctx, const struct peer *peer)
 	replica_mark_changed(&node->replica);
 	rollback_connected(&node->rollback, peer,
 			   disk_full_here(&node->disk_full));
+	tree_check_send(&node->tree_check, peer);
 	if (node->replica.phase == REPLICA_RUNNING) {
 		rpc_connected(&node->replica, peer);
 	}

@@ -27,6 +27,11 @@ void node_report_corruption(struct node *node)
 	replica_fail_database(&node->replica, -EBADMSG);
 }
 
+uint64_t node_check_index(struct node *node)
+{
+	return atomic_load(&node->tree_check.index);
+}
+
 uint64_t node_new_request_id(struct node *node)
 {
 	return atomic_fetch_add(&node->next_request_id, 1) + 1;

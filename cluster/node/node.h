@@ -433,11 +433,19 @@ struct node_member {
 	bool witness;      /* False until it has connected. */
 	bool has_settings; /* Releases before 0.5.0 do not report them. */
 	struct wire_settings settings;
+	struct wire_check check; /* See node_check_index(). */
 };
 
 /* Copies the members, at most a second old, and returns their number. */
 unsigned node_members(struct node *node,
 		      struct node_member out[NODE_MEMBERS_MAX]) ANY_THREAD;
+
+/*
+ * Returns the index of the last entry with a COMMAND_CHECK that this node has
+ * applied since it started, or 0. A member's `check` is current if it has this
+ * index.
+ */
+uint64_t node_check_index(struct node *node) ANY_THREAD;
 
 /* Does not wait for the loop, but queries the database for its size. */
 void node_status(struct node *node, struct node_status *out) ANY_THREAD;

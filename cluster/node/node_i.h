@@ -18,6 +18,7 @@
 #include "cluster/node/pruning.h"
 #include "cluster/node/quota.h"
 #include "cluster/node/status.h"
+#include "cluster/node/tree_check.h"
 #include "cluster/node/witness.h"
 #include "cluster/quarantine/quarantine.h"
 #include "cluster/quarantine/rollback.h"
@@ -74,6 +75,7 @@ struct node {
 	struct pruning pruning;
 	struct witness witness;
 	struct quota quota;
+	struct tree_check tree_check;
 	struct events events;
 	struct status status;
 

@@ -124,6 +124,7 @@ static void fill_from_peer(const struct peer *peer, struct node_member *out)
 	out->received_bytes = peer->received_bytes;
 	out->has_settings = peer->has_settings;
 	out->settings = peer->settings;
+	out->check = peer->check;
 	out->last_contact_ms = peer->connection != NULL
 				       ? (int64_t)peer->connection->received_ms
 				       : (int64_t)peer->received_ms;
@@ -157,6 +158,7 @@ static ON_LOOP void fill_member(struct node *node,
 		out->disk_full = disk_full_here(&node->disk_full);
 		out->has_settings = true;
 		out->settings = node->identity.settings;
+		out->check = node->tree_check.state;
 		out->match = view->stored;
 		out->last_contact_ms = (int64_t)uv_now(&node->loop.uv);
 	} else if (peer != NULL) {

@@ -78,6 +78,7 @@ static void applied(void *ctx, const struct entry *entry,
 	applied_file_write(&node->applied_file, entry);
 	store_usage(node->replica.store, &usage);
 	quota_applied(&node->quota, entry, results, n, &usage);
+	tree_check_applied(&node->tree_check, results, n);
 }
 
 static void lock_granted(void *ctx, uint64_t session, uint64_t seq)
@@ -328,6 +329,7 @@ void wiring_init(struct node *node)
 	node->disk_full.receiver = &node->receiver;
 	node->pruning.replica = r;
 	node->pruning.compaction = &node->compaction;
+	node->tree_check.replica = r;
 	node->identity.settings = (struct wire_settings){
 		.election_timeout_ms = node->config.election_timeout_ms,
 		.value_max_bytes = node->config.value_max_bytes,
@@ -344,6 +346,7 @@ void wiring_init(struct node *node)
 void wiring_fini(struct node *node)
 {
 	watch_close(node->watch);
+	tree_check_fini(&node->tree_check);
 	replica_fini(&node->replica);
 	applied_file_close(&node->applied_file);
 	install_fini(&node->install);

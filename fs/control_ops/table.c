@@ -9,6 +9,7 @@
 #include "fs/control/status.h"
 #include "fs/control_ops/backup.h"
 #include "fs/control_ops/membership.h"
+#include "fs/control_ops/tree_check.h"
 #include "fs/control_ops/txn_file.h"
 #include "fs/control_ops/watch.h"
 
@@ -118,5 +119,7 @@ const struct control_file control_files[] = {
 	 .arg = STATUS_LAST_CONTACT},
 
 	{"keeper", S_IFREG | 0444, ".ctl", .text = get_keeper},
+	{"check", S_IFREG | 0600, ".ctl", .text = tree_check_text,
+	 .ops = &tree_check_ops},
 	{0},
 };

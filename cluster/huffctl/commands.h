@@ -35,6 +35,7 @@ struct arguments {
 	bool deletes;
 	bool dry_run;
 	bool atomic;
+	bool cluster;
 	bool patch;
 };
 
@@ -58,6 +59,7 @@ int status_list_locks(const struct arguments *args);
 int status_doctor(const struct arguments *args);
 int transaction_run(const struct arguments *args);
 int transaction_put(const struct arguments *args);
+int tree_check_run(const struct arguments *args);
 int watch_run(const struct arguments *args); /* Returns only after an error. */
 
 /* For a running node, in import/. */

@@ -51,7 +51,8 @@ enum {
 	OPTION_PATCH = 1 << 22,
 	OPTION_TO = 1 << 23,
 	OPTION_BEFORE = 1 << 24,
-	OPTION_REQUIRED = OPTION_TO | OPTION_BEFORE,
+	OPTION_CLUSTER = 1 << 25, /* Selects one of two commands of a name. */
+	OPTION_REQUIRED = OPTION_TO | OPTION_BEFORE | OPTION_CLUSTER,
 	OPTION_PLACES = OPTION_DATA_DIR | OPTION_MOUNT,
 	/* Setting up a node takes both places, and needs neither. */
 	OPTION_SETUP = OPTION_PLACES | OPTION_CONFIG | OPTION_LISTEN,
@@ -141,6 +142,8 @@ static const struct option_spec {
 	 "the revision, time or named point to return to"},
 	{"before", 0, OPTION_BEFORE, KIND_WHEN, FIELD(when),
 	 "the oldest revision, time or named point to keep"},
+	{"cluster", 0, OPTION_CLUSTER, KIND_FLAG, FIELD(cluster),
+	 "compare the running members"},
 };
 
 static const struct subcommand {
@@ -182,6 +185,13 @@ static const struct subcommand {
 	 "a remedy for each problem. Exits with 1 after a warning or an error.\n"
 	 "\n"
 	 "  $ huffctl doctor\n"},
+	{"check", NULL, OPTION_MOUNT | OPTION_CLUSTER, tree_check_run,
+	 "check that all members have the same tree",
+	 "Makes every member hash its tree at one revision, while writes go on.\n"
+	 "Exits with 4 if a member differs, and with 75 if one does not answer.\n"
+	 "For root and the daemon's user.\n"
+	 "\n"
+	 "  # huffctl check --cluster\n"},
 	{"locks", NULL, OPTION_MOUNT | OPTION_JSON, status_list_locks,
 	 "list who holds and who waits for locks",
 	 "Lists the file locks of all machines. A file's holders come before\n"
@@ -301,6 +311,7 @@ static const struct subcommand {
 	 "check that the database is consistent",
 	 "Checks that the records of a stopped node's database agree with each\n"
 	 "other. Changes nothing, and exits with 4 if it has findings.\n"
+	 "For running nodes, see huffctl help check --cluster.\n"
 	 "\n"
 	 "  $ huffctl check --data-dir /var/lib/huffleraft/default\n"},
 	{"dump", NULL, OPTION_DATA_DIR, inspect_dump,
@@ -442,6 +453,9 @@ static int print_command_help(const struct subcommand *c)
 	(void)printf("Usage: huffctl %s", c->name);
 	if ((c->options & OPTION_PLACES) == OPTION_DATA_DIR) {
 		(void)printf(" --data-dir DIR");
+	}
+	if ((c->options & OPTION_CLUSTER) != 0) {
+		(void)printf(" --cluster");
 	}
 	if ((c->options & ~OPTION_DATA_DIR) != 0) {
 		(void)printf(" [OPTION...]");
@@ -635,6 +649,10 @@ static int run(const struct command_line *line)
 	for (size_t i = 0; i < ARRAY_SIZE(subcommands); i++) {
 		unsigned name_words = match(subcommands[i].name, line);
 
+		if ((subcommands[i].options & ~line->options &
+		     OPTION_CLUSTER) != 0) {
+			continue;
+		}
 		if (name_words != 0 && line->wants_help) {
 			return output_flush(
 				print_command_help(&subcommands[i]));

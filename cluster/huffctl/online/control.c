@@ -115,6 +115,16 @@ static int read_file(const char *mount, const char *name, struct reading *out,
 	return rv == 0 ? 0 : mount_explain(mount, name, rv, err);
 }
 
+int control_text(const char *mount, const char *name, char out[REPORT_FILE_MAX],
+		 struct err *err)
+{
+	struct reading file;
+	int rv = read_file(mount, name, &file, err);
+
+	memcpy(out, file.text, sizeof(file.text));
+	return rv;
+}
+
 int control_report(const char *mount, struct report *out, json_t **json,
 		   struct err *err)
 {

@@ -14,6 +14,10 @@
 int control_report(const char *mount, struct report *out, json_t **json,
 		   struct err *err);
 
+/* Reads a short control file. */
+int control_text(const char *mount, const char *name, char out[REPORT_FILE_MAX],
+		 struct err *err);
+
 /* Adds the tokens' fingerprints, if the daemon shows them to this user. */
 void control_add_fingerprints(const char *mount, struct report *report);
 

@@ -62,6 +62,8 @@ check_events_refused 2
 if ! release_has 5; then
 	check "an import is refused" exits_with 5 "cluster version" \
 		limit "$HUFFCTL" import "$COMPAT" "$WORK/m2/imported"
+	check "and a check of the cluster" exits_with 5 "needs cluster version 5" \
+		limit "$HUFFCTL" check --cluster --mount "$WORK/m2"
 	check "and so is an edit" exits_with 5 "edits need cluster version 5" \
 		in_shell sh 'echo "$1" | "$HUFFCTL" txn --mount "$2"' \
 		'{"edit": [{"op": "remove", "path": "a"}]}' "$WORK/m2"
@@ -94,6 +96,8 @@ check "a learner joins" node_serves 4
 check "and saves the version" poll has_version 4 "$NEWEST"
 check "it has the released tree" has_listed_tree "$WORK/m4"
 check_old_files flushed 2 1 3 4
+check "all members have the same hash" \
+	poll limit "$HUFFCTL" check --cluster --mount "$WORK/m2"
 check "an import works" limit "$HUFFCTL" import "$COMPAT" "$WORK/m2/imported"
 check "-o inotify takes effect without a restart" raises_inotify_event
 check "all stop" stop_cluster

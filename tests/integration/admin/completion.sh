@@ -52,7 +52,9 @@ check "options may precede it" is "finish" \
 	offers "$HUFFCTL" --mount /mnt upgrade ""
 check "only the command's options" is "--help --learner --mount" \
 	offers "$HUFFCTL" member add -
-check "those of a stopped node" is "--data-dir --help" offers "$HUFFCTL" check -
+check "those of a stopped node" is "--data-dir --help" offers "$HUFFCTL" dump -
+check "those of two commands with one name" \
+	is "--cluster --data-dir --help --mount" offers "$HUFFCTL" check -
 check "the value of --mount" is "<dirnames>" offers "$HUFFCTL" status --mount ""
 check "options with values" is "--from --help --json --mount --wait" \
 	offers "$HUFFCTL" watch -

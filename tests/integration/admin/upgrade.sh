@@ -208,6 +208,8 @@ release_has "$NEWEST" || check_finishing
 for i in 1 2 3; do
 	check "n$i has every line once" is_complete "$WORK/m$i/log"
 done
+check "all members have the same hash" \
+	poll limit "$HUFFCTL" check --cluster --mount "$WORK/m1"
 check "all stop" stop_cluster
 for i in 1 2 3; do
 	check "the files of n$i are intact" \

@@ -1,0 +1,205 @@
+#!/bin/sh
+#
+# Runs huffctl check --cluster on two voters, a witness and a learner, plants a
+# difference, and follows the printed remedy.
+#
+# Usage: huffctl_check.sh [slow]
+#   slow  also test a large tree, an embedded node, a member that does not
+#         answer, a corrupt table, and a restored backup
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/background_lib.sh
+. "$(dirname "$0")/../lib/background_lib.sh"
+# shellcheck source=tests/integration/lib/embedded_lib.sh
+. "$(dirname "$0")/../lib/embedded_lib.sh"
+
+need_fuse
+CONTROL=$WORK/m1/.ctl/check
+
+# compare [I]: checks the cluster through node I, by default node 1.
+compare() {
+	limit "$HUFFCTL" check --cluster --mount "$WORK/m${1:-1}"
+}
+
+# shows NAME RESULT: searches the table that exits_with has captured.
+shows() {
+	grep -E "^$1 .*  $2\$" "$WORK/captured"
+}
+
+# reaches N [I]: succeeds if that node reaches N members, itself included.
+reaches() {
+	[ "$(limit "$HUFFCTL" member list --mount "$WORK/m${2:-1}" |
+		grep -c ' ok$')" = "$1" ]
+}
+
+# all_equal N: expects a successful check of N members.
+all_equal() {
+	poll reaches "$1" && exits_with 0 "ok: all members" compare &&
+		is "$1" grep -c ' equal$' "$WORK/captured"
+}
+
+launch_witness() {
+	# shellcheck disable=SC2086 # A list of words.
+	"$HUFFLERAFT" -f --witness --data-dir "$WORK/d3" --name n3 \
+		--listen "$(address_of 3)" --join "$(address_of 1)" $NODE_OPTIONS \
+		>>"$WORK/n3.log" 2>&1 &
+	echo "$!" >"$WORK/n3.pid"
+	track_pid "$!"
+}
+
+# plant_difference I: changes a record in the database of the stopped node I.
+plant_difference() {
+	"$TOOLS/corrupt_nlink" "$WORK/d$1"/db-* small
+}
+
+# follow_remedy I [OPTION...]: does what the captured output says.
+follow_remedy() {
+	grep '^  huffctl ' "$WORK/captured" |
+		sed "s,huffctl,& --mount $WORK/m1," >"$WORK/remedy"
+	is 1 grep -c "# n$1\$" "$WORK/remedy" && is 1 grep -c . "$WORK/remedy" &&
+		PATH=$(dirname "$HUFFCTL"):$PATH limit sh -e "$WORK/remedy" &&
+		stop_node_of "$1" || return 1
+	mv "$WORK/d$1" "$(mktemp -d "$WORK/aside.XXXXXX")"
+	launch_node "$@" --join "$(address_of 1)"
+	node_serves "$1"
+}
+
+check "two voters start" start_cluster 2
+launch_witness
+check "a witness joins" poll is_connected 1 3
+launch_node 4 --learner --history-retention 0 --join "$(address_of 1)"
+check "a learner without a history joins" node_serves 4
+[ "$FAILED" = 0 ] || finish
+check "files are written" in_shell sh 'cd "$1" && echo value >small &&
+	head -c 5000000 /dev/urandom >large && ln -s small link' "$WORK/m1"
+
+check "the control file is empty before a check" holds "$CONTROL" ""
+check "it refuses an unknown request" fails_with "Invalid argument" \
+	in_shell bash 'echo stop >"$1"' "$CONTROL"
+check "only its owner may use it" is 600 limit stat -c %a "$CONTROL"
+check "--cluster takes no data directory" \
+	exits_with 2 "does not accept --data-dir" \
+	"$HUFFCTL" check --cluster --data-dir "$WORK/d1"
+
+# Only node 2 keeps the removed file.
+background writer sh -c 'cd "$1" && head -c 50000 large >orphan &&
+	exec 3<orphan && rm orphan && echo writing &&
+	while head -c 50000 large >new && mv new busy; do :; done' sh "$WORK/m2"
+check "a program keeps writing" prints writer writing
+check "all members are equal" all_equal 4
+check "n2 reaches them" poll reaches 4 2
+check "and so does n4" poll reaches 4 4
+background other "$HUFFCTL" check --cluster --mount "$WORK/m2"
+check "a learner can ask" exits_with 0 "ok: all members" compare 4
+check "while another node does" exits other 0
+check "the program has not failed" ends_on writer TERM 143
+
+check "n2 stops" stop_node_of 2
+check "the check is incomplete" exits_with 75 "1 of 4 members" compare
+check "and names n2" shows n2 "unchecked: unreachable"
+
+check "its tree is changed" plant_difference 2
+launch_node 2
+check "n2 returns" poll reaches 4
+check "the check finds a difference" exits_with 4 "Replace" compare
+check "in n2" shows n2 differs
+check "and only there" is 3 grep -c ' equal$' "$WORK/captured"
+
+check "n4 stops" stop_node_of 4
+check "two of four are no majority" exits_with 4 "No majority" compare
+check "so n2 is not blamed" shows n2 disputed
+launch_node 4
+check "n4 returns" poll reaches 4 2
+
+check "n2 finds its own difference" exits_with 4 "Replace" compare 2
+check "the remedy can be followed" follow_remedy 2
+check "all members are equal again" all_equal 4
+
+if [ "${1:-}" != slow ]; then
+	check "all stop" stop_cluster
+	finish
+fi
+
+start_often() {
+	in_shell sh 'for i in $(seq "$2"); do echo start >"$1" || exit; done' \
+		"$CONTROL" "$1"
+}
+
+# has_state_of STATE: succeeds if some member's check is in that state.
+has_state_of() {
+	limit grep -q " $1 " "$CONTROL"
+}
+
+hash_shown() {
+	awk '$1 == "n1" { print $3 }' "$WORK/captured"
+}
+
+# Overwrites a part of the largest table, which holds file contents.
+corrupt_table() {
+	table=$(find "$WORK/d$1" -name '*.sst' -printf '%s %p\n' | sort -n |
+		sed -n '$s/^[0-9]* //p')
+	python3 "$(dirname "$0")/../lib/corrupt_file.py" 1 zero "$table" 40 60
+}
+
+check "n4 stops" stop_node_of 4
+check "it misses a check" start_often 1
+check "and much data" in_shell sh 'head -c 200M /dev/urandom >"$1"' \
+	"$WORK/m1/huge"
+: >"$WORK/n4.log"
+launch_node 4
+check "it catches up" node_serves 4
+check "by a snapshot" grep -q checkpoint-installed "$WORK/n4.log"
+check "so it has no hash for that check" has_state_of waiting
+check "the next check includes it" all_equal 4
+
+check "many checks replace each other" start_often 500
+check "a node stops in the middle of one" within 3000 stop_node_of 4
+check "the others miss none" start_often 500
+NODE_PRELOAD=$TOOLS/slowapply.so
+export SLOWAPPLY="$WORK/hold"
+launch_node 4
+NODE_PRELOAD=
+check "it replays them" node_serves 4
+check "all are equal" all_equal 4
+
+touch "$SLOWAPPLY"
+CALL_LIMIT=$((CALL_LIMIT + 30))
+check "a member that applies nothing ends the wait" \
+	exits_with 75 "1 of 4 members" compare
+check "and is named" shows n4 "unchecked: no answer in time"
+rm "$SLOWAPPLY"
+
+check "n4 stops" stop_node_of 4
+check "one of its tables is corrupted" corrupt_table 4
+launch_node 4
+check "n4 returns" poll reaches 4
+check "the check fails" exits_with 4 "Replace" compare
+check "and names it" shows n4 "unchecked: cannot read its database"
+check "its log names the file" grep 'check-failed.*\.sst' "$WORK/n4.log"
+check "the remedy can be followed" follow_remedy 4 --learner
+
+check "n4 leaves" limit rmdir "$WORK/m1/.join/$(address_of 4)"
+check "and stops" stop_node_of 4
+rm -r "$WORK/d4"
+check "an embedded node joins" start_embedded_node 4
+check "it is equal too" all_equal 4
+BEFORE=$(hash_shown)
+check "a backup is saved" \
+	limit "$HUFFCTL" snapshot save "$WORK/backup" --mount "$WORK/m1"
+check "the embedded node stops" stop_embedded_node
+check "all stop" stop_cluster
+
+rm -r "$WORK"/d[1-4] "$WORK"/aside.*
+check "the backup is restored" \
+	limit "$HUFFCTL" snapshot restore "$WORK/backup" --data-dir "$WORK/d1"
+launch_node 1
+check "the new cluster serves" node_serves 1
+check "a node joins it" join_node 2
+check "both are equal" all_equal 2
+check "with the hash from before the backup" is "$BEFORE" hash_shown
+check "all stop" stop_cluster
+
+finish

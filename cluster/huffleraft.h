@@ -213,6 +213,18 @@ struct huffle_config {
 
 	/* An enum huffle_read_mode. Default: HUFFLE_READ_QUORUM. */
 	uint64_t read_mode;
+
+	/* The fields below exist since version 0.5.0. */
+
+	/*
+	 * How long this node keeps earlier states of the tree, up to 366 days,
+	 * and the size at which it thins them, from 64 KiB to 1 TiB. A negative
+	 * time turns the history off. Both should be the same on all nodes,
+	 * because a snapshot carries its sender's history.
+	 * Defaults: 7 days and 256 MiB.
+	 */
+	int64_t history_retention_ms;
+	uint64_t history_bytes;
 };
 
 /* ---- Opening and closing ---------------------------------------------- */

@@ -21,12 +21,16 @@ enum {
 #define DEFAULT_DISK_RESERVE  (UINT64_C(64) << 20)
 #define DEFAULT_HISTORY_BYTES (UINT64_C(256) << 20)
 #define DEFAULT_HISTORY_MS    (UINT64_C(7) * 24 * 3600 * 1000)
+#define HISTORY_MS_MAX        (UINT64_C(366) * 24 * 3600 * 1000)
+#define HISTORY_BYTES_MIN     (UINT64_C(64) << 10)
+#define HISTORY_BYTES_MAX     (UINT64_C(1) << 40)
 
 /*
  * A later field must not start in what is padding today, because compiled
  * programs leave that uninitialised. Name the last field here.
  */
-_Static_assert(offsetof(struct huffle_config, read_mode) + sizeof(uint64_t) ==
+_Static_assert(offsetof(struct huffle_config, history_bytes) +
+			       sizeof(uint64_t) ==
 		       sizeof(struct huffle_config),
 	       "struct huffle_config must not end with padding");
 
@@ -39,6 +43,14 @@ static unsigned or_default(unsigned value, unsigned default_value)
 static const char *path_or_null(const char *path)
 {
 	return path != NULL && path[0] != '\0' ? path : NULL;
+}
+
+static uint64_t retention_of(int64_t ms)
+{
+	if (ms == 0) {
+		return DEFAULT_HISTORY_MS;
+	}
+	return ms < 0 ? 0 : (uint64_t)ms;
 }
 
 static struct node_config build_node_config(const struct huffle_config *config)
@@ -78,8 +90,11 @@ static struct node_config build_node_config(const struct huffle_config *config)
 		.disk_reserve_bytes = config->disk_reserve_bytes != 0
 					      ? config->disk_reserve_bytes
 					      : DEFAULT_DISK_RESERVE,
-		.history_retention_ms = DEFAULT_HISTORY_MS,
-		.history_bytes = DEFAULT_HISTORY_BYTES,
+		.history_retention_ms =
+			retention_of(config->history_retention_ms),
+		.history_bytes = config->history_bytes != 0
+					 ? config->history_bytes
+					 : DEFAULT_HISTORY_BYTES,
 	};
 }
 
@@ -183,6 +198,13 @@ static const char *check_config(struct node_config *c,
 	}
 	if (c->value_max_bytes > VALUE_LIMIT) {
 		return "value_max_bytes is more than 1 TiB";
+	}
+	if (c->history_retention_ms > HISTORY_MS_MAX) {
+		return "history_retention_ms is more than 366 days";
+	}
+	if (c->history_bytes < HISTORY_BYTES_MIN ||
+	    c->history_bytes > HISTORY_BYTES_MAX) {
+		return "history_bytes is not between 64 KiB and 1 TiB";
 	}
 	return check_credentials(c, insecure);
 }

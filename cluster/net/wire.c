@@ -99,6 +99,8 @@ static void code_settings(struct codec *c, struct wire_settings *m)
 	codec_u64(c, &m->quota_bytes);
 	codec_u64(c, &m->inodes_max);
 	code_bool(c, &m->is_witness);
+	codec_u64(c, &m->history_retention_ms);
+	codec_u64(c, &m->history_bytes);
 }
 
 static void code_check(struct codec *c, struct wire_check *m)

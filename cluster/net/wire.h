@@ -230,6 +230,8 @@ struct wire_settings {
 	uint64_t quota_bytes;
 	uint64_t inodes_max;
 	bool is_witness;
+	uint64_t history_retention_ms;
+	uint64_t history_bytes;
 };
 
 /* How far the sender has hashed its tree for a COMMAND_CHECK. */

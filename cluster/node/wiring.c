@@ -336,6 +336,8 @@ void wiring_init(struct node *node)
 		.quota_bytes = node->config.quota_bytes,
 		.inodes_max = node->config.inodes_max,
 		.is_witness = node->config.witness,
+		.history_retention_ms = node->config.history_retention_ms,
+		.history_bytes = node->config.history_bytes,
 	};
 	node->quota.bytes_max = node->config.quota_bytes;
 	node->quota.inodes_max = node->config.inodes_max;

@@ -341,12 +341,14 @@ static json_t *settings_json(const struct node_member *member)
 	if (!member->has_settings) {
 		return json_pack("{s:n}", "settings");
 	}
-	return json_pack("{s:{s:I, s:I, s:I, s:I}}", "settings",
+	return json_pack("{s:{s:I, s:I, s:I, s:I, s:I, s:I}}", "settings",
 			 "election_timeout_ms",
 			 (json_int_t)s->election_timeout_ms, "max_value_bytes",
 			 (json_int_t)s->value_max_bytes, "quota_bytes",
 			 (json_int_t)s->quota_bytes, "max_inodes",
-			 (json_int_t)s->inodes_max);
+			 (json_int_t)s->inodes_max, "history_retention_ms",
+			 (json_int_t)s->history_retention_ms, "history_bytes",
+			 (json_int_t)s->history_bytes);
 }
 
 static json_t *member_json(const struct node_member *member)

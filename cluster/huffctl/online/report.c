@@ -21,6 +21,8 @@ const struct report_setting report_settings[REPORT_SETTINGS] = {
 	{"max_value_bytes", "--max-value-bytes", ""},
 	{"quota_bytes", "--quota-bytes", ""},
 	{"max_inodes", "--max-inodes", ""},
+	{"history_retention_ms", "--history-retention", "ms"},
+	{"history_bytes", "--history-bytes", ""},
 };
 
 static json_t *split_lines(const char *text)

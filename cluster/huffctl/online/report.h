@@ -23,7 +23,7 @@ enum {
 };
 
 /* The settings that must be equal on all members. */
-enum { REPORT_SETTINGS = 4 };
+enum { REPORT_SETTINGS = 6 };
 extern const struct report_setting {
 	const char *key; /* In .members. */
 	const char *option;

@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <poll.h>
 
+#include "cluster/api/config.h"
 #include "cluster/huffleraft.h"
 #include "store/base/check.h"
 #include "store/base/thread.h"
@@ -211,6 +212,39 @@ TEST(a_new_cluster_needs_no_upgrade, FIXTURE)
 	huffle_status(f->nodes[0], &status);
 	assert_int_equal(status.newest_version, CLUSTER_VERSION_NEWEST);
 	assert_int_equal(huffle_finish_upgrade(f->nodes[0]), 0);
+}
+
+static int translate_history(int64_t retention_ms, uint64_t bytes,
+			     struct node_config *out)
+{
+	const struct huffle_config config = {
+		.data_dir = "data",
+		.listen = "127.0.0.1",
+		.history_retention_ms = retention_ms,
+		.history_bytes = bytes,
+	};
+	static struct config_addresses addresses;
+
+	return config_translate(&config, sizeof(config), &addresses, out, NULL);
+}
+
+TEST(the_history_has_defaults_and_limits_and_can_be_off)
+{
+	const int64_t day_ms = INT64_C(24) * 3600 * 1000;
+	struct node_config c;
+
+	assert_int_equal(translate_history(0, 0, &c), 0);
+	assert_int_equal(c.history_retention_ms, 7 * day_ms);
+	assert_int_equal(c.history_bytes, 256 << 20);
+	assert_int_equal(translate_history(366 * day_ms, 65536, &c), 0);
+	assert_int_equal(c.history_retention_ms, 366 * day_ms);
+	assert_int_equal(c.history_bytes, 65536);
+	assert_int_equal(translate_history(-1, 0, &c), 0);
+	assert_int_equal(c.history_retention_ms, 0);
+
+	assert_int_equal(translate_history(366 * day_ms + 1, 0, &c), -EINVAL);
+	assert_int_equal(translate_history(0, 65535, &c), -EINVAL);
+	assert_int_equal(translate_history(0, UINT64_MAX, &c), -EINVAL);
 }
 
 TEST(a_learner_reads_under_a_lease, FIXTURE)

@@ -262,7 +262,7 @@ bool waiters_suspend(struct waiters *waiters)
 	for (struct waiter *w = waiters->by_id; w != NULL; w = w->hh_id.next) {
 		n += !w->interrupted && atomic_load(&w->parties) == 1;
 	}
-	suspends = n == atomic_load(&waiters->requests->in_flight);
+	suspends = n == atomic_load(&waiters->requests->delaying_reload);
 	if (suspends) {
 		HASH_CLEAR(hh_command, waiters->by_command);
 		waiters->suspended = waiters->by_id;

@@ -115,8 +115,8 @@ void waiters_tick(struct waiters *waiters);
 void waiters_shutdown(struct waiters *waiters);
 
 /*
- * Returns true if no other request is in flight. The waits then never end in
- * this daemon, and waiters_save() passes them on. No request may arrive.
+ * Returns true if only waits and cleanups are in flight. The waits then never
+ * end in this daemon, and waiters_save() passes them on. No request may arrive.
  */
 bool waiters_suspend(struct waiters *waiters);
 void waiters_save(struct waiters *waiters, struct ledger *state);

@@ -47,6 +47,11 @@ void requests_attach(struct requests *requests, struct node *node)
 	requests->store = node_store(node);
 }
 
+static bool delays_reload(const struct request *r)
+{
+	return r->req != NULL || r->verb != VERB_LOCK;
+}
+
 struct request *request_new(struct requests *requests, fuse_req_t req,
 			    enum verb verb, size_t capacity)
 {
@@ -79,6 +84,7 @@ void *request_new_embedded(struct requests *requests, fuse_req_t req,
 		r->gid = ctx->gid;
 	}
 	atomic_fetch_add(&requests->in_flight, 1);
+	atomic_fetch_add(&requests->delaying_reload, delays_reload(r));
 	return r;
 }
 
@@ -87,6 +93,7 @@ void request_free(struct request *r)
 	struct requests *requests = r->requests;
 
 	charge_clear(&r->charge);
+	atomic_fetch_sub(&requests->delaying_reload, delays_reload(r));
 	free(r);
 	atomic_fetch_sub(&requests->in_flight, 1);
 }

@@ -52,6 +52,8 @@ struct requests {
 	/* The last read barrier passed at once, as under a read lease. */
 	atomic_bool reads_locally;
 	_Atomic uint64_t in_flight; /* Allocated and not yet freed. */
+	/* The same without cleanups, which the next daemon can repeat. */
+	_Atomic uint64_t delaying_reload;
 	/* The newest proposal with an unknown outcome, and the last applied. */
 	_Atomic uint64_t unknown_id;
 	_Atomic uint64_t applied_id;

@@ -4,19 +4,23 @@
 #include <string.h>
 #include <sys/param.h>
 
-static _Thread_local struct saved current;
+static _Thread_local struct {
+	const void *bytes;
+	size_t len;
+	struct saved_request queued;
+} current;
 
 void message_begin(const void *bytes, size_t len, struct saved_request queued)
 {
 	current.bytes = bytes;
 	current.len = len;
-	current.request = queued;
+	current.queued = queued;
 }
 
 struct message message_copy(void)
 {
 	struct message copy = {.len = MIN(current.len, sizeof(copy.words)),
-			       .queued = current.request};
+			       .queued = current.queued};
 
 	if (copy.len > 0) {
 		memcpy(copy.words, current.bytes, copy.len);

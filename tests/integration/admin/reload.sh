@@ -2,6 +2,8 @@
 #
 # Tests what programs keep across a reload, and that the kernel's caches follow
 # changes after a crash. lib/continuity.py has the cases.
+#
+# Usage: reload.sh [slow]    slow: also a reload while a call waits for a quorum
 
 # shellcheck disable=SC2016 # The inner shells expand their scripts.
 # shellcheck source=tests/integration/lib/lib.sh
@@ -46,13 +48,20 @@ start_programs() {
 	in_background closed 'exec 3>>"$1/closed" && flock 3 && echo locked &&
 		until [ -e "$2/close" ]; do sleep 0.02; done' "$MNT" "$WORK"
 	in_background watcher 'exec 3<"$1/.watch" && echo open && sed -u /online/q <&3' "$MNT"
-	job_says kept locked && job_says closed locked && job_says watcher open
+	in_background writer 'exec 3>>"$1/kept" && echo open &&
+		until [ -e "$2/write" ]; do sleep 0.02; done && echo x >&3' "$MNT" "$WORK"
+	job_says writer open && job_says kept locked &&
+		job_says closed locked && job_says watcher open
 }
 
 # The unlock that follows the close waits for a quorum.
 lose_quorum() {
 	stop_node_of 1 && stop_node_of 3 && job_says watcher offline &&
 		: >"$WORK/close" && poll test -e "$WORK/closed.status"
+}
+
+is_proposing() {
+	[ "$(status_field 2 pending)" -ge 2 ] # The unlock is one.
 }
 
 regain_quorum() {
@@ -70,6 +79,13 @@ check "no events were lost" not grep inotify-gap "$NODE_LOG"
 check "programs start" start_programs
 check "the quorum is lost" lose_quorum
 check "the node reloads without it" reload "$(pid_of 2)"
+if [ "${1:-}" = slow ]; then
+	: >"$WORK/write"
+	check "a write waits for the quorum" poll is_proposing
+	check "that does not hold up a reload" \
+		within $((15000 * TIME_FACTOR)) reload "$(pid_of 2)"
+	check "the call fails" job_ends writer 1
+fi
 check "it serves its local tree" limit ls "$WORK/m2/.stale/kept"
 check "the quorum returns" regain_quorum
 check "the watcher learns of that" job_ends watcher 0 online
@@ -77,6 +93,8 @@ check "a lock that was given up is released" limit flock "$WORK/m3/closed" true
 check "the other is still held" not limit flock -n "$WORK/m3/kept" true
 : >"$WORK/end"
 check "its holder can write" job_ends kept 0
+: >"$WORK/write"
+check "the other program ends" poll test -e "$WORK/writer.status"
 check "the nodes stop" stop_cluster
 
 finish

@@ -224,6 +224,27 @@ def a_listing_returns_each_name_once(a, b):
     equal(os.read(os.open("role", os.O_RDONLY, dir_fd=member), 9), b"voter\n")
 
 
+@after("reload")
+def seekdir_finds_its_name(a, b):
+    libc = ctypes.CDLL(None)
+    libc.opendir.restype = libc.readdir.restype = ctypes.c_void_p
+    libc.telldir.restype = ctypes.c_long
+    for name in "bcde":
+        os.mkfifo(f"{b}/{name}")
+    listing = ctypes.c_void_p(libc.opendir(a.encode()))
+
+    def next_name():
+        return ctypes.string_at(libc.readdir(listing) + 19)  # d_name
+
+    equal([next_name() for _ in range(4)], [b".", b"..", b"b", b"c"])
+    place = libc.telldir(listing)
+    yield
+    os.mkfifo(b + "/a")
+    yield
+    libc.seekdir(listing, ctypes.c_long(place))
+    equal(next_name(), b"d")
+
+
 # ---- The kernel's caches ----------------------------------------------
 
 
@@ -367,6 +388,15 @@ def a_signal_still_ends_a_wait(a, b):
     yield
     equal(wait.result(), (-1, errno.EINTR))
     equal(waiters(b + "/k"), 0)
+
+
+@after("reload")
+def a_wal_index_stays_on_one_node(a, b):
+    fd = create(a + "/db-shm", os.O_RDWR | os.O_EXCL)
+    fcntl.lockf(create(b + "/db-shm"), fcntl.LOCK_SH, 1, 128)
+    yield
+    yield
+    fails(errno.EBUSY, fcntl.lockf, fd, fcntl.LOCK_SH, 1, 128)
 
 
 # ---- Control files ----------------------------------------------------

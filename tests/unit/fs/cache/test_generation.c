@@ -1,6 +1,8 @@
 /*
  * Tests the table of last LOOKUPs and the generations of directories.
  */
+#include <sys/mman.h>
+
 #include "fs/cache/generation.h"
 #include "store/base/check.h"
 #include "store/format/command.h"
@@ -126,4 +128,30 @@ TEST(a_full_table_evicts_the_oldest, FIXTURE)
 	assert_int_equal(generation_of(generations, DIR + 1), GENERATION_FIRST);
 	assert_true(generation_of(generations, DIR + 2) > GENERATION_FIRST);
 	assert_int_equal(generations->bumped_n, GENERATION_BUMPED_MAX);
+}
+
+TEST(the_next_daemon_continues_the_generations)
+{
+	const int fd = memfd_create("ledger", MFD_CLOEXEC);
+	struct generations old = {0};
+	struct generations next = {0};
+	struct saved record = {0};
+
+	assert_int_equal(ledger_open(&old.ledger, fd), 0);
+	generation_init(&old);
+	generation_bump(&old, 7);
+	generation_bump(&old, 8);
+	generation_forget(&old, 7);
+	generation_init(&next);
+	while (ledger_next(old.ledger, &record)) {
+		generation_restore(&next, &record);
+	}
+	assert_int_equal(generation_of(&next, 7), GENERATION_FIRST);
+	assert_int_equal(generation_of(&next, 8), generation_of(&old, 8));
+	generation_bump(&next, 8);
+	assert_true(generation_of(&next, 8) > generation_of(&old, 8));
+	generation_fini(&next);
+	generation_fini(&old);
+	ledger_close(old.ledger);
+	assert_int_equal(close(fd), 0);
 }

@@ -544,6 +544,9 @@ struct store_dirent {
 /* Opens an iterator, which holds its own read view until it is closed. */
 int store_dir_open(struct store *store, uint64_t ino,
 		   struct store_dir **out) ANY_THREAD;
+/* Does the same with `view` unless that is NULL, and takes it in any case. */
+int store_dir_open_with(struct store *store, struct store_view *view,
+			uint64_t ino, struct store_dir **out) ANY_THREAD;
 /* Opens an iterator over `view`, which must stay open as long as it does. */
 int store_dir_open_in(struct store *store, const struct store_view *view,
 		      uint64_t ino, struct store_dir **out) ANY_THREAD;

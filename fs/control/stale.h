@@ -15,7 +15,6 @@
 #include <stdint.h>
 #include <string.h>
 
-#include "fs/control/past.h"
 #include "store/store.h"
 
 /* Above the store's inode numbers, and below CONTROL_INO_MIN. */

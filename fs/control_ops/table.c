@@ -8,6 +8,8 @@
 #include "fs/control/metrics.h"
 #include "fs/control/status.h"
 #include "fs/control_ops/backup.h"
+#include "fs/control_ops/history.h"
+#include "fs/control_ops/log_file.h"
 #include "fs/control_ops/membership.h"
 #include "fs/control_ops/tree_check.h"
 #include "fs/control_ops/txn_file.h"
@@ -121,5 +123,9 @@ const struct control_file control_files[] = {
 	{"keeper", S_IFREG | 0444, ".ctl", .text = get_keeper},
 	{"check", S_IFREG | 0600, ".ctl", .text = tree_check_text,
 	 .ops = &tree_check_ops},
+
+	{".rev", S_IFDIR | 0700, .ops = &rev_ops},
+	{"log", S_IFREG | 0400, ".ctl", .ops = &log_file_ops},
+	{"forget", S_IFREG | 0200, ".ctl", .ops = &forget_ops},
 	{0},
 };

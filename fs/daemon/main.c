@@ -292,6 +292,8 @@ static struct node_config node_config_of(struct app *a)
 		.quota_bytes = o->quota_bytes,
 		.inodes_max = o->inodes_max,
 		.disk_reserve_bytes = o->disk_reserve_bytes,
+		.history_retention_ms = o->history_retention_ms,
+		.history_bytes = o->history_bytes,
 		.logger = &a->sink.logger,
 		.ctx = a,
 		.is_open_cb = is_open_cb,

@@ -88,6 +88,7 @@ void fs_init(struct fs *fs, const struct options *options,
 	fs->invalidator.backlog.ctx = fs;
 	page_cache_init(&fs->page_cache, &fs->files);
 	generation_init(&fs->generations);
+	past_slots_init(&fs->past);
 	cleanups_init(&fs->cleanups, &fs->requests, cancelled_cb, &fs->waiters);
 	waiters_init(&fs->waiters, &fs->requests, &fs->cleanups);
 	mutex_init(&fs->listings.lock);
@@ -107,6 +108,7 @@ void fs_fini(struct fs *fs)
 	mutex_fini(&fs->listings.lock);
 	waiters_fini(&fs->waiters);
 	cleanups_fini(&fs->cleanups);
+	past_slots_fini(&fs->past);
 	generation_fini(&fs->generations);
 	page_cache_fini(&fs->page_cache);
 	invalidate_fini(&fs->invalidator);

@@ -18,6 +18,7 @@ static const char *const names[BUILTIN_UNKNOWN] = {
 	[BUILTIN_REV] = PREFIX "rev",
 	[BUILTIN_MOD_BY] = PREFIX "mod_by",
 	[BUILTIN_FENCE] = PREFIX "fence",
+	[BUILTIN_TREE] = PREFIX "tree",
 	[BUILTIN_TTL] = EXPIRY_TTL_XATTR,
 	[BUILTIN_EPHEMERAL] = EXPIRY_EPHEMERAL_XATTR,
 };
@@ -112,6 +113,13 @@ ssize_t builtin_xattr_get(struct fs *fs, enum builtin_xattr xattr, uint64_t ino,
 	uint64_t fence;
 	int rv;
 
+	if (past_contains(ino) && xattr == BUILTIN_TREE) {
+		return format_number(out, past_revision(&fs->past, ino), "");
+	}
+	if (past_contains(ino) &&
+	    (is_expiry(xattr) || xattr == BUILTIN_FENCE)) {
+		return -ENODATA;
+	}
 	if (is_expiry(xattr)) {
 		return get_expiry(fs, xattr, ino, out);
 	}
@@ -122,7 +130,7 @@ ssize_t builtin_xattr_get(struct fs *fs, enum builtin_xattr xattr, uint64_t ino,
 		rv = store_lock_fence(fs->store, ino, &fence);
 		return rv != 0 ? rv : format_number(out, fence, "");
 	}
-	rv = store_getattr(fs->store, NULL, ino, &inode);
+	rv = fs_getattr(fs, ino, &inode);
 	if (rv != 0) {
 		return rv;
 	}

@@ -17,6 +17,7 @@ enum builtin_xattr {
 	BUILTIN_REV,
 	BUILTIN_MOD_BY,
 	BUILTIN_FENCE,
+	BUILTIN_TREE,
 	BUILTIN_TTL,
 	BUILTIN_EPHEMERAL,
 	BUILTIN_UNKNOWN, /* Any other name with the prefix. */
@@ -31,7 +32,8 @@ enum builtin_xattr builtin_xattr_find(const char *name);
 bool builtin_xattr_always_exists(struct fs *fs, enum builtin_xattr xattr);
 
 /*
- * Computes a value for the store's inode `ino`, and returns its length.
+ * Computes a value for the store's inode `ino`, or for the kernel's under .rev,
+ * and returns its length.
  * Errors: -ENODATA, -ENOENT, -EBADMSG, -EIO.
  */
 ssize_t builtin_xattr_get(struct fs *fs, enum builtin_xattr xattr, uint64_t ino,

@@ -4,6 +4,9 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fs/ops/control_file.h"
+#include "store/history/history.h"
+
 enum { ORPHAN_BYTES_ALLOWED = 1 << 30 }; /* Whatever the quota. */
 
 void fs_reject_old_handle(fuse_req_t req, enum verb verb, uint64_t ino)
@@ -25,7 +28,12 @@ void fs_reject_old_handle(fuse_req_t req, enum verb verb, uint64_t ino)
 struct handle *handle_of(fuse_req_t req, enum verb verb, uint64_t ino,
 			 const struct fuse_file_info *fi)
 {
-	struct handle *handle = handle_find(&fs_of_req(req)->files, fi->fh);
+	static const struct control_ops read_only;
+	static struct handle past = {.ops = &read_only};
+	struct handle *handle =
+		past_contains(ino)
+			? &past
+			: handle_find(&fs_of_req(req)->files, fi->fh);
 
 	if (handle == NULL) {
 		fs_reject_old_handle(req, verb, ino);
@@ -90,7 +98,10 @@ int fs_admit_data(struct request *r)
 
 void fs_begin_read(struct request *r, uint64_t ino, request_step step)
 {
-	if (stale_contains(ino)) {
+	if (past_contains(ino) &&
+	    !shares_is_privileged(&fs_of(r)->shares, r->uid)) {
+		step(r, -EACCES);
+	} else if (stale_contains(ino)) {
 		step(r, node_check_local_tree(fs_of(r)->node));
 	} else {
 		request_read_barrier(r, step);
@@ -135,10 +146,34 @@ void fs_await_invalidation(struct request *r, request_step step)
 	}
 }
 
+int fs_view_open(struct fs *fs, uint64_t ino, struct store_view **out)
+{
+	int rv = 0;
+
+	*out = NULL;
+	if (past_contains(ino)) {
+		rv = history_view_open(fs->store, past_revision(&fs->past, ino),
+				       out);
+	}
+	return rv == -ENODATA || rv == -EOPNOTSUPP ? -ESTALE : rv;
+}
+
+void fs_view_close(struct fs *fs, struct store_view *view)
+{
+	if (view != NULL) {
+		store_view_close(fs->store, view);
+	}
+}
+
 int fs_getattr(struct fs *fs, uint64_t ino, struct inode *out)
 {
-	int rv = store_getattr(fs->store, NULL, stale_to_store(ino), out);
+	struct store_view *view;
+	int rv = fs_view_open(fs, ino, &view);
 
+	if (rv == 0) {
+		rv = store_getattr(fs->store, view, stale_to_store(ino), out);
+	}
+	fs_view_close(fs, view);
 	if (rv == 0) {
 		out->ino = ino;
 	}

@@ -15,6 +15,7 @@
 #include "fs/control/last_error.h"
 #include "fs/control/stale.h"
 #include "fs/file/handle.h"
+#include "fs/file/past.h"
 #include "fs/inotify/inotify.h"
 #include "fs/lock/cleanup.h"
 #include "fs/lock/waiter.h"
@@ -54,6 +55,7 @@ struct fs {
 	struct cleanups cleanups;
 	struct waiters waiters;
 	struct listings listings;
+	struct past_slots past;
 
 	/* The state of fs/control_ops/, which the handlers do not use. */
 	struct backups *backups;
@@ -97,7 +99,8 @@ static inline struct fs *fs_of_req(fuse_req_t req)
 
 /*
  * Returns the handle of a request for the inode `ino`. If the daemon that
- * opened it has crashed, replies with ESTALE and returns NULL.
+ * opened it has crashed, replies with ESTALE and returns NULL. The files under
+ * .rev need no state, and share one handle that is like a control file's.
  */
 struct handle *handle_of(fuse_req_t req, enum verb verb, uint64_t ino,
 			 const struct fuse_file_info *fi);
@@ -108,7 +111,7 @@ void fs_reject_old_handle(fuse_req_t req, enum verb verb, uint64_t ino);
 /*
  * Checks a name that a call is about to create, remove or rename.
  * Errors: -EPERM it is reserved or in a control directory; -EROFS it is under
- * .stale; -ENAMETOOLONG.
+ * .stale or .rev; -ENAMETOOLONG.
  */
 int fs_check_name(uint64_t parent, const char *name);
 
@@ -129,8 +132,9 @@ int fs_admit_data(struct request *r);
 
 /*
  * Runs the step once the store may be read for the kernel's inode `ino`: after
- * the read barrier, or at once under .stale. There the step gets the result of
- * node_check_local_tree().
+ * the read barrier, or at once under .stale and .rev. There the step gets the
+ * result of node_check_local_tree(), or -EACCES if the user may not see the
+ * past.
  */
 void fs_begin_read(struct request *r, uint64_t ino, request_step step);
 
@@ -142,7 +146,15 @@ void fs_begin_read(struct request *r, uint64_t ino, request_step step);
 void fs_await_invalidation(struct request *r, request_step step);
 
 /*
- * Reads the newest attributes of the kernel's inode `ino`, which must not be an
- * alias. Errors: those of store_getattr().
+ * Selects the view in which to read the kernel's inode `ino`: one of the past
+ * under .rev, and otherwise NULL. Owns: fs_view_close(), which accepts NULL.
+ * Errors: -ESTALE that revision is no longer kept or known; -EBADMSG; -EIO.
+ */
+int fs_view_open(struct fs *fs, uint64_t ino, struct store_view **out);
+void fs_view_close(struct fs *fs, struct store_view *view);
+
+/*
+ * Reads the attributes of the kernel's inode `ino`, which must not be an alias.
+ * Errors: those of fs_view_open() and store_getattr().
  */
 int fs_getattr(struct fs *fs, uint64_t ino, struct inode *out);

@@ -41,6 +41,9 @@ struct control_ops {
 	bool is_stream; /* It has no file position, like a pipe. */
 
 	/* For a directory. */
+	void (*lookup)(fuse_req_t req, uint64_t parent, const char *name);
+	/* Follows the read barrier. Returns the count. Owns: free(*out). */
+	int (*list)(struct request *r, int status, struct control_name **out);
 	void (*mkdir)(fuse_req_t req, uint64_t parent, const char *name);
 	void (*rmdir)(fuse_req_t req, uint64_t parent, const char *name);
 };

@@ -7,10 +7,10 @@
  *   FUSE worker    request_read_barrier()  passes at once, later, or times out
  *   off the loop   lookup_after_barrier()  reads the store and replies
  *
- * Requests under .stale take the same steps without the barrier, and their
- * replies are never cached. The root's attributes are an exception too, because
- * every path to .stale or a control file needs them: after ROOT_TIMEOUT_MS they
- * come from this node's local state.
+ * Requests under .stale and .rev take the same steps without the barrier, and
+ * their replies are never cached. The root's attributes are an exception too,
+ * because every path to .stale or a control file needs them: after
+ * ROOT_TIMEOUT_MS they come from this node's local state.
  *
  * Errors: -ETIMEDOUT from the read barrier; -EIO from the store.
  * Thread: FUSE workers, the work queue, and loop threads outside the loop.
@@ -30,6 +30,7 @@
 #include "fs/file/refs.h"
 #include "fs/ops/control_file.h"
 #include "fs/ops/handlers.h"
+#include "fs/ops/past_file.h"
 #include "fs/ops/reply.h"
 #include "fs/proc/caller.h"
 #include "store/base/check.h"
@@ -70,6 +71,10 @@ static bool lookup_local(struct fs *fs, fuse_req_t req, uint64_t parent,
 
 	if (stale_is_root_name(parent, name)) {
 		lookup_stale_root(fs, req, name);
+		return true;
+	}
+	if (control_ops_of(fs, parent)->lookup != NULL) {
+		control_ops_of(fs, parent)->lookup(req, parent, name);
 		return true;
 	}
 	if (ino != 0 && control_getattr(&fs->control, ino, &inode) == 0) {
@@ -122,6 +127,29 @@ static void lookup_dots_after_barrier(struct request *r, int status)
 	request_free(r);
 }
 
+static int lookup_in_store(struct request *r, struct inode *inode)
+{
+	struct fs *fs = fs_of(r);
+	const struct command *c = &r->proposal.command;
+	const uint64_t parent = stale_to_store(c->parent);
+	struct store_view *view;
+	int rv = fs_view_open(fs, c->parent, &view);
+
+	if (rv == 0) {
+		rv = store_lookup(fs->store, view, parent, c->name, c->name_len,
+				  inode);
+	}
+	fs_view_close(fs, view);
+	if (rv != 0) {
+		return view != NULL ? rv : request_name_status(r, parent, rv);
+	}
+	if (view != NULL && inode->ino >> PAST_STORE_BITS != 0) {
+		return -EOVERFLOW;
+	}
+	inode->ino = stale_to_kernel(inode->ino, c->parent);
+	return 0;
+}
+
 static void lookup_after_barrier(struct request *r, int status)
 {
 	struct fs *fs = fs_of(r);
@@ -136,19 +164,14 @@ static void lookup_after_barrier(struct request *r, int status)
 					c->name, r->tid, r->uid);
 	}
 	if (rv == 0) {
-		rv = store_lookup(fs->store, NULL, stale_to_store(c->parent),
-				  c->name, c->name_len, &inode);
-	}
-	if (rv == 0) {
-		inode.ino = stale_to_kernel(inode.ino, c->parent);
+		rv = lookup_in_store(r, &inode);
 	}
 	cache_s = invalidate_lookup_end(&fs->invalidator, &ref,
 					rv == 0 ? &inode : NULL);
 	request_record_barrier(r, rv == 0 ? &inode : NULL);
 	if (rv != 0) {
 		(void)retries_end(&fs->requests.retries, r->tid);
-		request_reply(r, request_name_status(
-					 r, stale_to_store(c->parent), rv));
+		request_reply(r, rv);
 		return;
 	}
 	retries_found(&fs->requests.retries, r->tid, inode.ino);
@@ -342,12 +365,17 @@ void fs_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 static void readlink_after_barrier(struct request *r, int status)
 {
 	char target[COMMAND_TARGET_MAX + 1];
+	struct store_view *view = NULL;
 	int rv = request_read_status(r, status);
 
 	if (rv == 0) {
-		rv = store_readlink(fs_of(r)->store, NULL,
+		rv = fs_view_open(fs_of(r), r->ino, &view);
+	}
+	if (rv == 0) {
+		rv = store_readlink(fs_of(r)->store, view,
 				    stale_to_store(r->ino), target);
 	}
+	fs_view_close(fs_of(r), view);
 	if (rv != 0) {
 		request_reply(r, request_ino_status(rv));
 		return;
@@ -525,6 +553,10 @@ void fs_op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	}
 	if (open_check_writable(fs, ino, fi->flags) != 0) {
 		request_reject(req, VERB_OPEN, ino, NULL, -EROFS);
+		return;
+	}
+	if (past_contains(ino)) {
+		past_op_open(req, ino);
 		return;
 	}
 	r = request_new_embedded(&fs->requests, req, VERB_OPEN,
@@ -728,6 +760,10 @@ void fs_op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 	const bool page = fi->lock_owner == 0;
 	struct io_request *io;
 
+	if (past_contains(ino)) {
+		past_op_read(req, ino, size, (uint64_t)offset);
+		return;
+	}
 	/* An error for a page would kill the program that has mapped it. */
 	if (handle == NULL && (!page || ino >= CONTROL_INO_MIN)) {
 		fs_reject_old_handle(req, VERB_READ, ino);
@@ -763,9 +799,8 @@ void fs_op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
 		handle_find(&fs_of_req(req)->files, fi->fh);
 	unsigned events = POLLIN | POLLRDNORM | POLLOUT | POLLWRNORM;
 
-	(void)ino;
 	if (handle == NULL) {
-		events |= POLLERR;
+		events |= past_contains(ino) ? 0 : POLLERR;
 	} else if (handle->ops != NULL && handle->ops->poll != NULL) {
 		events = handle->ops->poll(handle->state, &poll);
 	}

@@ -27,6 +27,7 @@
 #include <sys/stat.h>
 
 #include "fs/file/deferred.h"
+#include "fs/ops/control_file.h"
 #include "fs/ops/handlers.h"
 #include "fs/ops/readdir_cookie.h"
 #include "fs/ops/reply.h"
@@ -203,12 +204,17 @@ bool readdir_find_removed(struct fs *fs, uint64_t ino, struct inode *out)
 /* Pins a view of the newest state, positioned before the first name. */
 static int listing_pin(struct fs *fs, struct listing *l) REQUIRES(l->lock)
 {
+	struct store_view *view = NULL;
 	struct store_dir *dir;
 	struct inode self;
 	int rv = fs_getattr(fs, l->ino, &self);
 
 	if (rv == 0) {
-		rv = store_dir_open(fs->store, stale_to_store(l->ino), &dir);
+		rv = fs_view_open(fs, l->ino, &view);
+	}
+	if (rv == 0) {
+		rv = store_dir_open_with(fs->store, view,
+					 stale_to_store(l->ino), &dir);
 	}
 	if (rv != 0) {
 		return rv;
@@ -303,6 +309,24 @@ static void open_control_dir(struct fs *fs, fuse_req_t req, uint64_t ino)
 	reply_listing(fs, req, l);
 }
 
+static void open_listed_dir(struct request *r, int status)
+{
+	struct fs *fs = fs_of(r);
+	struct control_name *names = NULL;
+	const int n = control_ops_of(fs, r->ino)->list(r, status, &names);
+	struct listing *l =
+		n < 0 ? NULL : listing_new(fs, r->ino, r->uid, LISTING_HANDLES);
+
+	if (l == NULL) {
+		request_reply(r, n < 0 ? n : -ENFILE);
+	} else {
+		set_names(l, names, n);
+		reply_listing(fs, r->req, l);
+		request_free(r);
+	}
+	free(names);
+}
+
 static void opendir_after_barrier(struct request *r, int status)
 {
 	struct fs *fs = fs_of(r);
@@ -335,7 +359,7 @@ void fs_op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	struct request *r;
 
 	(void)fi;
-	if (ino >= CONTROL_INO_MIN) {
+	if (ino >= CONTROL_INO_MIN && control_ops_of(fs, ino)->list == NULL) {
 		open_control_dir(fs, req, ino);
 		return;
 	}
@@ -344,7 +368,9 @@ void fs_op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 		return;
 	}
 	r->ino = ino;
-	if (fs->options->cache_s == 0) {
+	if (ino >= CONTROL_INO_MIN) {
+		request_read_barrier(r, open_listed_dir);
+	} else if (fs->options->cache_s == 0 && !past_contains(ino)) {
 		/* Its LOOKUP passed the barrier. */
 		opendir_after_barrier(r, 0);
 	} else {
@@ -657,6 +683,10 @@ void readdir_restore(struct fs *fs, const struct saved *record)
 			    charge_inherit(&fs->shares, (uid_t)s->opener,
 					   SHARE_HANDLES, LISTING_HANDLES));
 
+	if (control_ops_of(fs, s->ino)->list != NULL) {
+		listing_free(fs, l); /* Its names need the read barrier. */
+		return;
+	}
 	if (s->ino >= CONTROL_INO_MIN) {
 		const int n = control_list(&fs->control, s->ino, names);
 

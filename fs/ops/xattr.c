@@ -68,13 +68,19 @@ static void getxattr_after_barrier(struct request *r, int status)
 	size_t value_max = MIN(xattr_of(r)->size, COMMAND_XATTR_MAX);
 	char *buf = malloc(MAX(value_max, BUILTIN_VALUE_MAX));
 	ssize_t n = buf == NULL ? -ENOMEM : request_read_status(r, status);
+	struct store_view *view = NULL;
 
 	if (n == 0) {
-		n = store_getxattr(fs->store, NULL, ino,
+		n = fs_view_open(fs, r->ino, &view);
+	}
+	if (n == 0) {
+		n = store_getxattr(fs->store, view, ino,
 				   r->proposal.command.name, buf, value_max);
 	}
+	fs_view_close(fs, view);
 	if (n == -ENODATA) {
-		n = builtin_xattr_get(fs, xattr_of(r)->builtin, ino, buf);
+		n = builtin_xattr_get(fs, xattr_of(r)->builtin,
+				      view != NULL ? r->ino : ino, buf);
 	}
 	reply_bytes(r, buf, n);
 	free(buf);
@@ -161,11 +167,16 @@ static void listxattr_after_barrier(struct request *r, int status)
 	struct fs *fs = fs_of(r);
 	char *list = malloc(STORE_XATTR_LIST_MAX);
 	ssize_t n = list == NULL ? -ENOMEM : request_read_status(r, status);
+	struct store_view *view = NULL;
 
 	if (n == 0) {
-		n = store_listxattr(fs->store, NULL,
+		n = fs_view_open(fs, r->ino, &view);
+	}
+	if (n == 0) {
+		n = store_listxattr(fs->store, view,
 				    files_real_ino(&fs->files, r->ino), list);
 	}
+	fs_view_close(fs, view);
 	reply_bytes(r, list,
 		    n < 0 ? n : (ssize_t)hide_trusted(r, list, (size_t)n));
 	free(list);

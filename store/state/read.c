@@ -401,9 +401,16 @@ int store_dir_open_in(struct store *store, const struct store_view *view,
 
 int store_dir_open(struct store *store, uint64_t ino, struct store_dir **out)
 {
-	struct store_view *view = store_view_open(store);
-	int rv = store_dir_open_in(store, view, ino, out);
+	return store_dir_open_with(store, NULL, ino, out);
+}
 
+int store_dir_open_with(struct store *store, struct store_view *view,
+			uint64_t ino, struct store_dir **out)
+{
+	int rv;
+
+	view = view != NULL ? view : store_view_open(store);
+	rv = store_dir_open_in(store, view, ino, out);
 	if (rv != 0) {
 		store_view_close(store, view);
 		return rv;

@@ -1,0 +1,25 @@
+/*
+ * .rev, whose entries are the tree at a revision, a time or a named point, and
+ * .ctl/forget. fs/ops serves what lies below those entries (file/past.h).
+ *
+ * A name is resolved after the read barrier, so a point or a `forget` holds on
+ * every node as soon as its call has returned.
+ *
+ * Errors: -ENODATA the tree is not kept. It is not -ENOENT, which would say
+ * that a file did not exist then. -EOPNOTSUPP the cluster version is too low.
+ * Thread: FUSE workers and the work queue.
+ */
+#pragma once
+
+#include "fs/ops/control_file.h"
+#include "store/history/history.h"
+
+extern const struct control_ops rev_ops;
+extern const struct control_ops forget_ops;
+
+/*
+ * Opens the history for a step that got `status`. With `needs_events`, fails
+ * with -EOPNOTSUPP unless it is on. Sets r->reason for an error.
+ */
+int history_open_for(struct request *r, int status, bool needs_events,
+		     struct history **out);

@@ -1,0 +1,147 @@
+/* Formats the lines of .ctl/log; see log_file.h. */
+#include "fs/control_ops/log_file.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+#include "fs/control_ops/history.h"
+#include "fs/ops/reply.h"
+#include "store/format/event_line.h"
+
+enum {
+	PREFIX_MAX = 128, /* The columns before those of .watch. */
+	/* Limits the time for which one READ occupies a thread. */
+	REPLY_BYTES_MAX = 32 * 1024,
+};
+
+struct log_reader {
+	struct mutex lock;
+	uint64_t revision; /* Of the next event. */
+	size_t len;        /* Of `line`. */
+	size_t copied;     /* The part of it that was read. */
+	char line[PREFIX_MAX + EVENT_LINE_MAX];
+};
+
+static char type_letter(uint32_t type)
+{
+	switch (type) {
+	case S_IFDIR:
+		return 'd';
+	case S_IFLNK:
+		return 'l';
+	case S_IFIFO:
+		return 'p';
+	case S_IFSOCK:
+		return 's';
+	default:
+		return 'f';
+	}
+}
+
+/* Errors: -ENODATA at the end. */
+static int next_line(struct log_reader *reader, struct history *history)
+{
+	char path[EVENT_PATH_MAX + 1];
+	char uid[sizeof("4294967295")] = "-";
+	struct history_event e;
+	int rv = history_get_event(history, reader->revision, &e, path);
+
+	if (rv != 0) {
+		return rv;
+	}
+	if (e.uid != STORE_UID_UNKNOWN) {
+		(void)snprintf(uid, sizeof(uid), "%" PRIu32, e.uid);
+	}
+	reader->len = (size_t)snprintf(
+		reader->line, PREFIX_MAX,
+		"%" PRId64 " %016" PRIx64 " %s %c %" PRIu64 " %" PRIu64 " ",
+		e.time_ns, e.node_id, uid, type_letter(e.event.type), e.first,
+		e.last);
+	reader->len += event_line_format(
+		reader->line + reader->len, reader->revision--,
+		event_op_name(e.event.op), path, e.event.path_len);
+	reader->copied = 0;
+	return 0;
+}
+
+/* Fills r->bytes, and returns their number. */
+static ssize_t read_lines(struct request *r, struct log_reader *reader)
+{
+	struct history *history;
+	size_t used = 0;
+	int rv = history_open(&history, fs_of(r)->store);
+
+	while (rv == 0 && used < r->capacity) {
+		const size_t n =
+			MIN(reader->len - reader->copied, r->capacity - used);
+
+		memcpy(r->bytes + used, reader->line + reader->copied, n);
+		reader->copied += n;
+		used += n;
+		rv = n == 0 ? next_line(reader, history) : 0;
+	}
+	history_close(history);
+	return used > 0 || rv == -ENODATA ? (ssize_t)used : rv;
+}
+
+static void log_read(fuse_req_t req, uint64_t ino, size_t size, uint64_t offset,
+		     const struct fuse_file_info *fi)
+{
+	struct fs *fs = fs_of_req(req);
+	struct log_reader *reader = handle_find(&fs->files, fi->fh)->state;
+	struct request *r = request_new(&fs->requests, req, VERB_READ,
+					MIN(size, REPLY_BYTES_MAX));
+	ssize_t n = -EINVAL; /* A read for the page cache has no lock owner. */
+
+	(void)offset;
+	if (r == NULL) {
+		return;
+	}
+	r->ino = ino;
+	if (fi->lock_owner != 0) {
+		mutex_lock(&reader->lock);
+		n = read_lines(r, reader);
+		mutex_unlock(&reader->lock);
+	}
+	reply_data(r, (int)MIN(n, 0), (const char *)r->bytes, (size_t)n);
+}
+
+static void log_open_after_barrier(struct request *r, int status)
+{
+	struct log_reader *reader;
+	struct history *history;
+	int rv = history_open_for(r, status, true, &history);
+
+	if (rv == 0) {
+		rv = fs_charge(r, SHARE_CONTROL, sizeof(*reader));
+	}
+	if (rv == 0) {
+		reader = check_calloc(1, sizeof(*reader));
+		mutex_init(&reader->lock);
+		reader->revision = history->revision;
+		control_hold(r, reader);
+	}
+	history_close(history);
+	control_reply_open(r, rv);
+}
+
+static void log_release(struct fs *fs, void *state)
+{
+	struct log_reader *reader = state;
+
+	(void)fs;
+	mutex_fini(&reader->lock);
+	free(reader);
+}
+
+const struct control_ops log_file_ops = {
+	.open = log_open_after_barrier,
+	.passes_barrier = true,
+	.read = log_read,
+	.release = log_release,
+	.is_nonseekable = true,
+};

@@ -1,0 +1,12 @@
+/*
+ * .ctl/log, which lists the events of the history, newest first. A descriptor
+ * holds only its position, so a slow reader pins nothing. It reaches the end
+ * of the file where the events are no longer kept.
+ *
+ * Thread: FUSE workers and the work queue.
+ */
+#pragma once
+
+#include "fs/ops/control_file.h"
+
+extern const struct control_ops log_file_ops;

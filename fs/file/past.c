@@ -1,0 +1,72 @@
+/* The table of the revisions that the kernel knows; see past.h. */
+#include "fs/control/past.h"
+
+#include "fs/control/stale.h"
+
+#define SLOT_NUMBERS (1ULL << PAST_SLOT_BITS)
+
+void past_slots_init(struct past_slots *slots)
+{
+	mutex_init(&slots->lock);
+	mutex_lock(&slots->lock);
+	for (unsigned i = 0; i < PAST_SLOTS; i++) {
+		slots->at[i] = (struct past_slot){.number = i};
+	}
+	mutex_unlock(&slots->lock);
+}
+
+void past_slots_fini(struct past_slots *slots)
+{
+	mutex_fini(&slots->lock);
+}
+
+/* Returns the slot of this name, or else the least recently used one. */
+static struct past_slot *find(struct past_slots *slots, uint64_t revision,
+			      uint64_t name) REQUIRES(slots->lock)
+{
+	struct past_slot *oldest = &slots->at[0];
+
+	for (unsigned i = 0; i < PAST_SLOTS; i++) {
+		struct past_slot *slot = &slots->at[i];
+
+		if (slot->revision == revision && slot->name == name) {
+			return slot;
+		}
+		if (slot->used < oldest->used) {
+			oldest = slot;
+		}
+	}
+	oldest->number = (oldest->number + PAST_SLOTS) % SLOT_NUMBERS;
+	oldest->revision = revision;
+	oldest->name = name;
+	return oldest;
+}
+
+uint64_t past_root(struct past_slots *slots, uint64_t revision, uint64_t name)
+{
+	struct past_slot *slot;
+	uint64_t number;
+
+	mutex_lock(&slots->lock);
+	slot = find(slots, revision, name);
+	slot->used = ++slots->uses;
+	number = slot->number;
+	mutex_unlock(&slots->lock);
+	return STALE_ROOT_INO | PAST_INO_FLAG | number << PAST_STORE_BITS;
+}
+
+uint64_t past_revision(struct past_slots *slots, uint64_t ino)
+{
+	const uint64_t number = (ino >> PAST_STORE_BITS) % SLOT_NUMBERS;
+	struct past_slot *slot;
+	uint64_t revision = 0;
+
+	mutex_lock(&slots->lock);
+	slot = &slots->at[number % PAST_SLOTS];
+	if (slot->number == number) {
+		slot->used = ++slots->uses;
+		revision = slot->revision;
+	}
+	mutex_unlock(&slots->lock);
+	return revision;
+}

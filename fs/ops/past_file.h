@@ -1,0 +1,14 @@
+/*
+ * OPEN and READ of the files under .rev. Their contents never change, so they
+ * need no handle, no read view and no invalidation.
+ *
+ * Errors: those of fs_view_open(); -EFBIG the contents are not kept. OPEN
+ * reports that too, so that a copy fails before it has begun. Thread: FUSE
+ * workers.
+ */
+#pragma once
+
+#include "fs/ops/context.h"
+
+void past_op_open(fuse_req_t req, uint64_t ino);
+void past_op_read(fuse_req_t req, uint64_t ino, size_t size, uint64_t offset);

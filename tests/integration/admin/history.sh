@@ -1,0 +1,143 @@
+#!/bin/sh
+#
+# Uses .rev, .ctl/log and .ctl/forget on a cluster, with the standard tools.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+
+need_fuse
+M1=$WORK/m1 M2=$WORK/m2 M3=$WORK/m3
+TZ=XYZ-5:30
+export TZ
+
+revision() {
+	limit cat "$M1/.revision"
+}
+
+# describe DIR: prints all that a tree holds, except for its inode numbers.
+describe() {
+	in_shell sh 'cd "$1" && find . -printf "%p %M %n %U %G %s %T@ %C@ %l\n" &&
+		getfattr -hRd -m - . && find . -type f -exec cksum {} +' "$1"
+}
+
+shows_saved_tree() {
+	describe "$1" >"$WORK/found" && diff "$WORK/saved" "$WORK/found"
+}
+
+# fails_because ERROR REASON MOUNT COMMAND...: checks the error and .error.
+fails_because() {
+	error=$1 reason=$2 mount=$3
+	shift 3
+	fails_with "$error" limit "$@" && grep -E -- "$reason" "$mount/.error"
+}
+
+# watch_from MOUNT REVISION: prints the first line from that revision on.
+watch_from() {
+	in_shell sh 'exec 3<>"$1/.watch" && echo "from $2" >&3 &&
+		read -r line <&3 && echo "$line"' "$1" "$2"
+}
+
+chmod 755 "$WORK"
+check "two nodes start" start_cluster 2 -o allow_other
+check "a tree is written" in_shell sh 'cd "$1" && mkdir -p app/sub &&
+	echo one >app/conf && seq 20000 >app/sub/big && ln app/conf app/link &&
+	ln -s conf app/sym && mkfifo app/fifo && chown 7:8 app/conf &&
+	setfattr -n user.a -v b app/conf && setfattr -n trusted.c -v d app' "$M1"
+describe "$M1" >"$WORK/saved"
+old=$(revision)
+then=$(date +%s.%N)
+check "a point is named" limit mkdir "$M2/.rev/before"
+check "the tree is changed and removed" in_shell sh 'cd "$1" && echo two >app/conf &&
+	chmod 600 app/conf && setfattr -x user.a app/conf &&
+	echo x 1<>app/sub/big && mv app/sub other && rm -rf app other' "$M2"
+
+check "a revision shows the old tree" shows_saved_tree "$M1/.rev/$old"
+check "so does the point" shows_saved_tree "$M1/.rev/before"
+check "a local time" shows_saved_tree "$M2/.rev/$(date -d "@$then" +%FT%T.%N)"
+check "and one with a zone" \
+	shows_saved_tree "$M2/.rev/$(date -ud "@$then" +%FT%T.%NZ)"
+check "the next revision has the next change" \
+	holds "$M1/.rev/$((old + 1))/app/link" two
+check "diff tells the two apart" exits_with 1 "> two" \
+	limit diff "$M1/.rev/$old/app/conf" "$M1/.rev/$((old + 1))/app/conf"
+check "hard links are one file" \
+	limit test "$M1/.rev/$old/app/conf" -ef "$M1/.rev/$old/app/link"
+check "a name that did not exist is missing" \
+	fails_with "No such file" limit stat "$M1/.rev/$old/app/none"
+check "a point tells its revision" is "$old" limit getfattr --absolute-names \
+	--only-values -n user.huffleraft.tree "$M1/.rev/before"
+check "it is listed" in_shell sh 'ls "$1" | grep -x before' "$M1/.rev"
+check "cp copies from the past" \
+	limit cp -a "$M1/.rev/before/app/sub/big" "$M1/big"
+check "the copy is whole" in_shell sh 'seq 20000 | cmp - "$1"' "$M1/big"
+for change in 'echo x >conf' 'touch new' 'rm conf' 'mv conf new' 'mkdir new' \
+	'chmod 0 conf' 'setfattr -n user.x conf'; do
+	check "the past refuses $change" fails_because "Read-only" "under .rev" \
+		"$M1" sh -c "cd \"\$1\" && $change" sh "$M1/.rev/before/app"
+done
+check "a later revision is refused" fails_because "No data" "in the future" \
+	"$M1" ls "$M1/.rev/99999999999999999999999"
+check "and an early time" fails_because "No data" "not kept; .* from 1 " \
+	"$M1" ls "$M1/.rev/2001-02-03T04:05"
+check "a name must not look like either" fails_because "Invalid" "no digit" \
+	"$M1" mkdir "$M1/.rev/10m"
+check "a revision cannot be removed" fails_because "not permitted" "only named" \
+	"$M1" rmdir "$M1/.rev/$old"
+
+NOBODY="setpriv --reuid 1001 --regid 1001 --clear-groups"
+check "other users see nothing" fails_with "Permission denied" \
+	in_shell sh "$NOBODY cat $M1/.rev/before/app/conf"
+check "not even from within" fails_with "Permission denied" \
+	in_shell sh "cd $M1/.rev/before/app && $NOBODY cat conf"
+
+check "the log names who changed what" in_shell sh 'grep -E \
+	"^[0-9]{19} $2 0 f $3 $3 $3 modify app/conf$" "$1/.ctl/log"' \
+	"$M1" "$(status_field 2 id)" $((old + 1))
+check "it has every event, newest first" in_shell sh \
+	'[ "$(cut -d" " -f7 "$1/.ctl/log")" = "$(seq "$2" -1 2)" ]' \
+	"$M1" "$(revision)"
+
+check "a node with the history off joins" join_node 3 --history-retention 0
+check "it has the named point" shows_saved_tree "$M3/.rev/before"
+check "but no revision" fails_because "No data" "history is off" \
+	"$M3" ls "$M3/.rev/$((old + 1))"
+check "and names no point" fails_because "not supported" "history is off" \
+	"$M3" mkdir "$M3/.rev/new"
+
+check "a node is killed" kill_node_of 2
+launch_node 2 -o allow_other
+check "and restarts" node_serves 2
+check "it has the past" shows_saved_tree "$M2/.rev/$old"
+check "and stops" stop_node_of 2
+launch_node 2 -o allow_other
+check "it starts again" node_serves 2
+check "a watcher resumes from before that" \
+	is "$((old + 1)) modify app/conf" watch_from "$M2" $((old + 1))
+check "the node stops again" stop_node_of 2
+
+check "forget names an older point" fails_because "busy" ".rev/before is older" \
+	"$M1" bash -c 'echo "$2" >"$1/.ctl/forget"' sh "$M1" $((old + 2))
+check "the point is released" limit rmdir "$M3/.rev/before"
+check "a reader inside a forgotten tree gets an error" fails_with "Stale" \
+	in_shell sh 'cd "$1/.rev/$2/app" && echo $(($2 + 2)) >"$1/.ctl/forget" &&
+		cat conf' "$M1" "$old"
+launch_node 2 -o allow_other
+check "the node that was down returns" node_serves 2
+check "it has forgotten too" fails_because "No data" "from $((old + 2)) " \
+	"$M2" ls "$M2/.rev/$((old + 1))"
+check "and keeps the rest" holds "$M2/.rev/$((old + 2))/app/conf" two
+check "its watchers get a gap" \
+	is "$((old + 2)) gap too-old" watch_from "$M2" $((old + 1))
+check ".status shows the reach" poll is $((old + 2)) status_field 2 history-revision
+
+check "a large file is written" limit truncate -s 17M "$M1/large"
+large=$(revision)
+check "it is readable while unchanged" limit cmp "$M1/.rev/$large/large" "$M1/large"
+check "it changes" in_shell sh 'echo x 1<>"$1"' "$M1/large"
+check "then it does not open" fails_because "too large" "larger than 16 MiB" \
+	"$M1" sh -c ': <"$1"' sh "$M1/.rev/$large/large"
+
+check "the nodes stop" stop_cluster
+finish

@@ -4,8 +4,10 @@
  * The kernel knows a file under .stale/ by the store's inode number with
  * STALE_INO_FLAG set. It is thus a separate file to the kernel and to programs,
  * and to the tables of open files: it shares no cached pages, deferred changes
- * or locks with the same file in the normal tree. The trees under .rev/ have
- * the flag too, and further bits (past.h).
+ * or locks with the same file in the normal tree.
+ *
+ * The files under .rev/ have that flag too, which makes them read-only, and
+ * also PAST_INO_FLAG and a number that selects the revision (fs/file/past.h).
  *
  * Thread: any.
  */
@@ -20,6 +22,15 @@
 /* Above the store's inode numbers, and below CONTROL_INO_MIN. */
 #define STALE_INO_FLAG (1ULL << 62)
 #define STALE_ROOT_INO (STORE_ROOT_INO | STALE_INO_FLAG)
+
+enum { PAST_STORE_BITS = 40, PAST_SLOT_BITS = 21 };
+#define PAST_INO_FLAG (1ULL << (PAST_STORE_BITS + PAST_SLOT_BITS))
+
+/* Returns true if the kernel's inode is a name in .rev or below one. */
+static inline bool past_contains(uint64_t ino)
+{
+	return (ino & ~(PAST_INO_FLAG - 1)) == (STALE_INO_FLAG | PAST_INO_FLAG);
+}
 
 static inline bool stale_is_root_name(uint64_t parent, const char *name)
 {

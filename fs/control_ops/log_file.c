@@ -110,20 +110,25 @@ static void log_read(fuse_req_t req, uint64_t ino, size_t size, uint64_t offset,
 	reply_data(r, (int)MIN(n, 0), (const char *)r->bytes, (size_t)n);
 }
 
+static struct log_reader *reader_new(uint64_t revision)
+{
+	struct log_reader *reader = check_calloc(1, sizeof(*reader));
+
+	mutex_init(&reader->lock);
+	reader->revision = revision;
+	return reader;
+}
+
 static void log_open_after_barrier(struct request *r, int status)
 {
-	struct log_reader *reader;
 	struct history *history;
 	int rv = history_open_for(r, status, true, &history);
 
 	if (rv == 0) {
-		rv = fs_charge(r, SHARE_CONTROL, sizeof(*reader));
+		rv = fs_charge(r, SHARE_CONTROL, sizeof(struct log_reader));
 	}
 	if (rv == 0) {
-		reader = check_calloc(1, sizeof(*reader));
-		mutex_init(&reader->lock);
-		reader->revision = history->revision;
-		control_hold(r, reader);
+		control_hold(r, reader_new(history->revision));
 	}
 	history_close(history);
 	control_reply_open(r, rv);
@@ -138,10 +143,32 @@ static void log_release(struct fs *fs, void *state)
 	free(reader);
 }
 
+static void log_save(void *state, struct saved *record, struct ledger *out)
+{
+	const struct log_reader *reader = state;
+
+	record->control.revision = reader->revision;
+	record->bytes = (const uint8_t *)reader->line + reader->copied;
+	record->len = reader->len - reader->copied;
+	ledger_add(out, record);
+}
+
+static void *log_restore(struct fs *fs, const struct saved *record)
+{
+	struct log_reader *reader = reader_new(record->control.revision);
+
+	(void)fs;
+	reader->len = MIN(record->len, sizeof(reader->line));
+	memcpy(reader->line, record->bytes, reader->len);
+	return reader;
+}
+
 const struct control_ops log_file_ops = {
 	.open = log_open_after_barrier,
 	.passes_barrier = true,
 	.read = log_read,
 	.release = log_release,
+	.save = log_save,
+	.restore = log_restore,
 	.is_nonseekable = true,
 };

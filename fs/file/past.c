@@ -1,5 +1,5 @@
 /* The table of the revisions that the kernel knows; see past.h. */
-#include "fs/control/past.h"
+#include "fs/file/past.h"
 
 #include "fs/control/stale.h"
 

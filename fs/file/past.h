@@ -1,27 +1,19 @@
 /*
- * The inode numbers under .rev/, where each name is the tree at one revision.
+ * The revisions under .rev/ that the kernel knows.
  *
- * The kernel knows such a file by the store's inode number, STALE_INO_FLAG,
- * which makes it read-only, PAST_INO_FLAG, and the number of a slot that holds
- * the revision. A slot that was not used for long is given to another revision,
- * under a new number. Inodes with the old one then get ESTALE.
+ * An inode number has no room for a revision, so it holds the number of a slot
+ * (fs/control/stale.h). When all slots are taken, the least recently used one
+ * goes to the next revision under a new number. Inodes with the old number then
+ * get ESTALE.
  *
  * Thread: any.
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stdint.h>
-
+#include "fs/saved/ledger.h"
 #include "store/base/thread.h"
 
-enum {
-	PAST_STORE_BITS = 40, /* For the store's inode number. */
-	PAST_SLOT_BITS = 21,
-	PAST_SLOTS = 1024,
-};
-
-#define PAST_INO_FLAG (1ULL << (PAST_STORE_BITS + PAST_SLOT_BITS))
+enum { PAST_SLOTS = 1024 };
 
 struct past_slot {
 	uint64_t revision; /* 0: unused. */
@@ -35,12 +27,6 @@ struct past_slots {
 	uint64_t uses GUARDED_BY(lock);
 	struct past_slot at[PAST_SLOTS] GUARDED_BY(lock);
 };
-
-/* Returns true if the kernel's inode lies under a name in .rev. */
-static inline bool past_contains(uint64_t ino)
-{
-	return ino >> (PAST_STORE_BITS + PAST_SLOT_BITS) == 3;
-}
 
 void past_slots_init(struct past_slots *slots);
 void past_slots_fini(struct past_slots *slots);

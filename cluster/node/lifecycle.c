@@ -187,8 +187,6 @@ static int open_storage(struct node *node, const char *join, struct err *err)
 			strerror(-rv));
 		return rv;
 	}
-	watch_inherit(node->watch, node->config.inherited.events,
-		      node->config.inherited.events_n);
 	applied_file_open(&node->applied_file, &node->datadir, &node->logger);
 	if (!node->repair.needed) {
 		applied_file_replay(&node->applied_file, r->log, r->store);

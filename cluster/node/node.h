@@ -44,8 +44,6 @@ struct node_memory {
 	uint64_t quorum_lost_ms; /* When watchers went offline, or 0. */
 	uint64_t *expired;       /* See store_expired_orphans(). */
 	size_t expired_n;
-	struct event *events; /* See watch_each(). */
-	size_t events_n;
 };
 
 struct node_config {
@@ -158,9 +156,9 @@ void node_begin_join(struct node *node) OFF_LOOP;
 void node_leave(struct node *node) OFF_LOOP;
 
 /*
- * Calls node_leave(), fails the requests in flight (-EROFS, -ETIMEDOUT) and
- * stops the threads. Afterwards the store and the watch can be read, and no
- * longer change. Fills *out, except for its events. Owns: free(out->expired).
+ * Calls node_leave(), fails the requests in flight (-EROFS, -ETIMEDOUT), stops
+ * the threads and fills *out. The store can still be read, and no longer
+ * changes. Owns: free(out->expired).
  */
 void node_halt(struct node *node, struct node_memory *out) OFF_LOOP;
 

@@ -230,37 +230,6 @@ int watch_open(struct watch **out, struct store *store)
 	return 0;
 }
 
-void watch_inherit(struct watch *watch, const struct event *events, size_t n)
-{
-	const uint64_t newest = watch->revision;
-
-	if (n == 0 || events[0].revision <= STORE_FIRST_REVISION ||
-	    events[0].revision > newest) {
-		return;
-	}
-	watch->revision = events[0].revision - 1;
-	watch->dropped = watch->revision;
-	for (size_t i = 0; i < n && watch->revision < newest &&
-			   events[i].revision == watch->revision + 1;
-	     i++) {
-		append(watch, &events[i]);
-	}
-	skip_to(watch, newest, WATCH_GAP_TOO_OLD);
-}
-
-void watch_each(struct watch *watch,
-		void (*cb)(void *ctx, const struct event *event), void *ctx)
-{
-	struct watch_item item;
-
-	mutex_lock(&watch->lock);
-	for (uint64_t r = watch->dropped + 1; r <= watch->revision; r++) {
-		copy_event(watch, r, &item);
-		cb(ctx, &item.event);
-	}
-	mutex_unlock(&watch->lock);
-}
-
 void watch_close(struct watch *watch)
 {
 	if (watch == NULL) {

@@ -78,10 +78,6 @@ void watcher_close(struct watcher *watcher);
 unsigned watch_watchers(const struct watch *watch);
 uint64_t watch_gaps(const struct watch *watch);
 
-/* Calls `cb` for each event in the ring, oldest first, under its lock. */
-void watch_each(struct watch *watch,
-		void (*cb)(void *ctx, const struct event *event), void *ctx);
-
 /* ---- For the node ------------------------------------------------------ */
 
 /*
@@ -89,12 +85,6 @@ void watch_each(struct watch *watch,
  * Errors: -EAGAIN the thread cannot be started.
  */
 int watch_open(struct watch **out, struct store *store);
-
-/*
- * Fills a new ring with the events of watch_each() in an earlier process,
- * provided that they lead up to the store's revision.
- */
-void watch_inherit(struct watch *watch, const struct event *events, size_t n);
 
 /* All watchers must be closed. Accepts NULL. */
 void watch_close(struct watch *watch);

@@ -18,36 +18,6 @@ enum { EPOCH_SHIFT = 40, EPOCH_MAX = (1 << 20) - 1 };
 
 /* ---- The node ------------------------------------------------------- */
 
-static void save_event(void *state, const struct event *e)
-{
-	const struct saved record = {
-		.kind = SAVED_EVENT,
-		.event = {e->revision, e->ino, e->parent, e->replaced,
-			  e->origin, e->op, e->type},
-		.bytes = (const uint8_t *)e->path,
-		.len = e->path_len,
-	};
-
-	ledger_add(state, &record);
-}
-
-static struct event event_of(const struct saved *record)
-{
-	const struct saved_event *e = &record->event;
-
-	return (struct event){
-		.revision = e->revision,
-		.ino = e->ino,
-		.parent = e->parent,
-		.replaced = e->replaced,
-		.origin = e->origin,
-		.op = (enum event_op)e->op,
-		.type = (uint32_t)e->type,
-		.path = (const char *)record->bytes,
-		.path_len = record->len,
-	};
-}
-
 static void save_node(struct fs *fs, const struct node_memory *m,
 		      struct ledger *state)
 {
@@ -65,14 +35,12 @@ static void save_node(struct fs *fs, const struct node_memory *m,
 			   &(struct saved){.kind = SAVED_EXPIRED,
 					   .expired_ino = m->expired[i]});
 	}
-	watch_each(node_watch(fs->node), save_event, state);
 }
 
 static void read_node(struct ledger *state, struct node_memory *m)
 {
 	struct saved r = {0};
 	size_t expired_size = 0;
-	size_t events_size = 0;
 
 	while (ledger_next(state, &r)) {
 		if (r.kind == SAVED_NODE) {
@@ -88,10 +56,6 @@ static void read_node(struct ledger *state, struct node_memory *m)
 			check_grow((void **)&m->expired, m->expired_n,
 				   &expired_size, sizeof(*m->expired));
 			m->expired[m->expired_n++] = r.expired_ino;
-		} else if (r.kind == SAVED_EVENT) {
-			check_grow((void **)&m->events, m->events_n,
-				   &events_size, sizeof(*m->events));
-			m->events[m->events_n++] = event_of(&r);
 		}
 	}
 }
@@ -140,7 +104,6 @@ int resume_begin(struct resume *resume, struct fs *fs, uint64_t epoch, int fd)
 
 void resume_fini(struct resume *resume)
 {
-	free(resume->memory.events);
 	free(resume->memory.expired);
 	resume->memory = (struct node_memory){0};
 	ledger_close(resume->state);

@@ -14,7 +14,7 @@
  *
  * The saved state is written for a reload, once only waits are in flight:
  *
- *   struct node_memory   the session, expired orphans and recent events
+ *   struct node_memory   the session, and which orphans have expired
  *   handle.h             provisional files, aliases, handles and lock owners
  *   cleanup.h            unlocks and cancels that wait for a retry
  *   readdir.c            listings and their cookies
@@ -26,6 +26,7 @@
  *   share.h              each restored object charges its user again
  *   IDs and counters     start from the epoch, so none is used twice
  *   control.h            inode numbers depend only on names
+ *   watchers             go on from the history, or else report a gap
  *
  * These are lost:
  *
@@ -42,9 +43,9 @@
 #include "fs/ops/context.h"
 
 struct resume {
-	struct ledger *state;      /* NULL except during a reload. */
-	struct node_memory memory; /* Its events point into `state`. */
-	atomic_bool is_pending;    /* The open files are not known yet. */
+	struct ledger *state; /* NULL except during a reload. */
+	struct node_memory memory;
+	atomic_bool is_pending; /* The open files are not known yet. */
 };
 
 /*

@@ -7,7 +7,6 @@
 
 #include "store/base/codec.h"
 #include "store/format/command.h"
-#include "store/format/event.h"
 
 enum {
 	HEAD_BYTES = 16,
@@ -31,7 +30,6 @@ static const struct {
 	[SAVED_INOTIFY] = {1, 0},
 	[SAVED_NODE] = {NUMBERS(node), 0},
 	[SAVED_EXPIRED] = {1, 0},
-	[SAVED_EVENT] = {NUMBERS(event), EVENT_PATH_MAX},
 	[SAVED_PROVISIONAL] = {NUMBERS(provisional), COMMAND_NAME_MAX},
 	[SAVED_ALIAS] = {NUMBERS(alias), 0},
 	[SAVED_HANDLE] = {NUMBERS(handle), 0},

@@ -40,16 +40,15 @@ enum saved_kind {
 	/* These are written for a reload. */
 	SAVED_NODE = 8,
 	SAVED_EXPIRED = 9,
-	SAVED_EVENT = 10,
-	SAVED_PROVISIONAL = 11,
-	SAVED_ALIAS = 12,
-	SAVED_HANDLE = 13,
-	SAVED_OWNER = 14,
-	SAVED_CLEANUP = 15,
-	SAVED_LISTING = 16,
-	SAVED_COOKIE = 17,
-	SAVED_CONTROL = 18,
-	SAVED_REQUEST = 19,
+	SAVED_PROVISIONAL = 10,
+	SAVED_ALIAS = 11,
+	SAVED_HANDLE = 12,
+	SAVED_OWNER = 13,
+	SAVED_CLEANUP = 14,
+	SAVED_LISTING = 15,
+	SAVED_COOKIE = 16,
+	SAVED_CONTROL = 17,
+	SAVED_REQUEST = 18,
 	SAVED_KINDS,
 };
 
@@ -80,11 +79,6 @@ struct saved_generation {
 struct saved_node {
 	uint64_t session, next_seq, inos_next, inos_end, spare_next, spare_end;
 	uint64_t quorum_lost_ms, had_unknown_outcome;
-};
-
-/* The bytes are the path. */
-struct saved_event {
-	uint64_t revision, ino, parent, replaced, origin, op, type;
 };
 
 /* The bytes are the name. */
@@ -150,7 +144,6 @@ struct saved {
 		uint64_t replayed;    /* The last revision, for -o inotify. */
 		struct saved_node node;
 		uint64_t expired_ino;
-		struct saved_event event;
 		struct saved_provisional provisional;
 		struct saved_alias alias;
 		struct saved_handle handle;

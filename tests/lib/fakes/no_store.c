@@ -148,14 +148,6 @@ void watcher_set_offline(struct watcher *watcher)
 	(void)watcher;
 }
 
-void watch_each(struct watch *watch,
-		void (*cb)(void *ctx, const struct event *event), void *ctx)
-{
-	(void)watch;
-	(void)cb;
-	(void)ctx;
-}
-
 void node_leave(struct node *node)
 {
 	(void)node;

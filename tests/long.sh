@@ -27,12 +27,12 @@ ASAN_TESTS=(
 	backup bootstrap_expect cache_names cluster crash crud embed embedded_node
 	encryption expiry export failover huffctl_cluster huffctl_put huffctl_watch
 	inotify learner leases lock_list metrics old_members port recover rotation
-	snapshot_file stale status txn watch write_forms
+	reload snapshot_file stale status txn watch write_forms
 )
 TSAN_TESTS=(
 	bootstrap_expect cache_names cluster_version_0.1.0 crash embedded_node
 	expiry failover inotify inotify_cache leases metrics orphan read_view rename
-	restart rotation snapshot_file stale transfers txn watch
+	reload restart rotation snapshot_file stale transfers txn watch
 )
 
 status=0

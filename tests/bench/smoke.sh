@@ -80,6 +80,7 @@ check "run_scale.sh" prints '^2000 files found' run_scale.sh -b "$BUILD" \
 	-n 2000 -r 20
 check "run_watch.sh" prints '^inotify +follower +[0-9]' run_watch.sh -b "$BUILD" \
 	-e 10
+check "run_reload.sh" prints '^leader +[0-9]' run_reload.sh -b "$BUILD" -n 1
 check "no file is left behind" rmdir "$TMPDIR"
 
 finish

@@ -20,6 +20,17 @@ void past_slots_fini(struct past_slots *slots)
 	mutex_fini(&slots->lock);
 }
 
+void past_restore(struct past_slots *slots, const struct saved *record)
+{
+	const struct saved_past *s = &record->past;
+
+	mutex_lock(&slots->lock);
+	slots->at[s->number % PAST_SLOTS] =
+		(struct past_slot){s->revision, s->name, ++slots->uses,
+				   s->number % SLOT_NUMBERS, record->slot};
+	mutex_unlock(&slots->lock);
+}
+
 /* Returns the slot of this name, or else the least recently used one. */
 static struct past_slot *find(struct past_slots *slots, uint64_t revision,
 			      uint64_t name) REQUIRES(slots->lock)
@@ -39,6 +50,9 @@ static struct past_slot *find(struct past_slots *slots, uint64_t revision,
 	oldest->number = (oldest->number + PAST_SLOTS) % SLOT_NUMBERS;
 	oldest->revision = revision;
 	oldest->name = name;
+	ledger_put(slots->ledger, &oldest->in_ledger,
+		   &(struct saved){.kind = SAVED_PAST,
+				   .past = {oldest->number, revision, name}});
 	return oldest;
 }
 

@@ -20,9 +20,12 @@ struct past_slot {
 	uint64_t name;     /* The kernel allows a directory only one name. */
 	uint64_t used;     /* `uses` at its last use. */
 	uint64_t number;   /* Its index, modulo PAST_SLOTS. */
+	size_t in_ledger;
 };
 
 struct past_slots {
+	struct ledger *ledger; /* Constant once mounted. May be NULL. */
+
 	struct mutex lock;
 	uint64_t uses GUARDED_BY(lock);
 	struct past_slot at[PAST_SLOTS] GUARDED_BY(lock);
@@ -30,6 +33,8 @@ struct past_slots {
 
 void past_slots_init(struct past_slots *slots);
 void past_slots_fini(struct past_slots *slots);
+
+void past_restore(struct past_slots *slots, const struct saved *record);
 
 /* Returns the inode number of a tree's root. `name` identifies its name. */
 uint64_t past_root(struct past_slots *slots, uint64_t revision, uint64_t name);

@@ -133,6 +133,7 @@ int resume_ledger(const struct resume *resume, struct fs *fs,
 
 	fs->invalidator.ledger = fs->files.ledger;
 	fs->generations.ledger = fs->files.ledger;
+	fs->past.ledger = fs->files.ledger;
 	while (ledger_next(fs->files.ledger, &r)) {
 		switch (r.kind) {
 		case SAVED_REF:
@@ -147,6 +148,9 @@ int resume_ledger(const struct resume *resume, struct fs *fs,
 			break;
 		case SAVED_GENERATION:
 			generation_restore(&fs->generations, &r);
+			break;
+		case SAVED_PAST:
+			past_restore(&fs->past, &r);
 			break;
 		case SAVED_POLL:
 			wake_poller(session, r.poll_handle);

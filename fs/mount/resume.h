@@ -9,6 +9,7 @@
  *   page_cache.h      the open files; their pages are invalidated
  *   invalidate.h      the cached names and attributes; all are checked
  *   generation.h      the new generations
+ *   past.h            the revisions of the inodes under .rev
  *   inotify.h         the last revision replayed
  *   .watch            the kernel's poll handles; the pollers are woken
  *
@@ -31,7 +32,7 @@
  * These are lost:
  *
  *   views of the store   read views and listings go on as when they expire;
- *                        a descriptor of .snapshot gets ESTALE
+ *                        a descriptor of .snapshot or .rev gets ESTALE
  *   hints and shortcuts  barrier_reuse.h, retries.h, surplus.h, fs/proc, the
  *                        last LOOKUPs of generation.h, root_local_until_ms
  *   reports              .error, the metrics, the warnings that are given once

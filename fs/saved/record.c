@@ -39,6 +39,7 @@ static const struct {
 	[SAVED_COOKIE] = {NUMBERS(cookie), COMMAND_NAME_MAX},
 	[SAVED_CONTROL] = {NUMBERS(control), CONTROL_BYTES_MAX},
 	[SAVED_REQUEST] = {NUMBERS(request), SAVED_REQUEST_MAX},
+	[SAVED_PAST] = {NUMBERS(past), 0},
 };
 
 /* Codes what follows the size and the kind. */

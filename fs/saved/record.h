@@ -49,6 +49,7 @@ enum saved_kind {
 	SAVED_COOKIE = 16,
 	SAVED_CONTROL = 17,
 	SAVED_REQUEST = 18,
+	SAVED_PAST = 20, /* It also survives a crash. */
 	SAVED_KINDS,
 };
 
@@ -73,6 +74,11 @@ struct saved_cached {
 
 struct saved_generation {
 	uint64_t ino, generation;
+};
+
+/* A slot of fs/file/past.h. */
+struct saved_past {
+	uint64_t number, revision, name;
 };
 
 /* A struct node_memory, and whether a proposal has had an unknown outcome. */
@@ -122,7 +128,7 @@ struct saved_cookie {
 /* An open control file. The bytes are its text, line or document. */
 struct saved_control {
 	uint64_t id, ino, uid;
-	uint64_t revision, was_read, is_offline; /* Of .watch. */
+	uint64_t revision, was_read, is_offline; /* Of .watch and .ctl/log. */
 	uint64_t has_ended, result_errno;        /* Of .txn. */
 };
 
@@ -153,6 +159,7 @@ struct saved {
 		struct saved_cookie cookie;
 		struct saved_control control;
 		struct saved_request request;
+		struct saved_past past;
 	};
 	const uint8_t *bytes;
 	size_t len;

@@ -10,16 +10,22 @@
 #include "store/format/version.h"
 #include "store/state/past.h"
 
-/* After this much, the batch is written and the disk is measured. */
-enum { BATCH_BYTES = 4 * 1024 * 1024 };
+enum {
+	/* After this much, the batch is written and the disk is measured. */
+	BATCH_BYTES = 4 * 1024 * 1024,
+	/* A compaction of the history temporarily needs up to this much. */
+	COMPACTION_BYTES = 128 * 1024 * 1024,
+};
 
 void undo_check_space(struct store *store, const struct database *database)
 {
+	const uint64_t size = atomic_load(&store->history.bytes);
 	uint64_t bytes;
 
 	atomic_store(&store->history.lacks_space,
 		     disk_free_bytes(database->dir, &bytes) == 0 &&
-			     bytes < store->config.history.free_bytes_min);
+			     bytes - MIN(bytes, MIN(size, COMPACTION_BYTES)) <
+				     store->config.history.free_bytes_min);
 }
 
 int undo_load(struct store *store)

@@ -25,12 +25,12 @@ history_at_most() {
 }
 
 restart() {
-	stop_node_of 1 && launch_node 1 --disk-reserve 32MiB "$@" && node_serves 1
+	stop_node_of 1 && launch_node 1 "$@" && node_serves 1
 }
 
 mkdir "$DISK"
 mount -t tmpfs -o size=2g,mode=700 tmpfs "$DISK" && track_mount "$DISK"
-check "a node starts" start_cluster 1 --history-retention 2s --disk-reserve 32MiB
+check "a node starts" start_cluster 1 --history-retention 2s
 check "a secret is written" in_shell sh 'echo secret >"$1/key"' "$M"
 secret=$(cat "$M/.revision")
 check "and replaced" in_shell sh 'echo other >"$1/key"' "$M"
@@ -58,8 +58,8 @@ check "it is released" limit rmdir "$M/.rev/second"
 check "the node is healthy again" poll holds "$M/.health" ok
 
 check "the limit exceeds the disk" restart --history-bytes 1GiB
-check "the disk shrinks" mount -o remount,size=320m "$DISK"
-check "twice its size is overwritten without an error" overwrite "$M/busy" 4 160
+check "the disk shrinks" mount -o remount,size=600m "$DISK"
+check "twice its size is overwritten without an error" overwrite "$M/busy" 4 300
 check "the history gave way" grep history-dropped "$WORK/n1.log"
 check "the point outlasted that" holds "$M/.rev/first/key" other
 check "the history returns with the space" \

@@ -32,7 +32,15 @@ in_background cwd 'cd "$1/d" && '"$AWAIT"' && cat ../key' "$MNT"
 check "a program works in a directory" job_says cwd waiting
 in_background watcher 'exec 3<"$1/.watch" && echo open && cat <&3' "$MNT"
 check "another has opened .watch" job_says watcher open
+in_background past 'cd "$1/.rev/$(cat "$1/.revision")" && echo other >"$1/new" &&
+	echo waiting && until [ -e "$2" ]; do sleep 0.02; done; echo * | grep -x "d key"' \
+	"$MNT" "$WORK/later"
+check "a third works in the past" job_says past waiting
 check "the mount serves after a crash" recovers
+check "another revision is looked up" \
+	in_shell sh 'cat "$1/.rev/$(cat "$1/.revision")/new"' "$MNT"
+: >"$WORK/later"
+check "the third still sees its own" job_ends past 0
 : >"$WORK/next"
 check "the working directory still works" job_ends cwd 0 value
 check "the reader of .watch has failed" job_ends watcher 1

@@ -105,6 +105,7 @@ static const struct saved sample[] = {
 		     .result_errno = 8},
 	 BYTES("text\n")},
 	{SAVED_REQUEST, .request = {.session = 1, .seq = 2}, BYTES("message")},
+	{SAVED_PAST, .past = {.number = 1, .revision = 2, .name = 3}},
 };
 
 static void assert_decodes_to(const void *buf, size_t len,

@@ -637,8 +637,8 @@ uint64_t store_revision(const struct store *store) ANY_THREAD;
 int store_read_revision(struct store *store, uint64_t *out) ANY_THREAD;
 
 /* Reads how a file expires, or zeros if it does not. Errors: -EBADMSG, -EIO. */
-int store_expiry(struct store *store, uint64_t ino,
-		 struct record_expiry *out) ANY_THREAD;
+int store_expiry(struct store *store, const struct store_view *view,
+		 uint64_t ino, struct record_expiry *out) ANY_THREAD;
 
 /*
  * Lists files whose TTL has run out at `now_ms` of clock_ms(), and returns

@@ -89,8 +89,14 @@ static int get_expiry(struct fs *fs, enum builtin_xattr xattr, uint64_t ino,
 		      char out[BUILTIN_VALUE_MAX])
 {
 	struct record_expiry expiry;
-	int rv = store_expiry(fs->store, ino, &expiry);
+	struct store_view *view;
+	int rv = fs_view_open(fs, ino, &view);
 
+	if (rv == 0) {
+		rv = store_expiry(fs->store, view, stale_to_store(ino),
+				  &expiry);
+	}
+	fs_view_close(fs, view);
 	if (rv != 0) {
 		return rv;
 	}
@@ -116,8 +122,7 @@ ssize_t builtin_xattr_get(struct fs *fs, enum builtin_xattr xattr, uint64_t ino,
 	if (past_contains(ino) && xattr == BUILTIN_TREE) {
 		return format_number(out, past_revision(&fs->past, ino), "");
 	}
-	if (past_contains(ino) &&
-	    (is_expiry(xattr) || xattr == BUILTIN_FENCE)) {
+	if (past_contains(ino) && xattr == BUILTIN_FENCE) {
 		return -ENODATA;
 	}
 	if (is_expiry(xattr)) {

@@ -48,7 +48,7 @@ void key_undo(struct key *key, enum family family, const struct key *of,
 int key_undo_decode(const struct key *key, enum family *family, struct key *of,
 		    uint64_t *tag)
 {
-	if (key->len < 8 + UNDO_KEY_EXTRA || key->bytes[0] > FAMILY_DATA ||
+	if (key->len < 8 + UNDO_KEY_EXTRA || key->bytes[0] > FAMILY_EXPIRY ||
 	    key->bytes[key->len - 9] != '\0') {
 		return -EBADMSG;
 	}

@@ -37,6 +37,7 @@ void expiry_forget(struct delta *delta, uint64_t ino)
 	if (!delta->is_trial &&
 	    expiry_table_remove(&delta->store->expiring, ino)) {
 		key_inode(&key, ino);
+		undo_save(delta, FAMILY_EXPIRY, &key);
 		delta_delete(delta, FAMILY_EXPIRY, &key);
 	}
 }
@@ -45,6 +46,7 @@ void expiry_forget(struct delta *delta, uint64_t ino)
 static void put_record(struct delta *delta, uint64_t ino,
 		       struct record_expiry expiry)
 {
+	const struct record_expiry old = get_record(delta, ino);
 	uint8_t record[RECORD_EXPIRY_MAX];
 	struct key key;
 
@@ -55,6 +57,10 @@ static void put_record(struct delta *delta, uint64_t ino,
 	expiry.renewed = delta->index;
 	expiry_table_put(&delta->store->expiring, ino, &expiry, clock_ms());
 	key_inode(&key, ino);
+	/* The history has the settings, but not each renewal. */
+	if (expiry.ttl_ms != old.ttl_ms || expiry.session != old.session) {
+		undo_save(delta, FAMILY_EXPIRY, &key);
+	}
 	delta_put(delta, FAMILY_EXPIRY, &key, record,
 		  record_expiry_encode(&expiry, record));
 }
@@ -427,24 +433,29 @@ int expiry_remove_abandoned(struct delta *delta)
 
 /* ---- Reading -------------------------------------------------------- */
 
-int store_expiry(struct store *store, uint64_t ino, struct record_expiry *out)
+int store_expiry(struct store *store, const struct store_view *view,
+		 uint64_t ino, struct record_expiry *out)
 {
 	struct store_view newest;
 	struct db_value value;
 	struct key key;
 	int rv;
 
+	if (view == NULL) {
+		view_newest(store, &newest);
+		rv = store_expiry(store, &newest, ino, out);
+		view_newest_close(store, &newest);
+		return rv;
+	}
 	*out = (struct record_expiry){0};
 	key_inode(&key, ino);
-	view_newest(store, &newest);
-	rv = store_get(store, &newest, FAMILY_EXPIRY, &key, &value);
+	rv = store_get(store, view, FAMILY_EXPIRY, &key, &value);
 	if (rv == 0) {
 		if (record_expiry_decode(out, value.bytes, value.len) != 0) {
 			rv = store_note_corruption(store, FAMILY_EXPIRY, &key);
 		}
 		db_value_free(&value);
 	}
-	view_newest_close(store, &newest);
 	return rv == -ENOENT ? 0 : rv;
 }
 

@@ -266,9 +266,11 @@ int store_lock_fence(struct store *store, uint64_t ino, uint64_t *fence)
 	return -EIO;
 }
 
-int store_expiry(struct store *store, uint64_t ino, struct record_expiry *out)
+int store_expiry(struct store *store, const struct store_view *view,
+		 uint64_t ino, struct record_expiry *out)
 {
 	(void)store;
+	(void)view;
 	(void)ino;
 	(void)out;
 	return -EIO;

@@ -231,7 +231,7 @@ static struct record_expiry expiry_of(struct fixture *f, const char *name)
 	assert_int_equal(store_lookup(store, NULL, STORE_ROOT_INO, name,
 				      strlen(name), &inode),
 			 0);
-	assert_int_equal(store_expiry(store, inode.ino, &expiry), 0);
+	assert_int_equal(store_expiry(store, NULL, inode.ino, &expiry), 0);
 	return expiry;
 }
 

@@ -96,7 +96,7 @@ static struct record_expiry expiry_of(struct store_fixture *f, uint64_t ino)
 {
 	struct record_expiry expiry;
 
-	assert_int_equal(store_expiry(f->store, ino, &expiry), 0);
+	assert_int_equal(store_expiry(f->store, NULL, ino, &expiry), 0);
 	return expiry;
 }
 

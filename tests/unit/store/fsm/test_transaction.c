@@ -263,9 +263,9 @@ TEST(a_put_sets_or_keeps_the_expiry, FIXTURE)
 
 	assert_int_equal(RUN(f, expiring("a", 5000, true)), 0);
 	assert_int_equal(RUN(f, PUT("a", "renewed")), 0);
-	assert_int_equal(
-		store_expiry(f->store, fixture_lookup(f, ROOT, "a"), &expiry),
-		0);
+	assert_int_equal(store_expiry(f->store, NULL,
+				      fixture_lookup(f, ROOT, "a"), &expiry),
+			 0);
 	assert_int_equal(expiry.ttl_ms, 5000);
 	assert_int_equal(expiry.session, FIXTURE_SESSION);
 	assert_int_equal(expiry.renewed, f->index);
@@ -412,9 +412,9 @@ TEST(a_refused_edit_undoes_the_earlier_ones, EDITS)
 		assert_int_equal(f->results[0].value, 3);
 		assert_int_equal(fixture_lookup(f, ROOT, "d"), 0);
 	}
-	assert_int_equal(
-		store_expiry(f->store, fixture_lookup(f, ROOT, "old"), &expiry),
-		0);
+	assert_int_equal(store_expiry(f->store, NULL,
+				      fixture_lookup(f, ROOT, "old"), &expiry),
+			 0);
 	assert_int_equal(expiry.ttl_ms, 1000);
 	assert_int_equal(RUN(f, EDIT(LINK, "link", "old")), -EPERM);
 	assert_int_equal(RUN(f, EDIT(MOVE, "new", "old")), 0);

@@ -42,6 +42,7 @@ quick_tests = {
   'admin/huffctl_check': [],
   'admin/huffctl_cluster': [],
   'admin/huffctl_get': [],
+  'admin/huffctl_history': [],
   'admin/huffctl_join': [],
   'admin/huffctl_node': [],
   'admin/huffctl_put': [],

@@ -34,7 +34,6 @@ int forget_run(const struct arguments *args)
 		.action = CONTROL_WRITE,
 		.file = ".ctl/forget",
 		.argument = before.name,
-		.subject = ".ctl/forget",
 	};
 	int rv;
 

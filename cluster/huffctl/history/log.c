@@ -173,23 +173,29 @@ static bool is_too_old(const struct past *since, const struct change *c)
 					: c->revision <= since->revision;
 }
 
-/* Returns 0 if the history has ended, and 1 if the listing has ended first. */
+/*
+ * Returns the revision before the oldest change in the history, or 0 if the
+ * listing has ended before it got there.
+ */
 static int64_t list(const char *mount, const void *ctx, struct err *err)
 {
 	const struct listing *l = ctx;
 	int64_t left = l->args->count > 0 ? l->args->count : INT64_MAX;
+	int64_t oldest = control_revision(mount);
 	struct changes changes;
 	struct change *c;
 	int rv;
 
 	(void)dup2(l->output, STDOUT_FILENO);
 	(void)signal(SIGPIPE, SIG_IGN);
-	rv = changes_open(&changes, mount, l->args->path);
+	rv = oldest < 0 ? (int)oldest
+			: changes_open(&changes, mount, l->args->path);
 	while (rv == 0 && (rv = changes_next(&changes, &c)) > 0) {
 		if (!is_too_old(&l->since, c)) {
 			rv = c->is_hidden ? 0 : print_change(l, c, err);
 			left -= c->is_hidden ? 0 : 1;
 		}
+		oldest = (int64_t)c->before;
 		change_free(c);
 		if (rv == 0 && (left == 0 || ferror(stdout))) {
 			rv = 1;
@@ -200,7 +206,7 @@ static int64_t list(const char *mount, const void *ctx, struct err *err)
 		err_set(err, ERR_EXIT_FAILURE, "standard output: %s",
 			strerror(errno));
 	}
-	return rv;
+	return rv == 0 ? oldest : MIN(rv, 0);
 }
 
 /* ---- In huffctl -------------------------------------------------------- */
@@ -221,21 +227,19 @@ static int parse_since(const struct arguments *args, struct past *since,
 	return (int)MIN(revision, 0);
 }
 
-static void warn_if_incomplete(const struct listing *l)
+static void warn_if_incomplete(const struct listing *l, int64_t oldest)
 {
-	const char *mount = l->args->mount;
-	const int64_t since =
-		l->since.kind == PAST_REVISION
-			? (int64_t)l->since.revision
-			: past_resolve(mount, &l->since, &(struct err){0});
-	struct report report; /* The history may have shrunk meanwhile. */
+	/* A time that is not kept gives an error, which is lower too. */
+	const int64_t since = l->since.kind == PAST_REVISION
+				      ? (int64_t)l->since.revision
+				      : past_resolve(l->args->mount, &l->since,
+						     &(struct err){0});
 
-	if (control_report(mount, &report, NULL, NULL) == 0 &&
-	    since < report.history_revision) {
+	if (since < oldest) {
 		output_note("huffctl: --since reaches further back than the "
 			    "history, which lists the changes after revision "
 			    "%" PRId64,
-			    report.history_revision);
+			    oldest);
 	}
 }
 
@@ -264,8 +268,8 @@ int log_run(const struct arguments *args)
 	if (rv == -EPIPE) {
 		(void)raise(SIGPIPE);
 	}
-	if (rv == 0 && args->when != NULL) {
-		warn_if_incomplete(&l);
+	if (rv > 0 && args->when != NULL) {
+		warn_if_incomplete(&l, rv);
 	}
 	return rv < 0 ? output_error(&err) : 0;
 }

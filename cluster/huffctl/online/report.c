@@ -115,7 +115,6 @@ static void parse_status(const json_t *json, struct report *out)
 	out->quota_bytes = get_number(json, "quota_bytes");
 	out->used_inodes = get_number(json, "used_inodes");
 	out->max_inodes = get_number(json, "max_inodes");
-	out->history_revision = get_number(json, "history_revision");
 	out->cert_expiry_s = get_number(json, "cert_expiry");
 	out->ca_expiry_s = get_number(json, "ca_expiry");
 }

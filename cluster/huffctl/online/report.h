@@ -96,7 +96,6 @@ struct report {
 	int64_t quota_bytes;
 	int64_t used_inodes;
 	int64_t max_inodes;
-	int64_t history_revision;
 	int64_t cert_expiry_s;
 	int64_t ca_expiry_s;
 	/* From report_add_fingerprints(). */

@@ -1,0 +1,249 @@
+#!/bin/sh
+#
+# Tests huffctl log, revert and history forget on one node.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/import_lib.sh
+. "$(dirname "$0")/../lib/import_lib.sh"
+
+need_fuse
+[ "$(id -u)" = 0 ] || skip_all "it needs root"
+AS_USER="setpriv --reuid 65534 --regid 65534 --clear-groups"
+chmod 755 "$WORK"
+
+ctl() {
+	limit "$HUFFCTL" --mount "$MNT" "$@"
+}
+
+revision() {
+	limit cat "$MNT/.revision"
+}
+
+# step SCRIPT: runs it in the mount, and sets BEFORE and AFTER to the revisions.
+step() {
+	BEFORE=$(revision) && in_shell sh "set -e; cd \"\$1\"; $1" "$MNT"
+	rv=$?
+	AFTER=$(revision)
+	return "$rv"
+}
+
+# logged ARGUMENT...: prints the log of the last step from the operation on.
+logged() {
+	ctl log --since "$BEFORE" "$@" >"$WORK/log" &&
+		sed -E 's/^[0-9]+  ([^ ]+ +){3}([a-z]+) +/\2 /' "$WORK/log"
+}
+
+# logs SCRIPT EXPECTED ARGUMENT...
+logs() {
+	step "$1" && wanted=$2 && shift 2 && is "$wanted" logged "$@"
+}
+
+# json EXPRESSION ARGUMENT...: prints a Python expression for each line's fields.
+json() {
+	expression=$1
+	shift
+	ctl log --json "$@" | python3 -c 'import json, sys
+for line in sys.stdin:
+    print(*eval(f"[{sys.argv[1]}]", json.loads(line)))' "$expression"
+}
+
+check "the node starts" start_node -o allow_other
+
+# ---- log ----------------------------------------------------------------
+
+check "changes are listed newest first" logs \
+	'mkdir app; echo 1 >app/f; echo 2 >app/f; chmod 600 app/f; echo 1 >other' \
+	"attrib app/f
+modify app/f
+create app/f
+create app" app
+check "with the revision, the time, the node and the user" in_shell sh \
+	'"$1" log -n 1 "$2" | grep -xE "$3  [0-9-]{10}T[0-9:]{8}  n1  root +create  other"' \
+	"$HUFFCTL" "$MNT" "$AFTER"
+check "-n counts only the path's changes" is "attrib app/f" logged -n 1 app
+check "another user has a name" step "mkdir -m 777 public; $AS_USER touch public/f"
+check "also in JSON" is "n1 nobody 65534 public/f" \
+	json 'node, user, uid, path' -n 1
+check "a rename is one line" logs 'mv other moved' "rename other -> moved"
+check "under its last revision" is "$BEFORE $AFTER" json 'before, revision' -n 1
+check "so is the rename of a parent" logs 'mv app a; mv a app' \
+	"rename a -> app
+rename app -> a" app/f
+check "a deleted path has a log" logs 'rm moved' "delete moved
+--- a/moved
++++ /dev/null
+@@ -1 +0,0 @@
+-1" -p moved
+step 'echo "{\"put\": [{\"path\": \"t/a\", \"value\": \"\"},
+	{\"path\": \"t/b\", \"value\": \"\"}]}" | cat >.txn'
+check "a transaction has one revision" is "$AFTER
+$AFTER
+$AFTER" json revision t
+
+diff_of() {
+	printf '%s\n' '--- a/app/f' '+++ b/app/f' '@@ -1 +1 @@' "-$1" "+$2"
+}
+check "sed -i modifies the file" logs 'sed -i s/2/3/ app/f' \
+	"modify app/f
+$(diff_of 2 3)" -p app
+check "and so does a temporary file" logs 'echo 4 >app/new; mv app/new app/f' \
+	"modify app/f
+$(diff_of 3 4)" -p app/f
+check "whose own log shows the rename" is "rename app/new -> app/f
+create app/new" logged app/new
+step 'mv app/f app/f~; printf 5 >app/f; echo 6 >>app/f; chmod 600 app/f; rm app/f~'
+check "a save with a backup is one change" is "modify app/f (old version at $BEFORE)
+$(diff_of 4 56)" logged -p app
+step 'mv app/f app/f~; echo 7 >app/f; chmod 600 app/f; echo 8 >app/f'
+check "also if the backup stays" is "modify app/f
+modify app/f (old version at $BEFORE)
+create app/f~" logged app
+check "a rotation is no save" logs 'mv app/f app/f.1; echo 9 >app/f' "create app/f
+rename app/f -> app/f.1" app
+step 'echo 10 >app/other; chown 12 app/other'
+check "a replacement names an unrelated source" logs 'mv app/other app/f; ln -s / link' \
+	"modify app/f
+$(diff_of 9 10)" -p app/f
+
+check "names and contents are escaped" logs \
+	'printf "\tx\033[2J\302\233\n" >"$(printf "e\033\n\377")"' \
+	'create e\0033\0012\0377
+--- /dev/null
++++ b/e\0033\0012\0377
+@@ -0,0 +1 @@
++	x\0033[2J\0302\0233' -p
+check "JSON has them exactly" is "ZRsK/w== '\\tx\\x1b[2J\\x9b'" \
+	json 'path_base64, repr(diff[-8:-1])' -p -n 1
+check "a binary file has no diff" logs 'printf "\0" >zero' "create zero
+Binary files /dev/null and b/zero differ" -p
+check "nor has a large one" logs 'truncate -s 17M zero' "modify zero
+No diff: File too large" -p
+check "-p needs diff" exits_with 1 "needs the program diff" \
+	limit env PATH=/nowhere "$HUFFCTL" log -p "$MNT/app"
+check "a full output is an error" exits_with 1 "No space left" \
+	in_shell sh '"$1" log "$2" >/dev/full' "$HUFFCTL" "$MNT"
+
+moment=$(TZ=XYZ-5 date +%FT%T.%N)
+step 'mkdir .rev/point; echo 1 >late'
+check "--since takes a time in the caller's zone" is late in_shell sh \
+	'TZ=XYZ-5 "$1" log --since "$3" "$2" | sed "s/.* //"' \
+	"$HUFFCTL" "$MNT" "$moment"
+check "or a point" is late json path --since point
+check "or a duration" is late json path --since 1h -n 1
+for when in 2026-02-30 5x a/b .. ""; do
+	check "but not \"$when\"" exits_with 2 "is not a revision" ctl log --since "$when"
+done
+check "control files have no log" exits_with 2 "no history" ctl log .rev/1
+for command in log "revert app --to 1 --yes" "history forget --before now"; do
+	# shellcheck disable=SC2086 # Lists of words.
+	check "a user cannot run $command" exits_with 77 "only root" \
+		limit $AS_USER "$HUFFCTL" --mount "$MNT" $command
+done
+
+# ---- revert -------------------------------------------------------------
+
+# reverts SCRIPT PATH: expects a revert of PATH to undo the script.
+reverts() {
+	step "$1" && ctl revert "$MNT/$2" --to "$BEFORE" --yes &&
+		trees same "$MNT/.rev/$BEFORE/$2" "$MNT/$2"
+}
+
+# answer TEXT ARGUMENT...: runs huffctl on a terminal.
+answer() {
+	text=$1
+	shift
+	echo "$text" | limit script -qec "$HUFFCTL --mount $MNT $*" /dev/null
+}
+
+trees many "$WORK/many" 1000
+check "1,000 files are imported" import "$WORK/many" "$MNT/many"
+check "one command undoes rm -rf" reverts 'rm -rf many' many
+check "they are all back" limit diff -r "$WORK/many" "$MNT/many"
+check "a second one changes nothing" changes_nothing exits_with 0 \
+	"Nothing to change" ctl revert many --to "$BEFORE"
+check "what did not exist is removed" ctl revert many --to point --yes
+check "with its directory" not limit test -e "$MNT/many"
+
+check "a tree has all kinds of files" step 'mkdir -p -m 700 top/d/sub; cd top
+	chmod 710 .; chown 12:34 .; cd d
+	echo 1 >f; ln f sub/f; ln -s f link; mkfifo fifo
+	head -c 1500000 /dev/urandom >big; truncate -s 3M big
+	setfattr -n user.a -v 1 f sub; setfattr -h -n trusted.a -v 2 f link'
+check "a directory is reverted" reverts 'cd top/d; echo 2 >>big; echo 2 >new
+	rm -r sub link; mkdir -p link/x; echo 2 >sub; setfattr -n trusted.b f' top/d
+check "with trusted attributes" is "trusted.a=\"2\"
+trusted.a=\"2\"" in_shell sh \
+	'cd "$1" && getfattr -h -d -m trusted f link | grep ^trusted' "$MNT/top/d"
+check "so is a file" reverts 'echo 2 >top/d/big' top/d/big
+check "a link" reverts 'ln -sf other top/d/link' top/d/link
+check "a file that became a directory" reverts 'rm late; mkdir -p late/x' late
+check "a file whose parents are gone" reverts 'rm -r top' top/d/big
+check "which return with their owner and mode" is "12 710
+0 755" limit stat -c '%u %a' "$MNT/top" "$MNT/top/d"
+check "but nothing else does" is big limit ls "$MNT/top/d"
+check "a parent that exists stays as it is" reverts 'chmod 700 top; rm top/d/big' top/d/big
+check "with its new mode" is 700 limit stat -c %a "$MNT/top"
+check "a link in the past is not followed" step 'rm link; mkdir -p link/etc'
+check "so the path did not exist" is "delete link/etc" \
+	ctl revert link/etc --to "$BEFORE" --dry-run
+check "the root is reverted" reverts 'rm -r app; echo 1 >new; chmod 775 .' .
+
+step 'ln app/f outside'
+check "a file with a link outside PATH is reverted" reverts 'echo x >outside' app/f
+check "and that link is not" holds "$MNT/outside" x
+
+check "some files expire" step 'mkdir reg; cd reg; touch dead live kept
+	setfattr -n user.huffleraft.ephemeral dead
+	setfattr -n user.huffleraft.ttl -v 1h live'
+step 'cd reg; rm dead; echo 1 >live; touch young
+	setfattr -n user.huffleraft.ttl -v 1h young kept'
+check "a revert says that it leaves them alone" exits_with 0 "left alone" \
+	ctl revert reg --to "$BEFORE" --yes
+check "and does" is "kept live young 1" \
+	in_shell sh 'cd "$1" && echo * "$(cat live)"' "$MNT/reg"
+check "a TTL that was added since is removed" not \
+	limit getfattr -n user.huffleraft.ttl "$MNT/reg/kept"
+check "such a file can be named" ctl revert reg/dead --to "$BEFORE" --yes
+check "and then returns" limit test -f "$MNT/reg/dead"
+
+step 'echo new >app/f'
+check "--dry-run lists the changes" changes_nothing is "modify app/f" \
+	ctl revert app --to "$BEFORE" --dry-run
+check "without a terminal, --yes is needed" refused 2 "use --yes" \
+	ctl revert app --to "$BEFORE" </dev/null
+check "the answer no changes nothing" refused 1 cancelled \
+	answer n revert app --to "$BEFORE"
+check "yes applies the list, and tells how to undo that" exits_with 0 \
+	"--to $AFTER" answer y revert app --to "$BEFORE"
+check "the file is old" holds "$MNT/app/f" 10
+check "the revert is undone" ctl revert app --to "$AFTER" --yes
+check "the file is new" holds "$MNT/app/f" new
+check "--to is needed" refused 2 "--to is missing" ctl revert app --yes
+check "a point must exist" refused 1 'no point is named "typo"' \
+	ctl revert app --to typo --yes
+check "and so must a revision" refused 1 "future" ctl revert app --to 999999 --yes
+check "removing a large file brings a warning" exits_with 0 "cannot be undone" \
+	ctl revert zero --to 1 --dry-run
+step 'rm late; truncate -s 1 zero'
+check "a large file that has changed stops the whole revert" refused 1 \
+	"above 16 MiB; nothing was changed" ctl revert "$MNT" --to "$BEFORE" --yes
+
+# ---- history forget -------------------------------------------------------
+
+check "an older point stops forget" exits_with 1 ".rev/point is older" \
+	ctl history forget --before now
+check "unless it is the oldest tree to keep" ctl history forget --before point
+check "which is still there" limit test -d "$MNT/.rev/point/app"
+step 'rmdir .rev/point; echo secret >key; rm key'
+check "the past is forgotten" ctl history forget --before now
+check "a revert needs it" refused 1 "not kept" \
+	ctl revert key --to $((AFTER - 1)) --yes
+check "the log is empty" is "" ctl log
+for when in 1 1h; do
+	check "--since $when warns" exits_with 0 "further back" ctl log --since "$when"
+done
+check "but not for what is kept" is "" in_shell sh \
+	'"$1" log --since "$3" "$2" 2>&1' "$HUFFCTL" "$MNT" "$AFTER"
+
+finish

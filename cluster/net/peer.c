@@ -949,6 +949,18 @@ void peers_set_members(struct peers *peers, const struct peer_address *members,
 	}
 }
 
+void peers_dial_members(struct peers *peers)
+{
+	for (size_t i = 0; i < PEERS_MAX && peers->isolated == 0; i++) {
+		struct peer *peer = &peers->slots[i];
+
+		if (peer->is_member && peer->connection == NULL &&
+		    peer->dialling == NULL) {
+			dial(peers, peer);
+		}
+	}
+}
+
 void peers_set_leader(struct peers *peers, uint64_t id)
 {
 	peers->leader = id;

@@ -214,6 +214,9 @@ void peers_stop(struct peers *peers) ON_LOOP;
 void peers_set_members(struct peers *peers, const struct peer_address *members,
 		       size_t n) ON_LOOP;
 
+/* Dials the disconnected members at once, whatever their ids. */
+void peers_dial_members(struct peers *peers) ON_LOOP;
+
 /* Sets the id of the leader that this node follows, or 0. */
 void peers_set_leader(struct peers *peers, uint64_t id) ON_LOOP;
 

@@ -385,6 +385,16 @@ static void wait_settled(struct node *node)
 	}
 }
 
+/* Programs are waiting, and the others would dial only at their next tick. */
+static void dial_members(void *arg)
+{
+	struct node *node = arg;
+
+	assert_on_loop();
+	reconcile(node);
+	peers_dial_members(&node->peers);
+}
+
 static int open_all(struct node *node, const char *join, struct err *err)
 {
 	int rv = open_credentials(node, err);
@@ -412,6 +422,9 @@ static int open_all(struct node *node, const char *join, struct err *err)
 		       err);
 	if (rv == 0) {
 		rv = start_replica(node, err);
+	}
+	if (rv == 0 && node->config.inherited.is_reload) {
+		loop_call(&node->loop, dial_members, node);
 	}
 	if (rv == 0) {
 		wait_settled(node);

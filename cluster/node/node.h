@@ -39,7 +39,7 @@ enum node_read_mode {
 
 /* What a node keeps only in memory, and another process can take over. */
 struct node_memory {
-	bool has_open_files; /* Orphan inodes survive the start. */
+	bool is_reload; /* Programs may have orphan inodes open. */
 	struct session_state session;
 	uint64_t quorum_lost_ms; /* When watchers went offline, or 0. */
 	uint64_t *expired;       /* See store_expired_orphans(). */

@@ -276,7 +276,7 @@ static struct replica_config replica_config_of(struct node *node)
 			   .inodes_max = config->inodes_max},
 		.session = inherited->session,
 		.store = {.rewrite_tables = true,
-			  .keeps_orphans = inherited->has_open_files,
+			  .keeps_orphans = inherited->is_reload,
 			  .expired = inherited->expired,
 			  .expired_n = inherited->expired_n,
 			  .history = history_limits_of(config),

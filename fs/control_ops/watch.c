@@ -351,22 +351,21 @@ static struct watch_stream *stream_new(struct fs *fs, uint64_t revision)
 static int open_stream(struct request *r)
 {
 	struct fs *fs = fs_of(r);
-	struct watch_streams *streams = fs->watch_streams;
 	struct watch_stream *s = NULL;
 	int rv = fs_charge(r, SHARE_CONTROL, sizeof(*r->handle));
 
 	if (rv != 0) {
 		return rv;
 	}
-	mutex_lock(&streams->lock);
-	if (streams->is_closing) {
+	mutex_lock(&fs->watch_streams->lock);
+	if (fs->watch_streams->is_closing) {
 		rv = -ENOTCONN;
-	} else if (streams->n == WATCH_STREAMS_MAX) {
+	} else if (fs->watch_streams->n == WATCH_STREAMS_MAX) {
 		rv = -ENFILE;
 	} else {
 		s = stream_new(fs, store_revision(fs->store));
 	}
-	mutex_unlock(&streams->lock);
+	mutex_unlock(&fs->watch_streams->lock);
 	if (rv == 0) {
 		control_hold(r, s);
 	}

@@ -44,7 +44,7 @@ static void read_node(struct ledger *state, struct node_memory *m)
 
 	while (ledger_next(state, &r)) {
 		if (r.kind == SAVED_NODE) {
-			m->has_open_files = true;
+			m->is_reload = true;
 			m->session = (struct session_state){
 				.id = r.node.session,
 				.next_seq = r.node.next_seq,

@@ -99,7 +99,7 @@ install_copy() {
 reload_all() {
 	for i in 1 2 3; do
 		select_node "$i"
-		reload "$(pid_of "$i")" &&
+		reload "$(pid_of "$i")" && all_connected 1 2 3 &&
 			is "$(readlink "$PROGRAM")" readlink "/proc/$(daemon_pid)/exe" || return 1
 	done
 	all_advance

@@ -49,7 +49,7 @@ enum saved_kind {
 	SAVED_COOKIE = 16,
 	SAVED_CONTROL = 17,
 	SAVED_REQUEST = 18,
-	SAVED_PAST = 20, /* It also survives a crash. */
+	SAVED_PAST = 19, /* It also survives a crash. */
 	SAVED_KINDS,
 };
 

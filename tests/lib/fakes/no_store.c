@@ -69,6 +69,12 @@ struct store *node_store(struct node *node)
 	return NULL;
 }
 
+uint64_t node_check_index(struct node *node)
+{
+	(void)node;
+	return 0;
+}
+
 int node_check_local_tree(struct node *node)
 {
 	(void)node;
@@ -364,6 +370,12 @@ int store_name(struct store *store, const struct store_view *view, uint64_t ino,
 	(void)ino;
 	(void)out;
 	return -ENOENT;
+}
+
+int store_dir_open_with(struct store *store, struct store_view *view,
+			uint64_t ino, struct store_dir **out)
+{
+	return store_dir_open_in(store, view, ino, out);
 }
 
 int store_dir_next(struct store_dir *dir, struct store_dirent *out)

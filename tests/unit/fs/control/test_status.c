@@ -41,6 +41,12 @@ static struct node_status follower_status(void)
 		.read_mode = NODE_READ_LEASE,
 		.holds_lease = true,
 		.leases_used = true,
+		.history = {.horizon = 21,
+			    .horizon_ns = INT64_C(86461000000000),
+			    .oldest_ns = INT64_C(3600000000000),
+			    .named_points = 2},
+		.history_bytes = 22,
+		.history_bytes_max = 23,
 	};
 }
 
@@ -55,8 +61,10 @@ static struct node_status unjoined_status(void)
 
 static void assert_text(const struct node_status *s, const char *expected)
 {
-	char *text = status_text(s);
+	char *text;
 
+	assert_int_equal(setenv("TZ", "UTC0", 1), 0);
+	text = status_text(s);
 	assert_non_null(text);
 	assert_string_equal(text, expected);
 	free(text);
@@ -124,6 +132,12 @@ TEST(the_text_has_every_field)
 			"read-mode: lease\n"
 			"lease: held\n"
 			"leases-used: yes\n"
+			"history-bytes: 22\n"
+			"history-max-bytes: 23\n"
+			"history-revision: 21\n"
+			"history-since: 1970-01-02T00:01:01\n"
+			"history-oldest: 1970-01-01T01:00:00\n"
+			"history-points: 2\n"
 			"trouble: none\n");
 }
 
@@ -159,6 +173,12 @@ TEST(unknown_values_are_shown_as_none)
 			"read-mode: quorum\n"
 			"lease: none\n"
 			"leases-used: no\n"
+			"history-bytes: 0\n"
+			"history-max-bytes: 0\n"
+			"history-revision: none\n"
+			"history-since: none\n"
+			"history-oldest: none\n"
+			"history-points: 0\n"
 			"trouble: no space\n");
 }
 
@@ -224,6 +244,11 @@ TEST(the_json_has_every_field)
 		1002, "free_bytes", (json_int_t)BIG, "version",
 		HUFFLERAFT_VERSION, "request_timeout_ms", 10000, "trouble", "",
 		"read_mode", "lease", "lease", "held", "leases_used", 1);
+	json_t *history =
+		json_pack("{s:i, s:i, s:i, s:i, s:i, s:i}", "history_bytes", 22,
+			  "history_max_bytes", 23, "history_revision", 21,
+			  "history_since", 86461, "history_oldest", 3600,
+			  "history_points", 2);
 	json_t *only_in_json = json_pack(
 		"{s:i, s:i, s:s, s:n, s:n, s:n, s:i, s:i, s:i, s:i, s:i, s:i,"
 		" s:i, s:i, s:s}",
@@ -239,6 +264,7 @@ TEST(the_json_has_every_field)
 	s.quota = (struct node_quota){
 		.bytes = 1, .bytes_max = 2, .inodes = 3, .inodes_max = 4};
 	assert_int_equal(json_object_update_new(expected, only_in_json), 0);
+	assert_int_equal(json_object_update_new(expected, history), 0);
 	assert_int_equal(
 		json_object_set_new(expected, "problems", json_array()), 0);
 	assert_json(load(status_json(&s, &no_problems)), expected);

@@ -264,7 +264,7 @@ kernel_tests = {
   'cluster/inotify': [],
   'faults/keeper': [],
   'admin/reload': [],
-  'admin/reload_rolling': [],
+  'admin/reload_rolling': ['7'], # 21 reloads.
   'posix/rename': [],
   'posix/read_view': [],
   'posix/syscalls': [],

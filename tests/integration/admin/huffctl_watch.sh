@@ -197,11 +197,12 @@ check "without a gap or a repeat" \
 	is "create live/1,offline no-daemon,online daemon,modify live/value,create live/2" \
 	lines resumed
 
+check "the history is forgotten" \
+	in_shell sh 'cat "$1/.revision" >"$1/.ctl/forget"' "$M2"
 background old "$HUFFCTL" watch --from "$first" "$M2/none" -- echo "run "
 check "an older revision gives a gap" prints old "^[0-9]+ gap too-old$"
 check "which runs COMMAND" prints old "^run"
 
-# The next daemon's ring starts after these changes, unless it replays them.
 watch behind "$M2/missed" -- echo "run "
 change 'mkdir missed'
 check "a watcher is paused" \
@@ -210,8 +211,7 @@ change 'mkdir missed/1'
 check "its daemon is killed and returns" \
 	eval 'kill_node_of 2 && launch_node 2 && node_serves 2'
 send behind CONT
-check "a missed event is delivered or is a gap" \
-	prints behind "create missed/1|gap too-old"
+check "a missed event comes from the history" prints behind "create missed/1"
 check "and COMMAND runs" poll has_run_again behind
 
 check "node 2 becomes read-only" \

@@ -108,7 +108,7 @@ check "the reader ends" poll has_ended "$AT_THREE"
 check "it has got an error" grep "not connected" "$WORK/errors3"
 launch_node 3
 check "the node starts again" node_serves 3
-check "earlier revisions are too old there" \
+check "forgotten revisions are too old there" \
 	is "$LAST gap too-old" first_line_from 3 "$LAST"
 check "a change is made" limit touch "$M1"
 check "a reader that had seen everything resumes without a gap" \

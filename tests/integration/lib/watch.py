@@ -182,6 +182,13 @@ def slow_reader_gets_a_gap():
         for n in range(int(lost) + 1, end + 1):
             assert f.readline() == f"{n} attrib {path}\n"
     fd = watch()
+    os.write(fd, b"from %d\n" % (start + 1))
+    with open(fd) as f:  # The history leads up to the ring.
+        for n in range(start + 1, end + 1):
+            assert f.readline() == f"{n} attrib {path}\n"
+    with open(OTHER + "/.ctl/forget", "w") as f:
+        f.write(str(end))
+    fd = watch()
     os.write(fd, b"from %d\n" % int(lost))
     assert os.read(fd, 100) == f"{lost} gap too-old\n".encode()
 

@@ -71,14 +71,10 @@ for name in .config .log .history .version .alarm .checksum; do
 	check "$name is an ordinary name" in_shell sh \
 		'mkdir "$1" && echo v >"$1/key" && rm -r "$1"' "$MNT/$name"
 done
-check "a reserved name is refused" \
-	fails_with "Operation not permitted" limit mkdir "$MNT/.rev"
-check ".error says why" \
-	error_matches "mkdir /.rev: not applied: this name is reserved"
 check "a rename to a reserved name is refused" \
-	fails_with "Operation not permitted" limit mv "$MNT/key" "$MNT/.rev"
+	fails_with "Operation not permitted" limit mv "$MNT/key" "$MNT/.status"
 check ".error says why" \
-	error_matches "/.rev: not applied: this name is reserved"
+	error_matches "/.status: not applied: this name is reserved"
 check "a control file keeps its mode" \
 	fails_with "Operation not permitted" limit chmod 600 "$MNT/.status"
 check ".error says why" \

@@ -38,7 +38,7 @@ TEST(a_watcher_reports_its_key_and_those_below, ONE_NODE)
 	assert_int_equal(huffle_watch(f->nodes[0], "d/", 0, &w), -EINVAL);
 }
 
-TEST(from_is_inclusive_and_may_be_too_old, ONE_NODE)
+TEST(from_is_inclusive_and_outlasts_a_restart, ONE_NODE)
 {
 	struct huffle_watcher *w;
 	uint64_t from;
@@ -52,9 +52,9 @@ TEST(from_is_inclusive_and_may_be_too_old, ONE_NODE)
 
 	close_node(f, 0);
 	assert_int_equal(open_node(f, 0), 0);
-	w = start_watcher(f, 0, "c", from);
+	w = start_watcher(f, 0, "", from);
 	set(f, 0, "c", "v");
-	assert_int_equal(expect_event(w, HUFFLE_EVENT_GAP, ""), from);
+	assert_int_equal(expect_event(w, HUFFLE_EVENT_CREATE, "b"), from);
 	expect_event(w, HUFFLE_EVENT_CREATE, "c");
 	huffle_watch_close(w);
 }

@@ -1,17 +1,19 @@
 /*
- * Tests the ring of events and its watchers. The store is only a revision.
+ * Tests the ring of events and its watchers. The store has no history, and the
+ * test sets its revision.
  */
 #include <semaphore.h>
 #include <stdatomic.h>
 #include <time.h>
 
 #include "cluster/watch/watch.h"
-#include "store/store.h"
+#include "tests/lib/fixtures/store_fixture.h"
 #include "tests/lib/test.h"
 
 enum { START = 100 }; /* The store's revision when the watch opens. */
 
 static _Atomic uint64_t revision;
+static struct store_fixture *fixture;
 static struct watch *watch;
 static struct watcher *watcher;
 static sem_t called;
@@ -45,7 +47,8 @@ static int set_up(void **state)
 	(void)state;
 	revision = START;
 	has_returned = false;
-	assert_int_equal(watch_open(&watch, NULL), 0);
+	fixture = fixture_new();
+	assert_int_equal(watch_open(&watch, fixture->store), 0);
 	watcher = watcher_open(watch, 0, count_call, NULL);
 	return sem_init(&called, 0, 0) | sem_init(&resumed, 0, 0);
 }
@@ -57,6 +60,7 @@ static int tear_down(void **state)
 		watcher_close(watcher);
 	}
 	watch_close(watch);
+	fixture_free(fixture);
 	return sem_destroy(&called) | sem_destroy(&resumed);
 }
 
@@ -219,7 +223,7 @@ static void restart_before_the_upgrade(uint64_t from)
 	watcher_close(watcher);
 	watch_close(watch);
 	revision = 0;
-	assert_int_equal(watch_open(&watch, NULL), 0);
+	assert_int_equal(watch_open(&watch, fixture->store), 0);
 	watcher = watcher_open(watch, from, count_call, NULL);
 }
 

@@ -188,7 +188,7 @@ TEST(control_files_are_read_from_the_handle, FUSE_FAKE)
 	assert_true(f->req.len > 100);
 	assert_memory_equal(f->req.bytes, "id: ", 4);
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
-	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, ".rev"), ENOENT);
+	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, ".rev"), 0);
 }
 
 TEST(statfs_counts_inodes, FUSE_FAKE)

@@ -70,7 +70,8 @@ follow_remedy() {
 check "two voters start" start_cluster 2
 launch_witness
 check "a witness joins" poll is_connected 1 3
-launch_node 4 --learner --history-retention 0 --join "$(address_of 1)"
+launch_node 4 --learner --join "$(address_of 1)" \
+	--history-retention 0 --history-bytes 1MiB
 check "a learner without a history joins" node_serves 4
 [ "$FAILED" = 0 ] || finish
 check "files are written" in_shell sh 'cd "$1" && echo value >small &&
@@ -96,6 +97,10 @@ background other "$HUFFCTL" check --cluster --mount "$WORK/m2"
 check "a learner can ask" exits_with 0 "ok: all members" compare 4
 check "while another node does" exits other 0
 check "the program has not failed" ends_on writer TERM 143
+check "doctor warns of the learner's retention" \
+	exits_with 1 "--history-retention is 0ms on n4, but 604800000ms" \
+	limit "$HUFFCTL" doctor --mount "$WORK/m1"
+check "and of its size" grep -e "--history-bytes is 1048576 on n4" "$WORK/captured"
 
 check "n2 stops" stop_node_of 2
 check "the check is incomplete" exits_with 75 "1 of 4 members" compare
@@ -122,6 +127,9 @@ if [ "${1:-}" != slow ]; then
 	check "all stop" stop_cluster
 	finish
 fi
+
+# For a large write, and for checks that wait 30 s.
+CALL_LIMIT=$((CALL_LIMIT + 60))
 
 start_often() {
 	in_shell sh 'for i in $(seq "$2"); do echo start >"$1" || exit; done' \
@@ -166,7 +174,6 @@ check "it replays them" node_serves 4
 check "all are equal" all_equal 4
 
 touch "$SLOWAPPLY"
-CALL_LIMIT=$((CALL_LIMIT + 30))
 check "a member that applies nothing ends the wait" \
 	exits_with 75 "1 of 4 members" compare
 check "and is named" shows n4 "unchecked: no answer in time"
@@ -181,7 +188,7 @@ check "and names it" shows n4 "unchecked: cannot read its database"
 check "its log names the file" grep 'check-failed.*\.sst' "$WORK/n4.log"
 check "the remedy can be followed" follow_remedy 4 --learner
 
-check "n4 leaves" limit rmdir "$WORK/m1/.join/$(address_of 4)"
+check "n4 leaves" poll limit rmdir "$WORK/m1/.join/$(address_of 4)"
 check "and stops" stop_node_of 4
 rm -r "$WORK/d4"
 check "an embedded node joins" start_embedded_node 4
@@ -200,6 +207,9 @@ check "the new cluster serves" node_serves 1
 check "a node joins it" join_node 2
 check "both are equal" all_equal 2
 check "with the hash from before the backup" is "$BEFORE" hash_shown
+check "n2 stops" stop_node_of 2
+check "the quorum is lost" poll not node_is 1 leader
+check "so a check cannot start" exits_with 75 "not applied" compare
 check "all stop" stop_cluster
 
 finish

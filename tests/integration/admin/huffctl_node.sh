@@ -69,6 +69,9 @@ chmod 755 "$WORK" && cp "$HUFFCTL" "$WORK/huffctl"
 check "any user can see the status" exits_with 0 "Leader:  n1" as_nobody status
 check "but cannot add a member" exits_with 77 "only root" \
 	as_nobody member add "$(address_of 2)"
+check "or check the cluster" exits_with 77 "only root" as_nobody check --cluster
+check "which its owner can" exits_with 0 "ok: all members" \
+	limit "$HUFFCTL" check --cluster
 
 check "a second node starts" launch_node 2
 check "it mounts" node_becomes 2 unjoined

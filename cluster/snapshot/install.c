@@ -246,6 +246,8 @@ static int inspect_work(struct job *job)
 	const struct store_config config = {
 		.dir = a->dir,
 		.logger = install->replica->logger,
+		/* Opening deletes orphans, which is a change of the history. */
+		.history = install->replica->config.store.history,
 	};
 	struct store *store;
 	struct err err;

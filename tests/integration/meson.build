@@ -195,6 +195,7 @@ long_serial_tests = {
   'full_flush_long': ['faults/full_flush', ['35'], 150],
   'huffctl_check_all': ['admin/huffctl_check', ['slow'], 400],
   'history_limits': ['faults/history_limits', [], 300],
+  'history_model': ['faults/history_model', [], 1800],
   'huffctl_get_long': ['admin/huffctl_get', ['100'], 300],
   'huffctl_watch_no_quorum': ['admin/huffctl_watch', ['no_quorum'], 240],
   'hung_disk': ['faults/hung_disk', [], 150],

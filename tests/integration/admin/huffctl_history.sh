@@ -101,9 +101,9 @@ modify app/f (old version at $BEFORE)
 create app/f~" logged app
 check "a rotation is no save" logs 'mv app/f app/f.1; echo 9 >app/f' "create app/f
 rename app/f -> app/f.1" app
-step 'echo 10 >app/other; chown 12 app/other'
-check "a replacement names an unrelated source" logs 'mv app/other app/f; ln -s / link' \
-	"modify app/f
+step "echo 10 | $AS_USER tee public/f; ln -s / link" >/dev/null
+check "another user's file is named when it replaces one" logs 'mv public/f app/f' \
+	"modify app/f (renamed from public/f)
 $(diff_of 9 10)" -p app/f
 
 check "names and contents are escaped" logs \
@@ -160,8 +160,6 @@ trees many "$WORK/many" 1000
 check "1,000 files are imported" import "$WORK/many" "$MNT/many"
 check "one command undoes rm -rf" reverts 'rm -rf many' many
 check "they are all back" limit diff -r "$WORK/many" "$MNT/many"
-check "a second one changes nothing" changes_nothing exits_with 0 \
-	"Nothing to change" ctl revert many --to "$BEFORE"
 check "what did not exist is removed" ctl revert many --to point --yes
 check "with its directory" not limit test -e "$MNT/many"
 
@@ -175,8 +173,10 @@ check "a directory is reverted" reverts 'cd top/d; echo 2 >>big; echo 2 >new
 check "with trusted attributes" is "trusted.a=\"2\"
 trusted.a=\"2\"" in_shell sh \
 	'cd "$1" && getfattr -h -d -m trusted f link | grep ^trusted' "$MNT/top/d"
-check "so is a file" reverts 'echo 2 >top/d/big' top/d/big
-check "a link" reverts 'ln -sf other top/d/link' top/d/link
+check "a second revert changes nothing" changes_nothing exits_with 0 \
+	"Nothing to change" ctl revert top/d --to "$BEFORE"
+check "a file is reverted" reverts 'echo 2 >top/d/big' top/d/big
+check "so is a link" reverts 'ln -sf other top/d/link' top/d/link
 check "a file that became a directory" reverts 'rm late; mkdir -p late/x' late
 check "a file whose parents are gone" reverts 'rm -r top' top/d/big
 check "which return with their owner and mode" is "12 710

@@ -1,0 +1,177 @@
+#!/bin/sh
+#
+# Records the tree after each of many random operations on a cluster, and
+# compares every revision in .rev with that, on every member. Each round adds one
+# disturbance. A revision that is not kept must fail, and a named point never.
+#
+# Usage: history_model.sh [OPERATIONS_PER_ROUND [SEED]]
+
+# shellcheck source=tests/integration/lib/lib.sh
+TEST_TIMEOUT=${TEST_TIMEOUT:-1800}
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/random_lib.sh
+. "$(dirname "$0")/../lib/random_lib.sh"
+
+need_fuse
+[ "$(id -u)" = 0 ] || skip_all "it needs root"
+OPERATIONS=${1:-330}
+seed_random "${2:-}"
+echo "# seed $SEED"
+CALL_LIMIT=$((600 * TIME_FACTOR))
+NODE_OPTIONS="$NODE_OPTIONS --history-bytes 48M"
+MODEL=$(dirname "$0")/../lib/history_model.py
+M1=$WORK/m1
+MEMBERS="1 2 3"
+ROUND=0
+POINTS=
+CHECKED=0 # The first revision that no member has been asked for.
+
+model() {
+	command=$1
+	shift
+	limit python3 "$MODEL" "$command" "$WORK/model" "$SEED.$ROUND" "$@"
+}
+
+# operate alone|together [NODE NODE NODE]
+operate() {
+	ROUND=$((ROUND + 1))
+	model run "$OPERATIONS" "$1" "$WORK/m${2:-1}" "$WORK/m${3:-2}" "$WORK/m${4:-3}"
+}
+
+revision() {
+	limit cat "$M1/.revision"
+}
+
+# verify I FROM: leaves the numbers of shown and refused revisions in a file.
+verify() {
+	# shellcheck disable=SC2086 # A list of words.
+	model verify "$2" "$WORK/m$1" $POINTS >"$WORK/counts" || ! cat "$WORK/counts"
+}
+
+# Verifies the new revisions on each member. Later rounds would only repeat a
+# failure.
+verify_all() {
+	for member in $MEMBERS; do
+		check "round $ROUND: node $member matches" verify "$member" "$CHECKED"
+		echo "# shown and refused: $(tail -n 1 "$WORK/counts")"
+	done
+	CHECKED=$(revision)
+	[ "$FAILED" = 0 ] || finish
+}
+
+name_point() {
+	POINTS="$POINTS $1=$(revision)"
+	limit mkdir "$WORK/m2/.rev/$1"
+}
+
+restart() {
+	launch_node "$1" && node_serves "$1"
+}
+
+operate_and_kill() {
+	rm -f "$WORK/model.half"
+	operate together &
+	operator=$!
+	ROUND=$((ROUND + 1))
+	poll test -e "$WORK/model.half" && kill_node_of "$1" &&
+		wait "$operator" && restart "$1"
+}
+
+# overwrite COUNT MEBIBYTE: overwrites that mebibyte of a file. The history saves
+# none beyond the 16th.
+overwrite() {
+	for _ in $(seq "$1"); do
+		limit dd if=/dev/urandom of="$M1/busy" bs=1M count=1 seek="$2" \
+			conv=notrunc status=none || return 1
+	done
+}
+
+has_installed() {
+	grep -q 'checkpoint-installed.*result="done"' "$WORK/n$1.log"
+}
+
+# horizon_is I OPERATOR REVISION: tests from where node I keeps all revisions.
+horizon_is() {
+	horizon=$(status_field "$1" history-revision) &&
+		[ "$horizon" != none ] && test "$horizon" "$2" "$3"
+}
+
+refuses_revision() {
+	fails_with "No data available" limit ls "$WORK/m$1/.rev/$2"
+}
+
+check "three nodes start" start_cluster 3
+check "a file is created" limit touch "$M1/busy"
+[ "$FAILED" = 0 ] || finish
+
+check "operations run in turns" operate alone
+check "a point is named" name_point first
+verify_all
+check "operations run at once" operate together
+verify_all
+check "the leader is killed among them" operate_and_kill "$(leader_number 1 2 3)"
+verify_all
+check "and a follower" operate_and_kill $(($(leader_number 1 2 3) % 3 + 1))
+verify_all
+
+check "node 3 is killed" kill_node_of 3
+check "the others continue" operate together 1 2 1
+# The receiver of a snapshot deletes the sender's orphans.
+in_shell sh 'cd "$1" && seq 9999 >m1/held && exec 3<m1/held 4<m2/held &&
+	rm m1/held && : >holds && until [ -e release ]; do sleep 0.1; done' "$WORK" &
+holder=$!
+check "a removed file stays open" poll test -e "$WORK/holds"
+check "the logs are compacted" overwrite 160 16
+check "node 3 returns" restart 3
+check "by a snapshot" has_installed 3
+check "a fourth node joins" join_node 4
+check "by a snapshot" has_installed 4
+for member in 3 4; do
+	check "node $member has the history" poll horizon_is "$member" -le "$CHECKED"
+done
+MEMBERS="1 2 3 4"
+: >"$WORK/release"
+check "the removed file is closed" wait "$holder"
+check "operations run on both" operate alone 3 4 1
+verify_all
+
+check "node 2 is killed" kill_node_of 2
+check "the point is released" limit rmdir "$M1/.rev/first"
+POINTS=
+FORGOTTEN=$((CHECKED - OPERATIONS / 2))
+check "the past is forgotten" limit "$HUFFCTL" history forget --mount "$M1" \
+	--before $((FORGOTTEN + 10))
+check "node 2 returns" restart 2
+for member in $MEMBERS; do
+	check "node $member has forgotten it" refuses_revision "$member" "$FORGOTTEN"
+done
+check "a point is named" name_point second
+check "operations continue" operate together
+check "another point is named" name_point third
+verify_all
+
+ROUND=$((ROUND + 1))
+overwrite 100 0 &
+writer=$!
+check "a busy file fills the history during a kill" operate_and_kill 4
+check "its writes succeed" wait "$writer"
+for member in $MEMBERS; do
+	check "node $member prunes" poll horizon_is "$member" -gt "$CHECKED"
+done
+verify_all
+check "operations continue" operate together
+CHECKED=0
+verify_all
+
+# This makes room, so that pruning does not overtake the reverts.
+check "the points are released" limit rmdir "$M1/.rev/second" "$M1/.rev/third"
+POINTS=
+check "the past is forgotten" limit "$HUFFCTL" history forget --mount "$M1" --before now
+START=$(revision)
+check "operations continue" operate alone
+verify_all
+check "reverts restore the recorded trees" model revert 30 "$START" "$M1"
+check "the nodes stop" stop_cluster
+finish

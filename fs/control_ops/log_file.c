@@ -21,6 +21,7 @@ enum {
 struct log_reader {
 	struct mutex lock;
 	uint64_t revision; /* Of the next event. */
+	uint64_t offset;   /* Of the next READ. */
 	size_t len;        /* Of `line`. */
 	size_t copied;     /* The part of it that was read. */
 	char line[PREFIX_MAX + EVENT_LINE_MAX];
@@ -97,16 +98,18 @@ static void log_read(fuse_req_t req, uint64_t ino, size_t size, uint64_t offset,
 					MIN(size, REPLY_BYTES_MAX));
 	ssize_t n = -EINVAL; /* A read for the page cache has no lock owner. */
 
-	(void)offset;
 	if (r == NULL) {
 		return;
 	}
 	r->ino = ino;
-	if (fi->lock_owner != 0) {
-		mutex_lock(&reader->lock);
+	mutex_lock(&reader->lock);
+	if (fi->lock_owner != 0 && offset == reader->offset) {
 		n = read_lines(r, reader);
-		mutex_unlock(&reader->lock);
+		reader->offset += (uint64_t)MAX(n, 0);
+	} else {
+		r->reason = "the file must be read in order, with read(2)";
 	}
+	mutex_unlock(&reader->lock);
 	reply_data(r, (int)MIN(n, 0), (const char *)r->bytes, (size_t)n);
 }
 
@@ -148,6 +151,7 @@ static void log_save(void *state, struct saved *record, struct ledger *out)
 	const struct log_reader *reader = state;
 
 	record->control.revision = reader->revision;
+	record->control.offset = reader->offset;
 	record->bytes = (const uint8_t *)reader->line + reader->copied;
 	record->len = reader->len - reader->copied;
 	ledger_add(out, record);
@@ -158,6 +162,7 @@ static void *log_restore(struct fs *fs, const struct saved *record)
 	struct log_reader *reader = reader_new(record->control.revision);
 
 	(void)fs;
+	reader->offset = record->control.offset;
 	reader->len = MIN(record->len, sizeof(reader->line));
 	memcpy(reader->line, record->bytes, reader->len);
 	return reader;
@@ -170,5 +175,4 @@ const struct control_ops log_file_ops = {
 	.release = log_release,
 	.save = log_save,
 	.restore = log_restore,
-	.is_nonseekable = true,
 };

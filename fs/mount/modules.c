@@ -89,6 +89,7 @@ void fs_init(struct fs *fs, const struct options *options,
 	page_cache_init(&fs->page_cache, &fs->files);
 	generation_init(&fs->generations);
 	past_slots_init(&fs->past);
+	fs->past_handle.ops = control_ops_of(fs, STALE_ROOT_INO);
 	cleanups_init(&fs->cleanups, &fs->requests, cancelled_cb, &fs->waiters);
 	waiters_init(&fs->waiters, &fs->requests, &fs->cleanups);
 	mutex_init(&fs->listings.lock);

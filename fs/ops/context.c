@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <string.h>
 
-#include "fs/ops/control_file.h"
 #include "store/history/history.h"
 
 enum { ORPHAN_BYTES_ALLOWED = 1 << 30 }; /* Whatever the quota. */
@@ -28,12 +27,10 @@ void fs_reject_old_handle(fuse_req_t req, enum verb verb, uint64_t ino)
 struct handle *handle_of(fuse_req_t req, enum verb verb, uint64_t ino,
 			 const struct fuse_file_info *fi)
 {
-	static const struct control_ops read_only;
-	static struct handle past = {.ops = &read_only};
-	struct handle *handle =
-		past_contains(ino)
-			? &past
-			: handle_find(&fs_of_req(req)->files, fi->fh);
+	struct fs *fs = fs_of_req(req);
+	struct handle *handle = past_contains(ino)
+					? &fs->past_handle
+					: handle_find(&fs->files, fi->fh);
 
 	if (handle == NULL) {
 		fs_reject_old_handle(req, verb, ino);

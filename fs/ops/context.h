@@ -56,6 +56,7 @@ struct fs {
 	struct waiters waiters;
 	struct listings listings;
 	struct past_slots past;
+	struct handle past_handle; /* See handle_of(). */
 
 	/* The state of fs/control_ops/, which the handlers do not use. */
 	struct backups *backups;

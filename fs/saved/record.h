@@ -130,6 +130,7 @@ struct saved_control {
 	uint64_t id, ino, uid;
 	uint64_t revision, was_read, is_offline; /* Of .watch and .ctl/log. */
 	uint64_t has_ended, result_errno;        /* Of .txn. */
+	uint64_t offset;                         /* Of .ctl/log. */
 };
 
 /* The bytes are the kernel's message. The numbers name its queued LOCK. */

@@ -95,6 +95,8 @@ check "not even from within" fails_with "Permission denied" \
 check "the log names who changed what" in_shell sh 'grep -E \
 	"^[0-9]{19} $2 0 f $3 $3 $3 modify app/conf$" "$1/.ctl/log"' \
 	"$M1" "$(status_field 2 id)" $((old + 1))
+check "head takes its first line" in_shell sh \
+	'head -n 1 "$1" 2>&1 | wc -l | grep -x 1' "$M1/.ctl/log"
 check "it has every event, newest first" in_shell sh \
 	'[ "$(cut -d" " -f7 "$1/.ctl/log")" = "$(seq "$2" -1 2)" ]' \
 	"$M1" "$(revision)"

@@ -9,7 +9,7 @@
  * - It is not in a crash loop.
  *
  * Calls wait for the next daemon, some of them unkillably. After the request
- * timeout the keeper closes its descriptors, which fails them with ENOTCONN.
+ * timeout the keeper ends the connection, which fails them with ENOTCONN.
  */
 #include "fs/daemon/keeper.h"
 
@@ -30,6 +30,7 @@
 #include "fs/daemon/log_sink.h"
 #include "fs/daemon/reload.h"
 #include "fs/mount/keeper_link.h"
+#include "fs/mount/mountpoint.h"
 #include "store/base/check.h"
 #include "store/base/reload_socket.h"
 #include "store/base/thread.h"
@@ -39,6 +40,7 @@ enum {
 	RESTARTS_MAX = 5,
 	RESTARTS_PERIOD_MS = 10 * 1000,
 	EXIT_SIGNAL_BASE = 128,
+	TICK_MS = 200,
 };
 
 enum phase {
@@ -103,20 +105,48 @@ static void release_mount(struct keeper *k)
 	k->deadline_ms = 0;
 }
 
+/*
+ * Returns true unless the daemon's main thread has ended. No SIGCHLD reports
+ * that while another thread is blocked in the kernel: on a disk, or on a page
+ * that only this daemon could have supplied (page_cache.h).
+ */
+static bool daemon_is_alive(struct keeper *k)
+{
+	pthread_mutex_t *alive = &k->link.page->alive;
+	const int rv = pthread_mutex_trylock(alive);
+
+	if (rv == EOWNERDEAD) {
+		(void)pthread_mutex_consistent(alive);
+	}
+	if (rv != EBUSY) {
+		(void)pthread_mutex_unlock(alive);
+	}
+	return rv == EBUSY;
+}
+
 static void end_overdue_wait(struct keeper *k)
 {
+	struct pollfd ended = {.fd = k->connection_fd};
+
 	if (k->deadline_ms == 0 || clock_ms() < k->deadline_ms) {
 		return;
 	}
 	logger_event(&k->sink.logger, LOGGER_ERROR, "mount-released",
 		     "reason=\"%s\"", "no daemon within the request timeout");
-	release_mount(k);
 	/* The daemon must not go on with a mount that we have given up. */
 	if (k->phase == PHASE_RESUMING) {
 		err_set(&k->failure, ERR_EXIT_FAILURE,
 			"the start exceeded the request timeout");
 		(void)kill(k->pid, SIGKILL);
 	}
+	/*
+	 * A daemon that cannot exit holds its channel. After an unmount, the
+	 * device number may belong to another file system.
+	 */
+	if (poll(&ended, 1, 0) == 0) {
+		mountpoint_abort(k->link.page->device);
+	}
+	release_mount(k);
 }
 
 /* Keeps no copy, so that the requests in flight fail if the daemon dies. */
@@ -377,13 +407,11 @@ static void read_signals(struct keeper *k)
 static void run_once(struct keeper *k)
 {
 	const bool is_idle = k->phase == PHASE_SERVING && !k->is_stopping;
-	const uint64_t now_ms = clock_ms();
 	struct pollfd fds[] = {
 		{.fd = is_idle ? k->listen_fd : -1, .events = POLLIN},
 		{.fd = k->link.socket_fd, .events = POLLIN},
 		{.fd = k->signal_fd, .events = POLLIN},
 	};
-	int timeout_ms = -1;
 
 	if (is_idle && k->wants_reload) {
 		k->wants_reload = false;
@@ -391,14 +419,12 @@ static void run_once(struct keeper *k)
 		(void)keeper_link_send(&k->link, KEEPER_RELOAD, "", -1);
 		return;
 	}
-	if (k->deadline_ms != 0) {
-		timeout_ms = k->deadline_ms > now_ms
-				     ? (int)(k->deadline_ms - now_ms)
-				     : 0;
-	}
-	(void)poll(fds, ARRAY_SIZE(fds), timeout_ms);
+	(void)poll(fds, ARRAY_SIZE(fds), TICK_MS);
 	if (fds[0].revents != 0) {
 		accept_client(k);
+	}
+	if (!daemon_is_alive(k)) {
+		begin_wait(k);
 	}
 	read_messages(k);
 	end_overdue_wait(k);
@@ -409,6 +435,7 @@ static int open_page(struct keeper *k)
 {
 	const int fd = memfd_create("huffleraft-keeper", MFD_CLOEXEC);
 	const int ledger_fd = memfd_create("huffleraft-ledger", MFD_CLOEXEC);
+	pthread_mutexattr_t robust;
 	char number[16];
 
 	if (fd < 0 || ledger_fd < 0 || ftruncate(fd, KEEPER_PAGE_BYTES) != 0 ||
@@ -418,6 +445,10 @@ static int open_page(struct keeper *k)
 	k->link.page->version = KEEPER_VERSION;
 	k->link.page->keeper_pid = getpid();
 	k->link.page->ledger_fd = ledger_fd;
+	(void)pthread_mutexattr_init(&robust);
+	(void)pthread_mutexattr_setpshared(&robust, PTHREAD_PROCESS_SHARED);
+	(void)pthread_mutexattr_setrobust(&robust, PTHREAD_MUTEX_ROBUST);
+	(void)pthread_mutex_init(&k->link.page->alive, &robust);
 	(void)snprintf(number, sizeof(number), "%d", fd);
 	CHECK(setenv(KEEPER_VARIABLE, number, 1) == 0);
 	return 0;

@@ -152,6 +152,9 @@ int reload_begin(const struct keeper_link *link, const struct options *o,
 {
 	struct keeper_page *page = link->page;
 
+	if (pthread_mutex_lock(&page->alive) == EOWNERDEAD) {
+		(void)pthread_mutex_consistent(&page->alive);
+	}
 	/* The last program's helpers are our children. */
 	while (waitpid(-1, NULL, WNOHANG) > 0) {
 	}

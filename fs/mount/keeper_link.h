@@ -11,6 +11,7 @@
  */
 #pragma once
 
+#include <pthread.h>
 #include <stdatomic.h>
 #include <stdint.h>
 
@@ -36,12 +37,13 @@ struct keeper_page {
 	/* The keeper reads these. */
 	_Atomic uint32_t lock_owners; /* See lock_owner_publish(). */
 	_Atomic uint32_t request_timeout_ms;
+	pthread_mutex_t alive; /* Robust; the daemon's main thread holds it. */
+	uint64_t device;       /* As in struct mountpoint. */
 
 	/* Each daemon leaves these for the next. */
 	uint64_t epoch; /* The number of daemons so far. */
 	uint64_t node_id;
-	uint64_t device; /* As in struct mountpoint. */
-	uint64_t covered;
+	uint64_t covered;       /* As in struct mountpoint. */
 	uint32_t state_version; /* What a successor must be able to read. */
 	uint32_t cluster_version;
 	uint32_t ports[2];     /* Those that it listens on, or 0. */

@@ -30,6 +30,7 @@
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/sysmacros.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -205,6 +206,33 @@ void mountpoint_unmount(const struct mountpoint *mp, bool force)
 			      force ? MNT_FORCE : 0);
 	}
 	mountpoint_remove_covered(mp);
+}
+
+/* Containers lack the usual mount of fusectl, but root can make its own. */
+static int open_connections(void)
+{
+	const int fs_fd = fsopen("fusectl", FSOPEN_CLOEXEC);
+	int fd = -1;
+
+	if (fsconfig(fs_fd, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0) {
+		fd = fsmount(fs_fd, FSMOUNT_CLOEXEC, 0);
+	}
+	(void)close(fs_fd);
+	return fd >= 0 ? fd
+		       : open("/sys/fs/fuse/connections", O_PATH | O_CLOEXEC);
+}
+
+void mountpoint_abort(dev_t device)
+{
+	const int dir_fd = open_connections();
+	char name[32];
+	int fd;
+
+	(void)snprintf(name, sizeof(name), "%u/abort", minor(device));
+	fd = openat(dir_fd, name, O_WRONLY | O_CLOEXEC);
+	(void)dprintf(fd, "1");
+	(void)close(fd);
+	(void)close(dir_fd);
 }
 
 void mountpoint_commit(struct mountpoint *mp)

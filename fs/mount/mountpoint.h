@@ -72,6 +72,12 @@ void mountpoint_commit(struct mountpoint *mp);
  */
 void mountpoint_unmount(const struct mountpoint *mp, bool force);
 
+/*
+ * Makes the mount of `device` a dead one, whoever has its connection open. Does
+ * nothing without access to fusectl.
+ */
+void mountpoint_abort(dev_t device);
+
 /* Detaches the dead mount that an external umount(8) has uncovered, if any. */
 void mountpoint_remove_covered(const struct mountpoint *mp);
 

@@ -108,6 +108,44 @@ let_start
 check "the recovery mounts again" poll holds "$MNT/key" value
 check "this node stops" stop_node
 
+# The kernel makes an invalidation wait for a page that is being read, even if
+# the daemon is killed. The reply with that page releases the held invalidation.
+reads_during_invalidation() {
+	in_background mapper 'exec python3 -c "$1" "$2" "$3"' '
+import mmap, os, sys, time
+path, slow, page = *sys.argv[1:], mmap.PAGESIZE
+def write(path, text):
+    with open(path, "w") as f:
+        f.write(text)
+write(path, "a" * 2 * page)
+writer = os.open(path, os.O_WRONLY)
+mapping = mmap.mmap(os.open(path, os.O_RDONLY), 0, prot=mmap.PROT_READ)
+mapping.madvise(mmap.MADV_RANDOM)
+mapping[page]
+write(slow, "40")
+os.write(writer, b"b")
+os.close(writer)
+while os.path.exists(slow):
+    time.sleep(0.01)
+write(slow, str(16 + page))
+mapping[0]' "$MNT/mapped" "$SLOWREPLY"
+	poll is_invalidating
+}
+is_invalidating() {
+	ps -L -o stat=,comm= -p "$(daemon_pid)" | grep "^D.* fs-pages"
+}
+if [ -z "$SANITIZER" ] && [ "$(id -u)" = 0 ]; then
+	export SLOWREPLY="$WORK/slowreply"
+	NODE_PRELOAD=$TOOLS/slowreply.so
+	check "a node can hold its replies" start --request-timeout 1s
+	NODE_PRELOAD=
+	check "it invalidates a page that is being read" reads_during_invalidation
+	check "the killed daemon exits" crash_daemon
+	check "the reader fails" job_ends mapper 135
+	check "the node mounts again" poll holds "$MNT/key" value
+	check "it stops" stop_node
+fi
+
 check "a node starts with the long timeout" start
 check "a call waits again" call_waits
 held=$(pgrep -P "$NODE_PID")

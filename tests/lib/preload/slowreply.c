@@ -4,7 +4,8 @@
  *
  * A test writes a length to the file named by $SLOWREPLY. The next reply of
  * that many bytes renames the file to $SLOWREPLY.held and blocks until the test
- * removes it. Other replies are not delayed.
+ * removes it, or the next delayed reply replaces it. Other replies are not
+ * delayed.
  *
  * A FUSE reply starts with its own length, which distinguishes it from other
  * writev() calls.
@@ -19,6 +20,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
@@ -60,15 +62,18 @@ static bool is_fuse_reply(const struct iovec *iov, int n, size_t len)
 static void delay_reply(const char *path)
 {
 	const struct timespec pause = {.tv_nsec = 5L * 1000 * 1000};
+	const int fd = open(path, O_RDONLY | O_CLOEXEC);
 	char held[PATH_LEN];
+	struct stat st;
 
 	(void)snprintf(held, sizeof(held), "%s.held", path);
-	if (rename(path, held) != 0) {
-		return; /* Another thread took the file first. */
+	/* This fails if another thread took the file first. */
+	if (rename(path, held) == 0) {
+		while (fstat(fd, &st) == 0 && st.st_nlink > 0) {
+			(void)nanosleep(&pause, NULL);
+		}
 	}
-	while (access(held, F_OK) == 0) {
-		(void)nanosleep(&pause, NULL);
-	}
+	(void)close(fd);
 }
 
 EXPORT ssize_t writev(int fd, const struct iovec *iov, int n)

@@ -16,7 +16,11 @@ need_fuse
 
 [ "$(id -u)" = 0 ] || skip_all "a mount namespace needs root"
 ROUNDS=${1:-20}
-NODE_OPTIONS="$RELAXED_OPTIONS --keep-mount --session-timeout 60s"
+NODE_OPTIONS="$RELAXED_OPTIONS --keep-mount
+	--request-timeout $((30 * TIME_FACTOR))s --session-timeout $((60 * TIME_FACTOR))s"
+# On an emulated machine, busy loops would leave the daemons no time to start.
+REST=:
+[ "$TIME_FACTOR" = 1 ] || REST="sleep $TIME_FACTOR"
 JOBS=
 export WORK
 
@@ -40,6 +44,7 @@ job() {
 		"$@" sh -ec "cd $mount; $setup; n=0
 			until [ -e $WORK/stop ]; do
 				line=$name.\$((n += 1)); $step; echo \$line >>$WORK/$name.done
+				$REST
 			done" >"$WORK/$name.out" 2>&1
 		echo "$?" >"$WORK/$name.status"
 	) &

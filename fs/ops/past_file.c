@@ -4,7 +4,6 @@
 #include <sys/param.h>
 
 #include "fs/ops/reply.h"
-#include "store/format/history.h"
 
 /* Fills r->bytes. */
 static ssize_t read_at(struct request *r, uint64_t offset)
@@ -24,8 +23,7 @@ static ssize_t read_at(struct request *r, uint64_t offset)
 static void open_start(struct request *r, int status)
 {
 	const struct fuse_file_info fi = {.direct_io = 1, .noflush = 1};
-	const ssize_t n =
-		status != 0 ? status : read_at(r, HISTORY_FILE_BYTES_MAX);
+	const ssize_t n = status != 0 ? status : read_at(r, 0);
 
 	if (n < 0) {
 		request_reply(r, (int)n);

@@ -70,8 +70,8 @@ int history_get_event(struct history *history, uint64_t revision,
 /*
  * Opens a read view of a revision that one of the functions above has found,
  * for store_view_close(). It has inodes, names, contents and attributes.
- * store_read() fails with -EFBIG beyond HISTORY_FILE_BYTES_MAX if the file has
- * been overwritten or deleted since.
+ * store_read() fails with -EFBIG for a file above HISTORY_FILE_BYTES_MAX that
+ * has been overwritten or deleted since.
  * Errors: -ENODATA it is no longer kept.
  */
 int history_view_open(struct store *store, uint64_t revision,

@@ -33,24 +33,20 @@ static int get_record(struct store *store, const struct store_view *view,
 		      struct db_value *out)
 {
 	const struct store_view present = present_of(view);
-	const bool is_large = family == FAMILY_DATA &&
-			      bytes_get_be32(key->bytes + 8) >= HISTORY_BLOCKS;
-	struct key saved = *key;
+	const bool is_mark = family == FAMILY_DATA &&
+			     bytes_get_be32(key->bytes + 8) == HISTORY_BLOCKS;
 	struct key prefix;
 	struct walk undo;
 	int rv;
 
-	if (is_large) {
-		key_block(&saved, bytes_get_be64(key->bytes), HISTORY_BLOCKS);
-	}
-	key_undo(&prefix, family, &saved, 0);
+	key_undo(&prefix, family, key, 0);
 	prefix.len -= 8;
 	walk_begin(&undo, store, &present, FAMILY_HISTORY, &prefix);
-	rv = seek_undo(&undo, family, &saved, view->revision);
+	rv = seek_undo(&undo, family, key, view->revision);
 	if (rv == 0) {
 		rv = store_get(store, &present, family, key, out);
-	} else if (rv > 0 && (is_large || undo.len == 0)) {
-		rv = is_large ? -EFBIG : -ENOENT;
+	} else if (rv > 0 && (is_mark || undo.len == 0)) {
+		rv = is_mark ? -EFBIG : -ENOENT;
 	} else if (rv > 0) {
 		*out = (struct db_value){.len = undo.len - 1,
 					 .copy = check_malloc(undo.len)};

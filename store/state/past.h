@@ -11,7 +11,7 @@
 
 /*
  * Like store_get(). Further error: -EFBIG for the block number HISTORY_BLOCKS
- * or a higher one, if the file has been overwritten since.
+ * if the file has been overwritten since. Its other blocks are then invalid.
  */
 int past_get(struct store *store, const struct store_view *view,
 	     enum family family, const struct key *key, struct db_value *out);

@@ -293,7 +293,7 @@ static ssize_t read_file(struct store *store, const struct store_view *view,
 			 void *buf, size_t len)
 {
 	uint64_t size = inode->attr.size;
-	int rv;
+	int rv = 0;
 
 	if (!S_ISREG(inode->attr.mode)) {
 		return S_ISDIR(inode->attr.mode) ? -EISDIR : -EINVAL;
@@ -309,7 +309,15 @@ static ssize_t read_file(struct store *store, const struct store_view *view,
 	if (view->snapshot == NULL) {
 		return -EAGAIN;
 	}
-	rv = read_blocks(store, view, inode->attr.ino, offset, buf, len);
+	if (view->revision != 0 && size > HISTORY_FILE_BYTES_MAX) {
+		/* This block tells whether the others are kept. */
+		rv = read_block(store, view, inode->attr.ino,
+				HISTORY_FILE_BYTES_MAX, buf, 0);
+	}
+	if (rv == 0) {
+		rv = read_blocks(store, view, inode->attr.ino, offset, buf,
+				 len);
+	}
 	return rv == 0 ? (ssize_t)len : rv;
 }
 

@@ -208,7 +208,7 @@ void undo_save(struct delta *delta, enum family family, const struct key *key)
 	}
 }
 
-/* Returns false only if no named point has blocks of the file. */
+/* Returns false only if no named point keeps blocks of the file. */
 static bool points_need(struct store *store, uint64_t ino)
 {
 	const struct history_points *points = &store->history.points;
@@ -223,7 +223,9 @@ static bool points_need(struct store *store, uint64_t ino)
 			return true; /* It is not in the database yet. */
 		}
 		rv = store_getattr(store, &view, ino, &inode);
-		if (rv == 0 ? inode.size > INLINE_MAX : rv != -ENOENT) {
+		if (rv == 0 ? inode.size > INLINE_MAX &&
+				      inode.size <= HISTORY_FILE_BYTES_MAX
+			    : rv != -ENOENT) {
 			return true;
 		}
 	}
@@ -236,14 +238,16 @@ void undo_save_blocks(struct delta *delta, const struct inode *inode,
 	struct key key;
 
 	end = MIN(end, inode->size);
-	if (delta->undo.tag == 0 || inode->size <= INLINE_MAX || from >= end ||
-	    (delta->undo.recording.since == 0 &&
-	     !points_need(delta->store, inode->ino))) {
+	if (delta->undo.tag == 0 || inode->size <= INLINE_MAX || from >= end) {
 		return;
 	}
 	if (inode->size > HISTORY_FILE_BYTES_MAX) {
 		key_block(&key, inode->ino, HISTORY_BLOCKS);
 		undo_save(delta, FAMILY_DATA, &key);
+	}
+	if (delta->undo.recording.since == 0 &&
+	    !points_need(delta->store, inode->ino)) {
+		return;
 	}
 	/* A large file may have been small enough at an earlier revision. */
 	end = MIN(end, HISTORY_FILE_BYTES_MAX);

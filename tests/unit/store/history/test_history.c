@@ -453,6 +453,26 @@ TEST(a_full_disk_keeps_only_named_points_and_copies_no_orphan, FIXTURE)
 	assert_int_equal(usage.orphan_bytes + usage.history_bytes, 0);
 }
 
+TEST(a_full_disk_deletes_a_large_file_of_a_named_point, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "");
+	struct store_usage usage;
+	uint64_t named;
+
+	fill(f, ino, 500000, 'a');
+	assert_int_equal(fixture_resize(f, ino, HISTORY_FILE_BYTES_MAX + 1), 0);
+	assert_int_equal(point(f, COMMAND_ADD_POINT, "p"), 0);
+	named = store_revision(f->store);
+	reopen(f, (struct history_limits){HOUR_MS, MIB, UINT64_MAX});
+	assert_int_equal(fixture_unlink(f, ROOT, "a"), 0);
+	fixture_sweep(f);
+	(void)prune(f);
+	store_usage(f->store, &usage);
+	assert_int_equal(usage.orphan_bytes, 0);
+	assert_in_range(usage.history_bytes, 1, 2000);
+	assert_int_equal(byte_at(f, named, "a", 0), -EFBIG);
+}
+
 TEST(named_points_outlast_a_recovery, FIXTURE)
 {
 	const uint64_t ino = fixture_create(f, ROOT, "a", "0");

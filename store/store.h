@@ -136,8 +136,8 @@ struct history_status {
 	uint64_t horizon;   /* All revisions from it on are kept; 0: none. */
 	int64_t horizon_ns; /* When the tree reached it. */
 	int64_t oldest_ns;  /* Of any point or revision; 0 if there is none. */
-	uint64_t
-		named_bytes; /* What the named points need, at the last scan. */
+	/* What the named points needed at the last scan. */
+	uint64_t named_bytes;
 	unsigned named_points;
 	bool lacks_space; /* The disk is nearly full, so only those are kept. */
 };

@@ -65,8 +65,8 @@ int history_event_decode(struct history_event *out, uint64_t revision,
 
 /* What the apply thread has saved. */
 struct history_recording {
-	uint64_t
-		since; /* Every change after this revision; 0: not recording. */
+	/* Every change after this revision is saved; 0: not recording. */
+	uint64_t since;
 	int64_t since_ns;
 	uint64_t saved_bytes; /* It only grows. */
 };

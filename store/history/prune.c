@@ -3,8 +3,7 @@
  *
  *   choose()  selects a new horizon and the hourly points before it
  *   save()    records them, so that no new view shows anything else
- *   scan()    deletes each record that serves none of them, and measures the
- * rest
+ *   scan()    deletes each record that they do not need, and measures the rest
  *
  * A scan reads the whole history, so each gives up a fixed share of it.
  */
@@ -305,6 +304,9 @@ static int scan_undo(struct prune *p, const struct walk *walk)
 		return store_note_corruption(p->history->store, FAMILY_HISTORY,
 					     &walk->key);
 	}
+	if (p->tag > p->history->revision) {
+		return 0;
+	}
 	if (family != p->family || key_compare(&key, &p->key) != 0) {
 		rv = end_key(p);
 		p->family = family;
@@ -337,6 +339,9 @@ static void scan_event(struct prune *p, const struct walk *walk)
 {
 	const uint64_t revision = bytes_get_be64(walk->key.bytes + 1);
 
+	if (revision > p->history->revision) {
+		return;
+	}
 	if (revision < p->kept.horizon || p->history->horizon == 0) {
 		delete_record(p, &walk->key);
 	} else if (revision > p->kept.horizon) {
@@ -344,6 +349,7 @@ static void scan_event(struct prune *p, const struct walk *walk)
 	}
 }
 
+/* Skips what an unfinished entry has written early; its commit counts that. */
 static int scan(struct prune *p)
 {
 	struct history *h = p->history;

@@ -10,6 +10,7 @@
 #include "store/base/check.h"
 #include "store/format/version.h"
 #include "store/history/history.h"
+#include "store/state/delta.h"
 #include "tests/lib/fixtures/store_fixture.h"
 #include "tests/lib/fixtures/store_random.h"
 
@@ -471,6 +472,34 @@ TEST(a_full_disk_deletes_a_large_file_of_a_named_point, FIXTURE)
 	assert_int_equal(usage.orphan_bytes, 0);
 	assert_in_range(usage.history_bytes, 1, 2000);
 	assert_int_equal(byte_at(f, named, "a", 0), -EFBIG);
+}
+
+/* A crash can leave them, until the entry is known to be committed. */
+TEST(pruning_ignores_the_early_records_of_a_large_entry, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "");
+	const uint64_t next = store_revision(f->store) + 1;
+	struct db_value value;
+	struct delta delta;
+	struct key block;
+	struct key key;
+
+	reopen(f, (struct history_limits){0});
+	(void)point(f, COMMAND_REMOVE_POINT, "none"); /* Recording stops. */
+	delta_begin(&delta, f->store, f->index + 1);
+	key_block(&block, ino, 0);
+	key_undo(&key, FAMILY_DATA, &block, next);
+	batch_put_record(delta.batch, FAMILY_HISTORY, &key, "", 0);
+	key_history_event(&key, next);
+	batch_put_record(delta.batch, FAMILY_HISTORY, &key, "", 0);
+	assert_int_equal(delta_write_batch(&delta), 0);
+	delta_end(&delta);
+	(void)prune(f);
+	assert_int_equal(size_of(f), 0);
+	assert_int_equal(store_get(f->store, &f->store->newest, FAMILY_HISTORY,
+				   &key, &value),
+			 0);
+	db_value_free(&value);
 }
 
 TEST(named_points_outlast_a_recovery, FIXTURE)

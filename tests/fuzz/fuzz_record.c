@@ -1,17 +1,18 @@
 /*
- * Fuzzes the record and lockset decoders. An accepted record must re-encode to
- * the same bytes. The first input byte selects the decoder.
+ * Fuzzes the record, lockset and history decoders. An accepted record must
+ * re-encode to the same bytes. The first input byte selects the decoder.
  */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "store/base/bytes.h"
 #include "store/base/check.h"
+#include "store/format/history.h"
 #include "store/format/lockset.h"
-#include "store/format/record.h"
 #include "tests/fuzz/fuzz.h"
 
 static void compare(const uint8_t *again, size_t again_len, const uint8_t *buf,
@@ -168,9 +169,85 @@ static int on_lockset(const uint8_t *buf, size_t len)
 	return rv;
 }
 
+static int on_undo_key(const uint8_t *buf, size_t len)
+{
+	struct key key = {.len = MIN(len, sizeof(key.bytes))};
+	enum family family;
+	struct key of;
+	uint64_t tag;
+	int rv;
+
+	memcpy(key.bytes, buf, key.len);
+	rv = key_undo_decode(&key, &family, &of, &tag);
+	if (rv == 0) {
+		len = key.len;
+		key_undo(&key, family, &of, tag);
+		compare(key.bytes, key.len, buf, len);
+	}
+	return rv;
+}
+
+static int on_event(const uint8_t *buf, size_t len)
+{
+	uint8_t again[HISTORY_EVENT_MAX];
+	struct history_event event;
+	int rv = history_event_decode(&event, 100, buf, len);
+
+	if (rv == 0) {
+		CHECK(event.first > 0 && event.first <= 100);
+		compare(again, history_event_encode(&event, again), buf, len);
+	}
+	return rv;
+}
+
+static int on_recording(const uint8_t *buf, size_t len)
+{
+	uint8_t again[HISTORY_RECORDING_LEN];
+	struct history_recording recording;
+	int rv = history_recording_decode(&recording, buf, len);
+
+	if (rv == 0) {
+		history_recording_encode(&recording, again);
+		compare(again, sizeof(again), buf, len);
+	}
+	return rv;
+}
+
+static int on_kept(const uint8_t *buf, size_t len)
+{
+	struct history_kept kept;
+	size_t again_len;
+	uint8_t *again;
+	int rv = history_kept_decode(&kept, buf, len);
+
+	if (rv == 0) {
+		again = history_kept_encode(&kept, &again_len);
+		compare(again, again_len, buf, len);
+		free(again);
+	}
+	free(kept.hours);
+	return rv;
+}
+
+static int on_points(const uint8_t *buf, size_t len)
+{
+	struct history_points points;
+	size_t again_len;
+	uint8_t *again;
+	int rv = history_points_decode(&points, buf, len);
+
+	if (rv == 0) {
+		again = history_points_encode(&points, &again_len);
+		compare(again, again_len, buf, len);
+		free(again);
+	}
+	return rv;
+}
+
 static int (*const decoders[])(const uint8_t *buf, size_t len) = {
-	on_state,   on_inode,   on_dentry,  on_xattrs,
-	on_session, on_results, on_lockset, on_expiry,
+	on_state,     on_inode,   on_dentry, on_xattrs,   on_session,
+	on_results,   on_lockset, on_expiry, on_undo_key, on_event,
+	on_recording, on_kept,    on_points,
 };
 
 void fuzz_one(const uint8_t *data, size_t size)
@@ -251,6 +328,42 @@ static void seed_lockset(void)
 	lockset_fini(&set);
 }
 
+static void seed_history(void)
+{
+	static const struct history_points points = {
+		9, 3, 2, {{4, 1000, "a"}, {7, 2000, "before-upgrade"}}};
+	const struct history_event event = {
+		.event = {.revision = 100,
+			  .op = EVENT_MODIFY,
+			  .type = S_IFREG,
+			  .path = "a/b",
+			  .path_len = 3},
+		.first = 99,
+		.last = 101,
+	};
+	const struct history_recording recording = {3, 1000, 500};
+	struct history_hour hour = {5, 1000, 2000};
+	const struct history_kept kept = {8, 10, 100, 50, 20, 1, &hour};
+	uint8_t out[HISTORY_EVENT_MAX];
+	uint8_t *record;
+	struct key undo;
+	struct key key;
+	size_t len;
+
+	key_block(&key, 7, 1);
+	key_undo(&undo, FAMILY_DATA, &key, 9);
+	seed("undo_key", 8, undo.bytes, undo.len);
+	seed("event", 9, out, history_event_encode(&event, out));
+	history_recording_encode(&recording, out);
+	seed("recording", 10, out, HISTORY_RECORDING_LEN);
+	record = history_kept_encode(&kept, &len);
+	seed("kept", 11, record, len);
+	free(record);
+	record = history_points_encode(&points, &len);
+	seed("points", 12, record, len);
+	free(record);
+}
+
 void fuzz_make_seeds(void)
 {
 	const struct record_state state = {1, 1, 17, 100, 3, 9, 2};
@@ -274,4 +387,5 @@ void fuzz_make_seeds(void)
 	seed("expiry", 7, out, record_expiry_encode(&expiry, out));
 	seed_inodes();
 	seed_lockset();
+	seed_history();
 }

@@ -489,6 +489,11 @@ TEST(random_entries_reach_every_rule)
 	random_init(r, 1);
 	fixture_open(f);
 	for (i = 0; i < 1500; i++) {
+		if (i == 750) { /* The random entries may not get there. */
+			f->index = r->index;
+			fixture_raise_version(f, CLUSTER_VERSION_NEWEST);
+			r->index = f->index;
+		}
 		assert_int_equal(fixture_apply(f, random_entry(r)), 0);
 		for (j = 0; j < f->n; j++) {
 			const struct command_result *result = &f->results[j];
@@ -509,7 +514,7 @@ TEST(random_entries_reach_every_rule)
 	}
 	assert_int_equal(seen, (1U << ARRAY_SIZE(codes)) - 1);
 	types |= 1U << 2; /* That number is reserved. */
-	assert_int_equal(types, (1U << (COMMAND_TRANSACTION + 1)) - 2);
+	assert_int_equal(types, (1U << (COMMAND_FORGET + 1)) - 2);
 	assert_true(duplicates > 20);
 	assert_true(grants > 10);
 	assert_true(orphan > 10);

@@ -25,14 +25,14 @@ FUZZ_SECONDS=${1:-60}
 # node that has just rejoined takes more than the allowed 3 s for a read.
 ASAN_TESTS=(
 	backup bootstrap_expect cache_names cluster crash crud embed embedded_node
-	encryption expiry export failover huffctl_cluster huffctl_put huffctl_watch
-	inotify learner leases lock_list metrics old_members port recover rotation
-	reload snapshot_file stale status txn watch write_forms
+	encryption expiry export failover history huffctl_cluster huffctl_put
+	huffctl_watch inotify learner leases lock_list metrics old_members port
+	recover rotation reload snapshot_file stale status txn watch write_forms
 )
 TSAN_TESTS=(
 	bootstrap_expect cache_names cluster_version_0.1.0 crash embedded_node
-	expiry failover inotify inotify_cache leases metrics orphan read_view rename
-	reload restart rotation snapshot_file stale transfers txn watch
+	expiry failover history inotify inotify_cache leases metrics orphan read_view
+	rename reload restart rotation snapshot_file stale transfers txn watch
 )
 
 status=0

@@ -37,18 +37,20 @@ struct keeper_page {
 	/* The keeper reads these. */
 	_Atomic uint32_t lock_owners; /* See lock_owner_publish(). */
 	_Atomic uint32_t request_timeout_ms;
-	pthread_mutex_t alive; /* Robust; the daemon's main thread holds it. */
-	uint64_t device;       /* As in struct mountpoint. */
 
 	/* Each daemon leaves these for the next. */
 	uint64_t epoch; /* The number of daemons so far. */
 	uint64_t node_id;
-	uint64_t covered;       /* As in struct mountpoint. */
+	uint64_t device; /* As in struct mountpoint. The keeper reads it too. */
+	uint64_t covered;
 	uint32_t state_version; /* What a successor must be able to read. */
 	uint32_t cluster_version;
 	uint32_t ports[2];     /* Those that it listens on, or 0. */
 	uint64_t init[64];     /* The kernel's INIT request. */
 	char fixed[16 * 1024]; /* The settings that a reload cannot change. */
+
+	/* Robust. The daemon's main thread holds it; the keeper tests it. */
+	pthread_mutex_t alive;
 };
 
 _Static_assert(sizeof(struct keeper_page) <= KEEPER_PAGE_BYTES,

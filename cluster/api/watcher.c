@@ -29,6 +29,8 @@
 _Static_assert((int)EVENT_PATH_MAX == (int)HUFFLE_KEY_MAX,
 	       "the path of an event must fit a key");
 
+enum { SKIP_MS = 250 }; /* By which a call may exceed its timeout. */
+
 struct huffle_watcher {
 	struct huffle_node *h;
 	struct huffle_watcher *prev; /* In h->watchers. */
@@ -43,15 +45,20 @@ struct huffle_watcher {
 };
 
 /* Wakes the threads that wait, and makes the descriptor readable. */
+static void wake(struct huffle_watcher *w) REQUIRES(w->lock)
+{
+	if (w->fd >= 0) {
+		(void)eventfd_write(w->fd, 1);
+	}
+	cond_broadcast(&w->cond);
+}
+
 static void ready_cb(void *ctx)
 {
 	struct huffle_watcher *w = ctx;
 
 	mutex_lock(&w->lock);
-	if (w->fd >= 0) {
-		(void)eventfd_write(w->fd, 1);
-	}
-	cond_broadcast(&w->cond);
+	wake(w);
 	mutex_unlock(&w->lock);
 }
 
@@ -142,37 +149,50 @@ int huffle_watch(struct huffle_node *node, const char *key, uint64_t from,
 
 /* ---- Reading ---------------------------------------------------------- */
 
-/* Reads the next item that concerns the key, if there is one. */
-static bool take_item(struct huffle_watcher *w, struct watch_item *item)
+/*
+ * Reads the next item that concerns the key. Errors: -ENODATA there is none;
+ * -EAGAIN it has skipped the history of other keys for SKIP_MS.
+ */
+static int take_item(struct huffle_watcher *w, struct watch_item *item)
 	REQUIRES(w->lock)
 {
+	const uint64_t end_ms = clock_ms() + SKIP_MS;
 	size_t key_len = strlen(w->key);
 	eventfd_t count;
 
 	while (watcher_next(w->position, item)) {
 		if (item->kind != WATCH_EVENT ||
 		    event_affects(&item->event, w->key, key_len)) {
-			return true;
+			return 0;
+		}
+		if (clock_ms() >= end_ms) {
+			wake(w);
+			return -EAGAIN;
 		}
 	}
 	/* The next ready_cb() needs the lock, so this cannot undo it. */
 	if (w->fd >= 0) {
 		(void)eventfd_read(w->fd, &count);
 	}
-	return false;
+	return -ENODATA;
 }
 
 static int wait_for_item(struct huffle_watcher *w, uint64_t deadline_ms,
 			 struct watch_item *item) REQUIRES(w->lock)
 {
 	while (w->position != NULL) {
-		if (take_item(w, item)) {
+		const int rv = take_item(w, item);
+
+		if (rv == 0) {
 			return 0;
 		}
 		if (clock_ms() >= deadline_ms) {
 			return -ETIMEDOUT;
 		}
-		(void)cond_wait_until(&w->cond, &w->lock, deadline_ms);
+		/* A short wait lets huffle_watch_close() take the lock. */
+		(void)cond_wait_until(&w->cond, &w->lock,
+				      rv == -EAGAIN ? clock_ms() + 2
+						    : deadline_ms);
 	}
 	return -ECANCELED;
 }

@@ -166,6 +166,7 @@ struct reader {
 };
 
 static atomic_bool is_waiting;
+static atomic_bool is_endless; /* Stands for a long history of another key. */
 
 /* Reports that the reader waits, through the linker's --wrap. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
@@ -175,6 +176,12 @@ bool __wrap_watcher_next(struct watcher *watcher, struct watch_item *out);
 bool __wrap_watcher_next(struct watcher *watcher, struct watch_item *out)
 {
 	atomic_store(&is_waiting, true);
+	if (atomic_load(&is_endless)) {
+		out->kind = WATCH_EVENT;
+		out->event = (struct event){
+			.op = EVENT_MODIFY, .path = "other", .path_len = 5};
+		return true;
+	}
 	return __real_watcher_next(watcher, out);
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
@@ -208,6 +215,18 @@ static void expect_cancelled(struct reader *r)
 {
 	assert_int_equal(pthread_join(r->thread, NULL), 0);
 	assert_int_equal(r->status, -ECANCELED);
+}
+
+TEST(a_long_history_of_other_keys_delays_no_timeout, ONE_NODE)
+{
+	struct huffle_watcher *w = start_watcher(f, 0, "key", 0);
+	struct pollfd more = {.fd = huffle_watch_fd(w), .events = POLLIN};
+
+	atomic_store(&is_endless, true);
+	expect_nothing(w);
+	atomic_store(&is_endless, false);
+	assert_int_equal(poll(&more, 1, 0), 1);
+	huffle_watch_close(w);
 }
 
 TEST(stopping_or_closing_ends_a_wait, ONE_NODE)

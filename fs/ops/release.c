@@ -156,8 +156,8 @@ static void flush_control(fuse_req_t req, uint64_t ino, struct handle *handle)
 void fs_op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
 	struct fs *fs = fs_of_req(req);
-	struct handle *handle = handle_of(req, VERB_CLOSE, ino, fi);
 	struct caller_flush flush = {.tid = fuse_req_ctx(req)->pid};
+	struct handle *handle = handle_of(req, VERB_CLOSE, ino, fi);
 	struct request *r;
 	bool pending;
 

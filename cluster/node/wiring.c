@@ -248,7 +248,7 @@ void wiring_end_round(void *ctx)
  */
 static struct history_limits history_limits_of(const struct node_config *config)
 {
-	const uint64_t margin_max = 64 * 1024 * 1024;
+	const uint64_t margin_max = UINT64_C(64) << 20;
 
 	return (struct history_limits){
 		.retention_ms = config->history_retention_ms,

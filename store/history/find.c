@@ -89,7 +89,7 @@ static int find_horizon(struct history *h)
 {
 	const uint64_t oldest = MAX(h->recording.since, h->points.forgotten);
 	struct history_kept *kept = &h->kept;
-	struct history_event event;
+	struct history_event event = {0};
 	uint32_t n = 0;
 	int rv;
 
@@ -179,7 +179,7 @@ static bool is_kept(const struct history *h, uint64_t revision)
 int history_find_revision(struct history *history, uint64_t revision,
 			  uint64_t *out)
 {
-	struct history_event event;
+	struct history_event event = {0};
 	int rv;
 
 	if (revision > history->revision) {
@@ -219,7 +219,7 @@ int history_view_open(struct store *store, uint64_t revision,
 static int search(struct history *h, int64_t time_ns, struct history_hour *at)
 {
 	uint64_t end = h->revision + 1;
-	struct history_event event;
+	struct history_event event = {0};
 
 	at->until_ns = INT64_MAX;
 	while (at->revision + 1 < end) {

@@ -119,7 +119,7 @@ def write(path, text):
         f.write(text)
 write(path, "a" * 2 * page)
 writer = os.open(path, os.O_WRONLY)
-mapping = mmap.mmap(os.open(path, os.O_RDONLY), 0, prot=mmap.PROT_READ)
+mapping = mmap.mmap(os.open(path, os.O_RDONLY), 0, mmap.MAP_PRIVATE, mmap.PROT_READ)
 mapping.madvise(mmap.MADV_RANDOM)
 mapping[page]
 write(slow, "40")

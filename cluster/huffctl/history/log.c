@@ -23,7 +23,7 @@
 
 struct listing {
 	const struct arguments *args;
-	struct past since; /* A revision or a time. */
+	struct past since;
 	struct report report;
 	int node_width;
 	int output; /* Standard output, which deadline_run() closes. */
@@ -123,10 +123,10 @@ static void print_diff(const struct spool *diff)
 static void print_json(const struct listing *l, const struct change *c,
 		       const struct spool *diff)
 {
-	char time[PAST_TIME_MAX];
+	char time[PAST_NAME_MAX];
 	json_t *json;
 
-	past_format_time(c->time_ns, time);
+	past_format((struct past){.is_time = true, .value = c->time_ns}, time);
 	json = json_pack(
 		"{s:I, s:I, s:s, s:s?, s:s?, s:o?, s:s}", "revision",
 		(json_int_t)c->revision, "before", (json_int_t)c->before,
@@ -167,10 +167,10 @@ static int print_change(const struct listing *l, const struct change *c,
 	return rv;
 }
 
-static bool is_too_old(const struct past *since, const struct change *c)
+static bool is_too_old(struct past since, const struct change *c)
 {
-	return since->kind == PAST_TIME ? c->time_ns <= since->time_ns
-					: c->revision <= since->revision;
+	return (since.is_time ? c->time_ns : (int64_t)c->revision) <=
+	       since.value;
 }
 
 /*
@@ -191,14 +191,18 @@ static int64_t list(const char *mount, const void *ctx, struct err *err)
 	rv = oldest < 0 ? (int)oldest
 			: changes_open(&changes, mount, l->args->path);
 	while (rv == 0 && (rv = changes_next(&changes, &c)) > 0) {
-		if (!is_too_old(&l->since, c)) {
-			rv = c->is_hidden ? 0 : print_change(l, c, err);
-			left -= c->is_hidden ? 0 : 1;
+		const bool is_last = is_too_old(l->since, c);
+
+		rv = 0;
+		if (!is_last && !c->is_hidden) {
+			rv = print_change(l, c, err);
+			left--;
 		}
 		oldest = (int64_t)c->before;
 		change_free(c);
-		if (rv == 0 && (left == 0 || ferror(stdout))) {
-			rv = 1;
+		if (is_last || left == 0 || ferror(stdout)) {
+			oldest = 0;
+			break;
 		}
 	}
 	if (fflush(stdout) != 0 || ferror(stdout)) {
@@ -206,34 +210,18 @@ static int64_t list(const char *mount, const void *ctx, struct err *err)
 		err_set(err, ERR_EXIT_FAILURE, "standard output: %s",
 			strerror(errno));
 	}
-	return rv == 0 ? oldest : MIN(rv, 0);
+	return rv == 0 ? oldest : rv;
 }
 
 /* ---- In huffctl -------------------------------------------------------- */
 
-static int parse_since(const struct arguments *args, struct past *since,
-		       struct err *err)
-{
-	int rv = past_parse(args->when != NULL ? args->when : "0", since, err);
-	int64_t revision;
-
-	if (rv != 0 || since->kind == PAST_REVISION ||
-	    since->kind == PAST_TIME) {
-		return rv;
-	}
-	revision = past_resolve(args->mount, since, err);
-	since->kind = PAST_REVISION;
-	since->revision = (uint64_t)revision;
-	return (int)MIN(revision, 0);
-}
-
 static void warn_if_incomplete(const struct listing *l, int64_t oldest)
 {
 	/* A time that is not kept gives an error, which is lower too. */
-	const int64_t since = l->since.kind == PAST_REVISION
-				      ? (int64_t)l->since.revision
-				      : past_resolve(l->args->mount, &l->since,
-						     &(struct err){0});
+	const int64_t since = l->since.is_time
+				      ? past_resolve(l->args->mount, l->since,
+						     &(struct err){0})
+				      : l->since.value;
 
 	if (since < oldest) {
 		output_note("huffctl: --since reaches further back than the "
@@ -250,7 +238,8 @@ int log_run(const struct arguments *args)
 	int64_t rv;
 
 	if (past_check_path(args->path, &err) != 0 ||
-	    parse_since(args, &l.since, &err) != 0 ||
+	    (args->when != NULL &&
+	     past_parse(args->mount, args->when, &l.since, &err) != 0) ||
 	    control_report(args->mount, &l.report, NULL, &err) != 0) {
 		return output_error(&err);
 	}

@@ -30,21 +30,65 @@ int past_check_path(const char *path, struct err *err)
 	return -EINVAL;
 }
 
-void past_format_time(int64_t time_ns, char out[PAST_TIME_MAX])
+void past_format(struct past past, char out[PAST_NAME_MAX])
 {
-	const time_t seconds = time_ns / NS_PER_S;
+	const time_t seconds = past.value / NS_PER_S;
 	struct tm tm;
 	size_t len;
 
-	CHECK(time_ns >= 0 && gmtime_r(&seconds, &tm) != NULL);
-	len = strftime(out, PAST_TIME_MAX, "%FT%T", &tm);
-	(void)snprintf(out + len, PAST_TIME_MAX - len, ".%09dZ",
-		       (int)(time_ns % NS_PER_S));
+	if (!past.is_time) {
+		(void)snprintf(out, PAST_NAME_MAX, "%" PRId64, past.value);
+		return;
+	}
+	CHECK(past.value >= 0 && gmtime_r(&seconds, &tm) != NULL);
+	len = strftime(out, PAST_NAME_MAX, "%FT%T", &tm);
+	(void)snprintf(out + len, PAST_NAME_MAX - len, ".%09dZ",
+		       (int)(past.value % NS_PER_S));
 }
 
 void past_locate(const char *mount, uint64_t revision, char out[PAST_PATH_MAX])
 {
 	(void)snprintf(out, PAST_PATH_MAX, "%s/.rev/%" PRIu64, mount, revision);
+}
+
+static int64_t read_tree(const char *mount, const void *ctx, struct err *err)
+{
+	const char *name = ctx;
+	char path[PAST_PATH_MAX + NAME_MAX];
+	char text[sizeof("9223372036854775807")] = "";
+
+	if (strcmp(name, "now") == 0) {
+		return control_revision(mount);
+	}
+	(void)snprintf(path, sizeof(path), "%s/.rev/%s", mount, name);
+	if (getxattr(path, "user.huffleraft.tree", text, sizeof(text) - 1) >
+	    0) {
+		return strtoll(text, NULL, 10);
+	}
+	if (errno != ENOENT || isdigit((unsigned char)name[0])) {
+		return -errno;
+	}
+	err_set(err, ERR_EXIT_FAILURE,
+		"no point is named \"%s\"; see ls %s/.rev", name, mount);
+	return -ENOENT;
+}
+
+static int64_t resolve(const char *mount, const char *name, struct err *err)
+{
+	char file[sizeof(".rev/") + NAME_MAX] = ".revision";
+
+	if (strcmp(name, "now") != 0) {
+		(void)snprintf(file, sizeof(file), ".rev/%s", name);
+	}
+	return control_read(mount, file, read_tree, name, err);
+}
+
+int64_t past_resolve(const char *mount, struct past past, struct err *err)
+{
+	char name[PAST_NAME_MAX];
+
+	past_format(past, name);
+	return resolve(mount, name, err);
 }
 
 /* A time before 1970 becomes that year, which no history reaches either. */
@@ -65,25 +109,22 @@ static bool parse_time(const char *text, int64_t *time_ns)
 	return true;
 }
 
-int past_parse(const char *text, struct past *out, struct err *err)
+int past_parse(const char *mount, const char *text, struct past *out,
+	       struct err *err)
 {
 	char *end;
+	const uint64_t revision = strtoull(text, &end, 10);
 
-	*out = (struct past){.revision = strtoull(text, &end, 10)};
-	(void)snprintf(out->name, sizeof(out->name), "%s", text);
+	*out = (struct past){.value = (int64_t)revision};
 	if (!isdigit((unsigned char)text[0])) {
-		out->kind = strcmp(text, "now") == 0 ? PAST_NOW : PAST_NAME;
 		if (command_is_name(text, strlen(text))) {
-			return 0;
+			out->value = resolve(mount, text, err);
+			return (int)MIN(out->value, 0);
 		}
-	} else if (*end == '\0' && out->revision <= INT64_MAX) {
-		out->kind = PAST_REVISION;
-		(void)snprintf(out->name, sizeof(out->name), "%" PRIu64,
-			       out->revision);
+	} else if (*end == '\0' && revision <= INT64_MAX) {
 		return 0;
-	} else if (parse_time(text, &out->time_ns)) {
-		out->kind = PAST_TIME;
-		past_format_time(out->time_ns, out->name);
+	} else if (parse_time(text, &out->value)) {
+		out->is_time = true;
 		return 0;
 	}
 	err_set(err, ERR_EXIT_USAGE,
@@ -91,37 +132,4 @@ int past_parse(const char *text, struct past *out, struct err *err)
 		"2026-12-26T09:30, or the name of a point",
 		text);
 	return -EINVAL;
-}
-
-static int64_t read_tree(const char *mount, const void *ctx, struct err *err)
-{
-	const struct past *past = ctx;
-	char path[PAST_PATH_MAX + NAME_MAX];
-	char text[sizeof("9223372036854775807")] = "";
-
-	if (past->kind == PAST_NOW) {
-		return control_revision(mount);
-	}
-	(void)snprintf(path, sizeof(path), "%s/.rev/%s", mount, past->name);
-	if (getxattr(path, "user.huffleraft.tree", text, sizeof(text) - 1) >
-	    0) {
-		return strtoll(text, NULL, 10);
-	}
-	if (errno != ENOENT || past->kind != PAST_NAME) {
-		return -errno;
-	}
-	err_set(err, ERR_EXIT_FAILURE,
-		"no point is named \"%s\"; see ls %s/.rev", past->name, mount);
-	return -ENOENT;
-}
-
-int64_t past_resolve(const char *mount, const struct past *past,
-		     struct err *err)
-{
-	char file[sizeof(".rev/") + NAME_MAX] = ".revision";
-
-	if (past->kind != PAST_NOW) {
-		(void)snprintf(file, sizeof(file), ".rev/%s", past->name);
-	}
-	return control_read(mount, file, read_tree, past, err);
 }

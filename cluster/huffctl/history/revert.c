@@ -26,7 +26,7 @@ static int make_plan(const struct arguments *args, uint64_t revision,
 		.deletes = true,
 		.is_revert = true,
 	};
-	struct past past = {.kind = PAST_REVISION};
+	const struct past past = {.value = (int64_t)revision};
 	struct err cause;
 	int rv;
 
@@ -34,9 +34,7 @@ static int make_plan(const struct arguments *args, uint64_t revision,
 	rv = plan_make(&request, plan, err);
 	progress_erase();
 	/* The daemon explains a tree that was pruned meanwhile. */
-	(void)snprintf(past.name, sizeof(past.name), "%" PRIu64, revision);
-	if (rv == -EIO &&
-	    past_resolve(args->mount, &past, &cause) == -ENODATA) {
+	if (rv == -EIO && past_resolve(args->mount, past, &cause) == -ENODATA) {
 		*err = cause;
 	}
 	if (rv != 0) {
@@ -71,18 +69,17 @@ static int show_plan(struct plan *plan, struct err *err)
 /* The revision for undoing includes what others changed during the question. */
 static int apply(const char *mount, struct plan *plan, struct err *err)
 {
-	const int64_t before =
-		past_resolve(mount, &(struct past){.kind = PAST_NOW}, err);
-	int rv;
+	struct past before;
+	int rv = past_parse(mount, "now", &before, err);
 
-	if (before < 0) {
-		return (int)before;
+	if (rv != 0) {
+		return rv;
 	}
 	rv = apply_plan(mount, plan, err);
 	progress_erase();
 	/* Also after an error, which may leave a part applied. */
 	output_note("To undo this, repeat the command with --to %" PRId64,
-		    before);
+		    before.value);
 	return rv;
 }
 
@@ -111,15 +108,15 @@ int revert_run(const struct arguments *args)
 	struct past to;
 	int64_t revision;
 
-	if (past_parse(args->when, &to, &err) != 0 ||
-	    past_check_path(args->path, &err) != 0) {
+	if (past_check_path(args->path, &err) != 0 ||
+	    past_parse(args->mount, args->when, &to, &err) != 0) {
 		return output_error(&err);
 	}
 	if (path_is_ambiguous(args->operand)) {
 		return output_fail(ERR_EXIT_USAGE,
 				   "\"..\" may not follow a name in PATH");
 	}
-	revision = past_resolve(args->mount, &to, &err);
+	revision = past_resolve(args->mount, to, &err);
 	if (revision < 0) {
 		return output_error(&err);
 	}

@@ -242,8 +242,10 @@ static int look(struct planner *p, struct source_name *name)
 		name->file = NULL; /* A parent that exists stays as it is. */
 		return 0;
 	}
+	/* Leaving out the name of a permanent file would remove that file. */
 	if (S_ISCHR(file->attr.mode) || S_ISBLK(file->attr.mode) ||
-	    (file->expires && strcmp(name->path, p->source.dir) != 0)) {
+	    (file->expires && strcmp(name->path, p->source.dir) != 0 &&
+	     (st.st_ino == 0 || expires(p, name->path)))) {
 		note_file(&p->plan.left_out, name->path);
 		HASH_DEL(p->source.names, name);
 		return 0;

@@ -206,6 +206,9 @@ check "a TTL that was added since is removed" not \
 	limit getfattr -n user.huffleraft.ttl "$MNT/reg/kept"
 check "such a file can be named" ctl revert reg/dead --to "$BEFORE" --yes
 check "and then returns" limit test -f "$MNT/reg/dead"
+step 'rm reg/live; echo permanent >reg/live'
+check "a file that has lost its TTL is not removed" is "attrib reg
+modify reg/live" ctl revert reg --to "$BEFORE" --dry-run
 
 step 'echo new >app/f'
 check "--dry-run lists the changes" changes_nothing is "modify app/f" \

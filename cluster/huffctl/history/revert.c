@@ -66,7 +66,6 @@ static int show_plan(struct plan *plan, struct err *err)
 	return rv;
 }
 
-/* The revision for undoing includes what others changed during the question. */
 static int apply(const char *mount, struct plan *plan, struct err *err)
 {
 	struct past before;
@@ -83,6 +82,32 @@ static int apply(const char *mount, struct plan *plan, struct err *err)
 	return rv;
 }
 
+/*
+ * Asks until the user has agreed to a plan that is up to date. Others may
+ * change the files while the question waits.
+ */
+static int confirm(const struct arguments *args, uint64_t revision,
+		   struct plan *plan, struct err *err)
+{
+	int rv = 0;
+
+	while (rv == 0 && plan->edits_n > 0 &&
+	       (rv = output_confirm(err)) == 0) {
+		const struct plan agreed = *plan;
+
+		plan_close(plan);
+		rv = make_plan(args, revision, plan, err);
+		if (rv != 0 || (plan->list_hash == agreed.list_hash &&
+				plan->unkept.n == agreed.unkept.n)) {
+			break;
+		}
+		output_note(
+			"The files have changed meanwhile. This is the new list:");
+		rv = show_plan(plan, err);
+	}
+	return rv;
+}
+
 static int revert(const struct arguments *args, uint64_t revision,
 		  struct err *err)
 {
@@ -92,11 +117,13 @@ static int revert(const struct arguments *args, uint64_t revision,
 	if (rv == 0) {
 		rv = show_plan(&plan, err);
 	}
+	if (rv == 0 && !args->dry_run && !args->yes) {
+		rv = confirm(args, revision, &plan, err);
+	}
 	if (rv == 0 && plan.edits_n == 0) {
 		output_note("Nothing to change.");
 	} else if (rv == 0 && !args->dry_run) {
-		rv = args->yes ? 0 : output_confirm(err);
-		rv = rv != 0 ? rv : apply(args->mount, &plan, err);
+		rv = apply(args->mount, &plan, err);
 	}
 	plan_close(&plan);
 	return rv;

@@ -23,6 +23,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include <xxhash.h>
+
 #include "cluster/huffctl/import/source.h"
 #include "cluster/huffctl/online/control.h"
 #include "cluster/huffctl/online/deadline.h"
@@ -79,6 +81,10 @@ static int emit(struct planner *p, const char *path, enum event_op summary,
 		return rv != 0 ? spool_explain(rv, &p->err) : -EINVAL;
 	}
 	p->joins = true;
+	if (summary != 0) {
+		p->plan.list_hash = XXH3_64bits_withSeed(
+			step.path, step.path_len, p->plan.list_hash + summary);
+	}
 	p->plan.edits_n++;
 	p->plan.bytes += transaction_step_size(&edit.step);
 	if (fwrite(&edit, offsetof(struct plan_edit, text), 1, p->plan.edits) !=

@@ -39,6 +39,7 @@ struct plan {
 	int values; /* A spool. */
 	uint64_t edits_n;
 	uint64_t bytes;             /* The sum of transaction_step_size(). */
+	uint64_t list_hash;         /* Of what plan_print() prints. */
 	struct plan_files left_out; /* Devices, or files that expire. */
 	/* A revert destroys them, and they are too large for the history. */
 	struct plan_files unkept;

@@ -222,6 +222,29 @@ check "yes applies the list, and tells how to undo that" exits_with 0 \
 check "the file is old" holds "$MNT/app/f" 10
 check "the revert is undone" ctl revert app --to "$AFTER" --yes
 check "the file is new" holds "$MNT/app/f" new
+
+# interfere SCRIPT ARGUMENT...: runs the script during the question, and answers
+# yes, and then no.
+interfere() {
+	meanwhile=$1
+	shift
+	: >"$WORK/screen"
+	{
+		poll grep -q Continue "$WORK/screen" >&2
+		in_shell sh "cd \"\$1\"; $meanwhile" "$MNT"
+		printf 'y\nn\n'
+	} | limit script -qefc "$HUFFCTL --mount $MNT $*" "$WORK/screen"
+}
+step 'rm app/f'
+check "a change during the question brings another question" exits_with 1 \
+	"modify app/f" interfere 'echo newer >app/f' revert app --to "$BEFORE"
+check "and is not overwritten" holds "$MNT/app/f" newer
+check "a link that is made during the question is seen" exits_with 1 \
+	"delete app/f" interfere 'ln app/f second' revert app --to "$BEFORE"
+check "a change outside PATH needs no question" \
+	interfere 'echo 1 >elsewhere' revert app --to "$BEFORE"
+check "and the link keeps its contents" holds "$MNT/second" newer
+
 check "--to is needed" refused 2 "--to is missing" ctl revert app --yes
 check "a point must exist" refused 1 'no point is named "typo"' \
 	ctl revert app --to typo --yes

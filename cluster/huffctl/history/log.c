@@ -243,6 +243,10 @@ int log_run(const struct arguments *args)
 	    control_report(args->mount, &l.report, NULL, &err) != 0) {
 		return output_error(&err);
 	}
+	/* The path may have been a directory. */
+	if (past_check_links(args, &err) == -ENOTDIR) {
+		output_note("huffctl: warning: %s", err.text);
+	}
 	for (unsigned i = 0; i < l.report.members_n; i++) {
 		const size_t len = strlen(report_label(&l.report.members[i]));
 

@@ -3,6 +3,8 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <fcntl.h>
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,6 +14,7 @@
 #include <time.h>
 
 #include "cluster/huffctl/online/control.h"
+#include "cluster/huffctl/online/path.h"
 #include "store/base/check.h"
 #include "store/base/timestamp.h"
 #include "store/format/command.h"
@@ -28,6 +31,31 @@ int past_check_path(const char *path, struct err *err)
 	err_set(err, ERR_EXIT_USAGE, "\"%s\": control files have no history",
 		path);
 	return -EINVAL;
+}
+
+static int64_t find_link(const char *mount, const void *ctx, struct err *err)
+{
+	const struct arguments *args = ctx;
+	const bool is_dir = fnmatch("*/", args->operand, 0) == 0 ||
+			    fnmatch("*/.", args->operand, 0) == 0;
+	char root[PAST_PATH_MAX];
+
+	(void)snprintf(root, sizeof(root), "%s/.stale", mount);
+	if (path_open(root, args->path, O_PATH | (is_dir ? O_DIRECTORY : 0)) !=
+	    -ENOTDIR) {
+		return 0;
+	}
+	err_set(err, ERR_EXIT_FAILURE,
+		"\"%.300s\": not a directory; symbolic links are not followed",
+		args->operand);
+	return -ENOTDIR;
+}
+
+int past_check_links(const struct arguments *args, struct err *err)
+{
+	return args->operand == NULL ? 0
+				     : (int)control_read(args->mount, ".stale",
+							 find_link, args, err);
 }
 
 void past_format(struct past past, char out[PAST_NAME_MAX])

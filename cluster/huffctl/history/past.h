@@ -5,6 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "cluster/huffctl/commands.h"
 #include "store/base/err.h"
 
 enum {
@@ -36,6 +37,12 @@ int64_t past_resolve(const char *mount, struct past past, struct err *err);
 
 /* Errors: -EINVAL if the path is that of a control file. */
 int past_check_path(const char *path, struct err *err);
+
+/*
+ * Checks that no symbolic link makes PATH mean another file to ls(1), as in
+ * "link/file" and "link/". Errors: -ENOTDIR, and those of control_read().
+ */
+int past_check_links(const struct arguments *args, struct err *err);
 
 /* Writes the path of a revision's tree. */
 void past_locate(const char *mount, uint64_t revision, char out[PAST_PATH_MAX]);

@@ -144,7 +144,7 @@ int revert_run(const struct arguments *args)
 				   "\"..\" may not follow a name in PATH");
 	}
 	revision = past_resolve(args->mount, to, &err);
-	if (revision < 0) {
+	if (revision < 0 || past_check_links(args, &err) != 0) {
 		return output_error(&err);
 	}
 	progress_begin();

@@ -187,6 +187,12 @@ check "with its new mode" is 700 limit stat -c %a "$MNT/top"
 check "a link in the past is not followed" step 'rm link; mkdir -p link/etc'
 check "so the path did not exist" is "delete link/etc" \
 	ctl revert link/etc --to "$BEFORE" --dry-run
+step 'ln -s app current'
+for path in current/ current/. current/f; do
+	check "$path leads through a link" refused 1 "links are not followed" \
+		ctl revert "$path" --to "$BEFORE" --yes
+	check "which log points out" exits_with 0 "links are not followed" ctl log "$path"
+done
 check "the root is reverted" reverts 'rm -r app; echo 1 >new; chmod 775 .' .
 
 step 'ln app/f outside'

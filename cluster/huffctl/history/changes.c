@@ -303,6 +303,8 @@ int changes_next(struct changes *changes, struct change **out)
 	c->is_hidden |= !is_selected(changes, c->op, c->path) &&
 			(c->from == NULL ||
 			 !is_selected(changes, EVENT_MOVED_FROM, c->from));
+	/* Pruning may end the log between the two events of a rename. */
+	c->is_hidden |= c->op == EVENT_MOVED_TO && c->from == NULL;
 	*out = c;
 	return 1;
 }

@@ -229,8 +229,7 @@ check "the file is old" holds "$MNT/app/f" 10
 check "the revert is undone" ctl revert app --to "$AFTER" --yes
 check "the file is new" holds "$MNT/app/f" new
 
-# interfere SCRIPT ARGUMENT...: runs the script during the question, and answers
-# yes, and then no.
+# interfere SCRIPT ANSWER...: runs the script while a revert of app asks.
 interfere() {
 	meanwhile=$1
 	shift
@@ -238,17 +237,16 @@ interfere() {
 	{
 		poll grep -q Continue "$WORK/screen" >&2
 		in_shell sh "cd \"\$1\"; $meanwhile" "$MNT"
-		printf 'y\nn\n'
-	} | limit script -qefc "$HUFFCTL --mount $MNT $*" "$WORK/screen"
+		printf '%s\n' "$@"
+	} | limit script -qefc "$HUFFCTL revert $MNT/app --to $BEFORE" "$WORK/screen"
 }
 step 'rm app/f'
 check "a change during the question brings another question" exits_with 1 \
-	"modify app/f" interfere 'echo newer >app/f' revert app --to "$BEFORE"
+	"modify app/f" interfere 'echo newer >app/f' y n
 check "and is not overwritten" holds "$MNT/app/f" newer
 check "a link that is made during the question is seen" exits_with 1 \
-	"delete app/f" interfere 'ln app/f second' revert app --to "$BEFORE"
-check "a change outside PATH needs no question" \
-	interfere 'echo 1 >elsewhere' revert app --to "$BEFORE"
+	"delete app/f" interfere 'ln app/f second' y n
+check "a change outside PATH needs no question" interfere 'echo 1 >elsewhere' y
 check "and the link keeps its contents" holds "$MNT/second" newer
 
 check "--to is needed" refused 2 "--to is missing" ctl revert app --yes

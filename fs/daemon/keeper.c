@@ -144,7 +144,10 @@ static void end_overdue_wait(struct keeper *k)
 	 * device number may belong to another file system.
 	 */
 	if (poll(&ended, 1, 0) == 0) {
-		mountpoint_abort(k->link.page->device);
+		int fd = mountpoint_open_abort(k->link.page->device);
+
+		(void)!write(fd, "1", 1);
+		close_fd(&fd);
 	}
 	release_mount(k);
 }

@@ -553,6 +553,7 @@ static int start_mount(struct app *a, struct err *err)
 		return rv;
 	}
 	a->is_mounted = true;
+	reload_guard_mount(&a->daemon.keeper);
 	logger_event(&a->sink.logger, LOGGER_INFO, "mounted",
 		     "mountpoint=%s options=%s", o->mountpoint,
 		     o->mount_options);

@@ -17,6 +17,7 @@
 
 #include "cluster/net/listen_address.h"
 #include "fs/mount/mount.h"
+#include "fs/mount/mountpoint.h"
 #include "store/base/check.h"
 #include "store/base/thread.h"
 #include "store/format/version.h"
@@ -64,6 +65,31 @@ int reload_attach(struct keeper_link *link, bool *is_check, struct err *err)
 		return -EPIPE;
 	}
 	return 0;
+}
+
+static int abort_fd = -1;
+
+static void keeper_died_cb(int signal_number)
+{
+	(void)signal_number;
+	(void)!write(abort_fd, "1", 1);
+	(void)raise(SIGKILL);
+}
+
+void reload_guard_mount(const struct keeper_link *link)
+{
+	const struct sigaction action = {.sa_handler = keeper_died_cb};
+	sigset_t set;
+
+	if (link->page == NULL) {
+		return;
+	}
+	abort_fd = mountpoint_open_abort(link->page->device);
+	(void)sigemptyset(&set);
+	(void)sigaddset(&set, SIGPWR);
+	CHECK(sigaction(SIGPWR, &action, NULL) == 0);
+	CHECK(pthread_sigmask(SIG_UNBLOCK, &set, NULL) == 0);
+	(void)prctl(PR_SET_PDEATHSIG, SIGPWR);
 }
 
 /*

@@ -30,6 +30,12 @@ const char *reload_program(void);
 int reload_attach(struct keeper_link *link, bool *is_check, struct err *err);
 
 /*
+ * From now on, the keeper's death aborts the mount's connection before it kills
+ * the daemon. A daemon that invalidates a page could otherwise not exit.
+ */
+void reload_guard_mount(const struct keeper_link *link);
+
+/*
  * Begins a new epoch, and records the settings for later daemons.
  * Errors: -EINVAL, with `err` filled, if this program and these settings cannot
  * follow the last daemon.

@@ -222,7 +222,7 @@ static int open_connections(void)
 		       : open("/sys/fs/fuse/connections", O_PATH | O_CLOEXEC);
 }
 
-void mountpoint_abort(dev_t device)
+int mountpoint_open_abort(dev_t device)
 {
 	const int dir_fd = open_connections();
 	char name[32];
@@ -230,9 +230,8 @@ void mountpoint_abort(dev_t device)
 
 	(void)snprintf(name, sizeof(name), "%u/abort", minor(device));
 	fd = openat(dir_fd, name, O_WRONLY | O_CLOEXEC);
-	(void)dprintf(fd, "1");
-	(void)close(fd);
 	(void)close(dir_fd);
+	return fd;
 }
 
 void mountpoint_commit(struct mountpoint *mp)

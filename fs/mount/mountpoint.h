@@ -73,10 +73,11 @@ void mountpoint_commit(struct mountpoint *mp);
 void mountpoint_unmount(const struct mountpoint *mp, bool force);
 
 /*
- * Makes the mount of `device` a dead one, whoever has its connection open. Does
- * nothing without access to fusectl.
+ * Opens the file in fusectl that makes the mount of `device` a dead one,
+ * whoever has its connection open, when a byte is written to it. Returns -1 on
+ * error.
  */
-void mountpoint_abort(dev_t device);
+int mountpoint_open_abort(dev_t device);
 
 /* Detaches the dead mount that an external umount(8) has uncovered, if any. */
 void mountpoint_remove_covered(const struct mountpoint *mp);

@@ -10,9 +10,9 @@
 
 set -eu
 
-# fs_at DIR: prints the type and the source of each mount there.
+# fs_at DIR [COLUMN]: prints the type and the source, or COLUMN, of each mount there.
 fs_at() {
-	findmnt --list --noheadings --nocanonicalize --output FSTYPE,SOURCE \
+	findmnt --list --noheadings --nocanonicalize --output "FSTYPE,${2:-SOURCE}" \
 		--mountpoint "$(realpath --canonicalize-missing -- "$1")"
 }
 
@@ -29,6 +29,18 @@ remove_former() {
 	fi
 }
 
+# If the daemon and its keeper were both killed, a thread of the daemon may wait
+# in the kernel for its own mount. So would every program, until this abort.
+abort_abandoned() {
+	status=0
+	timeout -s KILL 2 stat -f -- "$dir" >/dev/null 2>&1 || status=$?
+	[ "$status" = 137 ] || return 0
+	fs_at "$dir" MAJ:MIN | while read -r type device; do
+		[ "$type" != fuse.huffleraft ] ||
+			echo 1 >"/sys/fs/fuse/connections/${device#*:}/abort" || true
+	done
+}
+
 dir=${1:?usage: protect-mountpoint DIR}
 if [ "$dir" = --of ]; then
 	shift
@@ -36,6 +48,10 @@ if [ "$dir" = --of ]; then
 	[ -z "${RUNTIME_DIRECTORY:-}" ] || remove_former
 	[ -n "$dir" ] || exit 0
 fi
+
+case ${SERVICE_RESULT:-} in
+signal | timeout) abort_abandoned ;;
+esac
 
 # A mount of huffleraft, dead or alive, covers the directory already, and so does
 # the fallback below.

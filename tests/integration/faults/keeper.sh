@@ -134,16 +134,38 @@ mapping[0]' "$MNT/mapped" "$SLOWREPLY"
 is_invalidating() {
 	ps -L -o stat=,comm= -p "$(daemon_pid)" | grep "^D.* fs-pages"
 }
+start_invalidating() {
+	rm -f "$SLOWREPLY"*
+	NODE_PRELOAD=$TOOLS/slowreply.so
+	start --request-timeout 1s
+	NODE_PRELOAD=
+	daemon=$(daemon_pid) && reads_during_invalidation
+}
+# Runs the unit's ExecStopPost, which needs the usual mount of fusectl.
+after_the_unit() {
+	unshare --mount sh -c 'mount -t fusectl none /sys/fs/fuse/connections
+		SERVICE_RESULT=signal exec "$@"' sh \
+		"$(dirname "$0")/../../../fs/systemd/protect-mountpoint.sh" "$MNT"
+}
 if [ -z "$SANITIZER" ] && [ "$(id -u)" = 0 ]; then
 	export SLOWREPLY="$WORK/slowreply"
-	NODE_PRELOAD=$TOOLS/slowreply.so
-	check "a node can hold its replies" start --request-timeout 1s
-	NODE_PRELOAD=
-	check "it invalidates a page that is being read" reads_during_invalidation
+	check "a node invalidates a page that is being read" start_invalidating
 	check "the killed daemon exits" crash_daemon
 	check "the reader fails" job_ends mapper 135
 	check "the node mounts again" poll holds "$MNT/key" value
 	check "it stops" stop_node
+
+	check "another node does the same" start_invalidating
+	check "its keeper is killed" kill_node
+	check "the reader fails again" job_ends mapper 135
+
+	check "a third node does the same" start_invalidating
+	freeze "$NODE_PID"
+	kill -KILL "$daemon"
+	check "both processes are killed" kill_node
+	check "the unit aborts the connection" after_the_unit
+	check "that reader fails too" job_ends mapper 135
+	check "the mount is dead" is_dead "$MNT"
 fi
 
 check "a node starts with the long timeout" start

@@ -32,7 +32,8 @@ void refs_record(struct files *files, struct inode_ref *ref)
 	const struct saved record = {
 		.kind = SAVED_REF,
 		.ref = {ref->ino, ref->lookups, ref->keeps_file,
-			ref->keeps_open, ref->is_wal_index, ref->known.type},
+			ref->keeps_open, ref->is_wal_index, ref->known.type,
+			ref->known.last},
 	};
 
 	ledger_put(files->ledger, &ref->slot, &record);
@@ -41,7 +42,6 @@ void refs_record(struct files *files, struct inode_ref *ref)
 void refs_restore(struct files *files, const struct saved *record)
 {
 	const struct saved_ref *saved = &record->ref;
-	const uint64_t revision = store_revision(files->store);
 	struct inode_ref *ref = check_malloc(sizeof(*ref));
 
 	*ref = (struct inode_ref){
@@ -50,9 +50,9 @@ void refs_restore(struct files *files, const struct saved *record)
 		.keeps_file = saved->keeps_file != 0,
 		.keeps_open = saved->keeps_open != 0,
 		.is_wal_index = saved->is_wal_index != 0,
-		/* Any name that it has had so far may be in use. */
-		.known = {.last = revision,
-			  .held = revision,
+		/* Any name that the kernel was given may be in use. */
+		.known = {.last = saved->last,
+			  .held = saved->last,
 			  .type = (uint32_t)saved->type},
 		.slot = record->slot,
 	};

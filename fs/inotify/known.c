@@ -46,7 +46,6 @@ static void add(struct known *known, const struct inode *inode,
 	if (record->type == 0) {
 		record->type = inode->mode & S_IFMT;
 		record->first = inode->revision;
-		refs_record(known->files, ref);
 	} else if (S_ISDIR(inode->mode) && record->parent != inode->parent) {
 		known->moved = MAX(known->moved, inode->revision);
 	}
@@ -60,6 +59,7 @@ static void add(struct known *known, const struct inode *inode,
 	if (use.parent != 0 && !use.by_helper) {
 		record->looked_up_ms = clock_ms();
 	}
+	refs_record(known->files, ref);
 }
 
 bool known_add(struct known *known, const struct inode *inode,
@@ -90,6 +90,8 @@ void known_hold(struct known *known, const struct inode *inode)
 	if (record != NULL) {
 		record->last = MAX(record->last, inode->revision);
 		record->held = record->last;
+		refs_record(known->files,
+			    CONTAINER_OF(record, struct inode_ref, known));
 	}
 	mutex_unlock(&known->files->lock);
 }

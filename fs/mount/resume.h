@@ -5,7 +5,7 @@
  * The ledger (fs/saved/ledger.h) has what the kernel was given. Its modules
  * update it as they run, so that it also survives a crash:
  *
- *   refs.h, known.h   the kernel's references; their use counts as recent
+ *   refs.h, known.h   the kernel's references; their names count as in use
  *   page_cache.h      the open files; their pages are invalidated
  *   invalidate.h      the cached names and attributes; all are checked
  *   generation.h      the new generations

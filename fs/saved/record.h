@@ -57,9 +57,9 @@ struct saved_header {
 	uint64_t magic, version;
 };
 
-/* A struct inode_ref. `type` is that of its known_inode. */
+/* A struct inode_ref. `type` and `last` are those of its known_inode. */
 struct saved_ref {
-	uint64_t ino, lookups, keeps_file, keeps_open, is_wal_index, type;
+	uint64_t ino, lookups, keeps_file, keeps_open, is_wal_index, type, last;
 };
 
 /* An open file, whose pages may be cached. */

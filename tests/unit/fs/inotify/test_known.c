@@ -1,7 +1,9 @@
 /*
  * Tests which names may be hidden, and the wait for a program's GETATTR.
  */
+#include <sys/mman.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "fs/inotify/known.h"
 #include "store/base/check.h"
@@ -132,6 +134,41 @@ TEST(a_directory_is_in_use_once_another_has_moved, FIXTURE)
 	other.revision = EVENT + 1;
 	assert_true(known_add(f, &other, (struct known_use){0}));
 	assert_int_equal(hide_later(f), -EEXIST);
+}
+
+/* Replaces the records with those of the ledger. */
+static void restart(void)
+{
+	struct ledger *ledger = files.ledger;
+	struct saved record = {0};
+
+	files.ledger = NULL;
+	refs_forget_all(&files);
+	files.ledger = ledger;
+	while (ledger_next(ledger, &record)) {
+		refs_restore(&files, &record);
+	}
+}
+
+TEST(the_next_daemon_hides_only_names_that_were_never_used, FIXTURE)
+{
+	const int fd = memfd_create("ledger", MFD_CLOEXEC);
+
+	assert_int_equal(ledger_open(&files.ledger, fd), 0);
+	assert_true(look_up(f, S_IFREG, EVENT - 1, true));
+	restart();
+	assert_int_equal(hide_later(f), 0);
+	assert_true(look_up(f, S_IFREG, EVENT, false));
+	restart();
+	assert_int_equal(hide_later(f), -EEXIST);
+	known_hold(f, &(struct inode){.ino = INO, .revision = EVENT + 1});
+	restart();
+	assert_int_equal(known_hide(f, PARENT, INO, EVENT + 1, false, false),
+			 -EEXIST);
+	refs_forget_all(&files);
+	ledger_close(files.ledger);
+	files.ledger = NULL;
+	assert_int_equal(close(fd), 0);
 }
 
 TEST(a_lookup_of_a_hidden_name_is_repeated_once, FIXTURE)

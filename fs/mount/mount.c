@@ -696,15 +696,16 @@ static int start_serving(struct mount *mount)
 		rv = open_ledger(mount);
 	}
 	if (rv == 0) {
+		/* The invalidator uses it at once, for the ledger's names. */
+		rv = start_inotify(mount);
+	}
+	if (rv == 0) {
 		rv = invalidate_start(&fs->invalidator, mount->session,
 				      fs->store, fs->options->mountpoint,
 				      &fs->logger);
 	}
 	if (rv == 0) {
 		rv = workqueue_start(&fs->requests.workqueue);
-	}
-	if (rv == 0) {
-		rv = start_inotify(mount);
 	}
 	if (rv != 0) {
 		return rv;

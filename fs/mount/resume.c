@@ -37,7 +37,8 @@ static void save_node(struct fs *fs, const struct node_memory *m,
 	}
 }
 
-static void read_node(struct ledger *state, struct node_memory *m)
+static void read_node(struct fs *fs, struct ledger *state,
+		      struct node_memory *m)
 {
 	struct saved r = {0};
 	size_t expired_size = 0;
@@ -52,6 +53,9 @@ static void read_node(struct ledger *state, struct node_memory *m)
 				.spare = {r.node.spare_next, r.node.spare_end},
 			};
 			m->quorum_lost_ms = r.node.quorum_lost_ms;
+			/* No request has a lower ID than 1. */
+			fs->requests.unknown_id =
+				r.node.had_unknown_outcome != 0 ? 1 : 0;
 		} else if (r.kind == SAVED_EXPIRED) {
 			check_grow((void **)&m->expired, m->expired_n,
 				   &expired_size, sizeof(*m->expired));
@@ -97,7 +101,7 @@ int resume_begin(struct resume *resume, struct fs *fs, uint64_t epoch, int fd)
 	mutex_lock(&fs->files.lock);
 	fs->files.last_owner_id = epoch << EPOCH_SHIFT;
 	mutex_unlock(&fs->files.lock);
-	read_node(resume->state, &resume->memory);
+	read_node(fs, resume->state, &resume->memory);
 	resume->is_pending = resume->state != NULL;
 	return rv;
 }
@@ -111,8 +115,7 @@ void resume_fini(struct resume *resume)
 	resume->is_pending = false;
 }
 
-/* The poller asks again. libfuse can notify only for a POLL that it has seen.
- */
+/* The poller asks again. libfuse notifies only for a POLL that it has seen. */
 static void wake_poller(struct fuse_session *session, uint64_t poll_handle)
 {
 	const struct {
@@ -179,11 +182,6 @@ static void restore(struct fs *fs, struct fuse_session *session,
 		    const struct saved *r)
 {
 	switch (r->kind) {
-	case SAVED_NODE:
-		if (r->node.had_unknown_outcome != 0) {
-			fs->requests.unknown_id = node_new_request_id(fs->node);
-		}
-		break;
 	case SAVED_PROVISIONAL:
 		files_restore_provisional(&fs->files, r);
 		break;

@@ -36,9 +36,10 @@ struct watcher {
 	struct watch *watch;
 	void (*ready_cb)(void *ctx);
 	void *ctx;
-	uint64_t wanted; /* The lowest revision that it has not read. */
-	bool is_too_old; /* It has not reached the ring since the open. */
-	bool is_offline; /* As last reported. */
+	uint64_t wanted;    /* The lowest revision that it has not read. */
+	uint64_t forgotten; /* It gets no event up to this revision. */
+	bool is_too_old;    /* It has not reached the ring since the open. */
+	bool is_offline;    /* As last reported. */
 	bool is_closing;
 	bool is_listed; /* It is in `waiting`. */
 	uint64_t seen;  /* The watch's `changes` when it was listed. */
@@ -281,6 +282,18 @@ uint64_t watch_gaps(const struct watch *watch)
 
 /* ---- Watchers ---------------------------------------------------------- */
 
+/* The ring may still have events that the history was told to forget. */
+static uint64_t forgotten_revision(struct store *store)
+{
+	struct history *history;
+	const uint64_t revision = history_open(&history, store) == 0
+					  ? history->points.forgotten
+					  : 0;
+
+	history_close(history);
+	return revision;
+}
+
 struct watcher *watcher_open(struct watch *watch, uint64_t from,
 			     void (*ready_cb)(void *ctx), void *ctx)
 {
@@ -289,6 +302,7 @@ struct watcher *watcher_open(struct watch *watch, uint64_t from,
 	watcher->watch = watch;
 	watcher->ready_cb = ready_cb;
 	watcher->ctx = ctx;
+	watcher->forgotten = from != 0 ? forgotten_revision(watch->store) : 0;
 	mutex_lock(&watch->lock);
 	/* The store may be ahead of the ring, by the entry being applied. */
 	watcher->wanted = from != 0 ? from : store_revision(watch->store) + 1;
@@ -353,6 +367,15 @@ static bool take_item(struct watcher *watcher, struct watch_item *out)
 	return true;
 }
 
+static void skip_too_old(struct watcher *watcher, uint64_t revision,
+			 struct watch_item *out)
+{
+	watcher->wanted = revision + 1;
+	out->gap = WATCH_GAP_TOO_OLD;
+	fill_notice(watcher, WATCH_GAP, out);
+	(void)atomic_fetch_add(&watcher->watch->gaps, 1);
+}
+
 /*
  * Reads the next event from the history, or else skips to its oldest one if
  * that is older than the ring. After an error, the ring reports a gap.
@@ -375,10 +398,7 @@ static bool take_from_history(struct watcher *watcher, uint64_t dropped,
 		watcher->wanted++;
 	} else if (watcher->wanted <= history->horizon &&
 		   history->horizon < dropped) {
-		watcher->wanted = history->horizon + 1;
-		out->gap = WATCH_GAP_TOO_OLD;
-		fill_notice(watcher, WATCH_GAP, out);
-		(void)atomic_fetch_add(&watcher->watch->gaps, 1);
+		skip_too_old(watcher, history->horizon, out);
 		found = true;
 	}
 	history_close(history);
@@ -391,6 +411,10 @@ bool watcher_next(struct watcher *watcher, struct watch_item *out)
 	uint64_t dropped;
 	bool found;
 
+	if (watcher->wanted <= watcher->forgotten) {
+		skip_too_old(watcher, watcher->forgotten, out);
+		return true;
+	}
 	mutex_lock(&watch->lock);
 	dropped = watch->dropped;
 	watcher->is_too_old = watcher->is_too_old && watcher->wanted <= dropped;

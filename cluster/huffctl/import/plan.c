@@ -722,6 +722,20 @@ static int await_barrier(struct planner *p)
 					      (int)rv, start, &p->err);
 }
 
+/* A revert of a path that neither tree has is most likely a typing error. */
+static int check_known(struct planner *p)
+{
+	struct stat st;
+
+	if (p->plan.edits_n > 0 || p->plan.left_out.n > 0 ||
+	    lstat(in_mount(p, p->source.dir), &st) == 0) {
+		return 0;
+	}
+	err_set(&p->err, ERR_EXIT_FAILURE,
+		"%s: no such file, now or in that tree", p->source.dir);
+	return -ENOENT;
+}
+
 static int by_path(const struct source_name *a, const struct source_name *b)
 {
 	return strcmp(a->path, b->path);
@@ -755,6 +769,9 @@ static void run_child(void *data)
 			next = name->hh.next;
 			p->rv = passes[i](p, name);
 		}
+	}
+	if (p->rv == 0 && p->request->is_revert) {
+		p->rv = check_known(p);
 	}
 	if (p->rv == 0 && fflush(p->plan.edits) != 0) {
 		p->rv = spool_explain(-errno, &p->err);

@@ -125,6 +125,8 @@ check "the point is released" limit rmdir "$M3/.rev/before"
 check "a reader inside a forgotten tree gets an error" fails_with "Stale" \
 	in_shell sh 'cd "$1/.rev/$2/app" && echo $(($2 + 2)) >"$1/.ctl/forget" &&
 		cat conf' "$M1" "$old"
+check "no watcher gets the forgotten events from memory" \
+	is "$((old + 2)) gap too-old" watch_from "$M1" $((old + 1))
 launch_node 2 -o allow_other
 check "the node that was down returns" node_serves 2
 check "it has forgotten too" fails_because "No data" "from $((old + 2)) " \

@@ -175,6 +175,8 @@ trusted.a=\"2\"" in_shell sh \
 	'cd "$1" && getfattr -h -d -m trusted f link | grep ^trusted' "$MNT/top/d"
 check "a second revert changes nothing" changes_nothing exits_with 0 \
 	"Nothing to change" ctl revert top/d --to "$BEFORE"
+check "a mistyped path is an error" changes_nothing exits_with 1 \
+	"no such file, now or" ctl revert top/typo --to "$BEFORE"
 check "a file is reverted" reverts 'echo 2 >top/d/big' top/d/big
 check "so is a link" reverts 'ln -sf other top/d/link' top/d/link
 check "a file that became a directory" reverts 'rm late; mkdir -p late/x' late

@@ -190,7 +190,7 @@ def slow_reader_gets_a_gap():
         f.write(str(end))
     fd = watch()
     os.write(fd, b"from %d\n" % int(lost))
-    assert os.read(fd, 100) == f"{lost} gap too-old\n".encode()
+    assert os.read(fd, 100) == f"{end} gap too-old\n".encode()
 
 
 def resident_kib(pid):

@@ -240,6 +240,7 @@ static int open_database(struct store *store, struct err *err)
 		.buffer_bytes = config->write_buffer_bytes != 0
 					? config->write_buffer_bytes
 					: STORE_WRITE_BUFFER_BYTES,
+		.rarely_read = FAMILY_HISTORY,
 		.rewrite_tables = config->rewrite_tables,
 		.logger = config->logger,
 	};

@@ -52,6 +52,8 @@ struct db_config {
 	enum db_mode mode;
 	size_t cache_bytes;  /* Block cache. The record cache adds 1/8. */
 	size_t buffer_bytes; /* Memtable size. */
+	/* Keys with this first byte, unless 0, bypass the record cache. */
+	uint8_t rarely_read;
 	bool rewrite_tables; /* Convert other table formats; may take 20 s. */
 	const struct logger *logger; /* NULL disables logging. */
 };

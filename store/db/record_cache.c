@@ -22,12 +22,21 @@ static size_t size_of(const struct cached_record *record)
 	return sizeof(*record) + record->hh.keylen + record->len;
 }
 
+static bool is_excluded(const struct record_cache *cache, const void *key,
+			size_t key_len)
+{
+	return cache->excluded != 0 && key_len > 0 &&
+	       *(const uint8_t *)key == cache->excluded;
+}
+
 static struct cached_record *find(struct record_cache *cache, const void *key,
 				  size_t key_len) REQUIRES(cache->lock)
 {
-	struct cached_record *record;
+	struct cached_record *record = NULL;
 
-	HASH_FIND(hh, cache->records, key, (unsigned)key_len, record);
+	if (!is_excluded(cache, key, key_len)) {
+		HASH_FIND(hh, cache->records, key, (unsigned)key_len, record);
+	}
 	return record;
 }
 
@@ -60,7 +69,7 @@ static void set(struct record_cache *cache, const void *key, size_t key_len,
 	struct cached_record *record;
 
 	evict(cache, find(cache, key, key_len));
-	if (len > RECORD_CACHE_VALUE_MAX) {
+	if (len > RECORD_CACHE_VALUE_MAX || is_excluded(cache, key, key_len)) {
 		return;
 	}
 	record = check_malloc(sizeof(*record) + key_len + len);
@@ -77,9 +86,11 @@ static void set(struct record_cache *cache, const void *key, size_t key_len,
 	shrink(cache, cache->bytes_max);
 }
 
-void record_cache_init(struct record_cache *cache, size_t bytes_max)
+void record_cache_init(struct record_cache *cache, size_t bytes_max,
+		       uint8_t excluded)
 {
-	*cache = (struct record_cache){.bytes_max = bytes_max};
+	*cache = (struct record_cache){.bytes_max = bytes_max,
+				       .excluded = excluded};
 	mutex_init(&cache->lock);
 }
 

@@ -35,6 +35,7 @@ struct cached_record;
 
 struct record_cache {
 	size_t bytes_max;
+	uint8_t excluded; /* As db_config.rarely_read. */
 
 	struct mutex lock;
 	/* Odd during a write. Written under `lock`. */
@@ -43,7 +44,8 @@ struct record_cache {
 	size_t bytes GUARDED_BY(lock);
 };
 
-void record_cache_init(struct record_cache *cache, size_t bytes_max);
+void record_cache_init(struct record_cache *cache, size_t bytes_max,
+		       uint8_t excluded);
 void record_cache_fini(struct record_cache *cache);
 
 uint64_t record_cache_version(const struct record_cache *cache);

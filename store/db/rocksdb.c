@@ -426,7 +426,8 @@ int db_open(struct db **out, const struct db_config *config, struct err *err)
 	db->logger = config->logger != NULL ? *config->logger
 					    : (struct logger){.fd = -1};
 	record_cache_init(&db->records,
-			  config->cache_bytes / RECORD_CACHE_DIVISOR);
+			  config->cache_bytes / RECORD_CACHE_DIVISOR,
+			  config->rarely_read);
 	db->options = rocksdb_options_create();
 	db->newest = new_readoptions(db);
 	db->no_wal = rocksdb_writeoptions_create();

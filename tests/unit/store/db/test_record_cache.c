@@ -76,7 +76,8 @@ static int set_up(void **state)
 {
 	const struct db_config config = {.dir = f.dir,
 					 .cache_bytes = CACHE_BYTES,
-					 .buffer_bytes = CACHE_BYTES};
+					 .buffer_bytes = CACHE_BYTES,
+					 .rarely_read = '~'};
 
 	(void)state;
 	f = (struct fixture){.db = NULL};
@@ -161,6 +162,16 @@ TEST(written_and_missing_keys_are_cached, FIXTURE)
 	assert_int_equal(f.gets, 1);
 	put("missing", "found");
 	expect(NULL, "missing", "found");
+}
+
+TEST(rarely_read_keys_are_not_cached, FIXTURE)
+{
+	put("~k", "old");
+	expect(NULL, "~k", "old");
+	put("~k", "new");
+	expect(NULL, "~k", "new");
+	expect(NULL, "~k", "new");
+	assert_int_equal(f.gets, 3);
 }
 
 TEST(the_oldest_records_are_evicted, FIXTURE)

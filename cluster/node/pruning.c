@@ -5,6 +5,14 @@
 
 enum { PAUSE_MS = 500 };
 
+static uint64_t size_of(const struct pruning *p)
+{
+	struct store_usage usage;
+
+	store_usage(p->replica->store, &usage);
+	return usage.history_bytes;
+}
+
 static int prune_work(struct job *job)
 {
 	struct pruning *p = CONTAINER_OF(job, struct pruning, job);
@@ -29,7 +37,8 @@ static ON_LOOP void prune_done_cb(struct job *job, int rv)
 		logger_event(r->logger, LOGGER_WARNING, "history-dropped",
 			     "reason=\"the disk is nearly full\"");
 	}
-	if (rv > 0 && p->result.lacks_space) {
+	if (p->result.lacks_space &&
+	    size_of(p) + COMPACTION_RECLAIM_BYTES_MIN <= p->bytes_before) {
 		compaction_reclaim_soon(p->compaction);
 	}
 	p->status = p->result;
@@ -44,6 +53,7 @@ void pruning_update(struct pruning *pruning)
 
 	if (!pruning->job.running && !atomic_load(&r->faulted) &&
 	    uv_now(&r->loop->uv) >= pruning->due_ms) {
+		pruning->bytes_before = size_of(pruning);
 		job_start(&pruning->job, r->loop, prune_work, prune_done_cb);
 	}
 }

@@ -17,6 +17,7 @@ struct pruning {
 
 	struct history_status status;
 	uint64_t due_ms;
+	uint64_t bytes_before; /* The size when the job began. */
 	struct job job;
 	struct history_status result; /* Owned by the job. */
 };

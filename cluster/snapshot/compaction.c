@@ -247,7 +247,8 @@ void compaction_disk_full(struct compaction *c, bool full)
 	if (full) {
 		store_usage(c->config.store, &usage);
 		/* Orphan inodes are freed some time after their unlink. */
-		schedule_when_full(c, usage.bytes + usage.orphan_bytes);
+		schedule_when_full(c, usage.bytes + usage.orphan_bytes +
+					      usage.history_bytes);
 	} else if (c->full) {
 		c->full = false;
 		c->logged_no_space = false;

@@ -15,8 +15,6 @@ need_own_disk 512
 need_bad_disk
 
 HELD=${1:-0}
-# Dropping a history flushes too, before the disk counts as full.
-export HUFFLERAFT_HISTORY_RETENTION=0
 
 # Writes incompressible values that fit in the memtable.
 fill() {

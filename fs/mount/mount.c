@@ -36,7 +36,7 @@ enum {
 	MOUNT_ARG_MAX = OPTIONS_PATH_MAX + 256,
 	/* See pause_serving(). The time for an attempt doubles. */
 	PAUSE_FIRST_MS = 50,
-	PAUSE_PATIENT_MS = PAUSE_FIRST_MS << 5,
+	PAUSE_CANCEL_MS = PAUSE_FIRST_MS << 5,
 	PAUSE_LAST_MS = PAUSE_FIRST_MS << 7,
 	PAUSE_BETWEEN_MS = 20,
 	WAKE_SIGNAL = SIGURG, /* Ignored by default, should one be left over. */
@@ -467,13 +467,13 @@ static bool suspend_waiters(void *waiters)
 	return waiters_suspend(waiters);
 }
 
-/* Returns true if only waits are left in flight within `patience_ms`. */
-static bool try_pause(struct mount *mount, unsigned patience_ms)
+/* Returns true if only waits are left in flight within `limit_ms`. */
+static bool try_pause(struct mount *mount, unsigned limit_ms)
 {
 	uint64_t deadline_ms;
 
 	pause_workers(mount);
-	deadline_ms = clock_ms() + patience_ms;
+	deadline_ms = clock_ms() + limit_ms;
 	while (!page_cache_try_stop(&mount->fs.page_cache, suspend_waiters,
 				    &mount->fs.waiters)) {
 		if (clock_ms() >= deadline_ms) {
@@ -500,7 +500,7 @@ static int pause_serving(struct mount *mount)
 			return -ETIMEDOUT;
 		}
 		rv = start_workers(mount);
-		if (ms == PAUSE_PATIENT_MS) {
+		if (ms == PAUSE_CANCEL_MS) {
 			requests_shutdown(&mount->fs.requests);
 			backlog_shutdown(&mount->fs.invalidator.backlog);
 			node_leave(mount->fs.node);

@@ -32,11 +32,12 @@ has_table() {
 	[ -n "$(find "$DATA" -name '*.sst' -size +0)" ]
 }
 
-# The node releases the ballast only when it is written to.
+# The node is paused, so that cat cannot take the ballast that it releases.
 fill_disk() {
+	freeze "$NODE_PID" || return 1
 	cat /dev/zero >>"$DISK/else"
-	write_key v
-	[ ! -s "$DATA/ballast" ] || return 1
+	kill -CONT "$NODE_PID"
+	poll test ! -s "$DATA/ballast" || return 1
 	# A flush that is in progress at the last byte would block all writes.
 	poll has_table || return 1
 	sleep 2

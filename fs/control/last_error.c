@@ -166,9 +166,7 @@ static char *path_of(struct last_errors *last_errors,
 #define ANY_VERB         VERB_N
 #define TOO_DEEP         "not applied: directories can be nested only 2048 levels deep"
 #define TOO_MANY_MEMBERS "a cluster has at most 9 voters and 15 members"
-#define NO_LEARNERS_YET                                                         \
-	"learners need cluster version 2; upgrade all members and run huffctl " \
-	"upgrade finish"
+#define NO_LEARNERS_YET  "learners need cluster version 2; " UPGRADE_ADVICE
 
 /* The reasons that do not depend on the node's state. The first match wins. */
 static const struct {
@@ -219,8 +217,7 @@ static const struct {
 	{-EAGAIN, VERB_PROMOTE, "that learner has not caught up; try again"},
 	{-EINVAL, VERB_UPGRADE, "the only valid request is \"finish\""},
 	{-EOPNOTSUPP, VERB_OPEN,
-	 "revisions need cluster version 4; upgrade all members and run "
-	 "huffctl upgrade finish"},
+	 "revisions need cluster version 4; " UPGRADE_ADVICE},
 	{-EINVAL, VERB_RESUME,
 	 "the only valid request is \"from REVISION\", with a revision above "
 	 "0, before the first read"},

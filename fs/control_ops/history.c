@@ -17,7 +17,6 @@ enum { REASON_MAX = 256, MOMENT_MAX = 64 };
 
 struct history_request {
 	struct request base;
-	size_t write_size; /* Only for a WRITE. */
 	char reason[REASON_MAX];
 };
 
@@ -67,8 +66,8 @@ int history_open_for(struct request *r, int status, bool needs_events,
 	int rv = status != 0 ? status : history_open(out, fs_of(r)->store);
 
 	if (status == 0 && rv == -EOPNOTSUPP) {
-		r->reason = "the history needs cluster version 5; upgrade all "
-			    "members and run huffctl upgrade finish";
+		r->reason =
+			"the history needs cluster version 5; " UPGRADE_ADVICE;
 	}
 	if (rv == 0 && needs_events && (*out)->horizon == 0) {
 		history_close(*out);
@@ -294,7 +293,7 @@ static void reply_forgotten(struct request *r, int status)
 		r->reason = args->reason;
 	}
 	history_close(h);
-	reply_written(r, status, args->write_size);
+	reply_written(r, status);
 }
 
 static void forgotten(struct request *r, int status)
@@ -354,7 +353,7 @@ static void forget_write(fuse_req_t req, uint64_t ino, const char *buf,
 	}
 	r = new_request(req, VERB_FORGET, ino, parse_trim(text));
 	if (r != NULL) {
-		history_request_of(r)->write_size = size;
+		r->write_size = size;
 		request_read_barrier(r, forget_after_barrier);
 	}
 }

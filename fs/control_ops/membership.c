@@ -8,18 +8,12 @@
 #include "cluster/net/address.h"
 #include "fs/ops/reply.h"
 
-struct member_request {
-	struct request base;
-	size_t write_size; /* Only for a WRITE. */
-};
-
 /* Returns a request with a copy of `name`, or NULL after replying ENOMEM. */
 static struct request *new_member_request(fuse_req_t req, enum verb verb,
 					  uint64_t parent, const char *name)
 {
-	struct request *r = request_new_embedded(
-		&fs_of_req(req)->requests, req, verb,
-		sizeof(struct member_request), strlen(name) + 1);
+	struct request *r = request_new(&fs_of_req(req)->requests, req, verb,
+					strlen(name) + 1);
 
 	if (r != NULL) {
 		request_set_name(r, parent, name);
@@ -76,12 +70,6 @@ static void leave(fuse_req_t req, uint64_t parent, const char *address)
 	request_change_members(r, NODE_REMOVE, member, request_reply);
 }
 
-static void reply_changed(struct request *r, int status)
-{
-	reply_written(r, status,
-		      CONTAINER_OF(r, struct member_request, base)->write_size);
-}
-
 static enum verb verb_of(enum node_change_op op)
 {
 	if (op == NODE_UPGRADE) {
@@ -115,9 +103,9 @@ static void write_change(fuse_req_t req, uint64_t ino, const char *buf,
 	}
 	r = new_member_request(req, verb_of(op), ino, name);
 	if (r != NULL) {
-		CONTAINER_OF(r, struct member_request, base)->write_size = size;
+		r->write_size = size;
 		request_change_members(r, op, r->proposal.command.name,
-				       reply_changed);
+				       reply_written);
 	}
 }
 

@@ -9,44 +9,29 @@
 #include "fs/ops/reply.h"
 #include "store/format/version.h"
 
-struct check_request {
-	struct request base;
-	size_t write_size;
-};
-
-static void reply_started(struct request *r, int status)
-{
-	reply_written(r, status,
-		      CONTAINER_OF(r, struct check_request, base)->write_size);
-}
-
 static void write_start(fuse_req_t req, uint64_t ino, const char *buf,
 			size_t size, struct handle *handle)
 {
 	static const char line[] = "start\n";
 	const size_t len = strlen(line);
 	struct fs *fs = fs_of_req(req);
-	struct check_request *c = request_new_embedded(
-		&fs->requests, req, VERB_WRITE, sizeof(*c), 0);
-	struct request *r;
+	struct request *r = request_new(&fs->requests, req, VERB_WRITE, 0);
 
 	(void)handle;
-	if (c == NULL) {
+	if (r == NULL) {
 		return;
 	}
-	c->write_size = size;
-	r = &c->base;
+	r->write_size = size;
 	r->ino = ino;
 	if ((size != len && size != len - 1) || memcmp(buf, line, size) != 0) {
 		r->reason = "the only valid request is \"start\"";
 		request_reply(r, -EINVAL);
 	} else if (store_cluster_version(fs->store) < CLUSTER_VERSION_CHECK) {
-		r->reason = "a check needs cluster version 5; upgrade all "
-			    "members and run huffctl upgrade finish";
+		r->reason = "a check needs cluster version 5; " UPGRADE_ADVICE;
 		request_reply(r, -EOPNOTSUPP);
 	} else {
 		r->proposal.command.type = COMMAND_CHECK;
-		request_propose(r, reply_started);
+		request_propose(r, reply_written);
 	}
 }
 

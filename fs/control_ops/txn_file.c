@@ -23,7 +23,6 @@ struct txn_file {
 
 struct txn_request {
 	struct request base;
-	size_t write_size;
 	struct txn_scan before; /* The document without this WRITE. */
 	struct transaction transaction;
 	size_t next_step; /* For await_deferred(). */
@@ -214,7 +213,7 @@ static void reply_result(struct request *r, int status, const char *why)
 	}
 	mutex_unlock(&file->lock);
 	if (why == NULL) {
-		reply_written(r, status, t->write_size);
+		reply_written(r, status);
 	} else {
 		reject(r->req, VERB_WRITE, r->ino, status, why);
 		request_free(r);
@@ -328,14 +327,12 @@ static void recheck_version(struct request *r, int status)
 	} else if (is_supported(r)) {
 		await_deferred(r, 0);
 	} else if (transaction_has_edits(&txn_request_of(r)->transaction)) {
+		reply_result(r, -EOPNOTSUPP,
+			     "edits need cluster version 5; " UPGRADE_ADVICE);
+	} else {
 		reply_result(
 			r, -EOPNOTSUPP,
-			"edits need cluster version 5; upgrade all members "
-			"and run huffctl upgrade finish");
-	} else {
-		reply_result(r, -EOPNOTSUPP,
-			     "transactions need cluster version 4; upgrade all "
-			     "members and run huffctl upgrade finish");
+			"transactions need cluster version 4; " UPGRADE_ADVICE);
 	}
 }
 
@@ -431,7 +428,7 @@ static void txn_file_write(fuse_req_t req, uint64_t ino, const char *buf,
 		if (t != NULL) {
 			t->base.ino = ino;
 			t->base.handle = handle;
-			t->write_size = size;
+			t->base.write_size = size;
 			t->before = c.before;
 			start(t, c.data, c.len);
 		}

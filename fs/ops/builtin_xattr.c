@@ -208,8 +208,7 @@ int builtin_xattr_rewrite(struct request *r, enum builtin_xattr xattr)
 		return sets && is_expiry(xattr)
 			       ? explain(r, -EOPNOTSUPP,
 					 "not applied: expiring files need "
-					 "cluster version 4; upgrade all members "
-					 "and run huffctl upgrade finish")
+					 "cluster version 4; " UPGRADE_ADVICE)
 			       : 0;
 	}
 	if (is_expiry(xattr)) {

@@ -55,7 +55,8 @@ static void copy_end(struct request *r, int status)
 		return;
 	}
 	read_view_note_read(c->source, c->from, c->done);
-	reply_written(r, 0, c->done);
+	r->write_size = c->done;
+	reply_written(r, 0);
 }
 
 /* Fails before a part is proposed, so the target must not be truncated. */

@@ -105,13 +105,13 @@ void reply_data(struct request *r, int status, const char *buf, size_t size)
 	request_free(r);
 }
 
-void reply_written(struct request *r, int status, size_t size)
+void reply_written(struct request *r, int status)
 {
 	if (status != 0) {
 		request_reply(r, status);
 		return;
 	}
-	(void)fuse_reply_write(r->req, size);
+	(void)fuse_reply_write(r->req, r->write_size);
 	request_free(r);
 }
 

@@ -26,7 +26,7 @@ void reply_lookup(struct request *r, const struct inode *inode, double cache_s);
 /* The rest reply and free r. A `status` other than 0 is sent as the error. */
 void reply_attr(struct request *r, const struct inode *inode, double cache_s);
 void reply_data(struct request *r, int status, const char *buf, size_t size);
-void reply_written(struct request *r, int status, size_t size);
+void reply_written(struct request *r, int status);
 
 /*
  * Replies with the result of committing deferred changes. An error tells the

@@ -216,7 +216,8 @@ static void write_done(struct request *r, int status)
 		status = -ESTALE; /* An orphan that a snapshot has replaced. */
 	}
 	if (deferred_write_end(&fs_of(r)->files, io, status, write_start)) {
-		reply_written(r, request_ino_status(status), io->size);
+		r->write_size = io->size;
+		reply_written(r, request_ino_status(status));
 	}
 }
 

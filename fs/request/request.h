@@ -116,6 +116,7 @@ struct request {
 	/* The inode as the kernel knows it; 0 for a call on a name. */
 	uint64_t ino;
 	struct handle *handle; /* The open file, or NULL. Opaque here. */
+	size_t write_size;     /* For reply_written(). */
 
 	struct charge charge; /* Cleared when the request is freed. */
 

@@ -5,7 +5,7 @@
  *   save()    records them, so that no new view shows anything else
  *   scan()    deletes each record that they do not need, and measures the rest
  *
- * A scan reads the whole history, so each gives up a fixed share of it.
+ * A scan reads the whole history, so each frees more than the limits require.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -91,9 +91,9 @@ static void thin(struct prune *p, uint64_t bytes, uint64_t most)
 	struct history_kept *kept = &p->kept;
 
 	if (kept->horizon == h->revision || kept->hourly_bytes > most / 2) {
-		drop_oldest_hours(kept, (uint32_t)excess(MIN(kept->n_hours,
-							     h->kept.n_hours),
-							 1, 1));
+		const uint32_t n = MIN(kept->n_hours, h->kept.n_hours);
+
+		drop_oldest_hours(kept, n - (uint32_t)(THINNED_TO * n));
 	} else {
 		kept->horizon +=
 			excess(h->revision - kept->horizon, bytes, most);

@@ -218,7 +218,7 @@ static bool waits_for_view(struct database *database)
 static uint64_t garbage_bytes(struct store *store, struct db *db,
 			      enum family family)
 {
-	const uint64_t files = db_disk_bytes_of(db, family);
+	const uint64_t files = db_disk_bytes_of(db, (uint8_t)family);
 	struct store_usage usage;
 
 	store_usage(store, &usage);
@@ -231,7 +231,7 @@ static bool has_much_garbage(struct store *store, struct db *db,
 			     enum family family)
 {
 	return garbage_bytes(store, db, family) >
-	       db_disk_bytes_of(db, family) / 4;
+	       db_disk_bytes_of(db, (uint8_t)family) / 4;
 }
 
 /*
@@ -277,7 +277,7 @@ static bool compact(struct database *database, enum family family,
 	database->attempt_free_bytes = free_space(database);
 	database->attempt_deleted_blocks =
 		atomic_load(&database->deleted_blocks);
-	if (db_compact(database->db, family, what)) {
+	if (db_compact(database->db, (uint8_t)family, what)) {
 		return true;
 	}
 	database->backoff_ms =

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# Runs clang-tidy, which checks for bugs, naming, function size and violations
-# of the thread annotations.
+# Runs clang-tidy, which checks for bugs, naming, function size and clang's
+# warnings, which include violations of the thread annotations.
 #
 # Usage: tidy.sh BUILD [new]
 #   new  only the sources that differ from main (see new_files)

@@ -27,8 +27,8 @@ static void encode(const uint8_t *bytes, size_t len, char *out)
 {
 	for (size_t bit = 0; bit < 8 * len; bit += 6) {
 		const size_t i = bit / 8;
-		const unsigned pair =
-			bytes[i] << 8 | (i + 1 < len ? bytes[i + 1] : 0);
+		const unsigned pair = (unsigned)bytes[i] << 8 |
+				      (i + 1 < len ? bytes[i + 1] : 0U);
 
 		*out++ = digits[pair >> (10 - bit % 8) & 63];
 	}

@@ -7,7 +7,7 @@ background() {
 	job=$WORK/$1
 	shift
 	: >"$job.out"
-	setsid env --default-signal=INT "$@" >>"$job.out" 2>&1 &
+	setsid env --default-signal "$@" >>"$job.out" 2>&1 &
 	echo "$!" >"$job.job"
 	track_pid "$!"
 }

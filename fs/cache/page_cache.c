@@ -41,6 +41,7 @@ struct cached_file {
 
 	/* The version whose size the kernel has just been given. */
 	struct read_view *stat_view;
+	bool stat_was_asked; /* It is from a GETATTR, not from refresh(). */
 
 	/* The read view that consecutive page READs share. */
 	struct read_view *view;
@@ -309,6 +310,7 @@ void page_cache_getattr_end(struct page_cache *cache, uint64_t ino,
 		view = drop_view(file); /* Later READs must not be older. */
 		stat_view = file->stat_view;
 		file->stat_view = read_view_new(cache->files);
+		file->stat_was_asked = true;
 		file->size = size;
 		file->used_ms = clock_ms();
 		update(cache, file);
@@ -321,7 +323,8 @@ void page_cache_getattr_end(struct page_cache *cache, uint64_t ino,
 struct read_view *page_cache_view_at_size(struct page_cache *cache,
 					  uint64_t ino,
 					  const struct read_view *newest,
-					  uint64_t size, struct inode *out)
+					  uint64_t size, bool only_asked,
+					  struct inode *out)
 {
 	struct read_view *view = NULL;
 	const struct cached_file *file;
@@ -330,7 +333,8 @@ struct read_view *page_cache_view_at_size(struct page_cache *cache,
 
 	mutex_lock(&cache->lock);
 	file = find_with_reader(cache, ino);
-	if (file != NULL && file->stat_view != NULL) {
+	if (file != NULL && file->stat_view != NULL &&
+	    (file->stat_was_asked || !only_asked)) {
 		view = read_view_get(cache->files, file->stat_view);
 	}
 	mutex_unlock(&cache->lock);
@@ -501,7 +505,7 @@ struct read_view *page_cache_read_view(struct page_cache *cache,
 	view = read_view_new(cache->files);
 	if (size > 0) {
 		earlier = page_cache_view_at_size(cache, io->base.ino, view,
-						  size, &inode);
+						  size, false, &inode);
 	}
 	if (earlier != NULL) {
 		read_view_put(cache->files, view);
@@ -583,6 +587,7 @@ static void refresh(struct page_cache *cache, struct cached_file *file)
 	file->cached.end = 0;
 	file->size = UINT64_MAX;
 	file->stat_view = read_view_get(cache->files, view);
+	file->stat_was_asked = false;
 	mutex_unlock(&cache->lock);
 	if (store_getattr(cache->files->store, view->state,
 			  files_real_ino(cache->files, file->ino),

@@ -102,12 +102,14 @@ void page_cache_getattr_end(struct page_cache *cache, uint64_t ino,
  * The kernel cuts a read off at its cached `size`. If it has just received that
  * size, and a longer value has replaced the file in `newest`, returns a view of
  * the whole earlier value and fills *out. Otherwise returns NULL.
+ * With `only_asked`, the size must be from a GETATTR, not from an invalidation.
  * Owns: read_view_put().
  */
 struct read_view *page_cache_view_at_size(struct page_cache *cache,
 					  uint64_t ino,
 					  const struct read_view *newest,
-					  uint64_t size, struct inode *out);
+					  uint64_t size, bool only_asked,
+					  struct inode *out);
 
 /* As store_config.changed_cb. Does not block. */
 void page_cache_changed(struct page_cache *cache,

@@ -80,7 +80,7 @@ static bool use_uncut_view(struct request *r)
 
 	if (c->from == 0 && lock_owner_copy_fence(&fs->files, c->source) == 0) {
 		uncut = page_cache_view_at_size(&fs->page_cache, c->source_ino,
-						c->view, c->len, &inode);
+						c->view, c->len, true, &inode);
 	}
 	if (uncut == NULL) {
 		return false;

@@ -119,6 +119,18 @@ def test_a_copy_takes_the_newest_value_and_its_size(a, b):
         equal(get(a + "/k"), data)
 
 
+def test_a_copy_is_current_just_after_an_invalidation(a, b):
+    put(a + "/source", b"v1")
+    source = os.open(b + "/source", os.O_RDONLY)
+    target = os.open(b + "/k", os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
+    writer = os.open(a + "/source", os.O_WRONLY)
+    fcntl.flock(os.open(b + "/source", os.O_RDONLY), fcntl.LOCK_SH)  # Invalidates.
+    os.write(writer, b"longer value")
+    while os.copy_file_range(source, target, MIB) > 0:
+        pass
+    equal(get(a + "/k"), b"longer value")
+
+
 def test_a_copy_under_a_new_lock_is_current(a, b):
     put(a + "/source", b"old value")
     source = os.open(b + "/source", os.O_RDONLY)

@@ -2,7 +2,7 @@
 #
 # Runs every test, including the slow and the randomised ones: all suites,
 # Debian's kernels, new simulator seeds, sanitizers, a clang build and some
-# fuzzing. This takes about two hours on two cores.
+# fuzzing. This takes about four hours on two cores.
 #
 # It prints like tests/run.sh, and all other output goes to build/long.log. The
 # exit status is non-zero if anything failed. A failed installation or build

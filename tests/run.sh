@@ -6,7 +6,7 @@
 # always "N passed, N failed", even if the installation or the build fails.
 #
 # Usage: tests/run.sh [SUITE...]   (default: lint unit sim shell)
-#        tests/run.sh --long       every test, for about two hours
+#        tests/run.sh --long       every test, for about four hours
 #
 # A SUITE is lint, unit, sim, shell (the integration tests), asan (the unit
 # tests under sanitizers) or fuzz (the unit tests that replay the fuzz corpus).

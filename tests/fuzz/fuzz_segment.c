@@ -89,6 +89,7 @@ static void check_record(const struct segment_record *record,
 	struct segment_record second;
 
 	CHECK(len <= size - offset);
+	CHECK(record->data != NULL);
 	CHECK(record->data == buf + offset + SEGMENT_RECORD_HEADER);
 	CHECK(record->group <= offset);
 	segment_encode_record(record, EPOCH, (uint32_t)offset, again);

@@ -68,10 +68,12 @@ refuses_release_as_client() {
 		has_logged 4 "join-failed.*Protocol not supported" && stop_node_of 4
 }
 
+# The leader, which can be any node, connects to it.
 refuses_to_invite_release() {
 	launch_release && fails_with "Protocol not supported" \
 		limit mkdir "$WORK/m1/.join/$(address_of 4)" &&
-		has_logged 1 "connection-refused.*$RELEASE_NAME, which is too old" &&
+		poll grep -q "connection-refused.*$RELEASE_NAME, which is too old" \
+			"$WORK"/n[123].log &&
 		has_logged 4 "$TOO_OLD" && stop_node_of 4
 }
 

@@ -54,10 +54,9 @@ has_newer_boundary() {
 
 # Each overwrite deletes a range of blocks. About 100 are needed.
 write_until_newer_boundary() {
-	head -c 40M /dev/urandom >"$WORK/large" || return 1
 	for n in $(seq 600); do
-		limit cp "$WORK/large" "$WORK/m1/large$((n % 8))" || return 1
 		! has_newer_boundary || return 0
+		limit cp "$WORK/large" "$WORK/m1/large$((n % 8))" || return 1
 	done
 	return 1
 }
@@ -73,6 +72,7 @@ has_snapshot() {
 		limit cmp "$WORK/value" "$WORK/m$1/value"
 }
 
+head -c 40M /dev/urandom >"$WORK/large"
 check "n1 starts" start_cluster 1
 check "it has RocksDB 9.10" has_version 1 9.10
 check "it compacts its log" write_until_compacted 1
@@ -95,7 +95,8 @@ mv "$WORK/original" "$WORK/d1"
 OLDER=2
 launch_node 1
 check "it starts with 9.10 and its original data" node_serves 1
-check "it still has the boundary" has_newer_boundary
+# The new manifest lacks the table if a compaction has replaced it.
+check "it has such a boundary again" write_until_newer_boundary
 check "n2 joins" join_node 2
 check "it has RocksDB 7.8" has_version 2 7.8
 check "it has installed the snapshot of 9.10" has_snapshot 2

@@ -126,6 +126,13 @@ static int start_process(struct helper *helper)
 	return rv == 0 ? receive(helper, &ready) : rv;
 }
 
+static void give_up_process(struct helper *helper, int error)
+{
+	logger_event(helper->logger, LOGGER_WARNING, "helper-failed",
+		     "name=%s reason=\"%s\"", helper->name, strerror(-error));
+	(void)end_process(helper); /* If not, the next call tries again. */
+}
+
 int helper_open(struct helper *helper, const char *name,
 		const struct logger *logger)
 {
@@ -137,6 +144,11 @@ int helper_open(struct helper *helper, const char *name,
 		return -errno;
 	}
 	rv = start_process(helper);
+	if (rv == -ETIMEDOUT) {
+		/* An overloaded machine must not lose its mount in a reload. */
+		give_up_process(helper, rv);
+		return 0;
+	}
 	if (rv != 0) {
 		helper_close(helper);
 	}
@@ -170,9 +182,7 @@ int helper_call(struct helper *helper, const char *request)
 		(void)kill(atomic_load(&helper->pid), SIGKILL);
 		return rv;
 	}
-	logger_event(helper->logger, LOGGER_WARNING, "helper-failed",
-		     "name=%s reason=\"%s\"", helper->name, strerror(-rv));
-	(void)end_process(helper); /* If not, the next call tries again. */
+	give_up_process(helper, rv);
 	return rv;
 }
 

@@ -41,8 +41,9 @@ struct helper {
 
 /*
  * Starts the process with `name` as argv[0], and waits until it runs. main()
- * must recognise that name and call helper_serve(). Errors: those of
- * posix_spawn(3) and helper_call(). Owns: helper_close(), after success.
+ * must recognise that name and call helper_serve(). A process that is only slow
+ * is no error: the first call replaces it.
+ * Errors: -EPIPE; those of posix_spawn(3). Owns: helper_close(), after success.
  */
 int helper_open(struct helper *helper, const char *name,
 		const struct logger *logger);

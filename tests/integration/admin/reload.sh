@@ -3,7 +3,7 @@
 # Tests what programs keep across a reload, and that the kernel's caches follow
 # changes after a crash. lib/continuity.py has the cases.
 #
-# Usage: reload.sh [slow]    slow: also a reload while a call waits for a quorum
+# Usage: reload.sh [slow]    slow: also the cases that wait for a timeout
 
 # shellcheck disable=SC2016 # The inner shells expand their scripts.
 # shellcheck source=tests/integration/lib/lib.sh
@@ -68,6 +68,14 @@ regain_quorum() {
 	launch_node 3 && node_serves 3
 }
 
+# The loader waits for a writer of the FIFO, and only the daemon's gets one.
+reload_with_slow_helpers() {
+	mkfifo "$WORK/library"
+	install_script "[ -n \"\$HUFFLERAFT_KEEPER_CHECK\" ] ||
+		{ : >$WORK/library & export LD_PRELOAD=$WORK/library; }"
+	reload "$(pid_of 2)" && rm "$WORK/library" && install_program "$BUILT"
+}
+
 check "three nodes start" start
 run_cases reload 1 "a leader with leases"
 run_cases reload 2 "-o cache,inotify" inotify
@@ -95,6 +103,17 @@ check "the other is still held" not limit flock -n "$WORK/m3/kept" true
 check "its holder can write" job_ends kept 0
 : >"$WORK/write"
 check "the other program ends" poll test -e "$WORK/writer.status"
+if [ "${1:-}" = slow ]; then
+	check "node 2 stops" stop_node_of 2
+	launch_node 2 -o cache=600,inotify
+	check "it runs the installed program again" node_serves 2
+	in_background events 'inotifywait -e create "$1"' "$MNT"
+	check "inotifywait starts" job_says events established
+	check "helpers that hang at their start do not fail a reload" \
+		reload_with_slow_helpers
+	check "another node makes a change" limit mkdir "$WORK/m3/late"
+	check "a new helper reports it" job_ends events 0 late
+fi
 check "the nodes stop" stop_cluster
 
 finish

@@ -402,8 +402,8 @@ foreach release : ['bookworm', 'trixie']
       protocol: 'tap',
       is_parallel: false,
       depends: integration_depends,
-      env: integration_env + {'TEST_TIMEOUT': '900'},
-      timeout: 1500, # The first one downloads the kernel.
+      env: integration_env + {'TEST_TIMEOUT': '1800'}, # reload_rolling takes 900.
+      timeout: 2400, # The first one downloads the kernel.
     )
   endforeach
 endforeach

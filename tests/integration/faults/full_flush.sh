@@ -15,35 +15,34 @@ need_own_disk 512
 need_bad_disk
 
 HELD=${1:-0}
+# In the root, a waiting rm would block the first lookup of a control file.
+FILES=$MNT/files
 
 # Writes incompressible values that fit in the memtable.
 fill() {
-	in_shell bash 'for i in $(seq 8); do
+	in_shell bash 'mkdir -p "$1" && for i in $(seq 8); do
 		head -c 1000000 /dev/urandom >"$1/fill-$i" || exit 1
-	done' "$MNT"
-}
-
-# Leaves less space than the memtable's capacity, but more than its contents.
-leave_little() {
-	in_shell bash 'echo v >"$1"' "$MNT/other" 2>/dev/null
-	fill_disk_leaving 20
+	done' "$FILES"
 }
 
 flush_has_failed() {
 	new_log | grep "flush-failed"
 }
 
-# Makes a flush fail with ENOSPC.
+# Makes a flush fail with ENOSPC. It leaves less space than the memtable's
+# capacity, but more than its contents. Nothing may write meanwhile, because the
+# write could wait for that flush. The node must be newly started: a compaction
+# that is still due from an earlier rm could empty the memtable too soon.
 fail_flush() {
 	mark_log
 	fill || return 1
 	printf ENOSPC >"$SLOWSYNC"
-	poll leave_little && poll flush_has_failed
+	poll fill_disk_leaving 20 && poll flush_has_failed
 }
 
 # Starts rm in the background and waits until it is blocked on the database.
 begin_rm() {
-	in_shell bash 'rm "$1"/fill-*' "$MNT" &
+	in_shell bash 'rm "$1"/fill-*' "$FILES" &
 	RM=$!
 	poll lags
 }
@@ -60,7 +59,7 @@ check "rm waits" begin_rm
 sleep "$HELD"
 rm "$SLOWSYNC"
 check "rm succeeds once there is space" wait "$RM"
-check "all are gone" not sh -c 'ls "$1"/fill-*' sh "$MNT"
+check "all are gone" not sh -c 'ls "$1"/fill-*' sh "$FILES"
 check "the other file is removed" rm "$DISK/else"
 check "writing works again, by itself" \
 	poll in_shell bash 'echo v2 >"$1"' "$MNT/key"
@@ -73,12 +72,13 @@ check "the node stops" stop_node
 wait "$RM"
 rm "$SLOWSYNC"
 check "it starts, with the disk still full" start_node
-check "rm works" in_shell bash 'rm -f "$1"/fill-*' "$MNT"
+check "rm works" in_shell bash 'rm -f "$1"/fill-*' "$FILES"
 check "the key has survived" holds "$MNT/key" v2
 
 # A large table, such as the name index, may not fit although the reserve does.
 rm "$DISK/else"
 check "the node recovers" poll holds "$MNT/.health" ok
+check "the node restarts again" restart_node --request-timeout 300s
 check "the disk fills up a third time" fail_flush
 check "rm waits a third time" begin_rm
 rm "$DISK/else"

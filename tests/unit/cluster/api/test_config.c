@@ -96,8 +96,10 @@ static void assert_member(struct fixture *f, int i, unsigned voters,
 /* Each process has a loopback host of its own, so port 8740 is free there. */
 TEST(ports_may_be_left_out, FIXTURE)
 {
+	const uint64_t deadline_ms = clock_ms() + READY_MS;
 	char host[LOOPBACK_MAX];
 	struct huffle_config second = {.advertise = host, .join = host};
+	int rv;
 
 	*strrchr(f->listen[0], ':') = '\0';
 	memcpy(host, f->listen[0], sizeof(host));
@@ -105,7 +107,12 @@ TEST(ports_may_be_left_out, FIXTURE)
 		open_node(f, 0, (struct huffle_config){.bootstrap = 1}), 0);
 	assert_int_equal(open_node(f, 1, second), 0);
 	assert_member(f, 1, 2, 0);
-	assert_int_equal(huffle_join(f->nodes[1], host), -EEXIST);
+	/* A node counts as a voter before the leader has finished adding it. */
+	while ((rv = huffle_join(f->nodes[1], host)) == -EBUSY) {
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 1);
+	}
+	assert_int_equal(rv, -EEXIST);
 	assert_int_equal(huffle_promote(f->nodes[1], host), -EEXIST);
 	/* The second node advertises the port on which it listens. */
 	assert_int_equal(huffle_promote(f->nodes[0], f->listen[1]), -EEXIST);

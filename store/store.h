@@ -127,9 +127,19 @@ struct store_change {
 
 /* How much history a store keeps; see store/history/history.h. */
 struct history_limits {
-	uint64_t retention_ms; /* With 0, only named points are kept. */
-	uint64_t bytes;
-	uint64_t free_bytes_min; /* The same with less free disk space. */
+	uint64_t retention_ms;   /* With 0, only named points are kept. */
+	uint64_t bytes;          /* 0: a share of the disk. */
+	uint64_t free_bytes_min; /* The history shrinks to leave this much. */
+};
+
+/* Why a node has given up a part of its history before the retention ended. */
+enum history_loss {
+	HISTORY_LOSS_NONE = 0,
+	HISTORY_LOSS_BUSY = 1, /* At the limit: old contents of busy files. */
+	HISTORY_LOSS_SIZE = 2, /* At the limit: other contents, or revisions. */
+	HISTORY_LOSS_DISK = 3, /* The disk was short of space. */
+	/* It came in a snapshot that was cut to fit the receiver's disk. */
+	HISTORY_LOSS_SNAPSHOT = 4,
 };
 
 struct history_status {
@@ -139,7 +149,23 @@ struct history_status {
 	/* What the named points needed at the last scan. */
 	uint64_t named_bytes;
 	unsigned named_points;
-	bool lacks_space; /* The disk is nearly full, so only those are kept. */
+	bool lacks_space;     /* The disk is nearly full. */
+	uint64_t limit_bytes; /* history_limits.bytes, or the share. */
+	/*
+	 * The most that one change may remove or overwrite and still be undone,
+	 * and how much the tree may grow before that becomes less.
+	 */
+	uint64_t undo_bytes;
+	uint64_t spare_bytes;
+	/* The last loss, until the retention has passed since. */
+	enum history_loss loss;
+	int64_t loss_ns;
+	/*
+	 * The trees from this revision on lack no contents, except those of
+	 * busy files. It is at least `horizon`, or 0 with it.
+	 */
+	uint64_t whole;
+	int64_t whole_ns; /* When the tree reached it. */
 };
 
 struct store_config {

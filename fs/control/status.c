@@ -121,7 +121,7 @@ static json_t *history_json(const struct node_status *s)
 	const struct history_status *h = &s->history;
 
 	return json_pack(
-		"{s:I, s:I, s:o, s:o, s:o, s:i}", "history_bytes",
+		"{s:I, s:I, s:o, s:o, s:o, s:i, s:I, s:I}", "history_bytes",
 		(json_int_t)s->history_bytes, "history_max_bytes",
 		(json_int_t)s->history_bytes_max, "history_revision",
 		integer_or_null(h->horizon != 0, (int64_t)h->horizon),
@@ -129,7 +129,9 @@ static json_t *history_json(const struct node_status *s)
 		integer_or_null(h->horizon != 0, h->horizon_ns / 1000000000),
 		"history_oldest",
 		integer_or_null(h->oldest_ns != 0, h->oldest_ns / 1000000000),
-		"history_points", (int)h->named_points);
+		"history_points", (int)h->named_points, "history_undo_bytes",
+		(json_int_t)h->undo_bytes, "history_spare_bytes",
+		(json_int_t)h->spare_bytes);
 }
 
 static json_t *problems_json(const struct health *health)

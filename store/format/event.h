@@ -14,6 +14,8 @@
 
 enum {
 	EVENT_PATH_MAX = 4095,
+	/* The name of a user for whom a caller claims to act, as under sudo. */
+	EVENT_CLAIM_MAX = 64,
 	/*
 	 * As many levels of directories as such a path can name. From
 	 * CLUSTER_VERSION_DEPTH_LIMIT on, no rule walks further up, and none

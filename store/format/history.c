@@ -61,6 +61,26 @@ int key_undo_decode(const struct key *key, enum family *family, struct key *of,
 
 /* ---- Events --------------------------------------------------------- */
 
+/* CLUSTER_VERSION_REMOVED_FILES appends these if either is set. */
+static void code_event_extras(struct codec *c, struct history_event *e)
+{
+	const char *claim = e->claim;
+	uint8_t len = (uint8_t)strlen(claim);
+
+	if (c->decodes ? c->in.left == 0 : e->seen_ns == 0 && len == 0) {
+		return;
+	}
+	codec_i64(c, &e->seen_ns);
+	codec_u8(c, &len);
+	codec_span(c, (const uint8_t **)&claim, len);
+	if (c->decodes && claim != NULL &&
+	    codec_require(c, len <= EVENT_CLAIM_MAX &&
+				     memchr(claim, '\0', len) == NULL &&
+				     (len > 0 || e->seen_ns != 0))) {
+		memcpy(e->claim, claim, len);
+	}
+}
+
 static void code_event(struct codec *c, struct history_event *e)
 {
 	struct event *event = &e->event;
@@ -83,6 +103,7 @@ static void code_event(struct codec *c, struct history_event *e)
 	codec_u64(c, &event->origin);
 	codec_u16(c, &path_len);
 	codec_span(c, (const uint8_t **)&event->path, path_len);
+	code_event_extras(c, e);
 	if (c->decodes) {
 		e->first = event->revision - before;
 		e->last = event->revision + after;

@@ -19,10 +19,18 @@ enum {
 	 * number itself marks that a larger file was overwritten.
 	 */
 	HISTORY_BLOCKS = HISTORY_FILE_BYTES_MAX / BLOCK_SIZE,
+	/*
+	 * From CLUSTER_VERSION_REMOVED_FILES on, that limit applies only to a
+	 * command that truncates or replaces more than this much of a file.
+	 */
+	HISTORY_COPY_BYTES_MAX = 128 * 1024 * 1024,
+	/* About what a change of one name costs, besides its path and contents.
+	 */
+	HISTORY_CHANGE_BYTES = 512,
 	HISTORY_POINTS_MAX = 256,
 	HISTORY_NAME_MAX = 64,
 	HISTORY_RECORDING_LEN = 24,
-	HISTORY_EVENT_MAX = 64 + EVENT_PATH_MAX,
+	HISTORY_EVENT_MAX = 80 + EVENT_PATH_MAX + EVENT_CLAIM_MAX,
 };
 
 /*
@@ -55,6 +63,9 @@ struct history_event {
 	int64_t time_ns;
 	uint64_t node_id; /* May be 0. */
 	uint32_t uid;     /* May be STORE_UID_UNKNOWN. */
+	/* If this node's clock was well past time_ns: its time. Otherwise 0. */
+	int64_t seen_ns;
+	char claim[EVENT_CLAIM_MAX + 1]; /* Unverified; may be empty. */
 };
 
 size_t history_event_encode(const struct history_event *event,

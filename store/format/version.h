@@ -23,6 +23,8 @@ enum {
 	CLUSTER_VERSION_EDITS = 5, /* In transactions. */
 	CLUSTER_VERSION_CHECK = 5,
 	CLUSTER_VERSION_HISTORY = 5,
+	/* The history keeps removed files in place, and thins by path. */
+	CLUSTER_VERSION_REMOVED_FILES = 6,
 	/* The highest version that this program supports. */
-	CLUSTER_VERSION_NEWEST = 5,
+	CLUSTER_VERSION_NEWEST = 6,
 };

@@ -89,3 +89,10 @@ int history_view_open(struct store *store, uint64_t revision,
  */
 int history_prune(struct store *store, int64_t now_ns,
 		  struct history_status *out) OFF_LOOP;
+
+/*
+ * Prunes a copy of the database, which nothing else uses, until the history has
+ * at most `bytes`. The named points go last: their names stay, but not their
+ * trees. Errors: as history_prune().
+ */
+int history_shrink(struct store *store, uint64_t bytes) OFF_LOOP;

@@ -128,7 +128,9 @@ static int choose(struct prune *p, int64_t now_ns)
 	const bool is_on = h->horizon != 0 && retention_ns != 0 &&
 			   !atomic_load(&h->store->history.lacks_space);
 	const uint64_t named = MIN(h->kept.named_bytes, bytes_of(h));
-	const uint64_t limit = is_on ? limits->bytes : 0;
+	const uint64_t limit = !is_on               ? 0
+			       : limits->bytes != 0 ? limits->bytes
+						    : 256 << 20;
 	const uint64_t rest_max =
 		MAX(limit - MIN(limit, named),
 		    h->points.n == 0 ? 0 : REST_BYTES_MIN + named / REST_SHARE);
@@ -414,6 +416,13 @@ static void get_status(const struct history *h, struct history_status *out)
 		.named_points = h->points.n,
 		.lacks_space = atomic_load(&h->store->history.lacks_space),
 	};
+	out->limit_bytes = h->store->config.history.bytes != 0
+				   ? h->store->config.history.bytes
+				   : 256 << 20;
+	out->undo_bytes = h->horizon == 0 ? 0 : out->limit_bytes / 2;
+	out->spare_bytes = out->limit_bytes;
+	out->whole = out->horizon;
+	out->whole_ns = out->horizon_ns;
 	out->oldest_ns = h->kept.n_hours > 0 ? h->kept.hours[0].from_ns
 					     : out->horizon_ns;
 	if (h->points.n > 0 &&
@@ -443,4 +452,16 @@ int history_prune(struct store *store, int64_t now_ns,
 	}
 	history_close(h);
 	return rv == 0 || rv == -EOPNOTSUPP ? scanned : rv;
+}
+
+int history_shrink(struct store *store, uint64_t bytes)
+{
+	struct history_status status;
+	int rv;
+
+	store->config.history.bytes = MAX(bytes, 1);
+	do {
+		rv = history_prune(store, clock_realtime_ns(), &status);
+	} while (rv > 0);
+	return rv;
 }

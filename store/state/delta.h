@@ -54,6 +54,8 @@ struct delta {
 	uint64_t origin;     /* For event.origin. */
 	uint64_t node_id;    /* For inode.mod_node. */
 	uint32_t caller_uid; /* For inode.mod_uid. */
+	/* For the history's events; see history_event.claim. */
+	char claim[EVENT_CLAIM_MAX + 1];
 	struct delta_event *events;
 	struct delta_item *items;
 	struct db_batch *batch; /* Only the history, until delta_commit(). */

@@ -69,6 +69,7 @@ void undo_begin_command(struct delta *delta)
 	update_recording(delta);
 	delta->undo.tag = is_saving(delta) ? delta->state.revision + 1 : 0;
 	delta->undo.is_orphan = false;
+	delta->claim[0] = '\0';
 }
 
 void undo_begin_orphan(struct delta *delta, const struct inode *orphan)
@@ -112,8 +113,14 @@ void undo_end_command(struct delta *delta)
 
 			item = item->prev;
 			event = (struct history_event){
-				item->event,    first,         last,
-				delta->time_ns, item->node_id, item->uid};
+				.event = item->event,
+				.first = first,
+				.last = last,
+				.time_ns = delta->time_ns,
+				.node_id = item->node_id,
+				.uid = item->uid,
+			};
+			memcpy(event.claim, delta->claim, strlen(delta->claim));
 			key_history_event(&key, r);
 			put(delta, &key, record,
 			    history_event_encode(&event, record));

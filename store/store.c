@@ -328,6 +328,7 @@ int store_replace(struct store *store, const char *dir, struct err *err)
 	expiry_table_swap(&store->expiring, &fresh->expiring);
 	store->state = fresh->state;
 	store->history.recording = fresh->history.recording;
+	store->history.last = fresh->history.last;
 	store->history.points = fresh->history.points;
 	free(store->ancestors);
 	store->ancestors = NULL;
@@ -403,6 +404,7 @@ void store_close(struct store *store)
 	session_unload(store);
 	orphan_unload(store);
 	expiry_table_fini(&store->expiring);
+	free(store->history.ages.marks);
 	free(store->grants);
 	free(store->ancestors);
 	mutex_fini(&store->compact_lock);

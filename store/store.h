@@ -157,6 +157,7 @@ struct history_status {
 	 */
 	uint64_t undo_bytes;
 	uint64_t spare_bytes;
+	bool awaits_reclaim; /* It has given up data for store_reclaim(). */
 	/* The last loss, until the retention has passed since. */
 	enum history_loss loss;
 	int64_t loss_ns;

@@ -53,6 +53,14 @@ struct progress {
 struct node_delays progress_update(struct progress *progress,
 				   const struct progress_input *in);
 
+/* Returns whether the node has applied all that it knows a leader to have. */
+static inline bool progress_is_current(const struct progress *progress,
+				       uint64_t now_ms)
+{
+	return progress->term != 0 && progress->since.lag_ms == 0 &&
+	       now_ms - progress->term_ms > PROGRESS_LEADER_REPORT_MS;
+}
+
 /* The earlier of two start times, where 0 means none. */
 static inline uint64_t progress_earlier(uint64_t a_ms, uint64_t b_ms)
 {

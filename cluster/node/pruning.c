@@ -3,22 +3,13 @@
 
 #include <errno.h>
 
-enum { PAUSE_MS = 500 };
-
-static uint64_t size_of(const struct pruning *p)
-{
-	struct store_usage usage;
-
-	store_usage(p->replica->store, &usage);
-	return usage.history_bytes;
-}
+enum { PAUSE_MS = 500, RECLAIM_PAUSE_MS = 5000 };
 
 static int prune_work(struct job *job)
 {
 	struct pruning *p = CONTAINER_OF(job, struct pruning, job);
 
-	return history_prune(p->replica->store, clock_realtime_ns(),
-			     &p->result);
+	return history_prune(p->replica->store, &p->now, &p->result);
 }
 
 static ON_LOOP void prune_done_cb(struct job *job, int rv)
@@ -37,8 +28,9 @@ static ON_LOOP void prune_done_cb(struct job *job, int rv)
 		logger_event(r->logger, LOGGER_WARNING, "history-dropped",
 			     "reason=\"the disk is nearly full\"");
 	}
-	if (p->result.lacks_space &&
-	    size_of(p) + COMPACTION_RECLAIM_BYTES_MIN <= p->bytes_before) {
+	if (p->result.awaits_reclaim &&
+	    (rv > 0 || uv_now(&r->loop->uv) >= p->reclaim_ms)) {
+		p->reclaim_ms = uv_now(&r->loop->uv) + RECLAIM_PAUSE_MS;
 		compaction_reclaim_soon(p->compaction);
 	}
 	p->status = p->result;
@@ -47,13 +39,14 @@ static ON_LOOP void prune_done_cb(struct job *job, int rv)
 	replica_mark_changed(r);
 }
 
-void pruning_update(struct pruning *pruning)
+void pruning_update(struct pruning *pruning, bool is_current)
 {
 	struct replica *r = pruning->replica;
 
 	if (!pruning->job.running && !atomic_load(&r->faulted) &&
 	    uv_now(&r->loop->uv) >= pruning->due_ms) {
-		pruning->bytes_before = size_of(pruning);
+		pruning->now = (struct history_now){
+			clock_realtime_ns(), uv_now(&r->loop->uv), is_current};
 		job_start(&pruning->job, r->loop, prune_work, prune_done_cb);
 	}
 }

@@ -17,10 +17,12 @@ struct pruning {
 
 	struct history_status status;
 	uint64_t due_ms;
-	uint64_t bytes_before; /* The size when the job began. */
+	uint64_t reclaim_ms; /* When to ask for another reclaim. */
 	struct job job;
-	struct history_status result; /* Owned by the job. */
+	/* Owned by the job. */
+	struct history_now now;
+	struct history_status result;
 };
 
 /* Starts the job if it is due. Must be called periodically. */
-void pruning_update(struct pruning *pruning) ON_LOOP;
+void pruning_update(struct pruning *pruning, bool is_current) ON_LOOP;

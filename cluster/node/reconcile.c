@@ -96,7 +96,9 @@ static ON_LOOP void reconcile_running(struct node *node)
 	}
 	compaction_disk_full(&node->compaction,
 			     disk_full_here(&node->disk_full));
-	pruning_update(&node->pruning);
+	pruning_update(&node->pruning,
+		       progress_is_current(&node->status.progress,
+					   uv_now(&r->loop->uv)));
 
 	atomic_store(&node->is_second_cluster,
 		     other_cluster_refuses(&node->other_cluster, &view));

@@ -142,7 +142,8 @@ static int resolve(struct request *r, struct history *h, struct inode *root)
 	} else if (!parse_moment(c->name, &moment)) {
 		return -ENOENT;
 	} else if (moment.is_time) {
-		rv = history_find_time(h, moment.time_ns, &revision);
+		rv = history_find_time(h, moment.time_ns, &revision,
+				       &(uint64_t){0});
 	} else {
 		rv = history_find_revision(h, moment.revision, &revision);
 	}
@@ -312,7 +313,7 @@ static int find_target(struct request *r, const struct moment *moment,
 		*target = moment->revision;
 		return *target > h->revision ? -ERANGE : 0;
 	}
-	rv = history_find_time(h, moment->time_ns, target);
+	rv = history_find_time(h, moment->time_ns, target, &(uint64_t){0});
 	if (rv == -ENODATA && h->horizon != 0) {
 		*target = history_oldest_after(h, moment->time_ns);
 		return 0;

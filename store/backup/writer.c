@@ -46,7 +46,7 @@ int backup_writer_open(struct backup_writer **out, struct store *store,
 	writer->store = store;
 	writer->view = store_view_open(store);
 	walk_begin_uncached(&writer->walk, store, writer->view, FAMILY_INODE);
-	rv = orphan_list_read(store, writer->view, &writer->orphans);
+	rv = orphan_list_read_all(store, writer->view, &writer->orphans);
 	if (rv == 0) {
 		rv = encode_header(writer, cluster_id);
 	}

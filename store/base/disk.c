@@ -112,3 +112,11 @@ int disk_free_bytes(const char *path, uint64_t *out)
 	*out = MIN((uint64_t)st.f_bavail * st.f_frsize, quota);
 	return 0;
 }
+
+uint64_t disk_size_bytes(const char *path)
+{
+	struct statvfs st;
+
+	return statvfs(path, &st) == 0 ? (uint64_t)st.f_blocks * st.f_frsize
+				       : 0;
+}

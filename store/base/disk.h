@@ -16,3 +16,6 @@ static inline bool disk_is_full(int rv)
  * May block. Errors: -ENODATA (no size is reported, as on ramfs), -EIO...
  */
 int disk_free_bytes(const char *path, uint64_t *out);
+
+/* Returns the size of that file system, or 0 if it is unknown. May block. */
+uint64_t disk_size_bytes(const char *path);

@@ -11,6 +11,7 @@
 enum {
 	TYPE_SHIFT = 12, /* The position of S_IFMT in a mode. */
 	HOUR_LEN = 24,
+	MARK_LEN = 16,
 };
 
 static int decoded(const struct codec *c)
@@ -26,11 +27,19 @@ void key_history(struct key *key, enum history_kind kind)
 	key->len = 1;
 }
 
-void key_history_event(struct key *key, uint64_t revision)
+void key_history_of(struct key *key, enum history_kind kind, uint64_t number)
 {
-	key->bytes[0] = HISTORY_EVENT;
-	bytes_put_be64(key->bytes + 1, revision);
+	key->bytes[0] = (uint8_t)kind;
+	bytes_put_be64(key->bytes + 1, number);
 	key->len = 9;
+}
+
+void key_history_pair(struct key *key, enum history_kind kind, uint64_t first,
+		      uint64_t second)
+{
+	key_history_of(key, kind, first);
+	bytes_put_be64(key->bytes + key->len, second);
+	key->len += 8;
 }
 
 /* No name contains a NUL, so the versions of one record are adjacent. */
@@ -57,6 +66,72 @@ int key_undo_decode(const struct key *key, enum family *family, struct key *of,
 	memcpy(of->bytes, key->bytes + 1, of->len);
 	*tag = bytes_get_be64(key->bytes + key->len - 8);
 	return *family == FAMILY_DATA && of->len != 12 ? -EBADMSG : 0;
+}
+
+void key_undo_block(struct key *of, uint64_t ino, uint32_t block)
+{
+	key_block(of, ino, block == HISTORY_BLOCKS ? UINT32_MAX : block);
+}
+
+uint32_t key_undo_block_number(const struct key *of)
+{
+	const uint32_t number = bytes_get_be32(of->bytes + 8);
+
+	return number == UINT32_MAX ? HISTORY_BLOCKS : number;
+}
+
+void key_saved_block(struct key *key, const struct key *of, uint64_t tag)
+{
+	key_history_of(key, HISTORY_BLOCK, tag);
+	memcpy(key->bytes + key->len, of->bytes, of->len);
+	key->len += of->len;
+}
+
+/* ---- Contents ------------------------------------------------------- */
+
+void undo_header_encode(uint8_t out[UNDO_HEADER_LEN], enum undo_form form,
+			size_t len)
+{
+	struct bytes_writer w = bytes_writer_init(out, UNDO_HEADER_LEN);
+
+	bytes_put_u8(&w, (uint8_t)form);
+	bytes_put_u16(&w, (uint16_t)len);
+}
+
+int undo_header_decode(enum undo_form form, const uint8_t *buf, size_t len)
+{
+	struct bytes_reader r = bytes_reader_init(buf, len);
+	const bool has_form = bytes_get_u8(&r) == form;
+	const int size = bytes_get_u16(&r);
+
+	return has_form && !r.failed &&
+			       size <= (form == UNDO_BLOCK ? BLOCK_SIZE
+							   : INLINE_MAX)
+		       ? size
+		       : -EBADMSG;
+}
+
+static void code_contents(struct codec *c, struct history_contents *contents)
+{
+	codec_u64(c, &contents->path);
+	codec_u64(c, &contents->bytes);
+}
+
+void history_contents_encode(const struct history_contents *contents,
+			     uint8_t out[HISTORY_PAIR_LEN])
+{
+	struct codec c = codec_encoder(out, HISTORY_PAIR_LEN);
+
+	code_contents(&c, (struct history_contents *)contents);
+}
+
+int history_contents_decode(struct history_contents *out, const void *buf,
+			    size_t len)
+{
+	struct codec c = codec_decoder(buf, len);
+
+	code_contents(&c, out);
+	return decoded(&c);
 }
 
 /* ---- Events --------------------------------------------------------- */
@@ -161,6 +236,23 @@ int history_recording_decode(struct history_recording *out, const void *buf,
 	return decoded(&c);
 }
 
+static void code_kept_more(struct codec *c, struct history_kept_more *more)
+{
+	static const struct history_kept_more none;
+
+	if (c->decodes ? c->in.left == 0
+		       : memcmp(more, &none, sizeof(none)) == 0) {
+		return;
+	}
+	codec_u64(c, &more->last_bytes);
+	codec_u64(c, &more->removed_bytes);
+	codec_u64(c, &more->whole);
+	codec_u64(c, &more->loss);
+	codec_i64(c, &more->loss_ns);
+	codec_require(c, more->loss <= HISTORY_LOSS_SNAPSHOT &&
+				 memcmp(more, &none, sizeof(none)) != 0);
+}
+
 static void code_kept(struct codec *c, struct history_kept *kept)
 {
 	codec_u64(c, &kept->horizon);
@@ -181,6 +273,7 @@ static void code_kept(struct codec *c, struct history_kept *kept)
 		codec_i64(c, &kept->hours[i].from_ns);
 		codec_i64(c, &kept->hours[i].until_ns);
 	}
+	code_kept_more(c, &kept->more);
 }
 
 uint8_t *history_kept_encode(const struct history_kept *kept, size_t *len)
@@ -198,8 +291,50 @@ int history_kept_decode(struct history_kept *out, const void *buf, size_t len)
 {
 	struct codec c = codec_decoder(buf, len);
 
-	out->hours = NULL;
+	*out = (struct history_kept){0};
 	code_kept(&c, out);
+	return decoded(&c);
+}
+
+static void code_ages(struct codec *c, struct history_ages *ages)
+{
+	codec_i64(c, &ages->run_ms);
+	codec_i64(c, &ages->hour_run_ms);
+	codec_i64(c, &ages->low_ms);
+	codec_i64(c, &ages->high_ms);
+	codec_i64(c, &ages->trusted_ms);
+	codec_i64(c, &ages->seen_ns);
+	codec_u32(c, &ages->n_marks);
+	if (!codec_require(c, ages->n_marks <= c->in.left / MARK_LEN)) {
+		return;
+	}
+	if (c->decodes) {
+		ages->marks =
+			check_calloc(ages->n_marks + 1, sizeof(ages->marks[0]));
+	}
+	for (uint32_t i = 0; i < ages->n_marks; i++) {
+		codec_u64(c, &ages->marks[i].revision);
+		codec_i64(c, &ages->marks[i].run_ms);
+	}
+}
+
+uint8_t *history_ages_encode(const struct history_ages *ages, size_t *len)
+{
+	const size_t size = sizeof(*ages) + (size_t)ages->n_marks * MARK_LEN;
+	uint8_t *record = check_malloc(size);
+	struct codec c = codec_encoder(record, size);
+
+	code_ages(&c, (struct history_ages *)ages);
+	*len = codec_encoded(&c, size);
+	return record;
+}
+
+int history_ages_decode(struct history_ages *out, const void *buf, size_t len)
+{
+	struct codec c = codec_decoder(buf, len);
+
+	out->marks = NULL;
+	code_ages(&c, out);
 	return decoded(&c);
 }
 

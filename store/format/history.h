@@ -9,51 +9,115 @@
  */
 #pragma once
 
+#include "store/base/bytes.h"
 #include "store/format/record.h"
 
 enum {
-	/* Larger files have no earlier contents. */
-	HISTORY_FILE_BYTES_MAX = 16 * 1024 * 1024,
 	/*
-	 * Only the blocks below this number are saved. An undo record for the
-	 * number itself marks that a larger file was overwritten.
+	 * A file of up to this size is always saved. For a larger one, an undo
+	 * record for the block number HISTORY_BLOCKS marks that it was not.
 	 */
+	HISTORY_FILE_BYTES_MAX = 16 * 1024 * 1024,
 	HISTORY_BLOCKS = HISTORY_FILE_BYTES_MAX / BLOCK_SIZE,
 	/*
-	 * From CLUSTER_VERSION_REMOVED_FILES on, that limit applies only to a
-	 * command that truncates or replaces more than this much of a file.
+	 * From CLUSTER_VERSION_REMOVED_FILES on, a larger file is saved too,
+	 * unless one command truncates or replaces more than this much of it.
 	 */
 	HISTORY_COPY_BYTES_MAX = 128 * 1024 * 1024,
-	/* About what a change of one name costs, besides its path and contents.
-	 */
+	/* About what a change costs, besides its path and contents. */
 	HISTORY_CHANGE_BYTES = 512,
 	HISTORY_POINTS_MAX = 256,
 	HISTORY_NAME_MAX = 64,
 	HISTORY_RECORDING_LEN = 24,
 	HISTORY_EVENT_MAX = 80 + EVENT_PATH_MAX + EVENT_CLAIM_MAX,
+	HISTORY_PAIR_LEN = 16,
 };
 
 /*
- * The first byte of a key in FAMILY_HISTORY. For an undo record it is the
- * family of the changed record instead.
+ * The first byte of a key in FAMILY_HISTORY, and what follows it. For an undo
+ * record it is the family of the changed record instead.
  */
 enum history_kind {
-	HISTORY_EVENT = 'e',
+	HISTORY_EVENT = 'e', /* Revision. */
 	HISTORY_KEPT = 'k',
 	HISTORY_RECORDING = 'r',
+
+	/* From CLUSTER_VERSION_REMOVED_FILES on. */
+	HISTORY_AGES = 'a',
+	/*
+	 * Tag, inode, block: a saved block. In this order new ones are
+	 * adjacent, so that compaction seldom rewrites them.
+	 */
+	HISTORY_BLOCK = 'c',
+	/* Inode, revision: only named points have its earlier contents. */
+	HISTORY_DROPPED = 'd',
+	/* Inode: a removed file whose blocks are still in FAMILY_DATA. */
+	HISTORY_REMOVED = 'o',
+	/* 0: the value is the revision before which named points are missing.
+	 */
+	HISTORY_POINTS_FROM = 'p',
+	/* Revision: the times of the events may go backwards there. */
+	HISTORY_STEP = 's',
+	HISTORY_UNSCANNED = 'u', /* Asks for a scan. */
+	/* Revision, inode: that event has replaced or removed contents. */
+	HISTORY_VERSION = 'v',
 };
 
+/* These build a key, or a prefix, with none, one or two numbers. */
 void key_history(struct key *key, enum history_kind kind);
-void key_history_event(struct key *key, uint64_t revision);
+void key_history_of(struct key *key, enum history_kind kind, uint64_t number);
+void key_history_pair(struct key *key, enum history_kind kind, uint64_t first,
+		      uint64_t second);
+
+static inline uint64_t key_history_number(const struct key *key, size_t nth)
+{
+	return bytes_get_be64(key->bytes + 1 + 8 * nth);
+}
 
 /*
  * An undo record holds the value that a record had before the change whose
- * first revision is `tag`, after a byte of 1. It is empty if there was none.
+ * first revision is `tag`. It is empty if there was none, and otherwise begins
+ * with one of these.
  */
+enum undo_form {
+	UNDO_VALUE = 1, /* The value follows. */
+	UNDO_BLOCK = 2, /* Its length follows; it is in a HISTORY_BLOCK. */
+	/* A small file's size follows, and its inode as if it were empty. */
+	UNDO_EMPTIED = 3,
+};
+
+enum { UNDO_HEADER_LEN = 3 }; /* Of the last two forms. */
+
+void undo_header_encode(uint8_t out[UNDO_HEADER_LEN], enum undo_form form,
+			size_t len);
+/* Returns the length in a header of that form, or -EBADMSG. */
+int undo_header_decode(enum undo_form form, const uint8_t *buf, size_t len);
+
 void key_undo(struct key *key, enum family family, const struct key *of,
 	      uint64_t tag);
 int key_undo_decode(const struct key *key, enum family *family, struct key *of,
 		    uint64_t *tag);
+
+/* Builds `of` for a block. The one whose number is the mark takes another. */
+void key_undo_block(struct key *of, uint64_t ino, uint32_t block);
+/* Returns the block's number, which for the mark is HISTORY_BLOCKS too. */
+uint32_t key_undo_block_number(const struct key *of);
+/* Builds the key that an undo record of the form UNDO_BLOCK refers to. */
+void key_saved_block(struct key *key, const struct key *of, uint64_t tag);
+
+/* The value of a HISTORY_VERSION or a HISTORY_REMOVED. */
+struct history_contents {
+	union {
+		uint64_t path; /* Of a version: the hash of its event's path. */
+		uint64_t tag;  /* Of a removed file: its last revision. */
+	};
+	uint64_t bytes;
+};
+
+void history_contents_encode(const struct history_contents *contents,
+			     uint8_t out[HISTORY_PAIR_LEN]);
+int history_contents_decode(struct history_contents *out, const void *buf,
+			    size_t len);
 
 /* An event, and the command that raised it. */
 struct history_event {
@@ -67,6 +131,13 @@ struct history_event {
 	int64_t seen_ns;
 	char claim[EVENT_CLAIM_MAX + 1]; /* Unverified; may be empty. */
 };
+
+/* Returns the latest time at which the event may have happened. */
+static inline int64_t history_event_latest(const struct history_event *event)
+{
+	return event->seen_ns > event->time_ns ? event->seen_ns
+					       : event->time_ns;
+}
 
 size_t history_event_encode(const struct history_event *event,
 			    uint8_t out[HISTORY_EVENT_MAX]);
@@ -104,11 +175,44 @@ struct history_kept {
 	uint64_t hourly_bytes; /* What only the hourly points need. */
 	uint32_t n_hours;
 	struct history_hour *hours; /* Before the horizon, oldest first. */
+
+	/* All 0, and not encoded, below CLUSTER_VERSION_REMOVED_FILES. */
+	struct history_kept_more {
+		/* What the last change of each path needs, if it is measured.
+		 */
+		uint64_t last_bytes;
+		uint64_t removed_bytes; /* Removed files in hourly_bytes. */
+		uint64_t whole;         /* See history_status. */
+		uint64_t loss;          /* An enum history_loss. */
+		int64_t loss_ns;
+	} more;
 };
 
 /* The caller frees the result of encoding, and out->hours. */
 uint8_t *history_kept_encode(const struct history_kept *kept, size_t *len);
 int history_kept_decode(struct history_kept *out, const void *buf, size_t len);
+
+/* The tree had reached `revision` when the node had run for `run_ms`. */
+struct history_mark {
+	uint64_t revision;
+	int64_t run_ms;
+};
+
+/* See store/history/age.c. An offset is the time of day less run_ms. */
+struct history_ages {
+	int64_t run_ms;      /* The total over all starts. */
+	int64_t hour_run_ms; /* When the current hour of observation began. */
+	int64_t low_ms;      /* The least and the greatest offset in it. */
+	int64_t high_ms;
+	int64_t trusted_ms; /* Valid once hour_run_ms is not 0. */
+	int64_t seen_ns;    /* No later entry was made before this time. */
+	uint32_t n_marks;
+	struct history_mark *marks; /* Oldest first. */
+};
+
+/* The caller frees the result of encoding, and out->marks. */
+uint8_t *history_ages_encode(const struct history_ages *ages, size_t *len);
+int history_ages_decode(struct history_ages *out, const void *buf, size_t len);
 
 struct history_point {
 	uint64_t revision;

@@ -54,7 +54,7 @@ int store_dump(struct store *store, int fd)
 		return -EIO;
 	}
 	view = store_view_open(store);
-	rv = orphan_list_read(store, view, &orphans);
+	rv = orphan_list_read_all(store, view, &orphans);
 	for (int i = 0; rv == 0 && i < FAMILY_COUNT; i++) {
 		if (family_is_used((enum family)i,
 				   store_cluster_version(store))) {

@@ -150,7 +150,7 @@ int fsck_run(struct store *store, fsck_found_cb found_cb, void *ctx,
 	int rv;
 
 	f.view = store_view_open(store);
-	rv = orphan_list_read(store, f.view, &f.orphans);
+	rv = orphan_list_read_all(store, f.view, &f.orphans);
 	for (size_t i = 0; rv == 0 && i < ARRAY_SIZE(steps); i++) {
 		rv = steps[i](&f);
 	}

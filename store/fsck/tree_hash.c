@@ -38,7 +38,7 @@ static int next_record(struct tree_hash *h)
 {
 	int rv = h->begun_n > 0
 			 ? walk_next(&h->walk)
-			 : orphan_list_read(h->store, h->view, &h->orphans);
+			 : orphan_list_read_all(h->store, h->view, &h->orphans);
 
 	while (rv == 0 && h->begun_n < ARRAY_SIZE(families)) {
 		if (h->begun_n > 0) {

@@ -7,7 +7,8 @@
  *   store_apply()        applies commands to it if this node still has it,
  *                        unless it has expired
  *   store_sweep()        checks every STORE_ORPHAN_GRACE_MS whether it is
- *                        open, and deletes it if not
+ *                        open, and deletes it if not; the history may adopt
+ *                        its blocks
  *   orphan_load()        runs in store_open(), and deletes it unless open
  *                        files have outlived the last process
  *
@@ -24,9 +25,8 @@
 
 /* Limits per sweep, so that entries are not delayed for long. */
 enum {
-	SWEEP_MAX = 512, /* Orphans checked. */
-	SWEEP_BYTES_MAX =
-		8 * 1024 * 1024, /* Bytes deleted, and copied to the history. */
+	SWEEP_MAX = 512,                   /* Orphans checked. */
+	SWEEP_BYTES_MAX = 8 * 1024 * 1024, /* Bytes deleted. */
 };
 
 void orphan_count_bytes(struct store *store, uint64_t more, uint64_t less)
@@ -128,7 +128,8 @@ static int delete_records(struct delta *delta, uint64_t ino)
 	if (rv != 0) {
 		return rv;
 	}
-	if (S_ISREG(inode.attr.mode)) {
+	if (S_ISREG(inode.attr.mode) &&
+	    !undo_adopt_blocks(delta, &inode.attr)) {
 		content_replace(delta, &inode, NULL, 0);
 	} else {
 		delta->state.bytes -= inode.attr.size;

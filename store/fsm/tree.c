@@ -132,6 +132,7 @@ int tree_drop_link(struct delta *delta, struct record_inode *inode,
 		return rv;
 	}
 	event_stamp(delta, inode);
+	undo_remove(delta, inode->attr.ino);
 	inode->attr.ctime_ns = delta->time_ns;
 	if (S_ISDIR(inode->attr.mode)) {
 		return remove_dir(delta, inode);

@@ -9,6 +9,9 @@
  *   - before that, the tree at each full hour, within the retention time,
  *   - the named points, which are replicated (store/fsm/points.c).
  *
+ * When that is too large, old contents go first (versions.c). A tree then still
+ * has the file, but it cannot be read. Named points lose none.
+ *
  * A command is atomic, so the tree exists only at the last revision of each.
  *
  * Pruning records that a revision is gone before it deletes anything. A view of
@@ -29,6 +32,8 @@ struct history {
 	uint64_t horizon;
 	int64_t horizon_ns; /* When the tree reached it. */
 	struct history_points points;
+	/* Earlier points are missing on this node; see history_shrink(). */
+	uint64_t points_from;
 
 	/* Private. */
 	struct store *store;
@@ -41,14 +46,19 @@ struct history {
 int history_open(struct history **out, struct store *store) OFF_LOOP;
 void history_close(struct history *history); /* Accepts NULL. */
 
+/* Returns its size, before compression. */
+uint64_t history_bytes(const struct history *history);
+
 /*
  * Find the revision of the tree at a revision or a time. A revision within a
- * command gives the tree before it.
+ * command gives the tree before it. Where clocks have disagreed, several trees
+ * fit a time, from *first to *last.
  * Errors: -ENODATA it is not kept; -ERANGE it lies in the future.
  */
 int history_find_revision(struct history *history, uint64_t revision,
 			  uint64_t *out);
-int history_find_time(struct history *history, int64_t time_ns, uint64_t *out);
+int history_find_time(struct history *history, int64_t time_ns, uint64_t *first,
+		      uint64_t *last);
 
 /* Returns the oldest kept revision that was current at or after the time. */
 uint64_t history_oldest_after(const struct history *history, int64_t time_ns);
@@ -70,8 +80,7 @@ int history_get_event(struct history *history, uint64_t revision,
 /*
  * Opens a read view of a revision that one of the functions above has found,
  * for store_view_close(). It has inodes, names, contents and attributes.
- * store_read() fails with -EFBIG for a file above HISTORY_FILE_BYTES_MAX that
- * has been overwritten or deleted since.
+ * store_read() fails with -EFBIG for a file whose contents are not kept.
  * Errors: -ENODATA it is no longer kept.
  */
 int history_view_open(struct store *store, uint64_t revision,
@@ -79,15 +88,20 @@ int history_view_open(struct store *store, uint64_t revision,
 
 /* ---- Pruning -------------------------------------------------------- */
 
+struct history_now {
+	int64_t time_ns;       /* The time of day, which may be wrong. */
+	uint64_t monotonic_ms; /* Not 0. */
+	bool is_current;       /* The node has applied all that is committed. */
+};
+
 /*
- * Deletes what the limits of store_config do not allow at the time `now_ns`,
- * and fills *out. Call it every second, and sooner if it returns 1: then it has
- * scanned the history. That can take seconds, but delays entries only by one
- * small write at a time.
+ * Deletes what the limits of store_config do not allow, and fills *out. Call it
+ * every second, and sooner if it returns 1: then it has scanned the history.
+ * That can take seconds, but delays entries only by one small write at a time.
  * Errors: -ENOSPC, -ECANCELED after store_stop_waiting() or store_replace().
  * Thread: a pool thread, one call at a time.
  */
-int history_prune(struct store *store, int64_t now_ns,
+int history_prune(struct store *store, const struct history_now *now,
 		  struct history_status *out) OFF_LOOP;
 
 /*

@@ -1,161 +1,37 @@
 /*
  * Keeps the history within its limits; see history.h.
  *
- *   choose()  selects a new horizon and the hourly points before it
- *   save()    records them, so that no new view shows anything else
- *   scan()    deletes each record that they do not need, and measures the rest
- *
- * A scan reads the whole history, so each frees more than the limits require.
+ *   expire()      gives up what is older than the retention (age.c)
+ *   cut()         gives up contents (versions.c), and then revisions, until the
+ *                 rest fits the budget (budget.c)
+ *   save()        records both, so that no new view shows anything else
+ *   prune_scan()  deletes what is no longer needed, in a new view (scan.c)
  */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
-#include "store/base/bytes.h"
-#include "store/history/history.h"
-#include "store/state/undo.h"
-
-/* A scan for size aims at this share of the limit. */
-#define THINNED_TO 0.75
+#include "store/format/version.h"
+#include "store/history/prune_i.h"
+#include "store/state/past.h"
 
 enum {
-	LATE_SHARE = 16, /* A scan for age waits 1/16 of the retention. */
-	/* Beside named points, the rest may always be this large. */
-	REST_BYTES_MIN = 32 * 1024,
-	REST_SHARE = 8,
+	HOURS_SHARE = 4, /* The part of the hourly points that goes at once. */
 	BATCH_RECORDS = 256, /* Entries wait for one such batch. */
 	NS_PER_MS = 1000000,
 };
 
-struct prune {
-	struct history *history;
-	struct history_kept kept; /* The new record. */
-	uint64_t recent_bytes;    /* What is in neither of its two counts. */
-	struct db_batch *batch;
-	unsigned batched;
-
-	/* The last undo record, and the revision at which it ends. */
-	enum family family;
-	struct key key;
-	uint64_t tag;
-	/* A kept record of `key` that says it did not exist; see end_key(). */
-	struct key absent;
-	uint64_t *absent_bytes; /* Where it is counted, or NULL if none. */
+/* What one call is to do. */
+struct task {
+	struct age_limit age;
+	int64_t now_ns;
+	enum history_loss cause; /* Of any loss, unless it is 0. */
 };
 
-static uint64_t bytes_of(const struct history *h)
+static bool has_new_formats(const struct history *h)
 {
-	const uint64_t bytes = h->recording.saved_bytes - h->kept.pruned_bytes;
-
-	return bytes <= INT64_MAX ? bytes : 0;
-}
-
-/* ---- What to keep --------------------------------------------------- */
-
-static void drop_oldest_hours(struct history_kept *kept, uint32_t n)
-{
-	kept->n_hours -= n;
-	memmove(kept->hours, kept->hours + n,
-		kept->n_hours * sizeof(kept->hours[0]));
-}
-
-/* Gives up what was replaced before `cutoff_ns`. */
-static int expire(struct prune *p, int64_t cutoff_ns)
-{
-	struct history_kept *kept = &p->kept;
-	uint32_t n = 0;
-	int rv;
-
-	while (n < kept->n_hours && kept->hours[n].until_ns <= cutoff_ns) {
-		n++;
-	}
-	drop_oldest_hours(kept, n);
-	/* A leader's clock may have been ahead at the horizon. */
-	p->history->horizon_ns = MIN(p->history->horizon_ns, cutoff_ns);
-	rv = history_find_time(p->history, cutoff_ns, &kept->horizon);
-	return rv == -ERANGE ? 0 : rv; /* The clock was set back. */
-}
-
-/* Returns how many of `n` to give up, so that `bytes` fall below `most`. */
-static uint64_t excess(uint64_t n, uint64_t bytes, uint64_t most)
-{
-	return n - (uint64_t)(THINNED_TO * (double)n * (double)most /
-			      (double)bytes);
-}
-
-/* Gives up the oldest of the larger part: revisions or hourly points. */
-static void thin(struct prune *p, uint64_t bytes, uint64_t most)
-{
-	const struct history *h = p->history;
-	struct history_kept *kept = &p->kept;
-
-	if (kept->horizon == h->revision || kept->hourly_bytes > most / 2) {
-		const uint32_t n = MIN(kept->n_hours, h->kept.n_hours);
-
-		drop_oldest_hours(kept, n - (uint32_t)(THINNED_TO * n));
-	} else {
-		kept->horizon +=
-			excess(h->revision - kept->horizon, bytes, most);
-	}
-}
-
-/* Returns 1 if the oldest revision was replaced before the time, or 0. */
-static int has_expired(struct history *h, int64_t time_ns)
-{
-	struct history_event event;
-	int rv;
-
-	if (h->kept.n_hours > 0) {
-		return h->kept.hours[0].until_ns <= time_ns;
-	}
-	rv = history_get_event(h, h->horizon + 1, &event, NULL);
-	if (rv != 0) {
-		return rv == -ENODATA ? 0 : rv;
-	}
-	return event.time_ns <= time_ns;
-}
-
-/* Fills p->kept. Returns 1 if a scan is due, or 0. */
-static int choose(struct prune *p, int64_t now_ns)
-{
-	struct history *h = p->history;
-	struct history_kept *kept = &p->kept;
-	const struct history_limits *limits = &h->store->config.history;
-	const int64_t retention_ns = (int64_t)limits->retention_ms * NS_PER_MS;
-	const int64_t late_ns = MIN(retention_ns / LATE_SHARE,
-				    (int64_t)HISTORY_HOUR_S * 1000 * NS_PER_MS);
-	const bool is_on = h->horizon != 0 && retention_ns != 0 &&
-			   !atomic_load(&h->store->history.lacks_space);
-	const uint64_t named = MIN(h->kept.named_bytes, bytes_of(h));
-	const uint64_t limit = !is_on               ? 0
-			       : limits->bytes != 0 ? limits->bytes
-						    : 256 << 20;
-	const uint64_t rest_max =
-		MAX(limit - MIN(limit, named),
-		    h->points.n == 0 ? 0 : REST_BYTES_MIN + named / REST_SHARE);
-	const bool is_large = bytes_of(h) - named > rest_max;
-	int rv = has_expired(h, now_ns - retention_ns - late_ns);
-
-	if (rv < 0 ||
-	    (rv == 0 && !is_large && h->kept.scanned == h->points.index + 1)) {
-		return rv;
-	}
-	*kept = h->kept;
-	kept->horizon = is_on ? h->horizon : h->revision;
-	rv = history_list_hours(h, &kept->hours, &kept->n_hours);
-	if (rv == 0 && is_on) {
-		rv = expire(p, now_ns - retention_ns);
-	}
-	if (is_on && is_large) {
-		thin(p, bytes_of(h) - named, rest_max);
-	}
-	while (kept->n_hours > 0 &&
-	       (!is_on ||
-		kept->hours[kept->n_hours - 1].revision >= kept->horizon)) {
-		kept->n_hours--;
-	}
-	return rv == 0 ? 1 : rv;
+	return store_cluster_version(h->store) >= CLUSTER_VERSION_REMOVED_FILES;
 }
 
 /* ---- Writing -------------------------------------------------------- */
@@ -177,291 +53,443 @@ static int write_batch(struct prune *p)
 	return rv;
 }
 
-static int save(struct prune *p, uint64_t scanned)
+int prune_step(struct prune *p)
 {
-	uint8_t *record;
-	struct key key;
-	size_t len;
+	return ++p->batched >= BATCH_RECORDS ? write_batch(p) : 0;
+}
 
-	p->kept.scanned = scanned;
-	record = history_kept_encode(&p->kept, &len);
-	key_history(&key, HISTORY_KEPT);
+/* Writes a record of the node's own, and frees it. */
+static int put_own(struct prune *p, enum history_kind kind, uint8_t *record,
+		   size_t len)
+{
+	struct key key;
+
+	key_history(&key, kind);
 	batch_put_record(p->batch, FAMILY_HISTORY, &key, record, len);
 	free(record);
 	return write_batch(p);
 }
 
-static void delete_record(struct prune *p, const struct key *key)
+static int save(struct prune *p, uint64_t scanned)
 {
-	uint8_t encoded[ENCODED_KEY_MAX];
+	uint8_t *record;
+	size_t len;
 
-	db_batch_delete(p->batch, encoded,
-			key_encode(encoded, FAMILY_HISTORY, key));
+	p->kept.scanned = scanned;
+	record = history_kept_encode(&p->kept, &len);
+	return put_own(p, HISTORY_KEPT, record, len);
 }
 
-/* ---- Scanning ------------------------------------------------------- */
-
-/*
- * Returns 1 if the tree at `revision`, which may be 0, needs the current undo
- * record, or 0. A file that was created later, or was shorter, does not.
- */
-static int is_needed_at(struct prune *p, uint64_t revision)
+static int save_ages(struct prune *p)
 {
-	struct store_view view = *p->history->view;
-	struct inode inode;
+	struct store_history *history = &p->history->store->history;
+	size_t len;
+	uint8_t *record = history_ages_encode(&history->ages, &len);
+
+	history->saved_run_ms = history->ages.run_ms;
+	return put_own(p, HISTORY_AGES, record, len);
+}
+
+/* ---- Age ------------------------------------------------------------ */
+
+static void drop_oldest_hours(struct history_kept *kept, uint32_t n)
+{
+	kept->n_hours -= n;
+	memmove(kept->hours, kept->hours + n,
+		kept->n_hours * sizeof(kept->hours[0]));
+}
+
+/* Returns 1 if the event at `revision` is kept and that old, or 0. */
+static int is_event_old(struct history *h, uint64_t revision, int64_t time_ns)
+{
+	struct history_event event;
+	const int rv = history_get_event(h, revision, &event, NULL);
+
+	if (rv != 0) {
+		return rv == -ENODATA ? 0 : rv;
+	}
+	return history_event_latest(&event) <= time_ns;
+}
+
+static bool is_hour_old(const struct history_hour *hour, struct age_limit age)
+{
+	return hour->revision < age.revision || hour->until_ns <= age.time_ns;
+}
+
+/* Returns 1 if the oldest revision has expired a while ago, or 0. */
+static int has_expired(struct history *h, struct age_limit age)
+{
+	age.time_ns -= age_lateness_ms(h->store) * NS_PER_MS;
+	if (h->kept.n_hours > 0) {
+		return is_hour_old(&h->kept.hours[0], age);
+	}
+	return h->horizon < age.revision
+		       ? 1
+		       : is_event_old(h, h->horizon + 1, age.time_ns);
+}
+
+/* Stops at the first young event, whatever times the later ones have. */
+static int expire(struct prune *p, struct age_limit age)
+{
+	struct history_kept *kept = &p->kept;
+	uint32_t n = 0;
 	int rv;
 
-	if (revision == 0) {
-		return 0;
+	kept->horizon = MAX(kept->horizon, age.revision);
+	while ((rv = is_event_old(p->history, kept->horizon + 1, age.time_ns)) >
+		       0 &&
+	       (rv = prune_step(p)) == 0) {
+		kept->horizon++;
 	}
-	view.revision = revision;
-	rv = store_getattr(p->history->store, &view,
-			   bytes_get_be64(p->key.bytes), &inode);
-	if (rv != 0) {
-		return rv == -ENOENT ? 0 : rv;
+	while (n < kept->n_hours && is_hour_old(&kept->hours[n], age)) {
+		n++;
 	}
-	return p->family != FAMILY_DATA ||
-	       inode.size > MAX(INLINE_MAX,
-				(uint64_t)bytes_get_be32(p->key.bytes + 8) *
-					BLOCK_SIZE);
+	drop_oldest_hours(kept, n);
+	return rv;
 }
 
-/* These return the newest point in [from, p->tag), or 0. */
-static uint64_t named_point(const struct prune *p, uint64_t from)
+/* ---- Size ----------------------------------------------------------- */
+
+static bool has_loss(const struct history *h, int64_t now_ns)
 {
-	const struct history_points *points = &p->history->points;
-	uint32_t n = points->n;
+	const uint64_t retention_ms = h->store->config.history.retention_ms;
 
-	while (n > 0 && points->at[n - 1].revision >= p->tag) {
-		n--;
-	}
-	return n > 0 && points->at[n - 1].revision >= from
-		       ? points->at[n - 1].revision
-		       : 0;
+	return h->kept.more.loss != HISTORY_LOSS_NONE &&
+	       h->kept.more.loss_ns >
+		       now_ns - (int64_t)retention_ms * NS_PER_MS;
 }
 
-static uint64_t hourly_point(const struct prune *p, uint64_t from)
+/* The routine loss of a busy file's past does not hide a graver one. */
+static void note_loss(struct prune *p, const struct task *task,
+		      enum history_loss loss)
 {
-	const struct history_hour *hours = p->kept.hours;
-	uint32_t n = p->kept.n_hours;
+	struct history_kept_more *more = &p->kept.more;
 
-	while (n > 0 && hours[n - 1].revision >= p->tag) {
-		n--;
+	if (has_new_formats(p->history) &&
+	    (loss != HISTORY_LOSS_BUSY || more->loss == HISTORY_LOSS_BUSY ||
+	     !has_loss(p->history, task->now_ns))) {
+		more->loss = task->cause != 0 ? task->cause : loss;
+		more->loss_ns = task->now_ns;
 	}
-	return n > 0 && hours[n - 1].revision >= from ? hours[n - 1].revision
-						      : 0;
 }
 
-/*
- * Sets *bytes to the count that the current undo record belongs to, or to NULL
- * if it is not needed. It serves the revisions [from, p->tag).
- */
-static int classify(struct prune *p, uint64_t from, uint64_t **bytes)
+/* Gives up the oldest of the larger part: revisions or hourly points. */
+static void thin(struct prune *p, const struct budget *b)
 {
-	int rv = is_needed_at(p, named_point(p, from));
+	const struct history *h = p->history;
+	struct history_kept *kept = &p->kept;
+	uint64_t hourly = kept->hourly_bytes;
+	uint64_t recent = b->bytes - MIN(b->bytes, b->named + hourly);
 
-	*bytes = &p->kept.named_bytes;
-	if (rv == 0 && p->tag > p->kept.horizon) {
-		*bytes = &p->recent_bytes;
-	} else if (rv == 0) {
-		rv = is_needed_at(p, hourly_point(p, from));
-		*bytes = rv > 0 ? &p->kept.hourly_bytes : NULL;
+	if (b->exempts_last) {
+		hourly -= kept->more.removed_bytes;
+		recent -= MIN(recent, kept->more.last_bytes);
 	}
-	return MIN(rv, 0);
+	if (kept->horizon == h->revision || hourly > recent) {
+		drop_oldest_hours(kept,
+				  howmany(MIN(kept->n_hours, h->kept.n_hours),
+					  HOURS_SHARE));
+	} else {
+		const double share =
+			(double)(b->bytes - b->target) / (double)(recent + 1);
+
+		kept->horizon +=
+			1 +
+			(uint64_t)(MIN(share, 1.0) *
+				   (double)(h->revision - kept->horizon - 1));
+	}
 }
 
-/*
- * A name that has come and gone needs no record of its absence. Otherwise each
- * temporary file would leave one for as long as an earlier point is kept.
- */
-static int end_key(struct prune *p)
+/* Before the history gives way to the disk, deleted data must. */
+static struct budget measure(struct history *h)
 {
-	struct db_value value;
-	int rv;
+	struct database *database = h->view->database;
+	struct store_history *history = &h->store->history;
+	const struct budget b = budget_measure(h);
 
-	if (p->absent_bytes == NULL) {
-		return 0;
+	if (!b.is_short || b.bytes <= b.most) {
+		history->awaits_garbage &=
+			atomic_load(&database->released_bytes) > 0;
+	} else if (!history->awaits_garbage) {
+		history->awaits_garbage = true;
+		(void)atomic_fetch_add(&database->released_bytes,
+				       store_reclaimable(h->store));
+		return budget_measure(h);
 	}
-	rv = store_get(p->history->store, p->history->view, p->family, &p->key,
-		       &value);
-	if (rv == 0) {
-		db_value_free(&value);
-	} else if (rv == -ENOENT) {
-		delete_record(p, &p->absent);
-		*p->absent_bytes -= p->absent.len;
-	}
-	p->absent_bytes = NULL;
-	return rv == -ENOENT ? 0 : rv;
+	return b;
 }
 
-static int scan_undo(struct prune *p, const struct walk *walk)
+/* A cut that would free less than half of the slack is left for later. */
+static bool needs_cut(const struct budget *b)
 {
-	uint64_t from = p->tag;
-	enum family family;
-	uint64_t *bytes;
-	struct key key;
-	int rv = 0;
-
-	if (key_undo_decode(&walk->key, &family, &key, &p->tag) != 0) {
-		return store_note_corruption(p->history->store, FAMILY_HISTORY,
-					     &walk->key);
-	}
-	if (p->tag > p->history->revision) {
-		return 0;
-	}
-	if (family != p->family || key_compare(&key, &p->key) != 0) {
-		rv = end_key(p);
-		p->family = family;
-		p->key = key;
-		from = 0;
-	}
-	if (rv == 0) {
-		rv = classify(p, from, &bytes);
-	}
-	if (rv != 0) {
-		return rv;
-	}
-	if (bytes == NULL) {
-		delete_record(p, &walk->key);
-		return 0;
-	}
-	*bytes += walk->key.len + walk->len;
-	p->absent_bytes = NULL;
-	/* An append would fill a missing block without an undo record. */
-	if (walk->len == 0 && family != FAMILY_DATA &&
-	    p->tag <= p->kept.horizon) {
-		p->absent = walk->key;
-		p->absent_bytes = bytes;
-	}
-	return 0;
+	return b->bytes > b->target + (b->most - b->target) / 2;
 }
 
-/* The event at the horizon is kept for its time. */
-static void scan_event(struct prune *p, const struct walk *walk)
-{
-	const uint64_t revision = bytes_get_be64(walk->key.bytes + 1);
-
-	if (revision > p->history->revision) {
-		return;
-	}
-	if (revision < p->kept.horizon || p->history->horizon == 0) {
-		delete_record(p, &walk->key);
-	} else if (revision > p->kept.horizon) {
-		p->recent_bytes += walk->key.len + walk->len;
-	}
-}
-
-/* Skips what an unfinished entry has written early; its commit counts that. */
-static int scan(struct prune *p)
+/* Returns 1 if it has given up something, or 0. */
+static int cut(struct prune *p, const struct task *task)
 {
 	struct history *h = p->history;
-	struct walk walk;
+	const uint64_t whole = p->kept.more.whole;
+	struct versions *versions = NULL;
+	int64_t dropped = 0;
+	struct budget b;
+	int rv = has_new_formats(h) ? versions_read(p, &versions) : 0;
+
+	h->kept.more.last_bytes = p->kept.more.last_bytes;
+	b = measure(h);
+	if (rv == 0 && versions != NULL && needs_cut(&b)) {
+		dropped = versions_drop(p, versions, &b);
+		rv = (int)MIN(dropped, 0);
+	}
+	free(versions);
+	if (rv != 0 || !needs_cut(&b)) {
+		return rv;
+	}
+	b.bytes -= MIN(b.bytes, (uint64_t)dropped);
+	if (needs_cut(&b)) {
+		thin(p, &b);
+	}
+	if (needs_cut(&b) || p->kept.more.whole != whole) {
+		note_loss(p, task,
+			  b.is_short ? HISTORY_LOSS_DISK : HISTORY_LOSS_SIZE);
+	} else {
+		note_loss(p, task, HISTORY_LOSS_BUSY);
+	}
+	return 1;
+}
+
+/* ---- Choosing ------------------------------------------------------- */
+
+/* Returns 1 if something else than a limit calls for a scan, or 0. */
+static int wants_scan(struct prune *p, const struct task *task)
+{
+	struct history *h = p->history;
+	struct db_value value;
+	struct key key;
 	int rv;
 
-	p->kept.named_bytes = 0;
-	p->kept.hourly_bytes = 0;
-	walk_begin_uncached(&walk, h->store, h->view, FAMILY_HISTORY);
-	while ((rv = walk_next(&walk)) > 0) {
-		if (walk.key.len == 9 && walk.key.bytes[0] == HISTORY_EVENT) {
-			scan_event(p, &walk);
-		} else if (walk.key.len > 1) {
-			rv = scan_undo(p, &walk);
-		}
-		if (rv >= 0 && ++p->batched == BATCH_RECORDS) {
-			rv = write_batch(p);
-		}
-		if (rv < 0) {
-			break;
-		}
+	key_history(&key, HISTORY_UNSCANNED);
+	rv = past_get_own(h->store, h->view, &key, &value);
+	if (rv > 0) {
+		db_value_free(&value);
+		batch_delete_record(p->batch, FAMILY_HISTORY, &key);
 	}
-	walk_end(&walk);
-	if (rv == 0) {
-		rv = end_key(p);
+	if (h->points.forgotten > MAX(h->kept.horizon, h->kept.more.whole)) {
+		p->kept.more.loss = HISTORY_LOSS_NONE;
 	}
-	p->kept.pruned_bytes = h->recording.saved_bytes - p->recent_bytes -
-			       p->kept.named_bytes - p->kept.hourly_bytes;
-	return rv;
+	if (atomic_exchange(&h->store->history.has_skipped, false)) {
+		p->kept.more.whole = h->revision;
+		note_loss(p, task, HISTORY_LOSS_DISK);
+		return 1;
+	}
+	return rv != 0 ? rv : h->kept.scanned != h->points.index + 1;
+}
+
+/*
+ * Saves what is to be kept. Returns 1 if a scan is due, or 0. A scan may show
+ * that less must go, so it precedes a cut if anything else calls for one.
+ */
+static int choose(struct prune *p, const struct task *task)
+{
+	struct history *h = p->history;
+	struct history_kept *kept = &p->kept;
+	const struct budget b = measure(h);
+	const bool is_on = budget_is_on(h);
+	int is_due = wants_scan(p, task);
+	int rv;
+
+	if (is_due == 0 && is_on) {
+		is_due = has_expired(h, task->age);
+	}
+	if (is_due < 0 || (is_due == 0 && b.bytes <= b.most)) {
+		return is_due;
+	}
+	/* Only a scan tells what the named points have come to need. */
+	is_due = is_due || !is_on ||
+		 (h->points.n > 0 && !h->store->history.has_just_scanned);
+	kept->horizon = is_on ? h->horizon : h->revision;
+	kept->n_hours = 0;
+	rv = is_on ? history_list_hours(h, &kept->hours, &kept->n_hours) : 0;
+	if (rv == 0 && is_on && is_due) {
+		rv = expire(p, task->age);
+	}
+	if (rv == 0 && b.bytes > b.most && is_on &&
+	    (!is_due || h->store->history.has_just_scanned)) {
+		rv = cut(p, task);
+		is_due |= rv > 0;
+	}
+	while (kept->n_hours > 0 &&
+	       kept->hours[kept->n_hours - 1].revision >= kept->horizon) {
+		kept->n_hours--;
+	}
+	if (rv < 0) {
+		return rv;
+	}
+	rv = save(p, is_due ? 0 : kept->scanned);
+	return rv != 0 ? rv : is_due;
 }
 
 /* ---- The interface -------------------------------------------------- */
 
-/* Returns 1 if it has scanned, or 0. */
-static int prune(struct history *h, int64_t now_ns)
+static int prune_open(struct prune *p, struct store *store)
 {
-	struct prune p = {.history = h, .batch = db_batch_new()};
-	int rv = choose(&p, now_ns);
+	const int rv = history_open(&p->history, store);
 
-	if (rv > 0) {
-		rv = save(&p, 0);
-		if (rv == 0) {
-			rv = scan(&p);
-		}
-		if (rv == 0) {
-			rv = save(&p, h->points.index + 1);
-		}
-		(void)atomic_fetch_add(&h->store->sweeps, 1);
-		rv = rv == 0 ? 1 : rv;
-	}
-	db_batch_free(p.batch);
-	free(p.kept.hours);
+	p->kept = rv == 0 ? p->history->kept : (struct history_kept){0};
+	p->kept.hours = NULL;
+	p->batch = db_batch_new();
+	p->batched = 0;
 	return rv;
 }
 
-static void get_status(const struct history *h, struct history_status *out)
+static void prune_close(struct prune *p)
 {
+	history_close(p->history);
+	db_batch_free(p->batch);
+	free(p->kept.hours);
+}
+
+/* Scans in a view that has the marks. `points_index` is that of the choice. */
+static int scan(struct store *store, uint64_t points_index)
+{
+	struct prune p;
+	int rv = prune_open(&p, store);
+
+	if (rv == 0 && p.history->kept.scanned == 0) {
+		const struct budget b = budget_measure(p.history);
+		uint64_t bytes;
+
+		p.kept.hours = p.history->kept.hours;
+		p.kept.more.last_bytes = 0;
+		rv = prune_scan(&p);
+		rv = rv != 0 ? rv : save(&p, points_index + 1);
+		p.kept.hours = NULL;
+		bytes = p.history->recording.saved_bytes - p.kept.pruned_bytes;
+		if (rv == 0 && b.is_short && bytes < b.bytes) {
+			(void)atomic_fetch_add(
+				&p.history->view->database->released_bytes,
+				b.bytes - bytes);
+		}
+		(void)atomic_fetch_add(&store->sweeps, 1);
+	}
+	prune_close(&p);
+	return rv;
+}
+
+/* Closes `p`. Returns 1 if it has scanned, or 0. */
+static int prune(struct prune *p, const struct task *task)
+{
+	struct store *store = p->history->store;
+	const uint64_t points_index = p->history->points.index;
+	int rv = choose(p, task);
+
+	prune_close(p);
+	if (rv > 0) {
+		rv = scan(store, points_index);
+		rv = rv == 0 ? 1 : rv;
+	}
+	store->history.has_just_scanned = rv > 0;
+	return rv;
+}
+
+static int get_status(struct history *h, int64_t now_ns,
+		      struct history_status *out)
+{
+	const struct budget b = budget_measure(h);
+	struct history_event event = {.last = h->horizon,
+				      .time_ns = h->horizon_ns};
+	const int rv = history_get_event(h, h->kept.more.whole, &event, NULL);
+
 	*out = (struct history_status){
 		.horizon = h->horizon,
 		.horizon_ns = h->horizon == 0 ? 0 : h->horizon_ns,
 		.named_bytes = h->points.n == 0 ? 0 : h->kept.named_bytes,
 		.named_points = h->points.n,
 		.lacks_space = atomic_load(&h->store->history.lacks_space),
+		.limit_bytes = b.limit_bytes,
+		.undo_bytes = b.undo_bytes,
+		.spare_bytes = b.spare_bytes,
+		.awaits_reclaim =
+			atomic_load(&h->view->database->released_bytes) > 0,
+		.whole = event.last,
+		.whole_ns = h->horizon == 0 ? 0 : event.time_ns,
 	};
-	out->limit_bytes = h->store->config.history.bytes != 0
-				   ? h->store->config.history.bytes
-				   : 256 << 20;
-	out->undo_bytes = h->horizon == 0 ? 0 : out->limit_bytes / 2;
-	out->spare_bytes = out->limit_bytes;
-	out->whole = out->horizon;
-	out->whole_ns = out->horizon_ns;
+	if (has_loss(h, now_ns)) {
+		out->loss = (enum history_loss)h->kept.more.loss;
+		out->loss_ns = h->kept.more.loss_ns;
+	}
 	out->oldest_ns = h->kept.n_hours > 0 ? h->kept.hours[0].from_ns
 					     : out->horizon_ns;
 	if (h->points.n > 0 &&
 	    (out->oldest_ns == 0 || h->points.at[0].time_ns < out->oldest_ns)) {
 		out->oldest_ns = h->points.at[0].time_ns;
 	}
-	atomic_store(&h->store->history.bytes, bytes_of(h));
+	atomic_store(&h->store->history.bytes, b.bytes);
+	return rv == -ENODATA ? 0 : rv;
 }
 
-int history_prune(struct store *store, int64_t now_ns,
+int history_prune(struct store *store, const struct history_now *now,
 		  struct history_status *out)
 {
+	struct task task = {.now_ns = now->time_ns};
 	struct history *h;
-	int scanned = 0;
-	int rv = history_open(&h, store);
+	struct prune p;
+	int scanned;
+	int rv = prune_open(&p, store);
 
-	if (rv == 0) {
-		undo_check_space(store, h->view->database);
-		scanned = prune(h, now_ns);
+	if (rv == 0 && age_update(store, now, p.history->revision, &task.age) &&
+	    has_new_formats(p.history)) {
+		rv = save_ages(&p);
 	}
-	if (scanned != 0) {
-		history_close(h);
-		rv = history_open(&h, store);
+	if (rv != 0) {
+		prune_close(&p);
+		return rv == -EOPNOTSUPP ? 0 : rv;
 	}
+	scanned = prune(&p, &task);
+	rv = history_open(&h, store);
 	if (rv == 0) {
-		get_status(h, out);
+		rv = get_status(h, now->time_ns, out);
 	}
 	history_close(h);
-	return rv == 0 || rv == -EOPNOTSUPP ? scanned : rv;
+	return rv != 0 ? rv : scanned;
+}
+
+/* Gives up the trees of all named points if they exceed `bytes`. */
+static void drop_points(struct prune *p, const struct task *task,
+			uint64_t bytes)
+{
+	uint8_t record[sizeof(uint64_t)];
+	struct key key;
+
+	if (p->kept.named_bytes <= bytes || !has_new_formats(p->history)) {
+		return;
+	}
+	bytes_put_be64(record, p->history->revision);
+	key_history_of(&key, HISTORY_POINTS_FROM, 0);
+	batch_put_record(p->batch, FAMILY_HISTORY, &key, record,
+			 sizeof(record));
+	note_loss(p, task, HISTORY_LOSS_SNAPSHOT);
+	p->history->kept.scanned = 0;
 }
 
 int history_shrink(struct store *store, uint64_t bytes)
 {
-	struct history_status status;
-	int rv;
+	const struct task task = {.now_ns = clock_realtime_ns(),
+				  .cause = HISTORY_LOSS_SNAPSHOT};
+	int rv = 1;
 
 	store->config.history.bytes = MAX(bytes, 1);
-	do {
-		rv = history_prune(store, clock_realtime_ns(), &status);
-	} while (rv > 0);
-	return rv;
+	store->config.history.free_bytes_min = 0;
+	while (rv > 0) {
+		struct prune p;
+
+		rv = prune_open(&p, store);
+		if (rv != 0) {
+			prune_close(&p);
+			break;
+		}
+		drop_points(&p, &task, bytes);
+		rv = prune(&p, &task);
+	}
+	return rv == -EOPNOTSUPP ? 0 : rv;
 }

@@ -204,6 +204,8 @@ static bool waits_for_view(struct database *database)
 		database->wait_sequence = db_sequence(database->db);
 		database->wait_deleted_blocks =
 			atomic_load(&database->deleted_blocks);
+		database->wait_released_bytes =
+			atomic_load(&database->released_bytes);
 	}
 	if (!db_has_snapshot_before(database->db, database->wait_sequence)) {
 		database->wait_sequence = 0;
@@ -211,27 +213,30 @@ static bool waits_for_view(struct database *database)
 	return database->wait_sequence != 0;
 }
 
-/*
- * Returns a lower bound on the deleted data in the tables of FAMILY_DATA or
- * FAMILY_HISTORY. Holes and compression hide some of it.
- */
-static uint64_t garbage_bytes(struct store *store, struct db *db,
-			      enum family family)
+/* The two share their data: a removed file's blocks stay in FAMILY_DATA. */
+static uint64_t contents_bytes(struct db *db)
 {
-	const uint64_t files = db_disk_bytes_of(db, (uint8_t)family);
+	return db_disk_bytes_of(db, FAMILY_DATA) +
+	       db_disk_bytes_of(db, FAMILY_HISTORY);
+}
+
+/*
+ * Returns a lower bound on the deleted data in those tables. Holes and
+ * compression hide some of it.
+ */
+static uint64_t garbage_bytes(struct store *store, struct db *db)
+{
+	const uint64_t files = contents_bytes(db);
 	struct store_usage usage;
 
 	store_usage(store, &usage);
-	return files - MIN(files, family == FAMILY_DATA
-					  ? usage.bytes + usage.orphan_bytes
-					  : usage.history_bytes);
+	return files - MIN(files, usage.bytes + usage.orphan_bytes +
+					  usage.history_bytes);
 }
 
-static bool has_much_garbage(struct store *store, struct db *db,
-			     enum family family)
+static bool has_much_garbage(struct store *store, struct db *db)
 {
-	return garbage_bytes(store, db, family) >
-	       db_disk_bytes_of(db, (uint8_t)family) / 4;
+	return garbage_bytes(store, db) > contents_bytes(db) / 4;
 }
 
 /*
@@ -301,16 +306,22 @@ static bool reclaim(struct store *store, struct database *database)
 		database->was_pinned = database->was_pinned || is_pinned;
 		return false;
 	}
+	if (database->wait_released_bytes > 0 &&
+	    !compact(database, FAMILY_HISTORY, DB_COMPACT_NEW)) {
+		return false;
+	}
+	if (has_much_garbage(store, db) &&
+	    !compact(database, FAMILY_HISTORY, DB_COMPACT_ALL)) {
+		return false;
+	}
 	if ((database->was_pinned ||
-	     (!is_pinned && has_much_garbage(store, db, FAMILY_DATA))) &&
+	     (!is_pinned && has_much_garbage(store, db))) &&
 	    has_reclaim_space(store, database) &&
 	    !compact(database, FAMILY_DATA, DB_COMPACT_ALL)) {
 		return false;
 	}
-	if (has_much_garbage(store, db, FAMILY_HISTORY) &&
-	    !compact(database, FAMILY_HISTORY, DB_COMPACT_ALL)) {
-		return false;
-	}
+	(void)atomic_fetch_sub(&database->released_bytes,
+			       database->wait_released_bytes);
 	(void)atomic_fetch_sub(&database->deleted_blocks,
 			       is_pinned ? database->wait_deleted_blocks
 					 : deleted);
@@ -337,11 +348,10 @@ uint64_t store_reclaimable(struct store *store)
 	struct database *database = database_ref(store);
 	uint64_t files = db_disk_bytes_of(database->db, FAMILY_DATA);
 	uint64_t deleted = atomic_load(&database->deleted_blocks) * BLOCK_SIZE;
-	uint64_t unused = garbage_bytes(store, database->db, FAMILY_DATA);
-	uint64_t pruned = garbage_bytes(store, database->db, FAMILY_HISTORY);
+	uint64_t unused = garbage_bytes(store, database->db);
 
 	database_unref(store, database);
-	return MAX(unused, MIN(files, deleted)) + pruned;
+	return MAX(unused, MIN(files, deleted));
 }
 
 void store_reclaim_stop(struct store *store)

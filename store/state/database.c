@@ -9,6 +9,9 @@
 
 #include "store/state/past.h"
 
+/* More blocks than this are deleted with a range deletion. */
+enum { DELETE_ONE_BY_ONE_MAX = 1024 };
+
 /* ---- References ----------------------------------------------------- */
 
 struct database *database_ref(struct store *store)
@@ -117,6 +120,35 @@ void batch_put_record(struct db_batch *batch, enum family family,
 	size_t encoded_len = key_encode(encoded, family, key);
 
 	db_batch_put(batch, encoded, encoded_len, value, len);
+}
+
+void batch_delete_record(struct db_batch *batch, enum family family,
+			 const struct key *key)
+{
+	uint8_t encoded[ENCODED_KEY_MAX];
+
+	db_batch_delete(batch, encoded, key_encode(encoded, family, key));
+}
+
+void batch_delete_blocks(struct db_batch *batch, uint64_t ino, uint32_t first,
+			 uint32_t end)
+{
+	uint8_t first_key[ENCODED_KEY_MAX];
+	uint8_t end_key[ENCODED_KEY_MAX];
+	struct key key;
+
+	if (end - first > DELETE_ONE_BY_ONE_MAX) {
+		key_block(&key, ino, first);
+		(void)key_encode(first_key, FAMILY_DATA, &key);
+		key_block(&key, ino, end);
+		db_batch_delete_range(batch, first_key, end_key,
+				      key_encode(end_key, FAMILY_DATA, &key));
+		return;
+	}
+	for (uint32_t block = first; block < end; block++) {
+		key_block(&key, ino, block);
+		batch_delete_record(batch, FAMILY_DATA, &key);
+	}
 }
 
 void walk_begin(struct walk *walk, struct store *store,

@@ -18,8 +18,6 @@
 #include "store/state/undo.h"
 
 enum {
-	/* More blocks than this are deleted with a range deletion. */
-	DROP_ONE_BY_ONE_MAX = 1024,
 	/* For more blocks than this, scan the table instead of probing it. */
 	DROP_LOOK_UP_MAX = 64,
 	DISK_FULL_POLL_MS = 100,
@@ -108,8 +106,8 @@ void delta_begin(struct delta *delta, struct store *store, uint64_t index)
 	delta->events = NULL;
 	delta->items = NULL;
 	delta->batch = db_batch_new();
-	delta->undo =
-		(struct delta_undo){.recording = store->history.recording};
+	delta->undo = (struct delta_undo){.recording = store->history.recording,
+					  .last = store->history.last};
 }
 
 void delta_begin_trial(struct delta *trial, const struct delta *delta)
@@ -120,6 +118,7 @@ void delta_begin_trial(struct delta *trial, const struct delta *delta)
 	trial->items = NULL;
 	trial->batch = NULL;
 	trial->undo.tag = 0;
+	trial->undo.versions = NULL;
 	for (const struct delta_item *item = delta->items; item != NULL;
 	     item = item->hh.next) {
 		const unsigned len = item->hh.keylen;
@@ -150,6 +149,7 @@ void delta_end(struct delta *delta)
 		delta->events = event->next;
 		free(event);
 	}
+	undo_free_versions(delta);
 	if (delta->batch != NULL) {
 		db_batch_free(delta->batch);
 	}
@@ -368,30 +368,6 @@ void delta_drop_blocks(struct delta *delta, uint64_t ino, uint32_t first,
 	 */
 	drop->drop_first = MIN(drop->drop_first, first);
 	drop->drop_end = MAX(drop->drop_end, end);
-}
-
-static void batch_drop(struct db_batch *batch, const struct delta_item *drop)
-{
-	uint64_t ino = bytes_get_be64(drop->key + 1);
-	uint8_t first[ENCODED_KEY_MAX];
-	uint8_t end[ENCODED_KEY_MAX];
-	struct key key;
-	uint32_t block;
-	size_t len;
-
-	if (drop->drop_end - drop->drop_first > DROP_ONE_BY_ONE_MAX) {
-		key_block(&key, ino, drop->drop_first);
-		(void)key_encode(first, FAMILY_DATA, &key);
-		key_block(&key, ino, drop->drop_end);
-		len = key_encode(end, FAMILY_DATA, &key);
-		db_batch_delete_range(batch, first, end, len);
-		return;
-	}
-	for (block = drop->drop_first; block < drop->drop_end; block++) {
-		key_block(&key, ino, block);
-		len = key_encode(first, FAMILY_DATA, &key);
-		db_batch_delete(batch, first, len);
-	}
 }
 
 /* ---- Dropping attributes -------------------------------------------- */
@@ -660,7 +636,9 @@ int delta_commit(struct delta *delta)
 		  record_state_encode(&delta->state, state));
 	for (item = delta->items; item != NULL; item = item->hh.next) {
 		if (item->kind == ITEM_DROPPED) {
-			batch_drop(batch, item);
+			batch_delete_blocks(batch,
+					    bytes_get_be64(item->key + 1),
+					    item->drop_first, item->drop_end);
 			deleted_blocks += item->drop_end - item->drop_first;
 		}
 	}

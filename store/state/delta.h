@@ -36,6 +36,8 @@ struct delta_undo {
 	bool is_orphan; /* They may exist already. */
 	int fault;
 	struct history_recording recording; /* With the changes so far. */
+	struct history_times last;
+	struct undo_version *versions; /* Of the current command, by inode. */
 };
 
 struct delta {

@@ -9,7 +9,8 @@
 
 static struct store_view present_of(const struct store_view *view)
 {
-	return (struct store_view){view->database, view->snapshot, 0};
+	return (struct store_view){.database = view->database,
+				   .snapshot = view->snapshot};
 }
 
 /* Returns 1 at the first undo record of `key` above the revision, or 0. */
@@ -28,30 +29,86 @@ static int seek_undo(struct walk *undo, enum family family,
 					wanted.len - 8) == 0;
 }
 
+/* Opens a walk over the undo records of one key. Returns as seek_undo(). */
+static int find_undo(struct walk *undo, struct store *store,
+		     const struct store_view *view, enum family family,
+		     const struct key *key)
+{
+	const struct store_view present = present_of(view);
+	struct key prefix;
+
+	key_undo(&prefix, family, key, 0);
+	prefix.len -= 8;
+	walk_begin(undo, store, &present, FAMILY_HISTORY, &prefix);
+	return seek_undo(undo, family, key, view->revision);
+}
+
+/* Gives an emptied inode its size again, with zeros that nobody may read. */
+static int refill(const struct walk *undo, uint64_t ino, struct db_value *out)
+{
+	static const uint8_t zeros[INLINE_MAX];
+	const int size =
+		undo_header_decode(UNDO_EMPTIED, undo->value, undo->len);
+	struct record_inode inode;
+
+	if (size < 0 ||
+	    record_inode_decode(&inode, ino, undo->value + UNDO_HEADER_LEN,
+				undo->len - UNDO_HEADER_LEN) != 0) {
+		return -ENOENT;
+	}
+	inode.attr.size = (uint64_t)size;
+	inode.data = zeros;
+	*out = (struct db_value){.copy = check_malloc(RECORD_INODE_MAX)};
+	out->bytes = out->copy;
+	out->len = record_inode_encode(&inode, out->copy);
+	return 0;
+}
+
+/* Reads the value in the current undo record, which is not empty. */
+static int get_saved(const struct walk *undo, const struct store_view *present,
+		     const struct key *of, struct db_value *out)
+{
+	struct key key;
+	int rv;
+
+	if (undo->value[0] == UNDO_VALUE) {
+		*out = (struct db_value){.len = undo->len - 1,
+					 .copy = check_malloc(undo->len)};
+		out->bytes = memcpy(out->copy, undo->value + 1, out->len);
+		return 0;
+	}
+	if (undo->key.bytes[0] == FAMILY_DATA) {
+		key_saved_block(
+			&key, of,
+			bytes_get_be64(undo->key.bytes + undo->key.len - 8));
+		rv = store_get(undo->store, present, FAMILY_HISTORY, &key, out);
+	} else {
+		rv = refill(undo, bytes_get_be64(of->bytes), out);
+	}
+	return rv != -ENOENT ? rv
+			     : store_note_corruption(
+				       undo->store, FAMILY_HISTORY, &undo->key);
+}
+
 static int get_record(struct store *store, const struct store_view *view,
 		      enum family family, const struct key *key,
 		      struct db_value *out)
 {
 	const struct store_view present = present_of(view);
-	const bool is_mark = family == FAMILY_DATA &&
-			     bytes_get_be32(key->bytes + 8) == HISTORY_BLOCKS;
-	struct key prefix;
+	struct key of = *key;
 	struct walk undo;
 	int rv;
 
-	key_undo(&prefix, family, key, 0);
-	prefix.len -= 8;
-	walk_begin(&undo, store, &present, FAMILY_HISTORY, &prefix);
-	rv = seek_undo(&undo, family, key, view->revision);
+	if (family == FAMILY_DATA) {
+		key_undo_block(&of, bytes_get_be64(key->bytes),
+			       bytes_get_be32(key->bytes + 8));
+	}
+	rv = find_undo(&undo, store, view, family, &of);
 	if (rv == 0) {
 		rv = store_get(store, &present, family, key, out);
-	} else if (rv > 0 && (is_mark || undo.len == 0)) {
-		rv = is_mark ? -EFBIG : -ENOENT;
 	} else if (rv > 0) {
-		*out = (struct db_value){.len = undo.len - 1,
-					 .copy = check_malloc(undo.len)};
-		out->bytes = memcpy(out->copy, undo.value + 1, out->len);
-		rv = 0;
+		rv = undo.len == 0 ? -ENOENT
+				   : get_saved(&undo, &present, &of, out);
 	}
 	walk_end(&undo);
 	return rv;
@@ -76,6 +133,31 @@ int past_get(struct store *store, const struct store_view *view,
 	return rv;
 }
 
+int past_check_contents(struct store *store, const struct store_view *view,
+			const struct inode *inode)
+{
+	const struct store_view present = present_of(view);
+	struct walk walk;
+	struct key key;
+	int rv = 0;
+
+	if (inode->size > HISTORY_FILE_BYTES_MAX) {
+		key_block(&key, inode->ino, HISTORY_BLOCKS);
+		rv = find_undo(&walk, store, view, FAMILY_DATA, &key);
+		walk_end(&walk);
+	}
+	if (rv == 0 && !view->is_named) {
+		key_history_of(&key, HISTORY_DROPPED, inode->ino);
+		walk_begin(&walk, store, &present, FAMILY_HISTORY, &key);
+		key_history_pair(&key, HISTORY_DROPPED, inode->ino,
+				 view->revision + 1);
+		walk_seek(&walk, &key);
+		rv = walk_next(&walk);
+		walk_end(&walk);
+	}
+	return rv > 0 ? -EFBIG : rv;
+}
+
 /* ---- Walks ---------------------------------------------------------- */
 
 /* Merges the current keys with those that have undo records. */
@@ -83,6 +165,9 @@ struct past_walk {
 	uint64_t revision;
 	struct walk current;
 	struct walk undo;
+	/* `current` is at the first record from `sought` on, or at its end. */
+	struct key sought;
+	int found; /* As walk_next(), and negative before the first seek. */
 };
 
 void past_walk_begin(struct walk *walk, const struct store_view *view,
@@ -93,12 +178,25 @@ void past_walk_begin(struct walk *walk, const struct store_view *view,
 	struct key undo;
 
 	past->revision = view->revision;
+	past->found = -1;
 	walk_begin(&past->current, walk->store, &present, walk->family, prefix);
 	key_undo(&undo, walk->family, prefix, 0);
 	undo.len = 1 + prefix->len;
 	walk_begin(&past->undo, walk->store, &present, FAMILY_HISTORY, &undo);
 	walk->past = past;
 	walk->from = *prefix;
+}
+
+/* Seeks only if it must: each seek steps over all following tombstones. */
+static int seek_current(struct past_walk *past, const struct key *from)
+{
+	if (past->found < 0 || key_compare(from, &past->sought) < 0 ||
+	    (past->found > 0 && key_compare(from, &past->current.key) > 0)) {
+		walk_seek(&past->current, from);
+		past->sought = *from;
+		past->found = walk_next(&past->current);
+	}
+	return past->found;
 }
 
 /*
@@ -111,10 +209,8 @@ static int next_key(struct walk *walk, bool *exists)
 	enum family family;
 	struct key undo = {.len = 1 + walk->from.len};
 	uint64_t tag;
-	int rv;
+	int rv = seek_current(past, &walk->from);
 
-	walk_seek(&past->current, &walk->from);
-	rv = walk_next(&past->current);
 	if (rv < 0) {
 		return rv;
 	}
@@ -181,6 +277,17 @@ void past_walk_end(struct walk *walk)
 
 /* ---- Other records -------------------------------------------------- */
 
+int past_get_own(struct store *store, const struct store_view *view,
+		 const struct key *key, struct db_value *out)
+{
+	const int rv = store_get(store, view, FAMILY_HISTORY, key, out);
+
+	if (rv == -ENOENT) {
+		return 0;
+	}
+	return rv == 0 ? 1 : rv;
+}
+
 int past_get_recording(struct store *store, const struct store_view *view,
 		       struct history_recording *out)
 {
@@ -190,11 +297,29 @@ int past_get_recording(struct store *store, const struct store_view *view,
 
 	*out = (struct history_recording){0};
 	key_history(&key, HISTORY_RECORDING);
-	rv = store_get(store, view, FAMILY_HISTORY, &key, &value);
-	if (rv != 0) {
-		return rv == -ENOENT ? 0 : rv;
+	rv = past_get_own(store, view, &key, &value);
+	if (rv <= 0) {
+		return rv;
 	}
 	rv = history_recording_decode(out, value.bytes, value.len);
+	db_value_free(&value);
+	return rv == 0 ? 0 : store_note_corruption(store, FAMILY_HISTORY, &key);
+}
+
+int past_get_ages(struct store *store, const struct store_view *view,
+		  struct history_ages *out)
+{
+	struct db_value value;
+	struct key key;
+	int rv;
+
+	*out = (struct history_ages){0};
+	key_history(&key, HISTORY_AGES);
+	rv = past_get_own(store, view, &key, &value);
+	if (rv <= 0) {
+		return rv;
+	}
+	rv = history_ages_decode(out, value.bytes, value.len);
 	db_value_free(&value);
 	return rv == 0 ? 0 : store_note_corruption(store, FAMILY_HISTORY, &key);
 }

@@ -9,12 +9,13 @@
 
 #include "store/state/store_i.h"
 
-/*
- * Like store_get(). Further error: -EFBIG for the block number HISTORY_BLOCKS
- * if the file has been overwritten since. Its other blocks are then invalid.
- */
+/* Like store_get(). Blocks are valid only after past_check_contents(). */
 int past_get(struct store *store, const struct store_view *view,
 	     enum family family, const struct key *key, struct db_value *out);
+
+/* Returns -EFBIG if the file's contents at the view's revision are not kept. */
+int past_check_contents(struct store *store, const struct store_view *view,
+			const struct inode *inode);
 
 /* Implement the walks over directory entries and extended attributes. */
 void past_walk_begin(struct walk *walk, const struct store_view *view,
@@ -22,8 +23,14 @@ void past_walk_begin(struct walk *walk, const struct store_view *view,
 int past_walk_next(struct walk *walk);
 void past_walk_end(struct walk *walk);
 
-/* These two return zeros for a missing record. */
+/* Returns 1 and a record of the history, 0 if it is missing, or an error. */
+int past_get_own(struct store *store, const struct store_view *view,
+		 const struct key *key, struct db_value *out);
+
+/* These return zeros for a missing record. */
 int past_get_recording(struct store *store, const struct store_view *view,
 		       struct history_recording *out);
 int past_get_points(struct store *store, const struct store_view *view,
 		    struct history_points *out);
+int past_get_ages(struct store *store, const struct store_view *view,
+		  struct history_ages *out);

@@ -12,7 +12,8 @@
 #include <sys/stat.h>
 
 #include "store/base/bytes.h"
-#include "store/state/store_i.h"
+#include "store/format/version.h"
+#include "store/state/past.h"
 
 struct store_dir {
 	struct store *store;
@@ -31,6 +32,7 @@ static void view_open(struct store *store, struct store_view *view)
 	view->database = database_ref(store);
 	view->snapshot = db_snapshot_open(view->database->db);
 	view->revision = 0;
+	view->is_named = false;
 	(void)atomic_fetch_add(&store->views, 1);
 }
 
@@ -293,13 +295,17 @@ static ssize_t read_file(struct store *store, const struct store_view *view,
 			 void *buf, size_t len)
 {
 	uint64_t size = inode->attr.size;
-	int rv = 0;
+	int rv;
 
 	if (!S_ISREG(inode->attr.mode)) {
 		return S_ISDIR(inode->attr.mode) ? -EISDIR : -EINVAL;
 	}
 	if (offset >= size || len == 0) {
 		return 0;
+	}
+	if (view->revision != 0 &&
+	    (rv = past_check_contents(store, view, &inode->attr)) != 0) {
+		return rv;
 	}
 	len = MIN(len, size - offset);
 	if (size <= INLINE_MAX) {
@@ -309,15 +315,7 @@ static ssize_t read_file(struct store *store, const struct store_view *view,
 	if (view->snapshot == NULL) {
 		return -EAGAIN;
 	}
-	if (view->revision != 0 && size > HISTORY_FILE_BYTES_MAX) {
-		/* This block tells whether the others are kept. */
-		rv = read_block(store, view, inode->attr.ino,
-				HISTORY_FILE_BYTES_MAX, buf, 0);
-	}
-	if (rv == 0) {
-		rv = read_blocks(store, view, inode->attr.ino, offset, buf,
-				 len);
-	}
+	rv = read_blocks(store, view, inode->attr.ino, offset, buf, len);
 	return rv == 0 ? (ssize_t)len : rv;
 }
 
@@ -572,23 +570,49 @@ int store_sessions(struct store *store, struct store_session_info *out,
 
 /* ---- Orphan inodes -------------------------------------------------- */
 
-int orphan_list_read(struct store *store, const struct store_view *view,
-		     struct id_list *list)
+/* Appends the inode numbers that follow `prefix` in the keys of a family. */
+static int list_inodes(struct store *store, const struct store_view *view,
+		       enum family family, const struct key *prefix,
+		       struct id_list *list)
 {
 	struct walk walk;
 	int rv;
 
-	*list = (struct id_list){.n = 0};
-	walk_begin(&walk, store, view, FAMILY_ORPHAN, NULL);
+	walk_begin(&walk, store, view, family, prefix);
 	while ((rv = walk_next(&walk)) > 0) {
-		if (walk.key_len != 8) {
-			rv = store_note_corruption(store, FAMILY_ORPHAN,
-						   &walk.key);
+		if (walk.key_len != prefix->len + 8) {
+			rv = store_note_corruption(store, family, &walk.key);
 			break;
 		}
-		id_list_add(list, walk.key.bytes);
+		id_list_add(list, walk.key.bytes + prefix->len);
 	}
 	walk_end(&walk);
+	return rv;
+}
+
+int orphan_list_read(struct store *store, const struct store_view *view,
+		     struct id_list *list)
+{
+	*list = (struct id_list){.n = 0};
+	return list_inodes(store, view, FAMILY_ORPHAN, &(struct key){.len = 0},
+			   list);
+}
+
+int orphan_list_read_all(struct store *store, const struct store_view *view,
+			 struct id_list *list)
+{
+	struct key prefix;
+	int rv = orphan_list_read(store, view, list);
+
+	if (rv != 0 ||
+	    store_cluster_version(store) < CLUSTER_VERSION_REMOVED_FILES) {
+		return rv;
+	}
+	key_history(&prefix, HISTORY_REMOVED);
+	rv = list_inodes(store, view, FAMILY_HISTORY, &prefix, list);
+	if (list->n > 1) {
+		qsort(list->ids, list->n, sizeof(list->ids[0]), compare_ids);
+	}
 	return rv;
 }
 

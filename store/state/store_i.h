@@ -52,10 +52,13 @@ struct database {
 	atomic_bool was_deferred; /* Compaction was deferred since opening. */
 	/* Blocks (including holes) deleted since opening, not yet reclaimed. */
 	atomic_uint_fast64_t deleted_blocks;
+	/* What the history has given up for space, and is not yet reclaimed. */
+	atomic_uint_fast64_t released_bytes;
 
 	/* Owned by the caller of store_reclaim(). */
 	uint64_t wait_sequence; /* Waiting for views older than this, or 0. */
 	uint64_t wait_deleted_blocks; /* deleted_blocks when the wait began. */
+	uint64_t wait_released_bytes;
 	bool was_pinned; /* A view pinned data during the last compaction. */
 	uint64_t backoff_ms; /* Backoff after a failed compaction, or 0. */
 	uint64_t retry_ms;   /* When the backoff ends. */
@@ -68,16 +71,34 @@ struct store_view {
 	struct database *database;
 	struct db_snapshot *snapshot; /* NULL reads the latest state. */
 	uint64_t revision; /* Of a view of the past (past.h); otherwise 0. */
+	bool is_named;     /* A named point has that revision. */
+};
+
+/* The times of the last event that was saved; see undo_end_command(). */
+struct history_times {
+	int64_t time_ns;
+	int64_t latest_ns; /* The later of its two. */
 };
 
 struct store_history {
 	/* Copies of the records, owned by the apply thread. */
 	struct history_recording recording;
 	struct history_points points;
+	struct history_times last;
+
+	/* Owned by pruning. */
+	struct history_ages ages;
+	uint64_t monotonic_ms; /* At the last call, or 0. */
+	int64_t saved_run_ms;  /* Of the stored copy of `ages`. */
+	bool awaits_garbage; /* A shortage of space has asked for a reclaim. */
+	bool has_just_scanned;
 
 	/* Written by the apply thread and by pruning. */
 	atomic_bool lacks_space;
+	atomic_uint_fast64_t spare_bytes; /* Free above free_bytes_min. */
+	atomic_bool has_skipped;          /* Contents, for lack of space. */
 	atomic_uint_fast64_t bytes;
+	atomic_int_fast64_t seen_ns; /* A copy of ages.seen_ns. */
 };
 
 /* An orphan inode in the queue of store_sweep(). */
@@ -169,6 +190,11 @@ int database_write(struct store *store, struct database *database,
 
 void batch_put_record(struct db_batch *batch, enum family family,
 		      const struct key *key, const void *value, size_t len);
+void batch_delete_record(struct db_batch *batch, enum family family,
+			 const struct key *key);
+/* Deletes an inode's data blocks in the range [first, end). */
+void batch_delete_blocks(struct db_batch *batch, uint64_t ino, uint32_t first,
+			 uint32_t end);
 
 /* Iterates over a family's records in key order, on one thread at a time. */
 struct walk {
@@ -211,12 +237,15 @@ void database_unref(struct store *store, struct database *database);
 int session_next(struct walk *walk, uint64_t *id, struct record_session *out);
 
 /*
- * Reads the inode numbers of all orphans, in ascending order.
+ * Reads the inode numbers of all orphans, in ascending order. The second
+ * function adds the removed files whose blocks the history keeps in place.
  * Errors: -EBADMSG, -EIO.
  * Owns: the caller frees list->ids, even after an error.
  */
 int orphan_list_read(struct store *store, const struct store_view *view,
 		     struct id_list *list);
+int orphan_list_read_all(struct store *store, const struct store_view *view,
+			 struct id_list *list);
 /* Returns whether a record belongs to an orphan, and so is not replicated. */
 bool orphan_list_owns(const struct id_list *list, enum family family,
 		      const struct key *key);

@@ -6,37 +6,162 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include <xxhash.h>
+
 #include "store/base/disk.h"
 #include "store/format/version.h"
 #include "store/state/past.h"
 
+/* Clocks that differ by less than this agree. */
+#define CLOCK_TOLERANCE_NS INT64_C(10000000000)
+
 enum {
 	/* After this much, the batch is written and the disk is measured. */
 	BATCH_BYTES = 4 * 1024 * 1024,
-	/* A compaction of the history temporarily needs up to this much. */
-	COMPACTION_BYTES = 128 * 1024 * 1024,
+	/* Smaller contents cost less than the event that replaces them. */
+	VERSION_BYTES_MIN = 256,
 };
 
-void undo_check_space(struct store *store, const struct database *database)
+/* What the current command has replaced or removed of one file. */
+struct undo_version {
+	uint64_t ino;
+	uint64_t bytes;
+	UT_hash_handle hh;
+};
+
+uint64_t undo_check_space(struct store *store, const struct database *database)
 {
 	const uint64_t size = atomic_load(&store->history.bytes);
+	const uint64_t least = store->config.history.free_bytes_min;
 	uint64_t bytes;
 
+	if (disk_free_bytes(database->dir, &bytes) != 0) {
+		bytes = UINT64_MAX;
+	}
+	atomic_store(&store->history.spare_bytes, bytes - MIN(bytes, least));
 	atomic_store(&store->history.lacks_space,
-		     disk_free_bytes(database->dir, &bytes) == 0 &&
-			     bytes - MIN(bytes, MIN(size, COMPACTION_BYTES)) <
-				     store->config.history.free_bytes_min);
+		     bytes - MIN(bytes, MIN(size, UNDO_COMPACTION_BYTES)) <
+			     least);
+	return bytes;
 }
 
 int undo_load(struct store *store)
 {
-	int rv = past_get_recording(store, &store->newest,
-				    &store->history.recording);
+	struct store_history *history = &store->history;
+	int rv = past_get_recording(store, &store->newest, &history->recording);
 
-	undo_check_space(store, store->newest.database);
+	(void)undo_check_space(store, store->newest.database);
+	history->last.time_ns = INT64_MAX; /* It is unknown. */
+	if (rv == 0) {
+		rv = past_get_ages(store, &store->newest, &history->ages);
+	}
+	atomic_store(&history->seen_ns, history->ages.seen_ns);
 	return rv != 0 ? rv
 		       : past_get_points(store, &store->newest,
-					 &store->history.points);
+					 &history->points);
+}
+
+static bool has_new_formats(const struct delta *delta)
+{
+	return delta->cluster_version >= CLUSTER_VERSION_REMOVED_FILES;
+}
+
+/* ---- Writing -------------------------------------------------------- */
+
+/* Counts saved bytes. The records so far may then be written without later
+ * ones. */
+static void count(struct delta *delta, uint64_t bytes)
+{
+	struct store *store = delta->store;
+	uint64_t *saved = &delta->undo.recording.saved_bytes;
+	const uint64_t before = *saved;
+
+	*saved += bytes;
+	if (*saved / BATCH_BYTES != before / BATCH_BYTES &&
+	    delta->undo.fault == 0) {
+		delta->undo.fault = delta_write_batch(delta);
+		(void)undo_check_space(store, store->newest.database);
+	}
+}
+
+/* Returns the bytes to count. */
+static uint64_t add(struct delta *delta, const struct key *key,
+		    const void *value, size_t len)
+{
+	batch_put_record(delta->batch, FAMILY_HISTORY, key, value, len);
+	return key->len + len;
+}
+
+static void put(struct delta *delta, const struct key *key, const void *value,
+		size_t len)
+{
+	count(delta, add(delta, key, value, len));
+}
+
+static uint64_t add_contents(struct delta *delta, const struct key *key,
+			     struct history_contents contents)
+{
+	uint8_t record[HISTORY_PAIR_LEN];
+
+	history_contents_encode(&contents, record);
+	return add(delta, key, record, sizeof(record));
+}
+
+/* ---- Versions ------------------------------------------------------- */
+
+static void note_version(struct delta *delta, uint64_t ino, uint64_t bytes)
+{
+	struct delta_undo *undo = &delta->undo;
+	struct undo_version *version;
+
+	if (undo->tag == 0 || undo->is_orphan || undo->recording.since == 0 ||
+	    !has_new_formats(delta)) {
+		return;
+	}
+	HASH_FIND(hh, undo->versions, &ino, sizeof(ino), version);
+	if (version == NULL) {
+		version = check_calloc(1, sizeof(*version));
+		version->ino = ino;
+		HASH_ADD(hh, undo->versions, ino, sizeof(ino), version);
+	}
+	version->bytes += bytes;
+}
+
+void undo_remove(struct delta *delta, uint64_t ino)
+{
+	note_version(delta, ino, 0);
+}
+
+/* Files the inode's version, if it has one, under the event's path. */
+static void put_version(struct delta *delta, uint64_t ino,
+			const struct event *event)
+{
+	struct undo_version *version;
+	struct history_contents contents;
+	struct key key;
+
+	HASH_FIND(hh, delta->undo.versions, &ino, sizeof(ino), version);
+	if (version == NULL) {
+		return;
+	}
+	contents.path = XXH3_64bits(event->path, event->path_len);
+	contents.bytes = version->bytes;
+	HASH_DEL(delta->undo.versions, version);
+	free(version);
+	key_history_pair(&key, HISTORY_VERSION, event->revision, ino);
+	count(delta, add_contents(delta, &key, contents));
+}
+
+void undo_free_versions(struct delta *delta)
+{
+	struct undo_version *version = delta->undo.versions;
+	struct undo_version *next;
+
+	HASH_CLEAR(hh, delta->undo.versions);
+	for (; version != NULL; version = next) {
+		next = version->hh.next;
+		free(version);
+	}
 }
 
 /* ---- Commands ------------------------------------------------------- */
@@ -49,7 +174,8 @@ static void update_recording(struct delta *delta)
 
 	if (delta->cluster_version < CLUSTER_VERSION_HISTORY ||
 	    store->config.history.retention_ms == 0 ||
-	    atomic_load(&store->history.lacks_space)) {
+	    (!has_new_formats(delta) &&
+	     atomic_load(&store->history.lacks_space))) {
 		recording->since = 0;
 	} else if (recording->since == 0 && delta->time_ns != 0) {
 		recording->since = delta->state.revision;
@@ -83,49 +209,64 @@ void undo_begin_orphan(struct delta *delta, const struct inode *orphan)
 	delta->undo.is_orphan = true;
 }
 
-static void put(struct delta *delta, const struct key *key, const void *value,
-		size_t len)
+/*
+ * Returns history_event.seen_ns for the current command. Between two records of
+ * the kind HISTORY_STEP, neither time of the events goes backwards.
+ */
+static int64_t check_time(struct delta *delta)
 {
-	struct store *store = delta->store;
-	uint64_t *saved = &delta->undo.recording.saved_bytes;
-	const uint64_t before = *saved;
+	const int64_t seen_ns = atomic_load(&delta->store->history.seen_ns);
+	const int64_t time_ns = delta->time_ns;
+	struct history_times *last = &delta->undo.last;
+	int64_t latest_ns =
+		seen_ns - CLOCK_TOLERANCE_NS > time_ns ? seen_ns : time_ns;
+	struct key key;
 
-	batch_put_record(delta->batch, FAMILY_HISTORY, key, value, len);
-	*saved += key->len + len;
-	if (*saved / BATCH_BYTES != before / BATCH_BYTES) {
-		delta->undo.fault = delta_write_batch(delta);
-		undo_check_space(store, store->newest.database);
+	/* Clocks at the edge of the tolerance must not make many steps. */
+	if (last->latest_ns > latest_ns &&
+	    last->latest_ns - 2 * CLOCK_TOLERANCE_NS < latest_ns) {
+		latest_ns = last->latest_ns;
+	}
+	if (time_ns < last->time_ns || latest_ns < last->latest_ns) {
+		key_history_of(&key, HISTORY_STEP, delta->undo.tag);
+		put(delta, &key, "", 0);
+	}
+	*last = (struct history_times){time_ns, latest_ns};
+	return latest_ns > time_ns ? latest_ns : 0;
+}
+
+static void put_events(struct delta *delta)
+{
+	const struct delta_event *item = delta->events;
+	uint8_t record[HISTORY_EVENT_MAX];
+	struct history_event event = {
+		.first = delta->undo.tag,
+		.last = delta->state.revision,
+		.time_ns = delta->time_ns,
+		.seen_ns = has_new_formats(delta) ? check_time(delta) : 0,
+	};
+	struct key key;
+
+	memcpy(event.claim, delta->claim, strlen(delta->claim));
+	for (uint64_t r = event.last; r >= event.first; r--) {
+		item = item->prev;
+		event.event = item->event;
+		event.node_id = item->node_id;
+		event.uid = item->uid;
+		key_history_of(&key, HISTORY_EVENT, r);
+		put(delta, &key, record, history_event_encode(&event, record));
+		put_version(delta, item->event.ino, &item->event);
+		put_version(delta, item->event.replaced, &item->event);
 	}
 }
 
 void undo_end_command(struct delta *delta)
 {
-	const uint64_t first = delta->undo.tag;
-	const uint64_t last = delta->state.revision;
-	const struct delta_event *item = delta->events;
-	uint8_t record[HISTORY_EVENT_MAX];
-	struct key key;
-
-	if (delta->undo.recording.since != 0 && !delta->undo.is_orphan) {
-		for (uint64_t r = last; r >= first && delta->undo.fault == 0;
-		     r--) {
-			struct history_event event;
-
-			item = item->prev;
-			event = (struct history_event){
-				.event = item->event,
-				.first = first,
-				.last = last,
-				.time_ns = delta->time_ns,
-				.node_id = item->node_id,
-				.uid = item->uid,
-			};
-			memcpy(event.claim, delta->claim, strlen(delta->claim));
-			key_history_event(&key, r);
-			put(delta, &key, record,
-			    history_event_encode(&event, record));
-		}
+	if (delta->undo.recording.since != 0 && !delta->undo.is_orphan &&
+	    delta->undo.tag <= delta->state.revision) {
+		put_events(delta);
 	}
+	undo_free_versions(delta);
 	delta->undo.tag = 0;
 	update_recording(delta); /* It may have raised the cluster version. */
 }
@@ -153,6 +294,7 @@ void undo_committed(const struct delta *delta)
 			       delta->undo.recording.saved_bytes -
 				       history->recording.saved_bytes);
 	history->recording = delta->undo.recording;
+	history->last = delta->undo.last;
 }
 
 /* ---- Records -------------------------------------------------------- */
@@ -170,53 +312,87 @@ static int claim(struct delta *delta, const struct key *undo)
 	if (!delta->undo.is_orphan) {
 		return 0;
 	}
-	rv = store_get(store, &store->newest, FAMILY_HISTORY, undo, &value);
-	if (rv == 0) {
+	rv = past_get_own(store, &store->newest, undo, &value);
+	if (rv > 0) {
 		db_value_free(&value);
-		return 1;
 	}
-	return rv == -ENOENT ? 0 : rv;
+	return rv;
 }
 
-static int save(struct delta *delta, enum family family, const struct key *key)
+static void put_block(struct delta *delta, const struct key *of,
+		      const struct key *undo, const struct db_value *old)
+{
+	uint8_t header[UNDO_HEADER_LEN];
+	struct key key;
+	uint64_t bytes;
+
+	key_saved_block(&key, of, delta->undo.tag);
+	undo_header_encode(header, UNDO_BLOCK, old->len);
+	bytes = add(delta, &key, old->bytes, old->len);
+	bytes += add(delta, undo, header, sizeof(header));
+	count(delta, bytes);
+	note_version(delta, bytes_get_be64(of->bytes), bytes);
+}
+
+static void put_value(struct delta *delta, const struct key *undo,
+		      const struct db_value *old)
+{
+	const uint64_t ino = key_history_number(undo, 0);
+	uint8_t *record = check_malloc(1 + old->len);
+	struct record_inode inode;
+
+	record[0] = UNDO_VALUE;
+	memcpy(record + 1, old->bytes, old->len);
+	put(delta, undo, record, 1 + old->len);
+	free(record);
+	if (undo->bytes[0] == FAMILY_INODE && old->len > VERSION_BYTES_MIN &&
+	    record_inode_decode(&inode, ino, old->bytes, old->len) == 0 &&
+	    S_ISREG(inode.attr.mode) && inode.attr.size >= VERSION_BYTES_MIN) {
+		note_version(delta, ino, inode.attr.size);
+	}
+}
+
+/* Saves the record `key` under `of`, which is the same except for one block. */
+static void save(struct delta *delta, enum family family, const struct key *key,
+		 const struct key *of)
 {
 	struct db_value old;
-	uint8_t *record;
 	struct key undo;
 	int rv;
 
-	key_undo(&undo, family, key, delta->undo.tag);
+	if (delta->undo.tag == 0 || delta->undo.fault != 0) {
+		return;
+	}
+	key_undo(&undo, family, of, delta->undo.tag);
 	rv = claim(delta, &undo);
 	if (rv == 0) {
 		rv = delta_peek(delta, family, key, &old);
 	}
 	if (rv == 0) {
-		record = check_malloc(1 + old.len);
-		record[0] = 1;
-		memcpy(record + 1, old.bytes, old.len);
+		if (family == FAMILY_DATA && has_new_formats(delta)) {
+			put_block(delta, of, &undo, &old);
+		} else {
+			put_value(delta, &undo, &old);
+		}
 		db_value_free(&old);
-		put(delta, &undo, record, 1 + old.len);
-		free(record);
 	} else if (rv == -ENOENT && family != FAMILY_INODE) {
 		/* No earlier directory entry leads to a new inode. */
 		put(delta, &undo, "", 0);
+	} else if (rv < 0 && rv != -ENOENT) {
+		delta->undo.fault = rv;
 	}
-	return rv > 0 || rv == -ENOENT ? 0 : rv;
 }
 
 void undo_save(struct delta *delta, enum family family, const struct key *key)
 {
-	if (delta->undo.tag != 0 && delta->undo.fault == 0) {
-		const int rv = save(delta, family, key);
-
-		if (rv != 0) {
-			delta->undo.fault = rv;
-		}
-	}
+	save(delta, family, key, key);
 }
 
-/* Returns false only if no named point keeps blocks of the file. */
-static bool points_need(struct store *store, uint64_t ino)
+/* ---- Contents ------------------------------------------------------- */
+
+/* Returns false only if no named point has the file with blocks up to `most`.
+ */
+static bool points_need(struct store *store, uint64_t ino, uint64_t most)
 {
 	const struct history_points *points = &store->history.points;
 	struct store_view view = store->newest;
@@ -230,8 +406,7 @@ static bool points_need(struct store *store, uint64_t ino)
 			return true; /* It is not in the database yet. */
 		}
 		rv = store_getattr(store, &view, ino, &inode);
-		if (rv == 0 ? inode.size > INLINE_MAX &&
-				      inode.size <= HISTORY_FILE_BYTES_MAX
+		if (rv == 0 ? inode.size > INLINE_MAX && inode.size <= most
 			    : rv != -ENOENT) {
 			return true;
 		}
@@ -239,33 +414,103 @@ static bool points_need(struct store *store, uint64_t ino)
 	return false;
 }
 
+/* Returns whether the disk has room for a copy. What a write replaces fits. */
+static bool has_room(struct delta *delta, uint64_t bytes)
+{
+	return !has_new_formats(delta) || bytes <= COMMAND_DATA_MAX ||
+	       bytes <= atomic_load(&delta->store->history.spare_bytes);
+}
+
 void undo_save_blocks(struct delta *delta, const struct inode *inode,
 		      uint64_t from, uint64_t end)
 {
+	struct delta_undo *undo = &delta->undo;
+	uint64_t most = UINT64_MAX;
 	struct key key;
+	struct key of;
+	bool fits;
 
 	end = MIN(end, inode->size);
-	if (delta->undo.tag == 0 || inode->size <= INLINE_MAX || from >= end) {
+	if (undo->tag == 0 || inode->size <= INLINE_MAX || from >= end) {
 		return;
 	}
-	if (inode->size > HISTORY_FILE_BYTES_MAX) {
+	fits = has_room(delta, MIN(end - from, HISTORY_COPY_BYTES_MAX));
+	if (inode->size > HISTORY_FILE_BYTES_MAX &&
+	    (!has_new_formats(delta) || !fits ||
+	     end - from > HISTORY_COPY_BYTES_MAX)) {
 		key_block(&key, inode->ino, HISTORY_BLOCKS);
 		undo_save(delta, FAMILY_DATA, &key);
+		/* It may have been small enough at an earlier revision. */
+		most = HISTORY_FILE_BYTES_MAX;
 	}
-	if (delta->undo.recording.since == 0 &&
-	    !points_need(delta->store, inode->ino)) {
+	if (!fits && undo->recording.since != 0) {
+		key_history_pair(&key, HISTORY_DROPPED, inode->ino, undo->tag);
+		put(delta, &key, "", 0);
+		atomic_store(&delta->store->history.has_skipped, true);
+	}
+	if ((!fits || undo->recording.since == 0) &&
+	    !points_need(delta->store, inode->ino, most)) {
 		return;
 	}
-	/* A large file may have been small enough at an earlier revision. */
-	end = MIN(end, HISTORY_FILE_BYTES_MAX);
+	end = MIN(end, most);
 	for (from -= from % BLOCK_SIZE; from < end; from += BLOCK_SIZE) {
-		key_block(&key, inode->ino, (uint32_t)(from / BLOCK_SIZE));
-		undo_save(delta, FAMILY_DATA, &key);
+		const uint32_t block = (uint32_t)(from / BLOCK_SIZE);
+
+		key_block(&key, inode->ino, block);
+		key_undo_block(&of, inode->ino, block);
+		save(delta, FAMILY_DATA, &key, &of);
 	}
+}
+
+/* Adds the blocks to the version that the removal has filed. */
+static void enlarge_version(struct delta *delta, const struct inode *orphan)
+{
+	struct history_contents contents = {0};
+	struct db_value value;
+	struct key key;
+	int rv;
+
+	key_history_pair(&key, HISTORY_VERSION, delta->undo.tag, orphan->ino);
+	rv = past_get_own(delta->store, &delta->store->newest, &key, &value);
+	if (rv > 0) {
+		(void)history_contents_decode(&contents, value.bytes,
+					      value.len);
+		db_value_free(&value);
+		contents.bytes += orphan->size;
+		(void)add_contents(delta, &key, contents);
+	} else if (rv == 0) {
+		/* Pruning may have passed the removal while the file was open.
+		 */
+		key_history(&key, HISTORY_UNSCANNED);
+		(void)add(delta, &key, "", 0);
+	} else {
+		delta->undo.fault = rv;
+	}
+}
+
+bool undo_adopt_blocks(struct delta *delta, const struct inode *orphan)
+{
+	const struct history_contents contents = {.tag = delta->undo.tag,
+						  .bytes = orphan->size};
+	struct key key;
+
+	if (!has_new_formats(delta) || contents.tag == 0 ||
+	    orphan->size <= INLINE_MAX ||
+	    (delta->undo.recording.since == 0 &&
+	     !points_need(delta->store, orphan->ino, UINT64_MAX))) {
+		return false;
+	}
+	enlarge_version(delta, orphan);
+	key_history_of(&key, HISTORY_REMOVED, orphan->ino);
+	/* These records must not be written before the orphan is deleted. */
+	delta->undo.recording.saved_bytes +=
+		add_contents(delta, &key, contents) + orphan->size;
+	return true;
 }
 
 bool undo_keeps_orphan(struct store *store, uint64_t ino)
 {
-	return atomic_load(&store->history.lacks_space) &&
-	       points_need(store, ino);
+	return store_cluster_version(store) < CLUSTER_VERSION_REMOVED_FILES &&
+	       atomic_load(&store->history.lacks_space) &&
+	       points_need(store, ino, HISTORY_FILE_BYTES_MAX);
 }

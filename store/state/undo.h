@@ -5,6 +5,7 @@
  *   undo_begin_command()
  *     undo_save()         the delta calls it for inodes, entries and attributes
  *     undo_save_blocks()  the rules call it for file contents
+ *     undo_remove()       and for each name that they remove
  *   undo_end_command()
  *
  * The records go into the delta's write batch, so they are atomic with the
@@ -27,6 +28,7 @@ void undo_end_command(struct delta *delta);
 /* delta_commit() calls these two. */
 void undo_end_entry(struct delta *delta);
 void undo_committed(const struct delta *delta);
+void undo_free_versions(struct delta *delta); /* For delta_end(). */
 
 /*
  * Precedes any change of an orphan. That has no revision and differs between
@@ -45,11 +47,27 @@ void undo_save(struct delta *delta, enum family family, const struct key *key);
 void undo_save_blocks(struct delta *delta, const struct inode *inode,
 		      uint64_t from, uint64_t end);
 
+/* Notes that the current command removes a name of the inode. */
+void undo_remove(struct delta *delta, uint64_t ino);
+
 /*
- * Returns whether deleting the orphan would copy it to the history, and the
- * disk has no space for that. Its deletion would free nothing, and must wait.
+ * Returns true if the history takes over the blocks of an orphan that is being
+ * deleted. They then stay where they are, until pruning deletes them.
+ */
+bool undo_adopt_blocks(struct delta *delta, const struct inode *orphan);
+
+/*
+ * Returns whether deleting the orphan would copy it to the history, as below
+ * CLUSTER_VERSION_REMOVED_FILES, and the disk has no space for that. Its
+ * deletion would free nothing, and must wait.
  */
 bool undo_keeps_orphan(struct store *store, uint64_t ino);
 
-/* Measures the disk, and updates store->history.lacks_space. Thread: any. */
-void undo_check_space(struct store *store, const struct database *database);
+/* A compaction of the history temporarily needs up to this much. */
+enum { UNDO_COMPACTION_BYTES = 128 * 1024 * 1024 };
+
+/*
+ * Measures the disk, updates store->history, and returns the free bytes, or
+ * UINT64_MAX if they are unknown. Thread: any.
+ */
+uint64_t undo_check_space(struct store *store, const struct database *database);

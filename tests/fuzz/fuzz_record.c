@@ -229,6 +229,22 @@ static int on_kept(const uint8_t *buf, size_t len)
 	return rv;
 }
 
+static int on_ages(const uint8_t *buf, size_t len)
+{
+	struct history_ages ages;
+	size_t again_len;
+	uint8_t *again;
+	int rv = history_ages_decode(&ages, buf, len);
+
+	if (rv == 0) {
+		again = history_ages_encode(&ages, &again_len);
+		compare(again, again_len, buf, len);
+		free(again);
+	}
+	free(ages.marks);
+	return rv;
+}
+
 static int on_points(const uint8_t *buf, size_t len)
 {
 	struct history_points points;
@@ -247,7 +263,7 @@ static int on_points(const uint8_t *buf, size_t len)
 static int (*const decoders[])(const uint8_t *buf, size_t len) = {
 	on_state,     on_inode,   on_dentry, on_xattrs,   on_session,
 	on_results,   on_lockset, on_expiry, on_undo_key, on_event,
-	on_recording, on_kept,    on_points,
+	on_recording, on_kept,    on_points, on_ages,
 };
 
 void fuzz_one(const uint8_t *data, size_t size)
@@ -343,7 +359,9 @@ static void seed_history(void)
 	};
 	const struct history_recording recording = {3, 1000, 500};
 	struct history_hour hour = {5, 1000, 2000};
-	const struct history_kept kept = {8, 10, 100, 50, 20, 1, &hour};
+	const struct history_kept kept = {8, 10, 100, 50, 20, 1, &hour, {0}};
+	struct history_mark mark = {5, 1000};
+	const struct history_ages ages = {9, 8, 1, 2, 1, 7, 1, &mark};
 	uint8_t out[HISTORY_EVENT_MAX];
 	uint8_t *record;
 	struct key undo;
@@ -361,6 +379,9 @@ static void seed_history(void)
 	free(record);
 	record = history_points_encode(&points, &len);
 	seed("points", 12, record, len);
+	free(record);
+	record = history_ages_encode(&ages, &len);
+	seed("ages", 13, record, len);
 	free(record);
 }
 

@@ -246,6 +246,12 @@ int disk_free_bytes(const char *path, uint64_t *out)
 	return 0;
 }
 
+uint64_t disk_size_bytes(const char *path)
+{
+	(void)path;
+	return (uint64_t)1 << 40;
+}
+
 uv_buf_t uv_buf_init(char *base, unsigned len)
 {
 	return (uv_buf_t){.base = base, .len = len};

@@ -74,7 +74,7 @@ unit_tests += {
   'store/fsm/transaction': {'deps': [store_dep]},
   'store/fsm/tree': {'deps': [store_dep]},
   'store/fsm/xattr': {'deps': [store_dep]},
-  'store/history/history': {'deps': [store_dep]},
+  'store/history/history': {'deps': [store_dep], 'wrap': ['statvfs64']},
   'store/state/checkpoint': {'deps': [store_dep]},
   'store/state/compaction': {
     'deps': [store_dep],

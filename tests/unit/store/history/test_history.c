@@ -2,13 +2,17 @@
 #include "tests/lib/test.h"
 
 #include <inttypes.h>
+#include <sys/param.h>
+#include <sys/statvfs.h>
 
 #include <xxhash.h>
 
 #include "store/backup/detach.h"
+#include "store/backup/writer.h"
 #include "store/base/bytes.h"
 #include "store/base/check.h"
 #include "store/format/version.h"
+#include "store/fsck/fsck.h"
 #include "store/history/history.h"
 #include "store/state/delta.h"
 #include "tests/lib/fixtures/store_fixture.h"
@@ -19,6 +23,8 @@
 #define HOUR_MS   (HISTORY_HOUR_S * UINT64_C(1000))
 #define KIB       UINT64_C(1024)
 #define MIB       (UINT64_C(1) << 20)
+#define GIB       (UINT64_C(1) << 30)
+#define DAY_NS    (24 * HOUR_NS)
 
 enum { ROOT = STORE_ROOT_INO };
 
@@ -30,16 +36,71 @@ static void open_session(struct store_fixture *f)
 		0);
 }
 
-static int set_up(void **state)
+/* The disk as statvfs(3) shows it, unless its size is 0. */
+static struct {
+	uint64_t size;
+	uint64_t free;
+} disk;
+
+int __real_statvfs64(const char *path, struct statvfs *st);
+int __wrap_statvfs64(const char *path, struct statvfs *st);
+
+int __wrap_statvfs64(const char *path, struct statvfs *st)
+{
+	if (disk.size == 0) {
+		return __real_statvfs64(path, st);
+	}
+	*st = (struct statvfs){
+		.f_frsize = 1, .f_blocks = disk.size, .f_bavail = disk.free};
+	return 0;
+}
+
+/* Prunes until nothing is left to do. */
+static struct history_status prune_at(struct store_fixture *f,
+				      struct history_now now)
+{
+	struct history_status status;
+	int rounds = 0;
+	int rv;
+
+	while ((rv = history_prune(f->store, &now, &status)) > 0) {
+		assert_true(++rounds < 100);
+	}
+	assert_int_equal(rv, 0);
+	return status;
+}
+
+/* The same with clocks that agree with the leader's. */
+static struct history_status prune(struct store_fixture *f)
+{
+	return prune_at(f, (struct history_now){f->time_ns,
+						(uint64_t)f->time_ns / 1000000,
+						true});
+}
+
+static struct store_fixture *start(unsigned cluster_version)
 {
 	struct store_fixture *f = fixture_new_closed();
 
+	disk.size = 0;
 	f->config.history =
 		(struct history_limits){100 * HOUR_MS, 256 * MIB, 0};
 	fixture_open(f);
 	open_session(f);
-	fixture_raise_version(f, CLUSTER_VERSION_HISTORY);
-	*state = f;
+	fixture_raise_version(f, cluster_version);
+	(void)prune(f);
+	return f;
+}
+
+static int set_up(void **state)
+{
+	*state = start(CLUSTER_VERSION_REMOVED_FILES);
+	return 0;
+}
+
+static int set_up_5(void **state)
+{
+	*state = start(CLUSTER_VERSION_HISTORY);
 	return 0;
 }
 
@@ -49,7 +110,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
-#define FIXTURE struct store_fixture *f, set_up, tear_down
+#define FIXTURE   struct store_fixture *f, set_up, tear_down
+#define VERSION_5 struct store_fixture *f, set_up_5, tear_down
 
 static void reopen(struct store_fixture *f, struct history_limits limits)
 {
@@ -75,20 +137,6 @@ static int forget(struct store_fixture *f, uint64_t revision)
 {
 	return fixture_run(f, (struct command){.type = COMMAND_FORGET,
 					       .target = revision});
-}
-
-/* Prunes until nothing is left to do. */
-static struct history_status prune(struct store_fixture *f)
-{
-	struct history_status status;
-	int rounds = 0;
-	int rv;
-
-	while ((rv = history_prune(f->store, f->time_ns, &status)) > 0) {
-		assert_true(++rounds < 100);
-	}
-	assert_int_equal(rv, 0);
-	return status;
 }
 
 static uint64_t size_of(struct store_fixture *f)
@@ -141,16 +189,59 @@ static int byte_at(struct store_fixture *f, uint64_t revision, const char *name,
 	return rv == 1 ? byte : rv;
 }
 
+/* Returns the only tree that fits the time, or -ENOTUNIQ, or an error. */
 static int64_t revision_at(struct store_fixture *f, int64_t time_ns)
 {
 	struct history *history;
-	uint64_t revision;
+	uint64_t first;
+	uint64_t last;
 	int rv;
 
 	assert_int_equal(history_open(&history, f->store), 0);
-	rv = history_find_time(history, time_ns, &revision);
+	rv = history_find_time(history, time_ns, &first, &last);
 	history_close(history);
-	return rv != 0 ? rv : (int64_t)revision;
+	if (rv != 0) {
+		return rv;
+	}
+	return first == last ? (int64_t)first : -ENOTUNIQ;
+}
+
+/* Creates a file that has one byte at each end. */
+static uint64_t create_sparse(struct store_fixture *f, const char *name,
+			      uint64_t size, char byte)
+{
+	const uint64_t ino = fixture_create(f, ROOT, name, "");
+
+	assert_int_equal(fixture_write(f, ino, 0, &byte, 1, 0), 0);
+	assert_int_equal(fixture_write(f, ino, size - 1, &byte, 1, 0), 0);
+	return ino;
+}
+
+/* Returns the revision before the removal. */
+static uint64_t remove_file(struct store_fixture *f, const char *name)
+{
+	const uint64_t before = store_revision(f->store);
+
+	assert_int_equal(fixture_unlink(f, ROOT, name), 0);
+	fixture_sweep(f);
+	return before;
+}
+
+static unsigned count_records(struct store_fixture *f, enum family family,
+			      enum history_kind kind)
+{
+	struct walk walk;
+	struct key prefix;
+	unsigned n = 0;
+
+	key_history(&prefix, kind);
+	walk_begin(&walk, f->store, &f->store->newest, family,
+		   family == FAMILY_HISTORY ? &prefix : NULL);
+	while (walk_next(&walk) > 0) {
+		n++;
+	}
+	walk_end(&walk);
+	return n;
 }
 
 /* ---- Saving ------------------------------------------------------------- */
@@ -163,7 +254,8 @@ TEST(there_is_no_history_below_its_cluster_version)
 
 	fixture_raise_version(f, CLUSTER_VERSION_HISTORY - 1);
 	assert_int_equal(history_open(&history, f->store), -EOPNOTSUPP);
-	assert_int_equal(history_prune(f->store, 0, &status), 0);
+	assert_int_equal(
+		history_prune(f->store, &(struct history_now){0}, &status), 0);
 	assert_int_equal(point(f, COMMAND_ADD_POINT, "a"), -EOPNOTSUPP);
 	fixture_free(f);
 }
@@ -219,7 +311,7 @@ TEST(an_append_saves_no_block_and_does_not_show_in_a_hole, FIXTURE)
 	assert_int_equal(byte_at(f, sparse + 2, "a", 20000), 'x');
 }
 
-TEST(only_a_large_file_that_was_overwritten_is_lost, FIXTURE)
+TEST(version_5_loses_only_a_large_file_that_was_overwritten, VERSION_5)
 {
 	const uint64_t end = HISTORY_FILE_BYTES_MAX;
 	const uint64_t ino = fixture_create(f, ROOT, "a", "");
@@ -304,6 +396,7 @@ TEST(a_leaders_wrong_clock_does_not_stop_the_retention, FIXTURE)
 	assert_int_equal(forget(f, store_revision(f->store)), 0);
 	f->time_ns -= 1000 * HOUR_NS;
 	overwrite(f, ino, "2");
+	(void)prune(f);
 	f->time_ns += 102 * HOUR_NS;
 	assert_int_equal(prune(f).horizon, store_revision(f->store));
 }
@@ -427,7 +520,7 @@ TEST(revisions_that_were_not_recorded_stay_missing, FIXTURE)
 	assert_int_equal(byte_at(f, first + 2, "a", 0), '2');
 }
 
-TEST(a_full_disk_keeps_only_named_points_and_copies_no_orphan, FIXTURE)
+TEST(version_5_keeps_only_named_points_on_a_full_disk, VERSION_5)
 {
 	const uint64_t old = fixture_create(f, ROOT, "old", "");
 	struct store_usage usage;
@@ -454,7 +547,7 @@ TEST(a_full_disk_keeps_only_named_points_and_copies_no_orphan, FIXTURE)
 	assert_int_equal(usage.orphan_bytes + usage.history_bytes, 0);
 }
 
-TEST(a_full_disk_deletes_a_large_file_of_a_named_point, FIXTURE)
+TEST(version_5_deletes_a_points_large_file_on_a_full_disk, VERSION_5)
 {
 	const uint64_t ino = fixture_create(f, ROOT, "a", "");
 	struct store_usage usage;
@@ -490,7 +583,7 @@ TEST(pruning_ignores_the_early_records_of_a_large_entry, FIXTURE)
 	key_block(&block, ino, 0);
 	key_undo(&key, FAMILY_DATA, &block, next);
 	batch_put_record(delta.batch, FAMILY_HISTORY, &key, "", 0);
-	key_history_event(&key, next);
+	key_history_of(&key, HISTORY_EVENT, next);
 	batch_put_record(delta.batch, FAMILY_HISTORY, &key, "", 0);
 	assert_int_equal(delta_write_batch(&delta), 0);
 	delta_end(&delta);
@@ -525,9 +618,449 @@ TEST(named_points_outlast_a_recovery, FIXTURE)
 	assert_int_equal(byte_at(f, store_revision(f->store) - 1, "a", 0), '2');
 }
 
+/* ---- Large files --------------------------------------------------------- */
+
+TEST(a_removed_file_of_any_size_stays_where_it_is, FIXTURE)
+{
+	const uint64_t ino = create_sparse(f, "a", GIB, 'a');
+	uint64_t before;
+
+	assert_int_equal(
+		fixture_write(f, ino, HISTORY_FILE_BYTES_MAX, "m", 1, 0), 0);
+	reopen(f, (struct history_limits){100 * HOUR_MS, 4 * GIB, 0});
+	before = remove_file(f, "a");
+	(void)prune(f);
+	assert_int_equal(byte_at(f, before, "a", GIB - 1), 'a');
+	assert_int_equal(byte_at(f, before, "a", HISTORY_FILE_BYTES_MAX), 'm');
+	assert_int_equal(count_records(f, FAMILY_HISTORY, HISTORY_BLOCK), 0);
+	assert_int_equal(count_records(f, FAMILY_DATA, 0), 3);
+	assert_int_equal(fsck_verify(f->store), 0);
+
+	assert_int_equal(forget(f, before + 1), 0);
+	(void)prune(f);
+	assert_int_equal(count_records(f, FAMILY_DATA, 0), 0);
+	assert_int_equal(size_of(f), 0);
+}
+
+TEST(a_removed_file_is_in_no_backup_and_no_dump, FIXTURE)
+{
+	static char text[64 * KIB];
+	struct backup_writer *writer;
+	FILE *dump = tmpfile();
+	size_t total = 0;
+	ssize_t n;
+
+	fill(f, fixture_create(f, ROOT, "a", ""), 500000, 'a');
+	(void)remove_file(f, "a");
+	assert_int_equal(backup_writer_open(&writer, f->store, 1), 0);
+	while ((n = backup_writer_read(writer, text, sizeof(text))) > 0) {
+		total += (size_t)n;
+	}
+	backup_writer_close(writer);
+	assert_int_equal(n, 0);
+	assert_in_range(total, 1, BLOCK_SIZE);
+	assert_int_equal(store_dump(f->store, fileno(dump)), 0);
+	assert_in_range(lseek(fileno(dump), 0, SEEK_END), 1, BLOCK_SIZE);
+	assert_int_equal(fclose(dump), 0);
+}
+
+TEST(a_file_that_was_open_past_the_retention_ends_too, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "");
+
+	fill(f, ino, 50000, 'a');
+	assert_int_equal(fixture_unlink(f, ROOT, "a"), 0);
+	f->time_ns += 102 * HOUR_NS;
+	(void)prune(f);
+	fixture_sweep(f);
+	(void)prune(f);
+	assert_int_equal(count_records(f, FAMILY_DATA, 0), 0);
+	assert_int_equal(size_of(f), 0);
+}
+
+TEST(a_large_file_is_lost_only_to_a_huge_truncation, FIXTURE)
+{
+	const uint64_t mark = HISTORY_FILE_BYTES_MAX;
+	const uint64_t ino = create_sparse(f, "a", mark, 's');
+	const uint64_t small = store_revision(f->store);
+
+	assert_int_equal(fixture_write(f, ino, mark, "l", 1, 0), 0);
+	assert_int_equal(fixture_write(f, ino, mark, "m", 1, 0), 0);
+	assert_int_equal(fixture_resize(f, ino, mark), 0);
+	assert_int_equal(byte_at(f, small + 1, "a", mark), 'l');
+	assert_int_equal(byte_at(f, small + 2, "a", mark), 'm');
+	assert_int_equal(fixture_resize(f, ino, HISTORY_COPY_BYTES_MAX + 1), 0);
+	assert_int_equal(fixture_resize(f, ino, 0), 0);
+	assert_int_equal(byte_at(f, small + 4, "a", 0), -EFBIG);
+	assert_int_equal(byte_at(f, small, "a", mark - 1), 's');
+}
+
+TEST(an_upgrade_keeps_what_version_5_has_saved_and_lost, VERSION_5)
+{
+	const uint64_t ino = create_sparse(f, "a", 17 * MIB, 'a');
+	const uint64_t lost = store_revision(f->store);
+
+	assert_int_equal(fixture_write(f, ino, 0, "b", 1, 0), 0);
+	fixture_raise_version(f, CLUSTER_VERSION_REMOVED_FILES);
+	assert_int_equal(fixture_write(f, ino, 16 * MIB, "c", 1, 0), 0);
+	(void)remove_file(f, "a");
+	assert_int_equal(byte_at(f, lost, "a", 0), -EFBIG);
+	assert_int_equal(byte_at(f, lost + 1, "a", 0), 'b');
+	assert_int_equal(byte_at(f, lost + 1, "a", 16 * MIB), 0);
+	assert_int_equal(byte_at(f, lost + 2, "a", 16 * MIB), 'c');
+}
+
+/* ---- The disk ------------------------------------------------------------ */
+
+enum { TREE_FILES = 10 };
+
+/* Removes files of 1 GiB, and returns the revision before that. */
+static uint64_t remove_tree(struct store_fixture *f)
+{
+	char name[] = "0";
+	uint64_t before;
+
+	for (name[0] = '0'; name[0] < '0' + TREE_FILES; name[0]++) {
+		(void)create_sparse(f, name, GIB, 't');
+	}
+	before = store_revision(f->store);
+	for (name[0] = '0'; name[0] < '0' + TREE_FILES; name[0]++) {
+		(void)remove_file(f, name);
+	}
+	return before;
+}
+
+static int count_kept(struct store_fixture *f, uint64_t revision)
+{
+	char name[] = "0";
+	int n = 0;
+
+	for (; name[0] < '0' + TREE_FILES; name[0]++) {
+		n += byte_at(f, revision, name, GIB - 1) == 't';
+	}
+	return n;
+}
+
+static void use_default_limit(struct store_fixture *f, uint64_t size,
+			      uint64_t free_bytes)
+{
+	disk.size = size;
+	disk.free = free_bytes;
+	reopen(f, (struct history_limits){100 * HOUR_MS, 0, 128 * MIB});
+}
+
+TEST(the_default_limit_is_a_share_of_the_disk, FIXTURE)
+{
+	use_default_limit(f, 20 * GIB, 10 * GIB);
+	assert_int_equal(prune(f).limit_bytes, GIB);
+	disk.size = 2 * GIB;
+	assert_int_equal(prune(f).limit_bytes, 256 * MIB);
+}
+
+TEST(a_large_removal_stays_while_a_quarter_of_the_disk_is_free, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "");
+	struct history_status status;
+	uint64_t early;
+	uint64_t before;
+
+	use_default_limit(f, 20 * GIB, 6 * GIB);
+	fill(f, ino, 50000, 'a');
+	early = remove_file(f, "a");
+	before = remove_tree(f);
+	assert_int_equal(prune(f).loss, HISTORY_LOSS_NONE);
+	assert_int_equal(count_kept(f, before), TREE_FILES);
+
+	disk.free = 3 * GIB + 500 * MIB;
+	status = prune(f);
+	assert_int_equal(count_kept(f, before), TREE_FILES - 2);
+	assert_int_equal(status.loss, HISTORY_LOSS_DISK);
+	assert_int_equal(status.whole, before + 2);
+	assert_true(status.awaits_reclaim);
+	assert_int_equal(byte_at(f, early, "a", 49999), 'a');
+
+	f->time_ns += 102 * HOUR_NS;
+	(void)prune(f);
+	f->time_ns += 102 * HOUR_NS;
+	assert_int_equal(prune(f).loss, HISTORY_LOSS_NONE);
+	assert_int_equal(count_records(f, FAMILY_DATA, 0), 0);
+}
+
+TEST(a_removal_above_an_explicit_limit_leaves_the_rest, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "");
+	struct history_status status;
+	uint64_t early;
+	uint64_t before;
+
+	reopen(f, (struct history_limits){100 * HOUR_MS, 5 * GIB, 0});
+	fill(f, ino, 50000, 'a');
+	early = remove_file(f, "a");
+	assert_in_range(prune(f).undo_bytes, 3 * GIB, 4 * GIB);
+	before = remove_tree(f);
+	status = prune(f);
+	assert_int_equal(status.loss, HISTORY_LOSS_SIZE);
+	assert_true(status.horizon < early);
+	assert_int_equal(count_kept(f, before), 3);
+	assert_int_equal(byte_at(f, early, "a", 49999), 'a');
+}
+
+TEST(a_nearly_full_disk_leaves_a_small_history_alone, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "");
+	uint64_t before;
+
+	fill(f, ino, 500000, 'a');
+	before = store_revision(f->store);
+	use_default_limit(f, 20 * GIB, 110 * MIB);
+	overwrite(f, ino, "b");
+	assert_true(prune(f).lacks_space);
+	assert_int_equal(prune(f).loss, HISTORY_LOSS_NONE);
+	assert_int_equal(byte_at(f, before, "a", 499999), 'a');
+}
+
+TEST(a_full_disk_copies_no_large_truncation_and_says_so, FIXTURE)
+{
+	const uint64_t ino = create_sparse(f, "a", 2 * MIB, 'a');
+	const uint64_t before = store_revision(f->store);
+
+	use_default_limit(f, 20 * GIB, 10 * MIB);
+	assert_int_equal(fixture_resize(f, ino, 0), 0);
+	assert_int_equal(count_records(f, FAMILY_HISTORY, HISTORY_BLOCK), 0);
+	assert_int_equal(byte_at(f, before, "a", 0), -EFBIG);
+	assert_int_equal(prune(f).loss, HISTORY_LOSS_DISK);
+	assert_int_equal(prune(f).whole, before + 1);
+}
+
+TEST(a_copy_for_a_small_disk_gives_up_named_points_last, FIXTURE)
+{
+	struct history_status status;
+	uint64_t named;
+
+	(void)create_sparse(f, "a", 10 * MIB, 'a');
+	assert_int_equal(point(f, COMMAND_ADD_POINT, "p"), 0);
+	named = remove_file(f, "a");
+	(void)remove_tree(f);
+	assert_int_equal(history_shrink(f->store, 20 * MIB), 0);
+	assert_int_equal(byte_at(f, named, "a", 0), 'a');
+	assert_int_equal(count_records(f, FAMILY_DATA, 0), 2);
+	assert_int_equal(history_shrink(f->store, MIB), 0);
+	status = prune(f);
+	assert_int_equal(status.loss, HISTORY_LOSS_SNAPSHOT);
+	assert_int_equal(status.named_points, 1);
+	assert_int_equal(count_records(f, FAMILY_DATA, 0), 0);
+	assert_true(byte_at(f, named, "a", 0) < 0);
+}
+
+/* ---- Busy files ---------------------------------------------------------- */
+
+/* Writes like SQLite, with a new journal each time. */
+static void commit(struct store_fixture *f, uint64_t database, int byte)
+{
+	fill(f, fixture_create(f, ROOT, "journal", ""), 9000, byte);
+	fill(f, database, 40000, byte);
+	(void)remove_file(f, "journal");
+}
+
+TEST(a_busy_database_costs_only_its_own_past, FIXTURE)
+{
+	const uint64_t config = fixture_create(f, ROOT, "config", "");
+	const uint64_t database = fixture_create(f, ROOT, "db", "");
+	struct history_status status;
+	uint64_t before;
+	uint64_t named;
+
+	reopen(f, (struct history_limits){100 * HOUR_MS, 2 * MIB, 0});
+	fill(f, fixture_create(f, ROOT, "removed", ""), 300000, 'r');
+	fill(f, config, 1000, 'c');
+	commit(f, database, 'n');
+	assert_int_equal(point(f, COMMAND_ADD_POINT, "p"), 0);
+	named = store_revision(f->store);
+	commit(f, database, 'o');
+	before = remove_file(f, "removed");
+	for (int i = 0; i < 400; i++) {
+		commit(f, database, i < 399 ? 'x' : 'y');
+		if (i % 20 == 0) {
+			fill(f, config, 1000, 'd');
+			(void)prune(f);
+			assert_in_range(size_of(f), 0, 2 * MIB);
+		}
+	}
+	status = prune(f);
+	assert_int_equal(status.loss, HISTORY_LOSS_BUSY);
+	assert_int_equal(status.whole, STORE_FIRST_REVISION);
+	assert_int_equal(byte_at(f, before, "removed", 299999), 'r');
+	assert_int_equal(byte_at(f, before, "config", 999), 'c');
+	assert_int_equal(byte_at(f, before, "db", 0), -EFBIG);
+	assert_int_equal(byte_at(f, named, "db", 39999), 'n');
+	assert_int_equal(byte_at(f, store_revision(f->store) - 4, "db", 0),
+			 'x');
+}
+
+TEST(small_files_that_are_saved_by_rename_count_as_one_path, FIXTURE)
+{
+	uint64_t first = 0;
+	uint64_t before;
+	char name[16];
+
+	reopen(f, (struct history_limits){100 * HOUR_MS, MIB, 0});
+	fill(f, fixture_create(f, ROOT, "removed", ""), 200000, 'r');
+	before = remove_file(f, "removed");
+	for (int i = 0; i < 300; i++) {
+		(void)snprintf(name, sizeof(name), "tmp%d", i);
+		fill(f, fixture_create(f, ROOT, name, ""), INLINE_MAX, 's');
+		assert_int_equal(fixture_rename(f, ROOT, name, ROOT, "a", 0),
+				 0);
+		first = i == 0 ? store_revision(f->store) : first;
+	}
+	assert_int_equal(prune(f).loss, HISTORY_LOSS_BUSY);
+	assert_int_equal(byte_at(f, before, "removed", 0), 'r');
+	assert_int_equal(byte_at(f, first, "a", 0), -EFBIG);
+	assert_int_equal(byte_at(f, store_revision(f->store) - 1, "a", 0), 's');
+}
+
+TEST(a_removed_database_outlasts_the_busy_one_in_its_place, FIXTURE)
+{
+	uint64_t database;
+	uint64_t before;
+
+	reopen(f, (struct history_limits){100 * HOUR_MS, 2 * MIB, 0});
+	fill(f, fixture_create(f, ROOT, "db", ""), 500000, 'r');
+	before = remove_file(f, "db");
+	database = fixture_create(f, ROOT, "db", "");
+	for (int i = 0; i < 100; i++) {
+		commit(f, database, 'x');
+	}
+	assert_int_equal(prune(f).loss, HISTORY_LOSS_BUSY);
+	assert_int_equal(byte_at(f, before, "db", 499999), 'r');
+}
+
+/* ---- Wrong clocks -------------------------------------------------------- */
+
+/* Runs the node until the leader's time has advanced by `ns`. */
+static struct history_status run_for(struct store_fixture *f, int64_t ns,
+				     int64_t error_ns)
+{
+	const int64_t step_ns = MIN(ns, HOUR_NS / 6);
+	struct history_status status = {0};
+
+	for (; ns > 0; ns -= step_ns) {
+		f->time_ns += step_ns;
+		status = prune_at(
+			f, (struct history_now){f->time_ns + error_ns,
+						(uint64_t)f->time_ns / 1000000,
+						true});
+	}
+	return status;
+}
+
+static void overwrite_with_error(struct store_fixture *f, uint64_t ino,
+				 const char *text, int64_t error_ns)
+{
+	f->time_ns += error_ns;
+	overwrite(f, ino, text);
+	f->time_ns -= error_ns;
+}
+
+TEST(a_clock_that_is_ahead_for_less_than_an_hour_drops_nothing, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "0");
+	const uint64_t first = store_revision(f->store);
+
+	overwrite(f, ino, "1");
+	for (int i = 0; i < 8; i++) {
+		if (i % 2 == 0) {
+			reopen(f, f->config.history);
+		}
+		(void)run_for(f, HOUR_NS * 5 / 6, 30 * DAY_NS);
+		(void)run_for(f, HOUR_NS / 3, 0);
+	}
+	assert_int_equal(byte_at(f, first, "a", 0), '0');
+}
+
+TEST(a_leader_whose_clock_is_behind_drops_nothing, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "0");
+	const uint64_t first = store_revision(f->store);
+
+	/* All that is older has expired, so no earlier event protects it. */
+	f->time_ns += 40 * DAY_NS;
+	assert_int_equal(run_for(f, 2 * HOUR_NS, 0).horizon, first);
+	overwrite_with_error(f, ino, "1", -30 * DAY_NS);
+	reopen(f, f->config.history);
+	assert_int_equal(run_for(f, 99 * HOUR_NS, 0).horizon, first);
+	assert_int_equal(run_for(f, 4 * HOUR_NS, 0).horizon, first + 1);
+}
+
+TEST(time_that_a_node_was_down_counts_despite_restarts, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "0");
+	const uint64_t first = store_revision(f->store);
+
+	overwrite(f, ino, "1");
+	(void)prune(f);
+	f->time_ns += 102 * HOUR_NS;
+	for (int i = 0; i < 8; i++) {
+		reopen(f, f->config.history);
+		(void)run_for(f, HOUR_NS / 2, 0);
+	}
+	assert_int_equal(byte_at(f, first, "a", 0), -ENODATA);
+}
+
+TEST(a_node_that_catches_up_goes_by_the_leaders_times, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "0");
+	const uint64_t first = store_revision(f->store);
+	const int64_t late_ns = f->time_ns + 102 * HOUR_NS;
+
+	(void)run_for(f, HOUR_NS, 0);
+	(void)prune_at(f, (struct history_now){
+				  late_ns, (uint64_t)late_ns / 1000000, false});
+	overwrite(f, ino, "1");
+	f->time_ns = late_ns;
+	assert_int_equal(run_for(f, HOUR_NS, 0).horizon, first + 1);
+}
+
+TEST(a_time_that_fits_two_trees_finds_both, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "0");
+	const int64_t first = (int64_t)store_revision(f->store);
+	int64_t changed_ns;
+
+	(void)run_for(f, 3 * HOUR_NS, 0);
+	changed_ns = f->time_ns;
+	overwrite_with_error(f, ino, "1", -HOUR_NS);
+	(void)run_for(f, HOUR_NS, 0);
+	overwrite(f, ino, "2");
+	assert_int_equal(revision_at(f, changed_ns - 2 * HOUR_NS), first);
+	assert_int_equal(revision_at(f, changed_ns - HOUR_NS / 2), -ENOTUNIQ);
+	assert_int_equal(revision_at(f, changed_ns + HOUR_NS / 2), first + 1);
+	assert_int_equal(revision_at(f, f->time_ns), first + 2);
+}
+
+TEST(a_time_in_the_future_does_not_spoil_later_ones, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "0");
+	const int64_t first = (int64_t)store_revision(f->store);
+	const int64_t first_ns = f->time_ns;
+
+	overwrite_with_error(f, ino, "1", clock_realtime_ns() + DAY_NS);
+	overwrite(f, ino, "2");
+	overwrite(f, ino, "3");
+	assert_int_equal(revision_at(f, first_ns), -ENOTUNIQ);
+	assert_int_equal(revision_at(f, f->time_ns - 1), first + 2);
+	assert_int_equal(revision_at(f, f->time_ns), first + 3);
+}
+
 /* ---- A model ------------------------------------------------------------ */
 
-enum { ENTRIES = 750, FILE_BYTES_MAX = 256 * 1024 };
+enum { ENTRIES = 750, FILE_BYTES_MAX = 256 * 1024, FILES_MAX = 512 };
+
+/* The hashes of a tree's contents, in the order of a walk; 0: not kept. */
+struct contents {
+	uint64_t hashes[FILES_MAX];
+	size_t n;
+};
 
 static uint64_t mix(uint64_t hash, const void *bytes, size_t len)
 {
@@ -554,7 +1087,7 @@ static uint64_t hash_xattrs(struct store *store, const struct store_view *view,
 }
 
 static uint64_t hash_tree(struct store *store, const struct store_view *view,
-			  uint64_t ino)
+			  uint64_t ino, struct contents *contents)
 {
 	static char data[FILE_BYTES_MAX];
 	struct store_dirent entry;
@@ -567,6 +1100,10 @@ static uint64_t hash_tree(struct store *store, const struct store_view *view,
 	hash = hash_xattrs(store, view, ino, mix(0, &inode, sizeof(inode)));
 	if (S_ISREG(inode.mode)) {
 		n = store_read(store, view, ino, 0, data, sizeof(data), NULL);
+		assert_true(contents->n < FILES_MAX && (n >= 0 || n == -EFBIG));
+		contents->hashes[contents->n++] =
+			n < 0 ? 0 : mix(0, data, (size_t)n);
+		n = 0;
 	} else if (S_ISLNK(inode.mode)) {
 		assert_int_equal(store_readlink(store, view, ino, data), 0);
 		n = (ssize_t)strlen(data);
@@ -577,8 +1114,8 @@ static uint64_t hash_tree(struct store *store, const struct store_view *view,
 		return hash;
 	}
 	while (store_dir_next(dir, &entry) > 0) {
-		hash = mix(hash + hash_tree(store, view, entry.ino), entry.name,
-			   entry.name_len);
+		hash = mix(hash + hash_tree(store, view, entry.ino, contents),
+			   entry.name, entry.name_len);
 		store_dir_pause(dir);
 	}
 	store_dir_close(dir);
@@ -590,9 +1127,11 @@ struct model {
 	struct store_random random;
 	uint64_t revisions[ENTRIES];
 	uint64_t hashes[ENTRIES];
+	struct contents contents[ENTRIES];
 	size_t n;
 	uint64_t named[4]; /* 0: that point does not exist. */
 	size_t compared;
+	bool has_lost; /* Pruning has reported a loss. */
 };
 
 static void apply_random(struct model *m)
@@ -614,7 +1153,8 @@ static void apply_random(struct model *m)
 	random_learn(&m->random, f->results, f->n);
 	m->revisions[m->n] = store_revision(f->store);
 	view = store_view_open(f->store);
-	m->hashes[m->n++] = hash_tree(f->store, view, ROOT);
+	m->hashes[m->n] = hash_tree(f->store, view, ROOT, &m->contents[m->n]);
+	m->n++;
 	store_view_close(f->store, view);
 }
 
@@ -630,32 +1170,51 @@ static void toggle_point(struct model *m, size_t i)
 	m->named[i] = m->named[i] == 0 ? m->f->results[0].value : 0;
 }
 
-static void compare(struct model *m, uint64_t horizon)
+static void compare_tree(struct model *m, const struct store_view *view,
+			 size_t i, bool may_lack)
+{
+	struct contents found = {.n = 0};
+	bool is_same =
+		hash_tree(m->f->store, view, ROOT, &found) == m->hashes[i];
+
+	for (size_t k = 0; k < found.n; k++) {
+		is_same = is_same &&
+			  (found.hashes[k] == m->contents[i].hashes[k] ||
+			   (found.hashes[k] == 0 && may_lack));
+	}
+	if (!is_same) {
+		fail_msg("revision %" PRIu64 " differs", m->revisions[i]);
+	}
+	m->compared++;
+}
+
+static void compare(struct model *m, struct history_status status)
 {
 	struct store *store = m->f->store;
 
+	m->has_lost = m->has_lost || status.loss != HISTORY_LOSS_NONE;
 	for (size_t i = 0; i < m->n; i++) {
 		const uint64_t revision = m->revisions[i];
-		bool is_due = horizon != 0 && revision >= horizon;
+		const bool is_due =
+			status.horizon != 0 && revision >= status.horizon;
+		bool is_named = false;
 		struct store_view *view;
 		int rv;
 
 		for (size_t k = 0; k < ARRAY_SIZE(m->named); k++) {
-			is_due = is_due || m->named[k] == revision;
+			is_named = is_named || m->named[k] == revision;
 		}
 		rv = history_view_open(store, revision, &view);
-		assert_true(rv == 0 || (rv == -ENODATA && !is_due));
-		if (rv == 0 && (revision < horizon || i % 7 == m->n % 7)) {
-			if (hash_tree(store, view, ROOT) != m->hashes[i]) {
-				fail_msg("revision %" PRIu64 " differs",
-					 revision);
-			}
-			m->compared++;
+		assert_true(rv == 0 ||
+			    (rv == -ENODATA && !is_due && !is_named));
+		if (rv == 0 && (!is_due || is_named || i % 7 == m->n % 7)) {
+			compare_tree(m, view, i, m->has_lost && !is_named);
 		}
 		if (rv == 0) {
 			store_view_close(store, view);
 		}
 	}
+	assert_int_equal(fsck_verify(store), 0);
 }
 
 /* HISTORY_SEEDS=N tries more histories. */
@@ -668,7 +1227,7 @@ TEST(every_kept_tree_is_as_it_was)
 		struct model *m = check_calloc(1, sizeof(*m));
 		struct store_random *r = &m->random;
 
-		(void)set_up((void **)&m->f);
+		m->f = start(CLUSTER_VERSION_HISTORY);
 		random_init(r, seed);
 		while (m->n < ENTRIES) {
 			apply_random(m);
@@ -681,12 +1240,18 @@ TEST(every_kept_tree_is_as_it_was)
 			if (random_below(r, 300) == 0) {
 				(void)forget(m->f, m->revisions[m->n / 2] + 1);
 			}
+			if (m->n == ENTRIES / 3) {
+				fixture_raise_version(
+					m->f, CLUSTER_VERSION_REMOVED_FILES);
+			}
 			if (m->n % 75 == 0) {
-				compare(m, prune(m->f).horizon);
+				compare(m, prune(m->f));
 				reopen(m->f,
 				       (struct history_limits){
 					       random_below(r, 5) * 4 * HOUR_MS,
 					       MIB >> random_below(r, 4), 0});
+				m->has_lost |=
+					prune(m->f).loss != HISTORY_LOSS_NONE;
 			}
 		}
 		assert_true(m->compared > 20);

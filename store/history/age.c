@@ -1,0 +1,123 @@
+/*
+ * Decides what is older than the retention, although any clock may be wrong by
+ * any amount for less than an hour. Either of two proofs will do:
+ *
+ *   - The node has run for that long since it reached a revision. Marks record
+ *     that by the monotonic clock, which is never set.
+ *   - The times of the events are that old. This covers the time in which the
+ *     node was down or behind. It needs the time of day, which is trusted only
+ *     as far as a whole hour of running has confirmed it.
+ *
+ * A leader's clock may be behind, so each event also gets the time at which
+ * this node last knew that it had not happened yet (history_event.seen_ns).
+ */
+#include <string.h>
+#include <sys/param.h>
+
+#include "store/history/prune_i.h"
+
+enum {
+	NS_PER_MS = 1000000,
+	HOUR_MS = HISTORY_HOUR_S * 1000,
+	SAVE_MS = 60 * 1000,
+	LATE_SHARE = 16, /* Of the retention. */
+};
+
+int64_t age_lateness_ms(const struct store *store)
+{
+	const uint64_t ms = store->config.history.retention_ms / LATE_SHARE;
+
+	return (int64_t)MAX(MIN(ms, HOUR_MS), 1);
+}
+
+/*
+ * The true offset only grows, with each stop of the node, and the clock was
+ * right at some moment of the last hour.
+ */
+static void observe(struct history_ages *ages, int64_t offset_ms, bool is_first)
+{
+	ages->low_ms = is_first ? offset_ms : MIN(ages->low_ms, offset_ms);
+	ages->high_ms = is_first ? offset_ms : MAX(ages->high_ms, offset_ms);
+	if (ages->run_ms - ages->hour_run_ms < HOUR_MS) {
+		return;
+	}
+	ages->trusted_ms = ages->hour_run_ms == 0
+				   ? ages->low_ms
+				   : MIN(MAX(ages->trusted_ms, ages->low_ms),
+					 ages->high_ms);
+	ages->hour_run_ms = ages->run_ms;
+	ages->low_ms = offset_ms;
+	ages->high_ms = offset_ms;
+}
+
+/* Moves the last mark forward within one step. Returns true for a new one. */
+static bool mark(struct history_ages *ages, uint64_t revision, int64_t step_ms)
+{
+	const struct history_mark last =
+		ages->n_marks > 0 ? ages->marks[ages->n_marks - 1]
+				  : (struct history_mark){0};
+	const bool is_new = ages->n_marks == 0 ||
+			    last.run_ms / step_ms != ages->run_ms / step_ms;
+
+	if (revision <= last.revision) {
+		return false;
+	}
+	if (is_new) {
+		ages->marks = check_realloc(ages->marks,
+					    ++ages->n_marks * sizeof(last));
+	}
+	ages->marks[ages->n_marks - 1] =
+		(struct history_mark){revision, ages->run_ms};
+	return is_new;
+}
+
+/* Returns the revision of the newest mark of that age, and drops older ones. */
+static uint64_t find_aged(struct history_ages *ages, int64_t age_ms)
+{
+	uint32_t n = 0;
+
+	while (n < ages->n_marks &&
+	       ages->run_ms - ages->marks[n].run_ms >= age_ms) {
+		n++;
+	}
+	if (n == 0) {
+		return 0;
+	}
+	ages->n_marks -= n - 1;
+	memmove(ages->marks, ages->marks + n - 1,
+		ages->n_marks * sizeof(ages->marks[0]));
+	return ages->marks[0].revision;
+}
+
+bool age_update(struct store *store, const struct history_now *now,
+		uint64_t revision, struct age_limit *out)
+{
+	struct store_history *history = &store->history;
+	struct history_ages *ages = &history->ages;
+	const int64_t retention_ms =
+		(int64_t)store->config.history.retention_ms;
+	const bool is_first = ages->run_ms == 0 && history->monotonic_ms == 0;
+	int64_t trusted_ns = 0;
+	bool is_due;
+
+	if (history->monotonic_ms != 0) {
+		ages->run_ms +=
+			(int64_t)(now->monotonic_ms - history->monotonic_ms);
+	}
+	history->monotonic_ms = now->monotonic_ms;
+	observe(ages, now->time_ns / NS_PER_MS - ages->run_ms, is_first);
+	if (ages->hour_run_ms != 0) {
+		trusted_ns = (ages->run_ms + ages->trusted_ms) * NS_PER_MS;
+	}
+	if (now->is_current) {
+		ages->seen_ns = MAX(now->time_ns, trusted_ns);
+		atomic_store(&history->seen_ns, ages->seen_ns);
+	}
+	is_due = mark(ages, revision, age_lateness_ms(store)) ||
+		 ages->run_ms - history->saved_run_ms >= SAVE_MS;
+	out->revision = find_aged(ages, retention_ms);
+	out->revision = MIN(out->revision, revision);
+	out->time_ns = MAX(
+		MIN(now->time_ns, trusted_ns) - retention_ms * NS_PER_MS, 0);
+	return is_due;
+}

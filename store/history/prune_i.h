@@ -1,0 +1,76 @@
+/*
+ * The steps of history_prune(); prune.c runs them.
+ *
+ * Errors: as history_prune(). Thread: that of history_prune().
+ */
+#pragma once
+
+#include "store/history/history.h"
+#include "store/state/store_i.h"
+
+/* One call, which works on one view of the database. */
+struct prune {
+	struct history *history;
+	struct history_kept kept; /* The new record. */
+	struct db_batch *batch;
+	unsigned batched;
+};
+
+/* Counts a visited record, and writes the batch after enough of them. */
+int prune_step(struct prune *p);
+
+/* Deletes what p->kept and the records of the history rule out; in scan.c. */
+int prune_scan(struct prune *p);
+
+/* ---- age.c ---------------------------------------------------------- */
+
+/* Tells the age of revisions from the node's clocks. */
+struct age_limit {
+	uint64_t revision; /* It was reached more than the retention ago. */
+	int64_t time_ns;   /* So was this time; 0 if that is uncertain. */
+};
+
+/* Returns how long an expired revision may wait, so that scans are rare. */
+int64_t age_lateness_ms(const struct store *store);
+
+/* Returns true if store->history.ages should be saved. */
+bool age_update(struct store *store, const struct history_now *now,
+		uint64_t revision, struct age_limit *out);
+
+/* ---- budget.c ------------------------------------------------------- */
+
+/* The sizes that the settings and the disk allow. */
+struct budget {
+	uint64_t bytes; /* The present size. */
+	uint64_t named; /* The part that only removing a point frees. */
+	uint64_t most;  /* Above it, the history is cut down to `target`. */
+	uint64_t target;
+	bool is_short;     /* The disk has made `most` lower. */
+	bool exempts_last; /* `most` grows with history_kept_more.last_bytes. */
+	/* As in history_status. */
+	uint64_t limit_bytes;
+	uint64_t undo_bytes;
+	uint64_t spare_bytes;
+};
+
+/* Returns whether the node should keep more than the named points. */
+bool budget_is_on(const struct history *history);
+struct budget budget_measure(const struct history *history);
+
+/* ---- versions.c ----------------------------------------------------- */
+
+/* The replaced and removed contents after the horizon, by path. */
+struct versions;
+
+/*
+ * Reads them, and sets p->kept.more.last_bytes.
+ * Owns: the caller frees *out with free(), also after an error.
+ */
+int versions_read(struct prune *p, struct versions **out);
+
+/*
+ * Marks contents as dropped, as far as that helps to reach the budget's target,
+ * and raises p->kept.more.whole for those of quiet files. Returns their size.
+ */
+int64_t versions_drop(struct prune *p, struct versions *versions,
+		      const struct budget *budget);

@@ -1,0 +1,392 @@
+/*
+ * Walks through the history, deletes each record that no kept tree needs, and
+ * measures the rest. It reads no saved blocks.
+ *
+ * It skips what an unfinished entry has written early; its commit counts that.
+ */
+#include <errno.h>
+#include <sys/param.h>
+
+#include "store/history/prune_i.h"
+
+struct scan {
+	struct prune *p;
+	struct history *history;
+	uint64_t oldest;       /* The oldest revision besides named points. */
+	uint64_t recent_bytes; /* What is in neither count of p->kept. */
+
+	/* The last undo record, and the revision at which it ends. */
+	enum family family;
+	struct key key;
+	uint64_t tag;
+	/* A kept record of `key` that says it did not exist; see end_key(). */
+	struct key absent;
+	uint64_t *absent_bytes; /* Where it is counted, or NULL if none. */
+
+	/* The last mark (HISTORY_DROPPED) of one inode, or 0. */
+	struct walk marks;
+	uint64_t marked_ino;
+	uint64_t dropped;
+};
+
+static void delete_record(struct scan *s, const struct key *key)
+{
+	batch_delete_record(s->p->batch, FAMILY_HISTORY, key);
+}
+
+static int corrupt(const struct scan *s, const struct walk *walk)
+{
+	return store_note_corruption(s->history->store, FAMILY_HISTORY,
+				     &walk->key);
+}
+
+/* Sets s->dropped. */
+static int find_mark(struct scan *s, uint64_t ino)
+{
+	struct key key;
+	int rv;
+
+	if (ino == s->marked_ino) {
+		return 0;
+	}
+	s->marked_ino = ino;
+	s->dropped = 0;
+	key_history_of(&key, HISTORY_DROPPED, ino);
+	walk_seek(&s->marks, &key);
+	while ((rv = walk_next(&s->marks)) > 0) {
+		if (s->marks.key_len != 1 + HISTORY_PAIR_LEN) {
+			return corrupt(s, &s->marks);
+		}
+		if (key_history_number(&s->marks.key, 0) != ino) {
+			break;
+		}
+		if (key_history_number(&s->marks.key, 1) <=
+		    s->history->revision) {
+			s->dropped = key_history_number(&s->marks.key, 1);
+		}
+	}
+	return MIN(rv, 0);
+}
+
+/* ---- Undo records --------------------------------------------------- */
+
+/*
+ * Returns 1 if the tree at `revision`, which may be 0, needs the current undo
+ * record, or 0. A file that was created later, or was shorter, does not.
+ */
+static int is_needed_at(struct scan *s, uint64_t revision)
+{
+	struct store_view view = *s->history->view;
+	struct inode inode;
+	int rv;
+
+	if (revision == 0) {
+		return 0;
+	}
+	view.revision = revision;
+	rv = store_getattr(s->history->store, &view,
+			   bytes_get_be64(s->key.bytes), &inode);
+	if (rv != 0) {
+		return rv == -ENOENT ? 0 : rv;
+	}
+	return s->family != FAMILY_DATA ||
+	       inode.size > MAX(INLINE_MAX,
+				(uint64_t)key_undo_block_number(&s->key) *
+					BLOCK_SIZE);
+}
+
+/* These return the newest point in [from, s->tag), or 0. */
+static uint64_t named_point(const struct scan *s, uint64_t from)
+{
+	const struct history_points *points = &s->history->points;
+	uint32_t n = points->n;
+
+	while (n > 0 && points->at[n - 1].revision >= s->tag) {
+		n--;
+	}
+	return n > 0 && points->at[n - 1].revision >=
+				       MAX(from, s->history->points_from)
+		       ? points->at[n - 1].revision
+		       : 0;
+}
+
+static uint64_t hourly_point(const struct scan *s, uint64_t from)
+{
+	const struct history_hour *hours = s->p->kept.hours;
+	uint32_t n = s->p->kept.n_hours;
+
+	while (n > 0 && hours[n - 1].revision >= s->tag) {
+		n--;
+	}
+	return n > 0 && hours[n - 1].revision >= from ? hours[n - 1].revision
+						      : 0;
+}
+
+/*
+ * Sets *bytes to the count that the current undo record belongs to, or to NULL
+ * if it is not needed. It serves the revisions [from, s->tag).
+ */
+static int classify(struct scan *s, uint64_t from, uint64_t **bytes)
+{
+	struct history_kept *kept = &s->p->kept;
+	int rv = is_needed_at(s, named_point(s, from));
+
+	*bytes = &kept->named_bytes;
+	if (rv != 0) {
+		return MIN(rv, 0);
+	}
+	rv = find_mark(s, bytes_get_be64(s->key.bytes));
+	if (rv != 0 || (s->family == FAMILY_DATA && s->tag <= s->dropped)) {
+		*bytes = NULL;
+	} else if (s->tag > kept->horizon) {
+		*bytes = &s->recent_bytes;
+	} else {
+		rv = is_needed_at(s, hourly_point(s, from));
+		*bytes = rv > 0 ? &kept->hourly_bytes : NULL;
+	}
+	return MIN(rv, 0);
+}
+
+/*
+ * A name that has come and gone needs no record of its absence. Otherwise each
+ * temporary file would leave one for as long as an earlier point is kept.
+ */
+static int end_key(struct scan *s)
+{
+	struct db_value value;
+	int rv;
+
+	if (s->absent_bytes == NULL) {
+		return 0;
+	}
+	rv = store_get(s->history->store, s->history->view, s->family, &s->key,
+		       &value);
+	if (rv == 0) {
+		db_value_free(&value);
+	} else if (rv == -ENOENT) {
+		delete_record(s, &s->absent);
+		*s->absent_bytes -= s->absent.len;
+	}
+	s->absent_bytes = NULL;
+	return rv == -ENOENT ? 0 : rv;
+}
+
+/* Takes the contents out of a small file's inode. Returns the new length. */
+static size_t empty_inode(struct scan *s, const struct walk *walk)
+{
+	uint8_t record[UNDO_HEADER_LEN + RECORD_INODE_MAX];
+	struct record_inode inode;
+	size_t len;
+
+	if (walk->len == 0 || walk->value[0] != UNDO_VALUE ||
+	    record_inode_decode(&inode, bytes_get_be64(s->key.bytes),
+				walk->value + 1, walk->len - 1) != 0 ||
+	    !S_ISREG(inode.attr.mode) || inode.attr.size < UNDO_HEADER_LEN ||
+	    inode.attr.size > INLINE_MAX) {
+		return walk->len;
+	}
+	undo_header_encode(record, UNDO_EMPTIED, (size_t)inode.attr.size);
+	inode.attr.size = 0;
+	len = UNDO_HEADER_LEN +
+	      record_inode_encode(&inode, record + UNDO_HEADER_LEN);
+	batch_put_record(s->p->batch, FAMILY_HISTORY, &walk->key, record, len);
+	return len;
+}
+
+/* Deletes the current undo record with its block, or adds both to *bytes. */
+static void settle(struct scan *s, const struct walk *walk, uint64_t *bytes)
+{
+	const int block_len =
+		undo_header_decode(UNDO_BLOCK, walk->value, walk->len);
+	struct key block;
+
+	if (s->family == FAMILY_DATA && block_len >= 0) {
+		key_saved_block(&block, &s->key, s->tag);
+		if (bytes == NULL) {
+			delete_record(s, &block);
+		} else {
+			*bytes += block.len + (size_t)block_len;
+		}
+	}
+	if (bytes == NULL) {
+		delete_record(s, &walk->key);
+	} else if (s->family == FAMILY_INODE &&
+		   bytes != &s->p->kept.named_bytes && s->tag <= s->dropped) {
+		*bytes += walk->key.len + empty_inode(s, walk);
+	} else {
+		*bytes += walk->key.len + walk->len;
+	}
+}
+
+static int scan_undo(struct scan *s, const struct walk *walk)
+{
+	uint64_t from = s->tag;
+	enum family family;
+	uint64_t *bytes;
+	struct key key;
+	int rv = 0;
+
+	if (key_undo_decode(&walk->key, &family, &key, &s->tag) != 0) {
+		return corrupt(s, walk);
+	}
+	if (s->tag > s->history->revision) {
+		return 0;
+	}
+	if (family != s->family || key_compare(&key, &s->key) != 0) {
+		rv = end_key(s);
+		s->family = family;
+		s->key = key;
+		from = 0;
+	}
+	if (rv == 0) {
+		rv = classify(s, from, &bytes);
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	settle(s, walk, bytes);
+	if (bytes == NULL) {
+		return 0;
+	}
+	s->absent_bytes = NULL;
+	/* An append would fill a missing block without an undo record. */
+	if (walk->len == 0 && family != FAMILY_DATA &&
+	    s->tag <= s->p->kept.horizon) {
+		s->absent = walk->key;
+		s->absent_bytes = bytes;
+	}
+	return 0;
+}
+
+/* ---- Other records -------------------------------------------------- */
+
+/* The blocks of a removed file are needed like an undo record of its first. */
+static int scan_removed(struct scan *s, const struct walk *walk)
+{
+	const uint64_t ino = key_history_number(&walk->key, 0);
+	struct history_kept *kept = &s->p->kept;
+	struct history_contents file;
+	uint64_t *bytes;
+	uint32_t blocks;
+	int rv = end_key(s);
+
+	if (history_contents_decode(&file, walk->value, walk->len) != 0 ||
+	    file.bytes > STORE_VALUE_BYTES_LIMIT) {
+		return corrupt(s, walk);
+	}
+	s->family = FAMILY_DATA;
+	key_block(&s->key, ino, 0);
+	s->tag = file.tag;
+	if (rv != 0 || (rv = classify(s, 0, &bytes)) != 0) {
+		return rv;
+	}
+	if (bytes != NULL) {
+		*bytes += walk->key.len + walk->len + file.bytes;
+		kept->more.removed_bytes +=
+			bytes == &kept->hourly_bytes ? file.bytes : 0;
+		return 0;
+	}
+	blocks = (uint32_t)howmany(file.bytes, BLOCK_SIZE);
+	batch_delete_blocks(s->p->batch, ino, 0, blocks);
+	delete_record(s, &walk->key);
+	s->p->batched += blocks;
+	(void)atomic_fetch_add(&s->history->view->database->deleted_blocks,
+			       blocks);
+	return 0;
+}
+
+/* Keeps a record about `revision` only if it is `is_needed`. */
+static int keep_if(struct scan *s, const struct walk *walk, uint64_t revision,
+		   bool is_needed)
+{
+	if (revision > s->history->revision) {
+		return 0;
+	}
+	if (is_needed && s->history->horizon != 0) {
+		s->recent_bytes += walk->key.len + walk->len;
+	} else {
+		delete_record(s, &walk->key);
+	}
+	return 0;
+}
+
+/* For a mark or a version, whose keys have an inode and a revision. */
+static int scan_pair(struct scan *s, const struct walk *walk, bool is_mark)
+{
+	const uint64_t revision = key_history_number(&walk->key, is_mark);
+	int rv = walk->key_len != 1 + HISTORY_PAIR_LEN
+			 ? corrupt(s, walk)
+			 : find_mark(s,
+				     key_history_number(&walk->key, !is_mark));
+
+	if (rv != 0) {
+		return rv;
+	}
+	return keep_if(s, walk, revision,
+		       is_mark ? revision == s->dropped && revision > s->oldest
+			       : revision >
+					 MAX(s->dropped, s->p->kept.horizon));
+}
+
+static int scan_record(struct scan *s, struct walk *walk)
+{
+	const uint64_t horizon = s->p->kept.horizon;
+	uint64_t revision;
+	struct key next;
+
+	if (walk->key.len < 1 + sizeof(revision)) {
+		return 0;
+	}
+	revision = key_history_number(&walk->key, 0);
+	switch (walk->key.bytes[0]) {
+	case HISTORY_BLOCK:
+		key_history(&next, HISTORY_BLOCK + 1);
+		walk_seek(walk, &next);
+		return 0;
+	case HISTORY_EVENT: /* The one at the horizon is kept for its time. */
+		return revision == horizon && s->history->horizon != 0
+			       ? 0
+			       : keep_if(s, walk, revision, revision > horizon);
+	case HISTORY_STEP:
+		return keep_if(s, walk, revision, revision > horizon);
+	case HISTORY_DROPPED:
+	case HISTORY_VERSION:
+		return scan_pair(s, walk,
+				 walk->key.bytes[0] == HISTORY_DROPPED);
+	case HISTORY_REMOVED:
+		return scan_removed(s, walk);
+	case HISTORY_POINTS_FROM:
+		return 0;
+	default:
+		return scan_undo(s, walk);
+	}
+}
+
+int prune_scan(struct prune *p)
+{
+	struct history *h = p->history;
+	struct history_kept *kept = &p->kept;
+	struct scan s = {.p = p, .history = h};
+	struct walk walk;
+	struct key key;
+	int rv;
+
+	s.oldest = kept->n_hours > 0 ? kept->hours[0].revision : kept->horizon;
+	kept->named_bytes = 0;
+	kept->hourly_bytes = 0;
+	kept->more.removed_bytes = 0;
+	key_history(&key, HISTORY_DROPPED);
+	walk_begin(&s.marks, h->store, h->view, FAMILY_HISTORY, &key);
+	walk_begin_uncached(&walk, h->store, h->view, FAMILY_HISTORY);
+	while ((rv = walk_next(&walk)) > 0 &&
+	       (rv = scan_record(&s, &walk)) == 0 &&
+	       (rv = prune_step(p)) == 0) {
+	}
+	walk_end(&walk);
+	walk_end(&s.marks);
+	kept->pruned_bytes = h->recording.saved_bytes;
+	rv = rv != 0 ? rv : end_key(&s);
+	kept->pruned_bytes -=
+		s.recent_bytes + kept->named_bytes + kept->hourly_bytes;
+	return rv;
+}

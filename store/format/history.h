@@ -127,7 +127,8 @@ struct history_event {
 	int64_t time_ns;
 	uint64_t node_id; /* May be 0. */
 	uint32_t uid;     /* May be STORE_UID_UNKNOWN. */
-	/* If this node's clock was well past time_ns: its time. Otherwise 0. */
+	/* If this node's clock was well past time_ns: a little after its time.
+	 */
 	int64_t seen_ns;
 	char claim[EVENT_CLAIM_MAX + 1]; /* Unverified; may be empty. */
 };

@@ -109,6 +109,7 @@ bool age_update(struct store *store, const struct history_now *now,
 	if (ages->hour_run_ms != 0) {
 		trusted_ns = (ages->run_ms + ages->trusted_ms) * NS_PER_MS;
 	}
+	atomic_store(&history->now_ns, now->time_ns);
 	if (now->is_current) {
 		ages->seen_ns = MAX(now->time_ns, trusted_ns);
 		atomic_store(&history->seen_ns, ages->seen_ns);

@@ -74,7 +74,7 @@ struct store_view {
 	bool is_named;     /* A named point has that revision. */
 };
 
-/* The times of the last event that was saved; see undo_end_command(). */
+/* The times of the last event that was saved, or zeros after a start. */
 struct history_times {
 	int64_t time_ns;
 	int64_t latest_ns; /* The later of its two. */
@@ -99,6 +99,7 @@ struct store_history {
 	atomic_bool has_skipped;          /* Contents, for lack of space. */
 	atomic_uint_fast64_t bytes;
 	atomic_int_fast64_t seen_ns; /* A copy of ages.seen_ns. */
+	atomic_int_fast64_t now_ns;  /* The time of the last pruning. */
 };
 
 /* An orphan inode in the queue of store_sweep(). */

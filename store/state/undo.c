@@ -51,7 +51,6 @@ int undo_load(struct store *store)
 	int rv = past_get_recording(store, &store->newest, &history->recording);
 
 	(void)undo_check_space(store, store->newest.database);
-	history->last.time_ns = INT64_MAX; /* It is unknown. */
 	if (rv == 0) {
 		rv = past_get_ages(store, &store->newest, &history->ages);
 	}
@@ -215,19 +214,26 @@ void undo_begin_orphan(struct delta *delta, const struct inode *orphan)
  */
 static int64_t check_time(struct delta *delta)
 {
-	const int64_t seen_ns = atomic_load(&delta->store->history.seen_ns);
+	const struct store_history *history = &delta->store->history;
 	const int64_t time_ns = delta->time_ns;
 	struct history_times *last = &delta->undo.last;
-	int64_t latest_ns =
-		seen_ns - CLOCK_TOLERANCE_NS > time_ns ? seen_ns : time_ns;
+	/* A leader's clock is wrong, so even a node that lags knows better. */
+	const bool is_set_back = last->time_ns - CLOCK_TOLERANCE_NS > time_ns;
+	const int64_t seen_ns =
+		MAX(atomic_load(&history->seen_ns),
+		    is_set_back ? atomic_load(&history->now_ns) : 0);
+	int64_t latest_ns = seen_ns - CLOCK_TOLERANCE_NS > time_ns
+				    ? seen_ns + CLOCK_TOLERANCE_NS
+				    : time_ns;
 	struct key key;
 
 	/* Clocks at the edge of the tolerance must not make many steps. */
 	if (last->latest_ns > latest_ns &&
-	    last->latest_ns - 2 * CLOCK_TOLERANCE_NS < latest_ns) {
+	    last->latest_ns - 3 * CLOCK_TOLERANCE_NS < latest_ns) {
 		latest_ns = last->latest_ns;
 	}
-	if (time_ns < last->time_ns || latest_ns < last->latest_ns) {
+	if (time_ns < last->time_ns || latest_ns < last->latest_ns ||
+	    last->time_ns == 0) {
 		key_history_of(&key, HISTORY_STEP, delta->undo.tag);
 		put(delta, &key, "", 0);
 	}

@@ -1,7 +1,8 @@
 #!/bin/sh
 #
 # Measures what the history costs: small writes beside a cluster without it, a
-# read in the past as later changes add up, and the longest write during pruning.
+# read in the past as later changes add up, the longest write during pruning, a
+# past listing as removed names add up, and the bytes that overwrites write.
 #
 # Usage: tests/bench/run_history.sh [BUILD [ROUNDS [CHANGES]]]
 #   ROUNDS   turns of one second for each figure (default: 9)
@@ -20,6 +21,7 @@ changes=${3:-100000}
 NODE_OPTIONS= # Measure the default configuration.
 bench=$build/tests/bench/bench_mount
 M=$WORK/m1
+S=$WORK/m7 # A single node.
 
 # measure FIELD OPERATION MILLISECONDS PATH: prints a figure of bench_mount.
 measure() {
@@ -52,6 +54,39 @@ print_read() {
 	echo "a read after $1 changes: $(measure 3 read 2000 "$M/.rev/$before/file") ms"
 }
 
+# listing_ms N: lists a directory as it was before N temporary names.
+listing_ms() {
+	mkdir "$S/names$1" && : >"$S/names$1/kept"
+	listed=$(cat "$S/.revision")
+	(cd "$S/names$1" && seq -f 'a%.0f' "$1" | xargs touch &&
+		seq -f 'a%.0f' "$1" | xargs rm) || fail "the names are not made"
+	for _ in $(seq "$rounds"); do
+		began=$(now_ms)
+		ls "$S/.rev/$listed/names$1" >/dev/null || fail "it is not listed"
+		echo $(($(now_ms) - began))
+	done >"$WORK/listings"
+	median "$WORK/listings"
+}
+
+written_bytes() {
+	sed -n 's/^wchar: //p' "/proc/$(pid_of 7)/io"
+}
+
+# print_amplification [OPTION...]: overwrites 1,000 files 200 times each, on a
+# new node.
+print_amplification() {
+	rm -rf "$WORK/d7"
+	{ launch_node 7 --bootstrap "$@" && node_becomes 7 leader; } >"$OUTPUT" 2>&1 ||
+		fail "a single node does not start"
+	python3 -c 'import os, sys
+files = [os.open(f"{sys.argv[1]}/{i}", os.O_WRONLY | os.O_CREAT) for i in range(1000)]
+for fd in files * 200:
+    os.pwrite(fd, os.urandom(4096), 0)' "$S" || fail "the files are not written"
+	sleep 10 # For compactions.
+	echo "bytes written for each byte of 4 KiB overwrites, ${*:-by default}:" \
+		"$(written_bytes | awk '{ printf "%.1f", $1 / (200000 * 4096) }')"
+}
+
 seconds=1
 start_three 1 >"$OUTPUT" 2>&1 || fail "the cluster does not start"
 start_three 4 --history-retention 0 >"$OUTPUT" 2>&1 ||
@@ -74,3 +109,12 @@ echo "the longest write while $((bytes >> 20)) MiB are pruned:" \
 wait "$!" || fail "the history is not forgotten"
 [ "$(status_field 1 history-revision)" = "$revision" ] || fail "it is not pruned"
 stop_cluster >"$OUTPUT" 2>&1 || fail "a node has not stopped"
+
+for option in --history-retention=0 --history-bytes=256M; do
+	print_amplification "$option"
+	stop_node_of 7 >"$OUTPUT" 2>&1 || fail "the node has not stopped"
+done
+print_amplification
+echo "a past listing after $((changes / 10)) and $changes removed names:" \
+	"$(listing_ms $((changes / 10))) and $(listing_ms "$changes") ms"
+stop_cluster >"$OUTPUT" 2>&1 || fail "the node has not stopped"

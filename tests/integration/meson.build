@@ -37,6 +37,8 @@ quick_tests = {
   'faults/full_idle': [],
   'admin/health': [],
   'admin/history': [],
+  'faults/history_busy': ['250', '4M'], # Commits, and the history's size.
+  'faults/history_clocks': [],
   'posix/hidden_callers': [],
   'admin/huffctl': [],
   'admin/huffctl_check': [],
@@ -194,7 +196,8 @@ long_serial_tests = {
   'full_backlog': ['faults/full_backlog', [], 300],
   'full_flush_long': ['faults/full_flush', ['35'], 150],
   'huffctl_check_all': ['admin/huffctl_check', ['slow'], 400],
-  'history_limits': ['faults/history_limits', [], 300],
+  'history_busy_day': ['faults/history_busy', [], 1800],
+  'history_limits': ['faults/history_limits', [], 600],
   'history_model': ['faults/history_model', [], 1800],
   'huffctl_get_long': ['admin/huffctl_get', ['100'], 300],
   'huffctl_watch_no_quorum': ['admin/huffctl_watch', ['no_quorum'], 240],

@@ -6,6 +6,8 @@
 . "$(dirname "$0")/../lib/lib.sh"
 # shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/history_lib.sh
+. "$(dirname "$0")/../lib/history_lib.sh"
 
 need_fuse
 [ "$(id -u)" = 0 ] || skip_all "only root can mount a small file system"
@@ -20,8 +22,19 @@ overwrite() {
 	done
 }
 
-history_at_most() {
-	[ "$(status_field 1 history-bytes)" -le "$1" ]
+# leave_free MIB: resizes the disk.
+leave_free() {
+	mount -o "remount,size=$(($(df --output=used -m "$DISK" | tail -n 1) + $1))m" "$DISK"
+}
+
+has_free() {
+	[ "$(df --output=avail -m "$DISK" | tail -n 1)" -ge "$1" ]
+}
+
+# count_kept REVISION: counts the files in that tree's `big` that can be read.
+count_kept() {
+	in_shell sh 'for f in "$1"/*; do head -c 1 "$f" >/dev/null 2>&1 && echo; done |
+		wc -l' "$M/.rev/$1/big"
 }
 
 restart() {
@@ -57,10 +70,37 @@ check "the old one is whole" is "$sum" in_shell sh 'cksum <"$1"' "$M/.rev/second
 check "it is released" limit rmdir "$M/.rev/second"
 check "the node is healthy again" poll holds "$M/.health" ok
 
+check "the node gets the defaults" restart
+check "a small file is changed" in_shell sh 'echo new >"$1/key"' "$M"
+early=$(($(cat "$M/.revision") - 1))
+check "a tree is written" in_shell sh 'mkdir "$1/big" && for i in $(seq 15); do
+	head -c 40M /dev/urandom >"$1/big/$i" || exit; done' "$M"
+sums=$(in_shell sh 'cksum "$1"/big/*' "$M")
+before=$(cat "$M/.revision")
+check "it is removed" limit rm -r "$M/big"
+check "the history grows past its limit" poll not history_at_most $((600 << 20))
+check "the disk grows, for a second copy" mount -o remount,size=4g "$DISK"
+check "the removal is undone" limit "$HUFFCTL" revert --yes --to "$before" "$M/big"
+check "the tree is back" is "$sums" in_shell sh 'cksum "$1"/big/*' "$M"
+before=$(cat "$M/.revision")
+check "it is removed again" limit rm -r "$M/big"
+check "the node restarts" restart
+check "the older copy makes way" poll history_at_most $((900 << 20))
+check "the newer one is whole" is 15 count_kept "$before"
+check "the disk runs short" leave_free 150
+check "the node makes room" poll has_free 200
+check "and says so" grep history-dropped "$WORK/n1.log"
+check "a part of the removal stays" not is 0 count_kept "$before"
+check "so does the small file's past" holds "$M/.rev/$early/key" other
+check "the past is forgotten but for a point" in_shell sh \
+	'rmdir "$1/.rev/first" && echo other >"$1/key" && mkdir "$1/.rev/first" &&
+	cat "$1/.revision" >"$1/.ctl/forget"' "$M"
+check "its space returns" poll in_shell sh '[ "$(du -sm "$1" | cut -f 1)" -lt 400 ]' "$DISK"
+
 check "the limit exceeds the disk" restart --history-bytes 1GiB
 check "the disk shrinks" mount -o remount,size=600m "$DISK"
 check "twice its size is overwritten without an error" overwrite "$M/busy" 4 300
-check "the history gave way" grep history-dropped "$WORK/n1.log"
+check "the history gave way" history_at_most $((400 << 20))
 check "the point outlasted that" holds "$M/.rev/first/key" other
 check "the history returns with the space" \
 	poll in_shell sh 'echo x >"$1/key" && ls "$1/.rev/$(cat "$1/.revision")"' "$M"

@@ -3,6 +3,7 @@
 # Records the tree after each of many random operations on a cluster, and
 # compares every revision in .rev with that, on every member. Each round adds one
 # disturbance. A revision that is not kept must fail, and a named point never.
+# Nor may the quiet files lose anything to a busy file or a wrong clock.
 #
 # Usage: history_model.sh [OPERATIONS_PER_ROUND [SEED]]
 
@@ -13,14 +14,17 @@ TEST_TIMEOUT=${TEST_TIMEOUT:-1800}
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 # shellcheck source=tests/integration/lib/random_lib.sh
 . "$(dirname "$0")/../lib/random_lib.sh"
+# shellcheck source=tests/integration/lib/history_lib.sh
+. "$(dirname "$0")/../lib/history_lib.sh"
 
 need_fuse
+need_own_clocks
 [ "$(id -u)" = 0 ] || skip_all "it needs root"
 OPERATIONS=${1:-330}
 seed_random "${2:-}"
 echo "# seed $SEED"
 CALL_LIMIT=$((600 * TIME_FACTOR))
-NODE_OPTIONS="$NODE_OPTIONS --history-bytes 48M"
+NODE_OPTIONS="$NODE_OPTIONS --history-bytes 256M"
 MODEL=$(dirname "$0")/../lib/history_model.py
 M1=$WORK/m1
 MEMBERS="1 2 3"
@@ -67,7 +71,7 @@ name_point() {
 }
 
 restart() {
-	launch_node "$1" && node_serves "$1"
+	launch_node "$@" && node_serves "$1"
 }
 
 operate_and_kill() {
@@ -79,12 +83,11 @@ operate_and_kill() {
 		wait "$operator" && restart "$1"
 }
 
-# overwrite COUNT MEBIBYTE: overwrites that mebibyte of a file. The history saves
-# none beyond the 16th.
+# overwrite COUNT: overwrites a mebibyte of the busy file.
 overwrite() {
 	for _ in $(seq "$1"); do
-		limit dd if=/dev/urandom of="$M1/busy" bs=1M count=1 seek="$2" \
-			conv=notrunc status=none || return 1
+		limit dd if=/dev/urandom of="$M1/busy" bs=1M count=1 conv=notrunc \
+			status=none || return 1
 	done
 }
 
@@ -96,6 +99,15 @@ has_installed() {
 horizon_is() {
 	horizon=$(status_field "$1" history-revision) &&
 		[ "$horizon" != none ] && test "$horizon" "$2" "$3"
+}
+
+# Old attributes go only with their revisions.
+floods_until_thinned() {
+	horizon_is "$1" -gt "$CHECKED" && return
+	limit python3 -c 'import os, sys
+for _ in range(50):
+    os.setxattr(sys.argv[1], "user.a", os.urandom(65536))' "$M1/busy"
+	false
 }
 
 refuses_revision() {
@@ -116,6 +128,16 @@ verify_all
 check "and a follower" operate_and_kill $(($(leader_number 1 2 3) % 3 + 1))
 verify_all
 
+for error in -3600 $((30 * DAY)) $((-30 * DAY)); do
+	check "a leader's clock is off by $error s" lead_with_clock_error 2 "$error"
+	check "operations run under it" operate together
+	set_clock_error 2 0
+done
+verify_all
+for member in $MEMBERS; do
+	check "node $member has dropped nothing" horizon_is "$member" -eq 1
+done
+
 check "node 3 is killed" kill_node_of 3
 check "the others continue" operate together 1 2 1
 # The receiver of a snapshot deletes the sender's orphans.
@@ -123,7 +145,7 @@ in_shell sh 'cd "$1" && seq 9999 >m1/held && exec 3<m1/held 4<m2/held &&
 	rm m1/held && : >holds && until [ -e release ]; do sleep 0.1; done' "$WORK" &
 holder=$!
 check "a removed file stays open" poll test -e "$WORK/holds"
-check "the logs are compacted" overwrite 160 16
+check "the logs are compacted" overwrite 160
 check "node 3 returns" restart 3
 check "by a snapshot" has_installed 3
 check "a fourth node joins" join_node 4
@@ -152,19 +174,40 @@ check "operations continue" operate together
 check "another point is named" name_point third
 verify_all
 
+check "the busy file is written" overwrite 2
 ROUND=$((ROUND + 1))
-overwrite 100 0 &
+BUSY=$(($(revision) - 1))
+overwrite 400 &
 writer=$!
-check "a busy file fills the history during a kill" operate_and_kill 4
+check "it fills the history during a kill" operate_and_kill 4
 check "its writes succeed" wait "$writer"
 for member in $MEMBERS; do
-	check "node $member prunes" poll horizon_is "$member" -gt "$CHECKED"
+	check "node $member drops its past" poll fails_with "too large" \
+		limit cat "$WORK/m$member/.rev/$BUSY/busy"
+	check "but no revision" horizon_is "$member" -lt "$CHECKED"
 done
+verify_all
+
+# From here on, any contents and revisions may go, except for the named points.
+export MAY_LACK=true
+for member in $MEMBERS; do
+	check "node $member stops" stop_node_of "$member"
+	check "and gets a tiny limit" restart "$member" --history-bytes 64K
+done
+for member in $MEMBERS; do
+	check "node $member prunes" poll floods_until_thinned "$member"
+done
+check "operations continue" operate together
 verify_all
 check "operations continue" operate together
 CHECKED=0
 verify_all
 
+unset MAY_LACK
+for member in $MEMBERS; do
+	check "node $member stops" stop_node_of "$member"
+	check "and gets its limit back" restart "$member"
+done
 # This makes room, so that pruning does not overtake the reverts.
 check "the points are released" limit rmdir "$M1/.rev/second" "$M1/.rev/third"
 POINTS=

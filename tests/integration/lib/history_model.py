@@ -6,6 +6,7 @@ history_model.py run MODEL SEED COUNT alone|together MOUNT...
     run, which records what has become of its last operation.
 history_model.py verify MODEL SEED FROM MOUNT [POINT=REVISION...]
     Checks each revision from FROM on, a sample of older ones, and the points.
+    With $MAY_LACK, only the points must have all contents.
 history_model.py revert MODEL SEED COUNT FROM MOUNT
     Reverts subtrees to random revisions from FROM on, with $HUFFCTL.
 """
@@ -30,6 +31,10 @@ FILES_MAX = 10
 BLOCK = 16384
 SIZES = [0, 1, 7, 100, 100, 2048, 2049, 5000, BLOCK - 1, BLOCK, BLOCK + 1]
 OFFSETS = SIZES + [2 * BLOCK, 3 * BLOCK + 5]
+# Beyond the size that the first format of the history could keep.
+LARGE = 1024 * BLOCK
+LARGE_OFFSETS = [LARGE - 1, LARGE, LARGE + BLOCK + 1]
+GONE = "no longer kept"
 # Operations are drawn without regard to the rules, so some are refused.
 REFUSALS = {errno.EEXIST, errno.EINVAL, errno.EISDIR, errno.ELOOP, errno.ENODATA,
             errno.ENOENT, errno.ENOTDIR, errno.ENOTEMPTY, errno.EPERM}
@@ -52,6 +57,24 @@ class Record:
         self.gap = "same"
 
 
+def read_value(path, size):
+    """Of a large file, reads only the two ranges that are ever written."""
+    try:
+        fd = os.open(path, os.O_RDONLY)
+    except OSError as error:
+        if error.errno == errno.EFBIG:
+            return GONE
+        raise
+    try:
+        if size < LARGE - BLOCK:
+            data = os.read(fd, size + 1)
+        else:
+            data = os.read(fd, 32 * BLOCK) + os.pread(fd, size, LARGE - BLOCK)
+    finally:
+        os.close(fd)
+    return len(data), zlib.crc32(data)
+
+
 def describe(root):
     tree = {}
     first_names = {}
@@ -63,12 +86,7 @@ def describe(root):
         if stat.S_ISLNK(st.st_mode):
             value = os.readlink(path)
         elif stat.S_ISREG(st.st_mode):
-            fd = os.open(path, os.O_RDONLY)
-            try:
-                data = os.read(fd, st.st_size + 1)
-            finally:
-                os.close(fd)
-            value = len(data), zlib.crc32(data)
+            value = read_value(path, st.st_size)
         xattrs = {key: os.getxattr(path, key, follow_symlinks=False)
                   for key in os.listxattr(path, follow_symlinks=False)}
         tree[name] = File(st.st_mode, st.st_uid, st.st_gid, st.st_nlink,
@@ -182,6 +200,8 @@ class Worker:
         rng = self.rng
         file, other, new = self.pick(stat.S_ISREG), self.pick(), self.new_path()
         offset, xattr = rng.choice(OFFSETS), rng.choice(["user.a", "trusted.b"])
+        if rng.random() < 0.02:
+            offset = rng.choice(LARGE_OFFSETS)
         nofollow = {"follow_symlinks": False}
 
         def replace(path):
@@ -278,8 +298,10 @@ def allowed(records, revision):
     return []
 
 
-def compare(where, tree, trees):
-    if tree in trees:
+def compare(where, tree, trees, may_lack=False):
+    gone = {name for name, file in tree.items() if may_lack and file.value == GONE}
+    if tree in [{name: file._replace(value=GONE) if name in gone else file
+                 for name, file in wanted.items()} for wanted in trees]:
         return
     for wanted in trees:
         for name in sorted(tree.keys() | wanted.keys()):
@@ -288,17 +310,18 @@ def compare(where, tree, trees):
     sys.exit(f"{where} differs")
 
 
-def check_tree(model, root, revision):
+def check_tree(model, root, revision, may_lack=False):
     os.chdir(root)  # Each lookup of it would ask the leader.
     for name, records in model.items():
         trees = allowed(records, revision)
         if trees:
-            compare(f"{root}/{name}", describe(name), trees)
+            compare(f"{root}/{name}", describe(name), trees, may_lack)
 
 
 def is_shown(model, mount, revision):
     try:
-        check_tree(model, f"{mount}/.rev/{revision}", revision)
+        check_tree(model, f"{mount}/.rev/{revision}", revision,
+                   "MAY_LACK" in os.environ)
         return True
     except OSError as error:
         if (error.errno not in (errno.ENODATA, errno.ESTALE) or

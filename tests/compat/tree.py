@@ -7,6 +7,8 @@
     change DIR   renames, removes and overwrites parts of such a tree
     list DIR     prints one line for each name, with all that is stored about it
 """
+import contextlib
+import errno
 import hashlib
 import os
 import socket
@@ -14,6 +16,7 @@ import stat
 import sys
 
 BLOCK = 64 * 1024  # The store's block size.
+TTL = "user.huffleraft.ttl"
 
 
 def write(path, data, offset=0):
@@ -60,14 +63,18 @@ def has_revisions():
 
 
 def add_ttls():
-    """Later versions refuse the user's TTLs, and clear one at the chown."""
+    """From cluster version 5 on the user's TTLs are refused, and root sets them."""
     for name, owner in (("ttl_root", 0), ("ttl_user", 1234), ("ttl_chown", 1234)):
         write(name, b"expires in 20 days")
         os.chown(name, owner, 0)
         os.seteuid(owner)
-        os.setxattr(name, "user.huffleraft.ttl", b"480h")
+        with contextlib.suppress(PermissionError):
+            os.setxattr(name, TTL, b"480h")
         os.seteuid(0)
     os.chown("ttl_chown", 0, 0)
+    for name in ("ttl_user", "ttl_chown"):
+        if TTL not in os.listxattr(name):
+            os.setxattr(name, TTL, b"480h")
 
 
 def label(top):
@@ -98,8 +105,7 @@ def describe(path):
     fields = [path, stat.filemode(s.st_mode), s.st_ino, s.st_nlink, s.st_uid,
               s.st_gid, s.st_size, s.st_atime_ns, s.st_mtime_ns, s.st_ctime_ns]
     if stat.S_ISREG(s.st_mode):
-        with open(path, "rb") as file:
-            fields.append(digest(file.read()))
+        fields.append(digest_file(path))
     elif stat.S_ISLNK(s.st_mode):
         fields.append(digest(os.readlink(path)))
     for name in sorted(os.listxattr(path, follow_symlinks=False)):
@@ -113,6 +119,16 @@ def describe(path):
 
 def digest(data):
     return hashlib.sha256(data).hexdigest()[:16]
+
+
+def digest_file(path):
+    try:
+        with open(path, "rb") as file:
+            return digest(file.read())
+    except OSError as error:
+        if error.errno != errno.EFBIG:
+            raise
+        return "not-kept"  # An earlier tree may lack the contents of a file.
 
 
 def list_tree(top):

@@ -31,10 +31,9 @@ log_is_ahead_of_database() {
 	[ "$in_log" -gt $((in_database + 20)) ]
 }
 
-# Prints a listing without its root and without inode numbers, which differ
-# below .stale/.
+# Prints a listing without its root.
 comparable() {
-	sed -E '1d; s/( [-a-z][-rwxsStT]{9}) [0-9]+/\1/' "$1"
+	without_inodes "$1" | sed 1d
 }
 
 has_stale_tree() {

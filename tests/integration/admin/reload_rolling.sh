@@ -3,7 +3,9 @@
 # Reloads three nodes in turn while programs use all of them. No call may fail,
 # no lock may change hands, and every change must be there, and be reported.
 #
-# Usage: reload_rolling.sh [ROUNDS]    each round reloads every node (default: 20)
+# Usage: reload_rolling.sh [ROUNDS [COMMIT]]
+#   ROUNDS  each reloads every node (default: 20)
+#   COMMIT  the nodes begin with this release, which is built below $RELEASES
 
 # shellcheck disable=SC2016 # The inner shells expand their scripts.
 # shellcheck source=tests/integration/lib/lib.sh
@@ -11,6 +13,8 @@
 need_fuse
 # shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/release_lib.sh
+. "$(dirname "$0")/../lib/release_lib.sh"
 # shellcheck source=tests/integration/lib/keeper_lib.sh
 . "$(dirname "$0")/../lib/keeper_lib.sh"
 
@@ -135,12 +139,18 @@ has_every_event() {
 		END { exit NR + 1 < last }' "$WORK/events"
 }
 
+if [ $# = 2 ]; then
+	select_release "$2"
+	check "the release is built" build_release
+	install_program "$OLD"
+fi
 check "three nodes start" start
 check "programs start on all of them" start_programs
 for round in $(seq "$ROUNDS"); do
 	[ "$FAILED" = 0 ] || break
 	[ $((round % 2)) = 0 ] || check "a new program is installed" install_copy "$round"
 	check "round $round: the nodes reload, and the programs go on" reload_all
+	[ "$#:$round" != 2:1 ] || check "the upgrade is finished" poll finish_upgrade 2
 done
 check "no call has failed, and nobody else got the lock" stop_programs
 for i in 1 2 3; do
@@ -152,6 +162,7 @@ check "the holder wrote every line" has_each_once holder cat "$WORK/m2/lock"
 for i in 2 3; do
 	check "inotifywait on n$i saw every name go" poll has_reported_names "$i"
 done
+check "the cluster is at version $NEWEST" has_version 3 "$NEWEST"
 check "huffctl watch saw every event" \
 	poll has_every_event "$(limit cat "$WORK/m2/.revision")"
 check "no node lost its session or an event" \

@@ -85,3 +85,9 @@ finish_upgrade() {
 explains() {
 	limit grep "$2" "$WORK/m$1/.error"
 }
+
+# Prints a listing of tree.py without inode numbers, which differ below .stale/
+# and .rev/.
+without_inodes() {
+	sed -E 's/( [-a-z][-rwxsStT]{9}) [0-9]+/\1/' "$1"
+}

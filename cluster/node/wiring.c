@@ -122,17 +122,18 @@ static void blocked(void *ctx)
 static void failed(void *ctx, bool database_corrupt)
 {
 	struct node *node = ctx;
-	const struct err *fault = &node->replica.fault;
+	struct err fault = node->replica.fault;
 	char db[DATADIR_PATH_MAX];
 
 	status_wake(&node->status);
 	if (database_corrupt) {
 		/* Before fault_cb, which ends the process. */
 		install_database_path(&node->install, db);
-		repair_hints_mark_corrupt(&node->datadir, db, fault->text);
+		repair_hints_mark_corrupt(&node->datadir, db, fault.text);
+		repair_advise(&node->datadir, &fault);
 	}
 	if (node->config.fault_cb != NULL) {
-		node->config.fault_cb(node->config.ctx, fault);
+		node->config.fault_cb(node->config.ctx, &fault);
 	}
 }
 

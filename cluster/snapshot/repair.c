@@ -102,6 +102,17 @@ static bool ends_before_log(const struct replica *r, struct err *err)
 	return true;
 }
 
+void repair_advise(const struct datadir *datadir, struct err *err)
+{
+	struct repair_hints_members members;
+
+	if (repair_hints_load_members(datadir, &members) != 0 ||
+	    members.n <= 1) {
+		err_append(err, "; if only the history is damaged, huffctl "
+				"recover keeps the present tree");
+	}
+}
+
 /* Sets `needed` if the database is unusable and can be replaced. */
 static OFF_LOOP int open_own_store(struct repair *repair, struct err *err)
 {
@@ -181,6 +192,9 @@ int repair_open_store(struct repair *repair, struct err *err)
 	char placeholder[DATADIR_PATH_MAX + sizeof(PLACEHOLDER)];
 	int rv = open_own_store(repair, err);
 
+	if (!repair->needed && rv == -EBADMSG) {
+		repair_advise(r->datadir, err);
+	}
 	if (!repair->needed) {
 		return rv == 0 ? check_state(r, err) : rv;
 	}

@@ -77,6 +77,9 @@ struct repair {
  */
 int repair_open_store(struct repair *repair, struct err *err) OFF_LOOP;
 
+/* Adds the way out to an error of a corrupt database, on a sole member. */
+void repair_advise(const struct datadir *datadir, struct err *err);
+
 /* Enters the phase REPAIRING and connects to the known members. */
 void repair_begin(struct repair *repair) ON_LOOP;
 

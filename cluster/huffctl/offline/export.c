@@ -48,9 +48,15 @@ static int export_clone(void *ctx, const char *clone)
 	struct err err = {.text = ""};
 	struct store *store;
 	int status;
+	int rv = replay_open_clone(&store, datadir, clone,
+				   STORE_CLONE_TEMPORARY, &err);
 
-	if (replay_open_clone(&store, datadir, clone, STORE_CLONE_TEMPORARY,
-			      &err) != 0) {
+	/* Opening reads a part of the history. */
+	if (rv == -EBADMSG && datadir_remove_db(clone) == 0) {
+		rv = replay_open_salvaged(&store, datadir, clone, &err);
+	}
+	if (rv != 0) {
+		progress_erase();
 		return output_fail(err.exit_status, "%s: cannot be read: %s",
 				   datadir->db, err.text);
 	}

@@ -1,7 +1,8 @@
 /*
  * Recovers a cluster from one node's data directory:
  *
- *    1. verify the database, clone it to the next db-N, apply the log to that
+ *    1. verify the database, clone it to the next db-N, apply the log to that;
+ *       of a damaged database, copy only the present state if that is intact
  *    2. detach the clone from the former cluster, and check its tree
  *    3. mark the identity as unfinished; the mark names the clone
  *    4. replace all other files
@@ -22,6 +23,7 @@
 #include "cluster/huffctl/offline/replay.h"
 #include "cluster/huffctl/output.h"
 #include "cluster/huffctl/progress.h"
+#include "store/backup/salvage.h"
 #include "store/fsck/verify.h"
 
 enum { VERIFY_STEP_BYTES = 16 * 1024 * 1024 };
@@ -35,6 +37,8 @@ static int confirm(const struct datadir *datadir, bool yes, struct err *err)
 		"- Recent writes that did not reach this node will be missing.\n"
 		"- Uncommitted entries in its log will become committed, even "
 		"if their writes\n  were reported as failed.\n"
+		"- If the history is damaged, it and the named points will be "
+		"lost.\n"
 		"- The old members must stay down until their data directories "
 		"are emptied.\n",
 		datadir->cluster_id);
@@ -67,33 +71,54 @@ static int verify_database(const struct datadir *datadir, struct err *err)
 	return rv;
 }
 
+/* A point in the log may have been refused for the name of a lost one. */
+static int save(struct store *store, bool is_salvaged, uint64_t *index,
+		struct err *err)
+{
+	int rv = is_salvaged ? store_salvage_drop_points(store) : 0;
+
+	if (rv == 0) {
+		rv = store_flush(store, index);
+	}
+	if (rv != 0) {
+		store_fault(store, err);
+	}
+	return rv;
+}
+
 static int build_database(const struct datadir *datadir, const char *dir,
 			  struct err *err)
 {
 	struct store *store = NULL;
 	uint64_t index = 0;
 	int rv = verify_database(datadir, err);
+	const bool is_damaged = rv == -EBADMSG;
 
-	if (rv == 0) {
+	if (is_damaged) {
+		rv = replay_open_salvaged(&store, datadir, dir, err);
+	} else if (rv == 0) {
 		rv = replay_open_clone(&store, datadir, dir,
 				       STORE_CLONE_LASTING, err);
 	}
 	if (rv == 0) {
 		rv = replay_log(store, datadir, err);
 	}
-	if (rv == 0 && (rv = store_flush(store, &index)) != 0) {
-		store_fault(store, err);
+	if (rv == 0) {
+		rv = save(store, is_damaged, &index, err);
 	}
 	store_close(store);
-	if (rv == 0 && index == 0) {
-		rv = reject_unjoined(datadir, err);
+	if (rv != 0 || index == 0) {
+		return rv != 0 ? rv : reject_unjoined(datadir, err);
 	}
-	if (rv == 0) {
-		progress_erase();
-		(void)printf("This node has the entries up to %" PRIu64 ".\n",
-			     index);
+	progress_erase();
+	if (is_damaged) {
+		(void)fputs("The database is damaged, but the present tree is "
+			    "intact.\nThe history and all named points are "
+			    "lost.\n",
+			    stderr);
 	}
-	return rv;
+	(void)printf("This node has the entries up to %" PRIu64 ".\n", index);
+	return 0;
 }
 
 static int recover(struct datadir *datadir, struct err *err)

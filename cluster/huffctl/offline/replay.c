@@ -8,21 +8,39 @@
 #include "cluster/disk/file.h"
 #include "cluster/huffctl/progress.h"
 #include "cluster/log/log.h"
+#include "store/backup/salvage.h"
 #include "store/base/check.h"
 
-int replay_open_clone(struct store **out, const struct datadir *datadir,
-		      const char *dir, enum store_clone how, struct err *err)
+static int open_copy(struct store **out, const char *dir, struct err *err)
 {
 	const struct store_config config = {.dir = dir};
-	int rv = store_clone(datadir->db, dir, how, err);
+	const int rv = store_open(out, &config, err);
 
-	if (rv == 0) {
-		rv = store_open(out, &config, err);
-	}
 	if (rv == 0) {
 		store_stop_waiting(*out); /* A full disk is an error here. */
 	}
 	return rv;
+}
+
+int replay_open_clone(struct store **out, const struct datadir *datadir,
+		      const char *dir, enum store_clone how, struct err *err)
+{
+	const int rv = store_clone(datadir->db, dir, how, err);
+
+	return rv != 0 ? rv : open_copy(out, dir, err);
+}
+
+static int report_salvage(struct err *err)
+{
+	return progress_report("copying the present tree", -1, err);
+}
+
+int replay_open_salvaged(struct store **out, const struct datadir *datadir,
+			 const char *dir, struct err *err)
+{
+	const int rv = store_salvage(datadir->db, dir, report_salvage, err);
+
+	return rv != 0 ? rv : open_copy(out, dir, err);
 }
 
 static void explain(struct store *store, const struct datadir *datadir,

@@ -15,6 +15,10 @@
 int replay_open_clone(struct store **out, const struct datadir *datadir,
 		      const char *dir, enum store_clone how, struct err *err);
 
+/* The same with a full copy that lacks the history; see store_salvage(). */
+int replay_open_salvaged(struct store **out, const struct datadir *datadir,
+			 const char *dir, struct err *err);
+
 /*
  * Applies all entries that the clone lacks, committed or not. After an error,
  * the store is readable and has the entries before the cause.

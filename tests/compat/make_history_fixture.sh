@@ -55,7 +55,7 @@ write_flushed_changes() {
 		mkdir "$MNT/.rev/before-changes" &&
 		"$TREE" change "$MNT/old" && mark &&
 		rm "$MNT/large" "$MNT/blocks" && mark &&
-		restart_node # It deletes the orphan inodes.
+		stop_node && start_node # That deletes the orphan inodes.
 }
 
 # A killed daemon has not flushed these.

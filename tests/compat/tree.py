@@ -6,6 +6,8 @@
                  version 4, and TTLs at that version
     change DIR   renames, removes and overwrites parts of such a tree
     list DIR     prints one line for each name, with all that is stored about it
+
+Each command accepts several directories.
 """
 import contextlib
 import errno
@@ -138,6 +140,7 @@ def list_tree(top):
 
 if __name__ == "__main__":
     COMMANDS = {"create": create, "label": label, "change": change, "list": list_tree}
-    if len(sys.argv) != 3 or sys.argv[1] not in COMMANDS:
+    if len(sys.argv) < 3 or sys.argv[1] not in COMMANDS:
         sys.exit(__doc__)
-    COMMANDS[sys.argv[1]](sys.argv[2])
+    for directory in list(map(os.path.abspath, sys.argv[2:])):
+        COMMANDS[sys.argv[1]](directory)

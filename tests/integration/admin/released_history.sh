@@ -32,12 +32,13 @@ starts() {
 
 # has_trees FILE...: compares .rev/ with these listings.
 has_trees() {
+	cat "$@" | without_inodes - >"$WORK/wanted"
 	for listing in "$@"; do
-		echo "${listing##*/}:"
-		limit "$COMPAT/tree.py" list "$MNT/.rev/${listing##*/}" >"$WORK/found" &&
-			without_inodes "$listing" >"$WORK/wanted" &&
-			without_inodes "$WORK/found" | diff "$WORK/wanted" - || return 1
+		set -- "$@" "$MNT/.rev/${listing##*/}"
+		shift
 	done
+	limit "$COMPAT/tree.py" list "$@" >"$WORK/found" &&
+		without_inodes "$WORK/found" | diff "$WORK/wanted" -
 }
 
 # Later versions may add fields, and newer changes come first.

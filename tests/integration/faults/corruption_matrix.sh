@@ -222,7 +222,8 @@ survives_corruption() {
 		tail -n 20 "$LOG3"
 		return 1
 	}
-	if ! third_has_ended; then
+	# Pruning may find a corrupt history before the node has served.
+	if ! third_has_ended || { [ "$kind" = sst ] && has_logged node-failed; }; then
 		[ "$must" != refused ] || {
 			echo "it serves"
 			return 1

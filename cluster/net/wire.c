@@ -276,6 +276,7 @@ static void code_fields(struct codec *c, struct wire_message *m)
 	case WIRE_SNAPSHOT_END:
 	case WIRE_SNAPSHOT_ACK:
 	case WIRE_SNAPSHOT_REQUEST:
+	case WIRE_SNAPSHOT_OFFER:
 		code_snapshot(c, &m->snapshot);
 		return;
 	}

@@ -90,6 +90,8 @@ enum wire_type {
 	WIRE_SNAPSHOT_END = 67,
 	WIRE_SNAPSHOT_ACK = 68,
 	WIRE_SNAPSHOT_REQUEST = 69,
+	/* Only to peers that support CLUSTER_VERSION_REMOVED_FILES. */
+	WIRE_SNAPSHOT_OFFER = 70,
 };
 
 /* Why a connection was opened. */
@@ -252,14 +254,19 @@ struct wire_check {
 #define WIRE_ACK_CORRUPT (UINT64_MAX - 1)
 
 /*
- * The body of all snapshot frames except CHUNK. BEGIN uses stream and index,
- * FILE uses size and name, END uses stream, and ACK uses stream and size.
- * REQUEST uses index, for the lowest snapshot index that would be useful.
+ * The body of all snapshot frames except CHUNK. OFFER uses stream and index,
+ * BEGIN also size, FILE uses size and name, END uses stream, and ACK uses
+ * stream and size. REQUEST uses index, for the lowest snapshot index that would
+ * be useful.
  */
 struct wire_snapshot {
 	uint64_t stream; /* Identifies one transfer. */
 	uint64_t index;
-	uint64_t size; /* FILE: the file's size. ACK: bytes written so far. */
+	/*
+	 * BEGIN: the size of all files, or 0. FILE: the file's size. ACK: bytes
+	 * written so far, or after an OFFER the size that would fit well.
+	 */
+	uint64_t size;
 	char name[WIRE_TEXT];
 };
 

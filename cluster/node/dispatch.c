@@ -68,6 +68,7 @@ static ON_LOOP int route(struct node *node, const struct peer *peer,
 	case WIRE_SNAPSHOT_ACK:
 		snapshot_sender_on_ack(&node->sender, peer, &m->snapshot);
 		return 0;
+	case WIRE_SNAPSHOT_OFFER:
 	case WIRE_SNAPSHOT_BEGIN:
 	case WIRE_SNAPSHOT_FILE:
 	case WIRE_SNAPSHOT_CHUNK:
@@ -76,6 +77,12 @@ static ON_LOOP int route(struct node *node, const struct peer *peer,
 	default:
 		return rpc_receive(&node->replica, peer, m);
 	}
+}
+
+static bool is_for_receiver(enum wire_type type)
+{
+	return type == WIRE_SNAPSHOT_OFFER ||
+	       (type >= WIRE_SNAPSHOT_BEGIN && type <= WIRE_SNAPSHOT_END);
 }
 
 static void message_cb(void *ctx, struct peer *peer, struct wire_message *m)
@@ -91,8 +98,7 @@ static void message_cb(void *ctx, struct peer *peer, struct wire_message *m)
 	} else if (node->replica.phase == REPLICA_RUNNING) {
 		rv = route(node, peer, m);
 	} else if (node->replica.phase == REPLICA_REPAIRING &&
-		   m->type >= WIRE_SNAPSHOT_BEGIN &&
-		   m->type <= WIRE_SNAPSHOT_END) {
+		   is_for_receiver(m->type)) {
 		node->repair.received_ms = uv_now(&node->loop.uv);
 		rv = route(node, peer, m);
 	}

@@ -13,6 +13,7 @@
 
 #include "cluster/membership/transferee.h"
 #include "cluster/node/node_i.h"
+#include "store/history/fit.h"
 
 static ON_LOOP void connect_members(struct node *node,
 				    const struct consensus_view *view)
@@ -96,6 +97,8 @@ static ON_LOOP void reconcile_running(struct node *node)
 	}
 	compaction_disk_full(&node->compaction,
 			     disk_full_here(&node->disk_full));
+	history_make_room(r->store,
+			  snapshot_receiver_wanted_bytes(&node->receiver));
 	pruning_update(&node->pruning);
 
 	atomic_store(&node->is_second_cluster,

@@ -401,6 +401,7 @@ void wiring_start(struct node *node)
 	const struct snapshot_receiver_config receiver = {
 		.loop = &node->loop,
 		.datadir = &node->datadir,
+		.space = &node->space,
 		.peers = &node->peers,
 		.logger = &node->logger,
 		.ctx = node,

@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -28,6 +29,7 @@ enum {
 	QUEUE_BYTES_MAX = 4 * WIRE_SNAPSHOT_WINDOW_BYTES,
 	/* Bytes verified per job. The sender gets an ACK after each job. */
 	VERIFY_BYTES = 32 * 1024 * 1024,
+	LOG_BYTES = 96 * 1024 * 1024, /* What a log usually occupies. */
 };
 
 /* A queued BEGIN, FILE, CHUNK or END. */
@@ -382,6 +384,46 @@ static void enqueue(struct snapshot_receiver *r,
 	start_writing(r);
 }
 
+/* 0 may mean that it could not be measured, which only an attempt can show. */
+static uint64_t free_space(const struct snapshot_receiver *r)
+{
+	const uint64_t bytes = atomic_load(&r->config.space->free_bytes);
+
+	return bytes != 0 ? bytes : INT64_MAX;
+}
+
+/* Returns the space that the log, the reserve and its ballast need. */
+static uint64_t margin_bytes(const struct snapshot_receiver *r)
+{
+	return LOG_BYTES + 2 * r->config.space->config.reserve_bytes;
+}
+
+/* Leaves a quarter of the rest for compactions and for the tree to grow. */
+static void on_offer(struct snapshot_receiver *r, const struct peer *peer,
+		     const struct wire_snapshot *offer) ON_LOOP
+{
+	const uint64_t free_bytes = free_space(r);
+	const uint64_t rest = free_bytes - MIN(free_bytes, margin_bytes(r));
+
+	send_ack_to(r, peer->id, offer->stream,
+		    r->config.wanted_cb(r->config.ctx, offer->index)
+			    ? rest - rest / 4
+			    : WIRE_ACK_END);
+}
+
+/* Declines a snapshot that would not fit even in place of the ballast. */
+static bool declines_size(struct snapshot_receiver *r) ON_LOOP
+{
+	const uint64_t free_bytes = free_space(r);
+
+	if (r->size <= free_bytes + r->config.space->config.reserve_bytes) {
+		return false;
+	}
+	fail_transfer(r, WIRE_ACK_END, -ENOSPC);
+	r->unfit_bytes = free_bytes;
+	return true;
+}
+
 static void on_begin(struct snapshot_receiver *r, const struct peer *peer,
 		     const struct wire_message *m) ON_LOOP
 {
@@ -401,6 +443,7 @@ static void on_begin(struct snapshot_receiver *r, const struct peer *peer,
 		return;
 	}
 	r->index = m->snapshot.index;
+	r->size = m->snapshot.size;
 	r->active = true;
 	r->aborted = false;
 	r->ended = false;
@@ -412,7 +455,9 @@ static void on_begin(struct snapshot_receiver *r, const struct peer *peer,
 	logger_event(r->config.logger, LOGGER_INFO, "checkpoint-arrives",
 		     "peer=%016llx index=%llu", (unsigned long long)peer->id,
 		     (unsigned long long)m->snapshot.index);
-	enqueue(r, m);
+	if (!declines_size(r)) {
+		enqueue(r, m);
+	}
 }
 
 int snapshot_receiver_on_message(struct snapshot_receiver *r,
@@ -420,6 +465,10 @@ int snapshot_receiver_on_message(struct snapshot_receiver *r,
 				 const struct wire_message *m)
 {
 	if (r->closing) {
+		return 0;
+	}
+	if (m->type == WIRE_SNAPSHOT_OFFER) {
+		on_offer(r, peer, &m->snapshot);
 		return 0;
 	}
 	if (m->type == WIRE_SNAPSHOT_BEGIN) {
@@ -451,6 +500,16 @@ bool snapshot_receiver_lacks_space(const struct snapshot_receiver *r)
 {
 	return r->unfit_index != 0 &&
 	       r->config.wanted_cb(r->config.ctx, r->unfit_index);
+}
+
+uint64_t snapshot_receiver_wanted_bytes(const struct snapshot_receiver *r)
+{
+	const uint64_t size = r->size != 0 ? r->size : 2 * r->unfit_bytes;
+
+	if (r->active || !snapshot_receiver_lacks_space(r)) {
+		return 0;
+	}
+	return MIN(size, (uint64_t)INT64_MAX) + margin_bytes(r);
 }
 
 void snapshot_receiver_init(struct snapshot_receiver *r,

@@ -16,6 +16,7 @@
 #include <stdint.h>
 
 #include "cluster/disk/datadir.h"
+#include "cluster/disk/space.h"
 #include "cluster/loop/job.h"
 #include "cluster/net/peer.h"
 #include "store/base/logger.h"
@@ -25,6 +26,7 @@
 struct snapshot_receiver_config {
 	struct loop *loop;
 	const struct datadir *datadir;
+	const struct space *space;
 	struct peers *peers;
 	const struct logger *logger;
 	void *ctx;
@@ -43,7 +45,7 @@ struct snapshot_receiver {
 	struct snapshot_receiver_config config;
 	bool closing;
 
-	/* The last snapshot that filled the disk, and after how many bytes. */
+	/* The last snapshot that did not fit, and how many bytes did. */
 	uint64_t unfit_index; /* 0: none. */
 	uint64_t unfit_bytes;
 
@@ -58,6 +60,7 @@ struct snapshot_receiver {
 	uint64_t epoch;
 	uint64_t stream;
 	uint64_t index;
+	uint64_t size; /* 0 if the sender has not announced it. */
 	struct snapshot_frame *queue; /* Frames that wait for the worker. */
 	size_t queue_bytes;
 	struct job job;
@@ -88,7 +91,7 @@ void snapshot_receiver_init(
 void snapshot_receiver_stop(struct snapshot_receiver *r) ON_LOOP;
 
 /*
- * Handles SNAPSHOT_BEGIN, FILE, CHUNK and END.
+ * Handles SNAPSHOT_OFFER, BEGIN, FILE, CHUNK and END.
  * Errors: -EPROTO if a file name is invalid or the sender ignores the window.
  * The caller should then close the connection.
  */
@@ -105,6 +108,10 @@ void snapshot_receiver_installed(struct snapshot_receiver *r, int rv) ON_LOOP;
 
 /* Whether this node needs a snapshot, and the last one did not fit its disk. */
 bool snapshot_receiver_lacks_space(const struct snapshot_receiver *r) ON_LOOP;
+
+/* Returns the free space that it then needs for the next attempt, or 0. */
+uint64_t
+snapshot_receiver_wanted_bytes(const struct snapshot_receiver *r) ON_LOOP;
 
 /*
  * Describes why snapshots are rejected repeatedly, while this node still needs

@@ -1,12 +1,12 @@
 /*
  * The snapshot sender's state machine:
  *
- *   IDLE -> CHECKPOINTING -> STREAMING -> AWAITING_ACK -> CLEANING -> IDLE
- *                                              '-> VERIFYING -^
+ *   IDLE -> OFFERING -> CHECKPOINTING -> STREAMING -> AWAITING_ACK -> CLEANING
+ *                        '-> SHRINKING -^                  '-> VERIFYING -^
  *
- * A failure in any phase leads to CLEANING. At most one job runs on a worker
- * thread at a time. A transfer that is aborted during a job is cleaned up when
- * the job returns.
+ * A failure in any phase leads to CLEANING, and that to IDLE. At most one job
+ * runs on a worker thread at a time, except to stop the shrinking. A transfer
+ * that is aborted during a job is cleaned up when the job returns.
  *
  * Thread: loop, except for the *_work() functions.
  */
@@ -16,11 +16,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "cluster/snapshot/send.h"
 #include "store/base/check.h"
+#include "store/format/version.h"
 #include "store/fsck/verify.h"
 
 enum { TICK_MS = 1000 };
@@ -53,6 +55,7 @@ static int add_file(struct snapshot_sender *s, const char *name)
 	(void)snprintf(s->files[s->n_files].name, sizeof(s->files[0].name),
 		       "%s", name);
 	s->files[s->n_files++].size = (uint64_t)st.st_size;
+	s->size += (uint64_t)st.st_size;
 	return 0;
 }
 
@@ -83,10 +86,46 @@ static int list_files(struct snapshot_sender *s)
 	return rv;
 }
 
+static void log_shrinking(const struct snapshot_sender *s, int rv)
+{
+	logger_event(s->config.logger, LOGGER_WARNING, "checkpoint-shrunk",
+		     "peer=%016llx room=%llu result=\"%s\"",
+		     (unsigned long long)s->peer, (unsigned long long)s->room,
+		     rv == 0 ? "done" : strerror(-rv));
+}
+
 static int checkpoint_work(struct job *job)
 {
 	struct snapshot_sender *s = sender_of(job);
 	int rv = store_checkpoint(s->config.store, &s->dir_fd, &s->index);
+
+	if (rv != 0) {
+		return rv;
+	}
+	rv = history_fit_open(&s->fit, s->config.store, s->room,
+			      s->history_min);
+	if (rv != 0) {
+		log_shrinking(s, rv); /* The whole one may still fit. */
+	}
+	return s->fit.copy != NULL ? 0 : list_files(s);
+}
+
+static int shrink_work(struct job *job)
+{
+	return history_fit_run(&sender_of(job)->fit);
+}
+
+static int stop_work(struct job *job)
+{
+	history_fit_stop(
+		&CONTAINER_OF(job, struct snapshot_sender, stop_job)->fit);
+	return 0;
+}
+
+static int list_shrunk_work(struct job *job)
+{
+	struct snapshot_sender *s = sender_of(job);
+	const int rv = history_fit_close(&s->fit);
 
 	return rv != 0 ? rv : list_files(s);
 }
@@ -132,6 +171,7 @@ static int clean_work(struct job *job)
 	if (s->dir_fd >= 0) {
 		(void)close(s->dir_fd);
 	}
+	(void)history_fit_close(&s->fit);
 	store_checkpoint_end(s->config.store);
 	return 0;
 }
@@ -139,6 +179,8 @@ static int clean_work(struct job *job)
 /* ---- Loop ------------------------------------------------------------- */
 
 static void send_more(struct snapshot_sender *s) ON_LOOP;
+static void stop_done_cb(struct job *job, int rv) ON_LOOP;
+static void shrink_done_cb(struct job *job, int rv) ON_LOOP;
 
 static void clean_done_cb(struct job *job, int rv) ON_LOOP
 {
@@ -184,8 +226,11 @@ static void begin_pause(struct snapshot_sender *s) ON_LOOP
 	s->pauses[at] = (struct snapshot_pause){
 		.peer = s->peer,
 		.epoch = s->epoch,
-		.until_ms = now_ms(s) + SNAPSHOT_PAUSE_MS,
+		/* A disk that is too small must not keep this node busy. */
+		.until_ms = now_ms(s) + SNAPSHOT_PAUSE_MS + 2 * s->shrink_ms,
 		.declined_at = declined_at,
+		.has_shrunk =
+			s->shrink_ms != 0 || (last != NULL && last->has_shrunk),
 	};
 }
 
@@ -195,7 +240,11 @@ static void end_transfer(struct snapshot_sender *s, int rv) ON_LOOP
 	if (s->phase == SENDER_IDLE || s->phase == SENDER_CLEANING) {
 		return;
 	}
-	if (s->job.running) {
+	if (s->job.running || s->stop_job.running) {
+		if (s->phase == SENDER_SHRINKING && !s->aborted) {
+			job_start(&s->stop_job, s->config.loop, stop_work,
+				  stop_done_cb);
+		}
 		s->aborted = true;
 		return;
 	}
@@ -216,6 +265,13 @@ static void end_transfer(struct snapshot_sender *s, int rv) ON_LOOP
 	begin_pause(s);
 	s->phase = SENDER_CLEANING;
 	job_start(&s->job, s->config.loop, clean_work, clean_done_cb);
+}
+
+static void stop_done_cb(struct job *job, int rv)
+{
+	(void)rv;
+	end_transfer(CONTAINER_OF(job, struct snapshot_sender, stop_job),
+		     -ECANCELED);
 }
 
 /* Returns false if the transfer's connection was lost or replaced. */
@@ -278,7 +334,7 @@ static void timer_cb(uv_timer_t *timer)
 	assert_on_loop();
 	if (now_ms(s) - s->last_ack_ms > WIRE_SNAPSHOT_TIMEOUT_MS) {
 		end_transfer(s, -ETIMEDOUT);
-	} else if (s->phase == SENDER_AWAITING_ACK) {
+	} else if (s->phase != SENDER_STREAMING) {
 		CHECK(uv_timer_start(&s->timer, timer_cb, TICK_MS, 0) == 0);
 	} else {
 		send_more(s);
@@ -326,14 +382,48 @@ static void checkpoint_done_cb(struct job *job, int rv) ON_LOOP
 		end_transfer(s, rv != 0 ? rv : -ECONNRESET);
 		return;
 	}
+	if (s->fit.copy != NULL) {
+		s->phase = SENDER_SHRINKING;
+		job_start(&s->job, s->config.loop, shrink_work, shrink_done_cb);
+		return;
+	}
 	s->phase = SENDER_STREAMING;
 	s->began_ms = now_ms(s);
 	s->last_ack_ms = now_ms(s);
-	if (!send_header(s, WIRE_SNAPSHOT_BEGIN, "", 0)) {
+	if (!send_header(s, WIRE_SNAPSHOT_BEGIN, "", s->size)) {
 		end_transfer(s, -ECONNRESET);
 		return;
 	}
 	send_more(s);
+}
+
+static void start_checkpoint(struct snapshot_sender *s, uint64_t room) ON_LOOP
+{
+	(void)uv_timer_stop(&s->timer);
+	s->room = room;
+	s->phase = SENDER_CHECKPOINTING;
+	job_start(&s->job, s->config.loop, checkpoint_work, checkpoint_done_cb);
+}
+
+/* Asks the receiver for its room, or infers that from an earlier attempt. */
+static void find_room(struct snapshot_sender *s, const struct peer *peer,
+		      uint64_t declined_at) ON_LOOP
+{
+	s->history_min = declined_at == 0 ? SNAPSHOT_HISTORY_MIN : 0;
+	if (peer->newest_version < CLUSTER_VERSION_REMOVED_FILES) {
+		/* For other reasons it declines within the first window. */
+		const bool was_full = declined_at > WIRE_SNAPSHOT_WINDOW_BYTES +
+							    WIRE_CHUNK_MAX;
+
+		start_checkpoint(s, was_full ? declined_at / 2 : UINT64_MAX);
+		return;
+	}
+	s->phase = SENDER_OFFERING;
+	s->last_ack_ms = now_ms(s);
+	CHECK(uv_timer_start(&s->timer, timer_cb, TICK_MS, 0) == 0);
+	if (!send_header(s, WIRE_SNAPSHOT_OFFER, "", 0)) {
+		end_transfer(s, -ECONNRESET);
+	}
 }
 
 void snapshot_sender_start(struct snapshot_sender *s, uint64_t peer)
@@ -349,12 +439,13 @@ void snapshot_sender_start(struct snapshot_sender *s, uint64_t peer)
 	if (pause != NULL && now_ms(s) < pause->until_ms) {
 		return;
 	}
-	s->phase = SENDER_CHECKPOINTING;
 	s->peer = peer;
 	s->epoch = found->epoch;
 	s->stream++;
 	s->start_index = store_applied_index(s->config.store);
-	s->index = 0;
+	s->index = s->start_index;
+	s->size = 0;
+	s->shrink_ms = 0;
 	s->dir_fd = -1;
 	s->fd = -1;
 	s->next_file = 0;
@@ -368,7 +459,7 @@ void snapshot_sender_start(struct snapshot_sender *s, uint64_t peer)
 	s->chunk = check_malloc(WIRE_CHUNK_MAX);
 	logger_event(s->config.logger, LOGGER_INFO, "checkpoint-begun",
 		     "peer=%016llx", (unsigned long long)peer);
-	job_start(&s->job, s->config.loop, checkpoint_work, checkpoint_done_cb);
+	find_room(s, found, pause == NULL ? 0 : pause->declined_at);
 }
 
 static void verify_done_cb(struct job *job, int rv) ON_LOOP
@@ -384,17 +475,31 @@ static void verify_done_cb(struct job *job, int rv) ON_LOOP
 	end_transfer(s, -EBADMSG);
 }
 
-/* Checks whether corruption that the receiver found came from this disk. */
+/* Checks whether this node's database is the cause of a failure. */
 static void start_verifying(struct snapshot_sender *s) ON_LOOP
 {
-	if (s->phase != SENDER_AWAITING_ACK) {
-		/* The receiver cannot have verified a partial snapshot. */
-		end_transfer(s, -EPROTO);
-		return;
-	}
 	(void)uv_timer_stop(&s->timer);
 	s->phase = SENDER_VERIFYING;
 	job_start(&s->job, s->config.loop, verify_work, verify_done_cb);
+}
+
+static void shrink_done_cb(struct job *job, int rv)
+{
+	struct snapshot_sender *s = sender_of(job);
+
+	s->shrink_ms = MAX(now_ms(s) - s->began_ms, 1);
+	log_shrinking(s, rv);
+	if (s->aborted || s->closing) {
+		end_transfer(s, -ECANCELED);
+	} else if (rv == -EBADMSG || rv == -EIO) {
+		start_verifying(s);
+	} else if (rv != 0) {
+		end_transfer(s, rv);
+	} else {
+		s->phase = SENDER_CHECKPOINTING;
+		job_start(&s->job, s->config.loop, list_shrunk_work,
+			  checkpoint_done_cb);
+	}
 }
 
 void snapshot_sender_on_ack(struct snapshot_sender *s, const struct peer *peer,
@@ -413,11 +518,17 @@ void snapshot_sender_on_ack(struct snapshot_sender *s, const struct peer *peer,
 			s->follower = s->peer;
 			s->follower_index = s->index;
 		} else {
-			s->declined_at = s->sent;
+			s->declined_at = MAX(s->sent, 1);
 		}
 		end_transfer(s, 0);
+	} else if (ack->size == WIRE_ACK_CORRUPT &&
+		   s->phase != SENDER_AWAITING_ACK) {
+		/* The receiver cannot have verified a partial snapshot. */
+		end_transfer(s, -EPROTO);
 	} else if (ack->size == WIRE_ACK_CORRUPT) {
 		start_verifying(s);
+	} else if (s->phase == SENDER_OFFERING) {
+		start_checkpoint(s, ack->size);
 	} else if (ack->size > s->acked && ack->size <= s->sent) {
 		s->acked = ack->size;
 		send_more(s);
@@ -428,7 +539,8 @@ uint64_t snapshot_sender_retained_index(const struct snapshot_sender *s)
 {
 	uint64_t retained = 0;
 
-	if (s->phase == SENDER_CHECKPOINTING) {
+	if (s->phase == SENDER_OFFERING || s->phase == SENDER_CHECKPOINTING ||
+	    s->phase == SENDER_SHRINKING) {
 		retained = s->start_index;
 	} else if (s->phase == SENDER_STREAMING ||
 		   s->phase == SENDER_AWAITING_ACK) {
@@ -456,13 +568,17 @@ void snapshot_sender_release_follower(struct snapshot_sender *s)
 uint64_t snapshot_sender_progress(const struct snapshot_sender *s)
 {
 	const struct snapshot_pause *last = find_pause(s, s->peer, s->epoch);
+	const uint64_t shrink_ms = s->phase == SENDER_SHRINKING
+					   ? now_ms(s) - s->began_ms
+					   : s->shrink_ms;
+	const bool is_repeated = last != NULL && last->declined_at != 0 &&
+				 (last->has_shrunk || shrink_ms == 0);
 
 	if (s->phase == SENDER_IDLE ||
-	    (last != NULL && last->declined_at != 0 &&
-	     s->sent <= last->declined_at)) {
+	    (is_repeated && s->sent <= last->declined_at)) {
 		return 0;
 	}
-	return s->stream + s->sent + s->acks;
+	return s->stream + s->sent + s->acks + shrink_ms;
 }
 
 void snapshot_sender_peer_lost(struct snapshot_sender *s, uint64_t peer)

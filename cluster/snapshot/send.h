@@ -4,12 +4,17 @@
  * by file.
  *
  *   sender                                receiver (receive.h)
- *   creates a checkpoint
- *   BEGIN index          --------------->  creates a directory
+ *   OFFER index          --------------->
+ *                        <---------------  ACK the size that would fit well
+ *   creates a checkpoint, and shrinks its history to that size
+ *   BEGIN index, size    --------------->  creates a directory
  *   FILE name, CHUNK...  --------------->  writes the files
  *                        <---------------  ACK bytes written
  *   END                  --------------->  syncs, verifies and installs
  *                        <---------------  ACK end, or ACK corrupt
+ *
+ * An older receiver gets no OFFER. If it fills its disk, the next snapshot is
+ * made to fit half of what it has accepted.
  *
  * If the receiver reports corruption, the sender verifies its own checkpoint.
  * If that is corrupt too, this node must not continue: see corrupt_cb.
@@ -29,6 +34,7 @@
 #include "cluster/net/peer.h"
 #include "store/base/histogram.h"
 #include "store/base/logger.h"
+#include "store/history/fit.h"
 #include "store/store.h"
 
 enum {
@@ -37,6 +43,8 @@ enum {
 	SNAPSHOT_PAUSE_MS = 10000,
 	SNAPSHOT_PAUSES_MAX = 16,
 	SNAPSHOT_FILES_MAX = 65536,
+	/* This much history is sent unless the peer has declined a snapshot. */
+	SNAPSHOT_HISTORY_MIN = 16 * 1024 * 1024,
 };
 
 struct snapshot_sender_config {
@@ -51,7 +59,9 @@ struct snapshot_sender_config {
 
 enum sender_phase {
 	SENDER_IDLE,
+	SENDER_OFFERING,
 	SENDER_CHECKPOINTING,
+	SENDER_SHRINKING,
 	SENDER_STREAMING,
 	SENDER_AWAITING_ACK, /* END has been sent. */
 	SENDER_VERIFYING,    /* The receiver has reported corruption. */
@@ -69,6 +79,7 @@ struct snapshot_pause {
 	uint64_t epoch;
 	uint64_t until_ms;
 	uint64_t declined_at; /* The maximum on this connection. */
+	bool has_shrunk;      /* Any snapshot on this connection. */
 };
 
 struct snapshot_sender {
@@ -87,9 +98,15 @@ struct snapshot_sender {
 	uint64_t stream;      /* Increases with each transfer. */
 	uint64_t start_index; /* The applied index before the checkpoint. */
 	uint64_t index;       /* The index of the checkpoint. */
+	uint64_t room;        /* The size that it should not exceed. */
+	uint64_t history_min;
+	struct history_fit fit;
+	uint64_t shrink_ms;  /* How long the shrinking took, or 0 without it. */
+	struct job stop_job; /* Runs beside `job`, to end the shrinking. */
 	int dir_fd;
 	struct snapshot_file *files;
 	size_t n_files;
+	uint64_t size; /* Of all files. */
 	size_t next_file;
 	int fd;        /* The file being sent, or -1. */
 	uint64_t left; /* Unsent bytes of that file. */
@@ -148,6 +165,7 @@ void snapshot_sender_release_follower(struct snapshot_sender *s) ON_LOOP;
 /*
  * Returns a number that grows while the current transfer makes progress, for
  * callers that time out a stalled member. Returns 0 if there is no transfer, or
- * if it has not yet got further than an earlier one that the peer declined.
+ * if it has not yet got further than an earlier one that the peer declined. The
+ * first one with less history always counts, and so does the time to shrink it.
  */
 uint64_t snapshot_sender_progress(const struct snapshot_sender *s) ON_LOOP;

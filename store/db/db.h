@@ -158,6 +158,12 @@ int db_flush(struct db *db, struct err *err);
  */
 int db_checkpoint(struct db *db, const char *dir, struct err *err);
 
+/*
+ * Makes the manifest of the closed database in `dir` readable by RocksDB 7.8,
+ * atomically, as that of a checkpoint is. Errors: -ENOSPC, -EIO.
+ */
+int db_manifest_convert(const char *dir, struct err *err);
+
 /* Returns the size of all table files. */
 uint64_t db_disk_bytes(struct db *db);
 /* Estimates the size of the records whose keys begin with the byte `first`. */

@@ -34,14 +34,6 @@ struct db {
  */
 uint64_t db_log_failures(struct db *db);
 
-/* ---- manifest.c ------------------------------------------------------ */
-
-/*
- * Makes the manifest of the closed database in `dir` readable by RocksDB 7.8,
- * atomically. Errors, with `err` filled: -ENOSPC, -EIO.
- */
-int db_manifest_convert(const char *dir, struct err *err);
-
 /* ---- table_format.c -------------------------------------------------- */
 
 enum { DB_TABLE_PATH_MAX = DB_DIR_MAX + NAME_MAX + 2 };

@@ -70,6 +70,7 @@ void store_checkpoint_end(struct store *store)
 	}
 	checkpoint_path(database->dir, path);
 	(void)db_remove(path); /* The next checkpoint tries again. */
+	atomic_store(&store->history.lent_bytes, 0);
 	store->checkpoint_source = NULL;
 	database_unref(store, database);
 }

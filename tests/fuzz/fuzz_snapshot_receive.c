@@ -250,9 +250,11 @@ static void do_step(struct fuzz_input *in, enum step step) ON_LOOP
 static void begin(void) ON_LOOP
 {
 	static const struct logger logger = {.fd = -1};
+	static const struct space space;
 	const struct snapshot_receiver_config config = {
 		.loop = &now.loop,
 		.datadir = &now.datadir,
+		.space = &space,
 		.logger = &logger,
 		.wanted_cb = wanted_cb,
 		.received_cb = received_cb,

@@ -53,3 +53,10 @@ struct db_backlog db_backlog(struct db *db)
 	(void)db;
 	return (struct db_backlog){0};
 }
+
+int db_manifest_convert(const char *dir, struct err *err)
+{
+	(void)dir;
+	(void)err;
+	return 0;
+}

@@ -27,6 +27,7 @@ struct fixture {
 	struct loop loop;
 	struct logger logger;
 	struct datadir datadir;
+	struct space space;
 	char dir[TEMPDIR_MAX];
 	char db[DATADIR_PATH_MAX]; /* The receiver's target directory. */
 	struct peer peer;
@@ -132,6 +133,7 @@ static int set_up(void **state)
 	config = (struct snapshot_receiver_config){
 		.loop = &f->loop,
 		.datadir = &f->datadir,
+		.space = &f->space,
 		.logger = &f->logger,
 		.ctx = f,
 		.wanted_cb = wanted_cb,
@@ -754,4 +756,45 @@ TEST(stopping_during_installation_keeps_the_files, FIXTURE)
 	assert_true(dir_exists(f));
 	snapshot_receiver_installed(&f->receiver, 0);
 	assert_true(dir_exists(f));
+}
+
+/* ---- A small disk ----------------------------------------------------- */
+
+/* Sends an OFFER or a BEGIN, and returns the size in the last ACK. */
+static uint64_t announce(struct fixture *f, enum wire_type type, uint64_t size)
+{
+	const struct wire_message m = {.type = type,
+				       .snapshot = {1, INDEX, size, ""}};
+
+	assert_on_loop();
+	assert_int_equal(
+		snapshot_receiver_on_message(&f->receiver, &f->peer, &m), 0);
+	settle(f);
+	return f->acks[f->n_acks - 1].size;
+}
+
+TEST(an_offer_is_answered_with_the_room, FIXTURE)
+{
+	f->space.config.reserve_bytes = 64 << 20;
+	f->space.free_bytes = 1024 << 20;
+	assert_int_equal(announce(f, WIRE_SNAPSHOT_OFFER, 0), 600 << 20);
+	f->space.free_bytes = 200 << 20;
+	assert_int_equal(announce(f, WIRE_SNAPSHOT_OFFER, 0), 0);
+	f->wanted = false;
+	assert_int_equal(announce(f, WIRE_SNAPSHOT_OFFER, 0), WIRE_ACK_END);
+}
+
+TEST(a_snapshot_that_cannot_fit_is_declined_and_asks_for_room, FIXTURE)
+{
+	assert_on_loop();
+	f->space.config.reserve_bytes = 100;
+	f->space.free_bytes = 1000;
+	assert_int_equal(announce(f, WIRE_SNAPSHOT_BEGIN, UINT64_MAX),
+			 WIRE_ACK_END);
+	assert_true(snapshot_receiver_wanted_bytes(&f->receiver) > INT64_MAX);
+	assert_int_equal(announce(f, WIRE_SNAPSHOT_BEGIN, 1101), WIRE_ACK_END);
+	assert_true(snapshot_receiver_lacks_space(&f->receiver));
+	assert_true(snapshot_receiver_wanted_bytes(&f->receiver) > 1101);
+	assert_int_equal(announce(f, WIRE_SNAPSHOT_BEGIN, 1100), 0);
+	assert_int_equal(snapshot_receiver_wanted_bytes(&f->receiver), 0);
 }

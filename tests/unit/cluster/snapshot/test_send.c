@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "store/base/check.h"
+#include "store/format/version.h"
 #include "tests/lib/fixtures/sender_fixture.h"
 #include "tests/lib/test.h"
 
@@ -604,4 +605,163 @@ TEST(stopping_during_verification_cleans_up, SENDER_FIXTURE)
 	sender_fixture_stop(f);
 	assert_int_equal(f->sender.phase, SENDER_IDLE);
 	assert_int_equal(f->ends, 1);
+}
+
+/* ---- A receiver with a small disk ------------------------------------- */
+
+/* Gives the sender a history of LARGE bytes for each removal, and no tree. */
+static void create_history(struct sender_fixture *f, unsigned removals)
+{
+	f->source->config.history = (struct history_limits){
+		.retention_ms = 3600000, .bytes = 1 << 30};
+	f->source->time_ns = clock_realtime_ns();
+	fixture_close(f->source);
+	fixture_open(f->source);
+	f->sender.config.store = f->source->store;
+	fixture_raise_version(f->source, CLUSTER_VERSION_NEWEST);
+	for (unsigned i = 0; i < removals; i++) {
+		create_large_file(f);
+		assert_int_equal(
+			fixture_resize(f->source,
+				       fixture_lookup(f->source, STORE_ROOT_INO,
+						      "large"),
+				       0),
+			0);
+		assert_int_equal(
+			fixture_unlink(f->source, STORE_ROOT_INO, "large"), 0);
+	}
+	thread_become_loop();
+}
+
+/* Answers an OFFER. */
+static void offer_room(struct sender_fixture *f, uint64_t room) ON_LOOP
+{
+	f->peer.newest_version = CLUSTER_VERSION_NEWEST;
+	f->n = 0;
+	send_to(f, PEER);
+	assert_int_equal(f->n, 1);
+	(void)frame(f, 0, WIRE_SNAPSHOT_OFFER);
+	ack(f, room);
+}
+
+/* Declines the transfer, and forgets the files that have arrived. */
+static void decline(struct sender_fixture *f) ON_LOOP
+{
+	ack(f, WIRE_ACK_END);
+	assert_ended(f);
+	tempdir_remove(f->dir);
+	tempdir_create(f->dir);
+}
+
+/* Asserts that the transfer has ended without a checkpoint. */
+static void assert_ended_early(struct sender_fixture *f)
+{
+	settle_idle(f);
+	assert_int_equal(f->checkpoints, 0);
+	f->ends = 0;
+}
+
+static void begin_shrinking(struct sender_fixture *f) ON_LOOP
+{
+	create_history(f, 1);
+	offer_room(f, 0);
+	settle(f);
+	/* So little history is worth an attempt. */
+	assert_true(frame(f, 1, WIRE_SNAPSHOT_BEGIN)->size > LARGE);
+	decline(f);
+	offer_room(f, 0);
+	while (f->sender.phase == SENDER_CHECKPOINTING) {
+		(void)uv_run(&f->loop.uv, UV_RUN_ONCE);
+	}
+	assert_int_equal(f->sender.phase, SENDER_SHRINKING);
+}
+
+TEST(a_snapshot_that_fits_keeps_its_history, SENDER_FIXTURE)
+{
+	assert_on_loop();
+	create_history(f, 1);
+	offer_room(f, WIRE_ACK_END);
+	assert_ended_early(f);
+	offer_room(f, 2 * (uint64_t)LARGE);
+	settle(f);
+	assert_true(frame(f, 1, WIRE_SNAPSHOT_BEGIN)->size > LARGE);
+}
+
+static void assert_same_records_arrived(struct sender_fixture *f)
+{
+	const struct store_config config = {.dir = f->dir, .read_only = true};
+	char *sent = fixture_dump(f->source->store);
+	struct store *store;
+	struct err err;
+	char *received;
+
+	assert_int_equal(store_open(&store, &config, &err), 0);
+	received = fixture_dump(store);
+	assert_string_equal(received, sent);
+	free(received);
+	free(sent);
+	store_close(store);
+}
+
+TEST(only_the_snapshot_loses_history, SENDER_FIXTURE)
+{
+	assert_on_loop();
+	begin_shrinking(f);
+	settle(f);
+	assert_int_equal(f->sender.phase, SENDER_AWAITING_ACK);
+	assert_int_equal(frame(f, 1, WIRE_SNAPSHOT_BEGIN)->size,
+			 f->sender.sent);
+	assert_true(f->sender.sent < LARGE / 10);
+	assert_true(store_disk_bytes(f->source->store) > LARGE);
+	thread_become_apply();
+	assert_same_records_arrived(f);
+}
+
+TEST(shrinking_is_progress_and_retains_the_log, SENDER_FIXTURE)
+{
+	uint64_t progress;
+
+	assert_on_loop();
+	begin_shrinking(f);
+	progress = snapshot_sender_progress(&f->sender);
+	f->offset_ms += 1000;
+	assert_true(snapshot_sender_progress(&f->sender) > progress);
+	assert_int_equal(snapshot_sender_retained_index(&f->sender),
+			 f->source->index);
+}
+
+TEST(shrinking_ends_with_the_connection, SENDER_FIXTURE)
+{
+	assert_on_loop();
+	begin_shrinking(f);
+	snapshot_sender_peer_lost(&f->sender, PEER);
+	assert_true(f->sender.stop_job.running);
+	assert_ended(f);
+	assert_int_equal(f->n, 1);
+}
+
+TEST(an_unanswered_offer_times_out, SENDER_FIXTURE)
+{
+	assert_on_loop();
+	f->peer.newest_version = CLUSTER_VERSION_NEWEST;
+	send_to(f, PEER);
+	f->offset_ms += WIRE_SNAPSHOT_TIMEOUT_MS + 1;
+	assert_ended_early(f);
+}
+
+TEST(an_older_peer_that_fills_its_disk_gets_less, SENDER_FIXTURE)
+{
+	assert_on_loop();
+	create_history(f, 2);
+	send_to(f, PEER);
+	settle(f);
+	f->offset_ms += 1000; /* Skip the rate limit. */
+	ack(f, f->sender.sent);
+	settle(f);
+	decline(f);
+	f->n = 0;
+	send_to(f, PEER);
+	settle(f);
+	assert_true(frame(f, 0, WIRE_SNAPSHOT_BEGIN)->size < LARGE);
+	assert_int_not_equal(snapshot_sender_progress(&f->sender), 0);
 }

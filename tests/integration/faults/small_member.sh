@@ -1,0 +1,98 @@
+#!/bin/sh
+#
+# A member whose disk cannot hold the leader's history joins, and catches up
+# although its own history takes the space. The leader loses none of its own.
+#
+# Usage: small_member.sh [COMMIT]    only: a member of that release joins
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/release_lib.sh
+. "$(dirname "$0")/../lib/release_lib.sh"
+
+need_fuse
+[ "$(id -u)" = 0 ] || skip_all "only root can mount a small file system"
+NODE_OPTIONS="$NODE_OPTIONS --history-bytes 2GiB --disk-reserve 8MiB"
+M=$WORK/m1
+
+# give_disk I MIB
+give_disk() {
+	mkdir "$WORK/d$1" && mount -t tmpfs -o "size=$2m,mode=700" tmpfs "$WORK/d$1" &&
+		track_mount "$WORK/d$1"
+}
+
+# overwrite FILE MIB TIMES
+overwrite() {
+	for _ in $(seq "$3"); do
+		limit dd if=/dev/urandom of="$M/$1" bs=1M count="$2" status=none || return 1
+	done
+}
+
+# Sets FIRST and FIRST_SUM to the oldest version of a file.
+write_history() {
+	overwrite busy 8 1 && FIRST=$(cat "$M/.revision") &&
+		FIRST_SUM=$(cksum <"$M/busy") && overwrite busy 8 55 &&
+		overwrite removed 150 1 && limit rm "$M/removed" &&
+		stop_node_of 1 && start_cluster 1 # That deletes the inode.
+}
+
+leader_has_its_history() {
+	is "$FIRST_SUM" in_shell sh 'cksum <"$1"' "$M/.rev/$FIRST/busy"
+}
+
+has_history_above() {
+	[ "$(status_field 2 history-bytes)" -gt $(($1 << 20)) ]
+}
+
+has_logged() {
+	new_log | grep -- "$1"
+}
+
+resize_disk() {
+	mount -o "remount,size=$1m" "$WORK/d2"
+}
+
+give_disk 1 3000
+give_disk 2 400
+if [ $# = 1 ]; then
+	select_release "$1"
+	check "the release is built" build_release
+	HUFFLERAFT=$OLD
+	check "it creates a cluster" eval 'start_cluster 1 && stop_cluster'
+	HUFFLERAFT=$NEW
+fi
+check "a node starts" start_cluster 1
+check "it gets more than 440 MiB of history" write_history
+[ $# = 0 ] || HUFFLERAFT=$OLD
+launch_node 2 --learner --join "$(address_of 1)"
+check "a node with 400 MiB joins" node_serves 2
+check "it has the tree" limit cmp "$M/busy" "$WORK/m2/busy"
+check "its snapshot was shrunk" grep 'checkpoint-shrunk.*result="done"' "$WORK/n1.log"
+check "at the first request" not grep join-failed "$WORK/n2.log"
+check "the leader keeps its history" leader_has_its_history
+if [ $# = 1 ]; then
+	check "all stop" stop_cluster
+	finish
+fi
+check "its disk never filled" not grep -E 'disk-full|abandoned' "$WORK/n2.log"
+check "it has a part of the history" poll has_history_above 16
+
+check "its disk grows" resize_disk 900
+check "so does its history" eval 'overwrite busy 8 30 && poll has_history_above 240'
+history_mib=$(($(status_field 2 history-bytes) >> 20))
+check "it stops" stop_node_of 2
+check "the tree grows beyond the log" eval 'overwrite large 340 1 && overwrite busy 8 8'
+check "and beyond what its history leaves" resize_disk $((history_mib + 330))
+mark_log
+launch_node 2
+check "it makes room, and catches up" poll has_logged 'checkpoint-installed.*result="done"'
+check "it serves" node_serves 2
+check "it has the tree" limit cmp "$M/large" "$WORK/m2/large"
+check "the leader keeps its history" leader_has_its_history
+check "both have the same hash" poll limit "$HUFFCTL" check --cluster --mount "$M"
+check "all stop" stop_cluster
+check "its records are consistent" limit "$HUFFCTL" check --data-dir "$WORK/d2"
+
+finish

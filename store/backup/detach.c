@@ -28,15 +28,13 @@ static bool serves_points(enum family family, const struct key *key)
 static int delete_family(struct store *store, enum family family,
 			 struct db_batch *batch)
 {
-	uint8_t key[ENCODED_KEY_MAX];
 	struct walk walk;
 	int rv;
 
 	walk_begin(&walk, store, &store->newest, family, NULL);
 	while ((rv = walk_next(&walk)) > 0) {
 		if (!serves_points(family, &walk.key)) {
-			db_batch_delete(batch, key,
-					key_encode(key, family, &walk.key));
+			batch_delete_record(batch, family, &walk.key);
 		}
 	}
 	walk_end(&walk);

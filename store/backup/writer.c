@@ -83,10 +83,8 @@ static int encode_record(struct backup_writer *writer, struct bytes_writer *w)
 	int rv;
 
 	do {
-		rv = walk_next(walk);
-	} while (rv > 0 ? orphan_list_owns(&writer->orphans, walk->family,
-					   &walk->key)
-			: rv == 0 && next_family(writer));
+		rv = orphan_list_skip(&writer->orphans, walk);
+	} while (rv == 0 && next_family(writer));
 	if (rv <= 0) {
 		return rv;
 	}

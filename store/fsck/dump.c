@@ -25,10 +25,7 @@ static int dump_family(struct store *store, const struct store_view *view,
 	int rv;
 
 	walk_begin(&walk, store, view, family, NULL);
-	while ((rv = walk_next(&walk)) > 0) {
-		if (orphan_list_owns(orphans, family, &walk.key)) {
-			continue;
-		}
+	while ((rv = orphan_list_skip(orphans, &walk)) > 0) {
 		(void)fprintf(file, "%s ", family_names[family]);
 		dump_hex(file, walk.key.bytes, walk.key.len);
 		(void)fputc(' ', file);
@@ -56,7 +53,8 @@ int store_dump(struct store *store, int fd)
 	view = store_view_open(store);
 	rv = orphan_list_read_all(store, view, &orphans);
 	for (int i = 0; rv == 0 && i < FAMILY_COUNT; i++) {
-		if (family_is_used((enum family)i,
+		if (i != FAMILY_ORPHAN &&
+		    family_is_used((enum family)i,
 				   store_cluster_version(store))) {
 			rv = dump_family(store, view, &orphans, (enum family)i,
 					 file);

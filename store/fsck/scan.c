@@ -176,12 +176,9 @@ int fsck_scan(struct fsck *f, enum family family, const struct key *prefix,
 	int rv;
 
 	walk_begin(&walk, f->store, f->view, family, prefix);
-	while ((rv = walk_next(&walk)) > 0) {
+	while ((rv = orphan_list_skip(&f->orphans, &walk)) > 0) {
 		f->is_empty = false;
-		if (family == FAMILY_ORPHAN ||
-		    !orphan_list_owns(&f->orphans, family, &walk.key)) {
-			fn(f, &walk);
-		}
+		fn(f, &walk);
 	}
 	walk_end(&walk);
 	return rv;

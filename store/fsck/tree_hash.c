@@ -37,7 +37,7 @@ struct tree_hash *tree_hash_open(struct store *store)
 static int next_record(struct tree_hash *h)
 {
 	int rv = h->begun_n > 0
-			 ? walk_next(&h->walk)
+			 ? orphan_list_skip(&h->orphans, &h->walk)
 			 : orphan_list_read_all(h->store, h->view, &h->orphans);
 
 	while (rv == 0 && h->begun_n < ARRAY_SIZE(families)) {
@@ -46,7 +46,7 @@ static int next_record(struct tree_hash *h)
 		}
 		walk_begin_uncached(&h->walk, h->store, h->view,
 				    families[h->begun_n++]);
-		rv = walk_next(&h->walk);
+		rv = orphan_list_skip(&h->orphans, &h->walk);
 	}
 	return rv;
 }
@@ -59,10 +59,8 @@ static void add_record(struct tree_hash *h)
 	uint64_t *hash = &h->result.hash;
 
 	h->result.bytes += key_len + walk->len;
-	if (!orphan_list_owns(&h->orphans, walk->family, &walk->key)) {
-		*hash = XXH3_64bits_withSeed(key, key_len, *hash);
-		*hash = XXH3_64bits_withSeed(walk->value, walk->len, *hash);
-	}
+	*hash = XXH3_64bits_withSeed(key, key_len, *hash);
+	*hash = XXH3_64bits_withSeed(walk->value, walk->len, *hash);
 }
 
 int tree_hash_step(struct tree_hash *h, uint64_t bytes,

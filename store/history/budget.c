@@ -48,14 +48,15 @@ bool budget_is_on(const struct history *history)
 }
 
 /* Returns the size that leaves free_bytes_min, and room for a compaction. */
-static uint64_t disk_allows(const struct history_limits *limits, uint64_t room,
+static uint64_t disk_allows(const struct store *store, uint64_t room,
 			    uint64_t named)
 {
-	const uint64_t bytes = less(room, limits->free_bytes_min);
+	const uint64_t bytes = less(room, undo_free_bytes_min(store));
 
-	return MAX(bytes - MIN(bytes / 2, UNDO_COMPACTION_BYTES),
-		   named + MIN(limits->free_bytes_min / SHORT_SHARE,
-			       SHORT_BYTES_MIN));
+	return MAX(
+		bytes - MIN(bytes / 2, UNDO_COMPACTION_BYTES),
+		named + MIN(store->config.history.free_bytes_min / SHORT_SHARE,
+			    SHORT_BYTES_MIN));
 }
 
 /*
@@ -84,6 +85,8 @@ struct budget budget_measure(const struct history *history)
 	/* What the history could fill. */
 	const uint64_t room = b.bytes + MIN(free_bytes, STORE_BYTES_LIMIT) +
 			      atomic_load(&database->released_bytes);
+	const uint64_t snapshot =
+		atomic_load(&store->history.wanted_free_bytes);
 	uint64_t wanted;
 	uint64_t ceiling;
 	uint64_t allowed;
@@ -92,16 +95,20 @@ struct budget budget_measure(const struct history *history)
 	b.limit_bytes = limits->bytes != 0
 				? limits->bytes
 				: MAX(disk / DISK_SHARE, LIMIT_BYTES_MIN);
-	allowed = disk_allows(limits, room, b.named);
+	allowed = disk_allows(store, room, b.named);
 	wanted = budget_is_on(history) ? b.limit_bytes : 0;
 	ceiling = wanted;
 	if (wanted != 0 && disk != 0) {
 		wanted += b.named + kept->more.last_bytes +
 			  kept->more.removed_bytes;
-		ceiling = MAX(ceiling, less(room, disk / FREE_SHARE));
+		ceiling =
+			MAX(ceiling,
+			    less(room + atomic_load(&store->history.lent_bytes),
+				 disk / FREE_SHARE));
 	}
 	b.spare_bytes = ceiling > b.limit_bytes ? 0 : less(allowed, ceiling);
 	ceiling = MIN(ceiling, allowed);
+	b.points_block = snapshot <= room && snapshot > room - b.named;
 	b.undo_bytes = undo_bytes(&b, ceiling);
 	b.is_short = ceiling < wanted && ceiling != b.limit_bytes;
 	b.exempts_last = disk != 0 && ceiling >= wanted;

@@ -26,7 +26,7 @@ enum {
 struct task {
 	struct age_limit age;
 	int64_t now_ns;
-	enum history_loss cause; /* Of any loss, unless it is 0. */
+	bool is_copy; /* For history_shrink(). */
 };
 
 static bool has_new_formats(const struct history *h)
@@ -168,7 +168,7 @@ static void note_loss(struct prune *p, const struct task *task,
 	if (has_new_formats(p->history) &&
 	    (loss != HISTORY_LOSS_BUSY || more->loss == HISTORY_LOSS_BUSY ||
 	     !has_loss(p->history, task->now_ns))) {
-		more->loss = task->cause != 0 ? task->cause : loss;
+		more->loss = task->is_copy ? HISTORY_LOSS_SNAPSHOT : loss;
 		more->loss_ns = task->now_ns;
 	}
 }
@@ -198,6 +198,19 @@ static void thin(struct prune *p, const struct budget *b)
 			(uint64_t)(MIN(share, 1.0) *
 				   (double)(h->revision - kept->horizon - 1));
 	}
+}
+
+/* Gives up the trees of all named points on this node. */
+static void drop_points(struct prune *p, const struct task *task)
+{
+	uint8_t record[sizeof(uint64_t)];
+	struct key key;
+
+	bytes_put_be64(record, p->history->revision);
+	key_history_of(&key, HISTORY_POINTS_FROM, 0);
+	batch_put_record(p->batch, FAMILY_HISTORY, &key, record,
+			 sizeof(record));
+	note_loss(p, task, HISTORY_LOSS_DISK);
 }
 
 /* Before the history gives way to the disk, deleted data must. */
@@ -261,7 +274,8 @@ static int cut(struct prune *p, const struct task *task)
 /* ---- Choosing ------------------------------------------------------- */
 
 /* Returns 1 if something else than a limit calls for a scan, or 0. */
-static int wants_scan(struct prune *p, const struct task *task)
+static int wants_scan(struct prune *p, const struct task *task,
+		      const struct budget *b)
 {
 	struct history *h = p->history;
 	struct db_value value;
@@ -276,6 +290,11 @@ static int wants_scan(struct prune *p, const struct task *task)
 	}
 	if (h->points.forgotten > MAX(h->kept.horizon, h->kept.more.whole)) {
 		p->kept.more.loss = HISTORY_LOSS_NONE;
+	}
+	if (has_new_formats(h) && h->kept.scanned == h->points.index + 1 &&
+	    (task->is_copy ? b->named > b->limit_bytes : b->points_block)) {
+		drop_points(p, task);
+		return 1;
 	}
 	if (atomic_exchange(&h->store->history.has_skipped, false)) {
 		p->kept.more.whole = h->revision;
@@ -295,7 +314,7 @@ static int choose(struct prune *p, const struct task *task)
 	struct history_kept *kept = &p->kept;
 	const struct budget b = measure(h);
 	const bool is_on = budget_is_on(h);
-	int is_due = wants_scan(p, task);
+	int is_due = wants_scan(p, task, &b);
 	int rv;
 
 	if (is_due == 0 && is_on) {
@@ -454,28 +473,10 @@ int history_prune(struct store *store, const struct history_now *now,
 	return rv != 0 ? rv : scanned;
 }
 
-/* Gives up the trees of all named points if they exceed `bytes`. */
-static void drop_points(struct prune *p, const struct task *task,
-			uint64_t bytes)
-{
-	uint8_t record[sizeof(uint64_t)];
-	struct key key;
-
-	if (p->kept.named_bytes <= bytes || !has_new_formats(p->history)) {
-		return;
-	}
-	bytes_put_be64(record, p->history->revision);
-	key_history_of(&key, HISTORY_POINTS_FROM, 0);
-	batch_put_record(p->batch, FAMILY_HISTORY, &key, record,
-			 sizeof(record));
-	note_loss(p, task, HISTORY_LOSS_SNAPSHOT);
-	p->history->kept.scanned = 0;
-}
-
 int history_shrink(struct store *store, uint64_t bytes)
 {
 	const struct task task = {.now_ns = clock_realtime_ns(),
-				  .cause = HISTORY_LOSS_SNAPSHOT};
+				  .is_copy = true};
 	int rv = 1;
 
 	store->config.history.bytes = MAX(bytes, 1);
@@ -488,7 +489,6 @@ int history_shrink(struct store *store, uint64_t bytes)
 			prune_close(&p);
 			break;
 		}
-		drop_points(&p, &task, bytes);
 		rv = prune(&p, &task);
 	}
 	return rv == -EOPNOTSUPP ? 0 : rv;

@@ -47,6 +47,7 @@ struct budget {
 	uint64_t target;
 	bool is_short;     /* The disk has made `most` lower. */
 	bool exempts_last; /* `most` grows with history_kept_more.last_bytes. */
+	bool points_block; /* Only without them would a snapshot fit. */
 	/* As in history_status. */
 	uint64_t limit_bytes;
 	uint64_t undo_bytes;

@@ -616,14 +616,23 @@ int orphan_list_read_all(struct store *store, const struct store_view *view,
 	return rv;
 }
 
-bool orphan_list_owns(const struct id_list *list, enum family family,
-		      const struct key *key)
+int orphan_list_skip(const struct id_list *list, struct walk *walk)
 {
-	if (family != FAMILY_DATA && family != FAMILY_XATTR) {
-		return family == FAMILY_ORPHAN;
-	}
+	int rv;
 
-	return key->len >= 8 && id_list_has(list, bytes_get_be64(key->bytes));
+	while ((rv = walk_next(walk)) > 0 &&
+	       (walk->family == FAMILY_DATA || walk->family == FAMILY_XATTR) &&
+	       walk->key.len >= 8) {
+		const uint64_t ino = bytes_get_be64(walk->key.bytes);
+		struct key next;
+
+		if (!id_list_has(list, ino) || ino == UINT64_MAX) {
+			break;
+		}
+		key_inode(&next, ino + 1);
+		walk_seek(walk, &next);
+	}
+	return rv;
 }
 
 /* ---- Whole-store state ---------------------------------------------- */

@@ -100,6 +100,10 @@ struct store_history {
 	atomic_uint_fast64_t bytes;
 	atomic_int_fast64_t seen_ns; /* A copy of ages.seen_ns. */
 	atomic_int_fast64_t now_ns;  /* The time of the last pruning. */
+
+	atomic_uint_fast64_t wanted_free_bytes; /* See history_make_room(). */
+	/* The most that a shrunk checkpoint occupies until it has been sent. */
+	atomic_uint_fast64_t lent_bytes;
 };
 
 /* An orphan inode in the queue of store_sweep(). */
@@ -247,9 +251,11 @@ int orphan_list_read(struct store *store, const struct store_view *view,
 		     struct id_list *list);
 int orphan_list_read_all(struct store *store, const struct store_view *view,
 			 struct id_list *list);
-/* Returns whether a record belongs to an orphan, and so is not replicated. */
-bool orphan_list_owns(const struct id_list *list, enum family family,
-		      const struct key *key);
+/*
+ * Like walk_next() for a whole family, but passes over the blocks and the
+ * attributes of the listed inodes, which are not replicated.
+ */
+int orphan_list_skip(const struct id_list *list, struct walk *walk);
 
 /* Returns -ENOSPC, and saves it as the fault, if a flush might not fit. */
 int compaction_check_flush_space(struct store *store,

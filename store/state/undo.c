@@ -29,10 +29,17 @@ struct undo_version {
 	UT_hash_handle hh;
 };
 
+uint64_t undo_free_bytes_min(const struct store *store)
+{
+	const uint64_t wanted = atomic_load(&store->history.wanted_free_bytes);
+
+	return MAX(store->config.history.free_bytes_min, wanted);
+}
+
 uint64_t undo_check_space(struct store *store, const struct database *database)
 {
 	const uint64_t size = atomic_load(&store->history.bytes);
-	const uint64_t least = store->config.history.free_bytes_min;
+	const uint64_t least = undo_free_bytes_min(store);
 	uint64_t bytes;
 
 	if (disk_free_bytes(database->dir, &bytes) != 0) {

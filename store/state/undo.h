@@ -63,6 +63,9 @@ bool undo_adopt_blocks(struct delta *delta, const struct inode *orphan);
  */
 bool undo_keeps_orphan(struct store *store, uint64_t ino);
 
+/* Returns the free space that the history must leave. Thread: any. */
+uint64_t undo_free_bytes_min(const struct store *store);
+
 /* A compaction of the history temporarily needs up to this much. */
 enum { UNDO_COMPACTION_BYTES = 128 * 1024 * 1024 };
 

@@ -6,7 +6,11 @@
                  version 4, and TTLs at that version
     change DIR   renames, removes and overwrites parts of such a tree
     list DIR     prints one line for each name, with all that is stored about it
+
+Each command accepts several directories.
 """
+import contextlib
+import errno
 import hashlib
 import os
 import socket
@@ -14,6 +18,7 @@ import stat
 import sys
 
 BLOCK = 64 * 1024  # The store's block size.
+TTL = "user.huffleraft.ttl"
 
 
 def write(path, data, offset=0):
@@ -60,14 +65,18 @@ def has_revisions():
 
 
 def add_ttls():
-    """Later versions refuse the user's TTLs, and clear one at the chown."""
+    """From cluster version 5 on the user's TTLs are refused, and root sets them."""
     for name, owner in (("ttl_root", 0), ("ttl_user", 1234), ("ttl_chown", 1234)):
         write(name, b"expires in 20 days")
         os.chown(name, owner, 0)
         os.seteuid(owner)
-        os.setxattr(name, "user.huffleraft.ttl", b"480h")
+        with contextlib.suppress(PermissionError):
+            os.setxattr(name, TTL, b"480h")
         os.seteuid(0)
     os.chown("ttl_chown", 0, 0)
+    for name in ("ttl_user", "ttl_chown"):
+        if TTL not in os.listxattr(name):
+            os.setxattr(name, TTL, b"480h")
 
 
 def label(top):
@@ -98,8 +107,7 @@ def describe(path):
     fields = [path, stat.filemode(s.st_mode), s.st_ino, s.st_nlink, s.st_uid,
               s.st_gid, s.st_size, s.st_atime_ns, s.st_mtime_ns, s.st_ctime_ns]
     if stat.S_ISREG(s.st_mode):
-        with open(path, "rb") as file:
-            fields.append(digest(file.read()))
+        fields.append(digest_file(path))
     elif stat.S_ISLNK(s.st_mode):
         fields.append(digest(os.readlink(path)))
     for name in sorted(os.listxattr(path, follow_symlinks=False)):
@@ -115,6 +123,16 @@ def digest(data):
     return hashlib.sha256(data).hexdigest()[:16]
 
 
+def digest_file(path):
+    try:
+        with open(path, "rb") as file:
+            return digest(file.read())
+    except OSError as error:
+        if error.errno != errno.EFBIG:
+            raise
+        return "not-kept"  # An earlier tree may lack the contents of a file.
+
+
 def list_tree(top):
     os.chdir(top)
     describe(b".")
@@ -122,6 +140,7 @@ def list_tree(top):
 
 if __name__ == "__main__":
     COMMANDS = {"create": create, "label": label, "change": change, "list": list_tree}
-    if len(sys.argv) != 3 or sys.argv[1] not in COMMANDS:
+    if len(sys.argv) < 3 or sys.argv[1] not in COMMANDS:
         sys.exit(__doc__)
-    COMMANDS[sys.argv[1]](sys.argv[2])
+    for directory in list(map(os.path.abspath, sys.argv[2:])):
+        COMMANDS[sys.argv[1]](directory)

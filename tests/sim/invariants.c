@@ -333,14 +333,12 @@ static uint64_t hash_all(struct store *store)
 	struct walk walk;
 	int family;
 
-	CHECK(orphan_list_read(store, &store->newest, &own) == 0);
+	CHECK(orphan_list_read_all(store, &store->newest, &own) == 0);
 	for (family = 0; family < FAMILY_HISTORY; family++) {
 		walk_begin(&walk, store, &store->newest, (enum family)family,
 			   NULL);
-		while (walk_next(&walk) > 0) {
-			if (orphan_list_owns(&own, walk.family, &walk.key)) {
-				continue;
-			}
+		while (family != FAMILY_ORPHAN &&
+		       orphan_list_skip(&own, &walk) > 0) {
 			hash = XXH3_64bits_withSeed(walk.key.bytes,
 						    walk.key.len,
 						    hash + walk.key.len);

@@ -1,9 +1,14 @@
 /* Dates as users write them; see timestamp.h. */
 #include "store/base/timestamp.h"
 
+#include <ctype.h>
 #include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "store/base/check.h"
 
@@ -103,6 +108,32 @@ static bool parse_zone(const char *zone, long *offset)
 	return *at == '\0';
 }
 
+const char *timestamp_missing_zone(void)
+{
+	/* Without a file, the C library takes UTC, which these mean anyway. */
+	static const char *const harmless[] = {"", "UTC", "GMT", "localtime"};
+	const char *zone = getenv("TZ");
+	const char *dir = getenv("TZDIR");
+	char path[PATH_MAX];
+
+	/* A rule such as "CET-1CEST" needs no file. */
+	if (zone == NULL ||
+	    isdigit((unsigned char)zone[strcspn(zone, "/0123456789")])) {
+		return NULL;
+	}
+	(void)skip(&zone, ":");
+	for (size_t i = 0; i < ARRAY_SIZE(harmless); i++) {
+		if (strcmp(basename(zone), harmless[i]) == 0) {
+			return NULL;
+		}
+	}
+	(void)snprintf(path, sizeof(path), "%s/%s",
+		       dir != NULL && dir[0] != '\0' ? dir
+						     : "/usr/share/zoneinfo",
+		       zone);
+	return access(zone[0] == '/' ? zone : path, R_OK) == 0 ? NULL : zone;
+}
+
 static long offset_at(time_t instant)
 {
 	struct tm tm;
@@ -117,6 +148,9 @@ static long offset_at(time_t instant)
  */
 static bool find_local_offset(time_t wall, long *offset)
 {
+	if (timestamp_missing_zone() != NULL) {
+		return false;
+	}
 	tzset();
 	for (time_t day = -1; day <= 1; day++) {
 		*offset = offset_at(wall + day * S_PER_DAY);
@@ -146,6 +180,41 @@ int timestamp_parse(const char *text, int64_t *time_ns)
 		return -EINVAL;
 	}
 	return 0;
+}
+
+static bool skip_word(const char **at, const char *word)
+{
+	const bool found = strncmp(*at, word, strlen(word)) == 0;
+
+	*at += found ? strlen(word) : 0;
+	return found;
+}
+
+int timestamp_parse_relative(const char *text, int64_t now_ns, int64_t *time_ns)
+{
+	const bool is_yesterday = skip_word(&text, "yesterday");
+	const bool has_day = is_yesterday || skip_word(&text, "today");
+	time_t wall = now_ns / NS_PER_S;
+	char full[2 * TIMESTAMP_MAX];
+	struct tm tm;
+	size_t len;
+
+	if (!has_day && strcspn(text, ":") > strcspn(text, "-")) {
+		return timestamp_parse(text, time_ns);
+	}
+	if (has_day && *text == '\0') {
+		text = "00:00";
+	} else if ((has_day && !skip(&text, "T ")) ||
+		   strlen(text) >= TIMESTAMP_MAX) {
+		return -EINVAL;
+	}
+	tzset();
+	wall += offset_at(wall) - (is_yesterday ? S_PER_DAY : 0);
+	CHECK(gmtime_r(&wall, &tm) != NULL);
+	len = strftime(full, sizeof(full), "%FT", &tm);
+	(void)snprintf(full + len, sizeof(full) - len, "%s%s",
+		       strcspn(text, ":") == 1 ? "0" : "", text);
+	return timestamp_parse(full, time_ns);
 }
 
 void timestamp_format(int64_t time_ns, bool seconds, char out[TIMESTAMP_MAX])

@@ -5,6 +5,7 @@
  *
  * A space may replace the T, and a minus the plus. A time without a zone is
  * local. If the end of daylight saving time repeats it, it means the first.
+ * If TZ names a zone that this machine lacks, there are no local times.
  *
  * Thread: any.
  */
@@ -15,11 +16,21 @@
 
 enum { TIMESTAMP_MAX = sizeof("2026-12-26T09:30:00+0100") };
 
+/* Returns the value of TZ if it needs a file that is missing, or else NULL. */
+const char *timestamp_missing_zone(void);
+
 /*
  * Returns 0, or -EINVAL for another form, for a date or local time that does
  * not exist, and for one that does not fit into `time_ns`.
  */
 int timestamp_parse(const char *text, int64_t *time_ns);
+
+/*
+ * Also accepts "9:30", which is today, and "today" or "yesterday" in place of
+ * the date.
+ */
+int timestamp_parse_relative(const char *text, int64_t now_ns,
+			     int64_t *time_ns);
 
 /*
  * Writes the local time, rounded down to seconds or else to minutes. It adds

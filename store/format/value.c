@@ -20,6 +20,7 @@ struct unit {
 
 /* From the largest to the smallest, as in "1m30s". */
 static const struct unit duration_units[] = {
+	{"w week weeks", UINT64_C(7) * 24 * 60 * 60 * 1000},
 	{"d day days", UINT64_C(24) * 60 * 60 * 1000},
 	{"h hr hour hours", UINT64_C(60) * 60 * 1000},
 	{"m min mins minute minutes", UINT64_C(60) * 1000},
@@ -276,6 +277,13 @@ int parse_duration(const char *text, bool plain_ms, uint64_t *out_ms)
 		previous = unit;
 		text += count_spaces(text);
 	}
+}
+
+bool parse_may_mean_months(const char *text)
+{
+	text += strspn(text, "0123456789.");
+	text += count_spaces(text);
+	return text[0] == 'M' && !isalpha((unsigned char)text[1]);
 }
 
 int parse_ttl(const char *text, uint64_t *out_ms)

@@ -43,6 +43,9 @@ int parse_bool(const char *text, bool *out);
  */
 int parse_duration(const char *text, bool plain_ms, uint64_t *out_ms);
 
+/* Returns true for a duration such as "1M": minutes here, months in systemd. */
+bool parse_may_mean_months(const char *text);
+
 /*
  * Parses the TTL of a file: a duration, or an integer number of seconds. A TTL
  * of 0 or above EXPIRY_TTL_MAX_MS gives -ERANGE.

@@ -32,10 +32,20 @@ TEST(durations_have_units)
 	assert_int_equal(duration("2m"), 120 * 1000);
 	assert_int_equal(duration("24h"), 24 * 3600 * 1000);
 	assert_int_equal(duration("7d"), 7 * 24 * 3600 * 1000);
+	assert_int_equal(duration("2w1d"), 15 * 24 * 3600 * 1000);
 	assert_int_equal(duration("1m30s"), 90 * 1000);
 	assert_int_equal(duration("1 min 30 Seconds"), 90 * 1000);
 	assert_int_equal(duration("1.5s"), 1500);
 	assert_int_equal(duration("0.05 S"), 50);
+}
+
+TEST(only_a_leading_capital_m_may_mean_months)
+{
+	assert_true(parse_may_mean_months("1M"));
+	assert_true(parse_may_mean_months("1.5 M"));
+	assert_false(parse_may_mean_months("1m"));
+	assert_false(parse_may_mean_months("1MIN"));
+	assert_false(parse_may_mean_months("1H30M"));
 }
 
 TEST(a_number_alone_is_a_duration_only_if_allowed)
@@ -53,7 +63,7 @@ TEST(invalid_durations_are_rejected)
 	static const char *const texts[] = {
 		"",     "s",   "-1s",    "+1s",     " 1s",
 		"1,5s", "1.5", "1.s",    "1s2m",    "1s1s",
-		"1m30", "1w",  "0x10ms", "1.000ms", "1.0000001s",
+		"1m30", "1y",  "0x10ms", "1.000ms", "1.0000001s",
 	};
 	uint64_t ms = 7;
 	size_t i;

@@ -38,6 +38,54 @@ TEST(a_time_is_local_unless_it_has_a_zone)
 	assert_int_equal(parsed("2028-02-29Z"), 1835395200 * SECOND);
 }
 
+static int64_t relative(const char *text, int64_t now_ns)
+{
+	int64_t time_ns;
+
+	return timestamp_parse_relative(text, now_ns, &time_ns) == 0 ? time_ns
+								     : -1;
+}
+
+TEST(a_day_can_be_relative_to_the_local_date)
+{
+	const int64_t midnight = WINTER - 19 * HOUR / 2;
+
+	use_central_european_time();
+	assert_int_equal(relative("9:30", midnight), WINTER);
+	assert_int_equal(relative("08:30:07Z", WINTER), WINTER + 7 * SECOND);
+	assert_int_equal(relative("today", WINTER), midnight);
+	assert_int_equal(relative("yesterday", WINTER), midnight - 24 * HOUR);
+	assert_int_equal(relative("yesterday 9:30", WINTER + 24 * HOUR),
+			 WINTER);
+	assert_int_equal(relative("2026-12-26T09:30", 0), WINTER);
+	/* That day has 25 hours. */
+	assert_int_equal(relative("yesterday", REPEATED + 24 * HOUR),
+			 REPEATED - 5 * HOUR / 2);
+	assert_int_equal(relative("24:00", WINTER), -1);
+	assert_int_equal(relative("yesterday9:30", WINTER), -1);
+	assert_int_equal(relative("today ", WINTER), -1);
+	assert_int_equal(relative("", WINTER), -1);
+}
+
+TEST(a_missing_zone_is_not_taken_for_utc)
+{
+	static const char *const usable[] = {"", "UTC", "Etc/UTC", "<+03>-3",
+					     ":/dev/null"};
+	char text[TIMESTAMP_MAX];
+
+	assert_int_equal(setenv("TZDIR", "/nonexistent", 1), 0);
+	for (size_t i = 0; i < ARRAY_SIZE(usable); i++) {
+		assert_int_equal(setenv("TZ", usable[i], 1), 0);
+		assert_null(timestamp_missing_zone());
+	}
+	assert_int_equal(setenv("TZ", "Europe/Berlin", 1), 0);
+	assert_string_equal(timestamp_missing_zone(), "Europe/Berlin");
+	assert_int_equal(relative("2026-12-26T09:30", 0), -1);
+	timestamp_format(WINTER, false, text);
+	assert_string_equal(text, "2026-12-26T08:30+0000");
+	assert_int_equal(parsed(text), WINTER);
+}
+
 TEST(a_fraction_is_cut_after_nanoseconds)
 {
 	assert_int_equal(parsed("2026-12-26T08:30:00.5Z"), WINTER + SECOND / 2);

@@ -221,7 +221,8 @@ struct huffle_config {
 	 * and the size at which it thins them, from 64 KiB to 1 TiB. A negative
 	 * time turns the history off. Both should be the same on all nodes,
 	 * because a snapshot carries its sender's history.
-	 * Defaults: 7 days and 256 MiB.
+	 * Defaults: 7 days, and 5 % of the disk but at least 256 MiB. With that
+	 * default, a larger removal stays while a quarter of the disk is free.
 	 */
 	int64_t history_retention_ms;
 	uint64_t history_bytes;

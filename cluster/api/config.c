@@ -16,14 +16,13 @@ enum {
 	HEARTBEATS_MIN = 3, /* Per election timeout. */
 };
 
-#define VALUE_LIMIT           (UINT64_C(1) << 40)
-#define DEFAULT_VALUE_MAX     (UINT64_C(1) << 30)
-#define DEFAULT_DISK_RESERVE  (UINT64_C(64) << 20)
-#define DEFAULT_HISTORY_BYTES (UINT64_C(256) << 20)
-#define DEFAULT_HISTORY_MS    (UINT64_C(7) * 24 * 3600 * 1000)
-#define HISTORY_MS_MAX        (UINT64_C(366) * 24 * 3600 * 1000)
-#define HISTORY_BYTES_MIN     (UINT64_C(64) << 10)
-#define HISTORY_BYTES_MAX     (UINT64_C(1) << 40)
+#define VALUE_LIMIT          (UINT64_C(1) << 40)
+#define DEFAULT_VALUE_MAX    (UINT64_C(1) << 30)
+#define DEFAULT_DISK_RESERVE (UINT64_C(64) << 20)
+#define DEFAULT_HISTORY_MS   (UINT64_C(7) * 24 * 3600 * 1000)
+#define HISTORY_MS_MAX       (UINT64_C(366) * 24 * 3600 * 1000)
+#define HISTORY_BYTES_MIN    (UINT64_C(64) << 10)
+#define HISTORY_BYTES_MAX    (UINT64_C(1) << 40)
 
 /*
  * A later field must not start in what is padding today, because compiled
@@ -92,9 +91,7 @@ static struct node_config build_node_config(const struct huffle_config *config)
 					      : DEFAULT_DISK_RESERVE,
 		.history_retention_ms =
 			retention_of(config->history_retention_ms),
-		.history_bytes = config->history_bytes != 0
-					 ? config->history_bytes
-					 : DEFAULT_HISTORY_BYTES,
+		.history_bytes = config->history_bytes,
 	};
 }
 
@@ -202,7 +199,7 @@ static const char *check_config(struct node_config *c,
 	if (c->history_retention_ms > HISTORY_MS_MAX) {
 		return "history_retention_ms is more than 366 days";
 	}
-	if (c->history_bytes < HISTORY_BYTES_MIN ||
+	if ((c->history_bytes != 0 && c->history_bytes < HISTORY_BYTES_MIN) ||
 	    c->history_bytes > HISTORY_BYTES_MAX) {
 		return "history_bytes is not between 64 KiB and 1 TiB";
 	}

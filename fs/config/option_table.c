@@ -227,11 +227,12 @@ const struct option_spec option_table[] = {
 	 .kind = KIND_SIZE,
 	 .argument = "SIZE",
 	 .offset = OFFSET(history_bytes),
-	 .default_value = "256MiB",
+	 .default_value = OPTION_AUTO,
 	 .min = UINT64_C(64) * 1024,
 	 .max = TIB,
 	 .range = "64KiB to 1TiB",
-	 .help = "size at which the history is thinned"},
+	 .help = "size at which the history is thinned; auto is\n"
+		 "5% of the disk, at least 256MiB"},
 	{.name = "metrics-listen",
 	 .kind = KIND_ADDRESS,
 	 .argument = "HOST[:PORT]",
@@ -427,6 +428,11 @@ static int set_number(const struct option_spec *spec, const char *value,
 	int rv = is_size ? parse_size(value, &number)
 			 : parse_duration(value, plain_ms, &number);
 
+	if (strcmp(value, OPTION_AUTO) == 0 && spec->default_value != NULL &&
+	    strcmp(spec->default_value, OPTION_AUTO) == 0) {
+		*(uint64_t *)field = 0;
+		return 0;
+	}
 	if (rv != 0) {
 		return rv;
 	}
@@ -499,6 +505,10 @@ int option_table_set(const struct option_spec *spec, const char *value,
 		return -EINVAL;
 	}
 	rv = set_field(spec, value, (char *)out + spec->offset);
+	if (spec->offset == OFFSET(history_retention_ms)) {
+		out->history_retention_is_ambiguous =
+			parse_may_mean_months(value);
+	}
 	if (rv == -ERANGE && spec->range != NULL) {
 		err_set(err, ERR_EXIT_USAGE, "%s: '%s' is out of range (%s)",
 			origin, value, spec->range);

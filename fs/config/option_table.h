@@ -17,6 +17,8 @@
 
 #define OPTIONS_CONFIG_DEFAULT "/etc/huffleraft/huffleraft.conf"
 #define OPTION_VARIABLE_PREFIX "HUFFLERAFT_"
+/* If it is the default of a size, it stands for 0, which is out of range. */
+#define OPTION_AUTO "auto"
 
 /* The syntax of an option's value, and the C type of its field. */
 enum option_kind {

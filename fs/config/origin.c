@@ -103,6 +103,9 @@ static const char *format_value(const struct options *o,
 		format_duration(*(const uint64_t *)field, buf);
 		break;
 	case KIND_SIZE:
+		if (*(const uint64_t *)field < spec->min) {
+			return OPTION_AUTO;
+		}
 		format_size(*(const uint64_t *)field, buf);
 		break;
 	case KIND_COUNT:

@@ -293,6 +293,8 @@ static struct node_config node_config_of(struct app *a)
 		.inodes_max = o->inodes_max,
 		.disk_reserve_bytes = o->disk_reserve_bytes,
 		.history_retention_ms = o->history_retention_ms,
+		.history_retention_is_ambiguous =
+			o->history_retention_is_ambiguous,
 		.history_bytes = o->history_bytes,
 		.logger = &a->sink.logger,
 		.ctx = a,

@@ -242,7 +242,7 @@ TEST(the_history_has_defaults_and_limits_and_can_be_off)
 
 	assert_int_equal(translate_history(0, 0, &c), 0);
 	assert_int_equal(c.history_retention_ms, 7 * day_ms);
-	assert_int_equal(c.history_bytes, 256 << 20);
+	assert_int_equal(c.history_bytes, 0);
 	assert_int_equal(translate_history(366 * day_ms, 65536, &c), 0);
 	assert_int_equal(c.history_retention_ms, 366 * day_ms);
 	assert_int_equal(c.history_bytes, 65536);

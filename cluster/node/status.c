@@ -424,6 +424,28 @@ static uint64_t elapsed_ms(uint64_t since_ms)
 	return now_ms > since_ms ? now_ms - since_ms : 1;
 }
 
+static void complete_history(const struct node_config *config,
+			     struct node_status *out)
+{
+	const uint64_t automatic_min = UINT64_C(256) << 20;
+	struct history_status *h = &out->history;
+
+	out->history_limit_is_automatic = config->history_bytes == 0;
+	out->history_retention_is_ambiguous =
+		config->history_retention_is_ambiguous;
+	if (h->limit_bytes == 0) { /* No pruning has run yet. */
+		h->limit_bytes = config->history_bytes != 0
+					 ? config->history_bytes
+					 : automatic_min;
+	}
+	if (config->history_retention_ms == 0) { /* No reach, and so no loss. */
+		*h = (struct history_status){.named_bytes = h->named_bytes,
+					     .named_points = h->named_points,
+					     .limit_bytes = h->limit_bytes,
+					     .spare_bytes = h->spare_bytes};
+	}
+}
+
 void node_status(struct node *node, struct node_status *out)
 {
 	struct replica *r = &node->replica;
@@ -474,5 +496,5 @@ void node_status(struct node *node, struct node_status *out)
 	store_usage(r->store, &usage);
 	out->quota = quota_status(&node->quota, &usage);
 	out->history_bytes = usage.history_bytes;
-	out->history_bytes_max = node->config.history_bytes;
+	complete_history(&node->config, out);
 }

@@ -164,6 +164,17 @@ static void examine_quota(struct health *h, const struct node_quota *q)
 	}
 }
 
+bool health_history_is_full(const struct node_status *s)
+{
+	const struct history_status *h = &s->history;
+	/* An automatic limit gives way to a large removal if the disk has room.
+	 */
+	const bool has_room = s->history_limit_is_automatic &&
+			      h->undo_bytes >= h->limit_bytes / 2;
+
+	return h->named_bytes > h->limit_bytes && !has_room;
+}
+
 /* Reports the problems of a running member that involve the cluster. */
 static void examine_member(struct health *h, const struct node_status *s)
 {
@@ -179,11 +190,11 @@ static void examine_member(struct health *h, const struct node_status *s)
 			    "disk space");
 	}
 	examine_quota(h, &s->quota);
-	if (s->history.named_bytes > s->history_bytes_max) {
+	if (health_history_is_full(s)) {
 		problem_set(add(h), PROBLEM_HISTORY_FULL,
 			    "the named points in .rev hold %" PRIu64
 			    " bytes, but the limit is %" PRIu64,
-			    s->history.named_bytes, s->history_bytes_max);
+			    s->history.named_bytes, s->history.limit_bytes);
 	}
 }
 

@@ -37,6 +37,10 @@ struct health {
 	unsigned n;
 };
 
+/* Returns true if the named points leave no room, so that new ones are refused.
+ */
+bool health_history_is_full(const struct node_status *s);
+
 /* Waits neither for the cluster nor for the node's event loop. */
 void health_examine(const struct node_status *s,
 		    const struct health_mount *mount, struct health *out);

@@ -367,8 +367,9 @@ static const char *past_reason(int status)
 		return "this revision is no longer kept, or was not used for "
 		       "long; open the file again by its path";
 	case -EFBIG:
-		return "not kept: the file was larger than 16 MiB, and has "
-		       "changed since";
+		return "these contents are no longer kept: the file was overwritten often, "
+		       "the history was full, or more than 128 MiB were truncated at once (below cluster version 6: "
+		       "the file was larger than 16 MiB)";
 	default:
 		return NULL;
 	}

@@ -269,7 +269,7 @@ static void put_history(struct output *out, const struct node_status *s)
 
 	put_gauge(out, "history_size_bytes", s->history_bytes,
 		  "The size of the history, before compression.");
-	put_gauge(out, "history_limit_bytes", s->history_bytes_max,
+	put_gauge(out, "history_limit_bytes", h->limit_bytes,
 		  "The size at which the history is thinned.");
 	put_gauge(out, "history_revision", h->horizon,
 		  "The revision from which all are kept, or 0.");
@@ -281,6 +281,15 @@ static void put_history(struct output *out, const struct node_status *s)
 		  "The time of the oldest kept tree, or 0.");
 	put_gauge(out, "history_points", h->named_points,
 		  "The number of named points.");
+	put_gauge(out, "history_whole_timestamp_seconds",
+		  (uint64_t)h->whole_ns / second_ns,
+		  "The time back to which undo reaches, or 0.");
+	declare(out, "history_loss_timestamp_seconds", "gauge",
+		"When history was last given up early, or 0.");
+	for (unsigned i = HISTORY_LOSS_NONE + 1; i < PROBLEM_LOSSES; i++) {
+		put_sample(out, "", label("kind", problem_losses[i].keyword),
+			   i == h->loss ? (uint64_t)h->loss_ns / second_ns : 0);
+	}
 }
 
 /* Only the kernel knows this sum of the log's and RocksDB's writes. */

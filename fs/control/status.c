@@ -123,7 +123,7 @@ static json_t *history_json(const struct node_status *s)
 	return json_pack(
 		"{s:I, s:I, s:o, s:o, s:o, s:i, s:I, s:I}", "history_bytes",
 		(json_int_t)s->history_bytes, "history_max_bytes",
-		(json_int_t)s->history_bytes_max, "history_revision",
+		(json_int_t)h->limit_bytes, "history_revision",
 		integer_or_null(h->horizon != 0, (int64_t)h->horizon),
 		"history_since",
 		integer_or_null(h->horizon != 0, h->horizon_ns / 1000000000),
@@ -132,6 +132,25 @@ static json_t *history_json(const struct node_status *s)
 		"history_points", (int)h->named_points, "history_undo_bytes",
 		(json_int_t)h->undo_bytes, "history_spare_bytes",
 		(json_int_t)h->spare_bytes);
+}
+
+/* How far back undo reaches, and why not further. */
+static json_t *reach_json(const struct node_status *s)
+{
+	const struct history_status *h = &s->history;
+	const bool has_loss = h->loss != HISTORY_LOSS_NONE;
+
+	return json_pack(
+		"{s:o, s:o, s:s?, s:o, s:b}", "history_whole_revision",
+		integer_or_null(h->whole != 0, (int64_t)h->whole),
+		"history_whole_since",
+		integer_or_null(h->whole != 0, h->whole_ns / 1000000000),
+		"history_loss",
+		has_loss ? problem_losses[h->loss].keyword : NULL,
+		"history_loss_time",
+		integer_or_null(has_loss, h->loss_ns / 1000000000),
+		"history_retention_ambiguous",
+		(int)s->history_retention_is_ambiguous);
 }
 
 static json_t *problems_json(const struct health *health)
@@ -185,7 +204,7 @@ char *status_json(const struct node_status *s, const struct health *health)
 	json = merge(json, json_pack("{s:s}", "role", own_role_of(s)));
 	json = merge(merge(json, setup_json(s)), limits_json(s));
 	json = merge(merge(json, lease_json(s)), problems_json(health));
-	json = merge(json, history_json(s));
+	json = merge(merge(json, history_json(s)), reach_json(s));
 	return dump_json(json);
 }
 
@@ -239,8 +258,7 @@ static void put_history(FILE *f, const struct node_status *s)
 	const struct history_status *h = &s->history;
 
 	(void)fprintf(f, "history-bytes: %" PRIu64 "\n", s->history_bytes);
-	(void)fprintf(f, "history-max-bytes: %" PRIu64 "\n",
-		      s->history_bytes_max);
+	(void)fprintf(f, "history-max-bytes: %" PRIu64 "\n", h->limit_bytes);
 	if (h->horizon != 0) {
 		(void)fprintf(f, "history-revision: %" PRIu64 "\n", h->horizon);
 	} else {

@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "store/store.h"
+
 #define READ_LOG  "read the daemon's log, and see .health in huffleraft(8)"
 #define WAIT      "wait; if this lasts, read the daemon's log"
 #define RECONNECT "start or reconnect the unreachable voters"
@@ -71,6 +73,22 @@ static const struct {
 	[PROBLEM_HISTORY_FULL] =
 		{"history-full", PROBLEM_REPORTED,
 		 "remove a named point with rmdir, or raise --history-bytes"},
+};
+
+const struct problem_loss problem_losses[PROBLEM_LOSSES] = {
+	[HISTORY_LOSS_NONE] = {"none", "", ""},
+	[HISTORY_LOSS_BUSY] =
+		{"busy", "old contents of busy files filled the history",
+		 "Other files lost nothing. To keep more, raise --history-bytes."},
+	[HISTORY_LOSS_SIZE] =
+		{"size", "the history reached its size limit",
+		 "Raise --history-bytes, remove named points, or lower --history-retention."},
+	[HISTORY_LOSS_DISK] =
+		{"disk", "the disk is nearly full",
+		 "Free disk space. Another member may keep more."},
+	[HISTORY_LOSS_SNAPSHOT] =
+		{"snapshot", "a snapshot was cut to fit the disk",
+		 "Give this node a larger disk. Another member may keep more."},
 };
 
 void problem_set(struct problem *p, enum problem_kind kind, const char *format,

@@ -80,3 +80,11 @@ const char *problem_remedy(const struct problem *p);
 
 /* Returns the kind that a line of .health begins with, or PROBLEM_NONE. */
 enum problem_kind problem_kind_of(const char *line);
+
+/* A loss of history is no problem of .health, because it outlasts its cause. */
+enum { PROBLEM_LOSSES = 5 }; /* The values of enum history_loss. */
+extern const struct problem_loss {
+	const char *keyword; /* Stable, like those of problems. */
+	const char *reason;
+	const char *remedy; /* A sentence. */
+} problem_losses[PROBLEM_LOSSES];

@@ -14,7 +14,9 @@
 #include <time.h>
 
 #include "store/base/check.h"
+#include "store/base/problem.h"
 #include "store/base/text.h"
+#include "store/base/timestamp.h"
 #include "store/store.h"
 
 enum {
@@ -343,6 +345,79 @@ static void examine_quota(struct diagnosis *d)
 	examine_limit(d, "--max-inodes", r->used_inodes, r->max_inodes);
 }
 
+/* ---- History ----------------------------------------------------------- */
+
+static void format_time(int64_t time_s, char out[TIMESTAMP_MAX])
+{
+	const int64_t second_ns = 1000000000;
+
+	timestamp_format(MIN(MAX(time_s, 0), INT64_MAX / second_ns) * second_ns,
+			 true, out);
+}
+
+bool diagnose_undo(const struct report *report, char out[REPORT_LINE_MAX])
+{
+	const struct report_history *h = &report->history;
+	char since[TIMESTAMP_MAX];
+	int len;
+
+	if (h->whole > 0) {
+		format_time(h->whole_s, since);
+		len = snprintf(out, REPORT_LINE_MAX,
+			       "reaches back to %s (revision %" PRId64 ")",
+			       since, h->whole);
+	} else {
+		len = snprintf(out, REPORT_LINE_MAX, "%s",
+			       h->is_off ? "is off (--history-retention 0)"
+					 : "has no history yet");
+	}
+	if (h->points > 0) {
+		(void)snprintf(out + len, (size_t)(REPORT_LINE_MAX - len),
+			       ", %s %" PRId64 " named point%s",
+			       h->whole > 0 ? "and to" : "and reaches only",
+			       h->points, h->points == 1 ? "" : "s");
+	}
+	return h->points >= 0;
+}
+
+static void put_loss(struct diagnosis *d, const struct report_history *h)
+{
+	/* A newer daemon may have other kinds. */
+	struct problem_loss loss = {.reason = h->loss,
+				    .remedy = "Read the daemon's log."};
+	const bool is_routine =
+		strcmp(h->loss, problem_losses[HISTORY_LOSS_BUSY].keyword) == 0;
+	char time[TIMESTAMP_MAX];
+
+	for (size_t i = 0; i < PROBLEM_LOSSES; i++) {
+		if (strcmp(h->loss, problem_losses[i].keyword) == 0) {
+			loss = problem_losses[i];
+		}
+	}
+	format_time(h->loss_s, time);
+	put(d, is_routine ? FINDING_NOTE : FINDING_WARNING, loss.remedy,
+	    "a part of the history was dropped early, last at %s: %s", time,
+	    loss.reason);
+}
+
+static void examine_history(struct diagnosis *d)
+{
+	const struct report_history *h = &d->report->history;
+	char reach[REPORT_LINE_MAX];
+
+	if (takes_part(d->report) && diagnose_undo(d->report, reach)) {
+		put(d, FINDING_OK, NULL, "undo %s", reach);
+	}
+	if (h->loss[0] != '\0') {
+		put_loss(d, h);
+	}
+	if (h->retention_is_ambiguous) {
+		put(d, FINDING_WARNING,
+		    "Write minutes with m, and a month as 30d.",
+		    "the M in --history-retention means minutes, not months");
+	}
+}
+
 /* ---- Settings ---------------------------------------------------------- */
 
 static void compare_settings(struct diagnosis *d,
@@ -656,6 +731,7 @@ enum finding_level diagnose(const struct report *report,
 		{"clock", examine_clocks},
 		{"disk", examine_disks},
 		{"quota", examine_quota},
+		{"history", examine_history},
 		{"locks", examine_locks},
 		{"settings", examine_settings},
 		{"kernel", examine_kernel},

@@ -33,3 +33,7 @@ enum finding_level diagnose(const struct report *report,
 
 /* Returns true, and describes the next step, if an upgrade is unfinished. */
 bool diagnose_upgrade(const struct report *report, struct finding *out);
+
+/* Says how far back undo reaches. Returns false if the daemon has no history.
+ */
+bool diagnose_undo(const struct report *report, char out[REPORT_LINE_MAX]);

@@ -11,6 +11,7 @@
 #include "cluster/net/address.h"
 #include "store/base/problem.h"
 #include "store/base/text.h"
+#include "store/format/version.h"
 
 #define NUMBER_MAX                 (1LL << 53)
 
@@ -21,8 +22,9 @@ const struct report_setting report_settings[REPORT_SETTINGS] = {
 	{"max_value_bytes", "--max-value-bytes", ""},
 	{"quota_bytes", "--quota-bytes", ""},
 	{"max_inodes", "--max-inodes", ""},
-	{"history_retention_ms", "--history-retention", "ms"},
-	{"history_bytes", "--history-bytes", ""},
+	[REPORT_HISTORY_RETENTION] = {"history_retention_ms",
+				      "--history-retention", "ms"},
+	[REPORT_HISTORY_BYTES] = {"history_bytes", "--history-bytes", ""},
 };
 
 static json_t *split_lines(const char *text)
@@ -119,6 +121,32 @@ static void parse_status(const json_t *json, struct report *out)
 	out->ca_expiry_s = get_number(json, "ca_expiry");
 }
 
+static void parse_history(const json_t *json, struct report_history *out)
+{
+	const bool is_old = json_object_get(json, "history_loss") ==
+			    NULL; /* Up to 0.5.0. */
+
+	out->has_claims = !is_old;
+	out->retention_is_ambiguous =
+		get_flag(json, "history_retention_ambiguous");
+	out->points = get_number(json, "history_points");
+	out->whole = get_number(json, is_old ? "history_revision"
+					     : "history_whole_revision");
+	out->whole_s = get_number(json, is_old ? "history_since"
+					       : "history_whole_since");
+	GET_TEXT(json, "history_loss", out->loss);
+	out->loss_s = get_number(json, "history_loss_time");
+}
+
+/* Release 0.5.0 reports its default of 256 MiB as if it were chosen. */
+static bool has_default_history_bytes(const struct report_member *m)
+{
+	const int64_t bytes = m->settings[REPORT_HISTORY_BYTES];
+
+	return bytes == 0 || (bytes == 256 << 20 &&
+			      m->newest_version <= CLUSTER_VERSION_HISTORY);
+}
+
 static void parse_member(const json_t *json, struct report *report)
 {
 	struct report_member *out = &report->members[report->members_n++];
@@ -145,7 +173,13 @@ static void parse_member(const json_t *json, struct report *report)
 		out->settings[i] = get_number(json_object_get(json, "settings"),
 					      report_settings[i].key);
 	}
-	if (out->is_self) { /* In 0.1.0, .members has no versions. */
+	if (has_default_history_bytes(out)) {
+		out->settings[REPORT_HISTORY_BYTES] = REPORT_UNKNOWN;
+	}
+	if (out->is_self) {
+		report->history.is_off =
+			out->settings[REPORT_HISTORY_RETENTION] == 0;
+		/* In 0.1.0, .members has no versions. */
 		memcpy(out->version, report->version, sizeof(out->version));
 	}
 }
@@ -202,6 +236,7 @@ void report_parse(const json_t *json, struct report *out)
 
 	memset(out, 0, sizeof(*out));
 	parse_status(status, out);
+	parse_history(status, &out->history);
 	for (size_t i = 0; i < json_array_size(members); i++) {
 		parse_member(json_array_get(members, i), out);
 	}

@@ -23,7 +23,7 @@ enum {
 };
 
 /* The settings that must be equal on all members. */
-enum { REPORT_SETTINGS = 6 };
+enum { REPORT_HISTORY_RETENTION = 4, REPORT_HISTORY_BYTES, REPORT_SETTINGS };
 extern const struct report_setting {
 	const char *key; /* In .members. */
 	const char *option;
@@ -67,6 +67,18 @@ struct report_locks {
 	json_int_t top_used;
 };
 
+struct report_history {
+	bool has_claims; /* The daemon has .ctl/claims, and .ctl/forget takes
+			    one. */
+	bool is_off;
+	bool retention_is_ambiguous;
+	int64_t points; /* Unknown for a daemon without a history. */
+	int64_t whole;  /* The revision back to which undo reaches. */
+	int64_t whole_s;
+	char loss[REPORT_WORD_MAX];
+	int64_t loss_s;
+};
+
 struct report {
 	char id[REPORT_WORD_MAX];
 	char name[REPORT_WORD_MAX];
@@ -98,6 +110,7 @@ struct report {
 	int64_t max_inodes;
 	int64_t cert_expiry_s;
 	int64_t ca_expiry_s;
+	struct report_history history;
 	/* From report_add_fingerprints(). */
 	char token[REPORT_WORD_MAX];
 	char accepted_token[REPORT_WORD_MAX];

@@ -142,12 +142,16 @@ void table_print_status(const struct page *page, const struct report *report)
 	/* A removed node's list of members is outdated. */
 	const bool has_cluster =
 		report->members_n > 0 && strcmp(report->state, "removed") != 0;
+	char reach[REPORT_LINE_MAX];
 	struct finding upgrade;
 
 	print_field(page, "Node:", "%s at %s, %s", report->name,
 		    report->address, report->state);
 	if (has_cluster) {
 		print_cluster(page, report);
+	}
+	if (has_cluster && diagnose_undo(report, reach)) {
+		print_field(page, "Undo:", "%s", reach);
 	}
 	if (report->health_n == 0) {
 		print_field(page, "Health:", "ok");

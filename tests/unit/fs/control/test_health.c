@@ -61,6 +61,25 @@ TEST(healthy_leaders_and_followers_are_ok)
 	assert_health(&follower, "ok\n");
 }
 
+TEST(named_points_fill_an_automatic_history_only_without_room)
+{
+	struct node_status s = healthy_status(NODE_LEADER);
+
+	s.history = (struct history_status){.named_bytes = 100,
+					    .limit_bytes = 100,
+					    .undo_bytes = 500,
+					    .loss = HISTORY_LOSS_SIZE};
+	assert_health(&s, "ok\n");
+	s.history.named_bytes++;
+	assert_health(
+		&s,
+		"history-full: the named points in .rev hold 101 bytes, but the limit is 100\n");
+	s.history_limit_is_automatic = true;
+	assert_health(&s, "ok\n");
+	s.history.undo_bytes = 10;
+	assert_true(health_history_is_full(&s));
+}
+
 TEST(quorum_loss_is_reported_with_its_duration)
 {
 	struct node_status s = healthy_status(NODE_CANDIDATE);

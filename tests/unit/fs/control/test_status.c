@@ -44,9 +44,15 @@ static struct node_status follower_status(void)
 		.history = {.horizon = 21,
 			    .horizon_ns = INT64_C(86461000000000),
 			    .oldest_ns = INT64_C(3600000000000),
-			    .named_points = 2},
+			    .named_points = 2,
+			    .limit_bytes = 23,
+			    .undo_bytes = 24,
+			    .spare_bytes = 25,
+			    .loss = HISTORY_LOSS_DISK,
+			    .loss_ns = INT64_C(26000000000),
+			    .whole = 27,
+			    .whole_ns = INT64_C(28000000000)},
 		.history_bytes = 22,
-		.history_bytes_max = 23,
 	};
 }
 
@@ -244,11 +250,15 @@ TEST(the_json_has_every_field)
 		1002, "free_bytes", (json_int_t)BIG, "version",
 		HUFFLERAFT_VERSION, "request_timeout_ms", 10000, "trouble", "",
 		"read_mode", "lease", "lease", "held", "leases_used", 1);
-	json_t *history =
-		json_pack("{s:i, s:i, s:i, s:i, s:i, s:i}", "history_bytes", 22,
-			  "history_max_bytes", 23, "history_revision", 21,
-			  "history_since", 86461, "history_oldest", 3600,
-			  "history_points", 2);
+	json_t *history = json_pack(
+		"{s:i, s:i, s:i, s:i, s:i, s:i, s:i, s:i, s:s, s:i, s:i, s:i, s:b}",
+		"history_bytes", 22, "history_max_bytes", 23,
+		"history_revision", 21, "history_since", 86461,
+		"history_oldest", 3600, "history_points", 2,
+		"history_undo_bytes", 24, "history_spare_bytes", 25,
+		"history_loss", "disk", "history_loss_time", 26,
+		"history_whole_revision", 27, "history_whole_since", 28,
+		"history_retention_ambiguous", 0);
 	json_t *only_in_json = json_pack(
 		"{s:i, s:i, s:s, s:n, s:n, s:n, s:i, s:i, s:i, s:i, s:i, s:i,"
 		" s:i, s:i, s:s}",

@@ -415,6 +415,16 @@ static const struct {
 	{"{}", "{'settings':{'quota_bytes':0}}", FINDING_WARNING,
 	 "--quota-bytes is 0 on n3, but 100 on this node"},
 	{"{}", "{'settings':null}", FINDING_OK, "is used\nok       kernel"},
+	{"{'history_loss':'busy','history_loss_time':1800000000}", "{}",
+	 FINDING_NOTE, "Other files lost nothing"},
+	{"{'history_loss':'size','history_loss_time':1800000000}", "{}",
+	 FINDING_WARNING, "dropped early, last at\n" INDENT "2027-01-1"},
+	{"{'history_loss':'disk'}", "{}", FINDING_WARNING, "Free disk space"},
+	{"{'history_loss':'snapshot'}", "{}", FINDING_WARNING, "larger disk"},
+	{"{'history_loss':'other','history_loss_time':9007199254740992}", "{}",
+	 FINDING_WARNING, ": other"},
+	{"{'history_retention_ambiguous':true}", "{}", FINDING_WARNING,
+	 "minutes, not months"},
 	{"{'encryption':'none'}", "{}", FINDING_WARNING, "does not encrypt\n"},
 	{"{}", "{'encrypted':false}", FINDING_WARNING, "n3 is not encrypted"},
 	{"{'cert_expiry':1802592000}", "{}", FINDING_OK,
@@ -459,6 +469,51 @@ TEST(the_daemon_supplies_the_remedy_of_a_problem)
 	assert_int_equal(run_doctor("6.16.0"), FINDING_ERROR);
 	assert_printed("error    health       unjoined: a\\0033\n"
 		       "                      Copy the token.\n");
+}
+
+TEST(the_status_says_how_far_undo_reaches)
+{
+	assert_int_equal(setenv("TZ", "UTC", 1), 0);
+	parse_changed(
+		"{'history_points':0,'history_revision':5,'history_since':60}",
+		"{}", "ok\n");
+	print_status();
+	assert_printed(
+		"Undo:    reaches back to 1970-01-01T00:01:00 (revision 5)\n");
+	parse_changed(
+		"{'history_points':2,'history_revision':5,'history_loss':null,"
+		"'history_whole_revision':7,'history_whole_since':120}",
+		"{}", "ok\n");
+	print_status();
+	assert_printed("00:02:00 (revision 7), and to 2 named points\n");
+	parse_changed("{'id':'a3','history_points':1}",
+		      "{'settings':{'history_retention_ms':0}}", "ok\n");
+	print_status();
+	assert_printed(
+		"is off (--history-retention 0), and reaches only 1 named point\n");
+}
+
+static enum finding_level compare_history_bytes(const char *n3_fields)
+{
+	parse_changed("{}", n3_fields, "ok\n");
+	report.members[0].settings[REPORT_HISTORY_BYTES] = 65536;
+	return run_doctor("6.16.0");
+}
+
+TEST(only_explicit_history_limits_are_compared)
+{
+	assert_int_equal(
+		compare_history_bytes("{'settings':{'history_bytes':0}}"),
+		FINDING_OK);
+	assert_int_equal(compare_history_bytes(
+				 "{'settings':{'history_bytes':268435456}}"),
+			 FINDING_OK);
+	assert_int_equal(
+		compare_history_bytes("{'settings':{'history_bytes':65537}}"),
+		FINDING_WARNING);
+	(void)compare_history_bytes(
+		"{'newest_version':6,'settings':{'history_bytes':268435456}}");
+	assert_printed("--history-bytes is 268435456 on n3");
 }
 
 TEST(many_locks_get_a_warning_with_their_user)

@@ -1,8 +1,10 @@
 /* Resolves, lists, adds and removes the names in .rev; see history.h. */
 #include "fs/control_ops/history.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -11,13 +13,18 @@
 
 #include "fs/config/parse.h"
 #include "fs/ops/reply.h"
+#include "fs/proc/caller.h"
+#include "store/base/text.h"
 #include "store/base/timestamp.h"
 
-enum { REASON_MAX = 256, MOMENT_MAX = 64 };
+#define FIRST_SUFFIX "@first"
+
+enum { REASON_MAX = 256, MOMENT_MAX = 64, REFUSAL_MS = 10 * 1000 };
 
 struct history_request {
 	struct request base;
 	char reason[REASON_MAX];
+	char claim[TEXT_ESCAPE_LEN * EVENT_CLAIM_MAX + 1]; /* Escaped. */
 };
 
 static struct history_request *history_request_of(struct request *r)
@@ -45,10 +52,29 @@ static struct request *new_request(fuse_req_t req, enum verb verb,
 	return r;
 }
 
-static int explain(struct request *r, int status, const char *reason)
+__attribute__((format(printf, 3, 4))) static int
+explain(struct request *r, int status, const char *format, ...)
 {
-	r->reason = reason;
+	va_list ap;
+
+	va_start(ap, format);
+	(void)vsnprintf(history_request_of(r)->reason, REASON_MAX, format, ap);
+	va_end(ap);
+	r->reason = history_request_of(r)->reason;
 	return status;
+}
+
+/* Members prune separately. Returns the end of a reason. */
+static const char *elsewhere(const struct request *r)
+{
+	struct node_member members[NODE_MEMBERS_MAX];
+	const unsigned n = node_members(fs_of(r)->node, members);
+	unsigned mounts = 0;
+
+	for (unsigned i = 0; i < n; i++) {
+		mounts += members[i].witness ? 0 : 1;
+	}
+	return mounts > 1 ? "; try another member" : "";
 }
 
 static const char *why_off(const struct request *r)
@@ -56,8 +82,7 @@ static const char *why_off(const struct request *r)
 	return fs_of(r)->options->history_retention_ms == 0
 		       ? "the history is off on this node "
 			 "(--history-retention 0)"
-		       : "this node keeps only named points, because its disk "
-			 "is or was nearly full";
+		       : "this node has not begun to record the history";
 }
 
 int history_open_for(struct request *r, int status, bool needs_events,
@@ -71,7 +96,8 @@ int history_open_for(struct request *r, int status, bool needs_events,
 	}
 	if (rv == 0 && needs_events && (*out)->horizon == 0) {
 		history_close(*out);
-		rv = explain(r, -EOPNOTSUPP, why_off(r));
+		r->reason = why_off(r);
+		rv = -EOPNOTSUPP;
 	}
 	if (rv != 0) {
 		*out = NULL;
@@ -84,48 +110,118 @@ int history_open_for(struct request *r, int status, bool needs_events,
 /* What a user has written. */
 struct moment {
 	bool is_time;
+	bool takes_first; /* Of several trees that fit the time. */
 	uint64_t revision;
 	int64_t time_ns;
 };
 
-static bool parse_moment(const char *text, struct moment *out)
+/* Errors: -ENOENT. */
+static int parse_moment(struct request *r, struct moment *out)
 {
+	const char *text = r->proposal.command.name;
 	const size_t digits = strspn(text, "0123456789");
+	const char *suffix = strchrnul(text, '@');
+	char time[COMMAND_NAME_MAX + 1];
 
 	out->is_time = digits == 0 || text[digits] != '\0';
-	if (out->is_time) {
-		return timestamp_parse(text, &out->time_ns) == 0;
+	if (!out->is_time) {
+		out->revision = strtoull(text, NULL, 10); /* It saturates. */
+		return 0;
 	}
-	out->revision = strtoull(text, NULL, 10); /* It saturates. */
-	return true;
+	out->takes_first = strcmp(suffix, FIRST_SUFFIX) == 0;
+	(void)snprintf(time, sizeof(time), "%.*s", (int)(suffix - text), text);
+	if (timestamp_parse(out->takes_first ? time : text, &out->time_ns) ==
+	    0) {
+		return 0;
+	}
+	if (digits > 0 && timestamp_missing_zone() != NULL) {
+		return explain(
+			r, -ENOENT,
+			"the daemon lacks the file of its time zone %.64s; "
+			"end a time in Z or an offset such as +01:00",
+			timestamp_missing_zone());
+	}
+	return -ENOENT;
 }
 
-/* Turns an error of history_find_*() into that of the call. */
+/* Errors: those of history_find_time(); -ENOTUNIQ, which it explains. */
+static int find_time(struct request *r, struct history *h,
+		     const struct moment *moment, uint64_t *out)
+{
+	uint64_t last;
+	int rv = history_find_time(h, moment->time_ns, out, &last);
+
+	if (rv != 0 || *out == last || moment->takes_first) {
+		return rv;
+	}
+	return explain(r, -ENOTUNIQ,
+		       "that time fits both revision %" PRIu64
+		       " and revision %" PRIu64
+		       ", because a clock was wrong; give a revision",
+		       *out, last);
+}
+
+/* Turns an error of finding a tree into that of the call. */
 static int explain_missing(struct request *r, const struct history *h, int rv)
 {
-	char *reason = history_request_of(r)->reason;
 	char since[TIMESTAMP_MAX];
 
 	if (rv == -ERANGE) {
-		(void)snprintf(reason, REASON_MAX,
+		return explain(r, -ENODATA,
 			       "that lies in the future; the tree is at "
 			       "revision %" PRIu64,
 			       h->revision);
-		return explain(r, -ENODATA, reason);
 	}
-	if (rv == -ENODATA && h->horizon != 0) {
-		timestamp_format(h->horizon_ns, true, since);
-		(void)snprintf(reason, REASON_MAX,
-			       "not kept; this node has every revision from "
-			       "%" PRIu64 " (%s) on, and older ones only as "
-			       "listed in .rev",
-			       h->horizon, since);
-		return explain(r, rv, reason);
+	if (rv != -ENODATA) {
+		return rv == -ENOTUNIQ ? -ENODATA : rv;
 	}
-	return rv == -ENODATA ? explain(r, rv, why_off(r)) : rv;
+	if (h->horizon == 0) {
+		return explain(r, rv, "%s%s", why_off(r), elsewhere(r));
+	}
+	timestamp_format(h->horizon_ns, true, since);
+	return explain(r, rv,
+		       "not kept; this node has every revision from "
+		       "%" PRIu64 " (%s) on, and older ones only as "
+		       "listed in .rev%s",
+		       h->horizon, since,
+		       h->horizon > h->points.forgotten ? elsewhere(r) : "");
 }
 
 /* ---- .rev --------------------------------------------------------------- */
+
+static uint64_t hash_name(const struct request *r, int64_t seed)
+{
+	const struct command *c = &r->proposal.command;
+
+	return XXH3_64bits_withSeed(c->name, c->name_len, (uint64_t)seed);
+}
+
+static int resolve_point(struct request *r, const struct history_point *point,
+			 struct inode *root)
+{
+	struct fs *fs = fs_of(r);
+	/* The kernel never revives the inode of a point that was removed. */
+	const uint64_t ino = past_root(&fs->past, point->revision,
+				       hash_name(r, point->time_ns));
+	int rv = fs_getattr(fs, ino, root);
+
+	/*
+	 * The GETATTR of a stat(2) by name shows when the point was made. Calls
+	 * that enter the tree use the note up, and then see the root as it was.
+	 */
+	past_leave_note(&fs->past, r->tid, ino, point->time_ns);
+	if (rv != -ESTALE) {
+		return rv;
+	}
+	if (caller_may_modify(r->tid)) { /* rmdir(2) needs an entry. */
+		*root = (struct inode){.ino = ino, .mode = S_IFDIR, .nlink = 2};
+		return 0;
+	}
+	return explain(r, -ENODATA,
+		       "this node lacks the tree of that point, because a "
+		       "snapshot was cut to fit its disk%s",
+		       elsewhere(r));
+}
 
 /* Finds the tree that the request names. */
 static int resolve(struct request *r, struct history *h, struct inode *root)
@@ -135,29 +231,24 @@ static int resolve(struct request *r, struct history *h, struct inode *root)
 		history_points_find(&h->points, c->name, c->name_len);
 	struct moment moment;
 	uint64_t revision = 0;
-	int rv = 0;
+	int rv;
 
 	if (point != NULL) {
-		revision = point->revision;
-	} else if (!parse_moment(c->name, &moment)) {
-		return -ENOENT;
-	} else if (moment.is_time) {
-		rv = history_find_time(h, moment.time_ns, &revision);
-	} else {
-		rv = history_find_revision(h, moment.revision, &revision);
+		return resolve_point(r, point, root);
 	}
+	rv = parse_moment(r, &moment);
+	if (rv != 0) {
+		return rv;
+	}
+	rv = moment.is_time
+		     ? find_time(r, h, &moment, &revision)
+		     : history_find_revision(h, moment.revision, &revision);
 	if (rv != 0) {
 		return explain_missing(r, h, rv);
 	}
-	/* The kernel never revives the inode of a point that was removed. */
-	return fs_getattr(
-		fs_of(r),
-		past_root(
-			&fs_of(r)->past, revision,
-			XXH3_64bits_withSeed(
-				c->name, c->name_len,
-				point == NULL ? 0 : (uint64_t)point->time_ns)),
-		root);
+	return fs_getattr(fs_of(r),
+			  past_root(&fs_of(r)->past, revision, hash_name(r, 0)),
+			  root);
 }
 
 static void reply_root(struct request *r, int status)
@@ -180,11 +271,30 @@ static void reply_root(struct request *r, int status)
 	request_free(r);
 }
 
+/*
+ * A revision or a time must not seem to exist to `mkdir -p`, which would report
+ * success without making a point. So it is hidden from mkdir(2), and from the
+ * stat(2) with which that program checks the refusal.
+ */
+static bool is_hidden(struct request *r)
+{
+	int64_t until_ms = 0;
+
+	if (!isdigit((unsigned char)r->proposal.command.name[0])) {
+		return false;
+	}
+	(void)past_take_note(&fs_of(r)->past, r->tid, hash_name(r, 0),
+			     &until_ms);
+	return (int64_t)clock_ms() < until_ms || caller_makes_directory(r->tid);
+}
+
 static void rev_lookup(fuse_req_t req, uint64_t parent, const char *name)
 {
 	struct request *r = new_request(req, VERB_LOOKUP, parent, name);
 
-	if (r != NULL) {
+	if (r != NULL && is_hidden(r)) {
+		request_reply(r, -ENOENT);
+	} else if (r != NULL) {
 		request_read_barrier(r, reply_root);
 	}
 }
@@ -231,7 +341,7 @@ static void point_added(struct request *r, int status)
 	request_post(r, reply_root, status);
 }
 
-/* Its LOOKUP has checked the cluster version. */
+/* For a valid name, the LOOKUP has checked the cluster version. */
 static void rev_mkdir(fuse_req_t req, uint64_t parent, const char *name)
 {
 	struct request *r = new_request(req, VERB_MKDIR, parent, name);
@@ -244,10 +354,12 @@ static void rev_mkdir(fuse_req_t req, uint64_t parent, const char *name)
 	if (!history_is_point_name(name, strlen(name))) {
 		r->reason = "not applied: the name of a point has at most 64 "
 			    "bytes, begins with no digit, and is not \"now\"";
+		past_leave_note(&fs_of(r)->past, r->tid, hash_name(r, 0),
+				(int64_t)clock_ms() + REFUSAL_MS);
 		request_reply(r, -EINVAL);
 	} else if (fs_of(r)->options->history_retention_ms == 0) {
-		request_reply(r, explain(r, -EOPNOTSUPP, why_off(r)));
-	} else if (status.history.named_bytes > status.history_bytes_max) {
+		request_reply(r, explain(r, -EOPNOTSUPP, "%s", why_off(r)));
+	} else if (health_history_is_full(&status)) {
 		r->reason = "not applied: the named points exceed "
 			    "--history-bytes; remove one with rmdir";
 		request_reply(r, -EDQUOT);
@@ -255,6 +367,30 @@ static void rev_mkdir(fuse_req_t req, uint64_t parent, const char *name)
 		r->proposal.command.type = COMMAND_ADD_POINT;
 		request_propose(r, point_added);
 	}
+}
+
+/* Returns a removal's outcome for the log, or NULL if it had no effect. */
+static const char *outcome_of(int status)
+{
+	if (status == -ETIMEDOUT || status == -EINTR) {
+		return "unknown";
+	}
+	return status == 0 ? "done" : NULL;
+}
+
+static void point_removed(struct request *r, int status)
+{
+	const struct command *c = &r->proposal.command;
+	char name[TEXT_ESCAPE_LEN * HISTORY_NAME_MAX + 1];
+
+	if (outcome_of(status) != NULL) {
+		(void)text_escape(name, sizeof(name), c->name, c->name_len,
+				  TEXT_NAME);
+		logger_event(&fs_of(r)->logger, LOGGER_INFO, "point-removed",
+			     "outcome=%s uid=%u name=%s", outcome_of(status),
+			     r->uid, name);
+	}
+	request_reply(r, status);
 }
 
 static void rev_rmdir(fuse_req_t req, uint64_t parent, const char *name)
@@ -267,7 +403,7 @@ static void rev_rmdir(fuse_req_t req, uint64_t parent, const char *name)
 		request_reply(r, -EPERM);
 	} else if (r != NULL) {
 		r->proposal.command.type = COMMAND_REMOVE_POINT;
-		request_propose(r, request_reply);
+		request_propose(r, point_removed);
 	}
 }
 
@@ -282,15 +418,21 @@ const struct control_ops rev_ops = {
 
 static void reply_forgotten(struct request *r, int status)
 {
-	struct history_request *args = history_request_of(r);
+	const char *claim = history_request_of(r)->claim;
 	struct history *h = NULL;
 
+	if (outcome_of(status) != NULL) {
+		logger_event(&fs_of(r)->logger, LOGGER_INFO,
+			     "history-forgotten",
+			     "before=%" PRIu64 " outcome=%s uid=%u%s%s",
+			     r->proposal.command.target, outcome_of(status),
+			     r->uid, claim[0] != '\0' ? " claim=" : "", claim);
+	}
 	if (status == -EBUSY && history_open(&h, fs_of(r)->store) == 0) {
-		(void)snprintf(args->reason, REASON_MAX,
-			       "not applied: the named point .rev/%s is older; "
-			       "remove it with rmdir first",
-			       h->points.n > 0 ? h->points.at[0].name : "");
-		r->reason = args->reason;
+		(void)explain(r, status,
+			      "not applied: the named point .rev/%s is older; "
+			      "remove it with rmdir first",
+			      h->points.n > 0 ? h->points.at[0].name : "");
 	}
 	history_close(h);
 	reply_written(r, status);
@@ -312,7 +454,7 @@ static int find_target(struct request *r, const struct moment *moment,
 		*target = moment->revision;
 		return *target > h->revision ? -ERANGE : 0;
 	}
-	rv = history_find_time(h, moment->time_ns, target);
+	rv = find_time(r, h, moment, target);
 	if (rv == -ENODATA && h->horizon != 0) {
 		*target = history_oldest_after(h, moment->time_ns);
 		return 0;
@@ -326,8 +468,11 @@ static void forget_after_barrier(struct request *r, int status)
 	struct history *h;
 	int rv = history_open_for(r, status, false, &h);
 
-	if (rv == 0 && !parse_moment(r->proposal.command.name, &moment)) {
-		rv = explain(r, -EINVAL, "that is no revision and no time");
+	if (rv == 0 && parse_moment(r, &moment) != 0) {
+		rv = r->reason != NULL
+			     ? -EINVAL
+			     : explain(r, -EINVAL,
+				       "that is no revision and no time");
 	} else if (rv == 0) {
 		rv = explain_missing(r, h, find_target(r, &moment, h));
 	}
@@ -343,7 +488,8 @@ static void forget_after_barrier(struct request *r, int status)
 static void forget_write(fuse_req_t req, uint64_t ino, const char *buf,
 			 size_t size, struct handle *handle)
 {
-	char text[MOMENT_MAX] = "";
+	char text[MOMENT_MAX + 1 + EVENT_CLAIM_MAX] = "";
+	char *claim;
 	struct request *r;
 
 	(void)handle;
@@ -351,8 +497,14 @@ static void forget_write(fuse_req_t req, uint64_t ino, const char *buf,
 		memcpy(text, buf,
 		       size > 0 && buf[size - 1] == '\n' ? size - 1 : size);
 	}
-	r = new_request(req, VERB_FORGET, ino, parse_trim(text));
+	claim = parse_trim(text);
+	r = new_request(req, VERB_FORGET, ino,
+			parse_trim(strsep(&claim, "\t")));
 	if (r != NULL) {
+		struct history_request *args = history_request_of(r);
+
+		(void)text_escape(args->claim, sizeof(args->claim), claim,
+				  claim != NULL ? strlen(claim) : 0, TEXT_NAME);
 		r->write_size = size;
 		request_read_barrier(r, forget_after_barrier);
 	}

@@ -5,9 +5,9 @@
  * A name is resolved after the read barrier, so a point or a `forget` holds on
  * every node as soon as its call has returned.
  *
- * Errors: -ENODATA the tree is not kept. It is not -ENOENT, which would say
- * that a file did not exist then. -EOPNOTSUPP the cluster version is too low.
- * Thread: FUSE workers and the work queue.
+ * Errors: -ENODATA the tree is not kept, or two trees fit the time. It is not
+ * -ENOENT, which would say that a file did not exist then. -EOPNOTSUPP the
+ * cluster version is too low. Thread: FUSE workers and the work queue.
  */
 #pragma once
 

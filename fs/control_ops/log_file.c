@@ -10,10 +10,12 @@
 
 #include "fs/control_ops/history.h"
 #include "fs/ops/reply.h"
+#include "store/base/text.h"
 #include "store/format/event_line.h"
 
 enum {
 	PREFIX_MAX = 128, /* The columns before those of .watch. */
+	CLAIM_MAX = TEXT_ESCAPE_LEN * EVENT_CLAIM_MAX + 1,
 	/* Limits the time for which one READ occupies a thread. */
 	REPLY_BYTES_MAX = 32 * 1024,
 };
@@ -24,7 +26,7 @@ struct log_reader {
 	uint64_t offset;   /* Of the next READ. */
 	size_t len;        /* Of `line`. */
 	size_t copied;     /* The part of it that was read. */
-	char line[PREFIX_MAX + EVENT_LINE_MAX];
+	char line[CLAIM_MAX + PREFIX_MAX + EVENT_LINE_MAX];
 };
 
 static char type_letter(uint32_t type)
@@ -44,7 +46,8 @@ static char type_letter(uint32_t type)
 }
 
 /* Errors: -ENODATA at the end. */
-static int next_line(struct log_reader *reader, struct history *history)
+static int next_line(struct log_reader *reader, struct history *history,
+		     bool has_claim)
 {
 	char path[EVENT_PATH_MAX + 1];
 	char uid[sizeof("4294967295")] = "-";
@@ -57,8 +60,14 @@ static int next_line(struct log_reader *reader, struct history *history)
 	if (e.uid != STORE_UID_UNKNOWN) {
 		(void)snprintf(uid, sizeof(uid), "%" PRIu32, e.uid);
 	}
-	reader->len = (size_t)snprintf(
-		reader->line, PREFIX_MAX,
+	reader->len = 0;
+	if (has_claim) {
+		reader->len = text_escape(reader->line, CLAIM_MAX, e.claim,
+					  strlen(e.claim), TEXT_NAME);
+		reader->line[reader->len++] = '\t';
+	}
+	reader->len += (size_t)snprintf(
+		reader->line + reader->len, PREFIX_MAX,
 		"%" PRId64 " %016" PRIx64 " %s %c %" PRIu64 " %" PRIu64 " ",
 		e.time_ns, e.node_id, uid, type_letter(e.event.type), e.first,
 		e.last);
@@ -72,6 +81,9 @@ static int next_line(struct log_reader *reader, struct history *history)
 /* Fills r->bytes, and returns their number. */
 static ssize_t read_lines(struct request *r, struct log_reader *reader)
 {
+	const bool has_claims =
+		control_file_of(&fs_of(r)->control, r->ino)->arg ==
+		LOG_FILE_CLAIMS;
 	struct history *history;
 	size_t used = 0;
 	int rv = history_open(&history, fs_of(r)->store);
@@ -83,7 +95,7 @@ static ssize_t read_lines(struct request *r, struct log_reader *reader)
 		memcpy(r->bytes + used, reader->line + reader->copied, n);
 		reader->copied += n;
 		used += n;
-		rv = n == 0 ? next_line(reader, history) : 0;
+		rv = n == 0 ? next_line(reader, history, has_claims) : 0;
 	}
 	history_close(history);
 	return used > 0 || rv == -ENODATA ? (ssize_t)used : rv;

@@ -3,10 +3,14 @@
  * holds only its position, so a slow reader pins nothing. It reaches the end
  * of the file where the events are no longer kept.
  *
+ * .ctl/claims has the same lines, each after the event's claim and a tab.
+ *
  * Thread: FUSE workers and the work queue.
  */
 #pragma once
 
 #include "fs/ops/control_file.h"
+
+enum { LOG_FILE_CLAIMS = 1 }; /* For control_file.arg. */
 
 extern const struct control_ops log_file_ops;

@@ -127,5 +127,7 @@ const struct control_file control_files[] = {
 	{".rev", S_IFDIR | 0700, .ops = &rev_ops},
 	{"log", S_IFREG | 0400, ".ctl", .ops = &log_file_ops},
 	{"forget", S_IFREG | 0200, ".ctl", .ops = &forget_ops},
+	{"claims", S_IFREG | 0400, ".ctl", .ops = &log_file_ops,
+	 .arg = LOG_FILE_CLAIMS},
 	{0},
 };

@@ -12,6 +12,7 @@ void past_slots_init(struct past_slots *slots)
 	for (unsigned i = 0; i < PAST_SLOTS; i++) {
 		slots->at[i] = (struct past_slot){.number = i};
 	}
+	memset(slots->notes, 0, sizeof(slots->notes));
 	mutex_unlock(&slots->lock);
 }
 
@@ -83,4 +84,30 @@ uint64_t past_revision(struct past_slots *slots, uint64_t ino)
 	}
 	mutex_unlock(&slots->lock);
 	return revision;
+}
+
+void past_leave_note(struct past_slots *slots, pid_t tid, uint64_t key,
+		     int64_t value)
+{
+	mutex_lock(&slots->lock);
+	slots->notes[(unsigned)tid % PAST_NOTES] =
+		(struct past_note){tid, key, value};
+	mutex_unlock(&slots->lock);
+}
+
+bool past_take_note(struct past_slots *slots, pid_t tid, uint64_t key,
+		    int64_t *value)
+{
+	struct past_note *note;
+	bool found;
+
+	mutex_lock(&slots->lock);
+	note = &slots->notes[(unsigned)tid % PAST_NOTES];
+	found = note->tid == tid && note->key == key;
+	if (found) {
+		*value = note->value;
+		note->key = 0;
+	}
+	mutex_unlock(&slots->lock);
+	return found;
 }

@@ -10,10 +10,12 @@
  */
 #pragma once
 
+#include <sys/types.h>
+
 #include "fs/saved/ledger.h"
 #include "store/base/thread.h"
 
-enum { PAST_SLOTS = 1024 };
+enum { PAST_SLOTS = 1024, PAST_NOTES = 64 };
 
 struct past_slot {
 	uint64_t revision; /* 0: unused. */
@@ -23,12 +25,19 @@ struct past_slot {
 	size_t in_ledger;
 };
 
+struct past_note {
+	pid_t tid;
+	uint64_t key; /* 0: unused. */
+	int64_t value;
+};
+
 struct past_slots {
 	struct ledger *ledger; /* Constant once mounted. May be NULL. */
 
 	struct mutex lock;
 	uint64_t uses GUARDED_BY(lock);
 	struct past_slot at[PAST_SLOTS] GUARDED_BY(lock);
+	struct past_note notes[PAST_NOTES] GUARDED_BY(lock);
 };
 
 void past_slots_init(struct past_slots *slots);
@@ -41,3 +50,12 @@ uint64_t past_root(struct past_slots *slots, uint64_t revision, uint64_t name);
 
 /* Returns the revision of the kernel's inode, or 0 if its slot is reused. */
 uint64_t past_revision(struct past_slots *slots, uint64_t ino);
+
+/*
+ * A request leaves a note for the same thread's next request about `key`, which
+ * can take it once. A reload or another thread's note may discard it.
+ */
+void past_leave_note(struct past_slots *slots, pid_t tid, uint64_t key,
+		     int64_t value);
+bool past_take_note(struct past_slots *slots, pid_t tid, uint64_t key,
+		    int64_t *value);

@@ -4,11 +4,13 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "fs/config/parse.h"
 #include "store/base/check.h"
 #include "store/format/version.h"
+#include "store/history/history.h"
 
 #define PREFIX "user.huffleraft."
 
@@ -19,6 +21,7 @@ static const char *const names[BUILTIN_UNKNOWN] = {
 	[BUILTIN_MOD_BY] = PREFIX "mod_by",
 	[BUILTIN_FENCE] = PREFIX "fence",
 	[BUILTIN_TREE] = PREFIX "tree",
+	[BUILTIN_TREE_TIME] = PREFIX "tree_time",
 	[BUILTIN_TTL] = EXPIRY_TTL_XATTR,
 	[BUILTIN_EPHEMERAL] = EXPIRY_EPHEMERAL_XATTR,
 };
@@ -112,6 +115,49 @@ static int get_expiry(struct fs *fs, enum builtin_xattr xattr, uint64_t ino,
 		       : format_number(out, expiry.ttl_ms, "ms");
 }
 
+/* If only a named point keeps the tree, its time is the best that is known. */
+static int find_tree_time(struct history *h, uint64_t revision, int64_t *out)
+{
+	struct history_event event;
+	struct history_hour *hours;
+	uint32_t n;
+	int rv = history_get_event(h, revision, &event, NULL);
+
+	if (rv == 0 || revision == h->horizon) {
+		*out = rv == 0 ? event.time_ns : h->horizon_ns;
+		return 0;
+	}
+	if (rv != -ENODATA) {
+		return rv;
+	}
+	rv = history_list_hours(h, &hours, &n);
+	*out = INT64_MAX;
+	for (uint32_t i = 0; i < n; i++) {
+		*out = hours[i].revision == revision ? hours[i].from_ns : *out;
+	}
+	free(hours);
+	for (uint32_t i = 0; i < h->points.n && *out == INT64_MAX; i++) {
+		*out = h->points.at[i].revision == revision
+			       ? h->points.at[i].time_ns
+			       : *out;
+	}
+	return rv == 0 && *out == INT64_MAX ? -ESTALE : rv;
+}
+
+static int get_tree_time(struct fs *fs, uint64_t ino,
+			 char out[BUILTIN_VALUE_MAX])
+{
+	struct history *h;
+	int64_t time_ns = 0;
+	int rv = history_open(&h, fs->store);
+
+	if (rv == 0) {
+		rv = find_tree_time(h, past_revision(&fs->past, ino), &time_ns);
+	}
+	history_close(h);
+	return rv != 0 ? rv : format_number(out, (uint64_t)time_ns, "");
+}
+
 ssize_t builtin_xattr_get(struct fs *fs, enum builtin_xattr xattr, uint64_t ino,
 			  char out[BUILTIN_VALUE_MAX])
 {
@@ -121,6 +167,9 @@ ssize_t builtin_xattr_get(struct fs *fs, enum builtin_xattr xattr, uint64_t ino,
 
 	if (past_contains(ino) && xattr == BUILTIN_TREE) {
 		return format_number(out, past_revision(&fs->past, ino), "");
+	}
+	if (past_contains(ino) && xattr == BUILTIN_TREE_TIME) {
+		return get_tree_time(fs, ino, out);
 	}
 	if (past_contains(ino) && xattr == BUILTIN_FENCE) {
 		return -ENODATA;

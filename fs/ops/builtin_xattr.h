@@ -18,6 +18,7 @@ enum builtin_xattr {
 	BUILTIN_MOD_BY,
 	BUILTIN_FENCE,
 	BUILTIN_TREE,
+	BUILTIN_TREE_TIME,
 	BUILTIN_TTL,
 	BUILTIN_EPHEMERAL,
 	BUILTIN_UNKNOWN, /* Any other name with the prefix. */

@@ -69,6 +69,13 @@ check "a name that did not exist is missing" \
 check "a point tells its revision" is "$old" limit getfattr --absolute-names \
 	--only-values -n user.huffleraft.tree "$M1/.rev/before"
 check "it is listed" in_shell sh 'ls "$1" | grep -x before' "$M1/.rev"
+check "with the time at which it was made" in_shell sh \
+	'[ "$(ls -l --time-style=+%s%N "$1" | awk "/before/ { print \$6 }")" -gt "$2" ]' \
+	"$M2/.rev" "$(echo "$then" | tr -d .)"
+check "a tree tells when it was reached" \
+	is "$(limit awk "\$7 == $old { print \$1 }" "$M1/.ctl/log")" \
+	limit getfattr --absolute-names --only-values \
+	-n user.huffleraft.tree_time "$M1/.rev/before"
 check "cp copies from the past" \
 	limit cp -a "$M1/.rev/before/app/sub/big" "$M1/big"
 check "the copy is whole" in_shell sh 'seq 20000 | cmp - "$1"' "$M1/big"
@@ -79,10 +86,21 @@ for change in 'echo x >conf' 'touch new' 'rm conf' 'mv conf new' 'mkdir new' \
 done
 check "a later revision is refused" fails_because "No data" "in the future" \
 	"$M1" ls "$M1/.rev/99999999999999999999999"
-check "and an early time" fails_because "No data" "not kept; .* from 1 " \
+check "and an early time" fails_because "No data" "not kept; .* from 1 .*try another member" \
 	"$M1" ls "$M1/.rev/2001-02-03T04:05"
 check "a name must not look like either" fails_because "Invalid" "no digit" \
 	"$M1" mkdir "$M1/.rev/10m"
+for name in "$old" "$(date -d "@$then" +%FT%T.%N)" "$(date +%F)" 99999999; do
+	check "mkdir -p fails for ${name%%T*}" fails_because "Invalid" "no digit" \
+		"$M1" mkdir -p "$M1/.rev/$name"
+done
+check "so does makedirs, which leaves the tree readable" limit python3 -c '
+import os, sys
+try:
+    os.makedirs(sys.argv[1], exist_ok=True)
+except OSError:
+    sys.exit(not os.listdir(sys.argv[1]))
+sys.exit(1)' "$M1/.rev/$old"
 check "a revision cannot be removed" fails_because "not permitted" "only named" \
 	"$M1" rmdir "$M1/.rev/$old"
 
@@ -101,10 +119,17 @@ check "it has every event, newest first" in_shell sh \
 	'[ "$(cut -d" " -f7 "$1/.ctl/log")" = "$(seq "$2" -1 2)" ]' \
 	"$M1" "$(revision)"
 
+check ".ctl/claims has the same lines" in_shell sh \
+	'[ "$(cut -f2 "$1/claims")" = "$(cat "$1/log")" ]' "$M1/.ctl"
+
 check "a node with the history off joins" join_node 3 --history-retention 0
 check "it has the named point" shows_saved_tree "$M3/.rev/before"
 check "but no revision" fails_because "No data" "history is off" \
 	"$M3" ls "$M3/.rev/$((old + 1))"
+check "its status says so" poll exits_with 0 \
+	"Undo:    is off (--history-retention 0), and reaches only 1 named point" \
+	limit "$HUFFCTL" status --mount "$M3"
+check "and shows no date" is none status_field 3 history-oldest
 check "and names no point" fails_because "not supported" "history is off" \
 	"$M3" mkdir "$M3/.rev/new"
 
@@ -122,13 +147,21 @@ check "the node stops again" stop_node_of 2
 check "forget names an older point" fails_because "busy" ".rev/before is older" \
 	"$M1" bash -c 'echo "$2" >"$1/.ctl/forget"' sh "$M1" $((old + 2))
 check "the point is released" limit rmdir "$M3/.rev/before"
+check "its user is logged" \
+	poll grep "point-removed outcome=done uid=$(id -u) name=before" "$WORK/n3.log"
 check "a reader inside a forgotten tree gets an error" fails_with "Stale" \
 	in_shell sh 'cd "$1/.rev/$2/app" && echo $(($2 + 2)) >"$1/.ctl/forget" &&
 		cat conf' "$M1" "$old"
 check "no watcher gets the forgotten events from memory" \
 	is "$((old + 2)) gap too-old" watch_from "$M1" $((old + 1))
-launch_node 2 -o allow_other
+TZ=Nowhere/Missing
+launch_node 2 -o allow_other --history-retention 9M --history-bytes auto
+TZ=XYZ-5:30
 check "the node that was down returns" node_serves 2
+check "doctor doubts its retention" exits_with 1 "minutes, not months" \
+	limit "$HUFFCTL" doctor --mount "$M2"
+check "without its zone, it has no local times" fails_because "No such" \
+	"time zone Nowhere/Missing" "$M2" ls "$M2/.rev/$(date +%FT%T)"
 check "it has forgotten too" fails_because "No data" "from $((old + 2)) " \
 	"$M2" ls "$M2/.rev/$((old + 1))"
 check "and keeps the rest" holds "$M2/.rev/$((old + 2))/app/conf" two
@@ -140,7 +173,7 @@ check "a large file is written" limit truncate -s 17M "$M1/large"
 large=$(revision)
 check "it is readable while unchanged" limit cmp "$M1/.rev/$large/large" "$M1/large"
 check "it changes" in_shell sh 'echo x 1<>"$1"' "$M1/large"
-check "then it does not open" fails_because "too large" "larger than 16 MiB" \
+check "then it does not open" fails_because "too large" "no longer kept" \
 	"$M1" sh -c ': <"$1"' sh "$M1/.rev/$large/large"
 
 check "the nodes stop" stop_cluster

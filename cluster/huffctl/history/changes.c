@@ -12,6 +12,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -51,6 +52,12 @@ static bool is_selected(const struct changes *changes, enum event_op op,
 
 /* ---- Recognising saves -------------------------------------------------- */
 
+/* Times go backwards when a leader with a wrong clock takes over. */
+static bool is_near(const struct change *a, const struct change *b)
+{
+	return imaxabs(a->time_ns - b->time_ns) < WINDOW_NS;
+}
+
 static bool is_from(const struct change *c, const char *path)
 {
 	return c->from != NULL && strcmp(c->from, path) == 0;
@@ -69,7 +76,7 @@ static struct change *follow(const struct changes *changes,
 			const bool is_related =
 				newer->uid == start->uid &&
 				strcmp(newer->node, start->node) == 0 &&
-				newer->time_ns - WINDOW_NS < start->time_ns;
+				is_near(newer, start);
 
 			return is_related ? newer : NULL;
 		}
@@ -205,6 +212,8 @@ static void fold_transaction(struct change *c, struct change *newer)
 
 static int parse(char *text, struct change **out)
 {
+	const char *claim =
+		strchr(text, '\t') != NULL ? strsep(&text, "\t") : "";
 	struct event_line line;
 	const char *fields[FIELDS];
 	struct change *c;
@@ -224,6 +233,8 @@ static int parse(char *text, struct change **out)
 	c->uid = fields[FIELD_UID][0] == '-'
 			 ? -1
 			 : strtoll(fields[FIELD_UID], NULL, 10);
+	(void)text_escape(c->claim, sizeof(c->claim), claim, strlen(claim),
+			  TEXT_MESSAGE);
 	c->type = fields[FIELD_TYPE][0];
 	c->op = line.event.op;
 	memcpy(c->path, line.path, line.event.path_len);
@@ -235,7 +246,7 @@ static int read_event(struct changes *changes)
 {
 	struct change *newer =
 		changes->window != NULL ? changes->window->prev : NULL;
-	char text[FIELDS * FIELD_MAX + EVENT_LINE_MAX];
+	char text[CHANGE_CLAIM_MAX + FIELDS * FIELD_MAX + EVENT_LINE_MAX];
 	struct change *c;
 	int rv;
 
@@ -269,13 +280,13 @@ static bool is_settled(const struct changes *changes)
 	const struct change *newest = changes->window;
 
 	return changes->window_n == WINDOW_MAX ||
-	       (newest != NULL &&
-		newest->time_ns - WINDOW_NS > newest->prev->time_ns);
+	       (newest != NULL && !is_near(newest, newest->prev));
 }
 
-int changes_open(struct changes *changes, const char *mount, const char *path)
+int changes_open(struct changes *changes, const char *mount, const char *file,
+		 const char *path)
 {
-	const int fd = control_open(mount, ".ctl/log", O_RDONLY);
+	const int fd = control_open(mount, file, O_RDONLY);
 
 	if (fd < 0) {
 		return fd;

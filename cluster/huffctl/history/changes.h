@@ -11,7 +11,10 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "store/base/text.h"
 #include "store/format/event.h"
+
+enum { CHANGE_CLAIM_MAX = TEXT_ESCAPE_LEN * EVENT_CLAIM_MAX + 1 };
 
 struct change {
 	uint64_t revision; /* The first tree that has the change. */
@@ -23,6 +26,7 @@ struct change {
 	enum event_op op; /* EVENT_MOVED_TO stands for a rename. */
 	char *from;       /* The former path of the file, or NULL. */
 	bool is_save;     /* It consists of several commands. */
+	char claim[CHANGE_CLAIM_MAX]; /* Escaped, or "". */
 
 	bool is_hidden;
 	struct change *prev; /* The newer one. */
@@ -39,10 +43,11 @@ struct changes {
 };
 
 /*
- * Selects the changes that affect `path`, as event_affects() does. The log
- * stays open until the process exits.
+ * Selects the changes that affect `path`, as event_affects() does. `file` is
+ * .ctl/log or .ctl/claims, and stays open until the process exits.
  */
-int changes_open(struct changes *changes, const char *mount, const char *path);
+int changes_open(struct changes *changes, const char *mount, const char *file,
+		 const char *path);
 
 /*
  * Returns 1 and the next change, or 0 at the end of the history. It also

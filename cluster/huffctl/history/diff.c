@@ -16,7 +16,9 @@
 #include "store/base/check.h"
 #include "store/base/text.h"
 #include "store/format/event_line.h"
-#include "store/format/history.h"
+
+/* diff(1) holds both versions in memory. */
+enum { FILE_BYTES_MAX = 16 * 1024 * 1024 };
 
 struct side {
 	char file[PAST_PATH_MAX + 1 + EVENT_PATH_MAX];
@@ -36,7 +38,7 @@ static int find_side(const char *mount, uint64_t revision, const char *prefix,
 	(void)strcpy(out->file, "/dev/null");
 	(void)strcpy(out->label, "/dev/null");
 	past_locate(mount, revision, tree);
-	fd = path_open(tree, path, O_RDONLY | O_NONBLOCK);
+	fd = path_open(tree, path, O_PATH); /* A socket cannot be opened. */
 	if (fd < 0) {
 		return fd == -ENOENT || fd == -ENOTDIR || fd == -ELOOP ? 0 : fd;
 	}
@@ -48,8 +50,11 @@ static int find_side(const char *mount, uint64_t revision, const char *prefix,
 	(void)text_escape(name, sizeof(name), path, strlen(path), TEXT_NAME);
 	(void)snprintf(out->file, sizeof(out->file), "%s/%s", tree, path);
 	(void)snprintf(out->label, sizeof(out->label), "%s/%s", prefix, name);
-	/* diff(1) holds both versions in memory. */
-	return st.st_size > HISTORY_FILE_BYTES_MAX ? -EFBIG : 0;
+	if (st.st_size > FILE_BYTES_MAX) {
+		return -E2BIG;
+	}
+	fd = path_open(tree, path, O_RDONLY);
+	return fd < 0 ? fd : close(fd);
 }
 
 /* Returns the wait status, or a negative errno. */
@@ -88,8 +93,11 @@ int diff_make(const char *mount, const struct change *change, struct spool *out,
 	if (rv == 0) {
 		rv = find_side(mount, change->revision, "b", change->path, &b);
 	}
-	if (rv == -EFBIG || rv == -EACCES) {
-		(void)dprintf(out->fd, "No diff: %s\n", strerror(-rv));
+	if (rv == -EFBIG || rv == -E2BIG || rv == -EACCES) {
+		(void)dprintf(out->fd, "No diff: %s\n",
+			      rv == -EFBIG
+				      ? "these contents are no longer kept"
+				      : strerror(rv == -E2BIG ? EFBIG : -rv));
 		return 0;
 	}
 	if (rv != 0) {

@@ -1,11 +1,14 @@
 /* The command history forget. */
 #include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <sys/param.h>
 
 #include "cluster/huffctl/commands.h"
 #include "cluster/huffctl/history/past.h"
 #include "cluster/huffctl/online/control.h"
 #include "cluster/huffctl/output.h"
+#include "store/format/event.h"
 
 /* Beyond --request-timeout, for a daemon with a blocked event loop. */
 enum { TIMEOUT_MS = 60 * 1000 };
@@ -16,10 +19,13 @@ int forget_run(const struct arguments *args)
 	struct report report;
 	struct past before;
 	char name[PAST_NAME_MAX];
+	char text[PAST_NAME_MAX + 1 + EVENT_CLAIM_MAX];
+	const char *claim = getenv("SUDO_USER");
 	struct control_change change = {
 		.action = CONTROL_WRITE,
 		.file = ".ctl/forget",
 		.argument = name,
+		.subject = name,
 	};
 	int rv;
 
@@ -28,6 +34,11 @@ int forget_run(const struct arguments *args)
 		return output_error(&err);
 	}
 	past_format(before, name);
+	if (claim != NULL && report.history.has_claims) {
+		(void)snprintf(text, sizeof(text), "%s\t%.*s", name,
+			       EVENT_CLAIM_MAX, claim);
+		change.argument = text;
+	}
 	change.timeout_ms = MAX(report.request_timeout_ms, 0) + TIMEOUT_MS;
 	rv = control_apply(args->mount, &change, &err);
 	if (rv == -EBUSY) { /* A named point, which no retry removes. */

@@ -15,14 +15,17 @@
 #include "cluster/huffctl/history/diff.h"
 #include "cluster/huffctl/history/past.h"
 #include "cluster/huffctl/online/control.h"
+#include "cluster/huffctl/online/path.h"
 #include "cluster/huffctl/output.h"
 #include "store/base/check.h"
 #include "store/base/text.h"
+#include "store/base/thread.h"
 #include "store/base/timestamp.h"
 #include "store/format/event_line.h"
 
 struct listing {
 	const struct arguments *args;
+	const char *file;
 	struct past since;
 	struct report report;
 	int node_width;
@@ -95,6 +98,9 @@ static void print_line(const struct listing *l, const struct change *c)
 	if (c->is_save) { /* The preceding revision lacks the file. */
 		(void)printf(" (old version at %" PRIu64 ")", c->before);
 	}
+	if (c->claim[0] != '\0') {
+		(void)printf(" (claims SUDO_USER=%s)", c->claim);
+	}
 	(void)putchar('\n');
 }
 
@@ -127,11 +133,12 @@ static void print_json(const struct listing *l, const struct change *c,
 	json_t *json;
 
 	past_format((struct past){.is_time = true, .value = c->time_ns}, time);
-	json = json_pack(
-		"{s:I, s:I, s:s, s:s?, s:s?, s:o?, s:s}", "revision",
-		(json_int_t)c->revision, "before", (json_int_t)c->before,
-		"time", time, "node", node_of(l, c), "user", user_of(c), "uid",
-		c->uid >= 0 ? json_integer(c->uid) : NULL, "op", op_of(c));
+	json = json_pack("{s:I, s:I, s:s, s:s?, s:s?, s:o?, s:s?, s:s}",
+			 "revision", (json_int_t)c->revision, "before",
+			 (json_int_t)c->before, "time", time, "node",
+			 node_of(l, c), "user", user_of(c), "uid",
+			 c->uid >= 0 ? json_integer(c->uid) : NULL, "claim",
+			 c->claim[0] != '\0' ? c->claim : NULL, "op", op_of(c));
 	output_add_bytes(json, "path", c->path, strlen(c->path));
 	if (c->from != NULL) {
 		output_add_bytes(json, "from", c->from, strlen(c->from));
@@ -173,14 +180,26 @@ static bool is_too_old(struct past since, const struct change *c)
 	       since.value;
 }
 
+static void note_if_missing(const char *mount, const char *path,
+			    struct err *note)
+{
+	const int fd = path_open(mount, path, O_PATH); /* Exit closes it. */
+
+	if (fd == -ENOENT) {
+		err_set(note, ERR_EXIT_FAILURE,
+			"\"%.300s\" does not exist, and no change of it was found",
+			path);
+	}
+}
+
 /*
  * Returns the revision before the oldest change in the history, or 0 if the
- * listing has ended before it got there.
+ * listing has ended before it got there. Even then, `err` may get a note.
  */
 static int64_t list(const char *mount, const void *ctx, struct err *err)
 {
 	const struct listing *l = ctx;
-	int64_t left = l->args->count > 0 ? l->args->count : INT64_MAX;
+	int64_t listed = 0;
 	int64_t oldest = control_revision(mount);
 	struct changes changes;
 	struct change *c;
@@ -189,21 +208,25 @@ static int64_t list(const char *mount, const void *ctx, struct err *err)
 	(void)dup2(l->output, STDOUT_FILENO);
 	(void)signal(SIGPIPE, SIG_IGN);
 	rv = oldest < 0 ? (int)oldest
-			: changes_open(&changes, mount, l->args->path);
+			: changes_open(&changes, mount, l->file, l->args->path);
 	while (rv == 0 && (rv = changes_next(&changes, &c)) > 0) {
 		const bool is_last = is_too_old(l->since, c);
 
 		rv = 0;
 		if (!is_last && !c->is_hidden) {
 			rv = print_change(l, c, err);
-			left--;
+			listed++;
 		}
 		oldest = (int64_t)c->before;
 		change_free(c);
-		if (is_last || left == 0 || ferror(stdout)) {
+		if (is_last || (listed > 0 && listed == l->args->count) ||
+		    ferror(stdout)) {
 			oldest = 0;
 			break;
 		}
+	}
+	if (rv == 0 && listed == 0) {
+		note_if_missing(mount, l->args->path, err);
 	}
 	if (fflush(stdout) != 0 || ferror(stdout)) {
 		rv = errno == EPIPE ? -EPIPE : -EIO;
@@ -215,6 +238,18 @@ static int64_t list(const char *mount, const void *ctx, struct err *err)
 
 /* ---- In huffctl -------------------------------------------------------- */
 
+static void warn_of_times(const struct listing *l)
+{
+	if (l->since.is_time && l->since.value > clock_realtime_ns()) {
+		output_note("huffctl: --since lies in the future");
+	}
+	if (!l->args->json && timestamp_missing_zone() != NULL) {
+		output_note(
+			"huffctl: times are in UTC, because the file of the time zone %s is missing",
+			timestamp_missing_zone());
+	}
+}
+
 static void warn_if_incomplete(const struct listing *l, int64_t oldest)
 {
 	/* A time that is not kept gives an error, which is lower too. */
@@ -223,11 +258,18 @@ static void warn_if_incomplete(const struct listing *l, int64_t oldest)
 						     &(struct err){0})
 				      : l->since.value;
 
-	if (since < oldest) {
-		output_note("huffctl: --since reaches further back than the "
-			    "history, which lists the changes after revision "
-			    "%" PRId64,
-			    oldest);
+	/* Revision 1 is the empty tree of a new cluster. */
+	if (MAX(since, 1) < oldest) {
+		output_note(
+			"huffctl: %s the history, which lists the changes after revision "
+			"%" PRId64 "%s",
+			l->args->when != NULL
+				? "--since reaches further back than"
+				: "earlier changes are no longer in",
+			oldest,
+			l->report.members_n > 1
+				? "; another member may have more"
+				: "");
 	}
 }
 
@@ -257,12 +299,19 @@ int log_run(const struct arguments *args)
 		return output_fail(ERR_EXIT_FAILURE, "standard output: %s",
 				   strerror(errno));
 	}
-	rv = control_read(args->mount, ".ctl/log", list, &l, &err);
+	l.file = l.report.history.has_claims ? ".ctl/claims" : ".ctl/log";
+	l.since = past_earliest(args->mount, l.since);
+	rv = control_read(args->mount, l.file, list, &l, &err);
 	if (rv == -EPIPE) {
 		(void)raise(SIGPIPE);
 	}
-	if (rv > 0 && args->when != NULL) {
-		warn_if_incomplete(&l, rv);
+	if (rv < 0) {
+		return output_error(&err);
 	}
-	return rv < 0 ? output_error(&err) : 0;
+	if (err.text[0] != '\0') {
+		output_note("huffctl: %s", err.text);
+	}
+	warn_of_times(&l);
+	warn_if_incomplete(&l, rv);
+	return 0;
 }

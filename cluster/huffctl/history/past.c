@@ -16,6 +16,7 @@
 #include "cluster/huffctl/online/control.h"
 #include "cluster/huffctl/online/path.h"
 #include "store/base/check.h"
+#include "store/base/thread.h"
 #include "store/base/timestamp.h"
 #include "store/format/command.h"
 #include "store/format/reserved.h"
@@ -119,45 +120,94 @@ int64_t past_resolve(const char *mount, struct past past, struct err *err)
 	return resolve(mount, name, err);
 }
 
-/* A time before 1970 becomes that year, which no history reaches either. */
-static bool parse_time(const char *text, int64_t *time_ns)
+struct past past_earliest(const char *mount, struct past past)
 {
-	struct timespec now;
+	char time[PAST_NAME_MAX];
+	char name[PAST_NAME_MAX + sizeof("@first")];
+	int64_t first;
+
+	if (!past.is_time || past.value > clock_realtime_ns()) {
+		return past;
+	}
+	past_format(past, time);
+	(void)snprintf(name, sizeof(name), "%s@first", time);
+	first = resolve(mount, name, &(struct err){0});
+	return first >= 0 || first == -ENODATA
+		       ? (struct past){.value = MAX(first, 0)}
+		       : past;
+}
+
+static bool parse_ago(const char *text, uint64_t *ago_ms)
+{
+	const int len =
+		(int)strlen(text) -
+		(fnmatch("* ago", text, 0) == 0 ? (int)strlen(" ago") : 0);
+	char duration[NAME_MAX];
+
+	return snprintf(duration, sizeof(duration), "%.*s", len, text) <
+		       (int)sizeof(duration) &&
+	       parse_duration(duration, false, ago_ms) == 0;
+}
+
+/* A time before 1970 becomes that year, which no history reaches either. */
+static int parse_time(const char *text, struct past *out, struct err *err)
+{
+	const int64_t now_ns = clock_realtime_ns();
+	const int digits = (int)strspn(text, "0123456789.");
 	uint64_t ago_ms;
 
-	if (parse_duration(text, false, &ago_ms) == 0) {
-		CHECK(clock_gettime(CLOCK_REALTIME, &now) == 0);
-		*time_ns = now.tv_sec * NS_PER_S + now.tv_nsec;
-		ago_ms = MIN(ago_ms, (uint64_t)*time_ns / NS_PER_MS);
-		*time_ns -= (int64_t)ago_ms * NS_PER_MS;
-	} else if (timestamp_parse(text, time_ns) != 0) {
-		return false;
+	if (digits > 0 && parse_may_mean_months(text)) {
+		err_set(err, ERR_EXIT_USAGE,
+			"\"%.100s\" could mean minutes or months; write minutes as "
+			"%.*sm, and a month as 30d",
+			text, MIN(digits, 20), text);
+		return -EINVAL;
 	}
-	*time_ns = MAX(*time_ns, 0);
-	return true;
+	if (parse_ago(text, &ago_ms)) {
+		ago_ms = MIN(ago_ms, (uint64_t)now_ns / NS_PER_MS);
+		out->value = now_ns - (int64_t)ago_ms * NS_PER_MS;
+	} else if (timestamp_parse_relative(text, now_ns, &out->value) != 0) {
+		return -ENOENT;
+	}
+	err->text[0] = '\0'; /* It may say that no point has this name. */
+	*out = (struct past){.is_time = true, .value = MAX(out->value, 0)};
+	return 0;
 }
 
 int past_parse(const char *mount, const char *text, struct past *out,
 	       struct err *err)
 {
+	const bool is_number = isdigit((unsigned char)text[0]);
+	const bool is_name = !is_number && command_is_name(text, strlen(text));
 	char *end;
 	const uint64_t revision = strtoull(text, &end, 10);
+	int rv;
 
 	*out = (struct past){.value = (int64_t)revision};
-	if (!isdigit((unsigned char)text[0])) {
-		if (command_is_name(text, strlen(text))) {
-			out->value = resolve(mount, text, err);
-			return (int)MIN(out->value, 0);
-		}
-	} else if (*end == '\0' && revision <= INT64_MAX) {
-		return 0;
-	} else if (parse_time(text, &out->value)) {
-		out->is_time = true;
+	if (is_number && *end == '\0' && revision <= INT64_MAX) {
 		return 0;
 	}
-	err_set(err, ERR_EXIT_USAGE,
-		"\"%.100s\" is not a revision, a time such as 10m or "
-		"2026-12-26T09:30, or the name of a point",
-		text);
-	return -EINVAL;
+	if (is_name) {
+		out->value = resolve(mount, text, err);
+		if (out->value != -ENOENT) {
+			return (int)MIN(out->value, 0);
+		}
+	}
+	rv = parse_time(text, out, err);
+	if (rv != -ENOENT) {
+		return rv;
+	}
+	if (!is_name) {
+		err_set(err, ERR_EXIT_USAGE,
+			"\"%.100s\" is not a revision, a time such as 10m, 9:30 or "
+			"2026-12-26T09:30, or the name of a point",
+			text);
+	}
+	if (timestamp_missing_zone() != NULL) {
+		err_append(
+			err,
+			"; local times need the missing file of the time zone %.64s",
+			timestamp_missing_zone());
+	}
+	return is_name ? -ENOENT : -EINVAL;
 }

@@ -20,8 +20,9 @@ struct past {
 };
 
 /*
- * Parses a revision, a date or a duration before now. For "now" and a point's
- * name, it asks the node for the revision. Errors: -EINVAL, and others.
+ * Parses a revision, a time or a duration before now. For "now" and a point's
+ * name, it asks the node for the revision. A point hides a time of the same
+ * name, such as "yesterday". Errors: -EINVAL, and others.
  */
 int past_parse(const char *mount, const char *text, struct past *out,
 	       struct err *err);
@@ -34,6 +35,13 @@ void past_format(struct past past, char out[PAST_NAME_MAX]);
  * Errors: -ENODATA it does not keep that tree, and others.
  */
 int64_t past_resolve(const char *mount, struct past past, struct err *err);
+
+/*
+ * Turns a time into the first revision that fits it, or into 0 if it precedes
+ * the history. It stays a time if it lies ahead, or the daemon is too old to
+ * tell.
+ */
+struct past past_earliest(const char *mount, struct past past);
 
 /* Errors: -EINVAL if the path is that of a control file. */
 int past_check_path(const char *path, struct err *err);

@@ -119,6 +119,18 @@ check "a binary file has no diff" logs 'printf "\0" >zero' "create zero
 Binary files /dev/null and b/zero differ" -p
 check "nor has a large one" logs 'truncate -s 17M zero' "modify zero
 No diff: File too large" -p
+step 'python3 -c "import socket; socket.socket(socket.AF_UNIX).bind(\"sock\")"
+	echo 1 >plain'
+check "a file that replaces a socket has one" logs 'mv plain sock' \
+	"modify sock
+--- /dev/null
++++ b/sock
+@@ -0,0 +1 @@
++1" -p
+check "a mistyped path is pointed out" exits_with 0 '"typo" does not exist' \
+	ctl log typo
+check "but no unchanged one" is "" in_shell sh \
+	'"$1" log --since now "$2" 2>&1' "$HUFFCTL" "$MNT/app"
 check "-p needs diff" exits_with 1 "needs the program diff" \
 	limit env PATH=/nowhere "$HUFFCTL" log -p "$MNT/app"
 check "a full output is an error" exits_with 1 "No space left" \
@@ -130,8 +142,21 @@ check "--since takes a time in the caller's zone" is late in_shell sh \
 	'TZ=XYZ-5 "$1" log --since "$3" "$2" | sed "s/.* //"' \
 	"$HUFFCTL" "$MNT" "$moment"
 check "or a point" is late json path --since point
-check "or a duration" is late json path --since 1h -n 1
-for when in 2026-02-30 5x a/b .. ""; do
+for when in 1h 1w "2 hours ago" yesterday "yesterday 9:30"; do
+	check "or \"$when\"" is late json path --since "$when" -n 1
+done
+check "a time that lies ahead is pointed out" exits_with 0 "in the future" \
+	ctl log --since 2200-01-01
+step 'mkdir .rev/yesterday'
+check "a point hides a time" is "" ctl log --since yesterday
+step 'rmdir .rev/yesterday'
+check "a local time needs its zone" exits_with 2 "time zone Nowhere/Missing" \
+	limit env TZ=Nowhere/Missing "$HUFFCTL" log --since 0:00 "$MNT"
+for command in "log --since" "revert app --yes --to" "history forget --before"; do
+	# shellcheck disable=SC2086 # A list of words.
+	check "$command refuses 1M" exits_with 2 "minutes or months" ctl $command 1M
+done
+for when in 2026-02-30 24:00 5x a/b .. ""; do
 	check "but not \"$when\"" exits_with 2 "is not a revision" ctl log --since "$when"
 done
 check "control files have no log" exits_with 2 "no history" ctl log .rev/1
@@ -268,10 +293,16 @@ check "an older point stops forget" exits_with 1 ".rev/point is older" \
 check "unless it is the oldest tree to keep" ctl history forget --before point
 check "which is still there" limit test -d "$MNT/.rev/point/app"
 step 'rmdir .rev/point; echo secret >key; rm key'
-check "the past is forgotten" ctl history forget --before now
+check "the past is forgotten" \
+	limit env SUDO_USER="$(printf 'some\none')" "$HUFFCTL" --mount "$MNT" \
+	history forget --before now
+check "the daemon logs by whom" poll grep -F \
+	"history-forgotten before=$AFTER outcome=done uid=0 claim=some\\0012one" "$NODE_LOG"
 check "a revert needs it" refused 1 "not kept" \
 	ctl revert key --to $((AFTER - 1)) --yes
 check "the log is empty" is "" ctl log
+check "and says why" exits_with 0 "changes after revision $AFTER" ctl log
+check "status shows the reach" poll exits_with 0 "(revision $AFTER)" ctl status
 for when in 1 1h; do
 	check "--since $when warns" exits_with 0 "further back" ctl log --since "$when"
 done

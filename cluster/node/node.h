@@ -82,7 +82,8 @@ struct node_config {
 	/* The free space to keep on the data disk, and the ballast's size. */
 	uint64_t disk_reserve_bytes;
 	uint64_t history_retention_ms; /* 0: only named points are kept. */
-	uint64_t history_bytes;
+	bool history_retention_is_ambiguous; /* Only for the status. */
+	uint64_t history_bytes;              /* 0: a share of the disk. */
 	const struct logger *logger;
 	/* Log bytes between two flushes of the database; 0: the default. */
 	uint64_t flush_interval_bytes;
@@ -403,7 +404,8 @@ struct node_status {
 	uint64_t disk_reserve_bytes;
 	struct history_status history;
 	uint64_t history_bytes;
-	uint64_t history_bytes_max;
+	bool history_limit_is_automatic;
+	bool history_retention_is_ambiguous; /* It was written like "1M". */
 };
 
 enum { NODE_MEMBERS_MAX = 15 };

@@ -3,13 +3,32 @@
 
 #include <errno.h>
 
-enum { PAUSE_MS = 500, RECLAIM_PAUSE_MS = 5000 };
+enum { PAUSE_MS = 500, RECLAIM_PAUSE_MS = 5000, QUIET_MS = 10 * 60 * 1000 };
 
 static int prune_work(struct job *job)
 {
 	struct pruning *p = CONTAINER_OF(job, struct pruning, job);
 
 	return history_prune(p->replica->store, &p->now, &p->result);
+}
+
+static ON_LOOP void log_loss(struct pruning *p)
+{
+	const struct history_status *s = &p->result;
+	const struct problem_loss *loss = &problem_losses[s->loss];
+	const uint64_t now_ms = uv_now(&p->replica->loop->uv);
+
+	if (s->loss == HISTORY_LOSS_NONE || s->loss_ns == p->logged_loss_ns ||
+	    now_ms < p->quiet_until_ms[s->loss]) {
+		return;
+	}
+	p->logged_loss_ns = s->loss_ns;
+	p->quiet_until_ms[s->loss] = now_ms + QUIET_MS;
+	logger_event(p->replica->logger,
+		     s->loss == HISTORY_LOSS_BUSY ? LOGGER_INFO
+						  : LOGGER_WARNING,
+		     "history-dropped", "kind=%s reason=\"%s\" remedy=\"%s\"",
+		     loss->keyword, loss->reason, loss->remedy);
 }
 
 static ON_LOOP void prune_done_cb(struct job *job, int rv)
@@ -23,10 +42,8 @@ static ON_LOOP void prune_done_cb(struct job *job, int rv)
 	if (rv == -EBADMSG || rv == -EIO) {
 		replica_fail_database(r, rv);
 	}
-	if (p->result.lacks_space && !p->status.lacks_space &&
-	    r->config.store.history.retention_ms != 0) {
-		logger_event(r->logger, LOGGER_WARNING, "history-dropped",
-			     "reason=\"the disk is nearly full\"");
+	if (r->config.store.history.retention_ms != 0) {
+		log_loss(p);
 	}
 	if (p->result.awaits_reclaim &&
 	    (rv > 0 || uv_now(&r->loop->uv) >= p->reclaim_ms)) {

@@ -8,6 +8,7 @@
 
 #include "cluster/replica/replica.h"
 #include "cluster/snapshot/compaction.h"
+#include "store/base/problem.h"
 #include "store/history/history.h"
 
 struct pruning {
@@ -18,6 +19,8 @@ struct pruning {
 	struct history_status status;
 	uint64_t due_ms;
 	uint64_t reclaim_ms; /* When to ask for another reclaim. */
+	int64_t logged_loss_ns;
+	uint64_t quiet_until_ms[PROBLEM_LOSSES]; /* For each kind of loss. */
 	struct job job;
 	/* Owned by the job. */
 	struct history_now now;

@@ -365,7 +365,7 @@ static const char *past_reason(int status)
 		return "not applied: files under .rev cannot be changed";
 	case -ESTALE:
 		return "this revision is no longer kept, or was not used for "
-		       "long; open the file again by its path";
+		       "long; open the file again by its path, or try another member";
 	case -EFBIG:
 		return "these contents are no longer kept: the file was overwritten often, "
 		       "the history was full, or more than 128 MiB were truncated at once (below cluster version 6: "

@@ -1,7 +1,6 @@
 /* Resolves, lists, adds and removes the names in .rev; see history.h. */
 #include "fs/control_ops/history.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdarg.h>
@@ -13,13 +12,14 @@
 
 #include "fs/config/parse.h"
 #include "fs/ops/reply.h"
-#include "fs/proc/caller.h"
 #include "store/base/text.h"
 #include "store/base/timestamp.h"
 
 #define FIRST_SUFFIX "@first"
+#define MINUTE_NS    INT64_C(60000000000)
+#define DAY_NS       (MINUTE_NS * 60 * 24)
 
-enum { REASON_MAX = 256, MOMENT_MAX = 64, REFUSAL_MS = 10 * 1000 };
+enum { REASON_MAX = 256, MOMENT_MAX = 64 };
 
 struct history_request {
 	struct request base;
@@ -82,7 +82,7 @@ static const char *why_off(const struct request *r)
 	return fs_of(r)->options->history_retention_ms == 0
 		       ? "the history is off on this node "
 			 "(--history-retention 0)"
-		       : "this node has not begun to record the history";
+		       : "this node has not begun to record the history, or its disk was nearly full";
 }
 
 int history_open_for(struct request *r, int status, bool needs_events,
@@ -169,7 +169,8 @@ static int explain_missing(struct request *r, const struct history *h, int rv)
 	if (rv == -ERANGE) {
 		return explain(r, -ENODATA,
 			       "that lies in the future; the tree is at "
-			       "revision %" PRIu64,
+			       "revision %" PRIu64
+			       "; the name of a point begins with no digit",
 			       h->revision);
 	}
 	if (rv != -ENODATA) {
@@ -213,14 +214,26 @@ static int resolve_point(struct request *r, const struct history_point *point,
 	if (rv != -ESTALE) {
 		return rv;
 	}
-	if (caller_may_modify(r->tid)) { /* rmdir(2) needs an entry. */
-		*root = (struct inode){.ino = ino, .mode = S_IFDIR, .nlink = 2};
-		return 0;
+	/* This node lacks the tree, but rmdir(2) needs an entry. */
+	*root = (struct inode){.ino = ino, .mode = S_IFDIR, .nlink = 2};
+	return 0;
+}
+
+/*
+ * `mkdir -p .rev/$(date +%F)` would succeed without making a point if that name
+ * existed. So a day or a minute names a tree only once it has ended.
+ */
+static bool is_unfinished(const char *name, int64_t time_ns)
+{
+	const size_t len = strlen(name);
+	const size_t minute_len = strlen("2026-12-26T09:30");
+	const int64_t now_ns = clock_realtime_ns();
+
+	if (len == strlen("2026-12-26")) {
+		return time_ns > now_ns - DAY_NS;
 	}
-	return explain(r, -ENODATA,
-		       "this node lacks the tree of that point, because a "
-		       "snapshot was cut to fit its disk%s",
-		       elsewhere(r));
+	return len >= minute_len && name[minute_len] != ':' &&
+	       time_ns > now_ns - MINUTE_NS && time_ns <= now_ns;
 }
 
 /* Finds the tree that the request names. */
@@ -239,6 +252,11 @@ static int resolve(struct request *r, struct history *h, struct inode *root)
 	rv = parse_moment(r, &moment);
 	if (rv != 0) {
 		return rv;
+	}
+	if (moment.is_time && is_unfinished(c->name, moment.time_ns)) {
+		return explain(
+			r, -ENOENT,
+			"the name of a point begins with no digit; to read the start of the current day or minute, give the seconds too");
 	}
 	rv = moment.is_time
 		     ? find_time(r, h, &moment, &revision)
@@ -271,30 +289,11 @@ static void reply_root(struct request *r, int status)
 	request_free(r);
 }
 
-/*
- * A revision or a time must not seem to exist to `mkdir -p`, which would report
- * success without making a point. So it is hidden from mkdir(2), and from the
- * stat(2) with which that program checks the refusal.
- */
-static bool is_hidden(struct request *r)
-{
-	int64_t until_ms = 0;
-
-	if (!isdigit((unsigned char)r->proposal.command.name[0])) {
-		return false;
-	}
-	(void)past_take_note(&fs_of(r)->past, r->tid, hash_name(r, 0),
-			     &until_ms);
-	return (int64_t)clock_ms() < until_ms || caller_makes_directory(r->tid);
-}
-
 static void rev_lookup(fuse_req_t req, uint64_t parent, const char *name)
 {
 	struct request *r = new_request(req, VERB_LOOKUP, parent, name);
 
-	if (r != NULL && is_hidden(r)) {
-		request_reply(r, -ENOENT);
-	} else if (r != NULL) {
+	if (r != NULL) {
 		request_read_barrier(r, reply_root);
 	}
 }
@@ -309,6 +308,10 @@ static int rev_list(struct request *r, int status, struct control_name **out)
 
 	if (rv == 0) {
 		rv = history_list_hours(h, &hours, &n);
+	}
+	if (n > 0 && history_next_hour(hours[n - 1].from_ns) >
+			     clock_realtime_ns() - MINUTE_NS) {
+		n--; /* See is_unfinished(). */
 	}
 	if (rv == 0) {
 		*out = check_calloc(n + h->points.n + 1, sizeof(**out));
@@ -341,7 +344,7 @@ static void point_added(struct request *r, int status)
 	request_post(r, reply_root, status);
 }
 
-/* For a valid name, the LOOKUP has checked the cluster version. */
+/* Its LOOKUP has checked the cluster version. */
 static void rev_mkdir(fuse_req_t req, uint64_t parent, const char *name)
 {
 	struct request *r = new_request(req, VERB_MKDIR, parent, name);
@@ -354,8 +357,6 @@ static void rev_mkdir(fuse_req_t req, uint64_t parent, const char *name)
 	if (!history_is_point_name(name, strlen(name))) {
 		r->reason = "not applied: the name of a point has at most 64 "
 			    "bytes, begins with no digit, and is not \"now\"";
-		past_leave_note(&fs_of(r)->past, r->tid, hash_name(r, 0),
-				(int64_t)clock_ms() + REFUSAL_MS);
 		request_reply(r, -EINVAL);
 	} else if (fs_of(r)->options->history_retention_ms == 0) {
 		request_reply(r, explain(r, -EOPNOTSUPP, "%s", why_off(r)));

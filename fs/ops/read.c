@@ -293,6 +293,9 @@ static void getattr_reply(struct request *r, bool confirmed)
 		request_reply(r, request_ino_status(rv));
 		return;
 	}
+	if (past_contains(ino)) {
+		(void)past_take_note(&fs->past, r->tid, ino, &inode.mtime_ns);
+	}
 	if (S_ISREG(inode.mode)) {
 		read_view_note_size(&fs->files, ino, inode.size);
 		page_cache_getattr_end(&fs->page_cache, r->ino, inode.size);

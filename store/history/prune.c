@@ -262,12 +262,14 @@ static int cut(struct prune *p, const struct task *task)
 	if (needs_cut(&b)) {
 		thin(p, &b);
 	}
-	if (needs_cut(&b) || p->kept.more.whole != whole) {
-		note_loss(p, task,
-			  b.is_short ? HISTORY_LOSS_DISK : HISTORY_LOSS_SIZE);
-	} else {
+	if (p->kept.more.whole != whole) {
+		/* With the default limit, only the disk forces that. */
+		b.is_short |= h->store->config.history.bytes == 0;
+	} else if (!needs_cut(&b)) {
 		note_loss(p, task, HISTORY_LOSS_BUSY);
+		return 1;
 	}
+	note_loss(p, task, b.is_short ? HISTORY_LOSS_DISK : HISTORY_LOSS_SIZE);
 	return 1;
 }
 
@@ -436,6 +438,9 @@ static int get_status(struct history *h, int64_t now_ns,
 	if (has_loss(h, now_ns)) {
 		out->loss = (enum history_loss)h->kept.more.loss;
 		out->loss_ns = h->kept.more.loss_ns;
+	} else if (out->lacks_space && !has_new_formats(h)) {
+		out->loss = HISTORY_LOSS_DISK;
+		out->loss_ns = now_ns;
 	}
 	out->oldest_ns = h->kept.n_hours > 0 ? h->kept.hours[0].from_ns
 					     : out->horizon_ns;

@@ -95,7 +95,7 @@ struct store_history {
 
 	/* Written by the apply thread and by pruning. */
 	atomic_bool lacks_space;
-	atomic_uint_fast64_t spare_bytes; /* Free above free_bytes_min. */
+	atomic_uint_fast64_t spare_bytes; /* Until it would. */
 	atomic_bool has_skipped;          /* Contents, for lack of space. */
 	atomic_uint_fast64_t bytes;
 	atomic_int_fast64_t seen_ns; /* A copy of ages.seen_ns. */

@@ -40,15 +40,15 @@ uint64_t undo_check_space(struct store *store, const struct database *database)
 {
 	const uint64_t size = atomic_load(&store->history.bytes);
 	const uint64_t least = undo_free_bytes_min(store);
+	uint64_t usable;
 	uint64_t bytes;
 
 	if (disk_free_bytes(database->dir, &bytes) != 0) {
 		bytes = UINT64_MAX;
 	}
-	atomic_store(&store->history.spare_bytes, bytes - MIN(bytes, least));
-	atomic_store(&store->history.lacks_space,
-		     bytes - MIN(bytes, MIN(size, UNDO_COMPACTION_BYTES)) <
-			     least);
+	usable = bytes - MIN(bytes, MIN(size, UNDO_COMPACTION_BYTES));
+	atomic_store(&store->history.spare_bytes, usable - MIN(usable, least));
+	atomic_store(&store->history.lacks_space, usable < least);
 	return bytes;
 }
 

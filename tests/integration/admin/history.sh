@@ -90,17 +90,10 @@ check "and an early time" fails_because "No data" "not kept; .* from 1 .*try ano
 	"$M1" ls "$M1/.rev/2001-02-03T04:05"
 check "a name must not look like either" fails_because "Invalid" "no digit" \
 	"$M1" mkdir "$M1/.rev/10m"
-for name in "$old" "$(date -d "@$then" +%FT%T.%N)" "$(date +%F)" 99999999; do
-	check "mkdir -p fails for ${name%%T*}" fails_because "Invalid" "no digit" \
-		"$M1" mkdir -p "$M1/.rev/$name"
-done
-check "so does makedirs, which leaves the tree readable" limit python3 -c '
-import os, sys
-try:
-    os.makedirs(sys.argv[1], exist_ok=True)
-except OSError:
-    sys.exit(not os.listdir(sys.argv[1]))
-sys.exit(1)' "$M1/.rev/$old"
+check "mkdir -p fails for a date" fails_because "Invalid" "no digit" \
+	"$M1" mkdir -p "$M1/.rev/$(date -d '+1 minute' +%F)"
+check "and for a number" fails_because "No data" "no digit" \
+	"$M1" mkdir -p "$M1/.rev/$(date +%s)"
 check "a revision cannot be removed" fails_because "not permitted" "only named" \
 	"$M1" rmdir "$M1/.rev/$old"
 
@@ -169,10 +162,11 @@ check "its watchers get a gap" \
 	is "$((old + 2)) gap too-old" watch_from "$M2" $((old + 1))
 check ".status shows the reach" poll is $((old + 2)) status_field 2 history-revision
 
-check "a large file is written" limit truncate -s 17M "$M1/large"
+check "a large file is written" limit truncate -s 129M "$M1/large"
 large=$(revision)
-check "it is readable while unchanged" limit cmp "$M1/.rev/$large/large" "$M1/large"
 check "it changes" in_shell sh 'echo x 1<>"$1"' "$M1/large"
+check "its past is readable" limit cmp -n 4096 "$M1/.rev/$large/large" /dev/zero
+check "it is truncated" limit truncate -s 0 "$M1/large"
 check "then it does not open" fails_because "too large" "no longer kept" \
 	"$M1" sh -c ': <"$1"' sh "$M1/.rev/$large/large"
 

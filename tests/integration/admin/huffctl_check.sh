@@ -67,7 +67,7 @@ follow_remedy() {
 	node_serves "$1"
 }
 
-check "two voters start" start_cluster 2
+check "two voters start" start_cluster 2 --history-bytes 64MiB
 launch_witness
 check "a witness joins" poll is_connected 1 3
 launch_node 4 --learner --join "$(address_of 1)" \

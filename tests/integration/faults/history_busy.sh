@@ -58,6 +58,10 @@ check "its oldest contents go" poll fails_with "too large" limit cat "$M/.rev/$b
 echo "# the history has $(($(status_field 1 history-bytes) >> 20)) MiB"
 check "the removal is still in the log" in_shell sh \
 	'"$1" log "$2" | grep "^$3 .* delete  app/conf"' "$HUFFCTL" "$M/app" $((before + 1))
+check "status says how far undo reaches" exits_with 0 "reaches back to" \
+	limit "$HUFFCTL" status --mount "$M"
+check "the loss is logged" poll grep "history-dropped kind=busy" "$WORK/n1.log"
+check "and measured" limit grep 'loss_timestamp_seconds{kind="busy"} [1-9]' "$M/.metrics"
 check "it is undone" revert "$before" app
 check "the file is unchanged" is "$sums" limit cksum "$M/app/conf" "$M/app/large"
 check "the node is healthy" holds "$M/.health" ok

@@ -27,6 +27,10 @@ leave_free() {
 	mount -o "remount,size=$(($(df --output=used -m "$DISK" | tail -n 1) + $1))m" "$DISK"
 }
 
+history_between() {
+	not history_at_most $(($1 << 20)) && history_at_most $(($2 << 20))
+}
+
 has_free() {
 	[ "$(df --output=avail -m "$DISK" | tail -n 1)" -ge "$1" ]
 }
@@ -85,11 +89,14 @@ check "the tree is back" is "$sums" in_shell sh 'cksum "$1"/big/*' "$M"
 before=$(cat "$M/.revision")
 check "it is removed again" limit rm -r "$M/big"
 check "the node restarts" restart
-check "the older copy makes way" poll history_at_most $((900 << 20))
+check "the older copy makes way" poll history_between 700 900
 check "the newer one is whole" is 15 count_kept "$before"
 check "the disk runs short" leave_free 150
-check "the node makes room" poll has_free 200
-check "and says so" grep history-dropped "$WORK/n1.log"
+check "the history shrinks" poll history_at_most $((600 << 20))
+check "that makes room" poll has_free 200
+check "the node logs why" poll grep "history-dropped kind=disk" "$WORK/n1.log"
+check "doctor says so" exits_with 1 "the disk is nearly full" limit "$HUFFCTL" doctor --mount "$M"
+check "and a metric" limit grep 'loss_timestamp_seconds{kind="disk"} [1-9]' "$M/.metrics"
 check "a part of the removal stays" not is 0 count_kept "$before"
 check "so does the small file's past" holds "$M/.rev/$early/key" other
 check "the past is forgotten but for a point" in_shell sh \

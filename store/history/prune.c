@@ -128,6 +128,23 @@ static int has_expired(struct history *h, struct age_limit age)
 		       : is_event_old(h, h->horizon + 1, age.time_ns);
 }
 
+/*
+ * With the history off, changes are still saved if a named point may need them.
+ * Returns true once an hour while some may not be needed.
+ */
+static bool has_leftovers(struct history *h, const struct budget *b)
+{
+	struct store_history *history = &h->store->history;
+
+	if (b->bytes == b->named ||
+	    history->ages.run_ms < history->purge_run_ms) {
+		return false;
+	}
+	history->purge_run_ms =
+		history->ages.run_ms + HISTORY_HOUR_S * INT64_C(1000);
+	return true;
+}
+
 /* Stops at the first young event, whatever times the later ones have. */
 static int expire(struct prune *p, struct age_limit age)
 {
@@ -232,12 +249,6 @@ static struct budget measure(struct history *h)
 	return b;
 }
 
-/* A cut that would free less than half of the slack is left for later. */
-static bool needs_cut(const struct budget *b)
-{
-	return b->bytes > b->target + (b->most - b->target) / 2;
-}
-
 /* Returns 1 if it has given up something, or 0. */
 static int cut(struct prune *p, const struct task *task)
 {
@@ -250,22 +261,22 @@ static int cut(struct prune *p, const struct task *task)
 
 	h->kept.more.last_bytes = p->kept.more.last_bytes;
 	b = measure(h);
-	if (rv == 0 && versions != NULL && needs_cut(&b)) {
+	if (rv == 0 && versions != NULL && budget_is_exceeded(&b, 0)) {
 		dropped = versions_drop(p, versions, &b);
 		rv = (int)MIN(dropped, 0);
 	}
 	free(versions);
-	if (rv != 0 || !needs_cut(&b)) {
+	if (rv != 0 || !budget_is_exceeded(&b, 0)) {
 		return rv;
 	}
 	b.bytes -= MIN(b.bytes, (uint64_t)dropped);
-	if (needs_cut(&b)) {
+	if (budget_is_exceeded(&b, 0)) {
 		thin(p, &b);
 	}
 	if (p->kept.more.whole != whole) {
 		/* With the default limit, only the disk forces that. */
 		b.is_short |= h->store->config.history.bytes == 0;
-	} else if (!needs_cut(&b)) {
+	} else if (!budget_is_exceeded(&b, 0)) {
 		note_loss(p, task, HISTORY_LOSS_BUSY);
 		return 1;
 	}
@@ -319,8 +330,9 @@ static int choose(struct prune *p, const struct task *task)
 	int is_due = wants_scan(p, task, &b);
 	int rv;
 
-	if (is_due == 0 && is_on) {
-		is_due = has_expired(h, task->age);
+	if (is_due == 0) {
+		is_due = is_on ? has_expired(h, task->age)
+			       : has_leftovers(h, &b);
 	}
 	if (is_due < 0 || (is_due == 0 && b.bytes <= b.most)) {
 		return is_due;

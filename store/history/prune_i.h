@@ -58,6 +58,15 @@ struct budget {
 bool budget_is_on(const struct history *history);
 struct budget budget_measure(const struct history *history);
 
+/*
+ * Returns whether more must go after `freed` bytes. A cut that would free less
+ * than half of the difference between `most` and `target` is left for later.
+ */
+static inline bool budget_is_exceeded(const struct budget *b, uint64_t freed)
+{
+	return b->bytes > freed + b->target + (b->most - b->target) / 2;
+}
+
 /* ---- versions.c ----------------------------------------------------- */
 
 /* The replaced and removed contents after the horizon, by path. */

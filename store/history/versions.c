@@ -250,7 +250,7 @@ int64_t versions_drop(struct prune *p, struct versions *v,
 	const uint64_t left = v->bytes - planned;
 	int rv;
 
-	if (!budget->exempts_last) {
+	if (!budget->exempts_last && budget_is_exceeded(budget, planned)) {
 		v->to_drop = MIN(excess - planned, left - MIN(left, room / 2));
 		v->cheap_below = sizes_cheap_below(&v->last, cheap);
 	}

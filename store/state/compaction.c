@@ -25,6 +25,7 @@ enum {
 	/* Otherwise it is retried with exponential backoff. */
 	BACKOFF_MS_MIN = 30 * 1000,
 	BACKOFF_MS_MAX = 3600 * 1000,
+	STUCK_MS = 3000, /* See note_progress(). */
 	/* Space for the log and for a flush during a compaction. */
 	CONCURRENT_BYTES = 64 * 1024 * 1024,
 	/* Largest deferred backlog: one maximum-size file and a margin. */
@@ -330,14 +331,33 @@ static bool reclaim(struct store *store, struct database *database)
 	return !is_pinned;
 }
 
+/*
+ * The history counts on the space that it has released. If no compaction fits
+ * for a while, it must give up more, which makes the compaction smaller.
+ */
+static void note_progress(struct database *database, bool is_stuck)
+{
+	if (!is_stuck) {
+		database->stuck_ms = 0;
+	} else if (database->stuck_ms == 0) {
+		database->stuck_ms = clock_ms();
+	} else if (clock_ms() - database->stuck_ms >= STUCK_MS) {
+		database->stuck_ms = 0;
+		database->wait_released_bytes = 0;
+		atomic_store(&database->released_bytes, 0);
+	}
+}
+
 bool store_reclaim(struct store *store)
 {
 	struct database *database = database_ref(store);
-	bool is_done =
-		has_reclaim_space(store, database) &&
-		!would_fail_again(database) && !waits_for_view(database) &&
-		db_compact_prepare(database->db) && reclaim(store, database);
+	const bool fits = has_reclaim_space(store, database) &&
+			  !would_fail_again(database);
+	const bool is_done = fits && !waits_for_view(database) &&
+			     db_compact_prepare(database->db) &&
+			     reclaim(store, database);
 
+	note_progress(database, !fits || database->backoff_ms != 0);
 	database_unref(store, database);
 	return is_done;
 }

@@ -59,7 +59,8 @@ struct database {
 	uint64_t wait_sequence; /* Waiting for views older than this, or 0. */
 	uint64_t wait_deleted_blocks; /* deleted_blocks when the wait began. */
 	uint64_t wait_released_bytes;
-	bool was_pinned; /* A view pinned data during the last compaction. */
+	uint64_t stuck_ms; /* Since when no compaction has fitted, or 0. */
+	bool was_pinned;   /* A view pinned data during the last compaction. */
 	uint64_t backoff_ms; /* Backoff after a failed compaction, or 0. */
 	uint64_t retry_ms;   /* When the backoff ends. */
 	/* Free space and deleted_blocks when the last compaction began. */
@@ -90,7 +91,8 @@ struct store_history {
 	struct history_ages ages;
 	uint64_t monotonic_ms; /* At the last call, or 0. */
 	int64_t saved_run_ms;  /* Of the stored copy of `ages`. */
-	bool awaits_garbage; /* A shortage of space has asked for a reclaim. */
+	bool awaits_garbage;  /* A shortage of space has asked for a reclaim. */
+	int64_t purge_run_ms; /* See has_leftovers(). */
 	bool has_just_scanned;
 
 	/* Written by the apply thread and by pruning. */

@@ -38,7 +38,9 @@ static void check_range(const struct option_spec *spec, const struct options *o)
 	case KIND_SIZE:
 	case KIND_COUNT:
 		memcpy(&value, field, sizeof(value));
-		CHECK(value >= spec->min && value <= spec->max);
+		CHECK((value >= spec->min && value <= spec->max) ||
+		      (value == 0 &&
+		       strcmp(spec->default_value, OPTION_AUTO) == 0));
 		break;
 	default:
 		break;

@@ -100,7 +100,7 @@ done
 
 check "--ttl is accepted" put x --ttl 1s brief
 check "and the file expires" poll limit test ! -e "$M2/a/brief"
-for bad in soon 1w 0 ""; do
+for bad in soon 1y 0 ""; do
 	check "'$bad' is no TTL" exits_with 2 "--ttl: \"$bad\" is not a time" \
 		put x --ttl "$bad" brief
 done

@@ -47,11 +47,14 @@ fill() {
 }
 
 # A backup still works. The log gets a change and a point.
-fails_at_scan() {
+fails_at_read() {
 	start && write logged logged && tree_of "$MNT" >"$WORK/listing" &&
 		ctl snapshot save --mount "$MNT" "$WORK/snap" || return 1
 	mark_log
-	limit mkdir "$MNT/.rev/new"
+	limit mkdir "$MNT/.rev/new" || return 1
+	for revision in $(seq "$(limit cat "$MNT/.revision")"); do
+		limit cat "$MNT/.rev/$revision/file" >/dev/null
+	done
 	ends_with 4 && new_log | grep "only the history is damaged, huffctl recover"
 }
 
@@ -71,7 +74,7 @@ killed_at() {
 
 check "a node has a past" fill
 check "a bit flips in an old version of a file" damage "version 3"
-check "the node stops at its next scan, and names the way out" fails_at_scan
+check "the node stops when that is read, and names the way out" fails_at_read
 check "the files can be exported" exports_present_tree
 cp -a "$DATA" "$WORK/before"
 

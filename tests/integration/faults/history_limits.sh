@@ -31,6 +31,10 @@ history_between() {
 	not history_at_most $(($1 << 20)) && history_at_most $(($2 << 20))
 }
 
+uses_at_most() {
+	[ "$(df --output=used -m "$DISK" | tail -n 1)" -le "$1" ]
+}
+
 has_free() {
 	[ "$(df --output=avail -m "$DISK" | tail -n 1)" -ge "$1" ]
 }
@@ -90,7 +94,9 @@ before=$(cat "$M/.revision")
 check "it is removed again" limit rm -r "$M/big"
 check "the node restarts" restart
 check "the older copy makes way" poll history_between 700 900
-check "the newer one is whole" is 15 count_kept "$before"
+check "less than a quarter of the disk is free" leave_free 380
+check "deleted data goes first" poll uses_at_most 1150
+check "the newer copy is whole" is 15 count_kept "$before"
 check "the disk runs short" leave_free 150
 check "the history shrinks" poll history_at_most $((600 << 20))
 check "that makes room" poll has_free 200
@@ -102,7 +108,7 @@ check "so does the small file's past" holds "$M/.rev/$early/key" other
 check "the past is forgotten but for a point" in_shell sh \
 	'rmdir "$1/.rev/first" && echo other >"$1/key" && mkdir "$1/.rev/first" &&
 	cat "$1/.revision" >"$1/.ctl/forget"' "$M"
-check "its space returns" poll in_shell sh '[ "$(du -sm "$1" | cut -f 1)" -lt 400 ]' "$DISK"
+check "its space returns" poll uses_at_most 400
 
 check "the limit exceeds the disk" restart --history-bytes 1GiB
 check "the disk shrinks" mount -o remount,size=600m "$DISK"

@@ -100,12 +100,15 @@ TEST(orphans_do_not_count, FIXTURE)
 {
 	struct tree_hash_result before;
 	struct tree_hash_result after;
+	struct store_usage usage;
 
 	assert_int_equal(fixture_unlink(f, STORE_ROOT_INO, "file"), 0);
 	before = finish(open_hash(f), 1);
+	store_usage(f->store, &usage);
+	assert_true(usage.orphan_bytes >= sizeof(contents));
 	fixture_sweep(f);
 	after = finish(open_hash(f), 1);
-	assert_true(before.bytes > after.bytes + sizeof(contents));
+	assert_int_equal(before.bytes, after.bytes);
 	assert_int_equal(before.hash, after.hash);
 }
 

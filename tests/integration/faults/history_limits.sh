@@ -105,9 +105,9 @@ check "doctor says so" exits_with 1 "the disk is nearly full" limit "$HUFFCTL" d
 check "and a metric" limit grep 'loss_timestamp_seconds{kind="disk"} [1-9]' "$M/.metrics"
 check "a part of the removal stays" not is 0 count_kept "$before"
 check "so does the small file's past" holds "$M/.rev/$early/key" other
-check "the past is forgotten but for a point" in_shell sh \
-	'rmdir "$1/.rev/first" && echo other >"$1/key" && mkdir "$1/.rev/first" &&
-	cat "$1/.revision" >"$1/.ctl/forget"' "$M"
+check "writes work" poll in_shell sh 'echo other >"$1/key"' "$M"
+check "the point is renewed" in_shell sh 'rmdir "$1" && mkdir "$1"' "$M/.rev/first"
+check "the past is forgotten" limit "$HUFFCTL" history forget --mount "$M" --before now
 check "its space returns" poll uses_at_most 400
 
 check "the limit exceeds the disk" restart --history-bytes 1GiB

@@ -37,6 +37,10 @@ struct arguments {
 	bool atomic;
 	bool cluster;
 	bool patch;
+	bool force;
+	bool partial;
+	bool touches;
+	bool replaces;
 };
 
 /* For a new node, in setup/. init and join get --mount and --data-dir as given.

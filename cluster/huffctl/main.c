@@ -52,6 +52,13 @@ enum {
 	OPTION_TO = 1 << 23,
 	OPTION_BEFORE = 1 << 24,
 	OPTION_CLUSTER = 1 << 25, /* Selects one of two commands of a name. */
+	OPTION_FORCE = 1 << 26,
+	OPTION_PARTIAL = 1 << 27,
+	OPTION_TOUCH = 1 << 28,
+	OPTION_REPLACE = 1 << 29,
+	/* What import and revert share. */
+	OPTION_PLAN = OPTION_MOUNT | OPTION_PATH | OPTION_DRY_RUN |
+		      OPTION_FORCE | OPTION_TOUCH | OPTION_REPLACE,
 	OPTION_REQUIRED = OPTION_TO | OPTION_BEFORE | OPTION_CLUSTER,
 	OPTION_PLACES = OPTION_DATA_DIR | OPTION_MOUNT,
 	/* Setting up a node takes both places, and needs neither. */
@@ -132,6 +139,14 @@ static const struct option_spec {
 	 "only list the changes"},
 	{"atomic", 0, OPTION_ATOMIC, KIND_FLAG, FIELD(atomic),
 	 "apply all changes in one transaction, or none"},
+	{"force", 0, OPTION_FORCE, KIND_FLAG, FIELD(force),
+	 "also change files that are locked"},
+	{"touch", 0, OPTION_TOUCH, KIND_FLAG, FIELD(touches),
+	 "give changed files the current time"},
+	{"replace", 0, OPTION_REPLACE, KIND_FLAG, FIELD(replaces),
+	 "give every file with new contents a new inode"},
+	{"partial", 0, OPTION_PARTIAL, KIND_FLAG, FIELD(partial),
+	 "leave the files whose old contents are gone"},
 	{"since", 0, OPTION_SINCE, KIND_WHEN, FIELD(when),
 	 "only changes after this revision, time or named point"},
 	{"max-count", 'n', OPTION_COUNT, KIND_COUNT, FIELD(count),
@@ -274,9 +289,7 @@ static const struct subcommand {
 	 "\n"
 	 "  $ echo '{\"compare\": [{\"path\": \"a\", \"value\": \"blue\"}],\n"
 	 "           \"put\": [{\"path\": \"a\", \"value\": \"green\"}]}' | huffctl txn\n"},
-	{"import", "SOURCE DIR",
-	 OPTION_MOUNT | OPTION_PATH | OPTION_DELETE | OPTION_DRY_RUN |
-		 OPTION_ATOMIC,
+	{"import", "SOURCE DIR", OPTION_PLAN | OPTION_DELETE | OPTION_ATOMIC,
 	 import_run, "copy a directory or an archive into DIR",
 	 "Makes DIR in the mount match the directory SOURCE, or with - a tar\n"
 	 "archive on standard input. It changes only what differs, and can be\n"
@@ -293,8 +306,8 @@ static const struct subcommand {
 	 "\n"
 	 "  $ huffctl log -p --since 1h /mnt/kv/app\n"},
 	{"revert", "PATH",
-	 OPTION_MOUNT | OPTION_PATH | OPTION_TO | OPTION_YES | OPTION_DRY_RUN,
-	 revert_run, "make a file or directory as it was",
+	 OPTION_PLAN | OPTION_TO | OPTION_YES | OPTION_PARTIAL, revert_run,
+	 "make a file or directory as it was",
 	 "Lists the changes that make PATH as it was, asks, and applies them. That\n"
 	 "can be undone too. WHEN is a revision, a time such as 10m or\n"
 	 "2026-12-26T09:30, or a named point. For root and the daemon's user.\n"

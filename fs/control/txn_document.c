@@ -16,7 +16,7 @@
 
 enum {
 	DEPTH_MAX = 64, /* The bits in txn_scan.arrays. */
-	/* Bounds Jansson's memory. A valid step has at most 9 items. */
+	/* Bounds Jansson's memory. A valid step has at most 12 items. */
 	ITEMS_MAX = 32 * TRANSACTION_STEPS_MAX,
 	DEFAULT_MODE = 0644,
 };
@@ -370,7 +370,47 @@ static int parse_attributes(struct parser *p, const json_t *object,
 	return invalid(p, "\"type\" is missing or unknown");
 }
 
-/* An edit has no optional keys, so counting them finds an unknown one. */
+/* Parses the inode number under `key`, if there is one. 0 stands for `none`. */
+static bool parse_inode(const json_t *object, const char *key, uint64_t none,
+			uint64_t *out)
+{
+	const json_t *value = json_object_get(object, key);
+	const json_int_t ino = json_integer_value(value);
+
+	if (value == NULL) {
+		return true;
+	}
+	*out = ino != 0 ? (uint64_t)ino : none;
+	return json_is_integer(value) && ino >= 0 && *out != 0;
+}
+
+/* Adds the number of the guard's keys to *keys_n. */
+static int parse_guard(struct parser *p, const json_t *object,
+		       struct transaction_step *step, size_t *keys_n)
+{
+	const json_t *unlocked = json_object_get(object, "if_unlocked");
+	struct transaction_guard *g = &step->guard;
+
+	if (!parse_inode(object, "if_parent", 0, &g->at.parent) ||
+	    !parse_inode(object, "if_inode", TRANSACTION_NO_INODE,
+			 &g->at.ino) ||
+	    (transaction_has(step, TRANSACTION_HAS_FROM) &&
+	     (!parse_inode(object, "if_from_parent", 0, &g->from.parent) ||
+	      !parse_inode(object, "if_from_inode", 0, &g->from.ino)))) {
+		return invalid(p, "a guard must be an inode number; only "
+				  "\"if_inode\" may be 0");
+	}
+	if (unlocked != NULL && !json_is_boolean(unlocked)) {
+		return invalid(p, "\"if_unlocked\" must be true or false");
+	}
+	g->is_unlocked = json_is_true(unlocked);
+	*keys_n += (size_t)((unlocked != NULL) + (g->at.parent != 0) +
+			    (g->at.ino != 0) + (g->from.parent != 0) +
+			    (g->from.ino != 0));
+	return 0;
+}
+
+/* Counting the keys that it has used finds an unknown one. */
 static int parse_edit(struct parser *p, json_t *object,
 		      struct transaction_step *step)
 {
@@ -387,6 +427,9 @@ static int parse_edit(struct parser *p, json_t *object,
 	}
 	rv = parse_bytes(p, object, "path", &bytes, &step->path_len);
 	step->path = (const char *)bytes;
+	if (rv == 0) {
+		rv = parse_guard(p, object, step, &keys_n);
+	}
 	if (rv == 0 && transaction_has(step, TRANSACTION_HAS_ATTRIBUTES)) {
 		rv = parse_attributes(p, object, step);
 		keys_n += 5;
@@ -422,7 +465,7 @@ static int parse_root(struct parser *p, json_t *root)
 	if (unknown != NULL) {
 		err_set(p->err, ERR_EXIT_USAGE,
 			"unknown key \"%.64s\"; the keys are \"compare\", "
-			"\"put\", \"delete\" and \"edit\"",
+			"\"put\", \"delete\", \"edit\" and \"claim\"",
 			unknown);
 		return -EINVAL;
 	}
@@ -440,6 +483,34 @@ static int parse_root(struct parser *p, json_t *root)
 			rv = parsers[i](p, json_array_get(list, p->index),
 					&p->steps[p->n++]);
 		}
+	}
+	return rv;
+}
+
+/* Takes the claim out of the document, and encodes the rest. */
+static int encode_root(struct parser *p, json_t *root, uint8_t **data,
+		       size_t *len)
+{
+	const json_t *value = json_object_get(root, "claim");
+	const char *text = text_of(value);
+	char claim[EVENT_CLAIM_MAX + 1];
+	int rv;
+
+	if (value != NULL && !transaction_is_claim(text, strlen(text))) {
+		err_set(p->err, ERR_EXIT_USAGE,
+			"\"claim\" must be a string of 1 to %d printable ASCII "
+			"characters, without spaces",
+			EVENT_CLAIM_MAX);
+		return -EINVAL;
+	}
+	memcpy(claim, text, strlen(text) + 1);
+	(void)json_object_del(root, "claim");
+	rv = parse_root(p, root);
+	if (rv == 0) {
+		rv = transaction_encode(p->steps, p->n, data, len, p->err);
+	}
+	if (rv == 0 && claim[0] != '\0') {
+		transaction_add_claim(claim, data, len);
 	}
 	return rv;
 }
@@ -481,10 +552,7 @@ int txn_document_encode(const struct txn_document *document, uint8_t **data,
 	/* A bracket or a comma precedes each element. */
 	p.steps = check_calloc(s->items, sizeof(*p.steps));
 	p.binary = check_malloc(s->len);
-	rv = parse_root(&p, root);
-	if (rv == 0) {
-		rv = transaction_encode(p.steps, p.n, data, len, err);
-	}
+	rv = encode_root(&p, root, data, len);
 	free(p.binary);
 	free(p.steps);
 	json_decref(root);

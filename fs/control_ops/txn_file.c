@@ -2,8 +2,11 @@
 #include "fs/control_ops/txn_file.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
 
 #include "fs/control/txn_document.h"
 #include "fs/file/deferred.h"
@@ -13,12 +16,14 @@
 
 /* The memory for the documents of all descriptors. */
 enum { BUFFERED_BYTES_MAX = 32 * TXN_DOCUMENT_MAX };
+enum { ANSWER_MAX = sizeof("{\"first_inode\": 18446744073709551615}\n") };
 
 struct txn_file {
 	struct mutex lock;
 	bool ended GUARDED_BY(lock); /* The document is submitted or refused. */
 	struct txn_document document GUARDED_BY(lock);
 	int result GUARDED_BY(lock); /* Or 0 while there is none. */
+	char answer[ANSWER_MAX] GUARDED_BY(lock); /* What is yet to be read. */
 };
 
 struct txn_request {
@@ -83,8 +88,10 @@ static void txn_file_save(void *state, struct saved *record, struct ledger *out)
 	mutex_lock(&file->lock);
 	record->control.has_ended = file->ended;
 	record->control.result_errno = (uint64_t)-file->result;
-	record->bytes = (const uint8_t *)file->document.text;
-	record->len = file->document.scan.len;
+	record->bytes = (const uint8_t *)(file->ended ? file->answer
+						      : file->document.text);
+	record->len =
+		file->ended ? strlen(file->answer) : file->document.scan.len;
 	ledger_add(out, record);
 	mutex_unlock(&file->lock);
 }
@@ -102,6 +109,10 @@ static void *txn_file_restore(struct fs *fs, const struct saved *record)
 	if (rv != 0 || record->control.has_ended != 0) {
 		finish(fs, file,
 		       rv != 0 ? rv : -(uint16_t)record->control.result_errno);
+	}
+	if (record->control.has_ended != 0 && record->len > 0 &&
+	    record->len < ANSWER_MAX) {
+		memcpy(file->answer, record->bytes, record->len);
 	}
 	mutex_unlock(&file->lock);
 	return file;
@@ -121,6 +132,30 @@ static void txn_file_flush(fuse_req_t req, uint64_t ino, void *state)
 		       "the document is incomplete");
 	} else {
 		(void)fuse_reply_err(req, 0);
+	}
+}
+
+/* Only the writer of a document that was applied has something to read. */
+static void txn_file_read(fuse_req_t req, uint64_t ino, size_t size,
+			  uint64_t offset, const struct fuse_file_info *fi)
+{
+	struct txn_file *file =
+		handle_find(&fs_of_req(req)->files, fi->fh)->state;
+	char answer[ANSWER_MAX];
+	bool is_applied;
+
+	(void)ino;
+	(void)offset;
+	mutex_lock(&file->lock);
+	is_applied = file->ended && file->result == 0;
+	memcpy(answer, file->answer, sizeof(answer));
+	size = MIN(size, strlen(answer));
+	memcpy(file->answer, answer + size, sizeof(answer) - size);
+	mutex_unlock(&file->lock);
+	if (is_applied) {
+		(void)fuse_reply_buf(req, answer, size);
+	} else {
+		(void)fuse_reply_err(req, EACCES);
 	}
 }
 
@@ -159,6 +194,10 @@ static const char *edit_refusal_text(int code)
 		return "the file has too many links";
 	case -ENOSPC:
 		return "the file has too many extended attributes";
+	case -ECANCELED:
+		return "the file or its directory is not the expected one";
+	case -EBUSY:
+		return "the file is locked; huffctl locks names the holder";
 	default:
 		return NULL;
 	}
@@ -210,6 +249,11 @@ static void reply_result(struct request *r, int status, const char *why)
 		file->document.scan = t->before;
 	} else {
 		finish(fs_of(r), file, status);
+	}
+	if (status == 0 && r->inode.ino != 0) {
+		(void)snprintf(file->answer, sizeof(file->answer),
+			       "{\"first_inode\": %" PRIu64 "}\n",
+			       r->inode.ino);
 	}
 	mutex_unlock(&file->lock);
 	if (why == NULL) {
@@ -313,20 +357,26 @@ static void await_deferred(struct request *r, int status)
 static bool is_supported(struct request *r)
 {
 	return store_cluster_version(fs_of(r)->store) >=
-	       (transaction_has_edits(&txn_request_of(r)->transaction)
-			? CLUSTER_VERSION_EDITS
-			: CLUSTER_VERSION_TRANSACTIONS);
+	       transaction_version(&txn_request_of(r)->transaction);
 }
 
 /* Follows a read barrier, since this node may not have applied the upgrade. */
 static void recheck_version(struct request *r, int status)
 {
+	const unsigned version =
+		transaction_version(&txn_request_of(r)->transaction);
+
 	if (status != 0) {
 		/* Nothing was proposed. */
 		reply_result(r, status == -EINTR ? status : -EROFS, NULL);
 	} else if (is_supported(r)) {
 		await_deferred(r, 0);
-	} else if (transaction_has_edits(&txn_request_of(r)->transaction)) {
+	} else if (version == CLUSTER_VERSION_GUARDS) {
+		reply_result(
+			r, -EOPNOTSUPP,
+			"guards, claims and paths of more than 64 "
+			"components need cluster version 6; " UPGRADE_ADVICE);
+	} else if (version == CLUSTER_VERSION_EDITS) {
 		reply_result(r, -EOPNOTSUPP,
 			     "edits need cluster version 5; " UPGRADE_ADVICE);
 	} else {
@@ -438,6 +488,7 @@ static void txn_file_write(fuse_req_t req, uint64_t ino, const char *buf,
 
 const struct control_ops txn_file_ops = {
 	.open = txn_file_open,
+	.read = txn_file_read,
 	.write = txn_file_write,
 	.flush = txn_file_flush,
 	.release = txn_file_free,

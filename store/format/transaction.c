@@ -12,11 +12,16 @@
 #include "store/base/bytes.h"
 #include "store/base/check.h"
 #include "store/format/command.h"
-#include "store/format/event.h"
 #include "store/format/expiry.h"
 #include "store/format/reserved.h"
+#include "store/format/version.h"
 
-enum { PATH_SHOWN_MAX = 200 }; /* Bytes of a path in an error message. */
+enum {
+	PATH_SHOWN_MAX = 200, /* Bytes of a path in an error message. */
+	/* A last step with this operation holds the claim as its path. */
+	OP_CLAIM = 0x7f,
+	OP_GUARDED = 0x80, /* A flag: the step ends with a guard. */
+};
 
 static const struct {
 	unsigned fields; /* enum transaction_field */
@@ -33,8 +38,10 @@ static const struct {
 			      true, "make"},
 	[TRANSACTION_SETATTR] = {TRANSACTION_HAS_ATTRIBUTES, false, "setattr"},
 	[TRANSACTION_REMOVE] = {0, false, "remove"},
-	[TRANSACTION_LINK] = {TRANSACTION_HAS_VALUE, true, "link"},
-	[TRANSACTION_MOVE] = {TRANSACTION_HAS_VALUE, false, "move"},
+	[TRANSACTION_LINK] = {TRANSACTION_HAS_VALUE | TRANSACTION_HAS_FROM,
+			      true, "link"},
+	[TRANSACTION_MOVE] = {TRANSACTION_HAS_VALUE | TRANSACTION_HAS_FROM,
+			      false, "move"},
 	[TRANSACTION_SETXATTR] = {TRANSACTION_HAS_NAME | TRANSACTION_HAS_VALUE,
 				  true, "setxattr"},
 	[TRANSACTION_REMOVEXATTR] = {TRANSACTION_HAS_NAME, false,
@@ -96,9 +103,19 @@ static int reject(const struct transaction_step *step, int code,
 	return code;
 }
 
+static bool is_deep(const struct transaction_step *step)
+{
+	size_t depth = 1;
+
+	for (size_t i = 0; i < step->path_len; i++) {
+		depth += step->path[i] == '/' ? 1 : 0;
+	}
+	return depth > TRANSACTION_DEPTH_MAX;
+}
+
 static int check_path(const struct transaction_step *step, struct err *err)
 {
-	unsigned depth = 0;
+	const bool is_too_deep = !transaction_is_edit(step) && is_deep(step);
 	size_t len;
 
 	if (step->path_len == 0) {
@@ -112,11 +129,13 @@ static int check_path(const struct transaction_step *step, struct err *err)
 	for (size_t at = 0; at <= step->path_len; at += len + 1) {
 		len = transaction_name_len(step, at);
 		if (step->path_len > EVENT_PATH_MAX || len > COMMAND_NAME_MAX ||
-		    ++depth > TRANSACTION_DEPTH_MAX) {
-			return reject(step, -ENAMETOOLONG,
-				      "a path may have 4095 bytes, in 64 "
-				      "components of up to 255 bytes",
-				      err);
+		    is_too_deep) {
+			return reject(
+				step, -ENAMETOOLONG,
+				"a path may have 4095 bytes, in 64 "
+				"components of up to 255 bytes; an edit's "
+				"may have more components",
+				err);
 		}
 		if (!command_is_name(step->path + at, len)) {
 			return reject(step, -EINVAL,
@@ -164,6 +183,24 @@ static bool is_text(const void *text, size_t len, size_t len_max)
 	return len > 0 && len <= len_max && memchr(text, '\0', len) == NULL;
 }
 
+bool transaction_is_claim(const char *text, size_t len)
+{
+	size_t i = 0;
+
+	while (i < len && text[i] > ' ' && text[i] <= '~') {
+		i++;
+	}
+	return i == len && len > 0 && len <= EVENT_CLAIM_MAX;
+}
+
+static bool is_guarded(const struct transaction_step *step)
+{
+	const struct transaction_guard *g = &step->guard;
+
+	return g->is_unlocked ||
+	       (g->at.parent | g->at.ino | g->from.parent | g->from.ino) != 0;
+}
+
 /* Returns what is wrong with the fields other than paths, or NULL. */
 static const char *find_flaw(const struct transaction_step *step)
 {
@@ -171,6 +208,9 @@ static const char *find_flaw(const struct transaction_step *step)
 
 	if (step->op < TRANSACTION_IF_REVISION || step->op >= ARRAY_SIZE(ops)) {
 		return "unknown operation";
+	}
+	if (is_guarded(step) && !transaction_is_edit(step)) {
+		return "only an edit can have a guard";
 	}
 	if (step->op == TRANSACTION_PUT && step->mode > 07777) {
 		return "the mode exceeds 07777";
@@ -217,8 +257,7 @@ int transaction_check_step(const struct transaction_step *step, struct err *err)
 			 ? 0
 			 : check_path(step, err);
 
-	if (rv == 0 &&
-	    (step->op == TRANSACTION_LINK || step->op == TRANSACTION_MOVE)) {
+	if (rv == 0 && transaction_has(step, TRANSACTION_HAS_FROM)) {
 		const struct transaction_step from = transaction_from(step);
 
 		rv = check_path(&from, err);
@@ -257,10 +296,23 @@ static int check_step(const struct transaction_step *steps, size_t i,
 
 /* ---- Encoding --------------------------------------------------------- */
 
+static void put_guard(struct bytes_writer *w,
+		      const struct transaction_step *step)
+{
+	bytes_put_u8(w, step->guard.is_unlocked ? 1 : 0);
+	bytes_put_u64(w, step->guard.at.parent);
+	bytes_put_u64(w, step->guard.at.ino);
+	if (transaction_has(step, TRANSACTION_HAS_FROM)) {
+		bytes_put_u64(w, step->guard.from.parent);
+		bytes_put_u64(w, step->guard.from.ino);
+	}
+}
+
 static void put_step(struct bytes_writer *w,
 		     const struct transaction_step *step)
 {
-	bytes_put_u8(w, (uint8_t)step->op);
+	bytes_put_u8(w,
+		     (uint8_t)(step->op | (is_guarded(step) ? OP_GUARDED : 0)));
 	bytes_put_u16(w, (uint16_t)step->path_len);
 	bytes_put(w, step->path, step->path_len);
 	if (transaction_has(step, TRANSACTION_HAS_REVISION)) {
@@ -286,6 +338,9 @@ static void put_step(struct bytes_writer *w,
 		/* The limit prevents an overflow, and is still too large. */
 		bytes_put(w, step->value,
 			  MIN(step->value_len, (size_t)COMMAND_DATA_MAX));
+	}
+	if (is_guarded(step)) {
+		put_guard(w, step);
 	}
 }
 
@@ -334,13 +389,48 @@ int transaction_encode(const struct transaction_step *steps, size_t n,
 	return 0;
 }
 
+void transaction_add_claim(const char *claim, uint8_t **data, size_t *len)
+{
+	const struct transaction_step step = {
+		.op = (enum transaction_op)OP_CLAIM,
+		.path = claim,
+		.path_len = strlen(claim),
+	};
+	const size_t size = transaction_step_size(&step);
+	struct bytes_writer w;
+
+	if (*len + size <= COMMAND_DATA_MAX) {
+		*data = check_realloc(*data, *len + size);
+		w = bytes_writer_init(*data + *len, size);
+		put_step(&w, &step);
+		*len += size;
+	}
+}
+
 /* ---- Decoding --------------------------------------------------------- */
+
+static void get_guard(struct bytes_reader *r, struct transaction_step *step)
+{
+	const uint8_t is_unlocked = bytes_get_u8(r);
+
+	step->guard.is_unlocked = is_unlocked == 1;
+	step->guard.at.parent = bytes_get_u64(r);
+	step->guard.at.ino = bytes_get_u64(r);
+	if (transaction_has(step, TRANSACTION_HAS_FROM)) {
+		step->guard.from.parent = bytes_get_u64(r);
+		step->guard.from.ino = bytes_get_u64(r);
+	}
+	if (is_unlocked > 1 || !is_guarded(step)) {
+		r->failed = true;
+	}
+}
 
 static void get_step(struct bytes_reader *r, struct transaction_step *step)
 {
+	const uint8_t op = bytes_get_u8(r);
 	uint8_t ephemeral = 0;
 
-	*step = (struct transaction_step){.op = bytes_get_u8(r)};
+	*step = (struct transaction_step){.op = op & (OP_GUARDED - 1)};
 	step->path_len = bytes_get_u16(r);
 	step->path = (const char *)bytes_get(r, step->path_len);
 	if (transaction_has(step, TRANSACTION_HAS_REVISION)) {
@@ -366,6 +456,9 @@ static void get_step(struct bytes_reader *r, struct transaction_step *step)
 		step->value_len = bytes_get_u32(r);
 		step->value = bytes_get(r, step->value_len);
 	}
+	if ((op & OP_GUARDED) != 0) {
+		get_guard(r, step);
+	}
 	if (ephemeral > 1) {
 		r->failed = true;
 	}
@@ -374,13 +467,25 @@ static void get_step(struct bytes_reader *r, struct transaction_step *step)
 int transaction_decode(struct transaction *out, const uint8_t *data, size_t len)
 {
 	struct bytes_reader r = bytes_reader_init(data, len);
+	struct transaction_step step;
 
+	memset(out->claim, 0, sizeof(out->claim));
 	for (out->n = 0; r.left > 0; out->n++) {
-		if (out->n == TRANSACTION_STEPS_MAX || len > COMMAND_DATA_MAX) {
+		get_step(&r, &step);
+		if (r.failed || len > COMMAND_DATA_MAX) {
 			return -EINVAL;
 		}
-		get_step(&r, &out->steps[out->n]);
-		if (r.failed || check_step(out->steps, out->n, NULL) != 0) {
+		if ((int)step.op == OP_CLAIM && r.left == 0 &&
+		    !is_guarded(&step) &&
+		    transaction_is_claim(step.path, step.path_len)) {
+			memcpy(out->claim, step.path, step.path_len);
+			break;
+		}
+		if (out->n == TRANSACTION_STEPS_MAX) {
+			return -EINVAL;
+		}
+		out->steps[out->n] = step;
+		if (check_step(out->steps, out->n, NULL) != 0) {
 			return -EINVAL;
 		}
 	}
@@ -409,4 +514,33 @@ bool transaction_has_edits(const struct transaction *transaction)
 		}
 	}
 	return false;
+}
+
+unsigned transaction_step_version(const struct transaction_step *step)
+{
+	const struct transaction_step from = transaction_from(step);
+
+	if (!transaction_is_edit(step)) {
+		return CLUSTER_VERSION_TRANSACTIONS;
+	}
+	if (is_guarded(step) || is_deep(step) ||
+	    (transaction_has(step, TRANSACTION_HAS_FROM) && is_deep(&from))) {
+		return CLUSTER_VERSION_GUARDS;
+	}
+	return CLUSTER_VERSION_EDITS;
+}
+
+unsigned transaction_version(const struct transaction *transaction)
+{
+	unsigned version = transaction->claim[0] != '\0'
+				   ? CLUSTER_VERSION_GUARDS
+				   : CLUSTER_VERSION_TRANSACTIONS;
+
+	for (size_t i = 0; i < transaction->n; i++) {
+		const unsigned needed =
+			transaction_step_version(&transaction->steps[i]);
+
+		version = MAX(version, needed);
+	}
+	return version;
 }

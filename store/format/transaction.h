@@ -14,10 +14,14 @@
 #include <stdint.h>
 
 #include "store/base/err.h"
+#include "store/format/event.h"
 
 enum {
 	TRANSACTION_STEPS_MAX = 128,
-	/* Components of a path. Bounds the directories that puts create. */
+	/*
+	 * Components of a path. Bounds the directories that puts create. From
+	 * CLUSTER_VERSION_GUARDS on, an edit may have any number.
+	 */
 	TRANSACTION_DEPTH_MAX = 64,
 };
 
@@ -50,6 +54,21 @@ enum transaction_op {
 	TRANSACTION_REMOVEXATTR = 13, /* If it exists. */
 };
 
+#define TRANSACTION_NO_INODE UINT64_MAX
+
+/* The inodes that a path must lead to. 0 stands for any. */
+struct transaction_place {
+	uint64_t parent;
+	uint64_t ino; /* Or TRANSACTION_NO_INODE. */
+};
+
+/* What must hold when it is an edit's turn; see CLUSTER_VERSION_GUARDS. */
+struct transaction_guard {
+	struct transaction_place at;
+	struct transaction_place from; /* The file of a link or a move. */
+	bool is_unlocked;              /* Nobody holds a lock on either file. */
+};
+
 struct transaction_step {
 	enum transaction_op op;
 	/*
@@ -72,6 +91,7 @@ struct transaction_step {
 	int64_t mtime_ns;
 	const char *name; /* Of an extended attribute. Not NUL-terminated. */
 	size_t name_len;
+	struct transaction_guard guard; /* Only an edit may have one. */
 };
 
 /* What a step holds besides its operation and its path. */
@@ -81,6 +101,7 @@ enum transaction_field {
 	TRANSACTION_HAS_ATTRIBUTES = 1 << 2,  /* mode, uid, gid, mtime_ns */
 	TRANSACTION_HAS_NAME = 1 << 3,
 	TRANSACTION_HAS_VALUE = 1 << 4,
+	TRANSACTION_HAS_FROM = 1 << 5, /* The value is a path. */
 };
 
 bool transaction_has(const struct transaction_step *step,
@@ -113,9 +134,20 @@ bool transaction_allows_xattr(const char *name, size_t len);
 int transaction_encode(const struct transaction_step *steps, size_t n,
 		       uint8_t **data, size_t *len, struct err *err);
 
+/* A claim has 1 to EVENT_CLAIM_MAX printable ASCII characters, but no space. */
+bool transaction_is_claim(const char *text, size_t len);
+
+/*
+ * Appends a valid claim to the result of transaction_encode(), which it may
+ * move. A transaction without room for it stays as it is.
+ */
+void transaction_add_claim(const char *claim, uint8_t **data, size_t *len);
+
 struct transaction {
 	struct transaction_step steps[TRANSACTION_STEPS_MAX];
 	size_t n;
+	/* The user for whom the caller says it acts. May be empty. */
+	char claim[EVENT_CLAIM_MAX + 1];
 };
 
 /*
@@ -129,6 +161,10 @@ int transaction_decode(struct transaction *out, const uint8_t *data,
 bool transaction_needs_space(const uint8_t *data, size_t len);
 
 bool transaction_has_edits(const struct transaction *transaction);
+
+/* These return the cluster version that a valid step or transaction needs. */
+unsigned transaction_step_version(const struct transaction_step *step);
+unsigned transaction_version(const struct transaction *transaction);
 
 static inline bool transaction_is_edit(const struct transaction_step *step)
 {
@@ -149,7 +185,8 @@ static inline bool transaction_is_root(const struct transaction_step *step)
 static inline struct transaction_step
 transaction_from(const struct transaction_step *step)
 {
-	return (struct transaction_step){.path = (const char *)step->value,
+	return (struct transaction_step){.op = step->op,
+					 .path = (const char *)step->value,
 					 .path_len = step->value_len};
 }
 

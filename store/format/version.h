@@ -25,6 +25,8 @@ enum {
 	CLUSTER_VERSION_HISTORY = 5,
 	/* The history keeps removed files in place, and thins by path. */
 	CLUSTER_VERSION_REMOVED_FILES = 6,
+	/* Transactions have guards, claims, and edits at any depth. */
+	CLUSTER_VERSION_GUARDS = 6,
 	/* The highest version that this program supports. */
 	CLUSTER_VERSION_NEWEST = 6,
 };

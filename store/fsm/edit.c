@@ -47,6 +47,34 @@ static int locate(struct delta *delta, const struct transaction_step *step,
 	return 0;
 }
 
+/* Checks one place of a guard against the result of locate(). */
+static int check_guard(struct delta *delta, const struct transaction_step *step,
+		       struct transaction_place place,
+		       const struct command *found, struct command_result *out)
+{
+	const uint64_t ino =
+		found->ino != 0 ? found->ino : TRANSACTION_NO_INODE;
+	const uint8_t *locks;
+	struct key key;
+	size_t len;
+	int rv;
+
+	if ((place.parent != 0 && place.parent != found->parent) ||
+	    (place.ino != 0 && place.ino != ino)) {
+		return refuse(out, -ECANCELED);
+	}
+	if (!step->guard.is_unlocked || found->ino == 0) {
+		return 0;
+	}
+	/* A file has this record only while a lock is held. */
+	key_inode(&key, found->ino);
+	rv = delta_get(delta, FAMILY_LOCK, &key, &locks, &len);
+	if (rv == 0) {
+		return refuse(out, -EBUSY);
+	}
+	return rv == -ENOENT ? 0 : rv;
+}
+
 static uint32_t mode_of(const struct transaction_step *step)
 {
 	return S_ISLNK(step->mode) ? S_IFLNK | 0777 : step->mode;
@@ -134,6 +162,9 @@ static int link_or_move(struct delta *delta,
 	uint32_t type;
 	int rv = locate(delta, &path, &from, &type, out);
 
+	if (rv == 0) {
+		rv = check_guard(delta, step, step->guard.from, &from, out);
+	}
 	if (rv != 0 || from.ino == 0) {
 		return rv != 0 ? rv : refuse(out, -ENOENT);
 	}
@@ -158,13 +189,17 @@ static int run(struct delta *delta, const struct transaction_step *step,
 	uint32_t type;
 	int rv = locate(delta, step, &cmd, &type, out);
 
+	/* Removing a file that is already gone does no harm. */
+	if (rv == 0 && (cmd.ino != 0 || step->op != TRANSACTION_REMOVE)) {
+		rv = check_guard(delta, step, step->guard.at, &cmd, out);
+	}
 	if (rv != 0) {
 		return rv;
 	}
 	if (step->op == TRANSACTION_MAKE) {
 		return make(delta, step, &cmd, type, out);
 	}
-	if (step->op == TRANSACTION_LINK || step->op == TRANSACTION_MOVE) {
+	if (transaction_has(step, TRANSACTION_HAS_FROM)) {
 		return link_or_move(delta, step, &cmd, out);
 	}
 	if (cmd.ino == 0) {

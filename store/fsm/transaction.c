@@ -385,6 +385,7 @@ static int run_plan(struct plan *plan, struct command_result *out)
 {
 	struct delta *delta = plan->delta;
 	const struct command_limits limits = delta->limits;
+	const uint64_t first_ino = delta->state.next_ino;
 	int rv = run_stage(plan, resolve, out);
 
 	/* The usage may exceed the limits between two steps. */
@@ -403,8 +404,16 @@ static int run_plan(struct plan *plan, struct command_result *out)
 	}
 	if (rv == 0) {
 		delta->origin = 0; /* No kernel knows of the changes. */
+		memcpy(delta->claim, plan->transaction.claim,
+		       sizeof(delta->claim));
 		rv = run_stage(plan, change, out);
 		out->value = delta->state.revision;
+	}
+	/* New inodes have consecutive numbers, for the guards of later edits.
+	 */
+	if (delta->cluster_version >= CLUSTER_VERSION_GUARDS &&
+	    delta->state.next_ino != first_ino) {
+		out->inode.ino = first_ino;
 	}
 	delta->limits = limits;
 	return rv;
@@ -425,9 +434,9 @@ int transaction_apply(struct delta *delta, const struct command *cmd,
 	plan->bytes = delta->state.bytes;
 	plan->inodes = delta->state.inodes;
 	rv = transaction_decode(&plan->transaction, cmd->data, cmd->data_len);
-	if (rv == 0 && delta->cluster_version < CLUSTER_VERSION_EDITS &&
-	    transaction_has_edits(&plan->transaction)) {
-		rv = -EINVAL; /* As in the releases that cannot decode them. */
+	if (rv == 0 &&
+	    delta->cluster_version < transaction_version(&plan->transaction)) {
+		rv = -EINVAL; /* As in the releases that cannot decode it. */
 	}
 	rv = rv == 0 ? run_plan(plan, out) : refuse(out, rv);
 	free(plan);

@@ -25,6 +25,9 @@ void fuzz_one(const uint8_t *data, size_t size)
 		return;
 	}
 	rv = transaction_encode(decoded.steps, decoded.n, &again, &len, NULL);
+	if (rv == 0 && decoded.claim[0] != '\0') {
+		transaction_add_claim(decoded.claim, &again, &len);
+	}
 	CHECK(rv == 0 && len == size);
 	CHECK(size == 0 || memcmp(again, data, size) == 0);
 	free(again);

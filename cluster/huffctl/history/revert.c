@@ -4,37 +4,38 @@
  */
 #include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/xattr.h>
 
 #include "cluster/huffctl/commands.h"
 #include "cluster/huffctl/history/past.h"
+#include "cluster/huffctl/import/advice.h"
 #include "cluster/huffctl/import/apply.h"
 #include "cluster/huffctl/online/control.h"
 #include "cluster/huffctl/online/path.h"
 #include "cluster/huffctl/output.h"
 #include "cluster/huffctl/progress.h"
+#include "store/base/timestamp.h"
+
+struct reverter {
+	struct plan_request request;
+	uint64_t revision;
+	char tree[PAST_PATH_MAX];
+	struct plan plan;
+};
 
 /* Owns: the caller calls plan_close(), also after an error. */
-static int make_plan(const struct arguments *args, uint64_t revision,
-		     struct plan *plan, struct err *err)
+static int make_plan(struct reverter *r, struct err *err)
 {
-	char tree[PAST_PATH_MAX];
-	const struct plan_request request = {
-		.source = tree,
-		.mount = args->mount,
-		.dir = args->path,
-		.deletes = true,
-		.is_revert = true,
-	};
-	const struct past past = {.value = (int64_t)revision};
+	const struct past past = {.value = (int64_t)r->revision};
+	int rv = plan_make(&r->request, &r->plan, err);
 	struct err cause;
-	int rv;
 
-	past_locate(args->mount, revision, tree);
-	rv = plan_make(&request, plan, err);
 	progress_erase();
 	/* The daemon explains a tree that was pruned meanwhile. */
-	if (rv == -EIO && past_resolve(args->mount, past, &cause) == -ENODATA) {
+	if (rv == -EIO &&
+	    past_resolve(r->request.args->mount, past, &cause) == -ENODATA) {
 		*err = cause;
 	}
 	if (rv != 0) {
@@ -43,42 +44,71 @@ static int make_plan(const struct arguments *args, uint64_t revision,
 	return rv;
 }
 
-static int show_plan(struct plan *plan, struct err *err)
+/* Returns 0 if the daemon does not know the time. */
+static int64_t read_time(const char *mount, const void *tree, struct err *err)
 {
-	int rv = plan_print(plan, err);
+	char text[sizeof("9223372036854775807")] = "";
 
-	if (rv == 0 && (fflush(stdout) != 0 || ferror(stdout))) {
-		err_set(err, ERR_EXIT_FAILURE,
-			"the list was not printed; nothing was changed");
-		return -EPIPE;
-	}
-	if (rv == 0 && plan->left_out.n > 0) {
-		output_note(
-			"huffctl: files that expire are left alone, such as \"%s\"",
-			plan->left_out.example);
-	}
-	if (rv == 0 && plan->unkept.n > 0) {
-		output_note("huffctl: warning: the history keeps no file above "
-			    "16 MiB, so this cannot be undone for %" PRIu64
-			    " of them, such as \"%s\"",
-			    plan->unkept.n, plan->unkept.example);
-	}
-	return rv;
+	(void)mount;
+	(void)err;
+	(void)getxattr(tree, "user.huffleraft.tree_time", text,
+		       sizeof(text) - 1);
+	return strtoll(text, NULL, 10);
 }
 
-static int apply(const char *mount, struct plan *plan, struct err *err)
+static void show_totals(const struct reverter *r)
 {
-	struct past before;
-	int rv = past_parse(mount, "now", &before, err);
+	const uint64_t *n = r->plan.changes;
+	const int64_t time_ns =
+		control_read(r->request.args->mount, ".rev", read_time, r->tree,
+			     &(struct err){0});
+	char time[TIMESTAMP_MAX] = "";
+
+	if (time_ns > 0) {
+		timestamp_format(time_ns, true, time);
+	}
+	output_note("Back to revision %" PRIu64 "%s%s: %" PRIu64
+		    " to create, %" PRIu64 " to modify, %" PRIu64 " to delete.",
+		    r->revision, time_ns > 0 ? " of " : "", time,
+		    n[EVENT_CREATE], n[EVENT_MODIFY] + n[EVENT_ATTRIB],
+		    n[EVENT_DELETE]);
+}
+
+static int show_plan(struct reverter *r, struct err *err)
+{
+	int rv = plan_print(&r->plan, err);
 
 	if (rv != 0) {
 		return rv;
 	}
-	rv = apply_plan(mount, plan, err);
+	if (fflush(stdout) != 0 || ferror(stdout)) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"the list was not printed; nothing was changed");
+		return -EPIPE;
+	}
+	if (r->plan.totals.edits > 0) {
+		show_totals(r);
+	}
+	advice_warn(&r->request, &r->plan);
+	return 0;
+}
+
+static int apply(struct reverter *r, struct err *err)
+{
+	const char *mount = r->request.args->mount;
+	const int64_t before = advice_revision(mount, err);
+	bool has_changed = false;
+	int rv;
+
+	if (before < 0) {
+		return (int)before;
+	}
+	rv = apply_plan(mount, &r->plan, &has_changed, err);
 	progress_erase();
 	/* Also after an error, which may leave a part applied. */
-	output_note("To undo this, repeat the command with --to %" PRId64,
-		    before.value);
+	if (has_changed && r->plan.no_undo[0] == '\0') {
+		advice_undo(&r->request, before);
+	}
 	return rv;
 }
 
@@ -86,24 +116,26 @@ static int apply(const char *mount, struct plan *plan, struct err *err)
  * Asks until the user has agreed to a plan that is up to date. Others may
  * change the files while the question waits.
  */
-static int confirm(const struct arguments *args, uint64_t revision,
-		   struct plan *plan, struct err *err)
+static int confirm(struct reverter *r, struct err *err)
 {
+	struct plan *plan = &r->plan;
 	int rv = 0;
 
-	while (rv == 0 && plan->edits_n > 0 &&
+	while (rv == 0 && plan->totals.edits > 0 &&
 	       (rv = output_confirm(err)) == 0) {
 		const struct plan agreed = *plan;
 
 		plan_close(plan);
-		rv = make_plan(args, revision, plan, err);
-		if (rv != 0 || (plan->list_hash == agreed.list_hash &&
-				plan->unkept.n == agreed.unkept.n)) {
+		rv = make_plan(r, err);
+		if (rv != 0 ||
+		    (plan->list_hash == agreed.list_hash &&
+		     plan->totals.unkept.n == agreed.totals.unkept.n &&
+		     (plan->no_undo[0] == '\0' || agreed.no_undo[0] != '\0'))) {
 			break;
 		}
 		output_note(
 			"The files have changed meanwhile. This is the new list:");
-		rv = show_plan(plan, err);
+		rv = show_plan(r, err);
 	}
 	return rv;
 }
@@ -111,21 +143,26 @@ static int confirm(const struct arguments *args, uint64_t revision,
 static int revert(const struct arguments *args, uint64_t revision,
 		  struct err *err)
 {
-	struct plan plan;
-	int rv = make_plan(args, revision, &plan, err);
+	struct reverter r = {
+		.request = {.args = args, .source = r.tree, .is_revert = true},
+		.revision = revision,
+	};
+	int rv;
 
+	past_locate(args->mount, revision, r.tree);
+	rv = make_plan(&r, err);
 	if (rv == 0) {
-		rv = show_plan(&plan, err);
+		rv = show_plan(&r, err);
 	}
 	if (rv == 0 && !args->dry_run && !args->yes) {
-		rv = confirm(args, revision, &plan, err);
+		rv = confirm(&r, err);
 	}
-	if (rv == 0 && plan.edits_n == 0) {
+	if (rv == 0 && r.plan.totals.edits == 0) {
 		output_note("Nothing to change.");
 	} else if (rv == 0 && !args->dry_run) {
-		rv = apply(args->mount, &plan, err);
+		rv = apply(&r, err);
 	}
-	plan_close(&plan);
+	plan_close(&r.plan);
 	return rv;
 }
 

@@ -3,11 +3,10 @@
 
 #include "cluster/huffctl/import/plan.h"
 
-/* Returns whether apply_plan() needs only one transaction. */
-bool apply_is_atomic(const struct plan *plan);
-
 /*
  * Applies the edits from the first one on. After an error, the earlier
- * transactions stay applied, and `err` says so.
+ * transactions stay applied, and `err` says so. Sets *has_changed if any may
+ * be. Errors: -ECANCELED a file is not the one that was planned, and others.
  */
-int apply_plan(const char *mount, struct plan *plan, struct err *err);
+int apply_plan(const char *mount, struct plan *plan, bool *has_changed,
+	       struct err *err);

@@ -5,8 +5,11 @@
  * This relies on the C locale. In one with UTF-8, libarchive would normalise
  * names.
  */
+#include <ctype.h>
 #include <errno.h>
+#include <linux/posix_acl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
@@ -102,15 +105,88 @@ static int read_contents(struct reader *r, uint64_t size,
 	return spool_explain(rv, r->source->err);
 }
 
+/*
+ * Decodes %XX. libarchive does that only for the attributes in its own form,
+ * not in GNU tar's. Owns: the caller frees the result.
+ */
+static char *decode_name(const char *name)
+{
+	char *out = check_calloc(1, strlen(name) + 1);
+
+	for (char *to = out; *name != '\0'; name++, to++) {
+		*to = *name;
+		if (name[0] == '%' && isxdigit((unsigned char)name[1]) &&
+		    isxdigit((unsigned char)name[2]) &&
+		    strncmp(name, "%00", 3) != 0) {
+			*to = (char)strtol((char[]){name[1], name[2], '\0'},
+					   NULL, 16);
+			name += 2;
+		}
+	}
+	return out;
+}
+
+static int read_xattrs(struct reader *r, struct archive_entry *entry,
+		       struct source_file *file)
+{
+	char *decoded = NULL;
+	const void *value;
+	const char *name;
+	size_t len;
+	int rv = 0;
+
+	(void)archive_entry_xattr_reset(entry);
+	while (rv == 0 && archive_entry_xattr_next(entry, &name, &value,
+						   &len) == ARCHIVE_OK) {
+		/* bsdtar writes both forms, and the decoded one comes second.
+		 */
+		const bool is_repeated =
+			decoded != NULL && strcmp(decoded, name) == 0;
+
+		free(decoded);
+		decoded = is_repeated ? NULL : decode_name(name);
+		if (decoded != NULL) {
+			rv = source_add_xattr(r->source, file, decoded, value,
+					      len);
+		}
+	}
+	free(decoded);
+	return rv;
+}
+
+static void read_acl(struct archive_entry *entry, struct source_file *file)
+{
+	static const int tags[] = {
+		[ACL_USER] = ARCHIVE_ENTRY_ACL_USER,
+		[ACL_GROUP_OBJ] = ARCHIVE_ENTRY_ACL_GROUP_OBJ,
+		[ACL_GROUP] = ARCHIVE_ENTRY_ACL_GROUP,
+		[ACL_MASK] = ARCHIVE_ENTRY_ACL_MASK,
+	};
+	const int wanted = ARCHIVE_ENTRY_ACL_TYPE_ACCESS;
+	const char *name;
+	int permissions;
+	int type;
+	int tag;
+	int id;
+
+	(void)archive_entry_acl_reset(entry, wanted);
+	while (archive_entry_acl_next(entry, wanted, &type, &permissions, &tag,
+				      &id, &name) == ARCHIVE_OK) {
+		for (unsigned i = 0; i < ARRAY_SIZE(tags); i++) {
+			if (tags[i] == tag) {
+				source_apply_acl(file, i,
+						 (unsigned)permissions);
+			}
+		}
+	}
+}
+
 static int read_file(struct reader *r, struct archive_entry *entry,
 		     struct source_file *file)
 {
 	const struct stat *st = archive_entry_stat(entry);
 	const char *target = archive_entry_symlink(entry);
-	const void *value;
-	const char *name;
-	size_t len;
-	int rv = 0;
+	int rv;
 
 	CHECK(st != NULL);
 	if (st->st_uid != archive_entry_uid(entry) ||
@@ -118,11 +194,8 @@ static int read_file(struct reader *r, struct archive_entry *entry,
 		return fail(r, "an owner or a group is out of range");
 	}
 	file->attr = source_attributes_of(st);
-	(void)archive_entry_xattr_reset(entry);
-	while (rv == 0 && archive_entry_xattr_next(entry, &name, &value,
-						   &len) == ARCHIVE_OK) {
-		rv = source_add_xattr(r->source, file, name, value, len);
-	}
+	read_acl(entry, file);
+	rv = read_xattrs(r, entry, file);
 	if (rv == 0 && S_ISREG(st->st_mode)) {
 		return read_contents(r, (uint64_t)st->st_size, &file->value);
 	}
@@ -166,7 +239,7 @@ static int read_member(struct reader *r, struct archive_entry *entry)
 	if (archive_entry_hardlink(entry) != NULL) {
 		return add_link(r, path, archive_entry_hardlink(entry));
 	}
-	file = check_calloc(1, sizeof(*file));
+	file = source_allocate(r->source, sizeof(*file));
 	rv = source_add(r->source, path, file);
 	return rv != 0 ? rv : read_file(r, entry, file);
 }

@@ -6,14 +6,27 @@
 #include <unistd.h>
 
 #include "cluster/huffctl/commands.h"
+#include "cluster/huffctl/import/advice.h"
 #include "cluster/huffctl/import/apply.h"
 #include "cluster/huffctl/online/control.h"
 #include "cluster/huffctl/online/path.h"
 #include "cluster/huffctl/output.h"
 #include "cluster/huffctl/progress.h"
 
-static int use_plan(const struct arguments *args, struct plan *plan,
-		    struct err *err)
+/* How often a directory is compared while others replace files in DIR. */
+enum { PLANS_MAX = 16 };
+
+struct importer {
+	struct plan_request request;
+	int64_t before; /* The revision, or 0 until a plan is applied. */
+	bool has_warned;
+	bool has_changed;
+	bool destroys;
+	bool is_irreversible;
+};
+
+static int check_plan(const struct arguments *args, const struct plan *plan,
+		      struct err *err)
 {
 	/* It may be the output of a command that failed. */
 	if (args->deletes && plan->is_archive_empty) {
@@ -22,33 +35,72 @@ static int use_plan(const struct arguments *args, struct plan *plan,
 			"remove everything");
 		return -EINVAL;
 	}
-	if (args->atomic && !apply_is_atomic(plan)) {
+	if (args->atomic && !plan_is_atomic(plan)) {
 		err_set(err, ERR_EXIT_FAILURE,
 			"not applied: --atomic is limited to %d edits and 1 MiB, "
 			"which these %" PRIu64 " edits exceed; huffctl(1) "
 			"shows how to switch a larger tree",
-			TRANSACTION_STEPS_MAX, plan->edits_n);
+			TRANSACTION_STEPS_MAX, plan->totals.edits);
 		return -EFBIG;
 	}
-	if (!args->dry_run) {
-		return apply_plan(args->mount, plan, err);
+	return 0;
+}
+
+static int use_plan(struct importer *im, struct plan *plan, struct err *err)
+{
+	const struct arguments *args = im->request.args;
+	const bool is_irreversible = plan->no_undo[0] != '\0';
+	int rv = check_plan(args, plan, err);
+
+	if (rv != 0) {
+		return rv;
 	}
+	if (!im->has_warned || (is_irreversible && !im->is_irreversible)) {
+		advice_warn(&im->request, plan);
+	}
+	im->has_warned = true;
+	if (args->dry_run) {
+		return plan_print(plan, err);
+	}
+	im->destroys |= plan->totals.destroys;
+	im->is_irreversible |= is_irreversible;
+	if (im->before == 0 && !is_irreversible) {
+		im->before = advice_revision(args->mount, err);
+	}
+	return im->before < 0
+		       ? (int)im->before
+		       : apply_plan(args->mount, plan, &im->has_changed, err);
+}
+
+static int import(struct importer *im, struct err *err)
+{
+	/* An archive cannot be read again. */
+	int plans_left = im->request.source != NULL ? PLANS_MAX : 1;
+	struct plan plan;
+	int rv;
+
+	do {
+		rv = plan_make(&im->request, &plan, err);
+		if (rv == 0) {
+			rv = use_plan(im, &plan, err);
+		}
+		plan_close(&plan);
+	} while (rv == -ECANCELED && --plans_left > 0);
 	progress_erase();
-	return plan_print(plan, err);
+	if (im->has_changed && im->destroys && !im->is_irreversible) {
+		advice_undo(&im->request, im->before);
+	}
+	return rv;
 }
 
 int import_run(const struct arguments *args)
 {
-	struct plan_request request = {
-		.source =
-			strcmp(args->operand, "-") == 0 ? NULL : args->operand,
-		.mount = args->mount,
-		.dir = args->path,
-		.deletes = args->deletes,
+	const bool is_archive = strcmp(args->operand, "-") == 0;
+	struct importer im = {
+		.request = {.args = args,
+			    .source = is_archive ? NULL : args->operand},
 	};
 	struct err err = {.text = ""};
-	struct plan plan;
-	int rv;
 
 	if (control_is_denied(args->mount, ".txn")) {
 		return output_fail(
@@ -59,26 +111,14 @@ int import_run(const struct arguments *args)
 		return output_fail(ERR_EXIT_USAGE,
 				   "\"..\" may not follow a name in DIR");
 	}
-	if (request.source == NULL) {
-		request.archive =
+	if (is_archive) {
+		im.request.archive =
 			fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
-		if (request.archive < 0 || isatty(STDIN_FILENO)) {
+		if (im.request.archive < 0 || isatty(STDIN_FILENO)) {
 			return output_fail(ERR_EXIT_USAGE,
 					   "standard input must be an archive");
 		}
 	}
 	progress_begin();
-	rv = plan_make(&request, &plan, &err);
-	if (rv == 0) {
-		rv = use_plan(args, &plan, &err);
-	}
-	progress_erase();
-	if (rv == 0 && plan.left_out.n > 0) {
-		output_note(
-			"huffctl: devices cannot be stored; left out %" PRIu64
-			", such as \"%s\"",
-			plan.left_out.n, plan.left_out.example);
-	}
-	plan_close(&plan);
-	return rv == 0 ? 0 : output_error(&err);
+	return import(&im, &err) == 0 ? 0 : output_error(&err);
 }

@@ -1,31 +1,20 @@
 /*
- * Compares the source with the mount, in a child process (deadline.h).
- *
- *   look()           finds the inode at each name, and drops devices
- *   remove_extra()   removes the entries that the source lacks
- *   update()         makes or changes each file
- *   update_link()    gives files their other names
- *   finish_dir()     sets the times of directories
- *
- * Contents are compared byte by byte, because equal sizes and times prove
- * nothing. After one read barrier all reads go to .stale/, and need no round
- * trips.
+ * Runs the planner (planner_i.h) in a child process (deadline.h), and lists the
+ * changes for the user.
  */
-#include "cluster/huffctl/import/plan.h"
-
-#include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/xattr.h>
+#include <sys/resource.h>
 #include <time.h>
 #include <unistd.h>
 
+#include <utlist.h>
 #include <xxhash.h>
 
-#include "cluster/huffctl/import/source.h"
+#include "cluster/huffctl/import/planner_i.h"
 #include "cluster/huffctl/online/control.h"
 #include "cluster/huffctl/online/deadline.h"
 #include "cluster/huffctl/online/mount.h"
@@ -34,66 +23,110 @@
 #include "store/base/text.h"
 #include "store/format/command.h"
 #include "store/format/event_line.h"
-#include "store/format/history.h"
 #include "store/format/reserved.h"
+#include "store/format/version.h"
 
-/* An inode with several links that a file of the source keeps. */
-struct claim {
-	uint64_t ino;
-	UT_hash_handle hh;
-};
-
-struct planner {
-	const struct plan_request *request;
-	struct plan plan;
-	struct source source;
-	struct claim *claims;
-	bool joins; /* The next edit belongs to the previous one. */
-	struct err err;
-	int rv;
+enum {
+	NOTE_MARK = '!', /* Begins a line of the list that is no change. */
+	/* Beyond --request-timeout, for a daemon with a blocked event loop. */
+	TIMEOUT_MS = 60 * 1000,
 };
 
 /* ---- The list --------------------------------------------------------- */
 
-static int emit(struct planner *p, const char *path, enum event_op summary,
-		struct transaction_step step, struct spool_range value)
+static void add_line(struct planner *p, const char *word, const char *path,
+		     const char *detail)
 {
-	struct plan_edit edit = {
-		.offset = value.offset,
-		.summary = summary,
-		.is_joined = p->joins,
-	};
-	char target[COMMAND_TARGET_MAX];
-	int rv = 0;
+	char line[EVENT_LINE_MAX];
 
-	step.path = path[0] != '\0' ? path : ".";
-	step.path_len = strlen(step.path);
-	step.name_len = step.name != NULL ? strlen(step.name) : 0;
-	step.value_len = value.len;
-	edit.step = step;
-	if (step.op == TRANSACTION_LINK || step.op == TRANSACTION_MOVE) {
-		step.op = TRANSACTION_REMOVE; /* Checks only the path. */
-	} else if (S_ISLNK(step.mode) && value.len <= sizeof(target)) {
-		rv = spool_read(p->plan.values, target, value);
-		step.value = (const uint8_t *)target;
+	path = path[0] != '\0' ? path : ".";
+	(void)text_escape(line, sizeof(line), path, strlen(path), TEXT_NAME);
+	(void)fprintf(p->plan.list, "%s %s", word, line);
+	p->plan.list_hash = XXH3_64bits_withSeed(
+		line, strlen(line), p->plan.list_hash + (uint8_t)word[0]);
+	(void)text_escape(line, sizeof(line), detail, strlen(detail),
+			  TEXT_MESSAGE);
+	(void)fprintf(p->plan.list, "%s\n", line);
+}
+
+void plan_note(struct planner *p, const char *word, const char *path,
+	       const char *detail)
+{
+	(void)fputc(NOTE_MARK, p->plan.list);
+	add_line(p, word, path, detail);
+}
+
+void plan_note_file(struct plan_files *files, const char *path)
+{
+	files->n++;
+	(void)snprintf(files->example, sizeof(files->example), "%s",
+		       path[0] != '\0' ? path : ".");
+}
+
+static void list(struct planner *p, enum event_op op, const char *path)
+{
+	p->plan.changes[op]++;
+	add_line(p, event_op_name(op), path, "");
+}
+
+static void list_creation(struct planner *p, const struct source_name *name)
+{
+	if (name->old != NULL) {
+		list(p, EVENT_DELETE, name->path);
 	}
-	if (rv != 0 || transaction_check_step(&step, &p->err) != 0) {
-		return rv != 0 ? spool_explain(rv, &p->err) : -EINVAL;
+	list(p, EVENT_CREATE, name->path);
+}
+
+static void list_changes(struct planner *p)
+{
+	const struct source_name *name;
+	const struct extra *extra;
+
+	DL_FOREACH (p->extras, extra) {
+		list(p, EVENT_DELETE, extra->path);
 	}
-	p->joins = true;
-	if (summary != 0) {
-		p->plan.list_hash = XXH3_64bits_withSeed(
-			step.path, step.path_len, p->plan.list_hash + summary);
+	for (name = p->source.names; name != NULL; name = name->hh.next) {
+		const bool replaces_large =
+			name->action == ACTION_MAKE && name->old != NULL &&
+			!was_dir(name) && name->file != NULL &&
+			!order_fits(name);
+
+		if (name->action == ACTION_OVERWRITE || name->is_modified ||
+		    replaces_large) {
+			list(p, EVENT_MODIFY, name->path);
+		} else if (name->action == ACTION_SETATTR) {
+			list(p, EVENT_ATTRIB, name->path);
+		} else if (name->action == ACTION_MAKE) {
+			list_creation(p, name);
+		}
 	}
-	p->plan.edits_n++;
-	p->plan.bytes += transaction_step_size(&edit.step);
-	if (fwrite(&edit, offsetof(struct plan_edit, text), 1, p->plan.edits) !=
-		    1 ||
-	    fprintf(p->plan.edits, "%s%s", step.path,
-		    step.name != NULL ? step.name : "") < 0) {
-		return spool_explain(-errno, &p->err);
+	for (name = p->source.names; name != NULL; name = name->hh.next) {
+		if (compare_needs_link(name)) {
+			list_creation(p, name);
+		}
 	}
-	return 0;
+}
+
+/* Prints either the notes or the changes. */
+static int print_lines(struct plan *plan, bool notes, struct err *err)
+{
+	char *line = NULL;
+	size_t size = 0;
+
+	rewind(plan->list);
+	while (getline(&line, &size, plan->list) > 0) {
+		if ((line[0] == NOTE_MARK) == notes) {
+			(void)fputs(notes ? line + 1 : line,
+				    notes ? stderr : stdout);
+		}
+	}
+	free(line);
+	return ferror(plan->list) ? spool_explain(-EIO, err) : 0;
+}
+
+int plan_print(struct plan *plan, struct err *err)
+{
+	return print_lines(plan, false, err);
 }
 
 int plan_read(struct plan *plan, struct plan_edit *out, struct err *err)
@@ -110,551 +143,109 @@ int plan_read(struct plan *plan, struct plan_edit *out, struct err *err)
 	return 0;
 }
 
-int plan_print(struct plan *plan, struct err *err)
+bool plan_is_atomic(const struct plan *plan)
 {
-	char path[EVENT_LINE_MAX];
-	struct plan_edit edit;
-	int rv = 0;
+	return plan->totals.edits <= TRANSACTION_STEPS_MAX &&
+	       plan->totals.edit_bytes <= COMMAND_DATA_MAX;
+}
 
-	for (uint64_t i = 0; rv == 0 && i < plan->edits_n; i++) {
-		rv = plan_read(plan, &edit, err);
-		if (rv == 0 && edit.summary != 0) {
-			(void)text_escape(path, sizeof(path), edit.step.path,
-					  edit.step.path_len, TEXT_NAME);
-			(void)printf("%s %s\n", event_op_name(edit.summary),
-				     path);
+/* ---- The cluster's limits --------------------------------------------- */
+
+/* The limits in an entry are the leader's. */
+static uint64_t limit_of(const struct report *report, const char *key)
+{
+	const struct report_member *leader = report_leader(report);
+
+	for (size_t i = 0; leader != NULL && i < REPORT_SETTINGS; i++) {
+		if (strcmp(report_settings[i].key, key) == 0 &&
+		    leader->settings[i] > 0) {
+			return (uint64_t)leader->settings[i];
 		}
 	}
-	return rv;
+	return UINT64_MAX;
 }
 
-static void note_file(struct plan_files *files, const char *path)
+static int read_report(struct planner *p)
 {
-	files->n++;
-	(void)snprintf(files->example, sizeof(files->example), "%s", path);
-}
+	const struct report *report = &p->report;
+	int rv = control_report(p->args->mount, &p->report, &p->report_json,
+				&p->err);
 
-static struct transaction_step with_attributes(enum transaction_op op,
-					       struct source_attributes attr)
-{
-	return (struct transaction_step){
-		.op = op,
-		.mode = attr.mode,
-		.uid = attr.uid,
-		.gid = attr.gid,
-		.mtime_ns = attr.mtime_ns,
+	if (rv != 0) {
+		return rv;
+	}
+	p->limits = (struct limits){
+		.file_bytes = limit_of(report, "max_value_bytes"),
+		.bytes = limit_of(report, "quota_bytes"),
+		.inodes = limit_of(report, "max_inodes"),
 	};
-}
-
-static int emit_attributes(struct planner *p, const char *path,
-			   enum event_op summary, struct source_attributes attr)
-{
-	return emit(p, path, summary,
-		    with_attributes(TRANSACTION_SETATTR, attr),
-		    (struct spool_range){0});
-}
-
-/* ---- Reading the mount ------------------------------------------------ */
-
-/*
- * Returns a name for the path in system calls, valid until the next call. The
- * kernel looks up each component anew, so the process moves to the parent.
- */
-static const char *in_mount(const struct planner *p, const char *path)
-{
-	static char full[3 * PATH_MAX];
-	static char current[sizeof(full)];
-	char *slash;
-
-	(void)snprintf(full, sizeof(full), "%s/.stale/%s", p->request->mount,
-		       path[0] != '\0' ? path : ".");
-	slash = strrchr(full, '/');
-	*slash = '\0';
-	if (strcmp(full, current) != 0 && chdir(full) != 0) {
-		*slash = '/';
-		return full; /* The caller gets the error. */
-	}
-	memcpy(current, full, (size_t)(slash - full) + 1);
-	return slash + 1;
-}
-
-static int fail_errno(struct planner *p, const char *path)
-{
-	if (errno == ENOTCONN || errno == ECONNABORTED) {
-		return mount_explain(p->request->mount, ".stale", -errno,
-				     &p->err);
-	}
-	return source_fail(&p->source, path, strerror(errno));
-}
-
-static bool is_dir(const struct source_name *name)
-{
-	return name->file == NULL || S_ISDIR(name->file->attr.mode);
-}
-
-/*
- * A file that expires belongs to a running program, so a revert of its
- * directory neither removes nor restores it.
- */
-static bool expires(const struct planner *p, const char *path)
-{
-	return p->request->is_revert && source_expires(in_mount(p, path));
-}
-
-/* Call it for each file that the plan removes or overwrites. */
-static void note_loss(struct planner *p, const char *path)
-{
-	struct stat st;
-
-	if (p->request->is_revert && lstat(in_mount(p, path), &st) == 0 &&
-	    S_ISREG(st.st_mode) && st.st_size > HISTORY_FILE_BYTES_MAX) {
-		note_file(&p->plan.unkept, path);
-	}
-}
-
-static bool is_above_dir(const struct planner *p,
-			 const struct source_name *name)
-{
-	return strlen(name->path) < strlen(p->source.dir);
-}
-
-static int look(struct planner *p, struct source_name *name)
-{
-	const bool leads_to_dir =
-		p->request->is_revert
-			? is_above_dir(p, name)
-			: strlen(name->path) <= strlen(p->source.dir);
-	struct source_file *file = name->file;
-	struct stat st = {0};
-
-	if (name->parent != NULL && !is_dir(name->parent)) {
-		return source_fail(&p->source, name->path,
-				   "its parent in the archive is no directory");
-	}
-	if ((name->parent == NULL || name->parent->was_dir) &&
-	    lstat(in_mount(p, name->path), &st) != 0 && errno != ENOENT) {
-		return fail_errno(p, name->path);
-	}
-	name->old_ino = st.st_ino;
-	name->was_dir = S_ISDIR(st.st_mode);
-	if (leads_to_dir &&
-	    (!is_dir(name) || (st.st_ino != 0 && !name->was_dir))) {
-		return source_fail(&p->source, name->path,
-				   S_ISLNK(st.st_mode)
-					   ? "symbolic links are not followed"
-					   : "it is not a directory");
-	}
-	if (file == NULL || (name->was_dir && is_above_dir(p, name))) {
-		name->file = NULL; /* A parent that exists stays as it is. */
-		return 0;
-	}
-	/* Leaving out the name of a permanent file would remove that file. */
-	if (S_ISCHR(file->attr.mode) || S_ISBLK(file->attr.mode) ||
-	    (file->expires && strcmp(name->path, p->source.dir) != 0 &&
-	     (st.st_ino == 0 || expires(p, name->path)))) {
-		note_file(&p->plan.left_out, name->path);
-		HASH_DEL(p->source.names, name);
-		return 0;
-	}
-	if (file->first == NULL ||
-	    (file->first->old_ino == 0 && st.st_ino != 0)) {
-		file->first = name;
-		file->links_found = 0;
-	}
-	file->links_found += name->old_ino == file->first->old_ino;
+	p->plan.cluster_version = (unsigned)MAX(report->cluster_version, 0);
+	p->plan.timeout_ms = MAX(report->request_timeout_ms, 0) + TIMEOUT_MS;
 	return 0;
 }
 
-/* A file that cannot be read counts as different. */
-static bool has_value(struct planner *p, const char *path,
-		      const struct stat *st, struct spool_range value)
+static const json_t *status_of(const struct planner *p, const char *key)
 {
-	static char ours[2 * COMMAND_XATTR_MAX];
-	static char theirs[sizeof(ours)];
-	bool is_same = (uint64_t)st->st_size == value.len;
-	int fd;
-
-	if (!is_same || value.len == 0) {
-		return is_same;
-	}
-	if (S_ISLNK(st->st_mode)) {
-		return readlink(in_mount(p, path), theirs, sizeof(theirs)) ==
-			       st->st_size &&
-		       spool_read(p->plan.values, ours, value) == 0 &&
-		       memcmp(ours, theirs, value.len) == 0;
-	}
-	fd = open(in_mount(p, path), O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
-	if (fd < 0) {
-		return false;
-	}
-	for (uint64_t at = 0; is_same && at < value.len; at += sizeof(ours)) {
-		const uint64_t len = MIN(value.len - at, sizeof(ours));
-
-		is_same = spool_read(fd, theirs,
-				     (struct spool_range){at, len}) == 0 &&
-			  spool_read(p->plan.values, ours,
-				     (struct spool_range){value.offset + at,
-							  len}) == 0 &&
-			  memcmp(ours, theirs, len) == 0;
-	}
-	(void)close(fd);
-	return is_same;
+	return json_object_get(json_object_get(p->report_json, "status"), key);
 }
 
-/* ---- Extended attributes ---------------------------------------------- */
-
-static bool has_xattr(struct planner *p, const char *path,
-		      const struct source_xattr *xattr)
+static uint64_t size_of(const json_t *value)
 {
-	static char ours[COMMAND_XATTR_MAX];
-	static char theirs[sizeof(ours)];
-	const ssize_t n = lgetxattr(in_mount(p, path), xattr->name, theirs,
-				    sizeof(theirs));
-
-	return n == (ssize_t)xattr->value.len &&
-	       spool_read(p->plan.values, ours, xattr->value) == 0 &&
-	       memcmp(ours, theirs, (size_t)n) == 0;
+	return (uint64_t)MAX(json_integer_value(value), 0);
 }
 
-static bool wants_xattr(const struct source_file *file, const char *name)
+/* Finds out whether the history can hold what the plan destroys. */
+static void check_history(struct planner *p)
 {
-	const struct source_xattr *xattr = file->xattrs;
+	const struct plan_totals *totals = &p->plan.totals;
+	const json_t *undo = status_of(p, "history_undo_bytes");
+	const uint64_t spare = size_of(status_of(p, "history_spare_bytes"));
+	/* A daemon of 0.5.0 reports only its limit. */
+	uint64_t room = size_of(
+		undo != NULL ? undo : status_of(p, "history_max_bytes"));
+	char *why = p->plan.no_undo;
 
-	while (xattr != NULL && strcmp(xattr->name, name) != 0) {
-		xattr = xattr->next;
+	if (undo != NULL && totals->added_bytes > spare) {
+		room -= MIN(room, totals->added_bytes - spare);
 	}
-	return xattr != NULL;
-}
-
-enum xattr_job {
-	XATTRS_COMPARE, /* Returns 1 if any differs. */
-	XATTRS_UPDATE,
-	XATTRS_ADD, /* To a new inode. */
-};
-
-static int visit_xattrs(struct planner *p, const struct source_name *name,
-			enum xattr_job job)
-{
-	static char names[XATTR_LIST_MAX];
-	const ssize_t len = job == XATTRS_ADD
-				    ? 0
-				    : llistxattr(in_mount(p, name->path), names,
-						 sizeof(names));
-	int rv = len < 0 ? fail_errno(p, name->path) : 0;
-
-	for (const char *old = names; rv == 0 && old - names < len;
-	     old += strlen(old) + 1) {
-		const struct transaction_step step = {
-			.op = TRANSACTION_REMOVEXATTR, .name = old};
-
-		if (source_copies_xattr(&p->source, old) &&
-		    !wants_xattr(name->file, old)) {
-			rv = job == XATTRS_COMPARE
-				     ? 1
-				     : emit(p, name->path, 0, step,
-					    (struct spool_range){0});
-		}
-	}
-	for (const struct source_xattr *xattr = name->file->xattrs;
-	     rv == 0 && xattr != NULL; xattr = xattr->next) {
-		const struct transaction_step step = {
-			.op = TRANSACTION_SETXATTR, .name = xattr->name};
-
-		if (len == 0 || !has_xattr(p, name->path, xattr)) {
-			rv = job == XATTRS_COMPARE ? 1
-						   : emit(p, name->path, 0,
-							  step, xattr->value);
-		}
-	}
-	return rv;
-}
-
-/* ---- Removing --------------------------------------------------------- */
-
-static int emit_removal(struct planner *p, const char *path)
-{
-	note_loss(p, path);
-	return emit(p, path, EVENT_DELETE,
-		    (struct transaction_step){.op = TRANSACTION_REMOVE},
-		    (struct spool_range){0});
-}
-
-/*
- * Removes the entries of a directory that the source lacks, with all that is
- * below them. `known` is the directory's name in the source, or NULL. PATH_MAX
- * limits the depth.
- */
-static int remove_entries(struct planner *p, char path[PATH_MAX],
-			  struct source_name *known)
-{
-	const size_t len = strlen(path);
-	DIR *dir = opendir(in_mount(p, path));
-	int rv = 0;
-
-	if (dir == NULL) {
-		return fail_errno(p, path);
-	}
-	while (rv == 0) {
-		const struct dirent *entry;
-		const char *name;
-
-		path[len] = '\0';
-		errno = 0;
-		entry = readdir(dir);
-		if (entry == NULL) {
-			rv = errno == 0 ? 0 : fail_errno(p, path);
-			break;
-		}
-		name = entry->d_name;
-		if (!command_is_name(name, strlen(name)) ||
-		    (len == 0 && reserved_in_root(name, strlen(name)))) {
-			continue;
-		}
-		if (!p->request->deletes) {
-			rv = source_fail(&p->source, path,
-					 "a file replaces a directory that is "
-					 "not empty only with --delete");
-			break;
-		}
-		rv = source_join(&p->source, path, name);
-		if (rv != 0 || source_find(&p->source, path) != NULL) {
-			continue;
-		}
-		if (known != NULL && is_dir(known) && !p->source.is_absent &&
-		    expires(p, path)) {
-			note_file(&p->plan.left_out, path);
-			continue;
-		}
-		if (known != NULL) {
-			known->is_touched = true;
-		}
-		if (entry->d_type == DT_DIR) {
-			rv = remove_entries(p, path, NULL);
-		}
-		p->joins = false;
-		rv = rv != 0 ? rv : emit_removal(p, path);
-	}
-	(void)closedir(dir);
-	return rv;
-}
-
-static int remove_extra(struct planner *p, struct source_name *name)
-{
-	char path[PATH_MAX];
-
-	if (!name->was_dir || is_above_dir(p, name) ||
-	    (is_dir(name) && !p->request->deletes)) {
-		return 0;
-	}
-	(void)snprintf(path, sizeof(path), "%s", name->path);
-	return remove_entries(p, path, name);
-}
-
-/* ---- Making and changing ---------------------------------------------- */
-
-/* Like rsync(1), a user other than root gives no files away. */
-static void limit_owner(struct source_attributes *attr, const struct stat *old)
-{
-	if (geteuid() == 0) {
-		return;
-	}
-	attr->uid = old->st_ino != 0 ? old->st_uid : geteuid();
-	if (group_member(attr->gid) == 0) {
-		attr->gid = old->st_ino != 0 ? old->st_gid : getegid();
+	if (!json_is_integer(status_of(p, "history_revision"))) {
+		(void)snprintf(why, ERR_TEXT_MAX, "this node keeps no history");
+	} else if (totals->unkept.n > 0) {
+		(void)snprintf(
+			why, ERR_TEXT_MAX,
+			"files above %s cannot be restored, and it destroys %" PRIu64
+			", such as \"%s\"",
+			p->plan.cluster_version < CLUSTER_VERSION_REMOVED_FILES
+				? "16 MiB"
+				: "--max-value-bytes",
+			totals->unkept.n, totals->unkept.example);
+	} else if (totals->history_bytes > room) {
+		(void)snprintf(why, ERR_TEXT_MAX,
+			       "that needs %" PRIu64
+			       " KiB of history, and there is room for %" PRIu64
+			       " KiB",
+			       (totals->history_bytes + 1023) / 1024,
+			       room / 1024);
 	}
 }
 
-/* Frees the name for a new inode. */
-static int vacate(struct planner *p, struct source_name *name)
+/* Holes and compression make the space that contents need uncertain. */
+static int check_disk(struct planner *p)
 {
-	name->parent->is_touched = true;
-	return name->old_ino != 0 ? emit_removal(p, name->path) : 0;
-}
+	const struct plan_totals *totals = &p->plan.totals;
+	const int64_t room = p->report.free_bytes - p->report.reserve_bytes;
+	struct stat st;
 
-static int make_parent(struct planner *p, struct source_name *name)
-{
-	const struct stat st = {
-		.st_mode = S_IFDIR | 0755,
-		.st_uid = geteuid(),
-		.st_gid = getegid(),
-		.st_mtim.tv_sec = time(NULL),
-	};
-	int rv = vacate(p, name);
-
-	return rv != 0 ? rv
-		       : emit(p, name->path, EVENT_CREATE,
-			      with_attributes(TRANSACTION_MAKE,
-					      source_attributes_of(&st)),
-			      (struct spool_range){0});
-}
-
-/* Leaves room for the removal that may precede it. */
-static bool fits(const struct source_name *name)
-{
-	const struct transaction_step make = {
-		.op = TRANSACTION_MAKE,
-		.path_len = strlen(name->path),
-		.value_len = name->file->value.len,
-	};
-	const struct transaction_step removal = {
-		.op = TRANSACTION_REMOVE,
-		.path_len = make.path_len,
-	};
-
-	return transaction_step_size(&removal) + transaction_step_size(&make) <=
-	       COMMAND_DATA_MAX;
-}
-
-static int make_large(struct planner *p, struct source_name *name)
-{
-	const bool replaces = name->old_ino != 0 && !name->was_dir;
-	int rv = replaces ? 0 : vacate(p, name);
-
-	name->parent->is_touched = true;
-	source_find(&p->source, "")->is_touched = true; /* By the upload. */
-	if (replaces) {
-		note_loss(p, name->path);
+	if (json_is_true(status_of(p, "disk_full")) &&
+	    (totals->added_bytes > 0 || totals->new_inodes > 0)) {
+		err_set(&p->err, ERR_EXIT_FAILURE,
+			"not applied: this node's disk is nearly full; free space on it");
+		return -ENOSPC;
 	}
-	if (rv == 0) {
-		rv = emit(p, name->path, replaces ? EVENT_MODIFY : EVENT_CREATE,
-			  (struct transaction_step){.op = TRANSACTION_MOVE},
-			  name->file->value);
-	}
-	return rv != 0 ? rv
-		       : emit_attributes(p, name->path, 0, name->file->attr);
-}
-
-static int make(struct planner *p, struct source_name *name)
-{
-	const struct source_file *file = name->file;
-	int rv;
-
-	if (fits(name) || !S_ISREG(file->attr.mode)) {
-		rv = vacate(p, name);
-		if (rv == 0) {
-			rv = emit(p, name->path, EVENT_CREATE,
-				  with_attributes(TRANSACTION_MAKE, file->attr),
-				  file->value);
-		}
-	} else {
-		rv = make_large(p, name);
-	}
-	return rv != 0 ? rv : visit_xattrs(p, name, XATTRS_ADD);
-}
-
-/* Returns false if another file of the source has kept the inode. */
-static bool claim(struct planner *p, uint64_t ino)
-{
-	struct claim *claim;
-
-	HASH_FIND(hh, p->claims, &ino, sizeof(ino), claim);
-	if (claim != NULL) {
-		return false;
-	}
-	claim = check_calloc(1, sizeof(*claim));
-	claim->ino = ino;
-	HASH_ADD(hh, p->claims, ino, sizeof(ino), claim);
-	return true;
-}
-
-/* Keeps an inode of the right type, if it can be changed in place. */
-static int change(struct planner *p, struct source_name *name,
-		  const struct stat *st)
-{
-	const struct source_attributes old = source_attributes_of(st);
-	struct source_file *file = name->file;
-	const bool is_shared =
-		!is_dir(name) && st->st_nlink > file->links_found;
-	const bool same_value =
-		is_dir(name) || has_value(p, name->path, st, file->value);
-	const int xattrs = visit_xattrs(p, name, XATTRS_COMPARE);
-	const bool is_same =
-		same_value && xattrs == 0 && old.mode == file->attr.mode &&
-		old.uid == file->attr.uid && old.gid == file->attr.gid &&
-		old.mtime_ns == file->attr.mtime_ns;
-	int rv;
-
-	if (xattrs < 0) {
-		return xattrs;
-	}
-	/* A change would also reach the other links, even outside DIR. */
-	if ((is_shared && (!is_same || !claim(p, st->st_ino))) ||
-	    (!same_value && (!S_ISREG(old.mode) || !fits(name)))) {
-		return make(p, name);
-	}
-	file->is_kept = true;
-	if (is_same) {
-		return 0;
-	}
-	if (!same_value) {
-		note_loss(p, name->path);
-	}
-	rv = same_value
-		     ? emit_attributes(p, name->path, EVENT_ATTRIB, file->attr)
-		     : emit(p, name->path, EVENT_MODIFY,
-			    with_attributes(TRANSACTION_MAKE, file->attr),
-			    file->value);
-	return rv != 0 || xattrs == 0 ? rv
-				      : visit_xattrs(p, name, XATTRS_UPDATE);
-}
-
-static int update(struct planner *p, struct source_name *name)
-{
-	struct source_file *file = name->file;
-	struct stat st = {0};
-
-	p->joins = false;
-	if (p->source.is_absent) {
-		return is_above_dir(p, name) ? 0 : vacate(p, name);
-	}
-	if (file == NULL) {
-		return name->was_dir ? 0 : make_parent(p, name);
-	}
-	if (name != file->first) {
-		return 0;
-	}
-	if (name->old_ino != 0 && lstat(in_mount(p, name->path), &st) != 0 &&
-	    errno != ENOENT) {
-		return fail_errno(p, name->path);
-	}
-	if (!p->request->is_revert) {
-		limit_owner(&file->attr, &st);
-	}
-	/* Only a new inode is rid of an expiry that the file did not have. */
-	return (st.st_mode & S_IFMT) == (file->attr.mode & S_IFMT) &&
-			       (file->expires || !expires(p, name->path))
-		       ? change(p, name, &st)
-		       : make(p, name);
-}
-
-static int update_link(struct planner *p, struct source_name *name)
-{
-	const struct source_name *first =
-		name->file != NULL ? name->file->first : name;
-	struct spool_range value;
-	int rv;
-
-	if (name == first ||
-	    (name->file->is_kept && name->old_ino == first->old_ino)) {
-		return 0;
-	}
-	p->joins = false;
-	rv = spool_append(&p->source.spool, first->path, strlen(first->path),
-			  &value);
-	rv = rv != 0 ? spool_explain(rv, &p->err) : vacate(p, name);
-	return rv != 0 ? rv
-		       : emit(p, name->path, EVENT_CREATE,
-			      (struct transaction_step){.op = TRANSACTION_LINK},
-			      value);
-}
-
-static int finish_dir(struct planner *p, struct source_name *name)
-{
-	p->joins = false;
-	return name->is_touched && name->file != NULL && is_dir(name) &&
-			       !p->source.is_absent
-		       ? emit_attributes(p, name->path, 0, name->file->attr)
-		       : 0;
+	p->plan.may_fill_disk = fstat(p->plan.values, &st) == 0 &&
+				MIN((int64_t)totals->added_bytes,
+				    st.st_blocks * DEV_BSIZE) > MAX(room, 0);
+	return 0;
 }
 
 /* ---- The child process ------------------------------------------------ */
@@ -680,7 +271,7 @@ static int check_overlap(struct planner *p)
 	if (realpath(p->request->source, source) == NULL) {
 		return 0; /* Reading it reports the error. */
 	}
-	(void)snprintf(target, sizeof(target), "%s%s%s", p->request->mount,
+	(void)snprintf(target, sizeof(target), "%s%s%s", p->args->mount,
 		       dir[0] != '\0' ? "/" : "", dir);
 	rest = below(target, source);
 	if (below(source, target) != NULL ||
@@ -693,13 +284,42 @@ static int check_overlap(struct planner *p)
 	return 0;
 }
 
+/* Returns how much memory the names may take. */
+static uint64_t memory_limit(void)
+{
+	uint64_t bytes =
+		(uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)getpagesize();
+	struct rlimit limit;
+
+	if (getrlimit(RLIMIT_AS, &limit) == 0) {
+		bytes = MIN(bytes, limit.rlim_cur);
+	}
+	if (getrlimit(RLIMIT_DATA, &limit) == 0) {
+		bytes = MIN(bytes, limit.rlim_cur);
+	}
+	return bytes / 2;
+}
+
 static int read_source(struct planner *p)
 {
 	const struct plan_request *request = p->request;
 	struct source *source = &p->source;
-	int rv = source_add(source, source->dir, NULL);
-	const unsigned above_n = HASH_COUNT(source->names);
+	unsigned above_n;
+	int rv;
 
+	*source = (struct source){
+		.dir = strcmp(p->args->path, ".") == 0 ? "" : p->args->path,
+		.deletes = p->args->deletes || request->is_revert,
+		.is_past = request->is_revert,
+		.spool.fd = p->plan.values,
+		/* The limit may have been lowered. */
+		.files_max =
+			MAX(p->limits.inodes, (uint64_t)p->report.used_inodes),
+		.memory_max = memory_limit(),
+		.err = &p->err,
+	};
+	rv = source_add(source, source->dir, NULL);
+	above_n = HASH_COUNT(source->names);
 	if (rv == 0 && request->is_revert) {
 		rv = source_read_past(source, request->source);
 	} else if (rv == 0 && request->source == NULL) {
@@ -711,69 +331,90 @@ static int read_source(struct planner *p)
 	return rv;
 }
 
-/* Afterwards, .stale/ shows every change that was complete before. */
-static int await_barrier(struct planner *p)
+static int check_missing(struct planner *p)
 {
-	const time_t start = time(NULL);
-	const int64_t rv = control_revision(p->request->mount);
-
-	return rv >= 0 ? 0
-		       : control_explain_read(p->request->mount, ".revision",
-					      (int)rv, start, &p->err);
-}
-
-/* A revert of a path that neither tree has is most likely a typing error. */
-static int check_known(struct planner *p)
-{
-	struct stat st;
-
-	if (p->plan.edits_n > 0 || p->plan.left_out.n > 0 ||
-	    lstat(in_mount(p, p->source.dir), &st) == 0) {
+	if (p->missing_n == 0 || p->args->partial) {
 		return 0;
 	}
 	err_set(&p->err, ERR_EXIT_FAILURE,
-		"%s: no such file, now or in that tree", p->source.dir);
-	return -ENOENT;
+		"--partial leaves the missing files as they are, and restores the rest; "
+		"the history %s",
+		p->plan.cluster_version < CLUSTER_VERSION_REMOVED_FILES
+			? "keeps no file above 16 MiB"
+			: "no longer has their contents");
+	return -ENODATA;
 }
 
-static int by_path(const struct source_name *a, const struct source_name *b)
+/* Looks at what happens to DIR or PATH itself. */
+static int check_top(struct planner *p)
 {
-	return strcmp(a->path, b->path);
+	const struct source_name *top = source_find(&p->source, p->source.dir);
+
+	/* A path that neither tree has is most likely a typing error. */
+	if (top == NULL || (p->source.is_absent && top->old == NULL)) {
+		err_set(&p->err, ERR_EXIT_FAILURE,
+			"%s: no such file, now or in that tree", p->source.dir);
+		return -ENOENT;
+	}
+	if (top->old != NULL && top->file != NULL) {
+		const struct source_attributes *old = &top->old->attr;
+		const struct source_attributes *attr = &top->file->attr;
+
+		p->plan.changes_access = old->mode != attr->mode ||
+					 old->uid != attr->uid ||
+					 old->gid != attr->gid;
+		p->plan.dir_attr = *attr;
+	}
+	return 0;
+}
+
+static int prepare(struct planner *p)
+{
+	const char *dir = p->args->path;
+	/* The next command for this path finds what this one leaves. */
+	const uint32_t tag =
+		(uint32_t)XXH3_64bits_withSeed(dir, strlen(dir), geteuid());
+	const mode_t mask = umask(0);
+	struct rlimit files;
+	struct timespec now;
+
+	(void)snprintf(p->holding_path, sizeof(p->holding_path),
+		       ".huffctl-keep-%08x", tag);
+	(void)snprintf(p->plan.upload_prefix, sizeof(p->plan.upload_prefix),
+		       ".huffctl-import-%08x", tag);
+	CHECK(clock_gettime(CLOCK_REALTIME, &now) == 0);
+	p->implied = (struct source_attributes){S_IFDIR | (ACCESSPERMS & ~mask),
+						geteuid(), getegid(),
+						source_time_of(now)};
+	/* A walk keeps a descriptor for each level. */
+	if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
+		files.rlim_cur = files.rlim_max;
+		(void)setrlimit(RLIMIT_NOFILE, &files);
+	}
+	return read_report(p);
 }
 
 static void run_child(void *data)
 {
-	static int (*const passes[])(struct planner *, struct source_name *) = {
-		look, remove_extra, update, update_link, finish_dir,
+	/* The second report follows the read barrier of present_open(). */
+	static int (*const steps[])(struct planner *) = {
+		prepare,       read_source, present_open,  read_report,
+		compare_trees, check_top,   check_missing, order_edits,
+		check_disk,    locks_check,
 	};
 	struct planner *p = data;
-	const char *dir = p->request->dir;
 
-	p->source = (struct source){
-		.dir = strcmp(dir, ".") == 0 ? "" : dir,
-		.is_past = p->request->is_revert,
-		.spool.fd = p->plan.values,
-		.err = &p->err,
-	};
-	p->rv = read_source(p);
+	for (size_t i = 0; p->rv == 0 && i < ARRAY_SIZE(steps); i++) {
+		p->rv = steps[i](p);
+	}
 	if (p->rv == 0) {
-		HASH_SORT(p->source.names, by_path);
-		p->rv = await_barrier(p);
+		check_history(p);
+		list_changes(p);
 	}
-	for (size_t i = 0; i < ARRAY_SIZE(passes); i++) {
-		struct source_name *next = p->source.names;
-
-		while (p->rv == 0 && next != NULL) {
-			struct source_name *name = next;
-
-			next = name->hh.next;
-			p->rv = passes[i](p, name);
-		}
-	}
-	if (p->rv == 0 && p->request->is_revert) {
-		p->rv = check_known(p);
-	}
-	if (p->rv == 0 && fflush(p->plan.edits) != 0) {
+	errno = ENOSPC; /* For an earlier write, whose error is forgotten. */
+	if ((fflush(p->plan.list) != 0 || ferror(p->plan.list) ||
+	     fflush(p->plan.edits) != 0) &&
+	    p->rv == 0) {
 		p->rv = spool_explain(-errno, &p->err);
 	}
 }
@@ -785,25 +426,32 @@ static bool may_complete(const void *data)
 	struct report report;
 
 	return progress_report("comparing", -1, NULL) == 0 &&
-	       control_report(p->request->mount, &report, NULL, NULL) !=
+	       control_report(p->args->mount, &report, NULL, NULL) !=
 		       -ETIMEDOUT;
+}
+
+static int create_stream(FILE **out)
+{
+	const int fd = spool_create_file();
+
+	if (fd >= 0) {
+		*out = fdopen(fd, "w+");
+		CHECK(*out != NULL);
+	}
+	return MIN(fd, 0);
 }
 
 int plan_make(const struct plan_request *request, struct plan *out,
 	      struct err *err)
 {
-	struct planner p = {.request = request};
-	const int fd = spool_create_file();
+	struct planner p = {.request = request, .args = request->args};
 	int rv;
 
-	*out = (struct plan){.values = fd};
-	if (fd >= 0) {
-		out->edits = fdopen(fd, "w+");
-		CHECK(out->edits != NULL);
-		out->values = spool_create_file();
-	}
-	if (out->values < 0) {
-		return spool_explain(out->values, err);
+	*out = (struct plan){.values = spool_create_file()};
+	rv = out->values < 0 ? out->values : create_stream(&out->edits);
+	rv = rv != 0 ? rv : create_stream(&out->list);
+	if (rv != 0) {
+		return spool_explain(rv, err);
 	}
 	p.plan = *out;
 	rv = deadline_run(run_child, may_complete, &p, sizeof(p),
@@ -811,19 +459,29 @@ int plan_make(const struct plan_request *request, struct plan *out,
 	if (progress_report("comparing", -1, err) != 0) {
 		return -EINTR;
 	}
+	if (rv == -ECANCELED) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"the comparison was killed, perhaps for lack of memory; "
+			"take one subdirectory at a time");
+		return -ENOMEM;
+	}
 	if (rv != 0) {
-		return mount_explain(request->mount, ".stale", rv, err);
+		return mount_explain(p.args->mount, ".stale", rv, err);
 	}
 	*out = p.plan;
 	*err = p.err;
-	rewind(out->edits);
-	return p.rv;
+	progress_erase();
+	rv = print_lines(out, true, err);
+	return p.rv != 0 ? p.rv : rv;
 }
 
 void plan_close(struct plan *plan)
 {
 	if (plan->edits != NULL) {
 		(void)fclose(plan->edits);
+	}
+	if (plan->list != NULL) {
+		(void)fclose(plan->list);
 	}
 	if (plan->values >= 0) {
 		(void)close(plan->values);

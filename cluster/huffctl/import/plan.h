@@ -1,9 +1,10 @@
 /*
  * The list of edits that make a directory of a mount match a source. Making it
- * changes nothing, and it does not depend on the source afterwards.
+ * changes nothing, and it does not depend on the source afterwards. A plan that
+ * would exceed a limit, or touch a locked file, is refused.
  *
- * Removals come first, so that they free space. Parents precede their entries,
- * and the times of directories come last.
+ * After any of its transactions, the mount has all contents that it had before
+ * and will have at the end, and a new plan can complete the work.
  */
 #pragma once
 
@@ -11,19 +12,21 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-#include "cluster/huffctl/online/spool.h"
-#include "store/format/event.h"
+#include "cluster/huffctl/commands.h"
+#include "cluster/huffctl/import/source.h"
 #include "store/format/transaction.h"
 
+/* In a guard, this flag and a number from 1 up name an inode that is new. */
+#define PLAN_NEW_INODE ((uint64_t)1 << 62)
+
 struct plan_request {
+	/* The mount, the directory as `path`, and the options. */
+	const struct arguments *args;
 	const char *source; /* A directory, or NULL for an archive. */
 	int archive;        /* Its descriptor, above the standard ones. */
-	const char *mount;
-	const char *dir; /* Relative to the mount's root, which is ".". */
-	bool deletes;    /* What the source lacks. */
 	/*
-	 * The source is a tree in .rev, in which `dir` may be any file or none.
-	 * Missing parents, all owners and trusted.* are restored too.
+	 * The source is a tree in .rev, in which the path may be any file or
+	 * none. Missing parents, all owners and trusted.* are restored too.
 	 */
 	bool is_revert;
 };
@@ -34,38 +37,67 @@ struct plan_files {
 	char example[256]; /* The path of one of them, perhaps truncated. */
 };
 
+/* What depends on the order of the edits. */
+struct plan_totals {
+	uint64_t edits;
+	uint64_t edit_bytes; /* The sum of transaction_step_size(). */
+	uint64_t new_inodes;
+	uint64_t added_bytes;
+	uint64_t history_bytes; /* What undoing the edits needs. */
+	bool destroys;          /* A file is removed or overwritten. */
+	/* They are destroyed, and are too large to be restored. */
+	struct plan_files unkept;
+};
+
 struct plan {
 	FILE *edits;
+	FILE *list; /* For plan_print(). */
 	int values; /* A spool. */
-	uint64_t edits_n;
-	uint64_t bytes;             /* The sum of transaction_step_size(). */
-	uint64_t list_hash;         /* Of what plan_print() prints. */
-	struct plan_files left_out; /* Devices, or files that expire. */
-	/* A revert destroys them, and they are too large for the history. */
-	struct plan_files unkept;
+	struct plan_totals totals;
+	uint64_t changes[EVENT_DELETE + 1]; /* The list's lines of each kind. */
+	uint64_t list_hash;
+	unsigned cluster_version;
+	int64_t timeout_ms; /* For one transaction. */
+	char upload_prefix[sizeof(".huffctl-import-01234567")];
+	/* Why the plan cannot be undone, or "". */
+	char no_undo[ERR_TEXT_MAX];
+	struct plan_files left_out;  /* Devices, or files that expire. */
+	struct plan_files with_acl;  /* In the source. */
+	struct plan_files backdated; /* They exist, and get an earlier mtime. */
+	bool changes_access;         /* Of DIR, which exists. */
+	struct source_attributes dir_attr; /* Its new ones. */
+	bool may_fill_disk;
 	bool is_archive_empty;
 };
 
 struct plan_edit {
-	/*
-	 * Its value is at `offset` in plan->values. A TRANSACTION_MOVE has the
-	 * contents of a file that is too large for a transaction, which must
-	 * first be written under another name.
-	 */
 	struct transaction_step step;
-	uint64_t offset;
-	enum event_op summary; /* For the user; 0 if the edit is a detail. */
-	bool is_joined;        /* No reader should see the state before it. */
+	uint64_t offset;    /* Of the step's value in plan->values. */
+	uint64_t new_inode; /* The number of the one that it creates, or 0. */
+	/*
+	 * The step is a TRANSACTION_MOVE, and its value is too large for a
+	 * transaction. It must first be written to a new file in the root.
+	 */
+	bool is_upload;
+	/* In a cluster without guards, the path must have step.revision. */
+	bool compares;
+	bool is_joined; /* No reader should see the state before it. */
 	char text[PATH_MAX + NAME_MAX]; /* The step's path and name. */
 };
 
-/* Owns: the caller calls plan_close(), also after an error. */
+/*
+ * Prints the files that are missing or locked on standard error.
+ * Owns: the caller calls plan_close(), also after an error.
+ */
 int plan_make(const struct plan_request *request, struct plan *out,
 	      struct err *err);
 void plan_close(struct plan *plan);
 
-/* Reads the edit at the position of plan->edits, which begins at the first. */
+/* Returns whether the edits fit into one transaction. */
+bool plan_is_atomic(const struct plan *plan);
+
+/* Reads the edit at the position of plan->edits. */
 int plan_read(struct plan *plan, struct plan_edit *out, struct err *err);
 
-/* Reads all edits, and prints their summaries. */
+/* Prints a line for each change. That is not the order of the edits. */
 int plan_print(struct plan *plan, struct err *err);

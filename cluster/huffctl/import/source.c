@@ -7,20 +7,31 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
+#include <linux/posix_acl.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "store/base/bytes.h"
 #include "store/base/check.h"
 #include "store/format/expiry.h"
 #include "store/format/transaction.h"
 #include "store/store.h"
 
-enum { NS_PER_S = 1000000000 };
+#define ACL_XATTR "system.posix_acl_access"
 
-/* A file of the source directory that has several links. */
+/* Under .rev, the higher bits of an inode's number select the tree. */
+#define PAST_INODES ((uint64_t)1 << 40)
+
+enum {
+	NS_PER_S = 1000000000,
+	ALLOCATION_BYTES = 32, /* What malloc() and the hash tables add. */
+};
+
+/* A file that has several links, or with the device 0 one that is spared. */
 struct source_inode {
 	uint64_t id[2]; /* The device and the inode number. */
 	struct source_file *file;
@@ -33,6 +44,24 @@ int source_fail(struct source *source, const char *path, const char *why)
 {
 	err_set(source->err, ERR_EXIT_FAILURE, "\"%.300s\": %s", path, why);
 	return -EINVAL;
+}
+
+void *source_allocate(struct source *source, size_t size)
+{
+	source->memory += size + ALLOCATION_BYTES;
+	return check_calloc(1, size);
+}
+
+int source_check_memory(struct source *source)
+{
+	if (source->memory <= source->memory_max) {
+		return 0;
+	}
+	err_set(source->err, ERR_EXIT_FAILURE,
+		"there are too many names for %" PRIu64 " MiB of memory; take "
+		"one subdirectory at a time",
+		source->memory_max >> 20);
+	return -ENOMEM;
 }
 
 int source_join(struct source *source, char path[PATH_MAX], const char *name)
@@ -66,7 +95,7 @@ static struct source_name *intern(struct source *source, const char *path,
 	if (name != NULL) {
 		return name;
 	}
-	name = check_calloc(1, sizeof(*name) + len + 1);
+	name = source_allocate(source, sizeof(*name) + len + 1);
 	memcpy(name->path, path, len);
 	if (len > 0) {
 		name->parent =
@@ -87,24 +116,75 @@ int source_add(struct source *source, const char *path,
 	};
 	int rv = path[0] == '\0' ? 0
 				 : transaction_check_step(&step, source->err);
+	struct source_name *name;
 
-	if (rv == 0) {
-		intern(source, path, step.path_len)->file = file;
+	if (rv != 0) {
+		return rv;
 	}
-	return rv;
+	name = intern(source, path, step.path_len);
+	/* A further link already has its mode. */
+	source->files_n +=
+		name->file == NULL && file != NULL && file->attr.mode == 0;
+	name->file = file;
+	if (source->files_n > source->files_max) {
+		err_set(source->err, ERR_EXIT_FAILURE,
+			"the source has more than %" PRIu64
+			" files, which exceeds --max-inodes",
+			source->files_max);
+		return -ENOSPC;
+	}
+	return source_check_memory(source);
+}
+
+static struct source_inode *find_inode(const struct source *source,
+				       uint64_t device, uint64_t ino)
+{
+	struct source_inode *inode;
+	uint64_t id[2];
+
+	memset(id, 0, sizeof(id)); /* uthash reads the key as bytes. */
+	id[0] = device;
+	id[1] = ino;
+	HASH_FIND(hh, source->inodes, id, sizeof(id), inode);
+	return inode;
+}
+
+static struct source_inode *add_inode(struct source *source, uint64_t device,
+				      uint64_t ino)
+{
+	struct source_inode *inode = source_allocate(source, sizeof(*inode));
+
+	*inode = (struct source_inode){.id = {device, ino}};
+	HASH_ADD(hh, source->inodes, id, sizeof(inode->id), inode);
+	return inode;
+}
+
+void source_spare(struct source *source, const struct source_file *file)
+{
+	(void)add_inode(source, 0, file->past_ino);
+}
+
+bool source_is_spared(const struct source *source, uint64_t ino)
+{
+	return find_inode(source, 0, ino) != NULL;
+}
+
+/* ---- Attributes ------------------------------------------------------- */
+
+int64_t source_time_of(struct timespec time)
+{
+	const int64_t limit = INT64_MAX / NS_PER_S - 1;
+
+	return MAX(MIN(time.tv_sec, limit), -limit) * NS_PER_S + time.tv_nsec;
 }
 
 struct source_attributes source_attributes_of(const struct stat *st)
 {
-	const int64_t limit = INT64_MAX / NS_PER_S - 1;
-
 	return (struct source_attributes){
 		.mode = S_ISLNK(st->st_mode) ? S_IFLNK | 0777 : st->st_mode,
 		.uid = st->st_uid,
 		.gid = st->st_gid,
-		.mtime_ns =
-			MAX(MIN(st->st_mtim.tv_sec, limit), -limit) * NS_PER_S +
-			st->st_mtim.tv_nsec,
+		.mtime_ns = source_time_of(st->st_mtim),
 	};
 }
 
@@ -120,17 +200,51 @@ bool source_copies_xattr(const struct source *source, const char *name)
 	       (source->is_past || !store_xattr_is_trusted(name));
 }
 
+void source_apply_acl(struct source_file *file, unsigned tag,
+		      unsigned permissions)
+{
+	const uint32_t denied = ~permissions & S_IRWXO;
+
+	/* A named user may be in the file's group, or among the others. */
+	if (tag == ACL_GROUP_OBJ || tag == ACL_USER || tag == ACL_MASK) {
+		file->attr.mode &= ~(denied << 3);
+	}
+	if (tag == ACL_GROUP || tag == ACL_USER || tag == ACL_MASK) {
+		file->attr.mode &= ~denied;
+	}
+	file->has_acl = true;
+}
+
+/* After a version, each entry has a tag, the permissions and an ID. */
+static void apply_acl_xattr(struct source_file *file, const void *value,
+			    size_t len)
+{
+	struct bytes_reader r = bytes_reader_init(value, len);
+
+	(void)bytes_get_u32(&r);
+	while (r.left > 0 && !r.failed) {
+		const unsigned tag = bytes_get_u16(&r);
+
+		source_apply_acl(file, tag, bytes_get_u16(&r));
+		(void)bytes_get_u32(&r);
+	}
+}
+
 int source_add_xattr(struct source *source, struct source_file *file,
 		     const char *name, const void *value, size_t len)
 {
 	struct source_xattr *xattr;
 	int rv;
 
+	if (strcmp(name, ACL_XATTR) == 0) {
+		apply_acl_xattr(file, value, len);
+	}
 	if (!source_copies_xattr(source, name) ||
 	    !store_xattr_allowed(file->attr.mode, name, strlen(name))) {
 		return 0;
 	}
-	xattr = check_malloc(sizeof(*xattr) + strlen(name) + 1);
+	file->xattr_list_len += strlen(name) + 1;
+	xattr = source_allocate(source, sizeof(*xattr) + strlen(name) + 1);
 	memcpy(xattr->name, name, strlen(name) + 1);
 	xattr->next = file->xattrs;
 	file->xattrs = xattr;
@@ -169,12 +283,14 @@ static int read_xattrs(struct walk *w, int dir, const char *entry,
 							  sizeof(w->names));
 	int rv = len >= 0 || errno == ENOTSUP ? 0 : fail(w, strerror(errno));
 
-	file->expires = rv == 0 && w->source->is_past && source_expires(entry);
+	file->expires = rv == 0 && w->source->is_past &&
+			S_ISREG(file->attr.mode) && source_expires(entry);
 	for (const char *name = w->names; rv == 0 && name - w->names < len;
 	     name += strlen(name) + 1) {
 		ssize_t n;
 
-		if (!source_copies_xattr(w->source, name)) {
+		if (!source_copies_xattr(w->source, name) &&
+		    strcmp(name, ACL_XATTR) != 0) {
 			continue;
 		}
 		n = lgetxattr(entry, name, w->value, sizeof(w->value));
@@ -293,12 +409,16 @@ static int read_file(struct walk *w, int dir, const char *name,
 	if (rv != 0 || (!S_ISREG(st->st_mode) && !S_ISDIR(st->st_mode))) {
 		return rv;
 	}
+	if (w->source->is_past && S_ISREG(st->st_mode)) {
+		file->past_ino = st->st_ino % PAST_INODES;
+		file->ctime_ns = source_time_of(st->st_ctim);
+		file->value.len = (uint64_t)st->st_size;
+		file->is_unread = st->st_size > 0;
+		return 0;
+	}
 	fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY);
 	if (fd < 0) {
-		return fail(w,
-			    errno == EFBIG && w->source->is_past
-				    ? "the history keeps no file above 16 MiB"
-				    : strerror(errno));
+		return fail(w, strerror(errno));
 	}
 	if (S_ISDIR(st->st_mode)) {
 		return strlen(w->path) < strlen(w->source->dir)
@@ -315,25 +435,19 @@ static int read_name(struct walk *w, int dir, const char *name)
 	struct source *source = w->source;
 	struct source_inode *inode;
 	struct source_file *file;
-	uint64_t id[2];
 	struct stat st;
 	int rv;
 
 	if (fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
 		return fail(w, strerror(errno));
 	}
-	memset(id, 0, sizeof(id)); /* uthash reads the key as bytes. */
-	id[0] = st.st_dev;
-	id[1] = st.st_ino;
-	HASH_FIND(hh, source->inodes, id, sizeof(id), inode);
+	inode = find_inode(source, st.st_dev, st.st_ino);
 	if (inode != NULL && st.st_nlink > 1) {
 		return source_add(source, w->path, inode->file);
 	}
-	file = check_calloc(1, sizeof(*file));
+	file = source_allocate(source, sizeof(*file));
 	if (st.st_nlink > 1 && !S_ISDIR(st.st_mode)) {
-		inode = check_malloc(sizeof(*inode));
-		*inode = (struct source_inode){{id[0], id[1]}, .file = file};
-		HASH_ADD(hh, source->inodes, id, sizeof(id), inode);
+		add_inode(source, st.st_dev, st.st_ino)->file = file;
 	}
 	rv = source_add(source, w->path, file);
 	return rv != 0 ? rv : read_file(w, dir, name, &st, file);
@@ -369,5 +483,56 @@ int source_read_directory(struct source *source, const char *path)
 
 int source_read_past(struct source *source, const char *tree)
 {
-	return walk(source, tree, "");
+	int rv = walk(source, tree, "");
+
+	if (rv == 0 && cursor_open(&source->past, tree) != 0) {
+		return source_fail(source, tree, strerror(errno));
+	}
+	return rv;
+}
+
+/* A file in .rev reports no holes, so this skips what is zero. */
+static int copy_past(struct source *source, int fd,
+		     const struct source_name *name)
+{
+	static char buf[COMMAND_DATA_MAX];
+	struct spool_range *value = &name->file->value;
+	int rv = spool_reserve(&source->spool, value->len, value);
+
+	for (uint64_t at = 0; rv == 0 && at < value->len; at += sizeof(buf)) {
+		const uint64_t len = MIN(value->len - at, sizeof(buf));
+
+		rv = spool_read(fd, buf, (struct spool_range){at, len});
+		if (rv != 0) {
+			(void)source_fail(source, name->path, strerror(-rv));
+			return -EIO;
+		}
+		if (buf[0] != 0 || memcmp(buf, buf + 1, len - 1) != 0) {
+			rv = spool_write(
+				source->spool.fd, buf,
+				(struct spool_range){value->offset + at, len});
+		}
+	}
+	name->file->is_unread = false;
+	return rv == 0 ? 0 : spool_explain(rv, source->err);
+}
+
+int source_load(struct source *source, const struct source_name *name,
+		uint64_t size_max)
+{
+	int fd;
+	int rv;
+
+	if (!name->file->is_unread) {
+		return 0;
+	}
+	fd = open(cursor_enter(&source->past, name->path), O_RDONLY);
+	if (fd < 0) {
+		rv = errno == EFBIG ? -ENODATA : -EIO;
+		(void)source_fail(source, name->path, strerror(errno));
+		return rv;
+	}
+	rv = name->file->value.len > size_max ? 0 : copy_past(source, fd, name);
+	(void)close(fd);
+	return rv;
 }

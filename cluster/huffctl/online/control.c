@@ -13,7 +13,9 @@
 #include "cluster/huffctl/online/deadline.h"
 #include "cluster/huffctl/online/mount.h"
 #include "cluster/huffctl/online/spool.h"
+#include "store/base/check.h"
 #include "store/base/thread.h"
+#include "store/format/transaction.h"
 
 struct reading {
 	const char *mount;
@@ -27,6 +29,7 @@ struct changing {
 	const struct control_change *change;
 	uint64_t deadline_ms;
 	int rv;
+	uint64_t first_inode;
 	struct err err;    /* Of CONTROL_CALL; may be empty. */
 	bool is_read_only; /* The mount; otherwise -EROFS means no quorum. */
 	bool is_missing; /* The control file; otherwise -ENOENT is a result. */
@@ -302,27 +305,70 @@ bool control_is_denied(const char *mount, const char *file)
 	       r.rv == -EACCES;
 }
 
+/* After a short write, the next one reports the error. */
+static int write_all(int fd, const char *text, size_t left)
+{
+	while (left > 0) {
+		ssize_t n = write(fd, text, left);
+
+		if (n < 0) {
+			return -errno;
+		}
+		text += n;
+		left -= (size_t)n;
+	}
+	return 0;
+}
+
+/* Adds the claim to a document that is an object with at least one key. */
+static int write_claiming(int fd, const char *text)
+{
+	const char *user = getenv("SUDO_USER");
+	const char *end = strrchr(text, '}');
+	char *claim;
+	int rv;
+
+	if (user == NULL || !transaction_is_claim(user, strlen(user))) {
+		return write_all(fd, text, strlen(text));
+	}
+	claim = json_dumps(json_pack("{s:s}", "claim", user), JSON_COMPACT);
+	CHECK(claim != NULL); /* Exit frees it. */
+	claim[0] = ',';
+	rv = write_all(fd, text, (size_t)(end - text));
+	return rv != 0 ? rv : write_all(fd, claim, strlen(claim));
+}
+
+static int read_first_inode(int fd, uint64_t *out)
+{
+	char text[128];
+	const ssize_t n = read(fd, text, sizeof(text));
+
+	if (n < 0) {
+		return -ETIMEDOUT; /* The transaction is applied all the same.
+				    */
+	}
+	/* Exit frees the object. */
+	*out = (uint64_t)get_count(json_loadb(text, (size_t)n, 0, NULL),
+				   "first_inode");
+	return 0;
+}
+
 static int write_file(struct changing *c)
 {
-	const char *text = c->change->argument;
-	int fd = control_open(c->mount, c->change->file, O_WRONLY);
-	size_t left = strlen(text);
-	int rv = 0;
+	const struct control_change *change = c->change;
+	const char *text = change->argument;
+	int fd = control_open(c->mount, change->file,
+			      change->first_inode != NULL ? O_RDWR : O_WRONLY);
+	int rv;
 
 	if (fd < 0) {
 		c->is_missing = fd == -ENOENT;
 		return fd;
 	}
-	/* After a short write, the next one reports the error. */
-	while (rv == 0 && left > 0) {
-		ssize_t n = write(fd, text, left);
-
-		if (n < 0) {
-			rv = -errno;
-		} else {
-			text += n;
-			left -= (size_t)n;
-		}
+	rv = change->claims ? write_claiming(fd, text)
+			    : write_all(fd, text, strlen(text));
+	if (rv == 0 && change->first_inode != NULL) {
+		rv = read_first_inode(fd, &c->first_inode);
 	}
 	/* Only close() can report that a document for .txn is incomplete. */
 	return close(fd) != 0 && rv == 0 ? -errno : rv;
@@ -503,6 +549,9 @@ int control_apply(const char *mount, const struct control_change *change,
 	}
 	if (c.rv != 0) {
 		explain(&c, start, err);
+	}
+	if (change->first_inode != NULL) {
+		*change->first_inode = c.first_inode;
 	}
 	return c.rv;
 }

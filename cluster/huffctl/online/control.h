@@ -69,6 +69,10 @@ struct control_change {
 	const char *argument;
 	const char *subject; /* How .error names it, if not by `argument`. */
 	int64_t timeout_ms;  /* Applies while the daemon still answers. */
+	/* For CONTROL_WRITE of .txn, from CLUSTER_VERSION_GUARDS on. */
+	bool claims; /* Names $SUDO_USER in the document. */
+	uint64_t
+		*first_inode; /* Gets the first new inode, or 0. May be NULL. */
 	/*
 	 * Runs in a child process, and returns 0 or a negative errno. It fills
 	 * `err` if it knows the reason better than .error does.

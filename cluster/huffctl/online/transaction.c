@@ -17,9 +17,11 @@
 #include "store/format/command.h"
 #include "store/format/reserved.h"
 #include "store/format/value.h"
+#include "store/format/version.h"
 
 enum {
 	INPUT_MAX = 2 * COMMAND_DATA_MAX, /* The daemon accepts no more. */
+	CLAIM_BYTES = 256,                /* At most, in a document. */
 	/* Beyond --request-timeout, for a daemon with a blocked event loop. */
 	TXN_TIMEOUT_MS = 60 * 1000,
 };
@@ -52,10 +54,25 @@ static int apply(const char *mount, struct control_change change)
 		return output_error(&err);
 	}
 	change.timeout_ms = MAX(report.request_timeout_ms, 0) + TXN_TIMEOUT_MS;
+	change.claims &= report.cluster_version >= CLUSTER_VERSION_GUARDS;
 	if (control_apply(mount, &change, &err) != 0) {
 		return output_error(&err);
 	}
 	return 0;
+}
+
+/* Any other document reaches the daemon as it is, and gets its own errors. */
+static bool may_claim(const char *document)
+{
+	json_t *json =
+		json_loads(document + parse_bom(document, strlen(document)),
+			   JSON_ALLOW_NUL, NULL);
+	const bool may = json_object_size(json) > 0 &&
+			 json_object_get(json, "claim") == NULL &&
+			 strlen(document) < INPUT_MAX - CLAIM_BYTES;
+
+	json_decref(json);
+	return may;
 }
 
 static int commit(const char *mount, const char *document)
@@ -65,6 +82,7 @@ static int commit(const char *mount, const char *document)
 				    .file = ".txn",
 				    .argument = document,
 				    .subject = ".txn",
+				    .claims = may_claim(document),
 			    });
 }
 

@@ -80,7 +80,7 @@ exec 5<"$D/sub/closed/key"
 check "a file is locked" limit flock -n 5
 check "watchers see only those, and the directory's time" \
 	is "delete large,attrib fifo,modify sub/closed/key,attrib above/dir" \
-	events_of import --delete "$S" "$D"
+	events_of import --force --delete "$S" "$D"
 check "an open file shows the new contents" is 2nd limit cat <&5
 check "and is still locked" not limit flock -n "$D/sub/closed/key" true
 exec 5<&-

@@ -1,0 +1,38 @@
+#!/bin/sh
+#
+# Kills huffctl import and revert after each of their transactions; see
+# lib/import_kills.py.
+#
+# Usage: import_kills.sh [ROUNDS [SEED]]
+#   ROUNDS  of random changes for each command and quota (default: none)
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+
+need_fuse
+[ -z "$SANITIZER" ] || skip_all "a library cannot be preloaded under a sanitizer"
+ROUNDS=${1:-0}
+SEED=${2:-$(od -An -N2 -tu2 /dev/urandom | tr -d ' ')}
+CALL_LIMIT=$((CALL_LIMIT * (1 + ROUNDS / 4)))
+
+kills() {
+	limit python3 -B "$(dirname "$0")/../lib/import_kills.py" "$MNT" "$@"
+}
+
+check "the node starts" start_node --quota-bytes 100M
+check "a killed revert loses nothing, and can be repeated" kills revert roomy
+check "so can an import under a tight quota" kills import tight
+[ "$ROUNDS" != 0 ] || finish
+
+echo "# seed $SEED"
+check "and a revert under a tight quota" kills revert tight
+check "and an import with room" kills import roomy
+for command in import revert; do
+	for quota in roomy tight; do
+		# shellcheck disable=SC2046 # A list of words.
+		check "$command with a $quota quota after random changes" \
+			kills "$command" "$quota" $(seq "$SEED" $((SEED + ROUNDS - 1)))
+	done
+done
+
+finish

@@ -7,10 +7,11 @@
  *   FUSE worker    request_read_barrier()  passes at once, later, or times out
  *   off the loop   lookup_after_barrier()  reads the store and replies
  *
- * Requests under .stale and .rev take the same steps without the barrier, and
- * their replies are never cached. The root's attributes are an exception too,
- * because every path to .stale or a control file needs them: after
- * ROOT_TIMEOUT_MS they come from this node's local state.
+ * Requests under .stale and .rev take the same steps without the barrier. Of
+ * their replies, the kernel caches only the names and attributes in a past
+ * tree. The root's attributes are an exception too, because every path to
+ * .stale or a control file needs them: after ROOT_TIMEOUT_MS they come from
+ * this node's local state.
  *
  * Errors: -ETIMEDOUT from the read barrier; -EIO from the store.
  * Thread: FUSE workers, the work queue, and loop threads outside the loop.
@@ -39,6 +40,8 @@ enum {
 	ROOT_TIMEOUT_MS = 300,
 	/* After such a timeout, the root skips the barrier for this long. */
 	ROOT_LOCAL_MS = 2000,
+	/* A past tree never changes. Once it is pruned, OPEN and READ fail. */
+	PAST_CACHE_S = 10,
 	STATFS_BLOCK_BYTES = 4096,
 	OPEN_FOR_EXEC = 040, /* The kernel's __FMODE_EXEC. */
 };
@@ -180,9 +183,10 @@ static void lookup_after_barrier(struct request *r, int status)
 				      c->name, inode.ino);
 	}
 	last_error_note_name(&fs->last_errors, inode.ino, c->parent, c->name);
-	/* The result is unused: a LOOKUP's attributes are never cached. */
+	/* The result is unused: only past attributes of a LOOKUP are cached. */
 	(void)deferred_overlay(&fs->files, inode.ino, r->tid, &inode);
-	reply_lookup(r, &inode, cache_s);
+	reply_lookup(r, &inode,
+		     past_contains(c->parent) ? PAST_CACHE_S : cache_s);
 }
 
 /* A deferred create that failed to commit is not an error of this LOOKUP. */
@@ -298,7 +302,7 @@ static void getattr_reply(struct request *r, bool confirmed)
 		page_cache_getattr_end(&fs->page_cache, r->ino, inode.size);
 	}
 	ino = r->ino;
-	reply_attr(r, &inode, cache_s);
+	reply_attr(r, &inode, past_contains(ino) ? PAST_CACHE_S : cache_s);
 	inotify_note_getattr(fs->inotify, ino, true);
 }
 

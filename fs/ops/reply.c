@@ -57,6 +57,7 @@ static void send_entry(struct fs *fs, fuse_req_t req, const struct inode *inode,
 	reply_fill_entry(&entry, inode);
 	entry.generation = generation_of(&fs->generations, inode->ino);
 	entry.entry_timeout = cache_s;
+	entry.attr_timeout = past_contains(inode->ino) ? cache_s : 0;
 	if (fuse_reply_entry(req, &entry) != 0) {
 		refs_forget(&fs->files, inode->ino, 1); /* Interrupted. */
 	}

@@ -64,6 +64,8 @@ static void make_seed(const char *name, unsigned first, unsigned last)
 			.name_len = 6,
 			.ttl_ms = 30000,
 			.ephemeral = true,
+			.guard.at.parent =
+				first == TRANSACTION_MAKE ? i % 2 : 0,
 		};
 	}
 	rv = transaction_encode(steps, last - first + 1, &data, &len, NULL);

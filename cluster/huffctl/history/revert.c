@@ -81,7 +81,7 @@ static int show_plan(struct reverter *r, struct err *err)
 	if (rv != 0) {
 		return rv;
 	}
-	if (fflush(stdout) != 0 || ferror(stdout)) {
+	if (ferror(stdout)) {
 		err_set(err, ERR_EXIT_FAILURE,
 			"the list was not printed; nothing was changed");
 		return -EPIPE;

@@ -142,6 +142,7 @@ void advice_undo(const struct plan_request *request, int64_t before)
 			       is_root ? "" : "/", is_root ? "" : args->path);
 		(void)fputs("To undo this, run: huffctl revert ", stderr);
 		print_quoted(path);
-		(void)fprintf(stderr, " --to %" PRId64 "\n", before);
+		(void)fprintf(stderr, " --to %" PRId64 "%s\n", before,
+			      args->force ? " --force" : "");
 	}
 }

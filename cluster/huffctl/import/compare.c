@@ -278,6 +278,8 @@ static int vacate(struct planner *p, struct source_name *name)
 
 /* ---- Extra names ------------------------------------------------------ */
 
+#define LONG_PATHS " (entries whose paths exceed 4095 bytes)"
+
 enum { SPARED = 1 }; /* A result: the name, or one below it, stays. */
 
 /* A directory that is being searched. */
@@ -322,6 +324,13 @@ static int add_extra(struct planner *p, char path[PATH_MAX], struct search dir)
 	return present_remove(p, extra->old, extra->path, dir.ino, dir.stay);
 }
 
+static void note_missing(struct planner *p, const char *path,
+			 const char *detail)
+{
+	plan_note(p, "missing", path, detail);
+	p->missing_n++;
+}
+
 static int visit(struct planner *p, char path[PATH_MAX], const char *entry,
 		 struct search dir)
 {
@@ -337,6 +346,11 @@ static int visit(struct planner *p, char path[PATH_MAX], const char *entry,
 		return source_fail(&p->source, path,
 				   "a file replaces a directory that is not "
 				   "empty only with --delete");
+	}
+	if (p->request->is_revert && dir.stay == STAY_EXTRA &&
+	    !source_can_join(path, entry)) {
+		note_missing(p, path, LONG_PATHS);
+		return SPARED;
 	}
 	rv = source_join(&p->source, path, entry);
 	if (rv != 0 || source_find(&p->source, path) != NULL) {
@@ -384,9 +398,11 @@ static int find_extras(struct planner *p, struct source_name *name)
 	struct search dir = {.stay = STAY_EXTRA, .known = name, .prefix = ""};
 
 	if (name->file != NULL && name->file->is_missing) {
-		plan_note(p, "missing", name->path, "");
-		p->missing_n++;
+		note_missing(p, name->path, "");
 		return 0;
+	}
+	if (name->file != NULL && name->file->has_long_paths) {
+		note_missing(p, name->path, LONG_PATHS);
 	}
 	if (name->old == NULL || is_above_dir(p, name)) {
 		return 0;

@@ -126,7 +126,10 @@ static int print_lines(struct plan *plan, bool notes, struct err *err)
 
 int plan_print(struct plan *plan, struct err *err)
 {
-	return print_lines(plan, false, err);
+	int rv = print_lines(plan, false, err);
+
+	(void)fflush(stdout); /* The caller checks ferror(). */
+	return rv != 0 ? rv : print_lines(plan, true, err);
 }
 
 int plan_read(struct plan *plan, struct plan_edit *out, struct err *err)
@@ -337,11 +340,10 @@ static int check_missing(struct planner *p)
 		return 0;
 	}
 	err_set(&p->err, ERR_EXIT_FAILURE,
-		"--partial leaves the missing files as they are, and restores the rest; "
-		"the history %s",
+		"the missing files cannot be restored%s; --partial leaves them as they are, and restores the rest",
 		p->plan.cluster_version < CLUSTER_VERSION_REMOVED_FILES
-			? "keeps no file above 16 MiB"
-			: "no longer has their contents");
+			? ", because the history keeps no file above 16 MiB"
+			: "");
 	return -ENODATA;
 }
 
@@ -471,8 +473,10 @@ int plan_make(const struct plan_request *request, struct plan *out,
 	*out = p.plan;
 	*err = p.err;
 	progress_erase();
-	rv = print_lines(out, true, err);
-	return p.rv != 0 ? p.rv : rv;
+	if (p.rv != 0) {
+		(void)print_lines(out, true, NULL);
+	}
+	return p.rv;
 }
 
 void plan_close(struct plan *plan)

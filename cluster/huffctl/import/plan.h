@@ -86,7 +86,7 @@ struct plan_edit {
 };
 
 /*
- * Prints the files that are missing or locked on standard error.
+ * If it fails because files are missing or locked, it lists them on stderr.
  * Owns: the caller calls plan_close(), also after an error.
  */
 int plan_make(const struct plan_request *request, struct plan *out,
@@ -99,5 +99,8 @@ bool plan_is_atomic(const struct plan *plan);
 /* Reads the edit at the position of plan->edits. */
 int plan_read(struct plan *plan, struct plan_edit *out, struct err *err);
 
-/* Prints a line for each change. That is not the order of the edits. */
+/*
+ * Prints a line for each change, though not in the order of the edits, and on
+ * stderr one for each file that --partial leaves.
+ */
 int plan_print(struct plan *plan, struct err *err);

@@ -92,7 +92,7 @@ struct planner {
 	 */
 	char holding_path[sizeof(".huffctl-keep-01234567")];
 	struct old_file *holding;
-	uint64_t missing_n; /* Names whose contents the history lacks. */
+	uint64_t missing_n; /* Names that a revert cannot restore. */
 	struct err err;
 	int rv;
 };

@@ -64,11 +64,16 @@ int source_check_memory(struct source *source)
 	return -ENOMEM;
 }
 
+bool source_can_join(const char *path, const char *name)
+{
+	return strlen(path) + 1 + strlen(name) < PATH_MAX;
+}
+
 int source_join(struct source *source, char path[PATH_MAX], const char *name)
 {
 	const size_t len = strlen(path);
 
-	if (len + 1 + strlen(name) >= PATH_MAX) {
+	if (!source_can_join(path, name)) {
 		return source_fail(source, path, strerror(ENAMETOOLONG));
 	}
 	(void)snprintf(path + len, PATH_MAX - len, "%s%s", len > 0 ? "/" : "",
@@ -341,7 +346,7 @@ static int read_target(struct walk *w, int dir, const char *name,
 
 static int read_name(struct walk *w, int dir, const char *name);
 
-/* Closes `fd`. source_add() limits the depth. */
+/* Closes `fd`. PATH_MAX limits the depth. */
 static int read_entries(struct walk *w, int fd)
 {
 	const size_t len = strlen(w->path);
@@ -360,8 +365,15 @@ static int read_entries(struct walk *w, int fd)
 			rv = errno == 0 ? 0 : fail(w, strerror(errno));
 			break;
 		}
-		if (strcmp(entry->d_name, ".") != 0 &&
-		    strcmp(entry->d_name, "..") != 0) {
+		if (strcmp(entry->d_name, ".") == 0 ||
+		    strcmp(entry->d_name, "..") == 0) {
+			continue;
+		}
+		if (w->source->is_past &&
+		    !source_can_join(w->path, entry->d_name)) {
+			source_find(w->source, w->path)->file->has_long_paths =
+				true;
+		} else {
 			rv = source_join(w->source, w->path, entry->d_name);
 			rv = rv != 0 ? rv : read_name(w, fd, entry->d_name);
 			w->path[len] = '\0';

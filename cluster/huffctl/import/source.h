@@ -38,7 +38,8 @@ struct source_file {
 	bool has_acl;
 	/* Only source_read_past() sets these. */
 	bool expires;
-	bool is_unread; /* Only value.len is known; see source_load(). */
+	bool has_long_paths; /* Its entries that have one are left out. */
+	bool is_unread;      /* Only value.len is known; see source_load(). */
 	uint64_t past_ino;
 	int64_t ctime_ns;
 	/*
@@ -141,6 +142,8 @@ void source_apply_acl(struct source_file *file, unsigned tag,
 /* Ignores an attribute that is not copied, or that the file cannot have. */
 int source_add_xattr(struct source *source, struct source_file *file,
 		     const char *name, const void *value, size_t len);
+
+bool source_can_join(const char *path, const char *name);
 
 /* Appends a name to a path that may be "". Errors: -ENAMETOOLONG. */
 int source_join(struct source *source, char path[PATH_MAX], const char *name);

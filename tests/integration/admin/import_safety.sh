@@ -259,6 +259,15 @@ in_dir 'rm -r 1'
 check "and reverted" revert
 check "whole" holds "$D/$DEEP/f" 1
 
+limit python3 -c 'import os, sys
+os.chdir(sys.argv[1])
+for _ in range(17):
+    os.mkdir("x" * 255)
+    os.chdir("x" * 255)' "$D"
+check "a path that is too long stops a revert" refused 1 "exceed 4095 bytes" revert
+check "unless it is partial" revert --partial
+in_dir 'rm -r x*'
+
 check "some files are imported" fresh 'truncate -s 129M big; ln big link; echo 1 >small'
 in_dir 'echo 2 >small'
 check "an unchanged file needs no room in TMPDIR" \

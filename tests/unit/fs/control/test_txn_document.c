@@ -217,6 +217,16 @@ TEST(an_invalid_edit_is_explained)
 		{"{'edit':[1]}", "\"op\" is missing"},
 		{"{'edit':[{'op':'copy','path':'a'}]}", "or unknown"},
 		{"{'edit':[{'op':'remove','path':'a','uid':0}]}", "not belong"},
+		{"{'edit':[{'op':'remove','path':'a','if_from_inode':2}]}",
+		 "not belong"},
+		{"{'edit':[{'op':'remove','path':'a','if_parent':0}]}",
+		 "inode number"},
+		{"{'edit':[{'op':'remove','path':'a','if_inode':-1}]}",
+		 "inode number"},
+		{"{'edit':[{'op':'remove','path':'a','if_unlocked':1}]}",
+		 "true or false"},
+		{"{'edit':[],'claim':'a b'}", "printable"},
+		{"{'edit':[],'claim':1}", "printable"},
 		{"{'edit':[{'op':'remove','path':'.'}]}", "a component"},
 		{"{'edit':[{'op':'remove','path':'a'}],'delete':['b']}",
 		 "mixed"},
@@ -246,4 +256,24 @@ TEST(an_invalid_edit_is_explained)
 		assert_non_null(strstr(p.err.text, cases[i][1]));
 		clear(&p);
 	}
+}
+
+TEST(a_guard_and_a_claim_are_encoded)
+{
+	struct parsed p = {0};
+	const struct transaction_guard *guard = &p.transaction.steps[0].guard;
+
+	assert_int_equal(
+		parse(&p,
+		      "{'claim':'ann','edit':[{'op':'move','path':'a',"
+		      "'value':'b','if_parent':1,'if_inode':0,'if_from_parent':2,"
+		      "'if_from_inode':3,'if_unlocked':true}]}"),
+		0);
+	assert_string_equal(p.transaction.claim, "ann");
+	assert_int_equal(guard->at.parent, 1);
+	assert_int_equal(guard->at.ino, TRANSACTION_NO_INODE);
+	assert_int_equal(guard->from.parent, 2);
+	assert_int_equal(guard->from.ino, 3);
+	assert_true(guard->is_unlocked);
+	clear(&p);
 }

@@ -3,6 +3,7 @@
 #include "store/format/command.h"
 #include "store/format/expiry.h"
 #include "store/format/transaction.h"
+#include "store/format/version.h"
 #include "tests/lib/test.h"
 
 static struct transaction_step step(enum transaction_op op, const char *path)
@@ -150,5 +151,38 @@ TEST(steps_and_their_fields_have_limits)
 	put.ttl_ms = 0;
 	put.mode = 010000;
 	assert_int_equal(encode(&put, 1), -EINVAL);
+	free(value);
+}
+
+TEST(a_claim_takes_no_step_and_yields_to_a_value)
+{
+	struct transaction_step steps[TRANSACTION_STEPS_MAX];
+	uint8_t *value = check_calloc(1, COMMAND_DATA_MAX);
+	struct transaction decoded;
+	uint8_t *data;
+	size_t len;
+
+	for (size_t i = 0; i < ARRAY_SIZE(steps); i++) {
+		steps[i] = step(TRANSACTION_IF_ABSENT, "a");
+	}
+	assert_int_equal(
+		transaction_encode(steps, ARRAY_SIZE(steps), &data, &len, NULL),
+		0);
+	transaction_add_claim("ann", &data, &len);
+	assert_int_equal(transaction_decode(&decoded, data, len), 0);
+	assert_string_equal(decoded.claim, "ann");
+	assert_int_equal(transaction_version(&decoded), CLUSTER_VERSION_GUARDS);
+	data[len - 1] = '\n';
+	assert_int_equal(transaction_decode(&decoded, data, len), -EINVAL);
+	free(data);
+
+	steps[0].op = TRANSACTION_PUT;
+	steps[0].value = value;
+	steps[0].value_len = COMMAND_DATA_MAX - 20;
+	assert_int_equal(transaction_encode(steps, 1, &data, &len, NULL), 0);
+	transaction_add_claim("ann", &data, &len);
+	assert_int_equal(transaction_decode(&decoded, data, len), 0);
+	assert_string_equal(decoded.claim, "");
+	free(data);
 	free(value);
 }

@@ -451,3 +451,98 @@ TEST(a_refused_move_is_not_remembered, EDITS)
 	/* If b were still taken to be in a, this would be a cycle. */
 	assert_int_equal(RUN(f, EDIT(MOVE, "b/a", "a")), 0);
 }
+
+/* ---- Guards ----------------------------------------------------------- */
+
+static int set_up_guards(void **state)
+{
+	(void)set_up(state);
+	fixture_raise_version(*state, CLUSTER_VERSION_GUARDS);
+	return 0;
+}
+
+#define GUARDS struct store_fixture *f, set_up_guards, tear_down
+
+static struct transaction_step with_guard(struct transaction_step s,
+					  struct transaction_guard guard)
+{
+	s.guard = guard;
+	return s;
+}
+
+#define GUARDED(s, ...) with_guard(s, (struct transaction_guard){__VA_ARGS__})
+
+static struct transaction_step deep_removal(void)
+{
+	static char path[2 * (TRANSACTION_DEPTH_MAX + 1)];
+
+	for (size_t i = 0; i < sizeof(path) - 1; i++) {
+		path[i] = i % 2 == 0 ? 'a' : '/';
+	}
+	return EDIT(REMOVE, path, "");
+}
+
+TEST(guards_and_deep_edits_are_malformed_below_their_version, EDITS)
+{
+	assert_int_equal(
+		RUN(f, GUARDED(EDIT(REMOVE, "a", ""), .at.parent = ROOT)),
+		-EINVAL);
+	assert_int_equal(RUN(f, deep_removal()), -EINVAL);
+	assert_int_equal(RUN(f, MAKE("a", S_IFDIR, "")), 0);
+	assert_int_equal(f->results[0].inode.ino, 0);
+	fixture_raise_version(f, CLUSTER_VERSION_GUARDS);
+	assert_int_equal(RUN(f, deep_removal()), 0);
+}
+
+TEST(an_edit_applies_only_to_the_expected_inodes, GUARDS)
+{
+	const struct transaction_step write = MAKE("d/f", S_IFREG, "2");
+	const struct transaction_step move = EDIT(MOVE, "g", "d/f");
+	uint64_t dir;
+	uint64_t file;
+
+	assert_int_equal(RUN(f, MAKE("d", S_IFDIR, ""), write), 0);
+	dir = f->results[0].inode.ino;
+	file = dir + 1;
+	assert_int_equal(fixture_lookup(f, dir, "f"), file);
+	assert_int_equal(RUN(f, GUARDED(write, .at = {ROOT, file})),
+			 -ECANCELED);
+	assert_int_equal(RUN(f, GUARDED(write, .at = {dir, dir})), -ECANCELED);
+	assert_int_equal(RUN(f, GUARDED(write, .at.ino = TRANSACTION_NO_INODE)),
+			 -ECANCELED);
+	assert_int_equal(RUN(f, GUARDED(write, .at = {dir, file})), 0);
+	assert_int_equal(RUN(f, GUARDED(move, .from = {ROOT, file})),
+			 -ECANCELED);
+	assert_int_equal(RUN(f, GUARDED(move, .from = {dir, dir})), -ECANCELED);
+	assert_int_equal(
+		RUN(f, GUARDED(move, .at = {ROOT, TRANSACTION_NO_INODE},
+			       .from = {dir, file})),
+		0);
+	assert_int_equal(RUN(f, GUARDED(write, .at = {dir, file})), -ECANCELED);
+	assert_int_equal(
+		RUN(f, GUARDED(EDIT(REMOVE, "d/f", ""), .at = {dir, file})), 0);
+}
+
+TEST(a_guard_refuses_a_locked_file, GUARDS)
+{
+	const struct transaction_step removal =
+		GUARDED(EDIT(REMOVE, "a", ""), .is_unlocked = true);
+	struct command lock = {
+		.type = COMMAND_LOCK,
+		.lock = {.end = LOCK_END_MAX,
+			 .kind = LOCK_KIND_FLOCK,
+			 .type = LOCK_TYPE_SHARED},
+	};
+
+	assert_int_equal(RUN(f, MAKE("a", S_IFREG, "")), 0);
+	lock.ino = fixture_lookup(f, ROOT, "a");
+	assert_int_equal(fixture_run(f, lock), 0);
+	assert_int_equal(RUN(f, MAKE("b", S_IFREG, ""), removal), -EBUSY);
+	assert_int_equal(
+		RUN(f, GUARDED(EDIT(MOVE, "b", "a"), .is_unlocked = true)),
+		-EBUSY);
+	assert_int_equal(RUN(f, MAKE("a", S_IFREG, "unguarded")), 0);
+	lock.lock.type = LOCK_TYPE_UNLOCK;
+	assert_int_equal(fixture_run(f, lock), 0);
+	assert_int_equal(RUN(f, removal), 0);
+}

@@ -409,8 +409,7 @@ static int run_plan(struct plan *plan, struct command_result *out)
 		rv = run_stage(plan, change, out);
 		out->value = delta->state.revision;
 	}
-	/* New inodes have consecutive numbers, for the guards of later edits.
-	 */
+	/* Later guards need the numbers, which are consecutive. */
 	if (delta->cluster_version >= CLUSTER_VERSION_GUARDS &&
 	    delta->state.next_ino != first_ino) {
 		out->inode.ino = first_ino;

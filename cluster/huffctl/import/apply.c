@@ -46,7 +46,6 @@ struct applier {
 	/* The next transaction. */
 	struct plan_edit edits[TRANSACTION_STEPS_MAX];
 	size_t n;
-	size_t bytes;
 	/* Its large file, if the length is not 0, and the current piece. */
 	struct spool_range large;
 	uint64_t large_ino;
@@ -160,6 +159,16 @@ static int upload(struct applier *a)
 
 /* ---- Transactions ----------------------------------------------------- */
 
+static size_t size_of(const struct applier *a, const struct plan_edit *edit)
+{
+	struct transaction_step step = edit->step;
+
+	if (edit->is_upload) {
+		step.value_len = strlen(a->temporary);
+	}
+	return transaction_step_size(&step);
+}
+
 /*
  * Reads the edits of the next transaction. It separates joined edits only if
  * they fill it on their own. A large file begins one, because its upload may
@@ -172,15 +181,14 @@ static int fill(struct applier *a)
 	off_t boundary = 0; /* Where the last group of joined edits begins. */
 	size_t boundary_n = 0;
 	bool has_large = false;
+	size_t bytes = 0;
 	const size_t n_max = a->has_guards || plan_is_atomic(a->plan)
 				     ? TRANSACTION_STEPS_MAX
 				     : TRANSACTION_STEPS_MAX / 2;
 
-	a->bytes = 0;
 	for (a->n = 0; a->done + a->n < a->plan->totals.edits; a->n++) {
 		const off_t at = ftello(file);
 		struct plan_edit edit;
-		struct transaction_step step;
 		int rv = plan_read(a->plan, &edit, a->err);
 
 		if (rv != 0) {
@@ -190,14 +198,10 @@ static int fill(struct applier *a)
 			boundary = at;
 			boundary_n = edit.is_joined ? 0 : a->n;
 		}
-		step = edit.step;
-		if (edit.is_upload) {
-			step.value_len = strlen(a->temporary);
-		}
-		a->bytes += transaction_step_size(&step);
-		if (a->n == n_max || a->bytes > COMMAND_DATA_MAX ||
+		bytes += size_of(a, &edit);
+		if (a->n == n_max || bytes > COMMAND_DATA_MAX ||
 		    (edit.is_upload && boundary_n > 0) ||
-		    (has_large && step.op == TRANSACTION_LINK)) {
+		    (has_large && edit.step.op == TRANSACTION_LINK)) {
 			a->n = boundary_n > 0 ? boundary_n : a->n;
 			return fseeko(file, boundary, SEEK_SET) == 0
 				       ? 0
@@ -245,8 +249,11 @@ static void put_guard(const struct applier *a, FILE *f,
 static void put_comparisons(const struct applier *a, FILE *f)
 {
 	json_t *list = json_array();
-	size_t bytes = a->bytes;
+	size_t bytes = 0;
 
+	for (size_t i = 0; i < a->n; i++) {
+		bytes += size_of(a, &a->edits[i]);
+	}
 	for (size_t i = 0; i < a->n; i++) {
 		const struct plan_edit *edit = &a->edits[i];
 		const struct transaction_step step = {

@@ -138,8 +138,7 @@ static int read_xattrs(struct reader *r, struct archive_entry *entry,
 	(void)archive_entry_xattr_reset(entry);
 	while (rv == 0 && archive_entry_xattr_next(entry, &name, &value,
 						   &len) == ARCHIVE_OK) {
-		/* bsdtar writes both forms, and the decoded one comes second.
-		 */
+		/* bsdtar writes both forms; the decoded one is second. */
 		const bool is_repeated =
 			decoded != NULL && strcmp(decoded, name) == 0;
 

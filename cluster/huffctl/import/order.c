@@ -3,12 +3,12 @@
  * orders, and takes the first that stays within the limits.
  *
  *   hold_donors()     links the needed contents that are in the way
- *   remove_extras()   removes what is in the way, or whose space is needed
+ *   remove_early()    removes what is in the way, or whose space is needed
  *   shrink()          frees more space, as a last resort
  *   update()          makes, renames and changes the files
  *   update_donors()   overwrites the files whose contents were needed
  *   update_link()     gives files their other names
- *   remove_extras()   removes the rest
+ *   remove_late()     removes the rest
  *   finish_dir()      sets the times of directories
  */
 #include <errno.h>
@@ -113,7 +113,7 @@ static int check_step(struct planner *p, const struct plan_edit *edit)
 	int rv = 0;
 
 	step.guard = (struct transaction_guard){0};
-	if (transaction_has(&step, TRANSACTION_HAS_FROM) && edit->is_upload) {
+	if (edit->is_upload) {
 		step.op = TRANSACTION_REMOVE; /* Checks only the path. */
 	} else if ((S_ISLNK(step.mode) ||
 		    transaction_has(&step, TRANSACTION_HAS_FROM)) &&
@@ -140,20 +140,15 @@ static int check_step(struct planner *p, const struct plan_edit *edit)
 	return rv;
 }
 
-/* Returns an edit of the name `path` in `parent`, at which `ino` is expected.
- */
+/* Returns an edit of `path`, which must lead to `parent` and `ino`. */
 static struct plan_edit edit_of(enum transaction_op op, const char *path,
 				uint64_t parent, uint64_t ino)
 {
 	return (struct plan_edit){
-		.step =
-			{
-				.op = op,
-				.path = path[0] != '\0' ? path : ".",
-				.guard.at = {parent,
-					     ino != 0 ? ino
-						      : TRANSACTION_NO_INODE},
-			},
+		.step.op = op,
+		.step.path = path[0] != '\0' ? path : ".",
+		.step.guard.at = {parent,
+				  ino != 0 ? ino : TRANSACTION_NO_INODE},
 	};
 }
 
@@ -306,6 +301,16 @@ static int remove_extras(struct order *o, bool is_first)
 		}
 	}
 	return 0;
+}
+
+static int remove_early(struct order *o)
+{
+	return remove_extras(o, true);
+}
+
+static int remove_late(struct order *o)
+{
+	return remove_extras(o, false);
 }
 
 /* ---- Holding ---------------------------------------------------------- */
@@ -493,6 +498,7 @@ static int move_in(struct order *o, struct source_name *name)
 		return emit(o, &edit);
 	}
 	name->ino = donor->ino;
+	o->totals->destroys = true;
 	touch(o, &edit, donor);
 	locate_held(o, donor, held);
 	return emit_from(o, &edit, donor->is_held ? held : donor->path,
@@ -679,11 +685,23 @@ static int reset(struct order *o, struct source_name *name)
 	return 0;
 }
 
+static const struct {
+	int (*once)(struct order *o);
+	int (*for_each_name)(struct order *o, struct source_name *name);
+} stages[] = {
+	{.for_each_name = reset},       {.once = hold_donors},
+	{.once = remove_early},         {.for_each_name = shrink},
+	{.for_each_name = update},      {.for_each_name = update_donors},
+	{.for_each_name = update_link}, {.once = release_donors},
+	{.once = remove_late},          {.once = remove_holding},
+	{.for_each_name = finish_dir},
+};
+
 static int try_order(struct order *o, struct planner *p, enum strategy strategy)
 {
 	const struct usage used = {(uint64_t)MAX(p->report.used_bytes, 0),
 				   (uint64_t)MAX(p->report.used_inodes, 0)};
-	int rv;
+	int rv = 0;
 
 	*o = (struct order){
 		.planner = p,
@@ -697,17 +715,11 @@ static int try_order(struct order *o, struct planner *p, enum strategy strategy)
 	if (fseeko(p->plan.edits, 0, SEEK_SET) != 0) {
 		return spool_explain(-errno, &p->err);
 	}
-	(void)run_pass(o, reset);
-	rv = hold_donors(o);
-	rv = rv != 0 ? rv : remove_extras(o, true);
-	rv = rv != 0 ? rv : run_pass(o, shrink);
-	rv = rv != 0 ? rv : run_pass(o, update);
-	rv = rv != 0 ? rv : run_pass(o, update_donors);
-	rv = rv != 0 ? rv : run_pass(o, update_link);
-	rv = rv != 0 ? rv : release_donors(o);
-	rv = rv != 0 ? rv : remove_extras(o, false);
-	rv = rv != 0 ? rv : remove_holding(o);
-	rv = rv != 0 ? rv : run_pass(o, finish_dir);
+	for (size_t i = 0; rv == 0 && i < ARRAY_SIZE(stages); i++) {
+		rv = stages[i].once != NULL
+			     ? stages[i].once(o)
+			     : run_pass(o, stages[i].for_each_name);
+	}
 	check_usage(o);
 	return rv;
 }

@@ -28,8 +28,6 @@
 
 enum {
 	NOTE_MARK = '!', /* Begins a line of the list that is no change. */
-	/* Beyond --request-timeout, for a daemon with a blocked event loop. */
-	TIMEOUT_MS = 60 * 1000,
 };
 
 /* ---- The list --------------------------------------------------------- */
@@ -150,105 +148,6 @@ bool plan_is_atomic(const struct plan *plan)
 {
 	return plan->totals.edits <= TRANSACTION_STEPS_MAX &&
 	       plan->totals.edit_bytes <= COMMAND_DATA_MAX;
-}
-
-/* ---- The cluster's limits --------------------------------------------- */
-
-/* The limits in an entry are the leader's. */
-static uint64_t limit_of(const struct report *report, const char *key)
-{
-	const struct report_member *leader = report_leader(report);
-
-	for (size_t i = 0; leader != NULL && i < REPORT_SETTINGS; i++) {
-		if (strcmp(report_settings[i].key, key) == 0 &&
-		    leader->settings[i] > 0) {
-			return (uint64_t)leader->settings[i];
-		}
-	}
-	return UINT64_MAX;
-}
-
-static int read_report(struct planner *p)
-{
-	const struct report *report = &p->report;
-	int rv = control_report(p->args->mount, &p->report, &p->report_json,
-				&p->err);
-
-	if (rv != 0) {
-		return rv;
-	}
-	p->limits = (struct limits){
-		.file_bytes = limit_of(report, "max_value_bytes"),
-		.bytes = limit_of(report, "quota_bytes"),
-		.inodes = limit_of(report, "max_inodes"),
-	};
-	p->plan.cluster_version = (unsigned)MAX(report->cluster_version, 0);
-	p->plan.timeout_ms = MAX(report->request_timeout_ms, 0) + TIMEOUT_MS;
-	return 0;
-}
-
-static const json_t *status_of(const struct planner *p, const char *key)
-{
-	return json_object_get(json_object_get(p->report_json, "status"), key);
-}
-
-static uint64_t size_of(const json_t *value)
-{
-	return (uint64_t)MAX(json_integer_value(value), 0);
-}
-
-/* Finds out whether the history can hold what the plan destroys. */
-static void check_history(struct planner *p)
-{
-	const struct plan_totals *totals = &p->plan.totals;
-	const json_t *undo = status_of(p, "history_undo_bytes");
-	const uint64_t spare = size_of(status_of(p, "history_spare_bytes"));
-	/* A daemon of 0.5.0 reports only its limit. */
-	uint64_t room = size_of(
-		undo != NULL ? undo : status_of(p, "history_max_bytes"));
-	char *why = p->plan.no_undo;
-
-	if (undo != NULL && totals->added_bytes > spare) {
-		room -= MIN(room, totals->added_bytes - spare);
-	}
-	if (!json_is_integer(status_of(p, "history_revision"))) {
-		(void)snprintf(why, ERR_TEXT_MAX, "this node keeps no history");
-	} else if (totals->unkept.n > 0) {
-		(void)snprintf(
-			why, ERR_TEXT_MAX,
-			"files above %s cannot be restored, and it destroys %" PRIu64
-			", such as \"%s\"",
-			p->plan.cluster_version < CLUSTER_VERSION_REMOVED_FILES
-				? "16 MiB"
-				: "--max-value-bytes",
-			totals->unkept.n, totals->unkept.example);
-	} else if (totals->history_bytes > room) {
-		(void)snprintf(why, ERR_TEXT_MAX,
-			       "that needs %" PRIu64
-			       " KiB of history, and there is room for %" PRIu64
-			       " KiB",
-			       (totals->history_bytes + 1023) / 1024,
-			       room / 1024);
-	}
-}
-
-/* Holes and compression make the space that contents need uncertain. */
-static int check_disk(struct planner *p)
-{
-	const struct plan_totals *totals = &p->plan.totals;
-	const int64_t room = p->report.free_bytes - p->report.reserve_bytes;
-	struct stat st;
-
-	if (json_is_true(status_of(p, "disk_full")) &&
-	    (totals->added_bytes > 0 || totals->new_inodes > 0)) {
-		err_set(&p->err, ERR_EXIT_FAILURE,
-			"not applied: this node's disk is nearly full; free space on it");
-		return -ENOSPC;
-	}
-	p->plan.may_fill_disk = fstat(p->plan.values, &st) == 0 &&
-				MIN((int64_t)totals->added_bytes,
-				    st.st_blocks * DEV_BSIZE) > MAX(room, 0);
-	return 0;
 }
 
 /* ---- The child process ------------------------------------------------ */
@@ -393,16 +292,18 @@ static int prepare(struct planner *p)
 		files.rlim_cur = files.rlim_max;
 		(void)setrlimit(RLIMIT_NOFILE, &files);
 	}
-	return read_report(p);
+	return checks_read_limits(p);
 }
 
 static void run_child(void *data)
 {
 	/* The second report follows the read barrier of present_open(). */
 	static int (*const steps[])(struct planner *) = {
-		prepare,       read_source, present_open,  read_report,
-		compare_trees, check_top,   check_missing, order_edits,
-		check_disk,    locks_check,
+		prepare,           read_source,
+		present_open,      checks_read_limits,
+		compare_trees,     check_top,
+		check_missing,     order_edits,
+		checks_of_cluster,
 	};
 	struct planner *p = data;
 
@@ -410,7 +311,6 @@ static void run_child(void *data)
 		p->rv = steps[i](p);
 	}
 	if (p->rv == 0) {
-		check_history(p);
 		list_changes(p);
 	}
 	errno = ENOSPC; /* For an earlier write, whose error is forgotten. */

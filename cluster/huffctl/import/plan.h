@@ -44,7 +44,7 @@ struct plan_totals {
 	uint64_t new_inodes;
 	uint64_t added_bytes;
 	uint64_t history_bytes; /* What undoing the edits needs. */
-	bool destroys;          /* A file is removed or overwritten. */
+	bool destroys;          /* A name or contents go away. */
 	/* They are destroyed, and are too large to be restored. */
 	struct plan_files unkept;
 };

@@ -6,7 +6,7 @@
  *   compare.c  decides what happens to each name, and finds the extra ones
  *   reuse.c    finds the old files whose contents other names need
  *   order.c    writes the edits, in an order that the quota allows
- *   locks.c    looks for locks on what the edits touch
+ *   checks.c   looks at the locks, the disk and the history
  *
  * They read the mount through present.c.
  */
@@ -170,4 +170,7 @@ bool order_fits(const struct source_name *name);
 
 int order_edits(struct planner *p);
 
-int locks_check(struct planner *p);
+/* Fills the report, the limits and the plan's cluster version. */
+int checks_read_limits(struct planner *p);
+
+int checks_of_cluster(struct planner *p);

@@ -344,8 +344,7 @@ static int read_first_inode(int fd, uint64_t *out)
 	const ssize_t n = read(fd, text, sizeof(text));
 
 	if (n < 0) {
-		return -ETIMEDOUT; /* The transaction is applied all the same.
-				    */
+		return -ETIMEDOUT; /* It has been applied. */
 	}
 	/* Exit frees the object. */
 	*out = (uint64_t)get_count(json_loadb(text, (size_t)n, 0, NULL),

@@ -33,7 +33,8 @@ static void pass_point(void)
 	const char *hook = getenv("TXN_HOOK");
 
 	if (point != NULL && hook != NULL &&
-	    ++*count == strtol(point, NULL, 10) && system(hook) != 0) {
+	    ++*count == strtol(point, NULL, 10) &&
+	    system(hook) != 0) { /* NOLINT(cert-env33-c) */
 		abort();
 	}
 }

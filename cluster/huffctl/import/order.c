@@ -477,11 +477,15 @@ static int move_in(struct order *o, struct source_name *name)
 	struct old_file *donor = name->donor;
 	struct plan_edit edit;
 	char held[HELD_PATH_MAX];
-	int rv = was_dir(name) ? vacate(o, name) : 0;
+	const bool moves = donor != NULL && donor->moves;
+	/* A rename between two links of one file would do nothing. */
+	int rv = was_dir(name) || (moves && name->old == donor)
+			 ? vacate(o, name)
+			 : 0;
 	const bool replaces = name->ino != 0;
 
 	edit = edit_at(TRANSACTION_MOVE, name);
-	edit.is_upload = donor == NULL || !donor->moves;
+	edit.is_upload = !moves;
 	if (rv == 0 && edit.is_upload) {
 		name->ino = add_inode(o, &edit);
 		edit.step.guard.from =

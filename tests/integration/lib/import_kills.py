@@ -31,7 +31,8 @@ def write(path, size, seed):
 def build(root):
     sizes = {"data/large": MIB + 1, "left/half": 600000, "right/half": 600000,
              "log": 500, "log.1": 600, "log.2": 700, "file": MIB + 2,
-             "dir/inner": 5000, "linked": 3000, "lost": MIB + 3, "program": 900}
+             "dir/inner": 5000, "linked": 3000, "lost": MIB + 3, "program": 900,
+             "shared": 800}
     sizes.update({f"data/{i}": 100 + i % 3 for i in range(70)})
     sizes.update({f"{side}/{i}": 50 for side in ("left", "right")
                   for i in range(3)})
@@ -61,6 +62,8 @@ def change():
     swap("program", "linked")
     write("./lost", MIB + 3, "other")
     write("./extra/file", 4000, "extra")
+    os.link("shared", "extra/link")
+    os.chmod("shared", 0o600)
 
 
 def change_randomly(seed):
@@ -73,7 +76,7 @@ def change_randomly(seed):
         if (other + "/").startswith(one + "/") or one.startswith(other + "/"):
             continue
         kind = rng.choice(["move", "swap", "swap", "replace", "wrap", "link",
-                           "copy", "write"])
+                           "copy", "write", "mode"])
         if kind == "move":
             os.rename(one, new)
         elif kind == "swap":
@@ -90,6 +93,8 @@ def change_randomly(seed):
         elif kind == "copy" and os.path.isfile(one):
             subprocess.run(["cp", one, new], check=True)
             os.unlink(one)
+        elif kind == "mode":
+            os.chmod(one, rng.choice([0o700, 0o777]))
         elif kind == "write" and os.path.isfile(one):
             write(one, rng.choice([10, 700000, MIB + 9]), step)
 

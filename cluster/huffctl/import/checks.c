@@ -1,5 +1,6 @@
 /* Compares a plan with the cluster's limits, history, disk and locks. */
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <string.h>
 #include <sys/param.h>
@@ -57,21 +58,35 @@ static uint64_t size_of(const json_t *value)
 	return (uint64_t)MAX(json_integer_value(value), 0);
 }
 
+/* Returns how much the history can take, or -1 if it records nothing. */
+static int64_t history_room(const struct planner *p)
+{
+	const json_t *undo = status_of(p, "history_undo_bytes");
+	const uint64_t spare = size_of(status_of(p, "history_spare_bytes"));
+	const uint64_t added = p->plan.totals.added_bytes;
+	char tree[sizeof(".rev/-9223372036854775807")];
+
+	if (undo != NULL && json_is_integer(status_of(p, "history_revision"))) {
+		return (int64_t)(size_of(undo) -
+				 MIN(size_of(undo), added - MIN(added, spare)));
+	}
+	/* A daemon of 0.5.0, or one that has just started, reports no more. */
+	(void)snprintf(tree, sizeof(tree), ".rev/%" PRId64,
+		       control_revision(p->args->mount));
+	return control_open(p->args->mount, tree, O_PATH) <
+			       0 /* Exit closes it. */
+		       ? -1
+		       : (int64_t)size_of(status_of(p, "history_max_bytes"));
+}
+
 /* Finds out whether the history can hold what the plan destroys. */
 static void check_history(struct planner *p)
 {
 	const struct plan_totals *totals = &p->plan.totals;
-	const json_t *undo = status_of(p, "history_undo_bytes");
-	const uint64_t spare = size_of(status_of(p, "history_spare_bytes"));
-	/* A daemon of 0.5.0 reports only its limit. */
-	uint64_t room = size_of(
-		undo != NULL ? undo : status_of(p, "history_max_bytes"));
+	const int64_t room = history_room(p);
 	char *why = p->plan.no_undo;
 
-	if (undo != NULL && totals->added_bytes > spare) {
-		room -= MIN(room, totals->added_bytes - spare);
-	}
-	if (!json_is_integer(status_of(p, "history_revision"))) {
+	if (room < 0) {
 		(void)snprintf(why, ERR_TEXT_MAX, "this node keeps no history");
 	} else if (totals->unkept.n > 0) {
 		(void)snprintf(
@@ -82,10 +97,10 @@ static void check_history(struct planner *p)
 				? "16 MiB"
 				: "--max-value-bytes",
 			totals->unkept.n, totals->unkept.example);
-	} else if (totals->history_bytes > room) {
+	} else if (totals->history_bytes > (uint64_t)room) {
 		(void)snprintf(why, ERR_TEXT_MAX,
 			       "that needs %" PRIu64
-			       " KiB of history, and there is room for %" PRIu64
+			       " KiB of history, and there is room for %" PRId64
 			       " KiB",
 			       (totals->history_bytes + 1023) / 1024,
 			       room / 1024);

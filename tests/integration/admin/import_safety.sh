@@ -301,4 +301,8 @@ for user in "" "two words" "$(printf '\377')" "$(printf %065d 0)"; do
 		limit env SUDO_USER="$user" "$HUFFCTL" put "$MNT/put" </dev/null
 done
 
+check "the node restarts without a history" restart_node --history-retention 0
+check "so nothing can be undone" exits_with 0 "keeps no history" \
+	import --delete --dry-run "$S" "$D"
+
 finish

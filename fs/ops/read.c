@@ -302,7 +302,11 @@ static void getattr_reply(struct request *r, bool confirmed)
 		page_cache_getattr_end(&fs->page_cache, r->ino, inode.size);
 	}
 	ino = r->ino;
-	reply_attr(r, &inode, past_contains(ino) ? PAST_CACHE_S : cache_s);
+	/* The root of a past tree is also a name in .rev, which may change. */
+	if (past_contains(ino) && stale_to_store(ino) != STORE_ROOT_INO) {
+		cache_s = PAST_CACHE_S;
+	}
+	reply_attr(r, &inode, cache_s);
 	inotify_note_getattr(fs->inotify, ino, true);
 }
 

@@ -305,14 +305,17 @@ static int add_extra(struct planner *p, char path[PATH_MAX], struct search dir)
 	if (rv != 0 || extra->old == NULL) {
 		return rv;
 	}
-	if (S_ISDIR(extra->old->attr.mode)) {
+	if (dir.stay != STAY_IN_WAY &&
+	    source_is_spared(&p->source, extra->old->ino)) {
+		plan_note(p, "kept", path, "");
+		return SPARED;
+	}
+	/* This comes first, because the way back up is long in a deep tree. */
+	rv = present_remove(p, extra->old, extra->path, dir.ino, dir.stay);
+	if (rv == 0 && S_ISDIR(extra->old->attr.mode)) {
 		rv = search(
 			p, path,
 			(struct search){extra->old->ino, dir.stay, NULL, ""});
-	} else if (dir.stay != STAY_IN_WAY &&
-		   source_is_spared(&p->source, extra->old->ino)) {
-		plan_note(p, "kept", path, "");
-		rv = SPARED;
 	}
 	if (rv != 0) {
 		return rv;
@@ -321,7 +324,7 @@ static int add_extra(struct planner *p, char path[PATH_MAX], struct search dir)
 		dir.known->is_touched = true;
 	}
 	DL_APPEND(p->extras, extra);
-	return present_remove(p, extra->old, extra->path, dir.ino, dir.stay);
+	return 0;
 }
 
 static void note_missing(struct planner *p, const char *path,

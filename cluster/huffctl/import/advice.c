@@ -22,11 +22,11 @@ static void warn_of_import(const struct plan_request *request,
 			plan->left_out.n, plan->left_out.example);
 	}
 	if (plan->with_acl.n > 0) {
-		output_note(WARNING
-			    "ACLs cannot be stored; %" PRIu64
-			    " files, such as \"%s\", get only the "
-			    "permissions that their ACL denies to nobody",
-			    plan->with_acl.n, plan->with_acl.example);
+		output_note(
+			WARNING
+			"ACLs cannot be stored, so the mode of \"%s\"%s allows only what the ACL denies to nobody",
+			plan->with_acl.example,
+			plan->with_acl.n > 1 ? " and others" : "");
 	}
 	if (plan->changes_access) {
 		output_note(

@@ -415,16 +415,25 @@ static int print_operands(const struct subcommand *c)
 
 static void print_subcommand(const struct subcommand *c)
 {
+	/* So many options fit into a line only in one pair of brackets. */
+	const bool is_compact = (c->options & OPTION_PLAN) == OPTION_PLAN;
+	int left =
+		c->options & ~(OPTION_PLACES | OPTION_PATH | OPTION_REQUIRED);
+	bool is_open = false;
 	int len = printf("  %s", c->name);
 
 	for (size_t i = 0; i < ARRAY_SIZE(options); i++) {
-		if ((options[i].bit & c->options & ~OPTION_PLACES) != 0) {
-			len += printf((options[i].bit & OPTION_REQUIRED) != 0
-					      ? " --%s%s"
-					      : " [--%s%s]",
-				      options[i].name,
-				      value_names[options[i].kind]);
+		const struct option_spec *o = &options[i];
+		const bool is_optional = (o->bit & left) != 0;
+
+		if ((o->bit & c->options & ~OPTION_PLACES) == 0) {
+			continue;
 		}
+		len += printf(" %s--%s%s", is_optional && !is_open ? "[" : "",
+			      o->name, value_names[o->kind]);
+		left &= ~o->bit;
+		is_open = is_compact && left != 0;
+		len += is_optional && !is_open ? printf("]") : 0;
 	}
 	len += print_operands(c);
 	if (len > SYNOPSIS_WIDTH) {

@@ -25,6 +25,9 @@ void fuzz_one(const uint8_t *data, size_t size)
 		return;
 	}
 	rv = transaction_encode(decoded.steps, decoded.n, &again, &len, NULL);
+	if (rv == 0 && decoded.claim[0] != '\0') {
+		transaction_add_claim(decoded.claim, &again, &len);
+	}
 	CHECK(rv == 0 && len == size);
 	CHECK(size == 0 || memcmp(again, data, size) == 0);
 	free(again);
@@ -61,6 +64,8 @@ static void make_seed(const char *name, unsigned first, unsigned last)
 			.name_len = 6,
 			.ttl_ms = 30000,
 			.ephemeral = true,
+			.guard.at.parent =
+				first == TRANSACTION_MAKE ? i % 2 : 0,
 		};
 	}
 	rv = transaction_encode(steps, last - first + 1, &data, &len, NULL);

@@ -102,7 +102,7 @@ const struct control_file control_files[] = {
 	{".snapshot", S_IFREG | 0400, .ops = &backup_ops, .size = BACKUP_SIZE},
 	{".watch", S_IFREG | 0600, .ops = &watch_ops},
 	{".revision", S_IFREG | 0444, .ops = &revision_ops},
-	{".txn", S_IFREG | 0200, .ops = &txn_file_ops},
+	{".txn", S_IFREG | 0600, .ops = &txn_file_ops},
 
 	{".ctl", S_IFDIR | 0555, .ops = NULL},
 	{"promote", S_IFREG | 0644, ".ctl", .ops = &change_ops,

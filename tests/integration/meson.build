@@ -53,6 +53,8 @@ quick_tests = {
   'admin/huffctl_watch': [],
   'admin/completion': [],
   'admin/import': [],
+  'faults/import_kills': [],
+  'admin/import_safety': [],
   'cluster/inotify': [],
   'faults/keeper': [],
   'faults/last_byte': [],
@@ -204,6 +206,7 @@ long_serial_tests = {
   'history_model': ['faults/history_model', [], 1800],
   'huffctl_get_long': ['admin/huffctl_get', ['100'], 300],
   'huffctl_watch_no_quorum': ['admin/huffctl_watch', ['no_quorum'], 240],
+  'import_kills_random': ['faults/import_kills', ['20'], 1800],
   'hung_disk': ['faults/hung_disk', [], 150],
   'inotify_programs': ['cluster/inotify_programs', [], 240],
   'inotify_races': ['faults/inotify_races', ['plain'], 400],
@@ -308,6 +311,7 @@ integration_depends = [
   slowsync,
   stale_lookup,
   storm,
+  txnhook,
   watch_value,
 ]
 

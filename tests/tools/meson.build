@@ -129,6 +129,13 @@ slowreply = shared_module(
   dependencies: cc.find_library('dl', required: false),
 )
 
+txnhook = shared_module(
+  'txnhook',
+  '../lib/preload/txnhook.c',
+  name_prefix: '',
+  override_options: ['b_sanitize=none'],
+)
+
 clockjump = shared_module(
   'clockjump',
   '../lib/preload/clockjump.c',

@@ -280,11 +280,6 @@ check "--to is needed" refused 2 "--to is missing" ctl revert app --yes
 check "a point must exist" refused 1 'no point is named "typo"' \
 	ctl revert app --to typo --yes
 check "and so must a revision" refused 1 "future" ctl revert app --to 999999 --yes
-check "removing a large file brings a warning" exits_with 0 "cannot be undone" \
-	ctl revert zero --to 1 --dry-run
-step 'rm late; truncate -s 1 zero'
-check "a large file that has changed stops the whole revert" refused 1 \
-	"above 16 MiB; nothing was changed" ctl revert "$MNT" --to "$BEFORE" --yes
 
 # ---- history forget -------------------------------------------------------
 

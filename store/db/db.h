@@ -52,7 +52,10 @@ struct db_config {
 	enum db_mode mode;
 	size_t cache_bytes;  /* Block cache. The record cache adds 1/8. */
 	size_t buffer_bytes; /* Memtable size. */
-	/* Keys with this first byte, unless 0, bypass the record cache. */
+	/*
+	 * Keys with this first byte, unless 0, bypass the record cache. The few
+	 * that have at most one more byte do not.
+	 */
 	uint8_t rarely_read;
 	bool rewrite_tables; /* Convert other table formats; may take 20 s. */
 	const struct logger *logger; /* NULL disables logging. */

@@ -25,7 +25,7 @@ static size_t size_of(const struct cached_record *record)
 static bool is_excluded(const struct record_cache *cache, const void *key,
 			size_t key_len)
 {
-	return cache->excluded != 0 && key_len > 0 &&
+	return cache->excluded != 0 && key_len > 2 &&
 	       *(const uint8_t *)key == cache->excluded;
 }
 

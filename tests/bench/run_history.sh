@@ -6,7 +6,7 @@
 #
 # Usage: tests/bench/run_history.sh [BUILD [ROUNDS [CHANGES]]]
 #   ROUNDS   turns of one second for each figure (default: 9)
-#   CHANGES  later changes for the second read (default: 100000)
+#   CHANGES  later changes for the second read, and removed names (default: 100000)
 #
 # The data is below $TMPDIR.
 
@@ -72,19 +72,20 @@ written_bytes() {
 	sed -n 's/^wchar: //p' "/proc/$(pid_of 7)/io"
 }
 
-# print_amplification [OPTION...]: overwrites 1,000 files 200 times each, on a
-# new node.
+# print_amplification [OPTION...]: makes twice CHANGES overwrites of 1,000 files,
+# on a new node.
 print_amplification() {
 	rm -rf "$WORK/d7"
 	{ launch_node 7 --bootstrap "$@" && node_becomes 7 leader; } >"$OUTPUT" 2>&1 ||
 		fail "a single node does not start"
 	python3 -c 'import os, sys
 files = [os.open(f"{sys.argv[1]}/{i}", os.O_WRONLY | os.O_CREAT) for i in range(1000)]
-for fd in files * 200:
-    os.pwrite(fd, os.urandom(4096), 0)' "$S" || fail "the files are not written"
-	sleep 10 # For compactions.
+for i in range(int(sys.argv[2])):
+    os.pwrite(files[i % 1000], os.urandom(4096), 0)' "$S" $((2 * changes)) ||
+	 fail "the files are not written"
+	sleep $((changes / 10000)) # For compactions.
 	echo "bytes written for each byte of 4 KiB overwrites, ${*:-by default}:" \
-		"$(written_bytes | awk '{ printf "%.1f", $1 / (200000 * 4096) }')"
+		"$(written_bytes | awk -v n="$changes" '{ printf "%.1f", $1 / (2 * n * 4096) }')"
 }
 
 seconds=1

@@ -166,12 +166,16 @@ TEST(written_and_missing_keys_are_cached, FIXTURE)
 
 TEST(rarely_read_keys_are_not_cached, FIXTURE)
 {
-	put("~k", "old");
-	expect(NULL, "~k", "old");
-	put("~k", "new");
-	expect(NULL, "~k", "new");
-	expect(NULL, "~k", "new");
+	put("~key", "old");
+	expect(NULL, "~key", "old");
+	put("~key", "new");
+	expect(NULL, "~key", "new");
+	expect(NULL, "~key", "new");
 	assert_int_equal(f.gets, 3);
+	put("~k", "short");
+	expect(NULL, "~k", "short");
+	expect(NULL, "~k", "short");
+	assert_in_range(f.gets, 3, 4);
 }
 
 TEST(the_oldest_records_are_evicted, FIXTURE)

@@ -34,7 +34,8 @@ overwrite() {
 write_history() {
 	overwrite busy 8 1 && FIRST=$(cat "$M/.revision") &&
 		FIRST_SUM=$(cksum <"$M/busy") && overwrite busy 8 55 &&
-		overwrite removed 150 1 && limit rm "$M/removed" &&
+		overwrite removed 150 1 && limit mkdir "$M/.rev/point" &&
+		limit rm "$M/removed" &&
 		stop_node_of 1 && start_cluster 1 # That deletes the inode.
 }
 
@@ -79,7 +80,22 @@ fi
 check "its disk never filled" not grep -E 'disk-full|abandoned' "$WORK/n2.log"
 check "it has a part of the history" poll has_history_above 16
 
-check "its disk grows" resize_disk 900
+check "and the named point" limit cmp "$M/.rev/point/removed" "$WORK/m2/.rev/point/removed"
+
+give_disk 3 250
+launch_node 3 --learner --join "$(address_of 1)"
+check "a node without room for the point joins" node_serves 3
+check "it lacks that tree" fails_with "Stale" limit ls "$WORK/m3/.rev/point"
+check "and suggests another member" grep "another member" "$WORK/m3/.error"
+check "so does revert" exits_with 1 "another member" \
+	limit "$HUFFCTL" revert --yes --to point "$WORK/m3"
+check "doctor says why" poll exits_with 1 "snapshot was cut" \
+	limit "$HUFFCTL" doctor --mount "$WORK/m3"
+check "it can remove the point" limit rmdir "$WORK/m3/.rev/point"
+check "it is removed itself" limit "$HUFFCTL" member remove n3 --mount "$M"
+check "and stops" stop_node_of 3
+
+check "the other one's disk grows" resize_disk 900
 check "so does its history" eval 'overwrite busy 8 30 && poll has_history_above 240'
 history_mib=$(($(status_field 2 history-bytes) >> 20))
 check "it stops" stop_node_of 2

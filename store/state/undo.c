@@ -74,8 +74,7 @@ static bool has_new_formats(const struct delta *delta)
 
 /* ---- Writing -------------------------------------------------------- */
 
-/* Counts saved bytes. The records so far may then be written without later
- * ones. */
+/* Counts saved bytes, and may write the records so far. */
 static void count(struct delta *delta, uint64_t bytes)
 {
 	struct store *store = delta->store;
@@ -403,8 +402,7 @@ void undo_save(struct delta *delta, enum family family, const struct key *key)
 
 /* ---- Contents ------------------------------------------------------- */
 
-/* Returns false only if no named point has the file with blocks up to `most`.
- */
+/* Returns false if no named point has the file in blocks, up to `most`. */
 static bool points_need(struct store *store, uint64_t ino, uint64_t most)
 {
 	const struct history_points *points = &store->history.points;
@@ -427,6 +425,35 @@ static bool points_need(struct store *store, uint64_t ino, uint64_t most)
 	return false;
 }
 
+/*
+ * Returns how much of a file a past tree can show. What an orphan has gained
+ * since its removal is in none. If that is unknown, it is the whole file.
+ */
+static uint64_t visible_bytes(struct delta *delta, const struct inode *inode)
+{
+	struct store *store = delta->store;
+	struct store_view view = store->newest;
+	struct history_event removal;
+	struct db_value value;
+	struct inode before;
+	struct key key;
+	int rv;
+
+	key_history_of(&key, HISTORY_EVENT, delta->undo.tag);
+	if (!delta->undo.is_orphan || inode->size <= INLINE_MAX ||
+	    past_get_own(store, &view, &key, &value) <= 0) {
+		return inode->size;
+	}
+	rv = history_event_decode(&removal, delta->undo.tag, value.bytes,
+				  value.len);
+	db_value_free(&value);
+	view.revision = removal.first - 1;
+	if (rv != 0 || store_getattr(store, &view, inode->ino, &before) != 0) {
+		return inode->size;
+	}
+	return MIN(inode->size, before.size);
+}
+
 /* Returns whether the disk has room for a copy. What a write replaces fits. */
 static bool has_room(struct delta *delta, uint64_t bytes)
 {
@@ -438,17 +465,18 @@ void undo_save_blocks(struct delta *delta, const struct inode *inode,
 		      uint64_t from, uint64_t end)
 {
 	struct delta_undo *undo = &delta->undo;
+	const uint64_t size = undo->tag != 0 ? visible_bytes(delta, inode) : 0;
 	uint64_t most = UINT64_MAX;
 	struct key key;
 	struct key of;
 	bool fits;
 
-	end = MIN(end, inode->size);
-	if (undo->tag == 0 || inode->size <= INLINE_MAX || from >= end) {
+	end = MIN(end, size);
+	if (size <= INLINE_MAX || from >= end) {
 		return;
 	}
 	fits = has_room(delta, MIN(end - from, HISTORY_COPY_BYTES_MAX));
-	if (inode->size > HISTORY_FILE_BYTES_MAX &&
+	if (size > HISTORY_FILE_BYTES_MAX &&
 	    (!has_new_formats(delta) || !fits ||
 	     end - from > HISTORY_COPY_BYTES_MAX)) {
 		key_block(&key, inode->ino, HISTORY_BLOCKS);
@@ -476,24 +504,23 @@ void undo_save_blocks(struct delta *delta, const struct inode *inode,
 }
 
 /* Adds the blocks to the version that the removal has filed. */
-static void enlarge_version(struct delta *delta, const struct inode *orphan)
+static void enlarge_version(struct delta *delta, uint64_t ino, uint64_t bytes)
 {
 	struct history_contents contents = {0};
 	struct db_value value;
 	struct key key;
 	int rv;
 
-	key_history_pair(&key, HISTORY_VERSION, delta->undo.tag, orphan->ino);
+	key_history_pair(&key, HISTORY_VERSION, delta->undo.tag, ino);
 	rv = past_get_own(delta->store, &delta->store->newest, &key, &value);
 	if (rv > 0) {
 		(void)history_contents_decode(&contents, value.bytes,
 					      value.len);
 		db_value_free(&value);
-		contents.bytes += orphan->size;
+		contents.bytes += bytes;
 		(void)add_contents(delta, &key, contents);
 	} else if (rv == 0) {
-		/* Pruning may have passed the removal while the file was open.
-		 */
+		/* Pruning has passed the removal while the file was open. */
 		key_history(&key, HISTORY_UNSCANNED);
 		(void)add(delta, &key, "", 0);
 	} else {
@@ -503,21 +530,26 @@ static void enlarge_version(struct delta *delta, const struct inode *orphan)
 
 bool undo_adopt_blocks(struct delta *delta, const struct inode *orphan)
 {
-	const struct history_contents contents = {.tag = delta->undo.tag,
-						  .bytes = orphan->size};
+	struct history_contents contents = {.tag = delta->undo.tag};
 	struct key key;
 
-	if (!has_new_formats(delta) || contents.tag == 0 ||
-	    orphan->size <= INLINE_MAX ||
+	if (!has_new_formats(delta) || contents.tag == 0) {
+		return false;
+	}
+	contents.bytes = visible_bytes(delta, orphan);
+	if (contents.bytes <= INLINE_MAX ||
 	    (delta->undo.recording.since == 0 &&
 	     !points_need(delta->store, orphan->ino, UINT64_MAX))) {
 		return false;
 	}
-	enlarge_version(delta, orphan);
+	delta_drop_blocks(delta, orphan->ino,
+			  (uint32_t)howmany(contents.bytes, BLOCK_SIZE),
+			  (uint32_t)howmany(orphan->size, BLOCK_SIZE));
+	enlarge_version(delta, orphan->ino, contents.bytes);
 	key_history_of(&key, HISTORY_REMOVED, orphan->ino);
 	/* These records must not be written before the orphan is deleted. */
 	delta->undo.recording.saved_bytes +=
-		add_contents(delta, &key, contents) + orphan->size;
+		add_contents(delta, &key, contents) + contents.bytes;
 	return true;
 }
 

@@ -52,7 +52,8 @@ void undo_remove(struct delta *delta, uint64_t ino);
 
 /*
  * Returns true if the history takes over the blocks of an orphan that is being
- * deleted. They then stay where they are, until pruning deletes them.
+ * deleted. They then stay where they are, until pruning deletes them, except
+ * for those that were appended after its removal.
  */
 bool undo_adopt_blocks(struct delta *delta, const struct inode *orphan);
 

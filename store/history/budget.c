@@ -8,7 +8,6 @@
 #include <sys/param.h>
 
 #include "store/base/disk.h"
-#include "store/format/version.h"
 #include "store/history/prune_i.h"
 #include "store/state/undo.h"
 
@@ -27,23 +26,13 @@ enum {
 	SHORT_SLACK_SHARE = 16,
 };
 
-static uint64_t less(uint64_t a, uint64_t b)
-{
-	return a - MIN(a, b);
-}
-
-static bool has_new_formats(const struct store *store)
-{
-	return store_cluster_version(store) >= CLUSTER_VERSION_REMOVED_FILES;
-}
-
 bool budget_is_on(const struct history *history)
 {
 	const struct store *store = history->store;
 
 	return history->horizon != 0 &&
 	       store->config.history.retention_ms != 0 &&
-	       (has_new_formats(store) ||
+	       (has_new_formats(history) ||
 		!atomic_load(&store->history.lacks_space));
 }
 
@@ -78,7 +67,7 @@ struct budget budget_measure(const struct history *history)
 	const struct history_limits *limits = &store->config.history;
 	const struct history_kept *kept = &history->kept;
 	const uint64_t free_bytes = undo_check_space(store, database);
-	const uint64_t disk = limits->bytes == 0 && has_new_formats(store)
+	const uint64_t disk = limits->bytes == 0 && has_new_formats(history)
 				      ? disk_size_bytes(database->dir)
 				      : 0;
 	struct budget b = {.bytes = history_bytes(history)};

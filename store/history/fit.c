@@ -6,8 +6,7 @@
 #include <sys/param.h>
 
 #include "store/base/disk.h"
-#include "store/history/history.h"
-#include "store/state/store_i.h"
+#include "store/history/prune_i.h"
 
 enum {
 	MEMORY_BYTES = 8 * 1024 * 1024, /* For the cache, and for writes. */
@@ -15,11 +14,6 @@ enum {
 	/* For a compaction of the copy, and one of the original. */
 	WORKING_BYTES = 256 * 1024 * 1024,
 };
-
-static uint64_t less(uint64_t a, uint64_t b)
-{
-	return a - MIN(a, b);
-}
 
 /*
  * Returns an upper bound on the size of the tables without a history. The usage

@@ -12,7 +12,6 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "store/format/version.h"
 #include "store/history/prune_i.h"
 #include "store/state/past.h"
 
@@ -28,11 +27,6 @@ struct task {
 	int64_t now_ns;
 	bool is_copy; /* For history_shrink(). */
 };
-
-static bool has_new_formats(const struct history *h)
-{
-	return store_cluster_version(h->store) >= CLUSTER_VERSION_REMOVED_FILES;
-}
 
 /* ---- Writing -------------------------------------------------------- */
 
@@ -196,11 +190,11 @@ static void thin(struct prune *p, const struct budget *b)
 	const struct history *h = p->history;
 	struct history_kept *kept = &p->kept;
 	uint64_t hourly = kept->hourly_bytes;
-	uint64_t recent = b->bytes - MIN(b->bytes, b->named + hourly);
+	uint64_t recent = less(b->bytes, b->named + hourly);
 
 	if (b->exempts_last) {
 		hourly -= kept->more.removed_bytes;
-		recent -= MIN(recent, kept->more.last_bytes);
+		recent = less(recent, kept->more.last_bytes);
 	}
 	if (kept->horizon == h->revision || hourly > recent) {
 		drop_oldest_hours(kept,
@@ -249,48 +243,80 @@ static struct budget measure(struct history *h)
 	return b;
 }
 
+/*
+ * Sets *b to the budget, which the last change of each path may enlarge, and
+ * drops contents if that is exceeded. Returns their size.
+ */
+static int64_t drop_contents(struct prune *p, struct budget *b)
+{
+	struct history *h = p->history;
+	struct versions *versions = NULL;
+	int64_t rv = has_new_formats(h) ? versions_read(p, &versions) : 0;
+
+	h->kept.more.last_bytes = p->kept.more.last_bytes;
+	*b = measure(h);
+	if (rv == 0 && versions != NULL && budget_is_exceeded(b, 0)) {
+		rv = versions_drop(p, versions, b);
+	}
+	free(versions);
+	return rv;
+}
+
 /* Returns 1 if it has given up something, or 0. */
 static int cut(struct prune *p, const struct task *task)
 {
-	struct history *h = p->history;
 	const uint64_t whole = p->kept.more.whole;
-	struct versions *versions = NULL;
-	int64_t dropped = 0;
+	enum history_loss loss = HISTORY_LOSS_BUSY;
 	struct budget b;
-	int rv = has_new_formats(h) ? versions_read(p, &versions) : 0;
+	const int64_t dropped = drop_contents(p, &b);
 
-	h->kept.more.last_bytes = p->kept.more.last_bytes;
-	b = measure(h);
-	if (rv == 0 && versions != NULL && budget_is_exceeded(&b, 0)) {
-		dropped = versions_drop(p, versions, &b);
-		rv = (int)MIN(dropped, 0);
+	if (dropped < 0 || !budget_is_exceeded(&b, 0)) {
+		return (int)dropped;
 	}
-	free(versions);
-	if (rv != 0 || !budget_is_exceeded(&b, 0)) {
-		return rv;
-	}
-	b.bytes -= MIN(b.bytes, (uint64_t)dropped);
+	b.bytes = less(b.bytes, (uint64_t)dropped);
 	if (budget_is_exceeded(&b, 0)) {
 		thin(p, &b);
+		loss = b.is_short ? HISTORY_LOSS_DISK : HISTORY_LOSS_SIZE;
 	}
 	if (p->kept.more.whole != whole) {
 		/* With the default limit, only the disk forces that. */
-		b.is_short |= h->store->config.history.bytes == 0;
-	} else if (!budget_is_exceeded(&b, 0)) {
-		note_loss(p, task, HISTORY_LOSS_BUSY);
-		return 1;
+		loss = b.is_short || p->history->store->config.history.bytes ==
+					       0
+			       ? HISTORY_LOSS_DISK
+			       : HISTORY_LOSS_SIZE;
 	}
-	note_loss(p, task, b.is_short ? HISTORY_LOSS_DISK : HISTORY_LOSS_SIZE);
+	note_loss(p, task, loss);
 	return 1;
 }
 
 /* ---- Choosing ------------------------------------------------------- */
 
-/* Returns 1 if something else than a limit calls for a scan, or 0. */
-static int wants_scan(struct prune *p, const struct task *task,
-		      const struct budget *b)
+/* Records the losses that no cut decides. Returns true if there is one. */
+static bool record_losses(struct prune *p, const struct task *task,
+			  const struct budget *b)
 {
 	struct history *h = p->history;
+
+	if (h->points.forgotten > MAX(h->kept.horizon, h->kept.more.whole)) {
+		p->kept.more.loss = HISTORY_LOSS_NONE;
+	}
+	if (has_new_formats(h) && h->kept.scanned == h->points.index + 1 &&
+	    (task->is_copy ? b->named > b->limit_bytes : b->points_block)) {
+		drop_points(p, task);
+		return true;
+	}
+	if (atomic_exchange(&h->store->history.has_skipped, false)) {
+		p->kept.more.whole = h->revision;
+		note_loss(p, task, HISTORY_LOSS_DISK);
+		return true;
+	}
+	return false;
+}
+
+/* Returns 1 if something other than the size calls for a scan, or 0. */
+static int wants_scan(struct history *h, const struct task *task,
+		      const struct budget *b)
+{
 	struct db_value value;
 	struct key key;
 	int rv;
@@ -299,66 +325,72 @@ static int wants_scan(struct prune *p, const struct task *task,
 	rv = past_get_own(h->store, h->view, &key, &value);
 	if (rv > 0) {
 		db_value_free(&value);
-		batch_delete_record(p->batch, FAMILY_HISTORY, &key);
 	}
-	if (h->points.forgotten > MAX(h->kept.horizon, h->kept.more.whole)) {
-		p->kept.more.loss = HISTORY_LOSS_NONE;
+	if (rv != 0 || h->kept.scanned != h->points.index + 1) {
+		return rv < 0 ? rv : 1;
 	}
-	if (has_new_formats(h) && h->kept.scanned == h->points.index + 1 &&
-	    (task->is_copy ? b->named > b->limit_bytes : b->points_block)) {
-		drop_points(p, task);
-		return 1;
-	}
-	if (atomic_exchange(&h->store->history.has_skipped, false)) {
-		p->kept.more.whole = h->revision;
-		note_loss(p, task, HISTORY_LOSS_DISK);
-		return 1;
-	}
-	return rv != 0 ? rv : h->kept.scanned != h->points.index + 1;
+	return budget_is_on(h) ? has_expired(h, task->age)
+			       : has_leftovers(h, b);
 }
 
 /*
- * Saves what is to be kept. Returns 1 if a scan is due, or 0. A scan may show
- * that less must go, so it precedes a cut if anything else calls for one.
+ * Sets the horizon and the hours in p->kept. Returns 1 if a scan is due, or 0.
+ * A scan may show that less must go, so one that is due precedes a cut.
  */
-static int choose(struct prune *p, const struct task *task)
+static int give_up(struct prune *p, const struct task *task, bool is_due,
+		   bool is_full)
 {
 	struct history *h = p->history;
 	struct history_kept *kept = &p->kept;
-	const struct budget b = measure(h);
-	const bool is_on = budget_is_on(h);
-	int is_due = wants_scan(p, task, &b);
+	const bool has_just_scanned = h->store->history.has_just_scanned;
 	int rv;
 
-	if (is_due == 0) {
-		is_due = is_on ? has_expired(h, task->age)
-			       : has_leftovers(h, &b);
-	}
-	if (is_due < 0 || (is_due == 0 && b.bytes <= b.most)) {
-		return is_due;
+	if (!budget_is_on(h)) {
+		kept->horizon = h->revision;
+		kept->n_hours = 0;
+		return 1;
 	}
 	/* Only a scan tells what the named points have come to need. */
-	is_due = is_due || !is_on ||
-		 (h->points.n > 0 && !h->store->history.has_just_scanned);
-	kept->horizon = is_on ? h->horizon : h->revision;
-	kept->n_hours = 0;
-	rv = is_on ? history_list_hours(h, &kept->hours, &kept->n_hours) : 0;
-	if (rv == 0 && is_on && is_due) {
+	is_due = is_due || (h->points.n > 0 && !has_just_scanned);
+	kept->horizon = h->horizon;
+	rv = history_list_hours(h, &kept->hours, &kept->n_hours);
+	if (rv == 0 && is_due) {
 		rv = expire(p, task->age);
 	}
-	if (rv == 0 && b.bytes > b.most && is_on &&
-	    (!is_due || h->store->history.has_just_scanned)) {
+	if (rv == 0 && is_full && (!is_due || has_just_scanned)) {
 		rv = cut(p, task);
-		is_due |= rv > 0;
 	}
 	while (kept->n_hours > 0 &&
 	       kept->hours[kept->n_hours - 1].revision >= kept->horizon) {
 		kept->n_hours--;
 	}
-	if (rv < 0) {
-		return rv;
+	return rv != 0 ? rv : is_due;
+}
+
+/* Saves what is to be kept. Returns 1 if a scan is due, or 0. */
+static int choose(struct prune *p, const struct task *task)
+{
+	const struct budget b = measure(p->history);
+	const bool is_full = b.bytes > b.most;
+	int is_due = record_losses(p, task, &b)
+			     ? 1
+			     : wants_scan(p->history, task, &b);
+	struct key request;
+	int rv;
+
+	if (is_due < 0 || (is_due == 0 && !is_full)) {
+		return is_due;
 	}
-	rv = save(p, is_due ? 0 : kept->scanned);
+	is_due = give_up(p, task, is_due > 0, is_full);
+	if (is_due < 0) {
+		return is_due;
+	}
+	if (is_due > 0 && has_new_formats(p->history)) {
+		/* The record below takes its place, in the same write. */
+		key_history(&request, HISTORY_UNSCANNED);
+		batch_delete_record(p->batch, FAMILY_HISTORY, &request);
+	}
+	rv = save(p, is_due > 0 ? 0 : p->kept.scanned);
 	return rv != 0 ? rv : is_due;
 }
 

@@ -5,8 +5,21 @@
  */
 #pragma once
 
+#include "store/format/version.h"
 #include "store/history/history.h"
 #include "store/state/store_i.h"
+
+/* Subtracts, but not below 0. */
+static inline uint64_t less(uint64_t a, uint64_t b)
+{
+	return a > b ? a - b : 0;
+}
+
+static inline bool has_new_formats(const struct history *history)
+{
+	return store_cluster_version(history->store) >=
+	       CLUSTER_VERSION_REMOVED_FILES;
+}
 
 /* One call, which works on one view of the database. */
 struct prune {

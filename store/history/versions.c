@@ -1,5 +1,6 @@
 /*
- * Chooses the contents that a full history gives up, in this order:
+ * Chooses the contents that a full history gives up. A version that would not
+ * fit even alone goes in any case, and then, in this order:
  *
  *   1. Old versions at the paths that have the most, oldest first. A path keeps
  *      its last version, and its largest: a program may have started anew in
@@ -26,6 +27,7 @@ enum {
 struct version {
 	uint64_t revision;
 	uint64_t bytes;
+	bool is_oversized;
 };
 
 struct path {
@@ -152,7 +154,7 @@ static void add(struct prune *p, struct versions *v, const struct key *key,
 	}
 	/* One rename can change a file and remove another. */
 	if (path->last.revision != revision) {
-		path->last = (struct version){revision, 0};
+		path->last = (struct version){.revision = revision};
 		path->count++;
 	}
 	path->last.bytes += contents.bytes;
@@ -184,6 +186,34 @@ static int busiest_first(const void *a, const void *b)
 	const struct path *y = *(struct path *const *)b;
 
 	return compare_ids(&y->count, &x->count);
+}
+
+/*
+ * Flags a version that can never fit, and returns its size, or else 0. If it is
+ * larger than all that the named points leave, it belongs to one of them.
+ */
+static uint64_t check_oversized(struct version *version, const struct budget *b)
+{
+	version->is_oversized = version->bytes > less(b->most, b->named) &&
+				version->bytes <= b->bytes - b->named;
+	return version->is_oversized ? version->bytes : 0;
+}
+
+static uint64_t plan_oversized(struct versions *v, const struct budget *budget)
+{
+	uint64_t planned = 0;
+
+	for (struct path *path = v->paths; path < v->paths + PATHS_MAX;
+	     path++) {
+		if (path->count == 0) {
+			continue;
+		}
+		planned += check_oversized(&path->last, budget);
+		if (path->largest.revision != path->last.revision) {
+			planned += check_oversized(&path->largest, budget);
+		}
+	}
+	return planned;
 }
 
 /* Shares `bytes` out among the paths, and returns what they can give. */
@@ -220,16 +250,20 @@ static void drop(struct prune *p, struct versions *v, const struct key *key,
 {
 	const uint64_t revision = key_history_number(key, 0);
 	struct path *path = find(v, contents.path);
-	const bool is_old = path->hash == contents.path &&
-			    revision != path->last.revision &&
-			    revision != path->largest.revision;
+	const struct version *kept =
+		revision == path->last.revision ? &path->last : &path->largest;
+	const bool is_known = path->hash == contents.path;
+	const bool is_old = is_known && revision != kept->revision;
 	uint64_t *left = is_old ? &path->to_drop : &v->to_drop;
 	struct key mark;
 
-	if (*left == 0 || contents.bytes < (is_old ? 1 : v->cheap_below)) {
-		return;
+	if (!is_known || is_old || !kept->is_oversized) {
+		if (*left == 0 ||
+		    contents.bytes < (is_old ? 1 : v->cheap_below)) {
+			return;
+		}
+		*left = less(*left, contents.bytes);
 	}
-	*left -= MIN(*left, contents.bytes);
 	v->dropped += contents.bytes;
 	if (!is_old) {
 		p->kept.more.whole = MAX(p->kept.more.whole, revision);
@@ -243,15 +277,17 @@ int64_t versions_drop(struct prune *p, struct versions *v,
 		      const struct budget *budget)
 {
 	const uint64_t excess = budget->bytes - budget->target;
-	const uint64_t room =
-		budget->target - MIN(budget->target, budget->named);
+	const uint64_t room = less(budget->target, budget->named);
 	const uint64_t cheap = MIN(room, budget->limit_bytes) / CHEAP_SHARE;
-	const uint64_t planned = plan_old(v, excess, cheap);
-	const uint64_t left = v->bytes - planned;
+	uint64_t planned = plan_oversized(v, budget);
 	int rv;
 
+	if (budget_is_exceeded(budget, planned)) {
+		planned += plan_old(v, excess - planned, cheap);
+	}
 	if (!budget->exempts_last && budget_is_exceeded(budget, planned)) {
-		v->to_drop = MIN(excess - planned, left - MIN(left, room / 2));
+		v->to_drop = MIN(excess - planned,
+				 less(v->bytes - planned, room / 2));
 		v->cheap_below = sizes_cheap_below(&v->last, cheap);
 	}
 	rv = visit_all(p, v, drop);

@@ -53,8 +53,7 @@ enum history_kind {
 	HISTORY_DROPPED = 'd',
 	/* Inode: a removed file whose blocks are still in FAMILY_DATA. */
 	HISTORY_REMOVED = 'o',
-	/* 0: the value is the revision before which named points are missing.
-	 */
+	/* 0: holds the revision before which named points are missing. */
 	HISTORY_POINTS_FROM = 'p',
 	/* Revision: the times of the events may go backwards there. */
 	HISTORY_STEP = 's',
@@ -127,8 +126,7 @@ struct history_event {
 	int64_t time_ns;
 	uint64_t node_id; /* May be 0. */
 	uint32_t uid;     /* May be STORE_UID_UNKNOWN. */
-	/* If this node's clock was well past time_ns: a little after its time.
-	 */
+	/* A little after this node's time, if that was well past time_ns. */
 	int64_t seen_ns;
 	char claim[EVENT_CLAIM_MAX + 1]; /* Unverified; may be empty. */
 };
@@ -179,8 +177,7 @@ struct history_kept {
 
 	/* All 0, and not encoded, below CLUSTER_VERSION_REMOVED_FILES. */
 	struct history_kept_more {
-		/* What the last change of each path needs, if it is measured.
-		 */
+		/* What the last change of each path needs; 0 after a scan. */
 		uint64_t last_bytes;
 		uint64_t removed_bytes; /* Removed files in hourly_bytes. */
 		uint64_t whole;         /* See history_status. */

@@ -13,8 +13,8 @@
 #include "store/state/store_i.h"
 
 #define HOUR_NS ((int64_t)HISTORY_HOUR_S * 1000000000)
-#define FUTURE_NS                                                              \
-	(HOUR_NS / 60) /* A leader's clock may well be ahead by less. */
+/* A leader's clock may well be ahead by less than this. */
+#define FUTURE_NS (HOUR_NS / 60)
 
 struct search {
 	struct history *history;
@@ -22,8 +22,7 @@ struct search {
 	int64_t future_ns;
 	uint64_t first;   /* All events up to it happened by that time. */
 	uint64_t last;    /* No later one did. */
-	int64_t until_ns; /* The end of the tree `first`; INT64_MAX if unknown.
-			   */
+	int64_t until_ns; /* When `first` ended; INT64_MAX if unknown. */
 };
 
 static int get_time(struct search *s, uint64_t revision, bool is_latest,
@@ -171,8 +170,7 @@ int history_list_hours(struct history *history, struct history_hour **hours,
 	const int64_t now_ns = clock_realtime_ns();
 	struct search s = {history, .future_ns = now_ns + FUTURE_NS,
 			   .first = history->horizon};
-	/* With no time for the horizon, the first search only finds the next.
-	 */
+	/* If the horizon has no time, the first search only finds the next. */
 	int64_t from_ns = history->horizon_ns < s.future_ns
 				  ? history->horizon_ns
 				  : -HOUR_NS;

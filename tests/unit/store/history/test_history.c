@@ -678,6 +678,47 @@ TEST(a_file_that_was_open_past_the_retention_ends_too, FIXTURE)
 	assert_int_equal(size_of(f), 0);
 }
 
+TEST(a_temporary_file_without_a_name_leaves_no_contents, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "");
+
+	assert_int_equal(fixture_unlink(f, ROOT, "a"), 0);
+	fill(f, ino, 500000, 'a');
+	fill(f, ino, 500000, 'b');
+	fixture_sweep(f);
+	assert_int_equal(count_records(f, FAMILY_HISTORY, HISTORY_BLOCK), 0);
+	assert_int_equal(count_records(f, FAMILY_DATA, 0), 0);
+	assert_in_range(size_of(f), 1, 2000);
+}
+
+TEST(what_is_appended_to_a_removed_file_is_not_kept, FIXTURE)
+{
+	const uint64_t size = 2 * BLOCK_SIZE + 1;
+	const uint64_t ino = fixture_create(f, ROOT, "log", "");
+	uint64_t longer;
+	uint64_t before;
+
+	fill(f, ino, 2 * size, 'a');
+	longer = store_revision(f->store);
+	assert_int_equal(fixture_resize(f, ino, size), 0);
+	(void)fixture_create(f, ROOT, "new", "");
+	before = store_revision(f->store);
+	assert_int_equal(fixture_rename(f, ROOT, "new", ROOT, "log", 0), 0);
+	assert_int_equal(fixture_write(f, ino, size, "b", 1, 0), 0);
+	assert_int_equal(fixture_write(f, ino, GIB - 1, "b", 1, 0), 0);
+	assert_int_equal(fixture_write(f, ino, size - 1, "cc", 2, 0), 0);
+	fixture_sweep(f);
+	assert_int_equal(count_records(f, FAMILY_HISTORY, HISTORY_UNSCANNED),
+			 0);
+	assert_int_equal(count_records(f, FAMILY_DATA, 0), 3);
+	assert_in_range(size_of(f), size, 4 * size);
+	assert_int_equal(byte_at(f, before, "log", 0), 'a');
+	assert_int_equal(byte_at(f, before, "log", size - 1), 'a');
+	assert_int_equal(byte_at(f, longer, "log", size), 'a');
+	assert_int_equal(byte_at(f, longer, "log", 2 * size - 1), 'a');
+	assert_int_equal(fsck_verify(f->store), 0);
+}
+
 TEST(a_large_file_is_lost_only_to_a_huge_truncation, FIXTURE)
 {
 	const uint64_t mark = HISTORY_FILE_BYTES_MAX;
@@ -805,6 +846,29 @@ TEST(a_removal_above_an_explicit_limit_leaves_the_rest, FIXTURE)
 	assert_int_equal(byte_at(f, early, "a", 49999), 'a');
 }
 
+TEST(a_file_that_can_never_fit_pushes_out_nothing, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "edited", "");
+	struct history_status status;
+	uint64_t early;
+	uint64_t before;
+
+	fill(f, ino, 500000, 'a');
+	reopen(f, (struct history_limits){100 * HOUR_MS, 4 * MIB, 0});
+	fill(f, fixture_create(f, ROOT, "removed", ""), 500000, 'r');
+	early = remove_file(f, "removed");
+	fill(f, ino, 500000, 'b');
+	fill(f, ino, 500000, 'c');
+	(void)create_sparse(f, "huge", GIB, 'h');
+	before = remove_file(f, "huge");
+	status = prune(f);
+	assert_int_equal(status.loss, HISTORY_LOSS_SIZE);
+	assert_int_equal(status.whole, before + 1);
+	assert_int_equal(byte_at(f, before, "huge", 0), -EFBIG);
+	assert_int_equal(byte_at(f, early, "removed", 0), 'r');
+	assert_int_equal(byte_at(f, early, "edited", 0), 'a');
+}
+
 TEST(a_nearly_full_disk_leaves_a_small_history_alone, FIXTURE)
 {
 	const uint64_t ino = fixture_create(f, ROOT, "a", "");
@@ -917,6 +981,23 @@ TEST(small_files_that_are_saved_by_rename_count_as_one_path, FIXTURE)
 	assert_int_equal(byte_at(f, before, "removed", 0), 'r');
 	assert_int_equal(byte_at(f, first, "a", 0), -EFBIG);
 	assert_int_equal(byte_at(f, store_revision(f->store) - 1, "a", 0), 's');
+}
+
+TEST(a_removal_that_a_named_point_holds_outlasts_a_busy_file, FIXTURE)
+{
+	const uint64_t database = fixture_create(f, ROOT, "db", "");
+	uint64_t before;
+
+	reopen(f, (struct history_limits){100 * HOUR_MS, 2 * MIB, 0});
+	(void)create_sparse(f, "large", 16 * MIB, 'l');
+	assert_int_equal(point(f, COMMAND_ADD_POINT, "p"), 0);
+	commit(f, database, 'x');
+	before = remove_file(f, "large");
+	for (int i = 0; i < 100; i++) {
+		commit(f, database, 'x');
+	}
+	assert_int_equal(prune(f).loss, HISTORY_LOSS_BUSY);
+	assert_int_equal(byte_at(f, before, "large", 0), 'l');
 }
 
 TEST(a_removed_database_outlasts_the_busy_one_in_its_place, FIXTURE)

@@ -22,6 +22,7 @@ enum {
 	/*
 	 * From CLUSTER_VERSION_REMOVED_FILES on, a larger file is saved too,
 	 * unless one command truncates or replaces more than this much of it.
+	 * On a full disk, HISTORY_FILE_BYTES_MAX takes its place.
 	 */
 	HISTORY_COPY_BYTES_MAX = 128 * 1024 * 1024,
 	/* About what a change costs, besides its path and contents. */

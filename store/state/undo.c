@@ -477,8 +477,9 @@ void undo_save_blocks(struct delta *delta, const struct inode *inode,
 	}
 	fits = has_room(delta, MIN(end - from, HISTORY_COPY_BYTES_MAX));
 	if (size > HISTORY_FILE_BYTES_MAX &&
-	    (!has_new_formats(delta) || !fits ||
-	     end - from > HISTORY_COPY_BYTES_MAX)) {
+	    (!has_new_formats(delta) ||
+	     end - from > (fits ? HISTORY_COPY_BYTES_MAX
+				: HISTORY_FILE_BYTES_MAX))) {
 		key_block(&key, inode->ino, HISTORY_BLOCKS);
 		undo_save(delta, FAMILY_DATA, &key);
 		/* It may have been small enough at an earlier revision. */

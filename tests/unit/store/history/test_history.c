@@ -896,6 +896,22 @@ TEST(a_full_disk_copies_no_large_truncation_and_says_so, FIXTURE)
 	assert_int_equal(prune(f).whole, before + 1);
 }
 
+TEST(a_full_disk_copies_a_moderate_truncation_for_a_named_point, FIXTURE)
+{
+	const uint64_t size = 100 * MIB;
+	const uint64_t ino = create_sparse(f, "a", size, 'a');
+	const uint64_t named = store_revision(f->store);
+
+	assert_int_equal(point(f, COMMAND_ADD_POINT, "p"), 0);
+	use_default_limit(f, 20 * GIB, 10 * MIB);
+	assert_int_equal(fixture_resize(f, ino, size - HISTORY_FILE_BYTES_MAX),
+			 0);
+	(void)prune(f);
+	assert_int_equal(byte_at(f, named, "a", size - 1), 'a');
+	assert_int_equal(fixture_resize(f, ino, 0), 0);
+	assert_int_equal(byte_at(f, named, "a", 0), -EFBIG);
+}
+
 TEST(a_copy_for_a_small_disk_gives_up_named_points_last, FIXTURE)
 {
 	struct history_status status;

@@ -140,6 +140,7 @@ enum history_loss {
 	HISTORY_LOSS_DISK = 3, /* The disk was short of space. */
 	/* It came in a snapshot that was cut to fit the receiver's disk. */
 	HISTORY_LOSS_SNAPSHOT = 4,
+	HISTORY_LOSS_TRUNCATION = 5, /* See HISTORY_COPY_BYTES_MAX. */
 };
 
 struct history_status {

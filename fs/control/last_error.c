@@ -369,7 +369,7 @@ static const char *past_reason(int status)
 	case -EFBIG:
 		return "these contents are no longer kept: the file was overwritten often, "
 		       "the history was full, or more than 128 MiB were truncated at once (below cluster version 6: "
-		       "the file was larger than 16 MiB)";
+		       "the file was larger than 16 MiB); another member may keep more";
 	default:
 		return NULL;
 	}

@@ -89,6 +89,10 @@ const struct problem_loss problem_losses[PROBLEM_LOSSES] = {
 	[HISTORY_LOSS_SNAPSHOT] =
 		{"snapshot", "a snapshot was cut to fit the disk",
 		 "Give this node a larger disk. Another member may keep more."},
+	[HISTORY_LOSS_TRUNCATION] =
+		{"truncation",
+		 "more than 128 MiB of a file were truncated at once",
+		 "Only that file lost its past. Remove or rename such a file instead."},
 };
 
 void problem_set(struct problem *p, enum problem_kind kind, const char *format,

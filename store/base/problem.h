@@ -82,7 +82,7 @@ const char *problem_remedy(const struct problem *p);
 enum problem_kind problem_kind_of(const char *line);
 
 /* A loss of history is no problem of .health, because it outlasts its cause. */
-enum { PROBLEM_LOSSES = 5 }; /* The values of enum history_loss. */
+enum { PROBLEM_LOSSES = 6 }; /* The values of enum history_loss. */
 extern const struct problem_loss {
 	const char *keyword; /* Stable, like those of problems. */
 	const char *reason;

@@ -249,7 +249,7 @@ static void code_kept_more(struct codec *c, struct history_kept_more *more)
 	codec_u64(c, &more->whole);
 	codec_u64(c, &more->loss);
 	codec_i64(c, &more->loss_ns);
-	codec_require(c, more->loss <= HISTORY_LOSS_SNAPSHOT &&
+	codec_require(c, more->loss <= HISTORY_LOSS_TRUNCATION &&
 				 memcmp(more, &none, sizeof(none)) != 0);
 }
 

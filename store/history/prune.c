@@ -19,6 +19,8 @@ enum {
 	HOURS_SHARE = 4, /* The part of the hourly points that goes at once. */
 	BATCH_RECORDS = 256, /* Entries wait for one such batch. */
 	NS_PER_MS = 1000000,
+	PURGE_OFF_MS = HISTORY_HOUR_S * 1000,
+	PURGE_ON_MS = 12 * PURGE_OFF_MS,
 };
 
 /* What one call is to do. */
@@ -123,20 +125,23 @@ static int has_expired(struct history *h, struct age_limit age)
 }
 
 /*
- * With the history off, changes are still saved if a named point may need them.
- * Returns true once an hour while some may not be needed.
+ * Returns true from time to time, for records that no expiry points to. With
+ * the history off, changes are still saved if a named point may need them. With
+ * it on, a file may be closed just as a scan passes its removal.
  */
 static bool has_leftovers(struct history *h, const struct budget *b)
 {
 	struct store_history *history = &h->store->history;
+	const bool is_on = budget_is_on(h);
+	const bool is_first = history->purge_run_ms == 0;
 
 	if (b->bytes == b->named ||
 	    history->ages.run_ms < history->purge_run_ms) {
 		return false;
 	}
 	history->purge_run_ms =
-		history->ages.run_ms + HISTORY_HOUR_S * INT64_C(1000);
-	return true;
+		history->ages.run_ms + (is_on ? PURGE_ON_MS : PURGE_OFF_MS);
+	return !is_on || !is_first; /* A large history is slow to scan. */
 }
 
 /* Stops at the first young event, whatever times the later ones have. */
@@ -266,6 +271,7 @@ static int64_t drop_contents(struct prune *p, struct budget *b)
 static int cut(struct prune *p, const struct task *task)
 {
 	const uint64_t whole = p->kept.more.whole;
+	const bool is_automatic = p->history->store->config.history.bytes == 0;
 	enum history_loss loss = HISTORY_LOSS_BUSY;
 	struct budget b;
 	const int64_t dropped = drop_contents(p, &b);
@@ -280,10 +286,8 @@ static int cut(struct prune *p, const struct task *task)
 	}
 	if (p->kept.more.whole != whole) {
 		/* With the default limit, only the disk forces that. */
-		loss = b.is_short || p->history->store->config.history.bytes ==
-					       0
-			       ? HISTORY_LOSS_DISK
-			       : HISTORY_LOSS_SIZE;
+		loss = b.is_short || is_automatic ? HISTORY_LOSS_DISK
+						  : HISTORY_LOSS_SIZE;
 	}
 	note_loss(p, task, loss);
 	return 1;
@@ -296,6 +300,8 @@ static bool record_losses(struct prune *p, const struct task *task,
 			  const struct budget *b)
 {
 	struct history *h = p->history;
+	struct store_history *history = &h->store->history;
+	uint64_t skipped = atomic_load(&history->skipped_revision);
 
 	if (h->points.forgotten > MAX(h->kept.horizon, h->kept.more.whole)) {
 		p->kept.more.loss = HISTORY_LOSS_NONE;
@@ -305,9 +311,13 @@ static bool record_losses(struct prune *p, const struct task *task,
 		drop_points(p, task);
 		return true;
 	}
-	if (atomic_exchange(&h->store->history.has_skipped, false)) {
-		p->kept.more.whole = h->revision;
-		note_loss(p, task, HISTORY_LOSS_DISK);
+	if (skipped != 0 && skipped <= h->revision &&
+	    atomic_compare_exchange_strong(&history->skipped_revision, &skipped,
+					   0)) {
+		p->kept.more.whole = MAX(p->kept.more.whole, skipped);
+		note_loss(
+			p, task,
+			(enum history_loss)atomic_load(&history->skipped_loss));
 		return true;
 	}
 	return false;
@@ -329,8 +339,10 @@ static int wants_scan(struct history *h, const struct task *task,
 	if (rv != 0 || h->kept.scanned != h->points.index + 1) {
 		return rv < 0 ? rv : 1;
 	}
-	return budget_is_on(h) ? has_expired(h, task->age)
-			       : has_leftovers(h, b);
+	if (has_leftovers(h, b)) {
+		return 1;
+	}
+	return budget_is_on(h) ? has_expired(h, task->age) : 0;
 }
 
 /*

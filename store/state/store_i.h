@@ -98,7 +98,10 @@ struct store_history {
 	/* Written by the apply thread and by pruning. */
 	atomic_bool lacks_space;
 	atomic_uint_fast64_t spare_bytes; /* Until it would. */
-	atomic_bool has_skipped;          /* Contents, for lack of space. */
+	/* The last change whose contents were not saved, until pruning notes
+	 * it. */
+	atomic_uint_fast64_t skipped_revision;
+	atomic_int skipped_loss; /* An enum history_loss. */
 	atomic_uint_fast64_t bytes;
 	atomic_int_fast64_t seen_ns; /* A copy of ages.seen_ns. */
 	atomic_int_fast64_t now_ns;  /* The time of the last pruning. */

@@ -464,6 +464,7 @@ static bool has_room(struct delta *delta, uint64_t bytes)
 void undo_save_blocks(struct delta *delta, const struct inode *inode,
 		      uint64_t from, uint64_t end)
 {
+	struct store_history *history = &delta->store->history;
 	struct delta_undo *undo = &delta->undo;
 	const uint64_t size = undo->tag != 0 ? visible_bytes(delta, inode) : 0;
 	uint64_t most = UINT64_MAX;
@@ -488,7 +489,13 @@ void undo_save_blocks(struct delta *delta, const struct inode *inode,
 	if (!fits && undo->recording.since != 0) {
 		key_history_pair(&key, HISTORY_DROPPED, inode->ino, undo->tag);
 		put(delta, &key, "", 0);
-		atomic_store(&delta->store->history.has_skipped, true);
+	}
+	if (has_new_formats(delta) && undo->recording.since != 0 &&
+	    (!fits || most != UINT64_MAX)) {
+		atomic_store(&history->skipped_loss,
+			     fits ? HISTORY_LOSS_TRUNCATION
+				  : HISTORY_LOSS_DISK);
+		atomic_store(&history->skipped_revision, undo->tag);
 	}
 	if ((!fits || undo->recording.since == 0) &&
 	    !points_need(delta->store, inode->ino, most)) {

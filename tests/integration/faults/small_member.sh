@@ -85,12 +85,17 @@ check "and the named point" limit cmp "$M/.rev/point/removed" "$WORK/m2/.rev/poi
 give_disk 3 250
 launch_node 3 --learner --join "$(address_of 1)"
 check "a node without room for the point joins" node_serves 3
-check "it lacks that tree" fails_with "Stale" limit ls "$WORK/m3/.rev/point"
+check "it lacks those contents" fails_with "too large" \
+	limit cat "$WORK/m3/.rev/point/removed"
 check "and suggests another member" grep "another member" "$WORK/m3/.error"
 check "so does revert" exits_with 1 "another member" \
 	limit "$HUFFCTL" revert --yes --to point "$WORK/m3"
 check "doctor says why" poll exits_with 1 "snapshot was cut" \
 	limit "$HUFFCTL" doctor --mount "$WORK/m3"
+check "it stops" stop_node_of 3
+launch_node 3 --history-retention 0
+check "it starts without a history" node_serves 3
+check "then it lacks the whole tree" poll fails_with "Stale" limit ls "$WORK/m3/.rev/point"
 check "it can remove the point" limit rmdir "$WORK/m3/.rev/point"
 check "it is removed itself" limit "$HUFFCTL" member remove n3 --mount "$M"
 check "and stops" stop_node_of 3

@@ -733,6 +733,8 @@ TEST(a_large_file_is_lost_only_to_a_huge_truncation, FIXTURE)
 	assert_int_equal(fixture_resize(f, ino, HISTORY_COPY_BYTES_MAX + 1), 0);
 	assert_int_equal(fixture_resize(f, ino, 0), 0);
 	assert_int_equal(byte_at(f, small + 4, "a", 0), -EFBIG);
+	assert_int_equal(prune(f).loss, HISTORY_LOSS_TRUNCATION);
+	assert_int_equal(prune(f).whole, small + 5);
 	assert_int_equal(byte_at(f, small, "a", mark - 1), 's');
 }
 

@@ -70,6 +70,11 @@ void advice_warn(const struct plan_request *request, const struct plan *plan)
 	    (request->is_revert ? plan->totals.edits > 0
 				: plan->totals.destroys)) {
 		output_note(WARNING "this cannot be undone: %s", plan->no_undo);
+	} else if (plan->expiring.n > 0) {
+		output_note(
+			WARNING
+			"an undo does not fully restore files that expire, such as \"%s\"",
+			plan->expiring.example);
 	}
 }
 

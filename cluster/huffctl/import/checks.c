@@ -79,6 +79,28 @@ static int64_t history_room(const struct planner *p)
 		       : (int64_t)size_of(status_of(p, "history_max_bytes"));
 }
 
+/* Finds the touched files that a revert would leave out or could not read. */
+static void check_touched(struct planner *p)
+{
+	struct plan *plan = &p->plan;
+
+	for (const struct old_file *old = p->old_files;
+	     old != NULL && plan->no_undo[0] == '\0'; old = old->hh.next) {
+		if (!old->is_touched || !S_ISREG(old->attr.mode)) {
+			continue;
+		}
+		if (present_is_unreadable(p, old->path, old)) {
+			(void)snprintf(plan->no_undo, ERR_TEXT_MAX,
+				       "this user may not read \"%.255s\"",
+				       old->path);
+		} else if (plan->expiring.n == 0 &&
+			   source_expires(
+				   cursor_enter(&p->present, old->path))) {
+			plan_note_file(&plan->expiring, old->path);
+		}
+	}
+}
+
 /* Finds out whether the history can hold what the plan destroys. */
 static void check_history(struct planner *p)
 {
@@ -104,6 +126,8 @@ static void check_history(struct planner *p)
 			       " KiB",
 			       (totals->history_bytes + 1023) / 1024,
 			       room / 1024);
+	} else {
+		check_touched(p);
 	}
 }
 
@@ -164,6 +188,13 @@ static bool touches_journal(struct planner *p, const char *database)
 	return false;
 }
 
+static bool is_same_holder(const json_t *a, const json_t *b)
+{
+	return number_of(a, "inode") == number_of(b, "inode") &&
+	       number_of(a, "pid") == number_of(b, "pid") &&
+	       strcmp(text_of(a, "node"), text_of(b, "node")) == 0;
+}
+
 static bool note_obstacle(struct planner *p, const json_t *lock)
 {
 	const struct old_file *old =
@@ -196,7 +227,8 @@ static bool note_obstacle(struct planner *p, const json_t *lock)
 static int check_locks(struct planner *p)
 {
 	const json_t *locks;
-	bool is_locked = false;
+	const json_t *noted = NULL;
+	bool is_locked;
 	json_t *json;
 	int rv;
 
@@ -210,8 +242,14 @@ static int check_locks(struct planner *p)
 	}
 	locks = json_object_get(json, "locks");
 	for (size_t i = 0; i < json_array_size(locks); i++) {
-		is_locked |= note_obstacle(p, json_array_get(locks, i));
+		const json_t *lock = json_array_get(locks, i);
+
+		/* One process may hold several ranges of a file. */
+		if (!is_same_holder(lock, noted) && note_obstacle(p, lock)) {
+			noted = lock;
+		}
 	}
+	is_locked = noted != NULL;
 	json_decref(json);
 	if (!is_locked) {
 		return 0;

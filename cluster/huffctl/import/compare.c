@@ -401,7 +401,8 @@ static int find_extras(struct planner *p, struct source_name *name)
 	struct search dir = {.stay = STAY_EXTRA, .known = name, .prefix = ""};
 
 	if (name->file != NULL && name->file->is_missing) {
-		note_missing(p, name->path, "");
+		note_missing(p, name->path,
+			     name->file->is_unreadable ? " (unreadable)" : "");
 		return 0;
 	}
 	if (name->file != NULL && name->file->has_long_paths) {

@@ -64,6 +64,7 @@ struct plan {
 	struct plan_files left_out;  /* Devices, or files that expire. */
 	struct plan_files with_acl;  /* In the source. */
 	struct plan_files backdated; /* They exist, and get an earlier mtime. */
+	struct plan_files expiring;  /* The first that is changed or removed. */
 	bool changes_access;         /* Of DIR, which exists. */
 	struct source_attributes dir_attr; /* Its new ones. */
 	bool may_fill_disk;

@@ -128,6 +128,10 @@ int present_find(struct planner *p, const char *path, struct old_file **out);
 /* Returns the inode if present_find() has met it, or NULL. */
 struct old_file *present_known(const struct planner *p, uint64_t ino);
 
+/* Returns whether this user may not read `old`, which is at `path`. */
+bool present_is_unreadable(struct planner *p, const char *path,
+			   const struct old_file *old);
+
 /*
  * Returns the revision of `old`, which is at `path`, or 0 if it is unreadable.
  * If another file is there by now, the result is one that no file has.

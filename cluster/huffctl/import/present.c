@@ -93,6 +93,14 @@ int present_find(struct planner *p, const char *path, struct old_file **out)
 	return source_check_memory(&p->source);
 }
 
+bool present_is_unreadable(struct planner *p, const char *path,
+			   const struct old_file *old)
+{
+	return (old->attr.mode & 0444) != 0444 &&
+	       faccessat(AT_FDCWD, enter(p, path), R_OK, AT_EACCESS) != 0 &&
+	       errno == EACCES;
+}
+
 static uint64_t read_revision(const char *file)
 {
 	char text[sizeof("18446744073709551615")] = "";
@@ -126,9 +134,12 @@ static bool is_unchanged(struct planner *p, const struct source_name *name,
 		return false;
 	}
 	revision = read_revision(enter(p, path));
-	return revision != 0 &&
-	       revision ==
-		       read_revision(cursor_enter(&p->source.past, name->path));
+	if (revision == 0) {
+		/* Then the time is all that can be compared. */
+		return present_is_unreadable(p, path, old);
+	}
+	return revision ==
+	       read_revision(cursor_enter(&p->source.past, name->path));
 }
 
 /* Equal sizes and times prove nothing, so this compares every byte. */

@@ -540,7 +540,8 @@ int source_load(struct source *source, const struct source_name *name,
 	}
 	fd = open(cursor_enter(&source->past, name->path), O_RDONLY);
 	if (fd < 0) {
-		rv = errno == EFBIG ? -ENODATA : -EIO;
+		name->file->is_unreadable = errno == EACCES;
+		rv = errno == EFBIG || errno == EACCES ? -ENODATA : -EIO;
 		(void)source_fail(source, name->path, strerror(errno));
 		return rv;
 	}

@@ -49,7 +49,8 @@ struct source_file {
 	struct source_name *first;
 	uint32_t links_found;
 	uint32_t links;
-	bool is_missing; /* The history lacks its contents. */
+	bool is_missing;    /* source_load() cannot get its contents. */
+	bool is_unreadable; /* That is for lack of permission. */
 };
 
 /* What happens to the first name of a file. */
@@ -104,7 +105,8 @@ int source_read_past(struct source *source, const char *tree);
 
 /*
  * Checks that the contents of such a file are kept, and reads them unless they
- * exceed `size_max`. Errors: -ENODATA they are not kept, and others.
+ * exceed `size_max`. Errors: -ENODATA they are not kept or this user may not
+ * read them, and others.
  */
 int source_load(struct source *source, const struct source_name *name,
 		uint64_t size_max);
@@ -145,7 +147,7 @@ int source_add_xattr(struct source *source, struct source_file *file,
 
 bool source_can_join(const char *path, const char *name);
 
-/* Appends a name to a path that may be "". Errors: -ENAMETOOLONG. */
+/* Appends a name to a path that may be "". Fails unless source_can_join(). */
 int source_join(struct source *source, char path[PATH_MAX], const char *name);
 
 /* Fills source->err with the path and `why`, and returns -EINVAL. */

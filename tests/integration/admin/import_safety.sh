@@ -146,6 +146,8 @@ check "a revert leaves the journal of its open transaction alone" exits_with 0 \
 	"locked dir/db by process" limit sqlite3 "$D/db" "begin; insert into t values (1)" \
 	".system '$HUFFCTL' revert --yes --to $BEFORE '$D'; true" commit
 check "which commits" is 1 limit sqlite3 "$D/db" "select * from t"
+check "its holder is named once" is 1 limit sqlite3 "$D/db" "begin; delete from t" \
+	".system '$HUFFCTL' revert --yes --to $BEFORE '$D' 2>&1 | grep -c '^locked'"
 
 # ---- Changes after the planning ---------------------------------------
 
@@ -249,6 +251,35 @@ in_dir 'touch more'
 check "nor does it if the revision is gone" never_says "To undo" \
 	meanwhile 1 "touch ../other; '$HUFFCTL' history forget --mount .. --before now" \
 	revert --yes --to "$BEFORE" "$D"
+
+check "a file is imported" fresh 'echo 1 >kept'
+in_dir 'mkdir sub; touch sub/lease; setfattr -n user.huffleraft.ttl -v 1h sub/lease'
+EXPIRING='does not fully restore files that expire'
+check "an import warns that it removes an expiring file for good" \
+	exits_with 0 "$EXPIRING" import --delete --dry-run "$S" "$D"
+check "so does a revert" exits_with 0 "$EXPIRING" revert
+in_dir 'echo 2 >kept; setfattr -n user.huffleraft.ephemeral kept'
+check "and an import that overwrites one" exits_with 0 "$EXPIRING" import "$S" "$D"
+echo 1 >"$S/new"
+check "but not one that leaves it alone" never_says "$EXPIRING" import "$S" "$D"
+
+# Runs huffctl subject to permissions, like a daemon's user other than root.
+unprivileged() {
+	limit setpriv --inh-caps -all --bounding-set -dac_override,-dac_read_search \
+		"$HUFFCTL" "$@"
+}
+check "the source is emptied" fresh ''
+in_dir 'echo 1 >closed; chmod 200 closed; echo 1 >open'
+BEFORE=$(limit cat "$MNT/.revision")
+in_dir 'rm open'
+check "an unchanged file that is unreadable stops no revert" \
+	unprivileged revert --yes --to "$BEFORE" "$D"
+check "its removal cannot be undone" exits_with 0 "cannot be undone" \
+	unprivileged import --delete "$S" "$D"
+check "a revert lists it" refused 1 "missing dir/closed (unreadable)" \
+	unprivileged revert --yes --to "$BEFORE" "$D"
+check "and can go on without it" unprivileged revert --partial --yes --to "$BEFORE" "$D"
+check "to restore the rest" is open limit ls "$D"
 
 # ---- What a revert cannot restore -------------------------------------
 

@@ -44,6 +44,25 @@ static bool expires(struct planner *p, const char *path)
 	       source_expires(cursor_enter(&p->present, path));
 }
 
+/* The same for the tree in .rev. Ask last, because reading that is slow. */
+static bool had_expiry(struct planner *p, const struct source_name *name)
+{
+	return p->request->is_revert &&
+	       source_expires(cursor_enter(&p->source.past, name->path));
+}
+
+static bool is_left_out(struct planner *p, const struct source_name *name)
+{
+	const uint32_t mode = name->file->attr.mode;
+
+	if (!S_ISREG(mode)) {
+		return S_ISCHR(mode) || S_ISBLK(mode);
+	}
+	/* Leaving out the name of a permanent file would remove that file. */
+	return strcmp(name->path, p->source.dir) != 0 &&
+	       (name->old == NULL || name->old_expires) && had_expiry(p, name);
+}
+
 static int look(struct planner *p, struct source_name *name)
 {
 	const bool leads_to_dir =
@@ -79,10 +98,10 @@ static int look(struct planner *p, struct source_name *name)
 		name->file = NULL; /* A parent that exists stays as it is. */
 		return 0;
 	}
-	/* Leaving out the name of a permanent file would remove that file. */
-	if (S_ISCHR(file->attr.mode) || S_ISBLK(file->attr.mode) ||
-	    (file->expires && strcmp(name->path, p->source.dir) != 0 &&
-	     (name->old == NULL || expires(p, name->path)))) {
+	name->old_expires = name->old != NULL &&
+			    S_ISREG(name->old->attr.mode) &&
+			    expires(p, name->path);
+	if (is_left_out(p, name)) {
 		plan_note_file(&p->plan.left_out, name->path);
 		HASH_DEL(p->source.names, name);
 		return 0;
@@ -204,8 +223,7 @@ static int decide_file(struct planner *p, struct source_name *name)
 	const bool is_alike =
 		old != NULL &&
 		((old->attr.mode ^ file->attr.mode) & S_IFMT) == 0 &&
-		(file->expires || !S_ISREG(old->attr.mode) ||
-		 !expires(p, name->path));
+		(!name->old_expires || had_expiry(p, name));
 	int rv = is_alike ? present_has_value(p, name, old, name->path) : 0;
 	const bool same_value = rv > 0;
 

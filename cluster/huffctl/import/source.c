@@ -288,8 +288,6 @@ static int read_xattrs(struct walk *w, int dir, const char *entry,
 							  sizeof(w->names));
 	int rv = len >= 0 || errno == ENOTSUP ? 0 : fail(w, strerror(errno));
 
-	file->expires = rv == 0 && w->source->is_past &&
-			S_ISREG(file->attr.mode) && source_expires(entry);
 	for (const char *name = w->names; rv == 0 && name - w->names < len;
 	     name += strlen(name) + 1) {
 		ssize_t n;

@@ -37,7 +37,6 @@ struct source_file {
 	size_t xattr_list_len; /* Of their names, each with a NUL. */
 	bool has_acl;
 	/* Only source_read_past() sets these. */
-	bool expires;
 	bool has_long_paths; /* Its entries that have one are left out. */
 	bool is_unread;      /* Only value.len is known; see source_load(). */
 	uint64_t past_ino;
@@ -72,6 +71,7 @@ struct source_name {
 	struct xattr_edit *xattr_edits;
 	uint64_t ino; /* What the edits so far leave here; 0 for nothing. */
 	enum source_action action;
+	bool old_expires; /* Only a revert finds that out. */
 	bool is_modified; /* It is made anew only to get new contents. */
 	bool is_touched;  /* A change of its entries will set its mtime. */
 	bool is_visited;

@@ -288,8 +288,6 @@ static int read_xattrs(struct walk *w, int dir, const char *entry,
 							  sizeof(w->names));
 	int rv = len >= 0 || errno == ENOTSUP ? 0 : fail(w, strerror(errno));
 
-	file->expires = rv == 0 && w->source->is_past &&
-			S_ISREG(file->attr.mode) && source_expires(entry);
 	for (const char *name = w->names; rv == 0 && name - w->names < len;
 	     name += strlen(name) + 1) {
 		ssize_t n;
@@ -540,7 +538,8 @@ int source_load(struct source *source, const struct source_name *name,
 	}
 	fd = open(cursor_enter(&source->past, name->path), O_RDONLY);
 	if (fd < 0) {
-		rv = errno == EFBIG ? -ENODATA : -EIO;
+		name->file->is_unreadable = errno == EACCES;
+		rv = errno == EFBIG || errno == EACCES ? -ENODATA : -EIO;
 		(void)source_fail(source, name->path, strerror(errno));
 		return rv;
 	}

@@ -146,6 +146,8 @@ check "a revert leaves the journal of its open transaction alone" exits_with 0 \
 	"locked dir/db by process" limit sqlite3 "$D/db" "begin; insert into t values (1)" \
 	".system '$HUFFCTL' revert --yes --to $BEFORE '$D'; true" commit
 check "which commits" is 1 limit sqlite3 "$D/db" "select * from t"
+check "its holder is named once" is 1 limit sqlite3 "$D/db" "begin; delete from t" \
+	".system '$HUFFCTL' revert --yes --to $BEFORE '$D' 2>&1 | grep -c '^locked'"
 
 # ---- Changes after the planning ---------------------------------------
 
@@ -250,6 +252,35 @@ check "nor does it if the revision is gone" never_says "To undo" \
 	meanwhile 1 "touch ../other; '$HUFFCTL' history forget --mount .. --before now" \
 	revert --yes --to "$BEFORE" "$D"
 
+check "a file is imported" fresh 'echo 1 >kept'
+in_dir 'mkdir sub; touch sub/lease; setfattr -n user.huffleraft.ttl -v 1h sub/lease'
+EXPIRING='does not fully restore files that expire'
+check "an import warns that it removes an expiring file for good" \
+	exits_with 0 "$EXPIRING" import --delete --dry-run "$S" "$D"
+check "so does a revert" exits_with 0 "$EXPIRING" revert
+in_dir 'echo 2 >kept; setfattr -n user.huffleraft.ephemeral kept'
+check "and an import that overwrites one" exits_with 0 "$EXPIRING" import "$S" "$D"
+echo 1 >"$S/new"
+check "but not one that leaves it alone" never_says "$EXPIRING" import "$S" "$D"
+
+# Runs huffctl subject to permissions, like a daemon's user other than root.
+unprivileged() {
+	limit setpriv --inh-caps -all --bounding-set -dac_override,-dac_read_search \
+		"$HUFFCTL" "$@"
+}
+check "the source is emptied" fresh ''
+in_dir 'echo 1 >closed; chmod 200 closed; echo 1 >open'
+BEFORE=$(limit cat "$MNT/.revision")
+in_dir 'rm open'
+check "an unchanged file that is unreadable stops no revert" \
+	unprivileged revert --yes --to "$BEFORE" "$D"
+check "its removal cannot be undone" exits_with 0 "cannot be undone" \
+	unprivileged import --delete "$S" "$D"
+check "a revert lists it" refused 1 "missing dir/closed (unreadable)" \
+	unprivileged revert --yes --to "$BEFORE" "$D"
+check "and can go on without it" unprivileged revert --partial --yes --to "$BEFORE" "$D"
+check "to restore the rest" is open limit ls "$D"
+
 # ---- What a revert cannot restore -------------------------------------
 
 check "the node restarts with a larger history" restart_node
@@ -304,5 +335,32 @@ done
 check "the node restarts without a history" restart_node --history-retention 0
 check "so nothing can be undone" exits_with 0 "keeps no history" \
 	import --delete --dry-run "$S" "$D"
+
+# ---- Before the upgrade is finished -----------------------------------
+
+start_released() {
+	stop_node && rm -r "$DATA" &&
+		tar -xf "$(dirname "$0")/../../compat/0d4301d_history.tar.xz" -C "$WORK" data &&
+		start_node && limit grep -q '^cluster-version:* 5' "$MNT/.status"
+}
+
+# compares SCRIPT: like spares, in a cluster that has no guards.
+compares() {
+	exits_with 7 "comparison of the revision failed" import_meanwhile 1 "$1" &&
+		holds "$MNT/outside" secret
+}
+
+check "a node starts at cluster version 5" start_released
+check "a file is imported" fresh 'echo 1 >file'
+in_dir 'echo secret >../outside'
+echo 2 >"$S/file"
+check "it is not written through a hard link" compares 'ln -f ../outside file'
+in_dir 'rm file'
+check "nor is a new one" compares 'ln ../outside file'
+in_dir 'truncate -s 17M large'
+check "a large removal cannot be undone" exits_with 0 "files above 16 MiB" \
+	import --delete "$S" "$D"
+mkdir -p "$S/$DEEP"
+check "a deep tree is refused" refused 2 "upgrade finish" import "$S" "$D"
 
 finish

@@ -242,7 +242,7 @@ static int check_missing(struct planner *p)
 		"the missing files cannot be restored%s; --partial leaves them as they are, and restores the rest",
 		p->plan.cluster_version < CLUSTER_VERSION_REMOVED_FILES
 			? ", because the history keeps no file above 16 MiB"
-			: "");
+			: " here, but another member may keep more");
 	return -ENODATA;
 }
 

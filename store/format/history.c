@@ -150,7 +150,7 @@ static void code_event_extras(struct codec *c, struct history_event *e)
 	codec_span(c, (const uint8_t **)&claim, len);
 	if (c->decodes && claim != NULL &&
 	    codec_require(c, len <= EVENT_CLAIM_MAX &&
-				     memchr(claim, '\0', len) == NULL &&
+				     strnlen(claim, len) == len &&
 				     (len > 0 || e->seen_ns != 0))) {
 		memcpy(e->claim, claim, len);
 	}

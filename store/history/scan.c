@@ -5,9 +5,16 @@
  * It skips what an unfinished entry has written early; its commit counts that.
  */
 #include <errno.h>
+#include <stdlib.h>
 #include <sys/param.h>
 
 #include "store/history/prune_i.h"
+
+/* The last HISTORY_DROPPED of an inode. */
+struct mark {
+	uint64_t ino;
+	uint64_t revision;
+};
 
 struct scan {
 	struct prune *p;
@@ -23,10 +30,8 @@ struct scan {
 	struct key absent;
 	uint64_t *absent_bytes; /* Where it is counted, or NULL if none. */
 
-	/* The last mark (HISTORY_DROPPED) of one inode, or 0. */
-	struct walk marks;
-	uint64_t marked_ino;
-	uint64_t dropped;
+	struct mark *marks; /* By inode. */
+	size_t n_marks;
 };
 
 static void delete_record(struct scan *s, const struct key *key)
@@ -40,32 +45,54 @@ static int corrupt(const struct scan *s, const struct walk *walk)
 				     &walk->key);
 }
 
-/* Sets s->dropped. */
-static int find_mark(struct scan *s, uint64_t ino)
+static int load_marks(struct scan *s)
 {
-	struct key key;
+	struct walk walk;
+	struct key prefix;
+	size_t size = 0;
 	int rv;
 
-	if (ino == s->marked_ino) {
-		return 0;
-	}
-	s->marked_ino = ino;
-	s->dropped = 0;
-	key_history_of(&key, HISTORY_DROPPED, ino);
-	walk_seek(&s->marks, &key);
-	while ((rv = walk_next(&s->marks)) > 0) {
-		if (s->marks.key_len != 1 + HISTORY_PAIR_LEN) {
-			return corrupt(s, &s->marks);
-		}
-		if (key_history_number(&s->marks.key, 0) != ino) {
+	key_history(&prefix, HISTORY_DROPPED);
+	walk_begin(&walk, s->history->store, s->history->view, FAMILY_HISTORY,
+		   &prefix);
+	while ((rv = walk_next(&walk)) > 0) {
+		struct mark mark;
+
+		if (walk.key_len != 1 + HISTORY_PAIR_LEN) {
+			rv = corrupt(s, &walk);
 			break;
 		}
-		if (key_history_number(&s->marks.key, 1) <=
-		    s->history->revision) {
-			s->dropped = key_history_number(&s->marks.key, 1);
+		mark = (struct mark){key_history_number(&walk.key, 0),
+				     key_history_number(&walk.key, 1)};
+		if (mark.revision > s->history->revision) {
+			continue;
 		}
+		if (s->n_marks == 0 ||
+		    s->marks[s->n_marks - 1].ino != mark.ino) {
+			check_grow((void **)&s->marks, s->n_marks++, &size,
+				   sizeof(mark));
+		}
+		s->marks[s->n_marks - 1] = mark;
 	}
-	return MIN(rv, 0);
+	walk_end(&walk);
+	return rv;
+}
+
+/* Returns the revision before which the inode's contents are dropped, or 0. */
+static uint64_t dropped_before(const struct scan *s, uint64_t ino)
+{
+	const struct mark *mark = s->n_marks == 0
+					  ? NULL
+					  : bsearch(&ino, s->marks, s->n_marks,
+						    sizeof(*mark), compare_ids);
+
+	return mark != NULL ? mark->revision : 0;
+}
+
+/* Returns whether that applies to the current undo record. */
+static bool is_dropped(const struct scan *s)
+{
+	return s->tag <= dropped_before(s, bytes_get_be64(s->key.bytes));
 }
 
 /* ---- Undo records --------------------------------------------------- */
@@ -135,8 +162,7 @@ static int classify(struct scan *s, uint64_t from, uint64_t **bytes)
 	if (rv != 0) {
 		return MIN(rv, 0);
 	}
-	rv = find_mark(s, bytes_get_be64(s->key.bytes));
-	if (rv != 0 || (s->family == FAMILY_DATA && s->tag <= s->dropped)) {
+	if (s->family == FAMILY_DATA && is_dropped(s)) {
 		*bytes = NULL;
 	} else if (s->tag > kept->horizon) {
 		*bytes = &s->recent_bytes;
@@ -211,7 +237,7 @@ static void settle(struct scan *s, const struct walk *walk, uint64_t *bytes)
 	if (bytes == NULL) {
 		delete_record(s, &walk->key);
 	} else if (s->family == FAMILY_INODE &&
-		   bytes != &s->p->kept.named_bytes && s->tag <= s->dropped) {
+		   bytes != &s->p->kept.named_bytes && is_dropped(s)) {
 		*bytes += walk->key.len + empty_inode(s, walk);
 	} else {
 		*bytes += walk->key.len + walk->len;
@@ -224,11 +250,13 @@ static int scan_undo(struct scan *s, const struct walk *walk)
 	enum family family;
 	uint64_t *bytes;
 	struct key key;
+	uint64_t tag;
 	int rv = 0;
 
-	if (key_undo_decode(&walk->key, &family, &key, &s->tag) != 0) {
+	if (key_undo_decode(&walk->key, &family, &key, &tag) != 0) {
 		return corrupt(s, walk);
 	}
+	s->tag = tag;
 	if (s->tag > s->history->revision) {
 		return 0;
 	}
@@ -267,6 +295,7 @@ static int scan_removed(struct scan *s, const struct walk *walk)
 	struct history_kept *kept = &s->p->kept;
 	struct history_contents file;
 	uint64_t *bytes;
+	struct key first;
 	uint32_t blocks;
 	int rv = end_key(s);
 
@@ -275,7 +304,8 @@ static int scan_removed(struct scan *s, const struct walk *walk)
 		return corrupt(s, walk);
 	}
 	s->family = FAMILY_DATA;
-	key_block(&s->key, ino, 0);
+	key_block(&first, ino, 0);
+	s->key = first;
 	s->tag = file.tag;
 	if (rv != 0 || (rv = classify(s, 0, &bytes)) != 0) {
 		return rv;
@@ -314,18 +344,15 @@ static int keep_if(struct scan *s, const struct walk *walk, uint64_t revision,
 static int scan_pair(struct scan *s, const struct walk *walk, bool is_mark)
 {
 	const uint64_t revision = key_history_number(&walk->key, is_mark);
-	int rv = walk->key_len != 1 + HISTORY_PAIR_LEN
-			 ? corrupt(s, walk)
-			 : find_mark(s,
-				     key_history_number(&walk->key, !is_mark));
+	const uint64_t dropped =
+		dropped_before(s, key_history_number(&walk->key, !is_mark));
 
-	if (rv != 0) {
-		return rv;
+	if (walk->key_len != 1 + HISTORY_PAIR_LEN) {
+		return corrupt(s, walk);
 	}
 	return keep_if(s, walk, revision,
-		       is_mark ? revision == s->dropped && revision > s->oldest
-			       : revision >
-					 MAX(s->dropped, s->p->kept.horizon));
+		       is_mark ? revision == dropped && revision > s->oldest
+			       : revision > MAX(dropped, s->p->kept.horizon));
 }
 
 static int scan_record(struct scan *s, struct walk *walk)
@@ -368,25 +395,22 @@ int prune_scan(struct prune *p)
 	struct history_kept *kept = &p->kept;
 	struct scan s = {.p = p, .history = h};
 	struct walk walk;
-	struct key key;
 	int rv;
 
 	s.oldest = kept->n_hours > 0 ? kept->hours[0].revision : kept->horizon;
 	kept->named_bytes = 0;
 	kept->hourly_bytes = 0;
 	kept->more.removed_bytes = 0;
-	key_history(&key, HISTORY_DROPPED);
-	walk_begin(&s.marks, h->store, h->view, FAMILY_HISTORY, &key);
+	rv = load_marks(&s);
 	walk_begin_uncached(&walk, h->store, h->view, FAMILY_HISTORY);
-	while ((rv = walk_next(&walk)) > 0 &&
-	       (rv = scan_record(&s, &walk)) == 0 &&
-	       (rv = prune_step(p)) == 0) {
+	while (rv == 0 && (rv = walk_next(&walk)) > 0) {
+		rv = scan_record(&s, &walk);
+		rv = rv != 0 ? rv : prune_step(p);
 	}
 	walk_end(&walk);
-	walk_end(&s.marks);
-	kept->pruned_bytes = h->recording.saved_bytes;
+	free(s.marks);
 	rv = rv != 0 ? rv : end_key(&s);
-	kept->pruned_bytes -=
-		s.recent_bytes + kept->named_bytes + kept->hourly_bytes;
+	kept->pruned_bytes = h->recording.saved_bytes - s.recent_bytes -
+			     kept->named_bytes - kept->hourly_bytes;
 	return rv;
 }

@@ -19,6 +19,7 @@ COMMITS=${1:-86400}
 CALL_LIMIT=$((CALL_LIMIT + COMMITS / 50))
 M=$WORK/m1
 DISK=$WORK/d1
+REMOVED=$((2100 << 20)) # It comes on top of the default limit.
 
 revert() {
 	limit "$HUFFCTL" revert --yes --to "$1" "$M/$2"
@@ -46,6 +47,7 @@ check "the point is released" limit rmdir "$M/.rev/later"
 
 if [ $# -gt 1 ]; then
 	check "the past is forgotten" limit "$HUFFCTL" history forget --mount "$M" --before now
+	REMOVED=0
 	check "the node stops" stop_node_of 1
 	launch_node 1 --history-bytes "$2"
 	check "it gets a small limit" node_serves 1
@@ -55,6 +57,8 @@ before=$(limit cat "$M/.revision")
 check "a file is removed" limit rm "$M/app/conf"
 check "the database commits $COMMITS times" sqlite_commits "$M/db" "$COMMITS"
 check "its oldest contents go" poll fails_with "too large" limit cat "$M/.rev/$before/db"
+check "the history keeps to its limit" poll history_at_most \
+	$(($(status_field 1 history-max-bytes) + REMOVED))
 echo "# the history has $(($(status_field 1 history-bytes) >> 20)) MiB"
 check "the removal is still in the log" in_shell sh \
 	'"$1" log "$2" | grep "^$3 .* delete  app/conf"' "$HUFFCTL" "$M/app" $((before + 1))

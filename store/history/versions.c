@@ -21,6 +21,7 @@ enum {
 	PATHS_MAX = 128 * 1024,
 	PROBES = 8,
 	CHEAP_SHARE = 16, /* Of the room. */
+	RECENT_SHARE = 8, /* Of a path's old versions. */
 	SIZE_CLASSES = 64,
 };
 
@@ -234,12 +235,17 @@ static uint64_t plan_old(struct versions *v, uint64_t bytes, uint64_t cheap)
 	}
 	cheap_below = sizes_cheap_below(&sizes, cheap);
 	qsort(order, n, sizeof(struct path *), busiest_first);
-	for (size_t i = 0; i < n; i++) {
-		if (old_bytes(order[i]) >= cheap_below) {
-			order[i]->to_drop =
-				MIN(old_bytes(order[i]), bytes - planned);
-			planned += order[i]->to_drop;
-		}
+	/* The newest old versions go only in a second round. */
+	for (size_t i = 0; i < 2 * n; i++) {
+		struct path *path = order[i % n];
+		const uint64_t old = old_bytes(path);
+		const uint64_t part =
+			i < n ? old - old / RECENT_SHARE : old / RECENT_SHARE;
+		const uint64_t taken =
+			old < cheap_below ? 0 : MIN(part, bytes - planned);
+
+		path->to_drop += taken;
+		planned += taken;
 	}
 	free(order);
 	return planned;

@@ -177,6 +177,8 @@ def main():
                 number += 1
             print(number - 1, "kills")
             assert seed or number > 4
+            # A full history would drop versions that the next round needs.
+            complete(["history", "forget", "--mount", MOUNT, "--before", "now"])
 
 
 main()

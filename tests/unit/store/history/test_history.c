@@ -979,6 +979,24 @@ TEST(a_busy_database_costs_only_its_own_past, FIXTURE)
 			 'x');
 }
 
+TEST(the_newest_versions_of_all_busy_files_go_last, FIXTURE)
+{
+	const uint64_t busiest = fixture_create(f, ROOT, "a", "");
+	const uint64_t busy = fixture_create(f, ROOT, "b", "");
+
+	reopen(f, (struct history_limits){100 * HOUR_MS, MIB, 0});
+	for (int i = 0; i < 30; i++) {
+		fill(f, busy, 50000, 'b');
+	}
+	for (int i = 0; i < 40; i++) {
+		fill(f, busiest, 5000, 'a');
+	}
+	assert_int_equal(prune(f).loss, HISTORY_LOSS_BUSY);
+	assert_int_equal(byte_at(f, store_revision(f->store) - 3, "a", 0), 'a');
+	assert_int_equal(byte_at(f, store_revision(f->store) - 30, "a", 0),
+			 -EFBIG);
+}
+
 TEST(small_files_that_are_saved_by_rename_count_as_one_path, FIXTURE)
 {
 	uint64_t first = 0;

@@ -1,23 +1,50 @@
 #!/usr/bin/env bash
 #
-# Runs every test, including the slow and the randomised ones: all suites,
-# Debian's kernels, new simulator seeds, sanitizers, a clang build and some
-# fuzzing. This takes about four hours on two cores.
+# Runs the slow and the randomised tests, in named parts.
 #
-# It prints like tests/run.sh, and all other output goes to build/long.log. The
-# exit status is non-zero if anything failed. A failed installation or build
-# counts as one failure, and the run continues. A test that cannot run here (no
-# /dev/fuse) also fails.
+# Usage: tests/run.sh --long             all parts
+#        tests/run.sh --long PART...     these parts; 'kernel-*' is a pattern
+#        tests/run.sh --long --resume    those that earlier runs left unfinished
+#        tests/run.sh --long --oldest    the one that has not passed for longest
+#        tests/run.sh --long --list      show the parts and their last results
 #
-# Usage: tests/run.sh --long [FUZZ_SECONDS]
-#   FUZZ_SECONDS  the total time for fuzzing (default: 60)
+# It prints like tests/run.sh, and all other output goes to build/long/PART.log.
+# A failed installation or build counts as one failure, and the run continues. A
+# test that cannot run here (no /dev/fuse) also fails.
+#
+# build/long/PART.passed has the time, commit and duration of the last pass.
+# PART.unfinished exists from the start of a run until the part passes.
 
 set -euo pipefail
 
 top=$(cd "$(dirname "$0")/.." && pwd)
 cd "$top"
 export CI=true
-FUZZ_SECONDS=${1:-60}
+RECORDS=build/long
+
+# Each part's name, its minutes on two idle cores, and its subject. Split a part
+# that needs more than 30. Most parts are the meson suite of that name.
+PARTS='quick            5 the quick tests
+posix           10 system calls and common programs
+cluster         10 membership, snapshots and failover
+faults          10 crashes, partitions and bad disks
+chaos           10 linearizability under random faults
+admin           10 backups, reloads and huffctl
+history         10 history, import and revert
+upgrades        10 upgrades from every release
+seeds           10 new seeds for the simulator
+bench           10 a short run of each benchmark
+kernel-bullseye 10 Linux 5.10, of Debian 11
+kernel-bookworm 10 Linux 6.1, of Debian 12
+kernel-trixie   10 Linux 6.12, of Debian 13
+package-bookworm 10 the packages on Debian 12
+package-trixie  10 the packages on Debian 13
+archive         10 the release archives
+asan            10 ASan and UBSan
+tsan            10 TSan
+clang           10 a clang build, and all lints
+fuzzing         10 a minute of fuzzing'
+mapfile -t NAMES < <(cut -d ' ' -f 1 <<<"$PARTS")
 
 # Quick integration tests to repeat under a sanitizer: ASan for those that parse
 # input, TSan for those that keep many threads busy. Tests that preload a
@@ -35,80 +62,154 @@ TSAN_TESTS=(
 	rename reload restart rotation snapshot_file stale transfers txn watch
 )
 
-status=0
-logs=()
-failed=()
+# ---- Choosing parts ---------------------------------------------------
 
-mkdir -p build
-echo "The full output is in $top/build/long.log."
-exec 3>&1 >build/long.log 2>&1
+list_parts() {
+	local format='%-16s %7s  %-35s  %s\n'
+	local part minutes subject result time commit seconds
 
-heading() {
-	echo "==== $1 ($SECONDS s)"
-	echo "$1... ($SECONDS s)" >&3
+	# shellcheck disable=SC2059 # The format is constant.
+	printf "$format" PART MINUTES SUBJECT 'LAST PASS'
+	while read -r part minutes subject; do
+		result=never
+		if [ -s "$RECORDS/$part.passed" ]; then
+			read -r time commit seconds <"$RECORDS/$part.passed"
+			result="$(date -d "@$time" +%F) at $commit in $seconds s"
+		fi
+		[ ! -e "$RECORDS/$part.unfinished" ] || result+='; now unfinished'
+		# shellcheck disable=SC2059
+		printf "$format" "$part" "$minutes" "$subject" "$result"
+	done <<<"$PARTS"
 }
 
-# Prints the totals, also if the script exits unexpectedly.
-finish() {
-	[ "$?" = 0 ] || fail "the run itself"
-	trap - EXIT
-	tests/lib/count_tests.py "${failed[@]}" "${logs[@]}" >&3 2>&3 || status=1
-	exit "$status"
+oldest_part() {
+	local part
+
+	for part in "${NAMES[@]}"; do
+		echo "$part $(cat "$RECORDS/$part.passed" 2>/dev/null)"
+	done | sort -s -n -k 2,2 | awk 'NR == 1 { print $1 }'
 }
-trap finish EXIT
+
+# choose PATTERN: adds the matching parts to $parts, or exits.
+choose() {
+	local part found=false
+
+	for part in "${NAMES[@]}"; do
+		# shellcheck disable=SC2053 # A pattern.
+		[[ $part == $1 ]] || continue
+		found=true
+		[[ " ${parts[*]} " == *" $part "* ]] || parts+=("$part")
+	done
+	if ! "$found"; then
+		echo "There is no part '$1'; see tests/run.sh --long --list." >&2
+		exit 2
+	fi
+}
+
+parts=()
+case $* in
+'') choose '*' ;;
+--oldest) choose "$(oldest_part)" ;;
+--list)
+	list_parts
+	exit
+	;;
+--resume)
+	for part in "${NAMES[@]}"; do
+		[ ! -e "$RECORDS/$part.unfinished" ] || choose "$part"
+	done
+	if [ ${#parts[@]} = 0 ]; then
+		echo "No part is unfinished."
+		exit
+	fi
+	;;
+*) for pattern; do choose "$pattern"; done ;;
+esac
+
+# ---- Running them -----------------------------------------------------
+
+# Arguments for count_tests.py: of the current part, and of the earlier ones.
+logs=() failures=()
+all_logs=() all_failures=()
 
 fail() {
-	failed+=(-f "$1")
-	status=1
+	failures+=(-f "$1")
 }
 
-# configure BUILD OPTION...: configures and builds, or records a failure.
+# configure BUILD OPTION...: builds there for run(), or records a failure.
 configure() {
-	local build=$1
-	shift
-	if ! tests/lib/configure.sh "$build" -Dwerror=true "$@" ||
+	build=$1
+	if ! tests/lib/configure.sh "$@" -Dwerror=true ||
 		! meson compile -C "$build"; then
 		fail "building in $build"
 		return 1
 	fi
 }
 
-# run BUILD NAME ARGUMENT...: runs the selected tests and logs them as NAME.
+# run JOBS ARGUMENT...: runs the selected tests, so many for each processor.
 run() {
-	local build=$1 name=$2
-	shift 2
-	rm -f "$build/meson-logs/$name.json"
-	meson test -C "$build" --no-rebuild --print-errorlogs \
-		--logbase "$name" "$@" 3>&- || status=1
-	logs+=("$build/meson-logs/$name.json")
+	local name=$part-${#logs[@]}
+	local log=$build/meson-logs/$name.json
+
+	rm -f "$log"
+	logs+=("$log")
+	if ! meson test -C "$build" --no-rebuild --print-errorlogs \
+		--logbase "$name" --num-processes $(($1 * $(nproc))) "${@:2}" 3>&-; then
+		# The log of a meson that was killed may show no failure.
+		! tests/lib/count_tests.py "$log" || fail "running $part"
+	fi
 }
 
-.ci/install long || fail "installing dependencies"
+run_part() {
+	case $part in
+	quick)
+		configure build && run 2 --suite={lint,unit,sim,shell}
+		;;
+	asan)
+		CC=clang configure build-asan -Db_sanitize=address,undefined &&
+			run 1 --suite unit && run 1 "${ASAN_TESTS[@]}"
+		;;
+	tsan)
+		configure build-tsan -Db_sanitize=thread &&
+			run 1 --suite unit && run 1 "${TSAN_TESTS[@]}"
+		;;
+	clang) CC=clang configure build-clang && run 1 --suite={unit,tidy} ;;
+	kernel-*) configure build && run 1 --suite "$part" ;;
+	*) configure build && run 2 --suite "$part" ;;
+	esac
+}
 
-heading "gcc: all tests"
-if configure build; then
-	run build all --no-suite tidy --no-suite seeds
-	heading "gcc: new seeds"
-	run build seeds --suite seeds
-fi
+# Prints the totals, also if the script exits unexpectedly.
+finish() {
+	[ "$?" = 0 ] || all_failures+=(-f "the run itself")
+	trap - EXIT
+	tests/lib/count_tests.py "${all_failures[@]}" "${all_logs[@]}" >&3 2>&3
+	exit "$?"
+}
+exec 3>&1
+trap finish EXIT
+trap 'exit 1' INT TERM HUP
 
-heading "clang, address and undefined behaviour"
-if CC=clang configure build-asan -Db_sanitize=address,undefined; then
-	run build-asan unit --suite unit
-	run build-asan integration "${ASAN_TESTS[@]}"
-fi
+mkdir -p "$RECORDS"
+for part in "${parts[@]}"; do
+	: >"$RECORDS/$part.unfinished"
+done
+echo "The full output is in $top/$RECORDS."
+.ci/install long >"$RECORDS/install.log" 2>&1 ||
+	all_failures+=(-f "installing dependencies")
 
-heading "gcc, threads"
-if configure build-tsan -Db_sanitize=thread; then
-	run build-tsan unit --suite unit
-	run build-tsan integration "${TSAN_TESTS[@]}"
-fi
-
-heading "clang"
-if CC=clang configure build-clang; then
-	run build-clang unit --suite unit
-	run build-clang tidy --suite tidy
-fi
-
-heading "clang, fuzzing"
-tests/fuzz/run.sh -b "$FUZZ_SECONDS" || fail "fuzzing"
+for part in "${parts[@]}"; do
+	echo "$part..."
+	commit=$(git describe --always --dirty 2>/dev/null || echo unknown)
+	logs=() failures=() SECONDS=0
+	if run_part >"$RECORDS/$part.log" 2>&1 &&
+		tests/lib/count_tests.py "${failures[@]}" "${logs[@]}" >/dev/null; then
+		echo "$(date +%s) $commit $SECONDS" >"$RECORDS/$part.passed"
+		rm -f "$RECORDS/$part.unfinished"
+		echo "$part passed in $SECONDS s"
+	else
+		echo "$part FAILED after $SECONDS s"
+	fi
+	all_logs+=("${logs[@]}")
+	all_failures+=("${failures[@]}")
+done

@@ -19,3 +19,6 @@ subdir('package')
 subdir('archive')
 subdir('bench')
 subdir('lint')
+
+# It builds the targets again, with libFuzzer.
+test('fuzzing', files('fuzz/run.sh'), args: ['-b', '60'], suite: 'fuzzing', timeout: 1800)

@@ -6,7 +6,7 @@
 # always "N passed, N failed", even if the installation or the build fails.
 #
 # Usage: tests/run.sh [SUITE...]   (default: lint unit sim shell)
-#        tests/run.sh --long       every test, for about four hours
+#        tests/run.sh --long       every test; tests/long.sh has its arguments
 #
 # A SUITE is lint, unit, sim, shell (the integration tests), asan (the unit
 # tests under sanitizers) or fuzz (the unit tests that replay the fuzz corpus).
@@ -78,9 +78,9 @@ run() {
 	local log=$1/meson-logs/testlog.json
 	rm -f "$log" # Do not count the results of an earlier run.
 	logs+=("$log")
-	# Many tests spend part of their time waiting.
+	# Many tests spend most of their time waiting.
 	meson test -C "$1" --no-rebuild --print-errorlogs \
-		--num-processes $(($(nproc) + 1)) "${@:2}" 3>&- || status=1
+		--num-processes $((2 * $(nproc) + 1)) "${@:2}" 3>&- || status=1
 }
 
 [ ${#suites[@]} = 0 ] || run "$build" "${suites[@]}"

@@ -53,7 +53,7 @@ test(
   'bench_smoke',
   isolated,
   args: files('smoke.sh'),
-  suite: 'long',
+  suite: 'bench',
   protocol: 'tap',
   is_parallel: false,
   depends: [

@@ -11,6 +11,9 @@ commit=${1:?a commit}
 dir=${2:?a directory}
 top=$(cd "$(dirname "$0")/../.." && pwd)
 
+mkdir -p "$dir"
+exec 9>"$dir.lock" # Tests run in parallel.
+flock 9
 if [ ! -e "$dir/build/build.ninja" ]; then
 	git -C "$top" cat-file -e "$commit^{commit}"
 	rm -rf "$dir"

@@ -101,159 +101,171 @@ quick_tests = {
   'cluster/wrong_restore': [],
 }
 
-# The suite `long` has the tests that use new seeds, assert time bounds or are
-# slow. {script: timeout in seconds}
+# The long tests use new seeds, assert durations or are slow. Each group is a
+# suite, and a part of tests/long.sh. A timed test bounds a duration so tightly
+# that it needs the machine to itself.
+# {suite: {name: [script, arguments, timeout in seconds, optionally 'timed']}}
 long_tests = {
-  'cluster/addresses': 120,
-  'cluster/bootstrap_random': 600,
-  'admin/backup_large': 600,
-  'cluster/recover_survivors': 300,
-  'faults/broken_disk': 120,
-  'faults/btrfs': 300,
-  'posix/cache': 180,
-  'cluster/cache_cluster': 240,
-  'faults/cache_faults': 600,
-  'faults/cache_killed': 600,
-  'cluster/catchup': 600,
-  'faults/copied_data_faults': 300,
-  'faults/corrupt': 240,
-  'faults/huffctl_join_faults': 300,
-  'posix/stale_directory': 180,
-  'cluster/deferred_cluster': 120,
-  'faults/embedded_snapshot': 300,
-  'faults/expiry_faults': 400,
-  'faults/floods': 240,
-  'faults/full_cluster': 120,
-  'cluster/grow': 240,
-  'faults/huffctl_faults': 240,
-  'faults/import_faults': 600,
-  'posix/interrupts': 120,
-  'faults/keeper_cluster': 300,
-  'cluster/large_cluster': 240,
-  'posix/large_value': 120,
-  'faults/loadcheck': 60,
-  'faults/learner_faults': 300,
-  'faults/lock_loss': 300,
-  'posix/locks': 600,
-  'faults/lost_log_cluster': 240,
-  'faults/metrics_faults': 400,
-  'posix/mmap': 300,
-  'admin/mount_again': 120,
-  'cluster/address_change': 120,
-  'cluster/name_lookup': 240,
-  'cluster/names_cluster': 240,
-  'admin/ordinary_user': 60,
-  'faults/partition': 300,
-  'faults/port': 120,
-  'admin/quota': 180,
-  'faults/corruption_matrix': 600,
-  'admin/rolling': 180,
-  'admin/slow_start': 240,
-  'faults/small_member': 600,
-  'faults/snapshot_rejected': 240,
-  'faults/stale_faults': 300,
-  'faults/stale_restart': 300,
-  'cluster/start_without_quorum': 240,
-  'admin/status': 120,
-  'cluster/storm': 180,
-  'faults/syscalls_faults': 600,
-  'admin/token_files': 120,
-  'posix/tools': 500,
-  'posix/xattr': 300,
-  'cluster/xattr_cluster': 240,
-  'posix/xattr_cost': 180,
-}
-# These tests of the suite `long` run one at a time, with the machine to
-# themselves. {name: [script, arguments, timeout in seconds]}
-long_serial_tests = {
-  'blocked_proc_timed': ['faults/blocked_proc', ['timed'], 120],
-  'bootstrap_expect_all': ['cluster/bootstrap_expect', ['slow'], 300],
-  'cache_locks_leases': ['cluster/cache_locks', ['500', '--read-mode', 'lease', '--inotify'], 600],
-  'cache_locks_long': ['cluster/cache_locks', ['500'], 600],
-  'cache_killed_user': ['faults/cache_killed', ['10', 'user'], 600],
-  'chaos_all': ['faults/chaos', ['all', '10'], 400],
-  'chaos_crash': ['faults/chaos', ['crash', '20'], 400],
-  'chaos_learners': ['faults/chaos', ['all', '12', '3+2'], 500],
-  'chaos_learners_network': ['faults/chaos', ['network', '12', '3+2'], 500],
-  'chaos_lease_all': ['faults/chaos', ['all', '12', '3', '', 'lease'], 500],
-  'chaos_lease_crash': ['faults/chaos', ['crash', '20', '3', '', 'lease'], 400],
-  'chaos_lease_learners': ['faults/chaos', ['all', '12', '3+2', '', 'mixed'], 500],
-  'chaos_lease_network': ['faults/chaos', ['network', '12', '3', '', 'lease'], 400],
-  'chaos_lease_pause': ['faults/chaos', ['pause', '10', '3', '', 'lease'], 400],
-  'chaos_lease_stop': ['faults/chaos', ['stop', '20', '3', '', 'lease'], 400],
-  'chaos_network': ['faults/chaos', ['network', '12'], 400],
-  'chaos_pause': ['faults/chaos', ['pause', '10'], 400],
-  'chaos_stop': ['faults/chaos', ['stop', '20'], 400],
-  'compaction': ['cluster/compaction', [], 300],
-  'compaction_million': ['cluster/compaction', ['1000000', '640', '3'], 1200],
-  'compaction_three': ['cluster/compaction', ['', '', '3'], 600],
-  'compare_many': ['posix/compare', ['2000', '3600', '1', '397'], 900],
-  'compare_three': ['posix/compare', ['300', '250', '1', '397', '3'], 700],
-  'crash_seeds': ['faults/crash', ['10'], 300],
-  'fairness': ['cluster/fairness', [], 400],
-  'cycles_many': ['admin/cycles', ['100'], 400],
-  'cycles_three': ['admin/cycles', ['100', '3'], 400],
-  'dead_mount_long': ['faults/dead_mount', ['20', 'native', 'old_kernel', 'orphaned_start'], 400],
-  'deep_timed': ['posix/deep', ['timed'], 400],
-  'failover_gaps': ['cluster/failover', ['20'], 600],
-  'failover_time': ['cluster/failover_time', ['3', 'plain'], 300],
-  'failover_time_five': ['cluster/failover_time', ['5', 'tls'], 300],
-  'full_backlog': ['faults/full_backlog', [], 300],
-  'full_flush_long': ['faults/full_flush', ['35'], 150],
-  'huffctl_check_all': ['admin/huffctl_check', ['slow'], 400],
-  'history_busy_day': ['faults/history_busy', [], 1800],
-  'history_limits': ['faults/history_limits', [], 600],
-  'history_model': ['faults/history_model', [], 1800],
-  'huffctl_get_long': ['admin/huffctl_get', ['100'], 300],
-  'huffctl_watch_no_quorum': ['admin/huffctl_watch', ['no_quorum'], 240],
-  'import_kills_random': ['faults/import_kills', ['20'], 1800],
-  'hung_disk': ['faults/hung_disk', [], 150],
-  'inotify_programs': ['cluster/inotify_programs', [], 240],
-  'inotify_races': ['faults/inotify_races', ['plain'], 400],
-  'inotify_races_cache': ['faults/inotify_races', ['cache'], 400],
-  'inotify_races_user': ['faults/inotify_races', ['user'], 400],
-  'interrupts_three': ['posix/interrupts', ['3'], 120],
-  'keeper_user': ['faults/keeper', ['user'], 300],
-  'leases_timed': ['cluster/leases', ['timed'], 120],
-  'lock_list_limits': ['admin/lock_list', ['limits'], 240],
-  'mmap_one': ['posix/mmap', ['1'], 300],
-  'names_many': ['posix/names', [], 400],
-  'recipes_lost_lock': ['admin/recipes', ['lost_lock'], 240],
-  'recover_killed_all': ['faults/recover_killed', [], 900],
-  'old_members_all': ['cluster/old_members', ['slow'], 300],
-  'verify_all': ['faults/verify', [], 300],
-  'resets': ['faults/resets', [], 300],
-  'rolling_defaults': ['admin/rolling', ['5'], 120],
-  'rotation_certificates': ['admin/rotation', ['certificates'], 240],
-  'read_view_three': ['posix/read_view', ['3'], 120],
-  'same_configuration_all': ['cluster/same_configuration', ['slow'], 300],
-  'snapshot_file_idle': ['admin/snapshot_file', ['slow'], 300],
-  'small_member_released': ['faults/small_member', ['0d4301d'], 1200],
-  'stall': ['faults/stall', [], 240],
-  'storm_one': ['cluster/storm', ['12', '1', '1'], 180],
-  'tools_long': ['posix/tools', ['3', 'long'], 1200],
-  'tools_one': ['posix/tools', ['1'], 300],
-  'transfers_faults': ['faults/transfers', ['12'], 600],
-  'reload_rolling': ['admin/reload_rolling', [], 600],
-  'reload_waiting': ['admin/reload', ['slow'], 300],
-  'reload_released': ['admin/reload_checks', ['released', '1e72871'], 1200],
-  'reload_upgrade': ['admin/reload_rolling', ['2', '0d4301d'], 1200],
-  'renewal_all': ['admin/renewal', ['all'], 300],
-  'upgrade_three_releases': ['admin/upgrade_three_releases', [], 1200],
-  'user_limits_all': ['admin/user_limits', ['all'], 600],
-  'user_limits_released': ['admin/user_limits', ['released', '55ae1f3'], 300],
-  'watch_notices': ['faults/watch_notices', [], 300],
-  'witness_all': ['cluster/witness', ['slow'], 600],
-  'witness_released': ['cluster/witness', ['released', '1e72871'], 1200],
-  'write_forms_no_ptrace': ['posix/write_forms', ['3', 'ptrace'], 600],
-  'write_forms_pid_namespace': ['posix/write_forms', ['3', 'pid'], 600],
-  'write_forms_three': ['posix/write_forms', ['3'], 600],
-  'wrong_restore_all': ['cluster/wrong_restore', ['slow'], 300],
-  'xattr_cost_three': ['posix/xattr_cost', ['3'], 180],
+  'admin': {
+    'backup_large': ['admin/backup_large', [], 600],
+    'cycles_many': ['admin/cycles', ['100'], 400],
+    'cycles_three': ['admin/cycles', ['100', '3'], 400],
+    'huffctl_check_all': ['admin/huffctl_check', ['slow'], 400],
+    'huffctl_get_long': ['admin/huffctl_get', ['100'], 300],
+    'huffctl_watch_no_quorum': ['admin/huffctl_watch', ['no_quorum'], 240],
+    'lock_list_limits': ['admin/lock_list', ['limits'], 240],
+    'mount_again': ['admin/mount_again', [], 120],
+    'ordinary_user': ['admin/ordinary_user', [], 60],
+    'quota': ['admin/quota', [], 180],
+    'recipes_lost_lock': ['admin/recipes', ['lost_lock'], 240],
+    'reload_rolling': ['admin/reload_rolling', [], 600, 'timed'],
+    'reload_waiting': ['admin/reload', ['slow'], 300],
+    'renewal_all': ['admin/renewal', ['all'], 300],
+    'rolling': ['admin/rolling', [], 180, 'timed'],
+    'rolling_defaults': ['admin/rolling', ['5'], 120, 'timed'],
+    'rotation_certificates': ['admin/rotation', ['certificates'], 240],
+    'slow_start': ['admin/slow_start', [], 240],
+    'snapshot_file_idle': ['admin/snapshot_file', ['slow'], 300],
+    'status': ['admin/status', [], 120],
+    'token_files': ['admin/token_files', [], 120],
+    'user_limits_all': ['admin/user_limits', ['all'], 600],
+  },
+  'chaos': {
+    'chaos_all': ['faults/chaos', ['all', '10'], 400, 'timed'],
+    'chaos_crash': ['faults/chaos', ['crash', '20'], 400, 'timed'],
+    'chaos_learners': ['faults/chaos', ['all', '12', '3+2'], 500, 'timed'],
+    'chaos_learners_network': ['faults/chaos', ['network', '12', '3+2'], 500, 'timed'],
+    'chaos_lease_all': ['faults/chaos', ['all', '12', '3', '', 'lease'], 500, 'timed'],
+    'chaos_lease_crash': ['faults/chaos', ['crash', '20', '3', '', 'lease'], 400, 'timed'],
+    'chaos_lease_learners': ['faults/chaos', ['all', '12', '3+2', '', 'mixed'], 500, 'timed'],
+    'chaos_lease_network': ['faults/chaos', ['network', '12', '3', '', 'lease'], 400, 'timed'],
+    'chaos_lease_pause': ['faults/chaos', ['pause', '10', '3', '', 'lease'], 400, 'timed'],
+    'chaos_lease_stop': ['faults/chaos', ['stop', '20', '3', '', 'lease'], 400, 'timed'],
+    'chaos_network': ['faults/chaos', ['network', '12'], 400, 'timed'],
+    'chaos_pause': ['faults/chaos', ['pause', '10'], 400, 'timed'],
+    'chaos_stop': ['faults/chaos', ['stop', '20'], 400, 'timed'],
+  },
+  'cluster': {
+    'address_change': ['cluster/address_change', [], 120],
+    'addresses': ['cluster/addresses', [], 120],
+    'bootstrap_expect_all': ['cluster/bootstrap_expect', ['slow'], 300],
+    'bootstrap_random': ['cluster/bootstrap_random', [], 600],
+    'cache_cluster': ['cluster/cache_cluster', [], 240],
+    'cache_locks_leases': ['cluster/cache_locks', ['500', '--read-mode', 'lease', '--inotify'], 600],
+    'cache_locks_long': ['cluster/cache_locks', ['500'], 600],
+    'catchup': ['cluster/catchup', [], 600],
+    'compaction': ['cluster/compaction', [], 300],
+    'compaction_million': ['cluster/compaction', ['1000000', '640', '3'], 1200],
+    'compaction_three': ['cluster/compaction', ['', '', '3'], 600],
+    'deferred_cluster': ['cluster/deferred_cluster', [], 120],
+    'failover_gaps': ['cluster/failover', ['20'], 600, 'timed'],
+    'failover_time': ['cluster/failover_time', ['3', 'plain'], 300, 'timed'],
+    'failover_time_five': ['cluster/failover_time', ['5', 'tls'], 300, 'timed'],
+    'fairness': ['cluster/fairness', [], 400, 'timed'],
+    'grow': ['cluster/grow', [], 240],
+    'inotify_programs': ['cluster/inotify_programs', [], 240],
+    'large_cluster': ['cluster/large_cluster', [], 240],
+    'leases_timed': ['cluster/leases', ['timed'], 120, 'timed'],
+    'name_lookup': ['cluster/name_lookup', [], 240],
+    'names_cluster': ['cluster/names_cluster', [], 240],
+    'old_members_all': ['cluster/old_members', ['slow'], 300],
+    'recover_survivors': ['cluster/recover_survivors', [], 300],
+    'same_configuration_all': ['cluster/same_configuration', ['slow'], 300],
+    'start_without_quorum': ['cluster/start_without_quorum', [], 240],
+    'storm': ['cluster/storm', [], 180],
+    'storm_one': ['cluster/storm', ['12', '1', '1'], 180],
+    'witness_all': ['cluster/witness', ['slow'], 600],
+    'wrong_restore_all': ['cluster/wrong_restore', ['slow'], 300],
+    'xattr_cluster': ['cluster/xattr_cluster', [], 240],
+  },
+  'faults': {
+    'blocked_proc_timed': ['faults/blocked_proc', ['timed'], 120, 'timed'],
+    'broken_disk': ['faults/broken_disk', [], 120],
+    'btrfs': ['faults/btrfs', [], 300],
+    'cache_faults': ['faults/cache_faults', [], 600],
+    'cache_killed': ['faults/cache_killed', [], 600],
+    'cache_killed_user': ['faults/cache_killed', ['10', 'user'], 600],
+    'copied_data_faults': ['faults/copied_data_faults', [], 300],
+    'corrupt': ['faults/corrupt', [], 240],
+    'corruption_matrix': ['faults/corruption_matrix', [], 600],
+    'crash_seeds': ['faults/crash', ['10'], 300],
+    'dead_mount_long': ['faults/dead_mount', ['20', 'native', 'old_kernel', 'orphaned_start'], 400],
+    'embedded_snapshot': ['faults/embedded_snapshot', [], 300],
+    'expiry_faults': ['faults/expiry_faults', [], 400],
+    'floods': ['faults/floods', [], 240],
+    'full_backlog': ['faults/full_backlog', [], 300],
+    'full_cluster': ['faults/full_cluster', [], 120],
+    'full_flush_long': ['faults/full_flush', ['35'], 150],
+    'huffctl_faults': ['faults/huffctl_faults', [], 240],
+    'huffctl_join_faults': ['faults/huffctl_join_faults', [], 300],
+    'hung_disk': ['faults/hung_disk', [], 150, 'timed'],
+    'inotify_races': ['faults/inotify_races', ['plain'], 400, 'timed'],
+    'inotify_races_cache': ['faults/inotify_races', ['cache'], 400, 'timed'],
+    'inotify_races_user': ['faults/inotify_races', ['user'], 400, 'timed'],
+    'keeper_cluster': ['faults/keeper_cluster', [], 300],
+    'keeper_user': ['faults/keeper', ['user'], 300],
+    'learner_faults': ['faults/learner_faults', [], 300],
+    'loadcheck': ['faults/loadcheck', [], 60],
+    'lock_loss': ['faults/lock_loss', [], 300],
+    'lost_log_cluster': ['faults/lost_log_cluster', [], 240],
+    'metrics_faults': ['faults/metrics_faults', [], 400],
+    'partition': ['faults/partition', [], 300],
+    'port': ['faults/port', [], 120],
+    'recover_killed_all': ['faults/recover_killed', [], 900],
+    'resets': ['faults/resets', [], 300],
+    'snapshot_rejected': ['faults/snapshot_rejected', [], 240],
+    'stale_faults': ['faults/stale_faults', [], 300],
+    'stale_restart': ['faults/stale_restart', [], 300],
+    'stall': ['faults/stall', [], 240, 'timed'],
+    'syscalls_faults': ['faults/syscalls_faults', [], 600],
+    'transfers_faults': ['faults/transfers', ['12'], 600],
+    'verify_all': ['faults/verify', [], 300],
+    'watch_notices': ['faults/watch_notices', [], 300, 'timed'],
+  },
+  'history': {
+    'history_busy_day': ['faults/history_busy', [], 1800],
+    'history_limits': ['faults/history_limits', [], 600],
+    'history_model': ['faults/history_model', [], 1800],
+    'import_faults': ['faults/import_faults', [], 600],
+    'import_kills_random': ['faults/import_kills', ['20'], 1800],
+    'small_member': ['faults/small_member', [], 600],
+  },
+  'posix': {
+    'cache': ['posix/cache', [], 180],
+    'compare_many': ['posix/compare', ['2000', '3600', '1', '397'], 900],
+    'compare_three': ['posix/compare', ['300', '250', '1', '397', '3'], 700],
+    'deep_timed': ['posix/deep', ['timed'], 400, 'timed'],
+    'interrupts': ['posix/interrupts', [], 120, 'timed'],
+    'interrupts_three': ['posix/interrupts', ['3'], 120, 'timed'],
+    'large_value': ['posix/large_value', [], 120],
+    'locks': ['posix/locks', [], 600],
+    'mmap': ['posix/mmap', [], 300],
+    'mmap_one': ['posix/mmap', ['1'], 300],
+    'names_many': ['posix/names', [], 400],
+    'read_view_three': ['posix/read_view', ['3'], 120],
+    'stale_directory': ['posix/stale_directory', [], 180],
+    'tools': ['posix/tools', [], 500],
+    'tools_long': ['posix/tools', ['3', 'long'], 1200],
+    'tools_one': ['posix/tools', ['1'], 300],
+    'write_forms_no_ptrace': ['posix/write_forms', ['3', 'ptrace'], 600],
+    'write_forms_pid_namespace': ['posix/write_forms', ['3', 'pid'], 600],
+    'write_forms_three': ['posix/write_forms', ['3'], 600],
+    'xattr': ['posix/xattr', [], 300],
+    'xattr_cost': ['posix/xattr_cost', [], 180, 'timed'],
+    'xattr_cost_three': ['posix/xattr_cost', ['3'], 180, 'timed'],
+  },
+  'upgrades': {
+    'reload_released': ['admin/reload_checks', ['released', '1e72871'], 1200],
+    'reload_upgrade': ['admin/reload_rolling', ['2', '0d4301d'], 1200, 'timed'],
+    'small_member_released': ['faults/small_member', ['0d4301d'], 1200],
+    'upgrade_three_releases': ['admin/upgrade_three_releases', [], 1200],
+    'user_limits_released': ['admin/user_limits', ['released', '55ae1f3'], 300],
+    'witness_released': ['cluster/witness', ['released', '1e72871'], 1200],
+  },
 }
 # These run once for each release in tests/compat/releases, as NAME_RELEASE, with
 # its commit as their first argument. The first list belongs to the suite `shell`,
-# and the second to long_serial_tests. {name: [script, further arguments]}
+# and the second to `upgrades`. {name: [script, further arguments]}
 quick_release_tests = ['admin/cluster_version', 'admin/huffctl_upgrade', 'admin/released_data']
 long_release_tests = {
   'huffctl_release': ['admin/huffctl_upgrade', ['program']],
@@ -264,8 +276,8 @@ long_release_tests = {
   'upgrade_tokens': ['admin/upgrade_tokens', []],
   'version_faults': ['faults/version_faults', []],
 }
-# The suite `kernel` repeats these on the kernels of Debian 12 and 13. {script:
-# arguments}
+# The suites `kernel-RELEASE` repeat these on the kernels of Debian 11, 12 and 13.
+# {script: arguments}
 kernel_tests = {
   'cluster/cache_cluster': [],
   'cluster/cache_locks': [],
@@ -324,6 +336,7 @@ foreach script, arguments : quick_tests
   quick_runs += {paths.name(script): [script, arguments]}
 endforeach
 
+upgrade_tests = long_tests['upgrades']
 foreach line : paths.read('../compat/releases').strip().split('\n')
   if line.startswith('#')
     continue
@@ -334,9 +347,10 @@ foreach line : paths.read('../compat/releases').strip().split('\n')
     quick_runs += {paths.name(script) + suffix: [script, [commit]]}
   endforeach
   foreach name, entry : long_release_tests
-    long_serial_tests += {name + suffix: [entry[0], [commit] + entry[1], 1200]}
+    upgrade_tests += {name + suffix: [entry[0], [commit] + entry[1], 1200]}
   endforeach
 endforeach
+long_tests += {'upgrades': upgrade_tests}
 
 foreach name, entry : quick_runs
   test(
@@ -353,31 +367,23 @@ foreach name, entry : quick_runs
   )
 endforeach
 
-foreach name, limit : long_tests
-  test(
-    paths.name(name),
-    isolated,
-    args: files(name + '.sh'),
-    suite: 'long',
-    protocol: 'tap',
-    depends: integration_depends,
-    env: integration_env + {'TEST_TIMEOUT': (limit * time_factor - 10).to_string()},
-    timeout: limit * time_factor,
-  )
-endforeach
-
-foreach name, entry : long_serial_tests
-  test(
-    name,
-    isolated,
-    args: [files(entry[0] + '.sh')] + entry[1],
-    suite: 'long',
-    protocol: 'tap',
-    is_parallel: false,
-    depends: integration_depends,
-    env: integration_env + {'TEST_TIMEOUT': (entry[2] * time_factor - 10).to_string()},
-    timeout: entry[2] * time_factor,
-  )
+foreach suite, tests : long_tests
+  foreach name, entry : tests
+    timed = entry.get(3, '') == 'timed'
+    limit = entry[2] * time_factor
+    test(
+      name,
+      isolated,
+      args: [files(entry[0] + '.sh')] + entry[1],
+      suite: suite,
+      protocol: 'tap',
+      is_parallel: not timed,
+      priority: timed ? -1 : entry[2], # The slowest first, and the timed last.
+      depends: integration_depends,
+      env: integration_env + {'TEST_TIMEOUT': (limit - 10).to_string()},
+      timeout: limit,
+    )
+  endforeach
 endforeach
 
 # It may download Prometheus, which is impossible in a network namespace.
@@ -385,7 +391,7 @@ test(
   'prometheus',
   files('../lib/with_prometheus.sh'),
   args: [meson.project_build_root() / 'prometheus', isolated, files('admin/prometheus.sh')],
-  suite: 'long',
+  suite: 'admin',
   protocol: 'tap',
   depends: integration_depends,
   env: integration_env,
@@ -396,7 +402,7 @@ if rocksdb_dep.version().version_compare('<8')
   test(
     'mixed_rocksdb',
     files('admin/mixed_rocksdb.sh'),
-    suite: 'long',
+    suite: 'upgrades',
     protocol: 'tap',
     depends: integration_depends,
     env: integration_env + {'TRIXIE_ROOT': meson.project_build_root() / 'trixie'},
@@ -404,15 +410,15 @@ if rocksdb_dep.version().version_compare('<8')
   )
 endif
 
-foreach release : ['bookworm', 'trixie']
+foreach release : ['bullseye', 'bookworm', 'trixie']
   foreach name, arguments : kernel_tests
     test(
       release + '_' + paths.name(name),
       files('../kernel/run.sh'),
       args: [release, files(name + '.sh')] + arguments,
-      suite: 'kernel',
+      suite: 'kernel-' + release,
       protocol: 'tap',
-      is_parallel: false,
+      priority: name == 'admin/reload_rolling' ? 1 : 0,
       depends: integration_depends,
       env: integration_env + {'TEST_TIMEOUT': '1800'}, # reload_rolling takes 900.
       timeout: 2400, # The first one downloads the kernel.

@@ -3,7 +3,7 @@
 # Downloads and unpacks the kernel of a Debian release, and builds an initramfs
 # for it. Nothing is installed. A directory that is complete is left alone.
 #
-# Usage: fetch.sh RELEASE DIR      RELEASE: bookworm or trixie
+# Usage: fetch.sh RELEASE DIR      RELEASE: bullseye, bookworm or trixie
 # Result: DIR/vmlinuz and DIR/initramfs
 #
 # The script takes the oldest kernel that the release still offers, because that

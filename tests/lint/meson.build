@@ -8,7 +8,6 @@ foreach name : [
   'manuals',
   'markdown',
   'python',
-  'runs',
   'spelling',
   'words',
 ]
@@ -22,6 +21,8 @@ test(
   suite: 'lint',
   timeout: 900,
 )
+
+test('runs', files('runs.sh'), args: meson.project_build_root(), suite: 'lint', timeout: 900)
 
 test('shell_new', files('shell.sh'), args: 'new', suite: 'lint', timeout: 900)
 

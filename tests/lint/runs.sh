@@ -4,6 +4,8 @@
 # end with a line "N passed, N failed" that counts the failure, and with a
 # non-zero status. They run in a tree without sources, with a fake meson that
 # fails at the step that $BREAK names.
+#
+# Usage: runs.sh BUILD
 
 # shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -11,13 +13,11 @@
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-mkdir -p "$work/tree/.ci" "$work/tree/tests/lib" "$work/tree/tests/fuzz" \
-	"$work/bin"
+mkdir -p "$work/tree/.ci" "$work/tree/tests/lib" "$work/bin"
 cp .ci/run "$work/tree/.ci"
 cp tests/run.sh tests/long.sh "$work/tree/tests"
 cp tests/lib/count_tests.py tests/lib/configure.sh "$work/tree/tests/lib"
 printf '#!/bin/sh\n[ "$BREAK" != install ]\n' >"$work/tree/.ci/install"
-printf '#!/bin/sh\n[ "$BREAK" != fuzz ]\n' >"$work/tree/tests/fuzz/run.sh"
 # meson setup BUILD ... | compile -C BUILD | test -C BUILD ... --logbase NAME ...
 cat >"$work/bin/meson" <<'END'
 #!/bin/sh
@@ -42,20 +42,26 @@ test)
 	done
 	printf '%s\n' '{"name": "t", "result": "OK", "stdout": "ok 1\nok 2\n"}' \
 		>"$build/meson-logs/$name.json"
+	[ "$BREAK" != "killed $name" ] || exit 137
+	[ "$BREAK" != "interrupted $name" ] || kill "$PPID"
 	;;
 esac
 END
-chmod +x "$work/bin/meson" "$work/tree/.ci/install" \
-	"$work/tree/tests/fuzz/run.sh"
+chmod +x "$work/bin/meson" "$work/tree/.ci/install"
 
 # expect STATUS LINE BROKEN COMMAND [ARGUMENT]: runs the command with the step
 # BROKEN failing, and expects that exit status and last line.
 expect() {
+	rm -rf "$work"/tree/build*
+	expect_next "$@"
+}
+
+# The same, with the build directories of the last command.
+expect_next() {
 	expected="$1 $2"
 	broken=$3
 	command=$4
 	shift 4
-	rm -rf "$work"/tree/build*
 	status=0
 	env -u BUILD PATH="$work/bin:$PATH" BREAK="$broken" \
 		"$work/tree/$command" "$@" >"$work/output" 2>&1 || status=$?
@@ -80,12 +86,45 @@ expect 1 '0 passed, 1 failed' 'compile build-asan' tests/run.sh unit asan
 expect 1 '2 passed, 1 failed' 'test build-asan' tests/run.sh unit asan
 expect 1 '0 passed, 1 failed' test .ci/run
 expect 0 '2 passed, 0 failed' nothing .ci/run
-expect 0 '16 passed, 0 failed' nothing tests/run.sh --long
-expect 1 '16 passed, 1 failed' install tests/run.sh --long
-expect 1 '12 passed, 1 failed' 'compile build-asan' tests/run.sh --long
-expect 1 '12 passed, 1 failed' 'setup build-clang' tests/run.sh --long
-expect 1 '12 passed, 1 failed' 'compile build' tests/run.sh --long
-expect 1 '0 passed, 4 failed' compile tests/run.sh --long
-expect 1 '12 passed, 2 failed' 'test build-tsan' tests/run.sh --long
-expect 1 '16 passed, 1 failed' fuzz tests/run.sh --long
+
+# lists PART PATTERN: expects that as the part's last result.
+lists() {
+	"$work/tree/tests/run.sh" --long --list | grep -q "^$1 .*  $2\$" ||
+		fail "the list does not say '$2' for $1"
+}
+
+# Each part runs meson once, except for the two with a sanitizer.
+parts=$("$work/tree/tests/run.sh" --long --list | sed '1d; s/ .*//')
+n=$(echo "$parts" | wc -l)
+expect 0 "$((2 * n + 4)) passed, 0 failed" nothing tests/run.sh --long
+expect_next 0 'No part is unfinished.' nothing tests/run.sh --long --resume
+echo '1 abc 7' >"$work/tree/build/long/chaos.passed"
+lists chaos '19.* at abc in 7 s'
+expect_next 0 '2 passed, 0 failed' nothing tests/run.sh --long --oldest
+lists chaos '20.* s'
+expect 1 "0 passed, $n failed" compile tests/run.sh --long
+expect 0 '6 passed, 0 failed' nothing tests/run.sh --long 'kernel-*' kernel-trixie
+lists chaos never
+expect 2 "There is no part 'x'; see tests/run.sh --long --list." nothing \
+	tests/run.sh --long chaos x
+expect 1 '2 passed, 1 failed' install tests/run.sh --long chaos
+expect 1 '2 passed, 1 failed' 'compile build-asan' tests/run.sh --long asan chaos
+expect 1 '2 passed, 1 failed' 'setup build-clang' tests/run.sh --long clang chaos
+expect 1 '2 passed, 2 failed' 'test build-tsan' tests/run.sh --long tsan chaos
+lists tsan 'never; now unfinished'
+expect_next 0 '4 passed, 0 failed' nothing tests/run.sh --long --resume
+expect_next 1 '2 passed, 1 failed' 'killed chaos-0' tests/run.sh --long chaos
+lists chaos '20.* s; now unfinished'
+expect 1 '2 passed, 1 failed' 'interrupted chaos-0' tests/run.sh --long posix chaos admin
+expect_next 0 '4 passed, 0 failed' nothing tests/run.sh --long --resume
+
+# A suite that no part runs would never be tested.
+suites=$(meson introspect --tests "${1:?a build directory}" |
+	grep -o '"huffleraft:[^"]*' | cut -d : -f 2 | sort -u)
+for suite in ${suites:?}; do
+	case $suite in
+	lint | unit | fuzz | sim | shell | tidy) ;;
+	*) echo "$parts" | grep -qx "$suite" || fail "no part runs the suite $suite" ;;
+	esac
+done
 exit "$failed"

@@ -81,6 +81,7 @@ fs_lib = static_library(
   'proc/inspect.c',
   'proc/submounts.c',
   'request/barrier_reuse.c',
+  'request/failed_walks.c',
   'request/message.c',
   'request/request.c',
   'request/retries.c',

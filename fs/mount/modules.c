@@ -78,6 +78,7 @@ void fs_init(struct fs *fs, const struct options *options,
 	shares_init(&fs->shares);
 	requests_init(&fs->requests, &fs->last_errors, options->cache_s == 0,
 		      fs_tick, fs);
+	failed_walks_init(&fs->failed_walks);
 	files_init(&fs->files, &fs->requests);
 	invalidate_init(&fs->invalidator, options->cache_s);
 	fs->invalidator.delay_cb = delay_cb;
@@ -114,6 +115,7 @@ void fs_fini(struct fs *fs)
 	page_cache_fini(&fs->page_cache);
 	invalidate_fini(&fs->invalidator);
 	files_fini(&fs->files);
+	failed_walks_fini(&fs->failed_walks);
 	requests_fini(&fs->requests);
 	shares_fini(&fs->shares);
 	last_error_fini(&fs->last_errors);

@@ -217,6 +217,25 @@ static void free_buf(void *arg)
 	free(buf->mem);
 }
 
+/* Returns true if it has answered with the delayed error of a LOOKUP. */
+static bool end_failed_walk(struct mount *mount,
+			    const struct fuse_in_header *in)
+{
+	const struct fuse_out_header out = {
+		.len = sizeof(out),
+		.error = failed_walks_take(&mount->fs.failed_walks, in),
+		.unique = in->unique,
+	};
+
+	if (out.error == 0) {
+		return false;
+	}
+	op_stats_reply(&mount->fs.control.op_stats, &out, sizeof(out));
+	/* This fails only if the connection has ended. */
+	(void)!write(fuse_session_fd(mount->session), &out, sizeof(out));
+	return true;
+}
+
 static void serve(struct mount *mount, struct fuse_buf *buf)
 {
 	while (!mount->is_pausing && !fuse_session_exited(mount->session)) {
@@ -236,6 +255,9 @@ static void serve(struct mount *mount, struct fuse_buf *buf)
 		}
 		if (inotify_is_helper(mount->fs.inotify, buf->mem, (size_t)n)) {
 			inotify_answer(mount->fs.inotify, buf->mem, (size_t)n);
+			continue;
+		}
+		if (end_failed_walk(mount, buf->mem)) {
 			continue;
 		}
 		message_begin(buf->mem, (size_t)n, (struct saved_request){0});

@@ -137,6 +137,7 @@ int resume_ledger(const struct resume *resume, struct fs *fs,
 	fs->invalidator.ledger = fs->files.ledger;
 	fs->generations.ledger = fs->files.ledger;
 	fs->past.ledger = fs->files.ledger;
+	fs->failed_walks.ledger = fs->files.ledger;
 	while (ledger_next(fs->files.ledger, &r)) {
 		switch (r.kind) {
 		case SAVED_REF:
@@ -154,6 +155,9 @@ int resume_ledger(const struct resume *resume, struct fs *fs,
 			break;
 		case SAVED_PAST:
 			past_restore(&fs->past, &r);
+			break;
+		case SAVED_WALK:
+			failed_walks_restore(&fs->failed_walks, &r);
 			break;
 		case SAVED_POLL:
 			wake_poller(session, r.poll_handle);

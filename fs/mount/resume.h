@@ -10,6 +10,7 @@
  *   invalidate.h      the cached names and attributes; all are checked
  *   generation.h      the new generations
  *   past.h            the revisions of the inodes under .rev
+ *   failed_walks.h    the inodes that it was given without a read barrier
  *   inotify.h         the last revision replayed
  *   .watch            the kernel's poll handles; the pollers are woken
  *

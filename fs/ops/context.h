@@ -19,6 +19,7 @@
 #include "fs/inotify/inotify.h"
 #include "fs/lock/cleanup.h"
 #include "fs/lock/waiter.h"
+#include "fs/request/failed_walks.h"
 #include "fs/request/request.h"
 #include "fs/request/share.h"
 
@@ -48,6 +49,7 @@ struct fs {
 	struct control control;
 	struct shares shares;
 	struct requests requests;
+	struct failed_walks failed_walks;
 	struct files files;
 	struct invalidator invalidator;
 	struct page_cache page_cache;

@@ -153,6 +153,28 @@ static int lookup_in_store(struct request *r, struct inode *inode)
 	return 0;
 }
 
+/* Fails the call, but lets the kernel keep the name; see failed_walks.h. */
+static void lookup_fail_later(struct request *r, int status)
+{
+	struct inode inode;
+	int rv;
+
+	(void)retries_end(&r->requests->retries, r->tid);
+	if (lookup_in_store(r, &inode) != 0) {
+		request_reply(r, status);
+		return;
+	}
+	request_record_error(r, status);
+	rv = failed_walks_add(&fs_of(r)->failed_walks, r->tid, inode.ino,
+			      status);
+	if (rv != 0) {
+		request_reply(r, rv);
+		return;
+	}
+	(void)deferred_overlay(&fs_of(r)->files, inode.ino, r->tid, &inode);
+	reply_lookup(r, &inode, 0);
+}
+
 static void lookup_after_barrier(struct request *r, int status)
 {
 	struct fs *fs = fs_of(r);
@@ -162,6 +184,10 @@ static void lookup_after_barrier(struct request *r, int status)
 	double cache_s;
 	int rv = request_read_status(r, status);
 
+	if (rv != 0 && rv != -EINTR && !stale_contains(c->parent)) {
+		lookup_fail_later(r, rv);
+		return;
+	}
 	if (status == 0 && !stale_contains(c->parent)) {
 		invalidate_lookup_begin(&fs->invalidator, &ref, c->parent,
 					c->name, r->tid, r->uid);
@@ -177,6 +203,7 @@ static void lookup_after_barrier(struct request *r, int status)
 		request_reply(r, rv);
 		return;
 	}
+	failed_walks_confirm(&fs->failed_walks, r->tid, inode.ino);
 	retries_found(&fs->requests.retries, r->tid, inode.ino);
 	if (S_ISDIR(inode.mode)) {
 		generation_lookup_end(&fs->generations, r->tid, c->parent,
@@ -319,13 +346,34 @@ static void getattr_after_barrier(struct request *r, int status)
 
 	if (rv == 0 || is_own_creation(r)) {
 		getattr_reply(r, status == 0 && !stale_contains(r->ino));
-	} else if (r->ino == STORE_ROOT_INO) {
-		atomic_store(&fs_of(r)->root_local_until_ms,
-			     clock_ms() + ROOT_LOCAL_MS);
-		getattr_reply(r, false);
 	} else {
 		request_reply(r, rv);
 	}
+}
+
+/*
+ * A call such as mkdir(2) needs a quorum anyway. It must fail here, because the
+ * kernel would turn the reply of lookup_fail_later() into EEXIST.
+ */
+static void getattr_root_locally(struct request *r)
+{
+	if (caller_needs_free_name(r->tid)) {
+		r->deadline_ms = 0;
+		request_read_barrier(r, getattr_after_barrier);
+	} else {
+		getattr_reply(r, false);
+	}
+}
+
+static void getattr_root_after_barrier(struct request *r, int status)
+{
+	if (request_read_status(r, status) == 0) {
+		getattr_reply(r, status == 0);
+		return;
+	}
+	atomic_store(&fs_of(r)->root_local_until_ms,
+		     clock_ms() + ROOT_LOCAL_MS);
+	getattr_root_locally(r);
 }
 
 void fs_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
@@ -359,15 +407,15 @@ void fs_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 		}
 	} else if (files_get_provisional(&fs->files, ino, &inode)) {
 		reply_attr(r, &inode, 0);
-	} else if (invalidate_is_helper(&fs->invalidator, r->tid) ||
-		   (ino == STORE_ROOT_INO &&
-		    clock_ms() < atomic_load(&fs->root_local_until_ms))) {
+	} else if (invalidate_is_helper(&fs->invalidator, r->tid)) {
 		getattr_reply(r, false);
 	} else if (ino != STORE_ROOT_INO) {
 		fs_begin_read(r, ino, getattr_after_barrier);
+	} else if (clock_ms() < atomic_load(&fs->root_local_until_ms)) {
+		getattr_root_locally(r);
 	} else {
 		r->deadline_ms = clock_ms() + ROOT_TIMEOUT_MS;
-		request_read_barrier(r, getattr_after_barrier);
+		request_read_barrier(r, getattr_root_after_barrier);
 	}
 }
 

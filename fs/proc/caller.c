@@ -547,6 +547,34 @@ static bool get_open_flags(const struct caller_syscall *call,
 	return call->number == SYS_openat;
 }
 
+bool caller_needs_free_name(pid_t tid)
+{
+	struct caller_syscall call;
+	unsigned long flags;
+
+	if (!find_syscall(tid, true, &call)) {
+		return false;
+	}
+	switch (call.number) {
+#ifdef SYS_mkdir
+	case SYS_mkdir:
+	case SYS_mknod:
+	case SYS_link:
+	case SYS_symlink:
+#endif
+	case SYS_mkdirat:
+	case SYS_mknodat:
+	case SYS_linkat:
+	case SYS_symlinkat:
+	case SYS_bind:
+		return true;
+	case SYS_renameat2:
+		return (call.args[4] & RENAME_NOREPLACE) != 0;
+	default:
+		return get_open_flags(&call, &flags) && (flags & O_EXCL) != 0;
+	}
+}
+
 bool caller_may_hold_path(pid_t tid, bool is_link)
 {
 	static const long passing_calls[] = {

@@ -64,6 +64,12 @@ struct caller_syscall {
 bool caller_is_modifying(pid_t tid);
 
 /*
+ * Returns true if the thread is visibly in a system call that fails if its name
+ * exists, such as mkdir or an open with O_EXCL.
+ */
+bool caller_needs_free_name(pid_t tid);
+
+/*
  * Returns false only if the thread is seen in read(2) or readv(2), which read
  * at the file position. Any other caller may have passed an explicit offset.
  */

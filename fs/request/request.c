@@ -548,7 +548,7 @@ static bool kernel_retries(const struct request *r, int status)
 	return status == -ESTALE && (r->handle == NULL || r->verb == VERB_OPEN);
 }
 
-static void record_error(struct request *r, int status)
+void request_record_error(struct request *r, int status)
 {
 	const struct command *c = &r->proposal.command;
 	struct failed_call call = {
@@ -579,7 +579,7 @@ void request_reply(struct request *r, int status)
 			(void)retries_begin(&r->requests->retries, r->tid,
 					    r->ino);
 		} else if (status != 0) {
-			record_error(r, status);
+			request_record_error(r, status);
 		}
 		(void)fuse_reply_err(r->req, -status);
 	}

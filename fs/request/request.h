@@ -235,6 +235,9 @@ int request_ino_status(int status);
 /* Does the same for a call on a name, but only if `parent` no longer exists. */
 int request_name_status(const struct request *r, uint64_t parent, int status);
 
+/* Explains an error in .error, without a reply. */
+void request_record_error(struct request *r, int status);
+
 /* Replies with an error or with plain success (0), and frees the request. */
 void request_reply(struct request *r, int status);
 

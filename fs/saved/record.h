@@ -49,7 +49,9 @@ enum saved_kind {
 	SAVED_COOKIE = 16,
 	SAVED_CONTROL = 17,
 	SAVED_REQUEST = 18,
-	SAVED_PAST = 19, /* It also survives a crash. */
+	/* These also survive a crash. */
+	SAVED_PAST = 19,
+	SAVED_WALK = 20,
 	SAVED_KINDS,
 };
 
@@ -79,6 +81,11 @@ struct saved_generation {
 /* A slot of fs/file/past.h. */
 struct saved_past {
 	uint64_t number, revision, name;
+};
+
+/* A note of fs/request/failed_walks.h. `error` is a positive errno. */
+struct saved_walk {
+	uint64_t tid, ino, error;
 };
 
 /* A struct node_memory, and whether a proposal has had an unknown outcome. */
@@ -161,6 +168,7 @@ struct saved {
 		struct saved_control control;
 		struct saved_request request;
 		struct saved_past past;
+		struct saved_walk walk;
 	};
 	const uint8_t *bytes;
 	size_t len;

@@ -209,6 +209,9 @@ long_tests = {
     'lock_loss': ['faults/lock_loss', [], 300],
     'lost_log_cluster': ['faults/lost_log_cluster', [], 240],
     'metrics_faults': ['faults/metrics_faults', [], 400],
+    'nested_mounts': ['faults/nested_mounts', [], 240],
+    'nested_mounts_cache': ['faults/nested_mounts', ['-o', 'cache=600,inotify'], 240],
+    'nested_mounts_leases': ['faults/nested_mounts', ['--read-mode', 'lease'], 240],
     'partition': ['faults/partition', [], 300],
     'port': ['faults/port', [], 120],
     'recover_killed_all': ['faults/recover_killed', [], 900],
@@ -287,6 +290,7 @@ kernel_tests = {
   'posix/exec_unwritten': [],
   'cluster/inotify': [],
   'faults/keeper': [],
+  'faults/nested_mounts': [],
   'admin/reload': [],
   'admin/reload_rolling': ['7'], # 21 reloads.
   'posix/rename': [],

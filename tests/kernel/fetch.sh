@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Downloads and unpacks the kernel of a Debian release, and builds an initramfs
-# for it. Nothing is installed. A directory that is complete is left alone.
+# for it. Nothing is installed. A directory that is up to date is left alone.
 #
 # Usage: fetch.sh RELEASE DIR      RELEASE: bullseye, bookworm or trixie
 # Result: DIR/vmlinuz and DIR/initramfs
@@ -16,9 +16,10 @@ dir=${2:?a directory}
 here=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=tests/lib/apt_lib.sh
 . "$here/../lib/apt_lib.sh"
-MODULES="virtio_pci 9pnet_virtio 9p fuse loop ext4 crc32c_generic"
+MODULES="virtio_pci 9pnet_virtio 9p fuse loop ext4 crc32c_generic veth bridge nf_tables"
 
-[ ! -e "$dir/initramfs" ] || exit 0
+recipe=$(cat "$0" "$here/init.sh" | sha256sum)
+[ "$(cat "$dir/recipe" 2>/dev/null)" != "$recipe" ] || exit 0
 rm -rf "$dir"
 mkdir -p "$dir/scratch/root"
 cd "$dir/scratch"
@@ -49,3 +50,4 @@ done <modules
 mv initramfs ..
 cd ..
 rm -rf scratch
+echo "$recipe" >recipe

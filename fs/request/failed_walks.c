@@ -1,0 +1,165 @@
+/*
+ * A list of notes; see failed_walks.h.
+ *
+ * All threads outside the daemon's PID namespace have the ID 0. One of them
+ * must not use up another's note, so theirs only expire, but sooner.
+ */
+#include "fs/request/failed_walks.h"
+
+#include <errno.h>
+
+#include <linux/fuse.h>
+
+enum { NOTE_MS = 60 * 1000, SHARED_NOTE_MS = 2000 };
+
+void failed_walks_init(struct failed_walks *walks)
+{
+	mutex_init(&walks->lock);
+}
+
+void failed_walks_fini(struct failed_walks *walks)
+{
+	mutex_fini(&walks->lock);
+}
+
+static void drop(struct failed_walks *walks, struct failed_walk *note)
+	REQUIRES(walks->lock)
+{
+	ledger_drop(walks->ledger, &note->slot);
+	*note = walks->notes[--walks->n];
+}
+
+/* With `ino` 0, finds the thread's latest note. Drops the expired ones. */
+static struct failed_walk *find(struct failed_walks *walks, uint64_t tid,
+				uint64_t ino) REQUIRES(walks->lock)
+{
+	const uint64_t now_ms = clock_ms();
+
+	for (unsigned i = walks->n; i > 0; i--) {
+		struct failed_walk *note = &walks->notes[i - 1];
+
+		if (now_ms >= note->expires_ms) {
+			drop(walks, note);
+		} else if (note->saved.tid == tid &&
+			   (ino == 0 ? note->is_latest
+				     : note->saved.ino == ino)) {
+			return note;
+		}
+	}
+	return NULL;
+}
+
+/* Records a new LOOKUP of the thread, and returns its note for `ino`. */
+static struct failed_walk *supersede(struct failed_walks *walks, uint64_t tid,
+				     uint64_t ino) REQUIRES(walks->lock)
+{
+	struct failed_walk *note = find(walks, tid, 0);
+
+	if (note != NULL) {
+		note->is_latest = false;
+	}
+	return find(walks, tid, ino);
+}
+
+static int add(struct failed_walks *walks, const struct saved *record)
+{
+	const uint64_t tid = record->walk.tid;
+	struct failed_walk *note;
+
+	mutex_lock(&walks->lock);
+	note = supersede(walks, tid, record->walk.ino);
+	if (note == NULL && walks->n < FAILED_WALKS_MAX) {
+		note = &walks->notes[walks->n++];
+		note->slot = record->slot;
+	}
+	if (note != NULL) {
+		note->saved = record->walk;
+		note->is_latest = true;
+		note->expires_ms =
+			clock_ms() + (tid == 0 ? SHARED_NOTE_MS : NOTE_MS);
+		ledger_put(walks->ledger, &note->slot, record);
+	}
+	mutex_unlock(&walks->lock);
+	return note == NULL ? -ENOMEM : 0;
+}
+
+int failed_walks_add(struct failed_walks *walks, pid_t tid, uint64_t ino,
+		     int status)
+{
+	const struct saved record = {
+		.kind = SAVED_WALK,
+		.walk = {(uint64_t)tid, ino, (uint64_t)-status},
+	};
+
+	return add(walks, &record);
+}
+
+void failed_walks_restore(struct failed_walks *walks,
+			  const struct saved *record)
+{
+	(void)add(walks, record); /* They have all fitted before. */
+}
+
+void failed_walks_confirm(struct failed_walks *walks, pid_t tid, uint64_t ino)
+{
+	struct failed_walk *note;
+
+	if (walks->n == 0 || tid == 0) {
+		return;
+	}
+	mutex_lock(&walks->lock);
+	note = supersede(walks, (uint64_t)tid, ino);
+	if (note != NULL) {
+		drop(walks, note);
+	}
+	mutex_unlock(&walks->lock);
+}
+
+/* Returns the note of the walk that this request may continue, or NULL. */
+static struct failed_walk *note_of(struct failed_walks *walks,
+				   const struct fuse_in_header *in)
+	REQUIRES(walks->lock)
+{
+	const struct fuse_link_in *link = (const void *)(in + 1);
+
+	switch (in->opcode) {
+	case FUSE_GETATTR:
+	case FUSE_SETATTR:
+	case FUSE_READLINK:
+	case FUSE_STATFS:
+	case FUSE_GETXATTR:
+	case FUSE_LISTXATTR:
+	case FUSE_SETXATTR:
+	case FUSE_REMOVEXATTR:
+		return find(walks, in->pid, in->nodeid);
+	case FUSE_LINK:
+		return find(walks, in->pid, link->oldnodeid);
+	case FUSE_UNLINK: /* These carry only the name. */
+	case FUSE_RMDIR:
+	case FUSE_RENAME:
+	case FUSE_RENAME2:
+		return find(walks, in->pid, 0);
+	default:
+		return NULL;
+	}
+}
+
+int failed_walks_take(struct failed_walks *walks, const void *message)
+{
+	struct failed_walk *note;
+	int rv = 0;
+
+	if (walks->n == 0) {
+		return 0;
+	}
+	mutex_lock(&walks->lock);
+	note = note_of(walks, message);
+	if (note != NULL) {
+		rv = -(int)note->saved.error;
+		if (note->saved.tid != 0) {
+			drop(walks, note);
+		}
+	}
+	mutex_unlock(&walks->lock);
+	return rv;
+}

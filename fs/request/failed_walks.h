@@ -1,0 +1,59 @@
+/*
+ * Delays the error of a LOOKUP until the next request of its system call.
+ *
+ * When the LOOKUP of a known name fails with any error but ENOMEM or EINTR, the
+ * kernel drops the name, and unmounts all that is mounted on or below it, in
+ * every namespace. A mask over a secret would vanish with the quorum.
+ *
+ * So a LOOKUP that cannot pass the read barrier returns the local inode, and
+ * the walk is noted here. That inode may be out of date. The thread's next
+ * request for it, normally the GETATTR that checks permissions, therefore gets
+ * the error, even if the quorum is back or another daemon has taken over.
+ *
+ * A few calls send no such request; docs/kernel.md lists them. Their note ends
+ * when the thread finds the inode again, or expires.
+ *
+ * Thread: any.
+ */
+#pragma once
+
+#include <stdatomic.h>
+#include <sys/types.h>
+
+#include "fs/saved/ledger.h"
+#include "store/base/thread.h"
+
+enum { FAILED_WALKS_MAX = 1024 };
+
+struct failed_walks {
+	struct ledger *ledger; /* Constant. NULL without a keeper. */
+
+	struct mutex lock;
+	struct failed_walk {
+		struct saved_walk saved;
+		bool is_latest; /* The thread has looked up nothing since. */
+		uint64_t expires_ms;
+		size_t slot; /* In the ledger. */
+	} notes[FAILED_WALKS_MAX] GUARDED_BY(lock);
+	_Atomic unsigned n; /* Nearly always 0, which costs no lock. */
+};
+
+void failed_walks_init(struct failed_walks *walks);
+void failed_walks_fini(struct failed_walks *walks);
+
+/*
+ * Notes, before the reply, that the thread's LOOKUP returns `ino` instead of
+ * the error `status`. Errors: -ENOMEM the table is full.
+ */
+int failed_walks_add(struct failed_walks *walks, pid_t tid, uint64_t ino,
+		     int status);
+
+/* Notes that the thread has found `ino` after a read barrier. */
+void failed_walks_confirm(struct failed_walks *walks, pid_t tid, uint64_t ino);
+
+/* Returns the error with which this message of the kernel must fail, or 0. */
+int failed_walks_take(struct failed_walks *walks, const void *message);
+
+/* Adopts a record of the ledger. */
+void failed_walks_restore(struct failed_walks *walks,
+			  const struct saved *record);

@@ -14,11 +14,14 @@
  *   unmounted from outside            orderly    0
  *   removed, with --exit-on-remove    orderly    3
  *   the keeper asks for a reload      reload.h
+ *   the connection was aborted        immediate  1
  *   the node failed                   immediate  that of the node's error
  *
  * After a node failure the process exits as if it had crashed, which loses no
  * acknowledged write. It leaves a dead mount behind on purpose. After an
  * unmount, programs would write to the directory underneath and see no error.
+ * An aborted connection ends the same way, so that the locks of programs that
+ * still run do not pass to others at once.
  *
  * An orderly shutdown can hang: an unresponsive disk blocks node_close(), and
  * with it the programs that use the mount. A watchdog thread then ends the
@@ -103,7 +106,8 @@ struct app {
 	int wake_fd; /* An eventfd; callbacks use it to wake the main thread. */
 	bool is_mounted;
 	bool is_reloaded;          /* It continues from a saved state. */
-	atomic_bool was_unmounted; /* By umount(8), not by the daemon. */
+	bool was_aborted;          /* See mountpoint_is_attached(). */
+	atomic_bool was_unmounted; /* Or aborted; not by the daemon. */
 	atomic_bool was_removed;
 	atomic_bool began_serving;
 
@@ -695,6 +699,19 @@ static bool may_reload(struct app *a)
 	return false;
 }
 
+static void examine_unmount(struct app *a)
+{
+	a->was_aborted = mountpoint_is_attached(&a->mountpoint);
+	if (a->was_aborted) {
+		err_set(&a->exit_reason, ERR_EXIT_FAILURE,
+			"the FUSE connection of %s was aborted, as by umount -f",
+			a->options.mountpoint);
+	} else {
+		logger_event(&a->sink.logger, LOGGER_INFO, "stopping",
+			     "unmounted=%s", a->options.mountpoint);
+	}
+}
+
 /*
  * Waits for a reason to exit, and returns true if that is a reload. Sets
  * a->exit_reason if it is an error.
@@ -722,8 +739,7 @@ static bool wait_for_exit_reason(struct app *a)
 			return false;
 		}
 		if (atomic_load(&a->was_unmounted)) {
-			logger_event(&a->sink.logger, LOGGER_INFO, "stopping",
-				     "unmounted=%s", a->options.mountpoint);
+			examine_unmount(a);
 			return false;
 		}
 		if (next_signal(a) != 0) {
@@ -801,21 +817,24 @@ static void stop(struct app *a)
 }
 
 /*
- * Exits after a node failure, without unmounting. The node has failed all
- * pending requests or is about to; mount_drain() lets their replies reach the
+ * Exits after a node failure or an abort, without unmounting. A failed node
+ * fails all pending requests; mount_drain() lets their replies reach the
  * kernel.
  */
 static void exit_after_fault(struct app *a)
 {
-	if (has_keeper(a)) { /* It may start another daemon. */
+	const bool is_final = !has_keeper(a) || a->was_aborted;
+
+	if (has_keeper(a)) {
 		daemonize_notify_failed(&a->daemon, &a->exit_reason);
-	} else {
+	}
+	if (is_final) {
 		daemonize_notify_stopping(&a->daemon);
 	}
-	mount_drain(a->mount, DRAIN_TIMEOUT_MS);
+	mount_drain(a->mount, a->was_aborted ? 0 : DRAIN_TIMEOUT_MS);
 	logger_event(&a->sink.logger, LOGGER_INFO, "stopped",
 		     "exit-status=%d%s", (int)a->exit_reason.exit_status,
-		     a->is_mounted && !has_keeper(a) ? " mount=left-dead" : "");
+		     a->is_mounted && is_final ? " mount=left-dead" : "");
 	log_sink_close(&a->sink);
 	_exit((int)a->exit_reason.exit_status);
 }
@@ -909,7 +928,7 @@ static int run(struct app *a)
 	if (a->exit_reason.exit_status != 0) {
 		log_failure(a);
 	}
-	if (rv == 0 && get_fault(a, &err)) {
+	if (rv == 0 && (a->was_aborted || get_fault(a, &err))) {
 		exit_after_fault(a);
 	}
 	stop(a);

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <link.h>
 #include <poll.h>
 #include <signal.h>
 #include <spawn.h>
@@ -12,13 +13,18 @@
 #include <sys/auxv.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/wait.h>
+#include <time.h>
 #include <unistd.h>
 
+#include "cluster/disk/ballast.h"
 #include "cluster/net/listen_address.h"
 #include "fs/mount/mount.h"
 #include "fs/mount/mountpoint.h"
 #include "store/base/check.h"
+#include "store/base/disk.h"
 #include "store/base/thread.h"
 #include "store/format/version.h"
 
@@ -26,6 +32,12 @@
 #define CHECK_PASSED "huffleraft can take over\n"
 
 enum { CHECK_TIMEOUT_MS = 30 * 1000, CHECK_POLL_MS = 5, VARIABLE_MAX = 64 };
+
+enum {
+	/* The old daemon first flushes up to 32 MiB of its database. */
+	RELOAD_FREE_BYTES = BALLAST_START_BYTES + 32 * 1024 * 1024,
+	RELOAD_FREE_INODES = 16,
+};
 
 const char *reload_program(void)
 {
@@ -55,6 +67,8 @@ int reload_attach(struct keeper_link *link, bool *is_check, struct err *err)
 		return -EPROTO;
 	}
 	(void)unsetenv(name);
+	link->page->check_pid = *is_check ? (uint32_t)getpid() : 0;
+	link->page->check_used_mount = false;
 	link->socket_fd = *is_check ? -1 : link->page->socket_fd;
 	(void)fcntl(link->page_fd, F_SETFD, FD_CLOEXEC);
 	(void)fcntl(link->page->ledger_fd, F_SETFD, FD_CLOEXEC);
@@ -173,6 +187,66 @@ static int check_port(const struct keeper_page *page, const char *text,
 	return rv;
 }
 
+/* The ballast does not count: the running node releases it when needed. */
+static int check_space(const char *data_dir, struct err *err)
+{
+	uint64_t free_bytes;
+	struct statvfs st;
+
+	if ((disk_free_bytes(data_dir, &free_bytes) == 0 &&
+	     free_bytes < RELOAD_FREE_BYTES) ||
+	    (statvfs(data_dir, &st) == 0 && st.f_files != 0 &&
+	     st.f_favail < RELOAD_FREE_INODES)) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"%s: the disk is full; a reload needs %d MiB and %d inodes free",
+			data_dir, RELOAD_FREE_BYTES / 1024 / 1024,
+			RELOAD_FREE_INODES);
+		return -EINVAL;
+	}
+	return 0;
+}
+
+static bool is_in_mount(const struct keeper_page *page, const char *path)
+{
+	struct stat st;
+
+	return stat(path, &st) == 0 && st.st_dev == page->device;
+}
+
+static int library_cb(struct dl_phdr_info *info, size_t size, void *page)
+{
+	(void)size;
+	return is_in_mount(page, info->dlpi_name);
+}
+
+/*
+ * Nobody serves the mount while the next daemon starts. The checks before this
+ * one have read what a start reads, and the daemon has noted any request from
+ * them. Release 0.5.0 does not, so the likely files are also examined here.
+ */
+static int check_mount_unused(struct keeper_page *page, const struct options *o,
+			      struct err *err)
+{
+	const char *needed;
+
+	tzset(); /* It reads /etc/localtime. */
+	if (is_in_mount(page, o->config)) {
+		needed = o->config;
+	} else if (is_in_mount(page, reload_program())) {
+		needed = reload_program();
+	} else if (dl_iterate_phdr(library_cb, page) != 0) {
+		needed = "a shared library";
+	} else if (page->check_used_mount) {
+		needed = "a file or symbolic link";
+	} else {
+		return 0;
+	}
+	err_set(err, ERR_EXIT_FAILURE,
+		"the daemon needs %s from its own mount to start; move that out of %s",
+		needed, o->mountpoint);
+	return -EINVAL;
+}
+
 int reload_begin(const struct keeper_link *link, const struct options *o,
 		 struct err *err)
 {
@@ -215,7 +289,9 @@ int reload_answer_check(const struct keeper_link *link, const struct options *o,
 	}
 	if (check_fixed(page, o, err) != 0 ||
 	    check_port(page, o->listen, err) != 0 ||
-	    check_port(page, o->metrics_listen, err) != 0) {
+	    check_port(page, o->metrics_listen, err) != 0 ||
+	    check_space(o->data_dir, err) != 0 ||
+	    check_mount_unused(link->page, o, err) != 0) {
 		return -EINVAL;
 	}
 	(void)fputs(CHECK_PASSED, stderr);

@@ -51,6 +51,12 @@ struct keeper_page {
 
 	/* Robust. The daemon's main thread holds it; the keeper tests it. */
 	pthread_mutex_t alive;
+
+	/* Release 0.5.0 neither sets nor reads the rest. */
+
+	/* A check sets its ID, and the daemon notes a request from that ID. */
+	_Atomic uint32_t check_pid;
+	_Atomic uint32_t check_used_mount;
 };
 
 _Static_assert(sizeof(struct keeper_page) <= KEEPER_PAGE_BYTES,

@@ -611,6 +611,14 @@ static int session_new(struct mount *mount, struct err *err)
 	return 0;
 }
 
+static void note_check(const struct keeper_link *keeper, uint32_t caller)
+{
+	if (keeper != NULL && caller != 0 &&
+	    caller == keeper->page->check_pid) {
+		keeper->page->check_used_mount = true;
+	}
+}
+
 static ssize_t session_read(int fd, void *buf, size_t len, void *userdata)
 {
 	struct mount *mount = mount_of(userdata);
@@ -622,6 +630,7 @@ static ssize_t session_read(int fd, void *buf, size_t len, void *userdata)
 		if (header->opcode == FUSE_INIT) {
 			remember_init(mount, buf, (size_t)n);
 		}
+		note_check(mount->mountpoint->keeper, header->pid);
 		init_flags_inspect(&mount->init_flags, buf, (size_t)n);
 		op_stats_request(&mount->fs.control.op_stats, buf, (size_t)n);
 		surplus_note_caller(&mount->surplus, (pid_t)header->pid);

@@ -47,6 +47,7 @@ struct parser {
 	struct mount_options mount;
 	struct mount_helper helper;
 	bool is_helper;
+	const char *last_name;
 	const char *mountpoint; /* As given on the command line, or NULL. */
 
 	bool seen[OPTION_TABLE_LEN]; /* Keys found in the configuration file. */
@@ -478,7 +479,8 @@ static int finish_names(struct parser *p)
 
 	if (o->name[0] == '\0' &&
 	    (gethostname(host, sizeof(host) - 1) != 0 ||
-	     parse_name(host, o->name, sizeof(o->name)) != 0)) {
+	     parse_name(host, o->name, sizeof(o->name)) != 0) &&
+	    parse_name(p->last_name, o->name, sizeof(o->name)) != 0) {
 		return fail(p,
 			    "--name: required, because the host name '%s' has "
 			    "characters other than letters, digits, '.', '_' "
@@ -820,12 +822,14 @@ static int parse_helper(struct parser *p, int argc, char **argv)
 	return parse(p, n, args);
 }
 
-int options_parse(struct options *out, int argc, char **argv, struct err *err)
+int options_parse(struct options *out, int argc, char **argv,
+		  const char *last_name, struct err *err)
 {
 	struct parser *p = check_calloc(1, sizeof(*p));
 	int rv;
 
 	p->err = err;
+	p->last_name = last_name;
 	p->is_helper = mount_helper_is_invoked(argv[0]);
 	set_defaults(p);
 	rv = p->is_helper ? parse_helper(p, argc, argv) : parse(p, argc, argv);

@@ -93,7 +93,8 @@ struct options {
 /*
  * Builds the configuration from `argv`, the environment and the configuration
  * file. If the program runs as mount.huffleraft, `argv` follows the conventions
- * of mount(8); see mount_helper.h. Reorders `argv`.
+ * of mount(8); see mount_helper.h. Reorders `argv`. Unless it is "",
+ * `last_name` replaces a host name that is unusable as the default name.
  *
  * If show_help or show_version is set in the result, the other options have not
  * been read. With check_ready they have not been checked against each other,
@@ -106,7 +107,8 @@ struct options {
  * Thread: main, before other threads exist (getopt and the environment are not
  * thread-safe).
  */
-int options_parse(struct options *out, int argc, char **argv, struct err *err);
+int options_parse(struct options *out, int argc, char **argv,
+		  const char *last_name, struct err *err);
 
 /* Prints the --help text on stdout. */
 void options_print_help(void);

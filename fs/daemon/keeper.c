@@ -56,6 +56,7 @@ struct keeper {
 	struct log_sink sink;
 	struct keeper_link link;
 	int signal_fd;
+	int stderr_fd; /* In the foreground, the original one. Otherwise -1. */
 
 	pid_t pid; /* The daemon; 0: the last one has ended. */
 	enum phase phase;
@@ -235,8 +236,8 @@ static int spawn_daemon(struct keeper *k, int socket_fd)
 		CHECK(posix_spawn_file_actions_adddup2(&actions, inherited[i],
 						       inherited[i]) == 0);
 	}
-	if (k->sink.logger.fd == STDERR_FILENO) {
-		CHECK(posix_spawn_file_actions_adddup2(&actions, k->sink.out_fd,
+	if (k->stderr_fd >= 0) {
+		CHECK(posix_spawn_file_actions_adddup2(&actions, k->stderr_fd,
 						       STDERR_FILENO) == 0);
 	}
 	rv = -posix_spawn(&k->pid, reload_program(), &actions, NULL, k->argv,
@@ -280,6 +281,10 @@ static void handle_message(struct keeper *k, struct keeper_message *m)
 		return;
 	case KEEPER_ASK:
 		send_channel(k);
+		break;
+	case KEEPER_LOG:
+		log_sink_redirect(&k->sink, m->fd);
+		(void)logger_level_parse(m->text, &k->sink.logger.level);
 		break;
 	case KEEPER_PROGRESS:
 		daemonize_notify_progress(k->daemon, m->text);
@@ -479,6 +484,8 @@ int keeper_run(const struct options *o, struct daemon *daemon, char **argv)
 
 	k.daemon = daemon;
 	k.argv = argv;
+	k.stderr_fd =
+		o->foreground ? fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0) : -1;
 	if (open_signals(&k) == 0 && open_page(&k) == 0 &&
 	    log_sink_open(&k.sink, o->log_file, !o->foreground, o->log_level,
 			  &k.failure) == 0) {

@@ -93,7 +93,7 @@ static void deliver(const struct log_sink *sink, const char *lines, size_t len)
 	char copy[LINES_MAX_BYTES + 1];
 	char *rest = copy;
 
-	if (sink->out_fd >= 0 || sink->file[0] != '\0') {
+	if (!sink->uses_syslog) {
 		write_lines(sink->out_fd, lines, len);
 		return;
 	}
@@ -154,9 +154,8 @@ static void *log_thread(void *arg)
 					    O_NOCTTY,
 				    0640);
 		atomic_store(&sink->open_errno, sink->out_fd < 0 ? errno : 0);
-	} else if (sink->out_fd < 0) {
-		openlog("huffleraft", LOG_PID, LOG_DAEMON);
 	}
+	openlog("huffleraft", LOG_PID, LOG_DAEMON);
 	atomic_store(&sink->has_opened, true);
 	forward(sink);
 	(void)close(sink->read_fd);
@@ -242,6 +241,7 @@ int log_sink_open(struct log_sink *out, const char *file, bool use_syslog,
 		.logger = {.fd = -1, .level = level},
 		.file = file,
 		.out_fd = -1,
+		.uses_syslog = file[0] == '\0' && use_syslog,
 	};
 	if (to_stderr) {
 		out->out_fd = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);
@@ -264,6 +264,25 @@ int log_sink_open(struct log_sink *out, const char *file, bool use_syslog,
 			strerror(-rv));
 	}
 	return rv;
+}
+
+/* The number of out_fd stays in use, because the thread may be writing. */
+void log_sink_redirect(struct log_sink *sink, int fd)
+{
+	int copy;
+
+	if (!atomic_load(&sink->has_opened)) {
+		return;
+	}
+	copy = fd < 0 ? open("/dev/null", O_WRONLY | O_CLOEXEC)
+		      : fcntl(fd, F_DUPFD_CLOEXEC, 0);
+	if (sink->out_fd < 0) {
+		sink->out_fd = copy;
+	} else if (copy >= 0) {
+		(void)dup3(copy, sink->out_fd, O_CLOEXEC);
+		(void)close(copy);
+	}
+	sink->uses_syslog = fd < 0;
 }
 
 static bool is_same_file(int a, int b)

@@ -15,7 +15,8 @@ struct log_sink {
 	struct logger logger; /* Any thread may log through this. */
 	const char *file;
 	int read_fd;
-	int out_fd;             /* -1: syslog(3), or a file that is not open. */
+	atomic_int out_fd; /* -1: none is open. */
+	atomic_bool uses_syslog;
 	atomic_int open_errno;  /* From opening the file; 0: no error so far. */
 	atomic_bool has_opened; /* The thread is past open(2). */
 	atomic_bool has_ended;  /* The thread has delivered all lines. */
@@ -35,6 +36,12 @@ struct log_sink {
  */
 int log_sink_open(struct log_sink *out, const char *file, bool use_syslog,
 		  enum logger_level level, struct err *err);
+
+/*
+ * Makes a copy of `fd` the destination, or syslog(3) if that is -1, and lets go
+ * of the last one. Does nothing while that is being opened. Thread: main.
+ */
+void log_sink_redirect(struct log_sink *sink, int fd);
 
 /*
  * Waits up to two seconds for the pending lines to be delivered. Logging

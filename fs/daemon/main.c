@@ -215,6 +215,11 @@ static bool has_keeper(const struct app *a)
 	return a->daemon.keeper.page != NULL;
 }
 
+static const char *last_name(const struct app *a)
+{
+	return has_keeper(a) ? a->daemon.keeper.page->name : "";
+}
+
 /*
  * Blocks the termination signals and opens signal_fd and wake_fd. All threads
  * started later, including those of libraries, inherit the signal mask.
@@ -576,6 +581,11 @@ static int restore(struct app *a, struct err *err)
 		return mount_restore(a->mount, 0, -1, err);
 	}
 	mount_control(a->mount)->keeper_pid = page->keeper_pid;
+	if (atomic_load(&a->sink.has_opened)) {
+		(void)keeper_link_send(&a->daemon.keeper, KEEPER_LOG,
+				       logger_level_name(a->options.log_level),
+				       a->sink.out_fd);
+	}
 	rv = reload_begin(&a->daemon.keeper, &a->options, err);
 	if (rv == 0 && !a->options.witness) {
 		rv = mount_restore(a->mount, page->epoch, page->state_fd, err);
@@ -1044,7 +1054,8 @@ int main(int argc, char **argv)
 	}
 	app.daemon.is_mount_helper =
 		!has_keeper(&app) && mount_helper_is_invoked(argv[0]);
-	if (options_parse(&app.options, argc, argv, &err) != 0) {
+	if (options_parse(&app.options, argc, argv, last_name(&app), &err) !=
+	    0) {
 		return print_error(&app, &err);
 	}
 	if (has_keeper(&app)) {

@@ -109,17 +109,18 @@ void reload_guard_mount(const struct keeper_link *link)
 /*
  * Lists the settings that belong to the mount or to the keeper. Each is
  * "NAME=VALUE" between two newlines. The kernel has cached names according to
- * `cache`, and `inotify` must have seen every lookup.
+ * `cache`, and `inotify` must have seen every lookup. The name may change, and
+ * comes first. It is listed because release 0.5.0 compares it.
  */
 static void list_fixed(const struct options *o, char *out, size_t size)
 {
 	int len = snprintf(out, size,
-			   "\nkeep-mount=%d\nforeground=%d\nwitness=%d"
-			   "\nmountpoint=%s\ndata-dir=%s\nname=%s"
+			   "\nname=%s\nkeep-mount=%d\nforeground=%d\nwitness=%d"
+			   "\nmountpoint=%s\ndata-dir=%s"
 			   "\ninotify=%d\ncache=%u\noptions=%s",
-			   o->keep_mount, o->foreground, o->witness,
-			   o->mountpoint, o->data_dir, o->source, o->inotify,
-			   o->cache_s, o->mount_options);
+			   o->source, o->keep_mount, o->foreground, o->witness,
+			   o->mountpoint, o->data_dir, o->inotify, o->cache_s,
+			   o->mount_options);
 
 	for (size_t i = 0; i < MOUNT_LABELS; i++) {
 		const struct mount_label *label = &o->mount_labels[i];
@@ -139,7 +140,8 @@ static int check_fixed(const struct keeper_page *page, const struct options *o,
 	size_t len;
 
 	list_fixed(o, fixed, sizeof(fixed));
-	for (const char *at = fixed; at[1] != '\0'; at += len) {
+	for (const char *at = strchr(fixed + 1, '\n'); at[1] != '\0';
+	     at += len) {
 		len = 1 + strcspn(at + 1, "\n");
 		if (memmem(page->fixed, strlen(page->fixed), at, len + 1) ==
 		    NULL) {
@@ -262,6 +264,7 @@ int reload_begin(const struct keeper_link *link, const struct options *o,
 		return -EINVAL;
 	}
 	list_fixed(o, page->fixed, sizeof(page->fixed));
+	(void)snprintf(page->name, sizeof(page->name), "%s", o->name);
 	page->ports[0] = port_of(o->listen);
 	page->ports[1] = port_of(o->metrics_listen);
 	page->request_timeout_ms = o->request_timeout_ms;

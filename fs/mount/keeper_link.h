@@ -57,6 +57,8 @@ struct keeper_page {
 	/* A check sets its ID, and the daemon notes a request from that ID. */
 	_Atomic uint32_t check_pid;
 	_Atomic uint32_t check_used_mount;
+
+	char name[64]; /* The node's, under the last daemon. */
 };
 
 _Static_assert(sizeof(struct keeper_page) <= KEEPER_PAGE_BYTES,
@@ -81,6 +83,9 @@ enum keeper_message_type {
 	/* From the keeper. */
 	KEEPER_CHANNEL = 9, /* With a channel, unless no mount is kept. */
 	KEEPER_RELOAD = 10,
+	/* From the daemon. The keeper of 0.5.0 ignores these. */
+	KEEPER_LOG =
+		11, /* With its log, unless syslog; the text is the level. */
 };
 
 struct keeper_message {

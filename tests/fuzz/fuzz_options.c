@@ -67,7 +67,7 @@ static void parse(int argc, char **argv)
 {
 	static struct options options;
 	struct err err = {0};
-	int rv = options_parse(&options, argc, argv, &err);
+	int rv = options_parse(&options, argc, argv, "", &err);
 
 	CHECK(rv == 0 || rv == -EINVAL);
 	if (rv == 0 && !options.show_help && !options.show_version) {

@@ -67,7 +67,7 @@ static int parse(struct fixture *f, const char *const *words)
 		argv[argc++] = (char *)*words;
 	}
 	memset(&f->err, 0, sizeof(f->err));
-	return options_parse(&f->options, argc, argv, &f->err);
+	return options_parse(&f->options, argc, argv, "", &f->err);
 }
 
 #define PARSE(f, ...) parse(f, (const char *const[]){__VA_ARGS__, NULL})
@@ -436,7 +436,7 @@ static int parse_as_helper(struct fixture *f, const char *const *words)
 		argv[argc++] = (char *)*words;
 	}
 	memset(&f->err, 0, sizeof(f->err));
-	return options_parse(&f->options, argc, argv, &f->err);
+	return options_parse(&f->options, argc, argv, "", &f->err);
 }
 
 #define PARSE_AS_HELPER(f, ...)                                                \

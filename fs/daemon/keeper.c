@@ -48,6 +48,7 @@ enum phase {
 	PHASE_SERVING,
 	PHASE_ASKED,    /* The daemon checks a reload, and saves its state. */
 	PHASE_RESUMING, /* It starts, and has the saved state or a channel. */
+	PHASE_RESUMED,  /* It serves, and the reload waits for a quorum. */
 };
 
 struct keeper {
@@ -289,6 +290,10 @@ static void handle_message(struct keeper *k, struct keeper_message *m)
 	case KEEPER_PROGRESS:
 		daemonize_notify_progress(k->daemon, m->text);
 		break;
+	case KEEPER_RESUMED:
+		k->phase = PHASE_RESUMED;
+		k->deadline_ms = 0;
+		break;
 	case KEEPER_READY:
 		k->phase = PHASE_SERVING;
 		k->has_been_up = true;
@@ -299,7 +304,9 @@ static void handle_message(struct keeper *k, struct keeper_message *m)
 		}
 		break;
 	case KEEPER_REFUSED:
-		k->phase = PHASE_SERVING;
+		if (k->phase == PHASE_ASKED) { /* Else KEEPER_READY follows. */
+			k->phase = PHASE_SERVING;
+		}
 		answer_client(k, ERR_EXIT_USAGE, m->text);
 		break;
 	case KEEPER_STOPPING:
@@ -453,6 +460,7 @@ static int open_page(struct keeper *k)
 	k->link.page->version = KEEPER_VERSION;
 	k->link.page->keeper_pid = getpid();
 	k->link.page->ledger_fd = ledger_fd;
+	k->link.page->knows_resumed = true;
 	(void)pthread_mutexattr_init(&robust);
 	(void)pthread_mutexattr_setpshared(&robust, PTHREAD_PROCESS_SHARED);
 	(void)pthread_mutexattr_setrobust(&robust, PTHREAD_MUTEX_ROBUST);

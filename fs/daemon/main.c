@@ -66,12 +66,14 @@
 #include "fs/mount/mount.h"
 #include "fs/mount/mountpoint.h"
 #include "store/base/check.h"
+#include "store/base/reload_socket.h"
 #include "store/base/thread.h"
 #include "store/format/version.h"
 
 enum {
 	SERVING_TIMEOUT_MS = 60 * 1000,
 	SERVING_POLL_MS = 100, /* Between checks for signals at start-up. */
+	QUORUM_POLL_MS = 10,
 	/* A slow start is reported after this time, and then periodically. */
 	SLOW_START_MS = 3000,
 	SLOW_START_PERIOD_MS = 15 * 1000,
@@ -629,11 +631,48 @@ static int prepare_to_serve(struct app *a, struct err *err)
 	return rv == 0 && a->options.bootstrap ? chown_root(a, err) : rv;
 }
 
+/* Gives up at the deadline, or if there is a reason to exit. */
+static bool await_quorum(struct app *a, uint64_t deadline_ms)
+{
+	struct pollfd signalled = {.fd = a->signal_fd, .events = POLLIN};
+	struct node_status status;
+	struct err fault;
+
+	do {
+		node_status(a->node, &status);
+	} while (!status.has_quorum && clock_ms() < deadline_ms &&
+		 !get_fault(a, &fault) && !atomic_load(&a->was_unmounted) &&
+		 poll(&signalled, 1, QUORUM_POLL_MS) != 1);
+	return status.has_quorum;
+}
+
+/* Fails the request for a reload that has cut the node off. The node goes on.
+ */
+static void judge_reload(struct app *a, const struct node_memory *inherited)
+{
+	const uint64_t deadline_ms =
+		reload_resumed(&a->daemon.keeper, &a->options, inherited);
+	char text[ERR_TEXT_MAX];
+
+	if (deadline_ms == 0 || await_quorum(a, deadline_ms)) {
+		return;
+	}
+	(void)snprintf(
+		text, sizeof(text),
+		"%cthe new daemon runs, but has not regained the quorum; "
+		"check its log, credentials and addresses before you reload another node",
+		RELOAD_MARK_REPLACED);
+	logger_event(&a->sink.logger, LOGGER_ERROR, "reload-failed",
+		     "reason=%s", text + 1);
+	(void)keeper_link_send(&a->daemon.keeper, KEEPER_REFUSED, text, -1);
+}
+
 /* Opens the node and mounts it. After an error, stop() cleans up. */
 static int start(struct app *a, struct err *err)
 {
 	const struct options *o = &a->options;
 	const struct logger *logger = &a->sink.logger;
+	struct node_memory inherited;
 	int rv;
 
 	logger_event(logger, LOGGER_INFO, "starting",
@@ -645,6 +684,7 @@ static int start(struct app *a, struct err *err)
 	rlimits_warn(logger);
 	a->mount = mount_new(o, logger);
 	rv = restore(a, err);
+	inherited = *mount_inherited(a->mount);
 	if (rv == 0) {
 		rv = http_open(&a->http, o->metrics_listen,
 			       mount_control(a->mount), o->witness, err);
@@ -663,6 +703,9 @@ static int start(struct app *a, struct err *err)
 		return rv;
 	}
 	http_set_phase(&a->http, HTTP_STARTED);
+	if (a->is_reloaded) {
+		judge_reload(a, &inherited);
+	}
 	rv = daemonize_notify_ready(&a->daemon, logger->fd);
 	if (rv != 0) {
 		err_set(err, ERR_EXIT_FAILURE,
@@ -877,6 +920,7 @@ static _Noreturn void hand_over(struct app *a)
 
 	logger_event(&a->sink.logger, LOGGER_INFO, "reloading", "program=%s",
 		     reload_program());
+	reload_note_quorum(&a->daemon.keeper, a->node);
 	a->mountpoint.must_stay = true;
 	a->stop_deadline_ms =
 		clock_ms() + a->options.request_timeout_ms + STOP_TIMEOUT_MS;

@@ -12,6 +12,7 @@
 #include <string.h>
 #include <sys/auxv.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -37,6 +38,8 @@ enum {
 	/* The old daemon first flushes up to 32 MiB of its database. */
 	RELOAD_FREE_BYTES = BALLAST_START_BYTES + 32 * 1024 * 1024,
 	RELOAD_FREE_INODES = 16,
+	QUORUM_WAIT_ELECTIONS = 4,
+	QUORUM_WAIT_MAX_MS = 60 * 1000, /* huffctl waits twice as long. */
 };
 
 const char *reload_program(void)
@@ -297,8 +300,32 @@ int reload_answer_check(const struct keeper_link *link, const struct options *o,
 	    check_mount_unused(link->page, o, err) != 0) {
 		return -EINVAL;
 	}
+	link->page->ready_by_ms =
+		clock_ms() + (uint64_t)page->request_timeout_ms * 2 / 3;
 	(void)fputs(CHECK_PASSED, stderr);
 	return 0;
+}
+
+uint64_t reload_resumed(const struct keeper_link *link, const struct options *o,
+			const struct node_memory *inherited)
+{
+	struct keeper_page *page = link->page;
+	/* Release 0.5.0 leaves only the latter, and its witness neither. */
+	const bool had_quorum =
+		!page->lacked_quorum && inherited->quorum_lost_ms == 0;
+	const unsigned wait_ms =
+		MAX(o->request_timeout_ms,
+		    QUORUM_WAIT_ELECTIONS * o->election_timeout_ms);
+	const uint64_t end_ms =
+		clock_ms() + MIN(wait_ms, (unsigned)QUORUM_WAIT_MAX_MS);
+
+	page->lacked_quorum = false;
+	(void)keeper_link_send(link, KEEPER_RESUMED, "", -1);
+	if (!had_quorum) {
+		return 0;
+	}
+	/* The keeper of 0.5.0 kills a daemon that is not ready in time. */
+	return page->knows_resumed ? end_ms : MIN(end_ms, page->ready_by_ms);
 }
 
 /* ---- The old program -------------------------------------------------- */
@@ -395,6 +422,18 @@ int reload_check(const struct keeper_link *link, char **argv,
 	err_set(err, ERR_EXIT_USAGE, "%.*s", (int)strcspn(reason, "\n"),
 		reason);
 	return -EINVAL;
+}
+
+void reload_note_quorum(const struct keeper_link *link, struct node *node)
+{
+	struct node_status s;
+	bool is_electing;
+
+	node_status(node, &s);
+	is_electing = node_state_may_serve(s.state) &&
+		      s.voters_reachable > s.voters / 2 &&
+		      s.no_quorum_ms < 2 * (uint64_t)s.election_timeout_ms;
+	link->page->lacked_quorum = !s.has_quorum && !is_electing;
 }
 
 void reload_exec(const struct keeper_link *link, char **argv, int state_fd,

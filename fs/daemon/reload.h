@@ -57,6 +57,16 @@ int reload_check(const struct keeper_link *link, char **argv,
 int reload_answer_check(const struct keeper_link *link, const struct options *o,
 			struct err *err);
 
+/* Leaves a note for reload_resumed() if the node has no quorum to lose. */
+void reload_note_quorum(const struct keeper_link *link, struct node *node);
+
+/*
+ * Tells the keeper that the new daemon serves. Returns the clock_ms() by which
+ * the node is to regain its quorum, or 0 if it had none.
+ */
+uint64_t reload_resumed(const struct keeper_link *link, const struct options *o,
+			const struct node_memory *inherited);
+
 /*
  * Executes the installed program, which inherits `state_fd`. Returns only after
  * an error, with `err` filled.

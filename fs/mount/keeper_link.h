@@ -59,6 +59,13 @@ struct keeper_page {
 	_Atomic uint32_t check_used_mount;
 
 	char name[64]; /* The node's, under the last daemon. */
+
+	/* For the wait for a quorum after a reload. */
+	uint32_t knows_resumed; /* The keeper knows KEEPER_RESUMED. */
+	uint32_t lacked_quorum; /* The old daemon sets it, the new one clears
+				   it. */
+	uint64_t ready_by_ms;   /* Set by the check: well before the keeper's
+				   deadline. */
 };
 
 _Static_assert(sizeof(struct keeper_page) <= KEEPER_PAGE_BYTES,
@@ -76,7 +83,7 @@ enum keeper_message_type {
 	KEEPER_ASK = 2,      /* For KEEPER_CHANNEL. */
 	KEEPER_PROGRESS = 3, /* The text says why the start is slow. */
 	KEEPER_READY = 4,
-	KEEPER_REFUSED = 5,  /* No reload; the text says why. */
+	KEEPER_REFUSED = 5,  /* The reload fails; the text says why. */
 	KEEPER_PAUSED = 6,   /* With the channel, for the next program. */
 	KEEPER_STOPPING = 7, /* For good; no daemon is to follow. */
 	KEEPER_FAILED = 8,   /* The text says why the daemon exits. */
@@ -86,6 +93,7 @@ enum keeper_message_type {
 	/* From the daemon. The keeper of 0.5.0 ignores these. */
 	KEEPER_LOG =
 		11, /* With its log, unless syslog; the text is the level. */
+	KEEPER_RESUMED = 12, /* It serves; KEEPER_READY awaits a quorum. */
 };
 
 struct keeper_message {

@@ -15,6 +15,12 @@
 #include <sys/socket.h>
 #include <sys/un.h>
 
+/*
+ * A keeper gives every reason from a running daemon the status of a refusal.
+ * This first byte of a reason says that the daemon has been replaced.
+ */
+enum { RELOAD_MARK_REPLACED = 1 };
+
 /* Fills `out`, and returns its length. */
 static inline socklen_t reload_socket_address(pid_t keeper,
 					      struct sockaddr_un *out)

@@ -83,6 +83,9 @@ static int await_answer(int fd)
 	if (answer[0] == 0) {
 		return 0;
 	}
+	if (answer[1] == RELOAD_MARK_REPLACED) {
+		return output_fail(ERR_EXIT_FAILURE, "%s", answer + 2);
+	}
 	return output_fail((enum err_exit)answer[0], "%s: %s",
 			   answer[0] == ERR_EXIT_FAILURE ? "the reload failed"
 							 : "not reloaded",

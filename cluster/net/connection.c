@@ -139,10 +139,13 @@ static const char *address_for_log(const struct connection *c)
 
 void connection_refuse(struct connection *c, int error, const char *why)
 {
-	logger_event(c->config.logger, LOGGER_WARNING, "connection-refused",
-		     "peer=%016llx address=%s reason=\"%s\"",
-		     (unsigned long long)c->hello.node_id, address_for_log(c),
-		     why);
+	/* This node is still starting, or the two are connected already. */
+	const bool is_routine = error == EAGAIN || error == EALREADY;
+
+	logger_event(
+		c->config.logger, is_routine ? LOGGER_DEBUG : LOGGER_WARNING,
+		"connection-refused", "peer=%016llx address=%s reason=\"%s\"",
+		(unsigned long long)c->hello.node_id, address_for_log(c), why);
 	finish(c, -error, (uint32_t)error);
 }
 

@@ -414,6 +414,32 @@ static bool log_has(struct peer_fixture *f, const char *text)
 	return false;
 }
 
+static void probe_b(struct peer_fixture *f) ON_LOOP
+{
+	peers_probe(&f->a.peers, f->b.identity.address);
+	while (f->a.peers.probe != NULL || f->b.peers.inbound_n > 0) {
+		(void)uv_run(&f->uv, UV_RUN_ONCE);
+	}
+}
+
+TEST(the_refusals_of_a_normal_start_are_no_warnings, PEER_FIXTURE)
+{
+	thread_become_loop();
+	begin_log(f);
+	f->logger.level = LOGGER_DEBUG;
+	f->a.admits = EAGAIN;
+	probe_b(f);
+	assert_true(log_has(f, strerror(EAGAIN)));
+	while (f->b.downs < f->b.ups) {
+		(void)uv_run(&f->uv, UV_RUN_ONCE);
+	}
+	f->a.admits = 0;
+	probe_b(f);
+	probe_b(f);
+	assert_true(log_has(f, strerror(EALREADY)));
+	assert_false(log_has(f, "warning connection-refused"));
+}
+
 TEST(a_client_may_have_only_one_request, PEER_FIXTURE)
 {
 	const struct wire_message request = {.type = WIRE_MEMBER_REQUEST};

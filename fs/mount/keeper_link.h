@@ -62,10 +62,8 @@ struct keeper_page {
 
 	/* For the wait for a quorum after a reload. */
 	uint32_t knows_resumed; /* The keeper knows KEEPER_RESUMED. */
-	uint32_t lacked_quorum; /* The old daemon sets it, the new one clears
-				   it. */
-	uint64_t ready_by_ms;   /* Set by the check: well before the keeper's
-				   deadline. */
+	uint32_t lacked_quorum; /* Set by the old daemon. */
+	uint64_t ready_by_ms;   /* Well before the keeper's deadline. */
 };
 
 _Static_assert(sizeof(struct keeper_page) <= KEEPER_PAGE_BYTES,
@@ -91,8 +89,7 @@ enum keeper_message_type {
 	KEEPER_CHANNEL = 9, /* With a channel, unless no mount is kept. */
 	KEEPER_RELOAD = 10,
 	/* From the daemon. The keeper of 0.5.0 ignores these. */
-	KEEPER_LOG =
-		11, /* With its log, unless syslog; the text is the level. */
+	KEEPER_LOG = 11,     /* With the log or none; the text is its level. */
 	KEEPER_RESUMED = 12, /* It serves; KEEPER_READY awaits a quorum. */
 };
 

@@ -48,6 +48,7 @@ enum phase {
 	PHASE_SERVING,
 	PHASE_ASKED,    /* The daemon checks a reload, and saves its state. */
 	PHASE_RESUMING, /* It starts, and has the saved state or a channel. */
+	PHASE_RESUMED,  /* It serves, and the reload waits for a quorum. */
 };
 
 struct keeper {
@@ -56,6 +57,7 @@ struct keeper {
 	struct log_sink sink;
 	struct keeper_link link;
 	int signal_fd;
+	int stderr_fd; /* In the foreground, the original one. Otherwise -1. */
 
 	pid_t pid; /* The daemon; 0: the last one has ended. */
 	enum phase phase;
@@ -235,8 +237,8 @@ static int spawn_daemon(struct keeper *k, int socket_fd)
 		CHECK(posix_spawn_file_actions_adddup2(&actions, inherited[i],
 						       inherited[i]) == 0);
 	}
-	if (k->sink.logger.fd == STDERR_FILENO) {
-		CHECK(posix_spawn_file_actions_adddup2(&actions, k->sink.out_fd,
+	if (k->stderr_fd >= 0) {
+		CHECK(posix_spawn_file_actions_adddup2(&actions, k->stderr_fd,
 						       STDERR_FILENO) == 0);
 	}
 	rv = -posix_spawn(&k->pid, reload_program(), &actions, NULL, k->argv,
@@ -281,8 +283,16 @@ static void handle_message(struct keeper *k, struct keeper_message *m)
 	case KEEPER_ASK:
 		send_channel(k);
 		break;
+	case KEEPER_LOG:
+		log_sink_redirect(&k->sink, m->fd);
+		(void)logger_level_parse(m->text, &k->sink.logger.level);
+		break;
 	case KEEPER_PROGRESS:
 		daemonize_notify_progress(k->daemon, m->text);
+		break;
+	case KEEPER_RESUMED:
+		k->phase = PHASE_RESUMED;
+		k->deadline_ms = 0;
 		break;
 	case KEEPER_READY:
 		k->phase = PHASE_SERVING;
@@ -294,7 +304,9 @@ static void handle_message(struct keeper *k, struct keeper_message *m)
 		}
 		break;
 	case KEEPER_REFUSED:
-		k->phase = PHASE_SERVING;
+		if (k->phase == PHASE_ASKED) { /* Else KEEPER_READY follows. */
+			k->phase = PHASE_SERVING;
+		}
 		answer_client(k, ERR_EXIT_USAGE, m->text);
 		break;
 	case KEEPER_STOPPING:
@@ -448,6 +460,7 @@ static int open_page(struct keeper *k)
 	k->link.page->version = KEEPER_VERSION;
 	k->link.page->keeper_pid = getpid();
 	k->link.page->ledger_fd = ledger_fd;
+	k->link.page->knows_resumed = true;
 	(void)pthread_mutexattr_init(&robust);
 	(void)pthread_mutexattr_setpshared(&robust, PTHREAD_PROCESS_SHARED);
 	(void)pthread_mutexattr_setrobust(&robust, PTHREAD_MUTEX_ROBUST);
@@ -479,6 +492,8 @@ int keeper_run(const struct options *o, struct daemon *daemon, char **argv)
 
 	k.daemon = daemon;
 	k.argv = argv;
+	k.stderr_fd =
+		o->foreground ? fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0) : -1;
 	if (open_signals(&k) == 0 && open_page(&k) == 0 &&
 	    log_sink_open(&k.sink, o->log_file, !o->foreground, o->log_level,
 			  &k.failure) == 0) {

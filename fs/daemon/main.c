@@ -14,11 +14,14 @@
  *   unmounted from outside            orderly    0
  *   removed, with --exit-on-remove    orderly    3
  *   the keeper asks for a reload      reload.h
+ *   the connection was aborted        immediate  1
  *   the node failed                   immediate  that of the node's error
  *
  * After a node failure the process exits as if it had crashed, which loses no
  * acknowledged write. It leaves a dead mount behind on purpose. After an
  * unmount, programs would write to the directory underneath and see no error.
+ * An aborted connection ends the same way, so that the locks of programs that
+ * still run do not pass to others at once.
  *
  * An orderly shutdown can hang: an unresponsive disk blocks node_close(), and
  * with it the programs that use the mount. A watchdog thread then ends the
@@ -63,12 +66,14 @@
 #include "fs/mount/mount.h"
 #include "fs/mount/mountpoint.h"
 #include "store/base/check.h"
+#include "store/base/reload_socket.h"
 #include "store/base/thread.h"
 #include "store/format/version.h"
 
 enum {
 	SERVING_TIMEOUT_MS = 60 * 1000,
 	SERVING_POLL_MS = 100, /* Between checks for signals at start-up. */
+	QUORUM_POLL_MS = 10,
 	/* A slow start is reported after this time, and then periodically. */
 	SLOW_START_MS = 3000,
 	SLOW_START_PERIOD_MS = 15 * 1000,
@@ -103,7 +108,8 @@ struct app {
 	int wake_fd; /* An eventfd; callbacks use it to wake the main thread. */
 	bool is_mounted;
 	bool is_reloaded;          /* It continues from a saved state. */
-	atomic_bool was_unmounted; /* By umount(8), not by the daemon. */
+	bool was_aborted;          /* See mountpoint_is_attached(). */
+	atomic_bool was_unmounted; /* Or aborted; not by the daemon. */
 	atomic_bool was_removed;
 	atomic_bool began_serving;
 
@@ -209,6 +215,11 @@ static bool get_fault(struct app *a, struct err *out)
 static bool has_keeper(const struct app *a)
 {
 	return a->daemon.keeper.page != NULL;
+}
+
+static const char *last_name(const struct app *a)
+{
+	return has_keeper(a) ? a->daemon.keeper.page->name : "";
 }
 
 /*
@@ -572,6 +583,11 @@ static int restore(struct app *a, struct err *err)
 		return mount_restore(a->mount, 0, -1, err);
 	}
 	mount_control(a->mount)->keeper_pid = page->keeper_pid;
+	if (atomic_load(&a->sink.has_opened)) {
+		(void)keeper_link_send(&a->daemon.keeper, KEEPER_LOG,
+				       logger_level_name(a->options.log_level),
+				       a->sink.out_fd);
+	}
 	rv = reload_begin(&a->daemon.keeper, &a->options, err);
 	if (rv == 0 && !a->options.witness) {
 		rv = mount_restore(a->mount, page->epoch, page->state_fd, err);
@@ -615,11 +631,48 @@ static int prepare_to_serve(struct app *a, struct err *err)
 	return rv == 0 && a->options.bootstrap ? chown_root(a, err) : rv;
 }
 
+/* Gives up at the deadline, or if there is a reason to exit. */
+static bool await_quorum(struct app *a, uint64_t deadline_ms)
+{
+	struct pollfd signalled = {.fd = a->signal_fd, .events = POLLIN};
+	struct node_status status;
+	struct err fault;
+
+	do {
+		node_status(a->node, &status);
+	} while (!status.has_quorum && clock_ms() < deadline_ms &&
+		 !get_fault(a, &fault) && !atomic_load(&a->was_unmounted) &&
+		 poll(&signalled, 1, QUORUM_POLL_MS) != 1);
+	return status.has_quorum;
+}
+
+/* Fails the request for a reload that has cut the node off. The node goes on.
+ */
+static void judge_reload(struct app *a, const struct node_memory *inherited)
+{
+	const uint64_t deadline_ms =
+		reload_resumed(&a->daemon.keeper, &a->options, inherited);
+	char text[ERR_TEXT_MAX];
+
+	if (deadline_ms == 0 || await_quorum(a, deadline_ms)) {
+		return;
+	}
+	(void)snprintf(
+		text, sizeof(text),
+		"%cthe new daemon runs, but has not regained the quorum; "
+		"check its log, credentials and addresses before you reload another node",
+		RELOAD_MARK_REPLACED);
+	logger_event(&a->sink.logger, LOGGER_ERROR, "reload-failed",
+		     "reason=%s", text + 1);
+	(void)keeper_link_send(&a->daemon.keeper, KEEPER_REFUSED, text, -1);
+}
+
 /* Opens the node and mounts it. After an error, stop() cleans up. */
 static int start(struct app *a, struct err *err)
 {
 	const struct options *o = &a->options;
 	const struct logger *logger = &a->sink.logger;
+	struct node_memory inherited;
 	int rv;
 
 	logger_event(logger, LOGGER_INFO, "starting",
@@ -631,6 +684,7 @@ static int start(struct app *a, struct err *err)
 	rlimits_warn(logger);
 	a->mount = mount_new(o, logger);
 	rv = restore(a, err);
+	inherited = *mount_inherited(a->mount);
 	if (rv == 0) {
 		rv = http_open(&a->http, o->metrics_listen,
 			       mount_control(a->mount), o->witness, err);
@@ -649,6 +703,9 @@ static int start(struct app *a, struct err *err)
 		return rv;
 	}
 	http_set_phase(&a->http, HTTP_STARTED);
+	if (a->is_reloaded) {
+		judge_reload(a, &inherited);
+	}
 	rv = daemonize_notify_ready(&a->daemon, logger->fd);
 	if (rv != 0) {
 		err_set(err, ERR_EXIT_FAILURE,
@@ -695,6 +752,19 @@ static bool may_reload(struct app *a)
 	return false;
 }
 
+static void examine_unmount(struct app *a)
+{
+	a->was_aborted = mountpoint_is_attached(&a->mountpoint);
+	if (a->was_aborted) {
+		err_set(&a->exit_reason, ERR_EXIT_FAILURE,
+			"the FUSE connection of %s was aborted, as by umount -f",
+			a->options.mountpoint);
+	} else {
+		logger_event(&a->sink.logger, LOGGER_INFO, "stopping",
+			     "unmounted=%s", a->options.mountpoint);
+	}
+}
+
 /*
  * Waits for a reason to exit, and returns true if that is a reload. Sets
  * a->exit_reason if it is an error.
@@ -722,8 +792,7 @@ static bool wait_for_exit_reason(struct app *a)
 			return false;
 		}
 		if (atomic_load(&a->was_unmounted)) {
-			logger_event(&a->sink.logger, LOGGER_INFO, "stopping",
-				     "unmounted=%s", a->options.mountpoint);
+			examine_unmount(a);
 			return false;
 		}
 		if (next_signal(a) != 0) {
@@ -801,21 +870,24 @@ static void stop(struct app *a)
 }
 
 /*
- * Exits after a node failure, without unmounting. The node has failed all
- * pending requests or is about to; mount_drain() lets their replies reach the
+ * Exits after a node failure or an abort, without unmounting. A failed node
+ * fails all pending requests; mount_drain() lets their replies reach the
  * kernel.
  */
 static void exit_after_fault(struct app *a)
 {
-	if (has_keeper(a)) { /* It may start another daemon. */
+	const bool is_final = !has_keeper(a) || a->was_aborted;
+
+	if (has_keeper(a)) {
 		daemonize_notify_failed(&a->daemon, &a->exit_reason);
-	} else {
+	}
+	if (is_final) {
 		daemonize_notify_stopping(&a->daemon);
 	}
-	mount_drain(a->mount, DRAIN_TIMEOUT_MS);
+	mount_drain(a->mount, a->was_aborted ? 0 : DRAIN_TIMEOUT_MS);
 	logger_event(&a->sink.logger, LOGGER_INFO, "stopped",
 		     "exit-status=%d%s", (int)a->exit_reason.exit_status,
-		     a->is_mounted && !has_keeper(a) ? " mount=left-dead" : "");
+		     a->is_mounted && is_final ? " mount=left-dead" : "");
 	log_sink_close(&a->sink);
 	_exit((int)a->exit_reason.exit_status);
 }
@@ -848,6 +920,7 @@ static _Noreturn void hand_over(struct app *a)
 
 	logger_event(&a->sink.logger, LOGGER_INFO, "reloading", "program=%s",
 		     reload_program());
+	reload_note_quorum(&a->daemon.keeper, a->node);
 	a->mountpoint.must_stay = true;
 	a->stop_deadline_ms =
 		clock_ms() + a->options.request_timeout_ms + STOP_TIMEOUT_MS;
@@ -909,7 +982,7 @@ static int run(struct app *a)
 	if (a->exit_reason.exit_status != 0) {
 		log_failure(a);
 	}
-	if (rv == 0 && get_fault(a, &err)) {
+	if (rv == 0 && (a->was_aborted || get_fault(a, &err))) {
 		exit_after_fault(a);
 	}
 	stop(a);
@@ -1025,7 +1098,8 @@ int main(int argc, char **argv)
 	}
 	app.daemon.is_mount_helper =
 		!has_keeper(&app) && mount_helper_is_invoked(argv[0]);
-	if (options_parse(&app.options, argc, argv, &err) != 0) {
+	if (options_parse(&app.options, argc, argv, last_name(&app), &err) !=
+	    0) {
 		return print_error(&app, &err);
 	}
 	if (has_keeper(&app)) {

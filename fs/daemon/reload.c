@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <link.h>
 #include <poll.h>
 #include <signal.h>
 #include <spawn.h>
@@ -11,14 +12,20 @@
 #include <string.h>
 #include <sys/auxv.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/wait.h>
+#include <time.h>
 #include <unistd.h>
 
+#include "cluster/disk/ballast.h"
 #include "cluster/net/listen_address.h"
 #include "fs/mount/mount.h"
 #include "fs/mount/mountpoint.h"
 #include "store/base/check.h"
+#include "store/base/disk.h"
 #include "store/base/thread.h"
 #include "store/format/version.h"
 
@@ -26,6 +33,14 @@
 #define CHECK_PASSED "huffleraft can take over\n"
 
 enum { CHECK_TIMEOUT_MS = 30 * 1000, CHECK_POLL_MS = 5, VARIABLE_MAX = 64 };
+
+enum {
+	/* The old daemon first flushes up to 32 MiB of its database. */
+	RELOAD_FREE_BYTES = BALLAST_START_BYTES + 32 * 1024 * 1024,
+	RELOAD_FREE_INODES = 16,
+	QUORUM_WAIT_ELECTIONS = 4,
+	QUORUM_WAIT_MAX_MS = 60 * 1000, /* huffctl waits twice as long. */
+};
 
 const char *reload_program(void)
 {
@@ -55,6 +70,8 @@ int reload_attach(struct keeper_link *link, bool *is_check, struct err *err)
 		return -EPROTO;
 	}
 	(void)unsetenv(name);
+	link->page->check_pid = *is_check ? (uint32_t)getpid() : 0;
+	link->page->check_used_mount = false;
 	link->socket_fd = *is_check ? -1 : link->page->socket_fd;
 	(void)fcntl(link->page_fd, F_SETFD, FD_CLOEXEC);
 	(void)fcntl(link->page->ledger_fd, F_SETFD, FD_CLOEXEC);
@@ -95,17 +112,18 @@ void reload_guard_mount(const struct keeper_link *link)
 /*
  * Lists the settings that belong to the mount or to the keeper. Each is
  * "NAME=VALUE" between two newlines. The kernel has cached names according to
- * `cache`, and `inotify` must have seen every lookup.
+ * `cache`, and `inotify` must have seen every lookup. The name may change, and
+ * comes first. It is listed because release 0.5.0 compares it.
  */
 static void list_fixed(const struct options *o, char *out, size_t size)
 {
 	int len = snprintf(out, size,
-			   "\nkeep-mount=%d\nforeground=%d\nwitness=%d"
-			   "\nmountpoint=%s\ndata-dir=%s\nname=%s"
+			   "\nname=%s\nkeep-mount=%d\nforeground=%d\nwitness=%d"
+			   "\nmountpoint=%s\ndata-dir=%s"
 			   "\ninotify=%d\ncache=%u\noptions=%s",
-			   o->keep_mount, o->foreground, o->witness,
-			   o->mountpoint, o->data_dir, o->source, o->inotify,
-			   o->cache_s, o->mount_options);
+			   o->source, o->keep_mount, o->foreground, o->witness,
+			   o->mountpoint, o->data_dir, o->inotify, o->cache_s,
+			   o->mount_options);
 
 	for (size_t i = 0; i < MOUNT_LABELS; i++) {
 		const struct mount_label *label = &o->mount_labels[i];
@@ -125,7 +143,8 @@ static int check_fixed(const struct keeper_page *page, const struct options *o,
 	size_t len;
 
 	list_fixed(o, fixed, sizeof(fixed));
-	for (const char *at = fixed; at[1] != '\0'; at += len) {
+	for (const char *at = strchr(fixed + 1, '\n'); at[1] != '\0';
+	     at += len) {
 		len = 1 + strcspn(at + 1, "\n");
 		if (memmem(page->fixed, strlen(page->fixed), at, len + 1) ==
 		    NULL) {
@@ -173,6 +192,66 @@ static int check_port(const struct keeper_page *page, const char *text,
 	return rv;
 }
 
+/* The ballast does not count: the running node releases it when needed. */
+static int check_space(const char *data_dir, struct err *err)
+{
+	uint64_t free_bytes;
+	struct statvfs st;
+
+	if ((disk_free_bytes(data_dir, &free_bytes) == 0 &&
+	     free_bytes < RELOAD_FREE_BYTES) ||
+	    (statvfs(data_dir, &st) == 0 && st.f_files != 0 &&
+	     st.f_favail < RELOAD_FREE_INODES)) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"%s: the disk is full; a reload needs %d MiB and %d inodes free",
+			data_dir, RELOAD_FREE_BYTES / 1024 / 1024,
+			RELOAD_FREE_INODES);
+		return -EINVAL;
+	}
+	return 0;
+}
+
+static bool is_in_mount(const struct keeper_page *page, const char *path)
+{
+	struct stat st;
+
+	return stat(path, &st) == 0 && st.st_dev == page->device;
+}
+
+static int library_cb(struct dl_phdr_info *info, size_t size, void *page)
+{
+	(void)size;
+	return is_in_mount(page, info->dlpi_name);
+}
+
+/*
+ * Nobody serves the mount while the next daemon starts. The checks before this
+ * one have read what a start reads, and the daemon has noted any request from
+ * them. Release 0.5.0 does not, so the likely files are also examined here.
+ */
+static int check_mount_unused(struct keeper_page *page, const struct options *o,
+			      struct err *err)
+{
+	const char *needed;
+
+	tzset(); /* It reads /etc/localtime. */
+	if (is_in_mount(page, o->config)) {
+		needed = o->config;
+	} else if (is_in_mount(page, reload_program())) {
+		needed = reload_program();
+	} else if (dl_iterate_phdr(library_cb, page) != 0) {
+		needed = "a shared library";
+	} else if (page->check_used_mount) {
+		needed = "a file or symbolic link";
+	} else {
+		return 0;
+	}
+	err_set(err, ERR_EXIT_FAILURE,
+		"the daemon needs %s from its own mount to start; move that out of %s",
+		needed, o->mountpoint);
+	return -EINVAL;
+}
+
 int reload_begin(const struct keeper_link *link, const struct options *o,
 		 struct err *err)
 {
@@ -188,6 +267,7 @@ int reload_begin(const struct keeper_link *link, const struct options *o,
 		return -EINVAL;
 	}
 	list_fixed(o, page->fixed, sizeof(page->fixed));
+	(void)snprintf(page->name, sizeof(page->name), "%s", o->name);
 	page->ports[0] = port_of(o->listen);
 	page->ports[1] = port_of(o->metrics_listen);
 	page->request_timeout_ms = o->request_timeout_ms;
@@ -215,11 +295,37 @@ int reload_answer_check(const struct keeper_link *link, const struct options *o,
 	}
 	if (check_fixed(page, o, err) != 0 ||
 	    check_port(page, o->listen, err) != 0 ||
-	    check_port(page, o->metrics_listen, err) != 0) {
+	    check_port(page, o->metrics_listen, err) != 0 ||
+	    check_space(o->data_dir, err) != 0 ||
+	    check_mount_unused(link->page, o, err) != 0) {
 		return -EINVAL;
 	}
+	link->page->ready_by_ms =
+		clock_ms() + (uint64_t)page->request_timeout_ms * 2 / 3;
 	(void)fputs(CHECK_PASSED, stderr);
 	return 0;
+}
+
+uint64_t reload_resumed(const struct keeper_link *link, const struct options *o,
+			const struct node_memory *inherited)
+{
+	struct keeper_page *page = link->page;
+	/* Release 0.5.0 leaves only the latter, and its witness neither. */
+	const bool had_quorum =
+		!page->lacked_quorum && inherited->quorum_lost_ms == 0;
+	const unsigned wait_ms =
+		MAX(o->request_timeout_ms,
+		    QUORUM_WAIT_ELECTIONS * o->election_timeout_ms);
+	const uint64_t end_ms =
+		clock_ms() + MIN(wait_ms, (unsigned)QUORUM_WAIT_MAX_MS);
+
+	page->lacked_quorum = false;
+	(void)keeper_link_send(link, KEEPER_RESUMED, "", -1);
+	if (!had_quorum) {
+		return 0;
+	}
+	/* The keeper of 0.5.0 kills a daemon that is not ready in time. */
+	return page->knows_resumed ? end_ms : MIN(end_ms, page->ready_by_ms);
 }
 
 /* ---- The old program -------------------------------------------------- */
@@ -316,6 +422,18 @@ int reload_check(const struct keeper_link *link, char **argv,
 	err_set(err, ERR_EXIT_USAGE, "%.*s", (int)strcspn(reason, "\n"),
 		reason);
 	return -EINVAL;
+}
+
+void reload_note_quorum(const struct keeper_link *link, struct node *node)
+{
+	struct node_status s;
+	bool is_electing;
+
+	node_status(node, &s);
+	is_electing = node_state_may_serve(s.state) &&
+		      s.voters_reachable > s.voters / 2 &&
+		      s.no_quorum_ms < 2 * (uint64_t)s.election_timeout_ms;
+	link->page->lacked_quorum = !s.has_quorum && !is_electing;
 }
 
 void reload_exec(const struct keeper_link *link, char **argv, int state_fd,

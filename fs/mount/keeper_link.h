@@ -51,6 +51,19 @@ struct keeper_page {
 
 	/* Robust. The daemon's main thread holds it; the keeper tests it. */
 	pthread_mutex_t alive;
+
+	/* Release 0.5.0 neither sets nor reads the rest. */
+
+	/* A check sets its ID, and the daemon notes a request from that ID. */
+	_Atomic uint32_t check_pid;
+	_Atomic uint32_t check_used_mount;
+
+	char name[64]; /* The node's, under the last daemon. */
+
+	/* For the wait for a quorum after a reload. */
+	uint32_t knows_resumed; /* The keeper knows KEEPER_RESUMED. */
+	uint32_t lacked_quorum; /* Set by the old daemon. */
+	uint64_t ready_by_ms;   /* Well before the keeper's deadline. */
 };
 
 _Static_assert(sizeof(struct keeper_page) <= KEEPER_PAGE_BYTES,
@@ -68,13 +81,16 @@ enum keeper_message_type {
 	KEEPER_ASK = 2,      /* For KEEPER_CHANNEL. */
 	KEEPER_PROGRESS = 3, /* The text says why the start is slow. */
 	KEEPER_READY = 4,
-	KEEPER_REFUSED = 5,  /* No reload; the text says why. */
+	KEEPER_REFUSED = 5,  /* The reload fails; the text says why. */
 	KEEPER_PAUSED = 6,   /* With the channel, for the next program. */
 	KEEPER_STOPPING = 7, /* For good; no daemon is to follow. */
 	KEEPER_FAILED = 8,   /* The text says why the daemon exits. */
 	/* From the keeper. */
 	KEEPER_CHANNEL = 9, /* With a channel, unless no mount is kept. */
 	KEEPER_RELOAD = 10,
+	/* From the daemon. The keeper of 0.5.0 ignores these. */
+	KEEPER_LOG = 11,     /* With the log or none; the text is its level. */
+	KEEPER_RESUMED = 12, /* It serves; KEEPER_READY awaits a quorum. */
 };
 
 struct keeper_message {

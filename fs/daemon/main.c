@@ -646,8 +646,7 @@ static bool await_quorum(struct app *a, uint64_t deadline_ms)
 	return status.has_quorum;
 }
 
-/* Fails the request for a reload that has cut the node off. The node goes on.
- */
+/* Fails the request for a reload that cut the node off. The node goes on. */
 static void judge_reload(struct app *a, const struct node_memory *inherited)
 {
 	const uint64_t deadline_ms =

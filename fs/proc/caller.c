@@ -627,25 +627,42 @@ static bool is_for_writing(unsigned long flags)
 	return (flags & O_PATH) == 0 && (flags & O_ACCMODE) != O_RDONLY;
 }
 
+static bool is_flushed_inode(const struct caller_flush *flush, uint64_t ino)
+{
+	return ino == flush->inos[0] || ino == flush->inos[1];
+}
+
 /*
- * Returns true if the descriptor at `link` is known to be on another file
- * system. Unlike a mount ID, the device number is the same in all mount
- * namespaces. With these arguments, FUSE answers statx(2) without a request to
- * the daemon.
+ * Checks whether the descriptor at `link` belongs to the file. `ino` is from
+ * fdinfo, or NULL before Linux 5.14. It avoids accessing the file systems of
+ * unrelated descriptors.
+ *
+ * Unlike a mount ID, the device number is the same in all mount namespaces.
+ * With these arguments, FUSE answers statx(2) without a request to the daemon.
  */
-static bool is_on_other_device(const char *link, dev_t device)
+static enum caller_flush_result check_file(const struct caller_flush *flush,
+					   const char *link, const char *ino)
 {
 	struct statx st;
 
-	return device != 0 &&
-	       statx(AT_FDCWD, link, AT_STATX_DONT_SYNC, 0, &st) == 0 &&
-	       makedev(st.stx_dev_major, st.stx_dev_minor) != device;
+	if (ino != NULL && !is_flushed_inode(flush, strtoull(ino, NULL, 10))) {
+		return CALLER_LAST_CLOSE;
+	}
+	if (statx(AT_FDCWD, link, AT_STATX_DONT_SYNC, 0, &st) != 0) {
+		return ino == NULL ? CALLER_NOT_VISIBLE : CALLER_STILL_OPEN;
+	}
+	if (flush->device != 0 &&
+	    makedev(st.stx_dev_major, st.stx_dev_minor) != flush->device) {
+		return CALLER_LAST_CLOSE;
+	}
+	return ino != NULL || is_flushed_inode(flush, st.stx_ino)
+		       ? CALLER_STILL_OPEN
+		       : CALLER_LAST_CLOSE;
 }
 
 /*
  * Checks whether one descriptor can write to the file, and returns
- * CALLER_LAST_CLOSE if it cannot. The inode number comes from fdinfo (Linux
- * 5.14), which does not access the file systems of unrelated descriptors.
+ * CALLER_LAST_CLOSE if it cannot.
  */
 static enum caller_flush_result check_fd(const struct caller_flush *flush,
 					 int fdinfo_dir, const char *fd_name)
@@ -653,8 +670,6 @@ static enum caller_flush_result check_fd(const struct caller_flush *flush,
 	char link[PROC_PATH_MAX];
 	char text[PROC_TEXT_MAX];
 	const char *flags;
-	const char *value;
-	uint64_t ino;
 	int rv;
 
 	(void)snprintf(link, sizeof(link), "/proc/%d/fd/%.16s", (int)flush->tid,
@@ -666,16 +681,12 @@ static enum caller_flush_result check_fd(const struct caller_flush *flush,
 	if (rv == -ENOENT) {
 		return CALLER_LAST_CLOSE; /* It is not open. */
 	}
-	value = find_line(text, "ino:");
 	flags = find_line(text, "flags:");
-	if (value == NULL || flags == NULL) {
+	if (flags == NULL) {
 		return CALLER_NOT_VISIBLE;
 	}
-	ino = strtoull(value, NULL, 10);
-	return (ino == flush->inos[0] || ino == flush->inos[1]) &&
-			       is_for_writing(strtoul(flags, NULL, 8)) &&
-			       !is_on_other_device(link, flush->device)
-		       ? CALLER_STILL_OPEN
+	return is_for_writing(strtoul(flags, NULL, 8))
+		       ? check_file(flush, link, find_line(text, "ino:"))
 		       : CALLER_LAST_CLOSE;
 }
 

@@ -5,6 +5,7 @@
 # fail by chance: it waits for conditions and asserts nothing about durations.
 # {script: arguments}
 quick_tests = {
+  'faults/aborted': [],
   'admin/backup': [],
   'admin/backup_rotate': [],
   'faults/blocked_proc': [],
@@ -76,6 +77,7 @@ quick_tests = {
   'admin/released_history': ['0d4301d'],
   'admin/reload': [],
   'admin/reload_checks': [],
+  'admin/reload_machine': [],
   'posix/rename': [],
   'admin/recipes': [],
   'admin/renewal': [],
@@ -258,6 +260,7 @@ long_tests = {
     'xattr_cost_three': ['posix/xattr_cost', ['3'], 180, 'timed'],
   },
   'upgrades': {
+    'reload_machine_released': ['admin/reload_machine', ['0d4301d'], 1200],
     'reload_released': ['admin/reload_checks', ['released', '1e72871'], 1200],
     'reload_upgrade': ['admin/reload_rolling', ['2', '0d4301d'], 1200, 'timed'],
     'small_member_released': ['faults/small_member', ['0d4301d'], 1200],
@@ -282,6 +285,7 @@ long_release_tests = {
 # The suites `kernel-RELEASE` repeat these on the kernels of Debian 11, 12 and 13.
 # {script: arguments}
 kernel_tests = {
+  'faults/aborted': [],
   'cluster/cache_cluster': [],
   'cluster/cache_locks': [],
   'cluster/cache_names': [],
@@ -297,6 +301,7 @@ kernel_tests = {
   'posix/read_view': [],
   'posix/syscalls': [],
   'cluster/watch': [],
+  'posix/write_forms': [],
 }
 
 sanitizer = get_option('b_sanitize').split(',')[0]

@@ -9,7 +9,8 @@
 #
 # KERNELS names the directory for the downloaded kernels. The test gets the
 # variables of tests/integration/lib/lib.sh. TEST_TIMEOUT also bounds the
-# guest's lifetime.
+# guest's lifetime. GUEST_CPUS is 1 by default, because several emulated
+# processors spin for each other unless each has a real one to itself.
 
 set -euo pipefail
 
@@ -20,6 +21,8 @@ shift 2
 kernel=${KERNELS:?a directory for kernels}/$release
 export TEST_TIMEOUT=${TEST_TIMEOUT:-900}
 BOOT_LIMIT=120 # Seconds.
+# With random addresses, QEMU would translate each program's libraries again.
+FASTER="norandmaps mitigations=off init_on_alloc=0 cryptomgr.notests"
 
 mkdir -p "$KERNELS"
 flock "$kernel.lock" "$here/fetch.sh" "$release" "$kernel" >&2
@@ -38,9 +41,10 @@ trap 'rm -rf "$exchange"' EXIT
 
 timeout -s KILL $((TEST_TIMEOUT + BOOT_LIMIT)) setpriv --pdeathsig KILL \
 	qemu-system-x86_64 -nodefaults -display none -no-reboot -nic none \
-	-accel tcg -cpu max -smp 2 -m 2G -serial "file:$exchange/console" \
+	-accel tcg -cpu Nehalem -smp "${GUEST_CPUS:-1}" -m 2G \
+	-serial "file:$exchange/console" \
 	-kernel "$kernel/vmlinuz" -initrd "$kernel/initramfs" \
-	-append "console=ttyS0 quiet panic=-1 mitigations=off" \
+	-append "console=ttyS0 quiet panic=-1 $FASTER" \
 	-virtfs local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap \
 	-virtfs "local,path=$exchange,mount_tag=exchange,security_model=none" ||
 	true

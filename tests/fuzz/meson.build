@@ -18,6 +18,7 @@ fuzz_targets = {
   'event_line': [store_dep],
   'frame': [cluster_dep],
   'connection': [cluster_dep],
+  'manifest': [store_dep],
   'mount_options': [daemon_dep],
   'options': [daemon_dep],
   'record': [store_dep],
@@ -54,6 +55,7 @@ fuzz_wrapped = {
     'tcp_queued_bytes',
     'tcp_write',
   ],
+  'manifest': ['fsync'],
   # Recovery needs no writer thread.
   'recover': ['log_writer_start', 'log_writer_stop'],
 }

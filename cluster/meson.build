@@ -56,6 +56,7 @@ cluster_lib = static_library(
   'node/disk_full.c',
   'node/dispatch.c',
   'node/events.c',
+  'node/hung_disk.c',
   'node/lifecycle.c',
   'node/local_tree.c',
   'node/metrics.c',

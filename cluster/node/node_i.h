@@ -14,6 +14,7 @@
 #include "cluster/node/applied_file.h"
 #include "cluster/node/disk_full.h"
 #include "cluster/node/events.h"
+#include "cluster/node/hung_disk.h"
 #include "cluster/node/node.h"
 #include "cluster/node/pruning.h"
 #include "cluster/node/quota.h"
@@ -72,6 +73,7 @@ struct node {
 	struct rollback rollback;
 	struct superseded superseded;
 	struct disk_full disk_full;
+	struct hung_disk hung_disk;
 	struct pruning pruning;
 	struct witness witness;
 	struct quota quota;

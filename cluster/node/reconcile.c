@@ -73,6 +73,29 @@ static ON_LOOP void step_down_as_witness(struct node *node,
 	}
 }
 
+static ON_LOOP void step_down_if_hung(struct node *node,
+				      const struct consensus_view *view)
+{
+	struct replica *r = &node->replica;
+	struct consensus_view connected = *view;
+
+	for (unsigned i = 0; i < view->n_members; i++) {
+		if (!peers_is_up(r->peers, view->members[i].id)) {
+			connected.members[i].match = 0;
+		}
+	}
+	/* disk_full.c handles a log that waits for space. */
+	if (hung_disk_should_transfer(&node->hung_disk, &connected,
+				      r->log_write_ms,
+				      uv_now(&node->loop.uv)) &&
+	    !r->log_full) {
+		logger_event(&node->logger, LOGGER_WARNING, "disk-hung", "%s",
+			     "effect=\"another voter is asked to lead\"");
+		(void)replica_transfer_leadership(
+			r, transferee_preferred(r->peers, view));
+	}
+}
+
 static ON_LOOP void reconcile_running(struct node *node)
 {
 	struct replica *r = &node->replica;
@@ -92,6 +115,7 @@ static ON_LOOP void reconcile_running(struct node *node)
 	cluster_version_update(&node->cluster_version, &view);
 	replica_set_leader(r, &view);
 	disk_full_update(&node->disk_full, &view);
+	step_down_if_hung(node, &view);
 	if (node->config.witness) {
 		step_down_as_witness(node, &view);
 	}

@@ -308,6 +308,9 @@ static void report_task(struct loop_task *task)
 		return;
 	}
 	if (report.advanced) {
+		const uint64_t busy_ms = atomic_load(&r->log_busy_ms);
+
+		r->log_write_ms = busy_ms == 0 ? 0 : now_ms(r) - busy_ms;
 		atomic_store(&r->log_busy_ms,
 			     report.job >= r->log_job ? 0 : now_ms(r));
 		r->config.on->persisted(r->config.ctx, report.job);

@@ -149,6 +149,7 @@ struct replica {
 	bool removed; /* The cluster has removed this node. */
 	bool log_full;
 	uint64_t log_job;            /* Of the last append. */
+	uint64_t log_write_ms;       /* The duration of the last write. */
 	uint64_t awaited_commits_ms; /* See rpc_await_commits(). */
 	/* A lone voter reads locally once it has applied this; or 0. */
 	uint64_t local_reads_at;

@@ -92,11 +92,14 @@ check "n1 leads" poll first_leads
 freeze_disk 1
 check "frozen leader: the followers commit without it" \
 	in_shell sh 'mkdir "$1/c"' "$WORK/m2/d"
+# With both followers, it would hand over; see hung_leader.sh.
+check "one follower stops" stop_node_of 3
 check "it reports its disk" poll health_matches 1 "^slow-disk: "
+check "an idle follower reports it too" \
+	poll health_matches 2 "^stalled: the leader's disk"
 check "then five mkdir fail in time" five_fail 2 'mkdir "$1/d$i"'
 check "that follower reports it" health_matches 2 "^stalled: "
-check "an idle follower reports it too" \
-	poll health_matches 3 "^stalled: the leader's disk"
+launch_node 3
 check "all recover" recovers 1 2 3
 
 check "n1 leads" poll first_leads

@@ -5,6 +5,7 @@
  *    EIO            fsync(), fdatasync() and similar calls fail
  *    LOG            syncs of the Raft log block, so the node stays reachable
  *                   but acknowledges no entries
+ *    SLOW           syncs of the Raft log take 3.5 s
  *    /db-N/         syncs in that database block, such as those of a snapshot
  *    ENOSPC         writes to RocksDB's table files fail; syncs work
  *    anything else  all syncs block
@@ -32,6 +33,7 @@ enum fault {
 	FAULT_STALL,
 	FAULT_EIO,
 	FAULT_STALL_LOG,
+	FAULT_SLOW_LOG,
 	FAULT_STALL_DB,
 	FAULT_ENOSPC
 };
@@ -56,6 +58,9 @@ static enum fault read_fault(char word[WORD_SIZE])
 	}
 	if (n > 0 && strcmp(word, "LOG") == 0) {
 		return FAULT_STALL_LOG;
+	}
+	if (n > 0 && strcmp(word, "SLOW") == 0) {
+		return FAULT_SLOW_LOG;
 	}
 	if (word[0] == '/') {
 		return FAULT_STALL_DB;
@@ -83,10 +88,14 @@ static bool path_has(int fd, const char *part)
 static bool inject_fault(int fd)
 {
 	const struct timespec pause = {.tv_nsec = 5L * 1000 * 1000};
+	const struct timespec slow = {3, 500L * 1000 * 1000};
 	char word[WORD_SIZE];
 	enum fault fault = read_fault(word);
 	int saved_errno = errno;
 
+	if (fault == FAULT_SLOW_LOG && path_has(fd, "/log/")) {
+		(void)nanosleep(&slow, NULL);
+	}
 	while (fault == FAULT_STALL ||
 	       (fault == FAULT_STALL_LOG && path_has(fd, "/log/")) ||
 	       (fault == FAULT_STALL_DB && path_has(fd, word))) {

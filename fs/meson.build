@@ -55,6 +55,7 @@ fs_lib = static_library(
   'inotify/known.c',
   'inotify/replay.c',
   'lock/cleanup.c',
+  'lock/trim.c',
   'lock/waiter.c',
   'mount/init_flags.c',
   'mount/modules.c',

@@ -590,6 +590,15 @@ int store_dir_seek_name(struct store_dir *dir, const char *name,
 void store_dir_pause(struct store_dir *dir) ANY_THREAD;
 void store_dir_close(struct store_dir *dir) ANY_THREAD;
 
+struct lockset;
+
+/*
+ * Reads a file's locks. Call lockset_fini() even after an error.
+ * Errors: -EBADMSG, -EIO.
+ */
+int store_lock_read(struct store *store, uint64_t ino,
+		    struct lockset *out) ANY_THREAD;
+
 /*
  * Looks for a lock of another owner that conflicts with `want`. Returns 1 and
  * fills *out, 0 if there is none, or -EBADMSG or -EIO.

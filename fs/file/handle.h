@@ -156,6 +156,8 @@ struct files {
 	unsigned wal_indexes_n GUARDED_BY(lock); /* With `is_wal_index`. */
 	bool wal_indexes_overflowed GUARDED_BY(lock);
 	uint64_t last_owner_id GUARDED_BY(lock);
+	uint64_t last_doubt GUARDED_BY(lock); /* lock_owner_doubt() */
+	bool has_doubts GUARDED_BY(lock);     /* Some owner may have one. */
 	_Atomic uint32_t *owners_n GUARDED_BY(lock); /* lock_owner_publish() */
 };
 

@@ -22,6 +22,24 @@ static struct lock_owner *find(const struct files *files, struct file *file,
 	return NULL;
 }
 
+struct lock_owner *lock_owner_find_id(struct files *files, uint64_t ino,
+				      uint64_t id)
+{
+	const struct file *file = file_find_real(files, ino);
+	struct lock_owner *owner = NULL;
+
+	if (file != NULL) {
+		DL_SEARCH_SCALAR(file->lock_owners, owner, id, id);
+	}
+	return owner;
+}
+
+static void free_owner(struct lock_owner *owner)
+{
+	lockset_fini(&owner->told);
+	free(owner);
+}
+
 static bool may_hold(const struct lock_owner *owner)
 {
 	return owner->requests > 0 ||
@@ -77,7 +95,7 @@ static bool drop_ref(const struct files *files, struct handle *handle,
 	if (owner->requests > 0) {
 		return false;
 	}
-	free(owner);
+	free_owner(owner);
 	return true;
 }
 
@@ -178,6 +196,72 @@ static struct lock_identity identity_of(const struct lock_owner *owner)
 	};
 }
 
+static void note(struct lock_owner *owner, uint64_t start, uint64_t end,
+		 uint8_t type)
+{
+	const struct store_lock range = {
+		.start = start, .end = end, .kind = owner->kind, .type = type};
+
+	if (start == 0 && end == LOCK_END_MAX) {
+		owner->is_unlisted = false;
+	}
+	owner->notes++;
+	(void)lockset_put(&owner->told, &range);
+}
+
+void lock_owner_note(struct files *files, struct lock_owner *owner,
+		     const struct store_lock *lock)
+{
+	mutex_lock(&files->lock);
+	note(owner, lock->start, lock->end, lock->type);
+	mutex_unlock(&files->lock);
+}
+
+struct lock_mark lock_owner_mark(struct files *files,
+				 const struct lock_owner *owner,
+				 const struct store_lock *range)
+{
+	struct lock_mark mark = {.type = LOCK_TYPE_UNLOCK};
+
+	mutex_lock(&files->lock);
+	mark.notes = owner->notes;
+	for (size_t i = 0; i < owner->told.n_held; i++) {
+		const struct store_lock *told = &owner->told.held[i];
+
+		if (told->start <= range->start && range->end <= told->end) {
+			mark.type = told->type;
+		}
+	}
+	mutex_unlock(&files->lock);
+	return mark;
+}
+
+void lock_owner_lose_flock(struct files *files, struct lock_owner *owner,
+			   struct lock_mark mark)
+{
+	mutex_lock(&files->lock);
+	if (owner->notes == mark.notes) {
+		note(owner, 0, LOCK_END_MAX, LOCK_TYPE_UNLOCK);
+	}
+	mutex_unlock(&files->lock);
+}
+
+static void doubt(struct files *files, struct lock_owner *owner)
+	REQUIRES(files->lock)
+{
+	if (!owner->is_unlisted) {
+		owner->doubt = ++files->last_doubt;
+		files->has_doubts = true;
+	}
+}
+
+void lock_owner_doubt(struct files *files, struct lock_owner *owner)
+{
+	mutex_lock(&files->lock);
+	doubt(files, owner);
+	mutex_unlock(&files->lock);
+}
+
 static void apply_outcome(struct lock_owner *owner, enum lock_outcome outcome,
 			  uint64_t session)
 {
@@ -211,6 +295,9 @@ bool lock_owner_end(struct files *files, struct lock_owner *owner,
 
 	mutex_lock(&files->lock);
 	apply_outcome(owner, outcome, session);
+	if (outcome == LOCK_OUTCOME_UNKNOWN) {
+		doubt(files, owner);
+	}
 	owner->requests--;
 	recount(files, owner);
 	unused = owner->requests == 0 && owner->handles == 0;
@@ -220,7 +307,7 @@ bool lock_owner_end(struct files *files, struct lock_owner *owner,
 	}
 	mutex_unlock(&files->lock);
 	if (unused) {
-		free(owner);
+		free_owner(owner);
 	}
 	return must_unlock;
 }
@@ -381,6 +468,21 @@ bool lock_owner_detach(struct files *files, struct handle *handle,
 	return found;
 }
 
+static void save_ranges(struct lock_owner *owner, struct ledger *state)
+{
+	for (size_t i = 0; !owner->is_saved && i < owner->told.n_held; i++) {
+		const struct store_lock *l = &owner->told.held[i];
+		const struct saved record = {
+			.kind = SAVED_RANGE,
+			.range = {owner->ino, owner->id, l->start, l->end,
+				  l->type},
+		};
+
+		ledger_add(state, &record);
+	}
+	owner->is_saved = true;
+}
+
 void lock_owner_save(const struct handle *handle, struct ledger *state)
 {
 	for (const struct lock_owner_ref *ref = handle->owner_refs; ref != NULL;
@@ -389,10 +491,12 @@ void lock_owner_save(const struct handle *handle, struct ledger *state)
 		const struct saved record = {
 			.kind = SAVED_OWNER,
 			.owner = {handle->id, o->kernel_id, o->kind, o->id,
-				  o->session, o->granted},
+				  o->session, o->granted, !o->is_unlisted,
+				  o->doubt != 0},
 		};
 
 		ledger_add(state, &record);
+		save_ranges(ref->owner, state);
 	}
 }
 
@@ -414,8 +518,25 @@ void lock_owner_restore(struct files *files, const struct saved_owner *saved)
 	owner->id = saved->id;
 	owner->session = saved->session;
 	owner->granted = saved->granted != 0;
+	owner->is_unlisted = owner->granted && saved->lists_ranges == 0;
+	if (saved->is_doubted != 0) {
+		doubt(files, owner);
+	}
 	add_ref(handle, owner,
 		charge_inherit(handle->charge.shares, handle->charge.uid,
 			       SHARE_LOCK_OWNERS, 1));
+	mutex_unlock(&files->lock);
+}
+
+void lock_owner_restore_range(struct files *files,
+			      const struct saved_range *saved)
+{
+	struct lock_owner *owner;
+
+	mutex_lock(&files->lock);
+	owner = lock_owner_find_id(files, saved->ino, saved->owner);
+	if (owner != NULL) {
+		note(owner, saved->start, saved->end, (uint8_t)saved->type);
+	}
 	mutex_unlock(&files->lock);
 }

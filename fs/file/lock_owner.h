@@ -24,6 +24,7 @@
 #pragma once
 
 #include "fs/file/handle.h"
+#include "store/format/lockset.h"
 
 struct lock_owner {
 	struct lock_owner *prev; /* On the same file. */
@@ -37,6 +38,15 @@ struct lock_owner {
 	uint8_t kind;
 	unsigned handles;  /* Open handles that it has used. */
 	unsigned requests; /* Requests in flight. */
+
+	/* For fs/lock/trim.h. */
+	struct lockset told; /* The locks that its program may rely on. */
+	uint64_t notes;      /* Counts the changes of `told`. */
+	bool is_unlisted;    /* An older daemon left `told` incomplete. */
+	bool is_saved;       /* `told` is in the saved state. */
+	bool is_trimming;
+	uint64_t doubt; /* Numbers its last failure; 0: it has no excess. */
+	struct lock_claim *claims;
 };
 
 struct lock_owner_ref {
@@ -71,10 +81,33 @@ struct lock_owner *lock_owner_begin_unlock(struct files *files,
 					   const struct handle *handle,
 					   uint64_t kernel_id, uint8_t kind);
 
+/* Records a grant or an unlock in `told`, before the program learns of it. */
+void lock_owner_note(struct files *files, struct lock_owner *owner,
+		     const struct store_lock *lock);
+/* Notes that the owner may hold more than `told`. */
+void lock_owner_doubt(struct files *files, struct lock_owner *owner);
+
+/* The state of `told` at one moment. */
+struct lock_mark {
+	uint64_t notes;
+	uint8_t type; /* Of the lock that covers the range, or UNLOCK. */
+};
+
+struct lock_mark lock_owner_mark(struct files *files,
+				 const struct lock_owner *owner,
+				 const struct store_lock *range);
+/* Empties `told`, unless another request has changed it since the mark. */
+void lock_owner_lose_flock(struct files *files, struct lock_owner *owner,
+			   struct lock_mark mark);
+
+/* Returns the owner that the cluster knows by these numbers, or NULL. */
+struct lock_owner *lock_owner_find_id(struct files *files, uint64_t ino,
+				      uint64_t id) REQUIRES(files->lock);
+
 enum lock_outcome {
 	LOCK_OUTCOME_UNCHANGED,
 	LOCK_OUTCOME_HELD,     /* Granted in the given session. */
-	LOCK_OUTCOME_UNKNOWN,  /* Possibly granted in that session. */
+	LOCK_OUTCOME_UNKNOWN,  /* Possibly granted there; a doubt. */
 	LOCK_OUTCOME_RELEASED, /* None left, unless more are in flight. */
 };
 
@@ -89,7 +122,7 @@ bool lock_owner_end(struct files *files, struct lock_owner *owner,
 /*
  * Gives the owner a new ID after a failed unlock. The caller must unlock the
  * old *identity. Returns false if the owner holds nothing, or if other requests
- * use the old ID; closing then releases the locks.
+ * use the old ID.
  */
 bool lock_owner_renew(struct files *files, struct lock_owner *owner,
 		      struct lock_identity *identity);
@@ -144,3 +177,5 @@ bool lock_owner_detach(struct files *files, struct handle *handle,
 /* Saves the owners that have used the handle. The caller has files->lock. */
 void lock_owner_save(const struct handle *handle, struct ledger *state);
 void lock_owner_restore(struct files *files, const struct saved_owner *saved);
+void lock_owner_restore_range(struct files *files,
+			      const struct saved_range *saved);

@@ -42,6 +42,7 @@ static void fs_tick(void *ctx)
 	backups_tick(fs->backups);
 	waiters_tick(&fs->waiters);
 	cleanups_tick(&fs->cleanups);
+	trims_tick(&fs->trims);
 }
 
 static void cancelled_cb(void *waiters, uint64_t id, int status, bool waited)
@@ -91,6 +92,8 @@ void fs_init(struct fs *fs, const struct options *options,
 	past_slots_init(&fs->past);
 	fs->past_handle.ops = control_ops_of(fs, STALE_ROOT_INO);
 	cleanups_init(&fs->cleanups, &fs->requests, cancelled_cb, &fs->waiters);
+	fs->trims =
+		(struct trims){.files = &fs->files, .cleanups = &fs->cleanups};
 	waiters_init(&fs->waiters, &fs->requests, &fs->cleanups);
 	mutex_init(&fs->listings.lock);
 	fs->backups = check_calloc(1, sizeof(*fs->backups));

@@ -194,6 +194,9 @@ static void restore(struct fs *fs, struct fuse_session *session,
 	case SAVED_OWNER:
 		lock_owner_restore(&fs->files, &r->owner);
 		break;
+	case SAVED_RANGE:
+		lock_owner_restore_range(&fs->files, &r->range);
+		break;
 	case SAVED_CLEANUP:
 		cleanup_restore(&fs->cleanups, &r->cleanup);
 		break;
@@ -219,8 +222,10 @@ void resume_state(struct resume *resume, struct fs *fs,
 {
 	struct saved record = {0};
 
+	fs->trims.is_paused = true;
 	while (ledger_next(resume->state, &record)) {
 		restore(fs, session, &record);
 	}
+	fs->trims.is_paused = false;
 	resume_fini(resume);
 }

@@ -26,6 +26,7 @@
  *
  *   share.h              each restored object charges its user again
  *   IDs and counters     start from the epoch, so none is used twice
+ *   trim.h               starts again for the lock owners that are in doubt
  *   control.h            inode numbers depend only on names
  *   watchers             go on from the history, or else report a gap
  *

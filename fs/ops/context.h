@@ -18,6 +18,7 @@
 #include "fs/file/past.h"
 #include "fs/inotify/inotify.h"
 #include "fs/lock/cleanup.h"
+#include "fs/lock/trim.h"
 #include "fs/lock/waiter.h"
 #include "fs/request/request.h"
 #include "fs/request/share.h"
@@ -53,6 +54,7 @@ struct fs {
 	struct page_cache page_cache;
 	struct generations generations;
 	struct cleanups cleanups;
+	struct trims trims;
 	struct waiters waiters;
 	struct listings listings;
 	struct past_slots past;

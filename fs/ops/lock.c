@@ -7,7 +7,7 @@
  *   apply, loop  lock_proposed()  granted, busy or queued (waiter.h)
  *   any          lock_end()       updates the kernel's caches, and replies
  *
- * Errors: -EROFS not locked; -ETIMEDOUT outcome unknown, so unlock or close;
+ * Errors: -EROFS not locked; -ETIMEDOUT a late grant is undone (trim.h);
  * -ESTALE the session expired, and the handle's locks with it; -EAGAIN; -EINTR;
  * -ENOLCK too many locks, or under .stale; -EBUSY see is_wal_lock(). Never
  * -EDEADLK.
@@ -29,8 +29,10 @@ struct lock_request {
 	struct request base;
 	struct lock_owner *owner;
 	struct waiter waiter; /* Used only with COMMAND_LOCK_WAIT. */
-	uint8_t prior_type;   /* With -o cache; see find_prior_type(). */
-	int undo_status;      /* The error that lock_undone() reports. */
+	struct lock_claim claim;
+	struct lock_mark mark; /* From before the proposal. */
+	uint8_t prior_type;    /* With -o cache; see find_prior_type(). */
+	int undo_status;       /* The error that lock_undone() reports. */
 };
 
 static struct lock_request *lock_of(struct request *r)
@@ -126,6 +128,7 @@ static void lock_reply(struct request *r, enum lock_outcome outcome, int status)
 	struct fs *fs = fs_of(r);
 	struct lock_identity identity;
 
+	trim_unclaim(&fs->trims, lock_of(r)->owner, &lock_of(r)->claim);
 	if (lock_owner_end(&fs->files, lock_of(r)->owner, outcome,
 			   r->proposal.command.session, &identity)) {
 		cleanup_unlock(&fs->cleanups, &identity, true);
@@ -141,6 +144,21 @@ static bool is_whole_file(const struct store_lock *lock)
 	return lock->start == 0 && lock->end == LOCK_END_MAX;
 }
 
+static bool is_outcome_unknown(const struct request *r, int status)
+{
+	return (status == -ETIMEDOUT || status == -EINTR) &&
+	       r->proposal.submitted;
+}
+
+/* Records that the program now has `type` on the request's range. */
+static void note(struct request *r, uint8_t type)
+{
+	struct store_lock range = r->proposal.command.lock;
+
+	range.type = type;
+	lock_owner_note(&fs_of(r)->files, lock_of(r)->owner, &range);
+}
+
 /* On ESTALE the lock was already lost. The unlock reports that and ends it. */
 static void unlock_done(struct request *r, int status)
 {
@@ -148,6 +166,14 @@ static void unlock_done(struct request *r, int status)
 	bool released =
 		(status == 0 || status == -ESTALE) && is_whole_file(lock);
 
+	if (is_outcome_unknown(r, status)) {
+		note(r, LOCK_TYPE_UNLOCK);
+		lock_reply(r, LOCK_OUTCOME_UNKNOWN, status);
+		return;
+	}
+	if (status == 0 || released) {
+		note(r, LOCK_TYPE_UNLOCK);
+	}
 	lock_reply(r, released ? LOCK_OUTCOME_RELEASED : LOCK_OUTCOME_UNCHANGED,
 		   status);
 }
@@ -186,29 +212,35 @@ static void lock_applied(struct request *r)
 	waiter_begin(&fs_of(r)->waiters, &lock_of(r)->waiter);
 }
 
-static enum lock_outcome lock_outcome_of(const struct request *r, int status)
+/* A failed flock(2) upgrade loses the shared lock, unless it was refused. */
+static void reply_failed(struct request *r, int status)
 {
-	switch (status) {
-	case -EAGAIN:
-		/* A failed flock(2) conversion loses the previous lock. */
-		return r->proposal.command.lock.kind == LOCK_KIND_FLOCK
-			       ? LOCK_OUTCOME_RELEASED
-			       : LOCK_OUTCOME_UNCHANGED;
-	case -ETIMEDOUT:
-	case -EINTR:
-		return r->proposal.submitted ? LOCK_OUTCOME_UNKNOWN
-					     : LOCK_OUTCOME_UNCHANGED;
-	default:
-		return LOCK_OUTCOME_UNCHANGED;
+	const struct store_lock *want = &r->proposal.command.lock;
+	const struct lock_request *lock = lock_of(r);
+	const bool is_flock = want->kind == LOCK_KIND_FLOCK;
+	const bool is_upgrade = is_flock && want->type == LOCK_TYPE_EXCLUSIVE &&
+				lock->mark.type == LOCK_TYPE_SHARED;
+	enum lock_outcome outcome = LOCK_OUTCOME_UNCHANGED;
+
+	if (is_outcome_unknown(r, status)) {
+		outcome = LOCK_OUTCOME_UNKNOWN;
+	} else if (status == -EAGAIN && is_flock) {
+		outcome = LOCK_OUTCOME_RELEASED;
 	}
+	if (is_upgrade && outcome != LOCK_OUTCOME_UNCHANGED) {
+		lock_owner_lose_flock(&fs_of(r)->files, lock->owner,
+				      lock->mark);
+	}
+	lock_reply(r, outcome, status);
 }
 
 static void reply_granted(struct request *r, int status)
 {
+	note(r, r->proposal.command.lock.type);
 	lock_reply(r, LOCK_OUTCOME_HELD, status);
 }
 
-/* If this has failed too, closing the file releases the lock. */
+/* If this has failed too, a trim follows. */
 static void lock_undone(struct request *r, int status)
 {
 	(void)status;
@@ -308,7 +340,7 @@ static void lock_end(struct request *r, int status)
 		status = -EAGAIN;
 	}
 	if (status != 0) {
-		lock_reply(r, lock_outcome_of(r, status), status);
+		reply_failed(r, status);
 	} else if (is_wal_lock(r, lock)) {
 		request_post(r, wal_granted, 0); /* It reads the database. */
 	} else {
@@ -338,8 +370,8 @@ static void lock_proposed(struct request *r, int status)
 	 * Cancel a LOCK that may be queued. An unsent one must not be
 	 * cancelled, because another command may get its sequence number.
 	 */
-	if ((status == -ETIMEDOUT || status == -EINTR) &&
-	    r->proposal.submitted && (c->flags & COMMAND_LOCK_WAIT) != 0) {
+	if (is_outcome_unknown(r, status) &&
+	    (c->flags & COMMAND_LOCK_WAIT) != 0) {
 		cleanup_cancel(&fs->cleanups, c, 0);
 	}
 	lock_end(r, status);
@@ -347,7 +379,7 @@ static void lock_proposed(struct request *r, int status)
 
 /*
  * Returns the type that undoes the request without releasing an earlier lock of
- * its owner. If that is no single type, the requested lock has to stay.
+ * its owner. If that is no single type, a trim has to undo it.
  */
 static uint8_t find_prior_type(struct request *r, uint64_t session)
 {
@@ -363,9 +395,33 @@ static uint8_t find_prior_type(struct request *r, uint64_t session)
 	if (rv == 0) {
 		return LOCK_TYPE_UNLOCK;
 	}
-	return rv == 1 && held.start <= want.start && held.end >= want.end
+	/* The store may also have what a failed request has left. */
+	return rv == 1 && held.start <= want.start && held.end >= want.end &&
+			       held.type == lock_of(r)->mark.type
 		       ? held.type
 		       : want.type;
+}
+
+static void lock_claimed(struct request *r, int status)
+{
+	struct fs *fs = fs_of(r);
+	struct lock_request *lock = lock_of(r);
+
+	if (status != 0) {
+		reply_failed(r, status);
+		return;
+	}
+	lock->mark = lock_owner_mark(&fs->files, lock->owner,
+				     &r->proposal.command.lock);
+	if (fs->options->cache_s > 0) {
+		lock->prior_type = find_prior_type(r, r->proposal.fence);
+	}
+	if (waiter_is_inherited(&lock->waiter)) {
+		waiter_inherit(&fs->waiters, &lock->waiter);
+		lock_proposed(r, 0);
+	} else {
+		request_propose(r, lock_proposed);
+	}
 }
 
 static void lock_start(struct request *r, int status)
@@ -396,15 +452,7 @@ static void lock_start(struct request *r, int status)
 		lock_owner_lock_fence(&fs->files, r->handle, lock->owner);
 	c->ino = lock->owner->ino;
 	c->lock.owner = lock->owner->id;
-	if (fs->options->cache_s > 0) {
-		lock->prior_type = find_prior_type(r, r->proposal.fence);
-	}
-	if (is_inherited) {
-		waiter_inherit(&fs->waiters, &lock->waiter);
-		lock_proposed(r, 0);
-	} else {
-		request_propose(r, lock_proposed);
-	}
+	trim_claim(&fs->trims, lock->owner, &lock->claim, r, lock_claimed);
 }
 
 /*

@@ -43,9 +43,12 @@ static void flush_unlocked(struct request *r, int status)
 	bool released = status == 0 || status == -ESTALE;
 	struct lock_identity identity;
 
+	lock_owner_note(&fs->files, flush->owner, &r->proposal.command.lock);
 	if (!released &&
 	    lock_owner_renew(&fs->files, flush->owner, &identity)) {
 		cleanup_unlock(&fs->cleanups, &identity, false);
+	} else if (!released) {
+		lock_owner_doubt(&fs->files, flush->owner);
 	}
 	if (lock_owner_end(&fs->files, flush->owner,
 			   released ? LOCK_OUTCOME_RELEASED

@@ -40,6 +40,7 @@ static const struct {
 	[SAVED_CONTROL] = {NUMBERS(control), CONTROL_BYTES_MAX},
 	[SAVED_REQUEST] = {NUMBERS(request), SAVED_REQUEST_MAX},
 	[SAVED_PAST] = {NUMBERS(past), 0},
+	[SAVED_RANGE] = {NUMBERS(range), 0},
 };
 
 /* Codes what follows the size and the kind. */

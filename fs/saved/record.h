@@ -50,6 +50,7 @@ enum saved_kind {
 	SAVED_CONTROL = 17,
 	SAVED_REQUEST = 18,
 	SAVED_PAST = 19, /* It also survives a crash. */
+	SAVED_RANGE = 20,
 	SAVED_KINDS,
 };
 
@@ -107,6 +108,12 @@ struct saved_handle {
 /* A lock owner that has used the handle. It follows that handle. */
 struct saved_owner {
 	uint64_t handle, kernel_id, kind, id, session, granted;
+	uint64_t lists_ranges, is_doubted;
+};
+
+/* A lock that an owner's program was told it holds. It follows that owner. */
+struct saved_range {
+	uint64_t ino, owner, start, end, type;
 };
 
 /* The cancellation of the LOCK command `seq`, or with 0 an unlock. */
@@ -155,6 +162,7 @@ struct saved {
 		struct saved_alias alias;
 		struct saved_handle handle;
 		struct saved_owner owner;
+		struct saved_range range;
 		struct saved_cleanup cleanup;
 		struct saved_listing listing;
 		struct saved_cookie cookie;

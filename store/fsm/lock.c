@@ -351,7 +351,7 @@ int lock_release_session(struct delta *delta, uint64_t session)
 
 /* ---- Reading -------------------------------------------------------- */
 
-int lock_read_set(struct store *store, uint64_t ino, struct lockset *out)
+int store_lock_read(struct store *store, uint64_t ino, struct lockset *out)
 {
 	struct store_view newest;
 	struct db_value value;
@@ -377,7 +377,7 @@ int store_lock_test(struct store *store, uint64_t ino,
 		    const struct store_lock *want, struct store_lock *out)
 {
 	struct lockset set;
-	int rv = lock_read_set(store, ino, &set);
+	int rv = store_lock_read(store, ino, &set);
 	const struct store_lock *found =
 		rv == 0 ? lockset_conflict(&set, want) : NULL;
 
@@ -393,7 +393,7 @@ int store_lock_find_own(struct store *store, uint64_t ino,
 			const struct store_lock *want, struct store_lock *out)
 {
 	struct lockset set;
-	int rv = lock_read_set(store, ino, &set);
+	int rv = store_lock_read(store, ino, &set);
 
 	for (size_t i = 0; rv == 0 && i < set.n_held; i++) {
 		*out = set.held[i];
@@ -409,7 +409,7 @@ int store_lock_held_by_others(struct store *store, uint64_t ino,
 			      const struct store_lock *range)
 {
 	struct lockset set;
-	int rv = lock_read_set(store, ino, &set);
+	int rv = store_lock_read(store, ino, &set);
 
 	for (size_t i = 0; rv == 0 && i < set.n_held; i++) {
 		const struct store_lock *held = &set.held[i];
@@ -426,7 +426,7 @@ int store_lock_is_waiting(struct store *store, uint64_t ino, uint64_t session,
 			  uint64_t seq)
 {
 	struct lockset set;
-	int rv = lock_read_set(store, ino, &set);
+	int rv = store_lock_read(store, ino, &set);
 
 	if (rv == 0) {
 		rv = lockset_is_waiting(&set, session, seq) ? 1 : 0;

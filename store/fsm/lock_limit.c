@@ -223,7 +223,7 @@ int store_lock_check_reserve(struct store *store, uint64_t ino,
 	struct lock_demand demand = {0};
 	struct store_view view;
 	struct lockset set;
-	int rv = lock_read_set(store, ino, &set);
+	int rv = store_lock_read(store, ino, &set);
 	const size_t before = lockset_weight(&set);
 
 	demand.file = before + LOCKSET_WAITING_WEIGHT;

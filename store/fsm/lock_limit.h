@@ -14,6 +14,3 @@ int lock_limit_check(struct delta *delta, const struct command *cmd,
 /* Adds a change to the total, and the changes in `users` to their counts. */
 int lock_limit_count(struct delta *delta, int64_t change,
 		     struct lock_tally *users);
-
-/* Reads a file's latest locks. Call lockset_fini() even on error. */
-int lock_read_set(struct store *store, uint64_t ino, struct lockset *out);

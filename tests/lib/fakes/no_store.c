@@ -9,6 +9,7 @@
 #include "cluster/node/node.h"
 #include "cluster/watch/watch.h"
 #include "store/backup/writer.h"
+#include "store/format/lockset.h"
 #include "store/format/version.h"
 #include "store/store.h"
 #include "tests/lib/test.h"
@@ -189,6 +190,14 @@ int store_lock_test(struct store *store, uint64_t ino,
 	(void)ino;
 	(void)want;
 	(void)out;
+	return 0;
+}
+
+int store_lock_read(struct store *store, uint64_t ino, struct lockset *out)
+{
+	(void)store;
+	(void)ino;
+	*out = (struct lockset){0};
 	return 0;
 }
 

@@ -631,6 +631,98 @@ TEST(a_lock_granted_during_shutdown_is_released, FUSE_FAKE)
 	close_file(f, &a);
 }
 
+/* Lets the waiting request fail, although closing `holder` has granted it. */
+static void fail_after_grant(struct fuse_fake *f, struct open_file *holder)
+{
+	atomic_store(&f->ignores_grants, true);
+	close_file(f, holder);
+	waiters_shutdown(&f->fs->waiters);
+	assert_int_equal(fuse_fake_wait_other(f, 0), ETIMEDOUT);
+}
+
+static void await_trims(struct fuse_fake *f)
+{
+	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
+	bool has_doubts = true;
+
+	while (has_doubts) {
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 1);
+		mutex_lock(&f->fs->files.lock);
+		has_doubts = f->fs->files.has_doubts;
+		mutex_unlock(&f->fs->files.lock);
+	}
+}
+
+TEST(a_failed_flock_holds_nothing, FUSE_FAKE)
+{
+	struct open_file a;
+	struct open_file b;
+
+	(void)fuse_fake_file(f, "k", "v");
+	a = open_as(f, "k", 1, O_RDWR);
+	b = open_as(f, "k", 2, O_RDWR);
+	assert_int_equal(do_flock(f, &a, LOCK_SH), 0);
+	assert_int_equal(do_flock(f, &b, LOCK_SH), 0);
+	wait_for_lock(f, 0, &b, LOCK_EX);
+	fail_after_grant(f, &a);
+	await_trims(f);
+	assert_int_equal(store_locks_held(f->fs->store), 0);
+	close_file(f, &b);
+}
+
+TEST(a_failed_request_leaves_earlier_and_later_ranges, FUSE_FAKE)
+{
+	static const int types[] = {F_UNLCK, F_RDLCK, F_WRLCK,
+				    F_UNLCK, F_WRLCK, F_UNLCK};
+	struct flock lock = range(F_WRLCK, 0, 0);
+	struct open_file a;
+	struct open_file b;
+
+	(void)fuse_fake_file(f, "k", "v");
+	a = open_as(f, "k", 1, O_RDWR);
+	b = open_as(f, "k", 2, O_RDWR);
+	assert_int_equal(set_range(f, &a, F_WRLCK, 0, 1), 0);
+	assert_int_equal(set_range(f, &b, F_RDLCK, 1, 1), 0);
+	assert_int_equal(set_range(f, &b, F_WRLCK, 2, 1), 0);
+	fs_op_setlk(fuse_fake_other(f, 0), b.ino, &b.fi, &lock, 1);
+	fail_after_grant(f, &a);
+	assert_int_equal(set_range(f, &b, F_WRLCK, 4, 1), 0);
+	await_trims(f);
+	a = open_as(f, "k", 1, O_RDWR);
+	for (size_t i = 0; i < ARRAY_SIZE(types); i++) {
+		lock = range(F_WRLCK, (off_t)i, 1);
+		assert_int_equal(FAKE(f, fs_op_getlk, a.ino, &a.fi, &lock), 0);
+		assert_int_equal(f->req.flock.l_type, types[i]);
+	}
+	close_file(f, &a);
+	close_file(f, &b);
+}
+
+/* Calls flock while a trim may be in flight, and must end up as the holder. */
+TEST(a_trim_spares_a_repeated_request, FUSE_FAKE)
+{
+	struct open_file a;
+	struct open_file b;
+
+	(void)fuse_fake_file(f, "k", "v");
+	fuse_fake_stop_tick(f);
+	a = open_as(f, "k", 1, O_RDWR);
+	b = open_as(f, "k", 2, O_RDWR);
+	assert_int_equal(do_flock(f, &a, LOCK_EX), 0);
+	wait_for_lock(f, 0, &b, LOCK_EX);
+	fail_after_grant(f, &a);
+	trims_tick(&f->fs->trims);
+	(void)fuse_fake_file(f, "settled", "v");
+	trims_tick(&f->fs->trims);
+	assert_int_equal(do_flock(f, &b, LOCK_EX | LOCK_NB), 0);
+	trims_tick(&f->fs->trims);
+	a = open_as(f, "k", 1, O_RDWR);
+	assert_int_equal(do_flock(f, &a, LOCK_SH | LOCK_NB), EAGAIN);
+	close_file(f, &a);
+	close_file(f, &b);
+}
+
 /* The kernel also forgets single lookups of an inode that it keeps. */
 TEST(a_wal_index_is_known_until_it_is_forgotten, FUSE_FAKE)
 {

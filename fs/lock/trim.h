@@ -1,0 +1,54 @@
+/*
+ * Takes back the locks that failed requests have left in the cluster.
+ *
+ * A request that timed out or was abandoned may still be granted. Each owner
+ * therefore lists the ranges that its program was told it holds, and a failure
+ * puts the owner in doubt. The tick then resolves that:
+ *
+ * 1. It proposes a command without an effect. Once that is applied, so is every
+ *    earlier command of this node that ever will be.
+ * 2. It compares the owner's locks in the store with the list, and unlocks or
+ *    downgrades the excess, one range at a time.
+ *
+ * A trim must not undo a later grant. So it spares the ranges that requests in
+ * flight have claimed, and a new request waits for a trim in flight.
+ *
+ * Thread: any.
+ */
+#pragma once
+
+#include "fs/file/lock_owner.h"
+#include "fs/lock/cleanup.h"
+
+struct trims {
+	/* Constant; the caller sets them, and zeroes the rest. */
+	struct files *files;
+	struct cleanups *cleanups;
+
+	/* The last daemon's requests have not made their claims yet. */
+	atomic_bool is_paused;
+	atomic_bool is_settling;  /* Step 1 is in flight. */
+	_Atomic uint64_t settled; /* It has covered the doubts up to this. */
+	_Atomic uint64_t due_ms;
+};
+
+/* A request for a lock, embedded in it. The fields are private. */
+struct lock_claim {
+	struct lock_claim *prev;
+	struct lock_claim *next;
+	struct request *r;
+	request_step resume; /* Set while it waits for a trim. */
+};
+
+/*
+ * Claims the range of r's command until trim_unclaim(). Calls step(r, 0) when r
+ * may propose it, or step(r, -EROFS) if a trim before it got no answer.
+ */
+void trim_claim(struct trims *trims, struct lock_owner *owner,
+		struct lock_claim *claim, struct request *r, request_step step);
+/* Call it after lock_owner_note(). Accepts a zeroed claim. */
+void trim_unclaim(struct trims *trims, struct lock_owner *owner,
+		  struct lock_claim *claim);
+
+/* Thread: the tick. */
+void trims_tick(struct trims *trims);

@@ -119,6 +119,43 @@ TEST(the_write_buffer_has_its_configured_size)
 	tempdir_remove(dir);
 }
 
+static size_t count_descriptors(void)
+{
+	glob_t found;
+	size_t n;
+
+	assert_int_equal(glob("/proc/self/fd/*", 0, NULL, &found), 0);
+	n = found.gl_pathc;
+	globfree(&found);
+	return n;
+}
+
+TEST(about_256_tables_stay_open)
+{
+	char dir[TEMPDIR_MAX];
+	struct db_config config = {.dir = dir, .buffer_bytes = 1 << 20};
+	struct db *db;
+	struct err err;
+	size_t before;
+
+	tempdir_create(dir);
+	assert_int_equal(db_open(&db, &config, &err), 0);
+	before = count_descriptors();
+	for (int i = 0; i < 400; i++) {
+		struct db_batch *batch = db_batch_new();
+
+		db_batch_put(batch, &i, sizeof(i), "v", 1);
+		assert_int_equal(db_write(db, batch, &err), 0);
+		assert_int_equal(db_flush(db, &err), 0);
+		db_batch_free(batch);
+	}
+	assert_int_equal(db_backlog(db).files, 400);
+	/* The few tables that RocksDB pins may overfill a part of its cache. */
+	assert_in_range(count_descriptors() - before, 1, 256 + 32);
+	db_close(db);
+	tempdir_remove(dir);
+}
+
 /* Asserts that RocksDB's newest OPTIONS file contains this line. */
 static void assert_option(const char *dir, const char *line)
 {

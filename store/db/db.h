@@ -71,7 +71,10 @@ enum { DB_DIR_MAX = 4000 };
  */
 int db_open(struct db **out, const struct db_config *config, struct err *err);
 
-/* May lose unflushed writes. Close all snapshots and iterators first. */
+/*
+ * May lose unflushed writes. Close all snapshots and iterators first. Can take
+ * seconds if the disk has just been full.
+ */
 void db_close(struct db *db);
 
 /* Deletes a closed database if it exists. Returns 0 or a negative errno. */

@@ -17,6 +17,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "store/base/bytes.h"
@@ -52,6 +53,7 @@ enum {
 	BOTTOM_FORCE_OPTIMIZED = 3, /* The C API has no name for it. */
 	/* RocksDB has rechecked the free space by then. */
 	RECOVERY_MS = 7000,
+	RECOVERY_POLL_MS = 100,
 };
 
 struct db_snapshot {
@@ -452,12 +454,46 @@ int db_open(struct db **out, const struct db_config *config, struct err *err)
 	return 0;
 }
 
+static bool flush_would_fit(struct db *db)
+{
+	uint64_t bytes;
+
+	return disk_free_bytes(db->dir, &bytes) != 0 ||
+	       bytes >= db_unflushed_bytes(db) + FLUSH_RETRY_BYTES;
+}
+
+/*
+ * RocksDB flushes when it closes, but not after it has run out of space, even
+ * if it has recovered since. This waits for a recovery that can be expected.
+ */
+static void flush_after_failure(struct db *db)
+{
+	const struct timespec pause = {.tv_nsec = RECOVERY_POLL_MS * 1000000L};
+	int polls = RECOVERY_MS / RECOVERY_POLL_MS;
+	struct err err;
+	int rv;
+
+	while ((rv = db_flush(db, &err)) == -ENOSPC && polls-- > 0 &&
+	       flush_would_fit(db)) {
+		(void)nanosleep(&pause, NULL);
+	}
+	if (rv != 0) {
+		logger_event(
+			&db->logger, LOGGER_WARNING, "flush-failed",
+			"reason=\"%s\" effect=\"the newest changes are only in the log until the next start\"",
+			strerror(-rv));
+	}
+}
+
 void db_close(struct db *db)
 {
 	if (db == NULL) {
 		return;
 	}
 	if (db->db != NULL) {
+		if (db->mode == DB_READ_WRITE && db_log_failures(db) > 0) {
+			flush_after_failure(db);
+		}
 		rocksdb_close(db->db);
 	}
 	if (db->clone != NULL) {

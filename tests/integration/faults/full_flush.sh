@@ -51,6 +51,16 @@ lags() {
 	[ "$(status_of lag)" -gt 0 ]
 }
 
+# Stops the node, and expects its database to have all that was applied.
+stops_flushed() {
+	applied=$(status_of applied)
+	stop_node || return 1
+	flushed=$(limit "$HUFFCTL" check --data-dir "$DATA" |
+		sed -n 's/.*: entry \([0-9]*\),.*/\1/p')
+	echo "applied $applied, flushed $flushed"
+	[ "$flushed" -ge "$applied" ]
+}
+
 check "the node starts" start_node --request-timeout 300s
 check "a key is written" in_shell sh 'echo v1 >"$1"' "$MNT/key"
 check "the disk fills up while a table is written" fail_flush
@@ -68,7 +78,10 @@ check ".health is ok again" poll holds "$MNT/.health" ok
 check "the node restarts" restart_node --request-timeout 300s
 check "the disk fills up again" fail_flush
 check "rm waits again" begin_rm
+check "no space is left at all" poll fill_disk_leaving 1
 check "the node stops" stop_node
+check "it warns that it could not flush" grep "only in the log" "$NODE_LOG"
+truncate -s -19M "$DISK/else"
 wait "$RM"
 rm "$SLOWSYNC"
 check "it starts, with the disk still full" start_node
@@ -88,5 +101,13 @@ check "the waiting database still counts as a full disk" \
 rm "$SLOWSYNC"
 check "rm succeeds" wait "$RM"
 check ".health is ok at the end" poll holds "$MNT/.health" ok
+check "the key is written again" poll in_shell sh 'echo v3 >"$1"' "$MNT/key"
+check "a stop after that recovery flushes" stops_flushed
+
+# RocksDB refuses to flush until it has noticed the space, after some seconds.
+check "the node starts a last time" start_node --request-timeout 300s
+check "the disk fills up a fourth time" fail_flush
+rm "$DISK/else" "$SLOWSYNC"
+check "a stop flushes as soon as there is space" stops_flushed
 
 finish

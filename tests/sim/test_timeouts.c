@@ -261,6 +261,18 @@ static void dead_leader(void)
 	machine_power_on(leader);
 }
 
+static void replaced_leader(void)
+{
+	begin();
+	leader->host->hung_until_us = sim.now_us + LONG_MS * MS;
+	require(file_is_gone, "the file expires");
+	expect_ms(TTL_MS, TTL_MS + LONG_MS / 3);
+	while (sim.now_us < leader->host->hung_until_us) {
+		CHECK(machine_leader() != leader);
+		run_for(100);
+	}
+}
+
 static bool has_leader(void)
 {
 	return machine_leader() != NULL;
@@ -290,11 +302,13 @@ static const struct test {
 	{"a pause of all nodes does not count", 5, paused_cluster},
 	{"time without a quorum does not count", 2, paused_follower},
 	{"time without commits does not count", 3, hung_disks},
-	{"nor does a hang of the leader's disk", 3, hung_disk_of_leader},
+	{"nor does a hang of the leader's disk", 2, hung_disk_of_leader},
 	{"a follower that is cut off delays nothing", 3, cut_off_follower},
 	{"repeated pauses do not stop a TTL", 1, repeated_pauses},
 	{"transfers add nothing to a TTL", 3, transfers},
 	{"a failover adds little to a TTL", 3, dead_leader},
+	{"a leader whose disk hangs is replaced", 3, replaced_leader},
+	{"a leader whose disk hangs is replaced", 5, replaced_leader},
 	{"a restart of all nodes starts a TTL again", 3, restarted_cluster},
 };
 

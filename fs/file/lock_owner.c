@@ -262,6 +262,15 @@ void lock_owner_doubt(struct files *files, struct lock_owner *owner)
 	mutex_unlock(&files->lock);
 }
 
+void lock_owner_end_doubt(const struct files *files, struct lock_owner *owner)
+{
+	owner->doubt = 0;
+	if (!owner->granted && owner->requests == 0) {
+		owner->session = 0;
+		recount(files, owner);
+	}
+}
+
 static void apply_outcome(struct lock_owner *owner, enum lock_outcome outcome,
 			  uint64_t session)
 {
@@ -277,7 +286,8 @@ static void apply_outcome(struct lock_owner *owner, enum lock_outcome outcome,
 		break;
 	case LOCK_OUTCOME_RELEASED:
 		if (owner->requests == 1) {
-			owner->session = 0;
+			/* A failed request may still be in the queue. */
+			owner->session = owner->doubt != 0 ? owner->session : 0;
 			owner->granted = false;
 		}
 		break;

@@ -86,6 +86,8 @@ void lock_owner_note(struct files *files, struct lock_owner *owner,
 		     const struct store_lock *lock);
 /* Notes that the owner may hold more than `told`. */
 void lock_owner_doubt(struct files *files, struct lock_owner *owner);
+void lock_owner_end_doubt(const struct files *files, struct lock_owner *owner)
+	REQUIRES(files->lock);
 
 /* The state of `told` at one moment. */
 struct lock_mark {

@@ -102,8 +102,9 @@ static bool owns(const struct lock_owner *owner, const struct store_lock *lock)
 }
 
 /* Finds a range to trim now. Ends the doubt if none can appear any more. */
-static bool find_excess(struct lock_owner *owner, const struct lockset *stored,
-			struct store_lock *out)
+static bool find_excess(const struct files *files, struct lock_owner *owner,
+			const struct lockset *stored, struct store_lock *out)
+	REQUIRES(files->lock)
 {
 	bool remains = false;
 
@@ -121,7 +122,7 @@ static bool find_excess(struct lock_owner *owner, const struct lockset *stored,
 		remains |= owns(owner, &stored->waiting[i].lock);
 	}
 	if (!remains) {
-		owner->doubt = 0;
+		lock_owner_end_doubt(files, owner);
 	}
 	return false;
 }
@@ -175,7 +176,7 @@ static struct lock_owner *begin_trim(struct files *files,
 	mutex_lock(&files->lock);
 	owner = lock_owner_find_id(files, who->ino, who->id);
 	if (rv == 0 && owner != NULL && is_ready(owner, settled) &&
-	    find_excess(owner, &stored, out)) {
+	    find_excess(files, owner, &stored, out)) {
 		owner->is_trimming = true;
 		owner->requests++;
 	} else {

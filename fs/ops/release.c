@@ -46,7 +46,7 @@ static void flush_unlocked(struct request *r, int status)
 	lock_owner_note(&fs->files, flush->owner, &r->proposal.command.lock);
 	if (!released &&
 	    lock_owner_renew(&fs->files, flush->owner, &identity)) {
-		cleanup_unlock(&fs->cleanups, &identity, false);
+		cleanup_unlock(&fs->cleanups, &identity, true);
 	} else if (!released) {
 		lock_owner_doubt(&fs->files, flush->owner);
 	}

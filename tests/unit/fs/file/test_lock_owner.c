@@ -76,6 +76,10 @@ TEST(owners_that_may_hold_a_lock_are_counted, REQUEST_FIXTURE)
 	assert_int_equal(n, 2);
 	end(f, lock_owner_begin_unlock(files, handle, OTHER, POSIX),
 	    LOCK_OUTCOME_RELEASED, 0);
+	assert_int_equal(n, 2); /* The failed request may be queued. */
+	mutex_lock(&files->lock);
+	lock_owner_end_doubt(files, other);
+	mutex_unlock(&files->lock);
 	assert_int_equal(n, 1);
 
 	release_handle(f->fs, handle);

@@ -699,6 +699,31 @@ TEST(a_failed_request_leaves_earlier_and_later_ranges, FUSE_FAKE)
 	close_file(f, &b);
 }
 
+/* An unlock does not remove a failed request whose cancel is delayed. */
+TEST(a_grant_after_an_unlock_is_taken_back, FUSE_FAKE)
+{
+	struct open_file a;
+	struct open_file b;
+	struct waiter *waiter;
+
+	(void)fuse_fake_file(f, "k", "v");
+	a = open_as(f, "k", 1, O_RDWR);
+	b = open_as(f, "k", 2, O_RDWR);
+	assert_int_equal(do_flock(f, &a, LOCK_EX), 0);
+	wait_for_lock(f, 0, &b, LOCK_EX);
+	mutex_lock(&f->fs->waiters.lock);
+	waiter = f->fs->waiters.by_id;
+	mutex_unlock(&f->fs->waiters.lock);
+	waiters_cancelled(&f->fs->waiters, waiter->id, -EROFS, false);
+	assert_int_equal(fuse_fake_wait_other(f, 0), ETIMEDOUT);
+	assert_int_equal(do_flock(f, &b, LOCK_UN), 0);
+	assert_int_equal(do_flock(f, &a, LOCK_UN), 0);
+	await_trims(f);
+	assert_int_equal(store_locks_held(f->fs->store), 0);
+	close_file(f, &a);
+	close_file(f, &b);
+}
+
 /* Calls flock while a trim may be in flight, and must end up as the holder. */
 TEST(a_trim_spares_a_repeated_request, FUSE_FAKE)
 {

@@ -41,6 +41,7 @@ static const struct {
 	[SAVED_REQUEST] = {NUMBERS(request), SAVED_REQUEST_MAX},
 	[SAVED_PAST] = {NUMBERS(past), 0},
 	[SAVED_WALK] = {NUMBERS(walk), 0},
+	[SAVED_RANGE] = {NUMBERS(range), 0},
 };
 
 /* Codes what follows the size and the kind. */

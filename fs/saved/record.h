@@ -52,6 +52,7 @@ enum saved_kind {
 	/* These also survive a crash. */
 	SAVED_PAST = 19,
 	SAVED_WALK = 20,
+	SAVED_RANGE = 21, /* This one is written for a reload. */
 	SAVED_KINDS,
 };
 
@@ -114,6 +115,12 @@ struct saved_handle {
 /* A lock owner that has used the handle. It follows that handle. */
 struct saved_owner {
 	uint64_t handle, kernel_id, kind, id, session, granted;
+	uint64_t lists_ranges, is_doubted;
+};
+
+/* A lock that an owner's program was told it holds. It follows that owner. */
+struct saved_range {
+	uint64_t ino, owner, start, end, type;
 };
 
 /* The cancellation of the LOCK command `seq`, or with 0 an unlock. */
@@ -162,6 +169,7 @@ struct saved {
 		struct saved_alias alias;
 		struct saved_handle handle;
 		struct saved_owner owner;
+		struct saved_range range;
 		struct saved_cleanup cleanup;
 		struct saved_listing listing;
 		struct saved_cookie cookie;

@@ -21,6 +21,7 @@ quick_tests = {
   'admin/cycles': ['16'],
   'posix/deep': [],
   'cluster/default_port': [],
+  'cluster/descriptors': [],
   'faults/damaged_history': [],
   'faults/dead_mount': ['1', 'native', 'old_kernel', 'failed_starts', 'directory_below'],
   'cluster/embedded_node': [],
@@ -194,6 +195,8 @@ long_tests = {
     'dead_mount_long': ['faults/dead_mount', ['20', 'native', 'old_kernel', 'orphaned_start'], 400],
     'embedded_snapshot': ['faults/embedded_snapshot', [], 300],
     'expiry_faults': ['faults/expiry_faults', [], 400],
+    'failed_locks': ['faults/failed_locks', [], 300],
+    'failed_locks_cache': ['faults/failed_locks', ['--read-mode', 'lease', '-o', 'cache=5,inotify'], 300],
     'floods': ['faults/floods', [], 240],
     'full_backlog': ['faults/full_backlog', [], 300],
     'full_cluster': ['faults/full_cluster', [], 120],
@@ -201,6 +204,8 @@ long_tests = {
     'huffctl_faults': ['faults/huffctl_faults', [], 240],
     'huffctl_join_faults': ['faults/huffctl_join_faults', [], 300],
     'hung_disk': ['faults/hung_disk', [], 150, 'timed'],
+    'hung_leader': ['faults/hung_leader', [], 400],
+    'hung_leader_leases': ['faults/hung_leader', ['--read-mode', 'lease'], 400],
     'inotify_races': ['faults/inotify_races', ['plain'], 400, 'timed'],
     'inotify_races_cache': ['faults/inotify_races', ['cache'], 400, 'timed'],
     'inotify_races_user': ['faults/inotify_races', ['user'], 400, 'timed'],
@@ -292,6 +297,7 @@ kernel_tests = {
   'faults/cache_killed': ['1'],
   'faults/dead_mount': ['2', 'native'],
   'posix/exec_unwritten': [],
+  'posix/hidden_callers': [],
   'cluster/inotify': [],
   'faults/keeper': [],
   'faults/nested_mounts': [],
@@ -301,7 +307,6 @@ kernel_tests = {
   'posix/read_view': [],
   'posix/syscalls': [],
   'cluster/watch': [],
-  'posix/write_forms': [],
 }
 
 sanitizer = get_option('b_sanitize').split(',')[0]

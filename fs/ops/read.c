@@ -157,7 +157,6 @@ static int lookup_in_store(struct request *r, struct inode *inode)
 static void lookup_fail_later(struct request *r, int status)
 {
 	struct inode inode;
-	int rv;
 
 	(void)retries_end(&r->requests->retries, r->tid);
 	if (lookup_in_store(r, &inode) != 0) {
@@ -165,10 +164,12 @@ static void lookup_fail_later(struct request *r, int status)
 		return;
 	}
 	request_record_error(r, status);
-	rv = failed_walks_add(&fs_of(r)->failed_walks, r->tid, inode.ino,
-			      status);
-	if (rv != 0) {
-		request_reply(r, rv);
+	/* The first two would act on the name without another request. */
+	if (caller_needs_free_name(r->tid) || caller_pins_path(r->tid) ||
+	    failed_walks_add(&fs_of(r)->failed_walks, r->tid, inode.ino,
+			     status) != 0) {
+		(void)fuse_reply_err(r->req, ENOMEM);
+		request_free(r);
 		return;
 	}
 	(void)deferred_overlay(&fs_of(r)->files, inode.ino, r->tid, &inode);
@@ -352,10 +353,10 @@ static void getattr_after_barrier(struct request *r, int status)
 }
 
 /*
- * A call such as mkdir(2) needs a quorum anyway. It must fail here, because the
- * kernel would turn the reply of lookup_fail_later() into EEXIST.
+ * Answers from the local state, except for a call such as mkdir(2). That needs
+ * a quorum anyway, and lookup_fail_later() could only give it ENOMEM.
  */
-static void getattr_root_locally(struct request *r)
+static void getattr_root_unconfirmed(struct request *r)
 {
 	if (caller_needs_free_name(r->tid)) {
 		r->deadline_ms = 0;
@@ -373,7 +374,7 @@ static void getattr_root_after_barrier(struct request *r, int status)
 	}
 	atomic_store(&fs_of(r)->root_local_until_ms,
 		     clock_ms() + ROOT_LOCAL_MS);
-	getattr_root_locally(r);
+	getattr_root_unconfirmed(r);
 }
 
 void fs_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
@@ -412,7 +413,7 @@ void fs_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	} else if (ino != STORE_ROOT_INO) {
 		fs_begin_read(r, ino, getattr_after_barrier);
 	} else if (clock_ms() < atomic_load(&fs->root_local_until_ms)) {
-		getattr_root_locally(r);
+		getattr_root_unconfirmed(r);
 	} else {
 		r->deadline_ms = clock_ms() + ROOT_TIMEOUT_MS;
 		request_read_barrier(r, getattr_root_after_barrier);

@@ -575,6 +575,26 @@ bool caller_needs_free_name(pid_t tid)
 	}
 }
 
+bool caller_pins_path(pid_t tid)
+{
+	struct caller_syscall call;
+	unsigned long flags;
+
+	if (!find_syscall(tid, true, &call)) {
+		return false;
+	}
+	switch (call.number) {
+	case SYS_mount:
+	case SYS_move_mount:
+	case SYS_name_to_handle_at:
+	case SYS_open_tree:
+	case SYS_openat2: /* Its flags are not visible. */
+		return true;
+	default:
+		return get_open_flags(&call, &flags) && (flags & O_PATH) != 0;
+	}
+}
+
 bool caller_may_hold_path(pid_t tid, bool is_link)
 {
 	static const long passing_calls[] = {

@@ -70,6 +70,12 @@ bool caller_is_modifying(pid_t tid);
 bool caller_needs_free_name(pid_t tid);
 
 /*
+ * Returns true if the thread is visibly in a system call that may keep its path
+ * without checking permissions, such as mount or an open with O_PATH.
+ */
+bool caller_pins_path(pid_t tid);
+
+/*
  * Returns false only if the thread is seen in read(2) or readv(2), which read
  * at the file position. Any other caller may have passed an explicit offset.
  */

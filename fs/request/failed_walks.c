@@ -7,6 +7,7 @@
 #include "fs/request/failed_walks.h"
 
 #include <errno.h>
+#include <signal.h>
 
 #include <linux/fuse.h>
 
@@ -29,7 +30,7 @@ static void drop(struct failed_walks *walks, struct failed_walk *note)
 	*note = walks->notes[--walks->n];
 }
 
-/* With `ino` 0, finds the thread's latest note. Drops the expired ones. */
+/* With `ino` 0, finds any note of a change. Drops the expired ones. */
 static struct failed_walk *find(struct failed_walks *walks, uint64_t tid,
 				uint64_t ino) REQUIRES(walks->lock)
 {
@@ -41,7 +42,7 @@ static struct failed_walk *find(struct failed_walks *walks, uint64_t tid,
 		if (now_ms >= note->expires_ms) {
 			drop(walks, note);
 		} else if (note->saved.tid == tid &&
-			   (ino == 0 ? note->is_latest
+			   (ino == 0 ? note->saved.error == EROFS
 				     : note->saved.ino == ino)) {
 			return note;
 		}
@@ -49,16 +50,14 @@ static struct failed_walk *find(struct failed_walks *walks, uint64_t tid,
 	return NULL;
 }
 
-/* Records a new LOOKUP of the thread, and returns its note for `ino`. */
-static struct failed_walk *supersede(struct failed_walks *walks, uint64_t tid,
-				     uint64_t ino) REQUIRES(walks->lock)
+static void drop_exited(struct failed_walks *walks) REQUIRES(walks->lock)
 {
-	struct failed_walk *note = find(walks, tid, 0);
-
-	if (note != NULL) {
-		note->is_latest = false;
+	for (unsigned i = walks->n; i > 0; i--) {
+		if (kill((pid_t)walks->notes[i - 1].saved.tid, 0) != 0 &&
+		    errno == ESRCH) {
+			drop(walks, &walks->notes[i - 1]);
+		}
 	}
-	return find(walks, tid, ino);
 }
 
 static int add(struct failed_walks *walks, const struct saved *record)
@@ -67,14 +66,16 @@ static int add(struct failed_walks *walks, const struct saved *record)
 	struct failed_walk *note;
 
 	mutex_lock(&walks->lock);
-	note = supersede(walks, tid, record->walk.ino);
+	if (walks->n == FAILED_WALKS_MAX) {
+		drop_exited(walks);
+	}
+	note = find(walks, tid, record->walk.ino);
 	if (note == NULL && walks->n < FAILED_WALKS_MAX) {
 		note = &walks->notes[walks->n++];
 		note->slot = record->slot;
 	}
 	if (note != NULL) {
 		note->saved = record->walk;
-		note->is_latest = true;
 		note->expires_ms =
 			clock_ms() + (tid == 0 ? SHARED_NOTE_MS : NOTE_MS);
 		ledger_put(walks->ledger, &note->slot, record);
@@ -108,7 +109,7 @@ void failed_walks_confirm(struct failed_walks *walks, pid_t tid, uint64_t ino)
 		return;
 	}
 	mutex_lock(&walks->lock);
-	note = supersede(walks, (uint64_t)tid, ino);
+	note = find(walks, (uint64_t)tid, ino);
 	if (note != NULL) {
 		drop(walks, note);
 	}
@@ -134,7 +135,7 @@ static struct failed_walk *note_of(struct failed_walks *walks,
 		return find(walks, in->pid, in->nodeid);
 	case FUSE_LINK:
 		return find(walks, in->pid, link->oldnodeid);
-	case FUSE_UNLINK: /* These carry only the name. */
+	case FUSE_UNLINK: /* These go by name, but need not wait again. */
 	case FUSE_RMDIR:
 	case FUSE_RENAME:
 	case FUSE_RENAME2:
@@ -153,12 +154,13 @@ int failed_walks_take(struct failed_walks *walks, const void *message)
 		return 0;
 	}
 	mutex_lock(&walks->lock);
-	note = note_of(walks, message);
-	if (note != NULL) {
+	/* A rename can have two notes. */
+	while ((note = note_of(walks, message)) != NULL) {
 		rv = -(int)note->saved.error;
-		if (note->saved.tid != 0) {
-			drop(walks, note);
+		if (note->saved.tid == 0) {
+			break;
 		}
+		drop(walks, note);
 	}
 	mutex_unlock(&walks->lock);
 	return rv;

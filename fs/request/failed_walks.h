@@ -31,7 +31,6 @@ struct failed_walks {
 	struct mutex lock;
 	struct failed_walk {
 		struct saved_walk saved;
-		bool is_latest; /* The thread has looked up nothing since. */
 		uint64_t expires_ms;
 		size_t slot; /* In the ledger. */
 	} notes[FAILED_WALKS_MAX] GUARDED_BY(lock);

@@ -49,10 +49,9 @@ enum saved_kind {
 	SAVED_COOKIE = 16,
 	SAVED_CONTROL = 17,
 	SAVED_REQUEST = 18,
-	/* These also survive a crash. */
-	SAVED_PAST = 19,
-	SAVED_WALK = 20,
-	SAVED_RANGE = 21, /* This one is written for a reload. */
+	SAVED_PAST = 19, /* It also survives a crash. */
+	SAVED_WALK = 20, /* So does this. */
+	SAVED_RANGE = 21,
 	SAVED_KINDS,
 };
 

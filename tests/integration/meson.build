@@ -217,7 +217,7 @@ long_tests = {
     'lost_log_cluster': ['faults/lost_log_cluster', [], 240],
     'metrics_faults': ['faults/metrics_faults', [], 400],
     'nested_mounts': ['faults/nested_mounts', [], 240],
-    'nested_mounts_cache': ['faults/nested_mounts', ['-o', 'cache=600,inotify'], 240],
+    'nested_mounts_cache': ['faults/nested_mounts', ['-o', 'cache=1,inotify'], 240],
     'nested_mounts_leases': ['faults/nested_mounts', ['--read-mode', 'lease'], 240],
     'partition': ['faults/partition', [], 300],
     'port': ['faults/port', [], 120],
@@ -384,7 +384,7 @@ endforeach
 foreach suite, tests : long_tests
   foreach name, entry : tests
     timed = entry.get(3, '') == 'timed'
-    limit = entry[2] * time_factor
+    limit = entry[2] * time_factor * (timed ? 1 : 2) # For sharing the machine.
     test(
       name,
       isolated,

@@ -88,7 +88,7 @@ def tests_of(path):
 
 def suite_of(path, test):
     """Returns "BUILD SUITE" for a test that meson calls "PROJECT:SUITE / NAME"."""
-    match = re.match(r"\w+:(\w+)", test["name"])
+    match = re.match(r"\w+:([\w-]+)", test["name"])
     if not match:
         return "other"
     return f"{pathlib.Path(path).absolute().parts[-3]} {match.group(1)}"
@@ -112,7 +112,7 @@ def main(arguments):
         suites[suite_of(path, test)].append(count(test))
     for suite, counts in sorted(suites.items()):
         passed, failed, _ = add(counts)
-        print(f"{suite:20} {passed:5} ok" + (f", {failed} FAILED" if failed else ""))
+        print(f"{suite:24} {passed:5} ok" + (f", {failed} FAILED" if failed else ""))
     for path, test in tests:
         if count(test)[1]:
             report_failure(path, test)

@@ -8,12 +8,14 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cluster/huffctl/online/path.h"
+
 /* Its `dir` is the working directory. May be NULL. */
 static const struct cursor *current;
 
 int cursor_open(struct cursor *cursor, const char *root)
 {
-	const int fd = open(root, O_PATH | O_DIRECTORY);
+	const int fd = path_openat(AT_FDCWD, root, O_PATH | O_DIRECTORY);
 
 	*cursor = (struct cursor){.root = fd, .dir = fd < 0 ? fd : dup(fd)};
 	return cursor->dir < 0 ? -errno : 0;
@@ -24,9 +26,10 @@ static bool move_to(struct cursor *cursor, const char *dir)
 	const size_t len = strlen(cursor->path);
 	const bool is_below =
 		strncmp(dir, cursor->path, len) == 0 && dir[len] == '/';
-	const int fd = is_below ? openat(cursor->dir, dir + len + 1, O_PATH)
-				: openat(cursor->root,
-					 dir[0] != '\0' ? dir : ".", O_PATH);
+	const int fd =
+		is_below ? path_openat(cursor->dir, dir + len + 1, O_PATH)
+			 : path_openat(cursor->root, dir[0] != '\0' ? dir : ".",
+				       O_PATH);
 
 	current = NULL;
 	if (fd < 0) {

@@ -218,6 +218,16 @@ bool path_is_ambiguous(const char *text)
 	       fnmatch("*[!./]*/../*", text, 0) == 0;
 }
 
+int path_openat(int dir, const char *path, int flags)
+{
+	const int fd = openat(dir, path, flags);
+
+	if (fd < 0 && errno == ENOMEM) {
+		errno = ETIMEDOUT;
+	}
+	return fd;
+}
+
 int path_open(const char *root, const char *relative, int flags)
 {
 	char path[PATH_MAX];
@@ -231,7 +241,7 @@ int path_open(const char *root, const char *relative, int flags)
 		const int how = rest != NULL ? O_PATH | O_DIRECTORY : flags;
 		const int dir = rv;
 
-		fd = openat(dir, name, how | O_NOFOLLOW | O_CLOEXEC);
+		fd = path_openat(dir, name, how | O_NOFOLLOW | O_CLOEXEC);
 		rv = fd < 0 ? -errno : fd;
 		(void)close(dir);
 	}

@@ -30,6 +30,12 @@ int path_resolve(const char *mount, const char *text, struct path *out,
 bool path_is_ambiguous(const char *text);
 
 /*
+ * Like openat(2), for a path in a mount. Gives ETIMEDOUT where O_PATH gets
+ * ENOMEM for a lost quorum; see "Nested mounts" in docs/kernel.md.
+ */
+int path_openat(int dir, const char *path, int flags);
+
+/*
  * Opens a path below `root`, without a time limit, and follows no symbolic
  * link in it. Returns the descriptor or a negative errno.
  */

@@ -20,6 +20,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "cluster/huffctl/online/path.h"
 #include "store/base/check.h"
 #include "store/base/random.h"
 #include "store/format/expiry.h"
@@ -75,7 +76,7 @@ static int enter(struct target *t, const char *name)
 	    errno != EEXIST) {
 		return -errno;
 	}
-	fd = openat(t->dir, name, O_PATH | O_DIRECTORY | O_NOFOLLOW);
+	fd = path_openat(t->dir, name, O_PATH | O_DIRECTORY | O_NOFOLLOW);
 	if (fd < 0) {
 		return -errno;
 	}

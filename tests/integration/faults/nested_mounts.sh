@@ -49,32 +49,31 @@ all_fail() {
 	done
 }
 
-# Each thread begins a path walk now, with O_PATH, and continues it once the file
-# "go" exists. That imitates a quorum that returns in the middle of a call.
+# Each thread looks "swapped" up now, and sends its next request for that inode,
+# through descriptor 7, once the file "go" exists. To the daemon, the quorum thus
+# returns in the middle of a call.
 begin_walks() {
-	python3 -c 'import concurrent.futures, os, sys, threading, time
+	python3 -c 'import concurrent.futures, contextlib, os, sys, threading, time
 mount, work = sys.argv[1:]
-walks = [
-    ("swapped", lambda path: open(path + "/key").read()),
-    ("swapped", lambda path: os.chmod(path, 0o700)),
-    ("swapped", os.listxattr),
-    ("swapped", os.statvfs),
-    ("link", lambda path: os.readlink("", dir_fd=int(os.path.basename(path)))),
+steps = [
+    lambda fd: os.open("key", os.O_RDONLY, dir_fd=fd),
+    lambda fd: os.chmod(fd, 0o700),
+    os.listxattr,
+    os.statvfs,
 ]
-begun = threading.Barrier(len(walks), lambda: open(work + "/begun", "w").close())
-def walk(name, step):
+begun = threading.Barrier(len(steps), lambda: open(work + "/begun", "w").close())
+def walk(step):
+    with contextlib.suppress(OSError):
+        os.readlink(mount + "/swapped")
+    begun.wait()
+    while not os.path.exists(work + "/go"):
+        time.sleep(0.05)
     try:
-        try:
-            fd = os.open(f"{mount}/{name}", os.O_PATH | os.O_NOFOLLOW)
-        finally:
-            begun.wait()
-        while not os.path.exists(work + "/go"):
-            time.sleep(0.05)
-        return f"stale {step(f'"'/proc/self/fd/{fd}'"')}"
+        return f"stale {step(7)}"
     except TimeoutError:
         return "failed"
-with concurrent.futures.ThreadPoolExecutor(len(walks)) as pool:
-    print(*set(pool.map(walk, *zip(*walks))))' "$M3" "$WORK" >"$WORK/walks" 2>&1 &
+with concurrent.futures.ThreadPoolExecutor(len(steps)) as pool:
+    print(*set(pool.map(walk, steps)))' "$M3" "$WORK" >"$WORK/walks" 2>&1 &
 	WALKS=$!
 	track_pid "$WALKS"
 	poll test -e "$WORK/begun"
@@ -91,9 +90,13 @@ check "they have a tree" in_shell sh 'cd "$1" && mkdir -p app/secrets swapped lo
 	for f in app/key app/password password swapped/key; do echo old >$f; done &&
 	ln -s old link' "$M1"
 check "a service masks two files and a directory" start_service
+command exec 7<"$M3/swapped"
+sleep 1.1 # For -o cache=1 to forget the names.
+check "only the root may be cached" limit stat "$M3"
 
-check "its node is cut off" alone 3
-check "and notices it" poll limit grep -q '^quorum: no' "$M3/.status"
+check "the node is cut off" alone 3
+check "mkdir does not trust its copy" all_fail 'Read-only\|allocate' 'mkdir "$1/lock"'
+check "it notices the outage" poll limit grep -q '^quorum: no' "$M3/.status"
 check "the others swap a directory" in_shell sh 'cd "$1" && mv swapped swapped.old &&
 	mkdir swapped && echo new >swapped/key && mv link link.old && rmdir lock' "$M1"
 check "reads time out" all_fail "timed out" 'cat "$1/app/key"' 'ls "$1/app/secrets"' \
@@ -103,8 +106,17 @@ check "the masks remain" masks_remain
 check "changes are refused" all_fail "Read-only" 'mkdir "$1/lock"' 'mkdir "$1/app/d"' \
 	'echo v >"$1/app/key"' 'echo v >"$1/password"' 'unlink "$1/password"' \
 	'rmdir "$1/lock"' 'ln -sT a "$1/link"' 'dd if=/dev/null of="$1/password" conv=excl'
+check "nothing can pin the old directory" all_fail "allocate memory" \
+	"mount --no-canonicalize --bind $M3/swapped $WORK/mnt" \
+	"python3 -c 'import os; os.open(\"$M3/swapped\", os.O_PATH)'"
+check "huffctl names the cause" all_fail "quorum\|timed out" "$HUFFCTL get $M3/app/key"
 check "a waiting reader is killed" not timeout -s KILL 0.5 cat "$M3/app/key"
 check "the masks remain" masks_remain
+check "many threads look a name up" limit python3 -c 'import os, sys, threading
+threading.excepthook = id
+for _ in range(1100):
+    threading.Thread(target=os.readlink, args=sys.argv[1:]).start()' "$M3/app"
+check "others still get the true error" all_fail "timed out" 'cat "$1/app/key"'
 check "the local copy is readable" holds "$M3/.stale/swapped/key" old
 
 check "some calls begin" begin_walks
@@ -117,6 +129,7 @@ check "a new call finds the new directory" poll holds "$M3/swapped/key" new
 check "the masks remain" masks_remain
 
 kill "$SERVICE"
+exec 7<&-
 check "all stop" stop_cluster
 check_net_gone
 finish

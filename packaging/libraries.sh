@@ -9,10 +9,11 @@ set -eu
 
 arch=${1:?an architecture}
 
-# configure NAME OPTION...: enters and configures the source of a Debian package.
+# configure NAME OPTION...: enters and configures the source of a Debian package,
+# in the installed version, which archive.sh lists as the linked one.
 configure() {
 	cd /usr/src
-	apt-get -qq source "$1"
+	apt-get -qq source "$1=$(dpkg-query --show -f '${source:Version}' "$1-dev:$arch")"
 	cd "$1"-*/
 	shift
 	./configure --quiet --prefix=/opt/static --disable-shared \

@@ -5,9 +5,10 @@
 # input has changed are repeated; delete work/ to get the newest libraries. Needs
 # Debian 12 or 13, root and debootstrap.
 #
-# Usage: release.sh [ARCH...]      ARCH: amd64 or arm64 (default: both)
+# Usage: release.sh [--no-sources] [ARCH...]      ARCH: amd64 or arm64 (default: both)
 # Result, in build/release or $BUILD/release:
 #   huffleraft-VERSION-linux-ARCH.tar.gz
+#   huffleraft-VERSION-linux-ARCH-lgpl-sources.tar    needed only for publishing
 #   SHA256SUMS
 #   work/ARCH    the system that built the archive
 
@@ -19,10 +20,15 @@ release=bookworm
 # shellcheck source=packaging/root_lib.sh
 . "$top/packaging/root_lib.sh"
 
+with_sources=true
+if [ "${1:-}" = --no-sources ]; then
+	with_sources=false
+	shift
+fi
 [ $# != 0 ] || set -- amd64 arm64
 for arch; do
 	[[ $arch = amd64 || $arch = arm64 ]] || {
-		echo "usage: $0 [amd64|arm64]..." >&2
+		echo "usage: $0 [--no-sources] [amd64|arm64]..." >&2
 		exit 2
 	}
 done
@@ -49,6 +55,7 @@ make_builder() {
 make_archive() {
 	copy_sources "$arch/source"
 	inside "$arch" "/source/packaging/archive.sh $arch"
+	rm -f ../huffleraft-*-linux-"$arch"*.tar*
 }
 
 mkdir -p "${BUILD:-$top/build}/release/work"
@@ -60,8 +67,13 @@ for arch; do
 	builder=$(cat "$top/debian/control" "$top/packaging/libraries.sh" | sha256sum)
 	step builder "$builder" "$arch"
 	step archive "$builder $(hash_sources)" "$arch"
-	rm -f ../huffleraft-*-linux-"$arch".tar.gz
-	cp "$arch"/result/*.tar.gz ..
+	if "$with_sources"; then
+		inside "$arch" /source/packaging/sources.sh
+		cp "$arch"/result/*.tar ..
+	fi
+	# Tests may be reading the results of an earlier run.
+	cp --update "$arch"/result/*.tar.gz ..
 done
 cd ..
-sha256sum huffleraft-*.tar.gz | tee SHA256SUMS
+sha256sum huffleraft-*.tar* | tee work/SHA256SUMS
+mv work/SHA256SUMS .

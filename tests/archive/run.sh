@@ -11,7 +11,8 @@ top=$(cd "$(dirname "$0")/../.." && pwd)
 log=${BUILD:?a build directory}/release.log
 
 # shellcheck disable=SC2086 # A list of words.
-"$top/packaging/release.sh" $1 >"$log" 2>&1 || {
+flock "$log" sh -c '"$@" >"$0" 2>&1' "$log" \
+	"$top/packaging/release.sh" --no-sources $1 || {
 	echo "Bail out! the archives were not built; see $log"
 	tail -n 40 "$log" | sed 's/^/# /'
 	exit 1

@@ -9,6 +9,8 @@ unset CDPATH
 
 PREFIX=/usr/local
 UNITS=$PREFIX/lib/systemd/system
+# Has copies of the units if systemd cannot read $UNITS when it boots.
+BOOT_UNITS=/etc/systemd/system
 # The installed files, one on each line.
 LIST=$PREFIX/share/doc/huffleraft/installed-files
 # A file is first copied under this suffix, and then renamed. A running daemon
@@ -39,10 +41,36 @@ is_running() {
 	mount 2>/dev/null | grep -q ' type fuse\.huffleraft '
 }
 
+# systemd loads its units when only / and /usr are mounted.
+units_are_mounted_late() {
+	directory=$UNITS
+	until [ -d "$directory/" ]; do
+		directory=${directory%/*}
+	done
+	findmnt --noheadings --output TARGET --target "$directory/" 2>/dev/null |
+		grep -qvxE '/|/usr'
+}
+
+# Filters a list of files: drops the units that the administrator has written,
+# edited or masked.
+without_edited_units() {
+	while read -r file; do
+		if [ "${file%/*}" = "$BOOT_UNITS" ] && [ -e "$file" ] &&
+			[ "$(cat "$file")" != "$(cat "$UNITS/${file##*/}" 2>&1)" ]; then
+			echo "Keeping your own $file." >&2
+		else
+			echo "$file"
+		fi
+	done
+}
+
 # Prints the files to install. Only mount(8) needs those in /sbin, which some
 # distributions keep read-only.
 archive_files() {
 	(cd "$root" && find ".$PREFIX" ! -type d) | sed 's/^\.//'
+	if units_are_mounted_late; then
+		(cd "$root$UNITS" && printf '%s\n' *) | sed "s,^,$BOOT_UNITS/,"
+	fi
 	if [ -w /sbin ]; then
 		(cd "$root" && find ./sbin ! -type d) | sed 's/^\.//'
 	else
@@ -71,7 +99,10 @@ discard_copies() {
 copy_files() {
 	for file in $files; do
 		mkdir -p "${file%/*}"
-		cp -P "$root$file" "$file$NEW"
+		case $file in
+		"$BOOT_UNITS"/*) cp "$root$UNITS/${file##*/}" "$file$NEW" ;;
+		*) cp -P "$root$file" "$file$NEW" ;;
+		esac
 		# Unpacking may have applied a umask.
 		[ -L "$file$NEW" ] || chmod u=rwX,go=rX "$file$NEW"
 	done
@@ -84,8 +115,8 @@ install_files() {
 	! has_debian_package ||
 		fail "the Debian package is installed. Upgrade that, or first run" \
 			"'apt-get remove huffleraft', which keeps the data."
-	files=$(archive_files)
-	old_files=$(cat "$LIST" 2>/dev/null) || true
+	files=$(archive_files | without_edited_units)
+	old_files=$(without_edited_units 2>/dev/null <"$LIST") || true
 
 	trap discard_copies EXIT
 	trap 'exit 1' HUP INT TERM
@@ -115,6 +146,9 @@ install_files() {
 	else
 		echo "Run 'huffctl init' on the first machine to create a cluster."
 	fi
+	# As under RHEL's sudo.
+	command -v huffctl >/dev/null ||
+		echo "$PREFIX/bin is not in this PATH, so type $PREFIX/bin/huffctl for huffctl."
 }
 
 stop_units() {
@@ -129,7 +163,8 @@ stop_units() {
 }
 
 uninstall() {
-	files=$(cat "$LIST" 2>/dev/null) || fail "huffleraft is not installed in $PREFIX"
+	[ -e "$LIST" ] || fail "huffleraft is not installed in $PREFIX"
+	files=$(without_edited_units <"$LIST")
 	! has_systemd || stop_units
 	for file in $files $LIST; do
 		remove "$file"

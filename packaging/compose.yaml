@@ -5,7 +5,7 @@
 # The three mounts then appear in those directories.
 
 x-node: &node
-  image: huffleraft
+  # No "image": Compose can refuse to build one tag for several services.
   build: {context: ., dockerfile: Containerfile}
   environment:
     HUFFLERAFT_JOIN: node1:8740,node2:8740,node3:8740

@@ -14,6 +14,8 @@
 DOCS=$(cd "$(dirname "$0")/../../docs" && pwd)
 PROJECT=$WORK/demo
 export DOCKER_HOST="unix://$WORK/podman.sock"
+# Podman has no BuildKit.
+export COMPOSE_DOCKER_CLI_BUILD=0 DOCKER_BUILDKIT=0
 export CONTAINERS_CONF="$WORK/containers.conf" CONTAINERS_STORAGE_CONF="$WORK/storage.conf"
 
 # These settings need no systemd, and keep all state in the test's namespaces.
@@ -98,6 +100,8 @@ check "the host has an address and a name server" give_host_a_network
 check "Podman serves Docker's API" start_podman
 check "Compose starts three containers" follow "Try three nodes"
 [ "$FAILED" = 0 ] || finish
+check "it has built a tag for each" is 3 \
+	eval 'limit podman images | grep -c "demo.node[123] "'
 for i in 1 2 3; do
 	track_mount "$PROJECT/node$i/kv"
 	check "the host sees node $i as one of three voters" poll has_voters "node$i/kv" 3
@@ -109,6 +113,18 @@ check "the daemon can inspect the host's programs" \
 	eval 'logs_of 1 | grep mounted && ! logs_of 1 | grep caller-not-inspectable'
 check "huffctl works in a container" exits_with 0 node3:8740 \
 	limit podman exec "$(container_of 1)" huffctl status
+
+check "a container binds a file, and its directory" limit podman run --detach --name app \
+	--network none --volume "$(command -v busybox):/busybox:ro" \
+	--volume "$PROJECT/node1/kv/key:/key" --volume "$PROJECT/node1/kv:/kv" \
+	huffleraft /busybox sleep 1000
+check "it reads the file" is value limit podman exec app /busybox cat /key
+check "the file is saved by a rename" \
+	in_shell sh 'cd node2/kv && echo value >new && mv new key'
+check "the bound file becomes stale" \
+	poll fails_with Stale limit podman exec app /busybox cat /key
+check "the directory has the new one" is value limit podman exec app /busybox cat /kv/key
+check "that container is removed" limit podman rm --force --time 0 app
 
 check "a node reloads" limit podman exec "$(container_of 1)" huffctl reload
 check "its daemon crashes" limit pkill -KILL --parent "$(limit cat node1/kv/.ctl/keeper)"

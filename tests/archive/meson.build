@@ -1,22 +1,27 @@
 # Tests of the release archives. The first test builds them; see run.sh. They do
-# not use this build's programs. Each entry has the architectures, and a runner.
-with_debian_13 = [files('../package/run.sh'), 'trixie']
+# not use this build's programs. Each entry has a script and a runner.
+on_debian = files('../package/run.sh')
 archive_tests = {
-  'arm64': ['amd64 arm64', isolated],
-  'bare': ['amd64', with_debian_13],
-  'container': ['amd64', isolated],
-  'debian13_data': ['amd64', with_debian_13],
-  'setup': ['amd64', with_debian_13],
-  'systemd': ['amd64', with_debian_13],
+  'arm64': ['arm64.sh', isolated],
+  'bare': ['bare.sh', [on_debian, 'trixie']],
+  'container': ['container.sh', isolated],
+  'debian13_data': ['debian13_data.sh', [on_debian, 'trixie']],
+  'sources': ['sources.sh', isolated],
 }
-foreach name, needs : archive_tests
+foreach release : ['bullseye', 'trixie']
+  archive_tests += {
+    release + '_distributions': ['distributions.sh', [on_debian, release]],
+    release + '_setup': ['setup.sh', [on_debian, release]],
+    release + '_systemd': ['systemd.sh', [on_debian, 'trixie ' + release]],
+  }
+endforeach
+foreach name, entry : archive_tests
   test(
     'archive_' + name,
     files('run.sh'),
-    args: [needs, files(name + '.sh')],
-    suite: ['long', 'archive'],
+    args: [name == 'arm64' ? 'amd64 arm64' : 'amd64', entry[1], files(entry[0])],
+    suite: name == 'arm64' ? 'archive-arm64' : 'archive',
     protocol: 'tap',
-    is_parallel: false,
     env: {
       'BUILD': meson.project_build_root(),
       'PACKAGES': meson.project_build_root() / 'packages',

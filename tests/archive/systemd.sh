@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Tests install.sh on machines that run systemd: a cluster with a node from
-# Debian's package, an upgrade while it runs, and the removal.
+# Debian 13's package, failures that systemd must see, an upgrade, and the removal.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
@@ -28,8 +28,9 @@ is_healthy() {
 		on "$1" grep -x ok /mnt/kv/.health
 }
 
+# pid_on I [UNIT]
 pid_on() {
-	on "$1" systemctl show --value --property MainPID huffleraft
+	on "$1" systemctl show --value --property MainPID "${2:-huffleraft}"
 }
 
 # Prints the program that the service on machine I runs.
@@ -41,12 +42,26 @@ installed_on() {
 	run "$1" 'find /usr/local /usr/sbin -path "*huff*" -printf "%p %i\n" | sort'
 }
 
+# Starts a service on machine 1 that holds a lock, and leaves its process in $JOB.
+start_job() {
+	{
+		documented "Services that use the directory"
+		printf '%s\n' '[Service]' 'ExecStart=flock /mnt/kv/lock sleep infinity'
+	} | write_file 1 /etc/systemd/system/job.service &&
+		on 1 systemctl enable --now job && poll job_has_lock && JOB=$(pid_on 1 job)
+}
+
+job_has_lock() {
+	on 2 flock --nonblock --conflict-exit-code 9 /mnt/kv/lock true
+	[ "$?" = 9 ]
+}
+
 new_token "$WORK/token"
 for i in 1 2; do
 	check "machine $i boots" set_up "$i" base
 	check "the archive is installed" on "$i" /archive/install.sh
 done
-check "machine 3 boots with the package" set_up 3 installed
+check "machine 3 boots with the package" set_up 3 ../trixie/installed
 check "install.sh leaves it alone" \
 	exits_with 1 "Debian package is installed" on 3 /archive/install.sh
 check "it needs root" exits_with 1 "as root" \
@@ -72,6 +87,37 @@ check "mount(8) finds the helper" run 1 'mkdir /mnt/other
 	mount -t huffleraft -o conf=/dev/null,bootstrap,listen=127.0.0.1:8750,data-dir=/other \
 		other /mnt/other
 	grep leader /mnt/other/.status; umount /mnt/other'
+
+# ---- An aborted connection ----
+JOB=
+check "a job holds a lock" start_job
+check "its node reloads" on 1 systemctl reload huffleraft
+check "the job runs on" is "$JOB" pid_on 1 job
+check "with its lock" job_has_lock
+check "the node's restart is put off" run 1 'mkdir /run/systemd/system/huffleraft.service.d
+	printf "[Service]\nRestartSec=1h\n" >/run/systemd/system/huffleraft.service.d/late.conf
+	systemctl daemon-reload'
+check "umount -f aborts the busy mount" fails_with busy on 1 umount -f /mnt/kv
+check "the node fails" poll is 1 \
+	on 1 systemctl show --value --property ExecMainStatus huffleraft
+check "the job stops without waiting for the restart" poll is 0 pid_on 1 job
+check "the usual delay returns" run 1 'rm -r /run/systemd/system/huffleraft.service.d
+	systemctl daemon-reload'
+check "systemd restarts the node" poll is_healthy 1
+check "and the job" poll on 1 systemctl is-active job
+check "which has the lock again" poll job_has_lock
+check "the job is disabled" on 1 systemctl disable --now job
+
+# ---- A reload that cuts the node off ----
+PID=$(pid_on 1)
+new_token "$WORK/root1/etc/huffleraft/token"
+check "a reload with a wrong token fails" fails_with "Job for huffleraft.service failed" \
+	on 1 systemctl reload huffleraft
+check "the journal says why" poll run 1 'journalctl --identifier huffctl | grep quorum'
+cp "$WORK/token" "$WORK/root1/etc/huffleraft"
+check "a reload with the right one works" on 1 systemctl reload huffleraft
+check "the node is back" poll is_healthy 1
+check "without a restart" is "$PID" pid_on 1
 
 # ---- Upgrade ----
 OLD=archive/root/usr/local/libexec/huffleraft/obsolete

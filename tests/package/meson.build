@@ -6,9 +6,8 @@ foreach release : ['bookworm', 'trixie']
       release + '_' + name,
       files('run.sh'),
       args: [release, files(name + '.sh')],
-      suite: ['long', 'package'],
+      suite: 'package-' + release,
       protocol: 'tap',
-      is_parallel: false,
       env: {
         'PACKAGES': meson.project_build_root() / 'packages',
         'TEST_TIMEOUT': '900',

@@ -4,7 +4,7 @@
 # them in another. Everything comes from the mirror that this machine uses. Only
 # the steps whose input has changed are repeated. Needs root.
 #
-# Usage: prepare.sh RELEASE DIR      RELEASE: bookworm or trixie
+# Usage: prepare.sh RELEASE DIR      RELEASE: bullseye, bookworm or trixie
 # Result:
 #   DIR/base       a minimal system with systemd
 #   DIR/builder    base with the build dependencies; the packages are in /build
@@ -47,6 +47,8 @@ make_installed() {
 }
 
 step base "$release"
+# Debian 11 lacks the libraries, and only runs the archive.
+[ "$release" != bullseye ] || exit 0
 step builder "$(sha256sum <"$top/debian/control")"
 step installed "${DEB_BUILD_OPTIONS:-} $(hash_sources)
 	$(sha256sum <"$top/tests/package/prepare.sh")"

@@ -1,0 +1,17 @@
+name: Release
+on:
+  push:
+    tags: ['v*']
+permissions:
+  contents: write
+jobs:
+  release:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false}
+      - run: .github/in-debian.sh 'apt-get -qq install debootstrap; packaging/release.sh'
+      - run: gh release create "$GITHUB_REF_NAME" --notes 'See CHANGELOG.md.' build/release/*.tar* build/release/SHA256SUMS
+        env:
+          GH_TOKEN: ${{ github.token }}

@@ -5,8 +5,8 @@
 # The three mounts then appear in those directories.
 
 x-node: &node
-  # No "image": Compose can refuse to build one tag for several services.
-  build: {context: ., dockerfile: Containerfile}
+  image: huffleraft
+  pull_policy: never
   environment:
     HUFFLERAFT_JOIN: node1:8740,node2:8740,node3:8740
     HUFFLERAFT_BOOTSTRAP_EXPECT: "3"
@@ -23,14 +23,18 @@ x-node: &node
 services:
   node1:
     <<: *node
+    # Only here, because Compose can refuse to build one tag several times.
+    build: {context: ., dockerfile: Containerfile}
     hostname: node1
     volumes: ["data1:/var/lib/huffleraft", "./node1:/mnt:rshared"]
   node2:
     <<: *node
+    depends_on: [node1]
     hostname: node2
     volumes: ["data2:/var/lib/huffleraft", "./node2:/mnt:rshared"]
   node3:
     <<: *node
+    depends_on: [node1]
     hostname: node3
     volumes: ["data3:/var/lib/huffleraft", "./node3:/mnt:rshared"]
 

@@ -13,6 +13,7 @@
 
 DOCS=$(cd "$(dirname "$0")/../../docs" && pwd)
 PROJECT=$WORK/demo
+CALL_LIMIT=$((3 * CALL_LIMIT)) # Each step of a build copies the whole image.
 export DOCKER_HOST="unix://$WORK/podman.sock"
 # Podman has no BuildKit.
 export COMPOSE_DOCKER_CLI_BUILD=0 DOCKER_BUILDKIT=0
@@ -98,10 +99,10 @@ check "buildah builds the image" limit buildah bud --isolation chroot --format d
 	--file Containerfile --tag huffleraft .
 check "the host has an address and a name server" give_host_a_network
 check "Podman serves Docker's API" start_podman
-check "Compose starts three containers" follow "Try three nodes"
+check "the image is removed" limit podman rmi huffleraft
+check "only one service builds it" is 1 eval 'limit docker-compose config | grep -c " build:"'
+check "Compose builds it, and starts three containers" follow "Try three nodes"
 [ "$FAILED" = 0 ] || finish
-check "it has built a tag for each" is 3 \
-	eval 'limit podman images | grep -c "demo.node[123] "'
 for i in 1 2 3; do
 	track_mount "$PROJECT/node$i/kv"
 	check "the host sees node $i as one of three voters" poll has_voters "node$i/kv" 3

@@ -39,7 +39,8 @@ kernel-bookworm 10 Linux 6.1, of Debian 12
 kernel-trixie   10 Linux 6.12, of Debian 13
 package-bookworm 10 the packages on Debian 12
 package-trixie  10 the packages on Debian 13
-archive         10 the release archives
+archive         10 the archive, its units and image
+archive-arm64   10 the archive for arm64, emulated
 asan            10 ASan and UBSan
 tsan            10 TSan
 clang           10 a clang build, and all lints

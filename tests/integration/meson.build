@@ -426,6 +426,9 @@ endif
 
 foreach release : ['bullseye', 'bookworm', 'trixie']
   foreach name, arguments : kernel_tests
+    if release == 'bullseye' and name.contains('/cache_')
+      continue # Linux 5.10 caches no names.
+    endif
     test(
       release + '_' + paths.name(name),
       files('../kernel/run.sh'),
@@ -434,7 +437,7 @@ foreach release : ['bullseye', 'bookworm', 'trixie']
       protocol: 'tap',
       priority: name == 'admin/reload_rolling' ? 1 : 0,
       depends: integration_depends,
-      env: integration_env + {'TEST_TIMEOUT': '1800'}, # reload_rolling takes 900.
+      env: integration_env + {'TEST_TIMEOUT': '1800'},
       timeout: 2400, # The first one downloads the kernel.
     )
   endforeach

@@ -39,7 +39,7 @@ trap 'rm -rf "$exchange"' EXIT
 } >"$exchange/command"
 : >"$exchange/output"
 
-timeout -s KILL $((TEST_TIMEOUT + BOOT_LIMIT)) setpriv --pdeathsig KILL \
+timeout --foreground -s KILL $((TEST_TIMEOUT + BOOT_LIMIT)) setpriv --pdeathsig KILL \
 	qemu-system-x86_64 -nodefaults -display none -no-reboot -nic none \
 	-accel tcg -cpu Nehalem -smp "${GUEST_CPUS:-1}" -m 2G \
 	-serial "file:$exchange/console" \

@@ -49,9 +49,8 @@ static void log_quorum(struct node *node)
 				     s->voters_reachable, s->voters);
 		}
 		logged->quorum_lost_ms = 0;
-		logged->had_quorum = true;
 	} else if (logged->quorum_lost_ms == 0 &&
-		   ((logged->had_quorum &&
+		   ((s->has_had_quorum &&
 		     s->voters_reachable <= s->voters / 2) ||
 		    now_ms - node->status.quorum_lost_ms >=
 			    2 * (uint64_t)node->config.election_timeout_ms)) {

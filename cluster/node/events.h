@@ -18,7 +18,6 @@ struct events {
 	unsigned members;
 	unsigned voters;
 	bool election;
-	bool had_quorum;
 	bool stalled;
 	bool quota;
 	bool other_cluster;

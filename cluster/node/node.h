@@ -351,6 +351,7 @@ struct node_status {
 	unsigned voters;
 	unsigned voters_reachable; /* This node included. */
 	bool has_quorum;
+	bool has_had_quorum;   /* At any time since node_open(). */
 	uint64_t no_quorum_ms; /* Time without a quorum, or 0. */
 	bool disk_full;
 	char reason[256]; /* The cause of a fault, repair or quarantine. */

@@ -215,6 +215,7 @@ static ON_LOOP void fill_members(struct node *node,
 			   (view->established &&
 			    out->voters_reachable > out->voters / 2));
 	if (out->has_quorum) {
+		out->has_had_quorum = true;
 		status->quorum_lost_ms = 0;
 	} else if (status->quorum_lost_ms == 0) {
 		status->quorum_lost_ms = uv_now(&node->loop.uv);

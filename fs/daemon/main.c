@@ -108,7 +108,7 @@ struct app {
 	int wake_fd; /* An eventfd; callbacks use it to wake the main thread. */
 	bool is_mounted;
 	bool is_reloaded;          /* It continues from a saved state. */
-	bool was_aborted;          /* See mountpoint_is_attached(). */
+	bool was_aborted;          /* See mount_was_aborted(). */
 	atomic_bool was_unmounted; /* Or aborted; not by the daemon. */
 	atomic_bool was_removed;
 	atomic_bool began_serving;
@@ -646,22 +646,25 @@ static bool await_quorum(struct app *a, uint64_t deadline_ms)
 	return status.has_quorum;
 }
 
-/* Fails the request for a reload that has cut the node off. The node goes on.
- */
+/* Fails the request for a reload that has cut the node off. */
 static void judge_reload(struct app *a, const struct node_memory *inherited)
 {
 	const uint64_t deadline_ms =
 		reload_resumed(&a->daemon.keeper, &a->options, inherited);
+	struct keeper_page *page = a->daemon.keeper.page;
 	char text[ERR_TEXT_MAX];
 
-	if (deadline_ms == 0 || await_quorum(a, deadline_ms)) {
+	page->is_cut_off = deadline_ms != 0 && !await_quorum(a, deadline_ms);
+	if (!page->is_cut_off) {
 		return;
 	}
-	(void)snprintf(
-		text, sizeof(text),
-		"%cthe new daemon runs, but has not regained the quorum; "
-		"check its log, credentials and addresses before you reload another node",
-		RELOAD_MARK_REPLACED);
+	(void)snprintf(text, sizeof(text),
+		       "%cthe new daemon %s before you reload another node",
+		       RELOAD_MARK_REPLACED,
+		       clock_ms() < deadline_ms
+			       ? "is stopping; check its log"
+			       : "runs, but has not regained the quorum; "
+				 "check its log, credentials and addresses");
 	logger_event(&a->sink.logger, LOGGER_ERROR, "reload-failed",
 		     "reason=%s", text + 1);
 	(void)keeper_link_send(&a->daemon.keeper, KEEPER_REFUSED, text, -1);
@@ -754,7 +757,7 @@ static bool may_reload(struct app *a)
 
 static void examine_unmount(struct app *a)
 {
-	a->was_aborted = mountpoint_is_attached(&a->mountpoint);
+	a->was_aborted = mount_was_aborted(a->mount);
 	if (a->was_aborted) {
 		err_set(&a->exit_reason, ERR_EXIT_FAILURE,
 			"the FUSE connection of %s was aborted, as by umount -f",

@@ -50,6 +50,12 @@ const char *reload_program(void)
 
 /* ---- The new program -------------------------------------------------- */
 
+/*
+ * The keeper of 0.5.0 kills a daemon that is not ready within the old request
+ * timeout. It counts from KEEPER_PAUSED, shortly before this program starts.
+ */
+static uint64_t ready_by_ms;
+
 int reload_attach(struct keeper_link *link, bool *is_check, struct err *err)
 {
 	const char *name = getenv(KEEPER_VARIABLE) != NULL
@@ -70,6 +76,7 @@ int reload_attach(struct keeper_link *link, bool *is_check, struct err *err)
 		return -EPROTO;
 	}
 	(void)unsetenv(name);
+	ready_by_ms = clock_ms() + link->page->request_timeout_ms / 2;
 	link->page->check_pid = *is_check ? (uint32_t)getpid() : 0;
 	link->page->check_used_mount = false;
 	link->socket_fd = *is_check ? -1 : link->page->socket_fd;
@@ -300,8 +307,6 @@ int reload_answer_check(const struct keeper_link *link, const struct options *o,
 	    check_mount_unused(link->page, o, err) != 0) {
 		return -EINVAL;
 	}
-	link->page->ready_by_ms =
-		clock_ms() + (uint64_t)page->request_timeout_ms * 2 / 3;
 	(void)fputs(CHECK_PASSED, stderr);
 	return 0;
 }
@@ -321,11 +326,10 @@ uint64_t reload_resumed(const struct keeper_link *link, const struct options *o,
 
 	page->lacked_quorum = false;
 	(void)keeper_link_send(link, KEEPER_RESUMED, "", -1);
-	if (!had_quorum) {
+	if (!had_quorum && !page->is_cut_off) {
 		return 0;
 	}
-	/* The keeper of 0.5.0 kills a daemon that is not ready in time. */
-	return page->knows_resumed ? end_ms : MIN(end_ms, page->ready_by_ms);
+	return page->knows_resumed ? end_ms : MIN(end_ms, ready_by_ms);
 }
 
 /* ---- The old program -------------------------------------------------- */
@@ -434,6 +438,7 @@ void reload_note_quorum(const struct keeper_link *link, struct node *node)
 		      s.voters_reachable > s.voters / 2 &&
 		      s.no_quorum_ms < 2 * (uint64_t)s.election_timeout_ms;
 	link->page->lacked_quorum = !s.has_quorum && !is_electing;
+	link->page->is_cut_off &= !s.has_had_quorum;
 }
 
 void reload_exec(const struct keeper_link *link, char **argv, int state_fd,

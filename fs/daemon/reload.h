@@ -62,7 +62,8 @@ void reload_note_quorum(const struct keeper_link *link, struct node *node);
 
 /*
  * Tells the keeper that the new daemon serves. Returns the clock_ms() by which
- * the node is to regain its quorum, or 0 if it had none.
+ * the node is to regain its quorum, or 0 if it had none and no reload caused
+ * that.
  */
 uint64_t reload_resumed(const struct keeper_link *link, const struct options *o,
 			const struct node_memory *inherited);

@@ -63,7 +63,7 @@ struct keeper_page {
 	/* For the wait for a quorum after a reload. */
 	uint32_t knows_resumed; /* The keeper knows KEEPER_RESUMED. */
 	uint32_t lacked_quorum; /* Set by the old daemon. */
-	uint64_t ready_by_ms;   /* Well before the keeper's deadline. */
+	uint32_t is_cut_off;    /* No quorum since a reload that failed. */
 };
 
 _Static_assert(sizeof(struct keeper_page) <= KEEPER_PAGE_BYTES,

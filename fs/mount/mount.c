@@ -24,6 +24,7 @@
 #include "fs/file/lock_owner.h"
 #include "fs/mount/init_flags.h"
 #include "fs/mount/modules.h"
+#include "fs/mount/mountinfo.h"
 #include "fs/mount/mountpoint.h"
 #include "fs/mount/resume.h"
 #include "fs/mount/surplus.h"
@@ -31,6 +32,7 @@
 #include "store/base/check.h"
 
 enum {
+	FORCED_UNMOUNT_MS = 100,
 	INIT_TIMEOUT_MS = 10 * 1000,
 	DETACH_WAIT_MS = 500,
 	MOUNT_ARG_MAX = OPTIONS_PATH_MAX + 256,
@@ -540,6 +542,33 @@ static int open_ledger(struct mount *mount)
 	}
 	return resume_ledger(&mount->resume, &mount->fs, mount->session,
 			     mp->keeper->page->ledger_fd);
+}
+
+/*
+ * The kernel finds the root inode for as long as any mount or open file uses
+ * the file system, even after an abort. An unmount ends that before it ends the
+ * connection. Source: fuse_kill_sb_anon() in Linux. If a kernel refuses the
+ * question, only the mount point can tell.
+ */
+static bool is_in_use(struct mount *mount)
+{
+	const struct fs *fs = &mount->fs;
+	const int rv = fuse_lowlevel_notify_inval_inode(mount->session,
+							FUSE_ROOT_ID, -1, 0);
+
+	return rv == 0 ||
+	       (rv != -ENOENT &&
+		mountinfo_device(fs->options->mountpoint) == fs->device);
+}
+
+bool mount_was_aborted(struct mount *mount)
+{
+	if (!is_in_use(mount)) {
+		return false;
+	}
+	/* umount -f aborts first, and then detaches a mount that is idle. */
+	(void)poll(NULL, 0, FORCED_UNMOUNT_MS);
+	return is_in_use(mount);
 }
 
 int mount_channel(struct mount *mount)

@@ -58,6 +58,12 @@ int mount_save(struct mount *mount, int fd);
 int mount_channel(struct mount *mount);
 
 /*
+ * Call it after the connection has ended. Returns true if the file system is
+ * still mounted or open anywhere, which means an abort. May wait for a moment.
+ */
+bool mount_was_aborted(struct mount *mount);
+
+/*
  * Mounts on options->mountpoint, replacing a dead daemon's mount, and serves
  * `node`. Returns once the kernel's INIT has arrived. A resumed mount point is
  * served as it is.

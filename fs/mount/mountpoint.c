@@ -21,7 +21,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <poll.h>
 #include <sched.h>
 #include <spawn.h>
 #include <stdatomic.h>
@@ -53,7 +52,6 @@
 enum {
 	STAT_TIMEOUT_MS = 3 * 1000,
 	FUSERMOUNT_TIMEOUT_MS = 2 * 1000,
-	FORCED_UNMOUNT_MS = 100,
 	DEAD_MOUNTS_MAX = 8,
 };
 
@@ -172,18 +170,6 @@ static void detach_device(const char *path, dev_t device, int flags)
 	if (device != 0 && mountinfo_device(path) == device) {
 		detach(path, flags);
 	}
-}
-
-bool mountpoint_is_attached(const struct mountpoint *mp)
-{
-	const char *path = mp->options->mountpoint;
-
-	if (mountinfo_device(path) != mp->device) {
-		return false;
-	}
-	/* umount -f aborts first, and then detaches a mount that is idle. */
-	(void)poll(NULL, 0, FORCED_UNMOUNT_MS);
-	return mountinfo_device(path) == mp->device;
 }
 
 void mountpoint_remove_covered(const struct mountpoint *mp)

@@ -79,12 +79,6 @@ void mountpoint_unmount(const struct mountpoint *mp, bool force);
  */
 int mountpoint_open_abort(dev_t device);
 
-/*
- * Returns true if the mount stays at its path although its connection has
- * ended, which means an abort. May wait for a moment.
- */
-bool mountpoint_is_attached(const struct mountpoint *mp);
-
 /* Detaches the dead mount that an external umount(8) has uncovered, if any. */
 void mountpoint_remove_covered(const struct mountpoint *mp);
 

@@ -140,6 +140,11 @@ is_cut_off() {
 	configure "$1" "wrong$1" "request-timeout = $WAIT" "election-timeout = 300ms"
 	exits_with 1 "has not regained the quorum" reload "$(pid_of "$1")"
 }
+is_interrupted() {
+	configure "$1" "wrong$1" "request-timeout = 60s" "log-file = $WORK/last.log"
+	(poll grep -qs " starting " "$WORK/last.log" && kill "$(pid_of "$1")") &
+	exits_with 1 "stop" reload "$(pid_of "$1")"
+}
 WAIT=$((2 * TIME_FACTOR))s
 [ $# = 0 ] || WAIT=60s
 
@@ -150,10 +155,19 @@ check "the witness reloads" reload "$(pid_of 3)"
 check "it does not warn of its connections" \
 	is "" sed -n '/ reloading /,$ { /connection-refused/p }' "$WORK/n3.log"
 check "a wrong token fails the reload" is_cut_off 2
+check "and the next one" is_cut_off 2
 check "the mount goes on" limit ls "$WORK/m2/.stale"
 cat "$WORK/n2.right" >"$WORK/n2.wrong2"
 check "the right token brings the node back" poll is_connected 2 3
 check "a wrong token fails the witness's reload" is_cut_off 3
+check "and the next one" is_cut_off 3
+check "a stop during the wait is reported as such" is_interrupted 3
+check "the other node has its quorum" poll limit grep "^quorum: yes" "$WORK/m2/.status"
+kill "$(pid_of 1)"
+check "it loses that for another reason" poll limit grep "^quorum: no" "$WORK/m2/.status"
+wait "$(pid_of 1)" "$(pid_of 3)"
+rm "$WORK/n1.pid" "$WORK/n3.pid"
+check "its reload then succeeds" reload "$(pid_of 2)"
 check "no keeper has given up" not grep -E 'mount-released|restarting' "$WORK"/n?.log
 check "the nodes stop" stop_cluster
 

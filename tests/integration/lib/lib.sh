@@ -9,6 +9,7 @@
 #   CI=true        a check that cannot run fails instead of being skipped
 #   TEST_TIMEOUT   the time limit of the whole test, in seconds
 #   TIME_FACTOR    multiplies the time limits of calls and waits
+#   POLL_PERIOD    the seconds between two attempts of a wait
 #   SANITIZER      "address" or "thread" if the daemon was built with one
 #   ORDINARY=true  start no daemon and use an ordinary directory as the mount
 #                  point, to see how a local file system behaves
@@ -284,7 +285,7 @@ poll() {
 		sleep "$POLL_PERIOD"
 	done
 }
-POLL_PERIOD=0.02
+POLL_PERIOD=${POLL_PERIOD:-0.02}
 
 now_ms() {
 	echo $(($(date +%s%N) / 1000000))

@@ -29,10 +29,13 @@ check "three nodes start" start_cluster 3 "$@"
 check "requests fail on a follower while all disks hang" \
 	fail_on 2 "printf LOG >$SLOWSYNC" "rm $SLOWSYNC"
 FOLLOWERS="$(cat "$WORK/d2/LOCK") $(cat "$WORK/d3/LOCK")"
+# Threads keep running for a moment after kill(1) has returned.
+PAUSE="kill -STOP $FOLLOWERS &&
+	while ps -Lo state= -p '$FOLLOWERS' | grep -qv T; do sleep 0.1; done"
 check "they fail on the leader, whose followers are paused" \
-	fail_on 1 "kill -STOP $FOLLOWERS" "kill -CONT $FOLLOWERS" few
+	fail_on 1 "$PAUSE" "kill -CONT $FOLLOWERS" few
 check "n1 leads" poll in_shell sh 'echo n1 >"$1"' "$WORK/m1/.leader"
-check "they fail before a reload" fail_on 1 "kill -STOP $FOLLOWERS" \
+check "they fail before a reload" fail_on 1 "$PAUSE" \
 	"$HUFFCTL reload $(pid_of 1); kill -CONT $FOLLOWERS" few
 check "the node was reloaded" is 2 grep -c node-started "$WORK/n1.log"
 check "all stop" stop_cluster

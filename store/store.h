@@ -607,11 +607,6 @@ int store_lock_test(struct store *store, uint64_t ino,
 		    const struct store_lock *want,
 		    struct store_lock *out) ANY_THREAD;
 
-/* The same for an overlapping lock of the same owner. */
-int store_lock_find_own(struct store *store, uint64_t ino,
-			const struct store_lock *want,
-			struct store_lock *out) ANY_THREAD;
-
 /*
  * Returns 1 if a session other than range->session holds a lock of the same
  * kind that overlaps the range, 0 if not, or -EBADMSG or -EIO.

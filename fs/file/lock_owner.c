@@ -37,6 +37,7 @@ struct lock_owner *lock_owner_find_id(struct files *files, uint64_t ino,
 static void free_owner(struct lock_owner *owner)
 {
 	lockset_fini(&owner->told);
+	lockset_fini(&owner->failed);
 	free(owner);
 }
 
@@ -207,6 +208,13 @@ static void note(struct lock_owner *owner, uint64_t start, uint64_t end,
 	}
 	owner->notes++;
 	(void)lockset_put(&owner->told, &range);
+	/* Failed unlocks split ranges, but the store's limits miss them. */
+	if (owner->told.n_held > LOCKSET_WEIGHT_MAX) {
+		lockset_fini(&owner->told);
+		owner->told = (struct lockset){0};
+		owner->is_unlisted = true;
+		owner->doubt = 0;
+	}
 }
 
 void lock_owner_note(struct files *files, struct lock_owner *owner,
@@ -236,12 +244,13 @@ struct lock_mark lock_owner_mark(struct files *files,
 	return mark;
 }
 
-void lock_owner_lose_flock(struct files *files, struct lock_owner *owner,
-			   struct lock_mark mark)
+void lock_owner_note_if_unchanged(struct files *files, struct lock_owner *owner,
+				  const struct store_lock *lock,
+				  struct lock_mark mark)
 {
 	mutex_lock(&files->lock);
 	if (owner->notes == mark.notes) {
-		note(owner, 0, LOCK_END_MAX, LOCK_TYPE_UNLOCK);
+		note(owner, lock->start, lock->end, lock->type);
 	}
 	mutex_unlock(&files->lock);
 }

@@ -42,11 +42,12 @@ struct lock_owner {
 	/* For fs/lock/trim.h. */
 	struct lockset told; /* The locks that its program may rely on. */
 	uint64_t notes;      /* Counts the changes of `told`. */
-	bool is_unlisted;    /* An older daemon left `told` incomplete. */
+	bool is_unlisted;    /* `told` is incomplete: never trim. */
 	bool is_saved;       /* `told` is in the saved state. */
 	bool is_trimming;
 	uint64_t doubt; /* Numbers its last failure; 0: it has no excess. */
 	struct lock_claim *claims;
+	struct lockset failed; /* Failed waits that may still be queued. */
 };
 
 struct lock_owner_ref {
@@ -98,9 +99,10 @@ struct lock_mark {
 struct lock_mark lock_owner_mark(struct files *files,
 				 const struct lock_owner *owner,
 				 const struct store_lock *range);
-/* Empties `told`, unless another request has changed it since the mark. */
-void lock_owner_lose_flock(struct files *files, struct lock_owner *owner,
-			   struct lock_mark mark);
+/* Like lock_owner_note(), unless `told` has changed since the mark. */
+void lock_owner_note_if_unchanged(struct files *files, struct lock_owner *owner,
+				  const struct store_lock *lock,
+				  struct lock_mark mark);
 
 /* Returns the owner that the cluster knows by these numbers, or NULL. */
 struct lock_owner *lock_owner_find_id(struct files *files, uint64_t ino,

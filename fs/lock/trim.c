@@ -1,5 +1,4 @@
-/* Compares doubted owners with the store, and removes the excess; see trim.h.
- */
+/* Unlocks what an owner holds in the store but was not told; see trim.h. */
 #include "fs/lock/trim.h"
 
 #include <errno.h>
@@ -9,7 +8,9 @@
 struct trim_request {
 	struct request base;
 	struct trims *trims;
-	struct lock_owner *owner; /* Of a trim. */
+	struct lock_owner *owner; /* Of a trim or a cancel. */
+	struct lock_claim *claim; /* Waits for this cancel. */
+	struct request *refused;  /* Is answered after this trim, or NULL. */
 	uint64_t doubts;          /* Of settle(): those that it covers. */
 };
 
@@ -24,17 +25,80 @@ static struct trim_request *new_request(struct trims *trims)
 	return t;
 }
 
+void trim_note_failure(struct trims *trims, struct lock_owner *owner,
+		       const struct command *lock)
+{
+	struct lockset_waiter wait = {{.session = lock->session}, lock->seq};
+
+	if (lock->seq != 0 && (lock->flags & COMMAND_LOCK_WAIT) != 0 &&
+	    lock->lock.kind == LOCK_KIND_POSIX &&
+	    lock->lock.type == LOCK_TYPE_SHARED) {
+		mutex_lock(&trims->files->lock);
+		lockset_enqueue(&owner->failed, &wait);
+		mutex_unlock(&trims->files->lock);
+	}
+}
+
+static void cancelled(struct request *r, int status)
+{
+	struct trim_request *t = CONTAINER_OF(r, struct trim_request, base);
+	struct lock_claim *claim = t->claim;
+
+	if (status == 0 || status == -ESTALE) {
+		mutex_lock(&t->trims->files->lock);
+		(void)lockset_cancel(&t->owner->failed, r->proposal.fence,
+				     r->proposal.command.target);
+		DL_DELETE(t->owner->claims, claim);
+		mutex_unlock(&t->trims->files->lock);
+		trim_claim(t->trims, t->owner, claim, claim->r, claim->step);
+	} else {
+		claim->step(claim->r, status == -ETIMEDOUT ? -EROFS : status);
+	}
+	request_free(r);
+}
+
+static void post_cancelled(struct request *r, int status)
+{
+	request_post(r, cancelled, status);
+}
+
+static void cancel(struct trims *trims, struct lock_owner *owner,
+		   struct lock_claim *claim, const struct lockset_waiter *wait)
+{
+	struct trim_request *t = new_request(trims);
+
+	if (t == NULL) {
+		claim->step(claim->r, -ENOMEM);
+		return;
+	}
+	t->owner = owner;
+	t->claim = claim;
+	t->base.proposal.fence = wait->lock.session;
+	t->base.proposal.command = (struct command){.type = COMMAND_LOCK_CANCEL,
+						    .ino = owner->ino,
+						    .target = wait->seq};
+	request_propose(&t->base, post_cancelled);
+}
+
 void trim_claim(struct trims *trims, struct lock_owner *owner,
 		struct lock_claim *claim, struct request *r, request_step step)
 {
-	bool waits;
+	struct lockset_waiter failed = {0};
+	bool waits = false;
 
 	mutex_lock(&trims->files->lock);
-	waits = owner->is_trimming;
-	*claim = (struct lock_claim){.r = r, .resume = waits ? step : NULL};
+	if (owner->failed.n_waiting > 0) {
+		failed = owner->failed.waiting[0];
+	} else {
+		waits = owner->is_trimming;
+	}
+	*claim =
+		(struct lock_claim){.r = r, .step = step, .awaits_trim = waits};
 	DL_APPEND(owner->claims, claim);
 	mutex_unlock(&trims->files->lock);
-	if (!waits) {
+	if (failed.seq != 0) {
+		cancel(trims, owner, claim, &failed);
+	} else if (!waits) {
 		step(r, 0);
 	}
 }
@@ -103,10 +167,10 @@ static bool owns(const struct lock_owner *owner, const struct store_lock *lock)
 
 /* Finds a range to trim now. Ends the doubt if none can appear any more. */
 static bool find_excess(const struct files *files, struct lock_owner *owner,
-			const struct lockset *stored, struct store_lock *out)
-	REQUIRES(files->lock)
+			const struct lockset *stored, uint64_t settled,
+			struct store_lock *out) REQUIRES(files->lock)
 {
-	bool remains = false;
+	bool remains = owner->doubt > settled;
 
 	for (size_t i = 0; i < stored->n_held; i++) {
 		*out = stored->held[i];
@@ -141,10 +205,10 @@ static void trimmed(struct request *r, int status)
 	mutex_lock(&files->lock);
 	t->owner->is_trimming = false;
 	DL_FOREACH (t->owner->claims, claim) {
-		if (claim->resume != NULL) {
-			request_post(claim->r, claim->resume,
+		if (claim->awaits_trim) {
+			claim->awaits_trim = false;
+			request_post(claim->r, claim->step,
 				     is_unanswered ? -EROFS : 0);
-			claim->resume = NULL;
 		}
 	}
 	mutex_unlock(&files->lock);
@@ -155,13 +219,10 @@ static void trimmed(struct request *r, int status)
 	if (status == 0) {
 		t->trims->due_ms = 0;
 	}
+	if (t->refused != NULL) {
+		request_reply(t->refused, t->refused->status);
+	}
 	request_free(r);
-}
-
-static bool is_ready(const struct lock_owner *owner, uint64_t settled)
-{
-	return owner->doubt != 0 && owner->doubt <= settled &&
-	       !owner->is_trimming;
 }
 
 /* Begins a request of the owner and returns it, if it has a range to trim. */
@@ -175,8 +236,9 @@ static struct lock_owner *begin_trim(struct files *files,
 
 	mutex_lock(&files->lock);
 	owner = lock_owner_find_id(files, who->ino, who->id);
-	if (rv == 0 && owner != NULL && is_ready(owner, settled) &&
-	    find_excess(files, owner, &stored, out)) {
+	if (rv == 0 && owner != NULL && owner->doubt != 0 &&
+	    !owner->is_trimming &&
+	    find_excess(files, owner, &stored, settled, out)) {
 		owner->is_trimming = true;
 		owner->requests++;
 	} else {
@@ -187,25 +249,43 @@ static struct lock_owner *begin_trim(struct files *files,
 	return owner;
 }
 
-static void trim(struct trims *trims, const struct lock_identity *who,
-		 uint64_t settled)
+/* Returns true if it has proposed a trim. */
+static bool trim(struct trims *trims, const struct lock_identity *who,
+		 struct request *refused)
 {
 	struct trim_request *t = new_request(trims);
 	struct store_lock lock;
 
 	if (t == NULL) {
-		return;
+		return false;
 	}
-	t->owner = begin_trim(trims->files, who, settled, &lock);
+	t->owner = begin_trim(trims->files, who, trims->settled, &lock);
 	if (t->owner == NULL) {
 		request_free(&t->base);
-		return;
+		return false;
 	}
+	t->refused = refused;
 	t->base.uid = lock.uid;
 	t->base.proposal.fence = lock.session;
 	t->base.proposal.command = (struct command){
 		.type = COMMAND_LOCK, .ino = who->ino, .lock = lock};
+	/* A trim can split a range, which counts against the user's share. */
+	if (lock.has_uid && !shares_is_privileged(trims->shares, lock.uid)) {
+		t->base.proposal.command.flags = COMMAND_BY_USER;
+	}
 	request_propose(&t->base, trimmed);
+	return true;
+}
+
+void trim_and_reply(struct trims *trims, struct request *r, int status)
+{
+	const struct command *c = &r->proposal.command;
+	const struct lock_identity who = {.ino = c->ino, .id = c->lock.owner};
+
+	r->status = status;
+	if (trims->is_paused || !trim(trims, &who, r)) {
+		request_reply(r, status);
+	}
 }
 
 static void settle_done(struct request *r, int status)
@@ -248,7 +328,7 @@ static size_t list_ready(struct files *files, uint64_t settled,
 	for (struct file *f = files->by_ino; f != NULL; f = f->hh.next) {
 		DL_FOREACH (f->lock_owners, owner) {
 			files->has_doubts |= owner->doubt != 0;
-			if (is_ready(owner, settled)) {
+			if (owner->doubt != 0 && owner->doubt <= settled) {
 				check_grow((void **)out, n, &size,
 					   sizeof(**out));
 				(*out)[n++] = (struct lock_identity){
@@ -278,7 +358,7 @@ void trims_tick(struct trims *trims)
 	doubts = files->has_doubts ? files->last_doubt : 0;
 	mutex_unlock(&files->lock);
 	for (size_t i = 0; i < n; i++) {
-		trim(trims, &ready[i], settled);
+		(void)trim(trims, &ready[i], NULL);
 	}
 	free(ready);
 	if (doubts > settled && !trims->is_settling) {

@@ -13,6 +13,10 @@
  * A trim must not undo a later grant. So it spares the ranges that requests in
  * flight have claimed, and a new request waits for a trim in flight.
  *
+ * A failed wait for a shared range stays queued until its cancel is applied,
+ * and its grant would downgrade an exclusive lock that the owner took since. So
+ * a new request first cancels such waits itself.
+ *
  * Thread: any.
  */
 #pragma once
@@ -24,6 +28,7 @@ struct trims {
 	/* Constant; the caller sets them, and zeroes the rest. */
 	struct files *files;
 	struct cleanups *cleanups;
+	const struct shares *shares;
 
 	/* The last daemon's requests have not made their claims yet. */
 	atomic_bool is_paused;
@@ -37,18 +42,29 @@ struct lock_claim {
 	struct lock_claim *prev;
 	struct lock_claim *next;
 	struct request *r;
-	request_step resume; /* Set while it waits for a trim. */
+	request_step step;
+	bool awaits_trim;
 };
 
 /*
  * Claims the range of r's command until trim_unclaim(). Calls step(r, 0) when r
- * may propose it, or step(r, -EROFS) if a trim before it got no answer.
+ * may propose it, or step(r, -EROFS) if a trim or cancel got no answer.
  */
 void trim_claim(struct trims *trims, struct lock_owner *owner,
 		struct lock_claim *claim, struct request *r, request_step step);
 /* Call it after lock_owner_note(). Accepts a zeroed claim. */
 void trim_unclaim(struct trims *trims, struct lock_owner *owner,
 		  struct lock_claim *claim);
+
+/* Call it for a LOCK that was submitted and has no known result. */
+void trim_note_failure(struct trims *trims, struct lock_owner *owner,
+		       const struct command *lock);
+
+/*
+ * Trims one range of the owner that r's command names, without waiting for the
+ * tick. Then replies to r with `status`. Thread: the work queue.
+ */
+void trim_and_reply(struct trims *trims, struct request *r, int status);
 
 /* Thread: the tick. */
 void trims_tick(struct trims *trims);

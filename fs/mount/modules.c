@@ -93,8 +93,9 @@ void fs_init(struct fs *fs, const struct options *options,
 	past_slots_init(&fs->past);
 	fs->past_handle.ops = control_ops_of(fs, STALE_ROOT_INO);
 	cleanups_init(&fs->cleanups, &fs->requests, cancelled_cb, &fs->waiters);
-	fs->trims =
-		(struct trims){.files = &fs->files, .cleanups = &fs->cleanups};
+	fs->trims = (struct trims){.files = &fs->files,
+				   .cleanups = &fs->cleanups,
+				   .shares = &fs->shares};
 	waiters_init(&fs->waiters, &fs->requests, &fs->cleanups);
 	mutex_init(&fs->listings.lock);
 	fs->backups = check_calloc(1, sizeof(*fs->backups));

@@ -31,8 +31,6 @@ struct lock_request {
 	struct waiter waiter; /* Used only with COMMAND_LOCK_WAIT. */
 	struct lock_claim claim;
 	struct lock_mark mark; /* From before the proposal. */
-	uint8_t prior_type;    /* With -o cache; see find_prior_type(). */
-	int undo_status;       /* The error that lock_undone() reports. */
 };
 
 static struct lock_request *lock_of(struct request *r)
@@ -122,8 +120,8 @@ static const char *limit_reason(uint64_t result)
 	}
 }
 
-/* Replies. If the owner's handles were all closed meanwhile, unlocks first. */
-static void lock_reply(struct request *r, enum lock_outcome outcome, int status)
+/* Unlocks if the owner's handles were all closed meanwhile. */
+static void leave_owner(struct request *r, enum lock_outcome outcome)
 {
 	struct fs *fs = fs_of(r);
 	struct lock_identity identity;
@@ -133,6 +131,11 @@ static void lock_reply(struct request *r, enum lock_outcome outcome, int status)
 			   r->proposal.command.session, &identity)) {
 		cleanup_unlock(&fs->cleanups, &identity, true);
 	}
+}
+
+static void lock_reply(struct request *r, enum lock_outcome outcome, int status)
+{
+	leave_owner(r, outcome);
 	if (status == -ENOLCK) {
 		r->reason = limit_reason(r->value);
 	}
@@ -150,13 +153,11 @@ static bool is_outcome_unknown(const struct request *r, int status)
 	       r->proposal.submitted;
 }
 
-/* Records that the program now has `type` on the request's range. */
-static void note(struct request *r, uint8_t type)
+/* Records the request's lock or unlock as done. */
+static void note(struct request *r)
 {
-	struct store_lock range = r->proposal.command.lock;
-
-	range.type = type;
-	lock_owner_note(&fs_of(r)->files, lock_of(r)->owner, &range);
+	lock_owner_note(&fs_of(r)->files, lock_of(r)->owner,
+			&r->proposal.command.lock);
 }
 
 /* On ESTALE the lock was already lost. The unlock reports that and ends it. */
@@ -167,12 +168,12 @@ static void unlock_done(struct request *r, int status)
 		(status == 0 || status == -ESTALE) && is_whole_file(lock);
 
 	if (is_outcome_unknown(r, status)) {
-		note(r, LOCK_TYPE_UNLOCK);
+		note(r);
 		lock_reply(r, LOCK_OUTCOME_UNKNOWN, status);
 		return;
 	}
 	if (status == 0 || released) {
-		note(r, LOCK_TYPE_UNLOCK);
+		note(r);
 	}
 	lock_reply(r, released ? LOCK_OUTCOME_RELEASED : LOCK_OUTCOME_UNCHANGED,
 		   status);
@@ -212,53 +213,56 @@ static void lock_applied(struct request *r)
 	waiter_begin(&fs_of(r)->waiters, &lock_of(r)->waiter);
 }
 
-/* A failed flock(2) upgrade loses the shared lock, unless it was refused. */
+static bool is_downgrade(struct request *r)
+{
+	return lock_of(r)->mark.type == LOCK_TYPE_EXCLUSIVE &&
+	       r->proposal.command.lock.type == LOCK_TYPE_SHARED;
+}
+
+/* A failed downgrade counts as done. A failed flock(2) upgrade unlocks. */
+static void note_failed_conversion(struct request *r)
+{
+	const struct lock_request *lock = lock_of(r);
+	struct store_lock left = r->proposal.command.lock;
+
+	if (left.kind == LOCK_KIND_FLOCK && left.type == LOCK_TYPE_EXCLUSIVE &&
+	    lock->mark.type == LOCK_TYPE_SHARED) {
+		left.type = LOCK_TYPE_UNLOCK;
+	} else if (!is_downgrade(r)) {
+		return;
+	}
+	lock_owner_note_if_unchanged(&fs_of(r)->files, lock->owner, &left,
+				     lock->mark);
+}
+
 static void reply_failed(struct request *r, int status)
 {
-	const struct store_lock *want = &r->proposal.command.lock;
-	const struct lock_request *lock = lock_of(r);
-	const bool is_flock = want->kind == LOCK_KIND_FLOCK;
-	const bool is_upgrade = is_flock && want->type == LOCK_TYPE_EXCLUSIVE &&
-				lock->mark.type == LOCK_TYPE_SHARED;
+	const struct command *c = &r->proposal.command;
 	enum lock_outcome outcome = LOCK_OUTCOME_UNCHANGED;
 
 	if (is_outcome_unknown(r, status)) {
 		outcome = LOCK_OUTCOME_UNKNOWN;
-	} else if (status == -EAGAIN && is_flock) {
+		trim_note_failure(&fs_of(r)->trims, lock_of(r)->owner, c);
+	} else if (status == -EAGAIN && c->lock.kind == LOCK_KIND_FLOCK) {
 		outcome = LOCK_OUTCOME_RELEASED;
 	}
-	if (is_upgrade && outcome != LOCK_OUTCOME_UNCHANGED) {
-		lock_owner_lose_flock(&fs_of(r)->files, lock->owner,
-				      lock->mark);
+	if (outcome != LOCK_OUTCOME_UNCHANGED) {
+		note_failed_conversion(r);
 	}
 	lock_reply(r, outcome, status);
 }
 
 static void reply_granted(struct request *r, int status)
 {
-	note(r, r->proposal.command.lock.type);
+	note(r);
 	lock_reply(r, LOCK_OUTCOME_HELD, status);
 }
 
-/* If this has failed too, a trim follows. */
-static void lock_undone(struct request *r, int status)
+/* Fails a request that the cluster has granted. It reads the database. */
+static void refuse_grant(struct request *r, int status)
 {
-	(void)status;
-	lock_reply(r, LOCK_OUTCOME_UNKNOWN, lock_of(r)->undo_status);
-}
-
-/* Sets the range of a granted lock back to `type`, and fails with `status`. */
-static void lock_undo(struct request *r, uint8_t type, int status)
-{
-	struct command *c = &r->proposal.command;
-
-	lock_of(r)->undo_status = status;
-	r->result_cb = NULL;
-	r->uninterruptible = true;
-	r->proposal.fence = c->session;
-	c->flags = 0;
-	c->lock.type = type;
-	request_propose(r, lock_undone);
+	leave_owner(r, LOCK_OUTCOME_UNKNOWN);
+	trim_and_reply(&fs_of(r)->trims, r, status);
 }
 
 static void sync_contents(struct request *r, int status)
@@ -266,7 +270,7 @@ static void sync_contents(struct request *r, int status)
 	struct fs *fs = fs_of(r);
 
 	if (status != 0) {
-		lock_undo(r, lock_of(r)->prior_type, status);
+		request_post(r, refuse_grant, status);
 		return;
 	}
 	read_view_reset(&fs->files, r->handle);
@@ -281,8 +285,7 @@ static void sync_contents(struct request *r, int status)
  */
 static void lock_granted(struct request *r)
 {
-	if (lock_of(r)->prior_type == LOCK_TYPE_EXCLUSIVE &&
-	    r->proposal.command.lock.type == LOCK_TYPE_SHARED) {
+	if (is_downgrade(r)) {
 		sync_contents(r, 0);
 	} else {
 		fs_await_invalidation(r, sync_contents);
@@ -324,7 +327,7 @@ static void wal_granted(struct request *r, int status)
 	if (rv == 0) {
 		lock_granted(r);
 	} else {
-		lock_undo(r, LOCK_TYPE_UNLOCK, rv == 1 ? -EBUSY : rv);
+		refuse_grant(r, rv == 1 ? -EBUSY : rv);
 	}
 }
 
@@ -377,31 +380,6 @@ static void lock_proposed(struct request *r, int status)
 	lock_end(r, status);
 }
 
-/*
- * Returns the type that undoes the request without releasing an earlier lock of
- * its owner. If that is no single type, a trim has to undo it.
- */
-static uint8_t find_prior_type(struct request *r, uint64_t session)
-{
-	const struct command *c = &r->proposal.command;
-	struct store_lock want = c->lock;
-	struct store_lock held;
-	int rv;
-
-	want.session = session;
-	rv = session == 0 ? 0
-			  : store_lock_find_own(fs_of(r)->store, c->ino, &want,
-						&held);
-	if (rv == 0) {
-		return LOCK_TYPE_UNLOCK;
-	}
-	/* The store may also have what a failed request has left. */
-	return rv == 1 && held.start <= want.start && held.end >= want.end &&
-			       held.type == lock_of(r)->mark.type
-		       ? held.type
-		       : want.type;
-}
-
 static void lock_claimed(struct request *r, int status)
 {
 	struct fs *fs = fs_of(r);
@@ -413,9 +391,6 @@ static void lock_claimed(struct request *r, int status)
 	}
 	lock->mark = lock_owner_mark(&fs->files, lock->owner,
 				     &r->proposal.command.lock);
-	if (fs->options->cache_s > 0) {
-		lock->prior_type = find_prior_type(r, r->proposal.fence);
-	}
 	if (waiter_is_inherited(&lock->waiter)) {
 		waiter_inherit(&fs->waiters, &lock->waiter);
 		lock_proposed(r, 0);

@@ -389,22 +389,6 @@ int store_lock_test(struct store *store, uint64_t ino,
 	return rv;
 }
 
-int store_lock_find_own(struct store *store, uint64_t ino,
-			const struct store_lock *want, struct store_lock *out)
-{
-	struct lockset set;
-	int rv = store_lock_read(store, ino, &set);
-
-	for (size_t i = 0; rv == 0 && i < set.n_held; i++) {
-		*out = set.held[i];
-		rv = out->session == want->session &&
-		     out->owner == want->owner && out->kind == want->kind &&
-		     out->start <= want->end && want->start <= out->end;
-	}
-	lockset_fini(&set);
-	return rv;
-}
-
 int store_lock_held_by_others(struct store *store, uint64_t ino,
 			      const struct store_lock *range)
 {

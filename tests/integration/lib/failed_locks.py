@@ -26,7 +26,7 @@ TYPES = {"s": "shared", "x": "exclusive", "-": "unlock"}
 WHOLE = [("", ["x"], "", "-"), ("", ["s"], "", "-"), ("", ["x"], "x", "x"),
          ("", ["x"], "s", "s"), ("x", ["x"], "", "x"), ("s", ["s"], "", "s"),
          ("x", ["-"], "", "-"), ("", ["x", "x"], "", "-")]
-FLOCK = [("s", ["x"], "", "-")]
+FLOCK = [("s", ["x"], "", "-"), ("x", ["s"], "", "s")]
 RANGES = [("-s-x-", ["xxxxx"], "", "-s-x-"), ("s", ["x"], "", "s"),
           ("sss", [" x"], "", "sss"), ("s", [" xx", "  xx"], "", "s---"),
           ("s", ["xxxx"], "  x", "s-x-"), ("xxx", [" -"], "", "x-x")]
@@ -79,11 +79,35 @@ def lock_until_killed(fd):
     locks.lock(fd, "flock", "exclusive")
 
 
+def refuse_after_grant():
+    """The lock of a WAL index is refused while another node shares it."""
+    def refuse():
+        try:
+            locks.lock(here, "posix", "shared", False, 128, 1)
+        except OSError as error:
+            assert error.errno == errno.EBUSY, error
+        else:
+            raise AssertionError("two nodes use the WAL index")
+
+    there = locks.opened(f"{sys.argv[2]}/db-shm")
+    locks.lock(there, "posix", "shared", False, 128, 1)
+    here = locks.opened(f"{sys.argv[1]}/db-shm")
+    refuse()
+    assert not locks.is_busy(there, "posix", "exclusive", 128, 1), "it is held"
+    for fd in there, here:
+        locks.lock(fd, "posix", "shared", False, 128, 2)
+    refuse()
+    assert locks.is_busy(there, "posix", "exclusive", 128, 1), "it was lost"
+    os.close(here)
+    os.close(there)
+
+
 def main():
+    refuse_after_grant()
     n = 1 if "few" in sys.argv[5:] else None
     rows = [(kind, wait, steps) for kind in ("flock", "posix", "ofd")
             for wait in (False, True)
-            for steps in WHOLE[:n] + (FLOCK if kind == "flock" else RANGES[:n])]
+            for steps in WHOLE[:n] + (FLOCK if kind == "flock" else RANGES)[:n]]
     cases = [Case(number, *row) for number, row in enumerate(rows)]
     killed = Case("killed", "flock", True, ("", [], "", "-"))
     cases.append(killed)

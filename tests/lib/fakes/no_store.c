@@ -201,12 +201,6 @@ int store_lock_read(struct store *store, uint64_t ino, struct lockset *out)
 	return 0;
 }
 
-int store_lock_find_own(struct store *store, uint64_t ino,
-			const struct store_lock *want, struct store_lock *out)
-{
-	return store_lock_test(store, ino, want, out);
-}
-
 int store_lock_is_waiting(struct store *store, uint64_t ino, uint64_t session,
 			  uint64_t seq)
 {

@@ -278,6 +278,24 @@ TEST(a_renewed_owner_has_a_new_id_and_no_locks, REQUEST_FIXTURE)
 	assert_int_equal(unlocked_n, 0);
 }
 
+TEST(an_owner_with_too_many_ranges_is_not_trimmed, REQUEST_FIXTURE)
+{
+	struct handle *handle = open_file(f);
+	struct files *files = &f->fs->files;
+	struct lock_owner *owner =
+		lock_owner_begin(files, handle, OWNER, POSIX);
+	struct store_lock range = {.type = LOCK_TYPE_SHARED};
+
+	for (uint64_t i = 0; i <= LOCKSET_WEIGHT_MAX; i++) {
+		range.start = range.end = 2 * i;
+		lock_owner_note(files, owner, &range);
+	}
+	end(f, owner, LOCK_OUTCOME_UNKNOWN, SESSION);
+	assert_int_equal(owner->told.n_held, 0);
+	assert_int_equal(owner->doubt, 0);
+	release_handle(f->fs, handle);
+}
+
 TEST(an_unknown_owner_has_no_identity, REQUEST_FIXTURE)
 {
 	struct handle *handle = open_file(f);

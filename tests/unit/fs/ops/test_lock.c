@@ -640,6 +640,18 @@ static void fail_after_grant(struct fuse_fake *f, struct open_file *holder)
 	assert_int_equal(fuse_fake_wait_other(f, 0), ETIMEDOUT);
 }
 
+/* Lets the waiting request fail, but leaves it in the queue. */
+static void fail_without_cancel(struct fuse_fake *f)
+{
+	struct waiter *waiter;
+
+	mutex_lock(&f->fs->waiters.lock);
+	waiter = f->fs->waiters.by_id;
+	mutex_unlock(&f->fs->waiters.lock);
+	waiters_cancelled(&f->fs->waiters, waiter->id, -EROFS, false);
+	assert_int_equal(fuse_fake_wait_other(f, 0), ETIMEDOUT);
+}
+
 static void await_trims(struct fuse_fake *f)
 {
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
@@ -704,22 +716,37 @@ TEST(a_grant_after_an_unlock_is_taken_back, FUSE_FAKE)
 {
 	struct open_file a;
 	struct open_file b;
-	struct waiter *waiter;
 
 	(void)fuse_fake_file(f, "k", "v");
 	a = open_as(f, "k", 1, O_RDWR);
 	b = open_as(f, "k", 2, O_RDWR);
 	assert_int_equal(do_flock(f, &a, LOCK_EX), 0);
 	wait_for_lock(f, 0, &b, LOCK_EX);
-	mutex_lock(&f->fs->waiters.lock);
-	waiter = f->fs->waiters.by_id;
-	mutex_unlock(&f->fs->waiters.lock);
-	waiters_cancelled(&f->fs->waiters, waiter->id, -EROFS, false);
-	assert_int_equal(fuse_fake_wait_other(f, 0), ETIMEDOUT);
+	fail_without_cancel(f);
 	assert_int_equal(do_flock(f, &b, LOCK_UN), 0);
 	assert_int_equal(do_flock(f, &a, LOCK_UN), 0);
 	await_trims(f);
 	assert_int_equal(store_locks_held(f->fs->store), 0);
+	close_file(f, &a);
+	close_file(f, &b);
+}
+
+TEST(a_failed_shared_wait_does_not_downgrade_a_later_lock, FUSE_FAKE)
+{
+	struct flock lock = range(F_RDLCK, 0, 2);
+	struct open_file a;
+	struct open_file b;
+
+	(void)fuse_fake_file(f, "k", "v");
+	a = open_as(f, "k", 1, O_RDWR);
+	b = open_as(f, "k", 2, O_RDWR);
+	assert_int_equal(set_range(f, &a, F_WRLCK, 0, 1), 0);
+	fs_op_setlk(fuse_fake_other(f, 0), b.ino, &b.fi, &lock, 1);
+	(void)fuse_fake_file(f, "queued", "v");
+	fail_without_cancel(f);
+	assert_int_equal(set_range(f, &b, F_WRLCK, 1, 1), 0);
+	assert_int_equal(set_range(f, &a, F_UNLCK, 0, 1), 0);
+	assert_int_equal(set_range(f, &a, F_RDLCK, 1, 1), EAGAIN);
 	close_file(f, &a);
 	close_file(f, &b);
 }

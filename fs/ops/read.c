@@ -156,7 +156,7 @@ static int lookup_in_store(struct request *r, struct inode *inode)
 /* Fails the call, but lets the kernel keep the name; see failed_walks.h. */
 static void lookup_fail_later(struct request *r, int status)
 {
-	struct inode inode;
+	struct inode inode = {0};
 
 	(void)retries_end(&r->requests->retries, r->tid);
 	if (lookup_in_store(r, &inode) != 0) {

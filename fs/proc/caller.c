@@ -515,7 +515,7 @@ bool caller_is_modifying(pid_t tid)
 {
 	struct caller_syscall call;
 
-	return find_syscall(tid, false, &call) && is_modifying(&call);
+	return find_syscall(tid, true, &call) && is_modifying(&call);
 }
 
 bool caller_is_opening(pid_t tid)

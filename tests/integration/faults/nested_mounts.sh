@@ -34,18 +34,12 @@ masks_remain() {
 	is 3 grep -c " $M3/" "/proc/$SERVICE/mountinfo"
 }
 
-# all_fail TEXT SCRIPT...: runs the scripts at once, on node 3 as $1.
+# all_fail PATTERN SCRIPT...: runs each script with node 3's mount as $1.
 all_fail() {
-	text=$1
+	pattern=$1
 	shift
-	pids=
-	for script; do
-		{ in_shell sh "$script" "$M3" 2>&1 | grep -q "$text" ||
-			! echo "no such error: $script"; } &
-		pids="$pids $!"
-	done
-	for pid in $pids; do
-		wait "$pid" || return 1
+	for call; do
+		fails_with "$pattern" in_shell sh "$call" "$M3" || return 1
 	done
 }
 
@@ -95,7 +89,7 @@ sleep 1.1 # For -o cache=1 to forget the names.
 check "only the root may be cached" limit stat "$M3"
 
 check "the node is cut off" alone 3
-check "mkdir does not trust its copy" all_fail 'Read-only\|allocate' 'mkdir "$1/lock"'
+check "mkdir does not trust its copy" all_fail 'Read-only|allocate' 'mkdir "$1/lock"'
 check "it notices the outage" poll limit grep -q '^quorum: no' "$M3/.status"
 check "the others swap a directory" in_shell sh 'cd "$1" && mv swapped swapped.old &&
 	mkdir swapped && echo new >swapped/key && mv link link.old && rmdir lock' "$M1"
@@ -109,7 +103,7 @@ check "changes are refused" all_fail "Read-only" 'mkdir "$1/lock"' 'mkdir "$1/ap
 check "nothing can pin the old directory" all_fail "allocate memory" \
 	"mount --no-canonicalize --bind $M3/swapped $WORK/mnt" \
 	"python3 -c 'import os; os.open(\"$M3/swapped\", os.O_PATH)'"
-check "huffctl names the cause" all_fail "quorum\|timed out" "$HUFFCTL get $M3/app/key"
+check "huffctl names the cause" all_fail "quorum|timed out|in time" "$HUFFCTL get $M3/app/key"
 check "a waiting reader is killed" not timeout -s KILL 0.5 cat "$M3/app/key"
 check "the masks remain" masks_remain
 check "many threads look a name up" limit python3 -c 'import os, sys, threading

@@ -231,6 +231,7 @@ static void set_options(struct db *db, const struct db_config *config)
 	 */
 	rocksdb_options_set_write_buffer_size(
 		o, MIN(config->buffer_bytes, (size_t)FLUSH_RETRY_BYTES));
+	rocksdb_options_set_max_write_buffer_number(o, 2); /* db_flush() */
 	rocksdb_options_set_memtable_whole_key_filtering(o, 1);
 	rocksdb_options_set_max_open_files(o, OPEN_FILES_MAX);
 	rocksdb_options_set_max_background_jobs(o, BACKGROUND_JOBS);
@@ -454,6 +455,21 @@ int db_open(struct db **out, const struct db_config *config, struct err *err)
 	return 0;
 }
 
+/* Returns an integer property, or 0 if RocksDB does not provide it. */
+static uint64_t property(struct db *db, const char *name)
+{
+	uint64_t value = 0;
+
+	(void)rocksdb_property_int(db->db, name, &value);
+	return value;
+}
+
+static bool has_unflushed(struct db *db)
+{
+	return property(db, "rocksdb.num-entries-active-mem-table") > 0 ||
+	       property(db, "rocksdb.num-entries-imm-mem-tables") > 0;
+}
+
 static bool flush_would_fit(struct db *db)
 {
 	uint64_t bytes;
@@ -463,10 +479,10 @@ static bool flush_would_fit(struct db *db)
 }
 
 /*
- * RocksDB flushes when it closes, but not after it has run out of space, even
- * if it has recovered since. This waits for a recovery that can be expected.
+ * RocksDB's own flush at a close is unreliable after it has run out of space;
+ * see db_flush(). This also waits for a recovery that can be expected.
  */
-static void flush_after_failure(struct db *db)
+static void flush_before_close(struct db *db)
 {
 	const struct timespec pause = {.tv_nsec = RECOVERY_POLL_MS * 1000000L};
 	int polls = RECOVERY_MS / RECOVERY_POLL_MS;
@@ -491,8 +507,8 @@ void db_close(struct db *db)
 		return;
 	}
 	if (db->db != NULL) {
-		if (db->mode == DB_READ_WRITE && db_log_failures(db) > 0) {
-			flush_after_failure(db);
+		if (db->mode == DB_READ_WRITE && has_unflushed(db)) {
+			flush_before_close(db);
 		}
 		rocksdb_close(db->db);
 	}
@@ -751,26 +767,27 @@ int db_write(struct db *db, const struct db_batch *batch, struct err *err)
 
 /* ---- Disk ------------------------------------------------------------ */
 
-/* Returns an integer property, or 0 if RocksDB does not provide it. */
-static uint64_t property(struct db *db, const char *name)
-{
-	uint64_t value = 0;
-
-	(void)rocksdb_property_int(db->db, name, &value);
-	return value;
-}
-
 uint64_t db_unflushed_bytes(struct db *db)
 {
 	return property(db, "rocksdb.cur-size-all-mem-tables");
 }
 
+/*
+ * Once RocksDB 7.8 has recovered from a full disk, its flushes report success
+ * without waiting: ErrorHandler::ClearBGError() leaves it marked as stopped.
+ * With only two memtables, a second flush cannot begin until the first has
+ * ended.
+ */
 int db_flush(struct db *db, struct err *err)
 {
 	rocksdb_flushoptions_t *options = rocksdb_flushoptions_create();
 	char *message = NULL;
 
 	rocksdb_flush(db->db, options, &message);
+	if (message == NULL &&
+	    property(db, "rocksdb.num-immutable-mem-table") > 0) {
+		rocksdb_flush(db->db, options, &message);
+	}
 	rocksdb_flushoptions_destroy(options);
 	return convert_error(db, message, err);
 }
@@ -778,9 +795,13 @@ int db_flush(struct db *db, struct err *err)
 int db_checkpoint(struct db *db, const char *dir, struct err *err)
 {
 	char *message = NULL;
-	rocksdb_checkpoint_t *checkpoint =
-		rocksdb_checkpoint_object_create(db->db, &message);
+	rocksdb_checkpoint_t *checkpoint;
+	int rv = db_flush(db, err); /* The checkpoint's own may not wait. */
 
+	if (rv != 0) {
+		return rv;
+	}
+	checkpoint = rocksdb_checkpoint_object_create(db->db, &message);
 	if (message == NULL) {
 		rocksdb_checkpoint_create(checkpoint, dir, 0, &message);
 		rocksdb_checkpoint_object_destroy(checkpoint);

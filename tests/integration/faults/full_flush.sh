@@ -102,7 +102,11 @@ rm "$SLOWSYNC"
 check "rm succeeds" wait "$RM"
 check ".health is ok at the end" poll holds "$MNT/.health" ok
 check "the key is written again" poll in_shell sh 'echo v3 >"$1"' "$MNT/key"
+# A flush that is only begun would be too late.
+printf /db-1/ >"$SLOWSYNC"
+(sleep 1 && rm "$SLOWSYNC") &
 check "a stop after that recovery flushes" stops_flushed
+wait "$!"
 
 # RocksDB refuses to flush until it has noticed the space, after some seconds.
 check "the node starts a last time" start_node --request-timeout 300s

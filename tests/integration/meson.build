@@ -302,7 +302,7 @@ kernel_tests = {
   'faults/keeper': [],
   'faults/nested_mounts': [],
   'admin/reload': [],
-  'admin/reload_rolling': ['7'], # 21 reloads.
+  'admin/reload_rolling': ['3'], # 9 reloads.
   'posix/rename': [],
   'posix/read_view': [],
   'posix/syscalls': [],

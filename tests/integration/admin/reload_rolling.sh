@@ -24,7 +24,7 @@ NODE_OPTIONS="$RELAXED_OPTIONS --keep-mount
 	--request-timeout $((30 * TIME_FACTOR))s --session-timeout $((60 * TIME_FACTOR))s"
 # On an emulated machine, busy loops would leave the daemons no time to start.
 REST=:
-[ "$TIME_FACTOR" = 1 ] || REST="sleep $TIME_FACTOR"
+[ "$TIME_FACTOR" = 1 ] || REST="sleep $((2 * TIME_FACTOR))"
 JOBS=
 export WORK
 

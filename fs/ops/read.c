@@ -159,7 +159,9 @@ static void lookup_fail_later(struct request *r, int status)
 	struct inode inode = {0};
 
 	(void)retries_end(&r->requests->retries, r->tid);
-	if (lookup_in_store(r, &inode) != 0) {
+	/* The mount of a failed node is about to die. */
+	if (node_state(fs_of(r)->node) == NODE_FAILED ||
+	    lookup_in_store(r, &inode) != 0) {
 		request_reply(r, status);
 		return;
 	}

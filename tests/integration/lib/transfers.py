@@ -44,6 +44,11 @@ class Mount:
             self.bank = os.open(f"{path}/bank", os.O_PATH)
         except FileNotFoundError:
             raise OSError(errno.ENOTCONN, "not mounted") from None
+        except OSError as error:
+            if error.errno != errno.ENOMEM:
+                raise
+            # See "Nested mounts" in docs/kernel.md.
+            raise OSError(errno.ETIMEDOUT, "no quorum") from None
 
     def __enter__(self):
         return self

@@ -138,6 +138,15 @@ class Client:
         self.count += 1
         return f"{self.number}.{self.count}"
 
+    def open_path(self):
+        try:
+            return os.open(self.dir, os.O_PATH | os.O_DIRECTORY)
+        except OSError as error:
+            if error.errno != errno.ENOMEM:
+                raise
+            # See "Nested mounts" in docs/kernel.md.
+            raise OSError(errno.ETIMEDOUT, "no quorum") from None
+
     def open_folder(self):
         """Opens the directory. Calls are relative to the descriptor, so that
         they never reach the directory below a mount that has gone."""
@@ -145,7 +154,7 @@ class Client:
             os.close(self.folder)
             self.folder = None
         try:
-            folder = self.call(os.open, self.dir, os.O_PATH | os.O_DIRECTORY)
+            folder = self.call(self.open_path)
             try:
                 self.call(os.stat, folder)
                 self.folder = folder

@@ -22,29 +22,30 @@ cd "$top"
 export CI=true
 RECORDS=build/long
 
-# Each part's name, its minutes on two idle cores, and its subject. Split a part
-# that needs more than 30. Most parts are the meson suite of that name.
-PARTS='quick            5 the quick tests
-posix           10 system calls and common programs
-cluster         10 membership, snapshots and failover
-faults          10 crashes, partitions and bad disks
-chaos           10 linearizability under random faults
-admin           10 backups, reloads and huffctl
-history         10 history, import and revert
-upgrades        10 upgrades from every release
-seeds           10 new seeds for the simulator
-bench           10 a short run of each benchmark
-kernel-bullseye 10 Linux 5.10, of Debian 11
-kernel-bookworm 10 Linux 6.1, of Debian 12
-kernel-trixie   10 Linux 6.12, of Debian 13
-package-bookworm 10 the packages on Debian 12
-package-trixie  10 the packages on Debian 13
-archive         10 the archive, its units and image
-archive-arm64   10 the archive for arm64, emulated
-asan            10 ASan and UBSan
-tsan            10 TSan
-clang           10 a clang build, and all lints
-fuzzing         10 a minute of fuzzing'
+# Each part's name, its minutes on two cores ("?": not measured), and its subject.
+# Most were measured beside another part, so an idle machine needs less. Split a
+# part that needs more than 30. Most parts are the meson suite of that name.
+PARTS='quick      6 the quick tests
+posix             ? system calls and common programs
+cluster           ? membership, snapshots and failover
+faults           19 crashes, partitions and bad disks
+chaos            20 linearizability under random faults
+admin             ? backups, reloads and huffctl
+history          25 history, import and revert
+upgrades         11 upgrades from every release
+seeds             ? new seeds for the simulator
+bench             ? a short run of each benchmark
+kernel-bullseye  22 Linux 5.10, of Debian 11
+kernel-bookworm   ? Linux 6.1, of Debian 12
+kernel-trixie    18 Linux 6.12, of Debian 13
+package-bookworm  7 the packages on Debian 12
+package-trixie    7 the packages on Debian 13
+archive          13 the archive, its units and image
+archive-arm64     4 the archive for arm64, emulated
+asan              ? ASan and UBSan
+tsan              ? TSan
+clang             ? a clang build, and all lints
+fuzzing           ? a minute of fuzzing'
 mapfile -t NAMES < <(cut -d ' ' -f 1 <<<"$PARTS")
 
 # Quick integration tests to repeat under a sanitizer: ASan for those that parse

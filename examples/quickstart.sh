@@ -88,7 +88,7 @@ stop_cluster() {
 
 build() {
 	[ -f build/build.ninja ] || meson setup build || return
-	meson compile -C build fs/huffleraft cluster/huffctl
+	meson compile -C build fs/huffleraft fs/huffctl
 }
 
 address_of() {

@@ -43,7 +43,7 @@ configure() {
 # from which the linker took a member, those that libraries.sh has rebuilt, and
 # uthash, which is a header.
 linked_packages() {
-	grep -ho '^/[^ (]*\.a' /build/fs/huffleraft.map /build/cluster/huffctl.map |
+	grep -ho '^/[^ (]*\.a' /build/fs/huffleraft.map /build/fs/huffctl.map |
 		grep -v ^/opt/static/ | sort -u | xargs realpath |
 		xargs dpkg-query --search >/owners
 	sed 's/: .*//' /owners

@@ -82,7 +82,7 @@ done
 doing="building"
 "$top/tests/lib/configure.sh" "$build"
 meson compile -C "$build"
-export HUFFCTL=$build/cluster/huffctl HUFFLERAFT=$build/fs/huffleraft
+export HUFFCTL=$build/fs/huffctl HUFFLERAFT=$build/fs/huffleraft
 export TOOLS=$build/tests/tools
 export CI=true # A test that cannot run counts as failed.
 

@@ -27,12 +27,12 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "fs/config/reload_socket.h"
 #include "fs/daemon/log_sink.h"
 #include "fs/daemon/reload.h"
 #include "fs/mount/keeper_link.h"
 #include "fs/mount/mountpoint.h"
 #include "store/base/check.h"
-#include "store/base/reload_socket.h"
 #include "store/base/thread.h"
 
 enum {

@@ -7,7 +7,7 @@
 #include <sys/sysmacros.h>
 
 #include "fs/config/mount_options.h"
-#include "store/base/mount_table.h"
+#include "fs/proc/mount_table.h"
 
 dev_t mountinfo_device(const char *path)
 {

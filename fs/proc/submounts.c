@@ -8,7 +8,7 @@
 #include <poll.h>
 #include <unistd.h>
 
-#include "store/base/mount_table.h"
+#include "fs/proc/mount_table.h"
 
 static bool has_child(const struct mount_table *table, unsigned long id)
 {

@@ -38,7 +38,7 @@ while reload.poll() is None:
     os.write(fd, b"line\n")
     longest = max(longest, time.monotonic() - start)
 print(round(longest * 1000))
-sys.exit(reload.returncode)' "$WORK/m$1/log" "$build/cluster/huffctl" reload "$(pid_of "$1")"
+sys.exit(reload.returncode)' "$WORK/m$1/log" "$build/fs/huffctl" reload "$(pid_of "$1")"
 }
 
 # print_pauses ROLE

@@ -18,7 +18,7 @@ files=${3:-10000}
 # measure COMMAND ARGUMENT...: appends huffctl's milliseconds to $WORK/COMMAND.
 measure() {
 	begin=$(now_ms)
-	"$build/cluster/huffctl" "$@" >"$OUTPUT" 2>&1 || fail "$1 fails"
+	"$build/fs/huffctl" "$@" >"$OUTPUT" 2>&1 || fail "$1 fails"
 	echo $(($(now_ms) - begin)) >>"$WORK/$1"
 }
 

@@ -6,11 +6,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/huffctl/online/diagnose.h"
-#include "cluster/huffctl/online/report.h"
-#include "cluster/huffctl/online/table.h"
 #include "fs/control/health.h"
 #include "fs/control/status.h"
+#include "fs/huffctl/online/diagnose.h"
+#include "fs/huffctl/online/report.h"
+#include "fs/huffctl/online/table.h"
 #include "store/base/check.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -3,7 +3,7 @@
 # Enforces the direction of includes; docs/architecture.md describes the layers.
 #
 # - A folder includes only itself and the folders after it in LAYERS.
-# - The folders of huffctl may also include the headers in cluster/huffctl.
+# - The folders of huffctl may also include the headers in fs/huffctl.
 # - A private header (*_i.h) stays in its folder.
 # - Only fs/ uses libfuse, only cluster/ libuv and libraft, and only store/db/
 #   RocksDB.
@@ -16,10 +16,10 @@
 LAYERS='
 packaging
 fs/daemon fs/mount fs/control_ops fs/ops fs/lock fs/inotify fs/cache fs/file
-fs/request fs/saved fs/control fs/config fs/proc
-cluster/api cluster cluster/huffctl cluster/huffctl/setup
-cluster/huffctl/history cluster/huffctl/import cluster/huffctl/online
-cluster/huffctl/offline cluster/node cluster/quarantine
+fs/request fs/saved fs/control
+fs/huffctl fs/huffctl/setup fs/huffctl/history fs/huffctl/import
+fs/huffctl/online fs/huffctl/offline fs/config fs/proc
+cluster/api cluster cluster/node cluster/quarantine
 cluster/membership cluster/snapshot cluster/replica cluster/client cluster/raft
 cluster/watch cluster/net cluster/log cluster/disk cluster/loop
 store/backup store/fsck store/history store store/fsm store/state store/format
@@ -45,8 +45,8 @@ violations() {
 		return $2 ~ /_i\.h$/ && folder($1) != folder($2)
 	}
 	function needs_node() {
-		if ($1 ~ /^cluster\/huffctl\//)
-			return $2 !~ /^(store|cluster\/(huffctl|log|disk))\// &&
+		if ($1 ~ /^fs\/huffctl\//)
+			return $2 !~ /^(store|fs\/(huffctl|config|proc)|cluster\/(log|disk))\// &&
 			    $2 !~ /^cluster\/net\/(address|token)\.h$/
 		if ($1 ~ /^cluster\/net\/wire\./)
 			return $2 !~ /^(store\/base\/|store\/format\/entry|cluster\/net\/wire)/
@@ -60,7 +60,7 @@ violations() {
 		if (!from) return "but its folder is not in LAYERS"
 		if ($2 ~ /^(tests|examples)\//) return "which is not part of the product"
 		if (!to || $2 == "store/store.h" && $1 ~ /^store\//) return ""
-		if (folder($2) == "cluster/huffctl" && $1 ~ /^cluster\/huffctl\//)
+		if (folder($2) == "fs/huffctl" && $1 ~ /^fs\/huffctl\//)
 			return ""
 		if (to < from) return "a higher layer"
 		if (private()) return "a private header"
@@ -145,9 +145,9 @@ test_violations() {
 		'cluster/log/x.c store/state/store_i.h' \
 		'fs/daemon/x.c fs/ops/context.h' 'fs/ops/x.c tests/lib/x.h' \
 		'cluster/net/wire.c store/store.h' \
-		'cluster/huffctl/offline/x.c cluster/huffctl/online/x.h' \
-		'cluster/node/x.c cluster/huffctl/x.h' \
-		'cluster/huffctl/main.c cluster/node/node.h'; do
+		'fs/huffctl/offline/x.c fs/huffctl/online/x.h' \
+		'cluster/node/x.c fs/huffctl/x.h' \
+		'fs/huffctl/main.c cluster/node/node.h'; do
 		[ -n "$(echo "$pair" | violations)" ] ||
 			fail "forbidden, but accepted: $pair"
 	done
@@ -157,8 +157,8 @@ test_violations() {
 		'store/state/x.c store/store.h' 'store/x.c store/state/store_i.h' \
 		'tests/unit/x.c uv.h' 'cluster/node/x.c cluster/node/node_i.h' \
 		'fs/mount/x.c fs/ops/context.h' 'cluster/net/wire.c stdint.h' \
-		'cluster/huffctl/online/x.c cluster/huffctl/x.h' \
-		'cluster/huffctl/main.c store/fsck/fsck.h'; do
+		'fs/huffctl/online/x.c fs/huffctl/x.h' \
+		'fs/huffctl/main.c store/fsck/fsck.h'; do
 		[ -z "$(echo "$pair" | violations)" ] ||
 			fail "allowed, but refused: $pair"
 	done

@@ -278,7 +278,7 @@ class Import(Tar):
         return isinstance(system, Huffleraft)
 
     def command(self, system, settings, target):
-        return [settings.build / "cluster/huffctl", "import", system.directory / "tree", target]
+        return [settings.build / "fs/huffctl", "import", system.directory / "tree", target]
 
 
 class GitStatus(Command):

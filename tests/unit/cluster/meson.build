@@ -145,13 +145,6 @@ unit_tests += {
     'deps': [cluster_dep],
     'wrap': ['fdatasync', 'pread64', 'pwrite64'],
   },
-  'cluster/huffctl/online/deadline': {'deps': [report_dep]},
-  'cluster/huffctl/online/report': {'deps': [report_dep]},
-  'cluster/huffctl/setup/invitation': {'deps': [report_dep]},
-  'cluster/huffctl/main': {
-    'deps': [cluster_dep],
-    'programs': {'HUFFCTL': huffctl},
-  },
   'cluster/log/log': {
     'deps': [logs_dep],
     'wrap': ['disk_free_bytes', 'pread64'],

@@ -96,6 +96,13 @@ unit_tests += {
     'deps': [fake_dep, fs_dep, cluster_dep],
     'wrap': ['clock_ms', 'caller_may_use_offset'],
   },
+  'fs/huffctl/online/deadline': {'deps': [report_dep]},
+  'fs/huffctl/online/report': {'deps': [report_dep]},
+  'fs/huffctl/setup/invitation': {'deps': [report_dep]},
+  'fs/huffctl/main': {
+    'deps': [cluster_dep],
+    'programs': {'HUFFCTL': huffctl},
+  },
   'fs/inotify/known': {'deps': [fs_dep], 'wrap': ['clock_ms', 'cond_wait_until']},
   'fs/lock/cleanup': {
     'deps': [requests_dep, fs_dep, no_store_dep],

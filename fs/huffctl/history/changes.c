@@ -1,0 +1,327 @@
+/*
+ * A save shows only at its oldest event, which is read last. Changes therefore
+ * wait in a window, where older ones can still rewrite them. Editors save the
+ * file F in two ways:
+ *
+ *   create T, write T, rename T to F             sed -i, rsync
+ *   rename F to B, create F, write F, delete B   vim, emacs
+ *
+ * A save that outlasts the window appears as its single steps.
+ */
+#include "fs/huffctl/history/changes.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include <utlist.h>
+
+#include "fs/huffctl/history/past.h"
+#include "fs/huffctl/online/control.h"
+#include "fs/huffctl/online/path.h"
+#include "store/base/check.h"
+#include "store/format/event_line.h"
+
+#define WINDOW_NS INT64_C(5000000000)
+
+enum {
+	WINDOW_MAX = 1024,
+	/* The fields before the line of .watch. */
+	FIELD_TIME = 0,
+	FIELD_NODE,
+	FIELD_UID,
+	FIELD_TYPE,
+	FIELD_FIRST,
+	FIELD_LAST,
+	FIELDS,
+	FIELD_MAX = 21, /* Bytes, with the space. */
+};
+
+static bool is_selected(const struct changes *changes, enum event_op op,
+			const char *path)
+{
+	const struct event event = {
+		.op = op, .path = path, .path_len = strlen(path)};
+
+	return event_affects(&event, changes->path, strlen(changes->path));
+}
+
+/* ---- Recognising saves -------------------------------------------------- */
+
+/* Times go backwards when a leader with a wrong clock takes over. */
+static bool is_near(const struct change *a, const struct change *b)
+{
+	return imaxabs(a->time_ns - b->time_ns) < WINDOW_NS;
+}
+
+static bool is_from(const struct change *c, const char *path)
+{
+	return c->from != NULL && strcmp(c->from, path) == 0;
+}
+
+/* Returns the change of `path` after `start`, if it may be of the same save. */
+static struct change *follow(const struct changes *changes,
+			     const struct change *start, const char *path)
+{
+	for (const struct change *c = start; c != changes->window;
+	     c = c->prev) {
+		struct change *newer = c->prev;
+
+		if (!newer->is_hidden &&
+		    (strcmp(newer->path, path) == 0 || is_from(newer, path))) {
+			const bool is_related =
+				newer->uid == start->uid &&
+				strcmp(newer->node, start->node) == 0 &&
+				is_near(newer, start);
+
+			return is_related ? newer : NULL;
+		}
+	}
+	return NULL;
+}
+
+static bool is_in_place(const struct change *c)
+{
+	return c != NULL && c->from == NULL &&
+	       (c->op == EVENT_MODIFY || c->op == EVENT_ATTRIB);
+}
+
+/* Hides the changes of one path from `first` up to, but without, `end`. */
+static void hide(const struct changes *changes, struct change *first,
+		 const struct change *end)
+{
+	for (struct change *c = first; c != end;
+	     c = follow(changes, c, first->path)) {
+		c->is_hidden = true;
+	}
+}
+
+static void forget_origin(struct change *c)
+{
+	free(c->from);
+	c->from = NULL;
+}
+
+/* Hides a new file if it goes on to replace another. */
+static void fold_temporary(const struct changes *changes,
+			   struct change *creation)
+{
+	struct change *c = creation;
+
+	do {
+		c = follow(changes, c, creation->path);
+	} while (is_in_place(c));
+	if (c != NULL && c->op == EVENT_MODIFY && is_from(c, creation->path)) {
+		hide(changes, creation, c);
+		forget_origin(c);
+	}
+}
+
+static bool is_backup_name(const struct change *rename)
+{
+	const size_t len = strlen(rename->from);
+
+	return strncmp(rename->path, rename->from, len) == 0 &&
+	       strcmp(rename->path + len, "~") == 0;
+}
+
+/* Joins the steps of a save that begins by renaming the file to a backup. */
+static void fold_backup(const struct changes *changes, struct change *rename)
+{
+	struct change *first = follow(changes, rename, rename->from);
+	struct change *removal = follow(changes, rename, rename->path);
+	struct change *last = first;
+	struct change *c;
+
+	if (first == NULL || first->type != 'f' ||
+	    (first->op != EVENT_CREATE && first->op != EVENT_MOVED_TO)) {
+		return;
+	}
+	if (removal != NULL && (removal->op != EVENT_DELETE ||
+				removal->revision <= first->revision)) {
+		removal = NULL;
+	}
+	if (removal == NULL && !is_backup_name(rename)) {
+		return;
+	}
+	/* An editor that keeps the backup sets the new file's mode last. */
+	while (is_in_place(c = follow(changes, last, first->path)) &&
+	       (removal != NULL ? c->revision < removal->revision
+				: last->op != EVENT_ATTRIB)) {
+		last = c;
+	}
+	hide(changes, first, last);
+	last->op = EVENT_MODIFY;
+	last->before = rename->before;
+	last->is_save = true;
+	forget_origin(rename);
+	if (rename->op == EVENT_MOVED_TO) {
+		rename->op = EVENT_CREATE;
+		if (removal != NULL) {
+			rename->is_hidden = removal->is_hidden = true;
+		}
+	}
+}
+
+/* Events do not say whether a rename has replaced a file. */
+static bool has_replaced(const struct changes *changes, const struct change *c)
+{
+	char tree[PAST_PATH_MAX];
+	int fd;
+
+	past_locate(changes->mount, c->before, tree);
+	fd = path_open(tree, c->path, O_PATH);
+	return fd >= 0 && close(fd) == 0;
+}
+
+static void complete_rename(const struct changes *changes,
+			    struct change *rename, const char *from)
+{
+	rename->from = check_strdup(from);
+	if (rename->type != 'd' &&
+	    is_selected(changes, EVENT_CREATE, rename->path) &&
+	    has_replaced(changes, rename)) {
+		rename->op = EVENT_MODIFY;
+	}
+	if (rename->type == 'f' && is_selected(changes, EVENT_CREATE, from)) {
+		fold_backup(changes, rename);
+	}
+}
+
+/* A transaction replaces a file, or sets its attributes, in several events. */
+static void fold_transaction(struct change *c, struct change *newer)
+{
+	if (newer->revision != c->revision ||
+	    strcmp(newer->path, c->path) != 0) {
+		return;
+	}
+	if (newer->op == EVENT_ATTRIB) {
+		newer->is_hidden = true;
+	} else if (c->op == EVENT_DELETE && newer->op == EVENT_CREATE &&
+		   newer->type == c->type) {
+		newer->is_hidden = true;
+		c->op = EVENT_MODIFY;
+	}
+}
+
+/* ---- Reading ------------------------------------------------------------ */
+
+static int parse(char *text, struct change **out)
+{
+	const char *claim =
+		strchr(text, '\t') != NULL ? strsep(&text, "\t") : "";
+	struct event_line line;
+	const char *fields[FIELDS];
+	struct change *c;
+
+	for (size_t i = 0; i < FIELDS; i++) {
+		fields[i] = strsep(&text, " ");
+	}
+	if (text == NULL || event_line_parse(text, strlen(text), &line) != 0 ||
+	    line.event.op == 0) {
+		return -EBADMSG;
+	}
+	c = check_calloc(1, sizeof(*c) + line.event.path_len + 1);
+	c->revision = strtoull(fields[FIELD_LAST], NULL, 10);
+	c->before = strtoull(fields[FIELD_FIRST], NULL, 10) - 1;
+	c->time_ns = MAX(strtoll(fields[FIELD_TIME], NULL, 10), 0);
+	(void)snprintf(c->node, sizeof(c->node), "%s", fields[FIELD_NODE]);
+	c->uid = fields[FIELD_UID][0] == '-'
+			 ? -1
+			 : strtoll(fields[FIELD_UID], NULL, 10);
+	(void)text_escape(c->claim, sizeof(c->claim), claim, strlen(claim),
+			  TEXT_MESSAGE);
+	c->type = fields[FIELD_TYPE][0];
+	c->op = line.event.op;
+	memcpy(c->path, line.path, line.event.path_len);
+	*out = c;
+	return 0;
+}
+
+static int read_event(struct changes *changes)
+{
+	struct change *newer =
+		changes->window != NULL ? changes->window->prev : NULL;
+	char text[CHANGE_CLAIM_MAX + FIELDS * FIELD_MAX + EVENT_LINE_MAX];
+	struct change *c;
+	int rv;
+
+	if (fgets(text, sizeof(text), changes->log) == NULL ||
+	    ferror(changes->log)) {
+		return ferror(changes->log) ? -errno : 0;
+	}
+	rv = parse(text, &c);
+	if (rv != 0) {
+		return rv;
+	}
+	if (c->op == EVENT_MOVED_FROM && newer != NULL) {
+		complete_rename(changes, newer, c->path);
+		change_free(c);
+		return 0;
+	}
+	DL_APPEND(changes->window, c);
+	changes->window_n++;
+	if (newer != NULL) {
+		fold_transaction(c, newer);
+	}
+	if (c->op == EVENT_CREATE && c->type != 'd') {
+		fold_temporary(changes, c);
+	}
+	return 0;
+}
+
+/* Returns true if no older event can rewrite the newest change. */
+static bool is_settled(const struct changes *changes)
+{
+	const struct change *newest = changes->window;
+
+	return changes->window_n == WINDOW_MAX ||
+	       (newest != NULL && !is_near(newest, newest->prev));
+}
+
+int changes_open(struct changes *changes, const char *mount, const char *file,
+		 const char *path)
+{
+	const int fd = control_open(mount, file, O_RDONLY);
+
+	if (fd < 0) {
+		return fd;
+	}
+	*changes = (struct changes){
+		.mount = mount, .path = path, .log = fdopen(fd, "r")};
+	CHECK(changes->log != NULL);
+	return 0;
+}
+
+int changes_next(struct changes *changes, struct change **out)
+{
+	struct change *c;
+	int rv = 0;
+
+	while (rv == 0 && !feof(changes->log) && !is_settled(changes)) {
+		rv = read_event(changes);
+	}
+	c = changes->window;
+	if (rv != 0 || c == NULL) {
+		return rv;
+	}
+	DL_DELETE(changes->window, c);
+	changes->window_n--;
+	c->is_hidden |= !is_selected(changes, c->op, c->path) &&
+			(c->from == NULL ||
+			 !is_selected(changes, EVENT_MOVED_FROM, c->from));
+	/* Pruning may end the log between the two events of a rename. */
+	c->is_hidden |= c->op == EVENT_MOVED_TO && c->from == NULL;
+	*out = c;
+	return 1;
+}
+
+void change_free(struct change *change)
+{
+	free(change->from);
+	free(change);
+}

@@ -1,0 +1,124 @@
+/* diff(1) reads both versions from .rev, where they cannot change. */
+#include "fs/huffctl/history/diff.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <spawn.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "fs/huffctl/history/past.h"
+#include "fs/huffctl/online/path.h"
+#include "store/base/check.h"
+#include "store/base/text.h"
+#include "store/format/event_line.h"
+
+/* diff(1) holds both versions in memory. */
+enum { FILE_BYTES_MAX = 16 * 1024 * 1024 };
+
+struct side {
+	char file[PAST_PATH_MAX + 1 + EVENT_PATH_MAX];
+	char label[sizeof("a/") + EVENT_LINE_MAX];
+};
+
+/* A path that leads to no regular file counts as an empty one. */
+static int find_side(const char *mount, uint64_t revision, const char *prefix,
+		     const char *path, struct side *out)
+{
+	char tree[PAST_PATH_MAX];
+	char name[EVENT_LINE_MAX];
+	struct stat st;
+	int fd;
+	int rv;
+
+	(void)strcpy(out->file, "/dev/null");
+	(void)strcpy(out->label, "/dev/null");
+	past_locate(mount, revision, tree);
+	fd = path_open(tree, path, O_PATH); /* A socket cannot be opened. */
+	if (fd < 0) {
+		return fd == -ENOENT || fd == -ENOTDIR || fd == -ELOOP ? 0 : fd;
+	}
+	rv = fstat(fd, &st) == 0 ? 0 : -errno;
+	(void)close(fd);
+	if (rv != 0 || !S_ISREG(st.st_mode)) {
+		return rv;
+	}
+	(void)text_escape(name, sizeof(name), path, strlen(path), TEXT_NAME);
+	(void)snprintf(out->file, sizeof(out->file), "%s/%s", tree, path);
+	(void)snprintf(out->label, sizeof(out->label), "%s/%s", prefix, name);
+	if (st.st_size > FILE_BYTES_MAX) {
+		return -E2BIG;
+	}
+	fd = path_open(tree, path, O_RDONLY);
+	return fd < 0 ? fd : close(fd);
+}
+
+/* Returns the wait status, or a negative errno. */
+static int run(const struct side *a, const struct side *b, int output)
+{
+	const char *const argv[] = {"diff",   "-u",    "-L",    a->label, "-L",
+				    b->label, a->file, b->file, NULL};
+	posix_spawn_file_actions_t actions;
+	int status;
+	pid_t pid;
+	int rv;
+
+	CHECK(posix_spawn_file_actions_init(&actions) == 0);
+	for (int fd = STDOUT_FILENO; fd <= STDERR_FILENO; fd++) {
+		CHECK(posix_spawn_file_actions_adddup2(&actions, output, fd) ==
+		      0);
+	}
+	/* The parent may have left it ignored, which discards the status. */
+	(void)signal(SIGCHLD, SIG_DFL);
+	rv = -posix_spawnp(&pid, argv[0], &actions, NULL, (char *const *)argv,
+			   environ);
+	(void)posix_spawn_file_actions_destroy(&actions);
+	if (rv != 0) {
+		return rv;
+	}
+	return waitpid(pid, &status, 0) < 0 ? -errno : status;
+}
+
+int diff_make(const char *mount, const struct change *change, struct spool *out,
+	      struct err *err)
+{
+	struct side a;
+	struct side b;
+	int rv = find_side(mount, change->before, "a", change->path, &a);
+
+	if (rv == 0) {
+		rv = find_side(mount, change->revision, "b", change->path, &b);
+	}
+	if (rv == -EFBIG || rv == -E2BIG || rv == -EACCES) {
+		(void)dprintf(out->fd, "No diff: %s\n",
+			      rv == -EFBIG
+				      ? "these contents are no longer kept"
+				      : strerror(rv == -E2BIG ? EFBIG : -rv));
+		return 0;
+	}
+	if (rv != 0) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"cannot read the change of revision %" PRIu64 ": %s",
+			change->revision,
+			rv == -ENODATA || rv == -ESTALE ? "it is no longer kept"
+							: strerror(-rv));
+		return rv;
+	}
+	rv = run(&a, &b, out->fd);
+	if (rv < 0) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"--patch needs the program diff: %s", strerror(-rv));
+		return rv;
+	}
+	if (!WIFEXITED(rv) || WEXITSTATUS(rv) > 1) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"diff failed on revision %" PRIu64 " of \"%s\"",
+			change->revision, change->path);
+		return -EIO;
+	}
+	return 0;
+}

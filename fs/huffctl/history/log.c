@@ -1,0 +1,317 @@
+/*
+ * The command log. A child process reads the history and prints it as it goes,
+ * so that a pager shows the newest changes at once.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <pwd.h>
+#include <signal.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "fs/huffctl/commands.h"
+#include "fs/huffctl/history/diff.h"
+#include "fs/huffctl/history/past.h"
+#include "fs/huffctl/online/control.h"
+#include "fs/huffctl/online/path.h"
+#include "fs/huffctl/output.h"
+#include "store/base/check.h"
+#include "store/base/text.h"
+#include "store/base/thread.h"
+#include "store/base/timestamp.h"
+#include "store/format/event_line.h"
+
+struct listing {
+	const struct arguments *args;
+	const char *file;
+	struct past since;
+	struct report report;
+	int node_width;
+	int output; /* Standard output, which deadline_run() closes. */
+};
+
+/* ---- In the child process ---------------------------------------------- */
+
+/* Both return NULL if the change has no such author, as after a TTL. */
+static const char *node_of(const struct listing *l, const struct change *c)
+{
+	const struct report_member *member;
+
+	if (c->node[strspn(c->node, "0")] == '\0') {
+		return NULL;
+	}
+	return report_find(&l->report, c->node, &member) == 0
+		       ? report_label(member)
+		       : c->node;
+}
+
+static const char *user_of(const struct change *c)
+{
+	static char name[LOGIN_NAME_MAX];
+	static int64_t uid = -1; /* A lookup may ask a directory server. */
+
+	if (c->uid >= 0 && c->uid != uid) {
+		const struct passwd *user = getpwuid((uid_t)c->uid);
+
+		uid = c->uid;
+		(void)snprintf(name, sizeof(name), "%" PRId64, uid);
+		if (user != NULL) {
+			(void)text_escape(name, sizeof(name), user->pw_name,
+					  strlen(user->pw_name), TEXT_NAME);
+		}
+	}
+	return c->uid >= 0 ? name : NULL;
+}
+
+static const char *op_of(const struct change *c)
+{
+	return c->op == EVENT_MOVED_TO ? "rename" : event_op_name(c->op);
+}
+
+static void print_path(const char *prefix, const char *path, const char *suffix)
+{
+	char text[EVENT_LINE_MAX];
+
+	(void)text_escape(text, sizeof(text), path, strlen(path), TEXT_NAME);
+	(void)printf("%s%s%s", prefix, text, suffix);
+}
+
+static void print_line(const struct listing *l, const struct change *c)
+{
+	const char *node = node_of(l, c);
+	const char *user = user_of(c);
+	char time[TIMESTAMP_MAX];
+
+	timestamp_format(c->time_ns, true, time);
+	(void)printf("%" PRIu64 "  %s  %-*s  %-8s  %-6s  ", c->revision, time,
+		     l->node_width, node != NULL ? node : "-",
+		     user != NULL ? user : "-", op_of(c));
+	if (c->op == EVENT_MOVED_TO) {
+		print_path("", c->from, " -> ");
+	}
+	print_path("", c->path, "");
+	if (c->op != EVENT_MOVED_TO && c->from != NULL) {
+		print_path(" (renamed from ", c->from, ")");
+	}
+	if (c->is_save) { /* The preceding revision lacks the file. */
+		(void)printf(" (old version at %" PRIu64 ")", c->before);
+	}
+	if (c->claim[0] != '\0') {
+		(void)printf(" (claims SUDO_USER=%s)", c->claim);
+	}
+	(void)putchar('\n');
+}
+
+/* Escapes all that is not printable, except tabs and newlines. */
+static void print_diff(const struct spool *diff)
+{
+	for (size_t at = 0; at < diff->len;) {
+		const char *text = diff->data + at;
+		size_t len = 0;
+		char *escaped;
+
+		while (at + len < diff->len && text[len] != '\t' &&
+		       text[len] != '\n') {
+			len++;
+		}
+		escaped = check_malloc(len * TEXT_ESCAPE_LEN + 1);
+		(void)text_escape(escaped, len * TEXT_ESCAPE_LEN + 1, text, len,
+				  TEXT_MESSAGE);
+		(void)fputs(escaped, stdout);
+		(void)putchar(at + len < diff->len ? text[len] : '\n');
+		free(escaped);
+		at += len + 1;
+	}
+}
+
+static void print_json(const struct listing *l, const struct change *c,
+		       const struct spool *diff)
+{
+	char time[PAST_NAME_MAX];
+	json_t *json;
+
+	past_format((struct past){.is_time = true, .value = c->time_ns}, time);
+	json = json_pack("{s:I, s:I, s:s, s:s?, s:s?, s:o?, s:s?, s:s}",
+			 "revision", (json_int_t)c->revision, "before",
+			 (json_int_t)c->before, "time", time, "node",
+			 node_of(l, c), "user", user_of(c), "uid",
+			 c->uid >= 0 ? json_integer(c->uid) : NULL, "claim",
+			 c->claim[0] != '\0' ? c->claim : NULL, "op", op_of(c));
+	output_add_bytes(json, "path", c->path, strlen(c->path));
+	if (c->from != NULL) {
+		output_add_bytes(json, "from", c->from, strlen(c->from));
+	}
+	if (diff->len > 0) {
+		output_add_bytes(json, "diff", diff->data, diff->len);
+	}
+	output_json(json);
+	json_decref(json);
+}
+
+static int print_change(const struct listing *l, const struct change *c,
+			struct err *err)
+{
+	struct spool diff = {.fd = -1};
+	int rv = 0;
+
+	if (l->args->patch && c->type == 'f' && c->op != EVENT_ATTRIB &&
+	    c->op != EVENT_MOVED_TO) {
+		rv = spool_open(&diff);
+		rv = rv != 0 ? rv : diff_make(l->args->mount, c, &diff, err);
+		rv = rv != 0 ? rv : spool_map(&diff);
+	}
+	if (rv == 0 && l->args->json) {
+		print_json(l, c, &diff);
+	} else if (rv == 0) {
+		print_line(l, c);
+		print_diff(&diff);
+	}
+	if (diff.fd >= 0) {
+		spool_close(&diff);
+	}
+	return rv;
+}
+
+static bool is_too_old(struct past since, const struct change *c)
+{
+	return (since.is_time ? c->time_ns : (int64_t)c->revision) <=
+	       since.value;
+}
+
+static void note_if_missing(const char *mount, const char *path,
+			    struct err *note)
+{
+	const int fd = path_open(mount, path, O_PATH); /* Exit closes it. */
+
+	if (fd == -ENOENT) {
+		err_set(note, ERR_EXIT_FAILURE,
+			"\"%.300s\" does not exist, and no change of it was found",
+			path);
+	}
+}
+
+/*
+ * Returns the revision before the oldest change in the history, or 0 if the
+ * listing has ended before it got there. Even then, `err` may get a note.
+ */
+static int64_t list(const char *mount, const void *ctx, struct err *err)
+{
+	const struct listing *l = ctx;
+	int64_t listed = 0;
+	int64_t oldest = control_revision(mount);
+	struct changes changes;
+	struct change *c;
+	int rv;
+
+	(void)dup2(l->output, STDOUT_FILENO);
+	(void)signal(SIGPIPE, SIG_IGN);
+	rv = oldest < 0 ? (int)oldest
+			: changes_open(&changes, mount, l->file, l->args->path);
+	while (rv == 0 && (rv = changes_next(&changes, &c)) > 0) {
+		const bool is_last = is_too_old(l->since, c);
+
+		rv = 0;
+		if (!is_last && !c->is_hidden) {
+			rv = print_change(l, c, err);
+			listed++;
+		}
+		oldest = (int64_t)c->before;
+		change_free(c);
+		if (is_last || (listed > 0 && listed == l->args->count) ||
+		    ferror(stdout)) {
+			oldest = 0;
+			break;
+		}
+	}
+	if (rv == 0 && listed == 0) {
+		note_if_missing(mount, l->args->path, err);
+	}
+	if (fflush(stdout) != 0 || ferror(stdout)) {
+		rv = errno == EPIPE ? -EPIPE : -EIO;
+		err_set(err, ERR_EXIT_FAILURE, "standard output: %s",
+			strerror(errno));
+	}
+	return rv == 0 ? oldest : rv;
+}
+
+/* ---- In huffctl -------------------------------------------------------- */
+
+static void warn_of_times(const struct listing *l)
+{
+	if (l->since.is_time && l->since.value > clock_realtime_ns()) {
+		output_note("huffctl: --since lies in the future");
+	}
+	if (!l->args->json && timestamp_missing_zone() != NULL) {
+		output_note(
+			"huffctl: times are in UTC, because the file of the time zone %s is missing",
+			timestamp_missing_zone());
+	}
+}
+
+static void warn_if_incomplete(const struct listing *l, int64_t oldest)
+{
+	/* A time that is not kept gives an error, which is lower too. */
+	const int64_t since = l->since.is_time
+				      ? past_resolve(l->args->mount, l->since,
+						     &(struct err){0})
+				      : l->since.value;
+
+	/* Revision 1 is the empty tree of a new cluster. */
+	if (MAX(since, 1) < oldest) {
+		output_note(
+			"huffctl: %s the history, which lists the changes after revision "
+			"%" PRId64 "%s",
+			l->args->when != NULL
+				? "--since reaches further back than"
+				: "earlier changes are no longer in",
+			oldest,
+			l->report.members_n > 1
+				? "; another member may have more"
+				: "");
+	}
+}
+
+int log_run(const struct arguments *args)
+{
+	struct listing l = {.args = args};
+	struct err err = {.text = ""};
+	int64_t rv;
+
+	if (past_check_path(args->path, &err) != 0 ||
+	    (args->when != NULL &&
+	     past_parse(args->mount, args->when, &l.since, &err) != 0) ||
+	    control_report(args->mount, &l.report, NULL, &err) != 0) {
+		return output_error(&err);
+	}
+	/* The path may have been a directory. */
+	if (past_check_links(args, &err) == -ENOTDIR) {
+		output_note("huffctl: warning: %s", err.text);
+	}
+	for (unsigned i = 0; i < l.report.members_n; i++) {
+		const size_t len = strlen(report_label(&l.report.members[i]));
+
+		l.node_width = MAX(l.node_width, (int)len);
+	}
+	l.output = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+	if (l.output < 0) {
+		return output_fail(ERR_EXIT_FAILURE, "standard output: %s",
+				   strerror(errno));
+	}
+	l.file = l.report.history.has_claims ? ".ctl/claims" : ".ctl/log";
+	l.since = past_earliest(args->mount, l.since);
+	rv = control_read(args->mount, l.file, list, &l, &err);
+	if (rv == -EPIPE) {
+		(void)raise(SIGPIPE);
+	}
+	if (rv < 0) {
+		return output_error(&err);
+	}
+	if (err.text[0] != '\0') {
+		output_note("huffctl: %s", err.text);
+	}
+	warn_of_times(&l);
+	warn_if_incomplete(&l, rv);
+	return 0;
+}

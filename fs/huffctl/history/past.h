@@ -1,0 +1,56 @@
+/* Finds the earlier trees in .rev that users mean. */
+#pragma once
+
+#include <limits.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "fs/huffctl/commands.h"
+#include "store/base/err.h"
+
+enum {
+	PAST_NAME_MAX = sizeof("2026-12-26T09:30:00.000000000Z"),
+	PAST_PATH_MAX = PATH_MAX + sizeof("/.rev/18446744073709551615"),
+};
+
+/* The value of an option such as --to: a revision or a time. */
+struct past {
+	bool is_time;
+	int64_t value; /* The revision, or nanoseconds since the epoch. */
+};
+
+/*
+ * Parses a revision, a time or a duration before now. For "now" and a point's
+ * name, it asks the node for the revision. A point hides a time of the same
+ * name, such as "yesterday". Errors: -EINVAL, and others.
+ */
+int past_parse(const char *mount, const char *text, struct past *out,
+	       struct err *err);
+
+/* Writes its name in .rev. A time is in UTC: the daemon's zone may differ. */
+void past_format(struct past past, char out[PAST_NAME_MAX]);
+
+/*
+ * Returns the revision of a tree that the node keeps.
+ * Errors: -ENODATA it does not keep that tree, and others.
+ */
+int64_t past_resolve(const char *mount, struct past past, struct err *err);
+
+/*
+ * Turns a time into the first revision that fits it, or into 0 if it precedes
+ * the history. It stays a time if it lies ahead, or the daemon is too old to
+ * tell.
+ */
+struct past past_earliest(const char *mount, struct past past);
+
+/* Errors: -EINVAL if the path is that of a control file. */
+int past_check_path(const char *path, struct err *err);
+
+/*
+ * Checks that no symbolic link makes PATH mean another file to ls(1), as in
+ * "link/file" and "link/". Errors: -ENOTDIR, and those of control_read().
+ */
+int past_check_links(const struct arguments *args, struct err *err);
+
+/* Writes the path of a revision's tree. */
+void past_locate(const char *mount, uint64_t revision, char out[PAST_PATH_MAX]);

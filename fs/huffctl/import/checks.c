@@ -1,0 +1,269 @@
+/* Compares a plan with the cluster's limits, history, disk and locks. */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "fs/huffctl/import/planner_i.h"
+#include "fs/huffctl/online/control.h"
+#include "store/base/check.h"
+#include "store/format/version.h"
+
+/* Beyond --request-timeout, for a daemon with a blocked event loop. */
+enum { TIMEOUT_MS = 60 * 1000 };
+
+/* ---- The cluster's limits --------------------------------------------- */
+
+/* The limits in an entry are the leader's. */
+static uint64_t limit_of(const struct report *report, const char *key)
+{
+	const struct report_member *leader = report_leader(report);
+
+	for (size_t i = 0; leader != NULL && i < REPORT_SETTINGS; i++) {
+		if (strcmp(report_settings[i].key, key) == 0 &&
+		    leader->settings[i] > 0) {
+			return (uint64_t)leader->settings[i];
+		}
+	}
+	return UINT64_MAX;
+}
+
+int checks_read_limits(struct planner *p)
+{
+	const struct report *report = &p->report;
+	int rv = control_report(p->args->mount, &p->report, &p->report_json,
+				&p->err);
+
+	if (rv != 0) {
+		return rv;
+	}
+	p->limits = (struct limits){
+		.file_bytes = limit_of(report, "max_value_bytes"),
+		.bytes = limit_of(report, "quota_bytes"),
+		.inodes = limit_of(report, "max_inodes"),
+	};
+	p->plan.cluster_version = (unsigned)MAX(report->cluster_version, 0);
+	p->plan.timeout_ms = MAX(report->request_timeout_ms, 0) + TIMEOUT_MS;
+	return 0;
+}
+
+static const json_t *status_of(const struct planner *p, const char *key)
+{
+	return json_object_get(json_object_get(p->report_json, "status"), key);
+}
+
+static uint64_t size_of(const json_t *value)
+{
+	return (uint64_t)MAX(json_integer_value(value), 0);
+}
+
+/* Returns how much the history can take, or -1 if it records nothing. */
+static int64_t history_room(const struct planner *p)
+{
+	const json_t *undo = status_of(p, "history_undo_bytes");
+	const uint64_t spare = size_of(status_of(p, "history_spare_bytes"));
+	const uint64_t added = p->plan.totals.added_bytes;
+	char tree[sizeof(".rev/-9223372036854775807")];
+
+	if (undo != NULL && json_is_integer(status_of(p, "history_revision"))) {
+		return (int64_t)(size_of(undo) -
+				 MIN(size_of(undo), added - MIN(added, spare)));
+	}
+	/* A daemon of 0.5.0, or one that has just started, reports no more. */
+	(void)snprintf(tree, sizeof(tree), ".rev/%" PRId64,
+		       control_revision(p->args->mount));
+	return control_open(p->args->mount, tree, O_PATH) <
+			       0 /* Exit closes it. */
+		       ? -1
+		       : (int64_t)size_of(status_of(p, "history_max_bytes"));
+}
+
+/* Finds the touched files that a revert would leave out or could not read. */
+static void check_touched(struct planner *p)
+{
+	struct plan *plan = &p->plan;
+
+	for (const struct old_file *old = p->old_files;
+	     old != NULL && plan->no_undo[0] == '\0'; old = old->hh.next) {
+		if (!old->is_touched || !S_ISREG(old->attr.mode)) {
+			continue;
+		}
+		if (present_is_unreadable(p, old->path, old)) {
+			(void)snprintf(plan->no_undo, ERR_TEXT_MAX,
+				       "this user may not read \"%.255s\"",
+				       old->path);
+		} else if (plan->expiring.n == 0 &&
+			   source_expires(
+				   cursor_enter(&p->present, old->path))) {
+			plan_note_file(&plan->expiring, old->path);
+		}
+	}
+}
+
+/* Finds out whether the history can hold what the plan destroys. */
+static void check_history(struct planner *p)
+{
+	const struct plan_totals *totals = &p->plan.totals;
+	const int64_t room = history_room(p);
+	char *why = p->plan.no_undo;
+
+	if (room < 0) {
+		(void)snprintf(why, ERR_TEXT_MAX, "this node keeps no history");
+	} else if (totals->unkept.n > 0) {
+		(void)snprintf(
+			why, ERR_TEXT_MAX,
+			"files above %s cannot be restored, and it destroys %" PRIu64
+			", such as \"%s\"",
+			p->plan.cluster_version < CLUSTER_VERSION_REMOVED_FILES
+				? "16 MiB"
+				: "--max-value-bytes",
+			totals->unkept.n, totals->unkept.example);
+	} else if (totals->history_bytes > (uint64_t)room) {
+		(void)snprintf(why, ERR_TEXT_MAX,
+			       "that needs %" PRIu64
+			       " KiB of history, and there is room for %" PRId64
+			       " KiB",
+			       (totals->history_bytes + 1023) / 1024,
+			       room / 1024);
+	} else {
+		check_touched(p);
+	}
+}
+
+/* Holes and compression make the space that contents need uncertain. */
+static int check_disk(struct planner *p)
+{
+	const struct plan_totals *totals = &p->plan.totals;
+	const int64_t room = p->report.free_bytes - p->report.reserve_bytes;
+	struct stat st;
+
+	if (json_is_true(status_of(p, "disk_full")) &&
+	    (totals->added_bytes > 0 || totals->new_inodes > 0)) {
+		err_set(&p->err, ERR_EXIT_FAILURE,
+			"not applied: this node's disk is nearly full; free space on it");
+		return -ENOSPC;
+	}
+	p->plan.may_fill_disk = fstat(p->plan.values, &st) == 0 &&
+				MIN((int64_t)totals->added_bytes,
+				    st.st_blocks * DEV_BSIZE) > MAX(room, 0);
+	return 0;
+}
+
+/* ---- Locks ------------------------------------------------------------ */
+
+static const char *text_of(const json_t *lock, const char *key)
+{
+	const char *text = json_string_value(json_object_get(lock, key));
+
+	return text != NULL ? text : "unknown";
+}
+
+static int64_t number_of(const json_t *lock, const char *key)
+{
+	const json_t *value = json_object_get(lock, key);
+
+	return json_is_integer(value) ? json_integer_value(value) : -1;
+}
+
+/* SQLite's lock on a database also stands for its journals. */
+static bool touches_journal(struct planner *p, const char *database)
+{
+	static const char *const suffixes[] = {"-journal", "-wal"};
+	static char path[PATH_MAX];
+
+	for (size_t i = 0; i < ARRAY_SIZE(suffixes); i++) {
+		const struct source_name *name;
+		struct old_file *old;
+
+		(void)snprintf(path, sizeof(path), "%s%s", database,
+			       suffixes[i]);
+		name = source_find(&p->source, path);
+		if ((name != NULL && name->action != ACTION_NONE) ||
+		    (present_find(p, path, &old) == 0 && old != NULL &&
+		     old->is_touched)) {
+			return true;
+		}
+	}
+	return false;
+}
+
+static bool is_same_holder(const json_t *a, const json_t *b)
+{
+	return number_of(a, "inode") == number_of(b, "inode") &&
+	       number_of(a, "pid") == number_of(b, "pid") &&
+	       strcmp(text_of(a, "node"), text_of(b, "node")) == 0;
+}
+
+static bool note_obstacle(struct planner *p, const json_t *lock)
+{
+	const struct old_file *old =
+		present_known(p, (uint64_t)number_of(lock, "inode"));
+	const char *path = text_of(lock, "path");
+	char holder[2 * REPORT_WORD_MAX];
+
+	path += path[0] == '/' ? 1 : 0;
+	if (json_is_true(json_object_get(lock, "waiting"))) {
+		return false;
+	}
+	if (old != NULL && old->is_touched) {
+		path = old->path;
+	} else if (strcmp(text_of(lock, "kind"), "fcntl") != 0 ||
+		   !touches_journal(p, path)) {
+		return false;
+	}
+	(void)snprintf(holder, sizeof(holder),
+		       " by process %" PRId64 " of user %" PRId64 " on %.64s",
+		       number_of(lock, "pid"), number_of(lock, "uid"),
+		       text_of(lock, "node"));
+	plan_note(p, "locked", path, holder);
+	return true;
+}
+
+/*
+ * Names the holders of locks on the files that the plan touches. A lock that is
+ * taken later, or that .locks has no room for, meets the guard of the edit.
+ */
+static int check_locks(struct planner *p)
+{
+	const json_t *locks;
+	const json_t *noted = NULL;
+	bool is_locked;
+	json_t *json;
+	int rv;
+
+	if (p->args->force || p->plan.totals.edits == 0 ||
+	    p->plan.cluster_version < CLUSTER_VERSION_EDITS) {
+		return 0;
+	}
+	rv = control_locks(p->args->mount, &json, &p->err);
+	if (rv != 0) {
+		return rv;
+	}
+	locks = json_object_get(json, "locks");
+	for (size_t i = 0; i < json_array_size(locks); i++) {
+		const json_t *lock = json_array_get(locks, i);
+
+		/* One process may hold several ranges of a file. */
+		if (!is_same_holder(lock, noted) && note_obstacle(p, lock)) {
+			noted = lock;
+		}
+	}
+	is_locked = noted != NULL;
+	json_decref(json);
+	if (!is_locked) {
+		return 0;
+	}
+	err_set(&p->err, ERR_EXIT_UNAVAILABLE,
+		"not applied: files are locked; stop their holders, or use "
+		"--force, which can damage a database");
+	return -EBUSY;
+}
+
+int checks_of_cluster(struct planner *p)
+{
+	int rv = check_disk(p);
+
+	check_history(p);
+	return rv != 0 ? rv : check_locks(p);
+}

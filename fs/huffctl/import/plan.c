@@ -1,0 +1,393 @@
+/*
+ * Runs the planner (planner_i.h) in a child process (deadline.h), and lists the
+ * changes for the user.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/resource.h>
+#include <time.h>
+#include <unistd.h>
+
+#include <utlist.h>
+#include <xxhash.h>
+
+#include "fs/huffctl/import/planner_i.h"
+#include "fs/huffctl/online/control.h"
+#include "fs/huffctl/online/deadline.h"
+#include "fs/huffctl/online/mount.h"
+#include "fs/huffctl/progress.h"
+#include "store/base/check.h"
+#include "store/base/text.h"
+#include "store/format/command.h"
+#include "store/format/event_line.h"
+#include "store/format/reserved.h"
+#include "store/format/version.h"
+
+enum {
+	NOTE_MARK = '!', /* Begins a line of the list that is no change. */
+};
+
+/* ---- The list --------------------------------------------------------- */
+
+static void add_line(struct planner *p, const char *word, const char *path,
+		     const char *detail)
+{
+	char line[EVENT_LINE_MAX];
+
+	path = path[0] != '\0' ? path : ".";
+	(void)text_escape(line, sizeof(line), path, strlen(path), TEXT_NAME);
+	(void)fprintf(p->plan.list, "%s %s", word, line);
+	p->plan.list_hash = XXH3_64bits_withSeed(
+		line, strlen(line), p->plan.list_hash + (uint8_t)word[0]);
+	(void)text_escape(line, sizeof(line), detail, strlen(detail),
+			  TEXT_MESSAGE);
+	(void)fprintf(p->plan.list, "%s\n", line);
+}
+
+void plan_note(struct planner *p, const char *word, const char *path,
+	       const char *detail)
+{
+	(void)fputc(NOTE_MARK, p->plan.list);
+	add_line(p, word, path, detail);
+}
+
+void plan_note_file(struct plan_files *files, const char *path)
+{
+	files->n++;
+	(void)snprintf(files->example, sizeof(files->example), "%s",
+		       path[0] != '\0' ? path : ".");
+}
+
+static void list(struct planner *p, enum event_op op, const char *path)
+{
+	p->plan.changes[op]++;
+	add_line(p, event_op_name(op), path, "");
+}
+
+static void list_creation(struct planner *p, const struct source_name *name)
+{
+	if (name->old != NULL) {
+		list(p, EVENT_DELETE, name->path);
+	}
+	list(p, EVENT_CREATE, name->path);
+}
+
+static void list_changes(struct planner *p)
+{
+	const struct source_name *name;
+	const struct extra *extra;
+
+	DL_FOREACH (p->extras, extra) {
+		list(p, EVENT_DELETE, extra->path);
+	}
+	for (name = p->source.names; name != NULL; name = name->hh.next) {
+		const bool replaces_large =
+			name->action == ACTION_MAKE && name->old != NULL &&
+			!was_dir(name) && name->file != NULL &&
+			!order_fits(name);
+
+		if (name->action == ACTION_OVERWRITE || name->is_modified ||
+		    replaces_large) {
+			list(p, EVENT_MODIFY, name->path);
+		} else if (name->action == ACTION_SETATTR) {
+			list(p, EVENT_ATTRIB, name->path);
+		} else if (name->action == ACTION_MAKE) {
+			list_creation(p, name);
+		}
+	}
+	for (name = p->source.names; name != NULL; name = name->hh.next) {
+		if (compare_needs_link(name)) {
+			list_creation(p, name);
+		}
+	}
+}
+
+/* Prints either the notes or the changes. */
+static int print_lines(struct plan *plan, bool notes, struct err *err)
+{
+	char *line = NULL;
+	size_t size = 0;
+
+	rewind(plan->list);
+	while (getline(&line, &size, plan->list) > 0) {
+		if ((line[0] == NOTE_MARK) == notes) {
+			(void)fputs(notes ? line + 1 : line,
+				    notes ? stderr : stdout);
+		}
+	}
+	free(line);
+	return ferror(plan->list) ? spool_explain(-EIO, err) : 0;
+}
+
+int plan_print(struct plan *plan, struct err *err)
+{
+	int rv = print_lines(plan, false, err);
+
+	(void)fflush(stdout); /* The caller checks ferror(). */
+	return rv != 0 ? rv : print_lines(plan, true, err);
+}
+
+int plan_read(struct plan *plan, struct plan_edit *out, struct err *err)
+{
+	struct transaction_step *step = &out->step;
+
+	if (fread(out, offsetof(struct plan_edit, text), 1, plan->edits) != 1 ||
+	    fread(out->text, step->path_len + step->name_len, 1, plan->edits) !=
+		    1) {
+		return spool_explain(-EIO, err);
+	}
+	step->path = out->text;
+	step->name = out->text + step->path_len;
+	return 0;
+}
+
+bool plan_is_atomic(const struct plan *plan)
+{
+	return plan->totals.edits <= TRANSACTION_STEPS_MAX &&
+	       plan->totals.edit_bytes <= COMMAND_DATA_MAX;
+}
+
+/* ---- The child process ------------------------------------------------ */
+
+/* Returns what follows `parent` and a slash in `path`, or NULL. */
+static const char *below(const char *parent, const char *path)
+{
+	const size_t len = strcmp(parent, "/") == 0 ? 0 : strlen(parent);
+
+	return strncmp(parent, path, len) == 0 && path[len] == '/'
+		       ? path + len + 1
+		       : NULL;
+}
+
+/* An import that overwrites its own source could not be repeated. */
+static int check_overlap(struct planner *p)
+{
+	const char *dir = p->source.dir;
+	char source[PATH_MAX];
+	char target[2 * PATH_MAX];
+	const char *rest;
+
+	if (realpath(p->request->source, source) == NULL) {
+		return 0; /* Reading it reports the error. */
+	}
+	(void)snprintf(target, sizeof(target), "%s%s%s", p->args->mount,
+		       dir[0] != '\0' ? "/" : "", dir);
+	rest = below(target, source);
+	if (below(source, target) != NULL ||
+	    (rest != NULL &&
+	     (dir[0] != '\0' || !reserved_in_root(rest, strcspn(rest, "/"))))) {
+		err_set(&p->err, ERR_EXIT_USAGE,
+			"neither SOURCE nor DIR may contain the other");
+		return -EINVAL;
+	}
+	return 0;
+}
+
+/* Returns how much memory the names may take. */
+static uint64_t memory_limit(void)
+{
+	uint64_t bytes =
+		(uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)getpagesize();
+	struct rlimit limit;
+
+	if (getrlimit(RLIMIT_AS, &limit) == 0) {
+		bytes = MIN(bytes, limit.rlim_cur);
+	}
+	if (getrlimit(RLIMIT_DATA, &limit) == 0) {
+		bytes = MIN(bytes, limit.rlim_cur);
+	}
+	return bytes / 2;
+}
+
+static int read_source(struct planner *p)
+{
+	const struct plan_request *request = p->request;
+	struct source *source = &p->source;
+	unsigned above_n;
+	int rv;
+
+	*source = (struct source){
+		.dir = strcmp(p->args->path, ".") == 0 ? "" : p->args->path,
+		.deletes = p->args->deletes || request->is_revert,
+		.is_past = request->is_revert,
+		.spool.fd = p->plan.values,
+		/* The limit may have been lowered. */
+		.files_max =
+			MAX(p->limits.inodes, (uint64_t)p->report.used_inodes),
+		.memory_max = memory_limit(),
+		.err = &p->err,
+	};
+	rv = source_add(source, source->dir, NULL);
+	above_n = HASH_COUNT(source->names);
+	if (rv == 0 && request->is_revert) {
+		rv = source_read_past(source, request->source);
+	} else if (rv == 0 && request->source == NULL) {
+		rv = source_read_archive(source, request->archive);
+		p->plan.is_archive_empty = HASH_COUNT(source->names) == above_n;
+	} else if (rv == 0 && (rv = check_overlap(p)) == 0) {
+		rv = source_read_directory(source, request->source);
+	}
+	return rv;
+}
+
+static int check_missing(struct planner *p)
+{
+	if (p->missing_n == 0 || p->args->partial) {
+		return 0;
+	}
+	err_set(&p->err, ERR_EXIT_FAILURE,
+		"the missing files cannot be restored%s; --partial leaves them as they are, and restores the rest",
+		p->plan.cluster_version < CLUSTER_VERSION_REMOVED_FILES
+			? ", because the history keeps no file above 16 MiB"
+			: " here, but another member may keep more");
+	return -ENODATA;
+}
+
+/* Looks at what happens to DIR or PATH itself. */
+static int check_top(struct planner *p)
+{
+	const struct source_name *top = source_find(&p->source, p->source.dir);
+
+	/* A path that neither tree has is most likely a typing error. */
+	if (top == NULL || (p->source.is_absent && top->old == NULL)) {
+		err_set(&p->err, ERR_EXIT_FAILURE,
+			"%s: no such file, now or in that tree", p->source.dir);
+		return -ENOENT;
+	}
+	if (top->old != NULL && top->file != NULL) {
+		const struct source_attributes *old = &top->old->attr;
+		const struct source_attributes *attr = &top->file->attr;
+
+		p->plan.changes_access = old->mode != attr->mode ||
+					 old->uid != attr->uid ||
+					 old->gid != attr->gid;
+		p->plan.dir_attr = *attr;
+	}
+	return 0;
+}
+
+static int prepare(struct planner *p)
+{
+	const char *dir = p->args->path;
+	/* The next command for this path finds what this one leaves. */
+	const uint32_t tag =
+		(uint32_t)XXH3_64bits_withSeed(dir, strlen(dir), geteuid());
+	const mode_t mask = umask(0);
+	struct rlimit files;
+	struct timespec now;
+
+	(void)snprintf(p->holding_path, sizeof(p->holding_path),
+		       ".huffctl-keep-%08x", tag);
+	(void)snprintf(p->plan.upload_prefix, sizeof(p->plan.upload_prefix),
+		       ".huffctl-import-%08x", tag);
+	CHECK(clock_gettime(CLOCK_REALTIME, &now) == 0);
+	p->implied = (struct source_attributes){S_IFDIR | (ACCESSPERMS & ~mask),
+						geteuid(), getegid(),
+						source_time_of(now)};
+	/* A walk keeps a descriptor for each level. */
+	if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
+		files.rlim_cur = files.rlim_max;
+		(void)setrlimit(RLIMIT_NOFILE, &files);
+	}
+	return checks_read_limits(p);
+}
+
+static void run_child(void *data)
+{
+	/* The second report follows the read barrier of present_open(). */
+	static int (*const steps[])(struct planner *) = {
+		prepare,           read_source,
+		present_open,      checks_read_limits,
+		compare_trees,     check_top,
+		check_missing,     order_edits,
+		checks_of_cluster,
+	};
+	struct planner *p = data;
+
+	for (size_t i = 0; p->rv == 0 && i < ARRAY_SIZE(steps); i++) {
+		p->rv = steps[i](p);
+	}
+	if (p->rv == 0) {
+		list_changes(p);
+	}
+	errno = ENOSPC; /* For an earlier write, whose error is forgotten. */
+	if ((fflush(p->plan.list) != 0 || ferror(p->plan.list) ||
+	     fflush(p->plan.edits) != 0) &&
+	    p->rv == 0) {
+		p->rv = spool_explain(-errno, &p->err);
+	}
+}
+
+/* A source may take any time, but a stopped daemon must be noticed. */
+static bool may_complete(const void *data)
+{
+	const struct planner *p = data;
+	struct report report;
+
+	return progress_report("comparing", -1, NULL) == 0 &&
+	       control_report(p->args->mount, &report, NULL, NULL) !=
+		       -ETIMEDOUT;
+}
+
+static int create_stream(FILE **out)
+{
+	const int fd = spool_create_file();
+
+	if (fd >= 0) {
+		*out = fdopen(fd, "w+");
+		CHECK(*out != NULL);
+	}
+	return MIN(fd, 0);
+}
+
+int plan_make(const struct plan_request *request, struct plan *out,
+	      struct err *err)
+{
+	struct planner p = {.request = request, .args = request->args};
+	int rv;
+
+	*out = (struct plan){.values = spool_create_file()};
+	rv = out->values < 0 ? out->values : create_stream(&out->edits);
+	rv = rv != 0 ? rv : create_stream(&out->list);
+	if (rv != 0) {
+		return spool_explain(rv, err);
+	}
+	p.plan = *out;
+	rv = deadline_run(run_child, may_complete, &p, sizeof(p),
+			  MOUNT_PROBE_MS);
+	if (progress_report("comparing", -1, err) != 0) {
+		return -EINTR;
+	}
+	if (rv == -ECANCELED) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"the comparison was killed, perhaps for lack of memory; "
+			"take one subdirectory at a time");
+		return -ENOMEM;
+	}
+	if (rv != 0) {
+		return mount_explain(p.args->mount, ".stale", rv, err);
+	}
+	*out = p.plan;
+	*err = p.err;
+	progress_erase();
+	if (p.rv != 0) {
+		(void)print_lines(out, true, NULL);
+	}
+	return p.rv;
+}
+
+void plan_close(struct plan *plan)
+{
+	if (plan->edits != NULL) {
+		(void)fclose(plan->edits);
+	}
+	if (plan->list != NULL) {
+		(void)fclose(plan->list);
+	}
+	if (plan->values >= 0) {
+		(void)close(plan->values);
+	}
+}

@@ -1,0 +1,107 @@
+/*
+ * The list of edits that make a directory of a mount match a source. Making it
+ * changes nothing, and it does not depend on the source afterwards. A plan that
+ * would exceed a limit, or touch a locked file, is refused.
+ *
+ * After any of its transactions, the mount has all contents that it had before
+ * and will have at the end, and a new plan can complete the work.
+ */
+#pragma once
+
+#include <limits.h>
+#include <stdbool.h>
+#include <stdio.h>
+
+#include "fs/huffctl/commands.h"
+#include "fs/huffctl/import/source.h"
+#include "store/format/transaction.h"
+
+/* In a guard, this flag and a number from 1 up name an inode that is new. */
+#define PLAN_NEW_INODE ((uint64_t)1 << 62)
+
+struct plan_request {
+	/* The mount, the directory as `path`, and the options. */
+	const struct arguments *args;
+	const char *source; /* A directory, or NULL for an archive. */
+	int archive;        /* Its descriptor, above the standard ones. */
+	/*
+	 * The source is a tree in .rev, in which the path may be any file or
+	 * none. Missing parents, all owners and trusted.* are restored too.
+	 */
+	bool is_revert;
+};
+
+/* Files that the user must be told of. */
+struct plan_files {
+	uint64_t n;
+	char example[256]; /* The path of one of them, perhaps truncated. */
+};
+
+/* What depends on the order of the edits. */
+struct plan_totals {
+	uint64_t edits;
+	uint64_t edit_bytes; /* The sum of transaction_step_size(). */
+	uint64_t new_inodes;
+	uint64_t added_bytes;
+	uint64_t history_bytes; /* What undoing the edits needs. */
+	bool destroys;          /* A name or contents go away. */
+	/* They are destroyed, and are too large to be restored. */
+	struct plan_files unkept;
+};
+
+struct plan {
+	FILE *edits;
+	FILE *list; /* For plan_print(). */
+	int values; /* A spool. */
+	struct plan_totals totals;
+	uint64_t changes[EVENT_DELETE + 1]; /* The list's lines of each kind. */
+	uint64_t list_hash;
+	unsigned cluster_version;
+	int64_t timeout_ms; /* For one transaction. */
+	char upload_prefix[sizeof(".huffctl-import-01234567")];
+	/* Why the plan cannot be undone, or "". */
+	char no_undo[ERR_TEXT_MAX];
+	struct plan_files left_out;  /* Devices, or files that expire. */
+	struct plan_files with_acl;  /* In the source. */
+	struct plan_files backdated; /* They exist, and get an earlier mtime. */
+	struct plan_files expiring;  /* The first that is changed or removed. */
+	bool changes_access;         /* Of DIR, which exists. */
+	struct source_attributes dir_attr; /* Its new ones. */
+	bool may_fill_disk;
+	bool is_archive_empty;
+};
+
+struct plan_edit {
+	struct transaction_step step;
+	uint64_t offset;    /* Of the step's value in plan->values. */
+	uint64_t new_inode; /* The number of the one that it creates, or 0. */
+	/*
+	 * The step is a TRANSACTION_MOVE, and its value is too large for a
+	 * transaction. It must first be written to a new file in the root.
+	 */
+	bool is_upload;
+	/* In a cluster without guards, the path must have step.revision. */
+	bool compares;
+	bool is_joined; /* No reader should see the state before it. */
+	char text[PATH_MAX + NAME_MAX]; /* The step's path and name. */
+};
+
+/*
+ * If it fails because files are missing or locked, it lists them on stderr.
+ * Owns: the caller calls plan_close(), also after an error.
+ */
+int plan_make(const struct plan_request *request, struct plan *out,
+	      struct err *err);
+void plan_close(struct plan *plan);
+
+/* Returns whether the edits fit into one transaction. */
+bool plan_is_atomic(const struct plan *plan);
+
+/* Reads the edit at the position of plan->edits. */
+int plan_read(struct plan *plan, struct plan_edit *out, struct err *err);
+
+/*
+ * Prints a line for each change, though not in the order of the edits, and on
+ * stderr one for each file that --partial leaves.
+ */
+int plan_print(struct plan *plan, struct err *err);

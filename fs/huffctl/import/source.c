@@ -1,0 +1,549 @@
+/*
+ * Keeps the names of the source, and reads a directory. The walk opens each
+ * name relative to its parent, so it follows no link that appears meanwhile.
+ */
+#include "fs/huffctl/import/source.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <linux/posix_acl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include "store/base/bytes.h"
+#include "store/base/check.h"
+#include "store/format/expiry.h"
+#include "store/format/transaction.h"
+#include "store/store.h"
+
+#define ACL_XATTR "system.posix_acl_access"
+
+/* Under .rev, the higher bits of an inode's number select the tree. */
+#define PAST_INODES ((uint64_t)1 << 40)
+
+enum {
+	NS_PER_S = 1000000000,
+	ALLOCATION_BYTES = 32, /* What malloc() and the hash tables add. */
+};
+
+/* A file that has several links, or with the device 0 one that is spared. */
+struct source_inode {
+	uint64_t id[2]; /* The device and the inode number. */
+	struct source_file *file;
+	UT_hash_handle hh;
+};
+
+/* ---- Names ------------------------------------------------------------ */
+
+int source_fail(struct source *source, const char *path, const char *why)
+{
+	err_set(source->err, ERR_EXIT_FAILURE, "\"%.300s\": %s", path, why);
+	return -EINVAL;
+}
+
+void *source_allocate(struct source *source, size_t size)
+{
+	source->memory += size + ALLOCATION_BYTES;
+	return check_calloc(1, size);
+}
+
+int source_check_memory(struct source *source)
+{
+	if (source->memory <= source->memory_max) {
+		return 0;
+	}
+	err_set(source->err, ERR_EXIT_FAILURE,
+		"there are too many names for %" PRIu64 " MiB of memory; take "
+		"one subdirectory at a time",
+		source->memory_max >> 20);
+	return -ENOMEM;
+}
+
+bool source_can_join(const char *path, const char *name)
+{
+	return strlen(path) + 1 + strlen(name) < PATH_MAX;
+}
+
+int source_join(struct source *source, char path[PATH_MAX], const char *name)
+{
+	const size_t len = strlen(path);
+
+	if (!source_can_join(path, name)) {
+		return source_fail(source, path, strerror(ENAMETOOLONG));
+	}
+	(void)snprintf(path + len, PATH_MAX - len, "%s%s", len > 0 ? "/" : "",
+		       name);
+	return 0;
+}
+
+struct source_name *source_find(const struct source *source, const char *path)
+{
+	struct source_name *name;
+
+	HASH_FIND_STR(source->names, path, name);
+	return name;
+}
+
+/* Finds or adds the first `len` bytes of a valid path. */
+static struct source_name *intern(struct source *source, const char *path,
+				  size_t len)
+{
+	const char *slash = memrchr(path, '/', len);
+	struct source_name *name;
+
+	HASH_FIND(hh, source->names, path, len, name);
+	if (name != NULL) {
+		return name;
+	}
+	name = source_allocate(source, sizeof(*name) + len + 1);
+	memcpy(name->path, path, len);
+	if (len > 0) {
+		name->parent =
+			intern(source, path,
+			       slash != NULL ? (size_t)(slash - path) : 0);
+	}
+	HASH_ADD_KEYPTR(hh, source->names, name->path, len, name);
+	return name;
+}
+
+int source_add(struct source *source, const char *path,
+	       struct source_file *file)
+{
+	const struct transaction_step step = {
+		.op = TRANSACTION_REMOVE,
+		.path = path,
+		.path_len = strlen(path),
+	};
+	int rv = path[0] == '\0' ? 0
+				 : transaction_check_step(&step, source->err);
+	struct source_name *name;
+
+	if (rv != 0) {
+		return rv;
+	}
+	name = intern(source, path, step.path_len);
+	/* A further link already has its mode. */
+	source->files_n +=
+		name->file == NULL && file != NULL && file->attr.mode == 0;
+	name->file = file;
+	if (source->files_n > source->files_max) {
+		err_set(source->err, ERR_EXIT_FAILURE,
+			"the source has more than %" PRIu64
+			" files, which exceeds --max-inodes",
+			source->files_max);
+		return -ENOSPC;
+	}
+	return source_check_memory(source);
+}
+
+static struct source_inode *find_inode(const struct source *source,
+				       uint64_t device, uint64_t ino)
+{
+	struct source_inode *inode;
+	uint64_t id[2];
+
+	memset(id, 0, sizeof(id)); /* uthash reads the key as bytes. */
+	id[0] = device;
+	id[1] = ino;
+	HASH_FIND(hh, source->inodes, id, sizeof(id), inode);
+	return inode;
+}
+
+static struct source_inode *add_inode(struct source *source, uint64_t device,
+				      uint64_t ino)
+{
+	struct source_inode *inode = source_allocate(source, sizeof(*inode));
+
+	*inode = (struct source_inode){.id = {device, ino}};
+	HASH_ADD(hh, source->inodes, id, sizeof(inode->id), inode);
+	return inode;
+}
+
+void source_spare(struct source *source, const struct source_file *file)
+{
+	(void)add_inode(source, 0, file->past_ino);
+}
+
+bool source_is_spared(const struct source *source, uint64_t ino)
+{
+	return find_inode(source, 0, ino) != NULL;
+}
+
+/* ---- Attributes ------------------------------------------------------- */
+
+int64_t source_time_of(struct timespec time)
+{
+	const int64_t limit = INT64_MAX / NS_PER_S - 1;
+
+	return MAX(MIN(time.tv_sec, limit), -limit) * NS_PER_S + time.tv_nsec;
+}
+
+struct source_attributes source_attributes_of(const struct stat *st)
+{
+	return (struct source_attributes){
+		.mode = S_ISLNK(st->st_mode) ? S_IFLNK | 0777 : st->st_mode,
+		.uid = st->st_uid,
+		.gid = st->st_gid,
+		.mtime_ns = source_time_of(st->st_mtim),
+	};
+}
+
+bool source_expires(const char *path)
+{
+	return lgetxattr(path, EXPIRY_TTL_XATTR, NULL, 0) >= 0 ||
+	       lgetxattr(path, EXPIRY_EPHEMERAL_XATTR, NULL, 0) >= 0;
+}
+
+bool source_copies_xattr(const struct source *source, const char *name)
+{
+	return transaction_allows_xattr(name, strlen(name)) &&
+	       (source->is_past || !store_xattr_is_trusted(name));
+}
+
+void source_apply_acl(struct source_file *file, unsigned tag,
+		      unsigned permissions)
+{
+	const uint32_t denied = ~permissions & S_IRWXO;
+
+	/* A named user may be in the file's group, or among the others. */
+	if (tag == ACL_GROUP_OBJ || tag == ACL_USER || tag == ACL_MASK) {
+		file->attr.mode &= ~(denied << 3);
+	}
+	if (tag == ACL_GROUP || tag == ACL_USER || tag == ACL_MASK) {
+		file->attr.mode &= ~denied;
+	}
+	file->has_acl = true;
+}
+
+/* After a version, each entry has a tag, the permissions and an ID. */
+static void apply_acl_xattr(struct source_file *file, const void *value,
+			    size_t len)
+{
+	struct bytes_reader r = bytes_reader_init(value, len);
+
+	(void)bytes_get_u32(&r);
+	while (r.left > 0 && !r.failed) {
+		const unsigned tag = bytes_get_u16(&r);
+
+		source_apply_acl(file, tag, bytes_get_u16(&r));
+		(void)bytes_get_u32(&r);
+	}
+}
+
+int source_add_xattr(struct source *source, struct source_file *file,
+		     const char *name, const void *value, size_t len)
+{
+	struct source_xattr *xattr;
+	int rv;
+
+	if (strcmp(name, ACL_XATTR) == 0) {
+		apply_acl_xattr(file, value, len);
+	}
+	if (!source_copies_xattr(source, name) ||
+	    !store_xattr_allowed(file->attr.mode, name, strlen(name))) {
+		return 0;
+	}
+	file->xattr_list_len += strlen(name) + 1;
+	xattr = source_allocate(source, sizeof(*xattr) + strlen(name) + 1);
+	memcpy(xattr->name, name, strlen(name) + 1);
+	xattr->next = file->xattrs;
+	file->xattrs = xattr;
+	rv = spool_append(&source->spool, value, len, &xattr->value);
+	return rv == 0 ? 0 : spool_explain(rv, source->err);
+}
+
+/* ---- Reading a directory ---------------------------------------------- */
+
+struct walk {
+	struct source *source;
+	const char *root;
+	size_t root_len;     /* The part of `path` that `root` stands for. */
+	char path[PATH_MAX]; /* Where the current file goes. */
+	char names[XATTR_LIST_MAX];
+	char value[XATTR_SIZE_MAX];
+};
+
+/* Names the current file by its path in the source. */
+static int fail(struct walk *w, const char *why)
+{
+	const char *below = w->path + w->root_len;
+
+	below += below[0] == '/' ? 1 : 0;
+	err_set(w->source->err, ERR_EXIT_FAILURE, "%.200s%s%.200s: %s", w->root,
+		below[0] != '\0' ? "/" : "", below, why);
+	return -EIO;
+}
+
+/* Goes by the name, because a link or a socket cannot be opened. */
+static int read_xattrs(struct walk *w, int dir, const char *entry,
+		       struct source_file *file)
+{
+	const ssize_t len = fchdir(dir) != 0 ? -1
+					     : llistxattr(entry, w->names,
+							  sizeof(w->names));
+	int rv = len >= 0 || errno == ENOTSUP ? 0 : fail(w, strerror(errno));
+
+	for (const char *name = w->names; rv == 0 && name - w->names < len;
+	     name += strlen(name) + 1) {
+		ssize_t n;
+
+		if (!source_copies_xattr(w->source, name) &&
+		    strcmp(name, ACL_XATTR) != 0) {
+			continue;
+		}
+		n = lgetxattr(entry, name, w->value, sizeof(w->value));
+		rv = n < 0 ? fail(w, strerror(errno))
+			   : source_add_xattr(w->source, file, name, w->value,
+					      (size_t)n);
+	}
+	return rv;
+}
+
+static int read_contents(struct walk *w, int fd, const struct stat *st,
+			 struct source_file *file)
+{
+	struct spool *spool = &w->source->spool;
+	const struct spool_range all = {0, (uint64_t)st->st_size};
+	int failed = spool->fd;
+	struct stat after;
+	int rv = spool_reserve(spool, all.len, &file->value);
+
+	if (rv == 0) {
+		rv = spool_copy(fd, all, spool->fd, file->value.offset,
+				&failed);
+	}
+	if (rv != 0 && rv != -ENODATA) {
+		return failed == fd ? fail(w, strerror(-rv))
+				    : spool_explain(rv, w->source->err);
+	}
+	if (rv != 0 || fstat(fd, &after) != 0 || after.st_ino != st->st_ino ||
+	    after.st_size != st->st_size ||
+	    source_attributes_of(&after).mtime_ns != file->attr.mtime_ns) {
+		return fail(w, "it changed while it was read");
+	}
+	return 0;
+}
+
+static int read_target(struct walk *w, int dir, const char *name,
+		       struct source_file *file)
+{
+	const ssize_t n = readlinkat(dir, name, w->value, sizeof(w->value));
+	int rv;
+
+	if (n < 0) {
+		return fail(w, strerror(errno));
+	}
+	rv = spool_append(&w->source->spool, w->value, (size_t)n, &file->value);
+	return rv == 0 ? 0 : spool_explain(rv, w->source->err);
+}
+
+static int read_name(struct walk *w, int dir, const char *name);
+
+/* Closes `fd`. PATH_MAX limits the depth. */
+static int read_entries(struct walk *w, int fd)
+{
+	const size_t len = strlen(w->path);
+	DIR *dir = fdopendir(fd);
+	int rv = 0;
+
+	if (dir == NULL) {
+		return fail(w, strerror(errno));
+	}
+	while (rv == 0) {
+		const struct dirent *entry;
+
+		errno = 0;
+		entry = readdir(dir);
+		if (entry == NULL) {
+			rv = errno == 0 ? 0 : fail(w, strerror(errno));
+			break;
+		}
+		if (strcmp(entry->d_name, ".") == 0 ||
+		    strcmp(entry->d_name, "..") == 0) {
+			continue;
+		}
+		if (w->source->is_past &&
+		    !source_can_join(w->path, entry->d_name)) {
+			source_find(w->source, w->path)->file->has_long_paths =
+				true;
+		} else {
+			rv = source_join(w->source, w->path, entry->d_name);
+			rv = rv != 0 ? rv : read_name(w, fd, entry->d_name);
+			w->path[len] = '\0';
+		}
+	}
+	(void)closedir(dir);
+	return rv;
+}
+
+/* Closes `fd`, a parent of source->dir, and reads only the way to that. */
+static int read_towards_dir(struct walk *w, int fd)
+{
+	const char *rest = w->source->dir + strlen(w->path);
+	char name[NAME_MAX + 1];
+	struct stat st;
+	int rv;
+
+	rest += rest[0] == '/' ? 1 : 0;
+	(void)snprintf(name, sizeof(name), "%.*s", (int)strcspn(rest, "/"),
+		       rest);
+	rv = source_join(w->source, w->path, name);
+	if (rv == 0 && fstatat(fd, name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
+		w->source->is_absent = true;
+		rv = errno == ENOENT ? 0 : fail(w, strerror(errno));
+	} else if (rv == 0) {
+		w->source->is_absent =
+			strchr(rest, '/') != NULL && !S_ISDIR(st.st_mode);
+		rv = w->source->is_absent ? 0 : read_name(w, fd, name);
+	}
+	(void)close(fd);
+	return rv;
+}
+
+static int read_file(struct walk *w, int dir, const char *name,
+		     const struct stat *st, struct source_file *file)
+{
+	int fd;
+	int rv;
+
+	file->attr = source_attributes_of(st);
+	rv = read_xattrs(w, dir, name, file);
+	if (rv == 0 && S_ISLNK(st->st_mode)) {
+		return read_target(w, dir, name, file);
+	}
+	if (rv != 0 || (!S_ISREG(st->st_mode) && !S_ISDIR(st->st_mode))) {
+		return rv;
+	}
+	if (w->source->is_past && S_ISREG(st->st_mode)) {
+		file->past_ino = st->st_ino % PAST_INODES;
+		file->ctime_ns = source_time_of(st->st_ctim);
+		file->value.len = (uint64_t)st->st_size;
+		file->is_unread = st->st_size > 0;
+		return 0;
+	}
+	fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY);
+	if (fd < 0) {
+		return fail(w, strerror(errno));
+	}
+	if (S_ISDIR(st->st_mode)) {
+		return strlen(w->path) < strlen(w->source->dir)
+			       ? read_towards_dir(w, fd)
+			       : read_entries(w, fd);
+	}
+	rv = read_contents(w, fd, st, file);
+	(void)close(fd);
+	return rv;
+}
+
+static int read_name(struct walk *w, int dir, const char *name)
+{
+	struct source *source = w->source;
+	struct source_inode *inode;
+	struct source_file *file;
+	struct stat st;
+	int rv;
+
+	if (fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
+		return fail(w, strerror(errno));
+	}
+	inode = find_inode(source, st.st_dev, st.st_ino);
+	if (inode != NULL && st.st_nlink > 1) {
+		return source_add(source, w->path, inode->file);
+	}
+	file = source_allocate(source, sizeof(*file));
+	if (st.st_nlink > 1 && !S_ISDIR(st.st_mode)) {
+		add_inode(source, st.st_dev, st.st_ino)->file = file;
+	}
+	rv = source_add(source, w->path, file);
+	return rv != 0 ? rv : read_file(w, dir, name, &st, file);
+}
+
+/* Reads the directory `path` as the name `start`. */
+static int walk(struct source *source, const char *path, const char *start)
+{
+	struct walk *w = check_calloc(1, sizeof(*w));
+	const int fd = open(path, O_PATH | O_DIRECTORY);
+	int rv;
+
+	w->source = source;
+	w->root = path;
+	w->root_len = strlen(start);
+	(void)snprintf(w->path, sizeof(w->path), "%s", start);
+	if (fd >= 0) {
+		rv = read_name(w, fd, ".");
+		(void)close(fd);
+	} else {
+		rv = fail(w, errno == ENOTDIR ? "not a directory; an archive "
+						"goes to standard input"
+					      : strerror(errno));
+	}
+	free(w);
+	return rv;
+}
+
+int source_read_directory(struct source *source, const char *path)
+{
+	return walk(source, path, source->dir);
+}
+
+int source_read_past(struct source *source, const char *tree)
+{
+	int rv = walk(source, tree, "");
+
+	if (rv == 0 && cursor_open(&source->past, tree) != 0) {
+		return source_fail(source, tree, strerror(errno));
+	}
+	return rv;
+}
+
+/* A file in .rev reports no holes, so this skips what is zero. */
+static int copy_past(struct source *source, int fd,
+		     const struct source_name *name)
+{
+	static char buf[COMMAND_DATA_MAX];
+	struct spool_range *value = &name->file->value;
+	int rv = spool_reserve(&source->spool, value->len, value);
+
+	for (uint64_t at = 0; rv == 0 && at < value->len; at += sizeof(buf)) {
+		const uint64_t len = MIN(value->len - at, sizeof(buf));
+
+		rv = spool_read(fd, buf, (struct spool_range){at, len});
+		if (rv != 0) {
+			(void)source_fail(source, name->path, strerror(-rv));
+			return -EIO;
+		}
+		if (buf[0] != 0 || memcmp(buf, buf + 1, len - 1) != 0) {
+			rv = spool_write(
+				source->spool.fd, buf,
+				(struct spool_range){value->offset + at, len});
+		}
+	}
+	name->file->is_unread = false;
+	return rv == 0 ? 0 : spool_explain(rv, source->err);
+}
+
+int source_load(struct source *source, const struct source_name *name,
+		uint64_t size_max)
+{
+	int fd;
+	int rv;
+
+	if (!name->file->is_unread) {
+		return 0;
+	}
+	fd = open(cursor_enter(&source->past, name->path), O_RDONLY);
+	if (fd < 0) {
+		name->file->is_unreadable = errno == EACCES;
+		rv = errno == EFBIG || errno == EACCES ? -ENODATA : -EIO;
+		(void)source_fail(source, name->path, strerror(errno));
+		return rv;
+	}
+	rv = name->file->value.len > size_max ? 0 : copy_past(source, fd, name);
+	(void)close(fd);
+	return rv;
+}

@@ -1,0 +1,179 @@
+/*
+ * Recovers a cluster from one node's data directory:
+ *
+ *    1. verify the database, clone it to the next db-N, apply the log to that;
+ *       of a damaged database, copy only the present state if that is intact
+ *    2. detach the clone from the former cluster, and check its tree
+ *    3. mark the identity as unfinished; the mark names the clone
+ *    4. replace all other files
+ *    5. write the new identity
+ *
+ * Before step 3 the directory is still the old member's, and the daemon removes
+ * the clone as a leftover. From then on no daemon accepts the directory, and
+ * another run continues at step 2.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "fs/huffctl/commands.h"
+#include "fs/huffctl/offline/new_cluster.h"
+#include "fs/huffctl/offline/replay.h"
+#include "fs/huffctl/output.h"
+#include "fs/huffctl/progress.h"
+#include "store/backup/salvage.h"
+#include "store/fsck/verify.h"
+
+enum { VERIFY_STEP_BYTES = 16 * 1024 * 1024 };
+
+static int confirm(const struct datadir *datadir, bool yes, struct err *err)
+{
+	(void)fprintf(
+		stderr,
+		"This node will leave cluster %016" PRIx64
+		" and become a new cluster of one node.\n"
+		"- Recent writes that did not reach this node will be missing.\n"
+		"- Uncommitted entries in its log will become committed, even "
+		"if their writes\n  were reported as failed.\n"
+		"- If the history is damaged, it and the named points will be "
+		"lost.\n"
+		"- The old members must stay down until their data directories "
+		"are emptied.\n",
+		datadir->cluster_id);
+	return yes ? 0 : output_confirm(err);
+}
+
+static int reject_unjoined(const struct datadir *datadir, struct err *err)
+{
+	err_set(err, ERR_EXIT_USAGE,
+		"%s: this node has not joined a cluster, and has no data",
+		datadir->path);
+	return -ENODATA;
+}
+
+/* A new member would reject a snapshot with any corrupt block. */
+static int verify_database(const struct datadir *datadir, struct err *err)
+{
+	struct store_verify *verify = NULL;
+	int rv;
+
+	if (access(datadir->db, F_OK) != 0) {
+		return 0; /* The log may still begin at entry 1. */
+	}
+	rv = store_verify_open(&verify, datadir->db, err);
+	while (rv == 0 &&
+	       (rv = store_verify_step(verify, VERIFY_STEP_BYTES, err)) > 0) {
+		rv = progress_report("verifying the database", -1, err);
+	}
+	store_verify_close(verify);
+	return rv;
+}
+
+/* A point in the log may have been refused for the name of a lost one. */
+static int save(struct store *store, bool is_salvaged, uint64_t *index,
+		struct err *err)
+{
+	int rv = is_salvaged ? store_salvage_drop_points(store) : 0;
+
+	if (rv == 0) {
+		rv = store_flush(store, index);
+	}
+	if (rv != 0) {
+		store_fault(store, err);
+	}
+	return rv;
+}
+
+static int build_database(const struct datadir *datadir, const char *dir,
+			  struct err *err)
+{
+	struct store *store = NULL;
+	uint64_t index = 0;
+	int rv = verify_database(datadir, err);
+	const bool is_damaged = rv == -EBADMSG;
+
+	if (is_damaged) {
+		rv = replay_open_salvaged(&store, datadir, dir, err);
+	} else if (rv == 0) {
+		rv = replay_open_clone(&store, datadir, dir,
+				       STORE_CLONE_LASTING, err);
+	}
+	if (rv == 0) {
+		rv = replay_log(store, datadir, err);
+	}
+	if (rv == 0) {
+		rv = save(store, is_damaged, &index, err);
+	}
+	store_close(store);
+	if (rv != 0 || index == 0) {
+		return rv != 0 ? rv : reject_unjoined(datadir, err);
+	}
+	progress_erase();
+	if (is_damaged) {
+		(void)fputs("The database is damaged, but the present tree is "
+			    "intact.\nThe history and all named points are "
+			    "lost.\n",
+			    stderr);
+	}
+	(void)printf("This node has the entries up to %" PRIu64 ".\n", index);
+	return 0;
+}
+
+static int recover(struct datadir *datadir, struct err *err)
+{
+	char clone[DATADIR_PATH_MAX];
+	int rv;
+
+	if (datadir->unfinished != DATADIR_ORIGIN_NONE) {
+		return new_cluster_create(datadir, DATADIR_ORIGIN_RECOVER, err);
+	}
+	/* No member knows the cluster of an earlier run that never started. */
+	if (strcmp(datadir->address, DATADIR_NO_ADDRESS) == 0 &&
+	    datadir->origin == DATADIR_ORIGIN_RECOVER) {
+		datadir->cluster_id = datadir->former_cluster_id;
+	}
+	datadir_next_db(datadir, clone);
+	(void)datadir_remove_db(clone); /* It exists only after a crash. */
+	rv = build_database(datadir, clone, err);
+	if (rv == 0) {
+		memcpy(datadir->db, clone, sizeof(clone));
+		rv = new_cluster_create(datadir, DATADIR_ORIGIN_RECOVER, err);
+	}
+	if (rv != 0 && datadir->unfinished == DATADIR_ORIGIN_NONE) {
+		(void)datadir_remove_db(clone); /* Or the next start does. */
+	}
+	return rv;
+}
+
+int recover_run(const struct arguments *args)
+{
+	struct datadir datadir = {.lock_fd = -1};
+	struct err err = {.text = ""};
+	int rv = new_cluster_act_as_owner(args->data_dir, &err);
+
+	if (rv == 0) {
+		rv = datadir_open_to_recover(&datadir, args->data_dir, &err);
+	}
+	if (rv == 0 && datadir.cluster_id == 0) {
+		rv = reject_unjoined(&datadir, &err);
+	}
+	if (rv == 0) {
+		rv = confirm(&datadir, args->yes, &err);
+	}
+	if (rv == 0) {
+		progress_begin();
+		rv = recover(&datadir, &err);
+		progress_erase();
+	}
+	datadir_close(&datadir);
+	if (rv == -EBADMSG) {
+		return output_fail(
+			ERR_EXIT_CORRUPT,
+			"%s; recover another node, restore a backup, "
+			"or save the files with huffctl export",
+			err.text);
+	}
+	return rv == 0 ? 0 : output_error(&err);
+}

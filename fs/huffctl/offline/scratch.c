@@ -1,0 +1,82 @@
+/*
+ * A child process removes the directory. It waits for the end of a pipe, which
+ * comes however huffctl ends.
+ */
+#include "fs/huffctl/offline/scratch.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "cluster/disk/datadir.h"
+#include "cluster/disk/file.h"
+#include "fs/huffctl/output.h"
+
+static void remove_at_end(const char *dir, int fd)
+{
+	sigset_t all;
+	char byte;
+
+	/* Signals for huffctl's name or process group must not end it. */
+	(void)sigfillset(&all);
+	(void)sigprocmask(SIG_BLOCK, &all, NULL);
+	(void)setsid();
+	_exit(read(fd, &byte, 1) == 0 && datadir_remove_db(dir) == 0 ? 0 : 1);
+}
+
+/* Returns the child's pid or a negative errno. Closing *fd makes it act. */
+static pid_t start_remover(const char *dir, int *fd)
+{
+	int fds[2];
+	pid_t child;
+
+	if (pipe2(fds, O_CLOEXEC) != 0) {
+		return -errno;
+	}
+	child = fork();
+	if (child == 0) {
+		(void)close(fds[1]);
+		remove_at_end(dir, fds[0]);
+	}
+	if (child < 0) {
+		child = -errno;
+		(void)close(fds[1]);
+	}
+	(void)close(fds[0]);
+	*fd = fds[1];
+	return child;
+}
+
+int scratch_run(int (*run)(void *ctx, const char *db), void *ctx)
+{
+	const char *parent = getenv("TMPDIR");
+	char dir[DATADIR_PATH_MAX];
+	char db[DATADIR_PATH_MAX + 4];
+	struct err err = {.text = ""};
+	pid_t child;
+	int status;
+	int fd = -1;
+
+	(void)snprintf(dir, sizeof(dir), "%s/huffctl-XXXXXX",
+		       parent == NULL || parent[0] == '\0' ? "/tmp" : parent);
+	child = mkdtemp(dir) == NULL ? -errno : start_remover(dir, &fd);
+	if (child < 0) {
+		(void)rmdir(dir); /* It may not exist. */
+		(void)file_error(&err, dir, child);
+		return output_error(&err);
+	}
+	(void)snprintf(db, sizeof(db), "%s/db", dir);
+	status = run(ctx, db);
+	(void)close(fd);
+	while (waitpid(child, NULL, 0) < 0 && errno == EINTR) {
+	}
+	if (access(dir, F_OK) == 0) {
+		return output_fail(ERR_EXIT_FAILURE, "%s: cannot be removed",
+				   dir);
+	}
+	return status;
+}

@@ -1,0 +1,86 @@
+/* Reads and changes the control files of a mount, within time limits. */
+#pragma once
+
+#include <sys/types.h>
+#include <time.h>
+
+#include "fs/huffctl/online/report.h"
+#include "store/base/err.h"
+
+/*
+ * Reads the node's report. Owns: unless `json` is NULL, the caller releases
+ * *json, the result of report_combine().
+ */
+int control_report(const char *mount, struct report *out, json_t **json,
+		   struct err *err);
+
+/* Reads a short control file. */
+int control_text(const char *mount, const char *name, char out[REPORT_FILE_MAX],
+		 struct err *err);
+
+/* Adds the tokens' fingerprints, if the daemon shows them to this user. */
+void control_add_fingerprints(const char *mount, struct report *report);
+
+/* Reads the process ID of the daemon's keeper, or 0 if it has none. */
+int control_keeper(const char *mount, pid_t *out, struct err *err);
+
+/* Reads .locks. Owns: the caller releases *out. */
+int control_locks(const char *mount, json_t **out, struct err *err);
+
+/* Adds the counts of .locks, if the daemon has them. */
+void control_add_locks(const char *mount, struct report *report);
+
+/* Opens a control file, without a time limit. Returns a negative errno. */
+int control_open(const char *mount, const char *file, int flags);
+
+/* Reads .revision, without a time limit. Returns a negative errno. */
+int64_t control_revision(const char *mount);
+
+/*
+ * Runs `call`, which reads `file`, in a child process, for as long as the
+ * daemon answers. Returns its result, a number or a negative errno. Explains an
+ * error like control_explain_read(), unless `call` has filled `err`.
+ */
+int64_t control_read(const char *mount, const char *file,
+		     int64_t (*call)(const char *mount, const void *ctx,
+				     struct err *err),
+		     const void *ctx, struct err *err);
+
+/* Returns true if this user may not write the control file. */
+bool control_is_denied(const char *mount, const char *file);
+
+/*
+ * Explains the error `rv` of opening or reading a control file that depends on
+ * the cluster, in a call that began at `start`. Returns `rv`.
+ */
+int control_explain_read(const char *mount, const char *file, int rv,
+			 time_t start, struct err *err);
+
+enum control_action {
+	CONTROL_MKDIR, /* Of `file`/`argument`. */
+	CONTROL_RMDIR,
+	CONTROL_WRITE, /* Of `argument` to `file`. */
+	CONTROL_CALL,  /* Of `call`, which changes the ordinary file `file`. */
+};
+
+struct control_change {
+	enum control_action action;
+	const char *file;
+	const char *argument;
+	const char *subject; /* How .error names it, if not by `argument`. */
+	int64_t timeout_ms;  /* Applies while the daemon still answers. */
+	/* For CONTROL_WRITE of .txn, from CLUSTER_VERSION_GUARDS on. */
+	bool claims; /* Names $SUDO_USER in the document. */
+	uint64_t
+		*first_inode; /* Gets the first new inode, or 0. May be NULL. */
+	/*
+	 * Runs in a child process, and returns 0 or a negative errno. It fills
+	 * `err` if it knows the reason better than .error does.
+	 */
+	int (*call)(const void *ctx, struct err *err);
+	const void *ctx;
+};
+
+/* Makes the change. On failure, `err` has the daemon's reason, if any. */
+int control_apply(const char *mount, const struct control_change *change,
+		  struct err *err);

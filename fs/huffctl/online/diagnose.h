@@ -1,0 +1,39 @@
+/* The judgement of huffctl doctor. It depends only on its arguments. */
+#pragma once
+
+#include "fs/huffctl/online/backup_jobs.h"
+#include "fs/huffctl/online/report.h"
+
+enum finding_level {
+	FINDING_OK,
+	FINDING_NOTE,    /* A limitation that may be intended. */
+	FINDING_WARNING, /* The cluster works, but is at risk. */
+	FINDING_ERROR,   /* Calls fail or wait. */
+};
+
+struct finding {
+	char text[REPORT_LINE_MAX];
+	const char *remedy; /* Static. */
+};
+
+/* The machine on which huffctl and the daemon run. */
+struct machine {
+	int64_t now_s;      /* Since the epoch. */
+	const char *kernel; /* As from `uname -r`. */
+	const struct backup_job *backup_jobs;
+	unsigned backup_jobs_n;
+};
+
+/*
+ * Returns the highest level, and in *out what doctor --json prints. Its texts
+ * are safe for a terminal. Owns: the caller releases *out.
+ */
+enum finding_level diagnose(const struct report *report,
+			    const struct machine *machine, json_t **out);
+
+/* Returns true, and describes the next step, if an upgrade is unfinished. */
+bool diagnose_upgrade(const struct report *report, struct finding *out);
+
+/* Says how far back undo reaches. Returns false if the daemon has no history.
+ */
+bool diagnose_undo(const struct report *report, char out[REPORT_LINE_MAX]);

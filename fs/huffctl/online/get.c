@@ -1,0 +1,253 @@
+/*
+ * The command get. It reads a file's revision before and after its contents,
+ * and tries again if they differ. These are ordinary, linearizable reads, so
+ * they need no privilege.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/xattr.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "fs/huffctl/commands.h"
+#include "fs/huffctl/online/control.h"
+#include "fs/huffctl/online/deadline.h"
+#include "fs/huffctl/online/mount.h"
+#include "fs/huffctl/online/path.h"
+#include "fs/huffctl/online/spool.h"
+#include "fs/huffctl/output.h"
+#include "store/base/check.h"
+#include "store/base/thread.h"
+#include "store/format/reserved.h"
+
+enum {
+	RETRY_MS = 10 * 1000,
+	/* For a daemon that answers, but whose disk or loop is blocked. */
+	GET_TIMEOUT_MS = 5 * 60 * 1000,
+	JSON_VALUE_MAX = 64 * 1024 * 1024,
+};
+
+struct getting {
+	const struct arguments *args;
+	struct spool value;
+	uint64_t start_ms;
+	int64_t revision;
+	int barrier_rv; /* Of opening .revision. */
+	int rv;         /* -ESTALE if the file has changed meanwhile. */
+};
+
+/* ---- In the child process ---------------------------------------------- */
+
+/* Opens the file that has the path now, and fills `st`. */
+static int open_current(struct getting *g, int flags, struct stat *st)
+{
+	/* With -o cache, this waits until no name in the cache is outdated. */
+	int fd = control_open(g->args->mount, ".revision", O_RDONLY);
+	int rv;
+
+	if (fd < 0) {
+		g->barrier_rv = fd;
+		return fd;
+	}
+	(void)close(fd);
+	fd = path_open(g->args->mount, g->args->path, flags);
+	if (fd < 0 || fstat(fd, st) == 0) {
+		return fd;
+	}
+	rv = -errno;
+	(void)close(fd);
+	return rv;
+}
+
+/* Returns the revision or a negative errno. */
+static int64_t revision_of(int fd)
+{
+	char text[sizeof("9223372036854775807")] = "";
+
+	if (fgetxattr(fd, "user.huffleraft.rev", text, sizeof(text) - 1) < 0) {
+		return -errno;
+	}
+	return strtoll(text, NULL, 10);
+}
+
+static int read_unchanged(struct getting *g, int fd)
+{
+	int64_t after;
+	int rv;
+
+	g->revision = revision_of(fd);
+	rv = g->revision < 0 ? (int)g->revision : spool_fill(&g->value, fd);
+	after = rv != 0 ? rv : revision_of(fd);
+	if (after < 0) {
+		return (int)after;
+	}
+	return after == g->revision ? 0 : -ESTALE;
+}
+
+static int attempt(struct getting *g)
+{
+	struct stat before = {0};
+	struct stat after = {0};
+	int fd = open_current(g, O_RDONLY | O_NONBLOCK, &before);
+	int rv;
+
+	if (fd < 0) {
+		return fd;
+	}
+	rv = S_ISREG(before.st_mode) ? read_unchanged(g, fd) : -EISDIR;
+	(void)close(fd);
+	if (rv != 0) {
+		return rv;
+	}
+	/*
+	 * A file that was replaced just after open(2) has the old value, but
+	 * may have the revision of the file that replaced it.
+	 */
+	fd = open_current(g, O_PATH, &after);
+	if (fd < 0) {
+		return fd;
+	}
+	(void)close(fd);
+	return before.st_ino == after.st_ino ? 0 : -ESTALE;
+}
+
+static void run_get(void *data)
+{
+	struct getting *g = data;
+
+	do {
+		g->rv = attempt(g);
+	} while (g->rv == -ESTALE && clock_ms() < g->start_ms + RETRY_MS);
+}
+
+/* ---- In huffctl -------------------------------------------------------- */
+
+/* A large value may take long, but a stopped daemon must be noticed soon. */
+static bool may_complete(const void *data)
+{
+	const struct getting *g = data;
+	char mount[PATH_MAX];
+
+	return clock_ms() < g->start_ms + GET_TIMEOUT_MS &&
+	       mount_find(g->args->mount, mount, &(struct err){0}) == 0;
+}
+
+static int explain(const char *path, int rv)
+{
+	static const struct {
+		int rv;
+		enum err_exit status;
+		const char *text;
+	} reasons[] = {
+		{-ENOENT, ERR_EXIT_FAILURE, "no such file"},
+		{-EACCES, ERR_EXIT_DENIED, "this user may not read it"},
+		{-EISDIR, ERR_EXIT_FAILURE, "it is not a regular file"},
+		{-ELOOP, ERR_EXIT_FAILURE,
+		 "get does not follow symbolic links"},
+		{-ENOTDIR, ERR_EXIT_FAILURE,
+		 "a parent is a symbolic link, or not a directory"},
+		{-ESTALE, ERR_EXIT_UNAVAILABLE,
+		 "it changes faster than it can be read"},
+		{-ETIMEDOUT, ERR_EXIT_UNAVAILABLE,
+		 "the cluster did not answer in time"},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(reasons); i++) {
+		if (reasons[i].rv == rv) {
+			return output_fail(reasons[i].status, "\"%s\": %s",
+					   path, reasons[i].text);
+		}
+	}
+	return output_fail(ERR_EXIT_FAILURE, "\"%s\": %s", path, strerror(-rv));
+}
+
+/* `value` is NULL if the file does not exist. */
+static void print_json(const char *path, int64_t revision, const char *value,
+		       size_t len)
+{
+	json_t *json = json_pack("{s:I}", "revision", (json_int_t)revision);
+
+	output_add_bytes(json, "path", path, strlen(path));
+	if (value != NULL) {
+		output_add_bytes(json, "value", value, len);
+	}
+	output_json(json);
+	json_decref(json);
+}
+
+static int print_value(struct getting *g)
+{
+	const struct arguments *args = g->args;
+	struct spool *value = &g->value;
+	int rv = spool_map(value);
+
+	if (rv != 0) {
+		return explain(args->path, rv);
+	}
+	if (!args->json) {
+		(void)fprintf(stderr, "revision %" PRId64 "\n", g->revision);
+		(void)fwrite(value->data, 1, value->len, stdout);
+	} else if (value->len <= JSON_VALUE_MAX) {
+		print_json(args->path, g->revision, value->data, value->len);
+	} else {
+		return output_fail(ERR_EXIT_FAILURE,
+				   "\"%s\": a value above 64 MiB cannot be "
+				   "printed with --json",
+				   args->path);
+	}
+	return 0;
+}
+
+static int get(struct getting *g)
+{
+	const struct arguments *args = g->args;
+	const time_t start = time(NULL);
+	struct err err = {.text = ""};
+	int rv = deadline_run(run_get, may_complete, g, sizeof(*g),
+			      MOUNT_PROBE_MS);
+
+	if (rv != 0 || g->rv == -ENOTCONN || g->rv == -ECONNABORTED) {
+		(void)mount_explain(args->mount, args->path,
+				    rv != 0 ? rv : g->rv, &err);
+		return output_error(&err);
+	}
+	if (g->barrier_rv != 0 && g->rv != -EACCES) {
+		(void)control_explain_read(args->mount, ".revision",
+					   g->barrier_rv, start, &err);
+		return output_error(&err);
+	}
+	if (g->rv == -ENOENT && args->json) {
+		print_json(args->path, 0, NULL, 0);
+	}
+	return g->rv != 0 ? explain(args->path, g->rv) : print_value(g);
+}
+
+int get_run(const struct arguments *args)
+{
+	struct getting g = {.args = args, .start_ms = clock_ms()};
+	int status;
+	int rv;
+
+	if (args->operand[strlen(args->operand) - 1] == '/') {
+		return output_fail(ERR_EXIT_USAGE, "%s names a directory",
+				   args->operand);
+	}
+	if (reserved_in_root(args->path, strcspn(args->path, "/"))) {
+		return output_fail(ERR_EXIT_FAILURE,
+				   "\"%s\": control files have no revision",
+				   args->path);
+	}
+	rv = spool_open(&g.value);
+	if (rv != 0) {
+		return explain(args->path, rv);
+	}
+	status = get(&g);
+	spool_close(&g.value);
+	return status;
+}

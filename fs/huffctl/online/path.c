@@ -1,0 +1,249 @@
+/*
+ * Walks a path by itself instead of calling realpath(3), so that it looks up no
+ * name inside a mount. A lookup would wait for the daemon and for a quorum.
+ */
+#include "fs/huffctl/online/path.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "fs/huffctl/online/mount.h"
+
+enum { LINKS_MAX = 40 };
+
+struct walk {
+	char path[PATH_MAX]; /* Absolute, except that "" stands for "/". */
+	size_t len;
+	size_t mount_len; /* The length of its mount point, or 0. */
+};
+
+static void pop(struct walk *w)
+{
+	while (w->len > 0 && w->path[--w->len] != '/') {
+	}
+	w->path[w->len] = '\0';
+	if (w->len < w->mount_len) {
+		w->mount_len = 0;
+	}
+}
+
+/* Appends one name. If that is a link to follow, fills `target` instead. */
+static int push(struct walk *w, const char *name, size_t len,
+		char target[PATH_MAX])
+{
+	ssize_t n;
+
+	if (w->len + 1 + len >= sizeof(w->path)) {
+		return -ENAMETOOLONG;
+	}
+	w->path[w->len++] = '/';
+	memcpy(w->path + w->len, name, len);
+	w->len += len;
+	w->path[w->len] = '\0';
+	if (w->mount_len == 0 && mount_is_listed(w->path)) {
+		w->mount_len = w->len;
+	}
+	n = w->mount_len == 0 ? readlink(w->path, target, PATH_MAX - 1) : -1;
+	if (n > 0) {
+		target[n] = '\0';
+		pop(w);
+	}
+	return 0;
+}
+
+/* Continues the walk along `text`. */
+static int advance(struct walk *w, const char *text)
+{
+	char buffers[2][2 * PATH_MAX];
+	unsigned links = 0;
+
+	if (text[0] == '/') {
+		*w = (struct walk){0};
+	}
+	while (*(text += strspn(text, "/")) != '\0') {
+		const size_t len = strcspn(text, "/");
+		char *rest = buffers[links % 2]; /* `text` is in the other. */
+		char target[PATH_MAX] = "";
+
+		if (len == 2 && text[0] == '.' && text[1] == '.') {
+			pop(w);
+		} else if ((len != 1 || text[0] != '.') &&
+			   push(w, text, len, target) != 0) {
+			return -ENAMETOOLONG;
+		}
+		text += len;
+		if (target[0] == '\0') {
+			continue;
+		}
+		if (++links > LINKS_MAX) {
+			return -ELOOP;
+		}
+		if (strlen(text) >= PATH_MAX) {
+			return -ENAMETOOLONG;
+		}
+		(void)snprintf(rest, sizeof(buffers[0]), "%s%s", target, text);
+		text = rest;
+		if (text[0] == '/') {
+			*w = (struct walk){0};
+		}
+	}
+	return 0;
+}
+
+static int walk_from(struct walk *w, const char *text, struct err *err)
+{
+	int rv = advance(w, text);
+
+	if (rv != 0) {
+		err_set(err, ERR_EXIT_USAGE, "%s: %s", strerror(-rv), text);
+	}
+	return rv;
+}
+
+/* Walks to the directory at which `text` starts. */
+static int walk_to_start(struct walk *w, const char *text, struct err *err)
+{
+	char cwd[PATH_MAX] = "/";
+
+	if (text[0] != '/' && getcwd(cwd, sizeof(cwd)) == NULL) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"the working directory is gone; change to it again, or "
+			"use an absolute path");
+		return -ENOENT;
+	}
+	return walk_from(w, cwd, err);
+}
+
+static int walk_to_mount(struct walk *w, const char *given, struct err *err)
+{
+	char found[PATH_MAX];
+	int rv = mount_find(given, found, err);
+
+	if (rv == 0) {
+		rv = walk_to_start(w, found, err);
+	}
+	return rv == 0 ? walk_from(w, found, err) : rv;
+}
+
+/* `root` is the walk to --mount, or is empty if any mount will do. */
+static bool is_inside(const struct walk *w, const struct walk *root)
+{
+	return w->mount_len > 0 &&
+	       (root->len == 0 ||
+		(root->len == w->mount_len &&
+		 memcmp(root->path, w->path, root->len) == 0));
+}
+
+/* Returns false for a path that starts with "/", "." or "..". */
+static bool may_start_at_root(const char *text)
+{
+	const size_t len = strcspn(text, "/");
+
+	return len > 2 || strspn(text, ".") < len;
+}
+
+/* Walks from the root of --mount, or else of the only mount. */
+static int walk_from_root(struct walk *w, struct walk *root, const char *text,
+			  struct err *err)
+{
+	int rv = root->len == 0 ? walk_to_mount(root, NULL, err) : 0;
+
+	*w = *root;
+	return rv == 0 ? walk_from(w, text, err) : rv;
+}
+
+/* Walks to the root of the mount, for a command without a PATH. */
+static int walk_to_root(struct walk *w, struct walk *root, struct err *err)
+{
+	if (walk_to_start(w, ".", &(struct err){0}) != 0 ||
+	    !is_inside(w, root)) {
+		return walk_from_root(w, root, ".", err);
+	}
+	w->len = w->mount_len;
+	return 0;
+}
+
+/* Prefers the file that any other program would take `text` to mean. */
+static int walk_to_path(struct walk *w, struct walk *root, const char *text,
+			struct err *err)
+{
+	bool starts_in_mount;
+	int rv = walk_to_start(w, text, err);
+
+	if (rv != 0 || is_inside(w, root) || !may_start_at_root(text)) {
+		return rv == 0 ? walk_from(w, text, err) : rv;
+	}
+	starts_in_mount = w->mount_len > 0; /* In another than --mount. */
+	rv = walk_from(w, text, err);
+	if (rv == 0 && (starts_in_mount || w->mount_len == 0)) {
+		rv = walk_from_root(w, root, text, err);
+	}
+	return rv;
+}
+
+int path_resolve(const char *mount, const char *text, struct path *out,
+		 struct err *err)
+{
+	struct walk root = {0};
+	struct walk w = {0};
+	int rv = mount == NULL ? 0 : walk_to_mount(&root, mount, err);
+
+	if (rv == 0) {
+		rv = text == NULL ? walk_to_root(&w, &root, err)
+				  : walk_to_path(&w, &root, text, err);
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	text = text == NULL ? "." : text;
+	if (text[0] == '\0' || !is_inside(&w, &root)) {
+		err_set(err, ERR_EXIT_USAGE, "\"%s\" is not inside %s", text,
+			root.len > 0 ? root.path
+				     : "the mount of a running node");
+		return text[0] != '\0' && root.len == 0 ? -ENODEV : -EINVAL;
+	}
+	(void)snprintf(out->relative, sizeof(out->relative), "%s",
+		       w.len > w.mount_len ? w.path + w.mount_len + 1 : ".");
+	w.path[w.mount_len] = '\0';
+	return mount_find(w.path, out->mount, err);
+}
+
+bool path_is_ambiguous(const char *text)
+{
+	return fnmatch("*[!./]*/..", text, 0) == 0 ||
+	       fnmatch("*[!./]*/../*", text, 0) == 0;
+}
+
+int path_openat(int dir, const char *path, int flags)
+{
+	const int fd = openat(dir, path, flags);
+
+	if (fd < 0 && errno == ENOMEM) {
+		errno = ETIMEDOUT;
+	}
+	return fd;
+}
+
+int path_open(const char *root, const char *relative, int flags)
+{
+	char path[PATH_MAX];
+	char *rest = path;
+	int fd = open(root, O_PATH | O_DIRECTORY | O_CLOEXEC);
+	int rv = fd < 0 ? -errno : fd;
+
+	(void)snprintf(path, sizeof(path), "%s", relative);
+	while (rv >= 0 && rest != NULL) {
+		const char *name = strsep(&rest, "/");
+		const int how = rest != NULL ? O_PATH | O_DIRECTORY : flags;
+		const int dir = rv;
+
+		fd = path_openat(dir, name, how | O_NOFOLLOW | O_CLOEXEC);
+		rv = fd < 0 ? -errno : fd;
+		(void)close(dir);
+	}
+	return rv;
+}

@@ -1,0 +1,118 @@
+/*
+ * huffctl reload. It only connects to the keeper's socket and sends no signal,
+ * because SIGHUP would stop a daemon that has no keeper.
+ */
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "fs/config/reload_socket.h"
+#include "fs/huffctl/commands.h"
+#include "fs/huffctl/online/control.h"
+#include "fs/huffctl/online/mount.h"
+#include "fs/huffctl/output.h"
+
+/* Longer than a check and a reload with the default request timeout. */
+enum { RELOAD_TIMEOUT_S = 120 };
+
+#define RESTART "restart it, for example with systemctl restart huffleraft"
+
+static int find_keeper(const struct arguments *args, pid_t *out)
+{
+	char mount[PATH_MAX];
+	struct err err;
+	char *end;
+	long pid;
+
+	if (args->operand == NULL) {
+		if (mount_find(args->mount, mount, &err) != 0 ||
+		    control_keeper(mount, out, &err) != 0) {
+			return output_error(&err);
+		}
+		return *out != 0 ? 0
+				 : output_fail(ERR_EXIT_MISMATCH,
+					       "the daemon of %s runs without "
+					       "--keep-mount; " RESTART,
+					       mount);
+	}
+	pid = strtol(args->operand, &end, 10);
+	if (args->mount != NULL || *end != '\0' || pid <= 0 || pid > INT_MAX) {
+		return output_fail(ERR_EXIT_USAGE,
+				   "give either a process ID or --mount");
+	}
+	*out = (pid_t)pid;
+	return 0;
+}
+
+/* Returns true if the process `keeper` itself has got the request. */
+static bool ask(int fd, pid_t keeper)
+{
+	const struct timeval timeout = {.tv_sec = RELOAD_TIMEOUT_S};
+	struct sockaddr_un address;
+	const socklen_t address_len = reload_socket_address(keeper, &address);
+	struct ucred peer = {0};
+	socklen_t len = sizeof(peer);
+
+	(void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout,
+			 sizeof(timeout));
+	(void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout,
+			 sizeof(timeout));
+	return connect(fd, (struct sockaddr *)&address, address_len) == 0 &&
+	       getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &len) == 0 &&
+	       peer.pid == keeper;
+}
+
+static int await_answer(int fd)
+{
+	char answer[1 + ERR_TEXT_MAX] = "";
+	ssize_t n;
+
+	do {
+		n = recv(fd, answer, sizeof(answer) - 1, 0);
+	} while (n < 0 && errno == EINTR);
+	if (n < 0 && errno == EAGAIN) {
+		return output_fail(ERR_EXIT_UNKNOWN,
+				   "the reload is not done after %d s",
+				   RELOAD_TIMEOUT_S);
+	}
+	if (n <= 0) {
+		return output_fail(ERR_EXIT_FAILURE, "the node has exited");
+	}
+	if (answer[0] == 0) {
+		return 0;
+	}
+	if (answer[1] == RELOAD_MARK_REPLACED) {
+		return output_fail(ERR_EXIT_FAILURE, "%s", answer + 2);
+	}
+	return output_fail((enum err_exit)answer[0], "%s: %s",
+			   answer[0] == ERR_EXIT_FAILURE ? "the reload failed"
+							 : "not reloaded",
+			   answer[1] != '\0' ? answer + 1
+					     : "the node has stopped");
+}
+
+int reload_run(const struct arguments *args)
+{
+	pid_t keeper = 0;
+	int status = find_keeper(args, &keeper);
+	int fd;
+
+	if (status != 0) {
+		return status;
+	}
+	fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
+	if (fd < 0) {
+		return output_fail(ERR_EXIT_FAILURE, "socket: %s",
+				   strerror(errno));
+	}
+	status = ask(fd, keeper) ? await_answer(fd)
+				 : output_fail(ERR_EXIT_MISMATCH,
+					       "process %ld is not a node with "
+					       "--keep-mount, or is in another "
+					       "container; " RESTART,
+					       (long)keeper);
+	(void)close(fd);
+	return status;
+}

@@ -1,0 +1,363 @@
+/* Parses the control files; fs/control/status.c writes them. */
+#include "fs/huffctl/online/report.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "cluster/net/address.h"
+#include "store/base/problem.h"
+#include "store/base/text.h"
+#include "store/format/version.h"
+
+#define NUMBER_MAX                 (1LL << 53)
+
+#define GET_TEXT(json, key, field) get_text(json, key, field, sizeof(field))
+
+const struct report_setting report_settings[REPORT_SETTINGS] = {
+	{"election_timeout_ms", "--election-timeout", "ms"},
+	{"max_value_bytes", "--max-value-bytes", ""},
+	{"quota_bytes", "--quota-bytes", ""},
+	{"max_inodes", "--max-inodes", ""},
+	[REPORT_HISTORY_RETENTION] = {"history_retention_ms",
+				      "--history-retention", "ms"},
+	[REPORT_HISTORY_BYTES] = {"history_bytes", "--history-bytes", ""},
+};
+
+static json_t *split_lines(const char *text)
+{
+	json_t *lines = json_array();
+
+	while (*text != '\0' && json_array_size(lines) < REPORT_PROBLEMS_MAX) {
+		size_t len = strcspn(text, "\n");
+		char line[REPORT_LINE_MAX];
+
+		(void)snprintf(line, sizeof(line), "%.*s", (int)len, text);
+		text_escape_in_place(line, sizeof(line));
+		if (json_array_append_new(lines, json_string(line)) != 0) {
+			json_decref(lines);
+			return NULL;
+		}
+		text += len + (text[len] == '\n' ? 1 : 0);
+	}
+	return lines;
+}
+
+json_t *report_combine(const char *status, const char *members,
+		       const char *health)
+{
+	json_t *object = json_loads(status, 0, NULL);
+	json_t *list = json_loads(members, 0, NULL);
+
+	if (!json_is_string(json_object_get(object, "state")) ||
+	    !json_is_array(list) ||
+	    json_array_size(list) > REPORT_MEMBERS_MAX || health[0] == '\0') {
+		json_decref(object);
+		json_decref(list);
+		return NULL;
+	}
+	return json_pack("{s:o, s:o, s:o}", "status", object, "members", list,
+			 "health", split_lines(health));
+}
+
+static void get_text(const json_t *json, const char *key, char *out,
+		     size_t size)
+{
+	const char *text = json_string_value(json_object_get(json, key));
+
+	(void)snprintf(out, size, "%s", text == NULL ? "" : text);
+	text_escape_in_place(out, size);
+}
+
+static int64_t get_number(const json_t *json, const char *key)
+{
+	const json_t *value = json_object_get(json, key);
+
+	if (!json_is_integer(value)) {
+		return REPORT_UNKNOWN;
+	}
+	return MAX(MIN(json_integer_value(value), NUMBER_MAX), -NUMBER_MAX);
+}
+
+static bool get_flag(const json_t *json, const char *key)
+{
+	return json_is_true(json_object_get(json, key));
+}
+
+static void parse_status(const json_t *json, struct report *out)
+{
+	GET_TEXT(json, "id", out->id);
+	GET_TEXT(json, "name", out->name);
+	GET_TEXT(json, "address", out->address);
+	GET_TEXT(json, "cluster", out->cluster);
+	GET_TEXT(json, "state", out->state);
+	GET_TEXT(json, "role", out->role);
+	GET_TEXT(json, "version", out->version);
+	GET_TEXT(json, "encryption", out->encryption);
+	GET_TEXT(json, "read_mode", out->read_mode);
+	out->has_quorum = get_flag(json, "quorum");
+	out->term = get_number(json, "term");
+	out->applied = get_number(json, "applied");
+	out->lag = get_number(json, "lag");
+	out->voters = get_number(json, "voters");
+	out->voters_reachable = get_number(json, "voters_reachable");
+	out->cluster_version = get_number(json, "cluster_version");
+	out->request_timeout_ms = get_number(json, "request_timeout_ms");
+	out->election_timeout_ms = get_number(json, "election_timeout_ms");
+	out->sync_us = get_number(json, "sync_us");
+	out->read_wait_us = get_number(json, "read_wait_us");
+	out->write_wait_us = get_number(json, "write_wait_us");
+	out->db_bytes = get_number(json, "db_bytes");
+	out->free_bytes = get_number(json, "free_bytes");
+	out->reserve_bytes = get_number(json, "reserve_bytes");
+	out->used_bytes = get_number(json, "used_bytes");
+	out->quota_bytes = get_number(json, "quota_bytes");
+	out->used_inodes = get_number(json, "used_inodes");
+	out->max_inodes = get_number(json, "max_inodes");
+	out->cert_expiry_s = get_number(json, "cert_expiry");
+	out->ca_expiry_s = get_number(json, "ca_expiry");
+}
+
+static void parse_history(const json_t *json, struct report_history *out)
+{
+	const bool is_old = json_object_get(json, "history_loss") ==
+			    NULL; /* Up to 0.5.0. */
+
+	out->has_claims = !is_old;
+	out->retention_is_ambiguous =
+		get_flag(json, "history_retention_ambiguous");
+	out->points = get_number(json, "history_points");
+	out->whole = get_number(json, is_old ? "history_revision"
+					     : "history_whole_revision");
+	out->whole_s = get_number(json, is_old ? "history_since"
+					       : "history_whole_since");
+	GET_TEXT(json, "history_loss", out->loss);
+	out->loss_s = get_number(json, "history_loss_time");
+}
+
+/* Release 0.5.0 reports its default of 256 MiB as if it were chosen. */
+static bool has_default_history_bytes(const struct report_member *m)
+{
+	const int64_t bytes = m->settings[REPORT_HISTORY_BYTES];
+
+	return bytes == 0 || (bytes == 256 << 20 &&
+			      m->newest_version <= CLUSTER_VERSION_HISTORY);
+}
+
+static void parse_member(const json_t *json, struct report *report)
+{
+	struct report_member *out = &report->members[report->members_n++];
+	char state[REPORT_WORD_MAX];
+
+	GET_TEXT(json, "id", out->id);
+	GET_TEXT(json, "name", out->name);
+	GET_TEXT(json, "address", out->address);
+	GET_TEXT(json, "role", out->role);
+	GET_TEXT(json, "version", out->version);
+	GET_TEXT(json, "error", out->error);
+	GET_TEXT(json, "state", state);
+	out->is_self = strcmp(out->id, report->id) == 0;
+	out->is_leader = strcmp(state, "leader") == 0;
+	out->is_witness = get_flag(json, "witness");
+	out->online = get_flag(json, "online");
+	out->encrypted = get_flag(json, "encrypted");
+	out->disk_full = get_flag(json, "disk_full");
+	out->match = get_number(json, "match");
+	out->newest_version = get_number(json, "newest_version");
+	out->round_trip_us = get_number(json, "round_trip_us");
+	out->clock_offset_ms = get_number(json, "clock_offset_ms");
+	for (size_t i = 0; i < REPORT_SETTINGS; i++) {
+		out->settings[i] = get_number(json_object_get(json, "settings"),
+					      report_settings[i].key);
+	}
+	if (has_default_history_bytes(out)) {
+		out->settings[REPORT_HISTORY_BYTES] = REPORT_UNKNOWN;
+	}
+	if (out->is_self) {
+		report->history.is_off =
+			out->settings[REPORT_HISTORY_RETENTION] == 0;
+		/* In 0.1.0, .members has no versions. */
+		memcpy(out->version, report->version, sizeof(out->version));
+	}
+}
+
+/* Numbers count by their value, so that n2 precedes n10. */
+static int compare_members(const void *left, const void *right)
+{
+	const struct report_member *a = left;
+	const struct report_member *b = right;
+	const int order = strverscmp(a->name, b->name);
+
+	return order != 0 ? order : strverscmp(a->address, b->address);
+}
+
+static void add_problem(struct report *report, const char *text,
+			const char *remedy)
+{
+	struct report_problem *out = &report->problems[report->problems_n++];
+
+	(void)snprintf(out->text, sizeof(out->text), "%s", text);
+	(void)snprintf(out->remedy, sizeof(out->remedy), "%s.", remedy);
+	out->remedy[0] = (char)toupper((unsigned char)out->remedy[0]);
+	text_escape_in_place(out->text, sizeof(out->text));
+	text_escape_in_place(out->remedy, sizeof(out->remedy));
+}
+
+static void parse_problem(const json_t *json, struct report *report)
+{
+	char kind[REPORT_WORD_MAX];
+	char text[REPORT_LINE_MAX];
+	struct problem p;
+
+	GET_TEXT(json, "kind", kind);
+	GET_TEXT(json, "detail", p.detail);
+	GET_TEXT(json, "remedy", p.advice);
+	(void)snprintf(text, sizeof(text), "%s: %s", kind, p.detail);
+	add_problem(report, text, p.advice);
+}
+
+/* Before release 0.5.0, the problems are only in .health. */
+static void parse_health_line(const char *line, struct report *report)
+{
+	const struct problem p = {.kind = problem_kind_of(line)};
+
+	add_problem(report, line, problem_remedy(&p));
+}
+
+void report_parse(const json_t *json, struct report *out)
+{
+	const json_t *members = json_object_get(json, "members");
+	const json_t *health = json_object_get(json, "health");
+	const json_t *status = json_object_get(json, "status");
+	const json_t *problems = json_object_get(status, "problems");
+
+	memset(out, 0, sizeof(*out));
+	parse_status(status, out);
+	parse_history(status, &out->history);
+	for (size_t i = 0; i < json_array_size(members); i++) {
+		parse_member(json_array_get(members, i), out);
+	}
+	qsort(out->members, out->members_n, sizeof(out->members[0]),
+	      compare_members);
+	for (size_t i = 0;
+	     i < MIN(json_array_size(problems), REPORT_PROBLEMS_MAX); i++) {
+		parse_problem(json_array_get(problems, i), out);
+	}
+	for (size_t i = 0; i < json_array_size(health); i++) {
+		const char *line = json_string_value(json_array_get(health, i));
+
+		if (strcmp(line, "ok") == 0) {
+			continue;
+		}
+		(void)snprintf(out->health[out->health_n++], REPORT_LINE_MAX,
+			       "%s", line);
+		if (problems == NULL) {
+			parse_health_line(line, out);
+		}
+	}
+}
+
+void report_add_fingerprints(struct report *report, const char *text)
+{
+	json_t *json = json_loads(text, 0, NULL);
+
+	GET_TEXT(json, "token", report->token);
+	GET_TEXT(json, "token_file", report->token_file);
+	GET_TEXT(json, "accepted_token", report->accepted_token);
+	json_decref(json);
+}
+
+const char *report_label(const struct report_member *member)
+{
+	return member->name[0] != '\0' ? member->name : member->address;
+}
+
+const char *report_role(const struct report_member *member)
+{
+	return member->is_witness && strcmp(member->role, "voter") == 0
+		       ? "witness"
+		       : member->role;
+}
+
+const struct report_member *report_leader(const struct report *report)
+{
+	for (unsigned i = 0; report->has_quorum && i < report->members_n; i++) {
+		if (report->members[i].is_leader) {
+			return &report->members[i];
+		}
+	}
+	return NULL;
+}
+
+int64_t report_lag(const struct report *report,
+		   const struct report_member *member)
+{
+	const struct report_member *leader = report_leader(report);
+
+	if (leader == NULL || leader->match <= 0 || member->match <= 0) {
+		return REPORT_UNKNOWN;
+	}
+	return MAX(leader->match - member->match, 0);
+}
+
+static int find_exactly(const struct report *report, const char *text,
+			const struct report_member **out)
+{
+	const struct report_member *named = NULL;
+	unsigned named_n = 0;
+
+	for (unsigned i = 0; text[0] != '\0' && i < report->members_n; i++) {
+		const struct report_member *member = &report->members[i];
+
+		if (strcmp(member->address, text) == 0 ||
+		    strcmp(member->id, text) == 0) {
+			*out = member;
+			return 0;
+		}
+		if (strcmp(member->name, text) == 0) {
+			named = member;
+			named_n++;
+		}
+	}
+	if (named_n != 1) {
+		return named_n == 0 ? -ENOENT : -ENOTUNIQ;
+	}
+	*out = named;
+	return 0;
+}
+
+int report_find(const struct report *report, const char *text,
+		const struct report_member **out)
+{
+	char address[ADDRESS_MAX];
+	int rv = find_exactly(report, text, out);
+
+	if (rv == -ENOENT &&
+	    address_complete(text, ADDRESS_DEFAULT_PORT, address) == 0) {
+		rv = find_exactly(report, address, out);
+	}
+	return rv;
+}
+
+/* The line is "2026-11-23T03:31:07Z VERB PATH: REASON"; see last_error.h. */
+const char *report_reason(const char *line, const char *subject, time_t since)
+{
+	const size_t len = strlen(subject);
+	struct tm tm = {0};
+	const char *call = strptime(line, "%Y-%m-%dT%H:%M:%SZ", &tm);
+	const char *end = call == NULL ? NULL : strstr(call, ": ");
+	const char *name;
+
+	if (end == NULL || timegm(&tm) < since || (size_t)(end - call) <= len) {
+		return NULL;
+	}
+	name = end - len;
+	if (strncmp(name, subject, len) != 0 ||
+	    (name[-1] != '/' && name[-1] != ' ')) {
+		return NULL;
+	}
+	return end + strlen(": ");
+}

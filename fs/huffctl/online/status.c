@@ -1,0 +1,123 @@
+/* The commands status, member list, locks and doctor. They need no quorum. */
+#include <sys/utsname.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "fs/huffctl/commands.h"
+#include "fs/huffctl/online/control.h"
+#include "fs/huffctl/online/diagnose.h"
+#include "fs/huffctl/online/table.h"
+#include "fs/huffctl/output.h"
+
+#define CLEAR_SCREEN "\033[H\033[J"
+
+/* Scripts rely on whole rows and findings, so only a terminal's must fit. */
+static struct page standard_output(void)
+{
+	return (struct page){stdout, isatty(STDOUT_FILENO) == 1};
+}
+
+static int print_status(const struct arguments *args)
+{
+	const struct page page = standard_output();
+	struct err err = {.text = ""};
+	struct report report;
+	json_t *json = NULL;
+	int rv = control_report(args->mount, &report, &json, &err);
+
+	if (args->watch && !args->json) {
+		(void)fputs(isatty(STDOUT_FILENO) ? CLEAR_SCREEN : "\n",
+			    stdout);
+	}
+	if (rv != 0) {
+		(void)fflush(stdout); /* The caller checks for errors. */
+		return output_error(&err);
+	}
+	if (args->json) {
+		output_json(json);
+	} else {
+		table_print_status(&page, &report);
+	}
+	json_decref(json);
+	return 0;
+}
+
+int status_show(const struct arguments *args)
+{
+	int status = print_status(args);
+
+	/* Watching continues after an error: the node may be restarting. */
+	while (args->watch && fflush(stdout) == 0 && !ferror(stdout)) {
+		(void)sleep(1);
+		status = print_status(args);
+	}
+	return status;
+}
+
+int status_list_members(const struct arguments *args)
+{
+	const struct page page = standard_output();
+	struct err err = {.text = ""};
+	struct report report;
+	json_t *json;
+
+	if (control_report(args->mount, &report, &json, &err) != 0) {
+		return output_error(&err);
+	}
+	if (args->json) {
+		output_json(json_object_get(json, "members"));
+	} else {
+		table_print_members(&page, &report);
+	}
+	json_decref(json);
+	return 0;
+}
+
+int status_list_locks(const struct arguments *args)
+{
+	struct err err = {.text = ""};
+	json_t *json;
+
+	if (control_locks(args->mount, &json, &err) != 0) {
+		return output_error(&err);
+	}
+	if (args->json) {
+		output_json(json);
+	} else {
+		table_print_locks(&(struct page){stdout, true}, json);
+	}
+	json_decref(json);
+	return 0;
+}
+
+int status_doctor(const struct arguments *args)
+{
+	const struct page page = standard_output();
+	struct err err = {.text = ""};
+	struct utsname system = {.release = ""};
+	struct backup_job jobs[BACKUP_JOBS_MAX];
+	const struct machine machine = {
+		.now_s = time(NULL),
+		.kernel = system.release,
+		.backup_jobs = jobs,
+		.backup_jobs_n = backup_jobs_find(jobs),
+	};
+	enum finding_level worst;
+	struct report report;
+	json_t *json;
+
+	if (control_report(args->mount, &report, NULL, &err) != 0) {
+		return output_error(&err);
+	}
+	control_add_fingerprints(args->mount, &report);
+	control_add_locks(args->mount, &report);
+	(void)uname(&system); /* It fails only for an invalid pointer. */
+	worst = diagnose(&report, &machine, &json);
+	if (args->json) {
+		output_json(json);
+	} else {
+		table_print_findings(&page, json);
+	}
+	json_decref(json);
+	return worst >= FINDING_WARNING ? ERR_EXIT_FAILURE : 0;
+}

@@ -1,0 +1,240 @@
+/*
+ * The stream waits in poll(2), not in read(2): a read that the daemon has
+ * accepted cannot be interrupted if that daemon then freezes.
+ */
+#include "fs/huffctl/online/stream.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "fs/huffctl/online/control.h"
+#include "fs/huffctl/online/mount.h"
+#include "fs/huffctl/output.h"
+#include "store/base/check.h"
+
+enum { NUMBER_MAX = 32 };
+
+static void add_notice(struct stream *s, uint64_t revision, const char *op,
+		       const char *reason)
+{
+	CHECK(sizeof(s->buffer) - s->len >= EVENT_LINE_MAX);
+	s->len += event_line_format(s->buffer + s->len, revision, op, reason,
+				    strlen(reason));
+}
+
+static int read_revision(const char *mount, uint64_t *out)
+{
+	const int64_t revision = control_revision(mount);
+
+	*out = (uint64_t)MAX(revision, 0);
+	return (int)MIN(revision, 0);
+}
+
+static int open_watch(const char *mount, uint64_t from)
+{
+	char text[NUMBER_MAX];
+	int len = snprintf(text, sizeof(text), "from %" PRIu64 "\n", from);
+	int fd = control_open(mount, ".watch", O_RDWR | O_NONBLOCK);
+
+	if (fd >= 0 && write(fd, text, (size_t)len) < 0) {
+		int rv = -errno;
+
+		(void)close(fd); /* The write has reported the result. */
+		return rv;
+	}
+	return fd;
+}
+
+/*
+ * A read-only mount does not take the request to resume. Reads the revision
+ * after the open, so that all later events follow.
+ */
+static int open_read_only(const char *mount, uint64_t *current)
+{
+	int fd = control_open(mount, ".watch", O_RDONLY | O_NONBLOCK);
+	int rv = fd < 0 ? fd : read_revision(mount, current);
+
+	if (rv != 0 && fd >= 0) {
+		(void)close(fd); /* Nothing was written. */
+	}
+	return rv != 0 ? rv : fd;
+}
+
+/* Opens .watch after s->revision, or else after the current revision. */
+static int attach(struct stream *s, bool resumes, struct err *err)
+{
+	const time_t start = time(NULL);
+	uint64_t current = 0;
+	bool is_read_only;
+	int rv = read_revision(s->mount, &current);
+
+	if (rv != 0) {
+		return control_explain_read(s->mount, ".revision", rv, start,
+					    err);
+	}
+	rv = open_watch(s->mount,
+			(resumes ? MIN(s->revision, current) : current) + 1);
+	is_read_only = rv == -EROFS;
+	if (is_read_only) {
+		rv = open_read_only(s->mount, &current);
+	}
+	if (rv < 0) {
+		return control_explain_read(s->mount, ".watch", rv, start, err);
+	}
+	s->fd = rv;
+	if (!resumes) {
+		s->revision = current;
+	}
+	if (!s->is_online) {
+		add_notice(s, s->revision, "online", "daemon");
+	}
+	/* Revisions never decrease, so this one came from another cluster. */
+	if (s->revision > current) {
+		add_notice(s, current, "gap", "other-history");
+	} else if (s->revision < current && is_read_only) {
+		add_notice(s, current, "gap", "read-only");
+	}
+	return 0;
+}
+
+/* Returns true if waiting for the daemon or a quorum cannot end the error. */
+static bool is_lasting(const struct stream *s, const struct err *err)
+{
+	char mount[PATH_MAX];
+
+	/* A daemon that stops meanwhile causes these errors too. */
+	return (err->exit_status == ERR_EXIT_MISMATCH ||
+		err->exit_status == ERR_EXIT_DENIED) &&
+	       mount_find(s->mount, mount, &(struct err){0}) == 0;
+}
+
+/* Errors: -EAGAIN try again later; those of attach() that will last. */
+static int try_attach(struct stream *s, bool resumes, struct err *err)
+{
+	char mount[PATH_MAX];
+	int rv;
+
+	/* Without a daemon, the path names an ordinary local directory. */
+	if (mount_find(s->mount, mount, err) != 0) {
+		return -EAGAIN;
+	}
+	rv = attach(s, resumes, err);
+	return rv == 0 || is_lasting(s, err) ? rv : -EAGAIN;
+}
+
+int stream_open(struct stream *stream, const char *mount, int64_t from,
+		struct err *err)
+{
+	*stream = (struct stream){
+		.revision = from > 0 ? (uint64_t)from - 1 : 0,
+		.is_online = true,
+		.mount = mount,
+		.fd = -1,
+	};
+	return try_attach(stream, from >= 0, err);
+}
+
+static void receive(struct stream *s)
+{
+	ssize_t n = read(s->fd, s->buffer + s->len, sizeof(s->buffer) - s->len);
+
+	if (n > 0) {
+		s->len += (size_t)n;
+	} else if (n == 0 || (errno != EAGAIN && errno != EINTR)) {
+		(void)close(s->fd); /* The daemon is gone. */
+		s->fd = -1;
+		s->len = 0; /* The next daemon repeats a partial line. */
+		add_notice(s, s->revision, "offline", "no-daemon");
+	}
+}
+
+int stream_wait(struct stream *stream, int timeout_ms, struct err *err)
+{
+	struct pollfd fds[] = {
+		{.fd = stream->fd, .events = POLLIN},
+		{.fd = STDOUT_FILENO},
+	};
+
+	stream->len -= stream->used;
+	memmove(stream->buffer, stream->buffer + stream->used, stream->len);
+	stream->used = 0;
+	if (stream->fd < 0 &&
+	    (timeout_ms < 0 || timeout_ms > STREAM_RETRY_MS)) {
+		timeout_ms = STREAM_RETRY_MS;
+	}
+	/* An interrupted poll() reports nothing, and the caller repeats it. */
+	(void)poll(fds, ARRAY_SIZE(fds), timeout_ms);
+	if (fds[1].revents != 0) {
+		err_set(err, ERR_EXIT_FAILURE, "standard output is closed");
+		return -EPIPE;
+	}
+	if (stream->fd < 0) {
+		int rv = try_attach(stream, true, err);
+
+		return rv == -EAGAIN ? 0 : rv;
+	}
+	if (fds[0].revents != 0) {
+		receive(stream);
+	}
+	return 0;
+}
+
+static int parse_next(struct stream *stream, struct event_line *out,
+		      struct err *err)
+{
+	const char *line = stream->buffer + stream->used;
+	const size_t left = stream->len - stream->used;
+	const char *end = memchr(line, '\n', left);
+
+	if (end == NULL && left < EVENT_LINE_MAX) {
+		return 0;
+	}
+	if (end == NULL ||
+	    event_line_parse(line, (size_t)(end + 1 - line), out) != 0) {
+		err_set(err, ERR_EXIT_FAILURE, "%s/.watch has a malformed line",
+			stream->mount);
+		return -EINVAL;
+	}
+	stream->used += (size_t)(end + 1 - line);
+	return 1;
+}
+
+int stream_next(struct stream *stream, struct event_line *out, struct err *err)
+{
+	int rv;
+
+	/* After open_read_only(), the first events may be too early. */
+	do {
+		rv = parse_next(stream, out, err);
+	} while (rv > 0 && out->event.op != 0 &&
+		 out->event.revision <= stream->revision);
+	if (rv <= 0) {
+		return rv;
+	}
+	if (strcmp(out->op, "offline") == 0) {
+		stream->is_online = false;
+	} else if (strcmp(out->op, "online") == 0) {
+		stream->is_online = true;
+	} else {
+		stream->revision = out->event.revision;
+	}
+	return 1;
+}
+
+void stream_pause(const struct err *cause, bool *is_reported)
+{
+	if (!*is_reported) {
+		(void)output_fail(ERR_EXIT_UNAVAILABLE, "waiting: %s",
+				  cause->text);
+		*is_reported = true;
+	}
+	(void)poll(NULL, 0, STREAM_RETRY_MS);
+}

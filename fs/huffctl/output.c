@@ -1,0 +1,119 @@
+/* Prints huffctl's errors, and keeps foreign text from driving a terminal. */
+#include "fs/huffctl/output.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdarg.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <unistd.h>
+
+#include <openssl/evp.h>
+
+#include "store/base/check.h"
+#include "store/base/text.h"
+
+int output_error(const struct err *err)
+{
+	return output_fail(err->exit_status, "%s", err->text);
+}
+
+static void __attribute__((format(printf, 2, 0)))
+print_line(const char *prefix, const char *format, va_list ap)
+{
+	char text[2 * ERR_TEXT_MAX];
+
+	(void)vsnprintf(text, sizeof(text), format, ap);
+	text_escape_in_place(text, sizeof(text));
+	(void)fprintf(stderr, "%s%s\n", prefix, text);
+}
+
+int output_fail(enum err_exit status, const char *format, ...)
+{
+	va_list ap;
+
+	va_start(ap, format);
+	print_line("huffctl: ", format, ap);
+	va_end(ap);
+	return (int)status;
+}
+
+void output_note(const char *format, ...)
+{
+	va_list ap;
+
+	va_start(ap, format);
+	print_line("", format, ap);
+	va_end(ap);
+}
+
+void output_json(const json_t *json)
+{
+	char *text = json_dumps(json, JSON_COMPACT | JSON_ENSURE_ASCII);
+
+	CHECK(text != NULL);
+	for (const char *c = text; *c != '\0'; c++) {
+		/* Jansson does not escape DEL. */
+		(void)(*c == 0x7f ? fputs("\\u007F", stdout) : putchar(*c));
+	}
+	(void)putchar('\n');
+	free(text);
+}
+
+json_t *output_base64(const void *data, size_t len)
+{
+	char *text = check_malloc((len + 2) / 3 * 4 + 1);
+	json_t *json;
+
+	CHECK(len <= INT_MAX);
+	(void)EVP_EncodeBlock((uint8_t *)text, data, (int)len);
+	json = json_string(text);
+	free(text);
+	return json;
+}
+
+void output_add_bytes(json_t *json, const char *key, const char *data,
+		      size_t len)
+{
+	json_t *text = memchr(data, '\0', len) == NULL ? json_stringn(data, len)
+						       : NULL;
+	char name[32];
+
+	(void)snprintf(name, sizeof(name), "%s%s", key,
+		       text != NULL ? "" : "_base64");
+	CHECK(json_object_set_new(
+		      json, name,
+		      text != NULL ? text : output_base64(data, len)) == 0);
+}
+
+int output_confirm(struct err *err)
+{
+	char answer[8];
+
+	if (!isatty(STDIN_FILENO)) {
+		err_set(err, ERR_EXIT_USAGE,
+			"no terminal to ask for confirmation; use --yes");
+		return -EINVAL;
+	}
+	(void)fputs("Continue? [y/N] ", stderr);
+	if (fgets(answer, sizeof(answer), stdin) == NULL ||
+	    (strcasecmp(answer, "y\n") != 0 &&
+	     strcasecmp(answer, "yes\n") != 0)) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"cancelled; nothing was changed");
+		return -ECANCELED;
+	}
+	return 0;
+}
+
+int output_flush(int status)
+{
+	if (fflush(stdout) == 0 && !ferror(stdout)) {
+		return status;
+	}
+	return output_fail(ERR_EXIT_FAILURE, "standard output: %s",
+			   strerror(errno));
+}

@@ -1,0 +1,231 @@
+/* Polls a new node's status; see arrival.h. */
+#include "fs/huffctl/setup/arrival.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "cluster/disk/dir_lock.h"
+#include "fs/huffctl/online/control.h"
+#include "fs/huffctl/online/deadline.h"
+#include "fs/huffctl/online/mount.h"
+#include "fs/huffctl/progress.h"
+#include "fs/huffctl/setup/listen.h"
+#include "store/base/thread.h"
+
+enum {
+	POLL_MS = 50,
+	STALL_MS = 60 * 1000,
+	ELECTION_MS = 3000, /* A member may be without a leader for so long. */
+	ATTEMPT_MS = 6000,  /* The daemon's wait for one silent member. */
+	MIB = 1024 * 1024,
+};
+
+/* ---- A witness, which has no mount ------------------------------------- */
+
+struct fetch {
+	const char *address;
+	char text[REPORT_FILE_MAX];
+};
+
+static void run_fetch(void *data)
+{
+	static const char request[] = "GET /status.json HTTP/1.0\r\n\r\n";
+	struct fetch *f = data;
+	const int fd = listen_socket(f->address, SOCK_STREAM, connect);
+
+	if (fd >= 0 && write(fd, request, strlen(request)) > 0) {
+		(void)recv(fd, f->text, sizeof(f->text) - 1, MSG_WAITALL);
+	}
+}
+
+static int fetch_report(const char *address, struct report *out,
+			struct err *err)
+{
+	struct fetch f = {.address = address};
+	json_t *json = NULL;
+	const char *body;
+
+	(void)deadline_run(run_fetch, NULL, &f, sizeof(f), MOUNT_TIMEOUT_MS);
+	body = strstr(f.text, "\r\n\r\n");
+	if (body != NULL) {
+		json = report_combine(body, "[]", "ok");
+	}
+	if (json == NULL) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"the daemon does not answer on %s; see its log",
+			address);
+		return -ENOTCONN;
+	}
+	report_parse(json, out);
+	json_decref(json);
+	return 0;
+}
+
+/* ---- Judging the status ------------------------------------------------ */
+
+/* The daemon of an earlier, killed command may still be starting. */
+static int await_report(const struct layout *l, struct report *out,
+			struct err *err)
+{
+	const uint64_t deadline_ms = clock_ms() + STALL_MS;
+
+	for (;; (void)poll(NULL, 0, POLL_MS)) {
+		int rv = l->mount[0] == '\0'
+				 ? fetch_report(l->http, out, err)
+				 : control_report(l->mount, out, NULL, err);
+
+		if (rv == 0 || dir_lock_holder(l->data_dir) == 0 ||
+		    clock_ms() >= deadline_ms) {
+			return rv;
+		}
+		rv = progress_report("Waiting for the daemon", -1, err);
+		if (rv != 0) {
+			return rv;
+		}
+	}
+}
+
+struct lookup {
+	const char *mount;
+	int rv;
+};
+
+/* Any answer about a name follows a read barrier. */
+static void run_lookup(void *data)
+{
+	struct lookup *l = data;
+
+	l->rv = control_open(l->mount, "huffctl-join", O_PATH);
+}
+
+/* A learner has its role before it has caught up, but cannot read before. */
+static bool can_read(const char *mount)
+{
+	struct lookup l = {.mount = mount};
+
+	return deadline_run(run_lookup, NULL, &l, sizeof(l), ATTEMPT_MS) == 0 &&
+	       (l.rv >= 0 || l.rv == -ENOENT || l.rv == -EACCES);
+}
+
+static bool has_arrived(const struct layout *layout, const struct report *r)
+{
+	return (strcmp(r->role, "voter") == 0 ||
+		strcmp(r->role, "learner") == 0) &&
+	       (strcmp(r->state, "follower") == 0 ||
+		strcmp(r->state, "leader") == 0) &&
+	       r->has_quorum && r->lag < REPORT_LAG_BEHIND &&
+	       (layout->mount[0] == '\0' || can_read(layout->mount));
+}
+
+/* Returns how long to wait without progress. See join_explain(). */
+static uint64_t stall_limit_ms(const struct arrival *a, const struct report *r)
+{
+	const struct report_problem *p = &r->problems[0];
+
+	if (strcmp(r->state, "removed") == 0) {
+		return 0;
+	}
+	if (strcmp(r->state, "unjoined") != 0 ||
+	    strncmp(p->remedy, "Wait", strlen("Wait")) == 0 ||
+	    strstr(p->text, "is waiting") != NULL) {
+		return STALL_MS;
+	}
+	if (strstr(p->text, "token differs") != NULL) {
+		return 0;
+	}
+	return ELECTION_MS + (MAX(a->addresses_n, 1) - 1) * ATTEMPT_MS;
+}
+
+/* ---- Progress ---------------------------------------------------------- */
+
+static int64_t walked_bytes; /* nftw() passes no context. */
+
+static int add_size(const char *path, const struct stat *st, int type,
+		    struct FTW *position)
+{
+	(void)path;
+	(void)position;
+	walked_bytes += type == FTW_F ? st->st_size : 0;
+	return 0;
+}
+
+/* A snapshot that is arriving shows nowhere else. */
+static int64_t measure(const char *data_dir)
+{
+	walked_bytes = 0;
+	(void)nftw(data_dir, add_size, 8, FTW_PHYS);
+	return walked_bytes;
+}
+
+static int show(const struct arrival *a, int64_t bytes, struct err *err)
+{
+	char activity[64] = "Asking the cluster to add this node";
+
+	if (layout_has_cluster(a->layout)) {
+		(void)snprintf(activity, sizeof(activity),
+			       "Catching up: %lld MiB stored",
+			       (long long)(bytes / MIB));
+	}
+	return progress_report(activity, -1, err);
+}
+
+static int give_up(const struct report *r, struct err *err)
+{
+	if (r->problems_n > 0) {
+		err_set(err, ERR_EXIT_FAILURE, "%s. %s", r->problems[0].text,
+			r->problems[0].remedy);
+	} else {
+		err_set(err, ERR_EXIT_UNAVAILABLE,
+			"this node has made no progress for %d s; run huffctl "
+			"doctor on a member",
+			STALL_MS / 1000);
+	}
+	return -ETIMEDOUT;
+}
+
+int arrival_await(struct arrival *a, struct err *err)
+{
+	const struct layout *l = a->layout;
+	const int64_t empty_bytes = measure(l->data_dir);
+	uint64_t limit_ms = STALL_MS;
+	uint64_t since_ms = clock_ms();
+	int64_t most_bytes = empty_bytes;
+	int64_t applied = 0;
+	struct report r;
+	int rv;
+
+	for (;; (void)poll(NULL, 0, POLL_MS)) {
+		const int64_t bytes = measure(l->data_dir);
+		const uint64_t previous_limit_ms = limit_ms;
+
+		rv = await_report(l, &r, err);
+		if (rv != 0 || has_arrived(l, &r)) {
+			break;
+		}
+		limit_ms = stall_limit_ms(a, &r);
+		/* Progress and a new failure each restart the time. */
+		if (bytes > most_bytes || r.applied > applied ||
+		    limit_ms < previous_limit_ms) {
+			since_ms = clock_ms();
+		}
+		most_bytes = MAX(most_bytes, bytes);
+		applied = MAX(applied, r.applied);
+		rv = clock_ms() - since_ms >= limit_ms
+			     ? give_up(&r, err)
+			     : show(a, most_bytes - empty_bytes, err);
+		if (rv != 0) {
+			break;
+		}
+	}
+	progress_erase();
+	if (rv == 0) {
+		memcpy(a->role, r.role, sizeof(a->role));
+	}
+	return rv;
+}

@@ -1,0 +1,21 @@
+/* Waits until a node that has just started is a member and has caught up. */
+#pragma once
+
+#include "fs/huffctl/online/report.h"
+#include "fs/huffctl/setup/layout.h"
+
+struct arrival {
+	/* The caller sets these. */
+	const struct layout *layout;
+	unsigned addresses_n; /* The members that the daemon asks in turn. */
+
+	char role[REPORT_WORD_MAX];
+};
+
+/*
+ * Shows the progress, so call progress_begin() first. Gives up once the daemon
+ * has had time to ask every member in vain, or after a minute without progress.
+ * Errors, with the daemon's reason in `err`: -ETIMEDOUT, -EINTR, and those of
+ * reading its status once the daemon has exited or is overdue.
+ */
+int arrival_await(struct arrival *arrival, struct err *err);

@@ -1,0 +1,87 @@
+/*
+ * The command invite. The daemon only names its token file, so the permissions
+ * of that file decide who can invite, and the mount never shows the token.
+ */
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "fs/huffctl/commands.h"
+#include "fs/huffctl/online/control.h"
+#include "fs/huffctl/output.h"
+#include "fs/huffctl/setup/invitation.h"
+
+/* Reads the token, and checks that it is the one that the daemon uses. */
+static int read_token(const struct report *report, struct token *out,
+		      struct err *err)
+{
+	char fingerprint[TOKEN_FINGERPRINT];
+	struct token trimmed;
+	int rv;
+
+	if (strstr(report->encryption, "token") == NULL) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"an invitation needs a token, and this node has none; "
+			"see \"Add a node\" in operations.md");
+		return -ENOKEY;
+	}
+	if (report->token_file[0] == '\0') {
+		err_set(err, ERR_EXIT_DENIED,
+			"only root and the daemon's user can invite, and the "
+			"daemon must be of release 0.5.0 or later");
+		return -EACCES;
+	}
+	rv = token_read(report->token_file, out, err);
+	if (rv != 0) {
+		return rv;
+	}
+	trimmed = *out;
+	(void)token_trim(&trimmed);
+	token_fingerprint(&trimmed, fingerprint);
+	if (strcmp(fingerprint, report->token) != 0) {
+		err_set(err, ERR_EXIT_UNAVAILABLE,
+			"the daemon has not loaded the token that is in %s now",
+			report->token_file);
+		return -ESTALE;
+	}
+	return 0;
+}
+
+/* Lists this node, and then the other members that are up. */
+static void list_members(const struct report *report, struct invitation *out)
+{
+	memcpy(out->addresses[0], report->address, ADDRESS_MAX);
+	out->addresses_n = 1;
+	for (unsigned i = 0; i < report->members_n; i++) {
+		const struct report_member *member = &report->members[i];
+
+		if (member->online && !member->is_self &&
+		    out->addresses_n < INVITATION_ADDRESSES_MAX) {
+			memcpy(out->addresses[out->addresses_n++],
+			       member->address, ADDRESS_MAX);
+		}
+	}
+}
+
+int invite_run(const struct arguments *args)
+{
+	struct invitation invitation;
+	struct report report;
+	struct err err;
+
+	if (control_report(args->mount, &report, NULL, &err) != 0) {
+		return output_error(&err);
+	}
+	if (strcmp(report.state, "unjoined") == 0 ||
+	    strcmp(report.state, "removed") == 0) {
+		return output_fail(ERR_EXIT_FAILURE,
+				   "this node is not a member of a cluster");
+	}
+	control_add_fingerprints(args->mount, &report);
+	if (read_token(&report, &invitation.token, &err) != 0) {
+		return output_error(&err);
+	}
+	list_members(&report, &invitation);
+	invitation_print(&invitation);
+	return 0;
+}

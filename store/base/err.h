@@ -27,6 +27,12 @@ struct err {
 void err_set(struct err *err, enum err_exit exit_status, const char *format,
 	     ...) __attribute__((format(printf, 3, 4)));
 
+/*
+ * Calls err_set() with the other arguments, and then evaluates to `code`. It is
+ * a macro so that the compiler knows that the caller fails.
+ */
+#define FAIL_WITH(code, ...) (err_set(__VA_ARGS__), (code))
+
 /* Adds to the text of `err`, as far as it fits. Thread: any. */
 void err_append(struct err *err, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));

@@ -4,7 +4,7 @@ parse_lib = static_library(
   '../cluster/net/address.c',
   'config/parse.c',
   include_directories: root,
-  dependencies: [store_dep, uv_dep],
+  dependencies: store_dep,
 )
 
 # The daemon reports to its keeper, and the file system gets its mount from it.
@@ -100,15 +100,24 @@ fs_dep = declare_dependency(
   dependencies: [store_dep, fuse_dep, jansson_dep, uv_dep, threads_dep],
 )
 
-# The daemon without main() and the file system, for unit tests to link.
-daemon_lib = static_library(
-  'daemon',
+# The daemon's options, which huffctl reads too.
+config_lib = static_library(
+  'config',
   'config/config_file.c',
+  'config/http_probe.c',
   'config/mount_helper.c',
   'config/mount_options.c',
   'config/option_table.c',
   'config/options.c',
   'config/origin.c',
+  link_with: [parse_lib, disk_lib],
+  include_directories: root,
+  dependencies: store_dep,
+)
+
+# The daemon without main() and the file system, for unit tests to link.
+daemon_lib = static_library(
+  'daemon',
   'daemon/daemonize.c',
   'daemon/log_sink.c',
   'daemon/rlimits.c',
@@ -117,7 +126,7 @@ daemon_lib = static_library(
 )
 
 daemon_dep = declare_dependency(
-  link_with: [daemon_lib, keeper_link_lib, parse_lib],
+  link_with: [daemon_lib, config_lib, keeper_link_lib, parse_lib],
   include_directories: root,
   dependencies: [cluster_dep, store_dep],
 )
@@ -126,7 +135,6 @@ huffleraft = executable(
   'huffleraft',
   'daemon/check_config.c',
   'daemon/http.c',
-  'daemon/http_probe.c',
   'daemon/http_server.c',
   'daemon/keeper.c',
   'daemon/main.c',
@@ -217,7 +225,7 @@ huffctl = executable(
   'huffctl/snapshot.c',
   'proc/mount_table.c',
   include_directories: root,
-  link_with: disk_lib,
+  link_with: [config_lib, disk_lib],
   dependencies: [store_dep, xxhash_dep, archive_dep, crypto_dep, report_dep, program_dep],
   install: true,
 )

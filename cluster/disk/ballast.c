@@ -14,9 +14,9 @@
 #include <xxhash.h>
 
 #include "cluster/disk/ballast.h"
-#include "cluster/disk/file.h"
 #include "store/base/check.h"
 #include "store/base/disk.h"
+#include "store/base/file.h"
 #include "store/base/random.h"
 
 enum { FILL_BYTES = 1024 * 1024 };

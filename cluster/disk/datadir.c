@@ -26,8 +26,8 @@
 
 #include "cluster/disk/datadir.h"
 #include "cluster/disk/dir_lock.h"
-#include "cluster/disk/file.h"
 #include "store/base/check.h"
+#include "store/base/file.h"
 #include "store/base/random.h"
 #include "store/format/version.h"
 
@@ -77,50 +77,6 @@ static int write_text(const struct datadir *d, const char *name,
 }
 
 /* ---- The directory ---------------------------------------------------- */
-
-/* Gives a new directory mode 0755, whatever the umask, and makes it durable. */
-static int set_parent_mode(const char *dir)
-{
-	struct stat st;
-
-	if (stat(dir, &st) != 0) {
-		return -errno;
-	}
-	/* It may fail on a file system without modes. Keep set-group-ID. */
-	(void)chmod(dir, (st.st_mode & S_ISGID) | 0755);
-	return file_sync_parent(dir);
-}
-
-/* Creates the directory with mode 0700, and missing parents with 0755. */
-static int create_path(const char *path, struct err *err)
-{
-	char part[DATADIR_PATH_MAX];
-	char *slash = part;
-	int rv;
-
-	(void)snprintf(part, sizeof(part), "%s", path);
-	/* With a trailing slash, the directory would count as a parent. */
-	for (size_t n = strlen(part); n > 1 && part[n - 1] == '/'; n--) {
-		part[n - 1] = '\0';
-	}
-	while ((slash = strchr(slash + 1, '/')) != NULL) {
-		*slash = '\0';
-		if (mkdir(part, 0755) == 0) {
-			rv = set_parent_mode(part);
-			if (rv != 0) {
-				return file_error(err, part, rv);
-			}
-		} else if (errno != EEXIST) {
-			return file_error(err, part, -errno);
-		}
-		*slash = '/';
-	}
-	if (mkdir(path, 0700) == 0) {
-		rv = file_sync_parent(part);
-		return rv == 0 ? 0 : file_error(err, path, rv);
-	}
-	return errno == EEXIST ? 0 : file_error(err, path, -errno);
-}
 
 /* Sets the paths. They are absolute, so that they survive chdir(2). */
 static int resolve(struct datadir *d, const char *path, struct err *err)
@@ -635,7 +591,7 @@ static int create_and_resolve(struct datadir *d, const char *path,
 		err_set(err, ERR_EXIT_USAGE, "%.200s...: path too long", path);
 		return -ENAMETOOLONG;
 	}
-	rv = create_path(path, err);
+	rv = file_make_directory(path, 0700, err);
 	return rv == 0 ? resolve(d, path, err) : rv;
 }
 

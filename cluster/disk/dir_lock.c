@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #include "cluster/disk/dir_lock.h"
-#include "cluster/disk/file.h"
 #include "store/base/check.h"
+#include "store/base/file.h"
 
 enum {
 	/* A holder that is stopping unlocks this byte and keeps the others. */

@@ -7,9 +7,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cluster/disk/file.h"
 #include "cluster/disk/repair_hints.h"
 #include "store/base/check.h"
+#include "store/base/file.h"
 
 enum {
 	NAME_BYTES = 64,

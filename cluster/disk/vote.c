@@ -18,10 +18,10 @@
 
 #include <xxhash.h>
 
-#include "cluster/disk/file.h"
 #include "cluster/disk/vote.h"
 #include "store/base/bytes.h"
 #include "store/base/check.h"
+#include "store/base/file.h"
 
 enum { VERSION = 1, SLOT_BYTES = 4096, SLOTS = 2, CHECKSUM_AT = 40 };
 

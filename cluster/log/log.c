@@ -14,9 +14,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cluster/disk/file.h"
 #include "cluster/log/log_i.h"
 #include "store/base/check.h"
+#include "store/base/file.h"
 
 /* ---- Opening and closing ---------------------------------------------- */
 

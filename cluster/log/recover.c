@@ -34,9 +34,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cluster/disk/file.h"
 #include "cluster/log/log_i.h"
 #include "store/base/check.h"
+#include "store/base/file.h"
 
 struct recovery {
 	struct log *log;

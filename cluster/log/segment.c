@@ -10,10 +10,10 @@
 
 #include <xxhash.h>
 
-#include "cluster/disk/file.h"
 #include "cluster/log/segment.h"
 #include "store/base/bytes.h"
 #include "store/base/check.h"
+#include "store/base/file.h"
 #include "store/base/random.h"
 #include "store/format/entry.h"
 

@@ -6,9 +6,9 @@
 
 #include <xxhash.h>
 
-#include "cluster/disk/file.h"
 #include "cluster/log/synced.h"
 #include "store/base/bytes.h"
+#include "store/base/file.h"
 
 enum {
 	VERSION = 1,

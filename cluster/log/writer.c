@@ -28,10 +28,10 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "cluster/disk/file.h"
 #include "cluster/log/log_i.h"
 #include "store/base/check.h"
 #include "store/base/disk.h"
+#include "store/base/file.h"
 
 enum {
 	RETRY_MS = 500, /* Interval of retries on a full disk. */

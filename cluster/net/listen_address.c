@@ -72,6 +72,26 @@ int listen_address_resolve(const char *listen, struct sockaddr_storage *out,
 	return 0;
 }
 
+int listen_address_bind(const struct sockaddr_storage *address)
+{
+	const int on = 1;
+	const int fd = socket(address->ss_family,
+			      SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	int rv;
+
+	if (fd < 0) {
+		return -errno;
+	}
+	if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) != 0 ||
+	    bind(fd, (const struct sockaddr *)address, sizeof(*address)) != 0 ||
+	    listen(fd, SOMAXCONN) != 0) {
+		rv = -errno;
+		(void)close(fd);
+		return rv;
+	}
+	return fd;
+}
+
 void listen_address_warn(const char *listen, const char *advertise,
 			 const struct sockaddr *resolved,
 			 const struct logger *logger)

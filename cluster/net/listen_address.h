@@ -21,6 +21,9 @@ int listen_address_resolve(const char *listen, struct sockaddr_storage *out,
 /* Returns whether this machine can listen on the host. Takes no port. */
 bool listen_address_is_local(const struct sockaddr *address);
 
+/* Returns a listening socket that does not block, or a negative errno. */
+int listen_address_bind(const struct sockaddr_storage *address);
+
 /* Warns if `listen` resolved to an address that other machines cannot reach. */
 void listen_address_warn(const char *listen, const char *advertise,
 			 const struct sockaddr *resolved,

@@ -11,10 +11,10 @@
 
 #include <xxhash.h>
 
-#include "cluster/disk/file.h"
 #include "store/base/bytes.h"
 #include "store/base/check.h"
 #include "store/base/disk.h"
+#include "store/base/file.h"
 
 #define FILE_NAME "applied"
 

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cluster/disk/file.h"
+#include "store/base/file.h"
 
 #define MARKER "/quarantine"
 #define DUPLICATE                                                              \

@@ -20,10 +20,10 @@
 
 #include <utlist.h>
 
-#include "cluster/disk/file.h"
 #include "cluster/snapshot/receive.h"
 #include "store/base/check.h"
 #include "store/base/disk.h"
+#include "store/base/file.h"
 
 enum {
 	QUEUE_BYTES_MAX = 4 * WIRE_SNAPSHOT_WINDOW_BYTES,

@@ -295,13 +295,9 @@ void health_examine(const struct node_status *s,
 
 char *health_text(const struct health *health)
 {
-	char *text = NULL;
-	size_t len = 0;
-	FILE *f = open_memstream(&text, &len);
+	struct text_stream stream;
+	FILE *f = text_open(&stream);
 
-	if (f == NULL) {
-		return NULL;
-	}
 	if (health->n == 0) {
 		(void)fputs("ok\n", f);
 	}
@@ -312,11 +308,7 @@ char *health_text(const struct health *health)
 			      p->detail, p->advice[0] == '\0' ? "" : "; ",
 			      p->advice);
 	}
-	if (fclose(f) != 0) {
-		free(text);
-		return NULL;
-	}
-	return text;
+	return text_close(&stream);
 }
 
 unsigned health_keywords(const struct health *health,

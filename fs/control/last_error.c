@@ -141,19 +141,13 @@ static void put_path(FILE *f, struct last_errors *last_errors,
 static char *path_of(struct last_errors *last_errors,
 		     const struct failed_call *call)
 {
-	char *text = NULL;
-	size_t len = 0;
-	FILE *f = open_memstream(&text, &len);
+	struct text_stream stream;
+	FILE *f = text_open(&stream);
+	char *text;
 
-	if (f == NULL) {
-		return NULL;
-	}
 	put_path(f, last_errors, call);
-	if (fclose(f) != 0) {
-		free(text);
-		return NULL;
-	}
-	if (len > PATH_TEXT_MAX) {
+	text = text_close(&stream);
+	if (text != NULL && stream.len > PATH_TEXT_MAX) {
 		/* Cuts no character. */
 		text_escape_in_place(text, PATH_TEXT_MAX - 2);
 		memcpy(text + strlen(text), "...", sizeof("..."));
@@ -444,23 +438,15 @@ char *last_error_format(const char *path, const struct failed_call *call,
 	time_t now = time(NULL);
 	char stamp[32];
 	struct tm tm;
-	char *text = NULL;
-	size_t len = 0;
-	FILE *f = open_memstream(&text, &len);
+	struct text_stream stream;
+	FILE *f = text_open(&stream);
 
-	if (f == NULL) {
-		return NULL;
-	}
 	(void)strftime(stamp, sizeof(stamp), "%Y-%m-%dT%H:%M:%SZ",
 		       gmtime_r(&now, &tm));
 	(void)fprintf(f, "%s %s %s: ", stamp, verb_names[call->verb], path);
 	put_reason(f, call, status, members, n);
 	(void)fputc('\n', f);
-	if (fclose(f) != 0) {
-		free(text);
-		return NULL;
-	}
-	return text;
+	return text_close(&stream);
 }
 
 /* ---- Users ------------------------------------------------------------ */

@@ -14,6 +14,7 @@
 #include <sys/param.h>
 
 #include "cluster/node/metrics.h"
+#include "store/base/text.h"
 #include "store/format/version.h"
 
 #define PREFIX "huffleraft_"
@@ -414,13 +415,9 @@ char *metrics_text(struct node *node, const struct op_stats *ops,
 {
 	struct node_status status;
 	struct node_metrics metrics;
-	char *text = NULL;
-	size_t len = 0;
-	struct output out = {.file = open_memstream(&text, &len)};
+	struct text_stream stream;
+	struct output out = {.file = text_open(&stream)};
 
-	if (out.file == NULL) {
-		return NULL;
-	}
 	node_status(node, &status);
 	node_metrics(node, &metrics);
 	put_identity(&out, &status);
@@ -433,9 +430,5 @@ char *metrics_text(struct node *node, const struct op_stats *ops,
 	put_peers(&out, node, status.id);
 	put_certificates(&out, &status);
 	put_operations(&out, ops);
-	if (fclose(out.file) != 0) {
-		free(text);
-		return NULL;
-	}
-	return text;
+	return text_close(&stream);
 }

@@ -272,13 +272,9 @@ static void put_history(FILE *f, const struct node_status *s)
 char *status_text(const struct node_status *s)
 {
 	char reason[sizeof(s->reason)];
-	char *text = NULL;
-	size_t len = 0;
-	FILE *f = open_memstream(&text, &len);
+	struct text_stream stream;
+	FILE *f = text_open(&stream);
 
-	if (f == NULL) {
-		return NULL;
-	}
 	memcpy(reason, s->reason, sizeof(reason));
 	text_escape_in_place(reason, sizeof(reason));
 	put_identity(f, s);
@@ -306,11 +302,7 @@ char *status_text(const struct node_status *s)
 	(void)fprintf(f, "leases-used: %s\n", s->leases_used ? "yes" : "no");
 	put_history(f, s);
 	(void)fprintf(f, "trouble: %s\n", reason[0] == '\0' ? "none" : reason);
-	if (fclose(f) != 0) {
-		free(text);
-		return NULL;
-	}
-	return text;
+	return text_close(&stream);
 }
 
 char *status_fingerprints(const struct node_status *s)

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "fs/ops/reply.h"
+#include "store/base/text.h"
 #include "store/format/version.h"
 
 static void write_start(fuse_req_t req, uint64_t ino, const char *buf,
@@ -54,13 +55,9 @@ char *tree_check_text(struct control_query *q)
 	struct node_member members[NODE_MEMBERS_MAX];
 	const uint64_t index = node_check_index(q->control->node);
 	const unsigned n = node_members(q->control->node, members);
-	char *text = NULL;
-	size_t len = 0;
-	FILE *f = open_memstream(&text, &len);
+	struct text_stream stream;
+	FILE *f = text_open(&stream);
 
-	if (f == NULL) {
-		return NULL;
-	}
 	for (unsigned i = 0; index != 0 && i < n; i++) {
 		const struct node_member *m = &members[i];
 		const struct wire_check *check =
@@ -72,9 +69,5 @@ char *tree_check_text(struct control_query *q)
 			      m->id, state_of(check, m->reachable),
 			      check->revision, check->hash, check->bytes);
 	}
-	if (fclose(f) != 0) {
-		free(text);
-		return NULL;
-	}
-	return text;
+	return text_close(&stream);
 }

@@ -14,6 +14,7 @@
 
 #include <microhttpd.h>
 
+#include "cluster/net/listen_address.h"
 #include "store/base/thread.h"
 
 enum {
@@ -137,32 +138,12 @@ static enum MHD_Result request_cb(void *ctx, struct MHD_Connection *connection,
 
 /* ---- Opening and closing ---------------------------------------------- */
 
-/* Returns a listening socket. The library would not report why it has none. */
-static int open_socket(const struct sockaddr_storage *address)
-{
-	const int on = 1;
-	const int fd = socket(address->ss_family,
-			      SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	int rv;
-
-	if (fd < 0) {
-		return -errno;
-	}
-	if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) != 0 ||
-	    bind(fd, (const struct sockaddr *)address, sizeof(*address)) != 0 ||
-	    listen(fd, SOMAXCONN) != 0) {
-		rv = -errno;
-		(void)close(fd);
-		return rv;
-	}
-	return fd;
-}
-
 int http_server_open(struct http_server *server,
 		     const struct sockaddr_storage *address,
 		     http_route_cb route_cb, void *ctx)
 {
-	const int fd = open_socket(address);
+	/* The library would not report why it has no socket. */
+	const int fd = listen_address_bind(address);
 	int rv;
 
 	if (fd < 0) {

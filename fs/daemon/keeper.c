@@ -18,7 +18,6 @@
 #include <linux/fuse.h>
 #include <poll.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -33,6 +32,7 @@
 #include "fs/mount/keeper_link.h"
 #include "fs/mount/mountpoint.h"
 #include "store/base/check.h"
+#include "store/base/process.h"
 #include "store/base/thread.h"
 
 enum {
@@ -225,26 +225,20 @@ static void accept_client(struct keeper *k)
 /* The daemon inherits our blocked signals, so none is lost during its start. */
 static int spawn_daemon(struct keeper *k, int socket_fd)
 {
-	const int inherited[] = {k->link.page_fd, k->link.page->ledger_fd,
-				 socket_fd};
-	posix_spawn_file_actions_t actions;
-	int rv;
+	struct keeper_page *page = k->link.page;
+	const struct process daemon = {
+		.argv = (const char *const *)k->argv,
+		.path = reload_program(),
+		.fds = {{k->link.page_fd, k->link.page_fd},
+			{page->ledger_fd, page->ledger_fd},
+			{socket_fd, socket_fd},
+			{k->stderr_fd, STDERR_FILENO}},
+		.fds_n = k->stderr_fd >= 0 ? 4 : 3,
+	};
 
-	k->link.page->socket_fd = socket_fd;
-	k->link.page->state_fd = -1;
-	CHECK(posix_spawn_file_actions_init(&actions) == 0);
-	for (size_t i = 0; i < ARRAY_SIZE(inherited); i++) {
-		CHECK(posix_spawn_file_actions_adddup2(&actions, inherited[i],
-						       inherited[i]) == 0);
-	}
-	if (k->stderr_fd >= 0) {
-		CHECK(posix_spawn_file_actions_adddup2(&actions, k->stderr_fd,
-						       STDERR_FILENO) == 0);
-	}
-	rv = -posix_spawn(&k->pid, reload_program(), &actions, NULL, k->argv,
-			  environ);
-	(void)posix_spawn_file_actions_destroy(&actions);
-	return rv;
+	page->socket_fd = socket_fd;
+	page->state_fd = -1;
+	return process_start(&daemon, &k->pid);
 }
 
 static void start_daemon(struct keeper *k)

@@ -6,7 +6,6 @@
 #include <link.h>
 #include <poll.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -26,6 +25,7 @@
 #include "fs/mount/mountpoint.h"
 #include "store/base/check.h"
 #include "store/base/disk.h"
+#include "store/base/process.h"
 #include "store/base/thread.h"
 #include "store/format/version.h"
 
@@ -178,8 +178,6 @@ static int check_port(const struct keeper_page *page, const char *text,
 {
 	const uint32_t port = port_of(text);
 	struct sockaddr_storage address;
-	const int on = 1;
-	int rv = 0;
 	int fd;
 
 	if (port == 0 || port == page->ports[0] || port == page->ports[1]) {
@@ -188,15 +186,14 @@ static int check_port(const struct keeper_page *page, const char *text,
 	if (listen_address_resolve(text, &address, err) != 0) {
 		return -EINVAL;
 	}
-	fd = socket(address.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	(void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
-	if (bind(fd, (struct sockaddr *)&address, sizeof(address)) != 0) {
-		err_set(err, ERR_EXIT_IN_USE, "cannot listen on %s: %s", text,
-			strerror(errno));
-		rv = -EINVAL;
+	fd = listen_address_bind(&address);
+	if (fd < 0) {
+		return FAIL_WITH(-EINVAL, err, ERR_EXIT_IN_USE,
+				 "cannot listen on %s: %s", text,
+				 strerror(-fd));
 	}
 	(void)close(fd);
-	return rv;
+	return 0;
 }
 
 /* The ballast does not count: the running node releases it when needed. */
@@ -355,16 +352,15 @@ static int spawn_check(int page_fd, char **argv, int output_fd, pid_t *pid)
 {
 	char variable[VARIABLE_MAX];
 	char **env = environment_with(KEEPER_CHECK_VARIABLE, page_fd, variable);
-	posix_spawn_file_actions_t actions;
-	int rv;
+	const struct process check = {
+		.argv = (const char *const *)argv,
+		.path = reload_program(),
+		.environment = env,
+		.fds = {{page_fd, page_fd}, {output_fd, STDERR_FILENO}},
+		.fds_n = 2,
+	};
+	const int rv = process_start(&check, pid);
 
-	CHECK(posix_spawn_file_actions_init(&actions) == 0 &&
-	      posix_spawn_file_actions_adddup2(&actions, page_fd, page_fd) ==
-		      0 &&
-	      posix_spawn_file_actions_adddup2(&actions, output_fd,
-					       STDERR_FILENO) == 0);
-	rv = -posix_spawn(pid, reload_program(), &actions, NULL, argv, env);
-	(void)posix_spawn_file_actions_destroy(&actions);
 	free((void *)env);
 	return rv;
 }

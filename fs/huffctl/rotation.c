@@ -21,16 +21,17 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "cluster/disk/file.h"
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/output.h"
 #include "store/backup/format.h"
 #include "store/base/check.h"
+#include "store/base/file.h"
+#include "store/base/timestamp.h"
 
 #define LOCK_NAME    ".huffleraft-lock"
 #define PARTIAL_NAME ".huffleraft-partial"
 
-enum { KEEP_DEFAULT = 7, NS_PER_S = 1000000000, BACKUP_NAME_MAX = 96 };
+enum { KEEP_DEFAULT = 7, BACKUP_NAME_MAX = 96 };
 
 struct rotation {
 	const char *path;

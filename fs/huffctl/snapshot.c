@@ -13,7 +13,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "cluster/disk/file.h"
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/offline/new_cluster.h"
 #include "fs/huffctl/offline/scratch.h"
@@ -24,12 +23,13 @@
 #include "store/backup/loader.h"
 #include "store/backup/reader.h"
 #include "store/base/check.h"
+#include "store/base/file.h"
+#include "store/base/timestamp.h"
 #include "store/fsck/fsck.h"
 
 enum {
 	READ_BYTES = 128 * 1024,
 	CACHE_BYTES = 4 * 1024 * 1024,
-	NS_PER_S = 1000000000,
 };
 
 /* One pass over a backup. */

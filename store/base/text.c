@@ -88,3 +88,19 @@ void text_escape_in_place(char *message, size_t size)
 	(void)text_escape(message, size, copy, strlen(copy), TEXT_MESSAGE);
 	free(copy);
 }
+
+FILE *text_open(struct text_stream *stream)
+{
+	stream->file = open_memstream(&stream->text, &stream->len);
+	CHECK(stream->file != NULL);
+	return stream->file;
+}
+
+char *text_close(struct text_stream *stream)
+{
+	if (fclose(stream->file) != 0) {
+		free(stream->text);
+		return NULL;
+	}
+	return stream->text;
+}

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <stddef.h>
+#include <stdio.h>
 
 enum { TEXT_ESCAPE_LEN = 5 }; /* The most that one byte grows to. */
 
@@ -30,3 +31,16 @@ size_t text_escape(char *out, size_t size, const char *text, size_t len,
 
 /* Escapes a TEXT_MESSAGE within its own buffer of `size` bytes. */
 void text_escape_in_place(char *message, size_t size);
+
+/* Collects what is printed to a stream in a string. */
+struct text_stream {
+	FILE *file;
+	char *text;
+	size_t len; /* Valid after text_close(). */
+};
+
+/* Returns stream->file. */
+FILE *text_open(struct text_stream *stream);
+
+/* Returns the text, or NULL if memory ran out. Owns: the caller frees it. */
+char *text_close(struct text_stream *stream);

@@ -12,7 +12,7 @@
 
 #include "store/base/check.h"
 
-enum { NS_PER_S = 1000000000, S_PER_DAY = 86400 };
+enum { S_PER_DAY = 86400 };
 
 /* Consumes one character if it is among `choices`. */
 static bool skip(const char **at, const char *choices)

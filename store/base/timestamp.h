@@ -14,6 +14,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+enum { NS_PER_MS = 1000000, NS_PER_S = 1000000000 };
 enum { TIMESTAMP_MAX = sizeof("2026-12-26T09:30:00+0100") };
 
 /* Returns the value of TZ if it needs a file that is missing, or else NULL. */

@@ -22,6 +22,7 @@
 
 #include "store/base/bytes.h"
 #include "store/base/check.h"
+#include "store/base/file.h"
 #include "store/db/db_i.h"
 
 enum {
@@ -185,91 +186,58 @@ static void convert_field(struct manifest *m)
 
 /* ---- Files ----------------------------------------------------------- */
 
-/* Opens a file in the directory `dir` as a stream, or sets errno. */
-static FILE *open_in(int dir, const char *name, int flags, const char *mode)
+static int find_manifest(const char *dir, char path[PATH_MAX])
 {
-	int fd = openat(dir, name, flags | O_CLOEXEC, 0600);
+	char name[NAME_MAX + 2];
+	int rv;
 
-	return fd < 0 ? NULL : fdopen(fd, mode);
-}
-
-static int find_manifest(int dir, char name[NAME_MAX + 1])
-{
-	FILE *current = open_in(dir, "CURRENT", O_RDONLY, "r");
-	int n;
-
-	if (current == NULL) {
-		return -errno;
+	(void)snprintf(path, PATH_MAX, "%s/CURRENT", dir);
+	rv = file_read_text(path, name, sizeof(name));
+	if (rv != 0) {
+		return rv;
 	}
-	n = fscanf(current, "%255[^/\n]", name);
-	(void)fclose(current); /* Only read. */
-	return n == 1 ? 0 : -EIO;
+	name[strcspn(name, "/\n")] = '\0';
+	return snprintf(path, PATH_MAX, "%s/%s", dir, name) < PATH_MAX
+		       ? 0
+		       : -ENAMETOOLONG;
 }
 
 /* The caller frees m->bytes, also after an error. */
-static int read_manifest(int dir, const char *name, struct manifest *m)
+static int read_manifest(const char *path, struct manifest *m)
 {
-	FILE *f = open_in(dir, name, O_RDONLY, "r");
+	const int fd = open(path, O_RDONLY | O_CLOEXEC);
 	struct stat st;
 	int rv = -EIO;
 
-	if (f == NULL) {
+	if (fd < 0) {
 		return -errno;
 	}
-	if (fstat(fileno(f), &st) == 0 && st.st_size <= MANIFEST_BYTES_MAX) {
+	if (fstat(fd, &st) == 0 && st.st_size > 0 &&
+	    st.st_size <= MANIFEST_BYTES_MAX) {
 		m->size = (size_t)st.st_size;
-		m->bytes = check_malloc(m->size + 1);
-		rv = fread(m->bytes, m->size, 1, f) == 1 ? 0 : -EIO;
+		m->bytes = check_malloc(m->size);
+		rv = file_read(fd, m->bytes, m->size, 0);
 	}
-	(void)fclose(f); /* Only read. */
-	return rv;
-}
-
-static int replace_manifest(int dir, const char *name, const struct manifest *m)
-{
-	static const char temporary[] = "converted";
-	FILE *f = open_in(dir, temporary, O_WRONLY | O_CREAT | O_TRUNC, "w");
-	int rv = 0;
-
-	if (f == NULL) {
-		return -errno;
-	}
-	if (fwrite(m->bytes, m->size, 1, f) != 1 || fflush(f) != 0 ||
-	    fsync(fileno(f)) != 0 || renameat(dir, temporary, dir, name) != 0 ||
-	    fsync(dir) != 0) {
-		rv = -errno;
-	}
-	(void)fclose(f); /* It is synced, or has failed. */
-	return rv;
-}
-
-static int convert_in(int dir)
-{
-	struct manifest m = {.bytes = NULL};
-	char name[NAME_MAX + 1];
-	int rv = find_manifest(dir, name);
-
-	if (rv == 0) {
-		rv = read_manifest(dir, name, &m);
-	}
-	while (rv == 0 && !m.stopped) {
-		convert_field(&m);
-	}
-	if (m.changed) {
-		rv = replace_manifest(dir, name, &m);
-	}
-	free(m.bytes);
+	(void)close(fd);
 	return rv;
 }
 
 int db_manifest_convert(const char *dir, struct err *err)
 {
-	int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	int rv = fd < 0 ? -errno : convert_in(fd);
+	struct manifest m = {.bytes = NULL};
+	char path[PATH_MAX];
+	int rv = find_manifest(dir, path);
 
-	if (fd >= 0) {
-		(void)close(fd);
+	if (rv == 0) {
+		rv = read_manifest(path, &m);
 	}
+	while (rv == 0 && !m.stopped) {
+		convert_field(&m);
+	}
+	if (m.changed) {
+		rv = file_replace(path, m.bytes, m.size);
+	}
+	free(m.bytes);
 	if (rv == 0) {
 		return 0;
 	}

@@ -14,10 +14,10 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "store/base/timestamp.h"
 #include "store/history/prune_i.h"
 
 enum {
-	NS_PER_MS = 1000000,
 	HOUR_MS = HISTORY_HOUR_S * 1000,
 	SAVE_MS = 60 * 1000,
 	LATE_SHARE = 16, /* Of the retention. */

@@ -12,13 +12,13 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "store/base/timestamp.h"
 #include "store/history/prune_i.h"
 #include "store/state/past.h"
 
 enum {
 	HOURS_SHARE = 4, /* The part of the hourly points that goes at once. */
 	BATCH_RECORDS = 256, /* Entries wait for one such batch. */
-	NS_PER_MS = 1000000,
 	PURGE_OFF_MS = HISTORY_HOUR_S * 1000,
 	PURGE_ON_MS = 12 * PURGE_OFF_MS,
 };

@@ -47,7 +47,7 @@ violations() {
 	function needs_node() {
 		if ($1 ~ /^fs\/huffctl\//)
 			return $2 !~ /^(store|fs\/(huffctl|config|proc)|cluster\/(log|disk))\// &&
-			    $2 !~ /^cluster\/net\/(address|token)\.h$/
+			    $2 !~ /^cluster\/net\/(address|listen_address|token)\.h$/
 		if ($1 ~ /^cluster\/net\/wire\./)
 			return $2 !~ /^(store\/base\/|store\/format\/entry|cluster\/net\/wire)/
 		return 0

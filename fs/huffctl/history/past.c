@@ -22,8 +22,6 @@
 #include "store/format/reserved.h"
 #include "store/format/value.h"
 
-enum { NS_PER_MS = 1000000, NS_PER_S = 1000000000 };
-
 int past_check_path(const char *path, struct err *err)
 {
 	if (!reserved_in_root(path, strcspn(path, "/"))) {

@@ -17,6 +17,7 @@
 
 #include "store/base/bytes.h"
 #include "store/base/check.h"
+#include "store/base/timestamp.h"
 #include "store/format/expiry.h"
 #include "store/format/transaction.h"
 #include "store/store.h"
@@ -27,7 +28,6 @@
 #define PAST_INODES ((uint64_t)1 << 40)
 
 enum {
-	NS_PER_S = 1000000000,
 	ALLOCATION_BYTES = 32, /* What malloc() and the hash tables add. */
 };
 

@@ -9,12 +9,12 @@
 #include <unistd.h>
 
 #include "cluster/disk/datadir.h"
-#include "cluster/disk/file.h"
 #include "cluster/disk/vote.h"
 #include "cluster/log/log.h"
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/output.h"
 #include "store/base/check.h"
+#include "store/base/file.h"
 #include "store/fsck/fsck.h"
 #include "store/fsck/verify.h"
 #include "store/store.h"

@@ -15,13 +15,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cluster/disk/file.h"
 #include "cluster/disk/vote.h"
 #include "cluster/log/log.h"
 #include "fs/huffctl/progress.h"
 #include "store/backup/detach.h"
 #include "store/base/bytes.h"
 #include "store/base/check.h"
+#include "store/base/file.h"
 #include "store/base/random.h"
 
 /* libraft's encoding of a configuration, which is padded to 8 bytes. */

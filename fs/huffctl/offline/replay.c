@@ -5,11 +5,11 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "cluster/disk/file.h"
 #include "cluster/log/log.h"
 #include "fs/huffctl/progress.h"
 #include "store/backup/salvage.h"
 #include "store/base/check.h"
+#include "store/base/file.h"
 
 static int open_copy(struct store **out, const char *dir, struct err *err)
 {

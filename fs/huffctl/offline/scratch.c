@@ -13,8 +13,8 @@
 #include <unistd.h>
 
 #include "cluster/disk/datadir.h"
-#include "cluster/disk/file.h"
 #include "fs/huffctl/output.h"
+#include "store/base/file.h"
 
 static void remove_at_end(const char *dir, int fd)
 {

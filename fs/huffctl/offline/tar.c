@@ -20,8 +20,9 @@
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/progress.h"
 #include "store/base/check.h"
+#include "store/base/timestamp.h"
 
-enum { NS_PER_S = 1000000000, BUFFER_BYTES = 256 * 1024 };
+enum { BUFFER_BYTES = 256 * 1024 };
 
 /* The first name in the archive of a file that has several. */
 struct first_name {

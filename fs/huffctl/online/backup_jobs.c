@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "cluster/disk/file.h"
+#include "store/base/file.h"
 #include "store/base/text.h"
 #include "store/format/value.h"
 

@@ -11,11 +11,11 @@
 #include <unistd.h>
 
 #include "cluster/disk/dir_lock.h"
+#include "fs/config/http_probe.h"
 #include "fs/huffctl/online/control.h"
 #include "fs/huffctl/online/deadline.h"
 #include "fs/huffctl/online/mount.h"
 #include "fs/huffctl/progress.h"
-#include "fs/huffctl/setup/listen.h"
 #include "store/base/thread.h"
 
 enum {
@@ -28,32 +28,14 @@ enum {
 
 /* ---- A witness, which has no mount ------------------------------------- */
 
-struct fetch {
-	const char *address;
-	char text[REPORT_FILE_MAX];
-};
-
-static void run_fetch(void *data)
-{
-	static const char request[] = "GET /status.json HTTP/1.0\r\n\r\n";
-	struct fetch *f = data;
-	const int fd = listen_socket(f->address, SOCK_STREAM, connect);
-
-	if (fd >= 0 && write(fd, request, strlen(request)) > 0) {
-		(void)recv(fd, f->text, sizeof(f->text) - 1, MSG_WAITALL);
-	}
-}
-
 static int fetch_report(const char *address, struct report *out,
 			struct err *err)
 {
-	struct fetch f = {.address = address};
+	char body[REPORT_FILE_MAX];
 	json_t *json = NULL;
-	const char *body;
 
-	(void)deadline_run(run_fetch, NULL, &f, sizeof(f), MOUNT_TIMEOUT_MS);
-	body = strstr(f.text, "\r\n\r\n");
-	if (body != NULL) {
+	if (http_probe_get(address, "/status.json", body, sizeof(body), NULL) ==
+	    HTTP_PROBE_OK) {
 		json = report_combine(body, "[]", "ok");
 	}
 	if (json == NULL) {

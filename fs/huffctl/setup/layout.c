@@ -11,9 +11,9 @@
 #include <unistd.h>
 
 #include "cluster/disk/datadir.h"
-#include "cluster/disk/file.h"
 #include "fs/huffctl/online/mount.h"
 #include "store/base/check.h"
+#include "store/base/file.h"
 
 enum { CONFIG_MAX = 64 * 1024, SUFFIX_MAX = 16 };
 

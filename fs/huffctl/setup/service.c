@@ -7,7 +7,6 @@
 #include <linux/magic.h>
 #include <poll.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -26,6 +25,7 @@
 #include "cluster/disk/dir_lock.h"
 #include "fs/huffctl/output.h"
 #include "store/base/check.h"
+#include "store/base/process.h"
 
 #define UNIT "huffleraft.service"
 
@@ -52,43 +52,21 @@ static void clear_settings_in_environment(void)
 }
 
 /*
- * In a session of its own, so that Ctrl-C leaves huffctl to clean up, and in /,
- * because a keeper stays in its working directory.
- */
-static int spawn(const char *const *argv, int output, pid_t *pid)
-{
-	posix_spawn_file_actions_t actions;
-	posix_spawnattr_t attributes;
-	int rv;
-
-	CHECK(posix_spawn_file_actions_init(&actions) == 0 &&
-	      posix_spawn_file_actions_adddup2(&actions, output, 1) == 0 &&
-	      posix_spawn_file_actions_adddup2(&actions, output, 2) == 0 &&
-	      posix_spawn_file_actions_addchdir_np(&actions, "/") == 0 &&
-	      posix_spawnattr_init(&attributes) == 0 &&
-	      posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID) == 0);
-	rv = -posix_spawnp(pid, argv[0], &actions, &attributes,
-			   (char *const *)argv, environ);
-	(void)posix_spawnattr_destroy(&attributes);
-	(void)posix_spawn_file_actions_destroy(&actions);
-	return rv;
-}
-
-/*
  * Runs a program that limits its own time. Even if it succeeds, `err` gets its
  * exit status and the last line of its output that is no hint at --help.
  */
 static int run(const char *const *argv, struct err *err)
 {
+	/* Ctrl-C leaves huffctl to clean up. A keeper stays in its directory.
+	 */
+	const struct process process = {
+		.argv = argv, .directory = "/", .has_own_session = true};
 	const int output = memfd_create("output", MFD_CLOEXEC);
+	const int status = output < 0 ? -errno : process_run(process, output);
 	char text[4 * ERR_TEXT_MAX] = "";
 	const char *last = "";
-	int status = 0;
-	pid_t pid = 0;
-	int rv = output < 0 ? -errno : spawn(argv, output, &pid);
+	int rv = status < 0 ? status : 0;
 
-	while (rv == 0 && waitpid(pid, &status, 0) < 0 && errno == EINTR) {
-	}
 	if (rv == 0 && pread(output, text, sizeof(text) - 1, 0) < 0) {
 		rv = -errno;
 	}
@@ -217,8 +195,6 @@ static void unprotect(const char *mount)
 void service_init(struct service *out, const struct layout *layout,
 		  const struct arguments *args)
 {
-	/* The parent may have left it ignored, which discards exit statuses. */
-	(void)signal(SIGCHLD, SIG_DFL);
 	clear_settings_in_environment();
 	out->layout = layout;
 	out->uses_systemd = args->config == NULL &&

@@ -132,10 +132,6 @@ unit_tests += {
     'deps': [cluster_dep],
     'wrap': ['fsync'],
   },
-  'cluster/disk/file': {
-    'deps': [cluster_dep],
-    'wrap': ['fsync', 'pread64', 'pwrite64', 'rename'],
-  },
   'cluster/disk/repair_hints': {'deps': [cluster_dep]},
   'cluster/disk/space': {
     'deps': [cluster_dep],

@@ -5,9 +5,9 @@
 #include <poll.h>
 
 #include "cluster/disk/datadir.h"
-#include "cluster/disk/file.h"
 #include "cluster/huffleraft.h"
 #include "store/base/check.h"
+#include "store/base/file.h"
 #include "store/base/thread.h"
 #include "store/store.h"
 #include "tests/lib/fixtures/loopback.h"

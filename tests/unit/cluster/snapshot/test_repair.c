@@ -8,11 +8,11 @@
 #include <stdatomic.h>
 
 #include "cluster/disk/datadir.h"
-#include "cluster/disk/file.h"
 #include "cluster/disk/repair_hints.h"
 #include "cluster/disk/vote.h"
 #include "cluster/huffleraft.h"
 #include "store/base/check.h"
+#include "store/base/file.h"
 #include "store/base/thread.h"
 #include "tests/lib/fixtures/loopback.h"
 #include "tests/lib/fixtures/tempdir.h"

@@ -5,7 +5,7 @@
 #include <limits.h>
 #include <sys/stat.h>
 
-#include "cluster/disk/file.h"
+#include "store/base/file.h"
 #include "tests/lib/fixtures/tempdir.h"
 #include "tests/lib/test.h"
 

@@ -1,6 +1,6 @@
 /*
- * File I/O for the data directory: complete reads and writes, atomic
- * replacement, and checksummed text files.
+ * File I/O: complete reads and writes, atomic replacement, and checksummed text
+ * files.
  *
  * A checksummed file ends with the line "checksum = SUM", where SUM is the XXH3
  * of all preceding bytes in 16 hexadecimal digits.
@@ -75,3 +75,9 @@ void file_disable_cow(int fd);
 
 /* Syncs the directory that contains `path`. */
 int file_sync_parent(const char *path);
+
+/*
+ * Creates a directory durably unless it exists, and missing parents with mode
+ * 0755. Errors, with `err` filled: those of mkdir(2).
+ */
+int file_make_directory(const char *path, mode_t mode, struct err *err);

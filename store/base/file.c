@@ -1,4 +1,4 @@
-/* File I/O for the data directory; see file.h. */
+/* File I/O; see file.h. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -13,8 +13,8 @@
 #include <linux/fs.h>
 #include <xxhash.h>
 
-#include "cluster/disk/file.h"
 #include "store/base/check.h"
+#include "store/base/file.h"
 
 int file_error(struct err *err, const char *path, int rv)
 {
@@ -216,4 +216,47 @@ int file_replace(const char *path, const void *buf, size_t n)
 	int rv = file_replace_unsynced(path, buf, n);
 
 	return rv == 0 ? file_sync_parent(path) : rv;
+}
+
+/* Gives a new directory mode 0755, whatever the umask, and makes it durable. */
+static int set_parent_mode(const char *dir)
+{
+	struct stat st;
+
+	if (stat(dir, &st) != 0) {
+		return -errno;
+	}
+	/* It may fail on a file system without modes. Keep set-group-ID. */
+	(void)chmod(dir, (st.st_mode & S_ISGID) | 0755);
+	return file_sync_parent(dir);
+}
+
+int file_make_directory(const char *path, mode_t mode, struct err *err)
+{
+	char part[PATH_MAX];
+	char *slash = part;
+	int rv;
+
+	(void)snprintf(part, sizeof(part), "%s", path);
+	/* With a trailing slash, the directory would count as a parent. */
+	for (size_t n = strlen(part); n > 1 && part[n - 1] == '/'; n--) {
+		part[n - 1] = '\0';
+	}
+	while ((slash = strchr(slash + 1, '/')) != NULL) {
+		*slash = '\0';
+		if (mkdir(part, 0755) == 0) {
+			rv = set_parent_mode(part);
+			if (rv != 0) {
+				return file_error(err, part, rv);
+			}
+		} else if (errno != EEXIST) {
+			return file_error(err, part, -errno);
+		}
+		*slash = '/';
+	}
+	if (mkdir(path, mode) == 0) {
+		rv = file_sync_parent(part);
+		return rv == 0 ? 0 : file_error(err, path, rv);
+	}
+	return errno == EEXIST ? 0 : file_error(err, path, -errno);
 }

@@ -1,0 +1,31 @@
+/* Starts other programs, without a shell. Thread: any that may block. */
+#pragma once
+
+#include <signal.h>
+#include <stdbool.h>
+#include <sys/types.h>
+
+/* Only `argv` is required. What is not set is inherited. */
+struct process {
+	const char *const *argv;
+	const char *path; /* Without it, PATH is searched for argv[0]. */
+	char *const *environment;
+	const char *directory;
+	const sigset_t *blocked;
+	bool has_own_session;
+	/* The program gets `ours` as `its`, even if that is close-on-exec. */
+	struct {
+		int ours;
+		int its;
+	} fds[4];
+	unsigned fds_n;
+};
+
+/* Errors: those of posix_spawn(3). The caller waits for *pid. */
+int process_start(const struct process *process, pid_t *pid);
+
+/*
+ * Runs a program that limits its own time, with its stdout and stderr on
+ * `output_fd`. Resets SIGCHLD. Returns the wait status, or a negative errno.
+ */
+int process_run(struct process process, int output_fd);

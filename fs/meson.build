@@ -105,6 +105,7 @@ config_lib = static_library(
   'config',
   'config/config_file.c',
   'config/http_probe.c',
+  'config/local_node.c',
   'config/mount_helper.c',
   'config/mount_options.c',
   'config/option_table.c',

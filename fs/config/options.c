@@ -47,6 +47,8 @@ struct parser {
 	struct mount_options mount;
 	struct mount_helper helper;
 	bool is_helper;
+	bool starts_in_root;    /* Not in our working directory. */
+	struct err first_error; /* Of a setting that was skipped. */
 	const char *last_name;
 	const char *mountpoint; /* As given on the command line, or NULL. */
 
@@ -87,6 +89,13 @@ static struct option_origin *origin_of(struct parser *p, const char *name)
 static int store(struct parser *p, const struct option_spec *spec,
 		 const char *value, const char *origin)
 {
+	char path[OPTIONS_PATH_MAX + 1];
+
+	if (p->starts_in_root && spec->kind == KIND_PATH &&
+	    strchr("/~$\"'", value[0]) == NULL) {
+		(void)snprintf(path, sizeof(path), "/%s", value);
+		value = path;
+	}
 	*origin_of(p, spec->name) = p->origin;
 	return option_table_set(spec, value, origin, &p->options, p->err);
 }
@@ -442,7 +451,13 @@ static int set_from_file(void *ctx, const char *key, const char *value,
 
 	p->origin = (struct option_origin){SOURCE_FILE, line, NULL};
 	rv = set_key(p, key, value, origin);
-	return p->options.print_mountpoint ? 0 : rv;
+	if (rv == 0 || !p->options.print_mountpoint) {
+		return rv;
+	}
+	if (p->first_error.exit_status == 0 && p->err != NULL) {
+		p->first_error = *p->err;
+	}
+	return 0;
 }
 
 /* Reads the file named by --config, or else the default file if it exists. */
@@ -838,6 +853,52 @@ int options_parse(struct options *out, int argc, char **argv,
 	}
 	free(p);
 	return rv;
+}
+
+static int store_flag(struct parser *p, const char *name, const char *value)
+{
+	p->origin =
+		(struct option_origin){SOURCE_FLAG, 0, option_table_find(name)};
+	return value == NULL ? 0 : store(p, p->origin.spec, value, name);
+}
+
+int options_read_file(struct options *out, const char *config,
+		      const char *data_dir, const char *default_mountpoint,
+		      struct err *err)
+{
+	struct parser *p = check_calloc(1, sizeof(*p));
+	struct err error;
+	int rv;
+
+	p->err = &error;
+	p->last_name = "";
+	set_defaults(p);
+	p->options.check_config = true;
+	p->options.print_mountpoint = true;
+	rv = store_flag(p, "config", config);
+	p->starts_in_root = true;
+	if ((rv != 0 || read_file(p) != 0) && p->first_error.exit_status == 0) {
+		p->first_error = error;
+	}
+	if ((store_flag(p, "data-dir", data_dir) != 0 ||
+	     store_flag(p, "default-mountpoint", default_mountpoint) != 0 ||
+	     finish(p) != 0) &&
+	    p->first_error.exit_status == 0) {
+		origin_explain(&p->options, &error);
+		p->first_error = error;
+	}
+	*out = p->options;
+	error = p->first_error;
+	free(p);
+	return error.exit_status == 0 ? 0
+				      : FAIL_WITH(-EINVAL, err, ERR_EXIT_USAGE,
+						  "%s", error.text);
+}
+
+bool options_is_set(const struct options *o, const char *name)
+{
+	return o->origins[option_table_find(name) - option_table].source >
+	       SOURCE_SERVICE;
 }
 
 void options_print_help(void)

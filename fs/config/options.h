@@ -110,5 +110,20 @@ struct options {
 int options_parse(struct options *out, int argc, char **argv,
 		  const char *last_name, struct err *err);
 
+/*
+ * Builds the configuration of a daemon that starts in / with the file `config`,
+ * and with these values of --data-dir and --default-mountpoint unless they are
+ * NULL. The mount point need not exist, and is /mnt/kv if nothing sets it.
+ *
+ * Errors, with the first in `err`: -EINVAL. `out` then has the valid settings
+ * before the first line that is no setting at all, and defaults for the rest.
+ */
+int options_read_file(struct options *out, const char *config,
+		      const char *data_dir, const char *default_mountpoint,
+		      struct err *err);
+
+/* Returns whether anything but its default has set the option `name`. */
+bool options_is_set(const struct options *options, const char *name);
+
 /* Prints the --help text on stdout. */
 void options_print_help(void);

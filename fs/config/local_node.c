@@ -1,0 +1,68 @@
+/* Mirrors the command lines in fs/systemd/meson.build; see local_node.h. */
+#include "fs/config/local_node.h"
+
+#include <libgen.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#define SUFFIX ".conf"
+
+void local_node_list(glob_t *out)
+{
+	*out = (glob_t){.gl_pathc = 0};
+	(void)glob(LOCAL_NODE_CONFIG_DIR "*" SUFFIX, 0, NULL, out);
+}
+
+/* Returns whether `config` is any path to the system's NAME.conf. */
+static bool find_name(const char *config, char name[NAME_MAX + 1])
+{
+	const char *slash = strrchr(config, '/');
+	const char *base = slash == NULL ? config : slash + 1;
+	const char *dot = strrchr(base, '.');
+	char copy[PATH_MAX];
+	struct stat system;
+	struct stat parent;
+
+	if (dot == NULL || dot == base || strcmp(dot, SUFFIX) != 0) {
+		return false;
+	}
+	(void)snprintf(name, NAME_MAX + 1, "%.*s", (int)(dot - base), base);
+	(void)snprintf(copy, sizeof(copy), "%s", config);
+	return stat(LOCAL_NODE_CONFIG_DIR, &system) == 0 &&
+	       stat(dirname(copy), &parent) == 0 &&
+	       system.st_dev == parent.st_dev && system.st_ino == parent.st_ino;
+}
+
+int local_node_read(const char *config, struct local_node *out, struct err *err)
+{
+	struct options *o = &out->options;
+	const int rv = options_read_file(o, config, NULL, NULL, err);
+	char name[NAME_MAX + 1];
+	char data_dir[PATH_MAX];
+	char path[PATH_MAX];
+	struct stat st;
+
+	out->unit[0] = '\0';
+	if (!find_name(config, name)) {
+		return rv;
+	}
+	if (strcmp(name, "huffleraft") == 0) {
+		(void)strcpy(out->unit, "huffleraft.service");
+		return rv;
+	}
+	(void)snprintf(data_dir, sizeof(data_dir), LOCAL_NODE_DATA_DIR "%s",
+		       name);
+	(void)snprintf(path, sizeof(path),
+		       "/etc/systemd/system/multi-user.target.wants/"
+		       "huffleraft@%s.service",
+		       name);
+	if (options_is_set(o, "data-dir") && lstat(data_dir, &st) != 0 &&
+	    lstat(path, &st) != 0) {
+		return rv;
+	}
+	(void)snprintf(out->unit, sizeof(out->unit), "huffleraft@%s.service",
+		       name);
+	(void)snprintf(path, sizeof(path), "/mnt/%s", name);
+	return options_read_file(o, config, data_dir, path, err);
+}

@@ -280,6 +280,13 @@ void lock_owner_end_doubt(const struct files *files, struct lock_owner *owner)
 	}
 }
 
+/* Returns true if no other thread has locked, or is about to, after an unlock.
+ */
+static bool is_last_request(const struct lock_owner *owner)
+{
+	return owner->requests == 1 && owner->told.n_held == 0;
+}
+
 static void apply_outcome(struct lock_owner *owner, enum lock_outcome outcome,
 			  uint64_t session)
 {
@@ -294,7 +301,7 @@ static void apply_outcome(struct lock_owner *owner, enum lock_outcome outcome,
 		}
 		break;
 	case LOCK_OUTCOME_RELEASED:
-		if (owner->requests == 1) {
+		if (is_last_request(owner)) {
 			/* A failed request may still be in the queue. */
 			owner->session = owner->doubt != 0 ? owner->session : 0;
 			owner->granted = false;
@@ -337,7 +344,7 @@ bool lock_owner_renew(struct files *files, struct lock_owner *owner,
 	bool alone;
 
 	mutex_lock(&files->lock);
-	alone = owner->requests == 1 && owner->session != 0;
+	alone = is_last_request(owner) && owner->session != 0;
 	if (alone) {
 		*identity = identity_of(owner);
 		owner->id = ++files->last_owner_id;

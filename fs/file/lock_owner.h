@@ -112,7 +112,7 @@ enum lock_outcome {
 	LOCK_OUTCOME_UNCHANGED,
 	LOCK_OUTCOME_HELD,     /* Granted in the given session. */
 	LOCK_OUTCOME_UNKNOWN,  /* Possibly granted there; a doubt. */
-	LOCK_OUTCOME_RELEASED, /* None left, unless more are in flight. */
+	LOCK_OUTCOME_RELEASED, /* None left, but for other requests. */
 };
 
 /*

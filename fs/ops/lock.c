@@ -161,22 +161,29 @@ static void note(struct request *r)
 }
 
 /* On ESTALE the lock was already lost. The unlock reports that and ends it. */
+static enum lock_outcome unlock_outcome(const struct request *r, int status)
+{
+	if (is_outcome_unknown(r, status)) {
+		return LOCK_OUTCOME_UNKNOWN;
+	}
+	return (status == 0 || status == -ESTALE) &&
+			       is_whole_file(&r->proposal.command.lock)
+		       ? LOCK_OUTCOME_RELEASED
+		       : LOCK_OUTCOME_UNCHANGED;
+}
+
+/* Records an unlock before any later grant to another thread of its owner. */
+static void unlock_applied(struct request *r)
+{
+	if (r->status == 0 ||
+	    unlock_outcome(r, r->status) != LOCK_OUTCOME_UNCHANGED) {
+		note(r);
+	}
+}
+
 static void unlock_done(struct request *r, int status)
 {
-	const struct store_lock *lock = &r->proposal.command.lock;
-	bool released =
-		(status == 0 || status == -ESTALE) && is_whole_file(lock);
-
-	if (is_outcome_unknown(r, status)) {
-		note(r);
-		lock_reply(r, LOCK_OUTCOME_UNKNOWN, status);
-		return;
-	}
-	if (status == 0 || released) {
-		note(r);
-	}
-	lock_reply(r, released ? LOCK_OUTCOME_RELEASED : LOCK_OUTCOME_UNCHANGED,
-		   status);
+	lock_reply(r, unlock_outcome(r, status), status);
 }
 
 static void unlock_start(struct request *r, int status)
@@ -204,6 +211,7 @@ static void unlock_start(struct request *r, int status)
 	r->proposal.fence = lock->owner->session;
 	c->ino = lock->owner->ino;
 	c->lock.owner = lock->owner->id;
+	r->result_cb = unlock_applied;
 	request_propose(r, unlock_done);
 }
 

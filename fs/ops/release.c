@@ -35,6 +35,13 @@ static struct flush_request *flush_of(struct request *r)
 	return CONTAINER_OF(r, struct flush_request, base);
 }
 
+/* Records the unlock before any later grant to another thread. */
+static void flush_applied(struct request *r)
+{
+	lock_owner_note(&fs_of(r)->files, flush_of(r)->owner,
+			&r->proposal.command.lock);
+}
+
 /* A failed unlock does not fail close(2): it is retried in the background. */
 static void flush_unlocked(struct request *r, int status)
 {
@@ -43,7 +50,6 @@ static void flush_unlocked(struct request *r, int status)
 	bool released = status == 0 || status == -ESTALE;
 	struct lock_identity identity;
 
-	lock_owner_note(&fs->files, flush->owner, &r->proposal.command.lock);
 	if (!released &&
 	    lock_owner_renew(&fs->files, flush->owner, &identity)) {
 		cleanup_unlock(&fs->cleanups, &identity, true);
@@ -81,6 +87,7 @@ static void flush_committed(struct request *r, int status)
 			 .kind = LOCK_KIND_POSIX,
 			 .type = LOCK_TYPE_UNLOCK},
 	};
+	r->result_cb = flush_applied;
 	request_propose(r, flush_unlocked);
 }
 

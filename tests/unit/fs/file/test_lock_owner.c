@@ -86,6 +86,29 @@ TEST(owners_that_may_hold_a_lock_are_counted, REQUEST_FIXTURE)
 	assert_int_equal(n, 0);
 }
 
+/* The thread that proposed the unlock may be slow to continue. */
+TEST(an_unlock_that_ends_late_spares_a_later_grant, REQUEST_FIXTURE)
+{
+	struct store_lock range = {.end = LOCK_END_MAX,
+				   .type = LOCK_TYPE_UNLOCK};
+	struct files *files = &f->fs->files;
+	struct handle *handle = open_file(f);
+	struct lock_owner *owner;
+
+	lock(f, handle, OWNER, FLOCK, SESSION);
+	owner = lock_owner_begin_unlock(files, handle, OWNER, FLOCK);
+	lock_owner_note(files, owner, &range);
+
+	range.type = LOCK_TYPE_EXCLUSIVE;
+	lock_owner_note(files, owner, &range);
+	lock(f, handle, OWNER, FLOCK, SESSION);
+
+	end(f, owner, LOCK_OUTCOME_RELEASED, 0);
+	assert_int_equal(lock_owner_io_fence(files, handle, 0), SESSION);
+	release_handle(f->fs, handle);
+	assert_int_equal(unlocked_n, 1);
+}
+
 /* ---- Identity ------------------------------------------------------- */
 
 TEST(the_handles_of_a_file_share_an_owner, REQUEST_FIXTURE)

@@ -64,10 +64,10 @@ WAIT_S = 1.0  # The longest wait for a lock.
 # truncation to have been committed on its own.
 DEFERRAL_NS = 60_000_000
 SLOW_NS = 500_000_000  # Calls that take longer are recorded.
-REFUSALS = {errno.EROFS, errno.ENOSPC, errno.ESTALE, errno.ENOTCONN}
+REFUSALS = {errno.EROFS, errno.ENOSPC, errno.ESTALE}
 # The kernel may return EIO just after the daemon was killed.
-UNKNOWN = {errno.ETIMEDOUT, errno.ECONNABORTED, errno.EINTR, errno.EIO}
 GONE = {errno.ENOTCONN, errno.ECONNABORTED, errno.EIO}
+UNKNOWN = GONE | {errno.ETIMEDOUT, errno.EINTR}
 SLOT_BYTES = 8
 FINAL_READ_S = 20  # How long the final reads wait for a mount.
 HUNG_MAX = 10  # The run ends after more hangs than this.

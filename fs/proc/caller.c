@@ -511,13 +511,6 @@ bool caller_shares_mounts(pid_t tid)
 	return walks_hold_no_lock() && shares_namespace(tid, "ns/mnt", &ours);
 }
 
-bool caller_is_modifying(pid_t tid)
-{
-	struct caller_syscall call;
-
-	return find_syscall(tid, true, &call) && is_modifying(&call);
-}
-
 bool caller_is_opening(pid_t tid)
 {
 	struct caller_syscall call;
@@ -547,13 +540,13 @@ static bool get_open_flags(const struct caller_syscall *call,
 	return call->number == SYS_openat;
 }
 
-bool caller_needs_free_name(pid_t tid)
+enum caller_intent caller_intent(pid_t tid)
 {
 	struct caller_syscall call;
 	unsigned long flags;
 
 	if (!find_syscall(tid, true, &call)) {
-		return false;
+		return CALLER_READS;
 	}
 	switch (call.number) {
 #ifdef SYS_mkdir
@@ -567,32 +560,23 @@ bool caller_needs_free_name(pid_t tid)
 	case SYS_linkat:
 	case SYS_symlinkat:
 	case SYS_bind:
-		return true;
+		return CALLER_CREATES;
 	case SYS_renameat2:
-		return (call.args[4] & RENAME_NOREPLACE) != 0;
-	default:
-		return get_open_flags(&call, &flags) && (flags & O_EXCL) != 0;
-	}
-}
-
-bool caller_pins_path(pid_t tid)
-{
-	struct caller_syscall call;
-	unsigned long flags;
-
-	if (!find_syscall(tid, true, &call)) {
-		return false;
-	}
-	switch (call.number) {
+		return (call.args[4] & RENAME_NOREPLACE) != 0 ? CALLER_CREATES
+							      : CALLER_MODIFIES;
 	case SYS_mount:
 	case SYS_move_mount:
 	case SYS_name_to_handle_at:
 	case SYS_open_tree:
 	case SYS_openat2: /* Its flags are not visible. */
-		return true;
+		return CALLER_PINS;
 	default:
-		return get_open_flags(&call, &flags) && (flags & O_PATH) != 0;
+		break;
 	}
+	if (get_open_flags(&call, &flags) && (flags & (O_PATH | O_EXCL)) != 0) {
+		return (flags & O_PATH) != 0 ? CALLER_PINS : CALLER_CREATES;
+	}
+	return is_modifying(&call) ? CALLER_MODIFIES : CALLER_READS;
 }
 
 bool caller_may_hold_path(pid_t tid, bool is_link)

@@ -57,23 +57,15 @@ struct caller_syscall {
 	unsigned long instruction;
 };
 
-/*
- * Returns true if the thread is visibly blocked in a system call that modifies
- * a file system, such as mkdir, unlink or an open for writing.
- */
-bool caller_is_modifying(pid_t tid);
+/* What a system call does with its path. It selects the error for a timeout. */
+enum caller_intent {
+	CALLER_READS,    /* Also if the call is not visible. */
+	CALLER_PINS,     /* Keeps it unchecked, as mount and O_PATH do. */
+	CALLER_MODIFIES, /* Such as unlink, or an open for writing. */
+	CALLER_CREATES,  /* Fails if it exists, as mkdir and O_EXCL do. */
+};
 
-/*
- * Returns true if the thread is visibly in a system call that fails if its name
- * exists, such as mkdir or an open with O_EXCL.
- */
-bool caller_needs_free_name(pid_t tid);
-
-/*
- * Returns true if the thread is visibly in a system call that may keep its path
- * without checking permissions, such as mount or an open with O_PATH.
- */
-bool caller_pins_path(pid_t tid);
+enum caller_intent caller_intent(pid_t tid);
 
 /*
  * Returns false only if the thread is seen in read(2) or readv(2), which read

@@ -407,16 +407,19 @@ static bool is_uninitialised(struct requests *requests)
 	return status.uninitialised;
 }
 
-int request_read_status(const struct request *r, int status)
+int request_read_status(struct request *r, int status)
 {
 	if (status != 0 &&
 	    (is_unjoined_root(r) || is_uninitialised(r->requests))) {
 		return 0;
 	}
-	if (status == -ETIMEDOUT && caller_is_modifying(r->tid)) {
-		return -EROFS;
+	if (status != -ETIMEDOUT) {
+		return status;
 	}
-	return status;
+	r->intent = caller_intent(r->tid);
+	return r->intent == CALLER_MODIFIES || r->intent == CALLER_CREATES
+		       ? -EROFS
+		       : status;
 }
 
 /* ---- Changes -------------------------------------------------------- */

@@ -25,6 +25,7 @@
 
 #include "cluster/node/node.h"
 #include "fs/control/last_error.h"
+#include "fs/proc/caller.h"
 #include "fs/request/barrier_reuse.h"
 #include "fs/request/retries.h"
 #include "fs/request/share.h"
@@ -97,6 +98,7 @@ struct request {
 	const char *reason; /* Optional: the cause of an error, for .error. */
 	bool confirmed;     /* Covered by a read barrier. */
 	bool rejected;      /* By the state machine; a retry would fail too. */
+	enum caller_intent intent; /* Known once a barrier has timed out. */
 	_Atomic int arrivals_left; /* The step runs when this reaches 0. */
 
 	/* Cancellation; guarded by requests->lock while is_watched. */
@@ -194,7 +196,7 @@ void request_record_create(struct request *r);
  * serves its empty tree, so it gets 0. A timeout in the lookup that precedes a
  * modification becomes -EROFS, because that change was certainly not applied.
  */
-int request_read_status(const struct request *r, int status);
+int request_read_status(struct request *r, int status);
 
 /*
  * Proposes r->proposal.command. The step gets the proposal's error or the

@@ -97,9 +97,12 @@ check "reads time out" all_fail "timed out" 'cat "$1/app/key"' 'ls "$1/app/secre
 	'cat "$1/password"' 'stat "$1/app"' 'cat "$1/swapped/key"' 'cat "$1/absent"' \
 	'readlink -v "$1/link"' 'realpath "$1/app/key"'
 check "the masks remain" masks_remain
-check "changes are refused" all_fail "Read-only" 'mkdir "$1/lock"' 'mkdir "$1/app/d"' \
+check "changes are refused" all_fail "Read-only" 'mkdir "$1/new"' 'mkdir "$1/app/d"' \
 	'echo v >"$1/app/key"' 'echo v >"$1/password"' 'unlink "$1/password"' \
-	'rmdir "$1/lock"' 'ln -sT a "$1/link"' 'dd if=/dev/null of="$1/password" conv=excl'
+	'rmdir "$1/lock"' 'mktemp -p "$1/app"' 'link "$1/app/key" "$1/app/new"' \
+	"python3 -c 'import os; os.rename(\"$M3/app\", \"$M3/lock\")'"
+check "no create trusts the copy" all_fail "allocate memory" 'mkdir "$1/lock"' \
+	'ln -sT a "$1/link"' 'dd if=/dev/null of="$1/password" conv=excl'
 check "nothing can pin the old directory" all_fail "allocate memory" \
 	"mount --no-canonicalize --bind $M3/swapped $WORK/mnt" \
 	"python3 -c 'import os; os.open(\"$M3/swapped\", os.O_PATH)'"

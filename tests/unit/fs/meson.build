@@ -14,7 +14,7 @@ requests_wrapped = [
   'node_new_request_id',
   'node_cancel',
   'caller_is_dying',
-  'caller_is_modifying',
+  'caller_intent',
   'store_install_count',
   'store_lock_is_waiting',
   'store_session',

@@ -290,7 +290,7 @@ static void *open_fifo(void *arg)
 /*
  * Blocks a thread in the open(2) of a FIFO, and checks what /proc shows of it.
  */
-static void assert_opening(struct opener *opener, bool is_modifying)
+static void assert_opening(struct opener *opener, enum caller_intent intent)
 {
 	const struct timespec pause = {.tv_nsec = 1000000};
 	struct caller_syscall call;
@@ -309,8 +309,7 @@ static void assert_opening(struct opener *opener, bool is_modifying)
 	assert_int_equal(call.args[1], (uintptr_t)opener->path);
 	assert_int_equal(call.args[2], opener->flags);
 	assert_true(call.stack != 0 && call.instruction != 0);
-	assert_int_equal(caller_is_modifying(atomic_load(&opener->tid)),
-			 is_modifying);
+	assert_int_equal(caller_intent(atomic_load(&opener->tid)), intent);
 	fd = open(opener->path, O_RDWR); /* Unblocks the thread. */
 	assert_true(fd >= 0);
 	assert_int_equal(pthread_join(thread, NULL), 0);
@@ -326,10 +325,10 @@ TEST(an_open_call_is_seen)
 	tempdir_create(dir);
 	(void)snprintf(path, sizeof(path), "%s/fifo", dir);
 	assert_int_equal(mkfifo(path, 0600), 0);
-	assert_opening(&opener, true);
+	assert_opening(&opener, CALLER_MODIFIES);
 	opener.flags = O_RDONLY;
 	atomic_store(&opener.tid, 0);
-	assert_opening(&opener, false);
+	assert_opening(&opener, CALLER_READS);
 	assert_false(caller_is_opening(getpid()));
 	assert_false(caller_is_opening(0));
 	tempdir_remove(dir);

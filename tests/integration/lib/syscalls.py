@@ -124,7 +124,9 @@ def test_a_copy_is_current_just_after_an_invalidation(a, b):
     source = os.open(b + "/source", os.O_RDONLY)
     target = os.open(b + "/k", os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
     writer = os.open(a + "/source", os.O_WRONLY)
-    fcntl.flock(os.open(b + "/source", os.O_RDONLY), fcntl.LOCK_SH)  # Invalidates.
+    locker = os.open(b + "/source", os.O_RDONLY)
+    os.pwrite(writer, b"v2", 0)  # Otherwise the lock may find nothing to invalidate.
+    fcntl.flock(locker, fcntl.LOCK_SH)
     os.write(writer, b"longer value")
     while os.copy_file_range(source, target, MIB) > 0:
         pass

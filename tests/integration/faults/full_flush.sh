@@ -114,4 +114,16 @@ check "the disk fills up a fourth time" fail_flush
 rm "$DISK/else" "$SLOWSYNC"
 check "a stop flushes as soon as there is space" stops_flushed
 
+# That wait must fit into a reload, with the default timeout.
+if [ "$HELD" != 0 ]; then
+	check "the node starts with a keeper" start_node --keep-mount
+	check "the disk fills up a fifth time" fail_flush
+	command exec 7<"$MNT/key"
+	rm "$DISK/else" "$SLOWSYNC"
+	check "a reload works at once" limit "$HUFFCTL" reload "$NODE_PID"
+	check "an open file has survived" is v3 sh -c 'cat <&7'
+	exec 7<&-
+	check "the node stops" stop_node
+fi
+
 finish

@@ -13,24 +13,27 @@ documented() (
 	!in_block && sub(/^#+ /, "") { in_section = $0 == heading }
 	in_section && in_block && n == wanted { print; found = 1 }
 	END { exit !found }' install.md operations.md backup.md security.md \
-		upgrade.md watching.md containers.md
+		upgrade.md import.md containers.md
 )
 
 # run_documented HEADING [N]: runs that block until a command fails. The
-# selected node's directories and addresses replace those of the examples.
+# selected node's directories and addresses replace those of the examples. The
+# guides assume one mount on a machine, so huffctl is told which one.
 run_documented() {
 	documented "$@" >"$WORK/documented.in" || {
 		echo "no guide has this block: $*"
 		return 1
 	}
 	mkdir -p "$WORK/etc" "$WORK/backup"
-	script="s,/backup/,$WORK/backup/,g; s,/etc/huffleraft,$WORK/etc,g
+	online='status|doctor|locks|leader|member [a-z]+|check --cluster|snapshot save'
+	script="s,^huffctl ($online),& --mount /mnt/kv,
+		s,/backup/,$WORK/backup/,g; s,/etc/huffleraft,$WORK/etc,g
 		s,/mnt/kv,$MNT,g; s,/var/lib/huffleraft/default,$DATA,g"
 	for machine in ${BASE_PORT:+1 2 3 4 5}; do
 		script="$script
 		s,10\\.0\\.0\\.$machine:8740,$(address_of "$machine"),g"
 	done
-	sed "$script" "$WORK/documented.in" >"$WORK/documented.sh"
+	sed -E "$script" "$WORK/documented.in" >"$WORK/documented.sh"
 	PATH=$(dirname "$HUFFCTL"):$(dirname "$HUFFLERAFT"):$PATH \
 		limit sh -ex "$WORK/documented.sh"
 }

@@ -210,11 +210,11 @@ static int load(struct store *store, struct err *err)
 	int rv = check_format(store, &is_new);
 
 	if (rv == -EOPNOTSUPP) {
-		err_set(err, ERR_EXIT_MISMATCH,
+		return FAIL_WITH(
+			rv, err, ERR_EXIT_MISMATCH,
 			"%s: the format is newer than version %d; upgrade "
 			"huffleraft",
 			store->dir, CLUSTER_VERSION_NEWEST);
-		return rv;
 	}
 	if (rv == 0 && is_new && !store->config.read_only) {
 		rv = create_tree(store);
@@ -282,8 +282,8 @@ int store_open(struct store **out, const struct store_config *config,
 
 	/* Leave space for the names of files in the directory. */
 	if (strlen(config->dir) > STORE_PATH_MAX - 128) {
-		err_set(err, ERR_EXIT_USAGE, "%s: path too long", config->dir);
-		return -ENAMETOOLONG;
+		return FAIL_WITH(-ENAMETOOLONG, err, ERR_EXIT_USAGE,
+				 "%s: path too long", config->dir);
 	}
 	store = new_store(config);
 	if (!config->read_only) {

@@ -214,23 +214,22 @@ int config_translate(const struct huffle_config *config, size_t size,
 	const char *problem;
 
 	if (size < CONFIG_FIRST_SIZE) {
-		err_set(err, ERR_EXIT_USAGE, "config_size is too small");
-		return -EINVAL;
+		return FAIL_WITH(-EINVAL, err, ERR_EXIT_USAGE,
+				 "config_size is too small");
 	}
 	if (!sized_copy(&known, sizeof(known), config, size)) {
-		err_set(err, ERR_EXIT_USAGE,
+		return FAIL_WITH(
+			-E2BIG, err, ERR_EXIT_USAGE,
 			"the configuration sets a field that version %s of the "
 			"library lacks",
 			HUFFLERAFT_VERSION);
-		return -E2BIG;
 	}
 	*out = build_node_config(&known);
 	problem = known.read_mode > HUFFLE_READ_LEASE
 			  ? "read_mode is not an enum huffle_read_mode"
 			  : check_config(out, addresses, known.insecure != 0);
 	if (problem != NULL) {
-		err_set(err, ERR_EXIT_USAGE, "%s", problem);
-		return -EINVAL;
+		return FAIL_WITH(-EINVAL, err, ERR_EXIT_USAGE, "%s", problem);
 	}
 	return 0;
 }

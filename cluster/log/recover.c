@@ -63,22 +63,21 @@ struct recovery {
 
 static int report_corrupt(struct recovery *r, uint32_t offset)
 {
-	err_set(r->err, ERR_EXIT_CORRUPT, "%s: corrupt at offset %u", r->path,
-		offset);
-	return -EBADMSG;
+	return FAIL_WITH(-EBADMSG, r->err, ERR_EXIT_CORRUPT,
+			 "%s: corrupt at offset %u", r->path, offset);
 }
 
 static int report_error(struct recovery *r, const char *path, int rv)
 {
-	err_set(r->err, ERR_EXIT_FAILURE, "%s: %s", path, strerror(-rv));
-	return rv;
+	return FAIL_WITH(rv, r->err, ERR_EXIT_FAILURE, "%s: %s", path,
+			 strerror(-rv));
 }
 
 static int report_missing(struct recovery *r, uint64_t number)
 {
 	segment_path(r->log->dir, number, r->path);
-	err_set(r->err, ERR_EXIT_CORRUPT, "%s: missing", r->path);
-	return -EBADMSG;
+	return FAIL_WITH(-EBADMSG, r->err, ERR_EXIT_CORRUPT, "%s: missing",
+			 r->path);
 }
 
 /* ---- The synced file -------------------------------------------------- */
@@ -107,26 +106,25 @@ static int check_synced_end(struct recovery *r, uint32_t end)
 	const struct synced *synced = &r->synced;
 
 	if (r->header.number < synced->segment && !r->closed) {
-		err_set(r->err, ERR_EXIT_CORRUPT,
+		return FAIL_WITH(
+			-EBADMSG, r->err, ERR_EXIT_CORRUPT,
 			"%s: corrupt at offset %u: the log was synced up to "
 			"log-%016llx",
 			r->path, end, (unsigned long long)synced->segment);
-		return -EBADMSG;
 	}
 	if (r->header.number != synced->segment) {
 		return 0;
 	}
 	if (r->header.epoch != synced->epoch) {
-		err_set(r->err, ERR_EXIT_CORRUPT,
-			"%s: not the segment that %s describes", r->path,
-			r->log->config.synced);
-		return -EBADMSG;
+		return FAIL_WITH(-EBADMSG, r->err, ERR_EXIT_CORRUPT,
+				 "%s: not the segment that %s describes",
+				 r->path, r->log->config.synced);
 	}
 	if (end < synced->end) {
-		err_set(r->err, ERR_EXIT_CORRUPT,
+		return FAIL_WITH(
+			-EBADMSG, r->err, ERR_EXIT_CORRUPT,
 			"%s: corrupt at offset %u: it was synced up to offset %u",
 			r->path, end, synced->end);
-		return -EBADMSG;
 	}
 	return 0;
 }
@@ -214,8 +212,8 @@ static int list_segments(struct recovery *r)
 	int rv;
 
 	if (dir == NULL && (errno == ENOENT || errno == ENOTDIR)) {
-		err_set(r->err, ERR_EXIT_CORRUPT, "%s: missing", r->log->dir);
-		return -EBADMSG;
+		return FAIL_WITH(-EBADMSG, r->err, ERR_EXIT_CORRUPT,
+				 "%s: missing", r->log->dir);
 	}
 	if (dir == NULL) {
 		return report_error(r, r->log->dir, -errno);
@@ -268,10 +266,9 @@ static int read_file(struct recovery *r, uint32_t size)
 		return report_error(r, r->path, -errno);
 	}
 	if (!S_ISREG(st.st_mode) || st.st_size != (off_t)size) {
-		err_set(r->err, ERR_EXIT_CORRUPT,
-			"%s: corrupt: %lld bytes instead of %u", r->path,
-			(long long)st.st_size, size);
-		return -EBADMSG;
+		return FAIL_WITH(-EBADMSG, r->err, ERR_EXIT_CORRUPT,
+				 "%s: corrupt: %lld bytes instead of %u",
+				 r->path, (long long)st.st_size, size);
 	}
 	r->size = size;
 	r->buf = check_malloc(r->size);
@@ -290,10 +287,9 @@ static int read_segment(struct recovery *r, uint64_t number)
 	}
 	rv = segment_decode_header(r->buf, &r->header);
 	if (rv == -EOPNOTSUPP) {
-		err_set(r->err, ERR_EXIT_MISMATCH,
-			"%s: written by a newer version of huffleraft",
-			r->path);
-		return rv;
+		return FAIL_WITH(rv, r->err, ERR_EXIT_MISMATCH,
+				 "%s: written by a newer version of huffleraft",
+				 r->path);
 	}
 	if (rv != 0 || r->header.number != number) {
 		return report_corrupt(r, 0);

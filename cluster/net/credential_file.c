@@ -12,9 +12,8 @@
 int credential_file_fail(const struct credential_file *file, int rv,
 			 const char *message, struct err *err)
 {
-	err_set(err, ERR_EXIT_USAGE, "%s %s: %s", file->kind, file->path,
-		message);
-	return rv;
+	return FAIL_WITH(rv, err, ERR_EXIT_USAGE, "%s %s: %s", file->kind,
+			 file->path, message);
 }
 
 static int fail_with_errno(const struct credential_file *file, int rv,

@@ -228,8 +228,7 @@ int credentials_load(struct credentials *out,
 	int rv;
 
 	if (conflict != NULL) {
-		err_set(err, ERR_EXIT_USAGE, "%s", conflict);
-		return -EINVAL;
+		return FAIL_WITH(-EINVAL, err, ERR_EXIT_USAGE, "%s", conflict);
 	}
 	rv = load_tokens(&loaded, source, err);
 	if (rv == 0 && has(source, CREDENTIALS_CERT)) {

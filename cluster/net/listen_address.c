@@ -50,8 +50,8 @@ int listen_address_resolve(const char *listen, struct sockaddr_storage *out,
 	int rv;
 
 	if (address_split(listen, host, port) != 0) {
-		err_set(err, ERR_EXIT_USAGE, "%s: is not HOST:PORT", listen);
-		return -EINVAL;
+		return FAIL_WITH(-EINVAL, err, ERR_EXIT_USAGE,
+				 "%s: is not HOST:PORT", listen);
 	}
 	rv = getaddrinfo(host, port, &hints, &found);
 	if (rv != 0) {

@@ -59,16 +59,15 @@ static void create_cb(void *ctx);
 static int check_config(const struct node_config *config, struct err *err)
 {
 	if (!address_is_valid(config->advertise)) {
-		err_set(err, ERR_EXIT_USAGE, "%.200s: is not HOST:PORT",
-			config->advertise);
-		return -EINVAL;
+		return FAIL_WITH(-EINVAL, err, ERR_EXIT_USAGE,
+				 "%.200s: is not HOST:PORT", config->advertise);
 	}
 	if (config->bootstrap_expect != 0 &&
 	    (config->bootstrap || config->learner)) {
-		err_set(err, ERR_EXIT_USAGE,
+		return FAIL_WITH(
+			-EINVAL, err, ERR_EXIT_USAGE,
 			"--bootstrap-expect: cannot be combined with %s",
 			config->bootstrap ? "--bootstrap" : "--learner");
-		return -EINVAL;
 	}
 	return 0;
 }
@@ -183,9 +182,8 @@ static int open_storage(struct node *node, const char *join, struct err *err)
 	}
 	rv = watch_open(&node->watch, r->store);
 	if (rv != 0) {
-		err_set(err, ERR_EXIT_FAILURE, "cannot start a thread: %s",
-			strerror(-rv));
-		return rv;
+		return FAIL_WITH(rv, err, ERR_EXIT_FAILURE,
+				 "cannot start a thread: %s", strerror(-rv));
 	}
 	applied_file_open(&node->applied_file, &node->datadir, &node->logger);
 	if (!node->repair.needed) {

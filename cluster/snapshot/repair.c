@@ -172,16 +172,15 @@ static int check_vote_and_log(const struct replica *r, struct err *err)
 
 	if (log_term == 0 &&
 	    (d->base_index == 0 || log_first(r->log) != d->base_index + 1)) {
-		err_set(err, ERR_EXIT_CORRUPT, "%s: there are no entries",
-			d->log);
-		return -EBADMSG;
+		return FAIL_WITH(-EBADMSG, err, ERR_EXIT_CORRUPT,
+				 "%s: there are no entries", d->log);
 	}
 	/* Every member has seen a leader, so its term is at least 1. */
 	if (term == 0 || term < log_term || term < d->base_term) {
-		err_set(err, ERR_EXIT_CORRUPT,
+		return FAIL_WITH(
+			-EBADMSG, err, ERR_EXIT_CORRUPT,
 			"%s: term %llu is older than the log or the database",
 			d->vote, (unsigned long long)term);
-		return -EBADMSG;
 	}
 	return 0;
 }

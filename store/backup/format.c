@@ -70,17 +70,15 @@ static int check_version(const char *what, uint32_t version, uint32_t newest,
 	if (version <= newest) {
 		return 0;
 	}
-	err_set(err, ERR_EXIT_MISMATCH,
-		"%s %" PRIu32 " is newer than this program's %" PRIu32
-		"; upgrade huffleraft",
-		what, version, newest);
-	return -EOPNOTSUPP;
+	return FAIL_WITH(-EOPNOTSUPP, err, ERR_EXIT_MISMATCH,
+			 "%s %" PRIu32 " is newer than this program's %" PRIu32
+			 "; upgrade huffleraft",
+			 what, version, newest);
 }
 
 static int corrupt(struct err *err, const char *text)
 {
-	err_set(err, ERR_EXIT_CORRUPT, "%s", text);
-	return -EBADMSG;
+	return FAIL_WITH(-EBADMSG, err, ERR_EXIT_CORRUPT, "%s", text);
 }
 
 int backup_header_decode(const uint8_t buf[BACKUP_HEADER_LEN],

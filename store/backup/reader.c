@@ -57,9 +57,9 @@ void backup_reader_free(struct backup_reader *reader)
 static int corrupt(const struct backup_reader *reader, const char *problem,
 		   struct err *err)
 {
-	err_set(err, ERR_EXIT_CORRUPT, "%s: corrupt at offset %" PRIu64 ": %s",
-		reader->name, reader->offset, problem);
-	return -EBADMSG;
+	return FAIL_WITH(-EBADMSG, err, ERR_EXIT_CORRUPT,
+			 "%s: corrupt at offset %" PRIu64 ": %s", reader->name,
+			 reader->offset, problem);
 }
 
 /* Empties the buffer for the next part. */
@@ -78,9 +78,8 @@ static int decode_header(struct backup_reader *reader, struct err *err)
 				      &reader->checksum, &cause);
 
 	if (rv != 0) {
-		err_set(err, cause.exit_status, "%s: %s", reader->name,
-			cause.text);
-		return rv;
+		return FAIL_WITH(rv, err, cause.exit_status, "%s: %s",
+				 reader->name, cause.text);
 	}
 	advance(reader, PART_LENGTH);
 	return 0;
@@ -186,10 +185,9 @@ int backup_reader_finish(const struct backup_reader *reader,
 			 struct backup_header *out, struct err *err)
 {
 	if (reader->part != PART_END) {
-		err_set(err, ERR_EXIT_CORRUPT,
-			"%s: truncated after %" PRIu64 " bytes", reader->name,
-			reader->offset + reader->len);
-		return -EBADMSG;
+		return FAIL_WITH(-EBADMSG, err, ERR_EXIT_CORRUPT,
+				 "%s: truncated after %" PRIu64 " bytes",
+				 reader->name, reader->offset + reader->len);
 	}
 	if (reader->inodes != reader->header.state.inodes) {
 		return corrupt(reader, "wrong number of inodes", err);

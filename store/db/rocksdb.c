@@ -168,11 +168,11 @@ static int check_current(const struct db *db, struct err *err)
 	}
 	(void)closedir(dir);
 	if (has_tables && !has_current) {
-		err_set(err, ERR_EXIT_CORRUPT,
+		return FAIL_WITH(
+			-EBADMSG, err, ERR_EXIT_CORRUPT,
 			"%s/CURRENT: missing, although the database has table "
 			"files",
 			db->dir);
-		return -EBADMSG;
 	}
 	return 0;
 }
@@ -420,8 +420,8 @@ int db_open(struct db **out, const struct db_config *config, struct err *err)
 	int rv;
 
 	if (strlen(config->dir) > DB_DIR_MAX) {
-		err_set(err, ERR_EXIT_USAGE, "%s: path too long", config->dir);
-		return -ENAMETOOLONG;
+		return FAIL_WITH(-ENAMETOOLONG, err, ERR_EXIT_USAGE,
+				 "%s: path too long", config->dir);
 	}
 	db = check_calloc(1, sizeof(*db));
 	db->dir = check_strdup(config->dir);

@@ -119,8 +119,8 @@ static int check_path(const struct transaction_step *step, struct err *err)
 	size_t len;
 
 	if (step->path_len == 0) {
-		err_set(err, ERR_EXIT_USAGE, "a path is empty");
-		return -EINVAL;
+		return FAIL_WITH(-EINVAL, err, ERR_EXIT_USAGE,
+				 "a path is empty");
 	}
 	if (step->path[0] == '/') {
 		return reject(step, -EINVAL,
@@ -360,11 +360,11 @@ int transaction_encode(const struct transaction_step *steps, size_t n,
 	int rv;
 
 	if (n > TRANSACTION_STEPS_MAX) {
-		err_set(err, ERR_EXIT_USAGE,
+		return FAIL_WITH(
+			-EFBIG, err, ERR_EXIT_USAGE,
 			"a transaction may have %d comparisons, puts and "
 			"deletes in total, not %zu",
 			TRANSACTION_STEPS_MAX, n);
-		return -EFBIG;
 	}
 	for (size_t i = 0; i < n; i++) {
 		rv = check_step(steps, i, err);
@@ -374,10 +374,10 @@ int transaction_encode(const struct transaction_step *steps, size_t n,
 		size += transaction_step_size(&steps[i]);
 	}
 	if (size > COMMAND_DATA_MAX) {
-		err_set(err, ERR_EXIT_USAGE,
+		return FAIL_WITH(
+			-EFBIG, err, ERR_EXIT_USAGE,
 			"the paths and values of a transaction must fit in "
 			"1 MiB");
-		return -EFBIG;
 	}
 	*data = check_malloc(size + 1); /* Not NULL without steps. */
 	*len = size;

@@ -4,38 +4,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "store/format/version.h"
 #include "store/fsm/rules.h"
 
 enum { ROOT_MODE = 0755 };
-
-/* Copies a small `meta` record to `buf`. Sets *len to 0 if it is missing. */
-static int get_meta(struct store *store, const struct key *key, void *buf,
-		    size_t size, size_t *len)
-{
-	struct store_view newest;
-	struct db_value value;
-	int rv;
-
-	*len = 0;
-	view_newest(store, &newest);
-	rv = store_get(store, &newest, FAMILY_META, key, &value);
-	if (rv != 0) {
-		view_newest_close(store, &newest);
-		return rv == -ENOENT ? 0 : rv;
-	}
-	if (value.len > 0 && value.len <= size) {
-		memcpy(buf, value.bytes, value.len);
-		*len = value.len;
-	} else {
-		rv = store_note_corruption(store, FAMILY_META, key);
-	}
-	db_value_free(&value);
-	view_newest_close(store, &newest);
-	return rv;
-}
 
 /* Returns 1 if the database has no records, 0 if it has some, or an error. */
 static int is_empty(struct store *store)
@@ -91,54 +66,34 @@ static int create_tree(struct store *store)
  */
 static int check_format(struct store *store, bool *is_new)
 {
-	uint8_t record[RECORD_FORMAT_LEN] = {0};
-	uint32_t version;
-	struct key key;
-	size_t len;
+	struct load l;
 	int rv;
 
-	key_format(&key);
-	rv = get_meta(store, &key, record, sizeof(record), &len);
-	if (rv != 0) {
+	key_format(&l.key);
+	*is_new = !load_begin(&l, store, NULL, FAMILY_META);
+	if (*is_new) {
+		rv = l.fault != 0 ? l.fault : is_empty(store);
+		return rv == 0 ? load_missed(&l) : MIN(rv, 0);
+	}
+	rv = load_end(&l, record_format_decode(l.bytes, l.len));
+	if (rv < 0) {
 		return rv;
 	}
-	memcpy(&version, record, sizeof(version));
-	version = le32toh(version);
-	rv = len == 0 ? is_empty(store) : 0;
-	*is_new = rv > 0;
-	if (rv != 0) {
-		return rv < 0 ? rv : 0;
-	}
-	if (len != sizeof(record) || version == 0) {
-		return store_note_corruption(store, FAMILY_META, &key);
-	}
-	atomic_store(&store->cluster_version, version);
-	return version <= CLUSTER_VERSION_NEWEST ? 0 : -EOPNOTSUPP;
-}
-
-static int read_state(struct store *store, bool may_be_missing,
-		      struct record_state *out)
-{
-	uint8_t record[RECORD_STATE_MAX];
-	struct key key;
-	size_t len;
-	int rv;
-
-	key_state(&key);
-	rv = get_meta(store, &key, record, sizeof(record), &len);
-	if (rv != 0 || (len == 0 && may_be_missing)) {
-		return rv;
-	}
-	rv = record_state_decode(out, record, len);
-	return rv == 0 ? 0 : store_note_corruption(store, FAMILY_META, &key);
+	atomic_store(&store->cluster_version, (unsigned)rv);
+	return rv <= CLUSTER_VERSION_NEWEST ? 0 : -EOPNOTSUPP;
 }
 
 int store_read_applied(struct store *store, uint64_t *index, uint64_t *term)
 {
 	struct record_state state = {0};
-	/* A database that was never flushed has no records. */
-	int rv = read_state(store, true, &state);
+	struct load l;
+	int rv;
 
+	/* A database that was never flushed has no records. */
+	key_state(&l.key);
+	rv = load_begin(&l, store, NULL, FAMILY_META)
+		     ? load_end(&l, record_state_decode(&state, l.bytes, l.len))
+		     : l.fault;
 	*index = state.index;
 	*term = state.term;
 	return rv;
@@ -147,7 +102,7 @@ int store_read_applied(struct store *store, uint64_t *index, uint64_t *term)
 int store_read_revision(struct store *store, uint64_t *out)
 {
 	struct record_state state;
-	int rv = read_state(store, false, &state);
+	int rv = load_state(store, NULL, &state);
 
 	*out = rv == 0 ? state.revision : 0;
 	return rv;
@@ -155,22 +110,21 @@ int store_read_revision(struct store *store, uint64_t *out)
 
 static int load_lease_mark(struct store *store)
 {
-	uint8_t record;
-	struct key key;
-	size_t len;
-	int rv;
+	struct load l;
 
-	key_leases(&key);
-	rv = get_meta(store, &key, &record, sizeof(record), &len);
-	atomic_store(&store->uses_leases, rv == 0 && len > 0);
-	return rv;
+	key_leases(&l.key);
+	if (!load_begin(&l, store, NULL, FAMILY_META)) {
+		return l.fault;
+	}
+	atomic_store(&store->uses_leases, true);
+	return load_end(&l, l.len == 1 ? 0 : -EBADMSG);
 }
 
-static int load_state(struct store *store)
+static int load_tables(struct store *store)
 {
 	struct inode root;
 	struct key key;
-	int rv = read_state(store, false, &store->state);
+	int rv = load_state(store, NULL, &store->state);
 
 	if (rv != 0) {
 		return rv;
@@ -220,7 +174,7 @@ static int load(struct store *store, struct err *err)
 		rv = create_tree(store);
 	}
 	if (rv == 0 && !store->config.read_only) {
-		rv = load_state(store);
+		rv = load_tables(store);
 	}
 	if (rv != 0) {
 		store_fault(store, err);

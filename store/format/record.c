@@ -199,6 +199,16 @@ static int reader_end(const struct bytes_reader *r)
 	return r->failed || r->left > 0 ? -EBADMSG : 0;
 }
 
+int record_format_decode(const void *buf, size_t len)
+{
+	struct bytes_reader r = bytes_reader_init(buf, len);
+	const uint32_t version = bytes_get_u32(&r);
+
+	return reader_end(&r) != 0 || version == 0
+		       ? -EBADMSG
+		       : (int)MIN(version, INT32_MAX);
+}
+
 static void code_state(struct codec *c, struct record_state *state)
 {
 	codec_u64(c, &state->index);

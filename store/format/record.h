@@ -171,6 +171,9 @@ int compare_ids(const void *a, const void *b);
 /* Returns whether the file type in `mode` is supported. */
 bool record_type_is_known(uint32_t mode);
 
+/* Returns the cluster version in the `meta` record "format", or -EBADMSG. */
+int record_format_decode(const void *buf, size_t len);
+
 /* The `meta` record "state", which every entry rewrites. */
 struct record_state {
 	uint64_t index; /* Index and term of the last applied entry. */

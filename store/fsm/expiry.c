@@ -436,27 +436,13 @@ int expiry_remove_abandoned(struct delta *delta)
 int store_expiry(struct store *store, const struct store_view *view,
 		 uint64_t ino, struct record_expiry *out)
 {
-	struct store_view newest;
-	struct db_value value;
-	struct key key;
-	int rv;
+	struct load l;
 
-	if (view == NULL) {
-		view_newest(store, &newest);
-		rv = store_expiry(store, &newest, ino, out);
-		view_newest_close(store, &newest);
-		return rv;
-	}
 	*out = (struct record_expiry){0};
-	key_inode(&key, ino);
-	rv = store_get(store, view, FAMILY_EXPIRY, &key, &value);
-	if (rv == 0) {
-		if (record_expiry_decode(out, value.bytes, value.len) != 0) {
-			rv = store_note_corruption(store, FAMILY_EXPIRY, &key);
-		}
-		db_value_free(&value);
-	}
-	return rv == -ENOENT ? 0 : rv;
+	key_inode(&l.key, ino);
+	return load_begin(&l, store, view, FAMILY_EXPIRY)
+		       ? load_end(&l, record_expiry_decode(out, l.bytes, l.len))
+		       : l.fault;
 }
 
 void store_expiry_postpone(struct store *store, struct expiry_gap gap)

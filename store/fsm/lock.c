@@ -353,24 +353,13 @@ int lock_release_session(struct delta *delta, uint64_t session)
 
 int store_lock_read(struct store *store, uint64_t ino, struct lockset *out)
 {
-	struct store_view newest;
-	struct db_value value;
-	struct key key;
-	int rv;
+	struct load l;
 
 	*out = (struct lockset){0};
-	key_inode(&key, ino);
-	view_newest(store, &newest);
-	rv = store_get(store, &newest, FAMILY_LOCK, &key, &value);
-	if (rv == 0) {
-		rv = lockset_decode(out, value.bytes, value.len);
-		db_value_free(&value);
-		if (rv != 0) {
-			rv = store_note_corruption(store, FAMILY_LOCK, &key);
-		}
-	}
-	view_newest_close(store, &newest);
-	return rv == -ENOENT ? 0 : rv;
+	key_inode(&l.key, ino);
+	return load_begin(&l, store, NULL, FAMILY_LOCK)
+		       ? load_end(&l, lockset_decode(out, l.bytes, l.len))
+		       : l.fault;
 }
 
 int store_lock_test(struct store *store, uint64_t ino,

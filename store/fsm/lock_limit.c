@@ -147,20 +147,13 @@ int lock_limit_count(struct delta *delta, int64_t change,
 static int read_total(struct store *store, const struct store_view *view,
 		      uint64_t *total)
 {
-	struct db_value value;
-	struct key key;
-	int rv;
+	struct load l;
 
 	*total = 0;
-	key_locks(&key);
-	rv = store_get(store, view, FAMILY_META, &key, &value);
-	if (rv == 0) {
-		if (decode_count(value.bytes, value.len, total) != 0) {
-			rv = store_note_corruption(store, FAMILY_META, &key);
-		}
-		db_value_free(&value);
-	}
-	return rv == -ENOENT ? 0 : rv;
+	key_locks(&l.key);
+	return load_begin(&l, store, view, FAMILY_META)
+		       ? load_end(&l, decode_count(l.bytes, l.len, total))
+		       : l.fault;
 }
 
 int store_lock_usage(struct store *store, struct store_lock_usage *out)
@@ -198,23 +191,12 @@ int store_lock_usage(struct store *store, struct store_lock_usage *out)
 
 int store_lock_weight(struct store *store, uint64_t ino)
 {
-	struct store_view view;
-	struct db_value value;
-	struct key key;
-	int rv;
+	struct load l;
 
-	key_inode(&key, ino);
-	view_newest(store, &view);
-	rv = store_get(store, &view, FAMILY_LOCK, &key, &value);
-	if (rv == 0) {
-		rv = lockset_decode_weight(value.bytes, value.len);
-		db_value_free(&value);
-		if (rv < 0) {
-			rv = store_note_corruption(store, FAMILY_LOCK, &key);
-		}
-	}
-	view_newest_close(store, &view);
-	return rv == -ENOENT ? 0 : rv;
+	key_inode(&l.key, ino);
+	return load_begin(&l, store, NULL, FAMILY_LOCK)
+		       ? load_end(&l, lockset_decode_weight(l.bytes, l.len))
+		       : l.fault;
 }
 
 int store_lock_check_reserve(struct store *store, uint64_t ino,

@@ -12,27 +12,20 @@
 static int get_event(struct history *h, uint64_t revision,
 		     struct history_event *out, char *path)
 {
-	struct db_value value;
-	struct key key;
+	struct load l;
 	int rv;
 
-	key_history_of(&key, HISTORY_EVENT, revision);
-	rv = store_get(h->store, h->view, FAMILY_HISTORY, &key, &value);
-	if (rv != 0 && rv != -ENOENT) {
-		return rv;
+	key_history_of(&l.key, HISTORY_EVENT, revision);
+	if (!load_begin(&l, h->store, h->view, FAMILY_HISTORY)) {
+		return load_missed(&l);
 	}
-	if (rv == 0) {
-		rv = history_event_decode(out, revision, value.bytes,
-					  value.len);
-		if (rv == 0 && path != NULL) {
-			memcpy(path, out->event.path, out->event.path_len);
-			path[out->event.path_len] = '\0';
-		}
-		out->event.path = path;
-		db_value_free(&value);
+	rv = history_event_decode(out, revision, l.bytes, l.len);
+	if (rv == 0 && path != NULL) {
+		memcpy(path, out->event.path, out->event.path_len);
+		path[out->event.path_len] = '\0';
 	}
-	return rv == 0 ? 0
-		       : store_note_corruption(h->store, FAMILY_HISTORY, &key);
+	out->event.path = path;
+	return load_end(&l, rv);
 }
 
 int history_get_event(struct history *history, uint64_t revision,
@@ -46,59 +39,34 @@ int history_get_event(struct history *history, uint64_t revision,
 
 /* ---- Opening -------------------------------------------------------- */
 
-static int load_revision(struct history *h)
-{
-	struct record_state state;
-	struct db_value value;
-	struct key key;
-	int rv;
-
-	key_state(&key);
-	rv = store_get(h->store, h->view, FAMILY_META, &key, &value);
-	if (rv == 0) {
-		rv = record_state_decode(&state, value.bytes, value.len);
-		h->revision = state.revision;
-		db_value_free(&value);
-	}
-	return rv == 0 || rv == -EIO
-		       ? rv
-		       : store_note_corruption(h->store, FAMILY_META, &key);
-}
-
 static int load_kept(struct history *h)
 {
-	struct db_value value;
-	struct key key;
-	int rv;
+	struct load l;
 
-	key_history(&key, HISTORY_KEPT);
-	rv = past_get_own(h->store, h->view, &key, &value);
-	if (rv <= 0) {
-		return rv;
-	}
-	rv = history_kept_decode(&h->kept, value.bytes, value.len);
-	db_value_free(&value);
-	return rv == 0 ? 0
-		       : store_note_corruption(h->store, FAMILY_HISTORY, &key);
+	key_history(&l.key, HISTORY_KEPT);
+	return load_begin(&l, h->store, h->view, FAMILY_HISTORY)
+		       ? load_end(&l,
+				  history_kept_decode(&h->kept, l.bytes, l.len))
+		       : l.fault;
 }
 
 static int load_points(struct history *h)
 {
-	struct db_value value;
-	struct key key;
-	int rv = past_get_points(h->store, h->view, &h->points);
+	const int rv = past_get_points(h->store, h->view, &h->points);
+	struct load l;
 
 	h->points_from = 0;
-	key_history_of(&key, HISTORY_POINTS_FROM, 0);
-	if (rv != 0 || h->points.n == 0 ||
-	    (rv = past_get_own(h->store, h->view, &key, &value)) <= 0) {
+	if (rv != 0 || h->points.n == 0) {
 		return rv;
 	}
-	h->points_from = value.len == sizeof(h->points_from)
-				 ? bytes_get_be64(value.bytes)
+	key_history_of(&l.key, HISTORY_POINTS_FROM, 0);
+	if (!load_begin(&l, h->store, h->view, FAMILY_HISTORY)) {
+		return l.fault;
+	}
+	h->points_from = l.len == sizeof(h->points_from)
+				 ? bytes_get_be64(l.bytes)
 				 : UINT64_MAX;
-	db_value_free(&value);
-	return 0;
+	return load_end(&l, 0);
 }
 
 /* Combines what was saved, forgotten and pruned. */
@@ -135,6 +103,7 @@ static int find_horizon(struct history *h)
 
 int history_open(struct history **out, struct store *store)
 {
+	struct record_state state;
 	struct history *h;
 	int rv;
 
@@ -146,8 +115,9 @@ int history_open(struct history **out, struct store *store)
 	h->store = store;
 	h->view = store_view_open(store);
 	h->kept = (struct history_kept){0};
-	rv = load_revision(h);
+	rv = load_state(store, h->view, &state);
 	if (rv == 0) {
+		h->revision = state.revision;
 		rv = load_points(h);
 	}
 	if (rv == 0) {

@@ -14,7 +14,6 @@
 
 #include "store/base/timestamp.h"
 #include "store/history/prune_i.h"
-#include "store/state/past.h"
 
 enum {
 	HOURS_SHARE = 4, /* The part of the hourly points that goes at once. */
@@ -327,19 +326,16 @@ static bool record_losses(struct prune *p, const struct task *task,
 static int wants_scan(struct history *h, const struct task *task,
 		      const struct budget *b)
 {
-	struct db_value value;
-	struct key key;
-	int rv;
+	struct load l;
 
-	key_history(&key, HISTORY_UNSCANNED);
-	rv = past_get_own(h->store, h->view, &key, &value);
-	if (rv > 0) {
-		db_value_free(&value);
+	key_history(&l.key, HISTORY_UNSCANNED);
+	if (load_begin(&l, h->store, h->view, FAMILY_HISTORY)) {
+		return load_end(&l, 1);
 	}
-	if (rv != 0 || h->kept.scanned != h->points.index + 1) {
-		return rv < 0 ? rv : 1;
+	if (l.fault != 0) {
+		return l.fault;
 	}
-	if (has_leftovers(h, b)) {
+	if (h->kept.scanned != h->points.index + 1 || has_leftovers(h, b)) {
 		return 1;
 	}
 	return budget_is_on(h) ? has_expired(h, task->age) : 0;

@@ -23,10 +23,6 @@ void past_walk_begin(struct walk *walk, const struct store_view *view,
 int past_walk_next(struct walk *walk);
 void past_walk_end(struct walk *walk);
 
-/* Returns 1 and a record of the history, 0 if it is missing, or an error. */
-int past_get_own(struct store *store, const struct store_view *view,
-		 const struct key *key, struct db_value *out);
-
 /* These return zeros for a missing record. */
 int past_get_recording(struct store *store, const struct store_view *view,
 		       struct history_recording *out);

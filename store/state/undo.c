@@ -315,8 +315,7 @@ void undo_committed(const struct delta *delta)
 static int claim(struct delta *delta, const struct key *undo)
 {
 	struct store *store = delta->store;
-	struct db_value value;
-	int rv;
+	struct load l;
 
 	if (!delta_mark(delta, FAMILY_HISTORY, undo)) {
 		return 1;
@@ -324,11 +323,10 @@ static int claim(struct delta *delta, const struct key *undo)
 	if (!delta->undo.is_orphan) {
 		return 0;
 	}
-	rv = past_get_own(store, &store->newest, undo, &value);
-	if (rv > 0) {
-		db_value_free(&value);
-	}
-	return rv;
+	l.key = *undo;
+	return load_begin(&l, store, &store->newest, FAMILY_HISTORY)
+		       ? load_end(&l, 1)
+		       : l.fault;
 }
 
 static void put_block(struct delta *delta, const struct key *of,
@@ -434,19 +432,17 @@ static uint64_t visible_bytes(struct delta *delta, const struct inode *inode)
 	struct store *store = delta->store;
 	struct store_view view = store->newest;
 	struct history_event removal;
-	struct db_value value;
 	struct inode before;
-	struct key key;
+	struct load l;
 	int rv;
 
-	key_history_of(&key, HISTORY_EVENT, delta->undo.tag);
+	key_history_of(&l.key, HISTORY_EVENT, delta->undo.tag);
 	if (!delta->undo.is_orphan || inode->size <= INLINE_MAX ||
-	    past_get_own(store, &view, &key, &value) <= 0) {
+	    !load_begin(&l, store, &view, FAMILY_HISTORY)) {
 		return inode->size;
 	}
-	rv = history_event_decode(&removal, delta->undo.tag, value.bytes,
-				  value.len);
-	db_value_free(&value);
+	rv = history_event_decode(&removal, delta->undo.tag, l.bytes, l.len);
+	(void)load_end(&l, 0);
 	view.revision = removal.first - 1;
 	if (rv != 0 || store_getattr(store, &view, inode->ino, &before) != 0) {
 		return inode->size;
@@ -515,24 +511,21 @@ void undo_save_blocks(struct delta *delta, const struct inode *inode,
 static void enlarge_version(struct delta *delta, uint64_t ino, uint64_t bytes)
 {
 	struct history_contents contents = {0};
-	struct db_value value;
-	struct key key;
-	int rv;
+	struct load l;
 
-	key_history_pair(&key, HISTORY_VERSION, delta->undo.tag, ino);
-	rv = past_get_own(delta->store, &delta->store->newest, &key, &value);
-	if (rv > 0) {
-		(void)history_contents_decode(&contents, value.bytes,
-					      value.len);
-		db_value_free(&value);
+	key_history_pair(&l.key, HISTORY_VERSION, delta->undo.tag, ino);
+	if (load_begin(&l, delta->store, &delta->store->newest,
+		       FAMILY_HISTORY)) {
+		(void)history_contents_decode(&contents, l.bytes, l.len);
+		(void)load_end(&l, 0);
 		contents.bytes += bytes;
-		(void)add_contents(delta, &key, contents);
-	} else if (rv == 0) {
+		(void)add_contents(delta, &l.key, contents);
+	} else if (l.fault == 0) {
 		/* Pruning has passed the removal while the file was open. */
-		key_history(&key, HISTORY_UNSCANNED);
-		(void)add(delta, &key, "", 0);
+		key_history(&l.key, HISTORY_UNSCANNED);
+		(void)add(delta, &l.key, "", 0);
 	} else {
-		delta->undo.fault = rv;
+		delta->undo.fault = l.fault;
 	}
 }
 

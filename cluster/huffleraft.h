@@ -179,6 +179,8 @@ struct huffle_config {
 	 * The maximum total size of all values, and the maximum number of keys
 	 * and directories. Writes beyond them fail with -ENOSPC. The leader's
 	 * settings apply to the whole cluster. Default: no limit.
+	 * A value that `huffctl config set` has stored in the cluster overrides
+	 * these two, value_max_bytes, and the limits of the history below.
 	 */
 	uint64_t quota_bytes;
 	uint64_t max_inodes;

@@ -35,6 +35,7 @@ fs_lib = static_library(
   'control/status.c',
   'control/txn_document.c',
   'control_ops/backup.c',
+  'control_ops/configure.c',
   'control_ops/history.c',
   'control_ops/log_file.c',
   'control_ops/membership.c',

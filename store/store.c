@@ -134,6 +134,7 @@ static int load_tables(struct store *store)
 	atomic_init(&store->revision, store->state.revision);
 	atomic_init(&store->usage_bytes, store->state.bytes);
 	atomic_init(&store->usage_inodes, store->state.inodes);
+	store_publish_settings(store);
 	rv = store_getattr(store, NULL, STORE_ROOT_INO, &root);
 	if (rv == -ENOENT || (rv == 0 && !S_ISDIR(root.mode))) {
 		key_inode(&key, STORE_ROOT_INO);
@@ -220,6 +221,7 @@ static struct store *new_store(const struct store_config *config)
 	store->config = *config;
 	store->config.dir = NULL; /* Only borrowed. */
 	atomic_init(&store->cluster_version, CLUSTER_VERSION_FIRST);
+	atomic_init(&store->awaits_settings, config->awaits_settings);
 	expiry_table_init(&store->expiring);
 	mutex_init(&store->fault_lock);
 	mutex_init(&store->database_lock);
@@ -300,6 +302,7 @@ int store_replace(struct store *store, const char *dir, struct err *err)
 	if (store->config.changed_cb != NULL) {
 		store->config.changed_cb(store->config.ctx, NULL);
 	}
+	store_publish_settings(store);
 	atomic_store(&store->revision, store->state.revision);
 	atomic_store(&store->usage_bytes, store->state.bytes);
 	atomic_store(&store->usage_inodes, store->state.inodes);
@@ -321,6 +324,11 @@ int store_replace(struct store *store, const char *dir, struct err *err)
 unsigned store_cluster_version(const struct store *store)
 {
 	return atomic_load(&store->cluster_version);
+}
+
+void store_trust_settings(struct store *store)
+{
+	atomic_store(&store->awaits_settings, false);
 }
 
 bool store_uses_leases(const struct store *store)

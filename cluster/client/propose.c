@@ -121,6 +121,7 @@ static bool needs_space(const struct command *command)
 	case COMMAND_USE_LEASES:
 	case COMMAND_EXPIRE:
 	case COMMAND_CHECK:
+	case COMMAND_CONFIGURE:
 	case COMMAND_SESSION_OPEN:
 	case COMMAND_SESSION_EXPIRE:
 	case COMMAND_INO_RESERVE:

@@ -9,6 +9,7 @@
  * Thread: loop, except proposal_done() and list_sessions().
  */
 #include <string.h>
+#include <sys/param.h>
 
 #include "cluster/client/session_expiry.h"
 #include "store/base/check.h"
@@ -57,6 +58,36 @@ static void refresh_nodes(struct session_expiry *expiry,
 	memcpy(expiry->nodes, nodes, expiry->n_nodes * sizeof(nodes[0]));
 }
 
+static void update_timeout(struct session_expiry *expiry) ON_LOOP
+{
+	const struct session_expiry_config *config = &expiry->config;
+	const uint64_t timeout_ms =
+		store_setting(config->store, SETTING_SESSION_TIMEOUT,
+			      config->session_timeout_ms);
+
+	if (timeout_ms < expiry->timeout_ms) {
+		expiry->lowered_ms = uv_now(&config->loop->uv);
+		expiry->spared_ms = MAX(expiry->spared_ms,
+					expiry->lowered_ms + PEERS_SILENCE_MS +
+						expiry->timeout_ms);
+	}
+	expiry->timeout_ms = timeout_ms;
+}
+
+static bool is_due(const struct session_expiry *expiry,
+		   const struct session_expiry_node *node) ON_LOOP
+{
+	const struct peer *peer =
+		peers_find(expiry->config.peers, node->node_id);
+	const uint64_t served_ms = *expiry->config.served_ms;
+	const bool missed_change = peer != NULL && peer->is_member &&
+				   (peer->received_ms == UINT64_MAX ||
+				    peer->received_ms < expiry->lowered_ms);
+
+	return served_ms > node->seen_ms + expiry->timeout_ms &&
+	       (!missed_change || served_ms > expiry->spared_ms);
+}
+
 static void expire(struct session_expiry *expiry, uint64_t session) ON_LOOP
 {
 	struct proposal *p = &expiry->proposal;
@@ -94,11 +125,13 @@ static void list_done(struct job *job, int rv)
 		return;
 	}
 	refresh_nodes(expiry, now_ms);
+	if (!expiry->config.propose->session_open) {
+		return; /* Entries that are not applied may hold a timeout. */
+	}
+	update_timeout(expiry);
 	for (size_t i = 0;
 	     i < expiry->n_sessions && !atomic_load(&expiry->busy); i++) {
-		if (*expiry->config.served_ms >
-		    expiry->nodes[i].seen_ms +
-			    expiry->config.session_timeout_ms) {
+		if (is_due(expiry, &expiry->nodes[i])) {
 			expire(expiry, expiry->sessions[i].session);
 		}
 	}
@@ -117,6 +150,7 @@ static void timer_cb(uv_timer_t *timer)
 
 void session_expiry_set_leading(struct session_expiry *expiry, bool leading)
 {
+	update_timeout(expiry);
 	if (expiry->leading == leading || expiry->closing) {
 		return;
 	}

@@ -9,6 +9,10 @@
  * leader is paused or has no quorum does not count; see
  * cluster/replica/service_time.h.
  *
+ * A node that is cut off cannot learn that the stored timeout was lowered, and
+ * its programs may count on the old one. So that one holds until the node is
+ * heard again. Followers note the change too, because they may come to lead.
+ *
  * Source: Ongaro, "Consensus: Bridging Theory and Practice" (2014), section
  * 6.3.
  *
@@ -33,8 +37,8 @@ struct session_expiry_config {
 	struct propose *propose;
 	const struct logger *logger;
 	uint64_t node_id;
-	unsigned session_timeout_ms;
-	const uint64_t *served_ms; /* Timeouts have run until this time. */
+	unsigned session_timeout_ms; /* Unless the cluster stores one. */
+	const uint64_t *served_ms;   /* Timeouts have run until this time. */
 };
 
 /* A session, its node, and when that was last seen connected. */
@@ -52,6 +56,9 @@ struct session_expiry {
 	uv_timer_t timer;
 	bool leading;
 	bool closing;
+	uint64_t timeout_ms; /* In effect. */
+	uint64_t lowered_ms; /* When it last became shorter. */
+	uint64_t spared_ms;  /* When the longer ones have run out. */
 	/* nodes[i] is the node of the i-th session of the last listing. */
 	struct session_expiry_node nodes[STORE_SESSIONS_MAX];
 	size_t n_nodes;
@@ -70,7 +77,7 @@ void session_expiry_init(struct session_expiry *expiry,
 			 const struct session_expiry_config *config) ON_LOOP;
 void session_expiry_stop(struct session_expiry *expiry) ON_LOOP;
 
-/* Starts or stops the periodic check when this node's leadership changes. */
+/* Starts or stops the periodic check. Call it every second, in any role. */
 void session_expiry_set_leading(struct session_expiry *expiry,
 				bool leading) ON_LOOP;
 

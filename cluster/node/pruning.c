@@ -42,7 +42,8 @@ static ON_LOOP void prune_done_cb(struct job *job, int rv)
 	if (rv == -EBADMSG || rv == -EIO) {
 		replica_fail_database(r, rv);
 	}
-	if (r->config.store.history.retention_ms != 0) {
+	if (store_setting(r->store, SETTING_HISTORY_RETENTION,
+			  r->config.store.history.retention_ms) != 0) {
 		log_loss(p);
 	}
 	if (p->result.awaits_reclaim &&
@@ -60,6 +61,9 @@ void pruning_update(struct pruning *pruning, bool is_current)
 {
 	struct replica *r = pruning->replica;
 
+	if (is_current && r->propose.session_open) {
+		store_trust_settings(r->store); /* For an inherited session. */
+	}
 	if (!pruning->job.running && !atomic_load(&r->faulted) &&
 	    uv_now(&r->loop->uv) >= pruning->due_ms) {
 		pruning->now = (struct history_now){

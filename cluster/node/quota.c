@@ -36,20 +36,25 @@ void quota_applied(struct quota *quota, const struct entry *entry,
 		   const struct store_usage *usage)
 {
 	struct command_reader reader;
+	uint64_t bytes_max;
+	uint64_t inodes_max;
 
 	if (n == 0 ||
 	    command_reader_init(&reader, entry->data, entry->len) != 0) {
 		return;
 	}
+	bytes_max = settings_get(&usage->settings, SETTING_QUOTA_BYTES,
+				 reader.limits.bytes_max);
+	inodes_max = settings_get(&usage->settings, SETTING_MAX_INODES,
+				  reader.limits.inodes_max);
 	if (usage->bytes != atomic_load(&quota->refused_bytes) ||
-	    reader.limits.bytes_max != atomic_load(&quota->bytes_max)) {
+	    bytes_max != atomic_load(&quota->bytes_max)) {
 		atomic_store(&quota->refused_bytes, 0);
 	}
-	atomic_store(&quota->bytes_max, reader.limits.bytes_max);
-	atomic_store(&quota->inodes_max, reader.limits.inodes_max);
-	if (has_enospc(results, n) &&
-	    !is_reached(usage->inodes, reader.limits.inodes_max) &&
-	    is_nearly_reached(usage->bytes, reader.limits.bytes_max)) {
+	atomic_store(&quota->bytes_max, bytes_max);
+	atomic_store(&quota->inodes_max, inodes_max);
+	if (has_enospc(results, n) && !is_reached(usage->inodes, inodes_max) &&
+	    is_nearly_reached(usage->bytes, bytes_max)) {
 		atomic_store(&quota->refused_bytes, usage->bytes);
 	}
 }
@@ -68,25 +73,27 @@ void quota_set_leader(struct quota *quota, const struct wire_settings *settings)
 struct node_quota quota_status(const struct quota *quota,
 			       const struct store_usage *usage)
 {
-	uint64_t refused_bytes = atomic_load(&quota->refused_bytes);
+	const uint64_t refused_bytes = atomic_load(&quota->refused_bytes);
+	const uint64_t refused_max = atomic_load(&quota->bytes_max);
 	struct node_quota out = {
 		.bytes = usage->bytes,
-		.bytes_max = atomic_load(&quota->bytes_max),
+		.bytes_max = refused_max,
 		.inodes = usage->inodes,
 		.inodes_max = atomic_load(&quota->inodes_max),
 	};
 
 	if (atomic_load(&quota->is_announced)) {
-		const uint64_t bytes_max =
-			atomic_load(&quota->announced_bytes_max);
-
-		refused_bytes = bytes_max == out.bytes_max ? refused_bytes : 0;
-		out.bytes_max = bytes_max;
+		out.bytes_max = atomic_load(&quota->announced_bytes_max);
 		out.inodes_max = atomic_load(&quota->announced_inodes_max);
 	}
+	out.bytes_max = settings_get(&usage->settings, SETTING_QUOTA_BYTES,
+				     out.bytes_max);
+	out.inodes_max = settings_get(&usage->settings, SETTING_MAX_INODES,
+				      out.inodes_max);
 	out.bytes_exhausted =
 		is_reached(out.bytes, out.bytes_max) ||
-		(refused_bytes != 0 && refused_bytes == out.bytes);
+		(refused_bytes != 0 && refused_bytes == out.bytes &&
+		 refused_max == out.bytes_max);
 	out.inodes_exhausted = is_reached(out.inodes, out.inodes_max);
 	return out;
 }

@@ -4,7 +4,7 @@
  * The leader's limits count, and they travel in its entries. Every member
  * applies the same entries with the same results, so all report the same. A new
  * leader may not write for a long time, so the limits that it has announced
- * take precedence.
+ * take precedence. Stored settings override both.
  */
 #pragma once
 

@@ -395,6 +395,22 @@ const char *node_state_name(enum node_state state)
 	return names[state];
 }
 
+static void use_stored(struct wire_settings *own, struct settings stored)
+{
+	uint64_t *const fields[SETTING_COUNT] = {
+		[SETTING_QUOTA_BYTES] = &own->quota_bytes,
+		[SETTING_MAX_INODES] = &own->inodes_max,
+		[SETTING_MAX_VALUE_BYTES] = &own->value_max_bytes,
+		[SETTING_HISTORY_RETENTION] = &own->history_retention_ms,
+		[SETTING_HISTORY_BYTES] = &own->history_bytes,
+		[SETTING_SESSION_TIMEOUT] = &own->session_timeout_ms,
+	};
+
+	for (unsigned i = 0; i < SETTING_COUNT; i++) {
+		*fields[i] = settings_get(&stored, i, *fields[i]);
+	}
+}
+
 unsigned node_members(struct node *node,
 		      struct node_member out[NODE_MEMBERS_MAX])
 {
@@ -406,6 +422,8 @@ unsigned node_members(struct node *node,
 	memcpy(out, node->status.members, n * sizeof(out[0]));
 	mutex_unlock(&node->status.lock);
 	for (unsigned i = 0; i < n; i++) {
+		use_stored(&out[i].settings,
+			   store_settings(node->replica.store));
 		if (out[i].last_contact_ms >= 0) {
 			out[i].last_contact_ms =
 				MAX(now_ms - out[i].last_contact_ms, 0);
@@ -429,17 +447,22 @@ static void complete_history(const struct node_config *config,
 			     struct node_status *out)
 {
 	const uint64_t automatic_min = UINT64_C(256) << 20;
+	const uint64_t bytes = settings_get(&out->stored, SETTING_HISTORY_BYTES,
+					    config->history_bytes);
 	struct history_status *h = &out->history;
 
-	out->history_limit_is_automatic = config->history_bytes == 0;
+	out->history_limit_is_automatic = bytes == 0;
 	out->history_retention_is_ambiguous =
-		config->history_retention_is_ambiguous;
-	if (h->limit_bytes == 0) { /* No pruning has run yet. */
-		h->limit_bytes = config->history_bytes != 0
-					 ? config->history_bytes
-					 : automatic_min;
+		config->history_retention_is_ambiguous &&
+		!settings_has(&out->stored, SETTING_HISTORY_RETENTION);
+	if (bytes != 0) {
+		h->limit_bytes = bytes;
+	} else if (h->limit_bytes == 0) { /* No pruning has run yet. */
+		h->limit_bytes = automatic_min;
 	}
-	if (config->history_retention_ms == 0) { /* No reach, and so no loss. */
+	if (settings_get(&out->stored, SETTING_HISTORY_RETENTION,
+			 config->history_retention_ms) == 0) {
+		/* No reach, and so no loss. */
 		*h = (struct history_status){.named_bytes = h->named_bytes,
 					     .named_points = h->named_points,
 					     .limit_bytes = h->limit_bytes,
@@ -497,5 +520,6 @@ void node_status(struct node *node, struct node_status *out)
 	store_usage(r->store, &usage);
 	out->quota = quota_status(&node->quota, &usage);
 	out->history_bytes = usage.history_bytes;
+	out->stored = usage.settings;
 	complete_history(&node->config, out);
 }

@@ -94,6 +94,10 @@ static void session_opened(void *ctx)
 {
 	struct node *node = ctx;
 
+	/* A new session follows all that was committed before the start. */
+	if (!node->config.inherited.is_reload) {
+		store_trust_settings(node->replica.store);
+	}
 	status_session_opened(&node->status);
 	if (node->config.serving_cb != NULL) {
 		node->config.serving_cb(node->config.ctx);
@@ -281,6 +285,7 @@ static struct replica_config replica_config_of(struct node *node)
 			  .expired = inherited->expired,
 			  .expired_n = inherited->expired_n,
 			  .history = history_limits_of(config),
+			  .awaits_settings = true,
 			  .logger = &node->logger,
 			  .changed_cb = config->changed_cb == NULL
 						? NULL
@@ -339,6 +344,7 @@ void wiring_init(struct node *node)
 		.is_witness = node->config.witness,
 		.history_retention_ms = node->config.history_retention_ms,
 		.history_bytes = node->config.history_bytes,
+		.session_timeout_ms = node->config.session_timeout_ms,
 	};
 	node->quota.bytes_max = node->config.quota_bytes;
 	node->quota.inodes_max = node->config.inodes_max;

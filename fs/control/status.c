@@ -116,6 +116,21 @@ static json_t *limits_json(const struct node_status *s)
 			 (json_int_t)s->quota.inodes_max);
 }
 
+static json_t *stored_json(const struct settings *stored)
+{
+	json_t *json = json_object();
+
+	for (unsigned i = 0; i < SETTING_COUNT; i++) {
+		if (settings_has(stored, i)) {
+			json = merge(json,
+				     json_pack("{s:I}", setting_specs[i].key,
+					       (json_int_t)settings_get(stored,
+									i, 0)));
+		}
+	}
+	return json_pack("{s:o}", "stored_settings", json);
+}
+
 static json_t *history_json(const struct node_status *s)
 {
 	const struct history_status *h = &s->history;
@@ -205,7 +220,7 @@ char *status_json(const struct node_status *s, const struct health *health)
 	json = merge(merge(json, setup_json(s)), limits_json(s));
 	json = merge(merge(json, lease_json(s)), problems_json(health));
 	json = merge(merge(json, history_json(s)), reach_json(s));
-	return dump_json(json);
+	return dump_json(merge(json, stored_json(&s->stored)));
 }
 
 static void put_identity(FILE *f, const struct node_status *s)
@@ -353,14 +368,16 @@ static json_t *settings_json(const struct node_member *member)
 	if (!member->has_settings) {
 		return json_pack("{s:n}", "settings");
 	}
-	return json_pack("{s:{s:I, s:I, s:I, s:I, s:I, s:I}}", "settings",
+	return json_pack("{s:{s:I, s:I, s:I, s:I, s:I, s:I, s:o}}", "settings",
 			 "election_timeout_ms",
 			 (json_int_t)s->election_timeout_ms, "max_value_bytes",
 			 (json_int_t)s->value_max_bytes, "quota_bytes",
 			 (json_int_t)s->quota_bytes, "max_inodes",
 			 (json_int_t)s->inodes_max, "history_retention_ms",
 			 (json_int_t)s->history_retention_ms, "history_bytes",
-			 (json_int_t)s->history_bytes);
+			 (json_int_t)s->history_bytes, "session_timeout_ms",
+			 integer_or_null(s->session_timeout_ms != 0,
+					 (int64_t)s->session_timeout_ms));
 }
 
 static json_t *member_json(const struct node_member *member)

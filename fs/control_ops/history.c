@@ -77,11 +77,17 @@ static const char *elsewhere(const struct request *r)
 	return mounts > 1 ? "; try another member" : "";
 }
 
+static bool is_off(const struct fs *fs)
+{
+	return store_setting(fs->store, SETTING_HISTORY_RETENTION,
+			     fs->options->history_retention_ms) == 0;
+}
+
 static const char *why_off(const struct request *r)
 {
-	return fs_of(r)->options->history_retention_ms == 0
+	return is_off(fs_of(r))
 		       ? "the history is off on this node "
-			 "(--history-retention 0)"
+			 "(--history-retention 0); see huffctl config"
 		       : "this node has not begun to record the history, or its disk was nearly full";
 }
 
@@ -94,7 +100,8 @@ int history_open_for(struct request *r, int status, bool needs_events,
 		r->reason =
 			"the history needs cluster version 5; " UPGRADE_ADVICE;
 	}
-	if (rv == 0 && needs_events && (*out)->horizon == 0) {
+	if (rv == 0 && needs_events &&
+	    ((*out)->horizon == 0 || is_off(fs_of(r)))) {
 		history_close(*out);
 		r->reason = why_off(r);
 		rv = -EOPNOTSUPP;
@@ -358,7 +365,7 @@ static void rev_mkdir(fuse_req_t req, uint64_t parent, const char *name)
 		r->reason = "not applied: the name of a point has at most 64 "
 			    "bytes, begins with no digit, and is not \"now\"";
 		request_reply(r, -EINVAL);
-	} else if (fs_of(r)->options->history_retention_ms == 0) {
+	} else if (is_off(fs_of(r))) {
 		request_reply(r, explain(r, -EOPNOTSUPP, "%s", why_off(r)));
 	} else if (health_history_is_full(&status)) {
 		r->reason = "not applied: the named points exceed "
@@ -370,26 +377,17 @@ static void rev_mkdir(fuse_req_t req, uint64_t parent, const char *name)
 	}
 }
 
-/* Returns a removal's outcome for the log, or NULL if it had no effect. */
-static const char *outcome_of(int status)
-{
-	if (status == -ETIMEDOUT || status == -EINTR) {
-		return "unknown";
-	}
-	return status == 0 ? "done" : NULL;
-}
-
 static void point_removed(struct request *r, int status)
 {
 	const struct command *c = &r->proposal.command;
 	char name[TEXT_ESCAPE_LEN * HISTORY_NAME_MAX + 1];
 
-	if (outcome_of(status) != NULL) {
+	if (control_outcome(status) != NULL) {
 		(void)text_escape(name, sizeof(name), c->name, c->name_len,
 				  TEXT_NAME);
 		logger_event(&fs_of(r)->logger, LOGGER_INFO, "point-removed",
-			     "outcome=%s uid=%u name=%s", outcome_of(status),
-			     r->uid, name);
+			     "outcome=%s uid=%u name=%s",
+			     control_outcome(status), r->uid, name);
 	}
 	request_reply(r, status);
 }
@@ -422,12 +420,12 @@ static void reply_forgotten(struct request *r, int status)
 	const char *claim = history_request_of(r)->claim;
 	struct history *h = NULL;
 
-	if (outcome_of(status) != NULL) {
-		logger_event(&fs_of(r)->logger, LOGGER_INFO,
-			     "history-forgotten",
-			     "before=%" PRIu64 " outcome=%s uid=%u%s%s",
-			     r->proposal.command.target, outcome_of(status),
-			     r->uid, claim[0] != '\0' ? " claim=" : "", claim);
+	if (control_outcome(status) != NULL) {
+		logger_event(
+			&fs_of(r)->logger, LOGGER_INFO, "history-forgotten",
+			"before=%" PRIu64 " outcome=%s uid=%u%s%s",
+			r->proposal.command.target, control_outcome(status),
+			r->uid, claim[0] != '\0' ? " claim=" : "", claim);
 	}
 	if (status == -EBUSY && history_open(&h, fs_of(r)->store) == 0) {
 		(void)explain(r, status,

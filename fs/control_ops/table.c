@@ -8,6 +8,7 @@
 #include "fs/control/metrics.h"
 #include "fs/control/status.h"
 #include "fs/control_ops/backup.h"
+#include "fs/control_ops/configure.h"
 #include "fs/control_ops/history.h"
 #include "fs/control_ops/log_file.h"
 #include "fs/control_ops/membership.h"
@@ -129,5 +130,6 @@ const struct control_file control_files[] = {
 	{"forget", S_IFREG | 0200, ".ctl", .ops = &forget_ops},
 	{"claims", S_IFREG | 0400, ".ctl", .ops = &log_file_ops,
 	 .arg = LOG_FILE_CLAIMS},
+	{"config", S_IFREG | 0200, ".ctl", .ops = &configure_ops},
 	{0},
 };

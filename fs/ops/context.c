@@ -72,7 +72,8 @@ int fs_charge(struct request *r, enum share_kind kind, size_t amount)
  */
 static bool has_too_many_orphans(struct fs *fs)
 {
-	const uint64_t quota = fs->options->quota_bytes;
+	const uint64_t quota = store_setting(fs->store, SETTING_QUOTA_BYTES,
+					     fs->options->quota_bytes);
 	struct store_usage usage;
 
 	store_usage(fs->store, &usage);

@@ -218,3 +218,11 @@ void control_restore(struct fs *fs, const struct saved *record)
 		charge_inherit(&fs->shares, (uid_t)s->uid, share_of(file),
 			       sizeof(*handle) + record->len);
 }
+
+const char *control_outcome(int status)
+{
+	if (status == -ETIMEDOUT || status == -EINTR) {
+		return "unknown";
+	}
+	return status == 0 ? "done" : NULL;
+}

@@ -78,3 +78,6 @@ void control_close(struct fs *fs, struct handle *handle);
 /* Saves the open control files and closes them. */
 void control_save(struct fs *fs, struct ledger *state);
 void control_restore(struct fs *fs, const struct saved *record);
+
+/* Returns the outcome of a change for the log, or NULL if it had no effect. */
+const char *control_outcome(int status);

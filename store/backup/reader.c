@@ -98,7 +98,7 @@ static int decode_length(struct backup_reader *reader, struct err *err)
 	return 0;
 }
 
-/* Completes the header with the counters of the record "state". */
+/* Completes the header with the optional fields of the record "state". */
 static void take_state(struct backup_reader *reader,
 		       const struct backup_record *record)
 {
@@ -108,6 +108,7 @@ static void take_state(struct backup_reader *reader,
 	CHECK(rv == 0); /* backup_record_decode() has validated it. */
 	reader->header.state.revision = state.revision;
 	reader->header.state.fence = state.fence;
+	reader->header.state.settings = state.settings;
 }
 
 static int take_record(struct backup_reader *reader,
@@ -197,6 +198,11 @@ int backup_reader_finish(const struct backup_reader *reader,
 		return corrupt(
 			reader,
 			"the revision does not match the cluster version", err);
+	}
+	if (!settings_are_empty(&reader->header.state.settings) &&
+	    reader->header.cluster_version < CLUSTER_VERSION_CONFIGURE) {
+		return corrupt(reader, "the cluster version allows no settings",
+			       err);
 	}
 	*out = reader->header;
 	return 0;

@@ -85,6 +85,7 @@ static const struct shape {
 	[COMMAND_REMOVE_POINT] = {FIELD_NAME, 0},
 	[COMMAND_FORGET] = {FIELD_TARGET, 0},
 	[COMMAND_CHECK] = {FIELD_NONE, 0},
+	[COMMAND_CONFIGURE] = {FIELD_TARGET | FIELD_COUNT, 0},
 };
 
 static const uint32_t known_set = COMMAND_SET_MODE | COMMAND_SET_UID |

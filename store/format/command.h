@@ -159,6 +159,11 @@ enum command_type {
 	 * see cluster/node/tree_check.h. It has no fields.
 	 */
 	COMMAND_CHECK = 28,
+	/*
+	 * Stores a setting for all members; see settings.h.
+	 * Fields: count (an enum setting), target (its value or SETTING_UNSET).
+	 */
+	COMMAND_CONFIGURE = 29,
 };
 
 enum command_flag {
@@ -275,7 +280,8 @@ enum { COMMAND_HEADER = 40 };
 
 /*
  * The leader's limits. They travel in each batch so that all nodes refuse the
- * same commands. 0 means unlimited, or 1 GiB for value_max.
+ * same commands. 0 means unlimited, or 1 GiB for value_max. Stored settings
+ * override them.
  */
 struct command_limits {
 	uint64_t value_max;  /* Size of one file in bytes. */

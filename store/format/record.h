@@ -55,8 +55,8 @@ enum {
 	/* Reserved ranges of inode numbers that a session keeps. */
 	RANGE_COUNT = 2,
 
-	RECORD_STATE_LEN = 40, /* Without the revision and the fence. */
-	RECORD_STATE_MAX = RECORD_STATE_LEN + 16,
+	RECORD_STATE_LEN = 40, /* Without its optional fields. */
+	RECORD_STATE_MAX = RECORD_STATE_LEN + 16 + 8 * SETTING_COUNT,
 	RECORD_FORMAT_LEN = 4,
 	RECORD_DENTRY_LEN = 9,
 	RECORD_SESSION_LEN = 64,
@@ -184,6 +184,7 @@ struct record_state {
 	/* Both are 0, and not encoded, below CLUSTER_VERSION_EVENTS. */
 	uint64_t revision; /* Of the last event. */
 	uint64_t fence;    /* Of the last exclusive lock that was granted. */
+	struct settings settings; /* Not encoded while they are empty. */
 };
 
 size_t record_state_encode(const struct record_state *state,

@@ -27,6 +27,7 @@ enum {
 	CLUSTER_VERSION_REMOVED_FILES = 6,
 	/* Transactions have guards, claims, and edits at any depth. */
 	CLUSTER_VERSION_GUARDS = 6,
+	CLUSTER_VERSION_CONFIGURE = 6, /* The cluster stores settings. */
 	/* The highest version that this program supports. */
 	CLUSTER_VERSION_NEWEST = 6,
 };

@@ -1,6 +1,7 @@
 /* Hashes the records of a read view; see tree_hash.h. */
 #include "store/fsck/tree_hash.h"
 
+#include <endian.h>
 #include <stdlib.h>
 
 #include <xxhash.h>
@@ -22,6 +23,16 @@ struct tree_hash {
 	struct tree_hash_result result;
 };
 
+static uint64_t hash_settings(struct settings settings)
+{
+	for (unsigned i = 0; i < SETTING_COUNT; i++) {
+		settings.plus_one[i] = htole64(settings.plus_one[i]);
+	}
+	return settings_are_empty(&settings)
+		       ? 0
+		       : XXH3_64bits(&settings, sizeof(settings));
+}
+
 struct tree_hash *tree_hash_open(struct store *store)
 {
 	struct tree_hash *h = check_calloc(1, sizeof(*h));
@@ -30,6 +41,7 @@ struct tree_hash *tree_hash_open(struct store *store)
 	h->view = store_view_open(store);
 	h->result.index = store_applied_index(store);
 	h->result.revision = store_revision(store);
+	h->result.hash = hash_settings(store_settings(store));
 	return h;
 }
 

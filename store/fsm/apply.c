@@ -19,6 +19,20 @@
 #include "store/format/version.h"
 #include "store/fsm/rules.h"
 
+static int configure(struct delta *delta, const struct command *cmd,
+		     struct command_result *out)
+{
+	if (delta->cluster_version < CLUSTER_VERSION_CONFIGURE) {
+		return refuse(out, -EOPNOTSUPP);
+	}
+	if (!setting_is_valid(cmd->count, cmd->target)) {
+		return refuse(out, -EINVAL);
+	}
+	delta->state.settings.plus_one[cmd->count] =
+		cmd->target == SETTING_UNSET ? 0 : cmd->target + 1;
+	return 0;
+}
+
 static int dispatch(struct delta *delta, struct session *session,
 		    const struct command *cmd, struct command_result *out)
 {
@@ -64,6 +78,8 @@ static int dispatch(struct delta *delta, struct session *session,
 		return transaction_apply(delta, cmd, out);
 	case COMMAND_CHECK:
 		return 0;
+	case COMMAND_CONFIGURE:
+		return configure(delta, cmd, out);
 	case COMMAND_ADD_POINT:
 	case COMMAND_REMOVE_POINT:
 	case COMMAND_FORGET:
@@ -251,16 +267,22 @@ static uint64_t limit(uint64_t value, uint64_t most)
 	return value == 0 || value > most ? most : value;
 }
 
-/* Sets the entry's limits, applying the defaults and the hard limits. */
+/* Sets a command's limits, applying the defaults and the hard limits. */
 static void set_limits(struct delta *delta, const struct command_limits *limits)
 {
-	uint64_t value_max =
-		limits->value_max != 0 ? limits->value_max : STORE_VALUE_BYTES;
+	const struct settings *stored = &delta->state.settings;
+	const uint64_t value = settings_get(stored, SETTING_MAX_VALUE_BYTES,
+					    limits->value_max);
+	const uint64_t bytes =
+		settings_get(stored, SETTING_QUOTA_BYTES, limits->bytes_max);
+	const uint64_t inodes =
+		settings_get(stored, SETTING_MAX_INODES, limits->inodes_max);
 
 	delta->limits = (struct command_limits){
-		.value_max = limit(value_max, STORE_VALUE_BYTES_LIMIT),
-		.bytes_max = limit(limits->bytes_max, STORE_BYTES_LIMIT),
-		.inodes_max = limit(limits->inodes_max, STORE_INODES_LIMIT),
+		.value_max = limit(value != 0 ? value : STORE_VALUE_BYTES,
+				   STORE_VALUE_BYTES_LIMIT),
+		.bytes_max = limit(bytes, STORE_BYTES_LIMIT),
+		.inodes_max = limit(inodes, STORE_INODES_LIMIT),
 	};
 }
 
@@ -272,10 +294,10 @@ static int apply_batch(struct delta *delta, struct command_reader reader,
 	int rv;
 
 	delta->time_ns = reader.time_ns;
-	set_limits(delta, &reader.limits);
 	for (i = 0; reader.n > 0; i++) {
 		rv = command_reader_next(&reader, &cmd);
 		CHECK(rv == 0); /* check_batch() read the same bytes. */
+		set_limits(delta, &reader.limits);
 		undo_begin_command(delta);
 		rv = apply_command(delta, &cmd, &results[i]);
 		if (rv < 0) {
@@ -306,6 +328,7 @@ static void publish(struct store *store, const struct delta *delta)
 	const struct record_state *state = &delta->state;
 
 	store->state = *state;
+	store_publish_settings(store);
 	if (delta->adds_lease_mark) {
 		atomic_store(&store->uses_leases, true);
 	}

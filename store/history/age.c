@@ -23,9 +23,9 @@ enum {
 	LATE_SHARE = 16, /* Of the retention. */
 };
 
-int64_t age_lateness_ms(const struct store *store)
+int64_t age_lateness_ms(const struct history *h)
 {
-	const uint64_t ms = store->config.history.retention_ms / LATE_SHARE;
+	const uint64_t ms = h->limits.retention_ms / LATE_SHARE;
 
 	return (int64_t)MAX(MIN(ms, HOUR_MS), 1);
 }
@@ -89,13 +89,12 @@ static uint64_t find_aged(struct history_ages *ages, int64_t age_ms)
 	return ages->marks[0].revision;
 }
 
-bool age_update(struct store *store, const struct history_now *now,
-		uint64_t revision, struct age_limit *out)
+bool age_update(const struct history *h, const struct history_now *now,
+		struct age_limit *out)
 {
-	struct store_history *history = &store->history;
+	struct store_history *history = &h->store->history;
 	struct history_ages *ages = &history->ages;
-	const int64_t retention_ms =
-		(int64_t)store->config.history.retention_ms;
+	const int64_t retention_ms = (int64_t)h->limits.retention_ms;
 	const bool is_first = ages->run_ms == 0 && history->monotonic_ms == 0;
 	int64_t trusted_ns = 0;
 	bool is_due;
@@ -114,10 +113,10 @@ bool age_update(struct store *store, const struct history_now *now,
 		ages->seen_ns = MAX(now->time_ns, trusted_ns);
 		atomic_store(&history->seen_ns, ages->seen_ns);
 	}
-	is_due = mark(ages, revision, age_lateness_ms(store)) ||
+	is_due = mark(ages, h->revision, age_lateness_ms(h)) ||
 		 ages->run_ms - history->saved_run_ms >= SAVE_MS;
 	out->revision = find_aged(ages, retention_ms);
-	out->revision = MIN(out->revision, revision);
+	out->revision = MIN(out->revision, h->revision);
 	out->time_ns = MAX(
 		MIN(now->time_ns, trusted_ns) - retention_ms * NS_PER_MS, 0);
 	return is_due;

@@ -30,8 +30,7 @@ bool budget_is_on(const struct history *history)
 {
 	const struct store *store = history->store;
 
-	return history->horizon != 0 &&
-	       store->config.history.retention_ms != 0 &&
+	return history->horizon != 0 && history->limits.retention_ms != 0 &&
 	       (has_new_formats(history) ||
 		!atomic_load(&store->history.lacks_space));
 }
@@ -64,7 +63,7 @@ struct budget budget_measure(const struct history *history)
 {
 	struct store *store = history->store;
 	const struct database *database = history->view->database;
-	const struct history_limits *limits = &store->config.history;
+	const struct history_limits *limits = &history->limits;
 	const struct history_kept *kept = &history->kept;
 	const uint64_t free_bytes = undo_check_space(store, database);
 	const uint64_t disk = limits->bytes == 0 && has_new_formats(history)

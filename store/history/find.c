@@ -101,6 +101,18 @@ static int find_horizon(struct history *h)
 	return rv;
 }
 
+static struct history_limits limits_of(const struct store *store,
+				       const struct settings *stored)
+{
+	struct history_limits limits = store->config.history;
+
+	limits.retention_ms = settings_get(stored, SETTING_HISTORY_RETENTION,
+					   limits.retention_ms);
+	limits.bytes =
+		settings_get(stored, SETTING_HISTORY_BYTES, limits.bytes);
+	return limits;
+}
+
 int history_open(struct history **out, struct store *store)
 {
 	struct record_state state;
@@ -118,6 +130,7 @@ int history_open(struct history **out, struct store *store)
 	rv = load_state(store, h->view, &state);
 	if (rv == 0) {
 		h->revision = state.revision;
+		h->limits = limits_of(store, &state.settings);
 		rv = load_points(h);
 	}
 	if (rv == 0) {

@@ -50,6 +50,7 @@ int history_fit_open(struct history_fit *fit, struct store *store,
 		.write_buffer_bytes = MEMORY_BYTES,
 		.keeps_orphans = true, /* Deleting them could not be stopped. */
 		.history.retention_ms = store->config.history.retention_ms,
+		.awaits_settings = atomic_load(&store->awaits_settings),
 	};
 	const uint64_t bytes = db_disk_bytes(db);
 	struct store_usage usage;

@@ -38,6 +38,7 @@ struct history {
 	/* Private. */
 	struct store *store;
 	struct store_view *view;
+	struct history_limits limits; /* With the stored settings. */
 	struct history_recording recording;
 	struct history_kept kept;
 };
@@ -95,7 +96,7 @@ struct history_now {
 };
 
 /*
- * Deletes what the limits of store_config do not allow, and fills *out. Call it
+ * Deletes what the limits in effect do not allow, and fills *out. Call it
  * every second, and sooner if it returns 1: then it has scanned the history.
  * That can take seconds, but delays entries only by one small write at a time.
  * Errors: -ENOSPC, -ECANCELED after store_stop_waiting() or store_replace().

@@ -114,7 +114,7 @@ static bool is_hour_old(const struct history_hour *hour, struct age_limit age)
 /* Returns 1 if the oldest revision has expired a while ago, or 0. */
 static int has_expired(struct history *h, struct age_limit age)
 {
-	age.time_ns -= age_lateness_ms(h->store) * NS_PER_MS;
+	age.time_ns -= age_lateness_ms(h) * NS_PER_MS;
 	if (h->kept.n_hours > 0) {
 		return is_hour_old(&h->kept.hours[0], age);
 	}
@@ -134,6 +134,10 @@ static bool has_leftovers(struct history *h, const struct budget *b)
 	const bool is_on = budget_is_on(h);
 	const bool is_first = history->purge_run_ms == 0;
 
+	if (history->was_on && !is_on) {
+		history->purge_run_ms = 0;
+	}
+	history->was_on = is_on;
 	if (b->bytes == b->named ||
 	    history->ages.run_ms < history->purge_run_ms) {
 		return false;
@@ -167,7 +171,7 @@ static int expire(struct prune *p, struct age_limit age)
 
 static bool has_loss(const struct history *h, int64_t now_ns)
 {
-	const uint64_t retention_ms = h->store->config.history.retention_ms;
+	const uint64_t retention_ms = h->limits.retention_ms;
 
 	return h->kept.more.loss != HISTORY_LOSS_NONE &&
 	       h->kept.more.loss_ns >
@@ -270,7 +274,7 @@ static int64_t drop_contents(struct prune *p, struct budget *b)
 static int cut(struct prune *p, const struct task *task)
 {
 	const uint64_t whole = p->kept.more.whole;
-	const bool is_automatic = p->history->store->config.history.bytes == 0;
+	const bool is_automatic = p->history->limits.bytes == 0;
 	enum history_loss loss = HISTORY_LOSS_BUSY;
 	struct budget b;
 	const int64_t dropped = drop_contents(p, &b);
@@ -406,8 +410,19 @@ static int choose(struct prune *p, const struct task *task)
 
 static int prune_open(struct prune *p, struct store *store)
 {
+	/* Before the view, which must have the settings that are trusted. */
+	const bool awaits_settings = atomic_load(&store->awaits_settings);
 	const int rv = history_open(&p->history, store);
 
+	if (rv == 0 && awaits_settings) {
+		p->history->limits.retention_ms =
+			setting_specs[SETTING_HISTORY_RETENTION].max;
+		p->history->limits.bytes =
+			setting_specs[SETTING_HISTORY_BYTES].max;
+	}
+	if (rv == 0 && store->history.shrink_bytes != 0) {
+		p->history->limits.bytes = store->history.shrink_bytes;
+	}
 	p->kept = rv == 0 ? p->history->kept : (struct history_kept){0};
 	p->kept.hours = NULL;
 	p->batch = db_batch_new();
@@ -513,7 +528,7 @@ int history_prune(struct store *store, const struct history_now *now,
 	int scanned;
 	int rv = prune_open(&p, store);
 
-	if (rv == 0 && age_update(store, now, p.history->revision, &task.age) &&
+	if (rv == 0 && age_update(p.history, now, &task.age) &&
 	    has_new_formats(p.history)) {
 		rv = save_ages(&p);
 	}
@@ -536,7 +551,7 @@ int history_shrink(struct store *store, uint64_t bytes)
 				  .is_copy = true};
 	int rv = 1;
 
-	store->config.history.bytes = MAX(bytes, 1);
+	store->history.shrink_bytes = MAX(bytes, 1);
 	store->config.history.free_bytes_min = 0;
 	while (rv > 0) {
 		struct prune p;

@@ -44,11 +44,11 @@ struct age_limit {
 };
 
 /* Returns how long an expired revision may wait, so that scans are rare. */
-int64_t age_lateness_ms(const struct store *store);
+int64_t age_lateness_ms(const struct history *h);
 
 /* Returns true if store->history.ages should be saved. */
-bool age_update(struct store *store, const struct history_now *now,
-		uint64_t revision, struct age_limit *out);
+bool age_update(const struct history *h, const struct history_now *now,
+		struct age_limit *out);
 
 /* ---- budget.c ------------------------------------------------------- */
 

@@ -171,6 +171,25 @@ void undo_free_versions(struct delta *delta)
 
 /* ---- Commands ------------------------------------------------------- */
 
+/*
+ * While a later entry may override the node's own option, that neither ends a
+ * history nor keeps a new tree from having one. Pruning can delete it later.
+ */
+static bool wants_history(const struct delta *delta)
+{
+	const struct store *store = delta->store;
+	const struct settings *stored = &delta->state.settings;
+
+	if (settings_get(stored, SETTING_HISTORY_RETENTION,
+			 store->config.history.retention_ms) != 0) {
+		return true;
+	}
+	return !settings_has(stored, SETTING_HISTORY_RETENTION) &&
+	       atomic_load(&store->awaits_settings) &&
+	       (delta->undo.recording.since != 0 ||
+		delta->state.revision == STORE_FIRST_REVISION);
+}
+
 /* Starts or stops recording. Only an entry has a time at which to start. */
 static void update_recording(struct delta *delta)
 {
@@ -178,7 +197,7 @@ static void update_recording(struct delta *delta)
 	struct history_recording *recording = &delta->undo.recording;
 
 	if (delta->cluster_version < CLUSTER_VERSION_HISTORY ||
-	    store->config.history.retention_ms == 0 ||
+	    !wants_history(delta) ||
 	    (!has_new_formats(delta) &&
 	     atomic_load(&store->history.lacks_space))) {
 		recording->since = 0;
@@ -280,7 +299,7 @@ void undo_end_command(struct delta *delta)
 	}
 	undo_free_versions(delta);
 	delta->undo.tag = 0;
-	update_recording(delta); /* It may have raised the cluster version. */
+	update_recording(delta); /* The version or a setting may be new. */
 }
 
 void undo_end_entry(struct delta *delta)

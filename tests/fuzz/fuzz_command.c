@@ -108,6 +108,7 @@ static struct command full_command(enum command_type type)
 
 void fuzz_make_seeds(void)
 {
+	const struct command configure = full_command(COMMAND_CONFIGURE);
 	struct command_batch batch;
 	uint8_t buf[SEED_MAX];
 	unsigned type;
@@ -131,4 +132,7 @@ void fuzz_make_seeds(void)
 	command_batch_add(&batch,
 			  &(struct command){.type = COMMAND_USE_LEASES});
 	fuzz_seed("leases", buf, command_batch_end(&batch, 1000000000));
+	command_batch_begin(&batch, buf, sizeof(buf));
+	command_batch_add(&batch, &configure);
+	fuzz_seed("configure", buf, command_batch_end(&batch, 1000000000));
 }

@@ -199,6 +199,8 @@ void fuzz_make_seeds(void)
 		if (m.type == WIRE_FORWARD || m.type == WIRE_SNAPSHOT_CHUNK) {
 			m.data = (const uint8_t *)"data";
 			m.data_len = 4;
+		} else if (m.type == WIRE_SETTINGS) {
+			m.settings.session_timeout_ms = 1000;
 		}
 		add(&seed, &m, NULL);
 	}

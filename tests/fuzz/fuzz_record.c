@@ -387,7 +387,7 @@ static void seed_history(void)
 
 void fuzz_make_seeds(void)
 {
-	const struct record_state state = {1, 1, 17, 100, 3, 9, 2};
+	struct record_state state = {1, 1, 17, 100, 3, 9, 2, {{0}}};
 	const struct record_expiry expiry = {30000, 4, 1, 1000};
 	const struct record_dentry dentry = {17, S_IFREG};
 	const struct record_xattrs xattrs = {1, 7, 16};
@@ -398,6 +398,8 @@ void fuzz_make_seeds(void)
 	uint8_t out[RECORD_RESULTS_MAX];
 
 	seed("state", 0, out, record_state_encode(&state, out));
+	state.settings.plus_one[SETTING_MAX_INODES] = 100;
+	seed("settings", 0, out, record_state_encode(&state, out));
 	record_dentry_encode(&dentry, out);
 	seed("dentry", 2, out, RECORD_DENTRY_LEN);
 	record_xattrs_encode(&xattrs, out);

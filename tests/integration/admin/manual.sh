@@ -114,7 +114,7 @@ check "log events" agree "$(log_events)" "$(items "LOG EVENTS")"
 # keys FILE: prints the keys of a JSON file in the mount, at any depth.
 keys() {
 	limit python3 -c 'import json, sys
-json.load(open(sys.argv[1]), object_hook=lambda o: print(*o, sep="\n"))' "$MNT/$1"
+json.load(open(sys.argv[1]), object_hook=lambda o: o and print(*o, sep="\n"))' "$MNT/$1"
 }
 
 # The root directory uses up this limit, so that .status.json has a problem.

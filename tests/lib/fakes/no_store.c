@@ -267,6 +267,12 @@ unsigned store_cluster_version(const struct store *store)
 	return CLUSTER_VERSION_NEWEST;
 }
 
+struct settings store_settings(const struct store *store)
+{
+	(void)store;
+	return (struct settings){0};
+}
+
 int store_lock_fence(struct store *store, uint64_t ino, uint64_t *fence)
 {
 	(void)store;

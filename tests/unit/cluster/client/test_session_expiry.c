@@ -6,6 +6,7 @@
 
 #include "cluster/client/session_expiry.h"
 #include "store/base/check.h"
+#include "store/state/store_i.h"
 #include "tests/lib/test.h"
 
 enum {
@@ -19,6 +20,8 @@ struct fixture {
 	struct session_expiry expiry;
 	struct loop loop;
 	struct logger logger;
+	struct store store; /* Only its settings. */
+	struct propose propose;
 	bool stopped;
 
 	/* What the fakes return. */
@@ -107,6 +110,7 @@ static int set_up(void **state)
 	current = f;
 	f->logger.fd = -1;
 	f->clock_ms = BEGIN_MS;
+	f->propose.session_open = true;
 	open_session(f, 0x11, SELF);
 	open_session(f, 0x22, 2);
 	open_session(f, 0x33, 3);
@@ -116,6 +120,8 @@ static int set_up(void **state)
 	thread_become_loop();
 	config = (struct session_expiry_config){
 		.loop = &f->loop,
+		.store = &f->store,
+		.propose = &f->propose,
 		.logger = &f->logger,
 		.node_id = SELF,
 		.session_timeout_ms = TIMEOUT_MS,
@@ -439,4 +445,54 @@ TEST(stopping_during_a_scan_expires_nothing, FIXTURE)
 	assert_int_equal(f->n_proposed, 0);
 	/* Harmless after stopping. */
 	session_expiry_set_leading(&f->expiry, false);
+}
+
+static void store_timeout(struct fixture *f, uint64_t ms)
+{
+	f->store.state.settings.plus_one[SETTING_SESSION_TIMEOUT] = ms + 1;
+	store_publish_settings(&f->store);
+}
+
+static void cut_off(struct fixture *f, uint64_t id)
+{
+	connect_peer(f, id, false);
+	f->peers[id].is_member = true;
+	f->peers[id].received_ms = f->clock_ms;
+}
+
+TEST(a_raised_timeout_applies_to_a_node_that_is_already_away, FIXTURE)
+{
+	thread_become_loop();
+	session_expiry_set_leading(&f->expiry, true);
+	cut_off(f, 2);
+	tick(f);
+	f->propose.session_open = false; /* The leader still replays its log. */
+	tick_after(f, TIMEOUT_MS + 1);
+	store_timeout(f, TIMEOUT_MS + 5000);
+	f->propose.session_open = true;
+	tick_after(f, 4999);
+	assert_null(f->proposed);
+	tick_after(f, 1);
+	assert_int_equal(complete_proposal(f, 0, true), 0x22);
+}
+
+TEST(a_lowered_timeout_spares_a_node_that_was_away_even_under_a_new_leader,
+     FIXTURE)
+{
+	thread_become_loop();
+	session_expiry_set_leading(&f->expiry, false);
+	cut_off(f, 2);
+	f->clock_ms++;
+	store_timeout(f, 1000);
+	session_expiry_set_leading(&f->expiry, false);
+	f->clock_ms++;
+	cut_off(f, 3);
+	session_expiry_set_leading(&f->expiry, true);
+	tick(f);
+	tick_after(f, 1001);
+	assert_int_equal(complete_proposal(f, 0, true), 0x33);
+	tick_after(f, TIMEOUT_MS);
+	assert_null(f->proposed);
+	tick_after(f, PEERS_SILENCE_MS);
+	assert_int_equal(complete_proposal(f, 0, true), 0x22);
 }

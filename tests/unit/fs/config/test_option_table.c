@@ -192,3 +192,17 @@ TEST(help_fits_a_terminal)
 		}
 	}
 }
+
+TEST(a_stored_setting_has_the_range_of_its_option)
+{
+	for (unsigned i = 0; i < SETTING_COUNT; i++) {
+		const struct option_spec *spec =
+			option_table_find(setting_specs[i].option);
+
+		assert_true(setting_is_valid(i, spec->min));
+		assert_true(setting_is_valid(i, spec->max));
+		assert_false(setting_is_valid(i, spec->max + 1));
+		assert_false(spec->min > 0 &&
+			     setting_is_valid(i, spec->min - 1));
+	}
+}

@@ -268,6 +268,11 @@ TEST(the_json_has_every_field)
 		1, "quota_bytes", 2, "used_inodes", 3, "max_inodes", 4,
 		"read_wait_us", 5, "write_wait_us", 6, "role", "none");
 
+	s.stored.plus_one[SETTING_MAX_INODES] = 1;
+	assert_int_equal(
+		json_object_set_new(expected, "stored_settings",
+				    json_pack("{s:i}", "max_inodes", 0)),
+		0);
 	s.read_wait_us = 5;
 	s.write_wait_us = 6;
 	s.election_timeout_ms = 1000;

@@ -201,6 +201,9 @@ static const struct golden {
 	 "2a000000" COMMON("18") "000000000600000007000000"
 				 "0100000076"},
 	{{.type = COMMAND_CHECK, FROM}, "19000000" COMMON("1c")},
+	{{.type = COMMAND_CONFIGURE, FROM, .count = 5, .target = 0x0102},
+	 "25000000" COMMON("1d") "0201000000000000"
+				 "05000000"},
 };
 
 /* Version 2, one command, time 0x0102, limits 3, 4 and 5. */
@@ -221,7 +224,7 @@ enum {
 	FIELDS_AT = AT + 25,
 };
 
-enum { NEXT_TYPE = COMMAND_CHECK + 1 };
+enum { NEXT_TYPE = COMMAND_CONFIGURE + 1 };
 
 static size_t encode(const struct command *cmds, uint32_t n, uint8_t **out)
 {

@@ -116,9 +116,34 @@ TEST(the_state_matches_the_golden_bytes)
 		   record_state_encode(&counted, buf) - RECORD_STATE_LEN,
 		   "0600000000000000"
 		   "0700000000000000");
-	assert_int_equal(record_state_decode(&got, buf, sizeof(buf)), 0);
+	assert_int_equal(record_state_decode(&got, buf, 56), 0);
 	assert_memory_equal(&got, &counted, sizeof(got));
 	buf[RECORD_STATE_LEN] = 0;
+	assert_int_equal(record_state_decode(&got, buf, 56), -EBADMSG);
+}
+
+TEST(settings_follow_the_counters_and_have_one_encoding)
+{
+	uint8_t buf[RECORD_STATE_MAX];
+	struct record_state state = a_state;
+	struct record_state got;
+
+	state.revision = 6;
+	state.settings = (struct settings){{1, 0, 3, 4, 0x10001, 1001}};
+	assert_hex(buf + 56, record_state_encode(&state, buf) - 56,
+		   "0100000000000000"
+		   "0000000000000000"
+		   "0300000000000000"
+		   "0400000000000000"
+		   "0100010000000000"
+		   "e903000000000000");
+	assert_int_equal(record_state_decode(&got, buf, sizeof(buf)), 0);
+	assert_memory_equal(&got, &state, sizeof(got));
+	assert_int_equal(record_state_decode(&got, buf, sizeof(buf) - 8),
+			 -EBADMSG);
+	buf[sizeof(buf) - 8]--; /* A session timeout of 999 ms. */
+	assert_int_equal(record_state_decode(&got, buf, sizeof(buf)), -EBADMSG);
+	memset(buf + 56, 0, sizeof(buf) - 56);
 	assert_int_equal(record_state_decode(&got, buf, sizeof(buf)), -EBADMSG);
 }
 

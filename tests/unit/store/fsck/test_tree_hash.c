@@ -147,3 +147,17 @@ TEST(a_check_changes_nothing_and_its_retry_begins_another, FIXTURE)
 	assert_int_equal(hash_of(f), hash);
 	assert_int_equal(store_revision(f->store), revision);
 }
+
+TEST(the_hash_covers_the_stored_settings, FIXTURE)
+{
+	const uint64_t hash = hash_of(f);
+	struct command set = {.type = COMMAND_CONFIGURE};
+
+	assert_int_equal(fixture_run(f, set), -EOPNOTSUPP);
+	fixture_raise_version(f, CLUSTER_VERSION_CONFIGURE);
+	assert_int_equal(fixture_run(f, set), 0);
+	assert_int_not_equal(hash_of(f), hash);
+	set.target = SETTING_UNSET;
+	assert_int_equal(fixture_run(f, set), 0);
+	assert_int_equal(hash_of(f), hash);
+}

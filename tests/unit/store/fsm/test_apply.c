@@ -488,7 +488,7 @@ TEST(random_entries_reach_every_rule)
 
 	random_init(r, 1);
 	fixture_open(f);
-	for (i = 0; i < 1500; i++) {
+	for (i = 0; i < 2500; i++) {
 		if (i == 750) { /* The random entries may not get there. */
 			f->index = r->index;
 			fixture_raise_version(f, CLUSTER_VERSION_NEWEST);
@@ -513,8 +513,9 @@ TEST(random_entries_reach_every_rule)
 		grants += k;
 	}
 	assert_int_equal(seen, (1U << ARRAY_SIZE(codes)) - 1);
-	types |= 1U << 2; /* That number is reserved. */
-	assert_int_equal(types, (1U << (COMMAND_FORGET + 1)) - 2);
+	types |= 1U << 2;             /* That number is reserved. */
+	types |= 1U << COMMAND_CHECK; /* It has no rule. */
+	assert_int_equal(types, (1U << (COMMAND_CONFIGURE + 1)) - 2);
 	assert_true(duplicates > 20);
 	assert_true(grants > 10);
 	assert_true(orphan > 10);

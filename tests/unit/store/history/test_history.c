@@ -520,6 +520,73 @@ TEST(revisions_that_were_not_recorded_stay_missing, FIXTURE)
 	assert_int_equal(byte_at(f, first + 2, "a", 0), '2');
 }
 
+static void configure(struct store_fixture *f, enum setting which,
+		      uint64_t value)
+{
+	const struct command cmd = {
+		.type = COMMAND_CONFIGURE, .count = which, .target = value};
+
+	assert_int_equal(fixture_run(f, cmd), 0);
+}
+
+TEST(own_limits_cost_nothing_while_a_later_entry_may_override_them, FIXTURE)
+{
+	const struct history_limits own[] = {
+		{0}, {1, 0, 0}, {HOUR_MS, 64 * KIB, 0}};
+	const uint64_t ino = fixture_create(f, ROOT, "a", "0");
+	const uint64_t first = store_revision(f->store);
+
+	f->config.awaits_settings = true;
+	for (size_t i = 0; i < ARRAY_SIZE(own); i++) {
+		reopen(f, own[i]);
+		fill(f, ino, 200000, '1');
+		(void)prune(f);
+		f->time_ns += 2 * HOUR_NS;
+		(void)prune(f);
+	}
+	configure(f, SETTING_HISTORY_RETENTION, 100 * HOUR_MS);
+	configure(f, SETTING_HISTORY_BYTES, 256 * MIB);
+	store_trust_settings(f->store);
+	(void)prune(f);
+	assert_int_equal(byte_at(f, first, "a", 0), '0');
+	assert_int_equal(byte_at(f, first + 1, "a", 0), '1');
+	configure(f, SETTING_HISTORY_BYTES, SETTING_UNSET);
+	(void)prune(f);
+	assert_in_range(size_of(f), 0, 64 * KIB);
+}
+
+TEST(a_stored_retention_turns_the_history_off_and_on, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "0");
+	const uint64_t first = store_revision(f->store);
+
+	assert_int_equal(point(f, COMMAND_ADD_POINT, "p"), 0);
+	overwrite(f, ino, "1");
+	overwrite(f, ino, "2");
+	(void)prune(f);
+	configure(f, SETTING_HISTORY_RETENTION, 0);
+	assert_int_equal(byte_at(f, first + 1, "a", 0), -ENODATA);
+	(void)prune(f);
+	assert_int_equal(prune(f).named_bytes, size_of(f));
+	configure(f, SETTING_HISTORY_RETENTION, SETTING_UNSET);
+	overwrite(f, ino, "3");
+	(void)prune(f);
+	assert_int_equal(byte_at(f, first, "a", 0), '0');
+	assert_int_equal(byte_at(f, first + 1, "a", 0), -ENODATA);
+	assert_int_equal(byte_at(f, first + 2, "a", 0), '2');
+}
+
+TEST(a_stored_size_does_not_keep_a_snapshot_from_shrinking, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "0");
+
+	configure(f, SETTING_HISTORY_BYTES, GIB);
+	fill(f, ino, 200000, '1');
+	fill(f, ino, 200000, '2');
+	assert_int_equal(history_shrink(f->store, 64 * KIB), 0);
+	assert_true(byte_at(f, store_revision(f->store) - 1, "a", 0) < 0);
+}
+
 TEST(version_5_keeps_only_named_points_on_a_full_disk, VERSION_5)
 {
 	const uint64_t old = fixture_create(f, ROOT, "old", "");

@@ -1,0 +1,56 @@
+/*
+ * The settings that a cluster can store for all its members, from
+ * CLUSTER_VERSION_CONFIGURE on. A stored value wins over a node's own option.
+ *
+ * Thread: any.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* The values are part of the disk and wire formats. */
+enum setting {
+	SETTING_QUOTA_BYTES = 0,
+	SETTING_MAX_INODES = 1,
+	SETTING_MAX_VALUE_BYTES = 2,
+	SETTING_HISTORY_RETENTION = 3,
+	SETTING_HISTORY_BYTES = 4,
+	SETTING_SESSION_TIMEOUT = 5,
+	SETTING_COUNT,
+};
+
+#define SETTING_UNSET UINT64_MAX
+
+/* A rule checks the ranges, so only a new cluster version may change them. */
+extern const struct setting_spec {
+	const char *option;
+	const char *key; /* In control files. */
+	uint64_t min;
+	uint64_t max;
+	bool allows_zero;
+} setting_specs[SETTING_COUNT];
+
+/* A zeroed struct stores nothing. */
+struct settings {
+	uint64_t plus_one[SETTING_COUNT];
+};
+
+/* Returns the stored value, or else `own`. */
+static inline uint64_t settings_get(const struct settings *settings,
+				    enum setting which, uint64_t own)
+{
+	return settings->plus_one[which] != 0 ? settings->plus_one[which] - 1
+					      : own;
+}
+
+static inline bool settings_has(const struct settings *settings,
+				enum setting which)
+{
+	return settings->plus_one[which] != 0;
+}
+
+bool settings_are_empty(const struct settings *settings);
+
+/* Returns whether the setting exists, and `value` is in range or unset. */
+bool setting_is_valid(unsigned which, uint64_t value);

@@ -1,7 +1,7 @@
 /*
  * The function of each command. main.c checks the command line against the
  * command's row in its table, and then calls the function. That prints its own
- * errors and returns the exit status.
+ * errors, and exits or returns the exit status.
  */
 #pragma once
 

@@ -25,47 +25,47 @@
 #include "store/base/check.h"
 #include "store/format/value.h"
 
-enum {
-	OPTION_DATA_DIR = 1 << 0, /* Required, except with OPTION_SETUP. */
-	OPTION_MOUNT = 1 << 1,
-	OPTION_JSON = 1 << 2,
-	OPTION_LEARNER = 1 << 3,
-	OPTION_WATCH = 1 << 4,
-	OPTION_YES = 1 << 5,
-	OPTION_FROM = 1 << 6,
-	OPTION_IF_REV = 1 << 7,
-	OPTION_TTL = 1 << 8,
-	OPTION_EPHEMERAL = 1 << 9,
-	OPTION_COMMAND = 1 << 10, /* The words after "--" are a program. */
-	OPTION_PATH = 1 << 11,    /* path_resolve() selects the mount. */
-	OPTION_WAIT = 1 << 12,
-	OPTION_KEEP = 1 << 13,
-	OPTION_CONFIG = 1 << 14,
-	OPTION_LISTEN = 1 << 15,
-	OPTION_WITNESS = 1 << 16,
-	OPTION_DELETE = 1 << 17,
-	OPTION_DRY_RUN = 1 << 18,
-	OPTION_ATOMIC = 1 << 19,
-	OPTION_SINCE = 1 << 20,
-	OPTION_COUNT = 1 << 21,
-	OPTION_PATCH = 1 << 22,
-	OPTION_TO = 1 << 23,
-	OPTION_BEFORE = 1 << 24,
-	OPTION_CLUSTER = 1 << 25, /* Selects one of two commands of a name. */
-	OPTION_FORCE = 1 << 26,
-	OPTION_PARTIAL = 1 << 27,
-	OPTION_TOUCH = 1 << 28,
-	OPTION_REPLACE = 1 << 29,
-	/* What import and revert share. */
-	OPTION_PLAN = OPTION_MOUNT | OPTION_PATH | OPTION_DRY_RUN |
-		      OPTION_FORCE | OPTION_TOUCH | OPTION_REPLACE,
-	OPTION_REQUIRED = OPTION_TO | OPTION_BEFORE | OPTION_CLUSTER,
-	OPTION_PLACES = OPTION_DATA_DIR | OPTION_MOUNT,
-	/* Setting up a node takes both places, and needs neither. */
-	OPTION_SETUP = OPTION_PLACES | OPTION_CONFIG | OPTION_LISTEN,
-};
+#define OPTION_DATA_DIR  (1ULL << 0) /* Required, except with OPTION_SETUP. */
+#define OPTION_MOUNT     (1ULL << 1)
+#define OPTION_JSON      (1ULL << 2)
+#define OPTION_LEARNER   (1ULL << 3)
+#define OPTION_WATCH     (1ULL << 4)
+#define OPTION_YES       (1ULL << 5)
+#define OPTION_FROM      (1ULL << 6)
+#define OPTION_IF_REV    (1ULL << 7)
+#define OPTION_TTL       (1ULL << 8)
+#define OPTION_EPHEMERAL (1ULL << 9)
+#define OPTION_COMMAND   (1ULL << 10) /* The words after "--" are a program. */
+#define OPTION_PATH      (1ULL << 11) /* path_resolve() selects the mount. */
+#define OPTION_WAIT      (1ULL << 12)
+#define OPTION_KEEP      (1ULL << 13)
+#define OPTION_CONFIG    (1ULL << 14)
+#define OPTION_LISTEN    (1ULL << 15)
+#define OPTION_WITNESS   (1ULL << 16)
+#define OPTION_DELETE    (1ULL << 17)
+#define OPTION_DRY_RUN   (1ULL << 18)
+#define OPTION_ATOMIC    (1ULL << 19)
+#define OPTION_SINCE     (1ULL << 20)
+#define OPTION_COUNT     (1ULL << 21)
+#define OPTION_PATCH     (1ULL << 22)
+#define OPTION_TO        (1ULL << 23)
+#define OPTION_BEFORE    (1ULL << 24)
+#define OPTION_CLUSTER   (1ULL << 25) /* Selects one of two commands of a name. \
+				       */
+#define OPTION_FORCE   (1ULL << 26)
+#define OPTION_PARTIAL (1ULL << 27)
+#define OPTION_TOUCH   (1ULL << 28)
+#define OPTION_REPLACE (1ULL << 29)
+/* What import and revert share. */
+#define OPTION_PLAN                                                            \
+	(OPTION_MOUNT | OPTION_PATH | OPTION_DRY_RUN | OPTION_FORCE |          \
+	 OPTION_TOUCH | OPTION_REPLACE)
+#define OPTION_REQUIRED (OPTION_TO | OPTION_BEFORE | OPTION_CLUSTER)
+#define OPTION_PLACES   (OPTION_DATA_DIR | OPTION_MOUNT)
+/* Setting up a node takes both places, and needs neither. */
+#define OPTION_SETUP (OPTION_PLACES | OPTION_CONFIG | OPTION_LISTEN)
 
-enum { WORDS_MAX = 4, SYNOPSIS_WIDTH = 34, OPTION_WIDTH = 17 };
+enum { WORDS_MAX = 5, SYNOPSIS_WIDTH = 34, OPTION_WIDTH = 17 };
 
 /* The type of an option's field in struct arguments. */
 enum kind {
@@ -99,7 +99,7 @@ static const char *const value_names[] = {
 static const struct option_spec {
 	const char *name;
 	char letter; /* Or 0. It must also be in LETTERS. */
-	int bit;
+	uint64_t bit;
 	enum kind kind;
 	size_t offset;
 	const char *summary; /* At most 55 columns. */
@@ -164,7 +164,7 @@ static const struct option_spec {
 static const struct subcommand {
 	const char *name;    /* One or two words. */
 	const char *operand; /* "FILE", "[MEMBER]", "FILE [PATH]" or NULL. */
-	int options;
+	uint64_t options;
 	int (*run)(const struct arguments *args); /* Returns the exit status. */
 	const char *summary;                      /* At most 44 columns. */
 	const char *help; /* A few lines, an empty one, and an example. */
@@ -391,7 +391,7 @@ static const struct subcommand {
 
 struct command_line {
 	struct arguments args;
-	int options;
+	uint64_t options;
 	const char *words[WORDS_MAX + 1]; /* One more shows an excess. */
 	unsigned words_n;
 	bool wants_help;
@@ -417,7 +417,7 @@ static void print_subcommand(const struct subcommand *c)
 {
 	/* So many options fit into a line only in one pair of brackets. */
 	const bool is_compact = (c->options & OPTION_PLAN) == OPTION_PLAN;
-	int left =
+	uint64_t left =
 		c->options & ~(OPTION_PLACES | OPTION_PATH | OPTION_REQUIRED);
 	bool is_open = false;
 	int len = printf("  %s", c->name);
@@ -443,7 +443,7 @@ static void print_subcommand(const struct subcommand *c)
 	(void)printf("%*s  %s\n", SYNOPSIS_WIDTH - len, "", c->summary);
 }
 
-static void print_group(const char *heading, int place)
+static void print_group(const char *heading, uint64_t place)
 {
 	(void)printf("\n%s\n", heading);
 	for (size_t i = 0; i < ARRAY_SIZE(subcommands); i++) {
@@ -453,7 +453,7 @@ static void print_group(const char *heading, int place)
 	}
 }
 
-static void print_options(int bits)
+static void print_options(uint64_t bits)
 {
 	(void)printf("\nOptions:\n");
 	for (size_t i = 0; i < ARRAY_SIZE(options); i++) {
@@ -502,7 +502,7 @@ static int print_help(void)
 	print_group("Commands for a stopped node, which need --data-dir:",
 		    OPTION_DATA_DIR);
 	print_group("Commands that need no node:", 0);
-	print_options(~0);
+	print_options(UINT64_MAX);
 	(void)printf(
 		"  -h, --help             show this help, or that of a command\n"
 		"  -V, --version          show the version\n"
@@ -549,18 +549,17 @@ static unsigned count_operands(const struct subcommand *c)
 	return strchr(c->operand, ' ') == NULL ? 1 : 2;
 }
 
-static int check_usage(const struct subcommand *c,
-		       const struct command_line *line, unsigned operands_n)
+static void check_usage(const struct subcommand *c,
+			const struct command_line *line, unsigned operands_n)
 {
 	if (operands_n > 0 && c->run == join_run) {
-		return output_fail(ERR_EXIT_USAGE,
-				   "all users can see arguments; give the "
-				   "invitation on standard input");
+		output_die(ERR_EXIT_USAGE,
+			   "all users can see arguments; give the "
+			   "invitation on standard input");
 	}
 	if (operands_n > count_operands(c)) {
-		return output_fail(ERR_EXIT_USAGE,
-				   "too many arguments; see huffctl help %s",
-				   c->name);
+		output_die(ERR_EXIT_USAGE,
+			   "too many arguments; see huffctl help %s", c->name);
 	}
 	if (operands_n < count_operands(c)) {
 		const char *next = operands_n == 0
@@ -568,50 +567,46 @@ static int check_usage(const struct subcommand *c,
 					   : strchr(c->operand, ' ') + 1;
 
 		if (next[0] != '[') {
-			return output_fail(ERR_EXIT_USAGE, "%.*s is missing",
-					   (int)strcspn(next, " "), next);
+			output_die(ERR_EXIT_USAGE, "%.*s is missing",
+				   (int)strcspn(next, " "), next);
 		}
 	}
 	if (line->args.command != NULL && line->args.command[0] == NULL) {
-		return output_fail(ERR_EXIT_USAGE, "COMMAND is missing");
+		output_die(ERR_EXIT_USAGE, "COMMAND is missing");
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(options); i++) {
 		if ((options[i].bit & line->options & ~c->options) != 0) {
-			return output_fail(ERR_EXIT_USAGE,
-					   "%s does not accept --%s", c->name,
-					   options[i].name);
+			output_die(ERR_EXIT_USAGE, "%s does not accept --%s",
+				   c->name, options[i].name);
 		}
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(options); i++) {
 		if ((options[i].bit & OPTION_REQUIRED & c->options &
 		     ~line->options) != 0) {
-			return output_fail(ERR_EXIT_USAGE, "--%s is missing",
-					   options[i].name);
+			output_die(ERR_EXIT_USAGE, "--%s is missing",
+				   options[i].name);
 		}
 	}
 	if ((c->options & OPTION_PLACES) == OPTION_DATA_DIR &&
 	    line->args.data_dir == NULL) {
-		return output_fail(ERR_EXIT_USAGE, "--data-dir is missing");
+		output_die(ERR_EXIT_USAGE, "--data-dir is missing");
 	}
-	return 0;
 }
 
 /* With --wait, tries again for as long as the mount is missing or dead. */
-static int resolve(const struct arguments *args, struct path *out,
-		   struct err *err)
+static void resolve(const struct arguments *args, struct path *out)
 {
 	const char *text = args->second_operand != NULL ? args->second_operand
 							: args->operand;
 	bool is_reported = false;
+	struct err err;
+	int rv;
 
-	for (;;) {
-		int rv = path_resolve(args->mount, text, out, err);
-
-		if (!args->wait || !mount_may_appear(rv)) {
-			return rv;
-		}
-		stream_pause(err, &is_reported);
+	while ((rv = path_resolve(args->mount, text, out, &err)) != 0 &&
+	       args->wait && mount_may_appear(rv)) {
+		stream_pause(&err, &is_reported);
 	}
+	output_check(rv, &err);
 }
 
 static int run_subcommand(const struct subcommand *c,
@@ -620,27 +615,20 @@ static int run_subcommand(const struct subcommand *c,
 	struct arguments args = line->args;
 	struct err err = {.text = ""};
 	struct path path;
-	int status = check_usage(c, line, line->words_n - name_words);
 
-	if (status != 0) {
-		return status;
-	}
+	check_usage(c, line, line->words_n - name_words);
 	args.operand = line->words[name_words];
 	args.second_operand = line->words[name_words + 1];
 	if ((c->options & OPTION_PATH) != 0) {
-		if (resolve(&args, &path, &err) != 0) {
-			return output_error(&err);
-		}
+		resolve(&args, &path);
 		args.mount = path.mount;
 		args.path = path.relative;
 	} else if ((c->options & OPTION_PLACES) == OPTION_MOUNT &&
 		   c->run != reload_run) {
-		if (mount_find(args.mount, path.mount, &err) != 0) {
-			return output_error(&err);
-		}
+		output_check(mount_find(args.mount, path.mount, &err), &err);
 		args.mount = path.mount;
 	}
-	return output_flush(c->run(&args));
+	return c->run(&args);
 }
 
 static int print_group_help(const char *group)
@@ -648,7 +636,8 @@ static int print_group_help(const char *group)
 	const char *separator = "";
 
 	for (size_t i = 0; i < ARRAY_SIZE(subcommands); i++) {
-		if (is_in_group(subcommands[i].name, group)) {
+		if (is_in_group(subcommands[i].name, group) ||
+		    strcmp(subcommands[i].name, group) == 0) {
 			(void)fputs(separator, stdout);
 			(void)print_command_help(&subcommands[i]);
 			separator = "\n";
@@ -659,44 +648,42 @@ static int print_group_help(const char *group)
 
 static int run(const struct command_line *line)
 {
+	const struct subcommand *best = NULL;
+	unsigned name_words = 0;
 	bool is_group = false;
 
 	if (line->words_n == 0 && line->wants_help) {
-		return output_flush(print_help());
+		return print_help();
 	}
 	if (line->words_n == 0) {
-		return output_fail(ERR_EXIT_USAGE,
-				   "no command; see huffctl --help");
+		output_die(ERR_EXIT_USAGE, "no command; see huffctl --help");
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(subcommands); i++) {
-		unsigned name_words = match(subcommands[i].name, line);
+		const struct subcommand *c = &subcommands[i];
 
-		if ((subcommands[i].options & ~line->options &
-		     OPTION_CLUSTER) != 0) {
-			continue;
+		if ((c->options & ~line->options & OPTION_CLUSTER) == 0 &&
+		    match(c->name, line) > name_words) {
+			best = c;
+			name_words = match(c->name, line);
 		}
-		if (name_words != 0 && line->wants_help) {
-			return output_flush(
-				print_command_help(&subcommands[i]));
-		}
-		if (name_words != 0) {
-			return run_subcommand(&subcommands[i], line,
-					      name_words);
-		}
-		is_group |= is_in_group(subcommands[i].name, line->words[0]);
+		is_group |= is_in_group(c->name, line->words[0]);
 	}
-	if (is_group && line->wants_help) {
-		return output_flush(print_group_help(line->words[0]));
+	if (is_group && name_words < 2 && line->wants_help) {
+		return print_group_help(line->words[0]);
+	}
+	if (best != NULL) {
+		return line->wants_help
+			       ? print_command_help(best)
+			       : run_subcommand(best, line, name_words);
 	}
 	if (is_group) {
-		return output_fail(ERR_EXIT_USAGE,
-				   "%s needs one of its subcommands; see "
-				   "huffctl help %s",
-				   line->words[0], line->words[0]);
+		output_die(ERR_EXIT_USAGE,
+			   "%s needs one of its subcommands; see "
+			   "huffctl help %s",
+			   line->words[0], line->words[0]);
 	}
-	return output_fail(ERR_EXIT_USAGE,
-			   "unknown command \"%s\"; see huffctl --help",
-			   line->words[0]);
+	output_die(ERR_EXIT_USAGE, "unknown command \"%s\"; see huffctl --help",
+		   line->words[0]);
 }
 
 static void add_word(struct command_line *line, const char *word)
@@ -725,8 +712,8 @@ static void add_rest(struct command_line *line, char *const *words)
 	}
 }
 
-static int parse_number(const char *text, int64_t min, const char *what,
-			int64_t *out)
+static void parse_number(const char *text, int64_t min, const char *what,
+			 int64_t *out)
 {
 	char *end;
 
@@ -734,44 +721,40 @@ static int parse_number(const char *text, int64_t min, const char *what,
 	*out = strtoll(text, &end, 10);
 	if (text[0] < '0' || text[0] > '9' || *end != '\0' || errno != 0 ||
 	    *out < min) {
-		return output_fail(ERR_EXIT_USAGE, "\"%s\" is not %s", text,
-				   what);
+		output_die(ERR_EXIT_USAGE, "\"%s\" is not %s", text, what);
 	}
-	return 0;
 }
 
-static int check_ttl(const char *text)
+static void check_ttl(const char *text)
 {
 	uint64_t ms;
 
 	if (parse_ttl(text, &ms) != 0) {
-		return output_fail(ERR_EXIT_USAGE,
-				   "--ttl: \"%s\" is not a time from 1ms to "
-				   "3650d; the units are ms, s, m, h and d",
-				   text);
+		output_die(ERR_EXIT_USAGE,
+			   "--ttl: \"%s\" is not a time from 1ms to "
+			   "3650d; the units are ms, s, m, h and d",
+			   text);
 	}
-	return 0;
 }
 
-/* Stores an option's value. Returns 0 or the exit status. */
-static int set_option(struct command_line *line, const struct option_spec *o,
-		      const char *value)
+static void set_option(struct command_line *line, const struct option_spec *o,
+		       const char *value)
 {
 	void *field = (char *)&line->args + o->offset;
 
 	line->options |= o->bit;
 	if (o->kind == KIND_FLAG) {
 		*(bool *)field = true;
-		return 0;
+	} else if (o->kind == KIND_REVISION) {
+		parse_number(value, 0, "a revision", field);
+	} else if (o->kind == KIND_COUNT) {
+		parse_number(value, 1, "a number from 1 up", field);
+	} else {
+		*(const char **)field = value;
 	}
-	if (o->kind == KIND_REVISION) {
-		return parse_number(value, 0, "a revision", field);
+	if (o->kind == KIND_TIME) {
+		check_ttl(value);
 	}
-	if (o->kind == KIND_COUNT) {
-		return parse_number(value, 1, "a number from 1 up", field);
-	}
-	*(const char **)field = value;
-	return o->kind == KIND_TIME ? check_ttl(value) : 0;
 }
 
 /* What getopt_long() returns for an option. */
@@ -823,20 +806,17 @@ int main(int argc, char **argv)
 			(void)printf("huffctl %s\n", HUFFLERAFT_VERSION);
 			return output_flush(0);
 		case ':':
-			return output_fail(ERR_EXIT_USAGE, "%s needs a value",
-					   argv[optind - 1]);
+			output_die(ERR_EXIT_USAGE, "%s needs a value",
+				   argv[optind - 1]);
 		case '?':
-			return output_fail(ERR_EXIT_USAGE, "unknown option %s",
-					   argv[optind - 1]);
+			output_die(ERR_EXIT_USAGE, "unknown option %s",
+				   argv[optind - 1]);
 		default:
-			break;
-		}
-		if (set_option(&line, find_option(option), optarg) != 0) {
-			return ERR_EXIT_USAGE;
+			set_option(&line, find_option(option), optarg);
 		}
 	}
 	if (optind < argc || strcmp(argv[argc - 1], "--") == 0) {
 		add_rest(&line, argv + optind);
 	}
-	return run(&line);
+	return output_flush(run(&line));
 }

@@ -41,6 +41,17 @@ int output_fail(enum err_exit status, const char *format, ...)
 	return (int)status;
 }
 
+void output_die(enum err_exit status, const char *format, ...)
+{
+	va_list ap;
+
+	va_start(ap, format);
+	print_line("huffctl: ", format, ap);
+	va_end(ap);
+	/* exit() would destroy RocksDB's globals under an open database. */
+	_exit(output_flush((int)status));
+}
+
 void output_note(const char *format, ...)
 {
 	va_list ap;
@@ -89,24 +100,23 @@ void output_add_bytes(json_t *json, const char *key, const char *data,
 		      text != NULL ? text : output_base64(data, len)) == 0);
 }
 
-int output_confirm(struct err *err)
+void output_ask(bool yes)
 {
 	char answer[8];
 
+	if (yes) {
+		return;
+	}
 	if (!isatty(STDIN_FILENO)) {
-		err_set(err, ERR_EXIT_USAGE,
-			"no terminal to ask for confirmation; use --yes");
-		return -EINVAL;
+		output_die(ERR_EXIT_USAGE,
+			   "no terminal to ask for confirmation; use --yes");
 	}
 	(void)fputs("Continue? [y/N] ", stderr);
 	if (fgets(answer, sizeof(answer), stdin) == NULL ||
 	    (strcasecmp(answer, "y\n") != 0 &&
 	     strcasecmp(answer, "yes\n") != 0)) {
-		err_set(err, ERR_EXIT_FAILURE,
-			"cancelled; nothing was changed");
-		return -ECANCELED;
+		output_die(ERR_EXIT_FAILURE, "cancelled; nothing was changed");
 	}
-	return 0;
 }
 
 int output_flush(int status)

@@ -1,6 +1,12 @@
-/* Error messages, and text that is safe for a terminal. */
+/*
+ * Error messages, and text that is safe for a terminal.
+ *
+ * A command exits where it finds an error. It returns the error only if it must
+ * undo something, may try again, or runs in a child process.
+ */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #include <jansson.h>
@@ -13,6 +19,18 @@ int output_error(const struct err *err);
 /* Does the same for a formatted message. */
 int output_fail(enum err_exit status, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
+
+/* Prints the message as an error, and exits. */
+_Noreturn void output_die(enum err_exit status, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+
+/* Exits with `err` if `rv` is negative. */
+static inline void output_check(long long rv, const struct err *err)
+{
+	if (rv < 0) {
+		output_die(err->exit_status, "%s", err->text);
+	}
+}
 
 /* Prints a line for the user on stderr, which leaves stdout to the result. */
 void output_note(const char *format, ...) __attribute__((format(printf, 1, 2)));
@@ -27,8 +45,8 @@ json_t *output_base64(const void *data, size_t len);
 void output_add_bytes(json_t *json, const char *key, const char *data,
 		      size_t len);
 
-/* Asks whether to continue. Errors: -ECANCELED, -EINVAL without a terminal. */
-int output_confirm(struct err *err);
+/* Asks whether to continue unless `yes` is set, and exits if not. */
+void output_ask(bool yes);
 
 /* Flushes stdout. Returns `status`, or a failure if output was lost. */
 int output_flush(int status);

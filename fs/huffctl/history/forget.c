@@ -2,7 +2,6 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/param.h>
 
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/history/past.h"
@@ -10,14 +9,10 @@
 #include "fs/huffctl/output.h"
 #include "store/format/event.h"
 
-/* Beyond --request-timeout, for a daemon with a blocked event loop. */
-enum { TIMEOUT_MS = 60 * 1000 };
-
 int forget_run(const struct arguments *args)
 {
 	struct err err = {.text = ""};
-	struct report report;
-	struct past before;
+	const struct past before = past_parse(args->mount, args->when);
 	char name[PAST_NAME_MAX];
 	char text[PAST_NAME_MAX + 1 + EVENT_CLAIM_MAX];
 	const char *claim = getenv("SUDO_USER");
@@ -29,17 +24,12 @@ int forget_run(const struct arguments *args)
 	};
 	int rv;
 
-	if (past_parse(args->mount, args->when, &before, &err) != 0 ||
-	    control_report(args->mount, &report, NULL, &err) != 0) {
-		return output_error(&err);
-	}
 	past_format(before, name);
-	if (claim != NULL && report.history.has_claims) {
+	if (claim != NULL && control_load(args->mount)->history.has_claims) {
 		(void)snprintf(text, sizeof(text), "%s\t%.*s", name,
 			       EVENT_CLAIM_MAX, claim);
 		change.argument = text;
 	}
-	change.timeout_ms = MAX(report.request_timeout_ms, 0) + TIMEOUT_MS;
 	rv = control_apply(args->mount, &change, &err);
 	if (rv == -EBUSY) { /* A named point, which no retry removes. */
 		err.exit_status = ERR_EXIT_FAILURE;

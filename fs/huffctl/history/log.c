@@ -27,7 +27,7 @@ struct listing {
 	const struct arguments *args;
 	const char *file;
 	struct past since;
-	struct report report;
+	const struct report *report;
 	int node_width;
 	int output; /* Standard output, which deadline_run() closes. */
 };
@@ -42,7 +42,7 @@ static const char *node_of(const struct listing *l, const struct change *c)
 	if (c->node[strspn(c->node, "0")] == '\0') {
 		return NULL;
 	}
-	return report_find(&l->report, c->node, &member) == 0
+	return report_find(l->report, c->node, &member) == 0
 		       ? report_label(member)
 		       : c->node;
 }
@@ -196,9 +196,11 @@ static void note_if_missing(const char *mount, const char *path,
  * Returns the revision before the oldest change in the history, or 0 if the
  * listing has ended before it got there. Even then, `err` may get a note.
  */
-static int64_t list(const char *mount, const void *ctx, struct err *err)
+static int64_t list(struct mount_call *call)
 {
-	const struct listing *l = ctx;
+	const struct listing *l = call->ctx;
+	const char *mount = call->mount;
+	struct err *err = &call->err;
 	int64_t listed = 0;
 	int64_t oldest = control_revision(mount);
 	struct changes changes;
@@ -267,7 +269,7 @@ static void warn_if_incomplete(const struct listing *l, int64_t oldest)
 				? "--since reaches further back than"
 				: "earlier changes are no longer in",
 			oldest,
-			l->report.members_n > 1
+			l->report->members_n > 1
 				? "; another member may have more"
 				: "");
 	}
@@ -279,35 +281,32 @@ int log_run(const struct arguments *args)
 	struct err err = {.text = ""};
 	int64_t rv;
 
-	if (past_check_path(args->path, &err) != 0 ||
-	    (args->when != NULL &&
-	     past_parse(args->mount, args->when, &l.since, &err) != 0) ||
-	    control_report(args->mount, &l.report, NULL, &err) != 0) {
-		return output_error(&err);
+	past_check_path(args->path);
+	if (args->when != NULL) {
+		l.since = past_parse(args->mount, args->when);
 	}
+	l.report = control_load(args->mount);
 	/* The path may have been a directory. */
 	if (past_check_links(args, &err) == -ENOTDIR) {
 		output_note("huffctl: warning: %s", err.text);
 	}
-	for (unsigned i = 0; i < l.report.members_n; i++) {
-		const size_t len = strlen(report_label(&l.report.members[i]));
+	for (unsigned i = 0; i < l.report->members_n; i++) {
+		const size_t len = strlen(report_label(&l.report->members[i]));
 
 		l.node_width = MAX(l.node_width, (int)len);
 	}
 	l.output = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
 	if (l.output < 0) {
-		return output_fail(ERR_EXIT_FAILURE, "standard output: %s",
-				   strerror(errno));
+		output_die(ERR_EXIT_FAILURE, "standard output: %s",
+			   strerror(errno));
 	}
-	l.file = l.report.history.has_claims ? ".ctl/claims" : ".ctl/log";
+	l.file = l.report->history.has_claims ? ".ctl/claims" : ".ctl/log";
 	l.since = past_earliest(args->mount, l.since);
 	rv = control_read(args->mount, l.file, list, &l, &err);
 	if (rv == -EPIPE) {
 		(void)raise(SIGPIPE);
 	}
-	if (rv < 0) {
-		return output_error(&err);
-	}
+	output_check(rv, &err);
 	if (err.text[0] != '\0') {
 		output_note("huffctl: %s", err.text);
 	}

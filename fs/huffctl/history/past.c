@@ -15,6 +15,7 @@
 
 #include "fs/huffctl/online/control.h"
 #include "fs/huffctl/online/path.h"
+#include "fs/huffctl/output.h"
 #include "store/base/check.h"
 #include "store/base/thread.h"
 #include "store/base/timestamp.h"
@@ -22,29 +23,27 @@
 #include "store/format/reserved.h"
 #include "store/format/value.h"
 
-int past_check_path(const char *path, struct err *err)
+void past_check_path(const char *path)
 {
-	if (!reserved_in_root(path, strcspn(path, "/"))) {
-		return 0;
+	if (reserved_in_root(path, strcspn(path, "/"))) {
+		output_die(ERR_EXIT_USAGE,
+			   "\"%s\": control files have no history", path);
 	}
-	err_set(err, ERR_EXIT_USAGE, "\"%s\": control files have no history",
-		path);
-	return -EINVAL;
 }
 
-static int64_t find_link(const char *mount, const void *ctx, struct err *err)
+static int64_t find_link(struct mount_call *call)
 {
-	const struct arguments *args = ctx;
+	const struct arguments *args = call->ctx;
 	const bool is_dir = fnmatch("*/", args->operand, 0) == 0 ||
 			    fnmatch("*/.", args->operand, 0) == 0;
 	char root[PAST_PATH_MAX];
 
-	(void)snprintf(root, sizeof(root), "%s/.stale", mount);
+	(void)snprintf(root, sizeof(root), "%s/.stale", call->mount);
 	if (path_open(root, args->path, O_PATH | (is_dir ? O_DIRECTORY : 0)) !=
 	    -ENOTDIR) {
 		return 0;
 	}
-	err_set(err, ERR_EXIT_FAILURE,
+	err_set(&call->err, ERR_EXIT_FAILURE,
 		"\"%.300s\": not a directory; symbolic links are not followed",
 		args->operand);
 	return -ENOTDIR;
@@ -78,9 +77,10 @@ void past_locate(const char *mount, uint64_t revision, char out[PAST_PATH_MAX])
 	(void)snprintf(out, PAST_PATH_MAX, "%s/.rev/%" PRIu64, mount, revision);
 }
 
-static int64_t read_tree(const char *mount, const void *ctx, struct err *err)
+static int64_t read_tree(struct mount_call *call)
 {
-	const char *name = ctx;
+	const char *name = call->ctx;
+	const char *mount = call->mount;
 	char path[PAST_PATH_MAX + NAME_MAX];
 	char text[sizeof("9223372036854775807")] = "";
 
@@ -95,7 +95,7 @@ static int64_t read_tree(const char *mount, const void *ctx, struct err *err)
 	if (errno != ENOENT || isdigit((unsigned char)name[0])) {
 		return -errno;
 	}
-	err_set(err, ERR_EXIT_FAILURE,
+	err_set(&call->err, ERR_EXIT_FAILURE,
 		"no point is named \"%s\"; see ls %s/.rev", name, mount);
 	return -ENOENT;
 }
@@ -148,64 +148,59 @@ static bool parse_ago(const char *text, uint64_t *ago_ms)
 }
 
 /* A time before 1970 becomes that year, which no history reaches either. */
-static int parse_time(const char *text, struct past *out, struct err *err)
+static bool parse_time(const char *text, struct past *out)
 {
 	const int64_t now_ns = clock_realtime_ns();
 	const int digits = (int)strspn(text, "0123456789.");
 	uint64_t ago_ms;
 
 	if (digits > 0 && parse_may_mean_months(text)) {
-		err_set(err, ERR_EXIT_USAGE,
+		output_die(
+			ERR_EXIT_USAGE,
 			"\"%.100s\" could mean minutes or months; write minutes as "
 			"%.*sm, and a month as 30d",
 			text, MIN(digits, 20), text);
-		return -EINVAL;
 	}
 	if (parse_ago(text, &ago_ms)) {
 		ago_ms = MIN(ago_ms, (uint64_t)now_ns / NS_PER_MS);
 		out->value = now_ns - (int64_t)ago_ms * NS_PER_MS;
 	} else if (timestamp_parse_relative(text, now_ns, &out->value) != 0) {
-		return -ENOENT;
+		return false;
 	}
-	err->text[0] = '\0'; /* It may say that no point has this name. */
 	*out = (struct past){.is_time = true, .value = MAX(out->value, 0)};
-	return 0;
+	return true;
 }
 
-int past_parse(const char *mount, const char *text, struct past *out,
-	       struct err *err)
+struct past past_parse(const char *mount, const char *text)
 {
 	const bool is_number = isdigit((unsigned char)text[0]);
 	const bool is_name = !is_number && command_is_name(text, strlen(text));
 	char *end;
 	const uint64_t revision = strtoull(text, &end, 10);
-	int rv;
+	struct past past = {.value = (int64_t)revision};
+	struct err err;
 
-	*out = (struct past){.value = (int64_t)revision};
 	if (is_number && *end == '\0' && revision <= INT64_MAX) {
-		return 0;
+		return past;
 	}
-	if (is_name) {
-		out->value = resolve(mount, text, err);
-		if (out->value != -ENOENT) {
-			return (int)MIN(out->value, 0);
-		}
+	if (is_name && (past.value = resolve(mount, text, &err)) != -ENOENT) {
+		output_check(past.value, &err);
+		return past;
 	}
-	rv = parse_time(text, out, err);
-	if (rv != -ENOENT) {
-		return rv;
+	if (parse_time(text, &past)) {
+		return past;
 	}
 	if (!is_name) {
-		err_set(err, ERR_EXIT_USAGE,
+		err_set(&err, ERR_EXIT_USAGE,
 			"\"%.100s\" is not a revision, a time such as 10m, 9:30 or "
 			"2026-12-26T09:30, or the name of a point",
 			text);
 	}
 	if (timestamp_missing_zone() != NULL) {
 		err_append(
-			err,
+			&err,
 			"; local times need the missing file of the time zone %.64s",
 			timestamp_missing_zone());
 	}
-	return is_name ? -ENOENT : -EINVAL;
+	output_die(err.exit_status, "%s", err.text);
 }

@@ -22,10 +22,9 @@ struct past {
 /*
  * Parses a revision, a time or a duration before now. For "now" and a point's
  * name, it asks the node for the revision. A point hides a time of the same
- * name, such as "yesterday". Errors: -EINVAL, and others.
+ * name, such as "yesterday". Exits on failure.
  */
-int past_parse(const char *mount, const char *text, struct past *out,
-	       struct err *err);
+struct past past_parse(const char *mount, const char *text);
 
 /* Writes its name in .rev. A time is in UTC: the daemon's zone may differ. */
 void past_format(struct past past, char out[PAST_NAME_MAX]);
@@ -43,8 +42,8 @@ int64_t past_resolve(const char *mount, struct past past, struct err *err);
  */
 struct past past_earliest(const char *mount, struct past past);
 
-/* Errors: -EINVAL if the path is that of a control file. */
-int past_check_path(const char *path, struct err *err);
+/* Exits if the path is that of a control file. */
+void past_check_path(const char *path);
 
 /*
  * Checks that no symbolic link makes PATH mean another file to ls(1), as in

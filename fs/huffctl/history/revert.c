@@ -25,33 +25,32 @@ struct reverter {
 	struct plan plan;
 };
 
-/* Owns: the caller calls plan_close(), also after an error. */
-static int make_plan(struct reverter *r, struct err *err)
+/* Owns: the caller calls plan_close(). */
+static void make_plan(struct reverter *r)
 {
 	const struct past past = {.value = (int64_t)r->revision};
-	int rv = plan_make(&r->request, &r->plan, err);
 	struct err cause;
+	struct err err;
+	const int rv = plan_make(&r->request, &r->plan, &err);
 
 	progress_erase();
 	/* The daemon explains a tree that was pruned meanwhile. */
 	if (rv == -EIO &&
 	    past_resolve(r->request.args->mount, past, &cause) == -ENODATA) {
-		*err = cause;
+		err = cause;
 	}
 	if (rv != 0) {
-		err_append(err, "; nothing was changed");
+		output_die(err.exit_status, "%s; nothing was changed",
+			   err.text);
 	}
-	return rv;
 }
 
 /* Returns 0 if the daemon does not know the time. */
-static int64_t read_time(const char *mount, const void *tree, struct err *err)
+static int64_t read_time(struct mount_call *call)
 {
 	char text[sizeof("9223372036854775807")] = "";
 
-	(void)mount;
-	(void)err;
-	(void)getxattr(tree, "user.huffleraft.tree_time", text,
+	(void)getxattr(call->ctx, "user.huffleraft.tree_time", text,
 		       sizeof(text) - 1);
 	return strtoll(text, NULL, 10);
 }
@@ -74,117 +73,95 @@ static void show_totals(const struct reverter *r)
 		    n[EVENT_DELETE]);
 }
 
-static int show_plan(struct reverter *r, struct err *err)
+static void show_plan(struct reverter *r)
 {
-	int rv = plan_print(&r->plan, err);
+	struct err err;
 
-	if (rv != 0) {
-		return rv;
-	}
+	output_check(plan_print(&r->plan, &err), &err);
 	if (ferror(stdout)) {
-		err_set(err, ERR_EXIT_FAILURE,
-			"the list was not printed; nothing was changed");
-		return -EPIPE;
+		output_die(ERR_EXIT_FAILURE,
+			   "the list was not printed; nothing was changed");
 	}
 	if (r->plan.totals.edits > 0) {
 		show_totals(r);
 	}
 	advice_warn(&r->request, &r->plan);
-	return 0;
 }
 
-static int apply(struct reverter *r, struct err *err)
+static void apply(struct reverter *r)
 {
 	const char *mount = r->request.args->mount;
-	const int64_t before = advice_revision(mount, err);
+	struct err err;
+	const int64_t before = advice_revision(mount, &err);
 	bool has_changed = false;
 	int rv;
 
-	if (before < 0) {
-		return (int)before;
-	}
-	rv = apply_plan(mount, &r->plan, &has_changed, err);
+	output_check(before, &err);
+	rv = apply_plan(mount, &r->plan, &has_changed, &err);
 	progress_erase();
 	/* Also after an error, which may leave a part applied. */
 	if (has_changed && r->plan.no_undo[0] == '\0') {
 		advice_undo(&r->request, before);
 	}
-	return rv;
+	output_check(rv, &err);
 }
 
 /*
  * Asks until the user has agreed to a plan that is up to date. Others may
  * change the files while the question waits.
  */
-static int confirm(struct reverter *r, struct err *err)
+static void confirm(struct reverter *r)
 {
 	struct plan *plan = &r->plan;
-	int rv = 0;
 
-	while (rv == 0 && plan->totals.edits > 0 &&
-	       (rv = output_confirm(err)) == 0) {
+	while (plan->totals.edits > 0) {
 		const struct plan agreed = *plan;
 
+		output_ask(false);
 		plan_close(plan);
-		rv = make_plan(r, err);
-		if (rv != 0 ||
-		    (plan->list_hash == agreed.list_hash &&
-		     plan->totals.unkept.n == agreed.totals.unkept.n &&
-		     (plan->no_undo[0] == '\0' || agreed.no_undo[0] != '\0'))) {
+		make_plan(r);
+		if (plan->list_hash == agreed.list_hash &&
+		    plan->totals.unkept.n == agreed.totals.unkept.n &&
+		    (plan->no_undo[0] == '\0' || agreed.no_undo[0] != '\0')) {
 			break;
 		}
 		output_note(
 			"The files have changed meanwhile. This is the new list:");
-		rv = show_plan(r, err);
+		show_plan(r);
 	}
-	return rv;
-}
-
-static int revert(const struct arguments *args, uint64_t revision,
-		  struct err *err)
-{
-	struct reverter r = {
-		.request = {.args = args, .source = r.tree, .is_revert = true},
-		.revision = revision,
-	};
-	int rv;
-
-	past_locate(args->mount, revision, r.tree);
-	rv = make_plan(&r, err);
-	if (rv == 0) {
-		rv = show_plan(&r, err);
-	}
-	if (rv == 0 && !args->dry_run && !args->yes) {
-		rv = confirm(&r, err);
-	}
-	if (rv == 0 && r.plan.totals.edits == 0) {
-		output_note("Nothing to change.");
-	} else if (rv == 0 && !args->dry_run) {
-		rv = apply(&r, err);
-	}
-	plan_close(&r.plan);
-	return rv;
 }
 
 int revert_run(const struct arguments *args)
 {
-	struct err err = {.text = ""};
+	struct reverter r = {
+		.request = {.args = args, .source = r.tree, .is_revert = true},
+	};
+	struct err err;
 	struct past to;
 	int64_t revision;
 
-	if (past_check_path(args->path, &err) != 0 ||
-	    past_parse(args->mount, args->when, &to, &err) != 0) {
-		return output_error(&err);
-	}
+	past_check_path(args->path);
+	to = past_parse(args->mount, args->when);
 	if (path_is_ambiguous(args->operand)) {
-		return output_fail(ERR_EXIT_USAGE,
-				   "\"..\" may not follow a name in PATH");
+		output_die(ERR_EXIT_USAGE,
+			   "\"..\" may not follow a name in PATH");
 	}
 	revision = past_resolve(args->mount, to, &err);
-	if (revision < 0 || past_check_links(args, &err) != 0) {
-		return output_error(&err);
-	}
+	output_check(revision, &err);
+	output_check(past_check_links(args, &err), &err);
+	r.revision = (uint64_t)revision;
+	past_locate(args->mount, r.revision, r.tree);
 	progress_begin();
-	return revert(args, (uint64_t)revision, &err) == 0 ? 0
-							   : output_error(&err);
+	make_plan(&r);
+	show_plan(&r);
+	if (!args->dry_run && !args->yes) {
+		confirm(&r);
+	}
+	if (r.plan.totals.edits == 0) {
+		output_note("Nothing to change.");
+	} else if (!args->dry_run) {
+		apply(&r);
+	}
+	plan_close(&r.plan);
+	return 0;
 }

@@ -78,12 +78,9 @@ void advice_warn(const struct plan_request *request, const struct plan *plan)
 	}
 }
 
-static int64_t read_revision(const char *mount, const void *ctx,
-			     struct err *err)
+static int64_t read_revision(struct mount_call *call)
 {
-	(void)ctx;
-	(void)err;
-	return control_revision(mount);
+	return control_revision(call->mount);
 }
 
 int64_t advice_revision(const char *mount, struct err *err)
@@ -91,10 +88,10 @@ int64_t advice_revision(const char *mount, struct err *err)
 	return control_read(mount, ".revision", read_revision, NULL, err);
 }
 
-static int64_t find_tree(const char *mount, const void *tree, struct err *err)
+static int64_t find_tree(struct mount_call *call)
 {
-	(void)err;
-	return control_open(mount, tree, O_PATH); /* Exit closes it. */
+	return control_open(call->mount, call->file,
+			    O_PATH); /* Exit closes it. */
 }
 
 /* Prints one word for a shell, in a form that is safe for a terminal. */
@@ -133,7 +130,7 @@ void advice_undo(const struct plan_request *request, int64_t before)
 	int64_t rv;
 
 	(void)snprintf(path, sizeof(path), ".rev/%" PRId64, before);
-	rv = control_read(args->mount, path, find_tree, path, &err);
+	rv = control_read(args->mount, path, find_tree, NULL, &err);
 	if (rv < 0) {
 		output_note(WARNING "revision %" PRId64
 				    " would undo this, but: %s",

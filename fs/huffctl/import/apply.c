@@ -62,7 +62,6 @@ static int commit(const struct applier *a, const char *text,
 		.file = ".txn",
 		.argument = text,
 		.subject = ".txn",
-		.timeout_ms = a->plan->timeout_ms,
 		.claims = a->has_guards,
 		.first_inode = a->has_guards ? first_ino : NULL,
 	};
@@ -134,7 +133,6 @@ static int upload(struct applier *a)
 		.action = CONTROL_CALL,
 		.file = a->temporary,
 		.subject = a->temporary,
-		.timeout_ms = a->plan->timeout_ms,
 		.call = write_piece,
 		.ctx = a,
 	};

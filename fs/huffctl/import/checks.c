@@ -10,9 +10,6 @@
 #include "store/base/check.h"
 #include "store/format/version.h"
 
-/* Beyond --request-timeout, for a daemon with a blocked event loop. */
-enum { TIMEOUT_MS = 60 * 1000 };
-
 /* ---- The cluster's limits --------------------------------------------- */
 
 /* The limits in an entry are the leader's. */
@@ -44,7 +41,6 @@ int checks_read_limits(struct planner *p)
 		.inodes = limit_of(report, "max_inodes"),
 	};
 	p->plan.cluster_version = (unsigned)MAX(report->cluster_version, 0);
-	p->plan.timeout_ms = MAX(report->request_timeout_ms, 0) + TIMEOUT_MS;
 	return 0;
 }
 

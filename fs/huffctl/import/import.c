@@ -103,20 +103,19 @@ int import_run(const struct arguments *args)
 	struct err err = {.text = ""};
 
 	if (control_is_denied(args->mount, ".txn")) {
-		return output_fail(
-			ERR_EXIT_DENIED,
-			"only root and the daemon's user can import");
+		output_die(ERR_EXIT_DENIED,
+			   "only root and the daemon's user can import");
 	}
 	if (path_is_ambiguous(args->second_operand)) {
-		return output_fail(ERR_EXIT_USAGE,
-				   "\"..\" may not follow a name in DIR");
+		output_die(ERR_EXIT_USAGE,
+			   "\"..\" may not follow a name in DIR");
 	}
 	if (is_archive) {
 		im.request.archive =
 			fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
 		if (im.request.archive < 0 || isatty(STDIN_FILENO)) {
-			return output_fail(ERR_EXIT_USAGE,
-					   "standard input must be an archive");
+			output_die(ERR_EXIT_USAGE,
+				   "standard input must be an archive");
 		}
 	}
 	progress_begin();

@@ -1,6 +1,6 @@
 /*
- * Runs the planner (planner_i.h) in a child process (deadline.h), and lists the
- * changes for the user.
+ * Runs the planner (planner_i.h) in a child process (mount_call()), and lists
+ * the changes for the user.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -15,8 +15,6 @@
 #include <xxhash.h>
 
 #include "fs/huffctl/import/planner_i.h"
-#include "fs/huffctl/online/control.h"
-#include "fs/huffctl/online/deadline.h"
 #include "fs/huffctl/online/mount.h"
 #include "fs/huffctl/progress.h"
 #include "store/base/check.h"
@@ -295,7 +293,7 @@ static int prepare(struct planner *p)
 	return checks_read_limits(p);
 }
 
-static void run_child(void *data)
+static int64_t run_child(struct mount_call *call)
 {
 	/* The second report follows the read barrier of present_open(). */
 	static int (*const steps[])(struct planner *) = {
@@ -305,7 +303,7 @@ static void run_child(void *data)
 		check_missing,     order_edits,
 		checks_of_cluster,
 	};
-	struct planner *p = data;
+	struct planner *p = call->out;
 
 	for (size_t i = 0; p->rv == 0 && i < ARRAY_SIZE(steps); i++) {
 		p->rv = steps[i](p);
@@ -319,17 +317,7 @@ static void run_child(void *data)
 	    p->rv == 0) {
 		p->rv = spool_explain(-errno, &p->err);
 	}
-}
-
-/* A source may take any time, but a stopped daemon must be noticed. */
-static bool may_complete(const void *data)
-{
-	const struct planner *p = data;
-	struct report report;
-
-	return progress_report("comparing", -1, NULL) == 0 &&
-	       control_report(p->args->mount, &report, NULL, NULL) !=
-		       -ETIMEDOUT;
+	return p->rv;
 }
 
 static int create_stream(FILE **out)
@@ -347,6 +335,13 @@ int plan_make(const struct plan_request *request, struct plan *out,
 	      struct err *err)
 {
 	struct planner p = {.request = request, .args = request->args};
+	struct mount_call call = {.mount = p.args->mount,
+				  .file = ".stale",
+				  .run = run_child,
+				  .out = &p,
+				  .out_size = sizeof(p),
+				  .timeout_ms = MOUNT_NO_TIMEOUT,
+				  .activity = "comparing"};
 	int rv;
 
 	*out = (struct plan){.values = spool_create_file()};
@@ -356,8 +351,7 @@ int plan_make(const struct plan_request *request, struct plan *out,
 		return spool_explain(rv, err);
 	}
 	p.plan = *out;
-	rv = deadline_run(run_child, may_complete, &p, sizeof(p),
-			  MOUNT_PROBE_MS);
+	rv = mount_call(&call, err);
 	if (progress_report("comparing", -1, err) != 0) {
 		return -EINTR;
 	}
@@ -368,7 +362,7 @@ int plan_make(const struct plan_request *request, struct plan *out,
 		return -ENOMEM;
 	}
 	if (rv != 0) {
-		return mount_explain(p.args->mount, ".stale", rv, err);
+		return rv;
 	}
 	*out = p.plan;
 	*err = p.err;

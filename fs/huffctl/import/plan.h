@@ -57,7 +57,6 @@ struct plan {
 	uint64_t changes[EVENT_DELETE + 1]; /* The list's lines of each kind. */
 	uint64_t list_hash;
 	unsigned cluster_version;
-	int64_t timeout_ms; /* For one transaction. */
 	char upload_prefix[sizeof(".huffctl-import-01234567")];
 	/* Why the plan cannot be undone, or "". */
 	char no_undo[ERR_TEXT_MAX];

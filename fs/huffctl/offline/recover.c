@@ -28,7 +28,7 @@
 
 enum { VERIFY_STEP_BYTES = 16 * 1024 * 1024 };
 
-static int confirm(const struct datadir *datadir, bool yes, struct err *err)
+static void confirm(const struct datadir *datadir, bool yes)
 {
 	(void)fprintf(
 		stderr,
@@ -42,7 +42,7 @@ static int confirm(const struct datadir *datadir, bool yes, struct err *err)
 		"- The old members must stay down until their data directories "
 		"are emptied.\n",
 		datadir->cluster_id);
-	return yes ? 0 : output_confirm(err);
+	output_ask(yes);
 }
 
 static int reject_unjoined(const struct datadir *datadir, struct err *err)
@@ -151,29 +151,25 @@ int recover_run(const struct arguments *args)
 {
 	struct datadir datadir = {.lock_fd = -1};
 	struct err err = {.text = ""};
-	int rv = new_cluster_act_as_owner(args->data_dir, &err);
+	int rv;
 
-	if (rv == 0) {
-		rv = datadir_open_to_recover(&datadir, args->data_dir, &err);
-	}
+	output_check(new_cluster_act_as_owner(args->data_dir, &err), &err);
+	rv = datadir_open_to_recover(&datadir, args->data_dir, &err);
 	if (rv == 0 && datadir.cluster_id == 0) {
 		rv = reject_unjoined(&datadir, &err);
 	}
 	if (rv == 0) {
-		rv = confirm(&datadir, args->yes, &err);
-	}
-	if (rv == 0) {
+		confirm(&datadir, args->yes);
 		progress_begin();
 		rv = recover(&datadir, &err);
 		progress_erase();
 	}
 	datadir_close(&datadir);
 	if (rv == -EBADMSG) {
-		return output_fail(
-			ERR_EXIT_CORRUPT,
-			"%s; recover another node, restore a backup, "
-			"or save the files with huffctl export",
-			err.text);
+		output_die(ERR_EXIT_CORRUPT,
+			   "%s; recover another node, restore a backup, "
+			   "or save the files with huffctl export",
+			   err.text);
 	}
 	return rv == 0 ? 0 : output_error(&err);
 }

@@ -1,4 +1,4 @@
-/* Every call into the mount runs in a child process; see deadline.c. */
+/* Every call into the mount runs in a child process; see mount_call(). */
 #include "fs/huffctl/online/control.h"
 
 #include <errno.h>
@@ -10,30 +10,16 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "fs/huffctl/online/deadline.h"
-#include "fs/huffctl/online/mount.h"
 #include "fs/huffctl/online/spool.h"
+#include "fs/huffctl/output.h"
 #include "store/base/check.h"
-#include "store/base/thread.h"
 #include "store/format/transaction.h"
 
-struct reading {
-	const char *mount;
-	const char *name;
-	char text[REPORT_FILE_MAX];
-	int rv;
-};
-
-struct changing {
-	const char *mount;
-	const struct control_change *change;
-	uint64_t deadline_ms;
-	int rv;
-	uint64_t first_inode;
-	struct err err;    /* Of CONTROL_CALL; may be empty. */
-	bool is_read_only; /* The mount; otherwise -EROFS means no quorum. */
-	bool is_missing; /* The control file; otherwise -ENOENT is a result. */
-};
+/*
+ * The daemon ends a change that makes no progress. This time, beyond its
+ * --request-timeout, is for one that still answers but whose loop is blocked.
+ */
+enum { CHANGE_TIMEOUT_MS = 60 * 1000 };
 
 static int make_path(char out[PATH_MAX], const char *mount, const char *file,
 		     const char *entry)
@@ -71,10 +57,10 @@ int64_t control_revision(const char *mount)
 	return rv;
 }
 
-static void explain_missing(const char *mount, const char *file,
-			    struct err *err)
+static int explain_missing(const char *mount, const char *file, struct err *err)
 {
-	err_set(err, ERR_EXIT_MISMATCH,
+	return FAIL_WITH(
+		-ENOENT, err, ERR_EXIT_MISMATCH,
 		"the daemon of %s is of an older release, which has no %s; "
 		"restart it with the new version",
 		mount, file);
@@ -82,71 +68,64 @@ static void explain_missing(const char *mount, const char *file,
 
 /* ---- Reading ----------------------------------------------------------- */
 
-static void run_read(void *data)
+/* Exit closes the descriptors that the child processes open. */
+static int64_t read_text(struct mount_call *call)
 {
-	struct reading *r = data;
-	int fd = control_open(r->mount, r->name, O_RDONLY);
-	size_t len = 0;
-	ssize_t n = 1;
+	const int fd = control_open(call->mount, call->file, O_RDONLY);
+	char *text = call->out;
+	ssize_t n;
 
-	if (fd < 0) {
-		r->rv = fd;
-		return;
+	for (size_t len = 0; fd >= 0 && len < call->out_size;
+	     len += (size_t)n) {
+		n = read(fd, text + len, call->out_size - len);
+		if (n <= 0) {
+			text[len] = '\0';
+			return n < 0 ? -errno : 0;
+		}
 	}
-	while (n > 0 && len < sizeof(r->text)) {
-		n = read(fd, r->text + len, sizeof(r->text) - len);
-		len += n > 0 ? (size_t)n : 0;
-	}
-	if (n == 0) {
-		r->text[len] = '\0';
-	} else {
-		r->rv = n < 0 ? -errno : -EFBIG;
-	}
-	(void)close(fd); /* Nothing was written. */
+	return fd < 0 ? fd : -EFBIG;
 }
 
-static int read_file(const char *mount, const char *name, struct reading *out,
-		     struct err *err)
+/* Returns the call's own error, or else its result. */
+static int result_of(struct mount_call call)
 {
-	int rv;
+	const int rv = mount_call(&call, NULL);
 
-	*out = (struct reading){.mount = mount, .name = name};
-	rv = deadline_run(run_read, NULL, out, sizeof(*out), MOUNT_TIMEOUT_MS);
-	if (rv == 0) {
-		rv = out->rv;
-	}
-	return rv == 0 ? 0 : mount_explain(mount, name, rv, err);
+	return rv != 0 ? rv : (int)call.result;
 }
 
 int control_text(const char *mount, const char *name, char out[REPORT_FILE_MAX],
 		 struct err *err)
 {
-	struct reading file;
-	int rv = read_file(mount, name, &file, err);
+	const int rv =
+		result_of((struct mount_call){.mount = mount,
+					      .file = name,
+					      .run = read_text,
+					      .out = out,
+					      .out_size = REPORT_FILE_MAX});
 
-	memcpy(out, file.text, sizeof(file.text));
-	return rv;
+	return rv == 0 ? 0 : mount_explain(mount, name, rv, err);
 }
 
 int control_report(const char *mount, struct report *out, json_t **json,
 		   struct err *err)
 {
-	struct reading status;
-	struct reading members;
-	struct reading health;
+	char status[REPORT_FILE_MAX];
+	char members[REPORT_FILE_MAX];
+	char health[REPORT_FILE_MAX];
 	json_t *combined;
-	int rv = read_file(mount, ".status.json", &status, err);
+	int rv = control_text(mount, ".status.json", status, err);
 
 	if (rv == 0) {
-		rv = read_file(mount, ".members", &members, err);
+		rv = control_text(mount, ".members", members, err);
 	}
 	if (rv == 0) {
-		rv = read_file(mount, ".health", &health, err);
+		rv = control_text(mount, ".health", health, err);
 	}
 	if (rv != 0) {
 		return rv;
 	}
-	combined = report_combine(status.text, members.text, health.text);
+	combined = report_combine(status, members, health);
 	if (combined == NULL) {
 		err_set(err, ERR_EXIT_FAILURE,
 			"the control files of %s are malformed", mount);
@@ -160,66 +139,50 @@ int control_report(const char *mount, struct report *out, json_t **json,
 	return 0;
 }
 
+struct report *control_load(const char *mount)
+{
+	static struct report report;
+	struct err err;
+
+	json_decref(report.json);
+	output_check(control_report(mount, &report, &report.json, &err), &err);
+	return &report;
+}
+
 void control_add_fingerprints(const char *mount, struct report *report)
 {
-	struct reading file;
+	char file[REPORT_FILE_MAX];
 
-	if (read_file(mount, ".ctl/fingerprints", &file, NULL) == 0) {
-		report_add_fingerprints(report, file.text);
+	if (control_text(mount, ".ctl/fingerprints", file, NULL) == 0) {
+		report_add_fingerprints(report, file);
 	}
 }
 
-int control_keeper(const char *mount, pid_t *out, struct err *err)
+static int64_t fill_spool(struct mount_call *call)
 {
-	struct reading file;
-	int rv = read_file(mount, ".ctl/keeper", &file, err);
+	const int fd = control_open(call->mount, ".locks", O_RDONLY);
 
-	*out = rv == 0 ? (pid_t)strtol(file.text, NULL, 10) : 0;
-	return rv == -ENOENT ? 0 : rv; /* Older releases lack the file. */
+	return fd < 0 ? fd : spool_fill(call->ctx, fd);
 }
 
-/* .locks is too large for a struct reading. */
-struct spooling {
-	const char *mount;
-	struct spool spool;
-	int rv;
-};
-
-static void run_spool(void *data)
-{
-	struct spooling *s = data;
-	/* Exit closes it. */
-	int fd = control_open(s->mount, ".locks", O_RDONLY);
-
-	s->rv = fd < 0 ? fd : spool_fill(&s->spool, fd);
-}
-
-static int spool_locks(struct spooling *s, json_t **out)
-{
-	int rv = deadline_run(run_spool, NULL, s, sizeof(*s), MOUNT_TIMEOUT_MS);
-
-	if (rv == 0) {
-		rv = s->rv != 0 ? s->rv : spool_map(&s->spool);
-	}
-	if (rv != 0) {
-		return rv;
-	}
-	*out = json_loadb(s->spool.data, s->spool.len, 0, NULL);
-	return *out == NULL ? -EBADMSG : 0;
-}
-
+/* .locks is too large for control_text(). */
 int control_locks(const char *mount, json_t **out, struct err *err)
 {
-	struct spooling s = {.mount = mount};
-	int rv = spool_open(&s.spool);
+	struct spool spool;
+	int rv = spool_open(&spool);
 
-	if (rv == 0) {
-		rv = spool_locks(&s, out);
-		spool_close(&s.spool);
+	if (rv != 0) {
+		return mount_explain(mount, ".locks", rv, err);
 	}
+	rv = result_of((struct mount_call){
+		.mount = mount, .run = fill_spool, .ctx = &spool});
+	if (rv == 0 && (rv = spool_map(&spool)) == 0) {
+		*out = json_loadb(spool.data, spool.len, 0, NULL);
+		rv = *out == NULL ? -EBADMSG : 0;
+	}
+	spool_close(&spool);
 	if (rv == -ENOENT) {
-		explain_missing(mount, ".locks", err);
-		return rv;
+		return explain_missing(mount, ".locks", err);
 	}
 	return rv == 0 ? 0 : mount_explain(mount, ".locks", rv, err);
 }
@@ -243,41 +206,20 @@ void control_add_locks(const char *mount, struct report *report)
 	}
 }
 
-struct calling {
-	const char *mount;
-	int64_t (*call)(const char *mount, const void *ctx, struct err *err);
-	const void *ctx;
-	int64_t result;
-	struct err err;
-};
-
-static void run_call(void *data)
-{
-	struct calling *c = data;
-
-	c->result = c->call(c->mount, c->ctx, &c->err);
-}
-
-static bool daemon_answers(const void *data)
-{
-	const struct calling *c = data;
-	struct reading probe;
-
-	return read_file(c->mount, ".status", &probe, NULL) != -ETIMEDOUT;
-}
-
 int64_t control_read(const char *mount, const char *file,
-		     int64_t (*call)(const char *mount, const void *ctx,
-				     struct err *err),
-		     const void *ctx, struct err *err)
+		     int64_t (*run)(struct mount_call *call), const void *ctx,
+		     struct err *err)
 {
 	const time_t start = time(NULL);
-	struct calling c = {.mount = mount, .call = call, .ctx = ctx};
-	int rv = deadline_run(run_call, daemon_answers, &c, sizeof(c),
-			      MOUNT_PROBE_MS);
+	struct mount_call c = {.mount = mount,
+			       .file = file,
+			       .run = run,
+			       .ctx = ctx,
+			       .timeout_ms = MOUNT_NO_TIMEOUT};
+	const int rv = mount_call(&c, err);
 
 	if (rv != 0) {
-		return mount_explain(mount, file, rv, err);
+		return rv;
 	}
 	*err = c.err;
 	if (c.result < 0 && c.err.text[0] == '\0') {
@@ -289,20 +231,16 @@ int64_t control_read(const char *mount, const char *file,
 
 /* ---- Changing ---------------------------------------------------------- */
 
-static void run_open(void *data)
+static int64_t open_to_write(struct mount_call *call)
 {
-	struct reading *r = data;
-
-	r->rv = control_open(r->mount, r->name, O_WRONLY); /* Exit closes it. */
+	return control_open(call->mount, call->file, O_WRONLY);
 }
 
 bool control_is_denied(const char *mount, const char *file)
 {
-	struct reading r = {.mount = mount, .name = file};
-
-	return deadline_run(run_open, NULL, &r, sizeof(r), MOUNT_TIMEOUT_MS) ==
-		       0 &&
-	       r.rv == -EACCES;
+	return result_of((struct mount_call){.mount = mount,
+					     .file = file,
+					     .run = open_to_write}) == -EACCES;
 }
 
 /* After a short write, the next one reports the error. */
@@ -352,22 +290,22 @@ static int read_first_inode(int fd, uint64_t *out)
 	return 0;
 }
 
-static int write_file(struct changing *c)
+static int write_file(const char *mount, const struct control_change *change,
+		      struct err *err)
 {
-	const struct control_change *change = c->change;
 	const char *text = change->argument;
-	int fd = control_open(c->mount, change->file,
+	int fd = control_open(mount, change->file,
 			      change->first_inode != NULL ? O_RDWR : O_WRONLY);
 	int rv;
 
 	if (fd < 0) {
-		c->is_missing = fd == -ENOENT;
-		return fd;
+		return fd == -ENOENT ? explain_missing(mount, change->file, err)
+				     : fd;
 	}
 	rv = change->claims ? write_claiming(fd, text)
 			    : write_all(fd, text, strlen(text));
 	if (rv == 0 && change->first_inode != NULL) {
-		rv = read_first_inode(fd, &c->first_inode);
+		rv = read_first_inode(fd, change->first_inode);
 	}
 	/* Only close() can report that a document for .txn is incomplete. */
 	return close(fd) != 0 && rv == 0 ? -errno : rv;
@@ -385,30 +323,27 @@ static int change_entry(const char *mount, const struct control_change *change)
 	return rv == 0 ? 0 : -errno;
 }
 
-static void run_change(void *data)
+static int64_t run_change(struct mount_call *call)
 {
-	struct changing *c = data;
+	const struct control_change *change = call->ctx;
 	struct statvfs st;
+	int rv;
 
-	if (c->change->action == CONTROL_CALL) {
-		c->rv = c->change->call(c->change->ctx, &c->err);
-	} else if (c->change->action == CONTROL_WRITE) {
-		c->rv = write_file(c);
+	if (change->action == CONTROL_CALL) {
+		rv = change->call(change->ctx, &call->err);
+	} else if (change->action == CONTROL_WRITE) {
+		rv = write_file(call->mount, change, &call->err);
 	} else {
-		c->rv = change_entry(c->mount, c->change);
+		rv = change_entry(call->mount, change);
 	}
-	c->is_read_only = c->rv == -EROFS && statvfs(c->mount, &st) == 0 &&
-			  (st.f_flag & ST_RDONLY) != 0;
-}
-
-/* A change may take long, but a stopped daemon must be noticed soon. */
-static bool may_complete(const void *data)
-{
-	const struct changing *c = data;
-	struct reading probe;
-
-	return clock_ms() < c->deadline_ms &&
-	       read_file(c->mount, ".status", &probe, NULL) != -ETIMEDOUT;
+	/* Otherwise -EROFS means that there is no quorum. */
+	if (rv == -EROFS && statvfs(call->mount, &st) == 0 &&
+	    (st.f_flag & ST_RDONLY) != 0) {
+		err_set(&call->err, ERR_EXIT_FAILURE,
+			"%s is mounted read-only; use another mount",
+			call->mount);
+	}
+	return rv;
 }
 
 static enum err_exit exit_status_of(int rv)
@@ -464,10 +399,10 @@ static void quote_daemon(const char *mount, const char *subject, int rv,
 			 time_t start, struct err *err)
 {
 	const char *reason = NULL;
-	struct reading error;
+	char error[REPORT_FILE_MAX];
 
-	if (read_file(mount, ".error", &error, NULL) == 0) {
-		reason = report_reason(error.text, subject, start);
+	if (control_text(mount, ".error", error, NULL) == 0) {
+		reason = report_reason(error, subject, start);
 	}
 	if (reason == NULL || contradicts(reason, rv)) {
 		reason = default_reason(rv);
@@ -480,7 +415,7 @@ int control_explain_read(const char *mount, const char *file, int rv,
 			 time_t start, struct err *err)
 {
 	if (rv == -ENOENT) {
-		explain_missing(mount, file, err);
+		(void)explain_missing(mount, file, err);
 	} else if (rv == -EACCES || rv == -EPERM) {
 		err_set(err, ERR_EXIT_DENIED,
 			"only root and the daemon's user can read %s", file);
@@ -495,62 +430,80 @@ int control_explain_read(const char *mount, const char *file, int rv,
 	return rv;
 }
 
-static void explain(const struct changing *c, time_t start, struct err *err)
+static void explain(const struct mount_call *call, time_t start,
+		    struct err *err)
 {
-	const char *subject = c->change->subject != NULL ? c->change->subject
-							 : c->change->argument;
+	const struct control_change *change = call->ctx;
+	const char *subject =
+		change->subject != NULL ? change->subject : change->argument;
 
-	if (c->is_read_only) {
-		err_set(err, ERR_EXIT_FAILURE,
-			"%s is mounted read-only; use another mount", c->mount);
-		return;
-	}
-	if (c->err.text[0] != '\0') {
-		*err = c->err;
-		return;
-	}
-	if (c->rv == -EACCES) {
+	if (call->err.text[0] != '\0') {
+		*err = call->err;
+	} else if (call->result == -EACCES) {
 		err_set(err, ERR_EXIT_DENIED,
 			"only root and the daemon's user can %s",
-			strcmp(c->change->file, ".txn") == 0
+			strcmp(change->file, ".txn") == 0
 				? "use txn and put --if-rev"
 				: "change the cluster");
-		return;
+	} else {
+		quote_daemon(call->mount, subject, (int)call->result, start,
+			     err);
 	}
-	if (c->is_missing) {
-		explain_missing(c->mount, c->change->file, err);
-		return;
+}
+
+/* Asks only once, because an import makes many changes. Returns a negative
+ * errno. */
+static int64_t request_timeout_ms(const char *mount, struct err *err)
+{
+	static int64_t ms = -1;
+	char text[REPORT_FILE_MAX];
+
+	if (ms < 0 &&
+	    (ms = control_text(mount, ".status.json", text, err)) == 0) {
+		json_t *json = json_loads(text, 0, NULL);
+
+		ms = (uint32_t)get_count(json, "request_timeout_ms");
+		json_decref(json);
 	}
-	quote_daemon(c->mount, subject, c->rv, start, err);
+	return ms;
 }
 
 int control_apply(const char *mount, const struct control_change *change,
 		  struct err *err)
 {
+	const int64_t request_ms = request_timeout_ms(mount, err);
 	const time_t start = time(NULL);
-	struct changing c = {
+	struct mount_call call = {
 		.mount = mount,
-		.change = change,
-		.deadline_ms = clock_ms() + (uint64_t)change->timeout_ms,
+		.file = change->file,
+		.run = run_change,
+		.ctx = change,
+		.out = change->first_inode,
+		.out_size = sizeof(*change->first_inode),
+		.timeout_ms = request_ms + CHANGE_TIMEOUT_MS + change->extra_ms,
 	};
-	int rv = deadline_run(run_change, may_complete, &c, sizeof(c),
-			      MOUNT_PROBE_MS);
+	int rv;
 
-	if (rv == -ETIMEDOUT || rv == -ECANCELED || c.rv == -ENOTCONN ||
-	    c.rv == -ECONNABORTED) {
-		err_set(err, ERR_EXIT_UNKNOWN,
+	if (request_ms < 0) {
+		return (int)request_ms;
+	}
+	rv = mount_call(&call, err);
+	if (rv == -ETIMEDOUT || rv == -ECANCELED || call.result == -ENOTCONN ||
+	    call.result == -ECONNABORTED) {
+		return FAIL_WITH(
+			-ETIMEDOUT, err, ERR_EXIT_UNKNOWN,
 			"outcome unknown: the daemon of %s did not answer",
 			mount);
-		return -ETIMEDOUT;
 	}
-	if (rv != 0) {
-		return mount_explain(mount, change->file, rv, err);
+	if (call.result != 0) {
+		explain(&call, start, err);
 	}
-	if (c.rv != 0) {
-		explain(&c, start, err);
-	}
-	if (change->first_inode != NULL) {
-		*change->first_inode = c.first_inode;
-	}
-	return c.rv;
+	return rv != 0 ? rv : (int)call.result;
+}
+
+void control_do(const char *mount, const struct control_change *change)
+{
+	struct err err;
+
+	output_check(control_apply(mount, change, &err), &err);
 }

@@ -4,6 +4,7 @@
 #include <sys/types.h>
 #include <time.h>
 
+#include "fs/huffctl/online/mount.h"
 #include "fs/huffctl/online/report.h"
 #include "store/base/err.h"
 
@@ -14,15 +15,15 @@
 int control_report(const char *mount, struct report *out, json_t **json,
 		   struct err *err);
 
+/* Reads the report, or exits. The next call overwrites the result. */
+struct report *control_load(const char *mount);
+
 /* Reads a short control file. */
 int control_text(const char *mount, const char *name, char out[REPORT_FILE_MAX],
 		 struct err *err);
 
 /* Adds the tokens' fingerprints, if the daemon shows them to this user. */
 void control_add_fingerprints(const char *mount, struct report *report);
-
-/* Reads the process ID of the daemon's keeper, or 0 if it has none. */
-int control_keeper(const char *mount, pid_t *out, struct err *err);
 
 /* Reads .locks. Owns: the caller releases *out. */
 int control_locks(const char *mount, json_t **out, struct err *err);
@@ -37,14 +38,13 @@ int control_open(const char *mount, const char *file, int flags);
 int64_t control_revision(const char *mount);
 
 /*
- * Runs `call`, which reads `file`, in a child process, for as long as the
+ * Calls `run`, which reads `file`, in a child process, for as long as the
  * daemon answers. Returns its result, a number or a negative errno. Explains an
- * error like control_explain_read(), unless `call` has filled `err`.
+ * error like control_explain_read(), unless `run` has filled `err`.
  */
 int64_t control_read(const char *mount, const char *file,
-		     int64_t (*call)(const char *mount, const void *ctx,
-				     struct err *err),
-		     const void *ctx, struct err *err);
+		     int64_t (*run)(struct mount_call *call), const void *ctx,
+		     struct err *err);
 
 /* Returns true if this user may not write the control file. */
 bool control_is_denied(const char *mount, const char *file);
@@ -68,7 +68,7 @@ struct control_change {
 	const char *file;
 	const char *argument;
 	const char *subject; /* How .error names it, if not by `argument`. */
-	int64_t timeout_ms;  /* Applies while the daemon still answers. */
+	int64_t extra_ms; /* The time that it needs beyond any other change. */
 	/* For CONTROL_WRITE of .txn, from CLUSTER_VERSION_GUARDS on. */
 	bool claims; /* Names $SUDO_USER in the document. */
 	uint64_t
@@ -84,3 +84,6 @@ struct control_change {
 /* Makes the change. On failure, `err` has the daemon's reason, if any. */
 int control_apply(const char *mount, const struct control_change *change,
 		  struct err *err);
+
+/* Makes the change, or exits. */
+void control_do(const char *mount, const struct control_change *change);

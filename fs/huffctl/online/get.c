@@ -6,7 +6,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,7 +16,6 @@
 
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/online/control.h"
-#include "fs/huffctl/online/deadline.h"
 #include "fs/huffctl/online/mount.h"
 #include "fs/huffctl/online/path.h"
 #include "fs/huffctl/online/spool.h"
@@ -36,10 +34,8 @@ enum {
 struct getting {
 	const struct arguments *args;
 	struct spool value;
-	uint64_t start_ms;
 	int64_t revision;
 	int barrier_rv; /* Of opening .revision. */
-	int rv;         /* -ESTALE if the file has changed meanwhile. */
 };
 
 /* ---- In the child process ---------------------------------------------- */
@@ -90,6 +86,7 @@ static int read_unchanged(struct getting *g, int fd)
 	return after == g->revision ? 0 : -ESTALE;
 }
 
+/* Errors: -ESTALE if the file has changed meanwhile. */
 static int attempt(struct getting *g)
 {
 	struct stat before = {0};
@@ -117,28 +114,21 @@ static int attempt(struct getting *g)
 	return before.st_ino == after.st_ino ? 0 : -ESTALE;
 }
 
-static void run_get(void *data)
+static int64_t run_get(struct mount_call *call)
 {
-	struct getting *g = data;
+	const uint64_t end_ms = clock_ms() + RETRY_MS;
+	int rv;
 
 	do {
-		g->rv = attempt(g);
-	} while (g->rv == -ESTALE && clock_ms() < g->start_ms + RETRY_MS);
+		rv = attempt(call->out);
+	} while (rv == -ESTALE && clock_ms() < end_ms);
+	return rv;
 }
 
 /* ---- In huffctl -------------------------------------------------------- */
 
-/* A large value may take long, but a stopped daemon must be noticed soon. */
-static bool may_complete(const void *data)
-{
-	const struct getting *g = data;
-	char mount[PATH_MAX];
-
-	return clock_ms() < g->start_ms + GET_TIMEOUT_MS &&
-	       mount_find(g->args->mount, mount, &(struct err){0}) == 0;
-}
-
-static int explain(const char *path, int rv)
+/* Exits unless `rv` is 0. */
+static void check_result(const char *path, int rv)
 {
 	static const struct {
 		int rv;
@@ -160,11 +150,13 @@ static int explain(const char *path, int rv)
 
 	for (size_t i = 0; i < ARRAY_SIZE(reasons); i++) {
 		if (reasons[i].rv == rv) {
-			return output_fail(reasons[i].status, "\"%s\": %s",
-					   path, reasons[i].text);
+			output_die(reasons[i].status, "\"%s\": %s", path,
+				   reasons[i].text);
 		}
 	}
-	return output_fail(ERR_EXIT_FAILURE, "\"%s\": %s", path, strerror(-rv));
+	if (rv != 0) {
+		output_die(ERR_EXIT_FAILURE, "\"%s\": %s", path, strerror(-rv));
+	}
 }
 
 /* `value` is NULL if the file does not exist. */
@@ -181,73 +173,67 @@ static void print_json(const char *path, int64_t revision, const char *value,
 	json_decref(json);
 }
 
-static int print_value(struct getting *g)
+static void print_value(struct getting *g)
 {
 	const struct arguments *args = g->args;
 	struct spool *value = &g->value;
-	int rv = spool_map(value);
 
-	if (rv != 0) {
-		return explain(args->path, rv);
-	}
+	check_result(args->path, spool_map(value));
 	if (!args->json) {
 		(void)fprintf(stderr, "revision %" PRId64 "\n", g->revision);
 		(void)fwrite(value->data, 1, value->len, stdout);
 	} else if (value->len <= JSON_VALUE_MAX) {
 		print_json(args->path, g->revision, value->data, value->len);
 	} else {
-		return output_fail(ERR_EXIT_FAILURE,
-				   "\"%s\": a value above 64 MiB cannot be "
-				   "printed with --json",
-				   args->path);
+		output_die(ERR_EXIT_FAILURE,
+			   "\"%s\": a value above 64 MiB cannot be "
+			   "printed with --json",
+			   args->path);
 	}
-	return 0;
 }
 
-static int get(struct getting *g)
+static void get(struct getting *g)
 {
 	const struct arguments *args = g->args;
 	const time_t start = time(NULL);
-	struct err err = {.text = ""};
-	int rv = deadline_run(run_get, may_complete, g, sizeof(*g),
-			      MOUNT_PROBE_MS);
+	struct mount_call call = {.mount = args->mount,
+				  .file = args->path,
+				  .run = run_get,
+				  .out = g,
+				  .out_size = sizeof(*g),
+				  .timeout_ms = GET_TIMEOUT_MS};
+	struct err err;
+	int rv;
 
-	if (rv != 0 || g->rv == -ENOTCONN || g->rv == -ECONNABORTED) {
-		(void)mount_explain(args->mount, args->path,
-				    rv != 0 ? rv : g->rv, &err);
-		return output_error(&err);
+	output_check(mount_call(&call, &err), &err);
+	rv = (int)call.result;
+	if (rv == -ENOTCONN || rv == -ECONNABORTED ||
+	    (g->barrier_rv != 0 && rv != -EACCES)) {
+		output_check(control_explain_read(args->mount, ".revision", rv,
+						  start, &err),
+			     &err);
 	}
-	if (g->barrier_rv != 0 && g->rv != -EACCES) {
-		(void)control_explain_read(args->mount, ".revision",
-					   g->barrier_rv, start, &err);
-		return output_error(&err);
-	}
-	if (g->rv == -ENOENT && args->json) {
+	if (rv == -ENOENT && args->json) {
 		print_json(args->path, 0, NULL, 0);
 	}
-	return g->rv != 0 ? explain(args->path, g->rv) : print_value(g);
+	check_result(args->path, rv);
 }
 
 int get_run(const struct arguments *args)
 {
-	struct getting g = {.args = args, .start_ms = clock_ms()};
-	int status;
-	int rv;
+	struct getting g = {.args = args};
 
 	if (args->operand[strlen(args->operand) - 1] == '/') {
-		return output_fail(ERR_EXIT_USAGE, "%s names a directory",
-				   args->operand);
+		output_die(ERR_EXIT_USAGE, "%s names a directory",
+			   args->operand);
 	}
 	if (reserved_in_root(args->path, strcspn(args->path, "/"))) {
-		return output_fail(ERR_EXIT_FAILURE,
-				   "\"%s\": control files have no revision",
-				   args->path);
+		output_die(ERR_EXIT_FAILURE,
+			   "\"%s\": control files have no revision",
+			   args->path);
 	}
-	rv = spool_open(&g.value);
-	if (rv != 0) {
-		return explain(args->path, rv);
-	}
-	status = get(&g);
-	spool_close(&g.value);
-	return status;
+	check_result(args->path, spool_open(&g.value));
+	get(&g);
+	print_value(&g);
+	return 0;
 }

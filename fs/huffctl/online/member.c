@@ -6,23 +6,14 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "cluster/net/address.h"
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/online/control.h"
 #include "fs/huffctl/output.h"
 
-/*
- * The daemon ends a change that makes no progress. These limits are for a
- * daemon that still answers but whose event loop is blocked.
- */
-enum {
-	CHANGE_TIMEOUT_MS = 60 * 1000, /* Beyond its --request-timeout. */
-	CATCH_UP_TIMEOUT_MS = 60 * 60 * 1000, /* A database may be copied. */
-};
+enum { CATCH_UP_MS = 60 * 60 * 1000 }; /* A database may be copied. */
 
 #define LEARNER_PREFIX "learner@"
 
@@ -32,240 +23,148 @@ static bool is_address(const char *text)
 	return address_is_valid(text) && strpbrk(text, "\\@") == NULL;
 }
 
-/* These helpers print their error, and return 0 or the exit status. */
-
-static int read_report(const struct arguments *args, struct report *out)
-{
-	struct err err = {.text = ""};
-
-	if (control_report(args->mount, out, NULL, &err) != 0) {
-		return output_error(&err);
-	}
-	return 0;
-}
-
-static int require_new_daemon(const struct report *report)
+static void require_new_daemon(const struct report *report)
 {
 	if (report->cluster_version < 0) {
-		return output_fail(ERR_EXIT_MISMATCH,
-				   "this node runs %s, which cannot do that; "
-				   "restart it with the new version",
-				   report->version);
+		output_die(
+			ERR_EXIT_MISMATCH,
+			"this node runs %s, which cannot do that; restart it with the new version",
+			report->version);
 	}
-	return 0;
 }
 
-/* Reads the report and finds the operand in it. Returns NULL on failure. */
-static const struct report_member *
-find_member(const struct arguments *args, struct report *report, int *status)
+static const struct report_member *find_member(const struct report *report,
+					       const char *text)
 {
-	const struct report_member *member = NULL;
-	int rv;
+	const struct report_member *member;
+	const int rv = report_find(report, text, &member);
 
-	*status = read_report(args, report);
-	if (*status != 0) {
-		return NULL;
-	}
-	rv = report_find(report, args->operand, &member);
 	if (rv == -ENOTUNIQ) {
-		*status = output_fail(ERR_EXIT_FAILURE,
-				      "several members are named \"%s\"; use "
-				      "the address or ID",
-				      args->operand);
-	} else if (rv != 0) {
-		*status = output_fail(ERR_EXIT_FAILURE,
-				      "no member has the address, name or ID "
-				      "\"%s\"; see huffctl member list",
-				      args->operand);
+		output_die(
+			ERR_EXIT_FAILURE,
+			"several members are named \"%s\"; use the address or ID",
+			text);
+	}
+	if (rv != 0) {
+		output_die(
+			ERR_EXIT_FAILURE,
+			"no member has the address, name or ID \"%s\"; see huffctl member list",
+			text);
 	}
 	return member;
 }
 
-/* change.timeout_ms is the time needed beyond that of every change. */
-static int apply(const struct arguments *args, const struct report *report,
-		 struct control_change change)
-{
-	struct err err = {.text = ""};
-
-	change.timeout_ms +=
-		MAX(report->request_timeout_ms, 0) + CHANGE_TIMEOUT_MS;
-	if (control_apply(args->mount, &change, &err) == 0) {
-		return 0;
-	}
-	/* The daemon's reason calls a new member "that node". */
-	return change.action == CONTROL_MKDIR
-		       ? output_fail(err.exit_status, "cannot add %s: %s",
-				     args->operand, err.text)
-		       : output_error(&err);
-}
-
-/* ---- Commands ---------------------------------------------------------- */
-
 int member_add(const struct arguments *args)
 {
 	char entry[sizeof(LEARNER_PREFIX) + REPORT_ADDRESS_MAX];
+	const struct control_change change = {.action = CONTROL_MKDIR,
+					      .file = ".join",
+					      .argument = entry,
+					      .extra_ms = CATCH_UP_MS};
 	const struct report_member *member;
+	const struct report *report;
 	char address[ADDRESS_MAX];
-	struct report report;
-	int status;
+	struct err err;
 
 	if (address_complete(args->operand, ADDRESS_DEFAULT_PORT, address) !=
 		    0 ||
 	    !is_address(address)) {
-		return output_fail(ERR_EXIT_USAGE, "\"%s\" is not HOST[:PORT]",
-				   args->operand);
+		output_die(ERR_EXIT_USAGE, "\"%s\" is not HOST[:PORT]",
+			   args->operand);
 	}
-	status = read_report(args, &report);
-	if (status == 0 && args->learner) {
-		status = require_new_daemon(&report);
+	report = control_load(args->mount);
+	if (args->learner) {
+		require_new_daemon(report);
 	}
-	if (status != 0) {
-		return status;
-	}
-	if (report_find(&report, address, &member) == 0) {
-		return output_fail(ERR_EXIT_FAILURE, "%s is already a %s",
-				   address, member->role);
+	if (report_find(report, address, &member) == 0) {
+		output_die(ERR_EXIT_FAILURE, "%s is already a %s", address,
+			   member->role);
 	}
 	(void)snprintf(entry, sizeof(entry), "%s%s",
 		       args->learner ? LEARNER_PREFIX : "", address);
-	status = apply(args, &report,
-		       (struct control_change){
-			       .action = CONTROL_MKDIR,
-			       .file = ".join",
-			       .argument = entry,
-			       .timeout_ms = CATCH_UP_TIMEOUT_MS,
-		       });
-	if (status == 0) {
-		(void)printf("%s is now a %s\n", address,
-			     args->learner ? "learner" : "voter");
+	/* The daemon's reason calls a new member "that node". */
+	if (control_apply(args->mount, &change, &err) != 0) {
+		output_die(err.exit_status, "cannot add %s: %s", args->operand,
+			   err.text);
 	}
-	return status;
+	(void)printf("%s is now a %s\n", address,
+		     args->learner ? "learner" : "voter");
+	return 0;
 }
 
 int member_remove(const struct arguments *args)
 {
-	struct report report;
-	int status;
-	const struct report_member *member =
-		find_member(args, &report, &status);
+	const struct report *report = control_load(args->mount);
+	const struct report_member *member = find_member(report, args->operand);
+	const struct control_change change = {.action = CONTROL_RMDIR,
+					      .file = ".join",
+					      .argument = member->address};
 
-	if (member == NULL) {
-		return status;
-	}
 	if (!is_address(member->address)) {
-		return output_fail(ERR_EXIT_FAILURE, "\"%s\" is not HOST:PORT",
-				   member->address);
+		output_die(ERR_EXIT_FAILURE, "\"%s\" is not HOST:PORT",
+			   member->address);
 	}
-	status = apply(args, &report,
-		       (struct control_change){
-			       .action = CONTROL_RMDIR,
-			       .file = ".join",
-			       .argument = member->address,
-		       });
-	if (status == 0) {
-		(void)printf("%s was removed\n", report_label(member));
-	}
-	return status;
+	control_do(args->mount, &change);
+	(void)printf("%s was removed\n", report_label(member));
+	return 0;
 }
 
 int member_promote(const struct arguments *args)
 {
-	struct report report;
-	int status;
-	const struct report_member *member =
-		find_member(args, &report, &status);
+	const struct report *report = control_load(args->mount);
+	const struct report_member *member = find_member(report, args->operand);
+	const struct control_change change = {.action = CONTROL_WRITE,
+					      .file = ".ctl/promote",
+					      .argument = member->id,
+					      .extra_ms = CATCH_UP_MS};
 
-	if (member == NULL) {
-		return status;
-	}
-	status = require_new_daemon(&report);
-	if (status == 0) {
-		status = apply(args, &report,
-			       (struct control_change){
-				       .action = CONTROL_WRITE,
-				       .file = ".ctl/promote",
-				       .argument = member->id,
-				       .timeout_ms = CATCH_UP_TIMEOUT_MS,
-			       });
-	}
-	if (status == 0) {
-		(void)printf("%s is now a voter\n", report_label(member));
-	}
-	return status;
+	require_new_daemon(report);
+	control_do(args->mount, &change);
+	(void)printf("%s is now a voter\n", report_label(member));
+	return 0;
 }
 
-static int print_leader(const struct arguments *args)
+static void transfer(const char *mount, const struct report_member *member)
 {
-	const struct report_member *leader;
-	struct report report;
-	int status = read_report(args, &report);
+	const struct control_change change = {.action = CONTROL_WRITE,
+					      .file = ".leader",
+					      .argument = member->id};
 
-	if (status != 0) {
-		return status;
+	if (strcmp(member->role, "voter") != 0) {
+		output_die(ERR_EXIT_FAILURE,
+			   "%s is a %s; only a voter can lead",
+			   report_label(member), member->role);
 	}
-	leader = report_leader(&report);
-	if (leader == NULL) {
-		return output_fail(
-			ERR_EXIT_UNAVAILABLE,
-			"this node has no leader; see huffctl status");
-	}
-	(void)printf("%s %s\n", report_label(leader), leader->address);
-	return 0;
+	control_do(mount, &change);
+	(void)printf("%s is now the leader\n", report_label(member));
 }
 
 int member_leader(const struct arguments *args)
 {
-	const struct report_member *member;
-	struct report report;
-	int status;
+	const struct report *report = control_load(args->mount);
+	const struct report_member *leader = report_leader(report);
 
-	if (args->operand == NULL) {
-		return print_leader(args);
+	if (args->operand != NULL) {
+		transfer(args->mount, find_member(report, args->operand));
+	} else if (leader != NULL) {
+		(void)printf("%s %s\n", report_label(leader), leader->address);
+	} else {
+		output_die(ERR_EXIT_UNAVAILABLE,
+			   "this node has no leader; see huffctl status");
 	}
-	member = find_member(args, &report, &status);
-	if (member == NULL) {
-		return status;
-	}
-	if (strcmp(member->role, "voter") != 0) {
-		return output_fail(ERR_EXIT_FAILURE,
-				   "%s is a %s; only a voter can lead",
-				   report_label(member), member->role);
-	}
-	status = apply(args, &report,
-		       (struct control_change){
-			       .action = CONTROL_WRITE,
-			       .file = ".leader",
-			       .argument = member->id,
-		       });
-	if (status == 0) {
-		(void)printf("%s is now the leader\n", report_label(member));
-	}
-	return status;
+	return 0;
 }
 
 int member_finish_upgrade(const struct arguments *args)
 {
-	struct report report;
-	int status = read_report(args, &report);
+	const struct control_change change = {.action = CONTROL_WRITE,
+					      .file = ".ctl/upgrade",
+					      .argument = "finish",
+					      .subject = "the cluster"};
 
-	if (status == 0) {
-		status = require_new_daemon(&report);
-	}
-	if (status == 0) {
-		status = apply(args, &report,
-			       (struct control_change){
-				       .action = CONTROL_WRITE,
-				       .file = ".ctl/upgrade",
-				       .argument = "finish",
-				       .subject = "the cluster",
-			       });
-	}
-	if (status == 0) {
-		status = read_report(args, &report);
-	}
-	if (status == 0) {
-		(void)printf("the cluster is at version %" PRId64 "\n",
-			     report.cluster_version);
-	}
-	return status;
+	require_new_daemon(control_load(args->mount));
+	control_do(args->mount, &change);
+	(void)printf("the cluster is at version %" PRId64 "\n",
+		     control_load(args->mount)->cluster_version);
+	return 0;
 }

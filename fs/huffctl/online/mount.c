@@ -7,22 +7,92 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "fs/huffctl/online/deadline.h"
+#include "fs/huffctl/progress.h"
 #include "fs/proc/mount_table.h"
+#include "store/base/check.h"
+#include "store/base/thread.h"
 #include "store/store.h"
 
-enum { CANDIDATES_MAX = 64 };
-
-struct search {
-	char path[PATH_MAX]; /* Empty until a mount is chosen. */
-	struct err err;
-	int rv;
+enum {
+	CANDIDATES_MAX = 64,
+	ANSWER_MS = 10 * 1000, /* A daemon needs far less for .status. */
+	PROBE_MS = 1000,       /* How often a longer call asks for that. */
 };
+
+/* ---- Calling ----------------------------------------------------------- */
+
+/* What passes between the processes. */
+struct frame {
+	struct mount_call call;
+	uint64_t start_ms;
+	char out[];
+};
+
+static void run_frame(void *data)
+{
+	struct frame *f = data;
+
+	f->call.result = f->call.run(&f->call);
+	if (f->call.out != NULL) {
+		memcpy(f->out, f->call.out, f->call.out_size);
+	}
+}
+
+static int64_t check_alive(struct mount_call *call)
+{
+	char path[PATH_MAX + sizeof("/.status")];
+	int fd;
+
+	(void)snprintf(path, sizeof(path), "%s/.status", call->mount);
+	fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+	if (fd < 0) {
+		return mount_explain(call->mount, ".status", -errno,
+				     &call->err);
+	}
+	(void)close(fd); /* Nothing was written. */
+	return 0;
+}
+
+/* A call may take long, but a stopped daemon must be noticed soon. */
+static bool may_complete(const void *data)
+{
+	const struct frame *f = data;
+	struct mount_call probe = {.mount = f->call.mount, .run = check_alive};
+
+	if (f->call.activity != NULL &&
+	    progress_report(f->call.activity, -1, NULL) != 0) {
+		return false;
+	}
+	return clock_ms() - f->start_ms < (uint64_t)f->call.timeout_ms &&
+	       mount_call(&probe, NULL) != -ETIMEDOUT;
+}
+
+int mount_call(struct mount_call *call, struct err *err)
+{
+	const size_t size = sizeof(struct frame) + call->out_size;
+	struct frame *f = check_calloc(1, size);
+	int rv;
+
+	f->call = *call;
+	f->start_ms = clock_ms();
+	rv = deadline_run(run_frame, may_complete, f, size,
+			  call->timeout_ms == 0 ? ANSWER_MS : PROBE_MS);
+	*call = f->call;
+	if (rv == 0 && call->out != NULL) {
+		memcpy(call->out, f->out, call->out_size);
+	}
+	free(f);
+	return rv == 0 ? 0 : mount_explain(call->mount, call->file, rv, err);
+}
+
+/* ---- Searching --------------------------------------------------------- */
 
 /* File systems, each with the first of its mount points. */
 struct candidates {
@@ -71,7 +141,8 @@ static void add_candidate(struct candidates *c, const char *path)
 	add_path(c, path);
 }
 
-static int discover(struct search *s, const struct mount_table *table)
+static int discover(const struct mount_table *table, char out[PATH_MAX],
+		    struct err *err)
 {
 	struct candidates trusted = {0};
 	struct candidates foreign = {0};
@@ -89,37 +160,37 @@ static int discover(struct search *s, const struct mount_table *table)
 		}
 	}
 	if (trusted.n == 1) {
-		memcpy(s->path, trusted.paths, sizeof(s->path));
+		memcpy(out, trusted.paths, PATH_MAX);
 		return 0;
 	}
 	if (trusted.n > 1) {
-		err_set(&s->err, ERR_EXIT_USAGE,
+		err_set(err, ERR_EXIT_USAGE,
 			"there are several mounts; choose one with --mount: %s",
 			trusted.paths);
 		return -ENOTUNIQ;
 	}
 	if (foreign.paths[0] != '\0') {
-		err_set(&s->err, ERR_EXIT_USAGE,
+		err_set(err, ERR_EXIT_USAGE,
 			"only other users have mounts; choose one with "
 			"--mount: %s",
 			foreign.paths);
 	} else {
-		err_set(&s->err, ERR_EXIT_FAILURE,
+		err_set(err, ERR_EXIT_FAILURE,
 			"no huffleraft file system is mounted; start the node");
 	}
 	return -ENODEV;
 }
 
-static int check_given(struct search *s, const struct mount_table *table)
+static int check_given(const struct mount_table *table, const char *path,
+		       struct err *err)
 {
 	bool is_root = false;
 	dev_t device = 0;
-	int rv = identify(s->path, &device, &is_root);
+	int rv = identify(path, &device, &is_root);
 
 	if (rv != 0) {
-		err_set(&s->err,
-			rv == -EACCES ? ERR_EXIT_DENIED : ERR_EXIT_USAGE,
-			"%s: %s", s->path, strerror(-rv));
+		err_set(err, rv == -EACCES ? ERR_EXIT_DENIED : ERR_EXIT_USAGE,
+			"%s: %s", path, strerror(-rv));
 		return rv == -ENOENT ? -ENODEV : rv;
 	}
 	for (size_t i = 0; is_root && i < table->n; i++) {
@@ -128,69 +199,50 @@ static int check_given(struct search *s, const struct mount_table *table)
 			return 0;
 		}
 	}
-	err_set(&s->err, ERR_EXIT_USAGE,
+	err_set(err, ERR_EXIT_USAGE,
 		"%s is not the root of a huffleraft mount; is the node running?",
-		s->path);
+		path);
 	return -ENODEV;
 }
 
-static int check_alive(struct search *s)
+/* call->out has the given path, or is empty. */
+static int64_t search(struct mount_call *call)
 {
-	char path[PATH_MAX + sizeof("/.status")];
-	int fd;
+	char *path = call->out;
+	struct mount_table table; /* Exit frees it. */
+	int rv = mount_table_read(&table);
 
-	(void)snprintf(path, sizeof(path), "%s/.status", s->path);
-	fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
-	if (fd < 0) {
-		return mount_explain(s->path, ".status", -errno, &s->err);
+	if (rv != 0) {
+		return FAIL_WITH(rv, &call->err, ERR_EXIT_FAILURE,
+				 MOUNT_TABLE_PATH ": %s", strerror(-rv));
 	}
-	(void)close(fd); /* Nothing was written. */
-	return 0;
-}
-
-static void run_search(void *data)
-{
-	struct search *s = data;
-	struct mount_table table;
-
-	s->rv = mount_table_read(&table);
-	if (s->rv != 0) {
-		err_set(&s->err, ERR_EXIT_FAILURE, MOUNT_TABLE_PATH ": %s",
-			strerror(-s->rv));
-	} else if (s->path[0] == '\0') {
-		s->rv = discover(s, &table);
-	} else {
-		s->rv = check_given(s, &table);
-	}
-	mount_table_free(&table);
-	if (s->rv == 0) {
-		s->rv = check_alive(s);
-	}
+	rv = path[0] == '\0' ? discover(&table, path, &call->err)
+			     : check_given(&table, path, &call->err);
+	call->mount = path;
+	return rv != 0 ? rv : check_alive(call);
 }
 
 int mount_find(const char *given, char out[PATH_MAX], struct err *err)
 {
-	struct search s = {.path = ""};
+	struct mount_call call = {
+		.mount = given != NULL ? given : "the mount",
+		.file = ".status",
+		.run = search,
+		.out = out,
+		.out_size = PATH_MAX,
+	};
 	int rv;
 
 	if (given != NULL && given[0] == '\0') {
-		err_set(err, ERR_EXIT_USAGE, "--mount needs a value");
-		return -EINVAL;
+		return FAIL_WITH(-EINVAL, err, ERR_EXIT_USAGE,
+				 "--mount needs a value");
 	}
-	if (given != NULL) {
-		(void)snprintf(s.path, sizeof(s.path), "%s", given);
+	(void)snprintf(out, PATH_MAX, "%s", given != NULL ? given : "");
+	rv = mount_call(&call, err);
+	if (call.result != 0) {
+		*err = call.err;
 	}
-	rv = deadline_run(run_search, NULL, &s, sizeof(s), MOUNT_TIMEOUT_MS);
-	if (rv != 0) {
-		return mount_explain(given != NULL ? given : "the mount",
-				     ".status", rv, err);
-	}
-	if (s.rv != 0) {
-		*err = s.err;
-		return s.rv;
-	}
-	memcpy(out, s.path, PATH_MAX);
-	return 0;
+	return rv != 0 ? rv : (int)call.result;
 }
 
 bool mount_may_appear(int rv)

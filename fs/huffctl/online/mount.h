@@ -1,15 +1,38 @@
-/* Finds the mount through which huffctl reaches a running node. */
+/* Finds the mount through which huffctl reaches a running node, and calls into
+ * it. */
 #pragma once
 
 #include <limits.h>
 #include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
 
 #include "store/base/err.h"
 
-/* The control files never wait for the cluster, so a daemon needs far less. */
-enum { MOUNT_TIMEOUT_MS = 10 * 1000 };
-/* How often a longer call checks that the daemon still answers. */
-enum { MOUNT_PROBE_MS = 1000 };
+#define MOUNT_NO_TIMEOUT INT64_MAX
+
+/* Work in a mount. It runs in a child process and cannot print (deadline.h). */
+struct mount_call {
+	const char *mount;
+	const char *file;
+	int64_t (*run)(struct mount_call *call);
+	const void *ctx;
+	void *out; /* Only the changes to these bytes reach the caller. */
+	size_t out_size;
+	/* Applies while the daemon answers. 0: the call never waits for the
+	 * cluster. */
+	int64_t timeout_ms;
+	const char *activity; /* For progress_report(), or NULL. */
+
+	int64_t result; /* Of `run`: a number or a negative errno. */
+	struct err err; /* Empty unless `run` fills it. */
+};
+
+/*
+ * Returns 0 if call->run has returned, whatever its result.
+ * Errors, with `err`: -ETIMEDOUT, -ECANCELED if it was killed, those of fork().
+ */
+int mount_call(struct mount_call *call, struct err *err);
 
 /*
  * Checks that `given` is the root of a huffleraft mount whose daemon answers,
@@ -25,8 +48,6 @@ bool mount_may_appear(int rv);
 /* Returns whether the mount table has a huffleraft mount at exactly `path`. */
 bool mount_is_listed(const char *path);
 
-/*
- * Explains the error `rv` of a call on the control file `name`, or of
- * deadline_run(). Returns `rv`.
+/* Explains the error `rv` of a call on the control file `name`, and returns it.
  */
 int mount_explain(const char *mount, const char *name, int rv, struct err *err);

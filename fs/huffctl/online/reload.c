@@ -19,31 +19,38 @@ enum { RELOAD_TIMEOUT_S = 120 };
 
 #define RESTART "restart it, for example with systemctl restart huffleraft"
 
-static int find_keeper(const struct arguments *args, pid_t *out)
+static pid_t find_keeper(const struct arguments *args)
 {
+	char text[REPORT_FILE_MAX] = "";
 	char mount[PATH_MAX];
 	struct err err;
-	char *end;
-	long pid;
+	pid_t keeper;
+	int rv;
 
-	if (args->operand == NULL) {
-		if (mount_find(args->mount, mount, &err) != 0 ||
-		    control_keeper(mount, out, &err) != 0) {
-			return output_error(&err);
-		}
-		return *out != 0 ? 0
-				 : output_fail(ERR_EXIT_MISMATCH,
-					       "the daemon of %s runs without "
-					       "--keep-mount; " RESTART,
-					       mount);
+	output_check(mount_find(args->mount, mount, &err), &err);
+	rv = control_text(mount, ".ctl/keeper", text, &err);
+	output_check(rv == -ENOENT ? 0 : rv,
+		     &err); /* Older releases lack it. */
+	keeper = (pid_t)strtol(text, NULL, 10);
+	if (keeper == 0) {
+		output_die(
+			ERR_EXIT_MISMATCH,
+			"the daemon of %s runs without --keep-mount; " RESTART,
+			mount);
 	}
-	pid = strtol(args->operand, &end, 10);
+	return keeper;
+}
+
+static pid_t parse_pid(const struct arguments *args)
+{
+	char *end;
+	const long pid = strtol(args->operand, &end, 10);
+
 	if (args->mount != NULL || *end != '\0' || pid <= 0 || pid > INT_MAX) {
-		return output_fail(ERR_EXIT_USAGE,
-				   "give either a process ID or --mount");
+		output_die(ERR_EXIT_USAGE,
+			   "give either a process ID or --mount");
 	}
-	*out = (pid_t)pid;
-	return 0;
+	return (pid_t)pid;
 }
 
 /* Returns true if the process `keeper` itself has got the request. */
@@ -64,7 +71,7 @@ static bool ask(int fd, pid_t keeper)
 	       peer.pid == keeper;
 }
 
-static int await_answer(int fd)
+static void await_answer(int fd)
 {
 	char answer[1 + ERR_TEXT_MAX] = "";
 	ssize_t n;
@@ -73,46 +80,41 @@ static int await_answer(int fd)
 		n = recv(fd, answer, sizeof(answer) - 1, 0);
 	} while (n < 0 && errno == EINTR);
 	if (n < 0 && errno == EAGAIN) {
-		return output_fail(ERR_EXIT_UNKNOWN,
-				   "the reload is not done after %d s",
-				   RELOAD_TIMEOUT_S);
+		output_die(ERR_EXIT_UNKNOWN,
+			   "the reload is not done after %d s",
+			   RELOAD_TIMEOUT_S);
 	}
 	if (n <= 0) {
-		return output_fail(ERR_EXIT_FAILURE, "the node has exited");
+		output_die(ERR_EXIT_FAILURE, "the node has exited");
 	}
 	if (answer[0] == 0) {
-		return 0;
+		return;
 	}
 	if (answer[1] == RELOAD_MARK_REPLACED) {
-		return output_fail(ERR_EXIT_FAILURE, "%s", answer + 2);
+		output_die(ERR_EXIT_FAILURE, "%s", answer + 2);
 	}
-	return output_fail((enum err_exit)answer[0], "%s: %s",
-			   answer[0] == ERR_EXIT_FAILURE ? "the reload failed"
-							 : "not reloaded",
-			   answer[1] != '\0' ? answer + 1
-					     : "the node has stopped");
+	output_die((enum err_exit)answer[0], "%s: %s",
+		   answer[0] == ERR_EXIT_FAILURE ? "the reload failed"
+						 : "not reloaded",
+		   answer[1] != '\0' ? answer + 1 : "the node has stopped");
 }
 
 int reload_run(const struct arguments *args)
 {
-	pid_t keeper = 0;
-	int status = find_keeper(args, &keeper);
-	int fd;
+	const pid_t keeper =
+		args->operand != NULL ? parse_pid(args) : find_keeper(args);
+	const int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
 
-	if (status != 0) {
-		return status;
-	}
-	fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
 	if (fd < 0) {
-		return output_fail(ERR_EXIT_FAILURE, "socket: %s",
-				   strerror(errno));
+		output_die(ERR_EXIT_FAILURE, "socket: %s", strerror(errno));
 	}
-	status = ask(fd, keeper) ? await_answer(fd)
-				 : output_fail(ERR_EXIT_MISMATCH,
-					       "process %ld is not a node with "
-					       "--keep-mount, or is in another "
-					       "container; " RESTART,
-					       (long)keeper);
-	(void)close(fd);
-	return status;
+	if (!ask(fd, keeper)) {
+		output_die(
+			ERR_EXIT_MISMATCH,
+			"process %ld is not a node with --keep-mount, or is in "
+			"another container; " RESTART,
+			(long)keeper);
+	}
+	await_answer(fd);
+	return 0;
 }

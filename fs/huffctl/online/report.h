@@ -116,6 +116,7 @@ struct report {
 	char accepted_token[REPORT_WORD_MAX];
 	char token_file[PATH_MAX];
 	struct report_locks locks; /* From control_add_locks(). */
+	json_t *json; /* From control_load(): the result of report_combine(). */
 
 	struct report_member members[REPORT_MEMBERS_MAX]; /* Sorted by name. */
 	unsigned members_n;

@@ -57,19 +57,13 @@ int status_show(const struct arguments *args)
 int status_list_members(const struct arguments *args)
 {
 	const struct page page = standard_output();
-	struct err err = {.text = ""};
-	struct report report;
-	json_t *json;
+	const struct report *report = control_load(args->mount);
 
-	if (control_report(args->mount, &report, &json, &err) != 0) {
-		return output_error(&err);
-	}
 	if (args->json) {
-		output_json(json_object_get(json, "members"));
+		output_json(json_object_get(report->json, "members"));
 	} else {
-		table_print_members(&page, &report);
+		table_print_members(&page, report);
 	}
-	json_decref(json);
 	return 0;
 }
 
@@ -78,9 +72,7 @@ int status_list_locks(const struct arguments *args)
 	struct err err = {.text = ""};
 	json_t *json;
 
-	if (control_locks(args->mount, &json, &err) != 0) {
-		return output_error(&err);
-	}
+	output_check(control_locks(args->mount, &json, &err), &err);
 	if (args->json) {
 		output_json(json);
 	} else {
@@ -106,9 +98,7 @@ int status_doctor(const struct arguments *args)
 	struct report report;
 	json_t *json;
 
-	if (control_report(args->mount, &report, NULL, &err) != 0) {
-		return output_error(&err);
-	}
+	output_check(control_report(args->mount, &report, NULL, &err), &err);
 	control_add_fingerprints(args->mount, &report);
 	control_add_locks(args->mount, &report);
 	(void)uname(&system); /* It fails only for an invalid pointer. */

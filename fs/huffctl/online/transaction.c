@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "fs/huffctl/commands.h"
@@ -22,43 +21,23 @@
 enum {
 	INPUT_MAX = 2 * COMMAND_DATA_MAX, /* The daemon accepts no more. */
 	CLAIM_BYTES = 256,                /* At most, in a document. */
-	/* Beyond --request-timeout, for a daemon with a blocked event loop. */
-	TXN_TIMEOUT_MS = 60 * 1000,
 };
 
-/* These helpers print their error, and return 0 or the exit status. */
-
-/* Reads standard input, and appends a NUL. Owns: the caller frees *data. */
-static int read_input(char **data, size_t *len)
+/* Returns standard input, with a NUL appended. */
+static const char *read_input(size_t *len)
 {
-	*data = check_calloc(1, INPUT_MAX + 1);
-	*len = fread(*data, 1, INPUT_MAX + 1, stdin);
+	static char data[INPUT_MAX + 1];
+
+	*len = fread(data, 1, sizeof(data), stdin);
 	if (ferror(stdin)) {
-		return output_fail(ERR_EXIT_FAILURE, "standard input: %s",
-				   strerror(errno));
+		output_die(ERR_EXIT_FAILURE, "standard input: %s",
+			   strerror(errno));
 	}
 	if (*len > INPUT_MAX) {
-		return output_fail(
-			ERR_EXIT_FAILURE,
-			"standard input is too large for a transaction");
+		output_die(ERR_EXIT_FAILURE,
+			   "standard input is too large for a transaction");
 	}
-	return 0;
-}
-
-static int apply(const char *mount, struct control_change change)
-{
-	struct err err = {.text = ""};
-	struct report report;
-
-	if (control_report(mount, &report, NULL, &err) != 0) {
-		return output_error(&err);
-	}
-	change.timeout_ms = MAX(report.request_timeout_ms, 0) + TXN_TIMEOUT_MS;
-	change.claims &= report.cluster_version >= CLUSTER_VERSION_GUARDS;
-	if (control_apply(mount, &change, &err) != 0) {
-		return output_error(&err);
-	}
-	return 0;
+	return data;
 }
 
 /* Any other document reaches the daemon as it is, and gets its own errors. */
@@ -75,42 +54,39 @@ static bool may_claim(const char *document)
 	return may;
 }
 
-static int commit(const char *mount, const char *document)
+static void commit(const char *mount, const char *document)
 {
-	return apply(mount, (struct control_change){
-				    .action = CONTROL_WRITE,
-				    .file = ".txn",
-				    .argument = document,
-				    .subject = ".txn",
-				    .claims = may_claim(document),
-			    });
+	const int64_t version = control_load(mount)->cluster_version;
+	const struct control_change change = {
+		.action = CONTROL_WRITE,
+		.file = ".txn",
+		.argument = document,
+		.subject = ".txn",
+		.claims = version >= CLUSTER_VERSION_GUARDS &&
+			  may_claim(document),
+	};
+
+	control_do(mount, &change);
 }
 
 int transaction_run(const struct arguments *args)
 {
-	char *document;
 	size_t len;
-	int status = read_input(&document, &len);
+	const char *document = read_input(&len);
 
-	if (status == 0 && parse_is_utf16(document, len)) {
-		status = output_fail(ERR_EXIT_FAILURE,
-				     "standard input is in UTF-16; save it as "
-				     "UTF-8");
+	if (parse_is_utf16(document, len)) {
+		output_die(ERR_EXIT_FAILURE,
+			   "standard input is in UTF-16; save it as UTF-8");
 	}
 	/* The daemon ignores white space, and would not see beyond a NUL. */
-	if (status == 0 &&
-	    (strspn(document, " \t\r\n") == len || strlen(document) != len)) {
-		status = output_fail(ERR_EXIT_FAILURE,
-				     "standard input is not a JSON document");
+	if (strspn(document, " \t\r\n") == len || strlen(document) != len) {
+		output_die(ERR_EXIT_FAILURE,
+			   "standard input is not a JSON document");
 	}
-	if (status == 0) {
-		status = commit(args->mount, document);
-	}
-	free(document);
-	return status;
+	commit(args->mount, document);
+	return 0;
 }
 
-/* Returns NULL if the path is not UTF-8. */
 static json_t *put_document(const struct arguments *args, const char *value,
 			    size_t len)
 {
@@ -123,7 +99,7 @@ static json_t *put_document(const struct arguments *args, const char *value,
 			json_sprintf("%04o", 0666 & ~mask), "ttl", args->ttl,
 			"ephemeral", args->ephemeral ? json_true() : NULL);
 	if (put == NULL) {
-		return NULL;
+		output_die(ERR_EXIT_USAGE, "PATH must be valid UTF-8");
 	}
 	if (args->if_rev < 0) {
 		return json_pack("{s:[o]}", "put", put);
@@ -133,63 +109,54 @@ static json_t *put_document(const struct arguments *args, const char *value,
 			 put);
 }
 
-static int put_value(const struct arguments *args, const char *value,
-		     size_t len)
+static void put_value(const struct arguments *args, const char *value,
+		      size_t len)
 {
 	json_t *json = put_document(args, value, len);
-	char *document;
-	int status;
+	char *document = json_dumps(json, JSON_COMPACT);
 
-	if (json == NULL) {
-		return output_fail(ERR_EXIT_USAGE, "PATH must be valid UTF-8");
-	}
-	document = json_dumps(json, JSON_COMPACT);
 	CHECK(document != NULL);
 	json_decref(json);
-	status = commit(args->mount, document);
+	commit(args->mount, document);
 	free(document);
-	return status;
 }
 
-static int put_by_rename(const struct arguments *args, const char *value,
-			 size_t len)
+static void put_by_rename(const struct arguments *args, const char *value,
+			  size_t len)
 {
 	struct replacement replacement;
 
 	if (reserved_in_root(args->path, strcspn(args->path, "/"))) {
-		return output_fail(ERR_EXIT_FAILURE,
-				   "not applied: \"%s\": this name is reserved "
-				   "for control files",
-				   args->path);
+		output_die(ERR_EXIT_FAILURE,
+			   "not applied: \"%s\": this name is reserved "
+			   "for control files",
+			   args->path);
 	}
 	replacement_init(&replacement, args, value, len);
-	return apply(args->mount, (struct control_change){
-					  .action = CONTROL_CALL,
-					  .file = args->path,
-					  .subject = replacement.temporary,
-					  .call = replacement_run,
-					  .ctx = &replacement,
-				  });
+	control_do(args->mount, &(struct control_change){
+					.action = CONTROL_CALL,
+					.file = args->path,
+					.subject = replacement.temporary,
+					.call = replacement_run,
+					.ctx = &replacement,
+				});
 }
 
 int transaction_put(const struct arguments *args)
 {
-	char *value;
+	const char *value;
 	size_t len;
-	int status;
 
 	if (args->operand[strlen(args->operand) - 1] == '/' ||
 	    strcmp(args->path, ".") == 0) {
-		return output_fail(ERR_EXIT_USAGE, "%s names a directory",
-				   args->operand);
+		output_die(ERR_EXIT_USAGE, "%s names a directory",
+			   args->operand);
 	}
-	status = read_input(&value, &len);
-	if (status == 0) {
-		status = args->if_rev < 0 &&
-					 control_is_denied(args->mount, ".txn")
-				 ? put_by_rename(args, value, len)
-				 : put_value(args, value, len);
+	value = read_input(&len);
+	if (args->if_rev < 0 && control_is_denied(args->mount, ".txn")) {
+		put_by_rename(args, value, len);
+	} else {
+		put_value(args, value, len);
 	}
-	free(value);
-	return status;
+	return 0;
 }

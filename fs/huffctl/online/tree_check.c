@@ -71,29 +71,24 @@ static bool parse(const char *text, struct answers *out)
 	return out->n > 0 && *text == '\0';
 }
 
-/* These two return 0, or print their error and return the exit status. */
-
-static int start(const char *mount, const struct report *report)
+static void start(const char *mount)
 {
 	const struct control_change change = {
 		.action = CONTROL_WRITE,
 		.file = CHECK_FILE,
 		.argument = "start",
 		.subject = "check",
-		.timeout_ms = MAX(report->request_timeout_ms, 0) + STALL_MS,
 	};
-	struct err err = {.text = ""};
 
 	if (control_is_denied(mount, CHECK_FILE)) {
-		return output_fail(ERR_EXIT_DENIED,
-				   "only root and the daemon's user can check "
-				   "the cluster");
+		output_die(ERR_EXIT_DENIED,
+			   "only root and the daemon's user can check "
+			   "the cluster");
 	}
-	return control_apply(mount, &change, &err) == 0 ? 0
-							: output_error(&err);
+	control_do(mount, &change);
 }
 
-static int await_answers(const char *mount, struct answers *out)
+static void await_answers(const char *mount, struct answers *out)
 {
 	const uint64_t end_ms = clock_ms() + TOTAL_MS;
 	char previous[REPORT_FILE_MAX] = "";
@@ -101,11 +96,12 @@ static int await_answers(const char *mount, struct answers *out)
 	struct err err = {.text = ""};
 	uint64_t changed_ms = 0;
 
-	while (control_text(mount, CHECK_FILE, text, &err) == 0) {
+	for (;;) {
+		output_check(control_text(mount, CHECK_FILE, text, &err), &err);
 		if (!parse(text, out)) {
-			return output_fail(ERR_EXIT_UNAVAILABLE,
-					   "this node has lost the check; see "
-					   "huffctl status, and try again");
+			output_die(ERR_EXIT_UNAVAILABLE,
+				   "this node has lost the check; see "
+				   "huffctl status, and try again");
 		}
 		if (strcmp(text, previous) != 0) {
 			memcpy(previous, text, strlen(text) + 1);
@@ -113,11 +109,10 @@ static int await_answers(const char *mount, struct answers *out)
 		}
 		if (count(out, "waiting") + count(out, "hashing") == 0 ||
 		    clock_ms() >= MIN(changed_ms + STALL_MS, end_ms)) {
-			return 0;
+			return;
 		}
 		(void)usleep(POLL_US);
 	}
-	return output_error(&err);
 }
 
 /* ---- Comparing --------------------------------------------------------- */
@@ -266,21 +261,11 @@ static int judge(const struct answers *all)
 
 int tree_check_run(const struct arguments *args)
 {
+	const struct report *report = control_load(args->mount);
 	struct answers answers = {.n = 0};
-	struct err err = {.text = ""};
-	struct report report;
-	int status;
 
-	if (control_report(args->mount, &report, NULL, &err) != 0) {
-		return output_error(&err);
-	}
-	status = start(args->mount, &report);
-	if (status == 0) {
-		status = await_answers(args->mount, &answers);
-	}
-	if (status != 0) {
-		return status;
-	}
-	sort_by_label(&answers, &report);
+	start(args->mount);
+	await_answers(args->mount, &answers);
+	sort_by_label(&answers, report);
 	return judge(&answers);
 }

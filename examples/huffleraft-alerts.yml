@@ -68,7 +68,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: More than 85 % of the quota of bytes or inodes is used.
-          remedy: Remove files, or raise --quota-bytes or --max-inodes on all members.
+          remedy: Remove files, or raise quota-bytes or max-inodes with "huffctl config set".
 
       - alert: HuffleraftCertificateExpires
         expr: huffleraft_peer_cert_expiry_seconds - time() < 14 * 86400

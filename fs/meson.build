@@ -202,6 +202,7 @@ huffctl = executable(
   'huffctl/offline/tar.c',
   'huffctl/online/backup_jobs.c',
   'huffctl/online/child.c',
+  'huffctl/online/config.c',
   'huffctl/online/control.c',
   'huffctl/online/get.c',
   'huffctl/online/member.c',

@@ -139,14 +139,15 @@ static bool explain_space(const struct search *s)
 			   "not applied: --max-inodes would be exceeded, with "
 			   "%" PRIu64 " of %" PRIu64
 			   " in use; remove files, or "
-			   "raise it on all nodes",
+			   "raise it with huffctl config set max-inodes N",
 			   quota->inodes, quota->inodes_max);
 	}
 	if (quota->bytes_max != 0) {
 		return say(s,
 			   "not applied: --quota-bytes would be exceeded, with "
 			   "%" PRIu64 " of %" PRIu64 " bytes in use; remove "
-			   "files, or raise it on all nodes",
+			   "files, or raise it with huffctl config set "
+			   "quota-bytes SIZE",
 			   quota->bytes, quota->bytes_max);
 	}
 	return say(s, "not applied: another member's disk is full; see huffctl "

@@ -154,13 +154,15 @@ static void examine_quota(struct health *h, const struct node_quota *q)
 		problem_set(add(h), PROBLEM_QUOTA,
 			    "%" PRIu64 " of %" PRIu64 " bytes are used",
 			    q->bytes, q->bytes_max);
-		advise(h, "remove files or raise --quota-bytes");
+		advise(h, "remove files, or raise the limit with "
+			  "huffctl config set quota-bytes SIZE");
 	}
 	if (q->inodes_exhausted) {
 		problem_set(add(h), PROBLEM_QUOTA,
 			    "%" PRIu64 " of %" PRIu64 " inodes are used",
 			    q->inodes, q->inodes_max);
-		advise(h, "remove files or raise --max-inodes");
+		advise(h, "remove files, or raise the limit with "
+			  "huffctl config set max-inodes N");
 	}
 }
 

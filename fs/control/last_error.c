@@ -172,7 +172,8 @@ static const struct {
 	{-ENAMETOOLONG, VERB_MKDIR, TOO_DEEP},
 	{-ENAMETOOLONG, VERB_RENAME, TOO_DEEP},
 	{-EFBIG, ANY_VERB,
-	 "not applied: the file would be larger than --max-value-bytes"},
+	 "not applied: the file would be larger than --max-value-bytes; "
+	 "raise it with huffctl config set"},
 	{-ESTALE, ANY_VERB,
 	 "this node was disconnected for longer than --session-timeout and has "
 	 "lost its locks and its removed files; open the file again"},

@@ -227,7 +227,8 @@ static const char *refusal_text(const struct transaction_step *step, int code)
 	case -EINVAL:
 		return "another put writes the same file through a hard link";
 	case -EFBIG:
-		return "the file would be larger than --max-value-bytes";
+		return "the file would be larger than --max-value-bytes; "
+		       "raise it with huffctl config set";
 	case -EMLINK:
 		return "a file with several links cannot expire";
 	case -EDQUOT:

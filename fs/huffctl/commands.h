@@ -50,6 +50,9 @@ int join_run(const struct arguments *args);
 int invite_run(const struct arguments *args);
 
 /* For a running node, in online/. The first word of a name is its file. */
+int config_show(const struct arguments *args);
+int config_set(const struct arguments *args);
+int config_unset(const struct arguments *args);
 int get_run(const struct arguments *args);
 int member_add(const struct arguments *args);
 int member_remove(const struct arguments *args);

@@ -50,8 +50,9 @@
 #define OPTION_PATCH     (1ULL << 22)
 #define OPTION_TO        (1ULL << 23)
 #define OPTION_BEFORE    (1ULL << 24)
-#define OPTION_CLUSTER   (1ULL << 25) /* Selects one of two commands of a name. \
-				       */
+#define OPTION_CLUSTER                                                         \
+	(1ULL << 25) /* Selects one of two commands of a name.                 \
+		      */
 #define OPTION_FORCE   (1ULL << 26)
 #define OPTION_PARTIAL (1ULL << 27)
 #define OPTION_TOUCH   (1ULL << 28)
@@ -249,6 +250,24 @@ static const struct subcommand {
 	 "node's first process, and takes the place of the mount.\n"
 	 "\n"
 	 "  # huffctl reload\n"},
+	{"config", NULL, OPTION_MOUNT | OPTION_JSON, config_show,
+	 "show the cluster's settings",
+	 "Shows the value of each setting, and whether it is stored in the cluster,\n"
+	 "a member's option or the default. See also config set and config unset.\n"
+	 "\n"
+	 "  $ huffctl config\n"},
+	{"config set", "NAME VALUE", OPTION_MOUNT | OPTION_YES, config_set,
+	 "store a setting for all members",
+	 "Stores quota-bytes, max-inodes, max-value-bytes, history-retention,\n"
+	 "history-bytes or session-timeout. The value overrides each member's option\n"
+	 "at once. Asks before history is lost. For root and the daemon's user.\n"
+	 "\n"
+	 "  $ huffctl config set quota-bytes 20G\n"},
+	{"config unset", "NAME", OPTION_MOUNT | OPTION_YES, config_unset,
+	 "return to the members' own options",
+	 "Removes a stored setting. Asks first if it is one of the history.\n"
+	 "\n"
+	 "  $ huffctl config unset quota-bytes\n"},
 	{"upgrade finish", NULL, OPTION_MOUNT, member_finish_upgrade,
 	 "raise the cluster version, irreversibly",
 	 "Raises the cluster version to the newest one. All members must be\n"

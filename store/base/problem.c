@@ -52,8 +52,9 @@ static const struct {
 	[PROBLEM_NO_SESSION] = {"no-session", PROBLEM_UNREADY, WAIT},
 	/* All nodes report these two, and still serve reads and removals. */
 	[PROBLEM_CLUSTER_FULL] = {"cluster-full", PROBLEM_REPORTED, SPACE},
-	[PROBLEM_QUOTA] = {"quota", PROBLEM_REPORTED,
-			   "remove files, or raise the limit on all nodes"},
+	[PROBLEM_QUOTA] =
+		{"quota", PROBLEM_REPORTED,
+		 "remove files, or raise the limit with huffctl config set"},
 	[PROBLEM_DISK_FULL] = {"disk-full", PROBLEM_UNREADY, SPACE},
 	[PROBLEM_SLOW_DISK] = {"slow-disk", PROBLEM_UNREADY, DISKS},
 	[PROBLEM_BLOCKED] = {"blocked", PROBLEM_UNREADY, DISKS},
@@ -72,17 +73,20 @@ static const struct {
 		 "and servers whose CA is in --trusted-ca-file"},
 	[PROBLEM_HISTORY_FULL] =
 		{"history-full", PROBLEM_REPORTED,
-		 "remove a named point with rmdir, or raise --history-bytes"},
+		 "remove a named point with rmdir, or raise history-bytes "
+		 "with huffctl config set"},
 };
 
 const struct problem_loss problem_losses[PROBLEM_LOSSES] = {
 	[HISTORY_LOSS_NONE] = {"none", "", ""},
 	[HISTORY_LOSS_BUSY] =
 		{"busy", "old contents of busy files filled the history",
-		 "Other files lost nothing. To keep more, raise --history-bytes."},
+		 "Other files lost nothing. To keep more, raise history-bytes "
+		 "with huffctl config set."},
 	[HISTORY_LOSS_SIZE] =
 		{"size", "the history reached its size limit",
-		 "Raise --history-bytes, remove named points, or lower --history-retention."},
+		 "Remove named points, or use huffctl config set to raise "
+		 "history-bytes or lower history-retention."},
 	[HISTORY_LOSS_DISK] =
 		{"disk", "the disk is nearly full",
 		 "Free disk space. Another member may keep more."},

@@ -54,6 +54,7 @@ quick_tests = {
   'admin/huffctl_put_user': [],
   'admin/huffctl_watch': [],
   'admin/completion': [],
+  'admin/config': [],
   'admin/import': [],
   'faults/import_kills': [],
   'admin/import_safety': [],
@@ -265,6 +266,7 @@ long_tests = {
     'xattr_cost_three': ['posix/xattr_cost', ['3'], 180, 'timed'],
   },
   'upgrades': {
+    'config_released': ['admin/config_released', [], 1200],
     'reload_machine_released': ['admin/reload_machine', ['0d4301d'], 1200],
     'reload_released': ['admin/reload_checks', ['released', '1e72871'], 1200],
     'reload_upgrade': ['admin/reload_rolling', ['2', '0d4301d'], 1200, 'timed'],

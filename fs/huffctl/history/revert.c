@@ -92,7 +92,7 @@ static void apply(struct reverter *r)
 {
 	const char *mount = r->request.args->mount;
 	struct err err;
-	const int64_t before = advice_revision(mount, &err);
+	const int64_t before = control_catch_up(mount, &err);
 	bool has_changed = false;
 	int rv;
 

@@ -78,16 +78,6 @@ void advice_warn(const struct plan_request *request, const struct plan *plan)
 	}
 }
 
-static int64_t read_revision(struct mount_call *call)
-{
-	return control_revision(call->mount);
-}
-
-int64_t advice_revision(const char *mount, struct err *err)
-{
-	return control_read(mount, ".revision", read_revision, NULL, err);
-}
-
 static int64_t find_tree(struct mount_call *call)
 {
 	return control_open(call->mount, call->file,

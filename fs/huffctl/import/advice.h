@@ -6,9 +6,6 @@
 /* Prints the warnings about a plan, before it is applied. */
 void advice_warn(const struct plan_request *request, const struct plan *plan);
 
-/* Returns the current revision, or a negative errno. */
-int64_t advice_revision(const char *mount, struct err *err);
-
 /*
  * Prints how to return to the revision `before`, if that will work. Call it
  * after a plan without `no_undo` has been applied, or a part of it.

@@ -12,18 +12,14 @@
 
 /* ---- The cluster's limits --------------------------------------------- */
 
-/* The limits in an entry are the leader's. */
-static uint64_t limit_of(const struct report *report, const char *key)
+/* The leader's settings include those that the cluster stores. */
+static uint64_t limit_of(const struct report *report, enum setting which)
 {
 	const struct report_member *leader = report_leader(report);
 
-	for (size_t i = 0; leader != NULL && i < REPORT_SETTINGS; i++) {
-		if (strcmp(report_settings[i].key, key) == 0 &&
-		    leader->settings[i] > 0) {
-			return (uint64_t)leader->settings[i];
-		}
-	}
-	return UINT64_MAX;
+	return leader != NULL && leader->settings[which] > 0
+		       ? (uint64_t)leader->settings[which]
+		       : UINT64_MAX;
 }
 
 int checks_read_limits(struct planner *p)
@@ -36,9 +32,9 @@ int checks_read_limits(struct planner *p)
 		return rv;
 	}
 	p->limits = (struct limits){
-		.file_bytes = limit_of(report, "max_value_bytes"),
-		.bytes = limit_of(report, "quota_bytes"),
-		.inodes = limit_of(report, "max_inodes"),
+		.file_bytes = limit_of(report, SETTING_MAX_VALUE_BYTES),
+		.bytes = limit_of(report, SETTING_QUOTA_BYTES),
+		.inodes = limit_of(report, SETTING_MAX_INODES),
 	};
 	p->plan.cluster_version = (unsigned)MAX(report->cluster_version, 0);
 	return 0;

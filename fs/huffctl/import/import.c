@@ -65,7 +65,7 @@ static int use_plan(struct importer *im, struct plan *plan, struct err *err)
 	im->destroys |= plan->totals.destroys;
 	im->is_irreversible |= is_irreversible;
 	if (im->before == 0 && !is_irreversible) {
-		im->before = advice_revision(args->mount, err);
+		im->before = control_catch_up(args->mount, err);
 	}
 	return im->before < 0
 		       ? (int)im->before

@@ -460,7 +460,8 @@ static int add_contents(struct order *o, struct plan_edit *edit,
 	if (S_ISREG(file->attr.mode) &&
 	    file->value.len > MAX(p->limits.file_bytes, old_size)) {
 		return source_fail(&p->source, name->path,
-				   "the file is larger than --max-value-bytes");
+				   "the file is larger than --max-value-bytes; "
+				   "raise it with huffctl config set");
 	}
 	/* What is still unread is large, which rules out one transaction. */
 	rv = o->strategy == ALL_AT_ONCE
@@ -743,7 +744,7 @@ static int refuse(const struct order *o)
 
 	err_set(&p->err, ERR_EXIT_FAILURE,
 		"not applied: the tree would reach %" PRIu64 " %s is %" PRIu64
-		"; remove files or raise it",
+		"; remove files or raise it with huffctl config set",
 		is_quota ? o->peak.bytes : o->peak.inodes,
 		is_quota ? "bytes, and --quota-bytes"
 			 : "files, and --max-inodes",

@@ -134,7 +134,8 @@ int source_add(struct source *source, const char *path,
 	if (source->files_n > source->files_max) {
 		err_set(source->err, ERR_EXIT_FAILURE,
 			"the source has more than %" PRIu64
-			" files, which exceeds --max-inodes",
+			" files, which exceeds --max-inodes; "
+			"raise it with huffctl config set",
 			source->files_max);
 		return -ENOSPC;
 	}

@@ -236,6 +236,16 @@ static int64_t open_to_write(struct mount_call *call)
 	return control_open(call->mount, call->file, O_WRONLY);
 }
 
+static int64_t read_revision(struct mount_call *call)
+{
+	return control_revision(call->mount);
+}
+
+int64_t control_catch_up(const char *mount, struct err *err)
+{
+	return control_read(mount, ".revision", read_revision, NULL, err);
+}
+
 bool control_is_denied(const char *mount, const char *file)
 {
 	return result_of((struct mount_call){.mount = mount,

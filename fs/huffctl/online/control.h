@@ -46,6 +46,9 @@ int64_t control_read(const char *mount, const char *file,
 		     int64_t (*run)(struct mount_call *call), const void *ctx,
 		     struct err *err);
 
+/* Waits until the node is current, and returns the revision likewise. */
+int64_t control_catch_up(const char *mount, struct err *err);
+
 /* Returns true if this user may not write the control file. */
 bool control_is_denied(const char *mount, const char *file);
 

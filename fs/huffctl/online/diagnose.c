@@ -332,7 +332,7 @@ static void examine_limit(struct diagnosis *d, const char *option, int64_t used,
 {
 	if (used >= 0 && limit > 0) {
 		put(d, warn_if(used * 100 / limit >= QUOTA_PERCENT_MAX),
-		    "Remove files, or raise the limit on all nodes.",
+		    "Remove files, or raise the limit with huffctl config set.",
 		    "%" PRId64 "%% of %s is used", used * 100 / limit, option);
 	}
 }
@@ -430,8 +430,10 @@ static void compare_settings(struct diagnosis *d,
 		if (self->settings[i] >= 0 && other->settings[i] >= 0 &&
 		    self->settings[i] != other->settings[i]) {
 			put(d, FINDING_WARNING,
-			    "Give all members the same value, and restart them "
-			    "one at a time.",
+			    i != REPORT_ELECTION_TIMEOUT
+				    ? "Store one value with huffctl config set."
+				    : "Give all members the same value, and restart them "
+				      "one at a time.",
 			    "%s is %" PRId64 "%s on %s, but %" PRId64
 			    "%s on this node",
 			    s->option, other->settings[i], s->unit,

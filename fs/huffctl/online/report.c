@@ -18,13 +18,13 @@
 #define GET_TEXT(json, key, field) get_text(json, key, field, sizeof(field))
 
 const struct report_setting report_settings[REPORT_SETTINGS] = {
-	{"election_timeout_ms", "--election-timeout", "ms"},
-	{"max_value_bytes", "--max-value-bytes", ""},
 	{"quota_bytes", "--quota-bytes", ""},
 	{"max_inodes", "--max-inodes", ""},
-	[REPORT_HISTORY_RETENTION] = {"history_retention_ms",
-				      "--history-retention", "ms"},
-	[REPORT_HISTORY_BYTES] = {"history_bytes", "--history-bytes", ""},
+	{"max_value_bytes", "--max-value-bytes", ""},
+	{"history_retention_ms", "--history-retention", "ms"},
+	{"history_bytes", "--history-bytes", ""},
+	{"session_timeout_ms", "--session-timeout", "ms"},
+	{"election_timeout_ms", "--election-timeout", "ms"},
 };
 
 static json_t *split_lines(const char *text)
@@ -141,7 +141,7 @@ static void parse_history(const json_t *json, struct report_history *out)
 /* Release 0.5.0 reports its default of 256 MiB as if it were chosen. */
 static bool has_default_history_bytes(const struct report_member *m)
 {
-	const int64_t bytes = m->settings[REPORT_HISTORY_BYTES];
+	const int64_t bytes = m->settings[SETTING_HISTORY_BYTES];
 
 	return bytes == 0 || (bytes == 256 << 20 &&
 			      m->newest_version <= CLUSTER_VERSION_HISTORY);
@@ -174,11 +174,11 @@ static void parse_member(const json_t *json, struct report *report)
 					      report_settings[i].key);
 	}
 	if (has_default_history_bytes(out)) {
-		out->settings[REPORT_HISTORY_BYTES] = REPORT_UNKNOWN;
+		out->settings[SETTING_HISTORY_BYTES] = REPORT_UNKNOWN;
 	}
 	if (out->is_self) {
 		report->history.is_off =
-			out->settings[REPORT_HISTORY_RETENTION] == 0;
+			out->settings[SETTING_HISTORY_RETENTION] == 0;
 		/* In 0.1.0, .members has no versions. */
 		memcpy(out->version, report->version, sizeof(out->version));
 	}
@@ -237,6 +237,11 @@ void report_parse(const json_t *json, struct report *out)
 	memset(out, 0, sizeof(*out));
 	parse_status(status, out);
 	parse_history(status, &out->history);
+	for (size_t i = 0; i < SETTING_COUNT; i++) {
+		out->is_stored[i] =
+			get_number(json_object_get(status, "stored_settings"),
+				   report_settings[i].key) >= 0;
+	}
 	for (size_t i = 0; i < json_array_size(members); i++) {
 		parse_member(json_array_get(members, i), out);
 	}

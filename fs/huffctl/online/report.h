@@ -12,6 +12,8 @@
 
 #include <jansson.h>
 
+#include "store/format/settings.h"
+
 enum {
 	REPORT_FILE_MAX = 64 * 1024, /* Bytes, including the NUL. */
 	REPORT_MEMBERS_MAX = 64,
@@ -22,8 +24,9 @@ enum {
 	REPORT_UNKNOWN = -1,
 };
 
-/* The settings that must be equal on all members. */
-enum { REPORT_HISTORY_RETENTION = 4, REPORT_HISTORY_BYTES, REPORT_SETTINGS };
+/* The settings that must be equal on all members: enum setting, and one more.
+ */
+enum { REPORT_ELECTION_TIMEOUT = SETTING_COUNT, REPORT_SETTINGS };
 extern const struct report_setting {
 	const char *key; /* In .members. */
 	const char *option;
@@ -108,6 +111,7 @@ struct report {
 	int64_t quota_bytes;
 	int64_t used_inodes;
 	int64_t max_inodes;
+	bool is_stored[SETTING_COUNT];
 	int64_t cert_expiry_s;
 	int64_t ca_expiry_s;
 	struct report_history history;

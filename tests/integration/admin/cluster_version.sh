@@ -59,6 +59,10 @@ fi
 
 check "the tree is the released one" has_listed_tree "$WORK/m2"
 check_events_refused 2
+if ! release_has 6; then
+	check "a setting is refused" exits_with 5 "huffctl upgrade finish" \
+		limit "$HUFFCTL" config set max-inodes 1K --mount "$WORK/m2"
+fi
 if ! release_has 5; then
 	check "an import is refused" exits_with 5 "cluster version" \
 		limit "$HUFFCTL" import "$COMPAT" "$WORK/m2/imported"

@@ -108,7 +108,7 @@ done
 check "too large: truncate fails" \
 	fails_with "File too large" limit truncate -s 1001 "$MNT/key"
 check "too large: .error says why" \
-	error_matches 'Z set attributes of /key: not applied: the file would be larger than --max-value-bytes'
+	error_matches 'Z set attributes of /key: not applied: the file would be larger than --max-value-bytes; raise it with huffctl config set'
 chmod 711 "$WORK"
 check "another user's .error is empty" \
 	is "" limit setpriv --reuid 65534 --clear-groups cat "$MNT/.error"

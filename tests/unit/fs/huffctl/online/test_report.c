@@ -496,7 +496,7 @@ TEST(the_status_says_how_far_undo_reaches)
 static enum finding_level compare_history_bytes(const char *n3_fields)
 {
 	parse_changed("{}", n3_fields, "ok\n");
-	report.members[0].settings[REPORT_HISTORY_BYTES] = 65536;
+	report.members[0].settings[SETTING_HISTORY_BYTES] = 65536;
 	return run_doctor("6.16.0");
 }
 

@@ -1,0 +1,47 @@
+#!/bin/sh
+#
+# Tests huffctl config in a cluster that has a member of release 0.5.0.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/release_lib.sh
+. "$(dirname "$0")/../lib/release_lib.sh"
+
+need_fuse
+select_release 0d4301d
+
+# ctl I ARGUMENT...
+ctl() {
+	mount=$WORK/m$1
+	shift
+	limit "$HUFFCTL" "$@" --mount "$mount"
+}
+
+check "the release is built" build_release
+HUFFLERAFT=$OLD
+check "a node of the release starts" start_cluster 1 --quota-bytes 20G
+HUFFLERAFT=$NEW
+check "a new node joins" join_node 2
+for i in 1 2; do
+	check "n$i shows the leader's option" poll exits_with 0 20GiB ctl "$i" config
+	check "and refuses a setting" exits_with 5 "huffctl upgrade finish" \
+		ctl "$i" config set quota-bytes 30G
+done
+check "the control file refuses it too" fails_with "not supported" \
+	in_shell bash 'echo quota_bytes 1 >"$1/.ctl/config"' "$WORK/m2"
+check "with the reason" explains 2 "need cluster version 6"
+check "both have the same hash" ctl 2 check --cluster
+check "the new node saves a backup" ctl 2 snapshot save "$WORK/backup"
+check "which the release reads" \
+	limit "$RELEASES/$RELEASE/build/cluster/huffctl" snapshot verify "$WORK/backup"
+check "the old node stops" stop_node_of 1
+launch_node 1 --quota-bytes 20G
+check "and is upgraded" all_connected 1 2
+check "the upgrade is finished" poll ctl 1 upgrade finish
+check "the setting is stored" ctl 2 config set quota-bytes 30G
+check "and overrides the option" exits_with 0 30GiB ctl 1 config
+check "all stop" stop_cluster
+
+finish

@@ -102,6 +102,19 @@ static int collect(struct node *node, bool with_paths, struct lock_list *list)
 	return rv;
 }
 
+/* Returns the member's name, or its address if another has the same name. */
+static const char *label_of(const struct lock_list *list,
+			    const struct node_member *member)
+{
+	for (unsigned i = 0; i < list->members_n; i++) {
+		if (&list->members[i] != member &&
+		    strcmp(list->members[i].name, member->name) == 0) {
+			return member->address;
+		}
+	}
+	return member->name;
+}
+
 /* Names the session's node, by its ID if it has never been connected. */
 static json_t *node_json(const struct lock_list *list, uint64_t session)
 {
@@ -116,7 +129,7 @@ static json_t *node_json(const struct lock_list *list, uint64_t session)
 		const struct node_member *member = &list->members[i];
 
 		if (member->id == id && member->name[0] != '\0') {
-			return json_string(member->name);
+			return json_string(label_of(list, member));
 		}
 	}
 	/* The session may have ended since the locks were read. */

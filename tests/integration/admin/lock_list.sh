@@ -133,7 +133,11 @@ fi
 check "the first node stops" stop_node_of 1
 check "the second has no quorum" poll metric_is 2 server_has_leader "== 0"
 check "it still shows the locks" shows "$M2" "len(locks) == 2"
-check "it is killed" kill_node_of 2
+launch_node 1 --session-timeout 600s --name n2
+check "of two nodes with one name, the address is shown" \
+	poll shows "$M2" "locks[0]['node'] == '$(address_of 2)'"
+check "the first stops again" stop_node_of 1
+check "the second is killed" kill_node_of 2
 launch_node 1 --session-timeout 600s
 check "a restarted node counts the stored locks" poll metric_is 1 locks_held "== 2"
 check "it stops" stop_node_of 1

@@ -1,6 +1,7 @@
 #!/bin/sh
 #
-# Tests huffctl config in a cluster that has a member of release 0.5.0.
+# Tests huffctl config in a cluster that has a member of release 0.5.0, and after
+# its upgrade and a reload.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -20,10 +21,12 @@ ctl() {
 }
 
 check "the release is built" build_release
+check "with its huffctl" flock "$RELEASES/$RELEASE.lock" \
+	ninja -C "$RELEASES/$RELEASE/build" cluster/huffctl
 HUFFLERAFT=$OLD
 check "a node of the release starts" start_cluster 1 --quota-bytes 20G
 HUFFLERAFT=$NEW
-check "a new node joins" join_node 2
+check "a new node joins" join_node 2 --keep-mount --history-retention 0 --read-mode lease -o cache=1
 for i in 1 2; do
 	check "n$i shows the leader's option" poll exits_with 0 20GiB ctl "$i" config
 	check "and refuses a setting" exits_with 5 "huffctl upgrade finish" \
@@ -42,6 +45,15 @@ check "and is upgraded" all_connected 1 2
 check "the upgrade is finished" poll ctl 1 upgrade finish
 check "the setting is stored" ctl 2 config set quota-bytes 30G
 check "and overrides the option" exits_with 0 30GiB ctl 1 config
+
+check "a retention is stored" ctl 1 config set history-retention 30d
+in_shell sh 'echo old >"$1/key"' "$WORK/m1"
+PAST=$WORK/m2/.rev/$(limit cat "$WORK/m1/.revision")/key
+in_shell sh 'echo new >"$1/key"' "$WORK/m1"
+check "the node without a history of its own reloads" ctl 2 reload
+check "and keeps the past" holds "$PAST" old
+check "the retention is lowered" ctl 1 config set history-retention 1s --yes
+check "and the reloaded node prunes" poll not holds "$PAST" old
 check "all stop" stop_cluster
 
 finish

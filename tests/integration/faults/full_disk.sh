@@ -78,6 +78,7 @@ check "it starts again" start_node
 check "another file takes the rest" poll leave_little
 check "a write still fails with ENOSPC" fails_with "No space left on device" \
 	in_shell bash 'echo v1 >"$1"' "$MNT/key"
+check "a setting can be stored" limit "$HUFFCTL" config set max-inodes 2M --mount "$MNT"
 check "rm works" remove_files
 check "the value is unchanged" holds "$MNT/key" v1
 check "writing works again, by itself" \

@@ -24,6 +24,7 @@
 
 #include "store/base/check.h"
 #include "store/db/db.h"
+#include "store/format/record.h"
 #include "tests/lib/fakes/db_file.h"
 #include "tests/lib/fakes/db_map.h"
 
@@ -710,8 +711,11 @@ int db_write(struct db *db, const struct db_batch *batch, struct err *err)
 	for (i = 0; i < batch->n; i++) {
 		const struct change *c = &batch->changes[i];
 
-		written += XXH3_64bits_withSeed(c->bytes, c->key_len + c->len,
-						c->key_len + c->kind);
+		if (c->key_len == 0 || c->bytes[0] != FAMILY_HISTORY) {
+			written += XXH3_64bits_withSeed(c->bytes,
+							c->key_len + c->len,
+							c->key_len + c->kind);
+		}
 		if (c->kind == CHANGE_PUT) {
 			put(db, c->bytes, c->key_len, c->bytes + c->key_len,
 			    c->len);

@@ -5,5 +5,8 @@
 
 #include <stdint.h>
 
-/* Returns an order-independent hash of the last written batch. */
+/*
+ * Returns an order-independent hash of the last written batch, without the
+ * history, which is not replicated.
+ */
 uint64_t db_map_written(void);

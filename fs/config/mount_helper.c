@@ -37,19 +37,18 @@ static int read_option(struct mount_helper *helper, int letter, struct err *err)
 		return 0;
 	case 'o':
 		if (helper->options_n == MOUNT_HELPER_OPTIONS_MAX) {
-			err_set(err, ERR_EXIT_USAGE,
+			return FAIL_WITH(
+				-EINVAL, err, ERR_EXIT_USAGE,
 				"too many -o options; join them with commas");
-			return -EINVAL;
 		}
 		helper->options[helper->options_n++] = optarg;
 		return 0;
 	case ':':
-		err_set(err, ERR_EXIT_USAGE, "-%c: the value is missing",
-			optopt);
-		return -EINVAL;
+		return FAIL_WITH(-EINVAL, err, ERR_EXIT_USAGE,
+				 "-%c: the value is missing", optopt);
 	default:
-		err_set(err, ERR_EXIT_USAGE, "unknown option '-%c'", optopt);
-		return -EINVAL;
+		return FAIL_WITH(-EINVAL, err, ERR_EXIT_USAGE,
+				 "unknown option '-%c'", optopt);
 	}
 }
 
@@ -67,18 +66,17 @@ int mount_helper_parse(struct mount_helper *out, int argc, char **argv,
 		}
 	}
 	if (argc - optind != 2) {
-		err_set(err, ERR_EXIT_USAGE,
+		return FAIL_WITH(
+			-EINVAL, err, ERR_EXIT_USAGE,
 			"expected exactly two arguments, SOURCE and DIR");
-		return -EINVAL;
 	}
 	helper.source = argv[optind];
 	helper.directory = argv[optind + 1];
 	if (helper.source[0] == '\0' ||
 	    strlen(helper.source) >= MOUNT_HELPER_SOURCE_MAX) {
-		err_set(err, ERR_EXIT_USAGE,
-			"SOURCE must be 1 to %d bytes long",
-			MOUNT_HELPER_SOURCE_MAX - 1);
-		return -EINVAL;
+		return FAIL_WITH(-EINVAL, err, ERR_EXIT_USAGE,
+				 "SOURCE must be 1 to %d bytes long",
+				 MOUNT_HELPER_SOURCE_MAX - 1);
 	}
 	*out = helper;
 	return 0;

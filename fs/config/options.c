@@ -70,8 +70,7 @@ fail(struct parser *p, const char *format, ...)
 	va_start(args, format);
 	(void)vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
-	err_set(p->err, ERR_EXIT_USAGE, "%s", text);
-	return -EINVAL;
+	return FAIL_WITH(-EINVAL, p->err, ERR_EXIT_USAGE, "%s", text);
 }
 
 /* Adds a suggestion to the error about an unknown name. Returns -EINVAL. */

@@ -70,10 +70,10 @@ int reload_attach(struct keeper_link *link, bool *is_check, struct err *err)
 	if (keeper_link_map(link, (int)strtol(number, NULL, 10)) != 0 ||
 	    link->page->version != KEEPER_VERSION) {
 		link->page = NULL;
-		err_set(err, ERR_EXIT_MISMATCH,
+		return FAIL_WITH(
+			-EPROTO, err, ERR_EXIT_MISMATCH,
 			"this program does not know the keeper's version; "
 			"restart the node");
-		return -EPROTO;
 	}
 	(void)unsetenv(name);
 	ready_by_ms = clock_ms() + link->page->request_timeout_ms / 2;
@@ -85,8 +85,8 @@ int reload_attach(struct keeper_link *link, bool *is_check, struct err *err)
 	(void)fcntl(link->socket_fd, F_SETFD, FD_CLOEXEC);
 	(void)prctl(PR_SET_PDEATHSIG, SIGKILL);
 	if (!*is_check && getppid() != link->page->keeper_pid) {
-		err_set(err, ERR_EXIT_FAILURE, "the keeper has exited");
-		return -EPIPE;
+		return FAIL_WITH(-EPIPE, err, ERR_EXIT_FAILURE,
+				 "the keeper has exited");
 	}
 	return 0;
 }
@@ -155,11 +155,11 @@ static int check_fixed(const struct keeper_page *page, const struct options *o,
 		len = 1 + strcspn(at + 1, "\n");
 		if (memmem(page->fixed, strlen(page->fixed), at, len + 1) ==
 		    NULL) {
-			err_set(err, ERR_EXIT_FAILURE,
+			return FAIL_WITH(
+				-EINVAL, err, ERR_EXIT_FAILURE,
 				"a change of '%.*s' needs a new mount; restart "
 				"the node",
 				(int)strcspn(at + 1, "="), at + 1);
-			return -EINVAL;
 		}
 	}
 	return 0;
@@ -206,11 +206,11 @@ static int check_space(const char *data_dir, struct err *err)
 	     free_bytes < RELOAD_FREE_BYTES) ||
 	    (statvfs(data_dir, &st) == 0 && st.f_files != 0 &&
 	     st.f_favail < RELOAD_FREE_INODES)) {
-		err_set(err, ERR_EXIT_FAILURE,
+		return FAIL_WITH(
+			-EINVAL, err, ERR_EXIT_FAILURE,
 			"%s: the disk is full; a reload needs %d MiB and %d inodes free",
 			data_dir, RELOAD_FREE_BYTES / 1024 / 1024,
 			RELOAD_FREE_INODES);
-		return -EINVAL;
 	}
 	return 0;
 }
@@ -250,10 +250,10 @@ static int check_mount_unused(struct keeper_page *page, const struct options *o,
 	} else {
 		return 0;
 	}
-	err_set(err, ERR_EXIT_FAILURE,
+	return FAIL_WITH(
+		-EINVAL, err, ERR_EXIT_FAILURE,
 		"the daemon needs %s from its own mount to start; move that out of %s",
 		needed, o->mountpoint);
-	return -EINVAL;
 }
 
 int reload_begin(const struct keeper_link *link, const struct options *o,
@@ -284,18 +284,18 @@ int reload_answer_check(const struct keeper_link *link, const struct options *o,
 	const struct keeper_page *page = link->page;
 
 	if (page->cluster_version > CLUSTER_VERSION_NEWEST) {
-		err_set(err, ERR_EXIT_MISMATCH,
+		return FAIL_WITH(
+			-EINVAL, err, ERR_EXIT_MISMATCH,
 			"release %s does not support cluster version %u",
 			HUFFLERAFT_VERSION, page->cluster_version);
-		return -EINVAL;
 	}
 	if (page->state_version < MOUNT_STATE_VERSION_OLDEST ||
 	    page->state_version > MOUNT_STATE_VERSION) {
-		err_set(err, ERR_EXIT_MISMATCH,
+		return FAIL_WITH(
+			-EINVAL, err, ERR_EXIT_MISMATCH,
 			"release %s cannot take over the running daemon's open "
 			"files; restart the node",
 			HUFFLERAFT_VERSION);
-		return -EINVAL;
 	}
 	if (check_fixed(page, o, err) != 0 ||
 	    check_port(page, o->listen, err) != 0 ||
@@ -411,17 +411,15 @@ int reload_check(const struct keeper_link *link, char **argv,
 		return 0;
 	}
 	if (rv != 0 || output[0] == '\0') {
-		err_set(err, ERR_EXIT_USAGE, "cannot check %s: %s",
-			reload_program(),
-			rv != 0 ? strerror(-rv) : "it gave no answer");
-		return -EINVAL;
+		return FAIL_WITH(-EINVAL, err, ERR_EXIT_USAGE,
+				 "cannot check %s: %s", reload_program(),
+				 rv != 0 ? strerror(-rv) : "it gave no answer");
 	}
 	reason = strncmp(output, prefix, strlen(prefix)) == 0
 			 ? output + strlen(prefix)
 			 : output;
-	err_set(err, ERR_EXIT_USAGE, "%.*s", (int)strcspn(reason, "\n"),
-		reason);
-	return -EINVAL;
+	return FAIL_WITH(-EINVAL, err, ERR_EXIT_USAGE, "%.*s",
+			 (int)strcspn(reason, "\n"), reason);
 }
 
 void reload_note_quorum(const struct keeper_link *link, struct node *node)

@@ -45,11 +45,11 @@ static int set_path(char out[PATH_MAX], const char *option, const char *given,
 	    snprintf(out, PATH_MAX, "%s%s%s", cwd, cwd[0] == '\0' ? "" : "/",
 		     given) >= PATH_MAX - SUFFIX_MAX ||
 	    !is_plain(out)) {
-		err_set(err, ERR_EXIT_USAGE,
+		return FAIL_WITH(
+			-EINVAL, err, ERR_EXIT_USAGE,
 			"%s: '%s' is empty or too long, or its absolute path has "
 			"a quote, '#', ';', '$' or a control character",
 			option, given);
-		return -EINVAL;
 	}
 	for (size_t len = strlen(out); len > 1 && out[len - 1] == '/'; len--) {
 		out[len - 1] = '\0';
@@ -205,11 +205,11 @@ int layout_load(struct layout *layout, const struct arguments *args,
 	if (problem == NULL) {
 		return 0;
 	}
-	err_set(err, ERR_EXIT_USAGE,
+	return FAIL_WITH(
+		-EEXIST, err, ERR_EXIT_USAGE,
 		"%s exists and %s; nothing was changed. For another node, give "
 		"--config",
 		layout->config, problem);
-	return -EEXIST;
 }
 
 /* ---- Creating ---------------------------------------------------------- */
@@ -268,10 +268,9 @@ static int check_unused(const struct layout *l, struct err *err)
 	}
 	rv = mount_find(l->mount, mount, err);
 	if (rv == 0) {
-		err_set(err, ERR_EXIT_IN_USE,
-			"a node is mounted on %s; nothing was changed",
-			l->mount);
-		return -EBUSY;
+		return FAIL_WITH(-EBUSY, err, ERR_EXIT_IN_USE,
+				 "a node is mounted on %s; nothing was changed",
+				 l->mount);
 	}
 	if (rv != -ENODEV) {
 		return rv;

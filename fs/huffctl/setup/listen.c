@@ -116,11 +116,11 @@ static int find_host(const struct invitation *invitation, struct candidates *c,
 		}
 	}
 	if (c->n > 1) {
-		err_set(err, ERR_EXIT_USAGE,
+		return FAIL_WITH(
+			-ENOTUNIQ, err, ERR_EXIT_USAGE,
 			"this machine has several addresses; choose the one "
 			"that the other machines reach with --listen:%s",
 			c->list);
-		return -ENOTUNIQ;
 	}
 	if (c->n == 0 && invitation == NULL) {
 		err_set(err, ERR_EXIT_USAGE,
@@ -150,20 +150,20 @@ int listen_choose(const char *given, const struct invitation *invitation,
 	}
 	if (address_complete(given, ADDRESS_DEFAULT_PORT, out) != 0 ||
 	    address_is_wildcard(out)) {
-		err_set(err, ERR_EXIT_USAGE,
+		return FAIL_WITH(
+			-EINVAL, err, ERR_EXIT_USAGE,
 			"--listen: '%s' is not an address that other machines "
 			"can dial, such as 10.0.0.5 or 10.0.0.5:8740",
 			given);
-		return -EINVAL;
 	}
 	rv = listen_socket(out, SOCK_STREAM, bind);
 	if (rv < 0) {
-		err_set(err,
+		return FAIL_WITH(
+			rv, err,
 			rv == -EADDRINUSE ? ERR_EXIT_IN_USE : ERR_EXIT_USAGE,
 			"cannot listen on %s: %s; choose another address or "
 			"port with --listen",
 			out, rv == -ENXIO ? "unknown name" : strerror(-rv));
-		return rv;
 	}
 	(void)close(rv);
 	return 0;
@@ -183,8 +183,7 @@ int listen_choose_http(char out[ADDRESS_MAX], struct err *err)
 			return 0;
 		}
 	}
-	err_set(err, ERR_EXIT_IN_USE,
-		"no port from %d to %d is free on 127.0.0.1", USUAL,
-		USUAL + TRIES - 1);
-	return -EADDRINUSE;
+	return FAIL_WITH(-EADDRINUSE, err, ERR_EXIT_IN_USE,
+			 "no port from %d to %d is free on 127.0.0.1", USUAL,
+			 USUAL + TRIES - 1);
 }

@@ -72,9 +72,8 @@ static int run(const char *const *argv, struct err *err)
 	}
 	(void)close(output);
 	if (rv != 0) {
-		err_set(err, ERR_EXIT_FAILURE, "cannot run %s: %s", argv[0],
-			strerror(-rv));
-		return -EIO;
+		return FAIL_WITH(-EIO, err, ERR_EXIT_FAILURE,
+				 "cannot run %s: %s", argv[0], strerror(-rv));
 	}
 	for (char *rest = text; rest != NULL;) {
 		const char *line = strsep(&rest, "\n");

@@ -43,6 +43,8 @@ enum {
 #define ORIGIN   "origin"
 #define LOCK     "LOCK"
 #define SYNCED   "synced"
+/* Every release deletes a name with this suffix when it starts. */
+#define REMOVED "removed.tmp"
 
 /* The line in `current` that records `log_aligned`. */
 #define LOG_ALIGNED "fitted\n"
@@ -88,12 +90,12 @@ static int resolve(struct datadir *d, const char *path, struct err *err)
 		return file_error(err, path, -errno);
 	}
 	if (!S_ISDIR(st.st_mode)) {
-		err_set(err, ERR_EXIT_USAGE, "%s: not a directory", path);
-		return -ENOTDIR;
+		return FAIL_WITH(-ENOTDIR, err, ERR_EXIT_USAGE,
+				 "%s: not a directory", path);
 	}
 	if (strlen(real) + NAME_BYTES >= DATADIR_PATH_MAX) {
-		err_set(err, ERR_EXIT_USAGE, "%.200s...: path too long", path);
-		return -ENAMETOOLONG;
+		return FAIL_WITH(-ENAMETOOLONG, err, ERR_EXIT_USAGE,
+				 "%.200s...: path too long", path);
 	}
 	(void)snprintf(d->path, sizeof(d->path), "%s", real);
 	join_path(d->vote, d, "vote");
@@ -104,8 +106,8 @@ static int resolve(struct datadir *d, const char *path, struct err *err)
 
 static int report_not_a_datadir(const struct datadir *d, struct err *err)
 {
-	err_set(err, ERR_EXIT_USAGE, "%s: not a data directory", d->path);
-	return -ENOENT;
+	return FAIL_WITH(-ENOENT, err, ERR_EXIT_USAGE,
+			 "%s: not a data directory", d->path);
 }
 
 /* ---- Identity --------------------------------------------------------- */
@@ -147,7 +149,7 @@ static bool is_ignored(const char *name)
 {
 	return strcmp(name, ".") == 0 || strcmp(name, "..") == 0 ||
 	       strcmp(name, LOCK) == 0 || strcmp(name, "lost+found") == 0 ||
-	       strcmp(name, IDENTITY ".tmp") == 0;
+	       strcmp(name, IDENTITY ".tmp") == 0 || strcmp(name, REMOVED) == 0;
 }
 
 /* Returns true for a name that suggests a data directory. */
@@ -162,13 +164,12 @@ static int reject_name(const struct datadir *d, const char *name,
 		       struct err *err)
 {
 	if (is_ours(name)) {
-		err_set(err, ERR_EXIT_CORRUPT, "%s/%s: missing", d->path,
-			IDENTITY);
-		return -EBADMSG;
+		return FAIL_WITH(-EBADMSG, err, ERR_EXIT_CORRUPT,
+				 "%s/%s: missing", d->path, IDENTITY);
 	}
-	err_set(err, ERR_EXIT_USAGE,
-		"%s: not a data directory, and not empty: %s", d->path, name);
-	return -ENOTEMPTY;
+	return FAIL_WITH(-ENOTEMPTY, err, ERR_EXIT_USAGE,
+			 "%s: not a data directory, and not empty: %s", d->path,
+			 name);
 }
 
 /*
@@ -229,11 +230,11 @@ static int reject_unfinished(const struct datadir *d, struct err *err)
 	if (d->unfinished == DATADIR_ORIGIN_NONE) {
 		return 0;
 	}
-	err_set(err, ERR_EXIT_USAGE,
+	return FAIL_WITH(
+		-EINPROGRESS, err, ERR_EXIT_USAGE,
 		"%s: huffctl %s%s has not finished; run it again", d->path,
 		d->unfinished == DATADIR_ORIGIN_RESTORE ? "snapshot " : "",
 		commands[d->unfinished]);
-	return -EINPROGRESS;
 }
 
 /* Returns -ENOENT, without filling `err`, if there is no identity. */
@@ -252,10 +253,10 @@ static int read_identity(struct datadir *d, struct err *err)
 	}
 	format = (int)number_after(text, "format = ", 10);
 	if (format > CLUSTER_VERSION_NEWEST) {
-		err_set(err, ERR_EXIT_MISMATCH,
+		return FAIL_WITH(
+			-EOPNOTSUPP, err, ERR_EXIT_MISMATCH,
 			"%s: format %d is newer than this program's %d", path,
 			format, CLUSTER_VERSION_NEWEST);
-		return -EOPNOTSUPP;
 	}
 	cut_mark(d, text);
 	d->cluster_version = (unsigned)MAX(format, CLUSTER_VERSION_FIRST);
@@ -362,8 +363,8 @@ static int read_current(struct datadir *d, struct err *err)
 		return rv;
 	}
 	if (rv == -ENOENT) {
-		err_set(err, ERR_EXIT_CORRUPT, "%s: missing", path);
-		return -EBADMSG;
+		return FAIL_WITH(-EBADMSG, err, ERR_EXIT_CORRUPT, "%s: missing",
+				 path);
 	}
 	if (rv != 0) {
 		return file_error(err, path, rv);
@@ -515,8 +516,8 @@ static int check_vote_exists(const struct datadir *d, struct err *err)
 		access(d->log, F_OK) == 0 || access(d->synced, F_OK) == 0;
 
 	if (has_log && access(d->vote, F_OK) != 0 && errno == ENOENT) {
-		err_set(err, ERR_EXIT_CORRUPT, "%s: missing", d->vote);
-		return -EBADMSG;
+		return FAIL_WITH(-EBADMSG, err, ERR_EXIT_CORRUPT, "%s: missing",
+				 d->vote);
 	}
 	return 0;
 }
@@ -536,26 +537,24 @@ int datadir_check_state(const struct datadir *datadir,
 	uint64_t term = MAX(state->log.last_term, datadir->base_term);
 
 	if (state->log.first > state->applied_index + 1) {
-		err_set(err, ERR_EXIT_CORRUPT,
-			"%s: applied up to entry %" PRIu64
-			", but %s starts at entry %" PRIu64,
-			datadir->db, state->applied_index, datadir->log,
-			state->log.first);
-		return -EBADMSG;
+		return FAIL_WITH(-EBADMSG, err, ERR_EXIT_CORRUPT,
+				 "%s: applied up to entry %" PRIu64
+				 ", but %s starts at entry %" PRIu64,
+				 datadir->db, state->applied_index,
+				 datadir->log, state->log.first);
 	}
 	if (is_aligned && state->log.last < state->applied_index) {
-		err_set(err, ERR_EXIT_CORRUPT,
-			"%s: ends with entry %" PRIu64
-			", but the database has applied %" PRIu64,
-			datadir->log, state->log.last, state->applied_index);
-		return -EBADMSG;
+		return FAIL_WITH(-EBADMSG, err, ERR_EXIT_CORRUPT,
+				 "%s: ends with entry %" PRIu64
+				 ", but the database has applied %" PRIu64,
+				 datadir->log, state->log.last,
+				 state->applied_index);
 	}
 	if (state->vote_term < term && !is_bootstrap) {
-		err_set(err, ERR_EXIT_CORRUPT,
-			"%s: term %" PRIu64
-			" is older than the log or the database",
-			datadir->vote, state->vote_term);
-		return -EBADMSG;
+		return FAIL_WITH(-EBADMSG, err, ERR_EXIT_CORRUPT,
+				 "%s: term %" PRIu64
+				 " is older than the log or the database",
+				 datadir->vote, state->vote_term);
 	}
 	return 0;
 }
@@ -588,8 +587,8 @@ static int create_and_resolve(struct datadir *d, const char *path,
 	int rv;
 
 	if (strlen(path) + NAME_BYTES >= DATADIR_PATH_MAX) {
-		err_set(err, ERR_EXIT_USAGE, "%.200s...: path too long", path);
-		return -ENAMETOOLONG;
+		return FAIL_WITH(-ENAMETOOLONG, err, ERR_EXIT_USAGE,
+				 "%.200s...: path too long", path);
 	}
 	rv = file_make_directory(path, 0700, err);
 	return rv == 0 ? resolve(d, path, err) : rv;
@@ -847,9 +846,9 @@ static int check_restorable(const struct datadir *d, struct err *err)
 			return rv;
 		}
 	}
-	err_set(err, ERR_EXIT_USAGE,
-		"%s: holds the data of a node; move it aside first", d->path);
-	return -EEXIST;
+	return FAIL_WITH(-EEXIST, err, ERR_EXIT_USAGE,
+			 "%s: holds the data of a node; move it aside first",
+			 d->path);
 }
 
 int datadir_open_to_restore(struct datadir *out, const char *path,
@@ -926,15 +925,77 @@ int datadir_finish(struct datadir *datadir, uint64_t node_id,
 	return write_identity(datadir, err);
 }
 
+/* ---- Leaving a cluster -------------------------------------------------- */
+
+static bool has_file(const char *dir, const char *name)
+{
+	char path[DATADIR_PATH_MAX + NAME_BYTES];
+
+	(void)snprintf(path, sizeof(path), "%s/%s", dir, name);
+	return access(path, F_OK) == 0;
+}
+
+void datadir_mark_removed(const char *path)
+{
+	char mark[DATADIR_PATH_MAX + NAME_BYTES];
+
+	/* An empty file fits on a full disk. */
+	(void)snprintf(mark, sizeof(mark), "%s/" REMOVED, path);
+	(void)mknod(mark, S_IFREG | 0600, 0);
+	(void)file_sync_parent(mark);
+}
+
+bool datadir_is_removed(const char *path)
+{
+	return has_file(path, REMOVED);
+}
+
+static bool is_data(const struct datadir *d, const char *name)
+{
+	return is_any_state(d, name) && !is_ignored(name);
+}
+
+static int erase_locked(const struct datadir *d, struct err *err)
+{
+	/* They say what the other files are, so they go last. */
+	static const char *const last[] = {IDENTITY, IDENTITY ".tmp", REMOVED,
+					   LOCK};
+	char path[DATADIR_PATH_MAX];
+	int rv = has_file(d->path, IDENTITY) ? remove_matching(d, is_data, err)
+					     : 0;
+
+	for (size_t i = 0; rv == 0 && i < ARRAY_SIZE(last); i++) {
+		join_path(path, d, last[i]);
+		if (unlink(path) != 0 && errno != ENOENT) {
+			rv = file_error(err, path, -errno);
+		}
+	}
+	return rv;
+}
+
 void datadir_abandon(struct datadir *datadir)
 {
-	char path[DATADIR_PATH_MAX];
+	(void)erase_locked(datadir, NULL);
+}
 
-	/* The mark must stay while any other file does. */
-	if (remove_matching(datadir, is_any_state, NULL) == 0) {
-		join_path(path, datadir, IDENTITY);
-		(void)unlink(path);
-		join_path(path, datadir, LOCK);
-		(void)unlink(path);
+int datadir_erase(const char *path, struct err *err)
+{
+	struct datadir d = {.lock_fd = -1};
+	int rv = resolve(&d, path, err);
+
+	if (rv != 0) {
+		return rv == -ENOENT ? 0 : rv;
 	}
+	/* Another program may have files of the same names. */
+	if (check_empty_or_ours(&d, NULL) != 0 ||
+	    (!has_file(path, LOCK) && read_identity(&d, NULL) != 0)) {
+		return 0;
+	}
+	join_path(d.db, &d, "db-1");
+	rv = dir_lock_acquire(d.path, true, &d.lock_fd, err);
+	if (rv == 0) {
+		rv = erase_locked(&d, err);
+	}
+	datadir_close(&d);
+	return rv;
 }

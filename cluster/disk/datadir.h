@@ -15,6 +15,7 @@
  *    <data>/members    last committed member list (repair_hints.h)
  *    <data>/damaged    marks a corrupt database (repair_hints.h)
  *    <data>/quarantine the node must not vote (quarantine/quarantine.h)
+ *    <data>/removed.tmp  the cluster has removed the node since its last start
  *    <data>/ballast    space reserved for a full disk (ballast.h)
  *
  * huffleraft-log(5) describes the formats.
@@ -220,3 +221,17 @@ int datadir_finish(struct datadir *datadir, uint64_t node_id,
 
 /* Empties the directory after a failed restore or join, as far as possible. */
 void datadir_abandon(struct datadir *datadir) OFF_LOOP;
+
+/* ---- Leaving a cluster -------------------------------------------------- */
+
+/* Notes that the node's removal has committed, until the next datadir_open().
+ */
+void datadir_mark_removed(const char *path) OFF_LOOP;
+bool datadir_is_removed(const char *path) OFF_LOOP;
+
+/*
+ * Deletes a node's files in `path`, even corrupt ones, and nothing else.
+ * Without an identity, no data counts as a node's. It can be repeated after a
+ * crash. Errors, with `err` filled: -EBUSY, -EACCES, -EIO...
+ */
+int datadir_erase(const char *path, struct err *err) OFF_LOOP;

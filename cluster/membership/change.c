@@ -23,6 +23,9 @@
 #include "store/base/check.h"
 #include "store/format/version.h"
 
+/* By then, the leader has given up a dead connection and has dialled again. */
+enum { REPLACE_WAIT_MS = PEERS_SILENCE_MS + 3 * PEERS_RETRY_MAX_MS };
+
 /* How a text identifies a member, from the weakest match to the strongest. */
 enum match {
 	MATCH_NONE,
@@ -465,6 +468,7 @@ static void start_operation(struct membership *m,
 		m->phase = MEMBERSHIP_CHECKING_VERSIONS;
 		break;
 	case WIRE_MEMBER_REMOVE:
+	case WIRE_MEMBER_REPLACE:
 		start_remove(m, view);
 		break;
 	case WIRE_MEMBER_TRANSFER:
@@ -619,7 +623,12 @@ static void tick_remove(struct membership *m,
 static void tick_await_quorum(struct membership *m,
 			      const struct consensus_view *view) ON_LOOP
 {
-	if (!quorum_survives(m, view, m->target)) {
+	if (m->operation.op == WIRE_MEMBER_REPLACE && !is_wiped(m, m->target)) {
+		if (waited_ms(m) >= REPLACE_WAIT_MS) {
+			finish(m, is_reachable(m, m->target) ? -EADDRINUSE
+							     : -EHOSTUNREACH);
+		}
+	} else if (!quorum_survives(m, view, m->target)) {
 		if (view->n_members == 1 ||
 		    waited_ms(m) >= MEMBERSHIP_CONNECT_WAIT_MS) {
 			finish(m, -EBUSY);

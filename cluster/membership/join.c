@@ -152,19 +152,30 @@ struct failure {
 	const char *remedy;
 };
 
+/* These answers have another meaning for WIRE_MEMBER_REPLACE. */
+static const struct failure replace_failures[] = {
+	{-EADDRINUSE, "the member that has this address is online",
+	 "give --listen another address, or run huffctl leave on that member"},
+	{-EROFS, "the other members have no quorum",
+	 "start those that are down. If they are lost, stop a surviving member, "
+	 "run huffctl recover there, start it, and join again"},
+	{-EINVAL, "the leader's release cannot replace a member",
+	 "run huffctl member remove on a member, and join without --replace"},
+};
+
 static struct failure describe(const struct join *join)
 {
 	static const struct failure known[] = {
 		{-EEXIST, "another member has this address",
-		 "remove that first, with huffctl member remove or rmdir in "
-		 ".join on a member"},
+		 "if it is dead, use huffctl join --replace, or remove it with "
+		 "huffctl member remove or rmdir in .join on a member"},
 		{-EKEYREJECTED,
 		 "the cluster token differs, or a certificate was rejected",
 		 JOIN_CREDENTIALS_REMEDY},
 		{-EROFS, "that node has no leader or is in no cluster",
 		 "run huffctl doctor there"},
 		{-ENOTEMPTY, "this node's data is of another cluster",
-		 "empty its data directory, or correct --join"},
+		 "run huffctl leave, and join again"},
 		{-EMLINK, "the cluster has the maximum number of members",
 		 "remove one first"},
 		{-EOPNOTSUPP, "learners need cluster version 2",
@@ -176,28 +187,34 @@ static struct failure describe(const struct join *join)
 		{-CONNECTION_TOO_OLD,
 		 "this release is too old for that cluster", "upgrade it"},
 		{-EPROTO, "that address speaks another protocol",
-		 "correct --join"},
+		 "correct that address"},
 		{-CONNECTION_LOOKUP_FAILED, "the name lookup failed",
-		 "correct --join or the DNS"},
+		 "correct that name or the DNS"},
 		{-ECONNREFUSED, "no answer, because nothing listens there",
-		 "start that member, or correct --join"},
+		 "start that member, or correct its address"},
 	};
 	const int error = join->error;
 
+	for (size_t i = 0; i < ARRAY_SIZE(replace_failures); i++) {
+		if (join->replaces && join->was_answered &&
+		    replace_failures[i].error == error) {
+			return replace_failures[i];
+		}
+	}
 	if (join->was_answered && error == -EADDRNOTAVAIL &&
 	    address_is_loopback(join->identity->address)) {
 		return (struct failure){
 			error,
 			"this node has a loopback address, which that "
 			"cluster's other machines cannot reach",
-			"give --listen this machine's address, or remove --join"};
+			"give --listen this machine's address"};
 	}
 	if (join->was_answered && is_network_error(error)) {
 		return (struct failure){
 			error,
 			"the leader cannot reach this node's advertised address",
 			"open this node's port in the firewalls on the way, or "
-			"correct --advertise"};
+			"correct that address"};
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(known); i++) {
 		if (known[i].error == error) {
@@ -231,7 +248,13 @@ static void answer_cb(void *ctx, int error)
 		/* A long catch-up outlasts the connection of the request. */
 		return;
 	}
-	if (error == -EINVAL && join->as_learner) {
+	if (join->replaces && is_answer && (error == 0 || error == -ENOENT)) {
+		join->replaces = false;
+		join->next = find_entry(join->addresses, join->address);
+		join_retry_now(join);
+		error = 0;
+	}
+	if (error == -EINVAL && join->as_learner && !join->replaces) {
 		error = -EOPNOTSUPP; /* Release 0.1.0 lacks the request. */
 	}
 	if ((error == join->error && is_answer == join->was_answered) ||
@@ -277,6 +300,8 @@ static void timer_cb(uv_timer_t *timer)
 		/* A member, but the addresses that it knows may be outdated. */
 		peers_probe(r->peers, next_address(join));
 	} else if (r->peers->client == NULL && !join->is_deferred) {
+		join->replaces &= join->identity->cluster_id == 0;
+		request.op = join->replaces ? WIRE_MEMBER_REPLACE : request.op;
 		/* One at a time, so that `address` names the responder. */
 		memcpy(request.argument, join->identity->address, WIRE_TEXT);
 		(void)peers_request(r->peers, next_address(join), &request,
@@ -351,6 +376,17 @@ bool join_is_uninitialised(const struct join *join)
 	return join_looks_new(join) && join_has_waited_for_dial(join);
 }
 
+static enum problem_outlook outlook_of(const struct join *join)
+{
+	if (join->error == -EBUSY || join->error == -EAGAIN) {
+		return PROBLEM_PENDING;
+	}
+	return join->error == -EKEYREJECTED || join->error == -EEXIST ||
+			       join->error == -EADDRINUSE
+		       ? PROBLEM_PERMANENT
+		       : PROBLEM_UNCERTAIN;
+}
+
 void join_explain(const struct join *join, const struct consensus_view *view,
 		  struct problem *out)
 {
@@ -360,13 +396,16 @@ void join_explain(const struct join *join, const struct consensus_view *view,
 	if (peers_is_up(join->replica->peers, view->leader)) {
 		problem_append(out, "it is catching up with the leader");
 		problem_advise(out, "wait");
+		out->outlook = PROBLEM_PENDING;
 	} else if (join->error != 0) {
 		problem_append(out, "joining through %s failed: %s",
 			       join->error_address, describe(join).cause);
 		problem_advise(out, "%s", describe(join).remedy);
+		out->outlook = outlook_of(join);
 	} else if (join->addresses != NULL) {
 		problem_append(out, "it is waiting for an answer from the "
 				    "members in --join");
+		out->outlook = PROBLEM_PENDING;
 	} else if (join->identity->cluster_id != 0) {
 		problem_append(out, "a cluster has begun to add it");
 		problem_advise(out,

@@ -28,6 +28,8 @@ struct join {
 	void (*adopted_cb)(void *ctx);
 	void *ctx;
 
+	/* The caller may set it. Cleared once this node's address is free. */
+	bool replaces;
 	bool paused;      /* No listed node has a cluster; see formation.h. */
 	bool is_deferred; /* The node must not enter a cluster yet. */
 	uv_timer_t timer;

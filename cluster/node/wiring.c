@@ -319,6 +319,7 @@ void wiring_init(struct node *node)
 	node->join.addresses = node->config.join;
 	node->join.is_deferred = node->config.defers_join;
 	node->join.as_learner = node->config.learner;
+	node->join.replaces = node->config.replaces;
 	node->join.adopted_cb = cluster_adopted;
 	node->join.ctx = node;
 	node->other_cluster.join = &node->join;

@@ -19,13 +19,17 @@
 
 enum { MARKER_PATH_MAX = DATADIR_PATH_MAX + sizeof(MARKER) };
 
-static const struct problem problems[] = {
+static const struct explanation {
+	enum problem_kind kind;
+	const char *detail;
+	const char *advice;
+} problems[] = {
 	[QUARANTINE_ROLLED_BACK] =
 		{PROBLEM_ROLLED_BACK,
 		 "this data directory lacks entries that this node has "
 		 "acknowledged, so it is an old copy",
 		 "remove this node (rmdir .join/ADDRESS on another member), "
-		 "empty its data directory and add it again"},
+		 "stop it, empty its data directory and add it again"},
 	[QUARANTINE_CLONE] = DUPLICATE,
 	[QUARANTINE_DUPLICATE] = DUPLICATE,
 	[QUARANTINE_DIVERGED] =
@@ -42,7 +46,9 @@ static const struct problem problems[] = {
 
 void quarantine_explain(const struct quarantine *q, struct problem *out)
 {
-	*out = problems[q->cause];
+	problem_set(out, problems[q->cause].kind, "%s",
+		    problems[q->cause].detail);
+	problem_advise(out, "%s", problems[q->cause].advice);
 }
 
 static void marker_path(const struct quarantine *q, char path[MARKER_PATH_MAX])
@@ -54,7 +60,7 @@ static void marker_path(const struct quarantine *q, char path[MARKER_PATH_MAX])
 /* `cause` must be set. */
 static ON_LOOP void isolate(struct quarantine *q, const char *evidence)
 {
-	const struct problem *p = &problems[q->cause];
+	const struct explanation *p = &problems[q->cause];
 
 	q->active = true;
 	CHECK(snprintf(q->reason, sizeof(q->reason), "%s: %s; %s",

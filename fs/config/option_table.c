@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/param.h>
 
 #include "cluster/net/address.h"
@@ -299,6 +300,12 @@ const struct option_spec option_table[] = {
 	 .argument = "DIR",
 	 .offset = OFFSET(default_mountpoint),
 	 .help = "where to mount if no mount point is set"},
+	{.name = "replace",
+	 .kind = KIND_SWITCH,
+	 .scope = SCOPE_COMMAND_LINE,
+	 .offset = OFFSET(replaces),
+	 .help = "before joining, remove the dead member that has\n"
+		 "this node's address"},
 	{.name = "print-mountpoint",
 	 .kind = KIND_SWITCH,
 	 .scope = SCOPE_COMMAND_LINE,
@@ -428,7 +435,8 @@ static int set_number(const struct option_spec *spec, const char *value,
 	int rv = is_size ? parse_size(value, &number)
 			 : parse_duration(value, plain_ms, &number);
 
-	if (strcmp(value, OPTION_AUTO) == 0 && spec->default_value != NULL &&
+	if (strcasecmp(value, OPTION_AUTO) == 0 &&
+	    spec->default_value != NULL &&
 	    strcmp(spec->default_value, OPTION_AUTO) == 0) {
 		*(uint64_t *)field = 0;
 		return 0;
@@ -449,9 +457,9 @@ static int set_number(const struct option_spec *spec, const char *value,
 
 static int set_read_mode(const char *value, enum node_read_mode *field)
 {
-	if (strcmp(value, "quorum") == 0) {
+	if (strcasecmp(value, "quorum") == 0) {
 		*field = NODE_READ_QUORUM;
-	} else if (strcmp(value, "lease") == 0) {
+	} else if (strcasecmp(value, "lease") == 0) {
 		*field = NODE_READ_LEASE;
 	} else {
 		return -EINVAL;

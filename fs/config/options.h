@@ -53,6 +53,7 @@ struct options {
 	char metrics_listen[NODE_ADDRESS_MAX]; /* "": no HTTP server. */
 	uint64_t bootstrap_expect;             /* 0: not given. */
 	bool learner;
+	bool replaces;
 	bool witness;
 	bool insecure;
 	bool bootstrap;

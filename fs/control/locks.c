@@ -24,13 +24,15 @@ struct listed_lock {
 	struct store_lock lock;
 	const struct locked_file *file;
 	bool waiting;
+	bool is_local;
 };
 
 struct lock_list {
 	struct listed_lock locks[LOCKS_LISTED_MAX];
 	size_t locks_n;
 	bool truncated;
-	struct node *only_of; /* If set, lists only this node's holders. */
+	struct node *node;
+	bool only_local_holders;
 	struct store_lock_usage usage;
 	struct locked_file files[LOCKS_LISTED_MAX];
 	size_t files_n;
@@ -44,9 +46,9 @@ static bool add_lock(void *ctx, uint64_t ino, const struct store_lock *lock,
 		     bool waiting)
 {
 	struct lock_list *list = ctx;
+	const bool is_local = node_is_own_session(list->node, lock->session);
 
-	if (list->only_of != NULL &&
-	    (waiting || !node_is_own_session(list->only_of, lock->session))) {
+	if (list->only_local_holders && (waiting || !is_local)) {
 		return true;
 	}
 	if (list->locks_n == LOCKS_LISTED_MAX) {
@@ -57,7 +59,7 @@ static bool add_lock(void *ctx, uint64_t ino, const struct store_lock *lock,
 		list->files[list->files_n++].ino = ino;
 	}
 	list->locks[list->locks_n++] = (struct listed_lock){
-		*lock, &list->files[list->files_n - 1], waiting};
+		*lock, &list->files[list->files_n - 1], waiting, is_local};
 	return true;
 }
 
@@ -83,8 +85,10 @@ static int find_paths(struct store *store, struct lock_list *list)
 static int collect(struct node *node, bool with_paths, struct lock_list *list)
 {
 	struct store *store = node_store(node);
-	int rv = store_lock_list(store, add_lock, list);
+	int rv;
 
+	list->node = node;
+	rv = store_lock_list(store, add_lock, list);
 	if (rv == 0) {
 		rv = store_lock_usage(store, &list->usage);
 	}
@@ -162,8 +166,8 @@ static json_t *lock_json(const struct lock_list *list,
 	const struct store_lock *lock = &listed->lock;
 
 	return json_pack(
-		"{s:o, s:I, s:s, s:s, s:I, s:o, s:o, s:I, s:o, s:b}", "path",
-		path_json(listed->file->path), "inode",
+		"{s:o, s:I, s:s, s:s, s:I, s:o, s:o, s:I, s:o, s:b, s:b}",
+		"path", path_json(listed->file->path), "inode",
 		(json_int_t)listed->file->ino, "kind",
 		lock->kind == LOCK_KIND_FLOCK ? "flock" : "fcntl", "type",
 		lock->type == LOCK_TYPE_SHARED ? "shared" : "exclusive",
@@ -173,7 +177,7 @@ static json_t *lock_json(const struct lock_list *list,
 		"node", node_json(list, lock->session), "pid",
 		(json_int_t)lock->pid, "uid",
 		uid_json(lock->has_uid ? lock->uid : STORE_UID_UNKNOWN),
-		"waiting", listed->waiting);
+		"waiting", listed->waiting, "local", listed->is_local);
 }
 
 /* Jansson does not escape DEL. */
@@ -241,7 +245,7 @@ void locks_log_own(struct node *node, const struct logger *logger)
 {
 	struct lock_list *list = check_calloc(1, sizeof(*list));
 
-	list->only_of = node;
+	list->only_local_holders = true;
 	(void)collect(node, true, list); /* It keeps what it has found. */
 	for (size_t i = 0; i < list->locks_n; i++) {
 		const struct listed_lock *listed = &list->locks[i];

@@ -170,13 +170,18 @@ static json_t *reach_json(const struct node_status *s)
 
 static json_t *problems_json(const struct health *health)
 {
+	static const char *const outlooks[] = {
+		[PROBLEM_PENDING] = "pending",
+		[PROBLEM_PERMANENT] = "permanent",
+	};
 	json_t *list = json_array();
 
 	for (unsigned i = 0; i < health->n; i++) {
 		const struct problem *p = &health->problems[i];
-		json_t *item = json_pack(
-			"{s:s, s:s, s:s}", "kind", problem_keyword(p->kind),
-			"detail", p->detail, "remedy", problem_remedy(p));
+		json_t *item = json_pack("{s:s, s:s, s:s, s:s*}", "kind",
+					 problem_keyword(p->kind), "detail",
+					 p->detail, "remedy", problem_remedy(p),
+					 "outlook", outlooks[p->outlook]);
 
 		/* This consumes the reference even when it fails. */
 		if (json_array_append_new(list, item) != 0) {

@@ -26,7 +26,7 @@ static const struct {
 		 "start the nodes that it waits for, if they are not running"},
 	[PROBLEM_REMOVED] =
 		{"removed", PROBLEM_UNREADY,
-		 "to add this node again, empty its data directory"},
+		 "run huffctl leave, after which this machine can join again"},
 	[PROBLEM_UPGRADE_REQUIRED] =
 		{"upgrade-required", PROBLEM_UNREADY,
 		 "install the version that the other members run"},
@@ -105,6 +105,7 @@ void problem_set(struct problem *p, enum problem_kind kind, const char *format,
 	va_list args;
 
 	p->kind = kind;
+	p->outlook = PROBLEM_UNCERTAIN;
 	p->advice[0] = '\0';
 	va_start(args, format);
 	(void)vsnprintf(p->detail, sizeof(p->detail), format, args);

@@ -50,6 +50,9 @@ enum problem_impact {
 	PROBLEM_RESTART,  /* /livez fails: a restart would help. */
 };
 
+/* Whether waiting helps. Only a node that is joining tells. */
+enum problem_outlook { PROBLEM_UNCERTAIN, PROBLEM_PENDING, PROBLEM_PERMANENT };
+
 enum { PROBLEM_DETAIL_MAX = 640, PROBLEM_ADVICE_MAX = 384 };
 
 /* The texts are phrases in lower case, and may contain any bytes. */
@@ -57,6 +60,7 @@ struct problem {
 	enum problem_kind kind;
 	char detail[PROBLEM_DETAIL_MAX]; /* One cause. */
 	char advice[PROBLEM_ADVICE_MAX]; /* "": the kind's usual remedy. */
+	enum problem_outlook outlook;
 };
 
 /* Fills `p`, without advice. Long texts are truncated. */

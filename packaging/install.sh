@@ -20,6 +20,7 @@ NEW=.huffleraft-new
 usage() {
 	echo "Usage: install.sh               install or upgrade, under $PREFIX"
 	echo "       install.sh --uninstall   stop the services and remove the programs"
+	echo "To take this machine out of its cluster, first run 'huffctl leave'."
 }
 
 fail() {
@@ -172,6 +173,10 @@ uninstall() {
 	! has_systemd || systemctl daemon-reload
 
 	echo "Removed huffleraft. /etc/huffleraft and the data directories remain."
+	if ls /etc/huffleraft/*.conf >/dev/null 2>&1; then
+		echo "This machine stays a member of its cluster, and counts towards the quorum."
+		echo "To take it out, install again, start the node and run 'huffctl leave'."
+	fi
 	! is_running || echo "A daemon still runs. Unmount its directory to stop it."
 }
 

@@ -381,8 +381,7 @@ static enum problem_outlook outlook_of(const struct join *join)
 	if (join->error == -EBUSY || join->error == -EAGAIN) {
 		return PROBLEM_PENDING;
 	}
-	return join->error == -EKEYREJECTED || join->error == -EEXIST ||
-			       join->error == -EADDRINUSE
+	return join->error == -EKEYREJECTED || join->error == -EADDRINUSE
 		       ? PROBLEM_PERMANENT
 		       : PROBLEM_UNCERTAIN;
 }

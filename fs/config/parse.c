@@ -198,3 +198,13 @@ bool parse_path_is_within(const char *path, const char *directory)
 	return strncmp(path, directory, len) == 0 &&
 	       (path[len] == '\0' || path[len] == '/');
 }
+
+bool parse_path_is_same(const char *a, const char *b)
+{
+	char real_a[PATH_MAX];
+	char real_b[PATH_MAX];
+
+	return parse_path(a, real_a, PATH_MAX) == 0 &&
+	       parse_path(b, real_b, PATH_MAX) == 0 &&
+	       strcmp(real_a, real_b) == 0;
+}

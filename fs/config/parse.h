@@ -44,3 +44,6 @@ int parse_path(const char *text, char *out, size_t size);
  * of parse_path().
  */
 bool parse_path_is_within(const char *path, const char *directory);
+
+/* Returns true if parse_path() gives the same result for both. */
+bool parse_path_is_same(const char *a, const char *b);

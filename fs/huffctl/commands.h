@@ -8,6 +8,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "store/base/err.h"
+
 struct arguments {
 	const char *operand; /* NULL if there is none. */
 	const char *second_operand;
@@ -20,8 +22,9 @@ struct arguments {
 	const char *ttl;      /* Valid, or NULL. */
 	const char *config;   /* Both are NULL if they are not given. */
 	const char *listen;
-	const char *when; /* --since, --to or --before, or NULL. */
-	int64_t from;     /* Both revisions are -1 if they are not given. */
+	const char *restore; /* Or NULL. */
+	const char *when;    /* --since, --to or --before, or NULL. */
+	int64_t from;        /* Both revisions are -1 if they are not given. */
 	int64_t if_rev;
 	int64_t keep; /* Both are 0 if they are not given. */
 	int64_t count;
@@ -43,10 +46,10 @@ struct arguments {
 	bool replaces;
 };
 
-/* For a new node, in setup/. init and join get --mount and --data-dir as given.
- */
+/* In setup/. All but invite get --mount and --data-dir as given. */
 int init_run(const struct arguments *args);
 int join_run(const struct arguments *args);
+int leave_run(const struct arguments *args);
 int invite_run(const struct arguments *args);
 
 /* For a running node, in online/. The first word of a name is its file. */
@@ -90,3 +93,6 @@ int snapshot_rotate(const struct arguments *args);
 int snapshot_export(const struct arguments *args);
 int snapshot_verify(const struct arguments *args);
 int snapshot_restore(const struct arguments *args);
+
+/* The restore of init. It prints nothing on stdout, and returns its error. */
+int snapshot_load(const char *file, const char *data_dir, struct err *err);

@@ -57,6 +57,7 @@
 #define OPTION_PARTIAL (1ULL << 27)
 #define OPTION_TOUCH   (1ULL << 28)
 #define OPTION_REPLACE (1ULL << 29)
+#define OPTION_RESTORE (1ULL << 30)
 /* What import and revert share. */
 #define OPTION_PLAN                                                            \
 	(OPTION_MOUNT | OPTION_PATH | OPTION_DRY_RUN | OPTION_FORCE |          \
@@ -110,9 +111,11 @@ static const struct option_spec {
 	{"mount", 0, OPTION_MOUNT, KIND_DIR, FIELD(mount),
 	 "the node's mount point, if there are several"},
 	{"config", 0, OPTION_CONFIG, KIND_FILE, FIELD(config),
-	 "keep the node beside FILE, and use no service"},
+	 "the node's configuration; a new node goes beside it"},
 	{"listen", 0, OPTION_LISTEN, KIND_ADDRESS, FIELD(listen),
 	 "this machine's address, as HOST or HOST:PORT"},
+	{"restore", 0, OPTION_RESTORE, KIND_FILE, FIELD(restore),
+	 "start with the files of this backup"},
 	{"json", 0, OPTION_JSON, KIND_FLAG, FIELD(json), "print JSON"},
 	{"learner", 0, OPTION_LEARNER, KIND_FLAG, FIELD(learner),
 	 "add a member that does not vote"},
@@ -141,11 +144,11 @@ static const struct option_spec {
 	{"atomic", 0, OPTION_ATOMIC, KIND_FLAG, FIELD(atomic),
 	 "apply all changes in one transaction, or none"},
 	{"force", 0, OPTION_FORCE, KIND_FLAG, FIELD(force),
-	 "also change files that are locked"},
+	 "go on despite locks, or the other checks of leave"},
 	{"touch", 0, OPTION_TOUCH, KIND_FLAG, FIELD(touches),
 	 "give changed files the current time"},
 	{"replace", 0, OPTION_REPLACE, KIND_FLAG, FIELD(replaces),
-	 "give every file with new contents a new inode"},
+	 "give changed files new inodes; join: replace a member"},
 	{"partial", 0, OPTION_PARTIAL, KIND_FLAG, FIELD(partial),
 	 "leave the files whose old contents are gone"},
 	{"since", 0, OPTION_SINCE, KIND_WHEN, FIELD(when),
@@ -170,19 +173,29 @@ static const struct subcommand {
 	const char *summary;                      /* At most 44 columns. */
 	const char *help; /* A few lines, an empty one, and an example. */
 } subcommands[] = {
-	{"init", NULL, OPTION_SETUP, init_run,
+	{"init", NULL, OPTION_SETUP | OPTION_RESTORE | OPTION_YES, init_run,
 	 "create a cluster, and print its invitation",
 	 "Writes a token and a configuration, creates a cluster of one node,\n"
 	 "starts the service, and prints the line to run on the other machines.\n"
 	 "It never overwrites a configuration or data.\n"
 	 "\n"
 	 "  # huffctl init --listen 10.0.0.1\n"},
-	{"join", NULL, OPTION_SETUP | OPTION_LEARNER | OPTION_WITNESS, join_run,
-	 "join with the invitation on stdin",
+	{"join", NULL,
+	 OPTION_SETUP | OPTION_LEARNER | OPTION_WITNESS | OPTION_REPLACE,
+	 join_run, "join with the invitation on stdin",
 	 "Sets up this machine like init, and returns when the node has caught up.\n"
-	 "A failed or interrupted join can be repeated.\n"
+	 "A failed or interrupted join can be repeated. With --replace, it first\n"
+	 "removes the dead member that has this machine's address.\n"
 	 "\n"
 	 "  # echo INVITATION | huffctl join\n"},
+	{"leave", NULL,
+	 OPTION_PLACES | OPTION_CONFIG | OPTION_YES | OPTION_FORCE, leave_run,
+	 "take this machine out, and delete its data",
+	 "Removes this member, stops its service, and deletes its data, token and\n"
+	 "configuration. It says what it will do, and asks. Without --force, it\n"
+	 "refuses to cost the cluster its quorum, its files or a lock.\n"
+	 "\n"
+	 "  # huffctl leave\n"},
 	{"invite", NULL, OPTION_MOUNT, invite_run,
 	 "print the line that adds a machine",
 	 "The line holds the cluster's token, so keep it secret. Only root and the\n"
@@ -514,7 +527,7 @@ static int print_help(void)
 	(void)printf("Usage: huffctl COMMAND --data-dir DIR\n"
 		     "   or: huffctl COMMAND [--mount DIR]\n");
 	print_group(
-		"Commands for a new node, which accept --mount and --data-dir:",
+		"Commands to set up or remove a node, which accept --mount and --data-dir:",
 		OPTION_PLACES);
 	print_group("Commands for a running node, which accept --mount:",
 		    OPTION_MOUNT);

@@ -290,7 +290,6 @@ static int fill_datadir(struct pass *pass, struct datadir *datadir,
 	if (rv != 0) {
 		return rv;
 	}
-	print_header(stdout, &pass->header);
 	datadir->cluster_id = pass->header.cluster_id;
 	return new_cluster_create(datadir, DATADIR_ORIGIN_RESTORE, err);
 }
@@ -320,18 +319,18 @@ static void remove_empty_dirs(const char *path, unsigned n)
 	}
 }
 
-static int restore(struct pass *pass, const char *path, struct err *err)
+static int restore(struct pass *pass, const char *path, struct datadir *datadir,
+		   struct err *err)
 {
 	const unsigned missing = count_missing(path);
-	struct datadir datadir;
-	int rv = datadir_open_to_restore(&datadir, path, err);
+	int rv = datadir_open_to_restore(datadir, path, err);
 
 	if (rv == 0) {
-		rv = fill_datadir(pass, &datadir, err);
+		rv = fill_datadir(pass, datadir, err);
 		if (rv != 0) {
-			datadir_abandon(&datadir);
+			datadir_abandon(datadir);
 		}
-		datadir_close(&datadir);
+		datadir_close(datadir);
 	}
 	if (rv != 0) {
 		remove_empty_dirs(path, missing);
@@ -343,17 +342,32 @@ int snapshot_restore(const struct arguments *args)
 {
 	struct pass pass = {.activity = "restoring"};
 	struct err err = {.text = ""};
-	/* First, because the directory's owner may not be able to read it. */
-	int rv = open_input(&pass, args->operand, &err);
+	struct datadir datadir;
 
-	if (rv != 0) {
-		return output_error(&err);
-	}
-	rv = new_cluster_act_as_owner(args->data_dir, &err);
+	/* First, because the directory's owner may not be able to read it. */
+	output_check(open_input(&pass, args->operand, &err), &err);
+	output_check(new_cluster_act_as_owner(args->data_dir, &err), &err);
+	progress_begin();
+	output_check(restore(&pass, args->data_dir, &datadir, &err), &err);
+	print_header(stdout, &pass.header);
+	new_cluster_print(&datadir);
+	return 0;
+}
+
+int snapshot_load(const char *file, const char *data_dir, struct err *err)
+{
+	struct pass pass = {.activity = "restoring"};
+	const mode_t mask = umask(077);
+	struct datadir datadir;
+	int rv = open_input(&pass, file, err);
+
 	if (rv == 0) {
-		progress_begin();
-		rv = restore(&pass, args->data_dir, &err);
+		rv = restore(&pass, data_dir, &datadir, err);
+		(void)close(pass.in);
 	}
-	(void)close(pass.in);
-	return rv == 0 ? 0 : output_error(&err);
+	if (rv == 0) {
+		print_header(stderr, &pass.header);
+	}
+	(void)umask(mask);
+	return rv;
 }

@@ -52,3 +52,9 @@ has_voters() {
 	limit grep -sx "quorum: yes, $2 of $2 voters reachable" "$1/.status" &&
 		limit grep -x ok "$1/.health"
 }
+
+# install_on I: boots a Debian without huffleraft or FUSE, and follows the guide.
+install_on() {
+	create_machine "$1" base && cp "$ARCHIVES"/*-amd64.tar.gz "$WORK/root$1" &&
+		follow_docs "$1" Install
+}

@@ -11,6 +11,7 @@ archive_tests = {
 foreach release : ['bullseye', 'trixie']
   archive_tests += {
     release + '_distributions': ['distributions.sh', [on_debian, release]],
+    release + '_life': ['life.sh', [on_debian, release]],
     release + '_setup': ['setup.sh', [on_debian, release]],
     release + '_systemd': ['systemd.sh', [on_debian, 'trixie ' + release]],
   }

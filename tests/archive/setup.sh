@@ -10,12 +10,6 @@
 # shellcheck source=tests/archive/archive_lib.sh
 . "$(dirname "$0")/archive_lib.sh"
 
-# install_on I: boots a Debian without huffleraft or FUSE, and follows the guide.
-install_on() {
-	create_machine "$1" base && cp "$ARCHIVES"/*-amd64.tar.gz "$WORK/root$1" &&
-		follow_docs "$1" Install
-}
-
 # Leaves the line for the other machines in $LINE.
 init() {
 	on 1 huffctl init >"$WORK/printed" &&

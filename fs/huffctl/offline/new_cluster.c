@@ -105,14 +105,17 @@ int new_cluster_create(struct datadir *datadir, enum datadir_origin command,
 		rv = datadir_finish(datadir, node_id, random_id(), err);
 	}
 	progress_erase();
-	if (rv == 0) {
-		(void)printf(
-			"Created cluster %016" PRIx64
-			", which continues at index %" PRIu64 ".\n"
-			"Do this on no other machine. Stop the old members, "
-			"start this node, then add the others with empty "
-			"data directories.\n",
-			datadir->cluster_id, base.index);
-	}
 	return rv;
+}
+
+void new_cluster_print(const struct datadir *datadir)
+{
+	(void)printf(
+		"Created cluster %016" PRIx64
+		", which continues at index %" PRIu64 ".\n"
+		"Do this on no other machine. Stop the old members, "
+		"start this node, then add the others with empty "
+		"data directories.\n"
+		"If this machine has no configuration, huffctl init with the same --data-dir starts the node.\n",
+		datadir->cluster_id, datadir->base_index);
 }

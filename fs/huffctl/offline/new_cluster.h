@@ -14,11 +14,13 @@ int new_cluster_act_as_owner(const char *path, struct err *err);
 
 /*
  * Gives the directory a new identity, with the closed database datadir->db as
- * its data, and prints the result. `command` and datadir->cluster_id become its
- * origin.
+ * its data. `command` and datadir->cluster_id become its origin.
  *
  * The directory is marked as unfinished before anything but that database
  * changes. The call can be repeated after an error or a crash.
  */
 int new_cluster_create(struct datadir *datadir, enum datadir_origin command,
 		       struct err *err);
+
+/* Prints the result of new_cluster_create(), and the next steps. */
+void new_cluster_print(const struct datadir *datadir);

@@ -171,5 +171,7 @@ int recover_run(const struct arguments *args)
 			   "or save the files with huffctl export",
 			   err.text);
 	}
-	return rv == 0 ? 0 : output_error(&err);
+	output_check(rv, &err);
+	new_cluster_print(&datadir);
+	return 0;
 }

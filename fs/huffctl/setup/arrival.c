@@ -13,7 +13,6 @@
 #include "cluster/disk/dir_lock.h"
 #include "fs/config/http_probe.h"
 #include "fs/huffctl/online/control.h"
-#include "fs/huffctl/online/deadline.h"
 #include "fs/huffctl/online/mount.h"
 #include "fs/huffctl/progress.h"
 #include "store/base/thread.h"
@@ -45,22 +44,35 @@ static int fetch_report(const char *address, struct report *out,
 		return -ENOTCONN;
 	}
 	report_parse(json, out);
-	json_decref(json);
+	out->json = json;
 	return 0;
+}
+
+int arrival_report(const struct layout *l, struct report *out, struct err *err)
+{
+	json_t *json = NULL;
+	int rv;
+
+	json_decref(out->json);
+	out->json = NULL;
+	if (l->mount[0] == '\0') {
+		return fetch_report(l->http, out, err);
+	}
+	rv = control_report(l->mount, out, &json, err);
+	out->json = json;
+	return rv;
 }
 
 /* ---- Judging the status ------------------------------------------------ */
 
 /* The daemon of an earlier, killed command may still be starting. */
-static int await_report(const struct layout *l, struct report *out,
-			struct err *err)
+static int await_report(struct arrival *a, struct err *err)
 {
 	const uint64_t deadline_ms = clock_ms() + STALL_MS;
+	const struct layout *l = a->layout;
 
 	for (;; (void)poll(NULL, 0, POLL_MS)) {
-		int rv = l->mount[0] == '\0'
-				 ? fetch_report(l->http, out, err)
-				 : control_report(l->mount, out, NULL, err);
+		int rv = arrival_report(l, &a->report, err);
 
 		if (rv == 0 || dir_lock_holder(l->data_dir) == 0 ||
 		    clock_ms() >= deadline_ms) {
@@ -73,26 +85,24 @@ static int await_report(const struct layout *l, struct report *out,
 	}
 }
 
-struct lookup {
-	const char *mount;
-	int rv;
-};
-
 /* Any answer about a name follows a read barrier. */
-static void run_lookup(void *data)
+static int64_t look_up(struct mount_call *call)
 {
-	struct lookup *l = data;
-
-	l->rv = control_open(l->mount, "huffctl-join", O_PATH);
+	return control_open(call->mount, call->file, O_PATH);
 }
 
 /* A learner has its role before it has caught up, but cannot read before. */
-static bool can_read(const char *mount)
+bool arrival_can_read(const char *mount)
 {
-	struct lookup l = {.mount = mount};
+	struct mount_call call = {.mount = mount,
+				  .file = "huffctl-join",
+				  .run = look_up,
+				  .timeout_ms = ATTEMPT_MS};
+	struct err err;
 
-	return deadline_run(run_lookup, NULL, &l, sizeof(l), ATTEMPT_MS) == 0 &&
-	       (l.rv >= 0 || l.rv == -ENOENT || l.rv == -EACCES);
+	return mount_call(&call, &err) == 0 &&
+	       (call.result >= 0 || call.result == -ENOENT ||
+		call.result == -EACCES);
 }
 
 static bool has_arrived(const struct layout *layout, const struct report *r)
@@ -102,24 +112,25 @@ static bool has_arrived(const struct layout *layout, const struct report *r)
 	       (strcmp(r->state, "follower") == 0 ||
 		strcmp(r->state, "leader") == 0) &&
 	       r->has_quorum && r->lag < REPORT_LAG_BEHIND &&
-	       (layout->mount[0] == '\0' || can_read(layout->mount));
+	       (layout->mount[0] == '\0' || arrival_can_read(layout->mount));
 }
 
 /* Returns how long to wait without progress. See join_explain(). */
-static uint64_t stall_limit_ms(const struct arrival *a, const struct report *r)
+static uint64_t stall_limit_ms(const struct arrival *a)
 {
-	const struct report_problem *p = &r->problems[0];
+	const char *state = a->report.state;
+	const char *outlook = "";
 
-	if (strcmp(r->state, "removed") == 0) {
+	(void)json_unpack(a->report.json, "{s:{s:[{s:s}]}}", "status",
+			  "problems", "outlook", &outlook);
+	if (strcmp(state, "removed") == 0 ||
+	    strcmp(state, "quarantined") == 0 ||
+	    strcmp(outlook, "permanent") == 0) {
 		return 0;
 	}
-	if (strcmp(r->state, "unjoined") != 0 ||
-	    strncmp(p->remedy, "Wait", strlen("Wait")) == 0 ||
-	    strstr(p->text, "is waiting") != NULL) {
+	if (strcmp(state, "unjoined") != 0 || strcmp(outlook, "pending") == 0 ||
+	    strcmp(a->report.version, HUFFLERAFT_VERSION) != 0) {
 		return STALL_MS;
-	}
-	if (strstr(p->text, "token differs") != NULL) {
-		return 0;
 	}
 	return ELECTION_MS + (MAX(a->addresses_n, 1) - 1) * ATTEMPT_MS;
 }
@@ -179,35 +190,32 @@ int arrival_await(struct arrival *a, struct err *err)
 	uint64_t since_ms = clock_ms();
 	int64_t most_bytes = empty_bytes;
 	int64_t applied = 0;
-	struct report r;
+	const struct report *r = &a->report;
 	int rv;
 
 	for (;; (void)poll(NULL, 0, POLL_MS)) {
 		const int64_t bytes = measure(l->data_dir);
 		const uint64_t previous_limit_ms = limit_ms;
 
-		rv = await_report(l, &r, err);
-		if (rv != 0 || has_arrived(l, &r)) {
+		rv = await_report(a, err);
+		if (rv != 0 || has_arrived(l, r)) {
 			break;
 		}
-		limit_ms = stall_limit_ms(a, &r);
+		limit_ms = stall_limit_ms(a);
 		/* Progress and a new failure each restart the time. */
-		if (bytes > most_bytes || r.applied > applied ||
+		if (bytes > most_bytes || r->applied > applied ||
 		    limit_ms < previous_limit_ms) {
 			since_ms = clock_ms();
 		}
 		most_bytes = MAX(most_bytes, bytes);
-		applied = MAX(applied, r.applied);
+		applied = MAX(applied, r->applied);
 		rv = clock_ms() - since_ms >= limit_ms
-			     ? give_up(&r, err)
+			     ? give_up(r, err)
 			     : show(a, most_bytes - empty_bytes, err);
 		if (rv != 0) {
 			break;
 		}
 	}
 	progress_erase();
-	if (rv == 0) {
-		memcpy(a->role, r.role, sizeof(a->role));
-	}
 	return rv;
 }

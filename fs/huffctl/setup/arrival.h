@@ -9,7 +9,7 @@ struct arrival {
 	const struct layout *layout;
 	unsigned addresses_n; /* The members that the daemon asks in turn. */
 
-	char role[REPORT_WORD_MAX];
+	struct report report;
 };
 
 /*
@@ -19,3 +19,11 @@ struct arrival {
  * reading its status once the daemon has exited or is overdue.
  */
 int arrival_await(struct arrival *arrival, struct err *err);
+
+/* Reads the report, also of a witness. It replaces out->json, which is NULL at
+ * first. */
+int arrival_report(const struct layout *layout, struct report *out,
+		   struct err *err);
+
+/* Returns whether a read barrier succeeds within seconds. */
+bool arrival_can_read(const char *mount);

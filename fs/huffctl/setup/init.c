@@ -1,13 +1,15 @@
 /* The command init: sets up the first node of a new cluster. */
-#include <errno.h>
 #include <string.h>
 
 #include <openssl/evp.h>
 
+#include "cluster/disk/datadir.h"
+#include "fs/huffctl/online/control.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/progress.h"
 #include "fs/huffctl/setup/arrival.h"
 #include "fs/huffctl/setup/listen.h"
+#include "fs/huffctl/setup/neighbour.h"
 #include "fs/huffctl/setup/service.h"
 #include "store/base/random.h"
 
@@ -19,57 +21,105 @@ static void generate_token(struct token *out)
 	out->len = (size_t)EVP_EncodeBlock(out->bytes, bytes, sizeof(bytes));
 }
 
-/* The node's own address in `join` keeps it from ever looking new again. */
-static int create_files(struct layout *layout, const struct arguments *args,
-			struct invitation *out, struct err *err)
+/* Finds the result of snapshot restore or recover, before its first start. */
+static bool has_new_cluster(const struct layout *layout)
 {
-	int rv;
+	struct datadir datadir;
 
-	if (layout_exists(layout)) {
-		err_set(err, ERR_EXIT_USAGE,
-			"%s exists; nothing was changed. huffctl invite prints "
-			"the invitation of a running cluster",
-			layout->config);
-		return -EEXIST;
+	return datadir_peek(&datadir, layout->data_dir, NULL) == 0 &&
+	       strcmp(datadir.address, DATADIR_NO_ADDRESS) == 0 &&
+	       neighbour_naming(layout->config, layout->data_dir) == NULL;
+}
+
+static void confirm(const char *source, bool yes)
+{
+	output_note("This creates a new cluster with the files in %s.", source);
+	output_note(
+		"It gets a new token, so it cannot detect members of the old cluster.");
+	output_note(
+		"If any still run, they go on with their own files: run huffctl leave there.");
+	output_ask(yes);
+}
+
+static int create_cluster(const struct service *service, const char *backup,
+			  struct err *err)
+{
+	if (backup != NULL) {
+		return snapshot_load(backup, service->layout->data_dir, err);
 	}
-	rv = listen_choose(args->listen, NULL, layout->listen, err);
-	if (rv != 0) {
-		return rv;
+	return service->layout->adopts_data ? 0
+					    : service_bootstrap(service, err);
+}
+
+/* Old data has its old cluster version, and no older member is left. */
+static void finish_upgrade(const char *mount)
+{
+	const struct control_change change = {
+		.action = CONTROL_WRITE,
+		.file = ".ctl/upgrade",
+		.argument = "finish",
+		.subject = "the cluster",
+	};
+	struct err err;
+
+	if (control_apply(mount, &change, &err) != 0) {
+		output_die(
+			err.exit_status,
+			"the files are restored, but: %s. Run huffctl upgrade finish and huffctl invite",
+			err.text);
 	}
-	memcpy(out->addresses[0], layout->listen, ADDRESS_MAX);
-	out->addresses_n = 1;
-	generate_token(&out->token);
-	return layout_create(layout, out, err);
 }
 
 int init_run(const struct arguments *args)
 {
 	static struct layout layout;
-	struct invitation invitation;
+	static struct arrival arrival;
+	struct invitation invitation = {.addresses_n = 1};
+	const char *source = args->restore;
 	struct service service;
-	struct arrival arrival = {.layout = &layout};
 	struct err err;
+	int rv;
 
-	progress_begin();
-	if (layout_init(&layout, args, &err) != 0 ||
-	    create_files(&layout, args, &invitation, &err) != 0) {
-		return output_error(&err);
+	layout_init(&layout, args);
+	arrival.layout = &layout;
+	if (layout_exists(&layout)) {
+		output_die(
+			ERR_EXIT_USAGE,
+			"%s exists; nothing was changed. huffctl invite prints "
+			"the invitation of a running cluster. To start over, run: %s",
+			layout.config, layout.leave);
 	}
+	listen_choose(args->listen, NULL, layout.listen);
+	layout.adopts_data = source == NULL && has_new_cluster(&layout);
+	source = layout.adopts_data ? layout.data_dir : source;
+	if (source != NULL) {
+		confirm(source, args->yes);
+	}
+	/* Its own address in `join` keeps the node from ever looking new again.
+	 */
+	memcpy(invitation.addresses[0], layout.listen, ADDRESS_MAX);
+	generate_token(&invitation.token);
+	progress_begin();
+	layout_create(&layout, &invitation);
 	output_note("This node's address is %s.", layout.listen);
-	service_init(&service, &layout, args);
-	if (service_bootstrap(&service, &err) != 0 ||
-	    service_start(&service, &err) != 0) {
+	service_init(&service, &layout, service_unit_for(args));
+	rv = create_cluster(&service, args->restore, &err);
+	rv = rv == 0 ? service_start(&service, &err) : rv;
+	if (rv != 0 && !layout.adopts_data) {
 		service_stop(&service);
 		(void)layout_remove(&layout, false); /* It has never served. */
 		return output_error(&err);
 	}
-	if (arrival_await(&arrival, &err) != 0) {
+	if (rv != 0 || arrival_await(&arrival, &err) != 0) {
 		(void)output_error(&err);
 		output_note("The cluster was created, with its settings in %s. "
 			    "Once its daemon runs, huffctl invite prints the "
 			    "invitation.",
 			    layout.config);
 		return (int)err.exit_status;
+	}
+	if (source != NULL) {
+		finish_upgrade(layout.mount);
 	}
 	output_note("The new cluster is mounted on %s.", layout.mount);
 	service_explain(&service);

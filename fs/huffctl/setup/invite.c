@@ -69,18 +69,14 @@ int invite_run(const struct arguments *args)
 	struct report report;
 	struct err err;
 
-	if (control_report(args->mount, &report, NULL, &err) != 0) {
-		return output_error(&err);
-	}
+	output_check(control_report(args->mount, &report, NULL, &err), &err);
 	if (strcmp(report.state, "unjoined") == 0 ||
 	    strcmp(report.state, "removed") == 0) {
 		return output_fail(ERR_EXIT_FAILURE,
 				   "this node is not a member of a cluster");
 	}
 	control_add_fingerprints(args->mount, &report);
-	if (read_token(&report, &invitation.token, &err) != 0) {
-		return output_error(&err);
-	}
+	output_check(read_token(&report, &invitation.token, &err), &err);
 	list_members(&report, &invitation);
 	invitation_print(&invitation);
 	return 0;

@@ -2,7 +2,6 @@
  * The command join: sets up a node from an invitation, or resumes that. The
  * daemon does the joining, so it goes on if this command is killed.
  */
-#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -13,20 +12,13 @@
 #include "fs/huffctl/setup/listen.h"
 #include "fs/huffctl/setup/service.h"
 
-static int check_usage(const struct arguments *args, struct err *err)
-{
-	if (args->witness && (args->learner || args->mount != NULL)) {
-		err_set(err, ERR_EXIT_USAGE,
-			"a witness votes and has no mount, so --witness excludes "
-			"--learner and --mount");
-		return -EINVAL;
-	}
-	return 0;
-}
+#define LOOPBACK_ADVICE                                                        \
+	"a cluster on a loopback address serves only its own machine. For several, run huffctl leave there, and huffctl init with another --listen"
 
-static int read_invitation(struct invitation *out, struct err *err)
+static void read_invitation(struct invitation *out)
 {
 	char text[2 * INVITATION_TEXT_MAX] = "";
+	struct err err;
 
 	if (!isatty(STDIN_FILENO)) {
 		(void)!fread(text, 1, sizeof(text) - 1, stdin);
@@ -35,18 +27,24 @@ static int read_invitation(struct invitation *out, struct err *err)
 			    "member:");
 		(void)!fgets(text, sizeof(text), stdin);
 	}
-	return invitation_parse(text, out, err);
+	output_check(invitation_parse(text, out, &err), &err);
 }
 
-static int create_files(struct layout *layout, const struct arguments *args,
-			const struct invitation *invitation, struct err *err)
+/* A replaced first machine may still have the line that it printed itself. */
+static void require_other_member(const struct layout *layout,
+				 const struct invitation *invitation)
 {
-	int rv = listen_choose(args->listen, invitation, layout->listen, err);
-
-	if (rv == 0 && args->witness) {
-		rv = listen_choose_http(layout->http, err);
+	if (invitation->addresses_n == 1 &&
+	    strcmp(invitation->addresses[0], layout->listen) == 0 &&
+	    !layout_has_cluster(layout)) {
+		output_die(
+			ERR_EXIT_USAGE,
+			"the invitation names only this node's own address %s; %s",
+			layout->listen,
+			address_is_loopback(layout->listen)
+				? LOOPBACK_ADVICE
+				: "run huffctl invite on another member, and use that line");
 	}
-	return rv == 0 ? layout_create(layout, invitation, err) : rv;
 }
 
 /*
@@ -54,7 +52,7 @@ static int create_files(struct layout *layout, const struct arguments *args,
  * the first node lists only itself. It then asks those of the invitation.
  */
 static int start_and_await(const struct service *service,
-			   const struct invitation *invitation,
+			   const struct invitation *invitation, bool replaces,
 			   struct arrival *arrival, struct err *err)
 {
 	char members[INVITATION_LIST_MAX];
@@ -62,12 +60,13 @@ static int start_and_await(const struct service *service,
 	int rv;
 
 	invitation_list(invitation, members);
-	if (strcmp(members, service->layout->join) != 0 &&
+	if ((replaces || strcmp(members, service->layout->join) != 0) &&
 	    !layout_has_cluster(service->layout)) {
-		rv = service_redirect(service, members, err);
+		rv = service_redirect(service, members, replaces, err);
 		if (rv == 0) {
 			rv = arrival_await(arrival, err);
 		}
+		service_end_redirection(service);
 		if (rv != 0) {
 			(void)service_start(service, &ignored);
 			return rv;
@@ -94,6 +93,26 @@ static bool undo(struct layout *layout, const struct service *service)
 	return false;
 }
 
+/* An old invitation has only the first machine, which may be lost one day. */
+static void list_all_members(struct layout *layout, const struct report *report)
+{
+	struct invitation all = {.addresses_n = 0};
+
+	for (unsigned i = 0; i < report->members_n; i++) {
+		const struct report_member *m = &report->members[i];
+
+		if (!m->is_self && address_is_valid(m->address) &&
+		    all.addresses_n < INVITATION_ADDRESSES_MAX) {
+			memcpy(all.addresses[all.addresses_n++], m->address,
+			       ADDRESS_MAX);
+		}
+	}
+	if (all.addresses_n > 0) {
+		invitation_list(&all, layout->join);
+		layout_update(layout);
+	}
+}
+
 static void print_result(const struct layout *layout, const char *role)
 {
 	if (layout->mount[0] == '\0') {
@@ -109,40 +128,60 @@ static void print_result(const struct layout *layout, const char *role)
 int join_run(const struct arguments *args)
 {
 	static struct layout layout;
-	struct arrival arrival = {.layout = &layout};
+	static struct arrival arrival;
 	struct invitation invitation;
 	struct service service;
 	struct err err;
 	bool is_new;
 
-	if (check_usage(args, &err) != 0 ||
-	    layout_init(&layout, args, &err) != 0 ||
-	    read_invitation(&invitation, &err) != 0) {
-		return output_error(&err);
+	if (args->witness && (args->learner || args->mount != NULL)) {
+		output_die(
+			ERR_EXIT_USAGE,
+			"a witness votes and has no mount, so --witness excludes "
+			"--learner and --mount");
 	}
+	layout_init(&layout, args);
+	read_invitation(&invitation);
 	progress_begin();
 	is_new = !layout_exists(&layout);
-	if (is_new ? create_files(&layout, args, &invitation, &err)
-		   : layout_load(&layout, args, &invitation.token, &err)) {
-		return output_error(&err);
+	if (is_new) {
+		listen_choose(args->listen, &invitation, layout.listen);
+		if (args->witness) {
+			listen_choose_http(layout.http);
+		}
+		require_other_member(&layout, &invitation);
+		layout_create(&layout, &invitation);
+	} else {
+		layout_load(&layout, args, &invitation.token);
+		require_other_member(&layout, &invitation);
 	}
 	output_note("This node's address is %s.", layout.listen);
-	service_init(&service, &layout, args);
+	service_init(&service, &layout, service_unit_for(args));
+	arrival.layout = &layout;
 	arrival.addresses_n = invitation.addresses_n;
-	if (start_and_await(&service, &invitation, &arrival, &err) != 0) {
+	if (start_and_await(&service, &invitation, args->replaces, &arrival,
+			    &err) != 0) {
 		(void)output_error(&err);
+		if (address_is_loopback(invitation.addresses[0]) &&
+		    strncmp(invitation.addresses[0], layout.listen,
+			    strcspn(layout.listen, ":") + 1) != 0) {
+			output_note("Note that " LOOPBACK_ADVICE ".");
+		}
 		if (is_new && undo(&layout, &service)) {
 			output_note("Nothing was kept, so you can repeat the "
 				    "command.");
 		} else {
 			output_note(
 				"The node is kept, with its settings in %s. "
-				"Repeat the command to resume.",
-				layout.config);
+				"Repeat the command to resume. To start over, run: %s",
+				layout.config, layout.leave);
 		}
 		return (int)err.exit_status;
 	}
-	print_result(&layout, arrival.role);
+	if (is_new) {
+		list_all_members(&layout, &arrival.report);
+	}
+	print_result(&layout, arrival.report.role);
 	service_explain(&service);
 	return 0;
 }

@@ -11,11 +11,17 @@
 #include <unistd.h>
 
 #include "cluster/disk/datadir.h"
+#include "cluster/disk/dir_lock.h"
+#include "fs/config/options.h"
+#include "fs/config/parse.h"
 #include "fs/huffctl/online/mount.h"
+#include "fs/huffctl/output.h"
+#include "fs/huffctl/setup/neighbour.h"
 #include "store/base/check.h"
 #include "store/base/file.h"
+#include "store/base/text.h"
 
-enum { CONFIG_MAX = 64 * 1024, SUFFIX_MAX = 16 };
+enum { SUFFIX_MAX = 16 };
 
 /* ---- Choosing the paths ------------------------------------------------ */
 
@@ -32,21 +38,20 @@ static bool is_plain(const char *path)
 }
 
 /* Leaves `out` unchanged if `given` is NULL. */
-static int set_path(char out[PATH_MAX], const char *option, const char *given,
-		    struct err *err)
+static void set_path(char out[PATH_MAX], const char *option, const char *given)
 {
 	char cwd[PATH_MAX] = "";
 
 	if (given == NULL) {
-		return 0;
+		return;
 	}
 	if (given[0] == '\0' ||
 	    (given[0] != '/' && getcwd(cwd, sizeof(cwd)) == NULL) ||
 	    snprintf(out, PATH_MAX, "%s%s%s", cwd, cwd[0] == '\0' ? "" : "/",
 		     given) >= PATH_MAX - SUFFIX_MAX ||
 	    !is_plain(out)) {
-		return FAIL_WITH(
-			-EINVAL, err, ERR_EXIT_USAGE,
+		output_die(
+			ERR_EXIT_USAGE,
 			"%s: '%s' is empty or too long, or its absolute path has "
 			"a quote, '#', ';', '$' or a control character",
 			option, given);
@@ -54,7 +59,6 @@ static int set_path(char out[PATH_MAX], const char *option, const char *given,
 	for (size_t len = strlen(out); len > 1 && out[len - 1] == '/'; len--) {
 		out[len - 1] = '\0';
 	}
-	return 0;
 }
 
 static void set_beside(char out[PATH_MAX], const char *config,
@@ -68,37 +72,41 @@ static void set_beside(char out[PATH_MAX], const char *config,
 	memcpy(mempcpy(out, config, len), suffix, strlen(suffix) + 1);
 }
 
-int layout_init(struct layout *out, const struct arguments *args,
-		struct err *err)
+void layout_extend_leave(struct layout *l, const char *option, const char *path)
 {
-	int rv;
+	const size_t len = strlen(l->leave);
+	const char *quote =
+		strpbrk(path, " !&()*<>?[\\]^`{|}") != NULL ? "'" : "";
 
+	(void)snprintf(l->leave + len, sizeof(l->leave) - len, " %s %s%s%s",
+		       option, quote, path, quote);
+}
+
+void layout_init(struct layout *out, const struct arguments *args)
+{
 	*out = (struct layout){
 		.config = "/etc/huffleraft/huffleraft.conf",
 		.token = "/etc/huffleraft/token",
 		.next_token = "/etc/huffleraft/token.next",
 		.data_dir = "/var/lib/huffleraft/default",
 		.mount = "/mnt/kv",
+		.leave = "huffctl leave",
 		.is_learner = args->learner,
 	};
-	rv = set_path(out->config, "--config", args->config, err);
-	if (rv == 0 && args->config != NULL) {
+	set_path(out->config, "--config", args->config);
+	if (args->config != NULL) {
+		layout_extend_leave(out, "--config", out->config);
 		set_beside(out->token, out->config, ".token");
 		set_beside(out->next_token, out->config, ".token.next");
 		set_beside(out->log, out->config, ".log");
 		set_beside(out->data_dir, out->config, ".data");
 		set_beside(out->mount, out->config, ".mount");
 	}
-	if (rv == 0) {
-		rv = set_path(out->data_dir, "--data-dir", args->data_dir, err);
-	}
-	if (rv == 0) {
-		rv = set_path(out->mount, "--mount", args->mount, err);
-	}
+	set_path(out->data_dir, "--data-dir", args->data_dir);
+	set_path(out->mount, "--mount", args->mount);
 	if (args->witness) {
 		out->mount[0] = '\0';
 	}
-	return rv;
 }
 
 static bool exists(const char *path)
@@ -123,29 +131,6 @@ bool layout_has_cluster(const struct layout *layout)
 
 /* ---- An existing configuration ----------------------------------------- */
 
-/*
- * Reads a setting in the form that write_config() gives it; a missing one is
- * empty. Returns false if it differs from a value that `is_given`.
- */
-static bool load_setting(const char *text, const char *key, bool is_given,
-			 char *value, size_t size)
-{
-	char start[32];
-	const int len = snprintf(start, sizeof(start), "\n%s = ", key);
-	const char *at = strstr(text, start);
-	char found[PATH_MAX] = "";
-
-	if (at != NULL) {
-		(void)snprintf(found, size, "%.*s",
-			       (int)strcspn(at + len, "\r\n"), at + len);
-	}
-	if (is_given && strcmp(found, value) != 0) {
-		return false;
-	}
-	memcpy(value, found, size);
-	return true;
-}
-
 static bool has_token(const char *path, const struct token *token)
 {
 	struct token stored;
@@ -155,79 +140,104 @@ static bool has_token(const char *path, const struct token *token)
 	       memcmp(stored.bytes, token->bytes, token->len) == 0;
 }
 
-/* Returns what is wrong with the configuration `text`, or NULL. */
-static const char *load_settings(struct layout *l, const char *text,
-				 const struct arguments *args,
-				 const struct token *token)
+/* Returns what is wrong with the configuration `o`, or NULL. */
+static const char *compare(const struct layout *l, const struct options *o,
+			   const struct arguments *args,
+			   const struct token *token)
 {
-	char learner[8] = "true";
+	char listen[ADDRESS_MAX] = "";
 
-	(void)load_setting(text, "cluster-token-file", false, l->token,
-			   PATH_MAX);
-	(void)load_setting(text, "metrics-listen", false, l->http, ADDRESS_MAX);
-	(void)load_setting(text, "join", false, l->join, sizeof(l->join));
-	if (!has_token(l->token, token)) {
+	if (!has_token(o->token_file, token)) {
 		return "has another token than the invitation";
 	}
-	if (!load_setting(text, "mountpoint",
-			  args->mount != NULL || args->witness, l->mount,
-			  PATH_MAX) ||
-	    !load_setting(text, "data-dir", args->data_dir != NULL, l->data_dir,
-			  PATH_MAX) ||
-	    !load_setting(text, "listen", args->listen != NULL, l->listen,
-			  ADDRESS_MAX) ||
-	    !load_setting(text, "learner", args->learner, learner,
-			  sizeof(learner))) {
+	if (args->listen != NULL) {
+		(void)address_complete(args->listen, ADDRESS_DEFAULT_PORT,
+				       listen);
+	}
+	if ((args->mount != NULL &&
+	     !parse_path_is_same(l->mount, o->mountpoint)) ||
+	    (args->data_dir != NULL &&
+	     !parse_path_is_same(l->data_dir, o->data_dir)) ||
+	    (args->listen != NULL && strcmp(listen, o->listen) != 0) ||
+	    (args->witness && !o->witness) || (args->learner && !o->learner)) {
 		return "has other settings than this command's options";
 	}
-	if (l->data_dir[0] != '/' || l->join[0] == '\0' ||
-	    strstr(text, "\nbootstrap") != NULL ||
-	    (l->mount[0] != '/' && strstr(text, "\nwitness = true") == NULL)) {
+	if (!options_is_set(o, "data-dir") || o->join[0] == '\0' ||
+	    o->bootstrap || o->bootstrap_expect != 0 ||
+	    !options_is_set(o, o->witness ? "metrics-listen" : "mountpoint")) {
 		return "was not written by huffctl";
 	}
 	return NULL;
 }
 
-int layout_load(struct layout *layout, const struct arguments *args,
-		const struct token *token, struct err *err)
+void layout_load(struct layout *l, const struct arguments *args,
+		 const struct token *token)
 {
-	char *text = check_malloc(CONFIG_MAX);
-	const char *problem = "cannot be read";
+	static struct options o;
+	const char *problem;
+	struct err err;
 
-	if (args->listen != NULL) {
-		(void)address_complete(args->listen, ADDRESS_DEFAULT_PORT,
-				       layout->listen);
+	output_check(options_read_file(&o, l->config, NULL, NULL, &err), &err);
+	problem = compare(l, &o, args, token);
+	if (problem != NULL) {
+		output_die(
+			ERR_EXIT_USAGE,
+			"%s exists and %s; nothing was changed. For another node, give "
+			"--config. To start over, run: %s",
+			l->config, problem, l->leave);
 	}
-	if (file_read_text(layout->config, text, CONFIG_MAX) == 0) {
-		problem = load_settings(layout, text, args, token);
-	}
-	free(text);
-	if (problem == NULL) {
-		return 0;
-	}
-	return FAIL_WITH(
-		-EEXIST, err, ERR_EXIT_USAGE,
-		"%s exists and %s; nothing was changed. For another node, give "
-		"--config",
-		layout->config, problem);
+	memcpy(l->data_dir, o.data_dir, PATH_MAX);
+	memcpy(l->mount, o.mountpoint, PATH_MAX);
+	memcpy(l->join, o.join, PATH_MAX);
+	memcpy(l->listen, o.listen, ADDRESS_MAX);
+	memcpy(l->http, o.metrics_listen, ADDRESS_MAX);
 }
 
 /* ---- Creating ---------------------------------------------------------- */
 
-static int fail(const char *path, int rv, struct err *err)
+static void remove_created(struct layout *l)
 {
-	if (rv == -EEXIST || rv == -ENOTEMPTY) {
-		err_set(err, ERR_EXIT_USAGE, "%s %s; nothing was changed", path,
-			rv == -EEXIST ? "exists" : "is not empty");
-	} else if (rv == -EACCES && geteuid() != 0) {
-		err_set(err, ERR_EXIT_DENIED,
-			"%s: %s; run this as root, or give --config with a "
-			"file in a directory of your own",
-			path, strerror(-rv));
-	} else {
-		err_set(err, ERR_EXIT_FAILURE, "%s: %s", path, strerror(-rv));
+	char path[PATH_MAX];
+
+	while (l->created_n > 0) {
+		const struct layout_created *c = &l->created[--l->created_n];
+
+		(void)snprintf(path, sizeof(path), "%.*s", c->len, c->path);
+		(void)remove(path);
 	}
-	return rv;
+}
+
+/* Unless `rv` is 0, undoes the creation and exits. */
+static void check(struct layout *l, const char *path, int rv)
+{
+	if (rv == 0) {
+		return;
+	}
+	/* A command that ran at the same time and won may use these files. */
+	if (rv != -EEXIST || !layout_exists(l)) {
+		remove_created(l);
+	}
+	if (rv == -ENOTEMPTY && path == l->mount) {
+		output_die(ERR_EXIT_USAGE,
+			   "%s is not empty; nothing was changed", path);
+	}
+	if (rv == -ENOTEMPTY) {
+		layout_extend_leave(l, "--data-dir", path);
+	}
+	if (rv == -EEXIST || rv == -ENOTEMPTY) {
+		output_die(
+			ERR_EXIT_USAGE,
+			"%s %s; nothing was changed. If an old node has left it, run: %s",
+			path, rv == -EEXIST ? "exists" : "is not empty",
+			l->leave);
+	}
+	if (rv == -EACCES && geteuid() != 0) {
+		output_die(ERR_EXIT_DENIED,
+			   "%s: %s; run this as root, or give --config with a "
+			   "file in a directory of your own",
+			   path, strerror(-rv));
+	}
+	output_die(ERR_EXIT_FAILURE, "%s: %s", path, strerror(-rv));
 }
 
 /* Returns 0 if the directory is empty or missing, or a negative errno. */
@@ -251,32 +261,48 @@ static int check_empty(const char *path)
 	return rv;
 }
 
-static int check_unused(const struct layout *l, struct err *err)
+bool layout_has_data(const struct layout *layout)
+{
+	return check_empty(layout->data_dir) != 0;
+}
+
+static void check_unused(struct layout *l)
 {
 	char mount[PATH_MAX];
-	int rv = check_empty(l->data_dir);
+	struct err err;
+	int rv;
 
-	if (rv != 0) {
-		return fail(l->data_dir, rv, err);
-	}
+	check(l, l->data_dir, l->adopts_data ? 0 : check_empty(l->data_dir));
 	/* The daemon would accept the token in it. */
-	if (exists(l->next_token)) {
-		return fail(l->next_token, -EEXIST, err);
-	}
+	check(l, l->next_token, exists(l->next_token) ? -EEXIST : 0);
 	if (l->mount[0] == '\0') {
-		return 0;
+		return;
 	}
-	rv = mount_find(l->mount, mount, err);
+	rv = mount_find(l->mount, mount, &err);
 	if (rv == 0) {
-		return FAIL_WITH(-EBUSY, err, ERR_EXIT_IN_USE,
-				 "a node is mounted on %s; nothing was changed",
-				 l->mount);
+		output_die(ERR_EXIT_IN_USE,
+			   "a node is mounted on %s; nothing was changed",
+			   l->mount);
 	}
 	if (rv != -ENODEV) {
-		return rv;
+		exit(output_error(&err));
 	}
-	rv = check_empty(l->mount);
-	return rv == 0 ? 0 : fail(l->mount, rv, err);
+	check(l, l->mount, check_empty(l->mount));
+}
+
+/* leave keeps a token that another node uses, and so its name stays taken. */
+static void choose_token_file(struct layout *l, const struct token *token)
+{
+	const size_t len = strlen(l->token);
+
+	for (int n = 2;
+	     n < 100 && exists(l->token) && !has_token(l->token, token) &&
+	     neighbour_naming(l->config, l->token) != NULL;
+	     n++) {
+		(void)snprintf(l->token + len, PATH_MAX - len, "-%d", n);
+		(void)snprintf(l->next_token + len, PATH_MAX - len, "-%d.next",
+			       n);
+	}
 }
 
 static void record(struct layout *l, const char *path, size_t len)
@@ -287,62 +313,33 @@ static void record(struct layout *l, const char *path, size_t len)
 	}
 }
 
-/* Creates the parents of `path`, and that itself unless `mode` is 0. */
-static int make_directories(struct layout *l, const char *path, mode_t mode,
-			    struct err *err)
+/* Creates the directory that the first `end` bytes of `path` name. */
+static void make_directory(struct layout *l, const char *path, size_t end,
+			   mode_t mode)
 {
-	char part[PATH_MAX];
+	char part[PATH_MAX] = "/";
 
-	for (size_t len = 0; path[len] != '\0';) {
-		int rv;
-
+	for (size_t len = 0; len < end;) {
 		len += 1 + strcspn(path + len + 1, "/");
 		(void)snprintf(part, sizeof(part), "%.*s", (int)len, path);
-		if (exists(part) || (path[len] == '\0' && mode == 0)) {
-			continue;
-		}
-		if (mkdir(part, path[len] == '\0' ? mode : 0755) != 0) {
-			return fail(part, -errno, err);
-		}
-		record(l, path, len);
-		rv = file_sync_parent(part);
-		if (rv != 0) {
-			return fail(part, rv, err);
+		if (!exists(part)) {
+			record(l, path, len);
 		}
 	}
-	return 0;
+	check(l, part, file_make_directory(part, mode, NULL));
 }
 
-static int create_file(struct layout *l, const char *path, mode_t mode,
-		       const void *data, size_t len, struct err *err)
+static void create_file(struct layout *l, const char *path, mode_t mode,
+			const void *data, size_t len)
 {
 	const int fd =
 		open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
-	int rv;
 
-	if (fd < 0) {
-		return fail(path, -errno, err);
-	}
+	check(l, path, fd < 0 ? -errno : 0);
 	record(l, path, strlen(path));
-	rv = file_write(fd, data, len, 0);
-	if (rv == 0) {
-		rv = fsync(fd) == 0 ? file_sync_parent(path) : -errno;
-	}
+	check(l, path, file_write(fd, data, len, 0));
+	check(l, path, fsync(fd) == 0 ? file_sync_parent(path) : -errno);
 	(void)close(fd);
-	return rv == 0 ? 0 : fail(path, rv, err);
-}
-
-static int write_token(struct layout *l, const struct token *token,
-		       struct err *err)
-{
-	uint8_t line[TOKEN_MAX + 1];
-
-	if (has_token(l->token, token)) {
-		return 0;
-	}
-	memcpy(line, token->bytes, token->len);
-	line[token->len] = '\n';
-	return create_file(l, l->token, 0600, line, token->len + 1, err);
 }
 
 static void put_setting(FILE *f, const char *key, const char *value)
@@ -352,18 +349,16 @@ static void put_setting(FILE *f, const char *key, const char *value)
 	}
 }
 
-static int write_config(struct layout *l, struct err *err)
+/* Owns: the caller frees the result. */
+static char *format_config(const struct layout *l)
 {
-	char *text = NULL;
-	size_t len = 0;
-	FILE *f = open_memstream(&text, &len);
-	int rv;
+	struct text_stream stream;
+	FILE *f = text_open(&stream);
 
-	CHECK(f != NULL);
-	(void)fputs("# The settings are described in huffleraft(8). After an "
-		    "edit, run\n# huffleraft --check-config, and restart the "
-		    "daemon.\n",
-		    f);
+	(void)fputs(
+		"# The settings are described in huffleraft(8). After an "
+		"edit, run\n# huffctl reload, which says if it needs a restart.\n",
+		f);
 	put_setting(f, "mountpoint", l->mount);
 	put_setting(f, "witness", l->mount[0] == '\0' ? "true" : "");
 	put_setting(f, "learner", l->is_learner ? "true" : "");
@@ -380,88 +375,56 @@ static int write_config(struct layout *l, struct err *err)
 		    f);
 	put_setting(f, "cluster-token-file", l->token);
 	put_setting(f, "accepted-token-file", l->next_token);
-	CHECK(fclose(f) == 0);
-	rv = create_file(l, l->config, 0644, text, len, err);
+	CHECK(text_close(&stream) != NULL);
+	return stream.text;
+}
+
+void layout_create(struct layout *l, const struct invitation *invitation)
+{
+	const struct token *token = &invitation->token;
+	uint8_t line[TOKEN_MAX + 1];
+	char *text;
+
+	choose_token_file(l, token);
+	check_unused(l);
+	make_directory(l, l->config,
+		       (size_t)(strrchr(l->config, '/') - l->config), 0755);
+	make_directory(l, l->data_dir, strlen(l->data_dir), 0700);
+	make_directory(l, l->mount, strlen(l->mount), 0755);
+	if (!has_token(l->token, token)) {
+		memcpy(line, token->bytes, token->len);
+		line[token->len] = '\n';
+		create_file(l, l->token, 0600, line, token->len + 1);
+	}
+	if (l->log[0] != '\0' && !exists(l->log)) {
+		create_file(l, l->log, 0600, "", 0);
+	}
+	invitation_list(invitation, l->join);
+	text = format_config(l);
+	create_file(l, l->config, 0644, text, strlen(text));
 	free(text);
-	return rv;
 }
 
-static void remove_created(struct layout *l)
+void layout_update(const struct layout *l)
 {
-	char path[PATH_MAX];
+	char *text = format_config(l);
+	struct stat st;
 
-	while (l->created_n > 0) {
-		const struct layout_created *c = &l->created[--l->created_n];
-
-		(void)snprintf(path, sizeof(path), "%.*s", c->len, c->path);
-		(void)remove(path);
+	if (stat(l->config, &st) == 0 &&
+	    file_replace(l->config, text, strlen(text)) == 0) {
+		(void)chmod(l->config, st.st_mode & ALLPERMS);
 	}
-}
-
-int layout_create(struct layout *l, const struct invitation *invitation,
-		  struct err *err)
-{
-	int rv = check_unused(l, err);
-
-	if (rv == 0) {
-		rv = make_directories(l, l->config, 0, err);
-	}
-	if (rv == 0) {
-		rv = make_directories(l, l->data_dir, 0700, err);
-	}
-	if (rv == 0) {
-		rv = make_directories(l, l->mount, 0755, err);
-	}
-	if (rv == 0) {
-		rv = write_token(l, &invitation->token, err);
-	}
-	if (rv == 0 && l->log[0] != '\0' && !exists(l->log)) {
-		rv = create_file(l, l->log, 0600, "", 0, err);
-	}
-	if (rv == 0) {
-		invitation_list(invitation, l->join);
-		rv = write_config(l, err);
-	}
-	/* A command that ran at the same time and won may use these files. */
-	if (rv != 0 && (rv != -EEXIST || !layout_exists(l))) {
-		remove_created(l);
-	}
-	return rv;
+	free(text);
 }
 
 /* ---- Removing ---------------------------------------------------------- */
 
-static bool empty_data_dir(const struct layout *l, bool spare_member)
-{
-	char lock[PATH_MAX + SUFFIX_MAX];
-	struct datadir datadir;
-	bool is_spared;
-	int rv;
-
-	if (check_empty(l->data_dir) != -ENOTEMPTY) {
-		return true;
-	}
-	rv = datadir_open(&datadir, l->data_dir, NULL);
-	if (rv == -ENOSPC && !layout_has_cluster(l)) {
-		/* There was no room for the identity, so this is all. */
-		(void)snprintf(lock, sizeof(lock), "%s/LOCK", l->data_dir);
-		return unlink(lock) == 0;
-	}
-	if (rv != 0) {
-		return rv == -ENOTEMPTY; /* The daemon has refused it too. */
-	}
-	/* A node saves the cluster's ID before it can be added. */
-	is_spared = spare_member && datadir.cluster_id != 0;
-	if (!is_spared) {
-		datadir_abandon(&datadir);
-	}
-	datadir_close(&datadir);
-	return !is_spared;
-}
-
 bool layout_remove(struct layout *layout, bool spare_member)
 {
-	if (!empty_data_dir(layout, spare_member)) {
+	/* A node saves the cluster's ID before it can be added. */
+	if (dir_lock_holder(layout->data_dir) != 0 ||
+	    (spare_member && layout_has_cluster(layout)) ||
+	    datadir_erase(layout->data_dir, NULL) != 0) {
 		return false;
 	}
 	remove_created(layout);

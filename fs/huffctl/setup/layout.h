@@ -21,8 +21,10 @@ struct layout {
 	char mount[PATH_MAX]; /* "" for a witness. */
 	char listen[ADDRESS_MAX];
 	char http[ADDRESS_MAX]; /* Only for a witness. */
-	char join[INVITATION_LIST_MAX];
+	char join[PATH_MAX];
+	char leave[4 * PATH_MAX]; /* The command that removes this node. */
 	bool is_learner;
+	bool adopts_data; /* The data directory need not be empty. */
 
 	/* The first `len` bytes of one of the paths above, oldest first. */
 	struct layout_created {
@@ -34,10 +36,14 @@ struct layout {
 
 /*
  * Chooses the paths: those of the system, or with --config those beside that
- * file. Errors, with `err` filled: -EINVAL.
+ * file. Exits if one is unusable.
  */
-int layout_init(struct layout *out, const struct arguments *args,
-		struct err *err);
+void layout_init(struct layout *out, const struct arguments *args);
+
+/* Adds an option to layout->leave, with a path that layout_init() has chosen.
+ */
+void layout_extend_leave(struct layout *layout, const char *option,
+			 const char *path);
 
 /* Returns whether the configuration file exists. */
 bool layout_exists(const struct layout *layout);
@@ -45,22 +51,25 @@ bool layout_exists(const struct layout *layout);
 /* Returns whether a cluster has begun to add the node. The daemon may run. */
 bool layout_has_cluster(const struct layout *layout);
 
+/* Returns whether the data directory holds any file. */
+bool layout_has_data(const struct layout *layout);
+
 /*
- * Takes the settings of the existing configuration file.
- * Errors, with `err` filled: -EEXIST it does not have `token`, contradicts
- * `args`, lacks a setting that layout_create() writes, or could found a
- * cluster.
+ * Takes the settings of the existing configuration file. Exits if it does not
+ * have `token`, contradicts `args`, lacks a setting that layout_create()
+ * writes, or could found a cluster.
  */
-int layout_load(struct layout *layout, const struct arguments *args,
-		const struct token *token, struct err *err);
+void layout_load(struct layout *layout, const struct arguments *args,
+		 const struct token *token);
 
 /*
  * Creates the directories, the token and, last, the configuration. The caller
- * has set the addresses. After an error, nothing of them is left.
- * Errors, with `err` filled: -EEXIST, -ENOTEMPTY, -EACCES, -EIO...
+ * has set the addresses. After an error, it removes them again and exits.
  */
-int layout_create(struct layout *layout, const struct invitation *invitation,
-		  struct err *err);
+void layout_create(struct layout *layout, const struct invitation *invitation);
+
+/* Writes the configuration of layout_create() again, if that is possible. */
+void layout_update(const struct layout *layout);
 
 /*
  * Undoes layout_create() and the start of a daemon, which has stopped. Returns

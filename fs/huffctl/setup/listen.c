@@ -10,39 +10,17 @@
 #include <string.h>
 #include <unistd.h>
 
+/* After <netinet/in.h>, which lacks IPV6_PREFER_SRC_PUBLIC. */
+#include <linux/in6.h>
+
+#include "cluster/net/listen_address.h"
+#include "fs/huffctl/output.h"
+
 /* Distinct hosts. */
 struct candidates {
 	char list[ERR_TEXT_MAX / 2]; /* Each follows a space. */
 	unsigned n;
 };
-
-int listen_socket(const char *address, int type,
-		  int (*attach)(int, const struct sockaddr *, socklen_t))
-{
-	const struct addrinfo hints = {.ai_socktype = type};
-	char port[ADDRESS_PORT_MAX];
-	char host[ADDRESS_MAX];
-	struct addrinfo *found;
-	const int on = 1;
-	int fd;
-	int rv;
-
-	if (address_split(address, host, port) != 0 ||
-	    getaddrinfo(host, port, &hints, &found) != 0) {
-		return -ENXIO;
-	}
-	fd = socket(found->ai_family, type | SOCK_CLOEXEC, 0);
-	if (fd >= 0 &&
-	    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) == 0 &&
-	    attach(fd, found->ai_addr, found->ai_addrlen) == 0) {
-		rv = fd;
-	} else {
-		rv = -errno;
-		(void)close(fd);
-	}
-	freeaddrinfo(found);
-	return rv;
-}
 
 static void add_candidate(struct candidates *c, const struct sockaddr *address)
 {
@@ -89,21 +67,33 @@ static void add_interfaces(struct candidates *c, int family)
 /* Connecting a datagram socket consults the routes, and sends nothing. */
 static void add_source(struct candidates *c, const char *member)
 {
-	const int fd = listen_socket(member, SOCK_DGRAM, connect);
+	const struct addrinfo hints = {.ai_socktype = SOCK_DGRAM};
+	/* A temporary IPv6 address, the default, expires within days. */
+	const int lasting = IPV6_PREFER_SRC_PUBLIC;
 	struct sockaddr_storage source;
 	socklen_t len = sizeof(source);
+	char port[ADDRESS_PORT_MAX];
+	char host[ADDRESS_MAX];
+	struct addrinfo *found;
+	int fd;
 
-	if (fd < 0) {
+	if (address_split(member, host, port) != 0 ||
+	    getaddrinfo(host, port, &hints, &found) != 0) {
 		return;
 	}
-	if (getsockname(fd, (struct sockaddr *)&source, &len) == 0) {
+	fd = socket(found->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	(void)setsockopt(fd, IPPROTO_IPV6, IPV6_ADDR_PREFERENCES, &lasting,
+			 sizeof(lasting));
+	if (connect(fd, found->ai_addr, found->ai_addrlen) == 0 &&
+	    getsockname(fd, (struct sockaddr *)&source, &len) == 0) {
 		add_candidate(c, (struct sockaddr *)&source);
 	}
 	(void)close(fd);
+	freeaddrinfo(found);
 }
 
-static int find_host(const struct invitation *invitation, struct candidates *c,
-		     struct err *err)
+static const char *find_host(const struct invitation *invitation,
+			     struct candidates *c)
 {
 	if (invitation == NULL) {
 		add_interfaces(c, AF_INET);
@@ -116,74 +106,85 @@ static int find_host(const struct invitation *invitation, struct candidates *c,
 		}
 	}
 	if (c->n > 1) {
-		return FAIL_WITH(
-			-ENOTUNIQ, err, ERR_EXIT_USAGE,
-			"this machine has several addresses; choose the one "
+		output_die(
+			ERR_EXIT_USAGE,
+			"this machine has several addresses; choose a permanent one "
 			"that the other machines reach with --listen:%s",
 			c->list);
 	}
 	if (c->n == 0 && invitation == NULL) {
-		err_set(err, ERR_EXIT_USAGE,
-			"this machine has no network address; to try "
-			"huffleraft on it alone, give --listen 127.0.0.1");
-	} else if (c->n == 0) {
-		err_set(err, ERR_EXIT_FAILURE,
+		output_die(ERR_EXIT_USAGE,
+			   "this machine has no network address; to try "
+			   "huffleraft on it alone, give --listen 127.0.0.1");
+	}
+	if (c->n == 0) {
+		output_die(
+			ERR_EXIT_FAILURE,
 			"this machine has no route to the member %s, or cannot "
 			"look up its name",
 			invitation->addresses[0]);
 	}
-	return c->n == 0 ? -EADDRNOTAVAIL : 0;
+	return c->list + 1;
 }
 
-int listen_choose(const char *given, const struct invitation *invitation,
-		  char out[ADDRESS_MAX], struct err *err)
+/* Returns 0 if the port is free, or a negative errno: -ENXIO for a bad name. */
+static int try_port(const char *address, struct sockaddr_storage *resolved)
 {
-	struct candidates c = {.n = 0};
-	int rv;
+	const int fd = listen_address_resolve(address, resolved, NULL) == 0
+			       ? listen_address_bind(resolved)
+			       : -ENXIO;
 
-	if (given == NULL) {
-		rv = find_host(invitation, &c, err);
-		if (rv != 0) {
-			return rv;
-		}
-		given = c.list + 1;
-	}
-	if (address_complete(given, ADDRESS_DEFAULT_PORT, out) != 0 ||
-	    address_is_wildcard(out)) {
-		return FAIL_WITH(
-			-EINVAL, err, ERR_EXIT_USAGE,
+	return fd < 0 ? fd : close(fd);
+}
+
+void listen_choose(const char *given, const struct invitation *invitation,
+		   char out[ADDRESS_MAX])
+{
+	struct sockaddr_storage storage = {0};
+	const struct sockaddr *resolved = (struct sockaddr *)&storage;
+	struct candidates c = {.n = 0};
+	const char *host = given != NULL ? given : find_host(invitation, &c);
+	const bool is_valid =
+		address_complete(host, ADDRESS_DEFAULT_PORT, out) == 0;
+	const int rv = is_valid ? try_port(out, &storage) : 0;
+
+	if (!is_valid ||
+	    (rv != -ENXIO && address_resolved_is_wildcard(resolved))) {
+		output_die(
+			ERR_EXIT_USAGE,
 			"--listen: '%s' is not an address that other machines "
 			"can dial, such as 10.0.0.5 or 10.0.0.5:8740",
-			given);
+			host);
 	}
-	rv = listen_socket(out, SOCK_STREAM, bind);
-	if (rv < 0) {
-		return FAIL_WITH(
-			rv, err,
-			rv == -EADDRINUSE ? ERR_EXIT_IN_USE : ERR_EXIT_USAGE,
-			"cannot listen on %s: %s; choose another address or "
-			"port with --listen",
-			out, rv == -ENXIO ? "unknown name" : strerror(-rv));
+	if (rv != 0) {
+		output_die(rv == -EADDRINUSE ? ERR_EXIT_IN_USE : ERR_EXIT_USAGE,
+			   "cannot listen on %s: %s; choose another address or "
+			   "port with --listen",
+			   out, rv == -ENXIO ? "unknown name" : strerror(-rv));
 	}
-	(void)close(rv);
-	return 0;
+	/* Debian lists a machine's own name as 127.0.1.1. */
+	if (address_resolved_is_loopback(resolved) &&
+	    !address_is_loopback(out)) {
+		output_die(
+			ERR_EXIT_USAGE,
+			"--listen: '%s' means a loopback address here, which other machines cannot reach; "
+			"omit --listen, give an IP address, or correct /etc/hosts",
+			host);
+	}
 }
 
-int listen_choose_http(char out[ADDRESS_MAX], struct err *err)
+void listen_choose_http(char out[ADDRESS_MAX])
 {
 	enum { USUAL = 8742, TRIES = 100 };
+	struct sockaddr_storage resolved = {0};
 
 	for (int port = USUAL; port < USUAL + TRIES; port++) {
-		int fd;
-
 		(void)snprintf(out, ADDRESS_MAX, "127.0.0.1:%d", port);
-		fd = listen_socket(out, SOCK_STREAM, bind);
-		if (fd >= 0) {
-			(void)close(fd);
-			return 0;
+		if (try_port(out, &resolved) == 0) {
+			return;
 		}
 	}
-	return FAIL_WITH(-EADDRINUSE, err, ERR_EXIT_IN_USE,
-			 "no port from %d to %d is free on 127.0.0.1", USUAL,
-			 USUAL + TRIES - 1);
+	output_die(ERR_EXIT_IN_USE,
+		   "no port from %d to %d is free on 127.0.0.1", USUAL,
+		   USUAL + TRIES - 1);
 }

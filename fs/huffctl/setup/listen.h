@@ -7,17 +7,11 @@
  * Takes `given`, the value of --listen, unless it is NULL. Otherwise takes the
  * address from which this machine reaches the members in `invitation`, or its
  * only address if that is NULL too. Checks that the port is free.
- * Errors, with `err` filled: -ENOTUNIQ, -EADDRINUSE, -EADDRNOTAVAIL, -EINVAL.
+ * Exits if there is no such address.
  */
-int listen_choose(const char *given, const struct invitation *invitation,
-		  char out[ADDRESS_MAX], struct err *err);
+void listen_choose(const char *given, const struct invitation *invitation,
+		   char out[ADDRESS_MAX]);
 
-/* Chooses a free loopback port for HTTP, the usual one if possible. */
-int listen_choose_http(char out[ADDRESS_MAX], struct err *err);
-
-/*
- * Returns a socket of `type` that `attach`, which is bind() or connect(), has
- * attached to `address`; or a negative errno, -ENXIO for an unknown name.
+/* Chooses a free loopback port for HTTP, the usual one if possible, or exits.
  */
-int listen_socket(const char *address, int type,
-		  int (*attach)(int, const struct sockaddr *, socklen_t));
+void listen_choose_http(char out[ADDRESS_MAX]);

@@ -23,14 +23,14 @@
 #include <linux/fs.h>
 
 #include "cluster/disk/dir_lock.h"
+#include "fs/huffctl/online/mount.h"
 #include "fs/huffctl/output.h"
+#include "fs/huffctl/setup/neighbour.h"
 #include "store/base/check.h"
 #include "store/base/process.h"
 
-#define UNIT "huffleraft.service"
-
-#define SYSTEMCTL(err, ...)                                                    \
-	run((const char *[]){"systemctl", __VA_ARGS__, UNIT, NULL}, err)
+#define SYSTEMCTL(unit, err, ...)                                              \
+	run((const char *[]){"systemctl", __VA_ARGS__, unit, NULL}, err)
 
 enum { STOP_MS = 25 * 1000, STOP_POLL_MS = 10 };
 
@@ -92,34 +92,28 @@ static int run(const char *const *argv, struct err *err)
 /* Prefers the daemon of this huffctl's installation or build directory. */
 static const char *find_daemon(char out[PATH_MAX])
 {
-	static const char *const places[] = {"huffleraft", "../fs/huffleraft"};
 	/* NOLINTNEXTLINE(performance-no-int-to-ptr) */
 	const char *self = (const char *)getauxval(AT_EXECFN);
 	char resolved[PATH_MAX];
-	const char *dir;
 
-	if (self == NULL || realpath(self, resolved) == NULL) {
+	if (self == NULL || realpath(self, resolved) == NULL ||
+	    snprintf(out, PATH_MAX, "%s/huffleraft", dirname(resolved)) >=
+		    PATH_MAX ||
+	    access(out, X_OK) != 0) {
 		return "huffleraft";
 	}
-	dir = dirname(resolved);
-	for (size_t i = 0; i < ARRAY_SIZE(places); i++) {
-		if (snprintf(out, PATH_MAX, "%s/%s", dir, places[i]) <
-			    PATH_MAX &&
-		    access(out, X_OK) == 0) {
-			return out;
-		}
-	}
-	return "huffleraft";
+	return out;
 }
 
-/* `option` may be NULL. */
+/* The options end at the first NULL. */
 static int start_daemon(const struct layout *layout, const char *option,
-			struct err *err)
+			const char *second, struct err *err)
 {
 	char path[PATH_MAX];
 
 	return run((const char *[]){find_daemon(path), "--keep-mount",
-				    "--config", layout->config, option, NULL},
+				    "--config", layout->config, option, second,
+				    NULL},
 		   err);
 }
 
@@ -128,7 +122,7 @@ static void stop_daemon(const struct layout *layout)
 {
 	const pid_t pid = dir_lock_holder(layout->data_dir);
 
-	if (pid == 0 || kill(pid, SIGTERM) != 0) {
+	if (pid <= 1 || kill(pid, SIGTERM) != 0) {
 		return;
 	}
 	for (int ms = 0; ms < STOP_MS && dir_lock_holder(layout->data_dir) != 0;
@@ -137,34 +131,52 @@ static void stop_daemon(const struct layout *layout)
 	}
 }
 
+/* A daemon that has failed or was killed leaves one. */
+static void remove_dead_mount(const char *path)
+{
+	char found[PATH_MAX];
+	struct err err;
+
+	while (mount_is_listed(path) &&
+	       mount_find(path, found, &err) == -ENOTCONN &&
+	       (umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW) == 0 ||
+		run((const char *[]){"fusermount3", "-uz", path, NULL}, NULL) ==
+			0)) {
+	}
+}
+
 /* ---- The unit ---------------------------------------------------------- */
 
 /* Returns the value of one of the unit's properties, or "". */
-static const char *show_unit(const char *property, struct err *out)
+static const char *show_unit(const struct service *service,
+			     const char *property, struct err *out)
 {
-	return SYSTEMCTL(out, "show", "--value", "--property", property) == 0
+	return SYSTEMCTL(service->unit, out, "show", "--value", "--property",
+			 property) == 0
 		       ? out->text
 		       : "";
 }
 
-static int start_unit(const struct layout *layout, struct err *err)
+static int start_unit(const struct service *service, struct err *err)
 {
 	struct err shown;
 	const char *reason;
 
-	if (strcmp(show_unit("MainPID", &shown), "0") == 0) {
-		stop_daemon(layout);
+	if (strcmp(show_unit(service, "MainPID", &shown), "0") == 0) {
+		stop_daemon(service->layout);
 	}
-	if (SYSTEMCTL(err, "enable", "--quiet", "--now") == 0) {
+	if (SYSTEMCTL(service->unit, err, "enable", "--quiet", "--now") == 0) {
 		return 0;
 	}
 	/* The daemon has told systemd why it failed, if it has run. */
-	reason = show_unit("StatusText", &shown);
+	reason = show_unit(service, "StatusText", &shown);
 	if (reason[0] != '\0') {
-		err_set(err, ERR_EXIT_FAILURE, UNIT " failed: %s", reason);
+		err_set(err, ERR_EXIT_FAILURE, "%s failed: %s", service->unit,
+			reason);
 	} else if (err->text[0] == '\0') {
 		err_set(err, ERR_EXIT_FAILURE,
-			UNIT " failed; see journalctl -u " UNIT);
+			"%s failed; see journalctl -u %s", service->unit,
+			service->unit);
 	}
 	err->exit_status = ERR_EXIT_FAILURE;
 	return -EIO;
@@ -192,18 +204,48 @@ static void unprotect(const char *mount)
 /* ---- Either ------------------------------------------------------------ */
 
 void service_init(struct service *out, const struct layout *layout,
-		  const struct arguments *args)
+		  const char *unit)
 {
+	const bool has_unit = unit[0] != '\0' &&
+			      access("/run/systemd/system", F_OK) == 0 &&
+			      SYSTEMCTL(unit, NULL, "cat") == 0;
+
 	clear_settings_in_environment();
-	out->layout = layout;
-	out->uses_systemd = args->config == NULL &&
-			    access("/run/systemd/system", F_OK) == 0 &&
-			    SYSTEMCTL(NULL, "cat") == 0;
+	*out = (struct service){layout, has_unit ? unit : NULL};
+}
+
+bool service_has_other_data(const struct service *service, const char *usual,
+			    bool is_given)
+{
+	char expected[PATH_MAX + 16];
+	const char *option;
+	struct err shown;
+
+	if (service->unit == NULL) {
+		return false;
+	}
+	if (strcmp(show_unit(service, "SubState", &shown), "running") == 0) {
+		return dir_lock_holder(service->layout->data_dir) == 0;
+	}
+	if (is_given) {
+		return false;
+	}
+	option = strstr(show_unit(service, "ExecStart", &shown), "data-dir");
+	if (strchr(service->unit, '@') != NULL) {
+		(void)snprintf(expected, sizeof(expected), "data-dir %s ",
+			       usual);
+		return option == NULL || strstr(option, expected) != option ||
+		       strstr(option + 1, "data-dir") != NULL;
+	}
+	return option != NULL ||
+	       strstr(show_unit(service, "Environment", &shown), "DATA_DIR") !=
+		       NULL ||
+	       show_unit(service, "EnvironmentFiles", &shown)[0] != '\0';
 }
 
 int service_bootstrap(const struct service *service, struct err *err)
 {
-	const int rv = start_daemon(service->layout, "--bootstrap", err);
+	const int rv = start_daemon(service->layout, "--bootstrap", NULL, err);
 
 	if (rv == 0) {
 		stop_daemon(service->layout);
@@ -212,27 +254,33 @@ int service_bootstrap(const struct service *service, struct err *err)
 }
 
 int service_redirect(const struct service *service, const char *members,
-		     struct err *err)
+		     bool replaces, struct err *err)
 {
 	char option[sizeof("--join=") + INVITATION_LIST_MAX];
 
-	if (service->uses_systemd) {
-		(void)SYSTEMCTL(NULL, "stop");
+	if (service->unit != NULL) {
+		(void)SYSTEMCTL(service->unit, NULL, "stop");
 	}
 	stop_daemon(service->layout);
 	(void)snprintf(option, sizeof(option), "--join=%s", members);
-	return start_daemon(service->layout, option, err);
+	return start_daemon(service->layout, option,
+			    replaces ? "--replace" : NULL, err);
+}
+
+void service_end_redirection(const struct service *service)
+{
+	stop_daemon(service->layout);
 }
 
 int service_start(const struct service *service, struct err *err)
 {
 	const struct layout *l = service->layout;
 
-	if (service->uses_systemd) {
-		return start_unit(l, err);
+	if (service->unit != NULL) {
+		return start_unit(service, err);
 	}
 	if (dir_lock_holder(l->data_dir) != 0 ||
-	    start_daemon(l, NULL, err) == 0) {
+	    start_daemon(l, NULL, NULL, err) == 0) {
 		return 0;
 	}
 	/* The daemon of another command may have come first. */
@@ -241,18 +289,38 @@ int service_start(const struct service *service, struct err *err)
 
 void service_stop(const struct service *service)
 {
-	if (!service->uses_systemd) {
-		stop_daemon(service->layout);
-		return;
+	const struct layout *l = service->layout;
+
+	if (service->unit != NULL) {
+		(void)SYSTEMCTL(service->unit, NULL, "disable", "--now");
+		(void)SYSTEMCTL(service->unit, NULL, "reset-failed");
 	}
-	(void)SYSTEMCTL(NULL, "disable", "--now");
-	(void)SYSTEMCTL(NULL, "reset-failed");
-	unprotect(service->layout->mount);
+	stop_daemon(l);
+	if (neighbour_naming(l->config, l->mount) == NULL) {
+		remove_dead_mount(l->mount);
+		if (service->unit != NULL && !mount_is_listed(l->mount)) {
+			unprotect(l->mount);
+		}
+	}
+}
+
+void service_stop_backups(const struct service *service)
+{
+	char timer[PATH_MAX];
+
+	if (service->unit != NULL) {
+		const char *instance = service->unit + strlen("huffleraft");
+
+		(void)snprintf(
+			timer, sizeof(timer), "huffleraft-backup%.*s.timer",
+			(int)(strrchr(instance, '.') - instance), instance);
+		(void)SYSTEMCTL(timer, NULL, "disable", "--now");
+	}
 }
 
 void service_explain(const struct service *service)
 {
-	if (!service->uses_systemd) {
+	if (service->unit == NULL) {
 		output_note("No service starts it after a boot. The command "
 			    "is: huffleraft --keep-mount --config %s",
 			    service->layout->config);

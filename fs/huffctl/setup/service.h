@@ -1,6 +1,6 @@
 /*
- * Starts and stops the daemon of a new node: through huffleraft.service if
- * systemd runs and has that unit, and otherwise directly.
+ * Starts and stops a node's daemon: through its unit if systemd runs and has
+ * that, and otherwise directly.
  */
 #pragma once
 
@@ -8,12 +8,25 @@
 
 struct service {
 	const struct layout *layout;
-	bool uses_systemd;
+	const char *unit; /* NULL without one. */
 };
 
 /* The unit reads only the system's configuration, so --config rules it out. */
+static inline const char *service_unit_for(const struct arguments *args)
+{
+	return args->config == NULL ? "huffleraft.service" : "";
+}
+
+/* `unit` may be "". */
 void service_init(struct service *out, const struct layout *layout,
-		  const struct arguments *args);
+		  const char *unit);
+
+/*
+ * Returns whether the unit runs without the layout's data directory or, unless
+ * that `is_given`, has been edited to choose one. `usual` is an instance's.
+ */
+bool service_has_other_data(const struct service *service, const char *usual,
+			    bool is_given);
 
 /*
  * Makes the node a cluster of one, in a run of the daemon that ends at once. No
@@ -24,10 +37,13 @@ int service_bootstrap(const struct service *service, struct err *err);
 
 /*
  * Restarts the daemon, outside the unit, with `members` in place of its setting
- * join. Errors: as service_start().
+ * join, and possibly with --replace. Errors: as service_start().
  */
 int service_redirect(const struct service *service, const char *members,
-		     struct err *err);
+		     bool replaces, struct err *err);
+
+/* Stops that daemon, so that those options do not last. */
+void service_end_redirection(const struct service *service);
 
 /*
  * Starts the daemon unless it runs, and enables the unit, which takes over from
@@ -41,6 +57,9 @@ int service_start(const struct service *service, struct err *err);
  * mount point. Returns when the daemon has exited or is overdue.
  */
 void service_stop(const struct service *service);
+
+/* The timer would fail, and later rotate the old cluster's backups away. */
+void service_stop_backups(const struct service *service);
 
 /* Says what starts the daemon after a boot, unless systemd does. */
 void service_explain(const struct service *service);

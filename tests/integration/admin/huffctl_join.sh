@@ -88,6 +88,8 @@ check "the cluster has not changed" members_are 1
 check "the failed join can be repeated" join_node 2
 check "the node has caught up" holds "$(mount_of 2)/key" one
 check "and votes" role_is 2 voter
+sed -i 's/^data-dir = /data-dir=/; s/^mountpoint.*/& # a comment/
+	$a read-mode = QUORUM' "$WORK/n2/node.conf"
 check "repeating it changes nothing" keeps_files 2 join_node 2
 check "other options are refused then" keeps_files 2 \
 	exits_with 2 "other settings" join_node 2 --learner

@@ -58,6 +58,21 @@ check "init asks which of two addresses to take" leaves_nothing 1 2 \
 in_net 1 ip address delete 10.88.0.1/24 dev "${PREFIX}v"
 check "init refuses another machine's address" leaves_nothing 1 2 \
 	"cannot listen on 10.77.0.2:8740" set_up init 1 --listen 10.77.0.2
+in_net 1 ip address add fd00::1/64 dev "${PREFIX}v" nodad
+in_net 2 sh -c 'cd "/proc/sys/net/ipv6/conf/$0" && echo 2 >use_tempaddr &&
+	echo 0 >accept_dad' "${PREFIX}v"
+in_net 2 ip address add fd00::2/64 dev "${PREFIX}v" nodad mngtmpaddr
+check "machine 2 prefers a temporary IPv6 address" poll \
+	eval 'in_net 2 ip route get fd00::1 | grep -v "src fd00::2 "'
+check "init takes an IPv6 address" init_node 1 --listen fd00::1
+check "join takes the permanent one" exits_with 0 "[fd00::2]:8740" join_node 2
+check "both leave" eval 'leaves 2 && leaves 1'
+for host in 127.0.0.1 127.0.1.1; do
+	check "init takes $host if it is told to" init_node 1 --listen "$host"
+	check "another machine's join blames that" fails_with loopback join_node 2
+	check "the node leaves" leaves 1
+done
+rmdir "$WORK/n1" "$WORK/n2"
 NO_MOUNT="setpriv --bounding-set -sys_admin"
 check "init leaves nothing if it cannot mount" leaves_nothing 1 1 "mount" \
 	wrapped "$NO_MOUNT" set_up init 1

@@ -67,3 +67,35 @@ leaves_nothing() {
 	exits_with "$@" && not find "$gone" &&
 		poll not pgrep -f -- "--config $gone/"
 }
+
+# leave I [OPTION...]
+leave() {
+	leaving=$1
+	shift
+	limit "$HUFFCTL" leave --yes --config "$WORK/n$leaving/node.conf" "$@"
+}
+
+# leaves I [OPTION...]: node I must have neither files nor a daemon afterwards.
+leaves() {
+	leave "$@" && is "" ls -A "$WORK/n$1" && poll not pgrep -f -- "--config $WORK/n$1/"
+}
+
+# stays I STATUS TEXT [OPTION...]: expects a refusal that deletes nothing.
+stays() {
+	staying=$1 code=$2 reason=$3
+	shift 3
+	exits_with "$code" "$reason" leave "$staying" "$@" &&
+		(cd "$WORK/n$staying" && ls node.conf node.token node.data/vote)
+}
+
+# remove_as_advised I: runs the last refusal's member remove on node I.
+remove_as_advised() {
+	limit "$HUFFCTL" member remove --mount "$(mount_of "$1")" \
+		"$(sed -n 's/.*huffctl member remove //p' "$WORK/captured")"
+}
+
+# sees I ONLINE ALL: node I lists that many members.
+sees() {
+	is "$2" limit grep -c '"online": true' "$(mount_of "$1")/.members" &&
+		is "$3" limit grep -c '"id"' "$(mount_of "$1")/.members"
+}

@@ -1,0 +1,299 @@
+/*
+ * The command leave. Its order makes it repeatable: the removal commits and is
+ * noted in the data directory, the daemon stops, the data goes, and last goes
+ * the configuration, which leads to all the rest.
+ */
+#include <errno.h>
+#include <libgen.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "cluster/disk/dir_lock.h"
+#include "fs/config/local_node.h"
+#include "fs/huffctl/online/mount.h"
+#include "fs/huffctl/output.h"
+#include "fs/huffctl/setup/departure.h"
+#include "fs/huffctl/setup/neighbour.h"
+#include "fs/huffctl/setup/service.h"
+#include "store/base/check.h"
+#include "store/base/file.h"
+
+struct leave {
+	struct layout layout;
+	/* The default paths. Directories that a user has chosen stay, empty. */
+	struct layout usual;
+	struct local_node node;
+	struct service service;
+	struct departure departure;
+	const char *files[4]; /* To delete, in this order. */
+	unsigned files_n;
+};
+
+/* ---- Finding the node --------------------------------------------------- */
+
+/* An init or join that was killed early has left at most the default paths. */
+static void check_unconfigured(const struct layout *l,
+			       const struct arguments *args)
+{
+	char mount[PATH_MAX];
+	struct err err;
+	glob_t others;
+
+	local_node_list(&others);
+	if (args->config == NULL && others.gl_pathc > 0 && !layout_exists(l)) {
+		output_die(
+			ERR_EXIT_USAGE,
+			"%s does not exist; choose a node, as with --config %s",
+			l->config, others.gl_pathv[0]);
+	}
+	globfree(&others);
+	if (dir_lock_holder(l->data_dir) != 0 ||
+	    (args->config == NULL &&
+	     mount_find(NULL, mount, &err) != -ENODEV)) {
+		output_die(
+			ERR_EXIT_USAGE,
+			"a node runs without %s; give its file with --config. If it "
+			"has none, use huffctl member remove, and stop it",
+			l->config);
+	}
+}
+
+static void take_options(struct leave *v, const struct arguments *args)
+{
+	const struct options *o = &v->node.options;
+	const bool has_unit = v->node.unit[0] != '\0';
+	struct layout *l = &v->layout;
+
+	if (args->data_dir == NULL) {
+		if (!has_unit && !options_is_set(o, "data-dir")) {
+			output_die(
+				ERR_EXIT_USAGE,
+				"%s names no data directory; give it with --data-dir",
+				l->config);
+		}
+		memcpy(l->data_dir, o->data_dir, PATH_MAX);
+	}
+	if (args->mount == NULL &&
+	    (has_unit || o->witness || options_is_set(o, "mountpoint"))) {
+		memcpy(l->mount, o->mountpoint, PATH_MAX);
+	}
+	memcpy(l->token, o->token_file, PATH_MAX);
+	memcpy(l->next_token, o->accepted_token_file, PATH_MAX);
+	memcpy(l->http, o->metrics_listen, ADDRESS_MAX);
+	if (o->log_file[0] == '\0') {
+		l->log[0] = '\0';
+	}
+}
+
+static void find_node(struct leave *v, const struct arguments *args)
+{
+	struct layout *l = &v->layout;
+	const char *other;
+	const char *name;
+	struct err err;
+	struct stat st = {.st_size = 0};
+
+	layout_init(l, args);
+	if (args->data_dir != NULL) {
+		layout_extend_leave(l, "--data-dir", l->data_dir);
+	}
+	if (args->mount != NULL) {
+		layout_extend_leave(l, "--mount", l->mount);
+	}
+	layout_init(&v->usual, &(struct arguments){.config = args->config});
+	if (stat(l->config, &st) != 0 && errno != ENOENT) {
+		output_die(ERR_EXIT_DENIED, "%s: %s", l->config,
+			   strerror(errno));
+	}
+	if (st.st_size == 0) {
+		check_unconfigured(l, args);
+	} else if (local_node_read(l->config, &v->node, &err) != 0 &&
+		   args->data_dir == NULL) {
+		output_die(
+			ERR_EXIT_USAGE,
+			"%s. Correct that, or give the node's data directory with --data-dir",
+			err.text);
+	} else {
+		take_options(v, args);
+	}
+	name = strchr(v->node.unit, '@');
+	if (name != NULL) {
+		const int len = (int)(strrchr(name, '.') - name - 1);
+
+		(void)snprintf(v->usual.data_dir, PATH_MAX,
+			       LOCAL_NODE_DATA_DIR "%.*s", len, name + 1);
+		(void)snprintf(v->usual.mount, PATH_MAX, "/mnt/%.*s", len,
+			       name + 1);
+	}
+	service_init(&v->service, l, v->node.unit);
+	if (service_has_other_data(&v->service, v->usual.data_dir,
+				   args->data_dir != NULL)) {
+		output_die(
+			ERR_EXIT_USAGE,
+			"%s may use another data directory than %s; see systemctl cat, and give it with --data-dir",
+			v->node.unit, l->data_dir);
+	}
+	other = neighbour_naming(l->config, l->data_dir);
+	if (other != NULL) {
+		output_die(
+			ERR_EXIT_USAGE,
+			"%s also names the data directory %s; nothing was changed. "
+			"First delete the configuration that is not in use",
+			other, l->data_dir);
+	}
+}
+
+/* The node must not leave its cluster and then be unable to finish. */
+static void require_writable(const char *directory)
+{
+	if (access(directory, W_OK | X_OK) != 0 && errno != ENOENT) {
+		output_die(errno == EACCES ? ERR_EXIT_DENIED : ERR_EXIT_FAILURE,
+			   "cannot delete files in %s: %s; nothing was changed",
+			   directory, strerror(errno));
+	}
+}
+
+/* ---- The plan ----------------------------------------------------------- */
+
+static void plan_file(struct leave *v, const char *path)
+{
+	char copy[PATH_MAX];
+	const char *other;
+	struct stat st;
+
+	if (lstat(path, &st) != 0 ||
+	    !(S_ISREG(st.st_mode) || S_ISLNK(st.st_mode))) {
+		return;
+	}
+	other = path == v->layout.config
+			? NULL
+			: neighbour_naming(v->layout.config, path);
+	(void)snprintf(copy, sizeof(copy), "%s", path);
+	if (other != NULL) {
+		output_note("  keep %s, which %s names too", path, other);
+	} else if (access(dirname(copy), W_OK) != 0) {
+		output_note("  keep %s, whose directory is not writable", path);
+	} else {
+		output_note("  delete %s", path);
+		v->files[v->files_n++] = path;
+	}
+}
+
+static void plan(struct leave *v)
+{
+	static const char *const steps[] = {
+		[DEPARTURE_NONE] =
+			"change no cluster, because this node is no member",
+		[DEPARTURE_REMOVE] = "remove this member from its cluster",
+		[DEPARTURE_LAST] =
+			"end the cluster, and lose all its files and their history",
+		[DEPARTURE_UNKNOWN] =
+			"not remove this member, if its cluster still lists it",
+	};
+	const struct layout *l = &v->layout;
+
+	output_note("This will:");
+	output_note("  %s", steps[v->departure.step]);
+	if (v->service.unit != NULL) {
+		output_note("  stop and disable %s and its backup timer",
+			    v->service.unit);
+	} else if (dir_lock_holder(l->data_dir) != 0) {
+		output_note("  stop its daemon");
+	}
+	output_note("  delete the node's data in %s", l->data_dir);
+	plan_file(v, l->token);
+	plan_file(v, l->next_token);
+	plan_file(v, l->log);
+	plan_file(v, l->config);
+}
+
+/* ---- Leaving ------------------------------------------------------------ */
+
+static void delete_files(const struct leave *v)
+{
+	const struct layout *l = &v->layout;
+	const char *const directories[] = {v->usual.data_dir, v->usual.mount};
+	struct err err;
+
+	if (datadir_erase(l->data_dir, &err) != 0) {
+		output_die(err.exit_status,
+			   "%s; correct that, and repeat the command",
+			   err.text);
+	}
+	for (unsigned i = 0; i < v->files_n; i++) {
+		if (unlink(v->files[i]) != 0 && errno != ENOENT) {
+			output_die(
+				ERR_EXIT_FAILURE,
+				"cannot delete %s: %s; correct that, and repeat the command",
+				v->files[i], strerror(errno));
+		}
+		(void)file_sync_parent(v->files[i]);
+	}
+	/* Until now, local_node_read() has needed an instance's directory. */
+	for (size_t i = 0; i < ARRAY_SIZE(directories); i++) {
+		if (neighbour_naming(l->config, directories[i]) == NULL) {
+			(void)rmdir(directories[i]);
+		}
+	}
+}
+
+int leave_run(const struct arguments *args)
+{
+	static struct leave v;
+	const struct layout *l = &v.layout;
+	struct departure *d = &v.departure;
+	enum departure_step planned;
+	char config[PATH_MAX];
+	struct err err;
+
+	find_node(&v, args);
+	if (!layout_exists(l) && access(l->token, F_OK) != 0 &&
+	    access(l->next_token, F_OK) != 0 && !layout_has_data(l)) {
+		output_note("No node is set up with %s.", l->config);
+		return 0;
+	}
+	require_writable(dirname(memcpy(config, l->config, PATH_MAX)));
+	require_writable(l->data_dir);
+	d->layout = l;
+	d->is_forced = args->force;
+	departure_examine(d);
+	planned = d->step;
+	plan(&v);
+	output_ask(args->yes);
+	if (!args->yes) {
+		departure_examine(d); /* The answer may have taken hours. */
+	}
+	if (d->step != planned) {
+		output_die(
+			ERR_EXIT_UNAVAILABLE,
+			"the cluster has changed meanwhile; repeat the command");
+	}
+	departure_commit(d);
+	service_stop(&v.service);
+	if (departure_is_outdated(d)) {
+		(void)service_start(&v.service, &err);
+		output_die(
+			ERR_EXIT_UNAVAILABLE,
+			"a cluster has just added this node; repeat the command");
+	}
+	if (d->datadir.cluster_id != 0 && dir_lock_holder(l->data_dir) == 0) {
+		datadir_mark_removed(l->data_dir);
+	}
+	service_stop_backups(&v.service);
+	delete_files(&v);
+	if (layout_has_data(l)) {
+		output_note(
+			"The node is gone, but %s holds other files. Move them before huffctl init or join.",
+			l->data_dir);
+	} else {
+		output_note(
+			"The node is gone. huffctl init or join can set up a new one.");
+	}
+	if (d->step == DEPARTURE_UNKNOWN) {
+		output_note(
+			"If another member still lists it as offline, use huffctl member remove there, or huffctl join --replace here.");
+	}
+	return 0;
+}

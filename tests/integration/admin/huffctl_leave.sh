@@ -1,0 +1,84 @@
+#!/bin/sh
+#
+# Tests huffctl leave, join --replace and init --restore, without systemd.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/setup_lib.sh
+. "$(dirname "$0")/../lib/setup_lib.sh"
+
+need_fuse
+
+M1=$(mount_of 1)
+
+# hold_lock I: returns when a process, $HOLDER, has a lock through node I.
+hold_lock() {
+	flock --no-fork "$(mount_of "$1")/lock$1" sh -c ': >"$0"; exec sleep 600' \
+		"$WORK/locked$1" &
+	HOLDER=$!
+	track_pid "$HOLDER"
+	poll test -e "$WORK/locked$1"
+}
+
+check "two machines run init" eval 'init_node 2 && init_node 1'
+check "join names the way out" exits_with 2 "run: huffctl leave --config" join_node 2
+check "leave asks first" exits_with 2 "use --yes" \
+	limit "$HUFFCTL" leave --config "$WORK/n2/node.conf" </dev/null
+check "and says what it would delete" grep -F "$WORK/n2/node.data" "$WORK/captured"
+check "an empty cluster of one can leave" leaves 2
+check "also twice" leaves 2
+check "then it can join" join_node 2
+check "a third node joins" join_node 3
+check "its configuration lists both others" \
+	grep "^join = .*$(address_of 2)" "$WORK/n3/node.conf"
+check "a file is written" in_shell sh 'echo one >"$1/key"' "$M1"
+
+# ---- Replacing
+
+check "node 3 is lost" eval 'stop_daemon "$WORK/n3/node.data" && rm -r "$WORK/n3"'
+check "node 1 notices" poll sees 1 2 3
+check "and must stay for the quorum" poll stays 1 1 "would lose their quorum"
+check "a new node takes its place" join_node 3 --replace
+check "and has the file" holds "$(mount_of 3)/key" one
+check "its daemon would replace nobody again" \
+	not grep -a -e --replace "/proc/$(daemon_of 3)/cmdline"
+check "there are three members" poll sees 1 3 3
+
+# ---- Leaving
+
+check "node 3 stops" stop_daemon "$WORK/n3/node.data"
+check "it cannot remove itself" stays 3 1 "node.conf --force"
+check "the printed command removes it" poll remove_as_advised 1
+check "and the other one finishes" leaves 3 --force
+
+check "programs on both nodes hold locks" eval 'hold_lock 1 && hold_lock 2'
+check "node 2 stays for its own" stays 2 1 "locks"
+kill "$HOLDER"
+check "another node's data is not taken for its own" \
+	stays 2 2 "does not use" --force --data-dir "$WORK/n1/node.data"
+cp "$WORK/n2/node.conf" "$WORK/n2/other.conf"
+check "nor is data that another configuration names" stays 2 2 "also names" --force
+echo "cluster-token-file = $WORK/n2/../n2/node.token" >"$WORK/n2/other.conf"
+echo mine >"$WORK/n2/node.data/notes"
+check "it leaves" poll leave 2
+check "and keeps what is not only its own" is "node.data/notes node.token other.conf" \
+	sh -c 'cd "$1" && find * -type f | xargs' - "$WORK/n2"
+check "one member is left" sees 1 1 1
+rm "$WORK/n2/node.data/notes"
+
+# ---- Restoring
+
+check "a backup is saved" limit "$HUFFCTL" snapshot save "$WORK/backup" --mount "$M1"
+check "the last member leaves by force" leaves 1 --force
+check "a restore warns and asks" leaves_nothing 4 2 "cannot detect" \
+	set_up init 4 --restore "$WORK/backup" </dev/null
+head -c -9 "$WORK/backup" >"$WORK/cut"
+check "a damaged backup leaves nothing" leaves_nothing 4 4 "$WORK/cut" \
+	set_up init 4 --restore "$WORK/cut" --yes
+check "the backup is restored" init_node 2 --restore "$WORK/backup" --yes
+check "stdout has only the invitation" is 1 grep -c '' "$WORK/line"
+check "the file is back" holds "$(mount_of 2)/key" one
+check "the last member stays for its files" stays 2 1 "the tree is not empty"
+check "unless it is forced" leave 2 --force
+
+finish

@@ -357,8 +357,7 @@ const struct option_spec *option_table_find(const char *name)
 	return NULL;
 }
 
-/* Counts the insertions, deletions and replacements that make `text` `name`. */
-static size_t edit_distance(const char *text, const char *name)
+size_t option_table_distance(const char *text, const char *name)
 {
 	const size_t len = strlen(name);
 	size_t row[OPTION_NAME_MAX];
@@ -398,7 +397,7 @@ const struct option_spec *option_table_nearest(const char *text, size_t len,
 		const size_t distance =
 			strstr(spec->name, name) != NULL
 				? 1
-				: edit_distance(name, spec->name);
+				: option_table_distance(name, spec->name);
 
 		if (spec->scope <= scope && distance < best) {
 			best = distance;

@@ -79,6 +79,12 @@ const struct option_spec *option_table_find(const char *name);
 const struct option_spec *option_table_nearest(const char *text, size_t len,
 					       enum option_scope scope);
 
+/*
+ * Counts the insertions, deletions and replacements that make `text` `name`,
+ * which is shorter than OPTION_NAME_MAX.
+ */
+size_t option_table_distance(const char *text, const char *name);
+
 /* Builds an option's variable name: HUFFLERAFT_DATA_DIR for data-dir. */
 void option_table_variable(const struct option_spec *spec,
 			   char out[OPTION_VARIABLE_MAX]);

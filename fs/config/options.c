@@ -879,19 +879,21 @@ int options_read_file(struct options *out, const char *config,
 	if ((rv != 0 || read_file(p) != 0) && p->first_error.exit_status == 0) {
 		p->first_error = error;
 	}
+	rv = p->first_error.exit_status == 0 ? 0 : -EBADMSG;
 	if ((store_flag(p, "data-dir", data_dir) != 0 ||
 	     store_flag(p, "default-mountpoint", default_mountpoint) != 0 ||
 	     finish(p) != 0) &&
-	    p->first_error.exit_status == 0) {
+	    rv == 0) {
 		origin_explain(&p->options, &error);
 		p->first_error = error;
+		rv = -EINVAL;
+	}
+	if (rv != 0) {
+		err_set(err, ERR_EXIT_USAGE, "%s", p->first_error.text);
 	}
 	*out = p->options;
-	error = p->first_error;
 	free(p);
-	return error.exit_status == 0 ? 0
-				      : FAIL_WITH(-EINVAL, err, ERR_EXIT_USAGE,
-						  "%s", error.text);
+	return rv;
 }
 
 bool options_is_set(const struct options *o, const char *name)

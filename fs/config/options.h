@@ -116,7 +116,8 @@ int options_parse(struct options *out, int argc, char **argv,
  * and with these values of --data-dir and --default-mountpoint unless they are
  * NULL. The mount point need not exist, and is /mnt/kv if nothing sets it.
  *
- * Errors, with the first in `err`: -EINVAL. `out` then has the valid settings
+ * Errors, with the first in `err`: -EBADMSG the file or a line of it is bad,
+ * -EINVAL the settings do not fit together. `out` then has the valid settings
  * before the first line that is no setting at all, and defaults for the rest.
  */
 int options_read_file(struct options *out, const char *config,

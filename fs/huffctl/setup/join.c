@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "fs/huffctl/online/config.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/progress.h"
 #include "fs/huffctl/setup/arrival.h"
@@ -182,6 +183,7 @@ int join_run(const struct arguments *args)
 		list_all_members(&layout, &arrival.report);
 	}
 	print_result(&layout, arrival.report.role);
+	config_name_missing_options(arrival.report.json);
 	service_explain(&service);
 	return 0;
 }

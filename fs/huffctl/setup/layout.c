@@ -177,7 +177,10 @@ void layout_load(struct layout *l, const struct arguments *args,
 	const char *problem;
 	struct err err;
 
-	output_check(options_read_file(&o, l->config, NULL, NULL, &err), &err);
+	/* The unit may add options, so the daemon checks their combination. */
+	if (options_read_file(&o, l->config, NULL, NULL, &err) == -EBADMSG) {
+		exit(output_error(&err));
+	}
 	problem = compare(l, &o, args, token);
 	if (problem != NULL) {
 		output_die(

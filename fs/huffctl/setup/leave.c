@@ -109,7 +109,7 @@ static void find_node(struct leave *v, const struct arguments *args)
 	}
 	if (st.st_size == 0) {
 		check_unconfigured(l, args);
-	} else if (local_node_read(l->config, &v->node, &err) != 0 &&
+	} else if (local_node_read(l->config, &v->node, &err) == -EBADMSG &&
 		   args->data_dir == NULL) {
 		output_die(
 			ERR_EXIT_USAGE,

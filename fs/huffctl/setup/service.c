@@ -30,7 +30,7 @@
 #include "store/base/process.h"
 
 #define SYSTEMCTL(unit, err, ...)                                              \
-	run((const char *[]){"systemctl", __VA_ARGS__, unit, NULL}, err)
+	service_run((const char *[]){"systemctl", __VA_ARGS__, unit, NULL}, err)
 
 enum { STOP_MS = 25 * 1000, STOP_POLL_MS = 10 };
 
@@ -51,11 +51,7 @@ static void clear_settings_in_environment(void)
 	}
 }
 
-/*
- * Runs a program that limits its own time. Even if it succeeds, `err` gets its
- * exit status and the last line of its output that is no hint at --help.
- */
-static int run(const char *const *argv, struct err *err)
+int service_run(const char *const *argv, struct err *err)
 {
 	/* Ctrl-C leaves huffctl to clean up. A keeper stays in its directory.
 	 */
@@ -64,10 +60,12 @@ static int run(const char *const *argv, struct err *err)
 	const int output = memfd_create("output", MFD_CLOEXEC);
 	const int status = output < 0 ? -errno : process_run(process, output);
 	char text[4 * ERR_TEXT_MAX] = "";
+	const off_t tail = lseek(output, 0, SEEK_END) - (off_t)sizeof(text) + 1;
 	const char *last = "";
 	int rv = status < 0 ? status : 0;
 
-	if (rv == 0 && pread(output, text, sizeof(text) - 1, 0) < 0) {
+	if (rv == 0 &&
+	    pread(output, text, sizeof(text) - 1, tail > 0 ? tail : 0) < 0) {
 		rv = -errno;
 	}
 	(void)close(output);
@@ -89,8 +87,7 @@ static int run(const char *const *argv, struct err *err)
 
 /* ---- The daemon, without systemd --------------------------------------- */
 
-/* Prefers the daemon of this huffctl's installation or build directory. */
-static const char *find_daemon(char out[PATH_MAX])
+const char *service_daemon(char out[PATH_MAX])
 {
 	/* NOLINTNEXTLINE(performance-no-int-to-ptr) */
 	const char *self = (const char *)getauxval(AT_EXECFN);
@@ -111,10 +108,11 @@ static int start_daemon(const struct layout *layout, const char *option,
 {
 	char path[PATH_MAX];
 
-	return run((const char *[]){find_daemon(path), "--keep-mount",
-				    "--config", layout->config, option, second,
-				    NULL},
-		   err);
+	return service_run((const char *[]){service_daemon(path),
+					    "--keep-mount", "--config",
+					    layout->config, option, second,
+					    NULL},
+			   err);
 }
 
 /* The keeper exits with a daemon that was told to stop. */
@@ -140,8 +138,8 @@ static void remove_dead_mount(const char *path)
 	while (mount_is_listed(path) &&
 	       mount_find(path, found, &err) == -ENOTCONN &&
 	       (umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW) == 0 ||
-		run((const char *[]){"fusermount3", "-uz", path, NULL}, NULL) ==
-			0)) {
+		service_run((const char *[]){"fusermount3", "-uz", path, NULL},
+			    NULL) == 0)) {
 	}
 }
 

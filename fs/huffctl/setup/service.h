@@ -63,3 +63,12 @@ void service_stop_backups(const struct service *service);
 
 /* Says what starts the daemon after a boot, unless systemd does. */
 void service_explain(const struct service *service);
+
+/*
+ * Runs a program that limits its own time. Even if it succeeds, `err` gets its
+ * exit status and the last line of its output that is no hint at --help.
+ */
+int service_run(const char *const *argv, struct err *err);
+
+/* Prefers the daemon of this huffctl's installation or build directory. */
+const char *service_daemon(char out[PATH_MAX]);

@@ -56,6 +56,7 @@ quick_tests = {
   'admin/huffctl_watch': [],
   'admin/completion': [],
   'admin/config': [],
+  'admin/config_join': [],
   'admin/import': [],
   'faults/import_kills': [],
   'admin/import_safety': [],

@@ -37,7 +37,8 @@ as_nobody() {
 
 # stored I: prints what node I knows to be stored.
 stored() {
-	node_reads "$1" && limit jq -c .stored_settings "$WORK/m$1/.status.json"
+	node_reads "$1" && limit cat "$WORK/m$1/.status.json" | tr -d ' \n' |
+		grep -oP '"stored_settings":\K[^}]*.'
 }
 
 has_secret() {
@@ -45,7 +46,7 @@ has_secret() {
 }
 
 witness_reports() {
-	limit curl -s --noproxy '*' "http://$(address_of 9)/status.json" | jq -e "$1"
+	limit curl -s --noproxy '*' "http://$(address_of 9)/status.json" | tr -d ' \n' | grep "$1"
 }
 
 chmod 755 "$WORK"
@@ -123,7 +124,7 @@ check "n1 leads again" poll ctl 1 leader n1
 echo "$!" >"$WORK/n4.pid"
 track_pid "$!"
 check "a witness follows the settings" \
-	poll witness_reports '.max_inodes == 1024 and .history_revision == 1'
+	poll witness_reports '"max_inodes":1024,.*"history_revision":1,'
 check "and votes" poll is_connected 1 4
 check "a node joins with its history off" join_node 5 --history-retention 0
 check "and has all of it" has_secret 5

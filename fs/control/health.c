@@ -61,6 +61,7 @@ static bool examine_state(struct health *h, const struct node_status *s)
 			    s->membership.kind == PROBLEM_NONE ? "" : "; ",
 			    s->membership.detail);
 		advise(h, s->membership.advice);
+		h->problems[h->n - 1].outlook = s->membership.outlook;
 		return true;
 	case NODE_REMOVED:
 		problem_set(add(h), PROBLEM_REMOVED,

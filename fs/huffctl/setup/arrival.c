@@ -22,6 +22,7 @@ enum {
 	STALL_MS = 60 * 1000,
 	ELECTION_MS = 3000, /* A member may be without a leader for so long. */
 	ATTEMPT_MS = 6000,  /* The daemon's wait for one silent member. */
+	REPLACE_MS = 12000, /* A member without a quorum answers after 10 s. */
 	MIB = 1024 * 1024,
 };
 
@@ -132,7 +133,8 @@ static uint64_t stall_limit_ms(const struct arrival *a)
 	    strcmp(a->report.version, HUFFLERAFT_VERSION) != 0) {
 		return STALL_MS;
 	}
-	return ELECTION_MS + (MAX(a->addresses_n, 1) - 1) * ATTEMPT_MS;
+	return ELECTION_MS + (MAX(a->addresses_n, 1) - 1) *
+				     (a->replaces ? REPLACE_MS : ATTEMPT_MS);
 }
 
 /* ---- Progress ---------------------------------------------------------- */

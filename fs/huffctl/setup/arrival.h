@@ -8,6 +8,7 @@ struct arrival {
 	/* The caller sets these. */
 	const struct layout *layout;
 	unsigned addresses_n; /* The members that the daemon asks in turn. */
+	bool replaces;
 
 	struct report report;
 };

@@ -53,7 +53,7 @@ static void require_other_member(const struct layout *layout,
  * the first node lists only itself. It then asks those of the invitation.
  */
 static int start_and_await(const struct service *service,
-			   const struct invitation *invitation, bool replaces,
+			   const struct invitation *invitation,
 			   struct arrival *arrival, struct err *err)
 {
 	char members[INVITATION_LIST_MAX];
@@ -61,9 +61,10 @@ static int start_and_await(const struct service *service,
 	int rv;
 
 	invitation_list(invitation, members);
-	if ((replaces || strcmp(members, service->layout->join) != 0) &&
+	if ((arrival->replaces ||
+	     strcmp(members, service->layout->join) != 0) &&
 	    !layout_has_cluster(service->layout)) {
-		rv = service_redirect(service, members, replaces, err);
+		rv = service_redirect(service, members, arrival->replaces, err);
 		if (rv == 0) {
 			rv = arrival_await(arrival, err);
 		}
@@ -159,9 +160,9 @@ int join_run(const struct arguments *args)
 	output_note("This node's address is %s.", layout.listen);
 	service_init(&service, &layout, service_unit_for(args));
 	arrival.layout = &layout;
+	arrival.replaces = args->replaces;
 	arrival.addresses_n = invitation.addresses_n;
-	if (start_and_await(&service, &invitation, args->replaces, &arrival,
-			    &err) != 0) {
+	if (start_and_await(&service, &invitation, &arrival, &err) != 0) {
 		(void)output_error(&err);
 		if (address_is_loopback(invitation.addresses[0]) &&
 		    strncmp(invitation.addresses[0], layout.listen,

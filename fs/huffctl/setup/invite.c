@@ -22,7 +22,7 @@ static int read_token(const struct report *report, struct token *out,
 	if (strstr(report->encryption, "token") == NULL) {
 		err_set(err, ERR_EXIT_FAILURE,
 			"an invitation needs a token, and this node has none; "
-			"see \"Add a node\" in operations.md");
+			"see \"Change members by hand\" in operations.md");
 		return -ENOKEY;
 	}
 	if (report->token_file[0] == '\0') {

@@ -117,7 +117,7 @@ check "a data directory is refused" exits_with 2 "data of a node" restore "$SNAP
 check "it is unchanged" is_unchanged "$DATA" "$WORK/before"
 
 mv "$DATA" "$WORK/old"
-check "the documented command restores" run_documented "Restore a backup"
+check "the documented command restores" run_documented "Restore a backup" 2
 check "the cluster is a new one" \
 	[ "$(identity_of "$DATA" cluster)" != "$(identity_of "$WORK/old" cluster)" ]
 check "older programs refuse it too" is "$old_version" identity_of "$DATA" format

@@ -107,14 +107,15 @@ check "node 1 leads" node_becomes 1 leader
 
 check "two more nodes start" eval 'start_empty 4 && start_empty 5'
 select_node 1
-check "Change members: huffctl" run_documented "Change members"
+check "Change members: huffctl" run_documented "Change members by hand"
 check "node 4 is a voter" poll row_is n4 "voter 0 $VERSION ok"
 check "node 2 leads" node_becomes 2 leader
 check "node 3 is removed" node_becomes 3 removed
 check "it shows no outdated table" eval \
 	'limit "$HUFFCTL" status --mount "$WORK/m3" | tail -n 1 | grep removed:'
-check "Change members: control files" run_documented "Change members" 2
+check "Change members: control files" run_documented "Change members by hand" 2
 check "node 1 leads" node_becomes 1 leader
+check "Change a setting" run_documented "Change a setting"
 check "Troubleshoot" poll run_documented Troubleshoot
 
 # ---- Failures ---------------------------------------------------------

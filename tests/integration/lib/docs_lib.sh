@@ -18,15 +18,16 @@ documented() (
 
 # run_documented HEADING [N]: runs that block until a command fails. The
 # selected node's directories and addresses replace those of the examples. The
-# guides assume one mount on a machine, so huffctl is told which one.
+# guides assume one node on a machine, so huffctl is told which one.
 run_documented() {
 	documented "$@" >"$WORK/documented.in" || {
 		echo "no guide has this block: $*"
 		return 1
 	}
 	mkdir -p "$WORK/etc" "$WORK/backup"
-	online='status|doctor|locks|leader|member [a-z]+|check --cluster|snapshot save'
+	online='status|doctor|locks|leader|member [a-z]+|check --cluster|snapshot save|config( [a-z]+)?'
 	script="s,^huffctl ($online),& --mount /mnt/kv,
+		s,^huffctl export,& --data-dir $DATA,
 		s,/backup/,$WORK/backup/,g; s,/etc/huffleraft,$WORK/etc,g
 		s,/mnt/kv,$MNT,g; s,/var/lib/huffleraft/default,$DATA,g"
 	for machine in ${BASE_PORT:+1 2 3 4 5}; do

@@ -431,11 +431,6 @@ const struct clients_count *clients_count(void)
 	return &count;
 }
 
-uint64_t clients_acknowledged_index(void)
-{
-	return acknowledged_index;
-}
-
 /* ---- Outcomes ----------------------------------------------------------- */
 
 /* Whether the client's host has crashed, so that the result never arrives. */
@@ -472,6 +467,9 @@ static void note_done(struct client *client,
 		change->ino = result->inode.ino;
 	}
 	record_effects(client, position, result);
+	if (config.written_cb != NULL) {
+		config.written_cb();
+	}
 }
 
 static void note_refused(struct client *client)

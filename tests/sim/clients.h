@@ -29,6 +29,7 @@ struct node;
 struct clients_config {
 	unsigned n;
 	uint64_t think_max_us;
+	void (*written_cb)(void); /* After each acknowledged write, or NULL. */
 };
 
 struct clients_count {
@@ -47,8 +48,6 @@ void clients_stop(void);
 /* Whether no operation is in flight and no file is open. */
 bool clients_idle(void);
 const struct clients_count *clients_count(void);
-/* Returns the log index of the latest acknowledged write. */
-uint64_t clients_acknowledged_index(void);
 
 /* Whether the node has no orphan inodes. */
 bool clients_no_orphans(struct node *node);

@@ -16,7 +16,8 @@ enum {
 	SLOW_DISK_US = SECOND_US / 2,
 	SLOW_APPLY_US = SECOND_US / 10,
 	SLOW_NETWORK_US = 300 * 1000,
-	CHANGES_MAX = 60, /* File operations before a power cut. */
+	UNEVEN_MAX_US = 80 * 1000, /* Too short to cause an election. */
+	CHANGES_MAX = 60,          /* File operations before a power cut. */
 	/* Clock rates; see sim_host.clock_rate. */
 	CLOCK_SLOW = 333,
 	CLOCK_FAST = 3000,
@@ -33,10 +34,28 @@ static uint64_t every_max_us;
 static uint64_t slow_rate;
 static uint64_t fast_rate;
 static uint64_t count;
+static bool is_uneven;
 static struct sim_event fault_event;
 static struct sim_event heal_event;
 
 /* ---- Healing ------------------------------------------------------------ */
+
+/* Slows down about half of the disks, and of the links in each direction. */
+static void draw_speeds(void)
+{
+	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
+		if (sim_chance(500)) {
+			sim.hosts[i].disk_max_us +=
+				sim_random_below(UNEVEN_MAX_US);
+		}
+		for (unsigned j = 0; j < SIM_HOSTS_MAX; j++) {
+			if (sim_chance(500)) {
+				sim_net.delay_max_us[i][j] +=
+					sim_random_below(UNEVEN_MAX_US);
+			}
+		}
+	}
+}
 
 void faults_heal(void)
 {
@@ -63,7 +82,16 @@ void faults_heal(void)
 					sim_random_below(CLOCK_USUAL_SPREAD));
 		}
 	}
+	if (is_uneven) {
+		draw_speeds();
+	}
 	sim_net_healed();
+}
+
+void faults_make_uneven(void)
+{
+	is_uneven = true;
+	draw_speeds();
 }
 
 static void healed(struct sim_event *event)
@@ -293,6 +321,7 @@ void faults_end(void)
 
 	sim_cancel(&fault_event);
 	sim_cancel(&heal_event);
+	is_uneven = false;
 	faults_heal();
 	wake_paused();
 	for (i = 0; i < SIM_HOSTS_MAX; i++) {

@@ -13,6 +13,11 @@
  * `limits_drift`, clocks differ only as much as read leases allow.
  */
 void faults_begin(uint64_t every_max_us, bool limits_drift);
+/*
+ * Gives each link and disk a speed of its own, and another whenever faults
+ * heal. The members then learn of a commit at very different times.
+ */
+void faults_make_uneven(void);
 /* Stops the faults and heals those that are active. */
 void faults_end(void);
 uint64_t faults_count(void);

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <xxhash.h>
 
@@ -58,6 +59,7 @@ static size_t event_hashes_n;
 static uint64_t first_revision; /* Of the first event on any node. */
 static uint64_t seed;
 static uint64_t states;
+static uint64_t applied_index;
 
 void invariant_violated(const char *format, ...)
 {
@@ -240,6 +242,7 @@ static void applied(struct sim_host *host, struct store *store,
 	uint64_t hash = db_map_written() ^ n;
 	uint32_t i;
 
+	applied_index = MAX(applied_index, index);
 	for (i = 0; i < n; i++) {
 		if (results[i].code == 0 && results[i].ended != 0) {
 			absences_check_expiry(results[i].ended);
@@ -277,6 +280,11 @@ static void applied(struct sim_host *host, struct store *store,
 	    0) {
 		invariants_check_state(host, store);
 	}
+}
+
+uint64_t invariants_applied_index(void)
+{
+	return applied_index;
 }
 
 /* ---- Events ------------------------------------------------------------- */
@@ -401,6 +409,7 @@ void invariants_init(uint64_t s)
 {
 	seed = s;
 	states = 0;
+	applied_index = 0;
 	sim_disk_append_cb = appended;
 	sim_apply_committed_cb = committed;
 	sim_apply_applied_cb = applied;

@@ -34,6 +34,9 @@ void invariants_check_state(const struct sim_host *host, struct store *store);
 /* Returns the number of whole states that were compared. */
 uint64_t invariants_states_compared(void);
 
+/* Returns the highest index that any node has ever applied. */
+uint64_t invariants_applied_index(void);
+
 /* A violation prints its message and exits with this status. */
 enum { INVARIANT_EXIT_STATUS = 3 };
 _Noreturn void invariant_violated(const char *format, ...)

@@ -3,15 +3,14 @@
 
 #include <inttypes.h>
 #include <string.h>
-#include <sys/param.h>
 
-#include "tests/sim/clients.h"
 #include "tests/sim/invariants.h"
 
 enum {
 	THINK_MAX_US = 100 * 1000,
 	IDLE_MAX_US = 2 * 1000 * 1000,
 	IDLE_IN_1000 = 50, /* A burst ends, and the lease may expire. */
+	SPARSE_IDLE_IN_1000 = 500,
 };
 
 struct reader {
@@ -22,13 +21,9 @@ struct reader {
 };
 
 static struct reader readers[SIM_HOSTS_MAX];
-static uint64_t completed_index;
+static struct sim_event follow_event;
+static unsigned idle_in_1000;
 static uint64_t count;
-
-static uint64_t due_index(void)
-{
-	return MAX(completed_index, clients_acknowledged_index());
-}
 
 static void complete(const struct machine *m, uint64_t due, const char *how)
 {
@@ -36,10 +31,9 @@ static void complete(const struct machine *m, uint64_t due, const char *how)
 
 	if (index < due) {
 		invariant_violated("stale read %s: host %u saw index %" PRIu64
-				   " after %" PRIu64 " had completed",
+				   " after %" PRIu64 " was applied",
 				   how, m->host->number, index, due);
 	}
-	completed_index = MAX(completed_index, index);
 }
 
 static void barrier_cb(struct read_barrier *barrier, int status)
@@ -64,7 +58,7 @@ bool lease_reads_begin(struct machine *m, bool needs_quorum)
 	}
 	reader->barrier = (struct read_barrier){.cb = barrier_cb,
 						.needs_quorum = needs_quorum};
-	reader->due = due_index();
+	reader->due = invariants_applied_index();
 	before = sim_enter(m->host);
 	is_local = node_read_barrier(m->node, &reader->barrier);
 	if (is_local) {
@@ -81,9 +75,19 @@ bool lease_reads_is_waiting(const struct machine *m)
 	return readers[m->host->number].is_waiting;
 }
 
-void lease_reads_note_write(uint64_t index)
+static void read_at_some(struct sim_event *event)
 {
-	completed_index = MAX(completed_index, index);
+	(void)event;
+	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
+		if (sim_chance(300)) {
+			(void)lease_reads_begin(&machines[i], false);
+		}
+	}
+}
+
+void lease_reads_follow_write(void)
+{
+	sim_schedule(&follow_event, 0, read_at_some, NULL);
 }
 
 void lease_reads_check(void)
@@ -96,7 +100,8 @@ void lease_reads_check(void)
 			    &m->node->replica.lease.holder,
 			    store_applied_index(node_store(m->node)),
 			    sim_host_ms(m->host))) {
-			complete(m, due_index(), "without ReadIndex");
+			complete(m, invariants_applied_index(),
+				 "without ReadIndex");
 		}
 	}
 }
@@ -105,7 +110,7 @@ static void read_randomly(struct sim_event *event)
 {
 	struct reader *reader = CONTAINER_OF(event, struct reader, event);
 	const uint64_t max_us =
-		sim_chance(IDLE_IN_1000) ? IDLE_MAX_US : THINK_MAX_US;
+		sim_chance(idle_in_1000) ? IDLE_MAX_US : THINK_MAX_US;
 
 	(void)lease_reads_begin(&machines[reader - readers], false);
 	sim_schedule(event, 1 + sim_random_below(max_us), read_randomly, NULL);
@@ -114,12 +119,13 @@ static void read_randomly(struct sim_event *event)
 void lease_reads_init(void)
 {
 	memset(readers, 0, sizeof(readers));
-	completed_index = 0;
+	memset(&follow_event, 0, sizeof(follow_event));
 	count = 0;
 }
 
-void lease_reads_start_random(void)
+void lease_reads_start_random(bool sparse)
 {
+	idle_in_1000 = sparse ? SPARSE_IDLE_IN_1000 : IDLE_IN_1000;
 	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
 		sim_schedule(&readers[i].event, 1, read_randomly, NULL);
 	}

@@ -1,12 +1,12 @@
 /*
- * Exercises and checks read leases in a simulation.
+ * Exercises and checks read barriers and leases in a simulation.
  *
  * A lease is short, and the clients of clients.h would seldom find one valid.
  * The readers here keep leases alive, and the check assumes the worst: after
  * every event, each node that could answer a read under its lease does so.
  *
- * A read must see at least the log index of every write and every read that
- * completed before it began.
+ * A read must see at least the highest index that any node had applied when it
+ * began. A writer, a reader or a watcher there may have seen that entry.
  */
 #pragma once
 
@@ -17,8 +17,11 @@
 
 void lease_reads_init(void);
 
-/* Makes every machine read in random bursts, until lease_reads_stop(). */
-void lease_reads_start_random(void);
+/*
+ * Makes every machine read in random bursts, until lease_reads_stop(). With
+ * `sparse` they are short, so that often just one node holds a lease.
+ */
+void lease_reads_start_random(bool sparse);
 void lease_reads_stop(void);
 
 /*
@@ -28,8 +31,8 @@ void lease_reads_stop(void);
 bool lease_reads_begin(struct machine *m, bool needs_quorum);
 bool lease_reads_is_waiting(const struct machine *m);
 
-/* Reports an acknowledged write that clients.h does not know of. */
-void lease_reads_note_write(uint64_t index);
+/* Makes some machines read as soon as the current event has ended. */
+void lease_reads_follow_write(void);
 
 /* Call it after each event. */
 void lease_reads_check(void);

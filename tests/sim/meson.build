@@ -77,29 +77,34 @@ foreach name : ['random', 'guards', 'failover', 'leases', 'timeouts']
   test('sim_' + name, sim_tests[name], suite: 'sim', protocol: 'tap', timeout: 900)
 endforeach
 
-test(
-  'sim_random_leases',
-  sim_tests['random'],
-  args: ['--leases', '--lives', '12'],
-  suite: 'sim',
-  protocol: 'tap',
-  timeout: 900,
-)
+foreach name, args : {
+  'leases': ['--leases'],
+  'uneven': ['--uneven'],
+  'uneven_leases': ['--uneven', '--leases'],
+}
+  test(
+    'sim_random_' + name,
+    sim_tests['random'],
+    args: args + ['--lives', '12'],
+    suite: 'sim',
+    protocol: 'tap',
+    timeout: 900,
+  )
+endforeach
 
 # New seeds for a fixed time; run by tests/run.sh --long.
-test(
-  'seeds',
-  sim_tests['random'],
-  args: ['--seed', 'now', '--seconds', '90'],
-  suite: 'seeds',
-  protocol: 'tap',
-  timeout: 900,
-)
-test(
-  'seeds_leases',
-  sim_tests['random'],
-  args: ['--leases', '--seed', 'now', '--seconds', '90'],
-  suite: 'seeds',
-  protocol: 'tap',
-  timeout: 900,
-)
+foreach name, args : {
+  'seeds': [],
+  'seeds_leases': ['--leases'],
+  'seeds_uneven': ['--uneven'],
+  'seeds_uneven_leases': ['--uneven', '--leases'],
+}
+  test(
+    name,
+    sim_tests['random'],
+    args: args + ['--seed', 'now', '--seconds', '90'],
+    suite: 'seeds',
+    protocol: 'tap',
+    timeout: 900,
+  )
+endforeach

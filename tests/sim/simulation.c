@@ -311,6 +311,8 @@ static void run_phases(void)
 	const struct clients_config clients = {
 		.n = config->clients,
 		.think_max_us = config->think_max_us,
+		.written_cb = config->duration_us > 0 ? lease_reads_follow_write
+						      : NULL,
 	};
 
 	form_cluster();
@@ -318,6 +320,9 @@ static void run_phases(void)
 	memset(&replay_event, 0, sizeof(replay_event));
 	sim_schedule(&replay_event, REPLAY_MAX_US, replay, NULL);
 	faults_begin(config->fault_max_us, config->lease_hosts != 0);
+	if (config->uneven) {
+		faults_make_uneven();
+	}
 	if (config->membership) {
 		members_start_random();
 	}
@@ -327,7 +332,7 @@ static void run_phases(void)
 		config->script();
 	} else {
 		if (config->lease_hosts != 0) {
-			lease_reads_start_random();
+			lease_reads_start_random(config->uneven);
 		}
 		transactions_start(config->think_max_us);
 		(void)simulation_wait(NULL, config->duration_us);

@@ -17,6 +17,7 @@ struct simulation_config {
 	uint64_t think_max_us;
 	uint64_t fault_max_us; /* The longest gap between faults; 0: none. */
 	bool membership;       /* Add and remove nodes, transfer leadership. */
+	bool uneven;           /* See faults_make_uneven(). */
 	/* Also start the machines that are not members. */
 	bool spares;
 	uint64_t flush_interval_bytes;

@@ -76,7 +76,6 @@ static void written_cb(struct proposal *p, int status,
 {
 	(void)p;
 	expect(status == 0 && result->code == 0, "a write succeeds");
-	lease_reads_note_write(result->inode.change);
 	is_written = true;
 }
 

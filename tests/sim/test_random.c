@@ -3,13 +3,14 @@
  * simulation.h.
  *
  *   test_random [--seed S|now] [--lives N] [--seconds N] [--guards-off MASK]
- *               [--leases] [--rule-off N] [--list] [--verbose]
+ *               [--leases] [--uneven] [--rule-off N] [--list] [--verbose]
  *
  *   --seed        the first seed; `now` takes it from the clock
  *   --lives       the number of runs, with consecutive seeds
  *   --seconds     run for this long instead
  *   --guards-off  disable these guards (enum consensus_guard)
  *   --leases      put all or some nodes into lease mode
+ *   --uneven      short runs of small clusters, with some slow links and disks
  *   --rule-off    disable this rule of the lease protocol (lease_rules.h)
  *   --list        print a line for each run
  *   --verbose     print the nodes' logs
@@ -43,6 +44,7 @@ struct arguments {
 	uint64_t seconds;
 	unsigned guards_off;
 	bool leases;
+	bool uneven;
 	unsigned rule_off;
 	bool list;
 	bool verbose;
@@ -68,6 +70,19 @@ static struct simulation_config with_leases(struct simulation_config config)
 	return config;
 }
 
+/* Mostly two or three voters, which write often but not all the time. */
+static struct simulation_config made_uneven(struct simulation_config config)
+{
+	static const unsigned voters[] = {3, 2, 3, 3, 4};
+
+	config.uneven = true;
+	config.voters = voters[config.seed % ARRAY_SIZE(voters)];
+	config.think_max_us = 2 * SECOND_US;
+	config.fault_max_us = (4 + config.seed % 3 * 8) * SECOND_US;
+	config.duration_us = 60 * SECOND_US;
+	return config;
+}
+
 /* Derives the workload from the seed: short runs have more frequent faults. */
 static struct simulation_config config_of(uint64_t seed,
 					  const struct arguments *a)
@@ -83,7 +98,7 @@ static struct simulation_config config_of(uint64_t seed,
 		{30 * SECOND_US, 900 * SECOND_US, 0},
 	};
 	uint64_t kind = seed % ARRAY_SIZE(kinds);
-	const struct simulation_config config = {
+	struct simulation_config config = {
 		.seed = seed,
 		.voters = seed % 3 == 0 ? 5 : 3,
 		.clients = 4,
@@ -97,7 +112,10 @@ static struct simulation_config config_of(uint64_t seed,
 		.verbose = a->verbose,
 	};
 
-	return a->leases ? with_leases(config) : config;
+	if (a->leases) {
+		config = with_leases(config);
+	}
+	return a->uneven ? made_uneven(config) : config;
 }
 
 static void add(struct simulation_result *sum,
@@ -172,6 +190,7 @@ static void parse(int argc, char **argv, struct arguments *out)
 		{"seconds", required_argument, NULL, 't'},
 		{"guards-off", required_argument, NULL, 'g'},
 		{"leases", no_argument, NULL, 'L'},
+		{"uneven", no_argument, NULL, 'u'},
 		{"rule-off", required_argument, NULL, 'r'},
 		{"list", no_argument, NULL, 'l'},
 		{"verbose", no_argument, NULL, 'v'},
@@ -197,6 +216,9 @@ static void parse(int argc, char **argv, struct arguments *out)
 			break;
 		case 'L':
 			out->leases = true;
+			break;
+		case 'u':
+			out->uneven = true;
 			break;
 		case 'r':
 			out->rule_off = (unsigned)strtoul(optarg, NULL, 10);

@@ -25,6 +25,7 @@ sim_lib = static_library(
   'sim_net.c',
   'sim_uv.c',
   'simulation.c',
+  'steps.c',
   'transactions.c',
   '../lib/fixtures/store_check.c',
   '../lib/fixtures/store_fixture.c',

@@ -18,8 +18,7 @@ static struct lease_record *find(struct lease_leader *l,
 				 struct lease_owner owner)
 {
 	for (size_t i = 0; i < LEASE_RECORDS_MAX; i++) {
-		if (l->records[i].owner.peer == owner.peer &&
-		    l->records[i].owner.epoch == owner.epoch) {
+		if (lease_same_owner(l->records[i].owner, owner)) {
 			return &l->records[i];
 		}
 	}
@@ -78,6 +77,18 @@ uint64_t lease_leader_release(const struct lease_leader *l, uint64_t commit,
 		}
 	}
 	return index;
+}
+
+bool lease_leader_has_other(const struct lease_leader *l,
+			    struct lease_owner owner, uint64_t now_ms)
+{
+	for (size_t i = 0; i < LEASE_RECORDS_MAX; i++) {
+		if (now_ms < l->records[i].expires_ms &&
+		    !lease_same_owner(l->records[i].owner, owner)) {
+			return true;
+		}
+	}
+	return now_ms < l->wait_until_ms;
 }
 
 uint64_t lease_leader_deadline_ms(const struct lease_leader *l, uint64_t now_ms)

@@ -26,6 +26,11 @@ struct lease_owner {
 	uint64_t epoch;
 };
 
+static inline bool lease_same_owner(struct lease_owner a, struct lease_owner b)
+{
+	return a.peer == b.peer && a.epoch == b.epoch;
+}
+
 /* A node that holds a lease or has asked for one. */
 struct lease_record {
 	struct lease_owner owner;
@@ -69,6 +74,10 @@ bool lease_leader_grant(struct lease_leader *l, struct lease_owner owner,
 /* Returns the highest index up to `commit` that no lease holds back. */
 uint64_t lease_leader_release(const struct lease_leader *l, uint64_t commit,
 			      uint64_t now_ms);
+
+/* Returns whether a lease of an earlier term or another owner may be valid. */
+bool lease_leader_has_other(const struct lease_leader *l,
+			    struct lease_owner owner, uint64_t now_ms);
 
 /* Returns when the next lease or wait ends, or `now_ms` if all have ended. */
 uint64_t lease_leader_deadline_ms(const struct lease_leader *l,

@@ -23,7 +23,8 @@
  * every entry committed by then.
  *
  * The released index is the commit index unless a read lease holds entries back
- * (cluster/replica/lease.h). Two cases need no round:
+ * (cluster/replica/lease.h). While a follower may have applied more than that,
+ * rounds are held (cluster/replica/pair_commit.h). Two cases need no round:
  *
  * - The term in a voter's READ_REQUEST counts as its PONG for the reads in that
  *   request, because they had started while the voter was still in that term.
@@ -87,7 +88,7 @@ struct read_index_remote {
 	uint64_t id;
 	uint64_t term; /* The member's term when it sent the request. */
 	bool for_lease;
-	uint64_t epoch; /* For a lease: identifies the connection. */
+	uint64_t epoch; /* Identifies the connection. */
 };
 
 struct read_index_io {
@@ -143,6 +144,9 @@ struct read_index {
 	struct read_barrier *confirmed;
 	int refuse;       /* See read_index_refuse(). */
 	uint64_t lost_ms; /* See read_index_set_leader_lost(). */
+	/* See read_index_hold(). The id is 0 unless reads are held. */
+	uint64_t partner_id;
+	uint64_t partner_epoch;
 
 	/* Shared. */
 	atomic_bool linearizable;
@@ -190,6 +194,17 @@ void read_index_set_leader(struct read_index *r,
  */
 void read_index_flush(struct read_index *r, uint64_t index,
 		      uint64_t applied) ON_LOOP;
+
+/*
+ * At a leader, confirms nothing until read_index_resume(), except the requests
+ * from this connection that need no round. Rounds still start and count PONGs.
+ */
+void read_index_hold(struct read_index *r, uint64_t peer,
+		     uint64_t epoch) ON_LOOP;
+
+/* Ends the hold, if there is one. The active round then answers with `index`.
+ */
+void read_index_resume(struct read_index *r, uint64_t index) ON_LOOP;
 
 /*
  * Resends the PING of a round that is still active after `every_ms`. Call it

@@ -44,6 +44,7 @@
 #include "cluster/net/peer.h"
 #include "cluster/raft/consensus.h"
 #include "cluster/replica/lease.h"
+#include "cluster/replica/pair_commit.h"
 #include "cluster/replica/service_time.h"
 #include "cluster/replica/throttle.h"
 #include "store/base/check.h"
@@ -137,6 +138,7 @@ struct replica {
 	struct propose propose;
 	struct read_index read_index;
 	struct lease lease;
+	struct pair_commit pair;
 	struct session session;
 	struct service_time service_time;
 	struct session_expiry session_expiry;

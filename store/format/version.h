@@ -28,6 +28,7 @@ enum {
 	/* Transactions have guards, claims, and edits at any depth. */
 	CLUSTER_VERSION_GUARDS = 6,
 	CLUSTER_VERSION_CONFIGURE = 6, /* The cluster stores settings. */
+	CLUSTER_VERSION_PAIR_COMMIT = 6,
 	/* The highest version that this program supports. */
 	CLUSTER_VERSION_NEWEST = 6,
 };

@@ -175,6 +175,8 @@ long_tests = {
     'name_lookup': ['cluster/name_lookup', [], 240],
     'names_cluster': ['cluster/names_cluster', [], 240],
     'old_members_all': ['cluster/old_members', ['slow'], 300],
+    'pair_commit': ['cluster/pair_commit', [], 120, 'timed'],
+    'pair_commit_leases': ['cluster/pair_commit', ['--read-mode', 'lease', '--inotify'], 120, 'timed'],
     'recover_survivors': ['cluster/recover_survivors', [], 300],
     'same_configuration_all': ['cluster/same_configuration', ['slow'], 300],
     'start_without_quorum': ['cluster/start_without_quorum', [], 240],

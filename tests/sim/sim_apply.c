@@ -6,6 +6,7 @@
 
 #include "store/base/check.h"
 #include "store/fsm/applier.h"
+#include "store/state/store_i.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_apply.h"
 
@@ -189,4 +190,9 @@ void applier_close(struct applier *applier)
 	sim_cancel(&applier->sweep); /* Applying may have scheduled it. */
 	free(applier->results);
 	free(applier);
+}
+
+void sim_apply_feign_version(struct store *store, unsigned version)
+{
+	atomic_store(&store->cluster_version, version);
 }

@@ -17,3 +17,6 @@ extern void (*sim_apply_applied_cb)(struct sim_host *host, struct store *store,
 				    const struct entry *entry,
 				    const struct command_result *results,
 				    uint32_t n);
+
+/* Sets the result of store_cluster_version(). Undo it before the next entry. */
+void sim_apply_feign_version(struct store *store, unsigned version);

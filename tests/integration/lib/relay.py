@@ -6,6 +6,9 @@ Usage: relay.py FROM_PORT TO_PORT DIRECTORY
 All bytes are appended to DIRECTORY/traffic. If DIRECTORY/alter exists, the
 relay removes it and inverts the last byte of the next piece of 1000 bytes or
 more.
+
+If DIRECTORY/distant holds "ADDRESS SECONDS" when the relay starts, it delays both
+directions of the connections of the node that advertises that address.
 """
 
 import asyncio
@@ -23,17 +26,38 @@ def is_told_to_alter():
     return True
 
 
-async def copy(reader, writer, traffic):
+def read_distant():
+    try:
+        with open(os.path.join(DIRECTORY, "distant"), "rb") as file:
+            address, seconds = file.read().split()
+    except FileNotFoundError:
+        return None, 0
+    return address, float(seconds)
+
+
+DISTANT_ADDRESS, DELAY_S = read_distant()
+
+
+async def copy(reader, writer, traffic, distant):
+    loop = asyncio.get_running_loop()
+    is_first = True
     try:
         while data := await reader.read(65536):
             traffic.write(data)
+            # Only the first frame, HELLO, names nobody but its sender.
+            if is_first and DISTANT_ADDRESS and DISTANT_ADDRESS in data:
+                distant.set()
+            is_first = False
             if len(data) >= 1000 and is_told_to_alter():
                 data = data[:-1] + bytes([data[-1] ^ 0xFF])
-            writer.write(data)
+            if distant.is_set():
+                loop.call_later(DELAY_S, writer.write, data)
+            else:
+                writer.write(data)
             await writer.drain()
     except ConnectionError:
         pass
-    writer.close()
+    loop.call_later(DELAY_S, writer.close)
 
 
 async def relay(reader, writer):
@@ -43,8 +67,10 @@ async def relay(reader, writer):
         writer.close()
         return
     with open(os.path.join(DIRECTORY, "traffic"), "ab", buffering=0) as traffic:
+        distant = asyncio.Event()
         await asyncio.gather(
-            copy(reader, to_target, traffic), copy(from_target, writer, traffic)
+            copy(reader, to_target, traffic, distant),
+            copy(from_target, writer, traffic, distant),
         )
 
 

@@ -200,6 +200,7 @@ unit_tests += {
   'cluster/raft/early_election': {'deps': [cluster_dep, harness_dep]},
   'cluster/raft/entry_cache': {'deps': [cluster_dep]},
   'cluster/raft/guards': {'deps': [cluster_dep, harness_dep]},
+  'cluster/raft/pair': {'deps': [cluster_dep, harness_dep]},
   'cluster/raft/send': {'deps': [cluster_dep, raft_dep]},
   'cluster/replica/replica': {
     'deps': [fixture_deps['node']],

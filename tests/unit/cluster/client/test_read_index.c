@@ -315,6 +315,26 @@ TEST(other_requests_wait_for_a_round)
 					     .peer = 3, .id = 94, .term = 7});
 }
 
+TEST(a_hold_exempts_one_connection)
+{
+	struct read_index_remote remote = {
+		.peer = 3, .id = 98, .term = 7, .epoch = 5};
+	struct read_index r;
+
+	thread_become_loop();
+	begin(&r, READ_INDEX_LEADER);
+	read_index_hold(&r, 3, 5);
+	read_index_receive_request(&r, &remote);
+	remote.id++;
+	remote.epoch++;
+	read_index_receive_request(&r, &remote);
+	read_index_flush(&r, 50, 50);
+	assert_int_equal(sent.answer_id, 98);
+	read_index_resume(&r, 51);
+	assert_int_equal(sent.answer_id, 99);
+	assert_int_equal(sent.answer_index, 51);
+}
+
 TEST(a_request_survives_a_change_of_the_voters)
 {
 	struct read_index r;

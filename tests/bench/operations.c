@@ -122,6 +122,21 @@ static void replace(struct operand *o)
 	}
 }
 
+static void replace_synced(struct operand *o)
+{
+	char value[VALUE_LEN + 1];
+	char path[PATH_MAX];
+	int fd;
+
+	format_value(value, o->count);
+	(void)snprintf(path, sizeof(path), "%s.new", o->path);
+	fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
+	if (fd < 0 || write(fd, value, VALUE_LEN) != VALUE_LEN ||
+	    fsync(fd) != 0 || close(fd) != 0 || rename(path, o->path) != 0) {
+		tool_die(errno, "%s", path);
+	}
+}
+
 static void mix(struct operand *o)
 {
 	char expected[VALUE_LEN + 1];
@@ -165,6 +180,7 @@ static const struct {
 	{"create", create},       /* `echo v > PATH-COUNT` */
 	{"append", append},       /* `echo v >> PATH` */
 	{"replace", replace},     /* Create PATH.new and rename it to PATH. */
+	{"save", replace_synced}, /* The same, with fsync() before close(). */
 	{"mix", mix},             /* One overwrite, then nine reads. */
 	{"lock", lock},           /* Lock and unlock an open file. */
 	{"big", overwrite_big},   /* Overwrite with 1 MiB. */

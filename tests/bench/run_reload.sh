@@ -4,18 +4,25 @@
 # follower and at the leader of three nodes.
 #
 # Usage: tests/bench/run_reload.sh [-b BUILD] [-d DIRECTORY] [-n RELOADS]
+#                                  [-f FILES] [-o OPTIONS]
 #   -b  build directory, already compiled (default: build)
 #   -d  directory on the disk to measure (default: $TMPDIR or /tmp)
 #   -n  reloads in each role (default: 11)
+#   -f  files that the kernel knows on the reloaded mount (default: 0)
+#   -o  mount options, such as inotify,cache=60
 
 top=$(cd "$(dirname "$0")/../.." && pwd)
 build=$top/build
 reloads=11
-while getopts b:d:n: option; do
+files=0
+options=
+while getopts b:d:f:n:o: option; do
 	case $option in
 	b) build=$(cd "$OPTARG" && pwd) || exit 2 ;;
 	d) TMPDIR=$OPTARG && export TMPDIR ;;
+	f) files=$OPTARG ;;
 	n) reloads=$OPTARG ;;
+	o) options="-o $OPTARG" ;;
 	*) exit 2 ;;
 	esac
 done
@@ -25,7 +32,23 @@ done
 # shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$top/tests/integration/lib/cluster_lib.sh"
 
-NODE_OPTIONS=--keep-mount
+NODE_OPTIONS="--keep-mount $options"
+
+# Imports the files, a thousand to a directory.
+import_files() {
+	python3 -c 'import os, sys
+for i in range(int(sys.argv[2])):
+    os.makedirs(f"{sys.argv[1]}/{i // 1000}", exist_ok=True)
+    os.mknod(f"{sys.argv[1]}/{i // 1000}/{i}")' "$WORK/files" "$files" &&
+		mkdir "$WORK/m1/files" &&
+		"$build/fs/huffctl" import "$WORK/files" "$WORK/m1/files"
+}
+
+# look_up_files I: makes the kernel of node I know all files.
+look_up_files() {
+	[ "$files" = 0 ] ||
+		[ "$(find "$WORK/m$1/files" -type f -size 0 | wc -l)" = "$files" ]
+}
 
 # longest_append I: reloads node I, and prints the longest append in ms.
 longest_append() {
@@ -47,7 +70,8 @@ print_pauses() {
 	for _ in $(seq "$reloads"); do
 		node=$(leader_number 1 2 3) || return 1
 		[ "$1" = leader ] || node=$((node % 3 + 1))
-		longest_append "$node" >>"$WORK/pauses" &&
+		look_up_files "$node" &&
+			longest_append "$node" >>"$WORK/pauses" &&
 			all_connected 1 2 3 >"$OUTPUT" || return 1
 	done
 	sort -n "$WORK/pauses" | awk -v role="$1" '{ ms[NR] = $1 } END {
@@ -56,6 +80,7 @@ print_pauses() {
 }
 
 start_three 1 >"$OUTPUT" || fail "the nodes do not start"
+[ "$files" = 0 ] || import_files >"$OUTPUT" 2>&1 || fail "the import has failed"
 print_machine
 printf '%-9s %9s %9s %9s\n' role "min ms" "p50 ms" "max ms"
 for role in follower leader; do

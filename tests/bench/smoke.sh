@@ -42,8 +42,8 @@ has_only_its_own_text() {
 echo before >"$PAGE"
 check "every row is measured" prints '^\| Write to an open .*s \|$' run.sh \
 	-b "$BUILD" -t 0.1 -n 1 -x -w "$PAGE"
-check "the tables are complete" has_rows 36
-# A write at a follower needs a sync and two round trips on any machine.
+check "the tables are complete" has_rows 48
+# An overwrite at a follower needs a sync and two round trips on any machine.
 check "the slow disk takes effect" takes_at_least 7 "5 ms sync"
 check "the round-trip time takes effect" takes_at_least 40 "Fast disk, 20 ms"
 check "the chart is well-formed, and shows the rows" python3 -c '
@@ -58,7 +58,7 @@ check "the new table replaces the old one" has_rows 2
 check "the rest of the page stays" has_only_its_own_text
 
 check "another daemon is compared" prints '^\| Overwrite .*×\) \|$' run.sh \
-	-b "$BUILD" -t 0.1 -p fast -s default -o overwrite -r "$HUFFLERAFT"
+	-b "$BUILD" -t 0.1 -p fast -s default -o overwrite -R 2 -r "$HUFFLERAFT"
 
 check "an unknown row is refused" fails_with "unknown: nothing" \
 	"$BENCH/run.sh" -o nothing
@@ -83,7 +83,8 @@ check "run_scale.sh" prints '^2000 files found' run_scale.sh -b "$BUILD" \
 	-n 2000 -r 20
 check "run_watch.sh" prints '^inotify +follower +[0-9]' run_watch.sh -b "$BUILD" \
 	-e 10
-check "run_reload.sh" prints '^leader +[0-9]' run_reload.sh -b "$BUILD" -n 1
+check "run_reload.sh" prints '^leader +[0-9]' run_reload.sh -b "$BUILD" -n 1 \
+	-f 1000 -o inotify,cache=60
 check "no file is left behind" rmdir "$TMPDIR"
 
 finish

@@ -6,6 +6,8 @@ docs/performance.md describes the method.
 """
 
 import argparse
+import collections
+import itertools
 import json
 import os
 import random
@@ -25,7 +27,13 @@ from systems import Etcd, Floor, Gluster, Huffleraft
 from workloads import EXTRA_ROWS, PROFILES, REST_S, Failover, slow_disk
 
 TOP = Path(__file__).resolve().parents[3]
-SYSTEMS = ["default", "lease", "cache", "gluster", "etcd", "floor"]
+Mode = collections.namedtuple("Mode", "title options")
+MODES = {
+    "default": Mode("Default", []),
+    "lease": Mode("Lease", ["--read-mode", "lease"]),
+    "cache": Mode("Lease and cache", ["--read-mode", "lease", "-o", "cache=60"]),
+}
+SYSTEMS = [*MODES, "gluster", "etcd", "floor"]
 STEP_LIMIT_S = 600  # Only detects hangs.
 
 
@@ -57,7 +65,7 @@ def parse_arguments():
     add("-d", dest="directory", type=Path,
         help="directory on the disk to measure (default: $TMPDIR or /tmp)")
     add("-r", dest="others", type=Path, action="append", default=[], metavar="DAEMON",
-        help="also measure this daemon, in the default mode; may be repeated")
+        help="also measure this daemon, in the same modes; may be repeated")
     add("-p", dest="profiles", type=names_from(PROFILES), default=list(PROFILES),
         metavar="PROFILE,...", help=f"some of: {', '.join(PROFILES)} (default: all)")
     add("-s", dest="systems", type=names_from(SYSTEMS), metavar="SYSTEM,...",
@@ -70,6 +78,8 @@ def parse_arguments():
         help="time for each system in a row of single operations (default: 1.5)")
     add("-n", dest="repeats", type=int, choices=range(1, 100), default=5, metavar="TIMES",
         help="turns of each system in the other rows (default: 5; fewer in the slowest)")
+    add("-R", dest="runs", type=int, choices=range(1, 100), default=1, metavar="RUNS",
+        help="report the median of this many runs, each with new servers (default: 1)")
     add("-i", dest="idle", type=seconds, default=0, metavar="SECONDS",
         help="also measure the cost of idle nodes for this long")
     add("-w", dest="write", type=Path, metavar="FILE.md",
@@ -97,22 +107,32 @@ def missing_programs(system):
     return [program for program in programs if not shutil.which(program)]
 
 
+def other_daemons(settings):
+    """Returns the mode, the program and the title of each column that -r adds."""
+    return [
+        (mode, path.resolve(), f"{MODES[mode].title}: {path}")
+        for path in settings.others
+        for mode in MODES
+        if mode in settings.systems
+    ]
+
+
 def create_systems(settings):
     work = settings.inside
-    daemon = [settings.build / "fs/huffleraft"]
-    lease = [*daemon, "--read-mode", "lease"]
+    ports = itertools.count(8741)
+
+    def huffleraft(mode, daemon, title):
+        port = next(ports)
+        return Huffleraft(title, work / f"{mode}{port}", port, [daemon, *MODES[mode].options])
+
+    daemon = settings.build / "fs/huffleraft"
     systems = {
-        "default": Huffleraft("Default", work / "default", 8741, daemon),
-        "lease": Huffleraft("Lease", work / "lease", 8742, lease),
-        "cache": Huffleraft("Lease and cache", work / "cache", 8743, [*lease, "-o", "cache=60"]),
+        **{mode: huffleraft(mode, daemon, MODES[mode].title) for mode in MODES},
         "gluster": Gluster("GlusterFS", work / "gluster"),
         "etcd": Etcd("etcd", work / "etcd"),
         "floor": Floor("Floor", work / "floor", settings.programs / "bench_floor"),
     }
-    others = [
-        Huffleraft(str(path), work / f"other{number}", 8744 + number, [path.resolve()])
-        for number, path in enumerate(settings.others)
-    ]
+    others = [huffleraft(*other) for other in other_daemons(settings)]
     return [system for name, system in systems.items() if name in settings.systems] + others
 
 
@@ -232,11 +252,11 @@ def compare(settings):
             note(f"{name} is not installed, and is left out")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     results = [
-        isolate(settings, name)
+        report.combine([isolate(settings, name) for _ in range(settings.runs)])
         for name in settings.profiles
         if any(row.name in settings.rows for row in PROFILES[name].rows)
     ]
-    others = [str(path) for path in settings.others]
+    others = {title: MODES[mode].title for mode, _, title in other_daemons(settings)}
     sections = (report.section(result, others) for result in results)
     markdown = "\n\n".join([describe_machine(settings), *sections])
     print(markdown)

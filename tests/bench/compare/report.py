@@ -45,6 +45,20 @@ def duration(seconds):
     return f"{digits(seconds * 1e6)} µs"
 
 
+def combine(runs):
+    """Returns one result, whose turns are the medians of the runs."""
+    if len(runs) == 1:
+        return runs[0]
+    rows = []
+    for versions in zip(*(run["rows"] for run in runs)):
+        # An election leaves a system out of a run. All must count the same runs.
+        systems = max((row["times"].keys() for row in versions), key=len)
+        complete = [row["times"] for row in versions if row["times"].keys() == systems]
+        times = {name: [statistics.median(run[name]) for run in complete] for name in systems}
+        rows.append({**versions[0], "times": times})
+    return {**runs[0], "rows": rows}
+
+
 def cell(row, system):
     if system not in row["times"]:
         return ""
@@ -52,21 +66,21 @@ def cell(row, system):
     return f"{digits(1 / seconds)}/s" if row["is_rate"] else duration(seconds)
 
 
-def relative_speed(row, system):
-    """Compares with the default mode turn by turn, which cancels most of the noise."""
+def relative_speed(row, system, base):
+    """Compares with `base` turn by turn, which cancels most of the noise."""
     times = row["times"]
-    if system not in times or "Default" not in times:
+    if system not in times or base not in times:
         return ""
-    ratio = statistics.median(a / b for a, b in zip(times["Default"], times[system]))
+    ratio = statistics.median(a / b for a, b in zip(times[base], times[system]))
     return f" ({ratio:.2f}×)"
 
 
 def section(result, others):
-    """Returns a profile's table. The cells of `others` have a relative speed."""
+    """Returns a profile's table. `others` maps systems to the base of their relative speed."""
     systems = [s for s in result["systems"] if any(s in row["times"] for row in result["rows"])]
     lines = [["Work", *systems], ["---", *["--:"] * len(systems)]]
     for row in result["rows"]:
-        cells = (cell(row, s) + (relative_speed(row, s) if s in others else "") for s in systems)
+        cells = (cell(row, s) + relative_speed(row, s, others.get(s)) for s in systems)
         lines.append([row["title"], *cells])
     table = "\n".join(f"| {' | '.join(line)} |" for line in lines)
     return "\n\n".join([f"### {result['title']}", table, *result["notes"]])

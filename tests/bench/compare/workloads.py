@@ -6,6 +6,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
 
+from network import MACHINES
 from processes import Failure, run, timed, wait_for
 from systems import VALUE_LEN, Etcd, FileSystem, Floor, Huffleraft
 
@@ -124,7 +125,7 @@ class Loop(Workload):
         last = int(count) - 1
         if self.operation == "create":
             self.written[system] = f"{paths[0]}-{last}", value(last)
-        elif self.operation in ("overwrite", "replace", "write") and self.threads == 1:
+        elif self.operation in ("overwrite", "replace", "save", "write") and self.threads == 1:
             self.written[system] = paths[0], value(last)
         return float(rate), float(median_ms) / 1000
 
@@ -145,6 +146,29 @@ class LeaderWrite(Loop):
         if isinstance(system, Floor):
             return system.repeat(self.slice_ms(settings))
         return super().measure(system, settings, turn)
+
+
+class ReadDuringWrites(Loop):
+    """Reads while a follower on another machine overwrites another file."""
+
+    def __init__(self, name, title, at_leader):
+        super().__init__(name, title, "read")
+        self.at_leader = at_leader
+
+    def applies_to(self, system):
+        return isinstance(system, Huffleraft)
+
+    def machine(self, system):
+        (third,) = set(MACHINES) - {system.leader, system.follower}
+        return system.leader if self.at_leader else third
+
+    def measure(self, system, settings, turn):
+        command = [settings.programs / "bench_mount", "overwrite", self.slice_ms(settings)]
+        with ThreadPoolExecutor(1) as pool:
+            writer = pool.submit(run, *command, system.mount(system.follower) / "busy")
+            rate, _ = self.repeat(system, settings, self.paths)
+            writer.result()
+        return 1 / rate  # The median would ignore the reads that a write delays.
 
 
 class SlowLeader(Loop):
@@ -334,7 +358,13 @@ CAT = Cat("cat", "`cat a/b/c/key`")
 LIST_100 = List("ls", "`ls -l` of 100 files", 100, SLOW_TURNS)
 MIX = Loop("mix", "90 % reads, 10 % overwrites", "mix")
 OVERWRITE = Loop("overwrite", "Overwrite", "overwrite")
+DEEP = Loop("overwrite-deep", "Overwrite `a/b/key`", "overwrite", path="a/b/key")
 REPLACE = Loop("replace", "Replace by rename", "replace")
+SAVE = Loop("save", "Replace by rename, with `fsync`", "save")
+BUSY_READS = [
+    ReadDuringWrites("read-busy", "Read during another node's writes", at_leader=False),
+    ReadDuringWrites("read-busy-leader", "The same at the leader", at_leader=True),
+]
 WRITERS = [
     Loop(f"overwrite-{n}", f"Overwrite, {n} threads", "overwrite", threads=n) for n in (8, 64)
 ]
@@ -350,12 +380,15 @@ PROFILES = {
         List("ls", "`ls -l` of 1,000 files, repeated", 1000),
         FirstList("ls-first", "`ls -l` of 1,000 files, first time", 1000, SLOW_TURNS),
         GitStatus("git", f"`git status` of {REPOSITORY_FILES} files"),
+        *BUSY_READS,
         MIX,
         OVERWRITE,
+        DEEP,
         *WRITERS,
         WRITE,
         Create("create", "Create", "create"),
         REPLACE,
+        SAVE,
         Loop("lock", "`flock` and unlock", "lock"),
         Tar("tar", TAR_TITLE, SLOW_TURNS),
         IMPORT,
@@ -367,9 +400,11 @@ PROFILES = {
         SlowLeader("slow-leader", f"Overwrite, {SLOW_SYNC_MS} ms sync at the leader", "overwrite"),
     ]),
     "slow": Profile(f"{SLOW_SYNC_MS} ms sync, 1 ms round trip", True, 1, [
-        READ, CAT, LIST_100, MIX, OVERWRITE, *WRITERS, WRITE, REPLACE,
+        READ, CAT, LIST_100, *BUSY_READS, MIX, OVERWRITE, DEEP, *WRITERS, WRITE, REPLACE, SAVE,
         Tar("tar", TAR_TITLE, turns_max=1), IMPORT,
     ]),
-    "distant": Profile("Fast disk, 20 ms round trip", False, 20, [CAT, LIST_100, OVERWRITE]),
+    "distant": Profile("Fast disk, 20 ms round trip", False, 20, [
+        CAT, LIST_100, *BUSY_READS, OVERWRITE, DEEP, SAVE,
+    ]),
 }
 EXTRA_ROWS = ["stat", "append", "big", "read-64"]  # Measured only on request.

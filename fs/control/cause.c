@@ -22,37 +22,38 @@ struct search {
 };
 
 /* The protocol borrows error numbers; see huffleraft-protocol(7). */
-const char *cause_of_member_error(int error)
+struct cause cause_of_member_error(int error)
 {
-	switch (-error) {
-	case ENOTEMPTY:
-		return "Has no data of this cluster; run huffctl member remove";
-	case ESTALE:
-		return "Another node has its address; run huffctl member remove";
-	case ENOTRECOVERABLE:
-		return "Rolled back; run huffctl member remove";
-	case EHOSTDOWN:
-		return "Quarantined; run huffctl doctor there";
-	case EKEYREJECTED:
-		return "Credentials rejected; compare huffctl doctor there";
-	case EPROTONOSUPPORT:
-		return "Incompatible release; upgrade the older node";
-	case EPROTO:
-		return "Speaks another protocol; check its address";
-	case ENOTUNIQ:
-	case EADDRINUSE:
-		return "Knows a clone of this node; stop the clone";
-	case EIDRM:
-		return "Says that this node was removed";
-	case EAGAIN:
-		return "Starting";
-	case EALREADY:
-		return "Connecting";
-	case ENXIO:
-		return "Name lookup failed";
-	default:
-		return strerror(-error);
+	static const struct {
+		int number;
+		struct cause cause;
+	} causes[] = {
+		{0, {"", ""}},
+		{ENOTEMPTY,
+		 {"Has no data of this cluster", "run huffctl member remove"}},
+		{ESTALE,
+		 {"Another node has its address", "run huffctl member remove"}},
+		{ENOTRECOVERABLE, {"Rolled back", "run huffctl member remove"}},
+		{EHOSTDOWN, {"Quarantined", "run huffctl doctor there"}},
+		{EKEYREJECTED,
+		 {"Credentials rejected", "compare huffctl doctor there"}},
+		{EPROTONOSUPPORT,
+		 {"Incompatible release", "upgrade the older node"}},
+		{EPROTO, {"Speaks another protocol", "check its address"}},
+		{ENOTUNIQ, {"Knows a clone of this node", "stop the clone"}},
+		{EADDRINUSE, {"Knows a clone of this node", "stop the clone"}},
+		{EIDRM, {"Says that this node was removed", ""}},
+		{EAGAIN, {"Starting", ""}},
+		{EALREADY, {"Connecting", ""}},
+		{ENXIO, {"Name lookup failed", ""}},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(causes); i++) {
+		if (causes[i].number == -error) {
+			return causes[i].cause;
+		}
 	}
+	return (struct cause){strerror(-error), ""};
 }
 
 static __attribute__((format(printf, 2, 3))) bool say(const struct search *s,

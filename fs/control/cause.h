@@ -13,8 +13,14 @@
 
 enum { CAUSE_MAX = 1024 };
 
-/* Describes the `error` of a node_member, in at most 63 bytes. */
-const char *cause_of_member_error(int error);
+/* Together they have at most 61 bytes, for the huffctl of older releases. */
+struct cause {
+	const char *text;
+	const char *remedy; /* Or "". */
+};
+
+/* Describes the `error` of a node_member. Both texts are empty for 0. */
+struct cause cause_of_member_error(int error);
 
 /* Returns false, and leaves `out` alone, unless the state explains the call. */
 bool cause_find(const struct failed_call *call,

@@ -231,11 +231,10 @@ static const struct {
 	 "connection-refused in the log"},
 };
 
-/* Writes an error's text up to its remedy, with a lower-case initial. */
+/* Writes an error's text with a lower-case initial. */
 static void put_error(FILE *f, const char *text)
 {
-	(void)fprintf(f, "%c%.*s", tolower((unsigned char)text[0]),
-		      (int)strcspn(text + 1, ";"), text + 1);
+	(void)fprintf(f, "%c%s", tolower((unsigned char)text[0]), text + 1);
 }
 
 static void put_voters(FILE *f, const struct node_status *status,
@@ -257,7 +256,7 @@ static void put_voters(FILE *f, const struct node_status *status,
 		if (m->reachable) {
 			(void)fputs("ok", f);
 		} else if (m->error != 0) {
-			put_error(f, cause_of_member_error(m->error));
+			put_error(f, cause_of_member_error(m->error).text);
 		} else {
 			(void)fputs("not connected", f);
 		}

@@ -353,17 +353,19 @@ static const char *state_of(const struct node_member *member)
 static json_t *connection_json(const struct node_member *member)
 {
 	const bool measured = member->round_trip_us != 0;
+	const struct cause cause = cause_of_member_error(member->error);
 
 	return json_pack(
-		"{s:s, s:i, s:b, s:b, s:b, s:o, s:o, s:s}", "version",
-		member->release, "newest_version", (int)member->newest_version,
-		"witness", (int)member->witness, "encrypted",
-		(int)member->encrypted, "disk_full", (int)member->disk_full,
-		"round_trip_us",
+		"{s:s, s:i, s:b, s:b, s:b, s:o, s:o, s:s++, s:s, s:s}",
+		"version", member->release, "newest_version",
+		(int)member->newest_version, "witness", (int)member->witness,
+		"encrypted", (int)member->encrypted, "disk_full",
+		(int)member->disk_full, "round_trip_us",
 		integer_or_null(measured, (int64_t)member->round_trip_us),
 		"clock_offset_ms",
 		integer_or_null(measured, member->clock_offset_ms), "error",
-		member->error == 0 ? "" : cause_of_member_error(member->error));
+		cause.text, cause.remedy[0] != '\0' ? "; " : "", cause.remedy,
+		"error_cause", cause.text, "error_remedy", cause.remedy);
 }
 
 static json_t *settings_json(const struct node_member *member)

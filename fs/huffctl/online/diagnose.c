@@ -13,6 +13,7 @@
 #include <sys/param.h>
 #include <time.h>
 
+#include "cluster/net/address.h"
 #include "store/base/check.h"
 #include "store/base/problem.h"
 #include "store/base/text.h"
@@ -71,11 +72,6 @@ static enum finding_level warn_if(bool condition)
 	return condition ? FINDING_WARNING : FINDING_OK;
 }
 
-static bool starts_with(const char *text, const char *prefix)
-{
-	return strncmp(text, prefix, strlen(prefix)) == 0;
-}
-
 /* In any other state, what the node knows of the cluster may be outdated. */
 static bool takes_part(const struct report *r)
 {
@@ -124,23 +120,20 @@ static void examine_margin(struct diagnosis *d)
 	}
 }
 
-/* The daemon's text for the error may end in "; " and a remedy. */
 static void put_unreachable(struct diagnosis *d, const struct report_member *m)
 {
-	const int len = (int)strcspn(m->error, ";");
-	const char *own = strstr(m->error, "; ");
 	char remedy[2 * REPORT_WORD_MAX];
 
 	(void)snprintf(remedy, sizeof(remedy), "%s.",
-		       own != NULL ? own + strlen("; ")
+		       m->remedy[0] != '\0' ? m->remedy
 		       : d->report->has_quorum
 			       ? "start it, check the network, or run "
 				 "\"huffctl member remove\""
 			       : "start it, or check the network");
 	remedy[0] = (char)toupper((unsigned char)remedy[0]);
-	put(d, FINDING_WARNING, remedy, "the %s %s is unreachable%s%.*s",
-	    report_role(m), report_label(m), len == 0 ? "" : ": ", len,
-	    m->error);
+	put(d, FINDING_WARNING, remedy, "the %s %s is unreachable%s%s",
+	    report_role(m), report_label(m), m->cause[0] == '\0' ? "" : ": ",
+	    m->cause);
 }
 
 static void examine_quorum(struct diagnosis *d)
@@ -349,9 +342,8 @@ static void examine_quota(struct diagnosis *d)
 
 static void format_time(int64_t time_s, char out[TIMESTAMP_MAX])
 {
-	const int64_t second_ns = 1000000000;
 
-	timestamp_format(MIN(MAX(time_s, 0), INT64_MAX / second_ns) * second_ns,
+	timestamp_format(MIN(MAX(time_s, 0), INT64_MAX / NS_PER_S) * NS_PER_S,
 			 true, out);
 }
 
@@ -521,19 +513,14 @@ static void examine_kernel(struct diagnosis *d)
 
 /* ---- Encryption -------------------------------------------------------- */
 
-static bool is_loopback(const char *address)
-{
-	return starts_with(address, "127.") || starts_with(address, "[::1]:") ||
-	       starts_with(address, "localhost:");
-}
-
 static void examine_plain_text(struct diagnosis *d)
 {
 	const struct report *r = d->report;
-	bool is_local = is_loopback(r->address);
+	bool is_local = address_is_loopback(r->address);
 
 	for (unsigned i = 0; i < r->members_n; i++) {
-		is_local = is_local && is_loopback(r->members[i].address);
+		is_local =
+			is_local && address_is_loopback(r->members[i].address);
 	}
 	put(d, warn_if(!is_local),
 	    r->encryption[0] == '\0'

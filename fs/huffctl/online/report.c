@@ -147,6 +147,17 @@ static bool has_default_history_bytes(const struct report_member *m)
 			      m->newest_version <= CLUSTER_VERSION_HISTORY);
 }
 
+static void parse_error(const json_t *json, struct report_member *out)
+{
+	GET_TEXT(json, "error", out->error);
+	GET_TEXT(json, "error_cause", out->cause);
+	GET_TEXT(json, "error_remedy", out->remedy);
+	if (out->cause[0] == '\0') { /* Up to 0.5.0. */
+		(void)sscanf(out->error, "%63[^;]; %63[^\n]", out->cause,
+			     out->remedy);
+	}
+}
+
 static void parse_member(const json_t *json, struct report *report)
 {
 	struct report_member *out = &report->members[report->members_n++];
@@ -157,7 +168,7 @@ static void parse_member(const json_t *json, struct report *report)
 	GET_TEXT(json, "address", out->address);
 	GET_TEXT(json, "role", out->role);
 	GET_TEXT(json, "version", out->version);
-	GET_TEXT(json, "error", out->error);
+	parse_error(json, out);
 	GET_TEXT(json, "state", state);
 	out->is_self = strcmp(out->id, report->id) == 0;
 	out->is_leader = strcmp(state, "leader") == 0;

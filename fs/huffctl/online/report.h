@@ -45,6 +45,8 @@ struct report_member {
 	char role[REPORT_WORD_MAX];
 	char version[REPORT_WORD_MAX];
 	char error[REPORT_WORD_MAX]; /* Of the last attempt to connect. */
+	char cause[REPORT_WORD_MAX]; /* Its two parts. */
+	char remedy[REPORT_WORD_MAX];
 	bool is_self;
 	bool is_leader;
 	bool is_witness;

@@ -48,8 +48,7 @@ int progress_report(const char *activity, double part, struct err *err)
 	char line[sizeof(shown)];
 
 	if (interrupted) {
-		err_set(err, ERR_EXIT_FAILURE, "interrupted");
-		return -EINTR;
+		return FAIL_WITH(-EINTR, err, ERR_EXIT_FAILURE, "interrupted");
 	}
 	if (percent < 0) {
 		(void)snprintf(line, sizeof(line), "%s...", activity);

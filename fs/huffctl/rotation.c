@@ -157,68 +157,58 @@ static void delete_old(const struct rotation *r, const struct backup *added,
 	free(others);
 }
 
-static int fail(const struct rotation *r, int rv)
+static _Noreturn void fail(const struct rotation *r, int rv)
 {
-	struct err err = {.text = ""};
+	struct err err;
 
 	(void)file_error(&err, r->path, rv);
-	return output_error(&err);
+	output_die(err.exit_status, "%s", err.text);
 }
 
-static int rotate(const struct rotation *r, const struct arguments *args)
+static void rotate(const struct rotation *r, const struct arguments *args)
 {
 	char partial[PATH_MAX + sizeof(PARTIAL_NAME)];
 	const struct arguments save = {.mount = args->mount,
 				       .operand = partial};
 	const int fd = dirfd(r->dir);
 	struct backup added = {0};
-	int status;
 	int rv;
 
 	delete_partial(r);
 	(void)snprintf(partial, sizeof(partial), "%s/" PARTIAL_NAME, r->path);
-	status = snapshot_save(&save);
-	if (status != 0) {
-		return status;
-	}
+	(void)snapshot_save(&save); /* It exits on failure. */
 	rv = identify(r, PARTIAL_NAME, &added);
 	if (rv != 0) {
-		return fail(r, rv);
+		fail(r, rv);
 	}
 	if (renameat(fd, PARTIAL_NAME, fd, added.name) != 0 || fsync(fd) != 0) {
-		return fail(r, -errno);
+		fail(r, -errno);
 	}
 	(void)printf("Saved as %s/%s\n", r->path, added.name);
 	delete_old(r, &added,
 		   args->keep > 0 ? (uint64_t)args->keep : KEEP_DEFAULT);
-	return 0;
 }
 
 int snapshot_rotate(const struct arguments *args)
 {
 	struct rotation r = {.path = args->operand};
-	int status;
 	int lock;
 
 	if ((mkdir(r.path, 0700) != 0 && errno != EEXIST) ||
 	    (r.dir = opendir(r.path)) == NULL) {
-		return fail(&r, -errno);
+		fail(&r, -errno);
 	}
 	/* NFS shares a lock between machines only for a file. */
 	lock = openat(dirfd(r.dir), LOCK_NAME,
 		      O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
-	if (lock >= 0 && flock(lock, LOCK_EX | LOCK_NB) == 0) {
-		status = rotate(&r, args);
-	} else if (errno == EWOULDBLOCK) {
-		status = output_fail(ERR_EXIT_UNAVAILABLE,
-				     "%s: another backup is in progress",
-				     r.path);
-	} else {
-		status = fail(&r, -errno);
+	if (lock < 0 || flock(lock, LOCK_EX | LOCK_NB) != 0) {
+		if (errno == EWOULDBLOCK) {
+			output_die(ERR_EXIT_UNAVAILABLE,
+				   "%s: another backup is in progress", r.path);
+		}
+		fail(&r, -errno);
 	}
-	if (lock >= 0) {
-		(void)close(lock);
-	}
+	rotate(&r, args);
 	(void)closedir(r.dir);
-	return status;
+	return 0;
 }

@@ -179,32 +179,30 @@ int snapshot_save(const struct arguments *args)
 	int rv;
 
 	if (is_stdout && isatty(STDOUT_FILENO)) {
-		return output_fail(ERR_EXIT_USAGE,
-				   "standard output is a terminal");
+		output_die(ERR_EXIT_USAGE, "standard output is a terminal");
 	}
 	if (!is_stdout && lstat(args->operand, &st) == 0 &&
 	    !S_ISREG(st.st_mode)) {
-		return output_fail(ERR_EXIT_USAGE, "%s: not a regular file",
-				   args->operand);
+		output_die(ERR_EXIT_USAGE, "%s: not a regular file",
+			   args->operand);
 	}
 	(void)snprintf(source, sizeof(source), "%s/.snapshot", args->mount);
 	pass.in = open(source, O_RDONLY | O_CLOEXEC);
 	if (pass.in < 0 && errno == ETIMEDOUT) {
-		return output_fail(ERR_EXIT_UNAVAILABLE,
-				   "a backup needs a quorum; without one, stop "
-				   "the node and use huffctl export");
+		output_die(ERR_EXIT_UNAVAILABLE,
+			   "a backup needs a quorum; without one, stop "
+			   "the node and use huffctl export");
 	}
 	if (pass.in < 0) {
-		(void)mount_explain(args->mount, ".snapshot", -errno, &err);
-		return output_error(&err);
+		output_check(
+			mount_explain(args->mount, ".snapshot", -errno, &err),
+			&err);
 	}
 	progress_begin();
 	rv = is_stdout ? pass_run(&pass, &err)
 		       : save_to_file(&pass, args->operand, &err);
 	(void)close(pass.in);
-	if (rv != 0) {
-		return output_error(&err);
-	}
+	output_check(rv, &err);
 	print_header(is_stdout ? stderr : stdout, &pass.header);
 	return 0;
 }
@@ -215,16 +213,10 @@ int snapshot_verify(const struct arguments *args)
 {
 	struct pass pass = {.activity = "verifying"};
 	struct err err = {.text = ""};
-	int rv = open_input(&pass, args->operand, &err);
 
-	if (rv == 0) {
-		progress_begin();
-		rv = pass_run(&pass, &err);
-		(void)close(pass.in);
-	}
-	if (rv != 0) {
-		return output_error(&err);
-	}
+	output_check(open_input(&pass, args->operand, &err), &err);
+	progress_begin();
+	output_check(pass_run(&pass, &err), &err);
 	print_header(stdout, &pass.header);
 	return 0;
 }
@@ -268,16 +260,11 @@ int snapshot_export(const struct arguments *args)
 						     : ".",
 	};
 	struct err err = {.text = ""};
-	int status;
 
-	if (tar_check_stdout(&err) != 0 ||
-	    open_input(&selection.pass, args->operand, &err) != 0) {
-		return output_error(&err);
-	}
+	output_check(tar_check_stdout(&err), &err);
+	output_check(open_input(&selection.pass, args->operand, &err), &err);
 	progress_begin();
-	status = scratch_run(export_through, &selection);
-	(void)close(selection.pass.in);
-	return status;
+	return scratch_run(export_through, &selection);
 }
 
 /* ---- Restore ---------------------------------------------------------- */

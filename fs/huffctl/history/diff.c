@@ -4,8 +4,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <signal.h>
-#include <spawn.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -13,7 +11,7 @@
 
 #include "fs/huffctl/history/past.h"
 #include "fs/huffctl/online/path.h"
-#include "store/base/check.h"
+#include "store/base/process.h"
 #include "store/base/text.h"
 #include "store/format/event_line.h"
 
@@ -57,37 +55,13 @@ static int find_side(const char *mount, uint64_t revision, const char *prefix,
 	return fd < 0 ? fd : close(fd);
 }
 
-/* Returns the wait status, or a negative errno. */
-static int run(const struct side *a, const struct side *b, int output)
-{
-	const char *const argv[] = {"diff",   "-u",    "-L",    a->label, "-L",
-				    b->label, a->file, b->file, NULL};
-	posix_spawn_file_actions_t actions;
-	int status;
-	pid_t pid;
-	int rv;
-
-	CHECK(posix_spawn_file_actions_init(&actions) == 0);
-	for (int fd = STDOUT_FILENO; fd <= STDERR_FILENO; fd++) {
-		CHECK(posix_spawn_file_actions_adddup2(&actions, output, fd) ==
-		      0);
-	}
-	/* The parent may have left it ignored, which discards the status. */
-	(void)signal(SIGCHLD, SIG_DFL);
-	rv = -posix_spawnp(&pid, argv[0], &actions, NULL, (char *const *)argv,
-			   environ);
-	(void)posix_spawn_file_actions_destroy(&actions);
-	if (rv != 0) {
-		return rv;
-	}
-	return waitpid(pid, &status, 0) < 0 ? -errno : status;
-}
-
 int diff_make(const char *mount, const struct change *change, struct spool *out,
 	      struct err *err)
 {
 	struct side a;
 	struct side b;
+	const char *const argv[] = {"diff",  "-u",   "-L",   a.label, "-L",
+				    b.label, a.file, b.file, NULL};
 	int rv = find_side(mount, change->before, "a", change->path, &a);
 
 	if (rv == 0) {
@@ -101,24 +75,24 @@ int diff_make(const char *mount, const struct change *change, struct spool *out,
 		return 0;
 	}
 	if (rv != 0) {
-		err_set(err, ERR_EXIT_FAILURE,
+		return FAIL_WITH(
+			rv, err, ERR_EXIT_FAILURE,
 			"cannot read the change of revision %" PRIu64 ": %s",
 			change->revision,
 			rv == -ENODATA || rv == -ESTALE ? "it is no longer kept"
 							: strerror(-rv));
-		return rv;
 	}
-	rv = run(&a, &b, out->fd);
+	rv = process_run((struct process){.argv = argv}, out->fd);
 	if (rv < 0) {
-		err_set(err, ERR_EXIT_FAILURE,
-			"--patch needs the program diff: %s", strerror(-rv));
-		return rv;
+		return FAIL_WITH(rv, err, ERR_EXIT_FAILURE,
+				 "--patch needs the program diff: %s",
+				 strerror(-rv));
 	}
 	if (!WIFEXITED(rv) || WEXITSTATUS(rv) > 1) {
-		err_set(err, ERR_EXIT_FAILURE,
-			"diff failed on revision %" PRIu64 " of \"%s\"",
-			change->revision, change->path);
-		return -EIO;
+		return FAIL_WITH(-EIO, err, ERR_EXIT_FAILURE,
+				 "diff failed on revision %" PRIu64
+				 " of \"%s\"",
+				 change->revision, change->path);
 	}
 	return 0;
 }

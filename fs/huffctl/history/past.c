@@ -43,10 +43,10 @@ static int64_t find_link(struct mount_call *call)
 	    -ENOTDIR) {
 		return 0;
 	}
-	err_set(&call->err, ERR_EXIT_FAILURE,
+	return FAIL_WITH(
+		-ENOTDIR, &call->err, ERR_EXIT_FAILURE,
 		"\"%.300s\": not a directory; symbolic links are not followed",
 		args->operand);
-	return -ENOTDIR;
 }
 
 int past_check_links(const struct arguments *args, struct err *err)
@@ -95,9 +95,9 @@ static int64_t read_tree(struct mount_call *call)
 	if (errno != ENOENT || isdigit((unsigned char)name[0])) {
 		return -errno;
 	}
-	err_set(&call->err, ERR_EXIT_FAILURE,
-		"no point is named \"%s\"; see ls %s/.rev", name, mount);
-	return -ENOENT;
+	return FAIL_WITH(-ENOENT, &call->err, ERR_EXIT_FAILURE,
+			 "no point is named \"%s\"; see ls %s/.rev", name,
+			 mount);
 }
 
 static int64_t resolve(const char *mount, const char *name, struct err *err)

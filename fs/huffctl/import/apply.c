@@ -411,10 +411,10 @@ int apply_plan(const char *mount, struct plan *plan, bool *has_changed,
 
 	/* The daemon of an older release would only report an unknown key. */
 	if (plan->cluster_version < CLUSTER_VERSION_EDITS) {
-		err_set(err, ERR_EXIT_MISMATCH,
+		return FAIL_WITH(
+			-EOPNOTSUPP, err, ERR_EXIT_MISMATCH,
 			"import needs cluster version 5; upgrade all members "
 			"and run huffctl upgrade finish");
-		return -EOPNOTSUPP;
 	}
 	a = check_calloc(1, sizeof(*a));
 	a->mount = mount;

@@ -50,10 +50,10 @@ static la_ssize_t read_cb(struct archive *archive, void *ctx, const void **buf)
 
 static int fail(struct reader *r, const char *why)
 {
-	err_set(r->source->err, ERR_EXIT_FAILURE,
+	return FAIL_WITH(
+		-EINVAL, r->source->err, ERR_EXIT_FAILURE,
 		"standard input is not a complete, uncompressed tar archive: %s",
 		why != NULL ? why : "it is malformed");
-	return -EINVAL;
 }
 
 /* Like tar(1), takes an absolute name as a relative one. */

@@ -132,9 +132,9 @@ static int check_disk(struct planner *p)
 
 	if (json_is_true(status_of(p, "disk_full")) &&
 	    (totals->added_bytes > 0 || totals->new_inodes > 0)) {
-		err_set(&p->err, ERR_EXIT_FAILURE,
+		return FAIL_WITH(
+			-ENOSPC, &p->err, ERR_EXIT_FAILURE,
 			"not applied: this node's disk is nearly full; free space on it");
-		return -ENOSPC;
 	}
 	p->plan.may_fill_disk = fstat(p->plan.values, &st) == 0 &&
 				MIN((int64_t)totals->added_bytes,
@@ -246,10 +246,10 @@ static int check_locks(struct planner *p)
 	if (!is_locked) {
 		return 0;
 	}
-	err_set(&p->err, ERR_EXIT_UNAVAILABLE,
+	return FAIL_WITH(
+		-EBUSY, &p->err, ERR_EXIT_UNAVAILABLE,
 		"not applied: files are locked; stop their holders, or use "
 		"--force, which can damage a database");
-	return -EBUSY;
 }
 
 int checks_of_cluster(struct planner *p)

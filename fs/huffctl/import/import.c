@@ -30,18 +30,18 @@ static int check_plan(const struct arguments *args, const struct plan *plan,
 {
 	/* It may be the output of a command that failed. */
 	if (args->deletes && plan->is_archive_empty) {
-		err_set(err, ERR_EXIT_FAILURE,
+		return FAIL_WITH(
+			-EINVAL, err, ERR_EXIT_FAILURE,
 			"not applied: the archive is empty, and --delete would "
 			"remove everything");
-		return -EINVAL;
 	}
 	if (args->atomic && !plan_is_atomic(plan)) {
-		err_set(err, ERR_EXIT_FAILURE,
+		return FAIL_WITH(
+			-EFBIG, err, ERR_EXIT_FAILURE,
 			"not applied: --atomic is limited to %d edits and 1 MiB, "
 			"which these %" PRIu64 " edits exceed; huffctl(1) "
 			"shows how to switch a larger tree",
 			TRANSACTION_STEPS_MAX, plan->totals.edits);
-		return -EFBIG;
 	}
 	return 0;
 }

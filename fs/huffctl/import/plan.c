@@ -177,9 +177,9 @@ static int check_overlap(struct planner *p)
 	if (below(source, target) != NULL ||
 	    (rest != NULL &&
 	     (dir[0] != '\0' || !reserved_in_root(rest, strcspn(rest, "/"))))) {
-		err_set(&p->err, ERR_EXIT_USAGE,
+		return FAIL_WITH(
+			-EINVAL, &p->err, ERR_EXIT_USAGE,
 			"neither SOURCE nor DIR may contain the other");
-		return -EINVAL;
 	}
 	return 0;
 }
@@ -236,12 +236,12 @@ static int check_missing(struct planner *p)
 	if (p->missing_n == 0 || p->args->partial) {
 		return 0;
 	}
-	err_set(&p->err, ERR_EXIT_FAILURE,
+	return FAIL_WITH(
+		-ENODATA, &p->err, ERR_EXIT_FAILURE,
 		"the missing files cannot be restored%s; --partial leaves them as they are, and restores the rest",
 		p->plan.cluster_version < CLUSTER_VERSION_REMOVED_FILES
 			? ", because the history keeps no file above 16 MiB"
 			: " here, but another member may keep more");
-	return -ENODATA;
 }
 
 /* Looks at what happens to DIR or PATH itself. */
@@ -251,9 +251,9 @@ static int check_top(struct planner *p)
 
 	/* A path that neither tree has is most likely a typing error. */
 	if (top == NULL || (p->source.is_absent && top->old == NULL)) {
-		err_set(&p->err, ERR_EXIT_FAILURE,
-			"%s: no such file, now or in that tree", p->source.dir);
-		return -ENOENT;
+		return FAIL_WITH(-ENOENT, &p->err, ERR_EXIT_FAILURE,
+				 "%s: no such file, now or in that tree",
+				 p->source.dir);
 	}
 	if (top->old != NULL && top->file != NULL) {
 		const struct source_attributes *old = &top->old->attr;
@@ -304,20 +304,21 @@ static int64_t run_child(struct mount_call *call)
 		checks_of_cluster,
 	};
 	struct planner *p = call->out;
+	int rv = 0;
 
-	for (size_t i = 0; p->rv == 0 && i < ARRAY_SIZE(steps); i++) {
-		p->rv = steps[i](p);
+	for (size_t i = 0; rv == 0 && i < ARRAY_SIZE(steps); i++) {
+		rv = steps[i](p);
 	}
-	if (p->rv == 0) {
+	if (rv == 0) {
 		list_changes(p);
 	}
 	errno = ENOSPC; /* For an earlier write, whose error is forgotten. */
 	if ((fflush(p->plan.list) != 0 || ferror(p->plan.list) ||
 	     fflush(p->plan.edits) != 0) &&
-	    p->rv == 0) {
-		p->rv = spool_explain(-errno, &p->err);
+	    rv == 0) {
+		rv = spool_explain(-errno, &p->err);
 	}
-	return p->rv;
+	return rv;
 }
 
 static int create_stream(FILE **out)
@@ -356,10 +357,10 @@ int plan_make(const struct plan_request *request, struct plan *out,
 		return -EINTR;
 	}
 	if (rv == -ECANCELED) {
-		err_set(err, ERR_EXIT_FAILURE,
+		return FAIL_WITH(
+			-ENOMEM, err, ERR_EXIT_FAILURE,
 			"the comparison was killed, perhaps for lack of memory; "
 			"take one subdirectory at a time");
-		return -ENOMEM;
 	}
 	if (rv != 0) {
 		return rv;
@@ -367,10 +368,10 @@ int plan_make(const struct plan_request *request, struct plan *out,
 	*out = p.plan;
 	*err = p.err;
 	progress_erase();
-	if (p.rv != 0) {
+	if (call.result != 0) {
 		(void)print_lines(out, true, NULL);
 	}
-	return p.rv;
+	return (int)call.result;
 }
 
 void plan_close(struct plan *plan)

@@ -94,7 +94,6 @@ struct planner {
 	struct old_file *holding;
 	uint64_t missing_n; /* Names that a revert cannot restore. */
 	struct err err;
-	int rv;
 };
 
 static inline bool is_dir(const struct source_name *name)

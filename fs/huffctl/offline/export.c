@@ -69,14 +69,10 @@ int export_run(const struct arguments *args)
 {
 	struct err err = {.text = ""};
 	struct datadir datadir;
-	int status;
 
-	if (tar_check_stdout(&err) != 0 ||
-	    datadir_open_read_only(&datadir, args->data_dir, &err) != 0) {
-		return output_error(&err);
-	}
+	output_check(tar_check_stdout(&err), &err);
+	output_check(datadir_open_read_only(&datadir, args->data_dir, &err),
+		     &err);
 	progress_begin();
-	status = scratch_run(export_clone, &datadir);
-	datadir_close(&datadir);
-	return status;
+	return scratch_run(export_clone, &datadir);
 }

@@ -38,51 +38,52 @@ static void print_finding(void *ctx, const char *record, const char *problem)
 	(void)printf("%s: %s\n", record, problem);
 }
 
-static int run_check(const struct datadir *datadir)
+/* Exit releases the directory's lock. */
+static struct store *load(const char *path, struct datadir *datadir)
 {
-	struct err err = {.text = ""};
-	struct fsck_counts counts;
 	struct store *store;
-	int status;
+	struct err err;
 
-	if (open_store(&store, datadir, &err) != 0) {
-		return output_error(&err);
-	}
-	if (fsck_run(store, print_finding, NULL, &counts) != 0) {
-		store_fault(store, &err);
-		status = output_error(&err);
-	} else {
-		(void)printf(
-			"%s: entry %" PRIu64 ", %" PRIu64 " inodes, %" PRIu64
-			" names, %" PRIu64 " blocks, %" PRIu64
-			" bytes: %" PRIu64 " findings\n",
-			datadir->db, counts.index, counts.inodes, counts.names,
-			counts.blocks, counts.bytes, counts.findings);
-		status = counts.findings == 0 ? 0 : ERR_EXIT_CORRUPT;
-	}
-	store_close(store);
-	return status;
+	output_check(datadir_open_read_only(datadir, path, &err), &err);
+	output_check(open_store(&store, datadir, &err), &err);
+	return store;
 }
 
-static int run_dump(const struct datadir *datadir)
+int inspect_check(const struct arguments *args)
 {
+	struct datadir datadir;
+	struct store *store = load(args->data_dir, &datadir);
 	struct err err = {.text = ""};
-	struct store *store;
-	int status = 0;
+	struct fsck_counts counts;
 
-	if (open_store(&store, datadir, &err) != 0) {
-		return output_error(&err);
+	if (fsck_run(store, print_finding, NULL, &counts) != 0) {
+		store_fault(store, &err);
+		output_die(err.exit_status, "%s", err.text);
 	}
+	(void)printf("%s: entry %" PRIu64 ", %" PRIu64 " inodes, %" PRIu64
+		     " names, %" PRIu64 " blocks, %" PRIu64 " bytes: %" PRIu64
+		     " findings\n",
+		     datadir.db, counts.index, counts.inodes, counts.names,
+		     counts.blocks, counts.bytes, counts.findings);
+	store_close(store);
+	return counts.findings == 0 ? 0 : ERR_EXIT_CORRUPT;
+}
+
+int inspect_dump(const struct arguments *args)
+{
+	struct datadir datadir;
+	struct store *store = load(args->data_dir, &datadir);
+	struct err err = {.text = ""};
+
 	if (store_dump(store, STDOUT_FILENO) != 0) {
 		store_fault(store, &err);
-		if (err.text[0] == '\0') {
-			err_set(&err, ERR_EXIT_FAILURE,
-				"standard output: write failed");
+		if (err.text[0] != '\0') {
+			output_die(err.exit_status, "%s", err.text);
 		}
-		status = output_error(&err);
+		output_die(ERR_EXIT_FAILURE, "standard output: write failed");
 	}
 	store_close(store);
-	return status;
+	return 0;
 }
 
 /* What verify has read so far. */
@@ -192,9 +193,9 @@ static int verify_not_quarantined(struct parts *parts, struct err *err)
 		return 0;
 	}
 	reason = rv == 0 ? text : strerror(-rv);
-	err_set(err, ERR_EXIT_CORRUPT, "%s: this node will not serve: %.*s",
-		path, (int)strcspn(reason, "\n"), reason);
-	return -EBADMSG;
+	return FAIL_WITH(-EBADMSG, err, ERR_EXIT_CORRUPT,
+			 "%s: this node will not serve: %.*s", path,
+			 (int)strcspn(reason, "\n"), reason);
 }
 
 /* Checks the vote, the log and the database against each other. */
@@ -209,16 +210,16 @@ static int verify_together(const struct parts *parts, struct err *err)
 	if ((d->base_index == 0 || d->log_aligned) &&
 	    log_entry_info(parts->log, index, &term, &type) == 0 &&
 	    term != parts->applied_term) {
-		err_set(err, ERR_EXIT_CORRUPT,
+		return FAIL_WITH(
+			-EBADMSG, err, ERR_EXIT_CORRUPT,
 			"%s: does not belong to %s: they differ in entry %" PRIu64,
 			d->db, d->log, index);
-		return -EBADMSG;
 	}
 	return datadir_check_state(d, &parts->state, err);
 }
 
 /* Verifies each part with the daemon's reader, continuing after an error. */
-static int run_verify(const struct datadir *datadir)
+int inspect_verify(const struct arguments *args)
 {
 	static int (*const verify[])(struct parts * parts, struct err * err) = {
 		verify_address,
@@ -227,10 +228,13 @@ static int run_verify(const struct datadir *datadir)
 		verify_database,
 		verify_not_quarantined,
 	};
-	struct parts parts = {.datadir = *datadir};
+	struct parts parts = {.log = NULL};
+	struct datadir *datadir = &parts.datadir;
 	struct err err = {.text = ""};
 	int status = 0;
 
+	output_check(datadir_open_read_only(datadir, args->data_dir, &err),
+		     &err);
 	(void)printf("%s: node %016" PRIx64 " of cluster %016" PRIx64 "\n",
 		     datadir->path, datadir->node_id, datadir->cluster_id);
 	for (size_t i = 0; i < ARRAY_SIZE(verify); i++) {
@@ -244,34 +248,4 @@ static int run_verify(const struct datadir *datadir)
 	}
 	log_close(parts.log);
 	return status;
-}
-
-static int with_datadir(const char *path,
-			int (*run)(const struct datadir *datadir))
-{
-	struct err err = {.text = ""};
-	struct datadir datadir;
-	int status;
-
-	if (datadir_open_read_only(&datadir, path, &err) != 0) {
-		return output_error(&err);
-	}
-	status = run(&datadir);
-	datadir_close(&datadir);
-	return status;
-}
-
-int inspect_check(const struct arguments *args)
-{
-	return with_datadir(args->data_dir, run_check);
-}
-
-int inspect_dump(const struct arguments *args)
-{
-	return with_datadir(args->data_dir, run_dump);
-}
-
-int inspect_verify(const struct arguments *args)
-{
-	return with_datadir(args->data_dir, run_verify);
 }

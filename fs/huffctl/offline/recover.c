@@ -47,10 +47,10 @@ static void confirm(const struct datadir *datadir, bool yes)
 
 static int reject_unjoined(const struct datadir *datadir, struct err *err)
 {
-	err_set(err, ERR_EXIT_USAGE,
+	return FAIL_WITH(
+		-ENODATA, err, ERR_EXIT_USAGE,
 		"%s: this node has not joined a cluster, and has no data",
 		datadir->path);
-	return -ENODATA;
 }
 
 /* A new member would reject a snapshot with any corrupt block. */

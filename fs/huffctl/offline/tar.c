@@ -77,9 +77,9 @@ static int archive_failed(struct tar *tar)
 {
 	const char *text = archive_error_string(tar->archive);
 
-	err_set(tar->err, ERR_EXIT_FAILURE, "cannot write the archive: %s",
-		text == NULL ? "unknown error" : text);
-	return -EIO;
+	return FAIL_WITH(-EIO, tar->err, ERR_EXIT_FAILURE,
+			 "cannot write the archive: %s",
+			 text == NULL ? "unknown error" : text);
 }
 
 static void warn(const struct tar *tar, const char *what, const char *why)
@@ -346,9 +346,8 @@ static int descend(struct tar *tar, const char *path, struct inode *out)
 		return -EIO;
 	}
 	if (rv != 0) {
-		err_set(tar->err, ERR_EXIT_FAILURE, "%.200s: %s", path,
-			strerror(-rv));
-		return -ENOENT;
+		return FAIL_WITH(-ENOENT, tar->err, ERR_EXIT_FAILURE,
+				 "%.200s: %s", path, strerror(-rv));
 	}
 	return 0;
 }
@@ -404,10 +403,9 @@ static int write_archive(struct tar *tar, const char *path)
 		return archive_failed(tar);
 	}
 	if (tar->unreadable > 0) {
-		err_set(tar->err, ERR_EXIT_CORRUPT,
-			"unreadable files and directories: %" PRIu64,
-			tar->unreadable);
-		return -EBADMSG;
+		return FAIL_WITH(-EBADMSG, tar->err, ERR_EXIT_CORRUPT,
+				 "unreadable files and directories: %" PRIu64,
+				 tar->unreadable);
 	}
 	return 0;
 }
@@ -416,14 +414,14 @@ int tar_check_stdout(struct err *err)
 {
 	/* The archive would go into the next file that huffctl opens. */
 	if (fcntl(STDOUT_FILENO, F_GETFD) < 0) {
-		err_set(err, ERR_EXIT_USAGE, "standard output is closed");
-		return -EINVAL;
+		return FAIL_WITH(-EINVAL, err, ERR_EXIT_USAGE,
+				 "standard output is closed");
 	}
 	if (isatty(STDOUT_FILENO)) {
-		err_set(err, ERR_EXIT_USAGE,
+		return FAIL_WITH(
+			-EINVAL, err, ERR_EXIT_USAGE,
 			"standard output is a terminal; redirect it to a file "
 			"or to tar");
-		return -EINVAL;
 	}
 	return 0;
 }

@@ -5,13 +5,13 @@
 #include "fs/huffctl/online/child.h"
 
 #include <signal.h>
-#include <spawn.h>
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "fs/huffctl/output.h"
 #include "store/base/check.h"
+#include "store/base/process.h"
 
 /* Leaves out signals that are ignored, for example under nohup(1). */
 static void fill_awaited(sigset_t *set)
@@ -28,25 +28,6 @@ static void fill_awaited(sigset_t *set)
 			(void)sigaddset(set, stop_signals[i]);
 		}
 	}
-}
-
-static int spawn(char *const *argv, const char *directory, const sigset_t *mask,
-		 pid_t *pid)
-{
-	posix_spawn_file_actions_t actions;
-	posix_spawnattr_t attributes;
-	int rv;
-
-	CHECK(posix_spawn_file_actions_init(&actions) == 0);
-	CHECK(directory == NULL ||
-	      posix_spawn_file_actions_addchdir_np(&actions, directory) == 0);
-	CHECK(posix_spawnattr_init(&attributes) == 0);
-	(void)posix_spawnattr_setsigmask(&attributes, mask);
-	(void)posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK);
-	rv = -posix_spawnp(pid, argv[0], &actions, &attributes, argv, environ);
-	(void)posix_spawnattr_destroy(&attributes);
-	(void)posix_spawn_file_actions_destroy(&actions);
-	return rv;
 }
 
 /* Returns the wait status. A signal that must end huffctl is left pending. */
@@ -81,6 +62,9 @@ int child_run(char *const *argv, const char *directory)
 {
 	sigset_t awaited;
 	sigset_t mask;
+	const struct process process = {.argv = (const char *const *)argv,
+					.directory = directory,
+					.blocked = &mask};
 	int status = 0;
 	pid_t pid;
 	int rv;
@@ -89,7 +73,7 @@ int child_run(char *const *argv, const char *directory)
 	(void)signal(SIGCHLD, SIG_DFL);
 	fill_awaited(&awaited);
 	(void)sigprocmask(SIG_BLOCK, &awaited, &mask);
-	rv = spawn(argv, directory, &mask, &pid);
+	rv = process_start(&process, &pid);
 	if (rv == 0) {
 		status = await(pid, &awaited);
 	}

@@ -127,9 +127,9 @@ int control_report(const char *mount, struct report *out, json_t **json,
 	}
 	combined = report_combine(status, members, health);
 	if (combined == NULL) {
-		err_set(err, ERR_EXIT_FAILURE,
-			"the control files of %s are malformed", mount);
-		return -EBADMSG;
+		return FAIL_WITH(-EBADMSG, err, ERR_EXIT_FAILURE,
+				 "the control files of %s are malformed",
+				 mount);
 	}
 	report_parse(combined, out);
 	if (json != NULL) {

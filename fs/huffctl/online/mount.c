@@ -164,10 +164,10 @@ static int discover(const struct mount_table *table, char out[PATH_MAX],
 		return 0;
 	}
 	if (trusted.n > 1) {
-		err_set(err, ERR_EXIT_USAGE,
+		return FAIL_WITH(
+			-ENOTUNIQ, err, ERR_EXIT_USAGE,
 			"there are several mounts; choose one with --mount: %s",
 			trusted.paths);
-		return -ENOTUNIQ;
 	}
 	if (foreign.paths[0] != '\0') {
 		err_set(err, ERR_EXIT_USAGE,
@@ -199,10 +199,10 @@ static int check_given(const struct mount_table *table, const char *path,
 			return 0;
 		}
 	}
-	err_set(err, ERR_EXIT_USAGE,
+	return FAIL_WITH(
+		-ENODEV, err, ERR_EXIT_USAGE,
 		"%s is not the root of a huffleraft mount; is the node running?",
 		path);
-	return -ENODEV;
 }
 
 /* call->out has the given path, or is empty. */

@@ -110,10 +110,10 @@ static int walk_to_start(struct walk *w, const char *text, struct err *err)
 	char cwd[PATH_MAX] = "/";
 
 	if (text[0] != '/' && getcwd(cwd, sizeof(cwd)) == NULL) {
-		err_set(err, ERR_EXIT_FAILURE,
+		return FAIL_WITH(
+			-ENOENT, err, ERR_EXIT_FAILURE,
 			"the working directory is gone; change to it again, or "
 			"use an absolute path");
-		return -ENOENT;
 	}
 	return walk_from(w, cwd, err);
 }

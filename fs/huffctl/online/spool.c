@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "store/base/file.h"
 #include "store/format/command.h"
 
 enum { CHUNK_BYTES = 128 * 1024 };
@@ -62,10 +63,10 @@ int spool_create_file(void)
 
 int spool_explain(int rv, struct err *err)
 {
-	err_set(err, ERR_EXIT_FAILURE,
+	return FAIL_WITH(
+		rv, err, ERR_EXIT_FAILURE,
 		"a temporary file in %s: %s; TMPDIR selects another directory",
 		directory(), strerror(-rv));
-	return rv;
 }
 
 int spool_reserve(struct spool *spool, uint64_t len, struct spool_range *out)
@@ -88,31 +89,14 @@ int spool_append(struct spool *spool, const void *data, size_t len,
 
 int spool_read(int fd, void *buf, struct spool_range range)
 {
-	for (uint64_t done = 0; done < range.len;) {
-		ssize_t n = pread(fd, (char *)buf + done, range.len - done,
-				  (off_t)(range.offset + done));
+	const int rv = file_read(fd, buf, range.len, range.offset);
 
-		if (n <= 0) {
-			return n < 0 ? -errno : -ENODATA;
-		}
-		done += (uint64_t)n;
-	}
-	return 0;
+	return rv == -EBADMSG ? -ENODATA : rv;
 }
 
 int spool_write(int fd, const void *buf, struct spool_range range)
 {
-	for (uint64_t done = 0; done < range.len;) {
-		ssize_t n =
-			pwrite(fd, (const char *)buf + done, range.len - done,
-			       (off_t)(range.offset + done));
-
-		if (n < 0) {
-			return -errno;
-		}
-		done += (uint64_t)n;
-	}
-	return 0;
+	return file_write(fd, buf, range.len, range.offset);
 }
 
 /* Returns the next bytes from `at` on that are not a hole; none at `end`. */

@@ -173,8 +173,8 @@ int stream_wait(struct stream *stream, int timeout_ms, struct err *err)
 	/* An interrupted poll() reports nothing, and the caller repeats it. */
 	(void)poll(fds, ARRAY_SIZE(fds), timeout_ms);
 	if (fds[1].revents != 0) {
-		err_set(err, ERR_EXIT_FAILURE, "standard output is closed");
-		return -EPIPE;
+		return FAIL_WITH(-EPIPE, err, ERR_EXIT_FAILURE,
+				 "standard output is closed");
 	}
 	if (stream->fd < 0) {
 		int rv = try_attach(stream, true, err);
@@ -199,9 +199,9 @@ static int parse_next(struct stream *stream, struct event_line *out,
 	}
 	if (end == NULL ||
 	    event_line_parse(line, (size_t)(end + 1 - line), out) != 0) {
-		err_set(err, ERR_EXIT_FAILURE, "%s/.watch has a malformed line",
-			stream->mount);
-		return -EINVAL;
+		return FAIL_WITH(-EINVAL, err, ERR_EXIT_FAILURE,
+				 "%s/.watch has a malformed line",
+				 stream->mount);
 	}
 	stream->used += (size_t)(end + 1 - line);
 	return 1;

@@ -174,6 +174,7 @@ report_dep = declare_dependency(link_with: report_lib, dependencies: [store_dep,
 
 huffctl = executable(
   'huffctl',
+  'huffctl/doctor.c',
   'huffctl/history/changes.c',
   'huffctl/history/diff.c',
   'huffctl/history/forget.c',
@@ -205,6 +206,7 @@ huffctl = executable(
   'huffctl/online/config.c',
   'huffctl/online/control.c',
   'huffctl/online/get.c',
+  'huffctl/online/local.c',
   'huffctl/online/member.c',
   'huffctl/online/mount.c',
   'huffctl/online/path.c',

@@ -34,17 +34,27 @@ static struct http_answer answer_metrics(struct http *http, struct node *node)
 						 &http->control->mount)};
 }
 
-static struct http_answer answer_status(struct http *http, struct node *node)
+static struct http_answer answer_status(struct http *http, struct node *node,
+					const char *path)
 {
+	struct node_member members[NODE_MEMBERS_MAX];
 	struct node_status status;
 	struct health health;
 
 	if (node == NULL) {
 		return plain(MHD_HTTP_SERVICE_UNAVAILABLE, "starting\n");
 	}
+	if (strcmp(path, "/members") == 0) {
+		return (struct http_answer){
+			MHD_HTTP_OK,
+			status_members(members, node_members(node, members))};
+	}
 	node_status(node, &status);
 	health_examine(&status, &http->control->mount, &health);
-	return (struct http_answer){MHD_HTTP_OK, status_json(&status, &health)};
+	return (struct http_answer){MHD_HTTP_OK,
+				    strcmp(path, "/health") == 0
+					    ? health_text(&health)
+					    : status_json(&status, &health)};
 }
 
 /* Fails with the keywords of the problems that have at least that impact. */
@@ -114,8 +124,10 @@ static struct http_answer route(void *ctx, const char *method, const char *path)
 	if (strcmp(path, "/readyz") == 0) {
 		return answer_readyz(http, node);
 	}
-	if (strcmp(path, "/status.json") == 0 && http->serves_status) {
-		return answer_status(http, node);
+	if (http->serves_status &&
+	    (strcmp(path, "/status.json") == 0 ||
+	     strcmp(path, "/members") == 0 || strcmp(path, "/health") == 0)) {
+		return answer_status(http, node, path);
 	}
 	return plain(MHD_HTTP_NOT_FOUND, "try /metrics, /livez or /readyz\n");
 }

@@ -1,8 +1,8 @@
 /*
  * The HTTP server of --metrics-listen: /metrics, /livez and /readyz, and on a
- * witness /status.json. It has a thread of its own and waits neither for the
- * cluster nor for the event loop. No answer contains the name or the contents
- * of a replicated file.
+ * witness /status.json, /members and /health. It has a thread of its own and
+ * waits neither for the cluster nor for the event loop. No answer contains the
+ * name or the contents of a replicated file.
  *
  * Thread: main. A zeroed struct is a closed server; all functions accept one.
  */
@@ -31,7 +31,7 @@ struct http {
 /*
  * Listens on HOST:PORT and starts the thread, so call it after the fork. Does
  * nothing if `address` is "". `control` must stay valid until http_close().
- * `serves_status` enables /status.json, for a node that has no mount.
+ * `serves_status` enables the last three, for a node that has no mount.
  * Errors: `err` is filled, with ERR_EXIT_IN_USE if the address is in use.
  */
 int http_open(struct http *http, const char *address,

@@ -14,7 +14,8 @@ struct arguments {
 	const char *operand; /* NULL if there is none. */
 	const char *second_operand;
 	const char *data_dir; /* Set if the command accepts --data-dir. */
-	/* If the command accepts --mount: the root of a mount that answers. */
+	/* If the command accepts --mount: the root of a mount that answers.
+	 * With OPTION_ANY_NODE, it may be the URL of a witness. */
 	const char *mount;
 	/* The last operand as a PATH, relative to the root of `mount`. */
 	const char *path;
@@ -66,7 +67,6 @@ int reload_run(const struct arguments *args); /* Gets --mount as given. */
 int status_show(const struct arguments *args);
 int status_list_members(const struct arguments *args);
 int status_list_locks(const struct arguments *args);
-int status_doctor(const struct arguments *args);
 int transaction_run(const struct arguments *args);
 int transaction_put(const struct arguments *args);
 int tree_check_run(const struct arguments *args);
@@ -96,3 +96,6 @@ int snapshot_restore(const struct arguments *args);
 
 /* The restore of init. It prints nothing on stdout, and returns its error. */
 int snapshot_load(const char *file, const char *data_dir, struct err *err);
+
+/* For any node, in doctor.c. It gets --mount as given. */
+int doctor_run(const struct arguments *args);

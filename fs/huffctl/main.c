@@ -17,7 +17,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/config/option_table.h"
 #include "fs/huffctl/commands.h"
+#include "fs/huffctl/online/local.h"
 #include "fs/huffctl/online/mount.h"
 #include "fs/huffctl/online/path.h"
 #include "fs/huffctl/online/stream.h"
@@ -25,7 +27,7 @@
 #include "store/base/check.h"
 #include "store/format/value.h"
 
-#define OPTION_DATA_DIR  (1ULL << 0) /* Required, except with OPTION_SETUP. */
+#define OPTION_DATA_DIR  (1ULL << 0)
 #define OPTION_MOUNT     (1ULL << 1)
 #define OPTION_JSON      (1ULL << 2)
 #define OPTION_LEARNER   (1ULL << 3)
@@ -50,14 +52,14 @@
 #define OPTION_PATCH     (1ULL << 22)
 #define OPTION_TO        (1ULL << 23)
 #define OPTION_BEFORE    (1ULL << 24)
-#define OPTION_CLUSTER                                                         \
-	(1ULL << 25) /* Selects one of two commands of a name.                 \
-		      */
-#define OPTION_FORCE   (1ULL << 26)
-#define OPTION_PARTIAL (1ULL << 27)
-#define OPTION_TOUCH   (1ULL << 28)
-#define OPTION_REPLACE (1ULL << 29)
-#define OPTION_RESTORE (1ULL << 30)
+#define OPTION_CLUSTER   (1ULL << 25) /* Selects one of two commands. */
+#define OPTION_FORCE     (1ULL << 26)
+#define OPTION_PARTIAL   (1ULL << 27)
+#define OPTION_TOUCH     (1ULL << 28)
+#define OPTION_REPLACE   (1ULL << 29)
+#define OPTION_RESTORE   (1ULL << 30)
+/* The command also works on a witness. */
+#define OPTION_ANY_NODE (OPTION_MOUNT | OPTION_CONFIG)
 /* What import and revert share. */
 #define OPTION_PLAN                                                            \
 	(OPTION_MOUNT | OPTION_PATH | OPTION_DRY_RUN | OPTION_FORCE |          \
@@ -71,26 +73,26 @@ enum { WORDS_MAX = 5, SYNOPSIS_WIDTH = 34, OPTION_WIDTH = 17 };
 
 /* The type of an option's field in struct arguments. */
 enum kind {
-	KIND_FLAG,     /* bool */
-	KIND_DIR,      /* const char * */
-	KIND_FILE,     /* const char * */
-	KIND_ADDRESS,  /* const char * */
-	KIND_TIME,     /* const char *, which parse_ttl() accepts */
-	KIND_WHEN,     /* const char *, for past_parse() */
-	KIND_REVISION, /* int64_t */
-	KIND_COUNT,    /* int64_t, at least 1 */
+	VALUE_FLAG,     /* bool */
+	VALUE_DIR,      /* const char * */
+	VALUE_FILE,     /* const char * */
+	VALUE_ADDRESS,  /* const char * */
+	VALUE_TIME,     /* const char *, which parse_ttl() accepts */
+	VALUE_WHEN,     /* const char *, for past_parse() */
+	VALUE_REVISION, /* int64_t */
+	VALUE_COUNT,    /* int64_t, at least 1 */
 };
 
 /* How the help shows the value. */
 static const char *const value_names[] = {
-	[KIND_FLAG] = "",
-	[KIND_DIR] = " DIR",
-	[KIND_TIME] = " TIME",
-	[KIND_WHEN] = " WHEN",
-	[KIND_REVISION] = " REVISION",
-	[KIND_COUNT] = " N",
-	[KIND_FILE] = " FILE",
-	[KIND_ADDRESS] = " ADDRESS",
+	[VALUE_FLAG] = "",
+	[VALUE_DIR] = " DIR",
+	[VALUE_TIME] = " TIME",
+	[VALUE_WHEN] = " WHEN",
+	[VALUE_REVISION] = " REVISION",
+	[VALUE_COUNT] = " N",
+	[VALUE_FILE] = " FILE",
+	[VALUE_ADDRESS] = " ADDRESS",
 };
 
 /* With "-", options may follow words even under POSIXLY_CORRECT. */
@@ -98,7 +100,7 @@ static const char *const value_names[] = {
 
 #define FIELD(name) offsetof(struct arguments, name)
 
-static const struct option_spec {
+static const struct option_row {
 	const char *name;
 	char letter; /* Or 0. It must also be in LETTERS. */
 	uint64_t bit;
@@ -106,62 +108,62 @@ static const struct option_spec {
 	size_t offset;
 	const char *summary; /* At most 55 columns. */
 } options[] = {
-	{"data-dir", 0, OPTION_DATA_DIR, KIND_DIR, FIELD(data_dir),
+	{"data-dir", 0, OPTION_DATA_DIR, VALUE_DIR, FIELD(data_dir),
 	 "the node's data directory"},
-	{"mount", 0, OPTION_MOUNT, KIND_DIR, FIELD(mount),
+	{"mount", 0, OPTION_MOUNT, VALUE_DIR, FIELD(mount),
 	 "the node's mount point, if there are several"},
-	{"config", 0, OPTION_CONFIG, KIND_FILE, FIELD(config),
+	{"config", 0, OPTION_CONFIG, VALUE_FILE, FIELD(config),
 	 "the node's configuration; a new node goes beside it"},
-	{"listen", 0, OPTION_LISTEN, KIND_ADDRESS, FIELD(listen),
+	{"listen", 0, OPTION_LISTEN, VALUE_ADDRESS, FIELD(listen),
 	 "this machine's address, as HOST or HOST:PORT"},
-	{"restore", 0, OPTION_RESTORE, KIND_FILE, FIELD(restore),
+	{"restore", 0, OPTION_RESTORE, VALUE_FILE, FIELD(restore),
 	 "start with the files of this backup"},
-	{"json", 0, OPTION_JSON, KIND_FLAG, FIELD(json), "print JSON"},
-	{"learner", 0, OPTION_LEARNER, KIND_FLAG, FIELD(learner),
+	{"json", 0, OPTION_JSON, VALUE_FLAG, FIELD(json), "print JSON"},
+	{"learner", 0, OPTION_LEARNER, VALUE_FLAG, FIELD(learner),
 	 "add a member that does not vote"},
-	{"witness", 0, OPTION_WITNESS, KIND_FLAG, FIELD(witness),
+	{"witness", 0, OPTION_WITNESS, VALUE_FLAG, FIELD(witness),
 	 "add a voter that has no mount"},
-	{"watch", 0, OPTION_WATCH, KIND_FLAG, FIELD(watch),
+	{"watch", 0, OPTION_WATCH, VALUE_FLAG, FIELD(watch),
 	 "print the status every second"},
-	{"yes", 0, OPTION_YES, KIND_FLAG, FIELD(yes),
+	{"yes", 0, OPTION_YES, VALUE_FLAG, FIELD(yes),
 	 "do not ask for confirmation"},
-	{"wait", 0, OPTION_WAIT, KIND_FLAG, FIELD(wait),
+	{"wait", 0, OPTION_WAIT, VALUE_FLAG, FIELD(wait),
 	 "wait for the daemon and a quorum at the start"},
-	{"from", 0, OPTION_FROM, KIND_REVISION, FIELD(from),
+	{"from", 0, OPTION_FROM, VALUE_REVISION, FIELD(from),
 	 "start with the event of this revision"},
-	{"if-rev", 0, OPTION_IF_REV, KIND_REVISION, FIELD(if_rev),
+	{"if-rev", 0, OPTION_IF_REV, VALUE_REVISION, FIELD(if_rev),
 	 "only if the file has this revision (0: does not exist)"},
-	{"ttl", 0, OPTION_TTL, KIND_TIME, FIELD(ttl),
+	{"ttl", 0, OPTION_TTL, VALUE_TIME, FIELD(ttl),
 	 "remove the file after this time, such as 30s"},
-	{"ephemeral", 0, OPTION_EPHEMERAL, KIND_FLAG, FIELD(ephemeral),
+	{"ephemeral", 0, OPTION_EPHEMERAL, VALUE_FLAG, FIELD(ephemeral),
 	 "remove the file when this node's session ends"},
-	{"keep", 0, OPTION_KEEP, KIND_COUNT, FIELD(keep),
+	{"keep", 0, OPTION_KEEP, VALUE_COUNT, FIELD(keep),
 	 "the number of backups to keep (default 7)"},
-	{"delete", 0, OPTION_DELETE, KIND_FLAG, FIELD(deletes),
+	{"delete", 0, OPTION_DELETE, VALUE_FLAG, FIELD(deletes),
 	 "also remove what the source lacks"},
-	{"dry-run", 0, OPTION_DRY_RUN, KIND_FLAG, FIELD(dry_run),
+	{"dry-run", 0, OPTION_DRY_RUN, VALUE_FLAG, FIELD(dry_run),
 	 "only list the changes"},
-	{"atomic", 0, OPTION_ATOMIC, KIND_FLAG, FIELD(atomic),
+	{"atomic", 0, OPTION_ATOMIC, VALUE_FLAG, FIELD(atomic),
 	 "apply all changes in one transaction, or none"},
-	{"force", 0, OPTION_FORCE, KIND_FLAG, FIELD(force),
+	{"force", 0, OPTION_FORCE, VALUE_FLAG, FIELD(force),
 	 "go on despite locks, or the other checks of leave"},
-	{"touch", 0, OPTION_TOUCH, KIND_FLAG, FIELD(touches),
+	{"touch", 0, OPTION_TOUCH, VALUE_FLAG, FIELD(touches),
 	 "give changed files the current time"},
-	{"replace", 0, OPTION_REPLACE, KIND_FLAG, FIELD(replaces),
+	{"replace", 0, OPTION_REPLACE, VALUE_FLAG, FIELD(replaces),
 	 "give changed files new inodes; join: replace a member"},
-	{"partial", 0, OPTION_PARTIAL, KIND_FLAG, FIELD(partial),
+	{"partial", 0, OPTION_PARTIAL, VALUE_FLAG, FIELD(partial),
 	 "leave the files whose old contents are gone"},
-	{"since", 0, OPTION_SINCE, KIND_WHEN, FIELD(when),
+	{"since", 0, OPTION_SINCE, VALUE_WHEN, FIELD(when),
 	 "only changes after this revision, time or named point"},
-	{"max-count", 'n', OPTION_COUNT, KIND_COUNT, FIELD(count),
+	{"max-count", 'n', OPTION_COUNT, VALUE_COUNT, FIELD(count),
 	 "only the newest N changes"},
-	{"patch", 'p', OPTION_PATCH, KIND_FLAG, FIELD(patch),
+	{"patch", 'p', OPTION_PATCH, VALUE_FLAG, FIELD(patch),
 	 "also print a unified diff of each changed file"},
-	{"to", 0, OPTION_TO, KIND_WHEN, FIELD(when),
+	{"to", 0, OPTION_TO, VALUE_WHEN, FIELD(when),
 	 "the revision, time or named point to return to"},
-	{"before", 0, OPTION_BEFORE, KIND_WHEN, FIELD(when),
+	{"before", 0, OPTION_BEFORE, VALUE_WHEN, FIELD(when),
 	 "the oldest revision, time or named point to keep"},
-	{"cluster", 0, OPTION_CLUSTER, KIND_FLAG, FIELD(cluster),
+	{"cluster", 0, OPTION_CLUSTER, VALUE_FLAG, FIELD(cluster),
 	 "compare the running members"},
 };
 
@@ -202,16 +204,17 @@ static const struct subcommand {
 	 "daemon's user can print it.\n"
 	 "\n"
 	 "  # huffctl invite | ssh root@10.0.0.4 huffctl join\n"},
-	{"status", NULL, OPTION_MOUNT | OPTION_JSON | OPTION_WATCH, status_show,
-	 "show the cluster and its members",
+	{"status", NULL, OPTION_ANY_NODE | OPTION_JSON | OPTION_WATCH,
+	 status_show, "show the cluster and its members",
 	 "Shows this node's state, the leader, the quorum and the members.\n"
 	 "It needs no quorum, and exits with 0 whatever the state is.\n"
 	 "\n"
 	 "  $ huffctl status --watch\n"},
-	{"doctor", NULL, OPTION_MOUNT | OPTION_JSON, status_doctor,
+	{"doctor", NULL, OPTION_ANY_NODE | OPTION_JSON, doctor_run,
 	 "look for problems and name their remedies",
 	 "Examines the quorum, disks, network, clocks and settings, and gives\n"
 	 "a remedy for each problem. Exits with 1 after a warning or an error.\n"
+	 "If the node is down, it says why.\n"
 	 "\n"
 	 "  $ huffctl doctor\n"},
 	{"check", NULL, OPTION_MOUNT | OPTION_CLUSTER, tree_check_run,
@@ -227,8 +230,8 @@ static const struct subcommand {
 	 "its waiters. Only root and the daemon's user see paths.\n"
 	 "\n"
 	 "  $ huffctl locks\n"},
-	{"member list", NULL, OPTION_MOUNT | OPTION_JSON, status_list_members,
-	 "list the members",
+	{"member list", NULL, OPTION_ANY_NODE | OPTION_JSON,
+	 status_list_members, "list the members",
 	 "Lists the members as this node sees them. LAG is the number of the\n"
 	 "leader's log entries that a member lacks.\n"
 	 "\n"
@@ -256,14 +259,14 @@ static const struct subcommand {
 	 "address, a name or an ID, transfers leadership to that voter.\n"
 	 "\n"
 	 "  $ huffctl leader n2\n"},
-	{"reload", "[PID]", OPTION_MOUNT, reload_run,
+	{"reload", "[PID]", OPTION_ANY_NODE, reload_run,
 	 "switch to the installed program and settings",
 	 "Switches a node that runs with --keep-mount to the installed program and\n"
 	 "the current configuration. Open files and locks continue. PID is the\n"
 	 "node's first process, and takes the place of the mount.\n"
 	 "\n"
 	 "  # huffctl reload\n"},
-	{"config", NULL, OPTION_MOUNT | OPTION_JSON, config_show,
+	{"config", NULL, OPTION_ANY_NODE | OPTION_JSON, config_show,
 	 "show the cluster's settings",
 	 "Shows the value of each setting, and whether it is stored in the cluster,\n"
 	 "a member's option or the default. See also config set and config unset.\n"
@@ -455,7 +458,7 @@ static void print_subcommand(const struct subcommand *c)
 	int len = printf("  %s", c->name);
 
 	for (size_t i = 0; i < ARRAY_SIZE(options); i++) {
-		const struct option_spec *o = &options[i];
+		const struct option_row *o = &options[i];
 		const bool is_optional = (o->bit & left) != 0;
 
 		if ((o->bit & c->options & ~OPTION_PLACES) == 0) {
@@ -489,7 +492,7 @@ static void print_options(uint64_t bits)
 {
 	(void)printf("\nOptions:\n");
 	for (size_t i = 0; i < ARRAY_SIZE(options); i++) {
-		const struct option_spec *o = &options[i];
+		const struct option_row *o = &options[i];
 
 		if ((o->bit & bits) != 0) {
 			const char letter[] = {'-', o->letter, ',', '\0'};
@@ -545,6 +548,57 @@ static int print_help(void)
 		"7 a comparison failed,\n"
 		"75 not applied, try again, 76 outcome unknown, 77 permission denied.\n");
 	return 0;
+}
+
+static void print_common(void)
+{
+	static const char *const names[] = {
+		"init",   "join",   "invite", "leave",  "status",
+		"doctor", "config", "log",    "revert", "snapshot save"};
+
+	(void)fputs("Common commands:\n", stderr);
+	for (size_t i = 0; i < ARRAY_SIZE(subcommands); i++) {
+		for (size_t j = 0; j < ARRAY_SIZE(names); j++) {
+			if (strcmp(subcommands[i].name, names[j]) == 0) {
+				output_note("  %-15s%s", names[j],
+					    subcommands[i].summary);
+			}
+		}
+	}
+}
+
+/* Exits with a suggestion if the words are close to a command's name. */
+static void suggest(const struct command_line *line)
+{
+	const char *word = line->words[0];
+	const char *nearest = NULL;
+	size_t best = strlen(word) > 4 ? 3 : 2;
+	char both[64];
+
+	(void)snprintf(both, sizeof(both), "%s %s", word,
+		       line->words_n > 1 ? line->words[1] : "list");
+	for (size_t i = 0; i < ARRAY_SIZE(subcommands); i++) {
+		const char *name = subcommands[i].name;
+		const char *space = strchr(name, ' ');
+		size_t distance = option_table_distance(
+			space != NULL ? both : word, name);
+
+		if (space != NULL && strcmp(space + 1, word) == 0) {
+			distance = 1; /* The group's name is missing. */
+		}
+		if (distance > 0 && distance < best) {
+			best = distance;
+			nearest = name;
+		}
+	}
+	if (nearest != NULL) {
+		output_die(ERR_EXIT_USAGE,
+			   "unknown command \"%s\"; did you mean \"%s\"?",
+			   line->words_n > 1 && strchr(nearest, ' ') != NULL
+				   ? both
+				   : word,
+			   nearest);
+	}
 }
 
 /* ---- Running a command ------------------------------------------------- */
@@ -619,10 +673,28 @@ static void check_usage(const struct subcommand *c,
 				   options[i].name);
 		}
 	}
-	if ((c->options & OPTION_PLACES) == OPTION_DATA_DIR &&
-	    line->args.data_dir == NULL) {
-		output_die(ERR_EXIT_USAGE, "--data-dir is missing");
+}
+
+/* A command that changes the directory must name it. */
+static const char *find_data_dir(const struct subcommand *c,
+				 struct local_node *node)
+{
+	struct err err;
+	const int rv = local_read(NULL, node, &err);
+
+	if (c->run == recover_run || c->run == snapshot_restore ||
+	    rv == -ENOENT || rv == -ENOTUNIQ) {
+		output_die(
+			ERR_EXIT_USAGE, "--data-dir is missing%s",
+			c->run == snapshot_restore && rv == -ENOENT
+				? "; on a new machine, use huffctl init --restore FILE"
+				: "");
 	}
+	if (rv == -EBADMSG) {
+		output_die(ERR_EXIT_USAGE, "--data-dir is missing, and %s",
+			   err.text);
+	}
+	return node->options.data_dir;
 }
 
 /* With --wait, tries again for as long as the mount is missing or dead. */
@@ -644,10 +716,16 @@ static void resolve(const struct arguments *args, struct path *out)
 static int run_subcommand(const struct subcommand *c,
 			  const struct command_line *line, unsigned name_words)
 {
+	const uint64_t place = c->options & OPTION_PLACES;
 	struct arguments args = line->args;
 	struct err err = {.text = ""};
+	struct local_node node;
 	struct path path;
 
+	if (place == OPTION_MOUNT && c->operand == NULL && args.mount == NULL &&
+	    line->words_n > name_words) {
+		args.mount = line->words[name_words++];
+	}
 	check_usage(c, line, line->words_n - name_words);
 	args.operand = line->words[name_words];
 	args.second_operand = line->words[name_words + 1];
@@ -655,9 +733,15 @@ static int run_subcommand(const struct subcommand *c,
 		resolve(&args, &path);
 		args.mount = path.mount;
 		args.path = path.relative;
-	} else if ((c->options & OPTION_PLACES) == OPTION_MOUNT &&
-		   c->run != reload_run) {
-		output_check(mount_find(args.mount, path.mount, &err), &err);
+	} else if (place == OPTION_DATA_DIR && args.data_dir == NULL) {
+		args.data_dir = find_data_dir(c, &node);
+	} else if (place == OPTION_MOUNT && c->run != reload_run &&
+		   c->run != doctor_run) {
+		output_check((c->options & OPTION_CONFIG) != 0
+				     ? local_find(&args, path.mount, &err)
+				     : local_find_mount(&args, path.mount,
+							&node, &err),
+			     &err);
 		args.mount = path.mount;
 	}
 	return c->run(&args);
@@ -688,6 +772,7 @@ static int run(const struct command_line *line)
 		return print_help();
 	}
 	if (line->words_n == 0) {
+		print_common();
 		output_die(ERR_EXIT_USAGE, "no command; see huffctl --help");
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(subcommands); i++) {
@@ -702,6 +787,10 @@ static int run(const struct command_line *line)
 	}
 	if (is_group && name_words < 2 && line->wants_help) {
 		return print_group_help(line->words[0]);
+	}
+	if (best == NULL ||
+	    (is_group && name_words == 1 && line->words_n > 1)) {
+		suggest(line);
 	}
 	if (best != NULL) {
 		return line->wants_help
@@ -769,22 +858,22 @@ static void check_ttl(const char *text)
 	}
 }
 
-static void set_option(struct command_line *line, const struct option_spec *o,
+static void set_option(struct command_line *line, const struct option_row *o,
 		       const char *value)
 {
 	void *field = (char *)&line->args + o->offset;
 
 	line->options |= o->bit;
-	if (o->kind == KIND_FLAG) {
+	if (o->kind == VALUE_FLAG) {
 		*(bool *)field = true;
-	} else if (o->kind == KIND_REVISION) {
+	} else if (o->kind == VALUE_REVISION) {
 		parse_number(value, 0, "a revision", field);
-	} else if (o->kind == KIND_COUNT) {
+	} else if (o->kind == VALUE_COUNT) {
 		parse_number(value, 1, "a number from 1 up", field);
 	} else {
 		*(const char **)field = value;
 	}
-	if (o->kind == KIND_TIME) {
+	if (o->kind == VALUE_TIME) {
 		check_ttl(value);
 	}
 }
@@ -796,7 +885,7 @@ static int code_of(size_t i)
 				      : UCHAR_MAX + 1 + (int)i;
 }
 
-static const struct option_spec *find_option(int code)
+static const struct option_row *find_option(int code)
 {
 	size_t i = 0;
 
@@ -819,7 +908,7 @@ int main(int argc, char **argv)
 	for (size_t i = 0; i < ARRAY_SIZE(options); i++) {
 		known[i] = (struct option){
 			.name = options[i].name,
-			.has_arg = options[i].kind == KIND_FLAG
+			.has_arg = options[i].kind == VALUE_FLAG
 					   ? no_argument
 					   : required_argument,
 			.val = code_of(i),

@@ -46,6 +46,7 @@ quick_tests = {
   'admin/huffctl': [],
   'admin/huffctl_check': [],
   'admin/huffctl_cluster': [],
+  'admin/huffctl_doctor': [],
   'admin/huffctl_get': [],
   'admin/huffctl_history': [],
   'admin/huffctl_join': [],

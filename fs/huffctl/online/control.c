@@ -10,6 +10,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "fs/config/http_probe.h"
 #include "fs/huffctl/online/spool.h"
 #include "fs/huffctl/output.h"
 #include "store/base/check.h"
@@ -94,15 +95,46 @@ static int result_of(struct mount_call call)
 	return rv != 0 ? rv : (int)call.result;
 }
 
+bool control_is_url(const char *mount)
+{
+	return strncmp(mount, CONTROL_URL, strlen(CONTROL_URL)) == 0;
+}
+
+static int fetch(const char *address, const char *name,
+		 char out[REPORT_FILE_MAX], struct err *err)
+{
+	enum { NOT_FOUND = 404 };
+	char path[NAME_MAX];
+	int code;
+
+	(void)snprintf(path, sizeof(path), "/%s", name + strlen("."));
+	code = http_probe_get(address, path, out, REPORT_FILE_MAX, err);
+	if (code == NOT_FOUND) {
+		return FAIL_WITH(
+			-ENOENT, err, ERR_EXIT_MISMATCH,
+			"the witness at %s is of an older release; run huffctl reload",
+			address);
+	}
+	if (code >= 0 && code != HTTP_PROBE_OK) {
+		return FAIL_WITH(-EAGAIN, err, ERR_EXIT_UNAVAILABLE,
+				 "the witness at %s is starting", address);
+	}
+	return code < 0 ? code : 0;
+}
+
 int control_text(const char *mount, const char *name, char out[REPORT_FILE_MAX],
 		 struct err *err)
 {
-	const int rv =
-		result_of((struct mount_call){.mount = mount,
-					      .file = name,
-					      .run = read_text,
-					      .out = out,
-					      .out_size = REPORT_FILE_MAX});
+	int rv;
+
+	if (control_is_url(mount)) {
+		return fetch(mount + strlen(CONTROL_URL), name, out, err);
+	}
+	rv = result_of((struct mount_call){.mount = mount,
+					   .file = name,
+					   .run = read_text,
+					   .out = out,
+					   .out_size = REPORT_FILE_MAX});
 
 	return rv == 0 ? 0 : mount_explain(mount, name, rv, err);
 }

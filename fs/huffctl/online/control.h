@@ -8,6 +8,11 @@
 #include "fs/huffctl/online/report.h"
 #include "store/base/err.h"
 
+/* A witness serves the files of its report at CONTROL_URL "HOST:PORT", which
+ * takes the place of `mount`. */
+#define CONTROL_URL "http://"
+bool control_is_url(const char *mount);
+
 /*
  * Reads the node's report. Owns: unless `json` is NULL, the caller releases
  * *json, the result of report_combine().

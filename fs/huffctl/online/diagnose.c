@@ -424,7 +424,7 @@ static void compare_settings(struct diagnosis *d,
 			put(d, FINDING_WARNING,
 			    i != REPORT_ELECTION_TIMEOUT
 				    ? "Store one value with huffctl config set."
-				    : "Give all members the same value, and restart them "
+				    : "Give all members the same value, and reload them "
 				      "one at a time.",
 			    "%s is %" PRId64 "%s on %s, but %" PRId64
 			    "%s on this node",
@@ -733,9 +733,15 @@ enum finding_level diagnose(const struct report *report,
 	struct diagnosis d = {
 		.findings = json_array(), .report = report, .machine = machine};
 
-	for (size_t i = 0; i < ARRAY_SIZE(topics); i++) {
+	for (size_t i = 0; report != NULL && i < ARRAY_SIZE(topics); i++) {
 		d.topic = topics[i].name;
 		topics[i].examine(&d);
+	}
+	for (unsigned i = 0; i < machine->findings_n; i++) {
+		const struct machine_finding *f = &machine->findings[i];
+
+		d.topic = f->topic;
+		put(&d, f->level, f->remedy, "%s", f->text);
 	}
 	*out = json_pack("{s:s, s:o}", "level", level_names[d.worst],
 			 "findings", d.findings);

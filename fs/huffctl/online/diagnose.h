@@ -16,17 +16,28 @@ struct finding {
 	const char *remedy; /* Static. */
 };
 
+/* What doctor.c has found without the daemon. */
+struct machine_finding {
+	enum finding_level level;
+	const char *topic;
+	char text[REPORT_LINE_MAX];
+	char remedy[REPORT_LINE_MAX];
+};
+
 /* The machine on which huffctl and the daemon run. */
 struct machine {
 	int64_t now_s;      /* Since the epoch. */
 	const char *kernel; /* As from `uname -r`. */
 	const struct backup_job *backup_jobs;
 	unsigned backup_jobs_n;
+	const struct machine_finding *findings;
+	unsigned findings_n;
 };
 
 /*
  * Returns the highest level, and in *out what doctor --json prints. Its texts
  * are safe for a terminal. Owns: the caller releases *out.
+ * `report` is NULL if the node does not answer.
  */
 enum finding_level diagnose(const struct report *report,
 			    const struct machine *machine, json_t **out);

@@ -92,6 +92,19 @@ int member_add(const struct arguments *args)
 	return 0;
 }
 
+static bool has_last_mount(const struct report *report,
+			   const struct report_member *member)
+{
+	for (unsigned i = 0; i < report->members_n; i++) {
+		if (&report->members[i] != member &&
+		    !report->members[i].is_witness) {
+			return false;
+		}
+	}
+	/* The daemon itself refuses to remove the only member. */
+	return member->is_self && report->members_n > 1;
+}
+
 int member_remove(const struct arguments *args)
 {
 	const struct report *report = control_load(args->mount);
@@ -100,6 +113,13 @@ int member_remove(const struct arguments *args)
 					      .file = ".join",
 					      .argument = member->address};
 
+	if (has_last_mount(report, member)) {
+		output_die(
+			ERR_EXIT_FAILURE,
+			"%s is the last member with a mount; add another one first, or "
+			"give up the cluster with huffctl leave --force",
+			report_label(member));
+	}
 	if (!is_address(member->address)) {
 		output_die(ERR_EXIT_FAILURE, "\"%s\" is not HOST:PORT",
 			   member->address);

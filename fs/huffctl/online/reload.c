@@ -8,9 +8,11 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cluster/disk/dir_lock.h"
 #include "fs/config/reload_socket.h"
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/online/control.h"
+#include "fs/huffctl/online/local.h"
 #include "fs/huffctl/online/mount.h"
 #include "fs/huffctl/output.h"
 
@@ -19,15 +21,36 @@ enum { RELOAD_TIMEOUT_S = 120 };
 
 #define RESTART "restart it, for example with systemctl restart huffleraft"
 
+/* Unless a script runs it in the foreground, a keeper leads its process group.
+ */
+static pid_t find_witness_keeper(const char *data_dir)
+{
+	const pid_t daemon = dir_lock_holder(data_dir);
+
+	if (access(data_dir, R_OK) != 0 && errno == EACCES) {
+		output_die(ERR_EXIT_DENIED,
+			   "only root and the daemon's user may reload it");
+	}
+	if (daemon == 0) {
+		output_die(ERR_EXIT_FAILURE,
+			   "the witness is not running; see huffctl doctor");
+	}
+	return getpgid(daemon);
+}
+
 static pid_t find_keeper(const struct arguments *args)
 {
 	char text[REPORT_FILE_MAX] = "";
 	char mount[PATH_MAX];
 	struct err err;
 	pid_t keeper;
-	int rv;
+	struct local_node node;
+	int rv = local_find_mount(args, mount, &node, &err);
 
-	output_check(mount_find(args->mount, mount, &err), &err);
+	if (rv == -ENOMEDIUM) {
+		return find_witness_keeper(node.options.data_dir);
+	}
+	output_check(rv, &err);
 	rv = control_text(mount, ".ctl/keeper", text, &err);
 	output_check(rv == -ENOENT ? 0 : rv,
 		     &err); /* Older releases lack it. */
@@ -46,7 +69,8 @@ static pid_t parse_pid(const struct arguments *args)
 	char *end;
 	const long pid = strtol(args->operand, &end, 10);
 
-	if (args->mount != NULL || *end != '\0' || pid <= 0 || pid > INT_MAX) {
+	if (args->mount != NULL || args->config != NULL || *end != '\0' ||
+	    pid <= 0 || pid > INT_MAX) {
 		output_die(ERR_EXIT_USAGE,
 			   "give either a process ID or --mount");
 	}

@@ -258,6 +258,13 @@ void report_parse(const json_t *json, struct report *out)
 	}
 	qsort(out->members, out->members_n, sizeof(out->members[0]),
 	      compare_members);
+	for (unsigned i = 1; i < out->members_n; i++) {
+		if (strcmp(out->members[i - 1].name, out->members[i].name) ==
+		    0) {
+			out->members[i - 1].shares_name = true;
+			out->members[i].shares_name = true;
+		}
+	}
 	for (size_t i = 0;
 	     i < MIN(json_array_size(problems), REPORT_PROBLEMS_MAX); i++) {
 		parse_problem(json_array_get(problems, i), out);
@@ -288,7 +295,9 @@ void report_add_fingerprints(struct report *report, const char *text)
 
 const char *report_label(const struct report_member *member)
 {
-	return member->name[0] != '\0' ? member->name : member->address;
+	return member->name[0] != '\0' && !member->shares_name
+		       ? member->name
+		       : member->address;
 }
 
 const char *report_role(const struct report_member *member)

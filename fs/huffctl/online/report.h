@@ -47,6 +47,7 @@ struct report_member {
 	char error[REPORT_WORD_MAX]; /* Of the last attempt to connect. */
 	char cause[REPORT_WORD_MAX]; /* Its two parts. */
 	char remedy[REPORT_WORD_MAX];
+	bool shares_name;
 	bool is_self;
 	bool is_leader;
 	bool is_witness;
@@ -147,7 +148,7 @@ void report_parse(const json_t *json, struct report *out);
 /* Adds what the text of .ctl/fingerprints holds, unless it is malformed. */
 void report_add_fingerprints(struct report *report, const char *text);
 
-/* Returns the member's name, or its address until the name is known. */
+/* Returns the member's name, or its address if that is unknown or shared. */
 const char *report_label(const struct report_member *member);
 
 /* Returns the member's role, but "witness" for a voter that is one. */

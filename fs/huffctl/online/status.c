@@ -1,11 +1,8 @@
-/* The commands status, member list, locks and doctor. They need no quorum. */
-#include <sys/utsname.h>
-#include <time.h>
+/* The commands status, member list and locks. They need no quorum. */
 #include <unistd.h>
 
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/online/control.h"
-#include "fs/huffctl/online/diagnose.h"
 #include "fs/huffctl/online/table.h"
 #include "fs/huffctl/output.h"
 
@@ -80,34 +77,4 @@ int status_list_locks(const struct arguments *args)
 	}
 	json_decref(json);
 	return 0;
-}
-
-int status_doctor(const struct arguments *args)
-{
-	const struct page page = standard_output();
-	struct err err = {.text = ""};
-	struct utsname system = {.release = ""};
-	struct backup_job jobs[BACKUP_JOBS_MAX];
-	const struct machine machine = {
-		.now_s = time(NULL),
-		.kernel = system.release,
-		.backup_jobs = jobs,
-		.backup_jobs_n = backup_jobs_find(jobs),
-	};
-	enum finding_level worst;
-	struct report report;
-	json_t *json;
-
-	output_check(control_report(args->mount, &report, NULL, &err), &err);
-	control_add_fingerprints(args->mount, &report);
-	control_add_locks(args->mount, &report);
-	(void)uname(&system); /* It fails only for an invalid pointer. */
-	worst = diagnose(&report, &machine, &json);
-	if (args->json) {
-		output_json(json);
-	} else {
-		table_print_findings(&page, json);
-	}
-	json_decref(json);
-	return worst >= FINDING_WARNING ? ERR_EXIT_FAILURE : 0;
 }

@@ -1,0 +1,392 @@
+/*
+ * The command doctor. online/diagnose.c judges the node's report. This file
+ * adds what keeps the node from starting, now or after its next stop. It looks
+ * for that in a child process, because the disk may hang.
+ */
+#include <errno.h>
+#include <fnmatch.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/utsname.h>
+#include <unistd.h>
+
+#include "cluster/disk/ballast.h"
+#include "cluster/disk/dir_lock.h"
+#include "cluster/disk/repair_hints.h"
+#include "cluster/net/listen_address.h"
+#include "fs/config/parse.h"
+#include "fs/huffctl/online/control.h"
+#include "fs/huffctl/online/deadline.h"
+#include "fs/huffctl/online/diagnose.h"
+#include "fs/huffctl/online/local.h"
+#include "fs/huffctl/online/table.h"
+#include "fs/huffctl/output.h"
+#include "fs/huffctl/setup/service.h"
+#include "store/base/check.h"
+#include "store/base/disk.h"
+#include "store/base/file.h"
+#include "store/base/text.h"
+
+enum { SURVEY_MS = 30 * 1000, FINDINGS_MAX = 12 };
+
+struct survey {
+	const char *config; /* Each of these three may be NULL. */
+	const char *mount;
+	const struct report *report;
+	struct err silence; /* Why there is no report. */
+
+	struct local_node node;
+	struct service service;
+	struct machine_finding findings[FINDINGS_MAX];
+	unsigned n;
+};
+
+/* Adds an error. */
+__attribute__((format(printf, 4, 5))) static struct machine_finding *
+add(struct survey *s, const char *topic, const char *remedy, const char *format,
+    ...)
+{
+	struct machine_finding *f = &s->findings[s->n++];
+	va_list ap;
+
+	CHECK(s->n <= FINDINGS_MAX);
+	f->level = FINDING_ERROR;
+	f->topic = topic;
+	(void)text_escape(f->remedy, sizeof(f->remedy), remedy, strlen(remedy),
+			  TEXT_MESSAGE);
+	va_start(ap, format);
+	(void)vsnprintf(f->text, sizeof(f->text), format, ap);
+	va_end(ap);
+	return f;
+}
+
+/* Returns the value of a property of the node's unit, or "". */
+static const char *show(const struct survey *s, const char *property,
+			struct err *out)
+{
+	const char *argv[] = {"systemctl",  "show",   "--value",
+			      "--property", property, s->service.unit,
+			      NULL};
+
+	return s->service.unit != NULL && service_run(argv, out) == 0
+		       ? out->text
+		       : "";
+}
+
+/* ---- The configuration ------------------------------------------------- */
+
+static bool has_running_data(const struct survey *s)
+{
+	struct datadir datadir;
+
+	return s->report != NULL &&
+	       datadir_peek(&datadir, s->node.options.data_dir, NULL) == 0 &&
+	       datadir.node_id == strtoull(s->report->id, NULL, 16);
+}
+
+/* Reads the node's configuration. Errors: as local_read(). */
+static int find_config(struct survey *s, struct err *err)
+{
+	char mount[PATH_MAX];
+	glob_t files; /* Exit frees it. */
+	int unread = -ENOENT;
+
+	if (s->config != NULL || s->mount == NULL) {
+		return local_read(s->config, &s->node, err);
+	}
+	if (parse_path(s->mount, mount, sizeof(mount)) != 0) {
+		return -ENOENT;
+	}
+	local_node_list(&files);
+	for (size_t i = 0; i < files.gl_pathc; i++) {
+		const int rv = local_read(files.gl_pathv[i], &s->node, err);
+
+		if (has_running_data(s) ||
+		    strcmp(s->node.options.mountpoint, mount) == 0) {
+			return rv;
+		}
+		/* The mistake may be why it does not match. */
+		unread = rv == -EBADMSG && files.gl_pathc == 1 ? rv : unread;
+	}
+	if (fnmatch("*.mount", mount, 0) == 0) { /* From init --config. */
+		memcpy(strrchr(mount, '.'), ".conf", sizeof(".conf"));
+		if (access(mount, F_OK) == 0) {
+			return local_read(mount, &s->node, err);
+		}
+	}
+	return unread;
+}
+
+/* Returns whether the node seems to get options that are not in its file. */
+static bool has_other_options(const struct survey *s)
+{
+	struct err shown;
+
+	return strstr(show(s, "Environment", &shown), "HUFFLERAFT_") != NULL ||
+	       show(s, "EnvironmentFiles", &shown)[0] != '\0' ||
+	       (s->report != NULL && s->service.unit == NULL &&
+		s->config == NULL && !has_running_data(s));
+}
+
+/* Asks the installed daemon, which is the one that would start. */
+static void examine_config(struct survey *s)
+{
+	const struct options *o = &s->node.options;
+	char path[PATH_MAX];
+	const char *argv[] = {service_daemon(path),
+			      "--check-config",
+			      "--config",
+			      o->config,
+			      "--data-dir",
+			      o->data_dir,
+			      o->witness ? NULL : "--default-mountpoint",
+			      o->mountpoint,
+			      NULL};
+	struct err err;
+
+	if (service_run(argv, &err) == 0) {
+		add(s, "config", "", "%s is valid", o->config)->level =
+			FINDING_OK;
+	} else if (has_other_options(s)) {
+		add(s, "config",
+		    "Run \"huffleraft --check-config\" with all of the node's options.",
+		    "with its file alone: %s", err.text)
+			->level = FINDING_NOTE;
+	} else {
+		add(s, "config",
+		    "Correct that. Until then the node cannot start.", "%s",
+		    err.text);
+	}
+}
+
+/* ---- The machine ------------------------------------------------------- */
+
+static void examine_address(struct survey *s, const char *key, const char *text,
+			    bool is_running)
+{
+	const char *config = s->node.options.config;
+	struct sockaddr_storage address;
+	int fd;
+
+	if (text[0] == '\0' ||
+	    listen_address_resolve(text, &address, NULL) != 0) {
+		return; /* examine_config() explains an unknown name. */
+	}
+	if (!listen_address_is_local((struct sockaddr *)&address)) {
+		add(s, "address",
+		    "Restore the address, or write the new one there and reload or start the node.",
+		    "this machine does not have the address %s (%s in %s)",
+		    text, key, config);
+		return;
+	}
+	fd = is_running ? -1 : listen_address_bind(&address);
+	if (fd == -EADDRINUSE) {
+		add(s, "address",
+		    "Stop that program, which \"ss -ltnp\" shows, or choose another port.",
+		    "another program listens on %s (%s in %s)", text, key,
+		    config);
+	} else if (fd >= 0) {
+		(void)close(fd);
+	}
+}
+
+static void examine_disk(struct survey *s, const char *dir)
+{
+	char path[PATH_MAX + sizeof("/ballast")];
+	struct stat ballast = {0}; /* A start releases it. */
+	uint64_t free_bytes;
+
+	(void)snprintf(path, sizeof(path), "%s/ballast", dir);
+	(void)lstat(path, &ballast);
+	if (access(dir, W_OK) != 0 && errno == EROFS) {
+		add(s, "disk",
+		    "Look for disk errors with dmesg, and mount it read-write.",
+		    "the file system of %s is read-only", dir);
+	} else if (disk_free_bytes(dir, &free_bytes) == 0 &&
+		   free_bytes + (uint64_t)ballast.st_size <
+			   BALLAST_START_BYTES) {
+		add(s, "disk",
+		    "Free space on it, but delete nothing in the data directory.",
+		    "the disk of %s is full", dir);
+	}
+}
+
+static void examine_membership(struct survey *s, const char *dir)
+{
+	char path[PATH_MAX + sizeof("/quarantine")];
+	struct repair_hints_members list;
+	char text[REPORT_LINE_MAX];
+	struct datadir datadir;
+
+	(void)snprintf(path, sizeof(path), "%s/quarantine", dir);
+	if (file_read_text(path, text, sizeof(text)) == 0) {
+		add(s, "data",
+		    "If the other members work, run \"huffctl leave --force\", and join again.",
+		    "this node is quarantined: %.*s", (int)strcspn(text, "\n"),
+		    text);
+	}
+	if (datadir_peek(&datadir, dir, NULL) != 0 ||
+	    repair_hints_load_members(&datadir, &list) != 0) {
+		return;
+	}
+	for (uint64_t i = 0; i < list.n; i++) {
+		if (list.members[i].id == datadir.node_id) {
+			return;
+		}
+	}
+	add(s, "data",
+	    "Run \"huffctl leave\". The machine can then join again.",
+	    "this node was removed, or has not finished joining");
+}
+
+static void explain_silence(struct survey *s, pid_t daemon)
+{
+	const char *unit = s->service.unit;
+	char remedy[2 * PATH_MAX];
+	struct err shown;
+
+	if (daemon != 0) {
+		add(s, "node", "If this lasts, read the daemon's log.",
+		    "the daemon runs as process %ld, but %s", (long)daemon,
+		    s->silence.text);
+		return;
+	}
+	(void)snprintf(remedy, sizeof(remedy),
+		       "Correct any other error, and run: %s '%s'",
+		       unit != NULL ? "systemctl start"
+				    : "huffleraft --keep-mount --config",
+		       unit != NULL ? unit : s->node.options.config);
+	add(s, "node", remedy, "the node is not running");
+	/* The daemon has told systemd why it failed. */
+	if (unit != NULL && strcmp(show(s, "Result", &shown), "success") != 0 &&
+	    show(s, "StatusText", &shown)[0] != '\0') {
+		(void)snprintf(remedy, sizeof(remedy),
+			       "For more, run: journalctl -u '%s'", unit);
+		add(s, "node", remedy, "its last message was: %s", shown.text);
+	}
+}
+
+static bool is_denied(const char *path)
+{
+	return access(path, R_OK) != 0 && errno == EACCES;
+}
+
+static void examine_start(struct survey *s, bool is_running)
+{
+	const struct options *o = &s->node.options;
+	const unsigned before = s->n;
+
+	examine_address(s, "listen", o->listen, is_running);
+	examine_address(s, "metrics-listen", o->metrics_listen, is_running);
+	if (!is_running) {
+		examine_disk(s, o->data_dir);
+		examine_membership(s, o->data_dir);
+	}
+	if (s->n == before) { /* It would repeat those findings. */
+		examine_config(s);
+	}
+}
+
+static void run_survey(void *data)
+{
+	struct survey *s = data;
+	const struct options *o = &s->node.options;
+	struct err err;
+	const int rv = find_config(s, &err);
+	pid_t daemon;
+
+	if (rv == -ENOENT || rv == -ENOTUNIQ) {
+		add(s, "config",
+		    "Name the node's file with --config, if it has one.", "%s",
+		    rv == -ENOENT ? "no configuration file was found"
+				  : LOCAL_NODE_CONFIG_DIR
+			    " has several configurations")
+			->level = FINDING_NOTE;
+		return;
+	}
+	if (is_denied(o->config) ||
+	    (rv != -EBADMSG && is_denied(o->data_dir))) {
+		add(s, "config", "Run doctor as root.",
+		    "this user cannot check the node's files")
+			->level = FINDING_NOTE;
+		return;
+	}
+	if (rv == -EBADMSG) {
+		add(s, "config",
+		    "Correct the file. Until then the node cannot start.", "%s",
+		    err.text);
+		return;
+	}
+	service_init(&s->service, NULL, s->node.unit);
+	daemon = dir_lock_holder(o->data_dir);
+	examine_start(s, s->report != NULL || daemon != 0);
+	if (s->report == NULL) {
+		explain_silence(s, daemon);
+		s->silence.text[0] = '\0';
+	}
+}
+
+/* ---- The command ------------------------------------------------------- */
+
+static enum finding_level print_findings(const struct survey *s, bool as_json)
+{
+	struct utsname system = {.release = ""};
+	struct backup_job jobs[BACKUP_JOBS_MAX];
+	const struct machine machine = {
+		.now_s = time(NULL),
+		.kernel = system.release,
+		.backup_jobs = jobs,
+		.backup_jobs_n = backup_jobs_find(jobs),
+		.findings = s->findings,
+		.findings_n = s->n,
+	};
+	enum finding_level worst;
+	json_t *json;
+
+	(void)uname(&system); /* It fails only for an invalid pointer. */
+	worst = diagnose(s->report, &machine, &json);
+	if (as_json) {
+		output_json(json);
+	} else {
+		table_print_findings(
+			&(struct page){stdout, isatty(STDOUT_FILENO) == 1},
+			json);
+	}
+	json_decref(json);
+	return worst;
+}
+
+int doctor_run(const struct arguments *args)
+{
+	struct survey s = {.config = args->config, .mount = args->mount};
+	char mount[PATH_MAX];
+	struct report report;
+	const int rv = local_find(args, mount, &s.silence);
+
+	output_check(rv == -ENOTUNIQ ? rv : 0, &s.silence);
+	if (rv == 0 && control_report(mount, &report, NULL, &s.silence) == 0) {
+		control_add_fingerprints(mount, &report);
+		control_add_locks(mount, &report);
+		s.report = &report;
+		s.mount = control_is_url(mount) ? NULL : mount;
+	}
+	if (deadline_run(run_survey, NULL, &s, sizeof(s), SURVEY_MS) != 0) {
+		add(&s, "config",
+		    "Look for a hanging disk, mount or name server.",
+		    "the check of the node's files did not finish");
+	}
+	if (s.report != NULL) {
+		return print_findings(&s, args->json) >= FINDING_WARNING
+			       ? ERR_EXIT_FAILURE
+			       : 0;
+	}
+	if (s.silence.text[0] != '\0') {
+		add(&s, "node",
+		    "Read the daemon's log. A new machine needs \"huffctl init\" or \"huffctl join\".",
+		    "%s", s.silence.text);
+	}
+	(void)print_findings(&s, args->json);
+	return (int)s.silence.exit_status;
+}

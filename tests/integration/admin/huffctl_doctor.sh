@@ -1,0 +1,86 @@
+#!/bin/sh
+#
+# Tests huffctl where no mount answers: on a stopped node and on a witness.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/setup_lib.sh
+. "$(dirname "$0")/../lib/setup_lib.sh"
+
+need_fuse
+[ "$(id -u)" = 0 ] || skip_all "a private /etc needs root"
+findmnt -rn -t fuse.huffleraft -o TARGET | while read -r inherited; do
+	umount -l "$inherited"
+done
+CONF=$WORK/etc/huffleraft/huffleraft.conf
+DISK=$WORK/disk
+mkdir -p "$WORK/etc/huffleraft" "$DISK"
+mount -t tmpfs -o size=1g tmpfs "$DISK" && track_mount "$DISK" || exit 1
+
+# Runs huffctl on a machine whose only configuration is $CONF.
+ctl() {
+	# shellcheck disable=SC2016 # The inner shell expands its script.
+	limit unshare --mount sh -c 'mount --bind "$0" /etc && exec "$@"' \
+		"$WORK/etc" "$HUFFCTL" "$@"
+}
+# configure I [SED_SCRIPT]
+configure() {
+	sed "${2:-}" "$WORK/n$1/node.conf" >"$CONF"
+}
+finds() {
+	exits_with 1 "$1" ctl doctor
+}
+
+check "huffctl alone lists commands" exits_with 2 "  doctor " ctl
+check "a typo" exits_with 2 'mean "status"' ctl stauts
+check "one in a group" exits_with 2 'mean "config set"' ctl config st a b
+check "a new machine" finds "huffctl init"
+check "a restore there" exits_with 2 "init --restore" ctl snapshot restore x
+
+check "a node starts" init_node 1 --data-dir "$DISK/data"
+check "its file is found" exits_with 0 "node.conf is valid" ctl doctor "$(mount_of 1)"
+configure 1 s/^listen/lisen/
+check "a typo is found while it runs" finds "lisen: unknown key"
+configure 1 's/node.token$/lost/'
+check "and a missing token" finds "n1/lost"
+
+check "a witness joins" join_node 2 --witness
+check "it reloads" ctl reload --config "$WORK/n2/node.conf"
+check "the last mount stays" poll exits_with 1 "last member with a mount" \
+	ctl member remove "$(address_of 1)"
+check "a third node joins" join_node 3
+check "equal names give way to addresses" exits_with 0 "$(address_of 3) was removed" \
+	ctl member remove "$(address_of 3)" --mount "$(mount_of 1)"
+check "it learns of that" poll limit grep ^removed "$(mount_of 3)/.health"
+check "it stops" stop_daemon "$WORK/n3/node.data"
+check "the first node stops" stop_daemon "$DISK/data"
+configure 3
+check "a removed node" finds "huffctl leave"
+
+configure 2
+check "status on the witness" exits_with 0 "$(address_of 1)" ctl status
+check "doctor there" poll finds "is unreachable"
+check "other commands say why not" exits_with 1 "is a witness" ctl locks
+configure 2 /^metrics-listen/d
+check "a witness without HTTP" finds "metrics-listen"
+
+configure 1
+check "a stopped node" finds "huffleraft --keep-mount --config"
+check "check finds its data" exits_with 0 "0 findings" ctl check
+check "recover does not" exits_with 2 "--data-dir is missing" ctl recover --yes
+configure 1 "s/^listen.*/listen = 192.0.2.1/"
+check "a changed address" finds "does not have the address"
+configure 1 "s/^listen.*/listen = $(address_of 2)/"
+check "a port in use" finds "another program listens"
+configure 1
+mount -o remount,ro "$DISK"
+check "a read-only disk" finds "is read-only"
+mount -o remount,rw "$DISK"
+echo rolled-back >"$DISK/data/quarantine"
+check "a quarantine" finds "quarantined: rolled-back"
+: >"$DISK/data/ballast"
+mount -o "remount,size=$(($(du -sk "$DISK" | cut -f 1) + 1024))k" "$DISK"
+check "a full disk" finds "is full"
+check "the witness stops" stop_daemon "$WORK/n2/node.data"
+
+finish

@@ -156,6 +156,13 @@ check "it does not warn of its connections" \
 	is "" sed -n '/ reloading /,$ { /connection-refused/p }' "$WORK/n3.log"
 check "a wrong token fails the reload" is_cut_off 2
 check "and the next one" is_cut_off 2
+all_fail() {
+	configure 2 wrong2 "request-timeout = 4s" "election-timeout = 300ms"
+	is "" limit sh -c 'for i in 1 2 3 4 5; do
+		"$1" reload "$2" 2>/dev/null && echo succeeded &
+	done; wait' sh "$HUFFCTL" "$(pid_of 2)"
+}
+[ $# = 0 ] || check "and those that wait for each other" all_fail
 check "the mount goes on" limit ls "$WORK/m2/.stale"
 cat "$WORK/n2.right" >"$WORK/n2.wrong2"
 check "the right token brings the node back" poll is_connected 2 3

@@ -13,8 +13,8 @@
 #include <unistd.h>
 
 #include "cluster/disk/ballast.h"
+#include "cluster/disk/datadir.h"
 #include "cluster/disk/dir_lock.h"
-#include "cluster/disk/repair_hints.h"
 #include "cluster/net/listen_address.h"
 #include "fs/config/parse.h"
 #include "fs/huffctl/online/control.h"
@@ -213,12 +213,10 @@ static void examine_disk(struct survey *s, const char *dir)
 	}
 }
 
-static void examine_membership(struct survey *s, const char *dir)
+static void examine_quarantine(struct survey *s, const char *dir)
 {
 	char path[PATH_MAX + sizeof("/quarantine")];
-	struct repair_hints_members list;
 	char text[REPORT_LINE_MAX];
-	struct datadir datadir;
 
 	(void)snprintf(path, sizeof(path), "%s/quarantine", dir);
 	if (file_read_text(path, text, sizeof(text)) == 0) {
@@ -227,18 +225,6 @@ static void examine_membership(struct survey *s, const char *dir)
 		    "this node is quarantined: %.*s", (int)strcspn(text, "\n"),
 		    text);
 	}
-	if (datadir_peek(&datadir, dir, NULL) != 0 ||
-	    repair_hints_load_members(&datadir, &list) != 0) {
-		return;
-	}
-	for (uint64_t i = 0; i < list.n; i++) {
-		if (list.members[i].id == datadir.node_id) {
-			return;
-		}
-	}
-	add(s, "data",
-	    "Run \"huffctl leave\". The machine can then join again.",
-	    "this node was removed, or has not finished joining");
 }
 
 static void explain_silence(struct survey *s, pid_t daemon)
@@ -253,11 +239,22 @@ static void explain_silence(struct survey *s, pid_t daemon)
 		    s->silence.text);
 		return;
 	}
-	(void)snprintf(remedy, sizeof(remedy),
-		       "Correct any other error, and run: %s '%s'",
-		       unit != NULL ? "systemctl start"
-				    : "huffleraft --keep-mount --config",
-		       unit != NULL ? unit : s->node.options.config);
+	/* The data does not record a removal, but --exit-on-remove tells
+	 * systemd. */
+	if (strtol(show(s, "ExecMainStatus", &shown), NULL, 10) ==
+		    ERR_EXIT_REMOVED &&
+	    strcmp(show(s, "Result", &shown), "exit-code") == 0) {
+		add(s, "node",
+		    "Run \"huffctl leave\". The machine can then join again.",
+		    "this node was removed from its cluster");
+		return;
+	}
+	(void)snprintf(
+		remedy, sizeof(remedy),
+		"Correct any other error, start it with \"%s '%s'\", and run doctor again.",
+		unit != NULL ? "systemctl start"
+			     : "huffleraft --keep-mount --config",
+		unit != NULL ? unit : s->node.options.config);
 	add(s, "node", remedy, "the node is not running");
 	/* The daemon has told systemd why it failed. */
 	if (unit != NULL && strcmp(show(s, "Result", &shown), "success") != 0 &&
@@ -282,7 +279,7 @@ static void examine_start(struct survey *s, bool is_running)
 	examine_address(s, "metrics-listen", o->metrics_listen, is_running);
 	if (!is_running) {
 		examine_disk(s, o->data_dir);
-		examine_membership(s, o->data_dir);
+		examine_quarantine(s, o->data_dir);
 	}
 	if (s->n == before) { /* It would repeat those findings. */
 		examine_config(s);

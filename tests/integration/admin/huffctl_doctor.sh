@@ -52,10 +52,9 @@ check "a third node joins" join_node 3
 check "equal names give way to addresses" exits_with 0 "$(address_of 3) was removed" \
 	ctl member remove "$(address_of 3)" --mount "$(mount_of 1)"
 check "it learns of that" poll limit grep ^removed "$(mount_of 3)/.health"
+check "doctor names the way out" exits_with 1 "huffctl leave" ctl doctor "$(mount_of 3)"
 check "it stops" stop_daemon "$WORK/n3/node.data"
 check "the first node stops" stop_daemon "$DISK/data"
-configure 3
-check "a removed node" finds "huffctl leave"
 
 configure 2
 check "status on the witness" exits_with 0 "$(address_of 1)" ctl status

@@ -85,6 +85,7 @@ _huffctl_members() {
 _huffctl_command() {
 	local parts part names=() options=(--help) first='' operand=''
 	local synopsis=${3% \[-- *}
+	synopsis=${synopsis/--config FILE/--config} # That FILE is no operand.
 	read -ra parts <<<"${synopsis//[][]/} $4"
 	for part in "${parts[@]}"; do
 		case $part in

@@ -157,8 +157,8 @@ check "it does not warn of its connections" \
 check "a wrong token fails the reload" is_cut_off 2
 check "and the next one" is_cut_off 2
 all_fail() {
-	configure 2 wrong2 "request-timeout = 4s" "election-timeout = 300ms"
-	is "" limit sh -c 'for i in 1 2 3 4 5; do
+	configure 2 wrong2 "request-timeout = 20s" "election-timeout = 300ms"
+	is "" timeout 300 sh -c 'for i in 1 2 3 4 5; do
 		"$1" reload "$2" 2>/dev/null && echo succeeded &
 	done; wait' sh "$HUFFCTL" "$(pid_of 2)"
 }

@@ -178,7 +178,7 @@ static json_t *problems_json(const struct health *health)
 
 	for (unsigned i = 0; i < health->n; i++) {
 		const struct problem *p = &health->problems[i];
-		json_t *item = json_pack("{s:s, s:s, s:s, s:s*}", "kind",
+		json_t *item = json_pack("{s:s, s:s, s:s, s:s?}", "kind",
 					 problem_keyword(p->kind), "detail",
 					 p->detail, "remedy", problem_remedy(p),
 					 "outlook", outlooks[p->outlook]);

@@ -11,7 +11,6 @@
 #include <unistd.h>
 
 #include "cluster/disk/dir_lock.h"
-#include "fs/config/http_probe.h"
 #include "fs/huffctl/online/control.h"
 #include "fs/huffctl/online/mount.h"
 #include "fs/huffctl/progress.h"
@@ -26,42 +25,15 @@ enum {
 	MIB = 1024 * 1024,
 };
 
-/* ---- A witness, which has no mount ------------------------------------- */
-
-static int fetch_report(const char *address, struct report *out,
-			struct err *err)
-{
-	char body[REPORT_FILE_MAX];
-	json_t *json = NULL;
-
-	if (http_probe_get(address, "/status.json", body, sizeof(body), NULL) ==
-	    HTTP_PROBE_OK) {
-		json = report_combine(body, "[]", "ok");
-	}
-	if (json == NULL) {
-		err_set(err, ERR_EXIT_FAILURE,
-			"the daemon does not answer on %s; see its log",
-			address);
-		return -ENOTCONN;
-	}
-	report_parse(json, out);
-	out->json = json;
-	return 0;
-}
-
 int arrival_report(const struct layout *l, struct report *out, struct err *err)
 {
-	json_t *json = NULL;
-	int rv;
+	char url[sizeof(CONTROL_URL) + ADDRESS_MAX];
 
+	(void)snprintf(url, sizeof(url), CONTROL_URL "%s", l->http);
 	json_decref(out->json);
 	out->json = NULL;
-	if (l->mount[0] == '\0') {
-		return fetch_report(l->http, out, err);
-	}
-	rv = control_report(l->mount, out, &json, err);
-	out->json = json;
-	return rv;
+	return control_report(l->mount[0] != '\0' ? l->mount : url, out,
+			      &out->json, err);
 }
 
 /* ---- Judging the status ------------------------------------------------ */

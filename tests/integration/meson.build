@@ -139,6 +139,7 @@ long_tests = {
   },
   'chaos': {
     'chaos_all': ['faults/chaos', ['all', '10'], 400, 'timed'],
+    'chaos_bursts': ['faults/chaos', ['bursts', '6'], 400, 'timed'],
     'chaos_crash': ['faults/chaos', ['crash', '20'], 400, 'timed'],
     'chaos_learners': ['faults/chaos', ['all', '12', '3+2'], 500, 'timed'],
     'chaos_learners_network': ['faults/chaos', ['network', '12', '3+2'], 500, 'timed'],

@@ -9,7 +9,9 @@
 # - all nodes end with the same records.
 #
 # Usage: chaos.sh [ROW [ROUNDS [VOTERS[+LEARNERS] [SEED [MODE]]]]]
-#   ROW        the kind of fault: crash, pause, network, stop or all (default)
+#   ROW        the kind of fault: crash, pause, network, stop or all (default);
+#              or bursts: a crash, a pause and a partition in turn, with load on
+#              one node at a time, so that followers use the pair commit
 #   SEED       empty for a random one
 #   MODE       quorum (default), lease, or mixed: the voters start with quorum,
 #              and nodes that join or restart later use lease
@@ -249,10 +251,12 @@ all_serve() {
 
 # Injects one random fault of the row and waits until all nodes serve again.
 one_fault() {
-	case $ROW in
-	crash) random 10 ;;
-	pause) random 5 && random=$((random + 10)) ;;
-	network) random 10 && random=$((random + 15)) ;;
+	kind=$ROW
+	[ "$ROW" != bursts ] || kind=$((count % 3))
+	case $kind in
+	crash | 0) random 10 ;;
+	pause | 1) random 5 && random=$((random + 10)) ;;
+	network | 2) random 10 && random=$((random + 15)) ;;
 	stop) random 2 && random=$((random * 25)) ;;
 	all) random 26 ;;
 	esac
@@ -306,7 +310,9 @@ are_equal() {
 	echo "$(wc -l <"$WORK/dump1") records each"
 }
 
+bursts=
 case $ROW in
+bursts) kill_ms=0 bursts=--bursts ;;
 crash | stop) kill_ms=2000 ;;
 all) kill_ms=5000 ;;
 pause | network) kill_ms=0 ;;
@@ -332,14 +338,17 @@ for i in $ALL; do
 	dirs="$dirs $WORK/m$i/load"
 	client_dirs="$client_dirs $WORK/m$i/clients"
 done
+# This load reads on every node, which prevents pair commits while it lasts.
+load_ms=$((TEST_TIMEOUT * 1000))
+[ -z "$bursts" ] || load_ms=$((1000 * TIME_FACTOR))
 # shellcheck disable=SC2086 # A list of words.
-"$TOOLS/loadcheck" load -w -j "$NODES" -t $((TEST_TIMEOUT * 1000)) \
+"$TOOLS/loadcheck" load -w -j "$NODES" -t "$load_ms" \
 	-S $((SEED + 1)) "$JOURNAL" $dirs >"$WORK/load" 2>&1 &
 LOADER=$!
 track_pid "$LOADER"
 # shellcheck disable=SC2086
 timeout -k 1 "$TEST_TIMEOUT" python3 "$(dirname "$0")/../lib/clients.py" \
-	--seed "$SEED" --bound "$BOUND" --gap "$GAP" --kill "$kill_ms" \
+	--seed "$SEED" --bound "$BOUND" --gap "$GAP" --kill "$kill_ms" $bursts \
 	--limit "$TEST_TIMEOUT" "$HISTORY" $client_dirs >"$WORK/clients" 2>&1 &
 CLIENTS=$!
 track_pid "$CLIENTS"
@@ -356,7 +365,7 @@ while [ "$count" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	pause "$random"
 done
 load_ends() {
-	kill -TERM "$LOADER"
+	[ -n "$bursts" ] || kill -TERM "$LOADER"
 	wait "$LOADER"
 	rv=$?
 	untrack_pid "$LOADER"

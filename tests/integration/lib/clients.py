@@ -21,6 +21,7 @@ nanoseconds, followed by one of:
              time without a quorum
 --kill MS    the mean interval at which a client is killed (default: never)
 --limit S    the time limit of the whole run
+--bursts     use one node at a time; the others read only as its turn ends
 
 Exit status: 1 if a bound was exceeded or a call failed with an unexpected
 error, otherwise 0.
@@ -34,7 +35,7 @@ Each kind of file is used only in ways that keep every operation atomic:
   rG.I        Replaced by O_TRUNC and one write, appended to, never removed.
               Only one client on each mount uses it: an access by another would
               commit the deferred truncation.
-  aG.0        Appended to.
+  aG.I        Appended to.
   nG.sI nG.cI Replaced by renaming a new file, created with O_EXCL, removed and
               renamed. Renames go between a shared name (s) and the client's own
               name (c), because the kernel looks up the two names one after the
@@ -59,6 +60,9 @@ import time
 GENERATION_NS = 2_000_000_000
 GENERATIONS = 4  # The number of generations in use at a time.
 THINK_TIME_S = 0.03  # The longest pause between two operations.
+# With --bursts: a node's turn, and when in it the appends and the reads begin.
+# Pair commits begin PAIR_QUIET_MS after the reads of the previous turn.
+TURN_NS, APPENDS_NS, READS_NS = 500_000_000, 400_000_000, 470_000_000
 WAIT_S = 1.0  # The longest wait for a lock.
 # After a write that took longer than this, the history allows for the
 # truncation to have been committed on its own.
@@ -383,14 +387,28 @@ class Client:
             return self.rename(own, shared)
         return self.lock(f"{r.choice('lp')}{g}.0")
 
+    def burst_step(self):
+        """A turn ends with appends, which all other clients read at once.
+        A second appender would leave the checker too many orders to try."""
+        turn, at = divmod(time.monotonic_ns(), TURN_NS)
+        key = f"a{turn}.1"
+        node = turn % len(self.args.dirs)
+        if self.node == node and at < APPENDS_NS:
+            return self.step()
+        if self.slot == node:  # The first client of that mount.
+            return self.append(key)
+        time.sleep(max(0, READS_NS - at) / 10**9)
+        return self.read(key)
+
     def run(self, is_over):
         while not is_over():
             if self.folder is None and not self.open_folder():
                 continue
-            error = self.step()
+            error = self.burst_step() if self.args.bursts else self.step()
             if error is not None and error.errno in GONE:
                 self.open_folder()
-            time.sleep(self.random.random() * THINK_TIME_S)
+            if error is not None or not self.args.bursts:
+                time.sleep(self.random.random() * THINK_TIME_S)
 
     def read_all(self, keys):
         """Reads every file once more, in random order."""
@@ -652,6 +670,7 @@ def main():
     options.add_argument("--gap", type=int, default=10000)
     options.add_argument("--kill", type=int, default=0)
     options.add_argument("--limit", type=int, default=3600)
+    options.add_argument("--bursts", action="store_true")
     options.add_argument("out")
     options.add_argument("dirs", nargs="+")
     args = options.parse_args()

@@ -98,6 +98,11 @@ static ON_LOOP void withdraw(struct replica *r)
 
 void pair_commit_flush(struct replica *r)
 {
+	/* A writer that waits for nothing would only hold up later reads. */
+	if (r->pair.writer.peer != 0 &&
+	    consensus_released(r->consensus) >= log_last(r->log)) {
+		r->pair.writer.peer = 0;
+	}
 	/* The leader's own reads need a round, and so do all that are held. */
 	if (read_index_pending_ping(&r->read_index) != 0) {
 		pair_commit_note_read(r, r->datadir->node_id);

@@ -86,7 +86,7 @@ struct replica;
 /* The leader's state. Starts as all zeros, and anew in each term. */
 struct pair_commit {
 	uint64_t term;
-	struct lease_owner writer;  /* Has forwarded since the announcement. */
+	struct lease_owner writer;  /* Waits for an announcement, or 0. */
 	struct lease_owner partner; /* Has got the last announcement. */
 	uint64_t announced;
 	/* The partner has applied at most this. 0: no announcement is open. */

@@ -45,6 +45,11 @@ static bool is_open(void)
 	return leader->node->replica.pair.open_index != 0;
 }
 
+static bool is_closed(void)
+{
+	return !is_open();
+}
+
 static void wait_for_quiet(void)
 {
 	run_for(sim_until_host_ms(leader->host, sim_host_ms(leader->host) +
@@ -326,6 +331,19 @@ static void hold_a_lease_of_an_earlier_term(void)
 	write_late();
 }
 
+/* An announcement would make the read wait for the end of the lease. */
+static void lose_a_former_writer(void)
+{
+	(void)read_at(leader);
+	(void)write_at(partner);
+	run_for(SECOND_US);
+	obtain_lease(partner);
+	isolate(partner);
+	begin_write(leader);
+	run_for(PROMPT_US);
+	read_within(other, PROMPT_US);
+}
+
 static void ask_for_a_lease(void)
 {
 	obtain_lease(leader);
@@ -340,6 +358,21 @@ static void read_beside_hung_logs(void)
 {
 	announce_to_a_hung_log();
 	read_within(leader, PROMPT_US);
+}
+
+/* The partner acknowledges more than the leader's disk has. */
+static void overtake_the_leaders_log(void)
+{
+	announce_to_a_hung_log();
+	hang_log(leader, SECOND_US);
+	expect(machine_call(leader, submit_no_op, NULL) == 0,
+	       "an entry is appended");
+	hold_messages(partner, leader);
+	expect(simulation_wait(write_is_done, LIMIT_US), "the pair commits");
+	run_for(PROMPT_US);
+	sim_net_break_link(leader->host, partner->host);
+	faults_partition((const unsigned[SIM_HOSTS_MAX]){0});
+	expect(simulation_wait(is_closed, HANG_US), "the leader commits");
 }
 
 static void store_after_a_withdrawal(void)
@@ -414,6 +447,8 @@ static const struct pair_scenario {
 	{"a write survives the pair's crash", crash_the_pair, 3, 0},
 	{"a write survives a transfer", transfer_past_the_partner, 3, 0},
 	{"lost entries hold no reads", lose_the_announced_entries, 3, 0},
+	{"a former writer holds no reads", lose_a_former_writer, 3, PARTNER},
+	{"a leader's hung log holds no reads", overtake_the_leaders_log, 2, 0},
 	{"rule 1: a leader ahead of its disk", hang_the_leaders_log, 3, 0},
 	{"rule 2: four voters", write_late, 4, 0},
 	{"rule 2: a learner", write_at_a_learner, 3, 0},

@@ -85,6 +85,25 @@ TEST(entries_of_an_earlier_term_do_not_commit, FIXTURE)
 	expect_commit(h, 1);
 }
 
+TEST(a_replaced_entry_does_not_count_as_stored, FIXTURE)
+{
+	struct entry *entry = harness_command(2, 3);
+	const struct raft_append_entries m = {
+		.term = 3,
+		.prev_log_index = 1,
+		.prev_log_term = 1,
+		.n_entries = 1,
+	};
+
+	receive_entries(h, 2);
+	harness_persist(h, 2);
+	harness_send_append(h, 3, 2, m, &entry);
+	announce(h, 3, 2);
+	expect_commit(h, 1);
+	harness_persist(h, 2);
+	expect_commit(h, 2);
+}
+
 /* In term 3, this node may have elected a leader that lacks the entries. */
 TEST(an_announcement_ends_with_its_term, FIXTURE)
 {

@@ -202,8 +202,7 @@ void read_index_flush(struct read_index *r, uint64_t index,
 void read_index_hold(struct read_index *r, uint64_t peer,
 		     uint64_t epoch) ON_LOOP;
 
-/* Ends the hold, if there is one. The active round then answers with `index`.
- */
+/* Ends the hold, if any. The active round then answers with `index`. */
 void read_index_resume(struct read_index *r, uint64_t index) ON_LOOP;
 
 /*

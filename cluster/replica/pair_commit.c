@@ -1,5 +1,4 @@
-/* Opens, withdraws and closes announcements; pair_commit.h numbers the rules.
- */
+/* Opens, withdraws and closes announcements; see pair_commit.h. */
 #include "cluster/replica/pair_commit.h"
 
 #include <sys/param.h>
@@ -26,7 +25,7 @@ void pair_commit_note_read(struct replica *r, uint64_t id)
 void pair_commit_close(struct replica *r)
 {
 	struct pair_commit *p = &r->pair;
-	/* A new term there has abandoned the round that was held. */
+	/* On entering this term, read_index abandoned any held round. */
 	const uint64_t term = r->read_index.leader.term;
 
 	if (p->term != term) {
@@ -118,9 +117,11 @@ void pair_commit_on_message(struct replica *r, const struct peer *peer,
 	struct pair_commit *p = &r->pair;
 
 	if (m->type == WIRE_PAIR_ANNOUNCE) {
-		replica_check(r, consensus_pair_accept(
-					 r->consensus, m->pair.term,
-					 m->pair.index, uv_now(&r->loop->uv)));
+		const uint64_t now_ms = uv_now(&r->loop->uv);
+		const int rv = consensus_pair_accept(r->consensus, m->pair.term,
+						     m->pair.index, now_ms);
+
+		replica_check(r, rv);
 	} else if (m->type == WIRE_PAIR_WITHDRAW) {
 		struct wire_message reply = {.type = WIRE_PAIR_WITHDRAWN,
 					     .pair = m->pair};

@@ -57,8 +57,9 @@
  *
  * A read thus waits for at most a round trip to the partner. If that has
  * failed, it waits for the third voter's disk, and for the end of the partner's
- * lease. So that further reads do not wait, the leader announces nothing for
- * PAIR_QUIET_MS after a read at another node. Safety does not depend on it.
+ * lease. If a CHANGE follows the announcement, it waits for the disks of the
+ * new quorum. So that further reads do not wait, the leader announces nothing
+ * for PAIR_QUIET_MS after a read at another node. Safety does not depend on it.
  *
  * EVERYTHING ELSE
  *
@@ -92,8 +93,8 @@ struct pair_commit {
 	/* The partner has applied at most this. 0: no announcement is open. */
 	uint64_t open_index;
 	uint64_t withdraw_ms; /* The earliest time for the next withdrawal. */
-	/* The last node to read, and when the pauses after reads end. */
-	uint64_t reader;
+	uint64_t reader;      /* The last node to read. */
+	/* PAIR_QUIET_MS after its last read, and after any other node's. */
 	uint64_t reader_until_ms;
 	uint64_t others_until_ms;
 };

@@ -404,11 +404,11 @@ static int deliver_old_replies(struct consensus *c, uint64_t id,
 
 	(void)now_ms;
 	assert_on_loop();
-	m.pair =
-		(struct wire_pair){consensus_term(c) - 1, r->pair.announced, 0};
+	m.pair.term = consensus_term(c) - 1;
+	m.pair.index = r->pair.announced;
 	pair_commit_on_message(r, peers_find(r->peers, id), &m);
-	m.pair =
-		(struct wire_pair){consensus_term(c), r->pair.announced - 1, 0};
+	m.pair.term = consensus_term(c);
+	m.pair.index = r->pair.announced - 1;
 	pair_commit_on_message(r, peers_find(r->peers, id), &m);
 	return 0;
 }

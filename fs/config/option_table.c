@@ -304,7 +304,7 @@ const struct option_spec option_table[] = {
 	 .kind = KIND_SWITCH,
 	 .scope = SCOPE_COMMAND_LINE,
 	 .offset = OFFSET(replaces),
-	 .help = "before joining, remove the dead member that has\n"
+	 .help = "before joining, remove the dead member at\n"
 		 "this node's address"},
 	{.name = "print-mountpoint",
 	 .kind = KIND_SWITCH,

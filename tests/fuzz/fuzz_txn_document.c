@@ -11,12 +11,14 @@
 #include "fs/control/txn_document.h"
 #include "store/base/check.h"
 #include "store/format/transaction.h"
+#include "store/format/value.h"
 #include "tests/fuzz/fuzz.h"
 
 void fuzz_one(const uint8_t *data, size_t size)
 {
 	const char *text = (const char *)data;
-	json_t *json = json_loadb(text, size, JSON_ALLOW_NUL, NULL);
+	const size_t bom = parse_bom(text, size);
+	json_t *json = json_loadb(text + bom, size - bom, JSON_ALLOW_NUL, NULL);
 	struct txn_document document = {0};
 	struct transaction decoded;
 	struct err err = {0};

@@ -28,6 +28,7 @@ RECORDS=build/long
 PARTS='quick      6 the quick tests
 posix             ? system calls and common programs
 cluster           ? membership, snapshots and failover
+million           ? a million overwrites of one file
 faults           19 crashes, partitions and bad disks
 chaos            20 linearizability under random faults
 admin             ? backups, reloads and huffctl

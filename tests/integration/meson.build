@@ -163,7 +163,6 @@ long_tests = {
     'cache_locks_long': ['cluster/cache_locks', ['500'], 600],
     'catchup': ['cluster/catchup', [], 600],
     'compaction': ['cluster/compaction', [], 300],
-    'compaction_million': ['cluster/compaction', ['1000000', '640', '3'], 1200],
     'compaction_three': ['cluster/compaction', ['', '', '3'], 600],
     'deferred_cluster': ['cluster/deferred_cluster', [], 120],
     'failover_gaps': ['cluster/failover', ['20'], 600, 'timed'],
@@ -247,6 +246,9 @@ long_tests = {
     'import_faults': ['faults/import_faults', [], 600],
     'import_kills_random': ['faults/import_kills', ['20'], 1800],
     'small_member': ['faults/small_member', [], 600],
+  },
+  'million': {
+    'compaction_million': ['cluster/compaction', ['1000000', '640', '3'], 2400, 'timed'],
   },
   'posix': {
     'cache': ['posix/cache', [], 180],

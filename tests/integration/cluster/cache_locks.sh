@@ -21,7 +21,8 @@
 [ "$(id -u)" = 0 ] || skip_all "mounting a tmpfs needs root"
 ROUNDS=${1:-0}
 [ $# = 0 ] || shift
-NODE_OPTIONS="$NODE_OPTIONS -o cache=$CACHE_SECONDS $*"
+# Node 2 must keep its session while it is frozen and falls behind the log.
+NODE_OPTIONS="$NODE_OPTIONS --session-timeout 5m -o cache=$CACHE_SECONDS $*"
 check "three nodes start" start_cluster 3
 [ "$FAILED" = 0 ] || finish
 

@@ -3,9 +3,7 @@
  * because SIGHUP would stop a daemon that has no keeper.
  */
 #include <errno.h>
-#include <fcntl.h>
 #include <limits.h>
-#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -20,12 +18,10 @@
 
 /* Longer than a check and a reload with the default request timeout. */
 enum { RELOAD_TIMEOUT_S = 120 };
-enum { TURNS_MAX = 32, RETRY_MS = 20, SETTLE_MS = 500 };
 
 #define RESTART "restart it, for example with systemctl restart huffleraft"
 
-/* Unless a script runs it in the foreground, a keeper leads its process group.
- */
+/* A keeper leads its process group, unless a script runs it with -f. */
 static pid_t find_witness_keeper(const char *data_dir)
 {
 	const pid_t daemon = dir_lock_holder(data_dir);
@@ -55,8 +51,8 @@ static pid_t find_keeper(const struct arguments *args)
 	}
 	output_check(rv, &err);
 	rv = control_text(mount, ".ctl/keeper", text, &err);
-	output_check(rv == -ENOENT ? 0 : rv,
-		     &err); /* Older releases lack it. */
+	/* Older releases lack the file. */
+	output_check(rv == -ENOENT ? 0 : rv, &err);
 	keeper = (pid_t)strtol(text, NULL, 10);
 	if (keeper == 0) {
 		output_die(
@@ -80,69 +76,22 @@ static pid_t parse_pid(const struct arguments *args)
 	return (pid_t)pid;
 }
 
-static int open_socket(void)
+/* Returns true if the process `keeper` itself has got the request. */
+static bool ask(int fd, pid_t keeper)
 {
 	const struct timeval timeout = {.tv_sec = RELOAD_TIMEOUT_S};
-	const int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
+	struct sockaddr_un address;
+	const socklen_t address_len = reload_socket_address(keeper, &address);
+	struct ucred peer = {0};
+	socklen_t len = sizeof(peer);
 
-	if (fd < 0) {
-		output_die(ERR_EXIT_FAILURE, "socket: %s", strerror(errno));
-	}
 	(void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout,
 			 sizeof(timeout));
 	(void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout,
 			 sizeof(timeout));
-	return fd;
-}
-
-/* Returns who listens under the name for `number`; the pid is 0 if nobody does.
- */
-static struct ucred dial(int fd, pid_t number)
-{
-	struct sockaddr_un address;
-	const socklen_t address_len = reload_socket_address(number, &address);
-	struct ucred peer = {0};
-	socklen_t len = sizeof(peer);
-
-	if (connect(fd, (struct sockaddr *)&address, address_len) == 0) {
-		(void)getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &len);
-	}
-	return peer;
-}
-
-/*
- * A keeper of 0.5.0 takes the next request right after a failed reload, and
- * mistakes the new daemon's "ready" for its success. So requests take turns: a
- * huffctl listens under the negated process ID until it exits. Anyone can take
- * that name, so other users are not waited for.
- */
-static void await_turn(pid_t keeper)
-{
-	struct sockaddr_un address;
-	const socklen_t len = reload_socket_address(-keeper, &address);
-	const int turn = open_socket();
-
-	for (int i = 0;
-	     i < TURNS_MAX && bind(turn, (struct sockaddr *)&address, len) != 0;
-	     i++) {
-		const int fd = open_socket();
-		struct ucred peer;
-
-		(void)fcntl(fd, F_SETFL, O_NONBLOCK);
-		peer = dial(fd, -keeper);
-		if (peer.pid == 0 || (peer.uid != 0 && peer.uid != geteuid())) {
-			(void)poll(NULL, 0,
-				   RETRY_MS); /* It may not listen yet. */
-		} else if (poll(&(struct pollfd){.fd = fd}, 1,
-				RELOAD_TIMEOUT_S * 1000) == 0) {
-			output_die(
-				ERR_EXIT_UNAVAILABLE,
-				"not reloaded: process %ld is still reloading this node",
-				(long)peer.pid);
-		}
-		(void)close(fd);
-	}
-	(void)listen(turn, SOMAXCONN);
+	return connect(fd, (struct sockaddr *)&address, address_len) == 0 &&
+	       getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &len) == 0 &&
+	       peer.pid == keeper;
 }
 
 static void await_answer(int fd)
@@ -165,8 +114,6 @@ static void await_answer(int fd)
 		return;
 	}
 	if (answer[1] == RELOAD_MARK_REPLACED) {
-		(void)poll(NULL, 0,
-			   SETTLE_MS); /* Keeps the turn for "ready". */
 		output_die(ERR_EXIT_FAILURE, "%s", answer + 2);
 	}
 	output_die((enum err_exit)answer[0], "%s: %s",
@@ -179,10 +126,12 @@ int reload_run(const struct arguments *args)
 {
 	const pid_t keeper =
 		args->operand != NULL ? parse_pid(args) : find_keeper(args);
-	const int fd = open_socket();
+	const int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
 
-	await_turn(keeper);
-	if (dial(fd, keeper).pid != keeper) {
+	if (fd < 0) {
+		output_die(ERR_EXIT_FAILURE, "socket: %s", strerror(errno));
+	}
+	if (!ask(fd, keeper)) {
 		output_die(
 			ERR_EXIT_MISMATCH,
 			"process %ld is not a node with --keep-mount, or is in "

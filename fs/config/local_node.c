@@ -2,9 +2,12 @@
 #include "fs/config/local_node.h"
 
 #include <libgen.h>
+#include <mntent.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+
+#include "fs/config/parse.h"
 
 #define SUFFIX ".conf"
 
@@ -34,6 +37,30 @@ static bool find_name(const char *config, char name[NAME_MAX + 1])
 	       system.st_dev == parent.st_dev && system.st_ino == parent.st_ino;
 }
 
+/* Returns whether a line of fstab has conf=`config`, and its mount point. */
+static bool find_in_fstab(const char *config, char mount[PATH_MAX])
+{
+	FILE *file = setmntent("/etc/fstab", "re");
+	const struct mntent *line;
+	bool found = false;
+
+	if (file == NULL) {
+		return false;
+	}
+	while (!found && (line = getmntent(file)) != NULL) {
+		char *option = hasmntopt(line, "conf");
+
+		option = option != NULL ? option : hasmntopt(line, "config");
+		(void)strsep(&option, "=");
+		found = option != NULL &&
+			strstr(line->mnt_type, "huffleraft") != NULL &&
+			parse_path_is_same(strsep(&option, ","), config);
+		(void)snprintf(mount, PATH_MAX, "%s", line->mnt_dir);
+	}
+	(void)endmntent(file);
+	return found;
+}
+
 int local_node_read(const char *config, struct local_node *out, struct err *err)
 {
 	struct options *o = &out->options;
@@ -44,6 +71,10 @@ int local_node_read(const char *config, struct local_node *out, struct err *err)
 	struct stat st;
 
 	out->unit[0] = '\0';
+	out->is_in_fstab = find_in_fstab(o->config, path);
+	if (out->is_in_fstab) {
+		return options_read_file(o, config, NULL, path, err);
+	}
 	if (!find_name(config, name)) {
 		return rv;
 	}

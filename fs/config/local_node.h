@@ -16,9 +16,9 @@
 #define LOCAL_NODE_DATA_DIR   "/var/lib/huffleraft/"
 
 struct local_node {
-	/* huffleraft.service, huffleraft@NAME.service, or "" for another file.
-	 */
+	/* huffleraft.service, huffleraft@NAME.service or "". */
 	char unit[NAME_MAX + sizeof("huffleraft@.service")];
+	bool is_in_fstab; /* A line there names the file. It has no unit. */
 	struct options options;
 };
 

@@ -39,6 +39,7 @@ struct survey {
 
 	struct local_node node;
 	struct service service;
+	bool has_other_options; /* Than those in its file. */
 	struct machine_finding findings[FINDINGS_MAX];
 	unsigned n;
 };
@@ -91,7 +92,7 @@ static int find_config(struct survey *s, struct err *err)
 {
 	char mount[PATH_MAX];
 	glob_t files; /* Exit frees it. */
-	int unread = -ENOENT;
+	const char *likely = NULL;
 
 	if (s->config != NULL || s->mount == NULL) {
 		return local_read(s->config, &s->node, err);
@@ -103,31 +104,50 @@ static int find_config(struct survey *s, struct err *err)
 	for (size_t i = 0; i < files.gl_pathc; i++) {
 		const int rv = local_read(files.gl_pathv[i], &s->node, err);
 
-		if (has_running_data(s) ||
-		    strcmp(s->node.options.mountpoint, mount) == 0) {
+		if (has_running_data(s)) {
 			return rv;
 		}
-		/* The mistake may be why it does not match. */
-		unread = rv == -EBADMSG && files.gl_pathc == 1 ? rv : unread;
+		/* A mistake may be why the only file does not match. */
+		if (strcmp(s->node.options.mountpoint, mount) == 0 ||
+		    (rv == -EBADMSG && files.gl_pathc == 1)) {
+			likely = files.gl_pathv[i];
+		}
 	}
 	if (fnmatch("*.mount", mount, 0) == 0) { /* From init --config. */
 		memcpy(strrchr(mount, '.'), ".conf", sizeof(".conf"));
-		if (access(mount, F_OK) == 0) {
-			return local_read(mount, &s->node, err);
-		}
+		likely = access(mount, F_OK) == 0 ? mount : likely;
 	}
-	return unread;
+	return likely != NULL ? local_read(likely, &s->node, err) : -ENOENT;
 }
 
-/* Returns whether the node seems to get options that are not in its file. */
-static bool has_other_options(const struct survey *s)
+static bool has_edited_command(const struct survey *s)
+{
+	/* As in fs/systemd. An instance also has --data-dir. */
+	int options = strchr(s->service.unit, '@') != NULL ? 5 : 4;
+	struct err shown;
+
+	for (const char *at = show(s, "ExecStart", &shown);
+	     (at = strstr(at, " -")) != NULL; at++) {
+		options--;
+	}
+	return options != 0;
+}
+
+static bool seems_to_have_other_options(const struct survey *s)
 {
 	struct err shown;
 
+	if (s->service.unit == NULL) {
+		return s->node.is_in_fstab ||
+		       (s->report != NULL && !has_running_data(s) &&
+			(s->config == NULL ||
+			 !options_is_set(&s->node.options, "data-dir")));
+	}
 	return strstr(show(s, "Environment", &shown), "HUFFLERAFT_") != NULL ||
 	       show(s, "EnvironmentFiles", &shown)[0] != '\0' ||
-	       (s->report != NULL && s->service.unit == NULL &&
-		s->config == NULL && !has_running_data(s));
+	       has_edited_command(s) ||
+	       (s->report != NULL &&
+		strcmp(show(s, "MainPID", &shown), "0") == 0);
 }
 
 /* Asks the installed daemon, which is the one that would start. */
@@ -146,10 +166,16 @@ static void examine_config(struct survey *s)
 			      NULL};
 	struct err err;
 
-	if (service_run(argv, &err) == 0) {
+	if (s->report != NULL && !s->has_other_options &&
+	    !has_running_data(s)) {
+		add(s, "config",
+		    "Correct data-dir before the node starts again.",
+		    "%s selects %s, which is not the running node's data",
+		    o->config, o->data_dir);
+	} else if (service_run(argv, &err) == 0) {
 		add(s, "config", "", "%s is valid", o->config)->level =
 			FINDING_OK;
-	} else if (has_other_options(s)) {
+	} else if (s->has_other_options) {
 		add(s, "config",
 		    "Run \"huffleraft --check-config\" with all of the node's options.",
 		    "with its file alone: %s", err.text)
@@ -170,9 +196,9 @@ static void examine_address(struct survey *s, const char *key, const char *text,
 	struct sockaddr_storage address;
 	int fd;
 
-	if (text[0] == '\0' ||
+	if (text[0] == '\0' || (is_running && s->has_other_options) ||
 	    listen_address_resolve(text, &address, NULL) != 0) {
-		return; /* examine_config() explains an unknown name. */
+		return; /* examine_config() reports any problem. */
 	}
 	if (!listen_address_is_local((struct sockaddr *)&address)) {
 		add(s, "address",
@@ -213,48 +239,26 @@ static void examine_disk(struct survey *s, const char *dir)
 	}
 }
 
-static void examine_quarantine(struct survey *s, const char *dir)
+static void explain_stop(struct survey *s)
 {
-	char path[PATH_MAX + sizeof("/quarantine")];
-	char text[REPORT_LINE_MAX];
-
-	(void)snprintf(path, sizeof(path), "%s/quarantine", dir);
-	if (file_read_text(path, text, sizeof(text)) == 0) {
-		add(s, "data",
-		    "If the other members work, run \"huffctl leave --force\", and join again.",
-		    "this node is quarantined: %.*s", (int)strcspn(text, "\n"),
-		    text);
-	}
-}
-
-static void explain_silence(struct survey *s, pid_t daemon)
-{
+	const struct options *o = &s->node.options;
 	const char *unit = s->service.unit;
+	const char *command = "huffleraft --keep-mount --config";
+	const char *operand = o->config;
 	char remedy[2 * PATH_MAX];
 	struct err shown;
 
-	if (daemon != 0) {
-		add(s, "node", "If this lasts, read the daemon's log.",
-		    "the daemon runs as process %ld, but %s", (long)daemon,
-		    s->silence.text);
-		return;
-	}
-	/* The data does not record a removal, but --exit-on-remove tells
-	 * systemd. */
-	if (strtol(show(s, "ExecMainStatus", &shown), NULL, 10) ==
-		    ERR_EXIT_REMOVED &&
-	    strcmp(show(s, "Result", &shown), "exit-code") == 0) {
-		add(s, "node",
-		    "Run \"huffctl leave\". The machine can then join again.",
-		    "this node was removed from its cluster");
-		return;
+	if (unit != NULL) {
+		command = "systemctl start";
+		operand = unit;
+	} else if (s->node.is_in_fstab) {
+		command = "mount";
+		operand = o->mountpoint;
 	}
 	(void)snprintf(
 		remedy, sizeof(remedy),
 		"Correct any other error, start it with \"%s '%s'\", and run doctor again.",
-		unit != NULL ? "systemctl start"
-			     : "huffleraft --keep-mount --config",
-		unit != NULL ? unit : s->node.options.config);
+		command, operand);
 	add(s, "node", remedy, "the node is not running");
 	/* The daemon has told systemd why it failed. */
 	if (unit != NULL && strcmp(show(s, "Result", &shown), "success") != 0 &&
@@ -262,6 +266,38 @@ static void explain_silence(struct survey *s, pid_t daemon)
 		(void)snprintf(remedy, sizeof(remedy),
 			       "For more, run: journalctl -u '%s'", unit);
 		add(s, "node", remedy, "its last message was: %s", shown.text);
+	}
+}
+
+/* Without --config, leave might take another node of this machine. */
+static void explain_silence(struct survey *s, pid_t daemon)
+{
+	const struct options *o = &s->node.options;
+	char marker[PATH_MAX + sizeof("/quarantine")];
+	char reason[REPORT_LINE_MAX];
+	char remedy[2 * PATH_MAX];
+
+	(void)snprintf(marker, sizeof(marker), "%s/quarantine", o->data_dir);
+	if (daemon != 0) {
+		add(s, "node", "If this lasts, read the daemon's log.",
+		    "the daemon runs as process %ld, but %s", (long)daemon,
+		    s->silence.text);
+	} else if (datadir_is_removed(o->data_dir)) {
+		(void)snprintf(
+			remedy, sizeof(remedy),
+			"Run \"huffctl leave --config '%s'\". The machine can then join again.",
+			o->config);
+		add(s, "data", remedy,
+		    "this node was removed from its cluster");
+	} else if (file_read_text(marker, reason, sizeof(reason)) == 0) {
+		(void)snprintf(
+			remedy, sizeof(remedy),
+			"If the other members work, run \"huffctl leave --force --config '%s'\", and join with --replace.",
+			o->config);
+		add(s, "data", remedy, "this node is quarantined: %.*s",
+		    (int)strcspn(reason, ";\n"), reason);
+	} else {
+		explain_stop(s);
 	}
 }
 
@@ -279,7 +315,6 @@ static void examine_start(struct survey *s, bool is_running)
 	examine_address(s, "metrics-listen", o->metrics_listen, is_running);
 	if (!is_running) {
 		examine_disk(s, o->data_dir);
-		examine_quarantine(s, o->data_dir);
 	}
 	if (s->n == before) { /* It would repeat those findings. */
 		examine_config(s);
@@ -317,6 +352,7 @@ static void run_survey(void *data)
 		return;
 	}
 	service_init(&s->service, NULL, s->node.unit);
+	s->has_other_options = seems_to_have_other_options(s);
 	daemon = dir_lock_holder(o->data_dir);
 	examine_start(s, s->report != NULL || daemon != 0);
 	if (s->report == NULL) {

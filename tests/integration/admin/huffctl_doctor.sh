@@ -43,6 +43,14 @@ configure 1 s/^listen/lisen/
 check "a typo is found while it runs" finds "lisen: unknown key"
 configure 1 's/node.token$/lost/'
 check "and a missing token" finds "n1/lost"
+configure 1 's/^data-dir.*/&2/'
+check "and other data" exits_with 1 "not the running node's" ctl doctor --config "$CONF"
+configure 1 "s/^listen.*/listen = 192.0.2.1/"
+echo "kv $(mount_of 1) huffleraft conf=${CONF#"$WORK"},listen=$(address_of 1) 0 0" >"$WORK/fstab"
+cp "$WORK/fstab" "$WORK/etc"
+check "fstab may override the file" exits_with 0 "with its file alone" ctl doctor
+rm "$WORK/etc/fstab"
+configure 1
 
 check "a witness joins" join_node 2 --witness
 check "it reloads" ctl reload --config "$WORK/n2/node.conf"
@@ -55,9 +63,12 @@ check "it learns of that" poll limit grep ^removed "$(mount_of 3)/.health"
 check "doctor names the way out" exits_with 1 "huffctl leave" ctl doctor "$(mount_of 3)"
 check "it stops" stop_daemon "$WORK/n3/node.data"
 check "the first node stops" stop_daemon "$DISK/data"
+configure 3
+check "the removal still shows" finds "huffctl leave --config"
 
 configure 2
 check "status on the witness" exits_with 0 "$(address_of 1)" ctl status
+check "config there" exits_with 0 quota-bytes ctl config
 check "doctor there" poll finds "is unreachable"
 check "other commands say why not" exits_with 1 "is a witness" ctl locks
 configure 2 /^metrics-listen/d
@@ -65,6 +76,9 @@ check "a witness without HTTP" finds "metrics-listen"
 
 configure 1
 check "a stopped node" finds "huffleraft --keep-mount --config"
+cp "$WORK/fstab" "$WORK/etc"
+check "one from fstab" finds "mount '$(mount_of 1)'"
+rm "$WORK/etc/fstab"
 check "check finds its data" exits_with 0 "0 findings" ctl check
 check "recover does not" exits_with 2 "--data-dir is missing" ctl recover --yes
 configure 1 "s/^listen.*/listen = 192.0.2.1/"

@@ -28,8 +28,8 @@ static const struct explanation {
 		{PROBLEM_ROLLED_BACK,
 		 "this data directory lacks entries that this node has "
 		 "acknowledged, so it is an old copy",
-		 "remove this node (rmdir .join/ADDRESS on another member), "
-		 "stop it, empty its data directory and add it again"},
+		 "if the other members work, run huffctl leave --force here, "
+		 "and then huffctl join --replace"},
 	[QUARANTINE_CLONE] = DUPLICATE,
 	[QUARANTINE_DUPLICATE] = DUPLICATE,
 	[QUARANTINE_DIVERGED] =

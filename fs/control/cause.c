@@ -33,7 +33,7 @@ struct cause cause_of_member_error(int error)
 		 {"Has no data of this cluster", "run huffctl member remove"}},
 		{ESTALE,
 		 {"Another node has its address", "run huffctl member remove"}},
-		{ENOTRECOVERABLE, {"Rolled back", "run huffctl member remove"}},
+		{ENOTRECOVERABLE, {"Rolled back", "run huffctl doctor there"}},
 		{EHOSTDOWN, {"Quarantined", "run huffctl doctor there"}},
 		{EKEYREJECTED,
 		 {"Credentials rejected", "compare huffctl doctor there"}},

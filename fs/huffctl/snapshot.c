@@ -17,7 +17,6 @@
 #include "fs/huffctl/offline/new_cluster.h"
 #include "fs/huffctl/offline/scratch.h"
 #include "fs/huffctl/offline/tar.h"
-#include "fs/huffctl/online/local.h"
 #include "fs/huffctl/online/mount.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/progress.h"
@@ -330,7 +329,6 @@ int snapshot_restore(const struct arguments *args)
 {
 	struct pass pass = {.activity = "restoring"};
 	struct err err = {.text = ""};
-	struct local_node node;
 	struct datadir datadir;
 
 	/* First, because the directory's owner may not be able to read it. */
@@ -340,12 +338,6 @@ int snapshot_restore(const struct arguments *args)
 	output_check(restore(&pass, args->data_dir, &datadir, &err), &err);
 	print_header(stdout, &pass.header);
 	new_cluster_print(&datadir);
-	if (local_read(NULL, &node, NULL) == -ENOENT) {
-		(void)puts(
-			"This machine has no configuration in " LOCAL_NODE_CONFIG_DIR
-			". To get one and a service,\n"
-			"delete the new directory, and run huffctl init --restore with the backup.");
-	}
 	return 0;
 }
 

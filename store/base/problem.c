@@ -10,7 +10,7 @@
 #define READ_LOG  "read the daemon's log, and see .health in huffleraft(8)"
 #define WAIT      "wait; if this lasts, read the daemon's log"
 #define RECONNECT "start or reconnect the unreachable voters"
-#define REPLACE   "remove this node, empty its data directory and add it again"
+#define REPLACE   "run huffctl leave --force, and then huffctl join --replace"
 #define DISKS     "check the disks and the load of the members"
 #define SPACE     "free disk space, or remove files from the mount"
 

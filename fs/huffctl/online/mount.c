@@ -176,7 +176,7 @@ static int discover(const struct mount_table *table, char out[PATH_MAX],
 			foreign.paths);
 	} else {
 		err_set(err, ERR_EXIT_FAILURE,
-			"no huffleraft file system is mounted; start the node");
+			"no huffleraft file system is mounted; start the node, or see huffctl doctor");
 	}
 	return -ENODEV;
 }

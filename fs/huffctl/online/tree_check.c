@@ -222,8 +222,9 @@ static void print_remedy(const struct answers *all,
 		}
 	}
 	(void)printf(
-		"Then stop the faulty node, move its data directory aside, and let it join\n"
-		"again: run the line of huffctl invite there, or start it with --join.\n");
+		"Then, on the faulty machine, run huffctl leave and the line of huffctl invite.\n"
+		"To keep its data and configuration, instead stop it, move its data directory\n"
+		"aside, and start it with --join.\n");
 }
 
 /* Prints the comparison, and returns the exit status. */

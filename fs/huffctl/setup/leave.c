@@ -207,6 +207,10 @@ static void plan(struct leave *v)
 	plan_file(v, l->next_token);
 	plan_file(v, l->log);
 	plan_file(v, l->config);
+	if (v->node.is_in_fstab) {
+		output_note(
+			"  keep its line in /etc/fstab, which you must delete");
+	}
 }
 
 /* ---- Leaving ------------------------------------------------------------ */

@@ -58,7 +58,7 @@ check "its data directory is restored" copy_data dold d3
 check "it is quarantined" starts_quarantined 3 rolled-back
 check "its old copy is in .stale" limit test -e "$M3/.stale/k"
 check "it refuses writes" fails_with "Read-only|timed out" limit mkdir "$M3/d"
-check ".error says what to do" limit grep -q "rolled-back: .*rmdir" "$M3/.error"
+check ".error says what to do" limit grep -q "rolled-back: .*huffctl leave" "$M3/.error"
 check "it logs the rollback" has_logged " quarantined .*rolled-back" 3
 check "another member logs it" poll has_logged " member-quarantined .*rolled-back" 1 2
 check "it does not count as a voter" poll limit grep -q "2 of 3 voters" "$M1/.status"

@@ -15,17 +15,24 @@ follow_advice() {
 		limit xargs -L 1 "$HUFFCTL" config set --yes --mount "$(mount_of 2)"
 }
 
+has_both() {
+	is 2 in_shell sh '"$HUFFCTL" config "$1" | grep -cE " (20GiB|0) +cluster"' "$(mount_of "$1")"
+}
+
 check "a cluster is created" init_node 1
 printf 'quota-bytes = 20G\nhistory-retention = 0\n' >>"$WORK/n1/node.conf"
 check "its node gets options" limit "$HUFFCTL" reload --mount "$(mount_of 1)"
-check "join names them" exits_with 0 '"quota-bytes = 20GiB"' join_node 2
+check "join names them to a witness" exits_with 0 '"quota-bytes = 20GiB"' join_node 4 --witness
+check "and to a node with a mount" exits_with 0 '"quota-bytes = 20GiB"' join_node 2
 check "and no others" is 2 grep -c lacks "$WORK/captured"
 check "its advice works" follow_advice
 check "the next node joins" exits_with 0 voter join_node 3
 check "and lacks nothing" not grep lacks "$WORK/captured"
-check "it has both values" is 2 in_shell sh \
-	'"$HUFFCTL" config --mount "$1" | grep -cE " (20GiB|0) +cluster"' "$(mount_of 3)"
-for i in 3 2 1; do
+check "it has both values" has_both 3
+check "a backup is taken" limit "$HUFFCTL" snapshot save "$WORK/backup" --mount "$(mount_of 3)"
+check "and restored" init_node 5 --restore "$WORK/backup" --yes
+check "with both values" has_both 5
+for i in 5 4 3 2 1; do
 	check "node $i stops" stop_daemon "$WORK/n$i/node.data"
 done
 

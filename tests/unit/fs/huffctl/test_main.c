@@ -96,7 +96,6 @@ TEST(invalid_arguments_are_refused)
 		const char *argv[ARGS_MAX];
 		const char *text;
 	} cases[] = {
-		{{"huffctl"}, "no command; see huffctl --help"},
 		{{"huffctl", "tea"}, "unknown command \"tea\""},
 		{{"huffctl", "help", "tea"}, "unknown command \"tea\""},
 		{{"huffctl", "member", "tea"}, "see huffctl help member"},

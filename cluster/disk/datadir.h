@@ -224,8 +224,7 @@ void datadir_abandon(struct datadir *datadir) OFF_LOOP;
 
 /* ---- Leaving a cluster -------------------------------------------------- */
 
-/* Notes that the node's removal has committed, until the next datadir_open().
- */
+/* Notes a committed removal of the node, until the next datadir_open(). */
 void datadir_mark_removed(const char *path) OFF_LOOP;
 bool datadir_is_removed(const char *path) OFF_LOOP;
 

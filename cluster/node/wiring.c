@@ -249,8 +249,7 @@ void wiring_end_round(void *ctx)
 
 /* ---- Dependencies ------------------------------------------------------ */
 
-/* The history gives way early enough to be compacted before the disk is full.
- */
+/* The history gives way in time to be compacted before the disk is full. */
 static struct history_limits history_limits_of(const struct node_config *config)
 {
 	const uint64_t margin_max = UINT64_C(64) << 20;

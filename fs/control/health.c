@@ -170,8 +170,7 @@ static void examine_quota(struct health *h, const struct node_quota *q)
 bool health_history_is_full(const struct node_status *s)
 {
 	const struct history_status *h = &s->history;
-	/* An automatic limit gives way to a large removal if the disk has room.
-	 */
+	/* An automatic limit yields to a large removal if the disk has room. */
 	const bool has_room = s->history_limit_is_automatic &&
 			      h->undo_bytes >= h->limit_bytes / 2;
 

@@ -87,8 +87,8 @@ static void write_setting(fuse_req_t req, uint64_t ino, const char *buf,
 	request_set_name(r, ino, text);
 	r->write_size = size;
 	if (!shares_is_privileged(&fs->shares, r->uid)) {
-		request_reply(r,
-			      -EACCES); /* It has inherited the descriptor. */
+		/* It has inherited the descriptor. */
+		request_reply(r, -EACCES);
 	} else if (!parse(&r->proposal.command)) {
 		r->reason =
 			"not applied: that is no setting with a valid number; use huffctl config set";

@@ -280,8 +280,7 @@ void lock_owner_end_doubt(const struct files *files, struct lock_owner *owner)
 	}
 }
 
-/* Returns true if no other thread has locked, or is about to, after an unlock.
- */
+/* Returns true if no other thread has begun to lock after an unlock. */
 static bool is_last_request(const struct lock_owner *owner)
 {
 	return owner->requests == 1 && owner->told.n_held == 0;

@@ -14,8 +14,10 @@ struct arguments {
 	const char *operand; /* NULL if there is none. */
 	const char *second_operand;
 	const char *data_dir; /* Set if the command accepts --data-dir. */
-	/* If the command accepts --mount: the root of a mount that answers.
-	 * With OPTION_ANY_NODE, it may be the URL of a witness. */
+	/*
+	 * If the command accepts --mount: the root of a mount that answers.
+	 * With OPTION_ANY_NODE, it may be the URL of a witness.
+	 */
 	const char *mount;
 	/* The last operand as a PATH, relative to the root of `mount`. */
 	const char *path;

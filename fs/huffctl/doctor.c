@@ -63,19 +63,6 @@ add(struct survey *s, const char *topic, const char *remedy, const char *format,
 	return f;
 }
 
-/* Returns the value of a property of the node's unit, or "". */
-static const char *show(const struct survey *s, const char *property,
-			struct err *out)
-{
-	const char *argv[] = {"systemctl",  "show",   "--value",
-			      "--property", property, s->service.unit,
-			      NULL};
-
-	return s->service.unit != NULL && service_run(argv, out) == 0
-		       ? out->text
-		       : "";
-}
-
 /* ---- The configuration ------------------------------------------------- */
 
 static bool has_running_data(const struct survey *s)
@@ -126,7 +113,7 @@ static bool has_edited_command(const struct survey *s)
 	int options = strchr(s->service.unit, '@') != NULL ? 5 : 4;
 	struct err shown;
 
-	for (const char *at = show(s, "ExecStart", &shown);
+	for (const char *at = service_show(&s->service, "ExecStart", &shown);
 	     (at = strstr(at, " -")) != NULL; at++) {
 		options--;
 	}
@@ -143,11 +130,13 @@ static bool seems_to_have_other_options(const struct survey *s)
 			(s->config == NULL ||
 			 !options_is_set(&s->node.options, "data-dir")));
 	}
-	return strstr(show(s, "Environment", &shown), "HUFFLERAFT_") != NULL ||
-	       show(s, "EnvironmentFiles", &shown)[0] != '\0' ||
+	return strstr(service_show(&s->service, "Environment", &shown),
+		      "HUFFLERAFT_") != NULL ||
+	       service_show(&s->service, "EnvironmentFiles", &shown)[0] !=
+		       '\0' ||
 	       has_edited_command(s) ||
 	       (s->report != NULL &&
-		strcmp(show(s, "MainPID", &shown), "0") == 0);
+		strcmp(service_show(&s->service, "MainPID", &shown), "0") == 0);
 }
 
 /* Asks the installed daemon, which is the one that would start. */
@@ -261,8 +250,10 @@ static void explain_stop(struct survey *s)
 		command, operand);
 	add(s, "node", remedy, "the node is not running");
 	/* The daemon has told systemd why it failed. */
-	if (unit != NULL && strcmp(show(s, "Result", &shown), "success") != 0 &&
-	    show(s, "StatusText", &shown)[0] != '\0') {
+	if (unit != NULL &&
+	    strcmp(service_show(&s->service, "Result", &shown), "success") !=
+		    0 &&
+	    service_show(&s->service, "StatusText", &shown)[0] != '\0') {
 		(void)snprintf(remedy, sizeof(remedy),
 			       "For more, run: journalctl -u '%s'", unit);
 		add(s, "node", remedy, "its last message was: %s", shown.text);

@@ -98,7 +98,9 @@ FILE *text_open(struct text_stream *stream)
 
 char *text_close(struct text_stream *stream)
 {
-	if (fclose(stream->file) != 0) {
+	const bool is_cut = ferror(stream->file) != 0;
+
+	if (fclose(stream->file) != 0 || is_cut) {
 		free(stream->text);
 		return NULL;
 	}

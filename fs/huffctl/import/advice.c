@@ -80,8 +80,8 @@ void advice_warn(const struct plan_request *request, const struct plan *plan)
 
 static int64_t find_tree(struct mount_call *call)
 {
-	return control_open(call->mount, call->file,
-			    O_PATH); /* Exit closes it. */
+	/* Exit closes it. */
+	return control_open(call->mount, call->file, O_PATH);
 }
 
 /* Prints one word for a shell, in a form that is safe for a terminal. */

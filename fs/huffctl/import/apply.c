@@ -24,6 +24,7 @@
 #include "fs/huffctl/progress.h"
 #include "store/base/check.h"
 #include "store/base/random.h"
+#include "store/base/text.h"
 #include "store/format/command.h"
 #include "store/format/version.h"
 
@@ -318,11 +319,10 @@ static int put_edit(struct applier *a, const struct plan_edit *edit, FILE *f)
 /* Owns: the caller frees *text, also after an error. */
 static int format_edits(struct applier *a, char **text)
 {
-	size_t len;
-	FILE *f = open_memstream(text, &len);
+	struct text_stream stream;
+	FILE *f = text_open(&stream);
 	int rv = 0;
 
-	CHECK(f != NULL);
 	(void)fputs("{\"edit\":[", f);
 	for (size_t i = 0; rv == 0 && i < a->n; i++) {
 		(void)fputs(i == 0 ? "" : ",", f);
@@ -333,7 +333,8 @@ static int format_edits(struct applier *a, char **text)
 		put_comparisons(a, f);
 	}
 	(void)fputc('}', f);
-	CHECK(ferror(f) == 0 && fclose(f) == 0);
+	*text = text_close(&stream);
+	CHECK(*text != NULL);
 	return rv;
 }
 

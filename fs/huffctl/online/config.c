@@ -395,14 +395,11 @@ static void name_if_missing(const struct report *report, unsigned which,
 	}
 }
 
-void config_name_missing_options(const json_t *json)
+void config_name_missing_options(const struct report *report)
 {
-	const struct report_member *self;
-	struct report report;
+	const struct report_member *self = find_self(report);
 
-	report_parse(json, &report);
-	self = find_self(&report);
 	for (unsigned i = 0; self != NULL && i < REPORT_SETTINGS; i++) {
-		name_if_missing(&report, i, value_at(self, i));
+		name_if_missing(report, i, value_at(self, i));
 	}
 }

@@ -1,10 +1,7 @@
 /* What `join` needs of the command config. */
 #pragma once
 
-#include <jansson.h>
+#include "fs/huffctl/online/report.h"
 
-/*
- * Prints a note for each option that another member relies on and the reporting
- * node lacks. `json` is a result of report_combine().
- */
-void config_name_missing_options(const json_t *json);
+/* Names each option that another member relies on and this node lacks. */
+void config_name_missing_options(const struct report *report);

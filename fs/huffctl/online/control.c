@@ -493,8 +493,7 @@ static void explain(const struct mount_call *call, time_t start,
 	}
 }
 
-/* Asks only once, because an import makes many changes. Returns a negative
- * errno. */
+/* Asks only once, because an import makes many changes. */
 static int64_t request_timeout_ms(const char *mount, struct err *err)
 {
 	static int64_t ms = -1;

@@ -8,8 +8,7 @@
 #include "fs/huffctl/online/report.h"
 #include "store/base/err.h"
 
-/* A witness serves the files of its report at CONTROL_URL "HOST:PORT", which
- * takes the place of `mount`. */
+/* For the report of a witness, `mount` is CONTROL_URL "HOST:PORT". */
 #define CONTROL_URL "http://"
 bool control_is_url(const char *mount);
 

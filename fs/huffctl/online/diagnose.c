@@ -342,7 +342,6 @@ static void examine_quota(struct diagnosis *d)
 
 static void format_time(int64_t time_s, char out[TIMESTAMP_MAX])
 {
-
 	timestamp_format(MIN(MAX(time_s, 0), INT64_MAX / NS_PER_S) * NS_PER_S,
 			 true, out);
 }

@@ -45,6 +45,5 @@ enum finding_level diagnose(const struct report *report,
 /* Returns true, and describes the next step, if an upgrade is unfinished. */
 bool diagnose_upgrade(const struct report *report, struct finding *out);
 
-/* Says how far back undo reaches. Returns false if the daemon has no history.
- */
+/* Says how far back undo reaches. Returns false without a history. */
 bool diagnose_undo(const struct report *report, char out[REPORT_LINE_MAX]);

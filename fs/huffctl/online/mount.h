@@ -1,5 +1,4 @@
-/* Finds the mount through which huffctl reaches a running node, and calls into
- * it. */
+/* Finds the mount of a running node, and calls into it. */
 #pragma once
 
 #include <limits.h>
@@ -19,8 +18,7 @@ struct mount_call {
 	const void *ctx;
 	void *out; /* Only the changes to these bytes reach the caller. */
 	size_t out_size;
-	/* Applies while the daemon answers. 0: the call never waits for the
-	 * cluster. */
+	/* While the daemon answers. 0: the call needs no other member. */
 	int64_t timeout_ms;
 	const char *activity; /* For progress_report(), or NULL. */
 
@@ -48,6 +46,5 @@ bool mount_may_appear(int rv);
 /* Returns whether the mount table has a huffleraft mount at exactly `path`. */
 bool mount_is_listed(const char *path);
 
-/* Explains the error `rv` of a call on the control file `name`, and returns it.
- */
+/* Explains and returns the error `rv` of a call on the control file `name`. */
 int mount_explain(const char *mount, const char *name, int rv, struct err *err);

@@ -123,8 +123,8 @@ static void parse_status(const json_t *json, struct report *out)
 
 static void parse_history(const json_t *json, struct report_history *out)
 {
-	const bool is_old = json_object_get(json, "history_loss") ==
-			    NULL; /* Up to 0.5.0. */
+	/* Releases up to 0.5.0 lack the field. */
+	const bool is_old = json_object_get(json, "history_loss") == NULL;
 
 	out->has_claims = !is_old;
 	out->retention_is_ambiguous =

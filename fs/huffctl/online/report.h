@@ -24,8 +24,7 @@ enum {
 	REPORT_UNKNOWN = -1,
 };
 
-/* The settings that must be equal on all members: enum setting, and one more.
- */
+/* What must be equal on all members: enum setting, and one more. */
 enum { REPORT_ELECTION_TIMEOUT = SETTING_COUNT, REPORT_SETTINGS };
 extern const struct report_setting {
 	const char *key; /* In .members. */
@@ -74,8 +73,7 @@ struct report_locks {
 };
 
 struct report_history {
-	bool has_claims; /* The daemon has .ctl/claims, and .ctl/forget takes
-			    one. */
+	bool has_claims; /* .ctl/claims exists, and .ctl/forget takes one. */
 	bool is_off;
 	bool retention_is_ambiguous;
 	int64_t points; /* Unknown for a daemon without a history. */

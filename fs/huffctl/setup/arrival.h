@@ -21,8 +21,7 @@ struct arrival {
  */
 int arrival_await(struct arrival *arrival, struct err *err);
 
-/* Reads the report, also of a witness. It replaces out->json, which is NULL at
- * first. */
+/* Reads the report, also of a witness. It frees any previous out->json. */
 int arrival_report(const struct layout *layout, struct report *out,
 		   struct err *err);
 

@@ -266,8 +266,8 @@ void departure_examine(struct departure *d)
 		refuse_quarantined(d);
 	} else if (strcmp(state, "unjoined") == 0 &&
 		   report_find(&d->report, d->report.id, &self) != 0) {
-		d->is_joining =
-			true; /* It gets no vote before it lists itself. */
+		/* It gets no vote before it lists itself. */
+		d->is_joining = true;
 	} else if (d->layout->mount[0] == '\0') {
 		d->step = examine_witness(d);
 	} else {

@@ -95,8 +95,7 @@ int init_run(const struct arguments *args)
 	if (source != NULL) {
 		confirm(source, args->yes);
 	}
-	/* Its own address in `join` keeps the node from ever looking new again.
-	 */
+	/* Its own address in `join` keeps the node from looking new again. */
 	memcpy(invitation.addresses[0], layout.listen, ADDRESS_MAX);
 	generate_token(&invitation.token);
 	progress_begin();

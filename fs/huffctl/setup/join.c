@@ -184,7 +184,7 @@ int join_run(const struct arguments *args)
 		list_all_members(&layout, &arrival.report);
 	}
 	print_result(&layout, arrival.report.role);
-	config_name_missing_options(arrival.report.json);
+	config_name_missing_options(&arrival.report);
 	service_explain(&service);
 	return 0;
 }

@@ -40,8 +40,7 @@ struct layout {
  */
 void layout_init(struct layout *out, const struct arguments *args);
 
-/* Adds an option to layout->leave, with a path that layout_init() has chosen.
- */
+/* Adds an option to layout->leave, with a path from layout_init(). */
 void layout_extend_leave(struct layout *layout, const char *option,
 			 const char *path);
 

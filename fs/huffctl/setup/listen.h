@@ -12,6 +12,5 @@
 void listen_choose(const char *given, const struct invitation *invitation,
 		   char out[ADDRESS_MAX]);
 
-/* Chooses a free loopback port for HTTP, the usual one if possible, or exits.
- */
+/* Chooses a free loopback port for HTTP, preferably the usual one, or exits. */
 void listen_choose_http(char out[ADDRESS_MAX]);

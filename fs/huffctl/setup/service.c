@@ -53,8 +53,7 @@ static void clear_settings_in_environment(void)
 
 int service_run(const char *const *argv, struct err *err)
 {
-	/* Ctrl-C leaves huffctl to clean up. A keeper stays in its directory.
-	 */
+	/* Only huffctl gets a Ctrl-C. A keeper stays in its directory. */
 	const struct process process = {
 		.argv = argv, .directory = "/", .has_own_session = true};
 	const int output = memfd_create("output", MFD_CLOEXEC);
@@ -145,9 +144,8 @@ static void remove_dead_mount(const char *path)
 
 /* ---- The unit ---------------------------------------------------------- */
 
-/* Returns the value of one of the unit's properties, or "". */
-static const char *show_unit(const struct service *service,
-			     const char *property, struct err *out)
+const char *service_show(const struct service *service, const char *property,
+			 struct err *out)
 {
 	return SYSTEMCTL(service->unit, out, "show", "--value", "--property",
 			 property) == 0
@@ -160,14 +158,14 @@ static int start_unit(const struct service *service, struct err *err)
 	struct err shown;
 	const char *reason;
 
-	if (strcmp(show_unit(service, "MainPID", &shown), "0") == 0) {
+	if (strcmp(service_show(service, "MainPID", &shown), "0") == 0) {
 		stop_daemon(service->layout);
 	}
 	if (SYSTEMCTL(service->unit, err, "enable", "--quiet", "--now") == 0) {
 		return 0;
 	}
 	/* The daemon has told systemd why it failed, if it has run. */
-	reason = show_unit(service, "StatusText", &shown);
+	reason = service_show(service, "StatusText", &shown);
 	if (reason[0] != '\0') {
 		err_set(err, ERR_EXIT_FAILURE, "%s failed: %s", service->unit,
 			reason);
@@ -222,13 +220,13 @@ bool service_has_other_data(const struct service *service, const char *usual,
 	if (service->unit == NULL) {
 		return false;
 	}
-	if (strcmp(show_unit(service, "SubState", &shown), "running") == 0) {
+	if (strcmp(service_show(service, "SubState", &shown), "running") == 0) {
 		return dir_lock_holder(service->layout->data_dir) == 0;
 	}
 	if (is_given) {
 		return false;
 	}
-	option = strstr(show_unit(service, "ExecStart", &shown), "data-dir");
+	option = strstr(service_show(service, "ExecStart", &shown), "data-dir");
 	if (strchr(service->unit, '@') != NULL) {
 		(void)snprintf(expected, sizeof(expected), "data-dir %s ",
 			       usual);
@@ -236,9 +234,9 @@ bool service_has_other_data(const struct service *service, const char *usual,
 		       strstr(option + 1, "data-dir") != NULL;
 	}
 	return option != NULL ||
-	       strstr(show_unit(service, "Environment", &shown), "DATA_DIR") !=
-		       NULL ||
-	       show_unit(service, "EnvironmentFiles", &shown)[0] != '\0';
+	       strstr(service_show(service, "Environment", &shown),
+		      "DATA_DIR") != NULL ||
+	       service_show(service, "EnvironmentFiles", &shown)[0] != '\0';
 }
 
 int service_bootstrap(const struct service *service, struct err *err)

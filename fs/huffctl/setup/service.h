@@ -61,6 +61,10 @@ void service_stop(const struct service *service);
 /* The timer would fail, and later rotate the old cluster's backups away. */
 void service_stop_backups(const struct service *service);
 
+/* Returns the value of a property of the unit, which must exist, or "". */
+const char *service_show(const struct service *service, const char *property,
+			 struct err *out);
+
 /* Says what starts the daemon after a boot, unless systemd does. */
 void service_explain(const struct service *service);
 

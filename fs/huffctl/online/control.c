@@ -171,6 +171,26 @@ int control_report(const char *mount, struct report *out, json_t **json,
 	return 0;
 }
 
+int control_settled_report(const char *mount, struct report *out,
+			   struct err *err)
+{
+	enum { POLL_MS = 50, SETTLE_MS = 5000 };
+
+	for (int ms = 0; ms < SETTLE_MS; ms += POLL_MS) {
+		int rv;
+
+		json_decref(out->json);
+		out->json = NULL;
+		rv = control_report(mount, out, &out->json, err);
+		if (rv != 0 || !out->awaits_settings) {
+			return rv;
+		}
+		(void)usleep(POLL_MS * 1000);
+	}
+	return FAIL_WITH(-EAGAIN, err, ERR_EXIT_UNAVAILABLE,
+			 "a member is still connecting");
+}
+
 struct report *control_load(const char *mount)
 {
 	static struct report report;

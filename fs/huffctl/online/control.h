@@ -22,6 +22,13 @@ int control_report(const char *mount, struct report *out, json_t **json,
 /* Reads the report, or exits. The next call overwrites the result. */
 struct report *control_load(const char *mount);
 
+/*
+ * For up to a second after a member connects, a report lacks its settings and
+ * whether it is a witness. This waits for them, and replaces out->json.
+ */
+int control_settled_report(const char *mount, struct report *out,
+			   struct err *err);
+
 /* Reads a short control file. */
 int control_text(const char *mount, const char *name, char out[REPORT_FILE_MAX],
 		 struct err *err);

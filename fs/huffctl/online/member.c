@@ -92,17 +92,20 @@ int member_add(const struct arguments *args)
 	return 0;
 }
 
-static bool has_last_mount(const struct report *report,
-			   const struct report_member *member)
+static bool has_last_mount(const char *mount)
 {
-	for (unsigned i = 0; i < report->members_n; i++) {
-		if (&report->members[i] != member &&
-		    !report->members[i].is_witness) {
+	static struct report report;
+	struct err err;
+
+	output_check(control_settled_report(mount, &report, &err), &err);
+	for (unsigned i = 0; i < report.members_n; i++) {
+		if (!report.members[i].is_self &&
+		    !report.members[i].is_witness) {
 			return false;
 		}
 	}
 	/* The daemon itself refuses to remove the only member. */
-	return member->is_self && report->members_n > 1;
+	return report.members_n > 1;
 }
 
 int member_remove(const struct arguments *args)
@@ -113,7 +116,7 @@ int member_remove(const struct arguments *args)
 					      .file = ".join",
 					      .argument = member->address};
 
-	if (has_last_mount(report, member)) {
+	if (member->is_self && has_last_mount(args->mount)) {
 		output_die(
 			ERR_EXIT_FAILURE,
 			"%s is the last member with a mount; add another one first, or "

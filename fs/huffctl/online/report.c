@@ -184,6 +184,10 @@ static void parse_member(const json_t *json, struct report *report)
 		out->settings[i] = get_number(json_object_get(json, "settings"),
 					      report_settings[i].key);
 	}
+	report->awaits_settings |=
+		out->online &&
+		out->newest_version >= CLUSTER_VERSION_SETTINGS &&
+		json_is_null(json_object_get(json, "settings"));
 	if (has_default_history_bytes(out)) {
 		out->settings[SETTING_HISTORY_BYTES] = REPORT_UNKNOWN;
 	}

@@ -125,6 +125,7 @@ struct report {
 
 	struct report_member members[REPORT_MEMBERS_MAX]; /* Sorted by name. */
 	unsigned members_n;
+	bool awaits_settings; /* Of a member that has just connected. */
 	/* Lines, without "ok". */
 	char health[REPORT_PROBLEMS_MAX][REPORT_LINE_MAX];
 	unsigned health_n;

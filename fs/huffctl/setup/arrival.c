@@ -30,10 +30,8 @@ int arrival_report(const struct layout *l, struct report *out, struct err *err)
 	char url[sizeof(CONTROL_URL) + ADDRESS_MAX];
 
 	(void)snprintf(url, sizeof(url), CONTROL_URL "%s", l->http);
-	json_decref(out->json);
-	out->json = NULL;
-	return control_report(l->mount[0] != '\0' ? l->mount : url, out,
-			      &out->json, err);
+	return control_settled_report(l->mount[0] != '\0' ? l->mount : url, out,
+				      err);
 }
 
 /* ---- Judging the status ------------------------------------------------ */

@@ -54,7 +54,7 @@ configure 1
 
 check "a witness joins" join_node 2 --witness
 check "it reloads" ctl reload --config "$WORK/n2/node.conf"
-check "the last mount stays" poll exits_with 1 "last member with a mount" \
+check "the last mount stays" exits_with 1 "last member with a mount" \
 	ctl member remove "$(address_of 1)"
 check "a third node joins" join_node 3
 check "equal names give way to addresses" exits_with 0 "$(address_of 3) was removed" \

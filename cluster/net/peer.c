@@ -165,12 +165,14 @@ static int arbitrate(struct peers *peers, struct peer *peer,
 		/* A member was invited at a second address: not a clone. */
 		return EALREADY;
 	}
+	/* A clone keeps trying. A lone attempt may have been the member's. */
 	if (peer->contested_ms == 0 ||
-	    now_ms(peers) - peer->contested_ms > PEERS_CONTEST_MS ||
+	    now_ms(peers) - peer->attempt_ms >= PEERS_DUPLICATE_MS ||
 	    strcmp(peer->contender, c->hello.address) != 0) {
 		peer->contested_ms = now_ms(peers);
 		copy_text(peer->contender, c->hello.address);
 	}
+	peer->attempt_ms = now_ms(peers);
 	if (old->received_ms < peer->contested_ms + PEERS_DUPLICATE_MS) {
 		return EALREADY;
 	}

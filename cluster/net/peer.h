@@ -40,8 +40,6 @@ enum {
 	PEERS_STALE_MS = 2500,
 	/* Two nodes that use one id for this long are treated as clones. */
 	PEERS_DUPLICATE_MS = 2000,
-	/* Clone detection restarts if it has not concluded in this time. */
-	PEERS_CONTEST_MS = 10000,
 	PEERS_RETRY_MS = 100, /* Delay before redialling; doubles each time. */
 	PEERS_RETRY_MAX_MS = 1000,
 	PEERS_DIAL_DELAY_MS = 500, /* The higher id waits this long to dial. */
@@ -98,6 +96,7 @@ struct peer {
 	struct wire_check check; /* Its last CHECK, or zeros. */
 	/* When a second connection first competed with this one, or 0. */
 	uint64_t contested_ms;
+	uint64_t attempt_ms;       /* When one last did. */
 	char contender[WIRE_TEXT]; /* The address of that connection's node. */
 	/* What `address` resolved to when last reached, or AF_UNSPEC. */
 	struct sockaddr_storage resolved;

@@ -286,6 +286,21 @@ TEST(an_earlier_clone_does_not_count_against_a_move, PEER_FIXTURE)
 	connect_members(f);
 	peer = peers_find(&f->a.peers, 2);
 	peer->contested_ms = peer->connection->received_ms - PEERS_DUPLICATE_MS;
+	peer->attempt_ms = peer->connection->received_ms;
+	move_member(f);
+}
+
+/* A member may dial twice, go on using one connection, and later restart. */
+TEST(an_earlier_attempt_does_not_count_against_a_restart, PEER_FIXTURE)
+{
+	struct peer *peer;
+
+	thread_become_loop();
+	connect_members(f);
+	peer = peers_find(&f->a.peers, 2);
+	peer->contested_ms = peer->connection->received_ms - PEERS_DUPLICATE_MS;
+	peer->attempt_ms = peer->contested_ms;
+	memcpy(peer->contender, f->c.identity.address, sizeof(peer->contender));
 	move_member(f);
 }
 

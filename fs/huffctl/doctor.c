@@ -3,6 +3,7 @@
  * adds what keeps the node from starting, now or after its next stop. It looks
  * for that in a child process, because the disk may hang.
  */
+#include <ctype.h>
 #include <errno.h>
 #include <fnmatch.h>
 #include <stdarg.h>
@@ -115,7 +116,7 @@ static bool has_edited_command(const struct survey *s)
 
 	for (const char *at = service_show(&s->service, "ExecStart", &shown);
 	     (at = strstr(at, " -")) != NULL; at++) {
-		options--;
+		options -= !isdigit((unsigned char)at[2]); /* A time zone. */
 	}
 	return options != 0;
 }

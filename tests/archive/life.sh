@@ -68,6 +68,14 @@ check "init refuses Debian's address for the host name" exits_with 2 "omit --lis
 	on 1 huffctl init --listen machine1
 check "machine 1 creates the cluster" invitation 1 init
 [ "$FAILED" = 0 ] || finish
+check "doctor accepts its file" run 1 "huffctl doctor | grep '^ok  *config'"
+on 1 mv /etc/huffleraft/token /root/token
+check "it misses the token" exits_with 1 "cannot start" on 1 huffctl doctor
+check "the node fails without it" not on 1 systemctl restart huffleraft
+check "doctor quotes the unit" run 1 "huffctl doctor | grep 'last message was.*token'"
+on 1 mv /root/token /etc/huffleraft/token
+check "its advice starts the node" run 1 \
+	"huffctl doctor | grep -o 'systemctl start [^,]*service.' | sh && huffctl status"
 check "machine 2 runs init by mistake" on 2 huffctl init
 check "so it cannot join" exits_with 2 "start over" join 2
 check "leave wants a confirmation" exits_with 2 "use --yes" \

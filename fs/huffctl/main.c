@@ -723,7 +723,10 @@ static int run_subcommand(const struct subcommand *c,
 	struct path path;
 
 	if (place == OPTION_MOUNT && c->operand == NULL && args.mount == NULL &&
-	    line->words_n > name_words) {
+	    line->words_n > name_words &&
+	    /* "config list" is a mistyped command. */
+	    (c->run != config_show ||
+	     strpbrk(line->words[name_words], "/.") != NULL)) {
 		args.mount = line->words[name_words++];
 	}
 	check_usage(c, line, line->words_n - name_words);

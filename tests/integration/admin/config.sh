@@ -75,6 +75,7 @@ for line in "" quota_bytes "quota_bytes " "quota 1" "quota_bytes -1" "session_ti
 	check "the control file refuses \"$line\"" fails_with "Invalid argument" \
 		in_shell bash 'echo "$1" >"$2/.ctl/config"' "$line" "$WORK/m1"
 done
+check "a wrong word is no mount" exits_with 2 "help config" "$HUFFCTL" config list
 check "a second value is refused" exits_with 2 "too many" ctl 2 config set quota-bytes 20 G
 check "another user sees the settings" as_nobody "$WORK/huffctl" config --mount "$WORK/m1"
 check "but cannot set one" exits_with 77 root \

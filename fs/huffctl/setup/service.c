@@ -1,6 +1,7 @@
 /* Runs the daemon and systemctl; see service.h. */
 #include "fs/huffctl/setup/service.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
@@ -114,10 +115,42 @@ static int start_daemon(const struct layout *layout, const char *option,
 			   err);
 }
 
+/*
+ * The number in LOCK is from the daemon's PID namespace. For the POSIX lock of
+ * an open database, the kernel gives the number in ours, or 0.
+ */
+static pid_t find_daemon(const char *data_dir)
+{
+	pid_t pid = dir_lock_holder(data_dir);
+	DIR *dir = pid != 0 ? opendir(data_dir) : NULL;
+	const struct dirent *entry;
+
+	if (dir == NULL) {
+		return 0;
+	}
+	while ((entry = readdir(dir)) != NULL) {
+		struct flock lock = {.l_type = F_RDLCK};
+		char name[NAME_MAX + sizeof("/LOCK")];
+		int fd;
+
+		if (strncmp(entry->d_name, "db-", strlen("db-")) != 0) {
+			continue;
+		}
+		(void)snprintf(name, sizeof(name), "%s/LOCK", entry->d_name);
+		fd = openat(dirfd(dir), name, O_RDONLY | O_NOFOLLOW);
+		if (fcntl(fd, F_GETLK, &lock) == 0 && lock.l_type != F_UNLCK) {
+			pid = lock.l_pid;
+		}
+		(void)close(fd);
+	}
+	(void)closedir(dir);
+	return pid;
+}
+
 /* The keeper exits with a daemon that was told to stop. */
 static void stop_daemon(const struct layout *layout)
 {
-	const pid_t pid = dir_lock_holder(layout->data_dir);
+	const pid_t pid = find_daemon(layout->data_dir);
 
 	if (pid <= 1 || kill(pid, SIGTERM) != 0) {
 		return;

@@ -142,6 +142,16 @@ cat /dev/zero >"$WORK/small/filler" 2>/dev/null
 check "it leaves when that is full" leaves 2
 check "its directory is empty" is "" ls -A "$WORK/small/data"
 
+# In another PID namespace, the number in LOCK is that of some other process.
+sleep 600 &
+BYSTANDER=$!
+track_pid "$BYSTANDER"
+check "node 2 joins again" join_node 2
+echo "$BYSTANDER" >"$WORK/n2/node.data/LOCK"
+check "leave stops its daemon, whatever LOCK says" leaves 2
+check "and no other process" not has_ended "$BYSTANDER"
+kill "$BYSTANDER"
+
 # ---- Witnesses
 
 check "a witness joins" join_node 2 --witness

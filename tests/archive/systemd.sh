@@ -98,9 +98,9 @@ check "the node's restart is put off" run 1 'mkdir /run/systemd/system/huffleraf
 	printf "[Service]\nRestartSec=1h\n" >/run/systemd/system/huffleraft.service.d/late.conf
 	systemctl daemon-reload'
 check "umount -f aborts the busy mount" fails_with busy on 1 umount -f /mnt/kv
-check "the node fails" poll is 1 \
-	on 1 systemctl show --value --property ExecMainStatus huffleraft
-check "the job stops without waiting for the restart" poll is 0 pid_on 1 job
+# systemd 257 restarts both at once all the same, so the states do not last.
+check "the node fails" poll run 1 'journalctl -u huffleraft | grep "Main process.*status=1/"'
+check "the job stops without waiting for the restart" poll on 1 test ! -e "/proc/$JOB"
 check "the usual delay returns" run 1 'rm -r /run/systemd/system/huffleraft.service.d
 	systemctl daemon-reload'
 check "systemd restarts the node" poll is_healthy 1

@@ -94,12 +94,12 @@ hold "$M1/secret/f" "flock(f, LOCK_EX)"
 FIRST=$HOLDER
 check "the other node shows the holder" poll shows "$M2" "locks == [dict(
 	path='/secret/f', inode=$INODE, kind='flock', type='exclusive', start=0,
-	end=None, node='n1', pid=$FIRST, uid=$(id -u), waiting=False)]"
+	end=None, node='n1', pid=$FIRST, uid=$(id -u), waiting=False, local=False)]"
 hold "$M2/secret/f" "lockf(f, LOCK_EX, 5, 10); flock(f, LOCK_SH)"
 SECOND=$HOLDER
 check "a range and a waiter follow" poll shows "$M1" "locks[1:] == [
-	dict(locks[0], kind='fcntl', start=10, end=14, node='n2', pid=$SECOND),
-	dict(locks[0], type='shared', node='n2', pid=$SECOND, waiting=True)]"
+	dict(locks[0], kind='fcntl', start=10, end=14, node='n2', pid=$SECOND, local=False),
+	dict(locks[0], type='shared', node='n2', pid=$SECOND, local=False, waiting=True)]"
 check "they count for their user" shows "$M1" \
 	"(whole['used'], whole['top_uid'], whole['top_used']) == (5, $(id -u), 5)"
 check "the metric counts the held ones" poll metric_is 1 locks_held "== 2"

@@ -22,7 +22,7 @@ cd "$top"
 export CI=true
 RECORDS=build/long
 
-# Each part's name, its minutes on two cores ("~": an estimate), and its subject.
+# Each part's name, its minutes on two cores, and its subject.
 # Most were measured beside another part, so an idle machine needs less. Split a
 # part that needs more than 30. Most parts are the meson suite of that name.
 PARTS='quick      6 the quick tests
@@ -31,7 +31,7 @@ cluster          17 membership, snapshots and failover
 million          30 a million overwrites of one file
 faults           19 crashes, partitions and bad disks
 chaos            18 linearizability under random faults
-admin           ~10 backups, reloads and huffctl
+admin             9 backups, reloads and huffctl
 history          25 history, import and revert
 upgrades         12 upgrades from every release
 seeds             2 new seeds for the simulator
@@ -44,8 +44,8 @@ package-trixie    7 the packages on Debian 13
 archive          13 the archive, its units and image
 archive-arm64     4 the archive for arm64, emulated
 asan             21 ASan and UBSan
-tsan            ~20 TSan
-clang           ~20 a clang build, and all lints
+tsan             16 TSan
+clang            18 a clang build, and all lints
 fuzzing          16 a minute of fuzzing'
 mapfile -t NAMES < <(cut -d ' ' -f 1 <<<"$PARTS")
 

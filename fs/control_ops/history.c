@@ -100,8 +100,7 @@ int history_open_for(struct request *r, int status, bool needs_events,
 		r->reason =
 			"the history needs cluster version 5; " UPGRADE_ADVICE;
 	}
-	if (rv == 0 && needs_events &&
-	    ((*out)->horizon == 0 || is_off(fs_of(r)))) {
+	if (rv == 0 && needs_events && (*out)->horizon == 0) {
 		history_close(*out);
 		r->reason = why_off(r);
 		rv = -EOPNOTSUPP;

@@ -5,7 +5,7 @@
 #include <sys/param.h>
 
 #include "store/format/version.h"
-#include "store/history/history.h"
+#include "store/history/prune_i.h"
 #include "store/state/past.h"
 
 /* Reads the event at or after the horizon. */
@@ -113,7 +113,7 @@ static struct history_limits limits_of(const struct store *store,
 	return limits;
 }
 
-int history_open(struct history **out, struct store *store)
+int history_open_recorded(struct history **out, struct store *store)
 {
 	struct record_state state;
 	struct history *h;
@@ -148,6 +148,18 @@ int history_open(struct history **out, struct store *store)
 	}
 	*out = h;
 	return 0;
+}
+
+int history_open(struct history **out, struct store *store)
+{
+	const int rv = history_open_recorded(out, store);
+
+	/* Recording stops only at the next entry, which may be far off. */
+	if (rv == 0 && (*out)->limits.retention_ms == 0) {
+		(*out)->horizon = 0;
+		(*out)->kept.n_hours = 0;
+	}
+	return rv;
 }
 
 void history_close(struct history *history)

@@ -412,7 +412,7 @@ static int prune_open(struct prune *p, struct store *store)
 {
 	/* Before the view, which must have the settings that are trusted. */
 	const bool awaits_settings = atomic_load(&store->awaits_settings);
-	const int rv = history_open(&p->history, store);
+	const int rv = history_open_recorded(&p->history, store);
 
 	if (rv == 0 && awaits_settings) {
 		p->history->limits.retention_ms =

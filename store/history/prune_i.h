@@ -21,6 +21,9 @@ static inline bool has_new_formats(const struct history *history)
 	       CLUSTER_VERSION_REMOVED_FILES;
 }
 
+/* As history_open(), with what is still recorded though the history is off. */
+int history_open_recorded(struct history **out, struct store *store);
+
 /* One call, which works on one view of the database. */
 struct prune {
 	struct history *history;

@@ -555,6 +555,20 @@ TEST(own_limits_cost_nothing_while_a_later_entry_may_override_them, FIXTURE)
 	assert_in_range(size_of(f), 0, 64 * KIB);
 }
 
+TEST(a_history_that_is_off_is_hidden_before_the_next_entry, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "0");
+	const uint64_t first = store_revision(f->store);
+
+	f->config.awaits_settings = true;
+	reopen(f, (struct history_limits){0});
+	overwrite(f, ino, "1");
+	store_trust_settings(f->store);
+	assert_int_equal(byte_at(f, first, "a", 0), -ENODATA);
+	assert_int_equal(prune(f).horizon, 0);
+	assert_int_equal(prune(f).oldest_ns, 0);
+}
+
 TEST(a_stored_retention_turns_the_history_off_and_on, FIXTURE)
 {
 	const uint64_t ino = fixture_create(f, ROOT, "a", "0");

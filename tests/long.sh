@@ -46,7 +46,7 @@ archive-arm64     4 the archive for arm64, emulated
 asan             21 ASan and UBSan
 tsan             16 TSan
 clang            18 a clang build, and all lints
-fuzzing          16 a minute of fuzzing'
+fuzzing          16 a libFuzzer build and a short run'
 mapfile -t NAMES < <(cut -d ' ' -f 1 <<<"$PARTS")
 
 # Quick integration tests to repeat under a sanitizer: ASan for those that parse

@@ -166,10 +166,11 @@ static enum lock_outcome unlock_outcome(const struct request *r, int status)
 	if (is_outcome_unknown(r, status)) {
 		return LOCK_OUTCOME_UNKNOWN;
 	}
-	return (status == 0 || status == -ESTALE) &&
-			       is_whole_file(&r->proposal.command.lock)
-		       ? LOCK_OUTCOME_RELEASED
-		       : LOCK_OUTCOME_UNCHANGED;
+	if ((status == 0 || status == -ESTALE) &&
+	    is_whole_file(&r->proposal.command.lock)) {
+		return LOCK_OUTCOME_RELEASED;
+	}
+	return LOCK_OUTCOME_UNCHANGED;
 }
 
 /* Records an unlock before any later grant to another thread of its owner. */

@@ -195,6 +195,7 @@ void request_record_create(struct request *r);
  * Maps a read barrier's status to the status of the read. An uninitialised node
  * serves its empty tree, so it gets 0. A timeout in the lookup that precedes a
  * modification becomes -EROFS, because that change was certainly not applied.
+ * A timeout also sets r->intent.
  */
 int request_read_status(struct request *r, int status);
 

@@ -189,5 +189,6 @@ int arrival_await(struct arrival *a, struct err *err)
 		}
 	}
 	progress_erase();
-	return rv;
+	/* The last report may lack entries that the read has waited for. */
+	return rv != 0 ? rv : await_report(a, err);
 }

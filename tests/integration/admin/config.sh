@@ -127,6 +127,7 @@ track_pid "$!"
 check "a witness follows the settings" \
 	poll witness_reports '"max_inodes":1024,.*"history_revision":1,'
 check "and votes" poll is_connected 1 4
+check "its promotion commits" ctl 1 config set max-inodes 1K
 check "a node joins with its history off" join_node 5 --history-retention 0
 check "and has all of it" has_secret 5
 check "n2 crashes" kill_node_of 2

@@ -57,7 +57,7 @@ check "it reloads" ctl reload --config "$WORK/n2/node.conf"
 check "the last mount stays" exits_with 1 "last member with a mount" \
 	ctl member remove "$(address_of 1)"
 check "a third node joins" join_node 3
-check "equal names give way to addresses" exits_with 0 "$(address_of 3) was removed" \
+check "equal names give way to addresses" poll exits_with 0 "$(address_of 3) was removed" \
 	ctl member remove "$(address_of 3)" --mount "$(mount_of 1)"
 check "it learns of that" poll limit grep ^removed "$(mount_of 3)/.health"
 check "doctor names the way out" exits_with 1 "huffctl leave" ctl doctor "$(mount_of 3)"

@@ -52,7 +52,7 @@ check "the printed command removes it" poll remove_as_advised 1
 check "and the other one finishes" leaves 3 --force
 
 check "programs on both nodes hold locks" eval 'hold_lock 1 && hold_lock 2'
-check "node 2 stays for its own" stays 2 1 "locks"
+check "node 2 stays for its own" poll stays 2 1 "locks"
 kill "$HOLDER"
 check "another node's data is not taken for its own" \
 	stays 2 2 "does not use" --force --data-dir "$WORK/n1/node.data"

@@ -15,7 +15,7 @@ need_fuse
 # more if the daemon finds its caller still running, or adds an entry of its own.
 costs() {
 	limit python3 - "$WORK/m2" "$@" <<'END'
-import ctypes, itertools, os, sys
+import ctypes, itertools, os, sys, time
 mount, barriers, entries, statements = sys.argv[1:]
 expected = int(barriers), int(entries)
 os.chdir(mount)
@@ -48,10 +48,14 @@ def call_twice(first, second, flags):
 deep = os.open("a/b", os.O_PATH)
 for run in itertools.count():
     name = f"{os.getpid()}.{run}"
+    start = time.monotonic()
     before = counts()
     exec(statements)
     after = counts()
-    # Opening .metrics takes one barrier.
+    # Opening .metrics takes one barrier, but none for 2 s after a slow one.
+    if time.monotonic() - start >= 0.3:
+        time.sleep(2)
+        continue
     found = after[0] - before[0] - 1, after[1] - before[1]
     print(found, flush=True)
     assert found[0] >= expected[0] and found[1] >= expected[1]

@@ -43,6 +43,7 @@ struct known_inode {
 	uint64_t looked_up_ms; /* By a program. */
 	uint64_t getattr_ms;   /* The arrival of an unanswered one, or 0. */
 	unsigned getattrs;     /* Counts the answered ones. */
+	uint32_t nlink;        /* In the last entry that a program got. */
 	uint32_t type;         /* 0 if this struct is unused. */
 };
 

@@ -3,12 +3,13 @@
  * the ordinary handlers, so none can become a command or wait for the cluster.
  * A request that the current call does not need is refused.
  *
- * Replies describe the local store, with three exceptions:
+ * Replies describe the local store, with four exceptions:
  *
  *   - a new name is hidden if known.h allows it, so that it can be "created";
  *   - a name is created, renamed and deleted as a placeholder, an inode that
  *     exists only for that call, so that the kernel changes no real inode;
- *   - a deleted inode gets made-up attributes, unless it is still open.
+ *   - a deleted inode gets made-up attributes, unless it is still open;
+ *   - a link count may be too high; see known_nlink().
  *
  * All timeouts are 0, so the kernel asks again before another program can use
  * any of these replies.

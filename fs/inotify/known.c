@@ -59,6 +59,9 @@ static void add(struct known *known, const struct inode *inode,
 	if (use.parent != 0 && !use.by_helper) {
 		record->looked_up_ms = clock_ms();
 	}
+	if (use.held || use.parent != 0) {
+		record->nlink = inode->nlink;
+	}
 	refs_record(known->files, ref);
 }
 
@@ -139,6 +142,20 @@ uint32_t known_type(struct known *known, uint64_t ino)
 	type = record == NULL ? 0 : record->type;
 	mutex_unlock(&known->files->lock);
 	return ino == STORE_ROOT_INO ? S_IFDIR : type;
+}
+
+uint32_t known_nlink(struct known *known, const struct inode *inode)
+{
+	const struct known_inode *record;
+	uint32_t nlink = inode->nlink;
+
+	mutex_lock(&known->files->lock);
+	record = find(known, inode->ino);
+	if (record != NULL && nlink > 0 && !S_ISDIR(inode->mode)) {
+		nlink = MAX(nlink, record->nlink);
+	}
+	mutex_unlock(&known->files->lock);
+	return nlink;
 }
 
 size_t known_list(struct known *known, uint64_t **out)

@@ -83,6 +83,13 @@ void known_await_getattr(struct known *known, uint64_t ino);
 /* Returns the inode's type, or 0 if the kernel does not know it. */
 uint32_t known_type(struct known *known, uint64_t ino);
 
+/*
+ * Returns the link count for a reply to the helper, which must not lower it.
+ * The kernel subtracts a program's unlink itself, perhaps after this reply. At
+ * 0 it would refuse link(2) and raise IN_DELETE_SELF for a file that exists.
+ */
+uint32_t known_nlink(struct known *known, const struct inode *inode);
+
 /* Lists the known inodes, including the root. Owns: free(*out). */
 size_t known_list(struct known *known, uint64_t **out);
 

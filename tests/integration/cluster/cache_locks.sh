@@ -138,6 +138,8 @@ if [ "$ROUNDS" != 0 ]; then
 		check "$kind: no update is lost" timeout 200 python3 "$COHERENT" \
 			count "$kind" "$ROUNDS" "$M2/$kind" "$M3/$kind"
 	done
+	check "the kernel's link count stays above 0" timeout 200 python3 "$COHERENT" \
+		relink $((4 * ROUNDS)) "$M3/link" "$M2/link"
 fi
 exec 5<&-
 

@@ -13,6 +13,8 @@ coherent.py catch DAEMON HELPER    stop the process DAEMON at a moment when
 coherent.py equal SECONDS DIR...   check that all DIRs agree within SECONDS
 coherent.py count KIND N DIR...    check that N updates in each DIR, under
                                    locks of that KIND, are all counted
+coherent.py relink N DIR1 DIR2     check that N links to a file in DIR2 can be
+                                   made and removed while DIR1 changes the file
 coherent.py refused DIR1 DIR2      check that lock requests in DIR2 time out and
                                    leave the locks as they were
 """
@@ -248,6 +250,21 @@ def increment_under_lock_file(kind, rounds, directory):
         remove(owned)
 
 
+def relink(rounds, there, here):
+    def link_and_unlink():
+        for _ in range(rounds):
+            os.link(here + "/source", here + "/link")
+            os.unlink(here + "/link")
+
+    with open(there + "/source", "w") as file:
+        file.write("x")
+    with ThreadPoolExecutor(1) as pool:
+        job = pool.submit(link_and_unlink)
+        while not job.done():
+            os.utime(there + "/source")
+        job.result()
+
+
 def count(kind, rounds, directories):
     work = increment if "lock" in kind else increment_under_lock_file
     for name, text in ("lock", ""), ("log", ""), ("serial", "0"):
@@ -322,6 +339,8 @@ def main():
         equal(float(arguments[0]), arguments[1:])
     elif what == "count":
         count(arguments[0], int(arguments[1]), arguments[2:])
+    elif what == "relink":
+        relink(int(arguments[0]), arguments[1], arguments[2])
     elif what == "refused":
         signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
         refused(arguments[0], arguments[1])

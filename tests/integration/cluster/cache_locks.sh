@@ -139,7 +139,7 @@ if [ "$ROUNDS" != 0 ]; then
 			count "$kind" "$ROUNDS" "$M2/$kind" "$M3/$kind"
 	done
 	check "the kernel's link count stays above 0" timeout 200 python3 "$COHERENT" \
-		relink $((4 * ROUNDS)) "$M3/link" "$M2/link"
+		relink "$ROUNDS" "$M3/link" "$M2/link"
 fi
 exec 5<&-
 

@@ -258,10 +258,12 @@ def relink(rounds, there, here):
 
     with open(there + "/source", "w") as file:
         file.write("x")
-    with ThreadPoolExecutor(1) as pool:
+    time.sleep(0.5)  # With -o inotify, a new name is not cached at once.
+    os.stat(here + "/source")
+    with ThreadPoolExecutor(1) as pool, open(there + "/source", "r+") as file:
         job = pool.submit(link_and_unlink)
         while not job.done():
-            os.utime(there + "/source")
+            os.pwrite(file.fileno(), b"y", 0)
         job.result()
 
 

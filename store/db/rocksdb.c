@@ -54,6 +54,7 @@ enum {
 	/* RocksDB has rechecked the free space by then. */
 	RECOVERY_MS = 7000,
 	RECOVERY_POLL_MS = 100,
+	RENEWAL_RECORDS = 16 * 1024,
 };
 
 struct db_snapshot {
@@ -66,6 +67,8 @@ struct db_iter {
 	struct db *db;
 	rocksdb_readoptions_t *options;
 	rocksdb_iterator_t *it;
+	bool has_snapshot;
+	unsigned records; /* Read so far. */
 	bool positioned;
 	bool on_record; /* The current record was already returned. */
 	size_t prefix_len;
@@ -659,6 +662,7 @@ static struct db_iter *open_iter(struct db *db, rocksdb_readoptions_t *options,
 	}
 	if (at != NULL) {
 		rocksdb_readoptions_set_snapshot(iter->options, at->snapshot);
+		iter->has_snapshot = true;
 	}
 	disable_perf_counters();
 	iter->it = rocksdb_create_iterator(db->db, iter->options);
@@ -698,6 +702,21 @@ void db_iter_seek(struct db_iter *iter, const void *key, size_t key_len)
 	iter->on_record = false;
 }
 
+/*
+ * An iterator keeps the memtables and tables that existed when it was created.
+ * In a snapshot, a new one at the same key sees the same records without them.
+ */
+static void renew(struct db_iter *iter)
+{
+	rocksdb_iterator_t *old = iter->it;
+	size_t len;
+	const char *key = rocksdb_iter_key(old, &len);
+
+	iter->it = rocksdb_create_iterator(iter->db->db, iter->options);
+	rocksdb_iter_seek(iter->it, key, len);
+	rocksdb_iter_destroy(old);
+}
+
 int db_iter_next(struct db_iter *iter, struct db_record *out, struct err *err)
 {
 	char *message = NULL;
@@ -707,6 +726,10 @@ int db_iter_next(struct db_iter *iter, struct db_record *out, struct err *err)
 		db_iter_seek(iter, iter->prefix, iter->prefix_len);
 	} else if (iter->on_record) {
 		rocksdb_iter_next(iter->it);
+	}
+	if (iter->has_snapshot && ++iter->records % RENEWAL_RECORDS == 0 &&
+	    rocksdb_iter_valid(iter->it)) {
+		renew(iter);
 	}
 	iter->on_record = rocksdb_iter_valid(iter->it);
 	if (!iter->on_record) {

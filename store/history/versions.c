@@ -108,11 +108,11 @@ static int visit_all(struct prune *p, struct versions *v,
 	struct key key;
 	int rv;
 
-	key_history(&key, HISTORY_VERSION);
-	walk_begin(&walk, h->store, h->view, FAMILY_HISTORY, &key);
+	walk_begin_uncached(&walk, h->store, h->view, FAMILY_HISTORY);
 	key_history_of(&key, HISTORY_VERSION, p->kept.horizon + 1);
 	walk_seek(&walk, &key);
-	while ((rv = walk_next(&walk)) > 0) {
+	while ((rv = walk_next(&walk)) > 0 &&
+	       walk.key.bytes[0] == HISTORY_VERSION) {
 		if (walk.key_len != 1 + HISTORY_PAIR_LEN ||
 		    history_contents_decode(&contents, walk.value, walk.len) !=
 			    0) {
@@ -128,7 +128,7 @@ static int visit_all(struct prune *p, struct versions *v,
 		}
 	}
 	walk_end(&walk);
-	return rv;
+	return MIN(rv, 0);
 }
 
 /* ---- Reading -------------------------------------------------------- */

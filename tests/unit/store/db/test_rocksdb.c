@@ -7,8 +7,9 @@
 
 #include <rocksdb/c.h>
 
+#include "store/base/bytes.h"
 #include "store/base/check.h"
-#include "store/db/db.h"
+#include "store/db/db_i.h"
 #include "tests/lib/fixtures/tempdir.h"
 #include "tests/lib/test.h"
 
@@ -239,6 +240,58 @@ TEST(after_a_failure_a_tiny_compaction_comes_first)
 	assert_int_equal(db_backlog(db).files, 0);
 	failures = 0;
 	db_batch_free(batch);
+	db_close(db);
+	tempdir_remove(dir);
+}
+
+static void put_numbers(struct db *db, uint32_t n, const char *value)
+{
+	struct db_batch *batch = db_batch_new();
+	uint8_t key[sizeof(uint64_t)];
+
+	for (uint32_t i = 0; i < n; i++) {
+		bytes_put_be64(key, i);
+		db_batch_put(batch, key, sizeof(key), value, 1);
+	}
+	assert_int_equal(db_write(db, batch, NULL), 0);
+	db_batch_free(batch);
+}
+
+static uint64_t count_versions(struct db *db)
+{
+	uint64_t n = 0;
+
+	(void)rocksdb_property_int(db->db, "rocksdb.num-live-versions", &n);
+	return n;
+}
+
+TEST(a_long_scan_keeps_its_snapshot_but_not_the_old_memtable)
+{
+	const uint32_t n = 20000;
+	char dir[TEMPDIR_MAX];
+	struct db_config config = {.dir = dir, .buffer_bytes = 16 << 20};
+	struct db_snapshot *at;
+	struct db_record record;
+	struct db_iter *iter;
+	struct db *db;
+
+	tempdir_create(dir);
+	assert_int_equal(db_open(&db, &config, NULL), 0);
+	put_numbers(db, n, "a");
+	at = db_snapshot_open(db);
+	iter = db_iter_open(db, at, NULL, 0);
+	put_numbers(db, n + 1, "b");
+	assert_int_equal(db_flush(db, NULL), 0);
+	assert_true(count_versions(db) > 1);
+	for (uint32_t i = 0; i < n; i++) {
+		assert_int_equal(db_iter_next(iter, &record, NULL), 1);
+		assert_int_equal(bytes_get_be64(record.key), i);
+		assert_int_equal(record.value[0], 'a');
+	}
+	assert_int_equal(db_iter_next(iter, &record, NULL), 0);
+	assert_int_equal(count_versions(db), 1);
+	db_iter_close(iter);
+	db_snapshot_close(db, at);
 	db_close(db);
 	tempdir_remove(dir);
 }

@@ -94,13 +94,16 @@ check "a job holds a lock" start_job
 check "its node reloads" on 1 systemctl reload huffleraft
 check "the job runs on" is "$JOB" pid_on 1 job
 check "with its lock" job_has_lock
-check "the node's restart is put off" run 1 'mkdir /run/systemd/system/huffleraft.service.d
-	printf "[Service]\nRestartSec=1h\n" >/run/systemd/system/huffleraft.service.d/late.conf
+check "the node's restart is put off, and will fail" run 1 'mkdir /run/systemd/system/huffleraft.service.d /starts
+	printf "[Service]\nRestartSec=1h\nExecStartPre=/bin/mktemp -p /starts\nExecStartPre=/bin/false\n" \
+		>/run/systemd/system/huffleraft.service.d/late.conf
 	systemctl daemon-reload'
 check "umount -f aborts the busy mount" fails_with busy on 1 umount -f /mnt/kv
-# systemd 257 restarts both at once all the same, so the states do not last.
 check "the node fails" poll run 1 'journalctl -u huffleraft | grep "Main process.*status=1/"'
 check "the job stops without waiting for the restart" poll on 1 test ! -e "/proc/$JOB"
+sleep 6 # From systemd 257 on, the job makes it ignore RestartSec.
+check "the node pauses between its starts" run 1 'find /starts -type f -printf "%T@\n" | sort |
+	awk "\$1 - last < 2 { exit 1 } { last = \$1 }"'
 check "the usual delay returns" run 1 'rm -r /run/systemd/system/huffleraft.service.d
 	systemctl daemon-reload'
 check "systemd restarts the node" poll is_healthy 1

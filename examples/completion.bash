@@ -84,7 +84,7 @@ _huffctl_members() {
 # words so far in one command. PLACE has the options that its group accepts.
 _huffctl_command() {
 	local parts part names=() options=(--help) first='' operand=''
-	local synopsis=${3% \[-- *}
+	local synopsis=${3%-- COMMAND*}
 	synopsis=${synopsis/--config FILE/--config} # That FILE is no operand.
 	read -ra parts <<<"${synopsis//[][]/} $4"
 	for part in "${parts[@]}"; do

@@ -16,7 +16,10 @@
 # A machine that is paused or cut off loses the lock while its job continues.
 # The job therefore gets a fencing number in $FENCE, higher than that of any
 # earlier job. Send it with each write to another system, and let that system
-# refuse a number below the highest that it has seen.
+# refuse a number below the highest that it has seen. If two jobs must never
+# overlap, let huffctl end the first, with a second lock file:
+#
+#   run-once.sh /mnt/kv/cron/report 3600 huffctl lock /mnt/kv/cron/report.lock -- report
 
 set -eu
 

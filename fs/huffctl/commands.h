@@ -35,6 +35,7 @@ struct arguments {
 	bool yes;
 	bool json;
 	bool wait;
+	bool no_wait;
 	bool watch;
 	bool learner;
 	bool witness;
@@ -76,6 +77,9 @@ int watch_run(const struct arguments *args); /* Returns only after an error. */
 
 /* For a running node, in import/. */
 int import_run(const struct arguments *args);
+
+/* For a running node, in lock/. */
+int lock_run(const struct arguments *args);
 
 /* For a running node, in history/. */
 int forget_run(const struct arguments *args);

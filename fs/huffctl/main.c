@@ -58,6 +58,7 @@
 #define OPTION_TOUCH     (1ULL << 28)
 #define OPTION_REPLACE   (1ULL << 29)
 #define OPTION_RESTORE   (1ULL << 30)
+#define OPTION_NO_WAIT   (1ULL << 31)
 /* The command also works on a witness. */
 #define OPTION_ANY_NODE (OPTION_MOUNT | OPTION_CONFIG)
 /* What import and revert share. */
@@ -129,6 +130,8 @@ static const struct option_row {
 	 "do not ask for confirmation"},
 	{"wait", 0, OPTION_WAIT, VALUE_FLAG, FIELD(wait),
 	 "wait for the daemon and a quorum at the start"},
+	{"no-wait", 0, OPTION_NO_WAIT, VALUE_FLAG, FIELD(no_wait),
+	 "exit with 75 if the lock is held"},
 	{"from", 0, OPTION_FROM, VALUE_REVISION, FIELD(from),
 	 "start with the event of this revision"},
 	{"if-rev", 0, OPTION_IF_REV, VALUE_REVISION, FIELD(if_rev),
@@ -224,6 +227,14 @@ static const struct subcommand {
 	 "For root and the daemon's user.\n"
 	 "\n"
 	 "  # huffctl check --cluster\n"},
+	{"lock", "FILE",
+	 OPTION_MOUNT | OPTION_PATH | OPTION_NO_WAIT | OPTION_COMMAND, lock_run,
+	 "run COMMAND on one machine at a time",
+	 "Waits for the lock on FILE, runs COMMAND, and returns its status. If the\n"
+	 "lock is lost, it ends COMMAND's process group before another huffctl lock\n"
+	 "starts its own, and exits with 79. HUFFLERAFT_FENCE has the fencing number.\n"
+	 "\n"
+	 "  $ huffctl lock /mnt/kv/backup.lock -- backup --all\n"},
 	{"locks", NULL, OPTION_MOUNT | OPTION_JSON, status_list_locks,
 	 "list who holds and who waits for locks",
 	 "Lists the file locks of all machines. A file's holders come before\n"
@@ -443,7 +454,8 @@ static int print_operands(const struct subcommand *c)
 		len += printf(" %s", c->operand);
 	}
 	if ((c->options & OPTION_COMMAND) != 0) {
-		len += printf(" [-- COMMAND...]");
+		len += printf(c->run == lock_run ? " -- COMMAND..."
+						 : " [-- COMMAND...]");
 	}
 	return len;
 }
@@ -546,7 +558,8 @@ static int print_help(void)
 		"4 corrupt data,\n"
 		"5 incompatible version, 6 the node is running, "
 		"7 a comparison failed,\n"
-		"75 not applied, try again, 76 outcome unknown, 77 permission denied.\n");
+		"75 not applied, try again, 76 outcome unknown, 77 permission denied,\n"
+		"79 the lock was lost.\n");
 	return 0;
 }
 
@@ -642,6 +655,10 @@ static void check_usage(const struct subcommand *c,
 		output_die(ERR_EXIT_USAGE,
 			   "all users can see arguments; give the "
 			   "invitation on standard input");
+	}
+	if (c->run == lock_run && line->args.command == NULL) {
+		output_die(ERR_EXIT_USAGE,
+			   "lock needs FILE -- COMMAND; see huffctl help lock");
 	}
 	if (operands_n > count_operands(c)) {
 		output_die(ERR_EXIT_USAGE,

@@ -9,11 +9,12 @@ enum err_exit {
 	ERR_EXIT_MISMATCH = 5, /* Version or cluster identity. */
 	ERR_EXIT_IN_USE = 6,   /* Data directory, address or mount point. */
 
-	/* Only huffctl uses these. The higher ones are from sysexits.h. */
+	/* Only huffctl uses these. 75 to 77 are from sysexits.h. */
 	ERR_EXIT_COMPARISON = 7,   /* Not applied; a comparison failed. */
 	ERR_EXIT_UNAVAILABLE = 75, /* Not applied; a later try may work. */
 	ERR_EXIT_UNKNOWN = 76,     /* The change may have been applied. */
 	ERR_EXIT_DENIED = 77,      /* The user lacks the permission. */
+	ERR_EXIT_LOCK_LOST = 79,   /* The command under a lock was ended. */
 };
 
 enum { ERR_TEXT_MAX = 512 };

@@ -16,11 +16,9 @@
 #include "fs/huffctl/import/planner_i.h"
 #include "fs/huffctl/online/control.h"
 #include "fs/huffctl/online/mount.h"
+#include "fs/huffctl/online/path.h"
 #include "store/format/command.h"
 #include "store/store.h"
-
-/* Under .stale, this is added to the numbers of the inodes. */
-#define STALE_FLAG ((uint64_t)1 << 62)
 
 static const char *enter(struct planner *p, const char *path)
 {

@@ -6,6 +6,9 @@
 
 #include "store/base/err.h"
 
+/* Under .stale, this is added to the numbers of the inodes. */
+#define STALE_FLAG (1ULL << 62)
+
 struct path {
 	char mount[PATH_MAX];    /* Absolute. Its daemon has answered. */
 	char relative[PATH_MAX]; /* In the form of an event's path. */

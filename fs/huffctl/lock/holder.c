@@ -1,0 +1,281 @@
+/* Takes, confirms and releases the lock. Exit closes the descriptors. */
+#include "fs/huffctl/lock/holder.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/param.h>
+#include <sys/prctl.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "fs/huffctl/lock/record.h"
+#include "fs/huffctl/online/mount.h"
+#include "fs/huffctl/online/path.h"
+#include "store/base/thread.h"
+
+struct holder {
+	struct locked_file file;
+	struct lock_state *state;
+};
+
+static _Noreturn void give_up(const struct holder *h, enum err_exit status,
+			      const char *why)
+{
+	err_set(&h->state->err, status, "%s/%s: %s", h->file.mount,
+		h->file.path, why);
+	_exit(0);
+}
+
+/* Ends the attempt if `rv` is an error. */
+static void require(const struct holder *h, int rv)
+{
+	if (rv >= 0) {
+		return;
+	}
+	switch (-rv) {
+	case EAGAIN:
+		give_up(h, ERR_EXIT_UNAVAILABLE,
+			"another program holds the lock; see huffctl locks");
+	case ENOENT:
+	case ESTALE:
+	case EINTR:
+		give_up(h, ERR_EXIT_UNAVAILABLE,
+			"the file was replaced, or the wait was interrupted");
+	case ETIMEDOUT:
+	case EROFS:
+	case ENOMEM:
+	case EIO:
+	case ENODEV:
+	case ENOMEDIUM:
+	case ENOTCONN:
+	case ECONNABORTED:
+		give_up(h, ERR_EXIT_UNAVAILABLE,
+			"the node is down or has no quorum; see huffctl doctor");
+	case EACCES:
+	case EPERM:
+		give_up(h, ERR_EXIT_DENIED,
+			"no permission to read and write it, or to create it");
+	case EISDIR:
+	case ELOOP:
+	case ENOTDIR:
+	case ENXIO:
+	case EOPNOTSUPP:
+		give_up(h, ERR_EXIT_USAGE,
+			"not a regular file of the cluster, or its path has a symbolic link");
+	case ENODATA:
+		give_up(h, ERR_EXIT_MISMATCH,
+			"this cluster version has no fencing numbers; see huffctl help upgrade");
+	default:
+		give_up(h, ERR_EXIT_FAILURE, strerror(-rv));
+	}
+}
+
+static void require_call(const struct holder *h, int result)
+{
+	require(h, result < 0 ? -errno : 0);
+}
+
+static void open_file(struct holder *h, bool is_retry)
+{
+	const int flags = O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC;
+	struct locked_file *f = &h->file;
+	const char *slash = strrchr(f->path, '/');
+	const char *name = slash != NULL ? slash + 1 : f->path;
+	char path[PATH_MAX];
+	struct statvfs fs;
+	struct stat root;
+	int dir;
+
+	require(h, mount_find(f->mount, path, &(struct err){0}));
+	(void)snprintf(f->local, sizeof(f->local), "%s/.stale", f->mount);
+	(void)snprintf(path, sizeof(path), "%s", f->path);
+	dir = path_open(f->mount, dirname(path), O_PATH | O_DIRECTORY);
+	if (dir == -ENOENT) {
+		give_up(h, is_retry ? ERR_EXIT_UNAVAILABLE : ERR_EXIT_FAILURE,
+			"its directory does not exist");
+	}
+	require(h, dir);
+	if (fstatvfs(dir, &fs) == 0 && (fs.f_flag & ST_RDONLY) != 0) {
+		give_up(h, ERR_EXIT_FAILURE, "the mount is read-only");
+	}
+	/* In a sticky directory, O_CREAT can fail for another user's file. */
+	f->fd = openat(dir, name, flags);
+	if (f->fd < 0 && errno == ENOENT) {
+		f->fd = openat(dir, name, flags | O_CREAT | O_EXCL, 0666);
+	}
+	if (f->fd < 0 && errno == EEXIST) {
+		f->fd = openat(dir, name, flags);
+	}
+	require_call(h, f->fd);
+	require_call(h, fstat(f->fd, &f->st));
+	require_call(h, stat(f->mount, &root));
+	if (!S_ISREG(f->st.st_mode) || f->st.st_dev != root.st_dev) {
+		require(h, -EOPNOTSUPP);
+	}
+}
+
+/* Errors: -ENOENT the path no longer names the open file, and others. */
+static int check_name(const struct locked_file *f)
+{
+	const int fd = path_open(f->local, f->path, O_PATH);
+	struct stat st;
+	int rv = 0;
+
+	if (fd < 0) {
+		return fd == -ENOTDIR ? -ENOENT : fd;
+	}
+	if (fstat(fd, &st) != 0) {
+		rv = -errno;
+	} else if (st.st_dev != f->st.st_dev ||
+		   (st.st_ino & ~STALE_FLAG) != f->st.st_ino) {
+		rv = -ENOENT;
+	}
+	(void)close(fd);
+	return rv;
+}
+
+/* Ends the wait for a file that is replaced, but that its holder keeps. */
+static void *watch_name(void *holder)
+{
+	const struct holder *h = holder;
+
+	while (h->state->confirmed_ms == 0) {
+		if (check_name(&h->file) == -ENOENT &&
+		    h->state->confirmed_ms == 0) {
+			require(h, -ENOENT);
+		}
+		(void)sleep(1);
+	}
+	return NULL;
+}
+
+/*
+ * A read through the locked descriptor asks a quorum, also with leases, and
+ * fails once the lock is lost. The local tree is then current, and unlike the
+ * normal one it is not subject to -o cache.
+ */
+static int confirm(const struct holder *h)
+{
+	const uint64_t start_ms = clock_boot_ms();
+	char byte;
+	const int rv = pread(h->file.fd, &byte, 1, 0) < 0
+			       ? -errno
+			       : check_name(&h->file);
+
+	if (rv == 0) {
+		h->state->confirmed_ms = start_ms;
+	}
+	return rv;
+}
+
+/* Waits for the next probe, for `until_ms` or for a new phase. */
+static void rest(uint64_t until_ms)
+{
+	const uint64_t now_ms = clock_boot_ms();
+
+	if (now_ms < until_ms) {
+		lock_await_child(MIN(until_ms - now_ms, LOCK_PROBE_MS));
+	}
+}
+
+static void announce(const struct holder *h, enum lock_phase phase)
+{
+	h->state->phase = phase;
+	(void)kill(getppid(), SIGCHLD);
+}
+
+static void delay(const struct holder *h, uint64_t until_ms)
+{
+	for (rest(until_ms); clock_boot_ms() < until_ms; rest(until_ms)) {
+		require(h, confirm(h));
+	}
+}
+
+/* Returns when no earlier command can be running. */
+static void take_over(struct holder *h)
+{
+	uint64_t start_ms;
+	int rv;
+
+	require(h, record_read_fence(&h->file));
+	require(h, confirm(h));
+	start_ms = clock_boot_ms();
+	delay(h, start_ms + RECORD_SEAL_MS);
+	rv = record_start(&h->file);
+	require(h, rv);
+	if (rv == 0) {
+		announce(h, LOCK_DELAYED);
+		delay(h, start_ms + LOCK_HANDOVER_MS);
+	}
+	do { /* One that spans a pause would leave the command no time. */
+		require(h, confirm(h));
+	} while (h->state->confirmed_ms + LOCK_TERM_MS / 2 < clock_boot_ms());
+	h->state->fence = h->file.fence;
+	announce(h, LOCK_READY);
+}
+
+/* An error that may pass is left to the deadline. */
+static void hold(struct holder *h)
+{
+	while (h->state->loss == LOSS_NONE) {
+		const bool is_finished = h->state->phase == LOCK_FINISHED;
+		const uint64_t next_ms = clock_boot_ms() + LOCK_PROBE_MS;
+		const int rv = confirm(h);
+
+		if (rv == 0 && is_finished) {
+			record_end(&h->file, h->state->confirmed_ms);
+			/* Unlike exit, this waits for the cluster. */
+			(void)flock(h->file.fd, LOCK_UN);
+			return;
+		}
+		if (rv == -ENOENT) {
+			lock_lose(h->state, LOSS_REPLACED);
+		} else if (rv == -ESTALE || rv == -ENOTCONN) {
+			lock_lose(h->state, LOSS_RELEASED);
+		} else {
+			rest(next_ms);
+		}
+	}
+}
+
+pid_t holder_start(const struct arguments *args, struct lock_state *state,
+		   bool is_retry)
+{
+	struct holder h = {.file = {.mount = args->mount, .path = args->path},
+			   .state = state};
+	const pid_t parent = getpid();
+	const pid_t pid = fork();
+	pthread_t watcher;
+	sigset_t blocked;
+
+	if (pid != 0) {
+		return pid;
+	}
+	(void)sigfillset(&blocked);
+	(void)sigdelset(&blocked, SIGTSTP); /* Ctrl-Z leaves the queue. */
+	(void)sigprocmask(SIG_SETMASK, &blocked, NULL);
+	(void)prctl(PR_SET_NAME, "huffle-lock");
+	(void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+	if (getppid() != parent) {
+		_exit(0);
+	}
+	/* If it hangs, it must not keep the caller's pipes open. */
+	(void)close_range(0, ~0U, 0);
+	open_file(&h, is_retry);
+	if (pthread_create(&watcher, NULL, watch_name, &h) != 0) {
+		give_up(&h, ERR_EXIT_FAILURE, "cannot start a thread");
+	}
+	(void)pthread_detach(watcher);
+	require_call(&h,
+		     flock(h.file.fd, LOCK_EX | (args->no_wait ? LOCK_NB : 0)));
+	(void)setsid(); /* From now on, a suspended job keeps the lock. */
+	take_over(&h);
+	hold(&h);
+	_exit(0);
+}

@@ -1,0 +1,16 @@
+/* The process that takes the lock, and makes all calls on the mount. */
+#pragma once
+
+#include <sys/types.h>
+
+#include "fs/huffctl/commands.h"
+#include "fs/huffctl/lock/state.h"
+
+/*
+ * Forks one attempt to get and keep the lock, and returns like fork(). Both
+ * sides announce a new phase with SIGCHLD. The process ends after a loss, after
+ * LOCK_FINISHED, and with its parent. If it ends before LOCK_READY,
+ * ERR_EXIT_UNAVAILABLE in state->err means that another attempt may succeed.
+ */
+pid_t holder_start(const struct arguments *args, struct lock_state *state,
+		   bool is_retry);

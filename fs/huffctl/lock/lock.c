@@ -1,0 +1,167 @@
+/* huffctl lock: runs a command on one machine at a time; see state.h. */
+#include <errno.h>
+#include <fnmatch.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/param.h>
+#include <sys/wait.h>
+
+#include "fs/huffctl/commands.h"
+#include "fs/huffctl/lock/group.h"
+#include "fs/huffctl/lock/holder.h"
+#include "fs/huffctl/online/path.h"
+#include "fs/huffctl/online/stream.h"
+#include "fs/huffctl/output.h"
+#include "store/base/check.h"
+#include "store/base/thread.h"
+
+enum { NO_WAIT_MS = 15 * 1000 }; /* Above the default request timeout. */
+
+static const char *const losses[] = {
+	[LOSS_UNCONFIRMED] = "the cluster did not confirm it in time",
+	[LOSS_RELEASED] = "the node has stopped, or its session has expired",
+	[LOSS_REPLACED] = "the file was removed or replaced",
+	[LOSS_KILLED] = "a process of huffctl was killed",
+};
+
+static void check_path(const struct arguments *args)
+{
+	if (fnmatch(".stale", args->path, FNM_LEADING_DIR) == 0 ||
+	    fnmatch(".rev", args->path, FNM_LEADING_DIR) == 0) {
+		output_die(ERR_EXIT_USAGE,
+			   "%s: files in .stale and .rev cannot be locked",
+			   args->operand);
+	}
+	if (path_is_ambiguous(args->operand)) {
+		output_die(ERR_EXIT_USAGE, "%s: give the path without \"..\"",
+			   args->operand);
+	}
+}
+
+/* Returns true if the command may start, and otherwise fills state->err. */
+static bool attempt(const struct arguments *args, struct group *g,
+		    bool is_retry)
+{
+	const uint64_t start_ms = clock_boot_ms();
+	struct lock_state *s = g->state;
+	bool is_reported = false;
+
+	memset(s, 0, sizeof(*s));
+	err_set(&s->err, ERR_EXIT_UNAVAILABLE, "%s", losses[LOSS_KILLED]);
+	g->holder = holder_start(args, s, is_retry);
+	if (g->holder < 0) {
+		output_die(ERR_EXIT_FAILURE, "fork: %s", strerror(errno));
+	}
+	while (waitpid(g->holder, NULL, WNOHANG) == 0) {
+		if (s->phase == LOCK_READY) {
+			return true;
+		}
+		if (s->phase == LOCK_DELAYED && !is_reported) {
+			output_note(
+				"huffctl: %s records no clean exit; starting in %d s",
+				args->operand, LOCK_HANDOVER_MS / 1000);
+			is_reported = true;
+		}
+		if (args->no_wait &&
+		    clock_boot_ms() >
+			    MAX(start_ms, s->confirmed_ms) + NO_WAIT_MS) {
+			output_die(
+				ERR_EXIT_UNAVAILABLE,
+				"%s: the node does not answer; see huffctl doctor",
+				args->operand);
+		}
+		lock_await_child(LOCK_PROBE_MS);
+	}
+	if (s->loss != LOSS_NONE) {
+		err_set(&s->err, ERR_EXIT_UNAVAILABLE, "%s", losses[s->loss]);
+	}
+	return false;
+}
+
+static void acquire(const struct arguments *args, struct group *g)
+{
+	const struct err *err = &g->state->err;
+	bool has_failed = false;
+	char fence[24];
+
+	while (!attempt(args, g, has_failed)) {
+		if (args->no_wait || err->exit_status != ERR_EXIT_UNAVAILABLE) {
+			output_die(err->exit_status, "%s", err->text);
+		}
+		stream_pause(err, &has_failed);
+	}
+	(void)snprintf(fence, sizeof(fence), "%" PRIu64, g->state->fence);
+	CHECK(setenv("HUFFLERAFT_FENCE", fence, 1) == 0);
+}
+
+/* Lets the holder record the exit and unlock, or abandons it. */
+static void release(const struct group *g)
+{
+	const uint64_t end_ms = clock_boot_ms() + LOCK_TERM_MS;
+
+	if (g->state->loss == LOSS_NONE) {
+		g->state->phase = LOCK_FINISHED;
+		(void)kill(g->holder, SIGCHLD);
+		while (clock_boot_ms() < end_ms) {
+			if (waitpid(g->holder, NULL, WNOHANG) != 0) {
+				return;
+			}
+			lock_await_child(LOCK_PROBE_MS);
+		}
+	}
+	(void)kill(g->holder, SIGKILL);
+}
+
+/* Shells and systemd tell a death by these two signals from an exit. */
+static int pass_status(int status)
+{
+	const int number = WTERMSIG(status);
+	sigset_t set;
+
+	if (WIFEXITED(status)) {
+		return WEXITSTATUS(status);
+	}
+	if (number == SIGINT || number == SIGTERM) {
+		(void)sigemptyset(&set);
+		(void)sigaddset(&set, number);
+		(void)sigprocmask(SIG_UNBLOCK, &set, NULL);
+		(void)raise(number);
+	}
+	return 128 + number;
+}
+
+int lock_run(const struct arguments *args)
+{
+	struct group g = {.argv = args->command};
+	enum lock_loss loss;
+	sigset_t child;
+
+	check_path(args);
+	g.state = mmap(NULL, sizeof(*g.state), PROT_READ | PROT_WRITE,
+		       MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	CHECK(g.state != MAP_FAILED);
+	g.on_child = signal(SIGCHLD, SIG_DFL);
+	(void)sigemptyset(&child);
+	(void)sigaddset(&child, SIGCHLD);
+	(void)sigprocmask(SIG_BLOCK, &child, &g.mask);
+	acquire(args, &g);
+	loss = group_run(&g);
+	if (g.holder != 0) {
+		release(&g);
+	}
+	while (waitpid(-1, NULL, WNOHANG) > 0) {
+	}
+	if (loss != LOSS_NONE) {
+		return output_fail(ERR_EXIT_LOCK_LOST,
+				   "lost the lock on %s: %s", args->operand,
+				   losses[loss]);
+	}
+	if (g.state->exec_errno != 0) {
+		output_note("huffctl: cannot run %s: %s", g.argv[0],
+			    strerror(g.state->exec_errno));
+	}
+	return pass_status(g.status);
+}

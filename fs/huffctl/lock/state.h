@@ -1,0 +1,84 @@
+/*
+ * What the three processes of `huffctl lock` share, and why two commands under
+ * one path never overlap.
+ *
+ *   huffctl       lock.c, group.c  the parent of the command and the other two
+ *   huffle-lock   holder.c         holds the lock, and confirms that it does
+ *   huffle-guard  group.c          keeps the same deadlines as huffctl
+ *
+ * 1. A confirmation that began at time T proves that, at T or later, the lock
+ *    was held and the path named the locked file. So a successor completes its
+ *    first confirmation after T, be it of this file or of a replacement.
+ * 2. The command's group gets SIGKILL by T + LOCK_KILL_MS, for the last such T.
+ * 3. The successor starts LOCK_HANDOVER_MS after its first confirmation, unless
+ *    a record proves that all earlier groups have ended (record.h).
+ *
+ * Each machine measures only durations, on CLOCK_BOOTTIME. It does not matter
+ * how early the cluster frees the lock.
+ *
+ * Any call on the mount can hang beyond SIGKILL, even close() and exit, so only
+ * the holder makes them. If it hangs, stops or dies, T no longer advances. The
+ * other two each ensure (2) alone. They are in different sessions, and do not
+ * even print while the group runs. If both die, the kernel kills the group.
+ */
+#pragma once
+
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "store/base/err.h"
+
+/* Other machines rely on these, whichever release they run. */
+enum {
+	LOCK_PROBE_MS = 250,
+	LOCK_TERM_MS = 5000, /* Spans a pause of 4 s in any phase of a probe. */
+	LOCK_KILL_MS = 7000,
+	LOCK_HANDOVER_MS = 8000,
+};
+
+enum lock_phase {
+	LOCK_WAITING,
+	LOCK_DELAYED,  /* Held, but an earlier command may still run. */
+	LOCK_READY,    /* The command may run. */
+	LOCK_FINISHED, /* Its whole group has ended. */
+};
+
+enum lock_loss {
+	LOSS_NONE,
+	LOSS_UNCONFIRMED,
+	LOSS_RELEASED,
+	LOSS_REPLACED,
+	LOSS_KILLED,
+};
+
+/* In shared memory. It has no mutex, because any process may stop or die. */
+struct lock_state {
+	_Atomic enum lock_phase phase;
+	_Atomic enum lock_loss loss;
+	_Atomic uint64_t confirmed_ms; /* T, or 0. */
+	_Atomic uint64_t kill_ms;      /* 0 until the group gets SIGTERM. */
+	uint64_t fence;                /* Valid from LOCK_READY. */
+	int exec_errno;
+	struct err err; /* Why the holder has exited before LOCK_READY. */
+};
+
+/* A loss is final, and keeps its first cause. */
+static inline void lock_lose(struct lock_state *state, enum lock_loss cause)
+{
+	enum lock_loss none = LOSS_NONE;
+
+	(void)atomic_compare_exchange_strong(&state->loss, &none, cause);
+}
+
+/* Sleeps for less than a second, or until SIGCHLD, which must be blocked. */
+static inline void lock_await_child(uint64_t ms)
+{
+	const struct timespec timeout = {.tv_nsec = (long)ms * 1000000};
+	sigset_t set;
+
+	(void)sigemptyset(&set);
+	(void)sigaddset(&set, SIGCHLD);
+	(void)sigtimedwait(&set, NULL, &timeout);
+}

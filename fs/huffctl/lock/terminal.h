@@ -1,0 +1,26 @@
+/*
+ * Job control for a command in a process group that the shell does not know.
+ * The caller blocks all signals. Without a terminal, nothing happens.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <sys/types.h>
+
+struct terminal {
+	int fd; /* Or -1. Exit closes it. */
+	pid_t group;
+	bool is_wanted;
+};
+
+/*
+ * Gives the terminal to `group` if huffctl is a job of its own. In a script or
+ * a pipeline, the group gets it only when it tries to use it.
+ */
+void terminal_open(struct terminal *t, pid_t group);
+
+/* The command was stopped by a signal. Returns when the job continues. */
+void terminal_follow_stop(struct terminal *t, int number);
+
+/* Returns whether the group had the terminal. */
+bool terminal_take_back(const struct terminal *t);

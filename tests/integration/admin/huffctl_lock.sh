@@ -1,0 +1,248 @@
+#!/bin/sh
+#
+# Tests huffctl lock on one node. moving_service.sh tests it in a cluster.
+#
+# Usage: huffctl_lock.sh [slow]      slow: the cases that wait for deadlines
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/background_lib.sh
+. "$(dirname "$0")/../lib/background_lib.sh"
+
+need_fuse
+[ "$(id -u)" = 0 ] || skip_all "needs root"
+LIB=$(dirname "$0")/../lib
+AS_USER="setpriv --reuid 65534 --regid 65534 --clear-groups"
+
+in_mount() {
+	in_shell sh "set -e; cd $MNT; $1"
+}
+
+# prepare FILE: records a clean exit, which saves the next holder 8 s.
+prepare() {
+	in_mount "flock $1 true
+		fence=\$(getfattr --only-values -n user.huffleraft.fence $1)
+		setfattr -n user.huffctl.started -v \$fence $1
+		setfattr -n user.huffctl.ended -v \"0 \$fence \$(stat -c %i $1) $1\" $1"
+}
+
+lock() {
+	limit "$HUFFCTL" lock --mount "$MNT" "$@" 2>&1
+}
+
+# hold JOB FILE: runs a command that ends on SIGTERM.
+hold() {
+	background "$1" "$HUFFCTL" lock "$MNT/$2" -- \
+		sh -c 'trap "echo hup" HUP; sleep 1000 & echo "runs $!"; until wait; do :; done'
+}
+
+holding() {
+	prepare "$2" && hold "$@" && prints "$1" runs
+}
+
+child_of() {
+	sed -n 's/^runs //p' "$WORK/$1.out"
+}
+
+# part JOB NAME: prints the ID of one of the job's processes.
+part() {
+	[ "$2" != huffctl ] || ! cat "$WORK/$1.job" || return 0
+	pgrep --parent "$(cat "$WORK/$1.job")" --exact "$2"
+}
+
+is_delayed() {
+	hold delayed "$1" && prints delayed 'runs|no clean exit' &&
+		ends_on delayed TERM 143 && grep 'no clean exit' "$WORK/delayed.out"
+}
+
+has_waiter() {
+	limit "$HUFFCTL" locks --mount "$MNT" | grep -q wait
+}
+
+# inherits: compares signals and descriptors with those of a direct child.
+inherits() {
+	set -- limit env --ignore-signal=HUP,CHLD --block-signal=USR2
+	show='import os
+print(os.listdir("/proc/self/fd"),
+      [l for l in open("/proc/self/status") if l[:6] in ("SigBlk", "SigIgn")])'
+	is "$("$@" python3 -c "$show")" "$@" "$HUFFCTL" lock "$MNT/a" -- python3 -c "$show"
+} 7</dev/null <&-
+
+leaves_nothing() {
+	lock a -- sh -c 'sleep 1000 & echo $! >"$0"' "$WORK/left" && has_ended "$(cat "$WORK/left")"
+}
+
+# loses FILE SCRIPT: expects the script to end the holder of FILE.
+loses() {
+	holding loser "$1" && in_mount "$2" && exits loser 79 &&
+		prints loser replaced && has_ended "$(child_of loser)"
+}
+
+# killed STATUS NAME...: kills these processes, none of which can react.
+# shellcheck disable=SC2086 # A list of words.
+killed() {
+	outcome=$1
+	shift
+	holding victim a && pids=$(for name; do part victim "$name"; done) &&
+		freeze $pids && kill -KILL $pids && exits victim "$outcome" &&
+		poll has_ended "$(child_of victim)" &&
+		{ [ "$outcome" != 79 ] || prints victim "was killed"; }
+}
+
+# shellcheck disable=SC2086 # AS_USER is a list of words.
+quick_cases() {
+	check "files are created" in_mount 'echo value >a; chmod 666 a; mkdir d
+		mkfifo fifo; ln -s a link; : >unreadable; chmod 622 unreadable'
+	check "the command is required" exits_with 2 "FILE -- COMMAND" lock a true
+	for file in . d fifo link a/b .txn .stale/a .rev/1/a d/../a "$WORK/local"; do
+		check "${file#"$WORK"} is refused" exits_with 2 "$file" lock "$file" -- true
+	done
+	check "so is a missing directory" exits_with 1 "does not exist" lock no/a -- true
+	check "and a file that the user cannot read" exits_with 77 "read and write" \
+		limit $AS_USER "$WORK/huffctl" lock "$MNT/unreadable" -- true
+	check "a new file may have a predecessor" is_delayed new
+	check "a clean exit is recorded" prepare a
+	check "another user gets the fence and the status" exits_with 42 same \
+		limit $AS_USER "$WORK/huffctl" lock "$MNT/a" -- sh -c \
+		'[ "$HUFFLERAFT_FENCE" = "$(getfattr --only-values -n user.huffleraft.fence "$0")" ] &&
+		echo same; exit 42' "$MNT/a"
+	check "the next command is not delayed" poll is ran lock --no-wait a -- echo ran
+	check "a missing command" exits_with 127 "cannot run" lock a -- "$WORK/none"
+	check "one that cannot run" exits_with 126 "cannot run" lock a -- "$WORK"
+	check "signals and descriptors are inherited" inherits
+	check "the rest of the group ends" leaves_nothing
+
+	check "a command holds the lock" holding first a
+	check "--no-wait gives up" exits_with 75 "holds the lock" lock --no-wait a -- true
+	hold second a
+	check "another waits" poll has_waiter
+	send first HUP
+	check "SIGHUP is passed on" prints first hup
+	check "but not to the children" not has_ended "$(child_of first)"
+	check "SIGTERM ends the command" ends_on first TERM 143
+	check "the waiter starts" prints second runs
+	check "and ends" ends_on second TERM 143
+	check "the contents are unchanged" holds "$MNT/a" value
+
+	check "huffctl is killed" killed 137 huffctl
+	check "its holder is killed" killed 79 huffle-lock
+	check "its guard is killed" killed 79 huffle-guard
+	check "all three are killed" killed 137 huffle-guard huffle-lock huffctl
+	check "that is no clean exit" is_delayed a
+	check "a replacement loses the lock" loses a 'cp -a a b; mv b a'
+	check "so does a new directory" loses d/a 'cp -a d e; mv d old; mv e d'
+}
+
+# distrusts SCRIPT [FILE]: runs the script after a clean exit on r/a and another lock.
+distrusts() {
+	in_mount 'rm -rf r s; mkdir r; : >>other' && prepare r/a && lock r/a -- true &&
+		in_mount "flock other true; $1" && is_delayed "${2:-r/a}"
+}
+
+record_cases() {
+	crash="$HUFFCTL lock r/a -- sh -c 'kill -KILL \$PPID' || :"
+	check "a record outlasts other locks and new files" \
+		fails_with runs distrusts 'sleep 0.5; touch r/b'
+	check "but not a copy" distrusts 'cp -a r/a r/b; mv r/b r/a'
+	check "a rename" distrusts 'mv r/a r/b' r/b
+	check "a rename and back" distrusts 'mv r/a r/b; sleep 0.5; mv r/b r/a'
+	check "the same for its directory" distrusts 'mv r s; mv s r'
+	check "restored attributes" distrusts "getfattr -d r/a >$WORK/saved; $crash
+		setfattr --restore $WORK/saved"
+	check "a revert" distrusts "to=\$(cat .revision); $crash
+		$HUFFCTL revert --yes --force r --to \$to"
+	check "a late record of an earlier holder" distrusts "
+		set -- \$(getfattr --only-values -n user.huffctl.ended r/a); $crash
+		setfattr -n user.huffctl.ended -v \"\$(date +%s%3N) \$2 \$3 \$4\" r/a"
+}
+
+# serve JOB FILE: runs a command that only SIGKILL ends.
+serve() {
+	background "$1" "$HUFFCTL" lock "$MNT/$2" -- "$LIB/only_copy.sh" "$WORK/$2" "$1"
+}
+
+serving() {
+	prepare "$1" && serve "$1" "$1" && poll test -s "$WORK/$1"
+}
+
+is_succeeded() {
+	poll grep -q ^next "$WORK/$1" && test -e "$WORK/$1.term" && test ! -e "$WORK/$1.overlap"
+}
+
+# Each case has its own file, so that their deadlines run together. A removal
+# frees the name whatever the old processes do.
+signal_cases() {
+	cases=
+	for signal in KILL STOP; do
+		for whom in huffctl huffle-lock huffle-guard group; do
+			name=$signal-$whom
+			cases="$cases $name"
+			check "$name: a service runs" serving "$name"
+			target=$(part "$name" "$whom") || target=-$(part "$name" huffctl)
+			kill "-$signal" "$target"
+			[ "$signal" = KILL ] || in_mount "rm $name"
+		done
+	done
+	for name in $cases; do
+		serve "next$name" "$name"
+	done
+	for name in $cases; do
+		check "$name: it ends before the next starts" is_succeeded "$name"
+		send "next$name" USR1
+	done
+}
+
+run_job() {
+	in_mount 'mkdir app' && prepare app/job && lock app/job -- true && in_mount 'touch app/new new'
+}
+
+outage_cases() {
+	background plain flock "$MNT/w" sh -c 'echo locked; exec sleep 1000'
+	check "flock holds a file" prints plain locked
+	hold waiter w
+	check "huffctl waits for it" poll has_waiter
+	check "the file is removed" in_mount 'rm w'
+	check "the waiter moves to a new one" prints waiter "no clean exit"
+	check "a command runs" holding hung a
+	check "another has its output in the mount" prepare b
+	background logger sh -c 'exec "$0" lock "$1/b" -- sh -c "echo runs \$\$ >&3
+		exec sleep 1000 >&3 2>&3" 3>&1 >>"$1/log" 2>&1' "$HUFFCTL" "$MNT"
+	check "it runs too" poll pgrep --parent "$(part logger huffctl)" --exact sleep
+	check "the daemon hangs" freeze "$NODE_PID"
+	check "huffctl exits without it" within 7000 exits hung 79
+	check "the other command ends too" within 2000 poll has_ended "$(child_of logger)"
+	check "the daemon is killed" kill_node
+	check "a dead mount is refused" exits_with 1 "has exited" lock a -- true
+	check "the daemon starts" start_node
+	check "the waiter has outlasted that" prints waiter runs
+	check "changes over 30 s ago do not delay the job" is ran lock app/job -- echo ran
+	check "the disk fills" poll fill_disk_leaving 1
+	check "a record does not fit" poll fails_with "No space" in_mount 'setfattr -n user.a w'
+	check "the command ends" ends_on waiter TERM 143
+	check "the next one runs, after the delay" exits_with 0 "no clean exit" lock w -- true
+}
+
+chmod 755 "$WORK"
+cp "$HUFFCTL" "$WORK/huffctl"
+[ "${1:-}" != slow ] || need_own_disk 512
+check "a node starts" start_node
+if [ "${1:-}" = slow ]; then
+	check "a job ends, and then its directories change" run_job
+	check "a file is prepared" prepare t
+	check "job control works" limit python3 "$LIB/lock_terminal.py" "$HUFFCTL" "$MNT/t"
+	background wrapper "$HUFFCTL" lock "$MNT/t" -- sh -c '(trap "sleep 3; echo saved" TERM
+		sleep 1000 & echo runs; wait); :'
+	check "a script runs a server" prints wrapper runs
+	send wrapper TERM
+	record_cases
+	check "after SIGTERM, the server has had its time" prints wrapper saved
+	signal_cases
+	outage_cases
+else
+	quick_cases
+fi
+check "the node stops" stop_node
+check "the bare mount point is refused" exits_with 2 "not inside" \
+	limit "$HUFFCTL" lock "$MNT/a" -- true
+
+finish

@@ -42,6 +42,7 @@ foreach path, unit : unit_tests
     include_directories: root,
     link_with: test_support_lib,
     link_args: wrap_args,
+    override_options: ['optimization=0'], # Compiling takes longer than running.
     dependencies: [cmocka_dep, unit['deps']],
   )
   unit_executables += [unit_executable] + programs

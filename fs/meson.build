@@ -156,6 +156,12 @@ foreach type : ['huffleraft', 'fuse.huffleraft']
   )
 endforeach
 
+install_data(
+  'mirror/mirror.sh',
+  rename: 'huffleraft-mirror',
+  install_dir: get_option('bindir'),
+)
+
 # The parts of huffctl that unit tests and fuzz targets link.
 report_lib = static_library(
   'report',

@@ -1,4 +1,6 @@
-# Each unit comes plain and as a template, both made from one file.
+install_data('huffleraft-mirror@.service', install_dir: 'lib/systemd/system')
+
+# Each other unit comes plain and as a template, both made from one file.
 bin_dir = get_option('prefix') / get_option('bindir')
 helper_dir = get_option('prefix') / get_option('libexecdir') / 'huffleraft'
 install_data('protect-mountpoint.sh', rename: 'protect-mountpoint', install_dir: helper_dir)

@@ -71,6 +71,7 @@ for file in man/man1/huffctl.1 man/man8/huffleraft.8 bash-completion/completions
 	doc/huffleraft/docs/install.md doc/huffleraft/examples/huffleraft-alerts.yml; do
 	check "$file is installed" on 1 test -s "/usr/local/share/$file"
 done
+check "so is the mirror" on 1 huffleraft-mirror --help
 check "so is every unit of the package" \
 	is "$(run 3 'cd /lib/systemd/system; ls huffleraft*')" \
 	run 1 'cd /usr/local/lib/systemd/system; ls'

@@ -43,7 +43,8 @@ make_installed() {
 		apt-get -qq install /packages/huffleraft_*.deb
 		huffleraft --version
 		apt-get -qq install /packages/lib*.deb gcc libc6-dev pkgconf \
-			python3-minimal'
+			python3-minimal openssh-server procps rsync
+		systemctl disable ssh'
 }
 
 step base "$release"

@@ -1,0 +1,563 @@
+#!/bin/bash
+#
+# Keeps a local copy of a subtree on a machine that is no member; see
+# huffleraft-mirror(1). A follower opens two kinds of ssh session:
+#
+#   mirror-offers     The member answers each empty line with the name of its copy
+#                     of the subtree, after a change or a pause. A linearizable read
+#                     lies between the two. It also sends empty lines while it has a
+#                     quorum, and "end" at the time limit.
+#   mirror-pull NAME  An rsync daemon serves that copy.
+#
+# A copy never changes, and is named SOURCE-REVISION-CENSUS-DIGEST, where SOURCE
+# identifies the cluster and the subtree. Followers are upgraded separately, so the
+# sessions and the names are released interfaces.
+
+# shellcheck disable=SC2015 # In "A && B || C", C handles the failure of either.
+set -u -o pipefail
+shopt -s nullglob
+unset CDPATH
+
+CACHE=/var/cache/huffleraft-mirror
+STORE=.huffleraft-mirror
+NAME_PATTERN='[0-9a-f_]{33}-[1-9][0-9]{0,15}-[0-9]{1,9}_[0-9]{1,9}-[0-9a-f]{32}'
+OLD_COPIES=8
+BOUND=(setpriv --pdeathsig TERM) # Runs a child that ends with this script.
+
+# In seconds.
+CONNECTION_LIMIT=595 # Leaves time to end the sessions within ten minutes.
+COMMAND_LIMIT=120
+ANSWER_LIMIT=120
+SILENCE_LIMIT=20
+OFFER_PERIOD=10
+READER_GRACE=60
+RETRY_PAUSE=60
+
+usage() {
+	echo "Usage: huffleraft-mirror follow HOST[,HOST]... DIRECTORY [-- COMMAND...]"
+	echo "       huffleraft-mirror serve SUBTREE      as an ssh key's forced command"
+}
+
+say() {
+	printf 'huffleraft-mirror: %s\n' "${*//[[:cntrl:]]/?}" >&2
+}
+
+fail() {
+	say "$*"
+	exit 1
+}
+
+refuse() {
+	say "$*"
+	exit 2
+}
+
+need() {
+	local program
+
+	for program; do
+		command -v "$program" >/dev/null || refuse "$program is not installed"
+	done
+}
+
+# census DIR: prints the numbers of names and of inodes.
+census() {
+	find "$1" -printf '%i\n' | awk '!seen["i" $0]++ { n++ } END { print NR "_" n }'
+}
+
+# listing DIR [FORMAT]: omits the times of directories, which a temporary file changes.
+listing() {
+	find "$1" -type d -printf '%P//%m %U %G\0' \
+		-o -printf "%P//%m %U %G %y %s %T@ ${2:-} %l\\0" | LC_ALL=C sort -z
+}
+
+digest() {
+	sha256sum | cut -c -32
+}
+
+# ---- The member's copies ----------------------------------------------
+#
+# All followers of a subtree share these files in $cache:
+#
+#   .            Each session holds a shared lock (descriptor 8).
+#   copies       Its lock (7) guards all changes in $cache.
+#   copies/NAME  A session that offers or serves it holds a shared lock (6).
+#   latest       NAME, the last revision that it matched, and how many of its files
+#                have hard links outside the subtree.
+#   tmp          A copy that is being made or removed.
+
+# Sets $revision, by a linearizable read.
+read_revision() {
+	read -r revision <.revision ||
+		fail "the node is down or has no quorum; run 'huffctl doctor' there"
+}
+
+# Sets $mount, $relative and $source. As the working directory, the mount cannot be
+# replaced by a local directory or by another cluster.
+enter_mount() {
+	mount='' relative=${subtree#/}/
+	while [ -n "$relative" ]; do
+		mount=$mount/${relative%%/*} relative=${relative#*/}
+		[[ $(findmnt -ln -t fuse.huffleraft -o FSROOT -M "$mount") == */ ]] || continue
+		cd -P "$mount" || exit
+		mount=$PWD
+		read_revision
+		source=$(sed -n 's/^cluster: //p' .status && digest <<<"$relative") || exit
+		source=${source:0:16}_${source: -16}
+		return
+	done
+	fail "$subtree is not in a mounted huffleraft"
+}
+
+# is_untouched_since REVISION: the log has all later events, and none can affect the
+# subtree. It escapes unusual characters, so only what precedes those is compared.
+# huffctl log would not do, because it hides temporary files.
+is_untouched_since() {
+	awk -v since="$1" -v at="$revision" -v prefix="${relative%%[!A-Za-z0-9._/-]*}" '
+		{ event = $7; path = $9 "/" }
+		event > at { next }
+		event != at || prefix == "" || path == "./" { exit }
+		index(path, prefix) == 1 || index(prefix, path) == 1 { exit }
+		--at == since { exit }
+		END { exit at != since }' .ctl/log 2>/dev/null
+}
+
+# Enters the subtree at $revision. Sets $is_private if a parent keeps other users out.
+enter_subtree() {
+	local path=$mount/.rev/$revision rest=$relative
+
+	if ! cd -P "$path" 2>/dev/null; then
+		read_revision
+		fail "the node has no history, which a mirror needs; see 'huffctl status' there"
+	fi
+	is_private=false
+	while [ -n "$rest" ]; do
+		[[ $(stat -c %a .) == *[1357] ]] || is_private=true
+		path=$path/${rest%%/*} rest=${rest#*/}
+		[[ $(stat -c %F "$path" 2>&1) == directory ]] && cd -P "$path" ||
+			fail "$subtree is missing, or is no directory, or its path has a symbolic link"
+	done
+}
+
+# Prints the KiB that a copy needs, and the number of files with links elsewhere.
+survey() {
+	find . -printf '%s %y i%i %n\n' | awk '
+		{ size += $1 / 1024 + 4 }
+		$2 != "d" { outside += !seen[$3]++; outside -= seen[$3] == $4 }
+		END { printf "%.0f %d", size, outside }'
+}
+
+# check_room KIB: the node may use the same disk, so leave it half of the space.
+check_room() {
+	local used free
+
+	used=$(du -sk "$cache" | cut -f 1) && free=$(df -k --output=avail "$cache" | tail -n 1) ||
+		exit
+	((used + 2 * $1 <= free)) || fail "$CACHE needs $((used + 2 * $1)) KiB of free space"
+}
+
+# Copies the subtree at $revision to tmp, and prints the line for `latest`.
+make_copy() (
+	enter_subtree
+	found=$(survey) && check_room "${found% *}" && mkdir "$cache/tmp" &&
+		cp -RP --preserve=mode,ownership,timestamps,links . "$cache/tmp/tree" &&
+		cd "$cache/tmp/tree" || fail "cannot copy revision $revision"
+	[ "$is_private" = false ] || chmod go= . || exit
+	counts=$(census .) &&
+		sum=$({ listing . %n && find . -type f -exec sha256sum {} + | sort; } | digest) || exit
+	cat >../rsyncd.conf <<-END || exit
+		log file = /dev/null
+		reverse lookup = no
+		[copy]
+		path = %TREE%
+		use chroot = yes
+		read only = yes
+		numeric ids = yes
+		uid = 0
+		gid = 0
+		refuse options = * !a !hard-links !checksum !specials !numeric-ids !timeout
+	END
+	echo "$source-$revision-$counts-$sum $revision ${found#* }"
+)
+
+# remove_unused NAME: removes the other copies, unless a session uses them.
+remove_unused() {
+	local copy
+
+	[ ! -e "$cache/tmp" ] || rm -rf "$cache/tmp"
+	for copy in "$cache"/copies/*; do
+		if [ "${copy##*/}" != "$1" ] && flock -n "$copy" mv -T "$copy" "$cache/tmp"; then
+			rm -rf "$cache/tmp"
+		fi
+	done
+}
+
+# Prints the name of a current copy, and keeps that copy until the next offer.
+offer() {
+	local name='' matched=0 outside=0 wanted line
+
+	read_revision
+	wanted=$revision
+	exec 6<&- 7<"$cache/copies" || exit
+	flock -w "$SILENCE_LIMIT" 7 || fail "the member is still copying $subtree"
+	read_revision
+	[ ! -s "$cache/latest" ] || read -r name matched outside <"$cache/latest"
+	remove_unused "$name"
+	[[ $name == "$source"-* && -d $cache/copies/$name ]] && ((matched <= revision)) || matched=0
+	# An event names only a file's first link.
+	if ((matched > 0 && matched < wanted && outside == 0)) && is_untouched_since "$matched"; then
+		matched=$revision
+	elif ((matched < wanted)); then
+		line=$(make_copy) && read -r name matched outside <<<"$line" || exit
+		read_revision # Fails if the copy may have come from a later mount.
+		[ -d "$cache/copies/$name" ] || mv -T "$cache/tmp" "$cache/copies/$name" || exit
+	fi
+	echo "$name $matched $outside" >"$cache/latest" &&
+		exec 6<"$cache/copies/$name" && flock -s 6 || exit
+	exec 7<&-
+	echo "$name"
+}
+
+# ---- The member's sessions --------------------------------------------
+
+# Ends the session with its client, its quorum or its mount.
+send_heartbeats() {
+	trap 'kill $$ 2>/dev/null' EXIT
+	while sleep $((SILENCE_LIMIT / 4)) && read_revision && kill -0 $$ && echo; do
+		[ . -ef "$mount" ] || fail "$mount is no longer mounted"
+	done
+}
+
+serve_offers() {
+	local line
+
+	enter_mount
+	(send_heartbeats) 8<&- &
+	# One line at the start, and one for each burst. Messages may name other paths.
+	exec 4< <(exec "${BOUND[@]}" huffctl watch "$mount/$relative" \
+		-- sh -c 'echo >&2' 2>&1 >/dev/null </dev/null 8<&-)
+	while read -r -n 1 line && [ -z "$line" ]; do
+		read -r -t "$OFFER_PERIOD" -u 4 || (($? > 128)) || fail "cannot watch $subtree"
+		while read -r -t 0 -u 4 && read -r -u 4; do :; done
+		offer
+	done
+}
+
+# serve_pull NAME
+serve_pull() {
+	local copy=$cache/copies/$1
+
+	exec 6<"$copy" && flock -s 6 && [ -d "$copy" ] || fail "that copy is gone"
+	TREE=$copy/tree exec rsync --server --daemon --config "$copy/rsyncd.conf" .
+}
+
+# session SUBTREE HASH NAME: the part of `serve` that runs under the time limit.
+session() {
+	subtree=$1 cache=$CACHE/$2
+	clear_if_alone
+	flock -s 8 && mkdir -p "$cache/copies" || exit
+	if [ -n "$3" ]; then
+		serve_pull "$3"
+	else
+		serve_offers
+	fi
+}
+
+# sshd checks the key only once, and a client can open sessions at any later time.
+# So the age of the connection's process counts. A difference of start times depends
+# neither on the time of day nor on the uptime, which containers can fake.
+connection_age() {
+	local pid=$PPID parent program
+
+	while read -r parent program < <(ps -o ppid= -o comm= -p "$pid"); do
+		if [[ $program == sshd || $program == sshd-session ]]; then
+			TZ=UTC0 ps -o lstart= --sort start_time -p "$pid,$$" | date -uf - +%s |
+				awk '{ at[NR] = $1 } END { print at[2] - at[1]; exit NR != 2 }'
+			return
+		fi
+		pid=$parent
+		((pid > 0)) || break
+	done
+	refuse "serve must run under OpenSSH's sshd"
+}
+
+# The last session removes the copies, and the first what a crash has left.
+clear_if_alone() {
+	! flock -n 8 || rm -rf "$cache/latest" "$cache/copies" "$cache/tmp"
+}
+
+# serve SUBTREE
+serve() {
+	local requests="^mirror-(offers|pull ($NAME_PATTERN) --server --daemon \\.)\$"
+	local name age status
+
+	export LC_ALL=C PATH=${0%/*}:$PATH
+	umask 077
+	[[ ${SSH_ORIGINAL_COMMAND:-} =~ $requests ]] ||
+		refuse "this key only serves 'huffleraft-mirror follow'"
+	name=${BASH_REMATCH[2]}
+	[[ $1 == /* && $1 != *$'\n'* ]] || refuse "SUBTREE must be an absolute path on one line"
+	((EUID == 0)) || refuse "serve needs root; put the key in root's authorized_keys"
+	need huffctl ps rsync setpriv
+	age=$(connection_age) || exit
+	((age < CONNECTION_LIMIT)) || fail "this connection is too old; open a new one"
+
+	subtree=$(realpath -ms "$1") && cache=$CACHE/$(digest <<<"$subtree") || exit
+	mkdir -p "$cache" && exec 8<"$cache" || exit
+	# timeout(1) leads a process group.
+	timeout -k 1 $((CONNECTION_LIMIT - age)) "$0" --session "$subtree" "${cache##*/}" "$name" <&0 &
+	wait $! 2>/dev/null
+	status=$?
+	kill -KILL -- -$! 2>/dev/null
+	clear_if_alone
+	[[ $status != 124 || -n $name ]] || echo end
+	exit "$status"
+}
+
+# ---- The follower's directory -----------------------------------------
+#
+# The link `current` is all the state, so a crash cannot leave two parts that disagree.
+#
+#   $STORE          The follower, and each child that writes here, holds its lock (9).
+#   $STORE/NAME.*   The current copy and earlier ones. A digest of the local listing
+#                   and a random number follow the name.
+#   $STORE/applied  A link to the copy with which the command last succeeded.
+#   $STORE/work     The connection and an incomplete copy; private.
+
+# enter_directory DIRECTORY
+enter_directory() {
+	local file mask=go-w
+
+	((EUID == 0)) || mask=go= # The files will have the wrong group.
+	(umask "$mask" && mkdir -p -- "$1") && cd -P -- "$1/" || exit
+	[[ -O . && -z $(find . -prune -perm /022) ]] ||
+		refuse "$1 must belong to this user, and be writable by no other"
+	[[ $(findmnt -n -o FSTYPE -T .) != *huffleraft ]] || refuse "$1 must be a local directory"
+	if [ ! -d "$STORE" ]; then
+		for file in current confirmed failed; do
+			[[ ! -e $file && ! -L $file ]] || refuse "$1/$file is in the way; move it"
+		done
+		mkdir -m 711 "$STORE"
+	fi
+	exec 9<"$STORE" || exit
+	flock -w 1 9 || fail "another follower uses $1"
+	mapfile -t recent < <(cd "$STORE" && printf '%s\n' *-* | sort -t - -k 2nr)
+	read_current
+}
+
+# Sets $current to the name of the current copy, if there is one.
+read_current() {
+	current=
+	[[ -e current || -L current ]] || return 0
+	[[ $(readlink current) =~ ^"$STORE"/(${NAME_PATTERN}[.0-9a-f]+)$ ]] ||
+		refuse "$PWD/current is in the way; move it"
+	[ ! -d current ] || current=${BASH_REMATCH[1]}
+}
+
+# Readers may still be inside a recent copy, and the service inside the applied one.
+remove_old() {
+	local copy
+
+	if ((${#recent[@]} > 1)) && [ -L current ] &&
+		((EPOCHSECONDS - $(stat -c %Y current) > READER_GRACE)); then
+		recent=("$current")
+	fi
+	recent=("${recent[@]:0:OLD_COPIES+1}")
+	for copy in "$STORE"/*-*; do
+		[[ $copy -ef current || $copy -ef $STORE/applied ||
+			${recent[*]} == *"${copy##*/}"* ]] || rm -rf --one-file-system "$copy"
+	done
+}
+
+# switch_to NAME: makes the received copy the current one.
+switch_to() {
+	local copy
+
+	copy=$1.$(listing "$work/new" | digest).$RANDOM && mv -T "$work/new" "$STORE/$copy" &&
+		ln -s "$STORE/$copy" "$work/link" && sync -f . && mv -T "$work/link" current || return
+	current=$copy is_due=true recent=("$copy" "${recent[@]}")
+	sync .
+}
+
+run_command_if_due() {
+	local status=0
+
+	[[ $is_due == true && -n $current ]] || return 0
+	if ((${#command[@]} > 0)); then
+		(
+			cd "$origin" 2>/dev/null || cd / || exit
+			exec "${BOUND[@]}" timeout -k 5 "$COMMAND_LIMIT" "${command[@]}"
+		) </dev/null 3>&- 4<&- 5>&- 9<&- &
+		wait $! || status=$?
+	fi
+	case $status in
+	0)
+		is_due=false
+		ln -sfT "$current" "$STORE/applied"
+		[ ! -e failed ] || rm failed
+		return
+		;;
+	124) say "the command took more than $COMMAND_LIMIT s, and will run again" ;;
+	*) say "the command failed with status $status, and will run again" ;;
+	esac
+	: >failed
+}
+
+# ---- The follower's connections ---------------------------------------
+
+give_up() {
+	say "$host: $*"
+	return 1
+}
+
+# transfer NAME [OPTION]: the destination is empty, so rsync changes no linked file.
+transfer() {
+	local modes=Fug-s
+
+	((EUID == 0)) || modes+=,u+r,Du+wx # To compare and to remove the copy.
+	[ ! -e "$work/new" ] || rm -rf "$work/new" || return
+	# rsync appends its host and its path to the ssh command, which gives the request.
+	"${BOUND[@]}" rsync -rlptgoH --specials --numeric-ids --checksum --chmod "$modes" \
+		--timeout "$ANSWER_LIMIT" --no-motd "${@:2}" -e "${ssh[*]} -o ControlMaster=no $host" \
+		--rsync-path "$1" mirror-pull::copy/ "$work/new" >&5 2>&5 3>&- 4<&- &
+	wait $!
+}
+
+# is_complete NAME
+is_complete() {
+	[[ $1 == *-"$(census "$work/new")"-* ]]
+}
+
+# pull NAME
+pull() {
+	if [ -n "$current" ]; then
+		transfer "$1" --link-dest "../../$current" || return
+		# That keeps equal files linked, even if they no longer are in the subtree.
+		! is_complete "$1" || return 0
+	fi
+	transfer "$1" && is_complete "$1"
+}
+
+# all_hosts_serve SOURCE: a list that mixes clusters must not make the copy alternate.
+all_hosts_serve() {
+	local other
+
+	for other in "${hosts[@]}"; do
+		[ "${source_of[$other]:-}" = "$1" ] || return
+	done
+}
+
+# accept NAME: succeeds if the current copy then equals the offered one.
+accept() {
+	local source revision contents own_source own_revision own_contents
+
+	read_current
+	IFS=- read -r source revision contents <<<"$1"
+	IFS=- read -r own_source own_revision own_contents <<<"${current%%.*}"
+	source_of[$host]=$source
+	if [ "$source" != "$own_source" ]; then
+		[ -z "$current" ] || all_hosts_serve "$source" || give_up \
+			"it serves another cluster or subtree; to follow that, list only hosts that do"
+	elif [ "$contents" = "$own_contents" ]; then
+		[[ $current != *."$(listing current/ | digest)".* ]] || return 0
+		say "the copy was edited, and will be replaced"
+	elif ((revision < own_revision)); then
+		give_up "its revision $revision is older than this copy's, $own_revision"
+	fi || return
+	pull "$1" && switch_to "$1" || give_up "revision $revision could not be copied" || return
+	say "revision $revision from $host"
+}
+
+# Sets $answer. Once all hosts have failed, a slow one is better than none.
+ask() {
+	local start=$SECONDS
+
+	echo >&3 2>/dev/null # If ssh has ended, the read reports it.
+	while ((SECONDS - start < ANSWER_LIMIT || failures >= ${#hosts[@]})); do
+		read -r -n 200 -t "$SILENCE_LIMIT" -u 4 answer
+		case $? in
+		0) [ -z "$answer" ] || return 0 ;;
+		1) return 1 ;; # ssh or the member has said why.
+		*) break ;;
+		esac
+	done
+	give_up "no answer for $((SECONDS - start)) s"
+}
+
+# Follows $host until that fails. Succeeds at the connection's time limit.
+take_offers() {
+	# The time of the question counts, because the answer may wait in a buffer.
+	while : >"$work/asked" && ask; do
+		[ "$answer" != end ] || return 0
+		[[ $answer =~ ^$NAME_PATTERN$ ]] ||
+			give_up "unexpected output, perhaps from root's shell: $answer" || return
+		accept "$answer" && mv -fT "$work/asked" confirmed || return
+		failures=0
+		run_command_if_due
+		remove_old
+	done
+	return 1
+}
+
+# Descriptors 3 and 4 lead to and from the member, and 5 takes messages about it.
+connect() {
+	rm -rf "$work" && mkdir -m 700 "$work" && mkfifo "$work/to" "$work/from" || return
+	exec 5> >(LC_ALL=C exec sed -uE "s/\r\$//; s/[^ -~]/?/g
+		s/mirror-offers: .*not found/&; the key lacks its forced command/
+		s|^(huffleraft-mirror: )?|huffleraft-mirror: $host: |" >&2 9<&-)
+	"${BOUND[@]}" "${ssh[@]}" -o ControlMaster=yes "$host" mirror-offers \
+		<"$work/to" >"$work/from" 2>&5 9<&- &
+	exec 3>"$work/to" 4<"$work/from"
+}
+
+disconnect() {
+	local job
+
+	exec 3>&- 4<&- 5>&-
+	for job in $(jobs -p); do
+		kill "$job" && wait "$job"
+	done 2>/dev/null
+	rm -rf "$work"
+}
+
+# follow HOSTS DIRECTORY [-- COMMAND...]
+follow() {
+	local destination='[[:alnum:]_:][][:alnum:]_.:@%/+[-]*'
+
+	[[ $1 =~ ^$destination(,$destination)*$ ]] ||
+		refuse "'$1' is not a list of ssh destinations, such as root@one,root@two"
+	IFS=, read -ra hosts <<<"$1"
+	command=("${@:4}") origin=$PWD work=$STORE/work is_due=true failures=0
+	ssh=(ssh -Tax -S "$work/ssh$$" -o ControlPersist=no -o BatchMode=yes
+		-o ConnectTimeout=10 -o ServerAliveInterval=5 -o ServerAliveCountMax=3)
+	declare -gA source_of=()
+	need flock rsync setpriv ssh "${command[@]:0:1}"
+	enter_directory "$2"
+	trap disconnect EXIT
+	trap : PIPE
+	while :; do
+		for host in "${hosts[@]}"; do
+			run_command_if_due
+			remove_old
+			source_of[$host]=
+			connect && take_offers || ((++failures))
+			disconnect
+		done
+		# sshd drops a crowd that connects at the same moment.
+		sleep "$((RANDOM % (failures < RETRY_PAUSE ? failures + 1 : RETRY_PAUSE))).5" 9<&- &
+		wait $!
+	done
+}
+
+if [[ $# == 2 && $1 == serve && $2 != -* ]]; then
+	serve "$2"
+elif [[ $# == 4 && $1 == --session ]]; then
+	session "${@:2}"
+elif [[ ${1:-} == follow && ($# == 3 || ($# -gt 4 && $4 == --)) ]]; then
+	follow "${@:2}"
+elif [[ $* =~ ^(follow |serve )?(-h|--help)$ ]]; then
+	usage
+else
+	usage >&2
+	exit 2
+fi

@@ -1,0 +1,295 @@
+#!/bin/sh
+#
+# Tests huffleraft-mirror with a stand-in for ssh. faults/mirror_ssh.sh uses a real one.
+#
+# Usage: mirror.sh [all]      all: also failures, full disks and other clusters
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/background_lib.sh
+. "$(dirname "$0")/../lib/background_lib.sh"
+# shellcheck source=tests/integration/lib/mirror_lib.sh
+. "$(dirname "$0")/../lib/mirror_lib.sh"
+# shellcheck source=tests/integration/lib/docs_lib.sh
+. "$(dirname "$0")/../lib/docs_lib.sh"
+
+need_fuse
+umask 022
+WEB="$WORK/m1/sites/web %a 'b"
+COPY=$WORK/a/current
+FAST="OFFER_PERIOD=0.2 RETRY_PAUSE=1 SILENCE_LIMIT=60 READER_GRACE=3600"
+
+# reinstall [CONSTANT=VALUE...]
+reinstall() {
+	# shellcheck disable=SC2086 # A list of words.
+	install_mirror $FAST "$@"
+}
+
+# The script looks for a parent named sshd.
+cat >"$BIN/ssh" <<'END'
+#!/bin/sh
+while [ "${2#mirror-}" = "$2" ]; do shift; done
+exec sshd "$@"
+END
+cat >"$BIN/sshd" <<'END'
+#!/bin/sh
+export MEMBER="$1"
+shift
+SSH_ORIGINAL_COMMAND=$* huffleraft-mirror serve "$(cat "$0.$MEMBER")"
+exit
+END
+cat >"$BIN/reload" <<END
+#!/bin/sh
+echo >>$WORK/runs
+[ ! -e $WORK/hang ] || sleep 600
+[ ! -e $WORK/break ]
+END
+chmod +x "$BIN/ssh" "$BIN/sshd" "$BIN/reload"
+
+# serves HOST SUBTREE
+serves() {
+	echo "$2" >"$BIN/sshd.$1"
+}
+
+# offer_of SUBTREE
+offer_of() {
+	serves once "$1" && echo | limit sshd once mirror-offers
+}
+
+edit() {
+	in_shell sh "cd \"\$1\" && $1" "$WEB"
+}
+
+# arrives SCRIPT
+arrives() {
+	edit "$1" && reaches a "$WEB"
+}
+
+# client ARGUMENT...: runs rsync with the follower's key, for the latest copy.
+client() {
+	limit rsync -e "ssh n1" --rsync-path "$(ls "$CACHE"/n1/*/copies)" "$@"
+}
+
+is_healthy() {
+	sh -c "$(documented "Monitor a follower" | sed "s,/srv/web,$WORK/a,g")"
+}
+
+# restart HOSTS [CONSTANT=VALUE...]
+restart() {
+	list=$1
+	shift
+	unfollow a && reinstall "$@" && follow a "$list" -- reload
+}
+
+# keeps_copy PATTERN: the follower reports this, and still has the copy in $KEPT.
+keeps_copy() {
+	prints a "$1" && is "$KEPT" describe "$COPY"
+}
+
+reinstall
+serves n1 "$WEB"
+serves down "$WORK/mnt/web"
+check "a node starts" start_cluster 1
+limit mkdir -p "$WEB/empty" "$WORK/a" "$WORK/own/current"
+check "it gets a subtree" edit 'echo one >file; ln file hard; ln -s ../secret link
+	echo secret >../secret; ln -s "${1%/*}" out; mkfifo fifo
+	chown 12:34 file; chmod 750 .
+	echo odd >"$(printf -- "-a\n\377 *\\\\")"'
+echo mine >"$WORK/a/my-file"
+
+# ---- The copy ----
+follow a down,n1 -- reload
+check "a follower gets it from the second host" reaches a "$WEB"
+check "the first is not mounted" prints a "down: .* is not in a mounted huffleraft"
+check "hard links are kept" env test "$COPY/file" -ef "$COPY/hard"
+check "the command runs" poll rm "$WORK/runs"
+check "the documented check passes" is_healthy
+FIRST=$(realpath "$COPY") KEPT=$(describe "$COPY")
+edit 'echo other >../other'
+check "the copy is confirmed after a change elsewhere" confirms a
+check "the member made no new one" is "$(basename "${FIRST%.*.*}")" ls "$CACHE"/n1/*/copies
+check "only root can enter the cache" is "" find "$CACHE" -maxdepth 2 -perm /077
+
+# ---- The key ----
+check "another client can read" client -a mirror-pull::copy/file "$WORK/got"
+check "but not write" fails_with "read only" client "$WORK/got" mirror-pull::copy/
+check "nor remove" fails_with "refuse" \
+	client --remove-source-files mirror-pull::copy/file "$WORK/got"
+check "nor follow links" fails_with "refuse" client -L mirror-pull::copy/link "$WORK/got"
+check "nor leave the subtree" fails_with "No such file" \
+	client mirror-pull::copy/../rsyncd.conf "$WORK/got"
+check "also through a link" fails_with "No such file" client mirror-pull::copy/out/secret "$WORK/got"
+for request in "" true "mirror-offers x" "mirror-pull .. --server --daemon ."; do
+	check "the request '$request' is refused" exits_with 2 "only serves" sshd n1 "$request"
+done
+limit ln -s sites "$WORK/m1/alias"
+for path in missing .stale sites/secret alias "alias/${WEB##*/}"; do
+	check "$path is not served" fails_with "is missing, or" offer_of "$WORK/m1/$path"
+done
+
+# ---- Changes ----
+edit 'touch .'
+check "a directory's time is no change" eval 'confirms a && is "$FIRST" realpath "$COPY"'
+check "so the command did not run again" test ! -e "$WORK/runs"
+check "a new mode arrives" arrives 'chmod 600 file'
+check "so does a new owner" arrives 'chown -h 56:78 file link'
+check "and new contents of the same size and time" arrives 'cp -p file ../new
+	echo two >../new; touch -r file ../new; mv ../new file'
+check "the first copy is unchanged" is "$KEPT" describe "$FIRST"
+touch "$WORK/break"
+edit 'echo >../new; chmod 6755 ../new; mv ../new program'
+check "setuid and setgid are dropped" poll is 755 stat -c %a "$COPY/program"
+check "a failed command shows" poll not is_healthy
+rm "$WORK/break"
+check "it runs again" poll is_healthy
+
+# ---- The directory ----
+check "a user's 'current' is refused" exits_with 2 "in the way" \
+	limit huffleraft-mirror follow n1 "$WORK/own"
+check "so is an option as a host" exits_with 2 "not a list" \
+	limit huffleraft-mirror follow n1,-v "$WORK/b"
+check "the user's file remains" holds "$WORK/a/my-file" mine
+
+end_test() {
+	check "the follower stops" unfollow a
+	check "nothing stays on the members" poll has_empty_cache
+	check "the nodes stop" stop_cluster
+	finish
+}
+[ "${1:-}" = all ] || end_test
+
+check "a second follower is refused" exits_with 1 "another follower" \
+	limit huffleraft-mirror follow n1 "$WORK/a"
+check "so is a directory in the mount" exits_with 2 "local directory" \
+	limit huffleraft-mirror follow n1 "$WORK/m1/sites"
+check "two names are linked" arrives 'rm program; ln file twin'
+edit 'cp -p file ../new; mv ../new twin'
+check "and separated again" poll not env test "$COPY/file" -ef "$COPY/twin"
+serves root "$WORK/m1/"
+follow b root
+check "the root is served without control files" reaches b "$WORK/m1"
+check "that follower stops" unfollow b
+rm "$COPY/file"
+check "an edited copy is repaired" reaches a "$WEB"
+edit 'chmod 700 ..'
+check "a private parent makes the copy private" poll is 700 stat -L -c %a "$COPY"
+check "until it is opened" arrives 'chmod 755 ..'
+check "a file gets a link elsewhere" eval 'edit "ln hard ../../a" && confirms a'
+check "a write through that arrives" arrives 'echo new >../../a'
+
+KEPT=$(describe "$COPY")
+limit mv "$WORK/m1/sites" "$WORK/m1/moved"
+check "a missing subtree leaves the copy" keeps_copy "is missing"
+check "the follower is killed" ends_on a KILL 137
+limit flock "$WORK/a/.huffleraft-mirror" true
+rm "$WORK/runs" "$WORK/a/confirmed"
+follow a n1 -- reload
+check "the command runs at a start without a member" poll test -e "$WORK/runs"
+check "which confirms nothing" eval 'keeps_copy "is missing" && not is_healthy'
+limit mv "$WORK/m1/moved" "$WORK/m1/sites"
+
+check "the limits become short" restart n1 COMMAND_LIMIT=1 READER_GRACE=-1
+check "the subtree is back" confirms a
+APPLIED=$(realpath "$COPY")
+touch "$WORK/hang"
+check "a change arrives" arrives 'echo three >file'
+check "a hanging command is stopped" prints a "took more than"
+check "the next change arrives" arrives 'ln ../other outside'
+check "old copies are removed" test ! -e "$FIRST"
+check "but not the one that the service has" test -d "$APPLIED"
+rm "$WORK/hang"
+check "until the command succeeds" poll test ! -e "$APPLIED"
+check "so does a write through a first link elsewhere" arrives 'echo new >../other'
+
+# ---- Incomplete copies ----
+# wrap PROGRAM LINE: runs the line before each call of the program.
+wrap() {
+	printf '#!/bin/sh\n%s\nexec /bin/%s "$@"\n' "$2" "$1" >"$BIN/new"
+	chmod +x "$BIN/new"
+	mv "$BIN/new" "$BIN/$1"
+}
+
+wrap cp :
+wrap rsync :
+wrap sync :
+check "the limits are reset" eval 'restart n1 && confirms a'
+KEPT=$(describe "$COPY")
+wrap cp "touch $WORK/copying; while grep -q copying \$0; do sleep 0.1; done"
+edit 'echo >big'
+check "the member begins a copy" poll test -e "$WORK/copying"
+edit 'rm big; huffctl history forget --before now --mount ../.. >/dev/null'
+wrap cp :
+check "a revision that is lost meanwhile is not served" keeps_copy "cannot copy revision"
+
+wrap rsync '[ "$1" = --server ] || exec /bin/rsync --exclude big "$@"'
+edit 'echo >big'
+check "a copy that lacks a file is refused" keeps_copy "could not be copied"
+wrap sync 'echo "sync: failed"; exit 1'
+wrap rsync :
+check "so is one that cannot be synced" keeps_copy "sync: failed"
+check "the follower recovers" eval 'edit "rm big" && confirms a'
+wrap sync :
+wrap rsync '[ "$1" != --server ] || set -- --bwlimit 10 "$@"'
+edit 'head -c 2M /dev/urandom >../big; mv ../big big'
+check "a slow transfer begins" poll eval 'find "$WORK/a" -name ".big.*" | grep .'
+check "the follower is killed" ends_on a KILL 137
+check "the copy stays" is "$KEPT" describe "$COPY"
+limit flock "$WORK/a/.huffleraft-mirror" true
+edit 'rm big'
+follow a n1 -- reload
+check "the follower recovers" confirms a
+wrap rsync :
+
+serves slow "$WEB"
+wrap cp '[ "${MEMBER:-}" != slow ] || sleep 600'
+check "a member hangs while it copies" restart slow,n1 ANSWER_LIMIT=4 SILENCE_LIMIT=4
+check "the follower moves on" eval 'prints a "slow: no answer" && confirms a'
+check "the limits are reset" restart n1
+
+# small_disk DIR
+small_disk() {
+	mkdir -p "$1" && mount -t tmpfs -o size=1m,mode=700 small "$1" && track_mount "$1"
+}
+small_disk "$WORK/c"
+follow c n1
+check "a follower has a small disk" reaches c "$WEB"
+edit 'head -c 2M /dev/urandom >../big; mv ../big big'
+check "it fills up" prints c "could not be copied"
+check "the copy stays" is "$KEPT" describe "$WORK/c/current"
+small_disk "$CACHE/once"
+check "a member does not fill its disk" fails_with "of free space" offer_of "$WEB"
+edit 'echo small >big'
+check "the follower continues when there is room" reaches c "$WEB"
+check "it stops" unfollow c
+
+# ---- Other clusters ----
+check "a backup is restored" in_shell sh 'huffctl snapshot save --mount "$1/m1" "$1/snap" &&
+	huffctl snapshot restore "$1/snap" --data-dir "$1/d2"' "$WORK"
+launch_node 2
+launch_node 3 --bootstrap --history-retention 0
+check "two more clusters start" eval 'node_serves 2 && node_serves 3'
+check "a node without history says so" fails_with "has no history" offer_of "$WORK/m3"
+RESTORED=$WORK/m2/${WEB#"$WORK/m1/"}
+serves n2 "$RESTORED"
+check "the first cluster moves on" arrives 'echo four >file'
+KEPT=$(describe "$COPY")
+check "a list mixes clusters and subtrees" restart n2,root,down
+check "the copy stays" keeps_copy "root: it serves another cluster or subtree"
+serves root "$RESTORED"
+serves down "$RESTORED"
+check "until all hosts serve the restored one" reaches a "$RESTORED"
+check "a cluster with lower revisions is followed too" eval 'restart n1 && reaches a "$WEB"'
+
+check "the data directory is copied" eval 'stop_node_of 1 && cp -a "$WORK/d1" "$WORK/old" &&
+	launch_node 1 && node_serves 1'
+check "a change arrives" arrives 'echo five >file'
+KEPT=$(describe "$COPY")
+check "the cluster is rolled back" eval 'stop_node_of 1 && rm -r "$WORK/d1" &&
+	mv "$WORK/old" "$WORK/d1" && launch_node 1 && node_serves 1'
+check "the copy does not go back" keeps_copy "is older than"
+rm "$COPY"
+check "unless its link is removed" reaches a "$WEB"
+
+end_test

@@ -72,7 +72,9 @@ listing() {
 }
 
 digest() {
-	sha256sum | cut -c -32
+	local sum
+
+	sum=$(sha256sum) && echo "${sum:0:32}"
 }
 
 # ---- The member's copies ----------------------------------------------
@@ -253,13 +255,12 @@ serve_pull() {
 
 # session SUBTREE HASH NAME: the part of `serve` that runs under the time limit.
 session() {
-	subtree=$1 cache=$CACHE/$2
-	clear_if_alone
-	flock -s 8 && mkdir -p "$cache/copies" || exit
+	cache=$CACHE/$2
 	if [ -n "$3" ]; then
-		serve_pull "$3"
+		flock -s 8 && serve_pull "$3"
 	else
-		serve_offers
+		clear_if_alone
+		flock -s 8 && mkdir -p "$cache/copies" && subtree=$(realpath -ms "$1") && serve_offers
 	fi
 }
 
@@ -267,12 +268,13 @@ session() {
 # So the age of the connection's process counts. A difference of start times depends
 # neither on the time of day nor on the uptime, which containers can fake.
 connection_age() {
-	local pid=$PPID parent program
+	local pid=$PPID parent program starts
 
-	while read -r parent program < <(ps -o ppid= -o comm= -p "$pid"); do
+	while read -r parent program < <(ps -o ppid= -o comm= -q "$pid"); do
 		if [[ $program == sshd || $program == sshd-session ]]; then
-			TZ=UTC0 ps -o lstart= --sort start_time -p "$pid,$$" | date -uf - +%s |
-				awk '{ at[NR] = $1 } END { print at[2] - at[1]; exit NR != 2 }'
+			starts=$(TZ=UTC0 ps -o lstart= -q "$pid,$$" | date -uf - +%s) &&
+				[[ $starts =~ ^([0-9]+)$'\n'([0-9]+)$ ]] &&
+				echo $((BASH_REMATCH[2] - BASH_REMATCH[1]))
 			return
 		fi
 		pid=$parent
@@ -300,12 +302,13 @@ serve() {
 	((EUID == 0)) || refuse "serve needs root; put the key in root's authorized_keys"
 	need huffctl ps rsync setpriv
 	age=$(connection_age) || exit
-	((age < CONNECTION_LIMIT)) || fail "this connection is too old; open a new one"
+	((age >= 0 && age < CONNECTION_LIMIT)) || fail "this connection is too old; open a new one"
 
-	subtree=$(realpath -ms "$1") && cache=$CACHE/$(digest <<<"$subtree") || exit
-	mkdir -p "$cache" && exec 8<"$cache" || exit
+	cache=$CACHE/$(digest <<<"$1") || exit
+	[ -d "$cache" ] || mkdir -p "$cache"
+	exec 8<"$cache" || exit
 	# timeout(1) leads a process group.
-	timeout -k 1 $((CONNECTION_LIMIT - age)) "$0" --session "$subtree" "${cache##*/}" "$name" <&0 &
+	timeout -k 1 $((CONNECTION_LIMIT - age)) "$0" --session "$1" "${cache##*/}" "$name" <&0 &
 	wait $! 2>/dev/null
 	status=$?
 	kill -KILL -- -$! 2>/dev/null
@@ -431,7 +434,7 @@ is_complete() {
 # pull NAME
 pull() {
 	if [ -n "$current" ]; then
-		transfer "$1" --link-dest "../../$current" || return
+		transfer "$1" --link-dest "$PWD/$STORE/$current" || return
 		# That keeps equal files linked, even if they no longer are in the subtree.
 		! is_complete "$1" || return 0
 	fi

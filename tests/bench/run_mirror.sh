@@ -35,22 +35,27 @@ HUFFCTL=$build/fs/huffctl
 # shellcheck source=tests/integration/lib/mirror_lib.sh
 . "$top/tests/integration/lib/mirror_lib.sh"
 NODE_OPTIONS= # Measure the default configuration.
-POLL_PERIOD=0.1
+POLL_PERIOD=0.2
 
-# Changes all files, and sets $start and the $digest of the new copy.
+# Changes all files, and sets $start.
 publish() {
 	head -c 400000 /dev/urandom | split -b 2000 - "$WORK/source/"
 	start=$(now_ms)
 	limit huffctl import "$WORK/source" "$WORK/m3/web" >"$OUTPUT" 2>&1 ||
 		fail "the import fails"
-	digest=$(echo | limit ssh n3 mirror-offers | sed -n 's/.*-//p')
 }
 
 all_have_it() {
-	[ "$(readlink "$WORK"/f*/current | grep -c "${digest:?}")" = "$followers" ]
+	[ -n "$digest" ] || {
+		copy=$(realpath "$WORK/f1/current")
+		diff -rq "$WORK/source" "$copy" >/dev/null || return 1
+		digest=$(echo "${copy##*-}" | cut -d . -f 1)
+	}
+	[ "$(readlink "$WORK"/f*/current | grep -c "$digest")" = "$followers" ]
 }
 
 measure() {
+	digest=
 	publish
 	poll all_have_it || fail "the change does not arrive"
 	echo "$followers followers have the change after $(($(now_ms) - start)) ms"

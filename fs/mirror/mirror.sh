@@ -351,10 +351,11 @@ enter_directory() {
 # Sets $current to the name of the current copy, if there is one.
 read_current() {
 	current=
-	[[ -e current || -L current ]] || return 0
-	[[ $(readlink current) =~ ^"$STORE"/(${NAME_PATTERN}[.0-9a-f]+)$ ]] ||
+	if [[ $(readlink current) =~ ^"$STORE"/(${NAME_PATTERN}[.0-9a-f]+)$ ]]; then
+		[ ! -d current ] || current=${BASH_REMATCH[1]}
+	elif [[ -e current || -L current ]]; then
 		refuse "$PWD/current is in the way; move it"
-	[ ! -d current ] || current=${BASH_REMATCH[1]}
+	fi
 }
 
 # Readers may still be inside a recent copy, and the service inside the applied one.

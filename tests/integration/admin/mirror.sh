@@ -134,7 +134,7 @@ edit 'touch .'
 check "a directory's time is no change" eval 'confirms a && is "$FIRST" realpath "$COPY"'
 check "so the command did not run again" test ! -e "$WORK/runs"
 check "a new mode arrives" arrives 'chmod 600 file'
-check "so does a new owner" arrives 'chown -h 56:78 file link'
+check "so does a new owner" arrives 'rm hard; chown -h 56:78 file link'
 check "and new contents of the same size and time" arrives 'cp -p file ../new
 	echo two >../new; touch -r file ../new; mv ../new file'
 check "the first copy is unchanged" is "$KEPT" describe "$FIRST"
@@ -176,7 +176,7 @@ check "an edited copy is repaired" reaches a "$WEB"
 edit 'chmod 700 ..'
 check "a private parent makes the copy private" poll is 700 stat -L -c %a "$COPY"
 check "until it is opened" arrives 'chmod 755 ..'
-check "a file gets a link elsewhere" eval 'edit "ln hard ../../a" && confirms a'
+check "a file gets a link elsewhere" eval 'edit "ln twin ../../a" && confirms a'
 check "a write through that arrives" arrives 'echo new >../../a'
 
 KEPT=$(describe "$COPY")
@@ -214,6 +214,7 @@ wrap() {
 wrap cp :
 wrap rsync :
 wrap sync :
+wrap readlink :
 check "the limits are reset" eval 'restart n1 && confirms a'
 KEPT=$(describe "$COPY")
 wrap cp "touch $WORK/copying; while grep -q copying \$0; do sleep 0.1; done"
@@ -289,7 +290,8 @@ KEPT=$(describe "$COPY")
 check "the cluster is rolled back" eval 'stop_node_of 1 && rm -r "$WORK/d1" &&
 	mv "$WORK/old" "$WORK/d1" && launch_node 1 && node_serves 1'
 check "the copy does not go back" keeps_copy "is older than"
-rm "$COPY"
-check "unless its link is removed" reaches a "$WEB"
+touch "$WORK/once"
+wrap readlink "! rm $WORK/once 2>/dev/null || rm $COPY"
+check "unless its link is removed, even while it is read" reaches a "$WEB"
 
 end_test

@@ -140,6 +140,7 @@ static void end_overdue_wait(struct keeper *k)
 		err_set(&k->failure, ERR_EXIT_FAILURE,
 			"the start exceeded the request timeout");
 		(void)kill(k->pid, SIGKILL);
+		close_fd(&k->link.socket_fd); /* It may have just got ready. */
 	}
 	/*
 	 * A daemon that cannot exit holds its channel. After an unmount, the

@@ -129,6 +129,19 @@ let_start
 check "the node mounts again" poll holds "$MNT/key" value
 check "this node stops" stop_node
 
+# The daemon gets its channel at the deadline, and is ready before it is killed.
+check "another has the same timeout" start --request-timeout 1s
+strace -p "$NODE_PID" -e inject=sendmsg:delay_enter=1s:when=2 \
+	-e inject=kill:delay_enter=500ms 2>"$WORK/trace" &
+tracer=$!
+track_pid "$tracer"
+check "its keeper is slowed down" poll grep -q attached "$WORK/trace"
+check "a reload fails or keeps the mount" \
+	eval '! reload "$NODE_PID" || ! grep SIGKILL "$WORK/trace"'
+kill "$tracer"
+check "the node serves" poll holds "$MNT/key" value
+check "this node stops" stop_node
+
 # ---- Requests before the daemon serves ------------------------------------------
 
 check "a node starts again" start

@@ -79,7 +79,7 @@ walks_fail() {
 }
 
 check "two nodes start" start_cluster 2 "$@"
-check "a third joins" join_node 3 --keep-mount --request-timeout 3s "$@"
+check "a third joins" join_node 3 --keep-mount --request-timeout $((2 + TIME_FACTOR))s "$@"
 check "they have a tree" in_shell sh 'cd "$1" && mkdir -p app/secrets swapped lock &&
 	for f in app/key app/password password swapped/key; do echo old >$f; done &&
 	ln -s old link' "$M1"
@@ -121,6 +121,7 @@ check "the daemon is reloaded" limit nsenter --net="/run/netns/${PREFIX}3" \
 	"$HUFFCTL" reload --mount "$M3"
 check "the network heals" heal
 check "the node serves again" poll holds "$M3/app/key" old
+check "on the same mount" not grep -E 'restarting|mount-released' "$WORK/n3.log"
 check "those calls fail all the same" walks_fail
 check "a new call finds the new directory" poll holds "$M3/swapped/key" new
 check "the masks remain" masks_remain

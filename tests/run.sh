@@ -57,10 +57,7 @@ begin "installing dependencies"
 "$top/.ci/install" tests
 begin "building"
 configure=$top/tests/lib/configure.sh
-# gold links the 200 test programs faster. lld would treat --wrap differently.
-linker=()
-! command -v ld.gold || linker=("CC_LD=${CC_LD:-gold}")
-env "${linker[@]}" "$configure" "$build" -Dwerror=true
+"$configure" "$build" -Dwerror=true
 meson compile -C "$build"
 if [ -n "$asan" ]; then
 	# Use clang, which also checks the thread annotations of

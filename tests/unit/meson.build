@@ -25,6 +25,12 @@ test_support_lib = static_library(
   dependencies: [cmocka_dep, store_dep],
 )
 
+# gold is faster than GNU ld. lld would treat --wrap differently.
+linker_args = []
+if get_option('b_sanitize') == 'none'
+  linker_args = cc.get_supported_link_arguments('-fuse-ld=gold')
+endif
+
 foreach path, unit : unit_tests
   wrap_args = []
   foreach call : unit.get('wrap', [])
@@ -41,7 +47,7 @@ foreach path, unit : unit_tests
     paths.parent(path) / 'test_' + paths.name(path) + '.c',
     include_directories: root,
     link_with: test_support_lib,
-    link_args: wrap_args,
+    link_args: linker_args + wrap_args,
     override_options: ['optimization=0'], # Compiling takes longer than running.
     dependencies: [cmocka_dep, unit['deps']],
   )

@@ -110,6 +110,7 @@ void db_value_free(struct db_value *value);
 /*
  * Opens an iterator over the keys with `prefix`, positioned before the first.
  * It sees the snapshot `at`, or if that is NULL, the state when it is opened.
+ * The snapshot must outlive the iterator.
  */
 struct db_iter *db_iter_open(struct db *db, const struct db_snapshot *at,
 			     const void *prefix, size_t prefix_len);

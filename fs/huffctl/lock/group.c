@@ -121,8 +121,7 @@ static pid_t start(const struct group *g, struct terminal *t)
 	pid_t guard;
 	int gate[2];
 
-	/* A zombie that init does not reap would keep the group in existence.
-	 */
+	/* A zombie that init does not reap would remain in the group. */
 	require(prctl(PR_SET_CHILD_SUBREAPER, 1));
 	require(pipe2(gate, O_CLOEXEC));
 	command = require(fork());

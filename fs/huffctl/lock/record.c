@@ -8,20 +8,21 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 #include <sys/xattr.h>
 
 #include "fs/huffctl/lock/state.h"
 #include "store/base/thread.h"
 
-#define STARTED "user.huffctl.started"
-#define ENDED   "user.huffctl.ended"
+#define STARTED  "user.huffctl.started"
+#define ENDED    "user.huffctl.ended"
+#define REVISION "user.huffleraft.rev"
 
-enum {
-	NUMBER_MAX = 24,
-	RECORD_MAX = 3 * NUMBER_MAX + PATH_MAX,
-	/* LOCK_HANDOVER_MS, and room for a new leader with another clock. */
-	RECENT_MS = 30 * 1000,
+enum { NUMBER_MAX = 24, RECORD_MAX = 4 * NUMBER_MAX + PATH_MAX };
+
+struct record {
+	uint64_t time_ms;
+	uint64_t revision;
+	uint64_t fence;
 };
 
 static int get_number(int fd, const char *name, uint64_t *out)
@@ -35,11 +36,11 @@ static int get_number(int fd, const char *name, uint64_t *out)
 	return 0;
 }
 
-static bool get_ctime(int fd, const char *path, uint64_t *ms)
+static bool get_ctime(int fd, uint64_t *ms)
 {
 	struct statx st;
 
-	if (statx(fd, path, AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_CTIME,
+	if (statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_CTIME,
 		  &st) != 0) {
 		return false;
 	}
@@ -48,15 +49,17 @@ static bool get_ctime(int fd, const char *path, uint64_t *ms)
 	return true;
 }
 
-static void format(const struct locked_file *file, uint64_t time_ms,
-		   uint64_t fence, char out[RECORD_MAX])
+static void format(const struct locked_file *file, const struct record *r,
+		   char out[RECORD_MAX])
 {
-	(void)snprintf(out, RECORD_MAX, "%" PRIu64 " %" PRIu64 " %ju %s",
-		       time_ms, fence, (uintmax_t)file->st.st_ino, file->path);
+	(void)snprintf(out, RECORD_MAX,
+		       "%" PRIu64 " %" PRIu64 " %" PRIu64 " %ju %s", r->time_ms,
+		       r->revision, r->fence, (uintmax_t)file->st.st_ino,
+		       file->path);
 }
 
 /* Moving a directory into place changes both it and its parent. */
-static bool may_have_moved(const struct locked_file *file, uint64_t since_ms)
+static bool may_have_moved(const struct locked_file *file, uint64_t revision)
 {
 	char path[sizeof(file->local) + PATH_MAX];
 	bool has_child_changed = false;
@@ -64,11 +67,13 @@ static bool may_have_moved(const struct locked_file *file, uint64_t since_ms)
 
 	(void)snprintf(path, sizeof(path), "%s/%s", file->local, file->path);
 	while ((slash = strrchr(path + strlen(file->local), '/')) != NULL) {
+		char text[NUMBER_MAX] = "";
 		bool has_changed;
-		uint64_t ms;
 
 		*slash = '\0';
-		has_changed = !get_ctime(AT_FDCWD, path, &ms) || ms >= since_ms;
+		has_changed =
+			lgetxattr(path, REVISION, text, sizeof(text) - 1) < 0 ||
+			strtoull(text, NULL, 10) > revision;
 		if (has_changed && has_child_changed) {
 			return true;
 		}
@@ -83,32 +88,44 @@ int record_read_fence(struct locked_file *file)
 }
 
 /* Returns false unless the record is complete, and belongs to this file. */
-static bool load(const struct locked_file *file, uint64_t *time_ms,
-		 uint64_t *fence)
+static bool load(const struct locked_file *file, struct record *r)
 {
 	char found[RECORD_MAX] = "";
 	char expected[RECORD_MAX];
+	char *rest;
 
-	if (get_number(file->fd, STARTED, fence) != 0 ||
+	if (get_number(file->fd, STARTED, &r->fence) != 0 ||
 	    fgetxattr(file->fd, ENDED, found, sizeof(found) - 1) < 0) {
 		return false;
 	}
-	*time_ms = strtoull(found, NULL, 10);
-	format(file, *time_ms, *fence, expected);
+	r->time_ms = strtoull(found, &rest, 10);
+	r->revision = strtoull(rest, NULL, 10);
+	format(file, r, expected);
 	/* A restore or a recovery skips 2^32 fences. */
 	return strcmp(found, expected) == 0 &&
-	       file->fence - *fence <= UINT32_MAX;
+	       file->fence - r->fence <= UINT32_MAX;
+}
+
+static bool is_clean(const struct locked_file *file)
+{
+	struct record r = {0};
+	uint64_t ctime_ms;
+
+	if (!load(file, &r)) {
+		return false;
+	}
+	if (file->fence == r.fence + 1) {
+		return true;
+	}
+	return get_ctime(file->fd, &ctime_ms) &&
+	       ctime_ms - r.time_ms < RECORD_SEAL_MS &&
+	       !may_have_moved(file, r.revision);
 }
 
 int record_start(const struct locked_file *file)
 {
-	uint64_t time_ms = 0;
-	uint64_t ctime_ms = 0;
-	uint64_t fence = 0;
-	const bool exists = load(file, &time_ms, &fence) &&
-			    get_ctime(file->fd, "", &ctime_ms);
+	const bool was_clean = is_clean(file);
 	char text[NUMBER_MAX];
-	uint64_t now_ms;
 	int rv;
 
 	(void)snprintf(text, sizeof(text), "%" PRIu64, file->fence);
@@ -119,25 +136,20 @@ int record_start(const struct locked_file *file)
 	if (rv != 0) {
 		return errno == ENODATA ? 0 : -errno;
 	}
-	if (!exists || file->fence == fence + 1) {
-		return exists;
-	}
-	return ctime_ms - time_ms < RECORD_SEAL_MS &&
-	       get_ctime(file->fd, "", &now_ms) &&
-	       !may_have_moved(file,
-			       MAX(time_ms + RECENT_MS, now_ms) - RECENT_MS);
+	return was_clean;
 }
 
 void record_end(const struct locked_file *file, uint64_t confirmed_ms)
 {
+	struct record r = {.fence = file->fence};
 	char text[RECORD_MAX];
-	uint64_t time_ms;
 
 	/* A failure only delays the next holder. */
 	if (fsetxattr(file->fd, ENDED, "", 0, 0) == 0 &&
-	    get_ctime(file->fd, "", &time_ms) &&
+	    get_number(file->fd, REVISION, &r.revision) == 0 &&
+	    get_ctime(file->fd, &r.time_ms) &&
 	    clock_boot_ms() < confirmed_ms + LOCK_TERM_MS) {
-		format(file, time_ms, file->fence, text);
+		format(file, &r, text);
 		(void)fsetxattr(file->fd, ENDED, text, strlen(text), 0);
 	}
 }

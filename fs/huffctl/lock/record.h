@@ -2,8 +2,8 @@
  * The record of a clean exit, which spares the next holder the handover delay.
  * It is two attributes of the locked file:
  *
- *   user.huffctl.started  FENCE                  before the command
- *   user.huffctl.ended    TIME FENCE INODE PATH  after its group
+ *   user.huffctl.started  FENCE                           before the command
+ *   user.huffctl.ended    TIME REVISION FENCE INODE PATH  after its group
  *
  * Attributes are not fenced, and can be copied and put back. A record counts
  * only under these conditions:
@@ -13,12 +13,13 @@
  * - INODE and PATH are the file's, and the cluster has not been restored.
  * - No command has run under PATH since. That is certain if the new fence is
  *   FENCE + 1, because all files share one counter. Otherwise the file must be
- *   unchanged, and no directory on PATH may have just been moved back.
+ *   unchanged, and no directory on PATH may have moved since REVISION.
  *
- * A record cannot contain the ctime that writing it will cause. TIME is that of
- * a change just before, and the file is unchanged while its ctime is less than
- * RECORD_SEAL_MS later. Every holder waits that long before record_start(), so
- * a record that is put back afterwards is too late.
+ * A record cannot contain the revision or ctime that writing it will cause.
+ * TIME and REVISION are those of a change just before, and the file is
+ * unchanged while its ctime is in the RECORD_SEAL_MS after TIME. Every holder
+ * waits that long before record_start(), so a record that is put back misses
+ * that interval, unless the leader's clock has returned to exactly there.
  */
 #pragma once
 

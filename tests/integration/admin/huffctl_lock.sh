@@ -23,7 +23,7 @@ prepare() {
 	in_mount "flock $1 true
 		fence=\$(getfattr --only-values -n user.huffleraft.fence $1)
 		setfattr -n user.huffctl.started -v \$fence $1
-		setfattr -n user.huffctl.ended -v \"0 \$fence \$(stat -c %i $1) $1\" $1"
+		setfattr -n user.huffctl.ended -v \"0 0 \$fence \$(stat -c %i $1) $1\" $1"
 }
 
 lock() {
@@ -147,13 +147,15 @@ record_cases() {
 	check "a rename" distrusts 'mv r/a r/b' r/b
 	check "a rename and back" distrusts 'mv r/a r/b; sleep 0.5; mv r/b r/a'
 	check "the same for its directory" distrusts 'mv r s; mv s r'
+	check "also if the clock is set back" distrusts "ln -s -- -3600 $CLOCKJUMP; mv r s; mv s r"
+	check "or forward" distrusts "mv r s; mv s r; rm $CLOCKJUMP"
 	check "restored attributes" distrusts "getfattr -d r/a >$WORK/saved; $crash
 		setfattr --restore $WORK/saved"
 	check "a revert" distrusts "to=\$(cat .revision); $crash
 		$HUFFCTL revert --yes --force r --to \$to"
 	check "a late record of an earlier holder" distrusts "
 		set -- \$(getfattr --only-values -n user.huffctl.ended r/a); $crash
-		setfattr -n user.huffctl.ended -v \"\$(date +%s%3N) \$2 \$3 \$4\" r/a"
+		setfattr -n user.huffctl.ended -v \"\$(date +%s%3N) \$2 \$3 \$4 \$5\" r/a"
 }
 
 # serve JOB FILE: runs a command that only SIGKILL ends.
@@ -193,7 +195,7 @@ signal_cases() {
 }
 
 run_job() {
-	in_mount 'mkdir app' && prepare app/job && lock app/job -- true && in_mount 'touch app/new new'
+	in_mount 'mkdir app' && prepare app/job && lock app/job -- touch "$MNT/app/new"
 }
 
 outage_cases() {
@@ -215,7 +217,7 @@ outage_cases() {
 	check "a dead mount is refused" exits_with 1 "has exited" lock a -- true
 	check "the daemon starts" start_node
 	check "the waiter has outlasted that" prints waiter runs
-	check "changes over 30 s ago do not delay the job" is ran lock app/job -- echo ran
+	check "so has the job's record" is ran lock app/job -- echo ran
 	check "the disk fills" poll fill_disk_leaving 1
 	check "a record does not fit" poll fails_with "No space" in_mount 'setfattr -n user.a w'
 	check "the command ends" ends_on waiter TERM 143
@@ -224,10 +226,14 @@ outage_cases() {
 
 chmod 755 "$WORK"
 cp "$HUFFCTL" "$WORK/huffctl"
-[ "${1:-}" != slow ] || need_own_disk 512
+if [ "${1:-}" = slow ]; then
+	need_own_disk 512
+	NODE_PRELOAD=$TOOLS/clockjump.so
+	export CLOCKJUMP="$WORK/clock"
+fi
 check "a node starts" start_node
 if [ "${1:-}" = slow ]; then
-	check "a job ends, and then its directories change" run_job
+	check "a job changes its directory, and ends" run_job
 	check "a file is prepared" prepare t
 	check "job control works" limit python3 "$LIB/lock_terminal.py" "$HUFFCTL" "$MNT/t"
 	background wrapper "$HUFFCTL" lock "$MNT/t" -- sh -c '(trap "sleep 3; echo saved" TERM

@@ -22,6 +22,7 @@
 struct holder {
 	struct locked_file file;
 	struct lock_state *state;
+	_Atomic uint64_t probed_ms; /* When the last good probe began. */
 };
 
 static _Noreturn void give_up(const struct holder *h, enum err_exit status,
@@ -140,33 +141,51 @@ static int check_name(const struct locked_file *f)
 	return rv;
 }
 
-/* Ends the wait for a file that is replaced, but that its holder keeps. */
-static void *watch_name(void *holder)
-{
-	const struct holder *h = holder;
-
-	while (h->state->confirmed_ms == 0) {
-		if (check_name(&h->file) == -ENOENT &&
-		    h->state->confirmed_ms == 0) {
-			require(h, -ENOENT);
-		}
-		(void)sleep(1);
-	}
-	return NULL;
-}
-
 /*
- * A read through the locked descriptor asks a quorum, also with leases, and
- * fails once the lock is lost. The local tree is then current, and unlike the
- * normal one it is not subject to -o cache.
+ * Checks that the path still names the file. The read makes the local tree
+ * current, which unlike the normal one is not subject to -o cache. A long gap
+ * between probes is final: it may hide a replacement and its command.
  */
-static int confirm(const struct holder *h)
+static int probe(struct holder *h)
 {
 	const uint64_t start_ms = clock_boot_ms();
 	char byte;
 	const int rv = pread(h->file.fd, &byte, 1, 0) < 0
 			       ? -errno
 			       : check_name(&h->file);
+
+	if (rv != 0) {
+		return rv;
+	}
+	if (clock_boot_ms() >= h->probed_ms + LOCK_KILL_MS) {
+		return -ETIMEDOUT;
+	}
+	h->probed_ms = start_ms;
+	return 0;
+}
+
+/* Probes while the main thread waits for the lock. */
+static void *watch_name(void *holder)
+{
+	struct holder *h = holder;
+	int rv = 0;
+
+	while (h->state->confirmed_ms == 0) {
+		require(h, rv);
+		(void)sleep(1);
+		rv = probe(h);
+	}
+	return NULL;
+}
+
+/*
+ * A read through the locked descriptor asks a quorum, also with leases, and
+ * fails once the lock is lost.
+ */
+static int confirm(struct holder *h)
+{
+	const uint64_t start_ms = clock_boot_ms();
+	const int rv = probe(h);
 
 	if (rv == 0) {
 		h->state->confirmed_ms = start_ms;
@@ -190,7 +209,7 @@ static void announce(const struct holder *h, enum lock_phase phase)
 	(void)kill(getppid(), SIGCHLD);
 }
 
-static void delay(const struct holder *h, uint64_t until_ms)
+static void delay(struct holder *h, uint64_t until_ms)
 {
 	for (rest(until_ms); clock_boot_ms() < until_ms; rest(until_ms)) {
 		require(h, confirm(h));
@@ -268,6 +287,7 @@ pid_t holder_start(const struct arguments *args, struct lock_state *state,
 	/* If it hangs, it must not keep the caller's pipes open. */
 	(void)close_range(0, ~0U, 0);
 	open_file(&h, is_retry);
+	h.probed_ms = clock_boot_ms();
 	if (pthread_create(&watcher, NULL, watch_name, &h) != 0) {
 		give_up(&h, ERR_EXIT_FAILURE, "cannot start a thread");
 	}

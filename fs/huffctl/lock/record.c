@@ -117,7 +117,7 @@ static bool is_clean(const struct locked_file *file)
 	if (file->fence == r.fence + 1) {
 		return true;
 	}
-	return get_ctime(file->fd, &ctime_ms) &&
+	return get_ctime(file->fd, &ctime_ms) && ctime_ms >= r.time_ms &&
 	       ctime_ms - r.time_ms < RECORD_SEAL_MS &&
 	       !may_have_moved(file, r.revision);
 }

@@ -19,7 +19,7 @@
  * TIME and REVISION are those of a change just before, and the file is
  * unchanged while its ctime is in the RECORD_SEAL_MS after TIME. Every holder
  * waits that long before record_start(), so a record that is put back misses
- * that interval, unless the leader's clock has returned to exactly there.
+ * that interval, unless the leader's clock has gone back into it.
  */
 #pragma once
 
@@ -47,5 +47,5 @@ int record_read_fence(struct locked_file *file);
  */
 int record_start(const struct locked_file *file);
 
-/* Writes nothing if TIME comes too long after the last confirmation. */
+/* Leaves no record if TIME comes too long after the last confirmation. */
 void record_end(const struct locked_file *file, uint64_t confirmed_ms);

@@ -12,9 +12,11 @@
  * 2. The command's group gets SIGKILL by T + LOCK_KILL_MS, for the last such T.
  * 3. The successor starts LOCK_HANDOVER_MS after its first confirmation, unless
  *    a record proves that all earlier groups have ended (record.h).
+ * 4. From before the grant, the path is checked at shorter intervals than that
+ *    delay. So a replacement that comes and goes unnoticed starts no command.
  *
- * Each machine measures only durations, on CLOCK_BOOTTIME. It does not matter
- * how early the cluster frees the lock.
+ * The deadlines are durations on each machine's CLOCK_BOOTTIME. It does not
+ * matter how early the cluster frees the lock.
  *
  * Any call on the mount can hang beyond SIGKILL, even close() and exit, so only
  * the holder makes them. If it hangs, stops or dies, T no longer advances. The

@@ -194,6 +194,31 @@ signal_cases() {
 	done
 }
 
+# stalls_at_grant FILE: stops the holder of job nextFILE when it gets the lock.
+stalls_at_grant() {
+	holding first "$1" && serve "next$1" "$1" && poll has_waiter &&
+		background tracer strace -p "$(part "next$1" huffle-lock)" -e inject=setsid:signal=STOP &&
+		prints tracer attached && ends_on first TERM 143 && prints tracer 'stopped by'
+}
+
+stalls_in_delay() {
+	serve "next$1" "$1" && prints "next$1" 'no clean exit' && freeze "$(part "next$1" huffle-lock)"
+}
+
+# misses_replacement FILE: the stopped holder resumes when its file is back in place.
+misses_replacement() {
+	in_mount "mv $1 away" && serve "$1" "$1" && poll test -s "$WORK/$1" &&
+		in_mount "mv away $1" && kill -CONT "$(part "next$1" huffle-lock)" &&
+		is_succeeded "$1" && ends_on "next$1" USR1 0
+}
+
+stall_cases() {
+	check "a holder stalls after a clean exit" stalls_at_grant g
+	check "it waits for a command that has started meanwhile" misses_replacement g
+	check "a holder stalls in the handover delay" stalls_in_delay h
+	check "it waits too" misses_replacement h
+}
+
 run_job() {
 	in_mount 'mkdir app' && prepare app/job && lock app/job -- touch "$MNT/app/new"
 }
@@ -242,6 +267,7 @@ if [ "${1:-}" = slow ]; then
 	send wrapper TERM
 	record_cases
 	check "after SIGTERM, the server has had its time" prints wrapper saved
+	stall_cases
 	signal_cases
 	outage_cases
 else

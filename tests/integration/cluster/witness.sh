@@ -282,6 +282,7 @@ check "it may lead" poll lead 2
 # ---- A snapshot from the witness --------------------------------------
 
 check "n1 is killed" kill_node_of 1
+CALL_LIMIT=$((CALL_LIMIT * 3))
 check "enough is written to compact the log" poll in_shell sh \
 	'head -c 160M /dev/urandom >"$1/large" && cksum <"$1/large" >"$2"' \
 	"$WORK/m2" "$WORK/sum"

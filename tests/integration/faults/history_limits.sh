@@ -13,6 +13,7 @@ need_fuse
 [ "$(id -u)" = 0 ] || skip_all "only root can mount a small file system"
 M=$WORK/m1
 DISK=$WORK/d1
+CALL_LIMIT=$((CALL_LIMIT * 4)) # One command writes 600 MiB.
 
 # overwrite FILE MIB TIMES
 overwrite() {

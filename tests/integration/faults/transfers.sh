@@ -46,8 +46,10 @@ start_clients() {
 	track_pid "$CLIENTS"
 }
 
+# Their last step reads every file, which takes longer with each round.
 stop_clients() {
 	: >"$RECORDS/stop"
+	WAIT_LIMIT=$((WAIT_LIMIT + ROUNDS * 10))
 	poll has_ended "$CLIENTS" && untrack_pid "$CLIENTS" && wait "$CLIENTS"
 	rv=$?
 	cat "$WORK/clients"
@@ -208,6 +210,7 @@ for round in $(seq "$ROUNDS"); do
 done
 check "each client has run every kind of operation" all_have_tried_everything
 check "no call has hung or met an unexpected error" stop_clients
+echo "# $(tail -n 1 "$OUTPUT")"
 check "the events, the sums and the results are right" verify "$RECORDS"
 echo "# $(tail -n 1 "$OUTPUT")"
 [ "$FAILED" != 0 ] || check_checker

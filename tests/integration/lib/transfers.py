@@ -209,10 +209,13 @@ def main(seed, out, *paths):
     for client in clients:
         client.join()
 
+    print("the clients have stopped", flush=True)
+    stopped = time.monotonic()
     last = None
     while last != (revision := read_revision(paths[0])):  # A late change may still commit.
         last = revision
         files = [read_files(path) for path in paths]
+    print(f"{len(files[0])} files were read in {time.monotonic() - stopped:.0f} s", flush=True)
     while any(watcher.revision < last for watcher in watchers):
         time.sleep(RETRY_S)
     with open(f"{out}/final", "w") as file:

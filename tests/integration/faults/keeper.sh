@@ -180,7 +180,7 @@ check "a node starts once more" start
 daemon=$(daemon_pid)
 check "its keeper is killed" kill_node
 check "the daemon dies with it" poll has_ended "$daemon"
-check "that leaves a dead mount" poll is_dead "$MNT"
+check "that leaves a dead mount" is_dead "$MNT"
 
 # ---- Permanent failures -------------------------------------------------------
 

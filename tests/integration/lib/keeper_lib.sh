@@ -50,7 +50,7 @@ logged() {
 }
 
 is_dead() {
-	fails_with "not connected" limit stat "$1/.status"
+	fails_with "not connected|connection abort" limit stat "$1/.status"
 }
 
 # in_background NAME SCRIPT [ARGUMENT...]: runs a shell script. Its output goes to

@@ -25,28 +25,28 @@ RECORDS=build/long
 # Each part's name, its minutes on two cores, and its subject.
 # Most were measured beside another part, so an idle machine needs less. Split a
 # part that needs more than 30. Most parts are the meson suite of that name.
-PARTS='quick      6 the quick tests
-posix            22 system calls and common programs
-cluster          17 membership, snapshots and failover
-million          30 a million overwrites of one file
-faults           19 crashes, partitions and bad disks
+PARTS='quick      7 the quick tests
+posix            19 system calls and common programs
+cluster          13 membership, snapshots and failover
+million          18 a million overwrites of one file
+faults           17 crashes, partitions and bad disks
 chaos            18 linearizability under random faults
-admin             9 backups, reloads and huffctl
-history          25 history, import and revert
+admin            10 backups, reloads and huffctl
+history          19 history, import and revert
 upgrades         12 upgrades from every release
 seeds             2 new seeds for the simulator
 bench            15 a short run of each benchmark
-kernel-bullseye  11 Linux 5.10, of Debian 11
-kernel-bookworm  19 Linux 6.1, of Debian 12
-kernel-trixie    18 Linux 6.12, of Debian 13
+kernel-bullseye  10 Linux 5.10, of Debian 11
+kernel-bookworm   9 Linux 6.1, of Debian 12
+kernel-trixie     9 Linux 6.12, of Debian 13
 package-bookworm  7 the packages on Debian 12
 package-trixie    7 the packages on Debian 13
-archive          13 the archive, its units and image
+archive          10 the archive, its units and image
 archive-arm64     4 the archive for arm64, emulated
 asan             21 ASan and UBSan
 tsan             16 TSan
 clang            18 a clang build, and all lints
-fuzzing          16 a libFuzzer build and a short run'
+fuzzing           3 a libFuzzer build and a short run'
 mapfile -t NAMES < <(cut -d ' ' -f 1 <<<"$PARTS")
 
 # Quick integration tests to repeat under a sanitizer: ASan for those that parse

@@ -74,6 +74,21 @@ void lock_owner_publish(struct files *files, _Atomic uint32_t *out)
 	mutex_unlock(&files->lock);
 }
 
+bool lock_owner_any(struct files *files)
+{
+	struct lock_owner *owner;
+	bool found = false;
+
+	mutex_lock(&files->lock);
+	for (struct file *f = files->by_ino; f != NULL; f = f->hh.next) {
+		DL_FOREACH (f->lock_owners, owner) {
+			found |= may_hold(owner);
+		}
+	}
+	mutex_unlock(&files->lock);
+	return found;
+}
+
 /*
  * Frees a reference, and its owner if that has no other reference and no
  * request. Returns true in that case.

@@ -70,6 +70,8 @@ struct lock_identity {
  * lock, so the number is safe to read after a crash. Call it at most once.
  */
 void lock_owner_publish(struct files *files, _Atomic uint32_t *out);
+/* Returns true if there is such an owner. */
+bool lock_owner_any(struct files *files);
 
 /*
  * Begins a request, adding the owner if needed. lock_owner_end() follows.

@@ -32,7 +32,8 @@
 #include "store/base/check.h"
 
 enum {
-	FORCED_UNMOUNT_MS = 100,
+	UNMOUNT_WAIT_MS = 1000,
+	UNMOUNT_POLL_MS = 10,
 	INIT_TIMEOUT_MS = 10 * 1000,
 	DETACH_WAIT_MS = 500,
 	MOUNT_ARG_MAX = OPTIONS_PATH_MAX + 256,
@@ -53,6 +54,7 @@ struct mount {
 	/* Constant once mounted. */
 	struct mountpoint *mountpoint;
 	struct fuse_session *session;
+	int fusectl_fd; /* Opened early: the kernel reuses its name. Or -1. */
 	void (*unmounted_cb)(void *ctx);
 	void *unmounted_ctx;
 	pthread_t workers[MOUNT_WORKERS];
@@ -88,6 +90,7 @@ struct mount *mount_new(const struct options *options,
 	struct mount *mount = check_calloc(1, sizeof(*mount));
 
 	fs_init(&mount->fs, options, logger);
+	mount->fusectl_fd = -1;
 	mutex_init(&mount->lock);
 	cond_init(&mount->cond);
 	return mount;
@@ -101,6 +104,7 @@ void mount_free(struct mount *mount)
 	if (!is_idle(mount) || mount->fs.requests.workqueue.threads_n > 0) {
 		return; /* Unfinished requests still use it, so leak it. */
 	}
+	(void)close(mount->fusectl_fd);
 	cond_fini(&mount->cond);
 	mutex_fini(&mount->lock);
 	resume_fini(&mount->resume);
@@ -569,28 +573,39 @@ static int open_ledger(struct mount *mount)
 /*
  * The kernel finds the root inode for as long as any mount or open file uses
  * the file system, even after an abort. An unmount ends that before it ends the
- * connection. Source: fuse_kill_sb_anon() in Linux. If a kernel refuses the
- * question, only the mount point can tell.
+ * connection. Source: fuse_kill_sb_anon() in Linux.
+ *
+ * Linux 7.3 refuses that question. The connection's files in fusectl last only
+ * a moment longer than the root inode. Without fusectl, a lock counts as a use,
+ * although an unmount may have dropped its RELEASE.
  */
 static bool is_in_use(struct mount *mount)
 {
-	const struct fs *fs = &mount->fs;
+	struct fs *fs = &mount->fs;
 	const int rv = fuse_lowlevel_notify_inval_inode(mount->session,
 							FUSE_ROOT_ID, -1, 0);
 
-	return rv == 0 ||
-	       (rv != -ENOENT &&
-		mountinfo_device(fs->options->mountpoint) == fs->device);
+	if (rv == 0 || rv == -ENOENT) {
+		return rv == 0;
+	}
+	if (mount->fusectl_fd >= 0) {
+		return faccessat(mount->fusectl_fd, "waiting", F_OK, 0) == 0 ||
+		       errno != ENOENT;
+	}
+	return mountinfo_device(fs->options->mountpoint) == fs->device ||
+	       lock_owner_any(&fs->files);
 }
 
 bool mount_was_aborted(struct mount *mount)
 {
-	if (!is_in_use(mount)) {
-		return false;
-	}
 	/* umount -f aborts first, and then detaches a mount that is idle. */
-	(void)poll(NULL, 0, FORCED_UNMOUNT_MS);
-	return is_in_use(mount);
+	for (int ms = 0; is_in_use(mount); ms += UNMOUNT_POLL_MS) {
+		if (ms >= UNMOUNT_WAIT_MS) {
+			return true;
+		}
+		(void)poll(NULL, 0, UNMOUNT_POLL_MS);
+	}
+	return false;
 }
 
 int mount_channel(struct mount *mount)
@@ -713,6 +728,7 @@ static int mount_session(struct mount *mount, struct err *err)
 		return rv;
 	}
 	mount->fs.device = mount->mountpoint->device;
+	mount->fusectl_fd = mountpoint_open_fusectl(mount->fs.device);
 	mount->fs.control.mount.path = path;
 	atomic_store(&mount->fs.control.mount.device, mount->fs.device);
 	submounts_watch(&mount->fs.requests.barrier_reuse.submounts,

@@ -59,7 +59,7 @@ int mount_channel(struct mount *mount);
 
 /*
  * Call it after the connection has ended. Returns true if the file system is
- * still mounted or open anywhere, which means an abort. May wait for a moment.
+ * still mounted or open anywhere, which means an abort. May wait for a second.
  */
 bool mount_was_aborted(struct mount *mount);
 

@@ -222,14 +222,23 @@ static int open_connections(void)
 		       : open("/sys/fs/fuse/connections", O_PATH | O_CLOEXEC);
 }
 
-int mountpoint_open_abort(dev_t device)
+int mountpoint_open_fusectl(dev_t device)
 {
 	const int dir_fd = open_connections();
 	char name[32];
 	int fd;
 
-	(void)snprintf(name, sizeof(name), "%u/abort", minor(device));
-	fd = openat(dir_fd, name, O_WRONLY | O_CLOEXEC);
+	(void)snprintf(name, sizeof(name), "%u", minor(device));
+	fd = openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	(void)close(dir_fd);
+	return fd;
+}
+
+int mountpoint_open_abort(dev_t device)
+{
+	const int dir_fd = mountpoint_open_fusectl(device);
+	const int fd = openat(dir_fd, "abort", O_WRONLY | O_CLOEXEC);
+
 	(void)close(dir_fd);
 	return fd;
 }

@@ -72,6 +72,9 @@ void mountpoint_commit(struct mountpoint *mp);
  */
 void mountpoint_unmount(const struct mountpoint *mp, bool force);
 
+/* Opens the directory of `device` in fusectl. Returns -1 on error. */
+int mountpoint_open_fusectl(dev_t device);
+
 /*
  * Opens the file in fusectl that makes the mount of `device` a dead one,
  * whoever has its connection open, when a byte is written to it. Returns -1 on

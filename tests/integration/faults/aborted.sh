@@ -41,26 +41,40 @@ for options in keep-mount=false keep-mount,cache=5,inotify; do
 done
 check "the log has the reason" logged 2 "failed .* was aborted,"
 
-# The mount leaves its path, but lives on for the job.
-mkdir "$WORK/bound"
-track_mount "$WORK/bound"
-for flags in -f -fl; do
-	check "a node starts for umount $flags" start --keep-mount
+# detach FLAGS: the mount leaves its path, but lives on for the job.
+detach() {
+	check "a node starts for umount $1" start --keep-mount
 	dir=$MNT
-	[ "$flags" = -fl ] || { dir=$WORK/bound && limit mount --bind "$MNT" "$dir"; }
-	hold_lock "$dir" "$WORK/$flags"
-	check "the mount is detached" limit umount "$flags" -c "$MNT"
+	[ "$1" = -fl ] || { dir=$WORK/bound && limit mount --bind "$MNT" "$dir"; }
+	rm -f "$WORK/done"
+	hold_lock "$dir" "$WORK/done"
+	check "the mount is detached" limit umount "$1" -c "$MNT"
 	check "the node exits with 1" ends_with 1
 	check "no other job gets the lock yet" not limit flock -n "$WORK/m1/lock" true
-	: >"$WORK/$flags"
+	: >"$WORK/done"
 	check "the job ends" job_ends holder 0
-done
+}
+
+mkdir "$WORK/bound"
+track_mount "$WORK/bound"
+detach -f
+detach -fl
 
 check "the node starts again" start --keep-mount
 check "that frees the lock" limit flock "$WORK/m1/lock" true
 check "it is unmounted right after a close" poll in_shell sh \
 	'flock "$1/lock" true && umount -c "$1"' "$MNT"
 check "that is no failure" ends_with 0
+
+prefix_of() {
+	echo "python3 $(dirname "$0")/../lib/dead_mount.py confined"
+}
+check "fusectl is hidden" mount -t tmpfs tmpfs /sys/fs/fuse
+detach -fl
+check "a node starts without fusectl" start --keep-mount
+check "it is unmounted" poll limit umount -c "$MNT"
+check "that is no failure either" ends_with 0
+umount /sys/fs/fuse
 check "the cluster stops" stop_cluster
 
 finish

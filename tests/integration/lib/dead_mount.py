@@ -1,8 +1,10 @@
-"""Helper programs for faults/dead_mount.sh.
+"""Helper programs for faults/dead_mount.sh and faults/aborted.sh.
 
 probe DIR STOP    create files in DIR and look up DIR/key until the file STOP
                   exists; print how often the directory below was visible
 old COMMAND...    run the command as on a kernel without MOVE_MOUNT_BENEATH
+confined COMMAND...
+                  run the command without fsopen(2), as in a container
 """
 
 import ctypes
@@ -28,16 +30,16 @@ def probe(directory, stop):
     print(exposed)
 
 
-def old(*command):
-    move_mount, beneath = 429, 0x200
+def run_without(command, call, argument, flag, error):
+    """Makes the system call fail if that argument has the flag."""
     load, jump_equal, jump_set, answer = 0x20, 0x15, 0x45, 0x06
-    flags_offset = 16 + 4 * 8 + (4 if sys.byteorder == "big" else 0)
+    flags_offset = 16 + argument * 8 + (4 if sys.byteorder == "big" else 0)
     rules = [
         (load, 0, 0, 0),
-        (jump_equal, 0, 3, move_mount),
+        (jump_equal, 0, 3, call),
         (load, 0, 0, flags_offset),
-        (jump_set, 0, 1, beneath),
-        (answer, 0, 0, 0x00050000 | errno.EINVAL),
+        (jump_set, 0, 1, flag),
+        (answer, 0, 0, 0x00050000 | error),
         (answer, 0, 0, 0x7FFF0000),
     ]
     code = ctypes.create_string_buffer(
@@ -49,4 +51,14 @@ def old(*command):
     os.execvp(command[0], command)
 
 
-{"probe": probe, "old": old}[sys.argv[1]](*sys.argv[2:])
+def old(*command):
+    move_mount, beneath = 429, 0x200
+    run_without(command, move_mount, 4, beneath, errno.EINVAL)
+
+
+def confined(*command):
+    fsopen, cloexec = 430, 1
+    run_without(command, fsopen, 1, cloexec, errno.ENOSYS)
+
+
+{"probe": probe, "old": old, "confined": confined}[sys.argv[1]](*sys.argv[2:])

@@ -19,6 +19,8 @@
 #include "fs/huffctl/online/path.h"
 #include "store/base/thread.h"
 
+enum { RECORD_ATTEMPTS = 3 };
+
 struct holder {
 	struct locked_file file;
 	struct lock_state *state;
@@ -225,7 +227,6 @@ static void take_over(struct holder *h)
 	require(h, record_read_fence(&h->file));
 	require(h, confirm(h));
 	start_ms = clock_boot_ms();
-	delay(h, start_ms + RECORD_SEAL_MS);
 	rv = record_start(&h->file);
 	require(h, rv);
 	if (rv == 0) {
@@ -239,6 +240,27 @@ static void take_over(struct holder *h)
 	announce(h, LOCK_READY);
 }
 
+/* Records the exit and unlocks. A failure only delays the next holder. */
+static void finish(struct holder *h)
+{
+	struct flock last_byte = {.l_type = F_WRLCK, .l_start = INT64_MAX};
+
+	/* Take a new fence, so that a waiter is likely to get the next one. */
+	(void)fcntl(h->file.fd, F_OFD_SETLK, &last_byte);
+	if (record_prepare(&h->file) == 0) {
+		for (int i = 0; i < RECORD_ATTEMPTS; i++) {
+			if (confirm(h) != 0 ||
+			    record_write(&h->file) != -EAGAIN) {
+				break;
+			}
+		}
+	}
+	/* Unlike exit, these wait for the cluster. */
+	last_byte.l_type = F_UNLCK;
+	(void)fcntl(h->file.fd, F_OFD_SETLK, &last_byte);
+	(void)flock(h->file.fd, LOCK_UN);
+}
+
 /* An error that may pass is left to the deadline. */
 static void hold(struct holder *h)
 {
@@ -248,9 +270,7 @@ static void hold(struct holder *h)
 		const int rv = confirm(h);
 
 		if (rv == 0 && is_finished) {
-			record_end(&h->file, h->state->confirmed_ms);
-			/* Unlike exit, this waits for the cluster. */
-			(void)flock(h->file.fd, LOCK_UN);
+			finish(h);
 			return;
 		}
 		if (rv == -ENOENT) {

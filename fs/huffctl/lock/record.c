@@ -2,25 +2,20 @@
 #include "fs/huffctl/lock/record.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/xattr.h>
 
-#include "fs/huffctl/lock/state.h"
-#include "store/base/thread.h"
-
-#define STARTED  "user.huffctl.started"
 #define ENDED    "user.huffctl.ended"
 #define REVISION "user.huffleraft.rev"
 
-enum { NUMBER_MAX = 24, RECORD_MAX = 4 * NUMBER_MAX + PATH_MAX };
+enum { NUMBER_MAX = 24, RECORD_MAX = 3 * NUMBER_MAX + PATH_MAX };
 
 struct record {
-	uint64_t time_ms;
 	uint64_t revision;
 	uint64_t fence;
 };
@@ -36,24 +31,10 @@ static int get_number(int fd, const char *name, uint64_t *out)
 	return 0;
 }
 
-static bool get_ctime(int fd, uint64_t *ms)
-{
-	struct statx st;
-
-	if (statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_CTIME,
-		  &st) != 0) {
-		return false;
-	}
-	*ms = (uint64_t)st.stx_ctime.tv_sec * 1000 +
-	      st.stx_ctime.tv_nsec / 1000000;
-	return true;
-}
-
 static void format(const struct locked_file *file, const struct record *r,
 		   char out[RECORD_MAX])
 {
-	(void)snprintf(out, RECORD_MAX,
-		       "%" PRIu64 " %" PRIu64 " %" PRIu64 " %ju %s", r->time_ms,
+	(void)snprintf(out, RECORD_MAX, "%" PRIu64 " %" PRIu64 " %ju %s",
 		       r->revision, r->fence, (uintmax_t)file->st.st_ino,
 		       file->path);
 }
@@ -94,12 +75,11 @@ static bool load(const struct locked_file *file, struct record *r)
 	char expected[RECORD_MAX];
 	char *rest;
 
-	if (get_number(file->fd, STARTED, &r->fence) != 0 ||
-	    fgetxattr(file->fd, ENDED, found, sizeof(found) - 1) < 0) {
+	if (fgetxattr(file->fd, ENDED, found, sizeof(found) - 1) < 0) {
 		return false;
 	}
-	r->time_ms = strtoull(found, &rest, 10);
-	r->revision = strtoull(rest, NULL, 10);
+	r->revision = strtoull(found, &rest, 10);
+	r->fence = strtoull(rest, NULL, 10);
 	format(file, r, expected);
 	/* A restore or a recovery skips 2^32 fences. */
 	return strcmp(found, expected) == 0 &&
@@ -109,7 +89,7 @@ static bool load(const struct locked_file *file, struct record *r)
 static bool is_clean(const struct locked_file *file)
 {
 	struct record r = {0};
-	uint64_t ctime_ms;
+	uint64_t revision = 0;
 
 	if (!load(file, &r)) {
 		return false;
@@ -117,39 +97,46 @@ static bool is_clean(const struct locked_file *file)
 	if (file->fence == r.fence + 1) {
 		return true;
 	}
-	return get_ctime(file->fd, &ctime_ms) && ctime_ms >= r.time_ms &&
-	       ctime_ms - r.time_ms < RECORD_SEAL_MS &&
-	       !may_have_moved(file, r.revision);
+	return get_number(file->fd, REVISION, &revision) == 0 &&
+	       revision == r.revision + 1 && !may_have_moved(file, r.revision);
 }
 
 int record_start(const struct locked_file *file)
 {
 	const bool was_clean = is_clean(file);
-	char text[NUMBER_MAX];
-	int rv;
 
-	(void)snprintf(text, sizeof(text), "%" PRIu64, file->fence);
-	rv = fsetxattr(file->fd, STARTED, text, strlen(text), 0);
-	if (rv != 0 && errno == ENOSPC) {
-		rv = fremovexattr(file->fd, STARTED); /* It needs no space. */
-	}
-	if (rv != 0) {
-		return errno == ENODATA ? 0 : -errno;
+	/* This also works on a full disk. */
+	if (fremovexattr(file->fd, ENDED) != 0 && errno != ENODATA) {
+		return -errno;
 	}
 	return was_clean;
 }
 
-void record_end(const struct locked_file *file, uint64_t confirmed_ms)
+int record_prepare(struct locked_file *file)
 {
-	struct record r = {.fence = file->fence};
-	char text[RECORD_MAX];
+	const int rv = record_read_fence(file);
 
-	/* A failure only delays the next holder. */
-	if (fsetxattr(file->fd, ENDED, "", 0, 0) == 0 &&
-	    get_number(file->fd, REVISION, &r.revision) == 0 &&
-	    get_ctime(file->fd, &r.time_ms) &&
-	    clock_boot_ms() < confirmed_ms + LOCK_TERM_MS) {
-		format(file, &r, text);
-		(void)fsetxattr(file->fd, ENDED, text, strlen(text), 0);
+	if (rv != 0) {
+		return rv;
 	}
+	if (fsetxattr(file->fd, ENDED, "", 0, 0) != 0) {
+		return -errno;
+	}
+	return get_number(file->fd, REVISION, &file->revision);
+}
+
+int record_write(struct locked_file *file)
+{
+	const struct record r = {file->revision, file->fence};
+	char text[RECORD_MAX];
+	int rv;
+
+	format(file, &r, text);
+	/* The flag makes it fail after a successor's record_start(). */
+	if (fsetxattr(file->fd, ENDED, text, strlen(text), XATTR_REPLACE) !=
+	    0) {
+		return -errno;
+	}
+	rv = get_number(file->fd, REVISION, &file->revision);
+	return rv == 0 && file->revision != r.revision + 1 ? -EAGAIN : rv;
 }

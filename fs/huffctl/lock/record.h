@@ -1,33 +1,27 @@
 /*
  * The record of a clean exit, which spares the next holder the handover delay.
- * It is two attributes of the locked file:
+ * It is an attribute of the locked file, which each holder removes before its
+ * command starts:
  *
- *   user.huffctl.started  FENCE                           before the command
- *   user.huffctl.ended    TIME REVISION FENCE INODE PATH  after its group
+ *   user.huffctl.ended  REVISION FENCE INODE PATH
  *
- * Attributes are not fenced, and can be copied and put back. A record counts
- * only under these conditions:
+ * It states that all commands had ended when the file had that revision and
+ * fence. Attributes are not fenced, and can be copied and put back. So a record
+ * counts only if INODE and PATH are the file's, the cluster has not been
+ * restored, and one of these proves that no command has started since:
  *
- * - Both have the same FENCE. A holder that has lost the lock can thus spoil
- *   its successor's record, but cannot complete it.
- * - INODE and PATH are the file's, and the cluster has not been restored.
- * - No command has run under PATH since. That is certain if the new fence is
- *   FENCE + 1, because all files share one counter. Otherwise the file must be
- *   unchanged, and no directory on PATH may have moved since REVISION.
+ * - The new fence is FENCE + 1. All files share one counter.
+ * - The file's revision is REVISION + 1, so the record was its only change, and
+ *   no directory on PATH has moved.
  *
- * A record cannot contain the revision or ctime that writing it will cause.
- * TIME and REVISION are those of a change just before, and the file is
- * unchanged while its ctime is in the RECORD_SEAL_MS after TIME. Every holder
- * waits that long before record_start(), so a record that is put back misses
- * that interval, unless the leader's clock has gone back into it.
+ * The first serves a waiter while other files are written all the time. The
+ * second lasts while other files are locked. Neither depends on a clock.
  */
 #pragma once
 
 #include <limits.h>
 #include <stdint.h>
 #include <sys/stat.h>
-
-enum { RECORD_SEAL_MS = 300 };
 
 struct locked_file {
 	const char *mount;
@@ -36,6 +30,7 @@ struct locked_file {
 	int fd;
 	struct stat st;
 	uint64_t fence;
+	uint64_t revision; /* For record_write(). */
 };
 
 /* Sets file->fence. It is ours only if the lock is confirmed afterwards. */
@@ -47,5 +42,12 @@ int record_read_fence(struct locked_file *file);
  */
 int record_start(const struct locked_file *file);
 
-/* Leaves no record if TIME comes too long after the last confirmation. */
-void record_end(const struct locked_file *file, uint64_t confirmed_ms);
+/* Leaves an empty record, and sets file->fence and file->revision. */
+int record_prepare(struct locked_file *file);
+
+/*
+ * Fills in the record. The lock must have been confirmed since file->revision
+ * was set. Errors: -EAGAIN another change came first, and file->revision is
+ * new; and others.
+ */
+int record_write(struct locked_file *file);

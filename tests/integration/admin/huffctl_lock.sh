@@ -22,8 +22,7 @@ in_mount() {
 prepare() {
 	in_mount "flock $1 true
 		fence=\$(getfattr --only-values -n user.huffleraft.fence $1)
-		setfattr -n user.huffctl.started -v \$fence $1
-		setfattr -n user.huffctl.ended -v \"0 0 \$fence \$(stat -c %i $1) $1\" $1"
+		setfattr -n user.huffctl.ended -v \"0 \$fence \$(stat -c %i $1) $1\" $1"
 }
 
 lock() {
@@ -151,11 +150,30 @@ record_cases() {
 	check "or forward" distrusts "mv r s; mv s r; rm $CLOCKJUMP"
 	check "restored attributes" distrusts "getfattr -d r/a >$WORK/saved; $crash
 		setfattr --restore $WORK/saved"
+	check "also with the clock set back to the exit" distrusts "getfattr -d r/a >$WORK/saved
+		ms=\$(stat -c %.3Z r/a | tr -d .); $crash
+		ago=\$((\$(date +%s%3N) - ms)); sleep \$((1000 - ago % 1000))e-3
+		ln -s -- -\$((ago / 1000 + 1)) $CLOCKJUMP
+		setfattr --restore $WORK/saved; rm $CLOCKJUMP"
 	check "a revert" distrusts "to=\$(cat .revision); $crash
 		$HUFFCTL revert --yes --force r --to \$to"
 	check "a late record of an earlier holder" distrusts "
-		set -- \$(getfattr --only-values -n user.huffctl.ended r/a); $crash
-		setfattr -n user.huffctl.ended -v \"\$(date +%s%3N) \$2 \$3 \$4 \$5\" r/a"
+		record=\$(getfattr --only-values -n user.huffctl.ended r/a); $crash
+		setfattr -n user.huffctl.ended -v \"\$record\" r/a"
+}
+
+# Other files are locked during the command, and written during its exit.
+busy_cases() {
+	background writer sh -c 'while echo >"$0"; do :; done' "$MNT/noise"
+	check "a command runs beside a writer" holding first busy
+	hold second busy
+	check "another waits" poll has_waiter
+	check "another file is locked" in_mount 'flock other true'
+	check "the command ends" ends_on first TERM 143
+	check "the waiter starts" prints second runs
+	check "without the delay" not grep 'no clean exit' "$WORK/second.out"
+	check "it ends" ends_on second TERM 143
+	check "so does the writer" ends_on writer TERM 143
 }
 
 # serve JOB FILE: runs a command that only SIGKILL ends.
@@ -267,6 +285,7 @@ if [ "${1:-}" = slow ]; then
 	send wrapper TERM
 	record_cases
 	check "after SIGTERM, the server has had its time" prints wrapper saved
+	busy_cases
 	stall_cases
 	signal_cases
 	outage_cases

@@ -16,6 +16,8 @@ need_fuse
 [ "$(id -u)" = 0 ] || skip_all "only root can mount a small file system"
 NODE_OPTIONS="$NODE_OPTIONS --history-bytes 2GiB --disk-reserve 8MiB"
 M=$WORK/m1
+# The leader rewrites 350 MiB twice, and pauses in between for as long as both.
+WAIT_LIMIT=$((WAIT_LIMIT * 5))
 
 # give_disk I MIB
 give_disk() {

@@ -70,7 +70,7 @@ struct lock_identity {
  * lock, so the number is safe to read after a crash. Call it at most once.
  */
 void lock_owner_publish(struct files *files, _Atomic uint32_t *out);
-/* Returns true if there is such an owner. */
+/* Returns true if any owner may hold a lock. */
 bool lock_owner_any(struct files *files);
 
 /*

@@ -33,6 +33,7 @@
 
 enum {
 	UNMOUNT_WAIT_MS = 1000,
+	UNMOUNT_LOCKED_WAIT_MS = 100,
 	UNMOUNT_POLL_MS = 10,
 	INIT_TIMEOUT_MS = 10 * 1000,
 	DETACH_WAIT_MS = 500,
@@ -54,7 +55,8 @@ struct mount {
 	/* Constant once mounted. */
 	struct mountpoint *mountpoint;
 	struct fuse_session *session;
-	int fusectl_fd; /* Opened early: the kernel reuses its name. Or -1. */
+	/* The connection's directory, or -1. A later mount reuses its name. */
+	int fusectl_fd;
 	void (*unmounted_cb)(void *ctx);
 	void *unmounted_ctx;
 	pthread_t workers[MOUNT_WORKERS];
@@ -598,9 +600,14 @@ static bool is_in_use(struct mount *mount)
 
 bool mount_was_aborted(struct mount *mount)
 {
+	/* A holder that notices an abort may close its file and still run. */
+	const int wait_ms = lock_owner_any(&mount->fs.files)
+				    ? UNMOUNT_LOCKED_WAIT_MS
+				    : UNMOUNT_WAIT_MS;
+
 	/* umount -f aborts first, and then detaches a mount that is idle. */
 	for (int ms = 0; is_in_use(mount); ms += UNMOUNT_POLL_MS) {
-		if (ms >= UNMOUNT_WAIT_MS) {
+		if (ms >= wait_ms) {
 			return true;
 		}
 		(void)poll(NULL, 0, UNMOUNT_POLL_MS);

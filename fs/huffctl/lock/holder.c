@@ -15,11 +15,17 @@
 #include <unistd.h>
 
 #include "fs/huffctl/lock/record.h"
+#include "fs/huffctl/online/control.h"
 #include "fs/huffctl/online/mount.h"
 #include "fs/huffctl/online/path.h"
+#include "store/base/random.h"
 #include "store/base/thread.h"
 
-enum { RECORD_ATTEMPTS = 3 };
+enum {
+	STALL_MS = 3 * LOCK_PROBE_MS,
+	RECORD_RETRY_MS = 300, /* For all attempts. */
+	RECORD_PAUSE_MS = 80,  /* At most, between two. */
+};
 
 struct holder {
 	struct locked_file file;
@@ -211,27 +217,44 @@ static void announce(const struct holder *h, enum lock_phase phase)
 	(void)kill(getppid(), SIGCHLD);
 }
 
-static void delay(struct holder *h, uint64_t until_ms)
+/*
+ * Waits for LOCK_HANDOVER_MS. Returns false if a stall may have hidden that the
+ * file of an earlier holder was back in place.
+ */
+static bool delay(struct holder *h)
 {
-	for (rest(until_ms); clock_boot_ms() < until_ms; rest(until_ms)) {
+	const int64_t revision = control_revision(h->file.mount);
+	bool has_stalled = false;
+	uint64_t until_ms;
+
+	require(h, (int)MIN(revision, 0));
+	require(h, confirm(h));
+	until_ms = clock_boot_ms() + LOCK_HANDOVER_MS;
+	while (h->state->confirmed_ms < until_ms) {
+		const uint64_t last_ms = h->state->confirmed_ms;
+
+		rest(until_ms);
 		require(h, confirm(h));
+		has_stalled |= clock_boot_ms() >= last_ms + STALL_MS;
 	}
+	return !has_stalled ||
+	       !record_may_have_moved(&h->file, (uint64_t)revision);
 }
 
 /* Returns when no earlier command can be running. */
 static void take_over(struct holder *h)
 {
-	uint64_t start_ms;
 	int rv;
 
 	require(h, record_read_fence(&h->file));
 	require(h, confirm(h));
-	start_ms = clock_boot_ms();
 	rv = record_start(&h->file);
 	require(h, rv);
 	if (rv == 0) {
 		announce(h, LOCK_DELAYED);
-		delay(h, start_ms + LOCK_HANDOVER_MS);
+		while (!delay(h)) {
+		}
+		require(h, record_renew_fence(&h->file));
 	}
 	do { /* One that spans a pause would leave the command no time. */
 		require(h, confirm(h));
@@ -240,25 +263,16 @@ static void take_over(struct holder *h)
 	announce(h, LOCK_READY);
 }
 
-/* Records the exit and unlocks. A failure only delays the next holder. */
-static void finish(struct holder *h)
+/* A failure only delays the next holder. */
+static void record_exit(struct holder *h)
 {
-	struct flock last_byte = {.l_type = F_WRLCK, .l_start = INT64_MAX};
+	const uint64_t end_ms = clock_boot_ms() + RECORD_RETRY_MS;
 
-	/* Take a new fence, so that a waiter is likely to get the next one. */
-	(void)fcntl(h->file.fd, F_OFD_SETLK, &last_byte);
-	if (record_prepare(&h->file) == 0) {
-		for (int i = 0; i < RECORD_ATTEMPTS; i++) {
-			if (confirm(h) != 0 ||
-			    record_write(&h->file) != -EAGAIN) {
-				break;
-			}
-		}
+	while (record_prepare(&h->file) == 0 && confirm(h) == 0 &&
+	       record_write(&h->file) == -EAGAIN && clock_boot_ms() < end_ms) {
+		/* Jobs that end together must not retry together. */
+		lock_await_child(random_id() % RECORD_PAUSE_MS);
 	}
-	/* Unlike exit, these wait for the cluster. */
-	last_byte.l_type = F_UNLCK;
-	(void)fcntl(h->file.fd, F_OFD_SETLK, &last_byte);
-	(void)flock(h->file.fd, LOCK_UN);
 }
 
 /* An error that may pass is left to the deadline. */
@@ -270,7 +284,9 @@ static void hold(struct holder *h)
 		const int rv = confirm(h);
 
 		if (rv == 0 && is_finished) {
-			finish(h);
+			record_exit(h);
+			/* Unlike exit, this waits for the cluster. */
+			(void)flock(h->file.fd, LOCK_UN);
 			return;
 		}
 		if (rv == -ENOENT) {

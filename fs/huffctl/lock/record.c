@@ -2,9 +2,9 @@
 #include "fs/huffctl/lock/record.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -39,26 +39,28 @@ static void format(const struct locked_file *file, const struct record *r,
 		       file->path);
 }
 
-/* Moving a directory into place changes both it and its parent. */
-static bool may_have_moved(const struct locked_file *file, uint64_t revision)
+static bool has_changed(const char *path, uint64_t revision)
+{
+	char text[NUMBER_MAX] = "";
+
+	return lgetxattr(path, REVISION, text, sizeof(text) - 1) < 0 ||
+	       strtoull(text, NULL, 10) > revision;
+}
+
+/* Moving something into place changes both it and its parent. */
+bool record_may_have_moved(const struct locked_file *file, uint64_t revision)
 {
 	char path[sizeof(file->local) + PATH_MAX];
-	bool has_child_changed = false;
 	char *slash;
 
 	(void)snprintf(path, sizeof(path), "%s/%s", file->local, file->path);
 	while ((slash = strrchr(path + strlen(file->local), '/')) != NULL) {
-		char text[NUMBER_MAX] = "";
-		bool has_changed;
+		const bool has_child_changed = has_changed(path, revision);
 
 		*slash = '\0';
-		has_changed =
-			lgetxattr(path, REVISION, text, sizeof(text) - 1) < 0 ||
-			strtoull(text, NULL, 10) > revision;
-		if (has_changed && has_child_changed) {
+		if (has_child_changed && has_changed(path, revision)) {
 			return true;
 		}
-		has_child_changed = has_changed;
 	}
 	return false;
 }
@@ -66,6 +68,18 @@ static bool may_have_moved(const struct locked_file *file, uint64_t revision)
 int record_read_fence(struct locked_file *file)
 {
 	return get_number(file->fd, "user.huffleraft.fence", &file->fence);
+}
+
+int record_renew_fence(struct locked_file *file)
+{
+	struct flock last_byte = {.l_type = F_WRLCK, .l_start = INT64_MAX};
+	struct flock unlock = {.l_type = F_UNLCK};
+
+	if (fcntl(file->fd, F_OFD_SETLK, &last_byte) == 0 &&
+	    fcntl(file->fd, F_OFD_SETLK, &unlock) != 0) {
+		return -errno;
+	}
+	return record_read_fence(file);
 }
 
 /* Returns false unless the record is complete, and belongs to this file. */
@@ -98,7 +112,8 @@ static bool is_clean(const struct locked_file *file)
 		return true;
 	}
 	return get_number(file->fd, REVISION, &revision) == 0 &&
-	       revision == r.revision + 1 && !may_have_moved(file, r.revision);
+	       revision == r.revision + 1 &&
+	       !record_may_have_moved(file, revision);
 }
 
 int record_start(const struct locked_file *file)
@@ -114,7 +129,7 @@ int record_start(const struct locked_file *file)
 
 int record_prepare(struct locked_file *file)
 {
-	const int rv = record_read_fence(file);
+	const int rv = record_renew_fence(file);
 
 	if (rv != 0) {
 		return rv;
@@ -125,10 +140,11 @@ int record_prepare(struct locked_file *file)
 	return get_number(file->fd, REVISION, &file->revision);
 }
 
-int record_write(struct locked_file *file)
+int record_write(const struct locked_file *file)
 {
 	const struct record r = {file->revision, file->fence};
 	char text[RECORD_MAX];
+	uint64_t revision = 0;
 	int rv;
 
 	format(file, &r, text);
@@ -137,6 +153,6 @@ int record_write(struct locked_file *file)
 	    0) {
 		return -errno;
 	}
-	rv = get_number(file->fd, REVISION, &file->revision);
-	return rv == 0 && file->revision != r.revision + 1 ? -EAGAIN : rv;
+	rv = get_number(file->fd, REVISION, &revision);
+	return rv == 0 && revision != r.revision + 1 ? -EAGAIN : rv;
 }

@@ -10,7 +10,8 @@
  * counts only if INODE and PATH are the file's, the cluster has not been
  * restored, and one of these proves that no command has started since:
  *
- * - The new fence is FENCE + 1. All files share one counter.
+ * - The new fence is FENCE + 1. All files share one counter. A holder renews
+ *   its fence after a delay, and again for its record.
  * - The file's revision is REVISION + 1, so the record was its only change, and
  *   no directory on PATH has moved.
  *
@@ -20,6 +21,7 @@
 #pragma once
 
 #include <limits.h>
+#include <stdbool.h>
 #include <stdint.h>
 #include <sys/stat.h>
 
@@ -36,6 +38,12 @@ struct locked_file {
 /* Sets file->fence. It is ours only if the lock is confirmed afterwards. */
 int record_read_fence(struct locked_file *file);
 
+/* Likewise, after taking a new one with a brief fcntl(2) lock, if it can. */
+int record_renew_fence(struct locked_file *file);
+
+/* Returns false if the path has named its present file since `revision`. */
+bool record_may_have_moved(const struct locked_file *file, uint64_t revision);
+
 /*
  * Voids the record. Returns 1 if it proved that all earlier commands have
  * ended, and otherwise 0. After an error, the command must not start.
@@ -46,8 +54,7 @@ int record_start(const struct locked_file *file);
 int record_prepare(struct locked_file *file);
 
 /*
- * Fills in the record. The lock must have been confirmed since file->revision
- * was set. Errors: -EAGAIN another change came first, and file->revision is
- * new; and others.
+ * Fills in the record. The lock must have been confirmed since it was prepared.
+ * Errors: -EAGAIN another change came first, so only FENCE counts; and others.
  */
-int record_write(struct locked_file *file);
+int record_write(const struct locked_file *file);

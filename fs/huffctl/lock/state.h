@@ -14,6 +14,7 @@
  *    a record proves that all earlier groups have ended (record.h).
  * 4. From before the grant, the path is checked at shorter intervals than that
  *    delay. So a replacement that comes and goes unnoticed starts no command.
+ *    The delay is repeated if the path may have changed during a stall.
  *
  * The deadlines are durations on each machine's CLOCK_BOOTTIME. It does not
  * matter how early the cluster frees the lock.

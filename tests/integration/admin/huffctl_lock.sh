@@ -138,13 +138,19 @@ distrusts() {
 		in_mount "flock other true; $1" && is_delayed "${2:-r/a}"
 }
 
+end_together() {
+	holding first x && holding second y && send first TERM && send second TERM &&
+		exits first 143 && exits second 143 && in_mount 'flock other true' &&
+		is ran lock x -- echo ran && is ran lock y -- echo ran
+}
+
 record_cases() {
 	crash="$HUFFCTL lock r/a -- sh -c 'kill -KILL \$PPID' || :"
 	check "a record outlasts other locks and new files" \
-		fails_with runs distrusts 'sleep 0.5; touch r/b'
+		fails_with runs distrusts 'touch r/b'
 	check "but not a copy" distrusts 'cp -a r/a r/b; mv r/b r/a'
 	check "a rename" distrusts 'mv r/a r/b' r/b
-	check "a rename and back" distrusts 'mv r/a r/b; sleep 0.5; mv r/b r/a'
+	check "a rename and back" distrusts 'mv r/a r/b; mv r/b r/a'
 	check "the same for its directory" distrusts 'mv r s; mv s r'
 	check "also if the clock is set back" distrusts "ln -s -- -3600 $CLOCKJUMP; mv r s; mv s r"
 	check "or forward" distrusts "mv r s; mv s r; rm $CLOCKJUMP"
@@ -157,9 +163,7 @@ record_cases() {
 		setfattr --restore $WORK/saved; rm $CLOCKJUMP"
 	check "a revert" distrusts "to=\$(cat .revision); $crash
 		$HUFFCTL revert --yes --force r --to \$to"
-	check "a late record of an earlier holder" distrusts "
-		record=\$(getfattr --only-values -n user.huffctl.ended r/a); $crash
-		setfattr -n user.huffctl.ended -v \"\$record\" r/a"
+	check "jobs that end together leave their records" end_together
 }
 
 # Other files are locked during the command, and written during its exit.
@@ -230,11 +234,22 @@ misses_replacement() {
 		is_succeeded "$1" && ends_on "next$1" USR1 0
 }
 
+# misses_return FILE: the replaced file is back while its successor is stopped.
+misses_return() {
+	serving "$1" && freeze "$(part "$1" huffle-lock)" && in_mount "mv $1 old" &&
+		serve "next$1" "$1" && prints "next$1" 'no clean exit' && sleep 2 &&
+		freeze "$(part "next$1" huffle-lock)" && in_mount "mv $1 new; mv old $1" &&
+		kill -CONT "$(part "$1" huffle-lock)" && sleep 5 && in_mount "mv new $1" &&
+		kill -CONT "$(part "next$1" huffle-lock)" &&
+		is_succeeded "$1" && ends_on "next$1" USR1 0
+}
+
 stall_cases() {
 	check "a holder stalls after a clean exit" stalls_at_grant g
 	check "it waits for a command that has started meanwhile" misses_replacement g
 	check "a holder stalls in the handover delay" stalls_in_delay h
 	check "it waits too" misses_replacement h
+	check "also for an earlier command whose file has returned" misses_return i
 }
 
 run_job() {

@@ -109,7 +109,9 @@ check "so does the small file's past" holds "$M/.rev/$early/key" other
 check "writes work" poll in_shell sh 'echo other >"$1/key"' "$M"
 check "the point is renewed" in_shell sh 'rmdir "$1" && mkdir "$1"' "$M/.rev/first"
 check "the past is forgotten" limit "$HUFFCTL" history forget --mount "$M" --before now
-check "its space returns" poll uses_at_most 400
+# Of about 860 MiB, the log and the reserve keep 160. The database may keep 256
+# plus a quarter of itself; see COMPACTION_REMOVED_BYTES_MIN.
+check "its space returns" poll uses_at_most 510
 
 check "the limit exceeds the disk" restart --history-bytes 1GiB
 check "the disk shrinks" mount -o remount,size=600m "$DISK"

@@ -26,16 +26,16 @@ RECORDS=build/long
 # Most were measured beside another part, so an idle machine needs less. Split a
 # part that needs more than 30. Most parts are the meson suite of that name.
 PARTS='quick      7 the quick tests
-posix            19 system calls and common programs
-cluster          13 membership, snapshots and failover
+posix            20 system calls and common programs
+cluster           9 membership, snapshots and failover
 million          18 a million overwrites of one file
 faults           17 crashes, partitions and bad disks
 chaos            18 linearizability under random faults
 admin            10 backups, reloads and huffctl
 history          19 history, import and revert
-upgrades         12 upgrades from every release
+upgrades          8 upgrades from every release
 seeds             2 new seeds for the simulator
-bench            15 a short run of each benchmark
+bench             8 a short run of each benchmark
 kernel-bullseye  10 Linux 5.10, of Debian 11
 kernel-bookworm   9 Linux 6.1, of Debian 12
 kernel-trixie     9 Linux 6.12, of Debian 13
@@ -43,8 +43,8 @@ package-bookworm  7 the packages on Debian 12
 package-trixie    7 the packages on Debian 13
 archive          10 the archive, its units and image
 archive-arm64     4 the archive for arm64, emulated
-asan             21 ASan and UBSan
-tsan             16 TSan
+asan              8 ASan and UBSan
+tsan              8 TSan
 clang            18 a clang build, and all lints
 fuzzing           3 a libFuzzer build and a short run'
 mapfile -t NAMES < <(cut -d ' ' -f 1 <<<"$PARTS")

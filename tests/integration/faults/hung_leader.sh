@@ -54,6 +54,8 @@ start_witness() {
 
 check "two voters start" start_cluster 2 "$@"
 check "a key is written" put 1 old v
+# Until it has inode numbers, a create would wait with the directory locked.
+check "the other can create files" put 2 first v
 : >"$WORK/slow1"
 put 2 key v &
 check "the leader stays, since the other could not commit" keeps_term sleep 6

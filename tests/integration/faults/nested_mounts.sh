@@ -89,6 +89,7 @@ sleep 1.1 # For -o cache=1 to forget the names.
 check "only the root may be cached" limit stat "$M3"
 
 check "the node is cut off" alone 3
+sleep 0.3 # For a read lease to end.
 check "mkdir does not trust its copy" all_fail 'Read-only|allocate' 'mkdir "$1/lock"'
 check "it notices the outage" poll limit grep -q '^quorum: no' "$M3/.status"
 check "the others swap a directory" in_shell sh 'cd "$1" && mv swapped swapped.old &&
@@ -106,7 +107,8 @@ check "no create trusts the copy" all_fail "allocate memory" 'mkdir "$1/lock"' \
 check "nothing can pin the old directory" all_fail "allocate memory" \
 	"mount --no-canonicalize --bind $M3/swapped $WORK/mnt" \
 	"python3 -c 'import os; os.open(\"$M3/swapped\", os.O_PATH)'"
-check "huffctl names the cause" all_fail "quorum|timed out|in time" "$HUFFCTL get $M3/app/key"
+check "huffctl names the cause" all_fail "quorum|no leader|timed out|in time" \
+	"$HUFFCTL get $M3/app/key"
 check "a waiting reader is killed" not timeout -s KILL 0.5 cat "$M3/app/key"
 check "the masks remain" masks_remain
 check "many threads look a name up" limit python3 -c 'import os, sys, threading

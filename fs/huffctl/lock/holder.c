@@ -218,10 +218,10 @@ static void announce(const struct holder *h, enum lock_phase phase)
 }
 
 /*
- * Waits for LOCK_HANDOVER_MS. Returns false if a stall may have hidden that the
- * file of an earlier holder was back in place.
+ * Waits for LOCK_HANDOVER_MS. Ends the attempt if a stall may have hidden that
+ * the file of an earlier holder was back in place.
  */
-static bool delay(struct holder *h)
+static void delay(struct holder *h)
 {
 	const int64_t revision = control_revision(h->file.mount);
 	bool has_stalled = false;
@@ -237,8 +237,10 @@ static bool delay(struct holder *h)
 		require(h, confirm(h));
 		has_stalled |= clock_boot_ms() >= last_ms + STALL_MS;
 	}
-	return !has_stalled ||
-	       !record_may_have_moved(&h->file, (uint64_t)revision);
+	if (has_stalled &&
+	    record_may_have_moved(&h->file, (uint64_t)revision)) {
+		require(h, -ESTALE);
+	}
 }
 
 /* Returns when no earlier command can be running. */
@@ -252,8 +254,7 @@ static void take_over(struct holder *h)
 	require(h, rv);
 	if (rv == 0) {
 		announce(h, LOCK_DELAYED);
-		while (!delay(h)) {
-		}
+		delay(h);
 		require(h, record_renew_fence(&h->file));
 	}
 	do { /* One that spans a pause would leave the command no time. */

@@ -58,7 +58,7 @@ fs_lib = static_library(
   'lock/cleanup.c',
   'lock/trim.c',
   'lock/waiter.c',
-  'mount/init_flags.c',
+  'mount/handshake.c',
   'mount/modules.c',
   'mount/mount.c',
   'mount/mountinfo.c',

@@ -572,10 +572,11 @@ void invalidate_set_contact(struct invalidator *inv, bool has_contact)
 	mutex_unlock(&inv->lock);
 }
 
-void invalidate_set_protocol(struct invalidator *inv, unsigned proto_minor)
+void invalidate_set_protocol(struct invalidator *inv, unsigned proto_minor,
+			     const struct logger *logger)
 {
-	if (inv->revalidator != NULL && proto_minor < REVALIDATE_MINOR) {
-		logger_event(inv->logger, LOGGER_WARNING, "cache-of-names",
+	if (inv->cache_s > 0 && proto_minor < REVALIDATE_MINOR) {
+		logger_event(logger, LOGGER_WARNING, "cache-of-names",
 			     "result=\"the kernel is too old to cache names\"");
 	}
 	mutex_lock(&inv->lock);

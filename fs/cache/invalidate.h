@@ -131,7 +131,8 @@ int invalidate_start(struct invalidator *inv, struct fuse_session *session,
 void invalidate_stop(struct invalidator *inv);
 
 /* Sets the kernel's minor protocol version, which decides about names. */
-void invalidate_set_protocol(struct invalidator *inv, unsigned proto_minor);
+void invalidate_set_protocol(struct invalidator *inv, unsigned proto_minor,
+			     const struct logger *logger);
 
 /*
  * Sets whether this node can rely on receiving every change. Losing contact

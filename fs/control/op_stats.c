@@ -6,11 +6,15 @@
 #include "fs/control/op_stats.h"
 
 #include <errno.h>
-#include <string.h>
+#include <stddef.h>
 
 #include <linux/fuse.h>
 
-enum { PROBES_MAX = 16 };
+enum {
+	PROBES_MAX = 16,
+	/* Since Linux 6.18. libfuse 3.18 passes both to one handler. */
+	COPY_FILE_RANGE_64 = 53,
+};
 
 /* An operation without a reply, such as FORGET, would never free its slot. */
 static const char *const names[OP_STATS_OPCODES] = {
@@ -55,34 +59,30 @@ const char *op_stats_name(uint32_t opcode)
 	return opcode < OP_STATS_OPCODES ? names[opcode] : NULL;
 }
 
-/* The IDs are consecutive. Hashing keeps waiting requests out of one run. */
-static struct op_slot *slot_of(struct op_stats *stats, uint64_t unique,
+/* The keys are addresses. Hashing keeps waiting requests out of one run. */
+static struct op_slot *slot_of(struct op_stats *stats, uint64_t key,
 			       unsigned probe)
 {
-	const uint64_t hash = (unique * 0x9e3779b97f4a7c15ULL) >> 52;
+	const uint64_t hash = (key * 0x9e3779b97f4a7c15ULL) >> 52;
 
 	_Static_assert(OP_STATS_SLOTS == 1 << (64 - 52), "the hash is a slot");
 	return &stats->slots[(hash + probe) % OP_STATS_SLOTS];
 }
 
-void op_stats_request(struct op_stats *stats, const void *bytes, size_t len)
+void op_stats_request(struct op_stats *stats, uint64_t key, uint32_t opcode)
 {
-	struct fuse_in_header header;
-
-	if (len < sizeof(header)) {
-		return;
+	if (opcode == COPY_FILE_RANGE_64) {
+		opcode = FUSE_COPY_FILE_RANGE;
 	}
-	memcpy(&header, bytes, sizeof(header));
-	if (op_stats_name(header.opcode) == NULL) {
+	if (opcode == OP_STATS_OTHER || op_stats_name(opcode) == NULL) {
 		return;
 	}
 	for (unsigned probe = 0; probe < PROBES_MAX; probe++) {
-		struct op_slot *slot = slot_of(stats, header.unique, probe);
+		struct op_slot *slot = slot_of(stats, key, probe);
 		uint64_t none = 0;
 
-		if (atomic_compare_exchange_strong(&slot->unique, &none,
-						   header.unique)) {
-			slot->opcode = header.opcode;
+		if (atomic_compare_exchange_strong(&slot->key, &none, key)) {
+			slot->opcode = opcode;
 			slot->began_us = histogram_clock_us();
 			return;
 		}
@@ -90,17 +90,17 @@ void op_stats_request(struct op_stats *stats, const void *bytes, size_t len)
 }
 
 /* Records a request's duration and frees its slot. Returns its opcode. */
-static uint32_t end_request(struct op_stats *stats, uint64_t unique)
+static uint32_t end_request(struct op_stats *stats, uint64_t key)
 {
 	for (unsigned probe = 0; probe < PROBES_MAX; probe++) {
-		struct op_slot *slot = slot_of(stats, unique, probe);
+		struct op_slot *slot = slot_of(stats, key, probe);
 
-		if (atomic_load(&slot->unique) == unique) {
+		if (atomic_load(&slot->key) == key) {
 			const uint32_t opcode = slot->opcode;
 
 			histogram_record(&stats->durations[opcode],
 					 histogram_clock_us() - slot->began_us);
-			atomic_store_explicit(&slot->unique, 0,
+			atomic_store_explicit(&slot->key, 0,
 					      memory_order_release);
 			return opcode;
 		}
@@ -108,19 +108,11 @@ static uint32_t end_request(struct op_stats *stats, uint64_t unique)
 	return OP_STATS_OTHER;
 }
 
-void op_stats_reply(struct op_stats *stats, const void *bytes, size_t len)
+void op_stats_reply(struct op_stats *stats, uint64_t key, int status)
 {
-	struct fuse_out_header header;
-	uint32_t error;
+	const uint32_t opcode = end_request(stats, key);
+	const uint32_t error = -(uint32_t)status;
 
-	if (len < sizeof(header)) {
-		return;
-	}
-	memcpy(&header, bytes, sizeof(header));
-	if (header.unique == 0) {
-		return; /* A notification. */
-	}
-	error = -(uint32_t)header.error;
-	counter_increment(&stats->replies[end_request(
-		stats, header.unique)][error < OP_STATS_ERRNOS ? error : EIO]);
+	counter_increment(
+		&stats->replies[opcode][error < OP_STATS_ERRNOS ? error : EIO]);
 }

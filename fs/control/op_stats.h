@@ -1,13 +1,10 @@
 /*
- * Counts and times the FUSE operations of a mount. It watches the raw messages
- * on the FUSE device, so the handlers need not report anything. It takes no
- * lock. A zeroed struct is ready for use.
+ * Counts and times the FUSE operations of a mount. It takes no lock. A zeroed
+ * struct is ready for use.
  *
  * Thread: any.
  */
 #pragma once
-
-#include <stddef.h>
 
 #include "store/base/histogram.h"
 
@@ -20,7 +17,7 @@ enum {
 
 /* A request that awaits its reply. */
 struct op_slot {
-	_Atomic uint64_t unique; /* The kernel's ID; 0: a free slot. */
+	_Atomic uint64_t key; /* 0: a free slot. */
 	uint64_t began_us;
 	uint32_t opcode;
 };
@@ -31,15 +28,18 @@ struct op_stats {
 	struct op_slot slots[OP_STATS_SLOTS];
 };
 
-/* Notes a message that was read from the kernel. */
-void op_stats_request(struct op_stats *stats, const void *bytes, size_t len);
+/*
+ * Starts to time a request, if its operation has a name. `key` is not 0, and
+ * differs from those of all unanswered requests.
+ */
+void op_stats_request(struct op_stats *stats, uint64_t key, uint32_t opcode);
 
 /*
- * Notes a message that is about to be written to the kernel. `bytes` must hold
- * at least its header. A reply is counted as OP_STATS_OTHER, without a
- * duration, if its operation has no name or its request found no free slot.
+ * Counts a reply that is about to be sent, with 0 or a negative errno. It is
+ * counted as OP_STATS_OTHER, without a duration, if its request was not noted
+ * or found no free slot.
  */
-void op_stats_reply(struct op_stats *stats, const void *bytes, size_t len);
+void op_stats_reply(struct op_stats *stats, uint64_t key, int status);
 
 /* Returns "lookup", "other"... or NULL if the opcode is not counted by name. */
 const char *op_stats_name(uint32_t opcode);

@@ -55,7 +55,7 @@ static void reject(fuse_req_t req, enum verb verb, uint64_t ino, int status,
 
 	(void)snprintf(reason, sizeof(reason), "not applied: %s", why);
 	last_error_record(&fs->last_errors, fs->node, &call);
-	(void)fuse_reply_err(req, -status);
+	reply_status(req, status);
 }
 
 static void finish(struct fs *fs, struct txn_file *file, int result)
@@ -131,7 +131,7 @@ static void txn_file_flush(fuse_req_t req, uint64_t ino, void *state)
 		reject(req, VERB_CLOSE, ino, -EINVAL,
 		       "the document is incomplete");
 	} else {
-		(void)fuse_reply_err(req, 0);
+		reply_status(req, 0);
 	}
 }
 
@@ -153,9 +153,9 @@ static void txn_file_read(fuse_req_t req, uint64_t ino, size_t size,
 	memcpy(file->answer, answer + size, sizeof(answer) - size);
 	mutex_unlock(&file->lock);
 	if (is_applied) {
-		(void)fuse_reply_buf(req, answer, size);
+		(void)fuse_reply_buf(count_success(req), answer, size);
 	} else {
-		(void)fuse_reply_err(req, EACCES);
+		reply_status(req, -EACCES);
 	}
 }
 
@@ -470,9 +470,9 @@ static void txn_file_write(fuse_req_t req, uint64_t ino, const char *buf,
 	if (rv != 0 && c.err.text[0] != '\0') {
 		reject(req, VERB_WRITE, ino, rv, c.err.text);
 	} else if (rv != 0) {
-		(void)fuse_reply_err(req, -rv);
+		reply_status(req, rv);
 	} else if (c.data == NULL) {
-		(void)fuse_reply_write(req, size);
+		(void)fuse_reply_write(count_success(req), size);
 	} else {
 		t = request_new_embedded(&fs->requests, req, VERB_WRITE,
 					 sizeof(*t), c.len);

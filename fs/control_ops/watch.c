@@ -123,7 +123,7 @@ static void reply_lines(struct watch_stream *s, fuse_req_t req, size_t size)
 	size_t used = 0;
 
 	if (s->watcher == NULL) {
-		(void)fuse_reply_err(req, ENOTCONN);
+		reply_status(req, -ENOTCONN);
 		return;
 	}
 	size = MIN(size, sizeof(buf));
@@ -137,7 +137,7 @@ static void reply_lines(struct watch_stream *s, fuse_req_t req, size_t size)
 			drop_line(s);
 		}
 	} while (used < size && has_line(s) && s->line_len <= size - used);
-	(void)fuse_reply_buf(req, buf, used);
+	(void)fuse_reply_buf(count_success(req), buf, used);
 }
 
 /* ---- Waiting -------------------------------------------------------- */
@@ -209,7 +209,7 @@ static void interrupt_read(struct watch_stream *s, fuse_req_t req)
 	mutex_lock(&s->lock);
 	DL_SEARCH_SCALAR(s->reads, read, req, req);
 	if (read != NULL) {
-		(void)fuse_reply_err(req, EINTR);
+		reply_status(req, -EINTR);
 		unpark(s, read);
 	}
 	mutex_unlock(&s->lock);
@@ -240,7 +240,7 @@ static void watch_read(fuse_req_t req, uint64_t ino, size_t size,
 	(void)ino;
 	(void)offset;
 	if (fi->lock_owner == 0) { /* A read for the page cache has none. */
-		(void)fuse_reply_err(req, EINVAL);
+		reply_status(req, -EINVAL);
 		return;
 	}
 	/* Before parking, after which another thread may free the request. */
@@ -250,9 +250,9 @@ static void watch_read(fuse_req_t req, uint64_t ino, size_t size,
 	if (is_readable(s)) {
 		reply_lines(s, req, size);
 	} else if ((fi->flags & O_NONBLOCK) != 0) {
-		(void)fuse_reply_err(req, EAGAIN);
+		reply_status(req, -EAGAIN);
 	} else if (fuse_req_interrupted(req)) {
-		(void)fuse_reply_err(req, EINTR);
+		reply_status(req, -EINTR);
 	} else {
 		struct parked_read *read = check_malloc(sizeof(*read));
 
@@ -327,7 +327,7 @@ static void watch_write(fuse_req_t req, uint64_t ino, const char *buf,
 		return;
 	}
 	watcher_close(old);
-	(void)fuse_reply_write(req, size);
+	(void)fuse_reply_write(count_success(req), size);
 }
 
 /* ---- Opening and closing -------------------------------------------- */

@@ -79,6 +79,7 @@ void fs_init(struct fs *fs, const struct options *options,
 	shares_init(&fs->shares);
 	requests_init(&fs->requests, &fs->last_errors, options->cache_s == 0,
 		      fs_tick, fs);
+	fs->requests.op_stats = &fs->control.op_stats;
 	failed_walks_init(&fs->failed_walks);
 	files_init(&fs->files, &fs->requests);
 	invalidate_init(&fs->invalidator, options->cache_s);

@@ -22,7 +22,7 @@
 #include "fs/control_ops/backup.h"
 #include "fs/control_ops/watch.h"
 #include "fs/file/lock_owner.h"
-#include "fs/mount/init_flags.h"
+#include "fs/mount/handshake.h"
 #include "fs/mount/modules.h"
 #include "fs/mount/mountinfo.h"
 #include "fs/mount/mountpoint.h"
@@ -35,7 +35,6 @@ enum {
 	UNMOUNT_WAIT_MS = 1000,
 	UNMOUNT_LOCKED_WAIT_MS = 100,
 	UNMOUNT_POLL_MS = 10,
-	INIT_TIMEOUT_MS = 10 * 1000,
 	DETACH_WAIT_MS = 500,
 	MOUNT_ARG_MAX = OPTIONS_PATH_MAX + 256,
 	/* See pause_serving(). The time for an attempt doubles. */
@@ -62,15 +61,12 @@ struct mount {
 	pthread_t workers[MOUNT_WORKERS];
 	unsigned workers_n;
 
-	bool replays_init; /* Set only before other threads use the session. */
-	struct init_flags init_flags;
 	struct surplus surplus;
 	struct resume resume;
 	atomic_bool is_pausing; /* See pause_workers(). */
 
 	struct mutex lock;
 	struct cond cond;
-	bool initialised GUARDED_BY(lock); /* INIT has arrived. */
 	bool unmounting GUARDED_BY(lock);
 	unsigned running GUARDED_BY(lock); /* Workers that have not ended. */
 };
@@ -156,11 +152,12 @@ static void fs_op_init(void *userdata, struct fuse_conn_info *conn)
 	conn->want &=
 		~(unsigned)(FUSE_CAP_HANDLE_KILLPRIV |
 			    FUSE_CAP_WRITEBACK_CACHE | FUSE_CAP_SPLICE_READ);
-	invalidate_set_protocol(&mount->fs.invalidator, conn->proto_minor);
-	mutex_lock(&mount->lock);
-	mount->initialised = true;
-	mutex_unlock(&mount->lock);
-	cond_broadcast(&mount->cond);
+#ifdef FUSE_CAP_OVER_IO_URING
+	/* Its requests would bypass our workers. */
+	conn->want &= ~(unsigned)FUSE_CAP_OVER_IO_URING;
+#endif
+	invalidate_set_protocol(&mount->fs.invalidator, conn->proto_minor,
+				&mount->fs.logger);
 }
 
 static const struct fuse_lowlevel_ops fs_ops = {
@@ -225,6 +222,15 @@ static void free_buf(void *arg)
 	free(buf->mem);
 }
 
+/* Counts a reply that no handler has sent. */
+static void count_reply(struct mount *mount, uint32_t opcode, int status)
+{
+	const uintptr_t key = (uintptr_t)&opcode; /* Any address in use. */
+
+	op_stats_request(&mount->fs.control.op_stats, key, opcode);
+	op_stats_reply(&mount->fs.control.op_stats, key, status);
+}
+
 /* Returns true if it has answered with the delayed error of a LOOKUP. */
 static bool end_failed_walk(struct mount *mount,
 			    const struct fuse_in_header *in)
@@ -238,10 +244,36 @@ static bool end_failed_walk(struct mount *mount,
 	if (out.error == 0) {
 		return false;
 	}
-	op_stats_reply(&mount->fs.control.op_stats, &out, sizeof(out));
+	count_reply(mount, in->opcode, out.error);
 	/* This fails only if the connection has ended. */
 	(void)!write(fuse_session_fd(mount->session), &out, sizeof(out));
 	return true;
+}
+
+static void note_check(const struct keeper_link *keeper, uint32_t caller)
+{
+	if (keeper != NULL && caller != 0 &&
+	    caller == keeper->page->check_pid) {
+		keeper->page->check_used_mount = true;
+	}
+}
+
+static void process(struct mount *mount, const struct fuse_buf *buf)
+{
+	const struct fuse_in_header *in = buf->mem;
+
+	note_check(mount->mountpoint->keeper, in->pid);
+	surplus_note_caller(&mount->surplus, (pid_t)in->pid);
+	if (end_failed_walk(mount, in)) {
+		return;
+	}
+	message_begin(in, buf->size, (struct saved_request){0});
+	node_defer_wakeup(mount->fs.node);
+	fuse_session_process_buf(mount->session, buf);
+	if (message_take_opcode() != 0 && in->opcode != FUSE_INTERRUPT) {
+		count_reply(mount, OP_STATS_OTHER, -ENOSYS); /* No handler. */
+	}
+	node_run_inline(mount->fs.node);
 }
 
 static void serve(struct mount *mount, struct fuse_buf *buf)
@@ -263,15 +295,9 @@ static void serve(struct mount *mount, struct fuse_buf *buf)
 		}
 		if (inotify_is_helper(mount->fs.inotify, buf->mem, (size_t)n)) {
 			inotify_answer(mount->fs.inotify, buf->mem, (size_t)n);
-			continue;
+		} else {
+			process(mount, buf);
 		}
-		if (end_failed_walk(mount, buf->mem)) {
-			continue;
-		}
-		message_begin(buf->mem, (size_t)n, (struct saved_request){0});
-		node_defer_wakeup(mount->fs.node);
-		fuse_session_process_buf(mount->session, buf);
-		node_run_inline(mount->fs.node);
 	}
 }
 
@@ -307,22 +333,6 @@ static int start_workers(struct mount *mount)
 			mount->workers_n++;
 		}
 	}
-	return rv;
-}
-
-static int wait_initialised(struct mount *mount)
-{
-	uint64_t deadline_ms = clock_ms() + INIT_TIMEOUT_MS;
-	int rv = 0;
-
-	mutex_lock(&mount->lock);
-	while (rv == 0 && !mount->initialised) {
-		rv = mount->running == 0
-			     ? -EIO
-			     : cond_wait_until(&mount->cond, &mount->lock,
-					       deadline_ms);
-	}
-	mutex_unlock(&mount->lock);
 	return rv;
 }
 
@@ -620,30 +630,6 @@ int mount_channel(struct mount *mount)
 	return fuse_session_fd(mount->session);
 }
 
-/* The kernel sends INIT only once, and libfuse serves nothing without it. */
-static void remember_init(const struct mount *mount, const void *buf, size_t n)
-{
-	const struct keeper_link *keeper = mount->mountpoint->keeper;
-
-	if (keeper != NULL && n <= sizeof(keeper->page->init)) {
-		memcpy(keeper->page->init, buf, n);
-	}
-}
-
-static void replay_init(struct mount *mount)
-{
-	struct fuse_in_header *header =
-		(void *)mount->mountpoint->keeper->page->init;
-	const struct fuse_buf buf = {.mem = header, .size = header->len};
-
-	if (header->len == 0) {
-		return; /* The first daemon died before it read INIT. */
-	}
-	mount->replays_init = true;
-	fuse_session_process_buf(mount->session, &buf);
-	mount->replays_init = false;
-}
-
 /* ---- Mounting ------------------------------------------------------- */
 
 /* Appends ",key=value", escaping commas and backslashes for libfuse. */
@@ -684,50 +670,8 @@ static int session_new(struct mount *mount, struct err *err)
 	return 0;
 }
 
-static void note_check(const struct keeper_link *keeper, uint32_t caller)
-{
-	if (keeper != NULL && caller != 0 &&
-	    caller == keeper->page->check_pid) {
-		keeper->page->check_used_mount = true;
-	}
-}
-
-static ssize_t session_read(int fd, void *buf, size_t len, void *userdata)
-{
-	struct mount *mount = mount_of(userdata);
-	const struct fuse_in_header *header = buf;
-	ssize_t n = read(fd, buf, len);
-
-	if (n >= (ssize_t)sizeof(*header) &&
-	    !inotify_is_helper(mount->fs.inotify, buf, (size_t)n)) {
-		if (header->opcode == FUSE_INIT) {
-			remember_init(mount, buf, (size_t)n);
-		}
-		note_check(mount->mountpoint->keeper, header->pid);
-		init_flags_inspect(&mount->init_flags, buf, (size_t)n);
-		op_stats_request(&mount->fs.control.op_stats, buf, (size_t)n);
-		surplus_note_caller(&mount->surplus, (pid_t)header->pid);
-	}
-	return n;
-}
-
-static ssize_t session_writev(int fd, struct iovec *iov, int n, void *userdata)
-{
-	if (mount_of(userdata)->replays_init) {
-		return 0; /* The kernel has had its reply. */
-	}
-	init_flags_amend(&mount_of(userdata)->init_flags, iov, n);
-	op_stats_reply(&mount_of(userdata)->fs.control.op_stats,
-		       iov[0].iov_base, iov[0].iov_len);
-	return writev(fd, iov, n);
-}
-
 static int mount_session(struct mount *mount, struct err *err)
 {
-	static const struct fuse_custom_io io = {
-		.read = session_read,
-		.writev = session_writev,
-	};
 	const char *path = mount->fs.options->mountpoint;
 	int rv = mountpoint_mount(mount->mountpoint, mount->session, err);
 
@@ -740,17 +684,24 @@ static int mount_session(struct mount *mount, struct err *err)
 	atomic_store(&mount->fs.control.mount.device, mount->fs.device);
 	submounts_watch(&mount->fs.requests.barrier_reuse.submounts,
 			mount->fs.device);
-	if (fuse_session_custom_io(mount->session, &io,
-				   fuse_session_fd(mount->session)) != 0) {
-		err_set(err, ERR_EXIT_FAILURE,
-			"cannot mount on %s: out of memory", path);
-		mountpoint_unmount(mount->mountpoint, false);
-		return -ENOMEM;
-	}
-	if (mount->mountpoint->is_resumed) {
-		replay_init(mount);
-	}
 	return 0;
+}
+
+/* The kernel sends INIT only once, so the keeper's page has a copy. */
+static int start_session(struct mount *mount)
+{
+	const struct keeper_link *keeper = mount->mountpoint->keeper;
+
+	/* The first daemon may have died before it read INIT. */
+	if (mount->mountpoint->is_resumed && keeper->page->init[0] != 0) {
+		return handshake_replay(mount->session, keeper->page->init);
+	}
+	count_reply(mount, OP_STATS_OTHER, 0);
+	if (keeper == NULL) {
+		return handshake_answer(mount->session, NULL, 0);
+	}
+	return handshake_answer(mount->session, keeper->page->init,
+				sizeof(keeper->page->init));
 }
 
 static int start_inotify(struct mount *mount)
@@ -773,8 +724,11 @@ static int start_serving(struct mount *mount)
 {
 	const struct keeper_link *keeper = mount->mountpoint->keeper;
 	struct fs *fs = &mount->fs;
-	int rv = page_cache_start(&fs->page_cache, mount->session);
+	int rv = start_session(mount);
 
+	if (rv == 0) {
+		rv = page_cache_start(&fs->page_cache, mount->session);
+	}
 	if (rv == 0) {
 		rv = open_ledger(mount);
 	}
@@ -797,8 +751,7 @@ static int start_serving(struct mount *mount)
 	if (keeper != NULL) {
 		lock_owner_publish(&fs->files, &keeper->page->lock_owners);
 	}
-	rv = start_workers(mount);
-	return rv == 0 ? wait_initialised(mount) : rv;
+	return start_workers(mount);
 }
 
 int mount_start(struct mount *mount, struct node *node,

@@ -21,7 +21,7 @@ void fs_reject_old_handle(fuse_req_t req, enum verb verb, uint64_t ino)
 	};
 
 	last_error_record(&fs->last_errors, fs->node, &call);
-	(void)fuse_reply_err(req, ESTALE);
+	reply_status(req, -ESTALE);
 }
 
 struct handle *handle_of(fuse_req_t req, enum verb verb, uint64_t ino,

@@ -99,7 +99,7 @@ static inline struct fs *fs_of(const struct request *r)
 
 static inline struct fs *fs_of_req(fuse_req_t req)
 {
-	return CONTAINER_OF(fuse_req_userdata(req), struct fs, requests);
+	return CONTAINER_OF(requests_of(req), struct fs, requests);
 }
 
 /*

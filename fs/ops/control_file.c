@@ -88,9 +88,9 @@ static int send_handle(fuse_req_t req, const struct handle *handle)
 	};
 
 	return handle->ops->is_stream
-		       ? fuse_reply_buf(req, (const char *)&stream,
-					sizeof(stream))
-		       : fuse_reply_open(req, &fi);
+		       ? fuse_reply_buf(count_success(req),
+					(const char *)&stream, sizeof(stream))
+		       : fuse_reply_open(count_success(req), &fi);
 }
 
 void control_reply_open(struct request *r, int status)
@@ -158,14 +158,14 @@ void control_read_text(fuse_req_t req, const struct handle *handle, size_t size,
 	char *copy;
 
 	if (offset >= text->len) {
-		(void)fuse_reply_buf(req, NULL, 0);
+		(void)fuse_reply_buf(count_success(req), NULL, 0);
 		return;
 	}
 	size = MIN(size, text->len - (size_t)offset);
 	/* A RELEASE may free the handle's text while the reply is sent. */
 	copy = check_malloc(size);
 	memcpy(copy, text->bytes + offset, size);
-	(void)fuse_reply_buf(req, copy, size);
+	(void)fuse_reply_buf(count_success(req), copy, size);
 	free(copy);
 }
 

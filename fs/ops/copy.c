@@ -267,7 +267,7 @@ void fs_op_copy_file_range(fuse_req_t req, fuse_ino_t ino_in, off_t off_in,
 	}
 	if (source->file == NULL || target->file == NULL) {
 		/* A control file: the kernel falls back to READ and WRITE. */
-		(void)fuse_reply_err(req, EOPNOTSUPP);
+		reply_status(req, -EOPNOTSUPP);
 		return;
 	}
 	c = request_new_embedded(&fs_of_req(req)->requests, req, VERB_WRITE,

@@ -556,7 +556,7 @@ static void reply_lock(struct request *r, const struct store_lock *found)
 				    : (off_t)(found->end - found->start + 1);
 		out.l_pid = (pid_t)found->pid;
 	}
-	(void)fuse_reply_lock(r->req, &out);
+	(void)fuse_reply_lock(count_success(r->req), &out);
 	request_free(r);
 }
 

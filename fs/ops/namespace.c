@@ -545,7 +545,7 @@ void fs_op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
 		return;
 	}
 	if (mode != 0 || handle->file == NULL) {
-		(void)fuse_reply_err(req, EOPNOTSUPP);
+		reply_status(req, -EOPNOTSUPP);
 		return;
 	}
 	r = request_new(&fs_of_req(req)->requests, req, VERB_WRITE, 0);

@@ -28,7 +28,7 @@ static void open_start(struct request *r, int status)
 	if (n < 0) {
 		request_reply(r, (int)n);
 	} else {
-		(void)fuse_reply_open(r->req, &fi);
+		(void)fuse_reply_open(count_success(r->req), &fi);
 		request_free(r);
 	}
 }

@@ -284,7 +284,7 @@ static void reply_listing(struct fs *fs, fuse_req_t req, struct listing *l)
 {
 	const struct fuse_file_info fi = {.fh = l->id};
 
-	if (fuse_reply_open(req, &fi) != 0) {
+	if (fuse_reply_open(count_success(req), &fi) != 0) {
 		listing_free(fs, l); /* It was interrupted. */
 	}
 }
@@ -296,7 +296,7 @@ static void open_control_dir(struct fs *fs, fuse_req_t req, uint64_t ino)
 	struct listing *l;
 
 	if (n < 0) {
-		(void)fuse_reply_err(req, -n);
+		reply_status(req, n);
 		return;
 	}
 	l = listing_new(fs, ino, fuse_req_ctx(req)->uid,
@@ -386,7 +386,7 @@ void fs_op_releasedir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	if (l != NULL) {
 		listing_free(fs_of_req(req), l);
 	}
-	(void)fuse_reply_err(req, 0);
+	reply_status(req, 0);
 }
 
 void fs_op_fsyncdir(fuse_req_t req, fuse_ino_t ino, int datasync,
@@ -396,7 +396,7 @@ void fs_op_fsyncdir(fuse_req_t req, fuse_ino_t ino, int datasync,
 	(void)datasync;
 	(void)fi;
 	/* A directory change is durable before its call returns. */
-	(void)fuse_reply_err(req, 0);
+	reply_status(req, 0);
 }
 
 /* Appends an entry that ends at offset `next`. False: it does not fit. */

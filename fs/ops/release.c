@@ -154,7 +154,7 @@ static void flush_control(fuse_req_t req, uint64_t ino, struct handle *handle)
 	if (handle->ops->flush != NULL) {
 		handle->ops->flush(req, ino, handle->state);
 	} else {
-		(void)fuse_reply_err(req, 0);
+		reply_status(req, 0);
 	}
 }
 
@@ -180,7 +180,7 @@ void fs_op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	}
 	pending = deferred_is_pending(&fs->files, handle, &flush);
 	if (!pending && !lock_owner_any_on_file(&fs->files, handle)) {
-		(void)fuse_reply_err(req, 0);
+		reply_status(req, 0);
 		return;
 	}
 	r = request_new_embedded(&fs->requests, req, VERB_CLOSE,
@@ -233,7 +233,7 @@ void fs_op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	/* The handle of a crashed daemon can no longer write. */
 	page_cache_release(&fs->page_cache, ino,
 			   handle != NULL ? fi->flags : O_RDONLY);
-	(void)fuse_reply_err(req, 0);
+	reply_status(req, 0);
 	if (handle != NULL) {
 		release_handle(fs, handle);
 	}

@@ -58,7 +58,7 @@ static void send_entry(struct fs *fs, fuse_req_t req, const struct inode *inode,
 	entry.generation = generation_of(&fs->generations, inode->ino);
 	entry.entry_timeout = cache_s;
 	entry.attr_timeout = past_contains(inode->ino) ? cache_s : 0;
-	if (fuse_reply_entry(req, &entry) != 0) {
+	if (fuse_reply_entry(count_success(req), &entry) != 0) {
 		refs_forget(&fs->files, inode->ino, 1); /* Interrupted. */
 	}
 }
@@ -92,7 +92,7 @@ void reply_attr(struct request *r, const struct inode *inode, double cache_s)
 	struct stat st;
 
 	fill_stat(&st, inode);
-	(void)fuse_reply_attr(r->req, &st, cache_s);
+	(void)fuse_reply_attr(count_success(r->req), &st, cache_s);
 	request_free(r);
 }
 
@@ -102,7 +102,7 @@ void reply_data(struct request *r, int status, const char *buf, size_t size)
 		request_reply(r, status);
 		return;
 	}
-	(void)fuse_reply_buf(r->req, buf, size);
+	(void)fuse_reply_buf(count_success(r->req), buf, size);
 	request_free(r);
 }
 
@@ -112,7 +112,7 @@ void reply_written(struct request *r, int status)
 		request_reply(r, status);
 		return;
 	}
-	(void)fuse_reply_write(r->req, r->write_size);
+	(void)fuse_reply_write(count_success(r->req), r->write_size);
 	request_free(r);
 }
 

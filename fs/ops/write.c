@@ -47,7 +47,7 @@ static void reply_create(struct request *r, struct handle *handle,
 	fi.fh = handle->id;
 	page_cache_open(&fs->page_cache, inode->ino, flags);
 	inotify_note_entry(fs->inotify, inode);
-	if (fuse_reply_create(r->req, &entry, &fi) != 0) {
+	if (fuse_reply_create(count_success(r->req), &entry, &fi) != 0) {
 		/* It was interrupted, so the kernel holds no reference. */
 		page_cache_release(&fs->page_cache, inode->ino, flags);
 		refs_forget(&fs->files, inode->ino, 1);
@@ -254,7 +254,7 @@ void fs_op_write(fuse_req_t req, fuse_ino_t ino, const char *buf, size_t size,
 		return;
 	}
 	if (handle->file == NULL || size > COMMAND_DATA_MAX) {
-		(void)fuse_reply_err(req, EINVAL);
+		reply_status(req, -EINVAL);
 		return;
 	}
 	io = request_new_embedded(&fs_of_req(req)->requests, req, VERB_WRITE,

@@ -52,11 +52,11 @@ static void reply_bytes(struct request *r, const char *bytes, ssize_t len)
 		return;
 	}
 	if (size == 0) {
-		(void)fuse_reply_xattr(r->req, (size_t)len);
+		(void)fuse_reply_xattr(count_success(r->req), (size_t)len);
 	} else if ((size_t)len > size) {
-		(void)fuse_reply_err(r->req, ERANGE);
+		reply_status(r->req, -ERANGE);
 	} else {
-		(void)fuse_reply_buf(r->req, bytes, (size_t)len);
+		(void)fuse_reply_buf(count_success(r->req), bytes, (size_t)len);
 	}
 	request_free(r);
 }
@@ -122,7 +122,7 @@ void fs_op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
 		rv = -ENODATA;
 	}
 	if (rv != 0) {
-		(void)fuse_reply_err(req, -rv);
+		reply_status(req, rv);
 		return;
 	}
 	r = request_new_embedded(&fs->requests, req, VERB_GETXATTR,

@@ -4,17 +4,32 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include <linux/fuse.h>
+
 static _Thread_local struct {
 	const void *bytes;
 	size_t len;
 	struct saved_request queued;
+	uint32_t opcode; /* 0 once it is taken. */
 } current;
 
 void message_begin(const void *bytes, size_t len, struct saved_request queued)
 {
+	struct fuse_in_header header = {0};
+
+	memcpy(&header, bytes, MIN(len, sizeof(header)));
+	current.opcode = header.opcode;
 	current.bytes = bytes;
 	current.len = len;
 	current.queued = queued;
+}
+
+uint32_t message_take_opcode(void)
+{
+	const uint32_t opcode = current.opcode;
+
+	current.opcode = 0;
+	return opcode;
 }
 
 struct message message_copy(void)

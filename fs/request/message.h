@@ -18,6 +18,9 @@ struct message {
 /* Sets the message that this thread is about to pass to libfuse. */
 void message_begin(const void *bytes, size_t len, struct saved_request queued);
 
+/* Returns the opcode of that message once, and 0 after that. */
+uint32_t message_take_opcode(void);
+
 /* Returns the start of that message. Only the handler may call it. */
 struct message message_copy(void);
 

@@ -18,6 +18,7 @@
 #include <sys/stat.h>
 
 #include "fs/proc/caller.h"
+#include "fs/request/message.h"
 #include "store/base/check.h"
 #include "store/format/version.h"
 
@@ -47,6 +48,15 @@ void requests_attach(struct requests *requests, struct node *node)
 	requests->store = node_store(node);
 }
 
+struct requests *requests_of(fuse_req_t req)
+{
+	struct requests *requests = fuse_req_userdata(req);
+
+	op_stats_request(requests->op_stats, (uintptr_t)req,
+			 message_take_opcode());
+	return requests;
+}
+
 static bool delays_reload(const struct request *r)
 {
 	return r->req != NULL || r->verb != VERB_LOCK;
@@ -66,7 +76,7 @@ void *request_new_embedded(struct requests *requests, fuse_req_t req,
 
 	if (r == NULL) {
 		if (req != NULL) {
-			(void)fuse_reply_err(req, ENOMEM);
+			reply_status(req, -ENOMEM);
 		}
 		return NULL;
 	}
@@ -129,7 +139,7 @@ static void cancel_in_node(void *node, uint64_t id, bool abandon)
 
 static void interrupt_cb(fuse_req_t req, void *data)
 {
-	struct requests *requests = fuse_req_userdata(req);
+	struct requests *requests = requests_of(req);
 	uint64_t id = (uintptr_t)data;
 	struct request *r;
 	struct request_cancel cancel = {0};
@@ -496,6 +506,18 @@ void request_change_members(struct request *r, enum node_change_op op,
 
 /* ---- Replies -------------------------------------------------------- */
 
+fuse_req_t count_success(fuse_req_t req)
+{
+	op_stats_reply(requests_of(req)->op_stats, (uintptr_t)req, 0);
+	return req;
+}
+
+void reply_status(fuse_req_t req, int status)
+{
+	op_stats_reply(requests_of(req)->op_stats, (uintptr_t)req, status);
+	(void)fuse_reply_err(req, -status);
+}
+
 int request_ino_status(int status)
 {
 	return status == -ENOENT ? -ESTALE : status;
@@ -524,7 +546,7 @@ static int report_corruption(struct requests *requests, int status)
 void request_reject(fuse_req_t req, enum verb verb, uint64_t ino,
 		    const char *name, int status)
 {
-	struct requests *requests = fuse_req_userdata(req);
+	struct requests *requests = requests_of(req);
 	const struct failed_call call = {
 		.verb = verb,
 		.uid = fuse_req_ctx(req)->uid,
@@ -539,7 +561,7 @@ void request_reject(fuse_req_t req, enum verb verb, uint64_t ino,
 		(void)retries_begin(&requests->retries, fuse_req_ctx(req)->pid,
 				    ino);
 	}
-	(void)fuse_reply_err(req, -call.status);
+	reply_status(req, call.status);
 }
 
 /*
@@ -584,7 +606,7 @@ void request_reply(struct request *r, int status)
 		} else if (status != 0) {
 			request_record_error(r, status);
 		}
-		(void)fuse_reply_err(r->req, -status);
+		reply_status(r->req, status);
 	}
 	request_free(r);
 }

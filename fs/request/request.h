@@ -25,6 +25,7 @@
 
 #include "cluster/node/node.h"
 #include "fs/control/last_error.h"
+#include "fs/control/op_stats.h"
 #include "fs/proc/caller.h"
 #include "fs/request/barrier_reuse.h"
 #include "fs/request/retries.h"
@@ -45,6 +46,7 @@ struct requests {
 	struct node *node;
 	struct store *store;
 	struct last_errors *last_errors;
+	struct op_stats *op_stats;
 	bool reuses_barriers;
 
 	struct workqueue workqueue;
@@ -153,6 +155,12 @@ void requests_fini(struct requests *requests);
 /* Sets the node. Must precede the first request. */
 void requests_attach(struct requests *requests, struct node *node);
 
+/*
+ * Returns the mount's state. A handler can reach no other request without it,
+ * so its first call also starts the metrics of the thread's current message.
+ */
+struct requests *requests_of(fuse_req_t req);
+
 /* Returns true if this node is not a member of any cluster yet. */
 bool requests_node_is_unjoined(struct requests *requests);
 
@@ -221,6 +229,14 @@ void request_park(struct request *r, request_step step, uint64_t id,
 		  struct request_cancel cancel);
 void request_watch(struct request *r);
 void request_wake(struct request *r, int status);
+
+/*
+ * libfuse does not show its replies, so each must pass one of these to reach
+ * the metrics. count_success() returns `req` for fuse_reply_buf() and the like.
+ * reply_status() sends 0 or a negative errno, and leaves .error alone.
+ */
+fuse_req_t count_success(fuse_req_t req);
+void reply_status(fuse_req_t req, int status);
 
 /*
  * Fails a call that has no struct request. `ino` is the file, or the directory

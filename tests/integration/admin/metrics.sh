@@ -100,6 +100,10 @@ check "files are created" in_shell sh 'cd "$1" && mkdir a b secret-name &&
 check "operations are counted" metric_is 1 'fuse_ops_total{op="mkdir",errno="OK"}' "== 3"
 check "errors are counted" \
 	metric_is 1 'fuse_ops_total{op="rmdir",errno="ENOTEMPTY"}' "== 1"
+check "a reply that needs no cluster is counted" \
+	metric_is 1 'fuse_ops_total{op="release",errno="OK"}' "> 0"
+check "only INIT has succeeded without a name" \
+	metric_is 1 'fuse_ops_total{op="other",errno="OK"}' "== 1"
 check "operations are timed" \
 	metric_is 1 'fuse_op_duration_seconds_count{op="mkdir"}' "== 3"
 check "they take time" metric_is 1 'fuse_op_duration_seconds_sum{op="mkdir"}' "> 0"

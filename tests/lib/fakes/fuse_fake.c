@@ -280,7 +280,7 @@ static int set_up(void **state, unsigned cache_s, bool has_quota)
 	fs_attach(f->fs, f->node);
 	CHECK(invalidate_start(&f->fs->invalidator, NULL, f->fs->store, "/mnt",
 			       &f->logger) == 0);
-	invalidate_set_protocol(&f->fs->invalidator, FAKE_MINOR);
+	invalidate_set_protocol(&f->fs->invalidator, FAKE_MINOR, &f->logger);
 	CHECK(workqueue_start(&f->fs->requests.workqueue) == 0);
 	*state = f;
 	return 0;

@@ -112,7 +112,7 @@ unit_tests += {
     'deps': [requests_dep, fs_dep, no_store_dep],
     'wrap': requests_wrapped + ['cleanup_cancel'],
   },
-  'fs/mount/init_flags': {'deps': [fs_dep]},
+  'fs/mount/handshake': {'deps': [fs_dep]},
   'fs/mount/mount': {
     'deps': [fs_dep, no_store_dep],
     'wrap': [

@@ -169,7 +169,7 @@ static void start(struct fixture *f, const char *mountpoint)
 	assert_int_equal(invalidate_start(&f->invalidator, NULL, NULL,
 					  mountpoint, &f->logger),
 			 0);
-	invalidate_set_protocol(&f->invalidator, MINOR);
+	invalidate_set_protocol(&f->invalidator, MINOR, &f->logger);
 	invalidate_set_contact(&f->invalidator, true);
 }
 
@@ -560,7 +560,7 @@ TEST(a_name_that_the_helper_cannot_reach_is_not_renewed, FIXTURE)
 
 TEST(an_old_kernel_caches_no_names, FIXTURE)
 {
-	invalidate_set_protocol(&f->invalidator, MINOR - 1);
+	invalidate_set_protocol(&f->invalidator, MINOR - 1, &f->logger);
 	assert_logged(f, " warning cache-of-names ");
 	assert_true(cache_name(f, "a", INO) <= 0);
 	assert_true(cache_attributes(f, INO) > 0);
@@ -831,7 +831,7 @@ TEST(zero_seconds_disables_caching)
 	invalidate_init(&invalidator, 0);
 	assert_int_equal(invalidate_start(&invalidator, NULL, NULL, NULL, NULL),
 			 0);
-	invalidate_set_protocol(&invalidator, MINOR);
+	invalidate_set_protocol(&invalidator, MINOR, NULL);
 	invalidate_set_contact(&invalidator, true);
 	invalidate_getattr_begin(&invalidator, &ref, INO);
 	assert_true(invalidate_getattr_end(&invalidator, &ref, true) <= 0);

@@ -1,5 +1,5 @@
 /*
- * Tests how the replies on the FUSE device are matched and counted.
+ * Tests how FUSE replies are matched and counted.
  */
 #include <linux/fuse.h>
 
@@ -21,28 +21,14 @@ static int tear_down(void **state)
 
 #define FIXTURE struct op_stats *stats, set_up, tear_down
 
-static void request(struct op_stats *stats, uint64_t unique, uint32_t opcode)
-{
-	const struct fuse_in_header in = {.unique = unique, .opcode = opcode};
-
-	op_stats_request(stats, &in, sizeof(in));
-}
-
-static void reply(struct op_stats *stats, uint64_t unique, int32_t error)
-{
-	const struct fuse_out_header out = {.unique = unique, .error = error};
-
-	op_stats_reply(stats, &out, sizeof(out));
-}
-
 TEST(replies_may_come_in_any_order, FIXTURE)
 {
-	request(stats, 2, FUSE_SETLKW);
-	for (uint64_t unique = 4; unique < 100004; unique += 2) {
-		request(stats, unique, FUSE_LOOKUP);
-		reply(stats, unique, -ENOENT);
+	op_stats_request(stats, 2, FUSE_SETLKW);
+	for (uint64_t key = 4; key < 100004; key += 2) {
+		op_stats_request(stats, key, FUSE_LOOKUP);
+		op_stats_reply(stats, key, -ENOENT);
 	}
-	reply(stats, 2, 0);
+	op_stats_reply(stats, 2, 0);
 	assert_int_equal(stats->replies[FUSE_LOOKUP][ENOENT], 50000);
 	assert_int_equal(stats->replies[FUSE_SETLKW][0], 1);
 	assert_int_equal(histogram_read(&stats->durations[FUSE_LOOKUP]).count,
@@ -51,13 +37,13 @@ TEST(replies_may_come_in_any_order, FIXTURE)
 
 TEST(messages_without_a_partner_are_ignored, FIXTURE)
 {
-	request(stats, 2, FUSE_FORGET);
-	request(stats, 4, FUSE_BATCH_FORGET);
-	request(stats, 5, FUSE_INTERRUPT);
-	request(stats, 6, UINT32_MAX);
-	reply(stats, 0, FUSE_NOTIFY_INVAL_INODE);
+	op_stats_request(stats, 2, FUSE_FORGET);
+	op_stats_request(stats, 4, FUSE_BATCH_FORGET);
+	op_stats_request(stats, 5, FUSE_INTERRUPT);
+	op_stats_request(stats, 6, UINT32_MAX);
+	op_stats_request(stats, 8, OP_STATS_OTHER);
 	for (unsigned i = 0; i < OP_STATS_SLOTS; i++) {
-		assert_int_equal(stats->slots[i].unique, 0);
+		assert_int_equal(stats->slots[i].key, 0);
 	}
 	for (unsigned error = 0; error < OP_STATS_ERRNOS; error++) {
 		assert_int_equal(stats->replies[OP_STATS_OTHER][error], 0);
@@ -69,10 +55,10 @@ TEST(a_full_table_loses_no_reply, FIXTURE)
 	const uint64_t n = 2 * (uint64_t)OP_STATS_SLOTS;
 
 	for (uint64_t i = 1; i <= n; i++) {
-		request(stats, 2 * i, FUSE_SETLKW);
+		op_stats_request(stats, 2 * i, FUSE_SETLKW);
 	}
 	for (uint64_t i = 1; i <= n; i++) {
-		reply(stats, 2 * i, -EINTR);
+		op_stats_reply(stats, 2 * i, -EINTR);
 	}
 	assert_in_range(stats->replies[FUSE_SETLKW][EINTR], OP_STATS_SLOTS - 99,
 			OP_STATS_SLOTS);
@@ -83,7 +69,7 @@ TEST(a_full_table_loses_no_reply, FIXTURE)
 
 TEST(an_unknown_error_counts_as_eio, FIXTURE)
 {
-	reply(stats, 2, -OP_STATS_ERRNOS);
-	reply(stats, 4, 1);
+	op_stats_reply(stats, 2, -OP_STATS_ERRNOS);
+	op_stats_reply(stats, 4, 1);
 	assert_int_equal(stats->replies[OP_STATS_OTHER][EIO], 2);
 }

@@ -9,6 +9,8 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 
+#include <linux/fuse.h>
+
 #include "fs/file/refs.h"
 #include "fs/mount/mount.h"
 #include "fs/mount/mountpoint.h"
@@ -28,7 +30,6 @@ enum {
 struct fuse_session {
 	struct fs *fs;
 	struct fuse_lowlevel_ops ops;
-	struct fuse_custom_io io;
 	int fd;
 	atomic_bool exited;
 };
@@ -49,7 +50,6 @@ struct fixture {
 	int check_rv;
 	bool refuse_options;
 	int mount_rv;
-	int attach_rv;
 	bool busy;         /* Open files keep a detached mount connected. */
 	bool late_request; /* One more request arrives during shutdown. */
 	bool no_init;      /* The kernel disconnects instead of sending INIT. */
@@ -65,21 +65,24 @@ struct fixture {
 	unsigned detached;
 	pthread_t replier; /* Completes the late request. */
 	atomic_uint served;
-	atomic_uint interruptions; /* Receives that will still fail. */
-	atomic_uint unmounted;     /* Calls of the callback. */
-	_Atomic int contact;       /* The last value set; -1: none. */
+	atomic_int interruptions; /* Receives that will still fail. */
+	atomic_uint unmounted;    /* Calls of the callback. */
+	_Atomic int contact;      /* The last value set; -1: none. */
 };
 
 static struct fixture *current;
 
 /* ---- The kernel ------------------------------------------------------- */
 
-static void kernel_sends(const char *message)
+static void kernel_sends(uint32_t opcode)
 {
-	const ssize_t len = (ssize_t)strlen(message);
+	const struct {
+		struct fuse_in_header header;
+		struct fuse_init_in arguments;
+	} in = {.header = {.len = sizeof(in), .opcode = opcode}};
 
-	assert_int_equal(send(current->kernel_fd, message, (size_t)len, 0),
-			 len);
+	assert_int_equal(write(current->kernel_fd, &in, sizeof(in)),
+			 sizeof(in));
 }
 
 /* Acts like umount(8): the device reports POLLERR and cannot be read. */
@@ -134,20 +137,12 @@ int fuse_session_mount(struct fuse_session *se, const char *mountpoint)
 	if (current->no_init) {
 		kernel_disconnects();
 	} else {
-		kernel_sends("INIT");
+		kernel_sends(FUSE_INIT);
 	}
 	return 0;
 }
 
-static int set_io(struct fuse_session *se, const struct fuse_custom_io *io,
-		  int fd)
-{
-	assert_int_equal(fd, se->fd);
-	se->io = *io;
-	return current->attach_rv;
-}
-
-/* Since libfuse 3.17, inline wrappers in the header call these. */
+/* Since libfuse 3.17, an inline wrapper in the header calls this. */
 #if FUSE_VERSION >= FUSE_MAKE_VERSION(3, 17)
 struct fuse_session *
 fuse_session_new_versioned(struct fuse_args *args,
@@ -157,26 +152,12 @@ fuse_session_new_versioned(struct fuse_args *args,
 	(void)version;
 	return create_session(args, op, op_size, userdata);
 }
-
-int fuse_session_custom_io_317(struct fuse_session *se,
-			       const struct fuse_custom_io *io, size_t op_size,
-			       int fd)
-{
-	(void)op_size;
-	return set_io(se, io, fd);
-}
 #else
 struct fuse_session *fuse_session_new(struct fuse_args *args,
 				      const struct fuse_lowlevel_ops *op,
 				      size_t op_size, void *userdata)
 {
 	return create_session(args, op, op_size, userdata);
-}
-
-int fuse_session_custom_io(struct fuse_session *se,
-			   const struct fuse_custom_io *io, int fd)
-{
-	return set_io(se, io, fd);
 }
 #endif
 
@@ -197,7 +178,7 @@ int fuse_session_receive_buf(struct fuse_session *se, struct fuse_buf *buf)
 	if (buf->mem == NULL) {
 		buf->mem = malloc(MESSAGE_MAX);
 	}
-	n = se->io.read(se->fd, buf->mem, MESSAGE_MAX, &se->fs->requests);
+	n = read(se->fd, buf->mem, MESSAGE_MAX);
 	buf->size = n > 0 ? (size_t)n : 0;
 	return n < 0 ? -errno : (int)n;
 }
@@ -205,8 +186,15 @@ int fuse_session_receive_buf(struct fuse_session *se, struct fuse_buf *buf)
 void fuse_session_process_buf(struct fuse_session *se,
 			      const struct fuse_buf *buf)
 {
-	if (buf->size == 4 && memcmp(buf->mem, "INIT", 4) == 0) {
+	static const char reply[sizeof(struct fuse_out_header) +
+				sizeof(struct fuse_init_out)];
+	const struct fuse_in_header *in = buf->mem;
+
+	if (in->opcode == FUSE_INIT) {
 		se->ops.init(&se->fs->requests, &current->conn);
+		assert_int_equal(write(se->fd, reply, sizeof(reply)),
+				 sizeof(reply));
+		atomic_store(&current->interruptions, 4); /* For the workers. */
 	} else {
 		atomic_fetch_add(&current->served, 1);
 	}
@@ -243,10 +231,8 @@ void fuse_session_unmount(struct fuse_session *se)
 {
 	struct pollfd fd = {.fd = se->fd};
 
-	if (current->attach_rv == 0) {
-		assert_int_equal(poll(&fd, 1, 0), 1);
-		assert_true((fd.revents & POLLERR) != 0);
-	}
+	assert_int_equal(poll(&fd, 1, 0), 1);
+	assert_true((fd.revents & POLLERR) != 0);
 	current->mounts--;
 }
 
@@ -259,6 +245,12 @@ void fuse_session_destroy(struct fuse_session *se)
 		se->fd = -1;
 	}
 	current->sessions--;
+}
+
+void *fuse_req_userdata(fuse_req_t req)
+{
+	(void)req;
+	return &current->fs->requests;
 }
 
 int fuse_reply_entry(fuse_req_t req, const struct fuse_entry_param *e)
@@ -494,11 +486,11 @@ TEST(a_failed_entry_reply_is_not_counted, FIXTURE)
 	const struct inode fifo = {.ino = 7, .mode = S_IFIFO, .nlink = 1};
 
 	f->reply_rv = -ENOENT;
-	reply_entry(f->fs, NULL, &fifo, "db-shm");
+	reply_entry(f->fs, (fuse_req_t)f, &fifo, "db-shm");
 	assert_false(files_are_open(&f->fs->files, fifo.ino));
 	assert_false(refs_is_wal_index(&f->fs->files, fifo.ino));
 	f->reply_rv = 0;
-	reply_entry(f->fs, NULL, &fifo, NULL);
+	reply_entry(f->fs, (fuse_req_t)f, &fifo, NULL);
 	assert_true(files_are_open(&f->fs->files, fifo.ino));
 }
 
@@ -533,8 +525,8 @@ TEST(a_mount_serves_and_is_unmounted, FIXTURE)
 	assert_int_equal(start_mount(f), 0);
 	assert_int_equal(f->mounts, 1);
 	assert_int_equal(f->fs->device, 45);
-	kernel_sends("a");
-	kernel_sends("b");
+	kernel_sends(FUSE_STATFS);
+	kernel_sends(FUSE_GETATTR);
 	await(&f->served, 2);
 	mount_stop(f->mount);
 	assert_int_equal(f->detached, 1);
@@ -601,14 +593,6 @@ TEST(a_denied_mount_is_reported, FIXTURE)
 	assert_int_equal(start_mount(f), -EPERM);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_FAILURE);
 	assert_non_null(strstr(f->err.text, "cannot mount on /mnt/point"));
-}
-
-TEST(out_of_memory_undoes_the_mount, FIXTURE)
-{
-	f->attach_rv = -ENOMEM;
-	assert_int_equal(start_mount(f), -ENOMEM);
-	assert_int_equal(f->detached, 1);
-	assert_non_null(strstr(f->err.text, "out of memory"));
 }
 
 TEST(start_fails_without_init, FIXTURE)

@@ -320,6 +320,11 @@ void page_cache_getattr_end(struct page_cache *cache, uint64_t ino,
 	read_view_put(cache->files, stat_view);
 }
 
+void page_cache_keep_size(struct page_cache *cache, uint64_t ino)
+{
+	(void)fuse_lowlevel_notify_inval_inode(cache->session, ino, -1, 0);
+}
+
 struct read_view *page_cache_view_at_size(struct page_cache *cache,
 					  uint64_t ino,
 					  const struct read_view *newest,

@@ -99,6 +99,12 @@ void page_cache_getattr_end(struct page_cache *cache, uint64_t ino,
 			    uint64_t size);
 
 /*
+ * Precedes the reply to a GETATTR, which then reaches the program but leaves
+ * the kernel's cached attributes alone. Does not block.
+ */
+void page_cache_keep_size(struct page_cache *cache, uint64_t ino);
+
+/*
  * The kernel cuts a read off at its cached `size`. If it has just received that
  * size, and a longer value has replaced the file in `newest`, returns a view of
  * the whole earlier value and fills *out. Otherwise returns NULL.

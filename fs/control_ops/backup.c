@@ -140,9 +140,7 @@ static void backup_read(fuse_req_t req, uint64_t ino, size_t size,
 	struct handle *handle = handle_find(&fs->files, fi->fh);
 	struct backup *b = handle->state;
 	struct request *r = request_new(&fs->requests, req, VERB_READ, size);
-	/* A read for the page cache has no lock owner. */
-	const bool stops_at_size =
-		fi->lock_owner == 0 || (offset == 0 && size == BACKUP_SIZE);
+	const bool stops_at_size = offset == 0 && size == BACKUP_SIZE;
 	ssize_t n = -EINVAL;
 
 	if (r == NULL) {

@@ -20,9 +20,9 @@ enum {
 	/* A backup that is not read for this long releases its view. */
 	BACKUP_IDLE_MS = READ_VIEW_AGE_MAX_MS,
 	/*
-	 * The size of .snapshot. With 0, sendfile(2), tar(1) and others that
-	 * stop at the size would copy nothing and report success. With 1 they
-	 * ask for a page or for that one byte, and the READ can fail.
+	 * The size of .snapshot. With 0, tar(1) and others that stop at the
+	 * size would copy nothing and report success. With 1 they ask for that
+	 * one byte, and the READ can fail.
 	 */
 	BACKUP_SIZE = 1,
 };

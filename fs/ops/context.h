@@ -102,6 +102,12 @@ static inline struct fs *fs_of_req(fuse_req_t req)
 	return CONTAINER_OF(requests_of(req), struct fs, requests);
 }
 
+/* A read(2) has a lock owner; a READ for the page cache has none. */
+static inline bool read_is_for_page(const struct fuse_file_info *fi)
+{
+	return fi->lock_owner == 0;
+}
+
 /*
  * Returns the handle of a request for the inode `ino`. If the daemon that
  * opened it has crashed, replies with ESTALE and returns NULL. The files under

@@ -8,6 +8,8 @@
 
 #include <linux/fuse.h>
 
+#include "fs/ops/reply.h"
+
 /* The state of an open text file. */
 struct control_text {
 	size_t len;
@@ -20,6 +22,27 @@ const struct control_ops *control_ops_of(struct fs *fs, uint64_t ino)
 	const struct control_file *file = control_file_of(&fs->control, ino);
 
 	return file != NULL && file->ops != NULL ? file->ops : &none;
+}
+
+void control_op_getattr(struct request *r)
+{
+	struct fs *fs = fs_of(r);
+	struct inode inode;
+	int rv = control_getattr(&fs->control, r->ino, &inode);
+
+	if (rv != 0) {
+		request_reply(r, rv);
+		return;
+	}
+	if (r->handle != NULL) { /* lseek(2) would use the cached size. */
+		reply_status(r->req, -ESPIPE);
+		request_free(r);
+		return;
+	}
+	if (S_ISREG(inode.mode)) {
+		page_cache_keep_size(&fs->page_cache, r->ino);
+	}
+	reply_attr(r, &inode, 0);
 }
 
 void control_hold(struct request *r, void *state)
@@ -151,8 +174,8 @@ void control_op_open(fuse_req_t req, uint64_t ino, int flags)
 	}
 }
 
-void control_read_text(fuse_req_t req, const struct handle *handle, size_t size,
-		       uint64_t offset)
+static void read_text(fuse_req_t req, const struct handle *handle, size_t size,
+		      uint64_t offset)
 {
 	const struct control_text *text = handle->state;
 	char *copy;
@@ -167,6 +190,18 @@ void control_read_text(fuse_req_t req, const struct handle *handle, size_t size,
 	memcpy(copy, text->bytes + offset, size);
 	(void)fuse_reply_buf(count_success(req), copy, size);
 	free(copy);
+}
+
+void control_op_read(fuse_req_t req, const struct handle *handle, size_t size,
+		     uint64_t offset, const struct fuse_file_info *fi)
+{
+	if (read_is_for_page(fi)) {
+		reply_status(req, -EINVAL);
+	} else if (handle->ops->read != NULL) {
+		handle->ops->read(req, handle->control_ino, size, offset, fi);
+	} else {
+		read_text(req, handle, size, offset);
+	}
 }
 
 static void save_handle(const struct handle *h, struct ledger *state)

@@ -5,11 +5,19 @@
  * A file that takes writes or waits for the cluster has a struct control_ops.
  * The handlers call it through the handle, so they know no file by name.
  *
+ * stat(2) reports a size of 0, as in /proc, so that programs read to the end.
+ * But splice(2) and sendfile(2) stop at the size that the kernel has cached,
+ * and would copy nothing without an error. So the kernel gets a large size from
+ * LOOKUP and keeps it. Those calls then ask for a page, that READ fails, and
+ * the program falls back to read(2). All users would share a cached page.
+ *
  * Thread: FUSE workers and the work queue.
  */
 #pragma once
 
 #include "fs/ops/context.h"
+
+enum { CONTROL_CACHED_SIZE = 1 << 30 };
 
 /*
  * The operations that differ from those of a read-only text file; the others
@@ -51,6 +59,9 @@ struct control_ops {
 /* Returns the operations of any inode. Most have none, but it is never NULL. */
 const struct control_ops *control_ops_of(struct fs *fs, uint64_t ino);
 
+/* Answers a GETATTR. Errors: -ENOENT; -ESPIPE for lseek(2) to the end. */
+void control_op_getattr(struct request *r);
+
 /*
  * Answers an OPEN. The owner's bits of the mode bind even root. If the mode
  * gives others nothing, no capability admits them.
@@ -59,9 +70,9 @@ const struct control_ops *control_ops_of(struct fs *fs, uint64_t ino);
  */
 void control_op_open(fuse_req_t req, uint64_t ino, int flags);
 
-/* Answers a READ of a file that has no `read`. */
-void control_read_text(fuse_req_t req, const struct handle *handle, size_t size,
-		       uint64_t offset);
+/* Answers a READ. Errors: -EINVAL it is for a page; those of `read`. */
+void control_op_read(fuse_req_t req, const struct handle *handle, size_t size,
+		     uint64_t offset, const struct fuse_file_info *fi);
 
 /* Opens r->handle, which takes `state` and the request's charge. */
 void control_hold(struct request *r, void *state);

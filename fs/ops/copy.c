@@ -265,7 +265,12 @@ void fs_op_copy_file_range(fuse_req_t req, fuse_ino_t ino_in, off_t off_in,
 	if (target == NULL) {
 		return;
 	}
-	if (source->file == NULL || target->file == NULL) {
+	if (source->file == NULL) {
+		/* A control file has no pages, so the program must read it. */
+		reply_status(req, -EINVAL);
+		return;
+	}
+	if (target->file == NULL) {
 		/* A control file: the kernel falls back to READ and WRITE. */
 		reply_status(req, -EOPNOTSUPP);
 		return;

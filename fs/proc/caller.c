@@ -34,6 +34,8 @@ enum {
 	/* Back-off while a caller is still running. */
 	RUNNING_PAUSE_MIN_US = 50,
 	RUNNING_PAUSE_MAX_US = 12800,
+	/* BusyBox copies this much at once. Rust's io::copy() asks for more. */
+	COPIER_BYTES_MAX = 16 * 1024 * 1024,
 	/* The field of /proc/PID/stat that holds the wait(2) status. */
 	STAT_EXIT_CODE = 52,
 };
@@ -285,6 +287,7 @@ struct query {
 	pid_t tid;
 	unsigned capability;
 	uid_t owner;
+	dev_t device;
 	bool answer;
 };
 
@@ -633,7 +636,8 @@ static bool is_for_writing(unsigned long flags)
 
 static bool is_flushed_inode(const struct caller_flush *flush, uint64_t ino)
 {
-	return ino == flush->inos[0] || ino == flush->inos[1];
+	return flush->inos[0] == 0 || ino == flush->inos[0] ||
+	       ino == flush->inos[1];
 }
 
 /*
@@ -724,6 +728,52 @@ static enum caller_flush_result scan_fds(const struct caller_flush *flush,
 	}
 	(void)closedir(dir);
 	return result;
+}
+
+/*
+ * These commands of GNU, uutils and BusyBox fall back after any error. Most
+ * programs do so only after EINVAL, which newer kernels turn into EIO. Reading
+ * the name cannot block.
+ */
+static bool is_copier(pid_t tid)
+{
+	static const char *const names[] = {"cat\n", "cp\n", "install\n",
+					    "busybox\n"};
+	char name[PROC_TEXT_MAX];
+
+	(void)read_file(tid, "comm", name); /* On error the text is empty. */
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+		if (strcmp(name, names[i]) == 0) {
+			return true;
+		}
+	}
+	return false;
+}
+
+static bool is_copying(const struct caller_syscall *call)
+{
+	return (call->number == SYS_splice &&
+		call->args[4] <= COPIER_BYTES_MAX) ||
+	       (call->number == SYS_sendfile &&
+		call->args[3] <= COPIER_BYTES_MAX);
+}
+
+static void copies_out_job(void *data, const atomic_bool *expired)
+{
+	struct query *q = data;
+	struct syscall_query current = {.tid = q->tid, .retry = true};
+	const struct caller_flush any = {.tid = q->tid, .device = q->device};
+
+	syscall_job(&current, expired);
+	q->answer = current.found && is_copying(&current.call) &&
+		    scan_fds(&any, expired) == CALLER_LAST_CLOSE;
+}
+
+bool caller_can_read_instead(pid_t tid, dev_t device)
+{
+	const struct query query = {.tid = tid, .device = device};
+
+	return is_copier(tid) && run_query(copies_out_job, query);
 }
 
 /*

@@ -74,6 +74,13 @@ enum caller_intent caller_intent(pid_t tid);
 bool caller_may_use_offset(pid_t tid);
 
 /*
+ * Returns true if the thread is seen in a splice(2) or sendfile(2) of a program
+ * that is known to use read(2) after any error. Returns false if it may write
+ * to the mount `device`: its smaller writes would then be separate changes.
+ */
+bool caller_can_read_instead(pid_t tid, dev_t device);
+
+/*
  * The next four functions are only for a thread whose LOOKUP or GETATTR is
  * still unanswered. Reading /proc then waits at most for that thread to fall
  * asleep, so they need no thread switch.
@@ -106,8 +113,8 @@ struct caller_flush {
 	pid_t tid;
 	pid_t opener; /* The process that opened the file. */
 	/* /proc shows a deferred create's provisional or final number. */
-	uint64_t inos[2];
-	dev_t device; /* Of the mount; 0 matches any. */
+	uint64_t inos[2]; /* Zeros match any. */
+	dev_t device;     /* Of the mount; 0 matches any. */
 };
 
 enum caller_flush_result {

@@ -16,6 +16,7 @@ quick_tests = {
   'cluster/cluster': [],
   'posix/compare': ['150', '3600', '1', '397'], # Sequences, seconds, seed, step.
   'faults/copied_data': [],
+  'posix/copiers': [],
   'faults/crash': ['3', '1'], # Rounds and a seed.
   'posix/crud': [],
   'admin/cycles': ['16'],
@@ -312,6 +313,7 @@ kernel_tests = {
   'cluster/cache_locks': [],
   'cluster/cache_names': [],
   'faults/cache_killed': ['1'],
+  'posix/copiers': [],
   'faults/dead_mount': ['2', 'native'],
   'posix/exec_unwritten': [],
   'posix/hidden_callers': [],

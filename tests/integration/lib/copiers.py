@@ -1,0 +1,166 @@
+"""The cases of posix/copiers.sh.
+
+Usage: copiers.py CASE splice|sendfile|DIR WORK
+"""
+import collections
+import concurrent.futures
+import ctypes
+import glob
+import json
+import mmap
+import os
+import pathlib
+import subprocess
+import sys
+import time
+
+CASE, ARGUMENT, WORK = sys.argv[1:]
+REMOTE, LOCAL = pathlib.Path(WORK, "m1"), pathlib.Path(WORK, "m2")
+CHUNK = 65536
+PR_SET_NAME, PR_SET_PTRACER = 15, 0x59616D61
+
+
+def prctl(option, value):
+    ctypes.CDLL(None).prctl(option, value, 0, 0, 0)
+
+
+def allow_inspection():
+    """Under Yama, an ordinary user's daemon could not see our system calls."""
+    prctl(PR_SET_PTRACER, ctypes.c_long(-1))
+
+
+def become(name):
+    prctl(PR_SET_NAME, name)
+    allow_inspection()
+
+
+def transfer(call, fd):
+    """Returns the bytes of one splice(2) or sendfile(2)."""
+    out, into = os.pipe()
+    if call == "splice":
+        return os.read(out, os.splice(fd, into, CHUNK))
+    return os.read(out, os.sendfile(into, fd, None, CHUNK))
+
+
+def chunks(call, fd):
+    """Copies as cat does: with read(2) if the call fails."""
+    try:
+        yield from iter(lambda: transfer(call, fd), b"")
+    except OSError:
+        yield from iter(lambda: os.read(fd, 4096), b"")
+
+
+def control_files_are_whole(call):
+    for name in (".health", ".leader", ".revision", ".metrics", ".status.json"):
+        fd = os.open(LOCAL / name, os.O_RDONLY)
+        # Node's readFile() stops at any size but 0.
+        assert os.fstat(fd).st_size == 0, name
+        text = os.read(fd, 1) + b"".join(chunks(call, fd))
+        assert text == os.pread(fd, 1 << 20, 0), (name, text)
+    watch = os.open(LOCAL / ".watch", os.O_RDONLY)
+    (REMOTE / call).mkdir()
+    assert call.encode() in next(chunks(call, watch))
+
+
+def a_result_follows_a_transaction(call):
+    fd = os.open(LOCAL / ".txn", os.O_RDWR)
+    os.write(fd, b'{"put": [{"path": "txn", "value": "v"}]}')
+    assert json.loads(b"".join(chunks(call, fd)))["revision"] > 0
+
+
+def copy_during_overwrite(call):
+    (REMOTE / "k").write_bytes(b"old")
+    copy = chunks(call, os.open(LOCAL / "k", os.O_RDONLY))
+    first = next(copy)
+    (REMOTE / "k").write_bytes(b"a longer value")
+    (LOCAL / "k").stat()
+    return first + b"".join(copy)
+
+
+def cat_keeps_its_value(call):
+    become(b"cat")
+    # On a stalled machine, the inspection times out and pauses for a second.
+    for _ in range(5):
+        if (value := copy_during_overwrite(call)) == b"old":
+            break
+        time.sleep(1)
+    assert value == b"old", value
+    fd = os.open(LOCAL / "k", os.O_RDONLY)
+    assert mmap.mmap(fd, 0, mmap.MAP_PRIVATE)[:] == b"a longer value"
+
+
+def other_programs_need_no_fallback(call):
+    become(b"nginx")
+    (REMOTE / "k").write_bytes(b"value")
+    assert transfer(call, os.open(LOCAL / "k", os.O_RDONLY)) == b"value"
+
+
+def a_copy_within_the_mount_is_one_change(call):
+    become(b"cp")
+    (REMOTE / "k").write_bytes(bytes(CHUNK))
+    before = int((LOCAL / ".revision").read_text())
+    with open(LOCAL / "copy", "wb", buffering=0) as target:
+        for chunk in chunks(call, os.open(LOCAL / "k", os.O_RDONLY)):
+            target.write(chunk)
+    assert int((LOCAL / ".revision").read_text()) == before + 1
+
+
+def run(*command):
+    done = subprocess.run(command, capture_output=True, preexec_fn=allow_inspection)
+    assert done.returncode == 0, (command, done.stderr)
+    return done.stdout
+
+
+def cat(programs, path):
+    return run(programs + "/cat", path)
+
+
+def cp(programs, path, directory=WORK):
+    target = pathlib.Path(directory, f"copy{os.getpid()}")
+    target.unlink(missing_ok=True)
+    run(programs + "/cp", path, target)
+    return target.read_bytes()
+
+
+def programs_read_control_files(programs):
+    for name in [".health", ".leader", ".ctl/keeper"] + glob.glob(f"{LOCAL}/.join/*/id"):
+        path = LOCAL / name
+        text = path.read_bytes()
+        assert cat(programs, path) == cp(programs, path) == text, name
+        assert cp(programs, path, LOCAL) == text, name
+    assert json.loads(cat(programs, LOCAL / ".status.json"))
+    assert b"copy" in cat(programs, LOCAL / ".ctl/log")
+    assert len(cat(programs, LOCAL / ".snapshot")) > 100
+    for program in ("head", "tail"):
+        for option in ("-n1", "-c1000"):
+            text = run(f"{programs}/{program}", option, LOCAL / ".leader")
+            assert text == (LOCAL / ".leader").read_bytes(), (program, option, text)
+
+
+VALUES = [bytes([65 + i]) * n for i, n in enumerate((5, 56000, 40, 300000, 70000, 9000))]
+
+
+def count_copies(copy, programs):
+    counts = collections.Counter()
+    deadline = time.monotonic() + 10
+    while time.monotonic() < deadline:
+        value = copy(programs, LOCAL / "k")
+        counts["whole" if value in VALUES else len(value)] += 1
+    return counts
+
+
+def values_are_whole_during_overwrites(programs):
+    (REMOTE / "k").write_bytes(VALUES[0])
+    with concurrent.futures.ProcessPoolExecutor(3) as pool:
+        readers = [pool.submit(count_copies, copy, programs) for copy in (cat, cat, cp)]
+        while not all(reader.done() for reader in readers):
+            for value in VALUES:
+                (REMOTE / "k").write_bytes(value)
+                time.sleep(0.01)
+    counts = [reader.result() for reader in readers]
+    print(counts)
+    assert all(list(count) == ["whole"] for count in counts)
+
+
+if __name__ == "__main__":
+    globals()[CASE](ARGUMENT)

@@ -1,0 +1,40 @@
+#!/bin/sh
+#
+# Tests programs that copy with splice(2) or sendfile(2), and so through the page
+# cache: control files, and values that another node overwrites.
+#
+# Usage: copiers.sh        a program of the test's own, step by step
+#        copiers.sh DIR    the cat and cp in DIR, during overwrites
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+
+need_fuse
+CASES=$(dirname "$0")/../lib/copiers.py
+
+# run_cases ARGUMENT CASE...
+run_cases() {
+	argument=$1
+	shift
+	for name; do
+		check "${argument##*/}: $(echo "$name" | tr _ ' ')" \
+			limit python3 "$CASES" "$name" "$argument" "$WORK"
+	done
+}
+
+# Node 1 writes, and node 2 reads.
+check "the nodes start" start_cluster 2
+if [ $# = 0 ]; then
+	for call in splice sendfile; do
+		run_cases "$call" control_files_are_whole a_result_follows_a_transaction \
+			cat_keeps_its_value other_programs_need_no_fallback \
+			a_copy_within_the_mount_is_one_change
+	done
+	run_cases "$(dirname "$(command -v cat)")" programs_read_control_files
+else
+	run_cases "$1" programs_read_control_files values_are_whole_during_overwrites
+fi
+check "the nodes stop" stop_cluster
+finish

@@ -65,21 +65,24 @@ static void park_cancel(void *ctx, uint64_t id, bool abandon)
 	}
 }
 
-/* Parks r until a commit of `file` ends. request_watch() must follow. */
-static void park(struct files *files, const struct file *file,
-		 struct request *r, request_step step) REQUIRES(files->lock)
+/*
+ * Parks r on a file until a commit of it ends, or on a handle until it is
+ * closed. request_watch() must follow.
+ */
+static void park(struct files *files, const void *on, struct request *r,
+		 request_step step) REQUIRES(files->lock)
 {
 	request_park(r, step, parked_bit | ++files->last_park_id,
 		     (struct request_cancel){park_cancel, files});
-	r->parked_on = file;
+	r->parked_on = on;
 	LL_PREPEND(files->parked, &r->work);
 }
 
 /*
- * Removes the requests that wait for `file` and returns them, oldest first.
+ * Removes the requests that wait for `on` and returns them, oldest first.
  * With a handle, it takes only the requests of that handle.
  */
-static struct work *park_take(struct files *files, const struct file *file,
+static struct work *park_take(struct files *files, const void *on,
 			      const struct handle *handle) REQUIRES(files->lock)
 {
 	struct work **at = &files->parked;
@@ -90,7 +93,7 @@ static struct work *park_take(struct files *files, const struct file *file,
 		const struct request *r =
 			CONTAINER_OF(work, struct request, work);
 
-		if (r->parked_on == file &&
+		if (r->parked_on == on &&
 		    (handle == NULL || r->handle == handle)) {
 			*at = work->next;
 			LL_PREPEND(taken, work);
@@ -118,6 +121,36 @@ void deferred_sleep(struct files *files, struct request *r, request_step step)
 	park(files, NULL, r, step);
 	mutex_unlock(&files->lock);
 	request_watch(r);
+}
+
+bool deferred_await_close(struct files *files, uint64_t id, struct request *r,
+			  request_step step)
+{
+	struct handle *handle;
+	bool parked;
+
+	mutex_lock(&files->lock);
+	HASH_FIND(hh, files->by_id, &id, sizeof(id), handle);
+	parked = handle != NULL && handle->arrived_ms != 0;
+	if (parked) {
+		park(files, handle, r, step);
+	}
+	mutex_unlock(&files->lock);
+	if (parked) {
+		request_watch(r);
+	}
+	return parked;
+}
+
+void deferred_note_close(struct files *files, struct handle *handle)
+{
+	struct work *waiters;
+
+	mutex_lock(&files->lock);
+	handle->arrived_ms = 0; /* Nobody can begin to wait now. */
+	waiters = park_take(files, handle, NULL);
+	mutex_unlock(&files->lock);
+	park_wake(waiters, 0);
 }
 
 /* ---- Results of commands -------------------------------------------- */

@@ -139,5 +139,13 @@ bool deferred_write_end(struct files *files, struct io_request *io, int status,
 /* Parks r until its deadline or an interrupt. `step` receives -EINTR. */
 void deferred_sleep(struct files *files, struct request *r, request_step step);
 
+/*
+ * Like deferred_sleep(), but the step gets 0 at deferred_note_close() of the
+ * handle `id`. Returns false if that has happened already. For open_order.h.
+ */
+bool deferred_await_close(struct files *files, uint64_t id, struct request *r,
+			  request_step step);
+void deferred_note_close(struct files *files, struct handle *handle);
+
 /* Creates the provisional files that are due. Thread: the tick. */
 void deferred_tick(struct files *files);

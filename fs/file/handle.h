@@ -78,6 +78,11 @@ struct handle {
 	struct handle *next;
 	unsigned refs;
 
+	/* See open_order.h. All are 0 unless this daemon has seen an OPEN. */
+	uint64_t arrival; /* Orders those requests. */
+	uint64_t arrived_ms;
+	bool opened_to_truncate;
+
 	/* The deferred change; see deferred.h. */
 	struct handle *deferred_prev; /* In files->deferred while `pending`. */
 	struct handle *deferred_next;

@@ -64,6 +64,12 @@ struct keeper_page {
 	uint32_t knows_resumed; /* The keeper knows KEEPER_RESUMED. */
 	uint32_t lacked_quorum; /* Set by the old daemon. */
 	uint32_t is_cut_off;    /* No quorum since a reload that failed. */
+
+	/* Release 0.6.0 neither sets nor reads the rest. */
+
+	/* `epoch`, while its daemon knows that nothing is nested (nesting.h).
+	 */
+	_Atomic uint64_t unnested_epoch;
 };
 
 _Static_assert(sizeof(struct keeper_page) <= KEEPER_PAGE_BYTES,

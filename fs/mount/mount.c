@@ -670,6 +670,27 @@ static int session_new(struct mount *mount, struct err *err)
 	return 0;
 }
 
+static void watch_nesting(struct mount *mount)
+{
+	const struct keeper_link *keeper = mount->mountpoint->keeper;
+	struct fs *fs = &mount->fs;
+	_Atomic uint64_t *published = NULL;
+
+	if (fs->options->cache_s > 0) {
+		return; /* The kernel walks without asking. */
+	}
+	if (keeper != NULL) {
+		published = &keeper->page->unnested_epoch;
+		if (mount->mountpoint->is_resumed &&
+		    *published + 1 != keeper->page->epoch) {
+			return;
+		}
+		*published = keeper->page->epoch;
+	}
+	nesting_watch(&fs->nesting, &fs->requests.barrier_reuse.submounts,
+		      published);
+}
+
 static int mount_session(struct mount *mount, struct err *err)
 {
 	const char *path = mount->fs.options->mountpoint;
@@ -684,6 +705,7 @@ static int mount_session(struct mount *mount, struct err *err)
 	atomic_store(&mount->fs.control.mount.device, mount->fs.device);
 	submounts_watch(&mount->fs.requests.barrier_reuse.submounts,
 			mount->fs.device);
+	watch_nesting(mount);
 	return 0;
 }
 

@@ -28,6 +28,7 @@
  *   share.h              each restored object charges its user again
  *   IDs and counters     start from the epoch, so none is used twice
  *   trim.h               starts again for the lock owners that are in doubt
+ *   nesting.h            from the keeper's page
  *   control.h            inode numbers depend only on names
  *   watchers             go on from the history, or else report a gap
  *
@@ -36,7 +37,8 @@
  *   views of the store   read views and listings go on as when they expire;
  *                        a descriptor of .snapshot or .rev gets ESTALE
  *   hints and shortcuts  barrier_reuse.h, retries.h, surplus.h, fs/proc, the
- *                        last LOOKUPs of generation.h, root_local_until_ms
+ *                        last LOOKUPs of generation.h, root_local_until_ms,
+ *                        open_order.h, the calls of failed_walks.h
  *   reports              .error, the metrics, the warnings that are given once
  *
  * Thread: the one that starts and stops the mount.

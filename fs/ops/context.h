@@ -21,6 +21,7 @@
 #include "fs/lock/trim.h"
 #include "fs/lock/waiter.h"
 #include "fs/request/failed_walks.h"
+#include "fs/request/nesting.h"
 #include "fs/request/request.h"
 #include "fs/request/share.h"
 
@@ -51,6 +52,7 @@ struct fs {
 	struct shares shares;
 	struct requests requests;
 	struct failed_walks failed_walks;
+	struct nesting nesting;
 	struct files files;
 	struct invalidator invalidator;
 	struct page_cache page_cache;

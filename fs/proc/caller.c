@@ -23,6 +23,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include <xxhash.h>
+
 #include "fs/proc/inspect.h"
 #include "store/base/check.h"
 
@@ -582,6 +584,14 @@ enum caller_intent caller_intent(pid_t tid)
 	return is_modifying(&call) ? CALLER_MODIFIES : CALLER_READS;
 }
 
+uint64_t caller_call_hash(pid_t tid)
+{
+	struct caller_syscall call;
+
+	return find_syscall(tid, true, &call) ? XXH3_64bits(&call, sizeof(call))
+					      : 0;
+}
+
 bool caller_may_hold_path(pid_t tid, bool is_link)
 {
 	static const long passing_calls[] = {
@@ -730,12 +740,7 @@ static enum caller_flush_result scan_fds(const struct caller_flush *flush,
 	return result;
 }
 
-/*
- * These commands of GNU, uutils and BusyBox fall back after any error. Most
- * programs do so only after EINVAL, which newer kernels turn into EIO. Reading
- * the name cannot block.
- */
-static bool is_copier(pid_t tid)
+bool caller_is_copier(pid_t tid)
 {
 	static const char *const names[] = {"cat\n", "cp\n", "install\n",
 					    "busybox\n"};
@@ -773,7 +778,7 @@ bool caller_can_read_instead(pid_t tid, dev_t device)
 {
 	const struct query query = {.tid = tid, .device = device};
 
-	return is_copier(tid) && run_query(copies_out_job, query);
+	return caller_is_copier(tid) && run_query(copies_out_job, query);
 }
 
 /*

@@ -67,6 +67,9 @@ enum caller_intent {
 
 enum caller_intent caller_intent(pid_t tid);
 
+/* Returns a number that is constant during a system call; 0: not visible. */
+uint64_t caller_call_hash(pid_t tid);
+
 /*
  * Returns false only if the thread is seen in read(2) or readv(2), which read
  * at the file position. Any other caller may have passed an explicit offset.
@@ -74,8 +77,15 @@ enum caller_intent caller_intent(pid_t tid);
 bool caller_may_use_offset(pid_t tid);
 
 /*
- * Returns true if the thread is seen in a splice(2) or sendfile(2) of a program
- * that is known to use read(2) after any error. Returns false if it may write
+ * Returns true if the thread's name is cat, cp, install or busybox. In GNU,
+ * uutils and BusyBox, these use read(2) after any error of splice(2) or
+ * sendfile(2). Most other programs do so at best after EINVAL, which Linux
+ * 7.2 turns into EIO. Does not block.
+ */
+bool caller_is_copier(pid_t tid);
+
+/*
+ * Returns true if a copier is seen in one of those calls, unless it may write
  * to the mount `device`: its smaller writes would then be separate changes.
  */
 bool caller_can_read_instead(pid_t tid, dev_t device);

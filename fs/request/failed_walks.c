@@ -11,6 +11,8 @@
 
 #include <linux/fuse.h>
 
+#include "fs/proc/caller.h"
+
 enum { NOTE_MS = 60 * 1000, SHARED_NOTE_MS = 2000 };
 
 void failed_walks_init(struct failed_walks *walks)
@@ -60,7 +62,8 @@ static void drop_exited(struct failed_walks *walks) REQUIRES(walks->lock)
 	}
 }
 
-static int add(struct failed_walks *walks, const struct saved *record)
+static int add(struct failed_walks *walks, const struct saved *record,
+	       uint64_t call)
 {
 	const uint64_t tid = record->walk.tid;
 	struct failed_walk *note;
@@ -75,7 +78,9 @@ static int add(struct failed_walks *walks, const struct saved *record)
 		note->slot = record->slot;
 	}
 	if (note != NULL) {
+		walks->has_recovered = false;
 		note->saved = record->walk;
+		note->call = call;
 		note->expires_ms =
 			clock_ms() + (tid == 0 ? SHARED_NOTE_MS : NOTE_MS);
 		ledger_put(walks->ledger, &note->slot, record);
@@ -92,25 +97,26 @@ int failed_walks_add(struct failed_walks *walks, pid_t tid, uint64_t ino,
 		.walk = {(uint64_t)tid, ino, (uint64_t)-status},
 	};
 
-	return add(walks, &record);
+	return add(walks, &record, caller_call_hash(tid));
 }
 
 void failed_walks_restore(struct failed_walks *walks,
 			  const struct saved *record)
 {
-	(void)add(walks, record); /* They have all fitted before. */
+	(void)add(walks, record, 0); /* They have all fitted before. */
 }
 
 void failed_walks_confirm(struct failed_walks *walks, pid_t tid, uint64_t ino)
 {
 	struct failed_walk *note;
 
-	if (walks->n == 0 || tid == 0) {
+	if (walks->n == 0) {
 		return;
 	}
 	mutex_lock(&walks->lock);
+	walks->has_recovered = true;
 	note = find(walks, (uint64_t)tid, ino);
-	if (note != NULL) {
+	if (note != NULL && tid != 0) {
 		drop(walks, note);
 	}
 	mutex_unlock(&walks->lock);
@@ -139,24 +145,40 @@ static struct failed_walk *note_of(struct failed_walks *walks,
 	case FUSE_RMDIR:
 	case FUSE_RENAME:
 	case FUSE_RENAME2:
-		return find(walks, in->pid, 0);
+		return walks->has_recovered ? NULL : find(walks, in->pid, 0);
 	default:
 		return NULL;
 	}
 }
 
+static bool has_note(struct failed_walks *walks,
+		     const struct fuse_in_header *in)
+{
+	bool found;
+
+	mutex_lock(&walks->lock);
+	found = note_of(walks, in) != NULL;
+	mutex_unlock(&walks->lock);
+	return found;
+}
+
 int failed_walks_take(struct failed_walks *walks, const void *message)
 {
+	const struct fuse_in_header *in = message;
 	struct failed_walk *note;
+	uint64_t call;
 	int rv = 0;
 
-	if (walks->n == 0) {
+	if (walks->n == 0 || !has_note(walks, in)) {
 		return 0;
 	}
+	call = caller_call_hash((pid_t)in->pid);
 	mutex_lock(&walks->lock);
 	/* A rename can have two notes. */
-	while ((note = note_of(walks, message)) != NULL) {
-		rv = -(int)note->saved.error;
+	while ((note = note_of(walks, in)) != NULL) {
+		if (call == 0 || note->call == 0 || call == note->call) {
+			rv = -(int)note->saved.error;
+		}
 		if (note->saved.tid == 0) {
 			break;
 		}

@@ -11,7 +11,7 @@
  * the error, even if the quorum is back or another daemon has taken over.
  *
  * A few calls send no such request; docs/kernel.md lists them. Their note ends
- * when the thread finds the inode again, or expires.
+ * when the thread is seen in another call or finds the inode again, or expires.
  *
  * Thread: any.
  */
@@ -31,9 +31,12 @@ struct failed_walks {
 	struct mutex lock;
 	struct failed_walk {
 		struct saved_walk saved;
+		uint64_t call; /* caller_call_hash(); 0 matches any. */
 		uint64_t expires_ms;
 		size_t slot; /* In the ledger. */
 	} notes[FAILED_WALKS_MAX] GUARDED_BY(lock);
+	/* A LOOKUP has passed the barrier since the last note. */
+	bool has_recovered GUARDED_BY(lock);
 	_Atomic unsigned n; /* Nearly always 0, which costs no lock. */
 };
 

@@ -233,6 +233,8 @@ long_tests = {
     'nested_mounts': ['faults/nested_mounts', [], 240],
     'nested_mounts_cache': ['faults/nested_mounts', ['-o', 'cache=1,inotify'], 240],
     'nested_mounts_leases': ['faults/nested_mounts', ['--read-mode', 'lease'], 240],
+    'outage_errors': ['faults/outage_errors', [], 240],
+    'outage_errors_leases': ['faults/outage_errors', ['--read-mode', 'lease', '--inotify'], 240],
     'partition': ['faults/partition', [], 300],
     'port': ['faults/port', [], 120],
     'recover_killed_all': ['faults/recover_killed', [], 900],

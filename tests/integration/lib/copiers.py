@@ -64,8 +64,8 @@ def control_files_are_whole(call):
 
 def a_result_follows_a_transaction(call):
     fd = os.open(LOCAL / ".txn", os.O_RDWR)
-    os.write(fd, b'{"put": [{"path": "txn", "value": "v"}]}')
-    assert json.loads(b"".join(chunks(call, fd)))["revision"] > 0
+    os.write(fd, json.dumps({"put": [{"path": call + ".new", "value": "v"}]}).encode())
+    assert json.loads(b"".join(chunks(call, fd)))["first_inode"] > 0
 
 
 def copy_during_overwrite(call):
@@ -87,6 +87,27 @@ def cat_keeps_its_value(call):
     assert value == b"old", value
     fd = os.open(LOCAL / "k", os.O_RDONLY)
     assert mmap.mmap(fd, 0, mmap.MAP_PRIVATE)[:] == b"a longer value"
+
+
+def an_overwrite_waits_briefly_for_cat(_call):
+    become(b"cat")
+    (REMOTE / "k").write_bytes(b"old")
+    began = time.monotonic()
+    os.open(LOCAL / "k", os.O_RDONLY)
+    (LOCAL / "k").write_bytes(b"new")
+    assert time.monotonic() - began > 0.1
+
+
+def cat_reads_beside_a_slow_writer(call):
+    (REMOTE / "k").write_bytes(b"old")
+    with subprocess.Popen(
+        ["sh", "-c", 'exec 3>"$0"; echo; read -r _', LOCAL / "k"],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+    ) as writer:
+        writer.stdout.readline()
+        become(b"cat")
+        assert b"".join(chunks(call, os.open(LOCAL / "k", os.O_RDONLY))) == b"old"
 
 
 def other_programs_need_no_fallback(call):
@@ -149,17 +170,25 @@ def count_copies(copy, programs):
     return counts
 
 
-def values_are_whole_during_overwrites(programs):
+def copy_during_overwrites(programs, writer):
     (REMOTE / "k").write_bytes(VALUES[0])
     with concurrent.futures.ProcessPoolExecutor(3) as pool:
         readers = [pool.submit(count_copies, copy, programs) for copy in (cat, cat, cp)]
         while not all(reader.done() for reader in readers):
             for value in VALUES:
-                (REMOTE / "k").write_bytes(value)
+                (writer / "k").write_bytes(value)
                 time.sleep(0.01)
     counts = [reader.result() for reader in readers]
     print(counts)
     assert all(list(count) == ["whole"] for count in counts)
+
+
+def values_are_whole_during_remote_overwrites(programs):
+    copy_during_overwrites(programs, REMOTE)
+
+
+def values_are_whole_during_local_overwrites(programs):
+    copy_during_overwrites(programs, LOCAL)
 
 
 if __name__ == "__main__":

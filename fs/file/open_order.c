@@ -1,0 +1,69 @@
+/* Finds the handle that an OPEN must wait for; see open_order.h. */
+#include "fs/file/open_order.h"
+
+#include <fcntl.h>
+
+#include "fs/file/deferred.h"
+
+enum { RIVALS_MAX = 32 }; /* Each can cost a read of /proc. */
+
+struct rival {
+	uint64_t id;
+	uint64_t until_ms;
+	pid_t tid;
+};
+
+static bool are_rivals(const struct handle *a, const struct handle *b)
+{
+	const struct handle *reader = a->opened_to_truncate ? b : a;
+
+	return a->opened_to_truncate != b->opened_to_truncate &&
+	       reader->last_to == 0;
+}
+
+/* Lists the rivals that have arrived shortly before the handle. */
+static unsigned list_rivals(struct files *files, struct handle *handle,
+			    int flags, struct rival rivals[RIVALS_MAX])
+{
+	const struct handle *h;
+	uint64_t now_ms;
+	unsigned n = 0;
+
+	mutex_lock(&files->lock);
+	now_ms = clock_ms();
+	if (handle->arrival == 0) {
+		handle->arrival = files->next_id++;
+		handle->arrived_ms = now_ms;
+		handle->opened_to_truncate = (flags & O_TRUNC) != 0;
+	}
+	DL_FOREACH (file_real(handle->file)->handles, h) {
+		const uint64_t until_ms = h->arrived_ms + OPEN_ORDER_MS;
+
+		if (now_ms < until_ms && h->arrival < handle->arrival &&
+		    are_rivals(h, handle) && n < RIVALS_MAX) {
+			rivals[n++] = (struct rival){h->id, until_ms, h->tid};
+		}
+	}
+	mutex_unlock(&files->lock);
+	return n;
+}
+
+bool open_order_wait(struct files *files, struct request *r, int flags,
+		     request_step step)
+{
+	struct rival rivals[RIVALS_MAX];
+	const unsigned n = list_rivals(files, r->handle, flags, rivals);
+	const bool truncates = (flags & O_TRUNC) != 0;
+
+	if (n == 0 || (!truncates && !caller_is_copier(r->tid))) {
+		return false;
+	}
+	for (unsigned i = 0; i < n; i++) {
+		r->deadline_ms = rivals[i].until_ms;
+		if ((!truncates || caller_is_copier(rivals[i].tid)) &&
+		    deferred_await_close(files, rivals[i].id, r, step)) {
+			return true;
+		}
+	}
+	return false;
+}

@@ -1,0 +1,24 @@
+/*
+ * Keeps `cat key` and `echo v > key` on one node apart.
+ *
+ * O_TRUNC sets the kernel's cached size to 0 until the first write, although
+ * the truncation is deferred. A splice(2) or sendfile(2) then copies nothing,
+ * without a request. So of a copier (caller_is_copier()) and a truncating
+ * writer, the OPEN that comes second waits until the first has closed the file.
+ * It waits only for a handle younger than OPEN_ORDER_MS, and not for a copier
+ * that has begun to use read(2).
+ *
+ * Thread: FUSE workers and the work queue.
+ */
+#pragma once
+
+#include "fs/file/handle.h"
+
+enum { OPEN_ORDER_MS = 200 };
+
+/*
+ * Returns true if the OPEN of r->handle with these flags waits. The step then
+ * gets 0 and must ask again, or -EINTR if the other handle has stayed open.
+ */
+bool open_order_wait(struct files *files, struct request *r, int flags,
+		     request_step step);

@@ -1,0 +1,42 @@
+/* Watches for signs of nested mounts; see nesting.h. */
+#include "fs/request/nesting.h"
+
+#include "fs/proc/caller.h"
+
+void nesting_watch(struct nesting *nesting, struct submounts *submounts,
+		   _Atomic uint64_t *published)
+{
+	nesting->submounts = submounts;
+	nesting->published = published;
+	nesting->is_excluded = true;
+}
+
+static uint64_t key_of(pid_t tid, uint64_t ino)
+{
+	return (uint64_t)tid << 40 ^ ino;
+}
+
+void nesting_note_walk(struct nesting *nesting, pid_t tid, uint64_t ino)
+{
+	if (!nesting->is_excluded ||
+	    atomic_exchange(&nesting->last_found, 0) == key_of(tid, ino)) {
+		return;
+	}
+	if (nesting_is_possible(nesting) || !caller_shares_mounts(tid)) {
+		if (nesting->published != NULL) {
+			*nesting->published = 0;
+		}
+		nesting->is_excluded = false;
+	}
+}
+
+void nesting_note_found(struct nesting *nesting, pid_t tid, uint64_t ino)
+{
+	nesting->last_found = key_of(tid, ino);
+}
+
+bool nesting_is_possible(struct nesting *nesting)
+{
+	return !nesting->is_excluded ||
+	       submounts_absent(nesting->submounts) == 0;
+}

@@ -1,0 +1,41 @@
+/*
+ * Tells whether a file system may be mounted inside this mount, in any mount
+ * namespace. Only then does a failed LOOKUP need failed_walks.h.
+ *
+ * Other namespaces are not visible. But one gets a nested mount only if a
+ * program in it walks into the tree, or as a copy of one in the daemon's
+ * namespace, whose unmounting walks there too. So the start of each walk is
+ * checked for both, and after one suspicion the answer stays yes.
+ *
+ * Thread: any, while the caller's request is unanswered.
+ */
+#pragma once
+
+#include <stdatomic.h>
+
+#include "fs/proc/submounts.h"
+
+/* A zeroed struct answers yes. */
+struct nesting {
+	/* Constant after nesting_watch(). */
+	struct submounts *submounts;
+	_Atomic uint64_t *published;
+
+	atomic_bool is_excluded;
+	_Atomic uint64_t last_found; /* The thread and inode of a LOOKUP. */
+};
+
+/*
+ * Starts from a mount in which nothing is nested, and whose walks all reach the
+ * daemon. A suspicion clears *published, unless that pointer is NULL.
+ */
+void nesting_watch(struct nesting *nesting, struct submounts *submounts,
+		   _Atomic uint64_t *published);
+
+/* Notes that the thread walks through the directory `ino`. */
+void nesting_note_walk(struct nesting *nesting, pid_t tid, uint64_t ino);
+
+/* Notes that a walk has reached `ino`, so that it is not checked again. */
+void nesting_note_found(struct nesting *nesting, pid_t tid, uint64_t ino);
+
+bool nesting_is_possible(struct nesting *nesting);

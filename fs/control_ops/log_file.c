@@ -115,11 +115,11 @@ static void log_read(fuse_req_t req, uint64_t ino, size_t size, uint64_t offset,
 	}
 	r->ino = ino;
 	mutex_lock(&reader->lock);
-	if (fi->lock_owner != 0 && offset == reader->offset) {
+	if (offset == reader->offset) {
 		n = read_lines(r, reader);
 		reader->offset += (uint64_t)MAX(n, 0);
 	} else {
-		r->reason = "the file must be read in order, with read(2)";
+		r->reason = "the file must be read in order";
 	}
 	mutex_unlock(&reader->lock);
 	reply_data(r, (int)MIN(n, 0), (const char *)r->bytes, (size_t)n);

@@ -239,10 +239,6 @@ static void watch_read(fuse_req_t req, uint64_t ino, size_t size,
 
 	(void)ino;
 	(void)offset;
-	if (fi->lock_owner == 0) { /* A read for the page cache has none. */
-		reply_status(req, -EINVAL);
-		return;
-	}
 	/* Before parking, after which another thread may free the request. */
 	fuse_req_interrupt_func(req, interrupt_cb, s);
 	mutex_lock(&s->lock);

@@ -66,8 +66,8 @@ static void park_cancel(void *ctx, uint64_t id, bool abandon)
 }
 
 /*
- * Parks r on a file until a commit of it ends, or on a handle until it is
- * closed. request_watch() must follow.
+ * Parks r on a file until a commit of it ends, or on a handle until its turn
+ * ends. request_watch() must follow.
  */
 static void park(struct files *files, const void *on, struct request *r,
 		 request_step step) REQUIRES(files->lock)
@@ -123,8 +123,8 @@ void deferred_sleep(struct files *files, struct request *r, request_step step)
 	request_watch(r);
 }
 
-bool deferred_await_close(struct files *files, uint64_t id, struct request *r,
-			  request_step step)
+bool deferred_await_turn(struct files *files, uint64_t id, struct request *r,
+			 request_step step)
 {
 	struct handle *handle;
 	bool parked;
@@ -142,7 +142,7 @@ bool deferred_await_close(struct files *files, uint64_t id, struct request *r,
 	return parked;
 }
 
-void deferred_note_close(struct files *files, struct handle *handle)
+void deferred_end_turn(struct files *files, struct handle *handle)
 {
 	struct work *waiters;
 

@@ -140,12 +140,12 @@ bool deferred_write_end(struct files *files, struct io_request *io, int status,
 void deferred_sleep(struct files *files, struct request *r, request_step step);
 
 /*
- * Like deferred_sleep(), but the step gets 0 at deferred_note_close() of the
+ * Like deferred_sleep(), but the step gets 0 at deferred_end_turn() of the
  * handle `id`. Returns false if that has happened already. For open_order.h.
  */
-bool deferred_await_close(struct files *files, uint64_t id, struct request *r,
-			  request_step step);
-void deferred_note_close(struct files *files, struct handle *handle);
+bool deferred_await_turn(struct files *files, uint64_t id, struct request *r,
+			 request_step step);
+void deferred_end_turn(struct files *files, struct handle *handle);
 
 /* Creates the provisional files that are due. Thread: the tick. */
 void deferred_tick(struct files *files);

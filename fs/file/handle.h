@@ -79,8 +79,8 @@ struct handle {
 	unsigned refs;
 
 	/* See open_order.h. All are 0 unless this daemon has seen an OPEN. */
-	uint64_t arrival; /* Orders those requests. */
-	uint64_t arrived_ms;
+	uint64_t arrival;    /* Orders those requests. */
+	uint64_t arrived_ms; /* 0 again once its turn has ended. */
 	bool opened_to_truncate;
 
 	/* The deferred change; see deferred.h. */

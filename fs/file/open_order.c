@@ -13,14 +13,6 @@ struct rival {
 	pid_t tid;
 };
 
-static bool are_rivals(const struct handle *a, const struct handle *b)
-{
-	const struct handle *reader = a->opened_to_truncate ? b : a;
-
-	return a->opened_to_truncate != b->opened_to_truncate &&
-	       reader->last_to == 0;
-}
-
 /* Lists the rivals that have arrived shortly before the handle. */
 static unsigned list_rivals(struct files *files, struct handle *handle,
 			    int flags, struct rival rivals[RIVALS_MAX])
@@ -31,16 +23,17 @@ static unsigned list_rivals(struct files *files, struct handle *handle,
 
 	mutex_lock(&files->lock);
 	now_ms = clock_ms();
+	handle->arrived_ms = now_ms; /* Waiting does not shorten its turn. */
 	if (handle->arrival == 0) {
 		handle->arrival = files->next_id++;
-		handle->arrived_ms = now_ms;
 		handle->opened_to_truncate = (flags & O_TRUNC) != 0;
 	}
 	DL_FOREACH (file_real(handle->file)->handles, h) {
 		const uint64_t until_ms = h->arrived_ms + OPEN_ORDER_MS;
 
 		if (now_ms < until_ms && h->arrival < handle->arrival &&
-		    are_rivals(h, handle) && n < RIVALS_MAX) {
+		    h->opened_to_truncate != handle->opened_to_truncate &&
+		    n < RIVALS_MAX) {
 			rivals[n++] = (struct rival){h->id, until_ms, h->tid};
 		}
 	}
@@ -61,7 +54,7 @@ bool open_order_wait(struct files *files, struct request *r, int flags,
 	for (unsigned i = 0; i < n; i++) {
 		r->deadline_ms = rivals[i].until_ms;
 		if ((!truncates || caller_is_copier(rivals[i].tid)) &&
-		    deferred_await_close(files, rivals[i].id, r, step)) {
+		    deferred_await_turn(files, rivals[i].id, r, step)) {
 			return true;
 		}
 	}

@@ -67,8 +67,7 @@ struct keeper_page {
 
 	/* Release 0.6.0 neither sets nor reads the rest. */
 
-	/* `epoch`, while its daemon knows that nothing is nested (nesting.h).
-	 */
+	/* `epoch`, for as long as nothing can be nested; see nesting.h. */
 	_Atomic uint64_t unnested_epoch;
 };
 

@@ -81,6 +81,7 @@ struct fs {
 struct open_request {
 	struct request base;
 	int open_flags;
+	bool is_retry; /* The kernel repeats it after ESTALE; see retries.h. */
 };
 
 static inline struct open_request *open_request_of(struct request *r)

@@ -24,6 +24,24 @@ const struct control_ops *control_ops_of(struct fs *fs, uint64_t ino)
 	return file != NULL && file->ops != NULL ? file->ops : &none;
 }
 
+/*
+ * If another program's call overtakes this reply, lseek(2) finds the large
+ * size. So tail(1), which seeks first, gets an error and reads from the start.
+ * Java seeks between its reads, and accepts any size but no error.
+ */
+static void seek_end(struct request *r, struct inode *inode)
+{
+	const struct control_text *text = r->handle->state;
+
+	if (r->handle->last_to == 0) { /* Only read_text() sets it. */
+		reply_status(r->req, -ESPIPE);
+		request_free(r);
+		return;
+	}
+	inode->size = text->len;
+	reply_attr(r, inode, 0);
+}
+
 void control_op_getattr(struct request *r)
 {
 	struct fs *fs = fs_of(r);
@@ -34,9 +52,8 @@ void control_op_getattr(struct request *r)
 		request_reply(r, rv);
 		return;
 	}
-	if (r->handle != NULL) { /* lseek(2) would use the cached size. */
-		reply_status(r->req, -ESPIPE);
-		request_free(r);
+	if (r->handle != NULL) {
+		seek_end(r, &inode);
 		return;
 	}
 	if (S_ISREG(inode.mode)) {
@@ -174,7 +191,7 @@ void control_op_open(fuse_req_t req, uint64_t ino, int flags)
 	}
 }
 
-static void read_text(fuse_req_t req, const struct handle *handle, size_t size,
+static void read_text(fuse_req_t req, struct handle *handle, size_t size,
 		      uint64_t offset)
 {
 	const struct control_text *text = handle->state;
@@ -185,6 +202,7 @@ static void read_text(fuse_req_t req, const struct handle *handle, size_t size,
 		return;
 	}
 	size = MIN(size, text->len - (size_t)offset);
+	handle->last_to = offset + size;
 	/* A RELEASE may free the handle's text while the reply is sent. */
 	copy = check_malloc(size);
 	memcpy(copy, text->bytes + offset, size);
@@ -192,7 +210,7 @@ static void read_text(fuse_req_t req, const struct handle *handle, size_t size,
 	free(copy);
 }
 
-void control_op_read(fuse_req_t req, const struct handle *handle, size_t size,
+void control_op_read(fuse_req_t req, struct handle *handle, size_t size,
 		     uint64_t offset, const struct fuse_file_info *fi)
 {
 	if (read_is_for_page(fi)) {

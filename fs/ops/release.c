@@ -253,7 +253,7 @@ void release_handle(struct fs *fs, struct handle *handle)
 			cleanup_unlock(&fs->cleanups, &identity, true);
 		}
 	}
-	deferred_note_close(&fs->files, handle);
+	deferred_end_turn(&fs->files, handle);
 	read_view_put(&fs->files, handle_close(&fs->files, handle));
 }
 

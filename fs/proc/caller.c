@@ -43,11 +43,11 @@ enum {
 };
 
 /* Reads a small /proc file as a string, and truncates a longer one. */
-static int read_text(int dirfd, const char *path, char text[PROC_TEXT_MAX])
+static int read_text(const char *path, char text[PROC_TEXT_MAX])
 {
 	ssize_t n;
 	int rv;
-	int fd = openat(dirfd, path, O_RDONLY | O_CLOEXEC);
+	int fd = open(path, O_RDONLY | O_CLOEXEC);
 
 	text[0] = '\0';
 	if (fd < 0) {
@@ -138,8 +138,7 @@ static int read_file(pid_t tid, const char *name, char text[PROC_TEXT_MAX])
 	char path[PROC_PATH_MAX];
 
 	text[0] = '\0';
-	return proc_path(tid, name, path) ? read_text(AT_FDCWD, path, text)
-					  : -ENOENT;
+	return proc_path(tid, name, path) ? read_text(path, text) : -ENOENT;
 }
 
 static int read_status(pid_t tid, char text[PROC_TEXT_MAX])
@@ -683,19 +682,21 @@ static enum caller_flush_result check_file(const struct caller_flush *flush,
  * CALLER_LAST_CLOSE if it cannot.
  */
 static enum caller_flush_result check_fd(const struct caller_flush *flush,
-					 int fdinfo_dir, const char *fd_name)
+					 int fd)
 {
 	char link[PROC_PATH_MAX];
+	char info[sizeof("fdinfo/-2147483648")];
 	char text[PROC_TEXT_MAX];
 	const char *flags;
 	int rv;
 
-	(void)snprintf(link, sizeof(link), "/proc/%d/fd/%.16s", (int)flush->tid,
-		       fd_name);
+	(void)snprintf(link, sizeof(link), "/proc/%d/fd/%d", (int)flush->tid,
+		       fd);
 	if (readlink(link, text, 1) == 1 && text[0] != '/') {
 		return CALLER_LAST_CLOSE; /* "socket:[1]", "pipe:[2]", ... */
 	}
-	rv = read_text(fdinfo_dir, fd_name, text);
+	(void)snprintf(info, sizeof(info), "fdinfo/%d", fd);
+	rv = read_file(flush->tid, info, text);
 	if (rv == -ENOENT) {
 		return CALLER_LAST_CLOSE; /* It is not open. */
 	}
@@ -720,7 +721,7 @@ static enum caller_flush_result scan_fds(const struct caller_flush *flush,
 		return CALLER_NOT_VISIBLE;
 	}
 	/* A shell has usually just moved the file to standard output. */
-	result = check_fd(flush, dirfd(dir), "1");
+	result = check_fd(flush, STDOUT_FILENO);
 	while (result == CALLER_LAST_CLOSE) {
 		const struct dirent *entry;
 
@@ -733,7 +734,8 @@ static enum caller_flush_result scan_fds(const struct caller_flush *flush,
 		if (atomic_load(expired)) {
 			result = CALLER_TIMED_OUT;
 		} else if (isdigit((unsigned char)entry->d_name[0])) {
-			result = check_fd(flush, dirfd(dir), entry->d_name);
+			result = check_fd(flush,
+					  (int)strtol(entry->d_name, NULL, 10));
 		}
 	}
 	(void)closedir(dir);
@@ -763,15 +765,31 @@ static bool is_copying(const struct caller_syscall *call)
 		call->args[3] <= COPIER_BYTES_MAX);
 }
 
+/* splice(2) shows only a pipe, so the target of cp could be any descriptor. */
+static enum caller_flush_result check_target(const struct query *q,
+					     const struct caller_syscall *call,
+					     const atomic_bool *expired)
+{
+	const struct caller_flush any = {.tid = q->tid, .device = q->device};
+	char name[PROC_TEXT_MAX];
+
+	if (call->number == SYS_sendfile) {
+		return check_fd(&any, (int)call->args[0]);
+	}
+	(void)read_file(q->tid, "comm", name);
+	return strcmp(name, "cat\n") == 0 ? check_fd(&any, STDOUT_FILENO)
+					  : scan_fds(&any, expired);
+}
+
 static void copies_out_job(void *data, const atomic_bool *expired)
 {
 	struct query *q = data;
 	struct syscall_query current = {.tid = q->tid, .retry = true};
-	const struct caller_flush any = {.tid = q->tid, .device = q->device};
 
 	syscall_job(&current, expired);
-	q->answer = current.found && is_copying(&current.call) &&
-		    scan_fds(&any, expired) == CALLER_LAST_CLOSE;
+	q->answer =
+		current.found && is_copying(&current.call) &&
+		check_target(q, &current.call, expired) == CALLER_LAST_CLOSE;
 }
 
 bool caller_can_read_instead(pid_t tid, dev_t device)

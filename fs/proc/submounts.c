@@ -20,22 +20,22 @@ static bool has_child(const struct mount_table *table, unsigned long id)
 	return false;
 }
 
-/* Returns true if `device` is mounted, and none of its mounts is a parent. */
-static bool is_childless(dev_t device)
+/* Counts the mounts of `device`. Returns 0 if one of them is a parent. */
+static unsigned count_childless(dev_t device)
 {
 	struct mount_table table;
-	bool is_mounted = false;
 	bool is_parent = false;
+	unsigned n = 0;
 
 	(void)mount_table_read(&table);
 	for (size_t i = 0; !is_parent && i < table.n; i++) {
 		if (table.rows[i].device == device) {
-			is_mounted = true;
+			n++;
 			is_parent = has_child(&table, table.rows[i].id);
 		}
 	}
 	mount_table_free(&table);
-	return is_mounted && !is_parent;
+	return is_parent ? 0 : n;
 }
 
 void submounts_init(struct submounts *submounts)
@@ -70,9 +70,14 @@ uint64_t submounts_absent(struct submounts *submounts)
 	/* The kernel reports each change once, so poll with the lock. */
 	if (poll(&change, 1, 0) != 0 || submounts->changes == 0) {
 		submounts->changes++;
-		submounts->absent = is_childless(submounts->device);
+		submounts->childless_n = count_childless(submounts->device);
 	}
-	result = submounts->absent ? submounts->changes : 0;
+	result = submounts->childless_n > 0 ? submounts->changes : 0;
 	mutex_unlock(&submounts->lock);
 	return result;
+}
+
+bool submounts_is_only_mount(struct submounts *submounts)
+{
+	return submounts_absent(submounts) != 0 && submounts->childless_n == 1;
 }

@@ -19,7 +19,7 @@ struct submounts {
 
 	struct mutex lock;
 	uint64_t changes GUARDED_BY(lock); /* Of the mount table. */
-	bool absent GUARDED_BY(lock);
+	_Atomic unsigned childless_n; /* Our mounts; 0 if one is a parent. */
 };
 
 void submounts_init(struct submounts *submounts);
@@ -33,3 +33,6 @@ void submounts_watch(struct submounts *submounts, dev_t device);
  * stays the same only for as long as nothing is mounted or unmounted.
  */
 uint64_t submounts_absent(struct submounts *submounts);
+
+/* Returns true if there is neither a submount nor a bind mount. */
+bool submounts_is_only_mount(struct submounts *submounts);

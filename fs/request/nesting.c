@@ -11,6 +11,11 @@ void nesting_watch(struct nesting *nesting, struct submounts *submounts,
 	nesting->is_excluded = true;
 }
 
+static _Atomic uint64_t *slot_of(struct nesting *nesting, pid_t tid)
+{
+	return &nesting->last_found[(unsigned)tid % NESTING_THREADS_MAX];
+}
+
 static uint64_t key_of(pid_t tid, uint64_t ino)
 {
 	return (uint64_t)tid << 40 ^ ino;
@@ -19,7 +24,7 @@ static uint64_t key_of(pid_t tid, uint64_t ino)
 void nesting_note_walk(struct nesting *nesting, pid_t tid, uint64_t ino)
 {
 	if (!nesting->is_excluded ||
-	    atomic_exchange(&nesting->last_found, 0) == key_of(tid, ino)) {
+	    atomic_exchange(slot_of(nesting, tid), 0) == key_of(tid, ino)) {
 		return;
 	}
 	if (nesting_is_possible(nesting) || !caller_shares_mounts(tid)) {
@@ -32,11 +37,11 @@ void nesting_note_walk(struct nesting *nesting, pid_t tid, uint64_t ino)
 
 void nesting_note_found(struct nesting *nesting, pid_t tid, uint64_t ino)
 {
-	nesting->last_found = key_of(tid, ino);
+	*slot_of(nesting, tid) = key_of(tid, ino);
 }
 
 bool nesting_is_possible(struct nesting *nesting)
 {
 	return !nesting->is_excluded ||
-	       submounts_absent(nesting->submounts) == 0;
+	       !submounts_is_only_mount(nesting->submounts);
 }

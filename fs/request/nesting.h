@@ -3,9 +3,9 @@
  * namespace. Only then does a failed LOOKUP need failed_walks.h.
  *
  * Other namespaces are not visible. But one gets a nested mount only if a
- * program in it walks into the tree, or as a copy of one in the daemon's
- * namespace, whose unmounting walks there too. So the start of each walk is
- * checked for both, and after one suspicion the answer stays yes.
+ * program in it walks into the tree, or if it is a copy of the daemon's
+ * namespace while that has a nested mount or a bind mount. So the start of each
+ * walk is checked for these, and after one suspicion the answer stays yes.
  *
  * Thread: any, while the caller's request is unanswered.
  */
@@ -15,6 +15,8 @@
 
 #include "fs/proc/submounts.h"
 
+enum { NESTING_THREADS_MAX = 256 };
+
 /* A zeroed struct answers yes. */
 struct nesting {
 	/* Constant after nesting_watch(). */
@@ -22,7 +24,8 @@ struct nesting {
 	_Atomic uint64_t *published;
 
 	atomic_bool is_excluded;
-	_Atomic uint64_t last_found; /* The thread and inode of a LOOKUP. */
+	/* A thread, and the directory that its last LOOKUP has found. */
+	_Atomic uint64_t last_found[NESTING_THREADS_MAX];
 };
 
 /*

@@ -59,9 +59,9 @@ start_service() {
 	poll grep -qx sleep "/proc/$SERVICE/comm"
 }
 
-# The lookups come from the daemon's own namespace.
+# mask_survives [MOUNT]: the lookups come from the daemon's own namespace.
 mask_survives() {
-	without_quorum not limit ls "$M/dir" && grep " $M/dir " "/proc/$SERVICE/mountinfo"
+	without_quorum not limit ls "$M/dir" && grep " ${1:-$M/dir} " "/proc/$SERVICE/mountinfo"
 	survived=$?
 	kill "$SERVICE"
 	return "$survived"
@@ -75,6 +75,13 @@ own_namespace() {
 copied_namespace() {
 	mount_afresh && start_service 'mount -t tmpfs mask dir; exec unshare --mount "$@"' &&
 		umount "$M/dir" && mask_survives
+}
+
+bound_file() {
+	mount_afresh && : >"$WORK/bound" && mount --bind "$M/dir/key" "$WORK/bound" &&
+		start_service 'cd ..; exec unshare --mount sh -ec \
+			"mount --bind /dev/null bound; exec \"\$@\"" sh "$@"' &&
+		mask_survives "/null $WORK/bound" && umount "$WORK/bound"
 }
 
 # No LOOKUP comes from the other namespace.
@@ -116,6 +123,7 @@ check "the daemon is reloaded" reload
 check "errors are plain while nothing can be nested" without_quorum errors_are_plain
 check "a mount in the daemon's namespace survives" own_namespace
 check "a mount that remains only in a copied namespace survives" copied_namespace
+check "a mask on a bind mount of a file survives" bound_file
 check "a mount on a working directory survives, also after reloads" working_directory
 check "a change through a descriptor gets no earlier error" \
 	succeeds_later 'os.mkdir("d", dir_fd=7)' true

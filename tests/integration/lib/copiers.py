@@ -57,6 +57,8 @@ def control_files_are_whole(call):
         assert os.fstat(fd).st_size == 0, name
         text = os.read(fd, 1) + b"".join(chunks(call, fd))
         assert text == os.pread(fd, 1 << 20, 0), (name, text)
+        # As in available() of Java.
+        assert os.lseek(fd, 0, os.SEEK_END) == len(text), name
     watch = os.open(LOCAL / ".watch", os.O_RDONLY)
     (REMOTE / call).mkdir()
     assert call.encode() in next(chunks(call, watch))
@@ -79,6 +81,7 @@ def copy_during_overwrite(call):
 
 def cat_keeps_its_value(call):
     become(b"cat")
+    os.open(LOCAL / "lock", os.O_RDWR | os.O_CREAT)  # As after `exec 9<>lock`.
     # On a stalled machine, the inspection times out and pauses for a second.
     for _ in range(5):
         if (value := copy_during_overwrite(call)) == b"old":
@@ -121,8 +124,11 @@ def a_copy_within_the_mount_is_one_change(call):
     (REMOTE / "k").write_bytes(bytes(CHUNK))
     before = int((LOCAL / ".revision").read_text())
     with open(LOCAL / "copy", "wb", buffering=0) as target:
-        for chunk in chunks(call, os.open(LOCAL / "k", os.O_RDONLY)):
-            target.write(chunk)
+        source = os.open(LOCAL / "k", os.O_RDONLY)
+        if call == "splice":
+            target.write(transfer(call, source))
+        else:
+            assert os.sendfile(target.fileno(), source, None, CHUNK) == CHUNK
     assert int((LOCAL / ".revision").read_text()) == before + 1
 
 

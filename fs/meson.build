@@ -201,6 +201,7 @@ huffctl = executable(
   'huffctl/import/present.c',
   'huffctl/import/reuse.c',
   'huffctl/import/source.c',
+  'huffctl/lock/descendants.c',
   'huffctl/lock/group.c',
   'huffctl/lock/holder.c',
   'huffctl/lock/lock.c',

@@ -231,7 +231,7 @@ static const struct subcommand {
 	 OPTION_MOUNT | OPTION_PATH | OPTION_NO_WAIT | OPTION_COMMAND, lock_run,
 	 "run COMMAND on one machine at a time",
 	 "Waits for the lock on FILE, runs COMMAND, and returns its status. If the\n"
-	 "lock is lost, it ends COMMAND's process group before another huffctl lock\n"
+	 "lock is lost, it ends COMMAND and its descendants before another holder\n"
 	 "starts its own, and exits with 79. HUFFLERAFT_FENCE has the fencing number.\n"
 	 "\n"
 	 "  $ huffctl lock /mnt/kv/backup.lock -- backup --all\n"},

@@ -128,6 +128,7 @@ long_tests = {
     'mirror_all': ['admin/mirror', ['all'], 240],
     'mirror_ssh': ['faults/mirror_ssh', [], 400],
     'mount_again': ['admin/mount_again', [], 120],
+    'moving_postgres': ['admin/moving_postgres', [], 300, 'timed'],
     'moving_service': ['admin/moving_service', [], 300, 'timed'],
     'ordinary_user': ['admin/ordinary_user', [], 60],
     'quota': ['admin/quota', [], 180],

@@ -1,14 +1,17 @@
-/* Starts, signals and ends the command's process group; see group.h. */
+/* Starts, signals and ends the command and its descendants; see group.h. */
 #include "fs/huffctl/lock/group.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/prctl.h>
+#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "fs/huffctl/lock/descendants.h"
 #include "fs/huffctl/lock/terminal.h"
 #include "fs/huffctl/output.h"
 #include "store/base/thread.h"
@@ -17,6 +20,16 @@ enum {
 	TICK_MS = 100,
 	GRACE_MS = LOCK_KILL_MS - LOCK_TERM_MS,
 	ABANDON_MS = 5000, /* After SIGKILL, if the lock is lost anyway. */
+};
+
+/* The command's processes, as huffctl or the guard sees them. */
+struct family {
+	struct lock_state *state;
+	pid_t group;
+	pid_t guard; /* 0 in the guard, and once it is reaped. */
+	/* The holder, and children from before huffctl's own exec. */
+	struct pids unrelated;
+	bool spares_detached; /* Those outside the group may stay. */
 };
 
 static int require(int result)
@@ -43,31 +56,62 @@ static bool is_lost(struct lock_state *s)
 	return s->loss != LOSS_NONE;
 }
 
-/* Sends the signal that is due. Returns false when it is time to give up. */
-static bool terminate(struct lock_state *s, pid_t group)
+/* Returns whether a descendant outside the group got the signal. */
+static bool signal_all(const struct family *f, int number)
 {
+	struct pids all = {.n = 0};
+	bool found = false;
+
+	/* First, because the children of a dying process move in the tree. */
+	if (!f->spares_detached) {
+		all = descendants_list(&f->unrelated);
+	}
+	(void)kill(-f->group, number);
+	for (size_t i = 0; i < all.n; i++) {
+		const pid_t pid = all.ids[i];
+
+		if (pid != f->guard && getpgid(pid) != f->group) {
+			found |= kill(pid, number) == 0;
+		}
+	}
+	free(all.ids);
+	return found;
+}
+
+static bool any_remains(const struct family *f)
+{
+	return exists(f->group) || signal_all(f, 0);
+}
+
+/* Sends the signal that is due. Returns false when it is time to give up. */
+static bool terminate(const struct family *f)
+{
+	struct lock_state *s = f->state;
 	const uint64_t now_ms = clock_boot_ms();
 	const uint64_t kill_ms =
 		MIN(now_ms + GRACE_MS, s->confirmed_ms + LOCK_KILL_MS);
 	uint64_t unset = 0;
 
 	if (atomic_compare_exchange_strong(&s->kill_ms, &unset, kill_ms)) {
-		(void)kill(-group, SIGTERM);
-		(void)kill(-group, SIGCONT);
+		(void)signal_all(f, SIGTERM);
+		(void)signal_all(f, SIGCONT);
 	}
 	if (now_ms >= s->kill_ms) {
-		(void)kill(-group, SIGKILL);
+		(void)signal_all(f, SIGKILL);
 	}
 	return !is_lost(s) || now_ms < s->kill_ms + ABANDON_MS;
 }
 
-/* Runs the command once the guard has written to `gate`. */
-static _Noreturn void run_command(const struct group *g, const int gate[2])
+/* ---- The guard ---------------------------------------------------------- */
+
+/* Sends its ID to huffctl, and runs the command after the answer. */
+static _Noreturn void run_command(const struct group *g, int gate)
 {
+	const pid_t self = getpid();
 	char byte;
 
-	(void)close(gate[1]);
-	if (read(gate[0], &byte, 1) != 1) {
+	require(setpgid(0, 0));
+	if (write(gate, &self, sizeof(self)) < 0 || read(gate, &byte, 1) != 1) {
 		lock_lose(g->state, LOSS_KILLED);
 	}
 	if (is_lost(g->state)) {
@@ -80,32 +124,66 @@ static _Noreturn void run_command(const struct group *g, const int gate[2])
 	_exit(errno == ENOENT ? 127 : 126);
 }
 
-/* It closes no inherited descriptor, which may be a file in the mount. */
-static _Noreturn void run_guard(struct lock_state *s, pid_t parent, pid_t group,
-				int gate)
+static void reap_in_guard(const struct family *f, pid_t parent)
 {
-	(void)prctl(PR_SET_NAME, "huffle-guard");
-	if (setsid() < 0 || write(gate, "", 1) != 1) {
-		_exit(1);
+	int status;
+	pid_t pid;
+
+	while ((pid = waitpid(-1, &status, WNOHANG | WUNTRACED)) > 0) {
+		if (pid == f->group && WIFSTOPPED(status)) {
+			f->state->stop_signal = WSTOPSIG(status);
+			(void)kill(parent, SIGCHLD);
+		} else if (pid == f->group) {
+			f->state->status = status;
+		}
 	}
-	while (exists(group) && (!is_lost(s) || terminate(s, group))) {
+	f->state->has_descendants = pid == 0;
+}
+
+/* After SIGTERM, a server may need longer than the script that started it. */
+static bool may_run(const struct family *f)
+{
+	struct lock_state *s = f->state;
+
+	return !is_lost(s) &&
+	       (s->status < 0 || (s->is_stopping && exists(f->group)));
+}
+
+/* It closes no inherited descriptor, which may be a file in the mount. */
+static _Noreturn void run_guard(const struct group *g, pid_t parent, int gate)
+{
+	struct lock_state *s = g->state;
+	struct family f = {.state = s};
+
+	/* Job control needs the command's parent in the same session. */
+	require(setpgid(0, 0));
+	require(prctl(PR_SET_CHILD_SUBREAPER, 1));
+	f.group = require(fork());
+	if (f.group == 0) {
+		run_command(g, gate);
+	}
+	(void)close(gate);
+	(void)prctl(PR_SET_NAME, "huffle-guard");
+	do {
 		lock_await_child(TICK_MS);
+		reap_in_guard(&f, parent);
 		if (getppid() != parent) {
 			lock_lose(s, LOSS_KILLED);
 		}
-	}
+		f.spares_detached =
+			s->status == 0 && !s->is_interrupted && !is_lost(s);
+	} while (may_run(&f) || (any_remains(&f) && terminate(&f)));
 	_exit(0);
 }
+
+/* ---- huffctl ------------------------------------------------------------ */
 
 /*
  * Makes the kernel kill the group when huffctl and the guard are both gone.
  * Whichever end of this pipe closes first raises the I/O signal of the other.
  */
-static void kill_at_exit(pid_t group)
+static void kill_at_exit(const int ends[2], pid_t group)
 {
-	int ends[2];
-
-	require(pipe2(ends, O_CLOEXEC));
 	for (int i = 0; i < 2; i++) {
 		require(fcntl(ends[i], F_SETOWN, -group));
 		require(fcntl(ends[i], F_SETSIG, SIGKILL));
@@ -113,47 +191,47 @@ static void kill_at_exit(pid_t group)
 	}
 }
 
-/* Returns the guard. t->group is the command. */
-static pid_t start(const struct group *g, struct terminal *t)
+static void start(const struct group *g, struct family *f, struct terminal *t)
 {
 	const pid_t self = getpid();
-	pid_t command;
-	pid_t guard;
+	int ends[2];
 	int gate[2];
 
-	/* A zombie that init does not reap would remain in the group. */
+	/* If the guard is killed, its children become ours. */
 	require(prctl(PR_SET_CHILD_SUBREAPER, 1));
-	require(pipe2(gate, O_CLOEXEC));
-	command = require(fork());
-	if (command == 0) {
-		run_command(g, gate);
+	f->unrelated = descendants_list_children();
+	require(pipe2(ends, O_CLOEXEC));
+	require(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, gate));
+	f->guard = require(fork());
+	if (f->guard == 0) {
+		(void)close(gate[0]);
+		run_guard(g, self, gate[1]);
 	}
-	require(setpgid(command, command));
-	kill_at_exit(command);
-	terminal_open(t, command);
-	guard = require(fork());
-	if (guard == 0) {
-		run_guard(g->state, self, command, gate[1]);
-	}
-	(void)close(gate[0]);
 	(void)close(gate[1]);
-	return guard;
+	if (read(gate[0], &f->group, sizeof(f->group)) <= 0) {
+		output_die(ERR_EXIT_FAILURE, "the command was not started");
+	}
+	kill_at_exit(ends, f->group);
+	terminal_open(t, f->group);
+	(void)send(gate[0], "", 1, MSG_NOSIGNAL);
+	(void)close(gate[0]);
 }
 
-static void reap(struct group *g, struct terminal *t, pid_t *guard)
+static void reap(struct group *g, struct family *f)
 {
 	int status;
 	pid_t pid;
 
 	while ((pid = waitpid(-1, &status, WNOHANG | WUNTRACED)) > 0) {
 		if (WIFSTOPPED(status)) {
-			if (pid == t->group && !is_lost(g->state)) {
-				terminal_follow_stop(t, WSTOPSIG(status));
+			if (pid == f->guard) { /* Only it sees the exit. */
+				(void)kill(pid, SIGCONT);
 			}
-		} else if (pid == t->group) {
-			g->status = status;
-		} else if (pid == g->holder || pid == *guard) {
-			*(pid == *guard ? guard : &g->holder) = 0;
+			continue;
+		}
+		descendants_forget(&f->unrelated, pid);
+		if (pid == g->holder || pid == f->guard) {
+			*(pid == f->guard ? &f->guard : &g->holder) = 0;
 			if (status != 0) {
 				lock_lose(g->state, LOSS_KILLED);
 			}
@@ -162,52 +240,55 @@ static void reap(struct group *g, struct terminal *t, pid_t *guard)
 }
 
 /* A request such as SIGHUP for a reload would kill the command's children. */
-static void pass_on(const siginfo_t *info, pid_t command)
+static void pass_on(const siginfo_t *info, const struct family *f)
 {
 	const int number = info->si_signo;
 	const bool is_for_all = info->si_code == SI_KERNEL ||
 				number == SIGINT || number == SIGTERM ||
 				number == SIGTSTP || number == SIGCONT;
 
-	if (number != SIGCHLD && number != SIGTTIN && number != SIGTTOU) {
-		(void)kill(is_for_all ? -command : command, number);
+	if (number == SIGTERM || number == SIGINT || number == SIGQUIT) {
+		f->state->is_interrupted = true;
 	}
-}
-
-/* After SIGTERM, a server may need longer than the script that started it. */
-static bool may_run(const struct group *g)
-{
-	return !is_lost(g->state) && (g->status < 0 || g->is_stopping);
+	if (number == SIGTERM) {
+		f->state->is_stopping = true;
+	}
+	if (number != SIGCHLD && number != SIGTTIN && number != SIGTTOU) {
+		(void)kill(is_for_all ? -f->group : f->group, number);
+	}
 }
 
 enum lock_loss group_run(struct group *g)
 {
 	const struct timespec tick = {.tv_nsec = TICK_MS * 1000000L};
+	struct lock_state *s = g->state;
+	struct family f = {.state = s};
 	struct terminal t;
 	bool has_ended;
 	siginfo_t info;
 	sigset_t all;
-	pid_t guard;
 
 	(void)sigfillset(&all);
 	(void)sigprocmask(SIG_SETMASK, &all, NULL);
-	g->status = -1;
-	guard = start(g, &t);
+	s->status = -1;
+	start(g, &f, &t);
 	do {
 		if (sigtimedwait(&all, &info, &tick) > 0) {
-			pass_on(&info, t.group);
-			g->is_stopping |= info.si_signo == SIGTERM;
+			pass_on(&info, &f);
 		}
-		reap(g, &t, &guard);
-		has_ended = g->status >= 0 && !exists(t.group);
-	} while (!has_ended && (may_run(g) || terminate(g->state, t.group)));
-	if (guard != 0) {
-		(void)kill(guard, SIGKILL);
-	}
+		if (s->stop_signal != 0 && !is_lost(s)) {
+			terminal_follow_stop(
+				&t, atomic_exchange(&s->stop_signal, 0));
+		}
+		reap(g, &f);
+		has_ended = f.guard == 0 && (!is_lost(s) || !any_remains(&f));
+	} while (!has_ended && (!is_lost(s) || terminate(&f)));
+	free(f.unrelated.ids);
 	(void)terminal_take_back(&t);
 	if (!has_ended) {
-		output_note("huffctl: SIGKILL has not ended process group %d",
-			    t.group);
+		output_note(
+			"huffctl: SIGKILL has not ended all processes of %s",
+			g->argv[0]);
 	}
-	return is_lost(g->state) ? g->state->loss : LOSS_NONE;
+	return is_lost(s) ? s->loss : LOSS_NONE;
 }

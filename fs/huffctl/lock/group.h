@@ -1,4 +1,4 @@
-/* Runs the command in a process group that ends in time; see state.h. */
+/* Runs the command and ends its descendants in time; see state.h. */
 #pragma once
 
 #include <signal.h>
@@ -12,13 +12,10 @@ struct group {
 	sigset_t mask; /* The command inherits these two from our caller. */
 	sighandler_t on_child;
 	pid_t holder; /* 0 once it is reaped. */
-
-	bool is_stopping; /* SIGTERM was passed on. */
-	int status;       /* The command's, from wait(2), or -1. */
 };
 
 /*
- * Returns LOSS_NONE if the whole group has ended under the lock. Leaves all
+ * Returns LOSS_NONE if the command has ended under the lock. Leaves all
  * signals blocked.
  */
 enum lock_loss group_run(struct group *g);

@@ -10,6 +10,7 @@
 #include <sys/wait.h>
 
 #include "fs/huffctl/commands.h"
+#include "fs/huffctl/lock/descendants.h"
 #include "fs/huffctl/lock/group.h"
 #include "fs/huffctl/lock/holder.h"
 #include "fs/huffctl/online/path.h"
@@ -140,6 +141,11 @@ int lock_run(const struct arguments *args)
 	sigset_t child;
 
 	check_path(args);
+	if (!descendants_are_visible()) {
+		output_die(
+			ERR_EXIT_FAILURE,
+			"lock needs the /proc of its own PID namespace, and a kernel with CONFIG_PROC_CHILDREN");
+	}
 	g.state = mmap(NULL, sizeof(*g.state), PROT_READ | PROT_WRITE,
 		       MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	CHECK(g.state != MAP_FAILED);
@@ -163,5 +169,10 @@ int lock_run(const struct arguments *args)
 		output_note("huffctl: cannot run %s: %s", g.argv[0],
 			    strerror(g.state->exec_errno));
 	}
-	return pass_status(g.status);
+	if (g.state->has_descendants) {
+		output_note(
+			"huffctl: %s has left detached processes, which run on without the lock",
+			g.argv[0]);
+	}
+	return pass_status(g.state->status);
 }

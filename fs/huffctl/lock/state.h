@@ -2,16 +2,18 @@
  * What the three processes of `huffctl lock` share, and why two commands under
  * one path never overlap.
  *
- *   huffctl       lock.c, group.c  the parent of the command and the other two
- *   huffle-lock   holder.c         holds the lock, and confirms that it does
- *   huffle-guard  group.c          keeps the same deadlines as huffctl
+ *   huffctl           lock.c, group.c  passes on signals and the terminal
+ *   |- huffle-lock    holder.c         holds the lock, and confirms that
+ *   `- huffle-guard   group.c          adopts the command's orphans
+ *      `- the command, in a process group of its own
  *
  * 1. A confirmation that began at time T proves that, at T or later, the lock
  *    was held and the path named the locked file. So a successor completes its
  *    first confirmation after T, be it of this file or of a replacement.
- * 2. The command's group gets SIGKILL by T + LOCK_KILL_MS, for the last such T.
+ * 2. The command and its descendants get SIGKILL by T + LOCK_KILL_MS, for the
+ *    last such T. Those outside its group stay if it succeeds by itself.
  * 3. The successor starts LOCK_HANDOVER_MS after its first confirmation, unless
- *    a record proves that all earlier groups have ended (record.h).
+ *    a record proves that all earlier commands have ended (record.h).
  * 4. From before the grant, the path is checked at shorter intervals than that
  *    delay. So a replacement that comes and goes unnoticed starts no command.
  *    The delay is repeated if the path may have changed during a stall.
@@ -21,8 +23,9 @@
  *
  * Any call on the mount can hang beyond SIGKILL, even close() and exit, so only
  * the holder makes them. If it hangs, stops or dies, T no longer advances. The
- * other two each ensure (2) alone. They are in different sessions, and do not
- * even print while the group runs. If both die, the kernel kills the group.
+ * other two each ensure (2) alone. Both are subreapers, so no descendant gets
+ * out of their sight. They are in different process groups, and do not even
+ * print while the command runs. If both die, the kernel kills only its group.
  */
 #pragma once
 
@@ -45,7 +48,7 @@ enum lock_phase {
 	LOCK_WAITING,
 	LOCK_DELAYED,  /* Held, but an earlier command may still run. */
 	LOCK_READY,    /* The command may run. */
-	LOCK_FINISHED, /* Its whole group has ended. */
+	LOCK_FINISHED, /* It has ended, as in (2). */
 };
 
 enum lock_loss {
@@ -63,8 +66,17 @@ struct lock_state {
 	_Atomic uint64_t confirmed_ms; /* T, or 0. */
 	_Atomic uint64_t kill_ms;      /* 0 until the group gets SIGTERM. */
 	uint64_t fence;                /* Valid from LOCK_READY. */
-	int exec_errno;
 	struct err err; /* Why the holder has exited before LOCK_READY. */
+
+	/* From huffctl to the guard: which signals were passed on. */
+	_Atomic bool is_stopping;    /* SIGTERM. */
+	_Atomic bool is_interrupted; /* That, SIGINT or SIGQUIT. */
+
+	/* From the guard and the command to huffctl. */
+	_Atomic int stop_signal; /* Until huffctl has followed the stop. */
+	int status;              /* From wait(2), or -1. */
+	int exec_errno;
+	bool has_descendants;
 };
 
 /* A loss is final, and keeps its first cause. */

@@ -78,14 +78,62 @@ loses() {
 }
 
 # killed STATUS NAME...: kills these processes, none of which can react.
+# huffctl stops first, because it would continue its guard.
 # shellcheck disable=SC2086 # A list of words.
 killed() {
 	outcome=$1
 	shift
 	holding victim a && pids=$(for name; do part victim "$name"; done) &&
-		freeze $pids && kill -KILL $pids && exits victim "$outcome" &&
+		{ [ "$#" = 1 ] || { freeze "$(part victim huffctl)" && freeze $pids; }; } &&
+		kill -KILL $pids && exits victim "$outcome" &&
 		poll has_ended "$(child_of victim)" &&
 		{ [ "$outcome" != 79 ] || prints victim "was killed"; }
+}
+
+# Starts the job "parent". Its command has a child and an orphan in sessions of
+# their own, and huffctl inherits a child that is not the command's.
+detaching() {
+	prepare a || return 1
+	background parent sh -c 'sleep 1000 & echo "unrelated $!"; exec "$@"' sh \
+		"$HUFFCTL" lock "$MNT/a" -- sh -c 'trap "exit 0" TERM INT USR1; trap "exit 3" USR2
+		setsid sh -c "$0" child & setsid --fork sh -c "$0" orphan; echo ready
+		while :; do sleep 0.05; done' \
+		'echo "$0 $$"; exec sleep 1000'
+	prints parent ^child && prints parent ^orphan && prints parent ^ready
+}
+
+relative() {
+	sed -n "s/^$1 //p" "$WORK/parent.out"
+}
+
+# ends_detached NAME SIGNAL STATUS: signals one of huffctl's processes.
+ends_detached() {
+	detaching && kill "-$2" "$(part parent "$1")" && exits parent "$3" || return 1
+	for name in child orphan; do
+		[ "$3" != 137 ] || poll has_ended "$(relative "$name")"
+		has_ended "$(relative "$name")" || return 1
+	done
+	not has_ended "$(relative unrelated)" && kill "$(relative unrelated)"
+}
+
+spares_detached() {
+	detaching && kill -STOP "$(part parent huffle-guard)" && ends_on parent USR1 0 &&
+		grep "left detached" "$WORK/parent.out" || return 1
+	for name in child orphan unrelated; do
+		not has_ended "$(relative "$name")" && kill "$(relative "$name")" || return 1
+	done
+}
+
+detached_cases() {
+	check "detached processes end when the command fails" ends_detached huffctl USR2 3
+	check "detached processes end after SIGTERM" ends_detached huffctl TERM 0
+	check "detached processes end after SIGINT" ends_detached huffctl INT 0
+	check "detached processes end when huffctl is killed" ends_detached huffctl KILL 137
+	check "detached processes end when the holder is killed" ends_detached huffle-lock KILL 79
+	check "detached processes end when the guard is killed" ends_detached huffle-guard KILL 79
+	check "detached processes stay after a success, with a warning" spares_detached
+	check "the /proc of another PID namespace is refused" exits_with 1 "PID namespace" \
+		limit unshare --pid --fork "$HUFFCTL" lock "$MNT/a" -- true
 }
 
 # shellcheck disable=SC2086 # AS_USER is a list of words.
@@ -267,7 +315,7 @@ outage_cases() {
 	check "another has its output in the mount" prepare b
 	background logger sh -c 'exec "$0" lock "$1/b" -- sh -c "echo runs \$\$ >&3
 		exec sleep 1000 >&3 2>&3" 3>&1 >>"$1/log" 2>&1' "$HUFFCTL" "$MNT"
-	check "it runs too" poll pgrep --parent "$(part logger huffctl)" --exact sleep
+	check "it runs too" prints logger runs
 	check "the daemon hangs" freeze "$NODE_PID"
 	check "huffctl exits without it" within 7000 exits hung 79
 	check "the other command ends too" within 2000 poll has_ended "$(child_of logger)"
@@ -306,6 +354,7 @@ if [ "${1:-}" = slow ]; then
 	outage_cases
 else
 	quick_cases
+	detached_cases
 fi
 check "the node stops" stop_node
 check "the bare mount point is refused" exits_with 2 "not inside" \

@@ -43,7 +43,7 @@ enum {
 #define ORIGIN   "origin"
 #define LOCK     "LOCK"
 #define SYNCED   "synced"
-/* Every release deletes a name with this suffix when it starts. */
+/* Every release deletes this name when it starts. */
 #define REMOVED "removed.tmp"
 
 /* The line in `current` that records `log_aligned`. */
@@ -143,6 +143,12 @@ static bool is_db_name(const char *name)
 
 	return digits > 0 && digits <= 10 && strncmp(name, "db-", 3) == 0 &&
 	       strspn(name + 3, "0123456789") == digits;
+}
+
+/* For the name or the path of a database. */
+static uint64_t db_number(const char *db)
+{
+	return strtoull(strrchr(db, '-') + 1, NULL, 10);
 }
 
 static bool is_ignored(const char *name)
@@ -469,14 +475,33 @@ int datadir_remove_db(const char *path)
 	return nftw(path, remove_one, REMOVE_FDS, flags) == 0 ? 0 : -errno;
 }
 
+static bool is_listed(const char *name, const char *const *names, size_t n)
+{
+	for (size_t i = 0; i < n; i++) {
+		if (strcmp(name, names[i]) == 0) {
+			return true;
+		}
+	}
+	return false;
+}
+
+/* A node counts its databases from 1, and may have begun the next one. */
+static bool is_own_db(const struct datadir *d, const char *name)
+{
+	return is_db_name(name) && name[strlen("db-")] != '0' &&
+	       db_number(name) <= db_number(d->db) + 1;
+}
+
 static bool is_leftover(const struct datadir *d, const char *name)
 {
-	size_t len = strlen(name);
+	static const char *const temporary[] = {
+		"address.tmp",  "ballast.tmp", "current.tmp", "damaged.tmp",
+		"identity.tmp", "members.tmp", "origin.tmp",  "quarantine.tmp",
+		"stand-in.tmp", "vote.tmp",    REMOVED,
+	};
 
-	if (len > 4 && strcmp(name + len - 4, ".tmp") == 0) {
-		return true;
-	}
-	return is_db_name(name) && strcmp(name, strrchr(d->db, '/') + 1) != 0;
+	return is_listed(name, temporary, ARRAY_SIZE(temporary)) ||
+	       (is_own_db(d, name) && db_number(name) != db_number(d->db));
 }
 
 static int remove_matching(const struct datadir *d,
@@ -711,11 +736,10 @@ int datadir_set_cluster_version(struct datadir *datadir, unsigned version,
 
 void datadir_next_db(const struct datadir *datadir, char path[DATADIR_PATH_MAX])
 {
-	/* read_current() has validated the name. */
-	uint64_t number = strtoull(strrchr(datadir->db, '-') + 1, NULL, 10);
 	char name[NAME_BYTES];
 
-	(void)snprintf(name, sizeof(name), "db-%" PRIu64, number + 1);
+	(void)snprintf(name, sizeof(name), "db-%" PRIu64,
+		       db_number(datadir->db) + 1);
 	join_path(path, datadir, name);
 }
 
@@ -815,17 +839,13 @@ static bool is_old_state(const struct datadir *d, const char *name)
 		ADDRESS, ORIGIN, "applied", "members", "damaged", "quarantine",
 	};
 
-	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
-		if (strcmp(name, names[i]) == 0) {
-			return true;
-		}
-	}
-	return is_leftover(d, name) || (is_ours(name) && !is_db_name(name));
+	return is_listed(name, names, ARRAY_SIZE(names)) ||
+	       is_leftover(d, name) || (is_ours(name) && !is_db_name(name));
 }
 
 static bool is_any_state(const struct datadir *d, const char *name)
 {
-	return is_old_state(d, name) || is_db_name(name) ||
+	return is_old_state(d, name) || is_own_db(d, name) ||
 	       strcmp(name, "ballast") == 0;
 }
 
@@ -952,14 +972,15 @@ bool datadir_is_removed(const char *path)
 
 static bool is_data(const struct datadir *d, const char *name)
 {
-	return is_any_state(d, name) && !is_ignored(name);
+	return is_any_state(d, name) && !is_ignored(name) &&
+	       strcmp(name, CURRENT) != 0;
 }
 
 static int erase_locked(const struct datadir *d, struct err *err)
 {
 	/* They say what the other files are, so they go last. */
-	static const char *const last[] = {IDENTITY, IDENTITY ".tmp", REMOVED,
-					   LOCK};
+	static const char *const last[] = {CURRENT, IDENTITY, "identity.tmp",
+					   REMOVED, LOCK};
 	char path[DATADIR_PATH_MAX];
 	int rv = has_file(d->path, IDENTITY) ? remove_matching(d, is_data, err)
 					     : 0;
@@ -994,6 +1015,10 @@ int datadir_erase(const char *path, struct err *err)
 	join_path(d.db, &d, "db-1");
 	rv = dir_lock_acquire(d.path, true, &d.lock_fd, err);
 	if (rv == 0) {
+		/* If neither file names the database, a later one stays. */
+		if (read_identity(&d, NULL) != -EINPROGRESS) {
+			(void)read_current(&d, NULL);
+		}
 		rv = erase_locked(&d, err);
 	}
 	datadir_close(&d);

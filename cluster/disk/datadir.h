@@ -18,7 +18,8 @@
  *    <data>/removed.tmp  the cluster has removed the node since its last start
  *    <data>/ballast    space reserved for a full disk (ballast.h)
  *
- * huffleraft-log(5) describes the formats.
+ * huffleraft-log(5) describes the formats. Other names may be a user's, so a
+ * new temporary file must be listed in is_leftover().
  */
 #pragma once
 

@@ -35,6 +35,7 @@ quick_tests = {
   'admin/export': [],
   'cluster/failover': ['2'], # Rounds.
   'admin/foreign_config': [],
+  'admin/foreign_files': [],
   'admin/fstab': [],
   'faults/full_disk': [],
   'faults/full_flush': [],

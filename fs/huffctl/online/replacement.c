@@ -159,6 +159,11 @@ static bool renew(const struct replacement *r, const struct target *t)
 
 /* ---- Replacing -------------------------------------------------------- */
 
+static bool is_random_id(const char *text)
+{
+	return strlen(text) == 16 && strspn(text, "0123456789abcdef") == 16;
+}
+
 /* A mount lists names in byte order, so the search ends early. */
 static void remove_abandoned(int dir)
 {
@@ -170,7 +175,7 @@ static void remove_abandoned(int dir)
 
 	while (list != NULL && order <= 0 && (entry = readdir(list)) != NULL) {
 		order = strncmp(entry->d_name, TEMPORARY_PREFIX, len);
-		if (order == 0 &&
+		if (order == 0 && is_random_id(entry->d_name + len) &&
 		    fstatat(dir, entry->d_name, &st, AT_SYMLINK_NOFOLLOW) ==
 			    0 &&
 		    st.st_mtime < time(NULL) - ABANDONED_S) {

@@ -411,9 +411,12 @@ void layout_create(struct layout *l, const struct invitation *invitation)
 void layout_update(const struct layout *l)
 {
 	char *text = format_config(l);
+	char temporary[PATH_MAX + SUFFIX_MAX];
 	struct stat st;
 
-	if (stat(l->config, &st) == 0 &&
+	/* file_replace() would overwrite a user's file of this name. */
+	(void)snprintf(temporary, sizeof(temporary), "%s.tmp", l->config);
+	if (!exists(temporary) && stat(l->config, &st) == 0 &&
 	    file_replace(l->config, text, strlen(text)) == 0) {
 		(void)chmod(l->config, st.st_mode & ALLPERMS);
 	}

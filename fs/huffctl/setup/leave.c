@@ -12,12 +12,12 @@
 
 #include "cluster/disk/dir_lock.h"
 #include "fs/config/local_node.h"
+#include "fs/config/parse.h"
 #include "fs/huffctl/online/mount.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/setup/departure.h"
 #include "fs/huffctl/setup/neighbour.h"
 #include "fs/huffctl/setup/service.h"
-#include "store/base/check.h"
 #include "store/base/file.h"
 
 struct leave {
@@ -82,7 +82,7 @@ static void take_options(struct leave *v, const struct arguments *args)
 	memcpy(l->token, o->token_file, PATH_MAX);
 	memcpy(l->next_token, o->accepted_token_file, PATH_MAX);
 	memcpy(l->http, o->metrics_listen, ADDRESS_MAX);
-	if (o->log_file[0] == '\0') {
+	if (!parse_path_is_same(o->log_file, l->log)) {
 		l->log[0] = '\0';
 	}
 }
@@ -160,6 +160,8 @@ static void require_writable(const char *directory)
 static void plan_file(struct leave *v, const char *path)
 {
 	char copy[PATH_MAX];
+	char config[PATH_MAX];
+	const char *directory;
 	const char *other;
 	struct stat st;
 
@@ -171,9 +173,13 @@ static void plan_file(struct leave *v, const char *path)
 			? NULL
 			: neighbour_naming(v->layout.config, path);
 	(void)snprintf(copy, sizeof(copy), "%s", path);
+	directory = dirname(copy);
+	memcpy(config, v->layout.config, PATH_MAX);
 	if (other != NULL) {
 		output_note("  keep %s, which %s names too", path, other);
-	} else if (access(dirname(copy), W_OK) != 0) {
+	} else if (!parse_path_is_same(directory, dirname(config))) {
+		output_note("  keep %s, which huffctl did not create", path);
+	} else if (access(directory, W_OK) != 0) {
 		output_note("  keep %s, whose directory is not writable", path);
 	} else {
 		output_note("  delete %s", path);
@@ -215,10 +221,18 @@ static void plan(struct leave *v)
 
 /* ---- Leaving ------------------------------------------------------------ */
 
+static void remove_if_usual(const struct leave *v, const char *directory,
+			    const char *usual)
+{
+	if (parse_path_is_same(directory, usual) &&
+	    neighbour_naming(v->layout.config, usual) == NULL) {
+		(void)rmdir(usual);
+	}
+}
+
 static void delete_files(const struct leave *v)
 {
 	const struct layout *l = &v->layout;
-	const char *const directories[] = {v->usual.data_dir, v->usual.mount};
 	struct err err;
 
 	if (datadir_erase(l->data_dir, &err) != 0) {
@@ -236,11 +250,8 @@ static void delete_files(const struct leave *v)
 		(void)file_sync_parent(v->files[i]);
 	}
 	/* Until now, local_node_read() has needed an instance's directory. */
-	for (size_t i = 0; i < ARRAY_SIZE(directories); i++) {
-		if (neighbour_naming(l->config, directories[i]) == NULL) {
-			(void)rmdir(directories[i]);
-		}
-	}
+	remove_if_usual(v, l->data_dir, v->usual.data_dir);
+	remove_if_usual(v, l->mount, v->usual.mount);
 }
 
 int leave_run(const struct arguments *args)

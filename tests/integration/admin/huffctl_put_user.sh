@@ -103,10 +103,11 @@ for round in 1 2 3; do
 	check "put $round is killed" kill_a_put
 done
 check "their temporary files disappear" poll is "" temporaries
-limit touch "$OWN/.huffctl-put-live"
-limit touch -d "1 hour ago" "$OWN/.huffctl-put-abandoned"
+limit touch "$OWN/.huffctl-put-0123456789abcdef"
+limit touch -d "1 hour ago" "$OWN/.huffctl-put-fedcba9876543210" "$OWN/.huffctl-put-notes"
 check "a later put" put x "$OWN/later"
-check "removes only an abandoned one" is "$OWN/.huffctl-put-live" temporaries
+check "put keeps a file whose name only begins like its own" limit rm "$OWN/.huffctl-put-notes"
+check "put removes only an abandoned one" is "$OWN/.huffctl-put-0123456789abcdef" temporaries
 
 # shellcheck disable=SC2086 # A list of words.
 background service $AS_USER "$WORK/register-service.sh" "$OWN/web" web:80 true

@@ -328,11 +328,12 @@ check "it stops" stop_third
 
 # Simulate the leftovers of a repair that was killed.
 cp -a "$D3/$(database "$D3")" "$D3/stand-in.tmp"
-mkdir "$D3/db-4000000000"
-echo corrupt >"$D3/db-4000000000/000001.sst"
+NEXT=$D3/db-$(($(database "$D3" | cut -d - -f 2) + 1))
+mkdir "$NEXT"
+echo corrupt >"$NEXT/000001.sst"
 start_third
 check "leftovers do no harm" poll ended_or_serves
-check "the leftovers are removed" not test -e "$D3/db-4000000000"
+check "the leftovers are removed" not test -e "$NEXT"
 check "it has the same files" equal
 check "it stops" stop_third
 

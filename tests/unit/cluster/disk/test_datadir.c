@@ -409,8 +409,8 @@ TEST(leftovers_are_removed_and_links_not_followed, FIXTURE)
 	make_dir(f, "db-1");
 	make_dir(f, "db-2");
 	make_file(f, "db-2/table");
-	make_dir(f, "db-1-flush.tmp");
-	make_file(f, "db-1-flush.tmp/x");
+	make_dir(f, "stand-in.tmp");
+	make_file(f, "stand-in.tmp/x");
 	make_file(f, "identity.tmp");
 	make_file(f, "keep");
 	make_file(f, "ballast");
@@ -425,7 +425,7 @@ TEST(leftovers_are_removed_and_links_not_followed, FIXTURE)
 	assert_true(exists(f, "ballast"));
 	assert_false(exists(f, "ballast.tmp"));
 	assert_false(exists(f, "db-2"));
-	assert_false(exists(f, "db-1-flush.tmp"));
+	assert_false(exists(f, "stand-in.tmp"));
 	assert_false(exists(f, "identity.tmp"));
 	assert_int_equal(access(outside, F_OK), 0);
 }

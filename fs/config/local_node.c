@@ -97,3 +97,16 @@ int local_node_read(const char *config, struct local_node *out, struct err *err)
 	(void)snprintf(path, sizeof(path), "/mnt/%s", name);
 	return options_read_file(o, config, data_dir, path, err);
 }
+
+bool local_node_names_data(const struct local_node *node)
+{
+	return node->unit[0] != '\0' ||
+	       options_is_set(&node->options, "data-dir");
+}
+
+bool local_node_names_mount(const struct local_node *node)
+{
+	return node->unit[0] != '\0' || node->is_in_fstab ||
+	       node->options.witness ||
+	       options_is_set(&node->options, "mountpoint");
+}

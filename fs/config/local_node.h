@@ -32,3 +32,7 @@ void local_node_list(glob_t *out);
  */
 int local_node_read(const char *config, struct local_node *out,
 		    struct err *err);
+
+/* Whether the option is known, and not just a default that may be another's. */
+bool local_node_names_data(const struct local_node *node);
+bool local_node_names_mount(const struct local_node *node);

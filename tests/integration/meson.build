@@ -54,6 +54,7 @@ quick_tests = {
   'admin/huffctl_join': [],
   'admin/huffctl_leave': [],
   'admin/huffctl_lock': [],
+  'admin/huffctl_named_node': [],
   'admin/huffctl_node': [],
   'admin/huffctl_put': [],
   'admin/huffctl_put_user': [],

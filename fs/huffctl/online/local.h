@@ -10,9 +10,14 @@
  */
 int local_read(const char *config, struct local_node *out, struct err *err);
 
+/* Return the ID of a node, or 0 if it cannot be read. */
+uint64_t local_stored_id(const char *data_dir);
+uint64_t local_running_id(const char *mount);
+
 /*
  * Like mount_find(), but also takes --config.
- * Errors: also -ENOMEDIUM the node is a witness, and is described in `node`.
+ * Errors: also -ENOMEDIUM the node is a witness, and is described in `node`;
+ * -ENOTUNIQ --mount and --config mean different nodes.
  */
 int local_find_mount(const struct arguments *args, char out[PATH_MAX],
 		     struct local_node *node, struct err *err);

@@ -11,6 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "fs/config/local_node.h"
 #include "fs/huffctl/online/mount.h"
 
 enum { LINKS_MAX = 40 };
@@ -146,12 +147,42 @@ static bool may_start_at_root(const char *text)
 	return len > 2 || strspn(text, ".") < len;
 }
 
+/* A walk into a stopped node's mount point must not select another node. */
+static int reject_stopped(const struct walk *w, struct err *err)
+{
+	static struct local_node node;
+	const char *mount = node.options.mountpoint;
+	glob_t files;
+	int rv = 0;
+
+	local_node_list(&files);
+	for (size_t i = 0; rv == 0 && i < files.gl_pathc; i++) {
+		size_t len;
+
+		(void)local_node_read(files.gl_pathv[i], &node, NULL);
+		len = strlen(mount);
+		if (len > 0 && strncmp(w->path, mount, len) == 0 &&
+		    (w->len == len || w->path[len] == '/')) {
+			rv = FAIL_WITH(
+				-ENODEV, err, ERR_EXIT_FAILURE,
+				"%s is not mounted; start its node, or choose another with --mount",
+				mount);
+		}
+	}
+	globfree(&files);
+	return rv;
+}
+
 /* Walks from the root of --mount, or else of the only mount. */
 static int walk_from_root(struct walk *w, struct walk *root, const char *text,
 			  struct err *err)
 {
-	int rv = root->len == 0 ? walk_to_mount(root, NULL, err) : 0;
+	int rv = 0;
 
+	if (root->len == 0) {
+		rv = reject_stopped(w, err);
+		rv = rv == 0 ? walk_to_mount(root, NULL, err) : rv;
+	}
 	*w = *root;
 	return rv == 0 ? walk_from(w, text, err) : rv;
 }

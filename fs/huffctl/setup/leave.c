@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <libgen.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -13,6 +14,7 @@
 #include "cluster/disk/dir_lock.h"
 #include "fs/config/local_node.h"
 #include "fs/config/parse.h"
+#include "fs/huffctl/online/local.h"
 #include "fs/huffctl/online/mount.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/setup/departure.h"
@@ -33,6 +35,59 @@ struct leave {
 
 /* ---- Finding the node --------------------------------------------------- */
 
+static _Noreturn void reject_place(const struct layout *l, const char *place)
+{
+	const char *other = neighbour_naming(l->config, place);
+
+	(void)output_fail(ERR_EXIT_USAGE,
+			  "the node of %s does not use %s; nothing was changed",
+			  l->config, place);
+	if (other != NULL) {
+		output_note(
+			"For the node that does, run: huffctl leave --config '%s'",
+			other);
+	} else {
+		output_note(
+			"Give the leaving node's file with --config, and correct any outdated directory in it.");
+	}
+	exit(ERR_EXIT_USAGE);
+}
+
+/* --data-dir may complete what --config says, but selects no other node. */
+static void check_data_dir(const struct leave *v, const struct arguments *args)
+{
+	const char *configured = v->node.options.data_dir;
+
+	if (parse_path_is_same(v->layout.data_dir, configured)) {
+		return;
+	}
+	if (args->config == NULL || (local_node_names_data(&v->node) &&
+				     local_stored_id(configured) != 0)) {
+		reject_place(&v->layout, v->layout.data_dir);
+	}
+}
+
+/* Likewise for --mount. A node that answers there shows whose it is. */
+static void check_mount(const struct leave *v, const struct arguments *args)
+{
+	const struct layout *l = &v->layout;
+	const uint64_t running = local_running_id(l->mount);
+	const bool is_selected = args->config != NULL || args->data_dir != NULL;
+	const bool is_shared = neighbour_naming(l->config, l->mount) != NULL;
+	bool is_own = is_selected && !is_shared;
+
+	if (running != 0) {
+		is_own = running == local_stored_id(l->data_dir);
+	} else if (local_node_names_mount(&v->node)) {
+		is_own = parse_path_is_same(l->mount,
+					    v->node.options.mountpoint) &&
+			 (is_selected || !is_shared);
+	}
+	if (!is_own) {
+		reject_place(l, l->mount);
+	}
+}
+
 /* An init or join that was killed early has left at most the default paths. */
 static void check_unconfigured(const struct layout *l,
 			       const struct arguments *args)
@@ -43,10 +98,15 @@ static void check_unconfigured(const struct layout *l,
 
 	local_node_list(&others);
 	if (args->config == NULL && others.gl_pathc > 0 && !layout_exists(l)) {
-		output_die(
-			ERR_EXIT_USAGE,
-			"%s does not exist; choose a node, as with --config %s",
-			l->config, others.gl_pathv[0]);
+		const char *named = neighbour_naming(
+			l->config,
+			args->mount != NULL ? l->mount : l->data_dir);
+
+		output_die(ERR_EXIT_USAGE,
+			   "%s does not exist; choose a node with --config %s",
+			   l->config,
+			   named != NULL ? named
+					 : LOCAL_NODE_CONFIG_DIR "NAME.conf");
 	}
 	globfree(&others);
 	if (dir_lock_holder(l->data_dir) != 0 ||
@@ -63,20 +123,20 @@ static void check_unconfigured(const struct layout *l,
 static void take_options(struct leave *v, const struct arguments *args)
 {
 	const struct options *o = &v->node.options;
-	const bool has_unit = v->node.unit[0] != '\0';
 	struct layout *l = &v->layout;
 
 	if (args->data_dir == NULL) {
-		if (!has_unit && !options_is_set(o, "data-dir")) {
+		if (!local_node_names_data(&v->node)) {
 			output_die(
 				ERR_EXIT_USAGE,
 				"%s names no data directory; give it with --data-dir",
 				l->config);
 		}
 		memcpy(l->data_dir, o->data_dir, PATH_MAX);
+	} else {
+		check_data_dir(v, args);
 	}
-	if (args->mount == NULL &&
-	    (has_unit || o->witness || options_is_set(o, "mountpoint"))) {
+	if (args->mount == NULL && local_node_names_mount(&v->node)) {
 		memcpy(l->mount, o->mountpoint, PATH_MAX);
 	}
 	memcpy(l->token, o->token_file, PATH_MAX);
@@ -271,6 +331,9 @@ int leave_run(const struct arguments *args)
 	}
 	require_writable(dirname(memcpy(config, l->config, PATH_MAX)));
 	require_writable(l->data_dir);
+	if (args->mount != NULL && (layout_exists(l) || layout_has_data(l))) {
+		check_mount(&v, args);
+	}
 	d->layout = l;
 	d->is_forced = args->force;
 	departure_examine(d);

@@ -804,6 +804,7 @@ HUFFLE_EXPORT int huffle_promote_async(struct huffle_node *node,
  *   -EINVAL     Several members have this name. Use the address or the ID.
  *   -EBUSY      Another membership change is in progress, or the remaining
  *               members would have no quorum.
+ *   -EAGAIN     A voter that their quorum needs has not caught up.
  *   -EROFS      There is no leader. The change had no effect.
  *   -ETIMEDOUT  The outcome is unknown.
  *   -EINTR      `node` is closing. The change may still complete.

@@ -148,24 +148,29 @@ static bool is_reachable(struct membership *m, uint64_t id) ON_LOOP
 	return id == m->config.node_id || peers_is_up(m->config.peers, id);
 }
 
-/* Returns whether a quorum of the voters other than `without` is reachable. */
+/*
+ * Returns whether a quorum of the voters other than the target is reachable and
+ * has the log up to `index`.
+ */
 static bool quorum_survives(struct membership *m,
 			    const struct consensus_view *view,
-			    uint64_t without) ON_LOOP
+			    uint64_t index) ON_LOOP
 {
-	unsigned reachable = 0;
+	unsigned ready = 0;
 	unsigned voters = 0;
 
 	for (unsigned i = 0; i < view->n_members; i++) {
 		const struct consensus_member *member = &view->members[i];
 
-		if (!member->voter || member->id == without) {
+		if (!member->voter || member->id == m->target) {
 			continue;
 		}
 		voters++;
-		reachable += is_reachable(m, member->id) ? 1 : 0;
+		ready +=
+			member->id == m->config.node_id ||
+			(is_reachable(m, member->id) && member->match >= index);
 	}
-	return voters > 0 && reachable > voters / 2;
+	return voters > 0 && ready > voters / 2;
 }
 
 /*
@@ -323,6 +328,7 @@ static void start_remove(struct membership *m,
 		return;
 	}
 	m->target = found->id;
+	m->index = view->commit;
 	m->phase = MEMBERSHIP_AWAITING_QUORUM;
 }
 
@@ -619,6 +625,10 @@ static void tick_remove(struct membership *m,
  * Waits until a quorum of the remaining voters is connected, then starts the
  * removal. Members that have just joined are connected to the leader that added
  * them, but perhaps not yet to its successor.
+ *
+ * That quorum must also have what was committed at the request, or nothing
+ * would commit until it has caught up. The wait is short, because it bounds
+ * that pause.
  */
 static void tick_await_quorum(struct membership *m,
 			      const struct consensus_view *view) ON_LOOP
@@ -628,10 +638,16 @@ static void tick_await_quorum(struct membership *m,
 			finish(m, is_reachable(m, m->target) ? -EADDRINUSE
 							     : -EHOSTUNREACH);
 		}
-	} else if (!quorum_survives(m, view, m->target)) {
+	} else if (!quorum_survives(m, view, 0)) {
 		if (view->n_members == 1 ||
 		    waited_ms(m) >= MEMBERSHIP_CONNECT_WAIT_MS) {
 			finish(m, -EBUSY);
+		}
+	} else if (!quorum_survives(m, view, m->index)) {
+		if (waited_ms(m) >=
+		    MEMBERSHIP_CONNECT_WAIT_MS +
+			    (uint64_t)m->config.election_timeout_ms) {
+			finish(m, -EAGAIN);
 		}
 	} else if (m->target == m->config.node_id) {
 		/* Any voter can take over and then remove this node. */

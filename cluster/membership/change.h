@@ -58,7 +58,8 @@ struct membership_request;
  *   -ENOENT     there is no such member
  *   -EBUSY      another operation is running, or the quorum would be lost
  *   -EINVAL     the argument is invalid, or several members have that name
- *   -EAGAIN     the target of a leadership transfer or promotion lags
+ *   -EAGAIN     the target of a leadership transfer or promotion lags, or a
+ *               voter that the quorum needs after a removal
  *   -EMLINK     there would be too many voters or members
  *   -EADDRNOTAVAIL  the new node is on loopback, and a member is not
  *   -EROFS      no leader received the request, so it had no effect
@@ -133,7 +134,11 @@ struct membership {
 	uint64_t target;   /* The member that the operation is about. */
 	uint64_t progress; /* Changes while a standby is catching up. */
 	uint64_t progress_ms;
-	uint64_t index; /* The log's end when it began, or added the member. */
+	/*
+	 * The log's end when it began, or added the member. For a removal, the
+	 * commit index when it began.
+	 */
+	uint64_t index;
 
 	/* Requester side. */
 	struct membership_request *requests; /* Oldest first. */

@@ -159,6 +159,7 @@ static const struct failure replace_failures[] = {
 	{-EROFS, "the other members have no quorum",
 	 "start those that are down. If they are lost, stop a surviving member, "
 	 "run huffctl recover there, start it, and join again"},
+	{-EAGAIN, "a voter has not caught up", "wait: the request is repeated"},
 	{-EINVAL, "the leader's release cannot replace a member",
 	 "run huffctl member remove on a member, and join without --replace"},
 };

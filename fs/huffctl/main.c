@@ -201,7 +201,7 @@ static const struct subcommand {
 	 "refuses to cost the cluster its quorum, its files or a lock.\n"
 	 "\n"
 	 "  # huffctl leave\n"},
-	{"invite", NULL, OPTION_MOUNT, invite_run,
+	{"invite", NULL, OPTION_ANY_NODE, invite_run,
 	 "print the line that adds a machine",
 	 "The line holds the cluster's token, so keep it secret. Only root and the\n"
 	 "daemon's user can print it.\n"

@@ -220,6 +220,7 @@ long_tests = {
     'huffctl_faults': ['faults/huffctl_faults', [], 240],
     'huffctl_join_faults': ['faults/huffctl_join_faults', [], 300],
     'huffctl_leave_faults': ['faults/huffctl_leave_faults', [], 400],
+    'huffctl_leave_lagging': ['faults/huffctl_leave_lagging', [], 300],
     'hung_disk': ['faults/hung_disk', [], 150, 'timed'],
     'hung_leader': ['faults/hung_leader', [], 400],
     'hung_leader_leases': ['faults/hung_leader', ['--read-mode', 'lease'], 400],

@@ -507,6 +507,10 @@ static void explain(const struct mount_call *call, time_t start,
 			strcmp(change->file, ".txn") == 0
 				? "use txn and put --if-rev"
 				: "change the cluster");
+	} else if (call->result == -EAGAIN && change->action == CONTROL_RMDIR) {
+		err_set(err, ERR_EXIT_UNAVAILABLE,
+			"not applied: the quorum would need a voter that has not caught up; "
+			"wait until huffctl member list shows no lag, or remove that voter first");
 	} else {
 		quote_daemon(call->mount, subject, (int)call->result, start,
 			     err);

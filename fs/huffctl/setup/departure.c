@@ -173,7 +173,7 @@ static enum departure_step examine_witness(const struct departure *d)
 	if (count_others(r).witnesses + 1 == r->members_n) {
 		refuse(d,
 		       "only witnesses are left, which hold the last copies of the files",
-		       "Add a member with huffctl join, or stop this node and save the files with huffctl export.");
+		       "Add a member with the line that huffctl invite prints here, or stop this node and save the files with huffctl export.");
 	} else if (!d->is_forced) {
 		(void)output_fail(
 			ERR_EXIT_FAILURE,
@@ -292,9 +292,14 @@ void departure_commit(const struct departure *d)
 	if (control_apply(l->mount, &change, &err) != 0 &&
 	    !datadir_is_removed(l->data_dir)) {
 		(void)output_error(&err);
-		output_note(
-			"Nothing was deleted, and this node may still be a member.");
-		print_removal(d, "");
+		if (err.exit_status == ERR_EXIT_UNAVAILABLE) {
+			output_note(
+				"Nothing was changed, so you can repeat the command.");
+		} else {
+			output_note(
+				"Nothing was deleted, and this node may still be a member.");
+			print_removal(d, "");
+		}
 		exit((int)err.exit_status);
 	}
 	datadir_mark_removed(l->data_dir);

@@ -8,12 +8,28 @@
 
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/online/control.h"
+#include "fs/huffctl/online/local.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/setup/invitation.h"
 
+/* A witness tells nothing about its token over HTTP, which is public. */
+static int read_witness_token(const char *config, struct token *out,
+			      struct err *err)
+{
+	struct local_node node;
+
+	(void)local_read(config, &node, NULL);
+	if (node.options.token_file[0] == '\0') {
+		return FAIL_WITH(-ENOKEY, err, ERR_EXIT_FAILURE,
+				 "add the witness's cluster-token-file to %s",
+				 node.options.config);
+	}
+	return token_read(node.options.token_file, out, err);
+}
+
 /* Reads the token, and checks that it is the one that the daemon uses. */
-static int read_token(const struct report *report, struct token *out,
-		      struct err *err)
+static int read_token(const struct arguments *args, struct report *report,
+		      struct token *out, struct err *err)
 {
 	char fingerprint[TOKEN_FINGERPRINT];
 	struct token trimmed;
@@ -25,6 +41,10 @@ static int read_token(const struct report *report, struct token *out,
 			"see \"Change members by hand\" in operations.md");
 		return -ENOKEY;
 	}
+	if (control_is_url(args->mount)) {
+		return read_witness_token(args->config, out, err);
+	}
+	control_add_fingerprints(args->mount, report);
 	if (report->token_file[0] == '\0') {
 		err_set(err, ERR_EXIT_DENIED,
 			"only root and the daemon's user can invite, and the "
@@ -75,8 +95,7 @@ int invite_run(const struct arguments *args)
 		return output_fail(ERR_EXIT_FAILURE,
 				   "this node is not a member of a cluster");
 	}
-	control_add_fingerprints(args->mount, &report);
-	output_check(read_token(&report, &invitation.token, &err), &err);
+	output_check(read_token(args, &report, &invitation.token, &err), &err);
 	list_members(&report, &invitation);
 	invitation_print(&invitation);
 	return 0;

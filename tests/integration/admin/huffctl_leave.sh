@@ -81,4 +81,10 @@ check "the file is back" holds "$(mount_of 2)/key" one
 check "the last member stays for its files" stays 2 1 "the tree is not empty"
 check "unless it is forced" leave 2 --force
 
+# ---- Witnesses
+
+check "a new cluster gets a witness" eval 'init_node 1 && join_node 3 --witness'
+check "the witness prints an invitation" invite_at_witness 3
+check "a node joins with the witness's invitation" join_node 4
+
 finish

@@ -162,6 +162,9 @@ check "it joins again" join_node 2 --witness
 check "the last member with a mount stays" stays 1 1 "the tree is not empty"
 check "unless it is forced" leaves 1 --force
 check "the witness has the last copy" poll stays 2 1 "only witnesses"
-check "and leaves by force" leaves 2 --force
+check "a lone witness invites a member" eval 'invite_at_witness 2 && join_node 1'
+check "that member has the files" stays 1 1 "the tree is not empty"
+check "the member leaves by force" leaves 1 --force
+check "the witness leaves by force" leaves 2 --force
 
 finish

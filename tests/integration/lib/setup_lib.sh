@@ -52,6 +52,10 @@ invite_at() {
 	limit "$HUFFCTL" invite --mount "$(mount_of "$1")"
 }
 
+invite_at_witness() {
+	limit "$HUFFCTL" invite --config "$WORK/n$1/node.conf" >"$WORK/line"
+}
+
 # stop_daemon DATA_DIR
 stop_daemon() {
 	pid=$(cat "$1/LOCK") || return 1

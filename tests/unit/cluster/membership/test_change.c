@@ -329,6 +329,25 @@ TEST(a_removal_that_loses_the_quorum_is_refused, MEMBERSHIP_FIXTURE)
 	assert_int_equal(f->transfers, 0);
 }
 
+TEST(a_removal_waits_for_a_voter_that_the_quorum_needs, MEMBERSHIP_FIXTURE)
+{
+	static struct requester a;
+
+	assert_on_loop();
+	f->view.commit = 100;
+	mock_listed(2)->match = 100;
+	mock_listed(3)->match = 99;
+	mock_submit(f, &a, WIRE_MEMBER_REMOVE, "n2");
+	mock_tick_after(f, MEMBERSHIP_CONNECT_WAIT_MS + ELECTION_TIMEOUT_MS);
+	assert_int_equal(a.status, -EAGAIN);
+	mock_submit(f, &a, WIRE_MEMBER_REMOVE, "n2");
+	assert_int_equal(f->removed, 0);
+	f->view.commit = 200; /* Under load, it never has all. */
+	mock_listed(3)->match = 100;
+	mock_tick_after(f, 1);
+	assert_int_equal(f->removed, 2);
+}
+
 /* A new leader may not be connected to all members yet. */
 TEST(a_removal_waits_for_connections, MEMBERSHIP_FIXTURE)
 {

@@ -65,7 +65,7 @@ sim_dep = declare_dependency(
 )
 
 sim_tests = {}
-foreach name : ['random', 'guards', 'failover', 'leases', 'pair', 'timeouts']
+foreach name : ['random', 'guards', 'failover', 'leases', 'pair', 'rounds', 'timeouts']
   sim_tests += {
     name: executable(
       'test_' + name,

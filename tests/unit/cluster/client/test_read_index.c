@@ -180,6 +180,13 @@ static void begin(struct read_index *r, enum read_index_role role) ON_LOOP
 	set_leader(r, role, 7, role == READ_INDEX_LEADER ? SELF : 2, 1, 3);
 }
 
+/* No time passes, so rounds do not overlap. */
+static void flush(struct read_index *r, uint64_t index,
+		  uint64_t applied) ON_LOOP
+{
+	(void)read_index_flush(r, index, applied, 1000);
+}
+
 TEST(a_round_needs_a_quorum_in_the_same_term)
 {
 	struct read_index r;
@@ -189,7 +196,7 @@ TEST(a_round_needs_a_quorum_in_the_same_term)
 	thread_become_loop();
 	begin(&r, READ_INDEX_LEADER);
 	add(&r, &a, 1, 1000);
-	read_index_flush(&r, 50, 50);
+	flush(&r, 50, 50);
 	assert_int_equal(sent.ping_term, 7);
 	assert_int_equal(a.status, NOT_YET);
 	/*
@@ -199,17 +206,17 @@ TEST(a_round_needs_a_quorum_in_the_same_term)
 	read_index_receive_pong(&r, 2, 6, sent.ping_id);
 	read_index_receive_pong(&r, 2, 7, sent.ping_id + 1);
 	read_index_receive_pong(&r, 9, 7, sent.ping_id);
-	read_index_flush(&r, 50, 50);
+	flush(&r, 50, 50);
 	assert_int_equal(a.status, NOT_YET);
 	read_index_receive_pong(&r, 3, 7, sent.ping_id);
-	read_index_flush(&r, 50, 49);
+	flush(&r, 50, 49);
 	assert_int_equal(a.status, NOT_YET);
 	assert_int_equal(read_index_awaited(&r), 50);
-	read_index_flush(&r, 50, 50);
+	flush(&r, 50, 50);
 	assert_int_equal(a.status, 0);
 	assert_int_equal(late.status, NOT_YET);
 	read_index_receive_pong(&r, 2, 7, sent.ping_id);
-	read_index_flush(&r, 50, 50);
+	flush(&r, 50, 50);
 	assert_int_equal(late.status, 0);
 }
 
@@ -225,7 +232,7 @@ TEST(a_ping_that_was_not_answered_is_sent_again)
 	read_index_resend_ping(&r, 1000, 10);
 	assert_int_equal(sent.pings, 0);
 	add(&r, &a, 1, 1000);
-	read_index_flush(&r, 50, 50);
+	flush(&r, 50, 50);
 	read_index_resend_ping(&r, 1000, 10);
 	id = sent.ping_id;
 	read_index_resend_ping(&r, 1009, 10);
@@ -237,7 +244,7 @@ TEST(a_ping_that_was_not_answered_is_sent_again)
 	read_index_resend_ping(&r, 1019, 10);
 	assert_int_equal(sent.pings, 2);
 	read_index_receive_pong(&r, 2, 7, id);
-	read_index_flush(&r, 50, 50);
+	flush(&r, 50, 50);
 	assert_int_equal(a.status, 0);
 	read_index_resend_ping(&r, 1020, 10);
 	assert_int_equal(sent.pings, 2);
@@ -251,7 +258,7 @@ TEST(a_leader_answers_a_follower_after_a_round)
 	begin(&r, READ_INDEX_LEADER);
 	read_index_receive_request(&r, &(struct read_index_remote){
 					       .peer = 3, .id = 99, .term = 0});
-	read_index_flush(&r, 51, 40);
+	flush(&r, 51, 40);
 	assert_int_equal(sent.answer_peer, 0);
 	read_index_receive_pong(&r, 2, 7, sent.ping_id);
 	assert_int_equal(sent.answer_peer, 3);
@@ -268,17 +275,17 @@ TEST(a_request_from_one_of_three_voters_needs_no_round)
 	thread_become_loop();
 	begin(&r, READ_INDEX_LEADER);
 	add(&r, &a, 1, 1000);
-	read_index_flush(&r, 50, 50);
+	flush(&r, 50, 50);
 	read_index_receive_request(&r, &(struct read_index_remote){
 					       .peer = 3, .id = 99, .term = 7});
 	assert_int_equal(sent.answer_peer, 0);
-	read_index_flush(&r, 51, 51);
+	flush(&r, 51, 51);
 	assert_int_equal(sent.answer_peer, 3);
 	assert_int_equal(sent.answer_id, 99);
 	assert_int_equal(sent.answer_index, 51);
 	assert_int_equal(a.status, NOT_YET);
 	read_index_receive_pong(&r, 2, 7, sent.ping_id);
-	read_index_flush(&r, 51, 51);
+	flush(&r, 51, 51);
 	assert_int_equal(a.status, 0);
 }
 
@@ -287,7 +294,7 @@ assert_waits_for_a_round(struct read_index *r,
 			 const struct read_index_remote *remote) ON_LOOP
 {
 	read_index_receive_request(r, remote);
-	read_index_flush(r, 51, 40);
+	flush(r, 51, 40);
 	assert_int_equal(sent.answer_peer, 0);
 	read_index_receive_pong(r, 2, 7, sent.ping_id);
 	read_index_receive_pong(r, 4, 7, sent.ping_id);
@@ -328,7 +335,7 @@ TEST(a_hold_exempts_one_connection)
 	remote.id++;
 	remote.epoch++;
 	read_index_receive_request(&r, &remote);
-	read_index_flush(&r, 50, 50);
+	flush(&r, 50, 50);
 	assert_int_equal(sent.answer_id, 98);
 	read_index_resume(&r, 51);
 	assert_int_equal(sent.answer_id, 99);
@@ -343,9 +350,9 @@ TEST(a_request_survives_a_change_of_the_voters)
 	begin(&r, READ_INDEX_LEADER);
 	read_index_receive_request(&r, &(struct read_index_remote){
 					       .peer = 3, .id = 99, .term = 0});
-	read_index_flush(&r, 51, 40);
+	flush(&r, 51, 40);
 	set_leader(&r, READ_INDEX_LEADER, 7, SELF, 1, 1);
-	read_index_flush(&r, 52, 40);
+	flush(&r, 52, 40);
 	assert_int_equal(sent.answer_id, 99);
 	assert_int_equal(sent.answer_index, 52);
 }
@@ -358,14 +365,14 @@ TEST(a_follower_asks_and_waits_for_the_index)
 	thread_become_loop();
 	begin(&r, READ_INDEX_FOLLOWER);
 	add(&r, &a, 1, 1000);
-	read_index_flush(&r, 3, 60);
+	flush(&r, 3, 60);
 	assert_int_not_equal(sent.request_id, 0);
 	read_index_receive_answer(&r, sent.request_id + 1, 10);
 	assert_int_equal(a.status, NOT_YET);
 	read_index_receive_answer(&r, sent.request_id, 61);
-	read_index_flush(&r, 3, 60);
+	flush(&r, 3, 60);
 	assert_int_equal(a.status, NOT_YET);
-	read_index_flush(&r, 3, 61);
+	flush(&r, 3, 61);
 	assert_int_equal(a.status, 0);
 }
 
@@ -378,17 +385,126 @@ TEST(the_next_leader_is_asked_again)
 	thread_become_loop();
 	begin(&r, READ_INDEX_FOLLOWER);
 	add(&r, &a, 1, 1000);
-	read_index_flush(&r, 3, 60);
+	flush(&r, 3, 60);
 	first = sent.request_id;
 	set_leader(&r, READ_INDEX_FOLLOWER, 8, 3, 2, 3);
 	read_index_receive_answer(&r, first, 1);
 	assert_int_equal(a.status, NOT_YET);
 	sent.cut = true;
-	read_index_flush(&r, 3, 60);
+	flush(&r, 3, 60);
 	sent.cut = false;
-	read_index_flush(&r, 3, 60);
+	flush(&r, 3, 60);
 	assert_int_not_equal(sent.request_id, first);
 	read_index_receive_answer(&r, sent.request_id, 60);
-	read_index_flush(&r, 3, 60);
+	flush(&r, 3, 60);
 	assert_int_equal(a.status, 0);
+}
+
+/* Adds the barriers far enough apart to give each a round. */
+static void add_spaced(struct read_index *r, struct waiter *w, size_t n) ON_LOOP
+{
+	for (size_t i = 0; i < n; i++) {
+		const uint64_t now_ms = i * READ_INDEX_SPACING_MS;
+
+		add(r, &w[i], 0, now_ms);
+		assert_false(read_index_flush(r, 50, 50, now_ms));
+	}
+}
+
+TEST(overlapping_rounds_are_spaced)
+{
+	struct read_index r;
+	struct waiter w[2];
+
+	thread_become_loop();
+	begin(&r, READ_INDEX_LEADER);
+	add_spaced(&r, w, 1);
+	add(&r, &w[1], 0, 0);
+	assert_true(read_index_flush(&r, 50, 50, READ_INDEX_SPACING_MS - 1));
+	assert_int_equal(sent.pings, 1);
+	assert_false(read_index_flush(&r, 50, 50, READ_INDEX_SPACING_MS));
+	assert_int_equal(sent.pings, 2);
+}
+
+TEST(a_pong_counts_for_its_round_and_the_earlier_ones)
+{
+	struct read_index r;
+	struct waiter w[3];
+
+	thread_become_loop();
+	begin(&r, READ_INDEX_LEADER);
+	set_leader(&r, READ_INDEX_LEADER, 7, SELF, 1, 5);
+	add_spaced(&r, w, 3);
+	read_index_receive_pong(&r, 2, 7, sent.ping_id - 1);
+	read_index_receive_pong(&r, 3, 7, sent.ping_id);
+	flush(&r, 50, 50);
+	assert_int_equal(w[0].status, 0);
+	assert_int_equal(w[1].status, 0);
+	assert_int_equal(w[2].status, NOT_YET);
+}
+
+TEST(the_rounds_in_flight_are_limited)
+{
+	struct read_index r;
+	struct waiter w[READ_INDEX_ROUNDS_MAX + 1];
+
+	thread_become_loop();
+	begin(&r, READ_INDEX_LEADER);
+	add_spaced(&r, w, READ_INDEX_ROUNDS_MAX + 1);
+	assert_int_equal(sent.pings, READ_INDEX_ROUNDS_MAX);
+	read_index_receive_pong(&r, 2, 7, sent.ping_id - 1);
+	flush(&r, 50, 50);
+	assert_int_equal(sent.pings, READ_INDEX_ROUNDS_MAX + 1);
+}
+
+TEST(all_held_rounds_answer_with_the_index_after_the_hold)
+{
+	struct read_index r;
+	struct waiter w[2];
+
+	thread_become_loop();
+	begin(&r, READ_INDEX_LEADER);
+	read_index_hold(&r, 3, 5);
+	add_spaced(&r, w, 2);
+	read_index_receive_pong(&r, 2, 7, sent.ping_id - 1);
+	assert_int_equal(read_index_awaited(&r), 0);
+	read_index_resume(&r, 51);
+	assert_int_equal(read_index_awaited(&r), 51);
+	flush(&r, 51, 51);
+	assert_int_equal(w[0].status, 0);
+	assert_int_equal(w[1].status, NOT_YET);
+}
+
+TEST(the_last_of_many_requests_is_answered)
+{
+	struct read_index_remote remote = {.peer = 9, .term = 7};
+	struct read_index r;
+
+	thread_become_loop();
+	begin(&r, READ_INDEX_LEADER);
+	while (remote.id++ < READ_INDEX_REMOTE_MAX + 1) {
+		read_index_receive_request(&r, &remote);
+		flush(&r, 50, 50);
+	}
+	/* This puts the first request behind the others. */
+	set_leader(&r, READ_INDEX_LEADER, 7, SELF, 1, 1);
+	flush(&r, 50, 50);
+	assert_int_equal(sent.answer_id, READ_INDEX_REMOTE_MAX + 1);
+}
+
+TEST(an_answer_from_before_a_restart_confirms_nothing)
+{
+	struct read_index r;
+	struct waiter w;
+	uint64_t old_id;
+
+	thread_become_loop();
+	begin(&r, READ_INDEX_FOLLOWER);
+	add_spaced(&r, &w, 1);
+	old_id = sent.request_id;
+	begin(&r, READ_INDEX_FOLLOWER);
+	add_spaced(&r, &w, 1);
+	read_index_receive_answer(&r, old_id, 50);
+	flush(&r, 50, 50);
+	assert_int_equal(w.status, NOT_YET);
 }

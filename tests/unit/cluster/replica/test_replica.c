@@ -219,7 +219,7 @@ static void run_unanswered_rounds(void *arg)
 	read_index_add(r, &round->reader.barrier, uv_now(&node->loop.uv));
 	node->replica.changed = false;
 	wiring_end_round(node);
-	r->pinged_ms -= node->config.election_timeout_ms;
+	r->sent_ms -= node->config.election_timeout_ms;
 	node->replica.changed = false;
 	wiring_end_round(node);
 	r->io = io;

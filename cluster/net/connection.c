@@ -120,6 +120,12 @@ void connection_close(struct connection *c, uint32_t refused)
 	release(c);
 }
 
+void connection_reset(struct connection *c)
+{
+	tcp_reset_on_close(c->stream);
+	connection_close(c, 0);
+}
+
 /* Calls ended_cb with `error`, then closes as connection_close() does. */
 static void finish(struct connection *c, int error, uint32_t refused) ON_LOOP
 {
@@ -340,6 +346,18 @@ void connection_set_fallback(struct connection *c,
 {
 	if (c->lookup != NULL) {
 		c->direct = *address;
+	}
+}
+
+void connection_redial(struct connection *c)
+{
+	const struct tcp_config config = tcp_config_of(c);
+	struct tcp_stream *stream;
+
+	if (c->stream != NULL && !c->opened &&
+	    tcp_connect(&stream, &config, (struct sockaddr *)&c->target) == 0) {
+		tcp_close(c->stream);
+		c->stream = stream;
 	}
 }
 

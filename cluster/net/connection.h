@@ -175,6 +175,12 @@ struct connection *connection_dial(const struct connection_config *config,
 void connection_set_fallback(struct connection *c,
 			     const struct sockaddr_storage *address) ON_LOOP;
 
+/*
+ * If TCP has not connected yet, starts over at the same address: the kernel
+ * would repeat a lost SYN only after a second. Keeps the deadlines.
+ */
+void connection_redial(struct connection *c) ON_LOOP;
+
 /* Accepts a pending connection, or returns NULL if there is none. */
 struct connection *connection_accept(const struct connection_config *config,
 				     uv_stream_t *listener) ON_LOOP;
@@ -211,3 +217,6 @@ void connection_refuse(struct connection *c, int error,
  * `refused`, a positive errno, is not 0.
  */
 void connection_close(struct connection *c, uint32_t refused) ON_LOOP;
+
+/* Closes a connection that is up with a reset, which overtakes unsent data. */
+void connection_reset(struct connection *c) ON_LOOP;

@@ -118,6 +118,13 @@ static void on_peer_lost(struct peers *peers, struct peer *peer, int error)
 	release_if_unused(peer);
 }
 
+/* Data that went on arriving would make this node look like its own clone. */
+static void drop_silent(struct peers *peers, struct peer *peer) ON_LOOP
+{
+	connection_reset(peer->connection);
+	on_peer_lost(peers, peer, -ETIMEDOUT);
+}
+
 /* Returns whether the lower id dialled: that connection wins a tie. */
 static bool is_preferred(const struct peers *peers, const struct connection *c)
 {
@@ -495,12 +502,23 @@ static bool may_adopt(const struct peers *peers, const struct connection *c)
 	return own == 0 || own == c->hello.cluster_id;
 }
 
+/* Handles the answer to a dial, if the peer has a connection. See hello_cb. */
+static int on_second_hello(struct peers *peers, struct peer *peer) ON_LOOP
+{
+	if (!is_silent(peers, peer->connection, PEERS_STALE_MS)) {
+		return -EALREADY;
+	}
+	/* The peer may still hear the old one, and would refuse the new one. */
+	drop_silent(peers, peer);
+	return 0;
+}
+
 static int on_hello(void *ctx, struct connection *c) ON_LOOP
 {
 	struct peers *peers = ctx;
 	const struct connection_identity *self = peers->config.identity;
 	const struct wire_hello *hello = &c->hello;
-	const struct peer *peer = c->data;
+	struct peer *peer = c->data;
 
 	if (peers->isolated != 0 && c->purpose != WIRE_CLIENT) {
 		return -peers->isolated; /* Not logged: peers retry often. */
@@ -525,6 +543,9 @@ static int on_hello(void *ctx, struct connection *c) ON_LOOP
 				peers_note_foreign(peers, hello->address);
 			}
 			return ENOTEMPTY;
+		}
+		if (peer != NULL && peer->connection != NULL) {
+			return on_second_hello(peers, peer);
 		}
 		/* admit_cb runs only after authentication. */
 		return 0;
@@ -704,11 +725,16 @@ static bool leader_has_reset(const struct peers *peers, const struct peer *peer,
 static void on_dial_failed(struct peers *peers, struct peer *peer,
 			   int error) ON_LOOP
 {
-	if (peer->dialling->opened) {
+	const bool has_opened = peer->dialling->opened;
+
+	peer->dialling = NULL;
+	if (peer->connection != NULL) {
+		return;
+	}
+	if (has_opened) {
 		/* The address may belong to another machine now. */
 		peer->resolved.ss_family = AF_UNSPEC;
 	}
-	peer->dialling = NULL;
 	peer->error = error;
 	if (leader_has_reset(peers, peer, error)) {
 		peers->config.leader_gone_cb(peers->config.ctx, peer);
@@ -803,6 +829,15 @@ static bool must_dial(const struct peers *peers, const struct peer *peer)
 	       now_ms(peers) >= peer->lost_ms + delay_ms;
 }
 
+static void dial_beside(struct peers *peers, struct peer *peer) ON_LOOP
+{
+	if (peer->dialling != NULL) {
+		connection_redial(peer->dialling);
+	} else if (peer->is_member) {
+		dial(peers, peer);
+	}
+}
+
 void peers_send_status(struct peers *peers)
 {
 	struct wire_message m = {.type = WIRE_STATUS};
@@ -884,8 +919,9 @@ static void timer_cb(uv_timer_t *timer)
 		}
 		count_traffic(peer);
 		if (is_silent(peers, peer->connection, PEERS_SILENCE_MS)) {
-			connection_close(peer->connection, 0);
-			on_peer_lost(peers, peer, -ETIMEDOUT);
+			drop_silent(peers, peer);
+		} else if (is_silent(peers, peer->connection, PEERS_STALE_MS)) {
+			dial_beside(peers, peer);
 		} else if (must_dial(peers, peer)) {
 			dial(peers, peer);
 		}

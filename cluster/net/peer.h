@@ -2,14 +2,19 @@
  * Maintains one connection to each other member and reconnects when it is lost.
  *
  * Of two nodes, the one with the lower id dials. The other dials only after a
- * delay, in case the first does not know its address. If both connect, both
- * keep the connection that the lower id dialled. Each connection gets a new,
- * higher epoch, so that callers can distinguish it from earlier connections to
- * the same peer.
+ * delay, in case the first does not know its address. If both connect at once,
+ * both keep the connection that the lower id dialled. Each connection gets a
+ * new, higher epoch, so that callers can distinguish it from earlier
+ * connections to the same peer.
  *
  * A follower whose connection to the leader is reset dials at once, whatever
  * its id. That repairs the connection, or shows that the leader's process has
  * ended.
+ *
+ * TCP doubles its pause after each loss, so a connection stays silent long
+ * after its link has returned. A node therefore dials beside a connection that
+ * has been silent for PEERS_STALE_MS, anew at each tick, and keeps the one that
+ * delivers first. That is the old one if the link or the peer is merely slow.
  *
  * A second connection with a member's id never replaces a live one, because it
  * may come from a copy of that member's data directory (duplicate.h).

@@ -238,6 +238,17 @@ struct in6_addr tcp_remote_host(const struct tcp_stream *stream)
 	return host;
 }
 
+void tcp_reset_on_close(struct tcp_stream *stream)
+{
+	const struct linger none = {.l_onoff = 1, .l_linger = 0};
+	int fd;
+
+	if (uv_fileno((uv_handle_t *)&stream->tcp, &fd) == 0) {
+		(void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &none,
+				 sizeof(none));
+	}
+}
+
 static void handle_closed_cb(uv_handle_t *handle)
 {
 	struct tcp_stream *stream = handle->data;

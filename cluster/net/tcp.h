@@ -63,6 +63,9 @@ size_t tcp_queued_bytes(const struct tcp_stream *stream) ON_LOOP;
 /* Returns the remote IP address, for comparisons; all zero if it is unknown. */
 struct in6_addr tcp_remote_host(const struct tcp_stream *stream) ON_LOOP;
 
+/* Makes tcp_close() send a reset, instead of what the kernel still holds. */
+void tcp_reset_on_close(struct tcp_stream *stream) ON_LOOP;
+
 /* Closes the stream and discards queued bytes. No callback runs afterwards. */
 void tcp_close(struct tcp_stream *stream) ON_LOOP;
 /*

@@ -63,6 +63,62 @@ TEST(a_lost_connection_is_redialled, PEER_FIXTURE)
 	assert_int_equal(f->b.refused_with, EAGAIN);
 }
 
+static void silence_b(struct peer_fixture *f) ON_LOOP
+{
+	CHECK(uv_timer_stop(&f->b.peers.timer) == 0); /* No more STATUS. */
+	peers_find(&f->b.peers, 1)->connection->negotiates = false; /* CLOCK */
+}
+
+/* Ages a's connection to b, until a dials beside it. */
+static struct peer *dial_beside_silence(struct peer_fixture *f) ON_LOOP
+{
+	struct peer *peer;
+
+	connect_members(f);
+	silence_b(f);
+	peer = peers_find(&f->a.peers, 2);
+	while (!peer->has_settings || peer->dialling != NULL) {
+		(void)uv_run(&f->uv, UV_RUN_ONCE);
+	}
+	while (peer->dialling == NULL) {
+		peer->connection->received_ms = uv_now(&f->uv) - PEERS_STALE_MS;
+		(void)uv_run(&f->uv, UV_RUN_ONCE);
+		assert_non_null(peer->connection);
+	}
+	return peer;
+}
+
+TEST(a_silent_connection_is_replaced_if_a_dial_is_answered, PEER_FIXTURE)
+{
+	const struct peer *peer;
+	uint64_t epoch;
+
+	thread_become_loop();
+	peer = dial_beside_silence(f);
+	epoch = f->b.epoch;
+	while (f->b.epoch == epoch) {
+		(void)uv_run(&f->uv, UV_RUN_ONCE);
+	}
+	assert_non_null(peer->connection);
+}
+
+TEST(a_silent_connection_stays_if_it_delivers_first, PEER_FIXTURE)
+{
+	const struct peer *peer;
+	unsigned downs;
+
+	thread_become_loop();
+	peer = dial_beside_silence(f);
+	downs = f->a.downs;
+	peers_send_status(&f->b.peers);
+	while (peer->dialling != NULL) {
+		(void)uv_run(&f->uv, UV_RUN_ONCE);
+	}
+	assert_int_equal(f->a.downs, downs);
+	assert_int_equal(peer->error, 0);
+	assert_int_equal(peer->contested_ms, 0);
+}
+
 TEST(a_leader_that_closes_its_port_is_gone, PEER_FIXTURE)
 {
 	thread_become_loop();
@@ -259,8 +315,9 @@ static void move_member(struct peer_fixture *f) ON_LOOP
 {
 	const struct peer *moved = peers_find(&f->a.peers, 2);
 
-	CHECK(uv_timer_stop(&f->b.peers.timer) == 0); /* No more STATUS. */
-	peers_find(&f->b.peers, 1)->connection->negotiates = false; /* CLOCK */
+	silence_b(f);
+	uv_close((uv_handle_t *)&f->b.peers.listener, NULL);
+	f->b.peers.listening = false;
 	start_clone(f, &f->b, &f->a);
 	while (moved->connection != NULL &&
 	       strcmp(moved->address, f->c.identity.address) != 0) {

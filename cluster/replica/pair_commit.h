@@ -80,7 +80,7 @@
 #include "cluster/client/lease_leader.h"
 #include "cluster/net/peer.h"
 
-enum { PAIR_QUIET_MS = 200 };
+enum { PAIR_QUIET_MS = 100 };
 
 struct replica;
 

@@ -42,7 +42,7 @@ has_only_its_own_text() {
 echo before >"$PAGE"
 check "every row is measured" prints '^\| Write to an open .*s \|$' run.sh \
 	-b "$BUILD" -t 0.1 -n 1 -x -w "$PAGE"
-check "the tables are complete" has_rows 48
+check "the tables are complete" has_rows 51
 # An overwrite at a follower needs a sync and two round trips on any machine.
 check "the slow disk takes effect" takes_at_least 7 "5 ms sync"
 check "the round-trip time takes effect" takes_at_least 40 "Fast disk, 20 ms"

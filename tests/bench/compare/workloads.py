@@ -171,6 +171,42 @@ class ReadDuringWrites(Loop):
         return 1 / rate  # The median would ignore the reads that a write delays.
 
 
+class Latency(Loop):
+    """Shows the time of one operation while several threads repeat it on one file."""
+
+    def __init__(self, name, title, operation, threads):
+        super().__init__(name, title, operation)
+        self.paths *= threads
+
+
+class MonitoredOverwrite(Loop):
+    """Overwrites while each of the other machines reads once a second."""
+
+    def __init__(self, name, title):
+        super().__init__(name, title, "overwrite")
+
+    def applies_to(self, system):
+        return isinstance(system, Huffleraft)
+
+    def slice_ms(self, settings):
+        return 1000
+
+    def prepare(self, system, settings):
+        super().prepare(system, settings)
+        create(system.mount(system.follower) / "monitored")
+
+    def measure(self, system, settings, turn):
+        def read(machine, delay_s):
+            time.sleep(delay_s)
+            expect("a read", (system.mount(machine) / "monitored").read_bytes(), value(0))
+
+        with ThreadPoolExecutor() as pool:
+            reads = pool.map(read, set(MACHINES) - {system.follower}, (0.1, 0.6))
+            rate, _ = self.repeat(system, settings, self.paths)
+            list(reads)
+        return 1 / rate  # The median would ignore the writes that a read delays.
+
+
 class SlowLeader(Loop):
     """Restarts the leader on a slow disk. It stays there, so no other row may follow."""
 
@@ -404,7 +440,15 @@ PROFILES = {
         Tar("tar", TAR_TITLE, turns_max=1), IMPORT,
     ]),
     "distant": Profile("Fast disk, 20 ms round trip", False, 20, [
-        CAT, LIST_100, *BUSY_READS, OVERWRITE, DEEP, SAVE,
+        CAT,
+        LIST_100,
+        Loop("stat-1", "`stat`", "stat"),
+        Latency("stat-8", "`stat`, in each of 8 threads", "stat", threads=8),
+        *BUSY_READS,
+        OVERWRITE,
+        MonitoredOverwrite("overwrite-monitored", "The same, other nodes read once a second"),
+        DEEP,
+        SAVE,
     ]),
 }
 EXTRA_ROWS = ["stat", "append", "big", "read-64"]  # Measured only on request.

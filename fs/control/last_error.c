@@ -210,6 +210,9 @@ static const struct {
 	{-EOPNOTSUPP, VERB_PROMOTE, NO_LEARNERS_YET},
 	{-EEXIST, VERB_PROMOTE, "that member is a voter already"},
 	{-EHOSTDOWN, VERB_PROMOTE, "the leader cannot reach that learner"},
+	{-EAGAIN, VERB_LEAVE,
+	 "not applied: the quorum would need a voter that has not caught up; "
+	 "try again"},
 	{-EAGAIN, VERB_PROMOTE, "that learner has not caught up; try again"},
 	{-EINVAL, VERB_UPGRADE, "the only valid request is \"finish\""},
 	{-EOPNOTSUPP, VERB_OPEN,

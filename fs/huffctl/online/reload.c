@@ -22,10 +22,16 @@ enum { RELOAD_TIMEOUT_S = 120 };
 #define RESTART "restart it, for example with systemctl restart huffleraft"
 
 /* A keeper leads its process group, unless a script runs it with -f. */
-static pid_t find_witness_keeper(const char *data_dir)
+static pid_t find_witness_keeper(const struct local_node *node)
 {
+	const char *data_dir = node->options.data_dir;
 	const pid_t daemon = dir_lock_holder(data_dir);
 
+	if (!local_node_names_data(node)) {
+		output_die(ERR_EXIT_USAGE,
+			   "%s names no data directory; add data-dir to it",
+			   node->options.config);
+	}
 	if (access(data_dir, R_OK) != 0 && errno == EACCES) {
 		output_die(ERR_EXIT_DENIED,
 			   "only root and the daemon's user may reload it");
@@ -47,7 +53,7 @@ static pid_t find_keeper(const struct arguments *args)
 	int rv = local_find_mount(args, mount, &node, &err);
 
 	if (rv == -ENOMEDIUM) {
-		return find_witness_keeper(node.options.data_dir);
+		return find_witness_keeper(&node);
 	}
 	output_check(rv, &err);
 	rv = control_text(mount, ".ctl/keeper", text, &err);

@@ -57,6 +57,9 @@ for command in status doctor reload; do
 done
 check "status accepts a --config and --mount of one node" \
 	ctl status --config "$ETC/huffleraft.conf" --mount "$KV"
+echo "witness = true" >"$WORK/witness"
+check "reload does not take the default node for a witness" \
+	exits_with 2 "names no data directory" ctl reload --config "$WORK/witness"
 
 check "put refuses in a stopped node's mount point" exits_with 1 "not mounted" ctl_in "$WEB" put key
 check "log refuses in a stopped node's mount point" exits_with 1 "not mounted" ctl_in "$WEB" log

@@ -129,7 +129,7 @@ static void take_options(struct leave *v, const struct arguments *args)
 		if (!local_node_names_data(&v->node)) {
 			output_die(
 				ERR_EXIT_USAGE,
-				"%s names no data directory; give it with --data-dir",
+				"%s names no data directory; name the node with --config and --data-dir",
 				l->config);
 		}
 		memcpy(l->data_dir, o->data_dir, PATH_MAX);
@@ -173,7 +173,7 @@ static void find_node(struct leave *v, const struct arguments *args)
 		   args->data_dir == NULL) {
 		output_die(
 			ERR_EXIT_USAGE,
-			"%s. Correct that, or give the node's data directory with --data-dir",
+			"%s. Correct that, or name the node with --config and --data-dir",
 			err.text);
 	} else {
 		take_options(v, args);
@@ -192,7 +192,7 @@ static void find_node(struct leave *v, const struct arguments *args)
 				   args->data_dir != NULL)) {
 		output_die(
 			ERR_EXIT_USAGE,
-			"%s may use another data directory than %s; see systemctl cat, and give it with --data-dir",
+			"%s may use another data directory than %s; see systemctl cat, and name the node with --config and --data-dir",
 			v->node.unit, l->data_dir);
 	}
 	other = neighbour_naming(l->config, l->data_dir);

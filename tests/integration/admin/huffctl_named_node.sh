@@ -75,6 +75,9 @@ mv "$ETC/web.conf" "$WORK/n2"
 check "leave refuses the directories of a node that is configured elsewhere" \
 	leave_refuses "does not use" --mount "$WEB" --data-dir "$WORK/n2/node.data"
 mv "$WORK/n2/web.conf" "$ETC"
+echo mistake >>"$ETC/huffleraft.conf"
+check "leave asks for --config along with --data-dir" leave_refuses "with --config and --data-dir"
+sed -i /^mistake/d "$ETC/huffleraft.conf"
 check "the stopped node leaves with --config" ctl leave --yes --force --config "$WEB_CONF"
 check "the running node leaves with --mount" ctl leave --yes --force --mount "$KV"
 check "both have deleted their data" is "" find "$WORK" -name identity

@@ -202,6 +202,12 @@ void connection_send(struct connection *c, const struct wire_message *m,
 /* Returns whether TCP_FULL_BYTES are queued. If so, drain_cb will follow. */
 bool connection_is_full(const struct connection *c) ON_LOOP;
 
+/* Returns whether a frame has begun to arrive, and is not complete yet. */
+static inline bool connection_is_in_frame(const struct connection *c)
+{
+	return c->len > 0;
+}
+
 /* Returns whether bytes are queued because the remote side is not reading. */
 bool connection_has_unsent(const struct connection *c) ON_LOOP;
 

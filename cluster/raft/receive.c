@@ -380,6 +380,34 @@ static bool is_late_pre_vote(const struct consensus *c,
 	return consensus_guard_on(c, GUARD_LATE_PRE_VOTE);
 }
 
+int consensus_message_arriving(struct consensus *c, uint64_t id,
+			       uint64_t received_ms, uint64_t now_ms)
+{
+	struct consensus_peer *peer = send_find_peer(c, id);
+	/* A success up to index 0 acknowledges nothing. */
+	struct incoming alive = {
+		.message = {.type = RAFT_APPEND_ENTRIES_RESULT,
+			    .server_id = id,
+			    .server_address = "",
+			    .append_entries_result.term = consensus_term(c)},
+		.now_ms = now_ms,
+	};
+
+	if (c->failed != 0 || peer == NULL ||
+	    received_ms <= peer->arriving_ms + c->config.heartbeat_ms / 2) {
+		return c->failed;
+	}
+	peer->arriving_ms = received_ms;
+	if (c->raft.state == RAFT_LEADER) {
+		return step_message(c, &alive, &alive.message, NULL, NULL);
+	}
+	if (consensus_leader(c) == id) {
+		workaround_restart_election_timer(&c->raft, now_ms);
+		send_message(c, &alive.message);
+	}
+	return 0;
+}
+
 bool consensus_has_diverged(const struct consensus *c)
 {
 	return c->diverged;
@@ -389,7 +417,7 @@ int consensus_receive(struct consensus *c, uint64_t peer, uint64_t epoch,
 		      const struct raft_message *m,
 		      struct entry *const *entries, uint64_t now_ms)
 {
-	const struct consensus_peer *connection = send_find_peer(c, peer);
+	struct consensus_peer *connection = send_find_peer(c, peer);
 	struct incoming incoming = {
 		.message = *m,
 		.entries = entries,
@@ -414,6 +442,9 @@ int consensus_receive(struct consensus *c, uint64_t peer, uint64_t epoch,
 	}
 	if (is_late_pre_vote(c, m)) {
 		return 0;
+	}
+	if (m->type == RAFT_APPEND_ENTRIES_RESULT) {
+		send_note_result(c, connection, &m->append_entries_result);
 	}
 	incoming.entries = NULL;
 	c->may_disrupt = c->may_disrupt || m->type == RAFT_TIMEOUT_NOW;

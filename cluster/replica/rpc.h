@@ -48,3 +48,6 @@ void rpc_connected(struct replica *r, const struct peer *peer) ON_LOOP;
  */
 bool rpc_add_matches(const struct replica *r,
 		     struct wire_status *status) ON_LOOP;
+
+/* Calls consensus_message_arriving() for each incomplete frame. */
+void rpc_note_arrivals(struct replica *r) ON_LOOP;

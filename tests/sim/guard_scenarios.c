@@ -353,6 +353,22 @@ static bool reconnect_first(void)
 	return simulation_wait(first_has_reconnected, LATER_US);
 }
 
+/* The other clocks almost stop, so that the leader misses no answer. */
+static void restart_first_unnoticed(void)
+{
+	epoch = peer_of_first() == NULL ? 0 : peer_of_first()->epoch;
+	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
+		if (&machines[i] != first) {
+			sim_set_clock_rate(&sim.hosts[i], 1);
+		}
+	}
+	sim_net_break_all_of(first->host);
+	machine_crash(first);
+	machine_schedule_start(first, 1);
+	(void)simulation_wait(first_has_reconnected, LATER_US);
+	faults_heal();
+}
+
 /*
  * A follower loses its unsynced entries, rejects the next append, and then
  * catches up. Replaying that rejection makes the leader go back to before the
@@ -360,6 +376,8 @@ static bool reconnect_first(void)
  */
 static void scenario_connection_epoch(void)
 {
+	struct apply_throttle *throttle = &leader->node->replica.throttle;
+	bool is_ready;
 	unsigned i;
 
 	first->host->hung_until_us = sim.now_us + LATER_US;
@@ -368,11 +386,12 @@ static void scenario_connection_epoch(void)
 	run_for(SECOND_US / 5);
 	first->host->hung_until_us = 0;
 	lost = view_of(leader).last;
-	machine_crash(first);
-	machine_schedule_start(first, 1);
-	/* Before its new session adds entries to the log. */
-	if (!simulation_wait(first_has_recovered, LATER_US) ||
-	    !reconnect_first()) {
+	restart_first_unnoticed();
+	throttle->next_ms = UINT64_MAX; /* Its new session must add no entry. */
+	is_ready = simulation_wait(first_has_recovered, LATER_US) &&
+		   reconnect_first();
+	throttle->next_ms = 0;
+	if (!is_ready) {
 		return;
 	}
 	for (i = 0; i < REPLAYS && machine_is_up(leader); i++) {

@@ -170,7 +170,7 @@ TEST(a_backlog_drops_new_entries, DISPATCH_FIXTURE)
 	f->log_queued = LOG_QUEUE_BYTES_MAX;
 	receive_append(f, 0);
 	assert_int_equal(f->received_n, 1); /* As a heartbeat. */
-	assert_int_equal(f->received.append_entries.prev_log_index, 40);
+	assert_int_equal(f->received.append_entries.prev_log_index, 0);
 	assert_int_equal(f->received.append_entries.n_entries, 0);
 	f->log_queued = 0;
 	f->applier_queued = APPLIER_QUEUE_BYTES_MAX;

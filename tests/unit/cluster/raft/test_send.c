@@ -107,6 +107,7 @@ static int set_up(void **state)
 		.fetch = fetch,
 		.snapshot_needed = snapshot_needed,
 	};
+	consensus_connected(&f->c, ID, EPOCH);
 	f->c.raft.state = RAFT_LEADER;
 	f->c.raft.current_term = TERM;
 	f->c.raft.commit_index = FIRST;
@@ -119,7 +120,6 @@ static int set_up(void **state)
 	for (i = 0; i < HELD; i++) {
 		push(f, ENTRY_COMMAND, 10);
 	}
-	consensus_connected(&f->c, ID, EPOCH);
 	*state = f;
 	return 0;
 }
@@ -230,7 +230,7 @@ TEST(surplus_fetched_entries_are_not_sent, FIXTURE)
 /* The entries were compacted in the meantime; libraft will retry. */
 TEST(an_empty_fetch_drops_the_message, FIXTURE)
 {
-	append(f, FIRST - 4, 3);
+	append(f, FIRST - 4, 2);
 	append(f, FIRST - 1, 1);
 	answer_fetch(f, FIRST - 3, 0);
 	assert_int_equal(f->sent_n, 1);
@@ -272,7 +272,9 @@ TEST(a_change_comes_first_in_its_message, FIXTURE)
 	assert_sent(f, 1, FIRST + HELD, 2);
 	f->sent_n = 0;
 	f->c.config.guards_off = GUARD_CHANGE_FIRST;
-	append(f, FIRST - 1, HELD + 2);
+	push(f, ENTRY_COMMAND, 10);
+	push(f, ENTRY_CHANGE, 10);
+	append(f, FIRST + HELD + 1, 2);
 	assert_int_equal(f->sent_n, 1);
 }
 
@@ -321,11 +323,13 @@ TEST(entries_of_an_earlier_leadership_are_dropped, FIXTURE)
 
 TEST(the_queue_is_bounded, FIXTURE)
 {
+	const struct raft_message vote = {.type = RAFT_REQUEST_VOTE,
+					  .server_id = ID};
 	unsigned i;
 
 	append(f, FIRST - 2, 1);
 	for (i = 0; i < CONSENSUS_QUEUE_MAX + 5; i++) {
-		append(f, FIRST - 1 + i % 2, 1);
+		send_message(&f->c, &vote);
 	}
 	answer_fetch(f, FIRST - 1, 1);
 	assert_int_equal(f->sent_n, CONSENSUS_QUEUE_MAX);
@@ -365,7 +369,7 @@ TEST(repeated_messages_are_merged, FIXTURE)
 	unsigned n;
 
 	f->congested = true;
-	append(f, FIRST + HELD - 2, 1);
+	append(f, FIRST - 1, 0);
 	for (n = 1; n <= HELD; n++) {
 		append(f, FIRST - 1, n);
 	}
@@ -461,6 +465,58 @@ TEST(only_a_repeated_recent_success_is_omitted, FIXTURE)
 	assert_true(reply(f, TERM + 1, 8, 0));
 }
 
+/* ---- Sending each entry once ------------------------------------------ */
+
+static void receive_result(struct fixture *f, uint64_t last, uint64_t rejected)
+{
+	const struct raft_append_entries_result result = {
+		.term = TERM, .rejected = rejected, .last_log_index = last};
+
+	send_note_result(&f->c, send_find_peer(&f->c, ID), &result);
+}
+
+TEST(entries_on_their_way_are_not_repeated, FIXTURE)
+{
+	append(f, FIRST - 1, 2);
+	append(f, FIRST - 1, 2);
+	assert_int_equal(f->sent[1].n, 0);
+	assert_int_equal(f->sent[1].prev_index, FIRST + 1);
+	append(f, FIRST - 1, 3);
+	assert_sent(f, 2, FIRST + 2, 1);
+}
+
+TEST(rejected_entries_are_repeated_once_the_logs_match, FIXTURE)
+{
+	append(f, FIRST + 1, 2);
+	receive_result(f, FIRST - 1, FIRST + 1);
+	append(f, FIRST - 1, HELD);
+	receive_result(f, 0, 0); /* Only a sign of life. */
+	append(f, FIRST - 1, HELD);
+	assert_int_equal(f->sent[1].n + f->sent[2].n, 0);
+	receive_result(f, FIRST - 1, 0);
+	append(f, FIRST - 1, HELD);
+	assert_sent(f, 3, FIRST, HELD);
+}
+
+TEST(a_new_connection_starts_with_an_empty_message, FIXTURE)
+{
+	consensus_connected(&f->c, ID, EPOCH + 1);
+	append(f, FIRST - 1, HELD);
+	assert_int_equal(f->sent_n, 1);
+	assert_int_equal(f->sent[0].n, 0);
+}
+
+TEST(small_writes_do_not_overflow_a_congested_queue, FIXTURE)
+{
+	f->congested = true;
+	for (unsigned i = 0; i <= SENT_MAX; i++) {
+		push(f, ENTRY_COMMAND, 10);
+		append(f, FIRST - 1 + i, 1);
+	}
+	consensus_peer_writable(&f->c, ID);
+	assert_sent(f, 1, FIRST + 1, SENT_MAX);
+}
+
 /* ---- The commit index ------------------------------------------------- */
 
 TEST(flush_sends_a_new_commit_index, FIXTURE)
@@ -529,10 +585,10 @@ TEST(flush_skips_peers_that_cannot_use_it, FIXTURE)
 	f->c.raft.current_term = TERM + 1;
 	assert_false(consensus_flush(&f->c, NOW_MS));
 	f->c.raft.current_term = TERM;
-	append(f, FIRST - 2, 1); /* This queued message will carry it. */
+	append(f, FIRST + HELD - 1, 1); /* This queued message will carry it. */
 	assert_false(consensus_flush(&f->c, NOW_MS));
 	assert_int_equal(f->sent_n, 1);
-	answer_fetch(f, FIRST - 1, 1);
+	answer_fetch(f, FIRST + HELD, 1);
 	f->c.raft.commit_index = FIRST + 2;
 	f->c.released = FIRST + 2;
 	raft_configuration_close(&f->c.raft.configuration);

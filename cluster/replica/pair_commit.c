@@ -48,6 +48,38 @@ static ON_LOOP void send_to_partner(struct replica *r, enum wire_type type)
 	(void)peers_send(r->peers, r->pair.partner.peer, &m, NULL);
 }
 
+/* Lets what has been released fall due after one or two PAIR_LAG_MS. */
+static ON_LOOP void advance_due(struct replica *r)
+{
+	struct pair_commit *p = &r->pair;
+	const uint64_t now_ms = uv_now(&r->loop->uv);
+	const uint64_t released = consensus_released(r->consensus);
+
+	if (now_ms >= p->next_due_ms) {
+		p->due = p->next_due_ms == 0 ? released : p->next_due;
+		p->next_due = released;
+		p->next_due_ms = now_ms + PAIR_LAG_MS;
+	}
+}
+
+/* Rule 11. */
+static ON_LOOP bool third_voter_lags(struct replica *r)
+{
+	struct consensus_view view;
+
+	consensus_view(r->consensus, &view);
+	for (unsigned i = 0; i < view.n_members; i++) {
+		const struct consensus_member *m = &view.members[i];
+
+		if (m->voter && m->id != r->pair.writer.peer &&
+		    peers_is_up(r->peers, m->id)) {
+			return m->match < r->pair.due ||
+			       peers_find(r->peers, m->id)->disk_full;
+		}
+	}
+	return false;
+}
+
 static ON_LOOP bool may_announce(struct replica *r)
 {
 	const struct pair_commit *p = &r->pair;
@@ -62,7 +94,7 @@ static ON_LOOP bool may_announce(struct replica *r)
 	return store_cluster_version(r->store) >= CLUSTER_VERSION_PAIR_COMMIT &&
 	       uv_now(&r->loop->uv) >= quiet_ms && peer != NULL &&
 	       peer->epoch == p->writer.epoch &&
-	       !lease_has_other_holder(r, p->writer);
+	       !lease_has_other_holder(r, p->writer) && !third_voter_lags(r);
 }
 
 static ON_LOOP void announce(struct replica *r)
@@ -97,6 +129,7 @@ static ON_LOOP void withdraw(struct replica *r)
 
 void pair_commit_flush(struct replica *r)
 {
+	advance_due(r);
 	/* A writer that waits for nothing would only hold up later reads. */
 	if (r->pair.writer.peer != 0 &&
 	    consensus_released(r->consensus) >= log_last(r->log)) {

@@ -54,6 +54,9 @@
  *     the announcement, and replies with the end of its durable log. It cannot
  *     have applied more, even before a restart, so reads wait only for that.
  *     Each index is announced once, and so identifies the reply.
+ * 11. The leader announces nothing while the third voter is connected, but is
+ *     full or lags by PAIR_LAG_MS. If the partner failed, that voter could
+ *     confirm reads, but not end their wait.
  *
  * A read thus waits for at most a round trip to the partner. If that has
  * failed, it waits for the third voter's disk, and for the end of the partner's
@@ -84,6 +87,8 @@ enum { PAIR_QUIET_MS = 100 };
 
 struct replica;
 
+enum { PAIR_LAG_MS = 500 };
+
 /* The leader's state. Starts as all zeros, and anew in each term. */
 struct pair_commit {
 	uint64_t term;
@@ -97,6 +102,9 @@ struct pair_commit {
 	/* PAIR_QUIET_MS after its last read, and after any other node's. */
 	uint64_t reader_until_ms;
 	uint64_t others_until_ms;
+	uint64_t due; /* A voter without this entry lags. */
+	uint64_t next_due;
+	uint64_t next_due_ms;
 };
 
 /* These note a forwarded write, and a member's request for a read or lease. */

@@ -240,6 +240,25 @@ static void put_error(FILE *f, const char *text)
 	(void)fprintf(f, "%c%s", tolower((unsigned char)text[0]), text + 1);
 }
 
+/* Whether too few of the reachable voters have all of the leader's log. */
+static bool quorum_lags(const struct node_status *status,
+			const struct node_member *members, unsigned n)
+{
+	uint64_t last = 0;
+	unsigned current = 0;
+
+	for (unsigned i = 0; i < n; i++) {
+		if (members[i].leader) {
+			last = members[i].match;
+		}
+	}
+	for (unsigned i = 0; i < n; i++) {
+		current += members[i].voter && members[i].reachable &&
+			   members[i].match >= last;
+	}
+	return last != 0 && current <= status->voters / 2;
+}
+
 static void put_voters(FILE *f, const struct node_status *status,
 		       const struct node_member *members, unsigned n)
 {
@@ -257,7 +276,7 @@ static void put_voters(FILE *f, const struct node_status *status,
 		put_name(f, m->name[0] == '\0' ? m->address : m->name);
 		(void)fputc(' ', f);
 		if (m->reachable) {
-			(void)fputs("ok", f);
+			(void)fputs(m->disk_full ? "disk full" : "ok", f);
 		} else if (m->error != 0) {
 			put_error(f, cause_of_member_error(m->error).text);
 		} else {
@@ -305,7 +324,10 @@ static void put_unavailable(FILE *f, const struct node_status *status,
 		return;
 	}
 	if (status->has_quorum) {
-		(void)fprintf(f, "no quorum responded within %.1fs",
+		(void)fprintf(f, "no quorum %s within %.1fs",
+			      quorum_lags(status, members, n)
+				      ? "stored the latest changes"
+				      : "responded",
 			      status->request_timeout_ms / 1000.0);
 	} else if (status->leader_id == 0) {
 		(void)fprintf(f, "no leader for %.1fs",

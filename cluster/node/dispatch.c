@@ -54,6 +54,11 @@ static ON_LOOP int route(struct node *node, const struct peer *peer,
 		rv = rpc_receive(&node->replica, peer, m);
 		rollback_update(&node->rollback);
 		return rv;
+	case WIRE_TIMEOUT_NOW:
+		if (node->hung_database.is_hung) {
+			return 0;
+		}
+		return rpc_receive(&node->replica, peer, m);
 	case WIRE_MEMBER_REQUEST:
 		membership_on_request(&node->membership, peer->id, &m->member);
 		return 0;

@@ -38,3 +38,16 @@ bool hung_disk_should_transfer(struct hung_disk *h,
 	h->since_ms = now_ms;
 	return true;
 }
+
+void hung_database_update(struct hung_database *h, uint64_t applied,
+			  uint64_t pushed, uint64_t now_ms)
+{
+	if (applied >= pushed) {
+		h->since_ms = 0;
+	} else if (h->since_ms == 0 || h->applied != applied) {
+		h->applied = applied;
+		h->since_ms = now_ms;
+	}
+	h->is_hung =
+		h->since_ms != 0 && now_ms - h->since_ms >= HUNG_DATABASE_MS;
+}

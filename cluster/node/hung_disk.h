@@ -12,6 +12,11 @@
  * The node cannot lead again while its disk hangs: libraft starts no election
  * with unsaved entries, and a transfer waits for the whole log.
  *
+ * The database can hang while the log works. Such a leader lets nothing expire,
+ * and stops all writes once the applier's queue is full. It hands over even
+ * with two voters, because its own log still counts towards the quorum. It
+ * declines transfers, and hands over again if it wins an election.
+ *
  * Thread: loop.
  */
 #pragma once
@@ -22,6 +27,7 @@ enum {
 	HUNG_DISK_MIN_MS = 2000,
 	HUNG_DISK_WRITES = 3, /* The time of as many writes is added. */
 	HUNG_DISK_MAX_MS = 60 * 1000,
+	HUNG_DATABASE_MS = 5000,
 };
 
 /* Starts zeroed. */
@@ -37,3 +43,15 @@ struct hung_disk {
 bool hung_disk_should_transfer(struct hung_disk *h,
 			       const struct consensus_view *view,
 			       uint64_t last_write_ms, uint64_t now_ms);
+
+/* Starts zeroed. */
+struct hung_database {
+	uint64_t retry_ms; /* The earliest time for the next transfer. */
+	uint64_t applied;
+	uint64_t since_ms; /* Since when the next entry has waited; or 0. */
+	bool is_hung;      /* That entry has waited for HUNG_DATABASE_MS. */
+};
+
+/* `pushed` is the applier's last entry. Call it periodically, in every role. */
+void hung_database_update(struct hung_database *h, uint64_t applied,
+			  uint64_t pushed, uint64_t now_ms);

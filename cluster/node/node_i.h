@@ -74,6 +74,7 @@ struct node {
 	struct superseded superseded;
 	struct disk_full disk_full;
 	struct hung_disk hung_disk;
+	struct hung_database hung_database;
 	struct pruning pruning;
 	struct witness witness;
 	struct quota quota;

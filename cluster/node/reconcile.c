@@ -73,8 +73,19 @@ static ON_LOOP void step_down_as_witness(struct node *node,
 	}
 }
 
-static ON_LOOP void step_down_if_hung(struct node *node,
+static ON_LOOP void step_down_as_hung(struct node *node,
 				      const struct consensus_view *view)
+{
+	const uint64_t transferee = transferee_preferred(&node->peers, view);
+
+	if (replica_transfer_leadership(&node->replica, transferee) == 0) {
+		logger_event(&node->logger, LOGGER_WARNING, "disk-hung", "%s",
+			     "effect=\"another voter is asked to lead\"");
+	}
+}
+
+static ON_LOOP void step_down_if_log_hangs(struct node *node,
+					   const struct consensus_view *view)
 {
 	struct replica *r = &node->replica;
 	struct consensus_view connected = *view;
@@ -89,10 +100,27 @@ static ON_LOOP void step_down_if_hung(struct node *node,
 				      r->log_write_ms,
 				      uv_now(&node->loop.uv)) &&
 	    !r->log_full) {
-		logger_event(&node->logger, LOGGER_WARNING, "disk-hung", "%s",
-			     "effect=\"another voter is asked to lead\"");
-		(void)replica_transfer_leadership(
-			r, transferee_preferred(r->peers, view));
+		step_down_as_hung(node, view);
+	}
+}
+
+static ON_LOOP void
+step_down_if_database_hangs(struct node *node,
+			    const struct consensus_view *view)
+{
+	const struct replica *r = &node->replica;
+	struct hung_database *h = &node->hung_database;
+	const uint64_t now_ms = uv_now(&node->loop.uv);
+
+	hung_database_update(h, store_applied_index(r->store),
+			     atomic_load(&r->commit), now_ms);
+	/* disk_full.c handles a database that waits for space. */
+	if (h->is_hung && !node->disk_full.store_waits && view->established &&
+	    now_ms >= h->retry_ms) {
+		/* Writes wait during each attempt. */
+		h->retry_ms = now_ms + node->config.election_timeout_ms +
+			      HUNG_DATABASE_MS;
+		step_down_as_hung(node, view);
 	}
 }
 
@@ -115,7 +143,8 @@ static ON_LOOP void reconcile_running(struct node *node)
 	cluster_version_update(&node->cluster_version, &view);
 	replica_set_leader(r, &view);
 	disk_full_update(&node->disk_full, &view);
-	step_down_if_hung(node, &view);
+	step_down_if_log_hangs(node, &view);
+	step_down_if_database_hangs(node, &view);
 	if (node->config.witness) {
 		step_down_as_witness(node, &view);
 	}

@@ -52,3 +52,16 @@ TEST(the_patience_is_bounded)
 	assert_int_equal(await_transfer("vVV", NEVER_MS, NEVER_MS),
 			 HUNG_DISK_MAX_MS);
 }
+
+TEST(a_database_hangs_only_while_an_entry_waits)
+{
+	struct hung_database h = {0};
+
+	hung_database_update(&h, 7, 7, 1);
+	hung_database_update(&h, 7, 9, NEVER_MS);
+	assert_false(h.is_hung);
+	hung_database_update(&h, 7, 10, NEVER_MS + HUNG_DATABASE_MS);
+	assert_true(h.is_hung);
+	hung_database_update(&h, 8, 10, NEVER_MS + HUNG_DATABASE_MS);
+	assert_false(h.is_hung);
+}

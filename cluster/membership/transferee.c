@@ -8,6 +8,15 @@ static bool would_stay_leader(const struct peer *peer)
 	       !peer->disk_full && !transferee_is_witness(peer);
 }
 
+static bool is_better(const struct consensus_member *a,
+		      const struct consensus_member *b)
+{
+	if (a->transfer_ms != b->transfer_ms) {
+		return a->transfer_ms < b->transfer_ms;
+	}
+	return a->match > b->match;
+}
+
 uint64_t transferee_preferred(struct peers *peers,
 			      const struct consensus_view *view)
 {
@@ -18,7 +27,7 @@ uint64_t transferee_preferred(struct peers *peers,
 
 		if (m->voter && m->match >= view->commit &&
 		    would_stay_leader(peers_find(peers, m->id)) &&
-		    (best == NULL || m->match > best->match)) {
+		    (best == NULL || is_better(m, best))) {
 			best = m;
 		}
 	}

@@ -17,7 +17,8 @@ static inline bool transferee_is_witness(const struct peer *peer)
 /*
  * Returns a connected voter that can take over at once and would stay leader:
  * it has all committed entries and free disk space, and is no witness. Of
- * several it returns the one with the longest log, and 0 if there is none.
+ * several it returns the one that was asked longest ago, because a voter may
+ * decline, and then the one with the longest log. Returns 0 if there is none.
  */
 uint64_t transferee_preferred(struct peers *peers,
 			      const struct consensus_view *view) ON_LOOP;

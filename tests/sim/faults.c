@@ -16,6 +16,7 @@ enum {
 	SLOW_DISK_US = SECOND_US / 2,
 	SLOW_APPLY_US = SECOND_US / 10,
 	SLOW_NETWORK_US = 300 * 1000,
+	SLOW_RATE = 2000,          /* Bytes per second, at least. */
 	UNEVEN_MAX_US = 80 * 1000, /* Too short to cause an election. */
 	CHANGES_MAX = 60,          /* File operations before a power cut. */
 	/* Clock rates; see sim_host.clock_rate. */
@@ -69,10 +70,12 @@ void faults_heal(void)
 			sim_net.cut[i][j] = false;
 			sim_net.rejects[i][j] = false;
 			sim_net.delay_max_us[i][j] = 200;
+			sim_net.rate[i][j] = 0;
 		}
 		host->disk_max_us = 400;
 		host->apply_max_us = 100;
 		host->hung_until_us = 0;
+		host->database_hangs = false;
 		host->disk_full = false;
 		if (host->clock_rate < CLOCK_USUAL ||
 		    host->clock_rate >= CLOCK_USUAL + CLOCK_USUAL_SPREAD) {
@@ -173,6 +176,8 @@ static void slow_down(struct machine *m)
 	for (j = 0; j < SIM_HOSTS_MAX; j++) {
 		sim_net.delay_max_us[m->host->number][j] =
 			1 + sim_random_below(SLOW_NETWORK_US);
+		sim_net.rate[m->host->number][j] = SLOW_RATE
+						   << sim_random_below(8);
 	}
 	heal_later();
 }
@@ -232,13 +237,16 @@ static void disturb_clock(struct machine *m)
 
 static void disturb_disk(struct machine *m)
 {
-	switch (sim_random_below(3)) {
+	switch (sim_random_below(4)) {
 	case 0:
 		m->host->disk_full = true;
 		break;
 	case 1:
 		m->host->disk_broken = true; /* Until the node restarts. */
 		return;
+	case 2:
+		m->host->database_hangs = true;
+		break;
 	default:
 		m->host->hung_until_us =
 			sim.now_us + 1 + sim_random_below(DURATION_MAX_US);
@@ -317,16 +325,12 @@ void faults_begin(uint64_t max_us, bool limits_drift)
 
 void faults_end(void)
 {
-	unsigned i;
-
 	sim_cancel(&fault_event);
 	sim_cancel(&heal_event);
 	is_uneven = false;
 	faults_heal();
 	wake_paused();
-	for (i = 0; i < SIM_HOSTS_MAX; i++) {
-		sim_files_arm(&sim.hosts[i], 0);
-	}
+	machines_end_power_cuts();
 }
 
 uint64_t faults_count(void)

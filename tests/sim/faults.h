@@ -1,7 +1,7 @@
 /*
  * Injects faults into a simulated cluster: crashes, power cuts, restarts,
- * pauses, partitions, connection resets, clock changes, and slow, hung, full or
- * broken disks.
+ * pauses, partitions, connection resets, slow links, clock changes, hung
+ * databases, and slow, hung, full or broken disks.
  */
 #pragma once
 

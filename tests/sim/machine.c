@@ -410,6 +410,14 @@ void machines_fini(void)
 	}
 }
 
+void machines_end_power_cuts(void)
+{
+	config.crash_at_start = 0;
+	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
+		sim_files_arm(&sim.hosts[i], 0);
+	}
+}
+
 uint64_t machines_crashes(void)
 {
 	return crashes;

@@ -45,6 +45,8 @@ struct machines_config {
 void machines_init(const struct machines_config *config);
 /* Crashes all machines without restarting them. */
 void machines_fini(void);
+/* Cancels the armed power cuts, and arms none at later starts. */
+void machines_end_power_cuts(void);
 /* Returns the number of crashes so far. */
 uint64_t machines_crashes(void);
 

@@ -15,6 +15,7 @@ sim_lib = static_library(
   'machine.c',
   'members.c',
   'open_files.c',
+  'quorum.c',
   'restore_scenarios.c',
   'runner.c',
   'sim.c',
@@ -65,7 +66,7 @@ sim_dep = declare_dependency(
 )
 
 sim_tests = {}
-foreach name : ['random', 'guards', 'failover', 'leases', 'pair', 'rounds', 'timeouts']
+foreach name : ['random', 'guards', 'failover', 'leases', 'pair', 'quorum', 'rounds', 'timeouts']
   sim_tests += {
     name: executable(
       'test_' + name,

@@ -47,6 +47,9 @@ struct sim_event {
 
 enum { SIM_HOSTS_MAX = 6, SIM_DIR_MAX = 256, SIM_PATH_MAX = 512 };
 
+/* A hung log or database notices within this time that it has been healed. */
+enum { SIM_HUNG_RETRY_US = 1000 * 1000 };
+
 /* The clock, disk and event loop of one simulated machine. */
 struct sim_host {
 	unsigned number; /* From 0. */
@@ -58,6 +61,7 @@ struct sim_host {
 	uint64_t disk_max_us; /* The maximum duration of a write. */
 	uint64_t apply_max_us;
 	uint64_t hung_until_us; /* No log sync completes before this time. */
+	bool database_hangs;    /* No entry is applied. */
 	bool disk_full;
 	bool disk_broken; /* Writes fail with EIO until the next start. */
 	bool paused;
@@ -138,6 +142,9 @@ uint64_t sim_until_host_ms(const struct sim_host *host, uint64_t at_ms);
 struct sim_net {
 	bool cut[SIM_HOSTS_MAX][SIM_HOSTS_MAX]; /* [from][to] */
 	uint64_t delay_max_us[SIM_HOSTS_MAX][SIM_HOSTS_MAX];
+	/* Bytes per second; 0: no limit. What does not fit waits in a queue. */
+	uint64_t rate[SIM_HOSTS_MAX][SIM_HOSTS_MAX];
+	uint64_t sent_bytes[SIM_HOSTS_MAX][SIM_HOSTS_MAX];
 	bool rejects[SIM_HOSTS_MAX][SIM_HOSTS_MAX]; /* See sim_net_reject(). */
 	/* Only the host's process has crashed, so its kernel still answers. */
 	bool answers[SIM_HOSTS_MAX];

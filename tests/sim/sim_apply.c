@@ -139,6 +139,11 @@ static void apply_due(struct sim_event *event)
 {
 	struct applier *applier = CONTAINER_OF(event, struct applier, event);
 
+	if (applier->host->database_hangs && !applier->host->powered_off) {
+		sim_schedule_off_loop(event, SIM_HUNG_RETRY_US, apply_due,
+				      applier->host);
+		return;
+	}
 	apply_first(applier, false);
 	if (applier->first != NULL) {
 		schedule(applier);

@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "cluster/disk/vote.h"
 #include "cluster/log/log.h"
@@ -260,7 +261,8 @@ static void synced(struct sim_event *event);
 static void schedule_sync(struct log *log, uint64_t delay_us)
 {
 	if (log->host->hung_until_us > sim.now_us + delay_us) {
-		delay_us = log->host->hung_until_us - sim.now_us;
+		delay_us = MIN(log->host->hung_until_us - sim.now_us,
+			       SIM_HUNG_RETRY_US);
 	}
 	sim_schedule_off_loop(&log->event, delay_us, synced, log->host);
 }

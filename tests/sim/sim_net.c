@@ -3,7 +3,8 @@
  *
  * A connection has one pipe in each direction. uv_write() appends a chunk to a
  * pipe, and after a random latency arrived() passes it to the peer's read_cb.
- * Chunks arrive in order or not at all.
+ * Chunks arrive in order or not at all. A link with a rate cuts them into
+ * packets, each of which takes its time at the head of the pipe.
  *
  * A pipe over a cut link keeps its chunks. After UNACKNOWLEDGED_US the writer
  * gets UV_ETIMEDOUT, and the reader notices nothing. When a host crashes, its
@@ -13,6 +14,7 @@
 #include <arpa/inet.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <uv.h>
 
@@ -26,6 +28,7 @@ enum {
 	LATENCY_MIN_US = 20,
 	LATENCY_MAX_US = 200,
 	SYN_RETRY_US = 1000 * 1000,
+	PACKET_BYTES = 4096,
 	READ_MAX = 64 * 1024,
 };
 
@@ -140,15 +143,33 @@ static bool is_cut(const struct sim_host *from, const struct sim_host *to)
 
 /* ---- Pipes -------------------------------------------------------------- */
 
+static uint64_t rate_of(const struct pipe *pipe)
+{
+	struct sim_host *const *hosts = pipe->connection->hosts;
+
+	return sim_net
+		.rate[hosts[1 - pipe->to]->number][hosts[pipe->to]->number];
+}
+
+/* Returns how much of the first chunk the next delivery passes on. */
+static size_t next_bytes(const struct pipe *pipe)
+{
+	const size_t left = pipe->head->len - pipe->head->read;
+
+	return rate_of(pipe) == 0 ? left : MIN(left, PACKET_BYTES);
+}
+
 /* Schedules the delivery of the first chunk on the receiving host. */
 static void schedule_arrival(struct pipe *pipe)
 {
 	struct sim_connection *c = pipe->connection;
 	struct sim_tcp *to = c->ends[pipe->to];
-	uint64_t due_us = pipe->head->due_us;
+	uint64_t delay_us = MAX(pipe->head->due_us, sim.now_us) - sim.now_us;
 
-	sim_schedule(&pipe->event,
-		     due_us > sim.now_us ? due_us - sim.now_us : 0, arrived,
+	if (rate_of(pipe) != 0) {
+		delay_us += next_bytes(pipe) * 1000000 / rate_of(pipe);
+	}
+	sim_schedule(&pipe->event, delay_us, arrived,
 		     to == NULL ? NULL : to->host);
 }
 
@@ -263,10 +284,9 @@ static void report_end(struct sim_tcp *tcp, int status)
 	tcp->read_cb((uv_stream_t *)tcp->handle, status, NULL);
 }
 
-static void deliver(struct sim_tcp *tcp, struct chunk *chunk)
+static void deliver(struct sim_tcp *tcp, struct chunk *chunk, size_t n)
 {
 	uv_buf_t buf = {0};
-	size_t n = chunk->len - chunk->read;
 
 	tcp->alloc_cb((uv_handle_t *)tcp->handle, READ_MAX, &buf);
 	n = n < buf.len ? n : buf.len;
@@ -341,7 +361,7 @@ static void arrived(struct sim_event *event)
 		report_end(tcp, end);
 		return;
 	}
-	deliver(tcp, chunk);
+	deliver(tcp, chunk, next_bytes(pipe));
 	if (tcp->connection != c) {
 		return; /* The reader has closed the connection. */
 	}
@@ -426,6 +446,7 @@ int uv_write(uv_write_t *request, uv_stream_t *stream, const uv_buf_t bufs[],
 {
 	struct sim_tcp *tcp = tcp_of((uv_handle_t *)stream);
 	struct waiting_write *write;
+	const struct sim_host *to;
 
 	CHECK(n == 1 && !tcp->closing);
 	if (tcp->connection == NULL || tcp->host->powered_off) {
@@ -440,6 +461,8 @@ int uv_write(uv_write_t *request, uv_stream_t *stream, const uv_buf_t bufs[],
 	*tcp->waiting_end = write;
 	tcp->waiting_end = &write->next;
 	tcp->waiting_bytes += write->len;
+	to = tcp->connection->hosts[1 - tcp->side];
+	sim_net.sent_bytes[tcp->host->number][to->number] += write->len;
 	send_waiting(tcp);
 	return 0;
 }

@@ -1,10 +1,11 @@
 /*
- * Runs one simulated cluster from start to end. A run has four phases:
+ * Runs one simulated cluster from start to end. A run has five phases:
  *
  *   1. Bootstrap the cluster and add its voters.
  *   2. Run the clients under random faults and changes, or under a scenario.
- *   3. Heal all faults and wait until the cluster converges.
- *   4. Check that all members have the same state, with every acknowledged
+ *   3. After random faults, heal only a quorum, which must serve (quorum.h).
+ *   4. Heal all faults and wait until the cluster converges.
+ *   5. Check that all members have the same state, with every acknowledged
  *      write.
  */
 #include <errno.h>
@@ -26,6 +27,7 @@
 #include "tests/sim/lease_rules.h"
 #include "tests/sim/machine.h"
 #include "tests/sim/members.h"
+#include "tests/sim/quorum.h"
 #include "tests/sim/scenario.h"
 #include "tests/sim/simulation.h"
 #include "tests/sim/transactions.h"
@@ -234,7 +236,7 @@ static bool is_converged(void)
 	return true;
 }
 
-static void heal(void)
+static void stop_activity(void)
 {
 	faults_end();
 	members_end();
@@ -242,6 +244,11 @@ static void heal(void)
 	clients_stop();
 	transactions_stop();
 	lease_reads_stop();
+}
+
+static void heal(void)
+{
+	stop_activity();
 	if (!poll_until(is_converged, HEAL_LIMIT_US)) {
 		machines_describe();
 		invariant_violated(
@@ -255,6 +262,34 @@ static void heal(void)
 						machine_leader()->node)
 				? ": an orphan inode remains"
 				: "");
+	}
+}
+
+/* Returns a bit for the host of each voter. The cluster must have converged. */
+static unsigned find_voters(void)
+{
+	struct consensus_view view;
+	unsigned hosts = 0;
+
+	(void)machine_view(machine_leader(), &view);
+	for (unsigned i = 0; i < view.n_members; i++) {
+		if (view.members[i].voter) {
+			hosts |= 1U << find_member(view.members[i].id)
+					       ->host->number;
+		}
+	}
+	return hosts;
+}
+
+static void heal_a_quorum(void)
+{
+	if (config->membership) {
+		heal(); /* Until then, the nodes may disagree about the voters.
+			 */
+		quorum_check_random(find_voters());
+	} else {
+		stop_activity();
+		quorum_check_random((1U << config->voters) - 1);
 	}
 }
 
@@ -336,6 +371,7 @@ static void run_phases(void)
 		}
 		transactions_start(config->think_max_us);
 		(void)simulation_wait(NULL, config->duration_us);
+		heal_a_quorum();
 	}
 	heal();
 	compare_members();

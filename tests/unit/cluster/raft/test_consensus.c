@@ -702,3 +702,34 @@ TEST(nodes_agree_under_random_faults, FIXTURE)
 			      (unsigned long long)h->now_ms);
 	}
 }
+
+/* Returns whether node 2 answers a part of a message from `id`. */
+static bool answers_a_part(struct harness *h, uint64_t id)
+{
+	const unsigned before = h->nodes[2].sent;
+
+	h->now_ms += 1000;
+	assert_int_equal(consensus_message_arriving(h->nodes[2].c, id,
+						    h->now_ms, h->now_ms),
+			 0);
+	return h->nodes[2].sent > before;
+}
+
+TEST(only_a_leader_that_repeats_no_entries_is_kept_by_parts, FIXTURE)
+{
+	const struct raft_append_entries m = {.term = 2,
+					      .prev_log_index = 1,
+					      .prev_log_term = 1,
+					      .n_entries = 1};
+	struct entry *entries[] = {harness_command(2, 2),
+				   harness_command(2, 2)};
+
+	harness_begin(h, 3, 0);
+	harness_send_append(h, 1, 2, m, &entries[0]);
+	assert_false(answers_a_part(h, 3));
+	assert_true(answers_a_part(h, 1));
+	assert_int_equal(
+		h->nodes[2].last_sent.append_entries_result.last_log_index, 0);
+	harness_send_append(h, 1, 2, m, &entries[1]);
+	assert_false(answers_a_part(h, 1));
+}

@@ -176,7 +176,7 @@ static void slow_down(struct machine *m)
 	for (j = 0; j < SIM_HOSTS_MAX; j++) {
 		sim_net.delay_max_us[m->host->number][j] =
 			1 + sim_random_below(SLOW_NETWORK_US);
-		sim_net.rate[m->host->number][j] = SLOW_RATE
+		sim_net.rate[m->host->number][j] = (uint64_t)SLOW_RATE
 						   << sim_random_below(8);
 	}
 	heal_later();

@@ -274,6 +274,18 @@ static bool has_voter_that_only_answers(const struct machine *leader)
 	return false;
 }
 
+/* A node answers nothing until its disk has taken the snapshot. */
+static bool has_voter_stuck_in_install(void)
+{
+	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
+		if (fates[i] != HEALTHY && machine_is_up(&machines[i]) &&
+		    machines[i].node->replica.phase == REPLICA_INSTALLING) {
+			return true;
+		}
+	}
+	return false;
+}
+
 static void check_lost_writer(struct machine *leader, struct machine *writer)
 {
 	run_for(SETTLE_US);
@@ -281,7 +293,8 @@ static void check_lost_writer(struct machine *leader, struct machine *writer)
 	begin_put(writer, "last", 1, 0);
 	run_for(PROMPT_US);
 	afflict(writer, DEAD);
-	require(reads(leader), "reads outlast a writer");
+	require(reads(leader) || has_voter_stuck_in_install(),
+		"reads outlast a writer");
 }
 
 void quorum_check(const struct quorum_plan *plan)

@@ -22,6 +22,8 @@ mebibytes=${2:-60}
 . "$top/tests/integration/lib/slow_link_lib.sh"
 WAIT_LIMIT=$((60 + mebibytes))
 POLL_PERIOD=0.1
+# With the default, 2 Mbit/s sometimes causes an election.
+NODE_OPTIONS="$NODE_OPTIONS --election-timeout 3s"
 
 # print_row WORK MBIT MEBIBYTES COMMAND...
 print_row() {

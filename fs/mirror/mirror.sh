@@ -60,6 +60,17 @@ need() {
 	done
 }
 
+# refuse_busybox PROGRAM...: its versions of these lack options that this script uses.
+refuse_busybox() {
+	local program busybox
+
+	busybox=$(command -v busybox) || return 0
+	for program; do
+		[[ ! $(command -v "$program") -ef $busybox ]] ||
+			refuse "$program is BusyBox's, which lacks options; install the full program"
+	done
+}
+
 # census DIR: prints the numbers of names and of inodes.
 census() {
 	find "$1" -printf '%i\n' | awk '!seen["i" $0]++ { n++ } END { print NR "_" n }'
@@ -301,6 +312,7 @@ serve() {
 	[[ $1 == /* && $1 != *$'\n'* ]] || refuse "SUBTREE must be an absolute path on one line"
 	((EUID == 0)) || refuse "serve needs root; put the key in root's authorized_keys"
 	need huffctl ps rsync setpriv
+	refuse_busybox cp date df find flock ps realpath setpriv timeout
 	age=$(connection_age) || exit
 	((age >= 0 && age < CONNECTION_LIMIT)) || fail "this connection is too old; open a new one"
 
@@ -377,8 +389,9 @@ remove_old() {
 switch_to() {
 	local copy
 
+	# uutils' "mv -T" refuses to replace a link to a directory.
 	copy=$1.$(listing "$work/new" | digest).$RANDOM && mv -T "$work/new" "$STORE/$copy" &&
-		ln -s "$STORE/$copy" "$work/link" && sync -f . && mv -T "$work/link" current || return
+		ln -s "$STORE/$copy" "$work/current" && sync -f . && mv -f "$work/current" . || return
 	current=$copy is_due=true recent=("$copy" "${recent[@]}")
 	sync .
 }
@@ -536,6 +549,7 @@ follow() {
 		-o ConnectTimeout=10 -o ServerAliveInterval=5 -o ServerAliveCountMax=3)
 	declare -gA source_of=()
 	need flock rsync setpriv ssh "${command[@]:0:1}"
+	refuse_busybox find flock rm sed setpriv
 	enter_directory "$2"
 	trap disconnect EXIT
 	trap : PIPE

@@ -88,6 +88,15 @@ keeps_copy() {
 	prints a "$1" && is "$KEPT" describe "$COPY"
 }
 
+# wrap PROGRAM LINE: runs the line before each call of the program.
+wrap() {
+	printf '#!/bin/sh\n%s\nexec %s "$@"\n' "$2" "$(PATH=${PATH#*:} command -v "$1")" >"$BIN/new"
+	chmod +x "$BIN/new"
+	mv "$BIN/new" "$BIN/$1"
+}
+
+# The mv of uutils takes a link to a directory for a directory.
+wrap mv 'case $1 in -*T) [ -d "$2" ] || [ ! -d "$3" ] || exit 1 ;; esac'
 reinstall
 serves n1 "$WEB"
 serves down "$WORK/mnt/web"
@@ -152,6 +161,15 @@ check "so is an option as a host" exits_with 2 "not a list" \
 	limit huffleraft-mirror follow n1,-v "$WORK/b"
 check "the user's file remains" holds "$WORK/a/my-file" mine
 
+# ---- BusyBox ----
+mkdir "$WORK/applets"
+cp /bin/false "$WORK/applets/busybox"
+ln -s busybox "$WORK/applets/find"
+check "a follower refuses BusyBox's find" exits_with 2 "find is BusyBox's" \
+	limit env PATH="$WORK/applets:$PATH" huffleraft-mirror follow n1 "$WORK/own"
+check "a member refuses BusyBox's find" exits_with 2 "find is BusyBox's" \
+	limit env PATH="$WORK/applets:$PATH" sshd n1 mirror-offers </dev/null
+
 end_test() {
 	check "the follower stops" unfollow a
 	check "nothing stays on the members" poll has_empty_cache
@@ -204,13 +222,6 @@ check "until the command succeeds" poll test ! -e "$APPLIED"
 check "so does a write through a first link elsewhere" arrives 'echo new >../other'
 
 # ---- Incomplete copies ----
-# wrap PROGRAM LINE: runs the line before each call of the program.
-wrap() {
-	printf '#!/bin/sh\n%s\nexec /bin/%s "$@"\n' "$2" "$1" >"$BIN/new"
-	chmod +x "$BIN/new"
-	mv "$BIN/new" "$BIN/$1"
-}
-
 wrap cp :
 wrap rsync :
 wrap sync :

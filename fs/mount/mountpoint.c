@@ -522,12 +522,12 @@ static bool has_sys_admin(void)
 }
 
 /* libfuse looks for it in its own directory, and then in PATH. */
-static bool has_fusermount(void)
+static bool stat_fusermount(struct stat *st)
 {
 	const char *dir = getenv("PATH");
 	char path[PATH_MAX] = "/usr/bin/fusermount3";
 
-	while (access(path, F_OK) != 0) {
+	while (stat(path, st) != 0) {
 		size_t len;
 
 		if (dir == NULL || *dir == '\0') {
@@ -541,9 +541,15 @@ static bool has_fusermount(void)
 	return true;
 }
 
+#define POLICY_ADVICE                                                          \
+	"a security policy may forbid it; on Ubuntu, mount below your home "   \
+	"directory or /mnt, or extend /etc/apparmor.d/local/fusermount3"
+
 /* Returns why this process may not mount with these options. */
 static const char *why_refused(const struct options *o)
 {
+	struct stat helper;
+
 	if (has_sys_admin()) {
 		return "a security policy forbids it; check the AppArmor, "
 		       "SELinux or seccomp profile of this process";
@@ -555,17 +561,21 @@ static const char *why_refused(const struct options *o)
 	if (needs_privileges(o)) {
 		return "nosymfollow and SELinux contexts need root";
 	}
-	if (!has_fusermount()) {
+	if (!stat_fusermount(&helper)) {
 		return "users other than root need fusermount3; install the package fuse3";
 	}
 	if (access(o->mountpoint, W_OK) != 0 && errno == EACCES) {
 		return "this user may not write to the directory; change its "
 		       "owner";
 	}
-	return (o->mount_flags & MOUNT_ALLOW_OTHER) != 0
-		       ? "fusermount3 refused it; allow_other needs "
-			 "user_allow_other in /etc/fuse.conf"
-		       : "fusermount3 refused it; it must be set-user-ID root";
+	if (helper.st_uid != 0 || (helper.st_mode & S_ISUID) == 0) {
+		return "fusermount3 refused it; it must be set-user-ID root";
+	}
+	if ((o->mount_flags & MOUNT_ALLOW_OTHER) != 0) {
+		return "fusermount3 refused it; allow_other needs "
+		       "user_allow_other in /etc/fuse.conf; if that is set, " POLICY_ADVICE;
+	}
+	return "fusermount3 refused it; " POLICY_ADVICE;
 }
 
 static int fail_refused(const struct options *o, struct err *err)

@@ -24,6 +24,12 @@ owner_of() {
 	limit stat -c %u:%g "$1"
 }
 
+# As under AppArmor, fusermount3 is set-user-ID root and yet may not mount.
+NODE_PREFIX="setpriv --no-new-privs"
+check "a mount that a policy forbids names AppArmor's profile" \
+	refuses 1 /etc/apparmor.d/local/fusermount3
+NODE_PREFIX=
+
 check "the node starts" start_node
 check "the directory is the user's" is "$OWNER" owner_of "$MNT"
 check "a key is written" write "$MNT/key" v1

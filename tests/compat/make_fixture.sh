@@ -1,15 +1,16 @@
 #!/bin/sh
 #
 # Writes the fixture that tests/integration/admin/released_data.sh opens. Run it
-# once for each release, as root, with that release's daemon. Never regenerate
+# once for each release, as root, with that release's programs. Never regenerate
 # an existing fixture. The archive holds:
 #
-#   data     the data directory of a cluster's only voter
+#   data     the data directory of a cluster's only voter, with a stored setting
+#            (since 0.6.0)
 #   listing  its tree, as the daemon showed it
 #   learner  the data directory of a learner of that cluster (since 0.2.0)
 #   backup   a backup of the tree (since 0.2.0)
 #
-# Usage: HUFFLERAFT=DAEMON TOOLS=- tests/integration/lib/isolated.sh \
+# Usage: HUFFLERAFT=DAEMON HUFFCTL=TOOL TOOLS=- tests/integration/lib/isolated.sh \
 #            tests/compat/make_fixture.sh tests/compat/COMMIT.tar.xz
 
 # shellcheck source=tests/integration/lib/lib.sh
@@ -25,6 +26,7 @@ BASE_PORT=0
 fill_databases() {
 	start_cluster 1 && launch_node 2 --learner --join "$(address_of 1)" &&
 		node_serves 2 && "$TREE" create "$TOP/flushed" &&
+		"$HUFFCTL" config set quota-bytes 20G --mount "$TOP" &&
 		"$TREE" label "$TOP/flushed" && node_serves 2 && stop_cluster
 }
 

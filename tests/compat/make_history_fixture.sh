@@ -46,7 +46,7 @@ write_thinned_hours() {
 	poll is_thinned && stop_node
 }
 
-# The release does not keep the contents of `large`.
+# Release 0.5.0 does not keep the contents of `large`.
 write_flushed_changes() {
 	set_clock "$NOW"
 	start_node && seq 9000 >"$MNT/blocks" && echo start >"$MNT/large" &&

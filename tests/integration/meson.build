@@ -297,6 +297,7 @@ long_tests = {
     'reload_machine_released': ['admin/reload_machine', ['0d4301d'], 1200],
     'reload_released': ['admin/reload_checks', ['released', '1e72871'], 1200],
     'reload_upgrade': ['admin/reload_rolling', ['2', '0d4301d'], 1200, 'timed'],
+    'reload_upgrade_0.6.0': ['admin/reload_rolling', ['2', 'acecdef'], 1200, 'timed'],
     'small_member_released': ['faults/small_member', ['0d4301d'], 1200],
     'upgrade_three_releases': ['admin/upgrade_three_releases', [], 1200],
     'user_limits_released': ['admin/user_limits', ['released', '55ae1f3'], 300],
@@ -375,7 +376,10 @@ isolated = files('lib/isolated.sh')
 integration_timeout = 900 * time_factor # Seconds; most tests need about 10.
 
 # {name: [script, arguments]}
-quick_runs = {'inotify_cache': ['cluster/inotify', ['cache=600']]}
+quick_runs = {
+  'inotify_cache': ['cluster/inotify', ['cache=600']],
+  'released_history_0.6.0': ['admin/released_history', ['acecdef']],
+}
 foreach script, arguments : quick_tests
   quick_runs += {paths.name(script): [script, arguments]}
 endforeach

@@ -48,7 +48,7 @@ static void timer_closed_cb(uv_handle_t *handle)
 	struct connection *c = handle->data;
 
 	uv_freeaddrinfo(c->found);
-	tls_free(c->tls);
+	tls_destroy(c->tls);
 	free(c->buf);
 	free(c);
 }

@@ -126,7 +126,7 @@ struct tls *tls_new(SSL_CTX *context, bool is_client, const uint8_t *key)
 	return tls;
 }
 
-void tls_free(struct tls *tls)
+void tls_destroy(struct tls *tls)
 {
 	if (tls != NULL) {
 		SSL_free(tls->ssl);
@@ -318,8 +318,8 @@ static const char *try_handshake(SSL_CTX *context)
 		}
 		free(bytes);
 	}
-	tls_free(ends[0]);
-	tls_free(ends[1]);
+	tls_destroy(ends[0]);
+	tls_destroy(ends[1]);
 	return reason;
 }
 

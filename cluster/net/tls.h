@@ -39,11 +39,11 @@ SSL_CTX *tls_context_new(void);
 /*
  * Starts a session with a pre-shared `key` and an empty `context`, or without a
  * key and with the certificate and the CAs of `context`. The client's first
- * bytes follow tls_read(). Owns: the caller, until tls_free(). The session
+ * bytes follow tls_read(). Owns: the caller, until tls_destroy(). The session
  * keeps `context` alive.
  */
 struct tls *tls_new(SSL_CTX *context, bool is_client, const uint8_t *key);
-void tls_free(struct tls *tls);
+void tls_destroy(struct tls *tls);
 
 /* Adds received bytes. Call tls_read() until it has used them up. */
 void tls_feed(struct tls *tls, const uint8_t *bytes, size_t len);

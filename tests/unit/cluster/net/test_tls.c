@@ -54,8 +54,8 @@ static int tear_down(void **state)
 {
 	struct fixture *f = *state;
 
-	tls_free(f->client);
-	tls_free(f->server);
+	tls_destroy(f->client);
+	tls_destroy(f->server);
 	SSL_CTX_free(f->context);
 	free(f);
 	return 0;
@@ -122,7 +122,7 @@ TEST(a_certificate_does_not_replace_the_key, FIXTURE)
 	CHECK(chdir("/") == 0);
 	tempdir_remove(dir);
 	SSL_CTX_set_verify(context, SSL_VERIFY_NONE, NULL);
-	tls_free(f->server);
+	tls_destroy(f->server);
 	f->server = tls_new(context, false, NULL);
 	SSL_CTX_free(context);
 	assert_false(shake_hands(f, key));

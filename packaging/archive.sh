@@ -17,7 +17,7 @@ configure() {
 		c = '$triplet-gcc'
 		ar = '$triplet-ar'
 		strip = '$triplet-strip'
-		pkgconfig = '$triplet-pkg-config'
+		pkg-config = '$triplet-pkg-config'
 
 		[host_machine]
 		system = 'linux'

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Installs the compiler and the static libraries for ARCH. release.sh runs this in
-# a fresh Debian 12 that has the sources in /source.
+# a fresh Debian 13 that has the sources in /source.
 #
 # Usage: libraries.sh ARCH
 

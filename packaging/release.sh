@@ -1,9 +1,8 @@
 #!/usr/bin/env bash
 #
-# Builds the archives with the static programs, in clean systems of Debian 12.
-# Everything comes from the mirrors that this machine uses. Only the steps whose
-# input has changed are repeated; delete work/ to get the newest libraries. Needs
-# Debian 12 or 13, root and debootstrap.
+# Builds the archives with the static programs, in clean systems of Debian 13.
+# Only the steps whose input has changed are repeated; delete work/ to get the
+# newest libraries. Runs on any distribution, and needs root and debootstrap.
 #
 # Usage: release.sh [--no-sources] [ARCH...]      ARCH: amd64 or arm64 (default: both)
 # Result, in build/release or $BUILD/release:
@@ -16,7 +15,7 @@ set -euo pipefail
 umask 022
 
 top=$(cd "$(dirname "$0")/.." && pwd)
-release=bookworm
+release=trixie
 # shellcheck source=packaging/root_lib.sh
 . "$top/packaging/root_lib.sh"
 
@@ -37,10 +36,15 @@ if [ "$(id -u)" != 0 ] || ! command -v debootstrap >/dev/null; then
 	exit 1
 fi
 
-# Prints the source of Debian 12's security updates, if this machine has one.
+# Prints the source of security updates. On Debian that is this machine's, if it has
+# one. debootstrap's default mirror has them beside the release.
 security_source() {
-	apt-get indextargets 'Created-By: Packages' 'Label: Debian-Security' \
-		--format "deb \$(REPO_URI) $release-security main" | sed -n 1p
+	if is_debian; then
+		apt-get indextargets 'Created-By: Packages' 'Label: Debian-Security' \
+			--format "deb \$(REPO_URI) $release-security main" | sed -n 1p
+	else
+		echo "deb $(base_mirror)-security $release-security main"
+	fi
 }
 
 # make_builder: creates the system $arch with the compilers and the libraries.
@@ -64,7 +68,7 @@ exec 9>lock
 flock 9
 step base "$release"
 for arch; do
-	builder=$(cat "$top/debian/control" "$top/packaging/libraries.sh" | sha256sum)
+	builder=$release-$(cat "$top/debian/control" "$top/packaging/libraries.sh" | sha256sum)
 	step builder "$builder" "$arch"
 	step archive "$builder $(hash_sources)" "$arch"
 	if "$with_sources"; then

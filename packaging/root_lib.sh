@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# Creates clean Debian systems in the current directory, from the mirror that this
-# machine uses, and runs commands in them. Needs root. Set $top and $release first.
+# Creates clean Debian systems in the current directory, and runs commands in them.
+# Needs root and debootstrap. Set $top and $release first.
 
 # shellcheck source=tests/lib/apt_lib.sh
 . "${top:?}/tests/lib/apt_lib.sh"
@@ -45,20 +45,32 @@ step() {
 	echo "$2" >"$stamp"
 }
 
-# Creates base, a minimal system with systemd.
-make_base() {
-	local mirror
+is_debian() {
+	grep -qsx ID=debian /etc/os-release
+}
 
-	mirror=$(own_mirror)
+# Prints the mirror from which base came.
+base_mirror() {
+	awk '$1 == "deb" { print $2; exit }' base/etc/apt/sources.list
+}
+
+# Creates base, a minimal system with systemd. On Debian it comes from this machine's
+# mirror, and elsewhere from debootstrap's default.
+make_base() {
+	local mirror=
+
+	if is_debian; then
+		mirror=$(own_mirror) || echo "$0: using debootstrap's default mirror" >&2
+	fi
 	rm -rf --one-file-system base
 	unshare --mount debootstrap --variant=minbase \
-		--include=systemd,dbus,e2fsprogs "${release:?}" base "$mirror"
+		--include=systemd,dbus,e2fsprogs "${release:?}" base ${mirror:+"$mirror"}
 	rm -f base/var/cache/apt/archives/*.deb
 	echo force-unsafe-io >base/etc/dpkg/dpkg.cfg.d/unsafe-io
 	echo 'APT::Install-Recommends "false";' >base/etc/apt/apt.conf.d/minimal
 	# Debian 12 has the required libraft in its backports only.
 	[ "$release" = bookworm ] || return 0
-	echo "deb $mirror bookworm-backports main" >>base/etc/apt/sources.list
+	echo "deb $(base_mirror) bookworm-backports main" >>base/etc/apt/sources.list
 	printf '%s\n' 'Package: libraft*:any' 'Pin: release n=bookworm-backports' \
 		'Pin-Priority: 500' >base/etc/apt/preferences.d/libraft
 }

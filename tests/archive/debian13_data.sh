@@ -1,8 +1,7 @@
 #!/bin/sh
 #
-# Opens data directories that releases wrote on Debian 13 with the archive, which
-# has the older RocksDB of Debian 12. The releases run with the loader and the
-# libraries of Debian 13, as in mixed_rocksdb.sh.
+# Opens data directories that releases wrote on Debian 13 with the archive. The
+# releases run with the loader and the libraries of Debian 13, as in mixed_rocksdb.sh.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
@@ -64,14 +63,8 @@ rm -r "$DATA"
 check "0.1.0 writes a tree on Debian 13" start_release 3ab7e81
 check "it writes its tables" eval 'restart_node && stop_node'
 select_archive
-check "the archive's daemon says how to migrate" refuses 5 "built on Debian 13"
-check "so does huffctl" exits_with 5 "built on Debian 13" \
-	limit "$HUFFCTL" verify --data-dir "$DATA"
-check "the data is not called corrupt" not grep -i corrupt "$NODE_LOG" "$WORK/captured"
-HUFFLERAFT=$SYSTEM/usr/bin/huffleraft NODE_PREFIX=$DEBIAN_13
-check "the package of Debian 13 runs once" eval 'start_node && stop_node'
-select_archive
-check "the archive's daemon then starts" start_node
+check "the archive's daemon starts on them" start_node
+check "it converts them for RocksDB 7.8" grep tables-rewritten "$NODE_LOG"
 check "it has the files" has_files
 
 finish

@@ -113,4 +113,24 @@ for i in 1 3; do
 		limit "$HUFFCTL" verify --data-dir "$WORK/d$i"
 done
 
+# ---- Release 0.1.0 wrote tables in the default format of 9.10 ----
+NEW=$HUFFLERAFT
+check "0.1.0 is built" \
+	"$(dirname "$0")/../../compat/build_release.sh" 3ab7e81 "$RELEASES/3ab7e81"
+select_node 4
+HUFFLERAFT=$RELEASES/3ab7e81/build/fs/huffleraft NODE_PREFIX=$(prefix_of 4)
+check "it writes tables with 9.10" eval 'start_node &&
+	limit cp "$WORK/large" "$MNT" && restart_node && stop_node'
+HUFFLERAFT=$NEW NODE_PREFIX=
+check "the daemon with 7.8 says how to convert them" refuses 5 "built on Debian 13"
+check "huffctl with 7.8 says how to convert them" exits_with 5 "built on Debian 13" \
+	limit "$HUFFCTL" verify --data-dir "$DATA"
+check "the data is not called corrupt" not grep -i corrupt "$NODE_LOG" "$WORK/captured"
+NODE_PREFIX=$(prefix_of 4)
+check "the daemon runs once with 9.10" eval 'start_node && stop_node'
+NODE_PREFIX=
+check "it then starts with 7.8" start_node
+check "it has the file" limit cmp "$WORK/large" "$MNT/large"
+check "it stops" stop_node
+
 finish

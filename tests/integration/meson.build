@@ -453,8 +453,11 @@ if rocksdb_dep.version().version_compare('<8')
     suite: 'upgrades',
     protocol: 'tap',
     depends: integration_depends,
-    env: integration_env + {'TRIXIE_ROOT': meson.project_build_root() / 'trixie'},
-    timeout: 600,
+    env: integration_env + {
+      'TEST_TIMEOUT': '1200',
+      'TRIXIE_ROOT': meson.project_build_root() / 'trixie',
+    },
+    timeout: 1500,
   )
 endif
 

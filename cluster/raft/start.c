@@ -222,7 +222,6 @@ int consensus_new(struct consensus **out, const struct consensus_config *config,
 	struct consensus *c = check_calloc(1, sizeof(*c));
 	int rv;
 
-	CHECK(raft_version_number() == RAFT_VERSION_NUMBER);
 	c->config = *config;
 	CHECK(raft_init(&c->raft, NULL, NULL, config->id, config->address) ==
 	      0);

@@ -100,7 +100,7 @@ static bool is_comment(const char *text)
 /* Removes the quotes around `value`. Returns NULL or an error message. */
 static const char *remove_quotes(char *value, const char *const pair[2])
 {
-	const char *start = value + strlen(pair[0]);
+	char *start = value + strlen(pair[0]);
 	char *end = strstr(start, pair[1]);
 	const char *rest;
 

@@ -32,7 +32,13 @@
 #include <string.h>
 #include <unistd.h>
 
+/* cmocka 2 deprecates assert_in_range(), and cmocka 1 lacks its successors. */
+#define CMOCKA_DISABLE_DEPRECATION_WARNINGS
 #include <cmocka.h>
+#undef stop /* cmocka 2 takes this common name for a macro. */
+
+/* Skips the test. tests/lib/count_tests.py reports the reason. */
+#define SKIP_BECAUSE(reason) (print_message("# skipping: %s\n", reason), skip())
 
 /* The arguments of a fixture displace the defaults. */
 #define TEST(...) TEST_DEFINE(__VA_ARGS__, void *no_fixture, NULL, NULL, )

@@ -274,7 +274,7 @@ static bool can_mount(void)
 	    (ci != NULL && strcmp(ci, "true") == 0)) {
 		return true;
 	}
-	skip();
+	SKIP_BECAUSE("/dev/fuse cannot be opened");
 	return false;
 }
 

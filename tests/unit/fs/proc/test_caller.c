@@ -223,7 +223,7 @@ TEST(many_groups_do_not_hide_capabilities)
 	lacks = caller_lacks_capability(pid, CAP_FOWNER, 0);
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	if (WEXITSTATUS(status) == 2) {
-		skip(); /* setgroups() needs root. */
+		SKIP_BECAUSE("setgroups() needs root");
 	}
 	assert_true(lacks);
 	assert_int_equal(status, 0);
@@ -371,7 +371,7 @@ TEST(an_io_uring_thread_is_in_no_call)
 	pid_t tid;
 
 	if (ring < 0 || (params.features & IORING_FEAT_NATIVE_WORKERS) == 0) {
-		skip();
+		SKIP_BECAUSE("io_uring is absent or too old");
 	}
 	while ((tid = find_io_thread()) == 0) {
 		assert_true(tries++ < 10000);
@@ -411,7 +411,7 @@ static bool is_seen_sequential(bool use_pread)
 	}
 	(void)close(fd);
 	if (WEXITSTATUS(status) == 2) {
-		skip(); /* ptrace(2) is not permitted here. */
+		SKIP_BECAUSE("ptrace() is not permitted");
 	}
 	assert_int_equal(status, 0);
 	return seen;

@@ -138,16 +138,21 @@ case ${1:-} in
 	;;
 esac
 
+if [ ! -w /dev/fuse ]; then
+	cat >&2 <<-END
+		$0: /dev/fuse cannot be opened, so nothing can be mounted.
+		If it is missing, run "modprobe fuse" as root. Other users need it to have mode 666.
+		A container needs "--device /dev/fuse --cap-add SYS_ADMIN".
+	END
+	exit 1
+fi
+
 cd "$top"
 stop_cluster
 mkdir -p build
 : >"$log"
 
-if .ci/install --supported; then
-	step "Installing the dependencies" .ci/install
-else
-	.ci/install # Only lists them, which the user should see.
-fi
+step "Installing the dependencies" .ci/install
 step "Building huffleraft and huffctl (a few minutes the first time)" build
 step "Starting nodes n1, n2 and n3, mounted on m1, m2 and m3" start_cluster
 cd "$work"

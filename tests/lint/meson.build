@@ -5,6 +5,7 @@ foreach name : [
   'format',
   'headers',
   'includes',
+  'install',
   'manuals',
   'markdown',
   'python',

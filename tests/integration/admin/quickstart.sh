@@ -19,7 +19,7 @@ sed "s/^base_port=[0-9]*/base_port=$(free_port 4)/" \
 ln -s "$HUFFLERAFT" "$TREE/build/fs/huffleraft"
 cat >"$TREE/.ci/install" <<'END'
 #!/bin/sh
-[ $# != 0 ] || seq -f 'package %g' 400
+seq -f 'package %g' 400
 END
 cat >"$WORK/bin/meson" <<'END'
 #!/bin/sh
@@ -70,6 +70,12 @@ check "a failed step fails the script" not quickstart FAILING_STEP=compile
 check "the output of that step is shown" grep -q '^meson compile' "$WORK/printed"
 check "the output of earlier steps is not" not grep -q '^package' "$WORK/printed"
 
+sed "s,-w /dev/fuse,-w $WORK/absent," "$TREE/examples/quickstart.sh" >"$TREE/examples/no_fuse"
+rm "$TREE/build/quickstart.log"
+check "a missing /dev/fuse is reported" \
+	exits_with 1 "modprobe fuse" limit bash "$TREE/examples/no_fuse"
+check "without /dev/fuse nothing is installed or built" test ! -e "$TREE/build/quickstart.log"
+
 # on_other_distribution COMMAND...: runs it with another /etc/os-release.
 on_other_distribution() {
 	unshare --mount sh -c 'mount --bind "$0" /etc/os-release && exec "$@"' \
@@ -82,13 +88,10 @@ if on_other_distribution true 2>"$OUTPUT"; then
 	check "on another distribution the script goes on to build" \
 		fails_with '^meson setup' on_other_distribution \
 		env FAILING_STEP=setup "$TREE/examples/quickstart.sh"
-	check "it lists the dependencies first" \
-		fails_with 'found +libraft' on_other_distribution \
-		env FAILING_STEP=setup "$TREE/examples/quickstart.sh"
 	check "a missing library is named" fails_with 'MISSING +RocksDB' \
 		on_other_distribution env PKG_CONFIG_LIBDIR="$WORK/bin" \
 		PKG_CONFIG_PATH= "$TREE/examples/quickstart.sh"
-	check "and nothing is built" not grep meson "$TREE/build/quickstart.log"
+	check "and nothing is built" not grep ^meson "$TREE/build/quickstart.log"
 	check "the dependencies of the tests are checked in the same way" \
 		on_other_distribution "$TREE/.ci/install" tests
 else

@@ -1,0 +1,60 @@
+#!/bin/sh
+#
+# Tests what .ci/install does on each distribution. It runs with an /etc of its own,
+# on a machine that seems to have no libraries, and its apt only prints the commands.
+
+# shellcheck source=tests/lint/lib.sh
+. "$(dirname "$0")/lib.sh"
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+sources=$work/etc/apt/sources.list.d
+
+mkdir -p "$work/bin" "$sources"
+sed "s,/etc/,$work/etc/," .ci/install >"$work/install"
+cat >"$work/bin/fake" <<'END'
+#!/bin/sh
+case "${0##*/} $*" in
+sudo*) exec "$@" ;;
+'apt-cache madison'*) echo "libraft-dev | $RAFT-1 | mirror" ;;
+'apt-get indextargets --format'*) echo bookworm main mirror ;;
+'apt-get install'*) echo "apt-get $*" ;;
+'apt-get update'*) [ "$RAFT" = 0.22.1 ] || [ -z "$(ls "$SOURCES")" ] ;;
+*) exit 1 ;;
+esac
+END
+chmod +x "$work/bin/fake"
+for program in apt-cache apt-get dpkg-query pkg-config sudo; do
+	ln -s fake "$work/bin/$program"
+done
+
+# expect STATUS PATTERN RAFT LINE...: runs it where apt offers that version of
+# libraft, and /etc/os-release has these lines.
+expect() {
+	expected=$1 pattern=$2 raft=$3
+	shift 3
+	printf '%s\n' "$@" >"$work/etc/os-release"
+	rm -f "$sources"/*
+	status=0
+	RAFT=$raft SOURCES=$sources PATH=$work/bin:$PATH bash "$work/install" \
+		>"$work/output" 2>&1 || status=$?
+	if [ "$status" != "$expected" ] || ! grep -qE -- "$pattern" "$work/output"; then
+		cat "$work/output"
+		fail "$*: status $status; expected $expected and '$pattern'"
+	fi
+}
+
+expect 0 'downgrades libraft-dev=0.22.1' 0.22.1 ID=debian VERSION_CODENAME=forky
+expect 0 'install .* librocksdb-dev' 0.22.1 ID=ubuntu ID_LIKE=debian
+expect 0 'install .* librocksdb-dev' 0.22.1 ID=linuxmint ID_LIKE=ubuntu
+expect 0 '-t bookworm-backports libraft-dev' 0.22.1 ID=debian VERSION_CODENAME=bookworm
+grep -qx 'URIs: mirror' "$sources"/* || fail "the backports come from another mirror"
+expect 1 'apt offers no libraft' 0.15.0 ID=debian VERSION_CODENAME=bookworm
+[ -z "$(ls "$sources")" ] || fail "a source that does not work is left behind"
+expect 1 'MISSING +libraft' 0.18.1 ID=ubuntu ID_LIKE=debian
+! grep 'apt-get install' "$work/output" || fail "packages are installed in vain"
+expect 1 '^ +sudo dnf install .* raft-devel' none ID=fedora
+expect 1 '^ +sudo pacman .* raft ' none ID=manjaro ID_LIKE=arch
+expect 1 packaging/release.sh none ID=rocky 'ID_LIKE="rhel centos fedora"'
+! grep dnf "$work/output" || fail "RHEL gets the packages of Fedora"
+exit "$failed"

@@ -9,8 +9,9 @@ Each TAP result counts as one test, and so does a program that prints no TAP. A
 program that fails without a "not ok" line adds one failure. Skipped tests are
 counted separately, or as failures if CI is "true" in the environment.
 
-Each failure is printed with its diagnostics and the end of its output. The last
-line is "N passed, N failed".
+Each failure is printed with its diagnostics and the end of its output, and each
+reason for skipping with the programs that gave it. The last line is
+"N passed, N failed", or "N passed, N failed, N skipped".
 
 Exit status: 0 if no test failed and at least one passed.
 """
@@ -21,8 +22,12 @@ import os
 import pathlib
 import re
 import sys
+import textwrap
 
 TAP_LINE = re.compile(r"^(not )?ok\b[^#]*(#\s*(skip|todo))?", re.IGNORECASE)
+SKIP_REASON = re.compile(r"^(?:ok|not ok|1\.\.0)\b.*# SKIP (.+)", re.MULTILINE)
+# cmocka puts the test's name where the reason belongs: see SKIP_BECAUSE().
+UNIT_SKIP_REASON = re.compile(r"^# skipping: (.+)", re.MULTILINE)
 
 REPORT_LINES = 40
 
@@ -77,6 +82,19 @@ def report_failure(path, test):
         print("    " + line)
 
 
+def report_skips(tests):
+    """Prints each reason for skipping, and the programs that gave it."""
+    names = collections.defaultdict(set)
+    for test in tests:
+        output = test.get("stdout", "")
+        reasons = UNIT_SKIP_REASON.findall(output) or SKIP_REASON.findall(output)
+        for reason in reasons or ["no reason given"]:
+            names[reason].add(re.split("[ :]", test["name"])[-1])
+    for reason in sorted(names):
+        line = f"skipped ({reason}): {', '.join(sorted(names[reason]))}"
+        print(textwrap.fill(line, width=100, subsequent_indent="    "))
+
+
 def tests_of(path):
     """Returns a log's records, or one failed record if it is unreadable."""
     try:
@@ -87,8 +105,11 @@ def tests_of(path):
 
 
 def suite_of(path, test):
-    """Returns "BUILD SUITE" for a test that meson calls "PROJECT:SUITE / NAME"."""
-    match = re.match(r"\w+:([\w-]+)", test["name"])
+    """Returns "BUILD SUITE".
+
+    Meson calls a test "PROJECT:SUITE / NAME", or in newer versions "SUITE - PROJECT:NAME".
+    """
+    match = re.match(r"(?:\w+:)?([\w-]+)\S* [/-] ", test["name"])
     if not match:
         return "other"
     return f"{pathlib.Path(path).absolute().parts[-3]} {match.group(1)}"
@@ -117,9 +138,8 @@ def main(arguments):
         if count(test)[1]:
             report_failure(path, test)
     passed, failed, skipped = add(count(test) for _, test in tests)
-    if skipped:
-        print(f"{skipped} skipped")
-    print(f"{passed} passed, {failed} failed")
+    report_skips(test for _, test in tests if count(test)[2])
+    print(f"{passed} passed, {failed} failed" + (f", {skipped} skipped" if skipped else ""))
     return 1 if failed or not passed else 0
 
 

@@ -26,6 +26,9 @@ wrong = {
 log("right.json", right, {"name": "no tap", "result": "OK", "stdout": ""})
 log("wrong.json", right, wrong)
 log("died.json", {"name": "died", "result": "TIMEOUT", "stdout": "ok 1\n"})
+log("skips.json", right,
+    {"name": "shell - p:whole", "result": "SKIP", "stdout": "1..0 # SKIP b\n"},
+    {"name": "p:unit / case", "result": "OK", "stdout": "# skipping: c\nok 1 # SKIP name\n"})
 log("none.json")' "$logs"
 
 # expect STATUS TEXT LOG: expects that exit status, and TEXT as the last line.
@@ -37,13 +40,18 @@ expect() {
 		fail "$3: '$(tail -n 1 "$work/output")', not '$2'"
 }
 
-expect 0 '2 passed, 0 failed' right.json
+expect 0 '2 passed, 0 failed, 1 skipped' right.json
 CI=true
 expect 1 '2 passed, 1 failed' right.json
 CI=false
 expect 1 '1 passed, 1 failed' died.json
 expect 1 '0 passed, 0 failed' none.json
-expect 1 '102 passed, 1 failed' wrong.json
+expect 0 '1 passed, 0 failed, 3 skipped' skips.json
+printf '%s\n' 'build shell 0 ok' 'build unit 1 ok' 'skipped (b): right, whole' \
+	'skipped (c): case' >"$work/expected"
+sed '$d' "$work/output" | tr -s ' ' | diff "$work/expected" - ||
+	fail "skips.json: wrong suites or reasons"
+expect 1 '102 passed, 1 failed, 1 skipped' wrong.json
 printf '%s\n' 'build shell 101 ok, 1 FAILED' 'build unit 1 ok' \
 	'==== FAILED: p:shell / wrong' 'not ok 1 - a' '# because' '# and so' \
 	' ok - c' >"$work/expected"

@@ -3,7 +3,8 @@
 # Installs the dependencies, builds, and runs the quick, deterministic tests.
 # Repeated runs rebuild only what changed. It prints a line for each suite and
 # the failures; all other output goes to build/tests.log. The last line is
-# always "N passed, N failed", even if the installation or the build fails.
+# always "N passed, N failed", even if the installation or the build fails, with
+# ", N skipped" added if some tests cannot run here.
 #
 # Usage: tests/run.sh [SUITE...]   (default: lint unit sim shell)
 #        tests/run.sh --long       every test; tests/long.sh has its arguments
@@ -12,7 +13,7 @@
 # tests under sanitizers) or fuzz (the unit tests that replay the fuzz corpus).
 #
 # BUILD=DIR builds in DIR instead of build/. CI=true counts skipped tests as
-# failed. See docs/testing.md.
+# failed, and makes warnings errors with any compiler. See docs/testing.md.
 
 set -euo pipefail
 
@@ -37,6 +38,7 @@ done
 mkdir -p "$build"
 output=$build/tests.log
 echo "The full output is in $output."
+[ -w /dev/fuse ] || echo "/dev/fuse cannot be opened, so the tests that mount cannot run."
 exec 3>&1 >"$output" 2>&1
 
 begin() {
@@ -56,13 +58,18 @@ trap give_up EXIT
 begin "installing dependencies"
 "$top/.ci/install" tests
 begin "building"
+# Other compilers than that of CI have other warnings, which must not stop a user.
+werror=false
+if [ "${CI:-}" = true ] || [ "$(${CC:-cc} -dumpversion)" = 12 ]; then
+	werror=true
+fi
 configure=$top/tests/lib/configure.sh
-"$configure" "$build" -Dwerror=true
+"$configure" "$build" -Dwerror=$werror
 meson compile -C "$build"
 if [ -n "$asan" ]; then
 	# Use clang, which also checks the thread annotations of
 	# store/base/thread.h.
-	CC=clang "$configure" "$asan" -Dwerror=true \
+	CC=clang "$configure" "$asan" -Dwerror=$werror \
 		-Db_sanitize=address,undefined -Doptimization=1
 	meson compile -C "$asan" unit-programs
 fi

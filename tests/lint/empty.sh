@@ -12,7 +12,7 @@ trap 'rm -rf "$work"' EXIT
 # Select the lints that read the sources. The others take programs as arguments
 # or test scripts, as this one does.
 checks=$(grep -l '^\. .*/lib\.sh"$' tests/lint/*.sh | xargs -n 1 basename |
-	grep -vxE 'counts\.sh|empty\.sh|runs\.sh' | need_some "checks")
+	grep -vxE 'counts\.sh|empty\.sh|install\.sh|runs\.sh' | need_some "checks")
 
 # must_fail TEXT COMMAND...: records a failure if the command succeeds.
 must_fail() {
@@ -46,4 +46,17 @@ END
 chmod +x "$work/bin/grep"
 must_fail "with a grep that fails" env PATH="$work/bin:$PATH" \
 	tests/lint/words.sh
+
+# format_ends_with STATUS VERSION CI: runs a lint whose linter has a finding.
+format_ends_with() {
+	printf '#!/bin/sh\necho "clang-format version %s"\nexit 1\n' "$2" \
+		>"$work/bin/clang-format"
+	chmod +x "$work/bin/clang-format"
+	status=0
+	CI=$3 PATH=$work/bin:$PATH tests/lint/format.sh >"$work/output" || status=$?
+	[ "$status" = "$1" ] || fail "version $2 with CI=$3: status $status, not $1"
+}
+format_ends_with 1 14.0.6 false
+format_ends_with 77 21.14.0 false
+format_ends_with 1 21.14.0 true
 exit "$failed"

@@ -32,7 +32,7 @@ esac
 case $command in
 setup)
 	mkdir -p "$build/meson-logs" "$build/tests"
-	: >"$build/build.ninja"
+	echo "$*" >"$build/build.ninja"
 	;;
 test)
 	name=testlog
@@ -86,6 +86,15 @@ expect 1 '0 passed, 1 failed' 'compile build-asan' tests/run.sh unit asan
 expect 1 '2 passed, 1 failed' 'test build-asan' tests/run.sh unit asan
 expect 1 '0 passed, 1 failed' test .ci/run
 expect 0 '2 passed, 0 failed' nothing .ci/run
+
+printf '#!/bin/sh\necho 99\n' >"$work/bin/cc"
+chmod +x "$work/bin/cc"
+for CI in false true; do
+	export CI CC=cc
+	expect 0 '2 passed, 0 failed' nothing tests/run.sh
+	grep -q "werror=$CI" "$work/tree/build/build.ninja" ||
+		fail "with a new compiler and CI=$CI, werror is not $CI"
+done
 
 # lists PART PATTERN: expects that as the part's last result.
 lists() {

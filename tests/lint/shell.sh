@@ -11,6 +11,7 @@
 
 named=$(list '*.sh')
 others=$(ci_files)
+need_linter shellcheck 0.9
 scripts="$named
 $others"
 for script in $scripts; do

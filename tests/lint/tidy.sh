@@ -11,6 +11,7 @@ build=$(cd "${1:?a build directory}" && pwd)
 . "$(dirname "$0")/lib.sh"
 
 files=$(list '*.c')
+need_linter clang-tidy 14
 [ "${2:-}" != new ] || files=$(new_files '*.c')
 database=$build/compile_commands.json
 for file in $files; do

@@ -142,13 +142,29 @@ const char *tls_last_reason(void)
 	return reason == NULL ? "the session has ended" : reason;
 }
 
+/* Newer versions of OpenSSL add "record layer failure" after the cause. */
+static const char *take_first_reason(void)
+{
+	const char *last = tls_last_reason();
+	unsigned long code;
+
+	while ((code = ERR_get_error()) != 0) {
+		const char *reason = ERR_reason_error_string(code);
+
+		if (ERR_GET_LIB(code) == ERR_LIB_SSL && reason != NULL) {
+			return reason;
+		}
+	}
+	return last;
+}
+
 static void fail(struct tls *tls)
 {
 	const long verdict = SSL_get_verify_result(tls->ssl);
 	const int alert =
 		ERR_GET_REASON(ERR_peek_last_error()) - SSL_AD_REASON_OFFSET;
 	const char *prefix = "TLS has failed";
-	const char *reason = tls_last_reason();
+	const char *reason = take_first_reason();
 
 	if (tls->key == NULL && verdict != X509_V_OK) {
 		prefix = "its certificate is not accepted";

@@ -23,13 +23,10 @@ static struct {
 
 static void observe_cb(const SSL *ssl, int where, int rv)
 {
-	EVP_PKEY *share = NULL;
-
 	(void)rv;
 	if (where == SSL_CB_HANDSHAKE_DONE &&
-	    SSL_get_peer_tmp_key((SSL *)ssl, &share) == 1) {
+	    SSL_get_negotiated_group((SSL *)ssl) != NID_undef) {
 		seen.key_shares++;
-		EVP_PKEY_free(share);
 	}
 	if (where == SSL_CB_ACCEPT_LOOP &&
 	    SSL_get_state(ssl) == TLS_ST_SR_KEY_UPDATE) {
@@ -135,6 +132,7 @@ TEST(an_altered_record_ends_the_session, FIXTURE)
 	assert_true(shake_hands(f, key));
 	tls_write(f->server, key, 1);
 	assert_int_equal(deliver(f->server, f->client, 1), -EBADMSG);
+	assert_non_null(strstr(tls_failure(f->client), "decryption failed"));
 	assert_int_equal(deliver(f->client, f->server, 0), -EBADMSG);
 	assert_string_equal(tls_failure(f->server),
 			    "that node rejects this one: bad record mac");

@@ -20,5 +20,16 @@ subdir('archive')
 subdir('bench')
 subdir('lint')
 
+# It builds everything again, in a Debian testing.
+test(
+  'newest',
+  files('newest/run.sh'),
+  args: meson.project_build_root() / 'newest',
+  suite: 'newest',
+  protocol: 'tap',
+  env: {'TEST_TIMEOUT': '5300', 'TOOLS': integration_env['TOOLS']},
+  timeout: 5400,
+)
+
 # It builds the targets again, with libFuzzer.
 test('fuzzing', files('fuzz/run.sh'), args: ['-b', '60'], suite: 'fuzzing', timeout: 1800)

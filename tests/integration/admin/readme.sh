@@ -5,12 +5,15 @@
 # The example is the first "console" block. Lines that start with "$ " are commands,
 # and all other lines are their expected output. Only the port numbers are replaced,
 # because a user other than root runs the test without a private network.
+#
+# Usage: readme.sh [DIR]      DIR: programs that the example finds first
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse
 SOURCE=$(cd "$(dirname "$0")/../../.." && pwd)
+EXAMPLE_PATH=${1:+$1:}$PATH
 FIRST=$(free_port 3)
 
 extract_example() {
@@ -30,7 +33,7 @@ run_example() {
 	mkdir -p "$WORK/checkout/build/fs" "$WORK/tmp"
 	ln -s "$HUFFLERAFT" "$WORK/checkout/build/fs/huffleraft"
 	(cd "$WORK/checkout" && TMPDIR=$WORK/tmp limit env HUFFLERAFT_CONFIG="$WORK/other.conf" \
-		bash -e "$WORK/commands") \
+		PATH="$EXAMPLE_PATH" bash -e "$WORK/commands") \
 		>"$WORK/printed" 2>&1
 	result=$?
 	cat "$WORK/printed"

@@ -1067,6 +1067,7 @@ def the_umask_is_applied(p):
             os.umask(old)
         for name, mode in (("f", 0o666), ("x", 0o777), ("d", 0o777), ("p", 0o666), ("n", 0o666)):
             assert_equal(stat.S_IMODE(os.lstat(p.b(name)).st_mode), mode & ~mask, name)
+            os.chmod(p.c(name), 0o700)  # Only root can list a directory of mode 0.
             remove(p.c(name))
 
 

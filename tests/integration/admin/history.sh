@@ -8,6 +8,7 @@
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse
+[ "$(id -u)" = 0 ] || skip_all "only root can give files other owners"
 M1=$WORK/m1 M2=$WORK/m2 M3=$WORK/m3
 TZ=XYZ-5:30
 export TZ

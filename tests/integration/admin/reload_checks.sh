@@ -16,6 +16,7 @@ need_fuse
 # shellcheck source=tests/integration/lib/keeper_lib.sh
 . "$(dirname "$0")/../lib/keeper_lib.sh"
 
+[ "$(id -u)" = 0 ] || skip_all "only root has a mount table of its own"
 CONF=$WORK/conf
 : >"$CONF"
 
@@ -67,13 +68,11 @@ in_background first '"$1" reload "$2"' "$HUFFCTL" "$NODE_PID"
 check "two more requests overlap with that" reload "$NODE_PID"
 check "both succeed" job_ends first 0
 check "each had its own reload" logged 5 reloading
-if [ "$(id -u)" = 0 ]; then
-	as_nobody() {
-		limit setpriv --reuid 65534 --regid 65534 --clear-groups \
-			/proc/self/fd/3 reload "$NODE_PID" 3<"$HUFFCTL"
-	}
-	check "another user may not reload" exits_with 77 "only root" as_nobody
-fi
+as_nobody() {
+	limit setpriv --reuid 65534 --regid 65534 --clear-groups \
+		/proc/self/fd/3 reload "$NODE_PID" 3<"$HUFFCTL"
+}
+check "another user may not reload" exits_with 77 "only root" as_nobody
 
 # ---- Refusals -----------------------------------------------------------------
 

@@ -133,7 +133,7 @@ DATA=$WORK/unjoined
 launch
 check "without --bootstrap a node is unjoined" wait_for_state unjoined
 check "its writes are refused" \
-	fails_with "Read-only file system" write "$MNT/key" v
+	fails_with "$(unjoined_error)" write "$MNT/key" v
 check "it stops" stop_node
 check "with --bootstrap it is a leader" start_node
 check "its writes succeed" write "$MNT/key" v

@@ -27,7 +27,7 @@ start_unjoined() {
 
 check "the first node bootstraps a cluster" bootstrap
 check "a second node starts unjoined" start_unjoined 2
-check "it refuses writes" fails_with "Read-only file system" \
+check "it refuses writes" fails_with "$(unjoined_error)" \
 	in_shell bash 'echo x >"$1/k"' "$M2"
 check "a third node starts unjoined" start_unjoined 3
 check "a value is written before the joins" \

@@ -18,6 +18,7 @@
 . "$(dirname "$0")/../lib/background_lib.sh"
 
 need_fuse
+[ "$(id -u)" = 0 ] || skip_all "only root can read all files of the fixture"
 select_release 55ae1f3
 M=$WORK/m1
 NODE_OPTIONS="$NODE_OPTIONS -o inotify"

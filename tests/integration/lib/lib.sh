@@ -191,6 +191,15 @@ skip() {
 	echo "$TEST_NAME: SKIPPED: $1: $2" >&2
 }
 
+# check_as_root TEXT COMMAND...: like check, but skipped for other users.
+check_as_root() {
+	if [ "$(id -u)" = 0 ]; then
+		check "$@"
+	else
+		skip "$1" "this needs root"
+	fi
+}
+
 # skip_all REASON: ends a test that cannot run here. With CI=true it fails.
 skip_all() {
 	if [ "$CI" = true ]; then
@@ -323,6 +332,16 @@ need_fuse() {
 	[ "$ORDINARY" = false ] || return
 	[ -n "$HUFFLERAFT" ] || skip_all "HUFFLERAFT names no daemon"
 	[ -w /dev/fuse ] || skip_all "/dev/fuse cannot be opened"
+}
+
+# Prints the error of a write to a node outside a cluster. Its empty tree belongs to
+# root, so the kernel refuses other users itself.
+unjoined_error() {
+	if [ "$(id -u)" = 0 ]; then
+		echo "Read-only file system"
+	else
+		echo "Permission denied"
+	fi
 }
 
 # free_port N: prints the first of N consecutive free ports. They lie below the

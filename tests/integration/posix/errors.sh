@@ -110,7 +110,7 @@ check "too large: truncate fails" \
 check "too large: .error says why" \
 	error_matches 'Z set attributes of /key: not applied: the file would be larger than --max-value-bytes; raise it with huffctl config set'
 chmod 711 "$WORK"
-check "another user's .error is empty" \
+check_as_root "another user's .error is empty" \
 	is "" limit setpriv --reuid 65534 --clear-groups cat "$MNT/.error"
 untouched "too large"
 check "a value of exactly the limit is accepted" \
@@ -158,8 +158,8 @@ check "the node stops" stop_node
 DATA=$WORK/unjoined
 launch
 check "a node without --bootstrap starts" wait_for_state unjoined
-open_fails "unjoined" "Read-only file system" new
-check "unjoined: .error says why" \
+open_fails "unjoined" "$(unjoined_error)" new
+check_as_root "unjoined: .error says why" \
 	error_matches 'create /new: not applied: this node is not a member of a cluster'
 check "unjoined: the root is empty" is "" limit ls "$MNT"
 

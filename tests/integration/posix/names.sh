@@ -23,7 +23,11 @@ check_posix times "$MNT"
 check_posix names "$MNT"
 check_posix listing "$MNT"
 check_posix modes "$MNT"
-[ "$ORDINARY" = true ] || check_posix devices "$MNT"
+if [ "$(id -u)" != 0 ]; then
+	skip "devices are refused" "this needs root"
+elif [ "$ORDINARY" = false ]; then
+	check_posix devices "$MNT"
+fi
 check_users "$MNT"
 
 # ---- After a crash ----------------------------------------------------

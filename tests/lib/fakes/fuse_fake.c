@@ -280,6 +280,7 @@ static int set_up(void **state, unsigned cache_s, bool has_quota)
 	fs_attach(f->fs, f->node);
 	CHECK(invalidate_start(&f->fs->invalidator, NULL, f->fs->store, "/mnt",
 			       &f->logger) == 0);
+	f->fs->invalidator.uid = 0; /* Whoever runs the test. */
 	invalidate_set_protocol(&f->fs->invalidator, FAKE_MINOR, &f->logger);
 	CHECK(workqueue_start(&f->fs->requests.workqueue) == 0);
 	*state = f;

@@ -65,7 +65,7 @@ def failures(output):
         if match and (match.group(1) or match.group(2)):
             left = REPORT_LINES
             yield line
-        elif left > 0 and line.startswith("#"):
+        elif left > 0 and line.startswith(("#", "  ")):  # cmocka 2 indents them.
             left -= 1
             yield line
         else:

@@ -27,7 +27,7 @@ bind() {
 # Mounts a FUSE connection that no daemon serves, as if user 1234 had done it.
 mount_foreign() {
 	mkdir "$WORK/foreign" && track_mount "$WORK/foreign" &&
-		mount -i -t fuse.huffleraft \
+		mount_fuse -t fuse.huffleraft \
 			-o fd=9,rootmode=40000,user_id=1234,group_id=1234,allow_other \
 			foreign "$WORK/foreign" 9<>/dev/fuse
 }

@@ -57,9 +57,9 @@ check "the working directory keeps its path" resides_in d/cwd
 check "the open file keeps its path" is "$M2/d/open" readlink "/proc/$$/fd/5"
 exec 5<&-
 
-check "node 2 is remounted read-only" poll limit mount -i -o remount,ro "$M2"
+check "node 2 is remounted read-only" poll mount_fuse -o remount,ro "$M2"
 check "a rename is seen there" sees_rename d/read_only
-check "it is writable again" poll limit mount -i -o remount,rw "$M2"
+check "it is writable again" poll mount_fuse -o remount,rw "$M2"
 check "a rename is seen at a path longer than PATH_MAX" \
 	limit python3 "$COHERENT" deep "$M1" "$M2" "$INVALIDATION_LIMIT"
 

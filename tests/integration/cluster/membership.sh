@@ -130,8 +130,8 @@ has_role_4() {
 becomes_standby() {
 	start_unjoined 4 || return 1
 	printf LOG >"$SLOWSYNC"
-	# Avoid limit(): a function in the background would ignore SIGINT.
-	timeout -k 1 "$CALL_LIMIT" mkdir "$M2/.join/$(address_of 4)" &
+	# A command in the background ignores SIGINT, unless env(1) undoes that.
+	env --default-signal=INT timeout -k 1 "$CALL_LIMIT" mkdir "$M2/.join/$(address_of 4)" &
 	join_pid=$!
 	poll has_role_4 standby
 }

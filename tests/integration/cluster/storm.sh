@@ -45,7 +45,7 @@ no_orphan_is_left() {
 	# A removed FIFO or socket stays while a kernel caches its name, because
 	# only the kernel knows whether it is open. A remount drops that cache.
 	for number in $(seq "$NODES"); do
-		mount -i -o remount "$WORK/m$number" || return 1
+		mount_fuse -o remount "$WORK/m$number" || return 1
 	done
 	inodes=$(tail -n 1 "$WORK/tree.1" | cut -d ' ' -f 1)
 	for number in $(seq "$NODES"); do

@@ -87,6 +87,12 @@ unmount() {
 	fusermount3 -u -z -q "$1" 2>/dev/null || umount -l "$1" 2>/dev/null
 }
 
+# mount_fuse ARGUMENT...: mount(8) without a helper, and with the old system call.
+# The new ones cannot remount FUSE, and lose its subtype.
+mount_fuse() {
+	limit env LIBMOUNT_FORCE_MOUNT2=always mount -i "$@"
+}
+
 unmount_all() {
 	find "$WORK/mounts" -type f | sort -r | while read -r file; do
 		dir=$(cat "$file")

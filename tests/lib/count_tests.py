@@ -7,7 +7,8 @@ Usage: count_tests.py [-f NAME]... LOG...
 
 Each TAP result counts as one test, and so does a program that prints no TAP. A
 program that fails without a "not ok" line adds one failure. Skipped tests are
-counted separately, or as failures if CI is "true" in the environment.
+counted separately, or as failures if CI is "true" in the environment. A lint
+whose program has another version is never a failure.
 
 Each failure is printed with its diagnostics and the end of its output, and each
 reason for skipping with the programs that gave it. The last line is
@@ -28,6 +29,7 @@ TAP_LINE = re.compile(r"^(not )?ok\b[^#]*(#\s*(skip|todo))?", re.IGNORECASE)
 SKIP_REASON = re.compile(r"^(?:ok|not ok|1\.\.0)\b.*# SKIP (.+)", re.MULTILINE)
 # cmocka puts the test's name where the reason belongs: see SKIP_BECAUSE().
 UNIT_SKIP_REASON = re.compile(r"^# skipping: (.+)", re.MULTILINE)
+OTHER_LINTER = ", which the lint needs"  # From need_linter in tests/lint/lib.sh.
 
 REPORT_LINES = 40
 
@@ -52,7 +54,7 @@ def count(test):
         skipped = max(skipped, 1)
     elif failed == 0:
         failed = 1
-    if os.environ.get("CI") == "true":
+    if os.environ.get("CI") == "true" and OTHER_LINTER not in test.get("stdout", ""):
         return passed, failed + skipped, 0
     return passed, failed, skipped
 

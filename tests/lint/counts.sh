@@ -29,6 +29,8 @@ log("died.json", {"name": "died", "result": "TIMEOUT", "stdout": "ok 1\n"})
 log("skips.json", right,
     {"name": "shell - p:whole", "result": "SKIP", "stdout": "1..0 # SKIP b\n"},
     {"name": "p:unit / case", "result": "OK", "stdout": "# skipping: c\nok 1 # SKIP name\n"})
+log("linter.json", {"name": "passes", "result": "OK"},
+    {"name": "lint", "result": "SKIP", "stdout": "1..0 # SKIP not 14, which the lint needs"})
 log("none.json")' "$logs"
 
 # expect STATUS TEXT LOG: expects that exit status, and TEXT as the last line.
@@ -42,6 +44,7 @@ expect() {
 
 expect 0 '2 passed, 0 failed, 1 skipped' right.json
 CI=true
+expect 0 '1 passed, 0 failed, 1 skipped' linter.json
 expect 1 '2 passed, 1 failed' right.json
 CI=false
 expect 1 '1 passed, 1 failed' died.json

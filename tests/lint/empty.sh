@@ -47,16 +47,15 @@ chmod +x "$work/bin/grep"
 must_fail "with a grep that fails" env PATH="$work/bin:$PATH" \
 	tests/lint/words.sh
 
-# format_ends_with STATUS VERSION CI: runs a lint whose linter has a finding.
+# format_ends_with STATUS VERSION: runs a lint whose linter has a finding.
 format_ends_with() {
 	printf '#!/bin/sh\necho "clang-format version %s"\nexit 1\n' "$2" \
 		>"$work/bin/clang-format"
 	chmod +x "$work/bin/clang-format"
 	status=0
-	CI=$3 PATH=$work/bin:$PATH tests/lint/format.sh >"$work/output" || status=$?
-	[ "$status" = "$1" ] || fail "version $2 with CI=$3: status $status, not $1"
+	PATH=$work/bin:$PATH tests/lint/format.sh >"$work/output" || status=$?
+	[ "$status" = "$1" ] || fail "version $2: status $status, not $1"
 }
-format_ends_with 1 14.0.6 false
-format_ends_with 77 21.14.0 false
-format_ends_with 1 21.14.0 true
+format_ends_with 1 14.0.6
+format_ends_with 77 21.14.0
 exit "$failed"

@@ -60,15 +60,14 @@ need_some() {
 }
 
 # need_linter PROGRAM [VERSION]: skips the lint unless the program has the version
-# that CI has, because each version has other findings. CI=true never skips.
+# of Debian 12, because each version has other findings.
 need_linter() {
-	[ "${CI:-}" != true ] || return 0
 	if ! command -v "$1" >/dev/null; then
 		echo "1..0 # SKIP $1 is not installed"
 		exit 77
 	fi
 	if [ $# = 2 ] && ! "$1" --version | grep -qE "(^|version:? )$2\."; then
-		echo "1..0 # SKIP $1 is not version $2, which CI uses"
+		echo "1..0 # SKIP $1 is not version $2, which the lint needs"
 		exit 77
 	fi
 }

@@ -87,7 +87,7 @@ for scenario; do
 	root)
 		readme_commands root
 		check "root: only lints are skipped" \
-			is "" sed -n '/which CI uses/d; /^skipped/p' "$DEBIAN/root.log"
+			is "" sed -n '/which the lint needs/d; /^skipped/p' "$DEBIAN/root.log"
 		;;
 	uutils)
 		other_programs uutils

@@ -17,7 +17,7 @@ export SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1 # A new systemd needs cgroup v2.
 # set_up I NAME
 set_up() {
 	create_machine "$1" system && on "$1" sh -ec 'hostname "$1"
-		cp -r /srv/huffleraft/build/staged/usr/local /usr
+		cp -r /opt/staged/usr/local /usr
 		ln -s "$2"/* /usr/local/bin
 		systemctl daemon-reload' sh "$2" "$PROGRAMS"
 }

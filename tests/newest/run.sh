@@ -64,7 +64,7 @@ other_programs() {
 		check "$1, $account: control files and overwritten values are read whole" \
 			integration "$account" "posix/copiers.sh /opt/$1"
 	done
-	must offline root 'meson install -C build --no-rebuild --destdir staged'
+	must offline root 'meson install -C build --no-rebuild --destdir /opt/staged'
 	check "$1: the transcript for three machines runs" \
 		"$HERE/../integration/lib/isolated.sh" "$HERE/machines.sh" "/opt/$1"
 }

@@ -150,7 +150,7 @@ clean_up() {
 
 start_watchdog() {
 	(
-		trap '[ -z "${!:-}" ] || kill "$!" 2>/dev/null; exit 0' TERM
+		trap '[ -z "${!:-}" ] || kill -KILL "$!" 2>/dev/null; exit 0' TERM
 		sleep "$TEST_TIMEOUT" &
 		wait "$!"
 		echo "Bail out! $TEST_NAME took more than $TEST_TIMEOUT s"

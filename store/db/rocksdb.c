@@ -53,7 +53,11 @@ enum {
 	BOTTOM_FORCE_OPTIMIZED = 3, /* The C API has no name for it. */
 	/* RocksDB has rechecked the free space by then. */
 	RECOVERY_MS = 7000,
-	RECOVERY_POLL_MS = 100,
+	/*
+	 * RocksDB 9 spends 1 s on each flush that it refuses, and recovers only
+	 * while none is queued.
+	 */
+	RECOVERY_POLL_MS = 1750,
 	RENEWAL_RECORDS = 16 * 1024,
 };
 
@@ -487,7 +491,10 @@ static bool flush_would_fit(struct db *db)
  */
 static void flush_before_close(struct db *db)
 {
-	const struct timespec pause = {.tv_nsec = RECOVERY_POLL_MS * 1000000L};
+	const struct timespec pause = {
+		.tv_sec = RECOVERY_POLL_MS / 1000,
+		.tv_nsec = RECOVERY_POLL_MS % 1000 * 1000000L,
+	};
 	int polls = RECOVERY_MS / RECOVERY_POLL_MS;
 	struct err err;
 	int rv;

@@ -109,6 +109,8 @@ struct handle {
 	/* The byte range of the last READ that returned data. */
 	_Atomic uint64_t last_from;
 	_Atomic uint64_t last_to;
+	/* The caller, if the last READ returned end of file. */
+	_Atomic pid_t eof_tid;
 
 	struct lock_owner_ref *owner_refs; /* Owners that locked through it. */
 };

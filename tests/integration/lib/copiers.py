@@ -6,6 +6,7 @@ import collections
 import concurrent.futures
 import ctypes
 import glob
+import itertools
 import json
 import mmap
 import os
@@ -34,18 +35,18 @@ def become(name):
     allow_inspection()
 
 
-def transfer(call, fd):
+def transfer(call, fd, size=CHUNK):
     """Returns the bytes of one splice(2) or sendfile(2)."""
     out, into = os.pipe()
     if call == "splice":
-        return os.read(out, os.splice(fd, into, CHUNK))
-    return os.read(out, os.sendfile(into, fd, None, CHUNK))
+        return os.read(out, os.splice(fd, into, size))
+    return os.read(out, os.sendfile(into, fd, None, size))
 
 
-def chunks(call, fd):
+def chunks(call, fd, size=CHUNK):
     """Copies as cat does: with read(2) if the call fails."""
     try:
-        yield from iter(lambda: transfer(call, fd), b"")
+        yield from iter(lambda: transfer(call, fd, size), b"")
     except OSError:
         yield from iter(lambda: os.read(fd, 4096), b"")
 
@@ -61,7 +62,8 @@ def control_files_are_whole(call):
         assert os.lseek(fd, 0, os.SEEK_END) == len(text), name
     watch = os.open(LOCAL / ".watch", os.O_RDONLY)
     (REMOTE / call).mkdir()
-    assert call.encode() in next(chunks(call, watch))
+    # On Linux 5.10, sendfile(2) returns only when it has copied all of `size`.
+    assert any(call.encode() in text for text in itertools.accumulate(chunks(call, watch, 1)))
 
 
 def a_result_follows_a_transaction(call):

@@ -64,6 +64,7 @@ cluster_lib = static_library(
   'node/pruning.c',
   'node/quota.c',
   'node/reconcile.c',
+  'node/stale_reads.c',
   'node/status.c',
   'node/tree_check.c',
   'node/wiring.c',

@@ -71,9 +71,11 @@ static struct node_config build_node_config(const struct huffle_config *config)
 		.bootstrap = config->bootstrap != 0,
 		.bootstrap_expect = config->bootstrap_expect,
 		.learner = config->learner != 0,
-		.read_mode = config->read_mode == HUFFLE_READ_LEASE
-				     ? NODE_READ_LEASE
-				     : NODE_READ_QUORUM,
+		/* The cluster's modes must not weaken a program's reads. */
+		.modes.plus_one = {[SETTING_READ_MODE] =
+					   1 + (config->read_mode ==
+						HUFFLE_READ_LEASE),
+				   [SETTING_WITHOUT_QUORUM] = 1},
 		.request_timeout_ms = or_default(config->request_timeout_ms,
 						 DEFAULT_REQUEST_MS),
 		.election_timeout_ms = or_default(config->election_timeout_ms,

@@ -224,6 +224,7 @@ static void start_modules(void *arg)
 		.ctx = node,
 	};
 	formation_start(&node->formation);
+	stale_reads_start(node);
 	CHECK(uv_timer_init(&node->loop.uv, &node->reconcile_timer) == 0);
 	CHECK(uv_timer_start(&node->reconcile_timer, reconcile_timer_cb,
 			     RECONCILE_PERIOD_MS, RECONCILE_PERIOD_MS) == 0);
@@ -583,6 +584,7 @@ static void stop_modules(void *arg)
 		formation_stop(&node->formation);
 		other_cluster_stop(&node->other_cluster);
 		superseded_stop(&node->superseded);
+		stale_reads_stop(node);
 		uv_close((uv_handle_t *)&node->reconcile_timer, NULL);
 	}
 	space_stop(&node->space);

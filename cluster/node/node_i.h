@@ -18,6 +18,7 @@
 #include "cluster/node/node.h"
 #include "cluster/node/pruning.h"
 #include "cluster/node/quota.h"
+#include "cluster/node/stale_reads.h"
 #include "cluster/node/status.h"
 #include "cluster/node/tree_check.h"
 #include "cluster/node/witness.h"
@@ -81,6 +82,7 @@ struct node {
 	struct tree_check tree_check;
 	struct events events;
 	struct status status;
+	struct stale_reads stale_reads;
 
 	uv_timer_t reconcile_timer;
 	pthread_t creator; /* Creates the cluster for `formation`. */

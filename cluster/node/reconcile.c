@@ -186,6 +186,7 @@ void reconcile(struct node *node)
 		propose_close(&node->replica.propose);
 		read_index_refuse(&node->replica.read_index, -ETIMEDOUT);
 	}
+	stale_reads_update(node);
 	superseded_update(&node->superseded);
 	/*
 	 * Like the log, watchers are not notified of an ordinary election. A

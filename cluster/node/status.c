@@ -397,7 +397,7 @@ const char *node_state_name(enum node_state state)
 
 static void use_stored(struct wire_settings *own, struct settings stored)
 {
-	uint64_t *const fields[SETTING_COUNT] = {
+	uint64_t *const fields[SETTING_LIMITS] = {
 		[SETTING_QUOTA_BYTES] = &own->quota_bytes,
 		[SETTING_MAX_INODES] = &own->inodes_max,
 		[SETTING_MAX_VALUE_BYTES] = &own->value_max_bytes,
@@ -406,7 +406,7 @@ static void use_stored(struct wire_settings *own, struct settings stored)
 		[SETTING_SESSION_TIMEOUT] = &own->session_timeout_ms,
 	};
 
-	for (unsigned i = 0; i < SETTING_COUNT; i++) {
+	for (unsigned i = 0; i < SETTING_LIMITS; i++) {
 		*fields[i] = settings_get(&stored, i, *fields[i]);
 	}
 }
@@ -511,7 +511,12 @@ void node_status(struct node *node, struct node_status *out)
 	out->log_stall_ms = elapsed_ms(atomic_load(&r->log_busy_ms));
 	out->request_timeout_ms = node->config.request_timeout_ms;
 	out->election_timeout_ms = node->config.election_timeout_ms;
-	out->read_mode = node->config.read_mode;
+	out->own_modes = node->config.modes;
+	out->reads_by_lease =
+		store_mode(r->store, SETTING_READ_MODE, &out->own_modes);
+	out->reads_without_quorum =
+		store_mode(r->store, SETTING_WITHOUT_QUORUM, &out->own_modes);
+	out->stale_since_ns = atomic_load(&node->stale_reads.since_ns);
 	out->holds_lease = lease_is_held(r);
 	out->leases_used = store_uses_leases(r->store);
 	out->disk_reserve_bytes = node->config.disk_reserve_bytes;

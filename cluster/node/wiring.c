@@ -273,7 +273,7 @@ static struct replica_config replica_config_of(struct node *node)
 		.election_timeout_ms = config->election_timeout_ms,
 		.heartbeat_ms = config->heartbeat_ms,
 		.session_timeout_ms = config->session_timeout_ms,
-		.reads_by_lease = config->read_mode == NODE_READ_LEASE,
+		.modes = config->modes,
 		.guards_off = config->guards_off,
 		.limits = {.value_max = config->value_max_bytes,
 			   .bytes_max = config->quota_bytes,

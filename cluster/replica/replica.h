@@ -101,7 +101,7 @@ struct replica_config {
 	unsigned election_timeout_ms;
 	unsigned heartbeat_ms;
 	unsigned session_timeout_ms;
-	bool reads_by_lease;
+	struct settings modes;
 	unsigned guards_off; /* See consensus_config. */
 	struct command_limits limits;
 	struct store_config store;    /* replica_open_store() sets `dir`. */

@@ -26,7 +26,6 @@ static const char *const kind_texts[] = {
 	[KIND_SIZE] = "a size such as 64MiB or 1.5G (MB and GB are ambiguous)",
 	[KIND_COUNT] = "a number such as 50000, 64K or 1M",
 	[KIND_LEVEL] = "error, warning, info or debug",
-	[KIND_READ_MODE] = "quorum or lease",
 };
 
 #define OFFSET(name) offsetof(struct options, name)
@@ -133,12 +132,23 @@ const struct option_spec option_table[] = {
 	 .offset = OFFSET(insecure),
 	 .help = "listen beyond loopback without a token"},
 	{.name = "read-mode",
-	 .kind = KIND_READ_MODE,
+	 .kind = KIND_MODE,
 	 .argument = "MODE",
-	 .offset = OFFSET(read_mode),
-	 .default_value = "quorum",
+	 .offset = OFFSET(modes.plus_one[SETTING_READ_MODE]),
+	 .setting = SETTING_READ_MODE,
+	 .range = "quorum or lease",
 	 .help = "quorum: ask the cluster before each read;\n"
-		 "lease: read locally, relying on clocks"},
+		 "lease: read locally, relying on clocks\n"
+		 "(default: the cluster's setting, or quorum)"},
+	{.name = "without-quorum",
+	 .kind = KIND_MODE,
+	 .argument = "MODE",
+	 .offset = OFFSET(modes.plus_one[SETTING_WITHOUT_QUORUM]),
+	 .setting = SETTING_WITHOUT_QUORUM,
+	 .range = "fail or read-only",
+	 .help = "fail: reads return an error;\n"
+		 "read-only: they use this node's own copy\n"
+		 "(default: the cluster's setting, or fail)"},
 	{.name = "request-timeout",
 	 .kind = KIND_DURATION,
 	 .argument = "TIME",
@@ -454,16 +464,15 @@ static int set_number(const struct option_spec *spec, const char *value,
 	return 0;
 }
 
-static int set_read_mode(const char *value, enum node_read_mode *field)
+static int set_mode(enum setting which, const char *value, uint64_t *plus_one)
 {
-	if (strcasecmp(value, "quorum") == 0) {
-		*field = NODE_READ_QUORUM;
-	} else if (strcasecmp(value, "lease") == 0) {
-		*field = NODE_READ_LEASE;
-	} else {
-		return -EINVAL;
+	for (uint64_t i = 0; i <= setting_specs[which].max; i++) {
+		if (strcasecmp(value, setting_specs[which].words[i]) == 0) {
+			*plus_one = i + 1;
+			return 0;
+		}
 	}
-	return 0;
+	return -EINVAL;
 }
 
 static int set_field(const struct option_spec *spec, const char *value,
@@ -494,8 +503,8 @@ static int set_field(const struct option_spec *spec, const char *value,
 		return set_number(spec, value, field);
 	case KIND_LEVEL:
 		return parse_log_level(value, field);
-	case KIND_READ_MODE:
-		return set_read_mode(value, field);
+	case KIND_MODE:
+		return set_mode(spec->setting, value, field);
 	case KIND_MOUNT:
 		break;
 	}
@@ -524,7 +533,9 @@ int option_table_set(const struct option_spec *spec, const char *value,
 			origin);
 	} else if (rv != 0) {
 		err_set(err, ERR_EXIT_USAGE, "%s: '%s' is not %s", origin,
-			value, kind_texts[spec->kind]);
+			value,
+			spec->kind == KIND_MODE ? spec->range
+						: kind_texts[spec->kind]);
 	}
 	return rv == 0 ? 0 : -EINVAL;
 }

@@ -33,7 +33,7 @@ enum option_kind {
 	KIND_SIZE,      /* uint64_t */
 	KIND_COUNT,     /* uint64_t */
 	KIND_LEVEL,     /* enum logger_level */
-	KIND_READ_MODE, /* enum node_read_mode */
+	KIND_MODE,      /* An element of struct settings. */
 	KIND_MOUNT,     /* -o, which has no field; see mount_options.h. */
 };
 
@@ -55,13 +55,14 @@ struct option_spec {
 	const char *default_port;  /* NULL: the address stays without one. */
 	uint64_t min;              /* In milliseconds or bytes, or a count. */
 	uint64_t max;
-	const char *range; /* `min` and `max` as shown in error messages. */
+	const char *range;    /* `min` and `max` as shown in error messages. */
+	enum setting setting; /* For KIND_MODE. */
 	const char *help;
 	/* The file is read again, so an absolute path keeps its links. */
 	bool is_reread;
 };
 
-enum { OPTION_TABLE_LEN = 44, OPTION_NAME_MAX = 32 };
+enum { OPTION_TABLE_LEN = 45, OPTION_NAME_MAX = 32 };
 enum { OPTION_VARIABLE_MAX = OPTION_NAME_MAX + sizeof(OPTION_VARIABLE_PREFIX) };
 
 extern const struct option_spec option_table[OPTION_TABLE_LEN];

@@ -73,7 +73,7 @@ struct options {
 	bool print_mountpoint;
 	bool show_help;
 	bool show_version;
-	enum node_read_mode read_mode;
+	struct settings modes;
 	unsigned request_timeout_ms;
 	unsigned election_timeout_ms;
 	unsigned heartbeat_interval_ms;

@@ -93,8 +93,9 @@ static const char *format_value(const struct options *o,
 		return *(const bool *)field ? "true" : "false";
 	case KIND_LEVEL:
 		return logger_level_name(o->log_level);
-	case KIND_READ_MODE:
-		return o->read_mode == NODE_READ_LEASE ? "lease" : "quorum";
+	case KIND_MODE:
+		return setting_specs[spec->setting]
+			.words[settings_get(&o->modes, spec->setting, 0)];
 	case KIND_TIMER:
 	case KIND_DURATION:
 		format_duration(*(const unsigned *)field, buf);

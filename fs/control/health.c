@@ -16,6 +16,7 @@
 
 #include "store/base/check.h"
 #include "store/base/text.h"
+#include "store/base/timestamp.h"
 
 static double seconds(uint64_t ms)
 {
@@ -200,6 +201,19 @@ static void examine_member(struct health *h, const struct node_status *s)
 	}
 }
 
+static void examine_reads(struct health *h, const struct node_status *s)
+{
+	char since[TIMESTAMP_MAX];
+
+	if (s->stale_since_ns != 0) {
+		timestamp_format(s->stale_since_ns, true, since);
+		problem_set(add(h), PROBLEM_STALE_READS,
+			    "this node has been read-only since %s, and its "
+			    "copy may be out of date",
+			    since);
+	}
+}
+
 static void examine_disk(struct health *h, const struct node_status *s)
 {
 	if (s->snapshot_unfit) {
@@ -282,6 +296,7 @@ void health_examine(const struct node_status *s,
 	if (!examine_state(out, s)) {
 		examine_member(out, s);
 	}
+	examine_reads(out, s);
 	add_reported(out, &s->snapshot);
 	examine_disk(out, s);
 	examine_loop(out, s);

@@ -414,6 +414,14 @@ static const char *special_reason(const struct failed_call *call)
 	return NULL;
 }
 
+static bool could_read_stale(const struct failed_call *call,
+			     const struct node_status *status)
+{
+	return call->verb < VERB_CHANGE && call->ino < CONTROL_INO_MIN &&
+	       node_state_may_serve(status->state) && !status->has_quorum &&
+	       !status->reads_without_quorum;
+}
+
 static void put_reason(FILE *f, const struct failed_call *call,
 		       const struct node_status *status,
 		       const struct node_member *members, unsigned n)
@@ -437,6 +445,11 @@ static void put_reason(FILE *f, const struct failed_call *call,
 				    : "freshness not proved: ",
 			    f);
 		put_unavailable(f, status, members, n);
+		if (could_read_stale(call, status)) {
+			(void)fputs("; reads would continue with the setting "
+				    "without-quorum read-only",
+				    f);
+		}
 	} else if (call->verb == VERB_UPGRADE &&
 		   (rv == -EHOSTDOWN || rv == -EPROTONOSUPPORT)) {
 		put_not_upgradable(f, members, n);

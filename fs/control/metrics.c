@@ -210,6 +210,9 @@ static void put_consensus(struct output *out, const struct node_status *s,
 		  "Whether this node holds a read lease.");
 	put_counter(out, "server_lease_reads_total", m->lease_reads,
 		    "This node's reads that a lease made local.");
+	put_gauge(out, "server_stale_reads_since_seconds",
+		  (uint64_t)s->stale_since_ns / 1000000000,
+		  "The Unix time since which reads may be stale, or 0.");
 	put_gauge(out, "locks_held", m->locks_held,
 		  "The file locks that are held in the cluster.");
 	put_counter(out, "lock_leases_lost_total", m->sessions_lost,

@@ -69,25 +69,34 @@ static const char *own_role_of(const struct node_status *s)
 
 static const char *read_mode_of(const struct node_status *s)
 {
-	return s->read_mode == NODE_READ_LEASE ? "lease" : "quorum";
+	return setting_specs[SETTING_READ_MODE].words[s->reads_by_lease];
+}
+
+static const char *without_quorum_of(const struct node_status *s)
+{
+	return setting_specs[SETTING_WITHOUT_QUORUM]
+		.words[s->reads_without_quorum];
 }
 
 static const char *lease_of(const struct node_status *s)
 {
-	if (s->read_mode == NODE_READ_LEASE && s->cluster_version != 0 &&
+	if (s->reads_by_lease && s->cluster_version != 0 &&
 	    s->cluster_version < CLUSTER_VERSION_LEASES) {
 		return "unsupported";
 	}
 	return s->holds_lease ? "held" : "none";
 }
 
-static json_t *lease_json(const struct node_status *s)
+static json_t *reads_json(const struct node_status *s)
 {
-	return json_pack("{s:s, s:s, s:b, s:I, s:I}", "read_mode",
+	return json_pack("{s:s, s:s, s:b, s:I, s:I, s:s, s:o}", "read_mode",
 			 read_mode_of(s), "lease", lease_of(s), "leases_used",
 			 (int)s->leases_used, "read_wait_us",
 			 (json_int_t)s->read_wait_us, "write_wait_us",
-			 (json_int_t)s->write_wait_us);
+			 (json_int_t)s->write_wait_us, "without_quorum",
+			 without_quorum_of(s), "stale_since",
+			 integer_or_null(s->stale_since_ns != 0,
+					 s->stale_since_ns / 1000000000));
 }
 
 /* The versions, credentials and disk figures that huffctl doctor examines. */
@@ -116,19 +125,26 @@ static json_t *limits_json(const struct node_status *s)
 			 (json_int_t)s->quota.inodes_max);
 }
 
-static json_t *stored_json(const struct settings *stored)
+static json_t *values_json(const struct settings *settings)
 {
 	json_t *json = json_object();
 
 	for (unsigned i = 0; i < SETTING_COUNT; i++) {
-		if (settings_has(stored, i)) {
+		if (settings_has(settings, i)) {
 			json = merge(json,
 				     json_pack("{s:I}", setting_specs[i].key,
-					       (json_int_t)settings_get(stored,
-									i, 0)));
+					       (json_int_t)settings_get(
+						       settings, i, 0)));
 		}
 	}
-	return json_pack("{s:o}", "stored_settings", json);
+	return json;
+}
+
+static json_t *stored_json(const struct node_status *s)
+{
+	return json_pack("{s:o, s:o}", "stored_settings",
+			 values_json(&s->stored), "own_settings",
+			 values_json(&s->own_modes));
 }
 
 static json_t *history_json(const struct node_status *s)
@@ -223,9 +239,9 @@ char *status_json(const struct node_status *s, const struct health *health)
 		reason);
 	json = merge(json, json_pack("{s:s}", "role", own_role_of(s)));
 	json = merge(merge(json, setup_json(s)), limits_json(s));
-	json = merge(merge(json, lease_json(s)), problems_json(health));
+	json = merge(merge(json, reads_json(s)), problems_json(health));
 	json = merge(merge(json, history_json(s)), reach_json(s));
-	return dump_json(merge(json, stored_json(&s->stored)));
+	return dump_json(merge(json, stored_json(s)));
 }
 
 static void put_identity(FILE *f, const struct node_status *s)
@@ -320,6 +336,8 @@ char *status_text(const struct node_status *s)
 	(void)fprintf(f, "read-mode: %s\n", read_mode_of(s));
 	(void)fprintf(f, "lease: %s\n", lease_of(s));
 	(void)fprintf(f, "leases-used: %s\n", s->leases_used ? "yes" : "no");
+	(void)fprintf(f, "without-quorum: %s\n", without_quorum_of(s));
+	put_time(f, "stale-since", s->stale_since_ns);
 	put_history(f, s);
 	(void)fprintf(f, "trouble: %s\n", reason[0] == '\0' ? "none" : reason);
 	return text_close(&stream);

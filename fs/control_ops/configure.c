@@ -55,12 +55,15 @@ static void configured(struct request *r, int status)
 /* The barrier shows an upgrade that another member has just finished. */
 static void propose(struct request *r, int status)
 {
+	const unsigned version = setting_version(r->proposal.command.count);
+
 	if (status != 0) {
 		request_reply(r, status == -ETIMEDOUT ? -EROFS : status);
-	} else if (store_cluster_version(fs_of(r)->store) <
-		   CLUSTER_VERSION_CONFIGURE) {
+	} else if (store_cluster_version(fs_of(r)->store) < version) {
 		r->reason =
-			"stored settings need cluster version 6; " UPGRADE_ADVICE;
+			version == CLUSTER_VERSION_CONFIGURE
+				? "stored settings need cluster version 6; " UPGRADE_ADVICE
+				: "this setting needs cluster version 7; " UPGRADE_ADVICE;
 		request_reply(r, -EOPNOTSUPP);
 	} else {
 		r->proposal.command.type = COMMAND_CONFIGURE;

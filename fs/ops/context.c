@@ -54,6 +54,10 @@ int fs_check_name(uint64_t parent, const char *name)
 
 int fs_check_writable(struct fs *fs)
 {
+	/* A caller that cannot be inspected has passed stale lookups. */
+	if (node_reads_stale(fs->node)) {
+		return -EROFS;
+	}
 	return node_state_may_serve(node_state(fs->node)) ? 0 : -EROFS;
 }
 
@@ -102,6 +106,9 @@ void fs_begin_read(struct request *r, uint64_t ino, request_step step)
 	} else if (stale_contains(ino)) {
 		step(r, node_check_local_tree(fs_of(r)->node));
 	} else {
+		r->barrier.may_be_stale = !r->is_proof &&
+					  !r->barrier.needs_quorum &&
+					  node_may_read_stale(fs_of(r)->node);
 		request_read_barrier(r, step);
 	}
 }

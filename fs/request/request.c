@@ -375,6 +375,9 @@ static void request_barrier_cb(struct read_barrier *barrier, int status)
 {
 	struct request *r = CONTAINER_OF(barrier, struct request, barrier);
 
+	if (status == -ETIMEDOUT && barrier->may_be_stale) {
+		node_begin_stale_reads(r->requests->node);
+	}
 	r->confirmed = status == 0;
 	r->status = status;
 	if (arrive(r) &&
@@ -398,6 +401,10 @@ void request_read_barrier(struct request *r, request_step step)
 	park_on_node(r, step);
 	r->barrier.cb = request_barrier_cb;
 	r->barrier.awaits_uninitialised = true;
+	if (r->barrier.may_be_stale && node_reads_stale(r->requests->node)) {
+		step(r, -ETIMEDOUT);
+		return;
+	}
 	if (r->confirmed || passes_at_once(r)) {
 		step(r, 0);
 		return;
@@ -427,9 +434,10 @@ int request_read_status(struct request *r, int status)
 		return status;
 	}
 	r->intent = caller_intent(r->tid);
-	return r->intent == CALLER_MODIFIES || r->intent == CALLER_CREATES
-		       ? -EROFS
-		       : status;
+	if (r->intent == CALLER_MODIFIES || r->intent == CALLER_CREATES) {
+		return -EROFS;
+	}
+	return r->barrier.may_be_stale ? 0 : status;
 }
 
 /* ---- Changes -------------------------------------------------------- */

@@ -99,6 +99,7 @@ struct request {
 	int status;
 	const char *reason; /* Optional: the cause of an error, for .error. */
 	bool confirmed;     /* Covered by a read barrier. */
+	bool is_proof;      /* The read must never be stale. */
 	bool rejected;      /* By the state machine; a retry would fail too. */
 	enum caller_intent intent; /* Known once a barrier has timed out. */
 	_Atomic int arrivals_left; /* The step runs when this reaches 0. */
@@ -203,7 +204,7 @@ void request_record_create(struct request *r);
  * Maps a read barrier's status to the status of the read. An uninitialised node
  * serves its empty tree, so it gets 0. A timeout in the lookup that precedes a
  * modification becomes -EROFS, because that change was certainly not applied.
- * A timeout also sets r->intent.
+ * Any other read that may be stale gets 0. A timeout also sets r->intent.
  */
 int request_read_status(struct request *r, int status);
 

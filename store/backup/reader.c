@@ -199,10 +199,13 @@ int backup_reader_finish(const struct backup_reader *reader,
 			reader,
 			"the revision does not match the cluster version", err);
 	}
-	if (!settings_are_empty(&reader->header.state.settings) &&
-	    reader->header.cluster_version < CLUSTER_VERSION_CONFIGURE) {
-		return corrupt(reader, "the cluster version allows no settings",
-			       err);
+	for (unsigned i = 0; i < SETTING_COUNT; i++) {
+		if (settings_has(&reader->header.state.settings, i) &&
+		    reader->header.cluster_version < setting_version(i)) {
+			return corrupt(
+				reader,
+				"a setting needs a later cluster version", err);
+		}
 	}
 	*out = reader->header;
 	return 0;

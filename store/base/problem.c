@@ -45,6 +45,9 @@ static const struct {
 					READ_LOG},
 	[PROBLEM_NO_LEADER] = {"no-leader", PROBLEM_UNREADY, RECONNECT},
 	[PROBLEM_NO_QUORUM] = {"no-quorum", PROBLEM_UNREADY, RECONNECT},
+	[PROBLEM_STALE_READS] =
+		{"stale-reads", PROBLEM_UNREADY,
+		 "this ends when the node has a quorum and has caught up"},
 	[PROBLEM_CATCHING_UP] = {"catching-up", PROBLEM_UNREADY, WAIT},
 	[PROBLEM_SNAPSHOT_REJECTED] = {"snapshot-rejected", PROBLEM_UNREADY,
 				       READ_LOG},

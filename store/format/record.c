@@ -211,13 +211,16 @@ int record_format_decode(const void *buf, size_t len)
 
 static void code_settings(struct codec *c, struct settings *settings)
 {
-	for (unsigned i = 0; i < SETTING_COUNT; i++) {
+	const size_t n = c->decodes ? MIN(c->in.left / 8, SETTING_COUNT)
+				    : settings_encoded_count(settings);
+
+	for (unsigned i = 0; i < n; i++) {
 		codec_u64(c, &settings->plus_one[i]);
 		codec_require(c,
 			      setting_is_valid(i, settings_get(settings, i,
 							       SETTING_UNSET)));
 	}
-	codec_require(c, !settings_are_empty(settings));
+	codec_require(c, n == settings_encoded_count(settings));
 }
 
 static void code_state(struct codec *c, struct record_state *state)
@@ -232,10 +235,7 @@ static void code_state(struct codec *c, struct record_state *state)
 		codec_u64(c, &state->fence);
 		codec_require(c, state->revision != 0);
 	}
-	if (c->decodes ? c->in.left > 0
-		       : !settings_are_empty(&state->settings)) {
-		code_settings(c, &state->settings);
-	}
+	code_settings(c, &state->settings);
 	codec_require(c, state->next_ino > STORE_ROOT_INO);
 }
 

@@ -1,6 +1,7 @@
 /*
  * The settings that a cluster can store for all its members, from
- * CLUSTER_VERSION_CONFIGURE on. A stored value wins over a node's own option.
+ * CLUSTER_VERSION_CONFIGURE on. A stored limit wins over a node's own option.
+ * A mode is 0 or 1. Since 1 weakens a guarantee, a node's own choice wins.
  *
  * Thread: any.
  */
@@ -17,10 +18,15 @@ enum setting {
 	SETTING_HISTORY_RETENTION = 3,
 	SETTING_HISTORY_BYTES = 4,
 	SETTING_SESSION_TIMEOUT = 5,
+	SETTING_READ_MODE = 6,
+	SETTING_WITHOUT_QUORUM = 7,
 	SETTING_COUNT,
 };
 
-#define SETTING_UNSET UINT64_MAX
+/* So many limits precede the modes. */
+#define SETTING_LIMITS SETTING_READ_MODE
+
+#define SETTING_UNSET  UINT64_MAX
 
 /* A rule checks the ranges, so only a new cluster version may change them. */
 extern const struct setting_spec {
@@ -29,6 +35,7 @@ extern const struct setting_spec {
 	uint64_t min;
 	uint64_t max;
 	bool allows_zero;
+	const char *words[2]; /* The values of a mode. */
 } setting_specs[SETTING_COUNT];
 
 /* A zeroed struct stores nothing. */
@@ -50,7 +57,11 @@ static inline bool settings_has(const struct settings *settings,
 	return settings->plus_one[which] != 0;
 }
 
-bool settings_are_empty(const struct settings *settings);
+/* Returns how many values are encoded: none, the limits, or all. */
+unsigned settings_encoded_count(const struct settings *settings);
+
+/* Returns the cluster version from which the setting can be stored. */
+unsigned setting_version(unsigned which);
 
 /* Returns whether the setting exists, and `value` is in range or unset. */
 bool setting_is_valid(unsigned which, uint64_t value);

@@ -25,12 +25,12 @@ struct tree_hash {
 
 static uint64_t hash_settings(struct settings settings)
 {
-	for (unsigned i = 0; i < SETTING_COUNT; i++) {
+	const unsigned n = settings_encoded_count(&settings);
+
+	for (unsigned i = 0; i < n; i++) {
 		settings.plus_one[i] = htole64(settings.plus_one[i]);
 	}
-	return settings_are_empty(&settings)
-		       ? 0
-		       : XXH3_64bits(&settings, sizeof(settings));
+	return n == 0 ? 0 : XXH3_64bits(&settings, n * sizeof(uint64_t));
 }
 
 struct tree_hash *tree_hash_open(struct store *store)

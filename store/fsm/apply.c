@@ -25,7 +25,8 @@ static int configure(struct delta *delta, const struct command *cmd,
 	if (delta->cluster_version < CLUSTER_VERSION_CONFIGURE) {
 		return refuse(out, -EOPNOTSUPP);
 	}
-	if (!setting_is_valid(cmd->count, cmd->target)) {
+	if (!setting_is_valid(cmd->count, cmd->target) ||
+	    delta->cluster_version < setting_version(cmd->count)) {
 		return refuse(out, -EINVAL);
 	}
 	delta->state.settings.plus_one[cmd->count] =

@@ -158,9 +158,8 @@ static int open_node(struct machine *m, struct err *err)
 		.advertise = m->host->address,
 		.listen = m->host->address,
 		.bootstrap = m->bootstrap,
-		.read_mode = (config.lease_hosts >> m->host->number & 1) != 0
-				     ? NODE_READ_LEASE
-				     : NODE_READ_QUORUM,
+		.modes.plus_one[SETTING_READ_MODE] =
+			1 + (config.lease_hosts >> m->host->number & 1),
 		.request_timeout_ms = 5000,
 		.election_timeout_ms = 1000,
 		.heartbeat_ms = 100,

@@ -49,6 +49,9 @@ static int64_t parse(const char *name, const char *text)
 			"%s: '%s' is ambiguous; write minutes with m, and a month as 30d",
 			name, text);
 	}
+	if (option->kind == KIND_MODE) {
+		return (int64_t)settings_get(&parsed.modes, option->setting, 0);
+	}
 	return is_amount(option) || option->kind == KIND_PERIOD
 		       ? *(const int64_t *)field
 		       : *(const unsigned *)field;
@@ -93,7 +96,7 @@ static struct word format(const char *name, int64_t value)
 
 static const char *name_of(unsigned which)
 {
-	return report_settings[which].option + strlen("--");
+	return setting_specs[which].option;
 }
 
 /* The report gives an automatic size of the history as unknown. */
@@ -155,6 +158,23 @@ static void add_differences(json_t *row, const struct report *report,
 	}
 }
 
+static json_t *pack_json(const char *name, int64_t value, const char *source,
+			 const char *member)
+{
+	return json_pack("{s:s, s:o?, s:s, s:s?}", "name", name, "value",
+			 value < 0 ? NULL : json_integer(value), "source",
+			 source, "member", member);
+}
+
+static json_t *pack_row(const char *name, const char *value, const char *source,
+			const char *member)
+{
+	return json_pack("[s, s, o]", name, value,
+			 member == NULL
+				 ? json_string(source)
+				 : json_sprintf("%s of %s", source, member));
+}
+
 /* Returns a row of the table, or an element of the JSON output. */
 static json_t *describe(const struct report *report, unsigned which,
 			bool as_json)
@@ -174,17 +194,34 @@ static json_t *describe(const struct report *report, unsigned which,
 		member = report_label(m);
 	}
 	if (as_json) {
-		return json_pack("{s:s, s:o?, s:s, s:s?}", "name", name,
-				 "value",
-				 value < 0 ? NULL : json_integer(value),
-				 "source", source, "member", member);
+		return pack_json(name, value, source, member);
 	}
-	row = json_pack("[s, s, o]", name, format(name, value).text,
-			member == NULL
-				? json_string(source)
-				: json_sprintf("%s of %s", source, member));
+	row = pack_row(name, format(name, value).text, source, member);
 	add_differences(row, report, which, value);
 	return row;
+}
+
+/* Does the same for a mode, which members do not tell each other. */
+static json_t *describe_mode(const struct report *report, unsigned which,
+			     bool as_json)
+{
+	const char *const *words = setting_specs[which].words;
+	const bool value =
+		strcmp(which == SETTING_READ_MODE ? report->read_mode
+						  : report->without_quorum,
+		       words[1]) == 0;
+	const char *source = report->is_stored[which] ? "cluster" : "default";
+	const char *member = NULL;
+
+	/* A daemon of release 0.6.0 does not report its own settings. */
+	if (report->is_own[which] || (value && !report->is_stored[which])) {
+		source = "option";
+		member = report_label(find_self(report));
+	}
+	if (as_json) {
+		return pack_json(name_of(which), value, source, member);
+	}
+	return pack_row(name_of(which), words[value], source, member);
 }
 
 int config_show(const struct arguments *args)
@@ -210,8 +247,10 @@ int config_show(const struct arguments *args)
 	}
 	rows = json_array();
 	for (unsigned i = 0; i < SETTING_COUNT; i++) {
-		(void)json_array_append_new(rows,
-					    describe(report, i, args->json));
+		(void)json_array_append_new(
+			rows, i < SETTING_LIMITS
+				      ? describe(report, i, args->json)
+				      : describe_mode(report, i, args->json));
 	}
 	if (args->json) {
 		output_json(rows);
@@ -261,11 +300,15 @@ static const struct report *prepare(const char *mount, enum setting which)
 	report = control_load(mount);
 	/* A node without a cluster has version 0. */
 	if (report->cluster_version != 0 &&
-	    report->cluster_version < CLUSTER_VERSION_CONFIGURE) {
+	    report->cluster_version < setting_version(which)) {
 		output_die(
 			ERR_EXIT_MISMATCH,
-			"stored settings need cluster version %d; upgrade all members and run huffctl upgrade finish, or change %s in each member's configuration and run huffctl reload there",
-			CLUSTER_VERSION_CONFIGURE, name_of(which));
+			"storing this setting needs cluster version %u; upgrade all members and run huffctl upgrade finish, or change %s in each member's configuration and run huffctl reload there",
+			setting_version(which), name_of(which));
+	}
+	if (rv < 0 && which == SETTING_WITHOUT_QUORUM) {
+		output_note(
+			"Storing a setting needs a quorum. Until then, set without-quorum in this node's configuration and run huffctl reload.");
 	}
 	output_check(rv, &err);
 	return report;
@@ -333,6 +376,13 @@ int config_set(const struct arguments *args)
 	}
 	(void)snprintf(number, sizeof(number), "%" PRId64, value);
 	store(args->mount, which, number);
+	if (which >= SETTING_LIMITS) {
+		(void)printf(
+			"%s is now %s for all members that do not set it themselves%s.\n",
+			name, setting_specs[which].words[value],
+			report->is_own[which] ? ", as this node does" : "");
+		return 0;
+	}
 	(void)printf("%s is now %s for all members.\n", name,
 		     format(name, value).text);
 	if (value != 0 && used[which] >= value) {
@@ -366,7 +416,7 @@ int config_unset(const struct arguments *args)
 static void name_if_missing(const struct report *report, unsigned which,
 			    int64_t own)
 {
-	const char *name = name_of(which);
+	const char *name = report_settings[which].option + strlen("--");
 
 	for (unsigned i = 0; i < report->members_n; i++) {
 		const struct report_member *m = &report->members[i];
@@ -379,7 +429,7 @@ static void name_if_missing(const struct report *report, unsigned which,
 		output_note(
 			"%s has the option \"%s = %s\", which this node lacks.",
 			report_label(m), name, word.text);
-		if (which < SETTING_COUNT &&
+		if (which < SETTING_LIMITS &&
 		    report->cluster_version >= CLUSTER_VERSION_CONFIGURE) {
 			output_note(
 				"  Store it for all members%s: huffctl config set %s %s",

@@ -251,7 +251,15 @@ static void examine_network(struct diagnosis *d)
 static void examine_reads(struct diagnosis *d)
 {
 	const struct report *r = d->report;
+	const struct report_member *self;
 
+	if (!r->has_quorum && strcmp(r->without_quorum, "fail") == 0 &&
+	    report_find(r, r->id, &self) == 0 && !self->is_witness) {
+		put(d, FINDING_NOTE,
+		    "To read this node's copy instead, add \"without-quorum = "
+		    "read-only\" to its configuration and run huffctl reload.",
+		    "reads fail until there is a quorum");
+	}
 	if (strcmp(r->read_mode, "quorum") == 0 &&
 	    r->read_wait_us >= READ_WAIT_US_MIN &&
 	    r->read_wait_us > r->write_wait_us) {

@@ -98,6 +98,7 @@ static void parse_status(const json_t *json, struct report *out)
 	GET_TEXT(json, "version", out->version);
 	GET_TEXT(json, "encryption", out->encryption);
 	GET_TEXT(json, "read_mode", out->read_mode);
+	GET_TEXT(json, "without_quorum", out->without_quorum);
 	out->has_quorum = get_flag(json, "quorum");
 	out->term = get_number(json, "term");
 	out->applied = get_number(json, "applied");
@@ -255,7 +256,10 @@ void report_parse(const json_t *json, struct report *out)
 	for (size_t i = 0; i < SETTING_COUNT; i++) {
 		out->is_stored[i] =
 			get_number(json_object_get(status, "stored_settings"),
-				   report_settings[i].key) >= 0;
+				   setting_specs[i].key) >= 0;
+		out->is_own[i] =
+			get_number(json_object_get(status, "own_settings"),
+				   setting_specs[i].key) >= 0;
 	}
 	for (size_t i = 0; i < json_array_size(members); i++) {
 		parse_member(json_array_get(members, i), out);

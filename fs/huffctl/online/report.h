@@ -24,8 +24,8 @@ enum {
 	REPORT_UNKNOWN = -1,
 };
 
-/* What must be equal on all members: enum setting, and one more. */
-enum { REPORT_ELECTION_TIMEOUT = SETTING_COUNT, REPORT_SETTINGS };
+/* What must be equal on all members: the limits, and one more. */
+enum { REPORT_ELECTION_TIMEOUT = SETTING_LIMITS, REPORT_SETTINGS };
 extern const struct report_setting {
 	const char *key; /* In .members. */
 	const char *option;
@@ -93,6 +93,7 @@ struct report {
 	char version[REPORT_WORD_MAX];
 	char encryption[REPORT_WORD_MAX];
 	char read_mode[REPORT_WORD_MAX];
+	char without_quorum[REPORT_WORD_MAX];
 	bool has_quorum;
 	int64_t term;
 	int64_t applied;
@@ -113,6 +114,7 @@ struct report {
 	int64_t used_inodes;
 	int64_t max_inodes;
 	bool is_stored[SETTING_COUNT];
+	bool is_own[SETTING_COUNT]; /* This node has chosen the mode. */
 	int64_t cert_expiry_s;
 	int64_t ca_expiry_s;
 	struct report_history history;

@@ -3,6 +3,7 @@
  * does not read while COMMAND runs; the daemon's ring keeps the events.
  */
 #include <errno.h>
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <signal.h>
@@ -74,9 +75,19 @@ static void schedule(struct watching *w)
 		MIN(now_ms + BURST_PAUSE_MS, w->burst_start_ms + BURST_MAX_MS);
 }
 
+/* Events name a file of .stale by its normal path. */
+static const char *without_stale(const char *path)
+{
+	if (fnmatch(".stale", path, FNM_LEADING_DIR) != 0) {
+		return path;
+	}
+	path += strlen(".stale");
+	return path + strspn(path, "/");
+}
+
 static void handle(struct watching *w, const struct event_line *line)
 {
-	const char *path = w->args->path;
+	const char *path = without_stale(w->args->path);
 
 	if (line->event.op != 0 &&
 	    !event_affects(&line->event, path, strlen(path))) {

@@ -2,7 +2,8 @@
 #
 # Tests huffleraft-mirror with a stand-in for ssh. faults/mirror_ssh.sh uses a real one.
 #
-# Usage: mirror.sh [all]      all: also failures, full disks and other clusters
+# Usage: mirror.sh [all [OPTION]]      all: also failures, full disks and other clusters
+#                                      OPTION: for the nodes
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -100,6 +101,7 @@ wrap mv 'case $1 in -*T) [ -d "$2" ] || [ ! -d "$3" ] || exit 1 ;; esac'
 reinstall
 serves n1 "$WEB"
 serves down "$WORK/mnt/web"
+NODE_OPTIONS="$NODE_OPTIONS ${2:-}"
 check "a node starts" start_cluster 1
 limit mkdir -p "$WEB/empty" "$WORK/a" "$WORK/own/current"
 check "it gets a subtree" edit 'echo one >file; ln file hard; ln -s ../secret link

@@ -3,6 +3,8 @@
 # Moves a service under huffctl lock among three nodes with the default timeouts,
 # and checks that two copies never overlap. Nodes 2 and 3 use leases, the cache
 # and inotify.
+#
+# Usage: moving_service.sh [OPTION...]     for all nodes
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -15,7 +17,7 @@
 
 need_fuse
 need_net 3
-NODE_OPTIONS="--insecure --keep-mount"
+NODE_OPTIONS="--insecure --keep-mount $*"
 STARTS=$WORK/starts
 SEEN=0
 : >"$STARTS"

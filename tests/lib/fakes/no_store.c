@@ -82,6 +82,23 @@ int node_check_local_tree(struct node *node)
 	return 0;
 }
 
+bool node_may_read_stale(struct node *node)
+{
+	(void)node;
+	return false;
+}
+
+void node_begin_stale_reads(struct node *node)
+{
+	(void)node;
+}
+
+bool node_reads_stale(struct node *node)
+{
+	(void)node;
+	return false;
+}
+
 const char *node_state_name(enum node_state state)
 {
 	(void)state;

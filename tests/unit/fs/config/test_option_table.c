@@ -195,7 +195,7 @@ TEST(help_fits_a_terminal)
 
 TEST(a_stored_setting_has_the_range_of_its_option)
 {
-	for (unsigned i = 0; i < SETTING_COUNT; i++) {
+	for (unsigned i = 0; i < SETTING_LIMITS; i++) {
 		const struct option_spec *spec =
 			option_table_find(setting_specs[i].option);
 

@@ -38,7 +38,7 @@ static struct node_status follower_status(void)
 			  .inodes_max = 14},
 		.pending = 4,
 		.request_timeout_ms = 10000,
-		.read_mode = NODE_READ_LEASE,
+		.reads_by_lease = true,
 		.holds_lease = true,
 		.leases_used = true,
 		.history = {.horizon = 21,
@@ -138,6 +138,8 @@ TEST(the_text_has_every_field)
 			"read-mode: lease\n"
 			"lease: held\n"
 			"leases-used: yes\n"
+			"without-quorum: fail\n"
+			"stale-since: none\n"
 			"history-bytes: 22\n"
 			"history-max-bytes: 23\n"
 			"history-revision: 21\n"
@@ -179,6 +181,8 @@ TEST(unknown_values_are_shown_as_none)
 			"read-mode: quorum\n"
 			"lease: none\n"
 			"leases-used: no\n"
+			"without-quorum: fail\n"
+			"stale-since: none\n"
 			"history-bytes: 0\n"
 			"history-max-bytes: 0\n"
 			"history-revision: none\n"
@@ -270,8 +274,11 @@ TEST(the_json_has_every_field)
 
 	s.stored.plus_one[SETTING_MAX_INODES] = 1;
 	assert_int_equal(
-		json_object_set_new(expected, "stored_settings",
-				    json_pack("{s:i}", "max_inodes", 0)),
+		json_object_update_new(
+			expected, json_pack("{s:{s:i}, s:{}, s:s, s:n}",
+					    "stored_settings", "max_inodes", 0,
+					    "own_settings", "without_quorum",
+					    "fail", "stale_since")),
 		0);
 	s.read_wait_us = 5;
 	s.write_wait_us = 6;

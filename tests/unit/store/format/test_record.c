@@ -124,6 +124,7 @@ TEST(the_state_matches_the_golden_bytes)
 
 TEST(settings_follow_the_counters_and_have_one_encoding)
 {
+	const size_t len = 56 + 8 * SETTING_LIMITS;
 	uint8_t buf[RECORD_STATE_MAX];
 	struct record_state state = a_state;
 	struct record_state got;
@@ -137,14 +138,32 @@ TEST(settings_follow_the_counters_and_have_one_encoding)
 		   "0400000000000000"
 		   "0100010000000000"
 		   "e903000000000000");
-	assert_int_equal(record_state_decode(&got, buf, sizeof(buf)), 0);
+	assert_int_equal(record_state_decode(&got, buf, len), 0);
 	assert_memory_equal(&got, &state, sizeof(got));
-	assert_int_equal(record_state_decode(&got, buf, sizeof(buf) - 8),
-			 -EBADMSG);
-	buf[sizeof(buf) - 8]--; /* A session timeout of 999 ms. */
-	assert_int_equal(record_state_decode(&got, buf, sizeof(buf)), -EBADMSG);
-	memset(buf + 56, 0, sizeof(buf) - 56);
-	assert_int_equal(record_state_decode(&got, buf, sizeof(buf)), -EBADMSG);
+	assert_int_equal(record_state_decode(&got, buf, len - 8), -EBADMSG);
+	buf[len - 8]--; /* A session timeout of 999 ms. */
+	assert_int_equal(record_state_decode(&got, buf, len), -EBADMSG);
+	memset(buf + 56, 0, len - 56);
+	assert_int_equal(record_state_decode(&got, buf, len), -EBADMSG);
+}
+
+TEST(modes_follow_the_limits_only_if_one_is_stored)
+{
+	uint8_t buf[RECORD_STATE_MAX];
+	struct record_state state = a_state;
+	struct record_state got;
+
+	state.revision = 6;
+	state.settings.plus_one[SETTING_QUOTA_BYTES] = 1;
+	state.settings.plus_one[SETTING_READ_MODE] = 2;
+	assert_hex(buf + 104, record_state_encode(&state, buf) - 104,
+		   "0200000000000000"
+		   "0000000000000000");
+	assert_int_equal(record_state_decode(&got, buf, 120), 0);
+	assert_memory_equal(&got, &state, sizeof(got));
+	assert_int_equal(record_state_decode(&got, buf, 112), -EBADMSG);
+	buf[104] = 0;
+	assert_int_equal(record_state_decode(&got, buf, 120), -EBADMSG);
 }
 
 static const struct record_inode a_file = {

@@ -161,3 +161,16 @@ TEST(the_hash_covers_the_stored_settings, FIXTURE)
 	assert_int_equal(fixture_run(f, set), 0);
 	assert_int_equal(hash_of(f), hash);
 }
+
+TEST(the_hash_covers_a_mode_from_its_cluster_version, FIXTURE)
+{
+	const uint64_t hash = hash_of(f);
+	const struct command set = {.type = COMMAND_CONFIGURE,
+				    .count = SETTING_WITHOUT_QUORUM};
+
+	fixture_raise_version(f, CLUSTER_VERSION_CONFIGURE);
+	assert_int_equal(fixture_run(f, set), -EINVAL);
+	fixture_raise_version(f, CLUSTER_VERSION_MODES);
+	assert_int_equal(fixture_run(f, set), 0);
+	assert_int_not_equal(hash_of(f), hash);
+}

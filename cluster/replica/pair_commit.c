@@ -62,7 +62,7 @@ static ON_LOOP void advance_due(struct replica *r)
 	}
 }
 
-/* Rule 11. */
+/* Rule 11. The leader is not among its own peers. */
 static ON_LOOP bool third_voter_lags(struct replica *r)
 {
 	struct consensus_view view;

@@ -83,11 +83,9 @@
 #include "cluster/client/lease_leader.h"
 #include "cluster/net/peer.h"
 
-enum { PAIR_QUIET_MS = 100 };
+enum { PAIR_QUIET_MS = 100, PAIR_LAG_MS = 500 };
 
 struct replica;
-
-enum { PAIR_LAG_MS = 500 };
 
 /* The leader's state. Starts as all zeros, and anew in each term. */
 struct pair_commit {

@@ -6,7 +6,8 @@
  * 2. A file with a TTL expires, and so do the sessions of absent nodes.
  * 3. Large writes succeed, cause no election, and cross each link once.
  * 4. Reads need no disk: they go on if a writing follower dies, and leaves the
- *    leader with a voter that answers but stores nothing.
+ *    leader with a voter that answers but stores nothing. A voter that is stuck
+ *    installing a snapshot does not answer.
  */
 #pragma once
 

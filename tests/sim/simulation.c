@@ -284,8 +284,8 @@ static unsigned find_voters(void)
 static void heal_a_quorum(void)
 {
 	if (config->membership) {
-		heal(); /* Until then, the nodes may disagree about the voters.
-			 */
+		/* Until then, the nodes may disagree about the voters. */
+		heal();
 		quorum_check_random(find_voters());
 	} else {
 		stop_activity();

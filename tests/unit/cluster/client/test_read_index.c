@@ -508,3 +508,19 @@ TEST(an_answer_from_before_a_restart_confirms_nothing)
 	flush(&r, 50, 50);
 	assert_int_equal(w.status, NOT_YET);
 }
+
+/* The leader would exempt the request from a hold for this follower. */
+TEST(a_former_leader_relays_no_request)
+{
+	const struct read_index_leader leader = {READ_INDEX_FOLLOWER, 2, 2, 1};
+	struct read_index r;
+
+	thread_become_loop();
+	sent = (struct sent){0};
+	read_index_init(&r, &fake_io, SELF, TIMEOUT_MS);
+	read_index_set_leader(&r, &leader, voters, 3);
+	read_index_receive_request(
+		&r, &(struct read_index_remote){.peer = 3, .id = 1, .term = 1});
+	(void)read_index_flush(&r, 0, 0, 1000);
+	assert_int_equal(sent.request_id, 0);
+}

@@ -71,7 +71,7 @@ static struct node_config build_node_config(const struct huffle_config *config)
 		.bootstrap = config->bootstrap != 0,
 		.bootstrap_expect = config->bootstrap_expect,
 		.learner = config->learner != 0,
-		/* The cluster's modes must not weaken a program's reads. */
+		/* Both are set, so that the cluster's modes do not apply. */
 		.modes.plus_one = {[SETTING_READ_MODE] =
 					   1 + (config->read_mode ==
 						HUFFLE_READ_LEASE),

@@ -25,10 +25,14 @@ bool node_reads_stale(struct node *node)
 
 void node_begin_stale_reads(struct node *node)
 {
+	const uint64_t lost_ms = atomic_load(&node->stale_reads.lost_ms);
+	const int64_t age_ms =
+		lost_ms == 0 ? 0 : (int64_t)(clock_ms() - lost_ms);
 	int64_t none = 0;
 
 	if (atomic_compare_exchange_strong(&node->stale_reads.since_ns, &none,
-					   clock_realtime_ns())) {
+					   clock_realtime_ns() -
+						   age_ms * 1000000)) {
 		logger_event(&node->logger, LOGGER_WARNING, "stale-reads-began",
 			     "revision=%" PRIu64,
 			     store_revision(node->replica.store));
@@ -73,13 +77,16 @@ void stale_reads_update(struct node *node)
 {
 	struct stale_reads *s = &node->stale_reads;
 	const uint64_t now_ms = uv_now(&node->loop.uv);
-	const uint64_t lost_ms = node->status.quorum_lost_ms;
+	/* The logged loss may date from before a reload. */
+	const uint64_t lost_ms = progress_earlier(node->status.quorum_lost_ms,
+						  node->events.quorum_lost_ms);
 	const bool has_quorum = lost_ms == 0;
 
 	if (node->stage < OPENED_PORT ||
 	    node->replica.phase == REPLICA_CLOSING) {
 		return;
 	}
+	atomic_store(&s->lost_ms, lost_ms);
 	if (has_quorum || !is_enabled(node)) {
 		s->is_overdue = false;
 	} else if (now_ms >= due_ms_of(node, lost_ms)) {

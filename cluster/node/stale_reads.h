@@ -21,7 +21,10 @@ struct stale_reads {
 	bool is_probing;
 	bool is_overdue; /* Rule 1 applies. */
 
-	_Atomic int64_t since_ns; /* When rule 2 began to apply, or 0. */
+	/* Shared. */
+	_Atomic uint64_t lost_ms; /* When the quorum was lost, or 0. */
+	_Atomic int64_t
+		since_ns; /* Under rule 2, the outage's start; else 0. */
 };
 
 /* Owns: stale_reads_stop(). */

@@ -54,7 +54,6 @@ int fs_check_name(uint64_t parent, const char *name)
 
 int fs_check_writable(struct fs *fs)
 {
-	/* A caller that cannot be inspected has passed stale lookups. */
 	if (node_reads_stale(fs->node)) {
 		return -EROFS;
 	}

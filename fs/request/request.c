@@ -424,20 +424,25 @@ static bool is_uninitialised(struct requests *requests)
 	return status.uninitialised;
 }
 
+bool request_precedes_change(struct request *r)
+{
+	r->intent = caller_intent(r->tid);
+	return r->intent == CALLER_MODIFIES || r->intent == CALLER_CREATES;
+}
+
 int request_read_status(struct request *r, int status)
 {
+	if (status == -ETIMEDOUT && r->barrier.may_be_stale) {
+		return 0;
+	}
 	if (status != 0 &&
 	    (is_unjoined_root(r) || is_uninitialised(r->requests))) {
 		return 0;
 	}
-	if (status != -ETIMEDOUT) {
-		return status;
-	}
-	r->intent = caller_intent(r->tid);
-	if (r->intent == CALLER_MODIFIES || r->intent == CALLER_CREATES) {
+	if (status == -ETIMEDOUT && request_precedes_change(r)) {
 		return -EROFS;
 	}
-	return r->barrier.may_be_stale ? 0 : status;
+	return status;
 }
 
 /* ---- Changes -------------------------------------------------------- */
@@ -476,12 +481,23 @@ static void set_caller(struct request *r)
 				CLUSTER_VERSION_EVENTS;
 }
 
+/* If such a change waited for the quorum, it could hit the wrong file. */
+static bool may_follow_stale_lookup(const struct request *r)
+{
+	return r->req != NULL && r->handle == NULL &&
+	       node_reads_stale(r->requests->node);
+}
+
 void request_propose(struct request *r, request_step step)
 {
 	park_on_node(r, step);
 	set_caller(r);
 	r->proposal.cb = request_proposal_cb;
-	node_propose(r->requests->node, &r->proposal);
+	if (may_follow_stale_lookup(r)) {
+		request_proposal_cb(&r->proposal, -EROFS, NULL);
+	} else {
+		node_propose(r->requests->node, &r->proposal);
+	}
 	watch(r);
 	arrive_and_run(r);
 }

@@ -200,11 +200,14 @@ void request_record_barrier(struct request *r, const struct inode *found);
 /* Lets the committed CREATE of r->inode stand in for a read barrier. */
 void request_record_create(struct request *r);
 
+/* Sets r->intent, and returns whether the caller is about to change a file. */
+bool request_precedes_change(struct request *r);
+
 /*
  * Maps a read barrier's status to the status of the read. An uninitialised node
  * serves its empty tree, so it gets 0. A timeout in the lookup that precedes a
  * modification becomes -EROFS, because that change was certainly not applied.
- * Any other read that may be stale gets 0. A timeout also sets r->intent.
+ * But a read that may be stale gets 0 after a timeout.
  */
 int request_read_status(struct request *r, int status);
 

@@ -21,7 +21,7 @@ ctl() {
 set_up() {
 	start_cluster 1 && mkdir "$WORK/tree" &&
 		in_shell sh 'cd "$1" && mkdir app empty && echo v | tee app/key >lock &&
-			ln -s key app/link && cp /bin/bash app/bash &&
+			ln -s key app/link && ln -s ../.. app/logs && cp /bin/bash app/bash &&
 			setfattr -n user.a -v b app/key' "$WORK/m1" &&
 		join_node 2 $SHORT || return 1
 	launch_node 3 $SHORT --learner --join "$(address_of 1)" \
@@ -57,8 +57,9 @@ check "a file is read through a link" holds "$M/app/link" v
 check "a tree is copied with its attributes" limit cp -a "$M/app" "$WORK/copy"
 check "a program runs" limit "$M/app/bash" -c :
 check "a missing file is missing" fails_with "No such file" limit cat "$M/none"
+check "a file outside is written through a link" in_shell sh 'echo line >>"$1/app/logs/out"' "$M"
 for change in 'echo new >app/key' ': >app/key' ': >app/new' 'unlink none' \
-	'mkdir app' 'chmod 600 app/key' 'flock -n app/key true'; do
+	'rmdir empty' 'chmod 600 app/key' 'flock -n app/key true'; do
 	check "\"$change\" fails" fails_with "Read-only" in_shell sh "cd \"\$1\" && $change" "$M"
 done
 for proof in 'dd <&7' 'dd <&8' 'cat .revision' 'cat .snapshot' \

@@ -36,7 +36,7 @@ set_up() {
 		ctl 1 config set without-quorum read-only && holds "$M/app/key" v0
 }
 
-# The reader prints a line for each failure, and for each wait above 3.5 s.
+# The reader ends at a failure, and prints each wait above 3.5 s.
 start_reader() {
 	background reader python3 -uc 'import sys, time
 while True:
@@ -88,14 +88,15 @@ check "a follower that is cut off serves its copy" outage n2 v2
 check "300 reads take less than 3 s" within 3000 in_shell sh \
 	'for i in $(seq 300); do read -r _ <"$1/app/key" || exit; done' "$M"
 check "a change fails at once, and so blocks no reader" \
-	within 1000 fails_with "Read-only" limit mkdir "$M/app/new"
+	within 1000 fails_with "Read-only" limit chmod 700 "$M/app"
 check "reads are current as soon as .health says ok" recover v2
 check "huffctl watch reports the missed change" prints watch app/key
 check "inotify reports the missed change" prints inotify "CLOSE_WRITE.* key"
 
 check "a leader that is cut off serves its copy" outage n3 v3
+check "it has had no leader for 3 s" poll limit grep "for [3-9]\." "$M/.health"
 check "it reloads without a quorum" ctl 3 reload
-check "it still serves its copy" holds "$M/app/key" v2
+check "it serves its copy without a new wait" within 1000 holds "$M/app/key" v2
 check "the former leader catches up" recover v3
 check "the reader is still running" ends_on reader TERM 143
 check "no read failed or waited too long" is "" cat "$WORK/reader.out"

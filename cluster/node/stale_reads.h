@@ -23,8 +23,8 @@ struct stale_reads {
 
 	/* Shared. */
 	_Atomic uint64_t lost_ms; /* When the quorum was lost, or 0. */
-	_Atomic int64_t
-		since_ns; /* Under rule 2, the outage's start; else 0. */
+	/* The outage's start while rule 2 applies, or 0. */
+	_Atomic int64_t since_ns;
 };
 
 /* Owns: stale_reads_stop(). */

@@ -23,7 +23,7 @@ enum setting {
 	SETTING_COUNT,
 };
 
-/* So many limits precede the modes. */
+/* The number of limits. The modes follow them. */
 #define SETTING_LIMITS SETTING_READ_MODE
 
 #define SETTING_UNSET  UINT64_MAX

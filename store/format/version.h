@@ -29,8 +29,8 @@ enum {
 	CLUSTER_VERSION_GUARDS = 6,
 	CLUSTER_VERSION_CONFIGURE = 6, /* The cluster stores settings. */
 	CLUSTER_VERSION_PAIR_COMMIT = 6,
-	CLUSTER_VERSION_MODES =
-		7, /* read-mode and without-quorum are stored. */
+	/* The cluster stores read-mode and without-quorum. */
+	CLUSTER_VERSION_MODES = 7,
 	/* The highest version that this program supports. */
 	CLUSTER_VERSION_NEWEST = 7,
 };

@@ -380,7 +380,9 @@ int config_set(const struct arguments *args)
 		(void)printf(
 			"%s is now %s for all members that do not set it themselves%s.\n",
 			name, setting_specs[which].words[value],
-			report->is_own[which] ? ", as this node does" : "");
+			report->is_own[which]
+				? "; this node keeps its own value"
+				: "");
 		return 0;
 	}
 	(void)printf("%s is now %s for all members.\n", name,

@@ -200,6 +200,7 @@ static int run(const struct paths *paths, size_t times)
 		for (size_t j = 0; j < sizeof(cases) / sizeof(cases[0]); j++) {
 			if (!cases[j].is_current(paths)) {
 				printf("stale: %s\n", cases[j].name);
+				(void)fflush(stdout); /* It may be killed. */
 				rv = 1;
 			}
 			must(unlink(paths->name) == 0 || errno == ENOENT,

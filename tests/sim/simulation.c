@@ -281,6 +281,17 @@ static unsigned find_voters(void)
 	return hosts;
 }
 
+/* A pause that has postponed a host's events lasts until they are due. */
+static bool have_pauses_ended(void)
+{
+	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
+		if (sim.hosts[i].paused) {
+			return false;
+		}
+	}
+	return true;
+}
+
 static void heal_a_quorum(void)
 {
 	if (config->membership) {
@@ -289,6 +300,8 @@ static void heal_a_quorum(void)
 		quorum_check_random(find_voters());
 	} else {
 		stop_activity();
+		CHECK(have_pauses_ended() ||
+		      poll_until(have_pauses_ended, HEAL_LIMIT_US));
 		quorum_check_random((1U << config->voters) - 1);
 	}
 }

@@ -147,7 +147,9 @@ check "and dies" kill_node_of 5
 exec 5<&-
 check "the stored timeout frees the lock" limit flock "$WORK/m1/secret" true
 
+check "a mode is stored" ctl 1 config set without-quorum read-only
 STORED=$(stored 1)
+check "the status lists the stored mode" exits_with 0 without_quorum echo "$STORED"
 check "a backup is saved" ctl 1 snapshot save "$WORK/backup"
 check "the embedded node stops" stop_embedded_node
 check "the others stop" stop_cluster

@@ -21,7 +21,7 @@ need_fuse
 [ "$(id -u)" = 0 ] || skip_all "only root can read all files of the fixture"
 select_release 55ae1f3
 M=$WORK/m1
-NODE_OPTIONS="$NODE_OPTIONS -o inotify"
+NODE_OPTIONS="$NODE_OPTIONS -o inotify --read-mode quorum"
 
 # attribute NAME PATH: prints user.huffleraft.NAME as the daemon sees it.
 attribute() {
@@ -51,6 +51,7 @@ for words in revision "get app/key" "watch ." "ttl app/key 1" "put new v 0 0"; d
 done
 
 check "the upgrade is finished" finish_upgrade 1
+check "lease mode is stored" limit "$HUFFCTL" config set read-mode lease --mount "$M"
 check "a transaction works at once" is ok call put app/new v 3600000 0
 check "the daemon reads its value" holds "$M/app/new" v
 check "and its TTL" is 3600s attribute ttl app/new
@@ -88,6 +89,7 @@ check "the watcher reports both, and the expiry" \
 	reports attrib:directory: attrib:value:moved/new delete:value:moved/new
 check "the daemon has removed the file" not limit test -e "$M/moved/new"
 
+check "the library has ignored the stored lease mode" is no status_field 1 leases-used
 check "the embedded node stops" stop_embedded_node
 check "the daemon stops" stop_cluster
 

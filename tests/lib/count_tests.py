@@ -5,10 +5,11 @@ Usage: count_tests.py [-f NAME]... LOG...
 
 -f NAME counts one failure that is in no log. A missing log also counts as one.
 
-Each TAP result counts as one test, and so does a program that prints no TAP. A
-program that fails without a "not ok" line adds one failure. Skipped tests are
-counted separately, or as failures if CI is "true" in the environment. A lint
-whose program has another version is never a failure.
+A script is one test, because its TAP results are steps that build on each other.
+It counts as skipped if any step is. In a compiled program each TAP result is a
+test, and a program that fails without a "not ok" line adds one failure. Skipped
+tests are counted separately, or as failures if CI is "true" in the environment.
+A lint whose program has another version is never a failure.
 
 Each failure is printed with its diagnostics and the end of its output, and each
 reason for skipping with the programs that gave it. The last line is
@@ -34,8 +35,8 @@ OTHER_LINTER = ", which the lint needs"  # From need_linter in tests/lint/lib.sh
 REPORT_LINES = 40
 
 
-def count(test):
-    """Returns (passed, failed, skipped) for one test program."""
+def count_results(test):
+    """Returns (passed, failed, skipped) for the TAP results of one program."""
     passed = failed = skipped = 0
     for line in test.get("stdout", "").splitlines():
         match = TAP_LINE.match(line)
@@ -57,6 +58,16 @@ def count(test):
     if os.environ.get("CI") == "true" and OTHER_LINTER not in test.get("stdout", ""):
         return passed, failed + skipped, 0
     return passed, failed, skipped
+
+
+def count(test):
+    """Returns (passed, failed, skipped) for the tests of one program or script."""
+    passed, failed, skipped = count_results(test)
+    if not any(word.endswith(".sh") for word in test.get("command", [])):
+        return passed, failed, skipped
+    if failed:
+        return 0, 1, 0
+    return (0, 0, 1) if skipped else (1, 0, 0)
 
 
 def failures(output):

@@ -31,6 +31,11 @@ log("skips.json", right,
     {"name": "p:unit / case", "result": "OK", "stdout": "# skipping: c\nok 1 # SKIP name\n"})
 log("linter.json", {"name": "passes", "result": "OK"},
     {"name": "lint", "result": "SKIP", "stdout": "1..0 # SKIP not 14, which the lint needs"})
+script = {"name": "p:shell / script", "command": ["isolated.sh", "a.sh", "3"], "result": "OK"}
+log("scripts.json",
+    script | {"stdout": "ok 1\nok 2\n"},
+    script | {"stdout": "ok 1\nok 2 # SKIP b\nok 3 # SKIP b\n"},
+    script | {"stdout": "ok 1\nnot ok 2\nnot ok 3\n", "result": "FAIL"})
 log("none.json")' "$logs"
 
 # expect STATUS TEXT LOG: expects that exit status, and TEXT as the last line.
@@ -46,7 +51,9 @@ expect 0 '2 passed, 0 failed, 1 skipped' right.json
 CI=true
 expect 0 '1 passed, 0 failed, 1 skipped' linter.json
 expect 1 '2 passed, 1 failed' right.json
+expect 1 '1 passed, 2 failed' scripts.json
 CI=false
+expect 1 '1 passed, 1 failed, 1 skipped' scripts.json
 expect 1 '1 passed, 1 failed' died.json
 expect 1 '0 passed, 0 failed' none.json
 expect 0 '1 passed, 0 failed, 3 skipped' skips.json

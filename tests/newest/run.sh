@@ -17,14 +17,6 @@ export DEBIAN
 shift
 [ $# != 0 ] || set -- user root uutils busybox shared
 
-# must COMMAND...: ends the test if this set-up fails.
-must() {
-	"$@" >"$OUTPUT" 2>&1 && return
-	echo "Bail out! this failed: $*"
-	tail -n 40 "$OUTPUT" | sed 's/^/# /'
-	exit 1
-}
-
 # online ACCOUNT SCRIPT
 online() {
 	"$HERE/enter.sh" "$DEBIAN" "$@"
@@ -46,10 +38,10 @@ integration() {
 
 # readme_commands ACCOUNT: each command gets only the packages that it asks for.
 readme_commands() {
-	must online "$1" .ci/install
+	must "the dependencies are installed" online "$1" .ci/install
 	check "$1: examples/quickstart.sh succeeds" \
 		offline "$1" 'examples/quickstart.sh; examples/quickstart.sh --stop'
-	must online "$1" '.ci/install tests'
+	must "the tests' dependencies are installed" online "$1" '.ci/install tests'
 	check "$1: tests/run.sh passes" offline "$1" tests/run.sh
 	cp "$OUTPUT" "$DEBIAN/$1.log"
 	tail -n 1 "$OUTPUT" | sed 's/^/# /'
@@ -57,14 +49,15 @@ readme_commands() {
 
 # other_programs NAME
 other_programs() {
-	must offline root "test -x /opt/$1/cat"
+	must "$1 is installed" offline root "test -x /opt/$1/cat"
 	for account in user root; do
 		check "$1, $account: the transcript for one machine runs" \
 			integration "$account" "admin/readme.sh /opt/$1"
 		check "$1, $account: control files and overwritten values are read whole" \
 			integration "$account" "posix/copiers.sh /opt/$1"
 	done
-	must offline root 'meson install -C build --no-rebuild --destdir /opt/staged'
+	must "the build is staged" \
+		offline root 'meson install -C build --no-rebuild --destdir /opt/staged'
 	check "$1: the transcript for three machines runs" \
 		"$HERE/../integration/lib/isolated.sh" "$HERE/machines.sh" "/opt/$1"
 }
@@ -80,7 +73,7 @@ shared_libraft() {
 		readelf -d build/fs/huffleraft | grep -F libraft.so'
 }
 
-must "$HERE/prepare.sh" "$DEBIAN"
+must "the system is prepared" "$HERE/prepare.sh" "$DEBIAN"
 for scenario; do
 	case $scenario in
 	user) readme_commands user ;;
@@ -96,7 +89,7 @@ for scenario; do
 		;;
 	busybox) other_programs busybox ;;
 	shared) check "the daemon and the library work with a shared libraft" shared_libraft ;;
-	*) must false "$scenario" ;;
+	*) must "$scenario is a scenario" false ;;
 	esac
 done
 offline root 'dpkg-query -W busybox coreutils gcc libfuse3-dev rust-coreutils systemd' |

@@ -178,11 +178,27 @@ check() {
 	if "$@" >"$OUTPUT" 2>&1; then
 		printf 'ok %s - %s\n' "$COUNT" "$description"
 	else
-		FAILED=$((FAILED + 1))
-		printf 'not ok %s - %s\n' "$COUNT" "$description"
-		sed 's/^/# /' "$OUTPUT" | head -n 40
-		[ ! -s "$NODE_LOG" ] || tail -n 3 "$NODE_LOG" | sed 's/^/# log: /'
+		report_failure "$description"
 	fi
+}
+
+# must TEXT COMMAND...: like check, for a step that the rest of the test needs. It
+# prints nothing if the command succeeds, and otherwise ends the test.
+must() {
+	description=$1
+	shift
+	"$@" >"$OUTPUT" 2>&1 && return
+	COUNT=$((COUNT + 1))
+	report_failure "$description"
+	echo "1..$COUNT"
+	exit 1
+}
+
+report_failure() {
+	FAILED=$((FAILED + 1))
+	printf 'not ok %s - %s\n' "$COUNT" "$1"
+	sed 's/^/# /' "$OUTPUT" | head -n 40
+	[ ! -s "$NODE_LOG" ] || tail -n 3 "$NODE_LOG" | sed 's/^/# log: /'
 }
 
 # skip TEXT REASON: reports a check that cannot run here. With CI=true it fails.

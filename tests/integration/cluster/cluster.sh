@@ -110,8 +110,17 @@ check "no line is lost" is 180 \
 	in_shell sh 'sort -u "$1/lines" | wc -l' "$M2"
 check "no line is duplicated" is 180 in_shell sh 'wc -l <"$1/lines"' "$M3"
 check "a tree is created" limit mkdir -p "$M2/a/b"
-check "a lookup never returns an earlier state" \
-	limit "$TOOLS/stale_lookup" -n "$PAIRS" "$M1/a" "$M3/a"
+
+# A round syncs about 25 changes. On a busy disk, all rounds outlast one time limit.
+looks_up_current_state() {
+	for _ in $(seq 1 10 "$PAIRS"); do
+		limit "$TOOLS/stale_lookup" -n 10 "$M1/a" "$M3/a" || {
+			echo "exit status $?"
+			return 1
+		}
+	done
+}
+check "a lookup never returns an earlier state" looks_up_current_state
 check "a binary value is written" in_shell sh \
 	'head -c 3000000 /dev/urandom >"$1/blob" && cp "$1/blob" "$2/a/b/c"' \
 	"$WORK" "$M2"

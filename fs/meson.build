@@ -183,6 +183,8 @@ report_dep = declare_dependency(link_with: report_lib, dependencies: [store_dep,
 huffctl = executable(
   'huffctl',
   'huffctl/doctor.c',
+  'huffctl/history/author.c',
+  'huffctl/history/bursts.c',
   'huffctl/history/changes.c',
   'huffctl/history/diff.c',
   'huffctl/history/forget.c',

@@ -27,6 +27,7 @@ struct arguments {
 	const char *listen;
 	const char *restore; /* Or NULL. */
 	const char *when;    /* --since, --to or --before, or NULL. */
+	const char *until;   /* Or NULL. */
 	int64_t from;        /* Both revisions are -1 if they are not given. */
 	int64_t if_rev;
 	int64_t keep; /* Both are 0 if they are not given. */
@@ -44,6 +45,7 @@ struct arguments {
 	bool atomic;
 	bool cluster;
 	bool patch;
+	bool summary;
 	bool force;
 	bool partial;
 	bool touches;

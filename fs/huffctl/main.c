@@ -50,6 +50,8 @@
 #define OPTION_SINCE     (1ULL << 20)
 #define OPTION_COUNT     (1ULL << 21)
 #define OPTION_PATCH     (1ULL << 22)
+#define OPTION_UNTIL     (1ULL << 40)
+#define OPTION_SUMMARY   (1ULL << 41)
 #define OPTION_TO        (1ULL << 23)
 #define OPTION_BEFORE    (1ULL << 24)
 #define OPTION_CLUSTER   (1ULL << 25) /* Selects one of two commands. */
@@ -158,6 +160,10 @@ static const struct option_row {
 	 "leave the files whose old contents are gone"},
 	{"since", 0, OPTION_SINCE, VALUE_WHEN, FIELD(when),
 	 "only changes after this revision, time or named point"},
+	{"until", 0, OPTION_UNTIL, VALUE_WHEN, FIELD(until),
+	 "only changes up to this revision, time or named point"},
+	{"summary", 0, OPTION_SUMMARY, VALUE_FLAG, FIELD(summary),
+	 "one line for each burst of changes, or busy file"},
 	{"max-count", 'n', OPTION_COUNT, VALUE_COUNT, FIELD(count),
 	 "only the newest N changes"},
 	{"patch", 'p', OPTION_PATCH, VALUE_FLAG, FIELD(patch),
@@ -344,7 +350,7 @@ static const struct subcommand {
 	 "  $ huffctl import --delete /etc/nginx /mnt/kv/nginx\n"},
 	{"log", "[PATH]",
 	 OPTION_MOUNT | OPTION_PATH | OPTION_JSON | OPTION_SINCE |
-		 OPTION_COUNT | OPTION_PATCH,
+		 OPTION_UNTIL | OPTION_SUMMARY | OPTION_COUNT | OPTION_PATCH,
 	 log_run, "list who changed what, newest first",
 	 "Lists the revision, time, node, user, operation and path of each change\n"
 	 "at or below PATH, which may be deleted. WHEN is a revision, a time such as\n"
@@ -463,7 +469,8 @@ static int print_operands(const struct subcommand *c)
 static void print_subcommand(const struct subcommand *c)
 {
 	/* So many options fit into a line only in one pair of brackets. */
-	const bool is_compact = (c->options & OPTION_PLAN) == OPTION_PLAN;
+	const bool is_compact =
+		(c->options & OPTION_PLAN) == OPTION_PLAN || c->run == log_run;
 	uint64_t left =
 		c->options & ~(OPTION_PLACES | OPTION_PATH | OPTION_REQUIRED);
 	bool is_open = false;

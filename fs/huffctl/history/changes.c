@@ -20,7 +20,6 @@
 
 #include <utlist.h>
 
-#include "fs/huffctl/history/past.h"
 #include "fs/huffctl/online/control.h"
 #include "fs/huffctl/online/path.h"
 #include "store/base/check.h"
@@ -117,6 +116,7 @@ static void fold_temporary(const struct changes *changes,
 	} while (is_in_place(c));
 	if (c != NULL && c->op == EVENT_MODIFY && is_from(c, creation->path)) {
 		hide(changes, creation, c);
+		c->first = creation->first;
 		forget_origin(c);
 	}
 }
@@ -157,12 +157,14 @@ static void fold_backup(const struct changes *changes, struct change *rename)
 	hide(changes, first, last);
 	last->op = EVENT_MODIFY;
 	last->before = rename->before;
+	last->first = rename->first;
 	last->is_save = true;
 	forget_origin(rename);
 	if (rename->op == EVENT_MOVED_TO) {
 		rename->op = EVENT_CREATE;
 		if (removal != NULL) {
 			rename->is_hidden = removal->is_hidden = true;
+			last->last = removal->last;
 		}
 	}
 }
@@ -226,8 +228,10 @@ static int parse(char *text, struct change **out)
 		return -EBADMSG;
 	}
 	c = check_calloc(1, sizeof(*c) + line.event.path_len + 1);
-	c->revision = strtoull(fields[FIELD_LAST], NULL, 10);
-	c->before = strtoull(fields[FIELD_FIRST], NULL, 10) - 1;
+	c->first = strtoull(fields[FIELD_FIRST], NULL, 10);
+	c->last = strtoull(fields[FIELD_LAST], NULL, 10);
+	c->before = c->first - 1;
+	c->revision = c->last;
 	c->time_ns = MAX(strtoll(fields[FIELD_TIME], NULL, 10), 0);
 	(void)snprintf(c->node, sizeof(c->node), "%s", fields[FIELD_NODE]);
 	c->uid = fields[FIELD_UID][0] == '-'
@@ -283,6 +287,11 @@ static bool is_settled(const struct changes *changes)
 	       (newest != NULL && !is_near(newest, newest->prev));
 }
 
+static bool is_after(const struct change *c, struct past past)
+{
+	return (past.is_time ? c->time_ns : (int64_t)c->revision) > past.value;
+}
+
 int changes_open(struct changes *changes, const char *mount, const char *file,
 		 const char *path)
 {
@@ -291,8 +300,11 @@ int changes_open(struct changes *changes, const char *mount, const char *file,
 	if (fd < 0) {
 		return fd;
 	}
-	*changes = (struct changes){
-		.mount = mount, .path = path, .log = fdopen(fd, "r")};
+	*changes = (struct changes){.until.value = INT64_MAX,
+				    .oldest = INT64_MAX,
+				    .mount = mount,
+				    .path = path,
+				    .log = fdopen(fd, "r")};
 	CHECK(changes->log != NULL);
 	return 0;
 }
@@ -309,8 +321,14 @@ int changes_next(struct changes *changes, struct change **out)
 	if (rv != 0 || c == NULL) {
 		return rv;
 	}
+	changes->has_reached_since = !is_after(c, changes->since);
+	if (changes->has_reached_since) {
+		return 0;
+	}
 	DL_DELETE(changes->window, c);
 	changes->window_n--;
+	changes->oldest = c->before;
+	c->is_hidden |= is_after(c, changes->until);
 	c->is_hidden |= !is_selected(changes, c->op, c->path) &&
 			(c->from == NULL ||
 			 !is_selected(changes, EVENT_MOVED_FROM, c->from));

@@ -11,16 +11,22 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "fs/huffctl/history/past.h"
 #include "store/base/text.h"
 #include "store/format/event.h"
 
-enum { CHANGE_CLAIM_MAX = TEXT_ESCAPE_LEN * EVENT_CLAIM_MAX + 1 };
+enum {
+	CHANGE_CLAIM_MAX = TEXT_ESCAPE_LEN * EVENT_CLAIM_MAX + 1,
+	CHANGE_NODE_MAX = sizeof("0123456789abcdef"),
+};
 
 struct change {
 	uint64_t revision; /* The first tree that has the change. */
 	uint64_t before;   /* The last tree that has no part of it. */
+	uint64_t first; /* The revisions of all its steps, also hidden ones. */
+	uint64_t last;
 	int64_t time_ns;
-	char node[sizeof("0123456789abcdef")];
+	char node[CHANGE_NODE_MAX];
 	int64_t uid;      /* Or -1. */
 	char type;        /* As in find(1). */
 	enum event_op op; /* EVENT_MOVED_TO stands for a rename. */
@@ -35,6 +41,13 @@ struct change {
 };
 
 struct changes {
+	/* The caller may set these after changes_open(). */
+	struct past since; /* The changes end there. */
+	struct past until; /* Later ones are hidden. */
+	/* The revision before the oldest change that was read. */
+	uint64_t oldest;
+	bool has_reached_since;
+
 	const char *mount;
 	const char *path;
 	FILE *log;
@@ -50,9 +63,9 @@ int changes_open(struct changes *changes, const char *mount, const char *file,
 		 const char *path);
 
 /*
- * Returns 1 and the next change, or 0 at the end of the history. It also
- * returns changes that are not selected, with is_hidden set, so that the caller
- * can stop at a revision or a time. Owns: the caller calls change_free().
+ * Returns 1 and the next change, or 0 at `since` or at the end of the history.
+ * It also returns changes that are not selected, with is_hidden set. Owns: the
+ * caller calls change_free().
  */
 int changes_next(struct changes *changes, struct change **out);
 

@@ -5,13 +5,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <pwd.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
 
 #include "fs/huffctl/commands.h"
+#include "fs/huffctl/history/author.h"
+#include "fs/huffctl/history/bursts.h"
 #include "fs/huffctl/history/diff.h"
 #include "fs/huffctl/history/past.h"
 #include "fs/huffctl/online/control.h"
@@ -27,43 +28,12 @@ struct listing {
 	const struct arguments *args;
 	const char *file;
 	struct past since;
+	struct past until;
 	const struct report *report;
-	int node_width;
 	int output; /* Standard output, which deadline_run() closes. */
 };
 
 /* ---- In the child process ---------------------------------------------- */
-
-/* Both return NULL if the change has no such author, as after a TTL. */
-static const char *node_of(const struct listing *l, const struct change *c)
-{
-	const struct report_member *member;
-
-	if (c->node[strspn(c->node, "0")] == '\0') {
-		return NULL;
-	}
-	return report_find(l->report, c->node, &member) == 0
-		       ? report_label(member)
-		       : c->node;
-}
-
-static const char *user_of(const struct change *c)
-{
-	static char name[LOGIN_NAME_MAX];
-	static int64_t uid = -1; /* A lookup may ask a directory server. */
-
-	if (c->uid >= 0 && c->uid != uid) {
-		const struct passwd *user = getpwuid((uid_t)c->uid);
-
-		uid = c->uid;
-		(void)snprintf(name, sizeof(name), "%" PRId64, uid);
-		if (user != NULL) {
-			(void)text_escape(name, sizeof(name), user->pw_name,
-					  strlen(user->pw_name), TEXT_NAME);
-		}
-	}
-	return c->uid >= 0 ? name : NULL;
-}
 
 static const char *op_of(const struct change *c)
 {
@@ -80,14 +50,9 @@ static void print_path(const char *prefix, const char *path, const char *suffix)
 
 static void print_line(const struct listing *l, const struct change *c)
 {
-	const char *node = node_of(l, c);
-	const char *user = user_of(c);
-	char time[TIMESTAMP_MAX];
-
-	timestamp_format(c->time_ns, true, time);
-	(void)printf("%" PRIu64 "  %s  %-*s  %-8s  %-6s  ", c->revision, time,
-		     l->node_width, node != NULL ? node : "-",
-		     user != NULL ? user : "-", op_of(c));
+	(void)printf("%" PRIu64, c->revision);
+	author_print(l->report, c->time_ns, c->node, c->uid);
+	(void)printf("%-6s  ", op_of(c));
 	if (c->op == EVENT_MOVED_TO) {
 		print_path("", c->from, " -> ");
 	}
@@ -129,16 +94,16 @@ static void print_diff(const struct spool *diff)
 static void print_json(const struct listing *l, const struct change *c,
 		       const struct spool *diff)
 {
-	char time[PAST_NAME_MAX];
-	json_t *json;
+	json_t *json =
+		json_pack("{s:I, s:I}", "revision", (json_int_t)c->revision,
+			  "before", (json_int_t)c->before);
 
-	past_format((struct past){.is_time = true, .value = c->time_ns}, time);
-	json = json_pack("{s:I, s:I, s:s, s:s?, s:s?, s:o?, s:s?, s:s}",
-			 "revision", (json_int_t)c->revision, "before",
-			 (json_int_t)c->before, "time", time, "node",
-			 node_of(l, c), "user", user_of(c), "uid",
-			 c->uid >= 0 ? json_integer(c->uid) : NULL, "claim",
-			 c->claim[0] != '\0' ? c->claim : NULL, "op", op_of(c));
+	(void)json_object_update_new(
+		json, author_json(l->report, c->time_ns, c->node, c->uid));
+	(void)json_object_update_new(
+		json, json_pack("{s:s?, s:s}", "claim",
+				c->claim[0] != '\0' ? c->claim : NULL, "op",
+				op_of(c)));
 	output_add_bytes(json, "path", c->path, strlen(c->path));
 	if (c->from != NULL) {
 		output_add_bytes(json, "from", c->from, strlen(c->from));
@@ -174,10 +139,43 @@ static int print_change(const struct listing *l, const struct change *c,
 	return rv;
 }
 
-static bool is_too_old(struct past since, const struct change *c)
+static bool wants_more(const struct listing *l, int64_t listed)
 {
-	return (since.is_time ? c->time_ns : (int64_t)c->revision) <=
-	       since.value;
+	return (listed == 0 || listed != l->args->count) && !ferror(stdout);
+}
+
+/* Both return the number of lines. */
+static int64_t list_changes(const struct listing *l, struct changes *changes,
+			    struct err *err)
+{
+	int64_t listed = 0;
+	struct change *c;
+	int rv = 0;
+
+	while (rv == 0 && wants_more(l, listed) &&
+	       (rv = changes_next(changes, &c)) > 0) {
+		rv = c->is_hidden ? 0 : print_change(l, c, err);
+		listed += !c->is_hidden;
+		change_free(c);
+	}
+	return rv < 0 ? rv : listed;
+}
+
+static int64_t list_bursts(const struct listing *l, struct changes *changes)
+{
+	struct bursts *bursts = bursts_open(changes);
+	const struct burst *burst;
+	int64_t listed = 0;
+	int rv = 0;
+
+	while (wants_more(l, listed) &&
+	       (rv = bursts_next(bursts, &burst)) > 0) {
+		(l->args->json ? burst_print_json : burst_print)(l->report,
+								 burst);
+		listed++;
+	}
+	bursts_close(bursts);
+	return rv < 0 ? rv : listed;
 }
 
 static void note_if_missing(const char *mount, const char *path,
@@ -201,41 +199,35 @@ static int64_t list(struct mount_call *call)
 	const struct listing *l = call->ctx;
 	const char *mount = call->mount;
 	struct err *err = &call->err;
-	int64_t listed = 0;
-	int64_t oldest = control_revision(mount);
+	const int64_t newest = control_revision(mount);
 	struct changes changes;
-	struct change *c;
-	int rv;
+	int64_t rv;
 
 	(void)dup2(l->output, STDOUT_FILENO);
 	(void)signal(SIGPIPE, SIG_IGN);
-	rv = oldest < 0 ? (int)oldest
+	rv = newest < 0 ? newest
 			: changes_open(&changes, mount, l->file, l->args->path);
-	while (rv == 0 && (rv = changes_next(&changes, &c)) > 0) {
-		const bool is_last = is_too_old(l->since, c);
-
-		rv = 0;
-		if (!is_last && !c->is_hidden) {
-			rv = print_change(l, c, err);
-			listed++;
-		}
-		oldest = (int64_t)c->before;
-		change_free(c);
-		if (is_last || (listed > 0 && listed == l->args->count) ||
-		    ferror(stdout)) {
-			oldest = 0;
-			break;
-		}
+	if (rv < 0) {
+		return rv;
 	}
-	if (rv == 0 && listed == 0) {
+	changes.since = l->since;
+	changes.until = l->until;
+	rv = l->args->summary ? list_bursts(l, &changes)
+			      : list_changes(l, &changes, err);
+	if (rv == 0) {
 		note_if_missing(mount, l->args->path, err);
 	}
 	if (fflush(stdout) != 0 || ferror(stdout)) {
-		rv = errno == EPIPE ? -EPIPE : -EIO;
-		err_set(err, ERR_EXIT_FAILURE, "standard output: %s",
-			strerror(errno));
+		return FAIL_WITH(errno == EPIPE ? -EPIPE : -EIO, err,
+				 ERR_EXIT_FAILURE, "standard output: %s",
+				 strerror(errno));
 	}
-	return rv == 0 ? oldest : rv;
+	if (rv < 0) {
+		return rv;
+	}
+	return changes.has_reached_since || !wants_more(l, rv)
+		       ? 0
+		       : MIN(newest, (int64_t)changes.oldest);
 }
 
 /* ---- In huffctl -------------------------------------------------------- */
@@ -277,23 +269,25 @@ static void warn_if_incomplete(const struct listing *l, int64_t oldest)
 
 int log_run(const struct arguments *args)
 {
-	struct listing l = {.args = args};
+	struct listing l = {.args = args, .until.value = INT64_MAX};
 	struct err err = {.text = ""};
 	int64_t rv;
 
+	if (args->summary && args->patch) {
+		output_die(ERR_EXIT_USAGE,
+			   "--summary and --patch exclude each other");
+	}
 	past_check_path(args->path);
 	if (args->when != NULL) {
 		l.since = past_parse(args->mount, args->when);
+	}
+	if (args->until != NULL) {
+		l.until = past_parse(args->mount, args->until);
 	}
 	l.report = control_load(args->mount);
 	/* The path may have been a directory. */
 	if (past_check_links(args, &err) == -ENOTDIR) {
 		output_note("huffctl: warning: %s", err.text);
-	}
-	for (unsigned i = 0; i < l.report->members_n; i++) {
-		const size_t len = strlen(report_label(&l.report->members[i]));
-
-		l.node_width = MAX(l.node_width, (int)len);
 	}
 	l.output = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
 	if (l.output < 0) {
@@ -302,6 +296,11 @@ int log_run(const struct arguments *args)
 	}
 	l.file = l.report->history.has_claims ? ".ctl/claims" : ".ctl/log";
 	l.since = past_earliest(args->mount, l.since);
+	l.until = past_earliest(args->mount, l.until);
+	if (l.since.is_time == l.until.is_time &&
+	    l.since.value > l.until.value) {
+		output_die(ERR_EXIT_USAGE, "--until lies before --since");
+	}
 	rv = control_read(args->mount, l.file, list, &l, &err);
 	if (rv == -EPIPE) {
 		(void)raise(SIGPIPE);

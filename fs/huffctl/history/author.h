@@ -1,0 +1,23 @@
+/* Names the node and the user of a change. */
+#pragma once
+
+#include <stdint.h>
+
+#include "fs/huffctl/online/report.h"
+
+/*
+ * Both return NULL if the change has no such author, as after a TTL. The same
+ * ID may be another account on another machine, so a user there is a number,
+ * unless it is root. The next call overwrites a user's name.
+ */
+const char *author_node(const struct report *report, const char *node);
+const char *author_user(const struct report *report, const char *node,
+			int64_t uid);
+
+/* Prints the columns of the time, the node and the user. */
+void author_print(const struct report *report, int64_t time_ns,
+		  const char *node, int64_t uid);
+
+/* Returns the same as a new object. Owns: the caller releases it. */
+json_t *author_json(const struct report *report, int64_t time_ns,
+		    const char *node, int64_t uid);

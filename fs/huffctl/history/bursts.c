@@ -1,0 +1,453 @@
+/*
+ * Changes pass two queues, both with the newest at the head:
+ *
+ *   changes_next() -> ahead -> fold() -> groups -> bursts_next()
+ *
+ * A change waits in the first, until older ones have shown whether its file is
+ * busy. A burst waits in the second, until no older change can join it. Both
+ * are bounded, and so is the table of trails. At a bound, a burst may come out
+ * as two.
+ */
+#include "fs/huffctl/history/bursts.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include <uthash.h>
+#include <utlist.h>
+#include <xxhash.h>
+
+#include "fs/huffctl/history/author.h"
+#include "fs/huffctl/output.h"
+#include "store/base/check.h"
+#include "store/base/timestamp.h"
+#include "store/format/event_line.h"
+
+#define PAUSE_NS INT64_C(2000000000)
+/* A file is busy after BUSY_TIMES changes with pauses in this range. */
+#define BUSY_STEP_NS  INT64_C(100000000)
+#define BUSY_PAUSE_NS INT64_C(660000000000)
+
+enum {
+	BUSY_TIMES = 20,
+	AHEAD_MAX = 16384,
+	GROUPS_MAX = 32768,
+	TRAILS_MAX = 4 * AHEAD_MAX, /* A waiting change needs up to three. */
+};
+
+/*
+ * What one author has done to one path. Positions in the queues only grow, and
+ * start at 1.
+ */
+struct trail {
+	struct trail_key {
+		uint64_t node;
+		int64_t uid;
+		uint64_t path; /* Its hash. */
+	} key;
+	/* Removals count apart: that of a busy file is seldom routine. */
+	struct series {
+		unsigned times;
+		int64_t time_ns;   /* Of the last change that has counted. */
+		uint64_t position; /* Of the oldest change so far. */
+	} series[2];
+
+	uint64_t group; /* Of the oldest change that was folded, or 0. */
+	enum event_op newest_op; /* Both are within that group. */
+	enum burst_effect effect;
+
+	UT_hash_handle hh;
+	struct trail *prev;
+	struct trail *next;
+};
+
+struct waiting {
+	struct change *change;
+	struct trail *trail;
+	struct trail *origin; /* Of a rename, or NULL. */
+	struct trail *author; /* Its `group` is the last that is not busy. */
+	uint64_t newer;       /* The preceding change of its series, or 0. */
+	bool is_busy;
+};
+
+struct group {
+	struct burst burst;
+	/* Busy files that end before `first`, and inside it if it grows. */
+	uint64_t passed_n;
+	char *passed_path;
+};
+
+struct bursts {
+	struct changes *changes;
+	bool has_read_all;
+	struct trail *trails;
+	struct trail *by_age; /* The least recently used is first. */
+	uint64_t ahead_head;
+	uint64_t ahead_tail;
+	uint64_t groups_head;
+	uint64_t groups_tail;
+	struct waiting ahead[AHEAD_MAX];
+	struct group groups[GROUPS_MAX];
+};
+
+/* ---- Finding busy files ------------------------------------------------- */
+
+static void drop_oldest_trail(struct bursts *b)
+{
+	struct trail *trail = b->by_age;
+
+	DL_DELETE(b->by_age, trail);
+	HASH_DELETE(hh, b->trails, trail);
+	free(trail);
+}
+
+static struct trail *find_trail(struct bursts *b, const struct change *c,
+				const char *path)
+{
+	const struct trail_key key = {strtoull(c->node, NULL, 16), c->uid,
+				      XXH3_64bits(path, strlen(path))};
+	struct trail *trail;
+
+	HASH_FIND(hh, b->trails, &key, sizeof(key), trail);
+	if (trail != NULL) {
+		DL_DELETE(b->by_age, trail);
+	} else {
+		trail = check_calloc(1, sizeof(*trail));
+		trail->key = key;
+		HASH_ADD(hh, b->trails, key, sizeof(key), trail);
+	}
+	DL_APPEND(b->by_age, trail);
+	if (HASH_COUNT(b->trails) > TRAILS_MAX) {
+		drop_oldest_trail(b);
+	}
+	return trail;
+}
+
+/* Counts the change at `position`, and marks its series once that is busy. */
+static void extend_series(struct bursts *b, uint64_t position)
+{
+	struct waiting *w = &b->ahead[position % AHEAD_MAX];
+	struct series *s = &w->trail->series[w->change->op == EVENT_DELETE];
+	const int64_t pause_ns = imaxabs(s->time_ns - w->change->time_ns);
+
+	if (pause_ns > BUSY_PAUSE_NS) {
+		*s = (struct series){0};
+	}
+	if (pause_ns >= BUSY_STEP_NS) {
+		s->times++;
+		s->time_ns = w->change->time_ns;
+	}
+	w->newer = s->position;
+	s->position = position;
+	while (s->times >= BUSY_TIMES && position >= b->ahead_head &&
+	       !b->ahead[position % AHEAD_MAX].is_busy) {
+		b->ahead[position % AHEAD_MAX].is_busy = true;
+		position = b->ahead[position % AHEAD_MAX].newer;
+	}
+}
+
+static int read_ahead(struct bursts *b)
+{
+	while (!b->has_read_all && b->ahead_tail - b->ahead_head < AHEAD_MAX) {
+		struct change *c;
+		const int rv = changes_next(b->changes, &c);
+
+		if (rv <= 0) {
+			b->has_read_all = rv == 0;
+			return rv;
+		}
+		if (c->is_hidden) {
+			change_free(c);
+			continue;
+		}
+		b->ahead[b->ahead_tail % AHEAD_MAX] = (struct waiting){
+			.change = c,
+			.trail = find_trail(b, c, c->path),
+			.origin = c->from != NULL ? find_trail(b, c, c->from)
+						  : NULL,
+			.author = find_trail(b, c, ""),
+		};
+		/* A busy burst's path must select nothing else. */
+		if (c->type != 'd' && c->from == NULL) {
+			extend_series(b, b->ahead_tail);
+		}
+		b->ahead_tail++;
+	}
+	return 0;
+}
+
+/* ---- Folding ------------------------------------------------------------ */
+
+/* Shortens *common, which may be NULL, until `path` is at or below it. */
+static void widen(char **common, const char *path)
+{
+	if (*common == NULL) {
+		*common = check_strdup(path);
+	}
+	while (strcmp(*common, ".") != 0) {
+		const size_t len = strlen(*common);
+		char *slash;
+
+		if (strncmp(path, *common, len) == 0 &&
+		    (path[len] == '\0' || path[len] == '/')) {
+			return;
+		}
+		slash = strrchr(*common, '/');
+		if (slash != NULL) {
+			*slash = '\0';
+		} else {
+			memcpy(*common, ".", sizeof("."));
+		}
+	}
+}
+
+static void add_path(struct burst *burst, const char *path)
+{
+	burst->has_one_path &= strcmp(burst->path, path) == 0;
+	widen(&burst->path, path);
+}
+
+static bool may_join(const struct burst *burst, const struct change *c)
+{
+	return c->last >= burst->first ||
+	       imaxabs(burst->first_time_ns - c->time_ns) <
+		       (burst->is_busy ? BUSY_PAUSE_NS + BUSY_STEP_NS
+				       : PAUSE_NS);
+}
+
+/* Returns the group at `position` if the change may join it, or else NULL. */
+static struct group *find_group(struct bursts *b, uint64_t position,
+				const struct change *c)
+{
+	struct group *g = &b->groups[position % GROUPS_MAX];
+
+	return position >= b->groups_head && may_join(&g->burst, c) ? g : NULL;
+}
+
+static struct group *add_group(struct bursts *b, const struct waiting *w,
+			       uint64_t *position)
+{
+	const struct change *c = w->change;
+	struct group *g = &b->groups[b->groups_tail % GROUPS_MAX];
+
+	free(g->burst.path);
+	free(g->passed_path);
+	*g = (struct group){.burst = {.first = c->first,
+				      .time_ns = c->time_ns,
+				      .uid = c->uid,
+				      .is_busy = w->is_busy,
+				      .has_one_path = true,
+				      .path = check_strdup(c->path)}};
+	memcpy(g->burst.node, c->node, sizeof(c->node));
+	*position = b->groups_tail++;
+	return g;
+}
+
+static struct burst *fold_busy(struct bursts *b, const struct waiting *w)
+{
+	struct group *around = find_group(b, w->author->group, w->change);
+	struct group *g = find_group(b, w->trail->group, w->change);
+
+	/* An undo of a burst around the file's last change reverses that. */
+	if (w->trail->group == 0 && around != NULL) {
+		around->passed_n++;
+		widen(&around->passed_path, w->change->path);
+	}
+	if (g == NULL || !g->burst.is_busy) {
+		g = add_group(b, w, &w->trail->group);
+	}
+	return &g->burst;
+}
+
+/* Counts the path once, by the oldest change so far and the newest one. */
+static void count_path(struct burst *burst, const struct waiting *w)
+{
+	const enum event_op op = w->change->op;
+	struct trail *t = w->trail;
+
+	if (t->group == w->author->group) {
+		burst->counts[t->effect]--;
+	} else {
+		t->group = w->author->group;
+		t->newest_op = op;
+		t->effect = BURST_ATTRIB;
+	}
+	if (op == EVENT_MOVED_TO) {
+		t->effect = BURST_RENAMED;
+	} else if (t->newest_op == EVENT_DELETE) {
+		t->effect =
+			op == EVENT_CREATE ? BURST_TEMPORARY : BURST_DELETED;
+	} else if (op == EVENT_CREATE) {
+		t->effect = BURST_CREATED;
+	} else if (op != EVENT_ATTRIB || t->effect != BURST_ATTRIB) {
+		t->effect = BURST_MODIFIED;
+	}
+	burst->counts[t->effect]++;
+}
+
+static struct burst *fold_ordinary(struct bursts *b, const struct waiting *w)
+{
+	struct group *g = find_group(b, w->author->group, w->change);
+
+	if (g == NULL) {
+		g = add_group(b, w, &w->author->group);
+	}
+	if (g->passed_n > 0) {
+		g->burst.changes += g->passed_n;
+		g->burst.counts[BURST_MODIFIED] += g->passed_n;
+		g->passed_n = 0;
+		add_path(&g->burst, g->passed_path);
+	}
+	count_path(&g->burst, w);
+	add_path(&g->burst, w->change->path);
+	if (w->origin != NULL) {
+		add_path(&g->burst, w->change->from);
+		/* That ends a busy burst at the former path. */
+		if (w->origin->group != w->author->group) {
+			w->origin->group = 0;
+		}
+	}
+	return &g->burst;
+}
+
+static void fold(struct bursts *b, const struct waiting *w)
+{
+	struct burst *burst =
+		w->is_busy ? fold_busy(b, w) : fold_ordinary(b, w);
+
+	burst->first = MIN(burst->first, w->change->first);
+	burst->last = MAX(burst->last, w->change->last);
+	burst->first_time_ns = w->change->time_ns;
+	burst->changes++;
+	change_free(w->change);
+}
+
+struct bursts *bursts_open(struct changes *changes)
+{
+	struct bursts *b = check_calloc(1, sizeof(*b));
+
+	b->changes = changes;
+	b->ahead_head = b->ahead_tail = b->groups_head = b->groups_tail = 1;
+	return b;
+}
+
+int bursts_next(struct bursts *bursts, const struct burst **out)
+{
+	const struct burst *head =
+		&bursts->groups[bursts->groups_head % GROUPS_MAX].burst;
+
+	for (;;) {
+		const int rv = read_ahead(bursts);
+		const uint64_t n = bursts->groups_tail - bursts->groups_head;
+		const struct waiting *w =
+			&bursts->ahead[bursts->ahead_head % AHEAD_MAX];
+		const bool is_end = bursts->ahead_head == bursts->ahead_tail;
+
+		if (rv != 0 || (n == 0 && is_end)) {
+			return rv;
+		}
+		if (n > 0 &&
+		    (is_end || n == GROUPS_MAX || !may_join(head, w->change))) {
+			bursts->groups_head++;
+			*out = head;
+			return 1;
+		}
+		fold(bursts, w);
+		bursts->ahead_head++;
+	}
+}
+
+void bursts_close(struct bursts *bursts)
+{
+	for (uint64_t i = bursts->ahead_head; i < bursts->ahead_tail; i++) {
+		change_free(bursts->ahead[i % AHEAD_MAX].change);
+	}
+	for (size_t i = 0; i < GROUPS_MAX; i++) {
+		free(bursts->groups[i].burst.path);
+		free(bursts->groups[i].passed_path);
+	}
+	while (bursts->by_age != NULL) {
+		drop_oldest_trail(bursts);
+	}
+	free(bursts);
+}
+
+/* ---- Printing ----------------------------------------------------------- */
+
+static const struct {
+	const char *key;
+	const char *text;
+} effects[BURST_EFFECTS] = {
+	[BURST_CREATED] = {"created", "created"},
+	[BURST_MODIFIED] = {"modified", "modified"},
+	[BURST_ATTRIB] = {"attrib", "with new attributes"},
+	[BURST_RENAMED] = {"renamed", "renamed"},
+	[BURST_DELETED] = {"deleted", "deleted"},
+	[BURST_TEMPORARY] = {"temporary", "temporary"},
+};
+
+static void print_count(uint64_t n, const char *text)
+{
+	char digits[sizeof("18446744073709551615")];
+	int left = snprintf(digits, sizeof(digits), "%" PRIu64, n);
+
+	for (const char *d = digits; left-- > 0; d++) {
+		(void)printf(left > 0 && left % 3 == 0 ? "%c," : "%c", *d);
+	}
+	(void)printf(" %s", text);
+}
+
+void burst_print(const struct report *report, const struct burst *burst)
+{
+	const char *separator = "";
+	char text[EVENT_LINE_MAX];
+	const int digits = snprintf(NULL, 0, "%" PRIu64, burst->last);
+
+	(void)snprintf(text, sizeof(text), "%" PRIu64 "..%" PRIu64,
+		       burst->first, burst->last);
+	/* A single revision is printed once. */
+	(void)printf("%-*.*s", 2 * digits + 2,
+		     burst->first == burst->last ? digits : 2 * digits + 2,
+		     text);
+	author_print(report, burst->time_ns, burst->node, burst->uid);
+	if (burst->is_busy) {
+		timestamp_format(burst->first_time_ns, true, text);
+		print_count(burst->changes,
+			    burst->changes == 1 ? "change" : "changes");
+		(void)printf(" since %s", text);
+	}
+	for (size_t i = 0; i < BURST_EFFECTS; i++) {
+		if (burst->counts[i] > 0) {
+			(void)fputs(separator, stdout);
+			print_count(burst->counts[i], effects[i].text);
+			separator = ", ";
+		}
+	}
+	(void)text_escape(text, sizeof(text), burst->path, strlen(burst->path),
+			  TEXT_NAME);
+	(void)printf("%s %s\n", burst->has_one_path ? ":" : " in", text);
+}
+
+void burst_print_json(const struct report *report, const struct burst *burst)
+{
+	json_t *json =
+		json_pack("{s:I, s:I}", "first", (json_int_t)burst->first,
+			  "last", (json_int_t)burst->last);
+
+	(void)json_object_update_new(
+		json,
+		author_json(report, burst->time_ns, burst->node, burst->uid));
+	output_add_bytes(json, "path", burst->path, strlen(burst->path));
+	(void)json_object_set_new(json, "busy", json_boolean(burst->is_busy));
+	(void)json_object_set_new(json, "changes",
+				  json_integer((json_int_t)burst->changes));
+	for (size_t i = 0; i < BURST_EFFECTS; i++) {
+		(void)json_object_set_new(
+			json, effects[i].key,
+			json_integer((json_int_t)burst->counts[i]));
+	}
+	output_json(json);
+	json_decref(json);
+}

@@ -1,0 +1,61 @@
+/*
+ * Folds changes into bursts, newest first. A burst is what one user has changed
+ * on one node without a pause of two seconds. What others change meanwhile
+ * neither joins nor ends it.
+ *
+ * A file that its author changes again and again is busy. Its changes form a
+ * burst of their own, whatever else that author does meanwhile.
+ *
+ * The range, the author and the path select a burst's changes, with all steps
+ * of its renames and saves. They select no other file, except a busy one that
+ * is changed again after the range.
+ *
+ * The calls have no time limit; see control_read().
+ */
+#pragma once
+
+#include "fs/huffctl/history/changes.h"
+#include "fs/huffctl/online/report.h"
+
+/* What a burst has done to a path in the end. */
+enum burst_effect {
+	BURST_CREATED,
+	BURST_MODIFIED,
+	BURST_ATTRIB,
+	BURST_RENAMED,
+	BURST_DELETED,
+	BURST_TEMPORARY, /* Created, and deleted again. */
+	BURST_EFFECTS,
+};
+
+struct burst {
+	uint64_t first; /* Revisions, both included. */
+	uint64_t last;
+	int64_t time_ns; /* Of its newest change. */
+	int64_t first_time_ns;
+	char node[CHANGE_NODE_MAX];
+	int64_t uid; /* Or -1. */
+	uint64_t changes;
+	uint64_t counts[BURST_EFFECTS]; /* Of paths; all 0 for a busy file. */
+	bool is_busy;
+	bool has_one_path;
+	char *path; /* All changes are at or below it. The root is ".". */
+};
+
+struct bursts;
+
+/* Folds what `changes` selects. Owns: the caller calls bursts_close(). */
+struct bursts *bursts_open(struct changes *changes);
+
+/*
+ * Returns 1 and the next burst, which is valid until the next call, or 0 at the
+ * end. It reads far ahead: to the start of a busy file's changes, for example.
+ * Errors: those of changes_next().
+ */
+int bursts_next(struct bursts *bursts, const struct burst **out);
+
+void bursts_close(struct bursts *bursts);
+
+/* Both print one line. */
+void burst_print(const struct report *report, const struct burst *burst);
+void burst_print_json(const struct report *report, const struct burst *burst);

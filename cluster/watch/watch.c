@@ -28,7 +28,8 @@ struct slot {
 	uint64_t origin;
 	uint32_t path_at; /* The offset in `paths`. */
 	uint16_t path_len;
-	uint8_t op;
+	uint8_t op : 7;
+	bool is_lock_record : 1;
 	uint8_t type;
 };
 
@@ -163,7 +164,8 @@ static void append(struct watch *watch, const struct event *event)
 		.origin = event->origin,
 		.path_at = watch->paths_end,
 		.path_len = (uint16_t)event->path_len,
-		.op = (uint8_t)event->op,
+		.op = event->op & INT8_MAX,
+		.is_lock_record = event->is_lock_record,
 		.type = (uint8_t)(event->type >> TYPE_SHIFT),
 	};
 	head = head_len(slot);
@@ -191,6 +193,7 @@ static void copy_event(struct watch *watch, uint64_t revision,
 		.replaced = slot->replaced,
 		.origin = slot->origin,
 		.op = slot->op,
+		.is_lock_record = slot->is_lock_record,
 		.type = (uint32_t)slot->type << TYPE_SHIFT,
 		.path = out->path,
 		.path_len = slot->path_len,

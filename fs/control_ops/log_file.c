@@ -47,7 +47,7 @@ static char type_letter(uint32_t type)
 
 /* Errors: -ENODATA at the end. */
 static int next_line(struct log_reader *reader, struct history *history,
-		     bool has_claim)
+		     int form)
 {
 	char path[EVENT_PATH_MAX + 1];
 	char uid[sizeof("4294967295")] = "-";
@@ -61,7 +61,7 @@ static int next_line(struct log_reader *reader, struct history *history,
 		(void)snprintf(uid, sizeof(uid), "%" PRIu32, e.uid);
 	}
 	reader->len = 0;
-	if (has_claim) {
+	if (form != 0) {
 		reader->len = text_escape(reader->line, CLAIM_MAX, e.claim,
 					  strlen(e.claim), TEXT_NAME);
 		reader->line[reader->len++] = '\t';
@@ -73,7 +73,9 @@ static int next_line(struct log_reader *reader, struct history *history,
 		e.last);
 	reader->len += event_line_format(
 		reader->line + reader->len, reader->revision--,
-		event_op_name(e.event.op), path, e.event.path_len);
+		form == LOG_FILE_EVENTS ? event_detailed_name(&e.event)
+					: event_op_name(e.event.op),
+		path, e.event.path_len);
 	reader->copied = 0;
 	return 0;
 }
@@ -81,9 +83,7 @@ static int next_line(struct log_reader *reader, struct history *history,
 /* Fills r->bytes, and returns their number. */
 static ssize_t read_lines(struct request *r, struct log_reader *reader)
 {
-	const bool has_claims =
-		control_file_of(&fs_of(r)->control, r->ino)->arg ==
-		LOG_FILE_CLAIMS;
+	const int form = control_file_of(&fs_of(r)->control, r->ino)->arg;
 	struct history *history;
 	size_t used = 0;
 	int rv = history_open(&history, fs_of(r)->store);
@@ -95,7 +95,7 @@ static ssize_t read_lines(struct request *r, struct log_reader *reader)
 		memcpy(r->bytes + used, reader->line + reader->copied, n);
 		reader->copied += n;
 		used += n;
-		rv = n == 0 ? next_line(reader, history, has_claims) : 0;
+		rv = n == 0 ? next_line(reader, history, form) : 0;
 	}
 	history_close(history);
 	return used > 0 || rv == -ENODATA ? (ssize_t)used : rv;

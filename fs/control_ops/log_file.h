@@ -4,6 +4,7 @@
  * of the file where the events are no longer kept.
  *
  * .ctl/claims has the same lines, each after the event's claim and a tab.
+ * .ctl/events has those of .ctl/claims, with event_detailed_name().
  *
  * Thread: FUSE workers and the work queue.
  */
@@ -11,6 +12,6 @@
 
 #include "fs/ops/control_file.h"
 
-enum { LOG_FILE_CLAIMS = 1 }; /* For control_file.arg. */
+enum { LOG_FILE_CLAIMS = 1, LOG_FILE_EVENTS }; /* For control_file.arg. */
 
 extern const struct control_ops log_file_ops;

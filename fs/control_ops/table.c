@@ -131,5 +131,9 @@ const struct control_file control_files[] = {
 	{"claims", S_IFREG | 0400, ".ctl", .ops = &log_file_ops,
 	 .arg = LOG_FILE_CLAIMS},
 	{"config", S_IFREG | 0200, ".ctl", .ops = &configure_ops},
+	{"events", S_IFREG | 0400, ".ctl", .ops = &log_file_ops,
+	 .arg = LOG_FILE_EVENTS},
+	{"watch", S_IFREG | 0600, ".ctl", .ops = &watch_ops,
+	 .arg = WATCH_DETAILED},
 	{0},
 };

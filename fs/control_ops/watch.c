@@ -29,6 +29,7 @@ struct watch_stream {
 	/* Constant. */
 	struct backlog *backlog;
 	struct ledger *ledger;
+	bool is_detailed;
 
 	/* Under watch_streams.lock. */
 	struct watch_stream *prev;
@@ -51,7 +52,7 @@ struct watch_stream {
 /* ---- Lines ---------------------------------------------------------- */
 
 static size_t format_item(char out[EVENT_LINE_MAX],
-			  const struct watch_item *item)
+			  const struct watch_item *item, bool is_detailed)
 {
 	static const char *const gaps[] = {
 		[WATCH_GAP_SLOW] = "slow-reader",
@@ -63,7 +64,8 @@ static size_t format_item(char out[EVENT_LINE_MAX],
 
 	switch (item->kind) {
 	case WATCH_EVENT:
-		op = event_op_name(item->event.op);
+		op = is_detailed ? event_detailed_name(&item->event)
+				 : event_op_name(item->event.op);
 		break;
 	case WATCH_GAP:
 		op = "gap";
@@ -98,7 +100,7 @@ static bool has_line(struct watch_stream *s) REQUIRES(s->lock)
 	struct watch_item item;
 
 	if (s->line == NULL && watcher_next(s->watcher, &item)) {
-		s->line_len = format_item(line, &item);
+		s->line_len = format_item(line, &item, s->is_detailed);
 		s->line_revision = item.event.revision;
 		s->is_offline = item.kind == WATCH_OFFLINE ||
 				(s->is_offline && item.kind != WATCH_ONLINE);
@@ -328,13 +330,16 @@ static void watch_write(fuse_req_t req, uint64_t ino, const char *buf,
 
 /* ---- Opening and closing -------------------------------------------- */
 
-static struct watch_stream *stream_new(struct fs *fs, uint64_t revision)
+static struct watch_stream *stream_new(struct fs *fs, uint64_t ino,
+				       uint64_t revision)
 	REQUIRES(fs->watch_streams->lock)
 {
 	struct watch_stream *s = check_calloc(1, sizeof(*s));
 
 	s->backlog = &fs->invalidator.backlog;
 	s->ledger = fs->files.ledger;
+	s->is_detailed =
+		control_file_of(&fs->control, ino)->arg == WATCH_DETAILED;
 	mutex_init(&s->lock);
 	s->line_revision = revision;
 	s->watcher =
@@ -359,7 +364,7 @@ static int open_stream(struct request *r)
 	} else if (fs->watch_streams->n == WATCH_STREAMS_MAX) {
 		rv = -ENFILE;
 	} else {
-		s = stream_new(fs, store_revision(fs->store));
+		s = stream_new(fs, r->ino, store_revision(fs->store));
 	}
 	mutex_unlock(&fs->watch_streams->lock);
 	if (rv == 0) {
@@ -425,7 +430,7 @@ static void *watch_restore(struct fs *fs, const struct saved *record)
 	struct watch_stream *s;
 
 	mutex_lock(&fs->watch_streams->lock);
-	s = stream_new(fs, record->control.revision);
+	s = stream_new(fs, record->control.ino, record->control.revision);
 	s->was_read = record->control.was_read != 0;
 	s->is_offline = record->control.is_offline != 0;
 	if (s->is_offline) {

@@ -1,5 +1,6 @@
 /*
  * The control files .watch, which streams events as lines, and .revision.
+ * .ctl/watch is like .watch, but with event_detailed_name().
  *
  * OPEN passes the read barrier. Each descriptor of .watch then has a watcher of
  * its own. A READ that finds nothing is parked, and the watch's thread answers
@@ -26,6 +27,7 @@
 extern const struct control_ops watch_ops;
 extern const struct control_ops revision_ops;
 
+enum { WATCH_DETAILED = 1 }; /* For control_file.arg. */
 enum { WATCH_STREAMS_MAX = 4096 };
 
 /* The open descriptors of .watch. */

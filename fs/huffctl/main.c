@@ -356,6 +356,7 @@ static const struct subcommand {
 	 "at or below PATH, which may be deleted. WHEN is a revision, a time such as\n"
 	 "10m or 2026-12-26T09:30, or a named point. For root and the daemon's user.\n"
 	 "\n"
+	 "  $ huffctl log --summary /mnt/kv\n"
 	 "  $ huffctl log -p --since 1h /mnt/kv/app\n"},
 	{"revert", "PATH",
 	 OPTION_PLAN | OPTION_TO | OPTION_YES | OPTION_PARTIAL, revert_run,

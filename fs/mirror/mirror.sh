@@ -127,12 +127,12 @@ enter_mount() {
 # huffctl log would not do, because it hides temporary files.
 is_untouched_since() {
 	awk -v since="$1" -v at="$revision" -v prefix="${relative%%[!A-Za-z0-9._/-]*}" '
-		{ event = $7; path = $9 "/" }
+		{ sub(/.*\t/, ""); event = $7; path = $9 "/" }
 		event > at { next }
 		event != at || prefix == "" || path == "./" { exit }
-		index(path, prefix) == 1 || index(prefix, path) == 1 { exit }
+		$8 != "lock" && (index(path, prefix) == 1 || index(prefix, path) == 1) { exit }
 		--at == since { exit }
-		END { exit at != since }' .ctl/log 2>/dev/null
+		END { exit at != since }' .ctl/events 2>/dev/null
 }
 
 # Enters the subtree at $revision. Sets $is_private if a parent keeps other users out.

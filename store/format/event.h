@@ -9,6 +9,7 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -24,6 +25,9 @@ enum {
 	 */
 	TREE_DEPTH_MAX = 2048,
 };
+
+/* The attribute in which huffctl lock records a clean exit. */
+#define EVENT_LOCK_XATTR "user.huffctl.ended"
 
 enum event_op {
 	EVENT_CREATE = 1, /* A new name, with the file's first contents. */
@@ -46,6 +50,9 @@ struct event {
 	 */
 	uint64_t origin;
 	enum event_op op;
+	/* From CLUSTER_VERSION_LOCK_RECORDS on: EVENT_LOCK_XATTR has changed.
+	 */
+	bool is_lock_record;
 	uint32_t type; /* S_IFREG, S_IFDIR, ... */
 	/*
 	 * NUL-terminated and relative to the root, which is ".". A change at a

@@ -15,10 +15,23 @@ static const char *const op_names[] = {
 	[EVENT_MOVED_FROM] = "moved_from", [EVENT_MOVED_TO] = "moved_to",
 };
 
+static const char lock_name[] = "lock";
+static const char moved_over_name[] = "moved_over";
+
 const char *event_op_name(enum event_op op)
 {
 	CHECK(op >= EVENT_CREATE && op <= EVENT_MOVED_TO);
 	return op_names[op];
+}
+
+const char *event_detailed_name(const struct event *event)
+{
+	if (event->is_lock_record) {
+		return lock_name;
+	}
+	return event->op == EVENT_MOVED_TO && event->replaced != 0
+		       ? moved_over_name
+		       : event_op_name(event->op);
 }
 
 size_t event_line_format(char out[EVENT_LINE_MAX], uint64_t revision,
@@ -58,6 +71,14 @@ static bool parse_op(const char *text, size_t len, struct event_line *out)
 	}
 	memcpy(out->op, text, len);
 	out->op[len] = '\0';
+	out->event.is_lock_record = strcmp(out->op, lock_name) == 0;
+	out->has_replaced = strcmp(out->op, moved_over_name) == 0;
+	if (out->event.is_lock_record || out->has_replaced) {
+		text = op_names[out->has_replaced ? EVENT_MOVED_TO
+						  : EVENT_ATTRIB];
+		len = strlen(text);
+		memcpy(out->op, text, len + 1);
+	}
 	for (enum event_op op = EVENT_CREATE; op <= EVENT_MOVED_TO; op++) {
 		if (strcmp(out->op, op_names[op]) == 0) {
 			out->event.op = op;

@@ -29,11 +29,15 @@ struct event_line {
 	 * a notice, and for an OP that this release does not know.
 	 */
 	struct event event;
-	char op[EVENT_LINE_OP_MAX + 1];
+	bool has_replaced; /* The OP was a detailed one that says so. */
+	char op[EVENT_LINE_OP_MAX + 1]; /* Never a detailed one. */
 	char path[EVENT_PATH_MAX + 1];
 };
 
 const char *event_op_name(enum event_op op);
+
+/* Returns the OP for .ctl/watch and .ctl/events. */
+const char *event_detailed_name(const struct event *event);
 
 /*
  * Writes one NUL-terminated line, and returns its length with the newline.

@@ -136,6 +136,8 @@ int history_contents_decode(struct history_contents *out, const void *buf,
 
 /* ---- Events --------------------------------------------------------- */
 
+enum { OP_LOCK_RECORD = EVENT_MOVED_TO + 1 };
+
 /* CLUSTER_VERSION_REMOVED_FILES appends these if either is set. */
 static void code_event_extras(struct codec *c, struct history_event *e)
 {
@@ -163,7 +165,8 @@ static void code_event(struct codec *c, struct history_event *e)
 	uint32_t after = (uint32_t)(e->last - event->revision);
 	uint16_t path_len = (uint16_t)event->path_len;
 	uint8_t type = (uint8_t)(event->type >> TYPE_SHIFT);
-	uint8_t op = (uint8_t)event->op;
+	uint8_t op =
+		event->is_lock_record ? OP_LOCK_RECORD : (uint8_t)event->op;
 
 	codec_u32(c, &before);
 	codec_u32(c, &after);
@@ -182,12 +185,14 @@ static void code_event(struct codec *c, struct history_event *e)
 	if (c->decodes) {
 		e->first = event->revision - before;
 		e->last = event->revision + after;
-		event->op = (enum event_op)op;
+		event->is_lock_record = op == OP_LOCK_RECORD;
+		event->op = event->is_lock_record ? EVENT_ATTRIB
+						  : (enum event_op)op;
 		event->type = (uint32_t)type << TYPE_SHIFT;
 		event->path_len = path_len;
 	}
 	codec_require(c, before < event->revision && op >= EVENT_CREATE &&
-				 op <= EVENT_MOVED_TO && path_len > 0 &&
+				 op <= OP_LOCK_RECORD && path_len > 0 &&
 				 path_len <= EVENT_PATH_MAX);
 }
 

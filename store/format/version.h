@@ -31,6 +31,7 @@ enum {
 	CLUSTER_VERSION_PAIR_COMMIT = 6,
 	/* The cluster stores read-mode and without-quorum. */
 	CLUSTER_VERSION_MODES = 7,
+	CLUSTER_VERSION_LOCK_RECORDS = 7, /* See event.is_lock_record. */
 	/* The highest version that this program supports. */
 	CLUSTER_VERSION_NEWEST = 7,
 };

@@ -17,6 +17,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "store/format/version.h"
 #include "store/fsm/rules.h"
 
 static const char user_prefix[] = "user.";
@@ -176,12 +177,25 @@ static bool exceeds_limits(const struct delta *delta, const struct command *cmd,
 				   (uint64_t)cmd->name_len + cmd->data_len);
 }
 
-static int end_change(struct delta *delta, struct xattr_change *change,
-		      struct command_result *out)
+static int end_change(struct delta *delta, const struct command *cmd,
+		      struct xattr_change *change, struct command_result *out)
 {
+	const uint64_t before = delta->state.revision;
+	int rv;
+
 	put_totals(delta, change->inode.attr.ino, &change->totals);
 	change->inode.attr.ctime_ns = delta->time_ns;
-	return tree_put_changed(delta, EVENT_ATTRIB, &change->inode, out);
+	rv = tree_put_changed(delta, EVENT_ATTRIB, &change->inode, out);
+	if (delta->state.revision > before &&
+	    delta->cluster_version >= CLUSTER_VERSION_LOCK_RECORDS &&
+	    cmd->name_len == strlen(EVENT_LOCK_XATTR) &&
+	    begins_with(cmd->name, cmd->name_len, EVENT_LOCK_XATTR)) {
+		struct event *event = &delta->events->prev->event;
+
+		/* At a path that is too long, it is another event. */
+		event->is_lock_record = event->op == EVENT_ATTRIB;
+	}
+	return rv;
 }
 
 int xattr_set(struct delta *delta, const struct command *cmd,
@@ -213,7 +227,7 @@ int xattr_set(struct delta *delta, const struct command *cmd,
 	}
 	delta_put_borrowed(delta, FAMILY_XATTR, &change.key, cmd->data,
 			   cmd->data_len);
-	return end_change(delta, &change, out);
+	return end_change(delta, cmd, &change, out);
 }
 
 static void delete_attribute(struct delta *delta, const struct command *cmd,
@@ -238,7 +252,7 @@ int xattr_remove(struct delta *delta, const struct command *cmd,
 		return refuse(out, -ENODATA);
 	}
 	delete_attribute(delta, cmd, &change);
-	return end_change(delta, &change, out);
+	return end_change(delta, cmd, &change, out);
 }
 
 int xattr_exists(struct delta *delta, uint64_t ino, const char *name)

@@ -15,7 +15,6 @@
 #pragma once
 
 #include "fs/huffctl/history/changes.h"
-#include "fs/huffctl/online/report.h"
 
 /* What a burst has done to a path in the end. */
 enum burst_effect {

@@ -24,8 +24,10 @@
 #include "fs/huffctl/online/path.h"
 #include "store/base/check.h"
 #include "store/format/event_line.h"
+#include "store/format/version.h"
 
-#define WINDOW_NS INT64_C(5000000000)
+#define DETAILED_FILE ".ctl/events"
+#define WINDOW_NS     INT64_C(5000000000)
 
 enum {
 	WINDOW_MAX = 1024,
@@ -169,12 +171,15 @@ static void fold_backup(const struct changes *changes, struct change *rename)
 	}
 }
 
-/* Events do not say whether a rename has replaced a file. */
+/* Only .ctl/events says so, and not for the whole of a transaction. */
 static bool has_replaced(const struct changes *changes, const struct change *c)
 {
 	char tree[PAST_PATH_MAX];
 	int fd;
 
+	if (changes->is_detailed && c->last - c->before == 2) {
+		return c->has_replaced;
+	}
 	past_locate(changes->mount, c->before, tree);
 	fd = path_open(tree, c->path, O_PATH);
 	return fd >= 0 && close(fd) == 0;
@@ -241,6 +246,8 @@ static int parse(char *text, struct change **out)
 			  TEXT_MESSAGE);
 	c->type = fields[FIELD_TYPE][0];
 	c->op = line.event.op;
+	c->has_replaced = line.has_replaced;
+	c->is_hidden = line.event.is_lock_record;
 	memcpy(c->path, line.path, line.event.path_len);
 	*out = c;
 	return 0;
@@ -292,6 +299,14 @@ static bool is_after(const struct change *c, struct past past)
 	return (past.is_time ? c->time_ns : (int64_t)c->revision) > past.value;
 }
 
+const char *changes_file(const struct report *report)
+{
+	if (report->cluster_version >= CLUSTER_VERSION_LOCK_RECORDS) {
+		return DETAILED_FILE;
+	}
+	return report->history.has_claims ? ".ctl/claims" : ".ctl/log";
+}
+
 int changes_open(struct changes *changes, const char *mount, const char *file,
 		 const char *path)
 {
@@ -303,6 +318,8 @@ int changes_open(struct changes *changes, const char *mount, const char *file,
 	*changes = (struct changes){.until.value = INT64_MAX,
 				    .oldest = INT64_MAX,
 				    .mount = mount,
+				    .is_detailed =
+					    strcmp(file, DETAILED_FILE) == 0,
 				    .path = path,
 				    .log = fdopen(fd, "r")};
 	CHECK(changes->log != NULL);

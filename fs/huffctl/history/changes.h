@@ -1,7 +1,8 @@
 /*
  * Turns the events in .ctl/log into the changes that a user would recognise,
  * newest first. A rename is one change. A file that a rename replaces is
- * modified, and an editor's save hides its temporary or backup file.
+ * modified, and an editor's save hides its temporary or backup file. The record
+ * of huffctl lock is hidden too.
  *
  * The calls have no time limit; see control_read().
  */
@@ -12,6 +13,7 @@
 #include <stdio.h>
 
 #include "fs/huffctl/history/past.h"
+#include "fs/huffctl/online/report.h"
 #include "store/base/text.h"
 #include "store/format/event.h"
 
@@ -35,6 +37,7 @@ struct change {
 	char claim[CHANGE_CLAIM_MAX]; /* Escaped, or "". */
 
 	bool is_hidden;
+	bool has_replaced;
 	struct change *prev; /* The newer one. */
 	struct change *next;
 	char path[];
@@ -51,13 +54,17 @@ struct changes {
 	const char *mount;
 	const char *path;
 	FILE *log;
+	bool is_detailed;
 	struct change *window; /* Read, but not yet returned. */
 	unsigned window_n;
 };
 
+/* Returns the control file that tells most about this cluster's events. */
+const char *changes_file(const struct report *report);
+
 /*
  * Selects the changes that affect `path`, as event_affects() does. `file` is
- * .ctl/log or .ctl/claims, and stays open until the process exits.
+ * from changes_file(), and stays open until the process exits.
  */
 int changes_open(struct changes *changes, const char *mount, const char *file,
 		 const char *path);

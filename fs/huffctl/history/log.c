@@ -294,7 +294,7 @@ int log_run(const struct arguments *args)
 		output_die(ERR_EXIT_FAILURE, "standard output: %s",
 			   strerror(errno));
 	}
-	l.file = l.report->history.has_claims ? ".ctl/claims" : ".ctl/log";
+	l.file = changes_file(l.report);
 	l.since = past_earliest(args->mount, l.since);
 	l.until = past_earliest(args->mount, l.until);
 	if (l.since.is_time == l.until.is_time &&

@@ -203,6 +203,7 @@ bool source_expires(const char *path)
 bool source_copies_xattr(const struct source *source, const char *name)
 {
 	return transaction_allows_xattr(name, strlen(name)) &&
+	       strcmp(name, EVENT_LOCK_XATTR) != 0 &&
 	       (source->is_past || !store_xattr_is_trusted(name));
 }
 

@@ -131,7 +131,10 @@ struct source_attributes source_attributes_of(const struct stat *st);
 /* Returns whether a file in a mount has a TTL or is ephemeral. */
 bool source_expires(const char *path);
 
-/* An import leaves trusted.* alone, which belongs to the local system. */
+/*
+ * An import leaves trusted.* alone, which belongs to the local system. The
+ * record of huffctl lock belongs to the holder, also in a revert.
+ */
 bool source_copies_xattr(const struct source *source, const char *name);
 
 /*

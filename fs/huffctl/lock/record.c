@@ -10,7 +10,8 @@
 #include <string.h>
 #include <sys/xattr.h>
 
-#define ENDED    "user.huffctl.ended"
+#include "store/format/event.h"
+
 #define REVISION "user.huffleraft.rev"
 
 enum { NUMBER_MAX = 24, RECORD_MAX = 3 * NUMBER_MAX + PATH_MAX };
@@ -89,7 +90,8 @@ static bool load(const struct locked_file *file, struct record *r)
 	char expected[RECORD_MAX];
 	char *rest;
 
-	if (fgetxattr(file->fd, ENDED, found, sizeof(found) - 1) < 0) {
+	if (fgetxattr(file->fd, EVENT_LOCK_XATTR, found, sizeof(found) - 1) <
+	    0) {
 		return false;
 	}
 	r->revision = strtoull(found, &rest, 10);
@@ -121,7 +123,7 @@ int record_start(const struct locked_file *file)
 	const bool was_clean = is_clean(file);
 
 	/* This also works on a full disk. */
-	if (fremovexattr(file->fd, ENDED) != 0 && errno != ENODATA) {
+	if (fremovexattr(file->fd, EVENT_LOCK_XATTR) != 0 && errno != ENODATA) {
 		return -errno;
 	}
 	return was_clean;
@@ -134,7 +136,7 @@ int record_prepare(struct locked_file *file)
 	if (rv != 0) {
 		return rv;
 	}
-	if (fsetxattr(file->fd, ENDED, "", 0, 0) != 0) {
+	if (fsetxattr(file->fd, EVENT_LOCK_XATTR, "", 0, 0) != 0) {
 		return -errno;
 	}
 	return get_number(file->fd, REVISION, &file->revision);
@@ -149,8 +151,8 @@ int record_write(const struct locked_file *file)
 
 	format(file, &r, text);
 	/* The flag makes it fail after a successor's record_start(). */
-	if (fsetxattr(file->fd, ENDED, text, strlen(text), XATTR_REPLACE) !=
-	    0) {
+	if (fsetxattr(file->fd, EVENT_LOCK_XATTR, text, strlen(text),
+		      XATTR_REPLACE) != 0) {
 		return -errno;
 	}
 	rv = get_number(file->fd, REVISION, &revision);

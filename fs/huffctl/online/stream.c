@@ -38,11 +38,25 @@ static int read_revision(const char *mount, uint64_t *out)
 	return (int)MIN(revision, 0);
 }
 
-static int open_watch(const char *mount, uint64_t from)
+/* Before 0.7.0, a daemon has only .watch. */
+static int open_file(struct stream *s, int flags)
+{
+	int fd;
+
+	s->file = ".ctl/watch";
+	fd = control_open(s->mount, s->file, flags | O_NONBLOCK);
+	if (fd == -ENOENT) {
+		s->file = ".watch";
+		fd = control_open(s->mount, s->file, flags | O_NONBLOCK);
+	}
+	return fd;
+}
+
+static int open_watch(struct stream *s, uint64_t from)
 {
 	char text[NUMBER_MAX];
 	int len = snprintf(text, sizeof(text), "from %" PRIu64 "\n", from);
-	int fd = control_open(mount, ".watch", O_RDWR | O_NONBLOCK);
+	int fd = open_file(s, O_RDWR);
 
 	if (fd >= 0 && write(fd, text, (size_t)len) < 0) {
 		int rv = -errno;
@@ -57,10 +71,10 @@ static int open_watch(const char *mount, uint64_t from)
  * A read-only mount does not take the request to resume. Reads the revision
  * after the open, so that all later events follow.
  */
-static int open_read_only(const char *mount, uint64_t *current)
+static int open_read_only(struct stream *s, uint64_t *current)
 {
-	int fd = control_open(mount, ".watch", O_RDONLY | O_NONBLOCK);
-	int rv = fd < 0 ? fd : read_revision(mount, current);
+	int fd = open_file(s, O_RDONLY);
+	int rv = fd < 0 ? fd : read_revision(s->mount, current);
 
 	if (rv != 0 && fd >= 0) {
 		(void)close(fd); /* Nothing was written. */
@@ -80,14 +94,13 @@ static int attach(struct stream *s, bool resumes, struct err *err)
 		return control_explain_read(s->mount, ".revision", rv, start,
 					    err);
 	}
-	rv = open_watch(s->mount,
-			(resumes ? MIN(s->revision, current) : current) + 1);
+	rv = open_watch(s, (resumes ? MIN(s->revision, current) : current) + 1);
 	is_read_only = rv == -EROFS;
 	if (is_read_only) {
-		rv = open_read_only(s->mount, &current);
+		rv = open_read_only(s, &current);
 	}
 	if (rv < 0) {
-		return control_explain_read(s->mount, ".watch", rv, start, err);
+		return control_explain_read(s->mount, s->file, rv, start, err);
 	}
 	s->fd = rv;
 	if (!resumes) {
@@ -200,8 +213,8 @@ static int parse_next(struct stream *stream, struct event_line *out,
 	if (end == NULL ||
 	    event_line_parse(line, (size_t)(end + 1 - line), out) != 0) {
 		return FAIL_WITH(-EINVAL, err, ERR_EXIT_FAILURE,
-				 "%s/.watch has a malformed line",
-				 stream->mount);
+				 "%s/%s has a malformed line", stream->mount,
+				 stream->file);
 	}
 	stream->used += (size_t)(end + 1 - line);
 	return 1;

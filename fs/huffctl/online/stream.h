@@ -1,5 +1,5 @@
 /*
- * Reads the lines of a mount's .watch, and resumes after a restart of the
+ * Reads the lines of a mount's .ctl/watch, and resumes after a restart of the
  * daemon. It adds notices of its own, which huffctl(1) lists.
  */
 #pragma once
@@ -20,6 +20,7 @@ struct stream {
 	int fd; /* -1 while there is no daemon. */
 
 	const char *mount;
+	const char *file;
 	size_t used; /* The bytes of `buffer` that were returned as lines. */
 	size_t len;
 	char buffer[4 * EVENT_LINE_MAX];

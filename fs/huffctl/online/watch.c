@@ -89,8 +89,9 @@ static void handle(struct watching *w, const struct event_line *line)
 {
 	const char *path = without_stale(w->args->path);
 
-	if (line->event.op != 0 &&
-	    !event_affects(&line->event, path, strlen(path))) {
+	if (line->event.is_lock_record ||
+	    (line->event.op != 0 &&
+	     !event_affects(&line->event, path, strlen(path)))) {
 		return;
 	}
 	print_line(line, w->args->json);

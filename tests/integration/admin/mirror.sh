@@ -121,6 +121,9 @@ FIRST=$(realpath "$COPY") KEPT=$(describe "$COPY")
 edit 'echo other >../other'
 check "the copy is confirmed after a change elsewhere" confirms a
 check "the member made no new one" is "$(basename "${FIRST%.*.*}")" ls "$CACHE"/n1/*/copies
+edit 'setfattr -n user.huffctl.ended -v 1 file'
+check "the copy is confirmed after a lock's record has changed" confirms a
+check "the record causes no new copy" is "$(basename "${FIRST%.*.*}")" ls "$CACHE"/n1/*/copies
 check "only root can enter the cache" is "" find "$CACHE" -maxdepth 2 -perm /077
 
 # ---- The key ----

@@ -1,3 +1,20 @@
+bursts_lib = static_library(
+  'bursts',
+  objects: huffctl.extract_objects(
+    'huffctl/history/author.c',
+    'huffctl/history/bursts.c',
+    'huffctl/history/changes.c',
+    'huffctl/history/past.c',
+    'huffctl/online/control.c',
+    'huffctl/online/mount.c',
+    'huffctl/online/path.c',
+    'huffctl/online/spool.c',
+    'huffctl/progress.c',
+    'proc/mount_table.c',
+  ),
+)
+bursts_dep = declare_dependency(link_with: [bursts_lib, config_lib], dependencies: [report_dep, xxhash_dep])
+
 # Runs FUSE requests without a kernel or a node.
 requests_lib = static_library(
   'requests',
@@ -96,6 +113,7 @@ unit_tests += {
     'deps': [fake_dep, fs_dep, cluster_dep],
     'wrap': ['clock_ms', 'caller_may_use_offset'],
   },
+  'fs/huffctl/history/bursts': {'deps': [bursts_dep]},
   'fs/huffctl/online/deadline': {'deps': [report_dep]},
   'fs/huffctl/online/report': {'deps': [report_dep]},
   'fs/huffctl/setup/invitation': {'deps': [report_dep]},

@@ -98,6 +98,25 @@ static void append(struct store_fixture *f, uint64_t ino)
 	assert_int_equal(fixture_write(f, ino, 0, "x", 1, COMMAND_APPEND), 0);
 }
 
+static bool is_lock_record(struct recorder *r, uint64_t ino, const char *name)
+{
+	forget(r);
+	assert_int_equal(fixture_setxattr(r->f, ino, name, "1", 1, 0), 0);
+	expect(r, "attrib f\n");
+	return r->last.is_lock_record;
+}
+
+TEST(the_record_of_a_lock_is_marked_from_its_cluster_version_on, FIXTURE)
+{
+	const uint64_t ino = fixture_create(r->f, ROOT, "f", "");
+
+	fixture_raise_version(r->f, CLUSTER_VERSION_LOCK_RECORDS - 1);
+	assert_false(is_lock_record(r, ino, EVENT_LOCK_XATTR));
+	fixture_raise_version(r->f, CLUSTER_VERSION_LOCK_RECORDS);
+	assert_true(is_lock_record(r, ino, EVENT_LOCK_XATTR));
+	assert_false(is_lock_record(r, ino, EVENT_LOCK_XATTR "2"));
+}
+
 TEST(events_begin_with_their_cluster_version, OLD_VERSION)
 {
 	struct store_fixture *f = r->f;

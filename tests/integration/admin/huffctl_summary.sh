@@ -54,13 +54,13 @@ check "-n counts a summary's lines" is "$AFTER" json first "$M1" --summary -n 1
 
 # One transaction has one time, so a slow machine cannot split these bursts.
 mkdir -p "$WORK/empty" "$WORK/tree/d"
-(cd "$WORK/tree/d" && seq 1000 | xargs touch)
+(cd "$WORK/tree/d" && seq 100 | xargs touch)
 import "$WORK/tree" "$M1/app" >"$OUTPUT" 2>&1
 step "$M1" "$HUFFCTL import --atomic --delete $WORK/empty app" >"$OUTPUT" 2>&1
-check "a large removal is one line" is \
-	"$((BEFORE + 1))..$AFTER n1 root 1,001 deleted in app/d" logged "$M2" --summary app/d
+check "the removal of a directory is one line" is \
+	"$((BEFORE + 1))..$AFTER n1 root 101 deleted in app/d" logged "$M2" --summary app/d
 check "a summary in JSON has the range, the counts and the path" is \
-	"$((BEFORE + 1)) $AFTER 1001 0 False 'app/d'" \
+	"$((BEFORE + 1)) $AFTER 101 0 False 'app/d'" \
 	json "first last deleted created busy path" "$M2" --summary app/d
 
 step "$M1" 'mv public "$(printf "a\033b")"'

@@ -317,6 +317,34 @@ TEST(only_the_changes_of_the_path_are_folded, FIXTURE)
 	assert_int_equal(p->bursts[0].last, 1);
 }
 
+TEST(a_line_has_the_range_the_author_the_counts_and_the_path, FIXTURE)
+{
+	static const struct report report;
+	FILE *const saved = stdout;
+	struct text_stream stream;
+	char *text;
+
+	add_beats(p, "beat", 1000, SECOND);
+	add(p, "create", "app/new");
+	for (unsigned i = 0; i < 1603; i++) {
+		add_numbered(p, "delete", "app", i);
+	}
+	summarise(p, ".");
+	assert_int_equal(setenv("TZ", "UTC0", 1), 0);
+	stdout = text_open(&stream);
+	burst_print(&report, &p->bursts[0]);
+	burst_print(&report, &p->bursts[1]);
+	stdout = saved;
+	text = text_close(&stream);
+	assert_string_equal(
+		text,
+		"1001..2604  1970-01-02T00:16:40  0000000000000001  root      "
+		"1 created, 1,603 deleted in app\n"
+		"1..1000     1970-01-02T00:16:40  0000000000000001  root      "
+		"1,000 changes since 1970-01-02T00:00:01: beat\n");
+	free(text);
+}
+
 static bool selects(const struct burst *b, const struct step *s,
 		    uint64_t revision)
 {

@@ -269,8 +269,11 @@ static int read_event(struct changes *changes)
 	if (rv != 0) {
 		return rv;
 	}
-	if (c->op == EVENT_MOVED_FROM && newer != NULL) {
-		complete_rename(changes, newer, c->path);
+	if (c->op == EVENT_MOVED_FROM) {
+		if (newer != NULL && newer->op == EVENT_MOVED_TO &&
+		    newer->last == c->last && newer->from == NULL) {
+			complete_rename(changes, newer, c->path);
+		}
 		change_free(c);
 		return 0;
 	}
@@ -349,7 +352,7 @@ int changes_next(struct changes *changes, struct change **out)
 	c->is_hidden |= !is_selected(changes, c->op, c->path) &&
 			(c->from == NULL ||
 			 !is_selected(changes, EVENT_MOVED_FROM, c->from));
-	/* Pruning may end the log between the two events of a rename. */
+	/* Pruning may leave only one of the two events of a rename. */
 	c->is_hidden |= c->op == EVENT_MOVED_TO && c->from == NULL;
 	*out = c;
 	return 1;

@@ -95,6 +95,9 @@ static void write_events(const struct past_events *p)
 		const bool is_from = strcmp(s->op, "moved_from") == 0;
 		const bool is_to = !is_from && strncmp(s->op, "moved", 5) == 0;
 
+		if (strcmp(s->op, "missing") == 0) {
+			continue;
+		}
 		(void)fprintf(file,
 			      "\t%" PRId64
 			      "000000 %016x %u f %zu %zu %zu %s %s\n",
@@ -204,6 +207,14 @@ TEST(a_burst_has_both_names_and_revisions_of_a_rename, FIXTURE)
 {
 	add_rename(p, "moved_to", "app/a/f", "app/b/f");
 	expect(p, "1..2 1r app\n");
+}
+
+TEST(half_of_a_rename_changes_no_other_event, FIXTURE)
+{
+	add(p, "moved_from", "gone");
+	add(p, "missing", ".");
+	add(p, "delete", "app/f");
+	expect(p, "3..3 1d app/f\n");
 }
 
 TEST(a_burst_has_all_steps_of_a_save, FIXTURE)

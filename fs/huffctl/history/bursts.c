@@ -108,20 +108,20 @@ static struct trail *find_trail(struct bursts *b, const struct change *c,
 {
 	const struct trail_key key = {strtoull(c->node, NULL, 16), c->uid,
 				      XXH3_64bits(path, strlen(path))};
+	const unsigned hash =
+		(unsigned)(key.node + (uint64_t)key.uid + key.path);
 	struct trail *trail;
 
-	HASH_FIND(hh, b->trails, &key, sizeof(key), trail);
+	HASH_FIND_BYHASHVALUE(hh, b->trails, &key, sizeof(key), hash, trail);
 	if (trail != NULL) {
 		DL_DELETE(b->by_age, trail);
 	} else {
 		trail = check_calloc(1, sizeof(*trail));
 		trail->key = key;
-		HASH_ADD(hh, b->trails, key, sizeof(key), trail);
+		HASH_ADD_BYHASHVALUE(hh, b->trails, key, sizeof(key), hash,
+				     trail);
 	}
 	DL_APPEND(b->by_age, trail);
-	if (HASH_COUNT(b->trails) > TRAILS_MAX) {
-		drop_oldest_trail(b);
-	}
 	return trail;
 }
 
@@ -161,6 +161,9 @@ static int read_ahead(struct bursts *b)
 		if (c->is_hidden) {
 			change_free(c);
 			continue;
+		}
+		while (HASH_COUNT(b->trails) > TRAILS_MAX) {
+			drop_oldest_trail(b);
 		}
 		b->ahead[b->ahead_tail % AHEAD_MAX] = (struct waiting){
 			.change = c,

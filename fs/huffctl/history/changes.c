@@ -20,13 +20,14 @@
 
 #include <utlist.h>
 
-#include "fs/huffctl/history/past.h"
 #include "fs/huffctl/online/control.h"
 #include "fs/huffctl/online/path.h"
 #include "store/base/check.h"
 #include "store/format/event_line.h"
+#include "store/format/version.h"
 
-#define WINDOW_NS INT64_C(5000000000)
+#define DETAILED_FILE ".ctl/events"
+#define WINDOW_NS     INT64_C(5000000000)
 
 enum {
 	WINDOW_MAX = 1024,
@@ -117,6 +118,7 @@ static void fold_temporary(const struct changes *changes,
 	} while (is_in_place(c));
 	if (c != NULL && c->op == EVENT_MODIFY && is_from(c, creation->path)) {
 		hide(changes, creation, c);
+		c->first = creation->first;
 		forget_origin(c);
 	}
 }
@@ -157,22 +159,27 @@ static void fold_backup(const struct changes *changes, struct change *rename)
 	hide(changes, first, last);
 	last->op = EVENT_MODIFY;
 	last->before = rename->before;
+	last->first = rename->first;
 	last->is_save = true;
 	forget_origin(rename);
 	if (rename->op == EVENT_MOVED_TO) {
 		rename->op = EVENT_CREATE;
 		if (removal != NULL) {
 			rename->is_hidden = removal->is_hidden = true;
+			last->last = removal->last;
 		}
 	}
 }
 
-/* Events do not say whether a rename has replaced a file. */
+/* Only .ctl/events says so, and not for the whole of a transaction. */
 static bool has_replaced(const struct changes *changes, const struct change *c)
 {
 	char tree[PAST_PATH_MAX];
 	int fd;
 
+	if (changes->is_detailed && c->last - c->before == 2) {
+		return c->has_replaced;
+	}
 	past_locate(changes->mount, c->before, tree);
 	fd = path_open(tree, c->path, O_PATH);
 	return fd >= 0 && close(fd) == 0;
@@ -226,8 +233,10 @@ static int parse(char *text, struct change **out)
 		return -EBADMSG;
 	}
 	c = check_calloc(1, sizeof(*c) + line.event.path_len + 1);
-	c->revision = strtoull(fields[FIELD_LAST], NULL, 10);
-	c->before = strtoull(fields[FIELD_FIRST], NULL, 10) - 1;
+	c->first = strtoull(fields[FIELD_FIRST], NULL, 10);
+	c->last = strtoull(fields[FIELD_LAST], NULL, 10);
+	c->before = c->first - 1;
+	c->revision = c->last;
 	c->time_ns = MAX(strtoll(fields[FIELD_TIME], NULL, 10), 0);
 	(void)snprintf(c->node, sizeof(c->node), "%s", fields[FIELD_NODE]);
 	c->uid = fields[FIELD_UID][0] == '-'
@@ -237,6 +246,8 @@ static int parse(char *text, struct change **out)
 			  TEXT_MESSAGE);
 	c->type = fields[FIELD_TYPE][0];
 	c->op = line.event.op;
+	c->has_replaced = line.has_replaced;
+	c->is_hidden = line.event.is_lock_record;
 	memcpy(c->path, line.path, line.event.path_len);
 	*out = c;
 	return 0;
@@ -258,8 +269,11 @@ static int read_event(struct changes *changes)
 	if (rv != 0) {
 		return rv;
 	}
-	if (c->op == EVENT_MOVED_FROM && newer != NULL) {
-		complete_rename(changes, newer, c->path);
+	if (c->op == EVENT_MOVED_FROM) {
+		if (newer != NULL && newer->op == EVENT_MOVED_TO &&
+		    newer->last == c->last && newer->from == NULL) {
+			complete_rename(changes, newer, c->path);
+		}
 		change_free(c);
 		return 0;
 	}
@@ -283,6 +297,19 @@ static bool is_settled(const struct changes *changes)
 	       (newest != NULL && !is_near(newest, newest->prev));
 }
 
+static bool is_after(const struct change *c, struct past past)
+{
+	return (past.is_time ? c->time_ns : (int64_t)c->revision) > past.value;
+}
+
+const char *changes_file(const struct report *report)
+{
+	if (report->cluster_version >= CLUSTER_VERSION_LOCK_RECORDS) {
+		return DETAILED_FILE;
+	}
+	return report->history.has_claims ? ".ctl/claims" : ".ctl/log";
+}
+
 int changes_open(struct changes *changes, const char *mount, const char *file,
 		 const char *path)
 {
@@ -291,8 +318,13 @@ int changes_open(struct changes *changes, const char *mount, const char *file,
 	if (fd < 0) {
 		return fd;
 	}
-	*changes = (struct changes){
-		.mount = mount, .path = path, .log = fdopen(fd, "r")};
+	*changes = (struct changes){.until.value = INT64_MAX,
+				    .oldest = INT64_MAX,
+				    .mount = mount,
+				    .is_detailed =
+					    strcmp(file, DETAILED_FILE) == 0,
+				    .path = path,
+				    .log = fdopen(fd, "r")};
 	CHECK(changes->log != NULL);
 	return 0;
 }
@@ -309,12 +341,18 @@ int changes_next(struct changes *changes, struct change **out)
 	if (rv != 0 || c == NULL) {
 		return rv;
 	}
+	changes->has_reached_since = !is_after(c, changes->since);
+	if (changes->has_reached_since) {
+		return 0;
+	}
 	DL_DELETE(changes->window, c);
 	changes->window_n--;
+	changes->oldest = c->before;
+	c->is_hidden |= is_after(c, changes->until);
 	c->is_hidden |= !is_selected(changes, c->op, c->path) &&
 			(c->from == NULL ||
 			 !is_selected(changes, EVENT_MOVED_FROM, c->from));
-	/* Pruning may end the log between the two events of a rename. */
+	/* Pruning may leave only one of the two events of a rename. */
 	c->is_hidden |= c->op == EVENT_MOVED_TO && c->from == NULL;
 	*out = c;
 	return 1;

@@ -186,6 +186,12 @@ static int explain_missing(struct request *r, const struct history *h, int rv)
 		return explain(r, rv, "%s%s", why_off(r), elsewhere(r));
 	}
 	timestamp_format(h->horizon_ns, true, since);
+	if (h->horizon == 1) {
+		return explain(
+			r, rv,
+			"the cluster is younger; it began with revision 1 (%s)",
+			since);
+	}
 	return explain(r, rv,
 		       "not kept; this node has every revision from "
 		       "%" PRIu64 " (%s) on, and older ones only as "

@@ -45,6 +45,11 @@ static void warn_of_revert(const struct plan *plan)
 			"huffctl: files that expire are left alone, such as \"%s\"",
 			plan->left_out.example);
 	}
+	if (plan->costs_history) {
+		output_note(WARNING
+			    "to make room for this, the node may drop other "
+			    "history, such as earlier removals");
+	}
 	if (plan->backdated.n > 0) {
 		output_note(
 			"huffctl: the modification time of \"%s\"%s goes back, so a program such as BIND may "
@@ -56,7 +61,7 @@ static void warn_of_revert(const struct plan *plan)
 
 void advice_warn(const struct plan_request *request, const struct plan *plan)
 {
-	if (request->is_revert) {
+	if (request->tree != 0) {
 		warn_of_revert(plan);
 	} else {
 		warn_of_import(request, plan);
@@ -67,7 +72,7 @@ void advice_warn(const struct plan_request *request, const struct plan *plan)
 			"the new contents exceed the free space on this node's disk");
 	}
 	if (plan->no_undo[0] != '\0' &&
-	    (request->is_revert ? plan->totals.edits > 0
+	    (request->tree != 0 ? plan->totals.edits > 0
 				: plan->totals.destroys)) {
 		output_note(WARNING "this cannot be undone: %s", plan->no_undo);
 	} else if (plan->expiring.n > 0) {
@@ -125,7 +130,7 @@ void advice_undo(const struct plan_request *request, int64_t before)
 		output_note(WARNING "revision %" PRId64
 				    " would undo this, but: %s",
 			    before, err.text);
-	} else if (request->is_revert) {
+	} else if (request->tree != 0) {
 		output_note(
 			"To undo this, repeat the command with --to %" PRId64,
 			before);

@@ -20,6 +20,8 @@
 
 #include <openssl/evp.h>
 
+#include "fs/huffctl/import/recheck.h"
+#include "fs/huffctl/import/values.h"
 #include "fs/huffctl/online/control.h"
 #include "fs/huffctl/progress.h"
 #include "store/base/check.h"
@@ -39,6 +41,7 @@ enum {
 struct applier {
 	const char *mount;
 	struct plan *plan;
+	struct values values;
 	struct err *err;
 	bool has_guards;
 	uint64_t done;     /* Edits. */
@@ -47,8 +50,8 @@ struct applier {
 	/* The next transaction. */
 	struct plan_edit edits[TRANSACTION_STEPS_MAX];
 	size_t n;
-	/* Its large file, if the length is not 0, and the current piece. */
-	struct spool_range large;
+	/* Its large file, or NULL, and the current piece of that. */
+	const struct plan_edit *large;
 	uint64_t large_ino;
 	struct spool_range piece;
 	char temporary[40];
@@ -101,10 +104,9 @@ static int check_upload(const struct applier *a, int fd)
 static int write_piece(const void *ctx, struct err *err)
 {
 	const struct applier *a = ctx;
-	const uint64_t offset = a->piece.offset - a->large.offset;
+	const struct plan_edit *edit = a->large;
 	const int fd =
 		control_open(a->mount, a->temporary, O_WRONLY | O_NONBLOCK);
-	int failed = fd;
 	int rv = fd < 0 ? fd : check_upload(a, fd);
 
 	if (rv == -ENOENT) {
@@ -113,17 +115,14 @@ static int write_piece(const void *ctx, struct err *err)
 			a->temporary);
 	}
 	/* A limit refuses the size at once, and a hole restarts the TTL too. */
-	if (rv == 0 && ftruncate(fd, (off_t)a->large.len) != 0) {
+	if (rv == 0 && ftruncate(fd, (off_t)edit->step.value_len) != 0) {
 		rv = -errno;
 	}
 	if (rv == 0) {
-		rv = spool_copy(a->plan->values, a->piece, fd, offset, &failed);
+		rv = values_copy(&a->values, edit, a->piece, fd, err);
 	}
 	if (rv == 0 && close(fd) != 0) {
 		rv = -errno;
-	}
-	if (rv != 0 && failed != fd) {
-		return spool_explain(rv, err);
 	}
 	return rv == -ETIMEDOUT ? -EROFS : rv; /* DIR has not changed. */
 }
@@ -137,6 +136,7 @@ static int upload(struct applier *a)
 		.call = write_piece,
 		.ctx = a,
 	};
+	const uint64_t len = a->large->step.value_len;
 	char text[SHORT_DOCUMENT_MAX];
 	int rv;
 
@@ -146,11 +146,10 @@ static int upload(struct applier *a)
 		       "\"mode\":\"0600\",\"ttl\":\"" UPLOAD_TTL "\"}]}",
 		       a->temporary, a->temporary);
 	rv = commit(a, text, &a->large_ino, a->err);
-	for (uint64_t at = 0; rv == 0 && at < a->large.len; at += PIECE_BYTES) {
+	for (uint64_t at = 0; rv == 0 && at < len; at += PIECE_BYTES) {
 		a->piece = (struct spool_range){
-			a->large.offset + at,
-			MIN(a->large.len - at, (uint64_t)PIECE_BYTES)};
-		rv = report_progress(a, (double)at / (double)a->large.len);
+			at, MIN(len - at, (uint64_t)PIECE_BYTES)};
+		rv = report_progress(a, (double)at / (double)len);
 		rv = rv != 0 ? rv : control_apply(a->mount, &change, a->err);
 	}
 	return rv;
@@ -286,7 +285,6 @@ static void put_comparisons(const struct applier *a, FILE *f)
 static int put_edit(struct applier *a, const struct plan_edit *edit, FILE *f)
 {
 	const struct transaction_step *step = &edit->step;
-	const struct spool_range value = {edit->offset, step->value_len};
 	int rv = 0;
 
 	(void)fprintf(f, "{\"op\":\"%s\"", transaction_edit_name(step->op));
@@ -309,8 +307,8 @@ static int put_edit(struct applier *a, const struct plan_edit *edit, FILE *f)
 	if (edit->is_upload) {
 		(void)fprintf(f, ",\"value\":\"%s\"", a->temporary);
 	} else if (transaction_has(step, TRANSACTION_HAS_VALUE)) {
-		rv = spool_read(a->plan->values, a->value, value);
-		put_base64(f, "value", a->value, value.len);
+		rv = values_read(&a->values, edit, a->value);
+		put_base64(f, "value", a->value, step->value_len);
 	}
 	(void)fputc('}', f);
 	return rv == 0 ? 0 : spool_explain(rv, a->err);
@@ -354,8 +352,7 @@ static int upload_large(struct applier *a)
 		int rv;
 
 		if (edit->is_upload) {
-			a->large = (struct spool_range){edit->offset,
-							edit->step.value_len};
+			a->large = edit;
 			rv = upload(a);
 			a->inodes[edit->new_inode] = a->large_ino;
 			return rv;
@@ -390,14 +387,15 @@ static int apply_next(struct applier *a)
 {
 	int rv = report_progress(a, 0);
 
-	a->large.len = 0;
+	a->large = NULL;
 	(void)snprintf(a->temporary, sizeof(a->temporary), "%s%08x",
 		       a->plan->upload_prefix, (uint32_t)random_id());
 	rv = rv != 0 ? rv : fill(a);
+	rv = rv != 0 ? rv : values_fetch(&a->values, a->edits, a->n, a->err);
 	rv = rv != 0 ? rv : upload_large(a);
 	rv = rv != 0 ? rv : commit_edits(a);
 	/* While the cluster does not answer, that is left to the TTL. */
-	if (rv != 0 && rv != -EROFS && rv != -ETIMEDOUT && a->large.len > 0) {
+	if (rv != 0 && rv != -EROFS && rv != -ETIMEDOUT && a->large != NULL) {
 		remove_upload(a);
 	}
 	a->done += rv == 0 ? a->n : 0;
@@ -408,7 +406,7 @@ int apply_plan(const char *mount, struct plan *plan, bool *has_changed,
 	       struct err *err)
 {
 	struct applier *a;
-	int rv = 0;
+	int rv;
 
 	/* The daemon of an older release would only report an unknown key. */
 	if (plan->cluster_version < CLUSTER_VERSION_EDITS) {
@@ -424,6 +422,10 @@ int apply_plan(const char *mount, struct plan *plan, bool *has_changed,
 	a->has_guards = plan->cluster_version >= CLUSTER_VERSION_GUARDS;
 	a->inodes =
 		check_calloc(plan->totals.new_inodes + 1, sizeof(*a->inodes));
+	rv = values_open(&a->values, mount, plan, err);
+	if (rv == 0) {
+		rv = recheck_files(mount, plan, err);
+	}
 	rewind(plan->edits);
 	while (rv == 0 && a->done < plan->totals.edits) {
 		rv = apply_next(a);
@@ -436,10 +438,11 @@ int apply_plan(const char *mount, struct plan *plan, bool *has_changed,
 			"the command is incomplete and can be repeated; its "
 			"last step: %s",
 			cause.text);
-	} else if (rv == -ECANCELED) {
+	} else if (rv == -ECANCELED || rv == -ENOTEMPTY) {
 		err_append(err,
 			   "; it has changed meanwhile, so repeat the command");
 	}
+	values_close(&a->values);
 	free(a->inodes);
 	free(a);
 	return rv;

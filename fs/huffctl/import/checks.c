@@ -4,10 +4,12 @@
 #include <inttypes.h>
 #include <string.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include "fs/huffctl/import/planner_i.h"
 #include "fs/huffctl/online/control.h"
 #include "store/base/check.h"
+#include "store/format/command.h"
 #include "store/format/version.h"
 
 /* ---- The cluster's limits --------------------------------------------- */
@@ -55,7 +57,8 @@ static int64_t history_room(const struct planner *p)
 {
 	const json_t *undo = status_of(p, "history_undo_bytes");
 	const uint64_t spare = size_of(status_of(p, "history_spare_bytes"));
-	const uint64_t added = p->plan.totals.added_bytes;
+	const uint64_t added =
+		p->plan.totals.added_bytes + p->plan.totals.copied_bytes;
 	char tree[sizeof(".rev/-9223372036854775807")];
 
 	if (undo != NULL && json_is_integer(status_of(p, "history_revision"))) {
@@ -100,6 +103,13 @@ static void check_history(struct planner *p)
 	const int64_t room = history_room(p);
 	char *why = p->plan.no_undo;
 
+	/* A full history drops something for any change, which is no news. */
+	p->plan.costs_history =
+		room >= 0 &&
+		totals->added_bytes + totals->history_bytes >
+			COMMAND_DATA_MAX &&
+		size_of(status_of(p, "history_bytes")) + totals->history_bytes >
+			(uint64_t)room;
 	if (room < 0) {
 		(void)snprintf(why, ERR_TEXT_MAX, "this node keeps no history");
 	} else if (totals->unkept.n > 0) {
@@ -128,6 +138,7 @@ static int check_disk(struct planner *p)
 {
 	const struct plan_totals *totals = &p->plan.totals;
 	const int64_t room = p->report.free_bytes - p->report.reserve_bytes;
+	int64_t needed = (int64_t)(totals->added_bytes + totals->copied_bytes);
 	struct stat st;
 
 	if (json_is_true(status_of(p, "disk_full")) &&
@@ -136,9 +147,10 @@ static int check_disk(struct planner *p)
 			-ENOSPC, &p->err, ERR_EXIT_FAILURE,
 			"not applied: this node's disk is nearly full; free space on it");
 	}
-	p->plan.may_fill_disk = fstat(p->plan.values, &st) == 0 &&
-				MIN((int64_t)totals->added_bytes,
-				    st.st_blocks * DEV_BSIZE) > MAX(room, 0);
+	if (p->request->tree == 0 && fstat(p->plan.values, &st) == 0) {
+		needed = MIN(needed, st.st_blocks * DEV_BSIZE);
+	}
+	p->plan.may_fill_disk = needed > MAX(room, 0);
 	return 0;
 }
 
@@ -161,15 +173,14 @@ static int64_t number_of(const json_t *lock, const char *key)
 /* SQLite's lock on a database also stands for its journals. */
 static bool touches_journal(struct planner *p, const char *database)
 {
-	static const char *const suffixes[] = {"-journal", "-wal"};
 	static char path[PATH_MAX];
 
-	for (size_t i = 0; i < ARRAY_SIZE(suffixes); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(journal_suffixes); i++) {
 		const struct source_name *name;
 		struct old_file *old;
 
 		(void)snprintf(path, sizeof(path), "%s%s", database,
-			       suffixes[i]);
+			       journal_suffixes[i]);
 		name = source_find(&p->source, path);
 		if ((name != NULL && name->action != ACTION_NONE) ||
 		    (present_find(p, path, &old) == 0 && old != NULL &&
@@ -252,10 +263,79 @@ static int check_locks(struct planner *p)
 		"--force, which can damage a database");
 }
 
+/* ---- Databases -------------------------------------------------------- */
+
+/* SQLite ends a journal by removing it, emptying it or zeroing its header. */
+static bool is_live(const char *journal)
+{
+	const int fd = open(journal, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
+	char first = 0;
+	bool rv;
+
+	if (fd < 0) {
+		return errno == EFBIG; /* Its contents are not kept. */
+	}
+	rv = read(fd, &first, 1) == 1 && first != 0;
+	(void)close(fd);
+	return rv;
+}
+
+/* Returns where the journal is live, unless the plan takes care of it. */
+static const char *find_journal(struct planner *p, const char *path,
+				uint64_t tree)
+{
+	const struct source_name *name = source_find(&p->source, path);
+	struct old_file *old;
+
+	if ((name != NULL && name->file != NULL && !name->file->is_missing) ||
+	    (present_find(p, path, &old) == 0 && old != NULL &&
+	     old->is_touched)) {
+		return NULL;
+	}
+	if (is_live(source_enter(&p->source, tree, path))) {
+		return "at that revision";
+	}
+	return is_live(cursor_enter(&p->present, path)) ? "now" : NULL;
+}
+
+/* A database that returns without its journal is corrupt, or lacks commits. */
+static int check_database(struct planner *p, const struct source_name *name)
+{
+	enum { PAGE_MIN = 512 };
+	static char path[PATH_MAX];
+
+	if (name->action < ACTION_OVERWRITE || name->file == NULL ||
+	    !name->file->is_unread || name->file->value.len % PAGE_MIN != 0) {
+		return 0;
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(journal_suffixes); i++) {
+		const char *when;
+
+		(void)snprintf(path, sizeof(path), "%s%s", name->path,
+			       journal_suffixes[i]);
+		when = find_journal(p, path, name->file->tree);
+		if (when != NULL) {
+			return FAIL_WITH(
+				-EINVAL, &p->err, ERR_EXIT_FAILURE,
+				"not applied: \"%.200s\" holds a part of the database %s; "
+				"revert its directory, or use --force, which can damage the database",
+				path, when);
+		}
+	}
+	return 0;
+}
+
 int checks_of_cluster(struct planner *p)
 {
 	int rv = check_disk(p);
 
 	check_history(p);
-	return rv != 0 ? rv : check_locks(p);
+	if (rv == 0) {
+		rv = check_locks(p);
+	}
+	for (const struct source_name *name = p->source.names;
+	     rv == 0 && name != NULL && !p->args->force; name = name->hh.next) {
+		rv = check_database(p, name);
+	}
+	return rv;
 }

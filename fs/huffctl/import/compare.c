@@ -40,15 +40,16 @@ static bool is_above_dir(const struct planner *p,
  */
 static bool expires(struct planner *p, const char *path)
 {
-	return p->request->is_revert &&
+	return p->request->tree != 0 &&
 	       source_expires(cursor_enter(&p->present, path));
 }
 
 /* The same for the tree in .rev. Ask last, because reading that is slow. */
 static bool had_expiry(struct planner *p, const struct source_name *name)
 {
-	return p->request->is_revert &&
-	       source_expires(cursor_enter(&p->source.past, name->path));
+	return p->request->tree != 0 &&
+	       source_expires(
+		       source_enter(&p->source, name->file->tree, name->path));
 }
 
 static bool is_left_out(struct planner *p, const struct source_name *name)
@@ -66,7 +67,7 @@ static bool is_left_out(struct planner *p, const struct source_name *name)
 static int look(struct planner *p, struct source_name *name)
 {
 	const bool leads_to_dir =
-		p->request->is_revert
+		p->request->tree != 0
 			? is_above_dir(p, name)
 			: strlen(name->path) <= strlen(p->source.dir);
 	struct source_file *file = name->file;
@@ -227,9 +228,8 @@ static int decide_file(struct planner *p, struct source_name *name)
 	int rv = is_alike ? present_has_value(p, name, old, name->path) : 0;
 	const bool same_value = rv > 0;
 
-	/* A large file may be found under another name, and need no copy. */
 	if (rv == 0) {
-		rv = source_load(&p->source, name, COMMAND_DATA_MAX);
+		rv = source_check_kept(&p->source, name);
 	}
 	if (rv < 0) {
 		return rv;
@@ -255,7 +255,7 @@ static int decide(struct planner *p, struct source_name *name)
 		name->action = was_dir(name) ? ACTION_NONE : ACTION_MAKE;
 		return 0;
 	}
-	if (!p->request->is_revert) {
+	if (p->request->tree == 0) {
 		limit_owner(&file->attr, name->old);
 	}
 	rv = decide_file(p, name);
@@ -368,7 +368,7 @@ static int visit(struct planner *p, char path[PATH_MAX], const char *entry,
 				   "a file replaces a directory that is not "
 				   "empty only with --delete");
 	}
-	if (p->request->is_revert && dir.stay == STAY_EXTRA &&
+	if (p->request->tree != 0 && dir.stay == STAY_EXTRA &&
 	    !source_can_join(path, entry)) {
 		note_missing(p, path, LONG_PATHS);
 		return SPARED;

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
@@ -21,37 +22,58 @@ int cursor_open(struct cursor *cursor, const char *root)
 	return cursor->dir < 0 ? -errno : 0;
 }
 
-static bool move_to(struct cursor *cursor, const char *dir)
+int cursor_select(struct cursor *cursor, const char *mount, uint64_t tree)
+{
+	char root[PATH_MAX + sizeof("/.rev/18446744073709551615")];
+	int rv;
+
+	if (cursor->tree == tree) {
+		return 0;
+	}
+	if (cursor->tree != 0) {
+		(void)close(cursor->root);
+		(void)close(cursor->dir);
+	}
+	current = NULL;
+	(void)snprintf(root, sizeof(root), "%s/.rev/%" PRIu64, mount, tree);
+	rv = cursor_open(cursor, root);
+	cursor->tree = rv == 0 ? tree : 0;
+	return rv;
+}
+
+static int move_to(struct cursor *cursor, const char *dir)
 {
 	const size_t len = strlen(cursor->path);
 	const bool is_below =
 		strncmp(dir, cursor->path, len) == 0 && dir[len] == '/';
+	const int flags = O_PATH | O_DIRECTORY;
 	const int fd =
-		is_below ? path_openat(cursor->dir, dir + len + 1, O_PATH)
-			 : path_openat(cursor->root, dir[0] != '\0' ? dir : ".",
-				       O_PATH);
+		is_below ? path_open_below(cursor->dir, dir + len + 1, flags)
+			 : path_open_below(cursor->root,
+					   dir[0] != '\0' ? dir : ".", flags);
 
 	current = NULL;
 	if (fd < 0) {
-		return false;
+		return fd;
 	}
 	(void)close(cursor->dir);
 	cursor->dir = fd;
 	memcpy(cursor->path, dir, strlen(dir) + 1);
-	return true;
+	return 0;
 }
 
 const char *cursor_enter(struct cursor *cursor, const char *path)
 {
 	const char *slash = strrchr(path, '/');
 	char dir[PATH_MAX];
+	int rv;
 
 	(void)snprintf(dir, sizeof(dir), "%.*s",
 		       slash != NULL ? (int)(slash - path) : 0, path);
-	if ((strcmp(dir, cursor->path) != 0 && !move_to(cursor, dir)) ||
-	    (current != cursor && fchdir(cursor->dir) != 0)) {
+	rv = strcmp(dir, cursor->path) != 0 ? move_to(cursor, dir) : 0;
+	if (rv != 0 || (current != cursor && fchdir(cursor->dir) != 0)) {
 		current = NULL;
-		return fchdir(cursor->root) == 0 ? path : "";
+		return rv != -ENOTDIR && fchdir(cursor->root) == 0 ? path : "";
 	}
 	current = cursor;
 	if (slash != NULL) {

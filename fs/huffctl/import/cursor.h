@@ -5,18 +5,24 @@
 #pragma once
 
 #include <limits.h>
+#include <stdint.h>
 
 struct cursor {
 	int root;
 	int dir; /* The directory at `path`. */
 	char path[PATH_MAX];
+	uint64_t tree; /* Its revision in .rev, or 0. */
 };
 
 /* The descriptors stay open until the process exits. Returns -errno or 0. */
 int cursor_open(struct cursor *cursor, const char *root);
 
+/* Moves a cursor, which may be zeroed, to a tree in .rev. Returns likewise. */
+int cursor_select(struct cursor *cursor, const char *mount, uint64_t tree);
+
 /*
  * Changes the working directory, and returns a name for `path` in system calls.
  * The root is "". If the parent cannot be reached, those calls get the error.
+ * Nothing exists below a symbolic link.
  */
 const char *cursor_enter(struct cursor *cursor, const char *path);

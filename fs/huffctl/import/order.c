@@ -455,7 +455,6 @@ static int add_contents(struct order *o, struct plan_edit *edit,
 {
 	struct planner *p = o->planner;
 	const struct source_file *file = name->file;
-	int rv;
 
 	if (S_ISREG(file->attr.mode) &&
 	    file->value.len > MAX(p->limits.file_bytes, old_size)) {
@@ -463,13 +462,14 @@ static int add_contents(struct order *o, struct plan_edit *edit,
 				   "the file is larger than --max-value-bytes; "
 				   "raise it with huffctl config set");
 	}
-	/* What is still unread is large, which rules out one transaction. */
-	rv = o->strategy == ALL_AT_ONCE
-		     ? 0
-		     : source_load(&p->source, name, UINT64_MAX);
 	set_value(edit, file->value);
 	add_bytes(o, file->value.len);
-	return rv;
+	edit->tree = file->is_unread ? file->tree : 0;
+	if (plan_copies_first(&p->plan, edit)) {
+		edit->offset = o->totals->copied_bytes;
+		o->totals->copied_bytes += file->value.len;
+	}
+	return 0;
 }
 
 /* Gives the name the inode of its donor, or of an upload. */

@@ -15,6 +15,7 @@
 #include <xxhash.h>
 
 #include "fs/huffctl/import/planner_i.h"
+#include "fs/huffctl/import/recheck.h"
 #include "fs/huffctl/online/mount.h"
 #include "fs/huffctl/progress.h"
 #include "store/base/check.h"
@@ -38,8 +39,6 @@ static void add_line(struct planner *p, const char *word, const char *path,
 	path = path[0] != '\0' ? path : ".";
 	(void)text_escape(line, sizeof(line), path, strlen(path), TEXT_NAME);
 	(void)fprintf(p->plan.list, "%s %s", word, line);
-	p->plan.list_hash = XXH3_64bits_withSeed(
-		line, strlen(line), p->plan.list_hash + (uint8_t)word[0]);
 	(void)text_escape(line, sizeof(line), detail, strlen(detail),
 			  TEXT_MESSAGE);
 	(void)fprintf(p->plan.list, "%s\n", line);
@@ -209,8 +208,9 @@ static int read_source(struct planner *p)
 
 	*source = (struct source){
 		.dir = strcmp(p->args->path, ".") == 0 ? "" : p->args->path,
-		.deletes = p->args->deletes || request->is_revert,
-		.is_past = request->is_revert,
+		.deletes = p->args->deletes || request->tree != 0,
+		.mount = p->args->mount,
+		.tree = request->tree,
 		.spool.fd = p->plan.values,
 		/* The limit may have been lowered. */
 		.files_max =
@@ -220,8 +220,8 @@ static int read_source(struct planner *p)
 	};
 	rv = source_add(source, source->dir, NULL);
 	above_n = HASH_COUNT(source->names);
-	if (rv == 0 && request->is_revert) {
-		rv = source_read_past(source, request->source);
+	if (rv == 0 && request->tree != 0) {
+		rv = source_read_past(source);
 	} else if (rv == 0 && request->source == NULL) {
 		rv = source_read_archive(source, request->archive);
 		p->plan.is_archive_empty = HASH_COUNT(source->names) == above_n;
@@ -311,9 +311,11 @@ static int64_t run_child(struct mount_call *call)
 	}
 	if (rv == 0) {
 		list_changes(p);
+		recheck_note_files(p);
 	}
 	errno = ENOSPC; /* For an earlier write, whose error is forgotten. */
 	if ((fflush(p->plan.list) != 0 || ferror(p->plan.list) ||
+	     fflush(p->plan.files) != 0 || ferror(p->plan.files) ||
 	     fflush(p->plan.edits) != 0) &&
 	    rv == 0) {
 		rv = spool_explain(-errno, &p->err);
@@ -345,9 +347,11 @@ int plan_make(const struct plan_request *request, struct plan *out,
 				  .activity = "comparing"};
 	int rv;
 
-	*out = (struct plan){.values = spool_create_file()};
+	*out = (struct plan){.values = spool_create_file(),
+			     .held_tree = request->is_held ? request->tree : 0};
 	rv = out->values < 0 ? out->values : create_stream(&out->edits);
 	rv = rv != 0 ? rv : create_stream(&out->list);
+	rv = rv != 0 ? rv : create_stream(&out->files);
 	if (rv != 0) {
 		return spool_explain(rv, err);
 	}
@@ -381,6 +385,9 @@ void plan_close(struct plan *plan)
 	}
 	if (plan->list != NULL) {
 		(void)fclose(plan->list);
+	}
+	if (plan->files != NULL) {
+		(void)fclose(plan->files);
 	}
 	if (plan->values >= 0) {
 		(void)close(plan->values);

@@ -1,7 +1,7 @@
 /*
  * The list of edits that make a directory of a mount match a source. Making it
- * changes nothing, and it does not depend on the source afterwards. A plan that
- * would exceed a limit, or touch a locked file, is refused.
+ * changes nothing. It holds a copy of the source, except for contents in .rev.
+ * A plan that would exceed a limit, or touch a locked file, is refused.
  *
  * After any of its transactions, the mount has all contents that it had before
  * and will have at the end, and a new plan can complete the work.
@@ -25,10 +25,11 @@ struct plan_request {
 	const char *source; /* A directory, or NULL for an archive. */
 	int archive;        /* Its descriptor, above the standard ones. */
 	/*
-	 * The source is a tree in .rev, in which the path may be any file or
-	 * none. Missing parents, all owners and trusted.* are restored too.
+	 * Or else a tree in .rev, in which the path may be any file or none.
+	 * Missing parents, all owners and trusted.* are restored too.
 	 */
-	bool is_revert;
+	uint64_t tree;
+	bool is_held; /* The node will not prune that tree. */
 };
 
 /* Files that the user must be told of. */
@@ -43,6 +44,7 @@ struct plan_totals {
 	uint64_t edit_bytes; /* The sum of transaction_step_size(). */
 	uint64_t new_inodes;
 	uint64_t added_bytes;
+	uint64_t copied_bytes;  /* See plan_copies_first(). */
 	uint64_t history_bytes; /* What undoing the edits needs. */
 	bool destroys;          /* A name or contents go away. */
 	/* They are destroyed, and are too large to be restored. */
@@ -51,11 +53,12 @@ struct plan_totals {
 
 struct plan {
 	FILE *edits;
-	FILE *list; /* For plan_print(). */
-	int values; /* A spool. */
+	FILE *list;         /* For plan_print(). */
+	FILE *files;        /* For recheck.h. */
+	int values;         /* A spool. */
+	uint64_t held_tree; /* Or 0. */
 	struct plan_totals totals;
 	uint64_t changes[EVENT_DELETE + 1]; /* The list's lines of each kind. */
-	uint64_t list_hash;
 	unsigned cluster_version;
 	char upload_prefix[sizeof(".huffctl-import-01234567")];
 	/* Why the plan cannot be undone, or "". */
@@ -67,12 +70,15 @@ struct plan {
 	bool changes_access;         /* Of DIR, which exists. */
 	struct source_attributes dir_attr; /* Its new ones. */
 	bool may_fill_disk;
+	bool costs_history; /* The node may prune to make room for it. */
 	bool is_archive_empty;
 };
 
 struct plan_edit {
 	struct transaction_step step;
-	uint64_t offset;    /* Of the step's value in plan->values. */
+	uint64_t offset; /* Of the step's value in plan->values. */
+	/* If not 0, the value is at the step's path in this tree instead. */
+	uint64_t tree;
 	uint64_t new_inode; /* The number of the one that it creates, or 0. */
 	/*
 	 * The step is a TRANSACTION_MOVE, and its value is too large for a
@@ -95,6 +101,16 @@ void plan_close(struct plan *plan);
 
 /* Returns whether the edits fit into one transaction. */
 bool plan_is_atomic(const struct plan *plan);
+
+/*
+ * Returns whether the edit's value could be pruned, and must be copied before
+ * the first edit. edit->offset is then its place among those copies.
+ */
+static inline bool plan_copies_first(const struct plan *plan,
+				     const struct plan_edit *edit)
+{
+	return edit->tree != 0 && edit->tree != plan->held_tree;
+}
 
 /* Reads the edit at the position of plan->edits. */
 int plan_read(struct plan *plan, struct plan_edit *out, struct err *err);

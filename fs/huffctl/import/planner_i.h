@@ -16,6 +16,9 @@
 #include "fs/huffctl/import/source.h"
 #include "fs/huffctl/online/report.h"
 
+/* What SQLite appends to the name of a database. */
+static const char *const journal_suffixes[] = {"-journal", "-wal"};
+
 /* How long a name that the plan removes can stay, from short to long. */
 enum stay {
 	STAY_IN_WAY = 1, /* Another file needs its place. */
@@ -140,7 +143,7 @@ uint64_t present_revision(struct planner *p, const char *path,
 
 /*
  * Returns 1 if `old`, which is at `path`, has the value that `name` needs, and
- * 0 if not or if it is unreadable. Errors: those of source_load().
+ * 0 if not or if it is unreadable. Errors: those of source_open().
  */
 int present_has_value(struct planner *p, const struct source_name *name,
 		      const struct old_file *old, const char *path);

@@ -137,12 +137,12 @@ static bool is_unchanged(struct planner *p, const struct source_name *name,
 		return present_is_unreadable(p, path, old);
 	}
 	return revision ==
-	       read_revision(cursor_enter(&p->source.past, name->path));
+	       read_revision(source_enter(&p->source, file->tree, name->path));
 }
 
 /* Equal sizes and times prove nothing, so this compares every byte. */
 static bool has_bytes(struct planner *p, const char *path, uint32_t mode,
-		      struct spool_range value)
+		      int source, struct spool_range value)
 {
 	static char ours[2 * COMMAND_XATTR_MAX];
 	static char theirs[sizeof(ours)];
@@ -152,7 +152,7 @@ static bool has_bytes(struct planner *p, const char *path, uint32_t mode,
 	if (S_ISLNK(mode)) {
 		return readlink(enter(p, path), theirs, sizeof(theirs)) ==
 			       (ssize_t)value.len &&
-		       spool_read(p->plan.values, ours, value) == 0 &&
+		       spool_read(source, ours, value) == 0 &&
 		       memcmp(ours, theirs, value.len) == 0;
 	}
 	fd = open(enter(p, path), O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
@@ -164,7 +164,7 @@ static bool has_bytes(struct planner *p, const char *path, uint32_t mode,
 
 		is_same = spool_read(fd, theirs,
 				     (struct spool_range){at, len}) == 0 &&
-			  spool_read(p->plan.values, ours,
+			  spool_read(source, ours,
 				     (struct spool_range){value.offset + at,
 							  len}) == 0 &&
 			  memcmp(ours, theirs, len) == 0;
@@ -176,7 +176,8 @@ static bool has_bytes(struct planner *p, const char *path, uint32_t mode,
 int present_has_value(struct planner *p, const struct source_name *name,
 		      const struct old_file *old, const char *path)
 {
-	int rv;
+	bool is_same;
+	int fd;
 
 	if (old->size != name->file->value.len) {
 		return 0;
@@ -184,9 +185,13 @@ int present_has_value(struct planner *p, const struct source_name *name,
 	if (old->size == 0 || is_unchanged(p, name, old, path)) {
 		return 1;
 	}
-	rv = source_load(&p->source, name, UINT64_MAX);
-	return rv != 0 ? rv
-		       : has_bytes(p, path, old->attr.mode, name->file->value);
+	fd = source_open(&p->source, name);
+	if (fd < 0) {
+		return fd;
+	}
+	is_same = has_bytes(p, path, old->attr.mode, fd, name->file->value);
+	(void)close(fd);
+	return is_same;
 }
 
 /* ---- Extended attributes ---------------------------------------------- */

@@ -167,16 +167,18 @@ static int match_contents(struct matcher *m, struct source_name *name)
 	const struct spool_range *value = &name->file->value;
 	struct contents *contents;
 	struct old_file *old;
+	int fd;
 	int rv;
 
 	if (!find(m, value->len, 0, true)->has_donor) {
 		return 0;
 	}
-	rv = source_load(&p->source, name, UINT64_MAX);
-	if (rv != 0) {
-		return rv;
+	fd = source_open(&p->source, name);
+	if (fd < 0) {
+		return fd;
 	}
-	contents = find(m, value->len, hash_of(p->plan.values, *value), false);
+	contents = find(m, value->len, hash_of(fd, *value), false);
+	(void)close(fd);
 	if (contents == NULL || contents->donors == NULL ||
 	    (contents->has_receiver && name->action != ACTION_MAKE)) {
 		return 0;

@@ -203,7 +203,7 @@ bool source_expires(const char *path)
 bool source_copies_xattr(const struct source *source, const char *name)
 {
 	return transaction_allows_xattr(name, strlen(name)) &&
-	       (source->is_past || !store_xattr_is_trusted(name));
+	       (source->tree != 0 || !store_xattr_is_trusted(name));
 }
 
 void source_apply_acl(struct source_file *file, unsigned tag,
@@ -263,6 +263,7 @@ int source_add_xattr(struct source *source, struct source_file *file,
 struct walk {
 	struct source *source;
 	const char *root;
+	uint64_t tree;       /* In .rev, or 0. */
 	size_t root_len;     /* The part of `path` that `root` stands for. */
 	char path[PATH_MAX]; /* Where the current file goes. */
 	char names[XATTR_LIST_MAX];
@@ -284,9 +285,10 @@ static int fail(struct walk *w, const char *why)
 static int read_xattrs(struct walk *w, int dir, const char *entry,
 		       struct source_file *file)
 {
-	const ssize_t len = fchdir(dir) != 0 ? -1
-					     : llistxattr(entry, w->names,
-							  sizeof(w->names));
+	const ssize_t len =
+		dir != AT_FDCWD && fchdir(dir) != 0
+			? -1
+			: llistxattr(entry, w->names, sizeof(w->names));
 	int rv = len >= 0 || errno == ENOTSUP ? 0 : fail(w, strerror(errno));
 
 	for (const char *name = w->names; rv == 0 && name - w->names < len;
@@ -368,8 +370,7 @@ static int read_entries(struct walk *w, int fd)
 		    strcmp(entry->d_name, "..") == 0) {
 			continue;
 		}
-		if (w->source->is_past &&
-		    !source_can_join(w->path, entry->d_name)) {
+		if (w->tree != 0 && !source_can_join(w->path, entry->d_name)) {
 			source_find(w->source, w->path)->file->has_long_paths =
 				true;
 		} else {
@@ -406,26 +407,39 @@ static int read_towards_dir(struct walk *w, int fd)
 	return rv;
 }
 
-static int read_file(struct walk *w, int dir, const char *name,
-		     const struct stat *st, struct source_file *file)
+/* Reads all but the entries of a directory, and the contents of a file. */
+static int read_inode(struct walk *w, int dir, const char *name,
+		      const struct stat *st, struct source_file *file)
 {
-	int fd;
 	int rv;
 
 	file->attr = source_attributes_of(st);
+	file->tree = w->tree;
+	if (w->tree != 0) {
+		file->past_ino = st->st_ino % PAST_INODES;
+		file->past_links = (uint32_t)st->st_nlink;
+	}
+	if (w->tree != 0 && S_ISREG(st->st_mode)) {
+		file->ctime_ns = source_time_of(st->st_ctim);
+		file->value.len = (uint64_t)st->st_size;
+		file->is_unread = st->st_size > 0;
+	}
 	rv = read_xattrs(w, dir, name, file);
 	if (rv == 0 && S_ISLNK(st->st_mode)) {
 		return read_target(w, dir, name, file);
 	}
-	if (rv != 0 || (!S_ISREG(st->st_mode) && !S_ISDIR(st->st_mode))) {
+	return rv;
+}
+
+static int read_file(struct walk *w, int dir, const char *name,
+		     const struct stat *st, struct source_file *file)
+{
+	int rv = read_inode(w, dir, name, st, file);
+	int fd;
+
+	if (rv != 0 || (!S_ISDIR(st->st_mode) &&
+			(!S_ISREG(st->st_mode) || w->tree != 0))) {
 		return rv;
-	}
-	if (w->source->is_past && S_ISREG(st->st_mode)) {
-		file->past_ino = st->st_ino % PAST_INODES;
-		file->ctime_ns = source_time_of(st->st_ctim);
-		file->value.len = (uint64_t)st->st_size;
-		file->is_unread = st->st_size > 0;
-		return 0;
 	}
 	fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY);
 	if (fd < 0) {
@@ -441,10 +455,24 @@ static int read_file(struct walk *w, int dir, const char *name,
 	return rv;
 }
 
+/* Returns the file of an earlier link, or a new one, whose mode is 0. */
+static struct source_file *file_of(struct source *source, const struct stat *st)
+{
+	struct source_inode *inode = find_inode(source, st->st_dev, st->st_ino);
+	struct source_file *file;
+
+	if (inode != NULL && st->st_nlink > 1) {
+		return inode->file;
+	}
+	file = source_allocate(source, sizeof(*file));
+	if (st->st_nlink > 1 && !S_ISDIR(st->st_mode)) {
+		add_inode(source, st->st_dev, st->st_ino)->file = file;
+	}
+	return file;
+}
+
 static int read_name(struct walk *w, int dir, const char *name)
 {
-	struct source *source = w->source;
-	struct source_inode *inode;
 	struct source_file *file;
 	struct stat st;
 	int rv;
@@ -452,16 +480,12 @@ static int read_name(struct walk *w, int dir, const char *name)
 	if (fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
 		return fail(w, strerror(errno));
 	}
-	inode = find_inode(source, st.st_dev, st.st_ino);
-	if (inode != NULL && st.st_nlink > 1) {
-		return source_add(source, w->path, inode->file);
+	file = file_of(w->source, &st);
+	rv = source_add(w->source, w->path, file);
+	if (rv != 0 || file->attr.mode != 0) {
+		return rv;
 	}
-	file = source_allocate(source, sizeof(*file));
-	if (st.st_nlink > 1 && !S_ISDIR(st.st_mode)) {
-		add_inode(source, st.st_dev, st.st_ino)->file = file;
-	}
-	rv = source_add(source, w->path, file);
-	return rv != 0 ? rv : read_file(w, dir, name, &st, file);
+	return read_file(w, dir, name, &st, file);
 }
 
 /* Reads the directory `path` as the name `start`. */
@@ -473,6 +497,7 @@ static int walk(struct source *source, const char *path, const char *start)
 
 	w->source = source;
 	w->root = path;
+	w->tree = source->tree;
 	w->root_len = strlen(start);
 	(void)snprintf(w->path, sizeof(w->path), "%s", start);
 	if (fd >= 0) {
@@ -492,59 +517,83 @@ int source_read_directory(struct source *source, const char *path)
 	return walk(source, path, source->dir);
 }
 
-int source_read_past(struct source *source, const char *tree)
-{
-	int rv = walk(source, tree, "");
+/* ---- Reading the history ---------------------------------------------- */
 
-	if (rv == 0 && cursor_open(&source->past, tree) != 0) {
-		return source_fail(source, tree, strerror(errno));
-	}
-	return rv;
+int source_read_past(struct source *source)
+{
+	char tree[PATH_MAX + sizeof("/.rev/18446744073709551615")];
+
+	(void)snprintf(tree, sizeof(tree), "%s/.rev/%" PRIu64, source->mount,
+		       source->tree);
+	return walk(source, tree, "");
 }
 
-/* A file in .rev reports no holes, so this skips what is zero. */
-static int copy_past(struct source *source, int fd,
-		     const struct source_name *name)
+const char *source_enter(struct source *source, uint64_t tree, const char *path)
 {
-	static char buf[COMMAND_DATA_MAX];
-	struct spool_range *value = &name->file->value;
-	int rv = spool_reserve(&source->spool, value->len, value);
+	struct cursor *cursor = &source->past[tree != source->tree];
 
-	for (uint64_t at = 0; rv == 0 && at < value->len; at += sizeof(buf)) {
-		const uint64_t len = MIN(value->len - at, sizeof(buf));
-
-		rv = spool_read(fd, buf, (struct spool_range){at, len});
-		if (rv != 0) {
-			(void)source_fail(source, name->path, strerror(-rv));
-			return -EIO;
-		}
-		if (buf[0] != 0 || memcmp(buf, buf + 1, len - 1) != 0) {
-			rv = spool_write(
-				source->spool.fd, buf,
-				(struct spool_range){value->offset + at, len});
-		}
-	}
-	name->file->is_unread = false;
-	return rv == 0 ? 0 : spool_explain(rv, source->err);
+	return cursor_select(cursor, source->mount, tree) == 0
+		       ? cursor_enter(cursor, path)
+		       : "";
 }
 
-int source_load(struct source *source, const struct source_name *name,
-		uint64_t size_max)
+int source_read_one(struct source *source, uint64_t tree, const char *path,
+		    struct source_file **out)
+{
+	static struct walk w = {.root = ".rev"};
+	const int rv = cursor_select(&source->past[tree != source->tree],
+				     source->mount, tree);
+	const char *name;
+	struct stat st;
+
+	*out = NULL;
+	if (rv != 0) {
+		return FAIL_WITH(rv, source->err, ERR_EXIT_FAILURE,
+				 "revision %" PRIu64 ": %s", tree,
+				 rv == -ENODATA ? "not kept" : strerror(-rv));
+	}
+	w.source = source;
+	w.tree = tree;
+	(void)snprintf(w.path, sizeof(w.path), "%s", path);
+	name = source_enter(source, tree, path);
+	if (lstat(name, &st) != 0) {
+		return errno == ENOENT ? 0 : fail(&w, strerror(errno));
+	}
+	*out = file_of(source, &st);
+	return (*out)->attr.mode != 0
+		       ? 0
+		       : read_inode(&w, AT_FDCWD, name, &st, *out);
+}
+
+int source_open(struct source *source, const struct source_name *name)
+{
+	struct source_file *file = name->file;
+	const int fd =
+		file->is_unread
+			? open(source_enter(source, file->tree, name->path),
+			       O_RDONLY)
+			: dup(source->spool.fd);
+	const int error = errno;
+
+	if (fd >= 0) {
+		file->is_kept = true;
+		return fd;
+	}
+	file->is_unreadable = error == EACCES;
+	(void)source_fail(source, name->path, strerror(error));
+	return error == EFBIG || error == EACCES ? -ENODATA : -EIO;
+}
+
+int source_check_kept(struct source *source, const struct source_name *name)
 {
 	int fd;
-	int rv;
 
-	if (!name->file->is_unread) {
+	if (!name->file->is_unread || name->file->is_kept) {
 		return 0;
 	}
-	fd = open(cursor_enter(&source->past, name->path), O_RDONLY);
-	if (fd < 0) {
-		name->file->is_unreadable = errno == EACCES;
-		rv = errno == EFBIG || errno == EACCES ? -ENODATA : -EIO;
-		(void)source_fail(source, name->path, strerror(errno));
-		return rv;
+	fd = source_open(source, name);
+	if (fd >= 0) {
+		(void)close(fd);
 	}
-	rv = name->file->value.len > size_max ? 0 : copy_past(source, fd, name);
-	(void)close(fd);
-	return rv;
+	return MIN(fd, 0);
 }

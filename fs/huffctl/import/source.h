@@ -36,10 +36,13 @@ struct source_file {
 	struct source_xattr *xattrs;
 	size_t xattr_list_len; /* Of their names, each with a NUL. */
 	bool has_acl;
-	/* Only source_read_past() sets these. */
+	/* Only a file in .rev has these. */
+	uint64_t tree;
 	bool has_long_paths; /* Its entries that have one are left out. */
-	bool is_unread;      /* Only value.len is known; see source_load(). */
+	bool is_unread;      /* The value is not in the spool. */
+	bool is_kept;        /* source_open() has succeeded. */
 	uint64_t past_ino;
+	uint32_t past_links;
 	int64_t ctime_ns;
 	/*
 	 * For the planner: its first name that exists in the mount, or else its
@@ -48,7 +51,7 @@ struct source_file {
 	struct source_name *first;
 	uint32_t links_found;
 	uint32_t links;
-	bool is_missing;    /* source_load() cannot get its contents. */
+	bool is_missing;    /* source_open() cannot get its contents. */
 	bool is_unreadable; /* That is for lack of permission. */
 };
 
@@ -81,9 +84,10 @@ struct source_name {
 struct source {
 	const char *dir; /* Where the tree goes, in the form of such a path. */
 	bool deletes;    /* What it lacks is to be removed. */
-	bool is_past;    /* It is for source_read_past(). */
-	bool is_absent;  /* That has found no file at `dir`. */
-	struct cursor past;
+	const char *mount;
+	uint64_t tree;         /* Its revision in .rev, or 0. */
+	bool is_absent;        /* That tree has no file at `dir`. */
+	struct cursor past[2]; /* In that tree, and in any other. */
 	struct spool spool;
 	struct source_name *names; /* By path, with all parents. */
 	struct source_inode *inodes;
@@ -98,18 +102,28 @@ int source_read_directory(struct source *source, const char *path);
 int source_read_archive(struct source *source, int fd); /* In archive.c. */
 
 /*
- * Reads source->dir in a tree of .rev, and the attributes of its parents, but
- * no contents of regular files.
+ * Reads source->dir in source->tree, and the attributes of its parents, but no
+ * contents of regular files.
  */
-int source_read_past(struct source *source, const char *tree);
+int source_read_past(struct source *source);
+
+/* Reads one file of any tree likewise, or sets *out to NULL. Adds no name. */
+int source_read_one(struct source *source, uint64_t tree, const char *path,
+		    struct source_file **out);
+
+/* Is cursor_enter() for a tree in .rev. Calls fail if that is not kept. */
+const char *source_enter(struct source *source, uint64_t tree,
+			 const char *path);
 
 /*
- * Checks that the contents of such a file are kept, and reads them unless they
- * exceed `size_max`. Errors: -ENODATA they are not kept or this user may not
- * read them, and others.
+ * Returns a descriptor that has the name's value at file->value. Owns: the
+ * caller closes it. Errors: -ENODATA the contents are not kept or this user may
+ * not read them, and others.
  */
-int source_load(struct source *source, const struct source_name *name,
-		uint64_t size_max);
+int source_open(struct source *source, const struct source_name *name);
+
+/* Only checks that source_open() succeeds. */
+int source_check_kept(struct source *source, const struct source_name *name);
 
 /* Remember the inode of a past file whose contents are missing. */
 void source_spare(struct source *source, const struct source_file *file);

@@ -259,22 +259,37 @@ int path_openat(int dir, const char *path, int flags)
 	return fd;
 }
 
-int path_open(const char *root, const char *relative, int flags)
+int path_open_below(int root, const char *relative, int flags)
 {
 	char path[PATH_MAX];
 	char *rest = path;
-	int fd = open(root, O_PATH | O_DIRECTORY | O_CLOEXEC);
-	int rv = fd < 0 ? -errno : fd;
+	int rv = root;
 
 	(void)snprintf(path, sizeof(path), "%s", relative);
-	while (rv >= 0 && rest != NULL) {
+	do {
 		const char *name = strsep(&rest, "/");
 		const int how = rest != NULL ? O_PATH | O_DIRECTORY : flags;
 		const int dir = rv;
+		const int fd =
+			path_openat(dir, name, how | O_NOFOLLOW | O_CLOEXEC);
 
-		fd = path_openat(dir, name, how | O_NOFOLLOW | O_CLOEXEC);
 		rv = fd < 0 ? -errno : fd;
-		(void)close(dir);
+		if (dir != root) {
+			(void)close(dir);
+		}
+	} while (rv >= 0 && rest != NULL);
+	return rv;
+}
+
+int path_open(const char *root, const char *relative, int flags)
+{
+	const int fd = open(root, O_PATH | O_DIRECTORY | O_CLOEXEC);
+	int rv;
+
+	if (fd < 0) {
+		return -errno;
 	}
+	rv = path_open_below(fd, relative, flags);
+	(void)close(fd);
 	return rv;
 }

@@ -43,3 +43,4 @@ int path_openat(int dir, const char *path, int flags);
  * link in it. Returns the descriptor or a negative errno.
  */
 int path_open(const char *root, const char *relative, int flags);
+int path_open_below(int root, const char *relative, int flags);

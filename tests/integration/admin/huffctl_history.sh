@@ -268,13 +268,52 @@ interfere() {
 	} | limit script -qefc "$HUFFCTL revert $MNT/app --to $BEFORE" "$WORK/screen"
 }
 step 'rm app/f'
-check "a change during the question brings another question" exits_with 1 \
-	"modify app/f" interfere 'echo newer >app/f' y n
+check "a file that takes a listed name during the question stops the revert" \
+	exits_with 7 "repeat the command" interfere 'echo newer >app/f' y
 check "and is not overwritten" holds "$MNT/app/f" newer
-check "a link that is made during the question is seen" exits_with 1 \
-	"delete app/f" interfere 'ln app/f second' y n
-check "a change outside PATH needs no question" interfere 'echo 1 >elsewhere' y
+check "so does a link that is made during the question" exits_with 7 \
+	"repeat the command" interfere 'ln app/f second' y
+check "a change outside PATH does not" interfere 'echo 1 >elsewhere' y
 check "and the link keeps its contents" holds "$MNT/second" newer
+step 'rm app/f'
+check "a new file in PATH brings no second question" interfere 'echo 1 >app/spool' y n
+check "the list is applied, and the new file stays" is "new
+1" limit cat "$MNT/app/f" "$MNT/app/spool"
+
+step 'head -c 900K /dev/urandom >app/small; head -c 3M /dev/urandom >app/large'
+step 'rm app/small; head -c 3M /dev/urandom >app/large'
+check "a preview copies no contents to TMPDIR" limit prlimit --fsize=100000 \
+	"$HUFFCTL" revert --dry-run --to "$BEFORE" "$MNT/app"
+
+step 'mkdir db; sqlite3 db/wal "pragma journal_mode = wal; create table t (x)" \
+	".system cat .revision >db/revision" >/dev/null'
+BEFORE=$(limit cat "$MNT/db/revision")
+check "a database does not return without its live WAL" \
+	refused 1 '"db/wal-wal" holds a part' ctl revert db/wal --to "$BEFORE" --yes
+check "a revert of its directory restores both" ctl revert db --to "$BEFORE" --yes
+check "so the database is whole" is t limit sqlite3 "$MNT/db/wal" .tables
+step 'sqlite3 db/idle "pragma journal_mode = persist; create table t (x)" >/dev/null'
+check "a journal that is not live is no obstacle" reverts \
+	'sqlite3 db/idle "pragma journal_mode = persist; drop table t"' db/idle
+step 'sqlite3 db/idle "create table u (x)"; echo hot >db/idle-journal'
+check "a database is not put beside a live journal" refused 1 db/idle-journal \
+	ctl revert db/idle --to "$BEFORE" --yes
+
+step 'rm -rf current/*'
+check "a revert of a link names its target" exits_with 0 'name its target "app"' \
+	ctl revert current --to "$BEFORE" --yes
+check "which restores the files" ctl revert app --to "$BEFORE" --yes
+
+has_passed() {
+	[ "$(date +%s)" -gt "$(date -d "$1" +%s)" ]
+}
+step 'echo timed >app/f'
+second=$(ctl log -n 1 | cut -d ' ' -f 3)
+poll has_passed "$second"
+check "a time from the log is said to precede its change" exits_with 0 \
+	"to keep them, use --to $AFTER" ctl revert "$MNT" --to "$second" --dry-run
+check "a time before the cluster began is explained" refused 1 "cluster is younger" \
+	ctl revert app --to 10d --yes
 
 check "--to is needed" refused 2 "--to is missing" ctl revert app --yes
 check "a point must exist" refused 1 'no point is named "typo"' \

@@ -1,0 +1,96 @@
+/*
+ * A child process owns the hold, so that it renews it while a question waits,
+ * and so that a daemon that hangs cannot stop huffctl. It sends a byte when the
+ * tree is held. A byte from huffctl ends the hold, and a closed socket leaves
+ * it to expire.
+ */
+#include "fs/huffctl/history/hold.h"
+
+#include <fcntl.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "fs/huffctl/online/control.h"
+
+enum { RENEW_MS = 30000, ANSWER_MS = 30000 };
+
+static int channel = -1;
+
+/* Returns 1 for a byte, 0 at the end, and -1 if the time has passed. */
+static int receive(int fd, int timeout_ms)
+{
+	struct pollfd ready = {.fd = fd, .events = POLLIN};
+	char byte;
+
+	return poll(&ready, 1, timeout_ms) > 0 ? read(fd, &byte, 1) == 1 : -1;
+}
+
+/* A descriptor that stayed open would keep the mount busy. */
+static bool write_hold(const char *mount, uint64_t revision)
+{
+	const int fd = control_open(mount, ".ctl/hold", O_WRONLY);
+	const bool is_held =
+		fd >= 0 && dprintf(fd, "%" PRIu64 "\n", revision) > 0;
+
+	(void)close(fd);
+	return is_held;
+}
+
+static void run_child(const char *mount, uint64_t revision, int fd)
+{
+	int rv;
+
+	(void)setsid(); /* It must outlive a Ctrl-C. */
+	for (int standard = 0; standard <= STDERR_FILENO; standard++) {
+		if (standard != fd) {
+			(void)close(standard);
+		}
+	}
+	if (!write_hold(mount, revision)) {
+		return;
+	}
+	(void)send(fd, "", 1, MSG_NOSIGNAL);
+	while ((rv = receive(fd, RENEW_MS)) < 0) {
+		(void)write_hold(mount, revision);
+	}
+	if (rv > 0) {
+		(void)write_hold(mount, 0);
+	}
+}
+
+static void end_hold(void)
+{
+	if (send(channel, "", 1, MSG_NOSIGNAL) == 1) {
+		(void)receive(channel, ANSWER_MS);
+	}
+}
+
+bool hold_begin(const char *mount, uint64_t revision)
+{
+	int fds[2];
+
+	if (socketpair(AF_UNIX, SOCK_STREAM, 0, fds) != 0) {
+		return false;
+	}
+	if (fork() == 0) {
+		(void)close(fds[0]);
+		run_child(mount, revision, fds[1]);
+		_exit(0);
+	}
+	(void)close(fds[1]);
+	/* What huffctl prints must not go there if stdout is closed. */
+	channel = fcntl(fds[0], F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+	(void)close(fds[0]);
+	(void)atexit(end_hold);
+	return channel >= 0 && receive(channel, ANSWER_MS) > 0;
+}
+
+void hold_leave(void)
+{
+	(void)close(channel);
+	channel = -1;
+}

@@ -1,0 +1,15 @@
+/* Makes the node keep one earlier tree while huffctl needs it (.ctl/hold). */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/*
+ * Holds the tree until huffctl exits. Returns false if the node cannot do that,
+ * as before release 0.7.0. Call it once.
+ */
+bool hold_begin(const char *mount, uint64_t revision);
+
+/* Lets the hold outlast huffctl by some minutes, for a repeat of the command.
+ */
+void hold_leave(void);

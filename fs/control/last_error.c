@@ -50,6 +50,7 @@ static const char *const verb_names[VERB_N] = {
 	[VERB_PROMOTE] = "promote",
 	[VERB_UPGRADE] = "upgrade",
 	[VERB_FORGET] = "forget the history before",
+	[VERB_HOLD] = "hold the revision",
 	[VERB_CONFIGURE] = "configure",
 	[VERB_LOCK] = "lock",
 };
@@ -122,7 +123,8 @@ static void put_path(FILE *f, struct last_errors *last_errors,
 		return;
 	}
 	if ((call->verb == VERB_TRANSFER || call->verb == VERB_PROMOTE ||
-	     call->verb == VERB_FORGET || call->verb == VERB_CONFIGURE) &&
+	     call->verb == VERB_FORGET || call->verb == VERB_HOLD ||
+	     call->verb == VERB_CONFIGURE) &&
 	    call->name != NULL) {
 		put_name(f, call->name); /* It is no file. */
 		return;

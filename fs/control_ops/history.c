@@ -308,16 +308,21 @@ static int rev_list(struct request *r, int status, struct control_name **out)
 {
 	struct history_hour *hours = NULL;
 	struct history *h;
+	uint32_t all = 0;
 	uint32_t n = 0;
 	const bool may_list = shares_is_privileged(&fs_of(r)->shares, r->uid);
 	int rv = history_open_for(r, may_list ? status : -EACCES, false, &h);
 
 	if (rv == 0) {
-		rv = history_list_hours(h, &hours, &n);
+		rv = history_list_hours(h, &hours, &all);
 	}
-	if (n > 0 && history_next_hour(hours[n - 1].from_ns) >
-			     clock_realtime_ns() - MINUTE_NS) {
-		n--; /* See is_unfinished(). */
+	for (uint32_t i = 0; i < all; i++) {
+		/* Neither a held tree, nor one for which is_unfinished(). */
+		if (hours[i].until_ns != 0 &&
+		    history_next_hour(hours[i].from_ns) <=
+			    clock_realtime_ns() - MINUTE_NS) {
+			hours[n++] = hours[i];
+		}
 	}
 	if (rv == 0) {
 		*out = check_calloc(n + h->points.n + 1, sizeof(**out));
@@ -483,6 +488,15 @@ static void forget_after_barrier(struct request *r, int status)
 	request_propose(r, forgotten);
 }
 
+/* Leaves `text` empty if the line is too long, or has a NUL. */
+static void copy_line(char *text, size_t capacity, const char *buf, size_t size)
+{
+	if (size < capacity && memchr(buf, '\0', size) == NULL) {
+		memcpy(text, buf,
+		       size > 0 && buf[size - 1] == '\n' ? size - 1 : size);
+	}
+}
+
 static void forget_write(fuse_req_t req, uint64_t ino, const char *buf,
 			 size_t size, struct handle *handle)
 {
@@ -491,10 +505,7 @@ static void forget_write(fuse_req_t req, uint64_t ino, const char *buf,
 	struct request *r;
 
 	(void)handle;
-	if (size < sizeof(text) && memchr(buf, '\0', size) == NULL) {
-		memcpy(text, buf,
-		       size > 0 && buf[size - 1] == '\n' ? size - 1 : size);
-	}
+	copy_line(text, sizeof(text), buf, size);
 	claim = parse_trim(text);
 	r = new_request(req, VERB_FORGET, ino,
 			parse_trim(strsep(&claim, "\t")));
@@ -509,3 +520,49 @@ static void forget_write(fuse_req_t req, uint64_t ino, const char *buf,
 }
 
 const struct control_ops forget_ops = {.write = forget_write};
+
+/* ---- .ctl/hold ---------------------------------------------------------- */
+
+static int hold(struct request *r)
+{
+	struct moment moment;
+	struct history *h;
+	int rv;
+
+	if (parse_moment(r, &moment) != 0 || moment.is_time) {
+		return explain(r, -EINVAL, "that is no revision");
+	}
+	rv = history_open_for(r, 0, false, &h);
+	if (rv == 0 && moment.revision != 0) {
+		rv = explain_missing(r, h,
+				     history_find_revision(h, moment.revision,
+							   &moment.revision));
+	}
+	history_close(h);
+	if (rv == 0) {
+		rv = hold_set(fs_of(r)->store, moment.revision,
+			      (uint64_t)r->tid, clock_realtime_ns());
+	}
+	if (rv == -EBUSY) {
+		r->reason = "16 trees are held already; each is released "
+			    "10 minutes after its last use";
+	}
+	return rv;
+}
+
+static void hold_write(fuse_req_t req, uint64_t ino, const char *buf,
+		       size_t size, struct handle *handle)
+{
+	char text[MOMENT_MAX] = "";
+	struct request *r;
+
+	(void)handle;
+	copy_line(text, sizeof(text), buf, size);
+	r = new_request(req, VERB_HOLD, ino, parse_trim(text));
+	if (r != NULL) {
+		r->write_size = size;
+		reply_written(r, hold(r));
+	}
+}
+
+const struct control_ops hold_ops = {.write = hold_write};

@@ -1,6 +1,7 @@
 /*
- * .rev, whose entries are the tree at a revision, a time or a named point, and
- * .ctl/forget. fs/ops serves what lies below those entries (file/past.h).
+ * .rev, whose entries are the tree at a revision, a time or a named point,
+ * .ctl/forget and .ctl/hold. fs/ops serves what lies below those entries
+ * (file/past.h).
  *
  * A name is resolved after the read barrier, so a point or a `forget` holds on
  * every node as soon as its call has returned.
@@ -16,6 +17,7 @@
 
 extern const struct control_ops rev_ops;
 extern const struct control_ops forget_ops;
+extern const struct control_ops hold_ops;
 
 /*
  * Opens the history for a step that got `status`. With `needs_events`, fails

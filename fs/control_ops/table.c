@@ -131,5 +131,6 @@ const struct control_file control_files[] = {
 	{"claims", S_IFREG | 0400, ".ctl", .ops = &log_file_ops,
 	 .arg = LOG_FILE_CLAIMS},
 	{"config", S_IFREG | 0200, ".ctl", .ops = &configure_ops},
+	{"hold", S_IFREG | 0200, ".ctl", .ops = &hold_ops},
 	{0},
 };

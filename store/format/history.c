@@ -338,6 +338,34 @@ int history_ages_decode(struct history_ages *out, const void *buf, size_t len)
 	return decoded(&c);
 }
 
+static void code_holds(struct codec *c, struct history_holds *holds)
+{
+	codec_u32(c, &holds->n);
+	for (uint32_t i = 0;
+	     i < holds->n && codec_require(c, i < HISTORY_HOLDS_MAX); i++) {
+		codec_u64(c, &holds->at[i].revision);
+		codec_u64(c, &holds->at[i].owner);
+		codec_i64(c, &holds->at[i].time_ns);
+	}
+}
+
+size_t history_holds_encode(const struct history_holds *holds,
+			    uint8_t out[sizeof(*holds)])
+{
+	struct codec c = codec_encoder(out, sizeof(*holds));
+
+	code_holds(&c, (struct history_holds *)holds);
+	return codec_encoded(&c, sizeof(*holds));
+}
+
+int history_holds_decode(struct history_holds *out, const void *buf, size_t len)
+{
+	struct codec c = codec_decoder(buf, len);
+
+	code_holds(&c, out);
+	return decoded(&c);
+}
+
 /* ---- Named points --------------------------------------------------- */
 
 bool history_is_point_name(const char *name, size_t len)

@@ -28,6 +28,7 @@ enum {
 	/* About what a change costs, besides its path and contents. */
 	HISTORY_CHANGE_BYTES = 512,
 	HISTORY_POINTS_MAX = 256,
+	HISTORY_HOLDS_MAX = 16,
 	HISTORY_NAME_MAX = 64,
 	HISTORY_RECORDING_LEN = 24,
 	HISTORY_EVENT_MAX = 80 + EVENT_PATH_MAX + EVENT_CLAIM_MAX,
@@ -40,6 +41,7 @@ enum {
  */
 enum history_kind {
 	HISTORY_EVENT = 'e', /* Revision. */
+	HISTORY_HOLDS = 'h', /* Older releases skip keys of one byte. */
 	HISTORY_KEPT = 'k',
 	HISTORY_RECORDING = 'r',
 
@@ -158,7 +160,10 @@ void history_recording_encode(const struct history_recording *recording,
 int history_recording_decode(struct history_recording *out, const void *buf,
 			     size_t len);
 
-/* The tree at a full hour. It was the current one in [from_ns, until_ns). */
+/*
+ * The tree at a full hour. It was the current one in [from_ns, until_ns). Both
+ * are 0 for a tree that is listed only because it was held.
+ */
 struct history_hour {
 	uint64_t revision;
 	int64_t from_ns;
@@ -212,6 +217,21 @@ struct history_ages {
 /* The caller frees the result of encoding, and out->marks. */
 uint8_t *history_ages_encode(const struct history_ages *ages, size_t *len);
 int history_ages_decode(struct history_ages *out, const void *buf, size_t len);
+
+/* See store/state/hold.h. */
+struct history_holds {
+	uint32_t n;
+	struct history_hold {
+		uint64_t revision;
+		uint64_t owner;
+		int64_t time_ns; /* Of its last renewal. */
+	} at[HISTORY_HOLDS_MAX];
+};
+
+size_t history_holds_encode(const struct history_holds *holds,
+			    uint8_t out[sizeof(*holds)]);
+int history_holds_decode(struct history_holds *out, const void *buf,
+			 size_t len);
 
 struct history_point {
 	uint64_t revision;

@@ -101,7 +101,7 @@ struct budget budget_measure(const struct history *history)
 	b.is_short = ceiling < wanted && ceiling != b.limit_bytes;
 	b.exempts_last = disk != 0 && ceiling >= wanted;
 	b.most = MIN(wanted, ceiling);
-	if (history->points.n > 0) {
+	if (history->points.n + history->holds.n > 0) {
 		b.most = MAX(b.most, b.named + REST_BYTES_MIN +
 					     MIN(b.named / REST_SHARE,
 						 allowed - b.named));

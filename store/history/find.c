@@ -124,6 +124,7 @@ int history_open_recorded(struct history **out, struct store *store)
 		return -EOPNOTSUPP;
 	}
 	h = check_malloc(sizeof(*h));
+	h->holds.n = 0;
 	h->store = store;
 	h->view = store_view_open(store);
 	h->kept = (struct history_kept){0};

@@ -22,6 +22,7 @@
 #pragma once
 
 #include "store/format/history.h"
+#include "store/state/hold.h"
 
 enum { HISTORY_HOUR_S = 3600 };
 
@@ -41,6 +42,7 @@ struct history {
 	struct history_limits limits; /* With the stored settings. */
 	struct history_recording recording;
 	struct history_kept kept;
+	struct history_holds holds; /* Only pruning loads them. */
 };
 
 /* Errors: -EOPNOTSUPP the cluster version is too low. */

@@ -342,7 +342,8 @@ static int wants_scan(struct history *h, const struct task *task,
 	if (h->kept.scanned != h->points.index + 1 || has_leftovers(h, b)) {
 		return 1;
 	}
-	return budget_is_on(h) ? has_expired(h, task->age) : 0;
+	return budget_is_on(h) && h->holds.n == 0 ? has_expired(h, task->age)
+						  : 0;
 }
 
 /*
@@ -363,7 +364,7 @@ static int give_up(struct prune *p, const struct task *task, bool is_due,
 		return 1;
 	}
 	/* Only a scan tells what the named points have come to need. */
-	is_due = is_due || (h->points.n > 0 && !has_just_scanned);
+	is_due = is_due || (h->points.n + h->holds.n > 0 && !has_just_scanned);
 	kept->horizon = h->horizon;
 	rv = history_list_hours(h, &kept->hours, &kept->n_hours);
 	if (rv == 0 && is_due) {
@@ -376,6 +377,7 @@ static int give_up(struct prune *p, const struct task *task, bool is_due,
 	       kept->hours[kept->n_hours - 1].revision >= kept->horizon) {
 		kept->n_hours--;
 	}
+	hold_keep(&h->holds, kept);
 	return rv != 0 ? rv : is_due;
 }
 
@@ -408,7 +410,25 @@ static int choose(struct prune *p, const struct task *task)
 
 /* ---- The interface -------------------------------------------------- */
 
-static int prune_open(struct prune *p, struct store *store)
+/* Loads the holds of kept trees. A change of them calls for a scan. */
+static int load_holds(struct history *h, int64_t now_ns)
+{
+	struct history_holds all;
+	const int rv = hold_list(h->store, h->view, now_ns, &all);
+	uint64_t tree;
+
+	for (uint32_t i = 0; i < all.n && h->store->history.shrink_bytes == 0;
+	     i++) {
+		if (budget_is_on(h) &&
+		    history_find_revision(h, all.at[i].revision, &tree) == 0) {
+			h->holds.at[h->holds.n++] = all.at[i];
+			h->points.index += tree << 32;
+		}
+	}
+	return rv;
+}
+
+static int prune_open(struct prune *p, struct store *store, int64_t now_ns)
 {
 	/* Before the view, which must have the settings that are trusted. */
 	const bool awaits_settings = atomic_load(&store->awaits_settings);
@@ -427,7 +447,7 @@ static int prune_open(struct prune *p, struct store *store)
 	p->kept.hours = NULL;
 	p->batch = db_batch_new();
 	p->batched = 0;
-	return rv;
+	return rv == 0 ? load_holds(p->history, now_ns) : rv;
 }
 
 static void prune_close(struct prune *p)
@@ -438,10 +458,10 @@ static void prune_close(struct prune *p)
 }
 
 /* Scans in a view that has the marks. `points_index` is that of the choice. */
-static int scan(struct store *store, uint64_t points_index)
+static int scan(struct store *store, uint64_t points_index, int64_t now_ns)
 {
 	struct prune p;
-	int rv = prune_open(&p, store);
+	int rv = prune_open(&p, store, now_ns);
 
 	if (rv == 0 && p.history->kept.scanned == 0) {
 		const struct budget b = budget_measure(p.history);
@@ -473,7 +493,7 @@ static int prune(struct prune *p, const struct task *task)
 
 	prune_close(p);
 	if (rv > 0) {
-		rv = scan(store, points_index);
+		rv = scan(store, points_index, task->now_ns);
 		rv = rv == 0 ? 1 : rv;
 	}
 	store->history.has_just_scanned = rv > 0;
@@ -509,8 +529,9 @@ static int get_status(struct history *h, int64_t now_ns,
 		out->loss = HISTORY_LOSS_DISK;
 		out->loss_ns = now_ns;
 	}
-	out->oldest_ns = h->kept.n_hours > 0 ? h->kept.hours[0].from_ns
-					     : out->horizon_ns;
+	out->oldest_ns = h->kept.n_hours > 0 && h->kept.hours[0].until_ns != 0
+				 ? h->kept.hours[0].from_ns
+				 : out->horizon_ns;
 	if (h->points.n > 0 &&
 	    (out->oldest_ns == 0 || h->points.at[0].time_ns < out->oldest_ns)) {
 		out->oldest_ns = h->points.at[0].time_ns;
@@ -526,7 +547,7 @@ int history_prune(struct store *store, const struct history_now *now,
 	struct history *h;
 	struct prune p;
 	int scanned;
-	int rv = prune_open(&p, store);
+	int rv = prune_open(&p, store, task.now_ns);
 
 	if (rv == 0 && age_update(p.history, now, &task.age) &&
 	    has_new_formats(p.history)) {
@@ -556,7 +577,7 @@ int history_shrink(struct store *store, uint64_t bytes)
 	while (rv > 0) {
 		struct prune p;
 
-		rv = prune_open(&p, store);
+		rv = prune_open(&p, store, task.now_ns);
 		if (rv != 0) {
 			prune_close(&p);
 			break;

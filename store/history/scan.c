@@ -156,8 +156,14 @@ static uint64_t hourly_point(const struct scan *s, uint64_t from)
 static int classify(struct scan *s, uint64_t from, uint64_t **bytes)
 {
 	struct history_kept *kept = &s->p->kept;
+	const struct history_holds *holds = &s->history->holds;
 	int rv = is_needed_at(s, named_point(s, from));
 
+	for (uint32_t i = 0; rv == 0 && i < holds->n; i++) {
+		const uint64_t held = holds->at[i].revision;
+
+		rv = is_needed_at(s, held >= from && held < s->tag ? held : 0);
+	}
 	*bytes = &kept->named_bytes;
 	if (rv != 0) {
 		return MIN(rv, 0);

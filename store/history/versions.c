@@ -263,6 +263,11 @@ static void drop(struct prune *p, struct versions *v, const struct key *key,
 	uint64_t *left = is_old ? &path->to_drop : &v->to_drop;
 	struct key mark;
 
+	if (hold_has_inode(&p->history->holds, p->history->store,
+			   *p->history->view, key_history_number(key, 1),
+			   revision)) {
+		return;
+	}
 	if (!is_known || is_old || !kept->is_oversized) {
 		if (*left == 0 ||
 		    contents.bytes < (is_old ? 1 : v->cheap_below)) {

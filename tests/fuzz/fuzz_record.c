@@ -260,10 +260,22 @@ static int on_points(const uint8_t *buf, size_t len)
 	return rv;
 }
 
+static int on_holds(const uint8_t *buf, size_t len)
+{
+	struct history_holds holds;
+	uint8_t again[sizeof(holds)];
+	int rv = history_holds_decode(&holds, buf, len);
+
+	if (rv == 0) {
+		compare(again, history_holds_encode(&holds, again), buf, len);
+	}
+	return rv;
+}
+
 static int (*const decoders[])(const uint8_t *buf, size_t len) = {
 	on_state,     on_inode,   on_dentry, on_xattrs,   on_session,
 	on_results,   on_lockset, on_expiry, on_undo_key, on_event,
-	on_recording, on_kept,    on_points, on_ages,
+	on_recording, on_kept,    on_points, on_ages,     on_holds,
 };
 
 void fuzz_one(const uint8_t *data, size_t size)

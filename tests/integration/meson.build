@@ -270,6 +270,7 @@ long_tests = {
   },
   'history': {
     'history_busy_day': ['faults/history_busy', [], 1800],
+    'history_hold': ['faults/history_hold', [], 600],
     'history_limits': ['faults/history_limits', [], 600],
     'history_model': ['faults/history_model', [], 1800],
     'import_faults': ['faults/import_faults', [], 600],

@@ -127,6 +127,13 @@ check "and shows no date" is none status_field 3 history-oldest
 check "and names no point" fails_because "not supported" "history is off" \
 	"$M3" mkdir "$M3/.rev/new"
 
+check "a tree can be held and released" in_shell bash \
+	'echo "$2" >"$1/.ctl/hold" && echo 0 >"$1/.ctl/hold"' "$M1" "$old"
+check "a hold needs a revision" fails_because "Invalid" "no revision" \
+	"$M1" bash -c 'echo soon >"$1/.ctl/hold"' sh "$M1"
+check "a future tree cannot be held" fails_because "No data" "in the future" \
+	"$M1" bash -c 'echo 99999999 >"$1/.ctl/hold"' sh "$M1"
+
 check "a node is killed" kill_node_of 2
 launch_node 2 -o allow_other
 check "and restarts" node_serves 2

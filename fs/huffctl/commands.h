@@ -25,6 +25,8 @@ struct arguments {
 	const char *ttl;      /* Valid, or NULL. */
 	const char *config;   /* Both are NULL if they are not given. */
 	const char *listen;
+	const char *user; /* Likewise. */
+	const char *node;
 	const char *restore; /* Or NULL. */
 	const char *when;    /* --since, --to or --before, or NULL. */
 	const char *until;   /* Or NULL. */
@@ -87,6 +89,7 @@ int lock_run(const struct arguments *args);
 int forget_run(const struct arguments *args);
 int log_run(const struct arguments *args);
 int revert_run(const struct arguments *args);
+int undo_run(const struct arguments *args);
 
 /* For a stopped node, in offline/. */
 int export_run(const struct arguments *args);

@@ -57,6 +57,8 @@
 #define OPTION_CLUSTER   (1ULL << 25) /* Selects one of two commands. */
 #define OPTION_FORCE     (1ULL << 26)
 #define OPTION_PARTIAL   (1ULL << 27)
+#define OPTION_USER      (1ULL << 44)
+#define OPTION_NODE      (1ULL << 45)
 #define OPTION_TOUCH     (1ULL << 28)
 #define OPTION_REPLACE   (1ULL << 29)
 #define OPTION_RESTORE   (1ULL << 30)
@@ -80,6 +82,7 @@ enum kind {
 	VALUE_DIR,      /* const char * */
 	VALUE_FILE,     /* const char * */
 	VALUE_ADDRESS,  /* const char * */
+	VALUE_NAME,     /* const char * */
 	VALUE_TIME,     /* const char *, which parse_ttl() accepts */
 	VALUE_WHEN,     /* const char *, for past_parse() */
 	VALUE_REVISION, /* int64_t */
@@ -94,6 +97,7 @@ static const char *const value_names[] = {
 	[VALUE_WHEN] = " WHEN",
 	[VALUE_REVISION] = " REVISION",
 	[VALUE_COUNT] = " N",
+	[VALUE_NAME] = " NAME",
 	[VALUE_FILE] = " FILE",
 	[VALUE_ADDRESS] = " ADDRESS",
 };
@@ -170,6 +174,10 @@ static const struct option_row {
 	 "also print a unified diff of each changed file"},
 	{"to", 0, OPTION_TO, VALUE_WHEN, FIELD(when),
 	 "the revision, time or named point to return to"},
+	{"user", 0, OPTION_USER, VALUE_NAME, FIELD(user),
+	 "only the changes of this user, by name or ID"},
+	{"node", 0, OPTION_NODE, VALUE_NAME, FIELD(node),
+	 "only the changes that were made on this member"},
 	{"before", 0, OPTION_BEFORE, VALUE_WHEN, FIELD(when),
 	 "the oldest revision, time or named point to keep"},
 	{"cluster", 0, OPTION_CLUSTER, VALUE_FLAG, FIELD(cluster),
@@ -365,6 +373,14 @@ static const struct subcommand {
 	 "2026-12-26T09:30, or a named point. For root and the daemon's user.\n"
 	 "\n"
 	 "  $ huffctl revert /mnt/kv/app --to 10m\n"},
+	{"undo", "PATH [RANGE]",
+	 OPTION_PLAN | OPTION_YES | OPTION_PARTIAL | OPTION_USER | OPTION_NODE,
+	 undo_run, "reverse some changes, and keep later ones",
+	 "Lists what reverses the changes of PATH in RANGE, asks, and applies that.\n"
+	 "It leaves the paths that have changed since, and then exits with 8. Without\n"
+	 "RANGE, it shows the latest changes. For root and the daemon's user.\n"
+	 "\n"
+	 "  $ huffctl undo /mnt/kv/app 1041..2643\n"},
 	{"history forget", NULL, OPTION_MOUNT | OPTION_BEFORE, forget_run,
 	 "remove the past from all members",
 	 "Removes the history before WHEN from all members, irreversibly, but does\n"
@@ -565,16 +581,16 @@ static int print_help(void)
 		"4 corrupt data,\n"
 		"5 incompatible version, 6 the node is running, "
 		"7 a comparison failed,\n"
-		"75 not applied, try again, 76 outcome unknown, 77 permission denied,\n"
-		"79 the lock was lost.\n");
+		"8 undo has left some paths, 75 not applied, try again,\n"
+		"76 outcome unknown, 77 permission denied, 79 the lock was lost.\n");
 	return 0;
 }
 
 static void print_common(void)
 {
 	static const char *const names[] = {
-		"init",   "join",   "invite", "leave",  "status",
-		"doctor", "config", "log",    "revert", "snapshot save"};
+		"init",   "join", "invite", "leave", "status",       "doctor",
+		"config", "log",  "revert", "undo",  "snapshot save"};
 
 	(void)fputs("Common commands:\n", stderr);
 	for (size_t i = 0; i < ARRAY_SIZE(subcommands); i++) {
@@ -722,10 +738,9 @@ static const char *find_data_dir(const struct subcommand *c,
 }
 
 /* With --wait, tries again for as long as the mount is missing or dead. */
-static void resolve(const struct arguments *args, struct path *out)
+static void resolve(const struct arguments *args, const char *text,
+		    struct path *out)
 {
-	const char *text = args->second_operand != NULL ? args->second_operand
-							: args->operand;
 	bool is_reported = false;
 	struct err err;
 	int rv;
@@ -757,7 +772,10 @@ static int run_subcommand(const struct subcommand *c,
 	args.operand = line->words[name_words];
 	args.second_operand = line->words[name_words + 1];
 	if ((c->options & OPTION_PATH) != 0) {
-		resolve(&args, &path);
+		resolve(&args,
+			c->run == import_run ? args.second_operand
+					     : args.operand,
+			&path);
 		args.mount = path.mount;
 		args.path = path.relative;
 	} else if (place == OPTION_DATA_DIR && args.data_dir == NULL) {

@@ -11,6 +11,7 @@ enum err_exit {
 
 	/* Only huffctl uses these. 75 to 77 are from sysexits.h. */
 	ERR_EXIT_COMPARISON = 7,   /* Not applied; a comparison failed. */
+	ERR_EXIT_PARTIAL = 8,      /* An undo has left some paths alone. */
 	ERR_EXIT_UNAVAILABLE = 75, /* Not applied; a later try may work. */
 	ERR_EXIT_UNKNOWN = 76,     /* The change may have been applied. */
 	ERR_EXIT_DENIED = 77,      /* The user lacks the permission. */

@@ -87,7 +87,9 @@ void restore_show_totals(const struct plan_request *request,
 		output_note("%s: %" PRIu64 " to create, %" PRIu64
 			    " to modify, %" PRIu64 " to delete.",
 			    heading, n[EVENT_CREATE],
-			    n[EVENT_MODIFY] + n[EVENT_ATTRIB], n[EVENT_DELETE]);
+			    n[EVENT_MODIFY] + n[EVENT_ATTRIB] +
+				    n[EVENT_MOVED_TO],
+			    n[EVENT_DELETE]);
 	}
 	advice_warn(request, plan);
 }

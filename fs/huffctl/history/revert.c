@@ -4,8 +4,10 @@
 #include <sys/xattr.h>
 
 #include "fs/huffctl/commands.h"
+#include "fs/huffctl/history/bursts.h"
 #include "fs/huffctl/history/past.h"
 #include "fs/huffctl/history/restore.h"
+#include "fs/huffctl/import/advice.h"
 #include "fs/huffctl/online/control.h"
 #include "fs/huffctl/output.h"
 #include "store/base/thread.h"
@@ -61,6 +63,43 @@ static void explain_second(const struct plan_request *request, struct past to)
 	}
 }
 
+/* Counts the bursts that the revert discards, up to two. */
+static int64_t count_bursts(struct mount_call *call)
+{
+	const struct plan_request *request = call->ctx;
+	const struct burst *burst;
+	struct changes changes;
+	struct bursts *bursts;
+	int64_t n = 0;
+
+	if (changes_open(&changes, call->mount, call->file,
+			 request->args->path) != 0) {
+		return 0;
+	}
+	changes.since.value = (int64_t)request->tree;
+	bursts = bursts_open(&changes);
+	while (n < 2 && bursts_next(bursts, &burst) > 0) {
+		n += burst->uid >= 0;
+	}
+	bursts_close(bursts);
+	return n;
+}
+
+static void suggest_undo(const struct plan_request *request)
+{
+	const struct arguments *args = request->args;
+
+	if (control_read(args->mount, ".ctl/log", count_bursts, request,
+			 &(struct err){0}) > 1) {
+		(void)fputs(
+			"This discards several separate changes. To reverse "
+			"only one, see: huffctl undo ",
+			stderr);
+		advice_print_path(stderr, args->mount, args->path);
+		(void)fputc('\n', stderr);
+	}
+}
+
 int revert_run(const struct arguments *args)
 {
 	struct plan_request request = {.args = args};
@@ -77,6 +116,9 @@ int revert_run(const struct arguments *args)
 	restore_plan(&request, &plan);
 	show_totals(&request, &plan);
 	explain_second(&request, to);
+	if (plan.totals.edits > 0) {
+		suggest_undo(&request);
+	}
 	restore_apply(&request, &plan);
 	return 0;
 }

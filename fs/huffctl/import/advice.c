@@ -89,8 +89,7 @@ static int64_t find_tree(struct mount_call *call)
 	return control_open(call->mount, call->file, O_PATH);
 }
 
-/* Prints one word for a shell, in a form that is safe for a terminal. */
-static void print_quoted(const char *text)
+void advice_print_word(FILE *out, const char *text)
 {
 	static const char plain[] =
 		"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789/._-";
@@ -100,27 +99,48 @@ static void print_quoted(const char *text)
 					      len, TEXT_MESSAGE) == len;
 
 	if (strspn(text, plain) == len) {
-		(void)fputs(text, stderr);
+		(void)fputs(text, out);
 		return;
 	}
-	(void)fputs(is_printable ? "'" : "$'", stderr);
+	(void)fputs(is_printable ? "'" : "$'", out);
 	for (const char *c = text; *c != '\0'; c++) {
 		if (is_printable && *c == '\'') {
-			(void)fputs("'\\''", stderr);
+			(void)fputs("'\\''", out);
 		} else if (is_printable || strchr(plain, *c) != NULL) {
-			(void)fputc(*c, stderr);
+			(void)fputc(*c, out);
 		} else {
-			(void)fprintf(stderr, "\\%03o", (unsigned char)*c);
+			(void)fprintf(out, "\\%03o", (unsigned char)*c);
 		}
 	}
-	(void)fputc('\'', stderr);
+	(void)fputc('\'', out);
+}
+
+void advice_print_path(FILE *out, const char *mount, const char *path)
+{
+	const bool is_root = strcmp(path, ".") == 0;
+	char text[2 * PATH_MAX];
+
+	(void)snprintf(text, sizeof(text), "%s%s%s", mount, is_root ? "" : "/",
+		       is_root ? "" : path);
+	advice_print_word(out, text);
+}
+
+static void advise_range(const struct arguments *args, int64_t before)
+{
+	const int64_t after = control_catch_up(args->mount, &(struct err){0});
+
+	if (after > before) {
+		(void)fputs("To undo this, run: huffctl undo ", stderr);
+		advice_print_path(stderr, args->mount, args->path);
+		(void)fprintf(stderr, " %" PRId64 "..%" PRId64 "\n", before + 1,
+			      after);
+	}
 }
 
 void advice_undo(const struct plan_request *request, int64_t before)
 {
 	const struct arguments *args = request->args;
-	const bool is_root = strcmp(args->path, ".") == 0;
-	char path[2 * PATH_MAX];
+	char path[sizeof(".rev/-9223372036854775807")];
 	struct err err;
 	int64_t rv;
 
@@ -130,15 +150,15 @@ void advice_undo(const struct plan_request *request, int64_t before)
 		output_note(WARNING "revision %" PRId64
 				    " would undo this, but: %s",
 			    before, err.text);
+	} else if (request->choose != NULL) {
+		advise_range(args, before);
 	} else if (request->tree != 0) {
 		output_note(
 			"To undo this, repeat the command with --to %" PRId64,
 			before);
 	} else {
-		(void)snprintf(path, sizeof(path), "%s%s%s", args->mount,
-			       is_root ? "" : "/", is_root ? "" : args->path);
 		(void)fputs("To undo this, run: huffctl revert ", stderr);
-		print_quoted(path);
+		advice_print_path(stderr, args->mount, args->path);
 		(void)fprintf(stderr, " --to %" PRId64 "%s\n", before,
 			      args->force ? " --force" : "");
 	}

@@ -11,3 +11,7 @@ void advice_warn(const struct plan_request *request, const struct plan *plan);
  * after a plan without `no_undo` has been applied, or a part of it.
  */
 void advice_undo(const struct plan_request *request, int64_t before);
+
+/* Both print one word for a shell, in a form that is safe for a terminal. */
+void advice_print_word(FILE *out, const char *text);
+void advice_print_path(FILE *out, const char *mount, const char *path);

@@ -5,7 +5,8 @@
  *
  * Each edit has a guard, and .txn tells the numbers of the inodes that it has
  * created for the guards of later ones. An older cluster knows no guards. There
- * the edits that could write through a foreign hard link get a comparison.
+ * the edits that could write through a foreign hard link get a comparison. So
+ * do those of an undo that could destroy a later write.
  */
 #include "fs/huffctl/import/apply.h"
 
@@ -167,6 +168,19 @@ static size_t size_of(const struct applier *a, const struct plan_edit *edit)
 	return transaction_step_size(&step);
 }
 
+/* Returns the size of the edit's comparison, or 0 if it needs none. */
+static size_t comparison_size(const struct applier *a,
+			      const struct plan_edit *edit)
+{
+	const struct transaction_step step = {.op = TRANSACTION_IF_REVISION,
+					      .path_len = edit->step.path_len};
+
+	if (!edit->compares || (a->has_guards && edit->step.revision == 0)) {
+		return 0;
+	}
+	return transaction_step_size(&step);
+}
+
 /*
  * Reads the edits of the next transaction. It separates joined edits only if
  * they fill it on their own. A large file begins one, because its upload may
@@ -180,9 +194,10 @@ static int fill(struct applier *a)
 	size_t boundary_n = 0;
 	bool has_large = false;
 	size_t bytes = 0;
-	const size_t n_max = a->has_guards || plan_is_atomic(a->plan)
-				     ? TRANSACTION_STEPS_MAX
-				     : TRANSACTION_STEPS_MAX / 2;
+	size_t steps = 0;
+	const size_t steps_max = a->has_guards || plan_is_atomic(a->plan)
+					 ? TRANSACTION_STEPS_MAX
+					 : TRANSACTION_STEPS_MAX / 2;
 
 	for (a->n = 0; a->done + a->n < a->plan->totals.edits; a->n++) {
 		const off_t at = ftello(file);
@@ -197,7 +212,13 @@ static int fill(struct applier *a)
 			boundary_n = edit.is_joined ? 0 : a->n;
 		}
 		bytes += size_of(a, &edit);
-		if (a->n == n_max || bytes > COMMAND_DATA_MAX ||
+		steps++;
+		if (a->has_guards && comparison_size(a, &edit) > 0) {
+			bytes += comparison_size(a, &edit);
+			steps++;
+		}
+		if (steps > steps_max ||
+		    (bytes > COMMAND_DATA_MAX && a->n > 0) ||
 		    (edit.is_upload && boundary_n > 0) ||
 		    (has_large && edit.step.op == TRANSACTION_LINK)) {
 			a->n = boundary_n > 0 ? boundary_n : a->n;
@@ -254,15 +275,13 @@ static void put_comparisons(const struct applier *a, FILE *f)
 	}
 	for (size_t i = 0; i < a->n; i++) {
 		const struct plan_edit *edit = &a->edits[i];
-		const struct transaction_step step = {
-			.op = TRANSACTION_IF_REVISION,
-			.path_len = edit->step.path_len};
+		const size_t size = comparison_size(a, edit);
 
-		if (!edit->compares ||
+		if (size == 0 ||
 		    edit->step.guard.at.parent > PLAN_NEW_INODE + a->inodes_n) {
 			continue;
 		}
-		bytes += transaction_step_size(&step);
+		bytes += size;
 		if (bytes > COMMAND_DATA_MAX ||
 		    a->n + json_array_size(list) == TRANSACTION_STEPS_MAX) {
 			break;
@@ -270,7 +289,7 @@ static void put_comparisons(const struct applier *a, FILE *f)
 		/* This skips a path that is not UTF-8. */
 		(void)json_array_append_new(
 			list, json_pack("{s:s%, s:I}", "path", edit->text,
-					step.path_len, "rev",
+					edit->step.path_len, "rev",
 					(json_int_t)edit->step.revision));
 	}
 	(void)fputs(",\"compare\":", f);
@@ -327,9 +346,7 @@ static int format_edits(struct applier *a, char **text)
 		rv = put_edit(a, &a->edits[i], f);
 	}
 	(void)fputc(']', f);
-	if (!a->has_guards) {
-		put_comparisons(a, f);
-	}
+	put_comparisons(a, f);
 	(void)fputc('}', f);
 	*text = text_close(&stream);
 	CHECK(*text != NULL);

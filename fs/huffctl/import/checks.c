@@ -191,6 +191,18 @@ static bool touches_journal(struct planner *p, const char *database)
 	return false;
 }
 
+static bool is_moved(const struct planner *p, const char *path)
+{
+	for (const struct move *m = p->moves; m != NULL; m = m->next) {
+		const size_t len = strlen(m->from);
+
+		if (strncmp(path, m->from, len) == 0 && path[len] == '/') {
+			return true;
+		}
+	}
+	return false;
+}
+
 static bool is_same_holder(const json_t *a, const json_t *b)
 {
 	return number_of(a, "inode") == number_of(b, "inode") &&
@@ -211,8 +223,9 @@ static bool note_obstacle(struct planner *p, const json_t *lock)
 	}
 	if (old != NULL && old->is_touched) {
 		path = old->path;
-	} else if (strcmp(text_of(lock, "kind"), "fcntl") != 0 ||
-		   !touches_journal(p, path)) {
+	} else if (!is_moved(p, path) &&
+		   (strcmp(text_of(lock, "kind"), "fcntl") != 0 ||
+		    !touches_journal(p, path))) {
 		return false;
 	}
 	(void)snprintf(holder, sizeof(holder),

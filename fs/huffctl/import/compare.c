@@ -60,7 +60,8 @@ static bool is_left_out(struct planner *p, const struct source_name *name)
 		return S_ISCHR(mode) || S_ISBLK(mode);
 	}
 	/* Leaving out the name of a permanent file would remove that file. */
-	return strcmp(name->path, p->source.dir) != 0 &&
+	return p->request->choose == NULL &&
+	       strcmp(name->path, p->source.dir) != 0 &&
 	       (name->old == NULL || name->old_expires) && had_expiry(p, name);
 }
 
@@ -81,7 +82,8 @@ static int look(struct planner *p, struct source_name *name)
 		HASH_DEL(p->source.names, name);
 		return 0;
 	}
-	if (name->parent == NULL || was_dir(name->parent)) {
+	if (name->parent == NULL ||
+	    (was_dir(name->parent) && p->request->choose == NULL)) {
 		rv = present_find(p, name->path, &name->old);
 	}
 	if (rv != 0) {
@@ -175,12 +177,15 @@ static int change(struct planner *p, struct source_name *name, bool same_value)
 	const struct source_attributes *attr = &name->file->attr;
 	const int rv = present_compare_xattrs(p, name, name->path);
 	const bool is_same = same_value && name->xattr_edits == NULL &&
-			     old->attr.mode == attr->mode &&
-			     old->attr.uid == attr->uid &&
-			     old->attr.gid == attr->gid &&
+			     source_has_access_of(&old->attr, attr) &&
 			     old->attr.mtime_ns == attr->mtime_ns;
-	const bool is_shared =
-		!is_dir(name) && old->links > name->file->links_found;
+	/* What an undo reverses has reached all links too. */
+	const bool is_undone = p->request->choose != NULL &&
+			       old->ino == name->file->past_ino &&
+			       old->links == name->file->past_links &&
+			       !old->is_claimed && old->rewriter == NULL;
+	const bool is_shared = !is_dir(name) && !is_undone &&
+			       old->links > name->file->links_found;
 
 	/* A change would also reach the other links, even outside DIR. */
 	if ((is_shared && (!is_same || old->is_claimed)) ||
@@ -229,7 +234,7 @@ static int decide_file(struct planner *p, struct source_name *name)
 	const bool same_value = rv > 0;
 
 	if (rv == 0) {
-		rv = source_check_kept(&p->source, name);
+		rv = source_check_kept(&p->source, name->file, name->path);
 	}
 	if (rv < 0) {
 		return rv;
@@ -310,16 +315,33 @@ struct search {
 
 static int search(struct planner *p, char path[PATH_MAX], struct search dir);
 
-/* Adds an entry of `dir`, after all that is below it. */
-static int add_extra(struct planner *p, char path[PATH_MAX], struct search dir)
+static struct extra *new_extra(struct planner *p, const char *path,
+			       uint64_t parent, enum stay stay)
 {
 	struct extra *extra =
 		source_allocate(&p->source, sizeof(*extra) + strlen(path) + 1);
-	int rv;
 
-	*extra = (struct extra){.parent = dir.ino, .stay = dir.stay};
+	*extra = (struct extra){.parent = parent, .stay = stay};
 	memcpy(extra->path, path, strlen(path) + 1);
-	rv = present_find(p, extra->path, &extra->old);
+	return extra;
+}
+
+int compare_add_extra(struct planner *p, struct old_file *old, const char *path,
+		      uint64_t parent, enum stay stay)
+{
+	struct extra *extra = new_extra(p, path, parent, stay);
+
+	extra->old = old;
+	DL_PREPEND(p->extras, extra);
+	return present_remove(p, old, extra->path, parent, stay);
+}
+
+/* Adds an entry of `dir`, after all that is below it. */
+static int add_extra(struct planner *p, char path[PATH_MAX], struct search dir)
+{
+	struct extra *extra = new_extra(p, path, dir.ino, dir.stay);
+	int rv = present_find(p, extra->path, &extra->old);
+
 	if (rv != 0 || extra->old == NULL) {
 		return rv;
 	}
@@ -426,7 +448,8 @@ static int find_extras(struct planner *p, struct source_name *name)
 	if (name->file != NULL && name->file->has_long_paths) {
 		note_missing(p, name->path, LONG_PATHS);
 	}
-	if (name->old == NULL || is_above_dir(p, name)) {
+	if (name->old == NULL || is_above_dir(p, name) ||
+	    p->request->choose != NULL) {
 		return 0;
 	}
 	(void)snprintf(path, sizeof(path), "%s", name->path);

@@ -2,6 +2,7 @@
  * Writes the edits. It reads nothing from the mount, so it can try several
  * orders, and takes the first that stays within the limits.
  *
+ *   reverse_moves()   renames files back, for an undo
  *   hold_donors()     links the needed contents that are in the way
  *   remove_early()    removes what is in the way, or whose space is needed
  *   shrink()          frees more space, as a last resort
@@ -174,10 +175,16 @@ static void set_value(struct plan_edit *edit, struct spool_range value)
 	edit->step.value_len = value.len;
 }
 
-/* Makes the edit fail while the file is locked. */
+/* Makes the edit fail while the file is locked, or if it has changed. */
 static void touch(struct order *o, struct plan_edit *edit, struct old_file *old)
 {
-	old->is_touched = true;
+	/* Any edit of the file changes its revision. */
+	if (old->revision != 0 && !old->is_touched &&
+	    edit->step.guard.at.ino == old->ino) {
+		edit->compares = true;
+		edit->step.revision = old->revision;
+	}
+	old->is_touched = old->is_rechecked = true;
 	edit->step.guard.is_unlocked = !o->planner->args->force;
 }
 
@@ -221,6 +228,24 @@ static int emit_from(struct order *o, struct plan_edit *edit, const char *from,
 	set_value(edit, value);
 	edit->step.guard.from = place;
 	return emit(o, edit);
+}
+
+static int reverse_moves(struct order *o)
+{
+	int rv = 0;
+
+	for (const struct move *m = o->planner->moves; rv == 0 && m != NULL;
+	     m = m->next) {
+		struct plan_edit edit =
+			edit_of(TRANSACTION_MOVE, m->to, m->to_parent, 0);
+
+		begin_group(o);
+		touch(o, &edit, m->old);
+		rv = emit_from(o, &edit, m->from,
+			       (struct transaction_place){m->from_parent,
+							  m->old->ino});
+	}
+	return rv;
 }
 
 /* ---- Removing --------------------------------------------------------- */
@@ -362,8 +387,6 @@ static int hold_donors(struct order *o)
 
 	for (struct old_file *old = o->planner->old_files;
 	     rv == 0 && old != NULL; old = old->hh.next) {
-		old->is_touched = false;
-		old->links_left = old->links;
 		old->is_held = old->receiver != NULL &&
 			       (old->stay == STAY_IN_WAY ||
 				(old->stay == STAY_EXTRA &&
@@ -560,8 +583,7 @@ static int change(struct order *o, struct source_name *name)
 	int rv = 0;
 
 	set_attributes(&edit, name->file->attr);
-	edit.compares = old->revision != 0;
-	edit.step.revision = old->revision;
+	old->is_rechecked = true;
 	if (!is_dir(name)) {
 		touch(o, &edit, old);
 	}
@@ -694,11 +716,17 @@ static const struct {
 	int (*once)(struct order *o);
 	int (*for_each_name)(struct order *o, struct source_name *name);
 } stages[] = {
-	{.for_each_name = reset},       {.once = hold_donors},
-	{.once = remove_early},         {.for_each_name = shrink},
-	{.for_each_name = update},      {.for_each_name = update_donors},
-	{.for_each_name = update_link}, {.once = release_donors},
-	{.once = remove_late},          {.once = remove_holding},
+	{.for_each_name = reset},
+	{.once = reverse_moves},
+	{.once = hold_donors},
+	{.once = remove_early},
+	{.for_each_name = shrink},
+	{.for_each_name = update},
+	{.for_each_name = update_donors},
+	{.for_each_name = update_link},
+	{.once = release_donors},
+	{.once = remove_late},
+	{.once = remove_holding},
 	{.for_each_name = finish_dir},
 };
 
@@ -717,6 +745,11 @@ static int try_order(struct order *o, struct planner *p, enum strategy strategy)
 		.checked = used,
 	};
 	p->plan.totals = (struct plan_totals){0};
+	for (struct old_file *old = p->old_files; old != NULL;
+	     old = old->hh.next) {
+		old->is_touched = false;
+		old->links_left = old->links;
+	}
 	if (fseeko(p->plan.edits, 0, SEEK_SET) != 0) {
 		return spool_explain(-errno, &p->err);
 	}
@@ -770,9 +803,13 @@ static int prepare(struct order *o, enum strategy strategy)
 
 int order_edits(struct planner *p)
 {
+	/* A repeated undo would take a name that is vacant for changed. */
+	const enum strategy last = p->request->choose != NULL
+					   ? REMOVE_UNNEEDED_FIRST
+					   : COPY_NOTHING;
 	struct order o = {.planner = p};
 
-	for (enum strategy s = ALL_AT_ONCE; s <= COPY_NOTHING; s++) {
+	for (enum strategy s = ALL_AT_ONCE; s <= last; s++) {
 		int rv = prepare(&o, s);
 
 		rv = rv != 0 ? rv : try_order(&o, p, s);

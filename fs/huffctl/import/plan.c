@@ -4,6 +4,7 @@
  */
 #include <errno.h>
 #include <inttypes.h>
+#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -31,14 +32,21 @@ enum {
 
 /* ---- The list --------------------------------------------------------- */
 
-static void add_line(struct planner *p, const char *word, const char *path,
-		     const char *detail)
+static void add_path(struct planner *p, const char *word, const char *path)
 {
 	char line[EVENT_LINE_MAX];
 
 	path = path[0] != '\0' ? path : ".";
 	(void)text_escape(line, sizeof(line), path, strlen(path), TEXT_NAME);
 	(void)fprintf(p->plan.list, "%s %s", word, line);
+}
+
+static void add_line(struct planner *p, const char *word, const char *path,
+		     const char *detail)
+{
+	char line[EVENT_LINE_MAX];
+
+	add_path(p, word, path);
 	(void)text_escape(line, sizeof(line), detail, strlen(detail),
 			  TEXT_MESSAGE);
 	(void)fprintf(p->plan.list, "%s\n", line);
@@ -49,6 +57,17 @@ void plan_note(struct planner *p, const char *word, const char *path,
 {
 	(void)fputc(NOTE_MARK, p->plan.list);
 	add_line(p, word, path, detail);
+}
+
+void plan_remark(struct planner *p, const char *format, ...)
+{
+	va_list ap;
+
+	(void)fputc(NOTE_MARK, p->plan.list);
+	va_start(ap, format);
+	(void)vfprintf(p->plan.list, format, ap);
+	va_end(ap);
+	(void)fputc('\n', p->plan.list);
 }
 
 void plan_note_file(struct plan_files *files, const char *path)
@@ -77,6 +96,11 @@ static void list_changes(struct planner *p)
 	const struct source_name *name;
 	const struct extra *extra;
 
+	for (const struct move *m = p->moves; m != NULL; m = m->next) {
+		p->plan.changes[EVENT_MOVED_TO]++;
+		add_path(p, "rename", m->from);
+		add_line(p, " ->", m->to, "");
+	}
 	DL_FOREACH (p->extras, extra) {
 		list(p, EVENT_DELETE, extra->path);
 	}
@@ -207,7 +231,10 @@ static int read_source(struct planner *p)
 	int rv;
 
 	*source = (struct source){
-		.dir = strcmp(p->args->path, ".") == 0 ? "" : p->args->path,
+		.dir = strcmp(p->args->path, ".") == 0 ||
+				       request->choose != NULL
+			       ? ""
+			       : p->args->path,
 		.deletes = p->args->deletes || request->tree != 0,
 		.mount = p->args->mount,
 		.tree = request->tree,
@@ -221,7 +248,7 @@ static int read_source(struct planner *p)
 	rv = source_add(source, source->dir, NULL);
 	above_n = HASH_COUNT(source->names);
 	if (rv == 0 && request->tree != 0) {
-		rv = source_read_past(source);
+		rv = request->choose != NULL ? 0 : source_read_past(source);
 	} else if (rv == 0 && request->source == NULL) {
 		rv = source_read_archive(source, request->archive);
 		p->plan.is_archive_empty = HASH_COUNT(source->names) == above_n;
@@ -229,6 +256,11 @@ static int read_source(struct planner *p)
 		rv = source_read_directory(source, request->source);
 	}
 	return rv;
+}
+
+static int choose(struct planner *p)
+{
+	return p->request->choose != NULL ? p->request->choose(p) : 0;
 }
 
 static int check_missing(struct planner *p)
@@ -256,13 +288,9 @@ static int check_top(struct planner *p)
 				 p->source.dir);
 	}
 	if (top->old != NULL && top->file != NULL) {
-		const struct source_attributes *old = &top->old->attr;
-		const struct source_attributes *attr = &top->file->attr;
-
-		p->plan.changes_access = old->mode != attr->mode ||
-					 old->uid != attr->uid ||
-					 old->gid != attr->gid;
-		p->plan.dir_attr = *attr;
+		p->plan.changes_access = !source_has_access_of(
+			&top->old->attr, &top->file->attr);
+		p->plan.dir_attr = top->file->attr;
 	}
 	return 0;
 }
@@ -297,11 +325,11 @@ static int64_t run_child(struct mount_call *call)
 {
 	/* The second report follows the read barrier of present_open(). */
 	static int (*const steps[])(struct planner *) = {
-		prepare,           read_source,
-		present_open,      checks_read_limits,
-		compare_trees,     check_top,
-		check_missing,     order_edits,
-		checks_of_cluster,
+		prepare,      read_source,
+		present_open, checks_read_limits,
+		choose,       compare_trees,
+		check_top,    check_missing,
+		order_edits,  checks_of_cluster,
 	};
 	struct planner *p = call->out;
 	int rv = 0;

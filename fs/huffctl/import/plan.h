@@ -19,6 +19,8 @@
 /* In a guard, this flag and a number from 1 up name an inode that is new. */
 #define PLAN_NEW_INODE ((uint64_t)1 << 62)
 
+struct planner;
+
 struct plan_request {
 	/* The mount, the directory as `path`, and the options. */
 	const struct arguments *args;
@@ -30,6 +32,11 @@ struct plan_request {
 	 */
 	uint64_t tree;
 	bool is_held; /* The node will not prune that tree. */
+	/*
+	 * For an undo. It provides the names with their old files, the extra
+	 * names and the moves, and nothing else in the tree is compared.
+	 */
+	int (*choose)(struct planner *p);
 };
 
 /* Files that the user must be told of. */
@@ -58,7 +65,9 @@ struct plan {
 	int values;         /* A spool. */
 	uint64_t held_tree; /* Or 0. */
 	struct plan_totals totals;
-	uint64_t changes[EVENT_DELETE + 1]; /* The list's lines of each kind. */
+	uint64_t changes[EVENT_MOVED_TO +
+			 1]; /* The list's lines of each kind. */
+	uint64_t left_n;     /* The paths that an undo lists and leaves. */
 	unsigned cluster_version;
 	char upload_prefix[sizeof(".huffctl-import-01234567")];
 	/* Why the plan cannot be undone, or "". */
@@ -85,7 +94,7 @@ struct plan_edit {
 	 * transaction. It must first be written to a new file in the root.
 	 */
 	bool is_upload;
-	/* In a cluster without guards, the path must have step.revision. */
+	/* The path must have step.revision. With guards, 0 is not compared. */
 	bool compares;
 	bool is_joined; /* No reader should see the state before it. */
 	char text[PATH_MAX + NAME_MAX]; /* The step's path and name. */

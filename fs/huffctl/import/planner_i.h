@@ -49,6 +49,7 @@ struct old_file {
 	/* For order.c. */
 	bool is_held;
 	bool is_touched;
+	bool is_rechecked; /* See recheck.h. */
 	uint32_t links_left;
 };
 
@@ -60,6 +61,16 @@ struct extra {
 	uint64_t parent;
 	enum stay stay;
 	char path[];
+};
+
+/* A rename that an undo reverses. No other edit is at or below its paths. */
+struct move {
+	struct move *next;
+	struct old_file *old;
+	const char *from;
+	const char *to;
+	uint64_t from_parent;
+	uint64_t to_parent;
 };
 
 /* How the extended attributes of an inode must change. */
@@ -87,6 +98,7 @@ struct planner {
 	struct cursor present;
 	struct old_file *old_files; /* By inode number. */
 	struct extra *extras;
+	struct move *moves;
 	struct source_attributes
 		implied; /* Of parents that the source lacks. */
 	/*
@@ -117,6 +129,10 @@ void plan_note_file(struct plan_files *files, const char *path);
 void plan_note(struct planner *p, const char *word, const char *path,
 	       const char *detail);
 
+/* Adds a line of other text likewise. */
+void plan_remark(struct planner *p, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+
 /* ---- present.c -------------------------------------------------------- */
 
 int present_open(struct planner *p);
@@ -136,10 +152,14 @@ bool present_is_unreadable(struct planner *p, const char *path,
 
 /*
  * Returns the revision of `old`, which is at `path`, or 0 if it is unreadable.
- * If another file is there by now, the result is one that no file has.
+ * If it has changed since present_find(), the result is one that no file has.
  */
 uint64_t present_revision(struct planner *p, const char *path,
 			  const struct old_file *old);
+
+/* Returns the same for a tree in .rev, and 0 if no file is there. */
+uint64_t present_past_revision(struct planner *p, uint64_t tree,
+			       const char *path);
 
 /*
  * Returns 1 if `old`, which is at `path`, has the value that `name` needs, and
@@ -159,6 +179,10 @@ int present_remove(struct planner *p, struct old_file *old, const char *path,
 /* ---- The other steps -------------------------------------------------- */
 
 int compare_trees(struct planner *p);
+
+/* Adds an extra name before all others. */
+int compare_add_extra(struct planner *p, struct old_file *old, const char *path,
+		      uint64_t parent, enum stay stay);
 
 /* Adds the uploads of earlier commands for this path to the extra names. */
 int compare_find_uploads(struct planner *p);

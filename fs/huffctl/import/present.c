@@ -114,9 +114,16 @@ uint64_t present_revision(struct planner *p, const char *path,
 	struct stat st;
 
 	return lstat(enter(p, path), &st) == 0 &&
-			       st.st_ino % STALE_FLAG == old->ino
+			       st.st_ino % STALE_FLAG == old->ino &&
+			       source_time_of(st.st_ctim) == old->ctime_ns
 		       ? revision
 		       : INT64_MAX;
+}
+
+uint64_t present_past_revision(struct planner *p, uint64_t tree,
+			       const char *path)
+{
+	return read_revision(source_enter(&p->source, tree, path));
 }
 
 /* ---- Contents --------------------------------------------------------- */
@@ -136,8 +143,7 @@ static bool is_unchanged(struct planner *p, const struct source_name *name,
 		/* Then the time is all that can be compared. */
 		return present_is_unreadable(p, path, old);
 	}
-	return revision ==
-	       read_revision(source_enter(&p->source, file->tree, name->path));
+	return revision == present_past_revision(p, file->tree, name->path);
 }
 
 /* Equal sizes and times prove nothing, so this compares every byte. */
@@ -185,7 +191,7 @@ int present_has_value(struct planner *p, const struct source_name *name,
 	if (old->size == 0 || is_unchanged(p, name, old, path)) {
 		return 1;
 	}
-	fd = source_open(&p->source, name);
+	fd = source_open(&p->source, name->file, name->path);
 	if (fd < 0) {
 		return fd;
 	}

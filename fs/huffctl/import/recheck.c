@@ -11,7 +11,7 @@ void recheck_note_files(struct planner *p)
 {
 	for (const struct old_file *old = p->old_files;
 	     old != NULL && p->request->tree != 0; old = old->hh.next) {
-		if (old->is_touched) {
+		if (old->is_rechecked) {
 			(void)fwrite(old, sizeof(*old), 1, p->plan.files);
 			(void)fwrite(old->path, strlen(old->path) + 1, 1,
 				     p->plan.files);
@@ -26,6 +26,7 @@ static bool has_changed(struct planner *p, const char *path,
 		return was->revision != 0;
 	}
 	if (now->ino != was->ino || now->links > was->links ||
+	    !source_has_access_of(&now->attr, &was->attr) ||
 	    (was->moves && now->ctime_ns != was->ctime_ns)) {
 		return true;
 	}

@@ -6,15 +6,13 @@
 
 #include "fs/huffctl/import/plan.h"
 
-struct planner;
-
 /* Writes the state of the files that the edits touch to plan->files. */
 void recheck_note_files(struct planner *p);
 
 /*
- * Checks that no other file has taken such a name, and that none has gained a
- * hard link. A donor that moves, and a file whose revision the plan knows, may
- * not have changed at all.
+ * Checks that no other file has taken such a name, and that none has a new
+ * hard link, mode or owner. A donor that moves, and a file whose revision the
+ * plan knows, may not have changed at all.
  * Errors: -ECANCELED, and those of control_read().
  */
 int recheck_files(const char *mount, struct plan *plan, struct err *err);

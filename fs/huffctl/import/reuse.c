@@ -173,7 +173,7 @@ static int match_contents(struct matcher *m, struct source_name *name)
 	if (!find(m, value->len, 0, true)->has_donor) {
 		return 0;
 	}
-	fd = source_open(&p->source, name);
+	fd = source_open(&p->source, name->file, name->path);
 	if (fd < 0) {
 		return fd;
 	}

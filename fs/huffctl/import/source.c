@@ -565,13 +565,12 @@ int source_read_one(struct source *source, uint64_t tree, const char *path,
 		       : read_inode(&w, AT_FDCWD, name, &st, *out);
 }
 
-int source_open(struct source *source, const struct source_name *name)
+int source_open(struct source *source, struct source_file *file,
+		const char *path)
 {
-	struct source_file *file = name->file;
 	const int fd =
 		file->is_unread
-			? open(source_enter(source, file->tree, name->path),
-			       O_RDONLY)
+			? open(source_enter(source, file->tree, path), O_RDONLY)
 			: dup(source->spool.fd);
 	const int error = errno;
 
@@ -580,18 +579,19 @@ int source_open(struct source *source, const struct source_name *name)
 		return fd;
 	}
 	file->is_unreadable = error == EACCES;
-	(void)source_fail(source, name->path, strerror(error));
+	(void)source_fail(source, path, strerror(error));
 	return error == EFBIG || error == EACCES ? -ENODATA : -EIO;
 }
 
-int source_check_kept(struct source *source, const struct source_name *name)
+int source_check_kept(struct source *source, struct source_file *file,
+		      const char *path)
 {
 	int fd;
 
-	if (!name->file->is_unread || name->file->is_kept) {
+	if (!file->is_unread || file->is_kept) {
 		return 0;
 	}
-	fd = source_open(source, name);
+	fd = source_open(source, file, path);
 	if (fd >= 0) {
 		(void)close(fd);
 	}

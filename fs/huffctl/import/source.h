@@ -116,14 +116,16 @@ const char *source_enter(struct source *source, uint64_t tree,
 			 const char *path);
 
 /*
- * Returns a descriptor that has the name's value at file->value. Owns: the
+ * Returns a descriptor that has the file's value at file->value. Owns: the
  * caller closes it. Errors: -ENODATA the contents are not kept or this user may
  * not read them, and others.
  */
-int source_open(struct source *source, const struct source_name *name);
+int source_open(struct source *source, struct source_file *file,
+		const char *path);
 
 /* Only checks that source_open() succeeds. */
-int source_check_kept(struct source *source, const struct source_name *name);
+int source_check_kept(struct source *source, struct source_file *file,
+		      const char *path);
 
 /* Remember the inode of a past file whose contents are missing. */
 void source_spare(struct source *source, const struct source_file *file);
@@ -141,6 +143,12 @@ int source_add(struct source *source, const char *path,
 
 int64_t source_time_of(struct timespec time);
 struct source_attributes source_attributes_of(const struct stat *st);
+
+static inline bool source_has_access_of(const struct source_attributes *a,
+					const struct source_attributes *b)
+{
+	return a->mode == b->mode && a->uid == b->uid && a->gid == b->gid;
+}
 
 /* Returns whether a file in a mount has a TTL or is ephemeral. */
 bool source_expires(const char *path);

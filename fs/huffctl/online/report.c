@@ -131,6 +131,7 @@ static void parse_history(const json_t *json, struct report_history *out)
 	out->retention_is_ambiguous =
 		get_flag(json, "history_retention_ambiguous");
 	out->points = get_number(json, "history_points");
+	out->horizon = get_number(json, "history_revision");
 	out->whole = get_number(json, is_old ? "history_revision"
 					     : "history_whole_revision");
 	out->whole_s = get_number(json, is_old ? "history_since"

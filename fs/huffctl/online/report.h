@@ -76,8 +76,9 @@ struct report_history {
 	bool has_claims; /* .ctl/claims exists, and .ctl/forget takes one. */
 	bool is_off;
 	bool retention_is_ambiguous;
-	int64_t points; /* Unknown for a daemon without a history. */
-	int64_t whole;  /* The revision back to which undo reaches. */
+	int64_t points;  /* Unknown for a daemon without a history. */
+	int64_t horizon; /* It lists the changes after this revision. */
+	int64_t whole;   /* The revision back to which undo reaches. */
 	int64_t whole_s;
 	char loss[REPORT_WORD_MAX];
 	int64_t loss_s;

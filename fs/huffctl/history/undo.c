@@ -1,0 +1,238 @@
+/* The command undo; see undo_i.h. */
+#include <ctype.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <pwd.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "fs/huffctl/history/author.h"
+#include "fs/huffctl/history/bursts.h"
+#include "fs/huffctl/history/restore.h"
+#include "fs/huffctl/history/undo_i.h"
+#include "fs/huffctl/import/advice.h"
+#include "fs/huffctl/online/control.h"
+#include "fs/huffctl/output.h"
+#include "store/format/version.h"
+
+enum { BURSTS_SHOWN = 5 };
+
+/* ---- The command line ------------------------------------------------- */
+
+/* Returns the number at *text and moves past it, or returns 0. */
+static uint64_t take_number(const char **text)
+{
+	char *end;
+	const uint64_t number = strtoull(*text, &end, 10);
+
+	if (!isdigit((unsigned char)**text) || number > INT64_MAX) {
+		return 0;
+	}
+	*text = end;
+	return number;
+}
+
+/* Sets the request's tree and last revision, if the node has the range. */
+static void parse_range(struct undo_request *r, const struct report *report)
+{
+	const struct arguments *args = r->plan.args;
+	const char *text = args->second_operand;
+	const uint64_t first = take_number(&text);
+	struct err err;
+	int64_t rv;
+
+	r->last = first;
+	if (strncmp(text, "..", 2) == 0) {
+		text += 2;
+		r->last = take_number(&text);
+	}
+	if (first == 0 || r->last == 0 || text[0] != '\0') {
+		output_die(ERR_EXIT_USAGE,
+			   "\"%.100s\" is not a revision or a range such as "
+			   "1041..2643; without one, undo lists some",
+			   args->second_operand);
+	}
+	if (first > r->last) {
+		output_die(ERR_EXIT_USAGE,
+			   "the range is reversed; write %" PRIu64 "..%" PRIu64,
+			   r->last, first);
+	}
+	/* Revision 1 is the empty tree of a new cluster. */
+	rv = past_resolve(args->mount, (struct past){.value = (int64_t)r->last},
+			  &err);
+	if (rv >= 0) {
+		rv = past_resolve(
+			args->mount,
+			(struct past){.value = MAX((int64_t)first - 1, 1)},
+			&err);
+	}
+	/* A point may have that tree, but not the changes after it. */
+	if (rv >= 0 && rv < report->history.horizon) {
+		rv = FAIL_WITH(-ENODATA, &err, ERR_EXIT_FAILURE,
+			       "not kept; this node lists the changes after "
+			       "revision %" PRId64,
+			       report->history.horizon);
+	}
+	if (rv < 0) {
+		output_die(err.exit_status, "%.100s: %s; nothing was changed",
+			   args->second_operand, err.text);
+	}
+	r->plan.tree = (uint64_t)rv;
+}
+
+static void parse_user(struct undo_request *r, const char *name)
+{
+	const struct passwd *user = getpwnam(name);
+	const char *end = name;
+
+	r->uid = (int64_t)take_number(&end);
+	if (end != name && end[0] == '\0') {
+		return;
+	}
+	if (user == NULL) {
+		output_die(ERR_EXIT_USAGE,
+			   "--user: this machine has no user \"%.100s\"", name);
+	}
+	r->uid = user->pw_uid;
+}
+
+/* The history names a former member by its ID. */
+static void parse_node(struct undo_request *r, const struct report *report,
+		       const char *name)
+{
+	const struct report_member *member;
+
+	if (report_find(report, name, &member) == 0) {
+		name = member->id;
+	}
+	if (strlen(name) != sizeof(r->node) - 1 ||
+	    name[strspn(name, "0123456789abcdef")] != '\0') {
+		output_die(ERR_EXIT_USAGE,
+			   "--node: \"%.100s\" does not name one member; see "
+			   "huffctl member list",
+			   name);
+	}
+	memcpy(r->node, name, sizeof(r->node));
+}
+
+/* ---- Without a range -------------------------------------------------- */
+
+struct listing {
+	const struct undo_request *request;
+	const struct report *report;
+	int output; /* Standard output, which deadline_run() closes. */
+};
+
+static void print_command(const struct listing *l, const struct burst *b)
+{
+	(void)fputs("    huffctl undo ", stdout);
+	advice_print_path(stdout, l->request->plan.args->mount, b->path);
+	(void)printf(" %" PRIu64, b->first);
+	if (b->last != b->first) {
+		(void)printf("..%" PRIu64, b->last);
+	}
+	(void)fputs(" --user ", stdout);
+	advice_print_word(stdout, author_user(l->report, b->node, b->uid));
+	(void)fputs(" --node ", stdout);
+	advice_print_word(stdout, author_node(l->report, b->node));
+	(void)putchar('\n');
+}
+
+/* Returns the number of bursts. */
+static int64_t list_bursts(struct mount_call *call)
+{
+	const struct listing *l = call->ctx;
+	const struct burst *b;
+	struct changes changes;
+	struct bursts *bursts;
+	int64_t n = 0;
+	int rv = changes_open(&changes, call->mount, call->file,
+			      l->request->plan.args->path);
+
+	if (rv != 0) {
+		return rv;
+	}
+	(void)dup2(l->output, STDOUT_FILENO);
+	bursts = bursts_open(&changes);
+	while (n < BURSTS_SHOWN && (rv = bursts_next(bursts, &b)) > 0) {
+		if (undo_has_author(l->request, b->node, b->uid)) {
+			burst_print(l->report, b);
+			print_command(l, b);
+			n++;
+		}
+	}
+	bursts_close(bursts);
+	if (fflush(stdout) != 0 || ferror(stdout)) {
+		return FAIL_WITH(-EIO, &call->err, ERR_EXIT_FAILURE,
+				 "standard output: %s", strerror(errno));
+	}
+	return rv < 0 ? rv : n;
+}
+
+static int suggest(const struct undo_request *r, const struct report *report)
+{
+	const struct arguments *args = r->plan.args;
+	const struct listing l = {
+		r, report,
+		fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1)};
+	struct err err;
+	const int64_t n =
+		control_read(args->mount, ".ctl/log", list_bursts, &l, &err);
+
+	output_check(n, &err);
+	if (n == 0) {
+		output_die(
+			ERR_EXIT_FAILURE,
+			"the history has no such change of the path \"%.300s\"",
+			args->path);
+	}
+	if (n == BURSTS_SHOWN) {
+		output_note("huffctl log --summary shows earlier changes.");
+	}
+	/* A script whose range is missing must not go on. */
+	return args->yes ? output_fail(ERR_EXIT_USAGE, "--yes needs a RANGE")
+			 : 0;
+}
+
+int undo_run(const struct arguments *args)
+{
+	struct undo_request r = {.plan = {.args = args, .choose = undo_choose},
+				 .uid = -1};
+	const struct report *report;
+	struct plan plan;
+	char heading[64];
+
+	restore_check_path(args);
+	report = control_load(args->mount);
+	if (args->user != NULL) {
+		parse_user(&r, args->user);
+	}
+	if (args->node != NULL) {
+		parse_node(&r, report, args->node);
+	}
+	if (args->second_operand == NULL) {
+		return suggest(&r, report);
+	}
+	parse_range(&r, report);
+	if (report->cluster_version < CLUSTER_VERSION_GUARDS) {
+		output_die(ERR_EXIT_MISMATCH,
+			   "undo needs cluster version 6; upgrade all members "
+			   "and run huffctl upgrade finish");
+	}
+	restore_plan(&r.plan, &plan);
+	(void)snprintf(heading, sizeof(heading), "Undoing %s",
+		       args->second_operand);
+	restore_show_totals(&r.plan, &plan, heading);
+	restore_apply(&r.plan, &plan);
+	if (plan.left_n == 0) {
+		return 0;
+	}
+	return output_fail(ERR_EXIT_PARTIAL,
+			   "%" PRIu64 " listed %s left alone; %s/.rev/%" PRIu64
+			   " has the tree before the range",
+			   plan.left_n,
+			   plan.left_n == 1 ? "path is" : "paths are",
+			   args->mount, r.plan.tree);
+}

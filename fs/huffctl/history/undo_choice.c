@@ -1,0 +1,431 @@
+/*
+ * Decides what an undo does to each path that a selected change has touched.
+ *
+ *   1. A rename on its own is reversed, so a directory keeps what has happened
+ *      in it since. Other renames count as changes of each path that moved.
+ *   2. A path that is as it was before its changes is done.
+ *   3. One that is as they left it is restored, and any other is left.
+ *   4. So is each path that depends on one that is left.
+ *
+ * The tree tells whether a file has changed. The history is needed only for
+ * what leaves no trace there: a file that came and went, and the changes of
+ * others between the selected ones.
+ */
+#include <dirent.h>
+#include <errno.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include <utlist.h>
+
+#include "fs/huffctl/history/undo_i.h"
+#include "store/format/command.h"
+
+static bool is_dir_now(const struct mark *m)
+{
+	return m->now != NULL && S_ISDIR(m->now->attr.mode);
+}
+
+static bool wants_dir(const struct mark *m)
+{
+	return m->wanted != NULL && S_ISDIR(m->wanted->attr.mode);
+}
+
+static bool is_inode(const struct mark *m, const struct source_file *file)
+{
+	return m->now != NULL && m->now->ino == file->past_ino;
+}
+
+/* Such a file belongs to a running program. */
+static bool expires(struct planner *p, const struct mark *m)
+{
+	return (m->now != NULL || m->wanted != NULL) &&
+	       (m->now == NULL ||
+		source_expires(cursor_enter(&p->present, m->path))) &&
+	       (m->wanted == NULL ||
+		source_expires(
+			source_enter(&p->source, m->wanted->tree, m->path)));
+}
+
+static struct others others_of(const struct mark *m)
+{
+	struct others all = m->of_path;
+
+	for (; m != NULL; m = m->parent) {
+		all.during = MAX(all.during, m->of_subtree.during);
+		all.after |= m->of_subtree.after;
+	}
+	return all;
+}
+
+/* Returns the tree before the path's changes, or the held one if that does. */
+static uint64_t tree_of(struct planner *p, const struct mark *m)
+{
+	const uint64_t held = p->source.tree;
+	uint64_t revision;
+
+	if (m->before <= held || others_of(m).during != 0) {
+		return m->before;
+	}
+	if (m->now == NULL) {
+		return held;
+	}
+	/* The history may lack a write, or name another link for it. */
+	revision = present_past_revision(p, held, m->path);
+	return revision != 0 && revision == present_past_revision(p, m->before,
+								  m->path)
+		       ? held
+		       : m->before;
+}
+
+/* Finds what is at the path, and what was. */
+static int load(struct planner *p, struct mark *m)
+{
+	int rv;
+
+	if (m->is_loaded) {
+		return 0;
+	}
+	m->is_loaded = true;
+	rv = m->parent != NULL ? load(p, m->parent) : 0;
+	if (rv == 0 && (m->parent == NULL || is_dir_now(m->parent))) {
+		rv = present_find(p, m->path, &m->now);
+	}
+	if (rv != 0 || m->last == 0) {
+		return rv;
+	}
+	if (m->now != NULL && !is_dir_now(m) && m->now->revision == 0) {
+		m->now->revision = present_revision(p, m->path, m->now);
+	}
+	return source_read_one(&p->source, tree_of(p, m), m->path, &m->wanted);
+}
+
+/* ---- Renames ---------------------------------------------------------- */
+
+static bool is_on_its_own(const struct mark *m)
+{
+	const bool is_single = m->selected_n == 1;
+
+	do {
+		m = m->parent;
+	} while (m != NULL && !m->had_dir_renamed);
+	return is_single && m == NULL;
+}
+
+static int try_to_reverse(struct planner *p, const struct rename *r)
+{
+	struct mark *from = r->from;
+	struct mark *to = r->to;
+	struct move *move;
+	int rv;
+
+	if (!is_on_its_own(from) || !is_on_its_own(to)) {
+		return 0;
+	}
+	if ((rv = load(p, from)) != 0 || (rv = load(p, to)) != 0 ||
+	    from->wanted == NULL || to->wanted != NULL) {
+		return rv;
+	}
+	if (is_inode(from, from->wanted) && !is_inode(to, from->wanted)) {
+		from->verdict = to->verdict = VERDICT_DONE;
+	}
+	if (from->now != NULL || !is_dir_now(from->parent) ||
+	    !is_inode(to, from->wanted) || to->now->revision > r->revision ||
+	    expires(p, from)) {
+		return 0;
+	}
+	move = source_allocate(&p->source, sizeof(*move));
+	*move = (struct move){.old = to->now,
+			      .from = to->path,
+			      .from_parent = to->parent->now->ino,
+			      .to = from->path,
+			      .to_parent = from->parent->now->ino};
+	LL_PREPEND(p->moves, move);
+	from->verdict = to->verdict = VERDICT_MOVE;
+	return 0;
+}
+
+static int handle_renames(struct undo *u)
+{
+	int rv = 0;
+
+	for (struct rename *r = u->renames; rv == 0 && r != NULL; r = r->next) {
+		rv = try_to_reverse(u->planner, r);
+		if (rv == 0 && r->is_dir && r->from->verdict == VERDICT_STAYS) {
+			rv = undo_mark_entries(u, r);
+		}
+	}
+	return rv;
+}
+
+/* ---- Each path on its own --------------------------------------------- */
+
+/* Returns 1 if the present equals `file`, which may be NULL, but for times. */
+static int equals(struct planner *p, const struct mark *m,
+		  struct source_file *file)
+{
+	const size_t size = strlen(m->path) + 1;
+	struct source_name *name;
+	int rv;
+
+	if (file == NULL || m->now == NULL) {
+		return file == NULL && m->now == NULL;
+	}
+	if (!source_has_access_of(&file->attr, &m->now->attr)) {
+		return 0;
+	}
+	name = source_allocate(&p->source, sizeof(*name) + size);
+	name->file = file;
+	memcpy(name->path, m->path, size);
+	rv = present_compare_xattrs(p, name, m->path);
+	if (rv == 0 && name->xattr_edits == NULL) {
+		rv = present_has_value(p, name, m->now, m->path);
+	}
+	return rv == -ENODATA ? 0 : rv;
+}
+
+/* The time of a directory tells only of its entries. */
+static bool has_other_time(const struct mark *m, const struct source_file *file)
+{
+	return file != NULL && m->now != NULL && !is_dir_now(m) &&
+	       file->attr.mtime_ns != m->now->attr.mtime_ns;
+}
+
+/* Returns 1 if the path is as the selected changes have left it. */
+static int is_untouched(struct planner *p, const struct mark *m)
+{
+	const struct others others = others_of(m);
+	const struct old_file *now = m->now;
+	struct source_file *left;
+	int rv;
+
+	if (others.during > m->before || (now == NULL && others.after)) {
+		return 0;
+	}
+	if (now == NULL ? m->was_removed
+			: now->revision > m->before_last &&
+				  now->revision <= m->last) {
+		return 1;
+	}
+	rv = source_read_one(&p->source, m->last, m->path, &left);
+	if (rv != 0 || has_other_time(m, left) ||
+	    (left != NULL && !is_inode(m, left))) {
+		return rv;
+	}
+	return equals(p, m, left);
+}
+
+static void leave(struct mark *m, const char *reason)
+{
+	m->verdict = VERDICT_LEAVE;
+	m->reason = reason;
+	/* The entries of a directory can return without it. */
+	undo_group_of(m)->is_group_left |=
+		!is_dir_now(m) || m->had_file_renamed;
+}
+
+static int restore(struct planner *p, struct mark *m)
+{
+	const int rv =
+		m->wanted == NULL
+			? 0
+			: source_check_kept(&p->source, m->wanted, m->path);
+
+	m->verdict = VERDICT_RESTORE;
+	if (rv != -ENODATA) {
+		return rv;
+	}
+	leave(m, NULL);
+	return 0;
+}
+
+static int judge(struct planner *p, struct mark *m)
+{
+	int rv = load(p, m);
+	bool may_restore;
+
+	if (rv != 0 || m->last == 0 || m->verdict != VERDICT_STAYS) {
+		return rv;
+	}
+	if (m->has_long_paths) {
+		leave(m, " (it has paths above 4095 bytes)");
+		return 0;
+	}
+	if (strcmp(m->path, p->args->path) != 0 && expires(p, m)) {
+		plan_note_file(&p->plan.left_out, m->path);
+		return 0;
+	}
+	rv = is_untouched(p, m);
+	may_restore = rv > 0;
+	if (rv >= 0) {
+		rv = may_restore && has_other_time(m, m->wanted)
+			     ? 0
+			     : equals(p, m, m->wanted);
+	}
+	if (rv > 0) {
+		m->verdict = VERDICT_DONE;
+		/* Unless an undo was cut short, someone has removed it. */
+		undo_group_of(m)->is_group_left |=
+			!may_restore && m->now == NULL && !m->was_removed &&
+			p->holding == NULL;
+	} else if (rv == 0 && may_restore) {
+		return restore(p, m);
+	} else if (rv == 0) {
+		leave(m, " (changed since)");
+	}
+	return MIN(rv, 0);
+}
+
+/* ---- What paths need of each other ------------------------------------ */
+
+#define NOT_EMPTY " (other files are in it)"
+
+static bool will_exist(const struct mark *m)
+{
+	if (m->verdict == VERDICT_RESTORE || m->verdict == VERDICT_MOVE) {
+		return m->wanted != NULL;
+	}
+	return m->now != NULL;
+}
+
+static bool will_be_dir(const struct mark *m)
+{
+	return m->verdict == VERDICT_RESTORE ? wants_dir(m) : is_dir_now(m);
+}
+
+/* Leaves a directory that has entries of which the range knows nothing. */
+static int check_entries(struct undo *u, struct mark *dir)
+{
+	struct planner *p = u->planner;
+	DIR *entries = opendir(cursor_enter(&p->present, dir->path));
+	const struct dirent *entry;
+	char path[PATH_MAX + NAME_MAX + 1];
+	const struct mark *m;
+
+	if (entries == NULL) {
+		return present_fail(p, dir->path);
+	}
+	while (dir->verdict == VERDICT_RESTORE &&
+	       (entry = readdir(entries)) != NULL) {
+		(void)snprintf(path, sizeof(path), "%s/%s", dir->path,
+			       entry->d_name);
+		HASH_FIND_STR(u->marks, path, m);
+		if (command_is_name(entry->d_name, strlen(entry->d_name)) &&
+		    (m == NULL || m->now == NULL)) {
+			leave(dir, NOT_EMPTY);
+		}
+	}
+	(void)closedir(entries);
+	return 0;
+}
+
+/* Returns whether it has left a further path. */
+static bool settle(struct mark *m)
+{
+	if (m->verdict == VERDICT_RESTORE && undo_group_of(m)->is_group_left) {
+		leave(m, " (it goes with a path that has changed since)");
+		return true;
+	}
+	if (m->parent == NULL || !will_exist(m) || will_be_dir(m->parent)) {
+		return false;
+	}
+	if (is_dir_now(m->parent)) {
+		leave(m->parent, NOT_EMPTY);
+	} else {
+		leave(m, " (its directory is gone)");
+	}
+	return true;
+}
+
+/* ---- The planner's input ---------------------------------------------- */
+
+static enum stay stay_of(const struct mark *m)
+{
+	do {
+		m = m->parent;
+	} while (!will_exist(m));
+	return will_be_dir(m) ? STAY_EXTRA : STAY_IN_WAY;
+}
+
+static int hand_over(struct planner *p, const struct mark *m)
+{
+	const bool restores = m->verdict == VERDICT_RESTORE;
+	struct source_name *name;
+	int rv;
+
+	if (m->verdict == VERDICT_LEAVE) {
+		plan_note(p, m->reason != NULL ? "left" : "missing", m->path,
+			  m->reason != NULL ? m->reason : "");
+		p->missing_n += m->reason == NULL;
+		p->plan.left_n++;
+	}
+	if (restores && m->wanted == NULL) {
+		return compare_add_extra(p, m->now, m->path,
+					 m->parent->now->ino, stay_of(m));
+	}
+	/* A name that is done may be needed for a further hard link. */
+	if (!restores && (m->verdict != VERDICT_DONE || m->wanted == NULL ||
+			  wants_dir(m) || m->wanted->past_links == 1)) {
+		return 0;
+	}
+	if (!restores || (wants_dir(m) && is_dir_now(m))) {
+		m->wanted->attr.mtime_ns = m->now->attr.mtime_ns;
+	}
+	rv = source_add(&p->source, m->path, m->wanted);
+	for (name = source_find(&p->source, m->path); name != NULL;
+	     name = name->parent, m = m->parent) {
+		name->old = m->now;
+	}
+	return rv;
+}
+
+static int by_path(const struct mark *a, const struct mark *b)
+{
+	return strcmp(a->path, b->path);
+}
+
+/* The marks of other changes have served, except as parents. */
+static void keep_selected(struct undo *u)
+{
+	struct mark *m;
+	struct mark *next;
+
+	HASH_ITER (hh, u->marks, m, next) {
+		if (m->selected_n == 0) {
+			HASH_DEL(u->marks, m);
+		}
+	}
+	HASH_SORT(u->marks, by_path);
+}
+
+int undo_choose(struct planner *p)
+{
+	struct undo u = {p, (const struct undo_request *)p->request, NULL,
+			 NULL};
+	bool is_unsettled = true;
+	struct mark *m;
+	int rv;
+
+	if ((rv = present_find(p, p->holding_path, &p->holding)) != 0 ||
+	    (rv = undo_read_marks(&u)) != 0 || (rv = handle_renames(&u)) != 0) {
+		return rv;
+	}
+	keep_selected(&u);
+	for (m = u.marks; rv == 0 && m != NULL; m = m->hh.next) {
+		rv = judge(p, m);
+	}
+	for (m = u.marks; rv == 0 && m != NULL; m = m->hh.next) {
+		rv = is_dir_now(m) && !will_be_dir(m) ? check_entries(&u, m)
+						      : 0;
+	}
+	while (rv == 0 && is_unsettled) {
+		is_unsettled = false;
+		for (m = u.marks; m != NULL; m = m->hh.next) {
+			is_unsettled |= settle(m);
+		}
+	}
+	for (m = u.marks; rv == 0 && m != NULL; m = m->hh.next) {
+		rv = hand_over(p, m);
+	}
+	return rv;
+}

@@ -1,0 +1,321 @@
+/* Notes at each path who has changed it, and when; see undo_i.h. */
+#include <dirent.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include <utlist.h>
+
+#include "fs/huffctl/history/author.h"
+#include "fs/huffctl/history/undo_i.h"
+#include "fs/huffctl/online/control.h"
+#include "store/base/check.h"
+#include "store/format/command.h"
+#include "store/format/event_line.h"
+
+/* What the user is told about the range. */
+struct survey {
+	char authors[256];
+	unsigned selected_authors;
+	uint64_t unlisted; /* Events that the history has dropped. */
+};
+
+/* Finds or adds the first `len` bytes of a path. */
+static struct mark *intern(struct undo *u, const char *path, size_t len)
+{
+	const char *slash = memrchr(path, '/', len);
+	struct mark *m;
+
+	HASH_FIND(hh, u->marks, path, len, m);
+	if (m != NULL) {
+		return m;
+	}
+	m = source_allocate(&u->planner->source, sizeof(*m) + len + 1);
+	memcpy(m->path, path, len);
+	m->group = m;
+	if (len > 0) {
+		m->parent = intern(u, path,
+				   slash != NULL ? (size_t)(slash - path) : 0);
+	}
+	HASH_ADD_KEYPTR(hh, u->marks, m->path, len, m);
+	return m;
+}
+
+static struct mark *mark_of(struct undo *u, const char *path)
+{
+	return intern(u, path, strcmp(path, ".") == 0 ? 0 : strlen(path));
+}
+
+struct mark *undo_group_of(struct mark *mark)
+{
+	while (mark->group != mark) {
+		mark->group = mark->group->group;
+		mark = mark->group;
+	}
+	return mark;
+}
+
+static void join(struct mark *a, struct mark *b)
+{
+	undo_group_of(a)->group = undo_group_of(b);
+}
+
+/* ---- Selected changes ------------------------------------------------- */
+
+static void select_path(struct mark *m, uint64_t before, uint64_t revision,
+			bool is_removal)
+{
+	m->before = m->last == 0 ? before : MIN(m->before, before);
+	if (revision > m->last) {
+		m->before_last = before;
+		m->last = revision;
+		m->was_removed = is_removal;
+	}
+	for (; m != NULL; m = m->parent) {
+		m->selected_n++;
+	}
+}
+
+static void select_rename(const struct rename *r)
+{
+	select_path(r->to, r->before, r->revision, false);
+	select_path(r->from, r->before, r->revision, true);
+	join(r->from, r->to);
+	if (r->is_dir) {
+		r->from->had_dir_renamed = r->to->had_dir_renamed = true;
+	} else {
+		r->from->had_file_renamed = r->to->had_file_renamed = true;
+	}
+}
+
+/* SQLite's journal must not return to a database that has changed since. */
+static void select_database(struct undo *u, const struct change *c)
+{
+	const size_t len = strlen(c->path);
+
+	for (size_t i = 0; i < ARRAY_SIZE(journal_suffixes); i++) {
+		const size_t stem = len - MIN(len, strlen(journal_suffixes[i]));
+
+		if (stem > 0 && c->path[stem - 1] != '/' && c->type == 'f' &&
+		    strcmp(c->path + stem, journal_suffixes[i]) == 0) {
+			struct mark *database = intern(u, c->path, stem);
+
+			select_path(database, c->before, c->revision, false);
+			join(database, mark_of(u, c->path));
+		}
+	}
+}
+
+static void select_change(struct undo *u, const struct change *c)
+{
+	struct mark *m = mark_of(u, c->path);
+	struct rename *r;
+
+	if (c->from == NULL) {
+		select_path(m, c->before, c->revision, c->op == EVENT_DELETE);
+		m->has_long_paths |= c->type == 'd' && c->op == EVENT_MODIFY;
+		select_database(u, c);
+		return;
+	}
+	r = source_allocate(&u->planner->source, sizeof(*r));
+	*r = (struct rename){.from = mark_of(u, c->from),
+			     .to = m,
+			     .before = c->before,
+			     .revision = c->revision,
+			     .is_dir = c->type == 'd'};
+	select_rename(r);
+	LL_PREPEND(u->renames, r);
+}
+
+static int find_entry(struct undo *u, const struct mark *dir, const char *name,
+		      struct mark **out)
+{
+	static char path[PATH_MAX];
+	struct source *source = &u->planner->source;
+	int rv;
+
+	(void)snprintf(path, sizeof(path), "%s", dir->path);
+	rv = source_join(source, path, name);
+	*out = mark_of(u, path);
+	return rv != 0 ? rv : source_check_memory(source);
+}
+
+/* PATH_MAX limits the depth. */
+int undo_mark_entries(struct undo *u, const struct rename *rename)
+{
+	struct source *source = &u->planner->source;
+	struct dirent **entries;
+	const int n = scandir(
+		source_enter(source, rename->before, rename->from->path),
+		&entries, NULL, NULL);
+	int rv = 0;
+
+	if (n < 0) {
+		return source_fail(source, rename->from->path, strerror(errno));
+	}
+	for (int i = 0; i < n; i++) {
+		const char *name = entries[i]->d_name;
+		struct rename r = *rename;
+
+		r.is_dir = entries[i]->d_type == DT_DIR;
+		if (rv == 0 && command_is_name(name, strlen(name)) &&
+		    (rv = find_entry(u, rename->from, name, &r.from)) == 0 &&
+		    (rv = find_entry(u, rename->to, name, &r.to)) == 0) {
+			select_rename(&r);
+			rv = r.is_dir ? undo_mark_entries(u, &r) : 0;
+		}
+		free(entries[i]);
+	}
+	free(entries);
+	return rv;
+}
+
+/* ---- Reading the history ---------------------------------------------- */
+
+static void note_other(struct undo *u, const struct change *c, const char *path)
+{
+	struct mark *m = mark_of(u, path);
+	const bool is_whole =
+		c->type == 'd' && (c->from != NULL || c->op == EVENT_DELETE);
+	struct others *others = is_whole ? &m->of_subtree : &m->of_path;
+
+	if (c->revision > u->request->last) {
+		others->after = true;
+	} else {
+		others->during = MAX(others->during, c->revision);
+	}
+}
+
+bool undo_has_author(const struct undo_request *r, const char *node,
+		     int64_t uid)
+{
+	if (uid < 0 || node[strspn(node, "0")] == '\0') {
+		return false; /* A file has expired. */
+	}
+	return (r->uid < 0 || r->uid == uid) &&
+	       (r->node[0] == '\0' || strcmp(r->node, node) == 0);
+}
+
+static void note_author(struct undo *u, struct survey *s,
+			const struct change *c)
+{
+	const struct report *report = &u->planner->report;
+	const size_t len = strlen(s->authors);
+	const char *node = author_node(report, c->node);
+	char text[sizeof(s->authors) / 2];
+
+	(void)snprintf(text, sizeof(text), " %.32s on %.64s,",
+		       author_user(report, c->node, c->uid),
+		       node != NULL ? node : "-");
+	if (strstr(s->authors, text) == NULL) {
+		(void)snprintf(s->authors + len, sizeof(s->authors) - len, "%s",
+			       text);
+		s->selected_authors +=
+			undo_has_author(u->request, c->node, c->uid);
+	}
+}
+
+/* The history of a path also has the renames of its parents. */
+static bool is_of_path(const struct undo *u, const struct change *c)
+{
+	const char *dir = u->planner->args->path;
+	const char *paths[] = {c->path, c->from != NULL ? c->from : c->path};
+	bool rv = false;
+
+	for (size_t i = 0; i < ARRAY_SIZE(paths); i++) {
+		const struct event event = {.op = EVENT_CREATE,
+					    .path = paths[i],
+					    .path_len = strlen(paths[i])};
+
+		rv |= event_affects(&event, dir, strlen(dir));
+	}
+	return rv;
+}
+
+/* A hidden change is a step of a visible one, or lies outside PATH. */
+static void note_change(struct undo *u, struct survey *s,
+			const struct change *c)
+{
+	const bool is_in_range = c->revision <= u->request->last;
+	const bool is_selected =
+		is_in_range && undo_has_author(u->request, c->node, c->uid);
+	const char *holding = u->planner->holding_path;
+
+	if ((c->is_hidden && (is_selected || !is_in_range)) ||
+	    strncmp(c->path, holding, strlen(holding)) == 0) {
+		return;
+	}
+	if (is_in_range && !c->is_hidden && c->uid >= 0) {
+		note_author(u, s, c);
+	}
+	if (is_selected && is_of_path(u, c)) {
+		select_change(u, c);
+		return;
+	}
+	note_other(u, c, c->path);
+	if (c->from != NULL) {
+		note_other(u, c, c->from);
+	}
+}
+
+static int read_history(struct undo *u, struct survey *s)
+{
+	struct planner *p = u->planner;
+	const uint64_t start = u->request->plan.tree;
+	const time_t start_time = time(NULL);
+	uint64_t expected = u->request->last;
+	struct changes changes;
+	struct change *c;
+	int rv = changes_open(&changes, p->args->mount, ".ctl/log",
+			      p->args->path);
+
+	changes.since.value = (int64_t)start;
+	while (rv == 0 && (rv = changes_next(&changes, &c)) > 0) {
+		note_change(u, s, c);
+		s->unlisted += expected - MIN(expected, c->revision);
+		expected =
+			MIN(expected, c->is_save ? c->revision - 1 : c->before);
+		change_free(c);
+		rv = source_check_memory(&p->source);
+	}
+	s->unlisted += expected - MIN(expected, start);
+	if (rv != 0 && rv != -ENOMEM) {
+		return control_explain_read(p->args->mount, ".ctl/log", rv,
+					    start_time, &p->err);
+	}
+	return rv;
+}
+
+int undo_read_marks(struct undo *u)
+{
+	struct planner *p = u->planner;
+	struct survey s = {.authors = ""};
+	const int rv = read_history(u, &s);
+	const int len = MAX((int)strlen(s.authors) - 1, 0);
+
+	if (rv != 0) {
+		return rv;
+	}
+	if (mark_of(u, "")->selected_n == 0) {
+		return FAIL_WITH(
+			-ENOENT, &p->err, ERR_EXIT_FAILURE,
+			"the history has no such change of \"%.100s\" in that range%s%.*s",
+			p->args->path, len > 0 ? ", only those of" : "", len,
+			s.authors);
+	}
+	if (s.selected_authors > 1) {
+		plan_remark(p,
+			    "huffctl: warning: several users or nodes wrote in "
+			    "this range:%.*s; --user and --node choose",
+			    len, s.authors);
+	}
+	if (s.unlisted > 0) {
+		plan_remark(p,
+			    "huffctl: %" PRIu64
+			    " changes of busy files in this "
+			    "range are no longer kept, and are not undone",
+			    s.unlisted);
+	}
+	return 0;
+}

@@ -1,0 +1,207 @@
+#!/bin/sh
+#
+# Tests huffctl undo on one node. faults/undo_model.sh has the random cases.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/import_lib.sh
+. "$(dirname "$0")/../lib/import_lib.sh"
+
+need_fuse
+[ "$(id -u)" = 0 ] || skip_all "it needs root"
+[ -z "$SANITIZER" ] || skip_all "a library cannot be preloaded under a sanitizer"
+NOBODY="setpriv --reuid 65534 --regid 65534 --clear-groups"
+chmod 755 "$WORK"
+N=0
+
+run() {
+	in_shell sh "set -e; cd \"\$1\"; $1" "$D"
+}
+
+# scene BEFORE MISTAKE [AFTER]: runs the scripts in a new directory D, and sets
+# RANGE to the mistake's revisions. Ends the test if one of them fails.
+scene() {
+	N=$((N + 1))
+	D=$MNT/$N
+	limit mkdir -m 777 "$D" && run "$1" && BEFORE=$(limit cat "$MNT/.revision") &&
+		run "$2" && LAST=$(limit cat "$MNT/.revision") && run "${3:-:}" || exit 1
+	RANGE=$((BEFORE + 1))..$LAST
+}
+
+ctl() {
+	limit "$HUFFCTL" --mount "$MNT" "$@"
+}
+
+undo() {
+	ctl undo --yes "$D" "$RANGE" "$@"
+}
+
+# has TEXT: expects that D holds these directories, and NAME=CONTENTS.
+has() {
+	is "$1" run 'find . -mindepth 1 -printf "%P\n" | sort | while read -r name; do
+		if [ -f "$name" ]; then echo "$name=$(cat "$name")"; else echo "$name"; fi
+	done | xargs'
+}
+
+# undoes TEXT [OPTION...] and leaves PATH TEXT: expect status 0 or 8, and has().
+undoes() {
+	result=$1
+	shift
+	undo "$@" && has "$result"
+}
+leaves() {
+	exits_with 8 "left $N/$1 (" undo && has "$2"
+}
+
+check "the node starts" start_node -o allow_other
+
+# ---- What returns, and what stays -----------------------------------------
+
+scene 'mkdir app; echo 1 >app/a; echo 1 >app/b; echo 1 >cert; echo 1 >key' \
+	'rm -r app' 'echo 2 >cert; rm key; echo 1 >new'
+check "a preview lists only the mistake" changes_nothing is "create $N/app
+create $N/app/a
+create $N/app/b" undo --dry-run
+check "revert names undo if it discards several bursts" exits_with 0 "huffctl undo $D" \
+	in_shell sh "$NOBODY touch $D/other; $HUFFCTL revert --dry-run --to $BEFORE $D; rm $D/other"
+undo 2>"$WORK/said" >/dev/null
+check "an undo restores a removal, and keeps later work" has "app app/a=1 app/b=1 cert=2 new=1"
+check "a repeated undo changes nothing" changes_nothing exits_with 0 "Nothing to change" undo
+check "the printed command undoes the undo" in_shell sh \
+	"$(sed -n "s|To undo this, run: huffctl|$HUFFCTL|p" "$WORK/said") --yes"
+check "so the removed files are gone again" has "cert=2 new=1"
+
+scene 'echo 1 >f' 'echo 2 >f; echo 3 >f'
+check "revert does not name undo for one burst" not exits_with 0 "huffctl undo" \
+	ctl revert --dry-run --to "$BEFORE" "$D"
+RANGE=$LAST
+check "a single revision is a range" undoes "f=2"
+
+scene 'mkdir d; echo 1 >d/f; ln -s f d/l; setfattr -n user.a -v 1 d/f' \
+	'chmod -R 700 d; chown -Rh 12:34 d; setfattr -x user.a d/f; echo 2 >d/f; touch d/new'
+check "modes, owners, attributes and contents are undone" undo
+check "and are as they were" trees same "$MNT/.rev/$BEFORE/$N/d/f" "$D/d/f"
+check "also those of a directory and a link" is "0 755
+0 777" limit stat -c '%u %a' "$D/d" "$D/d/l"
+
+scene 'echo 1 >f; echo 1 >g' 'rm f g' 'echo new >f'
+check "a recreated name is left and listed" leaves f "f=new g=1"
+scene 'echo 1 >f' 'rm f' 'echo new >f; rm f'
+check "a name that was recreated and removed stays away" leaves f ""
+scene : 'mkdir d; touch d/f' 'echo 1 >d/new'
+check "a new file keeps the directory that the mistake made" leaves d "d d/new=1"
+scene 'mkdir d; echo 1 >d/f' 'rm d/f' 'rmdir d; mkdir e; ln -s e d'
+check "nothing returns through a link that replaced its directory" leaves d/f "d e"
+scene 'echo 1 >f; ln f g' 'echo 2 >f'
+check "an overwrite is undone at all hard links" undoes "f=1 g=1"
+scene 'echo 1 >f; ln f g' 'rm f g'
+check "removed hard links return as one file" undo
+check "which has both names" limit test "$D/f" -ef "$D/g"
+scene 'echo 1 >f; setfattr -n user.huffleraft.ttl -v 1h f' 'rm f'
+check "a file that expires does not return" undoes ""
+scene 'echo 1 >db; echo 1 >db-wal' 'rm db db-wal' 'echo 2 >db'
+check "a WAL does not return to a new database" leaves db-wal "db=2"
+
+# ---- Renames and saves ----------------------------------------------------
+
+scene 'mkdir d; echo 1 >d/a; echo 1 >d/b' 'mv d e' 'echo 2 >e/a; rm e/b; echo 1 >e/c'
+check "a directory is renamed back in one step" is "rename $N/e -> $N/d" undo
+check "with the later work in it" has "d d/a=2 d/c=1"
+check "a repeat of that changes nothing" changes_nothing undo
+scene 'mkdir d; echo 1 >d/a; echo 1 >d/b' 'mv d e' 'mkdir d; echo 2 >e/a'
+check "if its name is taken, the unchanged files move back" leaves e/a "d d/b=1 e e/a=2"
+scene 'echo 1 >a' 'mv a b' 'echo new >a'
+check "a renamed file stays if its old name is taken" leaves b "a=new b=1"
+scene 'echo 1 >a' 'mv a b' 'rm b'
+check "a renamed file that was removed since stays away" leaves a ""
+scene 'echo 1 >a; echo 2 >b' 'mv a b'
+check "a rename over another file is undone" undoes "a=1 b=2"
+scene 'mkdir d; echo 1 >d/f; echo 1 >g' 'mv d e; rm g'
+check "PATH limits the undo, but a rename has two ends" ctl undo --yes "$D/d" "$RANGE"
+check "so the removal outside PATH stays" has "d d/f=1"
+scene 'echo 1 >f' 'sed -i s/1/2/ f'
+RANGE=$LAST
+check "the revision of a save by rename undoes all of it" undoes "f=1"
+scene 'echo 1 >f' 'mv f f~; echo 2 >f; chmod 600 f; rm f~'
+RANGE=$((LAST - 1))
+check "so does that of a save with a backup" undoes "f=1"
+
+# ---- Authors --------------------------------------------------------------
+
+scene 'echo 1 >f; echo 1 >g' "echo 2 >f; echo 2 >g; $NOBODY rm -f f"
+check "several users are named" exits_with 0 "nobody on n1, root on n1; --user" undo --dry-run
+check "a user who wrote nothing is an error" refused 1 "only those of nobody" undo --user 12
+check "so is an unknown user" refused 2 "no user" undo --user no-such-user
+check "and an unknown node" refused 2 "one member" undo --node n9
+scene 'echo 1 >f; echo 1 >g' "echo 2 >g; echo 2 >f; $NOBODY rm -f f"
+check "--user keeps what others wrote in the range" undoes "f=2 g=2" --user nobody --node n1
+
+scene 'mkdir "a b"; echo 1 >"a b/f"; echo 1 >"a b/g"; chmod 777 "a b"' "$NOBODY rm -f a\ b/*"
+ctl undo "$D" >"$WORK/said"
+check "without a range, a burst comes with its command" in_shell sh \
+	"$(sed -n "2s|huffctl|$HUFFCTL|p" "$WORK/said") --yes"
+check "which undoes it" has "a b a b/f=1 a b/g=1"
+check "--yes needs a range" refused 2 "needs a RANGE" ctl undo --yes "$D"
+
+# ---- Others, while it runs ------------------------------------------------
+
+# while_asked SCRIPT: runs it in D while an undo asks, and then agrees.
+while_asked() {
+	: >"$WORK/screen"
+	{
+		poll grep -q Continue "$WORK/screen" >&2
+		run "$1"
+		echo y
+	} | limit script -qefc "$HUFFCTL undo $D $RANGE" "$WORK/screen"
+}
+
+# before_commit SCRIPT: runs it in D just before an undo's first transaction.
+before_commit() {
+	limit env LD_PRELOAD="$TOOLS/txnhook.so" TXN_POINT=1 TXN_HOOK="cd '$D' && $1" \
+		"$HUFFCTL" undo --yes "$D" "$RANGE"
+}
+
+# survives WHEN SCRIPT TEXT: expects that the undo stops, and has() after a repeat.
+survives() {
+	scene 'echo 1 >f; echo 1 >g; mkdir m' 'echo 2 >f; rm g; mkdir d; touch d/h; chmod 700 m'
+	not "$1" "$2" && exits_with 8 "left alone" undo && has "$3"
+}
+for when in while_asked before_commit; do
+	check "a write survives $when" survives $when 'echo 3 >f' "f=3 g=1 m"
+	check "a write to a new file survives $when" survives $when 'echo 3 >d/h' "d d/h=3 f=1 g=1 m"
+	check "a new entry survives $when" survives $when 'echo 3 >d/i' "d d/i=3 f=1 g=1 m"
+	check "a recreated name survives $when" survives $when 'echo 3 >g' "f=1 g=3 m"
+done
+check "a directory's new mode survives the question" survives while_asked 'chmod 711 m' "f=1 g=1 m"
+scene 'echo 1 >f' 'rm f'
+check "other work during the question is no obstacle" while_asked 'echo 1 >new'
+
+scene 'mkdir d; echo 1 >d/f; echo 1 >g' 'mv d e; echo 2 >g'
+for file in g e/f; do
+	check "a lock on $file stops an undo" refused 75 "locked $N/$file" \
+		limit flock "$D/$file" "$HUFFCTL" undo --yes "$D" "$RANGE"
+done
+check "--force overrides a lock" limit flock "$D/g" "$HUFFCTL" undo --yes --force "$D" "$RANGE"
+
+# ---- Errors ---------------------------------------------------------------
+
+scene 'truncate -s 129M big; echo 1 >f' 'truncate -s 1 big; rm f'
+check "contents that are not kept stop an undo" refused 1 "missing $N/big" undo
+check "--partial restores the rest" exits_with 8 "missing $N/big" undo --partial
+check "such as a removed file" holds "$D/f" 1
+
+check "without a terminal, --yes is needed" refused 2 "use --yes" \
+	ctl undo "$MNT" "$(limit cat "$MNT/.revision")" </dev/null
+check "a reversed range is refused" refused 2 "write 3..5" ctl undo --yes "$D" 5..3
+for range in 0 x 5.. ..5 3..5x 3...5 1h 99999999999999999999; do
+	check "\"$range\" is no range" refused 2 "is not a revision" ctl undo --yes "$D" "$range"
+done
+check "a range may not end in the future" refused 1 future ctl undo --yes "$D" 2..999999
+check "a range without a change of PATH is an error" refused 1 "no such change" \
+	ctl undo --yes "$D/typo" "$RANGE"
+check "an ordinary user cannot undo" refused 77 "only root" \
+	in_shell sh "$NOBODY $HUFFCTL undo --yes $D $RANGE"
+ctl history forget --before "$LAST"
+check "a range that is not kept is refused" refused 1 "not kept" undo
+
+finish

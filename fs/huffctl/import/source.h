@@ -153,7 +153,10 @@ static inline bool source_has_access_of(const struct source_attributes *a,
 /* Returns whether a file in a mount has a TTL or is ephemeral. */
 bool source_expires(const char *path);
 
-/* An import leaves trusted.* alone, which belongs to the local system. */
+/*
+ * An import leaves trusted.* alone, which belongs to the local system. The
+ * record of huffctl lock belongs to the holder, also in a revert.
+ */
 bool source_copies_xattr(const struct source *source, const char *name);
 
 /*

@@ -82,7 +82,8 @@ class Round:
         self.tree = {}
         self.wanted = {}  # Each path of the mistake, as it was before.
         self.spoilt = {}  # As the mistake has left it.
-        self.disputed = set()  # Others have changed it since.
+        self.overtaken = set()  # Others have changed it since.
+        self.disputed = set()  # Those, and the changes above and below them.
         self.renames = []
         self.theirs = set()  # The contents that others have written.
         self.revoked = set()  # And those that they have destroyed.
@@ -143,10 +144,11 @@ class Round:
         for path in differences(old, self.tree):
             if is_mistake:
                 self.wanted.setdefault(path, old.get(path))
-                if path not in self.disputed:
+                if path not in self.overtaken:
                     self.spoilt[path] = self.tree.get(path)
             elif is_related(path, self.wanted):
                 self.disputed.add(path)
+                self.overtaken |= {path} & self.wanted.keys()
         if is_mistake and operation[0] == "rename":
             self.renames.append(operation[1:])
         if not is_mistake:
@@ -205,7 +207,7 @@ class Round:
                 continue
             assert same(now.get(path), self.wanted[path]), f"{path} is not restored"
             assert same(now.get(path), self.tree.get(path)) or \
-                path not in self.disputed or self.tree.get(path) == self.spoilt[path], \
+                path not in self.overtaken or self.tree.get(path) == self.spoilt[path], \
                 f"later work at {path} is lost"
         assert contents_of(self.tree) & self.theirs <= contents_of(now), "contents are lost"
         assert not contents_of(now) & self.revoked, "revoked contents are back"
@@ -245,7 +247,7 @@ def main():
         one = Round(seed)
         try:
             totals.append(one.run())
-        except AssertionError:
+        except (AssertionError, KeyError):
             print("seed", seed, *one.steps, sep="\n")
             raise
     restored, left = map(sum, zip(*totals))

@@ -8,6 +8,7 @@
  */
 #include "cluster/watch/watch.h"
 
+#include <errno.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
@@ -377,7 +378,7 @@ static void skip_too_old(struct watcher *watcher, uint64_t revision,
 }
 
 /*
- * Reads the next event from the history, or else skips to its oldest one if
+ * Reads the next event from the history, or else skips what it lacks, as far as
  * that is older than the ring. After an error, the ring reports a gap.
  */
 static bool take_from_history(struct watcher *watcher, uint64_t dropped,
@@ -386,16 +387,20 @@ static bool take_from_history(struct watcher *watcher, uint64_t dropped,
 	struct history_event event;
 	struct history *history;
 	bool found;
+	int rv;
 
 	if (history_open(&history, watcher->watch->store) != 0) {
 		return false;
 	}
-	found = history_get_event(history, watcher->wanted, &event,
-				  out->path) == 0;
+	rv = history_get_event(history, watcher->wanted, &event, out->path);
+	found = rv == 0;
 	if (found) {
 		out->kind = WATCH_EVENT;
 		out->event = event.event;
 		watcher->wanted++;
+	} else if (rv == -ENOMSG && event.last < dropped) {
+		skip_too_old(watcher, event.last, out);
+		found = true;
 	} else if (watcher->wanted <= history->horizon &&
 		   history->horizon < dropped) {
 		skip_too_old(watcher, history->horizon, out);

@@ -150,6 +150,21 @@ static int parse_moment(struct request *r, struct moment *out)
 	return -ENOENT;
 }
 
+/* Returns -ENOTUNIQ, which it explains, if the revision lies in a gap, or 0. */
+static int check_gap(struct request *r, struct history *h, uint64_t revision)
+{
+	struct history_event gap;
+
+	if (history_get_event(h, revision, &gap, NULL) != -ENOMSG) {
+		return 0;
+	}
+	return explain(r, -ENOTUNIQ,
+		       "not kept; the nearest trees are revision %" PRIu64
+		       " and revision %" PRIu64
+		       ", between which only busy files changed",
+		       gap.first - 1, gap.last);
+}
+
 /* Errors: those of history_find_time(); -ENOTUNIQ, which it explains. */
 static int find_time(struct request *r, struct history *h,
 		     const struct moment *moment, uint64_t *out)
@@ -160,11 +175,24 @@ static int find_time(struct request *r, struct history *h,
 	if (rv != 0 || *out == last || moment->takes_first) {
 		return rv;
 	}
+	if (check_gap(r, h, last) != 0) {
+		return -ENOTUNIQ;
+	}
 	return explain(r, -ENOTUNIQ,
 		       "that time fits both revision %" PRIu64
 		       " and revision %" PRIu64
 		       ", because a clock was wrong; give a revision",
 		       *out, last);
+}
+
+/* Errors: those of history_find_revision(); -ENOTUNIQ, which it explains. */
+static int find_revision(struct request *r, struct history *h,
+			 uint64_t revision, uint64_t *out)
+{
+	const int rv = history_find_revision(h, revision, out);
+
+	return rv == -ENODATA && check_gap(r, h, revision) != 0 ? -ENOTUNIQ
+								: rv;
 }
 
 /* Turns an error of finding a tree into that of the call. */
@@ -187,7 +215,7 @@ static int explain_missing(struct request *r, const struct history *h, int rv)
 	}
 	timestamp_format(h->horizon_ns, true, since);
 	return explain(r, rv,
-		       "not kept; this node has every revision from "
+		       "not kept; this node has the revisions from "
 		       "%" PRIu64 " (%s) on, and older ones only as "
 		       "listed in .rev%s",
 		       h->horizon, since,
@@ -264,9 +292,8 @@ static int resolve(struct request *r, struct history *h, struct inode *root)
 			r, -ENOENT,
 			"the name of a point begins with no digit; to read the start of the current day or minute, give the seconds too");
 	}
-	rv = moment.is_time
-		     ? find_time(r, h, &moment, &revision)
-		     : history_find_revision(h, moment.revision, &revision);
+	rv = moment.is_time ? find_time(r, h, &moment, &revision)
+			    : find_revision(r, h, moment.revision, &revision);
 	if (rv != 0) {
 		return explain_missing(r, h, rv);
 	}
@@ -534,9 +561,9 @@ static int hold(struct request *r)
 	}
 	rv = history_open_for(r, 0, false, &h);
 	if (rv == 0 && moment.revision != 0) {
-		rv = explain_missing(r, h,
-				     history_find_revision(h, moment.revision,
-							   &moment.revision));
+		rv = explain_missing(
+			r, h,
+			find_revision(r, h, moment.revision, &moment.revision));
 	}
 	history_close(h);
 	if (rv == 0) {

@@ -54,6 +54,10 @@ static int next_line(struct log_reader *reader, struct history *history,
 	struct history_event e;
 	int rv = history_get_event(history, reader->revision, &e, path);
 
+	if (rv == -ENOMSG) {
+		reader->revision = e.first - 1;
+		rv = history_get_event(history, reader->revision, &e, path);
+	}
 	if (rv != 0) {
 		return rv;
 	}

@@ -121,15 +121,17 @@ static int find_tree_time(struct history *h, uint64_t revision, int64_t *out)
 	struct history_event event;
 	struct history_hour *hours;
 	uint32_t n;
+	int missing;
 	int rv = history_get_event(h, revision, &event, NULL);
 
 	if (rv == 0 || revision == h->horizon) {
 		*out = rv == 0 ? event.time_ns : h->horizon_ns;
 		return 0;
 	}
-	if (rv != -ENODATA) {
+	if (rv != -ENODATA && rv != -ENOMSG) {
 		return rv;
 	}
+	missing = rv == -ENOMSG ? -ENODATA : -ESTALE; /* A gap has no times. */
 	rv = history_list_hours(h, &hours, &n);
 	*out = INT64_MAX;
 	for (uint32_t i = 0; i < n; i++) {
@@ -141,7 +143,7 @@ static int find_tree_time(struct history *h, uint64_t revision, int64_t *out)
 			       ? h->points.at[i].time_ns
 			       : *out;
 	}
-	return rv == 0 && *out == INT64_MAX ? -ESTALE : rv;
+	return rv == 0 && *out == INT64_MAX ? missing : rv;
 }
 
 static int get_tree_time(struct fs *fs, uint64_t ino,

@@ -83,7 +83,7 @@ static const struct {
 const struct problem_loss problem_losses[PROBLEM_LOSSES] = {
 	[HISTORY_LOSS_NONE] = {"none", "", ""},
 	[HISTORY_LOSS_BUSY] =
-		{"busy", "old contents of busy files filled the history",
+		{"busy", "old changes of busy files filled the history",
 		 "Other files lost nothing. To keep more, raise history-bytes "
 		 "with huffctl config set."},
 	[HISTORY_LOSS_SIZE] =
@@ -94,8 +94,9 @@ const struct problem_loss problem_losses[PROBLEM_LOSSES] = {
 		{"disk", "the disk is nearly full",
 		 "Free disk space. Another member may keep more."},
 	[HISTORY_LOSS_SNAPSHOT] =
-		{"snapshot", "a snapshot was cut to fit the disk",
-		 "Give this node a larger disk. Another member may keep more."},
+		{"snapshot",
+		 "a snapshot was cut to fit this node's disk, or came from a member whose disk was nearly full",
+		 "Check the disks with huffctl doctor on each member. Another member may keep more."},
 	[HISTORY_LOSS_TRUNCATION] =
 		{"truncation",
 		 "more than 128 MiB of a file were truncated at once",

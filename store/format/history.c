@@ -115,14 +115,18 @@ static void code_contents(struct codec *c, struct history_contents *contents)
 {
 	codec_u64(c, &contents->path);
 	codec_u64(c, &contents->bytes);
+	if (c->decodes ? c->in.left > 0 : contents->holes > 0) {
+		codec_u64(c, &contents->holes);
+	}
 }
 
-void history_contents_encode(const struct history_contents *contents,
-			     uint8_t out[HISTORY_PAIR_LEN])
+size_t history_contents_encode(const struct history_contents *contents,
+			       uint8_t out[HISTORY_CONTENTS_MAX])
 {
-	struct codec c = codec_encoder(out, HISTORY_PAIR_LEN);
+	struct codec c = codec_encoder(out, HISTORY_CONTENTS_MAX);
 
 	code_contents(&c, (struct history_contents *)contents);
+	return codec_encoded(&c, HISTORY_CONTENTS_MAX);
 }
 
 int history_contents_decode(struct history_contents *out, const void *buf,
@@ -130,6 +134,7 @@ int history_contents_decode(struct history_contents *out, const void *buf,
 {
 	struct codec c = codec_decoder(buf, len);
 
+	out->holes = 0;
 	code_contents(&c, out);
 	return decoded(&c);
 }

@@ -33,6 +33,7 @@ enum {
 	HISTORY_RECORDING_LEN = 24,
 	HISTORY_EVENT_MAX = 80 + EVENT_PATH_MAX + EVENT_CLAIM_MAX,
 	HISTORY_PAIR_LEN = 16,
+	HISTORY_CONTENTS_MAX = 24,
 };
 
 /*
@@ -63,6 +64,9 @@ enum history_kind {
 	HISTORY_UNSCANNED = 'u', /* Asks for a scan. */
 	/* Revision, inode: that event has replaced or removed contents. */
 	HISTORY_VERSION = 'v',
+
+	/* From CLUSTER_VERSION_HISTORY_GAPS on; see store/state/gap.h. */
+	HISTORY_GAP = 'g', /* The complement of its first revision. */
 };
 
 /* These build a key, or a prefix, with none, one or two numbers. */
@@ -114,10 +118,12 @@ struct history_contents {
 		uint64_t tag;  /* Of a removed file: its last revision. */
 	};
 	uint64_t bytes;
+	/* The rest of a removed file. 0 below CLUSTER_VERSION_HISTORY_GAPS. */
+	uint64_t holes;
 };
 
-void history_contents_encode(const struct history_contents *contents,
-			     uint8_t out[HISTORY_PAIR_LEN]);
+size_t history_contents_encode(const struct history_contents *contents,
+			       uint8_t out[HISTORY_CONTENTS_MAX]);
 int history_contents_decode(struct history_contents *out, const void *buf,
 			    size_t len);
 
@@ -183,7 +189,7 @@ struct history_kept {
 
 	/* All 0, and not encoded, below CLUSTER_VERSION_REMOVED_FILES. */
 	struct history_kept_more {
-		/* What the last change of each path needs; 0 after a scan. */
+		/* What busy paths cannot free; 0 after a scan. */
 		uint64_t last_bytes;
 		uint64_t removed_bytes; /* Removed files in hourly_bytes. */
 		uint64_t whole;         /* See history_status. */

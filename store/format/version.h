@@ -31,6 +31,8 @@ enum {
 	CLUSTER_VERSION_PAIR_COMMIT = 6,
 	/* The cluster stores read-mode and without-quorum. */
 	CLUSTER_VERSION_MODES = 7,
+	/* The history drops single changes, and counts no holes. */
+	CLUSTER_VERSION_HISTORY_GAPS = 7,
 	/* The highest version that this program supports. */
 	CLUSTER_VERSION_NEWEST = 7,
 };

@@ -2,7 +2,7 @@
  * Derives how large the history may be.
  *
  * Without a configured size, the limit is a share of the disk. The named points
- * and the last change of each path, such as the removal of a large tree, then
+ * and the changes of quiet paths, such as the removal of a large tree, then
  * come on top of it, as far as a quarter of the disk stays free.
  */
 #include <sys/param.h>

@@ -6,18 +6,24 @@
 
 #include "store/format/version.h"
 #include "store/history/prune_i.h"
+#include "store/state/gap.h"
 #include "store/state/past.h"
 
 /* Reads the event at or after the horizon. */
 static int get_event(struct history *h, uint64_t revision,
 		     struct history_event *out, char *path)
 {
+	struct history_gap gap = {0};
 	struct load l;
 	int rv;
 
 	key_history_of(&l.key, HISTORY_EVENT, revision);
 	if (!load_begin(&l, h->store, h->view, FAMILY_HISTORY)) {
-		return load_missed(&l);
+		rv = l.fault != 0 ? l.fault
+				  : gap_find(h->store, h->view, revision, &gap);
+		*out = (struct history_event){.first = gap.first,
+					      .last = gap.last};
+		return rv > 0 ? -ENOMSG : rv < 0 ? rv : load_missed(&l);
 	}
 	rv = history_event_decode(out, revision, l.bytes, l.len);
 	if (rv == 0 && path != NULL) {
@@ -35,6 +41,15 @@ int history_get_event(struct history *history, uint64_t revision,
 			       revision > history->revision
 		       ? -ENODATA
 		       : get_event(history, revision, out, path);
+}
+
+int history_event_from(struct history *history, uint64_t revision,
+		       struct history_event *out)
+{
+	const int rv = history_get_event(history, revision, out, NULL);
+
+	return rv == -ENOMSG ? get_event(history, out->last + 1, out, NULL)
+			     : rv;
 }
 
 /* ---- Opening -------------------------------------------------------- */
@@ -92,8 +107,11 @@ static int find_horizon(struct history *h)
 		return 0;
 	}
 	rv = get_event(h, MAX(oldest, kept->horizon), &event, NULL);
+	h->horizon = event.last;
+	if (rv == -ENOMSG) { /* The end of the gap was reached by this time. */
+		rv = get_event(h, event.last + 1, &event, NULL);
+	}
 	if (rv == 0) {
-		h->horizon = event.last;
 		h->horizon_ns = event.seen_ns <= clock_realtime_ns()
 					? history_event_latest(&event)
 					: event.time_ns;
@@ -195,10 +213,12 @@ static bool is_named(const struct history *h, uint64_t revision)
 	return found && revision >= h->points_from;
 }
 
-static bool is_kept(const struct history *h, uint64_t revision)
+static bool is_kept(struct history *h, uint64_t revision)
 {
-	bool found = h->horizon != 0 && revision >= h->horizon &&
-		     revision <= h->revision;
+	struct history_event event = {0};
+	const int rv = history_get_event(h, revision, &event, NULL);
+	bool found = rv == 0 || (rv == -ENOMSG && revision == event.last) ||
+		     (revision == h->horizon && revision != 0);
 
 	for (uint32_t i = 0; !found && i < h->kept.n_hours; i++) {
 		found = h->kept.hours[i].revision == revision;
@@ -216,7 +236,7 @@ int history_find_revision(struct history *history, uint64_t revision,
 		return -ERANGE;
 	}
 	rv = history_get_event(history, revision, &event, NULL);
-	if (rv != 0 && rv != -ENODATA) {
+	if (rv != 0 && rv != -ENODATA && rv != -ENOMSG) {
 		return rv;
 	}
 	*out = rv == 0 && event.last != revision ? event.first - 1 : revision;

@@ -9,8 +9,9 @@
  *   - before that, the tree at each full hour, within the retention time,
  *   - the named points, which are replicated (store/fsm/points.c).
  *
- * When that is too large, old contents go first (versions.c). A tree then still
- * has the file, but it cannot be read. Named points lose none.
+ * When that is too large, the old changes of busy paths go first (versions.c).
+ * They leave gaps among the revisions, and large files that a tree still has,
+ * but that cannot be read. Named points lose nothing.
  *
  * A command is atomic, so the tree exists only at the last revision of each.
  *
@@ -29,7 +30,7 @@ enum { HISTORY_HOUR_S = 3600 };
 /* What the store keeps, in one state of the database. Thread: one at a time. */
 struct history {
 	uint64_t revision; /* The current one. */
-	/* The oldest revision after which all are kept; 0: not recording. */
+	/* The oldest revision that is no point; 0: not recording. */
 	uint64_t horizon;
 	int64_t horizon_ns; /* When the tree reached it. */
 	struct history_points points;
@@ -54,8 +55,8 @@ uint64_t history_bytes(const struct history *history);
 
 /*
  * Find the revision of the tree at a revision or a time. A revision within a
- * command gives the tree before it. Where clocks have disagreed, several trees
- * fit a time, from *first to *last.
+ * command gives the tree before it. Where clocks have disagreed, or in a gap,
+ * several trees fit a time, from *first to *last.
  * Errors: -ENODATA it is not kept; -ERANGE it lies in the future.
  */
 int history_find_revision(struct history *history, uint64_t revision,
@@ -75,10 +76,15 @@ int64_t history_next_hour(int64_t time_ns);
 
 /*
  * Reads an event after the horizon, with its path in `path`, which may be NULL.
- * Errors: -ENODATA it is not kept.
+ * Errors: -ENODATA it is too old or too new; -ENOMSG it lies in the gap from
+ * out->first to out->last.
  */
 int history_get_event(struct history *history, uint64_t revision,
 		      struct history_event *out, char path[EVENT_PATH_MAX + 1]);
+
+/* The same without the path, but reads the event after a gap. */
+int history_event_from(struct history *history, uint64_t revision,
+		       struct history_event *out);
 
 /*
  * Opens a read view of a revision that one of the functions above has found,

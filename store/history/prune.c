@@ -2,7 +2,7 @@
  * Keeps the history within its limits; see history.h.
  *
  *   expire()      gives up what is older than the retention (age.c)
- *   cut()         gives up contents (versions.c), and then revisions, until the
+ *   cut()         gives up changes (versions.c), and then revisions, until the
  *                 rest fits the budget (budget.c)
  *   save()        records both, so that no new view shows anything else
  *   prune_scan()  deletes what is no longer needed, in a new view (scan.c)
@@ -94,16 +94,17 @@ static void drop_oldest_hours(struct history_kept *kept, uint32_t n)
 		kept->n_hours * sizeof(kept->hours[0]));
 }
 
-/* Returns 1 if the event at `revision` is kept and that old, or 0. */
-static int is_event_old(struct history *h, uint64_t revision, int64_t time_ns)
+/* Returns the next event after `revision` if it is that old, or 0. */
+static int64_t old_event(struct history *h, uint64_t revision, int64_t time_ns)
 {
 	struct history_event event;
-	const int rv = history_get_event(h, revision, &event, NULL);
+	const int rv = history_event_from(h, revision + 1, &event);
 
 	if (rv != 0) {
 		return rv == -ENODATA ? 0 : rv;
 	}
-	return history_event_latest(&event) <= time_ns;
+	return history_event_latest(&event) <= time_ns ? (int64_t)event.last
+						       : 0;
 }
 
 static bool is_hour_old(const struct history_hour *hour, struct age_limit age)
@@ -120,7 +121,7 @@ static int has_expired(struct history *h, struct age_limit age)
 	}
 	return h->horizon < age.revision
 		       ? 1
-		       : is_event_old(h, h->horizon + 1, age.time_ns);
+		       : (int)MIN(old_event(h, h->horizon, age.time_ns), 1);
 }
 
 /*
@@ -152,19 +153,18 @@ static int expire(struct prune *p, struct age_limit age)
 {
 	struct history_kept *kept = &p->kept;
 	uint32_t n = 0;
-	int rv;
+	int64_t rv;
 
 	kept->horizon = MAX(kept->horizon, age.revision);
-	while ((rv = is_event_old(p->history, kept->horizon + 1, age.time_ns)) >
-		       0 &&
-	       (rv = prune_step(p)) == 0) {
-		kept->horizon++;
-	}
+	do {
+		rv = old_event(p->history, kept->horizon, age.time_ns);
+		kept->horizon = rv > 0 ? (uint64_t)rv : kept->horizon;
+	} while (rv > 0 && (rv = prune_step(p)) == 0);
 	while (n < kept->n_hours && is_hour_old(&kept->hours[n], age)) {
 		n++;
 	}
 	drop_oldest_hours(kept, n);
-	return rv;
+	return (int)rv;
 }
 
 /* ---- Size ----------------------------------------------------------- */
@@ -251,39 +251,28 @@ static struct budget measure(struct history *h)
 	return b;
 }
 
-/*
- * Sets *b to the budget, which the last change of each path may enlarge, and
- * drops contents if that is exceeded. Returns their size.
- */
-static int64_t drop_contents(struct prune *p, struct budget *b)
-{
-	struct history *h = p->history;
-	struct versions *versions = NULL;
-	int64_t rv = has_new_formats(h) ? versions_read(p, &versions) : 0;
-
-	h->kept.more.last_bytes = p->kept.more.last_bytes;
-	*b = measure(h);
-	if (rv == 0 && versions != NULL && budget_is_exceeded(b, 0)) {
-		rv = versions_drop(p, versions, b);
-	}
-	free(versions);
-	return rv;
-}
-
 /* Returns 1 if it has given up something, or 0. */
 static int cut(struct prune *p, const struct task *task)
 {
+	struct history *h = p->history;
 	const uint64_t whole = p->kept.more.whole;
-	const bool is_automatic = p->history->limits.bytes == 0;
+	const bool is_automatic = h->limits.bytes == 0;
 	enum history_loss loss = HISTORY_LOSS_BUSY;
+	struct versions *versions = NULL;
+	int rv = has_new_formats(h) ? versions_read(p, &versions) : 0;
 	struct budget b;
-	const int64_t dropped = drop_contents(p, &b);
 
-	if (dropped < 0 || !budget_is_exceeded(&b, 0)) {
-		return (int)dropped;
+	/* What the quiet paths need may enlarge the budget. */
+	h->kept.more.last_bytes = p->kept.more.last_bytes;
+	b = measure(h);
+	if (rv == 0 && versions != NULL && budget_is_exceeded(&b)) {
+		rv = versions_drop(versions, &b);
 	}
-	b.bytes = less(b.bytes, (uint64_t)dropped);
-	if (budget_is_exceeded(&b, 0)) {
+	free(versions);
+	if (rv < 0 || !budget_is_exceeded(&b)) {
+		return rv;
+	}
+	if (rv == 0) {
 		thin(p, &b);
 		loss = b.is_short ? HISTORY_LOSS_DISK : HISTORY_LOSS_SIZE;
 	}
@@ -308,6 +297,14 @@ static bool record_losses(struct prune *p, const struct task *task,
 
 	if (h->points.forgotten > MAX(h->kept.horizon, h->kept.more.whole)) {
 		p->kept.more.loss = HISTORY_LOSS_NONE;
+	}
+	if (history->installs != p->installs) {
+		history->installs = p->installs;
+		if (p->kept.more.loss == HISTORY_LOSS_DISK) {
+			p->kept.more.loss =
+				HISTORY_LOSS_SNAPSHOT; /* The sender's. */
+			return true;
+		}
 	}
 	if (has_new_formats(h) && h->kept.scanned == h->points.index + 1 &&
 	    (task->is_copy ? b->named > b->limit_bytes : b->points_block)) {
@@ -432,8 +429,10 @@ static int prune_open(struct prune *p, struct store *store, int64_t now_ns)
 {
 	/* Before the view, which must have the settings that are trusted. */
 	const bool awaits_settings = atomic_load(&store->awaits_settings);
-	const int rv = history_open_recorded(&p->history, store);
+	int rv;
 
+	p->installs = store_install_count(store);
+	rv = history_open_recorded(&p->history, store);
 	if (rv == 0 && awaits_settings) {
 		p->history->limits.retention_ms =
 			setting_specs[SETTING_HISTORY_RETENTION].max;
@@ -506,7 +505,7 @@ static int get_status(struct history *h, int64_t now_ns,
 	const struct budget b = budget_measure(h);
 	struct history_event event = {.last = h->horizon,
 				      .time_ns = h->horizon_ns};
-	const int rv = history_get_event(h, h->kept.more.whole, &event, NULL);
+	const int rv = history_event_from(h, h->kept.more.whole, &event);
 
 	*out = (struct history_status){
 		.horizon = h->horizon,

@@ -30,6 +30,7 @@ struct prune {
 	struct history_kept kept; /* The new record. */
 	struct db_batch *batch;
 	unsigned batched;
+	uint64_t installs; /* Of snapshots, before the view was opened. */
 };
 
 /* Counts a visited record, and writes the batch after enough of them. */
@@ -75,17 +76,17 @@ bool budget_is_on(const struct history *history);
 struct budget budget_measure(const struct history *history);
 
 /*
- * Returns whether more must go after `freed` bytes. A cut that would free less
- * than half of the difference between `most` and `target` is left for later.
+ * A cut that would free less than half of the difference between `most` and
+ * `target` is left for later.
  */
-static inline bool budget_is_exceeded(const struct budget *b, uint64_t freed)
+static inline bool budget_is_exceeded(const struct budget *b)
 {
-	return b->bytes > freed + b->target + (b->most - b->target) / 2;
+	return b->bytes > b->target + (b->most - b->target) / 2;
 }
 
 /* ---- versions.c ----------------------------------------------------- */
 
-/* The replaced and removed contents after the horizon, by path. */
+/* The changes after the horizon, by kind. */
 struct versions;
 
 /*
@@ -95,8 +96,7 @@ struct versions;
 int versions_read(struct prune *p, struct versions **out);
 
 /*
- * Marks contents as dropped, as far as that helps to reach the budget's target,
- * and raises p->kept.more.whole for those of quiet files. Returns their size.
+ * Gives some up, and raises p->kept.more.whole for those of quiet paths.
+ * Returns 1 if that is a real step towards the budget's target, or 0.
  */
-int64_t versions_drop(struct prune *p, struct versions *versions,
-		      const struct budget *budget);
+int versions_drop(struct versions *versions, const struct budget *budget);

@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "store/history/prune_i.h"
+#include "store/state/gap.h"
 
 /* The last HISTORY_DROPPED of an inode. */
 struct mark {
@@ -32,6 +33,7 @@ struct scan {
 
 	struct mark *marks; /* By inode. */
 	size_t n_marks;
+	struct gaps gaps;
 };
 
 static void delete_record(struct scan *s, const struct key *key)
@@ -93,6 +95,12 @@ static uint64_t dropped_before(const struct scan *s, uint64_t ino)
 static bool is_dropped(const struct scan *s)
 {
 	return s->tag <= dropped_before(s, bytes_get_be64(s->key.bytes));
+}
+
+static bool has_event(const struct scan *s, uint64_t revision)
+{
+	return revision > s->p->kept.horizon &&
+	       gaps_find(&s->gaps, revision) == NULL;
 }
 
 /* ---- Undo records --------------------------------------------------- */
@@ -157,6 +165,7 @@ static int classify(struct scan *s, uint64_t from, uint64_t **bytes)
 {
 	struct history_kept *kept = &s->p->kept;
 	const struct history_holds *holds = &s->history->holds;
+	const struct history_gap *gap = gaps_find(&s->gaps, s->tag);
 	int rv = is_needed_at(s, named_point(s, from));
 
 	for (uint32_t i = 0; rv == 0 && i < holds->n; i++) {
@@ -170,9 +179,15 @@ static int classify(struct scan *s, uint64_t from, uint64_t **bytes)
 	}
 	if (s->family == FAMILY_DATA && is_dropped(s)) {
 		*bytes = NULL;
-	} else if (s->tag > kept->horizon) {
-		*bytes = &s->recent_bytes;
-	} else {
+		return 0;
+	}
+	*bytes = &s->recent_bytes;
+	if (gap == NULL) {
+		rv = s->tag > kept->horizon;
+	} else if (gap->first > MAX(from, kept->horizon)) {
+		rv = is_needed_at(s, gap->first - 1);
+	}
+	if (rv == 0) {
 		rv = is_needed_at(s, hourly_point(s, from));
 		*bytes = rv > 0 ? &kept->hourly_bytes : NULL;
 	}
@@ -284,8 +299,7 @@ static int scan_undo(struct scan *s, const struct walk *walk)
 	}
 	s->absent_bytes = NULL;
 	/* An append would fill a missing block without an undo record. */
-	if (walk->len == 0 && family != FAMILY_DATA &&
-	    s->tag <= s->p->kept.horizon) {
+	if (walk->len == 0 && family != FAMILY_DATA && !has_event(s, tag)) {
 		s->absent = walk->key;
 		s->absent_bytes = bytes;
 	}
@@ -306,7 +320,7 @@ static int scan_removed(struct scan *s, const struct walk *walk)
 	int rv = end_key(s);
 
 	if (history_contents_decode(&file, walk->value, walk->len) != 0 ||
-	    file.bytes > STORE_VALUE_BYTES_LIMIT) {
+	    MAX(file.bytes, file.holes) > STORE_VALUE_BYTES_LIMIT) {
 		return corrupt(s, walk);
 	}
 	s->family = FAMILY_DATA;
@@ -323,7 +337,9 @@ static int scan_removed(struct scan *s, const struct walk *walk)
 		return 0;
 	}
 	blocks = (uint32_t)howmany(file.bytes, BLOCK_SIZE);
-	batch_delete_blocks(s->p->batch, ino, 0, blocks);
+	batch_delete_blocks(
+		s->p->batch, ino, 0,
+		(uint32_t)howmany(file.bytes + file.holes, BLOCK_SIZE));
 	delete_record(s, &walk->key);
 	s->p->batched += blocks;
 	(void)atomic_fetch_add(&s->history->view->database->deleted_blocks,
@@ -358,7 +374,7 @@ static int scan_pair(struct scan *s, const struct walk *walk, bool is_mark)
 	}
 	return keep_if(s, walk, revision,
 		       is_mark ? revision == dropped && revision > s->oldest
-			       : revision > MAX(dropped, s->p->kept.horizon));
+			       : revision > dropped && has_event(s, revision));
 }
 
 static int scan_record(struct scan *s, struct walk *walk)
@@ -380,6 +396,9 @@ static int scan_record(struct scan *s, struct walk *walk)
 		return revision == horizon && s->history->horizon != 0
 			       ? 0
 			       : keep_if(s, walk, revision, revision > horizon);
+	case HISTORY_GAP: /* gaps_read() has checked it. */
+		return keep_if(s, walk, 0,
+			       bytes_get_be64(walk->value) >= horizon);
 	case HISTORY_STEP:
 		return keep_if(s, walk, revision, revision > horizon);
 	case HISTORY_DROPPED:
@@ -408,6 +427,9 @@ int prune_scan(struct prune *p)
 	kept->hourly_bytes = 0;
 	kept->more.removed_bytes = 0;
 	rv = load_marks(&s);
+	if (rv == 0) {
+		rv = gaps_read(h->store, h->view, &s.gaps);
+	}
 	walk_begin_uncached(&walk, h->store, h->view, FAMILY_HISTORY);
 	while (rv == 0 && (rv = walk_next(&walk)) > 0) {
 		rv = scan_record(&s, &walk);
@@ -415,6 +437,7 @@ int prune_scan(struct prune *p)
 	}
 	walk_end(&walk);
 	free(s.marks);
+	free(s.gaps.at);
 	rv = rv != 0 ? rv : end_key(&s);
 	kept->pruned_bytes = h->recording.saved_bytes - s.recent_bytes -
 			     kept->named_bytes - kept->hourly_bytes;

@@ -29,8 +29,19 @@ static int get_time(struct search *s, uint64_t revision, bool is_latest,
 		    int64_t *out)
 {
 	struct history_event event = {0};
-	const int rv = history_get_event(s->history, revision, &event, NULL);
+	int rv = history_get_event(s->history, revision, &event, NULL);
 
+	if (rv == -ENOMSG && !is_latest &&
+	    event.first == s->history->horizon + 1) {
+		*out = s->history->horizon_ns;
+		return 0;
+	}
+	if (rv == -ENOMSG) { /* It happened between the gap's neighbours. */
+		rv = history_get_event(s->history,
+				       is_latest ? event.last + 1
+						 : event.first - 1,
+				       &event, NULL);
+	}
 	*out = is_latest && event.seen_ns < s->future_ns
 		       ? history_event_latest(&event)
 		       : event.time_ns;
@@ -183,13 +194,15 @@ int history_list_hours(struct history *history, struct history_hour **hours,
 	while (rv == 0 && history->horizon != 0 && from_ns != INT64_MAX &&
 	       history_next_hour(from_ns) <= now_ns) {
 		int64_t reached_ns = from_ns;
+		uint64_t tree;
 
 		s.time_ns = history_next_hour(from_ns);
 		rv = search(&s, s.first, false);
 		if (rv == 0 && s.first > history->horizon) {
 			rv = get_time(&s, s.first, true, &reached_ns);
 		}
-		if (from_ns >= 0) {
+		if (from_ns >= 0 && history_find_revision(history, s.first,
+							  &tree) != -ENODATA) {
 			*hours = check_realloc(*hours,
 					       (*n + 1) * sizeof(**hours));
 			(*hours)[(*n)++] = (struct history_hour){

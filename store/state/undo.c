@@ -20,6 +20,7 @@ enum {
 	BATCH_BYTES = 4 * 1024 * 1024,
 	/* Smaller contents cost less than the event that replaces them. */
 	VERSION_BYTES_MIN = 256,
+	LEAP_READS = 256, /* See stored_bytes(). */
 };
 
 /* What the current command has replaced or removed of one file. */
@@ -72,6 +73,11 @@ static bool has_new_formats(const struct delta *delta)
 	return delta->cluster_version >= CLUSTER_VERSION_REMOVED_FILES;
 }
 
+static bool allows_gaps(const struct delta *delta)
+{
+	return delta->cluster_version >= CLUSTER_VERSION_HISTORY_GAPS;
+}
+
 /* ---- Writing -------------------------------------------------------- */
 
 /* Counts saved bytes, and may write the records so far. */
@@ -106,10 +112,10 @@ static void put(struct delta *delta, const struct key *key, const void *value,
 static uint64_t add_contents(struct delta *delta, const struct key *key,
 			     struct history_contents contents)
 {
-	uint8_t record[HISTORY_PAIR_LEN];
+	uint8_t record[HISTORY_CONTENTS_MAX];
 
-	history_contents_encode(&contents, record);
-	return add(delta, key, record, sizeof(record));
+	return add(delta, key, record,
+		   history_contents_encode(&contents, record));
 }
 
 /* ---- Versions ------------------------------------------------------- */
@@ -142,7 +148,7 @@ static void put_version(struct delta *delta, uint64_t ino,
 			const struct event *event)
 {
 	struct undo_version *version;
-	struct history_contents contents;
+	struct history_contents contents = {0};
 	struct key key;
 
 	HASH_FIND(hh, delta->undo.versions, &ino, sizeof(ino), version);
@@ -374,9 +380,14 @@ static void put_value(struct delta *delta, const struct key *undo,
 	memcpy(record + 1, old->bytes, old->len);
 	put(delta, undo, record, 1 + old->len);
 	free(record);
-	if (undo->bytes[0] == FAMILY_INODE && old->len > VERSION_BYTES_MIN &&
-	    record_inode_decode(&inode, ino, old->bytes, old->len) == 0 &&
-	    S_ISREG(inode.attr.mode) && inode.attr.size >= VERSION_BYTES_MIN) {
+	if (allows_gaps(delta) && old->len > VERSION_BYTES_MIN) {
+		note_version(delta, ino, old->len);
+	} else if (undo->bytes[0] == FAMILY_INODE &&
+		   old->len > VERSION_BYTES_MIN &&
+		   record_inode_decode(&inode, ino, old->bytes, old->len) ==
+			   0 &&
+		   S_ISREG(inode.attr.mode) &&
+		   inode.attr.size >= VERSION_BYTES_MIN) {
 		note_version(delta, ino, inode.attr.size);
 	}
 }
@@ -407,6 +418,10 @@ static void save(struct delta *delta, enum family family, const struct key *key,
 	} else if (rv == -ENOENT && family != FAMILY_INODE) {
 		/* No earlier directory entry leads to a new inode. */
 		put(delta, &undo, "", 0);
+		if (family == FAMILY_DATA && allows_gaps(delta)) {
+			note_version(delta, bytes_get_be64(of->bytes),
+				     undo.len);
+		}
 	} else if (rv < 0 && rv != -ENOENT) {
 		delta->undo.fault = rv;
 	}
@@ -526,6 +541,38 @@ void undo_save_blocks(struct delta *delta, const struct inode *inode,
 	}
 }
 
+/*
+ * Returns how much of a file's first `size` bytes is stored, or a little more.
+ * It leaps over long runs of blocks, since the apply thread must not read all.
+ */
+static uint64_t stored_bytes(struct delta *delta, uint64_t ino, uint64_t size)
+{
+	uint64_t bytes = 0;
+	uint64_t next = 0; /* A block's number. */
+	uint64_t run = 0;
+	struct walk walk;
+	struct key key;
+	int rv;
+
+	key_inode(&key, ino);
+	walk_begin(&walk, delta->store, &delta->store->newest, FAMILY_DATA,
+		   &key);
+	for (unsigned n = 0; (rv = walk_next(&walk)) > 0; n++) {
+		const uint64_t block = bytes_get_be32(walk.key.bytes + 8);
+		uint64_t leap;
+
+		run = block == next ? run : 0;
+		leap = run / 2 + n / LEAP_READS;
+		bytes += walk.len + leap * BLOCK_SIZE;
+		run += leap + 1;
+		next = block + leap + 1;
+		key_block(&key, ino, (uint32_t)next);
+		walk_seek(&walk, &key);
+	}
+	walk_end(&walk);
+	return rv < 0 ? size : MIN(bytes, size);
+}
+
 /* Adds the blocks to the version that the removal has filed. */
 static void enlarge_version(struct delta *delta, uint64_t ino, uint64_t bytes)
 {
@@ -565,6 +612,12 @@ bool undo_adopt_blocks(struct delta *delta, const struct inode *orphan)
 	delta_drop_blocks(delta, orphan->ino,
 			  (uint32_t)howmany(contents.bytes, BLOCK_SIZE),
 			  (uint32_t)howmany(orphan->size, BLOCK_SIZE));
+	if (allows_gaps(delta) && contents.bytes > BLOCK_SIZE) {
+		contents.holes =
+			contents.bytes -
+			stored_bytes(delta, orphan->ino, contents.bytes);
+		contents.bytes -= contents.holes;
+	}
 	enlarge_version(delta, orphan->ino, contents.bytes);
 	key_history_of(&key, HISTORY_REMOVED, orphan->ino);
 	/* These records must not be written before the orphan is deleted. */

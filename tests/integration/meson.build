@@ -44,6 +44,7 @@ quick_tests = {
   'admin/history': [],
   'faults/history_busy': ['250', '4M'], # Commits, and the history's size.
   'faults/history_clocks': [],
+  'faults/history_gaps': ['500', '96K', 'overwrite'],
   'posix/hidden_callers': [],
   'admin/huffctl': [],
   'admin/huffctl_check': [],
@@ -270,6 +271,7 @@ long_tests = {
   },
   'history': {
     'history_busy_day': ['faults/history_busy', [], 1800],
+    'history_gaps_all': ['faults/history_gaps', ['5000', '1M'], 1800],
     'history_hold': ['faults/history_hold', [], 600],
     'history_limits': ['faults/history_limits', [], 600],
     'history_model': ['faults/history_model', [], 1800],

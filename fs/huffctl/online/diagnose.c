@@ -363,8 +363,10 @@ bool diagnose_undo(const struct report *report, char out[REPORT_LINE_MAX])
 	if (h->whole > 0) {
 		format_time(h->whole_s, since);
 		len = snprintf(out, REPORT_LINE_MAX,
-			       "reaches back to %s (revision %" PRId64 ")",
-			       since, h->whole);
+			       "reaches back to %s (revision %" PRId64 ")%s",
+			       since, h->whole,
+			       h->loss[0] != '\0' ? " except for busy files"
+						  : "");
 	} else {
 		len = snprintf(out, REPORT_LINE_MAX, "%s",
 			       h->is_off ? "is off (--history-retention 0)"

@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Checks that removals of any size can be undone, also beside a busy database.
+# Checks that large removals can be undone, also beside a busy database.
 #
 # Usage: history_busy.sh [COMMITS [HISTORY_BYTES]]
 # By default it is a day of one commit a second, with the default limit.
@@ -19,7 +19,7 @@ COMMITS=${1:-86400}
 CALL_LIMIT=$((CALL_LIMIT + COMMITS / 50))
 M=$WORK/m1
 DISK=$WORK/d1
-REMOVED=$((2100 << 20)) # It comes on top of the default limit.
+REMOVED=$((20 << 20)) # It comes on top of the default limit.
 
 revert() {
 	limit "$HUFFCTL" revert --yes --to "$1" "$M/$2"
@@ -34,10 +34,11 @@ check "files are written" in_shell sh 'cd "$1" && mkdir app huge && seq 9999 >ap
 	echo end | dd of=huge/b bs=1 seek=$(((1 << 30) - 4)) status=none' "$M"
 sums=$(limit cksum "$M/app/conf" "$M/app/large")
 before=$(limit cat "$M/.revision")
-check "twice the limit is removed" limit rm -r "$M/app" "$M/huge"
-check "the history takes it" poll not history_at_most $((2 << 30))
+check "files with holes of twice the limit are removed" limit rm -r "$M/app" "$M/huge"
+check "the history takes it" poll not history_at_most $((17 << 20))
 check "a point makes the node prune" limit mkdir "$M/.rev/later"
 check "it has" poll is 1 status_field 1 history-points
+check "the holes take no room" history_at_most "$REMOVED"
 check "the largest file is kept" is end limit tail -c 4 "$M/.rev/$before/huge/b"
 check "no backup has it" in_shell sh '"$1" snapshot save --mount "$2" "$3" &&
 	[ "$(stat -c %s "$3")" -lt 100000 ]' "$HUFFCTL" "$M" "$WORK/backup"

@@ -19,7 +19,7 @@ CALL_LIMIT=$((CALL_LIMIT * 4)) # One command writes 500 MiB.
 # write_files DIRECTORY COUNT
 write_files() {
 	in_shell sh 'mkdir "$1" && for i in $(seq "$2"); do
-		head -c 10M /dev/urandom >"$1/$i" || exit; done' "$M/$1" "$2"
+		dd if=/dev/urandom of="$1/$i" bs=1M count=10 status=none || exit; done' "$M/$1" "$2"
 }
 
 restart() {
@@ -37,10 +37,10 @@ sums=$(in_shell sh 'cksum "$1"/big/*' "$M")
 before=$(cat "$M/.revision")
 check "the 500 MiB are removed" limit rm -r "$M/big"
 check "the history takes both removals" poll not history_at_most $((600 << 20))
-check "other data leaves a third of the disk free" \
-	fallocate -l "$(($(df --output=avail -m "$DISK" | tail -n 1) - 1000))M" "$DISK/ballast"
 echo "$before" >"$M/.ctl/hold"
 check "the node restarts during the hold" restart
+check "other data leaves less than a third of the disk free" \
+	fallocate -l "$(($(df --output=avail -m "$DISK" | tail -n 1) - 900))M" "$DISK/ballast"
 check "the held tree is copied back" limit cp -r "$M/.rev/$before/big" "$M/big"
 check "the copy is whole" is "$sums" in_shell sh 'cksum "$1"/big/*' "$M"
 check "other history makes way for the held tree" \

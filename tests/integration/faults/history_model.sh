@@ -102,12 +102,10 @@ horizon_is() {
 		[ "$horizon" != none ] && test "$horizon" "$2" "$3"
 }
 
-# Old attributes go only with their revisions.
+# Changes at ever new paths go only with the oldest revisions.
 floods_until_thinned() {
 	horizon_is "$1" -gt "$CHECKED" && return
-	limit python3 -c 'import os, sys
-for _ in range(50):
-    os.setxattr(sys.argv[1], "user.a", os.urandom(65536))' "$M1/busy"
+	in_shell sh 'cd "$(mktemp -d -p "$1")" && seq 200 | xargs mkdir' "$M1"
 	false
 }
 
@@ -183,9 +181,9 @@ writer=$!
 check "it fills the history during a kill" operate_and_kill 4
 check "its writes succeed" wait "$writer"
 for member in $MEMBERS; do
-	check "node $member drops its past" poll fails_with "too large" \
+	check "node $member drops its past" poll fails_with "too large\|No data" \
 		limit cat "$WORK/m$member/.rev/$BUSY/busy"
-	check "but no revision" horizon_is "$member" -lt "$CHECKED"
+	check "node $member keeps its older revisions" horizon_is "$member" -lt "$CHECKED"
 done
 verify_all
 

@@ -115,7 +115,10 @@ def horizon_of(mount):
 
 
 def is_pruned(mount, revision):
-    """Waits for .status, which follows the pruning."""
+    """Waits for .status, which follows the pruning, unless it is a gap."""
+    if not os.path.exists(f"{mount}/.rev/{revision}") and "only busy" in read(
+            f"{mount}/.error"):
+        return True
     deadline = time.monotonic() + 60
     while revision >= horizon_of(mount) and time.monotonic() < deadline:
         time.sleep(0.1)

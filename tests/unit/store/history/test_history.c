@@ -94,6 +94,12 @@ static struct store_fixture *start(unsigned cluster_version)
 
 static int set_up(void **state)
 {
+	*state = start(CLUSTER_VERSION_HISTORY_GAPS);
+	return 0;
+}
+
+static int set_up_6(void **state)
+{
 	*state = start(CLUSTER_VERSION_REMOVED_FILES);
 	return 0;
 }
@@ -110,7 +116,9 @@ static int tear_down(void **state)
 	return 0;
 }
 
-#define FIXTURE   struct store_fixture *f, set_up, tear_down
+#define FIXTURE struct store_fixture *f, set_up, tear_down
+/* It counts holes, so that sparse files can stand in for large ones. */
+#define VERSION_6 struct store_fixture *f, set_up_6, tear_down
 #define VERSION_5 struct store_fixture *f, set_up_5, tear_down
 
 static void reopen(struct store_fixture *f, struct history_limits limits)
@@ -401,7 +409,7 @@ TEST(a_leaders_wrong_clock_does_not_stop_the_retention, FIXTURE)
 	assert_int_equal(prune(f).horizon, store_revision(f->store));
 }
 
-TEST(a_busy_file_thins_the_history_to_hourly_points, FIXTURE)
+TEST(version_6_thins_the_history_to_hourly_points, VERSION_6)
 {
 	const uint64_t quiet = fixture_create(f, ROOT, "quiet", "a");
 	const uint64_t busy = fixture_create(f, ROOT, "busy", "");
@@ -881,7 +889,7 @@ TEST(the_default_limit_is_a_share_of_the_disk, FIXTURE)
 	assert_int_equal(prune(f).limit_bytes, 256 * MIB);
 }
 
-TEST(a_large_removal_stays_while_a_quarter_of_the_disk_is_free, FIXTURE)
+TEST(a_large_removal_stays_while_a_quarter_of_the_disk_is_free, VERSION_6)
 {
 	const uint64_t ino = fixture_create(f, ROOT, "a", "");
 	struct history_status status;
@@ -910,7 +918,7 @@ TEST(a_large_removal_stays_while_a_quarter_of_the_disk_is_free, FIXTURE)
 	assert_int_equal(count_records(f, FAMILY_DATA, 0), 0);
 }
 
-TEST(a_removal_above_an_explicit_limit_leaves_the_rest, FIXTURE)
+TEST(a_removal_above_an_explicit_limit_leaves_the_rest, VERSION_6)
 {
 	const uint64_t ino = fixture_create(f, ROOT, "a", "");
 	struct history_status status;
@@ -929,7 +937,7 @@ TEST(a_removal_above_an_explicit_limit_leaves_the_rest, FIXTURE)
 	assert_int_equal(byte_at(f, early, "a", 49999), 'a');
 }
 
-TEST(a_file_that_can_never_fit_pushes_out_nothing, FIXTURE)
+TEST(a_file_that_can_never_fit_pushes_out_nothing, VERSION_6)
 {
 	const uint64_t ino = fixture_create(f, ROOT, "edited", "");
 	struct history_status status;
@@ -995,7 +1003,7 @@ TEST(a_full_disk_copies_a_moderate_truncation_for_a_named_point, FIXTURE)
 	assert_int_equal(byte_at(f, named, "a", 0), -EFBIG);
 }
 
-TEST(a_copy_for_a_small_disk_gives_up_named_points_last, FIXTURE)
+TEST(a_copy_for_a_small_disk_gives_up_named_points_last, VERSION_6)
 {
 	struct history_status status;
 	uint64_t named;
@@ -1130,7 +1138,7 @@ TEST(a_busy_database_costs_only_its_own_past, FIXTURE)
 			 'x');
 }
 
-TEST(the_newest_versions_of_all_busy_files_go_last, FIXTURE)
+TEST(the_file_whose_changes_take_most_room_loses_first, FIXTURE)
 {
 	const uint64_t busiest = fixture_create(f, ROOT, "a", "");
 	const uint64_t busy = fixture_create(f, ROOT, "b", "");
@@ -1143,9 +1151,12 @@ TEST(the_newest_versions_of_all_busy_files_go_last, FIXTURE)
 		fill(f, busiest, 5000, 'a');
 	}
 	assert_int_equal(prune(f).loss, HISTORY_LOSS_BUSY);
-	assert_int_equal(byte_at(f, store_revision(f->store) - 3, "a", 0), 'a');
-	assert_int_equal(byte_at(f, store_revision(f->store) - 30, "a", 0),
-			 -EFBIG);
+	assert_int_equal(byte_at(f, store_revision(f->store) - 39, "a", 0),
+			 'a');
+	assert_int_equal(byte_at(f, store_revision(f->store) - 43, "b", 0),
+			 'b');
+	assert_int_equal(byte_at(f, store_revision(f->store) - 65, "b", 0),
+			 -ENODATA);
 }
 
 TEST(small_files_that_are_saved_by_rename_count_as_one_path, FIXTURE)
@@ -1166,11 +1177,11 @@ TEST(small_files_that_are_saved_by_rename_count_as_one_path, FIXTURE)
 	}
 	assert_int_equal(prune(f).loss, HISTORY_LOSS_BUSY);
 	assert_int_equal(byte_at(f, before, "removed", 0), 'r');
-	assert_int_equal(byte_at(f, first, "a", 0), -EFBIG);
+	assert_int_equal(byte_at(f, first, "a", 0), -ENODATA);
 	assert_int_equal(byte_at(f, store_revision(f->store) - 1, "a", 0), 's');
 }
 
-TEST(a_removal_that_a_named_point_holds_outlasts_a_busy_file, FIXTURE)
+TEST(a_removal_that_a_named_point_holds_outlasts_a_busy_file, VERSION_6)
 {
 	const uint64_t database = fixture_create(f, ROOT, "db", "");
 	uint64_t before;
@@ -1201,6 +1212,231 @@ TEST(a_removed_database_outlasts_the_busy_one_in_its_place, FIXTURE)
 	}
 	assert_int_equal(prune(f).loss, HISTORY_LOSS_BUSY);
 	assert_int_equal(byte_at(f, before, "db", 499999), 'r');
+}
+
+/* ---- Repeated changes ---------------------------------------------------- */
+
+typedef void repeat_cb(struct store_fixture *f, uint64_t busy, int i);
+
+static void repeat_overwrite(struct store_fixture *f, uint64_t busy, int i)
+{
+	fill(f, busy, 10, i);
+}
+
+static void repeat_chmod(struct store_fixture *f, uint64_t busy, int i)
+{
+	assert_int_equal(
+		fixture_run(f, (struct command){.type = COMMAND_SETATTR,
+						.ino = busy,
+						.set = COMMAND_SET_MODE,
+						.mode = (uint32_t)i % 0777}),
+		0);
+}
+
+static void repeat_xattr(struct store_fixture *f, uint64_t busy, int i)
+{
+	const char value[6000] = {(char)i};
+
+	assert_int_equal(
+		fixture_setxattr(f, busy, "user.a", value, sizeof(value), 0),
+		0);
+}
+
+static void repeat_holes(struct store_fixture *f, uint64_t busy, int i)
+{
+	assert_int_equal(fixture_resize(f, busy, i % 2 == 0 ? MIB : 0), 0);
+}
+
+static void repeat_removal(struct store_fixture *f, uint64_t busy, int i)
+{
+	(void)busy;
+	fill(f, fixture_create(f, ROOT, "removed", ""), 3000, i);
+	(void)remove_file(f, "removed");
+}
+
+static void repeat_temporary(struct store_fixture *f, uint64_t busy, int i)
+{
+	char name[16];
+
+	(void)busy;
+	(void)snprintf(name, sizeof(name), "tmp%04d", i);
+	overwrite(f, fixture_create(f, ROOT, name, ""), "t");
+	(void)remove_file(f, name);
+}
+
+static void repeat_rename(struct store_fixture *f, uint64_t busy, int i)
+{
+	char name[16];
+
+	(void)busy;
+	(void)snprintf(name, sizeof(name), "tmp%04d", i);
+	fill(f, fixture_create(f, ROOT, name, ""), 5000, i);
+	assert_int_equal(fixture_rename(f, ROOT, name, ROOT, "removed", 0), 0);
+	fixture_sweep(f);
+}
+
+static int event_at(struct store_fixture *f, uint64_t revision,
+		    struct history_event *out)
+{
+	struct history *history;
+	int rv;
+
+	assert_int_equal(history_open(&history, f->store), 0);
+	rv = history_get_event(history, revision, out, NULL);
+	history_close(history);
+	return rv;
+}
+
+/* Removes a file, and then fills the history three times or more. */
+static void outlast(struct store_fixture *f, repeat_cb *repeat)
+{
+	const uint64_t busy = fixture_create(f, ROOT, "busy", "0");
+	struct history_event event;
+	uint64_t before;
+
+	reopen(f, (struct history_limits){100 * HOUR_MS, 128 * KIB, 0});
+	fill(f, fixture_create(f, ROOT, "removed", ""), 20000, 'r');
+	before = remove_file(f, "removed");
+	for (int i = 0; i < 2000; i++) {
+		repeat(f, busy, i);
+		if (i % 200 == 199) {
+			(void)prune(f);
+			assert_in_range(size_of(f), 0, 128 * KIB);
+		}
+	}
+	assert_int_equal(prune(f).loss, HISTORY_LOSS_BUSY);
+	assert_int_equal(prune(f).whole, STORE_FIRST_REVISION);
+	assert_int_equal(event_at(f, before + 1, &event), 0);
+	assert_int_equal(event.event.op, EVENT_DELETE);
+	assert_int_equal(byte_at(f, before, "removed", 19999), 'r');
+	assert_int_equal(byte_at(f, before + 1, "removed", 0), -ENOENT);
+	assert_int_equal(event_at(f, before + 100, &event), -ENOMSG);
+	assert_int_equal(byte_at(f, before + 100, "busy", 0), -ENODATA);
+	assert_int_equal(fsck_verify(f->store), 0);
+}
+
+TEST(a_removal_outlasts_small_overwrites, FIXTURE)
+{
+	outlast(f, repeat_overwrite);
+}
+
+TEST(a_removal_outlasts_changes_of_a_mode, FIXTURE)
+{
+	outlast(f, repeat_chmod);
+}
+
+TEST(a_removal_outlasts_changes_of_a_large_attribute, FIXTURE)
+{
+	outlast(f, repeat_xattr);
+}
+
+TEST(a_removal_outlasts_truncations_of_holes, FIXTURE)
+{
+	outlast(f, repeat_holes);
+}
+
+TEST(a_removal_outlasts_later_removals_of_its_path, FIXTURE)
+{
+	outlast(f, repeat_removal);
+}
+
+TEST(a_removal_outlasts_temporary_files_in_its_directory, FIXTURE)
+{
+	outlast(f, repeat_temporary);
+}
+
+TEST(a_removal_outlasts_saves_by_rename_to_its_path, FIXTURE)
+{
+	outlast(f, repeat_rename);
+}
+
+TEST(the_removal_of_a_tree_outlasts_the_routine_removals_of_a_path, FIXTURE)
+{
+	uint64_t before;
+
+	reopen(f, (struct history_limits){100 * HOUR_MS, 128 * KIB, 0});
+	for (int i = 0; i < 100; i++) {
+		repeat_removal(f, 0, 'x');
+	}
+	fill(f, fixture_create(f, ROOT, "removed", ""), 3000, 'r');
+	(void)fixture_create(f, ROOT, "other", "");
+	f->time_ns += 60 * SECOND_NS;
+	before = remove_file(f, "removed");
+	(void)remove_file(f, "other");
+	for (int i = 0; i < 100; i++) {
+		repeat_removal(f, 0, 'x');
+	}
+	assert_int_equal(prune(f).loss, HISTORY_LOSS_BUSY);
+	assert_int_equal(byte_at(f, before, "removed", 0), 'r');
+}
+
+TEST(the_holes_of_a_removed_file_take_no_room, FIXTURE)
+{
+	const uint64_t ino = create_sparse(f, "a", GIB, 'a');
+	static const char data[MIB];
+	uint64_t before;
+
+	assert_int_equal(fixture_write(f, ino, 100 * MIB, data, MIB, 0), 0);
+	before = remove_file(f, "a");
+	assert_int_equal(prune(f).loss, HISTORY_LOSS_NONE);
+	assert_in_range(size_of(f), MIB, 2 * MIB);
+	assert_int_equal(byte_at(f, before, "a", GIB - 1), 'a');
+}
+
+/* Overwrites a file every 10 s for five hours. Returns the first revision. */
+static uint64_t make_gaps(struct store_fixture *f)
+{
+	const uint64_t busy = fixture_create(f, ROOT, "busy", "");
+	const uint64_t first = store_revision(f->store);
+
+	reopen(f, (struct history_limits){100 * HOUR_MS, 64 * KIB, 0});
+	while (f->time_ns < 5 * HOUR_NS) {
+		f->time_ns += 9 * SECOND_NS;
+		fill(f, busy, 1,
+		     '0' + (int)((f->time_ns + SECOND_NS - 1) / HOUR_NS));
+	}
+	assert_int_equal(prune(f).loss, HISTORY_LOSS_BUSY);
+	return first;
+}
+
+TEST(a_time_in_a_gap_finds_no_tree_but_a_full_hour_does, FIXTURE)
+{
+	(void)make_gaps(f);
+	assert_int_equal(revision_at(f, HOUR_NS * 3 / 2), -ENOTUNIQ);
+	assert_int_equal(
+		byte_at(f, (uint64_t)revision_at(f, 2 * HOUR_NS), "busy", 0),
+		'1');
+	assert_int_equal(revision_at(f, f->time_ns), store_revision(f->store));
+}
+
+TEST(forget_and_the_retention_pass_gaps, FIXTURE)
+{
+	const uint64_t inside = make_gaps(f) + 100;
+	struct history_event gap;
+
+	assert_int_equal(event_at(f, inside, &gap), -ENOMSG);
+	assert_int_equal(forget(f, inside), 0);
+	assert_int_equal(prune(f).horizon, gap.last);
+	assert_int_equal(byte_at(f, gap.last, "busy", 0), '0');
+	assert_int_equal(byte_at(f, gap.first - 1, "busy", 0), -ENODATA);
+	f->time_ns += 102 * HOUR_NS;
+	(void)prune(f);
+	assert_int_equal(size_of(f), 0);
+}
+
+TEST(a_held_tree_falls_into_no_gap, FIXTURE)
+{
+	const uint64_t busy = fixture_create(f, ROOT, "busy", "");
+	const uint64_t held = store_revision(f->store) + 100;
+
+	reopen(f, (struct history_limits){100 * HOUR_MS, 64 * KIB, 0});
+	for (int i = 1; i <= 1000; i++) {
+		fill(f, busy, 1, i);
+	}
+	assert_int_equal(hold(f, held, 1), 0);
+	(void)prune(f);
+	assert_int_equal(byte_at(f, held, "busy", 0), 100);
+	assert_int_equal(byte_at(f, held + 10, "busy", 0), -ENODATA);
 }
 
 /* ---- Wrong clocks -------------------------------------------------------- */
@@ -1399,13 +1635,24 @@ struct model {
 	size_t n;
 	uint64_t named[4]; /* 0: that point does not exist. */
 	size_t compared;
+	size_t in_gaps;
 	bool has_lost; /* Pruning has reported a loss. */
 };
+
+static void record_tree(struct model *m)
+{
+	struct store *store = m->f->store;
+	struct store_view *view = store_view_open(store);
+
+	m->revisions[m->n] = store_revision(store);
+	m->hashes[m->n] = hash_tree(store, view, ROOT, &m->contents[m->n]);
+	m->n++;
+	store_view_close(store, view);
+}
 
 static void apply_random(struct model *m)
 {
 	struct store_fixture *f = m->f;
-	struct store_view *view;
 	struct entry *entry;
 
 	m->random.index = f->index;
@@ -1419,11 +1666,7 @@ static void apply_random(struct model *m)
 	}
 	assert_int_equal(fixture_apply(f, entry), 0);
 	random_learn(&m->random, f->results, f->n);
-	m->revisions[m->n] = store_revision(f->store);
-	view = store_view_open(f->store);
-	m->hashes[m->n] = hash_tree(f->store, view, ROOT, &m->contents[m->n]);
-	m->n++;
-	store_view_close(f->store, view);
+	record_tree(m);
 }
 
 static void toggle_point(struct model *m, size_t i)
@@ -1463,8 +1706,12 @@ static void compare(struct model *m, struct history_status status)
 	m->has_lost = m->has_lost || status.loss != HISTORY_LOSS_NONE;
 	for (size_t i = 0; i < m->n; i++) {
 		const uint64_t revision = m->revisions[i];
-		const bool is_due =
-			status.horizon != 0 && revision >= status.horizon;
+		struct history_event gap;
+		const bool is_in_gap =
+			event_at(m->f, revision, &gap) == -ENOMSG &&
+			revision != gap.last;
+		const bool is_due = status.horizon != 0 &&
+				    revision >= status.horizon && !is_in_gap;
 		bool is_named = false;
 		struct store_view *view;
 		int rv;
@@ -1472,10 +1719,12 @@ static void compare(struct model *m, struct history_status status)
 		for (size_t k = 0; k < ARRAY_SIZE(m->named); k++) {
 			is_named = is_named || m->named[k] == revision;
 		}
+		m->in_gaps += is_in_gap;
 		rv = history_view_open(store, revision, &view);
 		assert_true(rv == 0 ||
 			    (rv == -ENODATA && !is_due && !is_named));
-		if (rv == 0 && (!is_due || is_named || i % 7 == m->n % 7)) {
+		if (rv == 0 && (!is_due || is_named || m->in_gaps > 0 ||
+				i % 7 == m->n % 7)) {
 			compare_tree(m, view, i, m->has_lost && !is_named);
 		}
 		if (rv == 0) {
@@ -1512,6 +1761,10 @@ TEST(every_kept_tree_is_as_it_was)
 				fixture_raise_version(
 					m->f, CLUSTER_VERSION_REMOVED_FILES);
 			}
+			if (m->n == ENTRIES / 2) {
+				fixture_raise_version(
+					m->f, CLUSTER_VERSION_HISTORY_GAPS);
+			}
 			if (m->n % 75 == 0) {
 				compare(m, prune(m->f));
 				reopen(m->f,
@@ -1523,6 +1776,73 @@ TEST(every_kept_tree_is_as_it_was)
 			}
 		}
 		assert_true(m->compared > 20);
+		fixture_free(m->f);
+		free(m);
+	}
+}
+
+/* Makes one change of a few files, of which the first are the busiest. */
+static void change_busy_file(struct model *m)
+{
+	static const char *const names[] = {"a", "b", "c", "d", "e", "f"};
+	static uint8_t data[3 * BLOCK_SIZE];
+	struct store_fixture *f = m->f;
+	struct store_random *r = &m->random;
+	const char *name = names[random_below(r, 1 + random_below(r, 6))];
+	const size_t len =
+		1 + random_below(r, sizeof(data) >> random_below(r, 6));
+	const uint64_t choice = random_below(r, 12);
+	struct inode file;
+
+	memset(data, (int)m->n, len);
+	if (store_lookup(f->store, NULL, ROOT, name, 1, &file) != 0) {
+		(void)fixture_create(f, ROOT, name, name);
+	} else if (choice < 5) {
+		(void)fixture_write(f, file.ino, random_below(r, len), data,
+				    len, choice == 0 ? COMMAND_REPLACE : 0);
+	} else if (choice < 7) {
+		(void)fixture_resize(f, file.ino, 2 * len);
+	} else if (choice < 10) {
+		(void)fixture_setxattr(f, file.ino, "user.a", data, len / 8, 0);
+	} else if (choice < 11) {
+		(void)fixture_unlink(f, ROOT, name);
+	} else {
+		(void)fixture_rename(f, ROOT, name, ROOT,
+				     names[random_below(r, 2)], 0);
+	}
+	record_tree(m);
+}
+
+TEST(every_tree_beside_a_gap_is_as_it_was)
+{
+	const char *seeds = getenv("HISTORY_SEEDS");
+	const uint64_t n_seeds = seeds == NULL ? 1 : strtoull(seeds, NULL, 10);
+
+	for (uint64_t seed = 1; seed <= n_seeds; seed++) {
+		struct model *m = check_calloc(1, sizeof(*m));
+		struct store_random *r = &m->random;
+
+		m->f = start(CLUSTER_VERSION_HISTORY_GAPS);
+		random_init(r, seed);
+		while (m->n < ENTRIES) {
+			change_busy_file(m);
+			m->f->time_ns +=
+				random_below(r, 100) == 0 ? HOUR_NS : 0;
+			if (random_below(r, 20) == 0) {
+				fixture_sweep(m->f);
+			}
+			if (random_below(r, 100) == 0) {
+				toggle_point(m, random_below(r, 4));
+			}
+			if (m->n % 150 == 0) {
+				reopen(m->f,
+				       (struct history_limits){
+					       100 * HOUR_MS,
+					       MIB >> random_below(r, 3), 0});
+				compare(m, prune(m->f));
+			}
+		}
+		assert_true(m->in_gaps > 20 && m->compared > 20);
 		fixture_free(m->f);
 		free(m);
 	}

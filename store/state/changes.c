@@ -1,0 +1,281 @@
+/* Reads and deletes the commands in the history; see changes.h. */
+#include "store/state/changes.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include <xxhash.h>
+
+#include "store/format/version.h"
+
+#define HOUR_NS      (INT64_C(3600) * 1000000000)
+#define TEMPORARY_NS (INT64_C(10) * 1000000000)
+
+enum {
+	EVENT_BYTES = 256, /* With its undo records, but without its path. */
+	/* Smaller contents go only with their change, so other trees stay
+	   whole. */
+	CONTENTS_BYTES_MIN = 2 * INLINE_MAX,
+};
+
+static struct change *nth(struct changes *changes, uint64_t n)
+{
+	return &changes->window[n % CHANGES_WINDOW];
+}
+
+/* Returns 1 at the next record if it has that kind and key length, or 0. */
+static int next_record(struct walk *walk, enum history_kind kind, size_t len)
+{
+	const int rv = walk_next(walk);
+
+	if (rv <= 0 || walk->key.bytes[0] != kind) {
+		return MIN(rv, 0);
+	}
+	return walk->key_len == len
+		       ? 1
+		       : store_note_corruption(walk->store, FAMILY_HISTORY,
+					       &walk->key);
+}
+
+static void next_version(struct changes *changes)
+{
+	changes->has_version = next_record(&changes->versions, HISTORY_VERSION,
+					   1 + HISTORY_PAIR_LEN);
+}
+
+/* Adds what the event has replaced or removed. */
+static int add_versions(struct changes *changes, const struct event *event,
+			struct change *c)
+{
+	const struct walk *walk = &changes->versions;
+	struct history_contents version;
+
+	for (; changes->has_version > 0 &&
+	       key_history_number(&walk->key, 0) <= event->revision;
+	     next_version(changes)) {
+		if (history_contents_decode(&version, walk->value, walk->len) !=
+		    0) {
+			return store_note_corruption(
+				walk->store, FAMILY_HISTORY, &walk->key);
+		}
+		if (key_history_number(&walk->key, 0) < event->revision) {
+			continue; /* It lies in a gap. */
+		}
+		if (changes->allows_gaps &&
+		    (event->op == EVENT_ATTRIB ||
+		     version.bytes < CONTENTS_BYTES_MIN)) {
+			c->rest += version.bytes;
+		} else {
+			c->contents += version.bytes;
+		}
+	}
+	return MIN(changes->has_version, 0);
+}
+
+static void add_event(const struct history_event *e, struct change *c)
+{
+	const struct event *event = &e->event;
+	const uint64_t path = XXH3_64bits(event->path, event->path_len);
+
+	if (c->first == 0) {
+		const char *slash = memrchr(event->path, '/', event->path_len);
+		const size_t len = event->path_len -
+				   (slash ? (size_t)(slash - event->path) : 0);
+
+		*c = (struct change){
+			.first = e->first,
+			.last = e->last,
+			.op = event->op,
+			.name = path,
+			.siblings = XXH3_64bits_withSeed(&len, sizeof(len),
+							 event->parent),
+			.time_ns = e->time_ns,
+			.latest_ns = history_event_latest(e),
+		};
+	}
+	if (event->op != EVENT_MOVED_FROM) {
+		c->kind += XXH3_64bits_withSeed(&path, sizeof(path), event->op);
+	}
+	c->rest += EVENT_BYTES + event->path_len;
+}
+
+/* Returns 1 if there is another command, or 0. */
+static int read_change(struct changes *changes, struct change *c)
+{
+	struct walk *walk = &changes->events;
+	struct history_event e;
+	int rv;
+
+	c->first = 0;
+	do {
+		rv = next_record(walk, HISTORY_EVENT, 1 + sizeof(uint64_t));
+		if (rv <= 0 ||
+		    key_history_number(&walk->key, 0) > changes->end) {
+			changes->end = 0;
+			return MIN(rv, 0);
+		}
+		if (history_event_decode(&e, key_history_number(&walk->key, 0),
+					 walk->value, walk->len) != 0) {
+			return store_note_corruption(
+				walk->store, FAMILY_HISTORY, &walk->key);
+		}
+		add_event(&e, c);
+		rv = add_versions(changes, &e.event, c);
+	} while (rv == 0 && e.event.revision < e.last);
+	return rv < 0 ? rv : 1;
+}
+
+/* Gives the changes of a temporary file, which `c` ends, one kind. */
+static void join_temporary(struct changes *changes, struct change *c)
+{
+	uint64_t n = changes->read;
+	uint64_t created;
+
+	do {
+		if (n-- == changes->returned ||
+		    nth(changes, n)->time_ns + TEMPORARY_NS < c->time_ns) {
+			return;
+		}
+	} while (nth(changes, n)->name != c->name ||
+		 nth(changes, n)->op != EVENT_CREATE);
+	created = n;
+	/* A tree that is removed at once is no series of temporary files. */
+	while (c->op == EVENT_DELETE && c->kind != c->siblings) {
+		if (n-- == changes->returned) {
+			return;
+		}
+		if (nth(changes, n)->op == EVENT_DELETE &&
+		    nth(changes, n)->siblings == c->siblings) {
+			c->kind = c->siblings;
+		}
+	}
+	for (n = created; n < changes->read; n++) {
+		if (nth(changes, n)->name == c->name) {
+			nth(changes, n)->kind = c->kind;
+		}
+	}
+}
+
+/* A search by time needs the events around a full hour, or a clock's step. */
+static bool is_boundary(int64_t before_ns, int64_t after_ns)
+{
+	return after_ns < before_ns ||
+	       (before_ns - 1) / HOUR_NS != (after_ns - 1) / HOUR_NS;
+}
+
+static void append(struct changes *changes, struct change *c)
+{
+	struct change *previous = nth(changes, changes->read - 1);
+
+	c->must_stay = changes->read == 0 ||
+		       is_boundary(previous->time_ns, c->time_ns) ||
+		       is_boundary(previous->latest_ns, c->latest_ns);
+	previous->must_stay |= c->must_stay;
+	previous->end = c->first - 1;
+	c->is_in_series = c->op == EVENT_DELETE &&
+			  previous->op == EVENT_DELETE &&
+			  previous->last == previous->end;
+	previous->is_in_series |= c->is_in_series;
+	if (c->op == EVENT_DELETE || c->op == EVENT_MOVED_FROM) {
+		join_temporary(changes, c);
+	}
+	*nth(changes, changes->read++) = *c;
+}
+
+int changes_next(struct changes *changes, struct change *out)
+{
+	int rv = 0;
+
+	while (changes->end != 0 &&
+	       changes->read - changes->returned < CHANGES_WINDOW &&
+	       (rv = read_change(changes, out)) > 0) {
+		append(changes, out);
+	}
+	if (rv < 0 || changes->returned == changes->read) {
+		return MIN(rv, 0);
+	}
+	*out = *nth(changes, changes->returned++);
+	out->must_stay |= out->end == 0 || !changes->allows_gaps;
+	/* That tells `rm -r` from a program that removes the path alone. */
+	out->kind += out->is_in_series && out->kind != out->siblings;
+	changes->gap_from = changes->next_from;
+	changes->next_from = out->last + 1;
+	return 1;
+}
+
+int changes_mark(const struct changes *changes, const struct change *change,
+		 const struct history_holds *holds, struct db_batch *batch)
+{
+	struct store *store = changes->events.store;
+	struct walk walk;
+	struct key key;
+	int marks = 0;
+	int rv = 0;
+
+	for (uint64_t r = change->first; rv == 0 && r <= change->last; r++) {
+		key_history_of(&key, HISTORY_VERSION, r);
+		walk_begin(&walk, store, changes->view, FAMILY_HISTORY, &key);
+		while ((rv = walk_next(&walk)) > 0) {
+			const uint64_t ino = key_history_number(&walk.key, 1);
+
+			if (!hold_has_inode(holds, store, *changes->view, ino,
+					    r)) {
+				key_history_pair(&key, HISTORY_DROPPED, ino, r);
+				batch_put_record(batch, FAMILY_HISTORY, &key,
+						 "", 0);
+				marks++;
+			}
+		}
+		walk_end(&walk);
+	}
+	return rv < 0 ? rv : marks;
+}
+
+void changes_delete(struct changes *changes, const struct change *change,
+		    struct db_batch *batch)
+{
+	uint8_t last[sizeof(uint64_t)];
+	struct key key;
+
+	for (uint64_t r = change->first; r <= change->last; r++) {
+		key_history_of(&key, HISTORY_EVENT, r);
+		batch_delete_record(batch, FAMILY_HISTORY, &key);
+	}
+	/* The new gap takes in those on both sides. */
+	if (change->end > change->last) {
+		key_history_of(&key, HISTORY_GAP, ~(change->last + 1));
+		batch_delete_record(batch, FAMILY_HISTORY, &key);
+	}
+	key_history_of(&key, HISTORY_GAP, ~changes->gap_from);
+	bytes_put_be64(last, change->end);
+	batch_put_record(batch, FAMILY_HISTORY, &key, last, sizeof(last));
+	changes->next_from = changes->gap_from;
+}
+
+struct changes *changes_open(struct store *store, const struct store_view *view,
+			     uint64_t after, uint64_t end)
+{
+	struct changes *changes = check_calloc(1, sizeof(*changes));
+	struct key key;
+
+	changes->view = view;
+	changes->end = end;
+	changes->allows_gaps =
+		store_cluster_version(store) >= CLUSTER_VERSION_HISTORY_GAPS;
+	walk_begin_uncached(&changes->events, store, view, FAMILY_HISTORY);
+	key_history_of(&key, HISTORY_EVENT, after + 1);
+	walk_seek(&changes->events, &key);
+	walk_begin_uncached(&changes->versions, store, view, FAMILY_HISTORY);
+	key_history_of(&key, HISTORY_VERSION, after + 1);
+	walk_seek(&changes->versions, &key);
+	next_version(changes);
+	return changes;
+}
+
+void changes_close(struct changes *changes)
+{
+	walk_end(&changes->events);
+	walk_end(&changes->versions);
+	free(changes);
+}

@@ -32,6 +32,8 @@ enum {
 	/* The cluster stores read-mode and without-quorum. */
 	CLUSTER_VERSION_MODES = 7,
 	CLUSTER_VERSION_LOCK_RECORDS = 7, /* See event.is_lock_record. */
+	/* The history drops single changes, and counts no holes. */
+	CLUSTER_VERSION_HISTORY_GAPS = 7,
 	/* The highest version that this program supports. */
 	CLUSTER_VERSION_NEWEST = 7,
 };

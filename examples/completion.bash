@@ -91,6 +91,7 @@ _huffctl_command() {
 		case $part in
 		--*) options+=("$part") ;;
 		SOURCE) first=$part ;;
+		RANGE) ;;
 		[[:upper:]]*) operand=$part ;; # The last, after any option's value.
 		*) names+=("$part") ;;
 		esac

@@ -52,6 +52,8 @@ quick_tests = {
   'admin/huffctl_doctor': [],
   'admin/huffctl_get': [],
   'admin/huffctl_history': [],
+  'admin/huffctl_undo': [],
+  'faults/undo_model': ['10', '1'], # Rounds, and the first seed.
   'admin/huffctl_join': [],
   'admin/huffctl_leave': [],
   'admin/huffctl_lock': [],
@@ -279,7 +281,9 @@ long_tests = {
     'history_model': ['faults/history_model', [], 1800],
     'import_faults': ['faults/import_faults', [], 600],
     'import_kills_random': ['faults/import_kills', ['20'], 1800],
+    'revert_disk': ['faults/revert_disk', [], 900],
     'small_member': ['faults/small_member', [], 600],
+    'undo_model_random': ['faults/undo_model', [], 1800],
   },
   'million': {
     'compaction_million': ['cluster/compaction', ['1000000', '640', '3'], 2400, 'timed'],

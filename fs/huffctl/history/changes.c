@@ -116,7 +116,9 @@ static void fold_temporary(const struct changes *changes,
 	do {
 		c = follow(changes, c, creation->path);
 	} while (is_in_place(c));
-	if (c != NULL && c->op == EVENT_MODIFY && is_from(c, creation->path)) {
+	if (c != NULL && c->op == EVENT_MODIFY && is_from(c, creation->path) &&
+	    (creation->revision > changes->start ||
+	     c->before < changes->start)) {
 		hide(changes, creation, c);
 		c->first = creation->first;
 		forget_origin(c);

@@ -47,6 +47,8 @@ struct changes {
 	/* The caller may set these after changes_open(). */
 	struct past since; /* The changes end there. */
 	struct past until; /* Later ones are hidden. */
+	/* A file that exists at this revision is not taken for temporary. */
+	uint64_t start;
 	/* The revision before the oldest change that was read. */
 	uint64_t oldest;
 	bool has_reached_since;

@@ -89,8 +89,8 @@ static void suggest_undo(const struct plan_request *request)
 {
 	const struct arguments *args = request->args;
 
-	if (control_read(args->mount, ".ctl/log", count_bursts, request,
-			 &(struct err){0}) > 1) {
+	if (control_read(args->mount, changes_file(control_load(args->mount)),
+			 count_bursts, request, &(struct err){0}) > 1) {
 		(void)fputs(
 			"This discards several separate changes. To reverse "
 			"only one, see: huffctl undo ",

@@ -34,7 +34,7 @@ static uint64_t take_number(const char **text)
 	return number;
 }
 
-/* Sets the request's tree and last revision, if the node has the range. */
+/* Sets the request's tree and revisions, if the node has the range. */
 static void parse_range(struct undo_request *r, const struct report *report)
 {
 	const struct arguments *args = r->plan.args;
@@ -43,7 +43,7 @@ static void parse_range(struct undo_request *r, const struct report *report)
 	struct err err;
 	int64_t rv;
 
-	r->last = first;
+	r->first = r->last = first;
 	if (strncmp(text, "..", 2) == 0) {
 		text += 2;
 		r->last = take_number(&text);
@@ -178,8 +178,8 @@ static int suggest(const struct undo_request *r, const struct report *report)
 		r, report,
 		fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1)};
 	struct err err;
-	const int64_t n =
-		control_read(args->mount, ".ctl/log", list_bursts, &l, &err);
+	const int64_t n = control_read(args->mount, changes_file(report),
+				       list_bursts, &l, &err);
 
 	output_check(n, &err);
 	if (n == 0) {

@@ -15,6 +15,7 @@
 /* It selects the changes of PATH in the range that have this author. */
 struct undo_request {
 	struct plan_request plan; /* Its tree is the one before the range. */
+	uint64_t first;
 	uint64_t last;
 	int64_t uid;                /* Or -1 for any. */
 	char node[CHANGE_NODE_MAX]; /* Or "" for any. */

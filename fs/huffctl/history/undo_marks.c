@@ -263,25 +263,25 @@ static int read_history(struct undo *u, struct survey *s)
 {
 	struct planner *p = u->planner;
 	const uint64_t start = u->request->plan.tree;
+	const char *file = changes_file(&p->report);
 	const time_t start_time = time(NULL);
 	uint64_t expected = u->request->last;
 	struct changes changes;
 	struct change *c;
-	int rv = changes_open(&changes, p->args->mount, ".ctl/log",
-			      p->args->path);
+	int rv = changes_open(&changes, p->args->mount, file, p->args->path);
 
 	changes.since.value = (int64_t)start;
+	changes.start = u->request->first - 1;
 	while (rv == 0 && (rv = changes_next(&changes, &c)) > 0) {
 		note_change(u, s, c);
 		s->unlisted += expected - MIN(expected, c->revision);
-		expected =
-			MIN(expected, c->is_save ? c->revision - 1 : c->before);
+		expected = MIN(expected, c->before);
 		change_free(c);
 		rv = source_check_memory(&p->source);
 	}
 	s->unlisted += expected - MIN(expected, start);
 	if (rv != 0 && rv != -ENOMEM) {
-		return control_explain_read(p->args->mount, ".ctl/log", rv,
+		return control_explain_read(p->args->mount, file, rv,
 					    start_time, &p->err);
 	}
 	return rv;

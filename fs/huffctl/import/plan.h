@@ -65,9 +65,10 @@ struct plan {
 	int values;         /* A spool. */
 	uint64_t held_tree; /* Or 0. */
 	struct plan_totals totals;
-	uint64_t changes[EVENT_MOVED_TO +
-			 1]; /* The list's lines of each kind. */
-	uint64_t left_n;     /* The paths that an undo lists and leaves. */
+	/* The list's lines of each kind. */
+	uint64_t changes[EVENT_MOVED_TO + 1];
+	uint64_t left_n;  /* The paths that an undo lists and leaves. */
+	uint64_t files_n; /* In `files`. */
 	unsigned cluster_version;
 	char upload_prefix[sizeof(".huffctl-import-01234567")];
 	/* Why the plan cannot be undone, or "". */

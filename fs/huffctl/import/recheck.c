@@ -12,6 +12,7 @@ void recheck_note_files(struct planner *p)
 	for (const struct old_file *old = p->old_files;
 	     old != NULL && p->request->tree != 0; old = old->hh.next) {
 		if (old->is_rechecked) {
+			p->plan.files_n++;
 			(void)fwrite(old, sizeof(*old), 1, p->plan.files);
 			(void)fwrite(old->path, strlen(old->path) + 1, 1,
 				     p->plan.files);
@@ -61,11 +62,17 @@ static int64_t compare(struct mount_call *call)
 		}
 	}
 	free(path);
+	if (ferror(plan->files)) {
+		rv = spool_explain(-EIO, &p.err);
+	}
 	call->err = p.err;
 	return rv;
 }
 
 int recheck_files(const char *mount, struct plan *plan, struct err *err)
 {
+	if (plan->files_n == 0) {
+		return 0;
+	}
 	return (int)control_read(mount, ".stale", compare, plan, err);
 }

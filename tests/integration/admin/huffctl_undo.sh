@@ -199,6 +199,15 @@ done
 check "a range may not end in the future" refused 1 future ctl undo --yes "$D" 2..999999
 check "a range without a change of PATH is an error" refused 1 "no such change" \
 	ctl undo --yes "$D/typo" "$RANGE"
+scene 'head -c 3M /dev/urandom >large; seq 1000 >small' 'rm large small'
+for _ in $(seq 16); do
+	in_shell sh 'echo "$2" >"$1/.ctl/hold"' "$MNT" "$LAST" 2>/dev/null
+done
+check "a node that can hold no more trees makes an undo copy first" \
+	refused 1 TMPDIR limit prlimit --fsize=2000000 "$HUFFCTL" undo --yes "$D" "$RANGE"
+check "an undo works without a hold" undo
+check "and restores the right contents" limit diff -r "$MNT/.rev/$BEFORE/$N" "$D"
+
 check "an ordinary user cannot undo" refused 77 "only root" \
 	in_shell sh "$NOBODY $HUFFCTL undo --yes $D $RANGE"
 ctl history forget --before "$LAST"

@@ -32,6 +32,7 @@ run_example() {
 	printf 'join = 127.0.0.1:1,127.0.0.1:2\nbootstrap-expect = 2\n' >"$WORK/other.conf"
 	mkdir -p "$WORK/checkout/build/fs" "$WORK/tmp"
 	ln -s "$HUFFLERAFT" "$WORK/checkout/build/fs/huffleraft"
+	ln -s "$HUFFCTL" "$WORK/checkout/build/fs/huffctl"
 	(cd "$WORK/checkout" && TMPDIR=$WORK/tmp limit env HUFFLERAFT_CONFIG="$WORK/other.conf" \
 		PATH="$EXAMPLE_PATH" bash -e "$WORK/commands") \
 		>"$WORK/printed" 2>&1

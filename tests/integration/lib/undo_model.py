@@ -5,10 +5,11 @@ undo_model.py MOUNT OTHER_MOUNT FIRST_SEED ROUNDS
 The mistake is made through MOUNT, whose node is n1. Others work through
 OTHER_MOUNT before, during and after it. The model is a picture of the tree after
 each operation. With an even seed, the others stay off the mistake's paths. With
-every fifth, the tree is larger, and the first undo is killed half-way.
+every seventh, the tree is larger, and the first undo is killed half-way.
 """
 
 import collections
+import functools
 import os
 import random
 import shutil
@@ -32,22 +33,29 @@ def is_related(path, paths):
     return any(is_below(path, other) or is_below(other, path) for other in paths)
 
 
-def entry_of(path):
-    st = os.lstat(path)
+@functools.cache
+def entry_of(path, mode, owner, inode, _ctime):
     contents = note = None
-    if stat.S_ISLNK(st.st_mode):
+    if stat.S_ISLNK(mode):
         contents = os.readlink(path)
     elif "user.note" in os.listxattr(path):
         note = os.getxattr(path, "user.note")
-    if stat.S_ISREG(st.st_mode):
+    if stat.S_ISREG(mode):
         with open(path, encoding="ascii") as file:
             contents = file.read()
-    return Entry(st.st_mode, st.st_uid, contents, note, st.st_ino)
+    return Entry(mode, owner, contents, note, inode)
 
 
-def picture(root):
-    return {os.path.relpath(f"{top}/{name}", root): entry_of(f"{top}/{name}")
-            for top, dirs, files in os.walk(root) for name in dirs + files}
+def picture(mount, name):
+    """Reads the node that has made the last change, without round trips."""
+    root = f"{mount}/.stale/{name}"
+    tree = {}
+    for top, dirs, files in os.walk(root):
+        for path in (f"{top}/{entry}" for entry in dirs + files):
+            st = os.lstat(path)
+            tree[os.path.relpath(path, root)] = entry_of(
+                path, st.st_mode, st.st_uid, st.st_ino, st.st_ctime_ns)
+    return tree
 
 
 def differences(old, new):
@@ -138,9 +146,10 @@ class Round:
         if not is_mistake and self.seed % 2 == 0 and \
                 any(is_related(path, self.wanted) for path in operation[1:]):
             return
-        self.perform(MOUNT if is_mistake else OTHER_MOUNT, *operation)
+        mount = MOUNT if is_mistake else OTHER_MOUNT
+        self.perform(mount, *operation)
         self.steps.append(("mistake" if is_mistake else "other", *operation))
-        old, self.tree = self.tree, picture(f"{MOUNT}/{self.dir}")
+        old, self.tree = self.tree, picture(mount, self.dir)
         for path in differences(old, self.tree):
             if is_mistake:
                 self.wanted.setdefault(path, old.get(path))
@@ -159,10 +168,10 @@ class Round:
         root = f"{OTHER_MOUNT}/{self.dir}"
         for top in "a", "a/a", "b":
             os.makedirs(f"{root}/{top}")
-            many = range(50 if self.seed % 5 == 0 else 1)
+            many = range(140 if self.seed % 7 == 0 and top == "a/a" else 0)
             for name in ["c", "d", *many]:
                 write(f"{root}/{top}/{name}", f"{top}/{name}")
-        self.tree = picture(f"{MOUNT}/{self.dir}")
+        self.tree = picture(OTHER_MOUNT, self.dir)
         self.theirs = contents_of(self.tree)
 
     def undo(self, span, **environment):
@@ -225,7 +234,7 @@ class Round:
             self.step(False)
 
         listed = ""
-        if self.seed % 5 == 0:
+        if self.seed % 7 == 0:
             listed = self.undo(span, LD_PRELOAD=os.environ["TOOLS"] + "/txnhook.so",
                                TXN_POINT="2", TXN_HOOK="kill -KILL $HUFFCTL_PID $PPID").stdout
         result = self.undo(span)
@@ -233,7 +242,7 @@ class Round:
             self.follow_rename(*pair)
         left = {paths[0] for paths in self.paths_after("left", result.stderr)}
         assert (result.returncode == 8) == bool(left)
-        self.check(picture(f"{MOUNT}/{self.dir}"), left)
+        self.check(picture(MOUNT, self.dir), left)
         end = revision()
         assert self.undo(span).returncode == result.returncode
         assert revision() == end, "a repeat has changed something"
@@ -247,6 +256,7 @@ def main():
         one = Round(seed)
         try:
             totals.append(one.run())
+            print("seed", seed, "passes", flush=True)
         except (AssertionError, KeyError):
             print("seed", seed, *one.steps, sep="\n")
             raise

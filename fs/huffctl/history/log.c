@@ -2,6 +2,8 @@
  * The command log. A child process reads the history and prints it as it goes,
  * so that a pager shows the newest changes at once.
  */
+#include "fs/huffctl/history/log.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -10,9 +12,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "fs/huffctl/commands.h"
 #include "fs/huffctl/history/author.h"
-#include "fs/huffctl/history/bursts.h"
 #include "fs/huffctl/history/diff.h"
 #include "fs/huffctl/history/past.h"
 #include "fs/huffctl/online/control.h"
@@ -26,6 +26,7 @@
 
 struct listing {
 	const struct arguments *args;
+	log_burst_cb *burst_cb;
 	const char *file;
 	struct past since;
 	struct past until;
@@ -172,6 +173,9 @@ static int64_t list_bursts(const struct listing *l, struct changes *changes)
 	       (rv = bursts_next(bursts, &burst)) > 0) {
 		(l->args->json ? burst_print_json : burst_print)(l->report,
 								 burst);
+		if (l->burst_cb != NULL) {
+			l->burst_cb(l->args, l->report, burst);
+		}
 		listed++;
 	}
 	bursts_close(bursts);
@@ -267,9 +271,10 @@ static void warn_if_incomplete(const struct listing *l, int64_t oldest)
 	}
 }
 
-int log_run(const struct arguments *args)
+int log_list(const struct arguments *args, log_burst_cb *burst_cb)
 {
-	struct listing l = {.args = args, .until.value = INT64_MAX};
+	struct listing l = {
+		.args = args, .burst_cb = burst_cb, .until.value = INT64_MAX};
 	struct err err = {.text = ""};
 	int64_t rv;
 
@@ -312,4 +317,9 @@ int log_run(const struct arguments *args)
 	warn_of_times(&l);
 	warn_if_incomplete(&l, rv);
 	return 0;
+}
+
+int log_run(const struct arguments *args)
+{
+	return log_list(args, NULL);
 }

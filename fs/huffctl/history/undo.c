@@ -1,15 +1,13 @@
 /* The command undo; see undo_i.h. */
 #include <ctype.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <pwd.h>
 #include <string.h>
 #include <sys/param.h>
-#include <unistd.h>
 
 #include "fs/huffctl/history/author.h"
-#include "fs/huffctl/history/bursts.h"
+#include "fs/huffctl/history/log.h"
 #include "fs/huffctl/history/restore.h"
 #include "fs/huffctl/history/undo_i.h"
 #include "fs/huffctl/import/advice.h"
@@ -119,81 +117,37 @@ static void parse_node(struct undo_request *r, const struct report *report,
 
 /* ---- Without a range -------------------------------------------------- */
 
-struct listing {
-	const struct undo_request *request;
-	const struct report *report;
-	int output; /* Standard output, which deadline_run() closes. */
-};
-
-static void print_command(const struct listing *l, const struct burst *b)
+static void print_command(const struct arguments *args,
+			  const struct report *report, const struct burst *b)
 {
+	const char *node = author_node(report, b->node);
+
+	if (b->uid < 0 || node == NULL) {
+		return; /* Files have expired. */
+	}
 	(void)fputs("    huffctl undo ", stdout);
-	advice_print_path(stdout, l->request->plan.args->mount, b->path);
+	advice_print_path(stdout, args->mount, b->path);
 	(void)printf(" %" PRIu64, b->first);
 	if (b->last != b->first) {
 		(void)printf("..%" PRIu64, b->last);
 	}
 	(void)fputs(" --user ", stdout);
-	advice_print_word(stdout, author_user(l->report, b->node, b->uid));
+	advice_print_word(stdout, author_user(report, b->node, b->uid));
 	(void)fputs(" --node ", stdout);
-	advice_print_word(stdout, author_node(l->report, b->node));
+	advice_print_word(stdout, node);
 	(void)putchar('\n');
 }
 
-/* Returns the number of bursts. */
-static int64_t list_bursts(struct mount_call *call)
+static int suggest(struct arguments args)
 {
-	const struct listing *l = call->ctx;
-	const struct burst *b;
-	struct changes changes;
-	struct bursts *bursts;
-	int64_t n = 0;
-	int rv = changes_open(&changes, call->mount, call->file,
-			      l->request->plan.args->path);
-
-	if (rv != 0) {
-		return rv;
-	}
-	(void)dup2(l->output, STDOUT_FILENO);
-	bursts = bursts_open(&changes);
-	while (n < BURSTS_SHOWN && (rv = bursts_next(bursts, &b)) > 0) {
-		if (undo_has_author(l->request, b->node, b->uid)) {
-			burst_print(l->report, b);
-			print_command(l, b);
-			n++;
-		}
-	}
-	bursts_close(bursts);
-	if (fflush(stdout) != 0 || ferror(stdout)) {
-		return FAIL_WITH(-EIO, &call->err, ERR_EXIT_FAILURE,
-				 "standard output: %s", strerror(errno));
-	}
-	return rv < 0 ? rv : n;
-}
-
-static int suggest(const struct undo_request *r, const struct report *report)
-{
-	const struct arguments *args = r->plan.args;
-	const struct listing l = {
-		r, report,
-		fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1)};
-	struct err err;
-	const int64_t n = control_read(args->mount, changes_file(report),
-				       list_bursts, &l, &err);
-
-	output_check(n, &err);
-	if (n == 0) {
-		output_die(
-			ERR_EXIT_FAILURE,
-			"the history has no such change of the path \"%.300s\"",
-			args->path);
-	}
-	if (n == BURSTS_SHOWN) {
-		output_note("huffctl log --summary shows earlier changes.");
-	}
 	/* A script whose range is missing must not go on. */
-	return args->yes ? output_fail(ERR_EXIT_USAGE, "--yes needs a RANGE")
-			 : 0;
+	if (args.yes || args.user != NULL || args.node != NULL) {
+		output_die(ERR_EXIT_USAGE,
+			   "--yes, --user and --node need a RANGE");
+	}
+	args.summary = true;
+	args.count = BURSTS_SHOWN;
+	return log_list(&args, print_command);
 }
 
 int undo_run(const struct arguments *args)
@@ -204,6 +158,9 @@ int undo_run(const struct arguments *args)
 	struct plan plan;
 	char heading[64];
 
+	if (args->second_operand == NULL) {
+		return suggest(*args);
+	}
 	restore_check_path(args);
 	report = control_load(args->mount);
 	if (args->user != NULL) {
@@ -211,9 +168,6 @@ int undo_run(const struct arguments *args)
 	}
 	if (args->node != NULL) {
 		parse_node(&r, report, args->node);
-	}
-	if (args->second_operand == NULL) {
-		return suggest(&r, report);
 	}
 	parse_range(&r, report);
 	if (report->cluster_version < CLUSTER_VERSION_GUARDS) {

@@ -126,7 +126,7 @@ static int try_to_reverse(struct planner *p, const struct rename *r)
 	    from->wanted == NULL || to->wanted != NULL) {
 		return rv;
 	}
-	if (is_inode(from, from->wanted) && !is_inode(to, from->wanted)) {
+	if (r->is_dir && is_inode(from, from->wanted)) {
 		from->verdict = to->verdict = VERDICT_DONE;
 	}
 	if (from->now != NULL || !is_dir_now(from->parent) ||

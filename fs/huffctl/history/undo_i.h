@@ -77,9 +77,6 @@ struct undo {
 	struct rename *renames; /* The selected ones. */
 };
 
-bool undo_has_author(const struct undo_request *r, const char *node,
-		     int64_t uid);
-
 /* Reads the history from the start of the range on. */
 int undo_read_marks(struct undo *u);
 

@@ -12,7 +12,6 @@
 #include "fs/huffctl/online/control.h"
 #include "store/base/check.h"
 #include "store/format/command.h"
-#include "store/format/event_line.h"
 
 /* What the user is told about the range. */
 struct survey {
@@ -187,14 +186,14 @@ static void note_other(struct undo *u, const struct change *c, const char *path)
 	}
 }
 
-bool undo_has_author(const struct undo_request *r, const char *node,
-		     int64_t uid)
+/* A file that expires has no author. */
+static bool has_author(const struct undo *u, const struct change *c)
 {
-	if (uid < 0 || node[strspn(node, "0")] == '\0') {
-		return false; /* A file has expired. */
-	}
-	return (r->uid < 0 || r->uid == uid) &&
-	       (r->node[0] == '\0' || strcmp(r->node, node) == 0);
+	const struct undo_request *r = u->request;
+
+	return c->uid >= 0 && c->node[strspn(c->node, "0")] != '\0' &&
+	       (r->uid < 0 || r->uid == c->uid) &&
+	       (r->node[0] == '\0' || strcmp(r->node, c->node) == 0);
 }
 
 static void note_author(struct undo *u, struct survey *s,
@@ -211,26 +210,17 @@ static void note_author(struct undo *u, struct survey *s,
 	if (strstr(s->authors, text) == NULL) {
 		(void)snprintf(s->authors + len, sizeof(s->authors) - len, "%s",
 			       text);
-		s->selected_authors +=
-			undo_has_author(u->request, c->node, c->uid);
+		s->selected_authors += has_author(u, c);
 	}
 }
 
 /* The history of a path also has the renames of its parents. */
-static bool is_of_path(const struct undo *u, const struct change *c)
+static bool is_above_path(const struct undo *u, const char *path)
 {
 	const char *dir = u->planner->args->path;
-	const char *paths[] = {c->path, c->from != NULL ? c->from : c->path};
-	bool rv = false;
 
-	for (size_t i = 0; i < ARRAY_SIZE(paths); i++) {
-		const struct event event = {.op = EVENT_CREATE,
-					    .path = paths[i],
-					    .path_len = strlen(paths[i])};
-
-		rv |= event_affects(&event, dir, strlen(dir));
-	}
-	return rv;
+	return strncmp(dir, path, strlen(path)) == 0 &&
+	       dir[strlen(path)] == '/';
 }
 
 /* A hidden change is a step of a visible one, or lies outside PATH. */
@@ -238,18 +228,20 @@ static void note_change(struct undo *u, struct survey *s,
 			const struct change *c)
 {
 	const bool is_in_range = c->revision <= u->request->last;
-	const bool is_selected =
-		is_in_range && undo_has_author(u->request, c->node, c->uid);
+	const bool is_selected = is_in_range && has_author(u, c);
+	const bool moves_parent =
+		c->from != NULL &&
+		(is_above_path(u, c->from) || is_above_path(u, c->path));
 	const char *holding = u->planner->holding_path;
 
 	if ((c->is_hidden && (is_selected || !is_in_range)) ||
 	    strncmp(c->path, holding, strlen(holding)) == 0) {
 		return;
 	}
-	if (is_in_range && !c->is_hidden && c->uid >= 0) {
+	if (is_in_range && !c->is_hidden && !moves_parent && c->uid >= 0) {
 		note_author(u, s, c);
 	}
-	if (is_selected && is_of_path(u, c)) {
+	if (is_selected && !moves_parent) {
 		select_change(u, c);
 		return;
 	}

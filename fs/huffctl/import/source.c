@@ -541,7 +541,7 @@ const char *source_enter(struct source *source, uint64_t tree, const char *path)
 int source_read_one(struct source *source, uint64_t tree, const char *path,
 		    struct source_file **out)
 {
-	static struct walk w = {.root = ".rev"};
+	static struct walk w;
 	const int rv = cursor_select(&source->past[tree != source->tree],
 				     source->mount, tree);
 	const char *name;
@@ -554,6 +554,7 @@ int source_read_one(struct source *source, uint64_t tree, const char *path,
 				 rv == -ENODATA ? "not kept" : strerror(-rv));
 	}
 	w.source = source;
+	w.root = ".rev";
 	w.tree = tree;
 	(void)snprintf(w.path, sizeof(w.path), "%s", path);
 	name = source_enter(source, tree, path);

@@ -114,11 +114,16 @@ scene 'echo 1 >a' 'mv a b' 'echo new >a'
 check "a renamed file stays if its old name is taken" leaves b "a=new b=1"
 scene 'echo 1 >a' 'mv a b' 'rm b'
 check "a renamed file that was removed since stays away" leaves a ""
+scene 'echo 1 >a; ln a link' 'mv a b' 'mv b a; echo 2 >a'
+check "a file that was renamed back and edited keeps the edit" leaves a "a=2 link=2"
 scene 'echo 1 >a; echo 2 >b' 'mv a b'
 check "a rename over another file is undone" undoes "a=1 b=2"
 scene 'mkdir d; echo 1 >d/f; echo 1 >g' 'mv d e; rm g'
 check "PATH limits the undo, but a rename has two ends" ctl undo --yes "$D/d" "$RANGE"
 check "so the removal outside PATH stays" has "d d/f=1"
+scene 'mkdir d; echo 1 >d/f' 'mv d e'
+check "an undo of a file does not rename its directory" refused 1 "no such change" \
+	ctl undo --yes "$D/d/f" "$RANGE"
 scene 'echo 1 >f' 'sed -i s/1/2/ f'
 RANGE=$LAST
 check "the revision of a save by rename undoes all of it" undoes "f=1"
@@ -141,7 +146,7 @@ ctl undo "$D" >"$WORK/said"
 check "without a range, a burst comes with its command" in_shell sh \
 	"$(sed -n "2s|huffctl|$HUFFCTL|p" "$WORK/said") --yes"
 check "which undoes it" has "a b a b/f=1 a b/g=1"
-check "--yes needs a range" refused 2 "needs a RANGE" ctl undo --yes "$D"
+check "--yes needs a range" refused 2 "need a RANGE" ctl undo --yes "$D"
 
 # ---- Others, while it runs ------------------------------------------------
 

@@ -67,6 +67,22 @@ check "the killed revert can be repeated" revert "$HUFFCTL" --yes
 check "all files are back" is "$BIG" sums_of "$M/big"
 rm "$DISK/ballast"
 
+# ---- Databases ------------------------------------------------------------
+
+# Reverts only the file, to each revision of some transactions.
+is_whole_or_refused() {
+	limit mkdir "$M/db" && sqlite_commits "$M/db/db" 1 || return 1
+	first=$(cat "$M/.revision")
+	for table in a b c; do
+		limit sqlite3 "$M/db/db" "create table $table as select randomblob(9000)" || return 1
+	done
+	for revision in $(seq "$first" "$(cat "$M/.revision")"); do
+		exits_with 1 db/db-journal limit "$HUFFCTL" revert --yes --to "$revision" "$M/db/db" ||
+			is ok limit sqlite3 "$M/db/db" "pragma integrity_check" || return 1
+	done
+}
+check "no revert of a database alone leaves it corrupt" is_whole_or_refused
+
 # ---- Gaps -----------------------------------------------------------------
 
 # beat COUNT

@@ -276,10 +276,10 @@ static void put_history(struct output *out, const struct node_status *s)
 	put_gauge(out, "history_limit_bytes", h->limit_bytes,
 		  "The size at which the history is thinned.");
 	put_gauge(out, "history_revision", h->horizon,
-		  "The revision from which all are kept, or 0.");
+		  "The oldest revision besides the points, or 0.");
 	put_gauge(out, "history_since_timestamp_seconds",
 		  (uint64_t)h->horizon_ns / second_ns,
-		  "The time from which all revisions are kept, or 0.");
+		  "The time of that revision, or 0.");
 	put_gauge(out, "history_oldest_timestamp_seconds",
 		  (uint64_t)h->oldest_ns / second_ns,
 		  "The time of the oldest kept tree, or 0.");

@@ -19,11 +19,10 @@ static int get_event(struct history *h, uint64_t revision,
 
 	key_history_of(&l.key, HISTORY_EVENT, revision);
 	if (!load_begin(&l, h->store, h->view, FAMILY_HISTORY)) {
-		rv = l.fault != 0 ? l.fault
-				  : gap_find(h->store, h->view, revision, &gap);
+		rv = gap_find(h->store, h->view, revision, &gap);
 		*out = (struct history_event){.first = gap.first,
 					      .last = gap.last};
-		return rv > 0 ? -ENOMSG : rv < 0 ? rv : load_missed(&l);
+		return rv > 0 && l.fault == 0 ? -ENOMSG : load_missed(&l);
 	}
 	rv = history_event_decode(out, revision, l.bytes, l.len);
 	if (rv == 0 && path != NULL) {

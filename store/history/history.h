@@ -22,7 +22,6 @@
  */
 #pragma once
 
-#include "store/format/history.h"
 #include "store/state/hold.h"
 
 enum { HISTORY_HOUR_S = 3600 };

@@ -94,7 +94,7 @@ static void drop_oldest_hours(struct history_kept *kept, uint32_t n)
 		kept->n_hours * sizeof(kept->hours[0]));
 }
 
-/* Returns the next event after `revision` if it is that old, or 0. */
+/* Returns the end of the command after `revision` if it is that old, or 0. */
 static int64_t old_event(struct history *h, uint64_t revision, int64_t time_ns)
 {
 	struct history_event event;
@@ -293,18 +293,16 @@ static bool record_losses(struct prune *p, const struct task *task,
 {
 	struct history *h = p->history;
 	struct store_history *history = &h->store->history;
+	const bool is_received = history->installs != p->installs;
 	uint64_t skipped = atomic_load(&history->skipped_revision);
 
 	if (h->points.forgotten > MAX(h->kept.horizon, h->kept.more.whole)) {
 		p->kept.more.loss = HISTORY_LOSS_NONE;
 	}
-	if (history->installs != p->installs) {
-		history->installs = p->installs;
-		if (p->kept.more.loss == HISTORY_LOSS_DISK) {
-			p->kept.more.loss =
-				HISTORY_LOSS_SNAPSHOT; /* The sender's. */
-			return true;
-		}
+	history->installs = p->installs;
+	if (is_received && p->kept.more.loss == HISTORY_LOSS_DISK) {
+		p->kept.more.loss = HISTORY_LOSS_SNAPSHOT; /* The sender's. */
+		return true;
 	}
 	if (has_new_formats(h) && h->kept.scanned == h->points.index + 1 &&
 	    (task->is_copy ? b->named > b->limit_bytes : b->points_block)) {
@@ -389,6 +387,7 @@ static int choose(struct prune *p, const struct task *task)
 	struct key request;
 	int rv;
 
+	p->history->store->history.is_level_lowest &= is_full;
 	if (is_due < 0 || (is_due == 0 && !is_full)) {
 		return is_due;
 	}
@@ -414,10 +413,8 @@ static int load_holds(struct history *h, int64_t now_ns)
 	const int rv = hold_list(h->store, h->view, now_ns, &all);
 	uint64_t tree;
 
-	for (uint32_t i = 0; i < all.n && h->store->history.shrink_bytes == 0;
-	     i++) {
-		if (budget_is_on(h) &&
-		    history_find_revision(h, all.at[i].revision, &tree) == 0) {
+	for (uint32_t i = 0; i < all.n; i++) {
+		if (history_find_revision(h, all.at[i].revision, &tree) == 0) {
 			h->holds.at[h->holds.n++] = all.at[i];
 			h->points.index += tree << 32;
 		}
@@ -446,7 +443,11 @@ static int prune_open(struct prune *p, struct store *store, int64_t now_ns)
 	p->kept.hours = NULL;
 	p->batch = db_batch_new();
 	p->batched = 0;
-	return rv == 0 ? load_holds(p->history, now_ns) : rv;
+	if (rv != 0 || store->history.shrink_bytes != 0 ||
+	    !budget_is_on(p->history)) {
+		return rv;
+	}
+	return load_holds(p->history, now_ns);
 }
 
 static void prune_close(struct prune *p)

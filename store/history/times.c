@@ -31,16 +31,13 @@ static int get_time(struct search *s, uint64_t revision, bool is_latest,
 	struct history_event event = {0};
 	int rv = history_get_event(s->history, revision, &event, NULL);
 
-	if (rv == -ENOMSG && !is_latest &&
-	    event.first == s->history->horizon + 1) {
-		*out = s->history->horizon_ns;
-		return 0;
-	}
 	if (rv == -ENOMSG) { /* It happened between the gap's neighbours. */
-		rv = history_get_event(s->history,
-				       is_latest ? event.last + 1
-						 : event.first - 1,
-				       &event, NULL);
+		revision = is_latest ? event.last + 1 : event.first - 1;
+		event.time_ns = s->history->horizon_ns;
+		rv = revision == s->history->horizon
+			     ? 0
+			     : history_get_event(s->history, revision, &event,
+						 NULL);
 	}
 	*out = is_latest && event.seen_ns < s->future_ns
 		       ? history_event_latest(&event)

@@ -3,7 +3,7 @@
  *
  * The kinds of change (store/state/changes.h) share the room evenly: those that
  * exceed a common level lose their oldest changes. A kind keeps its last large
- * change, and its first if that is a removal. Only if that frees too little do
+ * change, and its first if that is a removal. Only if that keeps failing do
  * other contents go, oldest first, except small ones and while they fill half
  * of the room. Contents that cannot fit alone go before all that.
  *
@@ -20,8 +20,7 @@ enum {
 	KINDS_MAX = 128 * 1024,
 	PROBES = 8,
 	LEVEL_MIN = 16 * 1024,
-	/* Sizes are estimates, so a scan follows after this part is freed. */
-	ENOUGH_SHARE = 8,
+	ENOUGH_SHARE = 8, /* Of the excess; a scan then tells what is left. */
 };
 
 struct kind {
@@ -185,6 +184,9 @@ int versions_drop(struct versions *v, const struct budget *b)
 {
 	const uint64_t excess = b->bytes - b->target;
 	const uint64_t enough = excess / ENOUGH_SHARE;
+	bool *is_lowest = &v->p->history->store->history.is_level_lowest;
+	bool may_suffice;
+	uint64_t busy;
 	int rv;
 
 	v->level = UINT64_MAX;
@@ -195,12 +197,15 @@ int versions_drop(struct versions *v, const struct budget *b)
 		return rv != 0 ? rv : 1;
 	}
 	v->level = find_level(v, excess);
-	v->to_drop = 0;
-	if (!b->exempts_last && bytes_above(v, v->level) <= enough) {
-		v->to_drop = MIN(excess, less(v->contents,
-					      less(b->target, b->named) / 2));
-		v->least = v->contents / (2 * v->n_contents + 1);
-	}
+	busy = bytes_above(v, v->level);
+	/* They may free far more than that, which only a scan can tell. */
+	may_suffice = busy > 0 && !*is_lowest;
+	*is_lowest = v->level == LEVEL_MIN;
+	v->to_drop = b->exempts_last || may_suffice || busy > enough
+			     ? 0
+			     : MIN(excess, less(v->contents,
+						less(b->target, b->named) / 2));
+	v->least = v->contents / (2 * v->n_contents + 1);
 	rv = visit_all(v, drop);
-	return rv != 0 ? rv : v->dropped > enough;
+	return rv != 0 ? rv : v->dropped > (may_suffice ? 0 : enough);
 }

@@ -22,6 +22,12 @@ write_files() {
 		dd if=/dev/urandom of="$1/$i" bs=1M count=10 status=none || exit; done' "$M/$1" "$2"
 }
 
+# leave_free MIB: fills the disk with other data.
+leave_free() {
+	more=$(($(df --output=avail -m "$DISK" | tail -n 1) - $1))
+	[ "$more" -le 0 ] || fallocate -l "${more}M" "$DISK/ballast$1"
+}
+
 restart() {
 	stop_node_of 1 && launch_node 1 && node_serves 1
 }
@@ -39,18 +45,18 @@ check "the 500 MiB are removed" limit rm -r "$M/big"
 check "the history takes both removals" poll not history_at_most $((600 << 20))
 echo "$before" >"$M/.ctl/hold"
 check "the node restarts during the hold" restart
-check "other data leaves less than a third of the disk free" \
-	fallocate -l "$(($(df --output=avail -m "$DISK" | tail -n 1) - 900))M" "$DISK/ballast"
+check "other data leaves less than a third of the disk free" leave_free 900
 check "the held tree is copied back" limit cp -r "$M/.rev/$before/big" "$M/big"
 check "the copy is whole" is "$sums" in_shell sh 'cksum "$1"/big/*' "$M"
 check "other history makes way for the held tree" \
 	poll not limit cksum "$M/.rev/$early/other/1"
+check "the disk gets fuller" leave_free 300
 check "the held tree is still whole" limit diff -r "$M/.rev/$before/big" "$M/big"
 check ".rev lists no held tree" not in_shell sh 'ls "$1" | grep 19[67]' "$M/.rev"
 echo 0 >"$M/.ctl/hold"
 check "the history shrinks once the hold ends" poll history_at_most $((450 << 20))
 
 check "the node stops" stop_cluster
-rm "$DISK/ballast"
+rm "$DISK"/ballast*
 check "its records are consistent" "$HUFFCTL" check --data-dir "$DISK"
 finish

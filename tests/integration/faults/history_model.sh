@@ -181,7 +181,7 @@ writer=$!
 check "it fills the history during a kill" operate_and_kill 4
 check "its writes succeed" wait "$writer"
 for member in $MEMBERS; do
-	check "node $member drops its past" poll fails_with "too large\|No data" \
+	check "node $member drops its past" poll fails_with "too large|No data" \
 		limit cat "$WORK/m$member/.rev/$BUSY/busy"
 	check "node $member keeps its older revisions" horizon_is "$member" -lt "$CHECKED"
 done

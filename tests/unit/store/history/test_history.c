@@ -1023,6 +1023,26 @@ TEST(a_copy_for_a_small_disk_gives_up_named_points_last, VERSION_6)
 	assert_true(byte_at(f, named, "a", 0) < 0);
 }
 
+TEST(a_full_disk_at_the_sender_of_a_snapshot_is_not_the_receivers, FIXTURE)
+{
+	const uint64_t ino = create_sparse(f, "a", 2 * MIB, 'a');
+	char copy[TEMPDIR_MAX + 8];
+	struct err err;
+
+	use_default_limit(f, 20 * GIB, 10 * MIB);
+	assert_int_equal(fixture_resize(f, ino, 0), 0);
+	assert_int_equal(prune(f).loss, HISTORY_LOSS_DISK);
+	disk.free = 10 * GIB;
+	reopen(f, f->config.history);
+	fixture_close(f);
+	(void)snprintf(copy, sizeof(copy), "%s/copy", f->dir);
+	tempdir_copy(f->db, copy);
+	fixture_open(f);
+	assert_int_equal(prune(f).loss, HISTORY_LOSS_DISK);
+	assert_int_equal(store_replace(f->store, copy, &err), 0);
+	assert_int_equal(prune(f).loss, HISTORY_LOSS_SNAPSHOT);
+}
+
 /* ---- Holds --------------------------------------------------------------- */
 
 static int hold(struct store_fixture *f, uint64_t revision, uint64_t owner)
@@ -1348,6 +1368,28 @@ TEST(a_removal_outlasts_temporary_files_in_its_directory, FIXTURE)
 TEST(a_removal_outlasts_saves_by_rename_to_its_path, FIXTURE)
 {
 	outlast(f, repeat_rename);
+}
+
+/* The trees around the small changes need the attribute's old values. */
+TEST(a_removal_outlasts_small_changes_between_large_ones, FIXTURE)
+{
+	const uint64_t large = fixture_create(f, ROOT, "large", "");
+	const uint64_t small = fixture_create(f, ROOT, "small", "");
+	static char value[15000];
+	uint64_t before;
+
+	reopen(f, (struct history_limits){100 * HOUR_MS, 2 * MIB, 0});
+	fill(f, fixture_create(f, ROOT, "removed", ""), 20000, 'r');
+	before = remove_file(f, "removed");
+	for (int i = 0; i < 1500; i++) {
+		assert_int_equal(fixture_setxattr(f, large, "user.a", value,
+						  sizeof(value), 0),
+				 0);
+		fill(f, small, 1, i);
+	}
+	assert_int_equal(prune(f).loss, HISTORY_LOSS_BUSY);
+	assert_in_range(size_of(f), 0, 2 * MIB);
+	assert_int_equal(byte_at(f, before, "removed", 0), 'r');
 }
 
 TEST(the_removal_of_a_tree_outlasts_the_routine_removals_of_a_path, FIXTURE)

@@ -284,7 +284,9 @@ step 'head -c 900K /dev/urandom >app/small; head -c 3M /dev/urandom >app/large'
 step 'rm app/small; head -c 3M /dev/urandom >app/large'
 check "a preview copies no contents to TMPDIR" limit prlimit --fsize=100000 \
 	"$HUFFCTL" revert --dry-run --to "$BEFORE" "$MNT/app"
-check "a revert needs no room there for a large file" limit prlimit --fsize=2000000 \
+mkdir "$WORK/tmp"
+mount -t tmpfs -o size=2m tmpfs "$WORK/tmp" && track_mount "$WORK/tmp"
+check "a revert needs no room in TMPDIR for a large file" limit env TMPDIR="$WORK/tmp" \
 	"$HUFFCTL" revert --yes --to "$BEFORE" "$MNT/app"
 check "and restores the contents" limit diff -r "$MNT/.rev/$BEFORE/app" "$MNT/app"
 

@@ -150,6 +150,21 @@ static int parse_moment(struct request *r, struct moment *out)
 	return -ENOENT;
 }
 
+/* Returns -ENOTUNIQ, which it explains, if the revision lies in a gap, or 0. */
+static int check_gap(struct request *r, struct history *h, uint64_t revision)
+{
+	struct history_event gap;
+
+	if (history_get_event(h, revision, &gap, NULL) != -ENOMSG) {
+		return 0;
+	}
+	return explain(r, -ENOTUNIQ,
+		       "not kept; the nearest trees are revision %" PRIu64
+		       " and revision %" PRIu64
+		       ", between which only busy files changed",
+		       gap.first - 1, gap.last);
+}
+
 /* Errors: those of history_find_time(); -ENOTUNIQ, which it explains. */
 static int find_time(struct request *r, struct history *h,
 		     const struct moment *moment, uint64_t *out)
@@ -160,11 +175,24 @@ static int find_time(struct request *r, struct history *h,
 	if (rv != 0 || *out == last || moment->takes_first) {
 		return rv;
 	}
+	if (check_gap(r, h, last) != 0) {
+		return -ENOTUNIQ;
+	}
 	return explain(r, -ENOTUNIQ,
 		       "that time fits both revision %" PRIu64
 		       " and revision %" PRIu64
 		       ", because a clock was wrong; give a revision",
 		       *out, last);
+}
+
+/* Errors: those of history_find_revision(); -ENOTUNIQ, which it explains. */
+static int find_revision(struct request *r, struct history *h,
+			 uint64_t revision, uint64_t *out)
+{
+	const int rv = history_find_revision(h, revision, out);
+
+	return rv == -ENODATA && check_gap(r, h, revision) != 0 ? -ENOTUNIQ
+								: rv;
 }
 
 /* Turns an error of finding a tree into that of the call. */
@@ -186,8 +214,14 @@ static int explain_missing(struct request *r, const struct history *h, int rv)
 		return explain(r, rv, "%s%s", why_off(r), elsewhere(r));
 	}
 	timestamp_format(h->horizon_ns, true, since);
+	if (h->horizon == 1) {
+		return explain(
+			r, rv,
+			"the cluster is younger; it began with revision 1 (%s)",
+			since);
+	}
 	return explain(r, rv,
-		       "not kept; this node has every revision from "
+		       "not kept; this node has the revisions from "
 		       "%" PRIu64 " (%s) on, and older ones only as "
 		       "listed in .rev%s",
 		       h->horizon, since,
@@ -264,9 +298,8 @@ static int resolve(struct request *r, struct history *h, struct inode *root)
 			r, -ENOENT,
 			"the name of a point begins with no digit; to read the start of the current day or minute, give the seconds too");
 	}
-	rv = moment.is_time
-		     ? find_time(r, h, &moment, &revision)
-		     : history_find_revision(h, moment.revision, &revision);
+	rv = moment.is_time ? find_time(r, h, &moment, &revision)
+			    : find_revision(r, h, moment.revision, &revision);
 	if (rv != 0) {
 		return explain_missing(r, h, rv);
 	}
@@ -308,16 +341,21 @@ static int rev_list(struct request *r, int status, struct control_name **out)
 {
 	struct history_hour *hours = NULL;
 	struct history *h;
+	uint32_t all = 0;
 	uint32_t n = 0;
 	const bool may_list = shares_is_privileged(&fs_of(r)->shares, r->uid);
 	int rv = history_open_for(r, may_list ? status : -EACCES, false, &h);
 
 	if (rv == 0) {
-		rv = history_list_hours(h, &hours, &n);
+		rv = history_list_hours(h, &hours, &all);
 	}
-	if (n > 0 && history_next_hour(hours[n - 1].from_ns) >
-			     clock_realtime_ns() - MINUTE_NS) {
-		n--; /* See is_unfinished(). */
+	for (uint32_t i = 0; i < all; i++) {
+		/* Neither a held tree, nor one for which is_unfinished(). */
+		if (hours[i].until_ns != 0 &&
+		    history_next_hour(hours[i].from_ns) <=
+			    clock_realtime_ns() - MINUTE_NS) {
+			hours[n++] = hours[i];
+		}
 	}
 	if (rv == 0) {
 		*out = check_calloc(n + h->points.n + 1, sizeof(**out));
@@ -483,6 +521,15 @@ static void forget_after_barrier(struct request *r, int status)
 	request_propose(r, forgotten);
 }
 
+/* Leaves `text` empty if the line is too long, or has a NUL. */
+static void copy_line(char *text, size_t capacity, const char *buf, size_t size)
+{
+	if (size < capacity && memchr(buf, '\0', size) == NULL) {
+		memcpy(text, buf,
+		       size > 0 && buf[size - 1] == '\n' ? size - 1 : size);
+	}
+}
+
 static void forget_write(fuse_req_t req, uint64_t ino, const char *buf,
 			 size_t size, struct handle *handle)
 {
@@ -491,10 +538,7 @@ static void forget_write(fuse_req_t req, uint64_t ino, const char *buf,
 	struct request *r;
 
 	(void)handle;
-	if (size < sizeof(text) && memchr(buf, '\0', size) == NULL) {
-		memcpy(text, buf,
-		       size > 0 && buf[size - 1] == '\n' ? size - 1 : size);
-	}
+	copy_line(text, sizeof(text), buf, size);
 	claim = parse_trim(text);
 	r = new_request(req, VERB_FORGET, ino,
 			parse_trim(strsep(&claim, "\t")));
@@ -509,3 +553,49 @@ static void forget_write(fuse_req_t req, uint64_t ino, const char *buf,
 }
 
 const struct control_ops forget_ops = {.write = forget_write};
+
+/* ---- .ctl/hold ---------------------------------------------------------- */
+
+static int hold(struct request *r)
+{
+	struct moment moment;
+	struct history *h;
+	int rv;
+
+	if (parse_moment(r, &moment) != 0 || moment.is_time) {
+		return explain(r, -EINVAL, "that is no revision");
+	}
+	rv = history_open_for(r, 0, false, &h);
+	if (rv == 0 && moment.revision != 0) {
+		rv = explain_missing(
+			r, h,
+			find_revision(r, h, moment.revision, &moment.revision));
+	}
+	history_close(h);
+	if (rv == 0) {
+		rv = hold_set(fs_of(r)->store, moment.revision,
+			      (uint64_t)r->tid, clock_realtime_ns());
+	}
+	if (rv == -EBUSY) {
+		r->reason = "16 trees are held already; each is released "
+			    "10 minutes after its last use";
+	}
+	return rv;
+}
+
+static void hold_write(fuse_req_t req, uint64_t ino, const char *buf,
+		       size_t size, struct handle *handle)
+{
+	char text[MOMENT_MAX] = "";
+	struct request *r;
+
+	(void)handle;
+	copy_line(text, sizeof(text), buf, size);
+	r = new_request(req, VERB_HOLD, ino, parse_trim(text));
+	if (r != NULL) {
+		r->write_size = size;
+		reply_written(r, hold(r));
+	}
+}
+
+const struct control_ops hold_ops = {.write = hold_write};

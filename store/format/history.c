@@ -115,14 +115,18 @@ static void code_contents(struct codec *c, struct history_contents *contents)
 {
 	codec_u64(c, &contents->path);
 	codec_u64(c, &contents->bytes);
+	if (c->decodes ? c->in.left > 0 : contents->holes > 0) {
+		codec_u64(c, &contents->holes);
+	}
 }
 
-void history_contents_encode(const struct history_contents *contents,
-			     uint8_t out[HISTORY_PAIR_LEN])
+size_t history_contents_encode(const struct history_contents *contents,
+			       uint8_t out[HISTORY_CONTENTS_MAX])
 {
-	struct codec c = codec_encoder(out, HISTORY_PAIR_LEN);
+	struct codec c = codec_encoder(out, HISTORY_CONTENTS_MAX);
 
 	code_contents(&c, (struct history_contents *)contents);
+	return codec_encoded(&c, HISTORY_CONTENTS_MAX);
 }
 
 int history_contents_decode(struct history_contents *out, const void *buf,
@@ -130,6 +134,7 @@ int history_contents_decode(struct history_contents *out, const void *buf,
 {
 	struct codec c = codec_decoder(buf, len);
 
+	out->holes = 0;
 	code_contents(&c, out);
 	return decoded(&c);
 }
@@ -340,6 +345,34 @@ int history_ages_decode(struct history_ages *out, const void *buf, size_t len)
 
 	out->marks = NULL;
 	code_ages(&c, out);
+	return decoded(&c);
+}
+
+static void code_holds(struct codec *c, struct history_holds *holds)
+{
+	codec_u32(c, &holds->n);
+	for (uint32_t i = 0;
+	     i < holds->n && codec_require(c, i < HISTORY_HOLDS_MAX); i++) {
+		codec_u64(c, &holds->at[i].revision);
+		codec_u64(c, &holds->at[i].owner);
+		codec_i64(c, &holds->at[i].time_ns);
+	}
+}
+
+size_t history_holds_encode(const struct history_holds *holds,
+			    uint8_t out[sizeof(*holds)])
+{
+	struct codec c = codec_encoder(out, sizeof(*holds));
+
+	code_holds(&c, (struct history_holds *)holds);
+	return codec_encoded(&c, sizeof(*holds));
+}
+
+int history_holds_decode(struct history_holds *out, const void *buf, size_t len)
+{
+	struct codec c = codec_decoder(buf, len);
+
+	code_holds(&c, out);
 	return decoded(&c);
 }
 

@@ -28,10 +28,12 @@ enum {
 	/* About what a change costs, besides its path and contents. */
 	HISTORY_CHANGE_BYTES = 512,
 	HISTORY_POINTS_MAX = 256,
+	HISTORY_HOLDS_MAX = 16,
 	HISTORY_NAME_MAX = 64,
 	HISTORY_RECORDING_LEN = 24,
 	HISTORY_EVENT_MAX = 80 + EVENT_PATH_MAX + EVENT_CLAIM_MAX,
 	HISTORY_PAIR_LEN = 16,
+	HISTORY_CONTENTS_MAX = 24,
 };
 
 /*
@@ -40,6 +42,7 @@ enum {
  */
 enum history_kind {
 	HISTORY_EVENT = 'e', /* Revision. */
+	HISTORY_HOLDS = 'h', /* Older releases skip keys of one byte. */
 	HISTORY_KEPT = 'k',
 	HISTORY_RECORDING = 'r',
 
@@ -61,6 +64,9 @@ enum history_kind {
 	HISTORY_UNSCANNED = 'u', /* Asks for a scan. */
 	/* Revision, inode: that event has replaced or removed contents. */
 	HISTORY_VERSION = 'v',
+
+	/* From CLUSTER_VERSION_HISTORY_GAPS on; see store/state/gap.h. */
+	HISTORY_GAP = 'g', /* The complement of its first revision. */
 };
 
 /* These build a key, or a prefix, with none, one or two numbers. */
@@ -112,10 +118,12 @@ struct history_contents {
 		uint64_t tag;  /* Of a removed file: its last revision. */
 	};
 	uint64_t bytes;
+	/* The rest of a removed file. 0 below CLUSTER_VERSION_HISTORY_GAPS. */
+	uint64_t holes;
 };
 
-void history_contents_encode(const struct history_contents *contents,
-			     uint8_t out[HISTORY_PAIR_LEN]);
+size_t history_contents_encode(const struct history_contents *contents,
+			       uint8_t out[HISTORY_CONTENTS_MAX]);
 int history_contents_decode(struct history_contents *out, const void *buf,
 			    size_t len);
 
@@ -158,7 +166,10 @@ void history_recording_encode(const struct history_recording *recording,
 int history_recording_decode(struct history_recording *out, const void *buf,
 			     size_t len);
 
-/* The tree at a full hour. It was the current one in [from_ns, until_ns). */
+/*
+ * The tree at a full hour. It was the current one in [from_ns, until_ns). Both
+ * are 0 for a tree that is listed only because it was held.
+ */
 struct history_hour {
 	uint64_t revision;
 	int64_t from_ns;
@@ -178,7 +189,7 @@ struct history_kept {
 
 	/* All 0, and not encoded, below CLUSTER_VERSION_REMOVED_FILES. */
 	struct history_kept_more {
-		/* What the last change of each path needs; 0 after a scan. */
+		/* What busy paths cannot free; 0 after a scan. */
 		uint64_t last_bytes;
 		uint64_t removed_bytes; /* Removed files in hourly_bytes. */
 		uint64_t whole;         /* See history_status. */
@@ -212,6 +223,21 @@ struct history_ages {
 /* The caller frees the result of encoding, and out->marks. */
 uint8_t *history_ages_encode(const struct history_ages *ages, size_t *len);
 int history_ages_decode(struct history_ages *out, const void *buf, size_t len);
+
+/* See store/state/hold.h. */
+struct history_holds {
+	uint32_t n;
+	struct history_hold {
+		uint64_t revision;
+		uint64_t owner;
+		int64_t time_ns; /* Of its last renewal. */
+	} at[HISTORY_HOLDS_MAX];
+};
+
+size_t history_holds_encode(const struct history_holds *holds,
+			    uint8_t out[sizeof(*holds)]);
+int history_holds_decode(struct history_holds *out, const void *buf,
+			 size_t len);
 
 struct history_point {
 	uint64_t revision;

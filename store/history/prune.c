@@ -2,7 +2,7 @@
  * Keeps the history within its limits; see history.h.
  *
  *   expire()      gives up what is older than the retention (age.c)
- *   cut()         gives up contents (versions.c), and then revisions, until the
+ *   cut()         gives up changes (versions.c), and then revisions, until the
  *                 rest fits the budget (budget.c)
  *   save()        records both, so that no new view shows anything else
  *   prune_scan()  deletes what is no longer needed, in a new view (scan.c)
@@ -94,16 +94,17 @@ static void drop_oldest_hours(struct history_kept *kept, uint32_t n)
 		kept->n_hours * sizeof(kept->hours[0]));
 }
 
-/* Returns 1 if the event at `revision` is kept and that old, or 0. */
-static int is_event_old(struct history *h, uint64_t revision, int64_t time_ns)
+/* Returns the end of the command after `revision` if it is that old, or 0. */
+static int64_t old_event(struct history *h, uint64_t revision, int64_t time_ns)
 {
 	struct history_event event;
-	const int rv = history_get_event(h, revision, &event, NULL);
+	const int rv = history_event_from(h, revision + 1, &event);
 
 	if (rv != 0) {
 		return rv == -ENODATA ? 0 : rv;
 	}
-	return history_event_latest(&event) <= time_ns;
+	return history_event_latest(&event) <= time_ns ? (int64_t)event.last
+						       : 0;
 }
 
 static bool is_hour_old(const struct history_hour *hour, struct age_limit age)
@@ -120,7 +121,7 @@ static int has_expired(struct history *h, struct age_limit age)
 	}
 	return h->horizon < age.revision
 		       ? 1
-		       : is_event_old(h, h->horizon + 1, age.time_ns);
+		       : (int)MIN(old_event(h, h->horizon, age.time_ns), 1);
 }
 
 /*
@@ -152,19 +153,18 @@ static int expire(struct prune *p, struct age_limit age)
 {
 	struct history_kept *kept = &p->kept;
 	uint32_t n = 0;
-	int rv;
+	int64_t rv;
 
 	kept->horizon = MAX(kept->horizon, age.revision);
-	while ((rv = is_event_old(p->history, kept->horizon + 1, age.time_ns)) >
-		       0 &&
-	       (rv = prune_step(p)) == 0) {
-		kept->horizon++;
-	}
+	do {
+		rv = old_event(p->history, kept->horizon, age.time_ns);
+		kept->horizon = rv > 0 ? (uint64_t)rv : kept->horizon;
+	} while (rv > 0 && (rv = prune_step(p)) == 0);
 	while (n < kept->n_hours && is_hour_old(&kept->hours[n], age)) {
 		n++;
 	}
 	drop_oldest_hours(kept, n);
-	return rv;
+	return (int)rv;
 }
 
 /* ---- Size ----------------------------------------------------------- */
@@ -251,39 +251,28 @@ static struct budget measure(struct history *h)
 	return b;
 }
 
-/*
- * Sets *b to the budget, which the last change of each path may enlarge, and
- * drops contents if that is exceeded. Returns their size.
- */
-static int64_t drop_contents(struct prune *p, struct budget *b)
-{
-	struct history *h = p->history;
-	struct versions *versions = NULL;
-	int64_t rv = has_new_formats(h) ? versions_read(p, &versions) : 0;
-
-	h->kept.more.last_bytes = p->kept.more.last_bytes;
-	*b = measure(h);
-	if (rv == 0 && versions != NULL && budget_is_exceeded(b, 0)) {
-		rv = versions_drop(p, versions, b);
-	}
-	free(versions);
-	return rv;
-}
-
 /* Returns 1 if it has given up something, or 0. */
 static int cut(struct prune *p, const struct task *task)
 {
+	struct history *h = p->history;
 	const uint64_t whole = p->kept.more.whole;
-	const bool is_automatic = p->history->limits.bytes == 0;
+	const bool is_automatic = h->limits.bytes == 0;
 	enum history_loss loss = HISTORY_LOSS_BUSY;
+	struct versions *versions = NULL;
+	int rv = has_new_formats(h) ? versions_read(p, &versions) : 0;
 	struct budget b;
-	const int64_t dropped = drop_contents(p, &b);
 
-	if (dropped < 0 || !budget_is_exceeded(&b, 0)) {
-		return (int)dropped;
+	/* What the quiet paths need may enlarge the budget. */
+	h->kept.more.last_bytes = p->kept.more.last_bytes;
+	b = measure(h);
+	if (rv == 0 && versions != NULL && budget_is_exceeded(&b)) {
+		rv = versions_drop(versions, &b);
 	}
-	b.bytes = less(b.bytes, (uint64_t)dropped);
-	if (budget_is_exceeded(&b, 0)) {
+	free(versions);
+	if (rv < 0 || !budget_is_exceeded(&b)) {
+		return rv;
+	}
+	if (rv == 0) {
 		thin(p, &b);
 		loss = b.is_short ? HISTORY_LOSS_DISK : HISTORY_LOSS_SIZE;
 	}
@@ -304,10 +293,16 @@ static bool record_losses(struct prune *p, const struct task *task,
 {
 	struct history *h = p->history;
 	struct store_history *history = &h->store->history;
+	const bool is_received = history->installs != p->installs;
 	uint64_t skipped = atomic_load(&history->skipped_revision);
 
 	if (h->points.forgotten > MAX(h->kept.horizon, h->kept.more.whole)) {
 		p->kept.more.loss = HISTORY_LOSS_NONE;
+	}
+	history->installs = p->installs;
+	if (is_received && p->kept.more.loss == HISTORY_LOSS_DISK) {
+		p->kept.more.loss = HISTORY_LOSS_SNAPSHOT; /* The sender's. */
+		return true;
 	}
 	if (has_new_formats(h) && h->kept.scanned == h->points.index + 1 &&
 	    (task->is_copy ? b->named > b->limit_bytes : b->points_block)) {
@@ -342,7 +337,8 @@ static int wants_scan(struct history *h, const struct task *task,
 	if (h->kept.scanned != h->points.index + 1 || has_leftovers(h, b)) {
 		return 1;
 	}
-	return budget_is_on(h) ? has_expired(h, task->age) : 0;
+	return budget_is_on(h) && h->holds.n == 0 ? has_expired(h, task->age)
+						  : 0;
 }
 
 /*
@@ -363,7 +359,7 @@ static int give_up(struct prune *p, const struct task *task, bool is_due,
 		return 1;
 	}
 	/* Only a scan tells what the named points have come to need. */
-	is_due = is_due || (h->points.n > 0 && !has_just_scanned);
+	is_due = is_due || (h->points.n + h->holds.n > 0 && !has_just_scanned);
 	kept->horizon = h->horizon;
 	rv = history_list_hours(h, &kept->hours, &kept->n_hours);
 	if (rv == 0 && is_due) {
@@ -376,6 +372,7 @@ static int give_up(struct prune *p, const struct task *task, bool is_due,
 	       kept->hours[kept->n_hours - 1].revision >= kept->horizon) {
 		kept->n_hours--;
 	}
+	hold_keep(&h->holds, kept);
 	return rv != 0 ? rv : is_due;
 }
 
@@ -390,6 +387,7 @@ static int choose(struct prune *p, const struct task *task)
 	struct key request;
 	int rv;
 
+	p->history->store->history.is_level_lowest &= is_full;
 	if (is_due < 0 || (is_due == 0 && !is_full)) {
 		return is_due;
 	}
@@ -408,12 +406,30 @@ static int choose(struct prune *p, const struct task *task)
 
 /* ---- The interface -------------------------------------------------- */
 
-static int prune_open(struct prune *p, struct store *store)
+/* Loads the holds of kept trees. A change of them calls for a scan. */
+static int load_holds(struct history *h, int64_t now_ns)
+{
+	struct history_holds all;
+	const int rv = hold_list(h->store, h->view, now_ns, &all);
+	uint64_t tree;
+
+	for (uint32_t i = 0; i < all.n; i++) {
+		if (history_find_revision(h, all.at[i].revision, &tree) == 0) {
+			h->holds.at[h->holds.n++] = all.at[i];
+			h->points.index += tree << 32;
+		}
+	}
+	return rv;
+}
+
+static int prune_open(struct prune *p, struct store *store, int64_t now_ns)
 {
 	/* Before the view, which must have the settings that are trusted. */
 	const bool awaits_settings = atomic_load(&store->awaits_settings);
-	const int rv = history_open_recorded(&p->history, store);
+	int rv;
 
+	p->installs = store_install_count(store);
+	rv = history_open_recorded(&p->history, store);
 	if (rv == 0 && awaits_settings) {
 		p->history->limits.retention_ms =
 			setting_specs[SETTING_HISTORY_RETENTION].max;
@@ -427,7 +443,11 @@ static int prune_open(struct prune *p, struct store *store)
 	p->kept.hours = NULL;
 	p->batch = db_batch_new();
 	p->batched = 0;
-	return rv;
+	if (rv != 0 || store->history.shrink_bytes != 0 ||
+	    !budget_is_on(p->history)) {
+		return rv;
+	}
+	return load_holds(p->history, now_ns);
 }
 
 static void prune_close(struct prune *p)
@@ -438,10 +458,10 @@ static void prune_close(struct prune *p)
 }
 
 /* Scans in a view that has the marks. `points_index` is that of the choice. */
-static int scan(struct store *store, uint64_t points_index)
+static int scan(struct store *store, uint64_t points_index, int64_t now_ns)
 {
 	struct prune p;
-	int rv = prune_open(&p, store);
+	int rv = prune_open(&p, store, now_ns);
 
 	if (rv == 0 && p.history->kept.scanned == 0) {
 		const struct budget b = budget_measure(p.history);
@@ -473,7 +493,7 @@ static int prune(struct prune *p, const struct task *task)
 
 	prune_close(p);
 	if (rv > 0) {
-		rv = scan(store, points_index);
+		rv = scan(store, points_index, task->now_ns);
 		rv = rv == 0 ? 1 : rv;
 	}
 	store->history.has_just_scanned = rv > 0;
@@ -486,7 +506,7 @@ static int get_status(struct history *h, int64_t now_ns,
 	const struct budget b = budget_measure(h);
 	struct history_event event = {.last = h->horizon,
 				      .time_ns = h->horizon_ns};
-	const int rv = history_get_event(h, h->kept.more.whole, &event, NULL);
+	const int rv = history_event_from(h, h->kept.more.whole, &event);
 
 	*out = (struct history_status){
 		.horizon = h->horizon,
@@ -509,8 +529,9 @@ static int get_status(struct history *h, int64_t now_ns,
 		out->loss = HISTORY_LOSS_DISK;
 		out->loss_ns = now_ns;
 	}
-	out->oldest_ns = h->kept.n_hours > 0 ? h->kept.hours[0].from_ns
-					     : out->horizon_ns;
+	out->oldest_ns = h->kept.n_hours > 0 && h->kept.hours[0].until_ns != 0
+				 ? h->kept.hours[0].from_ns
+				 : out->horizon_ns;
 	if (h->points.n > 0 &&
 	    (out->oldest_ns == 0 || h->points.at[0].time_ns < out->oldest_ns)) {
 		out->oldest_ns = h->points.at[0].time_ns;
@@ -526,7 +547,7 @@ int history_prune(struct store *store, const struct history_now *now,
 	struct history *h;
 	struct prune p;
 	int scanned;
-	int rv = prune_open(&p, store);
+	int rv = prune_open(&p, store, task.now_ns);
 
 	if (rv == 0 && age_update(p.history, now, &task.age) &&
 	    has_new_formats(p.history)) {
@@ -556,7 +577,7 @@ int history_shrink(struct store *store, uint64_t bytes)
 	while (rv > 0) {
 		struct prune p;
 
-		rv = prune_open(&p, store);
+		rv = prune_open(&p, store, task.now_ns);
 		if (rv != 0) {
 			prune_close(&p);
 			break;

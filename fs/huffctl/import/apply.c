@@ -5,7 +5,8 @@
  *
  * Each edit has a guard, and .txn tells the numbers of the inodes that it has
  * created for the guards of later ones. An older cluster knows no guards. There
- * the edits that could write through a foreign hard link get a comparison.
+ * the edits that could write through a foreign hard link get a comparison. So
+ * do those of an undo that could destroy a later write.
  */
 #include "fs/huffctl/import/apply.h"
 
@@ -20,6 +21,8 @@
 
 #include <openssl/evp.h>
 
+#include "fs/huffctl/import/recheck.h"
+#include "fs/huffctl/import/values.h"
 #include "fs/huffctl/online/control.h"
 #include "fs/huffctl/progress.h"
 #include "store/base/check.h"
@@ -39,6 +42,7 @@ enum {
 struct applier {
 	const char *mount;
 	struct plan *plan;
+	struct values values;
 	struct err *err;
 	bool has_guards;
 	uint64_t done;     /* Edits. */
@@ -47,8 +51,8 @@ struct applier {
 	/* The next transaction. */
 	struct plan_edit edits[TRANSACTION_STEPS_MAX];
 	size_t n;
-	/* Its large file, if the length is not 0, and the current piece. */
-	struct spool_range large;
+	/* Its large file, or NULL, and the current piece of that. */
+	const struct plan_edit *large;
 	uint64_t large_ino;
 	struct spool_range piece;
 	char temporary[40];
@@ -101,10 +105,9 @@ static int check_upload(const struct applier *a, int fd)
 static int write_piece(const void *ctx, struct err *err)
 {
 	const struct applier *a = ctx;
-	const uint64_t offset = a->piece.offset - a->large.offset;
+	const struct plan_edit *edit = a->large;
 	const int fd =
 		control_open(a->mount, a->temporary, O_WRONLY | O_NONBLOCK);
-	int failed = fd;
 	int rv = fd < 0 ? fd : check_upload(a, fd);
 
 	if (rv == -ENOENT) {
@@ -113,17 +116,14 @@ static int write_piece(const void *ctx, struct err *err)
 			a->temporary);
 	}
 	/* A limit refuses the size at once, and a hole restarts the TTL too. */
-	if (rv == 0 && ftruncate(fd, (off_t)a->large.len) != 0) {
+	if (rv == 0 && ftruncate(fd, (off_t)edit->step.value_len) != 0) {
 		rv = -errno;
 	}
 	if (rv == 0) {
-		rv = spool_copy(a->plan->values, a->piece, fd, offset, &failed);
+		rv = values_copy(&a->values, edit, a->piece, fd, err);
 	}
 	if (rv == 0 && close(fd) != 0) {
 		rv = -errno;
-	}
-	if (rv != 0 && failed != fd) {
-		return spool_explain(rv, err);
 	}
 	return rv == -ETIMEDOUT ? -EROFS : rv; /* DIR has not changed. */
 }
@@ -137,6 +137,7 @@ static int upload(struct applier *a)
 		.call = write_piece,
 		.ctx = a,
 	};
+	const uint64_t len = a->large->step.value_len;
 	char text[SHORT_DOCUMENT_MAX];
 	int rv;
 
@@ -146,11 +147,10 @@ static int upload(struct applier *a)
 		       "\"mode\":\"0600\",\"ttl\":\"" UPLOAD_TTL "\"}]}",
 		       a->temporary, a->temporary);
 	rv = commit(a, text, &a->large_ino, a->err);
-	for (uint64_t at = 0; rv == 0 && at < a->large.len; at += PIECE_BYTES) {
+	for (uint64_t at = 0; rv == 0 && at < len; at += PIECE_BYTES) {
 		a->piece = (struct spool_range){
-			a->large.offset + at,
-			MIN(a->large.len - at, (uint64_t)PIECE_BYTES)};
-		rv = report_progress(a, (double)at / (double)a->large.len);
+			at, MIN(len - at, (uint64_t)PIECE_BYTES)};
+		rv = report_progress(a, (double)at / (double)len);
 		rv = rv != 0 ? rv : control_apply(a->mount, &change, a->err);
 	}
 	return rv;
@@ -168,6 +168,19 @@ static size_t size_of(const struct applier *a, const struct plan_edit *edit)
 	return transaction_step_size(&step);
 }
 
+/* Returns the size of the edit's comparison, or 0 if it needs none. */
+static size_t comparison_size(const struct applier *a,
+			      const struct plan_edit *edit)
+{
+	const struct transaction_step step = {.op = TRANSACTION_IF_REVISION,
+					      .path_len = edit->step.path_len};
+
+	if (!edit->compares || (a->has_guards && edit->step.revision == 0)) {
+		return 0;
+	}
+	return transaction_step_size(&step);
+}
+
 /*
  * Reads the edits of the next transaction. It separates joined edits only if
  * they fill it on their own. A large file begins one, because its upload may
@@ -181,9 +194,10 @@ static int fill(struct applier *a)
 	size_t boundary_n = 0;
 	bool has_large = false;
 	size_t bytes = 0;
-	const size_t n_max = a->has_guards || plan_is_atomic(a->plan)
-				     ? TRANSACTION_STEPS_MAX
-				     : TRANSACTION_STEPS_MAX / 2;
+	size_t steps = 0;
+	const size_t steps_max = a->has_guards || plan_is_atomic(a->plan)
+					 ? TRANSACTION_STEPS_MAX
+					 : TRANSACTION_STEPS_MAX / 2;
 
 	for (a->n = 0; a->done + a->n < a->plan->totals.edits; a->n++) {
 		const off_t at = ftello(file);
@@ -198,7 +212,13 @@ static int fill(struct applier *a)
 			boundary_n = edit.is_joined ? 0 : a->n;
 		}
 		bytes += size_of(a, &edit);
-		if (a->n == n_max || bytes > COMMAND_DATA_MAX ||
+		steps++;
+		if (a->has_guards && comparison_size(a, &edit) > 0) {
+			bytes += comparison_size(a, &edit);
+			steps++;
+		}
+		if (steps > steps_max ||
+		    (bytes > COMMAND_DATA_MAX && a->n > 0) ||
 		    (edit.is_upload && boundary_n > 0) ||
 		    (has_large && edit.step.op == TRANSACTION_LINK)) {
 			a->n = boundary_n > 0 ? boundary_n : a->n;
@@ -255,15 +275,13 @@ static void put_comparisons(const struct applier *a, FILE *f)
 	}
 	for (size_t i = 0; i < a->n; i++) {
 		const struct plan_edit *edit = &a->edits[i];
-		const struct transaction_step step = {
-			.op = TRANSACTION_IF_REVISION,
-			.path_len = edit->step.path_len};
+		const size_t size = comparison_size(a, edit);
 
-		if (!edit->compares ||
+		if (size == 0 ||
 		    edit->step.guard.at.parent > PLAN_NEW_INODE + a->inodes_n) {
 			continue;
 		}
-		bytes += transaction_step_size(&step);
+		bytes += size;
 		if (bytes > COMMAND_DATA_MAX ||
 		    a->n + json_array_size(list) == TRANSACTION_STEPS_MAX) {
 			break;
@@ -271,7 +289,7 @@ static void put_comparisons(const struct applier *a, FILE *f)
 		/* This skips a path that is not UTF-8. */
 		(void)json_array_append_new(
 			list, json_pack("{s:s%, s:I}", "path", edit->text,
-					step.path_len, "rev",
+					edit->step.path_len, "rev",
 					(json_int_t)edit->step.revision));
 	}
 	(void)fputs(",\"compare\":", f);
@@ -286,7 +304,6 @@ static void put_comparisons(const struct applier *a, FILE *f)
 static int put_edit(struct applier *a, const struct plan_edit *edit, FILE *f)
 {
 	const struct transaction_step *step = &edit->step;
-	const struct spool_range value = {edit->offset, step->value_len};
 	int rv = 0;
 
 	(void)fprintf(f, "{\"op\":\"%s\"", transaction_edit_name(step->op));
@@ -309,8 +326,8 @@ static int put_edit(struct applier *a, const struct plan_edit *edit, FILE *f)
 	if (edit->is_upload) {
 		(void)fprintf(f, ",\"value\":\"%s\"", a->temporary);
 	} else if (transaction_has(step, TRANSACTION_HAS_VALUE)) {
-		rv = spool_read(a->plan->values, a->value, value);
-		put_base64(f, "value", a->value, value.len);
+		rv = values_read(&a->values, edit, a->value);
+		put_base64(f, "value", a->value, step->value_len);
 	}
 	(void)fputc('}', f);
 	return rv == 0 ? 0 : spool_explain(rv, a->err);
@@ -329,9 +346,7 @@ static int format_edits(struct applier *a, char **text)
 		rv = put_edit(a, &a->edits[i], f);
 	}
 	(void)fputc(']', f);
-	if (!a->has_guards) {
-		put_comparisons(a, f);
-	}
+	put_comparisons(a, f);
 	(void)fputc('}', f);
 	*text = text_close(&stream);
 	CHECK(*text != NULL);
@@ -354,8 +369,7 @@ static int upload_large(struct applier *a)
 		int rv;
 
 		if (edit->is_upload) {
-			a->large = (struct spool_range){edit->offset,
-							edit->step.value_len};
+			a->large = edit;
 			rv = upload(a);
 			a->inodes[edit->new_inode] = a->large_ino;
 			return rv;
@@ -390,14 +404,15 @@ static int apply_next(struct applier *a)
 {
 	int rv = report_progress(a, 0);
 
-	a->large.len = 0;
+	a->large = NULL;
 	(void)snprintf(a->temporary, sizeof(a->temporary), "%s%08x",
 		       a->plan->upload_prefix, (uint32_t)random_id());
 	rv = rv != 0 ? rv : fill(a);
+	rv = rv != 0 ? rv : values_fetch(&a->values, a->edits, a->n, a->err);
 	rv = rv != 0 ? rv : upload_large(a);
 	rv = rv != 0 ? rv : commit_edits(a);
 	/* While the cluster does not answer, that is left to the TTL. */
-	if (rv != 0 && rv != -EROFS && rv != -ETIMEDOUT && a->large.len > 0) {
+	if (rv != 0 && rv != -EROFS && rv != -ETIMEDOUT && a->large != NULL) {
 		remove_upload(a);
 	}
 	a->done += rv == 0 ? a->n : 0;
@@ -408,7 +423,7 @@ int apply_plan(const char *mount, struct plan *plan, bool *has_changed,
 	       struct err *err)
 {
 	struct applier *a;
-	int rv = 0;
+	int rv;
 
 	/* The daemon of an older release would only report an unknown key. */
 	if (plan->cluster_version < CLUSTER_VERSION_EDITS) {
@@ -424,6 +439,10 @@ int apply_plan(const char *mount, struct plan *plan, bool *has_changed,
 	a->has_guards = plan->cluster_version >= CLUSTER_VERSION_GUARDS;
 	a->inodes =
 		check_calloc(plan->totals.new_inodes + 1, sizeof(*a->inodes));
+	rv = values_open(&a->values, mount, plan, err);
+	if (rv == 0) {
+		rv = recheck_files(mount, plan, err);
+	}
 	rewind(plan->edits);
 	while (rv == 0 && a->done < plan->totals.edits) {
 		rv = apply_next(a);
@@ -436,10 +455,11 @@ int apply_plan(const char *mount, struct plan *plan, bool *has_changed,
 			"the command is incomplete and can be repeated; its "
 			"last step: %s",
 			cause.text);
-	} else if (rv == -ECANCELED) {
+	} else if (rv == -ECANCELED || rv == -ENOTEMPTY) {
 		err_append(err,
 			   "; it has changed meanwhile, so repeat the command");
 	}
+	values_close(&a->values);
 	free(a->inodes);
 	free(a);
 	return rv;

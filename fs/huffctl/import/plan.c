@@ -4,6 +4,7 @@
  */
 #include <errno.h>
 #include <inttypes.h>
+#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -15,6 +16,7 @@
 #include <xxhash.h>
 
 #include "fs/huffctl/import/planner_i.h"
+#include "fs/huffctl/import/recheck.h"
 #include "fs/huffctl/online/mount.h"
 #include "fs/huffctl/progress.h"
 #include "store/base/check.h"
@@ -30,16 +32,21 @@ enum {
 
 /* ---- The list --------------------------------------------------------- */
 
-static void add_line(struct planner *p, const char *word, const char *path,
-		     const char *detail)
+static void add_path(struct planner *p, const char *word, const char *path)
 {
 	char line[EVENT_LINE_MAX];
 
 	path = path[0] != '\0' ? path : ".";
 	(void)text_escape(line, sizeof(line), path, strlen(path), TEXT_NAME);
 	(void)fprintf(p->plan.list, "%s %s", word, line);
-	p->plan.list_hash = XXH3_64bits_withSeed(
-		line, strlen(line), p->plan.list_hash + (uint8_t)word[0]);
+}
+
+static void add_line(struct planner *p, const char *word, const char *path,
+		     const char *detail)
+{
+	char line[EVENT_LINE_MAX];
+
+	add_path(p, word, path);
 	(void)text_escape(line, sizeof(line), detail, strlen(detail),
 			  TEXT_MESSAGE);
 	(void)fprintf(p->plan.list, "%s\n", line);
@@ -50,6 +57,17 @@ void plan_note(struct planner *p, const char *word, const char *path,
 {
 	(void)fputc(NOTE_MARK, p->plan.list);
 	add_line(p, word, path, detail);
+}
+
+void plan_remark(struct planner *p, const char *format, ...)
+{
+	va_list ap;
+
+	(void)fputc(NOTE_MARK, p->plan.list);
+	va_start(ap, format);
+	(void)vfprintf(p->plan.list, format, ap);
+	va_end(ap);
+	(void)fputc('\n', p->plan.list);
 }
 
 void plan_note_file(struct plan_files *files, const char *path)
@@ -78,6 +96,11 @@ static void list_changes(struct planner *p)
 	const struct source_name *name;
 	const struct extra *extra;
 
+	for (const struct move *m = p->moves; m != NULL; m = m->next) {
+		p->plan.changes[EVENT_MOVED_TO]++;
+		add_path(p, "rename", m->from);
+		add_line(p, " ->", m->to, "");
+	}
 	DL_FOREACH (p->extras, extra) {
 		list(p, EVENT_DELETE, extra->path);
 	}
@@ -208,9 +231,13 @@ static int read_source(struct planner *p)
 	int rv;
 
 	*source = (struct source){
-		.dir = strcmp(p->args->path, ".") == 0 ? "" : p->args->path,
-		.deletes = p->args->deletes || request->is_revert,
-		.is_past = request->is_revert,
+		.dir = strcmp(p->args->path, ".") == 0 ||
+				       request->choose != NULL
+			       ? ""
+			       : p->args->path,
+		.deletes = p->args->deletes || request->tree != 0,
+		.mount = p->args->mount,
+		.tree = request->tree,
 		.spool.fd = p->plan.values,
 		/* The limit may have been lowered. */
 		.files_max =
@@ -220,8 +247,8 @@ static int read_source(struct planner *p)
 	};
 	rv = source_add(source, source->dir, NULL);
 	above_n = HASH_COUNT(source->names);
-	if (rv == 0 && request->is_revert) {
-		rv = source_read_past(source, request->source);
+	if (rv == 0 && request->tree != 0) {
+		rv = request->choose != NULL ? 0 : source_read_past(source);
 	} else if (rv == 0 && request->source == NULL) {
 		rv = source_read_archive(source, request->archive);
 		p->plan.is_archive_empty = HASH_COUNT(source->names) == above_n;
@@ -229,6 +256,11 @@ static int read_source(struct planner *p)
 		rv = source_read_directory(source, request->source);
 	}
 	return rv;
+}
+
+static int choose(struct planner *p)
+{
+	return p->request->choose != NULL ? p->request->choose(p) : 0;
 }
 
 static int check_missing(struct planner *p)
@@ -256,13 +288,9 @@ static int check_top(struct planner *p)
 				 p->source.dir);
 	}
 	if (top->old != NULL && top->file != NULL) {
-		const struct source_attributes *old = &top->old->attr;
-		const struct source_attributes *attr = &top->file->attr;
-
-		p->plan.changes_access = old->mode != attr->mode ||
-					 old->uid != attr->uid ||
-					 old->gid != attr->gid;
-		p->plan.dir_attr = *attr;
+		p->plan.changes_access = !source_has_access_of(
+			&top->old->attr, &top->file->attr);
+		p->plan.dir_attr = top->file->attr;
 	}
 	return 0;
 }
@@ -297,11 +325,11 @@ static int64_t run_child(struct mount_call *call)
 {
 	/* The second report follows the read barrier of present_open(). */
 	static int (*const steps[])(struct planner *) = {
-		prepare,           read_source,
-		present_open,      checks_read_limits,
-		compare_trees,     check_top,
-		check_missing,     order_edits,
-		checks_of_cluster,
+		prepare,      read_source,
+		present_open, checks_read_limits,
+		choose,       compare_trees,
+		check_top,    check_missing,
+		order_edits,  checks_of_cluster,
 	};
 	struct planner *p = call->out;
 	int rv = 0;
@@ -311,9 +339,11 @@ static int64_t run_child(struct mount_call *call)
 	}
 	if (rv == 0) {
 		list_changes(p);
+		recheck_note_files(p);
 	}
 	errno = ENOSPC; /* For an earlier write, whose error is forgotten. */
 	if ((fflush(p->plan.list) != 0 || ferror(p->plan.list) ||
+	     fflush(p->plan.files) != 0 || ferror(p->plan.files) ||
 	     fflush(p->plan.edits) != 0) &&
 	    rv == 0) {
 		rv = spool_explain(-errno, &p->err);
@@ -345,9 +375,11 @@ int plan_make(const struct plan_request *request, struct plan *out,
 				  .activity = "comparing"};
 	int rv;
 
-	*out = (struct plan){.values = spool_create_file()};
+	*out = (struct plan){.values = spool_create_file(),
+			     .held_tree = request->is_held ? request->tree : 0};
 	rv = out->values < 0 ? out->values : create_stream(&out->edits);
 	rv = rv != 0 ? rv : create_stream(&out->list);
+	rv = rv != 0 ? rv : create_stream(&out->files);
 	if (rv != 0) {
 		return spool_explain(rv, err);
 	}
@@ -381,6 +413,9 @@ void plan_close(struct plan *plan)
 	}
 	if (plan->list != NULL) {
 		(void)fclose(plan->list);
+	}
+	if (plan->files != NULL) {
+		(void)fclose(plan->files);
 	}
 	if (plan->values >= 0) {
 		(void)close(plan->values);

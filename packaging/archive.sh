@@ -82,7 +82,7 @@ cp packaging/install.sh packaging/Containerfile packaging/compose.yaml "/result/
 rm -r "$doc/docs/man"
 mkdir "$doc/examples"
 # shellcheck disable=SC2046 # The file is a list of patterns.
-cp $(cat debian/huffleraft.examples) "$doc/examples"
+cp -r $(cat debian/huffleraft.examples) "$doc/examples"
 add_notices "$doc/licenses"
 mv "$doc/LICENSE" "$doc/licenses/huffleraft.txt"
 

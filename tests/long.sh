@@ -43,6 +43,7 @@ package-bookworm  7 the packages on Debian 12
 package-trixie    7 the packages on Debian 13
 archive          10 the archive, its units and image
 archive-arm64     4 the archive for arm64, emulated
+ansible          12 the Ansible role
 newest           20 the README on Debian testing
 asan              8 ASan and UBSan
 tsan              8 TSan

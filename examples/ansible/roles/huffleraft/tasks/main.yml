@@ -1,0 +1,69 @@
+---
+- name: Check the variables
+  ansible.builtin.assert:
+    that:
+      - huffleraft_archive | length > 0
+      - inventory_hostname in huffleraft_hosts
+    fail_msg: Set huffleraft_archive, and put all members into the group {{ huffleraft_group }}.
+    quiet: true
+
+- name: Compute the checksum of the archive
+  ansible.builtin.stat:
+    path: "{{ huffleraft_archive_path }}"
+    checksum_algorithm: sha256
+    follow: true
+  delegate_to: localhost
+  vars:
+    ansible_become: false
+  register: huffleraft_file
+
+- name: Inspect the host
+  ansible.builtin.shell: |
+    test -x {{ huffleraft_ctl }} && grep -sqx {{ huffleraft_file.stat.checksum }} {{ huffleraft_stamp }} ||
+      echo outdated
+    test ! -e {{ huffleraft_config }} || echo configured
+    ! systemctl is-active --quiet huffleraft || echo active
+  register: huffleraft_host
+  changed_when: ansible_check_mode and huffleraft_host.stdout_lines != ['configured', 'active']
+  check_mode: false
+
+- name: Set up the cluster
+  when: not ansible_check_mode
+  block:
+    - name: Install the archive where no node runs
+      ansible.builtin.include_tasks: install.yml
+      when:
+        - "'outdated' in huffleraft_host.stdout_lines"
+        - "'active' not in huffleraft_host.stdout_lines"
+
+    - name: Start an existing node
+      ansible.builtin.systemd:
+        name: huffleraft
+        enabled: true
+        state: started
+      when: "'configured' in huffleraft_host.stdout_lines"
+
+    - name: Look for the cluster
+      ansible.builtin.import_tasks: survey.yml
+
+    - name: Create the cluster if no host has a node
+      ansible.builtin.include_tasks: init.yml
+      when: huffleraft_blank == huffleraft_hosts
+
+    - name: Add the hosts that are not members
+      ansible.builtin.include_tasks: join.yml
+      when: inventory_hostname not in huffleraft_members | map(attribute='key')
+
+    - name: Upgrade one node at a time
+      ansible.builtin.include_tasks: upgrade.yml
+      loop: "{{ ansible_play_batch }}"
+      loop_control:
+        loop_var: huffleraft_turn
+      when:
+        - inventory_hostname == huffleraft_turn
+        - "'outdated' in huffleraft_host.stdout_lines"
+        - "'active' in huffleraft_host.stdout_lines"
+
+    - name: Rotate the token
+      ansible.builtin.include_tasks: rotate.yml
+      when: huffleraft_rotate_token | bool

@@ -1,0 +1,9 @@
+---
+# ansible-playbook -i inventory.ini site.yml -e huffleraft_archive=FILE
+# The guide ansible.md describes the role.
+- name: Set up a huffleraft cluster
+  hosts: huffleraft
+  become: true
+  gather_facts: false
+  roles:
+    - huffleraft

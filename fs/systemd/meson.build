@@ -5,6 +5,7 @@ bin_dir = get_option('prefix') / get_option('bindir')
 helper_dir = get_option('prefix') / get_option('libexecdir') / 'huffleraft'
 install_data('protect-mountpoint.sh', rename: 'protect-mountpoint', install_dir: helper_dir)
 install_data('backup.sh', rename: 'backup', install_dir: helper_dir)
+install_data('pause.sh', rename: 'pause', install_dir: helper_dir)
 
 units = {
   '': {
@@ -27,6 +28,7 @@ paths = {
   'daemon': bin_dir / 'huffleraft',
   'protect': helper_dir / 'protect-mountpoint',
   'backup': helper_dir / 'backup',
+  'pause': helper_dir / 'pause',
 }
 foreach unit : ['huffleraft.service', 'huffleraft-backup.service', 'huffleraft-backup.timer']
   foreach suffix, values : units

@@ -35,6 +35,14 @@ groups:
           summary: "The leader does not reach the member {{ $labels.to }}."
           remedy: Start, reconnect or replace that member before another one fails.
 
+      - alert: HuffleraftLockLost
+        expr: huffleraft_locks_lost > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "A program on {{ $labels.instance }} has lost a lock, so its calls on that file fail."
+          remedy: Restart the program that "huffctl doctor" names on that machine.
+
       - alert: HuffleraftFrequentElections
         expr: increase(huffleraft_server_leader_changes_seen_total[15m]) > 5
         for: 5m

@@ -97,6 +97,7 @@ static int resolve(struct datadir *d, const char *path, struct err *err)
 		return FAIL_WITH(-ENAMETOOLONG, err, ERR_EXIT_USAGE,
 				 "%.200s...: path too long", path);
 	}
+	d->device = st.st_dev;
 	(void)snprintf(d->path, sizeof(d->path), "%s", real);
 	join_path(d->vote, d, "vote");
 	join_path(d->log, d, "log");

@@ -50,6 +50,7 @@ struct datadir {
 	uint64_t cluster_id; /* 0 until the node joins a cluster. */
 	/* The highest that the node has seen; `format` in the identity file. */
 	unsigned cluster_version;
+	uint64_t device; /* st_dev of `path`. */
 	char path[DATADIR_PATH_MAX];
 	char vote[DATADIR_PATH_MAX];
 	char log[DATADIR_PATH_MAX];

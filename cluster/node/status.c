@@ -507,6 +507,7 @@ void node_status(struct node *node, struct node_status *out)
 	out->read_wait_us = atomic_load(&r->read_index.waited_us);
 	out->write_wait_us = atomic_load(&r->propose.waited_us);
 	out->disk_free_bytes = atomic_load(&node->space.free_bytes);
+	out->disk_device = node->datadir.device;
 	out->pending = atomic_load(&r->propose.n);
 	out->log_stall_ms = elapsed_ms(atomic_load(&r->log_busy_ms));
 	out->request_timeout_ms = node->config.request_timeout_ms;

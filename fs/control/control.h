@@ -51,6 +51,9 @@ struct control_file {
 	bool has_own_share; /* It is charged to SHARE_ERROR (share.h). */
 };
 
+typedef void (*control_lock_cb)(void *ctx, uint64_t ino,
+				struct store_lock lock);
+
 struct control {
 	/* Constant once attached. */
 	const struct control_file *files;
@@ -62,6 +65,13 @@ struct control {
 	/* The mount feeds these. */
 	struct op_stats op_stats;
 	struct health_mount mount;
+	/*
+	 * Reports one lock of each local owner whose session has ended. It is
+	 * optional, and `cb` must not block.
+	 */
+	void (*list_lost_locks)(void *owners, struct node *node,
+				control_lock_cb cb, void *ctx);
+	void *owners;
 };
 
 /* The last row of `files` has no name. */

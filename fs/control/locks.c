@@ -31,16 +31,36 @@ struct lock_list {
 	struct listed_lock locks[LOCKS_LISTED_MAX];
 	size_t locks_n;
 	bool truncated;
+	struct listed_lock lost[LOCKS_LOST_MAX];
+	size_t lost_n;
 	struct node *node;
 	bool only_local_holders;
 	struct store_lock_usage usage;
-	struct locked_file files[LOCKS_LISTED_MAX];
+	struct locked_file files[LOCKS_LISTED_MAX + LOCKS_LOST_MAX];
 	size_t files_n;
 	struct store_session_info sessions[STORE_SESSIONS_MAX];
 	size_t sessions_n;
 	struct node_member members[NODE_MEMBERS_MAX];
 	unsigned members_n;
 };
+
+static const struct locked_file *add_file(struct lock_list *list, uint64_t ino)
+{
+	if (list->files_n == 0 || list->files[list->files_n - 1].ino != ino) {
+		list->files[list->files_n++].ino = ino;
+	}
+	return &list->files[list->files_n - 1];
+}
+
+static void add_lost(void *ctx, uint64_t ino, struct store_lock lock)
+{
+	struct lock_list *list = ctx;
+
+	if (list->lost_n < LOCKS_LOST_MAX) {
+		list->lost[list->lost_n++] = (struct listed_lock){
+			lock, add_file(list, ino), .is_local = true};
+	}
+}
 
 static bool add_lock(void *ctx, uint64_t ino, const struct store_lock *lock,
 		     bool waiting)
@@ -55,11 +75,8 @@ static bool add_lock(void *ctx, uint64_t ino, const struct store_lock *lock,
 		list->truncated = true;
 		return false;
 	}
-	if (list->files_n == 0 || list->files[list->files_n - 1].ino != ino) {
-		list->files[list->files_n++].ino = ino;
-	}
 	list->locks[list->locks_n++] = (struct listed_lock){
-		*lock, &list->files[list->files_n - 1], waiting, is_local};
+		*lock, add_file(list, ino), waiting, is_local};
 	return true;
 }
 
@@ -195,11 +212,13 @@ static int put_json(const char *json, size_t len, void *f)
 static int format(const struct lock_list *list, char **text)
 {
 	json_t *locks = json_array();
-	json_t *json = json_pack("{s:o, s:b, s:I, s:o, s:I}", "locks", locks,
-				 "truncated", list->truncated, "used",
-				 (json_int_t)list->usage.used, "top_uid",
-				 uid_json(list->usage.top_uid), "top_used",
-				 (json_int_t)list->usage.top_used);
+	json_t *lost = json_array();
+	json_t *json =
+		json_pack("{s:o, s:o, s:b, s:I, s:o, s:I}", "locks", locks,
+			  "lost", lost, "truncated", list->truncated, "used",
+			  (json_int_t)list->usage.used, "top_uid",
+			  uid_json(list->usage.top_uid), "top_used",
+			  (json_int_t)list->usage.top_used);
 	size_t len;
 	FILE *f = open_memstream(text, &len);
 	bool ok = json != NULL && f != NULL;
@@ -207,6 +226,10 @@ static int format(const struct lock_list *list, char **text)
 	for (size_t i = 0; ok && i < list->locks_n; i++) {
 		ok = json_array_append_new(
 			     locks, lock_json(list, &list->locks[i])) == 0;
+	}
+	for (size_t i = 0; ok && i < list->lost_n; i++) {
+		ok = json_array_append_new(
+			     lost, lock_json(list, &list->lost[i])) == 0;
 	}
 	/* ASCII keeps the control codes of names off a terminal. */
 	ok = ok &&
@@ -229,11 +252,16 @@ static void free_list(struct lock_list *list)
 	free(list);
 }
 
-int locks_json(struct node *node, uid_t uid, char **text)
+int locks_json(const struct control *control, uid_t uid, char **text)
 {
 	struct lock_list *list = check_calloc(1, sizeof(*list));
-	int rv = collect(node, uid == 0 || uid == geteuid(), list);
+	int rv;
 
+	if (control->list_lost_locks != NULL) {
+		control->list_lost_locks(control->owners, control->node,
+					 add_lost, list);
+	}
+	rv = collect(control->node, uid == 0 || uid == geteuid(), list);
 	if (rv == 0) {
 		rv = format(list, text);
 	}

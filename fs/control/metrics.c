@@ -413,8 +413,27 @@ static void put_operations(struct output *out, const struct op_stats *ops)
 	}
 }
 
-char *metrics_text(struct node *node, const struct op_stats *ops,
-		   const struct health_mount *mount)
+static void count_lock(void *ctx, uint64_t ino, struct store_lock lock)
+{
+	(void)ino;
+	(void)lock;
+	++*(uint64_t *)ctx;
+}
+
+static void put_lost_locks(struct output *out, struct node *node,
+			   const struct control *control)
+{
+	uint64_t n = 0;
+
+	if (control->list_lost_locks != NULL) {
+		control->list_lost_locks(control->owners, node, count_lock, &n);
+	}
+	put_gauge(
+		out, "locks_lost", n,
+		"The lost locks that this node's programs have not released.");
+}
+
+char *metrics_text(struct node *node, const struct control *control)
 {
 	struct node_status status;
 	struct node_metrics metrics;
@@ -424,7 +443,7 @@ char *metrics_text(struct node *node, const struct op_stats *ops,
 	node_status(node, &status);
 	node_metrics(node, &metrics);
 	put_identity(&out, &status);
-	put_health(&out, &status, mount);
+	put_health(&out, &status, &control->mount);
 	put_consensus(&out, &status, &metrics);
 	put_durations(&out, &metrics);
 	put_space(&out, &status);
@@ -432,6 +451,7 @@ char *metrics_text(struct node *node, const struct op_stats *ops,
 	put_bytes_written(&out);
 	put_peers(&out, node, status.id);
 	put_certificates(&out, &status);
-	put_operations(&out, ops);
+	put_lost_locks(&out, node, control);
+	put_operations(&out, &control->op_stats);
 	return text_close(&stream);
 }

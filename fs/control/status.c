@@ -237,7 +237,9 @@ char *status_json(const struct node_status *s, const struct health *health)
 		(json_int_t)s->disk_free_bytes, "version", HUFFLERAFT_VERSION,
 		"request_timeout_ms", (int)s->request_timeout_ms, "trouble",
 		reason);
-	json = merge(json, json_pack("{s:s}", "role", own_role_of(s)));
+	json = merge(json,
+		     json_pack("{s:s, s:I}", "role", own_role_of(s),
+			       "disk_device", (json_int_t)s->disk_device));
 	json = merge(merge(json, setup_json(s)), limits_json(s));
 	json = merge(merge(json, reads_json(s)), problems_json(health));
 	json = merge(merge(json, history_json(s)), reach_json(s));

@@ -58,15 +58,14 @@ static char *get_health(struct control_query *q)
 
 static char *get_metrics(struct control_query *q)
 {
-	return metrics_text(q->control->node, &q->control->op_stats,
-			    &q->control->mount);
+	return metrics_text(q->control->node, q->control);
 }
 
 static char *get_locks(struct control_query *q)
 {
 	char *text = NULL;
 
-	q->error = locks_json(q->control->node, q->uid, &text);
+	q->error = locks_json(q->control, q->uid, &text);
 	return q->error == 0 ? text : NULL;
 }
 

@@ -30,8 +30,7 @@ static struct http_answer answer_metrics(struct http *http, struct node *node)
 		return plain(MHD_HTTP_SERVICE_UNAVAILABLE, "starting\n");
 	}
 	return (struct http_answer){MHD_HTTP_OK,
-				    metrics_text(node, &http->control->op_stats,
-						 &http->control->mount)};
+				    metrics_text(node, http->control)};
 }
 
 static struct http_answer answer_status(struct http *http, struct node *node,

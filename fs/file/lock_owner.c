@@ -237,6 +237,9 @@ void lock_owner_note(struct files *files, struct lock_owner *owner,
 {
 	mutex_lock(&files->lock);
 	note(owner, lock->start, lock->end, lock->type);
+	if (lock->type != LOCK_TYPE_UNLOCK) {
+		owner->pid = lock->pid;
+	}
 	mutex_unlock(&files->lock);
 }
 
@@ -475,6 +478,38 @@ int lock_owner_check_fence(struct files *files, uint64_t fence)
 	return rv == -ENOENT ? -ESTALE : rv;
 }
 
+/* Returns the owner's first lock, or one of the whole file if it is unknown. */
+static struct store_lock first_lock(const struct lock_owner *owner)
+{
+	struct store_lock lock = {.end = LOCK_END_MAX,
+				  .kind = owner->kind,
+				  .type = LOCK_TYPE_EXCLUSIVE};
+
+	if (owner->told.n_held > 0) {
+		lock = owner->told.held[0];
+	}
+	lock.pid = owner->pid;
+	return lock;
+}
+
+void lock_owner_list_lost(void *data, struct node *node, control_lock_cb cb,
+			  void *ctx)
+{
+	struct files *files = data;
+	const struct lock_owner *owner;
+
+	mutex_lock(&files->lock);
+	for (struct file *f = files->by_ino; f != NULL; f = f->hh.next) {
+		DL_FOREACH (f->lock_owners, owner) {
+			if (owner->granted &&
+			    !node_is_own_session(node, owner->session)) {
+				cb(ctx, owner->ino, first_lock(owner));
+			}
+		}
+	}
+	mutex_unlock(&files->lock);
+}
+
 bool lock_owner_any_on_file(struct files *files, const struct handle *handle)
 {
 	const struct lock_owner *owner;
@@ -532,7 +567,7 @@ void lock_owner_save(const struct handle *handle, struct ledger *state)
 			.kind = SAVED_OWNER,
 			.owner = {handle->id, o->kernel_id, o->kind, o->id,
 				  o->session, o->granted, !o->is_unlisted,
-				  o->doubt != 0},
+				  o->doubt != 0, o->pid},
 		};
 
 		ledger_add(state, &record);
@@ -557,6 +592,7 @@ void lock_owner_restore(struct files *files, const struct saved_owner *saved)
 	}
 	owner->id = saved->id;
 	owner->session = saved->session;
+	owner->pid = (uint32_t)saved->pid;
 	owner->granted = saved->granted != 0;
 	owner->is_unlisted = owner->granted && saved->lists_ranges == 0;
 	if (saved->is_doubted != 0) {

@@ -23,6 +23,7 @@
  */
 #pragma once
 
+#include "fs/control/control.h"
 #include "fs/file/handle.h"
 #include "store/format/lockset.h"
 
@@ -33,6 +34,7 @@ struct lock_owner {
 	uint64_t id;        /* The cluster's number. */
 	uint64_t ino;       /* The store's inode number. */
 	uint64_t session;   /* The session of its locks; 0: it holds none. */
+	uint32_t pid;       /* The process that locked last, or 0. */
 	bool granted;       /* It is known to hold a lock. */
 	bool counted;       /* In files->owners_n. */
 	uint8_t kind;
@@ -168,6 +170,10 @@ uint64_t lock_owner_lock_fence(struct files *files, const struct handle *handle,
  * Errors: -ESTALE if the session has ended; -EBADMSG, -EIO.
  */
 int lock_owner_check_fence(struct files *files, uint64_t fence);
+
+/* For control->list_lost_locks. `data` is the struct files. */
+void lock_owner_list_lost(void *data, struct node *node, control_lock_cb cb,
+			  void *ctx);
 
 /* Returns true if a program on this node may hold a lock on the file. */
 bool lock_owner_any_on_file(struct files *files, const struct handle *handle);

@@ -39,6 +39,8 @@ struct arguments {
 	bool watch;
 	bool learner;
 	bool witness;
+	bool no_inotify;
+	bool no_backup;
 	bool deletes;
 	bool dry_run;
 	bool atomic;

@@ -44,6 +44,8 @@
 #define OPTION_CONFIG    (1ULL << 14)
 #define OPTION_LISTEN    (1ULL << 15)
 #define OPTION_WITNESS   (1ULL << 16)
+#define OPTION_NO_NOTIFY (1ULL << 40)
+#define OPTION_NO_BACKUP (1ULL << 41)
 #define OPTION_DELETE    (1ULL << 17)
 #define OPTION_DRY_RUN   (1ULL << 18)
 #define OPTION_ATOMIC    (1ULL << 19)
@@ -68,7 +70,9 @@
 #define OPTION_REQUIRED (OPTION_TO | OPTION_BEFORE | OPTION_CLUSTER)
 #define OPTION_PLACES   (OPTION_DATA_DIR | OPTION_MOUNT)
 /* Setting up a node takes both places, and needs neither. */
-#define OPTION_SETUP (OPTION_PLACES | OPTION_CONFIG | OPTION_LISTEN)
+#define OPTION_SETUP                                                           \
+	(OPTION_PLACES | OPTION_CONFIG | OPTION_LISTEN | OPTION_NO_NOTIFY |    \
+	 OPTION_NO_BACKUP)
 
 enum { WORDS_MAX = 5, SYNOPSIS_WIDTH = 34, OPTION_WIDTH = 17 };
 
@@ -124,6 +128,10 @@ static const struct option_row {
 	 "add a member that does not vote"},
 	{"witness", 0, OPTION_WITNESS, VALUE_FLAG, FIELD(witness),
 	 "add a voter that has no mount"},
+	{"no-inotify", 0, OPTION_NO_NOTIFY, VALUE_FLAG, FIELD(no_inotify),
+	 "raise no inotify events for other nodes' changes"},
+	{"no-backup", 0, OPTION_NO_BACKUP, VALUE_FLAG, FIELD(no_backup),
+	 "do not enable the daily backup"},
 	{"watch", 0, OPTION_WATCH, VALUE_FLAG, FIELD(watch),
 	 "print the status every second"},
 	{"yes", 0, OPTION_YES, VALUE_FLAG, FIELD(yes),
@@ -181,8 +189,8 @@ static const struct subcommand {
 	{"init", NULL, OPTION_SETUP | OPTION_RESTORE | OPTION_YES, init_run,
 	 "create a cluster, and print its invitation",
 	 "Writes a token and a configuration, creates a cluster of one node,\n"
-	 "starts the service, and prints the line to run on the other machines.\n"
-	 "It never overwrites a configuration or data.\n"
+	 "starts the service and its daily backup, and prints the line to run on\n"
+	 "the other machines. It never overwrites a configuration or data.\n"
 	 "\n"
 	 "  # huffctl init --listen 10.0.0.1\n"},
 	{"join", NULL,

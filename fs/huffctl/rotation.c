@@ -22,6 +22,7 @@
 #include <unistd.h>
 
 #include "fs/huffctl/commands.h"
+#include "fs/huffctl/online/backup_target.h"
 #include "fs/huffctl/output.h"
 #include "store/backup/format.h"
 #include "store/base/check.h"
@@ -194,6 +195,7 @@ int snapshot_rotate(const struct arguments *args)
 	struct rotation r = {.path = args->operand};
 	int lock;
 
+	backup_target_refuse_mount(args->mount, r.path);
 	if ((mkdir(r.path, 0700) != 0 && errno != EEXIST) ||
 	    (r.dir = opendir(r.path)) == NULL) {
 		fail(&r, -errno);

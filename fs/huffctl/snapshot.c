@@ -17,6 +17,7 @@
 #include "fs/huffctl/offline/new_cluster.h"
 #include "fs/huffctl/offline/scratch.h"
 #include "fs/huffctl/offline/tar.h"
+#include "fs/huffctl/online/backup_target.h"
 #include "fs/huffctl/online/mount.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/progress.h"
@@ -39,6 +40,7 @@ struct pass {
 	const char *in_name;
 	FILE *copy; /* Optional; receives the bytes. */
 	const char *copy_name;
+	struct backup_target target;  /* Of the copy. Zeroed: no limit. */
 	struct backup_loader *loader; /* Optional; receives the records. */
 	struct backup_header header;  /* The result. */
 };
@@ -68,6 +70,9 @@ static int pass_step(struct pass *pass, struct backup_reader *reader,
 						      err);
 	}
 	rv = backup_reader_feed(reader, buf, (size_t)n, err);
+	if (rv == 0) {
+		rv = backup_target_check(&pass->target, (size_t)n, err);
+	}
 	if (rv == 0 && pass->copy != NULL &&
 	    (fwrite(buf, (size_t)n, 1, pass->copy) != 1 ||
 	     fflush(pass->copy) != 0)) {
@@ -185,6 +190,11 @@ int snapshot_save(const struct arguments *args)
 	    !S_ISREG(st.st_mode)) {
 		output_die(ERR_EXIT_USAGE, "%s: not a regular file",
 			   args->operand);
+	}
+	backup_target_refuse_mount(args->mount,
+				   is_stdout ? NULL : args->operand);
+	if (!is_stdout) {
+		backup_target_init(&pass.target, args->mount, args->operand);
 	}
 	(void)snprintf(source, sizeof(source), "%s/.snapshot", args->mount);
 	pass.in = open(source, O_RDONLY | O_CLOEXEC);

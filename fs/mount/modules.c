@@ -82,6 +82,8 @@ void fs_init(struct fs *fs, const struct options *options,
 	fs->requests.op_stats = &fs->control.op_stats;
 	failed_walks_init(&fs->failed_walks);
 	files_init(&fs->files, &fs->requests);
+	fs->control.list_lost_locks = lock_owner_list_lost;
+	fs->control.owners = &fs->files;
 	invalidate_init(&fs->invalidator, options->cache_s);
 	fs->invalidator.delay_cb = delay_cb;
 	fs->invalidator.ctx = fs;

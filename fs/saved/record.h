@@ -114,7 +114,7 @@ struct saved_handle {
 /* A lock owner that has used the handle. It follows that handle. */
 struct saved_owner {
 	uint64_t handle, kernel_id, kind, id, session, granted;
-	uint64_t lists_ranges, is_doubted;
+	uint64_t lists_ranges, is_doubted, pid;
 };
 
 /* A lock that an owner's program was told it holds. It follows that owner. */

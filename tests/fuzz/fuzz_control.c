@@ -34,7 +34,7 @@ unsigned __wrap_node_members(struct node *node,
 			     struct node_member out[NODE_MEMBERS_MAX]);
 void __wrap_node_status(struct node *node, struct node_status *out);
 void __wrap_node_metrics(struct node *node, struct node_metrics *out);
-int __wrap_locks_json(struct node *node, uid_t uid, char **text);
+int __wrap_locks_json(const struct control *control, uid_t uid, char **text);
 
 void __wrap_node_metrics(struct node *node, struct node_metrics *out)
 {
@@ -43,9 +43,9 @@ void __wrap_node_metrics(struct node *node, struct node_metrics *out)
 }
 
 /* There is no store to list. */
-int __wrap_locks_json(struct node *node, uid_t uid, char **text)
+int __wrap_locks_json(const struct control *control, uid_t uid, char **text)
 {
-	(void)node;
+	(void)control;
 	(void)uid;
 	*text = check_strdup("");
 	return 0;

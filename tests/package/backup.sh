@@ -50,7 +50,7 @@ check "systemd accepts the units" is "" run 'systemd-analyze verify --man=no \
 printf '%s\n' "bootstrap = true" "listen = 127.0.0.1" | write_file 1 "$CONFIG"
 check "the node starts" run 'systemctl enable --now huffleraft; echo value >/mnt/kv/key'
 check "the timer is off" fails_with disabled run 'systemctl is-enabled huffleraft-backup.timer'
-check "doctor says nothing of backups" is "" levels
+check "doctor notes that nothing takes backups" is note levels
 check "the timer is enabled" run 'systemctl enable huffleraft-backup.timer'
 check "doctor warns that there is no backup" is warning levels
 check "the documented commands take the first" follow_docs 1 "Back up"
@@ -111,7 +111,7 @@ check "doctor knows both timers" is "ok
 ok" levels /srv/kv
 check "they are disabled" \
 	run 'systemctl disable huffleraft-backup.timer huffleraft-backup@web.timer'
-check "doctor says nothing of them" is "" levels /srv/kv
+check "doctor counts no disabled timer" is note levels /srv/kv
 check "the line for cron works" eval \
 	'run "$(documented "Back up with cron" | sed "s,^.* root ,,; s,/mnt/kv,/srv/kv,")"'
 check "doctor knows that job" is ok levels /srv/kv

@@ -9,6 +9,7 @@
 . "$(dirname "$0")/machine_lib.sh"
 
 DROP_IN=/etc/systemd/system/huffleraft.service.d/test.conf
+BACKUPS=/var/backups/huffleraft/default
 
 # run I SCRIPT
 run() {
@@ -24,7 +25,8 @@ join() {
 
 # traces I: prints all that a node can leave on machine I.
 traces() {
-	on "$1" sh -c 'systemctl show -p ActiveState,UnitFileState huffleraft
+	on "$1" sh -c 'systemctl show -p ActiveState,UnitFileState \
+			huffleraft huffleraft-backup.timer
 		find /etc/huffleraft /var/lib/huffleraft /mnt /srv | sort
 		lsattr -d /mnt/* /srv/*
 		findmnt --list --output SOURCE,TARGET | grep huffleraft' 2>/dev/null
@@ -45,6 +47,15 @@ override() {
 		on "$1" systemctl daemon-reload
 }
 
+has_one_backup() {
+	on "$1" systemctl is-active huffleraft-backup.timer &&
+		is 1 run "$1" "ls $BACKUPS | wc -l" && run "$1" "huffctl doctor | grep '^ok *backup'"
+}
+
+has_no_timer() {
+	fails_with disabled on "$1" systemctl is-enabled huffleraft-backup.timer
+}
+
 reboot_machine() {
 	shut_down "$1" && boot_machine "$1"
 }
@@ -60,7 +71,9 @@ override 1 "$CANNOT_MOUNT"
 check "init leaves nothing if the unit fails" leaves_nothing 1 1 mount \
 	on 1 huffctl init
 override 1
-check "it can be repeated" eval 'on 1 huffctl init >"$WORK/line"'
+check "it can be repeated" eval 'on 1 huffctl init >"$WORK/line" 2>"$WORK/notes"'
+check "init says where the backups go" grep -Fx "Daily backups go to $BACKUPS." "$WORK/notes"
+check "init enables the timer, and takes the first backup" has_one_backup 1
 check "the cluster serves" run 1 'echo value >/mnt/kv/key'
 
 check "a second cluster starts without the unit" eval 'on 1 huffctl init \
@@ -103,7 +116,15 @@ ip netns exec machine2 nft flush ruleset
 check "a node joins with its own directories" join 2 --mount "/srv/a b" \
 	--data-dir /srv/data
 check "the join can be repeated" join 2
+check "join enables the timer, and takes only the first backup" has_one_backup 2
+check "the timer is disabled" on 2 systemctl disable --now huffleraft-backup.timer
+check "a repeated join leaves the timer off" eval 'join 2 && has_no_timer 2'
+check "a learner joins with --no-backup" \
+	exits_with 0 "No timer backs" join 3 --learner --no-backup
+check "--no-backup leaves the timer off" has_no_timer 3
+check "the learner leaves" on 3 huffctl leave --yes
 check "a witness joins" join 3 --witness
+check "a witness has no timer" has_no_timer 3
 check "its join can be repeated" join 3 --witness
 for i in 2 3; do
 	check "machine $i has no default mount point" not on "$i" test -e /mnt/kv

@@ -37,8 +37,8 @@ static void confirm(const struct datadir *datadir, bool yes)
 		"- Recent writes that did not reach this node will be missing.\n"
 		"- Uncommitted entries in its log will become committed, even "
 		"if their writes\n  were reported as failed.\n"
-		"- If the history is damaged, it and the named points will be "
-		"lost.\n"
+		"- No earlier change can be undone afterwards. Only the named "
+		"points stay,\n  unless the history is damaged.\n"
 		"- The old members must stay down until their data directories "
 		"are emptied.\n",
 		datadir->cluster_id);

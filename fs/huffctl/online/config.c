@@ -19,7 +19,10 @@
 
 #define CONTROL_FILE ".ctl/config"
 
-enum { AUTO_BYTES_MIN = 256 << 20 }; /* The least that "auto" means. */
+enum {
+	AUTO_BYTES_MIN = 256 << 20, /* The least that "auto" means. */
+	TINY_LIMIT = 4096, /* A smaller number probably lacks its unit. */
+};
 
 /* ---- Values ------------------------------------------------------------ */
 
@@ -359,16 +362,38 @@ static void ask_if_lower(const struct report *report, enum setting which,
 	}
 }
 
+static void warn_if_tight(const struct report *report, enum setting which,
+			  int64_t value)
+{
+	const char *name = name_of(which);
+	const int64_t used[SETTING_COUNT] = {
+		[SETTING_QUOTA_BYTES] = report->used_bytes,
+		[SETTING_MAX_INODES] = report->used_inodes,
+	};
+
+	if (value == 0) {
+		return;
+	}
+	if (used[which] >= value) {
+		output_note(
+			"With %s in use, nothing can be added until files are removed.",
+			format(name, used[which]).text);
+	}
+	if (value < TINY_LIMIT && (which == SETTING_QUOTA_BYTES ||
+				   which == SETTING_MAX_VALUE_BYTES)) {
+		output_note(
+			"That is only %" PRId64
+			" bytes, so almost every write will fail. Larger sizes have a unit, as in 20M or 20G.",
+			value);
+	}
+}
+
 int config_set(const struct arguments *args)
 {
 	const enum setting which = find_setting(args->operand);
 	const char *name = name_of(which);
 	const int64_t value = parse(name, args->second_operand);
 	const struct report *report = prepare(args->mount, which);
-	const int64_t used[SETTING_COUNT] = {
-		[SETTING_QUOTA_BYTES] = report->used_bytes,
-		[SETTING_MAX_INODES] = report->used_inodes,
-	};
 	char number[REPORT_WORD_MAX];
 
 	if (is_of_history(which)) {
@@ -387,11 +412,7 @@ int config_set(const struct arguments *args)
 	}
 	(void)printf("%s is now %s for all members.\n", name,
 		     format(name, value).text);
-	if (value != 0 && used[which] >= value) {
-		output_note(
-			"With %s in use, nothing can be added until files are removed.",
-			format(name, used[which]).text);
-	}
+	warn_if_tight(report, which, value);
 	return 0;
 }
 

@@ -253,6 +253,7 @@ void control_add_locks(const char *mount, struct report *report)
 			.used = get_count(json, "used"),
 			.top_uid = get_count(json, "top_uid"),
 			.top_used = get_count(json, "top_used"),
+			.lost = json_incref(json_object_get(json, "lost")),
 		};
 		json_decref(json);
 	}

@@ -306,9 +306,7 @@ static void examine_clocks(struct diagnosis *d)
 static void examine_disks(struct diagnosis *d)
 {
 	const struct report *r = d->report;
-	/* A snapshot arrives while the old database still exists. */
-	const int64_t needed =
-		MAX(r->db_bytes, 0) + 2 * MAX(r->reserve_bytes, 0);
+	const int64_t needed = report_needed_bytes(r);
 
 	if (r->free_bytes >= 0 && r->free_bytes < UNLIMITED_BYTES) {
 		put(d, warn_if(r->free_bytes < needed),
@@ -458,6 +456,25 @@ static void examine_settings(struct diagnosis *d)
 
 /* ---- Locks ------------------------------------------------------------- */
 
+static void examine_lost_locks(struct diagnosis *d)
+{
+	const json_t *lost = d->report->locks.lost;
+
+	for (size_t i = 0; i < json_array_size(lost); i++) {
+		const json_t *lock = json_array_get(lost, i);
+		const char *path =
+			json_string_value(json_object_get(lock, "path"));
+
+		put(d, FINDING_ERROR,
+		    "Restart that program. Its calls on the file fail until it "
+		    "unlocks or closes it.",
+		    "process %lld has lost its lock on %s",
+		    json_integer_value(json_object_get(lock, "pid")),
+		    path != NULL ? path + strspn(path, "/")
+				 : "a file; see huffctl locks");
+	}
+}
+
 /* One user is refused when less than half of the locks are in use. */
 static void examine_locks(struct diagnosis *d)
 {
@@ -494,7 +511,7 @@ static void examine_kernel(struct diagnosis *d)
 		 "After a crash, unmount twice, or use Linux 6.5."},
 		{6, 6, "refuses shared mappings of these files",
 		 "Use Linux 6.6 if programs need MAP_SHARED, as SQLite's WAL "
-		 "mode does."},
+		 "mode and Bolt do."},
 	};
 	const char *kernel = d->machine->kernel;
 	char *rest;
@@ -575,6 +592,13 @@ static void examine_tokens(struct diagnosis *d)
 		    "the accepted token has the fingerprint %s",
 		    r->accepted_token);
 	}
+	if (r->accepted_token[0] != '\0' &&
+	    strcmp(r->accepted_token, r->token) != 0) {
+		put(d, FINDING_WARNING,
+		    "Once all members accept the new token, move it to "
+		    "--cluster-token-file on each, and remove the other file.",
+		    "a rotation is unfinished: both tokens give access");
+	}
 }
 
 static void examine_expiry(struct diagnosis *d, const char *what,
@@ -639,6 +663,13 @@ static void examine_backup(struct diagnosis *d, const struct backup_job *job)
 
 static void examine_backups(struct diagnosis *d)
 {
+	/* Only a note, because another member may take them. */
+	if (d->machine->backup_jobs_n == 0) {
+		put(d, FINDING_NOTE,
+		    "Unless another member takes them, run \"systemctl enable "
+		    "--now huffleraft-backup.timer\" on one with a mount.",
+		    "this machine has no scheduled backup");
+	}
 	for (unsigned i = 0; i < d->machine->backup_jobs_n; i++) {
 		examine_backup(d, &d->machine->backup_jobs[i]);
 	}
@@ -728,6 +759,7 @@ enum finding_level diagnose(const struct report *report,
 		{"disk", examine_disks},
 		{"quota", examine_quota},
 		{"history", examine_history},
+		{"locks", examine_lost_locks},
 		{"locks", examine_locks},
 		{"settings", examine_settings},
 		{"kernel", examine_kernel},

@@ -114,6 +114,7 @@ static void parse_status(const json_t *json, struct report *out)
 	out->db_bytes = get_number(json, "db_bytes");
 	out->free_bytes = get_number(json, "free_bytes");
 	out->reserve_bytes = get_number(json, "reserve_bytes");
+	out->disk_device = get_number(json, "disk_device");
 	out->used_bytes = get_number(json, "used_bytes");
 	out->quota_bytes = get_number(json, "quota_bytes");
 	out->used_inodes = get_number(json, "used_inodes");
@@ -130,6 +131,8 @@ static void parse_history(const json_t *json, struct report_history *out)
 	out->has_claims = !is_old;
 	out->retention_is_ambiguous =
 		get_flag(json, "history_retention_ambiguous");
+	out->bytes = get_number(json, "history_bytes");
+	out->max_bytes = get_number(json, "history_max_bytes");
 	out->points = get_number(json, "history_points");
 	out->whole = get_number(json, is_old ? "history_revision"
 					     : "history_whole_revision");
@@ -195,6 +198,8 @@ static void parse_member(const json_t *json, struct report *report)
 	if (out->is_self) {
 		report->history.is_off =
 			out->settings[SETTING_HISTORY_RETENTION] == 0;
+		report->history.is_automatic =
+			out->settings[SETTING_HISTORY_BYTES] == REPORT_UNKNOWN;
 		/* In 0.1.0, .members has no versions. */
 		memcpy(out->version, report->version, sizeof(out->version));
 	}
@@ -323,6 +328,12 @@ const struct report_member *report_leader(const struct report *report)
 		}
 	}
 	return NULL;
+}
+
+/* A snapshot arrives while the old database still exists. */
+int64_t report_needed_bytes(const struct report *report)
+{
+	return MAX(report->db_bytes, 0) + 2 * MAX(report->reserve_bytes, 0);
 }
 
 int64_t report_lag(const struct report *report,

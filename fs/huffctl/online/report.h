@@ -70,11 +70,15 @@ struct report_locks {
 	json_int_t used;
 	json_int_t top_uid;
 	json_int_t top_used;
+	json_t *lost; /* The array of that name, or NULL. Exit frees it. */
 };
 
 struct report_history {
 	bool has_claims; /* .ctl/claims exists, and .ctl/forget takes one. */
 	bool is_off;
+	bool is_automatic; /* max_bytes is a share of the disk. */
+	int64_t bytes;
+	int64_t max_bytes;
 	bool retention_is_ambiguous;
 	int64_t points; /* Unknown for a daemon without a history. */
 	int64_t whole;  /* The revision back to which undo reaches. */
@@ -109,6 +113,7 @@ struct report {
 	int64_t db_bytes;
 	int64_t free_bytes;
 	int64_t reserve_bytes;
+	int64_t disk_device;
 	int64_t used_bytes;
 	int64_t quota_bytes;
 	int64_t used_inodes;
@@ -157,6 +162,9 @@ const char *report_role(const struct report_member *member);
 
 /* Returns the leader, or NULL if the node has no quorum. */
 const struct report_member *report_leader(const struct report *report);
+
+/* Returns the free space that the node may need on its disk. */
+int64_t report_needed_bytes(const struct report *report);
 
 /* A member with this lag is behind: writes in flight explain far less. */
 enum { REPORT_LAG_BEHIND = 100 };

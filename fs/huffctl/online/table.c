@@ -227,12 +227,10 @@ static json_t *range_cell(json_int_t start, json_int_t end)
 	return start > 0 ? json_sprintf("%lld-end", start) : json_string("all");
 }
 
-static json_t *lock_row(const json_t *lock)
+static json_t *lock_row(const json_t *lock, const char *state)
 {
-	const bool waits = json_is_true(json_object_get(lock, "waiting"));
-
 	return json_pack(
-		"[s, o, o, o, o, o, o, o]", waits ? "waits" : "holds",
+		"[s, o, o, o, o, o, o, o]", state,
 		text_cell(text_of(lock, "type")),
 		text_cell(text_of(lock, "kind")),
 		range_cell(number_of(lock, "start"), number_of(lock, "end")),
@@ -264,6 +262,7 @@ void table_print_locks(const struct page *page, const json_t *contents)
 		{"UID", 4},   {"FILE", 6}, {NULL, 0},
 	};
 	const json_t *locks = json_object_get(contents, "locks");
+	const json_t *lost = json_object_get(contents, "lost");
 	const size_t n = json_array_size(locks);
 	struct listed *sorted = check_calloc(n + 1, sizeof(*sorted));
 	json_t *rows = json_array();
@@ -276,8 +275,17 @@ void table_print_locks(const struct page *page, const json_t *contents)
 	qsort(sorted, n, sizeof(*sorted), compare_listed);
 	for (size_t i = 0; i < n; i++) {
 		const json_t *lock = json_array_get(locks, sorted[i].index);
+		const bool waits =
+			json_is_true(json_object_get(lock, "waiting"));
 
-		CHECK(json_array_append_new(rows, lock_row(lock)) == 0);
+		CHECK(json_array_append_new(
+			      rows,
+			      lock_row(lock, waits ? "waits" : "holds")) == 0);
+	}
+	for (size_t i = 0; i < json_array_size(lost); i++) {
+		CHECK(json_array_append_new(
+			      rows,
+			      lock_row(json_array_get(lost, i), "lost")) == 0);
 	}
 	columns_print(page, columns, rows);
 	if (json_is_true(json_object_get(contents, "truncated"))) {

@@ -11,6 +11,8 @@
 #include "fs/huffctl/setup/listen.h"
 #include "fs/huffctl/setup/neighbour.h"
 #include "fs/huffctl/setup/service.h"
+#include "fs/huffctl/setup/summary.h"
+#include "fs/huffctl/setup/timer.h"
 #include "store/base/random.h"
 
 static void generate_token(struct token *out)
@@ -109,6 +111,9 @@ int init_run(const struct arguments *args)
 		(void)layout_remove(&layout, false); /* It has never served. */
 		return output_error(&err);
 	}
+	if (!args->no_backup) {
+		timer_enable(&service);
+	}
 	if (rv != 0 || arrival_await(&arrival, &err) != 0) {
 		(void)output_error(&err);
 		output_note("The cluster was created, with its settings in %s. "
@@ -122,6 +127,7 @@ int init_run(const struct arguments *args)
 	}
 	output_note("The new cluster is mounted on %s.", layout.mount);
 	service_explain(&service);
+	summary_print(&service, &arrival);
 	invitation_print(&invitation);
 	return 0;
 }

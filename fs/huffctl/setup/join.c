@@ -12,6 +12,8 @@
 #include "fs/huffctl/setup/arrival.h"
 #include "fs/huffctl/setup/listen.h"
 #include "fs/huffctl/setup/service.h"
+#include "fs/huffctl/setup/summary.h"
+#include "fs/huffctl/setup/timer.h"
 
 #define LOOPBACK_ADVICE                                                        \
 	"a cluster on a loopback address serves only its own machine. For several, run huffctl leave there, and huffctl init with another --listen"
@@ -88,6 +90,7 @@ static bool undo(struct layout *layout, const struct service *service)
 	}
 	service_stop(service);
 	if (layout_remove(layout, true)) {
+		timer_disable(service);
 		return true;
 	}
 	/* It was invited at the last moment, and the cluster may need it. */
@@ -159,6 +162,10 @@ int join_run(const struct arguments *args)
 	}
 	output_note("This node's address is %s.", layout.listen);
 	service_init(&service, &layout, service_unit_for(args));
+	/* Now, because a repeated command leaves the settings alone. */
+	if (is_new && !args->no_backup && !args->witness) {
+		timer_enable(&service);
+	}
 	arrival.layout = &layout;
 	arrival.replaces = args->replaces;
 	arrival.addresses_n = invitation.addresses_n;
@@ -186,5 +193,6 @@ int join_run(const struct arguments *args)
 	print_result(&layout, arrival.report.role);
 	config_name_missing_options(&arrival.report);
 	service_explain(&service);
+	summary_print(&service, &arrival);
 	return 0;
 }

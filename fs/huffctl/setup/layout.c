@@ -92,6 +92,7 @@ void layout_init(struct layout *out, const struct arguments *args)
 		.mount = "/mnt/kv",
 		.leave = "huffctl leave",
 		.is_learner = args->learner,
+		.has_inotify = !args->no_inotify && !args->witness,
 	};
 	set_path(out->config, "--config", args->config);
 	if (args->config != NULL) {
@@ -159,7 +160,8 @@ static const char *compare(const struct layout *l, const struct options *o,
 	    (args->data_dir != NULL &&
 	     !parse_path_is_same(l->data_dir, o->data_dir)) ||
 	    (args->listen != NULL && strcmp(listen, o->listen) != 0) ||
-	    (args->witness && !o->witness) || (args->learner && !o->learner)) {
+	    (args->witness && !o->witness) || (args->learner && !o->learner) ||
+	    (args->no_inotify && o->inotify)) {
 		return "has other settings than this command's options";
 	}
 	if (!options_is_set(o, "data-dir") || o->join[0] == '\0' ||
@@ -365,6 +367,7 @@ static char *format_config(const struct layout *l)
 	put_setting(f, "mountpoint", l->mount);
 	put_setting(f, "witness", l->mount[0] == '\0' ? "true" : "");
 	put_setting(f, "learner", l->is_learner ? "true" : "");
+	put_setting(f, "inotify", l->has_inotify ? "true" : "");
 	put_setting(f, "data-dir", l->data_dir);
 	put_setting(f, "log-file", l->log);
 	put_setting(f, "listen", l->listen);

@@ -24,6 +24,7 @@ struct layout {
 	char join[PATH_MAX];
 	char leave[4 * PATH_MAX]; /* The command that removes this node. */
 	bool is_learner;
+	bool has_inotify;
 	bool adopts_data; /* The data directory need not be empty. */
 
 	/* The first `len` bytes of one of the paths above, oldest first. */

@@ -19,7 +19,7 @@
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/setup/departure.h"
 #include "fs/huffctl/setup/neighbour.h"
-#include "fs/huffctl/setup/service.h"
+#include "fs/huffctl/setup/timer.h"
 #include "store/base/file.h"
 
 struct leave {
@@ -359,7 +359,7 @@ int leave_run(const struct arguments *args)
 	if (d->datadir.cluster_id != 0 && dir_lock_holder(l->data_dir) == 0) {
 		datadir_mark_removed(l->data_dir);
 	}
-	service_stop_backups(&v.service);
+	timer_disable(&v.service);
 	delete_files(&v);
 	if (layout_has_data(l)) {
 		output_note(

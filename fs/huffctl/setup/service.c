@@ -333,20 +333,6 @@ void service_stop(const struct service *service)
 	}
 }
 
-void service_stop_backups(const struct service *service)
-{
-	char timer[PATH_MAX];
-
-	if (service->unit != NULL) {
-		const char *instance = service->unit + strlen("huffleraft");
-
-		(void)snprintf(
-			timer, sizeof(timer), "huffleraft-backup%.*s.timer",
-			(int)(strrchr(instance, '.') - instance), instance);
-		(void)SYSTEMCTL(timer, NULL, "disable", "--now");
-	}
-}
-
 void service_explain(const struct service *service)
 {
 	if (service->unit == NULL) {

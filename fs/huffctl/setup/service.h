@@ -58,9 +58,6 @@ int service_start(const struct service *service, struct err *err);
  */
 void service_stop(const struct service *service);
 
-/* The timer would fail, and later rotate the old cluster's backups away. */
-void service_stop_backups(const struct service *service);
-
 /* Returns the value of a property of the unit, which must exist, or "". */
 const char *service_show(const struct service *service, const char *property,
 			 struct err *out);

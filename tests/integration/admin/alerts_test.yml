@@ -162,6 +162,19 @@ tests:
         exp_samples:
           - {labels: '{alertname="HuffleraftQuotaNearlyReached", instance="a"}', value: 1}
 
+  - name: a program keeps a lost lock, and another lets go of it
+    interval: 1m
+    input_series:
+      - series: 'huffleraft_locks_lost{instance="a"}'
+        values: 0 2 2 2
+      - series: 'huffleraft_locks_lost{instance="b"}'
+        values: 0 1 0 0
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="HuffleraftLockLost", instance="a"}', value: 1}
+
   - name: a certificate expires
     interval: 1m
     input_series:

@@ -116,7 +116,8 @@ truncate -s -1 "$newest"
 check "a truncated backup does not count" eval 'back_up f && rm "$newest"'
 check "so it displaces no complete one" is "d f" values
 
-check "doctor is silent without a job" is "" findings
+NO_JOB="note: this machine has no scheduled backup"
+check "doctor notes that no job takes backups" is "$NO_JOB" findings
 ln -s nowhere "$TIMERS/huffleraft-backup@a.timer"
 check "it warns of a timer that has never succeeded" \
 	is "warning: huffleraft-backup@a.timer has never succeeded" findings
@@ -125,7 +126,7 @@ check "it accepts a recent success" finds "ok: .*succeeded 0.0 hours ago"
 touch -d '-31 hours' "$JOBS/huffleraft-backup@a.timer"
 check "it warns of an old one" finds "warning: .*overdue.* 31.0 hours ago"
 rm "$TIMERS/huffleraft-backup@a.timer"
-check "it is silent once the timer is disabled" is "" findings
+check "a disabled timer does not count as a job" is "$NO_JOB" findings
 : >"$JOBS/cron"
 check "another job needs no timer" is "warning: cron has never succeeded" findings
 echo soon >"$JOBS/cron"

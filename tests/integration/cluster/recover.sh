@@ -71,6 +71,7 @@ check "without a terminal, --yes is required" \
 	exits_with 2 "use --yes" recover "$D1" </dev/null
 check "the answer no cancels" \
 	exits_with 1 "must stay down" on_terminal n recover --data-dir "$D1"
+check "recover says that it ends undo" grep "No earlier change can be undone" "$WORK/captured"
 check "nothing has changed" is_unchanged "$D1" "$WORK/before"
 mkdir "$WORK/empty"
 check "an empty directory is refused" \

@@ -110,7 +110,11 @@ static void print_status(void)
 
 static enum finding_level run_doctor(const char *kernel)
 {
-	const struct machine machine = {.now_s = NOW_S, .kernel = kernel};
+	const struct backup_job job = {"cron", NOW_S, .max_age_s = 60};
+	const struct machine machine = {.now_s = NOW_S,
+					.kernel = kernel,
+					.backup_jobs = &job,
+					.backup_jobs_n = 1};
 	FILE *f = open_output();
 	json_t *diagnosis;
 	enum finding_level level = diagnose(&report, &machine, &diagnosis);

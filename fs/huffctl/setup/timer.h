@@ -1,0 +1,16 @@
+/* The backup timer of a node. A node without a unit has none. */
+#pragma once
+
+#include "fs/huffctl/setup/service.h"
+
+/* A failure shows in timer_explain(). */
+void timer_enable(const struct service *service);
+
+/* The timer would fail, and later rotate the old cluster's backups away. */
+void timer_disable(const struct service *service);
+
+/*
+ * Says where the backups go, or that there are none. If the timer is enabled
+ * and has never succeeded, first takes a backup, and waits up to 20 s for it.
+ */
+void timer_explain(const struct service *service);

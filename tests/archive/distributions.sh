@@ -47,7 +47,7 @@ run "rm -r $UNITS/huffleraft.service.d; cd /etc/huffleraft; mv *.old huffleraft.
 
 # ---- A separate /usr/local ----
 check "so far, no unit is in /etc" is "" on 1 find "$UNITS" -type f -name 'huffleraft*'
-check "the backups are enabled" on 1 systemctl enable huffleraft-backup.timer
+check "init has enabled the backups" on 1 systemctl is-enabled huffleraft-backup.timer
 # With noauto, it is mounted only if the units ask for it.
 check "/usr/local becomes a mount" run 'systemctl stop huffleraft
 	mv /usr/local /local; mkdir /usr/local

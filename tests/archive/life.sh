@@ -135,7 +135,7 @@ check "it finishes as advised" poll obey 3 leave --yes
 check "and is as new" is_fresh 3
 
 check "machine 2 has backups and a job with a lock" run 2 '
-	systemctl enable --now huffleraft-backup.timer
+	systemctl is-active huffleraft-backup.timer
 	systemd-run --unit job flock /mnt/kv/lock sleep infinity'
 check "huffctl locks lists it" poll run 2 'huffctl locks | grep machine2'
 check "node 2 stays for the lock" exits_with 1 "Stop them" leave 2

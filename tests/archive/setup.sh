@@ -22,6 +22,10 @@ has_members() {
 		is "$2" on "$1" sh -c 'huffctl member list | grep -c 10.0.0.'
 }
 
+has_backup() {
+	on "$1" sh -c 'huffctl snapshot verify /var/backups/huffleraft/default/*.snap'
+}
+
 LINE=false
 for i in 1 2 3; do
 	check "machine $i installs the archive" install_on "$i"
@@ -35,6 +39,7 @@ check "machine 2 writes a file" on 2 sh -c 'echo shared >/mnt/kv/file'
 for i in 1 3; do
 	check "machine $i reads it" is shared on "$i" cat /mnt/kv/file
 done
+check "each machine has taken a backup" poll eval 'has_backup 1 && has_backup 2 && has_backup 3'
 check "there are three voters" poll on 1 grep "3 of 3 voters" /mnt/kv/.status
 
 check "machine 4 installs the archive" install_on 4

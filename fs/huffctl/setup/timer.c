@@ -53,6 +53,8 @@ void timer_disable(const struct service *service)
 
 	if (find_names(service, &names)) {
 		(void)RUN(NULL, "systemctl", "disable", "--now", names.timer);
+		(void)RUN(NULL, "systemctl", "reset-failed", names.service);
+		(void)unlink(names.success);
 	}
 }
 

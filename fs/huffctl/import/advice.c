@@ -28,6 +28,13 @@ static void warn_of_import(const struct plan_request *request,
 			plan->with_acl.example,
 			plan->with_acl.n > 1 ? " and others" : "");
 	}
+	if (plan->retimed.n > 0) {
+		output_note(
+			"huffctl: the same contents get another time in \"%s\"%s, which wakes watchers; "
+			"use --touch to avoid that",
+			plan->retimed.example,
+			plan->retimed.n > 1 ? " and others" : "");
+	}
 	if (plan->changes_access) {
 		output_note(
 			WARNING

@@ -212,6 +212,9 @@ static void set_time(struct planner *p, struct source_name *name,
 		   S_ISREG(name->file->attr.mode) && !same_value &&
 		   *mtime_ns < old->attr.mtime_ns) {
 		plan_note_file(&p->plan.backdated, name->path);
+	} else if (same_value && S_ISREG(old->attr.mode) &&
+		   *mtime_ns != old->attr.mtime_ns) {
+		plan_note_file(&p->plan.retimed, name->path);
 	}
 }
 

@@ -62,6 +62,7 @@ struct plan {
 	char no_undo[ERR_TEXT_MAX];
 	struct plan_files left_out;  /* Devices, or files that expire. */
 	struct plan_files with_acl;  /* In the source. */
+	struct plan_files retimed;   /* Same contents, but another mtime. */
 	struct plan_files backdated; /* They exist, and get an earlier mtime. */
 	struct plan_files expiring;  /* The first that is changed or removed. */
 	bool changes_access;         /* Of DIR, which exists. */

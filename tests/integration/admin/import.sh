@@ -69,6 +69,11 @@ rm "$S/large" "$S/large-link"
 
 check "without --delete, other files stay" import "$S" "$D"
 check "such as this one" limit test -f "$D/large"
+touch "$S/file"
+check "a new time on the same contents suggests --touch" exits_with 0 "use --touch" \
+	import --dry-run "$S" "$D"
+check "--touch ignores a new time on the same contents" changes_nothing import --touch "$S" "$D"
+limit touch -r "$D/file" "$S/file"
 cp -p "$S/sub/closed/key" "$LOCAL/time"
 echo 2nd >"$S/sub/closed/key"
 touch -r "$LOCAL/time" "$S/sub/closed/key"

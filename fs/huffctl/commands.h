@@ -23,13 +23,15 @@ struct arguments {
 	const char *path;
 	char *const *command; /* The words after "--", or NULL. */
 	const char *ttl;      /* Valid, or NULL. */
+	const char *timeout;  /* Likewise. */
 	const char *config;   /* Both are NULL if they are not given. */
 	const char *listen;
 	const char *restore; /* Or NULL. */
 	const char *when;    /* --since, --to or --before, or NULL. */
 	int64_t from;        /* Both revisions are -1 if they are not given. */
 	int64_t if_rev;
-	int64_t keep; /* Both are 0 if they are not given. */
+	int64_t busy_status; /* Or -1. */
+	int64_t keep;        /* Both are 0 if they are not given. */
 	int64_t count;
 	bool ephemeral;
 	bool yes;

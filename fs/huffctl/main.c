@@ -59,6 +59,8 @@
 #define OPTION_REPLACE   (1ULL << 29)
 #define OPTION_RESTORE   (1ULL << 30)
 #define OPTION_NO_WAIT   (1ULL << 31)
+#define OPTION_TIMEOUT   (1ULL << 40)
+#define OPTION_BUSY      (1ULL << 41)
 /* The command also works on a witness. */
 #define OPTION_ANY_NODE (OPTION_MOUNT | OPTION_CONFIG)
 /* What import and revert share. */
@@ -82,6 +84,7 @@ enum kind {
 	VALUE_WHEN,     /* const char *, for past_parse() */
 	VALUE_REVISION, /* int64_t */
 	VALUE_COUNT,    /* int64_t, at least 1 */
+	VALUE_STATUS,   /* int64_t, at most 255 */
 };
 
 /* How the help shows the value. */
@@ -92,12 +95,13 @@ static const char *const value_names[] = {
 	[VALUE_WHEN] = " WHEN",
 	[VALUE_REVISION] = " REVISION",
 	[VALUE_COUNT] = " N",
+	[VALUE_STATUS] = " N",
 	[VALUE_FILE] = " FILE",
 	[VALUE_ADDRESS] = " ADDRESS",
 };
 
 /* With "-", options may follow words even under POSIXLY_CORRECT. */
-#define LETTERS     "-:hn:pV"
+#define LETTERS     "-:E:hn:pVw:"
 
 #define FIELD(name) offsetof(struct arguments, name)
 
@@ -132,6 +136,10 @@ static const struct option_row {
 	 "wait for the daemon and a quorum at the start"},
 	{"no-wait", 0, OPTION_NO_WAIT, VALUE_FLAG, FIELD(no_wait),
 	 "exit with 75 if the lock is held"},
+	{"timeout", 'w', OPTION_TIMEOUT, VALUE_TIME, FIELD(timeout),
+	 "exit with 75 if the lock is still held after this time"},
+	{"busy-status", 'E', OPTION_BUSY, VALUE_STATUS, FIELD(busy_status),
+	 "for a held lock, exit silently with N instead of 75"},
 	{"from", 0, OPTION_FROM, VALUE_REVISION, FIELD(from),
 	 "start with the event of this revision"},
 	{"if-rev", 0, OPTION_IF_REV, VALUE_REVISION, FIELD(if_rev),
@@ -228,8 +236,9 @@ static const struct subcommand {
 	 "\n"
 	 "  # huffctl check --cluster\n"},
 	{"lock", "FILE",
-	 OPTION_MOUNT | OPTION_PATH | OPTION_NO_WAIT | OPTION_COMMAND, lock_run,
-	 "run COMMAND on one machine at a time",
+	 OPTION_MOUNT | OPTION_PATH | OPTION_NO_WAIT | OPTION_TIMEOUT |
+		 OPTION_BUSY | OPTION_COMMAND,
+	 lock_run, "run COMMAND on one machine at a time",
 	 "Waits for the lock on FILE, runs COMMAND, and returns its status. If the\n"
 	 "lock is lost, it ends COMMAND and its descendants before another holder\n"
 	 "starts its own, and exits with 79. HUFFLERAFT_FENCE has the fencing number.\n"
@@ -853,28 +862,28 @@ static void add_rest(struct command_line *line, char *const *words)
 	}
 }
 
-static void parse_number(const char *text, int64_t min, const char *what,
-			 int64_t *out)
+static void parse_number(const char *text, int64_t min, int64_t max,
+			 const char *what, int64_t *out)
 {
 	char *end;
 
 	errno = 0;
 	*out = strtoll(text, &end, 10);
 	if (text[0] < '0' || text[0] > '9' || *end != '\0' || errno != 0 ||
-	    *out < min) {
+	    *out < min || *out > max) {
 		output_die(ERR_EXIT_USAGE, "\"%s\" is not %s", text, what);
 	}
 }
 
-static void check_ttl(const char *text)
+static void check_time(const char *option, const char *text)
 {
 	uint64_t ms;
 
 	if (parse_ttl(text, &ms) != 0) {
 		output_die(ERR_EXIT_USAGE,
-			   "--ttl: \"%s\" is not a time from 1ms to "
+			   "--%s: \"%s\" is not a time from 1ms to "
 			   "3650d; the units are ms, s, m, h and d",
-			   text);
+			   option, text);
 	}
 }
 
@@ -887,14 +896,16 @@ static void set_option(struct command_line *line, const struct option_row *o,
 	if (o->kind == VALUE_FLAG) {
 		*(bool *)field = true;
 	} else if (o->kind == VALUE_REVISION) {
-		parse_number(value, 0, "a revision", field);
+		parse_number(value, 0, INT64_MAX, "a revision", field);
 	} else if (o->kind == VALUE_COUNT) {
-		parse_number(value, 1, "a number from 1 up", field);
+		parse_number(value, 1, INT64_MAX, "a number from 1 up", field);
+	} else if (o->kind == VALUE_STATUS) {
+		parse_number(value, 0, 255, "a status from 0 to 255", field);
 	} else {
 		*(const char **)field = value;
 	}
 	if (o->kind == VALUE_TIME) {
-		check_ttl(value);
+		check_time(o->name, value);
 	}
 }
 
@@ -917,7 +928,8 @@ static const struct option_row *find_option(int code)
 
 int main(int argc, char **argv)
 {
-	struct command_line line = {.args = {.from = -1, .if_rev = -1}};
+	struct command_line line = {
+		.args = {.from = -1, .if_rev = -1, .busy_status = -1}};
 	/* Ends with --help, --version and an empty entry. */
 	struct option known[ARRAY_SIZE(options) + 3] = {
 		[ARRAY_SIZE(options)] = {"help", no_argument, NULL, 'h'},

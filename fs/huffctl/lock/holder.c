@@ -12,6 +12,7 @@
 #include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/statvfs.h>
+#include <sys/time.h>
 #include <unistd.h>
 
 #include "fs/huffctl/lock/record.h"
@@ -186,6 +187,51 @@ static void *watch_name(void *holder)
 	return NULL;
 }
 
+static void on_alarm(int number)
+{
+	(void)number;
+}
+
+/* Like flock(2), but fails with -EINTR after `ms`. */
+static int flock_within(int fd, uint64_t ms)
+{
+	/* It repeats, in case the first signal comes before the call. */
+	const struct itimerval timer = {
+		.it_value = {(time_t)(ms / 1000), (long)(ms % 1000) * 1000},
+		.it_interval = {.tv_usec = LOCK_PROBE_MS * 1000L},
+	};
+	sigset_t set;
+	int rv;
+
+	(void)sigemptyset(&set);
+	(void)sigaddset(&set, SIGALRM);
+	(void)sigaction(SIGALRM, &(struct sigaction){.sa_handler = on_alarm},
+			NULL);
+	(void)setitimer(ITIMER_REAL, &timer, NULL);
+	(void)pthread_sigmask(SIG_UNBLOCK, &set, NULL);
+	rv = flock(fd, LOCK_EX) == 0 ? 0 : -errno;
+	(void)pthread_sigmask(SIG_BLOCK, &set, NULL);
+	return rv;
+}
+
+static void take_lock(const struct holder *h, uint64_t until_ms)
+{
+	const uint64_t now_ms = clock_boot_ms();
+	int rv = -EINTR;
+
+	if (until_ms == HOLDER_FOREVER) {
+		rv = flock(h->file.fd, LOCK_EX) == 0 ? 0 : -errno;
+	} else if (now_ms < until_ms) {
+		rv = flock_within(h->file.fd, until_ms - now_ms);
+	}
+	/* Only the cluster's answer tells a held lock from a lost quorum. */
+	if (rv == -EINTR && clock_boot_ms() >= until_ms) {
+		rv = flock(h->file.fd, LOCK_EX | LOCK_NB) == 0 ? 0 : -errno;
+		h->state->is_busy = rv == -EAGAIN;
+	}
+	require(h, rv);
+}
+
 /*
  * A read through the locked descriptor asks a quorum, also with leases, and
  * fails once the lock is lost.
@@ -301,7 +347,7 @@ static void hold(struct holder *h)
 }
 
 pid_t holder_start(const struct arguments *args, struct lock_state *state,
-		   bool is_retry)
+		   uint64_t until_ms, bool is_retry)
 {
 	struct holder h = {.file = {.mount = args->mount, .path = args->path},
 			   .state = state};
@@ -329,8 +375,7 @@ pid_t holder_start(const struct arguments *args, struct lock_state *state,
 		give_up(&h, ERR_EXIT_FAILURE, "cannot start a thread");
 	}
 	(void)pthread_detach(watcher);
-	require_call(&h,
-		     flock(h.file.fd, LOCK_EX | (args->no_wait ? LOCK_NB : 0)));
+	take_lock(&h, until_ms);
 	(void)setsid(); /* From now on, a suspended job keeps the lock. */
 	take_over(&h);
 	hold(&h);

@@ -6,11 +6,15 @@
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/lock/state.h"
 
+/* A time that never comes, and leaves room for a sum. */
+#define HOLDER_FOREVER (UINT64_MAX / 2)
+
 /*
  * Forks one attempt to get and keep the lock, and returns like fork(). Both
  * sides announce a new phase with SIGCHLD. The process ends after a loss, after
  * LOCK_FINISHED, and with its parent. If it ends before LOCK_READY,
  * ERR_EXIT_UNAVAILABLE in state->err means that another attempt may succeed.
+ * It waits for another holder until clock_boot_ms() reaches `until_ms`.
  */
 pid_t holder_start(const struct arguments *args, struct lock_state *state,
-		   bool is_retry);
+		   uint64_t until_ms, bool is_retry);

@@ -18,6 +18,7 @@
 #include "fs/huffctl/output.h"
 #include "store/base/check.h"
 #include "store/base/thread.h"
+#include "store/format/value.h"
 
 enum { NO_WAIT_MS = 15 * 1000 }; /* Above the default request timeout. */
 
@@ -42,17 +43,38 @@ static void check_path(const struct arguments *args)
 	}
 }
 
+/* Returns the time at which to stop waiting for the lock. */
+static uint64_t find_deadline(const struct arguments *args)
+{
+	uint64_t ms = 0;
+
+	if (args->no_wait && args->timeout != NULL) {
+		output_die(ERR_EXIT_USAGE,
+			   "give --no-wait or --timeout, not both");
+	}
+	if (args->timeout != NULL) {
+		CHECK(parse_ttl(args->timeout, &ms) == 0);
+	} else if (!args->no_wait) {
+		if (args->busy_status >= 0) {
+			output_die(
+				ERR_EXIT_USAGE,
+				"--busy-status needs --no-wait or --timeout");
+		}
+		return HOLDER_FOREVER;
+	}
+	return clock_boot_ms() + ms;
+}
+
 /* Returns true if the command may start, and otherwise fills state->err. */
 static bool attempt(const struct arguments *args, struct group *g,
-		    bool is_retry)
+		    uint64_t until_ms, bool is_retry)
 {
-	const uint64_t start_ms = clock_boot_ms();
 	struct lock_state *s = g->state;
 	bool is_reported = false;
 
 	memset(s, 0, sizeof(*s));
 	err_set(&s->err, ERR_EXIT_UNAVAILABLE, "%s", losses[LOSS_KILLED]);
-	g->holder = holder_start(args, s, is_retry);
+	g->holder = holder_start(args, s, until_ms, is_retry);
 	if (g->holder < 0) {
 		output_die(ERR_EXIT_FAILURE, "fork: %s", strerror(errno));
 	}
@@ -66,9 +88,8 @@ static bool attempt(const struct arguments *args, struct group *g,
 				args->operand, LOCK_HANDOVER_MS / 1000);
 			is_reported = true;
 		}
-		if (args->no_wait &&
-		    clock_boot_ms() >
-			    MAX(start_ms, s->confirmed_ms) + NO_WAIT_MS) {
+		if (clock_boot_ms() >
+		    MAX(until_ms, s->confirmed_ms) + NO_WAIT_MS) {
 			output_die(
 				ERR_EXIT_UNAVAILABLE,
 				"%s: the node does not answer; see huffctl doctor",
@@ -84,12 +105,17 @@ static bool attempt(const struct arguments *args, struct group *g,
 
 static void acquire(const struct arguments *args, struct group *g)
 {
+	const uint64_t until_ms = find_deadline(args);
 	const struct err *err = &g->state->err;
 	bool has_failed = false;
 	char fence[24];
 
-	while (!attempt(args, g, has_failed)) {
-		if (args->no_wait || err->exit_status != ERR_EXIT_UNAVAILABLE) {
+	while (!attempt(args, g, until_ms, has_failed)) {
+		if (g->state->is_busy && args->busy_status >= 0) {
+			exit((int)args->busy_status);
+		}
+		if (clock_boot_ms() >= until_ms ||
+		    err->exit_status != ERR_EXIT_UNAVAILABLE) {
 			output_die(err->exit_status, "%s", err->text);
 		}
 		stream_pause(err, &has_failed);

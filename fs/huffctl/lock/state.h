@@ -67,6 +67,7 @@ struct lock_state {
 	_Atomic uint64_t kill_ms;      /* 0 until the group gets SIGTERM. */
 	uint64_t fence;                /* Valid from LOCK_READY. */
 	struct err err; /* Why the holder has exited before LOCK_READY. */
+	bool is_busy;   /* That was because another program has the lock. */
 
 	/* From huffctl to the guard: which signals were passed on. */
 	_Atomic bool is_stopping;    /* SIGTERM. */

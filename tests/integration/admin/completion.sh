@@ -63,7 +63,7 @@ check "but not as their value" is "" offers "$HUFFCTL" put --ttl ""
 check "a source" is "<default>" offers "$HUFFCTL" import --delete ""
 check "and a directory after it" is "<dirnames>" offers "$HUFFCTL" import /etc ""
 check "no options in a COMMAND" is "<default>" offers "$HUFFCTL" watch -- ls -
-check "the options of lock" is "--help --mount --no-wait" offers "$HUFFCTL" lock -
+check "the options of lock" is "--busy-status --help --mount --no-wait --timeout" offers "$HUFFCTL" lock -
 check "its file" is "<default>" offers "$HUFFCTL" lock ""
 check "nothing after a complete command" is "" offers "$HUFFCTL" status ""
 

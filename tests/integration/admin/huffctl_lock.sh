@@ -29,6 +29,12 @@ lock() {
 	limit "$HUFFCTL" lock --mount "$MNT" "$@" 2>&1
 }
 
+# status_of_lock ARGUMENT...: prints the output, and then the exit status.
+status_of_lock() {
+	lock "$@"
+	echo "$?"
+}
+
 # hold JOB FILE: runs a command that ends on SIGTERM.
 hold() {
 	background "$1" "$HUFFCTL" lock "$MNT/$2" -- \
@@ -161,6 +167,16 @@ quick_cases() {
 
 	check "a command holds the lock" holding first a
 	check "--no-wait gives up" exits_with 75 "holds the lock" lock --no-wait a -- true
+	check "--timeout gives up on a held lock" exits_with 75 "holds the lock" lock -w 0.2s a -- true
+	check "--busy-status 0 is silent on a held lock" is "" lock --no-wait -E 0 a -- echo ran
+	check "--busy-status is the status after a timeout" is 9 status_of_lock -w 0.2s -E 9 a -- echo ran
+	check "--busy-status leaves other errors alone" exits_with 1 "does not exist" \
+		lock --no-wait -E 0 none/a -- true
+	check "--busy-status needs a limit on the wait" exits_with 2 "needs --no-wait" lock -E 0 a -- true
+	check "--busy-status 256 is refused" exits_with 2 "0 to 255" lock -w 1 -E 256 a -- true
+	check "--timeout with --no-wait is refused" exits_with 2 "not both" lock -w 1 --no-wait a -- true
+	check "a timeout that is no time is refused" exits_with 2 "timeout: " lock -w soon a -- true
+	check "a wait that has timed out leaves the queue" poll not has_waiter
 	hold second a
 	check "another waits" poll has_waiter
 	send first HUP
@@ -168,7 +184,10 @@ quick_cases() {
 	check "but not to the children" not has_ended "$(child_of first)"
 	check "SIGTERM ends the command" ends_on first TERM 143
 	check "the waiter starts" prints second runs
-	check "and ends" ends_on second TERM 143
+	background third "$HUFFCTL" lock -w 1h -E 9 "$MNT/a" -- echo ran
+	check "a command with a timeout waits" poll has_waiter
+	check "the holder ends" ends_on second TERM 143
+	check "a command with a timeout runs once the lock is free" eval 'exits third 0 && prints third ran'
 	check "the contents are unchanged" holds "$MNT/a" value
 
 	check "huffctl is killed" killed 137 huffctl

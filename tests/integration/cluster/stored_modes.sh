@@ -71,6 +71,8 @@ exec 7<&- 8<&-
 check "an import without changes fails" fails_with "leader|quorum" ctl import "$WORK/tree" "$M/empty"
 check "a revert fails" fails_with "leader|quorum" ctl revert "$M/app" --to 1s --yes
 check "huffctl lock starts nothing" fails_with "leader|quorum" ctl lock --no-wait "$M/lock" -- true
+check "huffctl lock does not take a lost quorum for a held lock" exits_with 75 quorum \
+	ctl lock --timeout 0.1s --busy-status 0 "$M/lock" -- true
 
 check ".health says since when" limit grep '^stale-reads: .* since 2' "$M/.health"
 check "huffctl status says since when" exits_with 0 "read-only since 2" ctl status

@@ -22,6 +22,7 @@ CACHE=/var/cache/huffleraft-mirror
 STORE=.huffleraft-mirror
 NAME_PATTERN='[0-9a-f_]{33}-[1-9][0-9]{0,15}-[0-9]{1,9}_[0-9]{1,9}-[0-9a-f]{32}'
 OLD_COPIES=8
+PAST_INODES=$((1 << 40)) # In .rev, the higher bits of an inode number select the revision.
 BOUND=(setpriv --pdeathsig TERM) # Runs a child that ends with this script.
 
 # In seconds.
@@ -76,10 +77,10 @@ census() {
 	find "$1" -printf '%i\n' | awk '!seen["i" $0]++ { n++ } END { print NR "_" n }'
 }
 
-# listing DIR [FORMAT]: omits the times of directories, which a temporary file changes.
+# listing DIR: omits the times of directories, which a temporary file changes.
 listing() {
 	find "$1" -type d -printf '%P//%m %U %G\0' \
-		-o -printf "%P//%m %U %G %y %s %T@ ${2:-} %l\\0" | LC_ALL=C sort -z
+		-o -printf '%P//%m %U %G %y %s %T@  %l\0' | LC_ALL=C sort -z
 }
 
 digest() {
@@ -94,7 +95,8 @@ digest() {
 #
 #   .            Each session holds a shared lock (descriptor 8).
 #   copies       Its lock (7) guards all changes in $cache.
-#   copies/NAME  A session that offers or serves it holds a shared lock (6).
+#   copies/NAME  A session that offers or serves it holds a shared lock (6). Beside its
+#                `tree` are the `index` and the `sums` from which the next one is made.
 #   latest       NAME, the last revision that it matched, and how many of its files
 #                have hard links outside the subtree.
 #   tmp          A copy that is being made or removed.
@@ -152,9 +154,10 @@ enter_subtree() {
 	done
 }
 
-# Prints the KiB that a copy needs, and the number of files with links elsewhere.
+# survey FILE: prints the KiB that a copy needs, and the number of files with links
+# elsewhere. Writes a record for each name to FILE.
 survey() {
-	find . -printf '%s %y i%i %n\n' | awk '
+	find . -fprintf "$1" '%i %y %n %s %T@ %C@ %p\0' -printf '%s %y i%i %n\n' | awk '
 		{ size += $1 / 1024 + 4 }
 		$2 != "d" { outside += !seen[$3]++; outside -= seen[$3] == $4 }
 		END { printf "%.0f %d", size, outside }'
@@ -169,15 +172,66 @@ check_room() {
 	((used + 2 * $1 <= free)) || fail "$CACHE needs $((used + 2 * $1)) KiB of free space"
 }
 
-# Copies the subtree at $revision to tmp, and prints the line for `latest`.
+# Sorts the records of a survey. An unchanged file has the same one at each revision.
+make_index() {
+	local record
+
+	while IFS= read -r -d '' record; do
+		printf '%s %s\0' $((${record%% *} % PAST_INODES)) "${record#* }"
+	done | sort -z
+}
+
+# paths TYPE_AND_LINKS: prints the paths of the records that match this pattern.
+paths() {
+	sed -nzE "s/^[0-9]+ ($1) ([^ ]+ ){3}//p"
+}
+
+# sums DIR: prints the checksums of the regular files among the records.
+sums() {
+	paths 'f [0-9]+' | (cd "$1" && xargs -0r sha256sum) | sort
+}
+
+# copy_changes OLD NEW: fills NEW/tree and NEW/sums. Files that are also in the index
+# of the copy OLD become hard links to its files.
+copy_changes() {
+	comm -z -12 "$1/index" "$2/index" >"$2/kept" &&
+		comm -z -13 "$1/index" "$2/index" >"$2/added" &&
+		paths 'f [0-9]+' <"$2/kept" | (cd "$1/tree" && xargs -0r cp -l --parents -t "$2/tree") ||
+		return
+	# rsync needs all names of a file to link them. It skips those that exist.
+	{ paths '. [0-9]+' <"$2/added" && paths '[^f] [0-9]+|f [2-9]|f [0-9]{2,}' <"$2/kept"; } |
+		rsync -aH --numeric-ids --from0 --files-from - . "$2/tree" || return
+	{
+		comm -z -23 "$1/index" "$2/index" | sums "$1/tree" | comm -13 - "$1/sums" &&
+			sums "$2/tree" <"$2/added"
+	} | sort >"$2/sums"
+}
+
+# Prints a listing with the number of each file's names. Other copies do not count.
+listing_with_links() {
+	{
+		find . -type d -printf '%P//%m %U %G\0' && find . ! -type d -printf 'i%i\n' |
+			awk '{ at[NR] = $0; n[$0]++ } END { for (i = 1; i <= NR; i++) print n[at[i]] }' |
+			tr '\n' '\0' | paste -z -d ' ' <(find . ! -type d -printf '%P//%m %U %G %y %s %T@\0') \
+			- <(find . ! -type d -printf '%l\0')
+	} | sort -z
+}
+
+# make_copy OLD: copies the subtree at $revision to tmp, with the help of the copy of
+# that name, if there is one. Prints the line for `latest`.
 make_copy() (
+	old=$cache/copies/$1 new=$cache/tmp
 	enter_subtree
-	found=$(survey) && check_room "${found% *}" && mkdir "$cache/tmp" &&
-		cp -RP --preserve=mode,ownership,timestamps,links . "$cache/tmp/tree" &&
-		cd "$cache/tmp/tree" || fail "cannot copy revision $revision"
+	mkdir -p "$new/tree" || exit
+	if [ ! -e "$old/index" ]; then
+		old=$new/empty
+		mkdir -p "$old/tree" && touch "$old"/{index,sums} || exit
+	fi
+	found=$(survey "$new/survey") && check_room "${found% *}" &&
+		make_index <"$new/survey" >"$new/index" && copy_changes "$old" "$new" &&
+		rm "$new"/{survey,kept,added} && cd "$new/tree" || fail "cannot copy revision $revision"
 	[ "$is_private" = false ] || chmod go= . || exit
-	counts=$(census .) &&
-		sum=$({ listing . %n && find . -type f -exec sha256sum {} + | sort; } | digest) || exit
+	counts=$(census .) && sum=$({ listing_with_links && cat ../sums; } | digest) || exit
 	cat >../rsyncd.conf <<-END || exit
 		log file = /dev/null
 		reverse lookup = no
@@ -216,12 +270,13 @@ offer() {
 	read_revision
 	[ ! -s "$cache/latest" ] || read -r name matched outside <"$cache/latest"
 	remove_unused "$name"
-	[[ $name == "$source"-* && -d $cache/copies/$name ]] && ((matched <= revision)) || matched=0
+	[[ $name == "$source"-* && -d $cache/copies/$name ]] && ((matched <= revision)) ||
+		name='' matched=0
 	# An event names only a file's first link.
 	if ((matched > 0 && matched < wanted && outside == 0)) && is_untouched_since "$matched"; then
 		matched=$revision
 	elif ((matched < wanted)); then
-		line=$(make_copy) && read -r name matched outside <<<"$line" || exit
+		line=$(make_copy "$name") && read -r name matched outside <<<"$line" || exit
 		read_revision # Fails if the copy may have come from a later mount.
 		[ -d "$cache/copies/$name" ] || mv -T "$cache/tmp" "$cache/copies/$name" || exit
 	fi
@@ -312,7 +367,7 @@ serve() {
 	[[ $1 == /* && $1 != *$'\n'* ]] || refuse "SUBTREE must be an absolute path on one line"
 	((EUID == 0)) || refuse "serve needs root; put the key in root's authorized_keys"
 	need huffctl ps rsync setpriv
-	refuse_busybox cp date df find flock ps realpath setpriv timeout
+	refuse_busybox comm cp date df find flock paste ps realpath sed setpriv timeout
 	age=$(connection_age) || exit
 	((age >= 0 && age < CONNECTION_LIMIT)) || fail "this connection is too old; open a new one"
 
@@ -455,6 +510,22 @@ pull() {
 	transfer "$1" && is_complete "$1"
 }
 
+# Reports the symbolic links that leave the copy, when they have changed.
+warn_of_links() {
+	local links targets outside=() i
+
+	mapfile -d '' links < <(find current/ -type l -print0)
+	mapfile -d '' targets < <(find current/ -type l -exec realpath -mz {} +)
+	for i in "${!targets[@]}"; do
+		[[ ${targets[i]}/ == "$PWD/$STORE/$current"/* ]] || outside+=("${links[i]#current/}")
+	done
+	if [[ -n ${outside[*]} && ${outside[*]} != "$reported" ]]; then
+		say "warning: links lead out of the subtree, to files that are not copied:" \
+			"${outside[0]} (${#outside[@]} in all)"
+	fi
+	reported=${outside[*]}
+}
+
 # all_hosts_serve SOURCE: a list that mixes clusters must not make the copy alternate.
 all_hosts_serve() {
 	local other
@@ -483,6 +554,7 @@ accept() {
 	fi || return
 	pull "$1" && switch_to "$1" || give_up "revision $revision could not be copied" || return
 	say "revision $revision from $host"
+	warn_of_links
 }
 
 # Sets $answer. Once all hosts have failed, a slow one is better than none.
@@ -544,7 +616,7 @@ follow() {
 	[[ $1 =~ ^$destination(,$destination)*$ ]] ||
 		refuse "'$1' is not a list of ssh destinations, such as root@one,root@two"
 	IFS=, read -ra hosts <<<"$1"
-	command=("${@:4}") origin=$PWD work=$STORE/work is_due=true failures=0
+	command=("${@:4}") origin=$PWD work=$STORE/work is_due=true failures=0 reported=
 	ssh=(ssh -Tax -S "$work/ssh$$" -o ControlPersist=no -o BatchMode=yes
 		-o ConnectTimeout=10 -o ServerAliveInterval=5 -o ServerAliveCountMax=3)
 	declare -gA source_of=()

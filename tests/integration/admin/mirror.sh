@@ -96,6 +96,24 @@ wrap() {
 	mv "$BIN/new" "$BIN/$1"
 }
 
+# opens_fewer N: a new file arrives, and the member has opened fewer than N files.
+opens_fewer() {
+	before=$(count_opens) && edit 'echo new >small' && poll grep -sx new "$COPY/small" &&
+		opens=$(($(count_opens) - before)) && echo "$opens opens" && [ "$opens" -lt "$1" ]
+}
+
+count_opens() {
+	limit sed -n 's/^huffleraft_fuse_ops_total{op="open",errno="OK"} //p' "$WORK/m1/.metrics"
+}
+
+# The name of a copy has a digest, which members of all releases must agree on.
+has_released_digest() {
+	sum=$(in_shell sh 'cd "$1" && export LC_ALL=C && { find . -type d -printf "%P//%m %U %G\0" \
+		-o -printf "%P//%m %U %G %y %s %T@ %n %l\0" | sort -z
+		find . -type f -exec sha256sum {} + | sort; } | sha256sum | cut -c 1-32' "$WEB")
+	poll eval 'readlink "$COPY" | grep -e "-$sum"'
+}
+
 # The mv of uutils takes a link to a directory for a directory.
 wrap mv 'case $1 in -*T) [ -d "$2" ] || [ ! -d "$3" ] || exit 1 ;; esac'
 reinstall
@@ -114,6 +132,7 @@ echo mine >"$WORK/a/my-file"
 follow a down,n1 -- reload
 check "a follower gets it from the second host" reaches a "$WEB"
 check "the first is not mounted" prints a "down: .* is not in a mounted huffleraft"
+check "a link that leaves the subtree gets a warning" prints a "warning: links .*: (link|out) .2 in all"
 check "hard links are kept" env test "$COPY/file" -ef "$COPY/hard"
 check "the command runs" poll rm "$WORK/runs"
 check "the documented check passes" is_healthy
@@ -144,6 +163,18 @@ done
 edit 'touch .'
 check "a directory's time is no change" eval 'confirms a && is "$FIRST" realpath "$COPY"'
 check "so the command did not run again" test ! -e "$WORK/runs"
+mkdir -p "$WORK/many/x" "$WORK/many/y"
+seq 100 | split -l 1 - "$WORK/many/"
+echo x >"$WORK/many/x/same" && echo y >"$WORK/many/y/same"
+touch -r "$WORK/many/x/same" "$WORK/many/y/same"
+ln "$WORK/many/aa" "$WORK/many/x/linked"
+check "a hundred files arrive" arrives "huffctl import --atomic $WORK/many many"
+check "the member does not read unchanged files again" opens_fewer 100
+check "directories whose files differ only in contents are swapped" \
+	arrives 'mv many/x ../x; mv many/y many/x; mv ../x many/y'
+check "a hard link into a renamed directory is kept" env test "$COPY/many/aa" -ef "$COPY/many/y/linked"
+check "a copy with reused files has the digest of a new one" has_released_digest
+check "removals arrive" arrives 'mv many ../many'
 check "a new mode arrives" arrives 'chmod 600 file'
 check "so does a new owner" arrives 'rm hard; chown -h 56:78 file link'
 check "and new contents of the same size and time" arrives 'cp -p file ../new
@@ -224,20 +255,20 @@ check "until the command succeeds" poll test ! -e "$APPLIED"
 check "so does a write through a first link elsewhere" arrives 'echo new >../other'
 
 # ---- Incomplete copies ----
-wrap cp :
+wrap comm :
 wrap rsync :
 wrap sync :
 wrap readlink :
 check "the limits are reset" eval 'restart n1 && confirms a'
 KEPT=$(describe "$COPY")
-wrap cp "touch $WORK/copying; while grep -q copying \$0; do sleep 0.1; done"
+wrap comm "touch $WORK/copying; while grep -q copying \$0; do sleep 0.1; done"
 edit 'echo >big'
 check "the member begins a copy" poll test -e "$WORK/copying"
 edit 'rm big; huffctl history forget --before now --mount ../.. >/dev/null'
-wrap cp :
+wrap comm :
 check "a revision that is lost meanwhile is not served" keeps_copy "cannot copy revision"
 
-wrap rsync '[ "$1" = --server ] || exec /bin/rsync --exclude big "$@"'
+wrap rsync '[ -n "${MEMBER:-}" ] || exec /bin/rsync --exclude big "$@"'
 edit 'echo >big'
 check "a copy that lacks a file is refused" keeps_copy "could not be copied"
 wrap sync 'echo "sync: failed"; exit 1'
@@ -257,7 +288,7 @@ check "the follower recovers" confirms a
 wrap rsync :
 
 serves slow "$WEB"
-wrap cp '[ "${MEMBER:-}" != slow ] || sleep 600'
+wrap comm '[ "${MEMBER:-}" != slow ] || sleep 600'
 check "a member hangs while it copies" restart slow,n1 ANSWER_LIMIT=4 SILENCE_LIMIT=4
 check "the follower moves on" eval 'prints a "slow: no answer" && confirms a'
 check "the limits are reset" restart n1

@@ -33,6 +33,7 @@ faults           17 crashes, partitions and bad disks
 chaos            18 linearizability under random faults
 admin            10 backups, reloads and huffctl
 history          19 history, import and revert
+recipes           8 the recipes, with the real programs
 upgrades          8 upgrades from every release
 seeds             2 new seeds for the simulator
 bench             8 a short run of each benchmark

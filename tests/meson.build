@@ -17,6 +17,7 @@ subdir('sim')
 subdir('integration')
 subdir('package')
 subdir('archive')
+subdir('recipes')
 subdir('bench')
 subdir('lint')
 

@@ -13,7 +13,7 @@ documented() (
 	!in_block && sub(/^#+ /, "") { in_section = $0 == heading }
 	in_section && in_block && n == wanted { print; found = 1 }
 	END { exit !found }' install.md operations.md backup.md security.md \
-		upgrade.md watching.md import.md containers.md service.md mirror.md
+		upgrade.md watching.md import.md containers.md service.md mirror.md recipes/*.md
 )
 
 # run_documented HEADING [N]: runs that block until a command fails. The

@@ -1,0 +1,16 @@
+# Each test follows the guide of its name in docs/recipes, with this build's programs.
+foreach name : ['nginx', 'certificate', 'git', 'cron', 'volume']
+  test(
+    'recipe_' + name,
+    files('run.sh'),
+    args: files(name + '.sh'),
+    suite: 'recipes',
+    protocol: 'tap',
+    env: {
+      'BUILD': meson.project_build_root(),
+      'TEST_TIMEOUT': '900',
+      'TOOLS': integration_env['TOOLS'],
+    },
+    timeout: 2700,
+  )
+endforeach

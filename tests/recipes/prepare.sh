@@ -1,0 +1,28 @@
+#!/usr/bin/env bash
+#
+# Creates DIR/recipes, a Debian 13 with systemd and the programs of the recipes, unless
+# it exists. Its /packages has some of their packages, for dpkg. Needs root.
+#
+# Usage: prepare.sh DIR
+
+set -euo pipefail
+
+release=trixie
+top=$(cd "$(dirname "$0")/../.." && pwd)
+# shellcheck source=packaging/root_lib.sh
+. "$top/packaging/root_lib.sh"
+mkdir -p "${1:?a directory}"
+cd "$1"
+
+make_recipes() {
+	copy_base recipes
+	inside recipes 'apt-get -qq update
+		apt-get -qq install attr busybox-static certbot cron curl git nginx openssl \
+			pebble podman procps runc
+		mkdir /packages
+		cd /packages
+		apt-get -qq download nginx nginx-common libnginx-mod-http-echo certbot'
+}
+
+step base "$release"
+step recipes "$(sha256sum <"$top/tests/recipes/prepare.sh")"

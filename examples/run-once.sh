@@ -4,10 +4,8 @@
 #
 # Usage: run-once.sh LOCK_FILE PERIOD_SECONDS COMMAND...
 #
-# Create the lock file's directory in the mount. Then put the same line in
-# /etc/crontab on every machine, all in one time zone:
-#
-#   17 * * * * root /usr/local/bin/run-once.sh /mnt/kv/cron/report 3600 report
+# The lock file is in the mount, and all machines are in one time zone. The guide
+# recipes/cron.md has the line for the crontab.
 #
 # The lock file records the last period that ran, so a machine that starts late
 # does not repeat the job. A period is skipped while an earlier job still runs,
@@ -17,9 +15,7 @@
 # The job therefore gets a fencing number in $FENCE, higher than that of any
 # earlier job. Send it with each write to another system, and let that system
 # refuse a number below the highest that it has seen. If two jobs must never
-# overlap, let huffctl end the first, with a second lock file:
-#
-#   run-once.sh /mnt/kv/cron/report 3600 huffctl lock /mnt/kv/cron/report.lock -- report
+# overlap, run this script under huffctl lock, as that guide does.
 
 set -eu
 

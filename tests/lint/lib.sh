@@ -31,7 +31,7 @@ ci_files() {
 # Prints all sources, scripts, manuals and documents.
 text_files() {
 	list '*.c' '*.h' '*.sh' '*.py' 'meson.build' '*.[1-8]' || return 1
-	find . docs -maxdepth 1 -name '*.md' | need_some '*.md' || return 1
+	find . docs docs/recipes -maxdepth 1 -name '*.md' | need_some '*.md' || return 1
 	find packaging -type f ! -name '*.sh' ! -name '*.c' ! -name meson.build |
 		need_some packaging || return 1
 	ci_files

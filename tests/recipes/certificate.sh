@@ -11,7 +11,7 @@ ARCHIVE=/mnt/kv/letsencrypt/archive/www.example.com
 
 # pebble validates the name at machine 2, which is not the one that requests it.
 start_pebble() {
-	echo "10.0.0.2 www.example.com" | write_file 3 /etc/hosts &&
+	echo "10.0.0.2 www.example.com" >>"$WORK/root3/etc/hosts" &&
 		on 3 openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=pebble \
 			-keyout /root/key.pem -out /root/cert.pem &&
 		write_file 3 /root/pebble.json <<-END &&

@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Runs the recipes of examples/ on three nodes.
+# Runs the scripts of examples/ on three nodes.
 #
 # Usage: recipes.sh [lost_lock]
 #
@@ -15,68 +15,10 @@
 
 need_fuse
 EXAMPLES=$(cd "$(dirname "$0")/../../../examples" && pwd)
-PATH=$(dirname "$HUFFCTL"):$PATH:/usr/sbin
+PATH=$(dirname "$HUFFCTL"):$PATH
 
 on_all() {
 	"$@" 1 && "$@" 2 && "$@" 3
-}
-
-# ---- reload-nginx.sh --------------------------------------------------
-
-# edit_site I TEXT: replaces the shared configuration through node I.
-edit_site() {
-	in_shell sh 'mkdir -p "$1" && echo "$2" >"$1/site.conf"' \
-		"$WORK/m$1/nginx" "$2"
-}
-
-start_nginx() {
-	prefix=$WORK/nginx$1
-	mkdir "$prefix"
-	cat >"$prefix/nginx.conf" <<-END
-		pid nginx.pid;
-		events {}
-		http {
-			access_log off;
-			$(printf '%s_temp_path temp; ' client_body proxy fastcgi scgi uwsgi)
-			server {
-				listen 127.0.0.1:$((BASE_PORT + 5 + $1));
-				include $WORK/m$1/nginx/site.conf;
-			}
-		}
-	END
-	background "nginx$1" nginx -p "$prefix" -c nginx.conf -e stderr \
-		-g 'daemon off;'
-	poll test -s "$prefix/nginx.pid" || return 1
-	background "reload$1" "$EXAMPLES/reload-nginx.sh" "$WORK/m$1/nginx" \
-		-p "$prefix" -c nginx.conf -e stderr
-	prints "reload$1" "^reloaded nginx at revision [0-9]+$"
-}
-
-# serves TEXT I
-serves() {
-	poll is "$1" limit curl -s --noproxy '*' \
-		"http://127.0.0.1:$((BASE_PORT + 5 + $2))/"
-}
-
-refuses_edit() {
-	prints "reload$1" "test failed" && serves two "$1"
-}
-
-stop_nginx() {
-	ends_on "reload$1" TERM 143 && ends_on "nginx$1" TERM 0
-}
-
-test_nginx() {
-	check "a site is configured" edit_site 1 'return 200 one;'
-	check "nginx starts on each node" on_all start_nginx
-	check "and serves it" on_all serves one
-	check "it is edited on one node" limit sed -i s/one/two/ "$WORK/m2/nginx/site.conf"
-	check "each nginx is reloaded" on_all serves two
-	check "a mistake is made" edit_site 3 'return 200 three'
-	check "each nginx keeps its configuration" on_all refuses_edit
-	check "it is corrected" edit_site 3 'return 200 three;'
-	check "each nginx follows" on_all serves three
-	check "all stop" on_all stop_nginx
 }
 
 # ---- register-service.sh ----------------------------------------------
@@ -190,11 +132,6 @@ test_lost_lock() {
 }
 
 check "three nodes start" start_cluster 3
-if command -v nginx >/dev/null; then
-	test_nginx
-else
-	skip "reload-nginx.sh" "nginx is not installed"
-fi
 test_registry
 test_cron
 [ "${1:-}" != lost_lock ] || test_lost_lock

@@ -18,6 +18,7 @@ subdir('integration')
 subdir('package')
 subdir('archive')
 subdir('ansible')
+subdir('recipes')
 subdir('bench')
 subdir('lint')
 

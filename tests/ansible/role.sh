@@ -141,6 +141,12 @@ upgrade() {
 	given "a job writes to an open file" on 1 systemd-run --unit job \
 		sh -ec 'while :; do echo line; sleep 0.2; done >>/mnt/kv/lines'
 
+	given "the first host has no space for the manual" \
+		on 1 mount -t tmpfs -o size=4k tmpfs /usr/local/share/man
+	check "an upgrade stops at a host where install.sh fails" fails_with "No space" play
+	check "no host has the new program after that failure" is "0 0 0" installed
+	given "the space returns" on 1 umount /usr/local/share/man
+
 	given "the second host has a mistake in its configuration" \
 		run 2 'echo mistake = 1 >>/etc/huffleraft/huffleraft.conf'
 	check "an upgrade stops at a node that it cannot reload" fails_with "Unable to reload" play
@@ -196,13 +202,13 @@ rotate() {
 
 	given "a job writes" on 1 systemd-run --unit job \
 		sh -ec 'while :; do echo line >>/mnt/kv/lines; sleep 0.2; done'
-	on 1 huffctl invite >"$WORK/invitation"
+	given "there is an invitation" run 3 'huffctl invite >/invitation'
 	check "the guide's command rotates the token" follow_guide "Rotate the token with Ansible"
 	check "all hosts have the same new token" has_new_token
 	check "no write has failed during the rotation" on 1 systemctl is-active job
 	check "all members are connected" has_voters 3 1 2 3
 	check "the old invitation is refused" fails_with token \
-		on 3 huffctl join --config /srv/other.conf --listen 10.0.0.3:8750 <"$WORK/invitation"
+		run 3 'huffctl join --config /srv/other.conf --listen 10.0.0.3:8750 </invitation'
 }
 
 [ $# != 0 ] || set -- form reinstall upgrade rotate

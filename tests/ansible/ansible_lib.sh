@@ -23,6 +23,8 @@ timeout = 60
 
 [ssh_connection]
 ssh_args = -F none -o ControlMaster=auto -o ControlPersist=60s -o UserKnownHostsFile=/dev/null
+# Parallel tests have the same addresses, and must not share connections.
+control_path_dir = $WORK/ssh
 pipelining = true
 END
 
@@ -57,7 +59,7 @@ create_hosts() {
 
 # Closes the ssh connections that Ansible keeps, which may lead to a dead machine.
 disconnect() {
-	for socket in "$ANSIBLE_HOME"/cp/*; do
+	for socket in "$WORK"/ssh/*; do
 		[ ! -S "$socket" ] || ssh -F none -S "$socket" -O exit host
 	done
 }

@@ -44,8 +44,8 @@
 #define OPTION_CONFIG    (1ULL << 14)
 #define OPTION_LISTEN    (1ULL << 15)
 #define OPTION_WITNESS   (1ULL << 16)
-#define OPTION_NO_NOTIFY (1ULL << 40)
-#define OPTION_NO_BACKUP (1ULL << 41)
+#define OPTION_NO_NOTIFY (1ULL << 50)
+#define OPTION_NO_BACKUP (1ULL << 51)
 #define OPTION_DELETE    (1ULL << 17)
 #define OPTION_DRY_RUN   (1ULL << 18)
 #define OPTION_ATOMIC    (1ULL << 19)
@@ -71,8 +71,9 @@
 #define OPTION_PLACES   (OPTION_DATA_DIR | OPTION_MOUNT)
 /* Setting up a node takes both places, and needs neither. */
 #define OPTION_SETUP                                                           \
-	(OPTION_PLACES | OPTION_CONFIG | OPTION_LISTEN | OPTION_NO_NOTIFY |    \
-	 OPTION_NO_BACKUP)
+	(OPTION_PLACES | OPTION_DECLINE | OPTION_CONFIG | OPTION_LISTEN)
+/* The list of commands has no room for these. */
+#define OPTION_DECLINE (OPTION_NO_NOTIFY | OPTION_NO_BACKUP)
 
 enum { WORDS_MAX = 5, SYNOPSIS_WIDTH = 34, OPTION_WIDTH = 17 };
 
@@ -481,7 +482,8 @@ static void print_subcommand(const struct subcommand *c)
 		const struct option_row *o = &options[i];
 		const bool is_optional = (o->bit & left) != 0;
 
-		if ((o->bit & c->options & ~OPTION_PLACES) == 0) {
+		if ((o->bit & c->options & ~(OPTION_PLACES | OPTION_DECLINE)) ==
+		    0) {
 			continue;
 		}
 		len += printf(" %s--%s%s", is_optional && !is_open ? "[" : "",

@@ -81,7 +81,7 @@ open(".locks").close()' "$M1" &&
 
 check "two nodes start" start_cluster 2 --session-timeout 600s
 check "there is no lock" shows "$M1" "whole == dict(
-	locks=[], truncated=False, used=0, top_uid=None, top_used=0)"
+	locks=[], lost=[], truncated=False, used=0, top_uid=None, top_used=0)"
 check "a newline, a quote and UTF-8 stay in the path" \
 	finds_path "$(printf 'a\n"\\\033\303\251')" "'/a\\n\"\\\\\\x1b\\xe9'"
 check "invalid UTF-8 is escaped" finds_path "$(printf 'b\377')" "r'/b\\0377'"

@@ -265,12 +265,13 @@ TEST(the_json_has_every_field)
 		"history_retention_ambiguous", 0);
 	json_t *only_in_json = json_pack(
 		"{s:i, s:i, s:s, s:n, s:n, s:n, s:i, s:i, s:i, s:i, s:i, s:i,"
-		" s:i, s:i, s:s}",
+		" s:i, s:i, s:s, s:i}",
 		"cluster_version", 0, "newest_version", CLUSTER_VERSION_NEWEST,
 		"encryption", "none", "cert_expiry", "ca_expiry", "sync_us",
 		"reserve_bytes", 0, "election_timeout_ms", 1000, "used_bytes",
 		1, "quota_bytes", 2, "used_inodes", 3, "max_inodes", 4,
-		"read_wait_us", 5, "write_wait_us", 6, "role", "none");
+		"read_wait_us", 5, "write_wait_us", 6, "role", "none",
+		"disk_device", 0);
 
 	s.stored.plus_one[SETTING_MAX_INODES] = 1;
 	assert_int_equal(

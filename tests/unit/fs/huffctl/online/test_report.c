@@ -523,7 +523,7 @@ TEST(only_explicit_history_limits_are_compared)
 TEST(many_locks_get_a_warning_with_their_user)
 {
 	parse_changed("{}", "{}", "ok\n");
-	report.locks = (struct report_locks){16383, 1000, 16000};
+	report.locks = (struct report_locks){16383, 1000, 16000, NULL};
 	assert_int_equal(run_doctor("6.16.0"), FINDING_OK);
 	report.locks.used++;
 	assert_int_equal(run_doctor("6.16.0"), FINDING_WARNING);

@@ -188,19 +188,23 @@ paths() {
 
 # sums DIR: prints the checksums of the regular files among the records.
 sums() {
-	paths 'f [0-9]+' | (cd "$1" && xargs -0r sha256sum) | sort
+	paths 'f [0-9]+' | env -C "$1" xargs -0r sha256sum | sort
+}
+
+# copy_paths OPTION... FROM TO: copies the paths on its input, without recursion.
+copy_paths() {
+	rsync -a --numeric-ids --from0 --files-from - "$@"
 }
 
 # copy_changes OLD NEW: fills NEW/tree and NEW/sums. Files that are also in the index
 # of the copy OLD become hard links to its files.
 copy_changes() {
 	comm -z -12 "$1/index" "$2/index" >"$2/kept" &&
-		comm -z -13 "$1/index" "$2/index" >"$2/added" &&
-		paths 'f [0-9]+' <"$2/kept" | (cd "$1/tree" && xargs -0r cp -l --parents -t "$2/tree") ||
-		return
+		comm -z -13 "$1/index" "$2/index" >"$2/added" || return
+	paths 'f [0-9]+' <"$2/kept" | copy_paths --link-dest "$1/tree" "$1/tree" "$2/tree" || return
 	# rsync needs all names of a file to link them. It skips those that exist.
 	{ paths '. [0-9]+' <"$2/added" && paths '[^f] [0-9]+|f [2-9]|f [0-9]{2,}' <"$2/kept"; } |
-		rsync -aH --numeric-ids --from0 --files-from - . "$2/tree" || return
+		copy_paths -H . "$2/tree" || return
 	{
 		comm -z -23 "$1/index" "$2/index" | sums "$1/tree" | comm -13 - "$1/sums" &&
 			sums "$2/tree" <"$2/added"
@@ -367,7 +371,7 @@ serve() {
 	[[ $1 == /* && $1 != *$'\n'* ]] || refuse "SUBTREE must be an absolute path on one line"
 	((EUID == 0)) || refuse "serve needs root; put the key in root's authorized_keys"
 	need huffctl ps rsync setpriv
-	refuse_busybox comm cp date df find flock paste ps realpath sed setpriv timeout
+	refuse_busybox comm date df env find flock paste ps realpath sed setpriv timeout
 	age=$(connection_age) || exit
 	((age >= 0 && age < CONNECTION_LIMIT)) || fail "this connection is too old; open a new one"
 

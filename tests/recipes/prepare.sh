@@ -18,7 +18,7 @@ make_recipes() {
 	copy_base recipes
 	inside recipes 'apt-get -qq update
 		apt-get -qq install attr busybox-static certbot cron curl git nginx openssl \
-			pebble podman procps runc
+			crun pebble podman procps
 		mkdir /packages
 		cd /packages
 		apt-get -qq download nginx nginx-common libnginx-mod-http-echo certbot'

@@ -59,7 +59,7 @@ generalise() {
 
 # prints_step I COMMAND EXPECTED
 prints_step() {
-	on "$1" env HOME=/root sh -ec "cd; $2" >"$WORK/step" 2>&1 </dev/null
+	on "$1" env HOME=/root PODMAN_IGNORE_CGROUPSV1_WARNING=1 sh -ec "cd; $2" >"$WORK/step" 2>&1 </dev/null
 	step_status=$?
 	[ "$step_status" = 0 ] && [ "$(generalise <"$WORK/step")" = "$(printf '%s\n' "$3" | generalise)" ]
 }

@@ -20,7 +20,7 @@ prepare_podman() {
 }
 
 container_of() {
-	on "$1" podman inspect --format '{{.Id}}' www
+	on "$1" podman --log-level error inspect --format '{{.Id}}' www
 }
 
 # publish I TEXT

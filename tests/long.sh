@@ -33,6 +33,7 @@ faults           17 crashes, partitions and bad disks
 chaos            18 linearizability under random faults
 admin            10 backups, reloads and huffctl
 history          19 history, import and revert
+recipes           8 the recipes, with the real programs
 upgrades          8 upgrades from every release
 seeds             2 new seeds for the simulator
 bench             8 a short run of each benchmark
@@ -43,6 +44,7 @@ package-bookworm  7 the packages on Debian 12
 package-trixie    7 the packages on Debian 13
 archive          10 the archive, its units and image
 archive-arm64     4 the archive for arm64, emulated
+ansible          12 the Ansible role
 newest           20 the README on Debian testing
 asan              8 ASan and UBSan
 tsan              8 TSan

@@ -17,6 +17,8 @@ subdir('sim')
 subdir('integration')
 subdir('package')
 subdir('archive')
+subdir('ansible')
+subdir('recipes')
 subdir('bench')
 subdir('lint')
 

@@ -23,6 +23,7 @@ struct arguments {
 	const char *path;
 	char *const *command; /* The words after "--", or NULL. */
 	const char *ttl;      /* Valid, or NULL. */
+	const char *timeout;  /* Likewise. */
 	const char *config;   /* Both are NULL if they are not given. */
 	const char *listen;
 	const char *user; /* Likewise. */
@@ -32,7 +33,8 @@ struct arguments {
 	const char *until;   /* Or NULL. */
 	int64_t from;        /* Both revisions are -1 if they are not given. */
 	int64_t if_rev;
-	int64_t keep; /* Both are 0 if they are not given. */
+	int64_t busy_status; /* Or -1. */
+	int64_t keep;        /* Both are 0 if they are not given. */
 	int64_t count;
 	bool ephemeral;
 	bool yes;
@@ -42,6 +44,8 @@ struct arguments {
 	bool watch;
 	bool learner;
 	bool witness;
+	bool no_inotify;
+	bool no_backup;
 	bool deletes;
 	bool dry_run;
 	bool atomic;

@@ -8,6 +8,7 @@ quick_tests = {
   'faults/aborted': [],
   'admin/backup': [],
   'admin/backup_rotate': [],
+  'admin/backup_space': [],
   'faults/blocked_proc': [],
   'cluster/bootstrap_expect': [],
   'cluster/cache_locks': [],
@@ -55,6 +56,7 @@ quick_tests = {
   'admin/huffctl_undo': [],
   'faults/undo_model': ['10', '1'], # Rounds, and the first seed.
   'admin/huffctl_join': [],
+  'admin/new_node_defaults': [],
   'admin/huffctl_leave': [],
   'admin/huffctl_lock': [],
   'admin/huffctl_lock_record': [],
@@ -243,6 +245,7 @@ long_tests = {
     'link_returns': ['faults/link_returns', [], 300, 'timed'],
     'loadcheck': ['faults/loadcheck', [], 60],
     'lock_loss': ['faults/lock_loss', [], 300],
+    'lost_locks': ['admin/lost_locks', [], 300],
     'lost_log_cluster': ['faults/lost_log_cluster', [], 240],
     'lost_writer': ['faults/lost_writer', [], 300, 'timed'],
     'metrics_faults': ['faults/metrics_faults', [], 400],

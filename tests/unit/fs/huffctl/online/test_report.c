@@ -110,7 +110,11 @@ static void print_status(void)
 
 static enum finding_level run_doctor(const char *kernel)
 {
-	const struct machine machine = {.now_s = NOW_S, .kernel = kernel};
+	const struct backup_job job = {"cron", NOW_S, .max_age_s = 60};
+	const struct machine machine = {.now_s = NOW_S,
+					.kernel = kernel,
+					.backup_jobs = &job,
+					.backup_jobs_n = 1};
 	FILE *f = open_output();
 	json_t *diagnosis;
 	enum finding_level level = diagnose(&report, &machine, &diagnosis);
@@ -522,7 +526,7 @@ TEST(only_explicit_history_limits_are_compared)
 TEST(many_locks_get_a_warning_with_their_user)
 {
 	parse_changed("{}", "{}", "ok\n");
-	report.locks = (struct report_locks){16383, 1000, 16000};
+	report.locks = (struct report_locks){16383, 1000, 16000, NULL};
 	assert_int_equal(run_doctor("6.16.0"), FINDING_OK);
 	report.locks.used++;
 	assert_int_equal(run_doctor("6.16.0"), FINDING_WARNING);

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Bash completion for huffctl(1) and huffleraft(8). It takes the commands, the
-# options and the kinds of their values from the program's --help.
+# options and the kinds of their values from the program's help.
 
 # _huffleraft_offer CURRENT WORD...: offers the words that begin with CURRENT.
 # Unlike compgen -W it expands nothing: member names come from other machines.
@@ -23,20 +23,27 @@ _huffleraft_paths() {
 	esac
 }
 
-# Reads the words before the cursor. Sets the caller's variables:
-#   help      the program's help
+# _huffleraft_read_help PROGRAM [COMMAND]: sets the caller's variables:
+#   help      the help of the program, or of that command
 #   kinds     the kind of each option's value, or "-" if it takes none
+_huffleraft_read_help() {
+	local line
+	help=$("${1/#\~\//$HOME/}" "${@:2}" --help 2>/dev/null)
+	while IFS= read -r line; do
+		[[ $line =~ $_huffleraft_option ]] || continue
+		kinds[${BASH_REMATCH[2]}]=${BASH_REMATCH[4]:--}
+		kinds[${BASH_REMATCH[1]}]=${BASH_REMATCH[4]:--}
+	done <<<"$help"
+}
+_huffleraft_option='^  (-.|  )[, ] (--[a-z-]+)( ([A-Z]+))?'
+
+# Reads the words before the cursor, by `kinds`. Sets the caller's variables:
 #   words     the words that are neither options nor their values
 #   mount     the value of --mount
 #   expected  the kind of the value under the cursor, or "" if it is none
 _huffleraft_scan() {
-	local pattern='^  (-.|  )[, ] (--[a-z-]+)( ([A-Z]+))?' line word option='' i
-	help=$("${1/#\~\//$HOME/}" --help 2>/dev/null)
-	while IFS= read -r line; do
-		[[ $line =~ $pattern ]] || continue
-		kinds[${BASH_REMATCH[2]}]=${BASH_REMATCH[4]:--}
-		kinds[${BASH_REMATCH[1]}]=${BASH_REMATCH[4]:--}
-	done <<<"$help"
+	local word option='' i
+	words=() expected=''
 	for ((i = 1; i < COMP_CWORD; i++)); do
 		word=${COMP_WORDS[i]}
 		if [[ $option && $word == = ]]; then
@@ -60,7 +67,8 @@ _huffleraft() {
 	local help words=() mount='' expected=''
 	local -A kinds
 	COMPREPLY=()
-	_huffleraft_scan "$1"
+	_huffleraft_read_help "$1"
+	_huffleraft_scan
 	if [[ $expected ]]; then
 		_huffleraft_paths "$expected"
 	elif [[ $2 == -* ]]; then
@@ -80,59 +88,56 @@ _huffctl_members() {
 		2>/dev/null | tail -n +2)
 }
 
-# _huffctl_command PROGRAM CURRENT SYNOPSIS PLACE: offers what may follow the
-# words so far in one command. PLACE has the options that its group accepts.
+# _huffctl_command PROGRAM CURRENT USAGE: offers what may follow the words so far
+# in the command with this usage line. Fails if they begin another command.
 _huffctl_command() {
-	local parts part names=() options=(--help) first='' operand=''
-	local synopsis=${3%-- COMMAND*}
-	synopsis=${synopsis/--config FILE/--config} # That FILE is no operand.
-	read -ra parts <<<"${synopsis//[][]/} $4"
+	local parts part names=() operands=()
+	read -ra parts <<<"${3//[][]/}"
 	for part in "${parts[@]}"; do
 		case $part in
-		--*) options+=("$part") ;;
-		SOURCE) first=$part ;;
-		RANGE) ;;
-		[[:upper:]]*) operand=$part ;; # The last, after any option's value.
+		--* | WHEN | *...) ;;
+		[[:upper:]]*) operands+=("$part") ;;
 		*) names+=("$part") ;;
 		esac
 	done
 	local typed=${#words[@]} n=${#names[@]}
-	[[ ${words[*]:0:n} == "${names[*]:0:typed}" ]] || return 0
+	[[ ${words[*]:0:n} == "${names[*]:0:typed}" ]] || return
 	if [[ $2 == -* ]]; then
-		_huffleraft_offer "$2" "${options[@]}"
+		_huffleraft_offer "$2" --help
 	elif ((typed < n)); then
 		_huffleraft_offer "$2" "${names[typed]}"
-	elif ((typed == n)) && [[ $operand == MEMBER ]]; then
+	elif [[ ${operands[typed - n]-} == MEMBER ]]; then
 		_huffctl_members "$1" "$2"
-	elif ((typed == n)); then
-		_huffleraft_paths "${first:-$operand}"
-	elif ((typed == n + 1)) && [[ $first ]]; then
-		_huffleraft_paths "$operand"
+	else
+		_huffleraft_paths "${operands[typed - n]-}"
 	fi
 }
 
+_huffctl_scan() {
+	_huffleraft_scan
+	[[ ${words[0]-} != help ]] || words=("${words[@]:1}")
+}
+
 _huffctl() {
-	local help words=() mount='' expected='' line place=''
-	local -A kinds
+	local help words=() mount='' expected='' line is_meant=false
+	local -A kinds=([--mount]=DIR) # It may precede the command.
 	COMPREPLY=()
-	_huffleraft_scan "$1"
+	_huffctl_scan
+	_huffleraft_read_help "$1" "${words[@]:0:1}"
+	_huffctl_scan # Now the command's options are known.
 	if [[ $expected ]]; then
 		_huffleraft_paths "$expected"
 		return
 	fi
-	if [[ ${words[0]-} == help ]]; then
-		words=("${words[@]:1}")
-	fi
-	if [[ $2 == -* && ${#words[@]} == 0 ]]; then
-		_huffleraft_offer "$2" "${!kinds[@]}"
-		return
-	fi
+	((${#words[@]} > 0)) || _huffleraft_offer "$2" help ${2:+--help --version}
 	while IFS= read -r line; do
-		if [[ $line =~ ^Commands[^-]*(--.*)?: ]]; then
-			place=${BASH_REMATCH[1]/ and / }
-		elif [[ $line == '  '[[:lower:]]* ]]; then
-			line=${line#  }
-			_huffctl_command "$1" "$2" "${line%%  *}" "$place"
+		if ((${#words[@]} == 0)); then
+			[[ ! $line =~ ^\ \ ([a-z]+) ]] || _huffleraft_offer "$2" "${BASH_REMATCH[1]}"
+		elif [[ $line == 'Usage: huffctl '* ]]; then
+			is_meant=true
+			_huffctl_command "$1" "$2" "${line#Usage: huffctl }" || is_meant=false
+		elif "$is_meant" && [[ $2 == -* && $line =~ $_huffleraft_option ]]; then
+			_huffleraft_offer "$2" "${BASH_REMATCH[2]}"
 		fi
 	done <<<"$help"
 }

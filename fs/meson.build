@@ -182,7 +182,9 @@ report_dep = declare_dependency(link_with: report_lib, dependencies: [store_dep,
 
 huffctl = executable(
   'huffctl',
+  'huffctl/command_table.c',
   'huffctl/doctor.c',
+  'huffctl/help.c',
   'huffctl/history/author.c',
   'huffctl/history/bursts.c',
   'huffctl/history/changes.c',

@@ -16,7 +16,7 @@ struct arguments {
 	const char *data_dir; /* Set if the command accepts --data-dir. */
 	/*
 	 * If the command accepts --mount: the root of a mount that answers.
-	 * With OPTION_ANY_NODE, it may be the URL of a witness.
+	 * If it also accepts --config, it may be the URL of a witness.
 	 */
 	const char *mount;
 	/* The last operand as a PATH, relative to the root of `mount`. */

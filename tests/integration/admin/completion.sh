@@ -35,8 +35,8 @@ offers_as_listed() {
 
 OPTION='^  (-., |    )\K--[a-z-]+'
 check "all options of huffleraft" offers_as_listed "$HUFFLERAFT" "$OPTION" --
-check "all options of huffctl" offers_as_listed "$HUFFCTL" "$OPTION" --
-check "all commands" offers_as_listed "$HUFFCTL" '^  \K[a-z]+' ""
+check "the options of huffctl without a command" is "--help --version" offers "$HUFFCTL" --
+check "all commands, and help" offers_as_listed "$HUFFCTL" '^(  |"huffctl )\K[a-z]+' ""
 
 check "the start of an option" is --data-dir offers "$HUFFLERAFT" --data
 check "a directory" is "<dirnames>" offers "$HUFFLERAFT" --data-dir ""

@@ -13,12 +13,14 @@ ctl() {
 	timeout -k 1 60 "$HUFFCTL" "$@"
 }
 
-check "help" is "Usage: huffctl COMMAND --data-dir DIR" \
+check "help" is "Usage: huffctl COMMAND [OPTION...]" \
 	in_shell sh '"$1" --help | head -n 1' "$HUFFCTL"
 check "version" in_shell sh '"$1" --version | grep -q "^huffctl [0-9]"' \
 	"$HUFFCTL"
 check "without a command" exits_with 2 "no command" ctl
 check "an unknown command" exits_with 2 '"tea"' ctl tea --data-dir "$DATA"
+check "backup names the command that writes one" exits_with 2 "snapshot save FILE" ctl backup
+check "restore names the commands that restore" exits_with 2 "init --restore FILE" ctl restore
 check "an unknown option" exits_with 2 "--milk" ctl check --milk
 check "two commands" exits_with 2 "too many arguments" ctl check dump
 check "without a directory" exits_with 2 "--data-dir is missing" ctl check

@@ -42,48 +42,66 @@ items() {
 
 # ---- Command lines ----------------------------------------------------
 
+# options_agree HELP PAGE
 options_agree() {
-	agree "$("$1" --help | grep -oP '^  (-.,|   ) --\K[a-z-]+')" \
+	agree "$(echo "$1" | grep -oP '^  (-.,|   ) --\K[a-z-]+')" \
 		"$(grep '^\.It Fl ' "$2" | grep -oP ' -\K[a-z-]+')"
 }
 
-# Reduces a synopsis to the command and its own options: "status json watch".
-synopsis_words() {
-	sed -E 's/-(mount|data-dir)//; s/[A-Z][A-Za-z]*//g; s/[^a-z]+/ /g
-		s/^ | $//g'
+first_words() {
+	"$HUFFCTL" --help | grep -oP '^  \K[a-z]+'
 }
 
-check "the daemon's options" options_agree "$HUFFLERAFT" "$DAEMON_PAGE"
-check "huffctl's options" options_agree "$HUFFCTL" "$CTL_PAGE"
-check "huffctl's commands, each with its options" agree \
-	"$("$HUFFCTL" --help | grep -oP '^  \K[a-z].*?(?=  |$)' | synopsis_words)" \
-	"$(grep '^\.It Cm ' "$CTL_PAGE" | synopsis_words)"
+help_of_all() {
+	for word in $(first_words); do
+		"$HUFFCTL" help "$word" || return
+	done
+}
 
-# explains COMMAND: expects the same help in both forms, within 80 columns, with
-# an example and with the options that the list of commands gives it.
+# Prints a line for each command and each of its options: "status --json".
+options_by_help() {
+	help_of_all | awk '
+	sub(/^Usage: huffctl /, "") { sub(/ [^a-z].*/, ""); print name = $0 }
+	/^  (-.,|   ) --/ { print name, $($1 ~ /,/ ? 2 : 1) }'
+}
+
+options_by_page() {
+	grep '^\.It Cm ' "$CTL_PAGE" | grep -v '^\.It Cm help' | awk '{
+		print name = $3 ($4 ~ /^[a-z]/ ? " " $4 : "")
+		for (i = 4; i <= NF; i++) if ($i ~ /^-[a-z]/) print name, "-" $i }'
+}
+
+without_common() {
+	grep -vE -- '--(mount|data-dir|no-inotify|no-backup)$'
+}
+
+check "the manual has the daemon's options" options_agree "$("$HUFFLERAFT" --help)" "$DAEMON_PAGE"
+check "the manual has huffctl's options" \
+	options_agree "$(help_of_all && printf '      --%s\n' help version)" "$CTL_PAGE"
+check "the manual has huffctl's commands, each with its options" \
+	agree "$(options_by_help | without_common)" "$(options_by_page | without_common)"
+
+# explains COMMAND: expects the same help in both forms, within 80 columns, and with
+# an example.
 # shellcheck disable=SC2086 # A command may have two words.
 explains() {
 	"$HUFFCTL" help $1 >"$WORK/help" &&
 		"$HUFFCTL" $1 --help | cmp - "$WORK/help" &&
 		grep -q "^Usage: huffctl $1" "$WORK/help" &&
 		grep -q "^  .*huffctl $1" "$WORK/help" &&
-		! grep '.\{81\}' "$WORK/help" || return
-	for option in $("$HUFFCTL" --help | grep "^  $1 " | grep -oP '\[\K--[a-z-]+'); do
-		grep -qE "^  (-.,|   ) $option " "$WORK/help" || return
-	done
+		! grep '.\{81\}' "$WORK/help"
 }
 
 explains_all() {
-	"$HUFFCTL" --help | grep -oP '^  \K(?!help)[a-z]+( [a-z]+)?' >"$WORK/commands" &&
-		while read -r command; do
-			explains "$command" || ! echo "wrong help: $command" || return
-		done <"$WORK/commands"
+	{ first_words && options_by_help | grep -v -- --; } | sort -u >"$WORK/commands"
+	while read -r command; do
+		explains "$command" || ! echo "wrong help: $command" || return
+	done <"$WORK/commands"
 }
 
-check "each command has its help" explains_all
-check "and so has a group" explains member
-check "the list of commands fits 80 columns" is "" \
-	in_shell sh '"$1" help | sed -n "/.\{81\}/p"' "$HUFFCTL"
+check "each command and each group has its help" explains_all
+check "the list of commands fits 80 columns and 40 lines" is "" \
+	in_shell sh '"$1" help | sed -n "/.\{81\}/p; 41p"' "$HUFFCTL"
 
 # ---- Sources ----------------------------------------------------------
 

@@ -1,0 +1,66 @@
+/*
+ * The commands of huffctl and their options. These tables drive the parser and
+ * the help, and through the help the bash completion.
+ */
+#pragma once
+
+#include <stddef.h>
+
+#include "fs/huffctl/commands.h"
+
+/* The type of an option's field in struct arguments. */
+enum kind {
+	VALUE_FLAG,     /* bool */
+	VALUE_DIR,      /* const char * */
+	VALUE_FILE,     /* const char * */
+	VALUE_ADDRESS,  /* const char * */
+	VALUE_NAME,     /* const char * */
+	VALUE_TIME,     /* const char *, which parse_ttl() accepts */
+	VALUE_WHEN,     /* const char *, for past_parse() */
+	VALUE_REVISION, /* int64_t */
+	VALUE_COUNT,    /* int64_t, at least 1 */
+	VALUE_STATUS,   /* int64_t, at most 255 */
+};
+
+/* With "-", options may follow words even under POSIXLY_CORRECT. */
+#define LETTERS "-:E:hn:pVw:"
+
+enum { COMMAND_OPTIONS_MAX = 64 };
+
+struct command_option {
+	const char *name;
+	char letter; /* Or 0. It must also be in LETTERS. */
+	enum kind kind;
+	size_t offset;
+};
+
+struct subcommand {
+	const char *heading; /* Begins a group in the list of commands. */
+	const char *name;    /* One or two words. */
+	const char *operand; /* "FILE", "[MEMBER]", "FILE [PATH]" or NULL. */
+	int (*run)(const struct arguments *args); /* Returns the exit status. */
+	bool has_path;    /* path_resolve() selects the mount. */
+	bool has_command; /* The words after "--" are a program. */
+	/* For the list. Of the commands with one first word, the first has it.
+	 */
+	const char *summary;
+	const char *help; /* A few lines, an empty one, and an example. */
+	/* A line "NAME: TEXT" for each option, with at most 55 columns of text.
+	 */
+	const char *options;
+};
+
+/* The last row of each has no name. */
+extern const struct command_option command_options[COMMAND_OPTIONS_MAX];
+extern const struct subcommand subcommands[];
+
+/* Returns the row of the option whose name is the first `len` bytes. */
+const struct command_option *command_find_option(const char *name, size_t len);
+
+bool command_accepts(const struct subcommand *c, const char *option);
+
+/* Returns whether a command that accepts the option must be given it. */
+bool command_requires(const struct subcommand *c, const char *option);
+
+/* Returns whether `word` is the first word of the command's name. */
+bool command_begins_with(const struct subcommand *c, const char *word);

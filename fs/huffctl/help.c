@@ -1,0 +1,145 @@
+/* Prints the tables of command_table.c; see help.h. */
+#include "fs/huffctl/help.h"
+
+#include <string.h>
+
+#include "fs/config/option_table.h"
+#include "fs/huffctl/output.h"
+
+enum { NAME_WIDTH = 10, OPTION_WIDTH = 17 };
+
+/* How the help shows the value. */
+static const char *const value_names[] = {
+	[VALUE_FLAG] = "",
+	[VALUE_DIR] = " DIR",
+	[VALUE_TIME] = " TIME",
+	[VALUE_WHEN] = " WHEN",
+	[VALUE_REVISION] = " REVISION",
+	[VALUE_COUNT] = " N",
+	[VALUE_NAME] = " NAME",
+	[VALUE_STATUS] = " N",
+	[VALUE_FILE] = " FILE",
+	[VALUE_ADDRESS] = " ADDRESS",
+};
+
+void help_list_commands(FILE *out)
+{
+	(void)fputs("Usage: huffctl COMMAND [OPTION...]\n", out);
+	for (const struct subcommand *c = subcommands; c->name != NULL; c++) {
+		if (c->heading != NULL) {
+			(void)fprintf(out, "\n%s\n", c->heading);
+		}
+		if (c->summary != NULL) {
+			(void)fprintf(out, "  %-*.*s%s\n", NAME_WIDTH,
+				      (int)strcspn(c->name, " "), c->name,
+				      c->summary);
+		}
+	}
+	(void)fputs(
+		"\n\"huffctl help COMMAND\" shows a command's options and an example.\n"
+		"huffctl(1) has the details and the exit statuses; --version shows the version.\n",
+		out);
+}
+
+static void print_usage(const struct subcommand *c)
+{
+	(void)printf("Usage: huffctl %s", c->name);
+	for (const struct command_option *o = command_options; o->name != NULL;
+	     o++) {
+		if (command_requires(c, o->name)) {
+			(void)printf(" --%s%s", o->name, value_names[o->kind]);
+		}
+	}
+	if (c->options[0] != '\0') {
+		(void)printf(" [OPTION...]");
+	}
+	if (c->operand != NULL) {
+		(void)printf(" %s", c->operand);
+	}
+	if (c->has_command) {
+		(void)printf(c->run == lock_run ? " -- COMMAND..."
+						: " [-- COMMAND...]");
+	}
+}
+
+void help_explain(const struct subcommand *c)
+{
+	print_usage(c);
+	(void)printf("\n\n%s%s", c->help,
+		     c->options[0] != '\0' ? "\nOptions:\n" : "");
+	for (const char *at = c->options; *at != '\0';
+	     at = strchr(at, '\n') + 1) {
+		const size_t len = strcspn(at, ":");
+		const struct command_option *o = command_find_option(at, len);
+		const char letter[] = {'-', o->letter, ',', '\0'};
+		const char *text = at + len + strlen(": ");
+
+		(void)printf("  %3s --%s%-*s%.*s\n",
+			     o->letter != 0 ? letter : "", o->name,
+			     OPTION_WIDTH - (int)len, value_names[o->kind],
+			     (int)strcspn(text, "\n"), text);
+	}
+}
+
+void help_explain_group(const char *word)
+{
+	const char *separator = "";
+
+	for (const struct subcommand *c = subcommands; c->name != NULL; c++) {
+		if (command_begins_with(c, word)) {
+			(void)fputs(separator, stdout);
+			help_explain(c);
+			separator = "\n";
+		}
+	}
+}
+
+/* These are what other programs call the commands. */
+static void refuse_synonym(const char *word)
+{
+	if (strcmp(word, "backup") == 0) {
+		output_die(
+			ERR_EXIT_USAGE,
+			"unknown command \"backup\"; \"snapshot save FILE\" writes one, "
+			"and \"snapshot rotate DIR\" keeps a series");
+	}
+	if (strcmp(word, "restore") == 0) {
+		output_die(
+			ERR_EXIT_USAGE,
+			"unknown command \"restore\"; \"undo PATH\" brings files back, "
+			"\"snapshot export FILE\" takes them from a backup, and "
+			"\"init --restore FILE\" creates a cluster from one");
+	}
+}
+
+void help_suggest(const char *word, const char *second)
+{
+	const char *nearest = NULL;
+	size_t best = strlen(word) > 4 ? 3 : 2;
+	char both[64];
+
+	refuse_synonym(word);
+	(void)snprintf(both, sizeof(both), "%s %s", word,
+		       second != NULL ? second : "list");
+	for (const struct subcommand *c = subcommands; c->name != NULL; c++) {
+		const char *space = strchr(c->name, ' ');
+		size_t distance = option_table_distance(
+			space != NULL ? both : word, c->name);
+
+		if (space != NULL && strcmp(space + 1, word) == 0) {
+			distance = 1; /* The group's name is missing. */
+		}
+		if (distance > 0 && distance < best) {
+			best = distance;
+			nearest = c->name;
+		}
+	}
+	if (nearest != NULL) {
+		output_die(ERR_EXIT_USAGE,
+			   "unknown command \"%s\"; did you mean \"%s\"?",
+			   second != NULL && strchr(nearest, ' ') != NULL
+				   ? both
+				   : word,
+			   nearest);
+	}
+}

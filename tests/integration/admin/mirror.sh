@@ -111,7 +111,7 @@ has_released_digest() {
 	sum=$(in_shell sh 'cd "$1" && export LC_ALL=C && { find . -type d -printf "%P//%m %U %G\0" \
 		-o -printf "%P//%m %U %G %y %s %T@ %n %l\0" | sort -z
 		find . -type f -exec sha256sum {} + | sort; } | sha256sum | cut -c 1-32' "$WEB")
-	poll eval 'readlink "$COPY" | grep -e "-$sum"'
+	poll in_shell sh 'readlink "$1" | grep -e "-$2"' "$COPY" "${sum:?}"
 }
 
 # The mv of uutils takes a link to a directory for a directory.

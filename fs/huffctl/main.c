@@ -375,7 +375,8 @@ static const struct subcommand {
 	 "\n"
 	 "  $ huffctl revert /mnt/kv/app --to 10m\n"},
 	{"undo", "PATH [RANGE]",
-	 OPTION_PLAN | OPTION_YES | OPTION_PARTIAL | OPTION_USER | OPTION_NODE,
+	 (OPTION_PLAN & ~OPTION_REPLACE) | OPTION_YES | OPTION_USER |
+		 OPTION_NODE,
 	 undo_run, "reverse some changes, and keep later ones",
 	 "Lists what reverses the changes of PATH in RANGE, asks, and applies that.\n"
 	 "It leaves the paths that have changed since, and then exits with 8. Without\n"
@@ -487,7 +488,7 @@ static void print_subcommand(const struct subcommand *c)
 {
 	/* So many options fit into a line only in one pair of brackets. */
 	const bool is_compact =
-		(c->options & OPTION_PLAN) == OPTION_PLAN || c->run == log_run;
+		(c->options & OPTION_TOUCH) != 0 || c->run == log_run;
 	uint64_t left =
 		c->options & ~(OPTION_PLACES | OPTION_PATH | OPTION_REQUIRED);
 	bool is_open = false;

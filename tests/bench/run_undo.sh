@@ -17,7 +17,7 @@ files=${3:-100000}
 
 # Removals, overwrites, a creation, a mode and renames, in one directory.
 spoil() (
-	cd "$1" && rm 1 2 3 && echo >4 && echo >5 && echo >new && chmod 600 6 &&
+	cd "$1" && rm 1 2 3 && echo >./4 && echo >./5 && echo >new && chmod 600 6 &&
 		mv 7 8 && mv 9 moved && mkdir dir
 )
 

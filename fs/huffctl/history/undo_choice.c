@@ -226,16 +226,18 @@ static void leave(struct mark *m, const char *reason)
 
 static int restore(struct planner *p, struct mark *m)
 {
-	const int rv =
-		m->wanted == NULL
-			? 0
-			: source_check_kept(&p->source, m->wanted, m->path);
+	int rv;
 
 	m->verdict = VERDICT_RESTORE;
+	if (m->wanted == NULL) {
+		return 0;
+	}
+	rv = source_check_kept(&p->source, m->wanted, m->path);
 	if (rv != -ENODATA) {
 		return rv;
 	}
-	leave(m, NULL);
+	leave(m, m->wanted->is_unreadable ? " (unreadable)"
+					  : " (its old contents are not kept)");
 	return 0;
 }
 
@@ -323,7 +325,7 @@ static int check_entries(struct undo *u, struct mark *dir)
 static bool settle(struct mark *m)
 {
 	if (m->verdict == VERDICT_RESTORE && undo_group_of(m)->is_group_left) {
-		leave(m, " (it goes with a path that has changed since)");
+		leave(m, " (it goes with a path that is left)");
 		return true;
 	}
 	if (m->parent == NULL || !will_exist(m) || will_be_dir(m->parent)) {
@@ -354,9 +356,7 @@ static int hand_over(struct planner *p, const struct mark *m)
 	int rv;
 
 	if (m->verdict == VERDICT_LEAVE) {
-		plan_note(p, m->reason != NULL ? "left" : "missing", m->path,
-			  m->reason != NULL ? m->reason : "");
-		p->missing_n += m->reason == NULL;
+		plan_note(p, "left", m->path, m->reason);
 		p->plan.left_n++;
 	}
 	if (restores && m->wanted == NULL) {

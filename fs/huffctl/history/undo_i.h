@@ -5,12 +5,12 @@
  *   undo_marks.c   marks the paths that the history names
  *   undo_choice.c  decides what happens to each of them
  *
- * The last two run in the planner's child process (import/planner_i.h).
+ * The last two run in the planner's child process (import/planner.h).
  */
 #pragma once
 
 #include "fs/huffctl/history/changes.h"
-#include "fs/huffctl/import/planner_i.h"
+#include "fs/huffctl/import/planner.h"
 
 /* It selects the changes of PATH in the range that have this author. */
 struct undo_request {

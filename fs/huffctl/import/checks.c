@@ -6,7 +6,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "fs/huffctl/import/planner_i.h"
+#include "fs/huffctl/import/planner.h"
 #include "fs/huffctl/online/control.h"
 #include "store/base/check.h"
 #include "store/format/command.h"

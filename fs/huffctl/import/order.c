@@ -20,7 +20,7 @@
 
 #include <utlist.h>
 
-#include "fs/huffctl/import/planner_i.h"
+#include "fs/huffctl/import/planner.h"
 #include "store/base/check.h"
 #include "store/format/history.h"
 #include "store/format/version.h"

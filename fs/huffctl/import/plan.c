@@ -1,5 +1,5 @@
 /*
- * Runs the planner (planner_i.h) in a child process (mount_call()), and lists
+ * Runs the planner (planner.h) in a child process (mount_call()), and lists
  * the changes for the user.
  */
 #include <errno.h>
@@ -15,7 +15,7 @@
 #include <utlist.h>
 #include <xxhash.h>
 
-#include "fs/huffctl/import/planner_i.h"
+#include "fs/huffctl/import/planner.h"
 #include "fs/huffctl/import/recheck.h"
 #include "fs/huffctl/online/mount.h"
 #include "fs/huffctl/progress.h"

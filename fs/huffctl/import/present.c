@@ -13,7 +13,7 @@
 
 #include <utlist.h>
 
-#include "fs/huffctl/import/planner_i.h"
+#include "fs/huffctl/import/planner.h"
 #include "fs/huffctl/online/control.h"
 #include "fs/huffctl/online/mount.h"
 #include "fs/huffctl/online/path.h"

@@ -4,7 +4,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "fs/huffctl/import/planner_i.h"
+#include "fs/huffctl/import/planner.h"
 #include "fs/huffctl/online/control.h"
 
 void recheck_note_files(struct planner *p)

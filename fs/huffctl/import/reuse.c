@@ -13,7 +13,7 @@
 
 #include <xxhash.h>
 
-#include "fs/huffctl/import/planner_i.h"
+#include "fs/huffctl/import/planner.h"
 #include "store/format/command.h"
 
 enum { EDIT_BYTES = 64 }; /* At most, besides its path, name and value. */

@@ -191,9 +191,8 @@ check "--force overrides a lock" limit flock "$D/g" "$HUFFCTL" undo --yes --forc
 # ---- Errors ---------------------------------------------------------------
 
 scene 'truncate -s 129M big; echo 1 >f' 'truncate -s 1 big; rm f'
-check "contents that are not kept stop an undo" refused 1 "missing $N/big" undo
-check "--partial restores the rest" exits_with 8 "missing $N/big" undo --partial
-check "such as a removed file" holds "$D/f" 1
+check "a file whose old contents are gone is listed" exits_with 8 "left $N/big (its old" undo
+check "the rest is restored without it" holds "$D/f" 1
 
 check "without a terminal, --yes is needed" refused 2 "use --yes" \
 	ctl undo "$MNT" "$(limit cat "$MNT/.revision")" </dev/null

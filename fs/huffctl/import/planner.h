@@ -1,6 +1,7 @@
 /*
  * The state of plan_make(), in a child process whose exit frees it. The
- * functions fill planner.err when they fail.
+ * functions fill planner.err when they fail. Outside this folder, only
+ * plan_request.choose uses it.
  *
  *   source.c   reads the tree that is wanted
  *   compare.c  decides what happens to each name, and finds the extra ones

@@ -64,10 +64,8 @@ const struct command_option command_options[COMMAND_OPTIONS_MAX] = {
 #define PLAN                                                                   \
 	"dry-run: only list the changes\n"                                     \
 	"force: also change locked files\n"                                    \
-	"touch: give changed files the current time\n"                         \
-	"replace: give changed files new inodes\n" MOUNT
-#define RESTORE                                                                \
-	YES "partial: leave the files whose old contents are gone\n" PLAN
+	"touch: give changed files the current time\n" MOUNT
+#define REPLACE "replace: give changed files new inodes\n"
 
 /* In the order of the help. */
 const struct subcommand subcommands[] = {
@@ -186,9 +184,9 @@ const struct subcommand subcommands[] = {
 		 "RANGE, it shows the latest changes. For root and the daemon's user.\n"
 		 "\n"
 		 "  $ huffctl undo /mnt/kv/app 1041..2643\n",
-	 .options =
-		 "user: only the changes of this user, by name or ID\n"
-		 "node: only the changes that were made on this member\n" RESTORE},
+	 .options = "user: only the changes of this user, by name or ID\n"
+		    "node: only the changes that were made on this member\n" YES
+			    PLAN},
 	{.name = "revert",
 	 .operand = "PATH",
 	 .run = revert_run,
@@ -200,7 +198,9 @@ const struct subcommand subcommands[] = {
 		 "\n"
 		 "  $ huffctl revert /mnt/kv/app --to 10m\n",
 	 .options =
-		 "to: the revision, time or named point to return to\n" RESTORE},
+		 "to: the revision, time or named point to return to\n"
+		 "partial: leave the files whose old contents are gone\n" REPLACE
+			 YES PLAN},
 	{.name = "snapshot save",
 	 .operand = "FILE",
 	 .run = snapshot_save,
@@ -266,7 +266,8 @@ const struct subcommand subcommands[] = {
 		 "  $ huffctl import --delete /etc/nginx /mnt/kv/nginx\n",
 	 .options =
 		 "delete: also remove what SOURCE lacks\n"
-		 "atomic: apply all changes in one transaction, or none\n" PLAN},
+		 "atomic: apply all changes in one transaction, or none\n" REPLACE
+			 PLAN},
 	{.name = "watch",
 	 .operand = "[PATH]",
 	 .run = watch_run,

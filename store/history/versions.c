@@ -42,6 +42,7 @@ struct versions {
 	uint64_t unnamed; /* What named points leave of the history. */
 	/* For dropping. */
 	uint64_t level;
+	uint64_t excess;
 	uint64_t to_drop; /* Of other contents, which have at least `least`. */
 	uint64_t least;
 	uint64_t dropped;
@@ -144,7 +145,8 @@ static int drop(struct versions *v, const struct change *c)
 	struct prune *p = v->p;
 	struct kind *kind = find(v, c->kind);
 	const bool is_old = kind->hash == c->kind && c->first >= kind->from &&
-			    c->first != kind->spared && kind->old > v->level;
+			    c->first != kind->spared && kind->old > v->level &&
+			    v->dropped < v->excess;
 	int marked = 0;
 
 	if (c->contents > 0 &&
@@ -189,13 +191,13 @@ int versions_drop(struct versions *v, const struct budget *b)
 	uint64_t busy;
 	int rv;
 
-	v->level = UINT64_MAX;
 	v->to_drop = UINT64_MAX;
 	v->least = less(b->most, b->named) + 1;
 	if (v->largest >= v->least &&
 	    ((rv = visit_all(v, drop)) != 0 || v->dropped > 0)) {
 		return rv != 0 ? rv : 1;
 	}
+	v->excess = excess;
 	v->level = find_level(v, excess);
 	busy = bytes_above(v, v->level);
 	/* They may free far more than that, which only a scan can tell. */

@@ -134,7 +134,7 @@ static void join_temporary(struct changes *changes, struct change *c)
 
 	do {
 		if (n-- == changes->returned ||
-		    nth(changes, n)->time_ns + TEMPORARY_NS < c->time_ns) {
+		    nth(changes, n)->time_ns < c->time_ns - TEMPORARY_NS) {
 			return;
 		}
 	} while (nth(changes, n)->name != c->name ||

@@ -82,8 +82,10 @@ check "the node is healthy again" poll holds "$M/.health" ok
 check "the node gets the defaults" restart
 check "a small file is changed" in_shell sh 'echo new >"$1/key"' "$M"
 early=$(($(cat "$M/.revision") - 1))
+check "the paths of the next tree have been removed before" in_shell sh \
+	'mkdir "$1" && (cd "$1" && seq 15 | xargs touch) && rm -r "$1"' "$M/big"
 check "a tree is written" in_shell sh 'mkdir "$1/big" && for i in $(seq 15); do
-	head -c 40M /dev/urandom >"$1/big/$i" || exit; done' "$M"
+	dd if=/dev/urandom of="$1/big/$i" bs=1M count=40 status=none || exit; done' "$M"
 sums=$(in_shell sh 'cksum "$1"/big/*' "$M")
 before=$(cat "$M/.revision")
 check "it is removed" limit rm -r "$M/big"

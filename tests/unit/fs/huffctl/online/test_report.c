@@ -422,8 +422,6 @@ static const struct {
 	{"{'history_loss':'disk'}", "{}", FINDING_WARNING, "Free disk space"},
 	{"{'history_loss':'snapshot'}", "{}", FINDING_WARNING,
 	 "Check the disks"},
-	{"{'history_whole_revision':5,'history_loss':'busy'}", "{}",
-	 FINDING_NOTE, "except for"},
 	{"{'history_loss':'other','history_loss_time':9007199254740992}", "{}",
 	 FINDING_WARNING, ": other"},
 	{"{'history_retention_ambiguous':true}", "{}", FINDING_WARNING,
@@ -483,6 +481,11 @@ TEST(the_status_says_how_far_undo_reaches)
 	print_status();
 	assert_printed(
 		"Undo:    reaches back to 1970-01-01T00:01:00 (revision 5)\n");
+	parse_changed("{'history_points':0,'history_loss':'busy',"
+		      "'history_whole_revision':7,'history_whole_since':120}",
+		      "{}", "ok\n");
+	print_status();
+	assert_printed("(revision 7) except for busy files\n");
 	parse_changed(
 		"{'history_points':2,'history_revision':5,'history_loss':null,"
 		"'history_whole_revision':7,'history_whole_since':120}",

@@ -104,9 +104,9 @@ has_voters() {
 	done
 }
 
-# note_token [FILE]: adds a token of machine 2 to the secrets.
+# note_token FILE: adds a token of machine 2 to the secrets.
 note_token() {
-	on 2 cat "/etc/huffleraft/${1:-token}" >>"$WORK/secrets"
+	on 2 cat "/etc/huffleraft/$1" >>"$WORK/secrets"
 }
 
 # Searches Ansible's output and the journals for the tokens, and for any invitation.

@@ -62,7 +62,7 @@ check "the other machines serve too" serve before 1 3
 check "one of them edits the configuration" poll publish 3 after
 check "the machine that booted alone follows the edit" serve after 2
 check "the other machines follow the edit" serve after 1 3
-note_token
+note_token token
 check "no secret is logged without pipelining, even with -vvv" logs_no_secret
 
 finish

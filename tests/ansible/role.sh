@@ -21,7 +21,7 @@ use_witness() {
 # Starts two servers and the witness three, which have a file.
 start_cluster() {
 	use_witness three
-	create_hosts 1 2 3 && play && note_token && run 1 'echo kept >/mnt/kv/file'
+	create_hosts 1 2 3 && play && note_token token && run 1 'echo kept >/mnt/kv/file'
 }
 
 has_no_node() {
@@ -65,7 +65,7 @@ form() {
 		play --limit four -e '{"huffleraft_options": ["--mount", "/srv/shared files"]}'
 	check "the new host has the files" is shared on 4 cat "/srv/shared files/file"
 	check "the cluster has four voters" has_voters 4 1 2 3 4
-	note_token
+	note_token token
 }
 
 # ---- Reinstalling the first host ----
@@ -179,7 +179,7 @@ token() {
 }
 
 has_new_token() {
-	new=$(token) && ! grep -qxF "$new" "$WORK/secrets" && note_token
+	new=$(token) && ! grep -qxF "$new" "$WORK/secrets" && note_token token
 }
 
 # Leaves a rotation after its last step on machine 1 alone.

@@ -41,6 +41,7 @@ quick_tests = {
   'faults/full_disk': [],
   'faults/full_flush': [],
   'faults/full_idle': [],
+  'admin/guides': ['owners', 'transactions'],
   'admin/health': [],
   'admin/history': [],
   'faults/history_busy': ['250', '4M'], # Commits, and the history's size.
@@ -156,6 +157,7 @@ long_tests = {
     'snapshot_file_idle': ['admin/snapshot_file', ['slow'], 300],
     'status': ['admin/status', [], 120],
     'token_files': ['admin/token_files', [], 120],
+    'tutorial': ['admin/guides', ['tutorial'], 120],
     'user_limits_all': ['admin/user_limits', ['all'], 600],
   },
   'chaos': {

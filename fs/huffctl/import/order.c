@@ -522,7 +522,7 @@ static int move_in(struct order *o, struct source_name *name)
 	if (replaces) {
 		unlink_old(o, &edit, name->old);
 	}
-	if (edit.is_upload) {
+	if (!moves) {
 		return emit(o, &edit);
 	}
 	name->ino = donor->ino;

@@ -1,31 +1,31 @@
 ---
-- name: Create a directory for the archive
-  ansible.builtin.tempfile:
-    state: directory
-  register: huffleraft_directory
+# A block with "always" could clean up, but its failure would not stop an upgrade.
+- name: Create an empty directory for the archive
+  ansible.builtin.file:
+    path: "{{ huffleraft_unpacked }}"
+    state: "{{ item }}"
+    mode: "0700"
+  loop: [absent, directory]
 
-- name: Install from that directory
-  block:
-    - name: Unpack the archive
-      ansible.builtin.unarchive:
-        src: "{{ huffleraft_archive_path }}"
-        dest: "{{ huffleraft_directory.path }}"
-        extra_opts: [--strip-components=1]
+- name: Unpack the archive
+  ansible.builtin.unarchive:
+    src: "{{ huffleraft_archive_path }}"
+    dest: "{{ huffleraft_unpacked }}"
+    extra_opts: [--strip-components=1]
 
-    - name: Forget the previous archive
-      ansible.builtin.file:
-        path: "{{ huffleraft_stamp }}"
-        state: absent
+- name: Forget the previous archive
+  ansible.builtin.file:
+    path: "{{ huffleraft_stamp }}"
+    state: absent
 
-    - name: Run install.sh
-      ansible.builtin.command:
-        argv: [sh, "{{ huffleraft_directory.path }}/install.sh"]
-      changed_when: true
-  always:
-    - name: Remove the directory
-      ansible.builtin.file:
-        path: "{{ huffleraft_directory.path }}"
-        state: absent
+- name: Run install.sh
+  ansible.builtin.command: sh {{ huffleraft_unpacked }}/install.sh
+  changed_when: true
+
+- name: Remove the unpacked archive
+  ansible.builtin.file:
+    path: "{{ huffleraft_unpacked }}"
+    state: absent
 
 # A node that is not active may still be starting, with the old program.
 - name: Reload a running node, and stop any other

@@ -2,6 +2,7 @@
 # RHEL's sudo does not search this directory.
 huffleraft_ctl: /usr/local/bin/huffctl
 huffleraft_config: /etc/huffleraft/huffleraft.conf
+huffleraft_unpacked: /var/cache/huffleraft-archive
 # Has the checksum of the archive, once that is installed and in use.
 huffleraft_stamp: /etc/huffleraft/archive.sha256
 

@@ -15,11 +15,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/huffctl/client/local.h"
+#include "fs/huffctl/client/mount.h"
+#include "fs/huffctl/client/path.h"
+#include "fs/huffctl/client/stream.h"
 #include "fs/huffctl/help.h"
-#include "fs/huffctl/online/local.h"
-#include "fs/huffctl/online/mount.h"
-#include "fs/huffctl/online/path.h"
-#include "fs/huffctl/online/stream.h"
 #include "fs/huffctl/output.h"
 #include "store/base/check.h"
 #include "store/format/value.h"

@@ -13,12 +13,12 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "fs/huffctl/client/mount.h"
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/offline/new_cluster.h"
 #include "fs/huffctl/offline/scratch.h"
 #include "fs/huffctl/offline/tar.h"
 #include "fs/huffctl/online/backup_target.h"
-#include "fs/huffctl/online/mount.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/progress.h"
 #include "store/backup/loader.h"

@@ -3,7 +3,7 @@
 
 #include <stdint.h>
 
-#include "fs/huffctl/online/report.h"
+#include "fs/huffctl/client/report.h"
 
 /*
  * Both return NULL if the change has no such author, as after a TTL. The same

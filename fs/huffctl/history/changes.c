@@ -20,8 +20,8 @@
 
 #include <utlist.h>
 
-#include "fs/huffctl/online/control.h"
-#include "fs/huffctl/online/path.h"
+#include "fs/huffctl/client/control.h"
+#include "fs/huffctl/client/path.h"
 #include "store/base/check.h"
 #include "store/format/event_line.h"
 #include "store/format/version.h"

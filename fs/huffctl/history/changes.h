@@ -12,8 +12,8 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "fs/huffctl/client/report.h"
 #include "fs/huffctl/history/past.h"
-#include "fs/huffctl/online/report.h"
 #include "store/base/text.h"
 #include "store/format/event.h"
 

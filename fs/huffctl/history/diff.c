@@ -9,8 +9,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "fs/huffctl/client/path.h"
 #include "fs/huffctl/history/past.h"
-#include "fs/huffctl/online/path.h"
 #include "store/base/process.h"
 #include "store/base/text.h"
 #include "store/format/event_line.h"

@@ -1,8 +1,8 @@
 /* Compares the two versions of a changed file, by running diff(1). */
 #pragma once
 
+#include "fs/huffctl/client/spool.h"
 #include "fs/huffctl/history/changes.h"
-#include "fs/huffctl/online/spool.h"
 
 /*
  * Writes a unified diff to an empty spool, or a line that says why there is

@@ -3,9 +3,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "fs/huffctl/client/control.h"
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/history/past.h"
-#include "fs/huffctl/online/control.h"
 #include "fs/huffctl/output.h"
 #include "store/format/event.h"
 

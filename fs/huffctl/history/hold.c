@@ -14,7 +14,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "fs/huffctl/online/control.h"
+#include "fs/huffctl/client/control.h"
 
 enum { RENEW_MS = 30000, ANSWER_MS = 30000 };
 

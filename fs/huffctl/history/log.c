@@ -12,11 +12,11 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "fs/huffctl/client/control.h"
+#include "fs/huffctl/client/path.h"
 #include "fs/huffctl/history/author.h"
 #include "fs/huffctl/history/diff.h"
 #include "fs/huffctl/history/past.h"
-#include "fs/huffctl/online/control.h"
-#include "fs/huffctl/online/path.h"
 #include "fs/huffctl/output.h"
 #include "store/base/check.h"
 #include "store/base/text.h"

@@ -6,12 +6,12 @@
 #include <inttypes.h>
 #include <unistd.h>
 
+#include "fs/huffctl/client/control.h"
+#include "fs/huffctl/client/path.h"
 #include "fs/huffctl/history/hold.h"
 #include "fs/huffctl/history/past.h"
 #include "fs/huffctl/import/advice.h"
 #include "fs/huffctl/import/apply.h"
-#include "fs/huffctl/online/control.h"
-#include "fs/huffctl/online/path.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/progress.h"
 

@@ -3,12 +3,12 @@
 #include <stdlib.h>
 #include <sys/xattr.h>
 
+#include "fs/huffctl/client/control.h"
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/history/bursts.h"
 #include "fs/huffctl/history/past.h"
 #include "fs/huffctl/history/restore.h"
 #include "fs/huffctl/import/advice.h"
-#include "fs/huffctl/online/control.h"
 #include "fs/huffctl/output.h"
 #include "store/base/thread.h"
 #include "store/base/timestamp.h"

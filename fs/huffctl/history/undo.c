@@ -6,12 +6,12 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "fs/huffctl/client/control.h"
 #include "fs/huffctl/history/author.h"
 #include "fs/huffctl/history/log.h"
 #include "fs/huffctl/history/restore.h"
 #include "fs/huffctl/history/undo_i.h"
 #include "fs/huffctl/import/advice.h"
-#include "fs/huffctl/online/control.h"
 #include "fs/huffctl/output.h"
 #include "store/format/version.h"
 

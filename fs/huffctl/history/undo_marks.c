@@ -7,9 +7,9 @@
 
 #include <utlist.h>
 
+#include "fs/huffctl/client/control.h"
 #include "fs/huffctl/history/author.h"
 #include "fs/huffctl/history/undo_i.h"
-#include "fs/huffctl/online/control.h"
 #include "store/base/check.h"
 #include "store/format/command.h"
 

@@ -6,7 +6,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "fs/huffctl/online/control.h"
+#include "fs/huffctl/client/control.h"
 #include "fs/huffctl/output.h"
 #include "store/base/text.h"
 

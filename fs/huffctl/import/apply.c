@@ -21,9 +21,9 @@
 
 #include <openssl/evp.h>
 
+#include "fs/huffctl/client/control.h"
 #include "fs/huffctl/import/recheck.h"
 #include "fs/huffctl/import/values.h"
-#include "fs/huffctl/online/control.h"
 #include "fs/huffctl/progress.h"
 #include "store/base/check.h"
 #include "store/base/random.h"

@@ -6,8 +6,8 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "fs/huffctl/client/control.h"
 #include "fs/huffctl/import/planner.h"
-#include "fs/huffctl/online/control.h"
 #include "store/base/check.h"
 #include "store/format/command.h"
 #include "store/format/version.h"

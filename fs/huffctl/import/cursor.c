@@ -9,7 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fs/huffctl/online/path.h"
+#include "fs/huffctl/client/path.h"
 
 /* Its `dir` is the working directory. May be NULL. */
 static const struct cursor *current;

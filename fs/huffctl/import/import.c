@@ -5,11 +5,11 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "fs/huffctl/client/control.h"
+#include "fs/huffctl/client/path.h"
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/import/advice.h"
 #include "fs/huffctl/import/apply.h"
-#include "fs/huffctl/online/control.h"
-#include "fs/huffctl/online/path.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/progress.h"
 

@@ -15,9 +15,9 @@
 #include <utlist.h>
 #include <xxhash.h>
 
+#include "fs/huffctl/client/mount.h"
 #include "fs/huffctl/import/planner.h"
 #include "fs/huffctl/import/recheck.h"
-#include "fs/huffctl/online/mount.h"
 #include "fs/huffctl/progress.h"
 #include "store/base/check.h"
 #include "store/base/text.h"

@@ -13,9 +13,9 @@
  */
 #pragma once
 
+#include "fs/huffctl/client/report.h"
 #include "fs/huffctl/import/plan.h"
 #include "fs/huffctl/import/source.h"
-#include "fs/huffctl/online/report.h"
 
 /* What SQLite appends to the name of a database. */
 static const char *const journal_suffixes[] = {"-journal", "-wal"};

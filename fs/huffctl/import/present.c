@@ -13,10 +13,10 @@
 
 #include <utlist.h>
 
+#include "fs/huffctl/client/control.h"
+#include "fs/huffctl/client/mount.h"
+#include "fs/huffctl/client/path.h"
 #include "fs/huffctl/import/planner.h"
-#include "fs/huffctl/online/control.h"
-#include "fs/huffctl/online/mount.h"
-#include "fs/huffctl/online/path.h"
 #include "store/format/command.h"
 #include "store/store.h"
 

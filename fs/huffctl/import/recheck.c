@@ -4,8 +4,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fs/huffctl/client/control.h"
 #include "fs/huffctl/import/planner.h"
-#include "fs/huffctl/online/control.h"
 
 void recheck_note_files(struct planner *p)
 {

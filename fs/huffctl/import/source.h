@@ -13,8 +13,8 @@
 
 #include <uthash.h>
 
+#include "fs/huffctl/client/spool.h"
 #include "fs/huffctl/import/cursor.h"
-#include "fs/huffctl/online/spool.h"
 
 struct source_xattr {
 	struct source_xattr *next;

@@ -8,7 +8,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "fs/huffctl/online/control.h"
+#include "fs/huffctl/client/control.h"
 #include "store/format/command.h"
 
 /* Returns the spool that has the edit's value. */

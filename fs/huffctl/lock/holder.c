@@ -15,10 +15,10 @@
 #include <sys/time.h>
 #include <unistd.h>
 
+#include "fs/huffctl/client/control.h"
+#include "fs/huffctl/client/mount.h"
+#include "fs/huffctl/client/path.h"
 #include "fs/huffctl/lock/record.h"
-#include "fs/huffctl/online/control.h"
-#include "fs/huffctl/online/mount.h"
-#include "fs/huffctl/online/path.h"
 #include "store/base/random.h"
 #include "store/base/thread.h"
 

@@ -9,12 +9,12 @@
 #include <sys/param.h>
 #include <sys/wait.h>
 
+#include "fs/huffctl/client/path.h"
+#include "fs/huffctl/client/stream.h"
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/lock/descendants.h"
 #include "fs/huffctl/lock/group.h"
 #include "fs/huffctl/lock/holder.h"
-#include "fs/huffctl/online/path.h"
-#include "fs/huffctl/online/stream.h"
 #include "fs/huffctl/output.h"
 #include "store/base/check.h"
 #include "store/base/thread.h"

@@ -9,7 +9,7 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "fs/huffctl/online/control.h"
+#include "fs/huffctl/client/control.h"
 #include "fs/huffctl/output.h"
 #include "store/base/disk.h"
 

@@ -9,9 +9,9 @@
 #include <unistd.h>
 
 #include "fs/config/option_table.h"
+#include "fs/huffctl/client/control.h"
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/online/columns.h"
-#include "fs/huffctl/online/control.h"
 #include "fs/huffctl/output.h"
 #include "store/base/check.h"
 #include "store/format/value.h"

@@ -1,8 +1,8 @@
 /* The judgement of huffctl doctor. It depends only on its arguments. */
 #pragma once
 
+#include "fs/huffctl/client/report.h"
 #include "fs/huffctl/online/backup_jobs.h"
-#include "fs/huffctl/online/report.h"
 
 enum finding_level {
 	FINDING_OK,

@@ -14,11 +14,11 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "fs/huffctl/client/control.h"
+#include "fs/huffctl/client/mount.h"
+#include "fs/huffctl/client/path.h"
+#include "fs/huffctl/client/spool.h"
 #include "fs/huffctl/commands.h"
-#include "fs/huffctl/online/control.h"
-#include "fs/huffctl/online/mount.h"
-#include "fs/huffctl/online/path.h"
-#include "fs/huffctl/online/spool.h"
 #include "fs/huffctl/output.h"
 #include "store/base/check.h"
 #include "store/base/thread.h"

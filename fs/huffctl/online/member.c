@@ -9,8 +9,8 @@
 #include <string.h>
 
 #include "cluster/net/address.h"
+#include "fs/huffctl/client/control.h"
 #include "fs/huffctl/commands.h"
-#include "fs/huffctl/online/control.h"
 #include "fs/huffctl/output.h"
 
 enum { CATCH_UP_MS = 60 * 60 * 1000 }; /* A database may be copied. */

@@ -10,10 +10,10 @@
 
 #include "cluster/disk/dir_lock.h"
 #include "fs/config/reload_socket.h"
+#include "fs/huffctl/client/control.h"
+#include "fs/huffctl/client/local.h"
+#include "fs/huffctl/client/mount.h"
 #include "fs/huffctl/commands.h"
-#include "fs/huffctl/online/control.h"
-#include "fs/huffctl/online/local.h"
-#include "fs/huffctl/online/mount.h"
 #include "fs/huffctl/output.h"
 
 /* Longer than a check and a reload with the default request timeout. */

@@ -20,7 +20,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "fs/huffctl/online/path.h"
+#include "fs/huffctl/client/path.h"
 #include "store/base/check.h"
 #include "store/base/random.h"
 #include "store/format/expiry.h"

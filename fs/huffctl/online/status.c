@@ -1,8 +1,8 @@
 /* The commands status, member list and locks. They need no quorum. */
 #include <unistd.h>
 
+#include "fs/huffctl/client/control.h"
 #include "fs/huffctl/commands.h"
-#include "fs/huffctl/online/control.h"
 #include "fs/huffctl/online/table.h"
 #include "fs/huffctl/output.h"
 

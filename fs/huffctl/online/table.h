@@ -1,8 +1,8 @@
 /* Formats the text of huffctl status, member list, doctor and locks. */
 #pragma once
 
+#include "fs/huffctl/client/report.h"
 #include "fs/huffctl/online/columns.h"
-#include "fs/huffctl/online/report.h"
 
 /* Prints a heading and one row for each member. */
 void table_print_members(const struct page *page, const struct report *report);

@@ -8,8 +8,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "fs/huffctl/client/control.h"
 #include "fs/huffctl/commands.h"
-#include "fs/huffctl/online/control.h"
 #include "fs/huffctl/online/replacement.h"
 #include "fs/huffctl/output.h"
 #include "store/base/check.h"

@@ -8,9 +8,9 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "fs/huffctl/client/control.h"
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/online/columns.h"
-#include "fs/huffctl/online/control.h"
 #include "fs/huffctl/output.h"
 #include "store/base/thread.h"
 

@@ -14,9 +14,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "fs/huffctl/client/stream.h"
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/online/child.h"
-#include "fs/huffctl/online/stream.h"
 #include "fs/huffctl/output.h"
 #include "store/base/check.h"
 #include "store/base/thread.h"

@@ -11,8 +11,8 @@
 #include <unistd.h>
 
 #include "cluster/disk/dir_lock.h"
-#include "fs/huffctl/online/control.h"
-#include "fs/huffctl/online/mount.h"
+#include "fs/huffctl/client/control.h"
+#include "fs/huffctl/client/mount.h"
 #include "fs/huffctl/progress.h"
 #include "store/base/thread.h"
 

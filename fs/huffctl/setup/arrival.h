@@ -1,7 +1,7 @@
 /* Waits until a node that has just started is a member and has caught up. */
 #pragma once
 
-#include "fs/huffctl/online/report.h"
+#include "fs/huffctl/client/report.h"
 #include "fs/huffctl/setup/layout.h"
 
 struct arrival {

@@ -12,7 +12,7 @@
 
 #include "cluster/disk/dir_lock.h"
 #include "cluster/disk/repair_hints.h"
-#include "fs/huffctl/online/control.h"
+#include "fs/huffctl/client/control.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/setup/arrival.h"
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "cluster/disk/datadir.h"
-#include "fs/huffctl/online/report.h"
+#include "fs/huffctl/client/report.h"
 #include "fs/huffctl/setup/layout.h"
 
 enum departure_step {

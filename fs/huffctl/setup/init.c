@@ -4,7 +4,7 @@
 #include <openssl/evp.h>
 
 #include "cluster/disk/datadir.h"
-#include "fs/huffctl/online/control.h"
+#include "fs/huffctl/client/control.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/progress.h"
 #include "fs/huffctl/setup/arrival.h"

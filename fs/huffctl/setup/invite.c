@@ -6,9 +6,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fs/huffctl/client/control.h"
+#include "fs/huffctl/client/local.h"
 #include "fs/huffctl/commands.h"
-#include "fs/huffctl/online/control.h"
-#include "fs/huffctl/online/local.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/setup/invitation.h"
 

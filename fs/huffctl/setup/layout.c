@@ -14,7 +14,7 @@
 #include "cluster/disk/dir_lock.h"
 #include "fs/config/options.h"
 #include "fs/config/parse.h"
-#include "fs/huffctl/online/mount.h"
+#include "fs/huffctl/client/mount.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/setup/neighbour.h"
 #include "store/base/check.h"

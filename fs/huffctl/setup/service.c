@@ -24,7 +24,7 @@
 #include <linux/fs.h>
 
 #include "cluster/disk/dir_lock.h"
-#include "fs/huffctl/online/mount.h"
+#include "fs/huffctl/client/mount.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/setup/neighbour.h"
 #include "store/base/check.h"

@@ -2,9 +2,9 @@
  * Tests what huffctl makes of the control files: the parsed report, the table,
  * the findings of doctor, and the reason in .error.
  */
+#include "fs/huffctl/client/report.h"
 #include "fs/huffctl/online/columns.h"
 #include "fs/huffctl/online/diagnose.h"
-#include "fs/huffctl/online/report.h"
 #include "fs/huffctl/online/table.h"
 #include "store/base/check.h"
 #include "tests/lib/test.h"

@@ -2,7 +2,7 @@
  * The stream waits in poll(2), not in read(2): a read that the daemon has
  * accepted cannot be interrupted if that daemon then freezes.
  */
-#include "fs/huffctl/online/stream.h"
+#include "fs/huffctl/client/stream.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -15,8 +15,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "fs/huffctl/online/control.h"
-#include "fs/huffctl/online/mount.h"
+#include "fs/huffctl/client/control.h"
+#include "fs/huffctl/client/mount.h"
 #include "fs/huffctl/output.h"
 #include "store/base/check.h"
 

@@ -1,5 +1,5 @@
 /* Reads, writes and copies ranges of files; see spool.h. */
-#include "fs/huffctl/online/spool.h"
+#include "fs/huffctl/client/spool.h"
 
 #include <errno.h>
 #include <fcntl.h>

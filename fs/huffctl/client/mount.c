@@ -2,7 +2,7 @@
  * Searches the mount table. Any user can mount a FUSE file system of any type
  * and serve false control files, so the search skips other users' mounts.
  */
-#include "fs/huffctl/online/mount.h"
+#include "fs/huffctl/client/mount.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -13,7 +13,7 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "fs/huffctl/online/deadline.h"
+#include "fs/huffctl/client/deadline.h"
 #include "fs/huffctl/progress.h"
 #include "fs/proc/mount_table.h"
 #include "store/base/check.h"

@@ -2,7 +2,7 @@
  * Walks a path by itself instead of calling realpath(3), so that it looks up no
  * name inside a mount. A lookup would wait for the daemon and for a quorum.
  */
-#include "fs/huffctl/online/path.h"
+#include "fs/huffctl/client/path.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "fs/config/local_node.h"
-#include "fs/huffctl/online/mount.h"
+#include "fs/huffctl/client/mount.h"
 
 enum { LINKS_MAX = 40 };
 

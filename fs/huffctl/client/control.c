@@ -1,5 +1,5 @@
 /* Every call into the mount runs in a child process; see mount_call(). */
-#include "fs/huffctl/online/control.h"
+#include "fs/huffctl/client/control.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "fs/config/http_probe.h"
-#include "fs/huffctl/online/spool.h"
+#include "fs/huffctl/client/spool.h"
 #include "fs/huffctl/output.h"
 #include "store/base/check.h"
 #include "store/format/transaction.h"

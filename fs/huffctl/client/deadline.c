@@ -4,7 +4,7 @@
  * exit. A child process makes the calls instead, and is abandoned if it is
  * late.
  */
-#include "fs/huffctl/online/deadline.h"
+#include "fs/huffctl/client/deadline.h"
 
 #include <errno.h>
 #include <fcntl.h>

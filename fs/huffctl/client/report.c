@@ -1,5 +1,5 @@
 /* Parses the control files; fs/control/status.c writes them. */
-#include "fs/huffctl/online/report.h"
+#include "fs/huffctl/client/report.h"
 
 #include <ctype.h>
 #include <errno.h>

@@ -4,8 +4,8 @@
 #include <sys/types.h>
 #include <time.h>
 
-#include "fs/huffctl/online/mount.h"
-#include "fs/huffctl/online/report.h"
+#include "fs/huffctl/client/mount.h"
+#include "fs/huffctl/client/report.h"
 #include "store/base/err.h"
 
 /* For the report of a witness, `mount` is CONTROL_URL "HOST:PORT". */

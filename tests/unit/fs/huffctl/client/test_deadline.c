@@ -1,7 +1,7 @@
 /* Tests the time limit on calls that run in a child process. */
 #include <signal.h>
 
-#include "fs/huffctl/online/deadline.h"
+#include "fs/huffctl/client/deadline.h"
 #include "tests/lib/test.h"
 
 enum { LONG_MS = 600 * 1000 };

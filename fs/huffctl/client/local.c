@@ -1,5 +1,5 @@
 /* Finds a node through its configuration; see local.h. */
-#include "fs/huffctl/online/local.h"
+#include "fs/huffctl/client/local.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -7,8 +7,8 @@
 
 #include "cluster/disk/datadir.h"
 #include "fs/config/parse.h"
-#include "fs/huffctl/online/control.h"
-#include "fs/huffctl/online/deadline.h"
+#include "fs/huffctl/client/control.h"
+#include "fs/huffctl/client/deadline.h"
 
 enum { DISK_MS = 5000 };
 

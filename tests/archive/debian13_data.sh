@@ -55,7 +55,7 @@ check "and a table boundary that RocksDB 7.8 rejects" write_until_newer_boundary
 check "it stops" stop_node
 check "the archive is unpacked" select_archive
 check "it verifies the data" limit "$HUFFCTL" verify --data-dir "$DATA"
-check "its daemon starts" start_node
+must "its daemon starts" start_node
 check "it has the files" has_files
 check "it stops" stop_node
 rm -r "$DATA"
@@ -63,7 +63,7 @@ rm -r "$DATA"
 check "0.1.0 writes a tree on Debian 13" start_release 3ab7e81
 check "it writes its tables" eval 'restart_node && stop_node'
 select_archive
-check "the archive's daemon starts on them" start_node
+must "the archive's daemon starts on them" start_node
 check "it converts them for RocksDB 7.8" grep tables-rewritten "$NODE_LOG"
 check "it has the files" has_files
 

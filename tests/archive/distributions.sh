@@ -27,7 +27,7 @@ restarts_and_reloads() {
 		systemctl reload huffleraft; cat /mnt/kv/key'
 }
 
-check "a machine boots" create_machine 1 base
+must "a machine boots" create_machine 1 base
 check "it has the archive" unpack amd64 "$WORK/root1/archive"
 
 # ---- A PATH without /usr/local/bin ----

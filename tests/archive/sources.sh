@@ -46,8 +46,7 @@ collected() {
 }
 
 set -- libc6-dev libfuse3-dev libmicrohttpd-dev
-check "the build system is copied" copy_builder
-[ "$FAILED" = 0 ] || finish
+must "the build system is copied" copy_builder
 cd "$WORK/release" || exit
 check "the mirror has newer versions" offer +1 "$@" libraft-dev
 check "and the linked ones, except libraft's" offer '' "$@"

@@ -58,10 +58,10 @@ job_has_lock() {
 
 new_token "$WORK/token"
 for i in 1 2; do
-	check "machine $i boots" set_up "$i" base
+	must "machine $i boots" set_up "$i" base
 	check "the archive is installed" on "$i" /archive/install.sh
 done
-check "machine 3 boots with the package" set_up 3 ../trixie/installed
+must "machine 3 boots with the package" set_up 3 ../trixie/installed
 check "install.sh leaves it alone" \
 	exits_with 1 "Debian package is installed" on 3 /archive/install.sh
 check "it needs root" exits_with 1 "as root" \

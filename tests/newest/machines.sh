@@ -46,8 +46,7 @@ awk -v prefix="$WORK/step" '
 	n && /^```/ { exit }
 	n && NF { print >(file ".out") }' "$SOURCE/README.md"
 
-check "three machines boot" eval 'set_up 1 one && set_up 2 two && set_up 3 three'
-[ "$FAILED" = 0 ] || finish
+must "three machines boot" eval 'set_up 1 one && set_up 2 two && set_up 3 three'
 for step in "$WORK"/step??; do
 	check "$(sed 's/# */: /; s/ *#.*//' "$step")" run_step "$step"
 done

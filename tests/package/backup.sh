@@ -44,7 +44,7 @@ back_up() {
 	run "date +%N >'$1/key'; systemctl start huffleraft-backup"
 }
 
-check "a machine boots" create_machine 1
+must "a machine boots" create_machine 1
 check "systemd accepts the units" is "" run 'systemd-analyze verify --man=no \
 	huffleraft-backup.timer huffleraft-backup@a.timer 2>&1'
 printf '%s\n' "bootstrap = true" "listen = 127.0.0.1" | write_file 1 "$CONFIG"

@@ -49,8 +49,7 @@ pid_of() {
 	on 1 systemctl show --value --property MainPID "$1"
 }
 
-check "a machine has a node and services that need it" set_up
-[ "$FAILED" = 0 ] || finish
+must "a machine has a node and services that need it" set_up
 
 check "the node will start slowly" run "mkdir $UNITS/huffleraft.service.d
 	printf '[Service]\\nExecStartPre=sleep 2\\n' >$UNITS/huffleraft.service.d/slow.conf"

@@ -72,13 +72,13 @@ has_load() {
 }
 
 # ---- Start from one configuration ----
-check "machine 1 boots" create_machine 1
+must "machine 1 boots" create_machine 1
 check "the token is generated" follow_docs 1 Configure
 check "the configuration is written" eval \
 	'documented Configure 2 | write_file 1 "$CONFIG"'
 cp -a "$WORK/root1/etc/huffleraft" "$WORK"
 for i in 2 3; do
-	check "machine $i boots with the same files" set_up "$i"
+	must "machine $i boots with the same files" set_up "$i"
 done
 for i in 3 1 2; do
 	check "node $i starts" start "$i"
@@ -122,7 +122,7 @@ check "it has the latest tree" has_tree 1 latest
 
 # ---- Grow back to three ----
 for i in 2 3; do
-	check "a new machine $i boots with the same files" set_up "$i"
+	must "a new machine $i boots with the same files" set_up "$i"
 	check "its node starts" start "$i"
 done
 for i in 1 2 3; do
@@ -137,7 +137,7 @@ check "they accept a write" poll on 2 sh -c 'echo again >/mnt/kv/key'
 check "and replicate it" is again on 3 cat /mnt/kv/key
 
 # ---- Restore the backup elsewhere ----
-check "machine 4 boots" create_machine 4
+must "machine 4 boots" create_machine 4
 cp -a "$WORK/backup" "$WORK/root4"
 : >"$WORK/root4$CONFIG"
 check "the backup is restored" follow_docs 4 "Restore a backup" 2

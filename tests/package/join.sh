@@ -61,7 +61,7 @@ reboot_machine() {
 }
 
 for i in 1 2 3; do
-	check "machine $i boots" create_machine "$i"
+	must "machine $i boots" create_machine "$i"
 done
 CANNOT_MOUNT='CapabilityBoundingSet=~CAP_SYS_ADMIN'
 

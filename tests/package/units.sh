@@ -66,7 +66,7 @@ in_container() {
 	on 1 nsenter --mount --target "$(property container MainPID)" "$@"
 }
 
-check "a machine boots" create_machine 1
+must "a machine boots" create_machine 1
 check "the installation has started nothing" is inactive property huffleraft ActiveState
 check "systemd accepts the units" is "" run \
 	'systemd-analyze verify --man=no huffleraft.service huffleraft@a.service 2>&1'

@@ -33,10 +33,7 @@ has_three_voters() {
 
 # set_up COMMAND...: ends the test if the command fails.
 set_up() {
-	"$@" >"$OUTPUT" 2>&1 && return
-	echo "Bail out! this failed: $*"
-	tail -n 20 "$OUTPUT" | sed 's/^/# /'
-	exit 1
+	must "set-up: $*" "$@"
 }
 
 # on_all FUNCTION [ARGUMENT...]: calls it with each machine's number as the first argument.

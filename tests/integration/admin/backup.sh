@@ -72,7 +72,7 @@ is_far_above() {
 	done
 }
 
-check "the node starts" start_node
+must "the node starts" start_node
 check "a tree is written" limit "$COMPAT/tree.py" create "$MNT/tree"
 check "it is listed" save_output "$WORK/tree" tree_of "$MNT/tree"
 check "the documented commands save a backup" run_documented "Take one backup"
@@ -124,7 +124,7 @@ check "older programs refuse it too" is "$old_version" identity_of "$DATA" forma
 check "a second restore continues above the first" \
 	[ "$(index_of "$DATA")" -gt $(($(index_of "$WORK/disk") + 1000)) ]
 ADDRESS=
-check "the node starts at another address" start_node
+must "the node starts at another address" start_node
 check "the member list has that address" poll limit grep -qF "$ADDRESS" "$MNT/.members"
 check "the cluster version is the same" is "$old_version" status_of cluster-version
 check "the tree is the same" has_tree "$MNT/tree" "$WORK/tree"

@@ -36,7 +36,7 @@ checksums() {
 	(cd "$MNT" && limit cksum f*)
 }
 
-check "the node starts" start_node --request-timeout 60s
+must "the node starts" start_node --request-timeout 60s
 check "1 GiB is written" in_shell sh \
 	'head -c 1G /dev/urandom | split -b 1M -a 3 - "$1/f"' "$MNT"
 check "it is read" save_output "$WORK/sums" checksums
@@ -50,7 +50,7 @@ rm -r "$DATA"
 measure verify "$WORK/snap"
 measure export "$WORK/snap"
 measure restore "$WORK/snap" --data-dir "$DATA"
-check "the restored node starts" start_node
+must "the restored node starts" start_node
 check "it has the same contents" is "$(cat "$WORK/sums")" checksums
 
 finish

@@ -82,7 +82,7 @@ finds() {
 
 check "a small disk is mounted" mount -t tmpfs -o size=1m tmpfs "$WORK/disk"
 track_mount "$WORK/disk"
-check "two nodes start" start_cluster 2 --request-timeout 2s --election-timeout 1s
+must "two nodes start" start_cluster 2 --request-timeout 2s --election-timeout 1s
 select_node 1
 check "a first backup creates the directory" back_up a
 check "nothing there is open to other users" is "" find "$DIR" -perm /077

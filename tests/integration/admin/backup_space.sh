@@ -26,9 +26,8 @@ has_limit() {
 	is "$1" status_of history-max-bytes
 }
 
-check "a node starts" start_node --disk-reserve 32M
-check "it has a file of 4 MiB" in_shell sh 'head -c 4M /dev/urandom >"$1/file"' "$MNT"
-[ "$FAILED" = 0 ] || finish
+must "a node starts" start_node --disk-reserve 32M
+must "it has a file of 4 MiB" in_shell sh 'head -c 4M /dev/urandom >"$1/file"' "$MNT"
 
 ln -s "$MNT" "$WORK/link"
 check "save refuses a file in the mount" \

@@ -35,10 +35,9 @@ raises_inotify_event() {
 		done | grep "CLOSE_WRITE.* empty$"
 }
 
-check "released data opens" start_released_node
-check "n2 joins" join_node 2
-check "n3 joins" join_node 3
-[ "$FAILED" = 0 ] || finish
+must "released data opens" start_released_node
+must "n2 joins" join_node 2
+must "n3 joins" join_node 3
 check "all are connected" all_connected 1 2 3
 for i in 1 2 3; do
 	check "n$i is at version $RELEASE_VERSION" has_version "$i" "$RELEASE_VERSION"

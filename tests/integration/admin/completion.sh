@@ -67,7 +67,7 @@ check "the options of lock" is "--busy-status --help --mount --no-wait --timeout
 check "its file" is "<default>" offers "$HUFFCTL" lock ""
 check "nothing after a complete command" is "" offers "$HUFFCTL" status ""
 
-check "a node starts" start_node
+must "a node starts" start_node
 check "its name" is n1 offers "$HUFFCTL" --mount "$MNT" leader ""
 check "a name is quoted, not expanded" is '\$\(date\)' in_shell bash \
 	'source "$1" && _huffleraft_offer "" "$2" && echo "${COMPREPLY[@]}"' \

@@ -51,9 +51,8 @@ witness_reports() {
 
 chmod 755 "$WORK"
 cp "$HUFFCTL" "$WORK/huffctl"
-check "a node starts" start_cluster 1 --quota-bytes 64K -o allow_other
-check "a second has other options" join_node 2 --session-timeout 1h
-[ "$FAILED" = 0 ] || finish
+must "a node starts" start_cluster 1 --quota-bytes 64K -o allow_other
+must "a second has other options" join_node 2 --session-timeout 1h
 check "the leader's option applies" poll shows 2 "^quota-bytes 64KiB option of n1"
 check "a default is called so" shows 2 "^history-retention 7d default"
 check "a differing member is named" poll shows 1 "n2 has 1h"
@@ -115,7 +114,7 @@ check "at once" fails_with "too large" put 2 c 5
 check "a longer retention asks nothing" ctl 1 config set history-retention 30d
 check "unsetting it asks" exits_with 2 --yes ctl 1 config unset history-retention
 
-check "an embedded node joins" start_embedded_node 3
+must "an embedded node joins" start_embedded_node 3
 check "and leads" poll ctl 1 leader "$(address_of 3)"
 check "under the stored limit" is "File too large" call set key 12345
 check "n1 leads again" poll ctl 1 leader n1
@@ -128,7 +127,7 @@ check "a witness follows the settings" \
 	poll witness_reports '"max_inodes":1024,.*"history_revision":1,'
 check "and votes" poll is_connected 1 4
 check "its promotion commits" ctl 1 config set max-inodes 1K
-check "a node joins with its history off" join_node 5 --history-retention 0
+must "a node joins with its history off" join_node 5 --history-retention 0
 check "and has all of it" has_secret 5
 check "n2 crashes" kill_node_of 2
 launch_node 2 --history-retention 0 --session-timeout 1h
@@ -163,7 +162,7 @@ check "the backup is restored" \
 	limit "$HUFFCTL" snapshot restore "$WORK/backup" --data-dir "$WORK/d1"
 launch_node 1
 check "with the settings" poll is "$STORED" stored 1
-check "a node joins by a snapshot" join_node 6
+must "a node joins by a snapshot" join_node 6
 check "which has them" is "$STORED" stored 6
 check "all stop" stop_cluster
 

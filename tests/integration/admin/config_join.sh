@@ -19,7 +19,7 @@ has_both() {
 	is 2 in_shell sh '"$HUFFCTL" config "$1" | grep -cE " (20GiB|0) +cluster"' "$(mount_of "$1")"
 }
 
-check "a cluster is created" init_node 1
+must "a cluster is created" init_node 1
 printf 'quota-bytes = 20G\nhistory-retention = 0\n' >>"$WORK/n1/node.conf"
 check "its node gets options" limit "$HUFFCTL" reload --mount "$(mount_of 1)"
 check "join names them to a witness" exits_with 0 '"quota-bytes = 20GiB"' join_node 4 --witness
@@ -30,7 +30,7 @@ check "the next node joins" exits_with 0 voter join_node 3
 check "and lacks nothing" not grep lacks "$WORK/captured"
 check "it has both values" has_both 3
 check "a backup is taken" limit "$HUFFCTL" snapshot save "$WORK/backup" --mount "$(mount_of 3)"
-check "and restored" init_node 5 --restore "$WORK/backup" --yes
+must "and restored" init_node 5 --restore "$WORK/backup" --yes
 check "with both values" has_both 5
 for i in 5 4 3 2 1; do
 	check "node $i stops" stop_daemon "$WORK/n$i/node.data"

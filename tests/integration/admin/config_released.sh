@@ -20,13 +20,13 @@ ctl() {
 	limit "$HUFFCTL" "$@" --mount "$mount"
 }
 
-check "the release is built" build_release
+must "the release is built" build_release
 check "with its huffctl" flock "$RELEASES/$RELEASE.lock" \
 	ninja -C "$RELEASES/$RELEASE/build" cluster/huffctl
 HUFFLERAFT=$OLD
-check "a node of the release starts" start_cluster 1 --quota-bytes 20G
+must "a node of the release starts" start_cluster 1 --quota-bytes 20G
 HUFFLERAFT=$NEW
-check "a new node joins" join_node 2 --keep-mount --history-retention 0 --read-mode lease -o cache=1
+must "a new node joins" join_node 2 --keep-mount --history-retention 0 --read-mode lease -o cache=1
 for i in 1 2; do
 	check "n$i shows the leader's option" poll exits_with 0 20GiB ctl "$i" config
 	check "and refuses a setting" exits_with 5 "huffctl upgrade finish" \

@@ -36,7 +36,7 @@ files() {
 	find "$DATA" -type f | wc -l
 }
 
-check "the nodes start" start_nodes "$NODES"
+must "the nodes start" start_nodes "$NODES"
 check "the last one stops" stop_node
 n=0
 while [ "$n" -lt "$CYCLES" ] && [ "$FAILED" = 0 ]; do

@@ -41,7 +41,7 @@ check "the node starts" start_on_fifo
 check "it serves" write v1
 check "it stops although the log is not read" stop_node
 
-check "the log file is a full FIFO" start_node --log-file "$FIFO"
+must "the log file is a full FIFO" start_node --log-file "$FIFO"
 check "the node serves" write v2
 cat <&7 >"$WORK/drained.log" &
 reader=$!
@@ -78,7 +78,7 @@ if [ -z "$SANITIZER" ]; then
 	LOWEST="$LOWEST --as=$((512 << 20)) --data=$((512 << 20))"
 fi
 NODE_PREFIX="prlimit $LOWEST"
-check "the node starts with the lowest limits" start_node
+must "the node starts with the lowest limits" start_node
 check "it warns of them" poll grep \
 	"warning low-resource-limit limit=LimitNOFILE value=1024 " "$NODE_LOG"
 check "it serves" write v3

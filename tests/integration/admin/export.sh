@@ -102,7 +102,7 @@ copy_data() {
 	rm -rf "$WORK/copy" && cp -a "$DATA" "$WORK/copy"
 }
 
-check "the node starts" start_node
+must "the node starts" start_node
 check "a large file is written" \
 	in_shell sh 'head -c 4000000 /dev/urandom >"$1"' "$MNT/large"
 check "a tree is written" limit "$COMPAT/tree.py" create "$MNT/flushed"
@@ -174,11 +174,11 @@ check "the archive has the files after it" archive_has '^./odd/holes$'
 check "recover refuses that database" \
 	exits_with 4 .sst ctl recover --yes --data-dir "$WORK/copy"
 
-check "the node starts again" start_node
+must "the node starts again" start_node
 check "the deep directory is removed" in_shell sh 'rm -r "$1"/ddd*' "$MNT"
 check "the node stops" stop_node
 check "the rest is exported" export_to_archive "$DATA"
-check "the node starts once more" start_node
+must "the node starts once more" start_node
 check "the archive is imported" eval 'ctl import - "$MNT/copy" <"$ARCHIVE"'
 for dir in flushed logged odd; do
 	sed -i 's/ trusted[^ ]*//' "$WORK/$dir.tree"

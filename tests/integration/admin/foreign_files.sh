@@ -35,7 +35,7 @@ recover() {
 	limit "$HUFFCTL" recover --yes --data-dir "$DATA"
 }
 
-check "a node starts" init_node 1
+must "a node starts" init_node 1
 mkdir "$DATA/db-2" "$DATA/stand-in.tmp"
 check "a reload keeps foreign directories" keeps_foreign limit "$HUFFCTL" reload --mount "$M1"
 check "a reload removes the node's leftovers" is "" find "$DATA" -name db-2 -o -name stand-in.tmp

@@ -230,7 +230,7 @@ check "umount" unmounts
 
 # ---- A member of a cluster ---------------------------------------------
 
-check "two other nodes start" start_cluster 2
+must "two other nodes start" start_cluster 2
 select_node 3
 track_mount "$MNT"
 BASE="data-dir=$DATA,listen=$ADDRESS,log-file=$NODE_LOG"

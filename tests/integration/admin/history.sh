@@ -41,7 +41,7 @@ watch_from() {
 }
 
 chmod 755 "$WORK"
-check "two nodes start" start_cluster 2 -o allow_other
+must "two nodes start" start_cluster 2 -o allow_other
 check "a tree is written" in_shell sh 'cd "$1" && mkdir -p app/sub &&
 	echo one >app/conf && seq 20000 >app/sub/big && ln app/conf app/link &&
 	ln -s conf app/sym && mkfifo app/fifo && chown 7:8 app/conf &&
@@ -116,7 +116,7 @@ check "it has every event, newest first" in_shell sh \
 check ".ctl/claims has the same lines" in_shell sh \
 	'[ "$(cut -f2 "$1/claims")" = "$(cat "$1/log")" ]' "$M1/.ctl"
 
-check "a node with the history off joins" join_node 3 --history-retention 0
+must "a node with the history off joins" join_node 3 --history-retention 0
 check "it has the named point" shows_saved_tree "$M3/.rev/before"
 check "but no revision" fails_because "No data" "history is off" \
 	"$M3" ls "$M3/.rev/$((old + 1))"

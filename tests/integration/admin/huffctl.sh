@@ -73,7 +73,7 @@ check "verify names the log" grep -q "^$DATA/log: entries 1 to [0-9]*$" \
 check "nothing was changed" is "$(cat "$WORK/before")" listing
 check "a failed write of the dump is an error" in_shell sh \
 	'"$1" dump --data-dir "$2" >/dev/full; [ $? = 1 ]' "$HUFFCTL" "$DATA"
-check "the node starts again" start_node
+must "the node starts again" start_node
 check "it has the value" holds "$MNT/a/b/key" v
 check "the node is killed" kill_node
 listing >"$WORK/before"

@@ -67,13 +67,12 @@ follow_remedy() {
 	node_serves "$1"
 }
 
-check "two voters start" start_cluster 2 --history-bytes 64MiB
+must "two voters start" start_cluster 2 --history-bytes 64MiB
 launch_witness
-check "a witness joins" poll is_connected 1 3
+must "a witness joins" poll is_connected 1 3
 launch_node 4 --learner --join "$(address_of 1)" \
 	--history-retention 0 --history-bytes 1MiB
-check "a learner without a history joins" node_serves 4
-[ "$FAILED" = 0 ] || finish
+must "a learner without a history joins" node_serves 4
 check "files are written" in_shell sh 'cd "$1" && echo value >small &&
 	head -c 5000000 /dev/urandom >large && ln -s small link' "$WORK/m1"
 
@@ -191,7 +190,7 @@ check "the remedy can be followed" follow_remedy 4 --learner
 check "n4 leaves" poll limit rmdir "$WORK/m1/.join/$(address_of 4)"
 check "and stops" stop_node_of 4
 rm -r "$WORK/d4"
-check "an embedded node joins" start_embedded_node 4
+must "an embedded node joins" start_embedded_node 4
 check "it is equal too" all_equal 4
 BEFORE=$(hash_shown)
 check "a backup is saved" \
@@ -204,7 +203,7 @@ check "the backup is restored" \
 	limit "$HUFFCTL" snapshot restore "$WORK/backup" --data-dir "$WORK/d1"
 launch_node 1
 check "the new cluster serves" node_serves 1
-check "a node joins it" join_node 2
+must "a node joins it" join_node 2
 check "both are equal" all_equal 2
 check "with the hash from before the backup" is "$BEFORE" hash_shown
 check "n2 stops" stop_node_of 2

@@ -43,7 +43,7 @@ start_empty() {
 VERSION=$("$HUFFCTL" --version | cut -d ' ' -f 2)
 
 NODE_OPTIONS="$NODE_OPTIONS --quota-bytes 1M"
-check "one node starts" start_cluster 1
+must "one node starts" start_cluster 1
 check "two empty nodes start" eval 'start_empty 2 && start_empty 3'
 check "member add" is "$(address_of 2) is now a voter" \
 	ctl member add "$(address_of 2)"

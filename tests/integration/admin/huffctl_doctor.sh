@@ -37,7 +37,7 @@ check "one in a group" exits_with 2 'mean "config set"' ctl config st a b
 check "a new machine" finds "huffctl init"
 check "a restore there" exits_with 2 "init --restore" ctl snapshot restore x
 
-check "a node starts" init_node 1 --data-dir "$DISK/data"
+must "a node starts" init_node 1 --data-dir "$DISK/data"
 check "its file is found" exits_with 0 "node.conf is valid" ctl doctor "$(mount_of 1)"
 configure 1 s/^listen/lisen/
 check "a typo is found while it runs" finds "lisen: unknown key"
@@ -52,11 +52,11 @@ check "fstab may override the file" exits_with 0 "with its file alone" ctl docto
 rm "$WORK/etc/fstab"
 configure 1
 
-check "a witness joins" join_node 2 --witness
+must "a witness joins" join_node 2 --witness
 check "it reloads" ctl reload --config "$WORK/n2/node.conf"
 check "the last mount stays" exits_with 1 "last member with a mount" \
 	ctl member remove "$(address_of 1)"
-check "a third node joins" join_node 3
+must "a third node joins" join_node 3
 check "equal names give way to addresses" poll exits_with 0 "$(address_of 3) was removed" \
 	ctl member remove "$(address_of 3)" --mount "$(mount_of 1)"
 check "it learns of that" poll limit grep ^removed "$(mount_of 3)/.health"

@@ -48,7 +48,7 @@ for line in sys.stdin:
     print(*eval(f"[{sys.argv[1]}]", json.loads(line)))' "$expression"
 }
 
-check "the node starts" start_node -o allow_other
+must "the node starts" start_node -o allow_other
 
 # ---- log ----------------------------------------------------------------
 

@@ -34,7 +34,7 @@ keeps_files() {
 
 # ---- init
 
-check "init creates a cluster" init_node 1
+must "init creates a cluster" init_node 1
 check "it says the address" grep -F "$(address_of 1)" "$WORK/notes"
 check "and that the invitation is a secret" grep secret "$WORK/notes"
 check "stdout has only the command that joins" prints_one_command
@@ -85,7 +85,7 @@ check "the cluster has not changed" members_are 1
 
 # ---- A join that succeeds
 
-check "the failed join can be repeated" join_node 2
+must "the failed join can be repeated" join_node 2
 check "the node has caught up" holds "$(mount_of 2)/key" one
 check "and votes" role_is 2 voter
 sed -i 's/^data-dir = /data-dir=/; s/^mountpoint.*/& # a comment/
@@ -103,7 +103,7 @@ check "and a configuration that would found a cluster" \
 	exits_with 2 "not written by huffctl" join_node 4
 
 invite_at 2 2>/dev/null | sed 's/$/\r/' >"$WORK/line"
-check "a learner joins with the line of another member" join_node 3 --learner \
+must "a learner joins with the line of another member" join_node 3 --learner \
 	--mount "$WORK/a learner/" --data-dir "$WORK/disk/data"
 track_mount "$WORK/a learner"
 check "it has caught up" holds "$WORK/a learner/key" one
@@ -111,7 +111,7 @@ check "as a learner" grep -x learner "$(mount_of 1)/.join/$(address_of 3)/role"
 check "only the given directories were used" is "node.conf node.log node.token" \
 	sh -c 'ls "$1" | xargs' - "$WORK/n3"
 check "it stops" stop_daemon "$WORK/disk/data"
-check "join starts it again, from its configuration" join_node 3
+must "join starts it again, from its configuration" join_node 3
 check "and it is the same member" members_are 3
 check "it stops again" stop_daemon "$WORK/disk/data"
 

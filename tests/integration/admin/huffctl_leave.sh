@@ -27,8 +27,8 @@ check "leave asks first" exits_with 2 "use --yes" \
 check "and says what it would delete" grep -F "$WORK/n2/node.data" "$WORK/captured"
 check "an empty cluster of one can leave" leaves 2
 check "also twice" leaves 2
-check "then it can join" join_node 2
-check "a third node joins" join_node 3
+must "then it can join" join_node 2
+must "a third node joins" join_node 3
 check "its configuration lists both others" \
 	grep "^join = .*$(address_of 2)" "$WORK/n3/node.conf"
 check "a file is written" in_shell sh 'echo one >"$1/key"' "$M1"
@@ -38,7 +38,7 @@ check "a file is written" in_shell sh 'echo one >"$1/key"' "$M1"
 check "node 3 is lost" eval 'stop_daemon "$WORK/n3/node.data" && rm -r "$WORK/n3"'
 check "node 1 notices" poll sees 1 2 3
 check "and must stay for the quorum" poll stays 1 1 "would lose their quorum"
-check "a new node takes its place" join_node 3 --replace
+must "a new node takes its place" join_node 3 --replace
 check "and has the file" holds "$(mount_of 3)/key" one
 check "its daemon would replace nobody again" \
 	not grep -a -e --replace "/proc/$(daemon_of 3)/cmdline"
@@ -75,7 +75,7 @@ check "a restore warns and asks" leaves_nothing 4 2 "cannot detect" \
 head -c -9 "$WORK/backup" >"$WORK/cut"
 check "a damaged backup leaves nothing" leaves_nothing 4 4 "$WORK/cut" \
 	set_up init 4 --restore "$WORK/cut" --yes
-check "the backup is restored" init_node 2 --restore "$WORK/backup" --yes
+must "the backup is restored" init_node 2 --restore "$WORK/backup" --yes
 check "stdout has only the invitation" is 1 grep -c '' "$WORK/line"
 check "the file is back" holds "$(mount_of 2)/key" one
 check "the last member stays for its files" stays 2 1 "the tree is not empty"
@@ -85,6 +85,6 @@ check "unless it is forced" leave 2 --force
 
 check "a new cluster gets a witness" eval 'init_node 1 && join_node 3 --witness'
 check "the witness prints an invitation" invite_at_witness 3
-check "a node joins with the witness's invitation" join_node 4
+must "a node joins with the witness's invitation" join_node 4
 
 finish

@@ -154,7 +154,7 @@ quick_cases() {
 	check "and a file that the user cannot read" exits_with 77 "read and write" \
 		limit $AS_USER "$WORK/huffctl" lock "$MNT/unreadable" -- true
 	check "a new file may have a predecessor" is_delayed new
-	check "a clean exit is recorded" prepare a
+	must "a clean exit is recorded" prepare a
 	check "another user gets the fence and the status" exits_with 42 same \
 		limit $AS_USER "$WORK/huffctl" lock "$MNT/a" -- sh -c \
 		'[ "$HUFFLERAFT_FENCE" = "$(getfattr --only-values -n user.huffleraft.fence "$0")" ] &&
@@ -331,7 +331,7 @@ outage_cases() {
 	check "the file is removed" in_mount 'rm w'
 	check "the waiter moves to a new one" prints waiter "no clean exit"
 	check "a command runs" holding hung a
-	check "another has its output in the mount" prepare b
+	must "another has its output in the mount" prepare b
 	background logger sh -c 'exec "$0" lock "$1/b" -- sh -c "echo runs \$\$ >&3
 		exec sleep 1000 >&3 2>&3" 3>&1 >>"$1/log" 2>&1' "$HUFFCTL" "$MNT"
 	check "it runs too" prints logger runs
@@ -340,7 +340,7 @@ outage_cases() {
 	check "the other command ends too" within 2000 poll has_ended "$(child_of logger)"
 	check "the daemon is killed" kill_node
 	check "a dead mount is refused" exits_with 1 "has exited" lock a -- true
-	check "the daemon starts" start_node
+	must "the daemon starts" start_node
 	check "the waiter has outlasted that" prints waiter runs
 	check "so has the job's record" is ran lock app/job -- echo ran
 	check "the disk fills" poll fill_disk_leaving 1
@@ -356,10 +356,10 @@ if [ "${1:-}" = slow ]; then
 	NODE_PRELOAD=$TOOLS/clockjump.so
 	export CLOCKJUMP="$WORK/clock"
 fi
-check "a node starts" start_node
+must "a node starts" start_node
 if [ "${1:-}" = slow ]; then
 	check "a job changes its directory, and ends" run_job
-	check "a file is prepared" prepare t
+	must "a file is prepared" prepare t
 	check "job control works" limit python3 "$LIB/lock_terminal.py" "$HUFFCTL" "$MNT/t"
 	background wrapper "$HUFFCTL" lock "$MNT/t" -- sh -c '(trap "sleep 3; echo saved" TERM
 		sleep 1000 & echo runs; wait); :'

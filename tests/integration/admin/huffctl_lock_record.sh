@@ -41,8 +41,7 @@ set_up() {
 		START=$(limit cat "$MNT/.revision")
 }
 
-check "a node has a lock file" set_up
-[ "$FAILED" = 0 ] || finish
+must "a node has a lock file" set_up
 
 background job "$HUFFCTL" watch "$MNT/app" -- "$HUFFCTL" lock "$LOCK" -- echo ran
 check "a watcher's command takes the lock" prints job ran

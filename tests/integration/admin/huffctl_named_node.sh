@@ -44,8 +44,7 @@ leave_refuses() {
 		limit ls "$KV/.status" "$ETC/huffleraft.conf" "$WORK/n2/node.data/vote"
 }
 
-check "two nodes are set up" set_up_both
-[ "$FAILED" = 0 ] || finish
+must "two nodes are set up" set_up_both
 
 for command in status config reload; do
 	check "$command --config ignores another node on that mount point" \

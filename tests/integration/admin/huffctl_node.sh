@@ -45,7 +45,7 @@ check "another user mounts" mount_foreign
 check "root is not led there" exits_with 2 "only other users have mounts" \
 	ctl status
 
-check "a node starts" start_cluster 1
+must "a node starts" start_cluster 1
 check "its mount is found" is "n1 $ADDRESS" ctl leader
 check "a subdirectory" limit mkdir "$MNT/sub"
 check "is bound elsewhere" bind "$MNT/sub" "$WORK/sub"
@@ -109,7 +109,7 @@ check "a CA for a year" certify ca 365
 check "a certificate for two days" certify node 2 \
 	-CA "$WORK/ca.crt" -CAkey "$WORK/ca.key" \
 	-addext basicConstraints=critical,CA:FALSE
-check "node 1 starts with them" start_cluster 1 --cert-file "$WORK/node.crt" \
+must "node 1 starts with them" start_cluster 1 --cert-file "$WORK/node.crt" \
 	--key-file "$WORK/node.key" --trusted-ca-file "$WORK/ca.crt"
 check "doctor warns of the certificate" \
 	doctor_dates warning "this node's certificate" node

@@ -40,7 +40,7 @@ put_bytes() {
 }
 
 FROM=$WORK
-check "two nodes start" start_cluster 2
+must "two nodes start" start_cluster 2
 
 check "an absolute path selects its mount" stores a/b/c "$M1/a/b/c"
 check "it is normalised" stores a/c "$WORK//m2/../m1/./a/none/../c"

@@ -58,7 +58,7 @@ os.killpg(put.pid, signal.SIGKILL)
 put.wait()' "$MNT" $AS_USER huffctl put "$OWN/killed"
 }
 
-check "the node starts" start_node --quota-bytes 1M
+must "the node starts" start_node --quota-bytes 1M
 check "the user gets a directory" limit install -d -o 65534 -g 65534 "$OWN"
 
 umask 027

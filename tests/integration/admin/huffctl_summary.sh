@@ -38,8 +38,7 @@ for line in sys.stdin:
     print(*(repr(json.loads(line)[key]) for key in sys.argv[1].split()))' "$fields"
 }
 
-check "two nodes start" start_cluster 2 -o allow_other
-[ "$FAILED" = 0 ] || finish
+must "two nodes start" start_cluster 2 -o allow_other
 
 step "$M2" "mkdir -m 777 public; $AS_USER mkdir public/d"
 check "a user of this node has a name" is "$AFTER n2 nobody create public/d" \

@@ -53,7 +53,7 @@ leaves() {
 	exits_with 8 "left $N/$1 (" undo && has "$2"
 }
 
-check "the node starts" start_node -o allow_other
+must "the node starts" start_node -o allow_other
 
 # ---- What returns, and what stays -----------------------------------------
 

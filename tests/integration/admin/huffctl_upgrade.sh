@@ -60,9 +60,9 @@ manage_release() {
 }
 
 if [ "${2:-}" = program ]; then
-	check "the release is built" build_release
+	must "the release is built" build_release
 	HUFFLERAFT=$OLD
-	check "an old cluster starts" start_cluster 1
+	must "an old cluster starts" start_cluster 1
 	check "member add" eval 'add 2 && add 3'
 	check "member remove" ctl member remove n3
 	check "n3 stops" eval 'stop_node_of 3 && rm -r "$WORK/d3"'
@@ -86,7 +86,7 @@ if [ "${2:-}" = program ]; then
 		ctl upgrade finish
 	check "n2 is upgraded" restart 2
 else
-	check "released data opens" start_released_node
+	must "released data opens" start_released_node
 	check "n2 joins" add 2
 	finish_unless_older
 fi

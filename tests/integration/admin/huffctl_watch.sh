@@ -92,7 +92,7 @@ background early "$HUFFCTL" watch --wait "$M2/early" -- echo "run "
 check "--wait waits for the mount" prints early "^huffctl: waiting: .*not inside"
 check "but not after a usage error" exits_with 2 "needs a value" \
 	limit "$HUFFCTL" watch --wait --mount ""
-check "two nodes start" start_cluster 2
+must "two nodes start" start_cluster 2
 check "the watcher starts once its node has joined" prints early "^run"
 change 'mkdir early'
 check "and reports changes" prints early "create early$"

@@ -38,7 +38,7 @@ edit() {
 	echo "{\"edit\": [$1]}" | limit "$HUFFCTL" txn --mount "$MNT"
 }
 
-check "the node starts" start_node --quota-bytes 40M --max-value-bytes 30M
+must "the node starts" start_node --quota-bytes 40M --max-value-bytes 30M
 mkdir -p "$S/empty" "$S/sub/closed"
 echo one >"$S/file"
 echo two >"$S/sub/closed/key"

@@ -55,7 +55,7 @@ inodes_changed() {
 		cut -d ' ' -f 1 | paste -sd ' '
 }
 
-check "the node starts" start_node --quota-bytes 200M --max-value-bytes 150M \
+must "the node starts" start_node --quota-bytes 200M --max-value-bytes 150M \
 	--max-inodes 400 --history-bytes 2M
 
 # ---- Limits -----------------------------------------------------------

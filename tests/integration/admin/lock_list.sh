@@ -79,7 +79,7 @@ open(".locks").close()' "$M1" &&
 		poll limit setpriv --reuid 65534 --clear-groups cat "$M1/.locks" >/dev/null
 }
 
-check "two nodes start" start_cluster 2 --session-timeout 600s
+must "two nodes start" start_cluster 2 --session-timeout 600s
 check "there is no lock" shows "$M1" "whole == dict(
 	locks=[], lost=[], truncated=False, used=0, top_uid=None, top_used=0)"
 check "a newline, a quote and UTF-8 stay in the path" \

@@ -34,14 +34,13 @@ daemon() {
 	cat "$WORK/d3/LOCK"
 }
 
-check "two nodes start" start_cluster 2 --session-timeout 2s
-check "a third joins, with a keeper" join_node 3 --keep-mount
-check "a program takes an fcntl lock" hold app.db posix
+must "two nodes start" start_cluster 2 --session-timeout 2s
+must "a third joins, with a keeper" join_node 3 --keep-mount
+must "a program takes an fcntl lock" hold app.db posix
 POSIX=$!
-check "a program takes a flock lock" hold job flock
+must "a program takes a flock lock" hold job flock
 FLOCK=$!
-check "a lock that is held does not count as lost" has_lost 0
-[ "$FAILED" = 0 ] || finish
+must "a lock that is held does not count as lost" has_lost 0
 
 check "their node is paused" freeze "$(daemon)"
 check "its session expires" limit flock "$WORK/m1/job" true

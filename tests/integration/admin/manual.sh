@@ -136,7 +136,7 @@ json.load(open(sys.argv[1]), object_hook=lambda o: o and print(*o, sep="\n"))' "
 }
 
 # The root directory uses up this limit, so that .status.json has a problem.
-check "a node starts" start_node --max-inodes 1
+must "a node starts" start_node --max-inodes 1
 check "it has a problem" poll limit grep -q ^quota: "$MNT/.health"
 
 check "the fields of .status" agree \

@@ -120,7 +120,7 @@ reinstall
 serves n1 "$WEB"
 serves down "$WORK/mnt/web"
 NODE_OPTIONS="$NODE_OPTIONS ${2:-}"
-check "a node starts" start_cluster 1
+must "a node starts" start_cluster 1
 limit mkdir -p "$WEB/empty" "$WORK/a" "$WORK/own/current"
 check "it gets a subtree" edit 'echo one >file; ln file hard; ln -s ../secret link
 	echo secret >../secret; ln -s "${1%/*}" out; mkfifo fifo

@@ -73,7 +73,7 @@ has_snapshot() {
 }
 
 head -c 40M /dev/urandom >"$WORK/large"
-check "n1 starts" start_cluster 1
+must "n1 starts" start_cluster 1
 check "it has RocksDB 9.10" has_version 1 9.10
 check "it compacts its log" write_until_compacted 1
 check "it writes a table boundary that 7.8 rejects" write_until_newer_boundary
@@ -97,7 +97,7 @@ launch_node 1
 check "it starts with 9.10 and its original data" node_serves 1
 # The new manifest lacks the table if a compaction has replaced it.
 check "it has such a boundary again" write_until_newer_boundary
-check "n2 joins" join_node 2
+must "n2 joins" join_node 2
 check "it has RocksDB 7.8" has_version 2 7.8
 check "it has installed the snapshot of 9.10" has_snapshot 2
 check "it has the files" has_large_files 2
@@ -129,7 +129,7 @@ check "the data is not called corrupt" not grep -i corrupt "$NODE_LOG" "$WORK/ca
 NODE_PREFIX=$(prefix_of 4)
 check "the daemon runs once with 9.10" eval 'start_node && stop_node'
 NODE_PREFIX=
-check "it then starts with 7.8" start_node
+must "it then starts with 7.8" start_node
 check "it has the file" limit cmp "$WORK/large" "$MNT/large"
 check "it stops" stop_node
 

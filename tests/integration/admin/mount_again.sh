@@ -24,7 +24,7 @@ unmount_and_start() {
 	wait_for_state leader
 }
 
-check "the node starts" start_node
+must "the node starts" start_node
 check "it starts right after an unmount" unmount_and_start 0
 check "it waits for a slow stop" unmount_and_start 3
 check "a running daemon is not waited for" within 10000 \

@@ -32,7 +32,7 @@ notices() {
 		limit touch "$(mount_of "$2")/from$2" && wait "$!" && rm "$WORK/events"
 }
 
-check "init creates a cluster" init_node 1
+must "init creates a cluster" init_node 1
 check "init says that one voter tolerates no failure" said "one voter and tolerates no failure"
 check "init says how to read without a quorum" said "config set without-quorum read-only"
 check "init says that nothing takes backups" said "No timer backs this node up"

@@ -42,7 +42,7 @@ has_received() {
 }
 
 check "there is a supervisor" supervise "$WORK/notify"
-check "the node starts" start_node
+must "the node starts" start_node
 check "READY arrives after the mount" has_received "READY=1 mounted"
 check "MAINPID names the daemon" has_received "MAINPID=$NODE_PID mounted"
 check "STOPPING has not arrived" not grep -q STOPPING "$NOTIFICATIONS"
@@ -59,7 +59,7 @@ check "STATUS carries the reason" \
 check "READY does not arrive" not grep -q READY "$NOTIFICATIONS"
 
 check "a supervisor has an abstract socket" supervise "@$WORK/abstract"
-check "the node starts again" start_node
+must "the node starts again" start_node
 check "READY arrives there" has_received "READY=1 mounted"
 NOTIFY_SOCKET=$WORK/absent
 check "the node starts although the socket is missing" restart_node

@@ -30,7 +30,7 @@ check "a mount that a policy forbids names AppArmor's profile" \
 	refuses 1 /etc/apparmor.d/local/fusermount3
 NODE_PREFIX=
 
-check "the node starts" start_node
+must "the node starts" start_node
 check "the directory is the user's" is "$OWNER" owner_of "$MNT"
 check "a key is written" write "$MNT/key" v1
 check "it is the user's" is "$OWNER" owner_of "$MNT/key"
@@ -65,7 +65,7 @@ if ! grep -q '^user_allow_other' /etc/fuse.conf; then
 fi
 check "an option that needs root is refused" \
 	refuses 1 "need root" -o nosymfollow
-check "the node replaces its dead mount" start_node
+must "the node replaces its dead mount" start_node
 check "there is one mount" is 1 grep -cF " $MNT " /proc/self/mountinfo
 check "the log reports that the mount point was uncovered" \
 	poll grep "mountpoint-uncovered" "$NODE_LOG"

@@ -55,7 +55,7 @@ sys.exit(len(result) != int(sys.argv[1]))' "$1"
 
 check "the alert rules pass their tests" \
 	limit promtool test rules "$(dirname "$0")/alerts_test.yml"
-check "three nodes start" start_cluster 3
+must "three nodes start" start_cluster 3
 check "a file is written" in_shell sh 'echo v >"$1/key"' "$WORK/m2"
 for i in 1 2 3; do
 	check "promtool accepts the metrics of node $i" promtool_accepts "$i"

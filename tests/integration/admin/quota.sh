@@ -89,7 +89,7 @@ check_limits() {
 
 LIMITS="--quota-bytes 4MiB --max-inodes 12"
 # shellcheck disable=SC2086 # A list of words.
-check "a node starts with small limits" start_node $LIMITS
+must "a node starts with small limits" start_node $LIMITS
 check_limits "$MNT"
 check "it restarts with limits below its usage" \
 	restart_node --quota-bytes 4K --max-inodes 3

@@ -131,7 +131,7 @@ test_lost_lock() {
 	check "and runs no job with its successor's fence" has_run 2
 }
 
-check "three nodes start" start_cluster 3
+must "three nodes start" start_cluster 3
 test_registry
 test_cron
 [ "${1:-}" != lost_lock ] || test_lost_lock

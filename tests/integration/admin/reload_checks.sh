@@ -31,9 +31,9 @@ is_left_alone() {
 
 if [ "${1:-}" = released ]; then
 	select_release "$2"
-	check "the release is built" build_release
+	must "the release is built" build_release
 	install_program "$OLD"
-	check "it starts" start_node
+	must "it starts" start_node
 	install_program "$BUILT"
 	check "a reload leaves it alone" is_left_alone
 	check "it stops" stop_node
@@ -44,7 +44,7 @@ if [ "${1:-}" = released ]; then
 	finish
 fi
 
-check "a node starts without a keeper" start_node
+must "a node starts without a keeper" start_node
 check "a reload leaves it alone" is_left_alone
 check "it stops" stop_node
 check "a process ID must be a number" exits_with 2 "process ID" reload 1x

@@ -20,7 +20,7 @@ need_fuse
 FIRST=$BUILT
 if [ $# = 1 ]; then
 	select_release "$1"
-	check "the release is built" build_release
+	must "the release is built" build_release
 	FIRST=$OLD
 fi
 CONF=$WORK/conf

@@ -141,7 +141,7 @@ has_every_event() {
 
 if [ $# = 2 ]; then
 	select_release "$2"
-	check "the release is built" build_release
+	must "the release is built" build_release
 	install_program "$OLD"
 fi
 check "three nodes start" start

@@ -39,14 +39,14 @@ ends_unmounted() {
 	limit fusermount3 -u "$MNT" && poll gone && not is_mounted "$MNT"
 }
 
-check "the node starts" start_node
+must "the node starts" start_node
 check "a key is written" write "$MNT/key" v1
 check "a directory is created" limit mkdir -p "$MNT/dir/sub"
 check "a large value is written" \
 	in_shell sh 'head -c 3000000 /dev/zero >"$1"' "$MNT/big"
 check "SIGTERM ends it with status 0" stop_node
 check "the mount is gone" not is_mounted "$MNT"
-check "the node starts again" start_node
+must "the node starts again" start_node
 check "the key is there" holds "$MNT/key" v1
 check "the directory is there" limit test -d "$MNT/dir/sub"
 check "the large value is there" is 3000000 limit stat -c %s "$MNT/big"
@@ -55,7 +55,7 @@ check "another key is written" write "$MNT/key2" v2
 check "the node is killed" kill_node
 check "the mount is dead" \
 	fails_with "Transport endpoint is not connected" limit ls "$MNT"
-check "the node replaces the dead mount" start_node
+must "the node replaces the dead mount" start_node
 check "the other key is there" holds "$MNT/key2" v2
 # dead_mount.sh covers older kernels, where the dead mount may stay below.
 if printf '6.5\n%s\n' "$(uname -r)" | sort -C -V; then
@@ -106,7 +106,7 @@ check "SIGTERM with an open file ends it, too" stop_node
 exec 8<&-
 check "the mount is gone again" not is_mounted "$MNT"
 
-check "the node starts again" start_node
+must "the node starts again" start_node
 check "it can be unmounted" limit fusermount3 -u "$MNT"
 check "the daemon exits with status 0" ends_with 0
 
@@ -115,7 +115,7 @@ check "in the background: fusermount3 -u ends it" ends_unmounted
 untrack_pid "$pid"
 
 ADDRESS=127.0.0.1:$(free_port 1)
-check "the node starts at another address" start_node
+must "the node starts at another address" start_node
 check "it has its data" holds "$MNT/key" daemon
 check "the address is the new one" is "$ADDRESS" status_of address
 check "it stops" stop_node
@@ -135,7 +135,7 @@ check "without --bootstrap a node is unjoined" wait_for_state unjoined
 check "its writes are refused" \
 	fails_with "$(unjoined_error)" write "$MNT/key" v
 check "it stops" stop_node
-check "with --bootstrap it is a leader" start_node
+must "with --bootstrap it is a leader" start_node
 check "its writes succeed" write "$MNT/key" v
 check "it stops" stop_node
 launch

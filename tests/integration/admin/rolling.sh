@@ -28,8 +28,7 @@ transferred_before_stopping() {
 	[ "$(cat "$WORK/order")" = "stopping handed-over stopped " ]
 }
 
-check "three nodes start" start_cluster 3
-[ "$FAILED" = 0 ] || finish
+must "three nodes start" start_cluster 3
 round=0
 while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	round=$((round + 1))

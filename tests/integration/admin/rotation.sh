@@ -80,12 +80,12 @@ rotate_token() {
 	at 1 cp "$WORK/old" "$WORK/etc/token"
 	at 2 cp "$WORK/old" "$WORK/etc/token"
 	at 3 ln -s "$WORK/old" "$WORK/etc/token"
-	check "three nodes start with a token" start_with \
+	must "three nodes start with a token" start_with \
 		--cluster-token-file ETC/token --accepted-token-file ETC/token.next
 	[ "$FAILED" = 0 ] || finish
 	echo short >"$WORK/etc1/token"
 	check "a broken file is logged" has_logged 1 "credentials-kept.*16 to 4096"
-	check "and changes nothing" join_node 5 --cluster-token-file "$WORK/old"
+	must "and changes nothing" join_node 5 --cluster-token-file "$WORK/old"
 	check "that node is removed" limit rmdir "$WORK/m1/.join/$(address_of 5)"
 	check "and stops" stop_node_of 5
 	check "it was logged once" is 1 grep -c credentials-kept "$WORK/n1.log"
@@ -112,7 +112,7 @@ rotate_certificates() {
 		check "n$i gets a certificate" at "$i" issue "$WORK/old"
 		check "and the CA" documented_in "$WORK/old" Certificates 4
 	done
-	check "three nodes start with them" start_with --cert-file ETC/node.crt \
+	must "three nodes start with them" start_with --cert-file ETC/node.crt \
 		--key-file ETC/node.key --trusted-ca-file ETC/ca.crt
 	[ "$FAILED" = 0 ] || finish
 	check "a certificate is renewed" change 1 issue "$WORK/old"

@@ -37,7 +37,7 @@ as_nobody() {
 }
 
 head -c 2500000 /dev/urandom >"$WORK/large"
-check "two nodes start" start_cluster 2
+must "two nodes start" start_cluster 2
 check "files are written" in_shell sh 'cp "$1" "$2" && echo first >"$2/key"' \
 	"$WORK/large" "$M1"
 [ "$FAILED" = 0 ] || finish

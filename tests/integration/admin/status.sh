@@ -61,7 +61,7 @@ print("slowest: %.0f ms" % (worst * 1000))' "$MNT/.status.json"
 	wait "$loader" && [ "$answered" = 0 ]
 }
 
-check "the node starts" start_node
+must "the node starts" start_node
 check "the state" is leader status_of state
 check "the name" is n1 status_of name
 check "the address" is "$ADDRESS" status_of address

@@ -66,7 +66,7 @@ outcome() {
 }
 
 # Node 2 follows, so it sends its changes to the frozen leader.
-check "two nodes start" start_cluster 2 --request-timeout 10m \
+must "two nodes start" start_cluster 2 --request-timeout 10m \
 	--election-timeout 30s --heartbeat-interval 3s --session-timeout 10m
 background calls python3 -c "$CALLS" "$WORK/m2" "$WORK/go" "$(address_of 3)"
 check "a program opens its files" prints calls "^open"

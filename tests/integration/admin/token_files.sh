@@ -37,7 +37,7 @@ hides_fingerprint() {
 
 launch_node 1 --bootstrap --cluster-token-file "$WORK/crlf"
 check "a node starts with CRLF" node_becomes 1 leader
-check "it adds a node with LF" join_node 2 --cluster-token-file "$WORK/lf"
+must "it adds a node with LF" join_node 2 --cluster-token-file "$WORK/lf"
 launch_node 3 --join "$(address_of 1)" --cluster-token-file "$WORK/bare"
 check "a node without a line ending joins by --join" all_connected 1 2 3
 launch_node 4 --cluster-token-file "$WORK/other"

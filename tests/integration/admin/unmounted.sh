@@ -17,7 +17,7 @@ probes_answer() {
 	answers 1 /livez "$1" && answers 1 /readyz "$1"
 }
 
-check "the node starts" start_cluster 1
+must "the node starts" start_cluster 1
 check "the probes pass" poll probes_answer "ok 200"
 check "another file system covers the mount" mount -t tmpfs cover "$MNT"
 check "the probes fail" probes_answer "unmounted 503"

@@ -169,9 +169,9 @@ check_finishing() {
 	check_old_files tree 1 2 3
 }
 
-check "the release is built" build_release
+must "the release is built" build_release
 HUFFLERAFT=$OLD
-check "three nodes of the release" start_cluster 3
+must "three nodes of the release" start_cluster 3
 check "a tree with every kind of file" create_old_tree 1
 [ "$FAILED" = 0 ] || finish
 
@@ -188,7 +188,7 @@ check "the release installs a snapshot of the new version" \
 replace 2 "$NEW" upgrade
 replace 3 "$NEW" upgrade
 
-check "an empty node of the new version joins" join_node 4
+must "an empty node of the new version joins" join_node 4
 check "it stops" stop_node_of 4
 HUFFLERAFT=$OLD
 launch_node 4

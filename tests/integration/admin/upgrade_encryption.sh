@@ -77,14 +77,13 @@ refuses_to_invite_release() {
 		has_logged 4 "$TOO_OLD" && stop_node_of 4
 }
 
-check "the release is built" build_release
-check "a CA is created" documented_in "$WORK/ca" Certificates 1
-check "and a certificate" documented_in "$WORK/ca" Certificates 2
-check "the relays start" start_relays 1 2 3
+must "the release is built" build_release
+must "a CA is created" documented_in "$WORK/ca" Certificates 1
+must "and a certificate" documented_in "$WORK/ca" Certificates 2
+must "the relays start" start_relays 1 2 3
 HUFFLERAFT=$OLD
 NODE_OPTIONS="$RELAXED_OPTIONS $FIRST"
-check "three nodes of the release" start_relayed 3
-[ "$FAILED" = 0 ] || finish
+must "three nodes of the release" start_relayed 3
 if release_has 2; then
 	check "their values are hidden" is_hidden "a value of the release"
 else

@@ -76,9 +76,9 @@ lead() {
 	check "the clients make progress" clients_make_progress
 }
 
-check "the release is built" build_release
+must "the release is built" build_release
 HUFFLERAFT=$OLD
-check "three nodes of the release" start_cluster 3
+must "three nodes of the release" start_cluster 3
 check "clients start on all of them" start_clients
 [ "$FAILED" = 0 ] || finish
 

@@ -38,12 +38,12 @@ all_have_version() {
 }
 
 select_release 3ab7e81
-check "release 0.1.0 is built" build_release
+must "release 0.1.0 is built" build_release
 HUFFLERAFT=$OLD
-check "three of its nodes start" start_cluster 3
+must "three of its nodes start" start_cluster 3
 check "they store a tree" create_old_tree 1
 select_release 65d7e84
-check "release 0.2.0 is built" build_release
+must "release 0.2.0 is built" build_release
 [ "$FAILED" = 0 ] || finish
 HUFFLERAFT=$OLD
 restart_under_load 2 second.n2
@@ -70,7 +70,7 @@ check "release 0.2.0 finishes its own upgrade" finish_upgrade 2
 check "the cluster is at version 2" all_have_version 2
 
 select_release 55ae1f3
-check "release 0.3.0 is built" build_release
+must "release 0.3.0 is built" build_release
 HUFFLERAFT=$OLD
 restart_under_load 2 third.n2
 check "it finishes its own upgrade" finish_upgrade 2

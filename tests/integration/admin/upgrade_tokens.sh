@@ -35,7 +35,7 @@ connects() {
 	all_connected 1 2 && stop_cluster
 }
 
-check "the release is built" build_release
+must "the release is built" build_release
 for file in trailing marked binary; do
 	TOKEN="--cluster-token-file $WORK/$file"
 	check "they connect with the $file token" connects "$TOKEN" "$TOKEN"

@@ -76,8 +76,8 @@ if [ "${1:-}" = released ]; then
 	WAIT_LIMIT=$((3 * WAIT_LIMIT))
 	select_release "$2"
 	NODE_OPTIONS="$NODE_OPTIONS -o allow_other"
-	check "a node starts at an older cluster version" start_released_node
-	check "files are created" prepare
+	must "a node starts at an older cluster version" start_released_node
+	must "files are created" prepare
 	check "a user cannot take the reserved locks" take locks ENOLCK 1001
 	check ".error explains it" has_reason 1001 "the cluster has too many locks"
 	check "root is served" serves 0
@@ -90,8 +90,8 @@ if [ "${1:-}" = released ]; then
 	finish
 fi
 
-check "a node starts" start_node -o allow_other
-check "files are created" prepare
+must "a node starts" start_node -o allow_other
+must "files are created" prepare
 check "a user's open directories are limited" take directories ENFILE 1001
 check "the limit is the documented one" \
 	holds "$WORK/taken" "1001 $DIRECTORIES_MAX ENFILE"

@@ -37,8 +37,7 @@ all_list() {
 	done
 }
 
-check "three nodes start" start_cluster 3
-[ "$FAILED" = 0 ] || finish
+must "three nodes start" start_cluster 3
 check "a value is written" in_shell sh 'echo v1 >"$1/k"' "$M3"
 check "the third moves" move_node 3 "$B3"
 check "all list its new address" all_list "$A1" "$A2" "$B3"

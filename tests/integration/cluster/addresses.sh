@@ -31,8 +31,8 @@ joins() {
 	launch_node 3 --listen "$A3" --join "$A2,$A1"
 	node_serves 3
 }
-check "a node starts at an IPv6 address" bootstrap
-check "a node starts at a host name" start_unjoined
+must "a node starts at an IPv6 address" bootstrap
+must "a node starts at a host name" start_unjoined
 check "it joins by its name" limit mkdir "$M1/.join/$A2"
 check "it serves" node_serves 2
 check "a node at an IPv4 address joins through the name" joins

@@ -94,7 +94,7 @@ check "the last round begins" begin_round
 expecting 1
 expecting 2
 check "two nodes form a cluster" is_one_cluster 1 2
-check "a third node is added" join_node 3
+must "a third node is added" join_node 3
 check "all three vote" is_one_cluster 1 2 3
 for i in 1 2; do
 	check "node $i is killed" kill_node_of "$i"

@@ -23,8 +23,7 @@ ROUNDS=${1:-0}
 [ $# = 0 ] || shift
 # Node 2 must keep its session while it is frozen and falls behind the log.
 NODE_OPTIONS="$NODE_OPTIONS --session-timeout 5m -o cache=$CACHE_SECONDS $*"
-check "three nodes start" start_cluster 3
-[ "$FAILED" = 0 ] || finish
+must "three nodes start" start_cluster 3
 
 # replace VALUE: renames a new file over d/key on node 1. The old file keeps a
 # name, so node 2 can still read it through a stale one.

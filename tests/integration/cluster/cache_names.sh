@@ -14,8 +14,7 @@
 . "$(dirname "$0")/../lib/cache_lib.sh"
 
 [ "$(id -u)" = 0 ] || skip_all "mounting a tmpfs needs root"
-check "two nodes start with -o cache" start_cluster 2 -o "cache=$CACHE_SECONDS"
-[ "$FAILED" = 0 ] || finish
+must "two nodes start with -o cache" start_cluster 2 -o "cache=$CACHE_SECONDS"
 
 # cache_new_file NAME: creates the file on node 1, and has node 2 cache it.
 cache_new_file() {

@@ -51,8 +51,7 @@ catches_up() {
 	poll has_caught_up "$1"
 }
 
-check "three nodes start" start_cluster 3
-[ "$FAILED" = 0 ] || finish
+must "three nodes start" start_cluster 3
 check "a file is created" in_shell sh 'echo doomed >"$1/doomed"' "$M1"
 check "the third is killed" kill_node_of 3
 check "meanwhile $SIZE MiB are written" fill "$M1/big" "$SIZE"

@@ -25,11 +25,11 @@ start_unjoined() {
 	node_becomes "$1" unjoined
 }
 
-check "the first node bootstraps a cluster" bootstrap
-check "a second node starts unjoined" start_unjoined 2
+must "the first node bootstraps a cluster" bootstrap
+must "a second node starts unjoined" start_unjoined 2
 check "it refuses writes" fails_with "$(unjoined_error)" \
 	in_shell bash 'echo x >"$1/k"' "$M2"
-check "a third node starts unjoined" start_unjoined 3
+must "a third node starts unjoined" start_unjoined 3
 check "a value is written before the joins" \
 	in_shell sh 'echo before >"$1/old"' "$M1"
 check "the second joins" limit mkdir "$M1/.join/$A2"
@@ -214,7 +214,7 @@ check "its log says why" grep -q "exit-status=3.*removed from the cluster" \
 	"$WORK/n1.log"
 check "its mount is gone" not is_mounted "$M1"
 rm -rf "$WORK/d1"
-check "it starts without its data" start_unjoined 1
+must "it starts without its data" start_unjoined 1
 check "it joins again" limit mkdir "$M2/.join/$A1"
 check "it has the current value" holds "$M1/k" two
 restarts_to_leave() {
@@ -226,7 +226,7 @@ check "it is removed" limit rmdir "$M2/.join/$A3"
 NODE_PID=$(pid_of 3)
 check "it exits with status 3" ends_with 3
 rm -rf "$WORK/d3" "$WORK/n3.pid"
-check "it starts without its data" start_unjoined 3
+must "it starts without its data" start_unjoined 3
 check "it joins again" limit mkdir "$M2/.join/$A3"
 
 # ---- All nodes crash --------------------------------------------------

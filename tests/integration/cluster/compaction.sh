@@ -66,7 +66,7 @@ print_result() {
 written_kib=$((OVERWRITES * BYTES / 1024))
 check "the load exceeds the allowed size" \
 	[ "$written_kib" -gt $((2 * DATA_KIB_MAX)) ]
-check "the cluster starts" start_cluster "$NODES"
+must "the cluster starts" start_cluster "$NODES"
 # Write on a follower, if there is one.
 check "a key is written" in_shell sh 'echo v >"$1"' "$WORK/m$NODES/key"
 check "it is overwritten $OVERWRITES times with $BYTES bytes" \

@@ -34,8 +34,7 @@ create_on_both() {
 
 mkdir -m 777 "$WORK/open"
 chmod 755 "$WORK"
-check "two nodes start" start_cluster 2
-[ "$FAILED" = 0 ] || finish
+must "two nodes start" start_cluster 2
 check "a world-writable directory is created" limit mkdir -m 777 "$WORK/m1/d"
 check "a deferred write without permission is refused" late_write x
 check "the file is unchanged" holds "$WORK/m1/d/x" secret

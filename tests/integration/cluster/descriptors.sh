@@ -31,7 +31,7 @@ is_bounded() {
 		[ "$(count_others)" -le "$BEFORE" ]
 }
 
-check "two nodes start" start_cluster 2
+must "two nodes start" start_cluster 2
 BEFORE=$(count_others)
 check "150 processes use the mount" call_often
 check "the descriptors are bounded" poll is_bounded

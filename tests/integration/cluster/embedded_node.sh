@@ -40,8 +40,8 @@ in_mount() {
 	in_shell sh "cd \"\$1\" && $1" "$M"
 }
 
-check "the daemon starts on released data" start_released_node
-check "the embedded node joins" start_embedded_node 2
+must "the daemon starts on released data" start_released_node
+must "the embedded node joins" start_embedded_node 2
 check "the daemon creates files" in_mount 'mkdir app app/dir && ln -s dir app/link'
 check "the library sets a key" is ok call set app/key old
 check "and lists without revisions" \

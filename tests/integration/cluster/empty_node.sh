@@ -44,7 +44,7 @@ reads_at_once() {
 		poll is_mounted "$M3" && holds "$M3/key" v1
 }
 
-check "a cluster of two starts" start_cluster 2
+must "a cluster of two starts" start_cluster 2
 check "a key is written" in_shell sh 'echo v1 >"$1"' "$M1/key"
 check "the first read of a new member finds the key" reads_at_once
 check "all three vote" all_connected 1 2 3

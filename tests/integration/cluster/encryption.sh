@@ -84,12 +84,12 @@ certify_for() (
 		cat sub.crt >>"$usage.crt"
 )
 
-check "the relays start" start_relays 1 2
-check "two nodes start without credentials" start_relayed 2
+must "the relays start" start_relays 1 2
+must "two nodes start without credentials" start_relayed 2
 check "the relay sees their values" is_visible "a value in plain text"
 check "they stop" stop_cluster
 
-check "two nodes start with a token" \
+must "two nodes start with a token" \
 	start_relayed 2 --cluster-token-file "$WORK/token"
 check_encrypted token
 check "the token is not visible" not grep -a "a secret" "$WORK/traffic"
@@ -101,7 +101,7 @@ check "they stop" stop_cluster
 check "certificates are created" create_certificates
 # shellcheck disable=SC2046 # Lists of words.
 {
-	check "two nodes start with certificates" \
+	must "two nodes start with certificates" \
 		start_relayed 2 $(certified "$WORK/ca" node)
 	check_encrypted certificate
 	check ".status.json has the expiry dates" json_is 1 .status.json \
@@ -117,7 +117,7 @@ check "certificates are created" create_certificates
 	check "its owner has warned" \
 		grep "certificate-invalid.*clients and servers" "$WORK/n3.log"
 	check "one is issued for both" certify_for serverAuth,clientAuth
-	check "its intermediate CA leads to the root" \
+	must "its intermediate CA leads to the root" \
 		join_node 3 $(certified "$WORK/ca" serverAuth,clientAuth)
 	check "the wrong key prevents the start" exits_with 2 "does not match" \
 		limit "$HUFFLERAFT" -f --data-dir "$WORK/d4" \

@@ -26,12 +26,11 @@ explained() {
 	limit grep "$1" "$M1/.error"
 }
 
-check "a node starts" start_cluster 1
-check "an empty file gets a TTL" in_shell sh \
+must "a node starts" start_cluster 1
+must "an empty file gets a TTL" in_shell sh \
 	'touch "$1" && setfattr -n user.huffleraft.ttl -v 50ms "$1"' "$M1/alone"
-check "it expires in a cluster of one" poll is_gone "$M1/alone"
-check "a node with -o cache joins" join_node 2 -o cache=600
-[ "$FAILED" = 0 ] || finish
+must "it expires in a cluster of one" poll is_gone "$M1/alone"
+must "a node with -o cache joins" join_node 2 -o cache=600
 chmod 711 "$WORK"
 limit chmod 777 "$M1"
 

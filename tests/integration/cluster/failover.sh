@@ -78,8 +78,7 @@ makes_progress() {
 : >"$WORK/acknowledged"
 : >"$WORK/unexpected"
 : >"$WORK/gaps"
-check "three nodes start" start_cluster 3
-[ "$FAILED" = 0 ] || finish
+must "three nodes start" start_cluster 3
 ROUND=0
 while [ "$ROUND" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	ROUND=$((ROUND + 1))

@@ -62,7 +62,7 @@ one_round() {
 		all_connected $NODES
 }
 
-check "$VOTERS nodes start" start_cluster "$VOTERS"
+must "$VOTERS nodes start" start_cluster "$VOTERS"
 ROUND=0
 while [ "$ROUND" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	ROUND=$((ROUND + 1))

@@ -61,7 +61,7 @@ write_beside_a_slow_node() {
 }
 
 head -c "${1:-80}M" /dev/urandom >"$WORK/value"
-check "three nodes start" start_cluster 3
+must "three nodes start" start_cluster 3
 check "writes succeed while one node is slow" write_beside_a_slow_node
 check "the slow node needs no snapshot" not grep checkpoint- "$WORK/n3.log"
 check "no call fails" all_make_progress

@@ -79,7 +79,7 @@ members_are() {
 	done
 }
 
-check "one node starts" start_cluster 1
+must "one node starts" start_cluster 1
 check "a second joins, through the first" under_load 1 joins 2 1
 check "a third joins, through the second" under_load "1 2" joins 3 2
 check "the third has all writes" has_all_writes 3

@@ -13,10 +13,9 @@
 . "$(dirname "$0")/../lib/inotify_lib.sh"
 
 [ "$(id -u)" = 0 ] || skip_all "mounting a tmpfs needs root"
-check "a read-only mount is refused" exits_with 2 "cannot be combined" \
+must "a read-only mount is refused" exits_with 2 "cannot be combined" \
 	"$HUFFLERAFT" --data-dir "$WORK/d1" -o inotify,ro "$WORK"
-check "two nodes start" start_cluster 2 -o "inotify,${1:-}"
-[ "$FAILED" = 0 ] || finish
+must "two nodes start" start_cluster 2 -o "inotify,${1:-}"
 
 # written PATH: prints the events of a write.
 written() {

@@ -35,7 +35,7 @@ frees_space() {
 
 head -c "${MEBIBYTES}M" /dev/urandom >"$WORK/value"
 # With its automatic size, the history would keep both values.
-check "three nodes start" start_cluster 3 --history-bytes 256M
+must "three nodes start" start_cluster 3 --history-bytes 256M
 leader=$(leader_number 1 2 3)
 for where in $((leader % 3 + 1)) "$leader"; do
 	check "$MEBIBYTES MiB are written at n$where" \

@@ -48,7 +48,7 @@ check "--learner needs --join" refuses 2 "--learner" --learner
 check "and excludes --bootstrap" refuses 2 "--learner" \
 	--learner --bootstrap --join "$(address_of 2)"
 
-check "one voter starts" start_cluster 1
+must "one voter starts" start_cluster 1
 launch_node 4
 check "an empty node starts" node_becomes 4 unjoined
 select_node 1
@@ -69,7 +69,7 @@ check "the voter restarts and serves alone" restart 1
 check "a learner that is down is not promoted" \
 	fails_with "Host is down" put 1 .ctl/promote "$(address_of 4)"
 
-check "a second voter joins" join_node 2
+must "a second voter joins" join_node 2
 check "and leads" put 1 .leader n2
 launch_node 4
 check "the learner returns" node_serves 4

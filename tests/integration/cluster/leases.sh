@@ -81,9 +81,9 @@ has_mark() {
 
 check "an unknown mode is refused" exits_with 2 "is not quorum or lease" \
 	"$HUFFLERAFT" --read-mode stale "$WORK"
-check "released data opens" start_released_node
-check "n2 joins" join_node 2
-check "n3 joins in lease mode" join_node 3 --read-mode lease
+must "released data opens" start_released_node
+must "n2 joins" join_node 2
+must "n3 joins in lease mode" join_node 3 --read-mode lease
 check "all are connected" all_connected 1 2 3
 [ "$FAILED" = 0 ] || finish
 

@@ -30,9 +30,8 @@ join_fails_with() {
 	fails_with "$1" limit mkdir "$M1/.join/$(address_of "$2")"
 }
 
-check "a cluster of one starts" \
+must "a cluster of one starts" \
 	start_cluster 1 --join "$(address_of 2),$(address_of 3)"
-[ "$FAILED" = 0 ] || finish
 
 # ---- Errors -------------------------------------------------------------
 
@@ -86,7 +85,7 @@ check "no failure has changed the members" is "$(address_of 1)" \
 
 # ---- Joining while one is down ------------------------------------------
 
-check "a second node starts unjoined" start_unjoined 2
+must "a second node starts unjoined" start_unjoined 2
 check "it joins" limit mkdir "$M1/.join/$(address_of 2)"
 # A join of the frozen node 4 stays in progress for a while, and a second join
 # must then fail with EBUSY. Node 3 is not running, so a second join that comes
@@ -167,7 +166,7 @@ dies_early() {
 # A library cannot be preloaded under a sanitizer.
 [ -n "$SANITIZER" ] || dies_early
 
-check "a third node starts unjoined" start_unjoined 3
+must "a third node starts unjoined" start_unjoined 3
 check "it joins through the second" limit mkdir "$M2/.join/$(address_of 3)"
 check "the second is killed" kill_node_of 2
 check "a fourth node still joins" limit mkdir "$M3/.join/$(address_of 5)"

@@ -14,7 +14,7 @@
 need_fuse
 M1=$WORK/m1 M2=$WORK/m2 M3=$WORK/m3
 
-check "three nodes start" start_cluster 3
+must "three nodes start" start_cluster 3
 check_posix links "$M1" "$M2" "$M3"
 check_posix rename "$M2" "$M3" "$M1"
 check_posix times "$M3" "$M1" "$M2"

@@ -90,7 +90,7 @@ check_restored_node() {
 	check "the restored node stops" stop_node_of 1
 }
 
-check "a cluster of three starts" start_cluster 3
+must "a cluster of three starts" start_cluster 3
 check "a key is written" write_key 1 v1
 check "a backup is saved" limit cp "$WORK/m1/.snapshot" "$WORK/backup"
 check "node 1 stops" stop_node_of 1
@@ -137,7 +137,7 @@ if [ "$SLOW" ]; then
 	check "all stop" stop_cluster
 
 	check "the recovered node starts" start_new
-	check "its cluster grows" join_node 4
+	must "its cluster grows" join_node 4
 	configured 2
 	configured 3
 	for i in 2 3; do

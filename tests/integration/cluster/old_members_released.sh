@@ -22,9 +22,9 @@ select_release "${1:?a commit}"
 (umask 077 && echo "a token of a released cluster" >"$WORK/token")
 NODE_OPTIONS="$NODE_OPTIONS --cluster-token-file $WORK/token"
 
-check "the release is built" build_release
+must "the release is built" build_release
 HUFFLERAFT=$OLD
-check "three nodes of the release start" start_cluster 3
+must "three nodes of the release start" start_cluster 3
 check "a key is written" write_key 1 v1
 check "node 1 stops" stop_node_of 1
 check "it is recovered" limit "$HUFFCTL" recover --yes --data-dir "$WORK/d1"

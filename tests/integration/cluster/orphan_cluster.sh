@@ -38,8 +38,7 @@ appends() {
 head -c "$SIZE" /dev/urandom >"$WORK/big"
 echo more >"$WORK/more"
 
-check "three nodes start" start_cluster 3
-[ "$FAILED" = 0 ] || finish
+must "three nodes start" start_cluster 3
 check "a file is created" limit cp "$WORK/big" "$WORK/m1/f"
 check "it is opened on two nodes" open_file "$WORK/m2/f" "$WORK/m3/f"
 check "it is removed on the third" limit rm "$WORK/m1/f"

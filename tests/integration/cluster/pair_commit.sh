@@ -50,8 +50,8 @@ END
 }
 
 echo "$(relay_of 2) 0.05" >"$WORK/distant"
-check "the relays start" start_relays 1 2 3
-check "three nodes start" start_relayed 3
+must "the relays start" start_relays 1 2 3
+must "three nodes start" start_relayed 3
 check "a file is written" in_shell sh 'printf 0000 >"$1"' "$WORK/m1/key"
 
 printf LOG >"$WORK/slow3"

@@ -49,7 +49,7 @@ is_far_above() {
 	[ "$(status_field 1 applied)" -gt $(($1 + 4294967296)) ]
 }
 
-check "three nodes start" start_cluster 3
+must "three nodes start" start_cluster 3
 check "a tree is written" limit "$COMPAT/tree.py" create "$M1/tree"
 check "it is listed" save_output "$WORK/tree" tree_of "$M1/tree"
 check "a running node is refused" exits_with 6 "in use" recover "$D1" --yes

@@ -77,8 +77,8 @@ has_no_tree() {
 
 # ---- With a quorum --------------------------------------------------------
 
-check "node 1 starts" start_cluster 1
-check "node 2 joins, with a cache" join_node 2 -o cache=600
+must "node 1 starts" start_cluster 1
+must "node 2 joins, with a cache" join_node 2 -o cache=600
 check "a tree is written" create_tree
 [ "$FAILED" = 0 ] || finish
 

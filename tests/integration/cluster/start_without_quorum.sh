@@ -11,7 +11,7 @@
 need_fuse
 WAIT_LIMIT=$((WAIT_LIMIT + 60))
 
-check "two nodes start" start_cluster 2
+must "two nodes start" start_cluster 2
 check "both stop" stop_cluster
 launch_node 1 --request-timeout 10m
 check "one node mounts alone" poll_while_running 1 is_mounted "$MNT"

@@ -38,7 +38,7 @@ shows() {
 	limit "$HUFFCTL" config --mount "$1" | grep -E "$2"
 }
 
-check "two voters and a learner start" set_up
+must "two voters and a learner start" set_up
 check "an unknown mode is refused" exits_with 2 "fail or read-only" \
 	ctl config set without-quorum yes
 check "lease mode is stored" ctl config set read-mode lease

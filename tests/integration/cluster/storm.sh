@@ -66,8 +66,7 @@ dump_of() {
 		grep -vE '^(meta|session) ' >"$WORK/dump.$1"
 }
 
-check "the nodes start" start_cluster "$NODES"
-[ "$FAILED" = 0 ] || finish
+must "the nodes start" start_cluster "$NODES"
 check "reads match the model" storms model model
 sed 's/^/# /' "$OUTPUT"
 check "all nodes create, move and remove names" storms names names

@@ -44,8 +44,8 @@ check_case() {
 		"$(dirname "$0")/../lib/txn_file.py" "$1" "$M2" "$M1" "$M3"
 }
 
-check "two nodes start" start_cluster 2
-check "a third one has a cache" join_node 3 -o cache=3600
+must "two nodes start" start_cluster 2
+must "a third one has a cache" join_node 3 -o cache=3600
 [ "$FAILED" = 0 ] || finish
 
 check ".txn is not listed" is "" limit ls -A "$M2"

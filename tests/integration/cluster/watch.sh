@@ -51,8 +51,7 @@ as_nobody() {
 	limit setpriv --reuid 65534 --regid 65534 --clear-groups "$@"
 }
 
-check "three nodes start" start_cluster 3
-[ "$FAILED" = 0 ] || finish
+must "three nodes start" start_cluster 3
 expected_lines "$(revision_at 1)" >"$WORK/expected"
 check "cat reads at node 1" follow 1
 AT_ONE=$READER

@@ -144,9 +144,9 @@ test_losses() {
 
 if [ "$MODE" = released ]; then
 	select_release "$2"
-	check "the release is built" build_release
+	must "the release is built" build_release
 	HUFFLERAFT=$OLD
-	check "two members of the release start" start_cluster 2
+	must "two members of the release start" start_cluster 2
 	launch_witness 3 --join "$(address_of 1)"
 	check "a witness joins" witness_serves 3
 	test_losses
@@ -163,7 +163,7 @@ if [ "$MODE" = released ]; then
 	finish
 fi
 
-check "two members start" start_cluster 2
+must "two members start" start_cluster 2
 check "doctor recommends a witness" shows "join --witness" ctl 1 doctor
 check "a member serves no status over HTTP" answers 1 /status.json ".* 404"
 launch_witness 3
@@ -192,7 +192,7 @@ fi
 check "n2 leaves" ctl 1 member remove n2
 check "and stops" stop_node_of 2
 rm -r "$WORK/d2"
-check "it joins again, after the witness" join_node 2
+must "it joins again, after the witness" join_node 2
 before=$(terms_led)
 check "n1 leads" poll lead 1
 check "and knows its peers" settle 1

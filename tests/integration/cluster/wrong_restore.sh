@@ -52,7 +52,7 @@ stops_serving() {
 	health_says "$1" "^other-cluster: " && is_stopped_now "$1"
 }
 
-check "a cluster of three starts" start_cluster 3
+must "a cluster of three starts" start_cluster 3
 check "a key is written" write_key 1 saved
 check "a backup is saved" limit cp "$WORK/m1/.snapshot" "$WORK/backup"
 check "node 3 stops" stop_node_of 3

@@ -17,10 +17,10 @@ M1=$WORK/m1 M2=$WORK/m2 M3=$WORK/m3
 ROUNDS=20
 LARGE=65536 # The largest value, in bytes.
 
-check "a node starts" start_cluster 1 --session-timeout 2s
+must "a node starts" start_cluster 1 --session-timeout 2s
 check "a tree is created" x tree "$M1/tree"
-check "a second node joins" join_node 2 --session-timeout 2s
-check "a third node joins" join_node 3 --session-timeout 2s
+must "a second node joins" join_node 2 --session-timeout 2s
+must "a third node joins" join_node 3 --session-timeout 2s
 check "it has the earlier attributes" same_attributes "$M1" "$M3"
 check "a change is visible on all nodes at once" \
 	x agree "$ROUNDS" "$M1/tree/file0" "$M2/tree/file0" "$M3/tree/file0"

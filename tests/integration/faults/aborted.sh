@@ -28,7 +28,7 @@ hold_lock() {
 	check "a job holds a lock" job_says holder locked
 }
 
-check "a cluster starts" start_cluster 1
+must "a cluster starts" start_cluster 1
 for options in keep-mount=false keep-mount,cache=5,inotify; do
 	check "a node starts with $options" start -o "$options"
 	hold_lock "$MNT" "$WORK/$options"

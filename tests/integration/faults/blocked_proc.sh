@@ -86,7 +86,7 @@ for name in stat status syscall mountinfo uid_map fdinfo/1; do
 	mkfifo "$WORK/fifos/$name"
 done
 
-check "two nodes start" start_cluster 2
+must "two nodes start" start_cluster 2
 check "close returns without a write" blocked 6 'open(key, "w").close()'
 check "the truncation commits" poll limit test ! -s "$WORK/m1/k5"
 check "the log has one warning" \

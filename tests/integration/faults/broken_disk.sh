@@ -46,7 +46,7 @@ verifies() {
 	limit "$TOOLS/loadcheck" verify "$LOAD" "$JOURNAL"
 }
 
-check "the node starts" start_node
+must "the node starts" start_node
 check "a directory for the load is created" limit mkdir "$LOAD"
 round=0
 while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
@@ -57,7 +57,7 @@ while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	check "round $round: it has logged the error" logged_the_error
 	check "round $round: its mount is dead" \
 		fails_with "not connected" limit ls "$MNT"
-	check "round $round: the node starts on a disk that works" start_node
+	must "round $round: the node starts on a disk that works" start_node
 	check "round $round: every acknowledged write is there" verifies
 	echo "# $(tail -n 1 "$OUTPUT")"
 done

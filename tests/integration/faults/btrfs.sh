@@ -56,7 +56,7 @@ write_large_files() {
 	done
 }
 
-check "the node starts" start_node
+must "the node starts" start_node
 check "it has a ballast" poll test -s "$DATA/ballast"
 for name in vote synced log/log-0000000000000001; do
 	check "$name is overwritten in place" is_nocow "$DATA/$name"

@@ -323,7 +323,7 @@ pause | network) kill_ms=0 ;;
 esac
 echo "# seed $SEED: chaos.sh $ROW $ROUNDS $SIZE $SEED $MODE"
 [ "$MODE" != lease ] || export HUFFLERAFT_READ_MODE=lease
-check "$VOTERS voters start in network namespaces" start_cluster "$VOTERS"
+must "$VOTERS voters start in network namespaces" start_cluster "$VOTERS"
 [ "$MODE" != mixed ] || export HUFFLERAFT_READ_MODE=lease
 for i in $LEARNERS; do
 	launch_node "$i" --learner --join "$(address_of 1)"

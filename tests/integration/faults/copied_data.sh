@@ -14,8 +14,7 @@ need_fuse
 M1=$WORK/m1 M2=$WORK/m2 M3=$WORK/m3
 NODE_OPTIONS="$NODE_OPTIONS --disk-reserve 1M"
 
-check "three nodes start" start_cluster 3
-[ "$FAILED" = 0 ] || finish
+must "three nodes start" start_cluster 3
 
 # ---- Clones of all three members, which covers every order of IDs ---------
 

@@ -17,7 +17,7 @@ NODE_OPTIONS="$NODE_OPTIONS --disk-reserve 1M"
 
 # ---- A cluster of one -----------------------------------------------------
 
-check "one node starts" start_cluster 1
+must "one node starts" start_cluster 1
 check "it is cloned" clone_data 1 4
 check "the clone is quarantined" starts_quarantined 4 duplicate-id
 check "the original logs it" poll has_logged " duplicate-id " 1
@@ -30,8 +30,8 @@ check "a new name for the same port is no clone" \
 	start_again 1 --advertise "localhost:$((BASE_PORT + 1))"
 check "it stops" stop_node_of 1
 check "it takes its address back" start_again 1
-check "a second node joins" join_node 2
-check "a third node joins" join_node 3
+must "a second node joins" join_node 2
+must "a third node joins" join_node 3
 check "all are connected" all_connected 1 2 3
 [ "$FAILED" = 0 ] || finish
 

@@ -92,7 +92,7 @@ refused_or_complete() {
 }
 
 echo "# seed $SEED"
-check "the node starts" start_node
+must "the node starts" start_node
 check "keys are written" write_keys
 check "it stops" stop_node
 cp -a --sparse=always "$DATA" "$GOOD"
@@ -103,7 +103,7 @@ sst=$(cd "$DATA" && find "$db" -name '*.sst' -size +0 -printf '%s %p\n' |
 check "there is a log to corrupt" test -s "$DATA/$log"
 check "there is a table to corrupt" test -s "$DATA/${sst:-none}"
 
-check "an untouched copy starts" start_node
+must "an untouched copy starts" start_node
 check "its keys are right" keys_are_right
 check "it stops" stop_node
 
@@ -158,7 +158,7 @@ check "a missing identity: the node does not start" \
 	refuses 4 identity --bootstrap
 
 restore_data
-check "the good copy still starts" start_node
+must "the good copy still starts" start_node
 check "its keys are right" keys_are_right
 
 finish

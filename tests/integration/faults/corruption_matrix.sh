@@ -294,7 +294,7 @@ one_round() {
 # ---- The test ---------------------------------------------------------
 
 echo "# seed $SEED, rounds $ROUNDS, full $FULL"
-check "three nodes start" start_cluster 3
+must "three nodes start" start_cluster 3
 [ "$FAILED" = 0 ] || finish
 check "keys are written" in_shell sh 'i=0; while [ $i -lt $2 ]; do
 	head -c 20000 /dev/urandom >"$1/key$i" || exit 1

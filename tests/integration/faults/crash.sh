@@ -54,13 +54,13 @@ verifies() {
 }
 
 echo "# seed $SEED: crash.sh $ROUNDS $SEED"
-check "the node starts" start_node
+must "the node starts" start_node
 check "a directory for the load is created" limit mkdir "$LOAD"
 round=0
 while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	round=$((round + 1))
 	check "round $round: kill -9 under load" kill_under_load "$round"
-	check "round $round: the node starts" start_node
+	must "round $round: the node starts" start_node
 	check "round $round: every acknowledged write is there" verifies
 	echo "# $(tail -n 1 "$OUTPUT")"
 done

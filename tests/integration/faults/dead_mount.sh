@@ -72,7 +72,7 @@ scenario() {
 	check "$1: a mount point" new_parent "$1" "$2"
 	seen=$MNT
 	[ "$2" = private ] || seen=$PARENT-slave/mnt
-	check "$1: the node starts" start_node
+	must "$1: the node starts" start_node
 	check "$1: a key" in_shell sh 'echo v >"$1/key" && rm -f "$1/probe"' "$MNT"
 	check "$1: a program uses the mount" start_probe "$seen"
 	check "$1: crashes and restarts" crashes
@@ -103,9 +103,9 @@ old_kernel() {
 	NODE_PREFIX="python3 $HELPER old"
 	scenario old-shared shared 1
 	scenario old-private private 2
-	check "stacked: the node starts" start_node
+	must "stacked: the node starts" start_node
 	check "stacked: kill -9" kill_node
-	check "stacked: it starts again" start_node
+	must "stacked: it starts again" start_node
 	check "stacked: umount" limit umount "$MNT"
 	check "stacked: it ends the daemon" ends_with 0
 	check "stacked: the daemon has removed the dead mount" is_bare
@@ -113,7 +113,7 @@ old_kernel() {
 }
 
 failed_starts() {
-	check "the node starts" start_node
+	must "the node starts" start_node
 	check "the node is killed" kill_node
 	check "a bad option" refuses 2 "nonsense" -o nonsense
 	check "a mount option that the kernel refuses" \
@@ -135,7 +135,7 @@ directory_below() {
 		check "an immutable mount point refuses writes" \
 			fails_with "not permitted" touch "$MNT/other"
 	fi
-	check "the node starts on it" start_node
+	must "the node starts on it" start_node
 	check "it warns of the hidden file" poll grep \
 		"warning mountpoint-not-empty mountpoint=$MNT hidden=stray" \
 		"$NODE_LOG"
@@ -168,7 +168,7 @@ start_and_interrupt() {
 
 orphaned_start() {
 	check "a mount point" new_parent orphaned private
-	check "the node starts" start_node
+	must "the node starts" start_node
 	check "the node is killed" kill_node
 	check "a start that fails after mounting" start_and_interrupt
 	check "the mount is still dead" is_dead

@@ -25,9 +25,8 @@ next_change() {
 	echo "$event"
 }
 
-check "two daemons start" start_cluster 2
-check "the embedded node joins" start_embedded_node 3
-[ "$FAILED" = 0 ] || finish
+must "two daemons start" start_cluster 2
+must "the embedded node joins" start_embedded_node 3
 check "it watches a key" is ok call watch key
 check "it is paused" kill -STOP "$EMBEDDED"
 check "the leader notices that" poll not is_connected 1 3

@@ -116,7 +116,7 @@ check_pause() {
 	untrack_pid "$holder"
 }
 
-check "three nodes start" start_cluster 3
+must "three nodes start" start_cluster 3
 [ "$FAILED" = 0 ] || finish
 
 check "a write renews" renewed_by 'echo new >"$1"'

@@ -25,7 +25,7 @@ fail_on() {
 			"$3 && until touch $dir; do sleep 0.1; done" "${4:-}"
 }
 
-check "three nodes start" start_cluster 3 "$@"
+must "three nodes start" start_cluster 3 "$@"
 check "requests fail on a follower while all disks hang" \
 	fail_on 2 "printf LOG >$SLOWSYNC" "rm $SLOWSYNC"
 FOLLOWERS="$(cat "$WORK/d2/LOCK") $(cat "$WORK/d3/LOCK")"

@@ -83,8 +83,7 @@ probes_pass() {
 	metric_is 1 server_healthy "== 1"
 }
 
-check "two nodes start" start_cluster 2
-[ "$FAILED" = 0 ] || finish
+must "two nodes start" start_cluster 2
 
 send_rubbish
 check "refused connections take few descriptors" holds_few_descriptors

@@ -29,12 +29,12 @@ is_refused() {
 	! put
 }
 
-check "the node starts" start_node --disk-reserve 128MiB
+must "the node starts" start_node --disk-reserve 128MiB
 check "480 MiB are copied" copy
 # The next process does not know that compaction was postponed.
 check "it is killed" kill_node
 fill_disk_leaving 20
-check "it starts on a full disk" start_node --disk-reserve 128MiB
+must "it starts on a full disk" start_node --disk-reserve 128MiB
 check "writes are refused" poll is_refused
 check "too little is removed" limit rm "$MNT/f1"
 check "the compaction runs out of space" poll has_free -lt 10

@@ -39,7 +39,7 @@ leads() {
 	[ "$(leader_number 1 2 3)" = "$1" ]
 }
 
-check "three nodes start" start_cluster 3
+must "three nodes start" start_cluster 3
 check "the third one's disk is full" fill_disk_of 3
 check "its .status reports that" poll is_full 3
 check "writing works on all mounts" write_everywhere one

@@ -51,7 +51,7 @@ leave_little() {
 	fill_disk_leaving 40 && limit grep -q "free-bytes.*full" "$MNT/.status"
 }
 
-check "the node starts" start_node
+must "the node starts" start_node
 check "a key is written" in_shell sh 'echo v1 >"$1"' "$MNT/key"
 check "the disk fills up" fails_with "No space left on device" fill 1
 check "another file takes more space" poll leave_little
@@ -70,11 +70,11 @@ check "the disk still has some free space" \
 	test "$(df --output=avail -k "$DISK" | tail -n 1)" -gt 4096
 
 check "a full node stops" stop_node
-check "a full node starts" start_node
+must "a full node starts" start_node
 check "existing keys can still be read" holds "$MNT/key" v1
 check "all files are still intact" files_are_intact
 check "kill -9 of a full node" kill_node
-check "it starts again" start_node
+must "it starts again" start_node
 check "another file takes the rest" poll leave_little
 check "a write still fails with ENOSPC" fails_with "No space left on device" \
 	in_shell bash 'echo v1 >"$1"' "$MNT/key"
@@ -94,7 +94,7 @@ check "all files are intact" files_are_intact
 check "rm works again" remove_files
 check "writing works again" poll in_shell bash 'echo v3 >"$1"' "$MNT/key"
 check "the node is killed" kill_node
-check "the node starts" start_node
+must "the node starts" start_node
 check "the key has survived" holds "$MNT/key" v3
 
 finish

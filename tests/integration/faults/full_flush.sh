@@ -61,7 +61,7 @@ stops_flushed() {
 	[ "$flushed" -ge "$applied" ]
 }
 
-check "the node starts" start_node --request-timeout 300s
+must "the node starts" start_node --request-timeout 300s
 check "a key is written" in_shell sh 'echo v1 >"$1"' "$MNT/key"
 check "the disk fills up while a table is written" fail_flush
 check "existing keys can be read" holds "$MNT/key" v1
@@ -84,7 +84,7 @@ check "it warns that it could not flush" grep "only in the log" "$NODE_LOG"
 truncate -s -19M "$DISK/else"
 wait "$RM"
 rm "$SLOWSYNC"
-check "it starts, with the disk still full" start_node
+must "it starts, with the disk still full" start_node
 check "rm works" in_shell bash 'rm -f "$1"/fill-*' "$FILES"
 check "the key has survived" holds "$MNT/key" v2
 
@@ -109,14 +109,14 @@ check "a stop after that recovery flushes" stops_flushed
 wait "$!"
 
 # RocksDB refuses to flush until it has noticed the space, after some seconds.
-check "the node starts a last time" start_node --request-timeout 300s
+must "the node starts a last time" start_node --request-timeout 300s
 check "the disk fills up a fourth time" fail_flush
 rm "$DISK/else" "$SLOWSYNC"
 check "a stop flushes as soon as there is space" stops_flushed
 
 # That wait must fit into a reload, with the default timeout.
 if [ "$HELD" != 0 ]; then
-	check "the node starts with a keeper" start_node --keep-mount
+	must "the node starts with a keeper" start_node --keep-mount
 	check "the disk fills up a fifth time" fail_flush
 	command exec 7<"$MNT/key"
 	rm "$DISK/else" "$SLOWSYNC"

@@ -33,7 +33,7 @@ log_is_compacted() {
 
 mkdir "$DISK"
 mount -t tmpfs -o size=48m,mode=700 tmpfs "$DISK" && track_mount "$DISK"
-check "a node starts" start_cluster 1
+must "a node starts" start_cluster 1
 launch_node 2 --learner --join "$(address_of 1)" --disk-reserve 1MiB
 check "a learner with a small disk joins" health_says 2 '^ok$'
 check "another program fills that disk" fill_disk

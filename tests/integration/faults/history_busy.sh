@@ -27,7 +27,7 @@ revert() {
 
 mkdir "$DISK"
 mount -t tmpfs -o size=20g,mode=700 tmpfs "$DISK" && track_mount "$DISK"
-check "a node starts" start_cluster 1
+must "a node starts" start_cluster 1
 check "the limit is a share of its disk" poll is $((1 << 30)) status_field 1 history-max-bytes
 check "files are written" in_shell sh 'cd "$1" && mkdir app huge && seq 9999 >app/conf &&
 	head -c 17M /dev/urandom >app/large && truncate -s 1G huge/a huge/b &&

@@ -25,7 +25,7 @@ both_have_the_past() {
 	holds "$M1/.rev/$first/app/key" one && holds "$M2/.rev/$first/app/key" one
 }
 
-check "two nodes start" start_cluster 2
+must "two nodes start" start_cluster 2
 check "a file is written" in_shell sh 'mkdir "$1/app" && echo one >"$1/app/key"' "$M1"
 first=$(limit cat "$M1/.revision")
 since=$(date +%FT%T.%N)

@@ -40,14 +40,13 @@ replay_from() {
 	done | xargs' "$M" "$1"
 }
 
-check "a node starts" start_cluster 1 --history-bytes "$LIMIT"
-check "files are written" in_shell sh \
+must "a node starts" start_cluster 1 --history-bytes "$LIMIT"
+must "files are written" in_shell sh \
 	'cd "$1" && mkdir app && seq 2000 >app/state && echo secret >app/key' "$M"
 sums=$(limit cksum "$M/app/state" "$M/app/key")
 before=$(limit cat "$M/.revision")
-check "they are removed" limit rm -r "$M/app"
-check "their service starts again" in_shell sh 'mkdir "$1" && echo 0 >"$1/state"' "$M/app"
-[ "$FAILED" = 0 ] || finish
+must "they are removed" limit rm -r "$M/app"
+must "their service starts again" in_shell sh 'mkdir "$1" && echo 0 >"$1/state"' "$M/app"
 
 for kind; do
 	check "$kind is repeated $TIMES times" \

@@ -34,7 +34,7 @@ restart() {
 
 mkdir "$DISK"
 mount -t tmpfs -o size=3g,mode=700 tmpfs "$DISK" && track_mount "$DISK"
-check "a node starts" start_cluster 1
+must "a node starts" start_cluster 1
 check "an unrelated directory is written" write_files other 10
 early=$(cat "$M/.revision")
 check "the unrelated directory is removed" limit rm -r "$M/other"

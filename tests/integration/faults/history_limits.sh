@@ -52,7 +52,7 @@ restart() {
 
 mkdir "$DISK"
 mount -t tmpfs -o size=2g,mode=700 tmpfs "$DISK" && track_mount "$DISK"
-check "a node starts" start_cluster 1 --history-retention 2s
+must "a node starts" start_cluster 1 --history-retention 2s
 check "a secret is written" in_shell sh 'echo secret >"$1/key"' "$M"
 secret=$(cat "$M/.revision")
 check "and replaced" in_shell sh 'echo other >"$1/key"' "$M"

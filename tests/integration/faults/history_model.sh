@@ -113,7 +113,7 @@ refuses_revision() {
 	fails_with "No data available" limit ls "$WORK/m$1/.rev/$2"
 }
 
-check "three nodes start" start_cluster 3
+must "three nodes start" start_cluster 3
 check "a file is created" limit touch "$M1/busy"
 [ "$FAILED" = 0 ] || finish
 
@@ -147,7 +147,7 @@ check "a removed file stays open" poll test -e "$WORK/holds"
 check "the logs are compacted" overwrite 160
 check "node 3 returns" restart 3
 check "by a snapshot" has_installed 3
-check "a fourth node joins" join_node 4
+must "a fourth node joins" join_node 4
 check "by a snapshot" has_installed 4
 for member in 3 4; do
 	check "node $member has the history" poll horizon_is "$member" -le "$CHECKED"

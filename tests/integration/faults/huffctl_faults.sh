@@ -58,7 +58,7 @@ row_is() {
 	ctl member list | grep -E "^$1 .* $2\$"
 }
 
-check "three nodes start" start_cluster 3
+must "three nodes start" start_cluster 3
 echo LOG >"$WORK/slow3"
 check "the others go on writing while one disk hangs" in_shell sh \
 	'for i in $(seq 200); do echo "$i" >"$1/f" || exit; done' "$WORK/m1"

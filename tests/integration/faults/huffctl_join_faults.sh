@@ -64,11 +64,11 @@ in_net 2 sh -c 'cd "/proc/sys/net/ipv6/conf/$0" && echo 2 >use_tempaddr &&
 in_net 2 ip address add fd00::2/64 dev "${PREFIX}v" nodad mngtmpaddr
 check "machine 2 prefers a temporary IPv6 address" poll \
 	eval 'in_net 2 ip route get fd00::1 | grep -v "src fd00::2 "'
-check "init takes an IPv6 address" init_node 1 --listen fd00::1
+must "init takes an IPv6 address" init_node 1 --listen fd00::1
 check "join takes the permanent one" exits_with 0 "[fd00::2]:8740" join_node 2
 check "both leave" eval 'leaves 2 && leaves 1'
 for host in 127.0.0.1 127.0.1.1; do
-	check "init takes $host if it is told to" init_node 1 --listen "$host"
+	must "init takes $host if it is told to" init_node 1 --listen "$host"
 	check "another machine's join blames that" fails_with loopback join_node 2
 	check "the node leaves" leaves 1
 done
@@ -76,7 +76,7 @@ rmdir "$WORK/n1" "$WORK/n2"
 NO_MOUNT="setpriv --bounding-set -sys_admin"
 check "init leaves nothing if it cannot mount" leaves_nothing 1 1 "mount" \
 	wrapped "$NO_MOUNT" set_up init 1
-check "init takes the only address" init_node 1
+must "init takes the only address" init_node 1
 check "and says so" grep -F 10.77.0.1:8740 "$WORK/notes"
 
 # ---- Failures
@@ -113,7 +113,7 @@ check "an interrupted catch-up keeps the node" exits_with 1 "to resume" \
 check "join has taken the address that leads to the cluster" \
 	grep -x 'listen = 10.77.0.2:8740' "$WORK/n2/node.conf"
 kill -KILL "$(parent_of "$(daemon_of 2)")"
-check "the join resumes, also after a crash" join_node 2
+must "the join resumes, also after a crash" join_node 2
 check "the node has the data" limit cmp "$(mount_of 1)/large" \
 	"$(mount_of 2)/.stale/large"
 
@@ -143,7 +143,7 @@ at_once() {
 check "a node and a witness join at the same time" at_once
 check "the cluster has five members" members_are 5
 check "the witness has no mount" not ls -d "$(mount_of 5)"
-check "its join can be repeated" join_node 5 --witness
+must "its join can be repeated" join_node 5 --witness
 
 invite_at 2 >"$WORK/line" 2>/dev/null
 check "node 4 stops" stop_daemon "$WORK/n4/node.data"
@@ -152,7 +152,7 @@ check "without its data it is not added twice" exits_with 1 \
 	"another member has this address" join_node 4
 check "its old membership is removed" limit "$HUFFCTL" member remove \
 	10.77.0.4:8740 --mount "$(mount_of 1)"
-check "then it joins again" join_node 4
+must "then it joins again" join_node 4
 
 check "it is removed" limit "$HUFFCTL" member remove 10.77.0.4:8740 \
 	--mount "$(mount_of 1)"
@@ -176,7 +176,7 @@ check "that node leaves" limit "$HUFFCTL" member remove 10.77.0.4:8740 \
 check "and stops" stop_daemon "$WORK/n4/node.data"
 rm -r "$WORK/n4"
 alone 2
-check "a join passes over a member that is down" join_node 4
+must "a join passes over a member that is down" join_node 4
 heal
 
 # ---- The first node loses its data
@@ -187,7 +187,7 @@ check "it is removed" poll limit "$HUFFCTL" member remove 10.77.0.1:8740 \
 	--mount "$(mount_of 2)"
 invite_at 2 >"$WORK/line" 2>/dev/null
 before=$(cat "$WORK/n1/node.conf")
-check "it joins through the members in the invitation" join_node 1
+must "it joins through the members in the invitation" join_node 1
 check "has the data" limit cmp "$(mount_of 1)/large" "$(mount_of 2)/large"
 check "and its old configuration" is "$before" cat "$WORK/n1/node.conf"
 

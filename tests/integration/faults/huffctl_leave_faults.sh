@@ -43,7 +43,7 @@ sys.exit(s["cluster_version"] != s["newest_version"])' "$M1/.status.json"
 }
 check "snapshot restore names init" exits_with 0 "huffctl init" \
 	limit "$HUFFCTL" snapshot restore "$WORK/backup" --data-dir "$WORK/n1/node.data"
-check "which takes that data" init_node 1 --yes
+must "which takes that data" init_node 1 --yes
 check "at the newest cluster version" is_newest
 check "it stops" stop_daemon "$WORK/n1/node.data"
 check "a stopped last member stays" stays 1 1 "only copy"
@@ -54,7 +54,7 @@ for n in 2 3 4 5 6 7 8 9 10 11 12 14; do
 	check "leave cleans up" eval 'leave 1 && has_no_files 1'
 	rm -r "$WORK/n1"
 done
-check "the oldest backup is restored" init_node 1 --restore - --yes <"$WORK/backup"
+must "the oldest backup is restored" init_node 1 --restore - --yes <"$WORK/backup"
 check "at the newest cluster version" is_newest
 
 # ---- Interruptions
@@ -63,7 +63,7 @@ finishes() {
 	leave 2 && has_no_files 2 && sees 1 1 1
 }
 for calls in '?mknod,mknodat' kill; do
-	check "node 2 joins" join_node 2
+	must "node 2 joins" join_node 2
 	check "leave is killed at $calls" killed_at "$calls" 1 leave 2
 	check "a repeat finishes" poll finishes
 done
@@ -85,7 +85,7 @@ check "and still knows that it may leave" leaves 2
 for option in exit-on-remove=true read-mode=LEASE options=cache=5,inotify; do
 	check "node 2 joins and stops" eval 'join_node 2 && stop_daemon "$WORK/n2/node.data"'
 	echo "$option" >>"$WORK/n2/node.conf"
-	check "it starts with $option" join_node 2
+	must "it starts with $option" join_node 2
 	check "and leads" poll limit "$HUFFCTL" leader "$(address_of 2)" --mount "$M1"
 	check "it leaves" eval 'poll sees 2 3 3 && leaves 2'
 	check "two members remain" poll sees 1 2 2
@@ -96,7 +96,7 @@ echo rolled-back >"$WORK/n2/node.data/quarantine"
 check "a quarantined node stays" stays 2 1 quarantined
 check "also while it runs" eval 'start 2 && stays 2 1 quarantined'
 check "by force, it removes no member" eval 'leaves 2 --force && sees 1 2 3'
-check "it joins in its old place" join_node 2 --replace
+must "it joins in its old place" join_node 2 --replace
 
 kill -KILL "$(parent_of "$(daemon_of 2)")"
 echo garbage >"$WORK/n2/node.data/identity"
@@ -128,7 +128,7 @@ check "and cannot leave" stays 1 1 "no quorum"
 check "--replace names recover" leaves_nothing 2 1 "huffctl recover" join_node 2 --replace
 check "node 1 recovers" eval 'stop_daemon "$WORK/n1/node.data" &&
 	limit "$HUFFCTL" recover --yes --data-dir "$WORK/n1/node.data" && start 1'
-check "then the command works" join_node 2 --replace --learner
+must "then the command works" join_node 2 --replace --learner
 check "the only voter stays" stays 1 1 "member promote"
 check "a learner is replaced" eval 'lose 2 && join_node 2 --replace --learner'
 check "and leaves" leaves 2
@@ -137,7 +137,7 @@ check "and leaves" leaves 2
 
 mkdir "$WORK/small" && mount -t tmpfs -o size=400m tmpfs "$WORK/small" &&
 	track_mount "$WORK/small"
-check "node 2 joins on a small disk" join_node 2 --data-dir "$WORK/small/data"
+must "node 2 joins on a small disk" join_node 2 --data-dir "$WORK/small/data"
 cat /dev/zero >"$WORK/small/filler" 2>/dev/null
 check "it leaves when that is full" leaves 2
 check "its directory is empty" is "" ls -A "$WORK/small/data"
@@ -146,7 +146,7 @@ check "its directory is empty" is "" ls -A "$WORK/small/data"
 sleep 600 &
 BYSTANDER=$!
 track_pid "$BYSTANDER"
-check "node 2 joins again" join_node 2
+must "node 2 joins again" join_node 2
 echo "$BYSTANDER" >"$WORK/n2/node.data/LOCK"
 check "leave stops its daemon, whatever LOCK says" leaves 2
 check "and no other process" not has_ended "$BYSTANDER"
@@ -154,11 +154,11 @@ kill "$BYSTANDER"
 
 # ---- Witnesses
 
-check "a witness joins" join_node 2 --witness
+must "a witness joins" join_node 2 --witness
 check "it cannot remove itself" stays 2 1 "a witness cannot"
 check "the printed command removes it" remove_as_advised 1
 check "then it leaves without force" poll leaves 2
-check "it joins again" join_node 2 --witness
+must "it joins again" join_node 2 --witness
 check "the last member with a mount stays" stays 1 1 "the tree is not empty"
 check "unless it is forced" leaves 1 --force
 check "the witness has the last copy" poll stays 2 1 "only witnesses"

@@ -30,10 +30,9 @@ lag() {
 	echo LOG >"$SLOWSYNC" && write && write
 }
 
-check "three nodes start, and one lags" eval 'set_up_three && lag'
-check "a follower cannot leave" stays 2 75 "has not caught up"
-check "writes continue" write
-[ "$FAILED" = 0 ] || finish
+must "three nodes start, and one lags" eval 'set_up_three && lag'
+must "a follower cannot leave" stays 2 75 "has not caught up"
+must "writes continue" write
 check "the leader cannot leave" stays 1 75 "has not caught up"
 check "member remove refuses" exits_with 75 "has not caught up" remove 2
 rm "$SLOWSYNC"

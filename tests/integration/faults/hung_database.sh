@@ -28,7 +28,7 @@ overflow() {
 	done
 }
 
-check "three voters start" start_cluster 3
+must "three voters start" start_cluster 3
 check "a file is created" limit touch "$WORK/m2/short"
 : >"$WORK/hang1"
 check "the file gets a TTL while the leader's database hangs" \

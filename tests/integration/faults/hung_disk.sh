@@ -109,8 +109,8 @@ wait_for() {
 	[ $? -gt 128 ]
 }
 
-check "the node starts" start_node --request-timeout 2s
-check "keys are created" prepare
+must "the node starts" start_node --request-timeout 2s
+must "keys are created" prepare
 
 : >"$SLOWSYNC"
 try "echo >" 'echo v2 >"$1/key"'
@@ -161,7 +161,7 @@ done' "$MNT"
 check "no refused change was applied" refused_are_not_applied
 check "the node stops" stop_node
 
-check "the node starts with a long request timeout" \
+must "the node starts with a long request timeout" \
 	start_node --request-timeout 60s
 : >"$SLOWSYNC"
 check "a waiting echo can be killed" killed 'echo v >"$1/key"'
@@ -173,7 +173,7 @@ rm "$SLOWSYNC"
 check "writes resume" poll in_shell bash 'echo v4 >"$1/d1/key"' "$MNT"
 check "the new value is read" holds "$MNT/d1/key" v4
 check "the node is killed" kill_node
-check "the node starts again" start_node
+must "the node starts again" start_node
 check "the acknowledged write has survived" holds "$MNT/d1/key" v4
 
 # A clean stop needs the disk. The daemon gives up instead of waiting for ever.
@@ -183,7 +183,7 @@ check "SIGTERM still ends it, with status 1" ends_with 1
 check "it has logged why" grep -q "stop-abandoned" "$NODE_LOG"
 check "the mount is gone" not is_mounted "$MNT"
 rm "$SLOWSYNC"
-check "the node starts again" start_node
+must "the node starts again" start_node
 check "the acknowledged write has survived" holds "$MNT/d1/key" v4
 
 finish

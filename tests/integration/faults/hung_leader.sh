@@ -52,7 +52,7 @@ start_witness() {
 	poll is_connected 1 3 && poll is_connected 2 3
 }
 
-check "two voters start" start_cluster 2 "$@"
+must "two voters start" start_cluster 2 "$@"
 check "a key is written" put 1 old v
 # Until it has inode numbers, a create would wait with the directory locked.
 check "the other can create files" put 2 first v
@@ -63,7 +63,7 @@ check "the other still reads" holds "$WORK/m2/old" v
 check "both recover" recovers
 check "the write has succeeded" wait "$!"
 
-check "a third voter joins" join_node 3 "$@"
+must "a third voter joins" join_node 3 "$@"
 check "all are connected" all_connected 1 2 3
 printf SLOW | tee "$WORK/slow1" "$WORK/slow2" >"$WORK/slow3"
 writes_for 12 3 &

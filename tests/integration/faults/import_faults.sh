@@ -42,8 +42,7 @@ print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss // 1024)' \
 }
 
 # shellcheck disable=SC2086 # A list of words.
-check "three nodes start" start_cluster 3 $OPTIONS
-[ "$FAILED" = 0 ] || finish
+must "three nodes start" start_cluster 3 $OPTIONS
 select_node 2
 
 check "random trees match their source and rsync's copy" \

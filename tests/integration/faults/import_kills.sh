@@ -19,7 +19,7 @@ kills() {
 	limit python3 -B "$(dirname "$0")/../lib/import_kills.py" "$MNT" "$@"
 }
 
-check "the node starts" start_node --quota-bytes 100M
+must "the node starts" start_node --quota-bytes 100M
 check "a killed revert loses nothing, and can be repeated" kills revert roomy
 check "so can an import under a tight quota" kills import tight
 [ "$ROUNDS" != 0 ] || finish

@@ -35,9 +35,8 @@ run_case() {
 		limit python3 "$REPLAYED" "$name" "$M2/$dir" "$M1/$dir" "$@"
 }
 
-check "node 1 starts" start_cluster 1
-check "node 2 joins" join_node 2 -o "$OPTIONS"
-[ "$FAILED" = 0 ] || finish
+must "node 1 starts" start_cluster 1
+must "node 2 joins" join_node 2 -o "$OPTIONS"
 
 # ---- Races --------------------------------------------------------------
 

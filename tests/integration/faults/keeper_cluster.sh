@@ -16,7 +16,7 @@ keeper_ends() {
 	NODE_PID=$(pid_of "$1") && rm "$WORK/n$1.pid" && ends_with "$2"
 }
 
-check "three nodes start" start_cluster 3 --keep-mount -o cache=1 --inotify
+must "three nodes start" start_cluster 3 --keep-mount -o cache=1 --inotify
 select_node 1
 mkdir "$WORK/bind"
 track_mount "$WORK/bind"
@@ -91,7 +91,7 @@ check "nothing is mounted" not is_mounted "$MNT"
 # A thread that waits for a frozen file system cannot be killed.
 select_node 5
 need_own_disk 256
-check "a node has a disk of its own" start_node --keep-mount --request-timeout 2s
+must "a node has a disk of its own" start_node --keep-mount --request-timeout 2s
 check "it has a change to flush" in_shell sh 'echo value >"$1/key"' "$MNT"
 check "the disk hangs" fsfreeze --freeze "$DISK"
 check "a reload begins" eval 'kill -HUP "$NODE_PID" && poll logged 1 reloading'

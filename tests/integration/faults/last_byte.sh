@@ -46,7 +46,7 @@ write_is_refused() {
 	fails_with "No space left on device" write_key v0
 }
 
-check "the node starts" start_node
+must "the node starts" start_node
 check "files are created" in_shell bash 'for i in 1 2 3 4 5 6; do
 	head -c 100000 /dev/urandom >"$1/file-$i" || exit 1
 done' "$MNT"
@@ -55,7 +55,7 @@ check "another file takes all free space" take_all
 check "writing is refused" poll write_is_refused
 check "rm works" limit rm "$MNT/file-1"
 check "the node is killed" kill_node
-check "the node starts on this disk" start_node
+must "the node starts on this disk" start_node
 check "rm works" limit rm "$MNT/file-2"
 check "the other file is removed" rm "$DISK/else"
 check "writing works again, by itself" poll write_key v4
@@ -63,7 +63,7 @@ check "writing works again, by itself" poll write_key v4
 check "the node has a ballast again" poll has_ballast
 check "another file takes all free space" take_all
 check "the node is killed before it notices" kill_node
-check "the node starts on this disk" start_node
+must "the node starts on this disk" start_node
 check "rm works" limit rm "$MNT/file-3"
 check "writing is refused" poll write_is_refused
 
@@ -74,7 +74,7 @@ check "the other file takes the space that the stop freed" poll take_more
 check "the next start says what to do" \
 	refuses 1 "the disk is full: remove" --bootstrap
 check "the other file is removed" rm "$DISK/else"
-check "the node starts" start_node
+must "the node starts" start_node
 check "the removed file is gone" not test -e "$MNT/file-4"
 check "the other files are there" limit test -e "$MNT/file-5"
 check "writing works again, by itself" poll write_key v5

@@ -33,11 +33,10 @@ corrupt_database_of() {
 	echo garbage >"$WORK/d$1/$(head -n 1 "$WORK/d$1/current")/CURRENT"
 }
 
-check "one voter starts" start_cluster 1
-check "it writes" put 1 key 1
-check "a learner joins" join_learner 2
-check "another joins" join_learner 3
-[ "$FAILED" = 0 ] || finish
+must "one voter starts" start_cluster 1
+must "it writes" put 1 key 1
+must "a learner joins" join_learner 2
+must "another joins" join_learner 3
 
 flock "$WORK/m2/key" sh -c ': >"$1"; exec sleep 300' sh "$WORK/locked" &
 track_pid "$!"
@@ -62,8 +61,8 @@ check "and writes" put 3 key 3
 check "the other serves" node_serves 2
 check "that write" holds "$WORK/m2/key" 3
 
-check "a second voter joins" join_node 4
-check "and a third" join_node 5
+must "a second voter joins" join_node 4
+must "and a third" join_node 5
 for i in 2 5; do
 	check "n$i stops" stop_node_of "$i"
 done

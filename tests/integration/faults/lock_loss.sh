@@ -68,7 +68,7 @@ stays_locked() {
 	[ $? = 9 ]
 }
 
-check "three nodes start" start_cluster 3 --session-timeout 2s
+must "three nodes start" start_cluster 3 --session-timeout 2s
 
 # ---- Killed ------------------------------------------------------------
 

@@ -35,7 +35,7 @@ third_is_refused() {
 	refuses 4 "$SEGMENT"
 }
 
-check "three nodes start" start_cluster 3
+must "three nodes start" start_cluster 3
 for loss in truncated zeroed missing; do
 	check "$loss: n2 stops" stop_node_of 2
 	check "$loss: n1 and n3 take writes" write_values "$loss"

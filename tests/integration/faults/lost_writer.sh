@@ -48,7 +48,7 @@ fills_up() {
 	grep disk-full "$WORK/n3.log"
 }
 
-check "three voters start" start_cluster 3
+must "three voters start" start_cluster 3
 hang_log 3
 check "a write leaves the stalled voter behind" put 2 old
 check "the writer dies beside the stalled voter" lose_writer

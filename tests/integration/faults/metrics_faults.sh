@@ -50,7 +50,7 @@ check "it is ready at once" answers 4 /readyz "ok 200"
 check "it is unmounted" unmount "$MNT"
 check "its port closes" poll answers 4 /livez 000
 
-check "three nodes start" start_cluster 3
+must "three nodes start" start_cluster 3
 
 check "a follower is frozen" freeze "$(pid_of 3)"
 check "its session expires" poll grep session-expired "$WORK/n1.log"

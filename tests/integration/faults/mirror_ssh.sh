@@ -84,8 +84,8 @@ has_true_copies() {
 }
 
 install_mirror SILENCE_LIMIT=8 OFFER_PERIOD=1 RETRY_PAUSE=1
-check "three nodes start" start_cluster 3
-check "so do their ssh servers" start_sshd 3
+must "three nodes start" start_cluster 3
+must "so do their ssh servers" start_sshd 3
 limit mkdir "$WEB"
 check "the key gives no shell" exits_with 2 "only serves" limit ssh -n n1
 for i in 1 2 3; do

@@ -78,8 +78,8 @@ walks_fail() {
 	poll has_ended "$WALKS" && holds "$WORK/walks" failed
 }
 
-check "two nodes start" start_cluster 2 "$@"
-check "a third joins" join_node 3 --keep-mount --request-timeout $((2 + TIME_FACTOR))s "$@"
+must "two nodes start" start_cluster 2 "$@"
+must "a third joins" join_node 3 --keep-mount --request-timeout $((2 + TIME_FACTOR))s "$@"
 check "they have a tree" in_shell sh 'cd "$1" && mkdir -p app/secrets swapped lock &&
 	for f in app/key app/password password swapped/key; do echo old >$f; done &&
 	ln -s old link' "$M1"

@@ -116,8 +116,7 @@ replace_lock() {
 	reload && in_shell sh 'cd "$1" && rm -r lock && mkdir lock && echo >lock/pid' "$WORK/m1"
 }
 
-check "two nodes start" set_up
-[ "$FAILED" = 0 ] || finish
+must "two nodes start" set_up
 check "a sandbox reads a control file" limit unshare --mount cat "$M/.health"
 check "the daemon is reloaded" reload
 check "errors are plain while nothing can be nested" without_quorum errors_are_plain

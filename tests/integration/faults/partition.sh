@@ -131,8 +131,7 @@ msync_returns() {
 }
 
 need_net 3
-check "three nodes in three namespaces" start_cluster 3
-[ "$FAILED" = 0 ] || finish
+must "three nodes in three namespaces" start_cluster 3
 round=0
 while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	round=$((round + 1))

@@ -78,9 +78,8 @@ has_grown_little() {
 	[ $((now - MEMORY)) -lt "$MEMORY_KIB_MAX" ]
 }
 
-check "two nodes start with a token" \
+must "two nodes start with a token" \
 	start_cluster 2 --cluster-token-file "$WORK/token"
-[ "$FAILED" = 0 ] || finish
 MEMORY=$(memory_kib "$(pid_of 1)")
 check "a connection with random bytes is closed" run_client '
 for i in range(20):
@@ -210,7 +209,7 @@ start_unjoined() {
 	launch_node "$@"
 	node_becomes "$1" unjoined
 }
-check "a node starts with another token" start_unjoined 3 \
+must "a node starts with another token" start_unjoined 3 \
 	--cluster-token-file "$WORK/wrong"
 # It has no cluster, so it still accepts release 0.1.0.
 check "the token's HMAC matches the manual" run_client '
@@ -239,7 +238,7 @@ ends(s)
 check "it cannot join" fails_with "Key was rejected by service" \
 	limit mkdir "$M1/.join/$(address_of 3)"
 check "it stops" stop_node_of 3
-check "a node starts without a token" start_unjoined 4 --join "$(address_of 1)"
+must "a node starts without a token" start_unjoined 4 --join "$(address_of 1)"
 is_refused() {
 	grep -q 'join-failed' "$WORK/n4.log"
 }

@@ -99,7 +99,7 @@ at_each_call() {
 	[ "$STATUS" = 0 ] && is_complete
 }
 
-check "the node starts" start_node --disk-reserve 1MiB
+must "the node starts" start_node --disk-reserve 1MiB
 check "a file is written" in_shell sh 'seq 10000 >"$1/flushed"' "$MNT"
 check "a restart flushes it" restart_node --disk-reserve 1MiB
 check "another is only in the log" in_shell sh 'seq 100 >"$1/logged"' "$MNT"

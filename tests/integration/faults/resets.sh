@@ -69,8 +69,7 @@ term_is_unchanged() {
 	done
 }
 
-check "three nodes start" start_cluster 3
-[ "$FAILED" = 0 ] || finish
+must "three nodes start" start_cluster 3
 TERM_BEFORE=$(status_field 1 term)
 
 check "writes go on while both links are reset" repeat reset_all_links

@@ -41,7 +41,7 @@ decline() {
 
 mkdir "$DISK"
 mount -t tmpfs -o size=3g,mode=700 tmpfs "$DISK" && track_mount "$DISK"
-check "a node starts" start_cluster 1
+must "a node starts" start_cluster 1
 mkdir "$DISK/tmp"
 write_files other 5 && write_files big 50 || exit 1
 OTHER=$(sums_of "$M/other")
@@ -92,7 +92,7 @@ beat() {
 
 check "the node stops" stop_cluster
 rm -r "${DISK:?}"/*
-check "a node with a small history starts" start_cluster 1 --history-bytes 1MiB
+must "a node with a small history starts" start_cluster 1 --history-bytes 1MiB
 in_shell sh 'cd "$1"; mkdir app; for f in a b c d; do echo 1 >app/$f; done' "$M"
 FIRST=$(($(cat "$M/.revision") + 1))
 limit rm "$M/app/a" && beat 300 && in_shell sh 'cd "$1/app"; rm b; echo 2 >c; echo 2 >d' "$M"

@@ -18,8 +18,7 @@ has_free_space() {
 	[ "$(limit stat -f -c %a "$MNT")" -gt 0 ]
 }
 
-check "the node starts" start_node
-[ "$FAILED" = 0 ] || finish
+must "the node starts" start_node
 check "a write succeeds" in_shell sh 'echo v >"$1/key"' "$MNT"
 check "the value is there" holds "$MNT/key" v
 check "df shows free space" poll has_free_space

@@ -61,12 +61,12 @@ give_disk 1 3000
 give_disk 2 400
 if [ $# = 1 ]; then
 	select_release "$1"
-	check "the release is built" build_release
+	must "the release is built" build_release
 	HUFFLERAFT=$OLD
 	check "it creates a cluster" eval 'start_cluster 1 && stop_cluster'
 	HUFFLERAFT=$NEW
 fi
-check "a node starts" start_cluster 1
+must "a node starts" start_cluster 1
 check "it gets more than 440 MiB of history" write_history
 [ $# = 0 ] || HUFFLERAFT=$OLD
 launch_node 2 --learner --join "$(address_of 1)"

@@ -25,7 +25,7 @@ health_has() {
 	limit grep -E -- "$1" "$WORK/m3/.health"
 }
 
-check "three nodes start" start_cluster 3
+must "three nodes start" start_cluster 3
 check "n3 stops" stop_node_of 3
 check "the leader compacts its log" write_until_compacted
 check "the others pause" freeze "$(pid_of 1)" "$(pid_of 2)"

@@ -71,7 +71,7 @@ restart_both() {
 		node_serves 1 && node_serves 2
 }
 
-check "two nodes start" start_cluster 2
+must "two nodes start" start_cluster 2
 check "a large file lies between the two" in_shell sh \
 	'echo 0 >"$1/a" && head -c 8M /dev/urandom >"$1/large"' "$M1"
 for round in 1 2 3; do

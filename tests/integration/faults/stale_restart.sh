@@ -58,7 +58,7 @@ for offset in range(0, os.fstat(fd).st_size, 16384):
 # ---- A learner ------------------------------------------------------------
 
 head -c 1M /dev/urandom >"$WORK/large"
-check "a voter starts" start_cluster 1
+must "a voter starts" start_cluster 1
 launch_node 2 --learner --join "$(address_of 1)"
 check "a learner joins" node_serves 2
 check "it writes a value" put "$M2/key" flushed

@@ -63,7 +63,7 @@ first_leads() {
 	in_shell sh 'echo n1 >"$1"' "$WORK/m1/.leader" && node_is 1 leader
 }
 
-check "one node starts" start_cluster 1
+must "one node starts" start_cluster 1
 check "a key is written" in_shell sh 'mkdir "$1" && echo v >"$1/k"' "$WORK/m1/d"
 freeze_disk 1
 check "five appends fail in time" five_fail 1 'echo v >>"$1/k"'
@@ -76,8 +76,8 @@ check "five mkdir fail in time" five_fail 1 'mkdir "$1/a$i"'
 check "it recovers" recovers 1
 check "a mkdir that got EROFS is not applied" refused_are_absent
 
-check "a second node joins" join_node 2
-check "a third node joins" join_node 3
+must "a second node joins" join_node 2
+must "a third node joins" join_node 3
 check "all are connected" all_connected 1 2 3
 
 check "n1 leads" poll first_leads

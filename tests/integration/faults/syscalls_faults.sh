@@ -70,7 +70,7 @@ restart_second() {
 	launch_node 2 && node_serves 2
 }
 
-check "the nodes start" start_cluster 3
+must "the nodes start" start_cluster 3
 check "files are created" \
 	snippet "put('$M1/small', b'v1'); put('$M1/target', b'old')
 put('$M1/large', os.urandom(MIB))"

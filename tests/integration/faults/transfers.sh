@@ -199,7 +199,7 @@ check_checker() {
 }
 
 echo "# seed $SEED: transfers.sh $ROUNDS $SEED"
-check "three nodes start" start_cluster 3
+must "three nodes start" start_cluster 3
 check "clients and watchers start" start_clients
 check "they make progress" all_make_progress
 for round in $(seq "$ROUNDS"); do

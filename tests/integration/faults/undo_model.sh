@@ -16,7 +16,7 @@ SEED=${2:-$(($(od -An -N3 -tu4 /dev/urandom)))}
 CALL_LIMIT=$((CALL_LIMIT + ROUNDS * 5))
 echo "# seed $SEED"
 
-check "two nodes start" start_cluster 2
+must "two nodes start" start_cluster 2
 check "undo reverses $ROUNDS mistakes, and keeps all other work" limit python3 \
 	"$(dirname "$0")/../lib/undo_model.py" "$WORK/m1" "$WORK/m2" "$SEED" "$ROUNDS"
 check "the nodes stop" stop_cluster

@@ -65,7 +65,7 @@ check_upgrade_ends() {
 		limit "$HUFFCTL" check --data-dir "$DATA"
 }
 
-check "the release is built" build_release
+must "the release is built" build_release
 check "it creates a stand-alone node" create_released_node
 [ "$FAILED" = 0 ] || finish
 check "this version opens it" starts "$NEW"

@@ -42,8 +42,7 @@ is_continuous() {
 		{ last = $1 }' "$WORK/lines$1"
 }
 
-check "three nodes start" start_cluster 3
-[ "$FAILED" = 0 ] || finish
+must "three nodes start" start_cluster 3
 if [ -z "$SANITIZER" ]; then
 	check "a follower reports a change within 2 ms" \
 		watch_case events_are_prompt 2 1

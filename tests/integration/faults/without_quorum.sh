@@ -77,7 +77,7 @@ power_cut() {
 	done
 }
 
-check "three nodes start, and store the setting" set_up "$@"
+must "three nodes start, and store the setting" set_up "$@"
 start_reader
 check "the leader is cut off, and the node reloads in both roles" elect_and_reload
 check "neither an election nor a reload serves stale reads" \

@@ -10,7 +10,7 @@ CACHE_SECONDS=600 # So long that no cache entry expires during a test.
 INVALIDATION_LIMIT=$((10 * TIME_FACTOR))
 
 start_caching_cluster() {
-	check "three nodes start with -o cache" \
+	must "three nodes start with -o cache" \
 		start_cluster 3 -o "cache=$CACHE_SECONDS"
 	[ "$FAILED" = 0 ] || finish
 	check "a file is created" limit touch "$M1/probe"

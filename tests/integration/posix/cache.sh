@@ -65,8 +65,7 @@ counted() {
 	[ -n "$SANITIZER" ] || check "$@"
 }
 
-check "the node starts" start_node
-[ "$FAILED" = 0 ] || finish
+must "the node starts" start_node
 check "files are created" create_files
 counted "by default every lookup reaches the daemon" is_strict
 check "restart with cache=0" restart_node -o cache=0

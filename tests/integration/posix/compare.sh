@@ -30,8 +30,7 @@ LOCAL=$WORK/local
 if ! create_disk 128 "$LOCAL" noatime 4096; then
 	skip_all "no disk can be mounted here"
 fi
-check "a cluster of $NODES starts" start_cluster "$NODES"
-[ "$FAILED" = 0 ] || finish
+must "a cluster of $NODES starts" start_cluster "$NODES"
 select_node "$NODES" # The last node to join is a follower.
 
 compares() {

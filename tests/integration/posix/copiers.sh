@@ -24,7 +24,7 @@ run_cases() {
 	done
 }
 
-check "the nodes start" start_cluster 2
+must "the nodes start" start_cluster 2
 if [ $# = 0 ]; then
 	for call in splice sendfile; do
 		run_cases "$call" control_files_are_whole a_result_follows_a_transaction \

@@ -87,7 +87,7 @@ write_byte() {
 		dd of="$1" bs=1 seek="$2" conv=notrunc status=none' "$@"
 }
 
-check "the node starts" start_node
+must "the node starts" start_node
 
 check "a key is created" write "$MNT/key" v1
 check "it is read" holds "$MNT/key" v1
@@ -193,7 +193,7 @@ logs_no_value() {
 		not grep -F "$1" "$NODE_LOG"
 }
 check "the node stops" stop_node
-check "the node starts with debug logging" start_node --log-level debug
+must "the node starts with debug logging" start_node --log-level debug
 check "no value is logged" logs_no_value "word-$$"
 
 finish

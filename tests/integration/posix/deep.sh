@@ -33,7 +33,7 @@ is_explained() {
 	limit grep "$1 .*: not applied: .* 2048 levels" "$MNT/.error"
 }
 
-check "the cluster starts" start_nodes "$NODES"
+must "the cluster starts" start_nodes "$NODES"
 check "mkdir fails below the limit" \
 	fails_with "File name too long" deep nest "$MNT/top" 2048
 check ".error has the reason" is_explained mkdir

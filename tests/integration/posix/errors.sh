@@ -62,7 +62,7 @@ error_matches() {
 
 echo v2 >"$WORK/v2"
 
-check "a node starts" start_node
+must "a node starts" start_node
 check ".error is empty at first" is "" limit cat "$MNT/.error"
 check "a key is created" in_shell sh 'echo v1 >"$1"' "$MNT/key"
 check "a directory is created" limit mkdir "$MNT/dir"
@@ -145,7 +145,7 @@ disks_fail() {
 	check "broken disk: a dead mount fails, too" \
 		not in_shell bash 'echo v2 >"$1"' "$MNT/key"
 	rm "$SLOWSYNC"
-	check "the node starts on a good disk" start_node
+	must "the node starts on a good disk" start_node
 	check "the key has the old or the new value" in_shell sh \
 		'case $(cat "$1") in v1 | v2) ;; *) exit 1 ;; esac' "$MNT/key"
 }

@@ -36,7 +36,7 @@ are_empty() {
 	done' "$MNT/$1"
 }
 
-check "the node starts" start_node
+must "the node starts" start_node
 check "eight keys have a value" in_shell sh \
 	'for i in 0 1 2 3 4 5 6 7; do echo old >"$1$i" || exit 1; done' "$MNT/k"
 check "execve returns with truncated files open" exec_together k

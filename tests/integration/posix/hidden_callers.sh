@@ -118,8 +118,7 @@ mount_below_dev() {
 	[ "$rv" = 0 ] && holds "$K" new
 }
 
-check "three nodes start" start_cluster 3
-[ "$FAILED" = 0 ] || finish
+must "three nodes start" start_cluster 3
 WRITE='os.write(fd, b"new")'
 
 OTHER=$WORK/m3/k

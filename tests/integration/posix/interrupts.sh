@@ -258,7 +258,7 @@ keys_are_intact() {
 }
 
 check "a cluster of $NODES starts" begin
-check "keys are created" prepare
+must "keys are created" prepare
 check "handled signals do not interrupt calls" \
 	limit python3 -c "$HANDLER" "$MNT/d1"
 check "a program locks a key" hold "$MNT/d1/key"

@@ -61,7 +61,7 @@ is_empty_again() {
 }
 
 print_pattern "$SIZE" >"$WORK/value"
-check "the node starts" start_node --disk-reserve 1M
+must "the node starts" start_node --disk-reserve 1M
 check "$MEBIBYTES MiB are written" timed write_it
 echo "# in $took ms"
 check "the size is right" has_size "$SIZE"
@@ -78,7 +78,7 @@ printf middle | dd of="$WORK/value" bs=1 seek=$((SIZE / 2 + 4093)) \
 check "the rest is unchanged" limit cmp "$WORK/value" "$MNT/key"
 
 check "the node is killed" kill_node
-check "the node starts again" start_node --disk-reserve 1M
+must "the node starts again" start_node --disk-reserve 1M
 check "the value is there" limit cmp "$WORK/value" "$MNT/key"
 
 CUT=$((SIZE / 3 + 1))

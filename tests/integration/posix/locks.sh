@@ -198,14 +198,14 @@ remove_queue() {
 	rm -f "$1/queue" "$1/queue.log"
 }
 
-check "a node starts" start_cluster 1
+must "a node starts" start_cluster 1
 check_locks "one node" "$WORK/m1" "$WORK/m1" near
 check "one node: $QUEUE wait and are served in order" \
 	py queue "$QUEUE" "$WORK/m1"
 check "the queue's files are removed" remove_queue "$WORK/m1"
 
-check "a second node joins" join_node 2
-check "a third node joins" join_node 3
+must "a second node joins" join_node 2
+must "a third node joins" join_node 3
 check "all are connected" all_connected 1 2 3
 check_locks "three nodes" "$WORK/m1" "$WORK/m3" far
 check_locks "two followers" "$WORK/m2" "$WORK/m3" far

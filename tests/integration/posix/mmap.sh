@@ -26,7 +26,7 @@ rule() {
 	check "$text: the other way" limit python3 "$MAPPINGS" "$1" "$M2" "$M1"
 }
 
-check "the nodes start" start_cluster "$NODES"
+must "the nodes start" start_cluster "$NODES"
 can_map "$M1" || skip_all "this kernel has no shared mappings with direct I/O"
 rules=$(sed -n 's/^def \([a-z]*_[a-z_]*\)(a, b).*/\1/p' "$MAPPINGS")
 [ -n "$rules" ] || echo "Bail out! no rules"

@@ -16,7 +16,7 @@
 need_fuse
 [ $# = 0 ] || export MANY_NAMES="$1"
 
-check "the node starts" start_node
+must "the node starts" start_node
 check_posix links "$MNT"
 check_posix rename "$MNT"
 check_posix times "$MNT"
@@ -45,7 +45,7 @@ list_attributes >"$WORK/before"
 check "the listing has more than 1000 names" \
 	[ "$(wc -l <"$WORK/before")" -gt 1000 ]
 check "the node is killed" kill_node
-check "the node starts again" start_node
+must "the node starts again" start_node
 check "the tree is unchanged" as_before
 
 finish

@@ -83,7 +83,7 @@ sys.exit(early)' "$WORK/m1" "$WORK/m2" >"$WORK/writer" &
 	poll grep -q trying "$WORK/writer" && launch_node 2 && wait "$writer"
 }
 
-check "two nodes start" start_cluster 2
+must "two nodes start" start_cluster 2
 check "the parent changes the mode of a log that its child has opened" \
 	while_open log '>>' limit chmod 640 "$WORK/m1/log"
 check "the other node has the file" is 640 limit stat -c %a "$WORK/m2/log"

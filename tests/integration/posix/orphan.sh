@@ -39,7 +39,7 @@ appends() {
 	limit sh -c 'echo more >&4'
 }
 
-check "the node starts" start_node
+must "the node starts" start_node
 echo contents >"$WORK/contents"
 check "a file is created" limit cp "$WORK/contents" "$MNT/f"
 check "it is opened" open_file "$MNT/f"
@@ -80,7 +80,7 @@ check "it is opened" open_file "$MNT/big"
 check "it is removed" limit rm "$MNT/big"
 check "the node is killed while the orphan is open" kill_node
 exec 3<&- 4>&-
-check "the node starts" start_node
+must "the node starts" start_node
 check "the orphan's space is freed" poll uses_at_most "$before"
 
 finish

@@ -160,7 +160,7 @@ work_list() {
 version a "$SIZE"
 version b "$SIZE"
 version c 100
-check "the nodes start" start_nodes "${1:-1}"
+must "the nodes start" start_nodes "${1:-1}"
 check "a large value is written" put a
 check "a reader begins" begin_reading
 check "it is replaced by another" put b

@@ -51,7 +51,7 @@ if libc.renameat2(-100, old, -100, new, 2) != 0:
     sys.exit(os.strerror(ctypes.get_errno()))' "$1" "$2"
 }
 
-check "the node starts" start_node
+must "the node starts" start_node
 check "a file is created" write "$MNT/a" a
 check "it is renamed" limit mv "$MNT/a" "$MNT/b"
 check "the old name is gone" limit test ! -e "$MNT/a"
@@ -94,7 +94,7 @@ check "it is there" holds "$MNT/other/n" n
 check "sed -i" limit sed -i s/a/A/ "$MNT/c"
 check "sed -i has replaced the value" holds "$MNT/c" A
 check "the node is killed" kill_node
-check "the node starts again" start_node
+must "the node starts again" start_node
 check "the file has survived" holds "$MNT/c" A
 check "the tree has survived" holds "$MNT/empty/x/y/f" deep
 

@@ -23,8 +23,7 @@ run_case() {
 		limit python3 "$(dirname "$0")/../lib/stale_directory.py" "$kind" "$one" "$two" "$@"
 }
 
-check "three nodes start" start_cluster 3
-[ "$FAILED" = 0 ] || finish
+must "three nodes start" start_cluster 3
 for how in rmdir rename; do
 	if [ -z "$SANITIZER" ]; then
 		check "$how on a follower, with a late LOOKUP reply" \

@@ -29,7 +29,7 @@ case_passed() {
 	[ "$1" = 0 ]
 }
 
-check "the nodes start" start_cluster 2 --max-value-bytes 4M
+must "the nodes start" start_cluster 2 --max-value-bytes 4M
 names=$(sed -n 's/^def test_\([a-z0-9_]*\)(a, b).*/\1/p' "$CASES")
 check "there are cases" test -n "$names"
 for name in $names; do

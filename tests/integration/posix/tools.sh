@@ -120,8 +120,7 @@ contents_are() {
 	limit diff -r --no-dereference --exclude=fifo "$1" "$2"
 }
 
-check "$NODES nodes start" start_cluster "$NODES"
-[ "$FAILED" = 0 ] || finish
+must "$NODES nodes start" start_cluster "$NODES"
 
 # ---- Copying ----------------------------------------------------------
 

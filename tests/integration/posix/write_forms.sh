@@ -241,11 +241,11 @@ ROUNDS=$FORM_ROUNDS
 # ---- The forms ----------------------------------------------------------
 
 if [ "$NODES" = 1 ]; then
-	check "the node starts" start_node
+	must "the node starts" start_node
 	K=$MNT/k
 	SEEN=$K
 else
-	check "$NODES nodes start" start_cluster "$NODES"
+	must "$NODES nodes start" start_cluster "$NODES"
 	K=$WORK/m3/k
 	SEEN=$WORK/m2/k
 fi

@@ -26,7 +26,7 @@ hides_from_namespace() {
 		>"$WORK/seen" && ! grep -x "$2" "$WORK/seen"
 }
 
-check "the node starts" start_node
+must "the node starts" start_node
 check "calls return the expected results" x table "$MNT"
 if create_disk 32 "$DISK" >"$OUTPUT" 2>&1; then
 	check "ext4 returns the same results" x table "$DISK"
@@ -108,7 +108,7 @@ fi
 check "all attributes are recorded" in_shell sh 'python3 "$1" all "$2" >"$3"' \
 	"$TOOL" "$MNT" "$WORK/before"
 check "the node is killed" kill_node
-check "it starts again" start_node
+must "it starts again" start_node
 check "all attributes have survived" \
 	in_shell sh 'python3 "$1" all "$2" | diff "$3" -' \
 	"$TOOL" "$MNT" "$WORK/before"

@@ -60,7 +60,7 @@ local_files() {
 		done
 }
 
-check "the nodes start" start_nodes "${1:-1}"
+must "the nodes start" start_nodes "${1:-1}"
 check "local files are created" local_files
 check "cp -r" limit cp -r "$WORK/local" "$MNT/files"
 check "requests are counted" counts "$FILES" "$WRITE" \

@@ -34,7 +34,7 @@ struct kind {
 
 struct versions {
 	struct prune *p;
-	struct changes *changes;
+	struct history_changes *changes;
 	uint64_t bytes;
 	uint64_t contents;
 	uint64_t n_contents;
@@ -65,7 +65,7 @@ static struct kind *find(struct versions *v, uint64_t hash)
 	return rarest;
 }
 
-static uint64_t freed_by(const struct change *c)
+static uint64_t freed_by(const struct history_change *c)
 {
 	return c->contents + (c->must_stay ? 0 : c->rest);
 }
@@ -82,14 +82,16 @@ static uint64_t bytes_above(const struct versions *v, uint64_t level)
 
 /* Calls `visit` for each change after the horizon, oldest first. */
 static int visit_all(struct versions *v,
-		     int (*visit)(struct versions *v, const struct change *c))
+		     int (*visit)(struct versions *v,
+				  const struct history_change *c))
 {
 	const struct history *h = v->p->history;
-	struct change c;
+	struct history_change c;
 	int rv = 0;
 
-	v->changes = changes_open(h->store, h->view, h->horizon, h->revision);
-	while (rv == 0 && (rv = changes_next(v->changes, &c)) > 0) {
+	v->changes = history_changes_open(h->store, h->view, h->horizon,
+					  h->revision);
+	while (rv == 0 && (rv = history_changes_next(v->changes, &c)) > 0) {
 		c.must_stay |= hold_has_tree(&h->holds, c.first - 1) ||
 			       hold_has_tree(&h->holds, c.last);
 		rv = visit(v, &c);
@@ -97,11 +99,11 @@ static int visit_all(struct versions *v,
 			rv = prune_step(v->p);
 		}
 	}
-	changes_close(v->changes);
+	history_changes_close(v->changes);
 	return rv;
 }
 
-static int add(struct versions *v, const struct change *c)
+static int add(struct versions *v, const struct history_change *c)
 {
 	struct kind *kind = find(v, c->kind);
 
@@ -140,7 +142,7 @@ int versions_read(struct prune *p, struct versions **out)
 	return rv;
 }
 
-static int drop(struct versions *v, const struct change *c)
+static int drop(struct versions *v, const struct history_change *c)
 {
 	struct prune *p = v->p;
 	struct kind *kind = find(v, c->kind);
@@ -152,8 +154,8 @@ static int drop(struct versions *v, const struct change *c)
 	if (c->contents > 0 &&
 	    (is_old || (v->to_drop > 0 && c->contents >= v->least &&
 			c->contents <= v->unnamed))) {
-		marked = changes_mark(v->changes, c, &p->history->holds,
-				      p->batch);
+		marked = history_changes_mark(v->changes, c, &p->history->holds,
+					      p->batch);
 	}
 	if (is_old) {
 		kind->old = less(kind->old, freed_by(c));
@@ -162,7 +164,7 @@ static int drop(struct versions *v, const struct change *c)
 		p->kept.more.whole = MAX(p->kept.more.whole, c->last);
 	}
 	if (is_old && !c->must_stay) {
-		changes_delete(v->changes, c, p->batch);
+		history_changes_delete(v->changes, c, p->batch);
 		v->dropped += freed_by(c);
 	} else if (marked > 0) {
 		v->dropped += c->contents;

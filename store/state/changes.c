@@ -19,7 +19,7 @@ enum {
 	CONTENTS_BYTES_MIN = 2 * INLINE_MAX,
 };
 
-static struct change *nth(struct changes *changes, uint64_t n)
+static struct history_change *nth(struct history_changes *changes, uint64_t n)
 {
 	return &changes->window[n % CHANGES_WINDOW];
 }
@@ -38,15 +38,15 @@ static int next_record(struct walk *walk, enum history_kind kind, size_t len)
 					       &walk->key);
 }
 
-static void next_version(struct changes *changes)
+static void next_version(struct history_changes *changes)
 {
 	changes->has_version = next_record(&changes->versions, HISTORY_VERSION,
 					   1 + HISTORY_PAIR_LEN);
 }
 
 /* Adds what the event has replaced or removed. */
-static int add_versions(struct changes *changes, const struct event *event,
-			struct change *c)
+static int add_versions(struct history_changes *changes,
+			const struct event *event, struct history_change *c)
 {
 	const struct walk *walk = &changes->versions;
 	struct history_contents version;
@@ -73,7 +73,7 @@ static int add_versions(struct changes *changes, const struct event *event,
 	return MIN(changes->has_version, 0);
 }
 
-static void add_event(const struct history_event *e, struct change *c)
+static void add_event(const struct history_event *e, struct history_change *c)
 {
 	const struct event *event = &e->event;
 	const uint64_t path = XXH3_64bits(event->path, event->path_len);
@@ -83,7 +83,7 @@ static void add_event(const struct history_event *e, struct change *c)
 		const size_t len = event->path_len -
 				   (slash ? (size_t)(slash - event->path) : 0);
 
-		*c = (struct change){
+		*c = (struct history_change){
 			.first = e->first,
 			.last = e->last,
 			.op = event->op,
@@ -101,7 +101,8 @@ static void add_event(const struct history_event *e, struct change *c)
 }
 
 /* Returns 1 if there is another command, or 0. */
-static int read_change(struct changes *changes, struct change *c)
+static int read_change(struct history_changes *changes,
+		       struct history_change *c)
 {
 	struct walk *walk = &changes->events;
 	struct history_event e;
@@ -127,7 +128,8 @@ static int read_change(struct changes *changes, struct change *c)
 }
 
 /* Gives the changes of a temporary file, which `c` ends, one kind. */
-static void join_temporary(struct changes *changes, struct change *c)
+static void join_temporary(struct history_changes *changes,
+			   struct history_change *c)
 {
 	uint64_t n = changes->read;
 	uint64_t created;
@@ -164,9 +166,9 @@ static bool is_boundary(int64_t before_ns, int64_t after_ns)
 	       (before_ns - 1) / HOUR_NS != (after_ns - 1) / HOUR_NS;
 }
 
-static void append(struct changes *changes, struct change *c)
+static void append(struct history_changes *changes, struct history_change *c)
 {
-	struct change *previous = nth(changes, changes->read - 1);
+	struct history_change *previous = nth(changes, changes->read - 1);
 
 	c->must_stay = changes->read == 0 ||
 		       is_boundary(previous->time_ns, c->time_ns) ||
@@ -183,7 +185,8 @@ static void append(struct changes *changes, struct change *c)
 	*nth(changes, changes->read++) = *c;
 }
 
-int changes_next(struct changes *changes, struct change *out)
+int history_changes_next(struct history_changes *changes,
+			 struct history_change *out)
 {
 	int rv = 0;
 
@@ -204,8 +207,10 @@ int changes_next(struct changes *changes, struct change *out)
 	return 1;
 }
 
-int changes_mark(const struct changes *changes, const struct change *change,
-		 const struct history_holds *holds, struct db_batch *batch)
+int history_changes_mark(const struct history_changes *changes,
+			 const struct history_change *change,
+			 const struct history_holds *holds,
+			 struct db_batch *batch)
 {
 	struct store *store = changes->events.store;
 	struct walk walk;
@@ -232,8 +237,9 @@ int changes_mark(const struct changes *changes, const struct change *change,
 	return rv < 0 ? rv : marks;
 }
 
-void changes_delete(struct changes *changes, const struct change *change,
-		    struct db_batch *batch)
+void history_changes_delete(struct history_changes *changes,
+			    const struct history_change *change,
+			    struct db_batch *batch)
 {
 	uint8_t last[sizeof(uint64_t)];
 	struct key key;
@@ -253,10 +259,11 @@ void changes_delete(struct changes *changes, const struct change *change,
 	changes->next_from = changes->gap_from;
 }
 
-struct changes *changes_open(struct store *store, const struct store_view *view,
-			     uint64_t after, uint64_t end)
+struct history_changes *history_changes_open(struct store *store,
+					     const struct store_view *view,
+					     uint64_t after, uint64_t end)
 {
-	struct changes *changes = check_calloc(1, sizeof(*changes));
+	struct history_changes *changes = check_calloc(1, sizeof(*changes));
 	struct key key;
 
 	changes->view = view;
@@ -273,7 +280,7 @@ struct changes *changes_open(struct store *store, const struct store_view *view,
 	return changes;
 }
 
-void changes_close(struct changes *changes)
+void history_changes_close(struct history_changes *changes)
 {
 	walk_end(&changes->events);
 	walk_end(&changes->versions);

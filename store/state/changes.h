@@ -16,13 +16,14 @@
 /* A temporary file lasts for fewer changes than this. */
 enum { CHANGES_WINDOW = 256 };
 
-struct change {
+struct history_change {
 	uint64_t first; /* Its revisions. */
 	uint64_t last;
 	uint64_t kind;     /* A hash. */
 	enum event_op op;  /* Of its first event. */
-	uint64_t contents; /* What changes_mark() would free. */
-	uint64_t rest;     /* About what changes_delete() would free besides. */
+	uint64_t contents; /* What history_changes_mark() would free. */
+	uint64_t rest;     /* About what history_changes_delete() would free
+			      besides. */
 	bool must_stay;    /* It may not be deleted. */
 
 	/* Private. */
@@ -35,7 +36,7 @@ struct change {
 };
 
 /* All private. */
-struct changes {
+struct history_changes {
 	const struct store_view *view;
 	struct walk events;
 	struct walk versions;
@@ -48,27 +49,32 @@ struct changes {
 	uint64_t next_from;
 	uint64_t read; /* Counts of changes. */
 	uint64_t returned;
-	struct change window[CHANGES_WINDOW];
+	struct history_change window[CHANGES_WINDOW];
 };
 
-/* Selects the revisions in (after, end]. Owns: changes_close(). */
-struct changes *changes_open(struct store *store, const struct store_view *view,
-			     uint64_t after, uint64_t end);
-void changes_close(struct changes *changes);
+/* Selects the revisions in (after, end]. Owns: history_changes_close(). */
+struct history_changes *history_changes_open(struct store *store,
+					     const struct store_view *view,
+					     uint64_t after, uint64_t end);
+void history_changes_close(struct history_changes *changes);
 
 /* Returns 1 with the next change, oldest first, or 0 at the end. */
-int changes_next(struct changes *changes, struct change *out);
+int history_changes_next(struct history_changes *changes,
+			 struct history_change *out);
 
 /*
  * Marks the contents that the change has replaced or removed as dropped, unless
  * a held tree has that file. Returns the number of marks.
  */
-int changes_mark(const struct changes *changes, const struct change *change,
-		 const struct history_holds *holds, struct db_batch *batch);
+int history_changes_mark(const struct history_changes *changes,
+			 const struct history_change *change,
+			 const struct history_holds *holds,
+			 struct db_batch *batch);
 
 /*
  * Deletes the events of the change that was returned last. The batch must be
  * written whole, and after those of earlier calls. Its undo records stay.
  */
-void changes_delete(struct changes *changes, const struct change *change,
-		    struct db_batch *batch);
+void history_changes_delete(struct history_changes *changes,
+			    const struct history_change *change,
+			    struct db_batch *batch);

@@ -1,7 +1,7 @@
 /*
- * Finds the gaps that changes_delete() has left in the history. A gap has no
- * events, and of its trees only the last. No two gaps are adjacent, so the
- * trees before and after each remaining command are kept.
+ * Finds the gaps that history_changes_delete() has left in the history. A gap
+ * has no events, and of its trees only the last. No two gaps are adjacent, so
+ * the trees before and after each remaining command are kept.
  *
  * Errors: -EBADMSG, -EIO. Thread: any.
  */

@@ -11,6 +11,7 @@
 #include "store/backup/writer.h"
 #include "store/format/lockset.h"
 #include "store/format/version.h"
+#include "store/state/hold.h"
 #include "store/store.h"
 #include "tests/lib/test.h"
 
@@ -491,4 +492,14 @@ ssize_t backup_writer_read(struct backup_writer *writer, void *buf, size_t len)
 void backup_writer_close(struct backup_writer *writer)
 {
 	(void)writer;
+}
+
+int hold_set(struct store *store, uint64_t revision, uint64_t owner,
+	     int64_t now_ns)
+{
+	(void)store;
+	(void)revision;
+	(void)owner;
+	(void)now_ns;
+	return -EIO;
 }

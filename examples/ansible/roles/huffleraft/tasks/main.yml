@@ -60,7 +60,6 @@
       loop_control:
         loop_var: huffleraft_turn
       when:
-        - inventory_hostname == huffleraft_turn
         - "'outdated' in huffleraft_host.stdout_lines"
         - "'active' in huffleraft_host.stdout_lines"
 

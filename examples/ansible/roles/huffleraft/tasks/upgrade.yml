@@ -1,5 +1,7 @@
 ---
 - name: Upgrade this node, or leave the remaining ones alone
+  # On the include, this condition would make the order depend on timing.
+  when: inventory_hostname == huffleraft_turn
   any_errors_fatal: true
   block:
     - name: Check the cluster before the reload

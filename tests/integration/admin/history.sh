@@ -87,7 +87,7 @@ for change in 'echo x >conf' 'touch new' 'rm conf' 'mv conf new' 'mkdir new' \
 done
 check "a later revision is refused" fails_because "No data" "in the future" \
 	"$M1" ls "$M1/.rev/99999999999999999999999"
-check "and an early time" fails_because "No data" "not kept; .* from 1 .*try another member" \
+check "a time before the cluster began is refused" fails_because "No data" "the cluster is younger" \
 	"$M1" ls "$M1/.rev/2001-02-03T04:05"
 check "a name must not look like either" fails_because "Invalid" "no digit" \
 	"$M1" mkdir "$M1/.rev/10m"

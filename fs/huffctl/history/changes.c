@@ -152,8 +152,12 @@ static void fold_backup(const struct changes *changes, struct change *rename)
 	if (removal == NULL && !is_backup_name(rename)) {
 		return;
 	}
-	/* An editor that keeps the backup sets the new file's mode last. */
-	while (is_in_place(c = follow(changes, last, first->path)) &&
+	/*
+	 * An editor that keeps the backup sets the new file's mode last. A
+	 * rename stays visible: nothing else names the new file's origin.
+	 */
+	while (first->from == NULL &&
+	       is_in_place(c = follow(changes, last, first->path)) &&
 	       (removal != NULL ? c->revision < removal->revision
 				: last->op != EVENT_ATTRIB)) {
 		last = c;

@@ -110,7 +110,7 @@ static void apply(const struct plan_request *request, struct plan *plan)
 	}
 	/* Also after an error, which may leave a part applied. */
 	if (has_changed && plan->no_undo[0] == '\0') {
-		advice_undo(request, before);
+		advice_undo(request, plan, before);
 	}
 	output_check(rv, &err);
 }

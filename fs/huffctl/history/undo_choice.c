@@ -64,7 +64,9 @@ static uint64_t tree_of(struct planner *p, const struct mark *m)
 	const uint64_t held = p->source.tree;
 	uint64_t revision;
 
-	if (m->before <= held || others_of(m).during != 0) {
+	/* Nothing is known of the selected author's changes outside PATH. */
+	if (m->before <= held || m->is_outside_path ||
+	    others_of(m).during != 0) {
 		return m->before;
 	}
 	if (m->now == NULL) {
@@ -145,14 +147,36 @@ static int try_to_reverse(struct planner *p, const struct rename *r)
 	return 0;
 }
 
+/* The history lists an exchange as a rename and a creation. */
+static int mark_exchanged(struct undo *u, const struct rename *r)
+{
+	struct rename back = *r;
+	struct source_file *other;
+	const int rv = source_read_one(&u->planner->source, r->before,
+				       r->to->path, &other);
+
+	if (rv != 0 || other == NULL || !S_ISDIR(other->attr.mode)) {
+		return rv;
+	}
+	back.from = r->to;
+	back.to = r->from;
+	return undo_mark_entries(u, &back);
+}
+
 static int handle_renames(struct undo *u)
 {
 	int rv = 0;
 
 	for (struct rename *r = u->renames; rv == 0 && r != NULL; r = r->next) {
 		rv = try_to_reverse(u->planner, r);
-		if (rv == 0 && r->is_dir && r->from->verdict == VERDICT_STAYS) {
+		if (r->from->verdict != VERDICT_STAYS) {
+			continue;
+		}
+		if (rv == 0 && r->is_dir) {
 			rv = undo_mark_entries(u, r);
+		}
+		if (rv == 0) {
+			rv = mark_exchanged(u, r);
 		}
 	}
 	return rv;
@@ -202,8 +226,9 @@ static int is_untouched(struct planner *p, const struct mark *m)
 	if (others.during > m->before || (now == NULL && others.after)) {
 		return 0;
 	}
+	/* A later rename may bring another file of the same transaction. */
 	if (now == NULL ? m->was_removed
-			: now->revision > m->before_last &&
+			: !others.after && now->revision > m->before_last &&
 				  now->revision <= m->last) {
 		return 1;
 	}
@@ -246,7 +271,8 @@ static int judge(struct planner *p, struct mark *m)
 	int rv = load(p, m);
 	bool may_restore;
 
-	if (rv != 0 || m->last == 0 || m->verdict != VERDICT_STAYS) {
+	if (rv != 0 || m->last == 0 || m->verdict != VERDICT_STAYS ||
+	    (m->is_above_path && m->now != NULL)) {
 		return rv;
 	}
 	if (m->has_long_paths) {
@@ -349,6 +375,19 @@ static enum stay stay_of(const struct mark *m)
 	return will_be_dir(m) ? STAY_EXTRA : STAY_IN_WAY;
 }
 
+/* The command that undoes this one must name a parent of all its changes. */
+static void widen_path(struct planner *p, const struct mark *m)
+{
+	while (m->is_outside_path) {
+		m = m->parent;
+	}
+	if (m->is_above_path) {
+		p->plan.path_excess =
+			MAX(p->plan.path_excess,
+			    strlen(p->args->path) - strlen(m->path));
+	}
+}
+
 static int hand_over(struct planner *p, const struct mark *m)
 {
 	const bool restores = m->verdict == VERDICT_RESTORE;
@@ -358,6 +397,9 @@ static int hand_over(struct planner *p, const struct mark *m)
 	if (m->verdict == VERDICT_LEAVE) {
 		plan_note(p, "left", m->path, m->reason);
 		p->plan.left_n++;
+	}
+	if (restores) {
+		widen_path(p, m);
 	}
 	if (restores && m->wanted == NULL) {
 		return compare_add_extra(p, m->now, m->path,

@@ -38,8 +38,10 @@ enum verdict {
 struct mark {
 	UT_hash_handle hh;
 	struct mark *parent;
-	struct mark *group;  /* Towards the mark that stands for its group. */
-	uint64_t selected_n; /* The selected changes at and below it. */
+	struct mark *group;   /* Towards the mark that stands for its group. */
+	bool is_above_path;   /* It is a parent of PATH. */
+	bool is_outside_path; /* It is not above, at or below PATH. */
+	uint64_t selected_n;  /* The selected changes at and below it. */
 	/* The trees around its selected changes; all 0 if it has none. */
 	uint64_t before;
 	uint64_t before_last;

@@ -20,9 +20,27 @@ struct survey {
 	uint64_t unlisted; /* Events that the history has dropped. */
 };
 
+static bool is_above(const char *dir, const char *path)
+{
+	const size_t len = strlen(dir);
+
+	return len == 0 || (strncmp(dir, path, len) == 0 && path[len] == '/');
+}
+
+/* What huffctl keeps in the root for a while belongs to the path it goes to. */
+static bool is_outside(const struct mark *m, const char *top)
+{
+	if (!m->parent->is_above_path) {
+		return m->parent->is_outside_path;
+	}
+	return !m->is_above_path && strcmp(m->path, top) != 0 &&
+	       strncmp(m->path, ".huffctl-", strlen(".huffctl-")) != 0;
+}
+
 /* Finds or adds the first `len` bytes of a path. */
 static struct mark *intern(struct undo *u, const char *path, size_t len)
 {
+	const char *top = u->planner->args->path;
 	const char *slash = memrchr(path, '/', len);
 	struct mark *m;
 
@@ -33,9 +51,11 @@ static struct mark *intern(struct undo *u, const char *path, size_t len)
 	m = source_allocate(&u->planner->source, sizeof(*m) + len + 1);
 	memcpy(m->path, path, len);
 	m->group = m;
+	m->is_above_path = strcmp(top, ".") != 0 && is_above(m->path, top);
 	if (len > 0) {
 		m->parent = intern(u, path,
 				   slash != NULL ? (size_t)(slash - path) : 0);
+		m->is_outside_path = is_outside(m, top);
 	}
 	HASH_ADD_KEYPTR(hh, u->marks, m->path, len, m);
 	return m;
@@ -214,26 +234,24 @@ static void note_author(struct undo *u, struct survey *s,
 	}
 }
 
-/* The history of a path also has the renames of its parents. */
-static bool is_above_path(const struct undo *u, const char *path)
-{
-	const char *dir = u->planner->args->path;
-
-	return strncmp(dir, path, strlen(path)) == 0 &&
-	       dir[strlen(path)] == '/';
-}
-
 /* A hidden change is a step of a visible one, or lies outside PATH. */
 static void note_change(struct undo *u, struct survey *s,
 			const struct change *c)
 {
 	const bool is_in_range = c->revision <= u->request->last;
 	const bool is_selected = is_in_range && has_author(u, c);
-	const bool moves_parent =
-		c->from != NULL &&
-		(is_above_path(u, c->from) || is_above_path(u, c->path));
+	const char *top = u->planner->args->path;
+	/* The history of a path also has the renames of its parents. */
+	const bool moves_parent = c->from != NULL && (is_above(c->from, top) ||
+						      is_above(c->path, top));
 	const char *holding = u->planner->holding_path;
 
+	/* PATH cannot return without its parents. */
+	if (is_selected && c->op == EVENT_DELETE && c->type == 'd' &&
+	    is_above(c->path, top)) {
+		select_change(u, c);
+		return;
+	}
 	if ((c->is_hidden && (is_selected || !is_in_range)) ||
 	    strncmp(c->path, holding, strlen(holding)) == 0) {
 		return;
@@ -289,7 +307,7 @@ int undo_read_marks(struct undo *u)
 	if (rv != 0) {
 		return rv;
 	}
-	if (mark_of(u, "")->selected_n == 0) {
+	if (mark_of(u, p->args->path)->selected_n == 0) {
 		return FAIL_WITH(
 			-ENOENT, &p->err, ERR_EXIT_FAILURE,
 			"the history has no such change of \"%.100s\" in that range%s%.*s",

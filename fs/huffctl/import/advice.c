@@ -132,19 +132,24 @@ void advice_print_path(FILE *out, const char *mount, const char *path)
 	advice_print_word(out, text);
 }
 
-static void advise_range(const struct arguments *args, int64_t before)
+static void advise_range(const struct arguments *args, const struct plan *plan,
+			 int64_t before)
 {
 	const int64_t after = control_catch_up(args->mount, &(struct err){0});
+	const int len = (int)(strlen(args->path) - plan->path_excess);
+	char path[PATH_MAX];
 
+	(void)snprintf(path, sizeof(path), "%.*s", len, args->path);
 	if (after > before) {
 		(void)fputs("To undo this, run: huffctl undo ", stderr);
-		advice_print_path(stderr, args->mount, args->path);
+		advice_print_path(stderr, args->mount, len > 0 ? path : ".");
 		(void)fprintf(stderr, " %" PRId64 "..%" PRId64 "\n", before + 1,
 			      after);
 	}
 }
 
-void advice_undo(const struct plan_request *request, int64_t before)
+void advice_undo(const struct plan_request *request, const struct plan *plan,
+		 int64_t before)
 {
 	const struct arguments *args = request->args;
 	char path[sizeof(".rev/-9223372036854775807")];
@@ -158,7 +163,7 @@ void advice_undo(const struct plan_request *request, int64_t before)
 				    " would undo this, but: %s",
 			    before, err.text);
 	} else if (request->choose != NULL) {
-		advise_range(args, before);
+		advise_range(args, plan, before);
 	} else if (request->tree != 0) {
 		output_note(
 			"To undo this, repeat the command with --to %" PRId64,

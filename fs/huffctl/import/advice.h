@@ -10,7 +10,8 @@ void advice_warn(const struct plan_request *request, const struct plan *plan);
  * Prints how to return to the revision `before`, if that will work. Call it
  * after a plan without `no_undo` has been applied, or a part of it.
  */
-void advice_undo(const struct plan_request *request, int64_t before);
+void advice_undo(const struct plan_request *request, const struct plan *plan,
+		 int64_t before);
 
 /* Both print one word for a shell, in a form that is safe for a terminal. */
 void advice_print_word(FILE *out, const char *text);

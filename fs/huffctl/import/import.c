@@ -88,7 +88,7 @@ static int import(struct importer *im, struct err *err)
 	} while (rv == -ECANCELED && --plans_left > 0);
 	progress_erase();
 	if (im->has_changed && im->destroys && !im->is_irreversible) {
-		advice_undo(&im->request, im->before);
+		advice_undo(&im->request, &plan, im->before);
 	}
 	return rv;
 }

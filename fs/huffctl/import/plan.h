@@ -69,6 +69,8 @@ struct plan {
 	uint64_t changes[EVENT_MOVED_TO + 1];
 	uint64_t left_n;  /* The paths that an undo lists and leaves. */
 	uint64_t files_n; /* In `files`. */
+	/* Without this many bytes at its end, PATH covers all of an undo. */
+	size_t path_excess;
 	unsigned cluster_version;
 	char upload_prefix[sizeof(".huffctl-import-01234567")];
 	/* Why the plan cannot be undone, or "". */

@@ -92,6 +92,13 @@ scene : 'mkdir d; touch d/f' 'echo 1 >d/new'
 check "a new file keeps the directory that the mistake made" leaves d "d d/new=1"
 scene 'mkdir d; echo 1 >d/f' 'rm d/f' 'rmdir d; mkdir e; ln -s e d'
 check "nothing returns through a link that replaced its directory" leaves d/f "d e"
+scene 'mkdir -m 750 d d/e; echo 1 >d/e/f; echo 1 >d/g' 'rm -r d'
+check "a typing error restores no parent" refused 1 "no such change" \
+	ctl undo --yes "$D/d/typo" "$RANGE"
+check "one file returns from a removed directory" ctl undo --yes "$D/d/e/f" "$RANGE"
+check "only its parents return with that file" has "d d/e d/e/f=1"
+check "those parents have their old mode" is 750 limit stat -c %a "$D/d/e"
+check "the rest of the directory can follow" undoes "d d/e d/e/f=1 d/g=1"
 scene 'echo 1 >f; ln f g' 'echo 2 >f'
 check "an overwrite is undone at all hard links" undoes "f=1 g=1"
 scene 'echo 1 >f; ln f g' 'rm f g'
@@ -121,6 +128,26 @@ check "a rename over another file is undone" undoes "a=1 b=2"
 scene 'mkdir d; echo 1 >d/f; echo 1 >g' 'mv d e; rm g'
 check "PATH limits the undo, but a rename has two ends" ctl undo --yes "$D/d" "$RANGE"
 check "so the removal outside PATH stays" has "d d/f=1"
+scene 'mkdir d; echo 1 >d/b; echo 2 >b' 'echo 1 >a; echo 3 >b; mv a b d'
+check "files that were written outside PATH move back out" ctl undo --yes "$D/d" "$RANGE"
+check "they keep what was written outside PATH" has "a=1 b=3 d d/b=1"
+scene 'mkdir d; echo 1 >d/a; echo 2 >b' 'mv d/a b'
+ctl undo --yes "$D/d" "$RANGE" 2>"$WORK/said" >/dev/null
+in_shell sh "$(sed -n "s|To undo this, run: huffctl|$HUFFCTL|p" "$WORK/said") --yes" >/dev/null 2>&1
+check "the printed command also undoes what an undo did outside PATH" has "b=1 d"
+scene 'echo 1 >a; echo 2 >c' 'mv a b; mv c a; chmod 600 a; rm b'
+check "a file that took another's place in a save returns" undoes "a=1 c=2"
+scene 'mkdir a b; echo 1 >a/f; echo 2 >b/f; echo 3 >b/g' \
+	'python3 -c "import ctypes; exit(ctypes.CDLL(None).renameat2(-100, b\"a\", -100, b\"b\", 2))"'
+check "an exchange of two directories is undone" undoes "a a/f=1 b b/f=2 b/g=3"
+mkdir -p "$WORK/tree/a" "$WORK/tree/b" && echo 1 >"$WORK/tree/a/f" && echo 2 >"$WORK/tree/b/f"
+scene 'mkdir a b' "$HUFFCTL import $WORK/tree . 2>/dev/null" 'mv a old; mv b a'
+check "a file of the same import that took the path since is left" exits_with 8 "left $N/a/f" undo
+check "that file keeps its contents" holds "$D/a/f" 2
+head -c 2M /dev/urandom >"$WORK/tree/large"
+scene : "$HUFFCTL import $WORK/tree . 2>/dev/null"
+check "an undo of an import ignores the name of its upload" not exits_with 0 .huffctl undo
+check "and removes the imported files" has ""
 scene 'mkdir d; echo 1 >d/f' 'mv d e'
 check "an undo of a file does not rename its directory" refused 1 "no such change" \
 	ctl undo --yes "$D/d/f" "$RANGE"

@@ -433,6 +433,8 @@ static enum err_exit exit_status_of(int rv)
 	}
 }
 
+#define NO_ANSWER "no answer in time"
+
 /* Describes an error whose line in .error a concurrent call has replaced. */
 static const char *default_reason(int rv)
 {
@@ -440,7 +442,7 @@ static const char *default_reason(int rv)
 	case -EROFS:
 		return "not applied: this node has no leader or quorum";
 	case -ETIMEDOUT:
-		return "no answer in time; a change may still take effect";
+		return NO_ANSWER "; a change may still take effect";
 	case -ECANCELED:
 		return "not applied: a comparison failed";
 	default:
@@ -488,6 +490,10 @@ int control_explain_read(const char *mount, const char *file, int rv,
 		quote_daemon(mount, file, rv, start, err);
 		if (err->exit_status == ERR_EXIT_UNKNOWN) {
 			err->exit_status = ERR_EXIT_UNAVAILABLE;
+		}
+		if (strcmp(err->text, default_reason(-ETIMEDOUT)) == 0) {
+			err_set(err, ERR_EXIT_UNAVAILABLE,
+				NO_ANSWER "; this node may have no quorum");
 		}
 	}
 	return rv;

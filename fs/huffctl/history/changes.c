@@ -133,6 +133,16 @@ static bool is_backup_name(const struct change *rename)
 	       strcmp(rename->path + len, "~") == 0;
 }
 
+/* Returns true if an undo's range has `step`, but not `listed`. */
+static bool is_cut_off(const struct changes *changes, const struct change *step,
+		       const struct change *listed)
+{
+	return step->revision > changes->start &&
+	       step->revision <= changes->end &&
+	       (listed->revision <= changes->start ||
+		listed->revision > changes->end);
+}
+
 /* Joins the steps of a save that begins by renaming the file to a backup. */
 static void fold_backup(const struct changes *changes, struct change *rename)
 {
@@ -142,7 +152,8 @@ static void fold_backup(const struct changes *changes, struct change *rename)
 	struct change *c;
 
 	if (first == NULL || first->type != 'f' ||
-	    (first->op != EVENT_CREATE && first->op != EVENT_MOVED_TO)) {
+	    (first->op != EVENT_CREATE && first->op != EVENT_MOVED_TO) ||
+	    is_cut_off(changes, rename, first)) {
 		return;
 	}
 	if (removal != NULL && (removal->op != EVENT_DELETE ||
@@ -158,6 +169,7 @@ static void fold_backup(const struct changes *changes, struct change *rename)
 	 */
 	while (first->from == NULL &&
 	       is_in_place(c = follow(changes, last, first->path)) &&
+	       !is_cut_off(changes, last, c) &&
 	       (removal != NULL ? c->revision < removal->revision
 				: last->op != EVENT_ATTRIB)) {
 		last = c;
@@ -170,7 +182,7 @@ static void fold_backup(const struct changes *changes, struct change *rename)
 	forget_origin(rename);
 	if (rename->op == EVENT_MOVED_TO) {
 		rename->op = EVENT_CREATE;
-		if (removal != NULL) {
+		if (removal != NULL && !is_cut_off(changes, removal, last)) {
 			rename->is_hidden = removal->is_hidden = true;
 			last->last = removal->last;
 		}

@@ -47,8 +47,13 @@ struct changes {
 	/* The caller may set these after changes_open(). */
 	struct past since; /* The changes end there. */
 	struct past until; /* Later ones are hidden. */
-	/* A file that exists at this revision is not taken for temporary. */
+	/*
+	 * The trees before and after the range of an undo. A file that exists
+	 * at `start` is not taken for temporary, and a save with a backup hides
+	 * no step in the range unless it is listed there.
+	 */
 	uint64_t start;
+	uint64_t end;
 	/* The revision before the oldest change that was read. */
 	uint64_t oldest;
 	bool has_reached_since;

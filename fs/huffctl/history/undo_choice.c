@@ -184,11 +184,23 @@ static int handle_renames(struct undo *u)
 
 /* ---- Each path on its own --------------------------------------------- */
 
+static struct source_name *name_of(struct planner *p, const struct mark *m,
+				   struct source_file *file)
+{
+	const size_t size = strlen(m->path) + 1;
+	struct source_name *name =
+		source_allocate(&p->source, sizeof(*name) + size);
+
+	name->file = file;
+	name->old = m->now;
+	memcpy(name->path, m->path, size);
+	return name;
+}
+
 /* Returns 1 if the present equals `file`, which may be NULL, but for times. */
 static int equals(struct planner *p, const struct mark *m,
 		  struct source_file *file)
 {
-	const size_t size = strlen(m->path) + 1;
 	struct source_name *name;
 	int rv;
 
@@ -198,9 +210,7 @@ static int equals(struct planner *p, const struct mark *m,
 	if (!source_has_access_of(&file->attr, &m->now->attr)) {
 		return 0;
 	}
-	name = source_allocate(&p->source, sizeof(*name) + size);
-	name->file = file;
-	memcpy(name->path, m->path, size);
+	name = name_of(p, m, file);
 	rv = present_compare_xattrs(p, name, m->path);
 	if (rv == 0 && name->xattr_edits == NULL) {
 		rv = present_has_value(p, name, m->now, m->path);
@@ -249,11 +259,28 @@ static void leave(struct mark *m, const char *reason)
 		!is_dir_now(m) || m->had_file_renamed;
 }
 
+static bool is_utf8(const char *text)
+{
+	json_t *json = json_string(text);
+	const bool is_valid = json != NULL;
+
+	json_decref(json);
+	return is_valid;
+}
+
 static int restore(struct planner *p, struct mark *m)
 {
 	int rv;
 
+	/* No transaction could compare its revision, and so protect a write. */
+	if (m->now != NULL && S_ISREG(m->now->attr.mode) && !is_utf8(m->path)) {
+		leave(m, " (its path is not UTF-8)");
+		return 0;
+	}
 	m->verdict = VERDICT_RESTORE;
+	if (m->now != NULL) {
+		m->now->links_undone++;
+	}
 	if (m->wanted == NULL) {
 		return 0;
 	}
@@ -307,6 +334,30 @@ static int judge(struct planner *p, struct mark *m)
 /* ---- What paths need of each other ------------------------------------ */
 
 #define NOT_EMPTY " (other files are in it)"
+
+/* Returns whether another name of the file would keep a selected change. */
+static bool misses_links(struct planner *p, const struct mark *m)
+{
+	const struct old_file *now = m->now;
+	const bool is_same_file = m->wanted != NULL && is_inode(m, m->wanted);
+	struct source_name *name;
+
+	if (m->linked_ino == 0 && !is_same_file) {
+		return false;
+	}
+	if (m->linked_ino != 0 && (now == NULL || now->ino != m->linked_ino)) {
+		return true;
+	}
+	if (m->verdict == VERDICT_DONE || now->links_undone == now->links) {
+		return false;
+	}
+	if (!is_same_file || now->links != m->wanted->past_links) {
+		return true;
+	}
+	name = name_of(p, m, m->wanted);
+	return !compare_may_overwrite(p, name) &&
+	       present_has_value(p, name, m->now, m->path) <= 0;
+}
 
 static bool will_exist(const struct mark *m)
 {
@@ -457,6 +508,11 @@ int undo_choose(struct planner *p)
 		rv = judge(p, m);
 	}
 	for (m = u.marks; rv == 0 && m != NULL; m = m->hh.next) {
+		if ((m->verdict == VERDICT_RESTORE ||
+		     m->verdict == VERDICT_DONE) &&
+		    misses_links(p, m)) {
+			leave(m, " (another hard link may keep the change)");
+		}
 		rv = is_dir_now(m) && !will_be_dir(m) ? check_entries(&u, m)
 						      : 0;
 	}

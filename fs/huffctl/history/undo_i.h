@@ -50,6 +50,10 @@ struct mark {
 	bool had_file_renamed; /* To it or from it, and no directory. */
 	bool had_dir_renamed;
 	bool has_long_paths; /* A change below it has no path. */
+	/* The file with several links that they changed; UINT64_MAX for more.
+	 */
+	uint64_t linked_ino;
+	bool knows_links; /* Of the file that the next older change finds. */
 	struct others of_path;
 	struct others
 		of_subtree; /* They renamed or removed a directory here. */

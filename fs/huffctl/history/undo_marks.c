@@ -86,6 +86,7 @@ static void select_path(struct mark *m, uint64_t before, uint64_t revision,
 			bool is_removal)
 {
 	m->before = m->last == 0 ? before : MIN(m->before, before);
+	m->knows_links = false;
 	if (revision > m->last) {
 		m->before_last = before;
 		m->last = revision;
@@ -126,13 +127,46 @@ static void select_database(struct undo *u, const struct change *c)
 	}
 }
 
+/* An editor's backup may be the only copy of a file that is left. */
+static void join_backup(struct undo *u, const struct change *c, struct mark *m)
+{
+	const size_t stem = strlen(c->path) - 1;
+
+	if (c->op != EVENT_DELETE && stem > 0 && c->path[stem] == '~' &&
+	    c->path[stem - 1] != '/') {
+		join(m, intern(u, c->path, stem));
+	}
+}
+
+/* The history names only one link of a file that has changed in place. */
+static void note_links(struct undo *u, const struct change *c, struct mark *m)
+{
+	struct source *source = &u->planner->source;
+	const uint64_t ino = source_linked_inode(source, c->before, c->path);
+
+	if (ino != 0 &&
+	    ino == source_linked_inode(source, c->revision, c->path)) {
+		m->linked_ino = m->linked_ino == 0 || m->linked_ino == ino
+					? ino
+					: UINT64_MAX;
+	}
+}
+
 static void select_change(struct undo *u, const struct change *c)
 {
 	struct mark *m = mark_of(u, c->path);
+	const bool is_change = c->type != 'd' &&
+			       (c->op == EVENT_MODIFY || c->op == EVENT_ATTRIB);
 	struct rename *r;
 
 	if (c->from == NULL) {
+		if (is_change && !m->knows_links) {
+			note_links(u, c, m);
+		}
 		select_path(m, c->before, c->revision, c->op == EVENT_DELETE);
+		/* A single event cannot have replaced the file. */
+		m->knows_links = is_change && c->first == c->last;
+		join_backup(u, c, m);
 		m->has_long_paths |= c->type == 'd' && c->op == EVENT_MODIFY;
 		select_database(u, c);
 		return;
@@ -282,6 +316,7 @@ static int read_history(struct undo *u, struct survey *s)
 
 	changes.since.value = (int64_t)start;
 	changes.start = u->request->first - 1;
+	changes.end = u->request->last;
 	while (rv == 0 && (rv = changes_next(&changes, &c)) > 0) {
 		note_change(u, s, c);
 		s->unlisted += expected - MIN(expected, c->revision);

@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "fs/huffctl/client/control.h"
 #include "fs/huffctl/output.h"
@@ -132,6 +133,17 @@ void advice_print_path(FILE *out, const char *mount, const char *path)
 	advice_print_word(out, text);
 }
 
+/* Others may have written between the transactions. */
+static void print_author(const struct report *report)
+{
+	const struct report_member *self;
+
+	(void)fprintf(stderr, " --user %u --node ", geteuid());
+	advice_print_word(stderr, report_find(report, report->id, &self) == 0
+					  ? report_label(self)
+					  : report->id);
+}
+
 static void advise_range(const struct arguments *args, const struct plan *plan,
 			 int64_t before)
 {
@@ -141,10 +153,14 @@ static void advise_range(const struct arguments *args, const struct plan *plan,
 
 	(void)snprintf(path, sizeof(path), "%.*s", len, args->path);
 	if (after > before) {
+		const struct report *report = control_load(args->mount);
+
 		(void)fputs("To undo this, run: huffctl undo ", stderr);
 		advice_print_path(stderr, args->mount, len > 0 ? path : ".");
-		(void)fprintf(stderr, " %" PRId64 "..%" PRId64 "\n", before + 1,
+		(void)fprintf(stderr, " %" PRId64 "..%" PRId64, before + 1,
 			      after);
+		print_author(report);
+		(void)fputc('\n', stderr);
 	}
 }
 

@@ -159,7 +159,7 @@ static bool may_be_running(struct planner *p, const struct source_name *name)
 	return begins_with(start, "#!") || begins_with(start, ELFMAG);
 }
 
-static bool may_overwrite(struct planner *p, const struct source_name *name)
+bool compare_may_overwrite(struct planner *p, const struct source_name *name)
 {
 	/* The history keeps a removed file of any size, but copies no more. */
 	const bool is_too_large =
@@ -194,7 +194,7 @@ static int change(struct planner *p, struct source_name *name, bool same_value)
 	} else if (same_value) {
 		name->action = is_same ? ACTION_NONE : ACTION_SETATTR;
 		old->is_claimed = true;
-	} else if (may_overwrite(p, name)) {
+	} else if (compare_may_overwrite(p, name)) {
 		name->action = ACTION_OVERWRITE;
 		old->rewriter = name;
 	} else {

@@ -38,6 +38,7 @@ struct old_file {
 	uint64_t revision;    /* Known if the plan compares it. */
 	uint32_t links;
 	uint32_t links_removed;
+	uint32_t links_undone; /* Its names that an undo restores or removes. */
 	/* The name that stays longest, if any is removed, and its directory. */
 	const char *path;
 	uint64_t parent;
@@ -187,6 +188,9 @@ int compare_add_extra(struct planner *p, struct old_file *old, const char *path,
 
 /* Adds the uploads of earlier commands for this path to the extra names. */
 int compare_find_uploads(struct planner *p);
+
+/* Returns whether the name can get its contents without a new inode. */
+bool compare_may_overwrite(struct planner *p, const struct source_name *name);
 
 /* Returns whether the name needs an edit to become a further hard link. */
 bool compare_needs_link(const struct source_name *name);

@@ -538,6 +538,18 @@ const char *source_enter(struct source *source, uint64_t tree, const char *path)
 		       : "";
 }
 
+uint64_t source_linked_inode(struct source *source, uint64_t tree,
+			     const char *path)
+{
+	struct stat st;
+
+	if (lstat(source_enter(source, tree, path), &st) != 0 ||
+	    S_ISDIR(st.st_mode) || st.st_nlink < 2) {
+		return 0;
+	}
+	return st.st_ino % PAST_INODES;
+}
+
 int source_read_one(struct source *source, uint64_t tree, const char *path,
 		    struct source_file **out)
 {

@@ -115,6 +115,10 @@ int source_read_one(struct source *source, uint64_t tree, const char *path,
 const char *source_enter(struct source *source, uint64_t tree,
 			 const char *path);
 
+/* Returns the inode of a file in .rev if it has several links, or else 0. */
+uint64_t source_linked_inode(struct source *source, uint64_t tree,
+			     const char *path);
+
 /*
  * Returns a descriptor that has the file's value at file->value. Owns: the
  * caller closes it. Errors: -ENODATA the contents are not kept or this user may

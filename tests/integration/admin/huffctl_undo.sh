@@ -4,6 +4,8 @@
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
 # shellcheck source=tests/integration/lib/import_lib.sh
 . "$(dirname "$0")/../lib/import_lib.sh"
 
@@ -101,6 +103,22 @@ check "those parents have their old mode" is 750 limit stat -c %a "$D/d/e"
 check "the rest of the directory can follow" undoes "d d/e d/e/f=1 d/g=1"
 scene 'echo 1 >f; ln f g' 'echo 2 >f'
 check "an overwrite is undone at all hard links" undoes "f=1 g=1"
+scene 'echo 1 >f' 'echo 2 >f' 'ln f g'
+check "a changed file that has gained a link since is left" leaves f "f=2 g=2"
+scene 'echo 1 >f; ln f g; ln f h' 'echo 2 >f' 'rm h'
+check "a changed file that has lost one of three links is left" leaves f "f=2 g=2"
+scene 'echo 1 >f; ln f g' 'echo 2 >f; rm f'
+check "a removed link is listed if another keeps its change" leaves f "g=2"
+scene 'echo 1 >f; ln f g' 'echo 2 >f; sed -i s/2/3/ f'
+check "a replaced link is listed if another keeps its change" leaves f "f=3 g=2"
+scene 'echo 1 >f; ln f g; chmod +x f' 'echo 2 >f'
+check "a program with hard links, which cannot be overwritten, is left" leaves f "f=2 g=2"
+scene 'echo 1 >f; ln f g; chmod 755 f' 'chmod 700 f'
+check "the mode of a program with hard links is undone" undo
+scene 'echo 1 >f' 'echo 2 >f; ln f g'
+check "a change and a new link are undone together" undoes "f=1"
+scene 'echo 1 >f; echo 2 >g' 'ln -f f g'
+check "a file that a link has replaced returns" undoes "f=1 g=2"
 scene 'echo 1 >f; ln f g' 'rm f g'
 check "removed hard links return as one file" undo
 check "which has both names" limit test "$D/f" -ef "$D/g"
@@ -157,6 +175,14 @@ check "the revision of a save by rename undoes all of it" undoes "f=1"
 scene 'echo 1 >f' 'mv f f~; echo 2 >f; chmod 600 f; rm f~'
 RANGE=$((LAST - 1))
 check "so does that of a save with a backup" undoes "f=1"
+scene 'echo 1 >f' 'mv f f~' 'echo 2 >f'
+check "a range that ends inside a save keeps the backup" leaves f "f=2 f~=1"
+scene 'echo 1 >f' 'mv f f~; echo 2 >f; chmod 600 f' 'echo 3 >f'
+check "the backup of a file that is left stays" leaves f "f=3 f~=1"
+scene 'echo 1 >f; mv f f~' 'echo 2 >f; touch g' 'echo 3 >f'
+check "a write in the middle of a save is listed" leaves f "f=3 f~=1"
+scene 'echo 1 >f; mv f old; echo 2 >f' 'rm old; touch g'
+check "a range that begins inside a save restores the backup" undoes "f=2 old=1"
 
 # ---- Authors --------------------------------------------------------------
 
@@ -205,6 +231,14 @@ for when in while_asked before_commit; do
 	check "a recreated name survives $when" survives $when 'echo 3 >g' "f=1 g=3 m"
 done
 check "a directory's new mode survives the question" survives while_asked 'chmod 711 m' "f=1 g=1 m"
+LATIN1=$(printf 'f\351')
+scene "echo 1 >$LATIN1; echo 1 >g" "echo 2 >$LATIN1; rm g"
+before_commit "echo 3 >$LATIN1" >/dev/null 2>&1
+check "a write to a name that is not UTF-8 survives an undo" holds "$D/$LATIN1" 3
+scene 'echo 1 >f' 'rm f'
+before_commit "$NOBODY touch other" 2>"$WORK/said" >/dev/null
+in_shell sh "$(sed -n "s|To undo this, run: huffctl|$HUFFCTL|p" "$WORK/said") --yes" >/dev/null 2>&1
+check "the printed command keeps what another user wrote during the undo" has "other="
 scene 'echo 1 >f' 'rm f'
 check "other work during the question is no obstacle" while_asked 'echo 1 >new'
 
@@ -243,5 +277,13 @@ check "an ordinary user cannot undo" refused 77 "only root" \
 	in_shell sh "$NOBODY $HUFFCTL undo --yes $D $RANGE"
 ctl history forget --before "$LAST"
 check "a range that is not kept is refused" refused 1 "not kept" undo
+
+must "the node stops" stop_node
+NODE_OPTIONS="--request-timeout 2s"
+must "two nodes start" start_cluster 2
+must "one of them stops" stop_node_of 2
+exits_with 75 huffctl: limit "$HUFFCTL" undo "$WORK/m1" >"$WORK/said"
+check "without a quorum, the list of bursts fails" grep -q "status: 75" "$WORK/said"
+check "a failed list speaks of no pending change" not grep "take effect" "$WORK/said"
 
 finish

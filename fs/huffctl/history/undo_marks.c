@@ -361,6 +361,9 @@ int undo_read_marks(struct undo *u)
 			    " changes of busy files in this "
 			    "range are no longer kept, and are not undone",
 			    s.unlisted);
+		plan_note(p, "left", p->args->path,
+			  " (some of those changes may be here)");
+		p->plan.left_n++;
 	}
 	return 0;
 }

@@ -278,10 +278,22 @@ check "an ordinary user cannot undo" refused 77 "only root" \
 ctl history forget --before "$LAST"
 check "a range that is not kept is refused" refused 1 "not kept" undo
 
+has_gap() {
+	undo --dry-run 2>&1 | grep "no longer kept"
+}
+
 must "the node stops" stop_node
 NODE_OPTIONS="--request-timeout 2s"
-must "two nodes start" start_cluster 2
-must "one of them stops" stop_node_of 2
+must "a node with a small history starts" start_cluster 1 --history-bytes 1MiB
+scene 'echo 1 >f' 'rm f; for i in $(seq 300); do printf %0999d "$i" >../busy; done; touch g' \
+	'for i in $(seq 2000); do printf %0999d "$i" >../busy; done'
+must "the history drops changes" poll has_gap
+check "a range with dropped changes is not reported as undone" exits_with 8 "left $N (" undo
+check "the changes around the dropped ones are undone" has "f=1"
+
+must "a second node joins" join_node 2
+must "both nodes vote" all_connected 1 2
+must "the second node stops" stop_node_of 2
 exits_with 75 huffctl: limit "$HUFFCTL" undo "$WORK/m1" >"$WORK/said"
 check "without a quorum, the list of bursts fails" grep -q "status: 75" "$WORK/said"
 check "a failed list speaks of no pending change" not grep "take effect" "$WORK/said"

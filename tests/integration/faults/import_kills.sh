@@ -13,7 +13,7 @@ need_fuse
 [ -z "$SANITIZER" ] || skip_all "a library cannot be preloaded under a sanitizer"
 ROUNDS=${1:-0}
 SEED=${2:-$(od -An -N2 -tu2 /dev/urandom | tr -d ' ')}
-CALL_LIMIT=$((CALL_LIMIT * (1 + ROUNDS / 4)))
+CALL_LIMIT=$((CALL_LIMIT * (3 + ROUNDS / 4))) # One call runs dozens of commands.
 
 kills() {
 	limit python3 -B "$(dirname "$0")/../lib/import_kills.py" "$MNT" "$@"

@@ -26,6 +26,13 @@ mkdir "$WORK/lib"
 ln -s "$LIBS/librocksdb.so.9.10" "$WORK/lib/librocksdb.so.7.8"
 LOADER=$(echo "$LIBS"/ld-linux-*.so.*)
 
+NEW=$HUFFLERAFT
+RELEASED=$RELEASES/acecdef/build/fs/huffleraft
+
+build_release() {
+	"$(dirname "$0")/../../compat/build_release.sh" "$1" "$RELEASES/$1"
+}
+
 OLDER=2 # The node with RocksDB 7.8. The others have 9.10.
 prefix_of() {
 	[ "$1" = "$OLDER" ] || echo "$LOADER --library-path $WORK/lib:$LIBS"
@@ -52,11 +59,28 @@ has_newer_boundary() {
 		"$WORK"/d1/db-*/MANIFEST-*
 }
 
-# Each overwrite deletes a range of blocks. About 100 are needed.
+# Each overwrite deletes a range of blocks. Release 0.6.0 needs about 100. Later
+# ones also delete the first key of the range, and can need more than 600.
 write_until_newer_boundary() {
 	for n in $(seq 600); do
 		! has_newer_boundary || return 0
 		limit cp "$WORK/large" "$WORK/m1/large$((n % 8))" || return 1
+	done
+	return 1
+}
+
+start_with() {
+	HUFFLERAFT=$1
+	launch_node 1 && node_serves 1
+}
+
+# The new manifest lacks the table if a compaction has replaced it.
+start_with_newer_boundary() {
+	for _ in 1 2 3 4 5; do
+		start_with "$NEW" || return 1
+		! has_newer_boundary || return 0
+		stop_node_of 1 && start_with "$RELEASED" &&
+			write_until_newer_boundary && stop_node_of 1 || return 1
 	done
 	return 1
 }
@@ -73,7 +97,9 @@ has_snapshot() {
 }
 
 head -c 40M /dev/urandom >"$WORK/large"
-must "n1 starts" start_cluster 1
+must "0.6.0 is built" build_release acecdef
+HUFFLERAFT=$RELEASED
+must "n1 starts with 0.6.0" start_cluster 1
 check "it has RocksDB 9.10" has_version 1 9.10
 check "it compacts its log" write_until_compacted 1
 check "it writes a table boundary that 7.8 rejects" write_until_newer_boundary
@@ -85,18 +111,14 @@ for command in verify check; do
 done
 check "that modifies nothing" diff -r "$WORK/d1" "$WORK/original"
 OLDER=1
-launch_node 1
-check "it starts with 7.8" node_serves 1
+check "it starts with 7.8" start_with "$NEW"
 check "it has the files" has_large_files 1
 check "it stops" stop_node_of 1
 
 rm -r "$WORK/d1"
 mv "$WORK/original" "$WORK/d1"
 OLDER=2
-launch_node 1
-check "it starts with 9.10 and its original data" node_serves 1
-# The new manifest lacks the table if a compaction has replaced it.
-check "it has such a boundary again" write_until_newer_boundary
+check "it starts with 9.10 and such a boundary" start_with_newer_boundary
 must "n2 joins" join_node 2
 check "it has RocksDB 7.8" has_version 2 7.8
 check "it has installed the snapshot of 9.10" has_snapshot 2
@@ -114,9 +136,7 @@ for i in 1 3; do
 done
 
 # ---- Release 0.1.0 wrote tables in the default format of 9.10 ----
-NEW=$HUFFLERAFT
-check "0.1.0 is built" \
-	"$(dirname "$0")/../../compat/build_release.sh" 3ab7e81 "$RELEASES/3ab7e81"
+must "0.1.0 is built" build_release 3ab7e81
 select_node 4
 HUFFLERAFT=$RELEASES/3ab7e81/build/fs/huffleraft NODE_PREFIX=$(prefix_of 4)
 check "it writes tables with 9.10" eval 'start_node &&

@@ -192,8 +192,9 @@ sums() {
 }
 
 # copy_paths OPTION... FROM TO: copies the paths on its input, without recursion.
+# The digest needs exact times, and by default rsync compares only the seconds.
 copy_paths() {
-	rsync -a --numeric-ids --from0 --files-from - "$@"
+	rsync -a --modify-window=-1 --numeric-ids --from0 --files-from - "$@"
 }
 
 # copy_changes OLD NEW: fills NEW/tree and NEW/sums. Files that are also in the index

@@ -171,6 +171,11 @@ seq 100 | split -l 1 - "$WORK/many/"
 echo x >"$WORK/many/x/same" && echo y >"$WORK/many/y/same"
 touch -r "$WORK/many/x/same" "$WORK/many/y/same"
 ln "$WORK/many/aa" "$WORK/many/x/linked"
+# One of these links is copied within the second of its own time.
+now=$(date +%s)
+for second in $(seq "$now" $((now + 14))); do
+	ln -s aa "$WORK/many/$second" && touch -h -d "@$second.5" "$WORK/many/$second"
+done
 check "a hundred files arrive" arrives "huffctl import --atomic $WORK/many many"
 check "the member does not read unchanged files again" opens_fewer 100
 check "directories whose files differ only in contents are swapped" \

@@ -27,7 +27,7 @@ ln -s "$LIBS/librocksdb.so.9.10" "$WORK/lib/librocksdb.so.7.8"
 LOADER=$(echo "$LIBS"/ld-linux-*.so.*)
 
 NEW=$HUFFLERAFT
-RELEASED=$RELEASES/acecdef/build/fs/huffleraft
+DAEMON_0_6=$RELEASES/acecdef/build/fs/huffleraft
 
 build_release() {
 	"$(dirname "$0")/../../compat/build_release.sh" "$1" "$RELEASES/$1"
@@ -79,7 +79,7 @@ start_with_newer_boundary() {
 	for _ in 1 2 3 4 5; do
 		start_with "$NEW" || return 1
 		! has_newer_boundary || return 0
-		stop_node_of 1 && start_with "$RELEASED" &&
+		stop_node_of 1 && start_with "$DAEMON_0_6" &&
 			write_until_newer_boundary && stop_node_of 1 || return 1
 	done
 	return 1
@@ -98,7 +98,7 @@ has_snapshot() {
 
 head -c 40M /dev/urandom >"$WORK/large"
 must "0.6.0 is built" build_release acecdef
-HUFFLERAFT=$RELEASED
+HUFFLERAFT=$DAEMON_0_6
 must "n1 starts with 0.6.0" start_cluster 1
 check "it has RocksDB 9.10" has_version 1 9.10
 check "it compacts its log" write_until_compacted 1

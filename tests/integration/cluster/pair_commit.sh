@@ -33,8 +33,11 @@ files = {node: os.open(f"m{node}/key", os.O_RDWR) for node in (1, 2)}
 QUIET_S = 0.5  # Longer than the pause after a read, and than a lease.
 
 def write(number):
-    """Returns whether it took one round trip."""
+    """Returns whether it took one round trip. Node 3 does not store it."""
+    # Node 3 must catch up first, or the leader announces nothing.
+    os.rename("slow3", "slow3.off")
     time.sleep(QUIET_S)
+    os.rename("slow3.off", "slow3")
     os.fstat(files[2])  # In lease mode, this obtains a lease.
     begin = time.monotonic()
     os.pwrite(files[2], b"%04d" % number, 0)

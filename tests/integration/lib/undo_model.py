@@ -93,6 +93,7 @@ class Round:
         self.overtaken = set()  # Others have changed it since.
         self.disputed = set()  # Those, and the changes above and below them.
         self.renames = []
+        self.named = []  # The operands of the mistake's operations.
         self.theirs = set()  # The contents that others have written.
         self.revoked = set()  # And those that they have destroyed.
 
@@ -129,6 +130,7 @@ class Round:
         elif kind == "symlink":
             os.symlink(f"{step:04}", path)
         elif kind == "rename":
+            os.lstat(path)  # Avoids the ESTALE that docs/kernel.md describes.
             os.rename(path, f"{mount}/{self.dir}/{paths[1]}")
         elif kind == "remove":
             (shutil.rmtree if os.path.isdir(path) else os.unlink)(path)
@@ -158,6 +160,8 @@ class Round:
             elif is_related(path, self.wanted):
                 self.disputed.add(path)
                 self.overtaken |= {path} & self.wanted.keys()
+        if is_mistake:
+            self.named += operation[1:]
         if is_mistake and operation[0] == "rename":
             self.renames.append(operation[1:])
         if not is_mistake:
@@ -208,10 +212,19 @@ class Round:
                 return found
             found |= more
 
+    def renamed_back(self):
+        """Returns the directories that were only renamed, and that others have moved back."""
+        return [old for old, _ in self.renames
+                if sum(is_below(path, old) for path in self.named) == 1
+                and self.wanted.get(old) and old in self.tree
+                and stat.S_ISDIR(self.tree[old].mode)
+                and self.tree[old].inode == self.wanted[old].inode]
+
     def check(self, now, left):
         assert left <= self.entangled(), f"needlessly left: {left - self.entangled()}"
         for path in now.keys() | self.tree.keys() | self.wanted.keys():
-            if path not in self.wanted or path in left:
+            if path not in self.wanted or path in left or \
+                    any(is_below(path, top) for top in self.renamed_back()):
                 assert now.get(path) == self.tree.get(path), f"{path} has changed"
                 continue
             assert same(now.get(path), self.wanted[path]), f"{path} is not restored"
@@ -256,9 +269,9 @@ def main():
         one = Round(seed)
         try:
             totals.append(one.run())
-            print("seed", seed, "passes", flush=True)
-        except (AssertionError, KeyError):
-            print("seed", seed, *one.steps, sep="\n")
+        except BaseException as error:
+            # Only the first lines of a failure are shown.
+            print(f"seed {seed}: {error!r}", *one.steps, sep="\n", flush=True)
             raise
     restored, left = map(sum, zip(*totals))
     print(restored, "paths restored,", left, "left")

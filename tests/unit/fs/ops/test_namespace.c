@@ -129,10 +129,13 @@ TEST(the_generation_is_unchanged_without_a_race, FUSE_FAKE)
 /* Another thread has looked the name up since, and the kernel cached that. */
 TEST(a_cached_name_overrides_the_last_lookup, FUSE_FAKE_CACHING)
 {
-	uint64_t dir = move_away(f);
+	uint64_t dir;
 
+	/* A rename would start an invalidation that races with the lookup. */
+	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, "e", 0755), 0);
+	dir = f->req.entry.ino;
+	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, "d", 0755), 0);
 	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "d"), 0);
-	assert_true(f->req.entry.ino != dir);
 	generation_lookup_end(&f->fs->generations, getpid(), ROOT, "d", dir);
 	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "d"), 0);
 	assert_int_equal(generation(f, "e", dir), GENERATION_FIRST);

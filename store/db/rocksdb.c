@@ -953,6 +953,55 @@ bool db_compact_prepare(struct db *db)
 	return clock_ms() >= db->recovered_ms;
 }
 
+struct table_end {
+	const char *key;
+	size_t len;
+};
+
+static int compare_ends(const void *one, const void *other)
+{
+	const struct table_end *a = one;
+	const struct table_end *b = other;
+	const int order = memcmp(a->key, b->key, MIN(a->len, b->len));
+
+	return order != 0 ? order : (int)a->len - (int)b->len;
+}
+
+/*
+ * Compacts the keys that begin with `first`, from each table's end to the next.
+ * Given a wider range, RocksDB would merge two distant tables into the level
+ * below in one step, which needs the space for a copy of all data between them.
+ */
+static void compact_in_steps(struct db *db, rocksdb_compactoptions_t *options,
+			     char first)
+{
+	const rocksdb_livefiles_t *files = rocksdb_livefiles(db->db);
+	const int count = rocksdb_livefiles_count(files);
+	struct table_end *ends = check_calloc((size_t)count + 1, sizeof(*ends));
+	const char after = (char)(first + 1);
+	struct table_end from = {&first, 1};
+	size_t n = 0;
+
+	for (int i = 0; i < count; i++) {
+		ends[n].key =
+			rocksdb_livefiles_largestkey(files, i, &ends[n].len);
+		n += ends[n].key[0] == first;
+	}
+	ends[n++] = (struct table_end){&after, 1};
+	qsort(ends, n, sizeof(*ends), compare_ends);
+	for (size_t i = 0; i < n && db_log_failures(db) == db->failures; i++) {
+		if (compare_ends(&from, &ends[i]) <= 0) {
+			rocksdb_compact_range_opt(db->db, options, from.key,
+						  from.len, ends[i].key,
+						  ends[i].len);
+		}
+		/* The string with its final zero byte is the next key. */
+		from = (struct table_end){ends[i].key, ends[i].len + 1};
+	}
+	free(ends);
+	rocksdb_livefiles_destroy(files);
+}
+
 /*
  * RocksDB ignores range deletions when it chooses what to compact, and compacts
  * nothing while there are no writes. Without a manual compaction, space would
@@ -960,7 +1009,6 @@ bool db_compact_prepare(struct db *db)
  */
 bool db_compact(struct db *db, uint8_t first, enum db_compact what)
 {
-	const uint8_t after = first + 1;
 	rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
 
 	CHECK(first < UINT8_MAX);
@@ -970,8 +1018,7 @@ bool db_compact(struct db *db, uint8_t first, enum db_compact what)
 		rocksdb_compactoptions_set_bottommost_level_compaction(
 			options, BOTTOM_FORCE_OPTIMIZED);
 	}
-	rocksdb_compact_range_opt(db->db, options, (const char *)&first, 1,
-				  (const char *)&after, 1);
+	compact_in_steps(db, options, (char)first);
 	rocksdb_compactoptions_destroy(options);
 	return db_log_failures(db) == db->failures;
 }

@@ -349,10 +349,6 @@ TEST(failed_compactions_are_logged_once)
 	(void)close(fds[1]);
 }
 
-/* ---- The format of tables -------------------------------------------- */
-
-enum { FOOTER_BYTES = 53, FORMAT_AT = 41, CHECKSUM_XXH3 = 4, TABLES = 40 };
-
 static void find_tables(const char *dir, glob_t *found)
 {
 	char pattern[TEMPDIR_MAX + 8];
@@ -360,6 +356,55 @@ static void find_tables(const char *dir, glob_t *found)
 	(void)snprintf(pattern, sizeof(pattern), "%s/*.sst", dir);
 	assert_int_equal(glob(pattern, 0, NULL, found), 0);
 }
+
+/* Puts a value into a table of its own, or a deletion if `value` is NULL. */
+static void flush_key(struct db *db, const char *key, const char *value)
+{
+	struct db_batch *batch = db_batch_new();
+
+	if (value != NULL) {
+		db_batch_put(batch, key, strlen(key), value, strlen(value));
+	} else {
+		db_batch_delete(batch, key, strlen(key));
+	}
+	assert_int_equal(db_write(db, batch, NULL), 0);
+	assert_int_equal(db_flush(db, NULL), 0);
+	db_batch_free(batch);
+}
+
+/* A nearly full disk has no room for a copy of it. */
+TEST(a_compaction_does_not_rewrite_the_data_between_two_deletions)
+{
+	static const char *const keys[] = {"k2", "k1", "k3"};
+	char dir[TEMPDIR_MAX];
+	struct db_config config = {.dir = dir, .buffer_bytes = 1 << 20};
+	glob_t before;
+	glob_t after;
+	struct db *db;
+
+	tempdir_create(dir);
+	assert_int_equal(db_open(&db, &config, NULL), 0);
+	for (size_t i = 0; i < ARRAY_SIZE(keys); i++) {
+		flush_key(db, keys[i], "v");
+		assert_true(db_compact(db, 'k', DB_COMPACT_NEW));
+	}
+	find_tables(dir, &before);
+	assert_int_equal(before.gl_pathc, 3);
+	flush_key(db, "k1", NULL);
+	flush_key(db, "k3", NULL);
+	assert_true(db_compact(db, 'k', DB_COMPACT_NEW));
+	db_close(db);
+	find_tables(dir, &after);
+	assert_int_equal(after.gl_pathc, 1);
+	assert_string_equal(after.gl_pathv[0], before.gl_pathv[0]);
+	globfree(&before);
+	globfree(&after);
+	tempdir_remove(dir);
+}
+
+/* ---- The format of tables -------------------------------------------- */
+
+enum { FOOTER_BYTES = 53, FORMAT_AT = 41, CHECKSUM_XXH3 = 4, TABLES = 40 };
 
 static void assert_pinned_format(const char *dir)
 {

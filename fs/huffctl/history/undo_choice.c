@@ -290,6 +290,18 @@ static bool has_moved_away(const struct mark *m)
 	return false;
 }
 
+/* Returns whether others removed its file, or changed it before it went. */
+static bool is_gone_after_others(const struct planner *p, const struct mark *m)
+{
+	if (m->now != NULL) {
+		return false;
+	}
+	if (m->was_removed) {
+		return others_of(m).during > m->before;
+	}
+	return p->holding == NULL; /* Or an undo was cut short. */
+}
+
 static void leave(struct mark *m, const char *reason)
 {
 	m->verdict = VERDICT_LEAVE;
@@ -360,10 +372,8 @@ static int judge(struct planner *p, struct mark *m)
 	}
 	if (rv > 0) {
 		m->verdict = VERDICT_DONE;
-		/* Unless an undo was cut short, someone has removed it. */
 		undo_group_of(m)->is_group_left |=
-			!may_restore && m->now == NULL && !m->was_removed &&
-			p->holding == NULL;
+			!may_restore && is_gone_after_others(p, m);
 	} else if (rv == 0 && may_restore) {
 		return restore(p, m);
 	} else if (rv == 0) {

@@ -289,11 +289,13 @@ long_tests = {
     'history_hold': ['faults/history_hold', [], 600],
     'history_limits': ['faults/history_limits', [], 600],
     'history_model': ['faults/history_model', [], 1800],
-    'import_faults': ['faults/import_faults', [], 600],
-    'import_kills_random': ['faults/import_kills', ['20'], 1800],
     'revert_disk': ['faults/revert_disk', [], 900],
     'small_member': ['faults/small_member', [], 600],
     'undo_model_random': ['faults/undo_model', [], 1800],
+  },
+  'import': {
+    'import_faults': ['faults/import_faults', [], 600],
+    'import_kills_random': ['faults/import_kills', ['20'], 1800],
   },
   'million': {
     'compaction_million': ['cluster/compaction', ['1000000', '640', '3'], 2400, 'timed'],

@@ -32,8 +32,8 @@ million          18 a million overwrites of one file
 faults           17 crashes, partitions and bad disks
 chaos            18 linearizability under random faults
 admin            10 backups, reloads and huffctl
-history          25 the history, revert and undo
-import           12 import and revert under faults
+history          50 the history, revert and undo
+import           14 import and revert under faults
 recipes           8 the recipes, with the real programs
 upgrades          8 upgrades from every release
 seeds             2 new seeds for the simulator

@@ -995,7 +995,10 @@ static void compact_in_steps(struct db *db, rocksdb_compactoptions_t *options,
 						  from.len, ends[i].key,
 						  ends[i].len);
 		}
-		/* The string with its final zero byte is the next key. */
+		/*
+		 * RocksDB keeps a key in a std::string, so a zero byte follows.
+		 * With that byte, it is the next key.
+		 */
 		from = (struct table_end){ends[i].key, ends[i].len + 1};
 	}
 	free(ends);

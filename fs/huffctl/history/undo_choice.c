@@ -299,7 +299,8 @@ static bool is_gone_after_others(const struct planner *p, const struct mark *m)
 	if (m->was_removed) {
 		return others_of(m).during > m->before;
 	}
-	return p->holding == NULL; /* Or an undo was cut short. */
+	/* Unless an undo was cut short, someone has removed it. */
+	return p->holding == NULL;
 }
 
 static void leave(struct mark *m, const char *reason)

@@ -230,7 +230,7 @@ check "--user keeps what others wrote in the range" undoes "f=2 g=2" --user nobo
 scene 'echo 1 >f; chmod 666 f' "mv f g; $NOBODY sh -c 'echo 2 >g'; rm g"
 check "a file that another user overwrote under its new name is listed" \
 	exits_with 8 "left $N/f (" undo --user root
-check "the contents that this user replaced stay away" has ""
+check "the contents that another user has replaced stay away" has ""
 
 scene 'mkdir "a b"; echo 1 >"a b/f"; echo 1 >"a b/g"; chmod 777 "a b"' "$NOBODY rm -f a\ b/*"
 ctl undo "$D" >"$WORK/said"

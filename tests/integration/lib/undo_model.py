@@ -214,8 +214,8 @@ class Round:
 
     def renamed_back(self):
         """Returns the directories that were only renamed, and that others have moved back."""
-        return [old for old, _ in self.renames
-                if sum(is_below(path, old) for path in self.named) == 1
+        return [old for old, new in self.renames
+                if sum(is_below(path, old) or is_below(path, new) for path in self.named) == 2
                 and self.wanted.get(old) and old in self.tree
                 and stat.S_ISDIR(self.tree[old].mode)
                 and self.tree[old].inode == self.wanted[old].inode]

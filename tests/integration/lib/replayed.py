@@ -26,6 +26,8 @@ MOVED_TO, CREATE, DELETE, DELETE_SELF = 0x80, 0x100, 0x200, 0x400
 CHANGES = MODIFY | ATTRIB | CLOSE_WRITE | MOVED | CREATE | DELETE
 NAMES = ["a", "b", "c"]
 WAIT_SECONDS = 30
+POLLED_SECONDS = 0.04  # KNOWN_POLLED_MS
+renamed_there = {}  # When the other node first renamed each regular file.
 libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -107,6 +109,8 @@ def change_name(rng, mount, name):
     elif choice < 0.6 and other != name and (
             not os.path.exists(f"{mount}/{other}")
             or os.path.isdir(f"{mount}/{other}") == is_dir):
+        if mount == THERE and not is_dir:
+            renamed_there.setdefault(os.stat(path).st_ino, time.monotonic())
         os.rename(path, f"{mount}/{other}")
         return {name, other}
     else:
@@ -121,6 +125,12 @@ def await_equal(mount, reference):
             assert time.monotonic() < deadline, f"{name} differs"
 
 
+def may_show_as_deleted(ino):
+    """The helper waits only so long for a renamed file; see docs/kernel.md."""
+    now = time.monotonic()
+    return now - renamed_there.get(ino, now) >= POLLED_SECONDS
+
+
 def use_name(rng, name, selves, watched):
     """Checks that a name stays as it is while a program uses it."""
     path = f"{HERE}/{name}"
@@ -133,7 +143,9 @@ def use_name(rng, name, selves, watched):
     if expected[1] is None:
         os.chdir(path)
     for _ in range(rng.randrange(20)):
-        assert os.readlink(f"/proc/self/fd/{fd}") == path, name
+        shown = os.readlink(f"/proc/self/fd/{fd}")
+        assert shown == path or (shown == f"{path} (deleted)"
+                                 and may_show_as_deleted(expected[0])), shown
         assert expected[1] is not None or os.getcwd() == path, name
         assert os.fstat(fd).st_nlink > 0, name
     if expected[1] is None:
@@ -209,7 +221,10 @@ def contents(seconds):
         size = sizes[-1]
         assert size >= sizes[-2], "the kernel's size has shrunk"
         address = libc.mmap(None, size, mmap.PROT_READ, mmap.MAP_PRIVATE, log, 0)
-        assert ctypes.string_at(address + size - len(line), len(line)) == line
+        deadline = time.monotonic() + 1
+        while (tail := ctypes.string_at(address + size - len(line), len(line))) != line:
+            # The kernel can clear them for a moment; see docs/kernel.md.
+            assert not any(tail) and time.monotonic() < deadline, tail
         libc.munmap(address, size)
 
     def execute():

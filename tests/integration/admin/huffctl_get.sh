@@ -14,6 +14,7 @@
 need_fuse
 [ "$(id -u)" = 0 ] || skip_all "needs root"
 ROUNDS=${1:-10}
+CALL_LIMIT=$((CALL_LIMIT + ROUNDS)) # One call runs all rounds of a race.
 M1=$WORK/m1
 M2=$WORK/m2
 
@@ -61,7 +62,8 @@ increment() {
 			rev=$("$1" get "$2" 2>&1 >"$4") || rev=0
 			echo $(($(cat "$4") + 1)) | "$1" put "$2" --if-rev "${rev#revision }"
 		do :; done
-	done' "$HUFFCTL" "$1/counter" "$2" "$1.value"
+	done 2>"$4.errors"' "$HUFFCTL" "$1/counter" "$2" "$1.value" ||
+		! { echo "the loop ended with status $?" && sort "$1.value.errors" | uniq -c; }
 }
 
 counts_on_both() {

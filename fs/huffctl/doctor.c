@@ -385,9 +385,9 @@ static enum finding_level print_findings(const struct survey *s, bool as_json)
 
 int doctor_run(const struct arguments *args)
 {
+	static struct report report; /* It owns memory until the exit. */
 	struct survey s = {.config = args->config, .mount = args->mount};
 	char mount[PATH_MAX];
-	struct report report;
 	const int rv = local_find(args, mount, &s.silence);
 
 	output_check(rv == -ENOTUNIQ ? rv : 0, &s.silence);

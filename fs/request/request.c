@@ -17,6 +17,8 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include <utlist.h>
+
 #include "fs/proc/caller.h"
 #include "fs/request/message.h"
 #include "store/base/check.h"
@@ -488,7 +490,7 @@ static bool may_follow_stale_lookup(const struct request *r)
 	       node_reads_stale(r->requests->node);
 }
 
-void request_propose(struct request *r, request_step step)
+static void propose_now(struct request *r, request_step step)
 {
 	park_on_node(r, step);
 	set_caller(r);
@@ -500,6 +502,87 @@ void request_propose(struct request *r, request_step step)
 	}
 	watch(r);
 	arrive_and_run(r);
+}
+
+/*
+ * The apply thread copies truncated data to the history. Large truncations are
+ * therefore proposed one at a time, and other changes pass those that wait.
+ * COMMAND_TRUNCATE cannot wait, because an unlock may follow it at once.
+ */
+static bool is_large_truncation(const struct request *r)
+{
+	const struct command *c = &r->proposal.command;
+	const bool sets_size = (c->set & COMMAND_SET_SIZE) != 0;
+	struct inode old;
+
+	return (sets_size || (c->flags & COMMAND_REPLACE) != 0) &&
+	       store_getattr(r->requests->store, NULL, c->ino, &old) == 0 &&
+	       old.size > (sets_size ? c->size : 0) + COMMAND_DATA_MAX;
+}
+
+static void cancel_truncation(void *ctx, uint64_t id, bool abandon)
+{
+	struct requests *requests = ctx;
+	struct request *r = NULL;
+
+	(void)abandon;
+	mutex_lock(&requests->lock);
+	if (requests->truncations != NULL) {
+		LL_SEARCH_SCALAR(requests->truncations->next, r, id, id);
+	}
+	if (r != NULL) {
+		LL_DELETE(requests->truncations, r);
+	}
+	mutex_unlock(&requests->lock);
+	if (r != NULL) {
+		request_wake(r, -EINTR);
+	}
+}
+
+static void wake_next_truncation(struct request *r)
+{
+	struct request *next;
+
+	r->result_cb = NULL;
+	mutex_lock(&r->requests->lock);
+	next = r->next;
+	r->requests->truncations = next;
+	mutex_unlock(&r->requests->lock);
+	if (next != NULL) {
+		request_wake(next, 0);
+	}
+}
+
+static void propose_truncation(struct request *r, int status)
+{
+	if (status != 0) {
+		r->resume(r, status);
+		return;
+	}
+	r->result_cb = wake_next_truncation;
+	propose_now(r, r->resume);
+}
+
+void request_propose(struct request *r, request_step step)
+{
+	struct requests *requests = r->requests;
+	bool is_first;
+
+	if (!is_large_truncation(r) || may_follow_stale_lookup(r)) {
+		propose_now(r, step);
+		return;
+	}
+	r->resume = step;
+	request_park(r, propose_truncation, node_new_request_id(requests->node),
+		     (struct request_cancel){cancel_truncation, requests});
+	mutex_lock(&requests->lock);
+	is_first = requests->truncations == NULL;
+	LL_APPEND(requests->truncations, r);
+	mutex_unlock(&requests->lock);
+	if (is_first) {
+		request_wake(r, 0);
+	}
+	request_watch(r);
 }
 
 static void request_change_cb(void *ctx, int status)

@@ -65,6 +65,8 @@ struct requests {
 	struct mutex lock;
 	/* The requests that are waiting and can be interrupted, by ID. */
 	struct request *watched GUARDED_BY(lock);
+	/* Large truncations, oldest first. Only the first is proposed. */
+	struct request *truncations GUARDED_BY(lock);
 };
 
 /* A step of a handler. `status` is 0 or a negative errno. */
@@ -82,14 +84,15 @@ struct request_cancel {
 
 /* A handler with further arguments embeds this as its first member. */
 struct request {
-	struct work work; /* Links it into the work queue or a wait list. */
+	struct work work;     /* Links it into the work queue or a wait list. */
+	struct request *next; /* In requests->truncations. */
 	struct read_barrier barrier;
 	struct proposal proposal; /* Its command holds the arguments. */
 	struct requests *requests;
 	fuse_req_t req; /* NULL for a background request. */
 	enum verb verb; /* The operation, as .error names it. */
 	request_step step;
-	request_step resume; /* Follows a wait in deferred.c or page_cache.c. */
+	request_step resume; /* Follows a wait that has a step of its own. */
 	/*
 	 * Optional. Called when the proposal ends, with `status` and `value`
 	 * set, before the step and before the results of later entries are
@@ -213,7 +216,8 @@ int request_read_status(struct request *r, int status);
 
 /*
  * Proposes r->proposal.command. The step gets the proposal's error or the
- * command's result code, and may run on the loop or the apply thread.
+ * command's result code, and may run on the loop or the apply thread. Those
+ * threads must not propose a truncation, for which this reads the database.
  */
 void request_propose(struct request *r, request_step step);
 

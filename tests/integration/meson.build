@@ -109,6 +109,7 @@ quick_tests = {
   'admin/stop_waiting': [],
   'cluster/stale': [],
   'cluster/stored_modes': [],
+  'cluster/truncations': [],
   'cluster/txn': [],
   'posix/read_view': [],
   'posix/syscalls': [],

@@ -60,26 +60,10 @@ write_beside_a_slow_node() {
 	wait "$writers" && small_calls 3
 }
 
-# Truncating a file copies it to the history while all other calls wait. So the
-# next writers may overwrite only as many as this machine copies in half of the
-# request timeout. This measures one, and removes the files that are too many.
-limit_overwrites() {
-	began=$(now_ms)
-	limit truncate -s 0 "$WORK/m1/1.8" || return 1
-	fitting=$((5000 / ($(now_ms) - began)))
-	echo "$fitting truncations fit"
-	for number in $(seq $((fitting + 1)) 7); do
-		limit rm "$WORK/m1/1.$number" || return 1
-	done
-	[ "$fitting" -gt 0 ]
-}
-
 head -c "${1:-80}M" /dev/urandom >"$WORK/value"
 must "three nodes start" start_cluster 3
 check "writes succeed while one node is slow" write_beside_a_slow_node
 check "the slow node needs no snapshot" not grep checkpoint- "$WORK/n3.log"
-check "truncating a large file takes at most 5 s" limit_overwrites
-sed 's/^/# /' "$OUTPUT"
 check "no call fails" all_make_progress
 check "all values are complete" \
 	limit diff --from-file "$WORK/value" "$WORK"/m2/[1-3].[1-8]

@@ -5,13 +5,8 @@
 NODE_OPTIONS=--insecure
 THIRD=member # Or "witness".
 
-# set_rate MBIT: limits both directions of node 3's link. It also selects Reno,
-# which every kernel has, for new connections. BBR, the default of some, keeps
-# sending at the old rate and can lose all data for half a second.
+# set_rate MBIT: limits both directions of node 3's link.
 set_rate() {
-	for end in 1 3; do
-		in_net "$end" sysctl -qw net.ipv4.tcp_congestion_control=reno || return 1
-	done
 	set -- root tbf rate "$1mbit" burst 16k latency 100ms
 	in_net 0 tc qdisc replace dev "${PREFIX}p3" "$@" &&
 		in_net 3 tc qdisc replace dev "${PREFIX}v" "$@"

@@ -47,7 +47,7 @@ static int catch_reply(struct fuse_session *session, struct init_request *init,
 		(void)close(device);
 		return rv;
 	}
-	/* TSan misses F_DUPFD, and with it the device's order of requests. */
+	/* This changes nothing. It shows the copy to TSan, unlike F_DUPFD. */
 	CHECK(dup3(fd, device, O_CLOEXEC) == device);
 	CHECK(dup3(pipe_fds[1], fd, O_CLOEXEC) == fd);
 	fuse_session_process_buf(session, &buf);

@@ -27,7 +27,7 @@ CHANGES = MODIFY | ATTRIB | CLOSE_WRITE | MOVED | CREATE | DELETE
 NAMES = ["a", "b", "c"]
 WAIT_SECONDS = 30
 POLLED_SECONDS = 0.04  # KNOWN_POLLED_MS
-renamed_there = {}  # When the other node first renamed each regular file.
+renamed_there = {}  # When the other node renamed a file; until it is replayed.
 libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -159,6 +159,7 @@ def names(seconds, seed, caches):
     """Both nodes change the same names, faster than the helper follows."""
     rng = random.Random(seed)
     watcher, selves, watched = Watcher(), Watcher(), {}
+    marks = itertools.count()
     watcher.add(HERE, CHANGES)
 
     def check_deleted(timeout):
@@ -177,6 +178,11 @@ def names(seconds, seed, caches):
             if rng.random() < 0.5:
                 use_name(rng, rng.choice(NAMES), selves, watched)
         watcher.expect(changed)
+        if renamed_there:  # The helper replays changes in their order.
+            mark = f"mark{next(marks)}"
+            write(f"{THERE}/{mark}", b"x")
+            watcher.expect([mark])
+            renamed_there.clear()
         check_deleted(0)
 
     def observe():

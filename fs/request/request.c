@@ -504,30 +504,27 @@ static void propose_now(struct request *r, request_step step)
 	arrive_and_run(r);
 }
 
-/*
- * The apply thread copies truncated data to the history. Large truncations are
- * therefore proposed one at a time, and other changes pass those that wait.
- * COMMAND_TRUNCATE cannot wait, because an unlock may follow it at once.
- */
+/* Not COMMAND_TRUNCATE: release_handle() unlocks without waiting for it. */
 static bool is_large_truncation(const struct request *r)
 {
 	const struct command *c = &r->proposal.command;
-	const bool sets_size = (c->set & COMMAND_SET_SIZE) != 0;
+	const bool sets_size = (c->set & COMMAND_SET_SIZE) != 0 &&
+			       (c->flags & COMMAND_GROW) == 0;
 	struct inode old;
 
 	return (sets_size || (c->flags & COMMAND_REPLACE) != 0) &&
 	       store_getattr(r->requests->store, NULL, c->ino, &old) == 0 &&
-	       old.size > (sets_size ? c->size : 0) + COMMAND_DATA_MAX;
+	       old.size > (sets_size ? c->size : 0) + LARGE_TRUNCATION_BYTES;
 }
 
+/* Only a dying caller leaves the queue. The first request has had its turn. */
 static void cancel_truncation(void *ctx, uint64_t id, bool abandon)
 {
 	struct requests *requests = ctx;
 	struct request *r = NULL;
 
-	(void)abandon;
 	mutex_lock(&requests->lock);
-	if (requests->truncations != NULL) {
+	if (abandon && requests->truncations != NULL) {
 		LL_SEARCH_SCALAR(requests->truncations->next, r, id, id);
 	}
 	if (r != NULL) {
@@ -568,6 +565,7 @@ void request_propose(struct request *r, request_step step)
 	struct requests *requests = r->requests;
 	bool is_first;
 
+	/* A stale lookup must fail now, before the quorum can return. */
 	if (!is_large_truncation(r) || may_follow_stale_lookup(r)) {
 		propose_now(r, step);
 		return;

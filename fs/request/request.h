@@ -32,7 +32,7 @@
 #include "fs/request/share.h"
 #include "store/base/workqueue.h"
 
-enum { INTERRUPT_GRACE_MS = 1000 };
+enum { INTERRUPT_GRACE_MS = 1000, LARGE_TRUNCATION_BYTES = 1024 * 1024 };
 
 struct request;
 struct handle;
@@ -216,8 +216,11 @@ int request_read_status(struct request *r, int status);
 
 /*
  * Proposes r->proposal.command. The step gets the proposal's error or the
- * command's result code, and may run on the loop or the apply thread. Those
- * threads must not propose a truncation, for which this reads the database.
+ * command's result code, and may run on the loop or the apply thread.
+ *
+ * The apply thread copies truncated data to the history. Large truncations are
+ * therefore proposed one at a time, and other changes pass those that wait. For
+ * a truncation this reads the database, and uses r->resume and r->result_cb.
  */
 void request_propose(struct request *r, request_step step);
 

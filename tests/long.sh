@@ -22,30 +22,29 @@ cd "$top"
 export CI=true
 RECORDS=build/long
 
-# Each part's name, its minutes on two cores, and its subject.
-# Most were measured beside another part, so an idle machine needs less. Split a
-# part that needs more than 30. Most parts are the meson suite of that name.
-PARTS='quick      7 the quick tests
-posix            20 system calls and common programs
-cluster           9 membership, snapshots and failover
+# Each part's name, its rough minutes on two cores, and its subject. Split a part
+# that needs more than 30. Most parts are the meson suite of that name.
+PARTS='quick     10 the quick tests
+posix            21 system calls and common programs
+cluster          14 membership, snapshots and failover
 million          18 a million overwrites of one file
 faults           17 crashes, partitions and bad disks
 chaos            18 linearizability under random faults
 admin            10 backups, reloads and huffctl
-history          50 the history, revert and undo
+history          27 the history, revert and undo
 import           14 import and revert under faults
 recipes           8 the recipes, with the real programs
 upgrades          8 upgrades from every release
 seeds             2 new seeds for the simulator
-bench             8 a short run of each benchmark
-kernel-bullseye  10 Linux 5.10, of Debian 11
+bench             7 a short run of each benchmark
+kernel-bullseye  12 Linux 5.10, of Debian 11
 kernel-bookworm   9 Linux 6.1, of Debian 12
 kernel-trixie     9 Linux 6.12, of Debian 13
 package-bookworm  7 the packages on Debian 12
 package-trixie    7 the packages on Debian 13
 archive          10 the archive, its units and image
 archive-arm64     4 the archive for arm64, emulated
-ansible          12 the Ansible role
+ansible           9 the Ansible role
 newest           20 the README on Debian testing
 asan              8 ASan and UBSan
 tsan              8 TSan
@@ -62,12 +61,14 @@ ASAN_TESTS=(
 	backup bootstrap_expect cache_names cluster crash crud embed embedded_node
 	encryption expiry export failover history huffctl_cluster huffctl_put
 	huffctl_watch inotify learner leases lock_list metrics old_members port
-	recover rotation reload snapshot_file stale status txn watch write_forms
+	recover rotation reload snapshot_file stale status truncations txn watch
+	write_forms
 )
 TSAN_TESTS=(
 	bootstrap_expect cache_names cluster_version_0.1.0 crash embedded_node
 	expiry failover history inotify inotify_cache leases metrics orphan read_view
-	rename reload restart rotation snapshot_file stale transfers txn watch
+	rename reload restart rotation snapshot_file stale transfers truncations txn
+	watch
 )
 
 # ---- Choosing parts ---------------------------------------------------

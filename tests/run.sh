@@ -7,12 +7,12 @@
 # ", N skipped" added if some tests cannot run here.
 #
 # Usage: tests/run.sh [SUITE...]   (default: lint unit sim shell)
-#        tests/run.sh --fast       the suites unit and core
+#        tests/run.sh --fast       the suite core
 #        tests/run.sh --long       every test; tests/long.sh has its arguments
 #
-# A SUITE is lint, unit, sim, shell (the integration tests), core (a few central
-# tests of sim and shell), asan (the unit tests under sanitizers) or fuzz (the
-# unit tests that replay the fuzz corpus).
+# A SUITE is lint, unit, sim, shell (the integration tests), core (most of unit,
+# and central tests of sim and shell), asan (the unit tests under sanitizers) or
+# fuzz (the unit tests that replay the fuzz corpus).
 #
 # BUILD=DIR builds in DIR instead of build/. CI=true counts skipped tests as
 # failed, and makes warnings errors with any compiler. See docs/testing.md.
@@ -27,7 +27,7 @@ fi
 
 build=${BUILD:-$top/build}
 [ $# -gt 0 ] || set -- lint unit sim shell
-[ "$1" != --fast ] || set -- unit core "${@:2}"
+[ "$1" != --fast ] || set -- core "${@:2}"
 suites=()
 asan=
 for suite; do

@@ -97,7 +97,7 @@ foreach name, deps : fuzz_targets
     'fuzz_' + name,
     replay,
     args: meson.current_source_dir() / 'corpus' / name,
-    suite: ['unit', 'fuzz'],
+    suite: ['unit', 'fuzz', 'core'],
     protocol: 'tap',
     env: sanitizer_env,
     timeout: 900,

@@ -78,7 +78,7 @@ expect 0 '2 passed, 0 failed' nothing tests/run.sh
 ! grep speaks "$work/output" || fail "meson's output is printed"
 grep -q 'test speaks' "$work/tree/build/tests.log" || fail "it is not in the log"
 expect 0 '2 passed, 0 failed' nothing tests/run.sh --fast
-grep -q 'unit --suite core$' "$work/tree/build/tests.log" ||
+grep -qE -- '--num-processes [0-9]+ --suite core$' "$work/tree/build/tests.log" ||
 	fail "--fast selects other suites"
 expect 0 '4 passed, 0 failed' nothing tests/run.sh unit asan
 expect 0 '2 passed, 0 failed' nothing tests/run.sh unit lint

@@ -32,6 +32,15 @@ if get_option('b_sanitize') == 'none' and not get_option('b_coverage')
   linker_args = cc.get_supported_link_arguments('-fuse-ld=gold')
 endif
 
+# All but these are also in the suite `core`, which must end within two minutes.
+slowest_unit_tests = [
+  'cluster/api/cluster',
+  'cluster/net/peer',
+  'cluster/snapshot/repair',
+  'fs/ops/lock',
+  'store/history/history',
+]
+
 foreach path, unit : unit_tests
   wrap_args = []
   foreach call : unit.get('wrap', [])
@@ -56,7 +65,7 @@ foreach path, unit : unit_tests
   test(
     path.underscorify(),
     unit_executable,
-    suite: 'unit',
+    suite: path in slowest_unit_tests ? 'unit' : ['unit', 'core'],
     protocol: 'tap',
     depends: programs,
     env: unit_env,

@@ -66,12 +66,12 @@ start_podman() {
 	poll test -S "${DOCKER_HOST#unix://}"
 }
 
-# follow HEADING: runs that block of the guide, with this test's programs and paths.
+# follow HEADING [N]: runs that block of a guide, with this test's programs and paths.
 follow() {
-	documented "$1" >"$WORK/block" &&
+	documented "$@" >"$WORK/block" &&
 		sed "s,docker compose,docker-compose,; s,docker run,podman run,
 			s,docker exec,podman exec,
-			s,/srv/,$WORK/srv/,; s,/etc/huffleraft/,$PROJECT/," "$WORK/block" \
+			s,/srv/,$WORK/srv/,; s, /etc/huffleraft, $WORK/etc,g" "$WORK/block" \
 			>"$WORK/block.sh" && limit sh -ex "$WORK/block.sh"
 }
 
@@ -93,12 +93,17 @@ stops() {
 		is 0 limit podman inspect --format '{{.State.ExitCode}}' "$(container_of "$1")"
 }
 
-check "the archive is unpacked" unpack amd64 "$PROJECT"
+# fingerprint token|accepted_token: of the node on the host's network. Fails if it has none.
+fingerprint() {
+	limit grep -oP "\"$1\": \"\K[0-9a-f]+" "$WORK/srv/shared/kv/.ctl/fingerprints"
+}
+
+must "the archive is unpacked" unpack amd64 "$PROJECT"
 cd "$PROJECT" || exit
 check "buildah builds the image" limit buildah bud --isolation chroot --format docker \
 	--file Containerfile --tag huffleraft .
-check "the host has an address and a name server" give_host_a_network
-check "Podman serves Docker's API" start_podman
+must "the host has an address and a name server" give_host_a_network
+must "Podman serves Docker's API" start_podman
 check "the image is removed" limit podman rmi huffleraft
 check "only one service builds it" is 1 eval 'limit docker-compose config | grep -c " build:"'
 check "Compose builds it, and starts three containers" follow "Try three nodes"
@@ -154,10 +159,17 @@ check "the containers are removed" \
 	eval 'limit podman rm --force node4 && limit docker-compose down --volumes'
 check "no mount is left" not grep fuse.huffleraft /proc/self/mounts
 
+must "the host has the token" install -D -m 600 token "$WORK/etc/token"
 check "a node starts on the host's network" follow "Run a node on each machine"
 track_mount "$WORK/srv/shared/kv"
 check "the host sees it wait for the others" \
 	poll limit grep -s 10.0.0.2:8740 "$WORK/srv/shared/kv/.health"
 check "it reloads as documented" follow "Reload or upgrade a container"
+must "a new token is generated" follow "Rotate the token"
+must "the host has it" follow "Rotate the token" 2
+check "the container accepts the new token" poll fingerprint accepted_token
+NEW_TOKEN=$(fingerprint accepted_token)
+must "the host drops the old token" follow "Rotate the token" 4
+check "the container drops the old token" poll is "$NEW_TOKEN" fingerprint token
 
 finish

@@ -151,7 +151,7 @@ const struct subcommand subcommands[] = {
 	{.name = "config unset",
 	 .operand = "NAME",
 	 .run = config_unset,
-	 .help = "Removes a stored setting. Asks first if it is one of the history.\n"
+	 .help = "Removes a stored setting. Asks first for history-retention or history-bytes.\n"
 		 "\n"
 		 "  # huffctl config unset quota-bytes\n",
 	 .options = MOUNT "yes: do not ask before history is lost\n"},
@@ -240,15 +240,16 @@ const struct subcommand subcommands[] = {
 	 .run = snapshot_restore,
 	 .help = "Creates a new cluster of one node from a backup. DIR must be missing\n"
 		 "or empty. Other nodes join it with empty data directories.\n"
+		 "To also configure and start the node, use huffctl init --restore.\n"
 		 "\n"
 		 "  # huffctl snapshot restore kv.backup --data-dir /srv/kv\n",
 	 .options = "data-dir: the data directory to create\n"},
 	{.name = "history forget",
 	 .run = forget_run,
 	 .summary = "forget the past on all members",
-	 .help = "Removes the history before WHEN from all members, irreversibly, but does\n"
-		 "not wipe their disks. It refuses while an older named point exists. WHEN is\n"
-		 "a revision, a time such as 10m or 2026-12-26T09:30, a named point, or now.\n"
+	 .help = "Removes the history before WHEN from all members, irreversibly and without\n"
+		 "asking. It wipes no disk, and refuses while an older named point exists. WHEN\n"
+		 "is a revision, a time such as 10m or 2026-12-26T09:30, a named point, or now.\n"
 		 "\n"
 		 "  # huffctl history forget --before now\n",
 	 .options =
@@ -389,8 +390,8 @@ const struct subcommand subcommands[] = {
 	 .run = reload_run,
 	 .summary = "switch to the installed program and settings",
 	 .help = "Switches a node that runs with --keep-mount to the installed program and\n"
-		 "the current configuration. Open files and locks continue. PID is the\n"
-		 "node's first process, and takes the place of the mount.\n"
+		 "the current configuration. Open files and locks continue. Instead of a\n"
+		 "mount, you can give the PID of the node's keeper, the daemon's parent.\n"
 		 "\n"
 		 "  # huffctl reload\n",
 	 .options = ANY_NODE},
@@ -422,7 +423,7 @@ const struct subcommand subcommands[] = {
 	{.name = "verify",
 	 .run = inspect_verify,
 	 .summary = "verify the checksums of a stopped node",
-	 .help = "Verifies the checksums of a stopped node's vote, log and database.\n"
+	 .help = "Verifies the checksums of a stopped node's vote, Raft log and database.\n"
 		 "Changes nothing, and exits with 4 if a file is corrupt.\n"
 		 "\n"
 		 "  # huffctl verify --data-dir /var/lib/huffleraft/default\n",
@@ -431,7 +432,7 @@ const struct subcommand subcommands[] = {
 	 .run = export_run,
 	 .summary = "write a stopped node's files as a tar archive",
 	 .help = "Writes a stopped node's tree as a tar archive, including the changes\n"
-		 "that are only in its log. It needs no other node.\n"
+		 "that are only in its Raft log. It needs no other node.\n"
 		 "\n"
 		 "  # huffctl export --data-dir /var/lib/huffleraft/default >files.tar\n",
 	 .options = DATA_DIR},

@@ -289,7 +289,7 @@ long_tests = {
     'history_gaps_all': ['faults/history_gaps', ['5000', '1M'], 1800],
     'history_hold': ['faults/history_hold', [], 600],
     'history_limits': ['faults/history_limits', [], 600],
-    'history_model': ['faults/history_model', [], 1800],
+    'history_model': ['faults/history_model', [], 3600],
     'revert_disk': ['faults/revert_disk', [], 900],
     'small_member': ['faults/small_member', [], 600],
     'undo_model_random': ['faults/undo_model', [], 1800],

@@ -16,7 +16,7 @@ prepare_podman() {
 		write_file "$1" /etc/containers/storage.conf &&
 		on "$1" sh -ec 'mkdir -p /tmp/image/bin; cd /tmp/image; cp /usr/bin/busybox bin
 			for name in httpd mv sh; do ln -s busybox "bin/$name"; done
-			tar c . | podman import - docker.io/library/busybox'
+			tar c . | podman import - busybox'
 }
 
 container_of() {

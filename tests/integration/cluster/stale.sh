@@ -43,7 +43,7 @@ create_tree() {
 		limit cp -a "$TREE" "$M1/tree" &&
 		x set "$M1/tree/key" user.colour blue &&
 		x set "$M1/tree/key" trusted.secret yes &&
-		in_shell sh 'echo port=80 >"$1/app.conf"' "$M1"
+		in_shell sh 'mkdir "$1/app" && echo port=80 >"$1/app/config"' "$M1"
 }
 
 # same_tree DIR: expects the contents, links, owners, modes and times of $TREE.
@@ -83,7 +83,7 @@ check "a tree is written" create_tree
 [ "$FAILED" = 0 ] || finish
 
 check ".stale has the tree" same_tree "$M1/.stale/tree"
-check "the root does not list it" is "app.conf tree" in_shell sh \
+check "the root does not list it" is "app tree" in_shell sh \
 	'ls -A "$1" | xargs' "$M1"
 check "it has no control files" not limit test -e "$M1/.stale/.status"
 check "it does not contain itself" not limit test -e "$M1/.stale/.stale"
@@ -111,7 +111,7 @@ check "the cache keeps nothing of .stale" in_shell sh '
 # Node 2 leads, and logs a change that node 1 never acknowledges. An open file
 # needs no read barrier before its write.
 log_uncommitted_change() {
-	exec 3>>"$M2/app.conf" && freeze "$(pid_of 1)" || return 1
+	exec 3>>"$M2/app/config" && freeze "$(pid_of 1)" || return 1
 	{ echo uncommitted >&3; } 2>/dev/null &
 	poll grep -rq uncommitted "$WORK/d2/log"
 }
@@ -125,9 +125,9 @@ check "node 1 is killed" kill_node_of 1
 cp -a "$WORK/d2" "$WORK/crashed"
 
 check "node 2 starts alone" start_alone 2
-check "a normal read fails" fails_with "timed out" limit cat "$M2/app.conf"
+check "a normal read fails" fails_with "timed out" limit cat "$M2/app/config"
 check ".stale has the last applied change" limit test -d "$M2/.stale/last"
-check "it lacks the uncommitted one" holds "$M2/.stale/app.conf" port=80
+check "it lacks the uncommitted one" holds "$M2/.stale/app/config" port=80
 check "it has the tree" same_tree "$M2/.stale/tree"
 check "it has extended attributes" is blue x get "$M2/.stale/tree/key" user.colour
 check "root sees trusted ones" is yes x get "$M2/.stale/tree/key" trusted.secret

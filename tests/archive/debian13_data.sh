@@ -46,7 +46,7 @@ check "it has the files" has_files
 check "it stops" stop_node
 rm -r "$DATA"
 
-check "0.1.0 writes a tree on Debian 13" start_release 3ab7e81
+must "0.1.0 writes a tree on Debian 13" start_release 3ab7e81
 check "it writes its tables" eval 'restart_node && stop_node'
 select_archive
 must "the archive's daemon starts on them" start_node

@@ -91,7 +91,7 @@ check "mount(8) finds the helper" run 1 'mkdir /mnt/other
 
 # ---- An aborted connection ----
 JOB=
-check "a job holds a lock" start_job
+must "a job holds a lock" start_job
 check "its node reloads" on 1 systemctl reload huffleraft
 check "the job runs on" is "$JOB" pid_on 1 job
 check "with its lock" job_has_lock

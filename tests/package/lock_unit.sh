@@ -36,9 +36,9 @@ count_complaints() {
 	done | grep -cE "no clean exit|lost the lock|Failed with"
 }
 
-check "machine 1 starts a cluster" start 1 "bootstrap = true"
+must "machine 1 starts a cluster" start 1 "bootstrap = true"
 check "it runs the service" poll runs_on 1
-check "machine 2 joins" start 2 "join = 10.0.0.1:8740"
+must "machine 2 joins" start 2 "join = 10.0.0.1:8740"
 check "a restart moves the service" moves 1 2 systemctl restart scheduler
 check "so does a restart of the node" moves 2 1 systemctl restart huffleraft
 check "only the new file has caused a delay" is 1 count_complaints

@@ -35,8 +35,8 @@ fires() {
 		on 1 sh -ec "$1" && poll holds "$WORK/root2/opt/seen" "$2"
 }
 
-check "machine 1 starts a cluster" start 1 "bootstrap = true"
-check "machine 2 joins" start 2 "join = 10.0.0.1:8740"
+must "machine 1 starts a cluster" start 1 "bootstrap = true"
+must "machine 2 joins" start 2 "join = 10.0.0.1:8740"
 check "another user has a private file in a sticky directory" on 1 sh -ec \
 	"mkdir -m 1777 ${FILE%/*}; echo 0 >$FILE; chmod 400 $FILE
 	chown -R 1000:1000 ${FILE%/*}"

@@ -52,7 +52,7 @@ all_nodes_exit() {
 	done
 }
 
-check "the tutorial has an example with commands and output" extract_example
+must "the tutorial has an example with commands and output" extract_example
 check "every command succeeds" run_example
 check "the output is that of the tutorial" diff "$WORK/expected" "$WORK/printed"
 check "the example leaves nothing mounted" is "" mount_points

@@ -350,7 +350,7 @@ compares() {
 		holds "$MNT/outside" secret
 }
 
-check "a node starts at cluster version 5" start_released
+must "a node starts at cluster version 5" start_released
 check "a file is imported" fresh 'echo 1 >file'
 in_dir 'echo secret >../outside'
 echo 2 >"$S/file"

@@ -87,7 +87,7 @@ check_ready() {
 }
 
 launch_node 1 --bootstrap --quota-bytes 100000 --max-inodes 50
-check "a node starts" node_becomes 1 leader
+must "a node starts" node_becomes 1 leader
 check "it becomes ready" poll answers 1 /readyz "ok 200"
 check "it is live" answers 1 "/livez?query" "ok 200"
 check "the documented health check passes" poll run_documented Monitor

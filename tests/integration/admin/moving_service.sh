@@ -104,7 +104,7 @@ lose_quorum() {
 		sleep 4 && heal # By now the waiters' requests have timed out too.
 }
 
-check "three nodes start" start
+must "three nodes start" start
 moves "all want to run the service" 10000 contend
 for _ in 1 2 3; do
 	moves "the service exits" 1000 exit_cleanly

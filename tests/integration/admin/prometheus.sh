@@ -62,7 +62,7 @@ for i in 1 2 3; do
 done
 check "the rules use only metrics that exist" rules_name_existing_metrics
 
-check "Prometheus starts" start_prometheus
+must "Prometheus starts" start_prometheus
 check "it scrapes all nodes" poll finds 3 "huffleraft_server_has_leader == 1"
 check "one node leads" poll finds 1 "huffleraft_server_is_leader == 1"
 check "it computes a quantile" poll finds 3 "histogram_quantile(0.99,

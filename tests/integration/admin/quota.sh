@@ -140,7 +140,7 @@ same_everywhere() {
 		[ "$(sizes "$WORK/m1")" = "$(sizes "$WORK/m3")" ]
 }
 
-check "three nodes start with different limits" start_limited
+must "three nodes start with different limits" start_limited
 check "a follower's df shows the leader's quota" \
 	df_shows "$WORK/m2" size $((4 * MIB))
 check "and its inodes" df_shows "$WORK/m2" itotal 12

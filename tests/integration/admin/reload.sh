@@ -76,7 +76,7 @@ reload_with_slow_helpers() {
 	reload "$(pid_of 2)" && rm "$WORK/library" && install_program "$BUILT"
 }
 
-check "three nodes start" start
+must "three nodes start" start
 run_cases reload 1 "a leader with leases"
 run_cases reload 2 "-o cache,inotify" inotify
 check "the locks end with the programs" poll has_no_locks
@@ -84,7 +84,7 @@ check "another node leads" in_shell sh 'echo n3 >"$1/.leader"' "$WORK/m3"
 run_cases crash 2 "a crash" inotify
 check "no events were lost" not grep inotify-gap "$NODE_LOG"
 
-check "programs start" start_programs
+must "programs start" start_programs
 check "the quorum is lost" lose_quorum
 check "the node reloads without it" reload "$(pid_of 2)"
 if [ "${1:-}" = slow ]; then

@@ -51,7 +51,7 @@ check "a process ID must be a number" exits_with 2 "process ID" reload 1x
 
 # ---- Requests -----------------------------------------------------------------
 
-check "a node starts with a keeper" start
+must "a node starts with a keeper" start
 echo "max-value-bytes = 10" >"$CONF"
 check "it reloads" reload
 check "the new setting applies" fails_with "too large" \
@@ -120,7 +120,7 @@ check "the keeper exits with its status" ends_with 4
 check "calls fail" is_dead "$MNT"
 
 install_program "$BUILT"
-check "a node has a short timeout" start --request-timeout 1s
+must "a node has a short timeout" start --request-timeout 1s
 hold_start
 check "a slow reload fails" exits_with 1 "exceeded the request timeout" reload "$NODE_PID"
 check "calls do not wait for it" is_dead "$MNT"
@@ -129,7 +129,7 @@ check "the node mounts again" poll holds "$MNT/key" value
 check "this node stops" stop_node
 
 # The daemon gets its channel at the deadline, and is ready before it is killed.
-check "another has the same timeout" start --request-timeout 1s
+must "another has the same timeout" start --request-timeout 1s
 strace -p "$NODE_PID" -e inject=sendmsg:delay_enter=1s:when=2 \
 	-e inject=kill:delay_enter=500ms 2>"$WORK/trace" &
 tracer=$!
@@ -175,7 +175,7 @@ check "that node stops" stop_node
 
 export NOTIFY_SOCKET="$WORK/supervisor"
 NODE_PREFIX="env --default-signal=INT" # The shell ignores it for its jobs.
-check "a node starts under a supervisor" start
+must "a node starts under a supervisor" start
 check "it gets the signal for a restart" kill -INT "$NODE_PID"
 check "it exits with 0" ends_with 0
 check "the directory does not appear empty" is_dead "$MNT"

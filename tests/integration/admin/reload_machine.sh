@@ -148,7 +148,7 @@ is_interrupted() {
 WAIT=$((2 * TIME_FACTOR))s
 [ $# = 0 ] || WAIT=60s
 
-check "two nodes and a witness start" start_with_witness
+must "two nodes and a witness start" start_with_witness
 check "the leader reloads" reload "$(pid_of 1)"
 check "it has a quorum by then" limit grep "^quorum: yes" "$WORK/m1/.status"
 check "the witness reloads" reload "$(pid_of 3)"

@@ -144,8 +144,8 @@ if [ $# = 2 ]; then
 	must "the release is built" build_release
 	install_program "$OLD"
 fi
-check "three nodes start" start
-check "programs start on all of them" start_programs
+must "three nodes start" start
+must "programs start on all of them" start_programs
 for round in $(seq "$ROUNDS"); do
 	[ "$FAILED" = 0 ] || break
 	[ $((round % 2)) = 0 ] || check "a new program is installed" install_copy "$round"

@@ -79,7 +79,7 @@ lead() {
 must "the release is built" build_release
 HUFFLERAFT=$OLD
 must "three nodes of the release" start_cluster 3
-check "clients start on all of them" start_clients
+must "clients start on all of them" start_clients
 [ "$FAILED" = 0 ] || finish
 
 HUFFLERAFT=$NEW

@@ -59,7 +59,7 @@ set_address() {
 }
 
 select_node 4
-check "the documented configuration is written" write_configuration
+must "the documented configuration is written" write_configuration
 
 # ---- The node's own address -------------------------------------------
 

@@ -30,7 +30,7 @@ hold_lock() {
 
 must "a cluster starts" start_cluster 1
 for options in keep-mount=false keep-mount,cache=5,inotify; do
-	check "a node starts with $options" start -o "$options"
+	must "a node starts with $options" start -o "$options"
 	hold_lock "$MNT" "$WORK/$options"
 	check "umount -f fails" fails_with busy limit umount -f -c "$MNT"
 	check "the node exits with 1" ends_with 1
@@ -43,7 +43,7 @@ check "the log has the reason" logged 2 "failed .* was aborted,"
 
 # detach FLAGS: the mount leaves its path, but lives on for the job.
 detach() {
-	check "a node starts for umount $1" start --keep-mount
+	must "a node starts for umount $1" start --keep-mount
 	dir=$MNT
 	[ "$1" = -fl ] || { dir=$WORK/bound && limit mount --bind "$MNT" "$dir"; }
 	rm -f "$WORK/done"
@@ -71,7 +71,7 @@ prefix_of() {
 }
 check "fusectl is hidden" mount -t tmpfs tmpfs /sys/fs/fuse
 detach -fl
-check "a node starts without fusectl" start --keep-mount
+must "a node starts without fusectl" start --keep-mount
 check "it is unmounted" poll limit umount -c "$MNT"
 check "that is no failure either" ends_with 0
 umount /sys/fs/fuse

@@ -106,7 +106,7 @@ check_pause() {
 	track_pid "$holder"
 	check "a program holds a lock" poll is_locked "$there/lock"
 	check "its node has an ephemeral file" create_with "$here/live" ephemeral 1
-	check "a TTL starts" start_ttl "$here/key"
+	must "a TTL starts" start_ttl "$here/key"
 	check "nodes $* are paused and resume" pause_nodes "$@"
 	RENEWED=$((RENEWED + 8500))
 	check "the pause does not count towards the TTL" lasts_ttl "$there/key"
@@ -128,7 +128,7 @@ if [ -z "$SANITIZER" ]; then
 	rm "$CLOCKJUMP"
 fi
 
-check "a TTL starts" start_ttl "$M1/key"
+must "a TTL starts" start_ttl "$M1/key"
 check "changes of leader do not prolong it" expires_between_leaders "$M1/key"
 check "nor do they shorten it" lasts_ttl "$M1/key"
 
@@ -148,7 +148,7 @@ leader=$(leader_number 1 2 3)
 other=$((leader % 3 + 1))
 check "the leader has an ephemeral file" create_with "$WORK/m$leader/lost" ephemeral 1
 check "a follower has another" create_with "$WORK/m$other/kept" ephemeral 1
-check "a TTL starts" start_ttl "$WORK/m$other/key"
+must "a TTL starts" start_ttl "$WORK/m$other/key"
 sleep $((TTL_MS / 2000))
 check "the leader is killed" kill_node_of "$leader"
 check "the new leader continues the TTL" lasts_ttl "$WORK/m$other/key"
@@ -185,7 +185,7 @@ for i in "$first" "$second"; do
 	check "node $i keeps its file" holds "$WORK/m$leader/of$i" value
 done
 
-check "a TTL starts" start_ttl "$M1/key"
+must "a TTL starts" start_ttl "$M1/key"
 check "a backup is taken" limit cp "$M1/.snapshot" "$WORK/backup"
 for i in 1 2 3; do
 	check "node $i is killed" kill_node_of "$i"

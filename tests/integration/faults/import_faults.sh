@@ -113,19 +113,19 @@ check "huffctl is killed" ends_on upload KILL 137
 check "no part of the file is visible" not limit test -e "$MNT/large/file"
 
 trees many "$LOCAL/many" 10000
-check "an import begins" start_import interrupted
+must "an import begins" start_import interrupted
 check "SIGTERM ends it" ends_on interrupted TERM 1
 check "with advice" prints interrupted "can be repeated"
 check "its repetition completes it" completes interrupted
 
 check "node 1 leads" limit "$HUFFCTL" leader --mount "$MNT" n1
-check "an import begins" start_import failover
+must "an import begins" start_import failover
 check "the leader is killed" kill_node_of 1
 check "the import succeeds" exits failover 0
 select_node 2
 check "with all files" trees same "$LOCAL/many" "$MNT/.stale/failover"
 
-check "an import begins" start_import minority
+must "an import begins" start_import minority
 freeze "$(pid_of 3)"
 check "it fails without a quorum" prints minority "can be repeated"
 check "and another one does not begin" \
@@ -134,7 +134,7 @@ kill -CONT "$(pid_of 3)"
 check "the quorum returns" node_serves 2
 check "its repetition completes it" completes minority
 
-check "an import begins" start_import crash
+must "an import begins" start_import crash
 check "its daemon is killed" kill_node_of 2
 check "the import fails" prints crash "can be repeated"
 # shellcheck disable=SC2086 # A list of words.

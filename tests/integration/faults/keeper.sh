@@ -100,7 +100,7 @@ call_waits() {
 		in_background call 'echo calling; cat "$1/key"' "$MNT" &&
 		job_says call calling
 }
-check "a node has a short timeout" start --request-timeout 1s
+must "a node has a short timeout" start --request-timeout 1s
 check "a call waits for a slow recovery" call_waits
 check "it fails after the timeout" job_ends call 1 "not connected\|abort"
 check "the keeper logs that" poll logged 1 mount-released
@@ -168,7 +168,7 @@ if [ -z "$SANITIZER" ] && [ "$(id -u)" = 0 ]; then
 	check "the mount is dead" is_dead "$MNT"
 fi
 
-check "a node starts with the long timeout" start
+must "a node starts with the long timeout" start
 check "a call waits again" call_waits
 held=$(pgrep -P "$NODE_PID")
 check "the keeper is killed" kill_node
@@ -188,7 +188,7 @@ check "the keeper reports an error of its own" \
 	refuses 2 "--log-file" --keep-mount --log-file "$WORK/none/log"
 
 : >"$WORK/conf"
-check "a node has a configuration file" start --config "$WORK/conf"
+must "a node has a configuration file" start --config "$WORK/conf"
 echo "nonsense = 1" >"$WORK/conf"
 check "it crashes after a bad edit" crash_daemon
 check "the keeper exits with the daemon's status" ends_with 2

@@ -123,7 +123,7 @@ slow_link() {
 for i in $NET_NODES; do
 	in_net "$i" sh -c 'echo reno >/proc/sys/net/ipv4/tcp_congestion_control'
 done
-check "four nodes start" start
+must "four nodes start" start
 [ "$FAILED" = 0 ] || finish
 [ "$#" -gt 0 ] || set -- cuts one_way pause slow_link
 for scenario in "$@"; do

@@ -200,7 +200,7 @@ check_checker() {
 
 echo "# seed $SEED: transfers.sh $ROUNDS $SEED"
 must "three nodes start" start_cluster 3
-check "clients and watchers start" start_clients
+must "clients and watchers start" start_clients
 check "they make progress" all_make_progress
 for round in $(seq "$ROUNDS"); do
 	[ "$FAILED" = 0 ] || break

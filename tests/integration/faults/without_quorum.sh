@@ -83,7 +83,7 @@ check "the leader is cut off, and the node reloads in both roles" elect_and_relo
 check "neither an election nor a reload serves stale reads" \
 	not grep stale-reads "$WORK/n3.log"
 
-check "watchers start" start_watchers
+must "watchers start" start_watchers
 check "a follower that is cut off serves its copy" outage n2 v2
 check "300 reads take less than 3 s" within 3000 in_shell sh \
 	'for i in $(seq 300); do read -r _ <"$1/app/key" || exit; done' "$M"

@@ -27,30 +27,30 @@ RECORDS=build/long
 PARTS='quick     10 the quick tests
 posix            21 system calls and common programs
 cluster          14 membership, snapshots and failover
-million          18 a million overwrites of one file
-faults           17 crashes, partitions and bad disks
+million          13 a million overwrites of one file
+faults           25 crashes, partitions and bad disks
 chaos            18 linearizability under random faults
-admin            10 backups, reloads and huffctl
+admin            18 backups, reloads and huffctl
 history          27 the history, revert and undo
-import           14 import and revert under faults
+import            8 import and revert under faults
 recipes           8 the recipes, with the real programs
-upgrades          8 upgrades from every release
-seeds             2 new seeds for the simulator
+upgrades         10 upgrades from every release
+seeds             3 new seeds for the simulator
 bench             7 a short run of each benchmark
 kernel-bullseye  12 Linux 5.10, of Debian 11
-kernel-bookworm   9 Linux 6.1, of Debian 12
-kernel-trixie     9 Linux 6.12, of Debian 13
-package-bookworm  7 the packages on Debian 12
+kernel-bookworm  16 Linux 6.1, of Debian 12
+kernel-trixie    18 Linux 6.12, of Debian 13
+package-bookworm  9 the packages on Debian 12
 package-trixie    7 the packages on Debian 13
 archive          10 the archive, its units and image
-archive-arm64     4 the archive for arm64, emulated
+archive-arm64    11 the archive for arm64, emulated
 ansible           9 the Ansible role
-newest           20 the README on Debian testing
-asan              8 ASan and UBSan
-tsan              8 TSan
-coverage         15 the lines that the quick tests run
-clang            18 a clang build, and all lints
-fuzzing           3 a libFuzzer build and a short run'
+newest           15 the README on Debian testing
+asan              9 ASan and UBSan
+tsan             15 TSan
+coverage         11 the lines that the quick tests run
+clang            21 a clang build, and all lints
+fuzzing          10 a libFuzzer build and a short run'
 mapfile -t NAMES < <(cut -d ' ' -f 1 <<<"$PARTS")
 
 # Quick integration tests to repeat under a sanitizer: ASan for those that parse

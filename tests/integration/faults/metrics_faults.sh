@@ -51,6 +51,8 @@ check "it is unmounted" unmount "$MNT"
 check "its port closes" poll answers 4 /livez 000
 
 must "three nodes start" start_cluster 3
+# A node that has just joined may have no session yet. A change needs one.
+must "a follower has a session" limit mkdir "$WORK/m3/session"
 
 check "a follower is frozen" freeze "$(pid_of 3)"
 check "its session expires" poll grep session-expired "$WORK/n1.log"

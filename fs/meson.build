@@ -184,6 +184,7 @@ huffctl = executable(
   'huffctl',
   'huffctl/client/control.c',
   'huffctl/client/local.c',
+  'huffctl/client/log_line.c',
   'huffctl/client/mount.c',
   'huffctl/client/path.c',
   'huffctl/client/spool.c',

@@ -184,9 +184,12 @@ const struct subcommand subcommands[] = {
 		 "RANGE, it shows the latest changes. For root and the daemon's user.\n"
 		 "\n"
 		 "  # huffctl undo /mnt/kv/app 1041..2643\n",
-	 .options = "user: only the changes of this user, by name or ID\n"
-		    "node: only the changes that were made on this member\n" YES
-			    PLAN},
+	 .options =
+		 "user: only the changes of this user, by name or ID\n"
+		 "node: only the changes that were made on this member\n"
+		 "max-count: without RANGE, show N changes instead of five\n"
+		 "since: without RANGE, show all after this revision or time\n" YES
+			 PLAN},
 	{.name = "revert",
 	 .operand = "PATH",
 	 .run = revert_run,

@@ -15,6 +15,7 @@
 
 #include "store/base/check.h"
 #include "store/base/text.h"
+#include "store/format/event_line.h"
 
 int output_error(const struct err *err)
 {
@@ -59,6 +60,14 @@ void output_note(const char *format, ...)
 	va_start(ap, format);
 	print_line("", format, ap);
 	va_end(ap);
+}
+
+void output_path(const char *prefix, const char *path, const char *suffix)
+{
+	char text[EVENT_LINE_MAX];
+
+	(void)text_escape(text, sizeof(text), path, strlen(path), TEXT_NAME);
+	(void)printf("%s%s%s", prefix, text, suffix);
 }
 
 void output_json(const json_t *json)

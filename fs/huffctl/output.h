@@ -50,3 +50,6 @@ void output_ask(bool yes);
 
 /* Flushes stdout. Returns `status`, or a failure if output was lost. */
 int output_flush(int status);
+
+/* Prints a path in a mount, escaped, between two texts. */
+void output_path(const char *prefix, const char *path, const char *suffix);

@@ -292,6 +292,7 @@ long_tests = {
     'history_model': ['faults/history_model', [], 3600],
     'revert_disk': ['faults/revert_disk', [], 900],
     'small_member': ['faults/small_member', [], 600],
+    'undo_as_used': ['admin/undo_as_used', [], 900],
     'undo_model_random': ['faults/undo_model', [], 1800],
   },
   'import': {

@@ -13,6 +13,7 @@
 
 #include "fs/config/local_node.h"
 #include "fs/huffctl/client/mount.h"
+#include "store/base/check.h"
 
 enum { LINKS_MAX = 40 };
 
@@ -247,6 +248,32 @@ bool path_is_ambiguous(const char *text)
 {
 	return fnmatch("*[!./]*/..", text, 0) == 0 ||
 	       fnmatch("*[!./]*/../*", text, 0) == 0;
+}
+
+bool path_is_within(const char *path, const char *dir)
+{
+	const size_t len = strlen(dir);
+
+	if (len == 0 || strcmp(dir, ".") == 0) {
+		return true;
+	}
+	return strncmp(path, dir, len) == 0 &&
+	       (path[len] == '\0' || path[len] == '/');
+}
+
+size_t path_database_len(const char *path)
+{
+	const char *suffix = strrchr(path, '-');
+
+	if (suffix == NULL || suffix == path || suffix[-1] == '/') {
+		return 0;
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(journal_suffixes); i++) {
+		if (strcmp(suffix, journal_suffixes[i]) == 0) {
+			return (size_t)(suffix - path);
+		}
+	}
+	return 0;
 }
 
 int path_openat(int dir, const char *path, int flags)

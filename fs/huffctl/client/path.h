@@ -3,11 +3,15 @@
 
 #include <limits.h>
 #include <stdbool.h>
+#include <stddef.h>
 
 #include "store/base/err.h"
 
 /* Under .stale, this is added to the numbers of the inodes. */
 #define STALE_FLAG (1ULL << 62)
+
+/* What SQLite appends to the name of a database. */
+static const char *const journal_suffixes[] = {"-journal", "-wal"};
 
 struct path {
 	char mount[PATH_MAX];    /* Absolute. Its daemon has answered. */
@@ -31,6 +35,15 @@ int path_resolve(const char *mount, const char *text, struct path *out,
  * path_resolve() selects another file than the one that ls(1) shows.
  */
 bool path_is_ambiguous(const char *text);
+
+/* Returns whether `path` is `dir` or lies below it. The root is "." or "". */
+bool path_is_within(const char *path, const char *dir);
+
+/*
+ * If `path` has the name of an SQLite journal or WAL, returns the length of its
+ * database's path. Otherwise returns 0.
+ */
+size_t path_database_len(const char *path);
 
 /*
  * Like openat(2), for a path in a mount. Gives ETIMEDOUT where O_PATH gets

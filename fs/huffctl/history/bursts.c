@@ -19,6 +19,7 @@
 #include <utlist.h>
 #include <xxhash.h>
 
+#include "fs/huffctl/client/path.h"
 #include "fs/huffctl/history/author.h"
 #include "fs/huffctl/output.h"
 #include "store/base/check.h"
@@ -47,12 +48,12 @@ struct trail {
 		int64_t uid;
 		uint64_t path; /* Its hash. */
 	} key;
-	/* Removals count apart: that of a busy file is seldom routine. */
 	struct series {
 		unsigned times;
 		int64_t time_ns;   /* Of the last change that has counted. */
 		uint64_t position; /* Of the oldest change so far. */
-	} series[2];
+	} writes, attribs, removals;
+	uint64_t checked; /* Its mode and owner stay up to this position. */
 
 	uint64_t group; /* Of the oldest change that was folded, or 0. */
 	enum event_op newest_op; /* Both are within that group. */
@@ -75,13 +76,13 @@ struct waiting {
 struct group {
 	struct burst burst;
 	/* Busy files that end before `first`, and inside it if it grows. */
-	uint64_t passed_n;
-	char *passed_path;
+	struct burst passed;
 };
 
 struct bursts {
 	struct changes *changes;
 	bool has_read_all;
+	bool was_ordinary_attrib; /* The change that was folded last. */
 	struct trail *trails;
 	struct trail *by_age; /* The least recently used is first. */
 	uint64_t ahead_head;
@@ -125,11 +126,19 @@ static struct trail *find_trail(struct bursts *b, const struct change *c,
 	return trail;
 }
 
+static struct series *series_of(struct trail *trail, enum event_op op)
+{
+	if (op == EVENT_DELETE) {
+		return &trail->removals;
+	}
+	return op == EVENT_ATTRIB ? &trail->attribs : &trail->writes;
+}
+
 /* Counts the change at `position`, and marks its series once that is busy. */
 static void extend_series(struct bursts *b, uint64_t position)
 {
 	struct waiting *w = &b->ahead[position % AHEAD_MAX];
-	struct series *s = &w->trail->series[w->change->op == EVENT_DELETE];
+	struct series *s = series_of(w->trail, w->change->op);
 	const int64_t pause_ns = imaxabs(s->time_ns - w->change->time_ns);
 
 	if (pause_ns > BUSY_PAUSE_NS) {
@@ -181,35 +190,99 @@ static int read_ahead(struct bursts *b)
 	return 0;
 }
 
+static bool is_ordinary_attrib(const struct waiting *w)
+{
+	return w->change != NULL && w->change->op == EVENT_ATTRIB &&
+	       !w->is_busy;
+}
+
+/*
+ * Tells a chmod(1) or chown(1) at the head of the queue from a touch(1).
+ * Reading a tree is slow, so one comparison covers as many changes as possible,
+ * and can miss two that cancel out. A possible step of chmod -R is compared on
+ * its own.
+ */
+static bool changes_access(struct bursts *b, const struct waiting *w)
+{
+	const struct change *c = w->change;
+	const bool is_suspect =
+		b->was_ordinary_attrib ||
+		is_ordinary_attrib(&b->ahead[(b->ahead_head + 1) % AHEAD_MAX]);
+	uint64_t n = w->trail->attribs.position + 1 - b->ahead_head;
+	struct stat new;
+	struct stat old;
+
+	if (c->op != EVENT_ATTRIB ||
+	    (b->ahead_head <= w->trail->checked && !is_suspect) ||
+	    !changes_stat(b->changes, c->revision, c->path, &new)) {
+		return false;
+	}
+	for (n = is_suspect ? 1 : n; n > 0; n /= 2) {
+		const uint64_t far = b->ahead_head + n - 1;
+		const uint64_t tree = b->ahead[far % AHEAD_MAX].change->before;
+
+		if (!changes_stat(b->changes, tree, c->path, &old) ||
+		    (old.st_mode == new.st_mode &&old.st_uid ==
+		     new.st_uid &&old.st_gid == new.st_gid)) {
+			w->trail->checked = far;
+			return false;
+		}
+	}
+	return true;
+}
+
 /* ---- Folding ------------------------------------------------------------ */
 
-/* Shortens *common, which may be NULL, until `path` is at or below it. */
-static void widen(char **common, const char *path)
+static void clear_names(struct burst *burst)
 {
-	if (*common == NULL) {
-		*common = check_strdup(path);
-	}
-	while (strcmp(*common, ".") != 0) {
-		const size_t len = strlen(*common);
-		char *slash;
-
-		if (strncmp(path, *common, len) == 0 &&
-		    (path[len] == '\0' || path[len] == '/')) {
-			return;
-		}
-		slash = strrchr(*common, '/');
-		if (slash != NULL) {
-			*slash = '\0';
-		} else {
-			memcpy(*common, ".", sizeof("."));
-		}
+	for (size_t i = 0; i < BURST_NAMES; i++) {
+		free(burst->names[i]);
+		burst->names[i] = NULL;
 	}
 }
 
+/* Shortens the burst's path until `path` is within it, and notes the entry. */
 static void add_path(struct burst *burst, const char *path)
 {
-	burst->has_one_path &= strcmp(burst->path, path) == 0;
-	widen(&burst->path, path);
+	char *name;
+
+	if (burst->path == NULL) {
+		burst->path = check_strdup(path);
+	}
+	while (!path_is_within(path, burst->path)) {
+		char *slash = strrchr(burst->path, '/');
+
+		clear_names(burst);
+		burst->names[0] = check_strdup(basename(burst->path));
+		if (slash != NULL) {
+			*slash = '\0';
+		} else {
+			memcpy(burst->path, ".", sizeof("."));
+		}
+	}
+	if (strcmp(path, burst->path) == 0) {
+		return;
+	}
+	path += strcmp(burst->path, ".") == 0 ? 0 : strlen(burst->path) + 1;
+	name = check_strdup(path);
+	*strchrnul(name, '/') = '\0';
+	for (size_t i = 0; i < BURST_NAMES; i++) {
+		if (burst->names[i] == NULL) {
+			burst->names[i] = check_strdup(name);
+		}
+		if (strcmp(burst->names[i], name) == 0) {
+			break;
+		}
+	}
+	free(name);
+}
+
+static void clear_group(struct group *g)
+{
+	clear_names(&g->burst);
+	clear_names(&g->passed);
+	free(g->burst.path);
+	free(g->passed.path);
 }
 
 static bool may_join(const struct burst *burst, const struct change *c)
@@ -235,13 +308,11 @@ static struct group *add_group(struct bursts *b, const struct waiting *w,
 	const struct change *c = w->change;
 	struct group *g = &b->groups[b->groups_tail % GROUPS_MAX];
 
-	free(g->burst.path);
-	free(g->passed_path);
+	clear_group(g);
 	*g = (struct group){.burst = {.first = c->first,
 				      .time_ns = c->time_ns,
 				      .uid = c->uid,
 				      .is_busy = w->is_busy,
-				      .has_one_path = true,
 				      .path = check_strdup(c->path)}};
 	memcpy(g->burst.node, c->node, sizeof(c->node));
 	*position = b->groups_tail++;
@@ -255,8 +326,8 @@ static struct burst *fold_busy(struct bursts *b, const struct waiting *w)
 
 	/* An undo of a burst around the file's last change reverses that. */
 	if (w->trail->group == 0 && around != NULL) {
-		around->passed_n++;
-		widen(&around->passed_path, w->change->path);
+		around->passed.changes++;
+		add_path(&around->passed, w->change->path);
 	}
 	if (g == NULL || !g->burst.is_busy) {
 		g = add_group(b, w, &w->trail->group);
@@ -297,11 +368,11 @@ static struct burst *fold_ordinary(struct bursts *b, const struct waiting *w)
 	if (g == NULL) {
 		g = add_group(b, w, &w->author->group);
 	}
-	if (g->passed_n > 0) {
-		g->burst.changes += g->passed_n;
-		g->burst.counts[BURST_MODIFIED] += g->passed_n;
-		g->passed_n = 0;
-		add_path(&g->burst, g->passed_path);
+	if (g->passed.changes > 0) {
+		g->burst.changes += g->passed.changes;
+		g->burst.counts[BURST_MODIFIED] += g->passed.changes;
+		g->passed.changes = 0;
+		add_path(&g->burst, g->passed.path);
 	}
 	count_path(&g->burst, w);
 	add_path(&g->burst, w->change->path);
@@ -315,16 +386,20 @@ static struct burst *fold_ordinary(struct bursts *b, const struct waiting *w)
 	return &g->burst;
 }
 
-static void fold(struct bursts *b, const struct waiting *w)
+static void fold(struct bursts *b, struct waiting *w)
 {
-	struct burst *burst =
-		w->is_busy ? fold_busy(b, w) : fold_ordinary(b, w);
+	struct burst *burst;
 
+	w->is_busy = w->is_busy && !changes_access(b, w);
+	burst = w->is_busy ? fold_busy(b, w) : fold_ordinary(b, w);
+	burst->moves_parent |= w->change->moves_parent;
 	burst->first = MIN(burst->first, w->change->first);
 	burst->last = MAX(burst->last, w->change->last);
 	burst->first_time_ns = w->change->time_ns;
 	burst->changes++;
+	b->was_ordinary_attrib = is_ordinary_attrib(w);
 	change_free(w->change);
+	w->change = NULL;
 }
 
 struct bursts *bursts_open(struct changes *changes)
@@ -344,7 +419,7 @@ int bursts_next(struct bursts *bursts, const struct burst **out)
 	for (;;) {
 		const int rv = read_ahead(bursts);
 		const uint64_t n = bursts->groups_tail - bursts->groups_head;
-		const struct waiting *w =
+		struct waiting *w =
 			&bursts->ahead[bursts->ahead_head % AHEAD_MAX];
 		const bool is_end = bursts->ahead_head == bursts->ahead_tail;
 
@@ -368,8 +443,7 @@ void bursts_close(struct bursts *bursts)
 		change_free(bursts->ahead[i % AHEAD_MAX].change);
 	}
 	for (size_t i = 0; i < GROUPS_MAX; i++) {
-		free(bursts->groups[i].burst.path);
-		free(bursts->groups[i].passed_path);
+		clear_group(&bursts->groups[i]);
 	}
 	while (bursts->by_age != NULL) {
 		drop_oldest_trail(bursts);
@@ -428,9 +502,12 @@ void burst_print(const struct report *report, const struct burst *burst)
 			separator = ", ";
 		}
 	}
-	(void)text_escape(text, sizeof(text), burst->path, strlen(burst->path),
-			  TEXT_NAME);
-	(void)printf("%s %s\n", burst->has_one_path ? ":" : " in", text);
+	output_path(burst->names[0] == NULL ? ": " : " in ", burst->path, "");
+	for (size_t i = 0; i < BURST_NAMES && burst->names[i] != NULL; i++) {
+		output_path(i == 0 ? ": " : ", ",
+			    i < BURST_NAMES - 1 ? burst->names[i] : "...", "");
+	}
+	(void)putchar('\n');
 }
 
 void burst_print_json(const struct report *report, const struct burst *burst)

@@ -4,7 +4,8 @@
  * neither joins nor ends it.
  *
  * A file that its author changes again and again is busy. Its changes form a
- * burst of their own, whatever else that author does meanwhile.
+ * burst of their own, whatever else that author does meanwhile. Its removal, or
+ * a new mode or owner, is seldom routine, and joins the ordinary burst.
  *
  * The range, the author and the path select a burst's changes, with all steps
  * of its renames and saves. They select no other file, except a busy one that
@@ -27,18 +28,22 @@ enum burst_effect {
 	BURST_EFFECTS,
 };
 
+enum { BURST_NAMES = 4 };
+
 struct burst {
 	uint64_t first; /* Revisions, both included. */
 	uint64_t last;
 	int64_t time_ns; /* Of its newest change. */
 	int64_t first_time_ns;
-	char node[CHANGE_NODE_MAX];
+	char node[LOG_LINE_NODE_MAX];
 	int64_t uid; /* Or -1. */
 	uint64_t changes;
 	uint64_t counts[BURST_EFFECTS]; /* Of paths; all 0 for a busy file. */
 	bool is_busy;
-	bool has_one_path;
+	bool moves_parent; /* As in struct change. */
 	char *path; /* All changes are at or below it. The root is ".". */
+	/* The first entries of `path` with changes; the rest are NULL. */
+	char *names[BURST_NAMES];
 };
 
 struct bursts;

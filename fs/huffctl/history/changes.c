@@ -10,13 +10,10 @@
  */
 #include "fs/huffctl/history/changes.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
-#include <unistd.h>
 
 #include <utlist.h>
 
@@ -29,26 +26,20 @@
 #define DETAILED_FILE ".ctl/events"
 #define WINDOW_NS     INT64_C(5000000000)
 
-enum {
-	WINDOW_MAX = 1024,
-	/* The fields before the line of .watch. */
-	FIELD_TIME = 0,
-	FIELD_NODE,
-	FIELD_UID,
-	FIELD_TYPE,
-	FIELD_FIRST,
-	FIELD_LAST,
-	FIELDS,
-	FIELD_MAX = 21, /* Bytes, with the space. */
-};
+enum { WINDOW_MAX = 1024 };
 
 static bool is_selected(const struct changes *changes, enum event_op op,
 			const char *path)
 {
 	const struct event event = {
 		.op = op, .path = path, .path_len = strlen(path)};
+	const size_t len = strlen(changes->path);
 
-	return event_affects(&event, changes->path, strlen(changes->path));
+	if (changes->is_for_undo && path_database_len(path) == len &&
+	    strncmp(path, changes->path, len) == 0) {
+		return true;
+	}
+	return event_affects(&event, changes->path, len);
 }
 
 /* ---- Recognising saves -------------------------------------------------- */
@@ -85,7 +76,7 @@ static struct change *follow(const struct changes *changes,
 	return NULL;
 }
 
-static bool is_in_place(const struct change *c)
+bool change_is_in_place(const struct change *c)
 {
 	return c != NULL && c->from == NULL &&
 	       (c->op == EVENT_MODIFY || c->op == EVENT_ATTRIB);
@@ -107,7 +98,7 @@ static void forget_origin(struct change *c)
 	c->from = NULL;
 }
 
-/* Hides a new file if it goes on to replace another. */
+/* Hides a new file if it goes on to replace another, or to become the path. */
 static void fold_temporary(const struct changes *changes,
 			   struct change *creation)
 {
@@ -115,10 +106,17 @@ static void fold_temporary(const struct changes *changes,
 
 	do {
 		c = follow(changes, c, creation->path);
-	} while (is_in_place(c));
-	if (c != NULL && c->op == EVENT_MODIFY && is_from(c, creation->path) &&
-	    (creation->revision > changes->start ||
-	     c->before < changes->start)) {
+	} while (change_is_in_place(c));
+	if (c == NULL || !is_from(c, creation->path) ||
+	    (creation->revision <= changes->start &&
+	     c->before >= changes->start)) {
+		return;
+	}
+	if (c->op == EVENT_MOVED_TO && changes->is_for_undo &&
+	    strcmp(c->path, changes->path) == 0) {
+		c->op = EVENT_CREATE;
+	}
+	if (c->op != EVENT_MOVED_TO) {
 		hide(changes, creation, c);
 		c->first = creation->first;
 		forget_origin(c);
@@ -156,6 +154,9 @@ static void fold_backup(const struct changes *changes, struct change *rename)
 	    is_cut_off(changes, rename, first)) {
 		return;
 	}
+	if (first->revision - first->before > 2) {
+		return; /* No editor uses a transaction. */
+	}
 	if (removal != NULL && (removal->op != EVENT_DELETE ||
 				removal->revision <= first->revision)) {
 		removal = NULL;
@@ -168,7 +169,7 @@ static void fold_backup(const struct changes *changes, struct change *rename)
 	 * rename stays visible: nothing else names the new file's origin.
 	 */
 	while (first->from == NULL &&
-	       is_in_place(c = follow(changes, last, first->path)) &&
+	       change_is_in_place(c = follow(changes, last, first->path)) &&
 	       !is_cut_off(changes, last, c) &&
 	       (removal != NULL ? c->revision < removal->revision
 				: last->op != EVENT_ATTRIB)) {
@@ -189,24 +190,31 @@ static void fold_backup(const struct changes *changes, struct change *rename)
 	}
 }
 
-/* Only .ctl/events says so, and not for the whole of a transaction. */
-static bool has_replaced(const struct changes *changes, const struct change *c)
+bool changes_stat(struct changes *changes, uint64_t tree, const char *path,
+		  struct stat *out)
 {
-	char tree[PAST_PATH_MAX];
-	int fd;
+	return cursor_select(&changes->tree, changes->mount, tree) == 0 &&
+	       lstat(cursor_enter(&changes->tree, path), out) == 0;
+}
 
+/* Only .ctl/events says so, and not for the whole of a transaction. */
+static bool has_replaced(struct changes *changes, const struct change *c)
+{
 	if (changes->is_detailed && c->last - c->before == 2) {
 		return c->has_replaced;
 	}
-	past_locate(changes->mount, c->before, tree);
-	fd = path_open(tree, c->path, O_PATH);
-	return fd >= 0 && close(fd) == 0;
+	return changes_stat(changes, c->before, c->path, &(struct stat){0});
 }
 
-static void complete_rename(const struct changes *changes,
-			    struct change *rename, const char *from)
+static void complete_rename(struct changes *changes, struct change *rename,
+			    const char *from)
 {
 	rename->from = check_strdup(from);
+	rename->moves_parent =
+		!is_selected(changes, EVENT_CREATE, from) &&
+		!is_selected(changes, EVENT_CREATE, rename->path) &&
+		(path_is_within(changes->path, from) ||
+		 path_is_within(changes->path, rename->path));
 	if (rename->type != 'd' &&
 	    is_selected(changes, EVENT_CREATE, rename->path) &&
 	    has_replaced(changes, rename)) {
@@ -235,58 +243,38 @@ static void fold_transaction(struct change *c, struct change *newer)
 
 /* ---- Reading ------------------------------------------------------------ */
 
-static int parse(char *text, struct change **out)
+static struct change *change_of(const struct log_line *line)
 {
-	const char *claim =
-		strchr(text, '\t') != NULL ? strsep(&text, "\t") : "";
-	struct event_line line;
-	const char *fields[FIELDS];
-	struct change *c;
+	const struct event *event = &line->watch.event;
+	struct change *c = check_calloc(1, sizeof(*c) + event->path_len + 1);
 
-	for (size_t i = 0; i < FIELDS; i++) {
-		fields[i] = strsep(&text, " ");
-	}
-	if (text == NULL || event_line_parse(text, strlen(text), &line) != 0 ||
-	    line.event.op == 0) {
-		return -EBADMSG;
-	}
-	c = check_calloc(1, sizeof(*c) + line.event.path_len + 1);
-	c->first = strtoull(fields[FIELD_FIRST], NULL, 10);
-	c->last = strtoull(fields[FIELD_LAST], NULL, 10);
-	c->before = c->first - 1;
-	c->revision = c->last;
-	c->time_ns = MAX(strtoll(fields[FIELD_TIME], NULL, 10), 0);
-	(void)snprintf(c->node, sizeof(c->node), "%s", fields[FIELD_NODE]);
-	c->uid = fields[FIELD_UID][0] == '-'
-			 ? -1
-			 : strtoll(fields[FIELD_UID], NULL, 10);
-	(void)text_escape(c->claim, sizeof(c->claim), claim, strlen(claim),
-			  TEXT_MESSAGE);
-	c->type = fields[FIELD_TYPE][0];
-	c->op = line.event.op;
-	c->has_replaced = line.has_replaced;
-	c->is_hidden = line.event.is_lock_record;
-	memcpy(c->path, line.path, line.event.path_len);
-	*out = c;
-	return 0;
+	c->first = line->first;
+	c->before = line->first - 1;
+	c->revision = c->last = line->last;
+	c->time_ns = line->time_ns;
+	c->uid = line->uid;
+	c->type = line->type;
+	c->op = event->op;
+	c->has_replaced = line->watch.has_replaced;
+	c->is_hidden = event->is_lock_record;
+	memcpy(c->node, line->node, sizeof(c->node));
+	memcpy(c->claim, line->claim, sizeof(c->claim));
+	memcpy(c->path, event->path, event->path_len);
+	return c;
 }
 
 static int read_event(struct changes *changes)
 {
 	struct change *newer =
 		changes->window != NULL ? changes->window->prev : NULL;
-	char text[CHANGE_CLAIM_MAX + FIELDS * FIELD_MAX + EVENT_LINE_MAX];
+	struct log_line line;
+	const int rv = log_line_read(changes->log, &line);
 	struct change *c;
-	int rv;
 
-	if (fgets(text, sizeof(text), changes->log) == NULL ||
-	    ferror(changes->log)) {
-		return ferror(changes->log) ? -errno : 0;
-	}
-	rv = parse(text, &c);
-	if (rv != 0) {
+	if (rv <= 0) {
 		return rv;
 	}
+	c = change_of(&line);
 	if (c->op == EVENT_MOVED_FROM) {
 		if (newer != NULL && newer->op == EVENT_MOVED_TO &&
 		    newer->last == c->last && newer->from == NULL) {
@@ -297,7 +285,9 @@ static int read_event(struct changes *changes)
 	}
 	DL_APPEND(changes->window, c);
 	changes->window_n++;
-	if (newer != NULL) {
+	/* An undo must see that a renamed file has changed too. */
+	if (newer != NULL &&
+	    !(changes->is_for_undo && c->op == EVENT_MOVED_TO)) {
 		fold_transaction(c, newer);
 	}
 	if (c->op == EVENT_CREATE && c->type != 'd') {

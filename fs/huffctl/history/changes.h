@@ -11,16 +11,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <sys/stat.h>
 
+#include "fs/huffctl/client/log_line.h"
 #include "fs/huffctl/client/report.h"
 #include "fs/huffctl/history/past.h"
-#include "store/base/text.h"
-#include "store/format/event.h"
-
-enum {
-	CHANGE_CLAIM_MAX = TEXT_ESCAPE_LEN * EVENT_CLAIM_MAX + 1,
-	CHANGE_NODE_MAX = sizeof("0123456789abcdef"),
-};
+#include "fs/huffctl/import/cursor.h"
 
 struct change {
 	uint64_t revision; /* The first tree that has the change. */
@@ -28,13 +24,14 @@ struct change {
 	uint64_t first; /* The revisions of all its steps, also hidden ones. */
 	uint64_t last;
 	int64_t time_ns;
-	char node[CHANGE_NODE_MAX];
-	int64_t uid;      /* Or -1. */
-	char type;        /* As in find(1). */
-	enum event_op op; /* EVENT_MOVED_TO stands for a rename. */
-	char *from;       /* The former path of the file, or NULL. */
-	bool is_save;     /* It consists of several commands. */
-	char claim[CHANGE_CLAIM_MAX]; /* Escaped, or "". */
+	char node[LOG_LINE_NODE_MAX];
+	int64_t uid;       /* Or -1. */
+	char type;         /* As in find(1). */
+	enum event_op op;  /* EVENT_MOVED_TO stands for a rename. */
+	char *from;        /* The former path of the file, or NULL. */
+	bool is_save;      /* It consists of several commands. */
+	bool moves_parent; /* It renames a parent of the selected path. */
+	char claim[LOG_LINE_CLAIM_MAX]; /* Escaped, or "". */
 
 	bool is_hidden;
 	bool has_replaced;
@@ -47,6 +44,8 @@ struct changes {
 	/* The caller may set these after changes_open(). */
 	struct past since; /* The changes end there. */
 	struct past until; /* Later ones are hidden. */
+	/* The path's journals and temporary files count as parts of it. */
+	bool is_for_undo;
 	/*
 	 * The trees before and after the range of an undo. A file that exists
 	 * at `start` is not taken for temporary, and a save with a backup hides
@@ -62,6 +61,7 @@ struct changes {
 	const char *path;
 	FILE *log;
 	bool is_detailed;
+	struct cursor tree;    /* The last one that was read. */
 	struct change *window; /* Read, but not yet returned. */
 	unsigned window_n;
 };
@@ -83,4 +83,9 @@ int changes_open(struct changes *changes, const char *mount, const char *file,
  */
 int changes_next(struct changes *changes, struct change **out);
 
+/* Returns whether a tree has the path. It changes the working directory. */
+bool changes_stat(struct changes *changes, uint64_t tree, const char *path,
+		  struct stat *out);
+
+bool change_is_in_place(const struct change *c); /* False for NULL. */
 void change_free(struct change *change);

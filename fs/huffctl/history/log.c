@@ -41,25 +41,17 @@ static const char *op_of(const struct change *c)
 	return c->op == EVENT_MOVED_TO ? "rename" : event_op_name(c->op);
 }
 
-static void print_path(const char *prefix, const char *path, const char *suffix)
-{
-	char text[EVENT_LINE_MAX];
-
-	(void)text_escape(text, sizeof(text), path, strlen(path), TEXT_NAME);
-	(void)printf("%s%s%s", prefix, text, suffix);
-}
-
 static void print_line(const struct listing *l, const struct change *c)
 {
 	(void)printf("%" PRIu64, c->revision);
 	author_print(l->report, c->time_ns, c->node, c->uid);
 	(void)printf("%-6s  ", op_of(c));
 	if (c->op == EVENT_MOVED_TO) {
-		print_path("", c->from, " -> ");
+		output_path("", c->from, " -> ");
 	}
-	print_path("", c->path, "");
+	output_path("", c->path, "");
 	if (c->op != EVENT_MOVED_TO && c->from != NULL) {
-		print_path(" (renamed from ", c->from, ")");
+		output_path(" (renamed from ", c->from, ")");
 	}
 	if (c->is_save) { /* The preceding revision lacks the file. */
 		(void)printf(" (old version at %" PRIu64 ")", c->before);
@@ -145,7 +137,7 @@ static bool wants_more(const struct listing *l, int64_t listed)
 	return (listed == 0 || listed != l->args->count) && !ferror(stdout);
 }
 
-/* Both return the number of lines. */
+/* Both return the number of lines that -n counts, and 0 only for no line. */
 static int64_t list_changes(const struct listing *l, struct changes *changes,
 			    struct err *err)
 {
@@ -167,19 +159,29 @@ static int64_t list_bursts(const struct listing *l, struct changes *changes)
 	struct bursts *bursts = bursts_open(changes);
 	const struct burst *burst;
 	int64_t listed = 0;
+	int64_t routine = 0; /* Lines that undo has no command for. */
 	int rv = 0;
 
 	while (wants_more(l, listed) &&
 	       (rv = bursts_next(bursts, &burst)) > 0) {
+		if (l->burst_cb == NULL ||
+		    (!burst->is_busy && burst->uid >= 0)) {
+			listed++;
+		} else if (++routine > l->args->count) {
+			continue;
+		}
 		(l->args->json ? burst_print_json : burst_print)(l->report,
 								 burst);
 		if (l->burst_cb != NULL) {
 			l->burst_cb(l->args, l->report, burst);
 		}
-		listed++;
+	}
+	if (routine > l->args->count) {
+		(void)puts(
+			"More files are busy or have expired; a higher -n shows them.");
 	}
 	bursts_close(bursts);
-	return rv < 0 ? rv : listed;
+	return rv < 0 ? rv : MAX(listed, routine > 0);
 }
 
 static void note_if_missing(const char *mount, const char *path,
@@ -216,6 +218,7 @@ static int64_t list(struct mount_call *call)
 	}
 	changes.since = l->since;
 	changes.until = l->until;
+	changes.is_for_undo = l->burst_cb != NULL;
 	rv = l->args->summary ? list_bursts(l, &changes)
 			      : list_changes(l, &changes, err);
 	if (rv == 0) {

@@ -98,19 +98,18 @@ static void apply(const struct plan_request *request, struct plan *plan)
 {
 	const char *mount = request->args->mount;
 	struct err err;
-	const int64_t before = control_catch_up(mount, &err);
-	bool has_changed = false;
+	struct applied applied = {.before = control_catch_up(mount, &err)};
 	int rv;
 
-	output_check(before, &err);
-	rv = apply_plan(mount, plan, &has_changed, &err);
+	output_check(applied.before, &err);
+	rv = apply_plan(mount, plan, &applied, &err);
 	progress_erase();
-	if (rv == -EINTR || (rv != 0 && has_changed)) {
+	if (rv == -EINTR || (rv != 0 && applied.has_changed)) {
 		hold_leave();
 	}
 	/* Also after an error, which may leave a part applied. */
-	if (has_changed && plan->no_undo[0] == '\0') {
-		advice_undo(request, plan, before);
+	if (applied.has_changed && plan->no_undo[0] == '\0') {
+		advice_undo(request, plan, &applied);
 	}
 	output_check(rv, &err);
 }

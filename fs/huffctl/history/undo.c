@@ -125,16 +125,23 @@ static void print_command(const struct arguments *args,
 	if (b->uid < 0 || node == NULL) {
 		return; /* Files have expired. */
 	}
-	(void)fputs("    huffctl undo ", stdout);
-	advice_print_path(stdout, args->mount, b->path);
-	(void)printf(" %" PRIu64, b->first);
-	if (b->last != b->first) {
-		(void)printf("..%" PRIu64, b->last);
+	if (b->is_busy || b->moves_parent) {
+		(void)fputs(
+			b->is_busy
+				? "    # busy; to choose a revision, see: huffctl log "
+				: "    # a parent was renamed; see: huffctl undo ",
+			stdout);
+		advice_print_path(stdout, args->mount, b->path);
+	} else {
+		/* The line says nothing of other changes outside PATH. */
+		(void)fputs("    huffctl undo ", stdout);
+		advice_print_path(stdout, args->mount,
+				  path_is_within(b->path, args->path)
+					  ? b->path
+					  : args->path);
+		advice_print_range(stdout, b->first, b->last,
+				   author_user(report, b->node, b->uid), node);
 	}
-	(void)fputs(" --user ", stdout);
-	advice_print_word(stdout, author_user(report, b->node, b->uid));
-	(void)fputs(" --node ", stdout);
-	advice_print_word(stdout, node);
 	(void)putchar('\n');
 }
 
@@ -146,7 +153,9 @@ static int suggest(struct arguments args)
 			   "--yes, --user and --node need a RANGE");
 	}
 	args.summary = true;
-	args.count = BURSTS_SHOWN;
+	if (args.count == 0) {
+		args.count = args.when != NULL ? INT64_MAX : BURSTS_SHOWN;
+	}
 	return log_list(&args, print_command);
 }
 
@@ -160,6 +169,9 @@ int undo_run(const struct arguments *args)
 
 	if (args->second_operand == NULL) {
 		return suggest(*args);
+	}
+	if (args->count != 0 || args->when != NULL) {
+		output_die(ERR_EXIT_USAGE, "-n and --since exclude a RANGE");
 	}
 	restore_check_path(args);
 	report = control_load(args->mount);

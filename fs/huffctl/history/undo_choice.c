@@ -5,14 +5,17 @@
  *      in it since. Other renames count as changes of each path that moved.
  *   2. A path that is as it was before its changes is done.
  *   3. One that is as they left it is restored, and any other is left.
- *   4. So is each path that depends on one that is left.
+ *   4. So is each path that depends on one that is left, and each new file
+ *      that may be the only copy of one.
  *
  * The tree tells whether a file has changed. The history is needed only for
  * what leaves no trace there: a file that came and went, and the changes of
  * others between the selected ones.
  */
+#include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
+#include <fnmatch.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -59,38 +62,28 @@ static struct others others_of(const struct mark *m)
 	return all;
 }
 
-/* Returns the tree before the path's changes, or the held one if that does. */
-static uint64_t tree_of(struct planner *p, const struct mark *m)
+/*
+ * Returns whether only the selected changes have touched the path in the range.
+ * The trees at the range's ends then stand for those around the changes, each
+ * of which would take a quorum read to open.
+ */
+static bool is_undisturbed(const struct undo *u, const struct mark *m)
 {
-	const uint64_t held = p->source.tree;
-	uint64_t revision;
-
-	/* Nothing is known of the selected author's changes outside PATH. */
-	if (m->before <= held || m->is_outside_path ||
-	    others_of(m).during != 0) {
-		return m->before;
-	}
-	if (m->now == NULL) {
-		return held;
-	}
-	/* The history may lack a write, or name another link for it. */
-	revision = present_past_revision(p, held, m->path);
-	return revision != 0 && revision == present_past_revision(p, m->before,
-								  m->path)
-		       ? held
-		       : m->before;
+	return others_of(m).during == 0 && (!u->has_unlisted || m->now == NULL);
 }
 
 /* Finds what is at the path, and what was. */
-static int load(struct planner *p, struct mark *m)
+static int load(struct undo *u, struct mark *m)
 {
+	struct planner *p = u->planner;
+	uint64_t tree = m->before;
 	int rv;
 
 	if (m->is_loaded) {
 		return 0;
 	}
 	m->is_loaded = true;
-	rv = m->parent != NULL ? load(p, m->parent) : 0;
+	rv = m->parent != NULL ? load(u, m->parent) : 0;
 	if (rv == 0 && (m->parent == NULL || is_dir_now(m->parent))) {
 		rv = present_find(p, m->path, &m->now);
 	}
@@ -100,7 +93,10 @@ static int load(struct planner *p, struct mark *m)
 	if (m->now != NULL && !is_dir_now(m) && m->now->revision == 0) {
 		m->now->revision = present_revision(p, m->path, m->now);
 	}
-	return source_read_one(&p->source, tree_of(p, m), m->path, &m->wanted);
+	if (is_undisturbed(u, m)) {
+		tree = MIN(tree, p->source.tree);
+	}
+	return source_read_one(&p->source, tree, m->path, &m->wanted);
 }
 
 /* SQLite commits to a WAL without changing the database's own file. */
@@ -131,7 +127,8 @@ static bool has_other_journal(struct undo *u, const struct mark *m)
 
 static bool is_on_its_own(const struct mark *m)
 {
-	const bool is_single = m->selected_n == 1 && !m->is_journal;
+	const bool is_single =
+		m->selected_n == 1 && !m->is_journal && !m->is_held;
 
 	do {
 		m = m->parent;
@@ -150,7 +147,7 @@ static int try_to_reverse(struct undo *u, const struct rename *r)
 	if (!is_on_its_own(from) || !is_on_its_own(to)) {
 		return 0;
 	}
-	if ((rv = load(p, from)) != 0 || (rv = load(p, to)) != 0 ||
+	if ((rv = load(u, from)) != 0 || (rv = load(u, to)) != 0 ||
 	    from->wanted == NULL || to->wanted != NULL) {
 		return rv;
 	}
@@ -173,7 +170,7 @@ static int try_to_reverse(struct undo *u, const struct rename *r)
 	return 0;
 }
 
-/* The history lists an exchange as a rename and a creation. */
+/* The history lists an exchange as a rename and a creation: three events. */
 static int mark_exchanged(struct undo *u, const struct rename *r)
 {
 	struct rename back = *r;
@@ -194,6 +191,7 @@ static int handle_renames(struct undo *u)
 	int rv = 0;
 
 	for (struct rename *r = u->renames; rv == 0 && r != NULL; r = r->next) {
+		r->to->had_creation |= r->from->had_creation;
 		rv = try_to_reverse(u, r);
 		if (r->from->verdict != VERDICT_STAYS) {
 			continue;
@@ -201,7 +199,7 @@ static int handle_renames(struct undo *u)
 		if (rv == 0 && r->is_dir) {
 			rv = undo_mark_entries(u, r);
 		}
-		if (rv == 0) {
+		if (rv == 0 && r->revision - r->before > 2) {
 			rv = mark_exchanged(u, r);
 		}
 	}
@@ -252,14 +250,16 @@ static bool has_other_time(const struct mark *m, const struct source_file *file)
 }
 
 /* Returns 1 if the path is as the selected changes have left it. */
-static int is_untouched(struct planner *p, const struct mark *m)
+static int is_untouched(struct undo *u, const struct mark *m)
 {
+	struct planner *p = u->planner;
+	const uint64_t tree = is_undisturbed(u, m) ? u->request->last : m->last;
 	const struct others others = others_of(m);
 	const struct old_file *now = m->now;
 	struct source_file *left;
 	int rv;
 
-	if (others.during > m->before || (now == NULL && others.after)) {
+	if (others.during > m->before || (now == NULL && m->of_path.after)) {
 		return 0;
 	}
 	/* A later rename may bring another file of the same transaction. */
@@ -268,9 +268,8 @@ static int is_untouched(struct planner *p, const struct mark *m)
 				  now->revision <= m->last) {
 		return 1;
 	}
-	rv = source_read_one(&p->source, m->last, m->path, &left);
-	if (rv != 0 || has_other_time(m, left) ||
-	    (left != NULL && !is_inode(m, left))) {
+	rv = source_read_one(&p->source, tree, m->path, &left);
+	if (rv != 0 || has_other_time(m, left)) {
 		return rv;
 	}
 	return equals(p, m, left);
@@ -343,13 +342,21 @@ static int restore(struct planner *p, struct mark *m)
 	return 0;
 }
 
-static int judge(struct planner *p, struct mark *m)
+/* vim creates it long before a save, and removes it right afterwards. */
+static bool is_swap_file(const struct mark *m)
 {
-	int rv = load(p, m);
+	return fnmatch(".*.sw[a-p]", basename(m->path), 0) == 0 &&
+	       m->now == NULL && m->wanted != NULL && is_dir_now(m->parent);
+}
+
+static int judge(struct undo *u, struct mark *m)
+{
+	struct planner *p = u->planner;
+	int rv = load(u, m);
 	bool may_restore;
 
 	if (rv != 0 || m->last == 0 || m->verdict != VERDICT_STAYS ||
-	    (m->is_above_path && m->now != NULL)) {
+	    m->is_held || (m->is_above_path && m->now != NULL)) {
 		return rv;
 	}
 	if (m->has_long_paths) {
@@ -360,11 +367,15 @@ static int judge(struct planner *p, struct mark *m)
 		plan_note_file(&p->plan.left_out, m->path);
 		return 0;
 	}
+	if (strcmp(m->path, p->args->path) != 0 && is_swap_file(m)) {
+		plan_note(p, "skipped", m->path, " (a swap file of vim)");
+		return 0;
+	}
 	if (has_moved_away(m)) {
 		leave(m, " (renamed since)");
 		return 0;
 	}
-	rv = is_untouched(p, m);
+	rv = is_untouched(u, m);
 	may_restore = rv > 0;
 	if (rv >= 0) {
 		rv = may_restore && has_other_time(m, m->wanted)
@@ -421,6 +432,11 @@ static bool will_exist(const struct mark *m)
 
 static bool will_be_dir(const struct mark *m)
 {
+	/* As in a revert, the way to PATH returns if a file needs it. */
+	if (m->leads_to_path && m->now == NULL && m->last == 0 &&
+	    m->moved_to == NULL) {
+		return will_be_dir(m->parent);
+	}
 	return m->verdict == VERDICT_RESTORE ? wants_dir(m) : is_dir_now(m);
 }
 
@@ -450,9 +466,63 @@ static int check_entries(struct undo *u, struct mark *dir)
 	return 0;
 }
 
-/* Returns whether it has left a further path. */
-static bool settle(struct mark *m)
+/* Returns whether a file that is left lacks its old contents at its start. */
+static bool lacks_contents(struct planner *p, const struct mark *m)
 {
+	struct old_file start;
+
+	if (m->wanted == NULL || !S_ISREG(m->wanted->attr.mode)) {
+		return false;
+	}
+	if (!is_inode(m, m->wanted)) {
+		return true;
+	}
+	start = *m->now;
+	start.size = MIN(start.size, m->wanted->value.len);
+	return present_has_value(p, name_of(p, m, m->wanted), &start,
+				 m->path) <= 0;
+}
+
+/* gzip puts a file's contents beside it, but a removed file may go anywhere. */
+static void keep_copies(struct undo *u, const struct mark *m)
+{
+	m->parent->keeps_new_files = true;
+	u->keeps_new_files |= m->had_removal;
+	/* A backup such as NAME.bak counts as new even if it was overwritten.
+	 */
+	for (struct mark *next = m->hh.next;
+	     next != NULL && strncmp(next->path, m->path, strlen(m->path)) == 0;
+	     next = next->hh.next) {
+		next->had_creation |=
+			ispunct((unsigned char)next->path[strlen(m->path)]) !=
+			0;
+	}
+}
+
+static bool may_be_only_copy(const struct undo *u, const struct mark *m)
+{
+	const bool has_contents = m->now != NULL &&
+				  S_ISREG(m->now->attr.mode) &&
+				  m->now->size > 0;
+
+	return m->had_creation && has_contents &&
+	       (u->keeps_new_files || m->parent->keeps_new_files);
+}
+
+/* Returns whether it has found more to leave. */
+static bool settle(struct undo *u, struct mark *m)
+{
+	if (m->verdict == VERDICT_LEAVE && !m->is_settled) {
+		m->is_settled = true;
+		if (lacks_contents(u->planner, m)) {
+			keep_copies(u, m);
+			return true;
+		}
+	}
+	if (m->verdict == VERDICT_RESTORE && may_be_only_copy(u, m)) {
+		leave(m, " (it may be a copy of a file that is left)");
+		return true;
+	}
 	if (m->verdict == VERDICT_RESTORE && undo_group_of(m)->is_group_left) {
 		leave(m, " (it goes with a path that is left)");
 		return true;
@@ -495,11 +565,16 @@ static int hand_over(struct planner *p, const struct mark *m)
 {
 	const bool restores = m->verdict == VERDICT_RESTORE;
 	struct source_name *name;
+	uint64_t tree;
 	int rv;
 
 	if (m->verdict == VERDICT_LEAVE) {
-		plan_note(p, "left", m->path, m->reason);
-		p->plan.left_n++;
+		plan_leave(p, m->path, m->reason);
+		/* Nothing is at the path, so a revert destroys nothing. */
+		if (m->now == NULL && m->wanted != NULL && !wants_dir(m) &&
+		    !m->is_journal) {
+			plan_suggest_revert(p, m->path, m->wanted);
+		}
 	}
 	if (restores) {
 		widen_path(p, m);
@@ -517,9 +592,15 @@ static int hand_over(struct planner *p, const struct mark *m)
 		m->wanted->attr.mtime_ns = m->now->attr.mtime_ns;
 	}
 	rv = source_add(&p->source, m->path, m->wanted);
-	for (name = source_find(&p->source, m->path); name != NULL;
+	tree = m->wanted->tree;
+	for (name = source_find(&p->source, m->path); rv == 0 && name != NULL;
 	     name = name->parent, m = m->parent) {
 		name->old = m->now;
+		if (name->old == NULL && name->file == NULL) {
+			widen_path(p, m);
+			rv = source_read_one(&p->source, tree, m->path,
+					     &name->file);
+		}
 	}
 	return rv;
 }
@@ -545,8 +626,8 @@ static void keep_selected(struct undo *u)
 
 int undo_choose(struct planner *p)
 {
-	struct undo u = {p, (const struct undo_request *)p->request, NULL,
-			 NULL};
+	struct undo u = {.planner = p,
+			 .request = (const struct undo_request *)p->request};
 	bool is_unsettled = true;
 	struct mark *m;
 	int rv;
@@ -557,7 +638,7 @@ int undo_choose(struct planner *p)
 	}
 	keep_selected(&u);
 	for (m = u.marks; rv == 0 && m != NULL; m = m->hh.next) {
-		rv = judge(p, m);
+		rv = judge(&u, m);
 	}
 	for (m = u.marks; rv == 0 && m != NULL; m = m->hh.next) {
 		if ((m->verdict == VERDICT_RESTORE ||
@@ -574,7 +655,7 @@ int undo_choose(struct planner *p)
 	while (rv == 0 && is_unsettled) {
 		is_unsettled = false;
 		for (m = u.marks; m != NULL; m = m->hh.next) {
-			is_unsettled |= settle(m);
+			is_unsettled |= settle(&u, m);
 		}
 	}
 	for (m = u.marks; rv == 0 && m != NULL; m = m->hh.next) {

@@ -17,8 +17,8 @@ struct undo_request {
 	struct plan_request plan; /* Its tree is the one before the range. */
 	uint64_t first;
 	uint64_t last;
-	int64_t uid;                /* Or -1 for any. */
-	char node[CHANGE_NODE_MAX]; /* Or "" for any. */
+	int64_t uid;                  /* Or -1 for any. */
+	char node[LOG_LINE_NODE_MAX]; /* Or "" for any. */
 };
 
 /* The changes that are not selected. */
@@ -40,13 +40,17 @@ struct mark {
 	struct mark *parent;
 	struct mark *group;   /* Towards the mark that stands for its group. */
 	bool is_above_path;   /* It is a parent of PATH. */
+	bool leads_to_path;   /* It is that, or PATH itself. */
 	bool is_outside_path; /* It is not above, at or below PATH. */
+	bool is_held;         /* It is within planner.holding_path. */
 	uint64_t selected_n;  /* The selected changes at and below it. */
 	/* The trees around its selected changes; all 0 if it has none. */
 	uint64_t before;
 	uint64_t before_last;
 	uint64_t last;
 	bool was_removed;      /* By the last of them. */
+	bool had_removal;      /* By any of them. */
+	bool had_creation;     /* Here, or at a former name. */
 	bool had_file_renamed; /* To it or from it, and no directory. */
 	bool had_dir_renamed;
 	bool is_journal;     /* It is in the group of its database. */
@@ -66,6 +70,8 @@ struct mark {
 	enum verdict verdict;
 	const char *reason; /* For VERDICT_LEAVE. */
 	bool is_group_left;
+	bool is_settled;      /* It is left, and its copies are protected. */
+	bool keeps_new_files; /* Among its entries. */
 	char path[];
 };
 
@@ -82,7 +88,10 @@ struct undo {
 	struct planner *planner;
 	const struct undo_request *request;
 	struct mark *marks;     /* By path, with all parents. */
-	struct rename *renames; /* The selected ones. */
+	struct rename *renames; /* The selected ones, oldest first. */
+	/* A file may have changed in the range without an event at its path. */
+	bool has_unlisted;
+	bool keeps_new_files; /* In all directories. */
 };
 
 /* Reads the history from the start of the range on. */

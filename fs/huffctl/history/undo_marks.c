@@ -20,21 +20,13 @@ struct survey {
 	uint64_t unlisted; /* Events that the history has dropped. */
 };
 
-static bool is_above(const char *dir, const char *path)
-{
-	const size_t len = strlen(dir);
-
-	return len == 0 || (strncmp(dir, path, len) == 0 && path[len] == '/');
-}
-
 /* What huffctl keeps in the root for a while belongs to the path it goes to. */
-static bool is_outside(const struct mark *m, const char *top)
+static bool is_outside(const struct mark *m)
 {
 	if (!m->parent->is_above_path) {
 		return m->parent->is_outside_path;
 	}
-	return !m->is_above_path && strcmp(m->path, top) != 0 &&
-	       strncmp(m->path, ".huffctl-", strlen(".huffctl-")) != 0;
+	return !m->leads_to_path && !plan_is_temporary(m->path);
 }
 
 /* Finds or adds the first `len` bytes of a path. */
@@ -51,11 +43,14 @@ static struct mark *intern(struct undo *u, const char *path, size_t len)
 	m = source_allocate(&u->planner->source, sizeof(*m) + len + 1);
 	memcpy(m->path, path, len);
 	m->group = m;
-	m->is_above_path = strcmp(top, ".") != 0 && is_above(m->path, top);
+	m->leads_to_path = path_is_within(top, m->path);
+	m->is_above_path =
+		m->leads_to_path && len < strlen(top) && strcmp(top, ".") != 0;
+	m->is_held = path_is_within(m->path, u->planner->holding_path);
 	if (len > 0) {
 		m->parent = intern(u, path,
 				   slash != NULL ? (size_t)(slash - path) : 0);
-		m->is_outside_path = is_outside(m, top);
+		m->is_outside_path = is_outside(m);
 	}
 	HASH_ADD_KEYPTR(hh, u->marks, m->path, len, m);
 	return m;
@@ -86,7 +81,7 @@ static void select_path(struct mark *m, uint64_t before, uint64_t revision,
 			bool is_removal)
 {
 	m->before = m->last == 0 ? before : MIN(m->before, before);
-	m->knows_links = false;
+	m->had_removal |= is_removal;
 	if (revision > m->last) {
 		m->before_last = before;
 		m->last = revision;
@@ -101,19 +96,14 @@ static void select_path(struct mark *m, uint64_t before, uint64_t revision,
 static void select_database(struct undo *u, struct mark *m, uint64_t before,
 			    uint64_t revision)
 {
-	const size_t len = strlen(m->path);
+	const size_t len = path_database_len(m->path);
 
-	for (size_t i = 0; i < ARRAY_SIZE(journal_suffixes); i++) {
-		const size_t stem = len - MIN(len, strlen(journal_suffixes[i]));
+	if (len > 0) {
+		struct mark *database = intern(u, m->path, len);
 
-		if (stem > 0 && m->path[stem - 1] != '/' &&
-		    strcmp(m->path + stem, journal_suffixes[i]) == 0) {
-			struct mark *database = intern(u, m->path, stem);
-
-			select_path(database, before, revision, false);
-			join(database, m);
-			m->is_journal = true;
-		}
+		select_path(database, before, revision, false);
+		join(database, m);
+		m->is_journal = true;
 	}
 }
 
@@ -130,51 +120,14 @@ static void select_rename(struct undo *u, const struct rename *r)
 	}
 }
 
-/* An editor's backup may be the only copy of a file that is left. */
-static void join_backup(struct undo *u, const struct change *c, struct mark *m)
-{
-	const size_t stem = strlen(c->path) - 1;
-
-	if (c->op != EVENT_DELETE && stem > 0 && c->path[stem] == '~' &&
-	    c->path[stem - 1] != '/') {
-		join(m, intern(u, c->path, stem));
-	}
-}
-
-/* The history names only one link of a file that has changed in place. */
-static void note_links(struct undo *u, const struct change *c, struct mark *m)
-{
-	struct source *source = &u->planner->source;
-	const uint64_t ino = source_linked_inode(source, c->before, c->path);
-
-	if (ino != 0 &&
-	    ino == source_linked_inode(source, c->revision, c->path)) {
-		m->linked_ino = m->linked_ino == 0 || m->linked_ino == ino
-					? ino
-					: UINT64_MAX;
-	}
-}
-
-static bool changes_in_place(const struct change *c)
-{
-	return c->type != 'd' && c->from == NULL &&
-	       (c->op == EVENT_MODIFY || c->op == EVENT_ATTRIB);
-}
-
 static void select_change(struct undo *u, const struct change *c)
 {
 	struct mark *m = mark_of(u, c->path);
-	const bool is_change = changes_in_place(c);
 	struct rename *r;
 
 	if (c->from == NULL) {
-		if (is_change && !m->knows_links) {
-			note_links(u, c, m);
-		}
 		select_path(m, c->before, c->revision, c->op == EVENT_DELETE);
-		/* A single event cannot have replaced the file. */
-		m->knows_links = is_change && c->first == c->last;
-		join_backup(u, c, m);
+		m->had_creation |= c->op == EVENT_CREATE;
 		m->has_long_paths |= c->type == 'd' && c->op == EVENT_MODIFY;
 		if (c->type == 'f') {
 			select_database(u, m, c->before, c->revision);
@@ -187,6 +140,11 @@ static void select_change(struct undo *u, const struct change *c)
 			     .before = c->before,
 			     .revision = c->revision,
 			     .is_dir = c->type == 'd'};
+	/* The save began earlier, when its new file may not have existed. */
+	if (c->is_save) {
+		select_path(m, c->before, c->revision, false);
+		r->before = c->revision - 2;
+	}
 	select_rename(u, r);
 	LL_PREPEND(u->renames, r);
 }
@@ -226,6 +184,7 @@ int undo_mark_entries(struct undo *u, const struct rename *rename)
 		    (rv = find_entry(u, rename->from, name, &r.from)) == 0 &&
 		    (rv = find_entry(u, rename->to, name, &r.to)) == 0) {
 			select_rename(u, &r);
+			r.to->had_creation |= r.from->had_creation;
 			rv = r.is_dir ? undo_mark_entries(u, &r) : 0;
 		}
 		free(entries[i]);
@@ -282,25 +241,63 @@ static void note_author(struct undo *u, struct survey *s,
 	}
 }
 
-/*
- * Lists a file outside PATH that the range has changed in place, if it has
- * other links. Only a search of all of PATH could show that none of them is
- * there.
- */
-static void note_outside(struct undo *u, const struct change *c)
+/* Returns whether the range goes on to change what is at the path. */
+static bool has_newer_change(const struct mark *m)
 {
-	struct planner *p = u->planner;
-	struct mark *m = mark_of(u, c->path);
+	bool has_any = m->last != 0 || m->of_path.during != 0;
 
-	if (!m->is_outside_path || m->knows_links) {
+	for (; m != NULL; m = m->parent) {
+		has_any |= m->had_dir_renamed || m->of_subtree.during != 0;
+	}
+	return has_any;
+}
+
+/*
+ * The history names only one link of a file that has changed in place. Returns
+ * the inode of such a file, once for a row of changes, or else 0.
+ */
+static uint64_t find_linked(struct undo *u, const struct change *c,
+			    struct mark *m)
+{
+	struct source *source = &u->planner->source;
+	const bool is_in_place = c->type != 'd' && change_is_in_place(c);
+	const bool is_known = m->knows_links;
+	const uint64_t after =
+		has_newer_change(m) ? c->revision : u->request->last;
+	uint64_t ino;
+
+	/* A single event cannot have replaced the file. */
+	m->knows_links = is_in_place && c->first == c->last;
+	if (!is_in_place || is_known) {
+		return 0;
+	}
+	ino = source_linked_inode(source, after, c->path);
+	if (ino == 0 ||
+	    ino != source_linked_inode(source, c->before, c->path)) {
+		return 0;
+	}
+	return ino;
+}
+
+static void note_links(struct undo *u, const struct change *c, struct mark *m)
+{
+	const uint64_t ino = find_linked(u, c, m);
+
+	if (ino == 0) {
 		return;
 	}
-	m->knows_links = true;
-	if (source_linked_inode(&p->source, c->revision, c->path) != 0) {
-		plan_note(
-			p, "left", c->path,
+	if (has_author(u, c) && !c->is_hidden) {
+		m->linked_ino = m->linked_ino == 0 || m->linked_ino == ino
+					? ino
+					: UINT64_MAX;
+		return;
+	}
+	u->has_unlisted = true;
+	/* Only a search of all of PATH could show that no link is there. */
+	if (has_author(u, c)) {
+		plan_leave(
+			u->planner, c->path,
 			" (it is outside PATH, but may have a hard link there)");
-		p->plan.left_n++;
 	}
 }
 
@@ -308,33 +305,24 @@ static void note_outside(struct undo *u, const struct change *c)
 static void note_change(struct undo *u, struct survey *s,
 			const struct change *c)
 {
-	const bool is_in_range = c->revision <= u->request->last;
-	const bool is_selected = is_in_range && has_author(u, c);
-	const char *top = u->planner->args->path;
-	/* The history of a path also has the renames of its parents. */
-	const bool moves_parent = c->from != NULL && (is_above(c->from, top) ||
-						      is_above(c->path, top));
-	const char *holding = u->planner->holding_path;
+	const bool is_listed = !c->is_hidden && !c->moves_parent;
 
-	/* PATH cannot return without its parents. */
-	if (is_selected && c->op == EVENT_DELETE && c->type == 'd' &&
-	    is_above(c->path, top)) {
-		select_change(u, c);
-		return;
-	}
-	if (is_selected && c->is_hidden && changes_in_place(c)) {
-		note_outside(u, c);
-	}
-	if ((c->is_hidden && (is_selected || !is_in_range)) ||
-	    strncmp(c->path, holding, strlen(holding)) == 0) {
-		return;
-	}
-	if (is_in_range && !c->is_hidden && !moves_parent && c->uid >= 0) {
-		note_author(u, s, c);
-	}
-	if (is_selected && !moves_parent) {
-		select_change(u, c);
-		return;
+	if (c->revision <= u->request->last) {
+		struct mark *m = mark_of(u, c->path);
+
+		if (c->is_hidden && has_author(u, c) && !m->is_outside_path) {
+			return;
+		}
+		note_links(u, c, m);
+		if (is_listed && c->uid >= 0) {
+			note_author(u, s, c);
+		}
+		if (is_listed && has_author(u, c)) {
+			select_change(u, c);
+			return;
+		}
+	} else if (c->is_hidden || mark_of(u, c->path)->is_held) {
+		return; /* A file is held if this undo was interrupted. */
 	}
 	note_other(u, c, c->path);
 	if (c->from != NULL) {
@@ -354,6 +342,7 @@ static int read_history(struct undo *u, struct survey *s)
 	int rv = changes_open(&changes, p->args->mount, file, p->args->path);
 
 	changes.since.value = (int64_t)start;
+	changes.is_for_undo = true;
 	changes.start = u->request->first - 1;
 	changes.end = u->request->last;
 	while (rv == 0 && (rv = changes_next(&changes, &c)) > 0) {
@@ -395,14 +384,14 @@ int undo_read_marks(struct undo *u)
 			    len, s.authors);
 	}
 	if (s.unlisted > 0) {
+		u->has_unlisted = true;
 		plan_remark(p,
 			    "huffctl: %" PRIu64
 			    " changes of busy files in this "
 			    "range are no longer kept, and are not undone",
 			    s.unlisted);
-		plan_note(p, "left", p->args->path,
-			  " (some of those changes may be here)");
-		p->plan.left_n++;
+		plan_leave(p, p->args->path,
+			   " (some of those changes may be here)");
 	}
 	return 0;
 }

@@ -8,8 +8,10 @@
 #include <unistd.h>
 
 #include "fs/huffctl/client/control.h"
+#include "fs/huffctl/client/log_line.h"
 #include "fs/huffctl/output.h"
 #include "store/base/text.h"
+#include "store/format/version.h"
 
 #define WARNING "huffctl: warning: "
 
@@ -52,6 +54,13 @@ static void warn_of_revert(const struct plan *plan)
 		output_note(
 			"huffctl: files that expire are left alone, such as \"%s\"",
 			plan->left_out.example);
+	}
+	if (plan->unlinked.n > 0) {
+		output_note(
+			WARNING
+			"\"%s\"%s had other hard links, and may return as a separate file",
+			plan->unlinked.example,
+			plan->unlinked.n > 1 ? " and others" : "");
 	}
 	if (plan->costs_history) {
 		output_note(WARNING
@@ -133,61 +142,107 @@ void advice_print_path(FILE *out, const char *mount, const char *path)
 	advice_print_word(out, text);
 }
 
-/* Others may have written between the transactions. */
-static void print_author(const struct report *report)
+void advice_print_range(FILE *out, uint64_t first, uint64_t last,
+			const char *user, const char *node)
 {
-	const struct report_member *self;
+	(void)fprintf(out, " %" PRIu64, first);
+	if (last != first) {
+		(void)fprintf(out, "..%" PRIu64, last);
+	}
+	(void)fputs(" --user ", out);
+	advice_print_word(out, user);
+	(void)fputs(" --node ", out);
+	advice_print_word(out, node);
+}
 
-	(void)fprintf(stderr, " --user %u --node ", geteuid());
-	advice_print_word(stderr, report_find(report, report->id, &self) == 0
-					  ? report_label(self)
-					  : report->id);
+/* The operands of an undo. */
+struct selection {
+	char path[PATH_MAX];
+	uint64_t first;
+	uint64_t last;
+	char user[sizeof("4294967295")];
+	const char *node; /* Its ID. */
+};
+
+/* Returns how many transactions and system calls the undo would reverse. */
+static int64_t count_selected(struct mount_call *call)
+{
+	const struct selection *s = call->ctx;
+	const int fd = control_open(call->mount, call->file, O_RDONLY);
+	FILE *log = fdopen(fd, "r"); /* Exit closes it. */
+	uint64_t newest = s->last;   /* That is not counted yet. */
+	struct log_line line;
+	int64_t n = 0;
+	int rv = fd;
+
+	while (log != NULL && (rv = log_line_read(log, &line)) > 0 &&
+	       line.last >= s->first) {
+		if (line.last <= newest && line.uid == geteuid() &&
+		    strcmp(line.node, s->node) == 0 &&
+		    !plan_is_temporary(line.watch.path) &&
+		    event_affects(&line.watch.event, s->path,
+				  strlen(s->path))) {
+			newest = line.first - 1;
+			n++;
+		}
+	}
+	return rv < 0 ? rv : n;
 }
 
 static void advise_range(const struct arguments *args, const struct plan *plan,
-			 int64_t before)
+			 const struct applied *applied,
+			 const struct report *report)
 {
 	const int64_t after = control_catch_up(args->mount, &(struct err){0});
-	const int len = (int)(strlen(args->path) - plan->path_excess);
-	char path[PATH_MAX];
+	const size_t len = strlen(args->path) - plan->path_excess;
+	struct selection s = {.path = ".",
+			      .first = (uint64_t)applied->before + 1,
+			      .last = (uint64_t)after,
+			      .node = report->id};
+	const struct report_member *self;
+	int64_t n;
 
-	(void)snprintf(path, sizeof(path), "%.*s", len, args->path);
-	if (after > before) {
-		const struct report *report = control_load(args->mount);
-
-		(void)fputs("To undo this, run: huffctl undo ", stderr);
-		advice_print_path(stderr, args->mount, len > 0 ? path : ".");
-		(void)fprintf(stderr, " %" PRId64 "..%" PRId64, before + 1,
-			      after);
-		print_author(report);
-		(void)fputc('\n', stderr);
+	if (after <= applied->before) {
+		return;
 	}
+	memcpy(s.path, args->path, len);
+	(void)snprintf(s.user, sizeof(s.user), "%u", geteuid());
+	n = control_read(args->mount, ".ctl/log", count_selected, &s,
+			 &(struct err){0});
+	(void)fputs(
+		n >= 0 && (uint64_t)n <= applied->transactions
+			? "To undo this, run: huffctl undo "
+			: "An undo may also reverse what this user's other programs wrote meanwhile; see: huffctl undo --dry-run ",
+		stderr);
+	advice_print_path(stderr, args->mount, s.path);
+	advice_print_range(stderr, s.first, s.last, s.user,
+			   report_find(report, report->id, &self) == 0
+				   ? report_label(self)
+				   : report->id);
+	(void)fputc('\n', stderr);
 }
 
 void advice_undo(const struct plan_request *request, const struct plan *plan,
-		 int64_t before)
+		 const struct applied *applied)
 {
 	const struct arguments *args = request->args;
 	char path[sizeof(".rev/-9223372036854775807")];
+	static struct report report;
 	struct err err;
-	int64_t rv;
 
-	(void)snprintf(path, sizeof(path), ".rev/%" PRId64, before);
-	rv = control_read(args->mount, path, find_tree, NULL, &err);
-	if (rv < 0) {
+	(void)snprintf(path, sizeof(path), ".rev/%" PRId64, applied->before);
+	if (control_read(args->mount, path, find_tree, NULL, &err) < 0 ||
+	    control_report(args->mount, &report, NULL, &err) != 0) {
 		output_note(WARNING "revision %" PRId64
 				    " would undo this, but: %s",
-			    before, err.text);
-	} else if (request->choose != NULL) {
-		advise_range(args, plan, before);
-	} else if (request->tree != 0) {
-		output_note(
-			"To undo this, repeat the command with --to %" PRId64,
-			before);
+			    applied->before, err.text);
+	} else if (report.cluster_version >= CLUSTER_VERSION_GUARDS) {
+		advise_range(args, plan, applied, &report);
 	} else {
-		(void)fputs("To undo this, run: huffctl revert ", stderr);
+		(void)fputs(
+			"To discard this and all later changes there, run: huffctl revert ",
+			stderr);
 		advice_print_path(stderr, args->mount, args->path);
-		(void)fprintf(stderr, " --to %" PRId64 "%s\n", before,
-			      args->force ? " --force" : "");
+		(void)fprintf(stderr, " --to %" PRId64 "\n", applied->before);
 	}
 }

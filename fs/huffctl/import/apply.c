@@ -420,7 +420,17 @@ static int apply_next(struct applier *a)
 	return rv;
 }
 
-int apply_plan(const char *mount, struct plan *plan, bool *has_changed,
+static bool edits_user_path(const struct applier *a)
+{
+	for (size_t i = 0; i < a->n; i++) {
+		if (!plan_is_temporary(a->edits[i].text)) {
+			return true;
+		}
+	}
+	return false;
+}
+
+int apply_plan(const char *mount, struct plan *plan, struct applied *applied,
 	       struct err *err)
 {
 	struct applier *a;
@@ -447,9 +457,10 @@ int apply_plan(const char *mount, struct plan *plan, bool *has_changed,
 	rewind(plan->edits);
 	while (rv == 0 && a->done < plan->totals.edits) {
 		rv = apply_next(a);
+		applied->transactions += rv == 0 && edits_user_path(a);
 	}
-	*has_changed |= a->done > 0 || rv == -ETIMEDOUT;
-	if (rv != 0 && *has_changed) {
+	applied->has_changed |= a->done > 0 || rv == -ETIMEDOUT;
+	if (rv != 0 && applied->has_changed) {
 		const struct err cause = *err;
 
 		err_set(err, cause.exit_status,

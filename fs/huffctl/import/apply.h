@@ -3,10 +3,18 @@
 
 #include "fs/huffctl/import/plan.h"
 
+/* What one command has done, perhaps with several plans. */
+struct applied {
+	int64_t before;        /* The revision, which the caller sets. */
+	bool has_changed;      /* It may have, at least. */
+	uint64_t transactions; /* Without those that only edit temporary paths.
+				*/
+};
+
 /*
  * Applies the edits from the first one on. After an error, the earlier
- * transactions stay applied, and `err` says so. Sets *has_changed if any may
- * be. Errors: -ECANCELED a file is not the one that was planned, and others.
+ * transactions stay applied, and `err` says so.
+ * Errors: -ECANCELED a file is not the one that was planned, and others.
  */
-int apply_plan(const char *mount, struct plan *plan, bool *has_changed,
+int apply_plan(const char *mount, struct plan *plan, struct applied *applied,
 	       struct err *err);

@@ -332,8 +332,11 @@ static int check_database(struct planner *p, const struct source_name *name)
 			return FAIL_WITH(
 				-EINVAL, &p->err, ERR_EXIT_FAILURE,
 				"not applied: \"%.200s\" holds a part of the database %s; "
-				"give its directory as PATH, or use --force, which can damage the database",
-				path, when);
+				"%s, or use --force, which can damage the database",
+				path, when,
+				p->request->choose != NULL
+					? "begin the range at that file's creation, which huffctl log shows"
+					: "give its directory as PATH");
 		}
 	}
 	return 0;

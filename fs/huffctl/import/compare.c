@@ -251,6 +251,16 @@ static int decide_file(struct planner *p, struct source_name *name)
 	return rv;
 }
 
+/* Returns whether a past file returns apart from some of its hard links. */
+static bool loses_links(const struct source_name *name)
+{
+	if (is_dir(name) || name->file->links >= name->file->past_links) {
+		return false;
+	}
+	return name->action == ACTION_MAKE ||
+	       name->old->ino != name->file->past_ino;
+}
+
 static int decide(struct planner *p, struct source_name *name)
 {
 	struct source_file *file = name->file;
@@ -271,6 +281,9 @@ static int decide(struct planner *p, struct source_name *name)
 	if (file->is_missing) {
 		source_spare(&p->source, file);
 		return 0;
+	}
+	if (rv == 0 && loses_links(name)) {
+		plan_note_file(&p->plan.unlinked, name->path);
 	}
 	if (rv == 0 && p->plan.cluster_version < CLUSTER_VERSION_GUARDS &&
 	    S_ISREG(file->attr.mode) && name->action != ACTION_NONE &&

@@ -18,9 +18,8 @@ enum { PLANS_MAX = 16 };
 
 struct importer {
 	struct plan_request request;
-	int64_t before; /* The revision, or 0 until a plan is applied. */
+	struct applied applied; /* All 0 until a plan is applied. */
 	bool has_warned;
-	bool has_changed;
 	bool destroys;
 	bool is_irreversible;
 };
@@ -64,12 +63,12 @@ static int use_plan(struct importer *im, struct plan *plan, struct err *err)
 	}
 	im->destroys |= plan->totals.destroys;
 	im->is_irreversible |= is_irreversible;
-	if (im->before == 0 && !is_irreversible) {
-		im->before = control_catch_up(args->mount, err);
+	if (im->applied.before == 0 && !is_irreversible) {
+		im->applied.before = control_catch_up(args->mount, err);
 	}
-	return im->before < 0
-		       ? (int)im->before
-		       : apply_plan(args->mount, plan, &im->has_changed, err);
+	return im->applied.before < 0
+		       ? (int)im->applied.before
+		       : apply_plan(args->mount, plan, &im->applied, err);
 }
 
 static int import(struct importer *im, struct err *err)
@@ -87,8 +86,8 @@ static int import(struct importer *im, struct err *err)
 		plan_close(&plan);
 	} while (rv == -ECANCELED && --plans_left > 0);
 	progress_erase();
-	if (im->has_changed && im->destroys && !im->is_irreversible) {
-		advice_undo(&im->request, &plan, im->before);
+	if (im->applied.has_changed && im->destroys && !im->is_irreversible) {
+		advice_undo(&im->request, &plan, &im->applied);
 	}
 	return rv;
 }

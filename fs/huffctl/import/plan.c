@@ -16,6 +16,7 @@
 #include <xxhash.h>
 
 #include "fs/huffctl/client/mount.h"
+#include "fs/huffctl/import/advice.h"
 #include "fs/huffctl/import/planner.h"
 #include "fs/huffctl/import/recheck.h"
 #include "fs/huffctl/progress.h"
@@ -57,6 +58,25 @@ void plan_note(struct planner *p, const char *word, const char *path,
 {
 	(void)fputc(NOTE_MARK, p->plan.list);
 	add_line(p, word, path, detail);
+}
+
+void plan_leave(struct planner *p, const char *path, const char *detail)
+{
+	plan_note(p, "left", path, detail);
+	p->plan.left_n++;
+}
+
+void plan_suggest_revert(struct planner *p, const char *path,
+			 struct source_file *file)
+{
+	if (source_check_kept(&p->source, file, path) != 0) {
+		return;
+	}
+	(void)fprintf(p->plan.list,
+		      "%c    # to restore it anyway: huffctl revert ",
+		      NOTE_MARK);
+	advice_print_path(p->plan.list, p->args->mount, path);
+	(void)fprintf(p->plan.list, " --to %" PRIu64 "\n", file->tree);
 }
 
 void plan_remark(struct planner *p, const char *format, ...)
@@ -160,9 +180,15 @@ int plan_read(struct plan *plan, struct plan_edit *out, struct err *err)
 		    1) {
 		return spool_explain(-EIO, err);
 	}
+	out->text[step->path_len + step->name_len] = '\0';
 	step->path = out->text;
 	step->name = out->text + step->path_len;
 	return 0;
+}
+
+bool plan_is_temporary(const char *path)
+{
+	return strncmp(path, ".huffctl-", strlen(".huffctl-")) == 0;
 }
 
 bool plan_is_atomic(const struct plan *plan)

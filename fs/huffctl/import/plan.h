@@ -80,6 +80,7 @@ struct plan {
 	struct plan_files retimed;   /* Same contents, but another mtime. */
 	struct plan_files backdated; /* They exist, and get an earlier mtime. */
 	struct plan_files expiring;  /* The first that is changed or removed. */
+	struct plan_files unlinked;  /* They return without some hard links. */
 	bool changes_access;         /* Of DIR, which exists. */
 	struct source_attributes dir_attr; /* Its new ones. */
 	bool may_fill_disk;
@@ -111,6 +112,9 @@ struct plan_edit {
 int plan_make(const struct plan_request *request, struct plan *out,
 	      struct err *err);
 void plan_close(struct plan *plan);
+
+/* Returns whether huffctl keeps this path in the root for its own use. */
+bool plan_is_temporary(const char *path);
 
 /* Returns whether the edits fit into one transaction. */
 bool plan_is_atomic(const struct plan *plan);

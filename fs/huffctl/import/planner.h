@@ -13,12 +13,10 @@
  */
 #pragma once
 
+#include "fs/huffctl/client/path.h"
 #include "fs/huffctl/client/report.h"
 #include "fs/huffctl/import/plan.h"
 #include "fs/huffctl/import/source.h"
-
-/* What SQLite appends to the name of a database. */
-static const char *const journal_suffixes[] = {"-journal", "-wal"};
 
 /* How long a name that the plan removes can stay, from short to long. */
 enum stay {
@@ -131,6 +129,13 @@ void plan_note_file(struct plan_files *files, const char *path);
 void plan_note(struct planner *p, const char *word, const char *path,
 	       const char *detail);
 
+/* Notes and counts a path that an undo leaves alone. */
+void plan_leave(struct planner *p, const char *path, const char *detail);
+
+/* Notes the command that restores this past file, if its contents are kept. */
+void plan_suggest_revert(struct planner *p, const char *path,
+			 struct source_file *file);
+
 /* Adds a line of other text likewise. */
 void plan_remark(struct planner *p, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
@@ -158,10 +163,6 @@ bool present_is_unreadable(struct planner *p, const char *path,
  */
 uint64_t present_revision(struct planner *p, const char *path,
 			  const struct old_file *old);
-
-/* Returns the same for a tree in .rev, and 0 if no file is there. */
-uint64_t present_past_revision(struct planner *p, uint64_t tree,
-			       const char *path);
 
 /*
  * Returns 1 if `old`, which is at `path`, has the value that `name` needs, and

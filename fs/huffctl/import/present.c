@@ -120,12 +120,6 @@ uint64_t present_revision(struct planner *p, const char *path,
 		       : INT64_MAX;
 }
 
-uint64_t present_past_revision(struct planner *p, uint64_t tree,
-			       const char *path)
-{
-	return read_revision(source_enter(&p->source, tree, path));
-}
-
 /* ---- Contents --------------------------------------------------------- */
 
 /* Returns whether nothing has changed the inode since the tree in .rev. */
@@ -143,7 +137,8 @@ static bool is_unchanged(struct planner *p, const struct source_name *name,
 		/* Then the time is all that can be compared. */
 		return present_is_unreadable(p, path, old);
 	}
-	return revision == present_past_revision(p, file->tree, name->path);
+	return revision ==
+	       read_revision(source_enter(&p->source, file->tree, name->path));
 }
 
 /* Equal sizes and times prove nothing, so this compares every byte. */

@@ -251,7 +251,7 @@ check "without a terminal, --yes is needed" refused 2 "use --yes" \
 check "the answer no changes nothing" refused 1 cancelled \
 	answer n revert app --to "$BEFORE"
 check "yes applies the list, and tells how to undo that" exits_with 0 \
-	"--to $AFTER" answer y revert app --to "$BEFORE"
+	"huffctl undo $MNT/app $((AFTER + 1))" answer y revert app --to "$BEFORE"
 check "the file is old" holds "$MNT/app/f" 10
 check "the revert is undone" ctl revert app --to "$AFTER" --yes
 check "the file is new" holds "$MNT/app/f" new

@@ -57,14 +57,15 @@ mkdir -p "$WORK/empty" "$WORK/tree/d"
 import "$WORK/tree" "$M1/app" >"$OUTPUT" 2>&1
 step "$M1" "$HUFFCTL import --atomic --delete $WORK/empty app" >"$OUTPUT" 2>&1
 check "the removal of a directory is one line" is \
-	"$((BEFORE + 1))..$AFTER n1 root 101 deleted in app/d" logged "$M2" --summary app/d
+	"$((BEFORE + 1))..$AFTER n1 root 101 deleted in app/d: 99, 98, 97, ..." \
+	logged "$M2" --summary app/d
 check "a summary in JSON has the range, the counts and the path" is \
 	"$((BEFORE + 1)) $AFTER 101 0 False 'app/d'" \
 	json "first last deleted created busy path" "$M2" --summary app/d
 
 step "$M1" 'mv public "$(printf "a\033b")"'
 check "a rename's range has both of its revisions" is \
-	"$((BEFORE + 1))..$AFTER n1 root 1 renamed in ." logged "$M1" --summary
+	"$((BEFORE + 1))..$AFTER n1 root 1 renamed in .: a\\0033b, public" logged "$M1" --summary
 step "$M1" 'chmod 700 a?b'
 check "a summary escapes its path" is "$AFTER n1 root 1 with new attributes: a\\0033b" \
 	logged "$M1" --summary

@@ -232,6 +232,9 @@ check "a file that another user overwrote under its new name is listed" \
 	exits_with 8 "left $N/f (" undo --user root
 check "the contents that another user has replaced stay away" has ""
 
+scene 'echo 1 >f' "mv f old; $NOBODY sh -c 'echo 2 >g'; mv g f; rm old"
+check "another user's file that took part in a save returns" undoes "f=1 g=2" --user root
+
 scene 'mkdir "a b"; echo 1 >"a b/f"; echo 1 >"a b/g"; chmod 777 "a b"' "$NOBODY rm -f a\ b/*"
 ctl undo "$D" >"$WORK/said"
 check "without a range, a burst comes with its command" in_shell sh \
@@ -239,6 +242,79 @@ check "without a range, a burst comes with its command" in_shell sh \
 check "which undoes it" has "a b a b/f=1 a b/g=1"
 check "a range without PATH is an error" refused 1 "does not exist" ctl undo "$RANGE"
 check "--yes needs a range" refused 2 "need a RANGE" ctl undo --yes "$D"
+
+# ---- Printed commands -----------------------------------------------------
+
+# paste_all PATH: runs all commands that are listed since BEFORE, newest first.
+paste_all() {
+	ctl undo --since "$BEFORE" "$D/$1" >"$WORK/list" && cat "$WORK/list" &&
+		in_shell sh "set -e; $(sed -n "s|^ *huffctl|$HUFFCTL --yes|p" "$WORK/list")"
+}
+
+# pastes PATH TEXT
+pastes() {
+	paste_all "$1" && has "$2"
+}
+
+# follows PREFIX TEXT COMMAND...: runs the command that COMMAND prints after PREFIX.
+follows() {
+	prefix=$1 result=$2
+	shift 2
+	in_shell sh "$("$@" 2>&1 | sed -n "s|.*$prefix: huffctl|$HUFFCTL --yes|p")" && has "$result"
+}
+
+scene 'mkdir app old spool; echo 1 >app/a; echo 1 >app/b' 'mv app/a old; echo 1 >spool/f; mv app/b old'
+check "a listed command changes nothing else outside PATH" \
+	pastes app "app app/a=1 app/b=1 old spool spool/f=1"
+scene 'mkdir -m 750 d; echo 1 >d/f; echo 1 >d/g' 'rm -r d'
+check "the command for a file restores its removed directory" pastes d/f "d d/f=1"
+check "that directory has its old mode" is 750 limit stat -c %a "$D/d"
+scene 'mkdir d' 'echo 1 >d/f' 'rm -r d'
+check "no parent returns unless a file needs it" changes_nothing ctl undo --yes "$D/d/f" "$RANGE"
+scene 'echo 1 >f' 'sed -i s/1/2/ f' "$NOBODY sed -i s/2/3/ f"
+check "two saves by rename are undone newest first" pastes f "f=1"
+scene 'mkdir d; echo 1 >d/f' 'rm d/f' "$NOBODY rmdir d"
+check "rm and a later rmdir are undone newest first" pastes . "d d/f=1"
+scene 'mkdir d; echo 1 >d/f' 'mv d e'
+check "the rename of a parent points to a wider list" exits_with 0 "see: huffctl undo $D" \
+	ctl undo -n 1 "$D/d/f"
+scene 'printf %512s 0 >db' "echo 1 >db-journal; $DATABASE; rm db-journal"
+check "a range inside a transaction is refused with a remedy" refused 1 "begin the range at" \
+	ctl undo --yes "$D" $((LAST - 1))
+check "the journal's changes belong to a database that is PATH" ctl undo --yes "$D/db" "$RANGE"
+check "that database returns without a journal" has "db= 0"
+scene 'echo 1 >f' 'rm f' 'echo new >f; rm f'
+check "a file that stays away comes with a command that restores it" follows anyway "f=1" undo
+check "-n excludes a range" refused 2 "exclude a RANGE" undo -n 1
+
+scene 'echo 1 >log' 'cp log log.1; : >log' 'echo 2 >>log'
+check "a new file stays beside one that is left" leaves log.1 "log=2 log.1=1"
+scene 'echo 1 >f; echo 0 >f.bak; echo 1 >g' 'cp f f.bak; echo 2 >f; echo 2 >g' 'echo 3 >f'
+check "an overwritten backup stays beside a file that is left" leaves f.bak "f=3 f.bak=1 g=1"
+scene 'echo 1 >log' 'mkdir d; cp log tmp; mv tmp d/log; rm log' 'echo 2 >log'
+check "a new file stays anywhere if a removed one is left" leaves d/log "d d/log=1 log=2"
+scene 'echo 1 >log' 'echo 2 >>log; echo 1 >new' 'echo 3 >>log'
+check "a log that has only grown keeps no new file" leaves log "log=1 2 3"
+scene 'echo 1 >f; echo 1 >.f.swp' 'echo 2 >f; rm .f.swp'
+check "vim's swap file does not return" undoes "f=1"
+check "vim's swap file returns if it is PATH" pastes .f.swp ".f.swp=1 f=1"
+scene 'echo 1 >f; ln f g' 'sed -i s/1/2/ f g'
+must "the replacement of two links is undone" undo
+check "replaced hard links return as one file" limit test "$D/f" -ef "$D/g"
+scene 'echo 1 >g; chmod 666 g' "$NOBODY sh -c 'ln g f; echo 2 >f; rm f'; chmod 600 g"
+check "another user's write through a passing link stays" undoes "g=2" --user root
+
+mkdir "$WORK/swapped" && echo 2 >"$WORK/swapped/a" && echo 1 >"$WORK/swapped/b"
+scene 'echo 1 >a; echo 2 >b' "$HUFFCTL import --replace $WORK/swapped . 2>$WORK/said" 'echo 1 >new'
+check "an import's command keeps later work" follows run "a=1 b=2 new=1" cat "$WORK/said"
+scene 'echo 1 >secret; chmod 600 secret' "$HUFFCTL import --delete $WORK/swapped . 2>/dev/null"
+must "an import that renames a file is undone" undo
+check "a file that an import has renamed gets its mode back" is 600 limit stat -c %a "$D/secret"
+scene 'echo 1 >f; ln f g' 'rm f'
+check "a link that returns as a copy is named" exits_with 0 "as a separate file" undo
+scene 'echo 1 >f' 'echo 2 >f' "$HUFFCTL revert --yes --to \$((\$(cat ../.revision) - 1)) . 2>$WORK/said"
+must "later work is done" run 'echo 1 >new'
+check "a revert's command keeps later work" follows run "f=2 new=1" cat "$WORK/said"
 
 # ---- Others, while it runs ------------------------------------------------
 
@@ -280,6 +356,9 @@ scene 'echo 1 >f' 'rm f'
 before_commit "$NOBODY touch other" 2>"$WORK/said" >/dev/null
 in_shell sh "$(sed -n "s|To undo this, run: huffctl|$HUFFCTL|p" "$WORK/said") --yes" >/dev/null 2>&1
 check "the printed command keeps what another user wrote during the undo" has "other="
+scene 'echo 1 >f' 'rm f'
+check "only a preview is printed if the same user wrote during the undo" \
+	exits_with 0 "see: huffctl undo --dry-run" before_commit "touch other"
 scene 'echo 1 >f' 'rm f'
 check "other work during the question is no obstacle" while_asked 'echo 1 >new'
 check "a file that is removed during the question stays away" survives while_asked 'rm f' "g=1 m"
@@ -335,6 +414,26 @@ check "the changes around the dropped ones are undone" has "f=1"
 
 must "a second node joins" join_node 2
 must "both nodes vote" all_connected 1 2
+
+quorum_reads() {
+	limit awk '$1 == "huffleraft_server_read_indexes_total" { print $2 }' "$MNT/.metrics"
+}
+
+# Expects fewer quorum reads than the 200 files, for an undo and for its repeat.
+reads_little() {
+	for _ in 1 2; do
+		reads=$(quorum_reads) && undo >/dev/null || return 1
+		reads=$(($(quorum_reads) - reads))
+		echo "$reads quorum reads"
+		[ "$reads" -gt 0 ] && [ "$reads" -lt 200 ] || return 1
+	done
+}
+must "the history may grow" ctl config set --yes history-bytes 256MiB
+for mistake in 'chmod -R 700 d' 'rm -r d' 'mv d/* .'; do
+	scene 'mkdir d; for i in $(seq 200); do echo 1 >d/$i; done' "$mistake"
+	check "an undo of $mistake takes no quorum read for each file" reads_little
+done
+
 must "the second node stops" stop_node_of 2
 exits_with 75 huffctl: limit "$HUFFCTL" undo "$WORK/m1" >"$WORK/said"
 check "without a quorum, the list of bursts fails" grep -q "status: 75" "$WORK/said"

@@ -27,6 +27,7 @@ check "so can an import under a tight quota" kills import tight
 echo "# seed $SEED"
 check "and a revert under a tight quota" kills revert tight
 check "and an import with room" kills import roomy
+check "an undo of an import keeps a rename that came just before it" kills import roomy 6
 for command in import revert; do
 	for quota in roomy tight; do
 		# shellcheck disable=SC2046 # A list of words.

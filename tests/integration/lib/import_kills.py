@@ -4,13 +4,16 @@ import_kills.py MOUNT COMMAND QUOTA [SEED...]
 
 COMMAND is import or revert, and QUOTA is roomy or tight. Each SEED gives random
 changes to undo; without any, there is one fixed set. No kill may lose contents
-that both trees have, and a repeat must give the right tree.
+that both trees have, and a repeat must give the right tree. After a run that
+was not killed, the printed command must undo it.
 """
 
 import hashlib
 import json
 import os
 import random
+import re
+import shlex
 import signal
 import subprocess
 import sys
@@ -127,6 +130,25 @@ def complete(arguments):
     assert result.returncode == 0, result.stderr
 
 
+def undoable(tree, has_links):
+    """Leaves out the times of directories, which an undo does not restore."""
+    return {str((name, access, value and mtime, value, xattrs, has_links and link))
+            for name, (*access, mtime, value, xattrs, link) in tree.items()}
+
+
+def undo(advice, spoilt):
+    """Runs the printed command, if anything was destroyed."""
+    assert "--dry-run" not in advice, advice
+    for command in re.findall("To undo this, run: huffctl (.*)", advice):
+        result = huffctl([*shlex.split(command), "--yes"])
+        if result.returncode == 8 and "another hard link" in result.stderr:
+            return
+        assert result.returncode == 0, result.stderr
+        has_links = "separate file" not in result.stderr
+        wrong = undoable(describe(DIR), has_links) ^ undoable(spoilt, has_links)
+        assert not wrong, sorted(wrong)
+
+
 def kill_once(source, spoil, number):
     """Returns whether the command had that many transactions."""
     arguments = ["import", "--delete", source, DIR]
@@ -141,11 +163,14 @@ def kill_once(source, spoil, number):
         os.truncate(MOUNT + "/filler",
                     status("quota_bytes") - max(used, status("used_bytes")))
     shared = contents(source) & contents(DIR)
+    spoilt = describe(DIR)
     result = huffctl(arguments, number)
     # Contents that must be copied need room twice.
     refused = "would reach" in result.stderr and len(sys.argv) > 4
     assert refused or result.returncode in (0, -signal.SIGKILL), result.stderr
     assert shared <= contents(DIR) | held(), f"lost at {number}"
+    if result.returncode == 0 and QUOTA == "roomy":
+        undo(result.stderr, spoilt)
     if refused:
         print("refused")
         os.truncate(MOUNT + "/filler", 0)

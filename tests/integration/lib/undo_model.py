@@ -92,6 +92,8 @@ class Round:
         self.spoilt = {}  # As the mistake has left it.
         self.overtaken = set()  # Others have changed it since.
         self.disputed = set()  # Those, and the changes above and below them.
+        self.gained = set()  # The mistake has made a file there, or moved one there.
+        self.vacated = set()
         self.renames = []
         self.named = []  # The operands of the mistake's operations.
         self.theirs = set()  # The contents that others have written.
@@ -155,6 +157,10 @@ class Round:
         for path in differences(old, self.tree):
             if is_mistake:
                 self.wanted.setdefault(path, old.get(path))
+                if path not in self.tree:
+                    self.vacated.add(path)
+                elif path not in old or operation[0] == "rename":
+                    self.gained.add(path)
                 if path not in self.overtaken:
                     self.spoilt[path] = self.tree.get(path)
             elif is_related(path, self.wanted):
@@ -201,6 +207,14 @@ class Round:
         self.wanted = {path: entry for path, entry in self.wanted.items()
                        if not is_below(path, source) and not is_below(path, target)}
 
+    def possible_copies(self, paths):
+        """Returns the new files that may stay if these paths do not get their contents."""
+        lost = {path for path in paths
+                if self.wanted.get(path) and stat.S_ISREG(self.wanted[path].mode)}
+        places = set(map(os.path.dirname, lost))
+        return {path for path in self.gained
+                if lost & self.vacated or os.path.dirname(path) in places}
+
     def entangled(self):
         """Returns the mistake's paths that depend on a disputed one."""
         found = set(self.disputed)
@@ -208,6 +222,7 @@ class Round:
             more = {path for path in self.wanted if is_related(path, found)}
             more.update(*(pair for pair in self.renames
                           if any(is_related(path, found) for path in pair)))
+            more |= self.possible_copies(found)
             if more <= found:
                 return found
             found |= more
@@ -229,7 +244,7 @@ class Round:
                 continue
             assert same(now.get(path), self.wanted[path]), f"{path} is not restored"
             assert same(now.get(path), self.tree.get(path)) or \
-                path not in self.overtaken or self.tree.get(path) == self.spoilt[path], \
+                path not in self.overtaken or same(self.tree.get(path), self.spoilt[path]), \
                 f"later work at {path} is lost"
         assert contents_of(self.tree) & self.theirs <= contents_of(now), "contents are lost"
         assert not contents_of(now) & self.revoked, "revoked contents are back"

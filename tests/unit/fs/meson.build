@@ -5,6 +5,8 @@ bursts_lib = static_library(
     'huffctl/history/bursts.c',
     'huffctl/history/changes.c',
     'huffctl/history/past.c',
+    'huffctl/import/cursor.c',
+    'huffctl/client/log_line.c',
     'huffctl/client/control.c',
     'huffctl/client/mount.c',
     'huffctl/client/path.c',

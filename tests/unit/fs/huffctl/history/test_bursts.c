@@ -26,6 +26,7 @@ struct past_events {
 	size_t steps_n;
 	struct burst bursts[BURSTS_MAX];
 	char paths[BURSTS_MAX][NAME_LEN];
+	char names[BURSTS_MAX][BURST_NAMES][NAME_LEN];
 	size_t bursts_n;
 };
 
@@ -123,6 +124,13 @@ static void summarise(struct past_events *p, const char *path)
 		assert_true(p->bursts_n < BURSTS_MAX);
 		p->bursts[p->bursts_n] = *burst;
 		p->bursts[p->bursts_n].path = p->paths[p->bursts_n];
+		for (size_t i = 0; i < BURST_NAMES && burst->names[i] != NULL;
+		     i++) {
+			char *name = p->names[p->bursts_n][i];
+
+			(void)snprintf(name, NAME_LEN, "%s", burst->names[i]);
+			p->bursts[p->bursts_n].names[i] = name;
+		}
 		(void)snprintf(p->paths[p->bursts_n], NAME_LEN, "%s",
 			       burst->path);
 	}
@@ -273,6 +281,26 @@ TEST(the_removal_of_a_busy_file_belongs_to_the_other_removals, FIXTURE)
 	expect(p, "53..103 busy app/db\n51..52 2d app\n1..50 busy app/db\n");
 }
 
+TEST(new_attributes_of_a_busy_file_belong_to_the_ordinary_burst, FIXTURE)
+{
+	add_beats(p, "app/token", 50, SECOND);
+	add(p, "attrib", "app/config");
+	add(p, "attrib", "app/token");
+	expect(p, "51..52 2a app\n1..50 busy app/token\n");
+}
+
+TEST(a_burst_names_the_entries_of_its_directory, FIXTURE)
+{
+	add(p, "delete", "app/a");
+	for (unsigned i = 0; i < 10; i++) {
+		add_numbered(p, "create", "spool", i);
+	}
+	expect(p, "1..11 10c 1d .\n");
+	assert_string_equal(p->bursts[0].names[0], "spool");
+	assert_string_equal(p->bursts[0].names[1], "app");
+	assert_null(p->bursts[0].names[2]);
+}
+
 TEST(a_burst_counts_a_busy_file_that_ends_within_it, FIXTURE)
 {
 	add_beats(p, "beat", 50, SECOND);
@@ -350,7 +378,7 @@ TEST(a_line_has_the_range_the_author_the_counts_and_the_path, FIXTURE)
 	assert_string_equal(
 		text,
 		"1001..2604  1970-01-02T00:16:40  0000000000000001  root      "
-		"1 created, 1,603 deleted in app\n"
+		"1 created, 1,603 deleted in app: 1602, 1601, 1600, ...\n"
 		"1..1000     1970-01-02T00:16:40  0000000000000001  root      "
 		"1,000 changes since 1970-01-02T00:00:01: beat\n");
 	free(text);

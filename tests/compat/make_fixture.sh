@@ -5,7 +5,7 @@
 # an existing fixture. The archive holds:
 #
 #   data     the data directory of a cluster's only voter, with a stored setting
-#            (since 0.6.0)
+#            (since 0.6.0) and a stored mode (since 0.7.0)
 #   listing  its tree, as the daemon showed it
 #   learner  the data directory of a learner of that cluster (since 0.2.0)
 #   backup   a backup of the tree (since 0.2.0)
@@ -27,6 +27,7 @@ fill_databases() {
 	start_cluster 1 && launch_node 2 --learner --join "$(address_of 1)" &&
 		node_serves 2 && "$TREE" create "$TOP/flushed" &&
 		"$HUFFCTL" config set quota-bytes 20G --mount "$TOP" &&
+		"$HUFFCTL" config set read-mode lease --mount "$TOP" &&
 		"$TREE" label "$TOP/flushed" && node_serves 2 && stop_cluster
 }
 

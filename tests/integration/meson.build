@@ -333,6 +333,7 @@ long_tests = {
     'reload_released': ['admin/reload_checks', ['released', '1e72871'], 1200],
     'reload_upgrade': ['admin/reload_rolling', ['2', '0d4301d'], 1200, 'timed'],
     'reload_upgrade_0.6.0': ['admin/reload_rolling', ['2', 'acecdef'], 1200, 'timed'],
+    'reload_upgrade_0.7.0': ['admin/reload_rolling', ['2', '438da10'], 1200, 'timed'],
     'small_member_released': ['faults/small_member', ['0d4301d'], 1200],
     'upgrade_three_releases': ['admin/upgrade_three_releases', [], 1200],
     'user_limits_released': ['admin/user_limits', ['released', '55ae1f3'], 300],
@@ -341,7 +342,8 @@ long_tests = {
 }
 # These run once for each release in tests/compat/releases, as NAME_RELEASE, with
 # its commit as their first argument. The first list belongs to the suite `shell`, and
-# so does the second for the oldest and the newest release. The rest is `upgrades`.
+# so does the second for the oldest release and the previous cluster version. The
+# rest is `upgrades`.
 quick_release_tests = ['admin/released_data']
 sampled_release_tests = ['admin/cluster_version', 'admin/huffctl_upgrade']
 # {name: [script, further arguments]}
@@ -416,6 +418,7 @@ integration_timeout = 900 * time_factor # Seconds; most tests need about 10.
 quick_runs = {
   'inotify_cache': ['cluster/inotify', ['cache=600']],
   'released_history_0.6.0': ['admin/released_history', ['acecdef']],
+  'released_history_0.7.0': ['admin/released_history', ['438da10']],
 }
 foreach script, arguments : quick_tests
   quick_runs += {paths.name(script): [script, arguments]}
@@ -431,11 +434,14 @@ endforeach
 foreach line : releases
   commit = line.split()[0]
   suffix = '_' + line.split()[1]
+  has_previous_version = paths.read('../../store/format/version.h').contains(
+    'CLUSTER_VERSION_NEWEST = @0@,'.format(line.split()[2].to_int() + 1),
+  )
   foreach script : quick_release_tests
     quick_runs += {paths.name(script) + suffix: [script, [commit]]}
   endforeach
   foreach script : sampled_release_tests
-    if line in [releases[0], releases[-1]]
+    if line == releases[0] or has_previous_version
       quick_runs += {paths.name(script) + suffix: [script, [commit]]}
     else
       upgrade_tests += {paths.name(script) + suffix: [script, [commit], 450]}

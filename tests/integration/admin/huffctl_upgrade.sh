@@ -76,11 +76,11 @@ if [ "${2:-}" = program ]; then
 	else
 		manage_first_release
 	fi
-	finish_unless_older
 	HUFFLERAFT=$NEW
 	check "n1 is upgraded" restart 1
+	check "status shows the old member's release" poll status_shows "^n2 .* $RELEASE_NAME +ok"
+	finish_unless_older
 	check "status names the old member" poll status_shows "waits for n2 \(old\)"
-	check "and its version" status_shows "^n2 .* $RELEASE_NAME +ok"
 	check "n1 leads" poll ctl leader n1
 	check "the upgrade is refused" exits_with 5 "n2 runs an older release" \
 		ctl upgrade finish

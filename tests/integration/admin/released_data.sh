@@ -79,8 +79,9 @@ starts() {
 	launch_node 1 --bootstrap && node_serves 1
 }
 
-has_stored_quota() {
-	poll is $((20 << 30)) status_field 1 quota-bytes
+has_stored_settings() {
+	poll is $((20 << 30)) status_field 1 quota-bytes || return 1
+	! release_has 7 || poll limit grep '^read-mode: lease' "$MNT/.status"
 }
 
 must "the fixture is unpacked" unpack_fixture
@@ -96,7 +97,7 @@ check "the tree is still the same" has_listed_tree "$MNT"
 ! release_has 2 || check_learner_follows
 check "the killed daemon's lock is free" limit flock "$MNT/flushed/empty" true
 check "the upgrade is finished" poll finish_upgrade 1
-! release_has 6 || check "the stored setting applies" has_stored_quota
+! release_has 6 || check "the stored settings apply" has_stored_settings
 check_old_files logged 1
 check "old files can be changed" limit "$COMPAT/tree.py" change "$MNT/logged"
 check "new files can be created" limit "$COMPAT/tree.py" create "$MNT/new"
@@ -114,7 +115,7 @@ check "the node starts on it" starts
 check "it has the same tree" has_listed_tree "$MNT"
 check "the export has the same files" is "$(checksums "$MNT")" checksums "$WORK/files"
 check "its upgrade is finished" poll finish_upgrade 1
-! release_has 6 || check "the backup's stored setting applies" has_stored_quota
+! release_has 6 || check "the backup's stored settings apply" has_stored_settings
 check_old_files flushed 1
 check "the node stops" stop_node_of 1
 check "the records are consistent" ctl check

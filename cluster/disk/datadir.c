@@ -14,6 +14,7 @@
  */
 #include <dirent.h>
 #include <errno.h>
+#include <fnmatch.h>
 #include <ftw.h>
 #include <inttypes.h>
 #include <limits.h>
@@ -45,6 +46,9 @@ enum {
 #define SYNCED   "synced"
 /* Every release deletes this name when it starts. */
 #define REMOVED "removed.tmp"
+
+/* A pattern for the directories of databases and of their checkpoints. */
+#define DB_DIRS "@(db-+([0-9])|stand-in.tmp)?(/copy|/copy.tmp)"
 
 /* The line in `current` that records `log_aligned`. */
 #define LOG_ALIGNED "fitted\n"
@@ -476,6 +480,51 @@ int datadir_remove_db(const char *path)
 	return nftw(path, remove_one, REMOVE_FDS, flags) == 0 ? 0 : -errno;
 }
 
+/* What the Raft log, RocksDB and its checkpoints create in subdirectories. */
+static bool is_own_nested(const char *relative_path)
+{
+	static const char *const patterns[] = {
+		"log/@(log-0000+([0-9a-f])|spare?(.tmp))",
+		DB_DIRS,
+		DB_DIRS "/@(CURRENT|IDENTITY|LOCK|LOG?(.old.+([0-9])))",
+		DB_DIRS "/@(MANIFEST|OPTIONS)-+([0-9])?(.tmp|.dbtmp)",
+		DB_DIRS "/+([0-9]).@(sst|log|dbtmp)?(.trash)",
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(patterns); i++) {
+		if (fnmatch(patterns[i], relative_path, FNM_EXTMATCH) == 0) {
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Like remove_one(), but keeps a user's files and their directories. */
+static int remove_own(const char *path, const struct stat *st, int type,
+		      struct FTW *ftw)
+{
+	const char *slash = path + ftw->base - 1;
+
+	(void)st;
+	for (int i = 0; i < ftw->level; i++) {
+		slash = memrchr(path, '/', (size_t)(slash - path));
+	}
+	if (ftw->level > 0 && !is_own_nested(slash + 1)) {
+		return 0;
+	}
+	if (remove(path) == 0 || (type == FTW_DP && errno == ENOTEMPTY)) {
+		return 0;
+	}
+	return -1;
+}
+
+static int remove_own_files(const char *path)
+{
+	int flags = FTW_DEPTH | FTW_PHYS;
+
+	return nftw(path, remove_own, REMOVE_FDS, flags) == 0 ? 0 : -errno;
+}
+
 static bool is_listed(const char *name, const char *const *names, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
@@ -505,10 +554,10 @@ static bool is_leftover(const struct datadir *d, const char *name)
 	       (is_own_db(d, name) && db_number(name) != db_number(d->db));
 }
 
-static int remove_matching(const struct datadir *d,
-			   bool (*matches)(const struct datadir *d,
-					   const char *name),
-			   struct err *err)
+static int
+remove_matching(const struct datadir *d,
+		bool (*matches)(const struct datadir *d, const char *name),
+		int (*remove_path)(const char *path), struct err *err)
 {
 	DIR *dir = opendir(d->path);
 	const struct dirent *entry;
@@ -524,7 +573,7 @@ static int remove_matching(const struct datadir *d,
 		}
 		(void)snprintf(path, sizeof(path), "%s/%s", d->path,
 			       entry->d_name);
-		rv = datadir_remove_db(path);
+		rv = remove_path(path);
 		if (rv != 0) {
 			(void)file_error(err, path, rv);
 		}
@@ -602,7 +651,7 @@ static int open_locked(struct datadir *d, struct err *err)
 		rv = check_vote_exists(d, err);
 	}
 	if (rv == 0) {
-		rv = remove_matching(d, is_leftover, err);
+		rv = remove_matching(d, is_leftover, datadir_remove_db, err);
 	}
 	return rv;
 }
@@ -897,7 +946,7 @@ int datadir_open_to_restore(struct datadir *out, const char *path,
 	join_path(d.db, &d, "db-1");
 	rv = write_mark(&d, DATADIR_ORIGIN_RESTORE, err);
 	if (rv == 0) {
-		rv = remove_matching(&d, is_any_state, err);
+		rv = remove_matching(&d, is_any_state, remove_own_files, err);
 	}
 	if (rv != 0) {
 		datadir_abandon(&d);
@@ -927,7 +976,8 @@ int datadir_reset(struct datadir *datadir, enum datadir_origin command,
 		       commands[command], datadir->cluster_id);
 	rv = write_mark(datadir, command, err);
 	if (rv == 0) {
-		rv = remove_matching(datadir, is_old_state, err);
+		rv = remove_matching(datadir, is_old_state, remove_own_files,
+				     err);
 	}
 	if (rv == 0) {
 		rv = write_text(datadir, ORIGIN, origin, err);
@@ -983,8 +1033,9 @@ static int erase_locked(const struct datadir *d, struct err *err)
 	static const char *const last[] = {CURRENT, IDENTITY, "identity.tmp",
 					   REMOVED, LOCK};
 	char path[DATADIR_PATH_MAX];
-	int rv = has_file(d->path, IDENTITY) ? remove_matching(d, is_data, err)
-					     : 0;
+	int rv = has_file(d->path, IDENTITY)
+			 ? remove_matching(d, is_data, remove_own_files, err)
+			 : 0;
 
 	for (size_t i = 0; rv == 0 && i < ARRAY_SIZE(last); i++) {
 		join_path(path, d, last[i]);

@@ -19,7 +19,8 @@
  *    <data>/ballast    space reserved for a full disk (ballast.h)
  *
  * huffleraft-log(5) describes the formats. Other names may be a user's, so a
- * new temporary file must be listed in is_leftover().
+ * new temporary file must be listed in is_leftover(), and a new file in a
+ * subdirectory in is_own_nested().
  */
 #pragma once
 

@@ -54,4 +54,27 @@ check "recover keeps foreign directories" keeps_foreign eval 'recover && recover
 check "leave keeps foreign directories" keeps_foreign leave 1 --force
 check "leave deletes all of the node's data" is "$FOREIGN" in_shell sh 'cd "$1" && echo *' "$DATA"
 
+DATA=$WORK/n3/node.data
+NESTED="db-2/copy/notes db-2/notes.log db-2/old/LOG log/20261228.log log/app.log log/log-1 log/old/spare quarantine/mail"
+
+# create PATH...: creates empty files in $DATA.
+create() {
+	for name; do
+		install -D /dev/null "$DATA/$name" || return 1
+	done
+}
+
+must "another cluster starts" init_node 3
+must "its node stops" stop_daemon "$DATA"
+check "recover keeps a foreign file beside the Raft log" keeps "$DATA/log/app.log" recover
+check "the recovered node starts beside that file" join_node 3
+must "the recovered node stops" stop_daemon "$DATA"
+# shellcheck disable=SC2086 # A list of words.
+must "foreign files and a crash's leftovers are added" create $NESTED log/spare.tmp \
+	db-2/copy/000009.sst db-2/copy.tmp/CURRENT db-3/000001.dbtmp stand-in.tmp/LOG.old.17
+check "leave reports foreign files below the node's directories" \
+	exits_with 0 "holds other files" leave 3 --force
+check "leave keeps exactly the foreign files below the node's directories" is "$NESTED" \
+	in_shell sh 'find "$1" \( -type f -o -empty \) -printf "%P\n" | LC_ALL=C sort | xargs' "$DATA"
+
 finish

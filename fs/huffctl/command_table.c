@@ -12,6 +12,7 @@ const struct command_option command_options[COMMAND_OPTIONS_MAX] = {
 	{"mount", 0, VALUE_DIR, FIELD(mount)},
 	{"config", 0, VALUE_FILE, FIELD(config)},
 	{"listen", 0, VALUE_ADDRESS, FIELD(listen)},
+	{"advertise", 0, VALUE_ADDRESS, FIELD(advertise)},
 	{"restore", 0, VALUE_FILE, FIELD(restore)},
 	{"json", 0, VALUE_FLAG, FIELD(json)},
 	{"learner", 0, VALUE_FLAG, FIELD(learner)},
@@ -56,6 +57,7 @@ const struct command_option command_options[COMMAND_OPTIONS_MAX] = {
 	MOUNT "config: the node's configuration, if there are several\n"
 #define SETUP                                                                  \
 	"listen: this machine's address, as HOST or HOST:PORT\n"               \
+	"advertise: the address that the others dial, behind NAT\n"            \
 	"mount: the mount point (default /mnt/kv)\n"                           \
 	"data-dir: the data directory\n"                                       \
 	"config: keep the whole node beside this file; needs no root\n"        \

@@ -26,6 +26,7 @@ struct arguments {
 	const char *timeout;  /* Likewise. */
 	const char *config;   /* Both are NULL if they are not given. */
 	const char *listen;
+	const char *advertise;
 	const char *user; /* Likewise. */
 	const char *node;
 	const char *restore; /* Or NULL. */

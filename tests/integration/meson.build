@@ -57,6 +57,7 @@ quick_tests = {
   'admin/huffctl_undo': [],
   'faults/undo_model': ['10', '1'], # Rounds, and the first seed.
   'admin/huffctl_join': [],
+  'admin/huffctl_join_forwarded': [],
   'admin/new_node_defaults': [],
   'admin/huffctl_leave': [],
   'admin/huffctl_lock': [],

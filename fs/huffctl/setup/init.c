@@ -91,18 +91,18 @@ int init_run(const struct arguments *args)
 			"the invitation of a running cluster. To start over, run: %s",
 			layout.config, layout.leave);
 	}
-	listen_choose(args->listen, NULL, layout.listen);
+	listen_choose(args, NULL, &layout);
 	layout.adopts_data = source == NULL && has_new_cluster(&layout);
 	source = layout.adopts_data ? layout.data_dir : source;
 	if (source != NULL) {
 		confirm(source, args->yes);
 	}
 	/* Its own address in `join` keeps the node from looking new again. */
-	memcpy(invitation.addresses[0], layout.listen, ADDRESS_MAX);
+	memcpy(invitation.addresses[0], layout.advertise, ADDRESS_MAX);
 	generate_token(&invitation.token);
 	progress_begin();
 	layout_create(&layout, &invitation);
-	output_note("This node's address is %s.", layout.listen);
+	output_note("This node's address is %s.", layout.advertise);
 	service_init(&service, &layout, service_unit_for(args));
 	rv = create_cluster(&service, args->restore, &err);
 	rv = rv == 0 ? service_start(&service, &err) : rv;

@@ -38,13 +38,13 @@ static void require_other_member(const struct layout *layout,
 				 const struct invitation *invitation)
 {
 	if (invitation->addresses_n == 1 &&
-	    strcmp(invitation->addresses[0], layout->listen) == 0 &&
+	    strcmp(invitation->addresses[0], layout->advertise) == 0 &&
 	    !layout_has_cluster(layout)) {
 		output_die(
 			ERR_EXIT_USAGE,
 			"the invitation names only this node's own address %s; %s",
-			layout->listen,
-			address_is_loopback(layout->listen)
+			layout->advertise,
+			address_is_loopback(layout->advertise)
 				? LOOPBACK_ADVICE
 				: "run huffctl invite on another member, and use that line");
 	}
@@ -150,7 +150,7 @@ int join_run(const struct arguments *args)
 	progress_begin();
 	is_new = !layout_exists(&layout);
 	if (is_new) {
-		listen_choose(args->listen, &invitation, layout.listen);
+		listen_choose(args, &invitation, &layout);
 		if (args->witness) {
 			listen_choose_http(layout.http);
 		}
@@ -160,7 +160,7 @@ int join_run(const struct arguments *args)
 		layout_load(&layout, args, &invitation.token);
 		require_other_member(&layout, &invitation);
 	}
-	output_note("This node's address is %s.", layout.listen);
+	output_note("This node's address is %s.", layout.advertise);
 	service_init(&service, &layout, service_unit_for(args));
 	/* Now, because a repeated command leaves the settings alone. */
 	if (is_new && !args->no_backup && !args->witness) {
@@ -172,8 +172,8 @@ int join_run(const struct arguments *args)
 	if (start_and_await(&service, &invitation, &arrival, &err) != 0) {
 		(void)output_error(&err);
 		if (address_is_loopback(invitation.addresses[0]) &&
-		    strncmp(invitation.addresses[0], layout.listen,
-			    strcspn(layout.listen, ":") + 1) != 0) {
+		    strncmp(invitation.addresses[0], layout.advertise,
+			    strcspn(layout.advertise, ":") + 1) != 0) {
 			output_note("Note that " LOOPBACK_ADVICE ".");
 		}
 		if (is_new && undo(&layout, &service)) {

@@ -141,25 +141,31 @@ static bool has_token(const char *path, const struct token *token)
 	       memcmp(stored.bytes, token->bytes, token->len) == 0;
 }
 
+static bool is_other_address(const char *given, const char *default_port,
+			     const char *configured)
+{
+	char address[ADDRESS_MAX];
+
+	return given != NULL &&
+	       (address_complete(given, default_port, address) != 0 ||
+		strcmp(address, configured) != 0);
+}
+
 /* Returns what is wrong with the configuration `o`, or NULL. */
 static const char *compare(const struct layout *l, const struct options *o,
 			   const struct arguments *args,
 			   const struct token *token)
 {
-	char listen[ADDRESS_MAX] = "";
-
 	if (!has_token(o->token_file, token)) {
 		return "has another token than the invitation";
-	}
-	if (args->listen != NULL) {
-		(void)address_complete(args->listen, ADDRESS_DEFAULT_PORT,
-				       listen);
 	}
 	if ((args->mount != NULL &&
 	     !parse_path_is_same(l->mount, o->mountpoint)) ||
 	    (args->data_dir != NULL &&
 	     !parse_path_is_same(l->data_dir, o->data_dir)) ||
-	    (args->listen != NULL && strcmp(listen, o->listen) != 0) ||
+	    is_other_address(args->listen, ADDRESS_DEFAULT_PORT, o->listen) ||
+	    is_other_address(args->advertise, strrchr(o->listen, ':') + 1,
+			     o->advertise) ||
 	    (args->witness && !o->witness) || (args->learner && !o->learner) ||
 	    (args->no_inotify && o->inotify)) {
 		return "has other settings than this command's options";
@@ -195,6 +201,8 @@ void layout_load(struct layout *l, const struct arguments *args,
 	memcpy(l->mount, o.mountpoint, PATH_MAX);
 	memcpy(l->join, o.join, PATH_MAX);
 	memcpy(l->listen, o.listen, ADDRESS_MAX);
+	memcpy(l->advertise, o.advertise[0] != '\0' ? o.advertise : o.listen,
+	       ADDRESS_MAX);
 	memcpy(l->http, o.metrics_listen, ADDRESS_MAX);
 }
 
@@ -371,6 +379,9 @@ static char *format_config(const struct layout *l)
 	put_setting(f, "data-dir", l->data_dir);
 	put_setting(f, "log-file", l->log);
 	put_setting(f, "listen", l->listen);
+	if (strcmp(l->advertise, l->listen) != 0) {
+		put_setting(f, "advertise", l->advertise);
+	}
 	put_setting(f, "metrics-listen", l->http);
 	(void)fputs("\n# Members of the cluster. If this node loses its data, "
 		    "it waits for them\n# instead of showing an empty tree.\n",

@@ -20,7 +20,8 @@ struct layout {
 	char data_dir[PATH_MAX];
 	char mount[PATH_MAX]; /* "" for a witness. */
 	char listen[ADDRESS_MAX];
-	char http[ADDRESS_MAX]; /* Only for a witness. */
+	char advertise[ADDRESS_MAX]; /* What the others dial; often `listen`. */
+	char http[ADDRESS_MAX];      /* Only for a witness. */
 	char join[PATH_MAX];
 	char leave[4 * PATH_MAX]; /* The command that removes this node. */
 	bool is_learner;

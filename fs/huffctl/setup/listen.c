@@ -137,25 +137,46 @@ static int try_port(const char *address, struct sockaddr_storage *resolved)
 	return fd < 0 ? fd : close(fd);
 }
 
-void listen_choose(const char *given, const struct invitation *invitation,
-		   char out[ADDRESS_MAX])
+static _Noreturn void reject_address(const char *option, const char *given)
 {
+	output_die(ERR_EXIT_USAGE,
+		   "%s: '%s' is not an address that other machines "
+		   "can dial, such as 10.0.0.5 or 10.0.0.5:8740",
+		   option, given);
+}
+
+/* Only the other machines need to resolve and reach this address. */
+static void set_advertise(const char *given, struct layout *l)
+{
+	const char *port = strrchr(l->listen, ':') + 1;
+
+	if (given == NULL) {
+		memcpy(l->advertise, l->listen, ADDRESS_MAX);
+	} else if (address_complete(given, port, l->advertise) != 0 ||
+		   address_is_wildcard(l->advertise) ||
+		   strpbrk(given, ",#;$\"'") != NULL) {
+		reject_address("--advertise", given);
+	}
+}
+
+void listen_choose(const struct arguments *args,
+		   const struct invitation *invitation, struct layout *layout)
+{
+	char *out = layout->listen;
 	struct sockaddr_storage storage = {0};
 	const struct sockaddr *resolved = (struct sockaddr *)&storage;
 	struct candidates c = {.n = 0};
-	const char *host = given != NULL ? given : find_host(invitation, &c);
+	const char *host =
+		args->listen != NULL ? args->listen : find_host(invitation, &c);
 	const bool is_valid =
 		address_complete(host, ADDRESS_DEFAULT_PORT, out) == 0;
 	const int rv = is_valid ? try_port(out, &storage) : 0;
 
-	if (!is_valid ||
-	    (rv != -ENXIO && address_resolved_is_wildcard(resolved))) {
-		output_die(
-			ERR_EXIT_USAGE,
-			"--listen: '%s' is not an address that other machines "
-			"can dial, such as 10.0.0.5 or 10.0.0.5:8740",
-			host);
+	if (!is_valid || (args->advertise == NULL && rv != -ENXIO &&
+			  address_resolved_is_wildcard(resolved))) {
+		reject_address("--listen", host);
 	}
+	set_advertise(args->advertise, layout);
 	if (rv != 0) {
 		output_die(rv == -EADDRINUSE ? ERR_EXIT_IN_USE : ERR_EXIT_USAGE,
 			   "cannot listen on %s: %s; choose another address or "

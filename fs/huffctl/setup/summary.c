@@ -71,7 +71,7 @@ static void describe_absent(const struct arrival *a)
 	if (has_absent && a->replaces) {
 		output_note("--replace removes no member with another address "
 			    "than %s.",
-			    a->layout->listen);
+			    a->layout->advertise);
 	}
 }
 

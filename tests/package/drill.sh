@@ -140,7 +140,7 @@ check "and replicate it" is again on 3 cat /mnt/kv/key
 must "machine 4 boots" create_machine 4
 cp -a "$WORK/backup" "$WORK/root4"
 : >"$WORK/root4$CONFIG"
-check "the backup is restored" follow_docs 4 "Restore a backup" 2
+check "the backup is restored" follow_docs 4 "Restore with the same configuration"
 check "the node starts" start 4
 check "it has the tree of the backup" has_tree 4 backup
 check "and the first writer's files as of the backup" \

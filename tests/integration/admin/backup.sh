@@ -99,7 +99,11 @@ check "a backup has a wrong link count" make_inconsistent
 check "it is not restored" exits_with 4 "inconsistent: inode 1" restore "$BAD" "$NEW"
 check "its export fails too" \
 	exits_with 4 "inconsistent: inode 1" save_output "$WORK/tar" ctl snapshot export "$BAD"
-check "nothing remains of it" [ ! -e "$NEW" ]
+cp "$BAD" "$SNAP"
+check "the first documented step of a restore rejects an inconsistent backup" \
+	exits_with 4 "inconsistent: inode 1" run_documented "Restore a backup"
+cp "$WORK/good.snap" "$SNAP"
+check "nothing remains of an inconsistent restore" [ ! -e "$NEW" ]
 check "nothing remains of an interrupted restore" interrupt_restore
 
 mkdir -p "$WORK/disk/lost+found" && chown 65534 "$WORK/disk" && chmod 755 "$WORK"
@@ -111,13 +115,18 @@ check "root leaves the files to the directory's owner" \
 check "a directory with other files is refused" \
 	exits_with 2 "not empty" restore "$SNAP" "$WORK/backup"
 old_version=$(status_of cluster-version)
+check "the documented rsync succeeds" run_documented "Copy the files with rsync"
+check "the documented rsync copies only the user's files" is tree ls -A "$WORK/backup/copy"
 check "the node stops" stop_node
+check "the documented rsync fails while the node is stopped" \
+	exits_with 1 "No such file" run_documented "Copy the files with rsync"
+check "the failed rsync keeps the copy" is tree ls -A "$WORK/backup/copy"
 fingerprint "$DATA" >"$WORK/before"
 check "a data directory is refused" exits_with 2 "data of a node" restore "$SNAP" "$DATA"
 check "it is unchanged" is_unchanged "$DATA" "$WORK/before"
 
 mv "$DATA" "$WORK/old"
-check "the documented command restores" run_documented "Restore a backup" 2
+check "the documented command restores" run_documented "Restore with the same configuration"
 check "the cluster is a new one" \
 	[ "$(identity_of "$DATA" cluster)" != "$(identity_of "$WORK/old" cluster)" ]
 check "older programs refuse it too" is "$old_version" identity_of "$DATA" format

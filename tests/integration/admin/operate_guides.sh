@@ -174,8 +174,18 @@ scenario_backup() {
 	transcript "Loss of the quorum"
 	transcript "Loss of the quorum" 2
 	transcript "Loss of the quorum" 3
-	given each on huffctl leave --force --yes
+	given on 1 sh -c 'echo newer >/mnt/kv/newer'
 	transcript "Restore a backup"
+	transcript "Restore a backup" 2
+	transcript "Restore a backup" 3
+	check "repeating the export after leave fails" not follow_docs 1 "Restore a backup" 2
+	check "the export has a file that is newer than the backup" \
+		is newer on 1 tar -xOf /backup/old-node.tar --wildcards '*newer'
+	for nth in 2 3; do
+		given follow_docs 2 "Restore a backup" "$nth"
+		given follow_docs 3 "Restore a backup" "$nth"
+	done
+	transcript "Restore a backup" 4
 }
 
 install_certificate() {
@@ -205,7 +215,7 @@ scenario_security() {
 form_old_cluster() {
 	on 1 sh -ec 'huffctl init; systemctl stop huffleraft; rm -r /var/lib/huffleraft/default' &&
 		tar -xOf "$SOURCE/tests/compat/acecdef.tar.xz" backup >"$WORK/root1/backup/kv.snap" &&
-		follow_docs 1 "Restore a backup" 2 && on 1 systemctl start huffleraft &&
+		follow_docs 1 "Restore with the same configuration" && on 1 systemctl start huffleraft &&
 		poll on 1 ls /mnt/kv && joins 2 && joins 3 && each is_connected
 }
 

@@ -435,7 +435,7 @@ typedef void (*huffle_list_cb)(void *ctx, int status,
  * be more: call it again with the last name as `after`.
  *
  * @directory  a key, or "" for the root.
- * @after      only greater names are listed; NULL starts at the first.
+ * @after      only greater names are listed; NULL or "" starts at the first.
  * @limit      the maximum number of entries, 1 to HUFFLE_LIST_MAX.
  * @entries    receives the first entry, or NULL if there is none; unchanged on
  *             failure.
@@ -639,8 +639,9 @@ typedef void (*huffle_watch_cb)(void *ctx, int status,
  * huffle_watch - starts to watch a key and everything below it.
  *
  * Events arrive in the order of their revisions. The rename of a parent of the
- * key is an event too. The node keeps only recent events, in memory, and never
- * waits for a watcher: one that falls too far behind gets HUFFLE_EVENT_GAP.
+ * key is an event too. A watcher can start as far back as the node's history on
+ * disk reaches. The node never waits for a watcher: one that starts earlier, or
+ * falls too far behind, gets HUFFLE_EVENT_GAP.
  *
  * @key   a key, which need not exist, or "" for the whole tree.
  * @from  the first revision to report. With 0 the start is linearizable: the

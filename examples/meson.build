@@ -32,6 +32,7 @@ test(
 static_library(
   'compat',
   files('../tests/compat/finish_upgrade.c', '../tests/compat/old_program.c'),
+  files('../tests/tools/library_follow.c'),
   c_args: '-DRELEASE_HEADER="huffleraft_55ae1f3.h"',
   include_directories: root,
 )

@@ -48,8 +48,9 @@ static uint64_t disk_allows(const struct store *store, uint64_t room,
 }
 
 /*
- * A change that fills the history pushes out older ones, but versions_drop()
- * leaves only 3/8 of the room to contents, and 1/16 of that to cheap ones.
+ * A change that fills the history pushes out older ones. versions_drop() then
+ * leaves half of the target to contents, which is at least 3/8 of the room.
+ * Reporting 5/16 keeps a margin for the small contents that it spares.
  */
 static uint64_t undo_bytes(const struct budget *b, uint64_t ceiling)
 {

@@ -53,6 +53,23 @@ builds_manual() {
 		$(config --cflags --libs)
 }
 
+builds_follow() {
+	# shellcheck disable=SC2046 # A list of words.
+	compile -c -Dmain=hello -o "$WORK/hello.o" "$WORK/hello.c" $(config --cflags) &&
+		compile -I "$SOURCE" -pthread -o "$WORK/follow" "$WORK/hello.o" \
+			"$SOURCE/tests/tools/library_follow.c" $(config --libs)
+}
+
+# follows COUNT: the manual's follow() must print that many keys, and a later one.
+follows() {
+	"$WORK/follow" "$WORK/follow$1" "127.0.0.1:$FIRST" "$1" >"$WORK/followed$1" &
+	following=$!
+	track_pid "$following"
+	poll grep -x last "$WORK/followed$1"
+	kill "$following" && poll has_ended "$following" && untrack_pid "$following" &&
+		is $(($1 + 1)) in_shell sh 'sort -u "$1" | wc -l' "$WORK/followed$1"
+}
+
 FIRST=$(free_port 10)
 runs() {
 	mkdir -p "$WORK/data"
@@ -118,11 +135,16 @@ check "the manuals are installed" \
 	test -n "$(find "$WORK/root" -name 'huffleraft.8*')"
 check "pkg-config reports the version" is \
 	"$(sed -n 's/^Version: //p' "$PC")" config --modversion
+check "the shared library has the release's version" \
+	test -f "$(config --variable=libdir)/libhuffleraft.so.$(config --modversion)"
 check "a program is built against it" builds
 check "it runs" runs
 cp "$OUTPUT" "$WORK/printed"
 check "five nodes agree" grep -qxF "n5: get name = huffleraft" "$WORK/printed"
 check "the examples of the manual are built too" builds_manual
+must "a program is built with the manual's follow()" builds_follow
+check "the manual's follow() lists all of 1200 keys" follows 1200
+check "the manual's follow() waits for a missing directory" follows 0
 check "the program uses the shared library" needs_shared_library "$WORK/program"
 check "that exports only what the header declares" \
 	is "$(declared "$SOURCE/cluster/huffleraft.h")" exported

@@ -27,6 +27,29 @@ static bool is_sparse(const struct stat *st)
 	return st->st_blocks * 512 < st->st_size / 2;
 }
 
+/* Returns the size of the part that only a start may release. */
+static off_t held_bytes(const struct ballast *ballast)
+{
+	return (off_t)MIN(ballast->bytes / 2, (uint64_t)BALLAST_HELD_BYTES);
+}
+
+static int shrink(const struct ballast *ballast, off_t bytes)
+{
+	int fd = open(ballast->path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW);
+	int rv;
+
+	if (fd < 0) {
+		return -errno;
+	}
+	/* Some file systems free the blocks only at the sync. */
+	rv = ftruncate(fd, bytes) == 0 && fsync(fd) == 0 ? 0 : -errno;
+	if (disk_is_btrfs(ballast->path)) {
+		(void)syncfs(fd); /* Only a commit frees them there. */
+	}
+	(void)close(fd);
+	return rv;
+}
+
 static enum ballast_state find_state(const struct ballast *ballast)
 {
 	struct stat st;
@@ -35,7 +58,7 @@ static enum ballast_state find_state(const struct ballast *ballast)
 		return BALLAST_NONE;
 	}
 	if (ballast->bytes > 0 && S_ISREG(st.st_mode)) {
-		if (st.st_size == 0) {
+		if (st.st_size == 0 || st.st_size == held_bytes(ballast)) {
 			return BALLAST_RELEASED;
 		}
 		if ((uint64_t)st.st_size == ballast->bytes && !is_sparse(&st)) {
@@ -63,6 +86,10 @@ int ballast_open(struct ballast *ballast, const struct datadir *datadir,
 	if (free_bytes < bytes && ballast->state == BALLAST_RESERVED &&
 	    ballast_release(ballast) == 0) {
 		ballast->state = BALLAST_RELEASED;
+		(void)disk_free_bytes(datadir->path, &free_bytes);
+	}
+	if (free_bytes < BALLAST_HELD_BYTES &&
+	    ballast->state == BALLAST_RELEASED && shrink(ballast, 0) == 0) {
 		(void)disk_free_bytes(datadir->path, &free_bytes);
 	}
 	if (free_bytes < BALLAST_START_BYTES) {
@@ -134,15 +161,15 @@ int ballast_reserve(const struct ballast *ballast)
 
 int ballast_release(const struct ballast *ballast)
 {
-	int fd = open(ballast->path,
-		      O_WRONLY | O_TRUNC | O_CLOEXEC | O_NOFOLLOW);
+	struct ballast held = *ballast;
 	int rv;
 
-	if (fd < 0) {
-		return -errno;
+	if (!disk_is_btrfs(ballast->path)) {
+		return shrink(ballast, held_bytes(ballast));
 	}
-	/* Some file systems free the blocks only at the sync. */
-	rv = fsync(fd) == 0 ? 0 : -errno;
-	(void)close(fd);
+	/* Btrfs frees nothing of an extent while a part of it is in use. */
+	rv = shrink(ballast, 0);
+	held.bytes = (uint64_t)held_bytes(ballast);
+	(void)ballast_reserve(&held); /* Another program may be faster. */
 	return rv;
 }

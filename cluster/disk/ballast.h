@@ -1,12 +1,14 @@
 /*
  * The ballast is a file that reserves disk space. When the disk fills up, the
- * node releases that space so that it can keep running, or start.
+ * node releases that space so that it can keep running. The program that filled
+ * the disk may take that space too, so a part is held back for one start.
  *
  *    <data>/ballast   absent      BALLAST_NONE      not created yet
  *                     full size   BALLAST_RESERVED  holds its space
- *                     empty       BALLAST_RELEASED  has released its space
+ *                     small       BALLAST_RELEASED  holds space for a start
+ *                     empty       BALLAST_RELEASED  a start has needed that
  *
- * The empty file shows the next start that the disk was full. The disk then
+ * A released file shows the next start that the disk was full. The disk then
  * counts as full until the ballast fits again (space.h).
  */
 #pragma once
@@ -20,6 +22,8 @@
 enum {
 	/* Free space required to start, because RocksDB writes on open. */
 	BALLAST_START_BYTES = 4 * 1024 * 1024,
+	/* Held back for a start, but at most half of the ballast. */
+	BALLAST_HELD_BYTES = 2 * BALLAST_START_BYTES,
 };
 
 enum ballast_state { BALLAST_NONE, BALLAST_RESERVED, BALLAST_RELEASED };
@@ -47,5 +51,5 @@ int ballast_open(struct ballast *ballast, const struct datadir *datadir,
  */
 int ballast_reserve(const struct ballast *ballast) OFF_LOOP;
 
-/* Empties the ballast. The space is free on return. Errors: -EIO... */
+/* Frees all but the part for a start before it returns. Errors: -EIO... */
 int ballast_release(const struct ballast *ballast) OFF_LOOP;

@@ -49,11 +49,10 @@ static int open_qgroup(const char *dir)
 	struct btrfs_ioctl_fs_info_args info = {0};
 	char path[128] = "/sys/fs/btrfs/";
 	size_t len = sizeof("/sys/fs/btrfs/") - 1;
-	struct statfs st;
 	bool is_known;
 	int fd;
 
-	if (statfs(dir, &st) != 0 || (uint32_t)st.f_type != BTRFS_SUPER_MAGIC) {
+	if (!disk_is_btrfs(dir)) {
 		return -1;
 	}
 	fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -96,6 +95,14 @@ static uint64_t qgroup_left(const char *dir)
 			       read_number(fd, "exclusive") + pending);
 	(void)close(fd);
 	return MIN(referenced, exclusive);
+}
+
+bool disk_is_btrfs(const char *path)
+{
+	struct statfs st;
+
+	return statfs(path, &st) == 0 &&
+	       (uint32_t)st.f_type == BTRFS_SUPER_MAGIC;
 }
 
 int disk_free_bytes(const char *path, uint64_t *out)

@@ -19,3 +19,6 @@ int disk_free_bytes(const char *path, uint64_t *out);
 
 /* Returns the size of that file system, or 0 if it is unknown. May block. */
 uint64_t disk_size_bytes(const char *path);
+
+/* Returns false after an error. */
+bool disk_is_btrfs(const char *path);

@@ -256,3 +256,9 @@ uv_buf_t uv_buf_init(char *base, unsigned len)
 {
 	return (uv_buf_t){.base = base, .len = len};
 }
+
+bool disk_is_btrfs(const char *path)
+{
+	(void)path;
+	return false;
+}

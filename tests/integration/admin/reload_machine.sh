@@ -32,7 +32,7 @@ start() {
 	mkdir "$DISK" && mount -t tmpfs -o size=256m,nr_inodes=1000 tmpfs "$DISK" &&
 		track_mount "$DISK" && install_program "$FIRST" && : >"$CONF" || return 1
 	unshare --uts "$PROGRAM" -f --keep-mount --bootstrap --config "$CONF" \
-		--data-dir "$DATA" --listen "$(address_of 4)" --disk-reserve 8M \
+		--data-dir "$DATA" --listen "$(address_of 4)" --disk-reserve 16M \
 		--request-timeout 60s -o cache=600,inotify "$MNT/" 2>>"$NODE_LOG" &
 	NODE_PID=$!
 	track_pid "$NODE_PID"

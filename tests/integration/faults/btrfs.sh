@@ -37,7 +37,7 @@ fill_disk() {
 	freeze "$NODE_PID" || return 1
 	cat /dev/zero >>"$DISK/else"
 	kill -CONT "$NODE_PID"
-	poll test ! -s "$DATA/ballast" || return 1
+	poll not has_ballast || return 1
 	# A flush that is in progress at the last byte would block all writes.
 	poll has_table || return 1
 	sleep 2
@@ -57,16 +57,19 @@ write_large_files() {
 }
 
 must "the node starts" start_node
-check "it has a ballast" poll test -s "$DATA/ballast"
+check "it has a ballast" poll has_ballast
 for name in vote synced log/log-0000000000000001; do
 	check "$name is overwritten in place" is_nocow "$DATA/$name"
 done
 check "a file is created" in_shell sh 'echo v >"$1/file"' "$MNT"
 check "another file takes all space, including the ballast's" poll fill_disk
 check "rm works" limit rm "$MNT/file"
+must "the node is killed" kill_node
+must "the node starts on the full disk" start_node
+check "it reads on the full disk" is "" limit ls "$MNT"
 check "the other file is removed" rm "$DISK/else"
 check "writing works again" poll write_key v1
-check "the ballast is back" poll test -s "$DATA/ballast"
+check "the ballast is back" poll has_ballast
 
 head -c 4M /dev/urandom >"$WORK/value"
 check "quotas are enabled" btrfs quota enable "$DISK"

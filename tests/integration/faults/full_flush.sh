@@ -95,7 +95,7 @@ check "the node restarts again" restart_node --request-timeout 300s
 check "the disk fills up a third time" fail_flush
 check "rm waits a third time" begin_rm
 rm "$DISK/else"
-check "the reserve and the ballast fit again" poll test -s "$DATA/ballast"
+check "the reserve and the ballast fit again" poll has_ballast
 check "the waiting database still counts as a full disk" \
 	poll limit grep "^disk-full: " "$MNT/.health"
 rm "$SLOWSYNC"

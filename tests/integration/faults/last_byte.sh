@@ -10,11 +10,6 @@
 need_fuse
 need_own_disk 512
 
-# The ballast file reserves space that the node releases when the disk is full.
-has_ballast() {
-	test -s "$DATA/ballast"
-}
-
 free_kib() {
 	df --output=avail -k "$DISK" | tail -n 1
 }
@@ -69,9 +64,15 @@ check "writing is refused" poll write_is_refused
 
 check "the other file takes the ballast's space" poll take_ballast
 check "rm still works" limit rm "$MNT/file-4"
+value=$(limit cat "$MNT/key")
 check "the node stops" stop_node
 check "the other file takes the space that the stop freed" poll take_more
-check "the next start says what to do" \
+must "the node starts once more without any free space" start_node
+check "it reads on the full disk" holds "$MNT/key" "$value"
+check ".health reports the full disk" poll limit grep ^disk-full "$MNT/.health"
+must "the node stops" stop_node
+must "the other file takes the rest of the ballast" poll take_more
+check "a second start without free space says what to do" \
 	refuses 1 "the disk is full: remove" --bootstrap
 check "the other file is removed" rm "$DISK/else"
 must "the node starts" start_node
@@ -79,5 +80,12 @@ check "the removed file is gone" not test -e "$MNT/file-4"
 check "the other files are there" limit test -e "$MNT/file-5"
 check "writing works again, by itself" poll write_key v5
 check "the key has the new value" holds "$MNT/key" v5
+
+must "the node has a ballast again" poll has_ballast
+must "the other file takes the ballast's space" poll take_ballast
+must "the node is killed" kill_node
+must "the other file takes what is left" poll take_more
+must "the node starts after a crash without any free space" start_node
+check "it reads after the crash" limit cp "$MNT/file-5" "$WORK/copy"
 
 finish

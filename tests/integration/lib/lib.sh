@@ -550,11 +550,17 @@ need_bad_disk() {
 	export SLOWSYNC
 }
 
+# Succeeds if the ballast is reserved. A released ballast keeps up to 8 MiB, so
+# --disk-reserve must be larger.
+has_ballast() {
+	[ -n "$(find "$DATA/ballast" -size +8M)" ]
+}
+
 # fill_disk_leaving MEBIBYTES: grows an unrelated file until $DISK has only that
 # much free space. Succeeds once the node has released its ballast and that
 # space is taken too. Call it repeatedly, until the node has done that.
 fill_disk_leaving() {
-	given=$(find "$DATA/ballast" -empty)
+	given=$(find "$DATA/ballast" ! -size +8M)
 	free=$(df --output=avail -m "$DISK" | tail -n 1)
 	if [ "$free" -gt "$1" ]; then
 		taken=$(stat -c %s "$DISK/else" 2>/dev/null || echo 0)

@@ -113,8 +113,8 @@ TEST(space_is_reserved_and_released, FIXTURE)
 	must_open(f, BYTES, BALLAST_RESERVED);
 	assert_int_equal(ballast_release(&f->ballast), 0);
 	assert_int_equal(stat(f->ballast.path, &st), 0);
-	assert_int_equal(st.st_size, 0);
-	assert_int_equal(st.st_blocks, 0);
+	assert_int_equal(st.st_size, BYTES / 2);
+	assert_in_range(st.st_blocks * 512, BYTES / 2, BYTES - 1);
 	/* The next start sees that it was released. */
 	must_open(f, BYTES, BALLAST_RELEASED);
 	assert_int_equal(ballast_reserve(&f->ballast), 0);
@@ -125,6 +125,19 @@ TEST(a_start_on_a_full_disk_releases_the_ballast, FIXTURE)
 {
 	must_open(f, BYTES, BALLAST_NONE);
 	assert_int_equal(ballast_reserve(&f->ballast), 0);
+	f->free_bytes = 0;
+	f->released_bytes = BALLAST_START_BYTES;
+	must_open(f, BYTES, BALLAST_RELEASED);
+	assert_int_equal(size_of(f->ballast.path), 0);
+}
+
+TEST(only_a_start_that_needs_the_last_part_releases_it, FIXTURE)
+{
+	must_open(f, BYTES, BALLAST_NONE);
+	assert_int_equal(ballast_reserve(&f->ballast), 0);
+	assert_int_equal(ballast_release(&f->ballast), 0);
+	must_open(f, BYTES, BALLAST_RELEASED);
+	assert_int_equal(size_of(f->ballast.path), BYTES / 2);
 	f->free_bytes = 0;
 	f->released_bytes = BALLAST_START_BYTES;
 	must_open(f, BYTES, BALLAST_RELEASED);

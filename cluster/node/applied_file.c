@@ -68,8 +68,7 @@ static void encode(const struct applied_file *file, uint64_t index,
 	bytes_put_u64(&w, XXH3_64bits(out, CHECKSUM_AT));
 }
 
-void applied_file_write(const struct applied_file *file,
-			const struct entry *entry)
+void applied_file_write(struct applied_file *file, const struct entry *entry)
 {
 	uint8_t record[RECORD_BYTES];
 
@@ -77,6 +76,29 @@ void applied_file_write(const struct applied_file *file,
 		encode(file, entry->index, entry->term, record);
 		/* After an error the file is older or invalid: no harm. */
 		(void)file_write(file->fd, record, sizeof(record), 0);
+		atomic_store(&file->is_synced, false);
+	}
+}
+
+static int sync_work(struct job *job)
+{
+	const struct applied_file *file =
+		CONTAINER_OF(job, struct applied_file, sync_job);
+
+	return fdatasync(file->fd) == 0 ? 0 : -errno;
+}
+
+static void sync_done_cb(struct job *job, int rv)
+{
+	(void)job;
+	(void)rv; /* An error costs only freshness, until the next entry. */
+}
+
+void applied_file_sync(struct applied_file *file, struct loop *loop)
+{
+	if (file->is_open && !file->sync_job.running &&
+	    !atomic_exchange(&file->is_synced, true)) {
+		job_start(&file->sync_job, loop, sync_work, sync_done_cb);
 	}
 }
 

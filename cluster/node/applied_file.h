@@ -6,7 +6,7 @@
  * They are in the log, but only a leader can tell that they are committed. With
  * this file, a node that starts without a quorum restores its tree by itself.
  *
- * The file is overwritten after each entry and never synced, so it is a lower
+ * The file is overwritten after each entry and synced later, so it is a lower
  * bound of the commit index. It holds the entry's term too. If the log has an
  * entry with that index and term, all earlier entries of the log are committed
  * (the Log Matching Property). Otherwise the file is ignored, as is a missing
@@ -14,8 +14,11 @@
  */
 #pragma once
 
+#include <stdatomic.h>
+
 #include "cluster/disk/datadir.h"
 #include "cluster/log/log.h"
+#include "cluster/loop/job.h"
 #include "store/store.h"
 
 struct applied_file {
@@ -23,6 +26,8 @@ struct applied_file {
 	const struct logger *logger;
 	bool is_open;
 	int fd;
+	atomic_bool is_synced; /* False at first: a crash may have preceded. */
+	struct job sync_job;
 };
 
 /* Opens or creates the file. Logs a failure; the node then runs without it. */
@@ -48,5 +53,11 @@ void applied_file_replay(const struct applied_file *file, struct log *log,
  * Records an entry that has been applied. Call it before the entry's results
  * are reported, so that a crash cannot take an acknowledged change from .stale.
  */
-void applied_file_write(const struct applied_file *file,
+void applied_file_write(struct applied_file *file,
 			const struct entry *entry) ON_APPLY;
+
+/*
+ * Syncs the file in the background if it has changed. The interval between
+ * calls bounds how far a power cut sets back a node that then starts alone.
+ */
+void applied_file_sync(struct applied_file *file, struct loop *loop) ON_LOOP;

@@ -194,8 +194,11 @@ static int open_storage(struct node *node, const char *join, struct err *err)
 
 static void reconcile_timer_cb(uv_timer_t *timer)
 {
-	replica_mark_changed(
-		&CONTAINER_OF(timer, struct node, reconcile_timer)->replica);
+	struct node *node = CONTAINER_OF(timer, struct node, reconcile_timer);
+
+	assert_on_loop();
+	replica_mark_changed(&node->replica);
+	applied_file_sync(&node->applied_file, &node->loop);
 }
 
 static void start_modules(void *arg)

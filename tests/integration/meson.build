@@ -264,6 +264,7 @@ long_tests = {
     'outage_errors': ['faults/outage_errors', [], 240],
     'outage_errors_leases': ['faults/outage_errors', ['--read-mode', 'lease', '--inotify'], 240],
     'partition': ['faults/partition', [], 300],
+    'power_cut': ['faults/power_cut', [], 300, 'timed'],
     'port': ['faults/port', [], 120],
     'recover_killed_all': ['faults/recover_killed', [], 900],
     'resets': ['faults/resets', [], 300],

@@ -34,6 +34,7 @@ int address_change_detect(struct address_change *c, struct err *err)
 	int rv = address_change_check(d, address, err);
 
 	if (rv != 0 || strcmp(d->address, address) == 0) {
+		c->is_unchanged = d->cluster_id != 0;
 		return rv;
 	}
 	c->pending = d->address[0] != '\0' && d->cluster_id != 0;

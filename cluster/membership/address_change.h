@@ -24,6 +24,9 @@ struct address_change {
 	struct replica *replica; /* Its config has the new address. */
 	struct membership *membership;
 
+	/* A member starts at its saved address, so that is no typing error. */
+	bool is_unchanged;
+
 	/* Owned by the loop. */
 	bool pending; /* The new address is not committed yet. */
 	bool in_flight;
@@ -39,7 +42,7 @@ int address_change_check(const struct datadir *datadir, const char *address,
 			 struct err *err);
 
 /*
- * Sets `pending`, or saves the address of a node that is in no cluster yet.
+ * Sets the flags, and saves the address of a node that is in no cluster yet.
  * Errors, with `err` filled: -EINVAL a wildcard; those of
  * datadir_set_address().
  */

@@ -21,7 +21,8 @@ bool listen_address_is_local(const struct sockaddr *address)
 	bool local;
 
 	if (fd < 0) {
-		return false;
+		/* A lack of descriptors says nothing about the address. */
+		return errno == EMFILE || errno == ENFILE;
 	}
 	memcpy(&no_port, address, len);
 	if (address->sa_family == AF_INET) {
@@ -61,7 +62,7 @@ int listen_address_resolve(const char *listen, struct sockaddr_storage *out,
 			"%s: %s", listen, gai_strerror(rv));
 		return rv == EAI_AGAIN ? -EAGAIN : -EINVAL;
 	}
-	/* If none is local, binding the last one reports the error. */
+	/* If none is local, the last one is reported as missing. */
 	chosen = found;
 	while (chosen->ai_next != NULL &&
 	       !listen_address_is_local(chosen->ai_addr)) {
@@ -72,7 +73,16 @@ int listen_address_resolve(const char *listen, struct sockaddr_storage *out,
 	return 0;
 }
 
-int listen_address_bind(const struct sockaddr_storage *address)
+void listen_address_allow_missing(int fd)
+{
+	const int on = 1;
+
+	/* After a failure, bind(2) reports the missing address. */
+	(void)setsockopt(fd, IPPROTO_IP, IP_FREEBIND, &on, sizeof(on));
+}
+
+static int open_listener(const struct sockaddr_storage *address,
+			 bool may_be_missing)
 {
 	const int on = 1;
 	const int fd = socket(address->ss_family,
@@ -82,6 +92,9 @@ int listen_address_bind(const struct sockaddr_storage *address)
 	if (fd < 0) {
 		return -errno;
 	}
+	if (may_be_missing) {
+		listen_address_allow_missing(fd);
+	}
 	if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) != 0 ||
 	    bind(fd, (const struct sockaddr *)address, sizeof(*address)) != 0 ||
 	    listen(fd, SOMAXCONN) != 0) {
@@ -90,6 +103,16 @@ int listen_address_bind(const struct sockaddr_storage *address)
 		return rv;
 	}
 	return fd;
+}
+
+int listen_address_bind(const struct sockaddr_storage *address)
+{
+	return open_listener(address, false);
+}
+
+int listen_address_bind_early(const struct sockaddr_storage *address)
+{
+	return open_listener(address, true);
 }
 
 void listen_address_warn(const char *listen, const char *advertise,

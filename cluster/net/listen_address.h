@@ -24,6 +24,12 @@ bool listen_address_is_local(const struct sockaddr *address);
 /* Returns a listening socket that does not block, or a negative errno. */
 int listen_address_bind(const struct sockaddr_storage *address);
 
+/* Like listen_address_bind(), but the machine may get the address later. */
+int listen_address_bind_early(const struct sockaddr_storage *address);
+
+/* Lets an IPv4 or IPv6 socket bind an address that the machine lacks. */
+void listen_address_allow_missing(int fd);
+
 /* Warns if `listen` resolved to an address that other machines cannot reach. */
 void listen_address_warn(const char *listen, const char *advertise,
 			 const struct sockaddr *resolved,

@@ -19,6 +19,7 @@
 
 #include <utlist.h>
 
+#include "cluster/net/listen_address.h"
 #include "cluster/net/peer.h"
 #include "store/base/check.h"
 #include "store/format/version.h"
@@ -1071,11 +1072,17 @@ int peers_request(struct peers *peers, const char *address,
 static int start_listening(struct peers *peers, const struct sockaddr *address)
 {
 	int rv;
+	int fd;
 
 	CHECK(uv_tcp_init(peers->config.uv, &peers->listener) == 0);
 	peers->listener.data = peers;
 	peers->listening = true;
 	rv = uv_tcp_bind(&peers->listener, address, 0);
+	if (rv == -EADDRNOTAVAIL && peers->config.may_lack_address &&
+	    uv_fileno((uv_handle_t *)&peers->listener, &fd) == 0) {
+		listen_address_allow_missing(fd);
+		rv = uv_tcp_bind(&peers->listener, address, 0);
+	}
 	if (rv == 0) {
 		rv = uv_listen((uv_stream_t *)&peers->listener, BACKLOG,
 			       accept_cb);

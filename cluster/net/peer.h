@@ -111,6 +111,7 @@ struct peers_config {
 	uv_loop_t *uv;
 	const struct logger *logger;
 	struct connection_identity *identity;
+	bool may_lack_address; /* Listen even if the machine lacks it. */
 	void *ctx;
 	/*
 	 * Decides whether to accept a connection. For a peer it is called after

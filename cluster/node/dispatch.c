@@ -337,6 +337,7 @@ int dispatch_start(struct node *node, const struct sockaddr *address)
 		.uv = &node->loop.uv,
 		.logger = &node->logger,
 		.identity = &node->identity,
+		.may_lack_address = node->address_change.is_unchanged,
 		.ctx = node,
 		.admit_cb = admit_cb,
 		.adopt_cb = adopt_cb,

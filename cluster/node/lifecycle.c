@@ -237,15 +237,18 @@ static void start_modules(void *arg)
 static int open_port(struct node *node, struct err *err)
 {
 	const char *listen = node->config.listen;
-	struct sockaddr_storage address;
+	struct sockaddr_storage *address = &node->listen_address;
 	int rv = listen == NULL ? 0
-				: listen_address_resolve(listen, &address, err);
+				: listen_address_resolve(listen, address, err);
 
 	if (rv != 0) {
+		if (node->address_change.is_unchanged) {
+			/* The name may resolve when a supervisor retries. */
+			err->exit_status = ERR_EXIT_FAILURE;
+		}
 		return rv;
 	}
-	rv = call_on_loop(node, start_modules,
-			  listen == NULL ? NULL : &address);
+	rv = call_on_loop(node, start_modules, listen == NULL ? NULL : address);
 	if (rv != 0) {
 		err_set(err,
 			rv == -EADDRINUSE ? ERR_EXIT_IN_USE : ERR_EXIT_FAILURE,

@@ -47,6 +47,7 @@ struct node {
 	struct node_config config; /* Its strings last only while opening. */
 	struct logger logger;
 	struct connection_identity identity; /* The loop adds cluster_id. */
+	struct sockaddr_storage listen_address;
 	enum open_stage stage;
 
 	/* The modules, from the lowest layer up. */

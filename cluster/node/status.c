@@ -496,6 +496,7 @@ void node_status(struct node *node, struct node_status *out)
 	out->id = node->identity.node_id;
 	memcpy(out->name, node->identity.name, sizeof(out->name));
 	memcpy(out->address, node->identity.address, sizeof(out->address));
+	out->listen_address = node->listen_address;
 	out->commit = atomic_load(&r->commit);
 	out->applied = store_applied_index(r->store);
 	out->commit = MAX(out->commit, out->applied);

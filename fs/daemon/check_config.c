@@ -9,15 +9,31 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cluster/disk/datadir.h"
 #include "cluster/net/address.h"
 #include "cluster/net/listen_address.h"
 
-static int check_address(const char *address, struct sockaddr_storage *out,
-			 struct err *err)
+/* Returns whether the node is a member, and its cluster knows it at this host.
+ */
+static bool is_saved_host(const struct options *o, const char *address)
+{
+	const size_t len = (size_t)(strrchr(address, ':') - address) + 1;
+	struct datadir datadir;
+	struct err ignored; /* node_check() reports it. */
+
+	return datadir_peek(&datadir, o->data_dir, &ignored) == 0 &&
+	       datadir.cluster_id != 0 &&
+	       strcmp(datadir.address, o->advertise) == 0 &&
+	       strncmp(datadir.address, address, len) == 0;
+}
+
+static int check_address(const struct options *o, const char *address,
+			 struct sockaddr_storage *out, struct err *err)
 {
 	int rv = listen_address_resolve(address, out, err);
 
-	if (rv == 0 && !listen_address_is_local((struct sockaddr *)out)) {
+	if (rv == 0 && !listen_address_is_local((struct sockaddr *)out) &&
+	    !is_saved_host(o, address)) {
 		err_set(err, ERR_EXIT_USAGE,
 			"cannot listen on %s: not an address of this machine",
 			address);
@@ -30,12 +46,12 @@ static int check_addresses(const struct options *o, struct err *err)
 {
 	struct sockaddr_storage metrics = {0};
 	struct sockaddr_storage listen = {0};
-	int rv = check_address(o->listen, &listen, err);
+	int rv = check_address(o, o->listen, &listen, err);
 
 	if (rv != 0 || o->metrics_listen[0] == '\0') {
 		return rv;
 	}
-	rv = check_address(o->metrics_listen, &metrics, err);
+	rv = check_address(o, o->metrics_listen, &metrics, err);
 	if (rv == 0 &&
 	    strcmp(strrchr(o->listen, ':'), strrchr(o->metrics_listen, ':')) ==
 		    0 &&

@@ -12,6 +12,7 @@
 
 #include <microhttpd.h>
 
+#include "cluster/disk/datadir.h"
 #include "cluster/net/listen_address.h"
 #include "fs/control/health.h"
 #include "fs/control/metrics.h"
@@ -131,10 +132,19 @@ static struct http_answer route(void *ctx, const char *method, const char *path)
 	return plain(MHD_HTTP_NOT_FOUND, "try /metrics, /livez or /readyz\n");
 }
 
-int http_open(struct http *http, const char *address,
-	      const struct control *control, bool serves_status,
-	      struct err *err)
+static bool is_member(const struct options *o)
 {
+	struct datadir datadir;
+	struct err ignored; /* node_open() reports it. */
+
+	return datadir_peek(&datadir, o->data_dir, &ignored) == 0 &&
+	       datadir.cluster_id != 0;
+}
+
+int http_open(struct http *http, const struct options *o,
+	      const struct control *control, struct err *err)
+{
+	const char *address = o->metrics_listen;
 	struct sockaddr_storage resolved = {0};
 	int rv;
 
@@ -143,11 +153,19 @@ int http_open(struct http *http, const char *address,
 	}
 	rv = listen_address_resolve(address, &resolved, err);
 	if (rv != 0) {
+		if (is_member(o)) {
+			/* The name may resolve when a supervisor retries. */
+			err->exit_status = ERR_EXIT_FAILURE;
+		}
 		return rv;
 	}
 	http->control = control;
-	http->serves_status = serves_status;
-	rv = http_server_open(&http->server, &resolved, route, http);
+	http->serves_status = o->witness;
+	rv = -EADDRNOTAVAIL;
+	if (listen_address_is_local((struct sockaddr *)&resolved) ||
+	    is_member(o)) {
+		rv = http_server_open(&http->server, &resolved, route, http);
+	}
 	if (rv != 0) {
 		err_set(err,
 			rv == -EADDRINUSE ? ERR_EXIT_IN_USE : ERR_EXIT_FAILURE,

@@ -9,6 +9,7 @@
 #pragma once
 
 #include "cluster/node/node.h"
+#include "fs/config/options.h"
 #include "fs/control/control.h"
 #include "fs/daemon/http_server.h"
 
@@ -29,14 +30,13 @@ struct http {
 };
 
 /*
- * Listens on HOST:PORT and starts the thread, so call it after the fork. Does
- * nothing if `address` is "". `control` must stay valid until http_close().
- * `serves_status` enables the last three, for a node that has no mount.
+ * Listens on --metrics-listen and starts the thread, so call it after the fork.
+ * Does nothing if that is "". `control` must stay valid until http_close().
+ * Only a member may listen on an address that the machine lacks.
  * Errors: `err` is filled, with ERR_EXIT_IN_USE if the address is in use.
  */
-int http_open(struct http *http, const char *address,
-	      const struct control *control, bool serves_status,
-	      struct err *err);
+int http_open(struct http *http, const struct options *o,
+	      const struct control *control, struct err *err);
 
 /* Sets the node, which must stay open until http_close(). */
 void http_attach(struct http *http, struct node *node);

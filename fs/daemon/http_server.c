@@ -143,7 +143,7 @@ int http_server_open(struct http_server *server,
 		     http_route_cb route_cb, void *ctx)
 {
 	/* The library would not report why it has no socket. */
-	const int fd = listen_address_bind(address);
+	const int fd = listen_address_bind_early(address);
 	int rv;
 
 	if (fd < 0) {

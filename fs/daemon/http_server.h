@@ -41,7 +41,7 @@ struct http_server {
 };
 
 /*
- * Listens on `address` and starts the thread.
+ * Listens on `address`, even if the machine lacks it, and starts the thread.
  * Errors: those of bind(2) and listen(2); -EAGAIN.
  */
 int http_server_open(struct http_server *server,

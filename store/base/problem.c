@@ -78,6 +78,10 @@ static const struct {
 		{"history-full", PROBLEM_REPORTED,
 		 "remove a named point with rmdir, or raise history-bytes "
 		 "with huffctl config set"},
+	/* The node still serves over the connections that it dials. */
+	[PROBLEM_ADDRESS_MISSING] =
+		{"address-missing", PROBLEM_REPORTED,
+		 "restore the address, or correct the configuration and run huffctl reload"},
 };
 
 const struct problem_loss problem_losses[PROBLEM_LOSSES] = {

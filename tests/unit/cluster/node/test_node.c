@@ -627,6 +627,11 @@ TEST(it_listens_on_the_first_usable_address, NODE_FIXTURE)
 	node_close(f->node);
 	f->node = NULL;
 	names_fake_set(addresses, 1);
+	/* A member may lack its address, unless it advertises a new one. */
+	assert_int_equal(node_fixture_open(f), 0);
+	node_close(f->node);
+	f->node = NULL;
+	f->config.advertise = listen;
 	assert_int_equal(node_fixture_open(f), -EADDRNOTAVAIL);
 	assert_non_null(strstr(f->err.text, listen));
 	/*

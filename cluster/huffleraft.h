@@ -825,8 +825,7 @@ HUFFLE_EXPORT int huffle_remove_async(struct huffle_node *node,
  * @member  the member's address, ID (16 hexadecimal digits) or name.
  *
  * Errors:
- *   -EINVAL     There is no such voter, it is a witness, or several members
- *               have this name.
+ *   -EINVAL     There is no such voter, or several members have this name.
  *   -EAGAIN     The member did not take over: it lags or is unreachable.
  *   -EBUSY      A membership change is in progress.
  *   -EROFS, -ETIMEDOUT, -EINTR  As for huffle_remove().

@@ -338,10 +338,12 @@ static void start_transfer(struct membership *m,
 	const struct consensus_member *found = NULL;
 	int rv = membership_resolve(m, view, m->operation.argument, &found);
 
-	if (rv != 0 || !found->voter ||
-	    transferee_is_witness(peers_find(m->config.peers, found->id))) {
+	if (rv != 0 || !found->voter) {
 		finish(m, -EINVAL);
 	} else if (found->id == m->config.node_id) {
+		/* Each transfer ends here: the requester asks the new leader.
+		 */
+		m->chosen_term = view->term;
 		finish(m, 0);
 	} else {
 		m->target = found->id;

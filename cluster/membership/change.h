@@ -139,6 +139,7 @@ struct membership {
 	 * commit index when it began.
 	 */
 	uint64_t index;
+	uint64_t chosen_term; /* In it, a user has asked this node to lead. */
 
 	/* Requester side. */
 	struct membership_request *requests; /* Oldest first. */

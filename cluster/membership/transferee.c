@@ -5,7 +5,8 @@
 static bool would_stay_leader(const struct peer *peer)
 {
 	return peer != NULL && peer->connection != NULL && peer->has_status &&
-	       !peer->disk_full && !transferee_is_witness(peer);
+	       !peer->disk_full &&
+	       !(peer->has_settings && peer->settings.is_witness);
 }
 
 static bool is_better(const struct consensus_member *a,

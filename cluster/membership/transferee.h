@@ -8,12 +8,6 @@
 #include "cluster/net/peer.h"
 #include "cluster/raft/consensus.h"
 
-/* Whether the peer has said that it is a witness. Accepts NULL. */
-static inline bool transferee_is_witness(const struct peer *peer)
-{
-	return peer != NULL && peer->has_settings && peer->settings.is_witness;
-}
-
 /*
  * Returns a connected voter that can take over at once and would stay leader:
  * it has all committed entries and free disk space, and is no witness. Of

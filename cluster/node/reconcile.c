@@ -145,7 +145,8 @@ static ON_LOOP void reconcile_running(struct node *node)
 	disk_full_update(&node->disk_full, &view);
 	step_down_if_log_hangs(node, &view);
 	step_down_if_database_hangs(node, &view);
-	if (node->config.witness) {
+	if (node->config.witness &&
+	    !(view.established && view.term == node->membership.chosen_term)) {
 		step_down_as_witness(node, &view);
 	}
 	compaction_disk_full(&node->compaction,

@@ -4,7 +4,8 @@
  * To Raft a witness is an ordinary voter with all data. It has to be able to
  * lead: if one full member was down and then the other fails, only the witness
  * has the newest entries. It serves like any leader in the meantime, so a late
- * transfer costs only speed.
+ * transfer costs only speed. It keeps leading if a user has asked it to,
+ * because it may be the only voter that all members reach.
  *
  * Being a witness is not part of the Raft configuration. A node tells its peers
  * in SETTINGS, so a restart can change it, and older releases ignore it.

@@ -226,9 +226,12 @@ static bool explain_bad_target(const struct search *s, unsigned found,
 		return say(s,
 			   "no member has this name; see huffctl member list");
 	}
-	if (s->call->verb == VERB_TRANSFER && target->witness) {
-		return say(s, "%s is a witness; choose a full member",
-			   label(target));
+	if (s->call->verb == VERB_TRANSFER && target->witness &&
+	    target->voter) {
+		return say(
+			s,
+			"%s is a witness; upgrade all members to let it lead",
+			label(target));
 	}
 	return s->call->verb == VERB_TRANSFER && !target->voter &&
 	       say(s, "%s does not vote; only a voter can lead", label(target));

@@ -252,6 +252,7 @@ long_tests = {
     'keeper_cluster': ['faults/keeper_cluster', [], 300],
     'keeper_user': ['faults/keeper', ['user'], 300],
     'learner_faults': ['faults/learner_faults', [], 300],
+    'link_cut': ['faults/bad_link', ['cut'], 300, 'timed'],
     'link_returns': ['faults/link_returns', [], 300, 'timed'],
     'loadcheck': ['faults/loadcheck', [], 60],
     'lock_loss': ['faults/lock_loss', [], 300],

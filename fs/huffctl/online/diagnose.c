@@ -67,6 +67,16 @@ __attribute__((format(printf, 4, 5))) static void put(struct diagnosis *d,
 	d->worst = MAX(d->worst, level);
 }
 
+static void append(struct finding *finding, const char *text)
+{
+	size_t len = strlen(finding->text);
+
+	(void)snprintf(finding->text + len, sizeof(finding->text) - len, "%s",
+		       text);
+	/* It may end inside a character. */
+	text_escape_in_place(finding->text, sizeof(finding->text));
+}
+
 static enum finding_level warn_if(bool condition)
 {
 	return condition ? FINDING_WARNING : FINDING_OK;
@@ -95,13 +105,52 @@ static void examine_health(struct diagnosis *d)
 	}
 }
 
+/* The voters that this node reaches may follow a leader that it does not. */
+static void put_broken_link(struct diagnosis *d)
+{
+	const struct report *r = d->report;
+	const struct report_member *reached = NULL;
+	char remedy[REPORT_LINE_MAX] =
+		"If this lasts, run \"huffctl doctor\" on the other members.";
+	struct finding links = {.text = ""};
+
+	for (unsigned i = 0; i < r->members_n; i++) {
+		const struct report_member *m = &r->members[i];
+
+		if (m->is_self || strcmp(m->role, "voter") != 0) {
+			continue;
+		}
+		if (!m->online) {
+			append(&links, links.text[0] == '\0'
+					       ? ": it has no link to "
+					       : ", ");
+			append(&links, report_label(m));
+		} else if (reached == NULL || reached->is_witness) {
+			reached = m;
+		}
+	}
+	if (reached != NULL && links.text[0] != '\0') {
+		/* Unlike a name, a number is safe to paste. */
+		(void)snprintf(
+			remedy, sizeof(remedy),
+			"If this lasts, repair the link, or let %s lead: run "
+			"\"huffctl leader %016llx\" on a member whose mount works.",
+			report_label(reached), strtoull(reached->id, NULL, 16));
+	}
+	put(d, FINDING_ERROR, remedy,
+	    "this node reaches a majority of the voters, but no leader%s",
+	    links.text);
+}
+
 static void examine_margin(struct diagnosis *d)
 {
 	const struct report *r = d->report;
 	const int64_t needed = r->voters / 2 + 1;
 	const int64_t margin = r->voters_reachable - needed;
 
-	if (!r->has_quorum) {
+	if (!r->has_quorum && margin >= 0) {
+		put_broken_link(d);
+	} else if (!r->has_quorum) {
 		put(d, FINDING_ERROR,
 		    "Bring the voters back. If a majority is lost for good, see "
 		    "\"recover\" in huffctl(1).",
@@ -188,8 +237,8 @@ static void examine_witnesses(struct diagnosis *d)
 			    report_label(m));
 		} else if (m == report_leader(r)) {
 			put(d, FINDING_NOTE,
-			    "It hands over when a full member has caught up "
-			    "and has free disk space.",
+			    "Unless huffctl leader chose it, it hands over when a "
+			    "full member has caught up and has free disk space.",
 			    "the witness %s is the leader", report_label(m));
 		} else {
 			put(d, FINDING_OK, NULL,
@@ -678,16 +727,6 @@ static void examine_backups(struct diagnosis *d)
 }
 
 /* ---- Upgrade ----------------------------------------------------------- */
-
-static void append(struct finding *finding, const char *text)
-{
-	size_t len = strlen(finding->text);
-
-	(void)snprintf(finding->text + len, sizeof(finding->text) - len, "%s",
-		       text);
-	/* It may end inside a character. */
-	text_escape_in_place(finding->text, sizeof(finding->text));
-}
 
 bool diagnose_upgrade(const struct report *r, struct finding *out)
 {

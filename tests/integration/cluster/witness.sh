@@ -154,7 +154,7 @@ if [ "$MODE" = released ]; then
 	check "a leader of the release transfers to the witness on request" \
 		in_shell bash 'echo n3 >"$1/.leader"' "$WORK/m1"
 	check "the witness has led" not is "$before" terms_led
-	check "and hands leadership back" poll leader_number 1 2
+	check "a member of the release takes leadership back" poll lead 1
 	check "n1 stops" stop_node_of 1
 	HUFFLERAFT=$NEW
 	check "and is upgraded" restart 1
@@ -178,8 +178,8 @@ check ".members shows it" poll is n3:voter witnesses_at 2
 check "status shows it" poll shows "^n3 .* witness .* ok$" ctl 2 status
 check "doctor shows it" poll shows "^ok +witness +n3 " ctl 2 doctor
 check "it serves metrics" metric_is 3 server_has_leader "== 1"
-check "a transfer to it is refused" \
-	poll exits_with 1 "n3 is a witness" ctl 2 leader n3
+check "the witness leads on request" poll ctl 2 leader n3
+check "a full member takes leadership back" poll lead 1
 test_losses
 if [ "$MODE" = quick ]; then
 	check "all stop" stop_cluster

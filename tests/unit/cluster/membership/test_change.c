@@ -436,13 +436,14 @@ static void make_witness(struct peer *peer)
 	peer->settings.is_witness = true;
 }
 
-TEST(a_transfer_to_a_witness_is_refused, MEMBERSHIP_FIXTURE)
+TEST(a_witness_may_be_asked_to_lead, MEMBERSHIP_FIXTURE)
 {
+	static struct requester a;
+
 	assert_on_loop();
 	make_witness(&f->known[2]);
-	assert_int_equal(mock_result_of(f, WIRE_MEMBER_TRANSFER, "n2"),
-			 -EINVAL);
-	assert_int_equal(f->transfers, 0);
+	mock_submit(f, &a, WIRE_MEMBER_TRANSFER, "n2");
+	assert_int_equal(f->transferred, 2);
 }
 
 static uint64_t preferred(struct membership_fixture *f) ON_LOOP

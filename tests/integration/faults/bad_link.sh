@@ -1,0 +1,77 @@
+#!/bin/sh
+#
+# Damages the links of two servers and a witness, node 3, and follows the advice
+# of huffctl doctor. The nodes use TLS.
+#
+# Usage: bad_link.sh SCENARIO [OPTION...]
+#   cut  the servers reach only the witness
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/net_lib.sh
+. "$(dirname "$0")/../lib/net_lib.sh"
+
+need_fuse
+need_net 3
+SCENARIO=$1
+shift
+(umask 077 && echo a-token-for-this-test >"$WORK/token")
+NODE_OPTIONS="--cluster-token-file $WORK/token $*"
+
+launch_witness() {
+	# shellcheck disable=SC2046,SC2086 # Lists of words.
+	$(prefix_of 3) "$HUFFLERAFT" -f --witness --name n3 --data-dir "$WORK/d3" \
+		--listen "$(address_of 3)" --join "$(address_of 1)" $NODE_OPTIONS \
+		>"$WORK/n3.log" 2>&1 &
+	echo "$!" >"$WORK/n3.pid"
+	track_pid "$!"
+}
+
+# ctl I ARGUMENT...: runs huffctl on node I.
+ctl() {
+	mount=$WORK/m$1
+	shift
+	limit "$HUFFCTL" --mount "$mount" "$@"
+}
+
+# doctor_says I PATTERN
+doctor_says() {
+	ctl "$1" doctor >"$WORK/doctor"
+	grep -E -- "$2" "$WORK/doctor"
+}
+
+# save I: writes more than one packet holds.
+save() {
+	limit dd if=/dev/urandom of="$WORK/m$1/key" bs=2000 count=1
+}
+
+test_cut() {
+	must "n2 does not hear n1" cut 1 2
+	must "n1 does not hear n2" cut 2 1
+	check "doctor names the broken link" poll doctor_says 2 "no link to n1$"
+	check "doctor does not suggest a recovery" not doctor_says 2 recover
+	id=$(sed -n 's/.*"huffctl leader \([^"]*\)".*/\1/p' "$WORK/doctor")
+	must "the suggested command makes the witness lead" \
+		is "n3 is now the leader" ctl 1 leader "$id"
+	term=$(status_field 1 term)
+	sleep 5
+	check "the witness keeps leading" is "$term" status_field 1 term
+	check "n1 writes through the witness" save 1
+	check "n2 writes through the witness" save 2
+	check "both read the same" limit cmp "$WORK/m1/key" "$WORK/m2/key"
+	check "n2 takes a lock" limit flock "$WORK/m2/key" true
+	must "the link is repaired" heal
+	must "the servers connect" poll is_connected 2 3
+	check "a server leads again on request" ctl 2 leader n2
+}
+
+must "two servers start" start_cluster 2
+launch_witness
+must "a witness joins" poll is_connected 2 3
+must "n1 leads" poll ctl 1 leader n1
+"test_$SCENARIO"
+check "all stop" stop_cluster
+check_net_gone
+finish

@@ -101,8 +101,17 @@ static void count_traffic(struct peer *peer)
 	}
 }
 
+static void count_break(const struct peers *peers, struct peer *peer)
+{
+	peer->breaks++;
+	peer->break_ms = now_ms(peers);
+}
+
 static void on_peer_lost(struct peers *peers, struct peer *peer, int error)
 {
+	if (error == -ETIMEDOUT || error == -ECONNRESET) {
+		count_break(peers, peer);
+	}
 	count_traffic(peer);
 	peer->round_trip_us = 0;
 	peer->received_ms = peer->connection->received_ms;
@@ -243,6 +252,7 @@ static void become_peer(struct peers *peers, struct connection *c) ON_LOOP
 	}
 	if (peer->connection != NULL) {
 		/* The remote side has reconnected: drop the old connection. */
+		count_break(peers, peer);
 		count_traffic(peer);
 		close_and_clear(&peer->connection);
 		peers->config.down_cb(peers->config.ctx, peer);
@@ -919,6 +929,11 @@ static void timer_cb(uv_timer_t *timer)
 			continue;
 		}
 		count_traffic(peer);
+		/* A closed port shows that the process ended, not the link. */
+		if (peer->error == -ECONNREFUSED ||
+		    now_ms(peers) - peer->break_ms >= PEERS_BREAKS_KEPT_MS) {
+			peer->breaks = 0;
+		}
 		if (is_silent(peers, peer->connection, PEERS_SILENCE_MS)) {
 			drop_silent(peers, peer);
 		} else if (is_silent(peers, peer->connection, PEERS_STALE_MS)) {

@@ -49,6 +49,8 @@ enum {
 	PEERS_RETRY_MAX_MS = 1000,
 	PEERS_DIAL_DELAY_MS = 500, /* The higher id waits this long to dial. */
 	PEERS_INBOUND_MAX = 64,    /* Beyond this, one is evicted. */
+	/* Breaks end with the write that caused them; a user looks later. */
+	PEERS_BREAKS_KEPT_MS = 5 * 60 * 1000,
 	PEERS_CLIENT_IDLE_MS = 120000,
 	PEERS_DROP_LOG_MS = 1000, /* Rate limit for logging drops. */
 };
@@ -91,6 +93,8 @@ struct peer {
 	unsigned retry_ms;
 	uint64_t redial_at_ms; /* Limits the rate of immediate dials. */
 	uint64_t lost_ms;
+	unsigned breaks; /* Recent connections that timed out or were reset. */
+	uint64_t break_ms;    /* The time of the last break. */
 	uint64_t received_ms; /* While disconnected: the last contact. */
 	int error;            /* Negative errno of the last failure, or 0. */
 	/* The term of its last PING on this connection, or 0. */

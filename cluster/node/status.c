@@ -116,6 +116,7 @@ static void fill_from_peer(const struct peer *peer, struct node_member *out)
 	(void)snprintf(out->release, sizeof(out->release), "%s", peer->release);
 	out->newest_version = peer->newest_version;
 	out->error = peer->error;
+	out->breaks = peer->breaks;
 	out->disk_full = peer->disk_full;
 	out->encrypted = peer->encrypted;
 	out->round_trip_us = peer->round_trip_us;

@@ -253,6 +253,7 @@ long_tests = {
     'keeper_user': ['faults/keeper', ['user'], 300],
     'learner_faults': ['faults/learner_faults', [], 300],
     'link_cut': ['faults/bad_link', ['cut'], 300, 'timed'],
+    'link_mtu': ['faults/bad_link', ['mtu'], 600],
     'link_returns': ['faults/link_returns', [], 300, 'timed'],
     'loadcheck': ['faults/loadcheck', [], 60],
     'lock_loss': ['faults/lock_loss', [], 300],

@@ -183,6 +183,7 @@ static void parse_member(const json_t *json, struct report *report)
 	out->disk_full = get_flag(json, "disk_full");
 	out->match = get_number(json, "match");
 	out->newest_version = get_number(json, "newest_version");
+	out->recent_breaks = get_number(json, "recent_breaks");
 	out->round_trip_us = get_number(json, "round_trip_us");
 	out->clock_offset_ms = get_number(json, "clock_offset_ms");
 	for (size_t i = 0; i < REPORT_SETTINGS; i++) {

@@ -55,6 +55,7 @@ struct report_member {
 	bool disk_full;
 	int64_t match;
 	int64_t newest_version;
+	int64_t recent_breaks;
 	int64_t round_trip_us;
 	int64_t clock_offset_ms; /* Known only if round_trip_us is. */
 	int64_t settings[REPORT_SETTINGS];

@@ -26,6 +26,7 @@ enum {
 	SYNC_SLOW_US = 10 * 1000,
 	READ_WAIT_US_MIN = 10 * 1000 * 1000, /* Less is not worth advice. */
 	CLOCK_SKEW_MS_MAX = 1000,
+	BREAKS_MAX = 2,
 	QUOTA_PERCENT_MAX = 80,
 	EXPIRY_DAYS_MIN = 30,
 	HOUR_S = 60 * 60,
@@ -286,7 +287,14 @@ static void examine_network(struct diagnosis *d)
 	for (unsigned i = 0; i < d->report->members_n; i++) {
 		const struct report_member *m = &d->report->members[i];
 
-		if (is_measured(m)) {
+		if (m->recent_breaks > BREAKS_MAX) {
+			put(d, FINDING_WARNING,
+			    "Check the link. If only larger writes time out, lower "
+			    "the MTU on both machines. This warning lasts five minutes.",
+			    "the connection to %s has recently broken %" PRId64
+			    " times",
+			    report_label(m), m->recent_breaks);
+		} else if (is_measured(m)) {
 			put(d,
 			    warn_if(is_too_slow(d->report, m->round_trip_us)),
 			    "Raise --election-timeout and --request-timeout on "

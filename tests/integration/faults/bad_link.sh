@@ -5,6 +5,7 @@
 #
 # Usage: bad_link.sh SCENARIO [OPTION...]
 #   cut  the servers reach only the witness
+#   mtu  the large packets of node 1 are lost
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -65,6 +66,35 @@ test_cut() {
 	must "the link is repaired" heal
 	must "the servers connect" poll is_connected 2 3
 	check "a server leads again on request" ctl 2 leader n2
+}
+
+# drop_large I: drops the packets above 1,400 bytes from node 1 to node I.
+drop_large() {
+	in_net "$1" nft "add table inet mtu;
+		add chain inet mtu in { type filter hook input priority 0; };
+		add rule inet mtu in ip saddr 10.77.0.1 meta length > 1400 drop"
+}
+
+test_mtu() {
+	must "n1 sends each packet by itself" in_net 1 ip link set "${PREFIX}v" gso_max_segs 1
+	for _ in 1 2 3; do
+		must "n2 stops" stop_node_of 2
+		launch_node 2
+		must "n2 returns" node_serves 2
+	done
+	check "restarts do not make doctor suspect the link" not doctor_says 1 MTU
+	must "large packets to n2 are lost" drop_large 2
+	must "large packets to n3 are lost" drop_large 3
+	must "a save fails" not save 1
+	check "the sender's doctor warns" poll doctor_says 1 "^warning +network .* broken [0-9]+ times"
+	check "doctor names the MTU" grep MTU "$WORK/doctor"
+	check "the receiver's doctor warns" poll doctor_says 2 "n1 has recently broken"
+	for i in 1 2 3; do
+		must "the MTU is lowered" in_net "$i" ip link set "${PREFIX}v" mtu 1280
+	done
+	check "a save works with the lower MTU" poll save 1
+	WAIT_LIMIT=330 POLL_PERIOD=5
+	check "the warning ends by itself" poll not doctor_says 1 MTU
 }
 
 must "two servers start" start_cluster 2

@@ -2,6 +2,7 @@
 parse_lib = static_library(
   'parse',
   '../cluster/net/address.c',
+  '../cluster/net/listen_address.c',
   'config/parse.c',
   include_directories: root,
   dependencies: store_dep,

@@ -247,8 +247,8 @@ static void explain_stop(struct survey *s)
 	}
 	(void)snprintf(
 		remedy, sizeof(remedy),
-		"Correct any other error, start it with \"%s '%s'\", and run doctor again.",
-		command, operand);
+		"Correct any other error, start it with \"%s %s\", and run doctor again.",
+		command, output_word(operand));
 	add(s, "node", remedy, "the node is not running");
 	/* The daemon has told systemd why it failed. */
 	if (unit != NULL &&
@@ -256,7 +256,8 @@ static void explain_stop(struct survey *s)
 		    0 &&
 	    service_show(&s->service, "StatusText", &shown)[0] != '\0') {
 		(void)snprintf(remedy, sizeof(remedy),
-			       "For more, run: journalctl -u '%s'", unit);
+			       "For more, run: journalctl -u %s",
+			       output_word(unit));
 		add(s, "node", remedy, "its last message was: %s", shown.text);
 	}
 }
@@ -277,15 +278,15 @@ static void explain_silence(struct survey *s, pid_t daemon)
 	} else if (datadir_is_removed(o->data_dir)) {
 		(void)snprintf(
 			remedy, sizeof(remedy),
-			"Run \"huffctl leave --config '%s'\". The machine can then join again.",
-			o->config);
+			"Run \"huffctl leave --config %s\". The machine can then join again.",
+			output_word(o->config));
 		add(s, "data", remedy,
 		    "this node was removed from its cluster");
 	} else if (file_read_text(marker, reason, sizeof(reason)) == 0) {
 		(void)snprintf(
 			remedy, sizeof(remedy),
-			"If the other members work, run \"huffctl leave --force --config '%s'\", and join with --replace.",
-			o->config);
+			"If the other members work, run \"huffctl leave --force --config %s\", and join with --replace.",
+			output_word(o->config));
 		add(s, "data", remedy, "this node is quarantined: %.*s",
 		    (int)strcspn(reason, ";\n"), reason);
 	} else {

@@ -70,6 +70,37 @@ void output_path(const char *prefix, const char *path, const char *suffix)
 	(void)printf("%s%s%s", prefix, text, suffix);
 }
 
+const char *output_word(const char *text)
+{
+	static const char plain[] =
+		"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789/._-@";
+	static char *word;
+	const size_t len = strlen(text);
+	const size_t size = TEXT_ESCAPE_LEN * len + sizeof("$''");
+	bool is_printable;
+	char *end;
+
+	if (len > 0 && strspn(text, plain) == len) {
+		return text;
+	}
+	free(word);
+	word = check_malloc(size);
+	is_printable = text_escape(word, size, text, len, TEXT_MESSAGE) == len;
+	end = stpcpy(word, is_printable ? "'" : "$'");
+	for (const char *c = text; *c != '\0'; c++) {
+		if (is_printable && *c == '\'') {
+			end = stpcpy(end, "'\\''");
+		} else if (is_printable || strchr(plain, *c) != NULL) {
+			*end++ = *c;
+		} else {
+			end += snprintf(end, sizeof("\\000"), "\\%03o",
+					(unsigned char)*c);
+		}
+	}
+	(void)stpcpy(end, "'");
+	return word;
+}
+
 void output_json(const json_t *json)
 {
 	char *text = json_dumps(json, JSON_COMPACT | JSON_ENSURE_ASCII);

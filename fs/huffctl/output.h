@@ -53,3 +53,9 @@ int output_flush(int status);
 
 /* Prints a path in a mount, escaped, between two texts. */
 void output_path(const char *prefix, const char *path, const char *suffix);
+
+/*
+ * Returns `text` as one word for a shell, in a form that is safe for a
+ * terminal. The next call overwrites the result.
+ */
+const char *output_word(const char *text);

@@ -10,7 +10,6 @@
 #include "fs/huffctl/client/control.h"
 #include "fs/huffctl/client/log_line.h"
 #include "fs/huffctl/output.h"
-#include "store/base/text.h"
 #include "store/format/version.h"
 
 #define WARNING "huffctl: warning: "
@@ -106,32 +105,6 @@ static int64_t find_tree(struct mount_call *call)
 	return control_open(call->mount, call->file, O_PATH);
 }
 
-void advice_print_word(FILE *out, const char *text)
-{
-	static const char plain[] =
-		"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789/._-";
-	char escaped[TEXT_ESCAPE_LEN * 2 * PATH_MAX];
-	const size_t len = strlen(text);
-	const bool is_printable = text_escape(escaped, sizeof(escaped), text,
-					      len, TEXT_MESSAGE) == len;
-
-	if (strspn(text, plain) == len) {
-		(void)fputs(text, out);
-		return;
-	}
-	(void)fputs(is_printable ? "'" : "$'", out);
-	for (const char *c = text; *c != '\0'; c++) {
-		if (is_printable && *c == '\'') {
-			(void)fputs("'\\''", out);
-		} else if (is_printable || strchr(plain, *c) != NULL) {
-			(void)fputc(*c, out);
-		} else {
-			(void)fprintf(out, "\\%03o", (unsigned char)*c);
-		}
-	}
-	(void)fputc('\'', out);
-}
-
 void advice_print_path(FILE *out, const char *mount, const char *path)
 {
 	const bool is_root = strcmp(path, ".") == 0;
@@ -139,7 +112,7 @@ void advice_print_path(FILE *out, const char *mount, const char *path)
 
 	(void)snprintf(text, sizeof(text), "%s%s%s", mount, is_root ? "" : "/",
 		       is_root ? "" : path);
-	advice_print_word(out, text);
+	(void)fputs(output_word(text), out);
 }
 
 void advice_print_range(FILE *out, uint64_t first, uint64_t last,
@@ -149,10 +122,8 @@ void advice_print_range(FILE *out, uint64_t first, uint64_t last,
 	if (last != first) {
 		(void)fprintf(out, "..%" PRIu64, last);
 	}
-	(void)fputs(" --user ", out);
-	advice_print_word(out, user);
-	(void)fputs(" --node ", out);
-	advice_print_word(out, node);
+	(void)fprintf(out, " --user %s", output_word(user));
+	(void)fprintf(out, " --node %s", output_word(node));
 }
 
 /* The operands of an undo. */

@@ -13,8 +13,7 @@ void advice_warn(const struct plan_request *request, const struct plan *plan);
 void advice_undo(const struct plan_request *request, const struct plan *plan,
 		 const struct applied *applied);
 
-/* Both print one word for a shell, in a form that is safe for a terminal. */
-void advice_print_word(FILE *out, const char *text);
+/* Prints a path in the mount as one word for a shell. */
 void advice_print_path(FILE *out, const char *mount, const char *path);
 
 /* Prints the rest of an undo command, after its path. */

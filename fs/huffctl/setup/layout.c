@@ -75,11 +75,9 @@ static void set_beside(char out[PATH_MAX], const char *config,
 void layout_extend_leave(struct layout *l, const char *option, const char *path)
 {
 	const size_t len = strlen(l->leave);
-	const char *quote =
-		strpbrk(path, " !&()*<>?[\\]^`{|}") != NULL ? "'" : "";
 
-	(void)snprintf(l->leave + len, sizeof(l->leave) - len, " %s %s%s%s",
-		       option, quote, path, quote);
+	(void)snprintf(l->leave + len, sizeof(l->leave) - len, " %s %s", option,
+		       output_word(path));
 }
 
 void layout_init(struct layout *out, const struct arguments *args)

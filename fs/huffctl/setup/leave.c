@@ -44,8 +44,8 @@ static _Noreturn void reject_place(const struct layout *l, const char *place)
 			  l->config, place);
 	if (other != NULL) {
 		output_note(
-			"For the node that does, run: huffctl leave --config '%s'",
-			other);
+			"For the node that does, run: huffctl leave --config %s",
+			output_word(other));
 	} else {
 		output_note(
 			"Give the leaving node's file with --config, and correct any outdated directory in it.");

@@ -338,6 +338,6 @@ void service_explain(const struct service *service)
 	if (service->unit == NULL) {
 		output_note("No service starts it after a boot. The command "
 			    "is: huffleraft --keep-mount --config %s",
-			    service->layout->config);
+			    output_word(service->layout->config));
 	}
 }

@@ -76,8 +76,11 @@ check "a witness without HTTP" finds "metrics-listen"
 
 configure 1
 check "a stopped node" finds "huffleraft --keep-mount --config"
+cp "$CONF" "$WORK/it's.conf"
+check "a path in a remedy is one word for a shell" exits_with 1 "--config '$WORK/it'\\''s.conf'" \
+	ctl doctor --config "$WORK/it's.conf"
 cp "$WORK/fstab" "$WORK/etc"
-check "one from fstab" finds "mount '$(mount_of 1)'"
+check "one from fstab" finds "mount $(mount_of 1)"
 rm "$WORK/etc/fstab"
 check "check finds its data" exits_with 0 "0 findings" ctl check
 check "recover does not" exits_with 2 "--data-dir is missing" ctl recover --yes

@@ -69,7 +69,7 @@ check "put works there with --mount" ctl_in "$WEB" put key --mount "$KV"
 check "leave --mount names the stopped node's file" leave_refuses "$WEB_CONF" --mount "$WEB"
 check "leave refuses a mistyped --mount" leave_refuses "does not use" --mount "$WORK/typo"
 check "leave --data-dir names the stopped node's file" \
-	leave_refuses "--config '$WEB_CONF'" --data-dir "$WORK/n2/node.data"
+	leave_refuses "--config $WEB_CONF" --data-dir "$WORK/n2/node.data"
 mv "$ETC/web.conf" "$WORK/n2"
 check "leave refuses the directories of a node that is configured elsewhere" \
 	leave_refuses "does not use" --mount "$WEB" --data-dir "$WORK/n2/node.data"

@@ -341,8 +341,7 @@ static void start_transfer(struct membership *m,
 	if (rv != 0 || !found->voter) {
 		finish(m, -EINVAL);
 	} else if (found->id == m->config.node_id) {
-		/* Each transfer ends here: the requester asks the new leader.
-		 */
+		/* Each transfer ends with a request to the new leader. */
 		m->chosen_term = view->term;
 		finish(m, 0);
 	} else {

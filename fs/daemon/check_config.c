@@ -13,8 +13,7 @@
 #include "cluster/net/address.h"
 #include "cluster/net/listen_address.h"
 
-/* Returns whether the node is a member, and its cluster knows it at this host.
- */
+/* Returns whether the node is a member that is known at this host. */
 static bool is_saved_host(const struct options *o, const char *address)
 {
 	const size_t len = (size_t)(strrchr(address, ':') - address) + 1;

@@ -205,14 +205,16 @@ static bool is_ordinary_attrib(const struct waiting *w)
 static bool changes_access(struct bursts *b, const struct waiting *w)
 {
 	const struct change *c = w->change;
+	const uint64_t older = (b->ahead_head + 1) % AHEAD_MAX;
 	const bool is_suspect =
-		b->was_ordinary_attrib ||
-		is_ordinary_attrib(&b->ahead[(b->ahead_head + 1) % AHEAD_MAX]);
+		b->was_ordinary_attrib || is_ordinary_attrib(&b->ahead[older]);
+	/* install(1) and SQLite set the mode of each new file. */
+	const bool is_recreated = w->trail->removals.times >= BUSY_TIMES / 2;
 	uint64_t n = w->trail->attribs.position + 1 - b->ahead_head;
 	struct stat new;
 	struct stat old;
 
-	if (c->op != EVENT_ATTRIB ||
+	if (c->op != EVENT_ATTRIB || is_recreated ||
 	    (b->ahead_head <= w->trail->checked && !is_suspect) ||
 	    !changes_stat(b->changes, c->revision, c->path, &new)) {
 		return false;

@@ -11,6 +11,7 @@
 #include "fs/huffctl/history/changes.h"
 
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -98,7 +99,7 @@ static void forget_origin(struct change *c)
 	c->from = NULL;
 }
 
-/* Hides a new file if it goes on to replace another, or to become the path. */
+/* Hides a new file that goes on to replace another, or is from rsync or sed. */
 static void fold_temporary(const struct changes *changes,
 			   struct change *creation)
 {
@@ -113,7 +114,7 @@ static void fold_temporary(const struct changes *changes,
 		return;
 	}
 	if (c->op == EVENT_MOVED_TO && changes->is_for_undo &&
-	    strcmp(c->path, changes->path) == 0) {
+	    fnmatch("@(.*.|sed)??????", basename(c->from), FNM_EXTMATCH) == 0) {
 		c->op = EVENT_CREATE;
 	}
 	if (c->op != EVENT_MOVED_TO) {

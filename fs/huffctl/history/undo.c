@@ -2,6 +2,7 @@
 #include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <libgen.h>
 #include <pwd.h>
 #include <string.h>
 #include <sys/param.h>
@@ -194,6 +195,14 @@ int undo_run(const struct arguments *args)
 	restore_apply(&r.plan, &plan);
 	if (plan.left_n == 0) {
 		return 0;
+	}
+	if (plan.leaves_outside) {
+		(void)fputs(
+			"These changes reach outside PATH; see: huffctl undo ",
+			stderr);
+		advice_print_path(stderr, args->mount,
+				  dirname(strdupa(args->path)));
+		(void)fputc('\n', stderr);
 	}
 	return output_fail(ERR_EXIT_PARTIAL,
 			   "%" PRIu64 " listed %s left alone; %s/.rev/%" PRIu64

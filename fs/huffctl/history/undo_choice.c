@@ -16,6 +16,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fnmatch.h>
+#include <search.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -70,6 +71,15 @@ static struct others others_of(const struct mark *m)
 static bool is_undisturbed(const struct undo *u, const struct mark *m)
 {
 	return others_of(m).during == 0 && (!u->has_unlisted || m->now == NULL);
+}
+
+/* Reads what the selected changes have left at the path. */
+static int read_after(struct undo *u, const struct mark *m,
+		      struct source_file **out)
+{
+	const uint64_t tree = is_undisturbed(u, m) ? u->request->last : m->last;
+
+	return source_read_one(&u->planner->source, tree, m->path, out);
 }
 
 /* Finds what is at the path, and what was. */
@@ -253,7 +263,6 @@ static bool has_other_time(const struct mark *m, const struct source_file *file)
 static int is_untouched(struct undo *u, const struct mark *m)
 {
 	struct planner *p = u->planner;
-	const uint64_t tree = is_undisturbed(u, m) ? u->request->last : m->last;
 	const struct others others = others_of(m);
 	const struct old_file *now = m->now;
 	struct source_file *left;
@@ -268,7 +277,7 @@ static int is_untouched(struct undo *u, const struct mark *m)
 				  now->revision <= m->last) {
 		return 1;
 	}
-	rv = source_read_one(&p->source, tree, m->path, &left);
+	rv = read_after(u, m, &left);
 	if (rv != 0 || has_other_time(m, left)) {
 		return rv;
 	}
@@ -343,10 +352,21 @@ static int restore(struct planner *p, struct mark *m)
 }
 
 /* vim creates it long before a save, and removes it right afterwards. */
-static bool is_swap_file(const struct mark *m)
+static bool is_swap_of_save(const struct undo *u, const struct mark *m)
 {
-	return fnmatch(".*.sw[a-p]", basename(m->path), 0) == 0 &&
-	       m->now == NULL && m->wanted != NULL && is_dir_now(m->parent);
+	const char *name = basename(m->path);
+	const struct mark *saved;
+	char path[PATH_MAX];
+
+	if (m->now != NULL || m->wanted == NULL ||
+	    fnmatch(".?*.sw[nop]", name, 0) != 0) {
+		return false;
+	}
+	(void)snprintf(path, sizeof(path), "%.*s%s", (int)(name - m->path),
+		       m->path, name + 1);
+	*strrchr(path, '.') = '\0';
+	HASH_FIND_STR(u->marks, path, saved);
+	return saved != NULL && !saved->was_removed;
 }
 
 static int judge(struct undo *u, struct mark *m)
@@ -367,7 +387,7 @@ static int judge(struct undo *u, struct mark *m)
 		plan_note_file(&p->plan.left_out, m->path);
 		return 0;
 	}
-	if (strcmp(m->path, p->args->path) != 0 && is_swap_file(m)) {
+	if (is_swap_of_save(u, m)) {
 		plan_note(p, "skipped", m->path, " (a swap file of vim)");
 		return 0;
 	}
@@ -466,47 +486,44 @@ static int check_entries(struct undo *u, struct mark *dir)
 	return 0;
 }
 
-/* Returns whether a file that is left lacks its old contents at its start. */
-static bool lacks_contents(struct planner *p, const struct mark *m)
+static int by_name(const void *a, const void *b)
 {
-	struct old_file start;
-
-	if (m->wanted == NULL || !S_ISREG(m->wanted->attr.mode)) {
-		return false;
-	}
-	if (!is_inode(m, m->wanted)) {
-		return true;
-	}
-	start = *m->now;
-	start.size = MIN(start.size, m->wanted->value.len);
-	return present_has_value(p, name_of(p, m, m->wanted), &start,
-				 m->path) <= 0;
+	return strcmp(a, b);
 }
 
-/* gzip puts a file's contents beside it, but a removed file may go anywhere. */
-static void keep_copies(struct undo *u, const struct mark *m)
+/* Notes where the range may have put the contents of a file that is left. */
+static void protect_copies(struct undo *u, const struct mark *m)
 {
-	m->parent->keeps_new_files = true;
-	u->keeps_new_files |= m->had_removal;
-	/* A backup such as NAME.bak counts as new even if it was overwritten.
-	 */
-	for (struct mark *next = m->hh.next;
-	     next != NULL && strncmp(next->path, m->path, strlen(m->path)) == 0;
-	     next = next->hh.next) {
-		next->had_creation |=
-			ispunct((unsigned char)next->path[strlen(m->path)]) !=
-			0;
-	}
+	struct source_file *after;
+
+	CHECK(tsearch(basename(m->path), &u->left_names, by_name) != NULL);
+	u->keeps_new_files |= read_after(u, m, &after) != 0 || after == NULL ||
+			      after->value.len < m->wanted->value.len;
 }
 
+/* Examples are old/log.1.gz for log, and a new archive for removed files. */
 static bool may_be_only_copy(const struct undo *u, const struct mark *m)
 {
-	const bool has_contents = m->now != NULL &&
-				  S_ISREG(m->now->attr.mode) &&
-				  m->now->size > 0;
+	const bool is_new = m->had_creation && m->wanted == NULL;
+	char name[NAME_MAX + 1];
 
-	return m->had_creation && has_contents &&
-	       (u->keeps_new_files || m->parent->keeps_new_files);
+	if (m->now == NULL || !S_ISREG(m->now->attr.mode) ||
+	    m->now->size == 0) {
+		return false;
+	}
+	for (int len = snprintf(name, sizeof(name), "%s", basename(m->path));
+	     len > 0; len--) {
+		const bool is_stem =
+			name[len] == '\0'
+				? is_new
+				: ispunct((unsigned char)name[len]) != 0;
+
+		name[len] = '\0';
+		if (is_stem && tfind(name, &u->left_names, by_name) != NULL) {
+			return true;
+		}
+	}
+	return is_new && u->keeps_new_files;
 }
 
 /* Returns whether it has found more to leave. */
@@ -514,10 +531,10 @@ static bool settle(struct undo *u, struct mark *m)
 {
 	if (m->verdict == VERDICT_LEAVE && !m->is_settled) {
 		m->is_settled = true;
-		if (lacks_contents(u->planner, m)) {
-			keep_copies(u, m);
-			return true;
+		if (m->wanted != NULL && S_ISREG(m->wanted->attr.mode)) {
+			protect_copies(u, m);
 		}
+		return true;
 	}
 	if (m->verdict == VERDICT_RESTORE && may_be_only_copy(u, m)) {
 		leave(m, " (it may be a copy of a file that is left)");
@@ -570,9 +587,11 @@ static int hand_over(struct planner *p, const struct mark *m)
 
 	if (m->verdict == VERDICT_LEAVE) {
 		plan_leave(p, m->path, m->reason);
-		/* Nothing is at the path, so a revert destroys nothing. */
-		if (m->now == NULL && m->wanted != NULL && !wants_dir(m) &&
-		    !m->is_journal) {
+		if (m->is_outside_path) {
+			p->plan.leaves_outside = true;
+		} else if (m->now == NULL && m->wanted != NULL &&
+			   !wants_dir(m) && !m->is_journal) {
+			/* A revert of a missing file destroys nothing. */
 			plan_suggest_revert(p, m->path, m->wanted);
 		}
 	}

@@ -49,7 +49,6 @@ struct mark {
 	uint64_t before_last;
 	uint64_t last;
 	bool was_removed;      /* By the last of them. */
-	bool had_removal;      /* By any of them. */
 	bool had_creation;     /* Here, or at a former name. */
 	bool had_file_renamed; /* To it or from it, and no directory. */
 	bool had_dir_renamed;
@@ -70,8 +69,7 @@ struct mark {
 	enum verdict verdict;
 	const char *reason; /* For VERDICT_LEAVE. */
 	bool is_group_left;
-	bool is_settled;      /* It is left, and its copies are protected. */
-	bool keeps_new_files; /* Among its entries. */
+	bool is_settled; /* It is left, and its copies are protected. */
 	char path[];
 };
 
@@ -91,7 +89,8 @@ struct undo {
 	struct rename *renames; /* The selected ones, oldest first. */
 	/* A file may have changed in the range without an event at its path. */
 	bool has_unlisted;
-	bool keeps_new_files; /* In all directories. */
+	void *left_names;     /* Of the files that are left, for tsearch(3). */
+	bool keeps_new_files; /* The range has removed or shortened one. */
 };
 
 /* Reads the history from the start of the range on. */

@@ -81,7 +81,6 @@ static void select_path(struct mark *m, uint64_t before, uint64_t revision,
 			bool is_removal)
 {
 	m->before = m->last == 0 ? before : MIN(m->before, before);
-	m->had_removal |= is_removal;
 	if (revision > m->last) {
 		m->before_last = before;
 		m->last = revision;

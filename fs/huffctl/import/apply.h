@@ -7,8 +7,7 @@
 struct applied {
 	int64_t before;        /* The revision, which the caller sets. */
 	bool has_changed;      /* It may have, at least. */
-	uint64_t transactions; /* Without those that only edit temporary paths.
-				*/
+	uint64_t transactions; /* Those that edit a path of the user. */
 };
 
 /*

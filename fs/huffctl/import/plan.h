@@ -67,8 +67,9 @@ struct plan {
 	struct plan_totals totals;
 	/* The list's lines of each kind. */
 	uint64_t changes[EVENT_MOVED_TO + 1];
-	uint64_t left_n;  /* The paths that an undo lists and leaves. */
-	uint64_t files_n; /* In `files`. */
+	uint64_t left_n;     /* The paths that an undo lists and leaves. */
+	bool leaves_outside; /* Some of those are outside PATH. */
+	uint64_t files_n;    /* In `files`. */
 	/* Without this many bytes at its end, PATH covers all of an undo. */
 	size_t path_excess;
 	unsigned cluster_version;

@@ -291,10 +291,21 @@ scene 'echo 1 >log' 'cp log log.1; : >log' 'echo 2 >>log'
 check "a new file stays beside one that is left" leaves log.1 "log=2 log.1=1"
 scene 'echo 1 >f; echo 0 >f.bak; echo 1 >g' 'cp f f.bak; echo 2 >f; echo 2 >g' 'echo 3 >f'
 check "an overwritten backup stays beside a file that is left" leaves f.bak "f=3 f.bak=1 g=1"
-scene 'echo 1 >log' 'mkdir d; cp log tmp; mv tmp d/log; rm log' 'echo 2 >log'
-check "a new file stays anywhere if a removed one is left" leaves d/log "d d/log=1 log=2"
+scene 'echo 1 >log' 'mkdir d; cp log tmp; mv tmp d/all; rm log' 'echo 2 >log'
+check "a new file stays anywhere if a removed one is left" leaves d/all "d d/all=1 log=2"
 scene 'echo 1 >log' 'echo 2 >>log; echo 1 >new' 'echo 3 >>log'
 check "a log that has only grown keeps no new file" leaves log "log=1 2 3"
+scene 'echo 1 >log; mkdir d; echo 0 >d/log.1' 'cp log d/log.1; : >log' 'echo 2 >>log'
+check "a rotated log stays in another directory" leaves d/log.1 "d d/log.1=1 log=2"
+scene 'echo 1 >beat; echo 1 >f' 'rm f; echo 2 >f; echo 2 >beat; echo 1 >new' 'echo 3 >beat'
+check "a file that is rewritten beside a mistake does not block its undo" leaves beat "beat=3 f=1"
+scene 'echo 1 >f' 'mv f g'
+check "the command for a renamed new file gives it its name back" pastes g "f=1"
+scene 'mkdir app; echo 1 >app/f' 'mkdir new; mv app old; mv new app; rm -r old'
+check "a mistake that reaches outside PATH points to a wider list" \
+	exits_with 8 "see: huffctl undo $D" ctl undo --yes "$D/app" "$RANGE"
+scene 'echo 1 >f; echo 1 >.f.swp' 'rm .f.swp'
+check "a swap file that was removed without a save returns" undoes ".f.swp=1 f=1"
 scene 'echo 1 >f; echo 1 >.f.swp' 'echo 2 >f; rm .f.swp'
 check "vim's swap file does not return" undoes "f=1"
 check "vim's swap file returns if it is PATH" pastes .f.swp ".f.swp=1 f=1"

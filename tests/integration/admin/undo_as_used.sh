@@ -152,6 +152,12 @@ mistake : "rm conf; $PAUSE; $(repeatedly 'touch busy0; echo $i | tee busy1 busy2
 check "busy files do not push a mistake off the list" exits_with 0 "1 deleted: it's $N/conf" \
 	limit huffctl undo -n 2 "$D"
 
+mistake "sqlite3 db 'create table t(x)'" "$(repeatedly "sqlite3 db 'insert into t values (1)'
+	case \$i in 10) install sub/key conf ;; 12) cp conf junk ;; esac")"
+check "a busy database beside a mistake is left" exits_with 8 "left it's $N/db" paste_first 1 .
+check "a mistake beside a busy database is undone" equals_copy --exclude db
+check "the busy database keeps its rows" is 25 run "sqlite3 db 'select count(*) from t'"
+
 for write in 'echo $i >token' 'touch token'; do
 	mistake "$(repeatedly "$write")" 'chmod 666 conf token'
 	check "a mode is undone in a file that is busy with $write" repaired 1 .

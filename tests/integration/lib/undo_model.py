@@ -71,6 +71,10 @@ def contents_of(tree):
     return {entry.contents for entry in tree.values()} - {None}
 
 
+def size_of(entry):
+    return len(entry.contents or "") if entry else 0
+
+
 def revision():
     with open(MOUNT + "/.revision", encoding="ascii") as file:
         return int(file.read())
@@ -93,7 +97,7 @@ class Round:
         self.overtaken = set()  # Others have changed it since.
         self.disputed = set()  # Those, and the changes above and below them.
         self.gained = set()  # The mistake has made a file there, or moved one there.
-        self.vacated = set()
+        self.shortened = set()  # Or removed.
         self.renames = []
         self.named = []  # The operands of the mistake's operations.
         self.theirs = set()  # The contents that others have written.
@@ -157,9 +161,9 @@ class Round:
         for path in differences(old, self.tree):
             if is_mistake:
                 self.wanted.setdefault(path, old.get(path))
-                if path not in self.tree:
-                    self.vacated.add(path)
-                elif path not in old or operation[0] == "rename":
+                if size_of(self.tree.get(path)) < size_of(old.get(path)):
+                    self.shortened.add(path)
+                if path not in old:
                     self.gained.add(path)
                 if path not in self.overtaken:
                     self.spoilt[path] = self.tree.get(path)
@@ -211,9 +215,9 @@ class Round:
         """Returns the new files that may stay if these paths do not get their contents."""
         lost = {path for path in paths
                 if self.wanted.get(path) and stat.S_ISREG(self.wanted[path].mode)}
-        places = set(map(os.path.dirname, lost))
+        names = set(map(os.path.basename, lost))
         return {path for path in self.gained
-                if lost & self.vacated or os.path.dirname(path) in places}
+                if lost & self.shortened or os.path.basename(path) in names}
 
     def entangled(self):
         """Returns the mistake's paths that depend on a disputed one."""

@@ -47,6 +47,9 @@ const struct command_option command_options[COMMAND_OPTIONS_MAX] = {
 	{"node", 0, VALUE_NAME, FIELD(node)},
 	{"before", 0, VALUE_WHEN, FIELD(when)},
 	{"cluster", 0, VALUE_FLAG, FIELD(cluster)},
+	{"check", 0, VALUE_COMMAND, FIELD(check)},
+	{"reload", 0, VALUE_COMMAND, FIELD(reload)},
+	{"once", 0, VALUE_FLAG, FIELD(once)},
 };
 
 #define YES      "yes: do not ask for confirmation\n"
@@ -67,6 +70,10 @@ const struct command_option command_options[COMMAND_OPTIONS_MAX] = {
 	"dry-run: only list the changes\n"                                     \
 	"force: also change locked files\n"                                    \
 	"touch: compare no times; new contents get the current one\n" MOUNT
+#define DEPLOY                                                                 \
+	"check: must accept the new files, which it sees at DIR\n"             \
+	"reload: runs after DIR has changed\n"                                 \
+	"timeout: the time limit of each command (default 60s)\n"
 #define REPLACE "replace: give changed files new inodes\n"
 
 /* In the order of the help. */
@@ -274,6 +281,40 @@ const struct subcommand subcommands[] = {
 		 "delete: also remove what SOURCE lacks\n"
 		 "atomic: apply all changes in one transaction, or none\n" REPLACE
 			 PLAN},
+	{.name = "deploy add",
+	 .operand = "SOURCE DIR",
+	 .run = deploy_add,
+	 .summary = "give a service a checked local copy of a directory",
+	 .help = "Copies SOURCE from the mount to the local DIR, and enables a unit that applies\n"
+		 "each change which the check accepts. It lists what it will replace, and asks.\n"
+		 "Repeating it resets local edits, and saves them. For root.\n"
+		 "\n"
+		 "  # huffctl deploy add /mnt/kv/nginx /etc/nginx --check 'nginx -t -q' \\\n"
+		 "        --reload 'systemctl try-reload-or-restart nginx'\n",
+	 .options = DEPLOY YES},
+	{.name = "deploy status",
+	 .run = deploy_status,
+	 .help = "Shows the deployments of all members, with local edits and saved copies. It\n"
+		 "waits for those that are behind, and exits with 1 unless all are ok. For root.\n"
+		 "\n"
+		 "  # huffctl deploy status\n",
+	 .options = "timeout: how long to wait (default 12s)\n" MOUNT},
+	{.name = "deploy remove",
+	 .operand = "DIR",
+	 .run = deploy_remove,
+	 .help = "Ends a deployment on this machine. DIR keeps its files. For root.\n"
+		 "\n"
+		 "  # huffctl deploy remove /etc/nginx\n",
+	 .options = MOUNT},
+	{.name = "deploy run",
+	 .operand = "SOURCE DIR",
+	 .run = deploy_run,
+	 .help = "Keeps DIR up to date in the foreground, as the unit of deploy add does.\n"
+		 "It does not ask before it replaces files. For root.\n"
+		 "\n"
+		 "  # huffctl deploy run --once /mnt/kv/nginx /etc/nginx --check 'nginx -t -q'\n",
+	 .options =
+		 DEPLOY "once: make one attempt, and fail if it is rejected\n"},
 	{.name = "watch",
 	 .operand = "[PATH]",
 	 .run = watch_run,

@@ -15,6 +15,7 @@ enum kind {
 	VALUE_FILE,     /* const char * */
 	VALUE_ADDRESS,  /* const char * */
 	VALUE_NAME,     /* const char * */
+	VALUE_COMMAND,  /* const char * */
 	VALUE_TIME,     /* const char *, which parse_ttl() accepts */
 	VALUE_WHEN,     /* const char *, for past_parse() */
 	VALUE_REVISION, /* int64_t */

@@ -29,6 +29,8 @@ struct arguments {
 	const char *advertise;
 	const char *user; /* Likewise. */
 	const char *node;
+	const char *check; /* Shell commands, or NULL. */
+	const char *reload;
 	const char *restore; /* Or NULL. */
 	const char *when;    /* --since, --to or --before, or NULL. */
 	const char *until;   /* Or NULL. */
@@ -43,6 +45,7 @@ struct arguments {
 	bool wait;
 	bool no_wait;
 	bool watch;
+	bool once;
 	bool learner;
 	bool witness;
 	bool no_inotify;
@@ -83,6 +86,13 @@ int transaction_run(const struct arguments *args);
 int transaction_put(const struct arguments *args);
 int tree_check_run(const struct arguments *args);
 int watch_run(const struct arguments *args); /* Returns only after an error. */
+
+/* In deploy/. Only status needs a running node; remove gets --mount as given.
+ */
+int deploy_add(const struct arguments *args);
+int deploy_remove(const struct arguments *args);
+int deploy_run(const struct arguments *args);
+int deploy_status(const struct arguments *args);
 
 /* For a running node, in import/. */
 int import_run(const struct arguments *args);

@@ -21,6 +21,7 @@
 #include "fs/huffctl/client/control.h"
 #include "fs/huffctl/client/deadline.h"
 #include "fs/huffctl/client/local.h"
+#include "fs/huffctl/deploy/status.h"
 #include "fs/huffctl/online/diagnose.h"
 #include "fs/huffctl/online/table.h"
 #include "fs/huffctl/output.h"
@@ -403,6 +404,8 @@ int doctor_run(const struct arguments *args)
 		    "Look for a hanging disk, mount or name server.",
 		    "the check of the node's files did not finish");
 	}
+	CHECK(s.n < FINDINGS_MAX);
+	s.n += deploy_diagnose(s.mount, s.report, &s.findings[s.n]);
 	if (s.report != NULL) {
 		return print_findings(&s, args->json) >= FINDING_WARNING
 			       ? ERR_EXIT_FAILURE

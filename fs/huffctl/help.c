@@ -17,6 +17,7 @@ static const char *const value_names[] = {
 	[VALUE_REVISION] = " REVISION",
 	[VALUE_COUNT] = " N",
 	[VALUE_NAME] = " NAME",
+	[VALUE_COMMAND] = " COMMAND",
 	[VALUE_STATUS] = " N",
 	[VALUE_FILE] = " FILE",
 	[VALUE_ADDRESS] = " ADDRESS",

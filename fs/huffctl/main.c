@@ -173,7 +173,8 @@ static int run_subcommand(const struct subcommand *c,
 		args.path = path.relative;
 	} else if (has_data_dir && !has_mount && args.data_dir == NULL) {
 		args.data_dir = find_data_dir(c, &node);
-	} else if (is_online && c->run != reload_run && c->run != doctor_run) {
+	} else if (is_online && c->run != reload_run && c->run != doctor_run &&
+		   c->run != deploy_remove) {
 		output_check(command_accepts(c, "config")
 				     ? local_find(&args, path.mount, &err)
 				     : local_find_mount(&args, path.mount,

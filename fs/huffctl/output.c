@@ -140,23 +140,33 @@ void output_add_bytes(json_t *json, const char *key, const char *data,
 		      text != NULL ? text : output_base64(data, len)) == 0);
 }
 
-void output_ask(bool yes)
+int output_confirm(bool yes, struct err *err)
 {
 	char answer[8];
 
 	if (yes) {
-		return;
+		return 0;
 	}
 	if (!isatty(STDIN_FILENO)) {
-		output_die(ERR_EXIT_USAGE,
-			   "no terminal to ask for confirmation; use --yes");
+		return FAIL_WITH(
+			-ECANCELED, err, ERR_EXIT_USAGE,
+			"no terminal to ask for confirmation; use --yes");
 	}
 	(void)fputs("Continue? [y/N] ", stderr);
 	if (fgets(answer, sizeof(answer), stdin) == NULL ||
 	    (strcasecmp(answer, "y\n") != 0 &&
 	     strcasecmp(answer, "yes\n") != 0)) {
-		output_die(ERR_EXIT_FAILURE, "cancelled; nothing was changed");
+		return FAIL_WITH(-ECANCELED, err, ERR_EXIT_FAILURE,
+				 "cancelled; nothing was changed");
 	}
+	return 0;
+}
+
+void output_ask(bool yes)
+{
+	struct err err;
+
+	output_check(output_confirm(yes, &err), &err);
 }
 
 int output_flush(int status)

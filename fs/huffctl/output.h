@@ -48,6 +48,9 @@ void output_add_bytes(json_t *json, const char *key, const char *data,
 /* Asks whether to continue unless `yes` is set, and exits if not. */
 void output_ask(bool yes);
 
+/* Does the same, but returns -ECANCELED instead of exiting. */
+int output_confirm(bool yes, struct err *err);
+
 /* Flushes stdout. Returns `status`, or a failure if output was lost. */
 int output_flush(int status);
 

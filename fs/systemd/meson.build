@@ -1,6 +1,5 @@
 install_data('huffleraft-mirror@.service', install_dir: 'lib/systemd/system')
 
-# Each other unit comes plain and as a template, both made from one file.
 bin_dir = get_option('prefix') / get_option('bindir')
 helper_dir = get_option('prefix') / get_option('libexecdir') / 'huffleraft'
 install_data('protect-mountpoint.sh', rename: 'protect-mountpoint', install_dir: helper_dir)
@@ -30,6 +29,14 @@ paths = {
   'backup': helper_dir / 'backup',
   'pause': helper_dir / 'pause',
 }
+configure_file(
+  input: 'huffleraft-deploy@.service.in',
+  output: 'huffleraft-deploy@.service',
+  configuration: paths,
+  install_dir: 'lib/systemd/system',
+)
+
+# Each other unit comes plain and as a template, both made from one file.
 foreach unit : ['huffleraft.service', 'huffleraft-backup.service', 'huffleraft-backup.timer']
   foreach suffix, values : units
     configure_file(

@@ -88,6 +88,7 @@ check "run_watch.sh" prints '^inotify +follower +[0-9]' run_watch.sh -b "$BUILD"
 	-e 10
 check "run_reload.sh" prints '^leader +[0-9]' run_reload.sh -b "$BUILD" -n 1 \
 	-f 1000 -o inotify,cache=60
+check "run_deploy.sh" prints '^an edit .* ms$' run_deploy.sh -b "$BUILD" -f 100 -n 1
 check "run_mirror.sh" prints '^3 followers .* ms$' run_mirror.sh -b "$BUILD" -f 3 -n 1
 check "no file is left behind" rmdir "$TMPDIR"
 

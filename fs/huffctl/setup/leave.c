@@ -18,6 +18,7 @@
 #include "fs/huffctl/client/mount.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/setup/departure.h"
+#include "fs/huffctl/setup/deploy_unit.h"
 #include "fs/huffctl/setup/neighbour.h"
 #include "fs/huffctl/setup/timer.h"
 #include "store/base/file.h"
@@ -247,6 +248,12 @@ static void plan_file(struct leave *v, const char *path)
 	}
 }
 
+static void plan_deployment(const char *directory, void *unused)
+{
+	(void)unused;
+	output_note("  stop deploying %s, which keeps its files", directory);
+}
+
 static void plan(struct leave *v)
 {
 	static const char *const steps[] = {
@@ -268,6 +275,7 @@ static void plan(struct leave *v)
 	} else if (dir_lock_holder(l->data_dir) != 0) {
 		output_note("  stop its daemon");
 	}
+	deploy_unit_each(l->mount, plan_deployment, NULL);
 	output_note("  delete the node's data in %s", l->data_dir);
 	plan_file(v, l->token);
 	plan_file(v, l->next_token);
@@ -280,6 +288,13 @@ static void plan(struct leave *v)
 }
 
 /* ---- Leaving ------------------------------------------------------------ */
+
+static void end_deployment(const char *directory, void *unused)
+{
+	(void)unused;
+	deploy_unit_stop(directory);
+	deploy_unit_forget(directory);
+}
 
 static void remove_if_usual(const struct leave *v, const char *directory,
 			    const char *usual)
@@ -360,6 +375,7 @@ int leave_run(const struct arguments *args)
 		datadir_mark_removed(l->data_dir);
 	}
 	timer_disable(&v.service);
+	deploy_unit_each(l->mount, end_deployment, NULL);
 	delete_files(&v);
 	if (layout_has_data(l)) {
 		output_note(

@@ -1,0 +1,98 @@
+/* Puts the steps of deployment.h in order. */
+#include <errno.h>
+#include <fnmatch.h>
+#include <signal.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "fs/huffctl/deploy/board.h"
+#include "store/base/text.h"
+#include "store/format/reserved.h"
+
+int attempt_resolve(struct deployment *d, struct err *err)
+{
+	struct path found;
+	const char *path = found.relative;
+	const int rv = path_resolve(NULL, d->source_text, &found, err);
+
+	if (rv != 0) {
+		return rv;
+	}
+	if (strcmp(path, ".") == 0 ||
+	    reserved_in_root(path, strcspn(path, "/")) ||
+	    fnmatch(BOARD_DIRECTORY, path, FNM_LEADING_DIR) == 0) {
+		step_fail(ERR_EXIT_USAGE,
+			  "the source must be one of your directories below %s",
+			  found.mount);
+	}
+	d->source = found;
+	return 0;
+}
+
+int attempt_switch(struct deployment *d, void (*step)(void *), struct err *err)
+{
+	sigset_t all;
+	sigset_t before;
+	int rv;
+
+	(void)sigfillset(&all);
+	(void)sigprocmask(SIG_BLOCK, &all, &before);
+	rv = step_run(step, d, NULL, err);
+	(void)sigprocmask(SIG_SETMASK, &before, NULL);
+	if (rv != 0 && access("next", F_OK) == 0) {
+		err_append(err,
+			   "; %s is partly updated until that is corrected",
+			   d->directory);
+	}
+	return rv;
+}
+
+int attempt_stage(struct deployment *d, struct err *err)
+{
+	int rv = attempt_switch(d, switch_finish, err);
+
+	d->outcome = (struct outcome){0};
+	d->has_changes = false;
+	list_delete("candidate");
+	if (rv == 0) {
+		rv = attempt_resolve(d, err);
+	}
+	if (rv == 0) {
+		rv = step_run(stage_fetch, d, d->source.mount, err);
+	}
+	list_delete("new");
+	return rv;
+}
+
+int attempt_conclude(struct deployment *d, int rv, struct err *err)
+{
+	if (rv == 0 && d->has_changes) {
+		rv = attempt_switch(d, switch_commit, err);
+	}
+	if (rv == 0) {
+		rv = step_run(switch_reload, d, NULL, err);
+	} else if (!d->resets) {
+		(void)step_run(switch_reload, d, NULL, NULL);
+	}
+	list_delete("candidate");
+	(void)step_run(notes_collect, d, NULL, NULL);
+	if (rv != 0) {
+		(void)text_escape(d->outcome.problem, ERR_TEXT_MAX, err->text,
+				  strlen(err->text), TEXT_MESSAGE);
+	}
+	return rv;
+}
+
+int attempt_run(struct deployment *d, struct err *err)
+{
+	int rv;
+
+	place_lock(d, LOCK_ATTEMPT);
+	rv = attempt_stage(d, err);
+	if (rv == 0 && d->has_changes) {
+		rv = step_run(candidate_check, d, NULL, err);
+	}
+	rv = attempt_conclude(d, rv, err);
+	place_unlock(d, LOCK_ATTEMPT);
+	return rv;
+}

@@ -1,0 +1,195 @@
+/* Writes and reads registrations and reports; see board.h. */
+#include "fs/huffctl/deploy/board.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <string.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include <xxhash.h>
+
+#include "fs/huffctl/client/control.h"
+#include "store/base/check.h"
+#include "store/base/text.h"
+
+#define REPORT_SUFFIX ".report"
+#define REPORT_FORMAT "{s:I, s:I, s:I, s:s, s:s}"
+
+/* Returns the directory or -ENOENT, and reads the node's own report. */
+static int open_board(const char *mount, bool creates, struct report *node)
+{
+	char path[PATH_MAX + sizeof(BOARD_DIRECTORY)];
+	struct err err;
+	struct stat st;
+	int fd;
+
+	if (control_catch_up(mount, &err) < 0 ||
+	    control_report(mount, node, NULL, &err) != 0) {
+		step_fail(err.exit_status, "%s", err.text);
+	}
+	(void)snprintf(path, sizeof(path), "%s/" BOARD_DIRECTORY, mount);
+	if (creates && mkdir(path, 0700) != 0 && errno != EEXIST) {
+		step_call(-1, "create", path);
+	}
+	fd = control_open(mount, BOARD_DIRECTORY, O_PATH);
+	if (fd == -ENOENT && !creates) {
+		return fd;
+	}
+	step_call(fstat(step_check(fd, "open", path), &st), "open", path);
+	if (!S_ISDIR(st.st_mode) || st.st_uid != 0 || (st.st_mode & 077) != 0) {
+		step_fail(
+			ERR_EXIT_FAILURE,
+			"%s is not private to root, so its reports may be false; delete it",
+			path);
+	}
+	if (geteuid() != 0) {
+		step_fail(ERR_EXIT_DENIED, "only root can see the deployments");
+	}
+	return fd;
+}
+
+/* Returns NULL if the file is missing or invalid, as a restored report is. */
+static json_t *load(int board, const char *name)
+{
+	static char text[REPORT_FILE_MAX];
+	const int fd = path_open_below(board, name, O_RDONLY | O_NONBLOCK);
+	struct stat st;
+	ssize_t n = 0;
+
+	if (fd == -ENOENT) {
+		return NULL;
+	}
+	if (fstat(step_check(fd, "read the report", name), &st) == 0 &&
+	    st.st_uid == 0 &&
+	    (strstr(name, REPORT_SUFFIX) == NULL ||
+	     fgetxattr(fd, "user.huffleraft.ephemeral", NULL, 0) > 0)) {
+		n = read(fd, text, sizeof(text));
+	}
+	(void)close(fd);
+	return n > 0 ? json_loadb(text, (size_t)n, 0, NULL) : NULL;
+}
+
+/* Stores one of the deployment's files, or removes it for NULL. */
+static void store(struct deployment *d, const char *suffix, const json_t *value)
+{
+	static struct report node;
+	const int board = open_board(d->source.mount, value != NULL, &node);
+	struct control_change change = {
+		.action = CONTROL_WRITE, .file = ".txn", .subject = ".txn"};
+	char path[NAME_MAX];
+	const char *name = path + sizeof(BOARD_DIRECTORY);
+	struct err err;
+
+	(void)snprintf(path, sizeof(path),
+		       BOARD_DIRECTORY "/%s-%016" PRIx64 "%s", node.id,
+		       XXH3_64bits(d->directory, strlen(d->directory)), suffix);
+	if (value == NULL) {
+		if (board >= 0 && (unlinkat(board, name, 0) == 0)) {
+			d->was_registered = true;
+		} else if (board >= 0 && errno != ENOENT) {
+			step_call(-1, "remove", path);
+		}
+		return;
+	}
+	if (json_equal(load(board, name), value)) {
+		return;
+	}
+	change.argument = json_dumps(
+		json_pack("{s:[{s:s, s:s, s:s, s:o*}]}", "put", "path", path,
+			  "value", json_dumps(value, 0), "mode", "0600",
+			  "ephemeral", suffix[0] != '\0' ? json_true() : NULL),
+		0);
+	CHECK(change.argument != NULL);
+	if (control_apply(d->source.mount, &change, &err) != 0) {
+		step_fail(err.exit_status,
+			  "cannot write to %s/" BOARD_DIRECTORY ": %s",
+			  d->source.mount, err.text);
+	}
+}
+
+void board_register(void *deployment)
+{
+	struct deployment *d = deployment;
+	const json_t *value = json_pack("{s:s, s:s}", "directory", d->directory,
+					"source", d->source.relative);
+
+	step_check(value == NULL ? -EILSEQ : 0, "register", d->source.relative);
+	store(d, "", value);
+}
+
+void board_report(void *deployment)
+{
+	struct deployment *d = deployment;
+	const struct outcome *o = &d->outcome;
+
+	board_register(d);
+	store(d, REPORT_SUFFIX,
+	      json_pack(REPORT_FORMAT, "deployed", (json_int_t)o->deployed,
+			"seen", (json_int_t)o->seen, "digest",
+			(json_int_t)o->digest, "problem", o->problem, "notes",
+			o->notes));
+}
+
+void board_withdraw(void *deployment)
+{
+	store(deployment, REPORT_SUFFIX, NULL);
+}
+
+void board_unregister(void *deployment)
+{
+	board_withdraw(deployment);
+	store(deployment, "", NULL);
+}
+
+/* A damaged registration gives a row without a report. */
+static void read_row(int board, const char *name, struct board_row *row)
+{
+	struct outcome *o = &row->outcome;
+	char report[PATH_MAX];
+	const char *directory = name;
+	const char *source = "";
+	const char *problem = "";
+	const char *notes = "";
+
+	(void)snprintf(report, sizeof(report), "%s" REPORT_SUFFIX, name);
+	row->has_report =
+		json_unpack(load(board, name), "{s:s, s:s}", "directory",
+			    &directory, "source", &source) == 0 &&
+		json_unpack(load(board, report), REPORT_FORMAT, "deployed",
+			    &o->deployed, "seen", &o->seen, "digest",
+			    &o->digest, "problem", &problem, "notes",
+			    &notes) == 0;
+	(void)text_escape(row->directory, PATH_MAX, directory,
+			  strlen(directory), TEXT_MESSAGE);
+	(void)text_escape(o->problem, ERR_TEXT_MAX, problem, strlen(problem),
+			  TEXT_MESSAGE);
+	(void)snprintf(o->notes, NOTES_MAX, "%s", notes);
+	(void)snprintf(row->source.relative, PATH_MAX, "%s", source);
+}
+
+void board_read(void *board)
+{
+	struct board *b = board;
+	const struct list files = list_scan(
+		open_board(b->mount, false, &b->node), BOARD_DIRECTORY);
+
+	b->n = 0;
+	LIST_EACH (it, &files) {
+		const struct report_member *member;
+		char id[REPORT_WORD_MAX];
+
+		if (sscanf(it->path, "./%16[0-9a-f]", id) != 1 ||
+		    strchr(it->path + 1, '.') != NULL ||
+		    report_find(&b->node, id, &member) != 0) {
+			continue;
+		}
+		step_check(b->n == BOARD_ROWS_MAX ? -E2BIG : 0, "list",
+			   "the deployments");
+		b->rows[b->n] = (struct board_row){.member = member};
+		(void)snprintf(b->rows[b->n].source.mount, PATH_MAX, "%s",
+			       b->mount);
+		read_row(files.fd, it->path, &b->rows[b->n++]);
+	}
+}

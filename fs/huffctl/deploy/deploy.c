@@ -1,0 +1,231 @@
+/* The commands deploy add, run and remove. */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "fs/huffctl/client/local.h"
+#include "fs/huffctl/deploy/board.h"
+#include "fs/huffctl/output.h"
+#include "fs/huffctl/setup/deploy_unit.h"
+#include "store/base/text.h"
+#include "store/format/value.h"
+
+enum { TIMEOUT_MS = 60 * 1000 };
+
+static void check_text(const char *text, const char *what,
+		       const char *forbidden)
+{
+	char escaped[PATH_MAX];
+
+	(void)text_escape(escaped, sizeof(escaped), text, strlen(text),
+			  TEXT_MESSAGE);
+	if (strcmp(escaped, text) != 0) {
+		output_die(
+			ERR_EXIT_USAGE,
+			"%s must be one line of printable text, below 4096 bytes",
+			what);
+	}
+	if (strpbrk(text, forbidden) != NULL) {
+		output_die(ERR_EXIT_USAGE,
+			   "%s must have none of these characters: %s", what,
+			   forbidden);
+	}
+}
+
+static struct deployment *find(const char *directory)
+{
+	struct deployment *d = step_share(sizeof(*d));
+
+	if (geteuid() != 0) {
+		output_die(
+			ERR_EXIT_DENIED,
+			"only root can deploy, because the copy keeps the files' owners");
+	}
+	place_find(d, directory);
+	check_text(d->directory, "DIR", DEPLOY_UNIT_SPECIAL "'");
+	return d;
+}
+
+static struct deployment *prepare(const struct arguments *args)
+{
+	struct deployment *d = find(args->second_operand);
+
+	d->check = args->check != NULL ? args->check : "";
+	d->reload = args->reload != NULL ? args->reload : "";
+	d->timeout_ms = TIMEOUT_MS;
+	if (args->timeout != NULL) {
+		(void)parse_ttl(args->timeout, &d->timeout_ms);
+	}
+	if (args->operand[0] != '/') {
+		output_die(
+			ERR_EXIT_USAGE,
+			"SOURCE must be an absolute path, such as /mnt/kv/nginx");
+	}
+	check_text(args->operand, "SOURCE", DEPLOY_UNIT_SPECIAL);
+	(void)snprintf(d->source_text, PATH_MAX, "%s", args->operand);
+	place_check(d);
+	return d;
+}
+
+static int conclude(const struct deployment *d, int rv, const struct err *err)
+{
+	(void)fputs(d->outcome.notes, stderr);
+	if (rv != 0) {
+		return output_error(err);
+	}
+	output_note("%s has revision %" PRIu64 ".", d->directory,
+		    d->outcome.deployed);
+	return 0;
+}
+
+int deploy_run(const struct arguments *args)
+{
+	struct deployment *d = prepare(args);
+	struct err err;
+
+	place_enter(d);
+	if (!args->once) {
+		follow_source(d);
+	}
+	return conclude(d, attempt_run(d, &err), &err);
+}
+
+/* ---- Adding ------------------------------------------------------------ */
+
+/* The unit needs a path that does not depend on links. */
+static void resolve_source(struct deployment *d)
+{
+	static struct local_node node;
+	struct err err;
+	const int rv = attempt_resolve(d, &err);
+
+	if (rv == -ENODEV && local_read(NULL, &node, NULL) == 0 &&
+	    node.options.witness) {
+		output_die(
+			ERR_EXIT_USAGE,
+			"a witness has no mount to deploy from; see huffleraft-mirror(1)");
+	}
+	output_check(rv, &err);
+	if (snprintf(d->source_text, PATH_MAX, "%s/%s", d->source.mount,
+		     d->source.relative) >= PATH_MAX) {
+		output_die(ERR_EXIT_USAGE, "SOURCE is too long");
+	}
+	check_text(d->source_text, "SOURCE", DEPLOY_UNIT_SPECIAL);
+}
+
+/* Takes back a first add. A later one has changed nothing so far. */
+static int give_up(const struct deployment *d, const struct err *err)
+{
+	list_delete("candidate");
+	if (access("base", F_OK) != 0 && access("next", F_OK) != 0) {
+		(void)place_erase(d);
+	}
+	return output_error(err);
+}
+
+int deploy_add(const struct arguments *args)
+{
+	struct deployment *d = prepare(args);
+	const struct deploy_unit unit = {d->source_text, d->directory, d->check,
+					 d->reload, d->timeout_ms};
+	struct err err;
+	int status;
+	int started;
+
+	check_text(d->check, "--check", "");
+	check_text(d->reload, "--reload", "");
+	resolve_source(d);
+	d->resets = true;
+	place_enter(d);
+	place_lock(d, LOCK_ATTEMPT);
+	if (attempt_stage(d, &err) != 0) {
+		return give_up(d, &err);
+	}
+	notes_preview(d);
+	if (output_confirm(args->yes, &err) != 0) {
+		return give_up(d, &err);
+	}
+	if (step_run(candidate_check, d, NULL, &err) != 0 ||
+	    step_run(board_register, d, d->source.mount, &err) != 0) {
+		err_append(&err, "; nothing was changed");
+		return give_up(d, &err);
+	}
+	/* The unit waits for the lock, and finishes an interrupted add. */
+	started = deploy_unit_start(&unit, &err);
+	if (started < 0) {
+		err_append(
+			&err,
+			"; repeat the command, or run: huffctl deploy remove '%s'",
+			d->directory);
+		return give_up(d, &err);
+	}
+	/* A report of the time before would pass for the result of this add. */
+	(void)step_run(board_withdraw, d, d->source.mount, NULL);
+	status = conclude(d, attempt_conclude(d, 0, &err), &err);
+	if (started > 0) {
+		output_note("%s keeps it up to date.",
+			    deploy_unit_name(d->directory));
+	} else {
+		output_note(
+			"No service keeps it up to date. Start huffctl deploy run with the same arguments.");
+	}
+	return status;
+}
+
+/* ---- Removing ---------------------------------------------------------- */
+
+static void erase_work(struct deployment *d)
+{
+	struct err err;
+
+	place_enter(d);
+	place_lock(d, LOCK_RUN);
+	place_lock(d, LOCK_ATTEMPT);
+	output_check(attempt_switch(d, switch_finish, &err), &err);
+	if (access("reload", F_OK) == 0) {
+		output_note(
+			"The service has not been reloaded since the last change.");
+	}
+	if (!place_erase(d)) {
+		output_note("The saved copies stay in %s/saved.", d->work);
+	}
+}
+
+int deploy_remove(const struct arguments *args)
+{
+	struct deployment *d = find(args->operand);
+	const bool has_unit = deploy_unit_source(d->directory, d->source_text);
+	const bool has_work = access(d->work, F_OK) == 0;
+	struct err err;
+	int rv;
+
+	if (has_unit) {
+		rv = attempt_resolve(d, &err);
+	} else {
+		rv = path_resolve(args->mount, NULL, &d->source, &err);
+	}
+	deploy_unit_stop(d->directory);
+	if (has_work) {
+		erase_work(d);
+	}
+	deploy_unit_forget(d->directory);
+	if (rv == 0) {
+		rv = step_run(board_unregister, d, d->source.mount, &err);
+	}
+	if (has_unit || has_work || d->was_registered) {
+		output_note("%s is no longer deployed, and keeps its files.",
+			    d->directory);
+	} else {
+		output_note("%s is not deployed on this machine.",
+			    d->directory);
+	}
+	if (rv != 0) {
+		return output_fail(
+			ERR_EXIT_UNAVAILABLE,
+			"the other members list it until you repeat this command: %s",
+			err.text);
+	}
+	return 0;
+}

@@ -1,0 +1,168 @@
+/*
+ * A deployment keeps a local directory up to date with a source in the mount.
+ * Its files are in a work directory beside it, which only root can enter:
+ *
+ *   .rev/N/nginx --stage--> /etc/.nginx.deploy/stage --switch--> /etc/nginx
+ *                                     |                              |
+ *                                     +-----> candidate <------------+
+ *                                              (check)
+ *
+ * A listing of the source (list.h) records the progress by its name: `offer`
+ * when the files are staged, `next` during the switch, and `base` after it.
+ *
+ * STAGING (stage.c)
+ *
+ * 1. Only this step reads the source, at one revision that a quorum confirms.
+ *    A source that is missing, empty or not that of the base is an error.
+ * 2. A path is due if the source differs there from both the base and the
+ *    directory. Local files and edits therefore stay. A reset, which is what
+ *    add does, compares only with the directory.
+ * 3. Whatever is in `stage` has been synced. A later attempt can thus reuse it.
+ * 4. The listing has no set-ID bits, and its root admits nobody whom a parent
+ *    of the source keeps out.
+ *
+ * THE CHECK (candidate.c)
+ *
+ * 5. The candidate is a copy of what the directory would become. It shares no
+ *    inode with the directory or the stage, so a check cannot change them.
+ *
+ * THE SWITCH (switch.c)
+ *
+ * 6. Renaming `offer` to `next` commits. Until then the directory is unchanged.
+ *    The rest needs no node, and only space that was reserved. It is
+ * repeatable, and every attempt begins by finishing it.
+ * 7. Right before a file is replaced or removed, its contents are compared with
+ *    the base. If they differ, the file goes to `saved`, which is never pruned.
+ * 8. No call follows a link below the directory, and only root can change the
+ *    path to it (place.c).
+ * 9. The file `reload` exists from the switch until a reload has succeeded.
+ *
+ * REPORTS (board.c, status.c)
+ *
+ * 10. A deployment has a lasting registration in the mount, and a report that
+ *     ends with its node's session or its process. Silence is therefore seen.
+ * 11. A report names the listing that it is about. It counts as ok only if that
+ *     is the source's current listing, and its member is online.
+ * 12. Both count only in a directory that belongs to root and is closed to all
+ *     others. No command and no path to write to is taken from them.
+ *
+ * Functions that return no error end with step_fail(). No rule uses the time of
+ * day.
+ */
+#pragma once
+
+#include "fs/huffctl/client/path.h"
+#include "fs/huffctl/commands.h"
+#include "fs/huffctl/deploy/list.h"
+#include "fs/huffctl/deploy/step.h"
+
+#define WORK_SUFFIX ".deploy"
+
+enum { NOTES_MAX = 8192 };
+
+/* What an attempt has found. */
+struct outcome {
+	uint64_t deployed; /* The revision of the base, or 0. */
+	uint64_t seen;     /* The tree in .rev that was read, or 0. */
+	uint64_t digest;   /* Of the source's listing in that tree, or 0. */
+	char problem[ERR_TEXT_MAX]; /* Empty if all is well. */
+	char notes[NOTES_MAX];      /* Lines on local edits and saved copies. */
+};
+
+/* It is shared with the steps, which run in the work directory. */
+struct deployment {
+	char directory[PATH_MAX];
+	char work[PATH_MAX];
+	char source_text[PATH_MAX]; /* Absolute. */
+	struct path source;         /* Empty until a node has answered. */
+	const char *check;          /* Both commands may be "". */
+	const char *reload;
+	uint64_t timeout_ms; /* For each of them. */
+	bool resets;
+	bool was_registered;
+	int lock_fd;
+
+	bool has_changes; /* Staging has left an offer, of this revision: */
+	uint64_t offered;
+	struct outcome outcome;
+};
+
+/* ---- place.c ---- */
+
+enum place_lock { LOCK_ATTEMPT, LOCK_RUN };
+
+/* Sets d->directory and d->work. */
+void place_find(struct deployment *d, const char *text);
+
+/* Refuses a directory that cannot be a deployment. */
+void place_check(const struct deployment *d);
+
+/* Fails unless a copy fits, because the node may need the same disk. */
+void place_check_room(const struct deployment *d, uint64_t bytes);
+
+/* Creates the work directory if necessary, and changes to it. */
+void place_enter(struct deployment *d);
+
+void place_lock(const struct deployment *d, enum place_lock which);
+void place_unlock(const struct deployment *d, enum place_lock which);
+
+/* Lists the directory, which may be missing. Refuses a deployment inside it. */
+struct list place_scan(const struct deployment *d);
+
+/* Removes the work directory. Returns false if saved copies keep it. */
+bool place_erase(const struct deployment *d);
+
+/* ---- stage.c ---- */
+
+/* Lists the source below `root`, the descriptor of a whole tree. */
+struct list stage_list_source(const struct path *source, int root);
+
+/* Returns the descriptor of a tree in .rev, or a negative errno. */
+int stage_open_revision(const char *mount, uint64_t revision);
+
+/* Returns the base, or an empty tree if that has another origin. */
+struct list stage_load_base(const struct list *offer);
+
+/* Returns the item's path below the work directory, in a static buffer. */
+const char *stage_path(const char *stage, const struct item *it);
+
+/* ---- Steps, which take the deployment ---- */
+
+void stage_fetch(void *deployment);
+void candidate_check(void *deployment);
+void switch_commit(void *deployment);
+void switch_finish(void *deployment);
+void switch_reload(void *deployment);
+void notes_collect(void *deployment); /* Sets `deployed` and `notes`. */
+
+/* Prints what the offer would do to the directory. */
+void notes_preview(const struct deployment *d);
+
+/* ---- shell.c ---- */
+
+/*
+ * Runs one of the two commands. It sees `candidate`, unless that is NULL, in
+ * place of the directory. If it fails, `err` has the end of its output.
+ */
+bool shell_run(const struct deployment *d, const char *command,
+	       const char *candidate, struct err *err);
+
+/* ---- attempt.c: these return a negative errno, and fill `err` ---- */
+
+/* Sets d->source. */
+int attempt_resolve(struct deployment *d, struct err *err);
+
+/* The steps before the check, and those after it. `rv` is the result so far. */
+int attempt_stage(struct deployment *d, struct err *err);
+int attempt_conclude(struct deployment *d, int rv, struct err *err);
+
+/* Runs a step of the switch, which a signal to stop must wait for. */
+int attempt_switch(struct deployment *d, void (*step)(void *), struct err *err);
+
+/* Runs all steps, and fills d->outcome. */
+int attempt_run(struct deployment *d, struct err *err);
+
+/* ---- follow.c ---- */
+
+/* Makes an attempt after each change and each minute, and reports it. */
+_Noreturn void follow_source(struct deployment *d);

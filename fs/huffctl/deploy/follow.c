@@ -1,0 +1,195 @@
+/* Decides when a deployment makes an attempt, and when it reports. */
+#include <fcntl.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "fs/huffctl/client/stream.h"
+#include "fs/huffctl/deploy/board.h"
+#include "fs/huffctl/output.h"
+#include "store/base/thread.h"
+
+enum {
+	QUIET_MS = 1000,
+	BURST_MAX_MS = 10 * 1000,
+	RETRY_MS = 60 * 1000,
+	UNAVAILABLE_RETRY_MS = 5000,
+	WITHDRAW_S = 3,
+};
+
+struct following {
+	struct deployment *d;
+	struct stream stream;
+	bool is_watching;
+	uint64_t attempt_ms;
+	uint64_t burst_end_ms; /* UINT64_MAX outside a burst of changes. */
+	uint64_t report_ms;    /* UINT64_MAX if the report is in place. */
+	bool has_outcome;
+	bool report_fails;
+};
+
+/* The journal takes a line's priority from its prefix. */
+static void log_error(const struct deployment *d, const char *text)
+{
+	const bool is_journal =
+		getenv("JOURNAL_STREAM") != NULL && !isatty(STDERR_FILENO);
+
+	output_note("%s%s: %s", is_journal ? "<3>" : "", d->directory, text);
+}
+
+/* An ephemeral file outlives its writer, so a child waits for any exit. */
+static void withdraw_at_exit(struct deployment *d)
+{
+	int alive[2];
+	char byte;
+
+	step_call(pipe2(alive, O_CLOEXEC), "create", "a pipe");
+	if (step_call(fork(), "start", "a process") != 0) {
+		(void)close(alive[0]);
+		return;
+	}
+	(void)setsid();
+	(void)signal(SIGTERM, SIG_IGN);
+	(void)close(alive[1]);
+	if (read(alive[0], &byte, 1) == 0 && d->source.mount[0] != '\0') {
+		(void)alarm(WITHDRAW_S);
+		(void)step_run(board_withdraw, d, d->source.mount, NULL);
+	}
+	_exit(0);
+}
+
+/* Ignores digits, because a check may print the time and its process ID. */
+static bool is_same_problem(const char *a, const char *b)
+{
+	for (;; a++, b++) {
+		a += strspn(a, "0123456789");
+		b += strspn(b, "0123456789");
+		if (*a != *b || *a == '\0') {
+			return *a == *b;
+		}
+	}
+}
+
+static void attempt(struct following *f)
+{
+	struct outcome *now = &f->d->outcome;
+	const struct outcome last = *now;
+	struct err err;
+	const int rv = attempt_run(f->d, &err);
+	const bool is_brief =
+		rv != 0 && err.exit_status == ERR_EXIT_UNAVAILABLE;
+
+	if (now->digest == last.digest &&
+	    is_same_problem(now->problem, last.problem)) {
+		now->seen = last.seen;
+		memcpy(now->problem, last.problem, ERR_TEXT_MAX);
+	} else if (rv != 0) {
+		log_error(f->d, now->problem);
+	} else {
+		output_note("%s has revision %" PRIu64 ".", f->d->directory,
+			    now->deployed);
+	}
+	if (strcmp(now->notes, last.notes) != 0) {
+		(void)fputs(now->notes, stderr);
+	}
+	f->has_outcome = true;
+	f->attempt_ms =
+		clock_ms() + (is_brief ? UNAVAILABLE_RETRY_MS : RETRY_MS);
+	f->burst_end_ms = UINT64_MAX;
+	f->report_ms = 0;
+}
+
+static void report(struct following *f)
+{
+	const bool has_failed = f->report_fails;
+	struct err err;
+
+	f->report_ms = UINT64_MAX;
+	if (!f->is_watching || !f->stream.is_online) {
+		return; /* An attempt follows when the node serves. */
+	}
+	f->report_fails =
+		step_run(f->has_outcome ? board_report : board_register, f->d,
+			 f->d->source.mount, &err) != 0;
+	if (f->report_fails) {
+		f->report_ms = clock_ms() + UNAVAILABLE_RETRY_MS;
+	}
+	if (f->report_fails && !has_failed) {
+		log_error(f->d, err.text);
+	}
+}
+
+static void note_change(struct following *f)
+{
+	f->burst_end_ms = MIN(f->burst_end_ms, clock_ms() + BURST_MAX_MS);
+	f->attempt_ms = MIN(clock_ms() + QUIET_MS, f->burst_end_ms);
+}
+
+static void handle(struct following *f, const struct event *event)
+{
+	const char *source = f->d->source.relative;
+
+	if (event->op == 0 || event_affects(event, source, strlen(source))) {
+		note_change(f);
+	} else if (event_affects(event, BOARD_DIRECTORY,
+				 strlen(BOARD_DIRECTORY))) {
+		f->report_ms = MIN(f->report_ms, clock_ms() + QUIET_MS);
+	} else if (event->op == EVENT_ATTRIB &&
+		   (strcmp(event->path, ".") == 0 ||
+		    strncmp(event->path, source, event->path_len) == 0)) {
+		note_change(f); /* A parent may have been closed. */
+	}
+}
+
+static void watch(struct following *f)
+{
+	const uint64_t now_ms = clock_ms();
+	const uint64_t until_ms = MAX(now_ms, MIN(f->attempt_ms, f->report_ms));
+	struct event_line line;
+	struct err err;
+	int rv;
+
+	if (!f->is_watching) {
+		f->is_watching = attempt_resolve(f->d, &err) == 0 &&
+				 stream_open(&f->stream, f->d->source.mount, -1,
+					     &err) == 0;
+		if (f->is_watching) {
+			note_change(f);
+		} else {
+			(void)poll(NULL, 0, QUIET_MS);
+		}
+		return;
+	}
+	output_check(stream_wait(&f->stream, (int)(until_ms - now_ms), &err),
+		     &err);
+	while ((rv = stream_next(&f->stream, &line, &err)) > 0) {
+		handle(f, &line.event);
+	}
+	output_check(rv, &err);
+}
+
+void follow_source(struct deployment *d)
+{
+	struct following f = {.d = d, .burst_end_ms = UINT64_MAX};
+
+	place_lock(d, LOCK_RUN);
+	withdraw_at_exit(d);
+	/* This must not wait for the node. The first attempt reports errors. */
+	place_lock(d, LOCK_ATTEMPT);
+	(void)attempt_switch(d, switch_finish, &(struct err){0});
+	(void)step_run(switch_reload, d, NULL, NULL);
+	place_unlock(d, LOCK_ATTEMPT);
+	for (;;) {
+		watch(&f);
+		if (clock_ms() >= f.attempt_ms) {
+			attempt(&f);
+		}
+		if (clock_ms() >= f.report_ms) {
+			report(&f);
+		}
+	}
+}

@@ -1,0 +1,358 @@
+/*
+ * A stored listing has one record for the origin and then one for each item.
+ * Each ends with a NUL. Later releases must be able to read it.
+ */
+#include "fs/huffctl/deploy/list.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include <xxhash.h>
+
+#include "fs/huffctl/client/path.h"
+#include "fs/huffctl/deploy/step.h"
+#include "store/base/check.h"
+#include "store/base/file.h"
+#include "store/base/text.h"
+
+enum { ITEMS_MAX = 1000000, LIST_PATH_MAX = 1024, OPEN_DIRECTORIES = 16 };
+
+/* In .rev, the higher bits of an inode number select the revision. */
+#define INODE_MASK ((1ULL << 40) - 1)
+
+/* The numbers of a record, which are hexadecimal and precede the path. */
+#define FIELDS(it)                                                             \
+	{                                                                      \
+		&(it)->mode, &(it)->uid, &(it)->gid, &(it)->size,              \
+			&(it)->mtime_s, &(it)->mtime_ns, &(it)->stamp,         \
+			&(it)->hash, &(it)->revision, &(it)->is_due            \
+	}
+
+static void append(struct list *tree, struct item it, const char *path)
+{
+	check_grow((void **)&tree->items, tree->n, &tree->size, sizeof(it));
+	it.path = check_strdup(path);
+	tree->items[tree->n++] = it;
+}
+
+static struct item describe(const struct stat *st, const char *path)
+{
+	const uint64_t version[] = {
+		st->st_ino & INODE_MASK, (uint64_t)st->st_size,
+		(uint64_t)st->st_ctim.tv_sec, (uint64_t)st->st_ctim.tv_nsec};
+
+	return (struct item){
+		.mode = st->st_mode,
+		.uid = st->st_uid,
+		.gid = st->st_gid,
+		.size = (uint64_t)st->st_size,
+		.mtime_s = (uint64_t)st->st_mtim.tv_sec,
+		.mtime_ns = (uint64_t)st->st_mtim.tv_nsec,
+		.stamp = XXH3_64bits_withSeed(
+			path, strlen(path),
+			XXH3_64bits(version, sizeof(version))),
+	};
+}
+
+static void scan_directory(struct list *tree, const char *parent,
+			   const char *label)
+{
+	const int fd =
+		path_open_below(tree->fd, parent, O_RDONLY | O_DIRECTORY);
+	DIR *dir = fdopendir(step_check(fd, "list", label));
+	const struct dirent *found;
+
+	step_call(dir == NULL ? -1 : 0, "list", label);
+	for (errno = 0; (found = readdir(dir)) != NULL; errno = 0) {
+		const char *name = found->d_name;
+		char path[LIST_PATH_MAX];
+		struct stat st;
+
+		if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0) {
+			continue;
+		}
+		if (snprintf(path, sizeof(path), "%s/%s", parent, name) >=
+			    LIST_PATH_MAX ||
+		    tree->n == ITEMS_MAX) {
+			step_fail(
+				ERR_EXIT_FAILURE,
+				"%s has over a million files, or a path of over 1021 bytes",
+				label);
+		}
+		if (fstatat(fd, name, &st, AT_SYMLINK_NOFOLLOW) == 0) {
+			append(tree, describe(&st, path), path);
+		} else if (errno != ENOENT) {
+			break;
+		}
+	}
+	step_check(-errno, "list", label);
+	(void)closedir(dir);
+}
+
+static int compare_paths(const void *a, const void *b)
+{
+	return strcmp(((const struct item *)a)->path,
+		      ((const struct item *)b)->path);
+}
+
+struct list list_scan(int fd, const char *label)
+{
+	struct list tree = {.fd = fd};
+	struct stat st;
+
+	if (fd == -ENOENT) {
+		return tree;
+	}
+	step_call(fstat(step_check(fd, "open", label), &st), "open", label);
+	append(&tree, describe(&st, "."), ".");
+	for (size_t i = 0; i < tree.n; i++) {
+		if (S_ISDIR(tree.items[i].mode)) {
+			scan_directory(&tree, tree.items[i].path, label);
+		}
+	}
+	qsort(tree.items, tree.n, sizeof(struct item), compare_paths);
+	return tree;
+}
+
+struct list list_load(const char *file)
+{
+	struct list tree = {.fd = -1};
+	FILE *f = fopen(file, "re");
+	char *record = NULL;
+	uint64_t digest = 0;
+	size_t size = 0;
+	char *at;
+
+	if (f == NULL) {
+		step_call(errno == ENOENT ? 0 : -1, "read the listing", file);
+		return tree;
+	}
+	if (getdelim(&record, &size, '\0', f) > 0) {
+		tree.origin = strtoull(record, &at, 16);
+		digest = strtoull(at, NULL, 16);
+	}
+	while (getdelim(&record, &size, '\0', f) > 0) {
+		struct item it;
+		uint64_t *const fields[] = FIELDS(&it);
+
+		at = record;
+		for (size_t i = 0; i < ARRAY_SIZE(fields); i++) {
+			*fields[i] = strtoull(at, &at, 16);
+		}
+		append(&tree, it, at + strspn(at, " "));
+	}
+	if (tree.n == 0 || list_digest(&tree) != digest) {
+		step_fail(
+			ERR_EXIT_CORRUPT,
+			"%s is damaged; delete it, and repeat huffctl deploy add",
+			realpath(file, NULL));
+	}
+	free(record);
+	(void)fclose(f);
+	return tree;
+}
+
+void list_save(const struct list *tree, const char *file)
+{
+	struct text_stream stream;
+	FILE *f = text_open(&stream);
+
+	(void)fprintf(f, "%" PRIx64 " %" PRIx64 "%c", tree->origin,
+		      list_digest(tree), '\0');
+	LIST_EACH (it, tree) {
+		const uint64_t *const fields[] = FIELDS(it);
+
+		for (size_t i = 0; i < ARRAY_SIZE(fields); i++) {
+			(void)fprintf(f, "%" PRIx64 " ", *fields[i]);
+		}
+		(void)fprintf(f, "%s%c", it->path, '\0');
+	}
+	CHECK(text_close(&stream) != NULL);
+	step_check(file_replace(file, stream.text, stream.len), "write",
+		   "the list of files");
+}
+
+struct item *list_find(const struct list *tree, const char *path)
+{
+	const struct item key = {.path = (char *)path};
+
+	if (tree->n == 0) {
+		return NULL;
+	}
+	return bsearch(&key, tree->items, tree->n, sizeof(key), compare_paths);
+}
+
+struct item *list_parent(const struct list *tree, const char *path)
+{
+	const char *slash = strrchr(path, '/');
+	char parent[LIST_PATH_MAX];
+
+	if (slash == NULL) {
+		return NULL;
+	}
+	(void)snprintf(parent, sizeof(parent), "%.*s", (int)(slash - path),
+		       path);
+	return list_find(tree, parent);
+}
+
+uint64_t list_digest(const struct list *tree)
+{
+	uint64_t digest = 0;
+
+	LIST_EACH (it, tree) {
+		const uint64_t all[] = {
+			digest, it->stamp, it->mode, it->uid,
+			XXH3_64bits(it->path, strlen(it->path))};
+
+		digest = XXH3_64bits(all, sizeof(all));
+	}
+	return digest;
+}
+
+uint64_t list_revision(const struct list *tree)
+{
+	uint64_t revision = 0;
+
+	LIST_EACH (it, tree) {
+		revision = MAX(revision, it->revision);
+	}
+	return revision;
+}
+
+bool list_equals(const struct list *a, const struct list *b)
+{
+	LIST_EACH (it, a) {
+		if (!item_equals(it, list_find(b, it->path))) {
+			return false;
+		}
+	}
+	return a->n == b->n;
+}
+
+static int remove_one(const char *path, const struct stat *st, int type,
+		      struct FTW *at)
+{
+	(void)st;
+	(void)type;
+	(void)at;
+	return remove(path);
+}
+
+void list_delete(const char *path)
+{
+	(void)nftw(path, remove_one, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS);
+}
+
+/* ---- Single files ------------------------------------------------------ */
+
+bool item_equals(const struct item *a, const struct item *b)
+{
+	return b != NULL && a->mode == b->mode && a->uid == b->uid &&
+	       a->gid == b->gid && a->hash == b->hash;
+}
+
+bool item_is_at(const struct item *it, int root)
+{
+	const int fd = path_open_below(root, it->path, O_PATH);
+	struct stat st;
+	const bool exists = fstat(fd, &st) == 0;
+
+	(void)close(fd);
+	if (!exists || st.st_mode != it->mode || st.st_uid != it->uid ||
+	    st.st_gid != it->gid) {
+		return false;
+	}
+	if (S_ISREG(it->mode) && (uint64_t)st.st_size != it->size) {
+		return false;
+	}
+	return item_copy(it, root, it->path, NULL) == it->hash;
+}
+
+int item_open_parent(int root, const char *path, const char **name)
+{
+	const char *slash = strrchr(path, '/');
+	char parent[LIST_PATH_MAX] = ".";
+
+	*name = path;
+	if (slash != NULL) {
+		(void)snprintf(parent, sizeof(parent), "%.*s",
+			       (int)(slash - path), path);
+		*name = slash + 1;
+	}
+	return path_open_below(root, parent, O_RDONLY | O_DIRECTORY);
+}
+
+static uint64_t copy_contents(const struct item *it, int from, const char *to)
+{
+	static char block[128 * 1024]; /* Stored hashes depend on its size. */
+	uint64_t hash = 0;
+	int fd = -1;
+
+	if (to != NULL) {
+		fd = step_call(open(to, O_WRONLY | O_CREAT | O_EXCL, 0600),
+			       "copy", it->path);
+	}
+	for (uint64_t at = 0; at < it->size; at += sizeof(block)) {
+		const size_t n = MIN(it->size - at, sizeof(block));
+
+		step_check(file_read(from, block, n, at), "read all of",
+			   it->path);
+		hash = XXH3_64bits_withSeed(block, n, hash);
+		if (to != NULL) {
+			step_check(file_write(fd, block, n, at), "copy",
+				   it->path);
+		}
+	}
+	if (to != NULL) {
+		step_call(close(fd), "copy", it->path);
+	}
+	return hash;
+}
+
+static uint64_t copy_link(const struct item *it, int from, const char *to)
+{
+	char target[PATH_MAX] = "";
+
+	step_call(readlinkat(from, "", target, sizeof(target) - 1), "read",
+		  it->path);
+	if (to != NULL) {
+		step_call(symlink(target, to), "copy", it->path);
+	}
+	return XXH3_64bits(target, strlen(target));
+}
+
+uint64_t item_copy(const struct item *it, int root, const char *path,
+		   const char *to)
+{
+	const struct timespec times[] = {
+		{.tv_nsec = UTIME_OMIT},
+		{(time_t)it->mtime_s, (long)it->mtime_ns}};
+	const bool is_link = S_ISLNK(it->mode);
+	uint64_t hash = 0;
+
+	if (!S_ISDIR(it->mode)) {
+		const int from = path_open_below(
+			root, path, is_link ? O_PATH : O_RDONLY | O_NONBLOCK);
+
+		step_check(from, "read", it->path);
+		hash = is_link ? copy_link(it, from, to)
+			       : copy_contents(it, from, to);
+		(void)close(from);
+	} else if (to != NULL) {
+		step_call(mkdir(to, 0700), "copy", it->path);
+	}
+	if (to != NULL &&
+	    (lchown(to, (uid_t)it->uid, (gid_t)it->gid) != 0 ||
+	     (!is_link && chmod(to, it->mode & (ACCESSPERMS | S_ISVTX)) != 0) ||
+	     utimensat(AT_FDCWD, to, times, AT_SYMLINK_NOFOLLOW) != 0)) {
+		step_call(-1, "copy the attributes of", it->path);
+	}
+	return hash;
+}

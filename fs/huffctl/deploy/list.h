@@ -1,0 +1,74 @@
+/*
+ * Listings of directory trees, and the files that they describe. No function
+ * follows a symbolic link. Errors end the step, whose exit frees the listings.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/stat.h>
+
+struct item {
+	char *path;    /* "." or "./NAME...". */
+	uint64_t mode; /* With the type. */
+	uint64_t uid;
+	uint64_t gid;
+	uint64_t size;
+	uint64_t mtime_s;
+	uint64_t mtime_ns;
+	uint64_t stamp; /* Differs after any change, and is equal on all nodes.
+			 */
+	/* Staging adds the rest. */
+	uint64_t hash; /* Of the contents or the link's target. */
+	uint64_t revision;
+	uint64_t is_due;
+};
+
+struct list {
+	struct item *items; /* By path, so a parent precedes its files. */
+	size_t n;
+	size_t size;
+	uint64_t origin; /* Identifies the cluster and the source's path. */
+	int fd;          /* Of the root, after list_scan(). */
+};
+
+#define LIST_EACH(it, tree)                                                    \
+	for (struct item *it = (tree)->items;                                  \
+	     (it) != NULL && (it) < (tree)->items + (tree)->n; (it)++)
+
+/* Lists the directory `fd`. For -ENOENT, the tree is empty. */
+struct list list_scan(int fd, const char *label);
+
+/* A missing file holds the empty tree. Saving is atomic and durable. */
+struct list list_load(const char *file);
+void list_save(const struct list *tree, const char *file);
+
+/* Both return NULL if there is none. */
+struct item *list_find(const struct list *tree, const char *path);
+struct item *list_parent(const struct list *tree, const char *path);
+
+uint64_t list_digest(const struct list *tree);   /* Of the stamps. */
+uint64_t list_revision(const struct list *tree); /* The highest. */
+
+/* Compares as item_equals() does. */
+bool list_equals(const struct list *a, const struct list *b);
+
+/* Removes a tree in the work directory, as far as possible. */
+void list_delete(const char *path);
+
+/* Compares the type, mode, owner and hash. `b` may be NULL. */
+bool item_equals(const struct item *a, const struct item *b);
+
+/* Returns whether the file at it->path below `root` equals the item. */
+bool item_is_at(const struct item *it, int root);
+
+/* Returns the parent's descriptor or a negative errno, and the last name. */
+int item_open_parent(int root, const char *path, const char **name);
+
+/*
+ * Reads `path` below `root` as a file of the item's type, and returns its hash.
+ * Unless `to` is NULL, creates a copy there with the item's attributes.
+ */
+uint64_t item_copy(const struct item *it, int root, const char *path,
+		   const char *to);

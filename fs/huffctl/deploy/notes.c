@@ -1,0 +1,132 @@
+/* Tells the user how the directory differs from its source. */
+#include <fcntl.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "fs/huffctl/deploy/deployment.h"
+#include "fs/huffctl/output.h"
+#include "store/base/check.h"
+#include "store/base/text.h"
+
+enum { LISTED_MAX = 10 }; /* Of each kind, in a report. */
+
+/* Trusts the size and the time, which spares an idle machine the reading. */
+static bool is_edited(const struct item *it, const struct list *local)
+{
+	const struct item *found = list_find(local, it->path);
+
+	if (found != NULL && found->size == it->size &&
+	    found->mtime_s == it->mtime_s && found->mtime_ns == it->mtime_ns) {
+		return found->mode != it->mode || found->uid != it->uid ||
+		       found->gid != it->gid;
+	}
+	return !item_is_at(it, local->fd);
+}
+
+static void add_note(FILE *f, size_t *n, const char *kind, const char *top,
+		     const struct item *it)
+{
+	char path[PATH_MAX];
+
+	if (++*n <= LISTED_MAX) {
+		(void)text_escape(path, sizeof(path), it->path + 1,
+				  strlen(it->path + 1), TEXT_NAME);
+		(void)fprintf(f, "%s: %s%s\n", kind, top, path);
+	}
+}
+
+void notes_collect(void *deployment)
+{
+	struct deployment *d = deployment;
+	char top[PATH_MAX + sizeof("/saved")];
+	struct text_stream stream;
+	FILE *f = text_open(&stream);
+	struct list base;
+	struct list local;
+	struct list saved;
+	size_t edits_n = 0;
+	size_t copies_n = 0;
+	const char *end;
+
+	step_call(chdir(d->work), "enter", d->work);
+	base = list_load("base");
+	d->outcome.deployed = list_revision(&base);
+	local = place_scan(d);
+	LIST_EACH (it, &base) {
+		if (list_find(&local, it->path) != NULL) {
+			if (is_edited(it, &local)) {
+				add_note(f, &edits_n, "edited locally",
+					 d->directory, it);
+			}
+		} else if (it == base.items ||
+			   list_parent(&local, it->path) != NULL) {
+			add_note(f, &edits_n, "removed locally", d->directory,
+				 it);
+		}
+	}
+	(void)snprintf(top, sizeof(top), "%s/saved", d->work);
+	saved = list_scan(path_open(".", "saved", O_RDONLY), top);
+	for (size_t i = saved.n; i-- > 0;) {
+		if (!S_ISDIR(saved.items[i].mode)) {
+			add_note(f, &copies_n, "saved copy", top,
+				 &saved.items[i]);
+		}
+	}
+	if (edits_n > LISTED_MAX || copies_n > LISTED_MAX) {
+		(void)fprintf(f, "in all: %zu local edits, %zu saved copies\n",
+			      edits_n, copies_n);
+	}
+	CHECK(text_close(&stream) != NULL);
+	end = memrchr(stream.text, '\n', MIN(stream.len, NOTES_MAX - 1));
+	(void)snprintf(d->outcome.notes, NOTES_MAX, "%.*s",
+		       end == NULL ? 0 : (int)(end + 1 - stream.text),
+		       stream.text);
+}
+
+void notes_preview(const struct deployment *d)
+{
+	static struct list offer; /* The three own memory until the exit. */
+	static struct list base;
+	static struct list local;
+	size_t new_n = 0;
+
+	offer = list_load("offer");
+	base = stage_load_base(&offer);
+	local = place_scan(d);
+	output_note("This will:");
+	LIST_EACH (it, &local) {
+		const struct item *shared = list_find(&offer, it->path);
+		const struct item *parent = list_parent(&offer, it->path);
+		const char *path = it->path + 1;
+
+		if (shared != NULL && !shared->is_due) {
+			continue;
+		}
+		if (shared != NULL && S_ISDIR(shared->mode) &&
+		    S_ISDIR(it->mode)) {
+			output_note(
+				"  give %s%s the mode %o and the owner %u:%u",
+				d->directory, path,
+				(unsigned)shared->mode & ALLPERMS,
+				(unsigned)shared->uid, (unsigned)shared->gid);
+		} else if (shared != NULL) {
+			output_note("  replace %s%s", d->directory, path);
+		} else if (list_find(&base, it->path) != NULL) {
+			output_note("  remove %s%s", d->directory, path);
+		} else if (parent != NULL && S_ISDIR(parent->mode)) {
+			output_note("  keep %s%s, which exists only here",
+				    d->directory, path);
+		}
+	}
+	LIST_EACH (it, &offer) {
+		new_n += !S_ISDIR(it->mode) &&
+			 list_find(&local, it->path) == NULL;
+	}
+	if (new_n > 0) {
+		output_note("  create %zu file%s", new_n,
+			    new_n == 1 ? "" : "s");
+	}
+	output_note("  apply each later change of %s to %s", d->source_text,
+		    d->directory);
+}

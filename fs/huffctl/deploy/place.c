@@ -1,0 +1,224 @@
+/* Decides which directories can be deployments, and keeps the work directory.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <libgen.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "fs/huffctl/deploy/deployment.h"
+#include "fs/huffctl/output.h"
+#include "fs/huffctl/setup/deploy_unit.h"
+#include "fs/proc/mount_table.h"
+#include "store/base/check.h"
+#include "store/base/disk.h"
+
+#define REFUSE(...) step_fail(ERR_EXIT_USAGE, __VA_ARGS__)
+
+enum { LOCK_POLL_MS = 20, LOCK_NOTE_MS = 2000, LOCK_WAIT_MS = 10 * 60 * 1000 };
+
+static bool is_within(const char *path, const char *directory)
+{
+	const size_t len = strlen(directory);
+
+	return strncmp(path, directory, len) == 0 &&
+	       (path[len] == '\0' || path[len] == '/');
+}
+
+static void name_work(const char *directory, const char *rest,
+		      char out[PATH_MAX])
+{
+	const char *name = strrchr(directory, '/') + 1;
+
+	(void)snprintf(out, PATH_MAX, "%.*s.%s" WORK_SUFFIX "%s",
+		       (int)(name - directory), directory, name, rest);
+}
+
+void place_find(struct deployment *d, const char *text)
+{
+	char copies[2][PATH_MAX];
+	char resolved[PATH_MAX];
+	const char *parent;
+	const char *name;
+
+	(void)snprintf(copies[0], PATH_MAX, "%s", text);
+	name = basename(memcpy(copies[1], copies[0], PATH_MAX));
+	parent = dirname(copies[0]);
+	if (strspn(name, "./") == strlen(name)) {
+		REFUSE("\"%s\" does not end with the name of a directory",
+		       text);
+	}
+	/* A deployment can be removed after its parent. */
+	if (realpath(parent, resolved) != NULL) {
+		parent = strcmp(resolved, "/") == 0 ? "" : resolved;
+	} else if (errno != ENOENT || parent[0] != '/') {
+		step_call(-1, "find", parent);
+	}
+	if (snprintf(d->directory, PATH_MAX, "%s/%s", parent, name) >=
+		    PATH_MAX ||
+	    deploy_unit_name(d->directory) == NULL) {
+		REFUSE("the directory's path is too long for the name of a unit");
+	}
+	name_work(d->directory, "", d->work);
+}
+
+static void check_mounts(const char *directory)
+{
+	struct mount_table table;
+
+	step_check(mount_table_read(&table), "read", "the mount table");
+	for (size_t i = 0; i < table.n; i++) {
+		const char *point = table.rows[i].point;
+
+		if (table.rows[i].is_huffleraft &&
+		    is_within(directory, point)) {
+			REFUSE("%s is in the mount; a deployment needs a local directory",
+			       directory);
+		}
+		if (is_within(point, directory)) {
+			REFUSE("%s is a mount point, so files cannot be renamed into it; choose a directory that has none",
+			       point);
+		}
+	}
+	mount_table_free(&table);
+}
+
+static void check_parents(const char *directory)
+{
+	char path[PATH_MAX];
+	char base[PATH_MAX];
+	struct stat st;
+
+	(void)snprintf(path, sizeof(path), "%s", directory);
+	while (strcmp(dirname(path), "/") != 0) {
+		step_call(lstat(path, &st), "find", path);
+		if (st.st_uid != 0 ||
+		    ((st.st_mode & 022) != 0 && (st.st_mode & S_ISVTX) == 0)) {
+			REFUSE("users other than root can change %s, and could redirect the copy; choose another place",
+			       path);
+		}
+		name_work(path, "/base", base);
+		if (access(base, F_OK) == 0) {
+			REFUSE("%s overlaps the deployment %s", directory,
+			       path);
+		}
+	}
+}
+
+void place_check(const struct deployment *d)
+{
+	static const char *const own[] = {DEPLOY_UNIT_DIR, "/etc/huffleraft",
+					  "/var/lib/huffleraft"};
+	struct stat st;
+
+	if (strcmp(d->directory, "/etc") == 0) {
+		REFUSE("/etc holds this machine's identity; deploy the directory of one service");
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(own); i++) {
+		if (is_within(d->directory, own[i]) ||
+		    is_within(own[i], d->directory)) {
+			REFUSE("%s overlaps huffleraft's own files in %s",
+			       d->directory, own[i]);
+		}
+	}
+	check_mounts(d->directory);
+	check_parents(d->directory);
+	if (lstat(d->directory, &st) == 0 && !S_ISDIR(st.st_mode)) {
+		REFUSE("%s is a %s; put a directory in its place", d->directory,
+		       S_ISLNK(st.st_mode) ? "symbolic link" : "file");
+	}
+}
+
+void place_check_room(const struct deployment *d, uint64_t bytes)
+{
+	uint64_t room;
+
+	if (disk_free_bytes(".", &room) == 0 && room < bytes) {
+		step_check(-ENOSPC, "copy the files to", d->work);
+	}
+}
+
+void place_enter(struct deployment *d)
+{
+	struct stat st;
+
+	if (mkdir(d->work, 0700) != 0 && errno != EEXIST) {
+		step_call(-1, "create", d->work);
+	}
+	step_call(lstat(d->work, &st), "find", d->work);
+	if (!S_ISDIR(st.st_mode) || st.st_uid != 0 || (st.st_mode & 077) != 0) {
+		REFUSE("%s must be a directory that only root can use; move it away",
+		       d->work);
+	}
+	step_call(chdir(d->work), "enter", d->work);
+	d->lock_fd = step_call(open("lock", O_RDWR | O_CREAT | O_CLOEXEC, 0600),
+			       "write to", d->work);
+}
+
+/* A step that was abandoned in the mount does not inherit this kind of lock. */
+void place_lock(const struct deployment *d, enum place_lock which)
+{
+	struct flock lock = {.l_type = F_WRLCK, .l_start = which, .l_len = 1};
+	struct stat st;
+
+	for (int ms = 0; fcntl(d->lock_fd, F_SETLK, &lock) != 0;
+	     ms += LOCK_POLL_MS) {
+		if (which == LOCK_RUN || ms == LOCK_WAIT_MS) {
+			step_call(fcntl(d->lock_fd, F_GETLK, &lock), "lock",
+				  d->work);
+			step_fail(ERR_EXIT_IN_USE,
+				  "process %d is deploying %s; stop it first",
+				  lock.l_pid, d->directory);
+		}
+		if (ms == LOCK_NOTE_MS) {
+			output_note("Waiting for another huffctl deploy of %s.",
+				    d->directory);
+		}
+		(void)poll(NULL, 0, LOCK_POLL_MS);
+	}
+	if (fstat(d->lock_fd, &st) != 0 || st.st_nlink == 0) {
+		step_fail(ERR_EXIT_UNAVAILABLE,
+			  "%s was removed meanwhile; repeat the command",
+			  d->work);
+	}
+}
+
+void place_unlock(const struct deployment *d, enum place_lock which)
+{
+	struct flock lock = {.l_type = F_UNLCK, .l_start = which, .l_len = 1};
+
+	(void)fcntl(d->lock_fd, F_SETLK, &lock);
+}
+
+struct list place_scan(const struct deployment *d)
+{
+	const struct list local = list_scan(
+		path_open("/", d->directory + 1, O_RDONLY | O_DIRECTORY),
+		d->directory);
+
+	LIST_EACH (it, &local) {
+		if (fnmatch("*/.*" WORK_SUFFIX "/base", it->path, 0) == 0) {
+			REFUSE("%s overlaps the deployment that uses %s%s",
+			       d->directory, d->directory,
+			       dirname(it->path) + 1);
+		}
+	}
+	return local;
+}
+
+bool place_erase(const struct deployment *d)
+{
+	static const char *const names[] = {"offer",   "offer.tmp", "base",
+					    "new",     "stage",     "candidate",
+					    "reserve", "reload",    "lock"};
+
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+		list_delete(names[i]);
+	}
+	(void)rmdir("saved");
+	return rmdir(d->work) == 0;
+}

@@ -1,0 +1,258 @@
+/* Copies the source's changes to the work directory; see rules 1 to 4. */
+#include <errno.h>
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include <xxhash.h>
+
+#include "fs/huffctl/client/control.h"
+#include "fs/huffctl/deploy/deployment.h"
+#include "fs/huffctl/history/past.h"
+
+/* ---- The listing ------------------------------------------------------- */
+
+static void close_like_parents(struct item *top, int root, const char *path)
+{
+	for (size_t len = 0; path[len] != '\0';
+	     len += 1 + strcspn(path + len + 1, "/")) {
+		char parent[PATH_MAX];
+		struct stat st;
+
+		(void)snprintf(parent, sizeof(parent), "./%.*s", (int)len,
+			       path);
+		step_call(fstatat(root, parent, &st, 0), "read a parent of",
+			  path);
+		if ((st.st_mode & S_IXGRP) != 0 &&
+		    (st.st_mode & S_IXOTH) != 0) {
+			continue;
+		}
+		top->mode &= ~(uint64_t)S_IRWXO;
+		if ((st.st_mode & S_IXGRP) == 0 || st.st_gid != top->gid) {
+			top->mode &= ~(uint64_t)S_IRWXG;
+		}
+		if (st.st_uid != top->uid) {
+			top->uid = 0;
+		}
+	}
+}
+
+/* Vim's swap file would reload the service every few seconds during an edit. */
+static bool is_copied(const struct item *it)
+{
+	if (S_ISREG(it->mode)) {
+		return fnmatch("/.*.sw[nop]", strrchr(it->path, '/'), 0) != 0;
+	}
+	return S_ISDIR(it->mode) || S_ISLNK(it->mode);
+}
+
+struct list stage_list_source(const struct path *source, int root)
+{
+	const int fd =
+		path_open_below(root, source->relative, O_RDONLY | O_DIRECTORY);
+	char label[2 * PATH_MAX];
+	bool has_files = false;
+	struct list tree;
+	size_t n = 0;
+
+	(void)snprintf(label, sizeof(label), "%s/%s", source->mount,
+		       source->relative);
+	if (fd == -ENOTDIR) {
+		step_fail(ERR_EXIT_FAILURE,
+			  "%s is no directory, or its path has a symbolic link",
+			  label);
+	}
+	tree = list_scan(fd, label);
+	LIST_EACH (it, &tree) {
+		if (fnmatch("*/.*" WORK_SUFFIX "/base", it->path, 0) == 0) {
+			step_fail(
+				ERR_EXIT_FAILURE,
+				"%s%s is a copy of a deployment's own file; remove it",
+				label, it->path + 1);
+		}
+		if (is_copied(it)) {
+			has_files |= !S_ISDIR(it->mode);
+			it->mode &= ~(uint64_t)(S_ISUID | S_ISGID);
+			tree.items[n++] = *it;
+		}
+	}
+	tree.n = n;
+	if (!has_files) {
+		step_fail(ERR_EXIT_FAILURE, "%s %s", label,
+			  fd < 0 ? "is missing" : "has no files");
+	}
+	close_like_parents(&tree.items[0], root, source->relative);
+	return tree;
+}
+
+int stage_open_revision(const char *mount, uint64_t revision)
+{
+	char path[PAST_PATH_MAX];
+
+	past_locate(mount, revision, path);
+	return path_open(path, ".", O_RDONLY | O_DIRECTORY);
+}
+
+static struct list list_current(struct deployment *d)
+{
+	const struct path *source = &d->source;
+	static struct report node;
+	struct err err;
+	const int64_t revision = control_catch_up(source->mount, &err);
+	struct list tree;
+	int root;
+
+	if (revision < 0 ||
+	    control_report(source->mount, &node, NULL, &err) != 0) {
+		step_fail(err.exit_status, "%s", err.text);
+	}
+	d->outcome.seen = (uint64_t)revision;
+	root = stage_open_revision(source->mount, d->outcome.seen);
+	if (node.history.is_off) {
+		step_fail(
+			ERR_EXIT_FAILURE,
+			"a deployment needs the history; turn it on with: huffctl config set history-retention 7d");
+	}
+	if (root < 0) {
+		step_fail(ERR_EXIT_UNAVAILABLE,
+			  "cannot read the history: %s; see huffctl doctor",
+			  strerror(-root));
+	}
+	tree = stage_list_source(source, root);
+	tree.origin =
+		XXH3_64bits_withSeed(source->relative, strlen(source->relative),
+				     strtoull(node.cluster, NULL, 16));
+	d->outcome.digest = list_digest(&tree);
+	return tree;
+}
+
+struct list stage_load_base(const struct list *offer)
+{
+	struct list base = list_load("base");
+
+	if (base.origin != offer->origin) {
+		base.n = 0;
+	}
+	return base;
+}
+
+/* ---- The files --------------------------------------------------------- */
+
+const char *stage_path(const char *stage, const struct item *it)
+{
+	static char path[NAME_MAX];
+
+	(void)snprintf(path, sizeof(path), "%s/%016" PRIx64, stage, it->stamp);
+	return path;
+}
+
+/* A link has no attributes, but its creation has changed its parent. */
+static uint64_t read_revision(const struct list *offer, const struct item *it)
+{
+	char text[sizeof("18446744073709551615")] = "";
+
+	if (!S_ISLNK(it->mode)) {
+		const int fd = path_open_below(offer->fd, it->path, O_RDONLY);
+
+		step_check(fd, "read", it->path);
+		step_call(fgetxattr(fd, "user.huffleraft.rev", text,
+				    sizeof(text) - 1),
+			  "read", it->path);
+		(void)close(fd);
+	}
+	return strtoull(text, NULL, 10);
+}
+
+/* Puts the file into `new`, and sets its hash. */
+static void fetch(const struct deployment *d, const struct list *offer,
+		  struct item *it)
+{
+	char path[NAME_MAX];
+
+	(void)snprintf(path, sizeof(path), "%s", stage_path("new", it));
+	if (faccessat(AT_FDCWD, path, F_OK, AT_SYMLINK_NOFOLLOW) == 0) {
+		return;
+	}
+	if (rename(stage_path("stage", it), path) == 0) {
+		it->hash = item_copy(it, AT_FDCWD, path, NULL);
+		return;
+	}
+	place_check_room(d, it->size);
+	it->hash = item_copy(it, offer->fd, it->path, path);
+	if (!S_ISLNK(it->mode)) {
+		const int fd =
+			step_call(open(path, O_RDONLY), "copy", it->path);
+
+		step_sync(fd);
+		(void)close(fd);
+	}
+}
+
+/* A file also needs those of its parents that were removed or replaced here. */
+static void make_due(const struct deployment *d, const struct list *offer,
+		     const struct list *local, struct item *it)
+{
+	while (it != NULL && !it->is_due) {
+		const struct item *parent = list_parent(local, it->path);
+
+		it->is_due = true;
+		fetch(d, offer, it);
+		if (parent != NULL && S_ISDIR(parent->mode)) {
+			return;
+		}
+		it = list_parent(offer, it->path);
+	}
+}
+
+void stage_fetch(void *deployment)
+{
+	struct deployment *d = deployment;
+	const struct list offer = list_current(d);
+	const struct list base = stage_load_base(&offer);
+	struct list local;
+
+	place_check(d);
+	local = place_scan(d);
+	if (!d->resets && base.origin != 0 && (base.n == 0 || local.n == 0)) {
+		step_fail(
+			ERR_EXIT_FAILURE,
+			"%s %s; use huffctl deploy add or remove on its machine",
+			d->directory,
+			local.n == 0 ? "is missing"
+				     : "came from another cluster or source");
+	}
+	if (!d->resets && list_digest(&base) == d->outcome.digest) {
+		return;
+	}
+	list_delete("new");
+	step_call(mkdir("new", 0700), "write to", d->work);
+	LIST_EACH (it, &offer) {
+		const struct item *old = list_find(&base, it->path);
+
+		if (old != NULL && old->stamp == it->stamp) {
+			it->hash = old->hash;
+			it->revision = old->revision;
+		} else {
+			fetch(d, &offer, it);
+			it->revision = read_revision(&offer, it);
+		}
+		if ((d->resets || !item_equals(it, old)) &&
+		    !item_is_at(it, local.fd)) {
+			make_due(d, &offer, &local, it);
+		}
+	}
+	step_flush("new");
+	list_delete("stage");
+	step_call(rename("new", "stage"), "write to", d->work);
+	list_save(&offer, "offer");
+	d->offered = list_revision(&offer);
+	d->has_changes = d->resets || !list_equals(&offer, &base);
+	if (!d->has_changes) {
+		step_call(rename("offer", "base"), "write to", d->work);
+		list_delete("stage");
+	}
+}

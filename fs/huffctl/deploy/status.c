@@ -1,0 +1,251 @@
+/* The command deploy status, which judges the reports by rule 11. */
+#include "fs/huffctl/deploy/status.h"
+
+#include <fcntl.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "fs/huffctl/client/control.h"
+#include "fs/huffctl/deploy/board.h"
+#include "fs/huffctl/online/columns.h"
+#include "fs/huffctl/output.h"
+#include "fs/huffctl/setup/deploy_unit.h"
+#include "store/base/text.h"
+#include "store/base/thread.h"
+#include "store/format/value.h"
+
+enum { WAIT_MS = 12 * 1000, POLL_MS = 200 };
+
+struct survey {
+	struct board board;
+	uint64_t revision; /* When the command began. */
+	json_t *digests;   /* Of the sources at that revision, by path. */
+	const struct path *source; /* For digest_source(), with its result. */
+	uint64_t digest;
+};
+
+static void digest_source(void *survey)
+{
+	struct survey *s = survey;
+	int root = stage_open_revision(s->board.mount, s->revision);
+	struct list tree;
+
+	if (root < 0) { /* This member may keep no history. */
+		root = control_open(s->board.mount, ".", O_RDONLY);
+	}
+	tree = stage_list_source(s->source, root);
+	s->digest = list_digest(&tree);
+}
+
+/* A source that cannot be listed has the digest 0, as in a failed attempt. */
+static bool is_current(struct survey *s, const struct board_row *row)
+{
+	const char *path = row->source.relative;
+
+	if (!row->has_report || row->outcome.seen >= s->revision) {
+		return row->has_report;
+	}
+	if (json_object_get(s->digests, path) == NULL) {
+		s->source = &row->source;
+		s->digest = 0;
+		(void)step_run(digest_source, s, s->board.mount, NULL);
+		(void)json_object_set_new(s->digests, path,
+					  json_integer((json_int_t)s->digest));
+	}
+	return row->outcome.digest ==
+	       (uint64_t)json_integer_value(json_object_get(s->digests, path));
+}
+
+static const char *judge(struct survey *s, const struct board_row *row)
+{
+	if (!row->member->online) {
+		return "unknown: the member is offline";
+	}
+	if (!row->has_report) {
+		return "no report: its huffleraft-deploy@ unit is stopped, or cannot write";
+	}
+	if (row->outcome.problem[0] != '\0') {
+		return row->outcome.problem;
+	}
+	return is_current(s, row) ? "ok" : "behind";
+}
+
+static int compare_rows(const void *left, const void *right)
+{
+	const struct board_row *a = left;
+	const struct board_row *b = right;
+	const int order = strcmp(a->directory, b->directory);
+
+	return order != 0 ? order : (int)(a->member - b->member);
+}
+
+/* Someone may have deleted the registration of a stopped deployment. */
+static void add_if_unregistered(const char *directory, void *board)
+{
+	struct board *b = board;
+	struct board_row row = {0};
+
+	(void)text_escape(row.directory, PATH_MAX, directory, strlen(directory),
+			  TEXT_MESSAGE);
+	if (b->n == BOARD_ROWS_MAX ||
+	    report_find(&b->node, b->node.id, &row.member) != 0) {
+		return;
+	}
+	for (size_t i = 0; i < b->n; i++) {
+		if (compare_rows(&b->rows[i], &row) == 0) {
+			return;
+		}
+	}
+	b->rows[b->n++] = row;
+}
+
+/* Returns NULL after an error. Owns: the caller releases its `digests`. */
+static struct survey *gather(const char *mount, uint64_t wait_ms,
+			     struct err *err)
+{
+	const int64_t revision = control_catch_up(mount, err);
+	const uint64_t deadline_ms = clock_ms() + wait_ms;
+	struct survey *s = step_share(sizeof(*s));
+	struct board *b = &s->board;
+
+	b->mount = mount;
+	s->revision = (uint64_t)revision;
+	s->digests = json_object();
+	while (revision >= 0 && step_run(board_read, b, mount, err) == 0) {
+		const bool is_late = clock_ms() >= deadline_ms;
+		bool is_settled = true;
+
+		deploy_unit_each(mount, add_if_unregistered, b);
+		for (size_t i = 0; i < b->n; i++) {
+			is_settled &= !b->rows[i].member->online ||
+				      is_current(s, &b->rows[i]);
+		}
+		if (is_settled || is_late) {
+			qsort(b->rows, b->n, sizeof(b->rows[0]), compare_rows);
+			return s;
+		}
+		(void)poll(NULL, 0, POLL_MS);
+	}
+	json_decref(s->digests);
+	return NULL;
+}
+
+/* A report can miss the local edits of the last minute. */
+static void refresh_notes(const char *directory, void *board)
+{
+	struct deployment *d = step_share(sizeof(*d));
+	struct board *b = board;
+
+	place_find(d, directory);
+	for (struct board_row *row = b->rows; row < b->rows + b->n; row++) {
+		if (row->member->is_self &&
+		    strcmp(row->directory, directory) == 0 &&
+		    step_run(notes_collect, d, NULL, NULL) == 0) {
+			memcpy(row->outcome.notes, d->outcome.notes, NOTES_MAX);
+		}
+	}
+}
+
+static void print_notes(struct board_row *row)
+{
+	for (char *rest = row->outcome.notes; rest != NULL && *rest != '\0';) {
+		const char *line = strsep(&rest, "\n");
+		char text[NOTES_MAX];
+
+		(void)text_escape(text, sizeof(text), line, strlen(line),
+				  TEXT_MESSAGE);
+		(void)printf("%s: %s\n", report_label(row->member), text);
+	}
+}
+
+int deploy_status(const struct arguments *args)
+{
+	static const struct column columns[] = {{"DIRECTORY", 0},
+						{"NODE", 1},
+						{"REVISION", 2},
+						{"STATE", 3},
+						{0}};
+	uint64_t wait_ms = WAIT_MS;
+	bool is_ok = true;
+	struct survey *s;
+	struct board *b;
+	struct err err;
+	json_t *table;
+
+	if (args->timeout != NULL) {
+		(void)parse_ttl(args->timeout, &wait_ms);
+	}
+	s = gather(args->mount, wait_ms, &err);
+	if (s == NULL) {
+		return output_error(&err);
+	}
+	b = &s->board;
+	deploy_unit_each(args->mount, refresh_notes, b);
+	table = json_array();
+	for (struct board_row *row = b->rows; row < b->rows + b->n; row++) {
+		const uint64_t revision = row->outcome.deployed;
+
+		is_ok &= strcmp(judge(s, row), "ok") == 0;
+		(void)json_array_append_new(
+			table,
+			json_pack("[s, s, o, s]", row->directory,
+				  report_label(row->member),
+				  revision == 0
+					  ? json_string("-")
+					  : json_sprintf("%" PRIu64, revision),
+				  judge(s, row)));
+	}
+	if (b->n == 0) {
+		output_note("No member has a deployment.");
+	} else {
+		columns_print(&(struct page){stdout, false}, columns, table);
+	}
+	for (size_t i = 0; i < b->n; i++) {
+		print_notes(&b->rows[i]);
+	}
+	json_decref(table);
+	json_decref(s->digests);
+	return is_ok ? 0 : ERR_EXIT_FAILURE;
+}
+
+bool deploy_diagnose(const char *mount, const struct report *node,
+		     struct machine_finding *out)
+{
+	struct survey *s;
+	struct err err;
+
+	if (mount == NULL || node == NULL || !node->has_quorum) {
+		return false;
+	}
+	*out = (struct machine_finding){
+		.level = FINDING_WARNING,
+		.topic = "deploy",
+		.remedy = "Run \"huffctl deploy status\" as root."};
+	s = gather(mount, WAIT_MS, &err);
+	if (s == NULL) {
+		if (err.exit_status == ERR_EXIT_DENIED) {
+			out->level = FINDING_NOTE;
+		}
+		(void)snprintf(out->text, sizeof(out->text), "%s", err.text);
+		return err.exit_status != ERR_EXIT_MISMATCH;
+	}
+	for (size_t i = 0; i < s->board.n && out->text[0] == '\0'; i++) {
+		const struct board_row *row = &s->board.rows[i];
+
+		if (strcmp(judge(s, row), "ok") != 0) {
+			(void)snprintf(out->text, sizeof(out->text),
+				       "%.200s on %.200s: %s", row->directory,
+				       report_label(row->member),
+				       judge(s, row));
+		}
+	}
+	if (out->text[0] == '\0') {
+		*out = (struct machine_finding){
+			FINDING_OK, "deploy", "all deployments are up to date",
+			""};
+	}
+	json_decref(s->digests);
+	return s->board.n > 0;
+}

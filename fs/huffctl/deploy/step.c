@@ -1,0 +1,131 @@
+/* Child processes that fail by exiting; see step.h. */
+#include "fs/huffctl/deploy/step.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdarg.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "fs/huffctl/client/deadline.h"
+#include "fs/huffctl/client/mount.h"
+#include "fs/huffctl/output.h"
+#include "store/base/check.h"
+
+/* syncfs() is faster for more files, but also waits for other programs' data.
+ */
+enum { SINGLE_SYNCS_MAX = 32 };
+
+struct step {
+	void (*run)(void *data);
+	void *data;
+};
+
+static struct err *failure;
+static bool is_in_step;
+static unsigned syncs_n;
+
+void *step_share(size_t size)
+{
+	void *memory = mmap(NULL, size, PROT_READ | PROT_WRITE,
+			    MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+
+	CHECK(memory != MAP_FAILED);
+	return memory;
+}
+
+static void run_locally(void *data)
+{
+	const struct step *step = data;
+
+	is_in_step = true;
+	/* The standard descriptors are closed, and a command needs them. */
+	while (step_call(open("/dev/null", O_RDWR), "open", "/dev/null") <
+	       STDERR_FILENO) {
+	}
+	step->run(step->data);
+}
+
+static int64_t run_in_mount(struct mount_call *call)
+{
+	run_locally((void *)call->ctx);
+	return 0;
+}
+
+int step_run(void (*run)(void *data), void *data, const char *mount,
+	     struct err *err)
+{
+	struct step step = {run, data};
+	struct mount_call call = {.mount = mount,
+				  .file = "",
+				  .run = run_in_mount,
+				  .ctx = &step,
+				  .timeout_ms = MOUNT_NO_TIMEOUT};
+	int rv;
+
+	if (failure == NULL) {
+		failure = step_share(sizeof(*failure));
+	}
+	err_set(failure, ERR_EXIT_FAILURE,
+		"a child process was killed, or could not start");
+	if (mount != NULL) {
+		rv = mount_call(&call, NULL);
+	} else {
+		rv = deadline_run(run_locally, NULL, &step, sizeof(step),
+				  INT_MAX);
+	}
+	if (rv == -ETIMEDOUT && mount != NULL) {
+		return mount_explain(mount, "", rv, err);
+	}
+	if (rv != 0) {
+		err_set(err, failure->exit_status, "%s", failure->text);
+	}
+	return rv;
+}
+
+void step_fail(enum err_exit status, const char *format, ...)
+{
+	struct err err = {.exit_status = status};
+	va_list ap;
+
+	va_start(ap, format);
+	(void)vsnprintf(err.text, sizeof(err.text), format, ap);
+	va_end(ap);
+	if (!is_in_step) {
+		output_die(status, "%s", err.text);
+	}
+	*failure = err;
+	_exit(1);
+}
+
+int step_check(int rv, const char *verb, const char *path)
+{
+	if (rv < 0) {
+		step_fail(ERR_EXIT_FAILURE, "cannot %s %.300s: %s", verb, path,
+			  strerror(-rv));
+	}
+	return rv;
+}
+
+int step_call(long result, const char *verb, const char *path)
+{
+	return step_check(result < 0 ? -errno : (int)result, verb, path);
+}
+
+void step_sync(int fd)
+{
+	if (++syncs_n <= SINGLE_SYNCS_MAX) {
+		step_call(fsync(fd), "sync", "the files");
+	}
+}
+
+void step_flush(const char *directory)
+{
+	const int fd = step_call(open(directory, O_RDONLY), "open", directory);
+
+	step_call(syncs_n > SINGLE_SYNCS_MAX ? syncfs(fd) : fsync(fd), "sync",
+		  "the files");
+	(void)close(fd);
+	syncs_n = 0;
+}

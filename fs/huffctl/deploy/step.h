@@ -1,0 +1,35 @@
+/*
+ * Runs one step of a deployment in a child process. Its exit frees its memory
+ * and descriptors, so it can fail at any depth. A step cannot print.
+ */
+#pragma once
+
+#include <stddef.h>
+
+#include "store/base/err.h"
+
+/* Returns zeroed memory in which the changes of a step reach its caller. */
+void *step_share(size_t size);
+
+/*
+ * Calls run(data). A step that uses a mount names it, and is abandoned if that
+ * daemon stops answering. Returns 0, or a negative errno and fills `err`.
+ */
+int step_run(void (*run)(void *data), void *data, const char *mount,
+	     struct err *err);
+
+/* Ends the step. Outside a step, prints the error and ends huffctl. */
+_Noreturn void step_fail(enum err_exit status, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+
+/* Takes the result of a system call, and fails with "cannot VERB PATH". */
+int step_call(long result, const char *verb, const char *path);
+
+/* Does the same for a result that is a negative errno. */
+int step_check(int rv, const char *verb, const char *path);
+
+/* Makes the file durable, at the latest when step_flush() returns. */
+void step_sync(int fd);
+
+/* Also syncs `directory`, which must be on the same file system. */
+void step_flush(const char *directory);

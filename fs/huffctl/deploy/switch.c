@@ -1,0 +1,223 @@
+/* Moves the staged files into the directory; see rules 6 to 9. */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "fs/huffctl/deploy/deployment.h"
+#include "store/base/file.h"
+
+/* Directories grow by new names, and saved copies need their parents. */
+enum {
+	RESERVE_BYTES = 64 * 1024,
+	RESERVE_FOR_NAME = 512,
+	RESERVE_FOR_DIRECTORY = 8192
+};
+
+struct switching {
+	struct list base;
+	struct list next;
+	int root;
+	char saved[NAME_MAX]; /* A new directory for this switch's copies. */
+};
+
+/* A file that `stays` keeps its name until its successor takes that. */
+static void save_if_local(const struct switching *s, const char *path,
+			  int parent, const char *name, bool stays)
+{
+	const struct item *old = list_find(&s->base, path);
+	char to[PATH_MAX];
+	struct err err;
+	char *slash;
+
+	if (old != NULL && !S_ISDIR(old->mode) && item_is_at(old, s->root)) {
+		if (!stays) {
+			step_call(unlinkat(parent, name, 0), "remove", path);
+		}
+		return;
+	}
+	(void)snprintf(to, sizeof(to), "%s%s", s->saved, path + 1);
+	slash = strrchr(to, '/');
+	*slash = '\0';
+	step_check(file_make_directory(to, 0700, &err), "save", path);
+	*slash = '/';
+	if (stays) {
+		step_call(linkat(parent, name, AT_FDCWD, to, 0), "save", path);
+	} else {
+		step_call(renameat(parent, name, AT_FDCWD, to), "save", path);
+	}
+	step_check(file_sync_parent(to), "save", path);
+}
+
+/* Returns 0 for a missing file. */
+static mode_t mode_at(int parent, const char *name)
+{
+	struct stat st = {.st_mode = 0};
+
+	if (fstatat(parent, name, &st, AT_SYMLINK_NOFOLLOW) != 0 &&
+	    errno != ENOENT) {
+		step_call(-1, "examine", name);
+	}
+	return st.st_mode;
+}
+
+/* Removes what the source has lost. A directory with local files stays. */
+static void remove_below(const struct switching *s, const char *top)
+{
+	const size_t len = strlen(top);
+
+	for (size_t i = s->base.n; i-- > 0;) {
+		const char *path = s->base.items[i].path;
+		const char *name;
+		mode_t mode;
+		int parent;
+
+		if (strncmp(path, top, len) != 0 || path[len] != '/' ||
+		    list_find(&s->next, path) != NULL) {
+			continue;
+		}
+		parent = item_open_parent(s->root, path, &name);
+		if (parent == -ENOENT || parent == -ENOTDIR) {
+			continue;
+		}
+		mode = mode_at(step_check(parent, "remove", path), name);
+		if (S_ISDIR(mode)) {
+			(void)unlinkat(parent, name, AT_REMOVEDIR);
+		} else if (mode != 0) {
+			save_if_local(s, path, parent, name, false);
+		}
+		(void)close(parent);
+	}
+}
+
+static void set_access(const struct item *it, int parent, const char *name)
+{
+	const int fd = path_open_below(parent, name, O_RDONLY | O_DIRECTORY);
+
+	step_check(fd, "open", it->path);
+	step_call(fchown(fd, (uid_t)it->uid, (gid_t)it->gid), "change",
+		  it->path);
+	step_call(fchmod(fd, it->mode & ALLPERMS), "change", it->path);
+	(void)close(fd);
+}
+
+static void put(const struct switching *s, const struct item *it)
+{
+	const char *name;
+	const int parent = item_open_parent(s->root, it->path, &name);
+	mode_t mode;
+
+	if (parent == -ENOENT || parent == -ENOTDIR) {
+		return; /* A local edit after the check has taken the parent. */
+	}
+	mode = mode_at(step_check(parent, "replace", it->path), name);
+	if (S_ISDIR(mode) && S_ISDIR(it->mode)) {
+		set_access(it, parent, name);
+		(void)close(parent);
+		return;
+	}
+	if (S_ISDIR(mode)) {
+		remove_below(s, it->path);
+		if (unlinkat(parent, name, AT_REMOVEDIR) != 0) {
+			save_if_local(s, it->path, parent, name, false);
+		}
+	} else if (mode != 0) {
+		save_if_local(s, it->path, parent, name, !S_ISDIR(it->mode));
+	}
+	step_call(renameat(AT_FDCWD, stage_path("stage", it), parent, name),
+		  "replace", it->path);
+	(void)close(parent);
+}
+
+static void sync_parent(const struct switching *s, const char *path)
+{
+	const char *name;
+	const int parent = item_open_parent(s->root, path, &name);
+
+	if (parent >= 0) {
+		step_sync(parent);
+		(void)close(parent);
+	}
+}
+
+/* This follows all renames, so that the directory is mixed only briefly. */
+static void sync_changes(const struct switching *s)
+{
+	LIST_EACH (it, &s->next) {
+		if (it->is_due) {
+			sync_parent(s, it->path);
+		}
+	}
+	LIST_EACH (it, &s->base) {
+		if (list_find(&s->next, it->path) == NULL) {
+			sync_parent(s, it->path);
+		}
+	}
+	step_flush("..");
+}
+
+void switch_finish(void *deployment)
+{
+	const struct deployment *d = deployment;
+	struct switching s = {.next = list_load("next")};
+	unsigned serial = 0;
+
+	if (s.next.n == 0) {
+		return;
+	}
+	s.base = stage_load_base(&s.next);
+	do {
+		(void)snprintf(s.saved, sizeof(s.saved), "saved/%04u",
+			       ++serial);
+	} while (access(s.saved, F_OK) == 0);
+	if (truncate("reserve", 0) == 0 || errno != ENOENT) {
+		step_call(rename("reserve", "reload"), "write to", d->work);
+	}
+	(void)mkdir(d->directory, 0700);
+	s.root = step_check(
+		path_open("/", d->directory + 1, O_RDONLY | O_DIRECTORY),
+		"open", d->directory);
+	LIST_EACH (it, &s.next) {
+		if (it->is_due &&
+		    mode_at(AT_FDCWD, stage_path("stage", it)) != 0) {
+			put(&s, it);
+		}
+	}
+	remove_below(&s, ".");
+	sync_changes(&s);
+	step_call(rename("next", "base"), "write to", d->work);
+	step_flush(".");
+	list_delete("stage");
+}
+
+void switch_commit(void *deployment)
+{
+	const struct deployment *d = deployment;
+	const struct list offer = list_load("offer");
+	const int fd = step_call(creat("reserve", 0600), "write to", d->work);
+	off_t bytes = RESERVE_BYTES;
+
+	LIST_EACH (it, &offer) {
+		bytes += it->is_due ? RESERVE_FOR_NAME : 0;
+		bytes += S_ISDIR(it->mode) ? RESERVE_FOR_DIRECTORY : 0;
+	}
+	step_check(-posix_fallocate(fd, 0, bytes), "write to", d->work);
+	step_call(rename("offer", "next"), "write to", d->work);
+	step_flush(".");
+	switch_finish(deployment);
+}
+
+void switch_reload(void *deployment)
+{
+	const struct deployment *d = deployment;
+	struct err err;
+
+	if (access("reload", F_OK) != 0 || access("next", F_OK) == 0) {
+		return;
+	}
+	if (d->reload[0] != '\0' && !shell_run(d, d->reload, NULL, &err)) {
+		step_fail(ERR_EXIT_FAILURE, "reload failed: %s", err.text);
+	}
+	step_call(unlink("reload"), "write to", d->work);
+}

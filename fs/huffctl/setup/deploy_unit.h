@@ -1,0 +1,44 @@
+/*
+ * The systemd unit of a deployment, and the file that holds its arguments. Both
+ * are named after the directory, as by systemd-escape --path.
+ */
+#pragma once
+
+#include <limits.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "store/base/err.h"
+
+#define DEPLOY_UNIT_DIR "/etc/huffleraft-deploy"
+
+/* The file escapes these characters. The two paths must not have any. */
+#define DEPLOY_UNIT_SPECIAL "\"\\$`"
+
+struct deploy_unit {
+	const char *source;
+	const char *directory;
+	const char *check;
+	const char *reload;
+	uint64_t timeout_ms;
+};
+
+/* Returns a static buffer, or NULL if the name would be too long. */
+const char *deploy_unit_name(const char *directory);
+
+/*
+ * Writes the file, and enables and restarts the unit. Returns 1, 0 if the
+ * machine has no such unit, or a negative errno.
+ */
+int deploy_unit_start(const struct deploy_unit *unit, struct err *err);
+
+void deploy_unit_stop(const char *directory);   /* Also disables it. */
+void deploy_unit_forget(const char *directory); /* Deletes the file. */
+
+/* Returns false if the directory has no file. */
+bool deploy_unit_source(const char *directory, char out[PATH_MAX]);
+
+/* Visits this machine's deployments whose source is in `mount`. */
+void deploy_unit_each(const char *mount,
+		      void (*visit)(const char *directory, void *ctx),
+		      void *ctx);

@@ -1,0 +1,187 @@
+#!/bin/sh
+#
+# Checks huffctl deploy on two nodes. faults/deploy_faults.sh has the slow cases.
+#
+# Usage: deploy.sh [SCENARIO...]      The default is all; see the end.
+
+# shellcheck disable=SC2317 # The scenarios are called by name.
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/deploy_lib.sh
+. "$(dirname "$0")/../lib/deploy_lib.sh"
+
+as_nobody() {
+	cp "$HUFFCTL" "$WORK/huffctl" &&
+		limit setpriv --reuid 65534 --regid 65534 --clear-groups "$WORK/huffctl" "$@"
+}
+
+adding() {
+	locally 'echo mine >a && echo mine >own'
+	before=$(listing "$WORK/local")
+	inode=$(stat -c %i "$DIR")
+	check "add lists what it would replace" \
+		exits_with 2 "replace $DIR/a" deploy add "$SRC" "$DIR" </dev/null
+	check "add lists what exists only locally" grep "keep $DIR/own" "$WORK/captured"
+	check "add fails if the check does" exits_with 1 "exited with status 3" add --check 'exit 3'
+	check "a declined or rejected add leaves nothing" is "$before" listing "$WORK/local"
+	check "add names the copy of a replaced file" exits_with 0 "saved/0001/a" add
+	check "add saves the replaced contents" holds "$WORK/local/.adding.deploy/saved/0001/a" mine
+	check "add deploys, and keeps a local file" is "1 1 mine" paste -d ' ' "$DIR/a" "$DIR/sub/c" "$DIR/own"
+	check "the directory keeps its inode" is "$inode" stat -c %i "$DIR"
+	check "a deployment that nothing runs is not ok" exits_with 1 "no report" state 1ms
+	must "the registration is deleted" limit rm -r "$WORK/m1/.huffctl-deploy"
+	check "its own machine still lists an unregistered deployment" exits_with 1 "no report" state 1ms
+	locally 'echo 2 >b && rm -r sub own'
+	must "add is repeated" add
+	check "a repeated add resets local edits" is_deployed
+	check "remove keeps the saved copies" exits_with 0 "saved copies stay" deploy remove "$DIR"
+	check "remove keeps the files" is_deployed
+	check "status forgets a removed deployment" exits_with 0 "No member has" state
+}
+
+checking() {
+	must "the first attempt succeeds" once
+	before=$(listing "$DIR")
+	shared 'echo typo >a && echo 2 >b && rm sub/c'
+	check "the check sees the new files at the real path" \
+		exits_with 1 "rejected $(limit cat "$WORK/m1/.revision"): typo" once --check "! cat $DIR/a"
+	check "a check's output stays text" exits_with 1 '\0033[2J x\0377' \
+		once --check 'printf "\033[2J\nx\377"; echo x >b; rm a; false'
+	check "a check that prints for ever is ended" exits_with 1 "did not end" once --check yes --timeout 100ms
+	check "a rejected revision changes nothing" is "$before" listing "$DIR"
+	shared 'echo 2 >a'
+	check "a failed reload is an error" exits_with 1 "reload failed: busy" once --reload '! echo busy'
+	must "the next attempt succeeds" once
+	check "a corrected revision is deployed whole" is_deployed
+	check "a failed reload is repeated" is 2 reloads
+	shared 'touch a .a.swp'
+	must "an attempt follows the touch" once
+	check "new times and swap files cause no reload" is 2 reloads
+	shared 'touch -r a b && echo 3 >a && touch -r b a'
+	must "an attempt follows the disguised change" once
+	check "a change that keeps the size and time is deployed" holds "$DIR/a" 3
+	shared 'rm a b'
+	check "a source without files is refused" exits_with 1 "has no files" once
+	shared "rm -r $SRC"
+	check "a missing source is refused" exits_with 1 "is missing" once
+	check "the files outlast their source" holds "$DIR/a" 3
+}
+
+local_edits() {
+	saved=$WORK/local/.local_edits.deploy/saved
+	shared 'mkdir gone flat && touch gone/x flat/x deep'
+	must "the deployment is added" add
+	locally 'echo mine | tee a sub/c sub/own flat/own deep'
+	shared 'echo 2 >b'
+	must "another file is deployed" once
+	check "a local edit outlasts a change of another file" holds "$DIR/a" mine
+	check "status names a local edit" exits_with 1 "n1: edited locally: $DIR/a" state 1ms
+	locally 'cp -p b .time && echo 7 >b && touch -r .time b'
+	shared 'echo 3 | tee a b && rm -r sub gone flat deep && touch flat && mkdir deep && ln -s ../a deep'
+	must "the edited files are deployed" once --check "cp -a . $WORK/seen"
+	check "the check saw exactly what the directory became" is "$(listing "$WORK/seen")" listing "$DIR"
+	for file in a sub/c flat/own deep; do
+		check "the displaced local file $file is saved" holds "$saved/0001/$file" mine
+	done
+	check "an edit that keeps the size and time is saved" holds "$saved/0001/b" 7
+	check "a local file outlasts its shared directory" holds "$DIR/sub/own" mine
+	check "status names a saved copy" exits_with 1 "saved copy: $saved/0001/a" state 1ms
+	shared 'echo 4 >a'
+	must "a file is edited during the check" once --check "echo late >/dev/fd/7" 7<"$DIR/a"
+	check "an edit during the check is saved" holds "$saved/0002/a" late
+	rm -r "$DIR"
+	check "a purged directory is reported and not refilled" exits_with 1 "$DIR is missing" once
+}
+
+safety() {
+	mkdir "$WORK/outside" && echo outside | tee "$WORK/outside/c" >"$WORK/outside/d"
+	before=$(listing "$WORK/outside")
+	shared "chown 12:34 b && chmod 6755 b && touch sub/d && ln -s $WORK/outside link && mkfifo pipe"
+	shared 'touch "$(printf " odd\n\377")"'
+	must "the first attempt succeeds" once
+	check "a file keeps its owner and loses its set-ID bits" is "755 12 34" stat -c '%a %u %g' "$DIR/b"
+	locally "rm -r a sub && ln -s $WORK/outside sub && ln -s $WORK/outside/c a"
+	shared 'rm sub/d pipe'
+	must "a removal below a link is deployed" once
+	shared 'rm link && mkdir link && echo 2 | tee a sub/c link/c'
+	must "changes at and below links are deployed" once
+	check "no write or removal follows a link" is "$before" listing "$WORK/outside"
+	check "shared files take the place of links" is_deployed
+	shared 'chmod 700 . && chown 12 sub'
+	SRC=$SRC/sub
+	check "another source is refused without add" exits_with 1 "another cluster or source" once
+	must "the inner directory is added" add
+	check "a closed parent closes the copy" is "700 0" stat -c '%a %u' "$DIR"
+	check "a new source removes no file of the old one" holds "$DIR/a" 2
+}
+
+# refused TEXT SOURCE DIRECTORY
+refused() {
+	check "add refuses ${2#"$WORK"/} for ${3#"$WORK"/}: $1" exits_with 2 "$1" deploy add --yes "$2" "$3"
+}
+
+refusals() {
+	must "the deployment is added" add
+	mkdir -m 777 "$WORK/open" "$WORK/point" && ln -s "$SRC" "$WORK/link"
+	must "a file system is mounted" mount -t tmpfs tmpfs "$WORK/point"
+	track_mount "$WORK/point"
+	refused "machine's identity" "$SRC" /etc/
+	refused "own files" "$SRC" /etc/huffleraft-deploy
+	refused "is a mount point" "$SRC" "$WORK/point"
+	refused "is in the mount" "$SRC" "$WORK/m2/copy"
+	refused "overlaps the deployment" "$SRC" "$DIR/sub"
+	refused "overlaps the deployment" "$SRC" "$WORK/local"
+	refused "symbolic link" "$SRC" "$WORK/link"
+	refused "other than root" "$SRC" "$WORK/open/copy"
+	refused "one of your directories" "$WORK/m1" "$WORK/copy"
+	refused "is not inside" "$DIR" "$WORK/copy"
+	check "an ordinary user cannot deploy" exits_with 77 "only root" as_nobody deploy add "$SRC" "$DIR"
+	check "an ordinary user cannot read reports" exits_with 77 "only root" as_nobody deploy status "$WORK/m1"
+	must "a user owns the reports" limit chown 65534 "$WORK/m1/.huffctl-deploy"
+	check "status distrusts reports that a user can write" exits_with 1 "may be false" state
+	must "the reports are deleted" limit rm -r "$WORK/m1/.huffctl-deploy"
+	truncate -s 60 "$WORK/local/.refusals.deploy/base"
+	check "a damaged listing is refused" exits_with 4 "base is damaged" once
+}
+
+reports() {
+	CHECK=true
+	must "the deployment is added" add
+	follow 1 "$DIR"
+	JOURNAL_STREAM=1:1 follow 2 "$DIR.2" --check '! grep -h typo a'
+	check "both members report ok" poll exits_with 0 "$DIR.2" state
+	check "a second run is refused" exits_with 6 "is deploying" deploy run "$SRC" "$DIR"
+	shared 'echo typo >a'
+	check "status waits for another member's rejection" fails_with "n2 .* rejected [0-9]+: typo" state
+	check "the member that accepts has deployed" is_deployed
+	check "doctor shows another member's rejection" \
+		exits_with 1 "on n2: rejected" limit "$HUFFCTL" doctor "$WORK/m1"
+	check "the journal gets a rejection as an error" prints d2 '^<3>.*rejected'
+	must "the first deployer hangs" freeze "$(cat "$WORK/d1.job")"
+	shared 'echo 2 >a'
+	check "a member that is behind is not ok" fails_with "n1 .* behind" state 1ms
+	send d1 CONT
+	check "status succeeds after the correction" state
+	must "the second deployer is killed" ends_on d2 KILL 137
+	check "a killed deployer is not ok" poll fails_with "n2 .* no report" state 1ms
+	must "the second deployment is removed" deploy remove "$DIR.2" --mount "$WORK/m2"
+	must "the first deployer stops" ends_on d1 TERM 143
+}
+
+no_history() {
+	must "the history is off" limit "$HUFFCTL" config set history-retention 0 --yes --mount "$WORK/m1"
+	check "add says that it needs the history" exits_with 1 "config set history-retention 7d" add
+	must "the history is on" limit "$HUFFCTL" config set history-retention 7d --yes --mount "$WORK/m1"
+	check "add works once the history is on" add
+}
+
+must "two nodes start" start_cluster 2
+[ $# != 0 ] || set -- adding checking local_edits safety refusals reports no_history
+for each; do
+	scenario "$each"
+done
+check "the nodes stop" stop_cluster
+
+finish

@@ -1,0 +1,186 @@
+#!/bin/sh
+#
+# Checks huffctl deploy under kills, a full disk, outages and wrong clocks.
+#
+# Usage: deploy_faults.sh [SCENARIO...]      The default is all; see the end.
+
+# shellcheck disable=SC2317 # The scenarios are called by name.
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/deploy_lib.sh
+. "$(dirname "$0")/../lib/deploy_lib.sh"
+
+# shellcheck source=tests/integration/lib/fixed_clock_lib.sh
+. "$(dirname "$0")/../lib/fixed_clock_lib.sh"
+
+command -v strace >/dev/null || skip_all "strace is not installed"
+NODE_OPTIONS="--request-timeout 3s --without-quorum read-only"
+
+# Prepares a change of each kind, and sets $old and $new to the listings around it.
+prepare_change() {
+	shared 'mkdir flat && touch flat/x deep'
+	must "the first attempt succeeds" once
+	locally 'echo precious-a >a && echo precious-c >sub/c && touch own'
+	shared 'echo 2 | tee a b && rm -r sub flat deep && mkdir deep && seq 9000 | tee flat deep/x >/dev/null'
+	rm -rf "$WORK/start" && cp -a "${DIR%/*}" "$WORK/start"
+	old=$(listing "$DIR")
+	must "an undisturbed attempt succeeds" once
+	new=$(listing "$DIR")
+}
+
+rewind() {
+	find "${DIR%/*}" -mindepth 1 -delete && cp -a "$WORK/start/." "${DIR%/*}" && : >"$WORK/$NAME.reloads"
+}
+
+is_complete() {
+	[ "$(listing "$DIR")" = "$new" ] && [ "$(reloads)" -ge 1 ] &&
+		grep -rq precious-a "${DIR%/*}" && grep -rq precious-c "${DIR%/*}"
+}
+
+# traced CALL N SOURCE: makes an attempt, and kills each process at its Nth such call.
+traced() {
+	limit strace -f -o "$WORK/trace" -e "trace=$1" -e "inject=$1:signal=KILL:when=$2" \
+		"$HUFFCTL" deploy run --once "$3" "$DIR" --check "$CHECK" --reload "$RELOAD" 2>/dev/null
+	grep -q "killed by SIGKILL" "$WORK/trace"
+}
+
+# The attempt after a kill has a source without a node.
+survives_kills() {
+	n=1
+	while rewind && traced "$1" "$n" "$SRC"; do
+		echo "after call $n"
+		deploy run --once /stopped/source "$DIR" --reload "$RELOAD" 2>/dev/null
+		[ "$(listing "$DIR")" = "$old" ] || is_complete || return 1
+		once 2>/dev/null && is_complete || return 1
+		n=$((n + 1))
+	done
+	[ "$n" -gt 1 ]
+}
+
+kills() {
+	prepare_change
+	for call in /^rename /^renameat /^link /^unlink unlinkat /^mkdir fsync pwrite64 fallocate truncate; do
+		check "a kill at any ${call#/^} leaves the old tree, or is finished without the node" survives_kills "$call"
+	done
+}
+
+# Frees one block after the other, until an attempt succeeds.
+needs_all_its_space() {
+	rewind && sync -f "$DIR" || return 1
+	cat /dev/zero >"$WORK/small/filler"
+	exits_with 1 "No space left" once || return 1
+	until once 2>"$WORK/error"; do
+		grep -q "No space left" "$WORK/error" && [ "$(listing "$DIR")" = "$old" ] &&
+			truncate -s -4096 "$WORK/small/filler" || return 1
+	done
+	is_complete
+}
+
+full_disk() {
+	must "a small disk is mounted" create_disk 16 "$WORK/small" "" 4096
+	mkdir "$WORK/small/etc"
+	DIR=$WORK/small/etc/app
+	prepare_change
+	check "with any amount of free space, all changes or nothing" needs_all_its_space
+	must "the disk is full" not dd if=/dev/zero of="$WORK/small/rest" bs=4k
+	check "an unchanged deployment starts on a full disk" once
+}
+
+hanging_check() {
+	CHECK="sleep 600 & echo \$! >$WORK/sleeper; wait"
+	check "a hanging check is a rejection" exits_with 1 "did not end within 2 s" once --timeout 2s
+	check "a late check's children are killed" poll has_ended "$(cat "$WORK/sleeper")"
+	rm "$WORK/sleeper"
+	follow 1 "$DIR"
+	must "the check runs" poll test -s "$WORK/sleeper"
+	check "status lists a deployment during its first check" exits_with 1 "no report" state 1ms
+	must "the deployer is killed" ends_on d1 KILL 137
+	check "a check ends with its deployer" poll has_ended "$(cat "$WORK/sleeper")"
+	check "nothing is deployed without the check's answer" test ! -e "$DIR/a"
+}
+
+outages() {
+	follow 2 "$DIR"
+	must "the deployment is ok" poll exits_with 0 "$DIR" state
+	must "node 2 is killed" kill_node_of 2
+	check "a dead member is not ok" poll exits_with 1 "offline" state
+	must "its report expires" poll in_shell sh '! ls "$1"/.huffctl-deploy/*.report' "$WORK/m1"
+	check "a dead member is listed after its report has expired" exits_with 1 "offline" state
+	shared 'echo 2 >a'
+	must "node 3 stops" stop_node_of 3
+	check "an attempt without a quorum fails" exits_with 75 "huffctl: " once
+	check "status without a quorum fails" exits_with 75 "huffctl: " state
+	check "nothing changes without a quorum" holds "$DIR/a" 1
+	launch_node 2
+	launch_node 3
+	check "the deployer reports again after its node's restart" poll state
+	check "the change of the outage is deployed" is_deployed
+	must "node 2 hangs" freeze "$(pid_of 2)"
+	check "an attempt on a hanging daemon ends" exits_with 75 "does not answer" \
+		deploy run --once "$WORK/m2/$NAME" "$DIR"
+	kill -CONT "$(pid_of 2)"
+	must "the deployment is ok after the hang" poll state
+	must "the reports are deleted" limit mv "$WORK/m1/.huffctl-deploy" "$WORK/m1/trash"
+	check "deleted reports come back" poll exits_with 0 "$DIR" state
+	must "the deployer stops" ends_on d2 TERM 143
+	must "node 2 forgets the deployment" deploy remove "$DIR" --mount "$WORK/m2"
+}
+
+clocks() {
+	follow 1 "$DIR"
+	must "the deployment is ok" poll exits_with 0 "$DIR" state
+	for time in 4000000000 1000000000 "$(date +%s)"; do
+		set_clock "$time"
+		shared "echo $time >a"
+		must "the deployment is ok at $time" state
+		check "a change is deployed after the clock jumps to $time" is_deployed
+	done
+	background writer sh -c "while :; do date +%N >$SRC/busy; sleep 0.2; done"
+	check "a source that never rests is deployed" poll test -e "$DIR/busy"
+	must "the writer stops" ends_on writer TERM 143
+	must "the deployer stops" ends_on d1 TERM 143
+}
+
+# One deployment is ok and one is rejected, while the minute of their next attempt passes.
+idle() {
+	follow 1 "$DIR"
+	must "the deployment is ok" poll exits_with 0 "$DIR" state
+	follow 2 "$DIR.2" --check "! date +%N | tee -a $WORK/checks"
+	must "the other one is rejected" poll exits_with 1 rejected state
+	revision=$(limit cat "$WORK/m1/.revision")
+	touch "$WORK/mark"
+	WAIT_LIMIT=120 POLL_PERIOD=0.5
+	check "a rejected revision is checked again without a change" poll is 2 grep -c . "$WORK/checks"
+	sleep 3 # A report would follow the check.
+	check "idle deployments write nothing to the mount" holds "$WORK/m1/.revision" "$revision"
+	check "an idle deployment writes nothing to its disk" \
+		is "" find "$DIR" "$WORK/local/.idle.deploy" -cnewer "$WORK/mark"
+	must "the first deployer stops" ends_on d1 TERM 143
+	must "the second deployer stops" ends_on d2 TERM 143
+	must "node 2 forgets the deployment" deploy remove "$DIR.2" --mount "$WORK/m2"
+}
+
+# Makes an attempt, and prints the names of the files that it reads from the mount.
+files_read() {
+	limit strace -fy -o "$WORK/trace" -e trace=read,pread64 \
+		"$HUFFCTL" deploy run --once "$SRC" "$DIR" --check "$CHECK"
+	sed -n "s,.*/\.rev/[0-9]*/$NAME/\([^>]*\)>.*,\1,p" "$WORK/trace"
+}
+
+reads() {
+	must "the first attempt succeeds" once
+	shared 'echo typo >b'
+	check "only the changed file is read from the mount" is b files_read
+	check "a rejected file is not read from the mount again" is "" files_read
+}
+
+must "three nodes start" start_cluster 3
+[ $# != 0 ] || set -- kills full_disk hanging_check reads outages clocks idle
+for each; do
+	scenario "$each"
+done
+check "the nodes stop" stop_cluster
+
+finish

@@ -193,7 +193,6 @@ huffctl = executable(
   'huffctl/command_table.c',
   'huffctl/deploy/attempt.c',
   'huffctl/deploy/board.c',
-  'huffctl/deploy/candidate.c',
   'huffctl/deploy/deploy.c',
   'huffctl/deploy/follow.c',
   'huffctl/deploy/list.c',

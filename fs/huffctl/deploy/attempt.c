@@ -53,7 +53,7 @@ int attempt_stage(struct deployment *d, struct err *err)
 
 	d->outcome = (struct outcome){0};
 	d->has_changes = false;
-	list_delete("candidate");
+	list_delete("trial");
 	if (rv == 0) {
 		rv = attempt_resolve(d, err);
 	}
@@ -66,6 +66,7 @@ int attempt_stage(struct deployment *d, struct err *err)
 
 int attempt_conclude(struct deployment *d, int rv, struct err *err)
 {
+	list_delete("trial");
 	if (rv == 0 && d->has_changes) {
 		rv = attempt_switch(d, switch_commit, err);
 	}
@@ -74,7 +75,6 @@ int attempt_conclude(struct deployment *d, int rv, struct err *err)
 	} else if (!d->resets) {
 		(void)step_run(switch_reload, d, NULL, NULL);
 	}
-	list_delete("candidate");
 	(void)step_run(notes_collect, d, NULL, NULL);
 	if (rv != 0) {
 		(void)text_escape(d->outcome.problem, ERR_TEXT_MAX, err->text,
@@ -90,7 +90,7 @@ int attempt_run(struct deployment *d, struct err *err)
 	place_lock(d, LOCK_ATTEMPT);
 	rv = attempt_stage(d, err);
 	if (rv == 0 && d->has_changes) {
-		rv = step_run(candidate_check, d, NULL, err);
+		rv = step_run(switch_check, d, NULL, err);
 	}
 	rv = attempt_conclude(d, rv, err);
 	place_unlock(d, LOCK_ATTEMPT);

@@ -21,13 +21,11 @@
  * 4. The listing has no set-ID bits, and its root admits nobody whom a parent
  *    of the source keeps out.
  *
- * THE CHECK (candidate.c)
+ * THE CHECK AND THE SWITCH (switch.c)
  *
- * 5. The candidate is a copy of what the directory would become. It shares no
- *    inode with the directory or the stage, so a check cannot change them.
- *
- * THE SWITCH (switch.c)
- *
+ * 5. The candidate is a copy of the directory that has undergone the switch. It
+ *    shares no inode with the directory or the stage, so a check changes
+ * neither.
  * 6. Renaming `offer` to `next` commits. Until then the directory is unchanged.
  *    The rest needs no node, and only space that was reserved. It is
  * repeatable, and every attempt begins by finishing it.
@@ -97,9 +95,6 @@ void place_find(struct deployment *d, const char *text);
 /* Refuses a directory that cannot be a deployment. */
 void place_check(const struct deployment *d);
 
-/* Fails unless a copy fits, because the node may need the same disk. */
-void place_check_room(const struct deployment *d, uint64_t bytes);
-
 /* Creates the work directory if necessary, and changes to it. */
 void place_enter(struct deployment *d);
 
@@ -129,7 +124,7 @@ const char *stage_path(const char *stage, const struct item *it);
 /* ---- Steps, which take the deployment ---- */
 
 void stage_fetch(void *deployment);
-void candidate_check(void *deployment);
+void switch_check(void *deployment);
 void switch_commit(void *deployment);
 void switch_finish(void *deployment);
 void switch_reload(void *deployment);

@@ -19,6 +19,7 @@
 #include "fs/huffctl/client/path.h"
 #include "fs/huffctl/deploy/step.h"
 #include "store/base/check.h"
+#include "store/base/disk.h"
 #include "store/base/file.h"
 #include "store/base/text.h"
 
@@ -293,7 +294,14 @@ static uint64_t copy_contents(const struct item *it, int from, const char *to)
 {
 	static char block[128 * 1024]; /* Stored hashes depend on its size. */
 	uint64_t hash = 0;
+	uint64_t room;
 	int fd = -1;
+
+	/* The node may need the same disk. */
+	if (to != NULL && it->size > sizeof(block) &&
+	    disk_free_bytes(".", &room) == 0 && room < it->size) {
+		step_check(-ENOSPC, "copy", it->path);
+	}
 
 	if (to != NULL) {
 		fd = step_call(open(to, O_WRONLY | O_CREAT | O_EXCL, 0600),

@@ -15,7 +15,6 @@
 #include "fs/huffctl/setup/deploy_unit.h"
 #include "fs/proc/mount_table.h"
 #include "store/base/check.h"
-#include "store/base/disk.h"
 
 #define REFUSE(...) step_fail(ERR_EXIT_USAGE, __VA_ARGS__)
 
@@ -133,15 +132,6 @@ void place_check(const struct deployment *d)
 	}
 }
 
-void place_check_room(const struct deployment *d, uint64_t bytes)
-{
-	uint64_t room;
-
-	if (disk_free_bytes(".", &room) == 0 && room < bytes) {
-		step_check(-ENOSPC, "copy the files to", d->work);
-	}
-}
-
 void place_enter(struct deployment *d)
 {
 	struct stat st;
@@ -213,7 +203,7 @@ struct list place_scan(const struct deployment *d)
 bool place_erase(const struct deployment *d)
 {
 	static const char *const names[] = {"offer",   "offer.tmp", "base",
-					    "new",     "stage",     "candidate",
+					    "new",     "stage",     "trial",
 					    "reserve", "reload",    "lock"};
 
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {

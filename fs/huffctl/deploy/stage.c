@@ -168,8 +168,7 @@ static uint64_t read_revision(const struct list *offer, const struct item *it)
 }
 
 /* Puts the file into `new`, and sets its hash. */
-static void fetch(const struct deployment *d, const struct list *offer,
-		  struct item *it)
+static void fetch(const struct list *offer, struct item *it)
 {
 	char path[NAME_MAX];
 
@@ -181,26 +180,18 @@ static void fetch(const struct deployment *d, const struct list *offer,
 		it->hash = item_copy(it, AT_FDCWD, path, NULL);
 		return;
 	}
-	place_check_room(d, it->size);
 	it->hash = item_copy(it, offer->fd, it->path, path);
-	if (!S_ISLNK(it->mode)) {
-		const int fd =
-			step_call(open(path, O_RDONLY), "copy", it->path);
-
-		step_sync(fd);
-		(void)close(fd);
-	}
 }
 
 /* A file also needs those of its parents that were removed or replaced here. */
-static void make_due(const struct deployment *d, const struct list *offer,
-		     const struct list *local, struct item *it)
+static void make_due(const struct list *offer, const struct list *local,
+		     struct item *it)
 {
 	while (it != NULL && !it->is_due) {
 		const struct item *parent = list_parent(local, it->path);
 
 		it->is_due = true;
-		fetch(d, offer, it);
+		fetch(offer, it);
 		if (parent != NULL && S_ISDIR(parent->mode)) {
 			return;
 		}
@@ -237,15 +228,15 @@ void stage_fetch(void *deployment)
 			it->hash = old->hash;
 			it->revision = old->revision;
 		} else {
-			fetch(d, &offer, it);
+			fetch(&offer, it);
 			it->revision = read_revision(&offer, it);
 		}
 		if ((d->resets || !item_equals(it, old)) &&
 		    !item_is_at(it, local.fd)) {
-			make_due(d, &offer, &local, it);
+			make_due(&offer, &local, it);
 		}
 	}
-	step_flush("new");
+	step_sync();
 	list_delete("stage");
 	step_call(rename("new", "stage"), "write to", d->work);
 	list_save(&offer, "offer");

@@ -13,10 +13,6 @@
 #include "fs/huffctl/output.h"
 #include "store/base/check.h"
 
-/* syncfs() is faster for more files, but also waits for other programs' data.
- */
-enum { SINGLE_SYNCS_MAX = 32 };
-
 struct step {
 	void (*run)(void *data);
 	void *data;
@@ -24,7 +20,6 @@ struct step {
 
 static struct err *failure;
 static bool is_in_step;
-static unsigned syncs_n;
 
 void *step_share(size_t size)
 {
@@ -113,19 +108,10 @@ int step_call(long result, const char *verb, const char *path)
 	return step_check(result < 0 ? -errno : (int)result, verb, path);
 }
 
-void step_sync(int fd)
+void step_sync(void)
 {
-	if (++syncs_n <= SINGLE_SYNCS_MAX) {
-		step_call(fsync(fd), "sync", "the files");
-	}
-}
+	const int fd = open(".", O_RDONLY | O_CLOEXEC);
 
-void step_flush(const char *directory)
-{
-	const int fd = step_call(open(directory, O_RDONLY), "open", directory);
-
-	step_call(syncs_n > SINGLE_SYNCS_MAX ? syncfs(fd) : fsync(fd), "sync",
-		  "the files");
+	step_call(syncfs(fd), "sync", "the files");
 	(void)close(fd);
-	syncs_n = 0;
 }

@@ -28,8 +28,5 @@ int step_call(long result, const char *verb, const char *path);
 /* Does the same for a result that is a negative errno. */
 int step_check(int rv, const char *verb, const char *path);
 
-/* Makes the file durable, at the latest when step_flush() returns. */
-void step_sync(int fd);
-
-/* Also syncs `directory`, which must be on the same file system. */
-void step_flush(const char *directory);
+/* Syncs the file system of the working directory. */
+void step_sync(void);

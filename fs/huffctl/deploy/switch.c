@@ -1,12 +1,16 @@
-/* Moves the staged files into the directory; see rules 6 to 9. */
+/* Applies the stage to the candidate, and to the directory; see rules 5 to 9.
+ */
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "fs/huffctl/deploy/deployment.h"
 #include "store/base/file.h"
+
+#define CANDIDATE "trial/candidate"
 
 /* Directories grow by new names, and saved copies need their parents. */
 enum {
@@ -19,6 +23,7 @@ struct switching {
 	struct list base;
 	struct list next;
 	int root;
+	bool is_trial; /* The root is the candidate, and the stage must stay. */
 	char saved[NAME_MAX]; /* A new directory for this switch's copies. */
 };
 
@@ -47,7 +52,9 @@ static void save_if_local(const struct switching *s, const char *path,
 	} else {
 		step_call(renameat(parent, name, AT_FDCWD, to), "save", path);
 	}
-	step_check(file_sync_parent(to), "save", path);
+	if (!s->is_trial) {
+		step_check(file_sync_parent(to), "save", path);
+	}
 }
 
 /* Returns 0 for a missing file. */
@@ -104,6 +111,7 @@ static void set_access(const struct item *it, int parent, const char *name)
 
 static void put(const struct switching *s, const struct item *it)
 {
+	const char *staged = stage_path("stage", it);
 	const char *name;
 	const int parent = item_open_parent(s->root, it->path, &name);
 	mode_t mode;
@@ -125,36 +133,74 @@ static void put(const struct switching *s, const struct item *it)
 	} else if (mode != 0) {
 		save_if_local(s, it->path, parent, name, !S_ISDIR(it->mode));
 	}
-	step_call(renameat(AT_FDCWD, stage_path("stage", it), parent, name),
-		  "replace", it->path);
+	if (s->is_trial) {
+		item_copy(it, AT_FDCWD, staged, "trial/file");
+		staged = "trial/file";
+	}
+	step_call(renameat(AT_FDCWD, staged, parent, name), "replace",
+		  it->path);
 	(void)close(parent);
 }
 
-static void sync_parent(const struct switching *s, const char *path)
-{
-	const char *name;
-	const int parent = item_open_parent(s->root, path, &name);
-
-	if (parent >= 0) {
-		step_sync(parent);
-		(void)close(parent);
-	}
-}
-
-/* This follows all renames, so that the directory is mixed only briefly. */
-static void sync_changes(const struct switching *s)
+static void apply(const struct switching *s)
 {
 	LIST_EACH (it, &s->next) {
-		if (it->is_due) {
-			sync_parent(s, it->path);
+		if (it->is_due &&
+		    mode_at(AT_FDCWD, stage_path("stage", it)) != 0) {
+			put(s, it);
 		}
 	}
-	LIST_EACH (it, &s->base) {
-		if (list_find(&s->next, it->path) == NULL) {
-			sync_parent(s, it->path);
+	remove_below(s, ".");
+}
+
+/* Copies the directory, and applies the offer to that copy. */
+static void build_candidate(const struct deployment *d,
+			    const struct list *local)
+{
+	struct switching s = {.next = list_load("offer"),
+			      .saved = "trial/saved",
+			      .is_trial = true};
+	char path[PATH_MAX];
+
+	s.base = stage_load_base(&s.next);
+	step_call(mkdir("trial", 0700), "write to", d->work);
+	LIST_EACH (it, local) {
+		if (S_ISREG(it->mode) || S_ISDIR(it->mode) ||
+		    S_ISLNK(it->mode)) {
+			(void)snprintf(path, sizeof(path), CANDIDATE "%s",
+				       it->path + 1);
+			item_copy(it, local->fd, it->path, path);
 		}
 	}
-	step_flush("..");
+	(void)mkdir(CANDIDATE, 0700);
+	s.root = step_call(open(CANDIDATE, O_RDONLY | O_CLOEXEC), "write to",
+			   d->work);
+	apply(&s);
+}
+
+void switch_check(void *deployment)
+{
+	const struct deployment *d = deployment;
+	struct list local;
+	struct err err;
+	bool passes;
+
+	if (d->check[0] == '\0') {
+		return;
+	}
+	local = place_scan(d);
+	build_candidate(d, &local);
+	if (local.n == 0) { /* The candidate needs a mount point. */
+		step_call(mkdir(d->directory, 0700), "create", d->directory);
+	}
+	passes = shell_run(d, d->check, CANDIDATE, &err);
+	if (local.n == 0) {
+		(void)rmdir(d->directory);
+	}
+	if (!passes) {
+		step_fail(ERR_EXIT_FAILURE, "rejected %" PRIu64 ": %s",
+			  d->offered, err.text);
+	}
 }
 
 void switch_finish(void *deployment)
@@ -178,16 +224,10 @@ void switch_finish(void *deployment)
 	s.root = step_check(
 		path_open("/", d->directory + 1, O_RDONLY | O_DIRECTORY),
 		"open", d->directory);
-	LIST_EACH (it, &s.next) {
-		if (it->is_due &&
-		    mode_at(AT_FDCWD, stage_path("stage", it)) != 0) {
-			put(&s, it);
-		}
-	}
-	remove_below(&s, ".");
-	sync_changes(&s);
+	apply(&s);
+	step_sync();
 	step_call(rename("next", "base"), "write to", d->work);
-	step_flush(".");
+	step_check(file_sync_parent("./next"), "sync", d->work);
 	list_delete("stage");
 }
 
@@ -204,7 +244,7 @@ void switch_commit(void *deployment)
 	}
 	step_check(-posix_fallocate(fd, 0, bytes), "write to", d->work);
 	step_call(rename("offer", "next"), "write to", d->work);
-	step_flush(".");
+	step_check(file_sync_parent("./next"), "sync", d->work);
 	switch_finish(deployment);
 }
 

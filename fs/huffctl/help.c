@@ -37,8 +37,7 @@ void help_list_commands(FILE *out)
 		}
 	}
 	(void)fputs(
-		"\n\"huffctl help COMMAND\" shows a command's options and an example.\n"
-		"huffctl(1) has the details and the exit statuses; --version shows the version.\n",
+		"\nSee also \"huffctl help COMMAND\", \"huffctl --version\" and huffctl(1).\n",
 		out);
 }
 

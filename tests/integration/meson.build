@@ -138,6 +138,7 @@ long_tests = {
     'cycles_many': ['admin/cycles', ['100'], 400],
     'cycles_three': ['admin/cycles', ['100', '3'], 400],
     'deploy_faults': ['faults/deploy_faults', [], 600],
+    'deploy_unit': ['admin/deploy_unit', [], 400],
     'huffctl_check_all': ['admin/huffctl_check', ['slow'], 400],
     'guides_slow': ['admin/guides', ['expiry', 'history', 'import', 'mirror', 'service', 'watching'], 300, 'timed'],
     'huffctl_get_long': ['admin/huffctl_get', ['100'], 300],

@@ -153,7 +153,11 @@ void place_enter(struct deployment *d)
 void place_lock(const struct deployment *d, enum place_lock which)
 {
 	struct flock lock = {.l_type = F_WRLCK, .l_start = which, .l_len = 1};
-	struct stat st;
+	struct stat held;
+	struct stat named;
+	char path[PATH_MAX];
+
+	name_work(d->directory, "/lock", path);
 
 	for (int ms = 0; fcntl(d->lock_fd, F_SETLK, &lock) != 0;
 	     ms += LOCK_POLL_MS) {
@@ -170,7 +174,9 @@ void place_lock(const struct deployment *d, enum place_lock which)
 		}
 		(void)poll(NULL, 0, LOCK_POLL_MS);
 	}
-	if (fstat(d->lock_fd, &st) != 0 || st.st_nlink == 0) {
+	/* A file system that is mounted late can hide the work directory. */
+	if (fstat(d->lock_fd, &held) != 0 || stat(path, &named) != 0 ||
+	    named.st_dev != held.st_dev || named.st_ino != held.st_ino) {
 		step_fail(ERR_EXIT_UNAVAILABLE,
 			  "%s was removed meanwhile; repeat the command",
 			  d->work);

@@ -24,17 +24,17 @@ const char *deploy_unit_name(const char *directory)
 	size_t len = strlen(PREFIX);
 
 	for (const char *c = directory + 1; *c != '\0'; c++) {
-		if (len + sizeof("\\x00.service") > sizeof(name)) {
+		if (len + sizeof(":00.service") > sizeof(name)) {
 			return NULL;
 		}
 		if (*c == '/') {
 			name[len++] = '-';
 		} else if (isalnum((unsigned char)*c) || *c == '_' ||
-			   *c == ':' || (*c == '.' && c > directory + 1)) {
+			   (*c == '.' && c > directory + 1)) {
 			name[len++] = *c;
 		} else {
 			len += (size_t)snprintf(name + len, sizeof(name) - len,
-						"\\x%02x", (unsigned char)*c);
+						":%02x", (unsigned char)*c);
 		}
 	}
 	memcpy(name + len, ".service", sizeof(".service"));

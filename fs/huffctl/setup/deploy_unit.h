@@ -1,6 +1,7 @@
 /*
  * The systemd unit of a deployment, and the file that holds its arguments. Both
- * are named after the directory, as by systemd-escape --path.
+ * are named after the directory, as by systemd-escape --path, but with a colon
+ * for "\x": EnvironmentFile= and shells would drop the backslash.
  */
 #pragma once
 

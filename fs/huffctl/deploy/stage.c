@@ -114,7 +114,7 @@ static struct list list_current(struct deployment *d)
 	root = stage_open_revision(source->mount, d->outcome.seen);
 	if (node.history.is_off) {
 		step_fail(
-			ERR_EXIT_FAILURE,
+			ERR_EXIT_UNAVAILABLE,
 			"a deployment needs the history; turn it on with: huffctl config set history-retention 7d");
 	}
 	if (root < 0) {

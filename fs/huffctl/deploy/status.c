@@ -1,6 +1,7 @@
 /* The command deploy status, which judges the reports by rule 11. */
 #include "fs/huffctl/deploy/status.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
@@ -213,10 +214,14 @@ int deploy_status(const struct arguments *args)
 bool deploy_diagnose(const char *mount, const struct report *node,
 		     struct machine_finding *out)
 {
+	char unused[REPORT_FILE_MAX];
 	struct survey *s;
 	struct err err;
 
-	if (mount == NULL || node == NULL || !node->has_quorum) {
+	/* Without deployments, doctor must not wait for the cluster. */
+	if (mount == NULL || node == NULL || !node->has_quorum ||
+	    control_text(mount, ".stale/" BOARD_DIRECTORY, unused, NULL) ==
+		    -ENOENT) {
 		return false;
 	}
 	*out = (struct machine_finding){
@@ -229,7 +234,7 @@ bool deploy_diagnose(const char *mount, const struct report *node,
 			out->level = FINDING_NOTE;
 		}
 		(void)snprintf(out->text, sizeof(out->text), "%s", err.text);
-		return err.exit_status != ERR_EXIT_MISMATCH;
+		return true;
 	}
 	for (size_t i = 0; i < s->board.n && out->text[0] == '\0'; i++) {
 		const struct board_row *row = &s->board.rows[i];

@@ -172,7 +172,7 @@ reports() {
 
 no_history() {
 	must "the history is off" limit "$HUFFCTL" config set history-retention 0 --yes --mount "$WORK/m1"
-	check "add says that it needs the history" exits_with 1 "config set history-retention 7d" add
+	check "add says that it needs the history" exits_with 75 "config set history-retention 7d" add
 	must "the history is on" limit "$HUFFCTL" config set history-retention 7d --yes --mount "$WORK/m1"
 	check "add works once the history is on" add
 }

@@ -37,7 +37,7 @@ void help_list_commands(FILE *out)
 		}
 	}
 	(void)fputs(
-		"\nSee also \"huffctl help COMMAND\", \"huffctl --version\" and huffctl(1).\n",
+		"\n\"huffctl help COMMAND\" and huffctl(1) say more; --version shows the version.\n",
 		out);
 }
 

@@ -132,16 +132,17 @@ static void note_change(struct following *f)
 static void handle(struct following *f, const struct event *event)
 {
 	const char *source = f->d->source.relative;
+	const bool may_close_parent =
+		event->op == EVENT_ATTRIB &&
+		(strcmp(event->path, ".") == 0 ||
+		 strncmp(event->path, source, event->path_len) == 0);
 
-	if (event->op == 0 || event_affects(event, source, strlen(source))) {
+	if (event->op == 0 || may_close_parent ||
+	    event_affects(event, source, strlen(source))) {
 		note_change(f);
 	} else if (event_affects(event, BOARD_DIRECTORY,
 				 strlen(BOARD_DIRECTORY))) {
 		f->report_ms = MIN(f->report_ms, clock_ms() + QUIET_MS);
-	} else if (event->op == EVENT_ATTRIB &&
-		   (strcmp(event->path, ".") == 0 ||
-		    strncmp(event->path, source, event->path_len) == 0)) {
-		note_change(f); /* A parent may have been closed. */
 	}
 }
 

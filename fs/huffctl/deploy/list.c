@@ -70,7 +70,7 @@ static void scan_directory(struct list *tree, const char *parent,
 	DIR *dir = fdopendir(step_check(fd, "list", label));
 	const struct dirent *found;
 
-	step_call(dir == NULL ? -1 : 0, "list", label);
+	CHECK(dir != NULL); /* It needs only memory. */
 	for (errno = 0; (found = readdir(dir)) != NULL; errno = 0) {
 		const char *name = found->d_name;
 		char path[LIST_PATH_MAX];

@@ -34,7 +34,7 @@ struct list {
 };
 
 #define LIST_EACH(it, tree)                                                    \
-	for (struct item *it = (tree)->items;                                  \
+	for (struct item * (it) = (tree)->items;                               \
 	     (it) != NULL && (it) < (tree)->items + (tree)->n; (it)++)
 
 /* Lists the directory `fd`. For -ENOENT, the tree is empty. */

@@ -64,7 +64,7 @@ static void collect(int fd, char tail[TAIL_MAX + 1])
 	size_t len = strlen(tail);
 	ssize_t n = 0;
 
-	memcpy(text, tail, len);
+	memcpy(text, tail, len + 1);
 	if (poll(&ready, 1, POLL_MS) > 0) {
 		n = read(fd, text + len, sizeof(text) - len);
 	}

@@ -4,7 +4,7 @@
 #
 # Usage: deploy_faults.sh [SCENARIO...]      The default is all; see the end.
 
-# shellcheck disable=SC2317 # The scenarios are called by name.
+# shellcheck disable=SC2317,SC2119 # The scenarios are called by name, and options are optional.
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 # shellcheck source=tests/integration/lib/cluster_lib.sh

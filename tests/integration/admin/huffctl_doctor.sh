@@ -77,7 +77,7 @@ check "a witness without HTTP" finds "metrics-listen"
 configure 1
 check "a stopped node" finds "huffleraft --keep-mount --config"
 cp "$CONF" "$WORK/it's.conf"
-check "a path in a remedy is one word for a shell" exits_with 1 "--config '$WORK/it'\\''s.conf'" \
+check "a path in a remedy is one word for a shell" exits_with 2 "--config '$WORK/it'\\''s.conf'" \
 	ctl doctor --config "$WORK/it's.conf"
 cp "$WORK/fstab" "$WORK/etc"
 check "one from fstab" finds "mount $(mount_of 1)"

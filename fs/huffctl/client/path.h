@@ -10,6 +10,9 @@
 /* Under .stale, this is added to the numbers of the inodes. */
 #define STALE_FLAG (1ULL << 62)
 
+/* Deployments report here. No undo, revert or import of the root touches it. */
+#define BOARD_DIRECTORY ".huffctl-deploy"
+
 /* What SQLite appends to the name of a database. */
 static const char *const journal_suffixes[] = {"-journal", "-wal"};
 

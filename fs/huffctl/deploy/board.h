@@ -12,8 +12,6 @@
 #include "fs/huffctl/client/report.h"
 #include "fs/huffctl/deploy/deployment.h"
 
-#define BOARD_DIRECTORY ".huffctl-deploy"
-
 enum { BOARD_ROWS_MAX = 1024 };
 
 struct board_row {

@@ -36,6 +36,10 @@ static bool is_selected(const struct changes *changes, enum event_op op,
 		.op = op, .path = path, .path_len = strlen(path)};
 	const size_t len = strlen(changes->path);
 
+	if (path_is_within(path, BOARD_DIRECTORY) &&
+	    strcmp(changes->path, ".") == 0) {
+		return false;
+	}
 	if (changes->is_for_undo && path_database_len(path) == len &&
 	    strncmp(path, changes->path, len) == 0) {
 		return true;

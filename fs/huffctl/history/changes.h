@@ -2,7 +2,7 @@
  * Turns the events in .ctl/log into the changes that a user would recognise,
  * newest first. A rename is one change. A file that a rename replaces is
  * modified, and an editor's save hides its temporary or backup file. The record
- * of huffctl lock is hidden too.
+ * of huffctl lock is hidden too, and so are the reports of deployments.
  *
  * The calls have no time limit; see control_read().
  */

@@ -28,6 +28,12 @@ static bool begins_with(const char *text, const char *prefix)
 	return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
+static bool is_board(const struct planner *p, const char *path)
+{
+	return path_is_within(path, BOARD_DIRECTORY) &&
+	       strcmp(p->args->path, ".") == 0;
+}
+
 static bool is_above_dir(const struct planner *p,
 			 const struct source_name *name)
 {
@@ -78,7 +84,8 @@ static int look(struct planner *p, struct source_name *name)
 		return source_fail(&p->source, name->path,
 				   "its parent in the archive is no directory");
 	}
-	if (begins_with(name->path, p->holding_path)) {
+	if (begins_with(name->path, p->holding_path) ||
+	    is_board(p, name->path)) {
 		HASH_DEL(p->source.names, name);
 		return 0;
 	}
@@ -397,8 +404,9 @@ static int visit(struct planner *p, char path[PATH_MAX], const char *entry,
 
 	if (!command_is_name(entry, strlen(entry)) ||
 	    !begins_with(entry, dir.prefix) ||
-	    (path[0] == '\0' && (reserved_in_root(entry, strlen(entry)) ||
-				 strcmp(entry, p->holding_path) == 0))) {
+	    (path[0] == '\0' &&
+	     (reserved_in_root(entry, strlen(entry)) || is_board(p, entry) ||
+	      strcmp(entry, p->holding_path) == 0))) {
 		return 0;
 	}
 	if (dir.stay == STAY_IN_WAY && !p->source.deletes) {

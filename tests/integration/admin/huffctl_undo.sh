@@ -327,6 +327,19 @@ scene 'echo 1 >f' 'echo 2 >f' "$HUFFCTL revert --yes --to \$((\$(cat ../.revisio
 must "later work is done" run 'echo 1 >new'
 check "a revert's command keeps later work" follows run "f=2 new=1" cat "$WORK/said"
 
+must "a directory is made for a deployment" mkdir -m 755 "$WORK/etc"
+scene 'mkdir src; echo 1 >src/f; echo 1 >g' 'rm g'
+"$HUFFCTL" deploy run "$D/src" "$WORK/etc/app" >/dev/null 2>&1 &
+DEPLOYER=$!
+track_pid $DEPLOYER
+must "the deployment reports" poll exits_with 0 " ok" ctl deploy status
+check "the reports of a deployment are in no suggestion" is "    huffctl undo $D/g $LAST --user root --node n1" \
+	in_shell sh "$HUFFCTL undo --since $BEFORE $MNT | sed 1d"
+check "a revert of the root leaves the reports of a deployment alone" \
+	not exits_with 0 .huffctl-deploy ctl revert --dry-run --to "$BEFORE" "$MNT"
+kill $DEPLOYER
+must "the report goes" poll not run 'ls ../.huffctl-deploy/*.report'
+
 # ---- Others, while it runs ------------------------------------------------
 
 # while_asked SCRIPT: runs it in D while an undo asks, and then agrees.

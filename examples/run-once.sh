@@ -7,7 +7,7 @@
 # The lock file is in the mount, and all machines are in one time zone. The guide
 # recipes/cron.md has the line for the crontab.
 #
-# The lock file records the last period that ran, so a machine that starts late
+# The lock file records the time of the last run, so a machine that starts late
 # does not repeat the job. A period is skipped while an earlier job still runs,
 # and a job that fails is not retried.
 #
@@ -21,7 +21,8 @@ set -eu
 
 : "${3:?usage: run-once.sh LOCK_FILE PERIOD_SECONDS COMMAND...}"
 file=$1
-period=$(($(date +%s) / $2 * $2))
+length=$2
+now=$(date +%s)
 shift 2
 
 fail() {
@@ -29,6 +30,17 @@ fail() {
 	exit 1
 }
 
+# period_of TIME: periods above an hour follow the local time, as their cron jobs do.
+period_of() {
+	case $1 in *[!0-9]*) return 1 ;; esac
+	seconds=$1
+	if [ "$length" -gt 3600 ]; then
+		wall=$(date -d "@$1" '+%F %T') && seconds=$(date -u -d "$wall" +%s) || return 1
+	fi
+	echo $((seconds / length))
+}
+
+period=$(period_of "$now")
 directory=$(dirname -- "$file")
 findmnt --types fuse.huffleraft --target "$directory" >/dev/null ||
 	fail "cannot use $directory: it must exist in a mounted huffleraft with a quorum"
@@ -38,13 +50,14 @@ flock --nonblock --conflict-exit-code 100 9 || exit $(($? == 100 ? 0 : 1))
 
 FENCE=$(getfattr --absolute-names --only-values -n user.huffleraft.fence "$file")
 last=$(cat "$file")
-[ "$last" != "$period" ] || exit 0
-[ "${last:-0}" -lt "$period" ] ||
+if ! last=$(period_of "${last:-0}") || [ "$last" -gt "$period" ]; then
 	fail "$file records no earlier period; check the clocks, or empty it"
+fi
+[ "$last" != "$period" ] || exit 0
 
 # A write through the locked descriptor fails once the lock is lost. So its
 # success proves that $FENCE is this holder's number, and not a successor's.
-echo "$period" >&9
+echo "$now" >&9
 
 export FENCE
 exec "$@" # It inherits the descriptor, and holds the lock until it exits.

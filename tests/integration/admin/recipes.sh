@@ -65,10 +65,19 @@ test_registry() {
 
 JOB='echo "$FENCE" >>"$0/fences"; while [ -e "$0/busy" ]; do sleep 0.02; done'
 
-# cron PERIOD I: starts the job on node I, as its cron would.
+# at TIME COMMAND...: runs the command with a clock that shows this time.
+cat >"$WORK/at" <<'END'
+#!/bin/sh -e
+ln -sf -- "$(($(date -d "$1" +%s) - $(date +%s)))" "$0.$$"
+shift
+CLOCKJUMP=$0.$$ LD_PRELOAD=$TOOLS/clockjump.so exec "$@"
+END
+chmod +x "$WORK/at"
+
+# cron DAY I: starts a daily job on node I, as its cron would.
 cron() {
-	background "cron$2" "$EXAMPLES/run-once.sh" "$WORK/m$2/job" "$1" \
-		sh -c "$JOB" "$WORK"
+	background "cron$2" "$WORK/at" "2027-01-0$1 12:00" "$EXAMPLES/run-once.sh" \
+		"$WORK/m$2/job" 86400 sh -c "$JOB" "$WORK"
 }
 
 succeeds() {
@@ -80,24 +89,21 @@ has_run() {
 	is "$1" grep -c '^[0-9][0-9]*$' "$WORK/fences" && sort -ncu "$WORK/fences"
 }
 
-# A period this long does not end during the test.
-LONG=$(($(date +%s) - 86400))
-
 test_cron() {
-	on_all cron "$LONG"
+	on_all cron 1
 	check "three machines start a job at once" on_all succeeds
 	check "one runs it" has_run 1
-	cron "$LONG" 2
+	cron 1 2
 	check "a late machine does not repeat it" eval 'succeeds 2 && has_run 1'
 	: >"$WORK/busy"
-	cron "$((LONG + 1))" 3
+	cron 2 3
 	check "the next period has a higher fence" poll has_run 2
-	cron "$((LONG + 2))" 1
+	cron 3 1
 	check "jobs do not overlap" eval 'succeeds 1 && has_run 2'
 	rm "$WORK/busy"
 	check "the job ends" succeeds 3
 	check "the job's exit status is the script's" exits_with 3 failed \
-		limit "$EXAMPLES/run-once.sh" "$WORK/m1/job" "$((LONG + 2))" \
+		limit "$WORK/at" "2027-01-03 12:00" "$EXAMPLES/run-once.sh" "$WORK/m1/job" 86400 \
 		sh -c 'echo failed; exit 3'
 	check "a local lock file runs nothing" exits_with 1 "mounted" \
 		limit "$EXAMPLES/run-once.sh" "$WORK/local" 60 true
@@ -107,6 +113,30 @@ test_cron() {
 		check "a last period of $last is an error" exits_with 1 "check the clocks" \
 			limit "$EXAMPLES/run-once.sh" "$WORK/m1/odd" 60 true
 	done
+}
+
+# runs_at ZONE PERIOD TIME...: starts a new job at these times of 2027, and prints an x for each run.
+runs_at() {
+	zone=$1
+	period=$2
+	shift 2
+	for time; do
+		limit env TZ="$zone" "$WORK/at" "2027-$time" "$EXAMPLES/run-once.sh" \
+			"$WORK/m1/job$COUNT" "$period" printf x || return 1
+	done
+}
+
+test_summer_time() {
+	berlin=CET-1CEST,M3.5.0,M10.5.0/3
+	new_york=EST5EDT,M3.2.0,M11.1.0
+	check "a daily job in Berlin runs each day when summer time begins" \
+		is xxx runs_at "$berlin" 86400 "03-28 01:01" "03-29 01:01" "03-30 01:01"
+	check "a daily job in New York runs each day when summer time begins" \
+		is xx runs_at "$new_york" 86400 "03-13 19:01" "03-14 19:01"
+	check "a daily job runs once on a day of 25 hours" \
+		is x runs_at "$berlin" 86400 "10-31 00:10" "10-31 12:00" "10-31 23:30"
+	check "an hourly job runs in both of the repeated hours" \
+		is xx runs_at "$berlin" 3600 "10-31 02:10 +0200" "10-31 02:10 +0100"
 }
 
 # Delays the script between flock and getfattr, until it has a successor.
@@ -120,7 +150,7 @@ test_lost_lock() {
 	END
 	chmod +x "$WORK/bin/getfattr"
 	PATH=$WORK/bin:$PATH
-	cron "$((LONG + 3))" 3
+	cron 4 3
 	check "a machine holds the lock" prints cron3 locked
 	check "and is paused" freeze "$(pid_of 3)"
 	check "another gets the lock" limit flock "$WORK/m1/job" true
@@ -134,6 +164,7 @@ test_lost_lock() {
 must "three nodes start" start_cluster 3
 test_registry
 test_cron
+test_summer_time
 [ "${1:-}" != lost_lock ] || test_lost_lock
 check "the nodes stop" stop_cluster
 

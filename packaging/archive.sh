@@ -79,6 +79,8 @@ meson install -C /build --quiet --strip --destdir "/result/$name/root"
 
 cd /source
 cp packaging/install.sh packaging/Containerfile packaging/compose.yaml "/result/$name"
+# This copy uninstalls after the unpacked archive has gone.
+cp packaging/install.sh "/result/$name/root/usr/local/libexec/huffleraft"
 rm -r "$doc/docs/man"
 mkdir "$doc/examples"
 # shellcheck disable=SC2046 # The file is a list of patterns.

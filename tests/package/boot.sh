@@ -59,7 +59,7 @@ for engine in $ENGINES; do
 done
 WEB=$(pid_of web)
 check "the node restarts" on 1 systemctl restart huffleraft
-check "a service that only wants the node outlasts its restart" is "$WEB" pid_of web
+check "a service that is not bound to the node outlasts its restart" is "$WEB" pid_of web
 
 run "rm $UNITS/huffleraft.service.d/slow.conf"
 ip -n machine1 address delete 10.0.0.1/24 dev eth0

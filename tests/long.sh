@@ -33,7 +33,7 @@ chaos            18 linearizability under random faults
 admin            18 backups, reloads and huffctl
 history          27 the history, revert and undo
 import            8 import and revert under faults
-recipes           8 the recipes, with the real programs
+recipes          15 the recipes, with the real programs
 upgrades         10 upgrades from every release
 seeds             3 new seeds for the simulator
 bench             7 a short run of each benchmark

@@ -38,10 +38,12 @@ clean_up_machines() {
 }
 trap clean_up_machines EXIT
 
-# copy_system NAME DIR: mounts a writable copy of $DEBIAN/NAME on DIR.
+# copy_system NAME DIR: mounts a writable copy of $DEBIAN/NAME on DIR. If the test has
+# mounted DIR.disk, that holds the changes.
 copy_system() {
-	layers=$(mktemp -d "$WORK/layers-XXXXXX") &&
-		mkdir -p "$2" "$layers/upper" "$layers/work" &&
+	layers=$2.disk
+	[ -d "$layers" ] || layers=$(mktemp -d "$WORK/layers-XXXXXX") || return 1
+	mkdir -p "$2" "$layers/upper" "$layers/work" &&
 		mount -t overlay -o "lowerdir=$DEBIAN/$1" \
 			-o "upperdir=$layers/upper,workdir=$layers/work" overlay "$2" &&
 		track_mount "$2"

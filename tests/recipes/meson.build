@@ -1,5 +1,8 @@
 # Each test follows the guide of its name in docs/recipes, with this build's programs.
-foreach name : ['nginx', 'certificate', 'git', 'cron', 'volume']
+recipes = ['nginx', 'certificate', 'dnsmasq', 'git', 'cron', 'volume']
+# These combine several guides.
+recipes += ['accidents', 'links', 'dependent']
+foreach name : recipes
   test(
     'recipe_' + name,
     files('run.sh'),

@@ -1,30 +1,16 @@
 #!/bin/sh
 #
-# Follows docs/recipes/nginx.md, and then upgrades and purges nginx with dpkg.
+# Follows docs/recipes/nginx.md, also with a module that only one machine has.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
 # shellcheck source=tests/recipes/recipe_lib.sh
 . "$(dirname "$0")/recipe_lib.sh"
 
-HELLO=/etc/nginx/conf.d/hello.conf
-
-# answer I TEXT: edits the configuration on that machine.
+# answer I TEXT [DIRECTIVE]: edits the shared configuration on that machine.
 answer() {
-	echo "server { listen 8080; return 200 $2; }" | write_file "$1" "$HELLO"
-}
-
-# Builds a later version of nginx-common, which changes one of its configuration files.
-make_upgrade() {
-	on "$1" sh -ec 'dpkg-deb --raw-extract /packages/nginx-common_*.deb /tmp/new
-		sed -i "s/^Version: .*/&+1/; /^Depends: /d" /tmp/new/DEBIAN/control
-		echo "# upgraded" >>/tmp/new/etc/nginx/proxy_params
-		dpkg-deb --build /tmp/new /tmp/upgrade.deb'
-}
-
-# dpkg_on I ARGUMENTS: a question about a configuration file makes it fail.
-dpkg_on() {
-	on "$1" sh -c "dpkg $2" </dev/null
+	echo "server { listen 8080; location / { ${3:-return 200} $2; } }" |
+		write_file "$1" /mnt/kv/nginx/conf.d/hello.conf
 }
 
 # keeps_master I COMMAND...: expects nginx on that machine not to restart meanwhile.
@@ -34,50 +20,58 @@ keeps_master() {
 	master=$(on "$where" cat /run/nginx.pid) && "$@" && is "$master" on "$where" cat /run/nginx.pid
 }
 
+restarts_with() {
+	on "$1" systemctl restart nginx && serves "$1" 8080 "$2"
+}
+
+install_module() {
+	run "$1" 'dpkg --install /packages/libnginx-mod-http-echo*.deb'
+}
+
 must "three machines form a cluster" form_cluster
 must "nginx has a site" write_file 1 /etc/nginx/conf.d/old.conf <<'END'
 server { listen 8079; return 200 existing; }
 END
 
-check "the configuration moves into the mount" follow_docs 1 "Move the configuration"
-check "each machine uses the mount" on_all follow_docs "Use it on each machine"
+check "the configuration is copied into the mount" follow_docs 1 "Share the configuration"
+check "each machine deploys it" follow_transcript "Deploy it on each machine"
 check "all machines serve the first one's existing site" on_all serves 8079 existing
-check "a second run of the set-up stops at its first line" fails_with "cannot overwrite" \
-	follow_docs 2 "Use it on each machine"
+check "the set-up can be repeated" follow_docs 2 "Deploy it on each machine"
 check "an edit reaches another machine" follow_transcript "Change it"
 check "all machines serve the edit" on_all serves 8080 hello
-GOOD=$(on 1 cat /mnt/kv/.revision)
-check "a mistake is logged, and not loaded" follow_transcript "Change it" 2
-check "all machines keep the old configuration" on_all serves 8080 hello
-check "nginx does not start with the mistake" not on 3 systemctl restart nginx
-check "the mistake is undone" on 2 huffctl revert /mnt/kv/nginx --to "$GOOD" --yes
-check "nginx starts by itself after the undo" serves 3 8080 hello
+check "a mistake is reported, and not deployed" follow_transcript "Change it" 2
+check "all machines restart with the old configuration" on_all restarts_with hello
 
-check "dpkg reinstalls nginx" dpkg_on 2 "--install /packages/nginx*.deb"
-check "dpkg installs a module" dpkg_on 2 "--install /packages/libnginx-mod-http-echo*.deb"
-check "the module is enabled on its machine" on 2 sh -c 'nginx -T | grep ngx_http_echo_module'
-check "a machine without the module still has a valid configuration" on 1 nginx -t
-must "each machine has a newer package" on_all make_upgrade
-check "dpkg upgrades each machine without a question" on_all dpkg_on "--install /tmp/upgrade.deb"
-check "the upgrade has changed the shared file" on 3 grep upgraded /mnt/kv/nginx/proxy_params
-check "dpkg has kept the link to the mount" on_all on test -L /etc/nginx
-must "the configuration changes" answer 3 upgraded
-check "all machines follow an edit after the upgrade" on_all serves 8080 upgraded
+must "one machine installs a module" install_module 2
+must "the configuration uses the module" answer 2 module echo
+check "the machine with the module serves the edit" serves 2 8080 module
+UNKNOWN='unknown directive "echo"'
+for i in 1 2; do
+	check "doctor on machine $i reports the missing module" exits_with 1 "$UNKNOWN" on "$i" huffctl doctor
+done
+check "the journal has the rejection as an error" poll exits_with 0 "$UNKNOWN" on 3 journalctl --priority err
+check "a machine without the module can restart nginx" restarts_with 1 hello
+must "all machines install the module" on_all install_module
 
 check "nginx keeps running while its node restarts" keeps_master 1 on 1 systemctl restart huffleraft
-must "the configuration changes" answer 2 restarted
+must "the configuration changes" answer 2 restarted echo
 check "a machine follows an edit after its node's restart" serves 1 8080 restarted
+must "the other machines follow" all_deployed
 must "two nodes stop" lose_quorum
-check "nginx serves while its node is stopped" serves 2 8080 restarted
-check "nginx restarts without a quorum" on 1 systemctl restart nginx
-check "nginx serves without a quorum" serves 1 8080 restarted
+check "nginx restarts while its node is stopped" restarts_with 2 restarted
+check "nginx restarts without a quorum" restarts_with 1 restarted
+check "neither nginx nor the deployment starts a stopped node" \
+	fails_with inactive on 2 systemctl is-active huffleraft
 must "the two nodes return" regain_quorum
-must "the configuration changes" answer 3 back
+must "the configuration changes" answer 3 back echo
 check "all machines follow an edit after an outage" on_all serves 8080 back
 
-check "a machine gets its own configuration back" follow_docs 3 "Upgrade or remove nginx"
-BEFORE=$(on 1 cat /mnt/kv/.revision)
-check "dpkg purges nginx there" dpkg_on 3 "--purge nginx nginx-common"
-check "the purge has left the shared files alone" is "$BEFORE" on 1 cat /mnt/kv/.revision
+must "a machine removes nginx and its module" run 2 'apt-get --yes remove --autoremove nginx'
+check "another machine keeps its module after that removal" restarts_with 1 back
+check "the machine without nginx stops sharing" follow_docs 2 "Stop sharing the configuration"
+check "a machine with nginx stops sharing" follow_docs 3 "Stop sharing the configuration"
+must "the configuration changes" answer 1 later
+check "the status no longer waits for those machines" all_deployed
+check "the way out keeps the edits until then, and gets no later one" restarts_with 3 back
 
 finish

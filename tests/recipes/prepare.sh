@@ -17,11 +17,14 @@ cd "$1"
 make_recipes() {
 	copy_base recipes
 	inside recipes 'apt-get -qq update
-		apt-get -qq install attr busybox-static certbot cron curl git nginx openssl \
+		apt-get -qq install attr busybox-static certbot cron curl dnsmasq git nginx openssl \
 			crun pebble podman procps
+		systemctl disable dnsmasq
+		# Without this, packages neither start nor stop their services.
+		apt-get -qq install systemd-sysv
 		mkdir /packages
 		cd /packages
-		apt-get -qq download nginx nginx-common libnginx-mod-http-echo certbot'
+		apt-get -qq download nginx nginx-common libnginx-mod-http-echo certbot dnsmasq'
 }
 
 step base "$release"

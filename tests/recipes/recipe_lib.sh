@@ -4,22 +4,29 @@
 # shellcheck source=tests/package/machine_lib.sh
 . "$(dirname "$0")/../package/machine_lib.sh"
 
-# Installs this build in $WORK/build, with the examples where the archive has them, and
-# with the libraries that the machines lack.
+# Lays this build out like the archive, in $WORK/build/archive. The libraries that the
+# machines lack go to $WORK/build/usr.
 stage_build() {
-	staged=$WORK/build/usr/local
-	meson install -C "$BUILD" --no-rebuild --quiet --destdir "$WORK/build" &&
-		mkdir "$staged/share/doc/huffleraft/examples" &&
+	archive=$WORK/build/archive
+	staged=$archive/root/usr/local
+	meson install -C "$BUILD" --no-rebuild --quiet --strip --destdir "$archive/root" &&
+		mkdir -p "$staged/share/doc/huffleraft/examples" "$WORK/build/usr/local/lib" &&
+		cp "$SOURCE/packaging/install.sh" "$archive" &&
 		cp "$SOURCE"/examples/*.sh "$staged/share/doc/huffleraft/examples" || return 1
 	for library in $(ldd "$staged/bin/huffleraft" "$staged/bin/huffctl" | awk '$2 == "=>" { print $3 }'); do
-		[ -e "$DEBIAN/recipes$library" ] || cp "$library" "$staged/lib" || return 1
+		[ -e "$DEBIAN/recipes$library" ] || cp "$library" "$WORK/build/usr/local/lib" || return 1
 	done
+}
+
+# run I SCRIPT
+run() {
+	on "$1" sh -ec "$2" </dev/null
 }
 
 # A timer of certbot that fired by itself would disturb the tests.
 install_build() {
-	create_machine "$1" recipes && cp -a "$staged" "$WORK/root$1/usr" &&
-		on "$1" sh -ec 'ldconfig; systemctl daemon-reload; systemctl disable --now certbot.timer'
+	create_machine "$1" recipes && cp -a "$WORK"/build/* "$WORK/root$1" &&
+		run "$1" 'ldconfig; /archive/install.sh; systemctl disable --now certbot.timer'
 }
 
 form_cluster() {
@@ -38,41 +45,72 @@ on_all() {
 	"$action" 1 "$@" && "$action" 2 "$@" && "$action" 3 "$@"
 }
 
+# together FUNCTION [ARGUMENT...]: like on_all, but in parallel.
+together() {
+	action=$1
+	shift
+	"$action" 1 "$@" &
+	first=$!
+	"$action" 2 "$@" &
+	second=$!
+	"$action" 3 "$@" && wait "$first" && wait "$second"
+}
+
 # serves I PORT TEXT
 serves() {
 	poll is "$3" on "$1" curl -s "localhost:$2"
 }
 
-# Hides what differs between two runs: numbers, months and the names of machines.
-generalise() {
-	sed -E 's/\<(machine[123]|one|two|three)\>/HOST/g; s/=[A-Z][a-z]{2} +/=MONTH /
-		s/[0-9]+/0/g; s/ +$//'
+# resolves I ADDRESS: waits until that machine's dnsmasq has this address for the printer.
+resolves() {
+	poll run "$1" "busybox nslookup -type=a printer.example.com 127.0.0.1 | grep -x 'Address: $2'"
 }
 
-# prints_step I COMMAND EXPECTED
+all_deployed() {
+	poll on 1 huffctl deploy status
+}
+
+# Hides what differs between two runs: numbers, months, machines' names and columns' widths.
+generalise() {
+	sed -E 's/\<(machine[123]|one|two|three)\>/HOST/g; s/=[A-Z][a-z]{2} +/=MONTH /
+		s/[0-9]+/0/g; s/ +$//; s/ +/ /g'
+}
+
+# prints_step I COMMAND EXPECTED: "..." in EXPECTED stands for any text.
 prints_step() {
 	on "$1" env HOME=/root PODMAN_IGNORE_CGROUPSV1_WARNING=1 sh -ec "cd; $2" >"$WORK/step" 2>&1 </dev/null
 	step_status=$?
-	[ "$step_status" = 0 ] && [ "$(generalise <"$WORK/step")" = "$(printf '%s\n' "$3" | generalise)" ]
+	pattern=$(printf '%s\n' "$3" | generalise | sed -zE 's/[][*?\\]/\\&/g; s/ ?\.\.\.[ \n]?/*/g')
+	# shellcheck disable=SC2254 # It is a pattern.
+	case $(generalise <"$WORK/step") in
+	$pattern) return "$step_status" ;;
+	esac
+	return 1
 }
 
-# follow_transcript HEADING [N]: runs each "one# COMMAND" of that block on its machine, and
-# expects the output below it. Commands that ask a service are repeated until it has followed.
+# follow_transcript HEADING [N]: runs each "one# COMMAND" of that block on its machine, or
+# "each# COMMAND" on all, and expects the output below it. --yes answers a question.
+# Commands that ask a service are repeated until it has followed.
 follow_transcript() {
 	documented "$@" >"$WORK/transcript" || return 1
-	for step in $(seq "$(grep -cE '^(one|two|three)# ' "$WORK/transcript")"); do
-		text=$(awk -v step="$step" '/^(one|two|three)# / { n++ } n == step' "$WORK/transcript")
+	prompt='^(one|two|three|each)# '
+	steps=$(grep -cE "$prompt" "$WORK/transcript") || return 1
+	for step in $(seq "$steps"); do
+		text=$(awk -v step="$step" "/$prompt/ { n++ } n == step" "$WORK/transcript")
 		typed=$(printf '%s\n' "$text" | sed 's/^[a-z]*# //; q')
-		machine=$(printf '%s\n' "$text" | sed 's/#.*//; s/one/1/; s/two/2/; s/three/3/; q')
+		shown=$(printf '%s\n' "$text" | sed '1d; /^Continue? /d')
+		case $text in *'Continue? [y/N] y'*) typed="$typed --yes" ;; esac
 		case $typed in
-		curl* | journalctl* | openssl*) repeat=poll ;;
+		curl* | openssl*) repeat=poll ;;
 		*) repeat= ;;
 		esac
-		$repeat prints_step "$machine" "$typed" "$(printf '%s\n' "$text" | sed 1d)" || {
-			printf '%s\n' "$text" "but it has printed, with the status $step_status:"
-			cat "$WORK/step"
-			return 1
-		}
+		for machine in $(echo "${text%%#*}" | sed 's/one/1/; s/two/2/; s/three/3/; s/each/1 2 3/'); do
+			$repeat prints_step "$machine" "$typed" "$shown" || {
+				printf '%s\n' "$text" "but it has printed, with the status $step_status:"
+				cat "$WORK/step"
+				return 1
+			}
+		done
 	done
 }
 

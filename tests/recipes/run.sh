@@ -3,7 +3,7 @@
 # Runs the test of a recipe in its own namespaces, after prepare.sh has created the
 # system of its machines in $BUILD/packages.
 #
-# Usage: run.sh TEST
+# Usage: run.sh TEST [ARGUMENT...]
 
 set -eu
 
@@ -17,4 +17,4 @@ flock "$DEBIAN.lock" "$here/prepare.sh" "$DEBIAN" >"$log" 2>&1 || {
 	tail -n 40 "$log" | sed 's/^/# /'
 	exit 1
 }
-exec "$here/../integration/lib/isolated.sh" "${1:?a test}"
+exec "$here/../integration/lib/isolated.sh" "$@"

@@ -11,5 +11,9 @@ huffleraft_witnesses: []
 # More options for huffctl init and join, such as [--listen, 10.0.0.1].
 huffleraft_options: []
 
+# The deployments of each host but the witnesses, in the order of their creation. Each has
+# a source and a directory, and may have check, reload and "state: absent".
+huffleraft_deployments: []
+
 # Replaces the token in each run, so give it only on the command line.
 huffleraft_rotate_token: false

@@ -66,3 +66,9 @@
     - name: Rotate the token
       ansible.builtin.include_tasks: rotate.yml
       when: huffleraft_rotate_token | bool
+
+- name: Set up the deployments
+  ansible.builtin.include_tasks: deploy.yml
+  when:
+    - huffleraft_deployments | length > 0
+    - inventory_hostname not in huffleraft_witnesses

@@ -60,20 +60,28 @@ int attempt_stage(struct deployment *d, struct err *err)
 	if (rv == 0) {
 		rv = step_run(stage_fetch, d, d->source.mount, err);
 	}
+	if (rv == -ESTALE) { /* Only now, because a hold writes to the disk. */
+		d->holds = true;
+		rv = step_run(stage_fetch, d, d->source.mount, err);
+		d->holds = false;
+	}
 	list_delete("new");
 	return rv;
 }
 
 int attempt_conclude(struct deployment *d, int rv, struct err *err)
 {
+	struct err reload;
+
 	list_delete("trial");
 	if (rv == 0 && d->has_changes) {
 		rv = attempt_switch(d, switch_commit, err);
 	}
 	if (rv == 0) {
 		rv = step_run(switch_reload, d, NULL, err);
-	} else if (!d->resets) {
-		(void)step_run(switch_reload, d, NULL, NULL);
+	} else if (!d->resets &&
+		   step_run(switch_reload, d, NULL, &reload) != 0) {
+		err_append(err, "; %s", reload.text);
 	}
 	(void)step_run(notes_collect, d, NULL, NULL);
 	if (rv != 0) {

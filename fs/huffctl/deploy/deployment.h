@@ -14,6 +14,8 @@
  *
  * 1. Only this step reads the source, at one revision that a quorum confirms.
  *    A source that is missing, empty or not that of the base is an error.
+ *    So is one that lacks files of the base, and is still losing or regaining
+ *    them: half of an rm -rf would otherwise stay deployed.
  * 2. A path is due if the source differs there from both the base and the
  *    directory. Local files and edits therefore stay. A reset, which is what
  *    add does, compares only with the directory.
@@ -23,12 +25,11 @@
  *
  * THE CHECK AND THE SWITCH (switch.c)
  *
- * 5. The candidate is a copy of the directory that has undergone the switch. It
- *    shares no inode with the directory or the stage, so a check changes
- * neither.
+ * 5. The candidate is a copy of the directory that has undergone the switch.
+ *    A check cannot change the directory or the stage through it.
  * 6. Renaming `offer` to `next` commits. Until then the directory is unchanged.
- *    The rest needs no node, and only space that was reserved. It is
- * repeatable, and every attempt begins by finishing it.
+ *    The rest needs no node, and only space that was reserved. It can be
+ *    repeated, and every attempt begins by finishing it.
  * 7. Right before a file is replaced or removed, its contents are compared with
  *    the base. If they differ, the file goes to `saved`, which is never pruned.
  * 8. No call follows a link below the directory, and only root can change the
@@ -77,6 +78,7 @@ struct deployment {
 	const char *reload;
 	uint64_t timeout_ms; /* For each of them. */
 	bool resets;
+	bool holds; /* Staging protects its tree from pruning. */
 	bool was_registered;
 	int lock_fd;
 

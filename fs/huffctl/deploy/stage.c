@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/xattr.h>
@@ -12,7 +13,10 @@
 
 #include "fs/huffctl/client/control.h"
 #include "fs/huffctl/deploy/deployment.h"
+#include "fs/huffctl/history/hold.h"
 #include "fs/huffctl/history/past.h"
+
+enum { SETTLE_MS = 1000, SETTLE_TICK_MS = 100 };
 
 /* ---- The listing ------------------------------------------------------- */
 
@@ -97,20 +101,32 @@ int stage_open_revision(const char *mount, uint64_t revision)
 	return path_open(path, ".", O_RDONLY | O_DIRECTORY);
 }
 
+static uint64_t catch_up(const char *mount)
+{
+	struct err err;
+	const int64_t revision = control_catch_up(mount, &err);
+
+	if (revision < 0) {
+		step_fail(err.exit_status, "%s", err.text);
+	}
+	return (uint64_t)revision;
+}
+
 static struct list list_current(struct deployment *d)
 {
 	const struct path *source = &d->source;
 	static struct report node;
-	struct err err;
-	const int64_t revision = control_catch_up(source->mount, &err);
 	struct list tree;
+	struct err err;
 	int root;
 
-	if (revision < 0 ||
-	    control_report(source->mount, &node, NULL, &err) != 0) {
+	d->outcome.seen = catch_up(source->mount);
+	if (d->holds) {
+		(void)hold_begin(source->mount, d->outcome.seen);
+	}
+	if (control_report(source->mount, &node, NULL, &err) != 0) {
 		step_fail(err.exit_status, "%s", err.text);
 	}
-	d->outcome.seen = (uint64_t)revision;
 	root = stage_open_revision(source->mount, d->outcome.seen);
 	if (node.history.is_off) {
 		step_fail(
@@ -138,6 +154,42 @@ struct list stage_load_base(const struct list *offer)
 		base.n = 0;
 	}
 	return base;
+}
+
+/* Returns how many paths of the base the tree lacks. */
+static size_t count_lost(const struct list *base, const struct list *tree)
+{
+	size_t n = 0;
+
+	LIST_EACH (it, base) {
+		n += list_find(tree, it->path) == NULL;
+	}
+	return n;
+}
+
+/* Only time with a quorum counts, because an election also pauses the rm. */
+static void confirm_removals(const struct deployment *d,
+			     const struct list *base, const struct list *offer)
+{
+	const size_t lost_n = count_lost(base, offer);
+	uint64_t revision = d->outcome.seen;
+	struct list later;
+
+	for (int ms = 0; lost_n > 0 && ms < SETTLE_MS; ms += SETTLE_TICK_MS) {
+		(void)poll(NULL, 0, SETTLE_TICK_MS);
+		revision = catch_up(d->source.mount);
+	}
+	if (revision == d->outcome.seen) {
+		return;
+	}
+	/* Unlike a tree in .rev, the live one cannot be pruned. */
+	later = stage_list_source(
+		&d->source, control_open(d->source.mount, ".stale", O_RDONLY));
+	if (count_lost(base, &later) != lost_n) {
+		step_fail(ERR_EXIT_UNAVAILABLE,
+			  "files in %s are still being removed or put back",
+			  d->source_text);
+	}
 }
 
 /* ---- The files --------------------------------------------------------- */
@@ -217,6 +269,7 @@ void stage_fetch(void *deployment)
 				     : "came from another cluster or source");
 	}
 	if (!d->resets && list_digest(&base) == d->outcome.digest) {
+		hold_end();
 		return;
 	}
 	list_delete("new");
@@ -236,9 +289,11 @@ void stage_fetch(void *deployment)
 			make_due(&offer, &local, it);
 		}
 	}
+	hold_end();
 	step_sync();
 	list_delete("stage");
 	step_call(rename("new", "stage"), "write to", d->work);
+	confirm_removals(d, &base, &offer);
 	list_save(&offer, "offer");
 	d->offered = list_revision(&offer);
 	d->has_changes = d->resets || !list_equals(&offer, &base);

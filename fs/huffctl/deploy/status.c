@@ -33,7 +33,7 @@ static void digest_source(void *survey)
 	int root = stage_open_revision(s->board.mount, s->revision);
 	struct list tree;
 
-	if (root < 0) { /* This member may keep no history. */
+	if (root < 0) { /* The tree was pruned, or the history is off. */
 		root = control_open(s->board.mount, ".", O_RDONLY);
 	}
 	tree = stage_list_source(s->source, root);
@@ -51,7 +51,10 @@ static bool is_current(struct survey *s, const struct board_row *row)
 	if (json_object_get(s->digests, path) == NULL) {
 		s->source = &row->source;
 		s->digest = 0;
-		(void)step_run(digest_source, s, s->board.mount, NULL);
+		if (step_run(digest_source, s, s->board.mount, NULL) ==
+		    -ESTALE) {
+			(void)step_run(digest_source, s, s->board.mount, NULL);
+		}
 		(void)json_object_set_new(s->digests, path,
 					  json_integer((json_int_t)s->digest));
 	}

@@ -18,7 +18,10 @@ struct step {
 	void *data;
 };
 
-static struct err *failure;
+static struct {
+	struct err err;
+	bool is_pruned;
+} * failure;
 static bool is_in_step;
 
 void *step_share(size_t size)
@@ -62,7 +65,8 @@ int step_run(void (*run)(void *data), void *data, const char *mount,
 	if (failure == NULL) {
 		failure = step_share(sizeof(*failure));
 	}
-	err_set(failure, ERR_EXIT_FAILURE,
+	failure->is_pruned = false;
+	err_set(&failure->err, ERR_EXIT_FAILURE,
 		"a child process was killed, or could not start");
 	if (mount != NULL) {
 		rv = mount_call(&call, NULL);
@@ -74,9 +78,9 @@ int step_run(void (*run)(void *data), void *data, const char *mount,
 		return mount_explain(mount, "", rv, err);
 	}
 	if (rv != 0) {
-		err_set(err, failure->exit_status, "%s", failure->text);
+		err_set(err, failure->err.exit_status, "%s", failure->err.text);
 	}
-	return rv;
+	return failure->is_pruned ? -ESTALE : rv;
 }
 
 void step_fail(enum err_exit status, const char *format, ...)
@@ -90,12 +94,15 @@ void step_fail(enum err_exit status, const char *format, ...)
 	if (!is_in_step) {
 		output_die(status, "%s", err.text);
 	}
-	*failure = err;
+	failure->err = err;
 	_exit(1);
 }
 
 int step_check(int rv, const char *verb, const char *path)
 {
+	if (is_in_step && (rv == -ESTALE || rv == -ENODATA || rv == -EFBIG)) {
+		failure->is_pruned = true;
+	}
 	if (rv < 0) {
 		step_fail(ERR_EXIT_FAILURE, "cannot %s %.300s: %s", verb, path,
 			  strerror(-rv));

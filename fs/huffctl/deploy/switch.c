@@ -238,6 +238,10 @@ void switch_commit(void *deployment)
 	const int fd = step_call(creat("reserve", 0600), "write to", d->work);
 	off_t bytes = RESERVE_BYTES;
 
+	if (!offer.items[0].is_due && access(d->directory, F_OK) != 0) {
+		step_fail(ERR_EXIT_FAILURE, "%s is missing since the check",
+			  d->directory);
+	}
 	LIST_EACH (it, &offer) {
 		bytes += it->is_due ? RESERVE_FOR_NAME : 0;
 		bytes += S_ISDIR(it->mode) ? RESERVE_FOR_DIRECTORY : 0;

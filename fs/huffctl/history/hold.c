@@ -62,7 +62,7 @@ static void run_child(const char *mount, uint64_t revision, int fd)
 	}
 }
 
-static void end_hold(void)
+void hold_end(void)
 {
 	if (send(channel, "", 1, MSG_NOSIGNAL) == 1) {
 		(void)receive(channel, ANSWER_MS);
@@ -85,7 +85,7 @@ bool hold_begin(const char *mount, uint64_t revision)
 	/* What huffctl prints must not go there if stdout is closed. */
 	channel = fcntl(fds[0], F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
 	(void)close(fds[0]);
-	(void)atexit(end_hold);
+	(void)atexit(hold_end);
 	return channel >= 0 && receive(channel, ANSWER_MS) > 0;
 }
 

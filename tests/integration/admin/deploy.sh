@@ -53,6 +53,9 @@ checking() {
 	check "a rejected revision changes nothing" is "$before" listing "$DIR"
 	shared 'echo 2 >a'
 	check "a failed reload is an error" exits_with 1 "reload failed: busy" once --reload '! echo busy'
+	shared 'echo typo >a'
+	check "a rejection does not hide a failed reload" fails_with "rejected.*reload failed: busy" once --reload '! echo busy'
+	shared 'echo 2 >a'
 	must "the next attempt succeeds" once
 	check "a corrected revision is deployed whole" is_deployed
 	check "a failed reload is repeated" is 2 reloads
@@ -91,7 +94,9 @@ local_edits() {
 	shared 'echo 4 >a'
 	must "a file is edited during the check" once --check "echo late >/dev/fd/7" 7<"$DIR/a"
 	check "an edit during the check is saved" holds "$saved/0002/a" late
-	rm -r "$DIR"
+	shared 'echo 5 >a'
+	check "a purge during the check is reported" exits_with 1 "$DIR is missing" \
+		once --check "nsenter -m -t $$ rm -r $DIR"
 	check "a purged directory is reported and not refilled" exits_with 1 "$DIR is missing" once
 }
 

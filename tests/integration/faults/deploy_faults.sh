@@ -176,8 +176,75 @@ reads() {
 	check "a rejected file is not read from the mount again" is "" files_read
 }
 
+# slowly COMMAND: starts the job "slow", which runs the command in the source for each number $i.
+slowly() {
+	background slow sh -ec "cd $SRC; for i in \$(seq 100); do $1; sleep 0.12; done"
+}
+
+slow_removal() {
+	shared 'rm -r a b sub && touch $(seq 100)'
+	follow 1 "$DIR"
+	must "the deployment is ok" poll exits_with 0 "$DIR" state
+	before=$(listing "$DIR")
+	slowly 'rm $i'
+	must "the removal begins" poll test ! -e "$SRC/1"
+	check "an attempt during a removal is put off" exits_with 75 "still being removed" once
+	must "the removal ends" exits slow 0
+	check "status names the emptied source" exits_with 1 "has no files" state
+	check "a removal of over ten seconds removes no deployed file" is "$before" listing "$DIR"
+	slowly 'touch $i'
+	must "the files are back" exits slow 0
+	must "the deployment is ok again" state
+	check "a slow return of the same files causes no reload" is 1 reloads
+	slowly 'until rm -f $i; do :; done'
+	must "the second removal begins" poll test ! -e "$SRC/1"
+	for i in 2 3; do
+		must "node $i hangs" freeze "$(pid_of "$i")"
+	done
+	sleep 2.5 # The deployer takes this for the end of the changes.
+	kill -CONT "$(pid_of 2)" "$(pid_of 3)"
+	must "the second removal ends" exits slow 0
+	check "a removal that an election interrupts removes no deployed file" is "$before" listing "$DIR"
+	must "the deployer stops" ends_on d1 TERM 143
+}
+
+# The copy is slowed down, so that the history is thinned meanwhile.
+busy_neighbour() {
+	shared 'for i in $(seq 40); do echo $i >$i; done'
+	must "the history is small" limit "$HUFFCTL" config set history-bytes 1MiB --yes --mount "$WORK/m1"
+	background writer sh -c "while :; do head -c 100000 /dev/urandom >$WORK/m1/busy; sleep 0.02; done"
+	must "the history is thinned" poll grep -q history-dropped "$WORK/n1.log"
+	check "a slow copy succeeds beside a busy file" limit strace -f -o /dev/null -e trace=utimensat \
+		-e inject=utimensat:delay_exit=200000 "$HUFFCTL" deploy run --once "$SRC" "$DIR"
+	check "the copy beside a busy file is complete" is_deployed
+	must "the writer stops" ends_on writer TERM 143
+	must "the history has its usual size" limit "$HUFFCTL" config set history-bytes auto --yes --mount "$WORK/m1"
+}
+
+# arrives TEXT: succeeds if the directory has an edit by the time that status on node 4 says ok.
+arrives() {
+	shared "echo $1 >a"
+	deploy status --mount "$WORK/m4" --timeout 50s && holds "$DIR/a" "$1"
+}
+
+learner() {
+	launch_node 4 --learner --join "$(address_of 1)" --read-mode lease -o cache=60
+	must "a learner with leases and a cache serves" node_serves 4
+	follow 4 "$DIR"
+	must "the deployment is ok" poll exits_with 0 "$DIR" state
+	check "a learner with leases and a cache deploys an edit" arrives 2
+	shared "mv $SRC $SRC.old"
+	check "status names a source that was renamed" exits_with 1 "is missing" state
+	must "a copy takes the source's place" limit cp -a "$SRC.old" "$SRC"
+	check "a deployment follows the path of its source" arrives 3
+	check "the daemon reloads below a deployment" limit "$HUFFCTL" reload --mount "$WORK/m4"
+	check "an edit is deployed after a reload of the daemon" arrives 4
+	must "the deployer stops" ends_on d4 TERM 143
+	must "node 4 forgets the deployment" deploy remove "$DIR" --mount "$WORK/m4"
+}
+
 must "three nodes start" start_cluster 3
-[ $# != 0 ] || set -- kills full_disk hanging_check reads outages clocks idle
+[ $# != 0 ] || set -- kills full_disk hanging_check reads slow_removal busy_neighbour outages clocks idle learner
 for each; do
 	scenario "$each"
 done

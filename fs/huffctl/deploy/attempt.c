@@ -101,6 +101,6 @@ int attempt_run(struct deployment *d, struct err *err)
 		rv = step_run(switch_check, d, NULL, err);
 	}
 	rv = attempt_conclude(d, rv, err);
-	place_unlock(d, LOCK_ATTEMPT);
+	place_unlock(d);
 	return rv;
 }

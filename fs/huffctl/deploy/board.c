@@ -25,10 +25,8 @@ static int open_board(const char *mount, bool creates, struct report *node)
 	struct stat st;
 	int fd;
 
-	if (control_catch_up(mount, &err) < 0 ||
-	    control_report(mount, node, NULL, &err) != 0) {
-		step_fail(err.exit_status, "%s", err.text);
-	}
+	step_require(control_catch_up(mount, &err), &err);
+	step_require(control_report(mount, node, NULL, &err), &err);
 	(void)snprintf(path, sizeof(path), "%s/" BOARD_DIRECTORY, mount);
 	if (creates && mkdir(path, 0700) != 0 && errno != EEXIST) {
 		step_call(-1, "create", path);
@@ -72,7 +70,8 @@ static json_t *load(int board, const char *name)
 }
 
 /* Stores one of the deployment's files, or removes it for NULL. */
-static void store(struct deployment *d, const char *suffix, const json_t *value)
+static void store(const struct deployment *d, const char *suffix,
+		  const json_t *value)
 {
 	static struct report node;
 	const int board = open_board(d->source.mount, value != NULL, &node);
@@ -86,9 +85,8 @@ static void store(struct deployment *d, const char *suffix, const json_t *value)
 		       BOARD_DIRECTORY "/%s-%016" PRIx64 "%s", node.id,
 		       XXH3_64bits(d->directory, strlen(d->directory)), suffix);
 	if (value == NULL) {
-		if (board >= 0 && (unlinkat(board, name, 0) == 0)) {
-			d->was_registered = true;
-		} else if (board >= 0 && errno != ENOENT) {
+		if (board >= 0 && unlinkat(board, name, 0) != 0 &&
+		    errno != ENOENT) {
 			step_call(-1, "remove", path);
 		}
 		return;

@@ -33,7 +33,7 @@ struct board {
 void board_register(void *deployment);
 void board_report(void *deployment);     /* Also registers. */
 void board_withdraw(void *deployment);   /* Removes the report. */
-void board_unregister(void *deployment); /* Sets d->was_registered. */
+void board_unregister(void *deployment); /* Removes both files. */
 
 /* A step that reads the rows of the current members from board->mount. */
 void board_read(void *board);

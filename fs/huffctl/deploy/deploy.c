@@ -44,7 +44,7 @@ static struct deployment *find(const char *directory)
 			"only root can deploy, because the copy keeps the files' owners");
 	}
 	place_find(d, directory);
-	check_text(d->directory, "DIR", DEPLOY_UNIT_SPECIAL "'");
+	check_text(d->directory, "DIR", DEPLOY_UNIT_SPECIAL);
 	return d;
 }
 
@@ -157,8 +157,8 @@ int deploy_add(const struct arguments *args)
 	if (started < 0) {
 		err_append(
 			&err,
-			"; repeat the command, or run: huffctl deploy remove '%s'",
-			d->directory);
+			"; repeat the command, or run: huffctl deploy remove %s",
+			output_word(d->directory));
 		return give_up(d, &err);
 	}
 	/* A report of the time before would pass for the result of this add. */
@@ -214,7 +214,7 @@ int deploy_remove(const struct arguments *args)
 	if (rv == 0) {
 		rv = step_run(board_unregister, d, d->source.mount, &err);
 	}
-	if (has_unit || has_work || d->was_registered) {
+	if (has_unit || has_work) {
 		output_note("%s is no longer deployed, and keeps its files.",
 			    d->directory);
 	} else {

@@ -79,7 +79,6 @@ struct deployment {
 	uint64_t timeout_ms; /* For each of them. */
 	bool resets;
 	bool holds; /* Staging protects its tree from pruning. */
-	bool was_registered;
 	int lock_fd;
 
 	bool has_changes; /* Staging has left an offer, of this revision: */
@@ -101,7 +100,7 @@ void place_check(const struct deployment *d);
 void place_enter(struct deployment *d);
 
 void place_lock(const struct deployment *d, enum place_lock which);
-void place_unlock(const struct deployment *d, enum place_lock which);
+void place_unlock(const struct deployment *d); /* LOCK_ATTEMPT. */
 
 /* Lists the directory, which may be missing. Refuses a deployment inside it. */
 struct list place_scan(const struct deployment *d);

@@ -132,10 +132,8 @@ static void note_change(struct following *f)
 static void handle(struct following *f, const struct event *event)
 {
 	const char *source = f->d->source.relative;
-	const bool may_close_parent =
-		event->op == EVENT_ATTRIB &&
-		(strcmp(event->path, ".") == 0 ||
-		 strncmp(event->path, source, event->path_len) == 0);
+	const bool may_close_parent = event->op == EVENT_ATTRIB &&
+				      path_is_within(source, event->path);
 
 	if (event->op == 0 || may_close_parent ||
 	    event_affects(event, source, strlen(source))) {
@@ -183,7 +181,7 @@ void follow_source(struct deployment *d)
 	place_lock(d, LOCK_ATTEMPT);
 	(void)attempt_switch(d, switch_finish, &(struct err){0});
 	(void)step_run(switch_reload, d, NULL, NULL);
-	place_unlock(d, LOCK_ATTEMPT);
+	place_unlock(d);
 	for (;;) {
 		watch(&f);
 		if (clock_ms() >= f.attempt_ms) {

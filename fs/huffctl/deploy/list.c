@@ -1,6 +1,7 @@
 /*
- * A stored listing has one record for the origin and then one for each item.
- * Each ends with a NUL. Later releases must be able to read it.
+ * A stored listing has the origin and the digest, and then each item's numbers
+ * and its path with a NUL. Numbers have the machine's byte order. Later
+ * releases must be able to read it.
  */
 #include "fs/huffctl/deploy/list.h"
 
@@ -8,7 +9,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
-#include <inttypes.h>
+#include <libgen.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -26,15 +27,9 @@
 enum { ITEMS_MAX = 1000000, LIST_PATH_MAX = 1024, OPEN_DIRECTORIES = 16 };
 
 /* In .rev, the higher bits of an inode number select the revision. */
-#define INODE_MASK ((1ULL << 40) - 1)
+#define INODE_MASK   ((1ULL << 40) - 1)
 
-/* The numbers of a record, which are hexadecimal and precede the path. */
-#define FIELDS(it)                                                             \
-	{                                                                      \
-		&(it)->mode, &(it)->uid, &(it)->gid, &(it)->size,              \
-			&(it)->mtime_s, &(it)->mtime_ns, &(it)->stamp,         \
-			&(it)->hash, &(it)->revision, &(it)->is_due            \
-	}
+#define NUMBERS_SIZE offsetof(struct item, path)
 
 static void append(struct list *tree, struct item it, const char *path)
 {
@@ -126,54 +121,43 @@ struct list list_load(const char *file)
 {
 	struct list tree = {.fd = -1};
 	FILE *f = fopen(file, "re");
-	char *record = NULL;
-	uint64_t digest = 0;
+	uint64_t header[2] = {0};
+	char *path = NULL;
 	size_t size = 0;
-	char *at;
+	struct item it = {0};
 
 	if (f == NULL) {
 		step_call(errno == ENOENT ? 0 : -1, "read the listing", file);
 		return tree;
 	}
-	if (getdelim(&record, &size, '\0', f) > 0) {
-		tree.origin = strtoull(record, &at, 16);
-		digest = strtoull(at, NULL, 16);
+	if (fread(header, sizeof(header), 1, f) == 1) {
+		tree.origin = header[0];
 	}
-	while (getdelim(&record, &size, '\0', f) > 0) {
-		struct item it;
-		uint64_t *const fields[] = FIELDS(&it);
-
-		at = record;
-		for (size_t i = 0; i < ARRAY_SIZE(fields); i++) {
-			*fields[i] = strtoull(at, &at, 16);
-		}
-		append(&tree, it, at + strspn(at, " "));
+	while (fread(&it, NUMBERS_SIZE, 1, f) == 1 &&
+	       getdelim(&path, &size, '\0', f) > 0) {
+		append(&tree, it, path);
 	}
-	if (tree.n == 0 || list_digest(&tree) != digest) {
+	if (tree.n == 0 || list_digest(&tree) != header[1]) {
 		step_fail(
 			ERR_EXIT_CORRUPT,
 			"%s is damaged; delete it, and repeat huffctl deploy add",
 			realpath(file, NULL));
 	}
-	free(record);
+	free(path);
 	(void)fclose(f);
 	return tree;
 }
 
 void list_save(const struct list *tree, const char *file)
 {
+	const uint64_t header[] = {tree->origin, list_digest(tree)};
 	struct text_stream stream;
 	FILE *f = text_open(&stream);
 
-	(void)fprintf(f, "%" PRIx64 " %" PRIx64 "%c", tree->origin,
-		      list_digest(tree), '\0');
+	(void)fwrite(header, sizeof(header), 1, f);
 	LIST_EACH (it, tree) {
-		const uint64_t *const fields[] = FIELDS(it);
-
-		for (size_t i = 0; i < ARRAY_SIZE(fields); i++) {
-			(void)fprintf(f, "%" PRIx64 " ", *fields[i]);
-		}
-		(void)fprintf(f, "%s%c", it->path, '\0');
+		(void)fwrite(it, NUMBERS_SIZE, 1, f);
+		(void)fwrite(it->path, strlen(it->path) + 1, 1, f);
 	}
 	CHECK(text_close(&stream) != NULL);
 	step_check(file_replace(file, stream.text, stream.len), "write",
@@ -192,15 +176,7 @@ struct item *list_find(const struct list *tree, const char *path)
 
 struct item *list_parent(const struct list *tree, const char *path)
 {
-	const char *slash = strrchr(path, '/');
-	char parent[LIST_PATH_MAX];
-
-	if (slash == NULL) {
-		return NULL;
-	}
-	(void)snprintf(parent, sizeof(parent), "%.*s", (int)(slash - path),
-		       path);
-	return list_find(tree, parent);
+	return list_find(tree, dirname(strdupa(path)));
 }
 
 uint64_t list_digest(const struct list *tree)
@@ -225,16 +201,6 @@ uint64_t list_revision(const struct list *tree)
 		revision = MAX(revision, it->revision);
 	}
 	return revision;
-}
-
-bool list_equals(const struct list *a, const struct list *b)
-{
-	LIST_EACH (it, a) {
-		if (!item_equals(it, list_find(b, it->path))) {
-			return false;
-		}
-	}
-	return a->n == b->n;
 }
 
 static int remove_one(const char *path, const struct stat *st, int type,
@@ -279,15 +245,10 @@ bool item_is_at(const struct item *it, int root)
 int item_open_parent(int root, const char *path, const char **name)
 {
 	const char *slash = strrchr(path, '/');
-	char parent[LIST_PATH_MAX] = ".";
 
-	*name = path;
-	if (slash != NULL) {
-		(void)snprintf(parent, sizeof(parent), "%.*s",
-			       (int)(slash - path), path);
-		*name = slash + 1;
-	}
-	return path_open_below(root, parent, O_RDONLY | O_DIRECTORY);
+	*name = slash != NULL ? slash + 1 : path;
+	return path_open_below(root, dirname(strdupa(path)),
+			       O_RDONLY | O_DIRECTORY);
 }
 
 static uint64_t copy_contents(const struct item *it, int from, const char *to)

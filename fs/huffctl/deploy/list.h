@@ -9,20 +9,21 @@
 #include <stdint.h>
 #include <sys/stat.h>
 
+/* The numbers before `path` are stored as they are; see list.c. */
 struct item {
-	char *path;    /* "." or "./NAME...". */
 	uint64_t mode; /* With the type. */
 	uint64_t uid;
 	uint64_t gid;
 	uint64_t size;
 	uint64_t mtime_s;
 	uint64_t mtime_ns;
-	uint64_t stamp; /* Differs after any change, and is equal on all nodes.
-			 */
+	uint64_t stamp; /* Changes with the file. Equal on all nodes. */
 	/* Staging adds the rest. */
 	uint64_t hash; /* Of the contents or the link's target. */
 	uint64_t revision;
 	uint64_t is_due;
+
+	char *path; /* "." or "./NAME...". */
 };
 
 struct list {
@@ -44,15 +45,12 @@ struct list list_scan(int fd, const char *label);
 struct list list_load(const char *file);
 void list_save(const struct list *tree, const char *file);
 
-/* Both return NULL if there is none. */
+/* Both return NULL if there is none. The root is its own parent. */
 struct item *list_find(const struct list *tree, const char *path);
 struct item *list_parent(const struct list *tree, const char *path);
 
 uint64_t list_digest(const struct list *tree);   /* Of the stamps. */
 uint64_t list_revision(const struct list *tree); /* The highest. */
-
-/* Compares as item_equals() does. */
-bool list_equals(const struct list *a, const struct list *b);
 
 /* Removes a tree in the work directory, as far as possible. */
 void list_delete(const char *path);

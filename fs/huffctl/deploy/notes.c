@@ -1,12 +1,10 @@
 /* Tells the user how the directory differs from its source. */
 #include <fcntl.h>
 #include <string.h>
-#include <sys/param.h>
 #include <unistd.h>
 
 #include "fs/huffctl/deploy/deployment.h"
 #include "fs/huffctl/output.h"
-#include "store/base/check.h"
 #include "store/base/text.h"
 
 enum { LISTED_MAX = 10 }; /* Of each kind, in a report. */
@@ -24,15 +22,19 @@ static bool is_edited(const struct item *it, const struct list *local)
 	return !item_is_at(it, local->fd);
 }
 
-static void add_note(FILE *f, size_t *n, const char *kind, const char *top,
-		     const struct item *it)
+/* The note is left out if it does not fit. */
+static void add_note(char notes[NOTES_MAX], size_t *n, const char *kind,
+		     const char *top, const struct item *it)
 {
+	const size_t len = strlen(notes);
 	char path[PATH_MAX];
 
-	if (++*n <= LISTED_MAX) {
-		(void)text_escape(path, sizeof(path), it->path + 1,
-				  strlen(it->path + 1), TEXT_NAME);
-		(void)fprintf(f, "%s: %s%s\n", kind, top, path);
+	(void)text_escape(path, sizeof(path), it->path + 1,
+			  strlen(it->path + 1), TEXT_NAME);
+	if (++*n > LISTED_MAX ||
+	    (size_t)snprintf(notes + len, NOTES_MAX - len, "%s: %s%s\n", kind,
+			     top, path) >= NOTES_MAX - len) {
+		notes[len] = '\0';
 	}
 }
 
@@ -40,14 +42,12 @@ void notes_collect(void *deployment)
 {
 	struct deployment *d = deployment;
 	char top[PATH_MAX + sizeof("/saved")];
-	struct text_stream stream;
-	FILE *f = text_open(&stream);
+	char *notes = d->outcome.notes;
 	struct list base;
 	struct list local;
 	struct list saved;
 	size_t edits_n = 0;
 	size_t copies_n = 0;
-	const char *end;
 
 	step_call(chdir(d->work), "enter", d->work);
 	base = list_load("base");
@@ -56,32 +56,28 @@ void notes_collect(void *deployment)
 	LIST_EACH (it, &base) {
 		if (list_find(&local, it->path) != NULL) {
 			if (is_edited(it, &local)) {
-				add_note(f, &edits_n, "edited locally",
+				add_note(notes, &edits_n, "edited locally",
 					 d->directory, it);
 			}
 		} else if (it == base.items ||
 			   list_parent(&local, it->path) != NULL) {
-			add_note(f, &edits_n, "removed locally", d->directory,
-				 it);
+			add_note(notes, &edits_n, "removed locally",
+				 d->directory, it);
 		}
 	}
 	(void)snprintf(top, sizeof(top), "%s/saved", d->work);
 	saved = list_scan(path_open(".", "saved", O_RDONLY), top);
 	for (size_t i = saved.n; i-- > 0;) {
 		if (!S_ISDIR(saved.items[i].mode)) {
-			add_note(f, &copies_n, "saved copy", top,
+			add_note(notes, &copies_n, "saved copy", top,
 				 &saved.items[i]);
 		}
 	}
 	if (edits_n > LISTED_MAX || copies_n > LISTED_MAX) {
-		(void)fprintf(f, "in all: %zu local edits, %zu saved copies\n",
-			      edits_n, copies_n);
+		(void)snprintf(notes + strlen(notes), NOTES_MAX - strlen(notes),
+			       "in all: %zu local edits, %zu saved copies\n",
+			       edits_n, copies_n);
 	}
-	CHECK(text_close(&stream) != NULL);
-	end = memrchr(stream.text, '\n', MIN(stream.len, NOTES_MAX - 1));
-	(void)snprintf(d->outcome.notes, NOTES_MAX, "%.*s",
-		       end == NULL ? 0 : (int)(end + 1 - stream.text),
-		       stream.text);
 }
 
 void notes_preview(const struct deployment *d)

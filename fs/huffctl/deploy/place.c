@@ -1,5 +1,4 @@
-/* Decides which directories can be deployments, and keeps the work directory.
- */
+/* Vets the directory of a deployment, and keeps its work directory. */
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
@@ -20,14 +19,6 @@
 
 enum { LOCK_POLL_MS = 20, LOCK_NOTE_MS = 2000, LOCK_WAIT_MS = 10 * 60 * 1000 };
 
-static bool is_within(const char *path, const char *directory)
-{
-	const size_t len = strlen(directory);
-
-	return strncmp(path, directory, len) == 0 &&
-	       (path[len] == '\0' || path[len] == '/');
-}
-
 static void name_work(const char *directory, const char *rest,
 		      char out[PATH_MAX])
 {
@@ -39,14 +30,10 @@ static void name_work(const char *directory, const char *rest,
 
 void place_find(struct deployment *d, const char *text)
 {
-	char copies[2][PATH_MAX];
+	const char *parent = dirname(strndupa(text, PATH_MAX));
+	const char *name = basename(strndupa(text, PATH_MAX));
 	char resolved[PATH_MAX];
-	const char *parent;
-	const char *name;
 
-	(void)snprintf(copies[0], PATH_MAX, "%s", text);
-	name = basename(memcpy(copies[1], copies[0], PATH_MAX));
-	parent = dirname(copies[0]);
 	if (strspn(name, "./") == strlen(name)) {
 		REFUSE("\"%s\" does not end with the name of a directory",
 		       text);
@@ -74,11 +61,11 @@ static void check_mounts(const char *directory)
 		const char *point = table.rows[i].point;
 
 		if (table.rows[i].is_huffleraft &&
-		    is_within(directory, point)) {
+		    path_is_within(directory, point)) {
 			REFUSE("%s is in the mount; a deployment needs a local directory",
 			       directory);
 		}
-		if (is_within(point, directory)) {
+		if (path_is_within(point, directory)) {
 			REFUSE("%s is a mount point, so files cannot be renamed into it; choose a directory that has none",
 			       point);
 		}
@@ -118,8 +105,8 @@ void place_check(const struct deployment *d)
 		REFUSE("/etc holds this machine's identity; deploy the directory of one service");
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(own); i++) {
-		if (is_within(d->directory, own[i]) ||
-		    is_within(own[i], d->directory)) {
+		if (path_is_within(d->directory, own[i]) ||
+		    path_is_within(own[i], d->directory)) {
 			REFUSE("%s overlaps huffleraft's own files in %s",
 			       d->directory, own[i]);
 		}
@@ -162,11 +149,10 @@ void place_lock(const struct deployment *d, enum place_lock which)
 	for (int ms = 0; fcntl(d->lock_fd, F_SETLK, &lock) != 0;
 	     ms += LOCK_POLL_MS) {
 		if (which == LOCK_RUN || ms == LOCK_WAIT_MS) {
-			step_call(fcntl(d->lock_fd, F_GETLK, &lock), "lock",
-				  d->work);
-			step_fail(ERR_EXIT_IN_USE,
-				  "process %d is deploying %s; stop it first",
-				  lock.l_pid, d->directory);
+			step_fail(
+				ERR_EXIT_IN_USE,
+				"another huffctl is deploying %s; stop it first",
+				d->directory);
 		}
 		if (ms == LOCK_NOTE_MS) {
 			output_note("Waiting for another huffctl deploy of %s.",
@@ -183,9 +169,10 @@ void place_lock(const struct deployment *d, enum place_lock which)
 	}
 }
 
-void place_unlock(const struct deployment *d, enum place_lock which)
+void place_unlock(const struct deployment *d)
 {
-	struct flock lock = {.l_type = F_UNLCK, .l_start = which, .l_len = 1};
+	struct flock lock = {
+		.l_type = F_UNLCK, .l_start = LOCK_ATTEMPT, .l_len = 1};
 
 	(void)fcntl(d->lock_fd, F_SETLK, &lock);
 }

@@ -1,12 +1,10 @@
-/*
- * Runs the check and the reload. A supervisor leads the command's process
- * group, and kills it when the time is up or huffctl has gone.
+/* Runs the check and the reload under timeout(1), which kills their children.
  */
 #include <ctype.h>
-#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <sched.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/prctl.h>
@@ -14,46 +12,34 @@
 #include <unistd.h>
 
 #include "fs/huffctl/deploy/deployment.h"
-#include "store/base/process.h"
-#include "store/base/text.h"
 #include "store/base/thread.h"
 
-enum { TAIL_MAX = 400, POLL_MS = 10, SIGNALED = 128 };
+enum { TAIL_MAX = 400, POLL_MS = 10 };
 
-static void kill_group(int number)
+static _Noreturn void execute(const struct deployment *d, const char *command,
+			      const char *candidate, int output)
 {
-	(void)number;
-	(void)kill(0, SIGKILL);
-}
+	char seconds[32];
 
-static _Noreturn void supervise(const struct deployment *d, const char *command,
-				const char *candidate, int output)
-{
-	const struct process shell = {
-		.argv = (const char *[]){"/bin/sh", "-c", command, NULL},
-		.directory = d->directory};
-	int status;
-
+	(void)snprintf(seconds, sizeof(seconds), "%.3f",
+		       (double)d->timeout_ms / 1000);
 	(void)setsid();
-	(void)signal(SIGTERM, kill_group);
 	(void)prctl(PR_SET_PDEATHSIG, SIGTERM);
+	(void)dup2(output, STDOUT_FILENO);
+	(void)dup2(output, STDERR_FILENO);
 	if (candidate != NULL &&
 	    (unshare(CLONE_NEWNS) != 0 ||
 	     mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) != 0 ||
 	     mount(candidate, d->directory, NULL, MS_BIND, NULL) != 0)) {
-		(void)dprintf(output,
-			      "the check cannot get a mount namespace: %s",
-			      strerror(errno));
-		_exit(1);
+		perror("the check cannot get a mount namespace");
+	} else if (chdir(d->directory) != 0) {
+		perror(d->directory);
+	} else {
+		(void)execlp("timeout", "timeout", "-sKILL", seconds, "/bin/sh",
+			     "-c", command, NULL);
+		perror("cannot run timeout");
 	}
-	status = process_run(shell, output);
-	if (status < 0) {
-		(void)dprintf(output, "cannot run /bin/sh in %s: %s",
-			      d->directory, strerror(-status));
-		_exit(1);
-	}
-	_exit(WIFEXITED(status) ? WEXITSTATUS(status)
-				: SIGNALED + WTERMSIG(status));
+	_exit(1);
 }
 
 /* Keeps the end of the output as one line. One read empties the pipe. */
@@ -97,20 +83,18 @@ bool shell_run(const struct deployment *d, const char *command,
 	step_call(pipe2(output, O_CLOEXEC), "run", command);
 	pid = step_call(fork(), "run", command);
 	if (pid == 0) {
-		supervise(d, command, candidate, output[1]);
+		execute(d, command, candidate, output[1]);
 	}
 	while (waitpid(pid, &status, WNOHANG) == 0) {
-		if (clock_ms() > deadline_ms) {
-			(void)kill(pid, SIGTERM);
-			return FAIL_WITH(false, err, ERR_EXIT_FAILURE,
-					 "the command did not end within %g s",
-					 (double)d->timeout_ms / 1000);
-		}
 		collect(output[0], tail);
 	}
 	collect(output[0], tail);
 	len = (int)strlen(tail);
-	if (len > 0) {
+	if (clock_ms() >= deadline_ms) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"the command did not end within %g s",
+			(double)d->timeout_ms / 1000);
+	} else if (len > 0) {
 		err_set(err, ERR_EXIT_FAILURE, "%.*s",
 			len - (tail[len - 1] == ' '), tail);
 	} else if (WIFEXITED(status)) {

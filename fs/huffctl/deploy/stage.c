@@ -101,17 +101,6 @@ int stage_open_revision(const char *mount, uint64_t revision)
 	return path_open(path, ".", O_RDONLY | O_DIRECTORY);
 }
 
-static uint64_t catch_up(const char *mount)
-{
-	struct err err;
-	const int64_t revision = control_catch_up(mount, &err);
-
-	if (revision < 0) {
-		step_fail(err.exit_status, "%s", err.text);
-	}
-	return (uint64_t)revision;
-}
-
 static struct list list_current(struct deployment *d)
 {
 	const struct path *source = &d->source;
@@ -120,13 +109,12 @@ static struct list list_current(struct deployment *d)
 	struct err err;
 	int root;
 
-	d->outcome.seen = catch_up(source->mount);
+	d->outcome.seen =
+		step_require(control_catch_up(source->mount, &err), &err);
 	if (d->holds) {
 		(void)hold_begin(source->mount, d->outcome.seen);
 	}
-	if (control_report(source->mount, &node, NULL, &err) != 0) {
-		step_fail(err.exit_status, "%s", err.text);
-	}
+	step_require(control_report(source->mount, &node, NULL, &err), &err);
 	root = stage_open_revision(source->mount, d->outcome.seen);
 	if (node.history.is_off) {
 		step_fail(
@@ -174,10 +162,12 @@ static void confirm_removals(const struct deployment *d,
 	const size_t lost_n = count_lost(base, offer);
 	uint64_t revision = d->outcome.seen;
 	struct list later;
+	struct err err;
 
 	for (int ms = 0; lost_n > 0 && ms < SETTLE_MS; ms += SETTLE_TICK_MS) {
 		(void)poll(NULL, 0, SETTLE_TICK_MS);
-		revision = catch_up(d->source.mount);
+		revision = step_require(control_catch_up(d->source.mount, &err),
+					&err);
 	}
 	if (revision == d->outcome.seen) {
 		return;
@@ -239,7 +229,7 @@ static void fetch(const struct list *offer, struct item *it)
 static void make_due(const struct list *offer, const struct list *local,
 		     struct item *it)
 {
-	while (it != NULL && !it->is_due) {
+	while (!it->is_due) {
 		const struct item *parent = list_parent(local, it->path);
 
 		it->is_due = true;
@@ -274,6 +264,7 @@ void stage_fetch(void *deployment)
 	}
 	list_delete("new");
 	step_call(mkdir("new", 0700), "write to", d->work);
+	d->has_changes = d->resets || offer.n != base.n;
 	LIST_EACH (it, &offer) {
 		const struct item *old = list_find(&base, it->path);
 
@@ -284,6 +275,7 @@ void stage_fetch(void *deployment)
 			fetch(&offer, it);
 			it->revision = read_revision(&offer, it);
 		}
+		d->has_changes |= !item_equals(it, old);
 		if ((d->resets || !item_equals(it, old)) &&
 		    !item_is_at(it, local.fd)) {
 			make_due(&offer, &local, it);
@@ -296,7 +288,6 @@ void stage_fetch(void *deployment)
 	confirm_removals(d, &base, &offer);
 	list_save(&offer, "offer");
 	d->offered = list_revision(&offer);
-	d->has_changes = d->resets || !list_equals(&offer, &base);
 	if (!d->has_changes) {
 		step_call(rename("offer", "base"), "write to", d->work);
 		list_delete("stage");

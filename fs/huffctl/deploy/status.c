@@ -85,24 +85,34 @@ static int compare_rows(const void *left, const void *right)
 	return order != 0 ? order : (int)(a->member - b->member);
 }
 
-/* Someone may have deleted the registration of a stopped deployment. */
-static void add_if_unregistered(const char *directory, void *board)
+/*
+ * Adds what only this machine knows: the local edits of the last minute, and a
+ * stopped deployment whose registration was deleted.
+ */
+static void add_local(const char *directory, void *board)
 {
+	struct deployment *d = step_share(sizeof(*d));
 	struct board *b = board;
-	struct board_row row = {0};
+	struct board_row *row = b->rows;
 
-	(void)text_escape(row.directory, PATH_MAX, directory, strlen(directory),
-			  TEXT_MESSAGE);
-	if (b->n == BOARD_ROWS_MAX ||
-	    report_find(&b->node, b->node.id, &row.member) != 0) {
+	while (row < b->rows + b->n &&
+	       (!row->member->is_self ||
+		strcmp(row->directory, directory) != 0)) {
+		row++;
+	}
+	if (row == b->rows + BOARD_ROWS_MAX) {
 		return;
 	}
-	for (size_t i = 0; i < b->n; i++) {
-		if (compare_rows(&b->rows[i], &row) == 0) {
-			return;
-		}
+	if (row == b->rows + b->n) {
+		*row = (struct board_row){0};
+		(void)text_escape(row->directory, PATH_MAX, directory,
+				  strlen(directory), TEXT_MESSAGE);
+		b->n += report_find(&b->node, b->node.id, &row->member) == 0;
 	}
-	b->rows[b->n++] = row;
+	place_find(d, directory);
+	if (step_run(notes_collect, d, NULL, NULL) == 0) {
+		memcpy(row->outcome.notes, d->outcome.notes, NOTES_MAX);
+	}
 }
 
 /* Returns NULL after an error. Owns: the caller releases its `digests`. */
@@ -121,12 +131,12 @@ static struct survey *gather(const char *mount, uint64_t wait_ms,
 		const bool is_late = clock_ms() >= deadline_ms;
 		bool is_settled = true;
 
-		deploy_unit_each(mount, add_if_unregistered, b);
 		for (size_t i = 0; i < b->n; i++) {
 			is_settled &= !b->rows[i].member->online ||
 				      is_current(s, &b->rows[i]);
 		}
 		if (is_settled || is_late) {
+			deploy_unit_each(mount, add_local, b);
 			qsort(b->rows, b->n, sizeof(b->rows[0]), compare_rows);
 			return s;
 		}
@@ -134,22 +144,6 @@ static struct survey *gather(const char *mount, uint64_t wait_ms,
 	}
 	json_decref(s->digests);
 	return NULL;
-}
-
-/* A report can miss the local edits of the last minute. */
-static void refresh_notes(const char *directory, void *board)
-{
-	struct deployment *d = step_share(sizeof(*d));
-	struct board *b = board;
-
-	place_find(d, directory);
-	for (struct board_row *row = b->rows; row < b->rows + b->n; row++) {
-		if (row->member->is_self &&
-		    strcmp(row->directory, directory) == 0 &&
-		    step_run(notes_collect, d, NULL, NULL) == 0) {
-			memcpy(row->outcome.notes, d->outcome.notes, NOTES_MAX);
-		}
-	}
 }
 
 static void print_notes(struct board_row *row)
@@ -186,7 +180,6 @@ int deploy_status(const struct arguments *args)
 		return output_error(&err);
 	}
 	b = &s->board;
-	deploy_unit_each(args->mount, refresh_notes, b);
 	table = json_array();
 	for (struct board_row *row = b->rows; row < b->rows + b->n; row++) {
 		const uint64_t revision = row->outcome.deployed;

@@ -98,6 +98,14 @@ void step_fail(enum err_exit status, const char *format, ...)
 	_exit(1);
 }
 
+uint64_t step_require(int64_t rv, const struct err *err)
+{
+	if (rv < 0) {
+		step_fail(err->exit_status, "%s", err->text);
+	}
+	return (uint64_t)rv;
+}
+
 int step_check(int rv, const char *verb, const char *path)
 {
 	if (is_in_step && (rv == -ESTALE || rv == -ENODATA || rv == -EFBIG)) {

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <stddef.h>
+#include <stdint.h>
 
 #include "store/base/err.h"
 
@@ -22,6 +23,9 @@ int step_run(void (*run)(void *data), void *data, const char *mount,
 /* Ends the step. Outside a step, prints the error and ends huffctl. */
 _Noreturn void step_fail(enum err_exit status, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
+
+/* Fails with `err` if `rv` is negative, and otherwise returns `rv`. */
+uint64_t step_require(int64_t rv, const struct err *err);
 
 /* Takes the result of a system call, and fails with "cannot VERB PATH". */
 int step_call(long result, const char *verb, const char *path);

@@ -1,5 +1,4 @@
-/* Applies the stage to the candidate, and to the directory; see rules 5 to 9.
- */
+/* Applies the stage to the candidate and the directory; see rules 5 to 9. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "fs/huffctl/client/path.h"
 #include "fs/huffctl/setup/service.h"
 #include "store/base/check.h"
 #include "store/base/file.h"
@@ -155,8 +156,7 @@ void deploy_unit_each(const char *mount,
 		char directory[PATH_MAX];
 
 		if (read_paths(files.gl_pathv[i], source, directory) &&
-		    strncmp(source, root, strlen(root)) == 0 &&
-		    source[strlen(root)] == '/') {
+		    path_is_within(source, root)) {
 			visit(directory, ctx);
 		}
 	}

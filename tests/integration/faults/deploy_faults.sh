@@ -228,7 +228,7 @@ arrives() {
 }
 
 learner() {
-	launch_node 4 --learner --join "$(address_of 1)" --read-mode lease -o cache=60
+	launch_node 4 --learner --join "$(address_of 1)" --read-mode lease -o cache=60 --keep-mount
 	must "a learner with leases and a cache serves" node_serves 4
 	follow 4 "$DIR"
 	must "the deployment is ok" poll exits_with 0 "$DIR" state

@@ -53,7 +53,6 @@ int attempt_stage(struct deployment *d, struct err *err)
 
 	d->outcome = (struct outcome){0};
 	d->has_changes = false;
-	list_delete("trial");
 	if (rv == 0) {
 		rv = attempt_resolve(d, err);
 	}
@@ -69,11 +68,21 @@ int attempt_stage(struct deployment *d, struct err *err)
 	return rv;
 }
 
+int attempt_check(struct deployment *d, struct err *err)
+{
+	const int rv = step_run(switch_check, d, NULL, err);
+
+	list_delete("trial");
+	if (rv != 0) {
+		list_delete("candidate"); /* It may have filled the disk. */
+	}
+	return rv;
+}
+
 int attempt_conclude(struct deployment *d, int rv, struct err *err)
 {
 	struct err reload;
 
-	list_delete("trial");
 	if (rv == 0 && d->has_changes) {
 		rv = attempt_switch(d, switch_commit, err);
 	}
@@ -98,7 +107,7 @@ int attempt_run(struct deployment *d, struct err *err)
 	place_lock(d, LOCK_ATTEMPT);
 	rv = attempt_stage(d, err);
 	if (rv == 0 && d->has_changes) {
-		rv = step_run(switch_check, d, NULL, err);
+		rv = attempt_check(d, err);
 	}
 	rv = attempt_conclude(d, rv, err);
 	place_unlock(d);

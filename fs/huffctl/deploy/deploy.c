@@ -118,7 +118,6 @@ static void resolve_source(struct deployment *d)
 /* Takes back a first add. A later one has changed nothing so far. */
 static int give_up(const struct deployment *d, const struct err *err)
 {
-	list_delete("trial");
 	if (access("base", F_OK) != 0 && access("next", F_OK) != 0) {
 		(void)place_erase(d);
 	}
@@ -147,7 +146,7 @@ int deploy_add(const struct arguments *args)
 	if (output_confirm(args->yes, &err) != 0) {
 		return give_up(d, &err);
 	}
-	if (step_run(switch_check, d, NULL, &err) != 0 ||
+	if (attempt_check(d, &err) != 0 ||
 	    step_run(board_register, d, d->source.mount, &err) != 0) {
 		err_append(&err, "; nothing was changed");
 		return give_up(d, &err);

@@ -26,7 +26,8 @@
  * THE CHECK AND THE SWITCH (switch.c)
  *
  * 5. The candidate is a copy of the directory that has undergone the switch.
- *    A check cannot change the directory or the stage through it.
+ *    A check cannot change the directory or the stage through it. A large
+ *    candidate stays, and its files are reused if their contents still match.
  * 6. Renaming `offer` to `next` commits. Until then the directory is unchanged.
  *    The rest needs no node, and only space that was reserved. It can be
  *    repeated, and every attempt begins by finishing it.
@@ -148,8 +149,9 @@ bool shell_run(const struct deployment *d, const char *command,
 /* Sets d->source. */
 int attempt_resolve(struct deployment *d, struct err *err);
 
-/* The steps before the check, and those after it. `rv` is the result so far. */
+/* The three parts of an attempt. `rv` is the result so far. */
 int attempt_stage(struct deployment *d, struct err *err);
+int attempt_check(struct deployment *d, struct err *err);
 int attempt_conclude(struct deployment *d, int rv, struct err *err);
 
 /* Runs a step of the switch, which a signal to stop must wait for. */

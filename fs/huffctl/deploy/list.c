@@ -219,6 +219,11 @@ void list_delete(const char *path)
 
 /* ---- Single files ------------------------------------------------------ */
 
+bool item_can_be_copied(const struct item *it)
+{
+	return S_ISREG(it->mode) || S_ISDIR(it->mode) || S_ISLNK(it->mode);
+}
+
 bool item_equals(const struct item *a, const struct item *b)
 {
 	return b != NULL && a->mode == b->mode && a->uid == b->uid &&

@@ -55,6 +55,9 @@ uint64_t list_revision(const struct list *tree); /* The highest. */
 /* Removes a tree in the work directory, as far as possible. */
 void list_delete(const char *path);
 
+/* Devices, FIFOs and sockets cannot. */
+bool item_can_be_copied(const struct item *it);
+
 /* Compares the type, mode, owner and hash. `b` may be NULL. */
 bool item_equals(const struct item *a, const struct item *b);
 

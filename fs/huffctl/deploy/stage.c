@@ -51,7 +51,7 @@ static bool is_copied(const struct item *it)
 	if (S_ISREG(it->mode)) {
 		return fnmatch("/.*.sw[nop]", strrchr(it->path, '/'), 0) != 0;
 	}
-	return S_ISDIR(it->mode) || S_ISLNK(it->mode);
+	return item_can_be_copied(it);
 }
 
 struct list stage_list_source(const struct path *source, int root)

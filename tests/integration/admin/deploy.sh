@@ -100,6 +100,19 @@ local_edits() {
 	check "a purged directory is reported and not refilled" exits_with 1 "$DIR is missing" once
 }
 
+# The candidate of a large directory outlasts its check.
+large() {
+	locally 'touch $(seq 1000) && echo 1 >own'
+	must "a check spoils its candidate" once --check \
+		"echo 7 >b; touch -r $SRC/b b extra; chmod 600 1; rm -r 2 sub; ln -s $WORK sub"
+	locally 'cp -p own 5 && echo 2 >own && touch -r 5 own && rm 3'
+	shared 'echo 2 >a'
+	must "the next check runs" once --check "cp -a . $WORK/large.seen"
+	check "a reused candidate is exactly what the directory becomes" is "$(listing "$WORK/large.seen")" listing "$DIR"
+	must "the large deployment is removed" deploy remove "$DIR" --mount "$WORK/m1"
+	check "remove deletes a kept candidate" test ! -e "$WORK/local/.large.deploy"
+}
+
 safety() {
 	mkdir "$WORK/outside" && echo outside | tee "$WORK/outside/c" >"$WORK/outside/d"
 	before=$(listing "$WORK/outside")
@@ -183,7 +196,7 @@ no_history() {
 }
 
 must "two nodes start" start_cluster 2
-[ $# != 0 ] || set -- adding checking local_edits safety refusals reports no_history
+[ $# != 0 ] || set -- adding checking local_edits large safety refusals reports no_history
 for each; do
 	scenario "$each"
 done

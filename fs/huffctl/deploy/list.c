@@ -1,7 +1,6 @@
 /*
- * A stored listing has the origin and the digest, and then each item's numbers
- * and its path with a NUL. Numbers have the machine's byte order. Later
- * releases must be able to read it.
+ * A stored listing has a header, and then each item's numbers and its path with
+ * a NUL. It never leaves the machine, so numbers have the machine's byte order.
  */
 #include "fs/huffctl/deploy/list.h"
 
@@ -27,9 +26,18 @@
 enum { ITEMS_MAX = 1000000, LIST_PATH_MAX = 1024, OPEN_DIRECTORIES = 16 };
 
 /* In .rev, the higher bits of an inode number select the revision. */
-#define INODE_MASK   ((1ULL << 40) - 1)
+#define INODE_MASK ((1ULL << 40) - 1)
 
-#define NUMBERS_SIZE offsetof(struct item, path)
+enum { FORMAT_VERSION = 1, NUMBERS_SIZE = 80 };
+
+_Static_assert(offsetof(struct item, path) == NUMBERS_SIZE,
+	       "another field needs a new format version");
+
+struct header {
+	uint64_t version;
+	uint64_t origin;
+	uint64_t checksum;
+};
 
 static void append(struct list *tree, struct item it, const char *path)
 {
@@ -117,11 +125,22 @@ struct list list_scan(int fd, const char *label)
 	return tree;
 }
 
+static uint64_t checksum(const struct list *tree)
+{
+	uint64_t sum = tree->origin;
+
+	LIST_EACH (it, tree) {
+		sum = XXH3_64bits_withSeed(it, NUMBERS_SIZE, sum);
+		sum = XXH3_64bits_withSeed(it->path, strlen(it->path), sum);
+	}
+	return sum;
+}
+
 struct list list_load(const char *file)
 {
 	struct list tree = {.fd = -1};
 	FILE *f = fopen(file, "re");
-	uint64_t header[2] = {0};
+	struct header header = {0};
 	char *path = NULL;
 	size_t size = 0;
 	struct item it = {0};
@@ -130,17 +149,18 @@ struct list list_load(const char *file)
 		step_call(errno == ENOENT ? 0 : -1, "read the listing", file);
 		return tree;
 	}
-	if (fread(header, sizeof(header), 1, f) == 1) {
-		tree.origin = header[0];
+	if (fread(&header, sizeof(header), 1, f) == 1) {
+		tree.origin = header.origin;
 	}
 	while (fread(&it, NUMBERS_SIZE, 1, f) == 1 &&
 	       getdelim(&path, &size, '\0', f) > 0) {
 		append(&tree, it, path);
 	}
-	if (tree.n == 0 || list_digest(&tree) != header[1]) {
+	if (tree.n == 0 || header.version != FORMAT_VERSION ||
+	    header.checksum != checksum(&tree)) {
 		step_fail(
 			ERR_EXIT_CORRUPT,
-			"%s is damaged; delete it, and repeat huffctl deploy add",
+			"%s is damaged or from a newer release; delete it, and repeat huffctl deploy add",
 			realpath(file, NULL));
 	}
 	free(path);
@@ -150,11 +170,12 @@ struct list list_load(const char *file)
 
 void list_save(const struct list *tree, const char *file)
 {
-	const uint64_t header[] = {tree->origin, list_digest(tree)};
+	const struct header header = {FORMAT_VERSION, tree->origin,
+				      checksum(tree)};
 	struct text_stream stream;
 	FILE *f = text_open(&stream);
 
-	(void)fwrite(header, sizeof(header), 1, f);
+	(void)fwrite(&header, sizeof(header), 1, f);
 	LIST_EACH (it, tree) {
 		(void)fwrite(it, NUMBERS_SIZE, 1, f);
 		(void)fwrite(it->path, strlen(it->path) + 1, 1, f);

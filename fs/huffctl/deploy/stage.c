@@ -259,7 +259,6 @@ void stage_fetch(void *deployment)
 				     : "came from another cluster or source");
 	}
 	if (!d->resets && list_digest(&base) == d->outcome.digest) {
-		hold_end();
 		return;
 	}
 	list_delete("new");
@@ -281,7 +280,6 @@ void stage_fetch(void *deployment)
 			make_due(&offer, &local, it);
 		}
 	}
-	hold_end();
 	step_sync();
 	list_delete("stage");
 	step_call(rename("new", "stage"), "write to", d->work);

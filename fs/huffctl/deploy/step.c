@@ -10,6 +10,7 @@
 
 #include "fs/huffctl/client/deadline.h"
 #include "fs/huffctl/client/mount.h"
+#include "fs/huffctl/history/hold.h"
 #include "fs/huffctl/output.h"
 #include "store/base/check.h"
 
@@ -43,6 +44,7 @@ static void run_locally(void *data)
 	       STDERR_FILENO) {
 	}
 	step->run(step->data);
+	hold_end();
 }
 
 static int64_t run_in_mount(struct mount_call *call)
@@ -95,6 +97,7 @@ void step_fail(enum err_exit status, const char *format, ...)
 		output_die(status, "%s", err.text);
 	}
 	failure->err = err;
+	hold_end();
 	_exit(1);
 }
 

@@ -1,6 +1,6 @@
 /*
- * Runs one step of a deployment in a child process. Its exit frees its memory
- * and descriptors, so it can fail at any depth. A step cannot print.
+ * Runs one step of a deployment in a child process. Its exit frees its memory,
+ * descriptors and hold, so it can fail at any depth. A step cannot print.
  */
 #pragma once
 

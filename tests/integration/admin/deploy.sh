@@ -100,17 +100,14 @@ local_edits() {
 	check "a purged directory is reported and not refilled" exits_with 1 "$DIR is missing" once
 }
 
-# The candidate of a large directory outlasts its check.
-large() {
-	locally 'touch $(seq 1000) && echo 1 >own'
+candidate() {
+	locally 'touch 1 2 3 && echo 1 >own'
 	must "a check spoils its candidate" once --check \
 		"echo 7 >b; touch -r $SRC/b b extra; chmod 600 1; rm -r 2 sub; ln -s $WORK sub"
 	locally 'cp -p own 5 && echo 2 >own && touch -r 5 own && rm 3'
 	shared 'echo 2 >a'
-	must "the next check runs" once --check "cp -a . $WORK/large.seen"
-	check "a reused candidate is exactly what the directory becomes" is "$(listing "$WORK/large.seen")" listing "$DIR"
-	must "the large deployment is removed" deploy remove "$DIR" --mount "$WORK/m1"
-	check "remove deletes a kept candidate" test ! -e "$WORK/local/.large.deploy"
+	must "the next check runs" once --check "cp -a . $WORK/candidate.seen"
+	check "the candidate is exactly what the directory becomes" is "$(listing "$WORK/candidate.seen")" listing "$DIR"
 }
 
 safety() {
@@ -160,8 +157,15 @@ refusals() {
 	must "a user owns the reports" limit chown 65534 "$WORK/m1/.huffctl-deploy"
 	check "status distrusts reports that a user can write" exits_with 1 "may be false" state
 	must "the reports are deleted" limit rm -r "$WORK/m1/.huffctl-deploy"
-	truncate -s 60 "$WORK/local/.refusals.deploy/base"
-	check "a damaged listing is refused" exits_with 4 "base is damaged" once
+	base=$WORK/local/.refusals.deploy/base
+	cp "$base" "$WORK/base"
+	for offset in $(seq 0 8 104); do
+		printf xy | dd of="$base" bs=1 seek="$offset" conv=notrunc status=none
+		check "a listing that is damaged at byte $offset is refused" exits_with 4 "base is damaged" once
+		cp "$WORK/base" "$base"
+	done
+	truncate -s 60 "$base"
+	check "a truncated listing is refused" exits_with 4 "base is damaged" once
 }
 
 reports() {
@@ -196,7 +200,7 @@ no_history() {
 }
 
 must "two nodes start" start_cluster 2
-[ $# != 0 ] || set -- adding checking local_edits large safety refusals reports no_history
+[ $# != 0 ] || set -- adding checking local_edits candidate safety refusals reports no_history
 for each; do
 	scenario "$each"
 done

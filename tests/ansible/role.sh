@@ -55,7 +55,7 @@ form() {
 	before=$(daemons)
 	check "a second run changes nothing" changes_nothing
 	check "--check then reports no change" changes_nothing --check
-	check "neither has reloaded a node" is "$before" daemons
+	check "the second run and --check have reloaded no node" is "$before" daemons
 
 	must "a fourth machine boots" create_hosts 4
 	sed -i '/^three /a four ansible_host=10.0.0.4' "$PLAYBOOKS/inventory.ini"

@@ -40,6 +40,6 @@ check "the nodes stop" stop_cluster
 check "arm64 verifies the data of amd64" \
 	limit qemu-aarch64-static "$HUFFCTL" verify --data-dir "$WORK/d1"
 use_archive amd64
-check "and amd64 that of arm64" limit "$HUFFCTL" verify --data-dir "$WORK/d2"
+check "amd64 verifies the data of arm64" limit "$HUFFCTL" verify --data-dir "$WORK/d2"
 
 finish

@@ -79,7 +79,7 @@ new_token "$WORK/token"
 must "a name server starts" \
 	start_dns 127.0.0.1 n1.test,127.0.0.1 n2.test,127.0.0.2 n3.test,127.0.0.3
 must "there is a system with only BusyBox" create_bare
-check "and one with Debian's package" eval \
+check "there is a system with Debian's package" eval \
 	'copy_system installed "$PACKAGED" && prepare "$PACKAGED"'
 check "install.sh works" exits_with 0 "Installed huffleraft" bare /archive/install.sh
 check "the libraries have their notices" has_notices "$BARE"
@@ -96,14 +96,14 @@ check "a static node writes" bare "echo one >'/m1/$NAME'; cat '/m1/$NAME'"
 check "the packaged node reads" holds "$PACKAGED/m3/$NAME" one
 check "it writes" in_root "$PACKAGED" "echo two >'/m3/$NAME'"
 check "the change reaches a kernel cache" poll holds "$BARE/m1/$NAME" two
-check "and inotify" sees_event
+check "the change raises an inotify event" sees_event
 check "HTTP works" bare 'huffleraft --check-ready --metrics-listen n1.test:8742'
 check "huffctl sees the members" exits_with 0 n3.test:8740 bare 'huffctl status --mount /m1'
 DECOMPOSED=$(printf 'e\314\201')
 mkdir "$WORK/tree" && echo three >"$WORK/tree/$DECOMPOSED"
 tar cf "$BARE/tmp/tree.tar" --posix -C "$WORK/tree" .
 check "it imports an archive" bare 'huffctl import - /m2/tree </tmp/tree.tar'
-check "and keeps the bytes of a name" holds "$PACKAGED/m3/tree/$DECOMPOSED" three
+check "the import keeps the bytes of a name" holds "$PACKAGED/m3/tree/$DECOMPOSED" three
 check "it takes a backup" bare 'huffctl snapshot save --mount /m2 /tmp/backup'
 check "the nodes stop" eval 'stop "$BARE" 1 && stop "$BARE" 2 && stop "$PACKAGED" 3'
 

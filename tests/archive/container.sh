@@ -114,7 +114,7 @@ for i in 1 2 3; do
 	check "its health check passes" poll is_healthy "$i"
 done
 check "the host writes" in_shell sh 'echo value >node1/kv/key'
-check "and reads on another node" holds node3/kv/key value
+check "the host reads its write on another node" holds node3/kv/key value
 check "the daemon can inspect the host's programs" \
 	eval 'logs_of 1 | grep mounted && ! logs_of 1 | grep caller-not-inspectable'
 check "huffctl works in a container" exits_with 0 node3:8740 \

@@ -42,11 +42,11 @@ printf '%s\n' '[Service]' "SystemCallFilter=~$NEW_CALLS" |
 check "the node works under an old filter" restarts_and_reloads
 documented "Use a systemd credential" | write_file 1 "$UNITS/huffleraft.service.d/test.conf"
 run 'sed -i.old /token/d /etc/huffleraft/huffleraft.conf'
-check "and with the token as a credential" restarts_and_reloads
+check "the node works with the token as a credential" restarts_and_reloads
 run "rm -r $UNITS/huffleraft.service.d; cd /etc/huffleraft; mv *.old huffleraft.conf"
 
 # ---- A separate /usr/local ----
-check "so far, no unit is in /etc" is "" on 1 find "$UNITS" -type f -name 'huffleraft*'
+check "no unit is in /etc yet" is "" on 1 find "$UNITS" -type f -name 'huffleraft*'
 check "init has enabled the backups" on 1 systemctl is-enabled huffleraft-backup.timer
 # With noauto, it is mounted only if the units ask for it.
 check "/usr/local becomes a mount" run 'systemctl stop huffleraft
@@ -55,13 +55,13 @@ check "/usr/local becomes a mount" run 'systemctl stop huffleraft
 check "the archive is installed again" on 1 /archive/install.sh
 check "the machine reboots" eval 'shut_down 1 && boot_machine 1'
 check "the node has started" is value on 1 cat /mnt/kv/key
-check "so has the timer" on 1 systemctl is-active huffleraft-backup.timer
+check "the backup timer has started" on 1 systemctl is-active huffleraft-backup.timer
 
 check "an upgrade names an edited unit" exits_with 0 "own $UNITS/huffleraft@.service" run "
 	echo '# edited' >>$UNITS/huffleraft@.service
 	sed -i '1i # upgraded' /archive/root/usr/local/lib/systemd/system/*
 	/archive/install.sh"
-check "and replaces only the others" is "$UNITS/huffleraft@.service" \
+check "an upgrade replaces only unedited units" is "$UNITS/huffleraft@.service" \
 	run "grep -L upgraded $UNITS/huffleraft*"
 check "the archive is uninstalled" on 1 /archive/install.sh --uninstall
 check "the node has stopped" not on 1 grep fuse.huffleraft /proc/mounts

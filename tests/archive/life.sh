@@ -77,11 +77,11 @@ on 1 mv /root/token /etc/huffleraft/token
 check "its advice starts the node" run 1 \
 	"huffctl doctor | grep -o 'systemctl start [^,]*service.' | sh && huffctl status"
 check "machine 2 runs init by mistake" on 2 huffctl init
-check "so it cannot join" exits_with 2 "start over" join 2
+check "a machine that ran init cannot join" exits_with 2 "start over" join 2
 check "leave wants a confirmation" exits_with 2 "use --yes" \
 	on 2 huffctl leave </dev/null
 check "it starts over" eval 'not join 2 2>"$WORK/captured" && obey 2 leave --yes'
-check "and is as new" is_fresh 2
+check "a machine that has started over is as new" is_fresh 2
 check "machines 2 and 3 join" eval 'join 2 && join 3'
 check "a file is written" run 2 'echo shared >/mnt/kv/file'
 check "a setting is changed" on 3 huffctl config set quota-bytes 20G
@@ -93,7 +93,7 @@ check "its own old line is of no use" exits_with 2 "huffctl invite on another" j
 check "machine 2 invites it" invitation 2 invite
 check "its place is taken" exits_with 1 "huffctl join --replace" join 1
 check "it replaces the dead member" join 1 --replace
-check "and has the file and the setting" has_file_and_setting 1
+check "the replacement has the file and the setting" has_file_and_setting 1
 check "there are three members" poll sees 2 3 3
 
 # ---- A second cluster, whose file names the first one's data and token
@@ -103,19 +103,20 @@ run 1 'cd /etc/huffleraft; mkdir /srv/web; ln -s /srv/web /var/lib/huffleraft/we
 	printf "%s\n" "listen = 10.0.0.1:8750" "bootstrap = true" >>web.conf'
 check "huffleraft@web starts" on 1 systemctl enable --now huffleraft@web
 check "it gets a file" poll run 1 'echo web >/mnt/web/file'
-check "and stays for it" exits_with 1 "not empty" leave 1 "--config /etc/huffleraft/web.conf"
+check "a last member with a file cannot leave" \
+	exits_with 1 "not empty" leave 1 "--config /etc/huffleraft/web.conf"
 check "it leaves by force" obey 1 leave --yes
 check "its data is gone" is "" on 1 ls -A /srv/web
 check "its unit is off" not on 1 systemctl is-enabled huffleraft@web
 check "the first cluster has all its files" run 1 'rm /var/lib/huffleraft/web
 	systemctl restart huffleraft'
-check "and serves" poll has_file_and_setting 1
+check "the first cluster still serves" poll has_file_and_setting 1
 
 # ---- Leaving
 
 check "node 3 stops" on 3 systemctl stop huffleraft
 check "node 2 notices" poll sees 2 2 3
-check "and stays for the quorum" poll exits_with 1 "lose their quorum" leave 2
+check "node 2 cannot leave while the quorum needs it" poll exits_with 1 "lose their quorum" leave 2
 check "the stopped member is removed as advised" obey 2 "member remove"
 printf '%s\n' '[Service]' 'Environment=HUFFLERAFT_DATA_DIR=/var/lib/huffleraft/default' |
 	write_file 3 /etc/systemd/system/huffleraft.service.d/data.conf
@@ -124,15 +125,15 @@ check "leave does not guess what an edited unit uses" exits_with 2 "--data-dir" 
 check "a stopped node cannot know of its removal" exits_with 1 "Then finish" \
 	leave 3 "--data-dir /var/lib/huffleraft/default"
 check "it finishes as advised" obey 3 leave --yes
-check "and is as new" is_fresh 3
+check "the removed machine is as new" is_fresh 3
 
 check "machine 3 joins as a witness" join 3 --witness
 check "it is reinstalled" reinstall 3
-check "and takes its place again" join 3 "--witness --replace"
+check "the reinstalled witness takes its place again" join 3 "--witness --replace"
 check "a witness cannot remove itself" exits_with 1 "Then finish" leave 3
 check "machine 1 removes it as advised" obey 1 "member remove"
 check "it finishes as advised" poll obey 3 leave --yes
-check "and is as new" is_fresh 3
+check "the former witness is as new" is_fresh 3
 
 check "machine 2 has backups and a job with a lock" run 2 '
 	systemctl is-active huffleraft-backup.timer

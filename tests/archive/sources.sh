@@ -49,7 +49,7 @@ set -- libc6-dev libfuse3-dev libmicrohttpd-dev
 must "the build system is copied" copy_builder
 cd "$WORK/release" || exit
 check "the mirror has newer versions" offer +1 "$@" libraft-dev
-check "and the linked ones, except libraft's" offer '' "$@"
+check "the mirror has the linked versions, except libraft's" offer '' "$@"
 check "release.sh fails" exits_with 1 "Cannot get the source raft=" release
 check "it leaves nothing to publish" is work ls
 check "the mirror gets libraft's" offer '' libraft-dev

@@ -71,8 +71,8 @@ for file in man/man1/huffctl.1 man/man8/huffleraft.8 bash-completion/completions
 	doc/huffleraft/docs/install.md doc/huffleraft/examples/huffleraft-alerts.yml; do
 	check "$file is installed" on 1 test -s "/usr/local/share/$file"
 done
-check "so is the mirror" on 1 huffleraft-mirror --help
-check "so is every unit of the package" \
+check "huffleraft-mirror is installed" on 1 huffleraft-mirror --help
+check "every unit of the package is installed" \
 	is "$(run 3 'cd /lib/systemd/system; ls huffleraft*')" \
 	run 1 'cd /usr/local/lib/systemd/system; ls'
 
@@ -108,8 +108,8 @@ check "the node pauses between its starts" run 1 'find /starts -type f -printf "
 check "the usual delay returns" run 1 'rm -r /run/systemd/system/huffleraft.service.d
 	systemctl daemon-reload'
 check "systemd restarts the node" poll is_healthy 1
-check "and the job" poll on 1 systemctl is-active job
-check "which has the lock again" poll job_has_lock
+check "systemd restarts the job" poll on 1 systemctl is-active job
+check "the restarted job has the lock again" poll job_has_lock
 check "the job is disabled" on 1 systemctl disable --now job
 
 # ---- A reload that cuts the node off ----
@@ -134,7 +134,7 @@ check "an archive for another architecture is refused" exits_with 1 "do not run 
 check "a full disk ends an upgrade" exits_with 1 "No space" run 1 \
 	'trap "umount /usr/local/share/man" EXIT
 	mount -t tmpfs -o size=4k tmpfs /usr/local/share/man; /archive/install.sh'
-check "neither has changed a file" is "$BEFORE" installed_on 1
+check "the failed upgrades have changed no file" is "$BEFORE" installed_on 1
 check "an upgrade asks for a reload" exits_with 0 "until you reload" on 1 /archive/install.sh
 check "it has removed the obsolete file" not on 1 test -e "/${OLD#archive/root/}"
 check "the daemon was not restarted" is "$PID" pid_on 1

@@ -82,7 +82,7 @@ create_archive() {
 mkdir "$WORK/past"
 check "three hours are written and thinned" write_thinned_hours
 check "changes are written to the database" write_flushed_changes
-check "and to the log" write_logged_changes
+check "changes are written to the Raft log" write_logged_changes
 check "the history is listed" list_history
 check "the node is killed" kill_node
 check "the archive is created" create_archive "${1:?an archive}"

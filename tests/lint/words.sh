@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# Checks that the tree has no markers of unfinished work and no paths that are
-# specific to one machine.
+# Checks that the tree has no markers of unfinished work, no paths that are
+# specific to one machine, and no check whose name continues that of another.
 
 # shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -22,4 +22,6 @@ echo "$undone" | grep -qE "$undone"
 must_find_nothing -E "$undone" $files
 # shellcheck disable=SC2086
 must_find_nothing -F -e "$top/" -e "/home/" $files
+# shellcheck disable=SC2086
+must_find_nothing -E '\b(check|must) "(and|nor|or|but|so|also|which|then)\b' $files
 exit "$failed"

@@ -95,7 +95,7 @@ run 'rm /backup/else'
 override huffleraft.service '[Service]' 'Environment="MOUNTPOINT=/srv/a b"'
 check "the backup follows the unit's mount point" \
 	eval 'run "systemctl restart huffleraft" && back_up "/srv/a b"'
-check "and that of the configuration" eval \
+check "the backup follows the configuration's mount point" eval \
 	'run "echo mountpoint = /srv/kv >>$CONFIG; systemctl restart huffleraft" &&
 	back_up /srv/kv'
 check "the warning has ended" is ok levels /srv/kv

@@ -130,11 +130,11 @@ for i in 1 2 3; do
 	check "it has the latest tree" has_tree "$i" latest
 	check "it has every write that the survivor acknowledged" \
 		has_load "$i" 1 "$(written 1)" $(($(written 1) + 1))
-	check "and every write that it had seen" has_load "$i" 2 "$SEEN_2" 1000000
+	check "machine $i has every write that the survivor had seen" has_load "$i" 2 "$SEEN_2" 1000000
 done
 check "the new members need no survivor" shut_down 1
 check "they accept a write" poll on 2 sh -c 'echo again >/mnt/kv/key'
-check "and replicate it" is again on 3 cat /mnt/kv/key
+check "the new members replicate a write" is again on 3 cat /mnt/kv/key
 
 # ---- Restore the backup elsewhere ----
 must "machine 4 boots" create_machine 4
@@ -143,9 +143,9 @@ cp -a "$WORK/backup" "$WORK/root4"
 check "the backup is restored" follow_docs 4 "Restore with the same configuration"
 check "the node starts" start 4
 check "it has the tree of the backup" has_tree 4 backup
-check "and the first writer's files as of the backup" \
+check "the first writer's files are as of the backup" \
 	has_load 4 1 "$BEFORE_1" "$AFTER_1"
-check "and the second writer's" has_load 4 2 "$BEFORE_2" "$AFTER_2"
+check "the second writer's files are as of the backup" has_load 4 2 "$BEFORE_2" "$AFTER_2"
 
 for i in 2 3 4; do
 	check "machine $i shuts down" shut_down "$i"

@@ -79,7 +79,7 @@ check "the cluster serves" run 1 'echo value >/mnt/kv/key'
 check "a second cluster starts without the unit" eval 'on 1 huffctl init \
 	--config /root/other.conf --listen 10.0.0.1:8750 >"$WORK/old"'
 check "its token is rotated" run 1 'head -c 32 /dev/urandom | base64 >/root/other.token'
-check "and loaded" poll on 1 huffctl invite --mount /root/other.mount
+check "the rotated token is loaded" poll on 1 huffctl invite --mount /root/other.mount
 check "a wrong token" leaves_nothing 2 1 "token differs" \
 	on 2 huffctl join <"$WORK/old"
 on 1 umount /root/other.mount
@@ -106,9 +106,9 @@ on 2 mkdir /srv/kept
 check "Ctrl-C, with a mount point that existed" leaves_nothing 2 1 interrupted \
 	interrupt --mount /srv/kept
 on 2 sh -c 'mkdir /srv/ram && mount -t ramfs ramfs /srv/ram'
-check "and with one that needs the guard mount" leaves_nothing 2 1 interrupted \
+check "Ctrl-C leaves nothing at a mount point that needs the guard mount" leaves_nothing 2 1 interrupted \
 	interrupt --mount /srv/ram/kv
-check "and as a witness" leaves_nothing 2 1 interrupted interrupt --witness
+check "Ctrl-C leaves nothing of a witness" leaves_nothing 2 1 interrupted interrupt --witness
 ip netns exec machine2 nft flush ruleset
 
 # ---- Success
@@ -133,7 +133,7 @@ done
 check "the first machine shuts down" shut_down 1
 check "the other two serve" poll run 2 'echo new >"/srv/a b/key"'
 check "the first machine boots" boot_machine 1
-check "and has the file" poll is new on 1 cat /mnt/kv/key
+check "the first machine has the file after its boot" poll is new on 1 cat /mnt/kv/key
 
 # ---- The first machine loses its data
 
@@ -141,10 +141,10 @@ check "its data is lost" run 1 'systemctl stop huffleraft
 	rm -r /var/lib/huffleraft/default; systemctl start huffleraft'
 on 2 huffctl invite >"$WORK/line" 2>/dev/null
 check "it is not added twice" exits_with 1 "another member has" join 1
-check "and its unit runs again" on 1 systemctl is-active huffleraft
+check "the unit runs again after the refused join" on 1 systemctl is-active huffleraft
 check "it is removed" poll on 2 huffctl member remove 10.0.0.1:8740
 check "it joins again" join 1
-check "and has the file" is new on 1 cat /mnt/kv/key
+check "the machine that joined again has the file" is new on 1 cat /mnt/kv/key
 check "under systemd" on 1 systemctl is-active huffleraft
 
 for i in 1 2 3; do

@@ -40,10 +40,10 @@ must "machine 1 starts a cluster" start 1 "bootstrap = true"
 check "it runs the service" poll runs_on 1
 must "machine 2 joins" start 2 "join = 10.0.0.1:8740"
 check "a restart moves the service" moves 1 2 systemctl restart scheduler
-check "so does a restart of the node" moves 2 1 systemctl restart huffleraft
+check "a restart of the node moves the service" moves 2 1 systemctl restart huffleraft
 check "only the new file has caused a delay" is 1 count_complaints
 check "it moves if huffctl is killed" moves 1 2 sh -c \
 	'kill -KILL "$(systemctl show --value -p MainPID scheduler)"'
-check "and back after a stop" moves 2 1 systemctl stop scheduler
+check "a stop moves the service back" moves 2 1 systemctl stop scheduler
 
 finish

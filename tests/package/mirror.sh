@@ -28,7 +28,7 @@ check "the key gives no shell" exits_with 2 "only serves" \
 check "the documented unit starts" follow_docs 2 "Run the mirror as a service"
 check "the service gets the file" poll is one on 2 cat /page
 run 1 'echo two >/mnt/kv/web/page'
-check "and its change" poll is two on 2 cat /page
+check "the service gets the file's change" poll is two on 2 cat /page
 check "the documented check passes" follow_docs 2 "Monitor a mirror"
 check "the member's node restarts" run 1 'systemctl restart huffleraft
 	echo three >/mnt/kv/web/page'

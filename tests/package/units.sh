@@ -130,14 +130,14 @@ check "systemd restarts a killed daemon" restarts_after \
 check "the data is there" is value on 1 cat /mnt/kv/all/key
 check "the service runs again" becomes app SubState running
 check "the container sees the new mount" is value in_container cat /parent/kv/all/key
-check "but not where it bound the mount itself" \
+check "a direct bind of the mount stays disconnected in the container" \
 	fails_with "not connected" in_container cat /direct/all/key
 
 check "the unit stops" run 'rm -f /mnt/kv/stopped; systemctl stop huffleraft'
 check "it stopped cleanly" is success property huffleraft Result
 check "the bare mount point refuses writes" \
 	fails_with "not permitted" run 'echo lost >/mnt/kv/key'
-check "also in the container" \
+check "the bare mount point refuses writes in the container" \
 	fails_with "not permitted" in_container touch /parent/kv/key
 check "the unit starts again" run 'systemctl start huffleraft'
 check "the service had stopped before the unmount" run 'test -e /mnt/kv/stopped'
@@ -152,7 +152,7 @@ check "the start fails while the address is missing" \
 check "systemd keeps trying" poll has_restarted 6
 ip -n machine1 address add 10.0.0.9/24 dev eth0
 check "the node starts once the address exists" becomes huffleraft SubState running
-check "and so does the service" becomes app SubState running
+check "the service starts once the address exists" becomes app SubState running
 
 check "the vote is corrupted" run "systemctl stop huffleraft
 	cp $DATA/vote /tmp/vote; tr '\\0-\\377' x </tmp/vote >$DATA/vote"

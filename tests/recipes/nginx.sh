@@ -60,7 +60,7 @@ must "the other machines follow" all_deployed
 must "two nodes stop" lose_quorum
 check "nginx restarts while its node is stopped" restarts_with 2 restarted
 check "nginx restarts without a quorum" restarts_with 1 restarted
-check "neither nginx nor the deployment starts a stopped node" \
+check "nginx and the deployment leave a stopped node alone" \
 	fails_with inactive on 2 systemctl is-active huffleraft
 must "the two nodes return" regain_quorum
 must "the configuration changes" answer 3 back echo

@@ -111,7 +111,7 @@ check "it leaves a temporary file" not is "$FOREIGN" foreign_files
 check "it deletes nothing" is "b c" values
 check "the next one succeeds" back_up d
 check "it deletes one backup" is "c d" values
-check "and the temporary file, but no other" is "$FOREIGN" foreign_files
+check "rotation deletes the temporary file, but no foreign one" is "$FOREIGN" foreign_files
 
 check "another backup is taken" back_up e
 for newest in "$DIR"/huffleraft-2*.snap; do
@@ -119,7 +119,7 @@ for newest in "$DIR"/huffleraft-2*.snap; do
 done
 truncate -s -1 "$newest"
 check "a truncated backup does not count" eval 'back_up f && rm "$newest"'
-check "so it displaces no complete one" is "d f" values
+check "a truncated backup displaces no complete one" is "d f" values
 
 NO_JOB="note: this machine has no scheduled backup"
 check "doctor notes that no job takes backups" is "$NO_JOB" findings
@@ -137,7 +137,7 @@ check "another job needs no timer" is "warning: cron has never succeeded" findin
 echo soon >"$JOBS/cron"
 check "an invalid age is a warning" finds "warning: .*holds no time"
 echo 2d >"$JOBS/cron" && touch -d '+1 day' "$JOBS/cron"
-check "so is a success in the future" finds "warning: .*in the future"
+check "a backup time in the future is a warning" finds "warning: .*in the future"
 
 check "the quorum is lost" kill_node_of 2
 select_node 1

@@ -78,11 +78,11 @@ check "the node stops" stop_node
 
 configure "mountpoint = $WORK/new"
 check "the units would create a missing mount point" daemon --check-config
-check "but not one from the argument" exits_with 2 "No such file" \
+check "a missing mount point in the argument is refused" exits_with 2 "No such file" \
 	daemon --check-config "$WORK/new"
 configure "cert-file = $WORK/a.crt" "key-file = $WORK/a.key" "trusted-ca-file = $WORK/a.crt"
 check "a certificate passes" daemon --check-config
-check "but not one that other nodes would reject" exits_with 2 "$CONFIG:1" \
+check "a certificate that other nodes would reject is refused" exits_with 2 "$CONFIG:1" \
 	daemon --check-config --trusted-ca-file "$WORK/b.crt"
 
 # ---- Errors -----------------------------------------------------------
@@ -111,7 +111,7 @@ check "a log in a missing directory" both_refuse 2 "No such file" "log-file = $W
 ln -s "$WORK/no/disk" "$WORK/link"
 check "a dangling link as the data directory" both_refuse 1 "No such file" \
 	"data-dir = $WORK/link"
-check "or as the mount point" both_refuse 2 "No such file" "mountpoint = $WORK/link"
+check "a dangling link is refused as the mount point" both_refuse 2 "No such file" "mountpoint = $WORK/link"
 check "a witness with a mount point" both_refuse 2 "mounts nothing" "witness = true"
 
 # ---- What the units protect -------------------------------------------

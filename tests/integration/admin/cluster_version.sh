@@ -53,7 +53,7 @@ if ! release_has 2; then
 	launch_node 4 --learner --join "$(address_of 2)"
 	check "a node with --learner logs the reason" \
 		poll grep -q "learners need cluster version 2" "$WORK/n4.log"
-	check "and stops" stop_node_of 4
+	check "the refused learner stops" stop_node_of 4
 fi
 
 check "the tree is the released one" has_listed_tree "$WORK/m2"
@@ -65,9 +65,9 @@ fi
 if ! release_has 5; then
 	check "an import is refused" exits_with 5 "cluster version" \
 		limit "$HUFFCTL" import "$COMPAT" "$WORK/m2/imported"
-	check "and a check of the cluster" exits_with 5 "needs cluster version 5" \
+	check "a cluster check is refused before version 5" exits_with 5 "needs cluster version 5" \
 		limit "$HUFFCTL" check --cluster --mount "$WORK/m2"
-	check "and so is an edit" exits_with 5 "edits need cluster version 5" \
+	check "an edit is refused before version 5" exits_with 5 "edits need cluster version 5" \
 		in_shell sh 'echo "$1" | "$HUFFCTL" txn --mount "$2"' \
 		'{"edit": [{"op": "remove", "path": "a"}]}' "$WORK/m2"
 fi
@@ -79,7 +79,7 @@ check "n3 stops" stop_node_of 3
 check "the status no longer reminds" poll not reminds 2
 check "the upgrade needs all members" \
 	fails_with "Host is down" finish_upgrade 2
-check "and names the missing one" explains 2 "n3 is not connected"
+check "the refused upgrade names the missing member" explains 2 "n3 is not connected"
 launch_node 3 -o inotify
 check "n3 returns" all_connected 1 2 3
 release_has 4 ||
@@ -96,7 +96,7 @@ check "the reminder is gone" not reminds 2
 check "finishing again succeeds" finish_upgrade 3
 launch_node 4 --learner --join "$(address_of 2)"
 check "a learner joins" node_serves 4
-check "and saves the version" poll has_version 4 "$NEWEST"
+check "the new learner saves the cluster version" poll has_version 4 "$NEWEST"
 check "it has the released tree" has_listed_tree "$WORK/m4"
 check_old_files flushed 2 1 3 4
 check "all members have the same hash" \

@@ -47,7 +47,7 @@ check "the mount point" is "<dirnames>" offers "$HUFFLERAFT" -f ""
 check "the start of a command" is "deploy doctor dump" offers "$HUFFCTL" d
 check "a second word" is "add list promote remove" offers "$HUFFCTL" member ""
 check "the command of help" is "member" offers "$HUFFCTL" help m
-check "and its second word" is "promote" offers "$HUFFCTL" help member p
+check "help completes a command's second word" is "promote" offers "$HUFFCTL" help member p
 check "options may precede it" is "finish" \
 	offers "$HUFFCTL" --mount /mnt upgrade ""
 check "only the command's options" is "--help --learner --mount" \
@@ -59,9 +59,9 @@ check "the value of --mount" is "<dirnames>" offers "$HUFFCTL" status --mount ""
 check "options with values" is "--from --help --json --mount --wait" \
 	offers "$HUFFCTL" watch -
 check "a path after them" is "<default>" offers "$HUFFCTL" watch --from 7 ""
-check "but not as their value" is "" offers "$HUFFCTL" put --ttl ""
+check "no path is offered as an option's value" is "" offers "$HUFFCTL" put --ttl ""
 check "a source" is "<default>" offers "$HUFFCTL" import --delete ""
-check "and a directory after it" is "<dirnames>" offers "$HUFFCTL" import /etc ""
+check "import completes a directory after its source" is "<dirnames>" offers "$HUFFCTL" import /etc ""
 check "no options in a COMMAND" is "<default>" offers "$HUFFCTL" watch -- ls -
 check "the options of lock" is "--busy-status --help --mount --no-wait --timeout" offers "$HUFFCTL" lock -
 check "its file" is "<default>" offers "$HUFFCTL" lock ""

@@ -86,7 +86,7 @@ done
 check "a wrong word is no mount" exits_with 2 "help config" "$HUFFCTL" config list
 check "a second value is refused" exits_with 2 "too many" ctl 2 config set quota-bytes 20 G
 check "another user sees the settings" as_nobody "$WORK/huffctl" config --mount "$WORK/m1"
-check "but cannot set one" exits_with 77 root \
+check "another user cannot change a setting" exits_with 77 root \
 	as_nobody "$WORK/huffctl" config set max-inodes 5 --mount "$WORK/m1"
 check "not even through root's descriptor" fails_with "Permission denied" \
 	as_nobody bash -c 'echo max_inodes 5 >&4' 4>"$WORK/m1/.ctl/config"
@@ -100,23 +100,23 @@ check "a file fits" put 2 a 60K
 check "the quota refuses another" fails_with "No space" put 2 b 60K
 check "with advice" limit grep "huffctl config set quota-bytes" "$WORK/m2/.error"
 check "the quota is raised" ctl 2 config set quota-bytes 1.5M
-check "which ends the problem" not limit grep quota "$WORK/m2/.health"
+check "a higher quota ends the problem in .health" not limit grep quota "$WORK/m2/.health"
 check "the file fits now" put 1 b 60K
 check "the source is the cluster" shows 1 "^quota-bytes 1536KiB cluster"
 check "the status has the value" is 1572864 status_field 1 quota-bytes
-check "so has df" exits_with 0 1536 limit df -k --output=size "$WORK/m1"
-check "and a metric" limit grep "quota_bytes 1572864" "$WORK/m1/.metrics"
+check "df shows the stored quota" exits_with 0 1536 limit df -k --output=size "$WORK/m1"
+check "a metric shows the stored quota" limit grep "quota_bytes 1572864" "$WORK/m1/.metrics"
 check "the change is logged" poll grep "setting-changed.*value=1572864 .*uid=0" "$WORK/n2.log"
 mkdir "$WORK/source" && head -c 100K /dev/zero >"$WORK/source/file"
 check "an import knows the value" ctl 2 import "$WORK/source" "$WORK/m2/imported"
 check "the tree is reverted" ctl 2 revert --yes --to "$((SECRET + 1))" "$WORK/m2"
-check "but not the setting" is '{"quota_bytes":1572864}' stored 1
+check "a revert keeps the stored setting" is '{"quota_bytes":1572864}' stored 1
 check "it is unset" ctl 1 config unset quota-bytes
-check "and the option applies again" fails_with "No space" put 2 a 100K
+check "the option applies again after unset" fails_with "No space" put 2 a 100K
 check "0 is a value" ctl 1 config set quota-bytes 0
 check "that lifts the limit" put 2 a 100K
 check "a limit below the usage gets a note" exits_with 0 "in use" ctl 1 config set max-inodes 2
-check "and applies" fails_with "No space" limit mkdir "$WORK/m2/dir"
+check "a limit below the usage applies" fails_with "No space" limit mkdir "$WORK/m2/dir"
 check "it is raised" ctl 1 config set max-inodes 1K
 check "files are limited" ctl 1 config set max-value-bytes 4
 check "at once" fails_with "too large" put 2 c 5
@@ -124,7 +124,7 @@ check "a longer retention asks nothing" ctl 1 config set history-retention 30d
 check "unsetting it asks" exits_with 2 --yes ctl 1 config unset history-retention
 
 must "an embedded node joins" start_embedded_node 3
-check "and leads" poll ctl 1 leader "$(address_of 3)"
+check "the embedded node leads" poll ctl 1 leader "$(address_of 3)"
 check "under the stored limit" is "File too large" call set key 12345
 check "n1 leads again" poll ctl 1 leader n1
 "$HUFFLERAFT" --foreground --witness --data-dir "$WORK/d4" --listen "$(address_of 4)" \
@@ -134,24 +134,24 @@ echo "$!" >"$WORK/n4.pid"
 track_pid "$!"
 check "a witness follows the settings" \
 	poll witness_reports '"max_inodes":1024,.*"history_revision":1,'
-check "and votes" poll is_connected 1 4
+check "the witness is connected" poll is_connected 1 4
 check "its promotion commits" ctl 1 config set max-inodes 1K
 must "a node joins with its history off" join_node 5 --history-retention 0
-check "and has all of it" has_secret 5
+check "a node that joined with its history off has the cluster's history" has_secret 5
 check "n2 crashes" kill_node_of 2
 launch_node 2 --history-retention 0 --session-timeout 1h
 check "it replays its log with the history off" node_serves 2
-check "and has lost none" has_secret 2
+check "a replay with the history option off loses no history" has_secret 2
 
 check "the session timeout is set" ctl 1 config set session-timeout 1s
 check "the node with an hour leads" poll ctl 1 leader n2
 check "the history is turned off" ctl 1 config set history-retention 0 --yes
-check "which hides it on another node" not has_secret 2
-check "and deletes it" poll is 0 status_field 1 history-bytes
+check "turning the history off hides it on another node" not has_secret 2
+check "turning the history off deletes it" poll is 0 status_field 1 history-bytes
 check "the members agree" poll ctl 1 check --cluster
 exec 5<"$WORK/m5/secret"
 check "n5 takes a lock" limit flock 5
-check "and dies" kill_node_of 5
+check "n5 dies with its lock" kill_node_of 5
 exec 5<&-
 check "the stored timeout frees the lock" limit flock "$WORK/m1/secret" true
 
@@ -172,7 +172,7 @@ check "the backup is restored" \
 launch_node 1
 check "with the settings" poll is "$STORED" stored 1
 must "a node joins by a snapshot" join_node 6
-check "which has them" is "$STORED" stored 6
+check "a snapshot carries the stored settings" is "$STORED" stored 6
 check "all stop" stop_cluster
 
 finish

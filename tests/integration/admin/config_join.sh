@@ -23,14 +23,15 @@ must "a cluster is created" init_node 1
 printf 'quota-bytes = 20G\nhistory-retention = 0\n' >>"$WORK/n1/node.conf"
 check "its node gets options" limit "$HUFFCTL" reload --mount "$(mount_of 1)"
 check "join names them to a witness" exits_with 0 '"quota-bytes = 20GiB"' join_node 4 --witness
-check "and to a node with a mount" exits_with 0 '"quota-bytes = 20GiB"' join_node 2
-check "and no others" is 2 grep -c lacks "$WORK/captured"
+check "join names the missing settings to a node with a mount" \
+	exits_with 0 '"quota-bytes = 20GiB"' join_node 2
+check "join names only the settings that are missing" is 2 grep -c lacks "$WORK/captured"
 check "its advice works" follow_advice
 check "the next node joins" exits_with 0 voter join_node 3
-check "and lacks nothing" not grep lacks "$WORK/captured"
+check "the next node lacks no setting" not grep lacks "$WORK/captured"
 check "it has both values" has_both 3
 check "a backup is taken" limit "$HUFFCTL" snapshot save "$WORK/backup" --mount "$(mount_of 3)"
-must "and restored" init_node 5 --restore "$WORK/backup" --yes
+must "the backup is restored" init_node 5 --restore "$WORK/backup" --yes
 check "with both values" has_both 5
 for i in 5 4 3 2 1; do
 	check "node $i stops" stop_daemon "$WORK/n$i/node.data"

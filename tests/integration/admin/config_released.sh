@@ -29,7 +29,7 @@ HUFFLERAFT=$NEW
 must "a new node joins" join_node 2 --keep-mount --history-retention 0 --read-mode lease -o cache=1
 for i in 1 2; do
 	check "n$i shows the leader's option" poll exits_with 0 20GiB ctl "$i" config
-	check "and refuses a setting" exits_with 5 "huffctl upgrade finish" \
+	check "n$i refuses a setting before the upgrade is finished" exits_with 5 "huffctl upgrade finish" \
 		ctl "$i" config set quota-bytes 30G
 done
 check "the control file refuses it too" fails_with "not supported" \
@@ -37,23 +37,23 @@ check "the control file refuses it too" fails_with "not supported" \
 check "with the reason" explains 2 "need cluster version 6"
 check "both have the same hash" ctl 2 check --cluster
 check "the new node saves a backup" ctl 2 snapshot save "$WORK/backup"
-check "which the release reads" \
+check "the release reads the new node's backup" \
 	limit "$RELEASES/$RELEASE/build/cluster/huffctl" snapshot verify "$WORK/backup"
 check "the old node stops" stop_node_of 1
 launch_node 1 --quota-bytes 20G
-check "and is upgraded" all_connected 1 2
+check "the upgraded node is connected" all_connected 1 2
 check "the upgrade is finished" poll ctl 1 upgrade finish
 check "the setting is stored" ctl 2 config set quota-bytes 30G
-check "and overrides the option" exits_with 0 30GiB ctl 1 config
+check "the stored setting overrides the option" exits_with 0 30GiB ctl 1 config
 
 check "a retention is stored" ctl 1 config set history-retention 30d
 in_shell sh 'echo old >"$1/key"' "$WORK/m1"
 PAST=$WORK/m2/.rev/$(limit cat "$WORK/m1/.revision")/key
 in_shell sh 'echo new >"$1/key"' "$WORK/m1"
 check "the node without a history of its own reloads" ctl 2 reload
-check "and keeps the past" holds "$PAST" old
+check "the reloaded node keeps the past" holds "$PAST" old
 check "the retention is lowered" ctl 1 config set history-retention 1s --yes
-check "and the reloaded node prunes" poll not holds "$PAST" old
+check "the reloaded node prunes by the lower retention" poll not holds "$PAST" old
 check "all stop" stop_cluster
 
 finish

@@ -155,9 +155,9 @@ for commit in $(releases); do
 	check "a program of that release runs with it" old_program_runs $(config --libs)
 done
 # shellcheck disable=SC2046
-check "and with the static library" \
+check "a program of that release runs with the static library" \
 	old_program_runs -Wl,--as-needed -l:libhuffleraft.a $(config --static --libs)
-check "which replaces the shared one" not needs_shared_library "$WORK/old"
+check "the statically linked program needs no shared library of ours" not needs_shared_library "$WORK/old"
 check "a program finishes the upgrade of released data" upgrades_released_data
 if command -v c++ >"$WORK/cxx"; then
 	check "the header compiles as C++" compiles_as_cxx

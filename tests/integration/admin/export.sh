@@ -111,7 +111,7 @@ check "a file has names in two directories" in_shell sh 'cd "$1" && mkdir app ot
 	ln -s app link' "$MNT"
 check "a restart flushes them" restart_node
 check "another tree is only in the log" limit "$COMPAT/tree.py" create "$MNT/logged"
-check "so are files with odd names and holes" create_odd_files
+check "files with odd names and holes are created" create_odd_files
 for dir in flushed logged odd; do
 	comparable "$MNT/$dir" >"$WORK/$dir.tree"
 done
@@ -122,11 +122,11 @@ fingerprint "$DATA" >"$WORK/before"
 
 check "a terminal is refused" \
 	exits_with 2 "is a terminal" on_terminal "" export --data-dir "$DATA"
-check "and so is closed output" exits_with 2 "is closed" \
+check "export refuses a closed output" exits_with 2 "is closed" \
 	in_shell sh '"$1" export --data-dir "$2" <&- >&-' "$HUFFCTL" "$DATA"
 check "a socket causes a warning" \
 	exits_with 0 "cannot store a socket" export_to_archive "$DATA"
-check "so does an odd attribute name" grep -q "user.a b: .*encoded" "$WORK/captured"
+check "an odd attribute name causes a warning" grep -q "user.a b: .*encoded" "$WORK/captured"
 check "a path may be longer than PATH_MAX" archive_has '/deepest$'
 mv "$ARCHIVE" "$WORK/whole.tar"
 check "any user can export the backup" export_as_nobody
@@ -134,7 +134,7 @@ check "that gives the same archive" cmp "$ARCHIVE" "$WORK/whole.tar"
 check "a path selects a directory" is "./other/ ./other/a ./other/b" names_of /other/
 check "a hard link to outside has the contents" is linked tar -xOf "$ARCHIVE"
 check "a path selects a file" is ./app/file names_of ./app//file
-check "or a symbolic link" is ./link names_of link
+check "a path selects a symbolic link" is ./link names_of link
 for path in missing app/file/below link/file app/.. ""; do
 	check "the path '$path' is an error" exits_with 1 "$path: No" export_backup "$path"
 	check "it has no archive" [ ! -s "$ARCHIVE" ]
@@ -144,7 +144,7 @@ check "it has the file" holds "$WORK/backup/old/app/file" linked
 check "no space for temporary files is an error" exits_with 1 "too large" \
 	limit prlimit --fsize=1000000 "$HUFFCTL" snapshot export "$SNAP"
 check "an interrupted export leaves nothing" interrupt_export TERM
-check "nor does a killed one" interrupt_export KILL
+check "a killed export leaves nothing" interrupt_export KILL
 check "a closed pipe is an error" exits_with 0 "status 1" export_to_closed_pipe
 check "the data directory is unchanged" is_unchanged "$DATA" "$WORK/before"
 

@@ -36,9 +36,9 @@ echo "bootstrap-expect = 3" >>"$CONFIG"
 check "an error of the node names the file" \
 	refuses 2 "set by $CONFIG:2" --config "$CONFIG" --bootstrap
 echo "election-timeout = 20s" >"$CONFIG"
-check "so does a conflict between options" \
+check "a conflict between options names the file" \
 	refuses 2 "set by $CONFIG:1" --config "$CONFIG"
-check "and an error that mentions none of its settings" \
+check "an error that mentions no setting names the file" \
 	refuses 2 "read from $CONFIG" --config "$CONFIG" --election-timeout 1s --learner
 
 finish

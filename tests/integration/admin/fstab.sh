@@ -103,7 +103,7 @@ check "umount -l detaches it" limit umount -l "$MNT"
 check "it is gone" not is_mounted "$MNT"
 check "the open file still works" is v1 limit cat <&5
 exec 5<&-
-check "then the daemon ends" poll no_daemon
+check "the daemon ends after the last file is closed" poll no_daemon
 check "mount -v describes the mount" \
 	sh -c 'mount -v -t huffleraft -o "$1" kv "$2" |
 	grep -F "kv on $2, data in $3"' sh "$BASE" "$MNT" "$DATA"

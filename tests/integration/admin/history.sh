@@ -55,9 +55,9 @@ check "the tree is changed and removed" in_shell sh 'cd "$1" && echo two >app/co
 	echo x 1<>app/sub/big && mv app/sub other && rm -rf app other' "$M2"
 
 check "a revision shows the old tree" shows_saved_tree "$M1/.rev/$old"
-check "so does the point" shows_saved_tree "$M1/.rev/before"
+check "a named point shows the old tree" shows_saved_tree "$M1/.rev/before"
 check "a local time" shows_saved_tree "$M2/.rev/$(date -d "@$then" +%FT%T.%N)"
-check "and one with a zone" \
+check "a time with a zone shows the old tree" \
 	shows_saved_tree "$M2/.rev/$(date -ud "@$then" +%FT%T.%NZ)"
 check "the next revision has the next change" \
 	holds "$M1/.rev/$((old + 1))/app/link" two
@@ -93,7 +93,7 @@ check "a name must not look like either" fails_because "Invalid" "no digit" \
 	"$M1" mkdir "$M1/.rev/10m"
 check "mkdir -p fails for a date" fails_because "Invalid" "no digit" \
 	"$M1" mkdir -p "$M1/.rev/$(date -d '+1 minute' +%F)"
-check "and for a number" fails_because "No data" "no digit" \
+check "mkdir -p in .rev fails for a number" fails_because "No data" "no digit" \
 	"$M1" mkdir -p "$M1/.rev/$(date +%s)"
 check "a revision cannot be removed" fails_because "not permitted" "only named" \
 	"$M1" rmdir "$M1/.rev/$old"
@@ -118,13 +118,13 @@ check ".ctl/claims has the same lines" in_shell sh \
 
 must "a node with the history off joins" join_node 3 --history-retention 0
 check "it has the named point" shows_saved_tree "$M3/.rev/before"
-check "but no revision" fails_because "No data" "history is off" \
+check "a node with the history off has no revision" fails_because "No data" "history is off" \
 	"$M3" ls "$M3/.rev/$((old + 1))"
 check "its status says so" poll exits_with 0 \
 	"Undo:    is off (--history-retention 0), and reaches only 1 named point" \
 	limit "$HUFFCTL" status --mount "$M3"
-check "and shows no date" is none status_field 3 history-oldest
-check "and names no point" fails_because "not supported" "history is off" \
+check "a node with the history off shows no oldest date" is none status_field 3 history-oldest
+check "a node with the history off cannot name a point" fails_because "not supported" "history is off" \
 	"$M3" mkdir "$M3/.rev/new"
 
 check "a tree can be held and released" in_shell bash \
@@ -136,9 +136,9 @@ check "a future tree cannot be held" fails_because "No data" "in the future" \
 
 check "a node is killed" kill_node_of 2
 launch_node 2 -o allow_other
-check "and restarts" node_serves 2
+check "the killed node restarts" node_serves 2
 check "it has the past" shows_saved_tree "$M2/.rev/$old"
-check "and stops" stop_node_of 2
+check "the restarted node stops" stop_node_of 2
 launch_node 2 -o allow_other
 check "it starts again" node_serves 2
 check "a watcher resumes from before that" \
@@ -165,7 +165,7 @@ check "without its zone, it has no local times" fails_because "No such" \
 	"time zone Nowhere/Missing" "$M2" ls "$M2/.rev/$(date +%FT%T)"
 check "it has forgotten too" fails_because "No data" "from $((old + 2)) " \
 	"$M2" ls "$M2/.rev/$((old + 1))"
-check "and keeps the rest" holds "$M2/.rev/$((old + 2))/app/conf" two
+check "forget keeps the later revisions" holds "$M2/.rev/$((old + 2))/app/conf" two
 check "its watchers get a gap" \
 	is "$((old + 2)) gap too-old" watch_from "$M2" $((old + 1))
 check ".status shows the reach" poll is $((old + 2)) status_field 2 history-revision
@@ -175,7 +175,7 @@ large=$(revision)
 check "it changes" in_shell sh 'echo x 1<>"$1"' "$M1/large"
 check "its past is readable" limit cmp -n 4096 "$M1/.rev/$large/large" /dev/zero
 check "it is truncated" limit truncate -s 0 "$M1/large"
-check "then it does not open" fails_because "too large" "no longer kept" \
+check "a past file whose contents are not kept does not open" fails_because "too large" "no longer kept" \
 	"$M1" sh -c ': <"$1"' sh "$M1/.rev/$large/large"
 
 check "the nodes stop" stop_cluster

@@ -91,7 +91,7 @@ background writer sh -c 'cd "$1" && head -c 50000 large >orphan &&
 check "a program keeps writing" prints writer writing
 check "all members are equal" all_equal 4
 check "n2 reaches them" poll reaches 4 2
-check "and so does n4" poll reaches 4 4
+check "n4 reaches all members" poll reaches 4 4
 background other "$HUFFCTL" check --cluster --mount "$WORK/m2"
 check "a learner can ask" exits_with 0 "ok: all members" compare 4
 check "while another node does" exits other 0
@@ -99,22 +99,22 @@ check "the program has not failed" ends_on writer TERM 143
 check "doctor warns of the learner's retention" \
 	exits_with 1 "--history-retention is 0ms on n4, but 604800000ms" \
 	limit "$HUFFCTL" doctor --mount "$WORK/m1"
-check "and of its size" grep -e "--history-bytes is 1048576 on n4" "$WORK/captured"
+check "doctor warns of the learner's history size" grep -e "--history-bytes is 1048576 on n4" "$WORK/captured"
 
 check "n2 stops" stop_node_of 2
 check "the check is incomplete" exits_with 75 "1 of 4 members" compare
-check "and names n2" shows n2 "unchecked: unreachable"
+check "the incomplete check names n2" shows n2 "unchecked: unreachable"
 
 check "its tree is changed" plant_difference 2
 launch_node 2
 check "n2 returns" poll reaches 4
 check "the check finds a difference" exits_with 4 "Replace" compare
 check "in n2" shows n2 differs
-check "and only there" is 3 grep -c ' equal$' "$WORK/captured"
+check "the other three members are equal" is 3 grep -c ' equal$' "$WORK/captured"
 
 check "n4 stops" stop_node_of 4
 check "two of four are no majority" exits_with 4 "No majority" compare
-check "so n2 is not blamed" shows n2 disputed
+check "n2 is not blamed without a majority" shows n2 disputed
 launch_node 4
 check "n4 returns" poll reaches 4 2
 
@@ -153,13 +153,13 @@ corrupt_table() {
 
 check "n4 stops" stop_node_of 4
 check "it misses a check" start_often 1
-check "and much data" in_shell sh 'head -c 200M /dev/urandom >"$1"' \
+check "much data is written while n4 is down" in_shell sh 'head -c 200M /dev/urandom >"$1"' \
 	"$WORK/m1/huge"
 : >"$WORK/n4.log"
 launch_node 4
 check "it catches up" node_serves 4
 check "by a snapshot" grep -q checkpoint-installed "$WORK/n4.log"
-check "so it has no hash for that check" has_state_of waiting
+check "a member that caught up by a snapshot has no hash for the missed check" has_state_of waiting
 check "the next check includes it" all_equal 4
 
 check "many checks replace each other" start_often 500
@@ -175,7 +175,7 @@ check "all are equal" all_equal 4
 touch "$SLOWAPPLY"
 check "a member that applies nothing ends the wait" \
 	exits_with 75 "1 of 4 members" compare
-check "and is named" shows n4 "unchecked: no answer in time"
+check "the check names a member that applies nothing" shows n4 "unchecked: no answer in time"
 rm "$SLOWAPPLY"
 
 check "n4 stops" stop_node_of 4
@@ -183,12 +183,12 @@ check "one of its tables is corrupted" corrupt_table 4
 launch_node 4
 check "n4 returns" poll reaches 4
 check "the check fails" exits_with 4 "Replace" compare
-check "and names it" shows n4 "unchecked: cannot read its database"
+check "the check names a member that cannot read its database" shows n4 "unchecked: cannot read its database"
 check "its log names the file" grep 'check-failed.*\.sst' "$WORK/n4.log"
 check "the remedy can be followed" follow_remedy 4 --learner
 
 check "n4 leaves" poll limit rmdir "$WORK/m1/.join/$(address_of 4)"
-check "and stops" stop_node_of 4
+check "n4 stops after leaving" stop_node_of 4
 rm -r "$WORK/d4"
 must "an embedded node joins" start_embedded_node 4
 check "it is equal too" all_equal 4
@@ -208,7 +208,7 @@ check "both are equal" all_equal 2
 check "with the hash from before the backup" is "$BEFORE" hash_shown
 check "n2 stops" stop_node_of 2
 check "the quorum is lost" poll not node_is 1 leader
-check "so a check cannot start" exits_with 75 "not applied" compare
+check "a check cannot start without a quorum" exits_with 75 "not applied" compare
 check "all stop" stop_cluster
 
 finish

@@ -58,7 +58,7 @@ check "status --json" poll json_is "leader 3 ['ok']" \
 check "member list --json" json_is "n1 n2 n3" \
 	'*sorted(m["name"] for m in j)' member list
 check "doctor is content" poll ctl doctor
-check "and has the same topics in JSON" poll eval 'json_is \
+check "doctor has the same topics in JSON" poll eval 'json_is \
 	"$(ctl doctor | grep -oP "^\w+ +\K\w+" | paste -sd " ")" \
 	"*(f[\"topic\"] for f in j[\"findings\"])" doctor'
 for topic in health quorum sync network clock disk quota encryption upgrade; do
@@ -70,7 +70,7 @@ check "a put beyond it gets the figures" exits_with 1 \
 	"--quota-bytes would be exceeded, with 921600 of 1048576 bytes in use" \
 	in_shell sh 'head -c 200000 /dev/zero | "$1" put "$2"' "$HUFFCTL" "$WORK/m2/more"
 check "doctor warns of it" exits_with 1 "87% of --quota-bytes" ctl doctor
-check "also in JSON" exits_with 1 \
+check "doctor warns of the quota in JSON" exits_with 1 \
 	'{"level":"warning","topic":"quota","text":"87% of --quota-bytes is used","remedy":"Remove' \
 	ctl doctor --json
 check "the file is removed" limit rm "$WORK/m1/big"
@@ -88,7 +88,7 @@ for bad in host:port host:0 host:65536 host:1x :1; do
 done
 check "a directory of the user" limit mkdir "$WORK/m1/a:1"
 check "add cannot leave .join" exits_with 2 "not HOST" ctl member add ../b:1
-check "nor can remove" exits_with 1 "no member has" ctl member remove ../a:1
+check "member remove takes no path out of its directory" exits_with 1 "no member has" ctl member remove ../a:1
 check "the tree is unchanged" is "a:1" limit ls "$WORK/m1"
 check "errors have no control characters" exits_with 1 '"\0033[2J"' \
 	ctl leader "$(printf '\033[2J')"
@@ -135,18 +135,18 @@ check "a script gets only rows, each with all columns" is "" \
 	eval 'ctl member list | awk "NF != 7"'
 check "a terminal gets the reason too" exits_with 0 "no data of this cluster" \
 	limit script -qec "$HUFFCTL member list --mount $MNT" /dev/null
-check "and doctor has the remedy" exits_with 1 "Run huffctl member remove." ctl doctor
+check "doctor suggests member remove" exits_with 1 "Run huffctl member remove." ctl doctor
 check "member remove, by name" is "n2 was removed" ctl member remove n2
 check "node 1 restarts alone" eval 'stop_cluster &&
 	launch_node 1 --request-timeout 300ms --election-timeout 300ms \
 		--heartbeat-interval 30ms &&
 	poll_while_running 1 test -e "$MNT/.status"'
 check "status needs no quorum" poll exits_with 0 "Quorum:  no, 1 of 2" ctl status
-check "nor does doctor" exits_with 1 "this node has no quorum" ctl doctor
+check "doctor works without a quorum" exits_with 1 "this node has no quorum" ctl doctor
 check "there is no leader" exits_with 75 "no leader" ctl leader
 check "a change is not applied" exits_with 75 "not applied: no leader" \
 	ctl member remove "$(address_of 5)"
-check "nor is a transfer" exits_with 75 "not applied: no leader" \
+check "a leadership transfer fails without a quorum" exits_with 75 "not applied: no leader" \
 	ctl leader "$(address_of 5)"
 check "the node stops" stop_cluster
 

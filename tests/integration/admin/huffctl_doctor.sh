@@ -42,9 +42,10 @@ check "its file is found" exits_with 0 "node.conf is valid" ctl doctor "$(mount_
 configure 1 s/^listen/lisen/
 check "a typo is found while it runs" finds "lisen: unknown key"
 configure 1 's/node.token$/lost/'
-check "and a missing token" finds "n1/lost"
+check "doctor finds a missing token while the node runs" finds "n1/lost"
 configure 1 's/^data-dir.*/&2/'
-check "and other data" exits_with 1 "not the running node's" ctl doctor --config "$CONF"
+check "doctor finds a configuration that names other data" \
+	exits_with 1 "not the running node's" ctl doctor --config "$CONF"
 configure 1 "s/^listen.*/listen = 192.0.2.1/"
 echo "kv $(mount_of 1) huffleraft conf=${CONF#"$WORK"},listen=$(address_of 1) 0 0" >"$WORK/fstab"
 cp "$WORK/fstab" "$WORK/etc"

@@ -119,14 +119,14 @@ check "more files are created" in_shell sh 'cd "$1" && mkdir d && echo v >d/key 
 	ln -s d link && mkfifo fifo && truncate -s 65M huge &&
 	(umask 077 && echo v >secret)' "$M1"
 check "any user may get a file" is v user_ctl get d/key
-check "but only a readable one" exits_with 77 "may not read" user_ctl get secret
+check "get refuses a file that the user may not read" exits_with 77 "may not read" user_ctl get secret
 check "an absolute path selects its mount" is v limit "$HUFFCTL" get "$M1/d/key"
 check "a directory is refused" exits_with 1 "not a regular file" ctl get d
-check "and a FIFO" exits_with 1 "not a regular file" ctl get fifo
-check "and a link" exits_with 1 "symbolic link" ctl get link
-check "and a path through one" exits_with 1 "symbolic link" ctl get link/key
-check "and a control file" exits_with 1 "no revision" ctl get .watch
-check "and a huge value in JSON" exits_with 1 "above 64 MiB" ctl get huge --json
+check "get refuses a FIFO" exits_with 1 "not a regular file" ctl get fifo
+check "get refuses a symbolic link" exits_with 1 "symbolic link" ctl get link
+check "get refuses a path through a symbolic link" exits_with 1 "symbolic link" ctl get link/key
+check "get refuses a control file" exits_with 1 "no revision" ctl get .watch
+check "get refuses a huge value in JSON" exits_with 1 "above 64 MiB" ctl get huge --json
 check "lost output is a failure" exits_with 1 "No space left" \
 	in_shell sh '"$1" get "$2" >/dev/full' "$HUFFCTL" "$M2/bytes"
 check "standard input may be closed" is v \
@@ -137,7 +137,7 @@ check "get has the new file" is w ctl get d/key
 
 check "no increment is lost" counts_on_both $((ROUNDS / 2))
 check "value and revision agree during writes" races write
-check "and during renames" races rename
+check "value and revision agree during renames" races rename
 
 # ---- locks ------------------------------------------------------------
 

@@ -63,11 +63,11 @@ check "with the revision, the time, the node and the user" in_shell sh \
 	"$HUFFCTL" "$MNT" "$AFTER"
 check "-n counts only the path's changes" is "attrib app/f" logged -n 1 app
 check "another user has a name" step "mkdir -m 777 public; $AS_USER touch public/f"
-check "also in JSON" is "n1 nobody 65534 public/f" \
+check "the JSON log has another user's name" is "n1 nobody 65534 public/f" \
 	json 'node, user, uid, path' -n 1
 check "a rename is one line" logs 'mv other moved' "rename other -> moved"
 check "under its last revision" is "$BEFORE $AFTER" json 'before, revision' -n 1
-check "so is the rename of a parent" logs 'mv app a; mv a app' \
+check "the log shows the rename of a parent" logs 'mv app a; mv a app' \
 	"rename a -> app
 rename app -> a" app/f
 check "a deleted path has a log" logs 'rm moved' "delete moved
@@ -87,7 +87,7 @@ diff_of() {
 check "sed -i modifies the file" logs 'sed -i s/2/3/ app/f' \
 	"modify app/f
 $(diff_of 2 3)" -p app
-check "and so does a temporary file" logs 'echo 4 >app/new; mv app/new app/f' \
+check "a save through a temporary file is logged as a modification" logs 'echo 4 >app/new; mv app/new app/f' \
 	"modify app/f
 $(diff_of 3 4)" -p app/f
 check "whose own log shows the rename" is "rename app/new -> app/f
@@ -96,7 +96,7 @@ step 'mv app/f app/f~; printf 5 >app/f; echo 6 >>app/f; chmod 600 app/f; rm app/
 check "a save with a backup is one change" is "modify app/f (old version at $BEFORE)
 $(diff_of 4 56)" logged -p app
 step 'mv app/f app/f~; echo 7 >app/f; chmod 600 app/f; echo 8 >app/f'
-check "also if the backup stays" is "modify app/f
+check "a save whose backup stays is logged as a modification" is "modify app/f
 modify app/f (old version at $BEFORE)
 create app/f~" logged app
 check "a rotation is no save" logs 'mv app/f app/f.1; echo 9 >app/f' "create app/f
@@ -117,7 +117,7 @@ check "JSON has them exactly" is "ZRsK/w== '\\tx\\x1b[2J\\x9b'" \
 	json 'path_base64, repr(diff[-8:-1])' -p -n 1
 check "a binary file has no diff" logs 'printf "\0" >zero' "create zero
 Binary files /dev/null and b/zero differ" -p
-check "nor has a large one" logs 'truncate -s 17M zero' "modify zero
+check "a large file has no diff" logs 'truncate -s 17M zero' "modify zero
 No diff: File too large" -p
 step 'python3 -c "import socket; socket.socket(socket.AF_UNIX).bind(\"sock\")"
 	echo 1 >plain'
@@ -129,7 +129,7 @@ check "a file that replaces a socket has one" logs 'mv plain sock' \
 +1" -p
 check "a mistyped path is pointed out" exits_with 0 '"typo" does not exist' \
 	ctl log typo
-check "but no unchanged one" is "" in_shell sh \
+check "an unchanged path gets no warning" is "" in_shell sh \
 	'"$1" log --since now "$2" 2>&1' "$HUFFCTL" "$MNT/app"
 check "-p needs diff" exits_with 1 "needs the program diff" \
 	limit env PATH=/nowhere "$HUFFCTL" log -p "$MNT/app"
@@ -141,9 +141,9 @@ step 'mkdir .rev/point; echo 1 >late'
 check "--since takes a time in the caller's zone" is late in_shell sh \
 	'TZ=XYZ-5 "$1" log --since "$3" "$2" | sed "s/.* //"' \
 	"$HUFFCTL" "$MNT" "$moment"
-check "or a point" is late json path --since point
+check "--since takes a point" is late json path --since point
 for when in 1h 1w "2 hours ago" yesterday "yesterday 9:30"; do
-	check "or \"$when\"" is late json path --since "$when" -n 1
+	check "--since takes \"$when\"" is late json path --since "$when" -n 1
 done
 check "a time that lies ahead is pointed out" exits_with 0 "in the future" \
 	ctl log --since 2200-01-01
@@ -157,7 +157,7 @@ for command in "log --since" "revert app --yes --to" "history forget --before"; 
 	check "$command refuses 1M" exits_with 2 "minutes or months" ctl $command 1M
 done
 for when in 2026-02-30 24:00 5x a/b .. ""; do
-	check "but not \"$when\"" exits_with 2 "is not a revision" ctl log --since "$when"
+	check "--since refuses \"$when\"" exits_with 2 "is not a revision" ctl log --since "$when"
 done
 check "control files have no log" exits_with 2 "no history" ctl log .rev/1
 for command in log "revert app --to 1 --yes" "history forget --before now"; do
@@ -203,28 +203,28 @@ check "a second revert changes nothing" changes_nothing exits_with 0 \
 check "a mistyped path is an error" changes_nothing exits_with 1 \
 	"no such file, now or" ctl revert top/typo --to "$BEFORE"
 check "a file is reverted" reverts 'echo 2 >top/d/big' top/d/big
-check "so is a link" reverts 'ln -sf other top/d/link' top/d/link
+check "a symbolic link is reverted" reverts 'ln -sf other top/d/link' top/d/link
 check "a file that became a directory" reverts 'rm late; mkdir -p late/x' late
 check "a file whose parents are gone" reverts 'rm -r top' top/d/big
-check "which return with their owner and mode" is "12 710
+check "removed parents return with their owner and mode" is "12 710
 0 755" limit stat -c '%u %a' "$MNT/top" "$MNT/top/d"
-check "but nothing else does" is big limit ls "$MNT/top/d"
+check "the other files of restored parents stay removed" is big limit ls "$MNT/top/d"
 check "a parent that exists stays as it is" reverts 'chmod 700 top; rm top/d/big' top/d/big
 check "with its new mode" is 700 limit stat -c %a "$MNT/top"
 check "a link in the past is not followed" step 'rm link; mkdir -p link/etc'
-check "so the path did not exist" is "delete link/etc" \
+check "a path through a past link counts as missing" is "delete link/etc" \
 	ctl revert link/etc --to "$BEFORE" --dry-run
 step 'ln -s app current'
 for path in current/ current/. current/f; do
 	check "$path leads through a link" refused 1 "links are not followed" \
 		ctl revert "$path" --to "$BEFORE" --yes
-	check "which log points out" exits_with 0 "links are not followed" ctl log "$path"
+	check "log points out the link in $path" exits_with 0 "links are not followed" ctl log "$path"
 done
 check "the root is reverted" reverts 'rm -r app; echo 1 >new; chmod 775 .' .
 
 step 'ln app/f outside'
 check "a file with a link outside PATH is reverted" reverts 'echo x >outside' app/f
-check "and that link is not" holds "$MNT/outside" x
+check "a hard link outside PATH is not reverted" holds "$MNT/outside" x
 
 check "some files expire" step 'mkdir reg; cd reg; touch dead live kept
 	setfattr -n user.huffleraft.ephemeral dead
@@ -233,12 +233,12 @@ step 'cd reg; rm dead; echo 1 >live; touch young
 	setfattr -n user.huffleraft.ttl -v 1h young kept'
 check "a revert says that it leaves them alone" exits_with 0 "left alone" \
 	ctl revert reg --to "$BEFORE" --yes
-check "and does" is "kept live young 1" \
+check "a revert leaves expiring files alone" is "kept live young 1" \
 	in_shell sh 'cd "$1" && echo * "$(cat live)"' "$MNT/reg"
 check "a TTL that was added since is removed" not \
 	limit getfattr -n user.huffleraft.ttl "$MNT/reg/kept"
 check "such a file can be named" ctl revert reg/dead --to "$BEFORE" --yes
-check "and then returns" limit test -f "$MNT/reg/dead"
+check "an expiring file returns if revert names it" limit test -f "$MNT/reg/dead"
 step 'rm reg/live; echo permanent >reg/live'
 check "a file that has lost its TTL is not removed" is "attrib reg
 modify reg/live" ctl revert reg --to "$BEFORE" --dry-run
@@ -270,11 +270,11 @@ interfere() {
 step 'rm app/f'
 check "a file that takes a listed name during the question stops the revert" \
 	exits_with 7 "repeat the command" interfere 'echo newer >app/f' y
-check "and is not overwritten" holds "$MNT/app/f" newer
-check "so does a link that is made during the question" exits_with 7 \
+check "a file created during the question is not overwritten" holds "$MNT/app/f" newer
+check "a link that is made during the question stops the revert" exits_with 7 \
 	"repeat the command" interfere 'ln app/f second' y
 check "a change outside PATH does not" interfere 'echo 1 >elsewhere' y
-check "and the link keeps its contents" holds "$MNT/second" newer
+check "the link outside PATH keeps its contents" holds "$MNT/second" newer
 step 'rm app/f'
 check "a new file in PATH brings no second question" interfere 'echo 1 >app/spool' y n
 check "the list is applied, and the new file stays" is "new
@@ -288,7 +288,7 @@ mkdir "$WORK/tmp"
 mount -t tmpfs -o size=2m tmpfs "$WORK/tmp" && track_mount "$WORK/tmp"
 check "a revert needs no room in TMPDIR for a large file" limit env TMPDIR="$WORK/tmp" \
 	"$HUFFCTL" revert --yes --to "$BEFORE" "$MNT/app"
-check "and restores the contents" limit diff -r "$MNT/.rev/$BEFORE/app" "$MNT/app"
+check "a revert without room in TMPDIR restores the contents" limit diff -r "$MNT/.rev/$BEFORE/app" "$MNT/app"
 
 step 'mkdir db; sqlite3 db/wal "pragma journal_mode = wal; create table t (x)" \
 	".system cat .revision >db/revision" >/dev/null'
@@ -296,7 +296,7 @@ BEFORE=$(limit cat "$MNT/db/revision")
 check "a database does not return without its live WAL" \
 	refused 1 '"db/wal-wal" holds a part' ctl revert db/wal --to "$BEFORE" --yes
 check "a revert of its directory restores both" ctl revert db --to "$BEFORE" --yes
-check "so the database is whole" is t limit sqlite3 "$MNT/db/wal" .tables
+check "the reverted database is whole" is t limit sqlite3 "$MNT/db/wal" .tables
 step 'sqlite3 db/idle "pragma journal_mode = persist; create table t (x)" >/dev/null'
 check "a journal that is not live is no obstacle" reverts \
 	'sqlite3 db/idle "pragma journal_mode = persist; drop table t"' db/idle
@@ -307,7 +307,7 @@ check "a database is not put beside a live journal" refused 1 db/idle-journal \
 step 'rm -rf current/*'
 check "a revert of a link names its target" exits_with 0 'name its target "app"' \
 	ctl revert current --to "$BEFORE" --yes
-check "which restores the files" ctl revert app --to "$BEFORE" --yes
+check "a revert of the link's target restores the files" ctl revert app --to "$BEFORE" --yes
 
 has_passed() {
 	[ "$(date +%s)" -gt "$(date -d "$1" +%s)" ]
@@ -323,14 +323,14 @@ check "a time before the cluster began is explained" refused 1 "cluster is young
 check "--to is needed" refused 2 "--to is missing" ctl revert app --yes
 check "a point must exist" refused 1 'no point is named "typo"' \
 	ctl revert app --to typo --yes
-check "and so must a revision" refused 1 "future" ctl revert app --to 999999 --yes
+check "revert refuses a future revision" refused 1 "future" ctl revert app --to 999999 --yes
 
 # ---- history forget -------------------------------------------------------
 
 check "an older point stops forget" exits_with 1 ".rev/point is older" \
 	ctl history forget --before now
 check "unless it is the oldest tree to keep" ctl history forget --before point
-check "which is still there" limit test -d "$MNT/.rev/point/app"
+check "the point at the oldest kept tree remains" limit test -d "$MNT/.rev/point/app"
 step 'rmdir .rev/point; echo secret >key; rm key'
 check "the past is forgotten" \
 	limit env SUDO_USER="$(printf 'some\none')" "$HUFFCTL" --mount "$MNT" \
@@ -340,12 +340,12 @@ check "the daemon logs by whom" poll grep -F \
 check "a revert needs it" refused 1 "not kept" \
 	ctl revert key --to $((AFTER - 1)) --yes
 check "the log is empty" is "" ctl log
-check "and says why" exits_with 0 "changes after revision $AFTER" ctl log
+check "an empty log says which changes it has" exits_with 0 "changes after revision $AFTER" ctl log
 check "status shows the reach" poll exits_with 0 "(revision $AFTER)" ctl status
 for when in 1 1h; do
 	check "--since $when warns" exits_with 0 "further back" ctl log --since "$when"
 done
-check "but not for what is kept" is "" in_shell sh \
+check "--since does not warn about a kept revision" is "" in_shell sh \
 	'"$1" log --since "$3" "$2" 2>&1' "$HUFFCTL" "$MNT" "$AFTER"
 
 finish

@@ -36,7 +36,7 @@ keeps_files() {
 
 must "init creates a cluster" init_node 1
 check "it says the address" grep -F "$(address_of 1)" "$WORK/notes"
-check "and that the invitation is a secret" grep secret "$WORK/notes"
+check "init says that the invitation is a secret" grep secret "$WORK/notes"
 check "stdout has only the command that joins" prints_one_command
 check "the mount serves at once" in_shell sh 'echo one >"$1/key"' "$(mount_of 1)"
 check "the token is private" is 600 stat -c %a "$WORK/n1/node.token"
@@ -48,11 +48,11 @@ check "a second init changes nothing" keeps_files 1 \
 	exits_with 2 "node.conf exists" set_up init 1
 check "init refuses a node's data" leaves_nothing 2 2 "is not empty" \
 	set_up init 2 --data-dir "$WORK/n1/node.data"
-check "and its mount point" leaves_nothing 2 6 "a node is mounted" \
+check "init refuses a node's mount point" leaves_nothing 2 6 "a node is mounted" \
 	set_up init 2 --mount "$(mount_of 1)"
-check "and a path that the configuration cannot hold" leaves_nothing 2 2 "'#'" \
+check "init refuses a path that the configuration cannot hold" leaves_nothing 2 2 "'#'" \
 	set_up init 2 --mount "$WORK/n2/a #b"
-check "and a wildcard" leaves_nothing 2 2 "other machines can dial" \
+check "init refuses a wildcard address" leaves_nothing 2 2 "other machines can dial" \
 	set_up init 2 --listen 0.0.0.0
 check "what the daemon refuses is undone" leaves_nothing 2 2 "inside the mount" \
 	set_up init 2 --mount "$WORK/n2/m" --data-dir "$WORK/n2/m/deep/data"
@@ -63,7 +63,7 @@ check "join needs an invitation" leaves_nothing 2 2 "no invitation" \
 	set_up join 2 </dev/null
 head -c 60 "$WORK/line" >"$WORK/cut"
 check "a whole one" leaves_nothing 2 2 "incomplete" set_up join 2 <"$WORK/cut"
-check "which is no argument" leaves_nothing 2 2 "standard input" \
+check "join refuses an invitation as an argument" leaves_nothing 2 2 "standard input" \
 	set_up join 2 "$(cut -d ' ' -f 2 "$WORK/line")"
 check "an address in use is named" leaves_nothing 2 6 "already in use" \
 	join_node 2 --listen "$(address_of 1)"
@@ -87,19 +87,19 @@ check "the cluster has not changed" members_are 1
 
 must "the failed join can be repeated" join_node 2
 check "the node has caught up" holds "$(mount_of 2)/key" one
-check "and votes" role_is 2 voter
+check "the joined node votes" role_is 2 voter
 sed -i 's/^data-dir = /data-dir=/; s/^mountpoint.*/& # a comment/
 	$a read-mode = QUORUM' "$WORK/n2/node.conf"
 check "repeating it changes nothing" keeps_files 2 join_node 2
 check "other options are refused then" keeps_files 2 \
 	exits_with 2 "other settings" join_node 2 --learner
-check "and so is another token" keeps_files 2 \
+check "a repeated join refuses another token" keeps_files 2 \
 	exits_with 2 "another token" set_up join 2 <"$WORK/old"
 
 mkdir "$WORK/n4"
 sed "s,/n2/node\.\([dml]\),/n4/node.\1,; s/^listen.*/listen = $(address_of 4)/
 	s/^join.*/bootstrap = true/" "$WORK/n2/node.conf" >"$WORK/n4/node.conf"
-check "and a configuration that would found a cluster" \
+check "join refuses a configuration that would found a cluster" \
 	exits_with 2 "not written by huffctl" join_node 4
 
 invite_at 2 2>/dev/null | sed 's/$/\r/' >"$WORK/line"
@@ -112,7 +112,7 @@ check "only the given directories were used" is "node.conf node.log node.token" 
 	sh -c 'ls "$1" | xargs' - "$WORK/n3"
 check "it stops" stop_daemon "$WORK/disk/data"
 must "join starts it again, from its configuration" join_node 3
-check "and it is the same member" members_are 3
+check "the restarted node is the same member" members_are 3
 check "it stops again" stop_daemon "$WORK/disk/data"
 
 # ---- Lost data
@@ -128,7 +128,7 @@ check "node 2 stops" stop_daemon "$WORK/n2/node.data"
 check "node 1 stops" stop_daemon "$WORK/n1/node.data"
 rm -r "$WORK/n1/node.data"
 check "without its data, the first node shows no empty tree" shows_no_tree 1
-check "and invites nobody" exits_with 1 "not a member" invite_at 1
+check "a node without its data invites nobody" exits_with 1 "not a member" invite_at 1
 check "it stops too" stop_daemon "$WORK/n1/node.data"
 
 finish

@@ -24,10 +24,10 @@ must "two machines run init" eval 'init_node 2 && init_node 1'
 check "join names the way out" exits_with 2 "run: huffctl leave --config" join_node 2
 check "leave asks first" exits_with 2 "use --yes" \
 	limit "$HUFFCTL" leave --config "$WORK/n2/node.conf" </dev/null
-check "and says what it would delete" grep -F "$WORK/n2/node.data" "$WORK/captured"
+check "leave says what it would delete" grep -F "$WORK/n2/node.data" "$WORK/captured"
 check "an empty cluster of one can leave" leaves 2
-check "also twice" leaves 2
-must "then it can join" join_node 2
+check "leave can be repeated" leaves 2
+must "a machine that has left can join" join_node 2
 must "a third node joins" join_node 3
 check "its configuration lists both others" \
 	grep "^join = .*$(address_of 2)" "$WORK/n3/node.conf"
@@ -37,9 +37,9 @@ check "a file is written" in_shell sh 'echo one >"$1/key"' "$M1"
 
 check "node 3 is lost" eval 'stop_daemon "$WORK/n3/node.data" && rm -r "$WORK/n3"'
 check "node 1 notices" poll sees 1 2 3
-check "and must stay for the quorum" poll stays 1 1 "would lose their quorum"
+check "node 1 cannot leave while the quorum needs it" poll stays 1 1 "would lose their quorum"
 must "a new node takes its place" join_node 3 --replace
-check "and has the file" holds "$(mount_of 3)/key" one
+check "the replacement has the file" holds "$(mount_of 3)/key" one
 check "its daemon would replace nobody again" \
 	not grep -a -e --replace "/proc/$(daemon_of 3)/cmdline"
 check "there are three members" poll sees 1 3 3
@@ -49,7 +49,7 @@ check "there are three members" poll sees 1 3 3
 check "node 3 stops" stop_daemon "$WORK/n3/node.data"
 check "it cannot remove itself" stays 3 1 "node.conf --force"
 check "the printed command removes it" poll remove_as_advised 1
-check "and the other one finishes" leaves 3 --force
+check "leave --force finishes after the removal" leaves 3 --force
 
 check "programs on both nodes hold locks" eval 'hold_lock 1 && hold_lock 2'
 check "node 2 stays for its own" poll stays 2 1 "locks"
@@ -57,11 +57,11 @@ kill "$HOLDER"
 check "another node's data is not taken for its own" \
 	stays 2 2 "does not use" --force --data-dir "$WORK/n1/node.data"
 cp "$WORK/n2/node.conf" "$WORK/n2/other.conf"
-check "nor is data that another configuration names" stays 2 2 "also names" --force
+check "leave refuses data that another configuration names" stays 2 2 "also names" --force
 echo "cluster-token-file = $WORK/n2/../n2/node.token" >"$WORK/n2/other.conf"
 echo mine >"$WORK/n2/node.data/notes"
 check "it leaves" poll leave 2
-check "and keeps what is not only its own" is "node.data/notes node.token other.conf" \
+check "leave keeps foreign and shared files" is "node.data/notes node.token other.conf" \
 	sh -c 'cd "$1" && find * -type f | xargs' - "$WORK/n2"
 check "one member is left" sees 1 1 1
 rm "$WORK/n2/node.data/notes"

@@ -150,8 +150,8 @@ quick_cases() {
 	for file in . d fifo link a/b .txn .stale/a .rev/1/a d/../a "$WORK/local"; do
 		check "${file#"$WORK"} is refused" exits_with 2 "$file" lock "$file" -- true
 	done
-	check "so is a missing directory" exits_with 1 "does not exist" lock no/a -- true
-	check "and a file that the user cannot read" exits_with 77 "read and write" \
+	check "a lock in a missing directory is refused" exits_with 1 "does not exist" lock no/a -- true
+	check "a lock on a file that the user cannot read is refused" exits_with 77 "read and write" \
 		limit $AS_USER "$WORK/huffctl" lock "$MNT/unreadable" -- true
 	check "a new file may have a predecessor" is_delayed new
 	must "a clean exit is recorded" prepare a
@@ -181,7 +181,7 @@ quick_cases() {
 	check "another waits" poll has_waiter
 	send first HUP
 	check "SIGHUP is passed on" prints first hup
-	check "but not to the children" not has_ended "$(child_of first)"
+	check "SIGHUP does not reach the command's children" not has_ended "$(child_of first)"
 	check "SIGTERM ends the command" ends_on first TERM 143
 	check "the waiter starts" prints second runs
 	background third "$HUFFCTL" lock -w 1h -E 9 "$MNT/a" -- echo ran
@@ -196,7 +196,7 @@ quick_cases() {
 	check "all three are killed" killed 137 huffle-guard huffle-lock huffctl
 	check "that is no clean exit" is_delayed a
 	check "a replacement loses the lock" loses a 'cp -a a b; mv b a'
-	check "so does a new directory" loses d/a 'cp -a d e; mv d old; mv e d'
+	check "replacing the directory loses the lock" loses d/a 'cp -a d e; mv d old; mv e d'
 }
 
 # distrusts SCRIPT [FILE]: runs the script after a clean exit on r/a and another lock.
@@ -215,15 +215,18 @@ record_cases() {
 	crash="$HUFFCTL lock r/a -- sh -c 'kill -KILL \$PPID' || :"
 	check "a record outlasts other locks and new files" \
 		fails_with runs distrusts 'touch r/b'
-	check "but not a copy" distrusts 'cp -a r/a r/b; mv r/b r/a'
+	check "a copied record is distrusted" distrusts 'cp -a r/a r/b; mv r/b r/a'
 	check "a rename" distrusts 'mv r/a r/b' r/b
 	check "a rename and back" distrusts 'mv r/a r/b; mv r/b r/a'
 	check "the same for its directory" distrusts 'mv r s; mv s r'
-	check "also if the clock is set back" distrusts "ln -s -- -3600 $CLOCKJUMP; mv r s; mv s r"
-	check "or forward" distrusts "mv r s; mv s r; rm $CLOCKJUMP"
+	check "a moved directory's record is distrusted with the clock set back" \
+		distrusts "ln -s -- -3600 $CLOCKJUMP; mv r s; mv s r"
+	check "a moved directory's record is distrusted with the clock set forward" \
+		distrusts "mv r s; mv s r; rm $CLOCKJUMP"
 	check "restored attributes" distrusts "getfattr -d r/a >$WORK/saved; $crash
 		setfattr --restore $WORK/saved"
-	check "also with the clock set back to the exit" distrusts "getfattr -d r/a >$WORK/saved
+	check "restored attributes are distrusted with the clock set back to the exit" \
+		distrusts "getfattr -d r/a >$WORK/saved
 		ms=\$(stat -c %.3Z r/a | tr -d .); $crash
 		ago=\$((\$(date +%s%3N) - ms)); sleep \$((1000 - ago % 1000))e-3
 		ln -s -- -\$((ago / 1000 + 1)) $CLOCKJUMP
@@ -244,7 +247,7 @@ busy_cases() {
 	check "the waiter starts" prints second runs
 	check "without the delay" not grep 'no clean exit' "$WORK/second.out"
 	check "it ends" ends_on second TERM 143
-	check "so does the writer" ends_on writer TERM 143
+	check "the writer ends" ends_on writer TERM 143
 }
 
 # serve JOB FILE: runs a command that only SIGKILL ends.
@@ -316,7 +319,7 @@ stall_cases() {
 	check "it waits for a command that has started meanwhile" misses_replacement g
 	check "a holder stalls in the handover delay" stalls_in_delay h
 	check "it waits too" misses_replacement h
-	check "also for an earlier command whose file has returned" misses_return i
+	check "a stalled holder waits for an earlier command whose file has returned" misses_return i
 }
 
 run_job() {
@@ -342,7 +345,7 @@ outage_cases() {
 	check "a dead mount is refused" exits_with 1 "has exited" lock a -- true
 	must "the daemon starts" start_node
 	check "the waiter has outlasted that" prints waiter runs
-	check "so has the job's record" is ran lock app/job -- echo ran
+	check "the job's record has outlasted the daemon's crash" is ran lock app/job -- echo ran
 	check "the disk fills" poll fill_disk_leaving 1
 	check "a record does not fit" poll fails_with "No space" in_mount 'setfattr -n user.a w'
 	check "the command ends" ends_on waiter TERM 143

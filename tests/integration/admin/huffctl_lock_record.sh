@@ -45,7 +45,7 @@ must "a node has a lock file" set_up
 
 background job "$HUFFCTL" watch "$MNT/app" -- "$HUFFCTL" lock "$LOCK" -- echo ran
 check "a watcher's command takes the lock" prints job ran
-check "and records its exit" poll is "$((START + 3))" limit cat "$MNT/.revision"
+check "a watcher's command records its exit in the lock" poll is "$((START + 3))" limit cat "$MNT/.revision"
 check "the daemon is reloaded" ctl reload
 check "the next holder does not wait" is "" in_shell sh '"$@" 2>&1' "$HUFFCTL" lock "$LOCK" -- true
 check "log does not list the record" is "" logged

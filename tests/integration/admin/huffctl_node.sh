@@ -49,14 +49,14 @@ must "a node starts" start_cluster 1
 check "its mount is found" is "n1 $ADDRESS" ctl leader
 must "a subdirectory" limit mkdir "$MNT/sub"
 check "is bound elsewhere" bind "$MNT/sub" "$WORK/sub"
-check "and so is the root" bind "$MNT" "$WORK/all of it"
+check "the mount's root is bound elsewhere" bind "$MNT" "$WORK/all of it"
 check "there is still one file system" is "n1 $ADDRESS" ctl leader
 check "--mount takes the bind mount" is "n1 $ADDRESS" \
 	ctl --mount "$WORK/all of it/" leader
-check "but not the subdirectory" exits_with 2 "not the root" \
+check "--mount refuses a bound subdirectory" exits_with 2 "not the root" \
 	ctl leader --mount "$WORK/sub"
 check "it becomes read-only" mount -i -o remount,bind,ro "$WORK/all of it"
-check "which is not a lost quorum" exits_with 1 "mounted read-only" \
+check "a read-only mount is not reported as a lost quorum" exits_with 1 "mounted read-only" \
 	ctl leader n1 --mount "$WORK/all of it"
 check "it is unmounted" umount "$WORK/all of it"
 
@@ -67,10 +67,10 @@ as_nobody() {
 }
 chmod 755 "$WORK" && cp "$HUFFCTL" "$WORK/huffctl"
 check "any user can see the status" exits_with 0 "Leader:  n1" as_nobody status
-check "but cannot add a member" exits_with 77 "only root" \
+check "another user cannot add a member" exits_with 77 "only root" \
 	as_nobody member add "$(address_of 2)"
-check "or check the cluster" exits_with 77 "only root" as_nobody check --cluster
-check "which its owner can" exits_with 0 "ok: all members" \
+check "another user cannot check the cluster" exits_with 77 "only root" as_nobody check --cluster
+check "the daemon's user can check the cluster" exits_with 0 "ok: all members" \
 	limit "$HUFFCTL" check --cluster
 
 check "a second node starts" launch_node 2
@@ -113,7 +113,7 @@ must "node 1 starts with them" start_cluster 1 --cert-file "$WORK/node.crt" \
 	--key-file "$WORK/node.key" --trusted-ca-file "$WORK/ca.crt"
 check "doctor warns of the certificate" \
 	doctor_dates warning "this node's certificate" node
-check "but not of the CA" doctor_dates ok "a trusted CA" ca
+check "doctor does not warn of the valid CA" doctor_dates ok "a trusted CA" ca
 check "it reports TLS" exits_with 1 "use TLS (certificate)" \
 	ctl doctor --mount "$MNT"
 check "node 1 stops again" stop_cluster

@@ -50,22 +50,22 @@ ln -s loop "$WORK/loop"
 check "links into the mount are followed" stores a/b/d "$WORK/absolute/d"
 check "a loop is refused" exits_with 2 "Too many levels" put x "$WORK/loop/a"
 check "a relative path may lead into a mount" stores a/r m1/a/r
-check "also with --mount" stores a/r --mount m1 link/r
+check "a relative path may lead into the mount of --mount" stores a/r --mount m1 link/r
 check "other paths start at the root" stores a/e --mount m1 a/e
-check "and may need --mount" exits_with 2 "several mounts" put x a/e
-check "but not those that start with a dot" exits_with 2 "is not inside $M1" \
+check "a path from the root needs --mount if there are several" exits_with 2 "several mounts" put x a/e
+check "a path that begins with a dot does not start at the root" exits_with 2 "is not inside $M1" \
 	put x --mount m1 ./a/e
 check "a path outside is refused" exits_with 2 "is not inside" put x "$WORK/m1x"
-check "and one that leaves the mount" exits_with 2 "is not inside $M1" \
+check "put refuses a path that leaves the mount" exits_with 2 "is not inside $M1" \
 	put x --mount "$M1" ../a
-check "and one in another mount" exits_with 2 "is not inside $M1" \
+check "put refuses a path in another mount" exits_with 2 "is not inside $M1" \
 	put x --mount "$M1" "$M2/a/e"
-check "also a relative one" exits_with 2 "is not inside $M1" \
+check "put refuses a relative path in another mount" exits_with 2 "is not inside $M1" \
 	put x --mount "$M1" m2/a/e
-check "and an empty one" exits_with 2 "is not inside" put x --mount "$M1" ""
-check "and one that is not UTF-8" exits_with 2 "UTF-8" \
+check "put refuses an empty path" exits_with 2 "is not inside" put x --mount "$M1" ""
+check "put refuses a path that is not UTF-8" exits_with 2 "UTF-8" \
 	put x "$M1/$(printf '\377')"
-check "and a directory" exits_with 2 "names a directory" put x "$M1/new/"
+check "put refuses a directory" exits_with 2 "names a directory" put x "$M1/new/"
 FROM=$M1/a
 check "a working directory selects its mount" stores a/f f
 check "with its parents" stores g ../g
@@ -79,7 +79,7 @@ for size in 0 1 2 3 1000000; do
 	check "$size random bytes are stored" put_bytes "$size"
 done
 check "too many are refused" exits_with 1 "huffctl: not applied" put_bytes 1500000
-check "and endless input" exits_with 1 "too large" \
+check "put refuses endless input" exits_with 1 "too large" \
 	in_shell sh 'yes | "$1" put "$2"' "$HUFFCTL" "$M1/bytes"
 check "the mode follows the umask" is 640 in_shell sh \
 	'umask 027 && echo | "$1" put "$2" && stat -c %a "$2"' "$HUFFCTL" "$M1/mode"
@@ -92,20 +92,20 @@ check "only once" exits_with 7 "comparison of the revision failed" \
 rev=$(attribute rev "$M2/a/key")
 check "the current revision replaces it" put new --if-rev "$rev" key
 check "an old one does not" exits_with 7 "a/key" put x --if-rev "$rev" key
-check "and changes nothing" holds "$M2/a/key" new
+check "a put with an old revision changes nothing" holds "$M2/a/key" new
 for bad in "" -1 1x 9223372036854775808; do
 	check "'$bad' is no revision" exits_with 2 "not a revision" \
 		put x --if-rev "$bad" key
 done
 
 check "--ttl is accepted" put x --ttl 1s brief
-check "and the file expires" poll limit test ! -e "$M2/a/brief"
+check "a file that was put with --ttl expires" poll limit test ! -e "$M2/a/brief"
 for bad in soon 1y 0 ""; do
 	check "'$bad' is no TTL" exits_with 2 "--ttl: \"$bad\" is not a time" \
 		put x --ttl "$bad" brief
 done
 check "--ephemeral is accepted" put x --ephemeral bound
-check "and marks the file" attribute ephemeral "$M2/a/bound"
+check "--ephemeral marks the file" attribute ephemeral "$M2/a/bound"
 
 MOVE='{"compare": [{"path": "a/key", "value": "new"}],
 	"put": [{"path": "moved", "value": "new"}], "delete": ["a/key"]}\n'
@@ -115,13 +115,13 @@ check "a failed comparison has its status" exits_with 7 "a/key" txn "$MOVE"
 check "a malformed document shows the cause" exits_with 1 "putt" \
 	txn '{"putt": []}'
 check "an incomplete one fails" exits_with 1 "incomplete" txn '{"put": ['
-check "and a blank one" exits_with 1 "not a JSON document" txn ' \n'
-check "and one with a NUL" exits_with 1 "not a JSON document" \
+check "txn refuses a blank document" exits_with 1 "not a JSON document" txn ' \n'
+check "txn refuses a document with a NUL" exits_with 1 "not a JSON document" \
 	txn '{"delete": ["moved"]}\0000x'
-check "and one in UTF-16" exits_with 1 "save it as UTF-8" txn '\0377\0376{\0}\0'
+check "txn refuses a document in UTF-16" exits_with 1 "save it as UTF-8" txn '\0377\0376{\0}\0'
 check "none has changed anything" holds "$M2/moved" new
 check "a byte order mark is skipped" txn '\0357\0273\0277{"delete": ["mode"]}\r\n'
-check "and the document applied" limit test ! -e "$M2/mode"
+check "a document with a byte order mark is applied" limit test ! -e "$M2/mode"
 
 # The calls of one user overwrite each other's line in .error.
 compete() {

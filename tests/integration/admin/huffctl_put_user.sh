@@ -65,17 +65,17 @@ umask 027
 check "the user puts a file" put one "$OWN/a/b/key"
 umask 022
 check "with its value" holds "$OWN/a/b/key" one
-check "and its parents, under the user's umask" is "65534 750
+check "put creates parents under the user's umask" is "65534 750
 65534 640" limit stat -c '%u %a' "$OWN/a/b" "$OWN/a/b/key"
 check "a second put replaces the value" put two "$OWN/a/b/key"
-check "and keeps the mode" is "640 3" limit stat -c '%a %s' "$OWN/a/b/key"
+check "a second put keeps the mode" is "640 3" limit stat -c '%a %s' "$OWN/a/b/key"
 
 before=$(revision)
 check "a TTL and a session can be set" put one --ttl 1h --ephemeral "$OWN/entry"
 check "before the name appears" is "moved_to own/entry" events_since "$before"
 check "a put without options" put two "$OWN/entry"
 check "keeps the TTL" is 3600s attribute ttl "$OWN/entry"
-check "and the session" is 1 attribute ephemeral "$OWN/entry"
+check "a second put keeps the file ephemeral" is 1 attribute ephemeral "$OWN/entry"
 before=$(revision)
 check "a put of the same value" put two --ttl 2h "$OWN/entry"
 check "only renews the file" is "attrib own/entry" events_since "$before"
@@ -90,7 +90,7 @@ check "root's directory is closed" exits_with 77 "may not write to its directory
 	put x "$MNT/key"
 limit install -d -m 1777 "$MNT/sticky"
 limit touch "$MNT/sticky/key"
-check "and so is root's file in a sticky one" exits_with 77 "may not replace" \
+check "a user cannot replace root's file in a sticky directory" exits_with 77 "may not replace" \
 	put x "$MNT/sticky/key"
 check "a reserved name is refused" exits_with 1 "reserved" put x "$MNT/.stale/key"
 check "--if-rev still needs .txn" exits_with 77 "put --if-rev" \
@@ -113,6 +113,6 @@ check "put removes only an abandoned one" is "$OWN/.huffctl-put-0123456789abcdef
 background service $AS_USER "$WORK/register-service.sh" "$OWN/web" web:80 true
 check "the recipe registers a service without root" poll holds "$OWN/web" web:80
 check "with a TTL" is 10s attribute ttl "$OWN/web"
-check "and is killed" ends_on service KILL 137
+check "the service is killed" ends_on service KILL 137
 
 finish

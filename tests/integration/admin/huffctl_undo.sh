@@ -71,7 +71,7 @@ check "an undo restores a removal, and keeps later work" has "app app/a=1 app/b=
 check "a repeated undo changes nothing" changes_nothing exits_with 0 "Nothing to change" undo
 check "the printed command undoes the undo" in_shell sh \
 	"$(sed -n "s|To undo this, run: huffctl|$HUFFCTL|p" "$WORK/said") --yes"
-check "so the removed files are gone again" has "cert=2 new=1"
+check "undoing the undo removes the restored files again" has "cert=2 new=1"
 
 scene 'echo 1 >f' 'echo 2 >f; echo 3 >f'
 check "revert does not name undo for one burst" not exits_with 0 "huffctl undo" \
@@ -82,8 +82,8 @@ check "a single revision is a range" undoes "f=2"
 scene 'mkdir d; echo 1 >d/f; ln -s f d/l; setfattr -n user.a -v 1 d/f' \
 	'chmod -R 700 d; chown -Rh 12:34 d; setfattr -x user.a d/f; echo 2 >d/f; touch d/new'
 check "modes, owners, attributes and contents are undone" undo
-check "and are as they were" trees same "$MNT/.rev/$BEFORE/$N/d/f" "$D/d/f"
-check "also those of a directory and a link" is "0 755
+check "an undone file is as it was" trees same "$MNT/.rev/$BEFORE/$N/d/f" "$D/d/f"
+check "the attributes of a directory and a link are undone" is "0 755
 0 777" limit stat -c '%u %a' "$D/d" "$D/d/l"
 
 scene 'echo 1 >f; echo 1 >g' 'rm f g' 'echo new >f'
@@ -121,7 +121,7 @@ scene 'echo 1 >f; echo 2 >g' 'ln -f f g'
 check "a file that a link has replaced returns" undoes "f=1 g=2"
 scene 'echo 1 >f; ln f g' 'rm f g'
 check "removed hard links return as one file" undo
-check "which has both names" limit test "$D/f" -ef "$D/g"
+check "the restored file has both names" limit test "$D/f" -ef "$D/g"
 scene 'mkdir old; echo 1 >old/f; cp -al old new' 'chmod -R 777 new'
 check "a change that is listed under a link outside PATH is named" \
 	exits_with 8 "left $N/old/f (" ctl undo --yes "$D/new" "$RANGE"
@@ -179,7 +179,7 @@ scene 'echo 1 >a; echo 2 >b' 'mv a b'
 check "a rename over another file is undone" undoes "a=1 b=2"
 scene 'mkdir d; echo 1 >d/f; echo 1 >g' 'mv d e; rm g'
 check "PATH limits the undo, but a rename has two ends" ctl undo --yes "$D/d" "$RANGE"
-check "so the removal outside PATH stays" has "d d/f=1"
+check "a removal outside PATH is not undone" has "d d/f=1"
 scene 'mkdir d; echo 1 >d/b; echo 2 >b' 'echo 1 >a; echo 3 >b; mv a b d'
 check "files that were written outside PATH move back out" ctl undo --yes "$D/d" "$RANGE"
 check "they keep what was written outside PATH" has "a=1 b=3 d d/b=1"
@@ -199,7 +199,7 @@ check "that file keeps its contents" holds "$D/a/f" 2
 head -c 2M /dev/urandom >"$WORK/tree/large"
 scene : "$HUFFCTL import $WORK/tree . 2>/dev/null"
 check "an undo of an import ignores the name of its upload" not exits_with 0 .huffctl undo
-check "and removes the imported files" has ""
+check "an undo of an import removes the imported files" has ""
 scene 'mkdir d; echo 1 >d/f' 'mv d e'
 check "an undo of a file does not rename its directory" refused 1 "no such change" \
 	ctl undo --yes "$D/d/f" "$RANGE"
@@ -208,7 +208,7 @@ RANGE=$LAST
 check "the revision of a save by rename undoes all of it" undoes "f=1"
 scene 'echo 1 >f' 'mv f f~; echo 2 >f; chmod 600 f; rm f~'
 RANGE=$((LAST - 1))
-check "so does that of a save with a backup" undoes "f=1"
+check "the revision of a save with a backup undoes all of it" undoes "f=1"
 scene 'echo 1 >f' 'mv f f~' 'echo 2 >f'
 check "a range that ends inside a save keeps the backup" leaves f "f=2 f~=1"
 scene 'echo 1 >f' 'mv f f~; echo 2 >f; chmod 600 f' 'echo 3 >f'
@@ -223,8 +223,8 @@ check "a range that begins inside a save restores the backup" undoes "f=2 old=1"
 scene 'echo 1 >f; echo 1 >g' "echo 2 >f; echo 2 >g; $NOBODY rm -f f"
 check "several users are named" exits_with 0 "nobody on n1, root on n1; --user" undo --dry-run
 check "a user who wrote nothing is an error" refused 1 "only those of nobody" undo --user 12
-check "so is an unknown user" refused 2 "no user" undo --user no-such-user
-check "and an unknown node" refused 2 "one member" undo --node n9
+check "undo refuses an unknown user" refused 2 "no user" undo --user no-such-user
+check "undo refuses an unknown node" refused 2 "one member" undo --node n9
 scene 'echo 1 >f; echo 1 >g' "echo 2 >g; echo 2 >f; $NOBODY rm -f f"
 check "--user keeps what others wrote in the range" undoes "f=2 g=2" --user nobody --node n1
 scene 'echo 1 >f; chmod 666 f' "mv f g; $NOBODY sh -c 'echo 2 >g'; rm g"
@@ -239,7 +239,7 @@ scene 'mkdir "a b"; echo 1 >"a b/f"; echo 1 >"a b/g"; chmod 777 "a b"' "$NOBODY 
 ctl undo "$D" >"$WORK/said"
 check "without a range, a burst comes with its command" in_shell sh \
 	"$(sed -n "2s|huffctl|$HUFFCTL|p" "$WORK/said") --yes"
-check "which undoes it" has "a b a b/f=1 a b/g=1"
+check "the printed command undoes the burst" has "a b a b/f=1 a b/g=1"
 check "a range without PATH is an error" refused 1 "does not exist" ctl undo "$RANGE"
 check "--yes needs a range" refused 2 "need a RANGE" ctl undo --yes "$D"
 
@@ -416,7 +416,7 @@ done
 check "a node that can hold no more trees makes an undo copy first" \
 	refused 1 TMPDIR limit prlimit --fsize=2000000 "$HUFFCTL" undo --yes "$D" "$RANGE"
 check "an undo works without a hold" undo
-check "and restores the right contents" limit diff -r "$MNT/.rev/$BEFORE/$N" "$D"
+check "an undo without a hold restores the right contents" limit diff -r "$MNT/.rev/$BEFORE/$N" "$D"
 
 check "an ordinary user cannot undo" refused 77 "only root" \
 	in_shell sh "$NOBODY $HUFFCTL undo --yes $D $RANGE"

@@ -50,7 +50,7 @@ manage_first_release() {
 	check "it reminds of this node" status_shows "this node runs 0.1.0"
 	check "it has no learners" exits_with 5 "runs 0.1.0" \
 		ctl member add --learner "$(address_of 9)"
-	check "and cannot finish" exits_with 5 "runs 0.1.0" ctl upgrade finish
+	check "upgrade finish is refused on a node of 0.1.0" exits_with 5 "runs 0.1.0" ctl upgrade finish
 }
 
 manage_release() {
@@ -92,13 +92,13 @@ else
 fi
 
 check "status reminds" poll status_shows 'Run "huffctl upgrade finish"'
-check "and so does doctor" exits_with 1 "huffctl upgrade finish" ctl doctor
+check "doctor reminds of upgrade finish" exits_with 1 "huffctl upgrade finish" ctl doctor
 release_has 2 ||
 	check "a learner is refused" exits_with 5 "learners need cluster version 2" \
 		ctl member add --learner "$(address_of 3)"
 check "watch and put name the remedy" refuses_events "huffctl upgrade finish"
 check "n3 joins" add 3
-check "and stops" stop_node_of 3
+check "n3 stops" stop_node_of 3
 check "status names it" poll status_shows "waits for n3 \(unreachable\)"
 check "the upgrade is refused" exits_with 75 "n3 is not connected" \
 	ctl upgrade finish

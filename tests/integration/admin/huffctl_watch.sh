@@ -84,18 +84,18 @@ test_no_quorum() {
 	check "COMMAND waits" is 1 runs cut
 	launch_node 1
 	check "until the quorum is back" poll has_run_again cut
-	check "then the new watcher starts" prints waiting "^run"
+	check "the new watcher starts when the quorum is back" prints waiting "^run"
 	check "node 1 serves" node_serves 1
 }
 
 background early "$HUFFCTL" watch --wait "$M2/early" -- echo "run "
 check "--wait waits for the mount" prints early "^huffctl: waiting: .*not inside"
-check "but not after a usage error" exits_with 2 "needs a value" \
+check "--wait does not wait after a usage error" exits_with 2 "needs a value" \
 	limit "$HUFFCTL" watch --wait --mount ""
 must "two nodes start" start_cluster 2
 check "the watcher starts once its node has joined" prints early "^run"
 change 'mkdir early'
-check "and reports changes" prints early "create early$"
+check "a watcher that waited for the join reports changes" prints early "create early$"
 check "until it is stopped" ends_on early TERM 143
 
 # ---- Output -----------------------------------------------------------
@@ -149,7 +149,7 @@ check "COMMAND runs again after them" prints hook "^run $(revision)$"
 check "once" is 2 runs hook
 check "alone, and without .watch" not grep -E 'overlap|\.watch' "$WORK/hook.out"
 check "SIGTERM ends huffctl" ends_on hook TERM 143
-check "and COMMAND" not pgrep -f "$WORK/gate"
+check "SIGTERM ends COMMAND too" not pgrep -f "$WORK/gate"
 
 background slow "$HUFFCTL" watch "$M2" -- sh -c \
 	'trap "echo signalled" TERM; echo ready; while [ ! -e "$0" ]; do sleep 0.02; done' \
@@ -166,7 +166,7 @@ check "COMMAND gets its words unchanged" prints words '^run \$HOME; \*\|run --js
 check "with --from it does not run at the start" is 1 runs words
 check "a missing COMMAND is an error" exits_with 1 "cannot run $WORK/none" \
 	limit "$HUFFCTL" watch "$M2" -- "$WORK/none"
-check "and so is an empty one" exits_with 2 "COMMAND is missing" \
+check "an empty COMMAND is an error" exits_with 2 "COMMAND is missing" \
 	limit "$HUFFCTL" watch "$M2" --
 
 # ---- Restarts ---------------------------------------------------------
@@ -183,13 +183,13 @@ background overlapping "$HUFFCTL" watch "$M2/none" -- sh -c "$GATED" "$WORK/gate
 check "a run is in progress" prints overlapping "^run"
 
 check "a watched daemon stops" stop_node_of 2
-check "and unmounts" not is_mounted "$M2"
+check "the watched daemon unmounts" not is_mounted "$M2"
 check "the watcher says so" prints resumed "offline no-daemon"
 check "the daemon returns" eval 'launch_node 2 && node_serves 2'
 check "the watcher too" prints resumed "online daemon"
 check "a failed COMMAND is repeated" poll has_run_again failing
 rmdir "$WORK/gate3"
-check "and so is one that may have seen no mount" poll has_run_again overlapping
+check "a COMMAND that may have seen no mount is repeated" poll has_run_again overlapping
 change 'echo 2 >live/value && mkdir live/2'
 check "the working directory is in the new mount" prints reader "^value 2$"
 check "events continue" prints resumed "create live/2"
@@ -201,7 +201,7 @@ check "the history is forgotten" \
 	in_shell sh 'cat "$1/.revision" >"$1/.ctl/forget"' "$M2"
 background old "$HUFFCTL" watch --from "$first" "$M2/none" -- echo "run "
 check "an older revision gives a gap" prints old "^[0-9]+ gap too-old$"
-check "which runs COMMAND" prints old "^run"
+check "a gap runs COMMAND" prints old "^run"
 
 watch behind "$M2/missed" -- echo "run "
 change 'mkdir missed'
@@ -212,14 +212,14 @@ check "its daemon is killed and returns" \
 	eval 'kill_node_of 2 && launch_node 2 && node_serves 2'
 send behind CONT
 check "a missed event comes from the history" prints behind "create missed/1"
-check "and COMMAND runs" poll has_run_again behind
+check "a missed event runs COMMAND" poll has_run_again behind
 
 check "node 2 becomes read-only" \
 	eval 'stop_node_of 2 && launch_node 2 -o ro && node_serves 2'
 background ro "$HUFFCTL" watch "$M2/ro" -- echo "run "
 check "a watcher starts there" prints ro "^run"
 change 'mkdir ro'
-check "and gets events" prints ro "create ro$"
+check "a watcher on a read-only mount gets events" prints ro "create ro$"
 check "without a gap" not grep gap "$WORK/ro.out"
 background ro_from "$HUFFCTL" watch --from "$(revision)" "$M2/ro"
 check "resuming there gives a gap" prints ro_from "^$(revision) gap read-only$"
@@ -233,7 +233,7 @@ has_reconnected() {
 check "an earlier watcher has reconnected" poll has_reconnected
 change 'mkdir live/last'
 check "it has read all events" prints resumed "create live/last"
-check "and waits for more" poll grep poll "/proc/$(cat "$WORK/resumed.job")/wchan"
+check "the reconnected watcher waits for more events" poll grep poll "/proc/$(cat "$WORK/resumed.job")/wchan"
 check "the daemon freezes" freeze "$(pid_of 2)"
 check "a signal still ends a watcher" ends_on resumed TERM 143
 kill -CONT "$(pid_of 2)"

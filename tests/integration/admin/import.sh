@@ -60,7 +60,7 @@ check "a dry run changes nothing" changes_nothing import --dry-run "$S" "$D"
 check "a tree is imported" import "$S" "$D"
 setfattr -x user.huffleraft.ttl "$S/sub/closed/key"
 check "with everything but the TTL" trees same "$S" "$D"
-check "and leaves no upload" is "" uploads
+check "an import leaves no upload" is "" uploads
 check "a repetition changes nothing" changes_nothing import --delete "$S" "$D"
 limit rm "$S/socket" "$D/socket" "$D/large-link"
 rm "$S/large" "$S/large-link"
@@ -87,13 +87,13 @@ check "watchers see only those, and the directory's time" \
 	is "delete large,attrib fifo,modify sub/closed/key,attrib above/dir" \
 	events_of import --force --delete "$S" "$D"
 check "an open file shows the new contents" is 2nd limit cat <&5
-check "and is still locked" not limit flock -n "$D/sub/closed/key" true
+check "an overwritten file is still locked" not limit flock -n "$D/sub/closed/key" true
 exec 5<&-
 
 limit ln "$D/sub/closed/key" "$MNT/outside"
 echo 3rd >"$S/sub/closed/key"
 check "a file with a link outside DIR is replaced" import "$S" "$D"
-check "so that link keeps its contents" holds "$MNT/outside" 2nd
+check "a hard link outside DIR keeps its contents" holds "$MNT/outside" 2nd
 
 ln "$S/sub/closed/key" "$S/a-link"
 check "a new hard link leaves its file alone" is "attrib above/dir
@@ -111,22 +111,22 @@ check "a device is left out with a warning" exits_with 0 \
 	'left out 1, such as "with/device"' import "$S" "$MNT/with"
 rm "$S/device"
 limit touch -r "$D" "$S" "$MNT/with"
-check "and the rest is imported" trees same "$S" "$MNT/with"
+check "the files beside a device are imported" trees same "$S" "$MNT/with"
 check "a source in the mount is copied" import "$D" "$MNT/copy"
 check "exactly" trees same "$S" "$MNT/copy"
 check "an empty directory is a source too" import --delete "$S/empty" "$MNT/copy"
-check "and empties DIR" trees same "$S/empty" "$MNT/copy"
+check "an empty source empties DIR" trees same "$S/empty" "$MNT/copy"
 
 trees many "$LOCAL/many" 300
 check "--atomic refuses many files" \
 	refused 1 "--atomic is limited" import --atomic "$LOCAL/many" "$D"
 check "they take several transactions" import "$LOCAL/many" "$MNT/many"
-check "and all arrive" trees same "$LOCAL/many" "$MNT/many"
+check "the files of several transactions all arrive" trees same "$LOCAL/many" "$MNT/many"
 mkdir "$LOCAL/big"
 truncate -s 2M "$LOCAL/big/file"
 check "--atomic refuses a large file" \
 	refused 1 "--atomic is limited" import --atomic "$LOCAL/big" "$D"
-check "which otherwise appears at once" \
+check "a large file appears at once" \
 	is "create big,moved_to big/file,attrib big/file,attrib big" \
 	events_of import "$LOCAL/big" "$MNT/big"
 truncate -s 16M "$LOCAL/big/file"
@@ -135,10 +135,10 @@ check "a terminal shows the progress within it" exits_with 0 "applying: 50%" \
 truncate -s 31M "$LOCAL/big/file"
 check "a file above the limit fails" \
 	exits_with 1 max-value-bytes import "$LOCAL/big" "$MNT/big"
-check "and leaves the old one" is 16777216 limit stat -c %s "$MNT/big/file"
-check "and no upload" is "" uploads
+check "a file above the limit leaves the old one" is 16777216 limit stat -c %s "$MNT/big/file"
+check "a file above the limit leaves no upload" is "" uploads
 truncate -s 25M "$LOCAL/big/file" "$LOCAL/big/second"
-check "so does the quota" exits_with 1 quota import "$LOCAL/big" "$MNT/big"
+check "an import above the quota fails" exits_with 1 quota import "$LOCAL/big" "$MNT/big"
 
 # ---- Sources that must delete nothing ---------------------------------
 
@@ -151,7 +151,7 @@ for path in file empty; do
 	chmod 700 "$S/$path"
 done
 check "an archive without members" refused 1 "is empty" import_members "$D"
-check "or with only its root" refused 1 "is empty" import_members "$D" d:.
+check "an archive with only its root is refused" refused 1 "is empty" import_members "$D" d:.
 head -c 2048 /dev/zero >"$S/zeros"
 tar c --posix -b 1 -C "$S" file zeros empty >"$LOCAL/archive"
 check "each truncation of an archive" trees truncate "$LOCAL/archive" "$D"
@@ -161,7 +161,8 @@ check "unreadable input" refused 1 "Is a directory" import_file "$S"
 check "closed input" refused 2 "must be an archive" import --delete - "$D" <&-
 check "no temporary directory" refused 1 TMPDIR \
 	limit env TMPDIR="$S/no" "$HUFFCTL" import --delete "$S" "$D"
-check "or no room in the default one" refused 1 "in /var/tmp: File too large" \
+check "an import without room in the default temporary directory is refused" \
+	refused 1 "in /var/tmp: File too large" \
 	limit env -u TMPDIR prlimit --fsize=1024 "$HUFFCTL" import --delete "$S" "$D"
 check "a source in DIR" refused 2 contain import --delete "$D/symlink" "$D"
 check "DIR in the source" refused 2 contain import --delete "$D" "$D/symlink"
@@ -173,27 +174,27 @@ check "a name below a link" refused 1 "no directory" \
 	import_members "$D" "l:a:$MNT/copy" f:a/x:1
 check "a hard link to another file" refused 1 "earlier file" \
 	import_members "$D" h:a:file
-check "or out of the archive" refused 1 "contain .." \
+check "a hard link out of the archive is refused" refused 1 "contain .." \
 	import_members "$D" h:a:../../outside
 check "a file as the root" refused 1 "not a directory" import_members "$D" f:.:1
 limit ln -s ../../copy "$D/way"
 check "members come in any order, and twice" import_members "$D" \
 	f:/way/x:old h:first:way/x f:way/x:new d:way
 check "the last one counts" holds "$D/way/x" new
-check "but not for an earlier link" holds "$D/first" old
+check "an earlier hard link keeps the first contents of a repeated name" holds "$D/first" old
 check "a link in DIR is replaced" is "directory 750" limit stat -c '%F %a' "$D/way"
-check "and not followed" not limit test -e "$MNT/copy/x"
+check "a link in DIR is not followed" not limit test -e "$MNT/copy/x"
 
 # ---- DIR and the caller -----------------------------------------------
 
 limit ln -s copy "$MNT/current"
 check "DIR is a link" refused 1 "symbolic links" import "$S" "$MNT/current"
-check "or below one" refused 1 "symbolic links" import "$S" "$MNT/current/a"
-check "or leaves one with .." refused 2 "follow a name" \
+check "a DIR below a link is refused" refused 1 "symbolic links" import "$S" "$MNT/current/a"
+check "a DIR that leaves a link with .. is refused" refused 2 "follow a name" \
 	import --delete "$S" "$MNT/current/../above"
-check "or a file" refused 1 "not a directory" import "$S" "$MNT/outside"
-check "or reserved" refused 2 reserved import "$S" "$MNT/.stale/a"
-check "or missing from the command" refused 2 "DIR is missing" import "$S"
+check "a DIR that is a file is refused" refused 1 "not a directory" import "$S" "$MNT/outside"
+check "a reserved DIR is refused" refused 2 reserved import "$S" "$MNT/.stale/a"
+check "an import without DIR is refused" refused 2 "DIR is missing" import "$S"
 check "a reserved name in the root" refused 2 reserved \
 	import_members "$MNT" f:a:1 f:.status:1
 ln -s "$S" "$LOCAL/build"

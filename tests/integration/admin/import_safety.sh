@@ -71,12 +71,12 @@ rm "$S"/*
 truncate -s 2G "$S/z"
 check "a file that is too large deletes nothing" exceeds --max-value-bytes
 truncate -s 101M "$S/y" "$S/z"
-check "nor does the quota" exceeds --quota-bytes
+check "an import above the quota deletes nothing" exceeds --quota-bytes
 rm "$S"/*
 (cd "$S" && seq -f n%g 399 | xargs touch)
-check "nor the number of files" exceeds "--max-inodes is 400"
+check "an import of too many files deletes nothing" exceeds "--max-inodes is 400"
 touch "$S/a" "$S/b"
-check "which also stops the reading of a source" exceeds "more than 400 files"
+check "the limit on files stops the reading of a source" exceeds "more than 400 files"
 rm "$S"/n[12]??
 check "files go first if their number requires it" import --delete "$S" "$D"
 
@@ -133,7 +133,7 @@ limit flock 6
 check "a locked file is not removed" refused 75 "locked dir/job.lock by process" revert
 check "a dry run says so too" refused 75 "use --force" revert --dry-run
 echo 2 >"$S/busy"
-check "nor is one overwritten" refused 75 "of user 0 on n1" import "$S" "$D"
+check "a locked file is not overwritten" refused 75 "of user 0 on n1" import "$S" "$D"
 check "unless that is forced" import --force "$S" "$D"
 check "for a revert too" revert --force
 limit flock -u 5
@@ -145,7 +145,7 @@ check "a database is imported" fresh 'sqlite3 db "create table t (x)"'
 check "a revert leaves the journal of its open transaction alone" exits_with 0 \
 	"locked dir/db by process" limit sqlite3 "$D/db" "begin; insert into t values (1)" \
 	".system '$HUFFCTL' revert --yes --to $BEFORE '$D'; true" commit
-check "which commits" is 1 limit sqlite3 "$D/db" "select * from t"
+check "the open transaction commits after the revert" is 1 limit sqlite3 "$D/db" "select * from t"
 check "its holder is named once" is 1 limit sqlite3 "$D/db" "begin; delete from t" \
 	".system '$HUFFCTL' revert --yes --to $BEFORE '$D' 2>&1 | grep -c '^locked'"
 
@@ -168,11 +168,11 @@ echo 2 >"$S/new"
 chown 12 "$S/new"
 check "a new file is not written through a hard link" spares 1 'ln ../outside/file new'
 mv "$S/new" "$S/file"
-check "nor is an existing one" spares 1 'ln -f ../outside/file file'
+check "an existing file is not written through a hard link" spares 1 'ln -f ../outside/file file'
 in_dir 'rm file; touch file'
 check "the import of a directory plans again" \
 	meanwhile 1 'ln -f ../outside/file file' import "$S" "$D"
-check "and replaces the link" is "$OUTSIDE" outside
+check "the new plan leaves the link's target alone" is "$OUTSIDE" outside
 touch "$S/sub/new"
 check "no file is made in another directory" exits_with 7 "not the expected one" \
 	import_meanwhile 1 'mv sub old; mv ../outside sub'
@@ -180,17 +180,17 @@ in_dir 'mv sub ../outside'
 check "the source is emptied" fresh ''
 mkdir "$S/sub"
 (cd "$S/sub" && seq 130 | xargs touch)
-check "nor in one that replaces a new directory" exits_with 7 "not the expected one" \
+check "no file is made in a directory that replaces a new one" exits_with 7 "not the expected one" \
 	import_meanwhile 2 'mv sub old; mv ../outside sub'
 in_dir 'mv sub ../outside'
-check "so that directory is as it was" is "$OUTSIDE" outside
+check "the swapped directory is unchanged" is "$OUTSIDE" outside
 check "the source is emptied" fresh ''
 head -c 2M /dev/urandom >"$S/large"
 SWAP='ln -f ../outside/file ../.huffctl-import-*'
 check "no other file receives an upload" exits_with 1 "was removed" \
 	import_meanwhile 4 "$SWAP"
 touch -d 2001-01-01 "$S"
-check "or is moved in its place" spares 5 "$SWAP"
+check "no other file is moved in place of an upload" spares 5 "$SWAP"
 
 # ---- Access -----------------------------------------------------------
 
@@ -201,8 +201,8 @@ setfattr -n system.posix_acl_access -v \
 	0x0200000001000600ffffffff020006000c00000004000000ffffffff10000600ffffffff20000000ffffffff \
 	"$S/private"
 check "an ACL brings a warning" exits_with 0 "ACLs cannot be stored" import "$S" "$D"
-check "and no access for the group" is 600 limit stat -c %a "$D/private"
-check "so does one in an archive" exits_with 0 "ACLs cannot be stored" archive \
+check "a file with an ACL gives its group no access" is 600 limit stat -c %a "$D/private"
+check "an ACL in an archive brings a warning" exits_with 0 "ACLs cannot be stored" archive \
 	'add("f", 0o664, {"SCHILY.acl.access":
 		"user::rw-,user:12:rw-,group::r--,group:13:---,mask::rw-,other::r--"})' limit
 check "whose denials count too" is 640 limit stat -c %a "$D/f"
@@ -224,10 +224,10 @@ check "an old file is imported" fresh 'echo 1 >zone; touch -d 2001-01-01 zone; t
 in_dir 'echo 2 >zone; rm gone; touch a b'
 check "a revert shows its totals" exits_with 0 "1 to create, 2 to modify, 2 to delete" \
 	revert --dry-run
-check "and its tree" exits_with 0 "Back to revision $BEFORE" revert --dry-run
-check "and says that a time goes back" exits_with 0 "use --touch" revert --dry-run
+check "a revert shows its revision" exits_with 0 "Back to revision $BEFORE" revert --dry-run
+check "a revert says that a file's time goes back" exits_with 0 "use --touch" revert --dry-run
 check "--touch avoids that" never_says "goes back" revert --touch
-check "and sets the present time" limit test "$D/zone" -nt "$WORK/input"
+check "--touch sets the present time" limit test "$D/zone" -nt "$WORK/input"
 check "a repetition changes nothing" changes_nothing revert --touch
 
 # ---- Undoing ----------------------------------------------------------
@@ -241,14 +241,14 @@ undoes() {
 }
 check "an import prints a command that undoes it" undoes "it's a \$name"
 check "for any name" undoes "$(printf 'a\033\n\377b')"
-check "but not if it only adds" never_says undo import "$S" "$MNT/added"
+check "an import that only adds prints no undo" never_says undo import "$S" "$MNT/added"
 in_dir 'truncate -s 3M more'
 check "an import warns if it cannot be undone" exits_with 0 "cannot be undone" \
 	import --delete --dry-run "$S" "$D"
-check "so does a revert" exits_with 0 "cannot be undone" revert --dry-run
-check "which then promises nothing" never_says "To undo" revert
+check "a revert warns if it cannot be undone" exits_with 0 "cannot be undone" revert --dry-run
+check "a revert that cannot be undone prints no undo" never_says "To undo" revert
 in_dir 'touch more'
-check "nor does it if the revision is gone" never_says "To undo" \
+check "no undo is printed if the revision is gone" never_says "To undo" \
 	meanwhile 1 "touch ../other; '$HUFFCTL' history forget --mount .. --before now" \
 	revert --yes --to "$BEFORE" "$D"
 
@@ -257,11 +257,11 @@ in_dir 'mkdir sub; touch sub/lease; setfattr -n user.huffleraft.ttl -v 1h sub/le
 EXPIRING='does not fully restore files that expire'
 check "an import warns that it removes an expiring file for good" \
 	exits_with 0 "$EXPIRING" import --delete --dry-run "$S" "$D"
-check "so does a revert" exits_with 0 "$EXPIRING" revert
+check "a revert warns that it removes an expiring file for good" exits_with 0 "$EXPIRING" revert
 in_dir 'echo 2 >kept; setfattr -n user.huffleraft.ephemeral kept'
-check "and an import that overwrites one" exits_with 0 "$EXPIRING" import "$S" "$D"
+check "an import warns that it overwrites an expiring file" exits_with 0 "$EXPIRING" import "$S" "$D"
 echo 1 >"$S/new"
-check "but not one that leaves it alone" never_says "$EXPIRING" import "$S" "$D"
+check "an import that leaves an expiring file alone does not warn" never_says "$EXPIRING" import "$S" "$D"
 
 # Runs huffctl subject to permissions, like a daemon's user other than root.
 unprivileged() {
@@ -278,7 +278,8 @@ check "its removal cannot be undone" exits_with 0 "cannot be undone" \
 	unprivileged import --delete "$S" "$D"
 check "a revert lists it" refused 1 "missing dir/closed (unreadable)" \
 	unprivileged revert --yes --to "$BEFORE" "$D"
-check "and can go on without it" unprivileged revert --partial --yes --to "$BEFORE" "$D"
+check "revert --partial goes on without an unreadable file" \
+	unprivileged revert --partial --yes --to "$BEFORE" "$D"
 check "to restore the rest" is open limit ls "$D"
 
 # ---- What a revert cannot restore -------------------------------------
@@ -287,7 +288,7 @@ check "the node restarts with a larger history" restart_node
 DEEP=$(seq -s / 70)
 check "a deep tree is imported" fresh "mkdir -p $DEEP; echo 1 >$DEEP/f"
 in_dir 'rm -r 1'
-check "and reverted" revert
+check "a deep tree is reverted" revert
 check "whole" holds "$D/$DEEP/f" 1
 
 limit python3 -c 'import os, sys
@@ -304,12 +305,12 @@ in_dir 'echo 2 >small'
 check "an unchanged file needs no room in TMPDIR" \
 	limit prlimit --fsize=100000 "$HUFFCTL" revert --yes --to "$BEFORE" "$D"
 in_dir 'mkdir sub; mv big link sub'
-check "nor does one whose directory was renamed" in_shell sh \
+check "a file whose directory was renamed needs no room in TMPDIR" in_shell sh \
 	'before=$(cat "$1/../.revision"); mv "$1/sub" "$1/other"
 	prlimit --fsize=100000 "$HUFFCTL" revert --yes --to "$before" "$1"' "$D"
 in_dir 'mv sub/big big; truncate -s 1 big; rm small'
 check "lost contents stop a revert" refused 1 "--partial leaves" revert
-check "which --partial lists" exits_with 0 "missing dir/link" revert --partial
+check "--partial lists the files whose contents are lost" exits_with 0 "missing dir/link" revert --partial
 check "it restores the rest, and leaves what remains of them" is "big 1
 small 2
 sub/link 1" in_dir 'stat -c "%n %s" big small sub/*'
@@ -323,17 +324,17 @@ claims() {
 	limit env SUDO_USER="$user" "$HUFFCTL" "$@" && limit grep -rqaF -- "$user" "$DATA"
 }
 check "an import names who used sudo" claims 'EXAMPLE\"first' import "$S/." "$MNT/added"
-check "so does a revert" claims second.user revert --yes --to "$BEFORE" "$MNT/added"
-check "and put" claims third.user put "$MNT/put" </dev/null
+check "a revert names who used sudo" claims second.user revert --yes --to "$BEFORE" "$MNT/added"
+check "put names who used sudo" claims third.user put "$MNT/put" </dev/null
 echo '{"delete": ["put"]}' >"$WORK/document"
-check "and txn" claims fourth.user txn --mount "$MNT" <"$WORK/document"
+check "txn names who used sudo" claims fourth.user txn --mount "$MNT" <"$WORK/document"
 for user in "" "two words" "$(printf '\377')" "$(printf %065d 0)"; do
 	check "an unusable name is left out" \
 		limit env SUDO_USER="$user" "$HUFFCTL" put "$MNT/put" </dev/null
 done
 
 check "the node restarts without a history" restart_node --history-retention 0
-check "so nothing can be undone" exits_with 0 "keeps no history" \
+check "an import warns that the node keeps no history" exits_with 0 "keeps no history" \
 	import --delete --dry-run "$S" "$D"
 
 # ---- Before the upgrade is finished -----------------------------------
@@ -356,7 +357,7 @@ in_dir 'echo secret >../outside'
 echo 2 >"$S/file"
 check "it is not written through a hard link" compares 'ln -f ../outside file'
 in_dir 'rm file'
-check "nor is a new one" compares 'ln ../outside file'
+check "at version 5, a new file is not written through a hard link" compares 'ln ../outside file'
 in_dir 'truncate -s 17M large'
 check "a large removal cannot be undone" exits_with 0 "files above 16 MiB" \
 	import --delete "$S" "$D"

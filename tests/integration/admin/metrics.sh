@@ -134,7 +134,7 @@ check "the metrics name no file" names_no_file
 check "the quota is exhausted" fails_with "No space" \
 	limit dd if=/dev/urandom of="$M1/big" bs=60000 count=2
 check "that is a problem" poll metric_is 1 'server_problem{problem="quota"}' "== 1"
-check "but the node stays ready" poll answers 1 /readyz "ok 200"
+check "a node with an exhausted quota stays ready" poll answers 1 /readyz "ok 200"
 check "the file is removed" limit rm "$M1/big"
 
 check "HEAD has no body" is 200 fetch 1 /metrics --head -o /dev/null

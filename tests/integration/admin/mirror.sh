@@ -147,13 +147,14 @@ check "only root can enter the cache" is "" find "$CACHE" -maxdepth 2 -perm /077
 
 # ---- The key ----
 check "another client can read" client -a mirror-pull::copy/file "$WORK/got"
-check "but not write" fails_with "read only" client "$WORK/got" mirror-pull::copy/
-check "nor remove" fails_with "refuse" \
+check "a client cannot write" fails_with "read only" client "$WORK/got" mirror-pull::copy/
+check "a client cannot remove files" fails_with "refuse" \
 	client --remove-source-files mirror-pull::copy/file "$WORK/got"
-check "nor follow links" fails_with "refuse" client -L mirror-pull::copy/link "$WORK/got"
-check "nor leave the subtree" fails_with "No such file" \
+check "a client cannot follow links" fails_with "refuse" client -L mirror-pull::copy/link "$WORK/got"
+check "a client cannot leave the subtree" fails_with "No such file" \
 	client mirror-pull::copy/../rsyncd.conf "$WORK/got"
-check "also through a link" fails_with "No such file" client mirror-pull::copy/out/secret "$WORK/got"
+check "a client cannot leave the subtree through a link" \
+	fails_with "No such file" client mirror-pull::copy/out/secret "$WORK/got"
 for request in "" true "mirror-offers x" "mirror-pull .. --server --daemon ."; do
 	check "the request '$request' is refused" exits_with 2 "only serves" sshd n1 "$request"
 done
@@ -165,7 +166,7 @@ done
 # ---- Changes ----
 edit 'touch .'
 check "a directory's time is no change" eval 'confirms a && is "$FIRST" realpath "$COPY"'
-check "so the command did not run again" test ! -e "$WORK/runs"
+check "a directory's new time does not run the command" test ! -e "$WORK/runs"
 mkdir -p "$WORK/many/x" "$WORK/many/y"
 seq 100 | split -l 1 - "$WORK/many/"
 echo x >"$WORK/many/x/same" && echo y >"$WORK/many/y/same"
@@ -184,8 +185,8 @@ check "a hard link into a renamed directory is kept" env test "$COPY/many/aa" -e
 check "a copy with reused files has the digest of a new one" has_released_digest
 check "removals arrive" arrives 'mv many ../many'
 check "a new mode arrives" arrives 'chmod 600 file'
-check "so does a new owner" arrives 'rm hard; chown -h 56:78 file link'
-check "and new contents of the same size and time" arrives 'cp -p file ../new
+check "a new owner arrives" arrives 'rm hard; chown -h 56:78 file link'
+check "new contents of the same size and time arrive" arrives 'cp -p file ../new
 	echo two >../new; touch -r file ../new; mv ../new file'
 check "the first copy is unchanged" is "$KEPT" describe "$FIRST"
 touch "$WORK/break"
@@ -198,7 +199,7 @@ check "it runs again" poll is_healthy
 # ---- The directory ----
 check "a user's 'current' is refused" exits_with 2 "in the way" \
 	limit huffleraft-mirror follow n1 "$WORK/own"
-check "so is an option as a host" exits_with 2 "not a list" \
+check "an option is refused as a host" exits_with 2 "not a list" \
 	limit huffleraft-mirror follow n1,-v "$WORK/b"
 check "the user's file remains" holds "$WORK/a/my-file" mine
 
@@ -221,11 +222,11 @@ end_test() {
 
 check "a second mirror is refused" exits_with 1 "another mirror" \
 	limit huffleraft-mirror follow n1 "$WORK/a"
-check "so is a directory in the mount" exits_with 2 "local directory" \
+check "a mirror in the mount is refused" exits_with 2 "local directory" \
 	limit huffleraft-mirror follow n1 "$WORK/m1/sites"
 check "two names are linked" arrives 'rm program; ln file twin'
 edit 'cp -p file ../new; mv ../new twin'
-check "and separated again" poll not env test "$COPY/file" -ef "$COPY/twin"
+check "two linked names are separated again" poll not env test "$COPY/file" -ef "$COPY/twin"
 serves root "$WORK/m1/"
 follow b root
 check "the root is served without control files" reaches b "$WORK/m1"
@@ -246,7 +247,7 @@ limit flock "$WORK/a/.huffleraft-mirror" true
 rm "$WORK/runs" "$WORK/a/confirmed"
 follow a n1 -- reload
 check "the command runs at a start without a member" poll test -e "$WORK/runs"
-check "which confirms nothing" eval 'keeps_copy "is missing" && not is_healthy'
+check "a start without a member does not count as healthy" eval 'keeps_copy "is missing" && not is_healthy'
 limit mv "$WORK/m1/moved" "$WORK/m1/sites"
 
 check "the limits become short" restart n1 COMMAND_LIMIT=1 READER_GRACE=-1
@@ -257,10 +258,10 @@ check "a change arrives" arrives 'echo three >file'
 check "a hanging command is stopped" prints a "took more than"
 check "the next change arrives" arrives 'ln ../other outside'
 check "old copies are removed" test ! -e "$FIRST"
-check "but not the one that the service has" test -d "$APPLIED"
+check "the copy that the service has is not removed" test -d "$APPLIED"
 rm "$WORK/hang"
 check "until the command succeeds" poll test ! -e "$APPLIED"
-check "so does a write through a first link elsewhere" arrives 'echo new >../other'
+check "a write through a first hard link elsewhere arrives" arrives 'echo new >../other'
 
 # ---- Incomplete copies ----
 wrap comm :
@@ -281,7 +282,7 @@ edit 'echo >big'
 check "a copy that lacks a file is refused" keeps_copy "could not be copied"
 wrap sync 'echo "sync: failed"; exit 1'
 wrap rsync :
-check "so is one that cannot be synced" keeps_copy "sync: failed"
+check "a copy that cannot be synced is refused" keeps_copy "sync: failed"
 check "the follower recovers" eval 'edit "rm big" && confirms a'
 wrap sync :
 wrap rsync '[ "$1" != --server ] || set -- --bwlimit 10 "$@"'

@@ -50,7 +50,7 @@ truncate -s 2M "$WORK/source/read-only/large"
 chmod 500 "$WORK/source/read-only"
 check "the user may import" limit "$HUFFCTL" import "$WORK/source" "$MNT/tree"
 chmod 700 "$WORK/source/read-only"
-check "also a large file into a read-only directory" \
+check "the user imports a large file into a read-only directory" \
 	limit diff -r "$WORK/source" "$MNT/tree"
 check "an archive of root's files is imported" in_shell sh \
 	'tar c --owner 0 --group 0 -C "$1" . | "$HUFFCTL" import - "$2"' \

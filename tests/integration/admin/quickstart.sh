@@ -94,7 +94,7 @@ if on_other_distribution true 2>"$OUTPUT"; then
 	check "a missing library is named" fails_with 'MISSING +RocksDB' \
 		on_other_distribution env PKG_CONFIG_LIBDIR="$WORK/bin" \
 		PKG_CONFIG_PATH= "$TREE/examples/quickstart.sh"
-	check "and nothing is built" not grep ^meson "$TREE/build/quickstart.log"
+	check "nothing is built while a library is missing" not grep ^meson "$TREE/build/quickstart.log"
 	check "the dependencies of the tests are checked in the same way" \
 		on_other_distribution "$TREE/.ci/install" tests
 else

@@ -95,7 +95,7 @@ check "it restarts with limits below its usage" \
 	restart_node --quota-bytes 4K --max-inodes 3
 check "df shows the new quota" df_shows "$MNT" size 4096
 check "df shows no free space" df_shows "$MNT" avail 0
-check "and no free inodes" df_shows "$MNT" iavail 0
+check "df shows no free inodes" df_shows "$MNT" iavail 0
 check "a file can be read" limit cmp -n 1000000 "$MNT/d/f4" /dev/zero
 check "it can shrink" limit truncate -s 100 "$MNT/d/f4"
 check "it cannot grow" \
@@ -143,7 +143,7 @@ same_everywhere() {
 must "three nodes start with different limits" start_limited
 check "a follower's df shows the leader's quota" \
 	df_shows "$WORK/m2" size $((4 * MIB))
-check "and its inodes" df_shows "$WORK/m2" itotal 12
+check "a follower's df shows the leader's limit on inodes" df_shows "$WORK/m2" itotal 12
 check "doctor names the difference" poll exits_with 1 \
 	"quota-bytes is 4194304 on n1, but 1048576 on this node" \
 	limit "$HUFFCTL" doctor --mount "$WORK/m2"
@@ -157,8 +157,8 @@ check "another node becomes the leader" write "$WORK/m1/.leader" n2
 for i in 1 2 3; do
 	check "node $i shows its quota without a write" \
 		poll df_shows "$WORK/m$i" size "$MIB"
-	check "also in .status" is 0 status_field "$i" max-inodes
-	check "and in .health" limit grep "^quota: .* of $MIB bytes" "$WORK/m$i/.health"
+	check "node $i shows its own limit in .status" is 0 status_field "$i" max-inodes
+	check "node $i shows its quota in .health" limit grep "^quota: .* of $MIB bytes" "$WORK/m$i/.health"
 done
 check "all nodes stop" stop_cluster
 

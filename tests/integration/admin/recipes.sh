@@ -44,17 +44,17 @@ test_registry() {
 	rm "$WORK/healthy2"
 	check "an unhealthy one is removed" poll is "web1:80 web3:80" instances
 	: >"$WORK/healthy2"
-	check "and returns" poll is "web1:80 web2:80 web3:80" instances
+	check "an instance that recovers is registered again" poll is "web1:80 web2:80 web3:80" instances
 	check "one is killed" ends_on service3 KILL 137
 	check "its entry expires" poll is "web1:80 web2:80" instances
 	check "a watcher sees that" prints registry "delete services/web/n3$"
 	check "the others renew theirs" poll has_renewed
-	check "and stop" eval 'ends_on service1 TERM 0 && ends_on service2 TERM 0'
+	check "the other instances stop" eval 'ends_on service1 TERM 0 && ends_on service2 TERM 0'
 	check "without leaving entries" is "" instances
 	check "the watcher stops" ends_on registry TERM 143
 	check "a relative FILE is refused" exits_with 2 "absolute" \
 		limit env -C "$WORK" "$EXAMPLES/register-service.sh" healthy1 web1:80 false
-	check "and not removed" test -e "$WORK/healthy1"
+	check "a relative FILE is not removed" test -e "$WORK/healthy1"
 	for bad in 0 30s; do
 		check "TTL=$bad is refused" exits_with 2 "number of seconds" limit env \
 			TTL="$bad" "$EXAMPLES/register-service.sh" "$WORK/m1/entry" web1:80 true
@@ -107,7 +107,7 @@ test_cron() {
 		sh -c 'echo failed; exit 3'
 	check "a local lock file runs nothing" exits_with 1 "mounted" \
 		limit "$EXAMPLES/run-once.sh" "$WORK/local" 60 true
-	check "and is not created" test ! -e "$WORK/local"
+	check "a local lock file is not created" test ! -e "$WORK/local"
 	for last in 99999999999 text; do
 		echo "$last" | limit huffctl put "$WORK/m1/odd"
 		check "a last period of $last is an error" exits_with 1 "check the clocks" \
@@ -152,13 +152,13 @@ test_lost_lock() {
 	PATH=$WORK/bin:$PATH
 	cron 4 3
 	check "a machine holds the lock" prints cron3 locked
-	check "and is paused" freeze "$(pid_of 3)"
+	check "the lock's holder is paused" freeze "$(pid_of 3)"
 	check "another gets the lock" limit flock "$WORK/m1/job" true
 	kill -CONT "$(pid_of 3)"
 	check "the first returns" node_serves 3
 	: >"$WORK/continue"
 	check "its script fails" eval 'exits cron3 1 && prints cron3 "echo: "'
-	check "and runs no job with its successor's fence" has_run 2
+	check "the former holder runs no job with its successor's fence" has_run 2
 }
 
 must "three nodes start" start_cluster 3

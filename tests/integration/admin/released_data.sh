@@ -59,7 +59,7 @@ check_learner_follows() {
 	check "it has the same tree" has_listed_tree "$MNT"
 	check "the upgrade is finished" poll finish_upgrade 1
 	check "the learner follows" poll has_version 5 "$NEWEST"
-	check "and remains a learner" \
+	check "the learner keeps its role" \
 		limit grep -q '"role": *"learner"' "$MNT/.members"
 	check "it stops" stop_node_of 5
 	select_node 1

@@ -82,11 +82,12 @@ refuses_setting() {
 	exits_with 2 "$2" reload
 }
 check "an unknown key is refused" refuses_setting "nonsense = 1" "unknown key"
-check "so is a missing token" refuses_setting "cluster-token-file = $WORK/none" "$WORK/none"
-check "so is another mount flag" \
+check "a reload with a missing token is refused" \
+	refuses_setting "cluster-token-file = $WORK/none" "$WORK/none"
+check "a reload with another mount flag is refused" \
 	refuses_setting "options = noexec" "'options' needs a new mount"
-check "so is a cache" refuses_setting "options = cache=5" "'cache' needs a new mount"
-check "so is inotify" refuses_setting "inotify = true" "'inotify' needs a new mount"
+check "a reload that adds a cache is refused" refuses_setting "options = cache=5" "'cache' needs a new mount"
+check "a reload that adds inotify is refused" refuses_setting "inotify = true" "'inotify' needs a new mount"
 python3 -c 'import signal, socket, sys
 with socket.create_server(("127.0.0.1", int(sys.argv[1]))):
     open(sys.argv[2], "w").close()
@@ -99,15 +100,16 @@ check "its port is refused" \
 install_program "$WORK/none"
 check "a missing program is refused" exits_with 2 "No such file" reload
 install_program /bin/true
-check "so is another program" exits_with 2 "no answer" reload
+check "a reload into another program is refused" exits_with 2 "no answer" reload
 # is_too_old OFFSET MESSAGE: raises a version in struct keeper_page before the
 # check, as a daemon of a later release would. The offsets must never change.
 is_too_old() {
 	install_script "printf c | dd of=/dev/fd/\$HUFFLERAFT_KEEPER_CHECK \\
 		bs=1 seek=$1 conv=notrunc status=none" && exits_with 2 "$2" reload
 }
-check "so is one that cannot read the state" is_too_old 64 "cannot take over"
-check "or the cluster's data" is_too_old 68 "does not support cluster version 99"
+check "a program that cannot read the saved state is refused" is_too_old 64 "cannot take over"
+check "a program that cannot read the cluster's data is refused" \
+	is_too_old 68 "does not support cluster version 99"
 install_program "$BUILT"
 check "the daemon has gone on" logged 5 reloading
 check "it serves" holds "$MNT/key" value

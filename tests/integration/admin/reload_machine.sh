@@ -67,7 +67,7 @@ check "a reload is refused" is_refused "the disk is full"
 rm "$DISK/else"
 mkdir "$DISK/many"
 seq -f "$DISK/many/%g" $(($(stat -f -c %d "$DISK") - 8)) | xargs touch
-check "so is one with too few inodes" is_refused "the disk is full"
+check "a reload with too few free inodes is refused" is_refused "the disk is full"
 rm -r "$DISK/many"
 
 # ---- The host name --------------------------------------------------------------
@@ -79,7 +79,7 @@ check "the host is renamed again" rename_host third
 check "the mount survives a crash" recovers
 check "the host gets an unusable name" rename_host "(none)"
 check "the node still reloads" reload "$NODE_PID"
-check "and recovers" recovers
+check "the mount survives a crash under an unusable host name" recovers
 check "it has kept its name" is third status_of name
 
 # ---- Links that lead through the mount ------------------------------------------
@@ -90,7 +90,7 @@ check "a setting that uses it is refused" is_refused "from its own mount"
 : >"$CONF"
 ln -s "$BUILT" "$WORK/built"
 install_program "$MNT/out/built"
-check "so is a program" is_refused "from its own mount"
+check "a program in the node's own mount is refused" is_refused "from its own mount"
 install_program "$BUILT"
 
 # ---- The keeper's log -----------------------------------------------------------
@@ -155,19 +155,19 @@ check "the witness reloads" reload "$(pid_of 3)"
 check "it does not warn of its connections" \
 	is "" sed -n '/ reloading /,$ { /connection-refused/p }' "$WORK/n3.log"
 check "a wrong token fails the reload" is_cut_off 2
-check "and the next one" is_cut_off 2
+check "a wrong token fails the next reload too" is_cut_off 2
 all_fail() {
 	configure 2 wrong2 "request-timeout = 20s" "election-timeout = 300ms"
 	is "" timeout 300 sh -c 'for i in 1 2 3 4 5; do
 		"$1" reload "$2" 2>/dev/null && echo succeeded &
 	done; wait' sh "$HUFFCTL" "$(pid_of 2)"
 }
-[ $# = 0 ] || check "and those that wait for each other" all_fail
+[ $# = 0 ] || check "a wrong token fails reloads that wait for each other" all_fail
 check "the mount goes on" limit ls "$WORK/m2/.stale"
 cat "$WORK/n2.right" >"$WORK/n2.wrong2"
 check "the right token brings the node back" poll is_connected 2 3
 check "a wrong token fails the witness's reload" is_cut_off 3
-check "and the next one" is_cut_off 3
+check "a wrong token fails the witness's next reload too" is_cut_off 3
 check "a stop during the wait is reported as such" is_interrupted 3
 check "the other node has its quorum" poll limit grep "^quorum: yes" "$WORK/m2/.status"
 kill "$(pid_of 1)"

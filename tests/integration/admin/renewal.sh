@@ -125,7 +125,7 @@ renew_with_odd_curve() (
 	CURVE=secp256k1 renew ca "$BOTH"
 )
 check "another CA is created" issue_ca other other
-check "and an intermediate one" issue_ca sub ca
+check "an intermediate CA is created" issue_ca sub ca
 check_kept "one for clients only" "clients and servers" renew ca clientAuth
 check_kept "one of another CA" "local issuer" renew other "$BOTH"
 check_kept "one without its intermediate CA" "local issuer" renew sub "$BOTH"
@@ -150,7 +150,7 @@ check "the nodes stop" stop_cluster
 check "an unusable certificate is installed" renew ca serverAuth
 launch_first
 check "a node starts with it" node_becomes 1 leader
-check "and reports it" reports "^certificate-invalid: .*clients and servers"
+check "the node reports its unusable certificate" reports "^certificate-invalid: .*clients and servers"
 mark_log
 echo "the next token of node 1" >"$ETC/token"
 has_loaded() {

@@ -139,7 +139,7 @@ must "with --bootstrap it is a leader" start_node
 check "its writes succeed" write "$MNT/key" v
 check "it stops" stop_node
 launch
-check "then it needs no --bootstrap any more" wait_for_state leader
+check "a node with data leads without --bootstrap" wait_for_state leader
 check "the key is there" holds "$MNT/key" v
 
 finish

@@ -43,7 +43,7 @@ check_continues() {
 	check "the file has its revision" is "$revision" attribute rev "$FILE"
 	check "the revision is far ahead" \
 		is_far_above "$(limit cat "$WORK/m1/.revision")" "$revision"
-	check "so is the next fence" is_far_above "$(next_fence "$FILE")" 2
+	check "the next fence is far ahead" is_far_above "$(next_fence "$FILE")" 2
 	check "a TTL is kept" is 3600s attribute ttl "$WORK/m1/lease"
 	check "an ephemeral file is removed" \
 		fails_with "No such file" limit stat "$WORK/m1/alive"
@@ -56,10 +56,10 @@ must "two nodes start" start_cluster 2 -o allow_other
 must "a directory is shared" limit mkdir -m 777 "$WORK/m1/shared"
 check "an empty new file has its creator" is_attributed 1001 ': >"$1"'
 check "an append has its writer" is_attributed 1002 'echo a >>"$1"'
-check "so has a truncation without a write" is_attributed 1003 ': >"$1"'
+check "a truncation without a write has its writer" is_attributed 1003 ': >"$1"'
 check "a replacement" is_attributed 1004 'echo b >"$1"'
 check "a touch" is_attributed 1005 'touch "$1"'
-check "and a rename" is_attributed 1006 'mv "$1" "$1.new" && mv "$1.new" "$1"'
+check "a rename has its writer" is_attributed 1006 'mv "$1" "$1.new" && mv "$1.new" "$1"'
 
 revision=$(attribute rev "$FILE")
 check "the first lock has fence 1" is 1 next_fence "$FILE"

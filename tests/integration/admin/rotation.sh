@@ -85,9 +85,9 @@ rotate_token() {
 	[ "$FAILED" = 0 ] || finish
 	echo short >"$WORK/etc1/token"
 	check "a broken file is logged" has_logged 1 "credentials-kept.*16 to 4096"
-	must "and changes nothing" join_node 5 --cluster-token-file "$WORK/old"
+	must "the old token works after a broken token file" join_node 5 --cluster-token-file "$WORK/old"
 	check "that node is removed" limit rmdir "$WORK/m1/.join/$(address_of 5)"
-	check "and stops" stop_node_of 5
+	check "the removed node stops" stop_node_of 5
 	check "it was logged once" is 1 grep -c credentials-kept "$WORK/n1.log"
 	check "the file is repaired" change 1 cp "$WORK/old" "$WORK/etc/token"
 
@@ -110,7 +110,7 @@ rotate_certificates() {
 	check "a CA is created" documented_in "$WORK/old" Certificates 1
 	for i in 1 2 3; do
 		check "n$i gets a certificate" at "$i" issue "$WORK/old"
-		check "and the CA" documented_in "$WORK/old" Certificates 4
+		check "n$i gets the CA" documented_in "$WORK/old" Certificates 4
 	done
 	must "three nodes start with them" start_with --cert-file ETC/node.crt \
 		--key-file ETC/node.key --trusted-ca-file ETC/ca.crt

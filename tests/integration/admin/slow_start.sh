@@ -55,7 +55,7 @@ parent=$!
 check "the user is told" \
 	has stderr "still starting after .*: replaying the log, at entry"
 check "the node keeps on" has stderr "after [3-5][0-9] s"
-check "also after a minute" has stderr "after [6-9][0-9] s"
+check "the start still reports its progress after a minute" has stderr "after [6-9][0-9] s"
 rm "$SLOWAPPLY"
 check "the command returns" poll has_ended "$parent"
 check "it succeeds" wait "$parent"

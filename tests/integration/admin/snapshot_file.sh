@@ -45,7 +45,7 @@ check "files are written" in_shell sh 'cp "$1" "$2" && echo first >"$2/key"' \
 check "its mode is 0400" is 400 limit stat -c %a "$SNAPSHOT"
 check "another user is refused" \
 	fails_with "Permission denied" as_nobody cat "$SNAPSHOT"
-check "even one who may read all files" fails_with "Permission denied" \
+check "a user who may read all files cannot read .snapshot" fails_with "Permission denied" \
 	as_nobody --inh-caps +dac_read_search --ambient-caps +dac_read_search \
 	cat "$SNAPSHOT"
 
@@ -81,7 +81,7 @@ check "a node starts on it" node_becomes 3 leader
 check "it has the names of the moment of the open" \
 	is "key large last" in_shell sh 'ls "$1" | xargs' "$WORK/m3"
 check "it has the old value" holds "$WORK/m3/key" first
-check "so has its .stale" holds "$WORK/m3/.stale/key" first
+check "the restored node's .stale has the old value" holds "$WORK/m3/.stale/key" first
 check "it has the removed file" limit cmp "$WORK/large" "$WORK/m3/large"
 check "it stops" stop_node_of 3
 
@@ -101,7 +101,7 @@ check "huffctl says why" exits_with 75 "needs a quorum" \
 launch_node 4
 check "a new node starts" node_becomes 4 unjoined
 check "it serves its empty tree" node_serves 4
-check "but no backup of it" fails_with "timed out" limit cat "$WORK/m4/.snapshot"
+check "a node that has not joined serves no backup" fails_with "timed out" limit cat "$WORK/m4/.snapshot"
 check "all stop" stop_cluster
 
 finish

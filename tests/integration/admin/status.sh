@@ -88,7 +88,7 @@ check "they cannot be written" \
 check "they cannot be removed" \
 	fails_with "Operation not permitted" limit rm -f "$MNT/.status"
 check "they are still there" is leader status_of state
-check "neither can a control directory" \
+check "a control directory cannot be removed" \
 	fails_with "Operation not permitted" limit rmdir "$MNT/.rev"
 check "other names with a dot can be created" \
 	in_shell sh 'echo v >"$1"' "$MNT/.bashrc"

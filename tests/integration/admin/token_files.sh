@@ -53,7 +53,7 @@ if [ "$(id -u)" = 0 ]; then
 	check "doctor hides it from another user" hides_fingerprint
 	check "who cannot read its file" fails_with "Permission denied" \
 		as_nobody cat "$WORK/m1/.ctl/fingerprints"
-	check "even with CAP_DAC_OVERRIDE" fails_with "Permission denied" \
+	check "CAP_DAC_OVERRIDE does not open the fingerprints" fails_with "Permission denied" \
 		as_nobody --inh-caps +dac_override --ambient-caps +dac_override \
 		cat "$WORK/m1/.ctl/fingerprints"
 fi

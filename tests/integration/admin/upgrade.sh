@@ -148,12 +148,12 @@ check_finishing() {
 	check "it has missed the new version" has_saved_version 3 "$RELEASE_VERSION"
 	launch_refused_release 3
 	check "downgraded, it is refused with a message" poll has_logged "$TOO_OLD"
-	check "and serves no read" not node_reads 3
+	check "the downgraded node serves no read" not node_reads 3
 	check "it stops" stop_node_of 3
 	HUFFLERAFT=$NEW
 	launch_node 3
 	check "upgraded again, it catches up" node_serves 3
-	check "and saves the version" poll has_saved_version 3 "$NEWEST"
+	check "the node saves the cluster version after its second upgrade" poll has_saved_version 3 "$NEWEST"
 
 	launch_refused_release 5 --join "$(address_of 1)"
 	check "an empty node of the release is refused with a message" \
@@ -194,7 +194,7 @@ HUFFLERAFT=$OLD
 launch_node 4
 check "it can be downgraded too" node_serves 4
 check "it is removed" limit rmdir "$WORK/m1/.join/$(address_of 4)"
-check "and stops" stop_node_of 4
+check "the removed node stops" stop_node_of 4
 
 for i in 1 2 3; do
 	replace "$i" "$OLD" downgrade

@@ -79,7 +79,7 @@ refuses_to_invite_release() {
 
 must "the release is built" build_release
 must "a CA is created" documented_in "$WORK/ca" Certificates 1
-must "and a certificate" documented_in "$WORK/ca" Certificates 2
+must "a certificate is created" documented_in "$WORK/ca" Certificates 2
 must "the relays start" start_relays 1 2 3
 HUFFLERAFT=$OLD
 NODE_OPTIONS="$RELAXED_OPTIONS $FIRST"

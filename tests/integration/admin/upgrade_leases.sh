@@ -104,7 +104,7 @@ check "the leader is killed" kill_node_of 1
 check "the clients make progress" clients_make_progress
 launch_node 1
 check "it returns" all_connected 1 2 3
-check "and uses leases again" uses_leases 1
+check "the returned node uses leases again" uses_leases 1
 
 check "no client has hung or met an unexpected error" stop_clients
 echo "# $(head -n 1 "$OUTPUT")"

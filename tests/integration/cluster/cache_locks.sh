@@ -99,7 +99,7 @@ done
 
 check "another file is created" in_shell sh 'echo 0 >"$1"' "$M1/d/serial"
 check "it is cached" poll load_into_cache "$M2/d/serial"
-check "and so is a directory" poll load_into_cache "$M2/signal/done"
+check "a directory is cached" poll load_into_cache "$M2/signal/done"
 exec 6<"$M2/d/serial"
 freeze "$(helper_of 2)"
 check "it is replaced, and has no name left" \
@@ -160,12 +160,12 @@ background txn "$HUFFCTL" put "$M2/t" </dev/null
 check "lock requests fail and change no lock" ends_on refused USR1 0
 check ".revision cannot be opened" exits revision 1
 check ".error has the cause" limit grep "kernel's cache" "$M2/.error"
-check "and so has .health" poll limit grep "^cache-stale: " "$M2/.health"
+check ".health reports the stale cache" poll limit grep "^cache-stale: " "$M2/.health"
 check "a transaction reports its result" exits txn 0
 check "the lines of .watch arrive" poll grep -q 'moved_to d/key' "$WORK/lines2"
 check "the tmpfs is unmounted" poll limit umount "$M2/d"
 check "a lock is granted again" poll is 3 limit flock "$M2/free" cat "$M2/d/key"
-check "and the node is healthy" poll holds "$M2/.health" ok
+check "the node is healthy again" poll holds "$M2/.health" ok
 
 check "the nodes stop" stop_cluster
 finish

@@ -27,7 +27,7 @@ launch_node 4 --listen 127.0.0.4
 check "two more start" eval 'node_becomes 3 unjoined && node_becomes 4 unjoined'
 
 check "mkdir adds a learner" limit mkdir "$JOIN/learner@::1"
-check "which exists then" fails_with "exists" limit mkdir "$JOIN/[::1]"
+check "a second mkdir of the learner fails with EEXIST" fails_with "exists" limit mkdir "$JOIN/[::1]"
 check "a control file finds it" in_shell sh 'echo ::1 >"$1"' "$WORK/m1/.ctl/promote"
 check "huffctl adds a node" is "127.0.0.4:8740 is now a voter" ctl member add 127.0.0.4
 check "the members are listed with their ports" is "127.0.0.1:8740
@@ -35,7 +35,7 @@ check "the members are listed with their ports" is "127.0.0.1:8740
 127.0.0.4:8740
 [::1]:8740" limit ls "$JOIN"
 check "huffctl removes one" is "n4 was removed" ctl member remove 127.0.0.4
-check "and so does rmdir" limit rmdir "$JOIN/::1"
+check "rmdir removes a member without its port" limit rmdir "$JOIN/::1"
 check "two remain" is "127.0.0.1:8740
 127.0.0.2:8740" limit ls "$JOIN"
 check "all stop" stop_cluster

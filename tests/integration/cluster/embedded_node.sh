@@ -44,7 +44,7 @@ must "the daemon starts on released data" start_released_node
 must "the embedded node joins" start_embedded_node 2
 check "the daemon creates files" in_mount 'mkdir app app/dir && ln -s dir app/link'
 check "the library sets a key" is ok call set app/key old
-check "and lists without revisions" \
+check "the library lists without revisions" \
 	is "dir:directory:0 key:value:0 link:other:0 ok" call list app
 for words in revision "get app/key" "watch ." "ttl app/key 1" "put new v 0 0"; do
 	check "'$words' needs the upgrade" is "Operation not supported" call "$words"
@@ -54,23 +54,24 @@ check "the upgrade is finished" finish_upgrade 1
 check "lease mode is stored" limit "$HUFFCTL" config set read-mode lease --mount "$M"
 check "a transaction works at once" is ok call put app/new v 3600000 0
 check "the daemon reads its value" holds "$M/app/new" v
-check "and its TTL" is 3600s attribute ttl app/new
+check "the daemon shows the TTL that the library set" is 3600s attribute ttl app/new
 check "the library sets the key again" is ok call set app/key new
 check "the daemon names the writer" is "node=embedded uid=0" attribute mod_by app/key
 REVISION=$(attribute rev app/key)
 check "both have the key's revision" is "new:$REVISION ok" call get app/key
-check "and the tree's" is "$(limit cat "$M/.revision") ok" call revision
+check "the library and the daemon have the tree's revision" is "$(limit cat "$M/.revision") ok" call revision
 check "a link is not followed" is "Not a directory" call list app/link
 check "the daemon writes the key" in_mount 'echo more >>app/key'
-check "which fails a comparison" is "Operation canceled" call put app/key v 0 "$REVISION"
+check "the daemon's write fails the library's comparison" \
+	is "Operation canceled" call put app/key v 0 "$REVISION"
 
 background created inotifywait -e create --format %f "$M"
 check "a program waits for a new name" prints created established
 for name in .status .rev .join/key .stale/key; do
 	check "the library sets the reserved key $name" is ok call set "$name" mine
-	check "and reads it" eval 'call get "$name" | grep "^mine:"'
+	check "the library reads the reserved key $name" eval 'call get "$name" | grep "^mine:"'
 done
-check "and a key that follows them" is ok call set .z last
+check "the library sets a key that sorts after the reserved ones" is ok call set .z last
 check "inotify reports only the last" eval 'exits created 0 && prints created "^.z$"'
 for directory in . .stale; do
 	check "$directory lists only the last" is .z in_mount "ls -A $directory | grep '^[.]'"

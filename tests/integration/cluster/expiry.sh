@@ -97,7 +97,7 @@ check "the caching node shortens the TTL" set_attribute "$M2/renamed" ttl 50ms
 check "the file goes from its cache" poll is_gone "$M2/renamed"
 check "an open descriptor still reads it" is 2 in_shell sh 'cat <&3'
 check "touch does not pretend to renew it" fails_with "Stale" in_shell sh 'touch - >&3'
-check "nor does a write" fails_with "Stale" in_shell bash 'echo 3 >&3'
+check "a write to an expired file fails with ESTALE" fails_with "Stale" in_shell bash 'echo 3 >&3'
 exec 3<&-
 check "the expiry is a delete event" is "$first delete renamed" in_shell bash \
 	'exec 3<>"$1/.watch"; echo "from $2" >&3; head -n 1 <&3' "$M1" "$first"

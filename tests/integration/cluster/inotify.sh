@@ -36,7 +36,7 @@ check "the file is readable" holds "$M2/d/f" 1
 check "overwrite" raises 'echo 2 >d/f' "$(written d/f)"
 check "chmod" raises 'chmod 4755 d/f' "ATTRIB d/f"
 check "a write to a set-user-ID file" raises 'echo 3 >>d/f' "$(written d/f)"
-check "which keeps its mode" is 4755 limit stat -c %a "$M2/d/f"
+check "the set-user-ID file keeps its mode" is 4755 limit stat -c %a "$M2/d/f"
 check "rename" raises 'mv d/f "d/g h"' \
 	"DELETE d/f;$(renamed "d/g h")"
 check "a name is in use" holds "$M2/d/g h" "$(printf '2\n3')"
@@ -90,7 +90,7 @@ in_background sh -c 'exec entr -an sh -c "$1" <"$2" >"$3" 2>&1' sh "$M2/s" \
 	"$WORK/list" "$WORK/entr"
 check "entr runs it" entr_prints : one
 check "again after a write" entr_prints 'echo "echo two" >s' two
-check "and after sed -i" entr_prints 'sed -i s/two/three/ s' three
+check "entr runs again after sed -i" entr_prints 'sed -i s/two/three/ s' three
 end_process "$BACKGROUND"
 
 # ---- Names that are in use ----------------------------------------------
@@ -150,7 +150,7 @@ check "a file to rename is created" raises 'echo 2 >file' ""
 check "a mount on its new name is not dropped" raises_late 'mv file e/m' \
 	'limit mount --bind "$WORK/list" "$M2/e/m"' ""
 check "that mount stays" limit umount "$M2/e/m"
-check "nor is a renamed file that stays open" raises_late 'mv e/m e/n' \
+check "a renamed file that stays open is reported as removed and written" raises_late 'mv e/m e/n' \
 	'exec 5<"$M2/e/n"' "DELETE e/m;$(written e/n)"
 check "it keeps its new path" is "$M2/e/n" readlink "/proc/$$/fd/5"
 exec 5<&-

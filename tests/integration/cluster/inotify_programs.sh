@@ -80,7 +80,7 @@ background lsyncd lsyncd -nodaemon -delay 1 -rsync "$M2/tree" "$WORK/mirror"
 check "lsyncd starts" prints lsyncd 'Startup of .* finished'
 check "it copies a new tree" mirrors 'mkdir -p a/b && echo 1 >a/b/f && ln -s a l'
 check "it follows a write" mirrors 'echo 22 >a/b/f'
-check "and sed -i" mirrors 'sed -i s/22/333/ a/b/f'
+check "lsyncd follows sed -i" mirrors 'sed -i s/22/333/ a/b/f'
 check "a renamed file" mirrors 'mv a/b/f a/g'
 check "a replaced link" mirrors 'ln -sfn a/b l'
 check "a renamed directory" mirrors 'mv a c'
@@ -96,7 +96,7 @@ background poller python3 -c \
 while True: os.path.exists(sys.argv[1]); time.sleep(0.001)' "$M2/tree/d"
 check "huffctl watch with rsync copies a file" mirrors 'echo 5 >c/i'
 check "it follows a renamed directory that a program polls" mirrors 'mv c d'
-check "and a file in it" mirrors 'echo 6 >d/j'
+check "the copy follows a file in the renamed directory" mirrors 'echo 6 >d/j'
 send poller KILL
 send rsync KILL
 

@@ -45,7 +45,7 @@ corrupt_database() {
 }
 
 check "--learner needs --join" refuses 2 "--learner" --learner
-check "and excludes --bootstrap" refuses 2 "--learner" \
+check "--learner excludes --bootstrap" refuses 2 "--learner" \
 	--learner --bootstrap --join "$(address_of 2)"
 
 must "one voter starts" start_cluster 1
@@ -70,7 +70,7 @@ check "a learner that is down is not promoted" \
 	fails_with "Host is down" put 1 .ctl/promote "$(address_of 4)"
 
 must "a second voter joins" join_node 2
-check "and leads" put 1 .leader n2
+check "the second voter leads" put 1 .leader n2
 launch_node 4
 check "the learner returns" node_serves 4
 check "the new leader keeps it a learner" has_role 2 4 learner
@@ -87,13 +87,13 @@ check "it stops" stop_node_of 3
 rm -r "$WORK/d3"
 launch_node 3 --learner --join "$(address_of 1)"
 check "without its data it joins again" node_serves 3
-check "and reads current data" is_visible 2 3
+check "the learner that joined again reads current data" is_visible 2 3
 check "it stops" stop_node_of 3
 select_node 3
 check "its database is corrupted" corrupt_database
 launch_node 3
 check "it repairs itself from a snapshot" poll grep -q repaired "$WORK/n3.log"
-check "and is still a learner" poll has_role 3 3 learner
+check "the repaired node is still a learner" poll has_role 3 3 learner
 check "at the same cluster version" \
 	is "$(status_field 1 cluster-version)" status_field 3 cluster-version
 check "it stops" stop_node_of 3
@@ -101,7 +101,7 @@ mv "$WORK/d3" "$WORK/d5"
 launch_node 5
 check "it moves to another address as a learner" poll has_role 1 5 learner
 check "it is removed" limit rmdir "$WORK/m1/.join/$(address_of 5)"
-check "and knows that" node_becomes 5 removed
+check "the learner knows of its removal" node_becomes 5 removed
 
 select_node 4
 check "the documented command promotes the first learner" \
@@ -110,7 +110,7 @@ check "it votes" has_role 4 4 voter
 check "it cannot be promoted twice" fails_with "File exists" put 1 .ctl/promote n4
 check "with the reason" limit grep "promote n4: .* a voter" "$WORK/m1/.error"
 check "it restarts with --learner" restart 4 --learner --join "$(address_of 1)"
-check "and can still lead" put 4 .leader n4
+check "a voter that restarts with --learner can still lead" put 4 .leader n4
 check "all stop" stop_cluster
 
 finish

@@ -89,8 +89,8 @@ check "all are connected" all_connected 1 2 3
 
 check "reads are current below version 3" reads_are_current
 check "the status shows the mode" is lease status_field 3 read-mode
-check "and that it has no effect" is unsupported status_field 3 lease
-check "so does the log" poll grep "lease-unsupported" "$WORK/n3.log"
+check "the status shows that leases are unsupported" is unsupported status_field 3 lease
+check "the daemon's log says that leases are unsupported" poll grep "lease-unsupported" "$WORK/n3.log"
 check "no read used a lease" metric_is 3 server_lease_reads_total "== 0"
 check "the cluster has no mark" is no status_field 1 leases-used
 

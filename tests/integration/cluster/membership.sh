@@ -220,7 +220,7 @@ check "it does not bootstrap a second cluster" node_becomes 4 unjoined
 check "it logs why it cannot join" poll \
 	grep -q "join-failed.*has this address" "$WORK/n4.log"
 check "the old member is removed" limit rmdir "$M1/.join/$(address_of 4)"
-check "then it becomes a member" poll joined
+check "the new node becomes a member after the old one's removal" poll joined
 check "it has the value again" poll holds "$WORK/m4/k" v
 # No other membership change is possible until it is a voter.
 check "they are one cluster again" all_connected 1 2 3 4 5
@@ -268,7 +268,7 @@ undisturbed() {
 	echo "term $TERM_BEFORE, now $(term_of "$leader")"
 	[ "$(term_of "$leader")" = "$TERM_BEFORE" ] && node_is "$leader" leader
 }
-check "neither disturbs the others" poll undisturbed
+check "the removed nodes do not disturb the others" poll undisturbed
 
 # ---- The leader dies during a join ------------------------------------------
 

@@ -133,7 +133,7 @@ check "it has extended attributes" is blue x get "$M2/.stale/tree/key" user.colo
 check "root sees trusted ones" is yes x get "$M2/.stale/tree/key" trusted.secret
 check "another user does not" is user.colour x as_nobody list "$M2/.stale/tree/key"
 check "that user reads a public file" is value as_nobody cat "$M2/.stale/tree/soft"
-check "but no private one" \
+check "another user cannot read a private file in .stale" \
 	fails_with "Permission denied" as_nobody cat "$M2/.stale/tree/private/key"
 check "a program runs from it" limit "$M2/.stale/tree/true"
 check_case 2 mapping_is_whole

@@ -60,7 +60,7 @@ check "a transaction creates two files" txn '{
 	"put": [{"path": "a", "value": "1"},
 		{"path": "d/e/b", "value_base64": "Mg==", "mode": "0600"}]}'
 check "another node has the first" holds "$M1/a" 1
-check "and the second" holds "$M3/d/e/b" 2
+check "another node has the transaction's second file" holds "$M3/d/e/b" 2
 check "they have their modes" is "644 755 600 " \
 	limit stat --printf '%a ' "$M1/a" "$M1/d/e" "$M1/d/e/b"
 
@@ -85,7 +85,7 @@ check "the node with a cache reads a file" holds "$M3/a" 1
 check "it changes one file and deletes another" \
 	txn '{"put": [{"path": "a", "value": "123"}], "delete": ["d/e/b"]}' "$M3"
 check "its cache has the new size" poll is 3 limit stat -c %s "$M3/a"
-check "and has dropped the name" poll is_absent "$M3/d/e/b"
+check "the cache has dropped the deleted name" poll is_absent "$M3/d/e/b"
 
 check "cat writes a document" writes cat 'cat "$1" >"$2"'
 check "cp does" writes cp 'cp "$1" "$2"'

@@ -68,9 +68,9 @@ check "the shell loop is ended" kill "$LOOP"
 check "the metrics count the watcher" \
 	limit grep -qx "huffleraft_watchers 1" "$M1/.metrics"
 check "it is ended" kill "$AT_ONE"
-check "and no longer counted" \
+check "the metrics no longer count an ended watcher" \
 	poll limit grep -qx "huffleraft_watchers 0" "$M1/.metrics"
-check "neither file is listed" not in_shell sh \
+check ".watch and .revision are not listed" not in_shell sh \
 	'ls -a "$1" | grep -e watch -e revision' "$M1"
 check ".revision cannot be written" \
 	fails_with "Permission denied" in_shell sh 'echo 1 >"$1"' "$M1/.revision"
@@ -92,7 +92,7 @@ if [ "$(id -u)" = 0 ]; then
 	chmod 755 "$WORK"
 	check "another user reads .revision" \
 		is "$(revision_at 1)" as_nobody cat "$M2/.revision"
-	check "but not .watch" \
+	check "another user cannot read .watch" \
 		fails_with "Permission denied" as_nobody cat "$M2/.watch"
 	check "not even with a capability" fails_with "Permission denied" \
 		as_nobody --inh-caps +dac_read_search \

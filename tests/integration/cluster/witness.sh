@@ -157,7 +157,7 @@ if [ "$MODE" = released ]; then
 	check "a member of the release takes leadership back" poll lead 1
 	check "n1 stops" stop_node_of 1
 	HUFFLERAFT=$NEW
-	check "and is upgraded" restart 1
+	check "n1 is upgraded" restart 1
 	check "it knows the witness" poll is n3:voter witnesses_at 1
 	check "all stop" stop_cluster
 	finish
@@ -168,9 +168,9 @@ check "doctor recommends a witness" shows "join --witness" ctl 1 doctor
 check "a member serves no status over HTTP" answers 1 /status.json ".* 404"
 launch_witness 3
 check "an unjoined witness serves its status" poll reports 3 '"unjoined"'
-check "and is not ready" answers 3 /readyz "unjoined 503"
+check "an unjoined witness is not ready" answers 3 /readyz "unjoined 503"
 check "it is added" ctl 1 member add "$(address_of 3)"
-check "and is ready" witness_serves 3
+check "the added witness is ready" witness_serves 3
 check "all are connected" poll is_connected 2 3
 [ "$FAILED" = 0 ] || finish
 
@@ -190,17 +190,17 @@ fi
 
 # With equal logs, the voter that joined first would be chosen.
 check "n2 leaves" ctl 1 member remove n2
-check "and stops" stop_node_of 2
+check "n2 stops after leaving" stop_node_of 2
 rm -r "$WORK/d2"
 must "it joins again, after the witness" join_node 2
 before=$(terms_led)
 check "n1 leads" poll lead 1
-check "and knows its peers" settle 1
+check "n1 knows its peers" settle 1
 check "n1 stops" stop_node_of 1
 check "n2 takes over" node_becomes 2 leader
 check "n1 returns" restart 1
 check "n1 leads" poll lead 1
-check "and knows its peers" settle 1
+check "n1 knows its peers" settle 1
 check "the leader is removed" ctl 2 member remove n1
 check "n2 takes over" node_becomes 2 leader
 check "the witness did not lead in between" is "$before" terms_led
@@ -211,7 +211,7 @@ ln -s "$DATA" "$WORK/d1" && mkdir "$DATA"
 check "n1 joins again, on a small disk" \
 	restart 1 --join "$(address_of 2)" --disk-reserve 128MiB
 check "it leads" poll lead 1
-check "and knows its peers" settle 1
+check "n1 knows its peers" settle 1
 check "its disk fills" poll fill_disk_leaving 8
 check "it passes leadership on to n2" node_becomes 2 leader
 check "not to the witness" is "$before" terms_led
@@ -219,7 +219,7 @@ check "n2 stops" stop_node_of 2
 check "the witness leads" poll reports 3 '"state": "leader"'
 check "its log says so" poll not is "$before" terms_led
 check "status says so" poll shows "^Leader: +n3 .witness." ctl 1 status
-check "so does doctor" shows "^note +witness +the witness n3 is" ctl 1 doctor
+check "doctor has a note on the witness" shows "^note +witness +the witness n3 is" ctl 1 doctor
 term=$(status_field 1 term)
 sleep 3
 check "it does not hand over to a full disk" is "$term" status_field 1 term
@@ -232,7 +232,7 @@ rm "$DISK/else"
 check "n2 returns as a witness" launch_witness 2 --session-timeout 2s
 check "the other witness stops" stop_node_of 3
 launch_witness 3 --session-timeout 2s
-check "and returns" witness_serves 3
+check "the other witness returns" witness_serves 3
 for i in 4 5; do
 	check "n$i joins as a learner" restart "$i" --learner --read-mode lease \
 		--join "$(list_of 2 3)"
@@ -242,7 +242,7 @@ term=$(status_field 4 term)
 check "a file is written" write_key 5 leased
 check "reads use a lease" poll in_shell sh \
 	'cat "$1/key" && grep -qx "lease: held" "$1/.status"' "$WORK/m4"
-check "and see the next write" write_key 5 newer
+check "a write succeeds while reads use a lease" write_key 5 newer
 check "at once" holds "$WORK/m4/key" newer
 check "a TTL is set" limit setfattr -n user.huffleraft.ttl -v 1s "$WORK/m4/key"
 check "the file expires" poll fails_with "No such file" limit cat "$WORK/m5/key"
@@ -274,7 +274,7 @@ check "as a witness, doctor warns of it" \
 check "a file is written" write_key 1 kept
 check "the witness n2 stops" stop_node_of 2
 chown -R "$(id -u):$(id -g)" "$WORK/d2"
-check "and returns as a full member" restart 2
+check "the witness n2 returns as a full member" restart 2
 check "it has the files" holds "$WORK/m2/key" kept
 check "the others know" poll is "n3:voter n4:learner" witnesses_at 1
 check "it may lead" poll lead 2
@@ -311,8 +311,8 @@ check "the root directory does not become the witness's" \
 	poll is "$(id -u)" limit stat -c %u "$WORK/m2"
 check "the witness stops" stop_node_of 1
 check "it returns in the background" detach_witness 1 --exit-on-remove
-check "and serves" witness_serves 1
+check "the witness serves in the background" witness_serves 1
 check "it is removed" ctl 2 member remove n1
-check "and exits" poll has_ended "$DETACHED"
+check "the removed witness exits" poll has_ended "$DETACHED"
 check "all stop" stop_cluster
 finish

@@ -66,9 +66,9 @@ check "it is not ready" answers 3 /readyz "other-cluster 503"
 check "an old member reports it" \
 	health_says 1 "^other-cluster: $(address_of 3) is a member of cluster"
 check "in the metrics too" metric_is 1 'server_problem{problem="other-cluster"}' "== 1"
-check "and in the log" grep "error other-cluster " "$WORK/n1.log"
+check "the daemon's log reports the other cluster" grep "error other-cluster " "$WORK/n1.log"
 check "it stays ready" poll answers 1 /readyz "ok 200"
-check "and serves" write_key 1 newer
+check "the node serves beside the other cluster" write_key 1 newer
 
 if [ "$SLOW" ]; then
 	check "node 3 stops" stop_node_of 3

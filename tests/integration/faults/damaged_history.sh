@@ -81,11 +81,11 @@ cp -a "$DATA" "$WORK/before"
 check "a bit flips in the present tree too" damage present
 fingerprint "$DATA" >"$WORK/print"
 check "recover refuses that" exits_with 4 "huffctl export" ctl recover --yes --data-dir "$DATA"
-check "and changes nothing" is_unchanged "$DATA" "$WORK/print"
+check "a refused recover changes nothing" is_unchanged "$DATA" "$WORK/print"
 rm -r "$DATA" && mv "$WORK/before" "$DATA"
 
 check "one flips in overwritten contents instead" damage overwritten
-check "and one in a removed file" damage removed
+check "a bit flips in a removed file" damage removed
 if strace -o /dev/null true; then
 	check "a recovery is killed while it copies" killed_at fsync,fdatasync 4
 fi
@@ -94,7 +94,7 @@ check "recover says what is lost" exits_with 0 "history and all named points are
 check "no damage remains" ctl verify --data-dir "$DATA"
 check "the node starts" start
 check "it has the present tree" has_tree "$MNT" "$WORK/listing"
-check "and no point" is "" limit find "$MNT/.rev" -maxdepth 1 -name kept -o -name new
+check "the recovered node has no named point" is "" limit find "$MNT/.rev" -maxdepth 1 -name kept -o -name new
 check "a new point is made" limit mkdir "$MNT/.rev/kept"
 check "a file is overwritten" write file later
 check "the point keeps it" limit cmp "$MNT/.rev/kept/file" "$WORK/files/file"

@@ -130,7 +130,7 @@ fi
 
 must "a TTL starts" start_ttl "$M1/key"
 check "changes of leader do not prolong it" expires_between_leaders "$M1/key"
-check "nor do they shorten it" lasts_ttl "$M1/key"
+check "changes of leader do not shorten a TTL" lasts_ttl "$M1/key"
 
 # ---- Many files -------------------------------------------------------
 

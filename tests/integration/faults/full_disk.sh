@@ -60,7 +60,7 @@ check "a write fails with ENOSPC" fails_with "No space left on device" \
 check "mkdir fails with ENOSPC" \
 	fails_with "No space left on device" limit mkdir "$MNT/dir"
 mkdir "$WORK/tree"
-check "so does an import" exits_with 1 "disk" \
+check "an import fails on a full disk" exits_with 1 "disk" \
 	limit "$HUFFCTL" import "$WORK/tree" "$MNT/dir"
 check ".status and .health report the full disk" poll reports_full_disk
 check "the other file is removed" rm -f "$DISK/else"

@@ -66,7 +66,8 @@ check "the removal is still in the log" in_shell sh \
 check "status says how far undo reaches" exits_with 0 "reaches back to" \
 	limit "$HUFFCTL" status --mount "$M"
 check "the loss is logged" poll grep "history-dropped kind=busy" "$WORK/n1.log"
-check "and measured" limit grep 'loss_timestamp_seconds{kind="busy"} [1-9]' "$M/.metrics"
+check "a metric has the time of the busy file's loss" \
+	limit grep 'loss_timestamp_seconds{kind="busy"} [1-9]' "$M/.metrics"
 check "it is undone" revert "$before" app
 check "the file is unchanged" is "$sums" limit cksum "$M/app/conf" "$M/app/large"
 check "the node is healthy" holds "$M/.health" ok

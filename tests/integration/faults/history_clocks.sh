@@ -29,7 +29,7 @@ must "two nodes start" start_cluster 2
 check "a file is written" in_shell sh 'mkdir "$1/app" && echo one >"$1/app/key"' "$M1"
 first=$(limit cat "$M1/.revision")
 since=$(date +%FT%T.%N)
-check "and changed" in_shell sh 'echo two >"$1/app/key"' "$M1"
+check "the file is changed" in_shell sh 'echo two >"$1/app/key"' "$M1"
 before=$(limit cat "$M1/.revision")
 
 check "a member stops" stop_node_of 2
@@ -37,7 +37,7 @@ set_clock_error 2 $((30 * DAY))
 launch_node 2
 check "it starts 30 days ahead" node_serves 2
 check "it prunes" rescan ahead
-check "and drops nothing" both_have_the_past
+check "a clock that is 30 days ahead drops no history" both_have_the_past
 set_clock_error 2 0
 
 late=$(date +%FT%T.%N)
@@ -51,7 +51,7 @@ check "the refusal names both" grep "revision $before and revision $after" "$M1/
 check "the first can be asked for" holds "$M1/.rev/$late@first/app/key" two
 check "revert refuses such a time" exits_with 1 "revision $first and revision $after" \
 	limit "$HUFFCTL" revert "$M1/app" --yes --to "$since"
-check "so does forget" exits_with 1 "revision $first and revision $after" \
+check "forget refuses a time that fits two trees" exits_with 1 "revision $first and revision $after" \
 	limit "$HUFFCTL" history forget --mount "$M1" --before "$since"
 check "log --since lists the removal" in_shell sh \
 	'"$1" log --since 10m "$2" | grep "delete  app/key"' "$HUFFCTL" "$M1"
@@ -60,7 +60,7 @@ set_clock_error 2 $((-30 * DAY))
 check "the leader writes 30 days behind" in_shell sh \
 	'for i in $(seq 10); do echo "$i" >"$1/other"; done' "$M1"
 check "both prune" rescan behind
-check "and drop nothing" both_have_the_past
+check "the pruning on both nodes drops no history" both_have_the_past
 
 set_clock_error 2 $((30 * DAY))
 check "it writes 30 days ahead" in_shell sh 'echo ahead >"$1/other"' "$M1"
@@ -68,7 +68,7 @@ set_clock_error 1 60
 set_clock_error 2 60
 check "a minute later, the clocks agree" in_shell sh 'echo right >"$1/other"' "$M1"
 then=$(date -d '+1 minute' +%FT%T.%N)
-check "and once more" in_shell sh 'echo last >"$1/other"' "$M1"
+check "a second write follows with agreeing clocks" in_shell sh 'echo last >"$1/other"' "$M1"
 check "later times are exact again" holds "$M1/.rev/$then/other" right
 check "log --since omits nothing" is $(($(limit cat "$M1/.revision") - first)) \
 	in_shell sh '"$1" log --since "$3" "$2" | wc -l' "$HUFFCTL" "$M1" "$since"

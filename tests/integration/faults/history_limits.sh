@@ -59,7 +59,7 @@ mount -t tmpfs -o size=2g,mode=700 tmpfs "$DISK" && track_mount "$DISK"
 must "a node starts" start_cluster 1 --history-retention 2s
 check "a secret is written" in_shell sh 'echo secret >"$1/key"' "$M"
 secret=$(cat "$M/.revision")
-check "and replaced" in_shell sh 'echo other >"$1/key"' "$M"
+check "the secret is replaced" in_shell sh 'echo other >"$1/key"' "$M"
 check "it is still readable" holds "$M/.rev/$secret/key" secret
 check "an idle node deletes it in time" poll is 0 status_field 1 history-bytes
 check "it is gone" fails_with "No data" limit cat "$M/.rev/$secret/key"
@@ -69,13 +69,13 @@ check "a point is named" limit mkdir "$M/.rev/first"
 check "the history does not count against the quota" overwrite "$M/busy" 1 20
 check "it is thinned" poll history_at_most $((4 << 20))
 check "the point remains" holds "$M/.rev/first/key" other
-check "so does the last change" \
+check "the last change remains" \
 	limit cmp "$M/.rev/$(cat "$M/.revision")/busy" "$M/busy"
 check "the node is healthy" holds "$M/.health" ok
 
 check "a larger file is written" overwrite "$M/busy" 6 1
 sum=$(cksum <"$M/busy")
-check "and named" limit mkdir "$M/.rev/second"
+check "a point names the larger file's tree" limit mkdir "$M/.rev/second"
 check "it is removed" limit rm "$M/busy"
 check "the points are reported" poll limit grep "^history-full: " "$M/.health"
 check "a new one is refused" fails_with "quota" limit mkdir "$M/.rev/third"
@@ -113,9 +113,10 @@ check "the history shrinks" poll history_at_most $((600 << 20))
 check "that makes room" poll has_free 200
 check "the node logs why" poll grep "history-dropped kind=disk" "$WORK/n1.log"
 check "doctor says so" exits_with 1 "the disk is nearly full" limit "$HUFFCTL" doctor --mount "$M"
-check "and a metric" limit grep 'loss_timestamp_seconds{kind="disk"} [1-9]' "$M/.metrics"
+check "a metric has the time of the loss to a short disk" \
+	limit grep 'loss_timestamp_seconds{kind="disk"} [1-9]' "$M/.metrics"
 check "a part of the removal stays" not is 0 count_kept "$before"
-check "so does the small file's past" holds "$M/.rev/$early/key" other
+check "the small file's past stays" holds "$M/.rev/$early/key" other
 check "writes work" poll in_shell sh 'echo other >"$1/key"' "$M"
 check "the point is renewed" in_shell sh 'rmdir "$1" && mkdir "$1"' "$M/.rev/first"
 check "the past is forgotten" limit "$HUFFCTL" history forget --mount "$M" --before now

@@ -124,7 +124,7 @@ check "operations run at once" operate together
 verify_all
 check "the leader is killed among them" operate_and_kill "$(leader_number 1 2 3)"
 verify_all
-check "and a follower" operate_and_kill $(($(leader_number 1 2 3) % 3 + 1))
+check "a follower is killed among the operations" operate_and_kill $(($(leader_number 1 2 3) % 3 + 1))
 verify_all
 
 for error in -3600 $((30 * DAY)) $((-30 * DAY)); do
@@ -191,7 +191,7 @@ verify_all
 export MAY_LACK=true
 for member in $MEMBERS; do
 	check "node $member stops" stop_node_of "$member"
-	check "and gets a tiny limit" restart "$member" --history-bytes 64K
+	check "node $member restarts with a tiny limit" restart "$member" --history-bytes 64K
 done
 for member in $MEMBERS; do
 	check "node $member prunes" poll floods_until_thinned "$member"
@@ -205,7 +205,7 @@ verify_all
 unset MAY_LACK
 for member in $MEMBERS; do
 	check "node $member stops" stop_node_of "$member"
-	check "and gets its limit back" restart "$member"
+	check "node $member restarts with its usual limit" restart "$member"
 done
 # This makes room, so that pruning does not overtake the reverts.
 check "the points are released" limit rmdir "$M1/.rev/second" "$M1/.rev/third"

@@ -82,8 +82,8 @@ start_ctl status status
 start_ctl get get f
 start_ctl locks locks
 check "status gives up" ctl_ended status 75 "does not answer"
-check "so does get" ctl_ended get 75 "does not answer"
-check "and locks" ctl_ended locks 75 "does not answer"
+check "get gives up on a daemon that does not answer" ctl_ended get 75 "does not answer"
+check "locks gives up on a daemon that does not answer" ctl_ended locks 75 "does not answer"
 check "the change has an unknown outcome" ctl_ended add 76 "outcome unknown"
 check "--watch reports it" poll grep -q "does not answer" "$WORK/watch"
 check "node 4 is killed" kill_node_of 4

@@ -77,7 +77,7 @@ NO_MOUNT="setpriv --bounding-set -sys_admin"
 check "init leaves nothing if it cannot mount" leaves_nothing 1 1 "mount" \
 	wrapped "$NO_MOUNT" set_up init 1
 must "init takes the only address" init_node 1
-check "and says so" grep -F 10.77.0.1:8740 "$WORK/notes"
+check "init says which address it took" grep -F 10.77.0.1:8740 "$WORK/notes"
 
 # ---- Failures
 
@@ -128,7 +128,7 @@ on_terminal() {
 	return "$result"
 }
 check "a learner joins on a terminal" on_terminal
-check "which shows the progress" grep -qE 'Catching up: [1-9][0-9]+ MiB' "$WORK/screen"
+check "join shows its progress on a terminal" grep -qE 'Catching up: [1-9][0-9]+ MiB' "$WORK/screen"
 check "the learner has the data" limit cmp "$(mount_of 1)/large" \
 	"$(mount_of 3)/.stale/large"
 in_net 1 tc qdisc delete dev "${PREFIX}v" root
@@ -152,11 +152,11 @@ check "without its data it is not added twice" exits_with 1 \
 	"another member has this address" join_node 4
 check "its old membership is removed" limit "$HUFFCTL" member remove \
 	10.77.0.4:8740 --mount "$(mount_of 1)"
-must "then it joins again" join_node 4
+must "the node joins again after its old membership is removed" join_node 4
 
 check "it is removed" limit "$HUFFCTL" member remove 10.77.0.4:8740 \
 	--mount "$(mount_of 1)"
-check "and knows it" poll grep -x 'state: removed' "$(mount_of 4)/.status"
+check "the node knows of its removal" poll grep -x 'state: removed' "$(mount_of 4)/.status"
 check "join does not call that a success" exits_with 1 removed join_node 4
 check "node 4 stops again" stop_daemon "$WORK/n4/node.data"
 rm -r "$WORK/n4"
@@ -173,7 +173,7 @@ kill_join() {
 check "a killed join can be repeated at once" eval 'kill_join 4 && join_node 4'
 check "that node leaves" limit "$HUFFCTL" member remove 10.77.0.4:8740 \
 	--mount "$(mount_of 1)"
-check "and stops" stop_daemon "$WORK/n4/node.data"
+check "the node that has left stops" stop_daemon "$WORK/n4/node.data"
 rm -r "$WORK/n4"
 alone 2
 must "a join passes over a member that is down" join_node 4
@@ -189,7 +189,7 @@ invite_at 2 >"$WORK/line" 2>/dev/null
 before=$(cat "$WORK/n1/node.conf")
 must "it joins through the members in the invitation" join_node 1
 check "has the data" limit cmp "$(mount_of 1)/large" "$(mount_of 2)/large"
-check "and its old configuration" is "$before" cat "$WORK/n1/node.conf"
+check "the node has its old configuration" is "$before" cat "$WORK/n1/node.conf"
 
 check_net_gone
 finish

@@ -43,7 +43,7 @@ sys.exit(s["cluster_version"] != s["newest_version"])' "$M1/.status.json"
 }
 check "snapshot restore names init" exits_with 0 "huffctl init" \
 	limit "$HUFFCTL" snapshot restore "$WORK/backup" --data-dir "$WORK/n1/node.data"
-must "which takes that data" init_node 1 --yes
+must "init takes the restored data" init_node 1 --yes
 check "at the newest cluster version" is_newest
 check "it stops" stop_daemon "$WORK/n1/node.data"
 check "a stopped last member stays" stays 1 1 "only copy"
@@ -80,13 +80,13 @@ check "nodes 2 and 3 join" eval 'join_node 2 && join_node 3'
 check "node 2 is removed" limit "$HUFFCTL" member remove "$(address_of 2)" --mount "$M1"
 check "its advice is to leave" poll limit grep "huffctl leave" "$(mount_of 2)/.status.json"
 check "it stops" stop_daemon "$WORK/n2/node.data"
-check "and still knows that it may leave" leaves 2
+check "the stopped node still knows that it may leave" leaves 2
 
 for option in exit-on-remove=true read-mode=LEASE options=cache=5,inotify; do
 	check "node 2 joins and stops" eval 'join_node 2 && stop_daemon "$WORK/n2/node.data"'
 	echo "$option" >>"$WORK/n2/node.conf"
 	must "it starts with $option" join_node 2
-	check "and leads" poll limit "$HUFFCTL" leader "$(address_of 2)" --mount "$M1"
+	check "node 2 leads with $option" poll limit "$HUFFCTL" leader "$(address_of 2)" --mount "$M1"
 	check "it leaves" eval 'poll sees 2 3 3 && leaves 2'
 	check "two members remain" poll sees 1 2 2
 done
@@ -94,7 +94,7 @@ done
 check "node 2 joins and stops" eval 'join_node 2 && stop_daemon "$WORK/n2/node.data"'
 echo rolled-back >"$WORK/n2/node.data/quarantine"
 check "a quarantined node stays" stays 2 1 quarantined
-check "also while it runs" eval 'start 2 && stays 2 1 quarantined'
+check "a running quarantined node cannot leave" eval 'start 2 && stays 2 1 quarantined'
 check "by force, it removes no member" eval 'leaves 2 --force && sees 1 2 3'
 must "it joins in its old place" join_node 2 --replace
 
@@ -102,7 +102,7 @@ kill -KILL "$(parent_of "$(daemon_of 2)")"
 echo garbage >"$WORK/n2/node.data/identity"
 check "a corrupt node stays" poll stays 2 1 corrupt
 echo 'dta-dir = /x' >>"$WORK/n2/node.conf"
-check "and so does one with a typo" stays 2 2 "unknown key" --force
+check "a node with a typo in its configuration cannot leave" stays 2 2 "unknown key" --force
 check "it leaves, with its dead mount" leaves 2 --force --data-dir "$WORK/n2/node.data"
 
 mkdir -p "$WORK/var/log" && : >"$WORK/var/log/messages"
@@ -124,14 +124,14 @@ check "a member that is online is not replaced" exits_with 1 "is online" join_no
 check "the members are unchanged" eval 'lose 4 && sees 1 2 3'
 check "node 3 is lost too" lose 3
 check "node 1 loses its quorum" poll limit grep '^quorum: no' "$M1/.status"
-check "and cannot leave" stays 1 1 "no quorum"
+check "a node without a quorum cannot leave" stays 1 1 "no quorum"
 check "--replace names recover" leaves_nothing 2 1 "huffctl recover" join_node 2 --replace
 check "node 1 recovers" eval 'stop_daemon "$WORK/n1/node.data" &&
 	limit "$HUFFCTL" recover --yes --data-dir "$WORK/n1/node.data" && start 1'
-must "then the command works" join_node 2 --replace --learner
+must "join --replace works after the recovery" join_node 2 --replace --learner
 check "the only voter stays" stays 1 1 "member promote"
 check "a learner is replaced" eval 'lose 2 && join_node 2 --replace --learner'
-check "and leaves" leaves 2
+check "the replacing learner leaves" leaves 2
 
 # ---- A full disk
 
@@ -149,7 +149,7 @@ track_pid "$BYSTANDER"
 must "node 2 joins again" join_node 2
 echo "$BYSTANDER" >"$WORK/n2/node.data/LOCK"
 check "leave stops its daemon, whatever LOCK says" leaves 2
-check "and no other process" not has_ended "$BYSTANDER"
+check "leave stops no other process" not has_ended "$BYSTANDER"
 kill "$BYSTANDER"
 
 # ---- Witnesses
@@ -157,7 +157,7 @@ kill "$BYSTANDER"
 must "a witness joins" join_node 2 --witness
 check "it cannot remove itself" stays 2 1 "a witness cannot"
 check "the printed command removes it" remove_as_advised 1
-check "then it leaves without force" poll leaves 2
+check "the removed node leaves without --force" poll leaves 2
 must "it joins again" join_node 2 --witness
 check "the last member with a mount stays" stays 1 1 "the tree is not empty"
 check "unless it is forced" leaves 1 --force

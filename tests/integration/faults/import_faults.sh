@@ -57,7 +57,7 @@ check "another node caches it" poll holds "$WORK/m3/app/key" 1
 background inotify inotifywait -m "$WORK/m3/app"
 background watch "$HUFFCTL" watch "$WORK/m1/app" \
 	--from $(($(limit cat "$MNT/.revision") + 1))
-check "and watches it" prints inotify established
+check "another node watches the tree" prints inotify established
 touch -r "$LOCAL/app/key" "$LOCAL/time"
 echo 2 >"$LOCAL/app/key"
 touch -r "$LOCAL/time" "$LOCAL/app/key"
@@ -128,7 +128,7 @@ check "with all files" trees same "$LOCAL/many" "$MNT/.stale/failover"
 must "an import begins" start_import minority
 freeze "$(pid_of 3)"
 check "it fails without a quorum" prints minority "can be repeated"
-check "and another one does not begin" \
+check "an import does not begin without a quorum" \
 	exits_with 75 "no leader" import "$LOCAL/app" "$MNT/app"
 kill -CONT "$(pid_of 3)"
 check "the quorum returns" node_serves 2

@@ -21,12 +21,12 @@ kills() {
 
 must "the node starts" start_node --quota-bytes 100M
 check "a killed revert loses nothing, and can be repeated" kills revert roomy
-check "so can an import under a tight quota" kills import tight
+check "a killed import under a tight quota can be repeated" kills import tight
 [ "$ROUNDS" != 0 ] || finish
 
 echo "# seed $SEED"
-check "and a revert under a tight quota" kills revert tight
-check "and an import with room" kills import roomy
+check "a killed revert under a tight quota can be repeated" kills revert tight
+check "a killed import with room can be repeated" kills import roomy
 check "an undo of an import keeps a rename that came just before it" kills import roomy 6
 for command in import revert; do
 	for quota in roomy tight; do

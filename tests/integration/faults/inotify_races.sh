@@ -66,7 +66,7 @@ keep_killing_helper() {
 in_background keep_killing_helper
 check "names are right while the helper is killed" \
 	run_case names 10 "$SEED" "$CACHES"
-check "and so are the data" run_case contents 5
+check "contents are right while the helper is killed" run_case contents 5
 end_process "$BACKGROUND"
 check "no event was lost" not has_logged inotify-lost
 
@@ -88,7 +88,7 @@ check "node 2 reports the gap" poll has_logged inotify-gap
 check "the watchers learn of the changes" has_events "MODIFY g/changed" \
 	"CREATE g/new" "ATTRIB,ISDIR g/" "MODIFY other/changed" \
 	"ATTRIB other/gone"
-check "but not of an unchanged file" not eval '{ take_events; take_events; } | grep same'
+check "the watchers get no event for an unchanged file" not eval '{ take_events; take_events; } | grep same'
 
 # A new helper inherits the daemon's limit, and cannot start with such a stack.
 change_without_helper() {

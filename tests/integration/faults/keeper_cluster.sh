@@ -79,7 +79,7 @@ check "the mount helper starts a keeper" limit "$WORK/mount.huffleraft" kv "$MNT
 keeper=$(limit cat "$MNT/.ctl/keeper")
 track_pid "$keeper"
 check "that reloads" reload --mount "$MNT"
-check "and recovers" eval 'crash_daemon && node_serves 4'
+check "the mount helper's node recovers from a crash" eval 'crash_daemon && node_serves 4'
 check "it is unmounted during a recovery" eval \
 	'freeze "$keeper" && kill -KILL "$(daemon_pid)" && limit umount -c -l "$MNT"'
 kill -CONT "$keeper"

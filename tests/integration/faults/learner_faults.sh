@@ -48,21 +48,21 @@ check "its lock ends with its session" limit flock "$WORK/m3/key" true
 check "the voter is killed" kill_node_of 1
 launch_node 2 --request-timeout 3s
 check "a learner mounts without it" node_becomes 2 follower
-check "but serves no read" not node_reads 2
+check "a learner without the voter serves no read" not node_reads 2
 check "except a stale one" holds "$WORK/m2/.stale/key" 1
 
 check "the voter's database is corrupted" corrupt_database_of 1
 launch_node 1
 check "it repairs itself from a learner" poll has_logged 1 repaired
-check "and serves" node_serves 1
+check "the repaired voter serves" node_serves 1
 check "the last write" holds "$WORK/m1/key" 2
 check "a learner serves" node_serves 3
-check "and writes" put 3 key 3
+check "a learner writes" put 3 key 3
 check "the other serves" node_serves 2
 check "that write" holds "$WORK/m2/key" 3
 
 must "a second voter joins" join_node 4
-must "and a third" join_node 5
+must "a third voter joins" join_node 5
 for i in 2 5; do
 	check "n$i stops" stop_node_of "$i"
 done
@@ -82,7 +82,7 @@ check "the learner lags, and is not promoted" \
 	fails_with "temporarily unavailable" put 1 .ctl/promote n2
 rm "$WORK/hang.2"
 check "it catches up" node_serves 2
-check "and is promoted" put 1 .ctl/promote n2
+check "the learner that has caught up is promoted" put 1 .ctl/promote n2
 check "all stop" stop_cluster
 
 finish

@@ -85,7 +85,7 @@ has_true_copies() {
 
 install_mirror SILENCE_LIMIT=8 OFFER_PERIOD=1 RETRY_PAUSE=1
 must "three nodes start" start_cluster 3
-must "so do their ssh servers" start_sshd 3
+must "three ssh servers start" start_sshd 3
 limit mkdir "$WEB"
 check "the key gives no shell" exits_with 2 "only serves" limit ssh -n n1
 for i in 1 2 3; do
@@ -174,8 +174,8 @@ background user setpriv --reuid 65534 --regid 65534 --clear-groups \
 check "another user gets unreadable files" poll holds "$WORK/user/current/closed/file" one
 old=$(realpath "$WORK/user/current")
 in_shell sh 'echo two >"$1"' "$WEB/closed/file"
-check "and their changes" poll holds "$WORK/user/current/closed/file" two
-check "and removes the old copy" poll test ! -e "$old"
+check "another user's mirror gets changes of unreadable files" poll holds "$WORK/user/current/closed/file" two
+check "another user's mirror removes the old copy" poll test ! -e "$old"
 check "it stops" unfollow user
 
 # ---- The time limit ----

@@ -82,32 +82,33 @@ fi
 check "its disk never filled" not grep -E 'disk-full|abandoned' "$WORK/n2.log"
 check "it has a part of the history" poll has_history_above 16
 
-check "and the named point" limit cmp "$M/.rev/point/removed" "$WORK/m2/.rev/point/removed"
+check "the small member has the named point" limit cmp "$M/.rev/point/removed" "$WORK/m2/.rev/point/removed"
 
 give_disk 3 250
 launch_node 3 --learner --join "$(address_of 1)"
 check "a node without room for the point joins" node_serves 3
 check "it lacks those contents" fails_with "too large" \
 	limit cat "$WORK/m3/.rev/point/removed"
-check "and suggests another member" grep "another member" "$WORK/m3/.error"
-check "so does revert" exits_with 1 "another member" \
+check ".error suggests another member for the missing contents" grep "another member" "$WORK/m3/.error"
+check "revert suggests another member for the missing contents" exits_with 1 "another member" \
 	limit "$HUFFCTL" revert --yes --to point "$WORK/m3"
 check "doctor says why" poll exits_with 1 "snapshot was cut" \
 	limit "$HUFFCTL" doctor --mount "$WORK/m3"
 check "it stops" stop_node_of 3
 launch_node 3 --history-retention 0
 check "it starts without a history" node_serves 3
-check "then it lacks the whole tree" poll fails_with "Stale" limit ls "$WORK/m3/.rev/point"
+check "the node without a history lacks the point's whole tree" \
+	poll fails_with "Stale" limit ls "$WORK/m3/.rev/point"
 check "it can remove the point" limit rmdir "$WORK/m3/.rev/point"
 check "it is removed itself" limit "$HUFFCTL" member remove n3 --mount "$M"
-check "and stops" stop_node_of 3
+check "the removed node stops" stop_node_of 3
 
 check "the other one's disk grows" resize_disk 900
-check "so does its history" eval 'overwrite busy 8 30 && poll has_history_above 240'
+check "the history grows with the disk" eval 'overwrite busy 8 30 && poll has_history_above 240'
 history_mib=$(($(status_field 2 history-bytes) >> 20))
 check "it stops" stop_node_of 2
 check "the tree grows beyond the log" eval 'overwrite large 340 1 && overwrite busy 8 8'
-check "and beyond what its history leaves" resize_disk $((history_mib + 330))
+check "the disk shrinks until the tree does not fit beside the history" resize_disk $((history_mib + 330))
 mark_log
 launch_node 2
 check "it makes room, and catches up" poll has_logged 'checkpoint-installed.*result="done"'

@@ -97,7 +97,7 @@ check "one follower stops" stop_node_of 3
 check "it reports its disk" poll health_matches 1 "^slow-disk: "
 check "an idle follower reports it too" \
 	poll health_matches 2 "^stalled: the leader's disk"
-check "then five mkdir fail in time" five_fail 2 'mkdir "$1/d$i"'
+check "five mkdir fail in time while the leader's disk hangs" five_fail 2 'mkdir "$1/d$i"'
 check "that follower reports it" health_matches 2 "^stalled: "
 launch_node 3
 check "all recover" recovers 1 2 3

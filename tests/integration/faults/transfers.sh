@@ -194,7 +194,7 @@ check_checker() {
 	check "a lost transfer" detects "^lost" journal '0,/"canceled"/s//"ok"/'
 	check "a canceled transfer that was applied" detects "but was applied" \
 		journal '0,/"transfer", "result": "ok"/s//"transfer", "result": "canceled"/'
-	check "and a run without transfers" \
+	check "the checker detects a run without transfers" \
 		detects "no transfer has succeeded" journal '/transfer/d'
 }
 

@@ -53,7 +53,7 @@ release_refuses() {
 
 check_upgrade_ends() {
 	check "this version starts" starts "$NEW"
-	check "and saves the cluster version" poll has_saved_version 1 "$NEWEST"
+	check "the node saves the cluster version" poll has_saved_version 1 "$NEWEST"
 	check "it is killed" kill_node_of 1
 	check "the release refuses the identity file" release_refuses
 	check "this version starts again" starts "$NEW"
@@ -70,9 +70,9 @@ check "it creates a stand-alone node" create_released_node
 [ "$FAILED" = 0 ] || finish
 check "this version opens it" starts "$NEW"
 check_events_refused 1
-check "and stops" stop_node_of 1
+check "the node of this version stops" stop_node_of 1
 check "the release still opens it" starts "$OLD"
-check "and stops" stop_node_of 1
+check "the node of the release stops" stop_node_of 1
 finish_unless_older
 
 check "this version opens it again" starts "$NEW"
@@ -82,7 +82,7 @@ rmdir "$DATA/identity.tmp"
 HUFFLERAFT=$OLD
 launch_node 1 --bootstrap
 check "the release stops at that entry" node_becomes 1 upgrade-required
-check "and serves no read" not node_reads 1
+check "the release serves no read after an unknown entry" not node_reads 1
 check "it stops" stop_node_of 1
 check_upgrade_ends
 

@@ -55,7 +55,7 @@ fi
 check "a file is created" limit touch "$M1/file"
 check "node 3 is watched" follow 3
 check "leadership moves away" transfer_to 2
-check "and back" transfer_to 1
+check "leadership moves back" transfer_to 1
 check "a change arrives" change_reaches 3
 check "without any notice" is "$LAST attrib ." cat "$WORK/lines3"
 

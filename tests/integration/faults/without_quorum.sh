@@ -80,7 +80,7 @@ power_cut() {
 must "three nodes start, and store the setting" set_up "$@"
 start_reader
 check "the leader is cut off, and the node reloads in both roles" elect_and_reload
-check "neither an election nor a reload serves stale reads" \
+check "an election or a reload causes no stale reads" \
 	not grep stale-reads "$WORK/n3.log"
 
 must "watchers start" start_watchers

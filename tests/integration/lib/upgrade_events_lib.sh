@@ -49,10 +49,10 @@ check_events_refused() {
 			limit getfattr -n "user.huffleraft.$attribute" "$root/ephemeral"
 	done
 	check "huffctl watch needs the upgrade" ctl_needs_upgrade "$1" watch
-	check "so does huffctl txn" ctl_needs_upgrade "$1" txn
-	check "and huffctl put" ctl_needs_upgrade "$1" put refused
+	check "huffctl txn needs the upgrade" ctl_needs_upgrade "$1" txn
+	check "huffctl put needs the upgrade" ctl_needs_upgrade "$1" put refused
 	check "nothing was created" not limit test -e "$root/refused"
-	check "or removed" limit rm "$root/ttl" "$root/ephemeral"
+	check "the refused calls have removed nothing" limit rm "$root/ttl" "$root/ephemeral"
 }
 
 # expires_new_file I: lets a TTL run out that is longer than that of tree.py.

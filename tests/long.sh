@@ -2,7 +2,8 @@
 #
 # Runs the slow and the randomised tests, in named parts.
 #
-# Usage: tests/run.sh --long             all parts
+# Usage: tests/run.sh --long             the default parts, in about three hours
+#        tests/run.sh --long --release   all parts
 #        tests/run.sh --long PART...     these parts; 'kernel-*' is a pattern
 #        tests/run.sh --long --resume    those that earlier runs left unfinished
 #        tests/run.sh --long --oldest    the one that has not passed for longest
@@ -24,18 +25,21 @@ RECORDS=build/long
 
 # Each part's name, its rough minutes on two cores, and its subject. Split a part
 # that needs more than 30. Most parts are the meson suite of that name.
-PARTS='quick     10 the quick tests
+DEFAULT_PARTS='quick 10 the quick tests
 posix            21 system calls and common programs
 cluster          14 membership, snapshots and failover
-million          13 a million overwrites of one file
 faults           25 crashes, partitions and bad disks
 chaos            18 linearizability under random faults
 admin            18 backups, reloads and huffctl
 history          27 the history, revert and undo
 import            8 import and revert under faults
-recipes          15 the recipes, with the real programs
 upgrades         10 upgrades from every release
-seeds             3 new seeds for the simulator
+asan              9 ASan and UBSan
+tsan             15 TSan
+seeds            10 new simulator seeds, under ASan
+fuzzing          13 the fuzzers, under ASan'
+PARTS=$DEFAULT_PARTS'
+million          13 a million overwrites of one file
 bench             7 a short run of each benchmark
 kernel-bullseye  12 Linux 5.10, of Debian 11
 kernel-bookworm  16 Linux 6.1, of Debian 12
@@ -45,12 +49,10 @@ package-trixie    7 the packages on Debian 13
 archive          10 the archive, its units and image
 archive-arm64    11 the archive for arm64, emulated
 ansible           9 the Ansible role
+recipes          15 the recipes, with the real programs
 newest           15 the README on Debian testing
-asan              9 ASan and UBSan
-tsan             15 TSan
 coverage         11 the lines that the quick tests run
-clang            21 a clang build, and all lints
-fuzzing          10 a libFuzzer build and a short run'
+tidy             15 the slow lints, on all files'
 mapfile -t NAMES < <(cut -d ' ' -f 1 <<<"$PARTS")
 
 # Quick integration tests to repeat under a sanitizer: ASan for those that parse
@@ -117,7 +119,8 @@ choose() {
 
 parts=()
 case $* in
-'') choose '*' ;;
+'') mapfile -t parts < <(cut -d ' ' -f 1 <<<"$DEFAULT_PARTS") ;;
+--release) choose '*' ;;
 --oldest) choose "$(oldest_part)" ;;
 --list)
 	list_parts
@@ -155,6 +158,10 @@ configure() {
 	fi
 }
 
+configure_asan() {
+	CC=clang configure build-asan -Db_sanitize=address,undefined
+}
+
 # run JOBS ARGUMENT...: runs the selected tests, so many for each processor.
 run() {
 	local name=$part-${#logs[@]}
@@ -175,8 +182,7 @@ run_part() {
 		configure build && run 2 --suite={lint,unit,sim,shell}
 		;;
 	asan)
-		CC=clang configure build-asan -Db_sanitize=address,undefined &&
-			run 1 --suite unit && run 1 "${ASAN_TESTS[@]}"
+		configure_asan && run 1 --suite unit && run 1 "${ASAN_TESTS[@]}"
 		;;
 	tsan)
 		configure build-tsan -Db_sanitize=thread &&
@@ -187,8 +193,8 @@ run_part() {
 		configure build-coverage && run 2 --suite={unit,sim,shell} || return
 		tests/coverage/report.py build-coverage >&3 || fail "reporting the coverage"
 		;;
-	clang) CC=clang configure build-clang && run 1 --suite={unit,tidy} ;;
-	kernel-*) configure build && run 1 --suite "$part" ;;
+	seeds) configure_asan && run 1 --suite seeds ;;
+	kernel-* | tidy) configure build && run 1 --suite "$part" ;;
 	*) configure build && run 2 --suite "$part" ;;
 	esac
 }

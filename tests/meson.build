@@ -37,4 +37,4 @@ test(
 )
 
 # It builds the targets again, with libFuzzer.
-test('fuzzing', files('fuzz/run.sh'), args: ['-b', '60'], suite: 'fuzzing', timeout: 1800)
+test('fuzzing', files('fuzz/run.sh'), args: ['-b', '600'], suite: 'fuzzing', timeout: 1800)

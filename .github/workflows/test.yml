@@ -10,3 +10,15 @@ jobs:
       - uses: actions/checkout@v5
         with: {fetch-depth: 0, persist-credentials: false}
       - run: .github/in-debian.sh .ci/run
+  sanitizers:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix: {part: [asan, tsan]}
+    steps:
+      - uses: actions/checkout@v5
+        with: {fetch-depth: 0, persist-credentials: false}
+      # The sanitizers need fixed address ranges, which more randomisation can occupy.
+      - run: sudo sysctl vm.mmap_rnd_bits=28
+      - run: .github/in-debian.sh 'tests/run.sh --long ${{ matrix.part }}'

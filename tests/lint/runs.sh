@@ -111,13 +111,16 @@ lists() {
 # Each part runs meson once, except for the two with a sanitizer.
 parts=$("$work/tree/tests/run.sh" --long --list | sed '1d; s/ .*//')
 n=$(echo "$parts" | wc -l)
-expect 0 "$((2 * n + 4)) passed, 0 failed" nothing tests/run.sh --long
+expect 0 '30 passed, 0 failed' nothing tests/run.sh --long
+lists seeds '20.* s'
+lists archive never
+expect 0 "$((2 * n + 4)) passed, 0 failed" nothing tests/run.sh --long --release
 expect_next 0 'No part is unfinished.' nothing tests/run.sh --long --resume
 echo '1 abc 7' >"$work/tree/build/long/chaos.passed"
 lists chaos '19.* at abc in 7 s'
 expect_next 0 '2 passed, 0 failed' nothing tests/run.sh --long --oldest
 lists chaos '20.* s'
-expect 1 "0 passed, $n failed" compile tests/run.sh --long
+expect 1 "0 passed, $n failed" compile tests/run.sh --long --release
 expect 0 '6 passed, 0 failed' nothing tests/run.sh --long 'kernel-*' kernel-trixie
 lists chaos never
 expect 2 "There is no part 'x'; see tests/run.sh --long --list." nothing \
@@ -126,7 +129,7 @@ expect 1 '2 passed, 1 failed' install tests/run.sh --long chaos
 expect 1 '2 passed, 1 failed' prepare.sh tests/run.sh --long coverage
 expect 1 '2 passed, 1 failed' report.py tests/run.sh --long coverage
 expect 1 '2 passed, 1 failed' 'compile build-asan' tests/run.sh --long asan chaos
-expect 1 '2 passed, 1 failed' 'setup build-clang' tests/run.sh --long clang chaos
+expect 1 '2 passed, 1 failed' 'setup build-asan' tests/run.sh --long seeds chaos
 expect 1 '2 passed, 2 failed' 'test build-tsan' tests/run.sh --long tsan chaos
 lists tsan 'never; now unfinished'
 expect_next 0 '4 passed, 0 failed' nothing tests/run.sh --long --resume
@@ -140,7 +143,7 @@ suites=$(meson introspect --tests "${1:?a build directory}" |
 	grep -o '"huffleraft:[^"]*' | cut -d : -f 2 | sort -u)
 for suite in ${suites:?}; do
 	case $suite in
-	lint | unit | fuzz | sim | shell | core | tidy) ;;
+	lint | unit | fuzz | sim | shell | core) ;;
 	*) echo "$parts" | grep -qx "$suite" || fail "no part runs the suite $suite" ;;
 	esac
 done

@@ -106,6 +106,7 @@ test(
   sim_tests['random'],
   args: ['--lives', '20'],
   suite: 'seeds',
+  env: sanitizer_env,
   protocol: 'tap',
   timeout: 900,
 )
@@ -120,8 +121,9 @@ foreach name, args : {
   test(
     name,
     sim_tests['random'],
-    args: args + ['--seed', 'now', '--seconds', '90'],
+    args: args + ['--seed', 'now', '--seconds', '300'],
     suite: 'seeds',
+    env: sanitizer_env,
     protocol: 'tap',
     timeout: 900,
   )

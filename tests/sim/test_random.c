@@ -240,13 +240,13 @@ static void print_totals(const struct arguments *a, const struct totals *t,
 {
 	const struct simulation_result *s = &t->sum;
 
-	printf("# %llu runs from seed %llu: %.0f simulated seconds in %.1f, "
+	printf("# %llu runs from seed %llu: %.1f simulated hours in %.0f s, "
 	       "%llu operations, %llu reads, %llu unknown, %llu faults, "
 	       "%llu crashes, %llu membership changes, %llu states compared, "
 	       "%llu reads of removed files, %llu under a lease, "
 	       "%llu transfers, %llu expiries\n",
 	       (unsigned long long)t->runs, (unsigned long long)a->seed,
-	       (double)s->simulated_us / 1e6, took_s,
+	       (double)s->simulated_us / 1e6 / 3600, took_s,
 	       (unsigned long long)s->operations, (unsigned long long)s->reads,
 	       (unsigned long long)s->unknown, (unsigned long long)s->faults,
 	       (unsigned long long)s->crashes, (unsigned long long)s->changes,

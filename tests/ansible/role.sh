@@ -133,6 +133,10 @@ reloaded_in_turn() {
 		tee "$WORK/reloads" && is 6 grep -c . "$WORK/reloads" && sort --check -n "$WORK/reloads"
 }
 
+deployer() {
+	on 2 systemctl show --property MainPID huffleraft-deploy@srv-app
+}
+
 upgrade() {
 	must "the role forms a cluster" start_cluster
 	SIZE=$(on 1 stat -c %s /usr/local/bin/huffleraft)
@@ -156,7 +160,14 @@ upgrade() {
 	check "the role runs with the first archive again" play -e "huffleraft_archive=$first"
 	check "all hosts have the first program again" eval 'is "0 0 0" installed && is "0 0 0" running'
 
+	must "there is a source" run 1 'mkdir /mnt/kv/app; echo 1 >/mnt/kv/app/file'
+	echo "huffleraft_deployments=[{'source': '/mnt/kv/app', 'directory': '/srv/app'}]" >>"$PLAYBOOKS/inventory.ini"
+	check "the role adds a deployment" play -e "huffleraft_archive=$first"
+	check "the witness gets no deployment" on 3 test ! -e /srv/app
+	before=$(deployer)
+
 	check "the role upgrades the cluster" play
+	check "the upgrade restarts the deployments" not is "$before" deployer
 	check "all nodes run the new program" is "1 1 1" running
 	check "they were reloaded one at a time" reloaded_in_turn
 	check "no write to the open file has failed" on 1 systemctl is-active job

@@ -12,7 +12,6 @@
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <string.h>
-#include <sys/param.h>
 #include <unistd.h>
 
 #include <utlist.h>
@@ -326,8 +325,6 @@ static int vacate(struct planner *p, struct source_name *name)
 
 #define LONG_PATHS " (entries whose paths exceed 4095 bytes)"
 
-enum { SPARED = 1 }; /* A result: the name, or one below it, stays. */
-
 /* A directory that is being searched. */
 struct search {
 	uint64_t ino;
@@ -362,6 +359,7 @@ int compare_add_extra(struct planner *p, struct old_file *old, const char *path,
 /* Adds an entry of `dir`, after all that is below it. */
 static int add_extra(struct planner *p, char path[PATH_MAX], struct search dir)
 {
+	const uint64_t spared_n = p->spared_n;
 	struct extra *extra = new_extra(p, path, dir.ino, dir.stay);
 	int rv = present_find(p, extra->path, &extra->old);
 
@@ -371,7 +369,8 @@ static int add_extra(struct planner *p, char path[PATH_MAX], struct search dir)
 	if (dir.stay != STAY_IN_WAY &&
 	    source_is_spared(&p->source, extra->old->ino)) {
 		plan_note(p, "kept", path, "");
-		return SPARED;
+		p->spared_n++;
+		return 0;
 	}
 	/* This comes first, because the way back up is long in a deep tree. */
 	rv = present_remove(p, extra->old, extra->path, dir.ino, dir.stay);
@@ -380,8 +379,8 @@ static int add_extra(struct planner *p, char path[PATH_MAX], struct search dir)
 			p, path,
 			(struct search){extra->old->ino, dir.stay, NULL, ""});
 	}
-	if (rv != 0) {
-		return rv;
+	if (rv != 0 || p->spared_n > spared_n) {
+		return rv; /* A directory stays if any name below it does. */
 	}
 	if (dir.known != NULL) {
 		dir.known->is_touched = true;
@@ -417,7 +416,8 @@ static int visit(struct planner *p, char path[PATH_MAX], const char *entry,
 	if (p->request->tree != 0 && dir.stay == STAY_EXTRA &&
 	    !source_can_join(path, entry)) {
 		note_missing(p, path, LONG_PATHS);
-		return SPARED;
+		p->spared_n++;
+		return 0;
 	}
 	rv = source_join(&p->source, path, entry);
 	if (rv != 0 || source_find(&p->source, path) != NULL) {
@@ -436,13 +436,12 @@ static int search(struct planner *p, char path[PATH_MAX], struct search dir)
 {
 	const size_t len = strlen(path);
 	DIR *entries = opendir(cursor_enter(&p->present, path));
-	bool is_spared = false;
 	int rv = 0;
 
 	if (entries == NULL) {
 		return present_fail(p, path);
 	}
-	while (rv >= 0) {
+	while (rv == 0) {
 		const struct dirent *entry;
 
 		errno = 0;
@@ -452,11 +451,10 @@ static int search(struct planner *p, char path[PATH_MAX], struct search dir)
 			break;
 		}
 		rv = visit(p, path, entry->d_name, dir);
-		is_spared |= rv == SPARED;
 		path[len] = '\0';
 	}
 	(void)closedir(entries);
-	return rv == 0 && is_spared ? SPARED : rv;
+	return rv;
 }
 
 static int find_extras(struct planner *p, struct source_name *name)
@@ -487,7 +485,7 @@ static int find_extras(struct planner *p, struct source_name *name)
 	}
 	dir.ino = name->old->ino;
 	dir.stay = is_dir(name) ? STAY_EXTRA : STAY_IN_WAY;
-	return MIN(search(p, path, dir), 0);
+	return search(p, path, dir);
 }
 
 static struct search in_root(struct planner *p, enum stay stay,
@@ -523,7 +521,7 @@ static int find_held(struct planner *p)
 				   "huffctl needs this name; rename the file");
 	}
 	memcpy(path, p->holding_path, sizeof(p->holding_path));
-	return MIN(add_extra(p, path, in_root(p, STAY_HELD, "")), 0);
+	return add_extra(p, path, in_root(p, STAY_HELD, ""));
 }
 
 static int run_pass(struct planner *p,

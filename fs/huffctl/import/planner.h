@@ -108,6 +108,7 @@ struct planner {
 	char holding_path[sizeof(".huffctl-keep-01234567")];
 	struct old_file *holding;
 	uint64_t missing_n; /* Names that a revert cannot restore. */
+	uint64_t spared_n;  /* Extra names that it must not remove. */
 	struct err err;
 };
 

@@ -298,7 +298,23 @@ for _ in range(17):
     os.chdir("x" * 255)' "$D"
 check "a path that is too long stops a revert" refused 1 "exceed 4095 bytes" revert
 check "unless it is partial" revert --partial
+check "a revert that would remove a directory with too long paths is refused" \
+	refused 1 "--partial" limit "$HUFFCTL" revert --yes --to "$BEFORE" "$D/$(in_dir 'echo x*')"
 in_dir 'rm -r x*'
+
+# The first call lists the extra file, and the second should find the end.
+import_with_failing_listing() {
+	tar c -C "$S" . | limit strace -f -o /dev/null -P "$MNT/.stale/dir" \
+		-e trace=getdents64 -e inject=getdents64:error=EIO:when=2 \
+		"$HUFFCTL" import --delete --dry-run - "$D"
+}
+
+if strace -o /dev/null true; then
+	must "an empty file is imported" fresh 'touch file'
+	in_dir 'touch extra'
+	check "an error while DIR is listed ends the import" \
+		refused 1 "Input/output error" import_with_failing_listing
+fi
 
 check "some files are imported" fresh 'truncate -s 129M big; ln big link; echo 1 >small'
 in_dir 'echo 2 >small'

@@ -77,7 +77,10 @@ static void warn_of_revert(const struct plan *plan)
 
 void advice_warn(const struct plan_request *request, const struct plan *plan)
 {
+	bool may_need_undo = plan->totals.destroys;
+
 	if (request->tree != 0) {
+		may_need_undo = plan->totals.edits > 0;
 		warn_of_revert(plan);
 	} else {
 		warn_of_import(request, plan);
@@ -87,9 +90,7 @@ void advice_warn(const struct plan_request *request, const struct plan *plan)
 			WARNING
 			"the new contents exceed the free space on this node's disk");
 	}
-	if (plan->no_undo[0] != '\0' &&
-	    (request->tree != 0 ? plan->totals.edits > 0
-				: plan->totals.destroys)) {
+	if (plan->no_undo[0] != '\0' && may_need_undo) {
 		output_note(WARNING "this cannot be undone: %s", plan->no_undo);
 	} else if (plan->expiring.n > 0) {
 		output_note(
@@ -141,7 +142,7 @@ static int64_t count_selected(struct mount_call *call)
 	const struct selection *s = call->ctx;
 	const int fd = control_open(call->mount, call->file, O_RDONLY);
 	FILE *log = fdopen(fd, "r"); /* Exit closes it. */
-	uint64_t newest = s->last;   /* That is not counted yet. */
+	uint64_t newest = s->last;   /* Of the uncounted revisions. */
 	struct log_line line;
 	int64_t n = 0;
 	int rv = fd;
@@ -176,7 +177,7 @@ static void advise_range(const struct arguments *args, const struct plan *plan,
 	if (after <= applied->before) {
 		return;
 	}
-	memcpy(s.path, args->path, len);
+	memcpy(s.path, args->path, len); /* With nothing left, it stays ".". */
 	(void)snprintf(s.user, sizeof(s.user), "%u", geteuid());
 	n = control_read(args->mount, ".ctl/log", count_selected, &s,
 			 &(struct err){0});

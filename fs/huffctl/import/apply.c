@@ -97,10 +97,11 @@ static int check_upload(const struct applier *a, int fd)
 	if (a->has_guards) {
 		return st.st_ino == a->large_ino ? 0 : -ENOENT;
 	}
-	return st.st_mode == (S_IFREG | 0600) && st.st_nlink == 1 &&
-			       st.st_uid == geteuid()
-		       ? 0
-		       : -ENOENT;
+	if (st.st_mode != (S_IFREG | 0600) || st.st_nlink != 1 ||
+	    st.st_uid != geteuid()) {
+		return -ENOENT;
+	}
+	return 0;
 }
 
 static int write_piece(const void *ctx, struct err *err)
@@ -182,6 +183,16 @@ static size_t comparison_size(const struct applier *a,
 	return transaction_step_size(&step);
 }
 
+/* Leaves edit `n`, which is at that offset, for the following transaction. */
+static int end_before(struct applier *a, size_t n, off_t offset)
+{
+	a->n = n;
+	if (fseeko(a->plan->edits, offset, SEEK_SET) != 0) {
+		return spool_explain(-errno, a->err);
+	}
+	return 0;
+}
+
 /*
  * Reads the edits of the next transaction. It separates joined edits only if
  * they fill it on their own. A large file begins one, because its upload may
@@ -190,27 +201,29 @@ static size_t comparison_size(const struct applier *a,
  */
 static int fill(struct applier *a)
 {
-	FILE *file = a->plan->edits;
-	off_t boundary = 0; /* Where the last group of joined edits begins. */
-	size_t boundary_n = 0;
+	/* Where the last group of joined edits begins: its offset and index. */
+	off_t group_at = 0;
+	size_t group_n = 0;
 	bool has_large = false;
 	size_t bytes = 0;
 	size_t steps = 0;
+	/* Without guards, half of the steps are left for comparisons. */
 	const size_t steps_max = a->has_guards || plan_is_atomic(a->plan)
 					 ? TRANSACTION_STEPS_MAX
 					 : TRANSACTION_STEPS_MAX / 2;
 
 	for (a->n = 0; a->done + a->n < a->plan->totals.edits; a->n++) {
-		const off_t at = ftello(file);
+		const off_t at = ftello(a->plan->edits);
 		struct plan_edit edit;
 		int rv = plan_read(a->plan, &edit, a->err);
+		bool is_full;
 
 		if (rv != 0) {
 			return rv;
 		}
-		if (!edit.is_joined || boundary_n == 0) {
-			boundary = at;
-			boundary_n = edit.is_joined ? 0 : a->n;
+		if (!edit.is_joined) {
+			group_at = at;
+			group_n = a->n;
 		}
 		bytes += size_of(a, &edit);
 		steps++;
@@ -218,14 +231,15 @@ static int fill(struct applier *a)
 			bytes += comparison_size(a, &edit);
 			steps++;
 		}
-		if (steps > steps_max ||
-		    (bytes > COMMAND_DATA_MAX && a->n > 0) ||
-		    (edit.is_upload && boundary_n > 0) ||
+		is_full = steps > steps_max ||
+			  (bytes > COMMAND_DATA_MAX && a->n > 0);
+		if (is_full ||
 		    (has_large && edit.step.op == TRANSACTION_LINK)) {
-			a->n = boundary_n > 0 ? boundary_n : a->n;
-			return fseeko(file, boundary, SEEK_SET) == 0
-				       ? 0
-				       : spool_explain(-errno, a->err);
+			return group_n > 0 ? end_before(a, group_n, group_at)
+					   : end_before(a, a->n, at);
+		}
+		if (edit.is_upload && group_n > 0) {
+			return end_before(a, group_n, group_at);
 		}
 		has_large |= edit.is_upload;
 		a->edits[a->n] = edit;
@@ -277,10 +291,11 @@ static void put_comparisons(const struct applier *a, FILE *f)
 	for (size_t i = 0; i < a->n; i++) {
 		const struct plan_edit *edit = &a->edits[i];
 		const size_t size = comparison_size(a, edit);
+		const bool has_new_parent = edit->step.guard.at.parent >
+					    PLAN_NEW_INODE + a->inodes_n;
 		json_t *item;
 
-		if (size == 0 ||
-		    edit->step.guard.at.parent > PLAN_NEW_INODE + a->inodes_n) {
+		if (size == 0 || has_new_parent) {
 			continue;
 		}
 		bytes += size;
@@ -408,15 +423,22 @@ static int apply_next(struct applier *a)
 	a->large = NULL;
 	(void)snprintf(a->temporary, sizeof(a->temporary), "%s%08x",
 		       a->plan->upload_prefix, (uint32_t)random_id());
-	rv = rv != 0 ? rv : fill(a);
-	rv = rv != 0 ? rv : values_fetch(&a->values, a->edits, a->n, a->err);
-	rv = rv != 0 ? rv : upload_large(a);
-	rv = rv != 0 ? rv : commit_edits(a);
-	/* While the cluster does not answer, that is left to the TTL. */
+	if (rv == 0) {
+		rv = fill(a);
+	}
+	if (rv == 0) {
+		rv = values_fetch(&a->values, a->edits, a->n, a->err);
+	}
+	if (rv == 0) {
+		rv = upload_large(a);
+	}
+	if (rv == 0) {
+		rv = commit_edits(a);
+	}
+	/* While the cluster does not answer, the TTL removes the upload. */
 	if (rv != 0 && rv != -EROFS && rv != -ETIMEDOUT && a->large != NULL) {
 		remove_upload(a);
 	}
-	a->done += rv == 0 ? a->n : 0;
 	return rv;
 }
 
@@ -457,7 +479,10 @@ int apply_plan(const char *mount, struct plan *plan, struct applied *applied,
 	rewind(plan->edits);
 	while (rv == 0 && a->done < plan->totals.edits) {
 		rv = apply_next(a);
-		applied->transactions += rv == 0 && edits_user_path(a);
+		if (rv == 0) {
+			a->done += a->n;
+			applied->transactions += edits_user_path(a);
+		}
 	}
 	applied->has_changed |= a->done > 0 || rv == -ETIMEDOUT;
 	if (rv != 0 && applied->has_changed) {

@@ -253,10 +253,13 @@ static int read_members(struct reader *r)
 	while (rv == 0 && (status = archive_read_next_header(
 				   archive, &entry)) != ARCHIVE_EOF) {
 		/* This warning says that a name was left as it is. */
-		rv = status == ARCHIVE_OK || (status == ARCHIVE_WARN &&
-					      archive_errno(archive) == EILSEQ)
-			     ? read_member(r, entry)
-			     : fail(r, archive_error_string(archive));
+		const bool is_raw_name = status == ARCHIVE_WARN &&
+					 archive_errno(archive) == EILSEQ;
+
+		if (status != ARCHIVE_OK && !is_raw_name) {
+			return fail(r, archive_error_string(archive));
+		}
+		rv = read_member(r, entry);
 	}
 	/* libarchive also accepts an archive that stops between two members. */
 	if (rv == 0 && (r->zeros < END_MARK_BYTES ||

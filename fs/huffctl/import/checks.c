@@ -19,9 +19,10 @@ static uint64_t limit_of(const struct report *report, enum setting which)
 {
 	const struct report_member *leader = report_leader(report);
 
-	return leader != NULL && leader->settings[which] > 0
-		       ? (uint64_t)leader->settings[which]
-		       : UINT64_MAX;
+	if (leader == NULL || leader->settings[which] <= 0) {
+		return UINT64_MAX;
+	}
+	return (uint64_t)leader->settings[which];
 }
 
 int checks_read_limits(struct planner *p)
@@ -62,16 +63,18 @@ static int64_t history_room(const struct planner *p)
 	char tree[sizeof(".rev/-9223372036854775807")];
 
 	if (undo != NULL && json_is_integer(status_of(p, "history_revision"))) {
-		return (int64_t)(size_of(undo) -
-				 MIN(size_of(undo), added - MIN(added, spare)));
+		const uint64_t displaced = added - MIN(added, spare);
+
+		return (int64_t)(size_of(undo) - MIN(size_of(undo), displaced));
 	}
 	/* A daemon of 0.5.0, or one that has just started, reports no more. */
 	(void)snprintf(tree, sizeof(tree), ".rev/%" PRId64,
 		       control_revision(p->args->mount));
-	return control_open(p->args->mount, tree, O_PATH) <
-			       0 /* Exit closes it. */
-		       ? -1
-		       : (int64_t)size_of(status_of(p, "history_max_bytes"));
+	/* Exit closes it. */
+	if (control_open(p->args->mount, tree, O_PATH) < 0) {
+		return -1;
+	}
+	return (int64_t)size_of(status_of(p, "history_max_bytes"));
 }
 
 /* Finds the touched files that a revert would leave out or could not read. */
@@ -147,7 +150,7 @@ static int check_disk(struct planner *p)
 			-ENOSPC, &p->err, ERR_EXIT_FAILURE,
 			"not applied: this node's disk is nearly full; free space on it");
 	}
-	if (p->request->tree == 0 && fstat(p->plan.values, &st) == 0) {
+	if (!restores_past(p) && fstat(p->plan.values, &st) == 0) {
 		needed = MIN(needed, st.st_blocks * DEV_BSIZE);
 	}
 	p->plan.may_fill_disk = needed > MAX(room, 0);
@@ -170,6 +173,14 @@ static int64_t number_of(const json_t *lock, const char *key)
 	return json_is_integer(value) ? json_integer_value(value) : -1;
 }
 
+static bool touches_path(struct planner *p, const char *path)
+{
+	struct old_file *old;
+
+	return present_find(p, path, &old) == 0 && old != NULL &&
+	       old->is_touched;
+}
+
 /* SQLite's lock on a database also stands for its journals. */
 static bool touches_journal(struct planner *p, const char *database)
 {
@@ -177,14 +188,12 @@ static bool touches_journal(struct planner *p, const char *database)
 
 	for (size_t i = 0; i < ARRAY_SIZE(journal_suffixes); i++) {
 		const struct source_name *name;
-		struct old_file *old;
 
 		(void)snprintf(path, sizeof(path), "%s%s", database,
 			       journal_suffixes[i]);
 		name = source_find(&p->source, path);
 		if ((name != NULL && name->action != ACTION_NONE) ||
-		    (present_find(p, path, &old) == 0 && old != NULL &&
-		     old->is_touched)) {
+		    touches_path(p, path)) {
 			return true;
 		}
 	}
@@ -210,6 +219,7 @@ static bool is_same_holder(const json_t *a, const json_t *b)
 	       strcmp(text_of(a, "node"), text_of(b, "node")) == 0;
 }
 
+/* Returns true, and names the holder, if the lock is in the plan's way. */
 static bool note_obstacle(struct planner *p, const json_t *lock)
 {
 	const struct old_file *old =
@@ -298,11 +308,9 @@ static const char *find_journal(struct planner *p, const char *path,
 				uint64_t tree)
 {
 	const struct source_name *name = source_find(&p->source, path);
-	struct old_file *old;
 
 	if ((name != NULL && name->file != NULL && !name->file->is_missing) ||
-	    (present_find(p, path, &old) == 0 && old != NULL &&
-	     old->is_touched)) {
+	    touches_path(p, path)) {
 		return NULL;
 	}
 	if (checks_is_live_journal(source_enter(&p->source, tree, path))) {
@@ -334,7 +342,7 @@ static int check_database(struct planner *p, const struct source_name *name)
 				"not applied: \"%.200s\" holds a part of the database %s; "
 				"%s, or use --force, which can damage the database",
 				path, when,
-				p->request->choose != NULL
+				is_undo(p)
 					? "begin the range at that file's creation, which huffctl log shows"
 					: "give its directory as PATH");
 		}

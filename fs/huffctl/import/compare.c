@@ -1,10 +1,10 @@
 /*
  * Compares the source with the mount. Each pass visits parents first.
  *
- *   look()         finds the inode at each name, and drops devices
- *   decide()       chooses the action for each file
- *   find_extras()  finds the entries that the source lacks
- *   vacate()       notes the old files that lose their name to another
+ *   find_old()       finds the inode at each name, and drops what is left out
+ *   decide()         chooses the action for each file
+ *   find_extras()    finds the entries that the source lacks
+ *   note_replaced()  notes the old files that lose their name to another
  */
 #include <dirent.h>
 #include <elf.h>
@@ -45,14 +45,14 @@ static bool is_above_dir(const struct planner *p,
  */
 static bool expires(struct planner *p, const char *path)
 {
-	return p->request->tree != 0 &&
+	return restores_past(p) &&
 	       source_expires(cursor_enter(&p->present, path));
 }
 
 /* The same for the tree in .rev. Ask last, because reading that is slow. */
 static bool had_expiry(struct planner *p, const struct source_name *name)
 {
-	return p->request->tree != 0 &&
+	return restores_past(p) &&
 	       source_expires(
 		       source_enter(&p->source, name->file->tree, name->path));
 }
@@ -65,17 +65,19 @@ static bool is_left_out(struct planner *p, const struct source_name *name)
 		return S_ISCHR(mode) || S_ISBLK(mode);
 	}
 	/* Leaving out the name of a permanent file would remove that file. */
-	return p->request->choose == NULL &&
-	       strcmp(name->path, p->source.dir) != 0 &&
+	return !is_undo(p) && strcmp(name->path, p->source.dir) != 0 &&
 	       (name->old == NULL || name->old_expires) && had_expiry(p, name);
 }
 
-static int look(struct planner *p, struct source_name *name)
+/* A revert's PATH may be any file, but an import's DIR may not. */
+static bool must_be_dir(const struct planner *p, const struct source_name *name)
 {
-	const bool leads_to_dir =
-		p->request->tree != 0
-			? is_above_dir(p, name)
-			: strlen(name->path) <= strlen(p->source.dir);
+	return is_above_dir(p, name) ||
+	       (!restores_past(p) && strcmp(name->path, p->source.dir) == 0);
+}
+
+static int find_old(struct planner *p, struct source_name *name)
+{
 	struct source_file *file = name->file;
 	int rv = 0;
 
@@ -88,19 +90,20 @@ static int look(struct planner *p, struct source_name *name)
 		HASH_DEL(p->source.names, name);
 		return 0;
 	}
-	if (name->parent == NULL ||
-	    (was_dir(name->parent) && p->request->choose == NULL)) {
+	/* An undo has set name->old already. */
+	if (name->parent == NULL || (was_dir(name->parent) && !is_undo(p))) {
 		rv = present_find(p, name->path, &name->old);
 	}
 	if (rv != 0) {
 		return rv;
 	}
-	if (leads_to_dir &&
+	if (must_be_dir(p, name) &&
 	    (!is_dir(name) || (name->old != NULL && !was_dir(name)))) {
+		const bool is_link =
+			name->old != NULL && S_ISLNK(name->old->attr.mode);
+
 		return source_fail(&p->source, name->path,
-				   name->old != NULL &&
-						   S_ISLNK(name->old->attr.mode)
-					   ? "symbolic links are not followed"
+				   is_link ? "symbolic links are not followed"
 					   : "it is not a directory");
 	}
 	if (file == NULL || (was_dir(name) && is_above_dir(p, name))) {
@@ -177,7 +180,8 @@ bool compare_may_overwrite(struct planner *p, const struct source_name *name)
 }
 
 /* Chooses the action for a name whose inode has the right type. */
-static int change(struct planner *p, struct source_name *name, bool same_value)
+static int decide_change(struct planner *p, struct source_name *name,
+			 bool same_value)
 {
 	struct old_file *old = name->old;
 	const struct source_attributes *attr = &name->file->attr;
@@ -186,8 +190,7 @@ static int change(struct planner *p, struct source_name *name, bool same_value)
 			     source_has_access_of(&old->attr, attr) &&
 			     old->attr.mtime_ns == attr->mtime_ns;
 	/* What an undo reverses has reached all links too. */
-	const bool is_undone = p->request->choose != NULL &&
-			       old->ino == name->file->past_ino &&
+	const bool is_undone = is_undo(p) && old->ino == name->file->past_ino &&
 			       old->links == name->file->past_links &&
 			       !old->is_claimed && old->rewriter == NULL;
 	const bool is_shared = !is_dir(name) && !is_undone &&
@@ -250,7 +253,7 @@ static int decide_file(struct planner *p, struct source_name *name)
 	}
 	set_time(p, name, same_value);
 	name->action = ACTION_MAKE;
-	rv = is_alike ? change(p, name, same_value) : 0;
+	rv = is_alike ? decide_change(p, name, same_value) : 0;
 	if (rv == 0 && name->action == ACTION_MAKE) {
 		rv = present_compare_xattrs(p, name, NULL);
 	}
@@ -279,7 +282,7 @@ static int decide(struct planner *p, struct source_name *name)
 		name->action = was_dir(name) ? ACTION_NONE : ACTION_MAKE;
 		return 0;
 	}
-	if (p->request->tree == 0) {
+	if (!restores_past(p)) {
 		limit_owner(&file->attr, name->old);
 	}
 	rv = decide_file(p, name);
@@ -291,6 +294,7 @@ static int decide(struct planner *p, struct source_name *name)
 	if (rv == 0 && loses_links(name)) {
 		plan_note_file(&p->plan.unlinked, name->path);
 	}
+	/* Without guards, a revision protects a change in place (rule 3). */
 	if (rv == 0 && p->plan.cluster_version < CLUSTER_VERSION_GUARDS &&
 	    S_ISREG(file->attr.mode) && name->action != ACTION_NONE &&
 	    name->action != ACTION_MAKE) {
@@ -302,23 +306,26 @@ static int decide(struct planner *p, struct source_name *name)
 
 bool compare_needs_link(const struct source_name *name)
 {
-	const struct source_name *first =
-		name->file != NULL ? name->file->first : name;
+	const struct source_file *file = name->file;
 
-	return name != first && !name->file->is_missing &&
-	       (first->action == ACTION_MAKE || name->old != first->old);
+	if (file == NULL || file->is_missing || name == file->first) {
+		return false;
+	}
+	return file->first->action == ACTION_MAKE ||
+	       name->old != file->first->old;
 }
 
-static int vacate(struct planner *p, struct source_name *name)
+static int note_replaced(struct planner *p, struct source_name *name)
 {
 	if (name->action != ACTION_MAKE && !compare_needs_link(name)) {
 		return 0;
 	}
 	name->parent->is_touched = true;
-	return name->old == NULL
-		       ? 0
-		       : present_remove(p, name->old, name->path,
-					name->parent->old->ino, STAY_IN_WAY);
+	if (name->old == NULL) {
+		return 0;
+	}
+	return present_remove(p, name->old, name->path, name->parent->old->ino,
+			      STAY_IN_WAY);
 }
 
 /* ---- Extra names ------------------------------------------------------ */
@@ -399,13 +406,14 @@ static void note_missing(struct planner *p, const char *path,
 static int visit(struct planner *p, char path[PATH_MAX], const char *entry,
 		 struct search dir)
 {
+	const bool is_internal =
+		path[0] == '\0' &&
+		(reserved_in_root(entry, strlen(entry)) || is_board(p, entry) ||
+		 strcmp(entry, p->holding_path) == 0);
 	int rv;
 
-	if (!command_is_name(entry, strlen(entry)) ||
-	    !begins_with(entry, dir.prefix) ||
-	    (path[0] == '\0' &&
-	     (reserved_in_root(entry, strlen(entry)) || is_board(p, entry) ||
-	      strcmp(entry, p->holding_path) == 0))) {
+	if (is_internal || !command_is_name(entry, strlen(entry)) ||
+	    !begins_with(entry, dir.prefix)) {
 		return 0;
 	}
 	if (dir.stay == STAY_IN_WAY && !p->source.deletes) {
@@ -413,7 +421,7 @@ static int visit(struct planner *p, char path[PATH_MAX], const char *entry,
 				   "a file replaces a directory that is not "
 				   "empty only with --delete");
 	}
-	if (p->request->tree != 0 && dir.stay == STAY_EXTRA &&
+	if (restores_past(p) && dir.stay == STAY_EXTRA &&
 	    !source_can_join(path, entry)) {
 		note_missing(p, path, LONG_PATHS);
 		p->spared_n++;
@@ -470,8 +478,7 @@ static int find_extras(struct planner *p, struct source_name *name)
 	if (name->file != NULL && name->file->has_long_paths) {
 		note_missing(p, name->path, LONG_PATHS);
 	}
-	if (name->old == NULL || is_above_dir(p, name) ||
-	    p->request->choose != NULL) {
+	if (name->old == NULL || is_above_dir(p, name) || is_undo(p)) {
 		return 0;
 	}
 	(void)snprintf(path, sizeof(path), "%s", name->path);
@@ -499,7 +506,7 @@ int compare_find_uploads(struct planner *p)
 {
 	char path[PATH_MAX] = "";
 
-	/* Then they have been found already. */
+	/* find_extras() has searched the root already. */
 	if (p->source.deletes && p->source.dir[0] == '\0') {
 		return 0;
 	}
@@ -524,22 +531,6 @@ static int find_held(struct planner *p)
 	return add_extra(p, path, in_root(p, STAY_HELD, ""));
 }
 
-static int run_pass(struct planner *p,
-		    int (*pass)(struct planner *, struct source_name *))
-{
-	struct source_name *name;
-	struct source_name *next;
-
-	HASH_ITER (hh, p->source.names, name, next) {
-		int rv = pass(p, name);
-
-		if (rv != 0) {
-			return rv;
-		}
-	}
-	return 0;
-}
-
 static int by_path(const struct source_name *a, const struct source_name *b)
 {
 	return strcmp(a->path, b->path);
@@ -548,16 +539,16 @@ static int by_path(const struct source_name *a, const struct source_name *b)
 int compare_trees(struct planner *p)
 {
 	static int (*const passes[])(struct planner *, struct source_name *) = {
-		look,
+		find_old,
 		decide,
 		find_extras,
-		vacate,
+		note_replaced,
 	};
 	int rv = 0;
 
 	HASH_SORT(p->source.names, by_path);
 	for (size_t i = 0; rv == 0 && i < ARRAY_SIZE(passes); i++) {
-		rv = run_pass(p, passes[i]);
+		rv = plan_each_name(p, passes[i]);
 	}
 	return rv != 0 ? rv : find_held(p);
 }

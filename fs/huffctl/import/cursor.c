@@ -73,7 +73,10 @@ const char *cursor_enter(struct cursor *cursor, const char *path)
 	rv = strcmp(dir, cursor->path) != 0 ? move_to(cursor, dir) : 0;
 	if (rv != 0 || (current != cursor && fchdir(cursor->dir) != 0)) {
 		current = NULL;
-		return rv != -ENOTDIR && fchdir(cursor->root) == 0 ? path : "";
+		if (rv == -ENOTDIR || fchdir(cursor->root) != 0) {
+			return ""; /* Any call fails with ENOENT. */
+		}
+		return path; /* The call meets the parent's error itself. */
 	}
 	current = cursor;
 	if (slash != NULL) {

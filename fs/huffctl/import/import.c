@@ -66,9 +66,10 @@ static int use_plan(struct importer *im, struct plan *plan, struct err *err)
 	if (im->applied.before == 0 && !is_irreversible) {
 		im->applied.before = control_catch_up(args->mount, err);
 	}
-	return im->applied.before < 0
-		       ? (int)im->applied.before
-		       : apply_plan(args->mount, plan, &im->applied, err);
+	if (im->applied.before < 0) {
+		return (int)im->applied.before;
+	}
+	return apply_plan(args->mount, plan, &im->applied, err);
 }
 
 static int import(struct importer *im, struct err *err)

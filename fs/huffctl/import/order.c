@@ -1,16 +1,7 @@
 /*
- * Writes the edits. It reads nothing from the mount, so it can try several
- * orders, and takes the first that stays within the limits.
- *
- *   reverse_moves()   renames files back, for an undo
- *   hold_donors()     links the needed contents that are in the way
- *   remove_early()    removes what is in the way, or whose space is needed
- *   shrink()          frees more space, as a last resort
- *   update()          makes, renames and changes the files
- *   update_donors()   overwrites the files whose contents were needed
- *   update_link()     gives files their other names
- *   remove_late()     removes the rest
- *   finish_dir()      sets the times of directories
+ * Writes the edits, in the order of write_edits(). That reads nothing from the
+ * mount, and tracks the usage that the edits would cause. So it can try each
+ * strategy, and take the first that stays within the limits.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -44,8 +35,9 @@ struct order {
 	struct planner *planner;
 	struct plan_totals *totals;
 	enum strategy strategy;
-	bool joins; /* The next edit belongs to the previous one. */
-	bool uploads;
+	int error;        /* The first; emit() then writes no more. */
+	bool joins;       /* The next edit belongs to the previous one. */
+	bool uploads;     /* Some file is too large for a transaction. */
 	uint64_t holding; /* The inode of the holding directory, or 0. */
 	struct usage usage;
 	struct usage checked; /* At the last point between transactions. */
@@ -54,7 +46,8 @@ struct order {
 
 /* ---- One edit --------------------------------------------------------- */
 
-static void check_usage(struct order *o)
+/* A tree above a limit may still shrink, so only growth counts. */
+static void note_peak(struct order *o)
 {
 	if (o->usage.bytes > o->checked.bytes) {
 		o->peak.bytes = MAX(o->peak.bytes, o->usage.bytes);
@@ -70,7 +63,7 @@ static void begin_group(struct order *o)
 {
 	o->joins = false;
 	if (o->strategy != ALL_AT_ONCE) {
-		check_usage(o);
+		note_peak(o);
 	}
 }
 
@@ -188,19 +181,20 @@ static void touch(struct order *o, struct plan_edit *edit, struct old_file *old)
 	edit->step.guard.is_unlocked = !o->planner->args->force;
 }
 
-static int emit(struct order *o, struct plan_edit *edit)
+static void emit(struct order *o, struct plan_edit *edit)
 {
 	struct planner *p = o->planner;
 	struct transaction_step *step = &edit->step;
 	const char *name = step->name != NULL ? step->name : "";
-	int rv;
 
 	step->path_len = strlen(step->path);
 	step->name_len = strlen(name);
 	edit->is_joined = o->joins;
-	rv = check_step(p, edit);
-	if (rv != 0) {
-		return rv;
+	if (o->error == 0) {
+		o->error = check_step(p, edit);
+	}
+	if (o->error != 0) {
+		return;
 	}
 	o->joins = true;
 	o->totals->edits++;
@@ -209,133 +203,127 @@ static int emit(struct order *o, struct plan_edit *edit)
 	if (fwrite(edit, offsetof(struct plan_edit, text), 1, p->plan.edits) !=
 		    1 ||
 	    fprintf(p->plan.edits, "%s%s", step->path, name) < 0) {
-		return spool_explain(-errno, &p->err);
+		o->error = spool_explain(-errno, &p->err);
 	}
-	return 0;
 }
 
-/* Emits a link or a move of the file at `from`. */
-static int emit_from(struct order *o, struct plan_edit *edit, const char *from,
-		     struct transaction_place place)
+/* Emits a link or a move from a path, which must lead to `parent` and `ino`. */
+static void emit_from(struct order *o, struct plan_edit *edit, const char *from,
+		      uint64_t parent, uint64_t ino)
 {
-	struct spool_range value;
-	int rv = spool_append(&o->planner->source.spool, from, strlen(from),
-			      &value);
+	struct planner *p = o->planner;
+	struct spool_range value = {0};
+	int rv = spool_append(&p->source.spool, from, strlen(from), &value);
 
-	if (rv != 0) {
-		return spool_explain(rv, &o->planner->err);
+	if (rv != 0 && o->error == 0) {
+		o->error = spool_explain(rv, &p->err);
 	}
 	set_value(edit, value);
-	edit->step.guard.from = place;
-	return emit(o, edit);
+	edit->step.guard.from = (struct transaction_place){parent, ino};
+	emit(o, edit);
 }
 
-static int reverse_moves(struct order *o)
+static void reverse_moves(struct order *o)
 {
-	int rv = 0;
-
-	for (const struct move *m = o->planner->moves; rv == 0 && m != NULL;
-	     m = m->next) {
+	for (const struct move *m = o->planner->moves; m != NULL; m = m->next) {
 		struct plan_edit edit =
 			edit_of(TRANSACTION_MOVE, m->to, m->to_parent, 0);
 
 		begin_group(o);
 		touch(o, &edit, m->old);
-		rv = emit_from(o, &edit, m->from,
-			       (struct transaction_place){m->from_parent,
-							  m->old->ino});
+		emit_from(o, &edit, m->from, m->from_parent, m->old->ino);
 	}
-	return rv;
 }
 
 /* ---- Removing --------------------------------------------------------- */
+
+/* Checks rules 2 and 3 for an edit that removes or overwrites `old`. */
+static void note_destruction(struct order *o, const struct plan_edit *edit,
+			     const struct old_file *old)
+{
+	struct planner *p = o->planner;
+	const char *path = edit->step.path;
+
+	PLAN_ASSERT(p, path_is_within(path, p->source.dir) ||
+			       plan_is_temporary(path));
+	PLAN_ASSERT(p, edit->step.guard.at.ino == old->ino);
+	o->totals->destroys = true;
+}
+
+/* Rule 4: returns whether a receiver has yet to get the file's contents. */
+static bool is_awaited(const struct old_file *old)
+{
+	return old->receiver != NULL && !old->receiver->is_written;
+}
 
 /* Accounts for an edit that takes a name from `old`. */
 static void unlink_old(struct order *o, struct plan_edit *edit,
 		       struct old_file *old)
 {
 	touch(o, edit, old);
-	o->totals->destroys = true;
+	note_destruction(o, edit, old);
 	if (--old->links_left == 0) {
+		PLAN_ASSERT(o->planner, !is_awaited(old));
 		o->usage.inodes--;
 		lose_bytes(o, old->xattr_bytes);
 		lose_contents(o, old, old->path);
 	}
 }
 
-static int remove_old(struct order *o, struct old_file *old, const char *path,
-		      uint64_t parent)
+static void remove_old(struct order *o, struct old_file *old, const char *path,
+		       uint64_t parent)
 {
 	struct plan_edit edit =
 		edit_of(TRANSACTION_REMOVE, path, parent, old->ino);
 
 	unlink_old(o, &edit, old);
-	return emit(o, &edit);
+	emit(o, &edit);
 }
 
 /* Frees the name for a new inode. */
-static int vacate(struct order *o, struct source_name *name)
+static void vacate(struct order *o, struct source_name *name)
 {
-	if (name->ino == 0) {
-		return 0;
+	if (name->ino != 0) {
+		name->ino = 0;
+		remove_old(o, name->old, name->path, name->parent->ino);
 	}
-	name->ino = 0;
-	return remove_old(o, name->old, name->path, name->parent->ino);
 }
 
-static bool has_needed_contents(const struct extra *extra)
+enum removal { EARLY, LATE, BY_RENAME };
+
+static enum removal removal_of(const struct order *o, const struct extra *extra)
 {
 	const struct old_file *old = extra->old;
+	const bool keeps_donor = old->receiver != NULL && !old->is_held &&
+				 old->path == extra->path;
 
-	return old->receiver != NULL && !old->is_held &&
-	       old->path == extra->path;
-}
-
-static bool goes_first(const struct order *o, const struct extra *extra)
-{
-	const struct old_file *old = extra->old;
-
+	if (keeps_donor) {
+		return old->moves ? BY_RENAME : LATE;
+	}
 	if (o->strategy == ALL_AT_ONCE || extra->stay == STAY_IN_WAY) {
-		return true;
+		return EARLY;
 	}
-	if (has_needed_contents(extra)) {
-		return false;
+	/* A directory may contain donors, until all of them are held. */
+	if (S_ISDIR(old->attr.mode) &&
+	    (o->strategy < REMOVE_ALL_FIRST || extra->stay == STAY_HELD)) {
+		return LATE;
 	}
-	if (S_ISDIR(old->attr.mode)) {
-		return o->strategy >= REMOVE_ALL_FIRST &&
-		       extra->stay != STAY_HELD;
-	}
-	return o->strategy != REMOVE_LAST;
+	return o->strategy == REMOVE_LAST ? LATE : EARLY;
 }
 
-static int remove_extras(struct order *o, bool is_first)
+static void remove_extras(struct order *o, enum removal when)
 {
+	struct planner *p = o->planner;
 	const struct extra *extra;
 
-	DL_FOREACH (o->planner->extras, extra) {
-		struct old_file *old = extra->old;
-		const bool is_moved = old->moves && has_needed_contents(extra);
-		int rv = 0;
-
+	DL_FOREACH (p->extras, extra) {
+		PLAN_ASSERT(p, p->source.deletes ||
+				       plan_is_temporary(extra->path));
 		begin_group(o);
-		if (goes_first(o, extra) == is_first && !is_moved) {
-			rv = remove_old(o, old, extra->path, extra->parent);
-		}
-		if (rv != 0) {
-			return rv;
+		if (removal_of(o, extra) == when) {
+			remove_old(o, extra->old, extra->path, extra->parent);
 		}
 	}
-	return 0;
-}
-
-static int remove_early(struct order *o)
-{
-	return remove_extras(o, true);
-}
-
-static int remove_late(struct order *o)
-{
-	return remove_extras(o, false);
 }
 
 /* ---- Holding ---------------------------------------------------------- */
@@ -350,7 +338,7 @@ static void locate_held(const struct order *o, const struct old_file *old,
 }
 
 /* Others may not enter it: the old path may have been closed to them. */
-static int make_holding(struct order *o)
+static void make_holding(struct order *o)
 {
 	struct planner *p = o->planner;
 	struct plan_edit edit =
@@ -359,73 +347,60 @@ static int make_holding(struct order *o)
 	set_attributes(&edit, p->implied);
 	edit.step.mode = S_IFDIR | 0700;
 	o->holding = add_inode(o, &edit);
-	return emit(o, &edit);
+	emit(o, &edit);
 }
 
-static int hold(struct order *o, struct old_file *old)
+/* Links a donor into the holding directory, if all its names go early. */
+static void hold_donor(struct order *o, struct old_file *old)
 {
+	const bool goes_early =
+		old->stay == STAY_IN_WAY ||
+		(old->stay == STAY_EXTRA && o->strategy >= REMOVE_ALL_FIRST);
 	char path[HELD_PATH_MAX];
 	struct plan_edit edit;
-	int rv;
 
+	old->is_held = old->receiver != NULL && goes_early;
+	if (!old->is_held) {
+		return;
+	}
 	begin_group(o);
-	rv = o->holding == 0 ? make_holding(o) : 0;
-	if (rv != 0) {
-		return rv;
+	if (o->holding == 0) {
+		make_holding(o);
 	}
 	locate_held(o, old, path);
 	edit = edit_of(TRANSACTION_LINK, path, o->holding, 0);
 	touch(o, &edit, old);
 	old->links_left++;
-	return emit_from(o, &edit, old->path,
-			 (struct transaction_place){old->parent, old->ino});
+	emit_from(o, &edit, old->path, old->parent, old->ino);
 }
 
-static int hold_donors(struct order *o)
-{
-	int rv = 0;
-
-	for (struct old_file *old = o->planner->old_files;
-	     rv == 0 && old != NULL; old = old->hh.next) {
-		old->is_held = old->receiver != NULL &&
-			       (old->stay == STAY_IN_WAY ||
-				(old->stay == STAY_EXTRA &&
-				 o->strategy >= REMOVE_ALL_FIRST));
-		rv = old->is_held ? hold(o, old) : 0;
-	}
-	return rv;
-}
-
-/* Removes the donors that were held and copied. */
-static int release_donors(struct order *o)
+/* Removes a donor that was held and copied. */
+static void release_donor(struct order *o, struct old_file *old)
 {
 	char path[HELD_PATH_MAX];
-	int rv = 0;
 
-	for (struct old_file *old = o->planner->old_files;
-	     rv == 0 && old != NULL; old = old->hh.next) {
-		if (old->is_held && !old->moves) {
-			begin_group(o);
-			locate_held(o, old, path);
-			rv = remove_old(o, old, path, o->holding);
-		}
+	if (old->is_held && !old->moves) {
+		begin_group(o);
+		locate_held(o, old, path);
+		remove_old(o, old, path, o->holding);
 	}
-	return rv;
 }
 
-/* One that existed before is among the extra names. */
-static int remove_holding(struct order *o)
+/*
+ * Removes the holding directory if this plan creates it. A leftover of an
+ * earlier command is removed with the other extra names.
+ */
+static void remove_holding(struct order *o)
 {
 	struct plan_edit edit =
 		edit_of(TRANSACTION_REMOVE, o->planner->holding_path,
 			STORE_ROOT_INO, o->holding);
 
-	if ((o->holding & PLAN_NEW_INODE) == 0) {
-		return 0;
+	if (o->holding != 0 && o->planner->holding == NULL) {
+		begin_group(o);
+		o->usage.inodes--;
+		emit(o, &edit);
 	}
-	begin_group(o);
-	o->usage.inodes--;
-	return emit(o, &edit);
 }
 
 /* ---- Making and changing ---------------------------------------------- */
@@ -443,47 +418,46 @@ bool order_fits(const struct source_name *name)
 	return size + transaction_step_size(&edit.step) <= COMMAND_DATA_MAX;
 }
 
-static int emit_xattrs(struct order *o, const struct source_name *name)
+static void emit_xattrs(struct order *o, const struct source_name *name)
 {
-	int rv = 0;
+	const struct xattr_edit *x;
 
-	for (const struct xattr_edit *x = name->xattr_edits;
-	     rv == 0 && x != NULL; x = x->next) {
-		struct plan_edit edit =
-			edit_at(x->wanted != NULL ? TRANSACTION_SETXATTR
-						  : TRANSACTION_REMOVEXATTR,
-				name);
+	LL_FOREACH(name->xattr_edits, x)
+	{
+		struct plan_edit edit = edit_at(TRANSACTION_REMOVEXATTR, name);
 
 		edit.step.name = x->name;
 		lose_bytes(o, x->old_bytes);
 		if (x->wanted != NULL) {
+			edit.step.op = TRANSACTION_SETXATTR;
 			set_value(&edit, x->wanted->value);
 			add_bytes(o, strlen(x->name) + x->wanted->value.len);
 		}
-		rv = emit(o, &edit);
+		emit(o, &edit);
 	}
-	return rv;
 }
 
-static int emit_attributes(struct order *o, const struct source_name *name)
+static void emit_attributes(struct order *o, const struct source_name *name)
 {
 	struct plan_edit edit = edit_at(TRANSACTION_SETATTR, name);
 
 	set_attributes(&edit, name->file->attr);
-	return emit(o, &edit);
+	emit(o, &edit);
 }
 
-static int add_contents(struct order *o, struct plan_edit *edit,
-			const struct source_name *name, uint64_t old_size)
+static void add_contents(struct order *o, struct plan_edit *edit,
+			 const struct source_name *name, uint64_t old_size)
 {
 	struct planner *p = o->planner;
 	const struct source_file *file = name->file;
 
-	if (S_ISREG(file->attr.mode) &&
+	PLAN_ASSERT(p, !file->is_missing);
+	if (o->error == 0 && S_ISREG(file->attr.mode) &&
 	    file->value.len > MAX(p->limits.file_bytes, old_size)) {
-		return source_fail(&p->source, name->path,
-				   "the file is larger than --max-value-bytes; "
-				   "raise it with huffctl config set");
+		o->error = source_fail(
+			&p->source, name->path,
+			"the file is larger than --max-value-bytes; "
+			"raise it with huffctl config set");
 	}
 	set_value(edit, file->value);
 	add_bytes(o, file->value.len);
@@ -492,249 +466,255 @@ static int add_contents(struct order *o, struct plan_edit *edit,
 		edit->offset = o->totals->copied_bytes;
 		o->totals->copied_bytes += file->value.len;
 	}
-	return 0;
 }
 
-/* Gives the name the inode of its donor, or of an upload. */
-static int move_in(struct order *o, struct source_name *name)
+/* Returns a move to the name, which replaces the file that is there. */
+static struct plan_edit move_to(struct order *o, struct source_name *name)
 {
-	struct old_file *donor = name->donor;
 	struct plan_edit edit;
-	char held[HELD_PATH_MAX];
-	const bool moves = donor != NULL && donor->moves;
-	/* A rename between two links of one file would do nothing. */
-	int rv = was_dir(name) || (moves && name->old == donor)
-			 ? vacate(o, name)
-			 : 0;
-	const bool replaces = name->ino != 0;
 
+	if (was_dir(name)) {
+		vacate(o, name);
+	}
 	edit = edit_at(TRANSACTION_MOVE, name);
-	edit.is_upload = !moves;
-	if (rv == 0 && edit.is_upload) {
-		name->ino = add_inode(o, &edit);
-		edit.step.guard.from =
-			(struct transaction_place){STORE_ROOT_INO, name->ino};
-		rv = add_contents(o, &edit, name, 0);
-	}
-	if (rv != 0) {
-		return rv;
-	}
-	if (replaces) {
+	if (name->ino != 0) {
 		unlink_old(o, &edit, name->old);
 	}
-	if (!moves) {
-		return emit(o, &edit);
+	return edit;
+}
+
+static void make_from_donor(struct order *o, struct source_name *name)
+{
+	struct old_file *donor = name->donor;
+	char held[HELD_PATH_MAX];
+	struct plan_edit edit;
+
+	/* A rename between two links of one file would do nothing. */
+	if (name->old == donor) {
+		vacate(o, name);
 	}
+	edit = move_to(o, name);
 	name->ino = donor->ino;
 	o->totals->destroys = true;
 	touch(o, &edit, donor);
-	locate_held(o, donor, held);
-	return emit_from(o, &edit, donor->is_held ? held : donor->path,
-			 (struct transaction_place){
-				 donor->is_held ? o->holding : donor->parent,
-				 donor->ino});
+	if (donor->is_held) {
+		locate_held(o, donor, held);
+		emit_from(o, &edit, held, o->holding, donor->ino);
+	} else {
+		emit_from(o, &edit, donor->path, donor->parent, donor->ino);
+	}
+	emit_attributes(o, name);
 }
 
-/* An upload takes its space while the file that it replaces still has its. */
-static void count_upload(struct order *o, const struct source_name *name)
+static void make_from_upload(struct order *o, struct source_name *name)
 {
 	const struct usage before = o->usage;
+	struct plan_edit edit;
 
-	o->uploads = true;
+	/* The upload takes its space while the file to replace still exists. */
 	o->usage.bytes += name->file->value.len;
 	o->usage.inodes++;
-	check_usage(o);
-	o->usage = before;
-	o->checked = before;
+	note_peak(o);
+	o->usage = o->checked = before;
+
+	edit = move_to(o, name);
+	edit.is_upload = o->uploads = true;
+	name->ino = add_inode(o, &edit);
+	edit.step.guard.from =
+		(struct transaction_place){STORE_ROOT_INO, name->ino};
+	add_contents(o, &edit, name, 0);
+	emit(o, &edit);
+	emit_attributes(o, name);
 }
 
-static int make(struct order *o, struct source_name *name)
+static void make_in_transaction(struct order *o, struct source_name *name)
 {
-	const struct source_file *file = name->file;
-	const bool moves = name->donor != NULL && name->donor->moves;
 	struct plan_edit edit;
-	int rv;
 
-	if (moves ||
-	    (file != NULL && S_ISREG(file->attr.mode) && !order_fits(name))) {
-		if (!moves) {
-			count_upload(o, name);
-		}
-		rv = move_in(o, name);
-		return rv != 0 ? rv : emit_attributes(o, name);
-	}
-	rv = vacate(o, name);
+	vacate(o, name);
 	edit = edit_at(TRANSACTION_MAKE, name);
 	edit.compares = name->old == NULL;
-	set_attributes(&edit, file != NULL ? file->attr : o->planner->implied);
 	name->ino = add_inode(o, &edit);
-	if (rv == 0 && file != NULL) {
-		rv = add_contents(o, &edit, name, 0);
+	if (name->file != NULL) {
+		set_attributes(&edit, name->file->attr);
+		add_contents(o, &edit, name, 0);
+	} else {
+		set_attributes(&edit, o->planner->implied);
 	}
-	return rv != 0 ? rv : emit(o, &edit);
+	emit(o, &edit);
 }
 
-static int change(struct order *o, struct source_name *name)
+static void change_in_place(struct order *o, struct source_name *name)
 {
-	const bool overwrites = name->action == ACTION_OVERWRITE;
-	struct plan_edit edit = edit_at(
-		overwrites ? TRANSACTION_MAKE : TRANSACTION_SETATTR, name);
+	struct plan_edit edit = edit_at(TRANSACTION_SETATTR, name);
 	struct old_file *old = name->old;
-	int rv = 0;
 
 	set_attributes(&edit, name->file->attr);
 	old->is_rechecked = true;
 	if (!is_dir(name)) {
 		touch(o, &edit, old);
 	}
-	if (overwrites) {
-		o->totals->destroys = true;
+	if (name->action == ACTION_OVERWRITE) {
+		edit.step.op = TRANSACTION_MAKE;
+		note_destruction(o, &edit, old);
 		lose_contents(o, old, name->path);
-		rv = add_contents(o, &edit, name, old->size);
+		add_contents(o, &edit, name, old->size);
 	}
-	return rv != 0 ? rv : emit(o, &edit);
+	emit(o, &edit);
 }
 
-static int emit_file(struct order *o, struct source_name *name)
+static void emit_file(struct order *o, struct source_name *name)
 {
-	int rv = name->action == ACTION_MAKE ? make(o, name) : change(o, name);
-
-	name->is_visited = true;
-	return rv != 0 ? rv : emit_xattrs(o, name);
+	if (name->action != ACTION_MAKE) {
+		change_in_place(o, name);
+	} else if (name->donor != NULL && name->donor->moves) {
+		make_from_donor(o, name);
+	} else if (name->file != NULL && S_ISREG(name->file->attr.mode) &&
+		   !order_fits(name)) {
+		make_from_upload(o, name);
+	} else {
+		make_in_transaction(o, name);
+	}
+	emit_xattrs(o, name);
+	name->is_written = true;
 }
 
+/* Returns whether the name's old file is a donor, and yet to be overwritten. */
 static bool is_pending_donor(const struct source_name *name)
 {
 	return name->action == ACTION_OVERWRITE &&
-	       name->old->receiver != NULL && !name->is_visited;
+	       name->old->receiver != NULL && !name->is_written;
 }
 
-static int shrink(struct order *o, struct source_name *name)
+/* Frees the space of a file that is replaced or gets shorter. */
+static void shrink(struct order *o, struct source_name *name)
 {
-	if (o->strategy < REMOVE_ALL_FIRST || name->old == NULL ||
-	    name->old->size == 0) {
-		return 0;
+	if (name->old == NULL || name->old->size == 0 ||
+	    is_pending_donor(name)) {
+		return;
 	}
 	if (name->action == ACTION_MAKE || compare_needs_link(name)) {
-		return vacate(o, name);
+		vacate(o, name);
+	} else if (name->action == ACTION_OVERWRITE &&
+		   name->file->value.len < name->old->size) {
+		emit_file(o, name);
 	}
-	return name->action == ACTION_OVERWRITE && !is_pending_donor(name) &&
-			       name->file->value.len < name->old->size
-		       ? emit_file(o, name)
-		       : 0;
 }
 
-static int update(struct order *o, struct source_name *name)
+static void update(struct order *o, struct source_name *name)
 {
-	return name->action == ACTION_NONE || name->is_visited ||
-			       is_pending_donor(name)
-		       ? 0
-		       : emit_file(o, name);
+	if (name->action == ACTION_NONE || name->is_written) {
+		return;
+	}
+	if (is_pending_donor(name)) {
+		return; /* overwrite_donors() does it, after the receiver. */
+	}
+	emit_file(o, name);
 }
 
-/* Follows the receivers to the end of their chain, and works backwards. */
-static int update_donors(struct order *o, struct source_name *start)
+/*
+ * A receiver may be a donor too, as in log -> log.1 -> log.2, so this works
+ * backwards from the end of the chain. A cycle forms one transaction.
+ */
+static void overwrite_donors(struct order *o, struct source_name *start)
 {
 	struct source_name *name = start;
 	bool is_cycle;
-	int rv = 0;
 
 	if (!is_pending_donor(start)) {
-		return 0;
+		return;
 	}
 	while (name->old->receiver != start &&
 	       is_pending_donor(name->old->receiver)) {
 		name = name->old->receiver;
 	}
 	is_cycle = name->old->receiver == start;
-	for (; rv == 0 && !start->is_visited;
-	     name = name->donor != NULL ? name->donor->rewriter : NULL) {
+	for (;; name = name->donor->rewriter) {
 		if (!is_cycle) {
+			PLAN_ASSERT(o->planner, !is_awaited(name->old));
 			begin_group(o);
 		}
-		rv = emit_file(o, name);
+		emit_file(o, name);
+		if (name == start) {
+			break;
+		}
 	}
-	return rv;
 }
 
-static int update_link(struct order *o, struct source_name *name)
+static void add_link(struct order *o, struct source_name *name)
 {
 	const struct source_name *first;
 	struct plan_edit edit;
-	int rv;
 
 	if (!compare_needs_link(name)) {
-		return 0;
+		return;
 	}
 	first = name->file->first;
 	name->parent->is_touched = true;
-	rv = vacate(o, name);
+	vacate(o, name);
 	edit = edit_at(TRANSACTION_LINK, name);
-	return rv != 0 ? rv
-		       : emit_from(o, &edit, first->path,
-				   (struct transaction_place){
-					   first->parent->ino, first->ino});
+	emit_from(o, &edit, first->path, first->parent->ino, first->ino);
 }
 
-static int finish_dir(struct order *o, struct source_name *name)
+static void set_dir_time(struct order *o, struct source_name *name)
 {
-	const struct planner *p = o->planner;
-	const bool is_touched =
-		name->is_touched ||
-		(name->parent == NULL && (o->uploads || o->holding != 0));
+	const bool had_temporary =
+		name->parent == NULL && (o->uploads || o->holding != 0);
 
-	return is_touched && name->file != NULL && is_dir(name) &&
-			       !p->source.is_absent && !p->args->touches
-		       ? emit_attributes(o, name)
-		       : 0;
+	if (name->file != NULL && is_dir(name) &&
+	    (name->is_touched || had_temporary)) {
+		emit_attributes(o, name);
+	}
 }
 
 /* ---- The order -------------------------------------------------------- */
 
-static int run_pass(struct order *o,
-		    int (*pass)(struct order *, struct source_name *))
+static void each_name(struct order *o,
+		      void (*pass)(struct order *, struct source_name *))
 {
-	int rv = 0;
-
-	for (struct source_name *name = o->planner->source.names;
-	     rv == 0 && name != NULL; name = name->hh.next) {
+	for (struct source_name *name = o->planner->source.names; name != NULL;
+	     name = name->hh.next) {
 		begin_group(o);
-		rv = pass(o, name);
+		pass(o, name);
 	}
-	return rv;
 }
 
-static int reset(struct order *o, struct source_name *name)
+static void each_old(struct order *o,
+		     void (*pass)(struct order *, struct old_file *))
 {
-	(void)o;
-	name->ino = name->old != NULL ? name->old->ino : 0;
-	name->is_visited = false;
-	return 0;
+	for (struct old_file *old = o->planner->old_files; old != NULL;
+	     old = old->hh.next) {
+		pass(o, old);
+	}
 }
 
-static const struct {
-	int (*once)(struct order *o);
-	int (*for_each_name)(struct order *o, struct source_name *name);
-} stages[] = {
-	{.for_each_name = reset},
-	{.once = reverse_moves},
-	{.once = hold_donors},
-	{.once = remove_early},
-	{.for_each_name = shrink},
-	{.for_each_name = update},
-	{.for_each_name = update_donors},
-	{.for_each_name = update_link},
-	{.once = release_donors},
-	{.once = remove_late},
-	{.once = remove_holding},
-	{.for_each_name = finish_dir},
-};
+static void write_edits(struct order *o)
+{
+	reverse_moves(o);
+	each_old(o, hold_donor);
+	remove_extras(o, EARLY);
+	if (o->strategy >= REMOVE_ALL_FIRST) {
+		each_name(o, shrink);
+	}
+	each_name(o, update);
+	each_name(o, overwrite_donors);
+	each_name(o, add_link);
+	each_old(o, release_donor);
+	remove_extras(o, LATE);
+	remove_holding(o);
+	if (!o->planner->source.is_absent && !o->planner->args->touches) {
+		each_name(o, set_dir_time);
+	}
+	note_peak(o);
+}
 
+/* Discards the edits of the previous strategy, and writes them anew. */
 static int try_order(struct order *o, struct planner *p, enum strategy strategy)
 {
 	const struct usage used = {(uint64_t)MAX(p->report.used_bytes, 0),
 				   (uint64_t)MAX(p->report.used_inodes, 0)};
-	int rv = 0;
+	struct source_name *name;
+	struct old_file *old;
 
 	*o = (struct order){
 		.planner = p,
@@ -745,21 +725,19 @@ static int try_order(struct order *o, struct planner *p, enum strategy strategy)
 		.checked = used,
 	};
 	p->plan.totals = (struct plan_totals){0};
-	for (struct old_file *old = p->old_files; old != NULL;
-	     old = old->hh.next) {
+	for (old = p->old_files; old != NULL; old = old->hh.next) {
 		old->is_touched = false;
 		old->links_left = old->links;
+	}
+	for (name = p->source.names; name != NULL; name = name->hh.next) {
+		name->ino = name->old != NULL ? name->old->ino : 0;
+		name->is_written = false;
 	}
 	if (fseeko(p->plan.edits, 0, SEEK_SET) != 0) {
 		return spool_explain(-errno, &p->err);
 	}
-	for (size_t i = 0; rv == 0 && i < ARRAY_SIZE(stages); i++) {
-		rv = stages[i].once != NULL
-			     ? stages[i].once(o)
-			     : run_pass(o, stages[i].for_each_name);
-	}
-	check_usage(o);
-	return rv;
+	write_edits(o);
+	return o->error;
 }
 
 static bool is_within_limits(const struct order *o)
@@ -788,7 +766,6 @@ static int refuse(const struct order *o)
 /* Gathers what a strategy needs beyond the previous one. */
 static int prepare(struct order *o, enum strategy strategy)
 {
-	(void)run_pass(o, reset);
 	switch (strategy) {
 	case REMOVE_LAST:
 		return reuse_contents(o->planner);
@@ -804,18 +781,20 @@ static int prepare(struct order *o, enum strategy strategy)
 int order_edits(struct planner *p)
 {
 	/* A repeated undo would take a name that is vacant for changed. */
-	const enum strategy last = p->request->choose != NULL
-					   ? REMOVE_UNNEEDED_FIRST
-					   : COPY_NOTHING;
+	const enum strategy last =
+		is_undo(p) ? REMOVE_UNNEEDED_FIRST : COPY_NOTHING;
 	struct order o = {.planner = p};
 
 	for (enum strategy s = ALL_AT_ONCE; s <= last; s++) {
 		int rv = prepare(&o, s);
 
-		rv = rv != 0 ? rv : try_order(&o, p, s);
-		if (rv != 0 ||
-		    (is_within_limits(&o) &&
-		     (s != ALL_AT_ONCE || plan_is_atomic(&p->plan)))) {
+		if (rv == 0) {
+			rv = try_order(&o, p, s);
+		}
+		if (rv == 0 && s == ALL_AT_ONCE && !plan_is_atomic(&p->plan)) {
+			continue;
+		}
+		if (rv != 0 || is_within_limits(&o)) {
 			return rv;
 		}
 	}

@@ -31,6 +31,29 @@ enum {
 	NOTE_MARK = '!', /* Begins a line of the list that is no change. */
 };
 
+void plan_assert(struct planner *p, bool holds, const char *condition)
+{
+	if (!holds && p->violation == NULL) {
+		p->violation = condition;
+	}
+}
+
+int plan_each_name(struct planner *p,
+		   int (*pass)(struct planner *, struct source_name *))
+{
+	struct source_name *name;
+	struct source_name *next;
+
+	HASH_ITER (hh, p->source.names, name, next) {
+		const int rv = pass(p, name);
+
+		if (rv != 0) {
+			return rv;
+		}
+	}
+	return 0;
+}
+
 /* ---- The list --------------------------------------------------------- */
 
 static void add_path(struct planner *p, const char *word, const char *path)
@@ -204,9 +227,10 @@ static const char *below(const char *parent, const char *path)
 {
 	const size_t len = strcmp(parent, "/") == 0 ? 0 : strlen(parent);
 
-	return strncmp(parent, path, len) == 0 && path[len] == '/'
-		       ? path + len + 1
-		       : NULL;
+	if (strncmp(parent, path, len) != 0 || path[len] != '/') {
+		return NULL;
+	}
+	return path + len + 1;
 }
 
 /* An import that overwrites its own source could not be repeated. */
@@ -223,9 +247,11 @@ static int check_overlap(struct planner *p)
 	(void)snprintf(target, sizeof(target), "%s%s%s", p->args->mount,
 		       dir[0] != '\0' ? "/" : "", dir);
 	rest = below(target, source);
-	if (below(source, target) != NULL ||
-	    (rest != NULL &&
-	     (dir[0] != '\0' || !reserved_in_root(rest, strcspn(rest, "/"))))) {
+	if (rest != NULL && dir[0] == '\0' &&
+	    reserved_in_root(rest, strcspn(rest, "/"))) {
+		return 0; /* No import changes a source such as .rev/5. */
+	}
+	if (rest != NULL || below(source, target) != NULL) {
 		return FAIL_WITH(
 			-EINVAL, &p->err, ERR_EXIT_USAGE,
 			"neither SOURCE nor DIR may contain the other");
@@ -253,14 +279,13 @@ static int read_source(struct planner *p)
 {
 	const struct plan_request *request = p->request;
 	struct source *source = &p->source;
+	/* An undo may reach outside PATH, through a rename. */
+	const bool is_root = strcmp(p->args->path, ".") == 0 || is_undo(p);
 	unsigned above_n;
 	int rv;
 
 	*source = (struct source){
-		.dir = strcmp(p->args->path, ".") == 0 ||
-				       request->choose != NULL
-			       ? ""
-			       : p->args->path,
+		.dir = is_root ? "" : p->args->path,
 		.deletes = p->args->deletes || request->tree != 0,
 		.mount = p->args->mount,
 		.tree = request->tree,
@@ -272,21 +297,26 @@ static int read_source(struct planner *p)
 		.err = &p->err,
 	};
 	rv = source_add(source, source->dir, NULL);
-	above_n = HASH_COUNT(source->names);
-	if (rv == 0 && request->tree != 0) {
-		rv = request->choose != NULL ? 0 : source_read_past(source);
-	} else if (rv == 0 && request->source == NULL) {
-		rv = source_read_archive(source, request->archive);
-		p->plan.is_archive_empty = HASH_COUNT(source->names) == above_n;
-	} else if (rv == 0 && (rv = check_overlap(p)) == 0) {
-		rv = source_read_directory(source, request->source);
+	if (rv != 0 || is_undo(p)) {
+		return rv;
 	}
+	if (restores_past(p)) {
+		return source_read_past(source);
+	}
+	if (request->source != NULL) {
+		rv = check_overlap(p);
+		return rv != 0 ? rv
+			       : source_read_directory(source, request->source);
+	}
+	above_n = HASH_COUNT(source->names);
+	rv = source_read_archive(source, request->archive);
+	p->plan.is_archive_empty = HASH_COUNT(source->names) == above_n;
 	return rv;
 }
 
 static int choose(struct planner *p)
 {
-	return p->request->choose != NULL ? p->request->choose(p) : 0;
+	return is_undo(p) ? p->request->choose(p) : 0;
 }
 
 static int check_missing(struct planner *p)
@@ -362,6 +392,12 @@ static int64_t run_child(struct mount_call *call)
 
 	for (size_t i = 0; rv == 0 && i < ARRAY_SIZE(steps); i++) {
 		rv = steps[i](p);
+		if (rv == 0 && p->violation != NULL) {
+			rv = FAIL_WITH(
+				-EUCLEAN, &p->err, ERR_EXIT_FAILURE,
+				"not applied: the plan fails the check \"%s\"; please report this bug",
+				p->violation);
+		}
 	}
 	if (rv == 0) {
 		list_changes(p);

@@ -1,10 +1,24 @@
 /*
- * The list of edits that make a directory of a mount match a source. Making it
- * changes nothing. It holds a copy of the source, except for contents in .rev.
- * A plan that would exceed a limit, or touch a locked file, is refused.
+ * A plan is the list of edits that make a directory of a mount (DIR, or PATH)
+ * match a source: a directory, an archive, or a tree in .rev.
  *
- * After any of its transactions, the mount has all contents that it had before
- * and will have at the end, and a new plan can complete the work.
+ *   plan_make() (planner.h)  ->  plan_print(), a question  ->  apply_plan()
+ *
+ * 1. Making a plan changes nothing. A plan that would exceed a limit, touch a
+ *    locked file or fail a PLAN_ASSERT() is refused before its first edit.
+ * 2. A plan destroys nothing outside DIR, except huffctl's temporary files. A
+ *    file with a hard link elsewhere is replaced, and not changed in place. It
+ *    removes the extra names, which the source lacks, only if asked to. An undo
+ *    chooses its own names, by the rules in history/undo_i.h.
+ * 3. Each edit has a guard: the inodes that it expects at its path. If another
+ *    file has taken the name meanwhile, the transaction fails.
+ * 4. Contents that both trees have survive any interruption. If the plan
+ *    destroys them in one file (the donor) and needs them at another name (the
+ *    receiver), it renames the donor, or writes the receiver first. A donor in
+ *    the way gets a link in a holding directory until then.
+ * 5. A plan of several transactions removes last, if the limits allow that.
+ * 6. Nothing records the progress. After an interruption, a new plan compares
+ *    again, and takes over the holding directory.
  */
 #pragma once
 
@@ -60,9 +74,9 @@ struct plan_totals {
 
 struct plan {
 	FILE *edits;
-	FILE *list;         /* For plan_print(). */
-	FILE *files;        /* For recheck.h. */
-	int values;         /* A spool. */
+	FILE *list;  /* For plan_print(). */
+	FILE *files; /* For recheck.h. */
+	int values;  /* A spool with all contents, except those in .rev. */
 	uint64_t held_tree; /* Or 0. */
 	struct plan_totals totals;
 	/* The list's lines of each kind. */
@@ -102,7 +116,7 @@ struct plan_edit {
 	bool is_upload;
 	/* The path must have step.revision. With guards, 0 is not compared. */
 	bool compares;
-	bool is_joined; /* No reader should see the state before it. */
+	bool is_joined; /* It belongs in one transaction with the last edit. */
 	char text[PATH_MAX + NAME_MAX]; /* The step's path and name. */
 };
 

@@ -9,7 +9,8 @@
  *   order.c    writes the edits, in an order that the quota allows
  *   checks.c   looks at the locks, the disk and the history
  *
- * They read the mount through present.c.
+ * They read the mount through present.c, and call its files "old". The
+ * numbered rules are in plan.h.
  */
 #pragma once
 
@@ -45,12 +46,12 @@ struct old_file {
 	struct source_name *rewriter; /* It overwrites the contents in place. */
 	struct source_name *receiver; /* It needs these contents. */
 	bool moves;                   /* The receiver takes the inode. */
-	struct old_file *next_alike;
+	struct old_file *next_alike;  /* A donor of the same contents. */
 	/* For order.c. */
-	bool is_held;
-	bool is_touched;
-	bool is_rechecked; /* See recheck.h. */
-	uint32_t links_left;
+	bool is_held;        /* It gets a link in the holding directory. */
+	bool is_touched;     /* An edit so far changes it. */
+	bool is_rechecked;   /* See recheck.h. */
+	uint32_t links_left; /* After the edits so far. */
 };
 
 /* A name in the mount that the source lacks. Entries precede their parent. */
@@ -99,18 +100,32 @@ struct planner {
 	struct old_file *old_files; /* By inode number. */
 	struct extra *extras;
 	struct move *moves;
-	struct source_attributes
-		implied; /* Of parents that the source lacks. */
+	struct source_attributes implied; /* For parents without a source. */
 	/*
 	 * The directory in the root that holds needed contents between two of
 	 * their names, and its inode if an interrupted command has left it.
 	 */
 	char holding_path[sizeof(".huffctl-keep-01234567")];
 	struct old_file *holding;
-	uint64_t missing_n; /* Names that a revert cannot restore. */
-	uint64_t spared_n;  /* Extra names that it must not remove. */
+	uint64_t missing_n;    /* Names that a revert cannot restore. */
+	uint64_t spared_n;     /* Extra names that it must not remove. */
+	const char *violation; /* The first PLAN_ASSERT() that failed. */
 	struct err err;
 };
+
+/* Like CHECK(), but goes on, and refuses the plan after the current step. */
+#define PLAN_ASSERT(p, condition) plan_assert(p, condition, #condition)
+
+/* Returns true for a revert and for an undo. */
+static inline bool restores_past(const struct planner *p)
+{
+	return p->request->tree != 0;
+}
+
+static inline bool is_undo(const struct planner *p)
+{
+	return p->request->choose != NULL;
+}
 
 static inline bool is_dir(const struct source_name *name)
 {
@@ -123,6 +138,12 @@ static inline bool was_dir(const struct source_name *name)
 }
 
 /* ---- plan.c ----------------------------------------------------------- */
+
+void plan_assert(struct planner *p, bool holds, const char *condition);
+
+/* Calls `pass` for each name until it fails. It may delete that name. */
+int plan_each_name(struct planner *p,
+		   int (*pass)(struct planner *, struct source_name *));
 
 void plan_note_file(struct plan_files *files, const char *path);
 
@@ -197,6 +218,7 @@ bool compare_may_overwrite(struct planner *p, const struct source_name *name);
 /* Returns whether the name needs an edit to become a further hard link. */
 bool compare_needs_link(const struct source_name *name);
 
+/* Pairs donors with receivers. */
 int reuse_contents(struct planner *p);
 
 /* Renames each donor that may be, even if its receiver loses its inode. */

@@ -84,7 +84,7 @@ int present_find(struct planner *p, const char *path, struct old_file **out)
 		HASH_ADD(hh, p->old_files, ino, sizeof(old->ino), old);
 	} else if (!S_ISDIR(st.st_mode) &&
 		   old->ctime_ns != source_time_of(st.st_ctim)) {
-		/* One link may have moved, and would be counted twice. */
+		/* A moved link would count twice, so assume unseen links. */
 		old->links = STORE_LINKS_MAX;
 	}
 	*out = old;
@@ -113,11 +113,12 @@ uint64_t present_revision(struct planner *p, const char *path,
 	const uint64_t revision = read_revision(enter(p, path));
 	struct stat st;
 
-	return lstat(enter(p, path), &st) == 0 &&
-			       st.st_ino % STALE_FLAG == old->ino &&
-			       source_time_of(st.st_ctim) == old->ctime_ns
-		       ? revision
-		       : INT64_MAX;
+	if (lstat(enter(p, path), &st) != 0 ||
+	    st.st_ino % STALE_FLAG != old->ino ||
+	    source_time_of(st.st_ctim) != old->ctime_ns) {
+		return INT64_MAX;
+	}
+	return revision;
 }
 
 /* ---- Contents --------------------------------------------------------- */

@@ -10,7 +10,7 @@
 void recheck_note_files(struct planner *p)
 {
 	for (const struct old_file *old = p->old_files;
-	     old != NULL && p->request->tree != 0; old = old->hh.next) {
+	     old != NULL && restores_past(p); old = old->hh.next) {
 		if (old->is_rechecked) {
 			p->plan.files_n++;
 			(void)fwrite(old, sizeof(*old), 1, p->plan.files);

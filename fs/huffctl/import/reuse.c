@@ -1,10 +1,7 @@
 /*
- * Finds contents that the plan destroys at one name and needs at another, as
- * after a rename. It pairs the old file, the donor, with that name, the
- * receiver. order.c then keeps the donor until the receiver has the contents,
- * or renames it.
- *
- * Each name has at most one donor, and each donor one receiver.
+ * Pairs donors with receivers (rule 4 in plan.h): by inode in a revert, and
+ * otherwise by size, hash and bytes. Each name has at most one donor, and each
+ * donor one receiver.
  */
 #include <fcntl.h>
 #include <string.h>
@@ -18,7 +15,10 @@
 
 enum { EDIT_BYTES = 64 }; /* At most, besides its path, name and value. */
 
-/* Equal contents. The hash 0 stands for all that a receiver of a size needs. */
+/* The hash of an entry that only says that some receiver has this size. */
+enum { ANY_HASH = 0 };
+
+/* The files that have equal contents. */
 struct contents {
 	uint64_t key[2];         /* The size and the hash. */
 	struct old_file *donors; /* Those that are still free. */
@@ -51,7 +51,7 @@ static struct contents *find(struct matcher *m, uint64_t size, uint64_t hash,
 	return contents;
 }
 
-/* Never returns 0. What is unreadable matches nothing in pair(). */
+/* Never returns ANY_HASH. What is unreadable matches nothing in pair(). */
 static uint64_t hash_of(int fd, struct spool_range range)
 {
 	static char buf[COMMAND_DATA_MAX];
@@ -110,7 +110,7 @@ static int pair(struct planner *p, struct source_name *name,
 {
 	int rv;
 
-	/* It cannot be linked, and goes away by itself. */
+	/* A file that expires cannot be linked, and goes away by itself. */
 	if (source_expires(cursor_enter(&p->present, old->path))) {
 		return 0;
 	}
@@ -118,6 +118,7 @@ static int pair(struct planner *p, struct source_name *name,
 	if (rv <= 0) {
 		return rv;
 	}
+	PLAN_ASSERT(p, name->donor == NULL && old->receiver == NULL);
 	name->donor = old;
 	old->receiver = name;
 	return move_if_possible(p, name);
@@ -133,14 +134,14 @@ static int match_inode(struct matcher *m, struct source_name *name)
 		rv = pair(m->planner, name, old);
 	}
 	if (name->donor == NULL) {
-		(void)find(m, name->file->value.len, 0, true);
+		(void)find(m, name->file->value.len, ANY_HASH, true);
 	}
 	return rv;
 }
 
 static void offer(struct matcher *m, struct old_file *old)
 {
-	struct contents *of_size = find(m, old->size, 0, false);
+	struct contents *of_size = find(m, old->size, ANY_HASH, false);
 	struct contents *contents;
 	int fd;
 
@@ -152,7 +153,7 @@ static void offer(struct matcher *m, struct old_file *old)
 	contents = find(m, old->size,
 			hash_of(fd, (struct spool_range){0, old->size}), true);
 	(void)close(fd);
-	/* One that cannot move is of use only if there is no other. */
+	/* An overwritten donor cannot be renamed, so it is a last resort. */
 	if (old->rewriter == NULL || !contents->has_donor) {
 		old->next_alike = contents->donors;
 		contents->donors = old;
@@ -170,7 +171,7 @@ static int match_contents(struct matcher *m, struct source_name *name)
 	int fd;
 	int rv;
 
-	if (!find(m, value->len, 0, true)->has_donor) {
+	if (!find(m, value->len, ANY_HASH, true)->has_donor) {
 		return 0;
 	}
 	fd = source_open(&p->source, name->file, name->path);
@@ -209,21 +210,21 @@ static int replace(struct planner *p, struct source_name *name)
 
 static int rename_donor(struct planner *p, struct source_name *name)
 {
-	int rv = replace(p, name);
+	int rv;
 
-	rv = rv != 0 ? rv : replace(p, name->donor->rewriter);
+	if (name->donor == NULL) {
+		return 0;
+	}
+	rv = replace(p, name);
+	if (rv == 0) {
+		rv = replace(p, name->donor->rewriter);
+	}
 	return rv != 0 ? rv : move_if_possible(p, name);
 }
 
 int reuse_without_copies(struct planner *p)
 {
-	int rv = 0;
-
-	for (struct source_name *name = p->source.names;
-	     rv == 0 && name != NULL; name = name->hh.next) {
-		rv = name->donor != NULL ? rename_donor(p, name) : 0;
-	}
-	return rv;
+	return plan_each_name(p, rename_donor);
 }
 
 /*
@@ -238,10 +239,10 @@ static int break_cycle(struct planner *p, struct source_name *start)
 	int rv;
 
 	while (name != NULL && name->action == ACTION_OVERWRITE &&
-	       !name->is_visited) {
+	       !name->is_cycle_checked) {
 		const size_t edit_bytes = EDIT_BYTES + strlen(name->path);
 
-		name->is_visited = true;
+		name->is_cycle_checked = true;
 		edits++;
 		bytes += edit_bytes + name->file->value.len;
 		for (const struct xattr_edit *x = name->xattr_edits; x != NULL;
@@ -276,26 +277,25 @@ static int match_all(struct matcher *m,
 	return rv;
 }
 
+static void offer_all(struct matcher *m, bool overwritten)
+{
+	for (struct old_file *old = m->planner->old_files; old != NULL;
+	     old = old->hh.next) {
+		if (is_donor(old) && (old->rewriter != NULL) == overwritten) {
+			offer(m, old);
+		}
+	}
+}
+
 int reuse_contents(struct planner *p)
 {
 	struct matcher m = {.planner = p};
 	int rv = match_all(&m, match_inode);
 
-	for (int in_place = 0; rv == 0 && in_place <= 1; in_place++) {
-		for (struct old_file *old = p->old_files; old != NULL;
-		     old = old->hh.next) {
-			if (is_donor(old) &&
-			    (old->rewriter != NULL) == in_place) {
-				offer(&m, old);
-			}
-		}
-	}
 	if (rv == 0) {
+		offer_all(&m, false);
+		offer_all(&m, true);
 		rv = match_all(&m, match_contents);
 	}
-	for (struct source_name *name = p->source.names;
-	     rv == 0 && name != NULL; name = name->hh.next) {
-		rv = break_cycle(p, name);
-	}
-	return rv;
+	return rv != 0 ? rv : plan_each_name(p, break_cycle);
 }

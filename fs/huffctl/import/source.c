@@ -31,7 +31,6 @@ enum {
 	ALLOCATION_BYTES = 32, /* What malloc() and the hash tables add. */
 };
 
-/* A file that has several links, or with the device 0 one that is spared. */
 struct source_inode {
 	uint64_t id[2]; /* The device and the inode number. */
 	struct source_file *file;
@@ -128,8 +127,9 @@ int source_add(struct source *source, const char *path,
 	}
 	name = intern(source, path, step.path_len);
 	/* A further link already has its mode. */
-	source->files_n +=
-		name->file == NULL && file != NULL && file->attr.mode == 0;
+	if (name->file == NULL && file != NULL && file->attr.mode == 0) {
+		source->files_n++;
+	}
 	name->file = file;
 	if (source->files_n > source->files_max) {
 		err_set(source->err, ERR_EXIT_FAILURE,
@@ -142,7 +142,7 @@ int source_add(struct source *source, const char *path,
 	return source_check_memory(source);
 }
 
-static struct source_inode *find_inode(const struct source *source,
+static struct source_inode *find_inode(struct source_inode *table,
 				       uint64_t device, uint64_t ino)
 {
 	struct source_inode *inode;
@@ -151,28 +151,29 @@ static struct source_inode *find_inode(const struct source *source,
 	memset(id, 0, sizeof(id)); /* uthash reads the key as bytes. */
 	id[0] = device;
 	id[1] = ino;
-	HASH_FIND(hh, source->inodes, id, sizeof(id), inode);
+	HASH_FIND(hh, table, id, sizeof(id), inode);
 	return inode;
 }
 
-static struct source_inode *add_inode(struct source *source, uint64_t device,
-				      uint64_t ino)
+static struct source_inode *add_inode(struct source *source,
+				      struct source_inode **table,
+				      uint64_t device, uint64_t ino)
 {
 	struct source_inode *inode = source_allocate(source, sizeof(*inode));
 
 	*inode = (struct source_inode){.id = {device, ino}};
-	HASH_ADD(hh, source->inodes, id, sizeof(inode->id), inode);
+	HASH_ADD(hh, *table, id, sizeof(inode->id), inode);
 	return inode;
 }
 
 void source_spare(struct source *source, const struct source_file *file)
 {
-	(void)add_inode(source, 0, file->past_ino);
+	(void)add_inode(source, &source->spared, 0, file->past_ino);
 }
 
 bool source_is_spared(const struct source *source, uint64_t ino)
 {
-	return find_inode(source, 0, ino) != NULL;
+	return find_inode(source->spared, 0, ino) != NULL;
 }
 
 /* ---- Attributes ------------------------------------------------------- */
@@ -286,11 +287,15 @@ static int fail(struct walk *w, const char *why)
 static int read_xattrs(struct walk *w, int dir, const char *entry,
 		       struct source_file *file)
 {
-	const ssize_t len =
-		dir != AT_FDCWD && fchdir(dir) != 0
-			? -1
-			: llistxattr(entry, w->names, sizeof(w->names));
-	int rv = len >= 0 || errno == ENOTSUP ? 0 : fail(w, strerror(errno));
+	ssize_t len = -1;
+	int rv = 0;
+
+	if (dir == AT_FDCWD || fchdir(dir) == 0) {
+		len = llistxattr(entry, w->names, sizeof(w->names));
+	}
+	if (len < 0 && errno != ENOTSUP) {
+		return fail(w, strerror(errno));
+	}
 
 	for (const char *name = w->names; rv == 0 && name - w->names < len;
 	     name += strlen(name) + 1) {
@@ -301,9 +306,11 @@ static int read_xattrs(struct walk *w, int dir, const char *entry,
 			continue;
 		}
 		n = lgetxattr(entry, name, w->value, sizeof(w->value));
-		rv = n < 0 ? fail(w, strerror(errno))
-			   : source_add_xattr(w->source, file, name, w->value,
-					      (size_t)n);
+		if (n < 0) {
+			return fail(w, strerror(errno));
+		}
+		rv = source_add_xattr(w->source, file, name, w->value,
+				      (size_t)n);
 	}
 	return rv;
 }
@@ -374,11 +381,13 @@ static int read_entries(struct walk *w, int fd)
 		if (w->tree != 0 && !source_can_join(w->path, entry->d_name)) {
 			source_find(w->source, w->path)->file->has_long_paths =
 				true;
-		} else {
-			rv = source_join(w->source, w->path, entry->d_name);
-			rv = rv != 0 ? rv : read_name(w, fd, entry->d_name);
-			w->path[len] = '\0';
+			continue;
 		}
+		rv = source_join(w->source, w->path, entry->d_name);
+		if (rv == 0) {
+			rv = read_name(w, fd, entry->d_name);
+		}
+		w->path[len] = '\0';
 	}
 	(void)closedir(dir);
 	return rv;
@@ -399,10 +408,11 @@ static int read_towards_dir(struct walk *w, int fd)
 	if (rv == 0 && fstatat(fd, name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
 		w->source->is_absent = true;
 		rv = errno == ENOENT ? 0 : fail(w, strerror(errno));
+	} else if (rv == 0 && strchr(rest, '/') != NULL &&
+		   !S_ISDIR(st.st_mode)) {
+		w->source->is_absent = true;
 	} else if (rv == 0) {
-		w->source->is_absent =
-			strchr(rest, '/') != NULL && !S_ISDIR(st.st_mode);
-		rv = w->source->is_absent ? 0 : read_name(w, fd, name);
+		rv = read_name(w, fd, name);
 	}
 	(void)close(fd);
 	return rv;
@@ -435,11 +445,11 @@ static int read_inode(struct walk *w, int dir, const char *name,
 static int read_file(struct walk *w, int dir, const char *name,
 		     const struct stat *st, struct source_file *file)
 {
+	const bool copies_contents = S_ISREG(st->st_mode) && w->tree == 0;
 	int rv = read_inode(w, dir, name, st, file);
 	int fd;
 
-	if (rv != 0 || (!S_ISDIR(st->st_mode) &&
-			(!S_ISREG(st->st_mode) || w->tree != 0))) {
+	if (rv != 0 || (!S_ISDIR(st->st_mode) && !copies_contents)) {
 		return rv;
 	}
 	fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY);
@@ -459,7 +469,8 @@ static int read_file(struct walk *w, int dir, const char *name,
 /* Returns the file of an earlier link, or a new one, whose mode is 0. */
 static struct source_file *file_of(struct source *source, const struct stat *st)
 {
-	struct source_inode *inode = find_inode(source, st->st_dev, st->st_ino);
+	struct source_inode *inode =
+		find_inode(source->linked, st->st_dev, st->st_ino);
 	struct source_file *file;
 
 	if (inode != NULL && st->st_nlink > 1) {
@@ -467,7 +478,8 @@ static struct source_file *file_of(struct source *source, const struct stat *st)
 	}
 	file = source_allocate(source, sizeof(*file));
 	if (st->st_nlink > 1 && !S_ISDIR(st->st_mode)) {
-		add_inode(source, st->st_dev, st->st_ino)->file = file;
+		add_inode(source, &source->linked, st->st_dev, st->st_ino)
+			->file = file;
 	}
 	return file;
 }
@@ -533,9 +545,10 @@ const char *source_enter(struct source *source, uint64_t tree, const char *path)
 {
 	struct cursor *cursor = &source->past[tree != source->tree];
 
-	return cursor_select(cursor, source->mount, tree) == 0
-		       ? cursor_enter(cursor, path)
-		       : "";
+	if (cursor_select(cursor, source->mount, tree) != 0) {
+		return ""; /* Any call fails with ENOENT. */
+	}
+	return cursor_enter(cursor, path);
 }
 
 uint64_t source_linked_inode(struct source *source, uint64_t tree,
@@ -574,9 +587,10 @@ int source_read_one(struct source *source, uint64_t tree, const char *path,
 		return errno == ENOENT ? 0 : fail(&w, strerror(errno));
 	}
 	*out = file_of(source, &st);
-	return (*out)->attr.mode != 0
-		       ? 0
-		       : read_inode(&w, AT_FDCWD, name, &st, *out);
+	if ((*out)->attr.mode != 0) {
+		return 0; /* It was read through another link. */
+	}
+	return read_inode(&w, AT_FDCWD, name, &st, *out);
 }
 
 int source_open(struct source *source, struct source_file *file,

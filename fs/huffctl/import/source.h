@@ -29,7 +29,7 @@ struct source_attributes {
 	int64_t mtime_ns;
 };
 
-/* Hard links share one of these. */
+/* Hard links share one of these. Its mode is 0 until it has been read. */
 struct source_file {
 	struct source_attributes attr;
 	struct spool_range value; /* The contents, or a link's target. */
@@ -74,11 +74,12 @@ struct source_name {
 	struct xattr_edit *xattr_edits;
 	uint64_t ino; /* What the edits so far leave here; 0 for nothing. */
 	enum source_action action;
-	bool old_expires; /* Only a revert finds that out. */
-	bool is_modified; /* It is made anew only to get new contents. */
-	bool is_touched;  /* A change of its entries will set its mtime. */
-	bool is_visited;
-	char path[]; /* Relative to the mount's root, which is "". */
+	bool old_expires;      /* Only a revert finds that out. */
+	bool is_modified;      /* It is made anew only to get new contents. */
+	bool is_touched;       /* A change of its entries will set its mtime. */
+	bool is_cycle_checked; /* For reuse.c. */
+	bool is_written;       /* The edits so far include its action. */
+	char path[];           /* Relative to the mount's root, which is "". */
 };
 
 struct source {
@@ -89,8 +90,9 @@ struct source {
 	bool is_absent;        /* That tree has no file at `dir`. */
 	struct cursor past[2]; /* In that tree, and in any other. */
 	struct spool spool;
-	struct source_name *names; /* By path, with all parents. */
-	struct source_inode *inodes;
+	struct source_name *names;   /* By path, with all parents. */
+	struct source_inode *linked; /* The files that have several links. */
+	struct source_inode *spared; /* See source_spare(). */
 	uint64_t files_n;
 	uint64_t files_max;
 	uint64_t memory;
@@ -131,7 +133,7 @@ int source_open(struct source *source, struct source_file *file,
 int source_check_kept(struct source *source, struct source_file *file,
 		      const char *path);
 
-/* Remember the inode of a past file whose contents are missing. */
+/* A file whose past contents are missing must stay, under any present name. */
 void source_spare(struct source *source, const struct source_file *file);
 bool source_is_spared(const struct source *source, uint64_t ino);
 

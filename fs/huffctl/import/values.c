@@ -17,6 +17,11 @@ static int spool_of(const struct values *v, const struct plan_edit *edit)
 	return edit->tree != 0 ? v->copies : v->plan->values;
 }
 
+static bool is_zero(const char *buf, size_t len)
+{
+	return buf[0] == 0 && memcmp(buf, buf + 1, len - 1) == 0;
+}
+
 /*
  * Copies a part of the value to `offset` in `to`. Fills `err` only if reading
  * fails. A file in .rev reports no holes, so this skips what is zero.
@@ -29,7 +34,7 @@ static int copy_past(const struct values *v, const struct plan_edit *edit,
 	static struct cursor cursor;
 	char path[PATH_MAX];
 	int fd = cursor_select(&cursor, v->mount, edit->tree);
-	int written = 0;
+	int write_error = 0;
 	int rv;
 
 	(void)snprintf(path, sizeof(path), "%.*s", (int)edit->step.path_len,
@@ -38,22 +43,21 @@ static int copy_past(const struct values *v, const struct plan_edit *edit,
 		fd = -errno;
 	}
 	rv = MIN(fd, 0);
-	for (uint64_t at = 0; rv == 0 && written == 0 && at < part.len;
+	for (uint64_t at = 0; rv == 0 && write_error == 0 && at < part.len;
 	     at += sizeof(buf)) {
 		const uint64_t len = MIN(part.len - at, sizeof(buf));
 
 		rv = spool_read(fd, buf,
 				(struct spool_range){part.offset + at, len});
-		if (rv == 0 && (!edit->is_upload || buf[0] != 0 ||
-				memcmp(buf, buf + 1, len - 1) != 0)) {
-			written = spool_write(
+		if (rv == 0 && !(edit->is_upload && is_zero(buf, len))) {
+			write_error = spool_write(
 				to, buf,
 				(struct spool_range){offset + at, len});
 		}
 	}
 	(void)close(fd);
 	if (rv == 0) {
-		return written;
+		return write_error;
 	}
 	return FAIL_WITH(-EIO, err, ERR_EXIT_FAILURE,
 			 "\"%.300s\" at revision %" PRIu64 ": %s", path,
@@ -135,15 +139,14 @@ int values_fetch(struct values *v, struct plan_edit *edits, size_t n,
 	uint64_t end = v->plan->totals.copied_bytes;
 
 	v->edits = edits;
-	v->n = 0;
+	v->n = n;
 	for (size_t i = 0; i < n; i++) {
 		if (is_held(v, &edits[i]) && !edits[i].is_upload) {
 			edits[i].offset = end;
 			end += edits[i].step.value_len;
-			v->n = n;
 		}
 	}
-	if (v->n == 0) {
+	if (end == v->plan->totals.copied_bytes) {
 		return 0;
 	}
 	return (int)control_read(v->mount, ".rev", copy_held, v, err);

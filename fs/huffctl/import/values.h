@@ -10,8 +10,7 @@
 struct values {
 	const char *mount;
 	struct plan *plan;
-	int copies; /* A spool: those copied first, and then those of `edits`.
-		     */
+	int copies; /* A spool: what is copied first, and then `edits`. */
 	const struct plan_edit *edits;
 	size_t n;
 };

@@ -53,7 +53,7 @@ struct trail {
 		int64_t time_ns;   /* Of the last change that has counted. */
 		uint64_t position; /* Of the oldest change so far. */
 	} writes, attribs, removals;
-	uint64_t checked; /* Its mode and owner stay up to this position. */
+	uint64_t same_access_to; /* No chmod or chown up to this position. */
 
 	uint64_t group; /* Of the oldest change that was folded, or 0. */
 	enum event_op newest_op; /* Both are within that group. */
@@ -68,15 +68,20 @@ struct waiting {
 	struct change *change;
 	struct trail *trail;
 	struct trail *origin; /* Of a rename, or NULL. */
-	struct trail *author; /* Its `group` is the last that is not busy. */
+	struct trail *author; /* Of the path "": has the ordinary group. */
 	uint64_t newer;       /* The preceding change of its series, or 0. */
 	bool is_busy;
 };
 
+/* A burst that older changes may still join. */
 struct group {
 	struct burst burst;
-	/* Busy files that end before `first`, and inside it if it grows. */
-	struct burst passed;
+	/*
+	 * The author's busy files whose last change precedes the burst. If it
+	 * grows past them, its undo would reverse that change, so they count.
+	 */
+	uint64_t busy_n;
+	char *busy_path; /* They are all at or below it. */
 };
 
 struct bursts {
@@ -196,37 +201,48 @@ static bool is_ordinary_attrib(const struct waiting *w)
 	       !w->is_busy;
 }
 
-/*
- * Tells a chmod(1) or chown(1) at the head of the queue from a touch(1).
- * Reading a tree is slow, so one comparison covers as many changes as possible,
- * and can miss two that cancel out. A possible step of chmod -R is compared on
- * its own.
- */
-static bool changes_access(struct bursts *b, const struct waiting *w)
+/* Compares `new` with the path before the change at `position`. */
+static bool had_other_access(struct bursts *b, uint64_t position,
+			     const char *path, const struct stat *new)
 {
-	const struct change *c = w->change;
-	const uint64_t older = (b->ahead_head + 1) % AHEAD_MAX;
-	const bool is_suspect =
-		b->was_ordinary_attrib || is_ordinary_attrib(&b->ahead[older]);
-	/* install(1) and SQLite set the mode of each new file. */
-	const bool is_recreated = w->trail->removals.times >= BUSY_TIMES / 2;
-	uint64_t n = w->trail->attribs.position + 1 - b->ahead_head;
-	struct stat new;
+	const uint64_t tree = b->ahead[position % AHEAD_MAX].change->before;
 	struct stat old;
 
-	if (c->op != EVENT_ATTRIB || is_recreated ||
-	    (b->ahead_head <= w->trail->checked && !is_suspect) ||
-	    !changes_stat(b->changes, c->revision, c->path, &new)) {
+	return changes_stat(b->changes, tree, path, &old) &&
+	       (old.st_mode != new->st_mode || old.st_uid != new->st_uid ||
+		old.st_gid != new->st_gid);
+}
+
+/*
+ * Tells a chmod(1) or chown(1) at the head of the queue from a touch(1).
+ * Reading a tree is slow, so this first compares across the whole series, and
+ * can miss two changes that cancel out. While the ends differ, it halves the
+ * span, down to the head alone.
+ */
+static bool is_chmod_or_chown(struct bursts *b, const struct waiting *w)
+{
+	const struct change *c = w->change;
+	const uint64_t head = b->ahead_head;
+	const struct waiting *older = &b->ahead[(head + 1) % AHEAD_MAX];
+	/* install(1) and SQLite set the mode of each new file. */
+	const bool is_recreated = w->trail->removals.times >= BUSY_TIMES / 2;
+	uint64_t span = w->trail->attribs.position + 1 - head;
+	struct stat new;
+
+	if (c->op != EVENT_ATTRIB || is_recreated) {
 		return false;
 	}
-	for (n = is_suspect ? 1 : n; n > 0; n /= 2) {
-		const uint64_t far = b->ahead_head + n - 1;
-		const uint64_t tree = b->ahead[far % AHEAD_MAX].change->before;
-
-		if (!changes_stat(b->changes, tree, c->path, &old) ||
-		    (old.st_mode == new.st_mode &&old.st_uid ==
-		     new.st_uid &&old.st_gid == new.st_gid)) {
-			w->trail->checked = far;
+	if (b->was_ordinary_attrib || is_ordinary_attrib(older)) {
+		span = 1; /* It may be a step of chmod -R, so be exact. */
+	} else if (head <= w->trail->same_access_to) {
+		return false;
+	}
+	if (!changes_stat(b->changes, c->revision, c->path, &new)) {
+		return false;
+	}
+	for (; span > 0; span /= 2) {
+		if (!had_other_access(b, head + span - 1, c->path, &new)) {
+			w->trail->same_access_to = head + span - 1;
 			return false;
 		}
 	}
@@ -243,24 +259,26 @@ static void clear_names(struct burst *burst)
 	}
 }
 
+static void cut_to_parent(char *path)
+{
+	char *slash = strrchr(path, '/');
+
+	if (slash != NULL) {
+		*slash = '\0';
+	} else {
+		memcpy(path, ".", sizeof("."));
+	}
+}
+
 /* Shortens the burst's path until `path` is within it, and notes the entry. */
 static void add_path(struct burst *burst, const char *path)
 {
 	char *name;
 
-	if (burst->path == NULL) {
-		burst->path = check_strdup(path);
-	}
 	while (!path_is_within(path, burst->path)) {
-		char *slash = strrchr(burst->path, '/');
-
 		clear_names(burst);
 		burst->names[0] = check_strdup(basename(burst->path));
-		if (slash != NULL) {
-			*slash = '\0';
-		} else {
-			memcpy(burst->path, ".", sizeof("."));
-		}
+		cut_to_parent(burst->path);
 	}
 	if (strcmp(path, burst->path) == 0) {
 		return;
@@ -282,17 +300,18 @@ static void add_path(struct burst *burst, const char *path)
 static void clear_group(struct group *g)
 {
 	clear_names(&g->burst);
-	clear_names(&g->passed);
 	free(g->burst.path);
-	free(g->passed.path);
+	free(g->busy_path);
 }
 
 static bool may_join(const struct burst *burst, const struct change *c)
 {
+	const int64_t pause_ns =
+		burst->is_busy ? BUSY_PAUSE_NS + BUSY_STEP_NS : PAUSE_NS;
+
+	/* The steps of a save can reach into the burst. */
 	return c->last >= burst->first ||
-	       imaxabs(burst->first_time_ns - c->time_ns) <
-		       (burst->is_busy ? BUSY_PAUSE_NS + BUSY_STEP_NS
-				       : PAUSE_NS);
+	       imaxabs(burst->first_time_ns - c->time_ns) < pause_ns;
 }
 
 /* Returns the group at `position` if the change may join it, or else NULL. */
@@ -326,10 +345,14 @@ static struct burst *fold_busy(struct bursts *b, const struct waiting *w)
 	struct group *around = find_group(b, w->author->group, w->change);
 	struct group *g = find_group(b, w->trail->group, w->change);
 
-	/* An undo of a burst around the file's last change reverses that. */
-	if (w->trail->group == 0 && around != NULL) {
-		around->passed.changes++;
-		add_path(&around->passed, w->change->path);
+	if (w->trail->group == 0 && around != NULL) { /* Its last change. */
+		around->busy_n++;
+		if (around->busy_path == NULL) {
+			around->busy_path = check_strdup(w->change->path);
+		}
+		while (!path_is_within(w->change->path, around->busy_path)) {
+			cut_to_parent(around->busy_path);
+		}
 	}
 	if (g == NULL || !g->burst.is_busy) {
 		g = add_group(b, w, &w->trail->group);
@@ -370,11 +393,11 @@ static struct burst *fold_ordinary(struct bursts *b, const struct waiting *w)
 	if (g == NULL) {
 		g = add_group(b, w, &w->author->group);
 	}
-	if (g->passed.changes > 0) {
-		g->burst.changes += g->passed.changes;
-		g->burst.counts[BURST_MODIFIED] += g->passed.changes;
-		g->passed.changes = 0;
-		add_path(&g->burst, g->passed.path);
+	if (g->busy_n > 0) {
+		g->burst.changes += g->busy_n;
+		g->burst.counts[BURST_MODIFIED] += g->busy_n;
+		g->busy_n = 0;
+		add_path(&g->burst, g->busy_path);
 	}
 	count_path(&g->burst, w);
 	add_path(&g->burst, w->change->path);
@@ -392,7 +415,7 @@ static void fold(struct bursts *b, struct waiting *w)
 {
 	struct burst *burst;
 
-	w->is_busy = w->is_busy && !changes_access(b, w);
+	w->is_busy = w->is_busy && !is_chmod_or_chown(b, w);
 	burst = w->is_busy ? fold_busy(b, w) : fold_ordinary(b, w);
 	burst->moves_parent |= w->change->moves_parent;
 	burst->first = MIN(burst->first, w->change->first);
@@ -486,10 +509,10 @@ void burst_print(const struct report *report, const struct burst *burst)
 
 	(void)snprintf(text, sizeof(text), "%" PRIu64 "..%" PRIu64,
 		       burst->first, burst->last);
-	/* A single revision is printed once. */
-	(void)printf("%-*.*s", 2 * digits + 2,
-		     burst->first == burst->last ? digits : 2 * digits + 2,
-		     text);
+	if (burst->first == burst->last) {
+		text[digits] = '\0';
+	}
+	(void)printf("%-*s", 2 * digits + 2, text);
 	author_print(report, burst->time_ns, burst->node, burst->uid);
 	if (burst->is_busy) {
 		timestamp_format(burst->first_time_ns, true, text);

@@ -112,10 +112,12 @@ static void fold_temporary(const struct changes *changes,
 	do {
 		c = follow(changes, c, creation->path);
 	} while (change_is_in_place(c));
-	if (c == NULL || !is_from(c, creation->path) ||
-	    (creation->revision <= changes->start &&
-	     c->before >= changes->start)) {
+	if (c == NULL || !is_from(c, creation->path)) {
 		return;
+	}
+	if (creation->revision <= changes->start &&
+	    c->before >= changes->start) {
+		return; /* The file exists at the start of an undo's range. */
 	}
 	if (c->op == EVENT_MOVED_TO && changes->is_for_undo &&
 	    fnmatch("@(.*.|sed)??????", basename(c->from), FNM_EXTMATCH) == 0) {
@@ -146,20 +148,39 @@ static bool is_cut_off(const struct changes *changes, const struct change *step,
 		listed->revision > changes->end);
 }
 
+/*
+ * Returns the last change of a save's new file: before the backup's `removal`,
+ * or, if the editor keeps the backup, the one that sets the mode.
+ */
+static struct change *find_end_of_save(const struct changes *changes,
+				       struct change *last,
+				       const struct change *removal)
+{
+	while (removal != NULL || last->op != EVENT_ATTRIB) {
+		struct change *c = follow(changes, last, last->path);
+
+		if (!change_is_in_place(c) || is_cut_off(changes, last, c) ||
+		    (removal != NULL && c->revision >= removal->revision)) {
+			break;
+		}
+		last = c;
+	}
+	return last;
+}
+
 /* Joins the steps of a save that begins by renaming the file to a backup. */
 static void fold_backup(const struct changes *changes, struct change *rename)
 {
 	struct change *first = follow(changes, rename, rename->from);
 	struct change *removal = follow(changes, rename, rename->path);
 	struct change *last = first;
-	struct change *c;
 
 	if (first == NULL || first->type != 'f' ||
 	    (first->op != EVENT_CREATE && first->op != EVENT_MOVED_TO) ||
 	    is_cut_off(changes, rename, first)) {
 		return;
 	}
-	if (first->revision - first->before > 2) {
+	if (first->revision - first->before > RENAME_EVENTS) {
 		return; /* No editor uses a transaction. */
 	}
 	if (removal != NULL && (removal->op != EVENT_DELETE ||
@@ -169,16 +190,9 @@ static void fold_backup(const struct changes *changes, struct change *rename)
 	if (removal == NULL && !is_backup_name(rename)) {
 		return;
 	}
-	/*
-	 * An editor that keeps the backup sets the new file's mode last. A
-	 * rename stays visible: nothing else names the new file's origin.
-	 */
-	while (first->from == NULL &&
-	       change_is_in_place(c = follow(changes, last, first->path)) &&
-	       !is_cut_off(changes, last, c) &&
-	       (removal != NULL ? c->revision < removal->revision
-				: last->op != EVENT_ATTRIB)) {
-		last = c;
+	/* A rename stays visible: nothing else names the new file's origin. */
+	if (first->from == NULL) {
+		last = find_end_of_save(changes, first, removal);
 	}
 	hide(changes, first, last);
 	last->op = EVENT_MODIFY;
@@ -202,10 +216,10 @@ bool changes_stat(struct changes *changes, uint64_t tree, const char *path,
 	       lstat(cursor_enter(&changes->tree, path), out) == 0;
 }
 
-/* Only .ctl/events says so, and not for the whole of a transaction. */
+/* Returns whether a rename replaced a file. Reads a tree only if it must. */
 static bool has_replaced(struct changes *changes, const struct change *c)
 {
-	if (changes->is_detailed && c->last - c->before == 2) {
+	if (changes->is_detailed && c->last - c->before == RENAME_EVENTS) {
 		return c->has_replaced;
 	}
 	return changes_stat(changes, c->before, c->path, &(struct stat){0});

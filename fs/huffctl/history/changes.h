@@ -18,6 +18,8 @@
 #include "fs/huffctl/history/past.h"
 #include "fs/huffctl/import/cursor.h"
 
+enum { RENAME_EVENTS = 2 }; /* A plain rename takes this many revisions. */
+
 struct change {
 	uint64_t revision; /* The first tree that has the change. */
 	uint64_t before;   /* The last tree that has no part of it. */
@@ -33,8 +35,8 @@ struct change {
 	bool moves_parent; /* It renames a parent of the selected path. */
 	char claim[LOG_LINE_CLAIM_MAX]; /* Escaped, or "". */
 
-	bool is_hidden;
-	bool has_replaced;
+	bool is_hidden;      /* It is not selected, or is a step of a save. */
+	bool has_replaced;   /* A rename, by the word of .ctl/events. */
 	struct change *prev; /* The newer one. */
 	struct change *next;
 	char path[];

@@ -49,7 +49,7 @@ static int find_side(const char *mount, uint64_t revision, const char *prefix,
 	(void)snprintf(out->file, sizeof(out->file), "%s/%s", tree, path);
 	(void)snprintf(out->label, sizeof(out->label), "%s/%s", prefix, name);
 	if (st.st_size > FILE_BYTES_MAX) {
-		return -E2BIG;
+		return -E2BIG; /* In .rev, EFBIG means "not kept". */
 	}
 	fd = path_open(tree, path, O_RDONLY);
 	return fd < 0 ? fd : close(fd);

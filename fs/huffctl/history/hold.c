@@ -20,13 +20,18 @@ enum { RENEW_MS = 30000, ANSWER_MS = 30000 };
 
 static int channel = -1;
 
-/* Returns 1 for a byte, 0 at the end, and -1 if the time has passed. */
-static int receive(int fd, int timeout_ms)
+/* What receive() has found. */
+enum received { GOT_BYTE, CLOSED, TIMED_OUT };
+
+static enum received receive(int fd, int timeout_ms)
 {
 	struct pollfd ready = {.fd = fd, .events = POLLIN};
 	char byte;
 
-	return poll(&ready, 1, timeout_ms) > 0 ? read(fd, &byte, 1) == 1 : -1;
+	if (poll(&ready, 1, timeout_ms) <= 0) {
+		return TIMED_OUT;
+	}
+	return read(fd, &byte, 1) == 1 ? GOT_BYTE : CLOSED;
 }
 
 /* A descriptor that stayed open would keep the mount busy. */
@@ -42,7 +47,7 @@ static bool write_hold(const char *mount, uint64_t revision)
 
 static void run_child(const char *mount, uint64_t revision, int fd)
 {
-	int rv;
+	enum received rv;
 
 	(void)setsid(); /* It must outlive a Ctrl-C. */
 	for (int standard = 0; standard <= STDERR_FILENO; standard++) {
@@ -54,10 +59,10 @@ static void run_child(const char *mount, uint64_t revision, int fd)
 		return;
 	}
 	(void)send(fd, "", 1, MSG_NOSIGNAL);
-	while ((rv = receive(fd, RENEW_MS)) < 0) {
+	while ((rv = receive(fd, RENEW_MS)) == TIMED_OUT) {
 		(void)write_hold(mount, revision);
 	}
-	if (rv > 0) {
+	if (rv == GOT_BYTE) {
 		(void)write_hold(mount, 0);
 	}
 }
@@ -86,7 +91,7 @@ bool hold_begin(const char *mount, uint64_t revision)
 	channel = fcntl(fds[0], F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
 	(void)close(fds[0]);
 	(void)atexit(hold_end);
-	return channel >= 0 && receive(channel, ANSWER_MS) > 0;
+	return channel >= 0 && receive(channel, ANSWER_MS) == GOT_BYTE;
 }
 
 void hold_leave(void)

@@ -117,8 +117,12 @@ static int print_change(const struct listing *l, const struct change *c,
 	if (l->args->patch && c->type == 'f' && c->op != EVENT_ATTRIB &&
 	    c->op != EVENT_MOVED_TO) {
 		rv = spool_open(&diff);
-		rv = rv != 0 ? rv : diff_make(l->args->mount, c, &diff, err);
-		rv = rv != 0 ? rv : spool_map(&diff);
+		if (rv == 0) {
+			rv = diff_make(l->args->mount, c, &diff, err);
+		}
+		if (rv == 0) {
+			rv = spool_map(&diff);
+		}
 	}
 	if (rv == 0 && l->args->json) {
 		print_json(l, c, &diff);
@@ -170,8 +174,11 @@ static int64_t list_bursts(const struct listing *l, struct changes *changes)
 		} else if (++routine > l->args->count) {
 			continue;
 		}
-		(l->args->json ? burst_print_json : burst_print)(l->report,
-								 burst);
+		if (l->args->json) {
+			burst_print_json(l->report, burst);
+		} else {
+			burst_print(l->report, burst);
+		}
 		if (l->burst_cb != NULL) {
 			l->burst_cb(l->args, l->report, burst);
 		}
@@ -232,9 +239,10 @@ static int64_t list(struct mount_call *call)
 	if (rv < 0) {
 		return rv;
 	}
-	return changes.has_reached_since || !wants_more(l, rv)
-		       ? 0
-		       : MIN(newest, (int64_t)changes.oldest);
+	if (changes.has_reached_since || !wants_more(l, rv)) {
+		return 0;
+	}
+	return MIN(newest, (int64_t)changes.oldest);
 }
 
 /* ---- In huffctl -------------------------------------------------------- */

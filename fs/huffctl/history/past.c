@@ -51,9 +51,10 @@ static int64_t find_link(struct mount_call *call)
 
 int past_check_links(const struct arguments *args, struct err *err)
 {
-	return args->operand == NULL ? 0
-				     : (int)control_read(args->mount, ".stale",
-							 find_link, args, err);
+	if (args->operand == NULL) {
+		return 0;
+	}
+	return (int)control_read(args->mount, ".stale", find_link, args, err);
 }
 
 void past_format(struct past past, char out[PAST_NAME_MAX])
@@ -130,9 +131,10 @@ struct past past_earliest(const char *mount, struct past past)
 	past_format(past, time);
 	(void)snprintf(name, sizeof(name), "%s@first", time);
 	first = resolve(mount, name, &(struct err){0});
-	return first >= 0 || first == -ENODATA
-		       ? (struct past){.value = MAX(first, 0)}
-		       : past;
+	if (first < 0 && first != -ENODATA) {
+		return past;
+	}
+	return (struct past){.value = MAX(first, 0)};
 }
 
 static bool parse_ago(const char *text, uint64_t *ago_ms)

@@ -44,8 +44,7 @@ static void show_totals(const struct plan_request *request,
 	restore_show_totals(request, plan, heading);
 }
 
-/* The log cuts off the fraction of a second, so its times precede its changes.
- */
+/* huffctl log rounds times down, so a listed time precedes its change. */
 static void explain_second(const struct plan_request *request, struct past to)
 {
 	int64_t last;

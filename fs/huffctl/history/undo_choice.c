@@ -1,16 +1,7 @@
 /*
- * Decides what an undo does to each path that a selected change has touched.
- *
- *   1. A rename on its own is reversed, so a directory keeps what has happened
- *      in it since. Other renames count as changes of each path that moved.
- *   2. A path that is as it was before its changes is done.
- *   3. One that is as they left it is restored, and any other is left.
- *   4. So is each path that depends on one that is left, and each new file
- *      that may be the only copy of one.
- *
- * The tree tells whether a file has changed. The history is needed only for
- * what leaves no trace there: a file that came and went, and the changes of
- * others between the selected ones.
+ * Gives each mark a verdict, by the rules in undo_i.h. The trees tell whether a
+ * file has changed. The events are needed only for what leaves no trace there:
+ * a file that came and went, and others' changes between the selected ones.
  */
 #include <ctype.h>
 #include <dirent.h>
@@ -41,15 +32,18 @@ static bool is_inode(const struct mark *m, const struct source_file *file)
 	return m->now != NULL && m->now->ino == file->past_ino;
 }
 
-/* Such a file belongs to a running program. */
+/* Returns whether the path has only files that expire, now and before. */
 static bool expires(struct planner *p, const struct mark *m)
 {
-	return (m->now != NULL || m->wanted != NULL) &&
-	       (m->now == NULL ||
-		source_expires(cursor_enter(&p->present, m->path))) &&
-	       (m->wanted == NULL ||
-		source_expires(
-			source_enter(&p->source, m->wanted->tree, m->path)));
+	if (m->now != NULL &&
+	    !source_expires(cursor_enter(&p->present, m->path))) {
+		return false;
+	}
+	if (m->wanted == NULL) {
+		return m->now != NULL;
+	}
+	return source_expires(
+		source_enter(&p->source, m->wanted->tree, m->path));
 }
 
 static struct others others_of(const struct mark *m)
@@ -70,7 +64,10 @@ static struct others others_of(const struct mark *m)
  */
 static bool is_undisturbed(const struct undo *u, const struct mark *m)
 {
-	return others_of(m).during == 0 && (!u->has_unlisted || m->now == NULL);
+	if (m->now != NULL && (u->has_gaps || u->others_changed_links)) {
+		return false;
+	}
+	return others_of(m).during == 0;
 }
 
 /* Reads what the selected changes have left at the path. */
@@ -82,7 +79,7 @@ static int read_after(struct undo *u, const struct mark *m,
 	return source_read_one(&u->planner->source, tree, m->path, out);
 }
 
-/* Finds what is at the path, and what was. */
+/* Sets m->now and m->wanted, also for the parents. */
 static int load(struct undo *u, struct mark *m)
 {
 	struct planner *p = u->planner;
@@ -97,7 +94,7 @@ static int load(struct undo *u, struct mark *m)
 	if (rv == 0 && (m->parent == NULL || is_dir_now(m->parent))) {
 		rv = present_find(p, m->path, &m->now);
 	}
-	if (rv != 0 || m->last == 0) {
+	if (rv != 0 || !m->is_selected) {
 		return rv;
 	}
 	if (m->now != NULL && !is_dir_now(m) && m->now->revision == 0) {
@@ -125,7 +122,7 @@ static bool has_other_journal(struct undo *u, const struct mark *m)
 			       journal_suffixes[i]);
 		HASH_FIND_STR(u->marks, path, journal);
 		/* A selected journal is judged like any other path. */
-		if ((journal == NULL || journal->last == 0) &&
+		if ((journal == NULL || !journal->is_selected) &&
 		    checks_is_live_journal(cursor_enter(&p->present, path))) {
 			return true;
 		}
@@ -135,17 +132,19 @@ static bool has_other_journal(struct undo *u, const struct mark *m)
 
 /* ---- Renames ---------------------------------------------------------- */
 
+/* Returns whether no other selected change involves this end of a rename. */
 static bool is_on_its_own(const struct mark *m)
 {
-	const bool is_single =
-		m->selected_n == 1 && !m->is_journal && !m->is_held;
-
-	do {
-		m = m->parent;
-	} while (m != NULL && !m->had_dir_renamed);
-	return is_single && m == NULL;
+	for (const struct mark *dir = m->parent; dir != NULL;
+	     dir = dir->parent) {
+		if (dir->had_dir_renamed) {
+			return false;
+		}
+	}
+	return m->selected_n == 1 && !m->is_journal && !m->is_held;
 }
 
+/* Rule 1. Gives both ends a verdict, or neither. */
 static int try_to_reverse(struct undo *u, const struct rename *r)
 {
 	struct planner *p = u->planner;
@@ -157,16 +156,22 @@ static int try_to_reverse(struct undo *u, const struct rename *r)
 	if (!is_on_its_own(from) || !is_on_its_own(to)) {
 		return 0;
 	}
-	if ((rv = load(u, from)) != 0 || (rv = load(u, to)) != 0 ||
-	    from->wanted == NULL || to->wanted != NULL) {
+	if ((rv = load(u, from)) != 0 || (rv = load(u, to)) != 0) {
 		return rv;
+	}
+	if (from->wanted == NULL || to->wanted != NULL) {
+		return 0; /* A move back would not restore both paths. */
 	}
 	if (r->is_dir && is_inode(from, from->wanted)) {
 		from->verdict = to->verdict = VERDICT_DONE;
 	}
-	if (from->now != NULL || !is_dir_now(from->parent) ||
-	    !is_inode(to, from->wanted) || to->now->revision > r->revision ||
-	    expires(p, from) || has_other_journal(u, to)) {
+	if (from->now != NULL || !is_dir_now(from->parent)) {
+		return 0; /* The former name is not available. */
+	}
+	if (!is_inode(to, from->wanted) || to->now->revision > r->revision) {
+		return 0; /* The file was replaced or changed since. */
+	}
+	if (expires(p, from) || has_other_journal(u, to)) {
 		return 0;
 	}
 	move = source_allocate(&p->source, sizeof(*move));
@@ -209,7 +214,7 @@ static int handle_renames(struct undo *u)
 		if (rv == 0 && r->is_dir) {
 			rv = undo_mark_entries(u, r);
 		}
-		if (rv == 0 && r->revision - r->before > 2) {
+		if (rv == 0 && r->revision - r->before > RENAME_EVENTS) {
 			rv = mark_exchanged(u, r);
 		}
 	}
@@ -265,23 +270,25 @@ static int is_untouched(struct undo *u, const struct mark *m)
 	struct planner *p = u->planner;
 	const struct others others = others_of(m);
 	const struct old_file *now = m->now;
-	struct source_file *left;
+	struct source_file *after;
 	int rv;
 
 	if (others.during > m->before || (now == NULL && m->of_path.after)) {
 		return 0;
 	}
-	/* A later rename may bring another file of the same transaction. */
-	if (now == NULL ? m->was_removed
-			: !others.after && now->revision > m->before_last &&
-				  now->revision <= m->last) {
+	if (now == NULL && m->was_removed) {
 		return 1;
 	}
-	rv = read_after(u, m, &left);
-	if (rv != 0 || has_other_time(m, left)) {
+	/* The revision tells, unless a later rename brought another file. */
+	if (now != NULL && !others.after && now->revision > m->before_last &&
+	    now->revision <= m->last) {
+		return 1;
+	}
+	rv = read_after(u, m, &after);
+	if (rv != 0 || has_other_time(m, after)) {
 		return rv;
 	}
-	return equals(p, m, left);
+	return equals(p, m, after);
 }
 
 /* Returns whether its file has gone to a path that the undo does not judge. */
@@ -291,7 +298,8 @@ static bool has_moved_away(const struct mark *m)
 		return false;
 	}
 	for (const struct mark *at = m; at != NULL; at = at->parent) {
-		if (at->moved_revision > m->last && at->moved_to->last == 0) {
+		if (at->moved_revision > m->last &&
+		    !at->moved_to->is_selected) {
 			return true;
 		}
 	}
@@ -369,49 +377,60 @@ static bool is_swap_of_save(const struct undo *u, const struct mark *m)
 	return saved != NULL && !saved->was_removed;
 }
 
-static int judge(struct undo *u, struct mark *m)
+/* Rules 2 and 3. */
+static int compare_states(struct undo *u, struct mark *m)
 {
 	struct planner *p = u->planner;
-	int rv = load(u, m);
-	bool may_restore;
+	int rv = is_untouched(u, m);
+	const bool may_restore = rv > 0;
 
-	if (rv != 0 || m->last == 0 || m->verdict != VERDICT_STAYS ||
-	    m->is_held || (m->is_above_path && m->now != NULL)) {
+	if (rv < 0) {
 		return rv;
 	}
-	if (m->has_long_paths) {
-		leave(m, " (it has paths above 4095 bytes)");
-		return 0;
+	if (may_restore && has_other_time(m, m->wanted)) {
+		return restore(p, m);
 	}
-	if (strcmp(m->path, p->args->path) != 0 && expires(p, m)) {
-		plan_note_file(&p->plan.left_out, m->path);
-		return 0;
-	}
-	if (is_swap_of_save(u, m)) {
-		plan_note(p, "skipped", m->path, " (a swap file of vim)");
-		return 0;
-	}
-	if (has_moved_away(m)) {
-		leave(m, " (renamed since)");
-		return 0;
-	}
-	rv = is_untouched(u, m);
-	may_restore = rv > 0;
-	if (rv >= 0) {
-		rv = may_restore && has_other_time(m, m->wanted)
-			     ? 0
-			     : equals(p, m, m->wanted);
+	rv = equals(p, m, m->wanted);
+	if (rv < 0) {
+		return rv;
 	}
 	if (rv > 0) {
 		m->verdict = VERDICT_DONE;
-		undo_group_of(m)->is_group_left |=
-			!may_restore && is_gone_after_others(p, m);
-	} else if (rv == 0 && may_restore) {
+		/* Its file must not come back under a former name. */
+		if (!may_restore && is_gone_after_others(p, m)) {
+			undo_group_of(m)->is_group_left = true;
+		}
+	} else if (may_restore) {
 		return restore(p, m);
-	} else if (rv == 0) {
+	} else {
 		leave(m, " (changed since)");
 	}
-	return MIN(rv, 0);
+	return 0;
+}
+
+static int judge(struct undo *u, struct mark *m)
+{
+	struct planner *p = u->planner;
+	const int rv = load(u, m);
+
+	if (rv != 0 || !m->is_selected || m->verdict != VERDICT_STAYS) {
+		return rv;
+	}
+	if (m->is_held || (m->place == ABOVE_PATH && m->now != NULL)) {
+		return 0; /* The planner needs these as they are. */
+	}
+	if (m->has_long_paths) {
+		leave(m, " (it has paths above 4095 bytes)");
+	} else if (m->place != AT_PATH && expires(p, m)) {
+		plan_note_file(&p->plan.left_out, m->path);
+	} else if (is_swap_of_save(u, m)) {
+		plan_note(p, "skipped", m->path, " (a swap file of vim)");
+	} else if (has_moved_away(m)) {
+		leave(m, " (renamed since)");
+	} else {
+		return compare_states(u, m);
+	}
+	return 0;
 }
 
 /* ---- What paths need of each other ------------------------------------ */
@@ -428,8 +447,10 @@ static bool misses_links(struct planner *p, const struct mark *m)
 	if (m->linked_ino == 0 && !is_same_file) {
 		return false;
 	}
-	if (m->linked_ino != 0 && (now == NULL || now->ino != m->linked_ino)) {
-		return true;
+	if (m->has_several_linked ||
+	    (m->linked_ino != 0 &&
+	     (now == NULL || now->ino != m->linked_ino))) {
+		return true; /* A changed file is no longer at this path. */
 	}
 	if (m->verdict == VERDICT_DONE || now->links_undone == now->links) {
 		return false;
@@ -437,6 +458,7 @@ static bool misses_links(struct planner *p, const struct mark *m)
 	if (!is_same_file || now->links != m->wanted->past_links) {
 		return true;
 	}
+	/* Only a change in place reaches the other links. */
 	name = name_of(p, m, m->wanted);
 	return !compare_may_overwrite(p, name) &&
 	       present_has_value(p, name, m->now, m->path) <= 0;
@@ -452,8 +474,11 @@ static bool will_exist(const struct mark *m)
 
 static bool will_be_dir(const struct mark *m)
 {
+	const bool leads_to_path =
+		m->place == ABOVE_PATH || m->place == AT_PATH;
+
 	/* As in a revert, the way to PATH returns if a file needs it. */
-	if (m->leads_to_path && m->now == NULL && m->last == 0 &&
+	if (leads_to_path && m->now == NULL && !m->is_selected &&
 	    m->moved_to == NULL) {
 		return will_be_dir(m->parent);
 	}
@@ -486,6 +511,22 @@ static int check_entries(struct undo *u, struct mark *dir)
 	return 0;
 }
 
+/* The parts of rule 4 that read the mount, and need no repeating. */
+static int check_dependents(struct undo *u, struct mark *m)
+{
+	if ((m->verdict == VERDICT_RESTORE || m->verdict == VERDICT_DONE) &&
+	    misses_links(u->planner, m)) {
+		leave(m, " (another hard link may keep the change)");
+	}
+	if (m->verdict == VERDICT_RESTORE && has_other_journal(u, m)) {
+		leave(m, " (its journal or WAL holds other changes)");
+	}
+	if (is_dir_now(m) && !will_be_dir(m)) {
+		return check_entries(u, m);
+	}
+	return 0;
+}
+
 static int by_name(const void *a, const void *b)
 {
 	return strcmp(a, b);
@@ -511,22 +552,24 @@ static bool may_be_only_copy(const struct undo *u, const struct mark *m)
 	    m->now->size == 0) {
 		return false;
 	}
-	for (int len = snprintf(name, sizeof(name), "%s", basename(m->path));
-	     len > 0; len--) {
-		const bool is_stem =
-			name[len] == '\0'
-				? is_new
-				: ispunct((unsigned char)name[len]) != 0;
-
-		name[len] = '\0';
-		if (is_stem && tfind(name, &u->left_names, by_name) != NULL) {
-			return true;
+	(void)snprintf(name, sizeof(name), "%s", basename(m->path));
+	if (is_new && (u->keeps_new_files ||
+		       tfind(name, &u->left_names, by_name) != NULL)) {
+		return true;
+	}
+	/* Tries the name without each of its suffixes. */
+	for (size_t len = strlen(name); len-- > 1;) {
+		if (ispunct((unsigned char)name[len])) {
+			name[len] = '\0';
+			if (tfind(name, &u->left_names, by_name) != NULL) {
+				return true;
+			}
 		}
 	}
-	return is_new && u->keeps_new_files;
+	return false;
 }
 
-/* Returns whether it has found more to leave. */
+/* The rest of rule 4. Returns true if other marks need another look. */
 static bool settle(struct undo *u, struct mark *m)
 {
 	if (m->verdict == VERDICT_LEAVE && !m->is_settled) {
@@ -557,6 +600,7 @@ static bool settle(struct undo *u, struct mark *m)
 
 /* ---- The planner's input ---------------------------------------------- */
 
+/* A removed path is in the way if a file takes the place of a parent. */
 static enum stay stay_of(const struct mark *m)
 {
 	do {
@@ -568,52 +612,39 @@ static enum stay stay_of(const struct mark *m)
 /* The command that undoes this one must name a parent of all its changes. */
 static void widen_path(struct planner *p, const struct mark *m)
 {
-	while (m->is_outside_path) {
+	while (m->place == OUTSIDE_PATH) {
 		m = m->parent;
 	}
-	if (m->is_above_path) {
+	if (m->place == ABOVE_PATH) {
 		p->plan.path_excess =
 			MAX(p->plan.path_excess,
 			    strlen(p->args->path) - strlen(m->path));
 	}
 }
 
-static int hand_over(struct planner *p, const struct mark *m)
+static void list_left(struct planner *p, const struct mark *m)
 {
-	const bool restores = m->verdict == VERDICT_RESTORE;
-	struct source_name *name;
-	uint64_t tree;
-	int rv;
+	plan_leave(p, m->path, m->reason);
+	if (m->place == OUTSIDE_PATH) {
+		p->plan.leaves_outside = true;
+	} else if (m->now == NULL && m->wanted != NULL && !wants_dir(m) &&
+		   !m->is_journal) {
+		/* A revert of a missing file destroys nothing. */
+		plan_suggest_revert(p, m->path, m->wanted);
+	}
+}
 
-	if (m->verdict == VERDICT_LEAVE) {
-		plan_leave(p, m->path, m->reason);
-		if (m->is_outside_path) {
-			p->plan.leaves_outside = true;
-		} else if (m->now == NULL && m->wanted != NULL &&
-			   !wants_dir(m) && !m->is_journal) {
-			/* A revert of a missing file destroys nothing. */
-			plan_suggest_revert(p, m->path, m->wanted);
-		}
-	}
-	if (restores) {
-		widen_path(p, m);
-	}
-	if (restores && m->wanted == NULL) {
-		return compare_add_extra(p, m->now, m->path,
-					 m->parent->now->ino, stay_of(m));
-	}
-	/* A name that is done may be needed for a further hard link. */
-	if (!restores && (m->verdict != VERDICT_DONE || m->wanted == NULL ||
-			  wants_dir(m) || m->wanted->past_links == 1)) {
-		return 0;
-	}
-	if (!restores || (wants_dir(m) && is_dir_now(m))) {
+/* Adds the wanted file to the source, with any parents that are missing. */
+static int add_wanted(struct planner *p, const struct mark *m)
+{
+	const uint64_t tree = m->wanted->tree;
+	int rv = source_add(&p->source, m->path, m->wanted);
+	struct source_name *name = source_find(&p->source, m->path);
+
+	if (m->verdict == VERDICT_DONE || (wants_dir(m) && is_dir_now(m))) {
 		m->wanted->attr.mtime_ns = m->now->attr.mtime_ns;
 	}
-	rv = source_add(&p->source, m->path, m->wanted);
-	tree = m->wanted->tree;
-	for (name = source_find(&p->source, m->path); rv == 0 && name != NULL;
-	     name = name->parent, m = m->parent) {
+	for (; rv == 0 && name != NULL; name = name->parent, m = m->parent) {
 		name->old = m->now;
 		if (name->old == NULL && name->file == NULL) {
 			widen_path(p, m);
@@ -622,6 +653,32 @@ static int hand_over(struct planner *p, const struct mark *m)
 		}
 	}
 	return rv;
+}
+
+static int hand_over(struct undo *u, struct mark *m)
+{
+	struct planner *p = u->planner;
+	const bool had_links = m->wanted != NULL && !wants_dir(m) &&
+			       m->wanted->past_links != 1;
+
+	if (m->verdict == VERDICT_LEAVE) {
+		list_left(p, m);
+	}
+	if (m->verdict == VERDICT_DONE && had_links) {
+		return add_wanted(p, m); /* Other names may link to it. */
+	}
+	if (m->verdict != VERDICT_RESTORE) {
+		return 0;
+	}
+	PLAN_ASSERT(p, m->is_selected);
+	PLAN_ASSERT(p, others_of(m).during <= m->before);
+	PLAN_ASSERT(p, !undo_group_of(m)->is_group_left);
+	widen_path(p, m);
+	if (m->wanted != NULL) {
+		return add_wanted(p, m);
+	}
+	return compare_add_extra(p, m->now, m->path, m->parent->now->ino,
+				 stay_of(m));
 }
 
 static int by_path(const struct mark *a, const struct mark *b)
@@ -660,16 +717,7 @@ int undo_choose(struct planner *p)
 		rv = judge(&u, m);
 	}
 	for (m = u.marks; rv == 0 && m != NULL; m = m->hh.next) {
-		if ((m->verdict == VERDICT_RESTORE ||
-		     m->verdict == VERDICT_DONE) &&
-		    misses_links(p, m)) {
-			leave(m, " (another hard link may keep the change)");
-		}
-		if (m->verdict == VERDICT_RESTORE && has_other_journal(&u, m)) {
-			leave(m, " (its journal or WAL holds other changes)");
-		}
-		rv = is_dir_now(m) && !will_be_dir(m) ? check_entries(&u, m)
-						      : 0;
+		rv = check_dependents(&u, m);
 	}
 	while (rv == 0 && is_unsettled) {
 		is_unsettled = false;
@@ -678,7 +726,7 @@ int undo_choose(struct planner *p)
 		}
 	}
 	for (m = u.marks; rv == 0 && m != NULL; m = m->hh.next) {
-		rv = hand_over(p, m);
+		rv = hand_over(&u, m);
 	}
 	return rv;
 }

@@ -1,11 +1,28 @@
 /*
- * An undo is a revert whose plan is limited to chosen paths.
+ * An undo is a revert (import/plan.h) that is limited to chosen paths. It
+ * selects the changes of PATH in a range, by one author or by all, and compares
+ * three states of each path that they touch:
  *
- *   undo.c         the command
- *   undo_marks.c   marks the paths that the history names
- *   undo_choice.c  decides what happens to each of them
+ *   ---- wanted ---[ the selected changes ]--- after ---- others ---- now
  *
- * The last two run in the planner's child process (import/planner.h).
+ * 1. A rename is reversed if no other selected change involves its paths, so a
+ *    directory keeps what has happened in it since. Any other rename counts as
+ *    a change of each path that moved.
+ * 2. A path is done if `now` equals `wanted`. So an undo can be repeated.
+ * 3. A path is restored if `now` equals `after`, and nobody else changed it in
+ *    the range after its first selected change. Any other path is left alone,
+ *    and listed. So is a path whose old contents are not kept.
+ * 4. A path is also left if restoring it alone could do harm:
+ *    a. another path of its group is left. The names of a renamed file form a
+ *       group, and so do an SQLite database and its journals;
+ *    b. a hard link would keep the change, or a journal has other changes;
+ *    c. its directory is gone, or it is a directory with entries that stay;
+ *    d. it may have the only copy of a file that is left, as log.gz for log.
+ *    Leaving a path can affect others, so this repeats until nothing changes.
+ * 5. Files that expire, and the swap file of a save in vim, are skipped.
+ *
+ * undo.c is the command. In the planner's child process, undo_marks.c gives
+ * each path in the history a mark, and undo_choice.c gives each mark a verdict.
  */
 #pragma once
 
@@ -35,18 +52,19 @@ enum verdict {
 	VERDICT_MOVE, /* It is either end of a rename that is reversed. */
 };
 
+/* Where a path lies, relative to PATH. */
+enum place { ABOVE_PATH, AT_PATH, BELOW_PATH, OUTSIDE_PATH };
+
 struct mark {
 	UT_hash_handle hh;
 	struct mark *parent;
-	struct mark *group;   /* Towards the mark that stands for its group. */
-	bool is_above_path;   /* It is a parent of PATH. */
-	bool leads_to_path;   /* It is that, or PATH itself. */
-	bool is_outside_path; /* It is not above, at or below PATH. */
+	struct mark *group; /* Towards the mark that stands for its group. */
+	enum place place;
 	bool is_held;         /* It is within planner.holding_path. */
 	uint64_t selected_n;  /* The selected changes at and below it. */
-	/* The trees around its selected changes; all 0 if it has none. */
-	uint64_t before;
-	uint64_t before_last;
+	bool is_selected;     /* It has selected changes itself. */
+	uint64_t before;      /* The tree before the first of them. */
+	uint64_t before_last; /* The trees around the last of them. */
 	uint64_t last;
 	bool was_removed;      /* By the last of them. */
 	bool had_creation;     /* Here, or at a former name. */
@@ -54,9 +72,9 @@ struct mark {
 	bool had_dir_renamed;
 	bool is_journal;     /* It is in the group of its database. */
 	bool has_long_paths; /* A change below it has no path. */
-	/* The linked file that they changed; UINT64_MAX for several. */
-	uint64_t linked_ino;
-	bool knows_links; /* Of the file that the next older change finds. */
+	uint64_t linked_ino; /* A file with hard links that they changed. */
+	bool has_several_linked;
+	bool knows_links; /* find_linked() can skip the next older change. */
 	struct others of_path;
 	struct others of_subtree; /* Renames and removals of a directory. */
 	/* The newest rename from here that is not selected. */
@@ -68,8 +86,8 @@ struct mark {
 	struct source_file *wanted; /* Or NULL. */
 	enum verdict verdict;
 	const char *reason; /* For VERDICT_LEAVE. */
-	bool is_group_left;
-	bool is_settled; /* It is left, and its copies are protected. */
+	bool is_group_left; /* Valid in the mark that stands for the group. */
+	bool is_settled;    /* It is left, and its copies are protected. */
 	char path[];
 };
 
@@ -87,10 +105,12 @@ struct undo {
 	const struct undo_request *request;
 	struct mark *marks;     /* By path, with all parents. */
 	struct rename *renames; /* The selected ones, oldest first. */
-	/* A file may have changed in the range without an event at its path. */
-	bool has_unlisted;
+	/* With either, any file may have changed in the range unlisted. */
+	bool has_gaps;             /* Pruning has dropped events. */
+	bool others_changed_links; /* An event names only one hard link. */
+	/* For rule 4d. */
 	void *left_names;     /* Of the files that are left, for tsearch(3). */
-	bool keeps_new_files; /* The range has removed or shortened one. */
+	bool keeps_new_files; /* The range removed or shortened such a file. */
 };
 
 /* Reads the history from the start of the range on. */
@@ -99,7 +119,7 @@ int undo_read_marks(struct undo *u);
 /* Marks each entry of a renamed directory as renamed. */
 int undo_mark_entries(struct undo *u, const struct rename *rename);
 
-/* The names of a renamed file form a group, which is undone whole or not. */
+/* Returns the mark that stands for the group; see rule 4a. */
 struct mark *undo_group_of(struct mark *mark);
 
 /* For plan_request.choose. */

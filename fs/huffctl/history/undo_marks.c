@@ -20,19 +20,25 @@ struct survey {
 	uint64_t unlisted; /* Events that the history has dropped. */
 };
 
-/* What huffctl keeps in the root for a while belongs to the path it goes to. */
-static bool is_outside(const struct mark *m)
+/* `top` is PATH. The root is always at or above it. */
+static enum place place_of(const struct mark *m, const char *top)
 {
-	if (!m->parent->is_above_path) {
-		return m->parent->is_outside_path;
+	if (m->parent == NULL) {
+		return strcmp(top, ".") == 0 ? AT_PATH : ABOVE_PATH;
 	}
-	return !m->leads_to_path && !plan_is_temporary(m->path);
+	if (path_is_within(top, m->path)) {
+		return strcmp(top, m->path) == 0 ? AT_PATH : ABOVE_PATH;
+	}
+	/* A temporary file of huffctl belongs to the path that it goes to. */
+	if (path_is_within(m->path, top) || plan_is_temporary(m->path)) {
+		return BELOW_PATH;
+	}
+	return OUTSIDE_PATH;
 }
 
 /* Finds or adds the first `len` bytes of a path. */
 static struct mark *intern(struct undo *u, const char *path, size_t len)
 {
-	const char *top = u->planner->args->path;
 	const char *slash = memrchr(path, '/', len);
 	struct mark *m;
 
@@ -43,15 +49,12 @@ static struct mark *intern(struct undo *u, const char *path, size_t len)
 	m = source_allocate(&u->planner->source, sizeof(*m) + len + 1);
 	memcpy(m->path, path, len);
 	m->group = m;
-	m->leads_to_path = path_is_within(top, m->path);
-	m->is_above_path =
-		m->leads_to_path && len < strlen(top) && strcmp(top, ".") != 0;
 	m->is_held = path_is_within(m->path, u->planner->holding_path);
 	if (len > 0) {
 		m->parent = intern(u, path,
 				   slash != NULL ? (size_t)(slash - path) : 0);
-		m->is_outside_path = is_outside(m);
 	}
+	m->place = place_of(m, u->planner->args->path);
 	HASH_ADD_KEYPTR(hh, u->marks, m->path, len, m);
 	return m;
 }
@@ -80,7 +83,8 @@ static void join(struct mark *a, struct mark *b)
 static void select_path(struct mark *m, uint64_t before, uint64_t revision,
 			bool is_removal)
 {
-	m->before = m->last == 0 ? before : MIN(m->before, before);
+	m->before = m->is_selected ? MIN(m->before, before) : before;
+	m->is_selected = true;
 	if (revision > m->last) {
 		m->before_last = before;
 		m->last = revision;
@@ -127,6 +131,7 @@ static void select_change(struct undo *u, const struct change *c)
 	if (c->from == NULL) {
 		select_path(m, c->before, c->revision, c->op == EVENT_DELETE);
 		m->had_creation |= c->op == EVENT_CREATE;
+		/* The history lists a too long path as a change of a parent. */
 		m->has_long_paths |= c->type == 'd' && c->op == EVENT_MODIFY;
 		if (c->type == 'f') {
 			select_database(u, m, c->before, c->revision);
@@ -142,7 +147,7 @@ static void select_change(struct undo *u, const struct change *c)
 	/* The save began earlier, when its new file may not have existed. */
 	if (c->is_save) {
 		select_path(m, c->before, c->revision, false);
-		r->before = c->revision - 2;
+		r->before = c->revision - RENAME_EVENTS;
 	}
 	select_rename(u, r);
 	LL_PREPEND(u->renames, r);
@@ -212,8 +217,8 @@ static void note_other(struct undo *u, const struct change *c, const char *path)
 	}
 }
 
-/* A file that expires has no author. */
-static bool has_author(const struct undo *u, const struct change *c)
+/* Returns whether --user and --node select it. An expiry has no author. */
+static bool is_by_author(const struct undo *u, const struct change *c)
 {
 	const struct undo_request *r = u->request;
 
@@ -236,14 +241,14 @@ static void note_author(struct undo *u, struct survey *s,
 	if (strstr(s->authors, text) == NULL) {
 		(void)snprintf(s->authors + len, sizeof(s->authors) - len, "%s",
 			       text);
-		s->selected_authors += has_author(u, c);
+		s->selected_authors += is_by_author(u, c);
 	}
 }
 
 /* Returns whether the range goes on to change what is at the path. */
 static bool has_newer_change(const struct mark *m)
 {
-	bool has_any = m->last != 0 || m->of_path.during != 0;
+	bool has_any = m->is_selected || m->of_path.during != 0;
 
 	for (; m != NULL; m = m->parent) {
 		has_any |= m->had_dir_renamed || m->of_subtree.during != 0;
@@ -285,15 +290,15 @@ static void note_links(struct undo *u, const struct change *c, struct mark *m)
 	if (ino == 0) {
 		return;
 	}
-	if (has_author(u, c) && !c->is_hidden) {
-		m->linked_ino = m->linked_ino == 0 || m->linked_ino == ino
-					? ino
-					: UINT64_MAX;
+	if (is_by_author(u, c) && !c->is_hidden) {
+		m->has_several_linked |=
+			m->linked_ino != 0 && m->linked_ino != ino;
+		m->linked_ino = ino;
 		return;
 	}
-	u->has_unlisted = true;
+	u->others_changed_links = true;
 	/* Only a search of all of PATH could show that no link is there. */
-	if (has_author(u, c)) {
+	if (is_by_author(u, c)) {
 		plan_leave(
 			u->planner, c->path,
 			" (it is outside PATH, but may have a hard link there)");
@@ -309,14 +314,15 @@ static void note_change(struct undo *u, struct survey *s,
 	if (c->revision <= u->request->last) {
 		struct mark *m = mark_of(u, c->path);
 
-		if (c->is_hidden && has_author(u, c) && !m->is_outside_path) {
+		if (c->is_hidden && is_by_author(u, c) &&
+		    m->place != OUTSIDE_PATH) {
 			return;
 		}
 		note_links(u, c, m);
 		if (is_listed && c->uid >= 0) {
 			note_author(u, s, c);
 		}
-		if (is_listed && has_author(u, c)) {
+		if (is_listed && is_by_author(u, c)) {
 			select_change(u, c);
 			return;
 		}
@@ -335,7 +341,7 @@ static int read_history(struct undo *u, struct survey *s)
 	const uint64_t start = u->request->plan.tree;
 	const char *file = changes_file(&p->report);
 	const time_t start_time = time(NULL);
-	uint64_t expected = u->request->last;
+	uint64_t expected = u->request->last; /* The next, without a gap. */
 	struct changes changes;
 	struct change *c;
 	int rv = changes_open(&changes, p->args->mount, file, p->args->path);
@@ -383,7 +389,7 @@ int undo_read_marks(struct undo *u)
 			    len, s.authors);
 	}
 	if (s.unlisted > 0) {
-		u->has_unlisted = true;
+		u->has_gaps = true;
 		plan_remark(p,
 			    "huffctl: %" PRIu64
 			    " changes of busy files in this "

@@ -42,6 +42,11 @@ static ON_LOOP void prune_done_cb(struct job *job, int rv)
 	if (rv == -EBADMSG || rv == -EIO) {
 		replica_fail_database(r, rv);
 	}
+	if (p->result.violation != NULL && p->status.violation == NULL) {
+		logger_event(r->logger, LOGGER_ERROR, "history-inconsistent",
+			     "reason=\"%s\" remedy=\"see huffctl doctor\"",
+			     p->result.violation);
+	}
 	if (store_setting(r->store, SETTING_HISTORY_RETENTION,
 			  r->config.store.history.retention_ms) != 0) {
 		log_loss(p);

@@ -201,6 +201,11 @@ static void examine_member(struct health *h, const struct node_status *s)
 			    " bytes, but the limit is %" PRIu64,
 			    s->history.named_bytes, s->history.limit_bytes);
 	}
+	if (s->history.violation != NULL) {
+		problem_set(add(h), PROBLEM_HISTORY_INCONSISTENT,
+			    "this node has stopped pruning, because %s",
+			    s->history.violation);
+	}
 }
 
 static void examine_reads(struct health *h, const struct node_status *s)

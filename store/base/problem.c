@@ -78,6 +78,10 @@ static const struct {
 		{"history-full", PROBLEM_REPORTED,
 		 "remove a named point with rmdir, or raise history-bytes "
 		 "with huffctl config set"},
+	[PROBLEM_HISTORY_INCONSISTENT] =
+		{"history-inconsistent", PROBLEM_REPORTED,
+		 "take a backup, and replace this node before its disk fills; "
+		 "if no member is healthy, restore the backup"},
 	/* The node still serves over the connections that it dials. */
 	[PROBLEM_ADDRESS_MISSING] =
 		{"address-missing", PROBLEM_REPORTED,

@@ -246,27 +246,27 @@ int history_recording_decode(struct history_recording *out, const void *buf,
 	return decoded(&c);
 }
 
-static void code_kept_more(struct codec *c, struct history_kept_more *more)
+static void code_cuts(struct codec *c, struct history_cuts *cuts)
 {
-	static const struct history_kept_more none;
+	static const struct history_cuts none;
 
 	if (c->decodes ? c->in.left == 0
-		       : memcmp(more, &none, sizeof(none)) == 0) {
+		       : memcmp(cuts, &none, sizeof(none)) == 0) {
 		return;
 	}
-	codec_u64(c, &more->last_bytes);
-	codec_u64(c, &more->removed_bytes);
-	codec_u64(c, &more->whole);
-	codec_u64(c, &more->loss);
-	codec_i64(c, &more->loss_ns);
-	codec_require(c, more->loss <= HISTORY_LOSS_TRUNCATION &&
-				 memcmp(more, &none, sizeof(none)) != 0);
+	codec_u64(c, &cuts->quiet_bytes);
+	codec_u64(c, &cuts->removed_bytes);
+	codec_u64(c, &cuts->complete_from);
+	codec_u64(c, &cuts->loss);
+	codec_i64(c, &cuts->loss_ns);
+	codec_require(c, cuts->loss <= HISTORY_LOSS_TRUNCATION &&
+				 memcmp(cuts, &none, sizeof(none)) != 0);
 }
 
 static void code_kept(struct codec *c, struct history_kept *kept)
 {
 	codec_u64(c, &kept->horizon);
-	codec_u64(c, &kept->scanned);
+	codec_u64(c, &kept->scan_stamp);
 	codec_u64(c, &kept->pruned_bytes);
 	codec_u64(c, &kept->named_bytes);
 	codec_u64(c, &kept->hourly_bytes);
@@ -283,7 +283,7 @@ static void code_kept(struct codec *c, struct history_kept *kept)
 		codec_i64(c, &kept->hours[i].from_ns);
 		codec_i64(c, &kept->hours[i].until_ns);
 	}
-	code_kept_more(c, &kept->more);
+	code_cuts(c, &kept->cuts);
 }
 
 uint8_t *history_kept_encode(const struct history_kept *kept, size_t *len)

@@ -176,11 +176,13 @@ struct history_hour {
 	int64_t until_ns;
 };
 
+enum { SCAN_PENDING = 0 };
+
 /* What pruning has left. */
 struct history_kept {
 	uint64_t horizon; /* Earlier revisions remain only as points. */
-	/* The points and holds of the last scan; 0 until that is done. */
-	uint64_t scanned;
+	/* Of the points and holds that the last scan saw, or SCAN_PENDING. */
+	uint64_t scan_stamp;
 	uint64_t pruned_bytes; /* saved_bytes less this is the size. */
 	uint64_t named_bytes;  /* What the named points need. */
 	uint64_t hourly_bytes; /* What only the hourly points need. */
@@ -188,14 +190,14 @@ struct history_kept {
 	struct history_hour *hours; /* Before the horizon, oldest first. */
 
 	/* All 0, and not encoded, below CLUSTER_VERSION_REMOVED_FILES. */
-	struct history_kept_more {
+	struct history_cuts {
 		/* What busy paths cannot free; 0 after a scan. */
-		uint64_t last_bytes;
+		uint64_t quiet_bytes;
 		uint64_t removed_bytes; /* Removed files in hourly_bytes. */
-		uint64_t whole;         /* See history_status. */
+		uint64_t complete_from; /* See history_status.whole. */
 		uint64_t loss;          /* An enum history_loss. */
 		int64_t loss_ns;
-	} more;
+	} cuts;
 };
 
 /* The caller frees the result of encoding, and out->hours. */

@@ -31,34 +31,37 @@ int64_t age_lateness_ms(const struct history *h)
 }
 
 /*
- * The true offset only grows, with each stop of the node, and the clock was
- * right at some moment of the last hour.
+ * The offset is the time of day less the running time. Its true value only
+ * grows, with each stop of the node. The clock was right at some moment of each
+ * hour, so the trusted offset then moves into that hour's range of offsets.
  */
-static void observe(struct history_ages *ages, int64_t offset_ms, bool is_first)
+static void observe_offset(struct history_ages *ages, int64_t offset_ms)
 {
-	ages->low_ms = is_first ? offset_ms : MIN(ages->low_ms, offset_ms);
-	ages->high_ms = is_first ? offset_ms : MAX(ages->high_ms, offset_ms);
+	ages->low_ms = MIN(ages->low_ms, offset_ms);
+	ages->high_ms = MAX(ages->high_ms, offset_ms);
 	if (ages->run_ms - ages->hour_run_ms < HOUR_MS) {
 		return;
 	}
-	ages->trusted_ms = ages->hour_run_ms == 0
-				   ? ages->low_ms
-				   : MIN(MAX(ages->trusted_ms, ages->low_ms),
-					 ages->high_ms);
+	if (ages->hour_run_ms == 0 || ages->trusted_ms < ages->low_ms) {
+		ages->trusted_ms = ages->low_ms;
+	}
+	ages->trusted_ms = MIN(ages->trusted_ms, ages->high_ms);
 	ages->hour_run_ms = ages->run_ms;
 	ages->low_ms = offset_ms;
 	ages->high_ms = offset_ms;
 }
 
-/* Moves the last mark forward within one step. Returns true for a new one. */
-static bool mark(struct history_ages *ages, uint64_t revision, int64_t step_ms)
+/* Keeps one mark for each step of running time. Returns true if it adds one. */
+static bool mark_revision(struct history_ages *ages, uint64_t revision,
+			  int64_t step_ms)
 {
-	const struct history_mark last =
-		ages->n_marks > 0 ? ages->marks[ages->n_marks - 1]
-				  : (struct history_mark){0};
-	const bool is_new = ages->n_marks == 0 ||
-			    last.run_ms / step_ms != ages->run_ms / step_ms;
+	struct history_mark last = {0};
+	bool is_new = true;
 
+	if (ages->n_marks > 0) {
+		last = ages->marks[ages->n_marks - 1];
+		is_new = last.run_ms / step_ms != ages->run_ms / step_ms;
+	}
 	if (revision <= last.revision) {
 		return false;
 	}
@@ -95,16 +98,18 @@ bool age_update(const struct history *h, const struct history_now *now,
 	struct store_history *history = &h->store->history;
 	struct history_ages *ages = &history->ages;
 	const int64_t retention_ms = (int64_t)h->limits.retention_ms;
-	const bool is_first = ages->run_ms == 0 && history->monotonic_ms == 0;
+	const int64_t time_ms = now->time_ns / NS_PER_MS;
 	int64_t trusted_ns = 0;
 	bool is_due;
 
 	if (history->monotonic_ms != 0) {
 		ages->run_ms +=
 			(int64_t)(now->monotonic_ms - history->monotonic_ms);
+	} else if (ages->run_ms == 0) { /* The node's very first round. */
+		ages->low_ms = ages->high_ms = time_ms;
 	}
 	history->monotonic_ms = now->monotonic_ms;
-	observe(ages, now->time_ns / NS_PER_MS - ages->run_ms, is_first);
+	observe_offset(ages, time_ms - ages->run_ms);
 	if (ages->hour_run_ms != 0) {
 		trusted_ns = (ages->run_ms + ages->trusted_ms) * NS_PER_MS;
 	}
@@ -113,7 +118,7 @@ bool age_update(const struct history *h, const struct history_now *now,
 		ages->seen_ns = MAX(now->time_ns, trusted_ns);
 		atomic_store(&history->seen_ns, ages->seen_ns);
 	}
-	is_due = mark(ages, h->revision, age_lateness_ms(h)) ||
+	is_due = mark_revision(ages, h->revision, age_lateness_ms(h)) ||
 		 ages->run_ms - history->saved_run_ms >= SAVE_MS;
 	out->revision = find_aged(ages, retention_ms);
 	out->revision = MIN(out->revision, h->revision);

@@ -26,12 +26,21 @@ enum {
 	SHORT_SLACK_SHARE = 16,
 };
 
+/* The sizes from which a budget follows. */
+struct sizes {
+	uint64_t disk;    /* 0 unless the limit is a share of the disk. */
+	uint64_t room;    /* The history, and all space that is or gets free. */
+	uint64_t allowed; /* The part of `room` that the history may fill. */
+	uint64_t wanted;  /* The limit, and what comes on top of it now. */
+	uint64_t ceiling; /* How far `wanted` may grow. */
+};
+
 bool budget_is_on(const struct history *history)
 {
 	const struct store *store = history->store;
 
 	return history->horizon != 0 && history->limits.retention_ms != 0 &&
-	       (has_new_formats(history) ||
+	       (keeps_removed_files(history) ||
 		!atomic_load(&store->history.lacks_space));
 }
 
@@ -39,12 +48,13 @@ bool budget_is_on(const struct history *history)
 static uint64_t disk_allows(const struct store *store, uint64_t room,
 			    uint64_t named)
 {
-	const uint64_t bytes = less(room, undo_free_bytes_min(store));
+	const uint64_t bytes = minus_or_zero(room, undo_free_bytes_min(store));
+	const uint64_t compaction = MIN(bytes / 2, UNDO_COMPACTION_BYTES);
+	const uint64_t least =
+		MIN(store->config.history.free_bytes_min / SHORT_SHARE,
+		    SHORT_BYTES_MIN);
 
-	return MAX(
-		bytes - MIN(bytes / 2, UNDO_COMPACTION_BYTES),
-		named + MIN(store->config.history.free_bytes_min / SHORT_SHARE,
-			    SHORT_BYTES_MIN));
+	return MAX(bytes - compaction, named + least);
 }
 
 /*
@@ -54,61 +64,88 @@ static uint64_t disk_allows(const struct store *store, uint64_t room,
  */
 static uint64_t undo_bytes(const struct budget *b, uint64_t ceiling)
 {
-	const uint64_t room = less(ceiling, b->named);
+	const uint64_t room = minus_or_zero(ceiling, b->named);
 	const uint64_t slack = MIN(room, b->limit_bytes) / SLACK_SHARE;
 
-	return MAX(room / 16 * 5, less(ceiling - slack, b->bytes));
+	return MAX(room / 16 * 5, minus_or_zero(ceiling - slack, b->bytes));
+}
+
+static struct sizes measure_disk(const struct history *h,
+				 const struct budget *b)
+{
+	const struct database *database = h->view->database;
+	const uint64_t free_bytes = undo_check_space(h->store, database);
+	struct sizes s = {0};
+
+	if (h->limits.bytes == 0 && keeps_removed_files(h)) {
+		s.disk = disk_size_bytes(database->dir);
+	}
+	s.room = b->bytes + MIN(free_bytes, STORE_BYTES_LIMIT) +
+		 atomic_load(&database->released_bytes);
+	s.allowed = disk_allows(h->store, s.room, b->named);
+	return s;
+}
+
+/* Sets s->wanted and s->ceiling, so far without regard to s->allowed. */
+static void apply_limit(const struct history *h, const struct budget *b,
+			struct sizes *s)
+{
+	const struct history_cuts *cuts = &h->kept.cuts;
+	const uint64_t lent = atomic_load(&h->store->history.lent_bytes);
+	const uint64_t ample =
+		minus_or_zero(s->room + lent, s->disk / FREE_SHARE);
+
+	s->wanted = b->limit_bytes;
+	s->ceiling = b->limit_bytes;
+	if (s->disk != 0) {
+		s->wanted += b->named + cuts->quiet_bytes + cuts->removed_bytes;
+		s->ceiling = MAX(s->ceiling, ample);
+	}
+}
+
+/* Sets the size at which a cut begins, and the size that it aims at. */
+static void set_thresholds(const struct history *h, const struct sizes *s,
+			   struct budget *b)
+{
+	const uint64_t share =
+		b->is_disk_short ? SHORT_SLACK_SHARE : SLACK_SHARE;
+	const uint64_t rest = MIN(b->named / REST_SHARE, s->allowed - b->named);
+	uint64_t cuttable;
+
+	b->most = MIN(s->wanted, s->ceiling);
+	if (h->points.n + h->holds.n > 0) {
+		b->most = MAX(b->most, b->named + REST_BYTES_MIN + rest);
+	}
+	cuttable = minus_or_zero(b->most, b->named);
+	b->target = b->most - MIN(cuttable, b->limit_bytes) / share;
 }
 
 struct budget budget_measure(const struct history *history)
 {
-	struct store *store = history->store;
-	const struct database *database = history->view->database;
-	const struct history_limits *limits = &history->limits;
-	const struct history_kept *kept = &history->kept;
-	const uint64_t free_bytes = undo_check_space(store, database);
-	const uint64_t disk = limits->bytes == 0 && has_new_formats(history)
-				      ? disk_size_bytes(database->dir)
-				      : 0;
-	struct budget b = {.bytes = history_bytes(history)};
-	/* What the history could fill. */
-	const uint64_t room = b.bytes + MIN(free_bytes, STORE_BYTES_LIMIT) +
-			      atomic_load(&database->released_bytes);
 	const uint64_t snapshot =
-		atomic_load(&store->history.wanted_free_bytes);
-	uint64_t wanted;
-	uint64_t ceiling;
-	uint64_t allowed;
+		atomic_load(&history->store->history.wanted_free_bytes);
+	struct budget b = {.bytes = history_bytes(history),
+			   .limit_bytes = history->limits.bytes};
+	struct sizes s;
 
-	b.named = MIN(kept->named_bytes, b.bytes);
-	b.limit_bytes = limits->bytes != 0
-				? limits->bytes
-				: MAX(disk / DISK_SHARE, LIMIT_BYTES_MIN);
-	allowed = disk_allows(store, room, b.named);
-	wanted = budget_is_on(history) ? b.limit_bytes : 0;
-	ceiling = wanted;
-	if (wanted != 0 && disk != 0) {
-		wanted += b.named + kept->more.last_bytes +
-			  kept->more.removed_bytes;
-		ceiling =
-			MAX(ceiling,
-			    less(room + atomic_load(&store->history.lent_bytes),
-				 disk / FREE_SHARE));
+	b.named = MIN(history->kept.named_bytes, b.bytes);
+	s = measure_disk(history, &b);
+	if (b.limit_bytes == 0) {
+		b.limit_bytes = MAX(s.disk / DISK_SHARE, LIMIT_BYTES_MIN);
 	}
-	b.spare_bytes = ceiling > b.limit_bytes ? 0 : less(allowed, ceiling);
-	ceiling = MIN(ceiling, allowed);
-	b.points_block = snapshot <= room && snapshot > room - b.named;
-	b.undo_bytes = undo_bytes(&b, ceiling);
-	b.is_short = ceiling < wanted && ceiling != b.limit_bytes;
-	b.exempts_last = disk != 0 && ceiling >= wanted;
-	b.most = MIN(wanted, ceiling);
-	if (history->points.n + history->holds.n > 0) {
-		b.most = MAX(b.most, b.named + REST_BYTES_MIN +
-					     MIN(b.named / REST_SHARE,
-						 allowed - b.named));
+	if (budget_is_on(history)) {
+		apply_limit(history, &b, &s);
 	}
-	b.target =
-		b.most - MIN(less(b.most, b.named), b.limit_bytes) /
-				 (b.is_short ? SHORT_SLACK_SHARE : SLACK_SHARE);
+	/* A ceiling above the limit sinks with each byte that files gain. */
+	if (s.ceiling <= b.limit_bytes) {
+		b.spare_bytes = minus_or_zero(s.allowed, s.ceiling);
+	}
+	s.ceiling = MIN(s.ceiling, s.allowed);
+	b.undo_bytes = undo_bytes(&b, s.ceiling);
+	b.is_disk_short = s.ceiling < s.wanted && s.ceiling != b.limit_bytes;
+	b.exempts_quiet = s.disk != 0 && s.ceiling >= s.wanted;
+	b.points_block_snapshot =
+		snapshot <= s.room && snapshot > s.room - b.named;
+	set_thresholds(history, &s, &b);
 	return b;
 }

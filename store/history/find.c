@@ -36,10 +36,11 @@ static int get_event(struct history *h, uint64_t revision,
 int history_get_event(struct history *history, uint64_t revision,
 		      struct history_event *out, char path[EVENT_PATH_MAX + 1])
 {
-	return history->horizon == 0 || revision <= history->horizon ||
-			       revision > history->revision
-		       ? -ENODATA
-		       : get_event(history, revision, out, path);
+	if (history->horizon == 0 || revision <= history->horizon ||
+	    revision > history->revision) {
+		return -ENODATA;
+	}
+	return get_event(history, revision, out, path);
 }
 
 int history_event_from(struct history *history, uint64_t revision,
@@ -58,10 +59,10 @@ static int load_kept(struct history *h)
 	struct load l;
 
 	key_history(&l.key, HISTORY_KEPT);
-	return load_begin(&l, h->store, h->view, FAMILY_HISTORY)
-		       ? load_end(&l,
-				  history_kept_decode(&h->kept, l.bytes, l.len))
-		       : l.fault;
+	if (!load_begin(&l, h->store, h->view, FAMILY_HISTORY)) {
+		return l.fault;
+	}
+	return load_end(&l, history_kept_decode(&h->kept, l.bytes, l.len));
 }
 
 static int load_points(struct history *h)
@@ -77,13 +78,18 @@ static int load_points(struct history *h)
 	if (!load_begin(&l, h->store, h->view, FAMILY_HISTORY)) {
 		return l.fault;
 	}
-	h->points_from = l.len == sizeof(h->points_from)
-				 ? bytes_get_be64(l.bytes)
-				 : UINT64_MAX;
+	h->points_from = UINT64_MAX; /* If malformed; pruning reports that. */
+	if (l.len == sizeof(h->points_from)) {
+		h->points_from = bytes_get_be64(l.bytes);
+	}
 	return load_end(&l, 0);
 }
 
-/* Combines what was saved, forgotten and pruned. */
+/*
+ * The horizon is the latest of three revisions: where recording began, what a
+ * user has forgotten, and what pruning has left. The first two also end the
+ * hourly points. Within a command or a gap, the horizon moves to the end.
+ */
 static int find_horizon(struct history *h)
 {
 	const uint64_t oldest = MAX(h->recording.since, h->points.forgotten);
@@ -110,10 +116,9 @@ static int find_horizon(struct history *h)
 	if (rv == -ENOMSG) { /* The end of the gap was reached by this time. */
 		rv = get_event(h, event.last + 1, &event, NULL);
 	}
-	if (rv == 0) {
-		h->horizon_ns = event.seen_ns <= clock_realtime_ns()
-					? history_event_latest(&event)
-					: event.time_ns;
+	h->horizon_ns = event.time_ns;
+	if (event.seen_ns <= clock_realtime_ns()) {
+		h->horizon_ns = history_event_latest(&event);
 	}
 	return rv;
 }
@@ -194,6 +199,7 @@ void history_close(struct history *history)
 
 uint64_t history_bytes(const struct history *history)
 {
+	/* Both counters may wrap, so only their difference has a sign. */
 	const uint64_t bytes =
 		history->recording.saved_bytes - history->kept.pruned_bytes;
 
@@ -216,8 +222,9 @@ static bool is_kept(struct history *h, uint64_t revision)
 {
 	struct history_event event = {0};
 	const int rv = history_get_event(h, revision, &event, NULL);
-	bool found = rv == 0 || (rv == -ENOMSG && revision == event.last) ||
-		     (revision == h->horizon && revision != 0);
+	const bool ends_gap = rv == -ENOMSG && revision == event.last;
+	const bool is_horizon = h->horizon != 0 && revision == h->horizon;
+	bool found = rv == 0 || ends_gap || is_horizon;
 
 	for (uint32_t i = 0; !found && i < h->kept.n_hours; i++) {
 		found = h->kept.hours[i].revision == revision;
@@ -238,7 +245,10 @@ int history_find_revision(struct history *history, uint64_t revision,
 	if (rv != 0 && rv != -ENODATA && rv != -ENOMSG) {
 		return rv;
 	}
-	*out = rv == 0 && event.last != revision ? event.first - 1 : revision;
+	*out = revision;
+	if (rv == 0 && revision != event.last) {
+		*out = event.first - 1; /* The tree before the command. */
+	}
 	return is_kept(history, *out) ? 0 : -ENODATA;
 }
 

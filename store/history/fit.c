@@ -21,10 +21,10 @@ enum {
  */
 static uint64_t tree_bytes(const struct store_usage *usage, struct db *db)
 {
-	return MIN(
-		usage->bytes + usage->orphan_bytes +
-			usage->inodes * INODE_BYTES,
-		less(db_disk_bytes(db), db_disk_bytes_of(db, FAMILY_HISTORY)));
+	return MIN(usage->bytes + usage->orphan_bytes +
+			   usage->inodes * INODE_BYTES,
+		   minus_or_zero(db_disk_bytes(db),
+				 db_disk_bytes_of(db, FAMILY_HISTORY)));
 }
 
 /* Returns how large the copy may be once it shares no table. */
@@ -35,8 +35,8 @@ static uint64_t own_room(const struct store *store, const char *path)
 	if (disk_free_bytes(path, &bytes) != 0) {
 		return UINT64_MAX;
 	}
-	return less(bytes,
-		    store->config.history.free_bytes_min + WORKING_BYTES);
+	return minus_or_zero(bytes, store->config.history.free_bytes_min +
+					    WORKING_BYTES);
 }
 
 int history_fit_open(struct history_fit *fit, struct store *store,
@@ -61,8 +61,8 @@ int history_fit_open(struct history_fit *fit, struct store *store,
 	fit->copy = NULL;
 	store_usage(store, &usage);
 	tree = tree_bytes(&usage, db);
-	if (bytes <= room ||
-	    MAX(usage.history_bytes, less(bytes, tree)) <= history_min) {
+	if (bytes <= room || MAX(usage.history_bytes,
+				 minus_or_zero(bytes, tree)) <= history_min) {
 		return 0;
 	}
 	checkpoint_path(store->checkpoint_source->dir, path);
@@ -71,7 +71,7 @@ int history_fit_open(struct history_fit *fit, struct store *store,
 		return -ENOSPC;
 	}
 	fit->history_bytes =
-		MIN(MAX(less(room, tree), history_min), spare - tree);
+		MIN(MAX(minus_or_zero(room, tree), history_min), spare - tree);
 	atomic_store(&store->history.lent_bytes, tree + fit->history_bytes);
 	return store_open(&fit->copy, &config, &err);
 }

@@ -26,7 +26,8 @@ int history_fit_open(struct history_fit *fit, struct store *store,
 
 /*
  * Shrinks the history and rewrites the tables, which can take minutes.
- * Errors: -ECANCELED, -ENOSPC, -EBADMSG, -EIO (which may also be corruption).
+ * Errors: -ECANCELED, -ENOSPC, -EBADMSG, -EIO (which may also be corruption),
+ * -EUCLEAN as history_prune().
  */
 int history_fit_run(struct history_fit *fit) OFF_LOOP;
 

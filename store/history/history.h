@@ -3,20 +3,22 @@
  *
  * From CLUSTER_VERSION_HISTORY on, each node saves an undo log while it applies
  * entries (store/state/undo.h). It is part of the database, so snapshots carry
- * it. A node keeps
+ * it, but each node prunes it on its own (prune_i.h).
  *
- *   - every revision from its horizon on,
- *   - before that, the tree at each full hour, within the retention time,
- *   - the named points, which are replicated (store/fsm/points.c).
+ *      named     hourly       horizon          gap            current
+ *   .....N.......H.....H.........|=========..........============|
+ *                                                        revisions -->
  *
- * When that is too large, the old changes of busy paths go first (versions.c).
- * They leave gaps among the revisions, and large files that a tree still has,
- * but that cannot be read. Named points lose nothing.
+ * A node keeps the tree
+ *
+ *   - at each revision from its horizon on, except inside a gap, where pruning
+ *     has deleted the changes of a busy path (store/state/gap.h),
+ *   - before the horizon, at each hourly point: a full hour after a change,
+ *   - at each named point. Only these are replicated (store/fsm/points.c).
  *
  * A command is atomic, so the tree exists only at the last revision of each.
- *
- * Pruning records that a revision is gone before it deletes anything. A view of
- * a revision checks that record in its own snapshot, and is thus complete.
+ * A kept tree has all its names and attributes. A file in it may have lost its
+ * contents; reading then fails, and never returns other bytes.
  *
  * Errors, besides those listed: -EBADMSG, -EIO.
  */
@@ -106,7 +108,8 @@ struct history_now {
  * Deletes what the limits in effect do not allow, and fills *out. Call it
  * every second, and sooner if it returns 1: then it has scanned the history.
  * That can take seconds, but delays entries only by one small write at a time.
- * Errors: -ENOSPC, -ECANCELED after store_stop_waiting() or store_replace().
+ * Errors: -ENOSPC, -ECANCELED after store_stop_waiting() or store_replace();
+ * -EUCLEAN an invariant has failed, which out->violation names.
  * Thread: a pool thread, one call at a time.
  */
 int history_prune(struct store *store, const struct history_now *now,

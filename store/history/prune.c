@@ -1,12 +1,4 @@
-/*
- * Keeps the history within its limits; see history.h.
- *
- *   expire()      gives up what is older than the retention (age.c)
- *   cut()         gives up changes (versions.c), and then revisions, until the
- *                 rest fits the budget (budget.c)
- *   save()        records both, so that no new view shows anything else
- *   prune_scan()  deletes what is no longer needed, in a new view (scan.c)
- */
+/* Runs a round of pruning, and chooses what goes; prune_i.h has the rules. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,6 +6,9 @@
 
 #include "store/base/timestamp.h"
 #include "store/history/prune_i.h"
+
+/* Large, so that a change of the holds cannot cancel one of the points. */
+#define STAMP_HOLDS_FACTOR (UINT64_C(1) << 32)
 
 enum {
 	HOURS_SHARE = 4, /* The part of the hourly points that goes at once. */
@@ -53,9 +48,9 @@ int prune_step(struct prune *p)
 	return ++p->batched >= BATCH_RECORDS ? write_batch(p) : 0;
 }
 
-/* Writes a record of the node's own, and frees it. */
-static int put_own(struct prune *p, enum history_kind kind, uint8_t *record,
-		   size_t len)
+/* Writes the batch with this record, and frees the record. */
+static int write_record(struct prune *p, enum history_kind kind,
+			uint8_t *record, size_t len)
 {
 	struct key key;
 
@@ -65,14 +60,12 @@ static int put_own(struct prune *p, enum history_kind kind, uint8_t *record,
 	return write_batch(p);
 }
 
-static int save(struct prune *p, uint64_t scanned)
+static int save_kept(struct prune *p)
 {
 	uint8_t *record;
 	size_t len;
-
-	p->kept.scanned = scanned;
 	record = history_kept_encode(&p->kept, &len);
-	return put_own(p, HISTORY_KEPT, record, len);
+	return write_record(p, HISTORY_KEPT, record, len);
 }
 
 static int save_ages(struct prune *p)
@@ -82,7 +75,7 @@ static int save_ages(struct prune *p)
 	uint8_t *record = history_ages_encode(&history->ages, &len);
 
 	history->saved_run_ms = history->ages.run_ms;
-	return put_own(p, HISTORY_AGES, record, len);
+	return write_record(p, HISTORY_AGES, record, len);
 }
 
 /* ---- Age ------------------------------------------------------------ */
@@ -94,17 +87,24 @@ static void drop_oldest_hours(struct history_kept *kept, uint32_t n)
 		kept->n_hours * sizeof(kept->hours[0]));
 }
 
-/* Returns the end of the command after `revision` if it is that old, or 0. */
-static int64_t old_event(struct history *h, uint64_t revision, int64_t time_ns)
+/*
+ * Moves *revision to the end of the next command, if that happened by the time.
+ * Returns 1 if it did, or 0.
+ */
+static int pass_old_command(struct history *h, uint64_t *revision,
+			    int64_t time_ns)
 {
 	struct history_event event;
-	const int rv = history_event_from(h, revision + 1, &event);
+	const int rv = history_event_from(h, *revision + 1, &event);
 
 	if (rv != 0) {
 		return rv == -ENODATA ? 0 : rv;
 	}
-	return history_event_latest(&event) <= time_ns ? (int64_t)event.last
-						       : 0;
+	if (history_event_latest(&event) > time_ns) {
+		return 0;
+	}
+	*revision = event.last;
+	return 1;
 }
 
 static bool is_hour_old(const struct history_hour *hour, struct age_limit age)
@@ -115,21 +115,24 @@ static bool is_hour_old(const struct history_hour *hour, struct age_limit age)
 /* Returns 1 if the oldest revision has expired a while ago, or 0. */
 static int has_expired(struct history *h, struct age_limit age)
 {
+	uint64_t oldest = h->horizon;
+
 	age.time_ns -= age_lateness_ms(h) * NS_PER_MS;
 	if (h->kept.n_hours > 0) {
 		return is_hour_old(&h->kept.hours[0], age);
 	}
-	return h->horizon < age.revision
-		       ? 1
-		       : (int)MIN(old_event(h, h->horizon, age.time_ns), 1);
+	if (oldest < age.revision) {
+		return 1;
+	}
+	return pass_old_command(h, &oldest, age.time_ns);
 }
 
 /*
- * Returns true from time to time, for records that no expiry points to. With
- * the history off, changes are still saved if a named point may need them. With
- * it on, a file may be closed just as a scan passes its removal.
+ * Returns true if a periodic scan for leftovers is due, and schedules the next.
+ * With the history off, changes are still saved if a named point may need them.
+ * With it on, a file may be closed just as a scan passes its removal.
  */
-static bool has_leftovers(struct history *h, const struct budget *b)
+static bool take_purge_turn(struct history *h, const struct budget *b)
 {
 	struct store_history *history = &h->store->history;
 	const bool is_on = budget_is_on(h);
@@ -148,75 +151,77 @@ static bool has_leftovers(struct history *h, const struct budget *b)
 	return !is_on || !is_first; /* A large history is slow to scan. */
 }
 
-/* Stops at the first young event, whatever times the later ones have. */
+/* Rule 1. Stops at the first young event, whatever times later events have. */
 static int expire(struct prune *p, struct age_limit age)
 {
 	struct history_kept *kept = &p->kept;
 	uint32_t n = 0;
-	int64_t rv;
+	int rv;
 
-	kept->horizon = MAX(kept->horizon, age.revision);
-	do {
-		rv = old_event(p->history, kept->horizon, age.time_ns);
-		kept->horizon = rv > 0 ? (uint64_t)rv : kept->horizon;
-	} while (rv > 0 && (rv = prune_step(p)) == 0);
 	while (n < kept->n_hours && is_hour_old(&kept->hours[n], age)) {
 		n++;
 	}
 	drop_oldest_hours(kept, n);
-	return (int)rv;
+	kept->horizon = MAX(kept->horizon, age.revision);
+	while ((rv = pass_old_command(p->history, &kept->horizon,
+				      age.time_ns)) > 0) {
+		rv = prune_step(p);
+		if (rv != 0) {
+			break;
+		}
+	}
+	return rv != 0 ? rv : invariants_check_choice(p);
 }
 
 /* ---- Size ----------------------------------------------------------- */
 
-static bool has_loss(const struct history *h, int64_t now_ns)
+static bool has_recent_loss(const struct history *h, int64_t now_ns)
 {
 	const uint64_t retention_ms = h->limits.retention_ms;
 
-	return h->kept.more.loss != HISTORY_LOSS_NONE &&
-	       h->kept.more.loss_ns >
+	return h->kept.cuts.loss != HISTORY_LOSS_NONE &&
+	       h->kept.cuts.loss_ns >
 		       now_ns - (int64_t)retention_ms * NS_PER_MS;
 }
 
-/* The routine loss of a busy file's past does not hide a graver one. */
+/* Records why history went early, for the status. */
 static void note_loss(struct prune *p, const struct task *task,
 		      enum history_loss loss)
 {
-	struct history_kept_more *more = &p->kept.more;
+	struct history_cuts *cuts = &p->kept.cuts;
+	const bool hides_graver_loss =
+		loss == HISTORY_LOSS_BUSY && cuts->loss != HISTORY_LOSS_BUSY &&
+		has_recent_loss(p->history, task->now_ns);
 
-	if (has_new_formats(p->history) &&
-	    (loss != HISTORY_LOSS_BUSY || more->loss == HISTORY_LOSS_BUSY ||
-	     !has_loss(p->history, task->now_ns))) {
-		more->loss = task->is_copy ? HISTORY_LOSS_SNAPSHOT : loss;
-		more->loss_ns = task->now_ns;
+	if (keeps_removed_files(p->history) && !hides_graver_loss) {
+		cuts->loss = task->is_copy ? HISTORY_LOSS_SNAPSHOT : loss;
+		cuts->loss_ns = task->now_ns;
 	}
 }
 
-/* Gives up the oldest of the larger part: revisions or hourly points. */
-static void thin(struct prune *p, const struct budget *b)
+/* Step 2d. */
+static void drop_oldest_trees(struct prune *p, const struct budget *b)
 {
 	const struct history *h = p->history;
 	struct history_kept *kept = &p->kept;
+	const uint64_t revisions = h->revision - kept->horizon;
+	/* `kept` still lists the hours after the horizon too. */
+	const uint32_t old_hours = MIN(kept->n_hours, h->kept.n_hours);
 	uint64_t hourly = kept->hourly_bytes;
-	uint64_t recent = less(b->bytes, b->named + hourly);
+	uint64_t recent = minus_or_zero(b->bytes, b->named + hourly);
+	double share;
 
-	if (b->exempts_last) {
-		hourly -= kept->more.removed_bytes;
-		recent = less(recent, kept->more.last_bytes);
+	if (b->exempts_quiet) {
+		hourly -= kept->cuts.removed_bytes;
+		recent = minus_or_zero(recent, kept->cuts.quiet_bytes);
 	}
-	if (kept->horizon == h->revision || hourly > recent) {
-		drop_oldest_hours(kept,
-				  howmany(MIN(kept->n_hours, h->kept.n_hours),
-					  HOURS_SHARE));
-	} else {
-		const double share =
-			(double)(b->bytes - b->target) / (double)(recent + 1);
-
-		kept->horizon +=
-			1 +
-			(uint64_t)(MIN(share, 1.0) *
-				   (double)(h->revision - kept->horizon - 1));
+	if (revisions == 0 || hourly > recent) {
+		drop_oldest_hours(kept, howmany(old_hours, HOURS_SHARE));
+		return;
 	}
+	/* Takes all revisions for equally large, and drops at least one. */
+	share = MIN((double)(b->bytes - b->target) / (double)(recent + 1), 1.0);
+	kept->horizon += 1 + (uint64_t)(share * (double)(revisions - 1));
 }
 
 /* Gives up the trees of all named points on this node. */
@@ -232,14 +237,17 @@ static void drop_points(struct prune *p, const struct task *task)
 	note_loss(p, task, HISTORY_LOSS_DISK);
 }
 
-/* Before the history gives way to the disk, deleted data must. */
+/*
+ * As budget_measure(). When the disk first gets short, this asks for a reclaim
+ * and counts the database's garbage as free, so that garbage goes first.
+ */
 static struct budget measure(struct history *h)
 {
 	struct database *database = h->view->database;
 	struct store_history *history = &h->store->history;
 	const struct budget b = budget_measure(h);
 
-	if (!b.is_short || b.bytes <= b.most) {
+	if (!b.is_disk_short || b.bytes <= b.most) {
 		history->awaits_garbage &=
 			atomic_load(&database->released_bytes) > 0;
 	} else if (!history->awaits_garbage) {
@@ -251,79 +259,103 @@ static struct budget measure(struct history *h)
 	return b;
 }
 
-/* Returns 1 if it has given up something, or 0. */
+/* Rule 2. */
 static int cut(struct prune *p, const struct task *task)
 {
 	struct history *h = p->history;
-	const uint64_t whole = p->kept.more.whole;
+	const uint64_t complete_from = p->kept.cuts.complete_from;
 	const bool is_automatic = h->limits.bytes == 0;
-	enum history_loss loss = HISTORY_LOSS_BUSY;
 	struct versions *versions = NULL;
-	int rv = has_new_formats(h) ? versions_read(p, &versions) : 0;
+	bool has_progress = false;
+	bool has_lost_quiet;
 	struct budget b;
+	int rv = 0;
 
+	if (keeps_removed_files(h)) {
+		rv = versions_read(p, &versions);
+	}
 	/* What the quiet paths need may enlarge the budget. */
-	h->kept.more.last_bytes = p->kept.more.last_bytes;
+	h->kept.cuts.quiet_bytes = p->kept.cuts.quiet_bytes;
 	b = measure(h);
 	if (rv == 0 && versions != NULL && budget_is_exceeded(&b)) {
 		rv = versions_drop(versions, &b);
+		has_progress = rv > 0;
 	}
 	free(versions);
 	if (rv < 0 || !budget_is_exceeded(&b)) {
 		return rv;
 	}
-	if (rv == 0) {
-		thin(p, &b);
-		loss = b.is_short ? HISTORY_LOSS_DISK : HISTORY_LOSS_SIZE;
+	if (!has_progress) {
+		drop_oldest_trees(p, &b);
 	}
-	if (p->kept.more.whole != whole) {
-		/* With the default limit, only the disk forces that. */
-		loss = b.is_short || is_automatic ? HISTORY_LOSS_DISK
-						  : HISTORY_LOSS_SIZE;
+	has_lost_quiet = p->kept.cuts.complete_from != complete_from;
+	if (has_progress && !has_lost_quiet) {
+		note_loss(p, task, HISTORY_LOSS_BUSY);
+	} else if (b.is_disk_short || (has_lost_quiet && is_automatic)) {
+		/* An automatic limit alone never costs quiet contents. */
+		note_loss(p, task, HISTORY_LOSS_DISK);
+	} else {
+		note_loss(p, task, HISTORY_LOSS_SIZE);
 	}
-	note_loss(p, task, loss);
-	return 1;
+	p->needs_scan = true;
+	return 0;
 }
 
 /* ---- Choosing ------------------------------------------------------- */
 
-/* Returns a number that changes with the named points and the holds. */
+/*
+ * Returns a checksum of the named points and the holds, whose change calls for
+ * a scan. It is only compared, and a collision only delays that scan.
+ */
 static uint64_t scan_stamp(const struct history *h)
 {
-	uint64_t stamp = h->points.index + 1;
+	const uint64_t points = h->points.index + 1; /* Not SCAN_PENDING. */
+	uint64_t holds = 0;
 
 	for (uint32_t i = 0; i < h->holds.n; i++) {
-		stamp += h->holds.at[i].revision << 32;
+		holds += h->holds.at[i].revision;
 	}
-	return stamp;
+	return points + holds * STAMP_HOLDS_FACTOR;
 }
 
-/* Records the losses that no cut decides. Returns true if there is one. */
-static bool record_losses(struct prune *p, const struct task *task,
-			  const struct budget *b)
+/* The exception in rule 3. Only a finished scan knows the points' size. */
+static bool must_drop_points(const struct history *h, const struct task *task,
+			     const struct budget *b)
+{
+	if (!keeps_removed_files(h) || h->kept.scan_stamp != scan_stamp(h)) {
+		return false;
+	}
+	return task->is_copy ? b->named > b->limit_bytes
+			     : b->points_block_snapshot;
+}
+
+/* Records a loss that no cut decides. Returns true if there is one. */
+static bool record_loss(struct prune *p, const struct task *task,
+			const struct budget *b)
 {
 	struct history *h = p->history;
 	struct store_history *history = &h->store->history;
-	const bool is_received = history->installs != p->installs;
+	struct history_cuts *cuts = &p->kept.cuts;
+	const bool has_new_snapshot = history->installs != p->installs;
 	uint64_t skipped = atomic_load(&history->skipped_revision);
 
-	if (h->points.forgotten > MAX(h->kept.horizon, h->kept.more.whole)) {
-		p->kept.more.loss = HISTORY_LOSS_NONE;
+	if (h->points.forgotten > MAX(h->kept.horizon, cuts->complete_from)) {
+		cuts->loss = HISTORY_LOSS_NONE; /* The user wants it gone. */
 	}
 	history->installs = p->installs;
-	if (is_received && p->kept.more.loss == HISTORY_LOSS_DISK) {
-		p->kept.more.loss = HISTORY_LOSS_SNAPSHOT; /* The sender's. */
+	if (has_new_snapshot && cuts->loss == HISTORY_LOSS_DISK) {
+		cuts->loss = HISTORY_LOSS_SNAPSHOT; /* The sender's disk. */
 		return true;
 	}
-	if (has_new_formats(h) && h->kept.scanned == scan_stamp(h) &&
-	    (task->is_copy ? b->named > b->limit_bytes : b->points_block)) {
+	if (must_drop_points(h, task, b)) {
 		drop_points(p, task);
 		return true;
 	}
+	/* The apply thread could not save some contents; see undo.c. */
 	if (skipped != 0 && skipped <= h->revision &&
 	    atomic_compare_exchange_strong(&history->skipped_revision, &skipped,
 					   0)) {
-		p->kept.more.whole = MAX(p->kept.more.whole, skipped);
+		cuts->complete_from = MAX(cuts->complete_from, skipped);
 		note_loss(
 			p, task,
 			(enum history_loss)atomic_load(&history->skipped_loss));
@@ -345,19 +377,18 @@ static int wants_scan(struct history *h, const struct task *task,
 	if (l.fault != 0) {
 		return l.fault;
 	}
-	if (h->kept.scanned != scan_stamp(h) || has_leftovers(h, b)) {
+	if (h->kept.scan_stamp != scan_stamp(h) || take_purge_turn(h, b)) {
 		return 1;
 	}
-	return budget_is_on(h) && h->holds.n == 0 ? has_expired(h, task->age)
-						  : 0;
+	/* An expired tree that is held would call for a scan in each round. */
+	if (!budget_is_on(h) || h->holds.n > 0) {
+		return 0;
+	}
+	return has_expired(h, task->age);
 }
 
-/*
- * Sets the horizon and the hours in p->kept. Returns 1 if a scan is due, or 0.
- * A scan may show that less must go, so one that is due precedes a cut.
- */
-static int give_up(struct prune *p, const struct task *task, bool is_due,
-		   bool is_full)
+/* Sets the horizon and the hours in p->kept, by rules 1 to 3. */
+static int give_up(struct prune *p, const struct task *task, bool is_full)
 {
 	struct history *h = p->history;
 	struct history_kept *kept = &p->kept;
@@ -367,16 +398,20 @@ static int give_up(struct prune *p, const struct task *task, bool is_due,
 	if (!budget_is_on(h)) {
 		kept->horizon = h->revision;
 		kept->n_hours = 0;
-		return 1;
+		p->needs_scan = true;
+		return 0;
 	}
 	/* Only a scan tells what the named points have come to need. */
-	is_due = is_due || (h->points.n + h->holds.n > 0 && !has_just_scanned);
+	if (h->points.n + h->holds.n > 0 && !has_just_scanned) {
+		p->needs_scan = true;
+	}
 	kept->horizon = h->horizon;
 	rv = history_list_hours(h, &kept->hours, &kept->n_hours);
-	if (rv == 0 && is_due) {
+	if (rv == 0 && p->needs_scan) {
 		rv = expire(p, task->age);
 	}
-	if (rv == 0 && is_full && (!is_due || has_just_scanned)) {
+	/* A scan may show that less must go, so it delays a cut by a round. */
+	if (rv == 0 && is_full && (!p->needs_scan || has_just_scanned)) {
 		rv = cut(p, task);
 	}
 	while (kept->n_hours > 0 &&
@@ -384,35 +419,48 @@ static int give_up(struct prune *p, const struct task *task, bool is_due,
 		kept->n_hours--;
 	}
 	hold_keep(&h->holds, kept);
-	return rv != 0 ? rv : is_due;
+	return rv != 0 ? rv : invariants_check_choice(p);
 }
 
-/* Saves what is to be kept. Returns 1 if a scan is due, or 0. */
-static int choose(struct prune *p, const struct task *task)
+static int save_choice(struct prune *p)
 {
-	const struct budget b = measure(p->history);
-	const bool is_full = b.bytes > b.most;
-	int is_due = record_losses(p, task, &b)
-			     ? 1
-			     : wants_scan(p->history, task, &b);
 	struct key request;
-	int rv;
 
-	p->history->store->history.is_level_lowest &= is_full;
-	if (is_due < 0 || (is_due == 0 && !is_full)) {
-		return is_due;
+	if (p->needs_scan) {
+		p->kept.scan_stamp = SCAN_PENDING;
 	}
-	is_due = give_up(p, task, is_due > 0, is_full);
-	if (is_due < 0) {
-		return is_due;
-	}
-	if (is_due > 0 && has_new_formats(p->history)) {
-		/* The record below takes its place, in the same write. */
+	if (p->needs_scan && keeps_removed_files(p->history)) {
+		/* SCAN_PENDING replaces the request, in the same write. */
 		key_history(&request, HISTORY_UNSCANNED);
 		batch_delete_record(p->batch, FAMILY_HISTORY, &request);
 	}
-	rv = save(p, is_due > 0 ? 0 : p->kept.scanned);
-	return rv != 0 ? rv : is_due;
+	return save_kept(p);
+}
+
+/* The first half of a round. Sets p->needs_scan. */
+static int choose(struct prune *p, const struct task *task)
+{
+	struct history *h = p->history;
+	const struct budget b = measure(h);
+	const bool is_full = b.bytes > b.most;
+	int rv = 0;
+
+	if (!is_full) {
+		h->store->history.has_drained_busy = false;
+	}
+	p->needs_scan = record_loss(p, task, &b);
+	if (!p->needs_scan) {
+		rv = wants_scan(h, task, &b);
+		p->needs_scan = rv > 0;
+	}
+	if (rv < 0 || (!p->needs_scan && !is_full)) {
+		return rv;
+	}
+	rv = invariants_check_stored(h);
+	if (rv == 0) {
+		rv = give_up(p, task, is_full);
+	}
+	return rv != 0 ? rv : save_choice(p);
 }
 
 /* ---- The interface -------------------------------------------------- */
@@ -432,32 +480,33 @@ static int load_holds(struct history *h, int64_t now_ns)
 	return rv;
 }
 
+/* Owns: the caller calls prune_close(), also after an error. */
 static int prune_open(struct prune *p, struct store *store, int64_t now_ns)
 {
 	/* Before the view, which must have the settings that are trusted. */
 	const bool awaits_settings = atomic_load(&store->awaits_settings);
+	struct history_limits *limits;
 	int rv;
 
-	p->installs = store_install_count(store);
+	*p = (struct prune){.batch = db_batch_new(),
+			    .installs = store_install_count(store)};
 	rv = history_open_recorded(&p->history, store);
-	if (rv == 0 && awaits_settings) {
-		p->history->limits.retention_ms =
-			setting_specs[SETTING_HISTORY_RETENTION].max;
-		p->history->limits.bytes =
-			setting_specs[SETTING_HISTORY_BYTES].max;
-	}
-	if (rv == 0 && store->history.shrink_bytes != 0) {
-		p->history->limits.bytes = store->history.shrink_bytes;
-	}
-	p->kept = rv == 0 ? p->history->kept : (struct history_kept){0};
-	p->kept.hours = NULL;
-	p->batch = db_batch_new();
-	p->batched = 0;
-	if (rv != 0 || store->history.shrink_bytes != 0 ||
-	    !budget_is_on(p->history)) {
+	if (rv != 0) {
 		return rv;
 	}
-	return load_holds(p->history, now_ns);
+	p->kept = p->history->kept;
+	p->kept.hours = NULL;
+	limits = &p->history->limits;
+	if (awaits_settings) { /* Entries yet to be applied may raise them. */
+		limits->retention_ms =
+			setting_specs[SETTING_HISTORY_RETENTION].max;
+		limits->bytes = setting_specs[SETTING_HISTORY_BYTES].max;
+	}
+	if (store->history.shrink_bytes != 0) {
+		limits->bytes = store->history.shrink_bytes;
+		return 0; /* The sender's holds do not concern its copy. */
+	}
+	return budget_is_on(p->history) ? load_holds(p->history, now_ns) : 0;
 }
 
 static void prune_close(struct prune *p)
@@ -467,60 +516,77 @@ static void prune_close(struct prune *p)
 	free(p->kept.hours);
 }
 
-/* Scans in a view that has the marks. `stamp` is that of the choice. */
-static int scan(struct store *store, uint64_t stamp, int64_t now_ns)
+/* The second half of a round. `stamp` is that of the choice. */
+static int scan(struct prune *p, uint64_t stamp)
 {
-	struct prune p;
-	int rv = prune_open(&p, store, now_ns);
+	struct history *h = p->history;
+	const struct budget before = budget_measure(h);
+	int rv = invariants_check_stored(h);
+	uint64_t bytes;
 
-	if (rv == 0 && p.history->kept.scanned == 0) {
-		const struct budget b = budget_measure(p.history);
-		uint64_t bytes;
-
-		p.kept.hours = p.history->kept.hours;
-		p.kept.more.last_bytes = 0;
-		rv = prune_scan(&p);
-		rv = rv != 0 ? rv : save(&p, stamp);
-		p.kept.hours = NULL;
-		bytes = p.history->recording.saved_bytes - p.kept.pruned_bytes;
-		if (rv == 0 && b.is_short && bytes < b.bytes) {
-			(void)atomic_fetch_add(
-				&p.history->view->database->released_bytes,
-				b.bytes - bytes);
-		}
-		(void)atomic_fetch_add(&store->sweeps, 1);
+	if (rv != 0) {
+		return rv;
 	}
-	prune_close(&p);
+	p->kept.hours = h->kept.hours; /* Borrowed. */
+	p->kept.scan_stamp = stamp;
+	p->kept.cuts.quiet_bytes = 0;
+	rv = prune_scan(p);
+	if (rv == 0) {
+		rv = save_kept(p);
+	}
+	p->kept.hours = NULL;
+	bytes = h->recording.saved_bytes - p->kept.pruned_bytes;
+	if (rv == 0 && before.is_disk_short) {
+		(void)atomic_fetch_add(&h->view->database->released_bytes,
+				       minus_or_zero(before.bytes, bytes));
+	}
+	(void)atomic_fetch_add(&h->store->sweeps, 1); /* Asks for a flush. */
 	return rv;
 }
 
-/* Closes `p`. Returns 1 if it has scanned, or 0. */
-static int prune(struct prune *p, const struct task *task)
+/* Returns 1 if it has scanned, or 0. */
+static int run_round(struct prune *p, const struct task *task)
 {
 	struct store *store = p->history->store;
 	const uint64_t stamp = scan_stamp(p->history);
-	int rv = choose(p, task);
+	int rv;
 
-	prune_close(p);
-	if (rv > 0) {
-		rv = scan(store, stamp, task->now_ns);
-		rv = rv == 0 ? 1 : rv;
+	if (store->history.installs != p->installs) {
+		store->history.violation = NULL; /* Of the former database. */
 	}
-	store->history.has_just_scanned = rv > 0;
-	return rv;
+	if (store->history.violation != NULL) {
+		return -EUCLEAN;
+	}
+	rv = choose(p, task);
+	store->history.has_just_scanned = false;
+	if (rv != 0 || !p->needs_scan) {
+		return rv;
+	}
+	prune_close(p);
+	rv = prune_open(p, store, task->now_ns);
+	/* The new view has the choice, unless a snapshot came meanwhile. */
+	if (rv == 0 && p->kept.scan_stamp == SCAN_PENDING) {
+		rv = scan(p, stamp);
+	}
+	store->history.has_just_scanned = rv == 0;
+	return rv == 0 ? 1 : rv;
 }
 
 static int get_status(struct history *h, int64_t now_ns,
 		      struct history_status *out)
 {
 	const struct budget b = budget_measure(h);
-	struct history_event event = {.last = h->horizon,
-				      .time_ns = h->horizon_ns};
-	const int rv = history_event_from(h, h->kept.more.whole, &event);
+	const int64_t horizon_ns = h->horizon == 0 ? 0 : h->horizon_ns;
+	/* It stays the horizon, unless contents after that were dropped. */
+	struct history_event whole = {.last = h->horizon,
+				      .time_ns = horizon_ns};
+	const int rv =
+		history_event_from(h, h->kept.cuts.complete_from, &whole);
 
 	*out = (struct history_status){
 		.horizon = h->horizon,
-		.horizon_ns = h->horizon == 0 ? 0 : h->horizon_ns,
+		.horizon_ns = horizon_ns,
+		.oldest_ns = horizon_ns,
 		.named_bytes = h->points.n == 0 ? 0 : h->kept.named_bytes,
 		.named_points = h->points.n,
 		.lacks_space = atomic_load(&h->store->history.lacks_space),
@@ -529,19 +595,20 @@ static int get_status(struct history *h, int64_t now_ns,
 		.spare_bytes = b.spare_bytes,
 		.awaits_reclaim =
 			atomic_load(&h->view->database->released_bytes) > 0,
-		.whole = event.last,
-		.whole_ns = h->horizon == 0 ? 0 : event.time_ns,
+		.whole = whole.last,
+		.whole_ns = whole.time_ns,
+		.violation = h->store->history.violation,
 	};
-	if (has_loss(h, now_ns)) {
-		out->loss = (enum history_loss)h->kept.more.loss;
-		out->loss_ns = h->kept.more.loss_ns;
-	} else if (out->lacks_space && !has_new_formats(h)) {
+	if (has_recent_loss(h, now_ns)) {
+		out->loss = (enum history_loss)h->kept.cuts.loss;
+		out->loss_ns = h->kept.cuts.loss_ns;
+	} else if (out->lacks_space && !keeps_removed_files(h)) {
 		out->loss = HISTORY_LOSS_DISK;
 		out->loss_ns = now_ns;
 	}
-	out->oldest_ns = h->kept.n_hours > 0 && h->kept.hours[0].until_ns != 0
-				 ? h->kept.hours[0].from_ns
-				 : out->horizon_ns;
+	if (h->kept.n_hours > 0 && h->kept.hours[0].until_ns != 0) {
+		out->oldest_ns = h->kept.hours[0].from_ns;
+	}
 	if (h->points.n > 0 &&
 	    (out->oldest_ns == 0 || h->points.at[0].time_ns < out->oldest_ns)) {
 		out->oldest_ns = h->points.at[0].time_ns;
@@ -556,24 +623,25 @@ int history_prune(struct store *store, const struct history_now *now,
 	struct task task = {.now_ns = now->time_ns};
 	struct history *h;
 	struct prune p;
-	int scanned;
+	int result;
 	int rv = prune_open(&p, store, task.now_ns);
 
 	if (rv == 0 && age_update(p.history, now, &task.age) &&
-	    has_new_formats(p.history)) {
+	    keeps_removed_files(p.history)) {
 		rv = save_ages(&p);
 	}
 	if (rv != 0) {
 		prune_close(&p);
 		return rv == -EOPNOTSUPP ? 0 : rv;
 	}
-	scanned = prune(&p, &task);
+	result = run_round(&p, &task);
+	prune_close(&p);
 	rv = history_open(&h, store);
 	if (rv == 0) {
 		rv = get_status(h, now->time_ns, out);
 	}
 	history_close(h);
-	return rv != 0 ? rv : scanned;
+	return rv != 0 ? rv : result;
 }
 
 int history_shrink(struct store *store, uint64_t bytes)
@@ -588,11 +656,10 @@ int history_shrink(struct store *store, uint64_t bytes)
 		struct prune p;
 
 		rv = prune_open(&p, store, task.now_ns);
-		if (rv != 0) {
-			prune_close(&p);
-			break;
+		if (rv == 0) {
+			rv = run_round(&p, &task);
 		}
-		rv = prune(&p, &task);
+		prune_close(&p);
 	}
 	return rv == -EOPNOTSUPP ? 0 : rv;
 }

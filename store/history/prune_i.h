@@ -1,5 +1,42 @@
 /*
- * The steps of history_prune(); prune.c runs them.
+ * Pruning keeps the history (history.h) within its retention and its size. Each
+ * call of history_prune() is one round, which usually finds nothing to do.
+ *
+ *   choose (prune.c)                             scan (scan.c), in a new view
+ *   expire: what is too old (age.c)              deletes each record that no
+ *   cut: what exceeds the budget (budget.c)      kept tree needs, and measures
+ *   save the choice, with SCAN_PENDING  ------>  the rest
+ *
+ * WHAT GOES
+ *
+ * 1. Revisions and hourly points go when they are older than the retention.
+ * 2. A history above its budget is cut. Each round takes the first of these
+ *    steps that makes progress, and its scan shows whether that was enough:
+ *    a. contents that alone exceed the budget (versions.c, as are b and c);
+ *    b. the oldest changes of busy kinds (store/state/changes.h). The kinds
+ *       share the room evenly: each is cut down to a common level. A kind keeps
+ *       its last large change, and its first change if that is a removal. All
+ *       that this step cannot free is called quiet;
+ *    c. the oldest quiet contents, except small ones, while contents fill more
+ *       than half of the room;
+ *    d. the oldest revisions or hourly points, whichever take more room.
+ * 3. Rules 1 and 2 spare named points and held trees (store/state/hold.h). A
+ *    node gives up the trees of named points only so that a snapshot fits.
+ *
+ * WHY THE KEPT TREES STAY EXACT
+ *
+ * 4. The choice records each loss before the scan deletes the data: as a higher
+ *    horizon, fewer hourly points, a gap, or a drop mark (HISTORY_DROPPED) for
+ *    the contents of one file. A reader checks those records in the view that
+ *    it reads, so it has either the data or the record of its loss.
+ * 5. The choice is stored, so the next round repeats an interrupted scan.
+ * 6. A scan ignores records above its view's revision, which an unfinished
+ *    entry has written early.
+ * 7. Outside FAMILY_HISTORY, a scan deletes only the blocks of removed files.
+ *    No command reads either, so pruning cannot make the replicas differ.
+ * 8. Both halves check the invariants before they delete (invariants.c). After
+ *    a violation the node serves on, but prunes nothing until it restarts or
+ *    installs a snapshot. An abort could hit all nodes, which see similar data.
  *
  * Errors: as history_prune(). Thread: that of history_prune().
  */
@@ -9,13 +46,13 @@
 #include "store/history/history.h"
 #include "store/state/store_i.h"
 
-/* Subtracts, but not below 0. */
-static inline uint64_t less(uint64_t a, uint64_t b)
+static inline uint64_t minus_or_zero(uint64_t a, uint64_t b)
 {
 	return a > b ? a - b : 0;
 }
 
-static inline bool has_new_formats(const struct history *history)
+/* An older cluster also lacks steps 2a to 2c, history_cuts and stored ages. */
+static inline bool keeps_removed_files(const struct history *history)
 {
 	return store_cluster_version(history->store) >=
 	       CLUSTER_VERSION_REMOVED_FILES;
@@ -24,10 +61,11 @@ static inline bool has_new_formats(const struct history *history)
 /* As history_open(), with what is still recorded though the history is off. */
 int history_open_recorded(struct history **out, struct store *store);
 
-/* One call, which works on one view of the database. */
+/* One half of a round, which works on one view of the database. */
 struct prune {
-	struct history *history;
-	struct history_kept kept; /* The new record. */
+	struct history *history;  /* What the view has. */
+	struct history_kept kept; /* What is to replace history->kept. */
+	bool needs_scan;
 	struct db_batch *batch;
 	unsigned batched;
 	uint64_t installs; /* Of snapshots, before the view was opened. */
@@ -39,9 +77,15 @@ int prune_step(struct prune *p);
 /* Deletes what p->kept and the records of the history rule out; in scan.c. */
 int prune_scan(struct prune *p);
 
+/* ---- invariants.c --------------------------------------------------- */
+
+/* These return -EUCLEAN once store->history.violation is set. */
+int invariants_check_stored(const struct history *h);
+int invariants_check_choice(const struct prune *p);
+
 /* ---- age.c ---------------------------------------------------------- */
 
-/* Tells the age of revisions from the node's clocks. */
+/* Where the retention ends. Either field proves that a revision has expired. */
 struct age_limit {
 	uint64_t revision; /* It was reached more than the retention ago. */
 	int64_t time_ns;   /* So was this time; 0 if that is uncertain. */
@@ -59,12 +103,12 @@ bool age_update(const struct history *h, const struct history_now *now,
 /* The sizes that the settings and the disk allow. */
 struct budget {
 	uint64_t bytes; /* The present size. */
-	uint64_t named; /* The part that only removing a point frees. */
+	uint64_t named; /* The part that named points and held trees need. */
 	uint64_t most;  /* Above it, the history is cut down to `target`. */
 	uint64_t target;
-	bool is_short;     /* The disk has made `most` lower. */
-	bool exempts_last; /* `most` grows with history_kept_more.last_bytes. */
-	bool points_block; /* Only without them would a snapshot fit. */
+	bool is_disk_short; /* The disk has made `most` lower. */
+	bool exempts_quiet; /* Quiet changes come on top of the limit. */
+	bool points_block_snapshot; /* It would fit without `named`. */
 	/* As in history_status. */
 	uint64_t limit_bytes;
 	uint64_t undo_bytes;
@@ -90,13 +134,13 @@ static inline bool budget_is_exceeded(const struct budget *b)
 struct versions;
 
 /*
- * Reads them, and sets p->kept.more.last_bytes.
+ * Reads them, and sets p->kept.cuts.quiet_bytes.
  * Owns: the caller frees *out with free(), also after an error.
  */
 int versions_read(struct prune *p, struct versions **out);
 
 /*
- * Gives some up, and raises p->kept.more.whole for those of quiet paths.
- * Returns 1 if that is a real step towards the budget's target, or 0.
+ * Takes one of the steps 2a to 2c. Raises p->kept.cuts.complete_from if quiet
+ * contents go. Returns 1 if that is progress towards the target, or 0.
  */
 int versions_drop(struct versions *versions, const struct budget *budget);

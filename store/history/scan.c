@@ -1,8 +1,9 @@
 /*
  * Walks through the history, deletes each record that no kept tree needs, and
- * measures the rest. It reads no saved blocks.
+ * measures the rest; see prune_i.h. It reads no saved blocks.
  *
- * It skips what an unfinished entry has written early; its commit counts that.
+ * The undo records of a key are adjacent, oldest first. Each serves the trees
+ * from the tag of its predecessor up to, but without, its own tag.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -17,19 +18,25 @@ struct mark {
 	uint64_t revision;
 };
 
+/* Which trees need a record. It counts for the first that applies. */
+enum need { NEED_NAMED, NEED_RECENT, NEED_HOURLY, NEED_NONE };
+
 struct scan {
 	struct prune *p;
 	struct history *history;
-	uint64_t oldest;       /* The oldest revision besides named points. */
-	uint64_t recent_bytes; /* What is in neither count of p->kept. */
+	uint64_t oldest; /* The oldest revision besides named points. */
+	uint64_t bytes[NEED_NONE]; /* What stays. */
+	int fault;                 /* Of is_needed_at(). */
 
-	/* The last undo record, and the revision at which it ends. */
+	/* The current undo record, which serves the trees [from, tag). */
 	enum family family;
 	struct key key;
+	uint64_t from;
 	uint64_t tag;
-	/* A kept record of `key` that says it did not exist; see end_key(). */
-	struct key absent;
-	uint64_t *absent_bytes; /* Where it is counted, or NULL if none. */
+	/* The last kept record of `key`, if it says that `key` was absent. */
+	bool has_absence;
+	struct key absence;
+	enum need absence_need;
 
 	struct mark *marks; /* By inode. */
 	size_t n_marks;
@@ -83,15 +90,16 @@ static int load_marks(struct scan *s)
 /* Returns the revision before which the inode's contents are dropped, or 0. */
 static uint64_t dropped_before(const struct scan *s, uint64_t ino)
 {
-	const struct mark *mark = s->n_marks == 0
-					  ? NULL
-					  : bsearch(&ino, s->marks, s->n_marks,
-						    sizeof(*mark), compare_ids);
+	const struct mark *mark;
 
+	if (s->n_marks == 0) {
+		return 0;
+	}
+	mark = bsearch(&ino, s->marks, s->n_marks, sizeof(*mark), compare_ids);
 	return mark != NULL ? mark->revision : 0;
 }
 
-/* Returns whether that applies to the current undo record. */
+/* Returns whether a drop mark covers the current undo record. */
 static bool is_dropped(const struct scan *s)
 {
 	return s->tag <= dropped_before(s, bytes_get_be64(s->key.bytes));
@@ -106,92 +114,97 @@ static bool has_event(const struct scan *s, uint64_t revision)
 /* ---- Undo records --------------------------------------------------- */
 
 /*
- * Returns 1 if the tree at `revision`, which may be 0, needs the current undo
- * record, or 0. A file that was created later, or was shorter, does not.
+ * Returns whether the tree at `revision`, which is 0 for none, needs the
+ * current undo record. After a fault, it does.
  */
-static int is_needed_at(struct scan *s, uint64_t revision)
+static bool is_needed_at(struct scan *s, uint64_t revision)
 {
 	struct store_view view = *s->history->view;
 	struct inode inode;
+	uint64_t offset;
 	int rv;
 
-	if (revision == 0) {
-		return 0;
+	if (revision == 0 || revision < s->from || revision >= s->tag) {
+		return false;
 	}
 	view.revision = revision;
 	rv = store_getattr(s->history->store, &view,
 			   bytes_get_be64(s->key.bytes), &inode);
+	if (rv == -ENOENT) {
+		return false;
+	}
 	if (rv != 0) {
-		return rv == -ENOENT ? 0 : rv;
+		s->fault = rv;
+		return true;
 	}
-	return s->family != FAMILY_DATA ||
-	       inode.size > MAX(INLINE_MAX,
-				(uint64_t)key_undo_block_number(&s->key) *
-					BLOCK_SIZE);
-}
-
-/* These return the newest point in [from, s->tag), or 0. */
-static uint64_t named_point(const struct scan *s, uint64_t from)
-{
-	const struct history_points *points = &s->history->points;
-	uint32_t n = points->n;
-
-	while (n > 0 && points->at[n - 1].revision >= s->tag) {
-		n--;
+	if (s->family != FAMILY_DATA) {
+		return true;
 	}
-	return n > 0 && points->at[n - 1].revision >=
-				       MAX(from, s->history->points_from)
-		       ? points->at[n - 1].revision
-		       : 0;
-}
-
-static uint64_t hourly_point(const struct scan *s, uint64_t from)
-{
-	const struct history_hour *hours = s->p->kept.hours;
-	uint32_t n = s->p->kept.n_hours;
-
-	while (n > 0 && hours[n - 1].revision >= s->tag) {
-		n--;
-	}
-	return n > 0 && hours[n - 1].revision >= from ? hours[n - 1].revision
-						      : 0;
+	offset = (uint64_t)key_undo_block_number(&s->key) * BLOCK_SIZE;
+	return inode.size > INLINE_MAX && inode.size > offset;
 }
 
 /*
- * Sets *bytes to the count that the current undo record belongs to, or to NULL
- * if it is not needed. It serves the revisions [from, s->tag).
+ * These return the newest point before s->tag, or 0. No older point needs more,
+ * because a file that shrinks or goes away gets a new undo record.
  */
-static int classify(struct scan *s, uint64_t from, uint64_t **bytes)
+static uint64_t named_point(const struct scan *s)
 {
-	struct history_kept *kept = &s->p->kept;
-	const struct history_holds *holds = &s->history->holds;
-	const struct history_gap *gap = gaps_find(&s->gaps, s->tag);
-	int rv = is_needed_at(s, named_point(s, from));
+	const struct history *h = s->history;
 
-	for (uint32_t i = 0; rv == 0 && i < holds->n; i++) {
-		const uint64_t held = holds->at[i].revision;
+	for (uint32_t i = h->points.n; i-- > 0;) {
+		const uint64_t revision = h->points.at[i].revision;
 
-		rv = is_needed_at(s, held >= from && held < s->tag ? held : 0);
+		if (revision < s->tag && revision >= h->points_from) {
+			return revision;
+		}
 	}
-	*bytes = &kept->named_bytes;
-	if (rv != 0) {
-		return MIN(rv, 0);
+	return 0;
+}
+
+static uint64_t hourly_point(const struct scan *s)
+{
+	const struct history_kept *kept = &s->p->kept;
+
+	for (uint32_t i = kept->n_hours; i-- > 0;) {
+		if (kept->hours[i].revision < s->tag) {
+			return kept->hours[i].revision;
+		}
+	}
+	return 0;
+}
+
+static bool is_needed_from_horizon(struct scan *s)
+{
+	const struct history_gap *gap = gaps_find(&s->gaps, s->tag);
+	const uint64_t horizon = s->p->kept.horizon;
+
+	if (gap == NULL) {
+		return s->tag > horizon;
+	}
+	/* The change is gone, but the tree before its gap remains. */
+	return gap->first > horizon && is_needed_at(s, gap->first - 1);
+}
+
+static enum need classify(struct scan *s)
+{
+	const struct history_holds *holds = &s->history->holds;
+
+	if (is_needed_at(s, named_point(s))) {
+		return NEED_NAMED;
+	}
+	for (uint32_t i = 0; i < holds->n; i++) {
+		if (is_needed_at(s, holds->at[i].revision)) {
+			return NEED_NAMED;
+		}
 	}
 	if (s->family == FAMILY_DATA && is_dropped(s)) {
-		*bytes = NULL;
-		return 0;
+		return NEED_NONE;
 	}
-	*bytes = &s->recent_bytes;
-	if (gap == NULL) {
-		rv = s->tag > kept->horizon;
-	} else if (gap->first > MAX(from, kept->horizon)) {
-		rv = is_needed_at(s, gap->first - 1);
+	if (is_needed_from_horizon(s)) {
+		return NEED_RECENT;
 	}
-	if (rv == 0) {
-		rv = is_needed_at(s, hourly_point(s, from));
-		*bytes = rv > 0 ? &kept->hourly_bytes : NULL;
-	}
-	return MIN(rv, 0);
+	return is_needed_at(s, hourly_point(s)) ? NEED_HOURLY : NEED_NONE;
 }
 
 /*
@@ -203,19 +216,21 @@ static int end_key(struct scan *s)
 	struct db_value value;
 	int rv;
 
-	if (s->absent_bytes == NULL) {
+	if (!s->has_absence) {
 		return 0;
 	}
+	s->has_absence = false;
 	rv = store_get(s->history->store, s->history->view, s->family, &s->key,
 		       &value);
+	if (rv == -ENOENT) {
+		delete_record(s, &s->absence);
+		s->bytes[s->absence_need] -= s->absence.len;
+		return 0;
+	}
 	if (rv == 0) {
 		db_value_free(&value);
-	} else if (rv == -ENOENT) {
-		delete_record(s, &s->absent);
-		*s->absent_bytes -= s->absent.len;
 	}
-	s->absent_bytes = NULL;
-	return rv == -ENOENT ? 0 : rv;
+	return rv;
 }
 
 /* Takes the contents out of a small file's inode. Returns the new length. */
@@ -240,8 +255,8 @@ static size_t empty_inode(struct scan *s, const struct walk *walk)
 	return len;
 }
 
-/* Deletes the current undo record with its block, or adds both to *bytes. */
-static void settle(struct scan *s, const struct walk *walk, uint64_t *bytes)
+/* Deletes the current undo record with its block, or counts both. */
+static void settle(struct scan *s, const struct walk *walk, enum need need)
 {
 	const int block_len =
 		undo_header_decode(UNDO_BLOCK, walk->value, walk->len);
@@ -249,76 +264,74 @@ static void settle(struct scan *s, const struct walk *walk, uint64_t *bytes)
 
 	if (s->family == FAMILY_DATA && block_len >= 0) {
 		key_saved_block(&block, &s->key, s->tag);
-		if (bytes == NULL) {
+		if (need == NEED_NONE) {
 			delete_record(s, &block);
 		} else {
-			*bytes += block.len + (size_t)block_len;
+			s->bytes[need] += block.len + (size_t)block_len;
 		}
 	}
-	if (bytes == NULL) {
+	if (need == NEED_NONE) {
 		delete_record(s, &walk->key);
-	} else if (s->family == FAMILY_INODE &&
-		   bytes != &s->p->kept.named_bytes && is_dropped(s)) {
-		*bytes += walk->key.len + empty_inode(s, walk);
+	} else if (s->family == FAMILY_INODE && need != NEED_NAMED &&
+		   is_dropped(s)) {
+		s->bytes[need] += walk->key.len + empty_inode(s, walk);
 	} else {
-		*bytes += walk->key.len + walk->len;
+		s->bytes[need] += walk->key.len + walk->len;
 	}
 }
 
 static int scan_undo(struct scan *s, const struct walk *walk)
 {
-	uint64_t from = s->tag;
 	enum family family;
-	uint64_t *bytes;
+	enum need need;
 	struct key key;
 	uint64_t tag;
-	int rv = 0;
 
 	if (key_undo_decode(&walk->key, &family, &key, &tag) != 0) {
 		return corrupt(s, walk);
 	}
-	s->tag = tag;
-	if (s->tag > s->history->revision) {
-		return 0;
+	if (tag > s->history->revision) {
+		return 0; /* Rule 6. */
 	}
+	s->from = s->tag;
+	s->tag = tag;
 	if (family != s->family || key_compare(&key, &s->key) != 0) {
-		rv = end_key(s);
+		const int rv = end_key(s);
+
+		if (rv != 0) {
+			return rv;
+		}
 		s->family = family;
 		s->key = key;
-		from = 0;
+		s->from = 0;
 	}
-	if (rv == 0) {
-		rv = classify(s, from, &bytes);
+	need = classify(s);
+	settle(s, walk, need);
+	if (need != NEED_NONE) {
+		/* An append fills an absent block without an undo record. */
+		s->has_absence = walk->len == 0 && family != FAMILY_DATA &&
+				 !has_event(s, tag);
+		s->absence = walk->key;
+		s->absence_need = need;
 	}
-	if (rv != 0) {
-		return rv;
-	}
-	settle(s, walk, bytes);
-	if (bytes == NULL) {
-		return 0;
-	}
-	s->absent_bytes = NULL;
-	/* An append would fill a missing block without an undo record. */
-	if (walk->len == 0 && family != FAMILY_DATA && !has_event(s, tag)) {
-		s->absent = walk->key;
-		s->absent_bytes = bytes;
-	}
-	return 0;
+	return s->fault;
 }
 
 /* ---- Other records -------------------------------------------------- */
 
-/* The blocks of a removed file are needed like an undo record of its first. */
+/* A removed file keeps all its blocks while any tree needs the first block. */
 static int scan_removed(struct scan *s, const struct walk *walk)
 {
 	const uint64_t ino = key_history_number(&walk->key, 0);
-	struct history_kept *kept = &s->p->kept;
 	struct history_contents file;
-	uint64_t *bytes;
+	enum need need;
 	struct key first;
 	uint32_t blocks;
-	int rv = end_key(s);
+	const int rv = end_key(s);
 
+	if (rv != 0) {
+		return rv;
+	}
 	if (history_contents_decode(&file, walk->value, walk->len) != 0 ||
 	    MAX(file.bytes, file.holes) > STORE_VALUE_BYTES_LIMIT) {
 		return corrupt(s, walk);
@@ -326,15 +339,15 @@ static int scan_removed(struct scan *s, const struct walk *walk)
 	s->family = FAMILY_DATA;
 	key_block(&first, ino, 0);
 	s->key = first;
+	s->from = 0;
 	s->tag = file.tag;
-	if (rv != 0 || (rv = classify(s, 0, &bytes)) != 0) {
-		return rv;
+	need = classify(s);
+	if (need == NEED_HOURLY) {
+		s->p->kept.cuts.removed_bytes += file.bytes;
 	}
-	if (bytes != NULL) {
-		*bytes += walk->key.len + walk->len + file.bytes;
-		kept->more.removed_bytes +=
-			bytes == &kept->hourly_bytes ? file.bytes : 0;
-		return 0;
+	if (need != NEED_NONE) {
+		s->bytes[need] += walk->key.len + walk->len + file.bytes;
+		return s->fault;
 	}
 	blocks = (uint32_t)howmany(file.bytes, BLOCK_SIZE);
 	batch_delete_blocks(
@@ -355,26 +368,34 @@ static int keep_if(struct scan *s, const struct walk *walk, uint64_t revision,
 		return 0;
 	}
 	if (is_needed && s->history->horizon != 0) {
-		s->recent_bytes += walk->key.len + walk->len;
+		s->bytes[NEED_RECENT] += walk->key.len + walk->len;
 	} else {
 		delete_record(s, &walk->key);
 	}
 	return 0;
 }
 
-/* For a mark or a version, whose keys have an inode and a revision. */
-static int scan_pair(struct scan *s, const struct walk *walk, bool is_mark)
+/* Only an inode's last drop mark matters, while a tree before it is kept. */
+static int scan_mark(struct scan *s, const struct walk *walk)
 {
-	const uint64_t revision = key_history_number(&walk->key, is_mark);
-	const uint64_t dropped =
-		dropped_before(s, key_history_number(&walk->key, !is_mark));
+	const uint64_t ino = key_history_number(&walk->key, 0);
+	const uint64_t revision = key_history_number(&walk->key, 1);
+	const bool is_last = revision == dropped_before(s, ino);
+
+	return keep_if(s, walk, revision, is_last && revision > s->oldest);
+}
+
+static int scan_version(struct scan *s, const struct walk *walk)
+{
+	const uint64_t revision = key_history_number(&walk->key, 0);
+	const uint64_t ino = key_history_number(&walk->key, 1);
 
 	if (walk->key_len != 1 + HISTORY_PAIR_LEN) {
 		return corrupt(s, walk);
 	}
 	return keep_if(s, walk, revision,
-		       is_mark ? revision == dropped && revision > s->oldest
-			       : revision > dropped && has_event(s, revision));
+		       revision > dropped_before(s, ino) &&
+			       has_event(s, revision));
 }
 
 static int scan_record(struct scan *s, struct walk *walk)
@@ -384,27 +405,28 @@ static int scan_record(struct scan *s, struct walk *walk)
 	struct key next;
 
 	if (walk->key.len < 1 + sizeof(revision)) {
-		return 0;
+		return 0; /* A single record, such as HISTORY_KEPT. */
 	}
 	revision = key_history_number(&walk->key, 0);
 	switch (walk->key.bytes[0]) {
-	case HISTORY_BLOCK:
+	case HISTORY_BLOCK: /* settle() handles each with its undo record. */
 		key_history(&next, HISTORY_BLOCK + 1);
 		walk_seek(walk, &next);
 		return 0;
-	case HISTORY_EVENT: /* The one at the horizon is kept for its time. */
-		return revision == horizon && s->history->horizon != 0
-			       ? 0
-			       : keep_if(s, walk, revision, revision > horizon);
+	case HISTORY_EVENT:
+		if (revision == horizon && s->history->horizon != 0) {
+			return 0; /* It has the horizon's time. */
+		}
+		return keep_if(s, walk, revision, revision > horizon);
 	case HISTORY_GAP: /* gaps_read() has checked it. */
 		return keep_if(s, walk, 0,
 			       bytes_get_be64(walk->value) >= horizon);
 	case HISTORY_STEP:
 		return keep_if(s, walk, revision, revision > horizon);
-	case HISTORY_DROPPED:
+	case HISTORY_DROPPED: /* load_marks() has checked it. */
+		return scan_mark(s, walk);
 	case HISTORY_VERSION:
-		return scan_pair(s, walk,
-				 walk->key.bytes[0] == HISTORY_DROPPED);
+		return scan_version(s, walk);
 	case HISTORY_REMOVED:
 		return scan_removed(s, walk);
 	case HISTORY_POINTS_FROM:
@@ -423,9 +445,7 @@ int prune_scan(struct prune *p)
 	int rv;
 
 	s.oldest = kept->n_hours > 0 ? kept->hours[0].revision : kept->horizon;
-	kept->named_bytes = 0;
-	kept->hourly_bytes = 0;
-	kept->more.removed_bytes = 0;
+	kept->cuts.removed_bytes = 0;
 	rv = load_marks(&s);
 	if (rv == 0) {
 		rv = gaps_read(h->store, h->view, &s.gaps);
@@ -433,13 +453,19 @@ int prune_scan(struct prune *p)
 	walk_begin_uncached(&walk, h->store, h->view, FAMILY_HISTORY);
 	while (rv == 0 && (rv = walk_next(&walk)) > 0) {
 		rv = scan_record(&s, &walk);
-		rv = rv != 0 ? rv : prune_step(p);
+		if (rv == 0) {
+			rv = prune_step(p);
+		}
+	}
+	if (rv == 0) {
+		rv = end_key(&s);
 	}
 	walk_end(&walk);
 	free(s.marks);
 	free(s.gaps.at);
-	rv = rv != 0 ? rv : end_key(&s);
-	kept->pruned_bytes = h->recording.saved_bytes - s.recent_bytes -
+	kept->named_bytes = s.bytes[NEED_NAMED];
+	kept->hourly_bytes = s.bytes[NEED_HOURLY];
+	kept->pruned_bytes = h->recording.saved_bytes - s.bytes[NEED_RECENT] -
 			     kept->named_bytes - kept->hourly_bytes;
 	return rv;
 }

@@ -16,32 +16,38 @@
 /* A leader's clock may well be ahead by less than this. */
 #define FUTURE_NS (HOUR_NS / 60)
 
+/* The two ends of the time in which an event may have happened. */
+enum bound { EARLIEST, LATEST };
+
+enum extent { FIRST_ONLY, FIRST_AND_LAST }; /* What search() must find. */
+
 struct search {
 	struct history *history;
 	int64_t time_ns;
-	int64_t future_ns;
-	uint64_t first;   /* All events up to it happened by that time. */
-	uint64_t last;    /* No later one did. */
-	int64_t until_ns; /* When `first` ended; INT64_MAX if unknown. */
+	int64_t future_ns; /* Times from here on are wrong. */
+	uint64_t first;    /* All events up to it happened by that time. */
+	uint64_t last;     /* No later one did. */
+	int64_t until_ns;  /* When `first` ended; INT64_MAX if unknown. */
 };
 
-static int get_time(struct search *s, uint64_t revision, bool is_latest,
+static int get_time(struct search *s, uint64_t revision, enum bound bound,
 		    int64_t *out)
 {
 	struct history_event event = {0};
 	int rv = history_get_event(s->history, revision, &event, NULL);
 
 	if (rv == -ENOMSG) { /* It happened between the gap's neighbours. */
-		revision = is_latest ? event.last + 1 : event.first - 1;
-		event.time_ns = s->history->horizon_ns;
-		rv = revision == s->history->horizon
-			     ? 0
-			     : history_get_event(s->history, revision, &event,
-						 NULL);
+		revision = bound == LATEST ? event.last + 1 : event.first - 1;
+		if (revision == s->history->horizon) {
+			*out = s->history->horizon_ns;
+			return 0;
+		}
+		rv = history_get_event(s->history, revision, &event, NULL);
 	}
-	*out = is_latest && event.seen_ns < s->future_ns
-		       ? history_event_latest(&event)
-		       : event.time_ns;
+	*out = event.time_ns;
+	if (bound == LATEST && event.seen_ns < s->future_ns) {
+		*out = history_event_latest(&event);
+	}
 	return rv;
 }
 
@@ -49,7 +55,7 @@ static int get_time(struct search *s, uint64_t revision, bool is_latest,
  * Advances *from to the first event before `end` that is after the time, and
  * sets *time_ns to its time. Without one, they become `end` and INT64_MAX.
  */
-static int bisect(struct search *s, bool is_latest, uint64_t *from,
+static int bisect(struct search *s, enum bound bound, uint64_t *from,
 		  uint64_t end, int64_t *time_ns)
 {
 	/* Most runs end before the time. */
@@ -58,7 +64,7 @@ static int bisect(struct search *s, bool is_latest, uint64_t *from,
 	*time_ns = INT64_MAX;
 	for (; *from < end; probe = *from + (end - *from) / 2) {
 		int64_t probe_ns;
-		const int rv = get_time(s, probe, is_latest, &probe_ns);
+		const int rv = get_time(s, probe, bound, &probe_ns);
 
 		if (rv != 0) {
 			return rv;
@@ -73,23 +79,30 @@ static int bisect(struct search *s, bool is_latest, uint64_t *from,
 	return 0;
 }
 
+/* Advances s->last and s->first through the run [from, end). */
 static int search_run(struct search *s, uint64_t from, uint64_t end)
 {
 	uint64_t next = from;
 	int64_t next_ns;
-	int rv = bisect(s, false, &next, end, &next_ns);
+	int rv = bisect(s, EARLIEST, &next, end, &next_ns);
 
-	s->last = next > from ? next - 1 : s->last;
-	if (rv == 0 && s->until_ns == INT64_MAX) {
-		rv = bisect(s, true, &from, end, &next_ns);
-		s->first = next_ns < s->future_ns ? from - 1 : end - 1;
-		s->until_ns = next_ns < s->future_ns ? next_ns : INT64_MAX;
+	if (next > from) {
+		s->last = next - 1;
+	}
+	if (rv != 0 || s->until_ns != INT64_MAX) {
+		return rv; /* An earlier run has settled s->first. */
+	}
+	rv = bisect(s, LATEST, &from, end, &next_ns);
+	s->first = end - 1;
+	if (next_ns < s->future_ns) {
+		s->first = from - 1;
+		s->until_ns = next_ns;
 	}
 	return rv;
 }
 
-/* Searches the events after `revision`. Stops at `first` unless `is_whole`. */
-static int search(struct search *s, uint64_t revision, bool is_whole)
+/* Searches the events after `revision`, run by run. */
+static int search(struct search *s, uint64_t revision, enum extent extent)
 {
 	const struct history *h = s->history;
 	struct walk steps;
@@ -101,10 +114,11 @@ static int search(struct search *s, uint64_t revision, bool is_whole)
 	s->until_ns = INT64_MAX;
 	key_history(&key, HISTORY_STEP);
 	walk_begin(&steps, h->store, h->view, FAMILY_HISTORY, &key);
+	/* The first run begins at revision + 1, and ends at a later step. */
 	key_history_of(&key, HISTORY_STEP, revision + 2);
 	walk_seek(&steps, &key);
 	while (rv == 0 && revision < h->revision &&
-	       (is_whole || s->until_ns == INT64_MAX) &&
+	       (extent == FIRST_AND_LAST || s->until_ns == INT64_MAX) &&
 	       (rv = walk_next(&steps)) >= 0) {
 		uint64_t end = h->revision + 1;
 
@@ -124,14 +138,14 @@ int history_find_time(struct history *history, int64_t time_ns, uint64_t *first,
 	const int64_t now_ns = clock_realtime_ns();
 	struct search s = {history, time_ns, .future_ns = now_ns + FUTURE_NS};
 	const bool is_covered = time_ns >= history->horizon_ns;
+	const bool is_horizon_time_wrong = history->horizon_ns >= s.future_ns;
 	int rv;
 
 	if (time_ns > now_ns) {
 		return -ERANGE;
 	}
-	if (history->horizon != 0 &&
-	    (is_covered || history->horizon_ns >= s.future_ns)) {
-		rv = search(&s, history->horizon, true);
+	if (history->horizon != 0 && (is_covered || is_horizon_time_wrong)) {
+		rv = search(&s, history->horizon, FIRST_AND_LAST);
 		*first = MIN(s.first, s.last);
 		*last = MAX(s.first, s.last);
 		if (rv != 0 || is_covered || *first > history->horizon) {
@@ -178,11 +192,13 @@ int history_list_hours(struct history *history, struct history_hour **hours,
 	const int64_t now_ns = clock_realtime_ns();
 	struct search s = {history, .future_ns = now_ns + FUTURE_NS,
 			   .first = history->horizon};
-	/* If the horizon has no time, the first search only finds the next. */
-	int64_t from_ns = history->horizon_ns < s.future_ns
-				  ? history->horizon_ns
-				  : -HOUR_NS;
+	int64_t from_ns = history->horizon_ns;
 	int rv = 0;
+
+	if (from_ns >= s.future_ns) {
+		/* The first search lists nothing, and finds a usable time. */
+		from_ns = -HOUR_NS;
+	}
 
 	*hours = check_calloc(history->kept.n_hours + 1, sizeof(**hours));
 	for (*n = 0; *n < history->kept.n_hours; (*n)++) {
@@ -194,9 +210,9 @@ int history_list_hours(struct history *history, struct history_hour **hours,
 		uint64_t tree;
 
 		s.time_ns = history_next_hour(from_ns);
-		rv = search(&s, s.first, false);
+		rv = search(&s, s.first, FIRST_ONLY);
 		if (rv == 0 && s.first > history->horizon) {
-			rv = get_time(&s, s.first, true, &reached_ns);
+			rv = get_time(&s, s.first, LATEST, &reached_ns);
 		}
 		if (from_ns >= 0 && history_find_revision(history, s.first,
 							  &tree) != -ENODATA) {

@@ -1,13 +1,6 @@
 /*
- * Chooses what a full history gives up, short of its oldest revisions.
- *
- * The kinds of change (store/state/changes.h) share the room evenly: those that
- * exceed a common level lose their oldest changes. A kind keeps its last large
- * change, and its first if that is a removal. Only if that keeps failing do
- * other contents go, oldest first, except small ones and while they fill half
- * of the room. Contents that cannot fit alone go before all that.
- *
- * This file only writes marks and gaps. The next scan deletes the rest.
+ * Steps 2a to 2c of prune_i.h. One pass over the changes adds up each kind, and
+ * another writes drop marks and gaps. The next scan frees the space.
  */
 #include <stdlib.h>
 #include <sys/param.h>
@@ -19,38 +12,44 @@ enum {
 	/* A new kind displaces the rarest of PROBES others. */
 	KINDS_MAX = 128 * 1024,
 	PROBES = 8,
-	LEVEL_MIN = 16 * 1024,
+	LEVEL_MIN = 16 * 1024, /* A kind that could free no more is quiet. */
 	ENOUGH_SHARE = 8, /* Of the excess; a scan then tells what is left. */
 };
 
+/* A change is identified by its first revision. */
 struct kind {
 	uint64_t hash;
-	uint64_t count;  /* 0: the slot is unused. */
-	uint64_t from;   /* Earlier changes stay. */
-	uint64_t old;    /* The size of the others, without the spared one. */
-	uint64_t spared; /* A revision. */
+	uint64_t count;          /* Of changes; 0: the slot is unused. */
+	uint64_t droppable_from; /* Earlier changes stay. */
+	uint64_t droppable_bytes;
+	uint64_t spared; /* The last large change, which stays too. */
 	uint64_t spared_bytes;
+};
+
+/* What a pass of drop_change() is to free. */
+struct goal {
+	uint64_t busy_bytes;
+	uint64_t level; /* What a busy kind may keep of droppable_bytes. */
+	uint64_t quiet_bytes;    /* Counts down. */
+	uint64_t quiet_size_min; /* Smaller quiet contents stay. */
 };
 
 struct versions {
 	struct prune *p;
 	struct history_changes *changes;
-	uint64_t bytes;
-	uint64_t contents;
-	uint64_t n_contents;
-	uint64_t largest; /* Of the contents that no named point can have. */
-	uint64_t unnamed; /* What named points leave of the history. */
-	/* For dropping. */
-	uint64_t level;
-	uint64_t excess;
-	uint64_t to_drop; /* Of other contents, which have at least `least`. */
-	uint64_t least;
-	uint64_t dropped;
+	uint64_t bytes;         /* Of all changes. */
+	uint64_t content_bytes; /* The part that drop marks could free. */
+	uint64_t n_contents;    /* The changes that have such bytes. */
+	/* The history less the named points. Larger contents must be theirs. */
+	uint64_t unnamed_bytes;
+	uint64_t largest; /* Of the contents within unnamed_bytes. */
+	struct goal goal;
+	uint64_t dropped_bytes;
 	struct kind kinds[KINDS_MAX];
 };
 
 /* Returns the kind's slot, or else the one that it would take. */
-static struct kind *find(struct versions *v, uint64_t hash)
+static struct kind *find_kind(struct versions *v, uint64_t hash)
 {
 	struct kind *rarest = &v->kinds[hash % KINDS_MAX];
 
@@ -60,7 +59,9 @@ static struct kind *find(struct versions *v, uint64_t hash)
 		if (kind->hash == hash) {
 			return kind;
 		}
-		rarest = kind->count < rarest->count ? kind : rarest;
+		if (kind->count < rarest->count) {
+			rarest = kind;
+		}
 	}
 	return rarest;
 }
@@ -75,7 +76,7 @@ static uint64_t bytes_above(const struct versions *v, uint64_t level)
 	uint64_t bytes = 0;
 
 	for (size_t i = 0; i < KINDS_MAX; i++) {
-		bytes += less(v->kinds[i].old, level);
+		bytes += minus_or_zero(v->kinds[i].droppable_bytes, level);
 	}
 	return bytes;
 }
@@ -92,6 +93,7 @@ static int visit_all(struct versions *v,
 	v->changes = history_changes_open(h->store, h->view, h->horizon,
 					  h->revision);
 	while (rv == 0 && (rv = history_changes_next(v->changes, &c)) > 0) {
+		/* A held tree must not end up inside a gap. */
 		c.must_stay |= hold_has_tree(&h->holds, c.first - 1) ||
 			       hold_has_tree(&h->holds, c.last);
 		rv = visit(v, &c);
@@ -103,30 +105,33 @@ static int visit_all(struct versions *v,
 	return rv;
 }
 
-static int add(struct versions *v, const struct history_change *c)
+static int count_change(struct versions *v, const struct history_change *c)
 {
-	struct kind *kind = find(v, c->kind);
+	const bool is_large = c->contents > 0 || c->rest > LEVEL_MIN;
+	struct kind *kind = find_kind(v, c->kind);
 
 	if (kind->hash != c->kind) {
 		*kind = (struct kind){.hash = c->kind,
-				      .from = c->first +
-					      (c->op == EVENT_DELETE)};
+				      .droppable_from = c->first};
+		if (c->op == EVENT_DELETE) {
+			kind->droppable_from++; /* It has the original file. */
+		}
 		v->bytes += HISTORY_CHANGE_BYTES;
 	}
 	kind->count++;
-	if (c->first >= kind->from &&
-	    (c->contents > 0 || c->rest > LEVEL_MIN)) {
-		kind->old += kind->spared_bytes;
+	if (c->first >= kind->droppable_from && is_large) {
+		kind->droppable_bytes += kind->spared_bytes;
 		kind->spared = c->first;
 		kind->spared_bytes = freed_by(c);
-	} else if (c->first >= kind->from) {
-		kind->old += freed_by(c);
+	} else if (c->first >= kind->droppable_from) {
+		kind->droppable_bytes += freed_by(c);
 	}
 	v->bytes += freed_by(c);
-	v->contents += c->contents;
+	v->content_bytes += c->contents;
 	v->n_contents += c->contents > 0;
-	v->largest =
-		MAX(v->largest, c->contents <= v->unnamed ? c->contents : 0);
+	if (c->contents <= v->unnamed_bytes) {
+		v->largest = MAX(v->largest, c->contents);
+	}
 	return 0;
 }
 
@@ -136,80 +141,126 @@ int versions_read(struct prune *p, struct versions **out)
 	int rv;
 
 	v->p = p;
-	v->unnamed = less(history_bytes(p->history), p->kept.named_bytes);
-	rv = visit_all(v, add);
-	p->kept.more.last_bytes = v->bytes - bytes_above(v, LEVEL_MIN);
+	v->unnamed_bytes =
+		minus_or_zero(history_bytes(p->history), p->kept.named_bytes);
+	rv = visit_all(v, count_change);
+	p->kept.cuts.quiet_bytes = v->bytes - bytes_above(v, LEVEL_MIN);
 	return rv;
 }
 
-static int drop(struct versions *v, const struct history_change *c)
+static int drop_busy(struct versions *v, struct kind *kind,
+		     const struct history_change *c)
 {
 	struct prune *p = v->p;
-	struct kind *kind = find(v, c->kind);
-	const bool is_old = kind->hash == c->kind && c->first >= kind->from &&
-			    c->first != kind->spared && kind->old > v->level &&
-			    v->dropped < v->excess;
-	int marked = 0;
+	const int marks = history_changes_mark(v->changes, c,
+					       &p->history->holds, p->batch);
 
-	if (c->contents > 0 &&
-	    (is_old || (v->to_drop > 0 && c->contents >= v->least &&
-			c->contents <= v->unnamed))) {
-		marked = history_changes_mark(v->changes, c, &p->history->holds,
-					      p->batch);
-	}
-	if (is_old) {
-		kind->old = less(kind->old, freed_by(c));
-	} else if (marked > 0) {
-		v->to_drop = less(v->to_drop, c->contents);
-		p->kept.more.whole = MAX(p->kept.more.whole, c->last);
-	}
-	if (is_old && !c->must_stay) {
+	kind->droppable_bytes =
+		minus_or_zero(kind->droppable_bytes, freed_by(c));
+	if (!c->must_stay) {
 		history_changes_delete(v->changes, c, p->batch);
-		v->dropped += freed_by(c);
-	} else if (marked > 0) {
-		v->dropped += c->contents;
+		v->dropped_bytes += freed_by(c);
+	} else if (marks > 0) {
+		v->dropped_bytes += c->contents;
 	}
-	return MIN(marked, 0);
+	return MIN(marks, 0);
 }
 
-/* Returns the highest level that frees `bytes`, or else the lowest. */
+/* A quiet change loses its contents, but stays listed. */
+static int drop_quiet(struct versions *v, const struct history_change *c)
+{
+	struct prune *p = v->p;
+	const int marks = history_changes_mark(v->changes, c,
+					       &p->history->holds, p->batch);
+
+	if (marks <= 0) {
+		return marks;
+	}
+	v->goal.quiet_bytes = minus_or_zero(v->goal.quiet_bytes, c->contents);
+	v->dropped_bytes += c->contents;
+	p->kept.cuts.complete_from = MAX(p->kept.cuts.complete_from, c->last);
+	return 0;
+}
+
+static int drop_change(struct versions *v, const struct history_change *c)
+{
+	const struct goal *goal = &v->goal;
+	struct kind *kind = find_kind(v, c->kind);
+	const bool is_busy =
+		kind->hash == c->kind && kind->droppable_bytes > goal->level;
+	const bool is_spared =
+		c->first < kind->droppable_from || c->first == kind->spared;
+
+	if (is_busy && !is_spared && v->dropped_bytes < goal->busy_bytes) {
+		return drop_busy(v, kind, c);
+	}
+	if (goal->quiet_bytes > 0 && c->contents >= goal->quiet_size_min &&
+	    c->contents <= v->unnamed_bytes) {
+		return drop_quiet(v, c);
+	}
+	return 0;
+}
+
+/* Returns 1 if the pass has dropped more than `enough`, or 0. */
+static int pursue(struct versions *v, struct goal goal, uint64_t enough)
+{
+	int rv;
+
+	v->goal = goal;
+	rv = visit_all(v, drop_change);
+	return rv != 0 ? rv : v->dropped_bytes > enough;
+}
+
+/* Bisects for the highest level that frees `bytes`, or else the lowest. */
 static uint64_t find_level(const struct versions *v, uint64_t bytes)
 {
 	uint64_t level = LEVEL_MIN;
 
 	for (uint64_t step = v->bytes; step > 1;) {
 		step -= step / 2;
-		level += bytes_above(v, level + step) >= bytes ? step : 0;
+		if (bytes_above(v, level + step) >= bytes) {
+			level += step;
+		}
 	}
 	return level;
 }
 
-int versions_drop(struct versions *v, const struct budget *b)
+/* Steps 2b and 2c. */
+static int drop_excess(struct versions *v, const struct budget *b)
 {
+	struct store_history *history = &v->p->history->store->history;
+	const bool had_drained_busy = history->has_drained_busy;
 	const uint64_t excess = b->bytes - b->target;
 	const uint64_t enough = excess / ENOUGH_SHARE;
-	bool *is_lowest = &v->p->history->store->history.is_level_lowest;
-	bool may_suffice;
-	uint64_t busy;
-	int rv;
+	const uint64_t half_room = minus_or_zero(b->target, b->named) / 2;
+	const uint64_t half_average =
+		v->content_bytes / (2 * v->n_contents + 1);
+	struct goal goal = {.busy_bytes = excess,
+			    .level = find_level(v, excess)};
+	const uint64_t busy_bytes = bytes_above(v, goal.level);
 
-	v->to_drop = UINT64_MAX;
-	v->least = less(b->most, b->named) + 1;
-	if (v->largest >= v->least &&
-	    ((rv = visit_all(v, drop)) != 0 || v->dropped > 0)) {
-		return rv != 0 ? rv : 1;
+	history->has_drained_busy = goal.level == LEVEL_MIN;
+	/* Busy kinds may free far more than estimated, as the scan tells. */
+	if (busy_bytes > 0 && !had_drained_busy) {
+		return pursue(v, goal, 0);
 	}
-	v->excess = excess;
-	v->level = find_level(v, excess);
-	busy = bytes_above(v, v->level);
-	/* They may free far more than that, which only a scan can tell. */
-	may_suffice = busy > 0 && !*is_lowest;
-	*is_lowest = v->level == LEVEL_MIN;
-	v->to_drop = b->exempts_last || may_suffice || busy > enough
-			     ? 0
-			     : MIN(excess, less(v->contents,
-						less(b->target, b->named) / 2));
-	v->least = v->contents / (2 * v->n_contents + 1);
-	rv = visit_all(v, drop);
-	return rv != 0 ? rv : v->dropped > (may_suffice ? 0 : enough);
+	if (busy_bytes <= enough && !b->exempts_quiet) {
+		goal.quiet_bytes =
+			MIN(excess, minus_or_zero(v->content_bytes, half_room));
+		goal.quiet_size_min = half_average;
+	}
+	return pursue(v, goal, enough);
+}
+
+int versions_drop(struct versions *v, const struct budget *b)
+{
+	const uint64_t room = minus_or_zero(b->most, b->named);
+	const struct goal oversized = {.quiet_bytes = UINT64_MAX,
+				       .quiet_size_min = room + 1};
+	int rv = 0;
+
+	if (v->largest > room) {
+		rv = pursue(v, oversized, 0); /* Step 2a. */
+	}
+	return rv != 0 ? rv : drop_excess(v, b);
 }

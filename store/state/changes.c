@@ -14,8 +14,7 @@
 
 enum {
 	EVENT_BYTES = 256, /* With its undo records, but without its path. */
-	/* Smaller contents go only with their change, so other trees stay
-	   whole. */
+	/* Smaller contents get no drop mark; they go with their change. */
 	CONTENTS_BYTES_MIN = 2 * INLINE_MAX,
 };
 
@@ -32,16 +31,17 @@ static int next_record(struct walk *walk, enum history_kind kind, size_t len)
 	if (rv <= 0 || walk->key.bytes[0] != kind) {
 		return MIN(rv, 0);
 	}
-	return walk->key_len == len
-		       ? 1
-		       : store_note_corruption(walk->store, FAMILY_HISTORY,
-					       &walk->key);
+	if (walk->key_len != len) {
+		return store_note_corruption(walk->store, FAMILY_HISTORY,
+					     &walk->key);
+	}
+	return 1;
 }
 
 static void next_version(struct history_changes *changes)
 {
-	changes->has_version = next_record(&changes->versions, HISTORY_VERSION,
-					   1 + HISTORY_PAIR_LEN);
+	changes->version_status = next_record(
+		&changes->versions, HISTORY_VERSION, 1 + HISTORY_PAIR_LEN);
 }
 
 /* Adds what the event has replaced or removed. */
@@ -51,7 +51,7 @@ static int add_versions(struct history_changes *changes,
 	const struct walk *walk = &changes->versions;
 	struct history_contents version;
 
-	for (; changes->has_version > 0 &&
+	for (; changes->version_status > 0 &&
 	       key_history_number(&walk->key, 0) <= event->revision;
 	     next_version(changes)) {
 		if (history_contents_decode(&version, walk->value, walk->len) !=
@@ -70,7 +70,7 @@ static int add_versions(struct history_changes *changes,
 			c->contents += version.bytes;
 		}
 	}
-	return MIN(changes->has_version, 0);
+	return MIN(changes->version_status, 0);
 }
 
 static void add_event(const struct history_event *e, struct history_change *c)
@@ -113,7 +113,7 @@ static int read_change(struct history_changes *changes,
 		rv = next_record(walk, HISTORY_EVENT, 1 + sizeof(uint64_t));
 		if (rv <= 0 ||
 		    key_history_number(&walk->key, 0) > changes->end) {
-			changes->end = 0;
+			changes->has_read_all = true;
 			return MIN(rv, 0);
 		}
 		if (history_event_decode(&e, key_history_number(&walk->key, 0),
@@ -127,39 +127,60 @@ static int read_change(struct history_changes *changes,
 	return rv < 0 ? rv : 1;
 }
 
-/* Gives the changes of a temporary file, which `c` ends, one kind. */
+/* Finds the position of a recent creation of the file that `c` ends. */
+static bool find_creation(struct history_changes *changes,
+			  const struct history_change *c, uint64_t *out)
+{
+	for (uint64_t n = changes->read; n-- > changes->returned;) {
+		const struct history_change *older = nth(changes, n);
+
+		if (older->time_ns < c->time_ns - TEMPORARY_NS) {
+			break;
+		}
+		if (older->op == EVENT_CREATE && older->name == c->name) {
+			*out = n;
+			return true;
+		}
+	}
+	return false;
+}
+
+static bool was_sibling_removed(struct history_changes *changes,
+				const struct history_change *c, uint64_t before)
+{
+	for (uint64_t n = before; n-- > changes->returned;) {
+		if (nth(changes, n)->op == EVENT_DELETE &&
+		    nth(changes, n)->siblings == c->siblings) {
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Rule 2, for a removal or a rename. */
 static void join_temporary(struct history_changes *changes,
 			   struct history_change *c)
 {
-	uint64_t n = changes->read;
 	uint64_t created;
 
-	do {
-		if (n-- == changes->returned ||
-		    nth(changes, n)->time_ns < c->time_ns - TEMPORARY_NS) {
-			return;
-		}
-	} while (nth(changes, n)->name != c->name ||
-		 nth(changes, n)->op != EVENT_CREATE);
-	created = n;
-	/* A tree that is removed at once is no series of temporary files. */
-	while (c->op == EVENT_DELETE && c->kind != c->siblings) {
-		if (n-- == changes->returned) {
-			return;
-		}
-		if (nth(changes, n)->op == EVENT_DELETE &&
-		    nth(changes, n)->siblings == c->siblings) {
-			c->kind = c->siblings;
-		}
+	if (!find_creation(changes, c, &created)) {
+		return;
 	}
-	for (n = created; n < changes->read; n++) {
+	if (c->op == EVENT_DELETE) {
+		/* Temporary files take turns, unlike a tree that is removed. */
+		if (!was_sibling_removed(changes, c, created)) {
+			return;
+		}
+		c->kind = c->siblings;
+	}
+	for (uint64_t n = created; n < changes->read; n++) {
 		if (nth(changes, n)->name == c->name) {
 			nth(changes, n)->kind = c->kind;
 		}
 	}
 }
 
-/* A search by time needs the events around a full hour, or a clock's step. */
+/* Returns whether a clock's step or a full hour lies between two times. */
 static bool is_boundary(int64_t before_ns, int64_t after_ns)
 {
 	return after_ns < before_ns ||
@@ -190,7 +211,7 @@ int history_changes_next(struct history_changes *changes,
 {
 	int rv = 0;
 
-	while (changes->end != 0 &&
+	while (!changes->has_read_all &&
 	       changes->read - changes->returned < CHANGES_WINDOW &&
 	       (rv = read_change(changes, out)) > 0) {
 		append(changes, out);
@@ -199,9 +220,12 @@ int history_changes_next(struct history_changes *changes,
 		return MIN(rv, 0);
 	}
 	*out = *nth(changes, changes->returned++);
-	out->must_stay |= out->end == 0 || !changes->allows_gaps;
-	/* That tells `rm -r` from a program that removes the path alone. */
-	out->kind += out->is_in_series && out->kind != out->siblings;
+	if (changes->returned == changes->read || !changes->allows_gaps) {
+		out->must_stay = true;
+	}
+	if (out->is_in_series && out->kind != out->siblings) {
+		out->kind++; /* Rule 3: any other hash will do. */
+	}
 	changes->gap_from = changes->next_from;
 	changes->next_from = out->last + 1;
 	return 1;
@@ -218,6 +242,9 @@ int history_changes_mark(const struct history_changes *changes,
 	int marks = 0;
 	int rv = 0;
 
+	if (change->contents == 0) {
+		return 0;
+	}
 	for (uint64_t r = change->first; rv == 0 && r <= change->last; r++) {
 		key_history_of(&key, HISTORY_VERSION, r);
 		walk_begin(&walk, store, changes->view, FAMILY_HISTORY, &key);

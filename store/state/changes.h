@@ -1,10 +1,16 @@
 /*
- * Reads the commands in the history, each with its size and its kind, and
- * deletes them. Deleted ones leave a gap (HISTORY_GAP).
+ * Reads the commands in the history for pruning, each as one change with a size
+ * and a kind, and deletes them. Deleted changes leave a gap (gap.h).
  *
- * Changes are of one kind if they repeat an operation at a path. Temporary
- * files have ever new names, so their changes count for the path that they are
- * renamed to, or else for their directory.
+ * 1. Changes are of one kind if they repeat an operation at a path.
+ * 2. Temporary files have ever new names. Their changes take the kind of the
+ *    rename that ends them, or else share a kind with their siblings.
+ * 3. A removal next to another removal, as in `rm -r`, differs in kind from the
+ *    routine removal of that path alone.
+ * 4. The first and the last change must stay, so that a gap has two neighbours.
+ *    So must those around a full hour or a clock's step, for searches by time.
+ *
+ * Rules 2 to 4 depend on later changes, so each change waits in a window.
  *
  * Errors: -EBADMSG, -EIO. Thread: any.
  */
@@ -21,16 +27,15 @@ struct history_change {
 	uint64_t last;
 	uint64_t kind;     /* A hash. */
 	enum event_op op;  /* Of its first event. */
-	uint64_t contents; /* What history_changes_mark() would free. */
-	uint64_t rest;     /* About what history_changes_delete() would free
-			      besides. */
-	bool must_stay;    /* It may not be deleted. */
+	uint64_t contents; /* The bytes that history_changes_mark() frees. */
+	uint64_t rest;     /* About what history_changes_delete() adds. */
+	bool must_stay;    /* It may lose its contents, but not be deleted. */
 
 	/* Private. */
-	bool is_in_series; /* Of removals. */
+	bool is_in_series; /* Of removals; see rule 3. */
 	uint64_t end;      /* The revision before the next change. */
-	uint64_t name;
-	uint64_t siblings; /* Names of this length in this directory. */
+	uint64_t name;     /* The hash of its first path. */
+	uint64_t siblings; /* The hash of its directory and name's length. */
 	int64_t time_ns;
 	int64_t latest_ns;
 };
@@ -40,14 +45,13 @@ struct history_changes {
 	const struct store_view *view;
 	struct walk events;
 	struct walk versions;
-	int has_version; /* As walk_next(). */
+	int version_status; /* The last walk_next() of `versions`. */
 	uint64_t end;
+	bool has_read_all;
 	bool allows_gaps;
-	/* Where a gap would begin, for the last returned change and the next.
-	 */
-	uint64_t gap_from;
-	uint64_t next_from;
-	uint64_t read; /* Counts of changes. */
+	uint64_t gap_from;  /* Of the gap, if the last returned change goes. */
+	uint64_t next_from; /* The same for the change after it. */
+	uint64_t read;      /* Counts of changes. */
 	uint64_t returned;
 	struct history_change window[CHANGES_WINDOW];
 };

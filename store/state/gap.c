@@ -10,14 +10,16 @@ static int next_gap(struct walk *walk, struct history_gap *out)
 	if (rv <= 0) {
 		return rv;
 	}
-	out->first = ~key_history_number(&walk->key, 0);
-	out->last =
-		walk->len == sizeof(uint64_t) ? bytes_get_be64(walk->value) : 0;
-	return walk->key_len == 1 + sizeof(uint64_t) && out->first > 0 &&
-			       out->first <= out->last
-		       ? 1
-		       : store_note_corruption(walk->store, FAMILY_HISTORY,
-					       &walk->key);
+	if (walk->key_len == 1 + sizeof(uint64_t) &&
+	    walk->len == sizeof(uint64_t)) {
+		out->first = ~key_history_number(&walk->key, 0);
+		out->last = bytes_get_be64(walk->value);
+		if (out->first > 0 && out->first <= out->last) {
+			return 1;
+		}
+	}
+	*out = (struct history_gap){0};
+	return store_note_corruption(walk->store, FAMILY_HISTORY, &walk->key);
 }
 
 int gap_find(struct store *store, const struct store_view *view,
@@ -29,6 +31,7 @@ int gap_find(struct store *store, const struct store_view *view,
 
 	key_history(&key, HISTORY_GAP);
 	walk_begin(&walk, store, view, FAMILY_HISTORY, &key);
+	/* Complements sort newest first, so this finds the preceding start. */
 	key_history_of(&key, HISTORY_GAP, ~revision);
 	walk_seek(&walk, &key);
 	rv = next_gap(&walk, out);
@@ -65,7 +68,9 @@ static int compare_gap(const void *key, const void *item)
 
 const struct history_gap *gaps_find(const struct gaps *gaps, uint64_t revision)
 {
-	return gaps->n == 0 ? NULL
-			    : bsearch(&revision, gaps->at, gaps->n,
-				      sizeof(gaps->at[0]), compare_gap);
+	if (gaps->n == 0) {
+		return NULL;
+	}
+	return bsearch(&revision, gaps->at, gaps->n, sizeof(gaps->at[0]),
+		       compare_gap);
 }

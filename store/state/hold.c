@@ -16,10 +16,11 @@ int hold_list(struct store *store, const struct store_view *view,
 	int rv;
 
 	key_history(&l.key, HISTORY_HOLDS);
-	rv = load_begin(&l, store, view, FAMILY_HISTORY)
-		     ? load_end(&l, history_holds_decode(&all, l.bytes, l.len))
-		     : l.fault;
 	out->n = 0;
+	if (!load_begin(&l, store, view, FAMILY_HISTORY)) {
+		return l.fault;
+	}
+	rv = load_end(&l, history_holds_decode(&all, l.bytes, l.len));
 	for (uint32_t i = 0; rv == 0 && i < all.n; i++) {
 		/* A clock that is set back must not prolong it much. */
 		if (all.at[i].time_ns > now_ns - HOLD_NS &&
@@ -30,23 +31,26 @@ int hold_list(struct store *store, const struct store_view *view,
 	return rv;
 }
 
-static int update(struct history_holds *holds, struct history_hold hold)
+static void release(struct history_holds *holds, uint64_t owner)
+{
+	for (uint32_t i = holds->n; i-- > 0;) {
+		if (holds->at[i].owner == owner) {
+			holds->at[i] = holds->at[--holds->n];
+		}
+	}
+}
+
+/* Without a free slot, it takes over another owner's hold of the same tree. */
+static int add_or_renew(struct history_holds *holds, struct history_hold hold)
 {
 	const bool is_full = holds->n == HISTORY_HOLDS_MAX;
 
 	for (uint32_t i = holds->n; i-- > 0;) {
-		const bool is_own = holds->at[i].owner == hold.owner;
-
-		if (is_own && hold.revision == 0) {
-			holds->at[i] = holds->at[--holds->n];
-		} else if (holds->at[i].revision == hold.revision &&
-			   (is_own || is_full)) {
+		if (holds->at[i].revision == hold.revision &&
+		    (holds->at[i].owner == hold.owner || is_full)) {
 			holds->at[i] = hold;
 			return 0;
 		}
-	}
-	if (hold.revision == 0) {
-		return 0;
 	}
 	if (is_full) {
 		return -EBUSY;
@@ -68,17 +72,19 @@ int hold_set(struct store *store, uint64_t revision, uint64_t owner,
 	mutex_lock(&store->hold_lock);
 	view_newest(store, &view);
 	rv = hold_list(store, &view, now_ns, &holds);
-	if (rv == 0) {
-		rv = update(&holds,
-			    (struct history_hold){revision, owner, now_ns});
+	if (rv == 0 && revision == 0) {
+		release(&holds, owner);
+	} else if (rv == 0) {
+		rv = add_or_renew(
+			&holds, (struct history_hold){revision, owner, now_ns});
 	}
 	if (rv == 0) {
 		key_history(&key, HISTORY_HOLDS);
 		batch_put_record(batch, FAMILY_HISTORY, &key, record,
 				 history_holds_encode(&holds, record));
 		rv = database_write(store, view.database, batch);
-		(void)atomic_fetch_add(&store->sweeps,
-				       1); /* Asks for a flush. */
+		/* Asks for a flush. */
+		(void)atomic_fetch_add(&store->sweeps, 1);
 	}
 	view_newest_close(store, &view);
 	mutex_unlock(&store->hold_lock);

@@ -1,6 +1,6 @@
 /*
  * Reads the records of the history, and through them the tree's records at a
- * past revision: the first undo record above it, or else the current record.
+ * past revision, by the rules in undo.h.
  * store_get() and the walks come here for a view that has a revision.
  *
  * Errors: -EBADMSG, -EIO. Thread: any.

@@ -63,12 +63,13 @@ int undo_load(struct store *store)
 		rv = past_get_ages(store, &store->newest, &history->ages);
 	}
 	atomic_store(&history->seen_ns, history->ages.seen_ns);
-	return rv != 0 ? rv
-		       : past_get_points(store, &store->newest,
-					 &history->points);
+	if (rv != 0) {
+		return rv;
+	}
+	return past_get_points(store, &store->newest, &history->points);
 }
 
-static bool has_new_formats(const struct delta *delta)
+static bool keeps_removed_files(const struct delta *delta)
 {
 	return delta->cluster_version >= CLUSTER_VERSION_REMOVED_FILES;
 }
@@ -78,10 +79,15 @@ static bool allows_gaps(const struct delta *delta)
 	return delta->cluster_version >= CLUSTER_VERSION_HISTORY_GAPS;
 }
 
+static bool is_recording(const struct delta *delta)
+{
+	return delta->undo.recording.since != 0;
+}
+
 /* ---- Writing -------------------------------------------------------- */
 
 /* Counts saved bytes, and may write the records so far. */
-static void count(struct delta *delta, uint64_t bytes)
+static void count_saved(struct delta *delta, uint64_t bytes)
 {
 	struct store *store = delta->store;
 	uint64_t *saved = &delta->undo.recording.saved_bytes;
@@ -96,8 +102,8 @@ static void count(struct delta *delta, uint64_t bytes)
 }
 
 /* Returns the bytes to count. */
-static uint64_t add(struct delta *delta, const struct key *key,
-		    const void *value, size_t len)
+static uint64_t put_uncounted(struct delta *delta, const struct key *key,
+			      const void *value, size_t len)
 {
 	batch_put_record(delta->batch, FAMILY_HISTORY, key, value, len);
 	return key->len + len;
@@ -106,7 +112,7 @@ static uint64_t add(struct delta *delta, const struct key *key,
 static void put(struct delta *delta, const struct key *key, const void *value,
 		size_t len)
 {
-	count(delta, add(delta, key, value, len));
+	count_saved(delta, put_uncounted(delta, key, value, len));
 }
 
 static uint64_t add_contents(struct delta *delta, const struct key *key,
@@ -114,8 +120,8 @@ static uint64_t add_contents(struct delta *delta, const struct key *key,
 {
 	uint8_t record[HISTORY_CONTENTS_MAX];
 
-	return add(delta, key, record,
-		   history_contents_encode(&contents, record));
+	return put_uncounted(delta, key, record,
+			     history_contents_encode(&contents, record));
 }
 
 /* ---- Versions ------------------------------------------------------- */
@@ -125,8 +131,8 @@ static void note_version(struct delta *delta, uint64_t ino, uint64_t bytes)
 	struct delta_undo *undo = &delta->undo;
 	struct undo_version *version;
 
-	if (undo->tag == 0 || undo->is_orphan || undo->recording.since == 0 ||
-	    !has_new_formats(delta)) {
+	if (undo->tag == 0 || undo->is_orphan || !is_recording(delta) ||
+	    !keeps_removed_files(delta)) {
 		return;
 	}
 	HASH_FIND(hh, undo->versions, &ino, sizeof(ino), version);
@@ -160,7 +166,7 @@ static void put_version(struct delta *delta, uint64_t ino,
 	HASH_DEL(delta->undo.versions, version);
 	free(version);
 	key_history_pair(&key, HISTORY_VERSION, event->revision, ino);
-	count(delta, add_contents(delta, &key, contents));
+	count_saved(delta, add_contents(delta, &key, contents));
 }
 
 void undo_free_versions(struct delta *delta)
@@ -178,8 +184,9 @@ void undo_free_versions(struct delta *delta)
 /* ---- Commands ------------------------------------------------------- */
 
 /*
- * While a later entry may override the node's own option, that neither ends a
- * history nor keeps a new tree from having one. Pruning can delete it later.
+ * A node whose own option turns the history off may yet apply a stored setting
+ * that turns it on. Until it knows, it goes on recording, and also records a
+ * new tree. Pruning can delete that later.
  */
 static bool wants_history(const struct delta *delta)
 {
@@ -192,7 +199,7 @@ static bool wants_history(const struct delta *delta)
 	}
 	return !settings_has(stored, SETTING_HISTORY_RETENTION) &&
 	       atomic_load(&store->awaits_settings) &&
-	       (delta->undo.recording.since != 0 ||
+	       (is_recording(delta) ||
 		delta->state.revision == STORE_FIRST_REVISION);
 }
 
@@ -204,7 +211,7 @@ static void update_recording(struct delta *delta)
 
 	if (delta->cluster_version < CLUSTER_VERSION_HISTORY ||
 	    !wants_history(delta) ||
-	    (!has_new_formats(delta) &&
+	    (!keeps_removed_files(delta) &&
 	     atomic_load(&store->history.lacks_space))) {
 		recording->since = 0;
 	} else if (recording->since == 0 && delta->time_ns != 0) {
@@ -216,8 +223,7 @@ static void update_recording(struct delta *delta)
 /* Named points are replicated, so every node keeps them. */
 static bool is_saving(const struct delta *delta)
 {
-	return delta->undo.recording.since != 0 ||
-	       delta->store->history.points.n > 0;
+	return is_recording(delta) || delta->store->history.points.n > 0;
 }
 
 void undo_begin_command(struct delta *delta)
@@ -233,9 +239,10 @@ void undo_begin_orphan(struct delta *delta, const struct inode *orphan)
 	const uint64_t forgotten = delta->store->history.points.forgotten;
 
 	update_recording(delta);
-	delta->undo.tag = is_saving(delta) && orphan->revision > forgotten
-				  ? orphan->revision
-				  : 0;
+	delta->undo.tag = 0;
+	if (is_saving(delta) && orphan->revision > forgotten) {
+		delta->undo.tag = orphan->revision;
+	}
 	delta->undo.is_orphan = true;
 }
 
@@ -243,21 +250,23 @@ void undo_begin_orphan(struct delta *delta, const struct inode *orphan)
  * Returns history_event.seen_ns for the current command. Between two records of
  * the kind HISTORY_STEP, neither time of the events goes backwards.
  */
-static int64_t check_time(struct delta *delta)
+static int64_t note_time(struct delta *delta)
 {
 	const struct store_history *history = &delta->store->history;
 	const int64_t time_ns = delta->time_ns;
 	struct history_times *last = &delta->undo.last;
-	/* A leader's clock is wrong, so even a node that lags knows better. */
-	const bool is_set_back = last->time_ns - CLOCK_TOLERANCE_NS > time_ns;
-	const int64_t seen_ns =
-		MAX(atomic_load(&history->seen_ns),
-		    is_set_back ? atomic_load(&history->now_ns) : 0);
-	int64_t latest_ns = seen_ns - CLOCK_TOLERANCE_NS > time_ns
-				    ? seen_ns + CLOCK_TOLERANCE_NS
-				    : time_ns;
+	const int64_t now_ns = atomic_load(&history->now_ns);
+	int64_t seen_ns = atomic_load(&history->seen_ns);
+	int64_t latest_ns = time_ns;
 	struct key key;
 
+	/* A leader's clock went back, so even a node that lags knows better. */
+	if (last->time_ns - CLOCK_TOLERANCE_NS > time_ns) {
+		seen_ns = MAX(seen_ns, now_ns);
+	}
+	if (seen_ns - CLOCK_TOLERANCE_NS > time_ns) {
+		latest_ns = seen_ns + CLOCK_TOLERANCE_NS;
+	}
 	/* Clocks at the edge of the tolerance must not make many steps. */
 	if (last->latest_ns > latest_ns &&
 	    last->latest_ns - 3 * CLOCK_TOLERANCE_NS < latest_ns) {
@@ -280,7 +289,7 @@ static void put_events(struct delta *delta)
 		.first = delta->undo.tag,
 		.last = delta->state.revision,
 		.time_ns = delta->time_ns,
-		.seen_ns = has_new_formats(delta) ? check_time(delta) : 0,
+		.seen_ns = keeps_removed_files(delta) ? note_time(delta) : 0,
 	};
 	struct key key;
 
@@ -299,7 +308,7 @@ static void put_events(struct delta *delta)
 
 void undo_end_command(struct delta *delta)
 {
-	if (delta->undo.recording.since != 0 && !delta->undo.is_orphan &&
+	if (is_recording(delta) && !delta->undo.is_orphan &&
 	    delta->undo.tag <= delta->state.revision) {
 		put_events(delta);
 	}
@@ -337,7 +346,7 @@ void undo_committed(const struct delta *delta)
 /* ---- Records -------------------------------------------------------- */
 
 /* Returns 0 if the record must be written, 1 if it exists, or a fault. */
-static int claim(struct delta *delta, const struct key *undo)
+static int claim_record(struct delta *delta, const struct key *undo)
 {
 	struct store *store = delta->store;
 	struct load l;
@@ -348,10 +357,11 @@ static int claim(struct delta *delta, const struct key *undo)
 	if (!delta->undo.is_orphan) {
 		return 0;
 	}
-	l.key = *undo;
-	return load_begin(&l, store, &store->newest, FAMILY_HISTORY)
-		       ? load_end(&l, 1)
-		       : l.fault;
+	l.key = *undo; /* An orphan keeps one tag through many commands. */
+	if (!load_begin(&l, store, &store->newest, FAMILY_HISTORY)) {
+		return l.fault;
+	}
+	return load_end(&l, 1);
 }
 
 static void put_block(struct delta *delta, const struct key *of,
@@ -363,9 +373,9 @@ static void put_block(struct delta *delta, const struct key *of,
 
 	key_saved_block(&key, of, delta->undo.tag);
 	undo_header_encode(header, UNDO_BLOCK, old->len);
-	bytes = add(delta, &key, old->bytes, old->len);
-	bytes += add(delta, undo, header, sizeof(header));
-	count(delta, bytes);
+	bytes = put_uncounted(delta, &key, old->bytes, old->len);
+	bytes += put_uncounted(delta, undo, header, sizeof(header));
+	count_saved(delta, bytes);
 	note_version(delta, bytes_get_be64(of->bytes), bytes);
 }
 
@@ -380,10 +390,13 @@ static void put_value(struct delta *delta, const struct key *undo,
 	memcpy(record + 1, old->bytes, old->len);
 	put(delta, undo, record, 1 + old->len);
 	free(record);
-	if (allows_gaps(delta) && old->len > VERSION_BYTES_MIN) {
+	if (old->len <= VERSION_BYTES_MIN) {
+		return;
+	}
+	/* Without gaps, pruning can free only the contents of a small file. */
+	if (allows_gaps(delta)) {
 		note_version(delta, ino, old->len);
 	} else if (undo->bytes[0] == FAMILY_INODE &&
-		   old->len > VERSION_BYTES_MIN &&
 		   record_inode_decode(&inode, ino, old->bytes, old->len) ==
 			   0 &&
 		   S_ISREG(inode.attr.mode) &&
@@ -392,7 +405,7 @@ static void put_value(struct delta *delta, const struct key *undo,
 	}
 }
 
-/* Saves the record `key` under `of`, which is the same except for one block. */
+/* Saves the record `key` under `of`; only key_undo_block() makes two differ. */
 static void save(struct delta *delta, enum family family, const struct key *key,
 		 const struct key *of)
 {
@@ -404,12 +417,12 @@ static void save(struct delta *delta, enum family family, const struct key *key,
 		return;
 	}
 	key_undo(&undo, family, of, delta->undo.tag);
-	rv = claim(delta, &undo);
+	rv = claim_record(delta, &undo);
 	if (rv == 0) {
 		rv = delta_peek(delta, family, key, &old);
 	}
 	if (rv == 0) {
-		if (family == FAMILY_DATA && has_new_formats(delta)) {
+		if (family == FAMILY_DATA && keeps_removed_files(delta)) {
 			put_block(delta, of, &undo, &old);
 		} else {
 			put_value(delta, &undo, &old);
@@ -434,7 +447,7 @@ void undo_save(struct delta *delta, enum family family, const struct key *key)
 
 /* ---- Contents ------------------------------------------------------- */
 
-/* Returns false if no named point has the file in blocks, up to `most`. */
+/* Returns whether a named point may have the file in blocks, within `most`. */
 static bool points_need(struct store *store, uint64_t ino, uint64_t most)
 {
 	const struct history_points *points = &store->history.points;
@@ -449,8 +462,11 @@ static bool points_need(struct store *store, uint64_t ino, uint64_t most)
 			return true; /* It is not in the database yet. */
 		}
 		rv = store_getattr(store, &view, ino, &inode);
-		if (rv == 0 ? inode.size > INLINE_MAX && inode.size <= most
-			    : rv != -ENOENT) {
+		if (rv == -ENOENT) {
+			continue;
+		}
+		if (rv != 0 ||
+		    (inode.size > INLINE_MAX && inode.size <= most)) {
 			return true;
 		}
 	}
@@ -477,8 +493,11 @@ static uint64_t visible_bytes(struct delta *delta, const struct inode *inode)
 	}
 	rv = history_event_decode(&removal, delta->undo.tag, l.bytes, l.len);
 	(void)load_end(&l, 0);
+	if (rv != 0) {
+		return inode->size;
+	}
 	view.revision = removal.first - 1;
-	if (rv != 0 || store_getattr(store, &view, inode->ino, &before) != 0) {
+	if (store_getattr(store, &view, inode->ino, &before) != 0) {
 		return inode->size;
 	}
 	return MIN(inode->size, before.size);
@@ -487,19 +506,39 @@ static uint64_t visible_bytes(struct delta *delta, const struct inode *inode)
 /* Returns whether the disk has room for a copy. What a write replaces fits. */
 static bool has_room(struct delta *delta, uint64_t bytes)
 {
-	return !has_new_formats(delta) || bytes <= COMMAND_DATA_MAX ||
+	return !keeps_removed_files(delta) || bytes <= COMMAND_DATA_MAX ||
 	       bytes <= atomic_load(&delta->store->history.spare_bytes);
+}
+
+/* Returns how much one command may copy of a large file. */
+static uint64_t copy_limit(const struct delta *delta, bool fits)
+{
+	if (!keeps_removed_files(delta)) {
+		return 0;
+	}
+	return fits ? HISTORY_COPY_BYTES_MAX : HISTORY_FILE_BYTES_MAX;
+}
+
+/* Leaves the loss for pruning, which stores and reports it. */
+static void note_skipped(struct delta *delta, enum history_loss loss)
+{
+	struct store_history *history = &delta->store->history;
+
+	if (keeps_removed_files(delta) && is_recording(delta)) {
+		atomic_store(&history->skipped_loss, loss);
+		atomic_store(&history->skipped_revision, delta->undo.tag);
+	}
 }
 
 void undo_save_blocks(struct delta *delta, const struct inode *inode,
 		      uint64_t from, uint64_t end)
 {
-	struct store_history *history = &delta->store->history;
-	struct delta_undo *undo = &delta->undo;
-	const uint64_t size = undo->tag != 0 ? visible_bytes(delta, inode) : 0;
-	uint64_t most = UINT64_MAX;
+	const uint64_t tag = delta->undo.tag;
+	const uint64_t size = tag != 0 ? visible_bytes(delta, inode) : 0;
+	uint64_t readable_max = UINT64_MAX; /* Of the file's earlier sizes. */
 	struct key key;
 	struct key of;
+	bool is_too_large;
 	bool fits;
 
 	end = MIN(end, size);
@@ -507,31 +546,25 @@ void undo_save_blocks(struct delta *delta, const struct inode *inode,
 		return;
 	}
 	fits = has_room(delta, MIN(end - from, HISTORY_COPY_BYTES_MAX));
-	if (size > HISTORY_FILE_BYTES_MAX &&
-	    (!has_new_formats(delta) ||
-	     end - from > (fits ? HISTORY_COPY_BYTES_MAX
-				: HISTORY_FILE_BYTES_MAX))) {
+	is_too_large = size > HISTORY_FILE_BYTES_MAX &&
+		       end - from > copy_limit(delta, fits);
+	if (is_too_large) {
 		key_block(&key, inode->ino, HISTORY_BLOCKS);
-		undo_save(delta, FAMILY_DATA, &key);
-		/* It may have been small enough at an earlier revision. */
-		most = HISTORY_FILE_BYTES_MAX;
+		undo_save(delta, FAMILY_DATA, &key); /* The size mark. */
+		readable_max = HISTORY_FILE_BYTES_MAX;
 	}
-	if (!fits && undo->recording.since != 0) {
-		key_history_pair(&key, HISTORY_DROPPED, inode->ino, undo->tag);
+	if (!fits && is_recording(delta)) {
+		key_history_pair(&key, HISTORY_DROPPED, inode->ino, tag);
 		put(delta, &key, "", 0);
+		note_skipped(delta, HISTORY_LOSS_DISK);
+	} else if (is_too_large) {
+		note_skipped(delta, HISTORY_LOSS_TRUNCATION);
 	}
-	if (has_new_formats(delta) && undo->recording.since != 0 &&
-	    (!fits || most != UINT64_MAX)) {
-		atomic_store(&history->skipped_loss,
-			     fits ? HISTORY_LOSS_TRUNCATION
-				  : HISTORY_LOSS_DISK);
-		atomic_store(&history->skipped_revision, undo->tag);
-	}
-	if ((!fits || undo->recording.since == 0) &&
-	    !points_need(delta->store, inode->ino, most)) {
+	if ((!fits || !is_recording(delta)) &&
+	    !points_need(delta->store, inode->ino, readable_max)) {
 		return;
 	}
-	end = MIN(end, most);
+	end = MIN(end, readable_max);
 	for (from -= from % BLOCK_SIZE; from < end; from += BLOCK_SIZE) {
 		const uint32_t block = (uint32_t)(from / BLOCK_SIZE);
 
@@ -561,7 +594,9 @@ static uint64_t stored_bytes(struct delta *delta, uint64_t ino, uint64_t size)
 		const uint64_t block = bytes_get_be32(walk.key.bytes + 8);
 		uint64_t leap;
 
-		run = block == next ? run : 0;
+		if (block != next) {
+			run = 0; /* A hole has ended it. */
+		}
 		leap = run / 2 + n / LEAP_READS;
 		bytes += walk.len + leap * BLOCK_SIZE;
 		run += leap + 1;
@@ -589,7 +624,7 @@ static void enlarge_version(struct delta *delta, uint64_t ino, uint64_t bytes)
 	} else if (l.fault == 0) {
 		/* Pruning has passed the removal while the file was open. */
 		key_history(&l.key, HISTORY_UNSCANNED);
-		(void)add(delta, &l.key, "", 0);
+		(void)put_uncounted(delta, &l.key, "", 0);
 	} else {
 		delta->undo.fault = l.fault;
 	}
@@ -600,12 +635,12 @@ bool undo_adopt_blocks(struct delta *delta, const struct inode *orphan)
 	struct history_contents contents = {.tag = delta->undo.tag};
 	struct key key;
 
-	if (!has_new_formats(delta) || contents.tag == 0) {
+	if (!keeps_removed_files(delta) || contents.tag == 0) {
 		return false;
 	}
 	contents.bytes = visible_bytes(delta, orphan);
 	if (contents.bytes <= INLINE_MAX ||
-	    (delta->undo.recording.since == 0 &&
+	    (!is_recording(delta) &&
 	     !points_need(delta->store, orphan->ino, UINT64_MAX))) {
 		return false;
 	}

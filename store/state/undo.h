@@ -2,19 +2,30 @@
  * Saves the history while entries are applied: the old value of each record
  * that a command changes, and the command's events.
  *
- *   undo_begin_command()
- *     undo_save()         the delta calls it for inodes, entries and attributes
- *     undo_save_blocks()  the rules call it for file contents
- *     undo_remove()       and for each name that they remove
- *   undo_end_command()
+ *   revision       1   2   3   4   5   6   7
+ *   a key's value  A   A   B   B   B   C   C     the tree has C
+ *   undo records           3:A         6:B       tag:old value
+ *
+ * 1. A command saves a key once, before it first changes it. The undo record's
+ *    tag is the command's first revision. An empty record means "absent".
+ * 2. The value at a revision is thus in the first undo record with a higher
+ *    tag, or else in the tree (past.h).
+ * 3. New inodes and appended bytes need no record: no earlier tree shows them.
+ * 4. A removed file's blocks are not copied. The history adopts them in place.
+ * 5. Contents that are not saved get a mark, so that reading them fails. The
+ *    size mark (HISTORY_BLOCKS) covers the earlier trees in which the file is
+ *    large, and the drop mark (HISTORY_DROPPED) all but the named points.
+ * 6. A version (HISTORY_VERSION) tells pruning how much an event has replaced.
+ * 7. With the history off, a node records no events. It still saves undo
+ *    records while a named point exists.
  *
  * The records go into the delta's write batch, so they are atomic with the
  * changes. A large batch is written early. That is harmless, because the first
  * undo record of a key equals the value that the database still has, and a
  * replay of the entry writes the same records again.
  *
- * No rule reads the history, so it cannot make the replicas differ. Errors are
- * kept in delta->undo.fault for delta_commit(). Thread: apply.
+ * No command reads the history, so it cannot make the replicas differ. Errors
+ * are kept in delta->undo.fault for delta_commit(). Thread: apply.
  */
 #pragma once
 
@@ -23,6 +34,7 @@
 /* Loads the store's state of recording. Errors: -EBADMSG, -EIO. */
 int undo_load(struct store *store);
 
+/* These enclose a command's calls of undo_save*() and undo_remove(). */
 void undo_begin_command(struct delta *delta);
 void undo_end_command(struct delta *delta);
 /* delta_commit() calls these two. */

@@ -47,6 +47,7 @@ quick_tests = {
   'faults/history_busy': ['250', '4M'], # Commits, and the history's size.
   'faults/history_clocks': [],
   'faults/history_gaps': ['500', '96K', 'overwrite'],
+  'faults/history_inconsistent': [],
   'posix/hidden_callers': [],
   'admin/huffctl': [],
   'admin/huffctl_check': [],
@@ -402,6 +403,7 @@ time_factor = sanitizer == 'none' ? 1 : 3
 integration_depends = [
   clockjump,
   compare,
+  corrupt_history,
   corrupt_nlink,
   countops,
   history,

@@ -95,6 +95,15 @@ library_node = executable(
   dependencies: huffleraft_dep,
 )
 
+corrupt_history = executable(
+  'corrupt_history',
+  'corrupt_history.c',
+  '../lib/fixtures/records.c',
+  include_directories: root,
+  link_with: tool_lib,
+  dependencies: store_dep,
+)
+
 corrupt_nlink = executable(
   'corrupt_nlink',
   'corrupt_nlink.c',

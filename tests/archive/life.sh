@@ -75,7 +75,7 @@ check "the node fails without it" not on 1 systemctl restart huffleraft
 check "doctor quotes the unit" run 1 "huffctl doctor | grep 'last message was.*token'"
 on 1 mv /root/token /etc/huffleraft/token
 check "its advice starts the node" run 1 \
-	"huffctl doctor | grep -o 'systemctl start [^,]*service.' | sh && huffctl status"
+	"huffctl doctor | grep -o 'systemctl start [^,]*service' | sh && huffctl status"
 check "machine 2 runs init by mistake" on 2 huffctl init
 check "a machine that ran init cannot join" exits_with 2 "start over" join 2
 check "leave wants a confirmation" exits_with 2 "use --yes" \

@@ -16,11 +16,6 @@ static void require(const struct history *h, bool holds, const char *violation)
 	}
 }
 
-static int verdict(const struct history *h)
-{
-	return h->store->history.violation != NULL ? -EUCLEAN : 0;
-}
-
 static void check_hours(const struct history *h,
 			const struct history_kept *kept, uint64_t newest)
 {
@@ -110,7 +105,7 @@ int invariants_check_stored(const struct history *h)
 		"the history begins after the current revision");
 	check_hours(h, &h->kept, h->horizon);
 	check_named_points(h);
-	return verdict(h);
+	return h->store->history.violation != NULL ? -EUCLEAN : 0;
 }
 
 int invariants_check_choice(const struct prune *p)
@@ -122,5 +117,5 @@ int invariants_check_choice(const struct prune *p)
 	require(h, p->kept.horizon <= h->revision,
 		"the current revision would be dropped");
 	check_hours(h, &p->kept, h->revision);
-	return verdict(h);
+	return h->store->history.violation != NULL ? -EUCLEAN : 0;
 }

@@ -17,13 +17,6 @@ enum {
 	PURGE_ON_MS = 12 * PURGE_OFF_MS,
 };
 
-/* What one call is to do. */
-struct task {
-	struct age_limit age;
-	int64_t now_ns;
-	bool is_copy; /* For history_shrink(). */
-};
-
 /* ---- Writing -------------------------------------------------------- */
 
 static int write_batch(struct prune *p)
@@ -62,9 +55,9 @@ static int write_record(struct prune *p, enum history_kind kind,
 
 static int save_kept(struct prune *p)
 {
-	uint8_t *record;
 	size_t len;
-	record = history_kept_encode(&p->kept, &len);
+	uint8_t *record = history_kept_encode(&p->kept, &len);
+
 	return write_record(p, HISTORY_KEPT, record, len);
 }
 
@@ -185,17 +178,16 @@ static bool has_recent_loss(const struct history *h, int64_t now_ns)
 }
 
 /* Records why history went early, for the status. */
-static void note_loss(struct prune *p, const struct task *task,
-		      enum history_loss loss)
+static void note_loss(struct prune *p, enum history_loss loss)
 {
 	struct history_cuts *cuts = &p->kept.cuts;
-	const bool hides_graver_loss =
-		loss == HISTORY_LOSS_BUSY && cuts->loss != HISTORY_LOSS_BUSY &&
-		has_recent_loss(p->history, task->now_ns);
+	const bool hides_graver_loss = loss == HISTORY_LOSS_BUSY &&
+				       cuts->loss != HISTORY_LOSS_BUSY &&
+				       has_recent_loss(p->history, p->now_ns);
 
 	if (keeps_removed_files(p->history) && !hides_graver_loss) {
-		cuts->loss = task->is_copy ? HISTORY_LOSS_SNAPSHOT : loss;
-		cuts->loss_ns = task->now_ns;
+		cuts->loss = p->is_copy ? HISTORY_LOSS_SNAPSHOT : loss;
+		cuts->loss_ns = p->now_ns;
 	}
 }
 
@@ -225,7 +217,7 @@ static void drop_oldest_trees(struct prune *p, const struct budget *b)
 }
 
 /* Gives up the trees of all named points on this node. */
-static void drop_points(struct prune *p, const struct task *task)
+static void drop_points(struct prune *p)
 {
 	uint8_t record[sizeof(uint64_t)];
 	struct key key;
@@ -234,7 +226,7 @@ static void drop_points(struct prune *p, const struct task *task)
 	key_history_of(&key, HISTORY_POINTS_FROM, 0);
 	batch_put_record(p->batch, FAMILY_HISTORY, &key, record,
 			 sizeof(record));
-	note_loss(p, task, HISTORY_LOSS_DISK);
+	note_loss(p, HISTORY_LOSS_DISK);
 }
 
 /*
@@ -260,13 +252,13 @@ static struct budget measure(struct history *h)
 }
 
 /* Rule 2. */
-static int cut(struct prune *p, const struct task *task)
+static int cut(struct prune *p)
 {
 	struct history *h = p->history;
 	const uint64_t complete_from = p->kept.cuts.complete_from;
 	const bool is_automatic = h->limits.bytes == 0;
 	struct versions *versions = NULL;
-	bool has_progress = false;
+	bool has_progress;
 	bool has_lost_quiet;
 	struct budget b;
 	int rv = 0;
@@ -279,23 +271,23 @@ static int cut(struct prune *p, const struct task *task)
 	b = measure(h);
 	if (rv == 0 && versions != NULL && budget_is_exceeded(&b)) {
 		rv = versions_drop(versions, &b);
-		has_progress = rv > 0;
 	}
 	free(versions);
 	if (rv < 0 || !budget_is_exceeded(&b)) {
-		return rv;
+		return MIN(rv, 0);
 	}
+	has_progress = rv > 0;
 	if (!has_progress) {
 		drop_oldest_trees(p, &b);
 	}
 	has_lost_quiet = p->kept.cuts.complete_from != complete_from;
 	if (has_progress && !has_lost_quiet) {
-		note_loss(p, task, HISTORY_LOSS_BUSY);
+		note_loss(p, HISTORY_LOSS_BUSY);
 	} else if (b.is_disk_short || (has_lost_quiet && is_automatic)) {
 		/* An automatic limit alone never costs quiet contents. */
-		note_loss(p, task, HISTORY_LOSS_DISK);
+		note_loss(p, HISTORY_LOSS_DISK);
 	} else {
-		note_loss(p, task, HISTORY_LOSS_SIZE);
+		note_loss(p, HISTORY_LOSS_SIZE);
 	}
 	p->needs_scan = true;
 	return 0;
@@ -309,29 +301,28 @@ static int cut(struct prune *p, const struct task *task)
  */
 static uint64_t scan_stamp(const struct history *h)
 {
-	const uint64_t points = h->points.index + 1; /* Not SCAN_PENDING. */
-	uint64_t holds = 0;
+	uint64_t stamp = h->points.index + 1; /* Not SCAN_PENDING. */
 
 	for (uint32_t i = 0; i < h->holds.n; i++) {
-		holds += h->holds.at[i].revision;
+		stamp += h->holds.at[i].revision * STAMP_HOLDS_FACTOR;
 	}
-	return points + holds * STAMP_HOLDS_FACTOR;
+	return stamp;
 }
 
 /* The exception in rule 3. Only a finished scan knows the points' size. */
-static bool must_drop_points(const struct history *h, const struct task *task,
-			     const struct budget *b)
+static bool must_drop_points(const struct prune *p, const struct budget *b)
 {
+	const struct history *h = p->history;
+
 	if (!keeps_removed_files(h) || h->kept.scan_stamp != scan_stamp(h)) {
 		return false;
 	}
-	return task->is_copy ? b->named > b->limit_bytes
-			     : b->points_block_snapshot;
+	return p->is_copy ? b->named > b->limit_bytes
+			  : b->points_block_snapshot;
 }
 
 /* Records a loss that no cut decides. Returns true if there is one. */
-static bool record_loss(struct prune *p, const struct task *task,
-			const struct budget *b)
+static bool record_loss(struct prune *p, const struct budget *b)
 {
 	struct history *h = p->history;
 	struct store_history *history = &h->store->history;
@@ -347,8 +338,8 @@ static bool record_loss(struct prune *p, const struct task *task,
 		cuts->loss = HISTORY_LOSS_SNAPSHOT; /* The sender's disk. */
 		return true;
 	}
-	if (must_drop_points(h, task, b)) {
-		drop_points(p, task);
+	if (must_drop_points(p, b)) {
+		drop_points(p);
 		return true;
 	}
 	/* The apply thread could not save some contents; see undo.c. */
@@ -356,16 +347,15 @@ static bool record_loss(struct prune *p, const struct task *task,
 	    atomic_compare_exchange_strong(&history->skipped_revision, &skipped,
 					   0)) {
 		cuts->complete_from = MAX(cuts->complete_from, skipped);
-		note_loss(
-			p, task,
-			(enum history_loss)atomic_load(&history->skipped_loss));
+		note_loss(p, (enum history_loss)atomic_load(
+				     &history->skipped_loss));
 		return true;
 	}
 	return false;
 }
 
 /* Returns 1 if something other than the size calls for a scan, or 0. */
-static int wants_scan(struct history *h, const struct task *task,
+static int wants_scan(struct history *h, struct age_limit age,
 		      const struct budget *b)
 {
 	struct load l;
@@ -384,11 +374,11 @@ static int wants_scan(struct history *h, const struct task *task,
 	if (!budget_is_on(h) || h->holds.n > 0) {
 		return 0;
 	}
-	return has_expired(h, task->age);
+	return has_expired(h, age);
 }
 
 /* Sets the horizon and the hours in p->kept, by rules 1 to 3. */
-static int give_up(struct prune *p, const struct task *task, bool is_full)
+static int give_up(struct prune *p, bool is_full)
 {
 	struct history *h = p->history;
 	struct history_kept *kept = &p->kept;
@@ -408,11 +398,11 @@ static int give_up(struct prune *p, const struct task *task, bool is_full)
 	kept->horizon = h->horizon;
 	rv = history_list_hours(h, &kept->hours, &kept->n_hours);
 	if (rv == 0 && p->needs_scan) {
-		rv = expire(p, task->age);
+		rv = expire(p, p->age);
 	}
 	/* A scan may show that less must go, so it delays a cut by a round. */
 	if (rv == 0 && is_full && (!p->needs_scan || has_just_scanned)) {
-		rv = cut(p, task);
+		rv = cut(p);
 	}
 	while (kept->n_hours > 0 &&
 	       kept->hours[kept->n_hours - 1].revision >= kept->horizon) {
@@ -438,7 +428,7 @@ static int save_choice(struct prune *p)
 }
 
 /* The first half of a round. Sets p->needs_scan. */
-static int choose(struct prune *p, const struct task *task)
+static int choose(struct prune *p)
 {
 	struct history *h = p->history;
 	const struct budget b = measure(h);
@@ -448,9 +438,9 @@ static int choose(struct prune *p, const struct task *task)
 	if (!is_full) {
 		h->store->history.has_drained_busy = false;
 	}
-	p->needs_scan = record_loss(p, task, &b);
+	p->needs_scan = record_loss(p, &b);
 	if (!p->needs_scan) {
-		rv = wants_scan(h, task, &b);
+		rv = wants_scan(h, p->age, &b);
 		p->needs_scan = rv > 0;
 	}
 	if (rv < 0 || (!p->needs_scan && !is_full)) {
@@ -458,7 +448,7 @@ static int choose(struct prune *p, const struct task *task)
 	}
 	rv = invariants_check_stored(h);
 	if (rv == 0) {
-		rv = give_up(p, task, is_full);
+		rv = give_up(p, is_full);
 	}
 	return rv != 0 ? rv : save_choice(p);
 }
@@ -489,7 +479,9 @@ static int prune_open(struct prune *p, struct store *store, int64_t now_ns)
 	int rv;
 
 	*p = (struct prune){.batch = db_batch_new(),
-			    .installs = store_install_count(store)};
+			    .installs = store_install_count(store),
+			    .now_ns = now_ns,
+			    .is_copy = store->history.shrink_bytes != 0};
 	rv = history_open_recorded(&p->history, store);
 	if (rv != 0) {
 		return rv;
@@ -502,7 +494,7 @@ static int prune_open(struct prune *p, struct store *store, int64_t now_ns)
 			setting_specs[SETTING_HISTORY_RETENTION].max;
 		limits->bytes = setting_specs[SETTING_HISTORY_BYTES].max;
 	}
-	if (store->history.shrink_bytes != 0) {
+	if (p->is_copy) {
 		limits->bytes = store->history.shrink_bytes;
 		return 0; /* The sender's holds do not concern its copy. */
 	}
@@ -545,7 +537,7 @@ static int scan(struct prune *p, uint64_t stamp)
 }
 
 /* Returns 1 if it has scanned, or 0. */
-static int run_round(struct prune *p, const struct task *task)
+static int run_round(struct prune *p)
 {
 	struct store *store = p->history->store;
 	const uint64_t stamp = scan_stamp(p->history);
@@ -557,13 +549,13 @@ static int run_round(struct prune *p, const struct task *task)
 	if (store->history.violation != NULL) {
 		return -EUCLEAN;
 	}
-	rv = choose(p, task);
+	rv = choose(p);
 	store->history.has_just_scanned = false;
 	if (rv != 0 || !p->needs_scan) {
 		return rv;
 	}
 	prune_close(p);
-	rv = prune_open(p, store, task->now_ns);
+	rv = prune_open(p, store, p->now_ns);
 	/* The new view has the choice, unless a snapshot came meanwhile. */
 	if (rv == 0 && p->kept.scan_stamp == SCAN_PENDING) {
 		rv = scan(p, stamp);
@@ -620,13 +612,12 @@ static int get_status(struct history *h, int64_t now_ns,
 int history_prune(struct store *store, const struct history_now *now,
 		  struct history_status *out)
 {
-	struct task task = {.now_ns = now->time_ns};
 	struct history *h;
 	struct prune p;
 	int result;
-	int rv = prune_open(&p, store, task.now_ns);
+	int rv = prune_open(&p, store, now->time_ns);
 
-	if (rv == 0 && age_update(p.history, now, &task.age) &&
+	if (rv == 0 && age_update(p.history, now, &p.age) &&
 	    keeps_removed_files(p.history)) {
 		rv = save_ages(&p);
 	}
@@ -634,7 +625,7 @@ int history_prune(struct store *store, const struct history_now *now,
 		prune_close(&p);
 		return rv == -EOPNOTSUPP ? 0 : rv;
 	}
-	result = run_round(&p, &task);
+	result = run_round(&p);
 	prune_close(&p);
 	rv = history_open(&h, store);
 	if (rv == 0) {
@@ -646,8 +637,7 @@ int history_prune(struct store *store, const struct history_now *now,
 
 int history_shrink(struct store *store, uint64_t bytes)
 {
-	const struct task task = {.now_ns = clock_realtime_ns(),
-				  .is_copy = true};
+	const int64_t now_ns = clock_realtime_ns();
 	int rv = 1;
 
 	store->history.shrink_bytes = MAX(bytes, 1);
@@ -655,9 +645,9 @@ int history_shrink(struct store *store, uint64_t bytes)
 	while (rv > 0) {
 		struct prune p;
 
-		rv = prune_open(&p, store, task.now_ns);
+		rv = prune_open(&p, store, now_ns);
 		if (rv == 0) {
-			rv = run_round(&p, &task);
+			rv = run_round(&p);
 		}
 		prune_close(&p);
 	}

@@ -61,10 +61,19 @@ static inline bool keeps_removed_files(const struct history *history)
 /* As history_open(), with what is still recorded though the history is off. */
 int history_open_recorded(struct history **out, struct store *store);
 
+/* Where the retention ends. Either field proves that a revision has expired. */
+struct age_limit {
+	uint64_t revision; /* It was reached more than the retention ago. */
+	int64_t time_ns;   /* So was this time; 0 if that is uncertain. */
+};
+
 /* One half of a round, which works on one view of the database. */
 struct prune {
 	struct history *history;  /* What the view has. */
 	struct history_kept kept; /* What is to replace history->kept. */
+	int64_t now_ns;
+	struct age_limit age; /* Only the choice has it. */
+	bool is_copy;         /* For history_shrink(). */
 	bool needs_scan;
 	struct db_batch *batch;
 	unsigned batched;
@@ -84,12 +93,6 @@ int invariants_check_stored(const struct history *h);
 int invariants_check_choice(const struct prune *p);
 
 /* ---- age.c ---------------------------------------------------------- */
-
-/* Where the retention ends. Either field proves that a revision has expired. */
-struct age_limit {
-	uint64_t revision; /* It was reached more than the retention ago. */
-	int64_t time_ns;   /* So was this time; 0 if that is uncertain. */
-};
 
 /* Returns how long an expired revision may wait, so that scans are rare. */
 int64_t age_lateness_ms(const struct history *h);

@@ -48,12 +48,6 @@ static void delete_record(struct scan *s, const struct key *key)
 	batch_delete_record(s->p->batch, FAMILY_HISTORY, key);
 }
 
-static int corrupt(const struct scan *s, const struct walk *walk)
-{
-	return store_note_corruption(s->history->store, FAMILY_HISTORY,
-				     &walk->key);
-}
-
 static int load_marks(struct scan *s)
 {
 	struct walk walk;
@@ -68,7 +62,7 @@ static int load_marks(struct scan *s)
 		struct mark mark;
 
 		if (walk.key_len != 1 + HISTORY_PAIR_LEN) {
-			rv = corrupt(s, &walk);
+			rv = walk_note_corruption(&walk);
 			break;
 		}
 		mark = (struct mark){key_history_number(&walk.key, 0),
@@ -288,7 +282,7 @@ static int scan_undo(struct scan *s, const struct walk *walk)
 	uint64_t tag;
 
 	if (key_undo_decode(&walk->key, &family, &key, &tag) != 0) {
-		return corrupt(s, walk);
+		return walk_note_corruption(walk);
 	}
 	if (tag > s->history->revision) {
 		return 0; /* Rule 6. */
@@ -334,7 +328,7 @@ static int scan_removed(struct scan *s, const struct walk *walk)
 	}
 	if (history_contents_decode(&file, walk->value, walk->len) != 0 ||
 	    MAX(file.bytes, file.holes) > STORE_VALUE_BYTES_LIMIT) {
-		return corrupt(s, walk);
+		return walk_note_corruption(walk);
 	}
 	s->family = FAMILY_DATA;
 	key_block(&first, ino, 0);
@@ -391,7 +385,7 @@ static int scan_version(struct scan *s, const struct walk *walk)
 	const uint64_t ino = key_history_number(&walk->key, 1);
 
 	if (walk->key_len != 1 + HISTORY_PAIR_LEN) {
-		return corrupt(s, walk);
+		return walk_note_corruption(walk);
 	}
 	return keep_if(s, walk, revision,
 		       revision > dropped_before(s, ino) &&

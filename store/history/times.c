@@ -199,7 +199,6 @@ int history_list_hours(struct history *history, struct history_hour **hours,
 		/* The first search lists nothing, and finds a usable time. */
 		from_ns = -HOUR_NS;
 	}
-
 	*hours = check_calloc(history->kept.n_hours + 1, sizeof(**hours));
 	for (*n = 0; *n < history->kept.n_hours; (*n)++) {
 		(*hours)[*n] = history->kept.hours[*n];

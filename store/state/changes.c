@@ -32,8 +32,7 @@ static int next_record(struct walk *walk, enum history_kind kind, size_t len)
 		return MIN(rv, 0);
 	}
 	if (walk->key_len != len) {
-		return store_note_corruption(walk->store, FAMILY_HISTORY,
-					     &walk->key);
+		return walk_note_corruption(walk);
 	}
 	return 1;
 }
@@ -56,8 +55,7 @@ static int add_versions(struct history_changes *changes,
 	     next_version(changes)) {
 		if (history_contents_decode(&version, walk->value, walk->len) !=
 		    0) {
-			return store_note_corruption(
-				walk->store, FAMILY_HISTORY, &walk->key);
+			return walk_note_corruption(walk);
 		}
 		if (key_history_number(&walk->key, 0) < event->revision) {
 			continue; /* It lies in a gap. */
@@ -118,8 +116,7 @@ static int read_change(struct history_changes *changes,
 		}
 		if (history_event_decode(&e, key_history_number(&walk->key, 0),
 					 walk->value, walk->len) != 0) {
-			return store_note_corruption(
-				walk->store, FAMILY_HISTORY, &walk->key);
+			return walk_note_corruption(walk);
 		}
 		add_event(&e, c);
 		rv = add_versions(changes, &e.event, c);

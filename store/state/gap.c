@@ -19,7 +19,7 @@ static int next_gap(struct walk *walk, struct history_gap *out)
 		}
 	}
 	*out = (struct history_gap){0};
-	return store_note_corruption(walk->store, FAMILY_HISTORY, &walk->key);
+	return walk_note_corruption(walk);
 }
 
 int gap_find(struct store *store, const struct store_view *view,

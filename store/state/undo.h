@@ -51,11 +51,7 @@ void undo_begin_orphan(struct delta *delta, const struct inode *orphan);
 /* Precedes a change of the record. */
 void undo_save(struct delta *delta, enum family family, const struct key *key);
 
-/*
- * Precedes a change of the bytes [from, end) of a file. Bytes past its end need
- * no record, because no earlier size covers them unless a truncation has saved
- * them. Appends thus cost nothing.
- */
+/* Precedes a change of the bytes [from, end) of a file. */
 void undo_save_blocks(struct delta *delta, const struct inode *inode,
 		      uint64_t from, uint64_t end);
 

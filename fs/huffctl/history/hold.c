@@ -20,7 +20,6 @@ enum { RENEW_MS = 30000, ANSWER_MS = 30000 };
 
 static int channel = -1;
 
-/* What receive() has found. */
 enum received { GOT_BYTE, CLOSED, TIMED_OUT };
 
 static enum received receive(int fd, int timeout_ms)

@@ -64,7 +64,7 @@ static struct others others_of(const struct mark *m)
  */
 static bool is_undisturbed(const struct undo *u, const struct mark *m)
 {
-	if (m->now != NULL && (u->has_gaps || u->others_changed_links)) {
+	if (m->now != NULL && u->has_unlisted_changes) {
 		return false;
 	}
 	return others_of(m).during == 0;
@@ -670,7 +670,6 @@ static int hand_over(struct undo *u, struct mark *m)
 	if (m->verdict != VERDICT_RESTORE) {
 		return 0;
 	}
-	PLAN_ASSERT(p, m->is_selected);
 	PLAN_ASSERT(p, others_of(m).during <= m->before);
 	PLAN_ASSERT(p, !undo_group_of(m)->is_group_left);
 	widen_path(p, m);

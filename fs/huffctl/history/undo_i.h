@@ -105,9 +105,8 @@ struct undo {
 	const struct undo_request *request;
 	struct mark *marks;     /* By path, with all parents. */
 	struct rename *renames; /* The selected ones, oldest first. */
-	/* With either, any file may have changed in the range unlisted. */
-	bool has_gaps;             /* Pruning has dropped events. */
-	bool others_changed_links; /* An event names only one hard link. */
+	/* After a gap, or a write through a hard link, events can be absent. */
+	bool has_unlisted_changes;
 	/* For rule 4d. */
 	void *left_names;     /* Of the files that are left, for tsearch(3). */
 	bool keeps_new_files; /* The range removed or shortened such a file. */

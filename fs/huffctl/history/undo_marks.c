@@ -296,7 +296,7 @@ static void note_links(struct undo *u, const struct change *c, struct mark *m)
 		m->linked_ino = ino;
 		return;
 	}
-	u->others_changed_links = true;
+	u->has_unlisted_changes = true;
 	/* Only a search of all of PATH could show that no link is there. */
 	if (is_by_author(u, c)) {
 		plan_leave(
@@ -389,7 +389,7 @@ int undo_read_marks(struct undo *u)
 			    len, s.authors);
 	}
 	if (s.unlisted > 0) {
-		u->has_gaps = true;
+		u->has_unlisted_changes = true;
 		plan_remark(p,
 			    "huffctl: %" PRIu64
 			    " changes of busy files in this "

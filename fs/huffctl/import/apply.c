@@ -183,16 +183,6 @@ static size_t comparison_size(const struct applier *a,
 	return transaction_step_size(&step);
 }
 
-/* Leaves edit `n`, which is at that offset, for the following transaction. */
-static int end_before(struct applier *a, size_t n, off_t offset)
-{
-	a->n = n;
-	if (fseeko(a->plan->edits, offset, SEEK_SET) != 0) {
-		return spool_explain(-errno, a->err);
-	}
-	return 0;
-}
-
 /*
  * Reads the edits of the next transaction. It separates joined edits only if
  * they fill it on their own. A large file begins one, because its upload may
@@ -213,10 +203,11 @@ static int fill(struct applier *a)
 					 : TRANSACTION_STEPS_MAX / 2;
 
 	for (a->n = 0; a->done + a->n < a->plan->totals.edits; a->n++) {
-		const off_t at = ftello(a->plan->edits);
+		off_t at = ftello(a->plan->edits);
 		struct plan_edit edit;
 		int rv = plan_read(a->plan, &edit, a->err);
 		bool is_full;
+		bool must_wait;
 
 		if (rv != 0) {
 			return rv;
@@ -233,13 +224,15 @@ static int fill(struct applier *a)
 		}
 		is_full = steps > steps_max ||
 			  (bytes > COMMAND_DATA_MAX && a->n > 0);
-		if (is_full ||
-		    (has_large && edit.step.op == TRANSACTION_LINK)) {
-			return group_n > 0 ? end_before(a, group_n, group_at)
-					   : end_before(a, a->n, at);
-		}
-		if (edit.is_upload && group_n > 0) {
-			return end_before(a, group_n, group_at);
+		must_wait = (edit.is_upload && group_n > 0) ||
+			    (has_large && edit.step.op == TRANSACTION_LINK);
+		if (is_full || must_wait) {
+			if (group_n > 0) { /* The whole group waits. */
+				a->n = group_n;
+				at = group_at;
+			}
+			rv = fseeko(a->plan->edits, at, SEEK_SET);
+			return rv == 0 ? 0 : spool_explain(-errno, a->err);
 		}
 		has_large |= edit.is_upload;
 		a->edits[a->n] = edit;

@@ -321,7 +321,7 @@ static const char *find_journal(struct planner *p, const char *path,
 }
 
 /* A database that returns without its journal is corrupt, or lacks commits. */
-static int check_database(struct planner *p, const struct source_name *name)
+static int check_database(struct planner *p, struct source_name *name)
 {
 	static char path[PATH_MAX];
 
@@ -358,9 +358,8 @@ int checks_of_cluster(struct planner *p)
 	if (rv == 0) {
 		rv = check_locks(p);
 	}
-	for (const struct source_name *name = p->source.names;
-	     rv == 0 && name != NULL && !p->args->force; name = name->hh.next) {
-		rv = check_database(p, name);
+	if (rv == 0 && !p->args->force) {
+		rv = plan_each_name(p, check_database);
 	}
 	return rv;
 }

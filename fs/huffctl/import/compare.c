@@ -1,11 +1,4 @@
-/*
- * Compares the source with the mount. Each pass visits parents first.
- *
- *   find_old()       finds the inode at each name, and drops what is left out
- *   decide()         chooses the action for each file
- *   find_extras()    finds the entries that the source lacks
- *   note_replaced()  notes the old files that lose their name to another
- */
+/* Compares the source with the mount, in the passes of compare_trees(). */
 #include <dirent.h>
 #include <elf.h>
 #include <errno.h>
@@ -539,14 +532,14 @@ static int by_path(const struct source_name *a, const struct source_name *b)
 int compare_trees(struct planner *p)
 {
 	static int (*const passes[])(struct planner *, struct source_name *) = {
-		find_old,
-		decide,
-		find_extras,
-		note_replaced,
+		find_old,      /* Also drops the names that are left out. */
+		decide,        /* Chooses the action for each file. */
+		find_extras,   /* The entries that the source lacks. */
+		note_replaced, /* The old files that lose their name. */
 	};
 	int rv = 0;
 
-	HASH_SORT(p->source.names, by_path);
+	HASH_SORT(p->source.names, by_path); /* Parents come first. */
 	for (size_t i = 0; rv == 0 && i < ARRAY_SIZE(passes); i++) {
 		rv = plan_each_name(p, passes[i]);
 	}

@@ -420,10 +420,7 @@ bool order_fits(const struct source_name *name)
 
 static void emit_xattrs(struct order *o, const struct source_name *name)
 {
-	const struct xattr_edit *x;
-
-	LL_FOREACH(name->xattr_edits, x)
-	{
+	for (struct xattr_edit *x = name->xattr_edits; x != NULL; x = x->next) {
 		struct plan_edit edit = edit_at(TRANSACTION_REMOVEXATTR, name);
 
 		edit.step.name = x->name;

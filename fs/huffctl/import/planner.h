@@ -100,6 +100,7 @@ struct planner {
 	struct old_file *old_files; /* By inode number. */
 	struct extra *extras;
 	struct move *moves;
+	struct contents *contents;        /* For reuse.c. */
 	struct source_attributes implied; /* For parents without a source. */
 	/*
 	 * The directory in the root that holds needed contents between two of

@@ -27,12 +27,7 @@ struct contents {
 	UT_hash_handle hh;
 };
 
-struct matcher {
-	struct planner *planner;
-	struct contents *table;
-};
-
-static struct contents *find(struct matcher *m, uint64_t size, uint64_t hash,
+static struct contents *find(struct planner *p, uint64_t size, uint64_t hash,
 			     bool adds)
 {
 	struct contents *contents;
@@ -41,12 +36,11 @@ static struct contents *find(struct matcher *m, uint64_t size, uint64_t hash,
 	memset(key, 0, sizeof(key)); /* uthash reads the key as bytes. */
 	key[0] = size;
 	key[1] = hash;
-	HASH_FIND(hh, m->table, key, sizeof(key), contents);
+	HASH_FIND(hh, p->contents, key, sizeof(key), contents);
 	if (contents == NULL && adds) {
-		contents =
-			source_allocate(&m->planner->source, sizeof(*contents));
+		contents = source_allocate(&p->source, sizeof(*contents));
 		memcpy(contents->key, key, sizeof(key));
-		HASH_ADD(hh, m->table, key, sizeof(key), contents);
+		HASH_ADD(hh, p->contents, key, sizeof(key), contents);
 	}
 	return contents;
 }
@@ -118,39 +112,42 @@ static int pair(struct planner *p, struct source_name *name,
 	if (rv <= 0) {
 		return rv;
 	}
-	PLAN_ASSERT(p, name->donor == NULL && old->receiver == NULL);
 	name->donor = old;
 	old->receiver = name;
 	return move_if_possible(p, name);
 }
 
 /* In a revert, the inode tells which file has only been renamed. */
-static int match_inode(struct matcher *m, struct source_name *name)
+static int match_inode(struct planner *p, struct source_name *name)
 {
-	struct old_file *old = present_known(m->planner, name->file->past_ino);
+	struct old_file *old;
 	int rv = 0;
 
+	if (!is_receiver(name)) {
+		return 0;
+	}
+	old = present_known(p, name->file->past_ino);
 	if (old != NULL && old != name->old && is_donor(old)) {
-		rv = pair(m->planner, name, old);
+		rv = pair(p, name, old);
 	}
 	if (name->donor == NULL) {
-		(void)find(m, name->file->value.len, ANY_HASH, true);
+		(void)find(p, name->file->value.len, ANY_HASH, true);
 	}
 	return rv;
 }
 
-static void offer(struct matcher *m, struct old_file *old)
+static void offer(struct planner *p, struct old_file *old)
 {
-	struct contents *of_size = find(m, old->size, ANY_HASH, false);
+	struct contents *of_size = find(p, old->size, ANY_HASH, false);
 	struct contents *contents;
 	int fd;
 
 	if (of_size == NULL) {
 		return;
 	}
-	fd = open(cursor_enter(&m->planner->present, old->path),
+	fd = open(cursor_enter(&p->present, old->path),
 		  O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
-	contents = find(m, old->size,
+	contents = find(p, old->size,
 			hash_of(fd, (struct spool_range){0, old->size}), true);
 	(void)close(fd);
 	/* An overwritten donor cannot be renamed, so it is a last resort. */
@@ -162,23 +159,23 @@ static void offer(struct matcher *m, struct old_file *old)
 	of_size->has_donor = true;
 }
 
-static int match_contents(struct matcher *m, struct source_name *name)
+static int match_contents(struct planner *p, struct source_name *name)
 {
-	struct planner *p = m->planner;
-	const struct spool_range *value = &name->file->value;
+	const struct source_file *file = name->file;
 	struct contents *contents;
 	struct old_file *old;
 	int fd;
 	int rv;
 
-	if (!find(m, value->len, ANY_HASH, true)->has_donor) {
+	if (!is_receiver(name) ||
+	    !find(p, file->value.len, ANY_HASH, true)->has_donor) {
 		return 0;
 	}
 	fd = source_open(&p->source, name->file, name->path);
 	if (fd < 0) {
 		return fd;
 	}
-	contents = find(m, value->len, hash_of(fd, *value), false);
+	contents = find(p, file->value.len, hash_of(fd, file->value), false);
 	(void)close(fd);
 	if (contents == NULL || contents->donors == NULL ||
 	    (contents->has_receiver && name->action != ACTION_MAKE)) {
@@ -265,37 +262,24 @@ static int break_cycle(struct planner *p, struct source_name *start)
 	return rv;
 }
 
-static int match_all(struct matcher *m,
-		     int (*match)(struct matcher *, struct source_name *))
+static void offer_all(struct planner *p, bool overwritten)
 {
-	int rv = 0;
-
-	for (struct source_name *name = m->planner->source.names;
-	     rv == 0 && name != NULL; name = name->hh.next) {
-		rv = is_receiver(name) ? match(m, name) : 0;
-	}
-	return rv;
-}
-
-static void offer_all(struct matcher *m, bool overwritten)
-{
-	for (struct old_file *old = m->planner->old_files; old != NULL;
+	for (struct old_file *old = p->old_files; old != NULL;
 	     old = old->hh.next) {
 		if (is_donor(old) && (old->rewriter != NULL) == overwritten) {
-			offer(m, old);
+			offer(p, old);
 		}
 	}
 }
 
 int reuse_contents(struct planner *p)
 {
-	struct matcher m = {.planner = p};
-	int rv = match_all(&m, match_inode);
+	int rv = plan_each_name(p, match_inode);
 
 	if (rv == 0) {
-		offer_all(&m, false);
-		offer_all(&m, true);
-		rv = match_all(&m, match_contents);
+		offer_all(p, false);
+		offer_all(p, true);
+		rv = plan_each_name(p, match_contents);
 	}
 	return rv != 0 ? rv : plan_each_name(p, break_cycle);
 }

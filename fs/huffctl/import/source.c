@@ -296,7 +296,6 @@ static int read_xattrs(struct walk *w, int dir, const char *entry,
 	if (len < 0 && errno != ENOTSUP) {
 		return fail(w, strerror(errno));
 	}
-
 	for (const char *name = w->names; rv == 0 && name - w->names < len;
 	     name += strlen(name) + 1) {
 		ssize_t n;

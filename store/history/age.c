@@ -110,7 +110,7 @@ bool age_update(const struct history *h, const struct history_now *now,
 	}
 	history->monotonic_ms = now->monotonic_ms;
 	observe_offset(ages, time_ms - ages->run_ms);
-	if (ages->hour_run_ms != 0) {
+	if (ages->hour_run_ms != 0) { /* The node has run for an hour. */
 		trusted_ns = (ages->run_ms + ages->trusted_ms) * NS_PER_MS;
 	}
 	atomic_store(&history->now_ns, now->time_ns);

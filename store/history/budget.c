@@ -29,8 +29,8 @@ enum {
 /* The sizes from which a budget follows. */
 struct sizes {
 	uint64_t disk;    /* 0 unless the limit is a share of the disk. */
-	uint64_t room;    /* The history, and all space that is or gets free. */
-	uint64_t allowed; /* The part of `room` that the history may fill. */
+	uint64_t space;   /* The history, and all space that is or gets free. */
+	uint64_t allowed; /* The part of `space` that the history may fill. */
 	uint64_t wanted;  /* The limit, and what comes on top of it now. */
 	uint64_t ceiling; /* How far `wanted` may grow. */
 };
@@ -45,10 +45,10 @@ bool budget_is_on(const struct history *history)
 }
 
 /* Returns the size that leaves free_bytes_min, and room for a compaction. */
-static uint64_t disk_allows(const struct store *store, uint64_t room,
+static uint64_t disk_allows(const struct store *store, uint64_t space,
 			    uint64_t named)
 {
-	const uint64_t bytes = minus_or_zero(room, undo_free_bytes_min(store));
+	const uint64_t bytes = minus_or_zero(space, undo_free_bytes_min(store));
 	const uint64_t compaction = MIN(bytes / 2, UNDO_COMPACTION_BYTES);
 	const uint64_t least =
 		MIN(store->config.history.free_bytes_min / SHORT_SHARE,
@@ -80,9 +80,9 @@ static struct sizes measure_disk(const struct history *h,
 	if (h->limits.bytes == 0 && keeps_removed_files(h)) {
 		s.disk = disk_size_bytes(database->dir);
 	}
-	s.room = b->bytes + MIN(free_bytes, STORE_BYTES_LIMIT) +
-		 atomic_load(&database->released_bytes);
-	s.allowed = disk_allows(h->store, s.room, b->named);
+	s.space = b->bytes + MIN(free_bytes, STORE_BYTES_LIMIT) +
+		  atomic_load(&database->released_bytes);
+	s.allowed = disk_allows(h->store, s.space, b->named);
 	return s;
 }
 
@@ -91,15 +91,16 @@ static void apply_limit(const struct history *h, const struct budget *b,
 			struct sizes *s)
 {
 	const struct history_cuts *cuts = &h->kept.cuts;
+	/* The copy in fit.c soon returns its space, so it costs no history. */
 	const uint64_t lent = atomic_load(&h->store->history.lent_bytes);
-	const uint64_t ample =
-		minus_or_zero(s->room + lent, s->disk / FREE_SHARE);
+	const uint64_t above_free_share =
+		minus_or_zero(s->space + lent, s->disk / FREE_SHARE);
 
 	s->wanted = b->limit_bytes;
 	s->ceiling = b->limit_bytes;
 	if (s->disk != 0) {
 		s->wanted += b->named + cuts->quiet_bytes + cuts->removed_bytes;
-		s->ceiling = MAX(s->ceiling, ample);
+		s->ceiling = MAX(s->ceiling, above_free_share);
 	}
 }
 
@@ -142,10 +143,11 @@ struct budget budget_measure(const struct history *history)
 	}
 	s.ceiling = MIN(s.ceiling, s.allowed);
 	b.undo_bytes = undo_bytes(&b, s.ceiling);
+	/* A ceiling that equals the limit is not due to the disk. */
 	b.is_disk_short = s.ceiling < s.wanted && s.ceiling != b.limit_bytes;
 	b.exempts_quiet = s.disk != 0 && s.ceiling >= s.wanted;
 	b.points_block_snapshot =
-		snapshot <= s.room && snapshot > s.room - b.named;
+		snapshot <= s.space && snapshot > s.space - b.named;
 	set_thresholds(history, &s, &b);
 	return b;
 }

@@ -39,7 +39,7 @@ static void check_named_points(const struct history *h)
 		"future named points are recorded as lost");
 }
 
-/* Readers would still open such a tree after the scan deleted its records. */
+/* An event in a gap would let readers open a tree whose records are gone. */
 static int check_gaps(const struct history *h)
 {
 	struct gaps gaps = {0};
@@ -53,7 +53,7 @@ static int check_gaps(const struct history *h)
 		const struct history_gap gap = gaps.at[i];
 
 		if (gap.last < h->kept.horizon) {
-			continue;
+			continue; /* No reader gets there. */
 		}
 		key_history_of(&key, HISTORY_EVENT, gap.first);
 		walk_seek(&events, &key);

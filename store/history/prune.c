@@ -203,7 +203,7 @@ static void drop_oldest_trees(struct prune *p, const struct budget *b)
 	uint64_t recent = minus_or_zero(b->bytes, b->named + hourly);
 	double share;
 
-	if (b->exempts_quiet) {
+	if (b->exempts_quiet) { /* Compares what counts against the limit. */
 		hourly -= kept->cuts.removed_bytes;
 		recent = minus_or_zero(recent, kept->cuts.quiet_bytes);
 	}
@@ -521,7 +521,7 @@ static int scan(struct prune *p, uint64_t stamp)
 	}
 	p->kept.hours = h->kept.hours; /* Borrowed. */
 	p->kept.scan_stamp = stamp;
-	p->kept.cuts.quiet_bytes = 0;
+	p->kept.cuts.quiet_bytes = 0; /* The next cut measures it anew. */
 	rv = prune_scan(p);
 	if (rv == 0) {
 		rv = save_kept(p);
@@ -598,6 +598,7 @@ static int get_status(struct history *h, int64_t now_ns,
 		out->loss = HISTORY_LOSS_DISK;
 		out->loss_ns = now_ns;
 	}
+	/* A held tree is listed among the hours, but without times. */
 	if (h->kept.n_hours > 0 && h->kept.hours[0].until_ns != 0) {
 		out->oldest_ns = h->kept.hours[0].from_ns;
 	}

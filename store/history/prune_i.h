@@ -20,15 +20,16 @@
  *    c. the oldest quiet contents, except small ones, while contents fill more
  *       than half of the room;
  *    d. the oldest revisions or hourly points, whichever take more room.
- * 3. Rules 1 and 2 spare named points and held trees (store/state/hold.h). A
- *    node gives up the trees of named points only so that a snapshot fits.
+ * 3. Rules 1 and 2 spare named points and held trees (store/state/hold.h); the
+ *    room is the budget less these. `history forget`, and turning the history
+ *    off, spare only named points. Their trees go only so that a snapshot fits.
  *
  * WHY THE KEPT TREES STAY EXACT
  *
  * 4. The choice records each loss before the scan deletes the data: as a higher
  *    horizon, fewer hourly points, a gap, or a drop mark (HISTORY_DROPPED) for
- *    the contents of one file. A reader checks those records in the view that
- *    it reads, so it has either the data or the record of its loss.
+ *    all earlier contents of one file. A reader checks those records in the
+ *    view that it reads, so it has either the data or the record of its loss.
  * 5. The choice is stored, so the next round repeats an interrupted scan.
  * 6. A scan ignores records above its view's revision, which an unfinished
  *    entry has written early.
@@ -51,14 +52,14 @@ static inline uint64_t minus_or_zero(uint64_t a, uint64_t b)
 	return a > b ? a - b : 0;
 }
 
-/* An older cluster also lacks steps 2a to 2c, history_cuts and stored ages. */
+/* Steps 2a to 2c, history_cuts and stored ages need this version too. */
 static inline bool keeps_removed_files(const struct history *history)
 {
 	return store_cluster_version(history->store) >=
 	       CLUSTER_VERSION_REMOVED_FILES;
 }
 
-/* As history_open(), with what is still recorded though the history is off. */
+/* As history_open(), but does not hide a history that was just turned off. */
 int history_open_recorded(struct history **out, struct store *store);
 
 /* Where the retention ends. Either field proves that a revision has expired. */

@@ -13,7 +13,7 @@
 #include "store/state/gap.h"
 
 /* The last HISTORY_DROPPED of an inode. */
-struct mark {
+struct drop_mark {
 	uint64_t ino;
 	uint64_t revision;
 };
@@ -38,7 +38,7 @@ struct scan {
 	struct key absence;
 	enum need absence_need;
 
-	struct mark *marks; /* By inode. */
+	struct drop_mark *marks; /* By inode. */
 	size_t n_marks;
 	struct gaps gaps;
 };
@@ -59,14 +59,14 @@ static int load_marks(struct scan *s)
 	walk_begin(&walk, s->history->store, s->history->view, FAMILY_HISTORY,
 		   &prefix);
 	while ((rv = walk_next(&walk)) > 0) {
-		struct mark mark;
+		struct drop_mark mark;
 
 		if (walk.key_len != 1 + HISTORY_PAIR_LEN) {
 			rv = walk_note_corruption(&walk);
 			break;
 		}
-		mark = (struct mark){key_history_number(&walk.key, 0),
-				     key_history_number(&walk.key, 1)};
+		mark = (struct drop_mark){key_history_number(&walk.key, 0),
+					  key_history_number(&walk.key, 1)};
 		if (mark.revision > s->history->revision) {
 			continue;
 		}
@@ -84,7 +84,7 @@ static int load_marks(struct scan *s)
 /* Returns the revision before which the inode's contents are dropped, or 0. */
 static uint64_t dropped_before(const struct scan *s, uint64_t ino)
 {
-	const struct mark *mark;
+	const struct drop_mark *mark;
 
 	if (s->n_marks == 0) {
 		return 0;
@@ -227,7 +227,7 @@ static int end_key(struct scan *s)
 	return rv;
 }
 
-/* Takes the contents out of a small file's inode. Returns the new length. */
+/* Rewrites a saved inode without its dropped contents. Returns its length. */
 static size_t empty_inode(struct scan *s, const struct walk *walk)
 {
 	uint8_t record[UNDO_HEADER_LEN + RECORD_INODE_MAX];
@@ -354,7 +354,7 @@ static int scan_removed(struct scan *s, const struct walk *walk)
 	return 0;
 }
 
-/* Keeps a record about `revision` only if it is `is_needed`. */
+/* Without recording, nothing is needed. `revision` is for rule 6, or 0. */
 static int keep_if(struct scan *s, const struct walk *walk, uint64_t revision,
 		   bool is_needed)
 {

@@ -195,7 +195,7 @@ static void append(struct history_changes *changes, struct history_change *c)
 	previous->end = c->first - 1;
 	c->is_in_series = c->op == EVENT_DELETE &&
 			  previous->op == EVENT_DELETE &&
-			  previous->last == previous->end;
+			  previous->last + 1 == c->first; /* No gap. */
 	previous->is_in_series |= c->is_in_series;
 	if (c->op == EVENT_DELETE || c->op == EVENT_MOVED_FROM) {
 		join_temporary(changes, c);
@@ -221,7 +221,7 @@ int history_changes_next(struct history_changes *changes,
 		out->must_stay = true;
 	}
 	if (out->is_in_series && out->kind != out->siblings) {
-		out->kind++; /* Rule 3: any other hash will do. */
+		out->kind++; /* Rule 3, unless rule 2 gave it a kind. */
 	}
 	changes->gap_from = changes->next_from;
 	changes->next_from = out->last + 1;

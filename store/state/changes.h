@@ -28,7 +28,7 @@ struct history_change {
 	uint64_t kind;     /* A hash. */
 	enum event_op op;  /* Of its first event. */
 	uint64_t contents; /* The bytes that history_changes_mark() frees. */
-	uint64_t rest;     /* About what history_changes_delete() adds. */
+	uint64_t rest;     /* About what deleting it frees besides. */
 	bool must_stay;    /* It may lose its contents, but not be deleted. */
 
 	/* Private. */
@@ -67,8 +67,8 @@ int history_changes_next(struct history_changes *changes,
 			 struct history_change *out);
 
 /*
- * Marks the contents that the change has replaced or removed as dropped, unless
- * a held tree has that file. Returns the number of marks.
+ * Drops all earlier contents of each file that the change has overwritten or
+ * removed, unless a held tree has that file. Returns the number of drop marks.
  */
 int history_changes_mark(const struct history_changes *changes,
 			 const struct history_change *change,

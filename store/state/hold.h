@@ -2,8 +2,8 @@
  * The trees that this node keeps for a while, because a revert reads them.
  *
  * Pruning spares a held tree, and gives up other history in its place. Readers
- * ignore the holds, so one that comes too late cannot make a tree wrong. They
- * are a record of the history, and thus outlast the process.
+ * ignore the holds, so one that comes too late cannot make a tree wrong. Holds
+ * outlast the process, and end ten minutes after their last renewal.
  *
  * Errors, besides those listed: -EBADMSG, -EIO. Thread: any but the loop.
  */

@@ -115,6 +115,7 @@ static void put(struct delta *delta, const struct key *key, const void *value,
 	count_saved(delta, put_uncounted(delta, key, value, len));
 }
 
+/* As put_uncounted(). */
 static uint64_t add_contents(struct delta *delta, const struct key *key,
 			     struct history_contents contents)
 {
@@ -405,7 +406,7 @@ static void put_value(struct delta *delta, const struct key *undo,
 	}
 }
 
-/* Saves the record `key` under `of`; only key_undo_block() makes two differ. */
+/* `of` equals `key`, except for the block whose number the size mark takes. */
 static void save(struct delta *delta, enum family family, const struct key *key,
 		 const struct key *of)
 {
@@ -551,6 +552,7 @@ void undo_save_blocks(struct delta *delta, const struct inode *inode,
 	if (is_too_large) {
 		key_block(&key, inode->ino, HISTORY_BLOCKS);
 		undo_save(delta, FAMILY_DATA, &key); /* The size mark. */
+		/* Trees in which the file was smaller still need a copy. */
 		readable_max = HISTORY_FILE_BYTES_MAX;
 	}
 	if (!fits && is_recording(delta)) {

@@ -10,11 +10,14 @@
  *    tag is the command's first revision. An empty record means "absent".
  * 2. The value at a revision is thus in the first undo record with a higher
  *    tag, or else in the tree (past.h).
- * 3. New inodes and appended bytes need no record: no earlier tree shows them.
+ * 3. New inodes and appended bytes need no record: no earlier tree shows them,
+ *    unless a truncation has already saved that part of the file.
  * 4. A removed file's blocks are not copied. The history adopts them in place.
- * 5. Contents that are not saved get a mark, so that reading them fails. The
- *    size mark (HISTORY_BLOCKS) covers the earlier trees in which the file is
- *    large, and the drop mark (HISTORY_DROPPED) all but the named points.
+ * 5. Contents that are not saved get a mark, so that reading them fails.
+ *    a. Too much to copy: the size mark (HISTORY_BLOCKS) covers each earlier
+ *       tree, even a named one, where the file exceeds HISTORY_FILE_BYTES_MAX.
+ *    b. No disk space: the drop mark (HISTORY_DROPPED) covers each earlier tree
+ *       but the named points.
  * 6. A version (HISTORY_VERSION) tells pruning how much an event has replaced.
  * 7. With the history off, a node records no events. It still saves undo
  *    records while a named point exists.

@@ -37,7 +37,7 @@ struct change {
 
 	bool is_hidden;      /* It is not selected, or is a step of a save. */
 	bool has_replaced;   /* A rename, by the word of .ctl/events. */
-	struct change *prev; /* The newer one. */
+	struct change *prev; /* The newer one; for the newest, the oldest. */
 	struct change *next;
 	char path[];
 };

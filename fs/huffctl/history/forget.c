@@ -1,4 +1,4 @@
-/* The command history forget. */
+/* The command history forget: irreversible, on all members, without asking. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>

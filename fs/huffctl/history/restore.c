@@ -59,7 +59,7 @@ void restore_plan(struct plan_request *request, struct plan *out)
 	struct err err;
 	int rv;
 
-	request->is_held = hold_begin(mount, request->tree);
+	request->holds_tree = hold_begin(mount, request->tree);
 	progress_begin();
 	rv = plan_make(request, out, &err);
 	progress_erase();

@@ -1,4 +1,4 @@
-/* The command revert: an import whose source is in .rev. */
+/* The command revert: import --delete from .rev, after a question. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <sys/xattr.h>

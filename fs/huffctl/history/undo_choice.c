@@ -141,7 +141,7 @@ static bool is_on_its_own(const struct mark *m)
 			return false;
 		}
 	}
-	return m->selected_n == 1 && !m->is_journal && !m->is_held;
+	return m->selected_n == 1 && !m->is_journal && !m->is_in_holding;
 }
 
 /* Rule 1. Gives both ends a verdict, or neither. */
@@ -164,6 +164,7 @@ static int try_to_reverse(struct undo *u, const struct rename *r)
 	}
 	if (r->is_dir && is_inode(from, from->wanted)) {
 		from->verdict = to->verdict = VERDICT_DONE;
+		return 0; /* It has been renamed back already. */
 	}
 	if (from->now != NULL || !is_dir_now(from->parent)) {
 		return 0; /* The former name is not available. */
@@ -208,7 +209,7 @@ static int handle_renames(struct undo *u)
 	for (struct rename *r = u->renames; rv == 0 && r != NULL; r = r->next) {
 		r->to->had_creation |= r->from->had_creation;
 		rv = try_to_reverse(u, r);
-		if (r->from->verdict != VERDICT_STAYS) {
+		if (r->from->verdict != VERDICT_NONE) {
 			continue;
 		}
 		if (rv == 0 && r->is_dir) {
@@ -315,7 +316,7 @@ static bool is_gone_after_others(const struct planner *p, const struct mark *m)
 	if (m->was_removed) {
 		return others_of(m).during > m->before;
 	}
-	/* Unless an undo was cut short, someone has removed it. */
+	/* An interrupted undo may have moved it to the holding directory. */
 	return p->holding == NULL;
 }
 
@@ -323,7 +324,7 @@ static void leave(struct mark *m, const char *reason)
 {
 	m->verdict = VERDICT_LEAVE;
 	m->reason = reason;
-	/* The entries of a directory can return without it. */
+	/* A directory that stays still lets its former name return. */
 	undo_group_of(m)->is_group_left |=
 		!is_dir_now(m) || m->had_file_renamed;
 }
@@ -388,7 +389,7 @@ static int compare_states(struct undo *u, struct mark *m)
 		return rv;
 	}
 	if (may_restore && has_other_time(m, m->wanted)) {
-		return restore(p, m);
+		return restore(p, m); /* equals() would miss a touch(1). */
 	}
 	rv = equals(p, m, m->wanted);
 	if (rv < 0) {
@@ -413,10 +414,10 @@ static int judge(struct undo *u, struct mark *m)
 	struct planner *p = u->planner;
 	const int rv = load(u, m);
 
-	if (rv != 0 || !m->is_selected || m->verdict != VERDICT_STAYS) {
+	if (rv != 0 || !m->is_selected || m->verdict != VERDICT_NONE) {
 		return rv;
 	}
-	if (m->is_held || (m->place == ABOVE_PATH && m->now != NULL)) {
+	if (m->is_in_holding || (m->place == ABOVE_PATH && m->now != NULL)) {
 		return 0; /* The planner needs these as they are. */
 	}
 	if (m->has_long_paths) {
@@ -485,7 +486,7 @@ static bool will_be_dir(const struct mark *m)
 	return m->verdict == VERDICT_RESTORE ? wants_dir(m) : is_dir_now(m);
 }
 
-/* Leaves a directory that has entries of which the range knows nothing. */
+/* Leaves a directory with an entry that is unselected, or new since load(). */
 static int check_entries(struct undo *u, struct mark *dir)
 {
 	struct planner *p = u->planner;
@@ -641,6 +642,7 @@ static int add_wanted(struct planner *p, const struct mark *m)
 	int rv = source_add(&p->source, m->path, m->wanted);
 	struct source_name *name = source_find(&p->source, m->path);
 
+	/* These keep their present time. */
 	if (m->verdict == VERDICT_DONE || (wants_dir(m) && is_dir_now(m))) {
 		m->wanted->attr.mtime_ns = m->now->attr.mtime_ns;
 	}

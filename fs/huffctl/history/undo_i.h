@@ -20,6 +20,7 @@
  *    d. it may have the only copy of a file that is left, as log.gz for log.
  *    Leaving a path can affect others, so this repeats until nothing changes.
  * 5. Files that expire, and the swap file of a save in vim, are skipped.
+ * 6. A write to a file after its verdict fails the edit (rule 3 in plan.h).
  *
  * undo.c is the command. In the planner's child process, undo_marks.c gives
  * each path in the history a mark, and undo_choice.c gives each mark a verdict.
@@ -45,8 +46,8 @@ struct others {
 };
 
 enum verdict {
-	VERDICT_STAYS, /* It is not selected, or it expires. */
-	VERDICT_DONE,  /* It is as it was before. */
+	VERDICT_NONE, /* Not yet judged, not selected, or skipped (rule 5). */
+	VERDICT_DONE, /* It is as it was before. */
 	VERDICT_RESTORE,
 	VERDICT_LEAVE,
 	VERDICT_MOVE, /* It is either end of a rename that is reversed. */
@@ -60,7 +61,7 @@ struct mark {
 	struct mark *parent;
 	struct mark *group; /* Towards the mark that stands for its group. */
 	enum place place;
-	bool is_held;         /* It is within planner.holding_path. */
+	bool is_in_holding;   /* It is within planner.holding_path. */
 	uint64_t selected_n;  /* The selected changes at and below it. */
 	bool is_selected;     /* It has selected changes itself. */
 	uint64_t before;      /* The tree before the first of them. */

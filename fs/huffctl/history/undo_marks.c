@@ -49,7 +49,7 @@ static struct mark *intern(struct undo *u, const char *path, size_t len)
 	m = source_allocate(&u->planner->source, sizeof(*m) + len + 1);
 	memcpy(m->path, path, len);
 	m->group = m;
-	m->is_held = path_is_within(m->path, u->planner->holding_path);
+	m->is_in_holding = path_is_within(m->path, u->planner->holding_path);
 	if (len > 0) {
 		m->parent = intern(u, path,
 				   slash != NULL ? (size_t)(slash - path) : 0);
@@ -266,6 +266,7 @@ static uint64_t find_linked(struct undo *u, const struct change *c,
 	struct source *source = &u->planner->source;
 	const bool is_in_place = c->type != 'd' && change_is_in_place(c);
 	const bool is_known = m->knows_links;
+	/* Prefers the range's last tree, which is open already. */
 	const uint64_t after =
 		has_newer_change(m) ? c->revision : u->request->last;
 	uint64_t ino;
@@ -326,7 +327,7 @@ static void note_change(struct undo *u, struct survey *s,
 			select_change(u, c);
 			return;
 		}
-	} else if (c->is_hidden || mark_of(u, c->path)->is_held) {
+	} else if (c->is_hidden || mark_of(u, c->path)->is_in_holding) {
 		return; /* A file is held if this undo was interrupted. */
 	}
 	note_other(u, c, c->path);

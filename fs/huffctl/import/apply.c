@@ -284,6 +284,7 @@ static void put_comparisons(const struct applier *a, FILE *f)
 	for (size_t i = 0; i < a->n; i++) {
 		const struct plan_edit *edit = &a->edits[i];
 		const size_t size = comparison_size(a, edit);
+		/* A parent that this transaction creates has no entries. */
 		const bool has_new_parent = edit->step.guard.at.parent >
 					    PLAN_NEW_INODE + a->inodes_n;
 		json_t *item;

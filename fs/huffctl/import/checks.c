@@ -325,8 +325,8 @@ static int check_database(struct planner *p, struct source_name *name)
 {
 	static char path[PATH_MAX];
 
-	if (name->action < ACTION_OVERWRITE || name->file == NULL ||
-	    !name->file->is_unread ||
+	if (name->action == ACTION_NONE || name->action == ACTION_SETATTR ||
+	    name->file == NULL || !name->file->is_unread ||
 	    name->file->value.len % SQLITE_PAGE_MIN != 0) {
 		return 0;
 	}

@@ -20,7 +20,7 @@ static bool begins_with(const char *text, const char *prefix)
 	return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
-static bool is_board(const struct planner *p, const char *path)
+static bool is_deploy_board(const struct planner *p, const char *path)
 {
 	return path_is_within(path, BOARD_DIRECTORY) &&
 	       strcmp(p->args->path, ".") == 0;
@@ -79,7 +79,7 @@ static int find_old(struct planner *p, struct source_name *name)
 				   "its parent in the archive is no directory");
 	}
 	if (begins_with(name->path, p->holding_path) ||
-	    is_board(p, name->path)) {
+	    is_deploy_board(p, name->path)) {
 		HASH_DEL(p->source.names, name);
 		return 0;
 	}
@@ -313,7 +313,7 @@ static int note_replaced(struct planner *p, struct source_name *name)
 	if (name->action != ACTION_MAKE && !compare_needs_link(name)) {
 		return 0;
 	}
-	name->parent->is_touched = true;
+	name->parent->entries_change = true;
 	if (name->old == NULL) {
 		return 0;
 	}
@@ -383,7 +383,7 @@ static int add_extra(struct planner *p, char path[PATH_MAX], struct search dir)
 		return rv; /* A directory stays if any name below it does. */
 	}
 	if (dir.known != NULL) {
-		dir.known->is_touched = true;
+		dir.known->entries_change = true;
 	}
 	DL_APPEND(p->extras, extra);
 	return 0;
@@ -400,9 +400,9 @@ static int visit(struct planner *p, char path[PATH_MAX], const char *entry,
 		 struct search dir)
 {
 	const bool is_internal =
-		path[0] == '\0' &&
-		(reserved_in_root(entry, strlen(entry)) || is_board(p, entry) ||
-		 strcmp(entry, p->holding_path) == 0);
+		path[0] == '\0' && (reserved_in_root(entry, strlen(entry)) ||
+				    is_deploy_board(p, entry) ||
+				    strcmp(entry, p->holding_path) == 0);
 	int rv;
 
 	if (is_internal || !command_is_name(entry, strlen(entry)) ||

@@ -647,7 +647,7 @@ static void add_link(struct order *o, struct source_name *name)
 		return;
 	}
 	first = name->file->first;
-	name->parent->is_touched = true;
+	name->parent->entries_change = true;
 	vacate(o, name);
 	edit = edit_at(TRANSACTION_LINK, name);
 	emit_from(o, &edit, first->path, first->parent->ino, first->ino);
@@ -659,7 +659,7 @@ static void set_dir_time(struct order *o, struct source_name *name)
 		name->parent == NULL && (o->uploads || o->holding != 0);
 
 	if (name->file != NULL && is_dir(name) &&
-	    (name->is_touched || had_temporary)) {
+	    (name->entries_change || had_temporary)) {
 		emit_attributes(o, name);
 	}
 }

@@ -438,7 +438,8 @@ int plan_make(const struct plan_request *request, struct plan *out,
 	int rv;
 
 	*out = (struct plan){.values = spool_create_file(),
-			     .held_tree = request->is_held ? request->tree : 0};
+			     .held_tree =
+				     request->holds_tree ? request->tree : 0};
 	rv = out->values < 0 ? out->values : create_stream(&out->edits);
 	rv = rv != 0 ? rv : create_stream(&out->list);
 	rv = rv != 0 ? rv : create_stream(&out->files);

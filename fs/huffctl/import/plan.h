@@ -11,7 +11,8 @@
  *    removes the extra names, which the source lacks, only if asked to. An undo
  *    chooses its own names, by the rules in history/undo_i.h.
  * 3. Each edit has a guard: the inodes that it expects at its path. If another
- *    file has taken the name meanwhile, the transaction fails.
+ *    file has taken the name meanwhile, the transaction fails. A guard misses a
+ *    write to the same inode, so an undo also compares revisions.
  * 4. Contents that both trees have survive any interruption. If the plan
  *    destroys them in one file (the donor) and needs them at another name (the
  *    receiver), it renames the donor, or writes the receiver first. A donor in
@@ -45,7 +46,7 @@ struct plan_request {
 	 * Missing parents, all owners and trusted.* are restored too.
 	 */
 	uint64_t tree;
-	bool is_held; /* The node will not prune that tree. */
+	bool holds_tree; /* The node will not prune that tree. */
 	/*
 	 * For an undo. It provides the names with their old files, the extra
 	 * names and the moves, and nothing else in the tree is compared.
@@ -75,7 +76,7 @@ struct plan_totals {
 struct plan {
 	FILE *edits;
 	FILE *list;  /* For plan_print(). */
-	FILE *files; /* For recheck.h. */
+	FILE *files; /* The state of the touched files, for recheck.h. */
 	int values;  /* A spool with all contents, except those in .rev. */
 	uint64_t held_tree; /* Or 0. */
 	struct plan_totals totals;
@@ -94,7 +95,7 @@ struct plan {
 	struct plan_files with_acl;  /* In the source. */
 	struct plan_files retimed;   /* Same contents, but another mtime. */
 	struct plan_files backdated; /* They exist, and get an earlier mtime. */
-	struct plan_files expiring;  /* The first that is changed or removed. */
+	struct plan_files expiring;  /* One that the plan changes or removes. */
 	struct plan_files unlinked;  /* They return without some hard links. */
 	bool changes_access;         /* Of DIR, which exists. */
 	struct source_attributes dir_attr; /* Its new ones. */
@@ -114,7 +115,7 @@ struct plan_edit {
 	 * transaction. It must first be written to a new file in the root.
 	 */
 	bool is_upload;
-	/* The path must have step.revision. With guards, 0 is not compared. */
+	/* The path must have step.revision, or be absent if that is 0. */
 	bool compares;
 	bool is_joined; /* It belongs in one transaction with the last edit. */
 	char text[PATH_MAX + NAME_MAX]; /* The step's path and name. */

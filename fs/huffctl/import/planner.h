@@ -38,9 +38,9 @@ struct old_file {
 	uint32_t links;
 	uint32_t links_removed;
 	uint32_t links_undone; /* Its names that an undo restores or removes. */
-	/* The name that stays longest, if any is removed, and its directory. */
+	/* Of its removed names the last to go, or else the first name found. */
 	const char *path;
-	uint64_t parent;
+	uint64_t parent; /* Valid if a name is removed. */
 	enum stay stay;
 	bool is_claimed;              /* A file of the source keeps it. */
 	struct source_name *rewriter; /* It overwrites the contents in place. */

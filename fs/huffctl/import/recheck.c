@@ -24,7 +24,7 @@ static bool has_changed(struct planner *p, const char *path,
 			const struct old_file *was, const struct old_file *now)
 {
 	if (now == NULL) {
-		return was->revision != 0;
+		return was->revision != 0; /* Otherwise its guard decides. */
 	}
 	if (now->ino != was->ino || now->links > was->links ||
 	    !source_has_access_of(&now->attr, &was->attr) ||

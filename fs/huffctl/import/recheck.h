@@ -1,6 +1,6 @@
 /*
- * Notices the changes, made while a plan waits for the user's answer, that the
- * guards of its edits would miss or would find only half-way through.
+ * Notices the changes, made while a revert or an undo waits for the answer,
+ * that the guards of its edits would miss or would find only half-way through.
  */
 #pragma once
 

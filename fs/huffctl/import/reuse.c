@@ -23,7 +23,7 @@ struct contents {
 	uint64_t key[2];         /* The size and the hash. */
 	struct old_file *donors; /* Those that are still free. */
 	bool has_donor;
-	bool has_receiver;
+	bool has_receiver; /* Rule 4 is met; more pairs only save copying. */
 	UT_hash_handle hh;
 };
 
@@ -198,7 +198,7 @@ static int replace(struct planner *p, struct source_name *name)
 	}
 	name->action = ACTION_MAKE;
 	name->is_modified = true;
-	name->parent->is_touched = true;
+	name->parent->entries_change = true;
 	name->old->rewriter = NULL;
 	rv = present_remove(p, name->old, name->path, name->parent->old->ino,
 			    STAY_IN_WAY);

@@ -39,7 +39,7 @@ struct source_file {
 	/* Only a file in .rev has these. */
 	uint64_t tree;
 	bool has_long_paths; /* Its entries that have one are left out. */
-	bool is_unread;      /* The value is not in the spool. */
+	bool is_unread;      /* The value is in .rev, not in the spool. */
 	bool is_kept;        /* source_open() has succeeded. */
 	uint64_t past_ino;
 	uint32_t past_links;
@@ -59,7 +59,7 @@ struct source_file {
 enum source_action {
 	ACTION_NONE,
 	ACTION_SETATTR,
-	ACTION_OVERWRITE, /* The inode stays. */
+	ACTION_OVERWRITE, /* The inode stays; see compare_may_overwrite(). */
 	ACTION_MAKE,      /* Another inode takes the name. */
 };
 
@@ -76,7 +76,7 @@ struct source_name {
 	enum source_action action;
 	bool old_expires;      /* Only a revert finds that out. */
 	bool is_modified;      /* It is made anew only to get new contents. */
-	bool is_touched;       /* A change of its entries will set its mtime. */
+	bool entries_change;   /* That sets its mtime. */
 	bool is_cycle_checked; /* For reuse.c. */
 	bool is_written;       /* The edits so far include its action. */
 	char path[];           /* Relative to the mount's root, which is "". */

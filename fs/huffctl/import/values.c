@@ -96,7 +96,7 @@ static int64_t copy_unheld(struct mount_call *call)
 	return rv;
 }
 
-static bool is_held(const struct values *v, const struct plan_edit *edit)
+static bool in_held_tree(const struct values *v, const struct plan_edit *edit)
 {
 	return edit->tree != 0 && !plan_copies_first(v->plan, edit);
 }
@@ -107,7 +107,7 @@ static int64_t copy_held(struct mount_call *call)
 	int rv = 0;
 
 	for (size_t i = 0; rv == 0 && i < v->n; i++) {
-		if (is_held(v, &v->edits[i]) && !v->edits[i].is_upload) {
+		if (in_held_tree(v, &v->edits[i]) && !v->edits[i].is_upload) {
 			rv = copy_value(v, &v->edits[i], &call->err);
 		}
 	}
@@ -141,7 +141,7 @@ int values_fetch(struct values *v, struct plan_edit *edits, size_t n,
 	v->edits = edits;
 	v->n = n;
 	for (size_t i = 0; i < n; i++) {
-		if (is_held(v, &edits[i]) && !edits[i].is_upload) {
+		if (in_held_tree(v, &edits[i]) && !edits[i].is_upload) {
 			edits[i].offset = end;
 			end += edits[i].step.value_len;
 		}
@@ -166,7 +166,7 @@ int values_copy(const struct values *v, const struct plan_edit *edit,
 	int failed = to;
 	int rv;
 
-	if (is_held(v, edit)) {
+	if (in_held_tree(v, edit)) {
 		return copy_past(v, edit, part, to, part.offset, err);
 	}
 	rv = spool_copy(spool_of(v, edit), range, to, part.offset, &failed);

@@ -1285,6 +1285,80 @@ TEST(stopped_pruning_resumes_with_an_intact_snapshot, FIXTURE)
 	assert_in_range(size_of(f), 1, 200 * KIB);
 }
 
+static void recover(struct store_fixture *f)
+{
+	struct store_detached detached;
+	struct err err;
+
+	reopen(f, f->config.history);
+	fixture_close(f);
+	assert_int_equal(store_detach(f->db, "", 0, &detached, &err), 0);
+	fixture_open(f);
+	f->index = detached.index;
+	open_session(f);
+}
+
+enum { UPHEAVALS = 8 };
+
+/* Does one of the things that rearrange the records of the history. */
+static void upheave(struct store_fixture *f, unsigned which)
+{
+	const struct history_limits limits = f->config.history;
+	const uint64_t recent = store_revision(f->store) - 50;
+
+	switch (which) {
+	case 0:
+		(void)point(f, COMMAND_ADD_POINT, "p"); /* It may exist. */
+		break;
+	case 1:
+		(void)point(f, COMMAND_REMOVE_POINT, "p");
+		assert_int_equal(forget(f, recent), 0);
+		break;
+	case 2:
+		assert_int_equal(hold(f, recent, 1), 0);
+		break;
+	case 3:
+		assert_int_equal(history_shrink(f->store, KIB), 0);
+		reopen(f, limits);
+		break;
+	case 4:
+		reopen(f, (struct history_limits){0});
+		(void)fixture_create(f, ROOT, "unrecorded", "");
+		(void)remove_file(f, "unrecorded");
+		reopen(f, limits);
+		break;
+	case 5:
+		recover(f);
+		break;
+	case 6:
+		f->time_ns -= 2 * HOUR_NS;
+		reopen(f, limits); /* The monotonic clock starts anew. */
+		break;
+	default:
+		f->time_ns += 3 * HOUR_NS;
+	}
+}
+
+TEST(pruning_goes_on_after_each_pair_of_upheavals, FIXTURE)
+{
+	const uint64_t busy = fixture_create(f, ROOT, "busy", "");
+
+	f->time_ns += 100 * HOUR_NS;
+	reopen(f, (struct history_limits){100 * HOUR_MS, 64 * KIB, 0});
+	for (unsigned i = 0; i < UPHEAVALS * UPHEAVALS; i++) {
+		fill(f, fixture_create(f, ROOT, "removed", ""), 20000, 'r');
+		(void)remove_file(f, "removed");
+		for (int n = 0; n < 100; n++) {
+			f->time_ns += 5 * SECOND_NS;
+			fill(f, busy, 2000, n);
+		}
+		assert_null(prune(f).violation);
+		upheave(f, i / UPHEAVALS);
+		upheave(f, i % UPHEAVALS);
+		assert_null(prune(f).violation);
+	}
+}
+
 /* ---- Busy files ---------------------------------------------------------- */
 
 /* Writes like SQLite, with a new journal each time. */

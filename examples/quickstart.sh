@@ -3,7 +3,8 @@
 # Installs the dependencies, builds huffleraft and huffctl, starts three nodes on
 # loopback and demonstrates replication, a failover, an undo and huffctl status. The
 # nodes keep running in build/quickstart/. The output of each step goes to
-# build/quickstart.log, and is shown if the step fails.
+# build/quickstart.log, and is shown if the step fails. Where libraries are missing,
+# packaging/fallback.sh builds static programs instead.
 #
 # Usage: examples/quickstart.sh           start, with fresh data each time
 #        examples/quickstart.sh --stop    stop the nodes and remove their data
@@ -13,6 +14,8 @@ set -euo pipefail
 top=$(cd "$(dirname "$0")/.." && pwd)
 work=$top/build/quickstart
 log=$top/build/quickstart.log
+programs=$top/build/fs
+has_libraries=true
 base_port=8740 # Node N listens on this port plus N.
 nodes=(1 2 3)
 
@@ -86,6 +89,11 @@ stop_cluster() {
 	rm -rf --one-file-system "$work"
 }
 
+install_dependencies() {
+	.ci/install && return
+	[ $? = 3 ] && has_libraries=false
+}
+
 build() {
 	[ -f build/build.ninja ] || meson setup build || return
 	meson compile -C build fs/huffleraft fs/huffctl
@@ -97,7 +105,7 @@ address_of() {
 
 # start_node N [OPTION...]: returns when the node's mount is usable.
 start_node() {
-	"$top/build/fs/huffleraft" --name "n$1" --data-dir "$work/d$1" \
+	"$programs/huffleraft" --name "n$1" --data-dir "$work/d$1" \
 		--listen "$(address_of "$1")" --log-file "$work/n$1.log" \
 		"${@:2}" "$work/m$1"
 }
@@ -152,11 +160,18 @@ stop_cluster
 mkdir -p build
 : >"$log"
 
-step "Installing the dependencies" .ci/install
-step "Building huffleraft and huffctl (a few minutes the first time)" build
+step "Installing the dependencies" install_dependencies
+if "$has_libraries"; then
+	step "Building huffleraft and huffctl (a few minutes the first time)" build
+else
+	packaging/fallback.sh explain
+	step "Building static programs (about five minutes the first time)" \
+		packaging/fallback.sh programs
+	programs=$(realpath "${BUILD:-build}/release/work/bin")
+fi
 step "Starting nodes n1, n2 and n3, mounted on m1, m2 and m3" start_cluster
 cd "$work"
-PATH=$top/build/fs:$PATH
+PATH=$programs:$PATH
 
 echo "==> Adding n2 and n3 to the cluster of n1"
 show "mkdir m1/.join/$(address_of 2) m1/.join/$(address_of 3)"

@@ -8,12 +8,14 @@
 # The part of the tree that the programs and their manuals are made from.
 SOURCES=(CHANGELOG.md LICENSE README.md cluster debian docs examples fs
 	meson.build meson_options.txt packaging store)
+# shellcheck disable=SC2034 # The sourcing script reads it.
+TEST_SOURCES=(.ci .clang-format .clang-tidy .shellcheckrc CONTRIBUTING.md tests)
 
-# copy_sources DIR: keeps the files' times, so that a build can be incremental.
+# copy_sources DIR [PATH...]: keeps the files' times, so that a build can be incremental.
 copy_sources() {
 	rm -rf "$1"
 	mkdir -p "$1"
-	tar -C "$top" -c "${SOURCES[@]}" | tar -C "$1" -x
+	tar -C "$top" -c "${SOURCES[@]}" "${@:2}" | tar -C "$1" -x
 }
 
 hash_sources() {
@@ -57,15 +59,23 @@ base_mirror() {
 # Creates base, a minimal system with systemd. On Debian it comes from this machine's
 # mirror, and elsewhere from debootstrap's default.
 make_base() {
-	local mirror=
+	local mirror='' options=()
 
 	if is_debian; then
 		mirror=$(own_mirror) || echo "$0: using debootstrap's default mirror" >&2
 	fi
+	if [ "${release:?}" = trixie ]; then
+		# Other distributions have an old keyring of Debian, or none. Their
+		# debootstrap may create links such as /bin, and then fail to unpack
+		# the same links from base-files.
+		grep -v '^#' "$top/packaging/trixie.key" | base64 -d >trixie.gpg
+		options=(--keyring="$PWD/trixie.gpg" --no-merged-usr)
+	fi
 	rm -rf --one-file-system base
-	unshare --mount debootstrap --variant=minbase \
-		--include=systemd,dbus,e2fsprogs "${release:?}" base ${mirror:+"$mirror"}
-	rm -f base/var/cache/apt/archives/*.deb
+	# All releases use the script "sid", but an old debootstrap lacks their names.
+	unshare --mount debootstrap --variant=minbase "${options[@]}" \
+		--include=systemd,dbus,e2fsprogs "$release" base "$mirror" sid
+	rm -f base/var/cache/apt/archives/*.deb base/etc/unsupported-skip-usrmerge-conversion
 	echo force-unsafe-io >base/etc/dpkg/dpkg.cfg.d/unsafe-io
 	echo 'APT::Install-Recommends "false";' >base/etc/apt/apt.conf.d/minimal
 	# Debian 12 has the required libraft in its backports only.
@@ -78,4 +88,23 @@ make_base() {
 copy_base() {
 	rm -rf --one-file-system "$1"
 	cp -a base "$1"
+}
+
+# copy_base_for_tests DIR: for tests/lib/enter.sh, with FUSE and loop devices.
+copy_base_for_tests() {
+	local i
+
+	copy_base "$1"
+	# The mirror is this machine's, and so is the rule for how old it may be.
+	apt-config dump Acquire::Check-Valid-Until >"$1/etc/apt/apt.conf.d/mirror"
+	# A new service would listen on this machine's network.
+	printf '#!/bin/sh\nexit 101\n' >"$1/usr/sbin/policy-rc.d"
+	chmod +x "$1/usr/sbin/policy-rc.d"
+	echo "127.0.0.1 localhost $HOSTNAME" >"$1/etc/hosts"
+	ln -sf ../proc/self/mounts "$1/etc/mtab"
+	mknod -m 666 "$1/dev/fuse" c 10 229
+	mknod -m 600 "$1/dev/loop-control" c 10 237
+	for i in {0..255}; do
+		mknod -m 600 "$1/dev/loop$i" b 7 "$i"
+	done
 }

@@ -36,5 +36,18 @@ test(
   timeout: 5400,
 )
 
+# Each builds everything twice, in a Debian 13 inside that release.
+foreach release : ['bullseye', 'bookworm']
+  test(
+    'fallback_' + release,
+    files('fallback/run.sh'),
+    args: [meson.project_build_root() / 'fallback', release, 'core'],
+    suite: 'fallback',
+    protocol: 'tap',
+    env: {'TEST_TIMEOUT': '5300', 'TOOLS': integration_env['TOOLS']},
+    timeout: 5400,
+  )
+endforeach
+
 # It builds the targets again, with libFuzzer.
 test('fuzzing', files('fuzz/run.sh'), args: ['-b', '600'], suite: 'fuzzing', timeout: 1800)

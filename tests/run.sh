@@ -14,6 +14,8 @@
 # and central tests of sim and shell), asan (the unit tests under sanitizers) or
 # fuzz (the unit tests that replay the fuzz corpus).
 #
+# Where libraries are missing, the tests run in a Debian 13: see packaging/fallback.sh.
+#
 # BUILD=DIR builds in DIR instead of build/. CI=true counts skipped tests as
 # failed, and makes warnings errors with any compiler. See docs/testing.md.
 
@@ -59,7 +61,13 @@ give_up() {
 trap give_up EXIT
 
 begin "installing dependencies"
-"$top/.ci/install" tests
+"$top/.ci/install" tests || {
+	[ $? = 3 ] || exit
+	"$top/packaging/fallback.sh" explain >&3
+	begin "preparing Debian 13"
+	"$top/packaging/fallback.sh" prepare
+	exec "$top/packaging/fallback.sh" test "$@" >&3 2>&3 3>&-
+}
 begin "building"
 # Other compilers than that of CI have other warnings, which must not stop a user.
 werror=false

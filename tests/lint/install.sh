@@ -11,20 +11,20 @@ trap 'rm -rf "$work"' EXIT
 sources=$work/etc/apt/sources.list.d
 
 mkdir -p "$work/bin" "$sources"
-sed "s,/etc/,$work/etc/," .ci/install >"$work/install"
+sed "s,/etc/,$work/etc/,; s/has debootstrap/false/" .ci/install >"$work/install"
 cat >"$work/bin/fake" <<'END'
 #!/bin/sh
 case "${0##*/} $*" in
 sudo*) exec "$@" ;;
 'apt-cache madison'*) echo "libraft-dev | $RAFT-1 | mirror" ;;
 'apt-get indextargets --format'*) echo bookworm main mirror ;;
-'apt-get install'*) echo "apt-get $*" ;;
+'apt-get install'* | 'dnf install'*) echo "${0##*/} $*" ;;
 'apt-get update'*) [ "$RAFT" = 0.22.1 ] || [ -z "$(ls "$SOURCES")" ] ;;
 *) exit 1 ;;
 esac
 END
 chmod +x "$work/bin/fake"
-for program in apt-cache apt-get dpkg-query pkg-config sudo; do
+for program in apt-cache apt-get dnf dpkg-query pkg-config sudo; do
 	ln -s fake "$work/bin/$program"
 done
 
@@ -36,7 +36,7 @@ expect() {
 	printf '%s\n' "$@" >"$work/etc/os-release"
 	rm -f "$sources"/*
 	status=0
-	RAFT=$raft SOURCES=$sources PATH=$work/bin:$PATH bash "$work/install" \
+	RAFT=$raft SOURCES=$sources PATH=$work/bin:$PATH bash "$work/install" "${group:-}" \
 		>"$work/output" 2>&1 || status=$?
 	if [ "$status" != "$expected" ] || ! grep -qE -- "$pattern" "$work/output"; then
 		cat "$work/output"
@@ -49,12 +49,17 @@ expect 0 'install .* librocksdb-dev' 0.22.1 ID=ubuntu ID_LIKE=debian
 expect 0 'install .* librocksdb-dev' 0.22.1 ID=linuxmint ID_LIKE=ubuntu
 expect 0 '-t bookworm-backports libraft-dev' 0.22.1 ID=debian VERSION_CODENAME=bookworm
 grep -qx 'URIs: mirror' "$sources"/* || fail "the backports come from another mirror"
-expect 1 'apt offers no libraft' 0.15.0 ID=debian VERSION_CODENAME=bookworm
+expect 3 'apt offers no libraft' 0.15.0 ID=debian VERSION_CODENAME=bookworm
 [ -z "$(ls "$sources")" ] || fail "a source that does not work is left behind"
-expect 1 'MISSING +libraft' 0.18.1 ID=ubuntu ID_LIKE=debian
+expect 3 'MISSING +libraft' 0.18.1 ID=ubuntu ID_LIKE=debian
 ! grep 'apt-get install' "$work/output" || fail "packages are installed in vain"
-expect 1 '^ +sudo dnf install .* raft-devel' none ID=fedora
-expect 1 '^ +sudo pacman .* raft ' none ID=manjaro ID_LIKE=arch
-expect 1 packaging/release.sh none ID=rocky 'ID_LIKE="rhel centos fedora"'
+expect 3 '^ +sudo dnf install .* raft-devel' none ID=fedora
+expect 3 '^ +sudo pacman .* raft ' none ID=manjaro ID_LIKE=arch
+expect 3 packaging/release.sh none ID=rocky 'ID_LIKE="rhel centos fedora"'
 ! grep dnf "$work/output" || fail "RHEL gets the packages of Fedora"
+group=fallback
+expect 0 '^apt-get install .* debootstrap gpgv fuse3$' 0.18.1 ID=ubuntu ID_LIKE=debian
+expect 0 '^dnf install -y debootstrap' none ID=rocky 'ID_LIKE="rhel centos fedora"'
+ln -sf /bin/false "$work/bin/dnf"
+expect 1 'dnf install epel-release' none ID=rocky 'ID_LIKE="rhel centos fedora"'
 exit "$failed"

@@ -16,20 +16,7 @@ mkdir -p "${1:?a directory}"
 cd "$1"
 
 make_system() {
-	local i
-
-	copy_base system
-	# The mirror is this machine's, and so is the rule for how old it may be.
-	apt-config dump Acquire::Check-Valid-Until >system/etc/apt/apt.conf.d/mirror
-	# A new service would listen on this machine's network.
-	printf '#!/bin/sh\nexit 101\n' >system/usr/sbin/policy-rc.d
-	chmod +x system/usr/sbin/policy-rc.d
-	echo "127.0.0.1 localhost $HOSTNAME" >system/etc/hosts
-	mknod -m 666 system/dev/fuse c 10 229
-	mknod -m 600 system/dev/loop-control c 10 237
-	for i in {0..255}; do
-		mknod -m 600 "system/dev/loop$i" b 7 "$i"
-	done
+	copy_base_for_tests system
 	inside system 'apt-get -qq update
 		apt-get -qq autoclean
 		apt-get -qq install sudo busybox rust-coreutils
@@ -44,6 +31,6 @@ make_system() {
 step base "$(date +%F)"
 step system "$(date +%F)"
 # A changed file gets the present time, so that it is always rebuilt.
-(cd "$top" && rsync -rlp --checksum --delete "${SOURCES[@]}" .ci .clang-* \
-	.shellcheckrc CONTRIBUTING.md tests "$OLDPWD/system/srv/huffleraft")
+(cd "$top" && rsync -rlp --checksum --delete "${SOURCES[@]}" "${TEST_SOURCES[@]}" \
+	"$OLDPWD/system/srv/huffleraft")
 inside system 'chown -R user: /srv/huffleraft'

@@ -12,6 +12,7 @@
 
 [ "$(id -u)" = 0 ] || skip_all "debootstrap needs root"
 HERE=$(cd "$(dirname "$0")" && pwd)
+ENTER=$HERE/../lib/enter.sh
 DEBIAN=$(realpath -m "${1:?a directory}")
 export DEBIAN
 shift
@@ -19,12 +20,12 @@ shift
 
 # online ACCOUNT SCRIPT
 online() {
-	"$HERE/enter.sh" "$DEBIAN" "$@"
+	"$ENTER" "$DEBIAN" "$@"
 }
 
 # offline ACCOUNT SCRIPT: with a network of its own, where all ports are free.
 offline() {
-	unshare --net sh -c 'ip link set lo up && exec "$@"' sh "$HERE/enter.sh" "$DEBIAN" "$@"
+	unshare --net sh -c 'ip link set lo up && exec "$@"' sh "$ENTER" "$DEBIAN" "$@"
 }
 
 # integration ACCOUNT TEST: runs a command line in tests/integration.

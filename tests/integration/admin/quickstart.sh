@@ -13,7 +13,8 @@ SOURCE=$(cd "$(dirname "$0")/../../.." && pwd)
 TREE=$WORK/checkout
 NODES=$TREE/build/quickstart
 
-mkdir -p "$TREE/examples" "$TREE/.ci" "$TREE/build/fs" "$WORK/bin"
+mkdir -p "$TREE/examples" "$TREE/.ci" "$TREE/build/fs" "$TREE/tests/lib" "$WORK/bin"
+cp "$SOURCE"/tests/lib/*.sh "$TREE/tests/lib"
 sed "s/^base_port=[0-9]*/base_port=$(free_port 4)/" \
 	"$SOURCE/examples/quickstart.sh" >"$TREE/examples/quickstart.sh"
 ln -s "$HUFFLERAFT" "$TREE/build/fs/huffleraft"
@@ -79,6 +80,13 @@ check "a missing /dev/fuse is reported" \
 	exits_with 1 "modprobe fuse" limit bash "$TREE/examples/no_fuse"
 check "without /dev/fuse nothing is installed or built" test ! -e "$TREE/build/quickstart.log"
 
+# tests/fallback has the fallback that succeeds.
+cp -r "$SOURCE/packaging" "$TREE"
+printf '#!/bin/sh\necho "cannot install $1"\nexit 3\n' >"$TREE/.ci/install"
+check "without libraries the fallback is tried" fails_with 'cannot install fallback' quickstart
+check "the fallback is announced" grep -q 'private Debian 13' "$WORK/printed"
+check "without libraries meson does not run" not grep ^meson "$TREE/build/quickstart.log"
+
 # on_other_distribution COMMAND...: runs it with another /etc/os-release.
 on_other_distribution() {
 	unshare --mount sh -c 'mount --bind "$0" /etc/os-release && exec "$@"' \
@@ -93,8 +101,7 @@ if on_other_distribution true 2>"$OUTPUT"; then
 		env FAILING_STEP=setup "$TREE/examples/quickstart.sh"
 	check "a missing library is named" fails_with 'MISSING +RocksDB' \
 		on_other_distribution env PKG_CONFIG_LIBDIR="$WORK/bin" \
-		PKG_CONFIG_PATH= "$TREE/examples/quickstart.sh"
-	check "nothing is built while a library is missing" not grep ^meson "$TREE/build/quickstart.log"
+		PKG_CONFIG_PATH= "$TREE/.ci/install"
 	check "the dependencies of the tests are checked in the same way" \
 		on_other_distribution "$TREE/.ci/install" tests
 else

@@ -1,9 +1,9 @@
 #!/bin/sh
 #
-# Runs a shell script in the source tree of the system that prepare.sh has created.
+# Runs a shell script in /srv/huffleraft of DIR/system; see packaging/root_lib.sh.
 # Its mounts and processes end with it. Needs root.
 #
-# Usage: enter.sh DIR root|user SCRIPT
+# Usage: enter.sh DIR root|user SCRIPT [ARGUMENT...]
 
 set -eu
 
@@ -22,7 +22,9 @@ pivot_root . mnt
 hash -r
 umount -l /mnt
 cd /srv/huffleraft
+account=$2 script=$3
+shift 3
 # No exec: pid 1 of a namespace ignores signals that it does not handle.
-setpriv --reuid "$2" --regid "$2" --init-groups --reset-env \
-	env LANG=C.UTF-8 http_proxy="${http_proxy:-}" sh -ec "$3"
+setpriv --reuid "$account" --regid "$account" --init-groups --reset-env \
+	env LANG=C.UTF-8 http_proxy="${http_proxy:-}" sh -ec "$script" sh "$@"
 exit

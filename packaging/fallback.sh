@@ -1,0 +1,70 @@
+#!/usr/bin/env bash
+#
+# Builds and tests in a Debian 13, for a machine that lacks the libraries.
+# examples/quickstart.sh and tests/run.sh call it when .ci/install exits with 3. It
+# shares build/release, or $BUILD/release, with release.sh. Needs root or sudo.
+#
+# Usage: fallback.sh explain          say what the other commands do to this machine
+#        fallback.sh programs         build the static programs, in release/work/bin
+#        fallback.sh prepare          create release/work/system, for the tests
+#        fallback.sh test SUITE...    run tests/run.sh there, on a copy of this tree
+
+set -euo pipefail
+umask 022
+
+top=$(cd "$(dirname "$0")/.." && pwd)
+release=trixie
+# shellcheck source=packaging/root_lib.sh
+. "$top/packaging/root_lib.sh"
+BUILD=$(realpath -m "${BUILD:-$top/build}")
+
+case ${1:-} in
+explain)
+	cat <<-END
+		This system lacks some libraries, so the work is done as root in a private Debian 13.
+		That installs debootstrap and fuse3 here, downloads about 400 MB and takes 4 GB.
+		To delete it later, run: sudo rm -rf $(printf %q "$BUILD/release")
+	END
+	exit
+	;;
+programs | prepare) "$top/.ci/install" fallback ;;
+test) ;;
+*)
+	echo "usage: $0 explain|programs|prepare|test [SUITE...]" >&2
+	exit 2
+	;;
+esac
+
+mkdir -p "$BUILD" # Before sudo, so that it belongs to the user.
+[ "$(id -u)" = 0 ] ||
+	exec sudo env BUILD="$BUILD" CI="${CI:-}" ${http_proxy:+"http_proxy=$http_proxy"} "$0" "$@"
+PATH=$PATH:/usr/sbin:/sbin
+mkdir -p "$BUILD/release/work"
+cd "$BUILD/release/work"
+
+if [ "$1" = programs ]; then
+	arch=$(uname -m | sed 's/x86_64/amd64/; s/aarch64/arm64/')
+	"$top/packaging/release.sh" --no-sources "$arch"
+	ln -sfn "$arch"/result/*/root/usr/local/bin bin
+	exit
+fi
+
+make_system() {
+	copy_base_for_tests system
+	cp "$top/.ci/install" system/install
+	inside system '/install tests'
+}
+
+exec 9>lock
+flock 9
+if [ "$1" = prepare ]; then
+	step base "$release"
+	step system "$(sha256sum <"$top/.ci/install")"
+	copy_sources system/srv/huffleraft "${TEST_SOURCES[@]}"
+	chmod -R a+rX system/srv/huffleraft # Some tests act as another user.
+else
+	# This replaces the first line of the run, whose path is valid only inside.
+	echo "The output continues in $PWD/system/build/tests.log."
+	"$top/tests/lib/enter.sh" . root 'exec env "$@"' \
+		BUILD=/build CI="${CI:-}" tests/run.sh "${@:2}" 9>&- | sed -u 1d
+fi

@@ -95,7 +95,7 @@ install_dependencies() {
 }
 
 build() {
-	[ -f build/build.ninja ] || meson setup build || return
+	[ -f build/build.ninja ] || tests/lib/configure.sh build || return
 	meson compile -C build fs/huffleraft fs/huffctl
 }
 

@@ -69,19 +69,13 @@ begin "installing dependencies"
 	exec "$top/packaging/fallback.sh" test "$@" >&3 2>&3 3>&-
 }
 begin "building"
-# Other compilers than that of CI have other warnings, which must not stop a user.
-werror=false
-if [ "${CI:-}" = true ] || [ "$(${CC:-cc} -dumpversion)" = 12 ]; then
-	werror=true
-fi
 configure=$top/tests/lib/configure.sh
-"$configure" "$build" -Dwerror=$werror
+"$configure" "$build"
 meson compile -C "$build"
 if [ -n "$asan" ]; then
 	# Use clang, which also checks the thread annotations of
 	# store/base/thread.h.
-	CC=clang "$configure" "$asan" -Dwerror=$werror \
-		-Db_sanitize=address,undefined -Doptimization=1
+	CC=clang "$configure" "$asan" -Db_sanitize=address,undefined -Doptimization=1
 	meson compile -C "$asan" unit-programs
 fi
 

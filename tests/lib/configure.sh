@@ -1,7 +1,8 @@
 #!/bin/sh
 #
 # Runs meson setup unless BUILD is already configured. Reconfigures a BUILD that
-# has no tests because their dependencies were missing at the time.
+# has no tests because their dependencies were missing at the time. The quickstart uses
+# it too, so that the tests can reuse its objects.
 #
 # Usage: configure.sh BUILD [OPTION...]
 
@@ -9,6 +10,13 @@ set -eu
 top=$(cd "$(dirname "$0")/../.." && pwd)
 build=$1
 shift
+
+# Other compilers than that of CI have other warnings, which must not stop a user.
+werror=false
+if [ "${CI:-}" = true ] || [ "$(${CC:-cc} -dumpversion) $(uname -m)" = "12 x86_64" ]; then
+	werror=true
+fi
+set -- -Dwerror=$werror "$@"
 
 if [ ! -f "$build/build.ninja" ]; then
 	exec meson setup "$build" "$top" "$@"

@@ -1,11 +1,14 @@
 #!/bin/sh
 #
 # Checks that all C files are formatted as clang-format would format them.
+#
+# Usage: format.sh [new]
+#   new  only the files that differ from main (see new_files)
 
 # shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
 
 files=$(c_files)
 need_linter clang-format 14
-# shellcheck disable=SC2086 # No name contains a space.
-clang-format --dry-run --Werror $files
+[ "${1:-}" != new ] || files=$(new_files '*.c' '*.h')
+echo "$files" | xargs -r clang-format --dry-run --Werror || exit 1

@@ -1,11 +1,15 @@
 #!/bin/sh
 #
 # Checks that every header begins with #pragma once and compiles on its own.
+#
+# Usage: headers.sh [new]
+#   new  only the files that differ from main (see new_files)
 
 # shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
 
 headers=$(list '*.h')
+[ "${1:-}" != new ] || headers=$(new_files '*.h')
 cflags=$(pkg-config --cflags fuse3 libuv rocksdb libxxhash jansson raft)
 for header in $headers; do
 	header=${header#./}

@@ -38,13 +38,14 @@ text_files() {
 }
 
 # new_files PATTERN...: prints the files that differ from main or, on main, the
-# files of its last commit. A source archive has no history, and so no new
-# files.
+# files of its last commit, and untracked files. A source archive has no history,
+# and so no new files.
 new_files() {
 	for base in main origin/main HEAD^; do
 		base=$(git merge-base "$base" HEAD 2>/dev/null) || continue
 		[ "$base" != "$(git rev-parse HEAD)" ] || continue
 		git diff --name-only --relative --diff-filter=d "$base" -- "$@"
+		git ls-files --others --exclude-standard -- "$@"
 		return
 	done
 }

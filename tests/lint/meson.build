@@ -2,8 +2,6 @@
 foreach name : [
   'counts',
   'empty',
-  'format',
-  'headers',
   'includes',
   'install',
   'manuals',
@@ -25,7 +23,11 @@ test(
 
 test('runs', files('runs.sh'), args: meson.project_build_root(), suite: 'lint', timeout: 900)
 
-test('shell_new', files('shell.sh'), args: 'new', suite: 'lint', timeout: 900)
+# On all sources these lints and clang-tidy are slow, so they have a suite of their own.
+foreach name : ['format', 'headers', 'shell']
+  test(name + '_new', files(name + '.sh'), args: 'new', suite: 'lint', timeout: 900)
+  test(name, files(name + '.sh'), suite: 'tidy', timeout: 1200)
+endforeach
 
 test(
   'tidy_new',
@@ -34,9 +36,6 @@ test(
   suite: 'lint',
   timeout: 3600,
 )
-
-# On all sources these two are slow, so they have a suite of their own.
-test('shell', files('shell.sh'), suite: 'tidy', timeout: 1200)
 
 test(
   'tidy',

@@ -48,7 +48,9 @@ stops() {
 		! grep -F " $NODES/" /proc/self/mountinfo
 }
 
-check "the script succeeds" quickstart
+check "the script succeeds" quickstart CI=true
+check "it configures warnings as tests/run.sh does" \
+	grep -q 'setup.*werror=true' "$TREE/build/quickstart.log"
 check "its output fits on a screen" test "$(wc -l <"$WORK/printed")" -le 40
 check "it shows the cluster's status" grep -q 'Quorum:' "$WORK/printed"
 check "it shows an undo" grep -q 'create key' "$WORK/printed"

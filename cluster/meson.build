@@ -161,5 +161,6 @@ import('pkgconfig').generate(
   version: meson.project_version(),
   libraries: ['-L${libdir}', '-lhuffleraft', '-pthread'] + runpath,
   # By name alone, so that only static linking needs their development files.
-  libraries_private: [raft_link_arg, '-luv', '-lrocksdb', '-lxxhash', '-lssl', '-lcrypto'],
+  libraries_private: [raft_link_arg, '-luv', '-lrocksdb', '-lxxhash', '-lssl', '-lcrypto']
+  + cxx_link_args,
 )

@@ -1,7 +1,8 @@
 #!/bin/sh
 #
 # Checks that huffctl links neither libuv, libraft nor libfuse, statically or
-# dynamically, so that it works where a node cannot run.
+# dynamically, so that it works where a node cannot run. Also checks that the daemon
+# links libstdc++ directly; meson.build says why.
 #
 # Usage: links.sh HUFFCTL HUFFLERAFT
 
@@ -24,4 +25,8 @@ for library in uv raft fuse; do
 		exit 1
 	}
 done
+if ldd "$huffleraft" | grep -qF libstdc++ && ! readelf -d "$huffleraft" | grep -qF libstdc++; then
+	echo "$0: $huffleraft gets libstdc++ only through RocksDB" >&2
+	exit 1
+fi
 ! links "$huffctl"

@@ -75,6 +75,7 @@ struct fs {
 	/* release.c logs each of these warnings only once. */
 	atomic_bool warned_not_visible;
 	atomic_bool warned_timed_out;
+	atomic_bool warned_denied;
 };
 
 /* An OPEN or a CREATE. */

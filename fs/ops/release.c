@@ -225,6 +225,20 @@ void fs_op_fsync(fuse_req_t req, fuse_ino_t ino, int datasync,
 	}
 }
 
+/* Yama hides only the system call, so flush_inspected() does not notice it. */
+static void warn_if_denied(struct fs *fs)
+{
+	if (caller_syscall_was_denied() &&
+	    !atomic_exchange(&fs->warned_denied, true)) {
+		logger_event(&fs->logger, LOGGER_WARNING,
+			     "caller-not-inspectable",
+			     "reason=\"the daemon may not trace the caller; "
+			     "see CAP_SYS_PTRACE and "
+			     "kernel.yama.ptrace_scope\" effect=\"a reader "
+			     "that seeks or splices can mix two values\"");
+	}
+}
+
 void fs_op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
 	struct fs *fs = fs_of_req(req);
@@ -237,6 +251,7 @@ void fs_op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	if (handle != NULL) {
 		release_handle(fs, handle);
 	}
+	warn_if_denied(fs);
 }
 
 void release_handle(struct fs *fs, struct handle *handle)

@@ -393,6 +393,13 @@ static bool is_modifying(const struct caller_syscall *call)
 	return call->number == SYS_openat && open_can_modify(call->args[2]);
 }
 
+static atomic_bool syscall_was_denied;
+
+bool caller_syscall_was_denied(void)
+{
+	return syscall_was_denied;
+}
+
 /*
  * Reads /proc/TID/syscall. Opening it costs several times as much as reading,
  * so the files of recent callers stay open. A reader takes the file out of its
@@ -420,6 +427,9 @@ static void read_syscall(pid_t tid, char text[SYSCALL_TEXT_MAX])
 			     ? open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
 			     : -1;
 		n = fd < 0 ? -1 : pread(fd, text, SYSCALL_TEXT_MAX - 1, 0);
+		if (fd >= 0 && n < 0 && errno == EPERM) {
+			syscall_was_denied = true;
+		}
 	}
 	text[n < 0 ? 0 : n] = '\0';
 	if (fd >= 0) {

@@ -118,6 +118,9 @@ bool caller_may_hold_path(pid_t tid, bool is_link);
 /* Returns true if the thread is visibly in the daemon's mount namespace. */
 bool caller_shares_mounts(pid_t tid);
 
+/* Returns true if the kernel has ever refused to show a system call. */
+bool caller_syscall_was_denied(void);
+
 /* Describes a FLUSH request, which the kernel sends for each close(2). */
 struct caller_flush {
 	pid_t tid;

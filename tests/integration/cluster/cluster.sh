@@ -201,11 +201,11 @@ check "it removes itself" limit rmdir "$M1/.join/$A1"
 check "it reports its removal" node_becomes 1 removed
 check "two are left" is 2 in_shell sh 'ls "$1/.join" | wc -l' "$M2"
 check "they accept writes" in_shell sh 'echo two >"$1/k"' "$M3"
-check "the removed node refuses writes" fails_with "Read-only file system" \
+check_if_inspectable "the removed node refuses writes" fails_with "Read-only file system" \
 	in_shell bash 'echo x >"$1/k"' "$M1"
 check "it cannot rejoin with its old data" fails_with "Directory not empty" \
 	limit mkdir "$M2/.join/$A1"
-check ".error says why" limit grep -q \
+check_if_inspectable ".error says why" limit grep -q \
 	"not applied: this node was removed from its cluster" "$M1/.error"
 check "the removed one stops" stop_node_of 1
 exits_as_removed() {

@@ -31,10 +31,12 @@ start_empty() {
 }
 
 shows_no_tree() {
+	refusal=Read-only
+	is_inspectable || refusal="timed out" # The lookup then counts as a read.
 	fails_with "timed out" limit ls "$M3" &&
 		fails_with "No medium" limit ls "$M3/.stale" &&
 		fails_with "timed out" limit cat "$M3/key" &&
-		fails_with "Read-only" in_shell sh 'echo v >"$1"' "$M3/new" &&
+		fails_with "$refusal" in_shell sh 'echo v >"$1"' "$M3/new" &&
 		not limit rsync -a --delete "$M3/" "$WORK/backup/" &&
 		holds "$WORK/backup/key" v1
 }

@@ -131,9 +131,9 @@ has_no_quorum() {
 	status_field 1 quorum | grep -q '^no'
 }
 check ".status reports no quorum" poll has_no_quorum
-check "a write is refused" in_time fails_with "Read-only file system" \
+check_if_inspectable "a write is refused" in_time fails_with "Read-only file system" \
 	in_shell bash 'echo v >"$1/k"' "$WORK/m1"
-check ".error says why" limit grep -Eq \
+check_if_inspectable ".error says why" limit grep -Eq \
 	'(change|write) /k: not applied: no leader for [0-9.]+s; 1 of 3 voters reachable: n1 ok, n2 connection refused, n3 connection refused' \
 	"$WORK/m1/.error"
 check "a read times out" in_time fails_with "timed out" \

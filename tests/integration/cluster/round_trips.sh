@@ -9,6 +9,7 @@
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse
+is_inspectable || skip_all "$NOT_INSPECTABLE"
 
 # costs BARRIERS ENTRIES STATEMENTS: runs Python statements in the root of the
 # follower's mount, and expects these counts for the cheapest run. A run costs

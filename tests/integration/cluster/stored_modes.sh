@@ -58,10 +58,12 @@ check "a tree is copied with its attributes" limit cp -a "$M/app" "$WORK/copy"
 check "a program runs" limit "$M/app/bash" -c :
 check "a missing file is missing" fails_with "No such file" limit cat "$M/none"
 check "a file outside is written through a link" in_shell sh 'echo line >>"$1/app/logs/out"' "$M"
-for change in 'echo new >app/key' ': >app/key' ': >app/new' 'unlink none' \
+for change in 'echo new >app/key' ': >app/key' ': >app/new' \
 	'rmdir empty' 'chmod 600 app/key' 'flock -n app/key true'; do
 	check "\"$change\" fails" fails_with "Read-only" in_shell sh "cd \"\$1\" && $change" "$M"
 done
+check_if_inspectable "unlink of a missing file is refused" \
+	fails_with "Read-only" limit unlink "$M/none"
 for proof in 'dd <&7' 'dd <&8' 'cat .revision' 'cat .snapshot' \
 	'getfattr -n user.huffleraft.fence lock'; do
 	check "\"$proof\" gets no local answer" fails_with "timed out" \

@@ -222,6 +222,21 @@ check_as_root() {
 	fi
 }
 
+# Fails where a process may not trace its parent, as under Yama. The daemon then
+# cannot see the system calls of its callers either.
+is_inspectable() {
+	cat "/proc/$$/syscall" >/dev/null 2>&1
+}
+NOT_INSPECTABLE="the daemon may not inspect its callers (kernel.yama.ptrace_scope)"
+
+check_if_inspectable() {
+	if is_inspectable; then
+		check "$@"
+	else
+		skip "$1" "$NOT_INSPECTABLE"
+	fi
+}
+
 # skip_all REASON: ends a test that cannot run here. With CI=true it fails.
 skip_all() {
 	if [ "$CI" = true ]; then

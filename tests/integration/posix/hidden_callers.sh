@@ -179,6 +179,9 @@ for node in 2 3; do
 	check "node $node: the log has one warning" poll is 1 \
 		grep -c 'caller-not-inspectable.*namespace' "$WORK/n$node.log"
 done
+check "a node that may not see system calls warns once, and names Yama" poll is 1 \
+	grep -c 'caller-not-inspectable.*yama' "$WORK/n3.log"
+check "a node that sees system calls does not name Yama" not grep yama "$WORK/n1.log"
 check "a /proc of another pid namespace is ignored" \
 	in_namespace_of_2 "hold(); $WRITE"
 

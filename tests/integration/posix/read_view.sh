@@ -201,14 +201,13 @@ kill "$tail"
 wait "$tail" 2>/dev/null || true
 untrack_pid "$tail"
 
-for order in forwards backwards; do
-	check "blocks read $order come from one version" \
-		sequential_reads_see_one_version "$order"
-done
-check "a check for end of file does not end a backward read" read_like_tac
+check "blocks read forwards come from one version" sequential_reads_see_one_version forwards
+check_if_inspectable "blocks read backwards come from one version" \
+	sequential_reads_see_one_version backwards
+check_if_inspectable "a check for end of file does not end a backward read" read_like_tac
 check "another reader that rewinds after end of file sees the new value" \
 	is "head new" skip_header_and_rewind
-check "lines that bash reads come from one version" lines_come_from_one_version
+check_if_inspectable "lines that bash reads come from one version" lines_come_from_one_version
 check "a loop over a file opened read-write sees what it appends" \
 	is 12345 work_list
 version a "$SIZE"

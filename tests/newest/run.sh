@@ -85,8 +85,10 @@ for scenario; do
 		;;
 	uutils)
 		other_programs uutils
-		check "uutils: a mirror follows" \
-			integration root 'env PATH=/opt/uutils:$PATH admin/mirror.sh'
+		for test in admin/mirror cluster/txn posix/read_view; do
+			check "uutils: the test $test passes" \
+				integration root "env PATH=/opt/uutils:\$PATH $test.sh"
+		done
 		;;
 	busybox) other_programs busybox ;;
 	shared) check "the daemon and the library work with a shared libraft" shared_libraft ;;

@@ -95,8 +95,12 @@ $(cat "$1")
 END'
 check "one echo per line does, with subshells in between" writes lines \
 	'while read -r line; do echo "$(echo "$line")"; done <"$1" >"$2"'
-check "cat fails for a truncated document" fails_with "Invalid argument" \
-	in_shell sh 'head -n 4 "$1/document" | cat >"$1/.txn"' "$M2"
+if cat --version 2>&1 | grep -q 'GNU coreutils'; then
+	check "GNU cat fails for a truncated document" fails_with "Invalid argument" \
+		in_shell sh 'head -n 4 "$1/document" | cat >"$1/.txn"' "$M2"
+fi
+check "huffctl txn fails for a truncated document" fails_with "incomplete|Invalid|end of" \
+	in_shell sh 'head -n 4 "$1/document" | "$2" txn "$1"' "$M2" "$HUFFCTL"
 
 check "a put may have a TTL" \
 	txn '{"put": [{"path": "brief", "value": "", "ttl": "100ms"}]}'

@@ -280,6 +280,15 @@ in_shell() {
 	limit "$shell" -c "$script" "$shell" "$@"
 }
 
+# Sets ALL_SHELLS to bash and, if it is installed, dash.
+# shellcheck disable=SC2034 # The sourcing script reads it.
+find_shells() {
+	ALL_SHELLS="bash dash"
+	command -v dash >/dev/null && return
+	ALL_SHELLS=bash
+	skip "the steps with dash" "dash is not installed"
+}
+
 # fails_with PATTERN COMMAND...: expects the command to fail with output that
 # matches the extended regular expression.
 fails_with() {

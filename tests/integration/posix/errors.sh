@@ -8,11 +8,12 @@
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse
+find_shells
 
 # echo_fails NAME TEXT: checks how each program reports a failed write. dash
 # prints "I/O error" for every errno of write(2).
 echo_fails() {
-	for shell in bash dash; do
+	for shell in $ALL_SHELLS; do
 		text=$2
 		[ "$shell" = bash ] || text="I/O error"
 		check "$1: $shell's echo fails" \
@@ -34,7 +35,7 @@ f.close()' "$MNT/key"
 
 # open_fails NAME TEXT FILE: both shells print the errno of a failed open(2).
 open_fails() {
-	for shell in bash dash; do
+	for shell in $ALL_SHELLS; do
 		check "$1: $shell's echo fails" \
 			fails_with "$2" in_shell "$shell" 'echo v2 >"$1"' "$MNT/$3"
 	done
@@ -97,7 +98,7 @@ check "full disk: it is gone" limit test ! -e "$MNT/key"
 check "the node starts with a small --max-value-bytes" \
 	restart_node --max-value-bytes 1000
 check "the key is created again" in_shell sh 'echo v1 >"$1"' "$MNT/key"
-for shell in bash dash; do
+for shell in $ALL_SHELLS; do
 	text="File too large"
 	[ "$shell" = bash ] || text="I/O error"
 	check "too large: $shell's echo fails" fails_with "$text" \

@@ -26,10 +26,11 @@ if [ "${1:-}" = quick ]; then
 	QUICK=true
 	shift
 fi
-SHELLS="bash dash"
 NODES=${1:-1}
 HIDDEN=${2:-}
 [ -z "$HIDDEN" ] || [ "$(id -u)" = 0 ] || skip_all "only root can hide callers"
+find_shells
+SHELLS=$ALL_SHELLS
 
 prefix_of() {
 	case $1-$HIDDEN in
@@ -174,7 +175,7 @@ both() {
 empties() {
 	is_empty='{ [ -f "$seen" ] && [ ! -s "$seen" ]; }'
 	[ -z "$HIDDEN" ] || is_empty="until $is_empty; do sleep 0.01; done"
-	for shell in bash dash; do
+	for shell in $ALL_SHELLS; do
 		cp "$WORK/short" "$K"
 		check "$shell: $1" watched "-v -s" "$shell" "
 			echo short >\"\$k\" || exit 1
@@ -318,7 +319,7 @@ for shell in $SHELLS; do
 		exec 7>"$k"; (sleep $p; echo "$long" >&7); exec 7>&-
 	END
 done
-SHELLS="bash dash"
+SHELLS=$ALL_SHELLS
 
 # The opener's last close commits the truncation, even if a child still has the
 # file open.
@@ -329,7 +330,7 @@ close_commits_truncation() {
 	kill "$(cat "$WORK/sleeper")"
 	return "$rv"
 }
-for shell in bash dash; do
+for shell in $ALL_SHELLS; do
 	[ -z "$HIDDEN" ] || break # The truncation waits for the release.
 	cp "$WORK/short" "$K"
 	check "$shell: exec 7> k; sleep & exec 7>&- empties it" \
@@ -366,7 +367,7 @@ empties 'python: open, close' \
 # starts SCRIPT: runs the script after `exec 3>k` has created the file. The
 # final ":" keeps the shell from replacing itself with the program.
 starts() {
-	for shell in bash dash; do
+	for shell in $ALL_SHELLS; do
 		rm -f "$K"
 		check "$shell: exec 3> k; $1" in_shell "$shell" \
 			'k=$1; dir=${1%/*}; exec 3>"$k"; eval "$2" || exit 1; :' \
@@ -398,7 +399,7 @@ check "truncate -s shrinks and extends atomically" watched -v sh '
 ROUNDS=1
 echo one >"$WORK/one"
 printf 'one\ntwo\n' >"$WORK/two"
-for shell in bash dash; do
+for shell in $ALL_SHELLS; do
 	cp "$WORK/short" "$K"
 	check "$shell: { echo; echo; } > k shows one line, then both" \
 		watched "" "$shell" '{ echo one; echo two; } >"$k"' \
@@ -449,7 +450,7 @@ killed_before_it_writes() {
 	in_shell "$1" 'exec 7>"$1"; kill -9 $$' "$K"
 	limit cmp "$WORK/short" "$K"
 }
-for shell in bash dash; do
+for shell in $ALL_SHELLS; do
 	check "$shell: exec 7> k; echo > k; exec 7>&-" later_value_stays "$shell"
 	check "$shell: exec 7> k; echo >> k; exec 7>&-" others_append "$shell"
 	# The daemon cannot see that a hidden caller was killed.
@@ -465,7 +466,7 @@ check "> k 2> k: the first write of each replaces" is b in_shell sh \
 remove_key() {
 	rm -f "$K"
 }
-for shell in bash dash; do
+for shell in $ALL_SHELLS; do
 	check "$shell: echo v > new is one entry" \
 		one_entry remove_key in_shell "$shell" 'echo v >"$1"' "$K"
 done

@@ -58,7 +58,7 @@ must "the quickstart's nodes run as the user, and stop" as_user 'examples/quicks
 cp "$OUTPUT" "$DEBIAN/quickstart.log"
 check "a second quickstart builds nothing" as_user 'examples/quickstart.sh
 	examples/quickstart.sh --stop
-	! grep ninja build/quickstart.log'
+	! grep ^ninja: build/quickstart.log'
 
 interrupt tests/run.sh "packages are installed" '^/usr/bin/dpkg .*--unpack.*--recursive'
 interrupt tests/run.sh "it compiles" '^/usr/bin/ninja'

@@ -67,7 +67,7 @@ refused() {
 	expected=$1 text=$2
 	shift 2
 	exits_with "$expected" "$text" limit mount "$@" && not is_mounted "$MNT" &&
-		no_daemon
+		poll no_daemon # It reports the error before it exits.
 }
 
 write_fstab() {

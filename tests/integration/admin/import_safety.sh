@@ -94,7 +94,7 @@ check "the names of attributes have a limit" refused 1 "64 KiB in all" archive \
 	'add("z", headers={f"SCHILY.xattr.user.{i:0110}": "1" for i in range(600)})' limit
 check "a source that is too large for memory is refused" refused 1 "too many names" \
 	archive 'while True: add("z", headers={f"SCHILY.xattr.user.{i}": "" for i in range(999)})' \
-	limit prlimit --data=16000000
+	limit prlimit --data=32000000 # Half is for names, and huffctl itself takes 11 MB.
 
 check "a large file is imported" fresh 'truncate -s 120M large'
 truncate -s 110M "$S/large"

@@ -51,6 +51,7 @@ archive-arm64    11 the archive for arm64, emulated
 ansible           9 the Ansible role
 recipes          15 the recipes, with the real programs
 newest           15 the README on Debian testing
+fallback         25 the README without the libraries
 coverage         11 the lines that the quick tests run
 tidy             15 the slow lints, on all files'
 mapfile -t NAMES < <(cut -d ' ' -f 1 <<<"$PARTS")

@@ -33,7 +33,8 @@ void refs_record(struct files *files, struct inode_ref *ref)
 		.kind = SAVED_REF,
 		.ref = {ref->ino, ref->lookups, ref->keeps_file,
 			ref->keeps_open, ref->is_wal_index, ref->known.type,
-			ref->known.last},
+			ref->known.last, ref->known.is_watched,
+			(uint64_t)ref->known.listings},
 	};
 
 	ledger_put(files->ledger, &ref->slot, &record);
@@ -53,7 +54,9 @@ void refs_restore(struct files *files, const struct saved *record)
 		/* Any name that the kernel was given may be in use. */
 		.known = {.last = saved->last,
 			  .held = saved->last,
-			  .type = (uint32_t)saved->type},
+			  .type = (uint32_t)saved->type,
+			  .listings = (int)saved->listings,
+			  .is_watched = saved->is_watched != 0},
 		.slot = record->slot,
 	};
 	mutex_lock(&files->lock);

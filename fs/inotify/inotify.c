@@ -47,7 +47,6 @@ struct inotify {
 
 	/* Owned by the thread. */
 	uint64_t revision; /* Of the last item read. */
-	size_t slot;       /* In the ledger. */
 	/* Local events up to here are replayed; see is_unreported(). */
 	uint64_t unreported_until;
 	uint64_t settled_id; /* The requests.unknown_id that this covers. */
@@ -56,7 +55,8 @@ struct inotify {
 
 	struct mutex lock;
 	struct cond cond;
-	bool is_ready GUARDED_BY(lock); /* The watcher may have more. */
+	bool is_ready GUARDED_BY(lock);       /* The watcher may have more. */
+	struct saved record GUARDED_BY(lock); /* As it is in the ledger. */
 };
 
 static bool is_stopping(const struct inotify *inotify)
@@ -333,11 +333,22 @@ static void warn_if_too_old(struct inotify *inotify)
 	}
 }
 
+static void save_record(struct inotify *inotify) REQUIRES(inotify->lock)
+{
+	struct known *known = &inotify->replay.known;
+
+	ledger_put(known->files->ledger, &inotify->record.slot,
+		   &inotify->record);
+	atomic_store(&known->tracks_watches,
+		     inotify->record.inotify.tracks_watches != 0);
+}
+
 static void record_revision(struct inotify *inotify)
 {
-	ledger_put(inotify->replay.known.files->ledger, &inotify->slot,
-		   &(struct saved){.kind = SAVED_INOTIFY,
-				   .replayed = inotify->revision});
+	mutex_lock(&inotify->lock);
+	inotify->record.inotify.replayed = inotify->revision;
+	save_record(inotify);
+	mutex_unlock(&inotify->lock);
 }
 
 static void *inotify_main(void *arg)
@@ -371,16 +382,22 @@ static void find_start(struct inotify *inotify, struct files *files)
 {
 	struct saved record = {0};
 
-	inotify->revision =
-		MAX(store_revision(files->store), STORE_FIRST_REVISION);
+	mutex_lock(&inotify->lock);
+	inotify->record = (struct saved){
+		.kind = SAVED_INOTIFY,
+		.inotify.replayed =
+			MAX(store_revision(files->store), STORE_FIRST_REVISION),
+		.inotify.tracks_watches = !inotify->replay.caches,
+	};
 	while (ledger_next(files->ledger, &record)) {
 		if (record.kind == SAVED_INOTIFY) {
-			inotify->revision = record.replayed;
-			inotify->slot = record.slot;
+			inotify->record = record;
 			break;
 		}
 	}
-	record_revision(inotify);
+	inotify->revision = inotify->record.inotify.replayed;
+	save_record(inotify);
+	mutex_unlock(&inotify->lock);
 }
 
 int inotify_start(struct inotify **out, const struct inotify_config *config)
@@ -406,6 +423,8 @@ int inotify_start(struct inotify **out, const struct inotify_config *config)
 	if (rv != 0) {
 		return rv;
 	}
+	/* No LOOKUP names the root, but it can be watched. */
+	refs_add(config->files, &(struct inode){.ino = STORE_ROOT_INO}, NULL);
 	find_start(inotify, config->files);
 	atomic_store(&replay->known.replayed, inotify->revision);
 	atomic_store(&inotify->moves_replayed, inotify->revision);
@@ -486,6 +505,35 @@ int inotify_note_lookup(struct inotify *inotify, const struct request *r,
 		*cache_s = 0; /* Each use of the name must be seen. */
 	}
 	return known_add(&inotify->replay.known, inode, use) ? 0 : -ESTALE;
+}
+
+void inotify_detect_watch(struct inotify *inotify, const struct request *r)
+{
+	enum caller_watch watch;
+
+	/* Only stat, access and open reuse a barrier for a GETATTR. */
+	if (inotify == NULL || r->reuses_barrier ||
+	    !atomic_load(&inotify->replay.known.tracks_watches)) {
+		return;
+	}
+	watch = caller_watch(r->tid);
+	if (watch == CALLER_WATCHES_INODE) {
+		known_note_watch(&inotify->replay.known, r->ino);
+	} else if (watch == CALLER_MAY_WATCH_ALL) {
+		mutex_lock(&inotify->lock);
+		inotify->record.inotify.tracks_watches = false;
+		save_record(inotify);
+		mutex_unlock(&inotify->lock);
+		logger_event(inotify->replay.logger, LOGGER_INFO,
+			     "inotify-everywhere", "pid=%d", (int)r->tid);
+	}
+}
+
+void inotify_note_listing(struct inotify *inotify, uint64_t ino, bool is_open)
+{
+	if (inotify != NULL) {
+		known_note_listing(&inotify->replay.known, ino, is_open);
+	}
 }
 
 void inotify_note_getattr(struct inotify *inotify, uint64_t ino,

@@ -17,6 +17,17 @@
  * raises IN_DELETE in d. A second unlink() reaches f's real inode by its
  * number, and raises IN_DELETE_SELF.
  *
+ * A change is repeated only where a watch may exist. FUSE does not report
+ * watches, so the daemon infers them, and keeps the result in the ledger:
+ *
+ *   1. inotify_add_watch(2) checks the read permission before it adds a watch.
+ *      That GETATTR marks the inode until the kernel forgets it.
+ *   2. dnotify sends no request, but needs an open directory. So a directory
+ *      counts as watched while it is open.
+ *   3. fanotify_mark(2) sends a GETATTR too, but can cover the mount. After it,
+ *      or after a call that cannot be identified, all inodes count as watched.
+ *   4. They also do with -o cache, where a permission check needs no GETATTR.
+ *
  * `inotify` is NULL without the option, and every function accepts that.
  *
  * Thread: any, unless a prototype says otherwise.
@@ -69,6 +80,12 @@ void inotify_note_entry(struct inotify *inotify, const struct inode *inode);
  */
 int inotify_note_lookup(struct inotify *inotify, const struct request *r,
 			const struct inode *inode, double *cache_s);
+
+/* Applies rules 1 and 3, before the reply to a GETATTR. Reads /proc. */
+void inotify_detect_watch(struct inotify *inotify, const struct request *r);
+
+/* As known_note_listing(). */
+void inotify_note_listing(struct inotify *inotify, uint64_t ino, bool is_open);
 
 /* As known_note_getattr(). */
 void inotify_note_getattr(struct inotify *inotify, uint64_t ino,

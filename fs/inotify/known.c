@@ -132,6 +132,45 @@ void known_await_getattr(struct known *known, uint64_t ino)
 	mutex_unlock(&known->files->lock);
 }
 
+void known_note_watch(struct known *known, uint64_t ino)
+{
+	struct inode_ref *ref;
+
+	mutex_lock(&known->files->lock);
+	ref = refs_find(known->files, ino);
+	if (ref != NULL) {
+		ref->known.is_watched = true;
+		refs_record(known->files, ref);
+	}
+	mutex_unlock(&known->files->lock);
+}
+
+void known_note_listing(struct known *known, uint64_t ino, bool is_open)
+{
+	struct inode_ref *ref;
+
+	mutex_lock(&known->files->lock);
+	ref = refs_find(known->files, ino);
+	if (ref != NULL && atomic_load(&known->tracks_watches)) {
+		ref->known.listings += is_open ? 1 : -1;
+		refs_record(known->files, ref);
+	}
+	mutex_unlock(&known->files->lock);
+}
+
+bool known_may_be_watched(struct known *known, uint64_t ino)
+{
+	const struct inode_ref *ref;
+	bool is_watched;
+
+	mutex_lock(&known->files->lock);
+	ref = refs_find(known->files, ino);
+	is_watched = ref != NULL &&
+		     (ref->known.is_watched || ref->known.listings != 0);
+	mutex_unlock(&known->files->lock);
+	return is_watched || !atomic_load(&known->tracks_watches);
+}
+
 uint32_t known_type(struct known *known, uint64_t ino)
 {
 	const struct known_inode *record;

@@ -31,6 +31,7 @@ struct known {
 	struct files *files; /* Constant. */
 	/* No event up to this revision needs a name hidden any more. */
 	_Atomic uint64_t replayed;
+	atomic_bool tracks_watches; /* If not, all inodes count as watched. */
 
 	struct cond getattr_ended;
 	/* The last revision at which a LOOKUP moved a cached directory. */
@@ -79,6 +80,11 @@ void known_note_getattr(struct known *known, uint64_t ino, bool is_answered);
  * If that were the helper's, the program could map more than the kernel's size.
  */
 void known_await_getattr(struct known *known, uint64_t ino);
+
+/* These record and test the signs of a watch that inotify.h lists. */
+void known_note_watch(struct known *known, uint64_t ino);
+void known_note_listing(struct known *known, uint64_t ino, bool is_open);
+bool known_may_be_watched(struct known *known, uint64_t ino);
 
 /* Returns the inode's type, or 0 if the kernel does not know it. */
 uint32_t known_type(struct known *known, uint64_t ino);

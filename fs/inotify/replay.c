@@ -252,7 +252,7 @@ static bool raise_event(struct replay *replay, const struct change *change,
  * Returns true if the kernel knows the inode. With -o cache, also invalidates
  * its attributes, so that they are current at the event. That never blocks.
  */
-static bool may_be_watched(struct replay *replay, uint64_t ino)
+static bool refresh_if_known(struct replay *replay, uint64_t ino)
 {
 	if (known_type(&replay->known, ino) == 0) {
 		return false;
@@ -350,11 +350,30 @@ static void replay_deleted(struct replay *replay, const struct change *change,
 	hold_if_back(replay, change);
 }
 
+/*
+ * Even without a watch, the kernel must learn that one of its inodes has lost a
+ * name. It then frees the inode, or moves a directory with its mounts.
+ */
+static bool is_needed(struct known *known, const struct change *change)
+{
+	const bool loses_name = change->op == EVENT_DELETE ||
+				change->op == EVENT_MOVED_FROM ||
+				moves_directory(change, EVENT_MOVED_TO);
+
+	return (loses_name && known_type(known, change->ino) != 0) ||
+	       known_type(known, change->replaced) != 0 ||
+	       known_may_be_watched(known, change->parent) ||
+	       known_may_be_watched(known, change->ino);
+}
+
 static void replay_change(struct replay *replay, const struct change *change)
 {
-	const bool in_parent = may_be_watched(replay, change->parent);
-	const bool on_self = may_be_watched(replay, change->ino);
+	const bool in_parent = refresh_if_known(replay, change->parent);
+	const bool on_self = refresh_if_known(replay, change->ino);
 
+	if (!is_needed(&replay->known, change)) {
+		return;
+	}
 	switch (change->op) {
 	case EVENT_CREATE:
 	case EVENT_MOVED_TO:

@@ -11,7 +11,7 @@
  *   generation.h      the new generations
  *   past.h            the revisions of the inodes under .rev
  *   failed_walks.h    the inodes that it was given without a read barrier
- *   inotify.h         the last revision replayed
+ *   inotify.h         the last revision replayed, and what may be watched
  *   .watch            the kernel's poll handles; the pollers are woken
  *
  * The saved state is written for a reload, once only waits are in flight:

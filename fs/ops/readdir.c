@@ -284,6 +284,7 @@ static void reply_listing(struct fs *fs, fuse_req_t req, struct listing *l)
 {
 	const struct fuse_file_info fi = {.fh = l->id};
 
+	inotify_note_listing(fs->inotify, l->ino, true);
 	if (fuse_reply_open(count_success(req), &fi) != 0) {
 		listing_free(fs, l); /* It was interrupted. */
 	}
@@ -382,7 +383,7 @@ void fs_op_releasedir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
 	struct listing *l = listing_of(fs_of_req(req), fi->fh);
 
-	(void)ino;
+	inotify_note_listing(fs_of_req(req)->inotify, ino, false);
 	if (l != NULL) {
 		listing_free(fs_of_req(req), l);
 	}

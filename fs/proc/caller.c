@@ -40,6 +40,9 @@ enum {
 	COPIER_BYTES_MAX = 16 * 1024 * 1024,
 	/* The field of /proc/PID/stat that holds the wait(2) status. */
 	STAT_EXIT_CODE = 52,
+	/* A 64-bit program can make these calls too, with int 0x80. */
+	I386_INOTIFY_ADD_WATCH = 292,
+	I386_FANOTIFY_MARK = 339,
 };
 
 /* Reads a small /proc file as a string, and truncates a longer one. */
@@ -638,6 +641,24 @@ bool caller_may_hold_path(pid_t tid, bool is_link)
 		}
 	}
 	return true;
+}
+
+enum caller_watch caller_watch(pid_t tid)
+{
+	struct caller_syscall call;
+
+	if (!walks_hold_no_lock() || (!caller_get_syscall(tid, &call) &&
+				      !find_syscall(tid, true, &call))) {
+		return CALLER_MAY_WATCH_ALL;
+	}
+	/* A 32-bit program has other numbers, and a low stack. */
+	if (call.number == SYS_fanotify_mark || call.stack <= UINT32_MAX ||
+	    call.number == I386_INOTIFY_ADD_WATCH ||
+	    call.number == I386_FANOTIFY_MARK) {
+		return CALLER_MAY_WATCH_ALL;
+	}
+	return call.number == SYS_inotify_add_watch ? CALLER_WATCHES_INODE
+						    : CALLER_WATCHES_NOTHING;
 }
 
 bool caller_may_use_offset(pid_t tid)

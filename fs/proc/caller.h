@@ -91,7 +91,7 @@ bool caller_is_copier(pid_t tid);
 bool caller_can_read_instead(pid_t tid, dev_t device);
 
 /*
- * The next four functions are only for a thread whose LOOKUP or GETATTR is
+ * The next five functions are only for a thread whose LOOKUP or GETATTR is
  * still unanswered. Reading /proc then waits at most for that thread to fall
  * asleep, so they need no thread switch.
  */
@@ -108,12 +108,21 @@ bool caller_is_opening(pid_t tid);
 /*
  * Returns false only if the thread is seen in a call such as stat(2), after
  * which the kernel uses the path for at most a file that the daemon has opened.
- * Other calls may leave a working directory or a mount there. Unlike its
- * neighbours, this waits for a thread that is still running.
+ * Other calls may leave a working directory or a mount there. This waits
+ * for a thread that is still running.
  *
  * If the path `is_link`, only calls that can stop at a symbolic link count.
  */
 bool caller_may_hold_path(pid_t tid, bool is_link);
+
+enum caller_watch {
+	CALLER_WATCHES_NOTHING,
+	CALLER_WATCHES_INODE, /* inotify_add_watch(2) */
+	CALLER_MAY_WATCH_ALL, /* fanotify_mark(2), or an unidentified call. */
+};
+
+/* This also waits for a thread that is still running. */
+enum caller_watch caller_watch(pid_t tid);
 
 /* Returns true if the thread is visibly in the daemon's mount namespace. */
 bool caller_shares_mounts(pid_t tid);

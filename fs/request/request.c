@@ -331,6 +331,7 @@ void request_reuse_barrier(struct request *r, uint64_t ino)
 	r->confirmed =
 		r->requests->reuses_barriers &&
 		barrier_reuse_take(&r->requests->barrier_reuse, r->tid, ino);
+	r->reuses_barrier = r->confirmed;
 }
 
 void request_record_barrier(struct request *r, const struct inode *found)

@@ -27,7 +27,7 @@ static const struct {
 	[SAVED_CACHED] = {NUMBERS(cached), COMMAND_NAME_MAX},
 	[SAVED_GENERATION] = {NUMBERS(generation), 0},
 	[SAVED_POLL] = {1, 0},
-	[SAVED_INOTIFY] = {1, 0},
+	[SAVED_INOTIFY] = {NUMBERS(inotify), 0},
 	[SAVED_NODE] = {NUMBERS(node), 0},
 	[SAVED_EXPIRED] = {1, 0},
 	[SAVED_PROVISIONAL] = {NUMBERS(provisional), COMMAND_NAME_MAX},

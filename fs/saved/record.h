@@ -59,9 +59,15 @@ struct saved_header {
 	uint64_t magic, version;
 };
 
-/* A struct inode_ref. `type` and `last` are those of its known_inode. */
+/* A struct inode_ref. The fields from `type` on are in its known_inode. */
 struct saved_ref {
 	uint64_t ino, lookups, keeps_file, keeps_open, is_wal_index, type, last;
+	uint64_t is_watched, listings;
+};
+
+/* Releases that record no watches write this without `tracks_watches`. */
+struct saved_inotify {
+	uint64_t replayed, tracks_watches;
 };
 
 /* An open file, whose pages may be cached. */
@@ -161,7 +167,7 @@ struct saved {
 		struct saved_cached cached;
 		struct saved_generation generation;
 		uint64_t poll_handle; /* The kernel's, for .watch. */
-		uint64_t replayed;    /* The last revision, for -o inotify. */
+		struct saved_inotify inotify;
 		struct saved_node node;
 		uint64_t expired_ino;
 		struct saved_provisional provisional;

@@ -86,6 +86,7 @@ check "run_scale.sh" prints '^2000 files found' run_scale.sh -b "$BUILD" \
 	-n 2000 -r 20
 check "run_watch.sh" prints '^inotify +follower +[0-9]' run_watch.sh -b "$BUILD" \
 	-e 10
+check "run_inotify.sh" prints ' [0-9]+ requests$' run_inotify.sh "$BUILD" 1 100
 check "run_reload.sh" prints '^leader +[0-9]' run_reload.sh -b "$BUILD" -n 1 \
 	-f 1000 -o inotify,cache=60
 check "run_deploy.sh" prints '^an edit .* ms$' run_deploy.sh -b "$BUILD" -f 100 -n 1

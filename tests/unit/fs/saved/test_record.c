@@ -23,7 +23,7 @@ static const struct saved sample[] = {
 	 BYTES("name")},
 	{SAVED_GENERATION, .generation = {.ino = 1, .generation = 2}},
 	{SAVED_POLL, .poll_handle = 1},
-	{SAVED_INOTIFY, .replayed = 1},
+	{SAVED_INOTIFY, .inotify = {.replayed = 1}},
 	{SAVED_NODE, .node = {.session = 1,
 			      .next_seq = 2,
 			      .inos_next = 3,

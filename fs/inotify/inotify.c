@@ -507,13 +507,18 @@ int inotify_note_lookup(struct inotify *inotify, const struct request *r,
 	return known_add(&inotify->replay.known, inode, use) ? 0 : -ESTALE;
 }
 
+bool inotify_tracks_watches(const struct inotify *inotify)
+{
+	return inotify != NULL &&
+	       atomic_load(&inotify->replay.known.tracks_watches);
+}
+
 void inotify_detect_watch(struct inotify *inotify, const struct request *r)
 {
 	enum caller_watch watch;
 
 	/* Only stat, access and open reuse a barrier for a GETATTR. */
-	if (inotify == NULL || r->reuses_barrier ||
-	    !atomic_load(&inotify->replay.known.tracks_watches)) {
+	if (!inotify_tracks_watches(inotify) || r->reuses_barrier) {
 		return;
 	}
 	watch = caller_watch(r->tid);

@@ -81,6 +81,9 @@ void inotify_note_entry(struct inotify *inotify, const struct inode *inode);
 int inotify_note_lookup(struct inotify *inotify, const struct request *r,
 			const struct inode *inode, double *cache_s);
 
+/* While this returns true, no reply may let the kernel cache attributes. */
+bool inotify_tracks_watches(const struct inotify *inotify);
+
 /* Applies rules 1 and 3, before the reply to a GETATTR. Reads /proc. */
 void inotify_detect_watch(struct inotify *inotify, const struct request *r);
 

@@ -57,7 +57,9 @@ static void send_entry(struct fs *fs, fuse_req_t req, const struct inode *inode,
 	reply_fill_entry(&entry, inode);
 	entry.generation = generation_of(&fs->generations, inode->ino);
 	entry.entry_timeout = cache_s;
-	entry.attr_timeout = past_contains(inode->ino) ? cache_s : 0;
+	if (past_contains(inode->ino) && !inotify_tracks_watches(fs->inotify)) {
+		entry.attr_timeout = cache_s;
+	}
 	if (fuse_reply_entry(count_success(req), &entry) != 0) {
 		refs_forget(&fs->files, inode->ino, 1); /* Interrupted. */
 	}

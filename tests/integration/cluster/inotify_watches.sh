@@ -161,7 +161,7 @@ check "fanotify on a directory sees a write" alone sees "$WRITE" fanotify "$M2/d
 check "fanotify on the mount survives a reload" alone survives "$RELOAD" fanotify "$M2" mount
 check "fanotify on the file system survives a crash" \
 	alone survives crash_daemon fanotify "$M2" filesystem
-for path in .status .stale/a; do
+for path in .status .stale/a ".rev/$(limit cat "$M1/.revision")/a"; do
 	check "fanotify on the mount, added through ${path%%/*}, sees a write" \
 		alone sees "$WRITE" fanotify "$M2/$path" mount
 done

@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/capability.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -521,6 +522,16 @@ bool caller_get_syscall(pid_t tid, struct caller_syscall *out)
 	return q.found;
 }
 
+/* A caller that is still running was usually preempted by this thread. */
+static bool await_syscall(pid_t tid, struct caller_syscall *out)
+{
+	if (caller_get_syscall(tid, out)) {
+		return true;
+	}
+	(void)sched_yield();
+	return caller_get_syscall(tid, out) || find_syscall(tid, true, out);
+}
+
 bool caller_shares_mounts(pid_t tid)
 {
 	static _Atomic uint64_t ours;
@@ -621,8 +632,7 @@ bool caller_may_hold_path(pid_t tid, bool is_link)
 	struct caller_syscall call;
 	unsigned long flags;
 
-	if (!caller_get_syscall(tid, &call) &&
-	    !find_syscall(tid, true, &call)) {
+	if (!await_syscall(tid, &call)) {
 		return true;
 	}
 	if (get_open_flags(&call, &flags)) {
@@ -647,8 +657,7 @@ enum caller_watch caller_watch(pid_t tid)
 {
 	struct caller_syscall call;
 
-	if (!walks_hold_no_lock() || (!caller_get_syscall(tid, &call) &&
-				      !find_syscall(tid, true, &call))) {
+	if (!walks_hold_no_lock() || !await_syscall(tid, &call)) {
 		return CALLER_MAY_WATCH_ALL;
 	}
 	/* A 32-bit program has other numbers, and a low stack. */

@@ -127,6 +127,9 @@ check "a watched file reports that an unknown one replaces it" \
 
 # ---- No watch -----------------------------------------------------------
 
+# execve checks permissions too, shortly before it locks the files in /proc.
+check "a program runs from the mount" on_node 2 'cp /bin/true true && ./true'
+
 helper_switches() {
 	awk '/ctxt_switches/ { n += $2 } END { print n }' \
 		"/proc/$(pgrep -x -P "$(daemon_pid)" huffle-inotify)/status"

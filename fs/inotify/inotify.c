@@ -357,10 +357,12 @@ static void *inotify_main(void *arg)
 
 	warn_if_too_old(inotify);
 	while (!is_stopping(inotify)) {
+		const uint64_t before = inotify->revision;
 		const bool has_more = read_batch(inotify);
 		const uint64_t next_ms =
-			inotify->batch_n > 0 ? clock_ms() + BATCH_INTERVAL_MS
-					     : 0;
+			inotify->revision > before
+				? clock_ms() + BATCH_INTERVAL_MS
+				: 0;
 
 		replay_batch(inotify);
 		atomic_store(&inotify->replay.known.replayed,

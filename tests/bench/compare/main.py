@@ -144,8 +144,7 @@ def measure_row(row, systems, settings, network):
     with ThreadPoolExecutor(len(systems)) as pool:
         list(pool.map(lambda system: row.prepare(system, settings), systems))
     terms = {system: system.find_roles() for system in systems}
-    if settings.profile.round_trip_ms > 0:
-        time.sleep(REST_S)  # The preparation may have left a lease.
+    time.sleep(REST_S)  # The preparation may have left a lease.
     with network.round_trip(settings.profile.round_trip_ms):
         for turn in range(row.turns(settings)):
             for system in random.sample(systems, len(systems)):
@@ -164,9 +163,9 @@ def idle_cost(systems, duration):
 
     def use(system):
         ticks = written = 0
-        for server in system.servers.values():
-            ticks += sum(map(int, Path(f"/proc/{server.pid}/stat").read_text().split()[13:15]))
-            io = Path(f"/proc/{server.pid}/io").read_text().split()
+        for pid in map(system.daemon_pid, MACHINES):
+            ticks += sum(map(int, Path(f"/proc/{pid}/stat").read_text().split()[13:15]))
+            io = Path(f"/proc/{pid}/io").read_text().split()
             written += int(io[io.index("write_bytes:") + 1])
         return ticks, written
 

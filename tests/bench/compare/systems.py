@@ -6,7 +6,10 @@ and transfer_leadership(machine).
 """
 
 import json
+import os
 import re
+import secrets
+import signal
 import socket
 import statistics
 import struct
@@ -54,25 +57,48 @@ class FileSystem(System):
     def mount(self, machine):
         return self.directory / f"mount{machine}"
 
+    def list_everywhere(self, directories):
+        """Makes the files known to each kernel, where that can add to the cost of a change."""
+
 
 class Huffleraft(FileSystem):
+    """Nodes as `huffctl init` and `join` set them up: with TLS, inotify and a keeper."""
+
     def __init__(self, title, directory, port, command):
         super().__init__(title, directory)
         self.port = port
         self.command = command
+        self.token = secrets.token_hex(32)
+
+    def daemon_pid(self, machine):
+        return int((self.directory / f"data{machine}/LOCK").read_text())
+
+    def kill_server(self, machine):
+        """The keeper is stopped first, or it would start another daemon."""
+        self.servers[machine].send_signal(signal.SIGSTOP)
+        os.kill(self.daemon_pid(machine), signal.SIGKILL)
+        super().kill_server(machine)
+
+    def list_everywhere(self, directories):
+        for machine in MACHINES:
+            run("ls", "-l", *(self.mount(machine) / name for name in directories))
 
     def start_server(self, machine):
         mount = self.mount(machine)
         data = self.directory / f"data{machine}"
+        token = self.directory / f"token{machine}"
         if machine in self.servers:
             run("umount", "--lazy", mount)
             first_start = []
         else:
             mount.mkdir()
+            token.touch(0o600)
+            token.write_text(self.token)
             join = ["--join", f"{address(1)}:{self.port}"]
             first_start = ["--bootstrap"] if machine == 1 else join
         self.servers[machine] = self.spawn_on(
-            machine, *self.command, "-f", "--insecure", "--data-dir", data,
+            machine, *self.command, "-f", "--keep-mount", "--inotify",
+            "--cluster-token-file", token, "--data-dir", data,
             "--listen", f"{address(machine)}:{self.port}", *first_start, mount,
         )
         wait_for(f"{mount} to be healthy", lambda: self.is_healthy(machine))
@@ -162,7 +188,7 @@ class Gluster(FileSystem):
 
 
 class Etcd(System):
-    """Three members with default options, called over gRPC by h2load."""
+    """Three members with TLS between them. h2load calls its local member over plain gRPC."""
 
     PROGRAMS = ("etcd", "etcdctl", "h2load")
     KEY = b"key"
@@ -175,17 +201,20 @@ class Etcd(System):
         "mix": ["Put"] + 9 * ["Range"],
     }
 
-    def url(self, machine, port=2379):
-        return f"http://{address(machine)}:{port}"
+    def url(self, machine):
+        return f"http://{address(machine)}:2379"
+
+    def peer_url(self, machine):
+        return f"https://{address(machine)}:2380"
 
     def start_server(self, machine):
         self.servers[machine] = self.spawn_on(
             machine, "etcd", "--name", machine, "--data-dir", self.directory / f"data{machine}",
             "--listen-client-urls", self.url(machine),
             "--advertise-client-urls", self.url(machine),
-            "--listen-peer-urls", self.url(machine, 2380),
-            "--initial-advertise-peer-urls", self.url(machine, 2380),
-            "--initial-cluster", ",".join(f"{m}={self.url(m, 2380)}" for m in MACHINES),
+            "--peer-auto-tls", "--listen-peer-urls", self.peer_url(machine),
+            "--initial-advertise-peer-urls", self.peer_url(machine),
+            "--initial-cluster", ",".join(f"{m}={self.peer_url(m)}" for m in MACHINES),
         )
 
     def start(self):

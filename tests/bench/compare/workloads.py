@@ -4,6 +4,7 @@ import random
 import statistics
 import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import NamedTuple
 
 from network import MACHINES
@@ -108,6 +109,7 @@ class Loop(Workload):
         if isinstance(system, FileSystem):
             for path in self.paths:
                 create(system.mount(self.machine(system)) / path)
+            system.list_everywhere({Path(path).parent for path in self.paths})
 
     def measure(self, system, settings, turn):
         if isinstance(system, Etcd):
@@ -328,6 +330,7 @@ class Tar(Workload):
     def measure(self, system, settings, turn):
         target = system.mount(system.follower) / f"{self.name}{turn}"
         target.mkdir()
+        system.list_everywhere([target.name])
         name, contents = tree(TREE_FILES)[-1]
         self.written[system] = f"{target.name}/{name}", contents
         return timed(*self.command(system, settings, target))[0]

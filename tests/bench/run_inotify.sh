@@ -84,5 +84,5 @@ print_machine
 print_cost overwrite
 print_cost read
 print_backlog
-grep inotify-everywhere "$WORK"/n*.log
+not grep inotify-everywhere "$WORK"/n*.log >"$OUTPUT" || fail "all files have counted as watched"
 stop_cluster >"$OUTPUT" 2>&1 || fail "a node has not stopped"

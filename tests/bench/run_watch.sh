@@ -24,7 +24,7 @@ done
 . "$top/tests/bench/lib.sh"
 # shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$top/tests/integration/lib/cluster_lib.sh"
-NODE_OPTIONS= # Measure the default configuration.
+NODE_OPTIONS= # Measure the default timeouts.
 bench=$build/tests/bench/bench_watch
 
 print_memory() {

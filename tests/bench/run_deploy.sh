@@ -30,7 +30,8 @@ HUFFCTL=$build/fs/huffctl
 . "$top/tests/integration/lib/cluster_lib.sh"
 # shellcheck source=tests/integration/lib/background_lib.sh
 . "$top/tests/integration/lib/background_lib.sh"
-NODE_OPTIONS= # Measure the default configuration.
+(umask 077 && head -c 32 /dev/urandom | base64 >"$WORK/token")
+NODE_OPTIONS="--inotify --cluster-token-file $WORK/token" # As huffctl init sets them.
 POLL_PERIOD=0.2 WAIT_LIMIT=900 CALL_LIMIT=900
 
 # measure TEXT: waits for three reloads, and prints the time from $start to the last one.

@@ -73,6 +73,9 @@ int attempt_check(struct deployment *d, struct err *err)
 	const int rv = step_run(switch_check, d, NULL, err);
 
 	list_delete("trial");
+	if (rv != 0) {
+		list_delete("candidate"); /* It may have filled the disk. */
+	}
 	return rv;
 }
 

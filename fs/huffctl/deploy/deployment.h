@@ -26,7 +26,8 @@
  * THE CHECK AND THE SWITCH (switch.c)
  *
  * 5. The candidate is a copy of the directory that has undergone the switch.
- *    A check cannot change the directory or the stage through it.
+ *    A check cannot change the directory or the stage through it. A large
+ *    candidate stays, and its files are reused if their contents still match.
  * 6. Renaming `offer` to `next` commits. Until then the directory is unchanged.
  *    The rest needs no node, and only space that was reserved. It can be
  *    repeated, and every attempt begins by finishing it.

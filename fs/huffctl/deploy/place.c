@@ -195,9 +195,9 @@ struct list place_scan(const struct deployment *d)
 
 bool place_erase(const struct deployment *d)
 {
-	static const char *const names[] = {"offer",   "offer.tmp", "base",
-					    "new",     "stage",     "trial",
-					    "reserve", "reload",    "lock"};
+	static const char *const names[] = {
+		"offer", "offer.tmp", "base",   "new",       "stage",
+		"trial", "reserve",   "reload", "candidate", "lock"};
 
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
 		list_delete(names[i]);

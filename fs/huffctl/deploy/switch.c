@@ -9,7 +9,8 @@
 #include "fs/huffctl/deploy/deployment.h"
 #include "store/base/file.h"
 
-#define CANDIDATE "trial/candidate"
+/* From this size on, the next check reuses the candidate. */
+enum { REUSED_FILES_MIN = 1000 };
 
 /* Directories grow by new names, and saved copies need their parents. */
 enum {
@@ -152,6 +153,28 @@ static void apply(const struct switching *s)
 	remove_below(s, ".");
 }
 
+/* Deletes whatever differs from the directory in an earlier candidate. */
+static void trim_candidate(const struct list *local)
+{
+	const struct list old = list_scan(path_open(".", "candidate", O_RDONLY),
+					  "the candidate");
+	char path[PATH_MAX];
+
+	LIST_EACH (it, &old) {
+		struct item *wanted = list_find(local, it->path);
+
+		if (wanted != NULL && item_can_be_copied(wanted)) {
+			wanted->hash =
+				item_copy(wanted, local->fd, it->path, NULL);
+			if (item_is_at(wanted, old.fd)) {
+				continue;
+			}
+		}
+		(void)snprintf(path, sizeof(path), "candidate%s", it->path + 1);
+		list_delete(path);
+	}
+}
+
 /* Copies the directory, and applies the offer to that copy. */
 static void build_candidate(const struct deployment *d,
 			    const struct list *local)
@@ -164,15 +187,15 @@ static void build_candidate(const struct deployment *d,
 	s.base = stage_load_base(&s.next);
 	list_delete("trial");
 	step_call(mkdir("trial", 0700), "write to", d->work);
+	trim_candidate(local);
 	LIST_EACH (it, local) {
-		(void)snprintf(path, sizeof(path), CANDIDATE "%s",
-			       it->path + 1);
-		if (item_can_be_copied(it)) {
+		(void)snprintf(path, sizeof(path), "candidate%s", it->path + 1);
+		if (item_can_be_copied(it) && mode_at(AT_FDCWD, path) == 0) {
 			item_copy(it, local->fd, it->path, path);
 		}
 	}
-	(void)mkdir(CANDIDATE, 0700);
-	s.root = step_call(open(CANDIDATE, O_RDONLY | O_CLOEXEC), "write to",
+	(void)mkdir("candidate", 0700);
+	s.root = step_call(open("candidate", O_RDONLY | O_CLOEXEC), "write to",
 			   d->work);
 	apply(&s);
 }
@@ -185,6 +208,7 @@ void switch_check(void *deployment)
 	bool passes;
 
 	if (d->check[0] == '\0') {
+		list_delete("candidate");
 		return;
 	}
 	local = place_scan(d);
@@ -192,9 +216,12 @@ void switch_check(void *deployment)
 	if (local.n == 0) { /* The candidate needs a mount point. */
 		step_call(mkdir(d->directory, 0700), "create", d->directory);
 	}
-	passes = shell_run(d, d->check, CANDIDATE, &err);
+	passes = shell_run(d, d->check, "candidate", &err);
 	if (local.n == 0) {
 		(void)rmdir(d->directory);
+	}
+	if (local.n < REUSED_FILES_MIN) {
+		list_delete("candidate");
 	}
 	if (!passes) {
 		step_fail(ERR_EXIT_FAILURE, "rejected %" PRIu64 ": %s",

@@ -100,14 +100,17 @@ local_edits() {
 	check "a purged directory is reported and not refilled" exits_with 1 "$DIR is missing" once
 }
 
-candidate() {
-	locally 'touch 1 2 3 && echo 1 >own'
+# The candidate of a large directory outlasts its check.
+large() {
+	locally 'touch $(seq 1000) && echo 1 >own'
 	must "a check spoils its candidate" once --check \
 		"echo 7 >b; touch -r $SRC/b b extra; chmod 600 1; rm -r 2 sub; ln -s $WORK sub"
 	locally 'cp -p own 5 && echo 2 >own && touch -r 5 own && rm 3'
 	shared 'echo 2 >a'
-	must "the next check runs" once --check "cp -a . $WORK/candidate.seen"
-	check "the candidate is exactly what the directory becomes" is "$(listing "$WORK/candidate.seen")" listing "$DIR"
+	must "the next check runs" once --check "cp -a . $WORK/large.seen"
+	check "a reused candidate is exactly what the directory becomes" is "$(listing "$WORK/large.seen")" listing "$DIR"
+	must "the large deployment is removed" deploy remove "$DIR" --mount "$WORK/m1"
+	check "remove deletes a kept candidate" test ! -e "$WORK/local/.large.deploy"
 }
 
 safety() {
@@ -160,7 +163,7 @@ refusals() {
 	base=$WORK/local/.refusals.deploy/base
 	cp "$base" "$WORK/base"
 	for offset in $(seq 0 8 104); do
-		printf xy | dd of="$base" bs=1 seek="$offset" conv=notrunc status=none
+		printf overlaid | dd of="$base" bs=1 seek="$offset" conv=notrunc status=none
 		check "a listing that is damaged at byte $offset is refused" exits_with 4 "base is damaged" once
 		cp "$WORK/base" "$base"
 	done
@@ -200,7 +203,7 @@ no_history() {
 }
 
 must "two nodes start" start_cluster 2
-[ $# != 0 ] || set -- adding checking local_edits candidate safety refusals reports no_history
+[ $# != 0 ] || set -- adding checking local_edits large safety refusals reports no_history
 for each; do
 	scenario "$each"
 done

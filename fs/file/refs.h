@@ -45,7 +45,7 @@ struct known_inode {
 	unsigned getattrs;     /* Counts the answered ones. */
 	uint32_t nlink;        /* In the last entry that a program got. */
 	uint32_t type;         /* 0 if this struct is unused. */
-	int listings;          /* How often the directory is open. */
+	int listings;          /* The number of open listings. */
 	bool is_watched;       /* inotify_add_watch(2) has checked it. */
 };
 

@@ -286,6 +286,7 @@ static void reply_listing(struct fs *fs, fuse_req_t req, struct listing *l)
 
 	inotify_note_listing(fs->inotify, l->ino, true);
 	if (fuse_reply_open(count_success(req), &fi) != 0) {
+		inotify_note_listing(fs->inotify, l->ino, false);
 		listing_free(fs, l); /* It was interrupted. */
 	}
 }

@@ -102,7 +102,7 @@ struct request {
 	int status;
 	const char *reason;  /* Optional: the cause of an error, for .error. */
 	bool confirmed;      /* Covered by a read barrier. */
-	bool reuses_barrier; /* That of an earlier request of its call. */
+	bool reuses_barrier; /* Its system call has passed a barrier. */
 	bool is_proof;       /* The read must never be stale. */
 	bool rejected;       /* By the state machine; a retry would fail too. */
 	enum caller_intent intent; /* Known once a barrier has timed out. */

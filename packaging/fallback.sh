@@ -6,8 +6,8 @@
 #
 # Usage: fallback.sh explain          say what the other commands do to this machine
 #        fallback.sh programs         build the static programs, in release/work/bin
-#        fallback.sh prepare          create release/work/system, for the tests
-#        fallback.sh test SUITE...    run tests/run.sh there, on a copy of this tree
+#        fallback.sh test SUITE...    run tests/run.sh on a copy of this tree, in
+#                                     release/work/system; the set-up prints to stderr
 
 set -euo pipefail
 umask 022
@@ -23,14 +23,14 @@ explain)
 	cat <<-END
 		This system lacks some libraries, so the work is done as root in a private Debian 13.
 		That installs debootstrap and fuse3 here, downloads about 400 MB and takes 4 GB.
-		To delete it later, run: sudo rm -rf $(printf %q "$BUILD/release")
+		To build natively instead, press Ctrl-C, and run .ci/install to see what is missing.
+		To delete the Debian later, run: sudo rm -rf $(printf %q "$BUILD/release")
 	END
 	exit
 	;;
-programs | prepare) "$top/.ci/install" fallback ;;
-test) ;;
+programs | test) "$top/.ci/install" fallback >&2 ;;
 *)
-	echo "usage: $0 explain|programs|prepare|test [SUITE...]" >&2
+	echo "usage: $0 explain|programs|test [SUITE...]" >&2
 	exit 2
 	;;
 esac
@@ -57,14 +57,11 @@ make_system() {
 
 exec 9>lock
 flock 9
-if [ "$1" = prepare ]; then
-	step base "$release"
-	step system "$(sha256sum <"$top/.ci/install")"
-	copy_sources system/srv/huffleraft "${TEST_SOURCES[@]}"
-	chmod -R a+rX system/srv/huffleraft # Some tests act as another user.
-else
-	# This replaces the first line of the run, whose path is valid only inside.
-	echo "The output continues in $PWD/system/build/tests.log."
-	"$top/tests/lib/enter.sh" . root 'exec env "$@"' \
-		BUILD=/build CI="${CI:-}" tests/run.sh "${@:2}" 9>&- | sed -u 1d
-fi
+step base "$release" >&2
+step system "$(sha256sum <"$top/.ci/install")" >&2
+copy_sources system/srv/huffleraft "${TEST_SOURCES[@]}"
+chmod -R a+rX system/srv/huffleraft # Some tests act as another user.
+# The path that the run itself prints is valid only inside.
+echo "The output continues in $PWD/system/build/tests.log."
+"$top/tests/lib/enter.sh" . root 'exec env "$@"' \
+	BUILD=/build CI="${CI:-}" tests/run.sh "${@:2}" 9>&- | sed -u '/^The full output is in/d'

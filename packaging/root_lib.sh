@@ -95,8 +95,8 @@ copy_base_for_tests() {
 	local i
 
 	copy_base "$1"
-	# The mirror is this machine's, and so is the rule for how old it may be.
-	apt-config dump Acquire::Check-Valid-Until >"$1/etc/apt/apt.conf.d/mirror"
+	# On Debian the mirror is this machine's, and so is the rule for how old it may be.
+	! is_debian || apt-config dump Acquire::Check-Valid-Until >"$1/etc/apt/apt.conf.d/mirror"
 	# A new service would listen on this machine's network.
 	printf '#!/bin/sh\nexit 101\n' >"$1/usr/sbin/policy-rc.d"
 	chmod +x "$1/usr/sbin/policy-rc.d"

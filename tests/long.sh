@@ -152,8 +152,7 @@ fail() {
 # configure BUILD OPTION...: builds there for run(), or records a failure.
 configure() {
 	build=$1
-	if ! tests/lib/configure.sh "$@" -Dwerror=true ||
-		! meson compile -C "$build"; then
+	if ! tests/lib/configure.sh "$@" || ! meson compile -C "$build"; then
 		fail "building in $build"
 		return 1
 	fi

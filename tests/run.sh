@@ -8,7 +8,7 @@
 #
 # Usage: tests/run.sh [SUITE...]   (default: lint unit sim shell)
 #        tests/run.sh --fast       the suite core
-#        tests/run.sh --long       every test; tests/long.sh has its arguments
+#        tests/run.sh --long       also the slow tests; see tests/long.sh
 #
 # A SUITE is lint, unit, sim, shell (the integration tests), core (most of unit,
 # and central tests of sim and shell), asan (the unit tests under sanitizers) or
@@ -65,8 +65,12 @@ begin "installing dependencies"
 	[ $? = 3 ] || exit
 	"$top/packaging/fallback.sh" explain >&3
 	begin "preparing Debian 13"
-	"$top/packaging/fallback.sh" prepare
-	exec "$top/packaging/fallback.sh" test "$@" >&3 2>&3 3>&-
+	status=0
+	"$top/packaging/fallback.sh" test "$@" 3>&- | tee "$build/fallback.log" >&3 || status=1
+	if tail -n 1 "$build/fallback.log" | grep -q '^[0-9]* passed, '; then
+		trap - EXIT
+	fi
+	exit "$status"
 }
 begin "building"
 configure=$top/tests/lib/configure.sh

@@ -138,6 +138,15 @@ lists chaos '20.* s; now unfinished'
 expect 1 '2 passed, 1 failed' 'interrupted chaos-0' tests/run.sh --long posix chaos admin
 expect_next 0 '4 passed, 0 failed' nothing tests/run.sh --long --resume
 
+# Without the libraries, the totals come from the fallback, unless that ends early.
+mkdir "$work/tree/packaging"
+printf '#!/bin/sh\nexit 3\n' >"$work/tree/.ci/install"
+printf '#!/bin/sh\n[ "$1" != test ] || eval "$BREAK"\n' >"$work/tree/packaging/fallback.sh"
+chmod +x "$work/tree/packaging/fallback.sh"
+expect 0 '7 passed, 0 failed' 'echo 7 passed, 0 failed' tests/run.sh
+expect 1 '5 passed, 2 failed' '! echo 5 passed, 2 failed' tests/run.sh
+expect 1 '0 passed, 1 failed' false tests/run.sh
+
 # A suite that no part runs would never be tested.
 suites=$(meson introspect --tests "${1:?a build directory}" |
 	grep -o '"huffleraft:[^"]*' | cut -d : -f 2 | sort -u)

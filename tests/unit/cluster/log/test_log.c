@@ -179,6 +179,7 @@ TEST(an_io_error_fails_the_log, SYNCED_LOG_FIXTURE)
 			logs_append(f, durable + 1, number, 20, 1000);
 		} while (logs_wait_durable(f));
 		assert_int_equal(f->faults, 1);
+		assert_non_null(strstr(f->fault.text, f->dir));
 		/* The log stays failed when the disk recovers. */
 		logs_heal();
 		logs_append(f, f->last + 1, number, 1, 1);

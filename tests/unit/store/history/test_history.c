@@ -13,6 +13,7 @@
 #include "store/base/check.h"
 #include "store/format/version.h"
 #include "store/fsck/fsck.h"
+#include "store/history/fit.h"
 #include "store/history/history.h"
 #include "store/state/delta.h"
 #include "tests/lib/fixtures/records.h"
@@ -456,6 +457,23 @@ TEST(a_named_point_holds_nothing_of_later_temporary_files, FIXTURE)
 	f->time_ns += 102 * HOUR_NS;
 	assert_in_range(prune(f).named_bytes, 1, 200); /* The root's inode. */
 	assert_in_range(size_of(f), 1, 200);
+}
+
+TEST(a_named_point_holds_no_block_that_a_file_gained_later, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "");
+	uint64_t named;
+
+	fill(f, ino, 32 * KIB, 'a');
+	assert_int_equal(point(f, COMMAND_ADD_POINT, "p"), 0);
+	named = store_revision(f->store);
+	fill(f, ino, 512 * KIB, 'b');
+	fill(f, ino, 512 * KIB, 'c');
+	(void)prune(f);
+	f->time_ns += 102 * HOUR_NS;
+	(void)prune(f);
+	assert_int_equal(byte_at(f, named, "a", 32 * KIB - 1), 'a');
+	assert_in_range(size_of(f), 32 * KIB, 64 * KIB);
 }
 
 TEST(named_points_outgrow_the_limit_and_leave_some_history, FIXTURE)
@@ -1022,6 +1040,16 @@ TEST(a_copy_for_a_small_disk_gives_up_named_points_last, VERSION_6)
 	assert_int_equal(status.named_points, 1);
 	assert_int_equal(count_records(f, FAMILY_DATA, 0), 0);
 	assert_true(byte_at(f, named, "a", 0) < 0);
+}
+
+TEST(the_fitting_of_a_snapshot_can_be_stopped, FIXTURE)
+{
+	struct history_fit fit = {.copy = f->store, .history_bytes = KIB};
+
+	(void)create_sparse(f, "a", MIB, 'a');
+	(void)remove_file(f, "a");
+	history_fit_stop(&fit);
+	assert_int_equal(history_fit_run(&fit), -ECANCELED);
 }
 
 TEST(a_full_disk_at_the_sender_of_a_snapshot_is_not_the_receivers, FIXTURE)

@@ -130,6 +130,26 @@ static bool has_other_journal(struct undo *u, const struct mark *m)
 	return false;
 }
 
+static struct source_name *name_of(struct planner *p, const struct mark *m,
+				   struct source_file *file)
+{
+	const size_t size = strlen(m->path) + 1;
+	struct source_name *name =
+		source_allocate(&p->source, sizeof(*name) + size);
+
+	name->file = file;
+	name->old = m->now;
+	memcpy(name->path, m->path, size);
+	return name;
+}
+
+/* The time of a directory tells only of its entries. */
+static bool has_other_time(const struct mark *m, const struct source_file *file)
+{
+	return file != NULL && m->now != NULL && !is_dir_now(m) &&
+	       file->attr.mtime_ns != m->now->attr.mtime_ns;
+}
+
 /* ---- Renames ---------------------------------------------------------- */
 
 /* Returns whether no other selected change involves this end of a rename. */
@@ -142,6 +162,33 @@ static bool is_on_its_own(const struct mark *m)
 		}
 	}
 	return m->selected_n == 1 && !m->is_journal && !m->is_in_holding;
+}
+
+/*
+ * Returns 1 if the rename's transaction has also set the file's attributes, as
+ * an import does. The history may list that under another of its hard links.
+ */
+static int has_unlisted_attrib(struct planner *p, const struct rename *r)
+{
+	struct source_file *before;
+	struct source_name *name;
+	int rv;
+
+	if (r->is_dir || r->revision - r->before == RENAME_EVENTS ||
+	    r->from->wanted->past_links == 1) {
+		return 0;
+	}
+	rv = source_read_one(&p->source, r->before, r->from->path, &before);
+	if (rv != 0 || before == NULL) {
+		return rv;
+	}
+	if (!source_has_access_of(&before->attr, &r->to->now->attr) ||
+	    has_other_time(r->to, before)) {
+		return 1;
+	}
+	name = name_of(p, r->to, before);
+	rv = present_compare_xattrs(p, name, r->to->path);
+	return rv != 0 ? rv : name->xattr_edits != NULL;
 }
 
 /* Rule 1. Gives both ends a verdict, or neither. */
@@ -174,6 +221,10 @@ static int try_to_reverse(struct undo *u, const struct rename *r)
 	}
 	if (expires(p, from) || has_other_journal(u, to)) {
 		return 0;
+	}
+	rv = has_unlisted_attrib(p, r);
+	if (rv != 0) {
+		return MIN(rv, 0);
 	}
 	move = source_allocate(&p->source, sizeof(*move));
 	*move = (struct move){.old = to->now,
@@ -224,19 +275,6 @@ static int handle_renames(struct undo *u)
 
 /* ---- Each path on its own --------------------------------------------- */
 
-static struct source_name *name_of(struct planner *p, const struct mark *m,
-				   struct source_file *file)
-{
-	const size_t size = strlen(m->path) + 1;
-	struct source_name *name =
-		source_allocate(&p->source, sizeof(*name) + size);
-
-	name->file = file;
-	name->old = m->now;
-	memcpy(name->path, m->path, size);
-	return name;
-}
-
 /* Returns 1 if the present equals `file`, which may be NULL, but for times. */
 static int equals(struct planner *p, const struct mark *m,
 		  struct source_file *file)
@@ -256,13 +294,6 @@ static int equals(struct planner *p, const struct mark *m,
 		rv = present_has_value(p, name, m->now, m->path);
 	}
 	return rv == -ENODATA ? 0 : rv;
-}
-
-/* The time of a directory tells only of its entries. */
-static bool has_other_time(const struct mark *m, const struct source_file *file)
-{
-	return file != NULL && m->now != NULL && !is_dir_now(m) &&
-	       file->attr.mtime_ns != m->now->attr.mtime_ns;
 }
 
 /* Returns 1 if the path is as the selected changes have left it. */

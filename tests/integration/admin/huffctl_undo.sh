@@ -318,9 +318,20 @@ check "another user's write through a passing link stays" undoes "g=2" --user ro
 mkdir "$WORK/swapped" && echo 2 >"$WORK/swapped/a" && echo 1 >"$WORK/swapped/b"
 scene 'echo 1 >a; echo 2 >b' "$HUFFCTL import --replace $WORK/swapped . 2>$WORK/said" 'echo 1 >new'
 check "an import's command keeps later work" follows run "a=1 b=2 new=1" cat "$WORK/said"
-scene 'echo 1 >secret; chmod 600 secret' "$HUFFCTL import --delete $WORK/swapped . 2>/dev/null"
-must "an import that renames a file is undone" undo
-check "a file that an import has renamed gets its mode back" is 600 limit stat -c %a "$D/secret"
+
+# An import renames a file that is too large for a transaction, instead of copying it.
+mkdir "$WORK/renamed" && seq 200000 >"$WORK/renamed/new" && : >"$WORK/renamed/z"
+# undoes_renaming SCRIPT: it makes the file `old` from `z`, which has the contents of `new`.
+undoes_renaming() {
+	scene "cp -p $WORK/renamed/new z; $1" "$HUFFCTL import --delete $WORK/renamed ."
+	limit grep -q "moved_from $N/old" "$MNT/.ctl/log" && undo &&
+		trees same "$MNT/.rev/$BEFORE/$N/old" "$D/old"
+}
+check "a file that an import has renamed gets its mode back" undoes_renaming 'chmod 600 z; mv z old'
+for change in 'chmod 600' 'touch -d @1' 'setfattr -n user.a'; do
+	check "an undo restores the \"$change\" of a renamed file with two links" \
+		undoes_renaming "$change z; ln z old"
+done
 scene 'echo 1 >f; ln f g' 'rm f'
 check "a link that returns as a copy is named" exits_with 0 "as a separate file" undo
 scene 'echo 1 >f' 'echo 2 >f' "$HUFFCTL revert --yes --to \$((\$(cat ../.revision) - 1)) . 2>$WORK/said"

@@ -28,6 +28,7 @@ echo "# seed $SEED"
 check "a killed revert under a tight quota can be repeated" kills revert tight
 check "a killed import with room can be repeated" kills import roomy
 check "an undo of an import keeps a rename that came just before it" kills import roomy 6
+check "an undo of an import restores the mode of a renamed hard link" kills import roomy 55963
 for command in import revert; do
 	for quota in roomy tight; do
 		# shellcheck disable=SC2046 # A list of words.

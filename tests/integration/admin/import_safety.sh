@@ -79,6 +79,9 @@ touch "$S/a" "$S/b"
 check "the limit on files stops the reading of a source" exceeds "more than 400 files"
 rm "$S"/n[12]??
 check "files go first if their number requires it" import --delete "$S" "$D"
+must "the limit on files is reached" fresh 'touch $(seq 397); echo 1 >large'
+seq 200000 >"$S/large"
+check "a file goes before its upload if their number requires it" import "$S" "$D"
 
 # archive SCRIPT: imports what Python adds with add(NAME, MODE, HEADERS).
 archive() {

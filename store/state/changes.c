@@ -203,6 +203,12 @@ static void append(struct history_changes *changes, struct history_change *c)
 	*nth(changes, changes->read++) = *c;
 }
 
+/* Kinds are only compared, so any other hash will do. */
+static uint64_t kind_of_series(uint64_t kind)
+{
+	return kind + 1;
+}
+
 int history_changes_next(struct history_changes *changes,
 			 struct history_change *out)
 {
@@ -221,7 +227,8 @@ int history_changes_next(struct history_changes *changes,
 		out->must_stay = true;
 	}
 	if (out->is_in_series && out->kind != out->siblings) {
-		out->kind++; /* Rule 3, unless rule 2 gave it a kind. */
+		/* Rule 3, unless rule 2 gave it a kind. */
+		out->kind = kind_of_series(out->kind);
 	}
 	changes->gap_from = changes->next_from;
 	changes->next_from = out->last + 1;

@@ -9,6 +9,8 @@
 
 /* Under .stale, this is added to the numbers of the inodes. */
 #define STALE_FLAG (1ULL << 62)
+/* Under .rev, the higher bits of an inode's number select the tree. */
+#define PAST_INODES (1ULL << 40)
 
 /* Deployments report here. No undo, revert or import of the root touches it. */
 #define BOARD_DIRECTORY ".huffctl-deploy"

@@ -25,9 +25,6 @@
 
 enum { ITEMS_MAX = 1000000, LIST_PATH_MAX = 1024, OPEN_DIRECTORIES = 16 };
 
-/* In .rev, the higher bits of an inode number select the revision. */
-#define INODE_MASK ((1ULL << 40) - 1)
-
 enum { FORMAT_VERSION = 1, NUMBERS_SIZE = 80 };
 
 _Static_assert(offsetof(struct item, path) == NUMBERS_SIZE,
@@ -49,7 +46,7 @@ static void append(struct list *tree, struct item it, const char *path)
 static struct item describe(const struct stat *st, const char *path)
 {
 	const uint64_t version[] = {
-		st->st_ino & INODE_MASK, (uint64_t)st->st_size,
+		st->st_ino % PAST_INODES, (uint64_t)st->st_size,
 		(uint64_t)st->st_ctim.tv_sec, (uint64_t)st->st_ctim.tv_nsec};
 
 	return (struct item){

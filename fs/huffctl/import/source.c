@@ -15,6 +15,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "fs/huffctl/client/path.h"
 #include "store/base/bytes.h"
 #include "store/base/check.h"
 #include "store/base/timestamp.h"
@@ -23,9 +24,6 @@
 #include "store/store.h"
 
 #define ACL_XATTR "system.posix_acl_access"
-
-/* Under .rev, the higher bits of an inode's number select the tree. */
-#define PAST_INODES ((uint64_t)1 << 40)
 
 enum {
 	ALLOCATION_BYTES = 32, /* What malloc() and the hash tables add. */

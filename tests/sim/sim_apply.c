@@ -74,6 +74,10 @@ static void sweep_due(struct sim_event *event)
 	struct applier *applier = CONTAINER_OF(event, struct applier, sweep);
 	const struct thread_role *before = thread_role();
 
+	/* Time stands still in a crash, so the sweep would repeat forever. */
+	if (applier->host->powered_off) {
+		return;
+	}
 	sweep(applier);
 	thread_set_role(before);
 }

@@ -304,6 +304,10 @@ static int read_event(struct changes *changes)
 	}
 	DL_APPEND(changes->window, c);
 	changes->window_n++;
+	if (newer != NULL && newer->revision == c->revision) {
+		newer->ends_rename =
+			c->op == EVENT_MOVED_TO && newer->op == EVENT_ATTRIB;
+	}
 	/* An undo must see that a renamed file has changed too. */
 	if (newer != NULL &&
 	    !(changes->is_for_undo && c->op == EVENT_MOVED_TO)) {

@@ -33,6 +33,7 @@ struct change {
 	char *from;        /* The former path of the file, or NULL. */
 	bool is_save;      /* It consists of several commands. */
 	bool moves_parent; /* It renames a parent of the selected path. */
+	bool ends_rename; /* An attrib right after a rename in a transaction. */
 	char claim[LOG_LINE_CLAIM_MAX]; /* Escaped, or "". */
 
 	bool is_hidden;      /* It is not selected, or is a step of a save. */

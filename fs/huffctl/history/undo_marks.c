@@ -257,6 +257,21 @@ static bool has_newer_change(const struct mark *m)
 }
 
 /*
+ * Returns whether the transaction changes the path again, and so may remove the
+ * link under which this change is listed.
+ */
+static bool may_lose_link(const struct change *c, const struct mark *m)
+{
+	if (c->first <= c->before) {
+		return false; /* A temporary file has replaced the link. */
+	}
+	if (c->ends_rename) {
+		return false; /* The file is judged under its new name. */
+	}
+	return m->is_selected && m->before == c->before;
+}
+
+/*
  * The history names only one link of a file that has changed in place. Returns
  * the inode of such a file, once for a row of changes, or else 0.
  */
@@ -275,6 +290,9 @@ static uint64_t find_linked(struct undo *u, const struct change *c,
 	m->knows_links = is_in_place && c->first == c->last;
 	if (!is_in_place || is_known) {
 		return 0;
+	}
+	if (may_lose_link(c, m)) {
+		return source_linked_inode(source, c->before, c->path);
 	}
 	ino = source_linked_inode(source, after, c->path);
 	if (ino == 0 ||

@@ -109,6 +109,9 @@ scene 'echo 1 >f; ln f g; ln f h' 'echo 2 >f' 'rm h'
 check "a changed file that has lost one of three links is left" leaves f "f=2 g=2"
 scene 'echo 1 >f; ln f g' 'echo 2 >f; rm f'
 check "a removed link is listed if another keeps its change" leaves f "g=2"
+printf '{"put": [{"path": "%s/g", "value": "2"}], "delete": ["%s/f"]}' $((N + 1)) $((N + 1)) >"$WORK/txn"
+scene 'echo 1 >f; ln f g' "$HUFFCTL --mount $MNT txn <$WORK/txn"
+check "a link is listed if one transaction removes it and writes to another" leaves f "g=2"
 scene 'echo 1 >f; ln f g' 'echo 2 >f; sed -i s/2/3/ f'
 check "a replaced link is listed if another keeps its change" leaves f "f=3 g=2"
 scene 'echo 1 >f; ln f g; chmod +x f' 'echo 2 >f'

@@ -98,6 +98,7 @@ class Round:
         self.disputed = set()  # Those, and the changes above and below them.
         self.gained = set()  # The mistake has made a file there, or moved one there.
         self.shortened = set()  # Or removed.
+        self.temporary = set()  # Its new file there has replaced another, as in a save.
         self.renames = []
         self.named = []  # The operands of the mistake's operations.
         self.theirs = set()  # The contents that others have written.
@@ -161,6 +162,7 @@ class Round:
         for path in differences(old, self.tree):
             if is_mistake:
                 self.wanted.setdefault(path, old.get(path))
+                self.temporary.discard(path)
                 if size_of(self.tree.get(path)) < size_of(old.get(path)):
                     self.shortened.add(path)
                 if path not in old:
@@ -173,7 +175,10 @@ class Round:
         if is_mistake:
             self.named += operation[1:]
         if is_mistake and operation[0] == "rename":
-            self.renames.append(operation[1:])
+            source, target = operation[1:]
+            self.renames.append((source, target))
+            if target in old and self.wanted[source] is None and source not in self.overtaken:
+                self.temporary.add(source)
         if not is_mistake:
             self.theirs |= contents_of(self.tree) - contents_of(old)
             self.revoked |= contents_of(old) - contents_of(self.tree)
@@ -242,7 +247,7 @@ class Round:
     def check(self, now, left):
         assert left <= self.entangled(), f"needlessly left: {left - self.entangled()}"
         for path in now.keys() | self.tree.keys() | self.wanted.keys():
-            if path not in self.wanted or path in left or \
+            if path not in self.wanted or path in left | self.temporary or \
                     any(is_below(path, top) for top in self.renamed_back()):
                 assert now.get(path) == self.tree.get(path), f"{path} has changed"
                 continue

@@ -418,6 +418,7 @@ void wiring_start(struct node *node)
 		.loop = &node->loop,
 		.store = r->store,
 		.log = r->log,
+		.space = &node->space,
 		.consensus = &r->consensus,
 		.logger = &node->logger,
 		.fault_cb = database_failed,

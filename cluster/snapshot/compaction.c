@@ -28,10 +28,11 @@
  *   deletion a reclaim runs only if the files are much larger than their
  *   content, as they are after a failed compaction.
  *
- * Thread: loop, except for the *_work() functions.
+ * Thread: loop, except for the *_work() functions and reclaim_threshold().
  */
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "cluster/replica/throttle.h"
 #include "cluster/snapshot/compaction.h"
@@ -143,12 +144,28 @@ void compaction_committed(struct compaction *c, size_t bytes)
 
 /* ---- Reclaiming space ------------------------------------------------- */
 
+/*
+ * Deleted data must go before writes lack its space, and while a compaction
+ * still fits. So the threshold is at most half of the space above the reserve.
+ */
+static uint64_t reclaim_threshold(const struct compaction *c)
+{
+	const struct space *space = c->config.space;
+	const uint64_t free_bytes = atomic_load(&space->free_bytes);
+	const uint64_t usable =
+		free_bytes - MIN(free_bytes, space->config.reserve_bytes);
+
+	if (c->reclaim_on_full || usable / 2 < COMPACTION_RECLAIM_BYTES_MIN) {
+		return COMPACTION_RECLAIM_BYTES_MIN;
+	}
+	return MIN(usable / 2, COMPACTION_REMOVED_BYTES_MIN);
+}
+
 static int reclaim_work(struct job *job)
 {
 	struct compaction *c = CONTAINER_OF(job, struct compaction, reclaim);
 	struct store *store = c->config.store;
-	uint64_t threshold = c->reclaim_on_full ? COMPACTION_RECLAIM_BYTES_MIN
-						: COMPACTION_REMOVED_BYTES_MIN;
+	uint64_t threshold = reclaim_threshold(c);
 	bool is_wanted = c->has_deletions ||
 			 store_reclaimable(store) >
 				 threshold + store_disk_bytes(store) / 4;

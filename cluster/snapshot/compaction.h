@@ -11,6 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "cluster/disk/space.h"
 #include "cluster/log/log.h"
 #include "cluster/loop/job.h"
 #include "cluster/raft/consensus.h"
@@ -35,7 +36,7 @@ enum {
 	 * plus a quarter of the database's size.
 	 */
 	COMPACTION_REMOVED_BYTES_MIN = 256 * 1024 * 1024,
-	/* The same minimum on a full disk. */
+	/* That minimum falls to this one as the disk fills. */
 	COMPACTION_RECLAIM_BYTES_MIN = 16 * 1024 * 1024,
 };
 
@@ -43,6 +44,7 @@ struct compaction_config {
 	struct loop *loop;
 	struct store *store;
 	struct log *log;
+	const struct space *space;
 	struct consensus **consensus;
 	const struct logger *logger;
 	/* Called when a flush fails with an error other than -ENOSPC. */

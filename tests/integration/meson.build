@@ -281,6 +281,7 @@ long_tests = {
     'resets': ['faults/resets', [], 300],
     'slow_link': ['faults/slow_link', ['member', 'plain'], 400, 'timed'],
     'slow_link_witness_tls': ['faults/slow_link', ['witness', 'tls'], 400, 'timed'],
+    'small_disk': ['faults/small_disk', [], 240],
     'snapshot_rejected': ['faults/snapshot_rejected', [], 240],
     'stale_faults': ['faults/stale_faults', [], 300],
     'stale_restart': ['faults/stale_restart', [], 300],

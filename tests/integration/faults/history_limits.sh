@@ -28,8 +28,8 @@ resize() {
 	mount -o "remount,size=${1}m" "$DISK"
 }
 
-leave_free() {
-	resize $(($(df --output=used -m "$DISK" | tail -n 1) + $1))
+used_mib() {
+	df --output=used -m "$DISK" | tail -n 1
 }
 
 history_between() {
@@ -37,7 +37,16 @@ history_between() {
 }
 
 uses_at_most() {
-	[ "$(df --output=used -m "$DISK" | tail -n 1)" -le "$1" ]
+	[ "$(used_mib)" -le "$1" ]
+}
+
+# squeezed_to MIB: leaves less than a quarter of the disk free while more than
+# MIB is used. A running compaction changes the usage, so one call is not enough.
+squeezed_to() {
+	used=$(used_mib)
+	[ "$used" -le "$1" ] && return
+	resize $((used * 4 / 3 - 10))
+	return 1
 }
 
 has_free() {
@@ -101,8 +110,7 @@ before=$(cat "$M/.revision")
 check "it is removed again" limit rm -r "$M/big"
 check "the node restarts" restart
 check "the older copy makes way" poll history_between 700 900
-check "less than a quarter of the disk is free" leave_free 380
-check "deleted data goes first" poll uses_at_most 990
+check "deleted data goes first when less than a quarter is free" poll squeezed_to 990
 check "the newer copy is whole" is 15 count_kept "$before"
 # Both sizes leave about 150 MiB, once the running compaction has ended.
 check "the disk runs short" poll resize 1085
@@ -126,7 +134,8 @@ check "its space returns" poll uses_at_most 510
 
 check "the limit exceeds the disk" restart --history-bytes 1GiB
 check "the disk shrinks" resize 600
-check "twice its size is overwritten without an error" overwrite "$M/busy" 4 300
+check "deleted data goes before the disk is full" poll has_free 240
+check "twice the disk's size is overwritten without an error" overwrite "$M/busy" 4 300
 check "the history gave way" history_at_most $((400 << 20))
 check "the point outlasted that" holds "$M/.rev/first/key" other
 check "the history returns with the space" \

@@ -6,6 +6,7 @@
 #include <stdatomic.h>
 
 #include "cluster/snapshot/compaction.h"
+#include "store/base/check.h"
 #include "tests/lib/test.h"
 
 enum { INTERVAL = 1000 };
@@ -14,6 +15,7 @@ struct fixture {
 	struct compaction compaction;
 	struct loop loop;
 	struct logger logger;
+	struct space space;
 	struct consensus *consensus; /* Never dereferenced. */
 
 	/* What the mocks return. */
@@ -162,12 +164,14 @@ static int set_up(void **state)
 	assert_non_null(f);
 	now = f;
 	f->logger.fd = -1;
+	f->space.free_bytes = UINT64_C(1) << 40;
 	f->applied = 100;
 	f->consensus = (struct consensus *)(void *)f;
 	assert_int_equal(uv_loop_init(&f->loop.uv), 0);
 	thread_become_loop();
 	config = (struct compaction_config){
 		.loop = &f->loop,
+		.space = &f->space,
 		.consensus = &f->consensus,
 		.logger = &f->logger,
 		.fault_cb = fault_cb,
@@ -536,6 +540,26 @@ TEST(large_deletions_are_reclaimed_on_any_disk, FIXTURE)
 	report_space(f);
 	assert_int_equal(f->reclaims, 1);
 	assert_int_equal(f->flushes, 0);
+}
+
+TEST(less_deleted_data_stays_as_the_disk_fills, FIXTURE)
+{
+	static const struct {
+		uint64_t free_mib;
+		uint64_t kept_mib;
+	} cases[] = {{2000, 256}, {1200, 100}, {1010, 16}, {900, 16}};
+
+	assert_on_loop();
+	f->space.config.reserve_bytes = UINT64_C(1000) << 20;
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		f->space.free_bytes = cases[i].free_mib << 20;
+		for (size_t excess = 0; excess <= 1; excess++) {
+			f->reclaimable = (cases[i].kept_mib << 20) + excess;
+			f->compaction.wait_until_ms = 0;
+			report_space(f);
+			assert_int_equal(f->reclaims, i + excess);
+		}
+	}
 }
 
 /* For example after a compaction that failed without reporting it. */

@@ -32,7 +32,7 @@ must "an empty file gets a TTL" in_shell sh \
 must "it expires in a cluster of one" poll is_gone "$M1/alone"
 must "a node with -o cache joins" join_node 2 -o cache=600
 chmod 711 "$WORK"
-limit chmod 777 "$M1"
+limit chmod 777 "$M2" # A remote change would reach the cache only later.
 
 # ---- Computed attributes ----------------------------------------------
 

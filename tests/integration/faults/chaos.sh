@@ -227,6 +227,7 @@ fault_flap() {
 	node=$(leader_number $ALL) || random_node
 	echo "n$node is cut off again and again"
 	for i in 1 2 3 4; do
+		event fault
 		alone "$node"
 		random 12
 		pause "$random"
@@ -251,6 +252,7 @@ all_serve() {
 
 # Injects one random fault of the row and waits until all nodes serve again.
 one_fault() {
+	event fault
 	kind=$ROW
 	[ "$ROW" != bursts ] || kind=$((count % 3))
 	case $kind in

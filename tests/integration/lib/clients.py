@@ -13,10 +13,12 @@ nanoseconds, followed by one of:
 
   pause NODE, resume NODE    calls on that node cannot return in between
   lost, back                 there is no quorum in between
+  fault                      another fault begins
 
 --clients N  the number of clients (default: two for each DIR)
 --seed N     the seed of their operations
---bound MS   the longest allowed call, not counting pauses of its node
+--bound MS   the longest allowed call, not counting pauses of its node; it starts
+             again, once, if another fault begins during the call
 --gap MS     the longest allowed time without a successful change, not counting
              time without a quorum
 --kill MS    the mean interval at which a client is killed (default: never)
@@ -559,10 +561,9 @@ class Parent:
             yield from mine
             yield from unfinished(number, mine, intended)
 
-    def spans(self, first, last):
-        """Returns (BEGIN, END, NODE) from OUT.events, in monotonic time."""
+    def events(self):
+        """Yields (TIME, WORD, NODE) from OUT.events, in monotonic time."""
         offset = time.time_ns() - time.monotonic_ns()
-        opened, found = {}, []
         try:
             with open(self.args.out + ".events", encoding="utf-8") as file:
                 lines = file.read().splitlines()
@@ -570,11 +571,16 @@ class Parent:
             lines = []
         for line in lines:
             at, what, *node = line.split()
-            node = node[0] if node else ""
+            yield int(at) - offset, what, node[0] if node else ""
+
+    def spans(self, first, last):
+        """Returns (BEGIN, END, NODE) for each pair of these events."""
+        opened, found = {}, []
+        for at, what, node in self.events():
             if what == first:
-                opened.setdefault(node, int(at) - offset)
+                opened.setdefault(node, at)
             elif what == last and node in opened:
-                found.append((opened.pop(node), int(at) - offset, node))
+                found.append((opened.pop(node), at, node))
         now = time.monotonic_ns()
         return found + [(at, now, node) for node, at in opened.items()]
 
@@ -582,16 +588,19 @@ class Parent:
         """Prints a summary; returns false if a requirement was violated."""
         pauses = self.spans("pause", "resume")
         lost = self.spans("lost", "back")
+        faults = [at for at, what, _ in self.events() if what == "fault"]
         counts, ends, slow, anomaly = {}, [self.began, self.ended], [], []
         longest, changes = 0, 0
         for line in lines:
             words = line.split()
             if words[:2] == ["#", "call"]:
                 begin, end, node = int(words[2]), int(words[3]), words[4]
-                took = end - begin - overlap(pauses, begin, end, node)
-                took //= 10**6
+                took = waited_ms(pauses, begin, end, node)
                 longest = max(longest, took)
-                if took > self.args.bound:
+                per_fault = [max(waited_ms(pauses, begin, at, node),
+                                 waited_ms(pauses, at, end, node))
+                             for at in faults if begin < at < end]
+                if min(per_fault, default=took) > self.args.bound:
                     slow.append(f"{took} ms: {words[5]} at node {node}")
             elif words[:2] == ["#", "anomaly"]:
                 anomaly.append(line)
@@ -622,6 +631,11 @@ def overlap(spans, begin, end, node):
     """Returns how much of the node's spans lies between begin and end."""
     return sum(max(0, min(end, b) - max(begin, a))
                for a, b, n in spans if n == node)
+
+
+def waited_ms(pauses, begin, end, node):
+    """Returns the time from begin to end without the node's pauses."""
+    return (end - begin - overlap(pauses, begin, end, node)) // 10**6
 
 
 def files_of(lines):

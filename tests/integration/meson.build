@@ -349,6 +349,7 @@ long_tests = {
     'reload_upgrade': ['admin/reload_rolling', ['2', '0d4301d'], 1200, 'timed'],
     'reload_upgrade_0.6.0': ['admin/reload_rolling', ['2', 'acecdef'], 1200, 'timed'],
     'reload_upgrade_0.7.0': ['admin/reload_rolling', ['2', '438da10'], 1200, 'timed'],
+    'reload_upgrade_0.8.0': ['admin/reload_rolling', ['2', 'ee58c2f'], 1200, 'timed'],
     'small_member_released': ['faults/small_member', ['0d4301d'], 1200],
     'upgrade_three_releases': ['admin/upgrade_three_releases', [], 1200],
     'user_limits_released': ['admin/user_limits', ['released', '55ae1f3'], 300],
@@ -436,6 +437,7 @@ quick_runs = {
   'inotify_cache': ['cluster/inotify', ['cache=600']],
   'released_history_0.6.0': ['admin/released_history', ['acecdef']],
   'released_history_0.7.0': ['admin/released_history', ['438da10']],
+  'released_history_0.8.0': ['admin/released_history', ['ee58c2f']],
 }
 foreach script, arguments : quick_tests
   quick_runs += {paths.name(script): [script, arguments]}

@@ -14,9 +14,10 @@ ctl() {
 	limit "$HUFFCTL" "$@" --mount "$WORK/m3"
 }
 
-# hold NAME KIND: starts a program on n3 that keeps a lock; its process is $!.
+# hold NAME KIND [TYPE]: starts a program on n3 that keeps a lock; its process is $!.
 hold() {
-	python3 "$(dirname "$0")/../lib/locks.py" hold "$WORK/m3/$1" "$2" >"$WORK/$1.out" &
+	python3 "$(dirname "$0")/../lib/locks.py" hold "$WORK/m3/$1" "$2" "${3:-exclusive}" \
+		>"$WORK/$1.out" &
 	track_pid "$!"
 	poll grep -q locked "$WORK/$1.out"
 }
@@ -36,7 +37,7 @@ daemon() {
 
 must "two nodes start" start_cluster 2 --session-timeout 2s
 must "a third joins, with a keeper" join_node 3 --keep-mount
-must "a program takes an fcntl lock" hold app.db posix
+must "a program takes a shared fcntl lock" hold app.db posix shared
 POSIX=$!
 must "a program takes a flock lock" hold job flock
 FLOCK=$!
@@ -48,7 +49,7 @@ kill -CONT "$(daemon)"
 check "the metric counts both lost locks" poll has_lost 2
 check "doctor fails, and names the process and the file" \
 	exits_with 1 "process $POSIX has lost its lock on app.db" ctl doctor
-check "locks lists the lost fcntl lock" lists "^lost +exclusive +fcntl .* $POSIX .* app.db$"
+check "locks lists the lost fcntl lock with its type" lists "^lost +shared +fcntl .* $POSIX .* app.db$"
 check "the node reloads" ctl reload
 check "a reload keeps the process of a lost lock" lists "^lost +exclusive +flock .* $FLOCK .* job$"
 check "a program takes a lock in the new session" hold new flock

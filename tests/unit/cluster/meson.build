@@ -172,6 +172,10 @@ unit_tests += {
     'deps': [fixture_deps['dispatch']],
     'wrap': dispatch_wrapped,
   },
+  'cluster/membership/other_cluster': {
+    'deps': [fixture_deps['dispatch']],
+    'wrap': dispatch_wrapped,
+  },
   'cluster/net/address': {'deps': [cluster_dep]},
   'cluster/net/connection': {'deps': [fixture_deps['connection'], names_dep]},
   'cluster/net/credentials': {'deps': [certificates_dep]},

@@ -187,6 +187,29 @@ static void flush(struct read_index *r, uint64_t index,
 	(void)read_index_flush(r, index, applied, 1000);
 }
 
+TEST(the_deadline_is_that_of_the_oldest_barrier_in_any_stage)
+{
+	struct read_index r;
+	struct waiter confirmed;
+	struct waiter active;
+	struct waiter next;
+
+	thread_become_loop();
+	begin(&r, READ_INDEX_LEADER);
+	add(&r, &confirmed, 1, 1000);
+	flush(&r, 50, 49);
+	read_index_receive_pong(&r, 2, 7, sent.ping_id);
+	flush(&r, 50, 49);
+	add(&r, &active, 2, 1010);
+	flush(&r, 50, 49);
+	add(&r, &next, 3, 1020);
+	assert_int_equal(read_index_deadline_ms(&r), 1000 + TIMEOUT_MS);
+	read_index_expire(&r, 1000 + TIMEOUT_MS);
+	assert_int_equal(read_index_deadline_ms(&r), 1010 + TIMEOUT_MS);
+	read_index_expire(&r, 1010 + TIMEOUT_MS);
+	assert_int_equal(read_index_deadline_ms(&r), 1020 + TIMEOUT_MS);
+}
+
 TEST(a_round_needs_a_quorum_in_the_same_term)
 {
 	struct read_index r;

@@ -319,6 +319,27 @@ TEST(an_owner_with_too_many_ranges_is_not_trimmed, REQUEST_FIXTURE)
 	release_handle(f->fs, handle);
 }
 
+TEST(a_restored_lock_keeps_its_whole_range, REQUEST_FIXTURE)
+{
+	struct handle *handle = open_file(f);
+	struct files *files = &f->fs->files;
+	struct lock_owner *owner =
+		lock_owner_begin(files, handle, OWNER, POSIX);
+	const struct saved_range saved = {.ino = owner->ino,
+					  .owner = owner->id,
+					  .start = 10,
+					  .end = 19,
+					  .type = LOCK_TYPE_SHARED};
+
+	end(f, owner, LOCK_OUTCOME_HELD, SESSION);
+	lock_owner_restore_range(files, &saved);
+	assert_int_equal(owner->told.n_held, 1);
+	assert_int_equal(owner->told.held[0].start, 10);
+	assert_int_equal(owner->told.held[0].end, 19);
+	assert_int_equal(owner->told.held[0].type, LOCK_TYPE_SHARED);
+	release_handle(f->fs, handle);
+}
+
 TEST(an_unknown_owner_has_no_identity, REQUEST_FIXTURE)
 {
 	struct handle *handle = open_file(f);

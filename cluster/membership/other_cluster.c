@@ -279,8 +279,9 @@ bool other_cluster_explain(const struct other_cluster *o,
 		problem_advise(
 			out,
 			"if this node has lost its data, --bootstrap has "
-			"created a second cluster: stop the node, move "
-			"its data directory away and start it with --join");
+			"created a second cluster: stop this node, run huffctl "
+			"member remove on a member, move this data directory "
+			"away, and start with --join in place of --bootstrap");
 	} else if (member != NULL && !member->is_idle) {
 		problem_set(out, PROBLEM_OTHER_CLUSTER_SEEN,
 			    "%s is a member of cluster %016" PRIx64

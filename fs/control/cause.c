@@ -30,7 +30,8 @@ struct cause cause_of_member_error(int error)
 	} causes[] = {
 		{0, {"", ""}},
 		{ENOTEMPTY,
-		 {"Has no data of this cluster", "run huffctl member remove"}},
+		 {"Has no data of this cluster",
+		  "stop that node, and then run huffctl member remove"}},
 		{ESTALE,
 		 {"Another node has its address", "run huffctl member remove"}},
 		{ENOTRECOVERABLE, {"Rolled back", "run huffctl doctor there"}},
@@ -207,7 +208,7 @@ static bool explain_refused_removal(const struct search *s,
 		return say(s,
 			   "not applied: without %s there would be no quorum, "
 			   "with %u of %u voters reachable; first start %s, or "
-			   "run huffctl member remove %s",
+			   "stop it for good and run huffctl member remove %s",
 			   label(target), reachable, voters, label(down),
 			   label(down));
 	}

@@ -109,6 +109,7 @@ quick_tests = {
   'cluster/round_trips': [],
   'cluster/same_configuration': [],
   'faults/sizeless_disk': [],
+  'cluster/second_cluster': [],
   'admin/snapshot_file': [],
   'admin/stop_waiting': [],
   'cluster/stale': [],

@@ -43,8 +43,8 @@ struct report_member {
 	char address[REPORT_ADDRESS_MAX];
 	char role[REPORT_WORD_MAX];
 	char version[REPORT_WORD_MAX];
-	char error[REPORT_WORD_MAX]; /* Of the last attempt to connect. */
-	char cause[REPORT_WORD_MAX]; /* Its two parts. */
+	char error[2 * REPORT_WORD_MAX]; /* Of the last attempt to connect. */
+	char cause[REPORT_WORD_MAX];     /* Its two parts. */
 	char remedy[REPORT_WORD_MAX];
 	bool shares_name;
 	bool is_self;

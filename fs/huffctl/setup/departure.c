@@ -159,7 +159,7 @@ static bool check_quorum(const struct departure *d, const struct others *o)
 	} else {
 		(void)snprintf(
 			advice, sizeof(advice),
-			"First start %s, or remove it with: huffctl member remove %s",
+			"First start %s, or stop it for good and remove it with: huffctl member remove %s",
 			o->offline_voter->address, o->offline_voter->id);
 		refuse(d, "the others would lose their quorum", advice);
 	}

@@ -130,12 +130,12 @@ rm -r "$WORK/d2"
 check "the follower is reinstalled" start_empty 2
 select_node 1
 check "the table says so" poll eval 'ctl status | grep -A 1 "^n2 .* unreachable" |
-	grep "^  .*no data of this cluster; run huffctl member remove"'
+	grep "^  .*no data of this cluster; stop that node, and then run huffctl member remove"'
 check "a script gets only rows, each with all columns" is "" \
 	eval 'ctl member list | awk "NF != 7"'
 check "a terminal gets the reason too" exits_with 0 "no data of this cluster" \
 	limit script -qec "$HUFFCTL member list --mount $MNT" /dev/null
-check "doctor suggests member remove" exits_with 1 "Run huffctl member remove." ctl doctor
+check "doctor suggests member remove" exits_with 1 "then run huffctl member remove." ctl doctor
 check "member remove, by name" is "n2 was removed" ctl member remove n2
 check "node 1 restarts alone" eval 'stop_cluster &&
 	launch_node 1 --request-timeout 300ms --election-timeout 300ms \

@@ -425,7 +425,11 @@ void join_explain(const struct join *join, const struct consensus_view *view,
 		problem_append(out, join->is_listed
 					    ? "--join names no other node"
 					    : "it has no --join");
-		problem_advise(out, "run huffctl member add %s on a member",
-			       own);
+		problem_advise(
+			out,
+			"to create a cluster, stop this node, and run huffctl "
+			"init or start the node with --bootstrap; to join one, "
+			"run huffctl member add %s on a member",
+			own);
 	}
 }

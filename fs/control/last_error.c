@@ -294,7 +294,9 @@ static void put_unavailable(FILE *f, const struct node_status *status,
 {
 	switch (status->state) {
 	case NODE_UNJOINED:
-		(void)fputs("this node is not a member of a cluster yet", f);
+		(void)fputs("this node is not a member of a cluster yet; "
+			    "see .health",
+			    f);
 		return;
 	case NODE_REMOVED:
 		(void)fputs("this node was removed from its cluster", f);

@@ -59,6 +59,7 @@ quick_tests = {
   'faults/undo_model': ['10', '1'], # Rounds, and the first seed.
   'admin/huffctl_join': [],
   'admin/huffctl_join_forwarded': [],
+  'admin/first_start': [],
   'admin/new_node_defaults': [],
   'admin/huffctl_leave': [],
   'admin/huffctl_lock': [],

@@ -271,7 +271,7 @@ TEST(each_user_sees_their_own_last_error, FIXTURE)
 	record_failure(f, 1001, ROOT, "c");
 	assert_matches(last_error_text(r, 1000),
 		       STAMP "mkdir /b: not applied: this node is not a member "
-			     "of a cluster yet\n$");
+			     "of a cluster yet; see .health\n$");
 	assert_matches(last_error_text(r, 1001), "mkdir /c: ");
 	assert_matches(last_error_text(r, 0), "^$");
 }

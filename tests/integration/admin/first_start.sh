@@ -1,0 +1,45 @@
+#!/bin/sh
+#
+# Starts the daemon without --bootstrap or --join, as a new user does, and
+# follows its advice for creating a cluster.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/setup_lib.sh
+. "$(dirname "$0")/../lib/setup_lib.sh"
+
+need_fuse
+
+ADVICE="create a cluster, stop this node, and run huffctl init or start the node with --bootstrap"
+
+starts_unjoined() {
+	launch && wait_for_state unjoined
+}
+
+# write_to DIR
+write_to() {
+	in_shell sh 'echo v >"$1/key"' "$1"
+}
+
+must "a node starts without a cluster" starts_unjoined
+check ".health says how to create a cluster, and how to join one" \
+	limit grep "to $ADVICE; to join one, run huffctl member add" "$MNT/.health"
+check "doctor says how to create a cluster" \
+	exits_with 1 "To $ADVICE" limit "$HUFFCTL" doctor --mount "$MNT"
+must "the node stops" stop_node
+must "the node starts with --bootstrap" start_node
+check "the bootstrapped node takes a write" write_to "$MNT"
+must "the node stops" stop_node
+
+rm -r "$DATA"
+must "a node starts without a cluster" starts_unjoined
+must "the node stops" stop_node
+check "init names the command that clears the unjoined node's data directory" \
+	exits_with 2 "run: huffctl leave --config $WORK/n1/node.conf --data-dir $DATA" \
+	set_up init 1 --data-dir "$DATA"
+must "that command succeeds" leave 1 --data-dir "$DATA"
+check "init then creates a cluster" init_node 1 --data-dir "$DATA"
+check "the node of init takes a write" write_to "$(mount_of 1)"
+must "the node stops" stop_daemon "$DATA"
+
+finish

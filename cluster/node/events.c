@@ -1,5 +1,6 @@
 /* Logs the changes of the published status; see events.h. */
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "cluster/node/node_i.h"
 
@@ -33,11 +34,18 @@ static void log_leader(struct node *node, const struct consensus_view *view)
 		     view->term, node_state_name(node->status.published.state));
 }
 
-/* The short gap of a start or of an ordinary election is no loss of quorum. */
+/*
+ * The short gap of a start or of an ordinary election is no loss of quorum.
+ * After SERVICE_OUTAGE_MS, silent voters no longer count as reachable.
+ */
 static void log_quorum(struct node *node)
 {
 	const struct node_status *s = &node->status.published;
 	struct events *logged = &node->events;
+	const bool is_minority = s->voters_reachable <= s->voters / 2;
+	const uint64_t gap_ms =
+		MAX(2 * (uint64_t)node->config.election_timeout_ms,
+		    SERVICE_OUTAGE_MS);
 	uint64_t now_ms = uv_now(&node->loop.uv);
 
 	if (s->has_quorum) {
@@ -50,14 +58,13 @@ static void log_quorum(struct node *node)
 		}
 		logged->quorum_lost_ms = 0;
 	} else if (logged->quorum_lost_ms == 0 &&
-		   ((s->has_had_quorum &&
-		     s->voters_reachable <= s->voters / 2) ||
-		    now_ms - node->status.quorum_lost_ms >=
-			    2 * (uint64_t)node->config.election_timeout_ms)) {
+		   ((s->has_had_quorum && is_minority) ||
+		    now_ms - node->status.quorum_lost_ms > gap_ms)) {
 		logged->quorum_lost_ms = node->status.quorum_lost_ms;
 		logger_event(&node->logger, LOGGER_WARNING, "quorum-lost",
-			     "reachable=%u voters=%u term=%" PRIu64,
-			     s->voters_reachable, s->voters, s->term);
+			     "reachable=%u voters=%u term=%" PRIu64 " cause=%s",
+			     s->voters_reachable, s->voters, s->term,
+			     is_minority ? "too-few-voters" : "no-leader");
 	}
 }
 

@@ -108,7 +108,33 @@ static uint64_t leader_stored(const struct node *node)
 
 static ON_LOOP bool is_reachable(struct node *node, uint64_t id)
 {
-	return id == node->identity.node_id || peers_is_up(&node->peers, id);
+	return id == node->identity.node_id ||
+	       (peers_is_up(&node->peers, id) &&
+		peers_find(&node->peers, id)->connection->received_ms >=
+			node->status.heard_since_ms);
+}
+
+/*
+ * A connection outlasts its link by seconds, so a node without a leader counts
+ * only the members that it still hears. A leader that steps down in its own
+ * term has missed their answers to heartbeats, and so knows sooner.
+ */
+static ON_LOOP void update_heard_since(struct node *node,
+				       const struct consensus_view *view)
+{
+	struct status *status = &node->status;
+	const uint64_t now_ms = uv_now(&node->loop.uv);
+	const bool stepped_down = status->published.state == NODE_LEADER &&
+				  status->published.term == view->term;
+	const uint64_t silence_ms =
+		stepped_down ? node->config.election_timeout_ms / 3
+			     : SERVICE_OUTAGE_MS;
+
+	if (view->leader != 0) {
+		status->heard_since_ms = 0;
+	} else if (now_ms > status->heard_since_ms + silence_ms) {
+		status->heard_since_ms = now_ms - silence_ms;
+	}
 }
 
 static void fill_from_peer(const struct peer *peer, struct node_member *out)
@@ -255,6 +281,7 @@ void status_publish(struct node *node, const struct consensus_view *view,
 		read_index_is_linearizable(&node->replica.read_index);
 	out->uninitialised = uninitialised;
 	explain_membership(node, view, &out->membership);
+	update_heard_since(node, view);
 	out->leader_id = view->leader;
 	out->term = view->term;
 	out->history = node->pruning.status;

@@ -16,6 +16,8 @@ struct status {
 	/* The match indexes that the leader reported last. */
 	struct wire_match matches[WIRE_MATCHES_MAX];
 	unsigned n_matches;
+	/* A member that has been silent since this time is unreachable. */
+	uint64_t heard_since_ms;
 
 	/* Shared. */
 	_Atomic enum node_state state; /* Of `published`, for node_state(). */

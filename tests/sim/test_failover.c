@@ -159,18 +159,25 @@ static bool has_leader(void)
 	return machine_leader() != NULL;
 }
 
+static struct node_status status_of(const struct machine *m)
+{
+	struct sim_host *before = sim_enter(m->host);
+	struct node_status status;
+
+	node_status(m->node, &status);
+	(void)sim_enter(before);
+	return status;
+}
+
 static bool is_settled(void)
 {
 	for (unsigned i = 0; i < voters; i++) {
 		struct node_status status;
-		struct sim_host *before;
 
 		if (!machine_is_up(&machines[i])) {
 			return false;
 		}
-		before = sim_enter(machines[i].host);
-		node_status(machines[i].node, &status);
-		(void)sim_enter(before);
+		status = status_of(&machines[i]);
 		if (!status.has_quorum || status.voters_reachable != voters) {
 			return false;
 		}
@@ -296,6 +303,51 @@ static void killed_leader_far_away(void)
 static void silent_leader(void)
 {
 	expect_wait(fail_over(true, false), 400 * MS, 5000 * MS);
+}
+
+/* ---- A minority is cut off ---------------------------------------------- */
+
+/*
+ * Cuts `m` and `companion` off from the rest. From `after_us` on, `m` must
+ * count just these two as reachable whenever it reports no quorum.
+ */
+static void cut_off(const struct machine *m, const struct machine *companion,
+		    uint64_t after_us)
+{
+	unsigned side_of[SIM_HOSTS_MAX] = {0};
+	struct node_status status;
+
+	side_of[m->host->number] = 1;
+	side_of[companion->host->number] = 1;
+	run_for(sim_random_below(1000 * MS));
+	faults_partition(side_of);
+	run_for(after_us);
+	for (unsigned ms = 0; ms < 2 * PEERS_SILENCE_MS; ms += 10) {
+		status = status_of(m);
+		if (!status.has_quorum && status.voters_reachable != 2) {
+			invariant_violated("no quorum, but %u voters reachable",
+					   status.voters_reachable);
+		}
+		run_for(10 * MS);
+	}
+	if (status.has_quorum) {
+		invariant_violated("a minority has a quorum");
+	}
+	faults_heal();
+	settle();
+}
+
+static void leader_cut_off(void)
+{
+	settle();
+	cut_off(leader, follower(1), 0);
+}
+
+/* Followers hear from each other, and publish their status, once a second. */
+static void follower_cut_off(void)
+{
+	settle();
+	cut_off(follower(1), follower(2), (SERVICE_OUTAGE_MS + 1000) * MS);
 }
 
 /* ---- The leader's disk hangs -------------------------------------------- */
@@ -478,6 +530,9 @@ static const struct scenario scenarios[] = {
 	{"delays split no vote", 0, 3, 0, killed_leader_far_away, NULL},
 	{"delays split no vote", 0, 5, 0, killed_leader_far_away, NULL},
 	{"a silent leader gets the timeout", 0, 3, 0, silent_leader, NULL},
+	{"a cut-off leader counts a minority", 0, 5, 0, leader_cut_off, NULL},
+	{"a cut-off follower counts a minority", 0, 5, 0, follower_cut_off,
+	 NULL},
 	{"a lost log tail loses no write", 0, 3, 0, crash_ahead_of_disk, NULL},
 	{"memory is bounded", 0, 3, 0, large_writes_ahead_of_disk, NULL},
 	{"a hung disk stops the leader", 0, 3, 0, disk_stays_hung, NULL},

@@ -132,9 +132,13 @@ static void print_cluster(const struct page *page, const struct report *report)
 		print_field(page, "Leader:", "none");
 	}
 	print_field(page, "Quorum:",
-		    "%s, %" PRId64 " of %" PRId64 " voters reachable",
+		    "%s, %" PRId64 " of %" PRId64 " voters reachable%s",
 		    report->has_quorum ? "yes" : "no", report->voters_reachable,
-		    report->voters);
+		    report->voters,
+		    !report->has_quorum && report->voters_reachable >
+						   report->voters / 2
+			    ? ", but no leader"
+			    : "");
 }
 
 void table_print_status(const struct page *page, const struct report *report)

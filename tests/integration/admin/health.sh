@@ -53,7 +53,7 @@ check "the log has the leader" \
 	logged 2 "info leader-changed .*address=$(address_of 1) "
 check "the log has the new member" logged 1 "info members-changed voters=2 "
 check "the follower is killed" kill_node_of 2
-check "the log has the loss of quorum" logged 1 "warning quorum-lost reachable=1 "
+check "the log has the loss of quorum" logged 1 "warning quorum-lost reachable=1 .* cause=too-few-voters"
 launch_node 2 --disk-reserve 1000TiB
 check "the log has its return" logged 1 "info quorum-regained "
 check "the other node reports the full disk" \

@@ -219,6 +219,10 @@ TEST(rows_and_reminders_follow_the_state)
 	static const char *const cases[][3] = {
 		{"{}", "{'online':false,'error':'No route'}",
 		 "unreachable\n  No route\n"},
+		{"{'quorum':false}", "{}",
+		 "no, 3 of 3 voters reachable, but no leader\n"},
+		{"{'quorum':false,'voters_reachable':1}", "{}",
+		 "no, 1 of 3 voters reachable\n"},
 		{"{}", "{'disk_full':true}", "0.2.0    disk-full\n"},
 		{"{}", "{'role':'standby','match':0}",
 		 "standby  -    0.2.0    catching-up\n"},

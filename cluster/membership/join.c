@@ -215,7 +215,8 @@ static struct failure describe(const struct join *join)
 			error,
 			"the leader cannot reach this node's advertised address",
 			"open this node's port in the firewalls on the way, or "
-			"correct that address"};
+			"correct that address; behind NAT, forward a port and "
+			"give the outside address to --advertise"};
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(known); i++) {
 		if (known[i].error == error) {

@@ -27,6 +27,9 @@ check "join refuses to advertise the inviting node's address" leaves_nothing 2 2
 	join_node 2 --advertise "$(relay_of 1)"
 check "join fails if the advertised port is not forwarded" leaves_nothing 2 1 "$(relay_of 3)" \
 	join_node 2 --advertise "$(relay_of 3)"
+cp "$WORK/captured" "$WORK/refusal"
+check "the refusal of an unreachable address names --advertise" \
+	grep "behind NAT, .* --advertise" "$WORK/refusal"
 
 must "a node joins behind a forwarded port" join_node 2 --advertise "$(relay_of 2)"
 check "the second member has its advertised address" is_voter "$(relay_of 2)"

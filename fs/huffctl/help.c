@@ -6,7 +6,7 @@
 #include "fs/config/option_table.h"
 #include "fs/huffctl/output.h"
 
-enum { NAME_WIDTH = 10, OPTION_WIDTH = 17 };
+enum { NAME_WIDTH = 10, OPTION_WIDTH = 19 };
 
 /* How the help shows the value. */
 static const char *const value_names[] = {

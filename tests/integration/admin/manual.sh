@@ -100,6 +100,8 @@ explains_all() {
 }
 
 check "each command and each group has its help" explains_all
+check "two spaces separate each option from its description" is "" \
+	eval 'help_of_all | sed -En "/^  (    |-., )--[a-z-]+( [A-Z]+)?  /d; /^  (    |-., )--/p"'
 check "the list of commands fits 80 columns and 40 lines" is "" \
 	in_shell sh '"$1" help | sed -n "/.\{81\}/p; 41p"' "$HUFFCTL"
 

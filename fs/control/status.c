@@ -321,9 +321,12 @@ char *status_text(const struct node_status *s)
 	(void)fprintf(f, "applied: %" PRIu64 "\n", s->applied);
 	(void)fprintf(f, "lag: %" PRIu64 "\n", lag(s));
 	(void)fprintf(f, "voters: %u\n", s->voters);
-	(void)fprintf(f, "quorum: %s, %u of %u voters reachable\n",
+	(void)fprintf(f, "quorum: %s, %u of %u voters reachable%s\n",
 		      s->has_quorum ? "yes" : "no", s->voters_reachable,
-		      s->voters);
+		      s->voters,
+		      !s->has_quorum && s->voters_reachable > s->voters / 2
+			      ? ", but no leader"
+			      : "");
 	(void)fprintf(f, "pending: %" PRIu64 "\n", s->pending);
 	(void)fprintf(f, "db-bytes: %" PRIu64 "\n", s->db_bytes);
 	(void)fprintf(f, "log-bytes: %" PRIu64 "\n", s->log_bytes);

@@ -222,6 +222,19 @@ TEST(every_state_has_a_name)
 	}
 }
 
+TEST(a_majority_without_a_quorum_is_explained)
+{
+	struct node_status s = follower_status();
+	char *text;
+
+	s.has_quorum = false;
+	text = status_text(&s);
+	assert_non_null(strstr(
+		text,
+		"\nquorum: no, 3 of 5 voters reachable, but no leader\n"));
+	free(text);
+}
+
 /* The two indexes are read at different times, so applied can exceed commit. */
 TEST(a_lag_is_never_negative)
 {

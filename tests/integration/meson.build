@@ -346,6 +346,7 @@ long_tests = {
   'upgrades': {
     'config_released': ['admin/config_released', [], 1200],
     'inotify_watches_released': ['cluster/inotify_watches', ['released', '438da10'], 1200],
+    'released_history_0.7.0': ['admin/released_history', ['438da10'], 300],
     'reload_machine_released': ['admin/reload_machine', ['0d4301d'], 1200],
     'reload_released': ['admin/reload_checks', ['released', '1e72871'], 1200],
     'reload_upgrade': ['admin/reload_rolling', ['2', '0d4301d'], 1200, 'timed'],
@@ -438,7 +439,6 @@ integration_timeout = 900 * time_factor # Seconds; most tests need about 10.
 quick_runs = {
   'inotify_cache': ['cluster/inotify', ['cache=600']],
   'released_history_0.6.0': ['admin/released_history', ['acecdef']],
-  'released_history_0.7.0': ['admin/released_history', ['438da10']],
   'released_history_0.8.0': ['admin/released_history', ['ee58c2f']],
 }
 foreach script, arguments : quick_tests

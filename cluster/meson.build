@@ -70,6 +70,8 @@ cluster_lib = static_library(
   'node/wiring.c',
   'node/witness.c',
   'quarantine/duplicate.c',
+  'quarantine/missing_address.c',
+  'quarantine/missing_data.c',
   'quarantine/quarantine.c',
   'quarantine/rollback.c',
   'quarantine/superseded.c',

@@ -545,9 +545,10 @@ static bool is_own_db(const struct datadir *d, const char *name)
 static bool is_leftover(const struct datadir *d, const char *name)
 {
 	static const char *const temporary[] = {
-		"address.tmp",  "ballast.tmp", "current.tmp", "damaged.tmp",
-		"identity.tmp", "members.tmp", "origin.tmp",  "quarantine.tmp",
-		"stand-in.tmp", "vote.tmp",    REMOVED,
+		"address.tmp", "ballast.tmp",    "current.tmp",
+		"damaged.tmp", "identity.tmp",   "members.tmp",
+		"origin.tmp",  "quarantine.tmp", "stand-in.tmp",
+		"vote.tmp",    REMOVED,          "address.local.tmp",
 	};
 
 	return is_listed(name, temporary, ARRAY_SIZE(temporary)) ||
@@ -822,6 +823,22 @@ int datadir_set_log_aligned(struct datadir *datadir, struct err *err)
 	return rv;
 }
 
+bool datadir_is_gone(const struct datadir *datadir)
+{
+	char path[DATADIR_PATH_MAX];
+	struct stat named;
+	struct stat held;
+
+	join_path(path, datadir, IDENTITY);
+	if (stat(path, &named) != 0) {
+		return errno == ENOENT || errno == ENOTDIR;
+	}
+	/* A copy has an identity too, but not the file that is locked. */
+	join_path(path, datadir, LOCK);
+	return stat(path, &named) == 0 && fstat(datadir->lock_fd, &held) == 0 &&
+	       (named.st_dev != held.st_dev || named.st_ino != held.st_ino);
+}
+
 void datadir_mark_stopping(const struct datadir *datadir)
 {
 	dir_lock_mark_stopping(datadir->lock_fd);
@@ -886,7 +903,13 @@ static int write_mark(struct datadir *d, enum datadir_origin command,
 static bool is_old_state(const struct datadir *d, const char *name)
 {
 	static const char *const names[] = {
-		ADDRESS, ORIGIN, "applied", "members", "damaged", "quarantine",
+		ADDRESS,
+		ORIGIN,
+		"applied",
+		"members",
+		"damaged",
+		"quarantine",
+		DATADIR_LOCAL_ADDRESS,
 	};
 
 	return is_listed(name, names, ARRAY_SIZE(names)) ||

@@ -5,6 +5,7 @@
  *    <data>/LOCK       locked by the process that uses it (dir_lock.h)
  *    <data>/identity   cluster version, node ID and cluster ID
  *    <data>/address    the address under which the cluster knows this node
+ *    <data>/address.local  the machine had it (quarantine/missing_address.h)
  *    <data>/origin     the cluster that this one was recovered or restored from
  *    <data>/vote       Raft term and vote (vote.h)
  *    <data>/log/       Raft log segments (log/log.h)
@@ -36,7 +37,9 @@ enum {
 };
 
 /* The address of a recovered or restored node until its first start. */
-#define DATADIR_NO_ADDRESS "unknown"
+#define DATADIR_NO_ADDRESS    "unknown"
+
+#define DATADIR_LOCAL_ADDRESS "address.local"
 
 /* The huffctl command that created a cluster from the data of another. */
 enum datadir_origin {
@@ -112,6 +115,9 @@ int datadir_peek(struct datadir *out, const char *path,
  * and before it joins a cluster.
  */
 bool datadir_had_log(const struct datadir *datadir) OFF_LOOP;
+
+/* Returns true if an open directory was deleted, emptied, moved or replaced. */
+bool datadir_is_gone(const struct datadir *datadir) ANY_THREAD;
 
 /* How far the vote, the log and the database have advanced. */
 struct datadir_state {

@@ -8,6 +8,7 @@
  *
  * `lock` is never held during disk I/O.
  */
+#include <dirent.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -208,6 +209,24 @@ size_t log_queued_bytes(const struct log *log)
 uint64_t log_disk_bytes(const struct log *log)
 {
 	return atomic_load(&log->disk_bytes);
+}
+
+bool log_is_deleted(const char *dir)
+{
+	DIR *stream = opendir(dir);
+	const struct dirent *entry;
+	bool is_deleted;
+
+	if (stream == NULL) {
+		return errno == ENOENT;
+	}
+	do {
+		errno = 0;
+		entry = readdir(stream);
+	} while (entry != NULL && segment_parse_name(entry->d_name) == 0);
+	is_deleted = entry == NULL && errno == 0;
+	(void)closedir(stream);
+	return is_deleted;
 }
 
 const struct histogram *log_sync_durations(const struct log *log)

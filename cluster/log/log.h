@@ -181,6 +181,9 @@ int log_entry_info(const struct log *log, uint64_t index, uint64_t *term,
 /* Returns the size of all segment files, including the spare. */
 uint64_t log_disk_bytes(const struct log *log) ANY_THREAD;
 
+/* Returns true if `dir` has no segment. An open log always keeps one there. */
+bool log_is_deleted(const char *dir) ANY_THREAD;
+
 /* Returns the durations of the syncs that made appended records durable. */
 const struct histogram *log_sync_durations(const struct log *log) ANY_THREAD;
 

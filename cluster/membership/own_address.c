@@ -4,13 +4,13 @@
 #include <errno.h>
 #include <ifaddrs.h>
 #include <netdb.h>
-#include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "cluster/membership/join.h"
 #include "cluster/net/address.h"
+#include "cluster/net/listen_address.h"
 
 enum location { LOCATION_UNKNOWN, LOCATION_HERE, LOCATION_ELSEWHERE };
 
@@ -19,33 +19,6 @@ static long port_of(const char *address)
 	const char *colon = strrchr(address, ':');
 
 	return colon == NULL ? 0 : strtol(colon + 1, NULL, 10);
-}
-
-static bool is_same_host(const struct sockaddr *a, const struct sockaddr *b)
-{
-	const struct sockaddr_in *a4 = (const void *)a;
-	const struct sockaddr_in *b4 = (const void *)b;
-	const struct sockaddr_in6 *a6 = (const void *)a;
-	const struct sockaddr_in6 *b6 = (const void *)b;
-
-	if (a->sa_family != b->sa_family) {
-		return false;
-	}
-	return a->sa_family == AF_INET
-		       ? a4->sin_addr.s_addr == b4->sin_addr.s_addr
-		       : IN6_ARE_ADDR_EQUAL(&a6->sin6_addr, &b6->sin6_addr);
-}
-
-/* A trial bind() would accept any address if ip_nonlocal_bind is set. */
-static bool is_local(const struct sockaddr *address, const struct ifaddrs *own)
-{
-	for (; own != NULL; own = own->ifa_next) {
-		if (own->ifa_addr != NULL &&
-		    is_same_host(address, own->ifa_addr)) {
-			return true;
-		}
-	}
-	return address_resolved_is_loopback(address);
 }
 
 static enum location locate(const char *address, const struct ifaddrs *own)
@@ -61,7 +34,7 @@ static enum location locate(const char *address, const struct ifaddrs *own)
 		return LOCATION_UNKNOWN;
 	}
 	for (const struct addrinfo *at = found; at != NULL; at = at->ai_next) {
-		if (is_local(at->ai_addr, own)) {
+		if (listen_address_is_listed(at->ai_addr, own)) {
 			location = LOCATION_HERE;
 		}
 	}

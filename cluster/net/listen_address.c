@@ -2,6 +2,7 @@
 #include "cluster/net/listen_address.h"
 
 #include <errno.h>
+#include <ifaddrs.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <string.h>
@@ -9,7 +10,7 @@
 
 #include "cluster/net/address.h"
 
-bool listen_address_is_local(const struct sockaddr *address)
+static int try_bind(const struct sockaddr *address)
 {
 	const socklen_t len = address->sa_family == AF_INET
 				      ? sizeof(struct sockaddr_in)
@@ -18,11 +19,10 @@ bool listen_address_is_local(const struct sockaddr *address)
 		socket(address->sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	struct sockaddr_storage no_port = {0};
 	const int on = 1;
-	bool local;
+	int rv = 0;
 
 	if (fd < 0) {
-		/* A lack of descriptors says nothing about the address. */
-		return errno == EMFILE || errno == ENFILE;
+		return errno == EAFNOSUPPORT ? -EADDRNOTAVAIL : -errno;
 	}
 	memcpy(&no_port, address, len);
 	if (address->sa_family == AF_INET) {
@@ -32,9 +32,82 @@ bool listen_address_is_local(const struct sockaddr *address)
 	}
 	(void)setsockopt(fd, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &on,
 			 sizeof(on));
-	local = bind(fd, (struct sockaddr *)&no_port, len) == 0;
+	if (bind(fd, (struct sockaddr *)&no_port, len) != 0) {
+		rv = -EADDRNOTAVAIL;
+	}
 	(void)close(fd);
-	return local;
+	return rv;
+}
+
+/* Detects ip_nonlocal_bind, with an address that is for documentation only. */
+static bool binds_any(sa_family_t family)
+{
+	struct sockaddr_storage unused;
+
+	return address_parse(family == AF_INET ? "192.0.2.0:1"
+					       : "[2001:db8::]:1",
+			     &unused) &&
+	       try_bind((struct sockaddr *)&unused) != -EADDRNOTAVAIL;
+}
+
+static bool is_same_host(const struct sockaddr *a, const struct sockaddr *b)
+{
+	const struct sockaddr_in *a4 = (const void *)a;
+	const struct sockaddr_in *b4 = (const void *)b;
+	const struct sockaddr_in6 *a6 = (const void *)a;
+	const struct sockaddr_in6 *b6 = (const void *)b;
+
+	if (a->sa_family != b->sa_family) {
+		return false;
+	}
+	return a->sa_family == AF_INET
+		       ? a4->sin_addr.s_addr == b4->sin_addr.s_addr
+		       : IN6_ARE_ADDR_EQUAL(&a6->sin6_addr, &b6->sin6_addr);
+}
+
+bool listen_address_is_listed(const struct sockaddr *address,
+			      const struct ifaddrs *own)
+{
+	for (; own != NULL; own = own->ifa_next) {
+		if (own->ifa_addr != NULL &&
+		    is_same_host(address, own->ifa_addr)) {
+			return true;
+		}
+	}
+	return address_resolved_is_loopback(address);
+}
+
+/* The list of interfaces comes last: it is slow, and has unusable addresses. */
+int listen_address_check(const struct sockaddr *address)
+{
+	struct ifaddrs *own;
+	int rv = try_bind(address);
+
+	if (rv != 0 || address_resolved_is_wildcard(address) ||
+	    !binds_any(address->sa_family)) {
+		return rv;
+	}
+	if (getifaddrs(&own) != 0) {
+		return -errno;
+	}
+	rv = listen_address_is_listed(address, own) ? 0 : -EADDRNOTAVAIL;
+	freeifaddrs(own);
+	return rv;
+}
+
+bool listen_address_is_local(const struct sockaddr *address)
+{
+	return listen_address_check(address) != -EADDRNOTAVAIL;
+}
+
+void listen_address_choose(const struct addrinfo *found,
+			   struct sockaddr_storage *out)
+{
+	while (found->ai_next != NULL &&
+	       !listen_address_is_local(found->ai_addr)) {
+		found = found->ai_next;
+	}
+	memcpy(out, found->ai_addr, found->ai_addrlen);
 }
 
 int listen_address_resolve(const char *listen, struct sockaddr_storage *out,
@@ -44,7 +117,6 @@ int listen_address_resolve(const char *listen, struct sockaddr_storage *out,
 		.ai_socktype = SOCK_STREAM,
 		.ai_flags = AI_NUMERICSERV | AI_PASSIVE,
 	};
-	const struct addrinfo *chosen;
 	struct addrinfo *found;
 	char host[ADDRESS_MAX];
 	char port[ADDRESS_PORT_MAX];
@@ -62,13 +134,7 @@ int listen_address_resolve(const char *listen, struct sockaddr_storage *out,
 			"%s: %s", listen, gai_strerror(rv));
 		return rv == EAI_AGAIN ? -EAGAIN : -EINVAL;
 	}
-	/* If none is local, the last one is reported as missing. */
-	chosen = found;
-	while (chosen->ai_next != NULL &&
-	       !listen_address_is_local(chosen->ai_addr)) {
-		chosen = chosen->ai_next;
-	}
-	memcpy(out, chosen->ai_addr, chosen->ai_addrlen);
+	listen_address_choose(found, out);
 	freeaddrinfo(found);
 	return 0;
 }

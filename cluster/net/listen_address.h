@@ -1,6 +1,8 @@
 /* Turns the text of --listen into the socket address that a node binds. */
 #pragma once
 
+#include <ifaddrs.h>
+#include <netdb.h>
 #include <stdbool.h>
 #include <sys/socket.h>
 
@@ -18,8 +20,22 @@
 int listen_address_resolve(const char *listen, struct sockaddr_storage *out,
 			   struct err *err) OFF_LOOP;
 
-/* Returns whether this machine can listen on the host. Takes no port. */
+/* Takes the first address that this machine has, or else the last one. */
+void listen_address_choose(const struct addrinfo *found,
+			   struct sockaddr_storage *out);
+
+/*
+ * Returns 0 if this machine has the host, and -EADDRNOTAVAIL if not. Any other
+ * error, such as -EMFILE, leaves that open. Takes no port.
+ */
+int listen_address_check(const struct sockaddr *address);
+
+/* Returns false if this machine is known to lack the host. */
 bool listen_address_is_local(const struct sockaddr *address);
+
+/* Returns whether the host is loopback, or in the list of getifaddrs(3). */
+bool listen_address_is_listed(const struct sockaddr *address,
+			      const struct ifaddrs *own);
 
 /* Returns a listening socket that does not block, or a negative errno. */
 int listen_address_bind(const struct sockaddr_storage *address);

@@ -1033,8 +1033,9 @@ void peers_refuse(struct peers *peers, uint64_t id, uint32_t error)
 void peers_isolate(struct peers *peers, int error)
 {
 	peers->isolated = error;
-	for (size_t i = 0; i < PEERS_MAX; i++) {
+	for (size_t i = 0; i < PEERS_MAX && error != 0; i++) {
 		peers_refuse(peers, peers->slots[i].id, (uint32_t)error);
+		peers->slots[i].error = 0; /* The cause is on this side. */
 	}
 }
 

@@ -246,7 +246,7 @@ void peers_send_status_soon(struct peers *peers) ON_LOOP;
 
 /*
  * Refuses all peers with `error`, a positive errno, and stops dialling and
- * accepting them. Clients can still connect.
+ * accepting them. Clients can still connect. An `error` of 0 ends that.
  */
 void peers_isolate(struct peers *peers, int error) ON_LOOP;
 

@@ -290,7 +290,8 @@ static ON_LOOP int answer_superseded(struct node *node, uint64_t client,
 static ON_LOOP int answer_locally(struct node *node, uint64_t client,
 				  const struct wire_member *message)
 {
-	if (node->replica.phase != REPLICA_RUNNING || node->quarantine.active) {
+	if (node->replica.phase != REPLICA_RUNNING ||
+	    node->peers.isolated != 0) {
 		return -EAGAIN;
 	}
 	if (message->op == WIRE_MEMBER_EXPECT) {

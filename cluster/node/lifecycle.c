@@ -150,6 +150,8 @@ static int open_storage(struct node *node, const char *join, struct err *err)
 		datadir_close(&node->datadir);
 		return rv;
 	}
+	node->missing_address.is_from_join =
+		address_is_wildcard(node->config.advertise);
 	node->join.is_listed = join_has(join, node->identity.address);
 	node->config.join = join_without_self(join, node->identity.address);
 	node->identity.cluster_id = node->datadir.cluster_id;
@@ -199,6 +201,8 @@ static void reconcile_timer_cb(uv_timer_t *timer)
 	assert_on_loop();
 	replica_mark_changed(&node->replica);
 	applied_file_sync(&node->applied_file, &node->loop);
+	missing_data_check(&node->missing_data);
+	missing_address_check(&node->missing_address);
 }
 
 static void start_modules(void *arg)
@@ -234,10 +238,10 @@ static void start_modules(void *arg)
 	node->stage = OPENED_PORT;
 }
 
-static int open_port(struct node *node, struct err *err)
+static int open_port(struct node *node, struct sockaddr_storage *address,
+		     struct err *err)
 {
 	const char *listen = node->config.listen;
-	struct sockaddr_storage *address = &node->listen_address;
 	int rv = listen == NULL ? 0
 				: listen_address_resolve(listen, address, err);
 
@@ -402,18 +406,21 @@ static void dial_members(void *arg)
 
 static int open_all(struct node *node, const char *join, struct err *err)
 {
+	struct sockaddr_storage address = {0};
 	int rv = open_credentials(node, err);
 
 	if (rv == 0) {
 		rv = open_storage(node, join, err);
 	}
 	if (rv == 0) {
-		rv = open_port(node, err);
+		rv = open_port(node, &address, err);
 	}
 	if (rv != 0) {
 		return rv;
 	}
 	quarantine_load(&node->quarantine);
+	missing_address_open(&node->missing_address,
+			     (struct sockaddr *)&address);
 	if (node->address_change.pending) {
 		duplicate_check(&node->quarantine, &node->identity);
 	}
@@ -590,6 +597,7 @@ static void stop_modules(void *arg)
 		formation_stop(&node->formation);
 		other_cluster_stop(&node->other_cluster);
 		superseded_stop(&node->superseded);
+		missing_address_stop(&node->missing_address);
 		stale_reads_stop(node);
 		uv_close((uv_handle_t *)&node->reconcile_timer, NULL);
 	}

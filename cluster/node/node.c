@@ -151,7 +151,7 @@ static ON_LOOP bool may_change_members(const struct node *node)
 	const struct replica *r = &node->replica;
 	struct consensus_view view;
 
-	if (r->saving_vote || r->removed || node->quarantine.active ||
+	if (r->saving_vote || r->removed || node->peers.isolated != 0 ||
 	    atomic_load(&r->faulted) || atomic_load(&node->is_second_cluster)) {
 		return false;
 	}

@@ -22,6 +22,8 @@
 #include "cluster/node/status.h"
 #include "cluster/node/tree_check.h"
 #include "cluster/node/witness.h"
+#include "cluster/quarantine/missing_address.h"
+#include "cluster/quarantine/missing_data.h"
 #include "cluster/quarantine/quarantine.h"
 #include "cluster/quarantine/rollback.h"
 #include "cluster/quarantine/superseded.h"
@@ -47,7 +49,6 @@ struct node {
 	struct node_config config; /* Its strings last only while opening. */
 	struct logger logger;
 	struct connection_identity identity; /* The loop adds cluster_id. */
-	struct sockaddr_storage listen_address;
 	enum open_stage stage;
 
 	/* The modules, from the lowest layer up. */
@@ -74,6 +75,8 @@ struct node {
 	struct quarantine quarantine;
 	struct rollback rollback;
 	struct superseded superseded;
+	struct missing_address missing_address;
+	struct missing_data missing_data;
 	struct disk_full disk_full;
 	struct hung_disk hung_disk;
 	struct hung_database hung_database;

@@ -56,6 +56,11 @@ static ON_LOOP void exclude_non_members(struct node *node,
 static ON_LOOP bool is_untrusted(struct node *node,
 				 const struct consensus_view *view)
 {
+	/* Isolation alone would not stop the only voter. */
+	if (missing_address_is_active(&node->missing_address) &&
+	    view->role == CONSENSUS_LEADER && !view->alone) {
+		return true;
+	}
 	return node->quarantine.active || replica_is_halted(&node->replica) ||
 	       other_cluster_refuses(&node->other_cluster, view) ||
 	       formation_is_incomplete(&node->formation, view);

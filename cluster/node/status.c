@@ -7,6 +7,13 @@
 #include "cluster/node/node_i.h"
 #include "store/format/version.h"
 
+/* A fault that a deletion has caused is reported as that deletion. */
+static bool has_failed(struct node *node)
+{
+	return atomic_load(&node->replica.faulted) &&
+	       !atomic_load(&node->missing_data.is_found);
+}
+
 /* ---- Publishing (loop) ------------------------------------------------- */
 
 static void set_reason(struct node_status *out, const char *reason)
@@ -42,7 +49,8 @@ static ON_LOOP void set_state(struct node *node, enum node_state role)
 	struct node_status *out = &node->status.published;
 
 	set_reason(out, repairing ? node->repair.reason.text : "");
-	if (atomic_load(&r->faulted)) {
+	if (has_failed(node) ||
+	    (atomic_load(&r->faulted) && !node->quarantine.active)) {
 		out->state = NODE_FAILED;
 	} else if (node->quarantine.active) {
 		out->state = NODE_QUARANTINED;
@@ -55,6 +63,7 @@ static ON_LOOP void set_state(struct node *node, enum node_state role)
 	} else {
 		out->state = repairing ? NODE_REPAIRING : role;
 	}
+	out->missing_address = node->missing_address.problem;
 	out->disk_full = disk_full_here(&node->disk_full);
 	out->snapshot_unfit = snapshot_receiver_lacks_space(&node->receiver);
 	snapshot_receiver_explain(&node->receiver, &out->snapshot);
@@ -292,6 +301,9 @@ void status_publish(struct node *node, const struct consensus_view *view,
 	set_state(node, formation_is_incomplete(&node->formation, view)
 				? NODE_UNJOINED
 				: roles[view->role]);
+	if (view->alone && out->missing_address.kind != PROBLEM_NONE) {
+		out->missing_address.kind = PROBLEM_ADDRESS_MISSING_ALONE;
+	}
 	mutex_unlock(&status->lock);
 	status_publish_delays(node);
 }
@@ -400,9 +412,8 @@ int status_wait_stepped_down(struct node *node, uint64_t deadline_ms)
 /* A fault shows at once, without the loop. */
 enum node_state node_state(struct node *node)
 {
-	return atomic_load(&node->replica.faulted)
-		       ? NODE_FAILED
-		       : atomic_load(&node->status.state);
+	return has_failed(node) ? NODE_FAILED
+				: atomic_load(&node->status.state);
 }
 
 const char *node_state_name(enum node_state state)
@@ -507,7 +518,7 @@ void node_status(struct node *node, struct node_status *out)
 	*out = node->status.published;
 	out->no_quorum_ms = elapsed_ms(node->status.quorum_lost_ms);
 	mutex_unlock(&node->status.lock);
-	if (atomic_load(&r->faulted)) {
+	if (node_state(node) == NODE_FAILED) {
 		out->state = NODE_FAILED;
 		out->corrupt = r->fault.exit_status == ERR_EXIT_CORRUPT;
 		set_reason(out, r->fault.text);
@@ -524,7 +535,6 @@ void node_status(struct node *node, struct node_status *out)
 	out->id = node->identity.node_id;
 	memcpy(out->name, node->identity.name, sizeof(out->name));
 	memcpy(out->address, node->identity.address, sizeof(out->address));
-	out->listen_address = node->listen_address;
 	out->commit = atomic_load(&r->commit);
 	out->applied = store_applied_index(r->store);
 	out->commit = MAX(out->commit, out->applied);

@@ -130,6 +130,9 @@ static void failed(void *ctx, bool database_corrupt)
 	char db[DATADIR_PATH_MAX];
 
 	status_wake(&node->status);
+	if (missing_data_detect(&node->missing_data)) {
+		return; /* The node is quarantined instead. */
+	}
 	if (database_corrupt) {
 		/* Before fault_cb, which ends the process. */
 		install_database_path(&node->install, db);
@@ -330,6 +333,8 @@ void wiring_init(struct node *node)
 	node->rollback.replica = r;
 	node->rollback.quarantine = &node->quarantine;
 	node->superseded.quarantine = &node->quarantine;
+	node->missing_address.quarantine = &node->quarantine;
+	node->missing_data.quarantine = &node->quarantine;
 	node->disk_full.replica = r;
 	node->disk_full.space = &node->space;
 	node->disk_full.receiver = &node->receiver;

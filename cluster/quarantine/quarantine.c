@@ -42,6 +42,11 @@ static const struct explanation {
 		 "huffctl recover has replaced this node's cluster with a new one",
 		 "stop this node, move its data directory aside and start it "
 		 "again with --join to join the new cluster"},
+	[QUARANTINE_DATA_MISSING] =
+		{PROBLEM_DATA_MISSING,
+		 "the data directory was deleted or emptied while this node ran",
+		 "do not restart this node, whose .stale may be the last copy; "
+		 "backup.md has the steps for a deleted data directory"},
 };
 
 void quarantine_explain(const struct quarantine *q, struct problem *out)
@@ -106,7 +111,7 @@ void quarantine_enter(struct quarantine *q, enum quarantine_cause cause,
 	}
 	q->cause = cause;
 	isolate(q, evidence);
-	if (cause != QUARANTINE_DUPLICATE && cause != QUARANTINE_DIVERGED) {
+	if (cause < QUARANTINE_DUPLICATE) {
 		job_start(&q->save_job, q->replica->loop, save_work, save_done);
 	}
 }

@@ -1,7 +1,7 @@
 /*
  * Quarantine takes a node out of its cluster when its data directory can no
- * longer be trusted to vote: rollback.h, duplicate.h and superseded.h describe
- * the causes.
+ * longer be trusted to vote: rollback.h, duplicate.h, superseded.h and
+ * missing_data.h describe the causes.
  *
  * A quarantined node has no peer connections, so the other members treat it as
  * down: it neither votes nor acknowledges entries, its session expires, and it
@@ -25,6 +25,7 @@ enum quarantine_cause {
 	/* Until a restart, because this node may be the intact one. */
 	QUARANTINE_DUPLICATE,
 	QUARANTINE_DIVERGED,
+	QUARANTINE_DATA_MISSING, /* There is no place for the file. */
 };
 
 struct quarantine {

@@ -74,7 +74,7 @@ void superseded_update(struct superseded *s)
 	const uint64_t now_ms = uv_now(&r->loop->uv);
 	const bool is_first = s->asked_ms == 0;
 
-	if (s->quarantine->active || r->phase == REPLICA_STARTING ||
+	if (r->peers->isolated != 0 || r->phase == REPLICA_STARTING ||
 	    r->phase == REPLICA_CLOSING ||
 	    (!is_first && now_ms - s->asked_ms < ROUND_MS)) {
 		return;

@@ -7,7 +7,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <netdb.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,7 +14,6 @@
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 
-#include "cluster/net/listen_address.h"
 #include "store/base/check.h"
 #include "store/base/text.h"
 #include "store/base/timestamp.h"
@@ -107,6 +105,9 @@ static void add_lost_quorum(struct health *h, const struct node_status *s)
 	problem_append(p, " for %.1fs; %u of %u voters reachable",
 		       seconds(s->no_quorum_ms), s->voters_reachable,
 		       s->voters);
+	if (s->missing_address.kind != PROBLEM_NONE) {
+		advise(h, "the cause is address-missing");
+	}
 }
 
 /*
@@ -242,22 +243,6 @@ static void examine_disk(struct health *h, const struct node_status *s)
 	}
 }
 
-static void examine_address(struct health *h, const struct node_status *s)
-{
-	const struct sockaddr *address = (const void *)&s->listen_address;
-	char host[NI_MAXHOST];
-
-	if (address->sa_family != AF_UNSPEC &&
-	    !listen_address_is_local(address) &&
-	    getnameinfo(address, sizeof(s->listen_address), host, sizeof(host),
-			NULL, 0, NI_NUMERICHOST) == 0) {
-		problem_set(
-			add(h), PROBLEM_ADDRESS_MISSING,
-			"this node listens on %s, which this machine does not have",
-			host);
-	}
-}
-
 static void examine_credentials(struct health *h, const struct node_status *s)
 {
 	if (s->cert_flaw != NULL) {
@@ -316,6 +301,7 @@ void health_examine(const struct node_status *s,
 		    const struct health_mount *mount, struct health *out)
 {
 	out->n = 0;
+	add_reported(out, &s->missing_address); /* It causes the next one. */
 	if (!examine_state(out, s)) {
 		examine_member(out, s);
 	}
@@ -323,7 +309,6 @@ void health_examine(const struct node_status *s,
 	add_reported(out, &s->snapshot);
 	examine_disk(out, s);
 	examine_loop(out, s);
-	examine_address(out, s);
 	examine_credentials(out, s);
 	examine_mount(out, mount);
 	for (unsigned i = 0; i < out->n; i++) {

@@ -323,6 +323,12 @@ static void put_unavailable(FILE *f, const struct node_status *status,
 	case NODE_LEADER:
 		break;
 	}
+	if (status->missing_address.kind != PROBLEM_NONE) {
+		(void)fputs(
+			"this machine lacks the node's address; see .health",
+			f);
+		return;
+	}
 	if (status->membership.kind == PROBLEM_OTHER_CLUSTER) {
 		(void)fprintf(f, "%s; see .health", status->membership.detail);
 		return;

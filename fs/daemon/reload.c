@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 #include "cluster/disk/ballast.h"
+#include "cluster/disk/datadir.h"
 #include "cluster/net/listen_address.h"
 #include "fs/mount/mount.h"
 #include "fs/mount/mountpoint.h"
@@ -165,6 +166,21 @@ static int check_fixed(const struct keeper_page *page, const struct options *o,
 	return 0;
 }
 
+/* With --bootstrap, the next daemon would create a second cluster. */
+static int check_data_exists(const struct options *o, struct err *err)
+{
+	struct datadir datadir;
+
+	if (datadir_peek(&datadir, o->data_dir, err) != 0 ||
+	    datadir.node_id != 0) {
+		return 0; /* node_check() reports an error. */
+	}
+	return FAIL_WITH(
+		-EINVAL, err, ERR_EXIT_USAGE,
+		"%s: deleted or emptied while the node ran; backup.md has the steps for a deleted data directory",
+		o->data_dir);
+}
+
 static uint32_t port_of(const char *address)
 {
 	const char *colon = strrchr(address, ':');
@@ -267,7 +283,8 @@ int reload_begin(const struct keeper_link *link, const struct options *o,
 	/* The last program's helpers are our children. */
 	while (waitpid(-1, NULL, WNOHANG) > 0) {
 	}
-	if (page->epoch++ > 0 && check_fixed(page, o, err) != 0) {
+	if (page->epoch++ > 0 && (check_fixed(page, o, err) != 0 ||
+				  check_data_exists(o, err) != 0)) {
 		return -EINVAL;
 	}
 	list_fixed(o, page->fixed, sizeof(page->fixed));
@@ -297,7 +314,7 @@ int reload_answer_check(const struct keeper_link *link, const struct options *o,
 			"files; restart the node",
 			HUFFLERAFT_VERSION);
 	}
-	if (check_fixed(page, o, err) != 0 ||
+	if (check_fixed(page, o, err) != 0 || check_data_exists(o, err) != 0 ||
 	    check_port(page, o->listen, err) != 0 ||
 	    check_port(page, o->metrics_listen, err) != 0 ||
 	    check_space(o->data_dir, err) != 0 ||

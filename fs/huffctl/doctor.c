@@ -193,7 +193,8 @@ static void examine_address(struct survey *s, const char *key, const char *text,
 	}
 	if (!listen_address_is_local((struct sockaddr *)&address)) {
 		add(s, "address",
-		    "Restore the address, or write the new one there and reload or start the node.",
+		    "If this machine is a copy of a member, run \"huffctl leave --force\". "
+		    "Otherwise restore the address, or write the new one there and reload or start the node.",
 		    "this machine does not have the address %s (%s in %s)",
 		    text, key, config);
 		return;

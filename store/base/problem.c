@@ -40,6 +40,7 @@ static const struct {
 	[PROBLEM_SUPERSEDED] = {"superseded", PROBLEM_UNREADY,
 				"stop this node, move its data directory aside "
 				"and start it again"},
+	[PROBLEM_DATA_MISSING] = {"data-missing", PROBLEM_UNREADY, READ_LOG},
 	[PROBLEM_OTHER_CLUSTER] = {"other-cluster", PROBLEM_UNREADY, READ_LOG},
 	[PROBLEM_OTHER_CLUSTER_SEEN] = {"other-cluster", PROBLEM_REPORTED,
 					READ_LOG},
@@ -82,10 +83,10 @@ static const struct {
 		{"history-inconsistent", PROBLEM_REPORTED,
 		 "take a backup, and replace this node before its disk fills; "
 		 "if no member is healthy, restore the backup"},
-	/* The node still serves over the connections that it dials. */
-	[PROBLEM_ADDRESS_MISSING] =
-		{"address-missing", PROBLEM_REPORTED,
-		 "restore the address, or correct the configuration and run huffctl reload"},
+	[PROBLEM_ADDRESS_MISSING] = {"address-missing", PROBLEM_UNREADY,
+				     READ_LOG},
+	[PROBLEM_ADDRESS_MISSING_ALONE] = {"address-missing", PROBLEM_REPORTED,
+					   READ_LOG},
 };
 
 const struct problem_loss problem_losses[PROBLEM_LOSSES] = {

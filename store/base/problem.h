@@ -21,6 +21,7 @@ enum problem_kind {
 	PROBLEM_DUPLICATE_ID,
 	PROBLEM_DIVERGED,
 	PROBLEM_SUPERSEDED,
+	PROBLEM_DATA_MISSING,
 	PROBLEM_OTHER_CLUSTER,      /* This node is probably the mistake. */
 	PROBLEM_OTHER_CLUSTER_SEEN, /* This node goes on serving. */
 	PROBLEM_NO_LEADER,
@@ -43,6 +44,7 @@ enum problem_kind {
 	PROBLEM_HISTORY_FULL,
 	PROBLEM_HISTORY_INCONSISTENT,
 	PROBLEM_ADDRESS_MISSING,
+	PROBLEM_ADDRESS_MISSING_ALONE, /* The only member goes on serving. */
 	PROBLEM_KINDS,
 };
 

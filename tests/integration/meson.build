@@ -15,10 +15,12 @@ quick_tests = {
   'cluster/cache_names': [],
   'admin/check_config': [],
   'cluster/cluster': ['quick'],
+  'faults/cloned_machine': ['listen'],
   'posix/compare': ['50', '3600', '1', '397'], # Sequences, seconds, seed, step.
   'faults/copied_data': [],
   'posix/copiers': [],
   'faults/crash': ['3', '1'], # Rounds and a seed.
+  'faults/deleted_data': [],
   'posix/crud': [],
   'admin/cycles': ['16'],
   'posix/deep': [],
@@ -87,6 +89,7 @@ quick_tests = {
   'admin/metrics': [],
   'admin/mirror': [],
   'faults/missing_address': [],
+  'faults/recorded_address': [],
   'posix/names': ['1500'],
   'posix/new_file': [],
   'admin/notify': [],
@@ -231,6 +234,11 @@ long_tests = {
     'cache_faults': ['faults/cache_faults', [], 600],
     'cache_killed': ['faults/cache_killed', [], 600],
     'cache_killed_user': ['faults/cache_killed', ['10', 'user'], 600],
+    'cloned_machine_advertise_ipv6': ['faults/cloned_machine', ['advertise', 'ipv6'], 300],
+    'cloned_machine_ipv6': ['faults/cloned_machine', ['listen', 'ipv6'], 300],
+    'cloned_machine_join': ['faults/cloned_machine', ['join'], 300],
+    'cloned_machine_name': ['faults/cloned_machine', ['name'], 300],
+    'cloned_machine_nonlocal_ipv6': ['faults/cloned_machine', ['listen', 'ipv6', 'nonlocal'], 300],
     'copied_data_faults': ['faults/copied_data_faults', [], 300],
     'corrupt': ['faults/corrupt', [], 240],
     'corruption_matrix': ['faults/corruption_matrix', [], 600],
@@ -344,6 +352,9 @@ long_tests = {
     'xattr_cost_three': ['posix/xattr_cost', ['3'], 180, 'timed'],
   },
   'upgrades': {
+    'cloned_released': ['faults/cloned_machine', ['listen', 'released'], 1200],
+    'cloned_released_advertise': ['faults/cloned_machine', ['advertise', 'released'], 1200],
+    'cloned_released_join': ['faults/cloned_machine', ['join', 'released'], 1200],
     'config_released': ['admin/config_released', [], 1200],
     'inotify_watches_released': ['cluster/inotify_watches', ['released', '438da10'], 1200],
     'released_history_0.7.0': ['admin/released_history', ['438da10'], 300],
@@ -437,6 +448,7 @@ integration_timeout = 900 * time_factor # Seconds; most tests need about 10.
 
 # {name: [script, arguments]}
 quick_runs = {
+  'cloned_machine_advertise': ['faults/cloned_machine', ['advertise', 'nonlocal']],
   'inotify_cache': ['cluster/inotify', ['cache=600']],
   'released_history_0.6.0': ['admin/released_history', ['acecdef']],
   'released_history_0.8.0': ['admin/released_history', ['ee58c2f']],

@@ -298,8 +298,9 @@ void sim_init(uint64_t seed, const char *dir)
 
 		host->number = i;
 		(void)snprintf(host->dir, sizeof(host->dir), "%s/%u", dir, i);
+		/* A node would ask the real machine for any other address. */
 		(void)snprintf(host->address, sizeof(host->address),
-			       "10.0.0.%u:%d", i + 1, PORT);
+			       "127.0.0.%u:%d", i + 1, PORT);
 		host->clock_offset_us = sim_random_below(100000000);
 		host->clock_rate = 900 + sim_random_below(201);
 		host->realtime_offset_ns =

@@ -463,6 +463,12 @@ uint64_t log_disk_bytes(const struct log *log)
 	return log->list.n * 100;
 }
 
+bool log_is_deleted(const char *dir)
+{
+	(void)dir;
+	return false;
+}
+
 const struct entry *sim_disk_entry(const struct sim_host *host, uint64_t index)
 {
 	const struct log *log = host->log->open;

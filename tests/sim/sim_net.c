@@ -526,13 +526,13 @@ int uv_fileno(const uv_handle_t *handle, uv_os_fd_t *fd)
 	return UV_EBADF;
 }
 
-/* 10.0.0.N is host N - 1. */
+/* 127.0.0.N is host N - 1. */
 static struct sim_host *host_at(const struct sockaddr_in *address)
 {
 	uint32_t ip = ntohl(address->sin_addr.s_addr);
 	uint32_t number = (ip & 0xff) - 1;
 
-	return ip >> 8 == 10 << 16 && number < SIM_HOSTS_MAX
+	return ip >> 8 == 127 << 16 && number < SIM_HOSTS_MAX
 		       ? &sim.hosts[number]
 		       : NULL;
 }

@@ -9,7 +9,6 @@
 #include <sys/param.h>
 
 #include "cluster/net/address.h"
-#include "store/base/problem.h"
 #include "store/base/text.h"
 #include "store/format/version.h"
 
@@ -373,6 +372,16 @@ static int find_exactly(const struct report *report, const char *text,
 	}
 	*out = named;
 	return 0;
+}
+
+bool report_has_problem(const struct report *report, enum problem_kind kind)
+{
+	for (unsigned i = 0; i < report->problems_n; i++) {
+		if (problem_kind_of(report->problems[i].text) == kind) {
+			return true;
+		}
+	}
+	return false;
 }
 
 int report_find(const struct report *report, const char *text,

@@ -12,6 +12,7 @@
 
 #include <jansson.h>
 
+#include "store/base/problem.h"
 #include "store/format/settings.h"
 
 enum {
@@ -174,6 +175,8 @@ enum { REPORT_LAG_BEHIND = 100 };
 /* Counts the leader's log entries that the member lacks, or REPORT_UNKNOWN. */
 int64_t report_lag(const struct report *report,
 		   const struct report_member *member);
+
+bool report_has_problem(const struct report *report, enum problem_kind kind);
 
 /*
  * Finds a member by its address or ID, or else by its name, or else by its

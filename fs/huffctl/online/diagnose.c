@@ -190,7 +190,9 @@ static void examine_quorum(struct diagnosis *d)
 {
 	const struct report *r = d->report;
 
-	if (!takes_part(r) || r->voters <= 0) {
+	/* A clone must not be advised to recover. */
+	if (!takes_part(r) || r->voters <= 0 ||
+	    report_has_problem(r, PROBLEM_ADDRESS_MISSING)) {
 		return;
 	}
 	examine_margin(d);

@@ -229,6 +229,12 @@ static bool read_report(struct departure *d)
 	    strtoull(d->report.id, NULL, 16) == d->datadir.node_id) {
 		return true;
 	}
+	if (report_has_problem(&d->report, PROBLEM_DATA_MISSING)) {
+		output_die(
+			ERR_EXIT_FAILURE,
+			"the running node has lost its data directory, and may have "
+			"the last copy of the files; nothing was changed. Follow \"A deleted data directory\" in backup.md");
+	}
 	/* Another witness may have taken the port of a stopped one. */
 	if (l->mount[0] != '\0') {
 		output_die(

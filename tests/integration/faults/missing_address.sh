@@ -15,7 +15,7 @@
 . "$(dirname "$0")/../lib/keeper_lib.sh"
 
 need_fuse
-need_net 3
+need_net 2
 NET=10.77.0. SUFFIX=/24 FORMAT=%s
 [ "${1:-}" != ipv6 ] || NET=fd77:: SUFFIX="/64 nodad" FORMAT='[%s]'
 (umask 077 && echo a-token-for-this-test >"$WORK/token")
@@ -69,17 +69,22 @@ reload_node() {
 	in_net 2 timeout "$CALL_LIMIT" "$HUFFCTL" reload "$(pid_of 2)"
 }
 
-names_address() {
-	limit grep "^address-missing: .* ${NET}2," "$MNT/.health"
+use_temporary_address() {
+	in_net 2 sh -c 'cd "/proc/sys/net/ipv6/conf/$1" && echo 2 >use_tempaddr &&
+		echo 0 >accept_dad' sh "${PREFIX}v" &&
+		in_net 2 ip address change "${NET}2/64" mngtmpaddr nodad dev "${PREFIX}v" &&
+		poll has_temporary_source
+}
+has_temporary_source() {
+	in_net 2 ip route get "${NET}1" | grep " src ${NET%:}" | grep -v " src ${NET}2 "
 }
 
-# Names come only from this file.
-echo "hosts: files" >"$WORK/nsswitch.conf"
-must "DNS is turned off" mount --bind "$WORK/nsswitch.conf" /etc/nsswitch.conf
-track_mount /etc/nsswitch.conf
+names_address() {
+	limit grep "^address-missing: .* ${NET}2;" "$MNT/.health"
+}
+
 : >"$WORK/hosts"
-must "the test has its own names" mount --bind "$WORK/hosts" /etc/hosts
-track_mount /etc/hosts
+use_hosts "$WORK/hosts"
 must "machine 1 has its address" ip_address 1 replace 1
 must "machine 2 has its address" ip_address 2 replace 2
 must "node 1 starts" start_cluster 1
@@ -118,22 +123,18 @@ check "HTTP answers at the late address" \
 check "the node accepts connections at the late address" \
 	in_net 1 bash -c ": </dev/tcp/${NET}2/8740"
 
-must "node 2 stops" stop_node_of 2
-must "its machine is cloned" cp -a "$DATA" "$WORK/d3"
-must "the original starts" boot
-must "the original connects" all_connected 1 2
-must "the clone has another address" ip_address 3 replace 3
-launch_node 3 --listen "$(address_of 2)"
-check "a clone without the address is quarantined" node_becomes 3 quarantined
-select_node 2
-check "the original writes beside its clone" put v2
-must "the clone stops" stop_node_of 3
+if [ "${1:-}" = ipv6 ]; then
+	must "machine 2 prefers a temporary address" use_temporary_address
+	must "node 2 dials again" reload_node
+	check "a node writes beside a temporary address" poll put v2
+	check "a temporary address causes no problem" poll holds "$MNT/.health" ok
+fi
 
 must "node 2 stops" stop_node_of 2
 must "its lease ends" ip_address 2 delete 2
 must "it gets another address" ip_address 2 replace 4
 must "a member mounts with another address" boot
-check "it writes from the other address" poll put v3
+check "a member with another address refuses writes" not put v3
 check ".health names the old address" names_address
 configure "$(host 9)"
 check "a reload refuses a mistyped address" \
@@ -141,6 +142,7 @@ check "a reload refuses a mistyped address" \
 echo "${NET}4 two" >"$WORK/hosts"
 configure two
 check "a reload takes the corrected address" reload_node
+check "the node writes after the correction" poll put v3
 check ".health is ok after the correction" poll holds "$MNT/.health" ok
 must "the node saves its new address" poll grep -q two:8740 "$DATA/address"
 

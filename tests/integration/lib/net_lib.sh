@@ -86,6 +86,15 @@ heal() {
 	done
 }
 
+# use_hosts FILE: makes FILE the test's only source of host names.
+use_hosts() {
+	echo "hosts: files" >"$WORK/nsswitch.conf"
+	must "DNS is turned off" mount --bind "$WORK/nsswitch.conf" /etc/nsswitch.conf
+	track_mount /etc/nsswitch.conf
+	must "the test has its own names" mount --bind "$1" /etc/hosts
+	track_mount /etc/hosts
+}
+
 NODE_OPTIONS="$NODE_OPTIONS --insecure"
 
 address_of() {

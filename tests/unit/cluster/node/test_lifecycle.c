@@ -1,4 +1,5 @@
 /* Tests opening and closing a node while other threads are working for it. */
+#include <errno.h>
 #include <poll.h>
 #include <stdatomic.h>
 
@@ -120,4 +121,30 @@ TEST(closing_waits_for_reads_of_the_log, FIXTURE)
 	node_close(f->node);
 	f->node = NULL;
 	assert_false(atomic_load(&closed_meanwhile));
+}
+
+/* The daemon exits in fault_cb, and a restart could bootstrap again. */
+TEST(a_fault_after_the_data_was_deleted_only_quarantines, FIXTURE)
+{
+	uint64_t deadline_ms = clock_ms() + NODE_DEADLINE_MS;
+	struct node_status status;
+
+	node_fixture_start(f);
+	assert_int_equal(datadir_remove_db(f->node->datadir.log), 0);
+	replica_fail_database(&f->node->replica, -ENOENT);
+	do {
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 1);
+		node_status(f->node, &status);
+	} while (status.state != NODE_QUARANTINED);
+	assert_int_equal(status.membership.kind, PROBLEM_DATA_MISSING);
+	assert_int_equal(atomic_load(&f->faults), 0);
+}
+
+TEST(any_other_fault_is_reported, FIXTURE)
+{
+	node_fixture_start(f);
+	replica_fail_database(&f->node->replica, -ENOENT);
+	assert_int_equal(node_state(f->node), NODE_FAILED);
+	assert_int_equal(atomic_load(&f->faults), 1);
 }

@@ -47,6 +47,14 @@ chmod +x "$work/bin/grep"
 must_fail "with a grep that fails" env PATH="$work/bin:$PATH" \
 	tests/lint/words.sh
 
+# A tree at a place like /app may name that place, but no home directory.
+mkdir "$work/empty/docs/recipes"
+(cd "$work/empty" && touch .ci/a docs/a.md docs/a.1 fs/a.c fs/a.h fs/a.py fs/meson.build packaging/a)
+echo "$work/empty/config" >"$work/empty/docs/a.md"
+"$work/empty/tests/lint/words.sh" || fail "words.sh depends on the place of the tree"
+printf '/%s/me/config\n' home >"$work/empty/docs/a.md"
+must_fail "with a home directory" "$work/empty/tests/lint/words.sh"
+
 # format_ends_with STATUS VERSION: runs a lint whose linter has a finding.
 format_ends_with() {
 	printf '#!/bin/sh\necho "clang-format version %s"\nexit 1\n' "$2" \

@@ -1,7 +1,8 @@
 #!/bin/sh
 #
 # Checks that the tree has no markers of unfinished work, no paths that are
-# specific to one machine, and no check whose name continues that of another.
+# specific to one machine, and no check whose name continues that of another. The
+# result does not depend on where the tree is.
 
 # shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -21,7 +22,7 @@ echo "$undone" | grep -qE "$undone"
 # shellcheck disable=SC2086 # No name contains a space.
 must_find_nothing -E "$undone" $files
 # shellcheck disable=SC2086
-must_find_nothing -F -e "$top/" -e "/home/" $files
+must_find_nothing -E -e /home/ -e "(^|[ =\"'\`(])/(Users|work|workspace)/" $files
 # shellcheck disable=SC2086
 must_find_nothing -E '\b(check|must) "(and|nor|or|but|so|also|which|then)\b' $files
 exit "$failed"

@@ -37,7 +37,8 @@ esac
 
 mkdir -p "$BUILD" # Before sudo, so that it belongs to the user.
 [ "$(id -u)" = 0 ] ||
-	exec sudo env BUILD="$BUILD" CI="${CI:-}" ${http_proxy:+"http_proxy=$http_proxy"} "$0" "$@"
+	exec sudo env BUILD="$BUILD" STRICT_TESTS="${STRICT_TESTS:-}" \
+		${http_proxy:+"http_proxy=$http_proxy"} "$0" "$@"
 PATH=$PATH:/usr/sbin:/sbin
 mkdir -p "$BUILD/release/work"
 cd "$BUILD/release/work"
@@ -64,4 +65,5 @@ chmod -R a+rX system/srv/huffleraft # Some tests act as another user.
 # The path that the run itself prints is valid only inside.
 echo "The output continues in $PWD/system/build/tests.log."
 "$top/tests/lib/enter.sh" . root 'exec env "$@"' \
-	BUILD=/build CI="${CI:-}" tests/run.sh "${@:2}" 9>&- | sed -u '/^The full output is in/d'
+	BUILD=/build STRICT_TESTS="${STRICT_TESTS:-}" tests/run.sh "${@:2}" 9>&- |
+	sed -u '/^The full output is in/d'

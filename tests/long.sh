@@ -20,7 +20,7 @@ set -euo pipefail
 
 top=$(cd "$(dirname "$0")/.." && pwd)
 cd "$top"
-export CI=true
+export STRICT_TESTS=true
 RECORDS=build/long
 
 # Each part's name, its rough minutes on two cores, and its subject. Split a part

@@ -84,7 +84,7 @@ doing="building"
 meson compile -C "$build"
 export HUFFCTL=$build/fs/huffctl HUFFLERAFT=$build/fs/huffleraft
 export TOOLS=$build/tests/tools
-export CI=true # A test that cannot run counts as failed.
+export STRICT_TESTS=true # A test that cannot run counts as failed.
 
 # run_test TEST ARGUMENT...: runs the test and adds its results to the totals.
 run_test() {

@@ -31,7 +31,7 @@ exchange=$(mktemp -d)
 trap 'rm -rf "$exchange"' EXIT
 {
 	echo 'export PATH=/usr/sbin:/usr/bin:/sbin:/bin TIME_FACTOR=5 POLL_PERIOD=0.3'
-	for name in CI HUFFCTL HUFFLERAFT TEST_TIMEOUT TOOLS; do
+	for name in STRICT_TESTS HUFFCTL HUFFLERAFT TEST_TIMEOUT TOOLS; do
 		printf 'export %s=%q\n' "$name" "${!name:-}"
 	done
 	echo 'echo "# Linux $(uname -r), $(uname -v)"'

@@ -13,7 +13,8 @@ shift
 
 # Other compilers than that of CI have other warnings, which must not stop a user.
 werror=false
-if [ "${CI:-}" = true ] || [ "$(${CC:-cc} -dumpversion) $(uname -m)" = "12 x86_64" ]; then
+if [ "${STRICT_TESTS:-}" = true ] ||
+	[ "$(${CC:-cc} -dumpversion) $(uname -m)" = "12 x86_64" ]; then
 	werror=true
 fi
 set -- -Dwerror=$werror "$@"

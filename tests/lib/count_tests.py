@@ -8,7 +8,7 @@ Usage: count_tests.py [-f NAME]... LOG...
 A script is one test, because its TAP results are steps that build on each other.
 It counts as skipped if any step is. In a compiled program each TAP result is a
 test, and a program that fails without a "not ok" line adds one failure. Skipped
-tests are counted separately, or as failures if CI is "true" in the environment.
+tests are counted separately, or as failures with STRICT_TESTS=true.
 A lint whose program has another version is never a failure.
 
 Each failure is printed with its diagnostics and the end of its output, and each
@@ -55,7 +55,8 @@ def count_results(test):
         skipped = max(skipped, 1)
     elif failed == 0:
         failed = 1
-    if os.environ.get("CI") == "true" and OTHER_LINTER not in test.get("stdout", ""):
+    is_strict = os.environ.get("STRICT_TESTS") == "true"
+    if is_strict and OTHER_LINTER not in test.get("stdout", ""):
         return passed, failed + skipped, 0
     return passed, failed, skipped
 

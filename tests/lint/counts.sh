@@ -6,7 +6,7 @@
 # shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
 
-export CI=false
+export STRICT_TESTS=false CI=true # Many systems set CI, also in plain containers.
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 logs=$work/build/meson-logs
@@ -48,11 +48,11 @@ expect() {
 }
 
 expect 0 '2 passed, 0 failed, 1 skipped' right.json
-CI=true
+STRICT_TESTS=true
 expect 0 '1 passed, 0 failed, 1 skipped' linter.json
 expect 1 '2 passed, 1 failed' right.json
 expect 1 '1 passed, 2 failed' scripts.json
-CI=false
+STRICT_TESTS=false
 expect 1 '1 passed, 1 failed, 1 skipped' scripts.json
 expect 1 '1 passed, 1 failed' died.json
 expect 1 '0 passed, 0 failed' none.json

@@ -95,11 +95,11 @@ expect 0 '2 passed, 0 failed' nothing .ci/run
 
 printf '#!/bin/sh\necho 99\n' >"$work/bin/cc"
 chmod +x "$work/bin/cc"
-for CI in false true; do
-	export CI CC=cc
+for STRICT_TESTS in false true; do
+	export STRICT_TESTS CC=cc
 	expect 0 '2 passed, 0 failed' nothing tests/run.sh
-	grep -q "werror=$CI" "$work/tree/build/build.ninja" ||
-		fail "with a new compiler and CI=$CI, werror is not $CI"
+	grep -q "werror=$STRICT_TESTS" "$work/tree/build/build.ninja" ||
+		fail "with a new compiler and STRICT_TESTS=$STRICT_TESTS, werror is not $STRICT_TESTS"
 done
 
 # lists PART PATTERN: expects that as the part's last result.

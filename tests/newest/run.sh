@@ -30,7 +30,7 @@ offline() {
 
 # integration ACCOUNT TEST: runs a command line in tests/integration.
 integration() {
-	offline "$1" 'export CI=true TOOLS=$PWD/build/tests/tools
+	offline "$1" 'export STRICT_TESTS=true TOOLS=$PWD/build/tests/tools
 		export HUFFLERAFT=$PWD/build/fs/huffleraft HUFFCTL=$PWD/build/fs/huffctl
 		cd tests/integration; lib/isolated.sh '"$2" >"$WORK/tap" 2>&1 && return
 	grep -v '^ok' "$WORK/tap"

@@ -48,7 +48,7 @@ stops() {
 		! grep -F " $NODES/" /proc/self/mountinfo
 }
 
-check "the script succeeds" quickstart CI=true
+check "the script succeeds" quickstart STRICT_TESTS=true
 check "it configures warnings as tests/run.sh does" \
 	grep -q 'setup.*werror=true' "$TREE/build/quickstart.log"
 check "its output fits on a screen" test "$(wc -l <"$WORK/printed")" -le 40

@@ -6,7 +6,8 @@
 # Environment:
 #   HUFFLERAFT     the daemon
 #   TOOLS          the directory of the programs built from tests/tools
-#   CI=true        a check that cannot run fails instead of being skipped
+#   STRICT_TESTS   "true" makes a check that cannot run fail instead of skipping it
+#   CANNOT_MOUNT   why nothing can be mounted here; set by isolated.sh
 #   TEST_TIMEOUT   the time limit of the whole test, in seconds
 #   TIME_FACTOR    multiplies the time limits of calls and waits
 #   POLL_PERIOD    the seconds between two attempts of a wait
@@ -23,7 +24,7 @@ export LC_ALL=C.UTF-8 HUFFLERAFT_CONFIG=/dev/null
 unset POSIXLY_CORRECT
 
 : "${HUFFLERAFT:=}" "${TOOLS:?run the tests with meson test}"
-: "${CI:=false}" "${SANITIZER:=}" "${ORDINARY:=false}"
+: "${STRICT_TESTS:=false}" "${SANITIZER:=}" "${ORDINARY:=false}"
 
 TEST_NAME=$(basename "$0" .sh)
 TEST_TIMEOUT=${TEST_TIMEOUT:-290} # Expires before meson's own timeout.
@@ -201,10 +202,10 @@ report_failure() {
 	[ ! -s "$NODE_LOG" ] || tail -n 3 "$NODE_LOG" | sed 's/^/# log: /'
 }
 
-# skip TEXT REASON: reports a check that cannot run here. With CI=true it fails.
+# skip TEXT REASON: reports a check that cannot run here. In a strict run it fails.
 skip() {
 	COUNT=$((COUNT + 1))
-	if [ "$CI" = true ]; then
+	if [ "$STRICT_TESTS" = true ]; then
 		FAILED=$((FAILED + 1))
 		echo "not ok $COUNT - $1: could not run: $2"
 	else
@@ -237,9 +238,9 @@ check_if_inspectable() {
 	fi
 }
 
-# skip_all REASON: ends a test that cannot run here. With CI=true it fails.
+# skip_all REASON: ends a test that cannot run here. In a strict run it fails.
 skip_all() {
-	if [ "$CI" = true ]; then
+	if [ "$STRICT_TESTS" = true ]; then
 		echo "Bail out! $1"
 		exit 1
 	fi

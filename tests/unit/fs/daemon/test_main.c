@@ -265,16 +265,16 @@ TEST(corruption_has_its_own_exit_status, FIXTURE)
 
 /* ---- A successful start ----------------------------------------------- */
 
-/* Skips the test and returns false if /dev/fuse is not usable, except in CI. */
+/* Skips the test and returns false if nothing can be mounted here. */
 static bool can_mount(void)
 {
-	const char *ci = getenv("CI");
+	const char *obstacle = getenv("CANNOT_MOUNT"); /* From tests/run.sh. */
 
-	if (access("/dev/fuse", R_OK | W_OK) == 0 ||
-	    (ci != NULL && strcmp(ci, "true") == 0)) {
+	if (access("/dev/fuse", R_OK | W_OK) == 0 &&
+	    (obstacle == NULL || obstacle[0] == '\0')) {
 		return true;
 	}
-	SKIP_BECAUSE("/dev/fuse cannot be opened");
+	SKIP_BECAUSE("nothing can be mounted here");
 	return false;
 }
 

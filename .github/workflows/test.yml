@@ -9,6 +9,8 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: {fetch-depth: 0, persist-credentials: false}
+      # A strict run fails if a test lacks the user namespace that it needs.
+      - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: .github/in-debian.sh .ci/run
   sanitizers:
     runs-on: ubuntu-24.04

@@ -6,8 +6,8 @@ Usage: posix.py GROUP DIR [DIR...]
 
 Runs all checks in GROUP, or the check called NAME. The DIRs are the same
 directory on sibling mount points: a check makes changes through one mount and
-verifies them through another. Prints "ok NAME" or "not ok NAME" for each check,
-and failure details on lines starting with "# ". The group "users" needs root.
+verifies them through another. Prints "ok NAME", "not ok NAME" or "skip NAME" for each
+check, after details on lines starting with "# ". The group "users" needs root.
 """
 
 import ctypes
@@ -23,6 +23,7 @@ import sys
 import threading
 import time
 import traceback
+import unittest
 
 LIBC = ctypes.CDLL(None, use_errno=True)
 AT_FDCWD = -100
@@ -32,6 +33,7 @@ DEADLINE_S = 10
 CHECK_LIMIT_S = 100  # Generous, for long checks on a busy machine.
 USER, GROUP = 65534, 65534  # nobody, nogroup
 OTHER_GROUP = 12345
+SKIPPED = 77  # The exit status of a check that cannot run here.
 
 CHECKS = {}
 
@@ -1280,6 +1282,10 @@ def container_root_changes_only_files_of_mapped_users(p):
                 write(f"/proc/{child.pid}/{name}", b"0 %d 1\n1 1000 10\n" % USER)
             return child.communicate("\n")[1]
 
+    # Ubuntu's AppArmor lets a user create the namespace, but denies its capabilities.
+    probe = ["unshare", "--map-root-user", "unshare", "--uts", "true"]
+    if subprocess.run(probe, user=USER, group=GROUP, stderr=subprocess.DEVNULL).returncode:
+        raise unittest.SkipTest("users get no capabilities in a user namespace")
     write(p.a("f"), mode=0o600)
     for owner, mode in ((1010, 0o600), (1009, 0o604)):
         os.chown(p.a("f"), USER, GROUP)
@@ -1399,15 +1405,18 @@ def run(name, dirs):
         try:
             CHECKS[name][1](CheckDir(dirs, name))
             status = 0
+        except unittest.SkipTest as reason:
+            print("#", reason)
+            status = SKIPPED
         except (OSError, AssertionError):
             for line in traceback.format_exc().splitlines()[1:]:
                 print("#", line)
         finally:
             sys.stdout.flush()
             os._exit(status)
-    _, status = os.waitpid(child, 0)
-    print("ok" if status == 0 else "not ok", name, flush=True)
-    return status == 0
+    status = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+    print({0: "ok", SKIPPED: "skip"}.get(status, "not ok"), name, flush=True)
+    return status in (0, SKIPPED)
 
 
 def main():

@@ -21,6 +21,10 @@ check_posix() {
 				report_posix_result "$result"
 			: >"$WORK/posix_case"
 			;;
+		skip)
+			skip "$(echo "$name" | tr _ ' ')" "$(cut -c 3- "$WORK/posix_case")"
+			: >"$WORK/posix_case"
+			;;
 		*) echo "$result $name" >>"$WORK/posix_case" ;;
 		esac
 	done <"$WORK/posix"

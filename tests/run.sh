@@ -43,7 +43,6 @@ done
 mkdir -p "$build"
 output=$build/tests.log
 echo "The full output is in $output."
-[ -w /dev/fuse ] || echo "/dev/fuse cannot be opened, so the tests that mount cannot run."
 exec 3>&1 >"$output" 2>&1
 
 begin() {
@@ -72,6 +71,9 @@ begin "installing dependencies"
 	fi
 	exit "$status"
 }
+CANNOT_MOUNT=$("$top/tests/lib/mount_obstacle.sh")
+export CANNOT_MOUNT
+[ -z "$CANNOT_MOUNT" ] || echo "The tests that mount cannot run, because $CANNOT_MOUNT." >&3
 begin "building"
 configure=$top/tests/lib/configure.sh
 "$configure" "$build"

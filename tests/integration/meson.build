@@ -80,6 +80,7 @@ quick_tests = {
   'faults/import_kills': [],
   'admin/import_safety': [],
   'cluster/inotify': [],
+  'admin/isolation': [],
   'faults/keeper': [],
   'faults/last_byte': [],
   'admin/lock_list': [],

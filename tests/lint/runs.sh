@@ -16,7 +16,8 @@ trap 'rm -rf "$work"' EXIT
 mkdir -p "$work/tree/.ci" "$work/tree/tests/lib" "$work/tree/tests/coverage" "$work/bin"
 cp .ci/run "$work/tree/.ci"
 cp tests/run.sh tests/long.sh "$work/tree/tests"
-cp tests/lib/count_tests.py tests/lib/configure.sh "$work/tree/tests/lib"
+cp tests/lib/count_tests.py tests/lib/configure.sh tests/lib/mount_obstacle.sh \
+	"$work/tree/tests/lib"
 for script in .ci/install tests/coverage/prepare.sh tests/coverage/report.py; do
 	printf '#!/bin/sh\n[ "$BREAK" != %s ]\n' "${script##*/}" >"$work/tree/$script"
 	chmod +x "$work/tree/$script"

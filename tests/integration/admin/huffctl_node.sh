@@ -15,11 +15,6 @@ ctl() {
 	limit "$HUFFCTL" "$@"
 }
 
-# The mount namespace began as a copy of the machine's.
-findmnt -rn -t fuse.huffleraft -o TARGET | while read -r inherited; do
-	umount -l "$inherited"
-done
-
 bind() {
 	mkdir "$2" && mount --bind "$1" "$2" && track_mount "$2"
 }

@@ -378,7 +378,23 @@ holds() {
 need_fuse() {
 	[ "$ORDINARY" = false ] || return
 	[ -n "$HUFFLERAFT" ] || skip_all "HUFFLERAFT names no daemon"
+	[ -z "${CANNOT_MOUNT:-}" ] || skip_all "$CANNOT_MOUNT"
 	[ -w /dev/fuse ] || skip_all "/dev/fuse cannot be opened"
+	need_named_programs
+}
+
+# Skips the test if it names an optional program that is missing, or uses a file of
+# this library that does.
+need_named_programs() {
+	for optional in curl entr getfattr inotifywait openssl pgrep rsync setfattr \
+		sqlite3 strace vim xz; do
+		command -v "$optional" >/dev/null && continue
+		# shellcheck disable=SC2046 # No name contains a space.
+		if (cd "$(dirname "$0")" && grep -sqw "^[^#]*$optional" "${0##*/}" \
+			$(grep -o '\.\./lib/[a-z_]*\(_lib\.sh\|\.py\)' "${0##*/}")); then
+			skip_all "$optional is not installed"
+		fi
+	done
 }
 
 # Prints the error of a write to a node outside a cluster. Its empty tree belongs to

@@ -1,7 +1,7 @@
 /*
  * An example of the huffleraft library. It opens five nodes in one process and
  * joins them into a cluster, each through a different member. It then sets,
- * reads and deletes keys on different nodes.
+ * reads and deletes keys on different nodes, also after stopping the leader.
  *
  * Usage: five_nodes [DIRECTORY [PORT PORT PORT PORT PORT]]
  *
@@ -13,6 +13,7 @@
 #endif
 
 #include <ftw.h>
+#include <poll.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -118,6 +119,35 @@ static void exercise_keys(void)
 	get(2, "name", NULL);
 }
 
+static int find_leader(void)
+{
+	struct huffle_status status;
+
+	for (int tries = 0; tries < READY_MS; tries++) {
+		huffle_status(nodes[0], &status);
+		for (int i = 0; i < NODES; i++) {
+			if (strcmp(addresses[i], status.leader_address) == 0) {
+				return i;
+			}
+		}
+		(void)poll(NULL, 0, 1); /* An election is under way. */
+	}
+	return -1;
+}
+
+static void lose_leader(void)
+{
+	const int leader = find_leader();
+
+	expect("there is no leader", leader >= 0);
+	huffle_close(nodes[leader]);
+	nodes[leader] = NULL;
+	printf("n%d, the leader, has stopped\n", leader + 1);
+	set((leader + 1) % NODES, "name", "four nodes");
+	get((leader + 2) % NODES, "name", "four nodes");
+	get((leader + 3) % NODES, "config/web/port", "8080");
+}
+
 static int remove_entry(const char *path, const struct stat *st, int type,
 			struct FTW *ftw)
 {
@@ -152,6 +182,7 @@ int main(int argc, char **argv)
 	exercise_keys();
 	huffle_status(nodes[4], &status);
 	expect("not all nodes are voters", status.voters == NODES);
+	lose_leader();
 	for (i = 0; i < NODES; i++) {
 		huffle_close(nodes[i]);
 	}

@@ -28,5 +28,8 @@ check "a value is read elsewhere" printed "n5: get name = huffleraft"
 check "a key with parent directories is stored" \
 	printed "n2: get config/web/port = 8080"
 check "a deleted key is gone" printed "n3: get name: No such file or directory"
+check "the leader is stopped" grep -x 'n., the leader, has stopped' "$WORK/captured"
+check "the other nodes go on without the leader" \
+	grep -x 'n.: get name = four nodes' "$WORK/captured"
 
 finish

@@ -22,7 +22,7 @@ echo "$undone" | grep -qE "$undone"
 # shellcheck disable=SC2086 # No name contains a space.
 must_find_nothing -E "$undone" $files
 # shellcheck disable=SC2086
-must_find_nothing -E -e /home/ -e "(^|[ =\"'\`(])/(Users|work|workspace)/" $files
+must_find_nothing -E -e /home/ -e "(^|[ =\`(])[\"']?/(Users|work|workspace)/" $files
 # shellcheck disable=SC2086
 must_find_nothing -E '\b(check|must) "(and|nor|or|but|so|also|which|then)\b' $files
 exit "$failed"

@@ -81,6 +81,7 @@ cd /source
 cp packaging/install.sh packaging/Containerfile packaging/compose.yaml "/result/$name"
 # This copy uninstalls after the unpacked archive has gone.
 cp packaging/install.sh "/result/$name/root/usr/local/libexec/huffleraft"
+install -D -m 644 -t "/result/$name/root/etc/needrestart/conf.d" packaging/needrestart/*
 rm -r "$doc/docs/man"
 mkdir "$doc/examples"
 # shellcheck disable=SC2046 # The file is a list of patterns.

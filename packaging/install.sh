@@ -68,7 +68,7 @@ without_edited_units() {
 # Prints the files to install. Only mount(8) needs those in /sbin, which some
 # distributions keep read-only.
 archive_files() {
-	(cd "$root" && find ".$PREFIX" ! -type d) | sed 's/^\.//'
+	(cd "$root" && find ".$PREFIX" ./etc ! -type d) | sed 's/^\.//'
 	if units_are_mounted_late; then
 		(cd "$root$UNITS" && printf '%s\n' *) | sed "s,^,$BOOT_UNITS/,"
 	fi

@@ -82,6 +82,7 @@ must "there is a system with only BusyBox" create_bare
 check "there is a system with Debian's package" eval \
 	'copy_system installed "$PACKAGED" && prepare "$PACKAGED"'
 check "install.sh works" exits_with 0 "Installed huffleraft" bare /archive/install.sh
+check "needrestart ignores the nodes' units" "$(dirname "$0")/../package/needrestart.sh" "$BARE"
 check "the libraries have their notices" has_notices "$BARE"
 
 printf 'log-file = "/tmp/%s"\r\n' "$NAME" | iconv -f UTF-8 -t UTF-16 >"$BARE/utf16.conf"
@@ -128,5 +129,6 @@ track_mount "$BARE/m4"
 check "uninstalling says that it still runs" \
 	exits_with 0 "still runs" bare '/archive/install.sh --uninstall'
 check "no file is left" is "" find "$BARE/usr/local" "$BARE/sbin" ! -type d -o -name '*huff*'
+check "the exemption from needrestart is gone" is "" find "$BARE/etc/needrestart" ! -type d
 
 finish

@@ -50,6 +50,8 @@ for file in usr/bin/huffctl sbin/mount.huffleraft sbin/mount.fuse.huffleraft \
 	"$DOC/examples/*.yml" "$DOC/CHANGELOG.md" "$DOC/docs/cluster.svg"; do
 	check "/$file is installed" inside "test -s /$file"
 done
+check "needrestart ignores the nodes' units" \
+	"$SOURCE/tests/package/needrestart.sh" "$ROOT"
 check "the unit is not enabled" \
 	fails_with disabled inside 'systemctl is-enabled huffleraft'
 check "the daemon accepts the example configuration" inside \

@@ -37,14 +37,17 @@ if [ "$(id -u)" != 0 ] || ! command -v debootstrap >/dev/null; then
 fi
 
 # Prints the source of security updates. On Debian that is this machine's, if it has
-# one. debootstrap's default mirror has them beside the release.
+# them for the release. debootstrap's default mirror has them beside the release.
 security_source() {
+	local mirror
+
+	mirror=$(base_mirror)
+	mirror=${mirror%/}-security
 	if is_debian; then
-		apt-get indextargets 'Created-By: Packages' 'Label: Debian-Security' \
-			--format "deb \$(REPO_URI) $release-security main" | sed -n 1p
-	else
-		echo "deb $(base_mirror)-security $release-security main"
+		mirror=$({ own_mirrors Debian-Security; echo "$mirror"; } |
+			mirror_with "$release-security") || return 0
 	fi
+	echo "deb $mirror $release-security main"
 }
 
 # make_builder: creates the system $arch with the compilers and the libraries.

@@ -14,21 +14,42 @@ private_apt() {
 		-o Debug::NoLocking=true "$@"
 }
 
-# Prints the address of the Debian mirror that this machine uses.
+# own_mirrors LABEL: prints the addresses from which this machine gets the archive
+# with that label. A source "mirror+file:" stands for the addresses in its file.
+own_mirrors() {
+	apt-get indextargets 'Created-By: Packages' "Label: $1" --format '$(REPO_URI)' |
+		uniq | while read -r uri; do
+		case $uri in
+		mirror+file:*) cut -f 1 "$(echo "$uri" | sed 's/^[^:]*://; s,/$,,')" ;;
+		*) echo "$uri" ;;
+		esac
+	done | sed -nE '\,^https?://,p'
+}
+
+# mirror_with RELEASE: prints the first address of standard input that has RELEASE.
+mirror_with() (
+	probe=$(mktemp -d)
+	trap 'rm -rf "$probe"' EXIT
+	# shellcheck disable=SC2013 # Reads all, so that the writer gets no SIGPIPE.
+	for uri in $(cat); do
+		if /usr/lib/apt/apt-helper -o "APT::Sandbox::User=$(id -un)" download-file \
+			"${uri%/}/dists/$1/Release" "$probe/Release" >/dev/null 2>&1; then
+			echo "$uri"
+			exit
+		fi
+	done
+	echo "$0: no mirror of this machine has Debian $1" >&2
+	exit 1
+)
+
+# own_mirror RELEASE: prints the address of a mirror of this machine that has it.
 own_mirror() {
-	own=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
-	apt-get indextargets 'Created-By: Packages' \
-		--format '$(RELEASE) $(COMPONENT) $(REPO_URI)' |
-		awk -v own="$own" '$1 == own && $2 == "main" && !n++ { print $3 }' |
-		grep . || {
-		echo "$0: no source for Debian $own is configured" >&2
-		return 1
-	}
+	own_mirrors Debian | mirror_with "$1"
 }
 
 # use_release RELEASE: fetches the release's package lists from that mirror.
 use_release() {
-	mirror=$(own_mirror) || return 1
+	mirror=$(own_mirror "$1") || return 1
 	keyring=/usr/share/keyrings/debian-archive-keyring.gpg
 	echo "deb [signed-by=$keyring] $mirror $1 main" >sources.list
 	mkdir -p lists/partial archives/partial

@@ -6,6 +6,7 @@ foreach name : [
   'install',
   'manuals',
   'markdown',
+  'mirrors',
   'python',
   'spelling',
   'words',

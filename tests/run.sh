@@ -60,7 +60,11 @@ give_up() {
 trap give_up EXIT
 
 begin "installing dependencies"
-"$top/.ci/install" tests || {
+group=tests
+if [ -n "$asan" ] || [ "${STRICT_TESTS:-}" = true ]; then
+	group=lint
+fi
+"$top/.ci/install" "$group" >&3 || {
 	[ $? = 3 ] || exit
 	"$top/packaging/fallback.sh" explain >&3
 	begin "preparing Debian 13"

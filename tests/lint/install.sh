@@ -15,16 +15,22 @@ sed "s,/etc/,$work/etc/,; s/has debootstrap/false/" .ci/install >"$work/install"
 cat >"$work/bin/fake" <<'END'
 #!/bin/sh
 case "${0##*/} $*" in
-sudo*) exec "$@" ;;
+sudo*) [ -z "$NO_SUDO" ] && shift && exec "$@" ;;
+'id -u') echo 1000 ;;
+dpkg-query*) [ -n "$ABSENT" ] && [ "$4" != "$ABSENT" ] && echo '0.22.1-1 installed' ;;
+'apt-get install'*--print-uris*)
+	printf '%s\n' 'The following NEW packages will be installed:' '  new' \
+		'The following packages will be upgraded:' '  old' 'After this operation, 1 MB'
+	;;
 'apt-cache madison'*) echo "libraft-dev | $RAFT-1 | mirror" ;;
 'apt-get indextargets --format'*) echo bookworm main mirror ;;
-'apt-get install'* | 'dnf install'*) echo "${0##*/} $*" ;;
+'apt-get install'* | 'dnf install'*) echo "${0##*/} $*" && find "$SOURCES" -type f -exec cat {} + ;;
 'apt-get update'*) [ "$RAFT" = 0.22.1 ] || [ -z "$(ls "$SOURCES")" ] ;;
 *) exit 1 ;;
 esac
 END
 chmod +x "$work/bin/fake"
-for program in apt-cache apt-get dnf dpkg-query pkg-config sudo; do
+for program in apt-cache apt-get dnf dpkg-query id pkg-config sudo; do
 	ln -s fake "$work/bin/$program"
 done
 
@@ -48,7 +54,8 @@ expect 0 'downgrades libraft-dev=0.22.1' 0.22.1 ID=debian VERSION_CODENAME=forky
 expect 0 'install .* librocksdb-dev' 0.22.1 ID=ubuntu ID_LIKE=debian
 expect 0 'install .* librocksdb-dev' 0.22.1 ID=linuxmint ID_LIKE=ubuntu
 expect 0 '-t bookworm-backports libraft-dev' 0.22.1 ID=debian VERSION_CODENAME=bookworm
-grep -qx 'URIs: mirror' "$sources"/* || fail "the backports come from another mirror"
+grep -qx 'URIs: mirror' "$work/output" || fail "the backports come from another mirror"
+[ -z "$(ls "$sources")" ] || fail "the source of the backports is left behind"
 expect 3 'apt offers no libraft' 0.15.0 ID=debian VERSION_CODENAME=bookworm
 [ -z "$(ls "$sources")" ] || fail "a source that does not work is left behind"
 expect 3 'MISSING +libraft' 0.18.1 ID=ubuntu ID_LIKE=debian
@@ -57,6 +64,19 @@ expect 3 '^ +sudo dnf install .* raft-devel' none ID=fedora
 expect 3 '^ +sudo pacman .* raft ' none ID=manjaro ID_LIKE=arch
 expect 3 packaging/release.sh none ID=rocky 'ID_LIKE="rhel centos fedora"'
 ! grep dnf "$work/output" || fail "RHEL gets the packages of Fedora"
+
+export ABSENT=strace
+group=tests
+expect 0 '^apt-get install .* -qq strace$' 0.22.1 ID=debian
+printf '%s\n' 'Running apt-get install strace' 'The following packages will be upgraded:' old \
+	'After this operation, 1 MB' >"$work/expected"
+sed 's/^ *//; 4q' "$work/output" | diff "$work/expected" - || fail "the changes are not listed first"
+export NO_SUDO=true
+expect 1 'run as root: .*install tests$' 0.22.1 ID=debian
+rm "$work/bin/pkg-config" # From here on the machine has the libraries.
+expect 0 'because that needs root' 0.22.1 ID=debian
+unset ABSENT NO_SUDO
+
 group=fallback
 expect 0 '^apt-get install .* debootstrap gpgv fuse3$' 0.18.1 ID=ubuntu ID_LIKE=debian
 expect 0 '^dnf install -y debootstrap' none ID=rocky 'ID_LIKE="rhel centos fedora"'

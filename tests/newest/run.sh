@@ -42,8 +42,12 @@ readme_commands() {
 	must "the dependencies are installed" online "$1" .ci/install
 	check "$1: examples/quickstart.sh succeeds" \
 		offline "$1" 'examples/quickstart.sh; examples/quickstart.sh --stop'
-	must "the tests' dependencies are installed" online "$1" '.ci/install tests'
-	check "$1: tests/run.sh passes" offline "$1" tests/run.sh
+	must "the tests' dependencies are installed" online "$1" '.ci/install lint'
+	check "$1: tests/run.sh passes beside the quickstart's nodes, and leaves them alone" \
+		offline "$1" 'examples/quickstart.sh >/dev/null
+		revision=$(cat build/quickstart/m1/.revision)
+		tests/run.sh
+		test "$revision" = "$(cat build/quickstart/m1/.revision)"'
 	cp "$OUTPUT" "$DEBIAN/$1.log"
 	tail -n 1 "$OUTPUT" | sed 's/^/# /'
 }

@@ -390,7 +390,7 @@ need_named_programs() {
 		sqlite3 strace vim xz; do
 		command -v "$optional" >/dev/null && continue
 		# shellcheck disable=SC2046 # No name contains a space.
-		if (cd "$(dirname "$0")" && grep -sqw "^[^#]*$optional" "${0##*/}" \
+		if (cd "$(dirname "$0")" && grep -sq "^[^#]*\<$optional\>" "${0##*/}" \
 			$(grep -o '\.\./lib/[a-z_]*\(_lib\.sh\|\.py\)' "${0##*/}")); then
 			skip_all "$optional is not installed"
 		fi

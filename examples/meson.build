@@ -65,8 +65,8 @@ foreach name : ['by_hand', 'quickstart']
     args: files('../tests/integration/admin' / name + '.sh'),
     suite: 'shell',
     protocol: 'tap',
-    depends: [huffctl, huffleraft],
-    env: integration_env,
+    depends: [huffctl, huffleraft, five_nodes],
+    env: integration_env + {'FIVE_NODES': five_nodes.full_path()},
     timeout: integration_timeout,
   )
 endforeach

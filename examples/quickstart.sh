@@ -4,7 +4,8 @@
 # loopback and demonstrates replication, a failover, an undo and huffctl status. The
 # nodes keep running in build/quickstart/. The output of each step goes to
 # build/quickstart.log, and is shown if the step fails. Where libraries are missing,
-# packaging/fallback.sh builds static programs instead.
+# packaging/fallback.sh builds static programs instead. Where nothing can be mounted,
+# as in a plain container, it runs examples/five_nodes.c, which needs no mount.
 #
 # Usage: examples/quickstart.sh           start, with fresh data each time
 #        examples/quickstart.sh --stop    stop the nodes and remove their data
@@ -16,21 +17,22 @@ work=$top/build/quickstart
 log=$top/build/quickstart.log
 programs=$top/build/fs
 has_libraries=true
-base_port=8740 # Node N listens on this port plus N.
+base_port=8740 # Node N listens on this port plus N; see choose_ports.
 nodes=(1 2 3)
 
 # Ignore /etc/huffleraft/huffleraft.conf, which may describe a real cluster.
 export HUFFLERAFT_CONFIG=/dev/null
 
 # step TITLE COMMAND...: prints the title and logs the command's output. If the
-# command fails, prints the end of that output and exits.
+# command fails, prints the end of that output and exits. What the command writes to
+# descriptor 3 is shown at once.
 step() {
 	local first_line
 
 	echo "==> $1"
 	echo "==> $1" >>"$log"
 	first_line=$(($(wc -l <"$log") + 1))
-	"${@:2}" >>"$log" 2>&1 && return
+	"${@:2}" 3>&1 >>"$log" 2>&1 && return
 	{
 		tail -n "+$first_line" "$log" | tail -n 60
 		echo "$0: this step failed; the full log is $log"
@@ -90,13 +92,30 @@ stop_cluster() {
 }
 
 install_dependencies() {
-	.ci/install && return
+	.ci/install >&3 && return
 	[ $? = 3 ] && has_libraries=false
 }
 
+# build TARGET...
 build() {
 	[ -f build/build.ninja ] || tests/lib/configure.sh build || return
-	meson compile -C build fs/huffleraft fs/huffctl
+	meson compile -C build "$@"
+}
+
+run_embedded() {
+	if "$has_libraries"; then
+		build examples/five_nodes >&2 && build/examples/five_nodes
+	else
+		packaging/fallback.sh example
+	fi | sed 's/^/    /' >&3
+}
+
+# Passes over ports on which something listens, such as the nodes of another tree.
+choose_ports() {
+	while grep -sqE "$(printf ':(%04X|%04X|%04X) 0+:0000 0A' \
+		$((base_port + 1)) $((base_port + 2)) $((base_port + 3)))" /proc/net/tcp{,6}; do
+		base_port=$((base_port + 100))
+	done
 }
 
 address_of() {
@@ -107,7 +126,7 @@ address_of() {
 start_node() {
 	"$programs/huffleraft" --name "n$1" --data-dir "$work/d$1" \
 		--listen "$(address_of "$1")" --log-file "$work/n$1.log" \
-		"${@:2}" "$work/m$1"
+		"${@:2}" "$work/m$1" 3>&-
 }
 
 start_cluster() {
@@ -146,29 +165,37 @@ case ${1:-} in
 	;;
 esac
 
-if [ ! -w /dev/fuse ]; then
-	cat >&2 <<-END
-		$0: /dev/fuse cannot be opened, so nothing can be mounted.
-		If it is missing, run "modprobe fuse" as root. Other users need it to have mode 666.
-		A container needs "--device /dev/fuse --cap-add SYS_ADMIN".
-	END
-	exit 1
-fi
-
 cd "$top"
 stop_cluster
 mkdir -p build
 : >"$log"
 
 step "Installing the dependencies" install_dependencies
+"$has_libraries" || packaging/fallback.sh explain
+
+obstacle=$(tests/lib/mount_obstacle.sh)
+if [ -n "$obstacle" ]; then
+	echo "Nothing can be mounted here, because $obstacle."
+	step "Building and running five embedded nodes (a few minutes the first time)" run_embedded
+	cat <<-END
+
+		That was examples/five_nodes.c, which uses the library. To see the keys as files, run
+		this script where it can mount. That needs /dev/fuse ("modprobe fuse"), and for users
+		other than root also fusermount3 and mode 666 on that device. Start a container with:
+		    --device /dev/fuse --cap-add SYS_ADMIN --security-opt apparmor=unconfined
+	END
+	exit 0
+fi
+
 if "$has_libraries"; then
-	step "Building huffleraft and huffctl (a few minutes the first time)" build
+	step "Building huffleraft and huffctl (a few minutes the first time)" \
+		build fs/huffleraft fs/huffctl
 else
-	packaging/fallback.sh explain
 	step "Building static programs (about five minutes the first time)" \
 		packaging/fallback.sh programs
 	programs=$(realpath "${BUILD:-build}/release/work/bin")
 fi
+choose_ports
 step "Starting nodes n1, n2 and n3, mounted on m1, m2 and m3" start_cluster
 cd "$work"
 PATH=$programs:$PATH
@@ -198,5 +225,6 @@ show "huffctl status m1"
 cat <<END
 
 The nodes keep running. Try "echo hi > build/quickstart/m1/greeting", and look in m2.
-To stop them and remove their data, run: examples/quickstart.sh --stop
+To use huffctl and huffleraft, run: PATH=$(printf %q "$programs"):\$PATH
+To stop the nodes and remove their data, run: examples/quickstart.sh --stop
 END

@@ -6,6 +6,7 @@
 #
 # Usage: fallback.sh explain          say what the other commands do to this machine
 #        fallback.sh programs         build the static programs, in release/work/bin
+#        fallback.sh example          build and run examples/five_nodes.c
 #        fallback.sh test SUITE...    run tests/run.sh on a copy of this tree, in
 #                                     release/work/system; the set-up prints to stderr
 
@@ -24,13 +25,14 @@ explain)
 		This system lacks some libraries, so the work is done as root in a private Debian 13.
 		That installs debootstrap and fuse3 here, downloads about 400 MB and takes 4 GB.
 		To build natively instead, press Ctrl-C, and run .ci/install to see what is missing.
+		For a container, the image debian:13 is quicker, because it has the libraries.
 		To delete the Debian later, run: sudo rm -rf $(printf %q "$BUILD/release")
 	END
 	exit
 	;;
-programs | test) "$top/.ci/install" fallback >&2 ;;
+programs | example | test) "$top/.ci/install" fallback >&2 ;;
 *)
-	echo "usage: $0 explain|programs|test [SUITE...]" >&2
+	echo "usage: $0 explain|programs|example|test [SUITE...]" >&2
 	exit 2
 	;;
 esac
@@ -62,8 +64,17 @@ step base "$release" >&2
 step system "$(sha256sum <"$top/.ci/install")" >&2
 copy_sources system/srv/huffleraft "${TEST_SOURCES[@]}"
 chmod -R a+rX system/srv/huffleraft # Some tests act as another user.
+if [ "$1" = example ]; then
+	inside system 'cd /srv/huffleraft
+		{ tests/lib/configure.sh /build && meson compile -C /build examples/five_nodes; } >&2
+		/build/examples/five_nodes' 9>&-
+	exit
+fi
+
+enter=("$top/tests/lib/enter.sh" . root)
+"${enter[@]}" true 2>/dev/null || enter=(inside system) # A container forbids pivot_root.
 # The path that the run itself prints is valid only inside.
 echo "The output continues in $PWD/system/build/tests.log."
-"$top/tests/lib/enter.sh" . root 'exec env "$@"' \
+"${enter[@]}" 'cd /srv/huffleraft; exec env LANG=C.UTF-8 "$@"' \
 	BUILD=/build STRICT_TESTS="${STRICT_TESTS:-}" tests/run.sh "${@:2}" 9>&- |
 	sed -u '/^The full output is in/d'

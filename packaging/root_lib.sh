@@ -23,17 +23,28 @@ hash_sources() {
 		sort | sha256sum
 }
 
-# inside ROOT SCRIPT: runs a shell script in ROOT. Its mounts and processes end
-# with it.
+# Fails in a plain container.
+has_namespaces() {
+	unshare --mount --pid --fork --mount-proc true 2>/dev/null
+}
+
+# inside ROOT SCRIPT [ARGUMENT...]: runs a shell script in ROOT. Its mounts and
+# processes end with it. Without namespaces, it runs in a plain chroot without /proc.
 inside() {
+	local run=(chroot "$1" env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin
+		DEBIAN_FRONTEND=noninteractive DEB_BUILD_OPTIONS="${DEB_BUILD_OPTIONS:-}"
+		http_proxy="${http_proxy:-}" sh -ec "$2" sh "${@:3}")
+
 	mkdir -p archives/partial
+	if ! has_namespaces; then
+		"${run[@]}"
+		return
+	fi
 	unshare --mount --pid --fork --kill-child sh -ec '
 		mount -t proc proc "$1/proc"
 		mount --bind archives "$1/var/cache/apt/archives"
-		exec chroot "$1" env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin \
-			DEBIAN_FRONTEND=noninteractive DEB_BUILD_OPTIONS="$3" \
-			http_proxy="${http_proxy:-}" sh -ec "$2"' \
-		sh "$1" "$2" "${DEB_BUILD_OPTIONS:-}"
+		shift
+		exec "$@"' sh "$1" "${run[@]}"
 }
 
 # step NAME INPUT [VARIANT]: runs make_NAME, unless it has succeeded for this
@@ -57,12 +68,13 @@ base_mirror() {
 }
 
 # Creates base, a minimal system with systemd. On Debian it comes from this machine's
-# mirror, and elsewhere from debootstrap's default.
+# mirror if that has the release, and otherwise from debootstrap's default.
 make_base() {
-	local mirror='' options=()
+	local mirror='' options=() private=()
 
 	if is_debian; then
-		mirror=$(own_mirror) || echo "$0: using debootstrap's default mirror" >&2
+		mirror=$(own_mirror "$release") ||
+			echo "$0: using debootstrap's default mirror" >&2
 	fi
 	if [ "${release:?}" = trixie ]; then
 		# Other distributions have an old keyring of Debian, or none. Their
@@ -72,8 +84,9 @@ make_base() {
 		options=(--keyring="$PWD/trixie.gpg" --no-merged-usr)
 	fi
 	rm -rf --one-file-system base
+	! has_namespaces || private=(unshare --mount)
 	# All releases use the script "sid", but an old debootstrap lacks their names.
-	unshare --mount debootstrap --variant=minbase "${options[@]}" \
+	"${private[@]}" debootstrap --variant=minbase "${options[@]}" \
 		--include=systemd,dbus,e2fsprogs "$release" base "$mirror" sid
 	rm -f base/var/cache/apt/archives/*.deb base/etc/unsupported-skip-usrmerge-conversion
 	echo force-unsafe-io >base/etc/dpkg/dpkg.cfg.d/unsafe-io

@@ -56,6 +56,8 @@ must "the quickstart's nodes run as the user, and stop" as_user 'examples/quicks
 	examples/quickstart.sh --stop
 	! grep huffleraft/build /proc/self/mounts'
 cp "$OUTPUT" "$DEBIAN/quickstart.log"
+check "the printed PATH has huffctl" \
+	as_user "$(grep -o 'PATH=.*' "$DEBIAN/quickstart.log"); huffctl --version"
 check "a second quickstart builds nothing" as_user 'examples/quickstart.sh
 	examples/quickstart.sh --stop
 	! grep ^ninja: build/quickstart.log'

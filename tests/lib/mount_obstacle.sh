@@ -12,6 +12,8 @@ if [ ! -c /dev/fuse ]; then
 	echo "there is no /dev/fuse"
 elif ! (: <>/dev/fuse) 2>/dev/null; then
 	echo "/dev/fuse cannot be opened"
+elif [ ! -e /proc/self ]; then
+	echo "/proc is not mounted"
 elif [ $((0x$(status_of CapBnd) >> CAP_SYS_ADMIN & 1)) = 0 ]; then
 	echo "the capability SYS_ADMIN is withheld"
 elif grep -sqE '^(docker-default|cri-containerd|containers-default)' /proc/self/attr/current; then

@@ -22,6 +22,17 @@ for script in .ci/install tests/coverage/prepare.sh tests/coverage/report.py; do
 	printf '#!/bin/sh\n[ "$BREAK" != %s ]\n' "${script##*/}" >"$work/tree/$script"
 	chmod +x "$work/tree/$script"
 done
+# The test "quickstart" runs .ci/run with real nodes.
+mkdir "$work/tree/examples"
+cat >"$work/tree/examples/quickstart.sh" <<'END'
+#!/bin/sh
+mkdir -p build/quickstart && cd build/quickstart || exit
+for i in 1 2 3; do
+	mkdir -p "d$i" "m$i"
+	echo '"id": "1"' | tee "d$i/LOCK" "m$i/.members" >"m$i/.revision"
+done
+END
+chmod +x "$work/tree/examples/quickstart.sh"
 # meson setup BUILD ... | compile -C BUILD | test -C BUILD ... --logbase NAME ...
 cat >"$work/bin/meson" <<'END'
 #!/bin/sh

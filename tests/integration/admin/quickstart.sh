@@ -1,6 +1,7 @@
 #!/bin/sh
 #
-# Tests examples/quickstart.sh, and .ci/install on a distribution other than Debian.
+# Tests examples/quickstart.sh, how .ci/run guards its nodes, and .ci/install on a
+# distribution other than Debian.
 #
 # The script runs in a stand-in for a checkout: the daemon is the real one, while
 # meson and the package installation are stubs that print many lines.
@@ -13,15 +14,19 @@ SOURCE=$(cd "$(dirname "$0")/../../.." && pwd)
 TREE=$WORK/checkout
 NODES=$TREE/build/quickstart
 
-mkdir -p "$TREE/examples" "$TREE/.ci" "$TREE/build/fs" "$TREE/tests/lib" "$WORK/bin"
+mkdir -p "$TREE/examples" "$TREE/.ci" "$TREE/build/fs" "$TREE/build/examples" \
+	"$TREE/tests/lib" "$WORK/bin"
 cp "$SOURCE"/tests/lib/*.sh "$TREE/tests/lib"
-sed "s/^base_port=[0-9]*/base_port=$(free_port 4)/" \
+PORT=$(free_port 4)
+sed "s/^base_port=[0-9]*/base_port=$PORT/" \
 	"$SOURCE/examples/quickstart.sh" >"$TREE/examples/quickstart.sh"
 ln -s "$HUFFLERAFT" "$TREE/build/fs/huffleraft"
+ln -s "$FIVE_NODES" "$TREE/build/examples/five_nodes"
 ln -s "$HUFFCTL" "$TREE/build/fs/huffctl"
 cat >"$TREE/.ci/install" <<'END'
 #!/bin/sh
-seq -f 'package %g' 400
+echo 'Running apt-get install'
+seq -f 'package %g' 400 >&2
 END
 cat >"$WORK/bin/meson" <<'END'
 #!/bin/sh
@@ -56,6 +61,9 @@ check "it shows the cluster's status" grep -q 'Quorum:' "$WORK/printed"
 check "it shows an undo" grep -q 'create key' "$WORK/printed"
 check "the installation's output is in the log" \
 	grep -qx 'package 400' "$TREE/build/quickstart.log"
+check "the installation's list of changes is shown" grep -q 'Running apt-get' "$WORK/printed"
+check "the printed PATH has huffctl" is "$TREE/build/fs/huffctl" \
+	in_shell bash "$(grep -o 'PATH=.*' "$WORK/printed"); command -v huffctl"
 check "huffctl is built too" grep -q 'compile.*huffctl' "$TREE/build/quickstart.log"
 check "the nodes keep running" holds "$NODES/m2/key" "$(printf 'hello\nworld')"
 
@@ -76,11 +84,36 @@ check "a failed step fails the script" not quickstart FAILING_STEP=compile
 check "the output of that step is shown" grep -q '^meson compile' "$WORK/printed"
 check "the output of earlier steps is not" not grep -q '^package' "$WORK/printed"
 
-sed "s,-w /dev/fuse,-w $WORK/absent," "$TREE/examples/quickstart.sh" >"$TREE/examples/no_fuse"
-rm "$TREE/build/quickstart.log"
-check "a missing /dev/fuse is reported" \
-	exits_with 1 "modprobe fuse" limit bash "$TREE/examples/no_fuse"
-check "without /dev/fuse nothing is installed or built" test ! -e "$TREE/build/quickstart.log"
+# ci_run SCRIPT: runs .ci/run with that script in place of the tests, and prints its last line.
+ci_run() {
+	printf '#!/bin/sh\n%s\n' "$1" >"$TREE/tests/run.sh"
+	chmod +x "$TREE/tests/run.sh"
+	limit "$TREE/.ci/run" >"$WORK/printed" 2>&1
+	echo "$?: $(tail -n 1 "$WORK/printed")"
+	cat "$WORK/printed" >&2
+	[ ! -e "$NODES" ] && ! grep -F " $NODES/" /proc/self/mountinfo
+}
+
+cp "$SOURCE/.ci/run" "$TREE/.ci"
+must "another node listens on the port of n2" eval 'ADDRESS=127.0.0.1:$((PORT + 2)) && start_node'
+check ".ci/run runs the tests beside the nodes, which avoid a port in use, and stops them" \
+	is "0: 7 passed, 0 failed, 1 skipped" \
+	ci_run "grep -q hello $NODES/m1/key && echo 7 passed, 0 failed, 1 skipped"
+check ".ci/run counts a write to the quickstart's nodes as a failure" is "1: 7 passed, 2 failed" \
+	ci_run "echo >$NODES/m1/key; echo 7 passed, 1 failed; exit 1"
+
+# without_fuse COMMAND...
+without_fuse() {
+	limit unshare --mount sh -c 'mount --bind "$0" /dev/fuse && exec "$@"' "$NODE_LOG" "$@"
+}
+
+check_as_root "without /dev/fuse the script says so, and succeeds" \
+	exits_with 0 "because there is no /dev/fuse" without_fuse "$TREE/examples/quickstart.sh"
+cp "$WORK/captured" "$WORK/printed"
+check_as_root "without /dev/fuse five embedded nodes run" grep 'get name = four nodes' "$WORK/printed"
+check_as_root "without /dev/fuse the needs of a mount are named" grep 'modprobe fuse' "$WORK/printed"
+check_as_root "without /dev/fuse .ci/run fails" \
+	exits_with 1 "0 passed, 1 failed" without_fuse "$TREE/.ci/run"
 
 # tests/fallback has the fallback that succeeds.
 cp -r "$SOURCE/packaging" "$TREE"

@@ -52,6 +52,7 @@ ansible           9 the Ansible role
 recipes          15 the recipes, with the real programs
 newest           15 the README on Debian testing
 fallback         25 the README without the libraries
+container        12 the README in a plain container
 coverage         11 the lines that the quick tests run
 tidy             15 the slow lints, on all files'
 mapfile -t NAMES < <(cut -d ' ' -f 1 <<<"$PARTS")
@@ -215,7 +216,7 @@ for part in "${parts[@]}"; do
 	: >"$RECORDS/$part.unfinished"
 done
 echo "The full output is in $top/$RECORDS."
-.ci/install long >"$RECORDS/install.log" 2>&1 ||
+.ci/install long 2>"$RECORDS/install.log" ||
 	all_failures+=(-f "installing dependencies")
 
 for part in "${parts[@]}"; do

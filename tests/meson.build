@@ -36,6 +36,17 @@ test(
   timeout: 5400,
 )
 
+# It builds everything again, in a Debian 13 and in a Debian 11.
+test(
+  'container',
+  files('container/run.sh'),
+  args: meson.project_build_root() / 'container',
+  suite: 'container',
+  protocol: 'tap',
+  env: {'TEST_TIMEOUT': '5300', 'TOOLS': integration_env['TOOLS']},
+  timeout: 5400,
+)
+
 # Each builds everything twice, in a Debian 13 inside that release.
 foreach release : ['bullseye', 'bookworm']
   test(

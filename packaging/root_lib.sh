@@ -73,10 +73,10 @@ make_base() {
 	local mirror='' options=() private=()
 
 	if is_debian; then
-		mirror=$(own_mirror "$release") ||
+		mirror=$(own_mirror "${release:?}") ||
 			echo "$0: using debootstrap's default mirror" >&2
 	fi
-	if [ "${release:?}" = trixie ]; then
+	if [ "$release" = trixie ]; then
 		# Other distributions have an old keyring of Debian, or none. Their
 		# debootstrap may create links such as /bin, and then fail to unpack
 		# the same links from base-files.

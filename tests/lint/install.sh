@@ -15,7 +15,8 @@ sed "s,/etc/,$work/etc/,; s/has debootstrap/false/" .ci/install >"$work/install"
 cat >"$work/bin/fake" <<'END'
 #!/bin/sh
 case "${0##*/} $*" in
-sudo*) [ -z "$NO_SUDO" ] && shift && exec "$@" ;;
+'sudo --prompt'*) shift && exec sudo "$@" ;;
+sudo*) [ -z "$NO_SUDO" ] && exec "$@" ;;
 'id -u') echo 1000 ;;
 dpkg-query*) [ -n "$ABSENT" ] && [ "$4" != "$ABSENT" ] && echo '0.22.1-1 installed' ;;
 'apt-get install'*--print-uris*)

@@ -8,7 +8,8 @@
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse
-[ "$(id -u)" = 0 ] && [ "$PPID" = 1 ] || skip_all "it changes /etc and /var, so it needs root"
+[ "$(id -u)" = 0 ] || skip_all "only root has namespaces of its own"
+[ "$PPID" = 1 ] || skip_all "it changes /etc and /var, so it needs isolated.sh"
 TESTS=$(cd "$(dirname "$0")/../.." && pwd)
 ISOLATED=$TESTS/integration/lib/isolated.sh
 export STRICT_TESTS=false # For the tests that this one runs.

@@ -33,7 +33,8 @@ static int try_bind(const struct sockaddr *address)
 	(void)setsockopt(fd, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &on,
 			 sizeof(on));
 	if (bind(fd, (struct sockaddr *)&no_port, len) != 0) {
-		rv = -EADDRNOTAVAIL;
+		rv = errno == EINVAL || errno == ENODEV ? -EADDRNOTAVAIL
+							: -errno;
 	}
 	(void)close(fd);
 	return rv;
@@ -83,10 +84,11 @@ int listen_address_check(const struct sockaddr *address)
 	struct ifaddrs *own;
 	int rv = try_bind(address);
 
-	if (rv != 0 || address_resolved_is_wildcard(address) ||
-	    !binds_any(address->sa_family)) {
+	if (rv == -EADDRNOTAVAIL || address_resolved_is_wildcard(address) ||
+	    (rv == 0 && !binds_any(address->sa_family))) {
 		return rv;
 	}
+	/* Any address can be bound, or a policy forbids the trial. */
 	if (getifaddrs(&own) != 0) {
 		return -errno;
 	}
@@ -97,14 +99,14 @@ int listen_address_check(const struct sockaddr *address)
 
 bool listen_address_is_local(const struct sockaddr *address)
 {
-	return listen_address_check(address) != -EADDRNOTAVAIL;
+	return try_bind(address) != -EADDRNOTAVAIL;
 }
 
 void listen_address_choose(const struct addrinfo *found,
 			   struct sockaddr_storage *out)
 {
 	while (found->ai_next != NULL &&
-	       !listen_address_is_local(found->ai_addr)) {
+	       listen_address_check(found->ai_addr) == -EADDRNOTAVAIL) {
 		found = found->ai_next;
 	}
 	memcpy(out, found->ai_addr, found->ai_addrlen);

@@ -203,7 +203,7 @@ static OFF_LOOP void watch_advertised(struct missing_address *m,
 	load_record(m);
 	/* A node that need not have the address waits for no name server. */
 	if (m->is_name && m->is_own &&
-	    !listen_address_is_local((struct sockaddr *)&m->address)) {
+	    listen_address_check((struct sockaddr *)&m->address) != 0) {
 		(void)listen_address_resolve(advertised, &m->address, NULL);
 	}
 }

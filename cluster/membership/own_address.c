@@ -78,7 +78,7 @@ static int search(const char *list, long port, const struct ifaddrs *own,
 }
 
 int own_address_find(const char *list, const char *wildcard, const char *saved,
-		     char out[WIRE_TEXT], struct err *err)
+		     bool is_member, char out[WIRE_TEXT], struct err *err)
 {
 	const long port = port_of(wildcard);
 	const bool may_keep = port_of(saved) == port && join_has(list, saved);
@@ -94,7 +94,8 @@ int own_address_find(const char *list, const char *wildcard, const char *saved,
 			strerror(-rv));
 		return rv;
 	}
-	if (!may_keep || locate(saved, own) == LOCATION_ELSEWHERE) {
+	if (!may_keep ||
+	    (!is_member && locate(saved, own) == LOCATION_ELSEWHERE)) {
 		rv = search(list, port, own, found, err);
 	}
 	freeifaddrs(own);

@@ -4,6 +4,8 @@
  */
 #pragma once
 
+#include <stdbool.h>
+
 #include "cluster/net/wire.h"
 #include "store/base/err.h"
 #include "store/base/thread.h"
@@ -14,12 +16,14 @@
  * machine's own name to 127.0.1.1.
  *
  * `saved` is the address that the node advertised last, or "". If the list has
- * it, it is kept unless only another entry is local. A member therefore starts
- * even before its address or the name service is up.
+ * it, a member keeps it: the address may be late, or this machine may be a
+ * clone that the list names too. Any other node keeps it unless only another
+ * entry is local.
  *
  * Errors, with `err` filled: -EINVAL several entries match, or none has the
  * port (ERR_EXIT_USAGE); -EADDRNOTAVAIL none is local (ERR_EXIT_FAILURE,
  * because the address may still appear).
  */
 int own_address_find(const char *list, const char *wildcard, const char *saved,
-		     char out[WIRE_TEXT], struct err *err) OFF_LOOP;
+		     bool is_member, char out[WIRE_TEXT],
+		     struct err *err) OFF_LOOP;

@@ -97,7 +97,7 @@ int listen_address_check(const struct sockaddr *address)
 	return rv;
 }
 
-bool listen_address_is_local(const struct sockaddr *address)
+bool listen_address_can_bind(const struct sockaddr *address)
 {
 	return try_bind(address) != -EADDRNOTAVAIL;
 }

@@ -31,7 +31,7 @@ void listen_address_choose(const struct addrinfo *found,
 int listen_address_check(const struct sockaddr *address);
 
 /* Returns whether the host can be bound. With ip_nonlocal_bind, any can. */
-bool listen_address_is_local(const struct sockaddr *address);
+bool listen_address_can_bind(const struct sockaddr *address);
 
 /* Returns whether the host is loopback, or in the list of getifaddrs(3). */
 bool listen_address_is_listed(const struct sockaddr *address,

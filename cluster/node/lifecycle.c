@@ -98,7 +98,7 @@ static int read_join_list(const struct node_config *config, const char *list,
 
 	if (list[0] != '\0' && address_is_wildcard(own)) {
 		rv = own_address_find(list, config->advertise, datadir->address,
-				      own, err);
+				      datadir->cluster_id != 0, own, err);
 	}
 	if (rv == 0 && config->bootstrap_expect != 0 &&
 	    datadir->cluster_id == 0) {

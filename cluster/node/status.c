@@ -49,6 +49,7 @@ static ON_LOOP void set_state(struct node *node, enum node_state role)
 	struct node_status *out = &node->status.published;
 
 	set_reason(out, repairing ? node->repair.reason.text : "");
+	/* After a deletion, the fault shows until the quarantine begins. */
 	if (has_failed(node) ||
 	    (atomic_load(&r->faulted) && !node->quarantine.active)) {
 		out->state = NODE_FAILED;
@@ -414,6 +415,11 @@ enum node_state node_state(struct node *node)
 {
 	return has_failed(node) ? NODE_FAILED
 				: atomic_load(&node->status.state);
+}
+
+bool node_has_lost_data(struct node *node)
+{
+	return missing_data_detect(&node->missing_data);
 }
 
 const char *node_state_name(enum node_state state)

@@ -208,10 +208,19 @@ static OFF_LOOP void watch_advertised(struct missing_address *m,
 	}
 }
 
-static void begin_missing(void *m)
+static void begin_watching(void *arg)
 {
+	struct missing_address *m = arg;
+
 	assert_on_loop();
-	set_missing(m, true);
+	m->is_watched = true;
+	/* Unlike a later check, the first must prove the address. */
+	set_missing(m, m->first_result != 0 && m->is_own);
+	if (m->first_result != -EADDRNOTAVAIL && missing_address_is_active(m)) {
+		problem_append(&m->problem,
+			       ", or cannot list its addresses: %s",
+			       strerror(-m->first_result));
+	}
 }
 
 void missing_address_open(struct missing_address *m,
@@ -233,10 +242,8 @@ void missing_address_open(struct missing_address *m,
 	} else {
 		watch_advertised(m, advertised);
 	}
-	if (check_work(&m->job) != 0 && m->is_own) {
-		loop_call(r->loop, begin_missing, m);
-	}
-	m->is_watched = true;
+	m->first_result = check_work(&m->job);
+	loop_call(r->loop, begin_watching, m);
 }
 
 void missing_address_stop(struct missing_address *m)

@@ -28,7 +28,7 @@ struct missing_address {
 	bool is_from_join; /* The node has found its address in --join. */
 
 	/* Constant after missing_address_open(). */
-	bool is_watched;
+	int first_result;       /* Of listen_address_check(). */
 	char host[ADDRESS_MAX]; /* The advertised host in rule 2, or "". */
 	bool is_name;           /* `host` is no IP address. */
 
@@ -38,6 +38,7 @@ struct missing_address {
 	char record[MISSING_ADDRESS_RECORD_MAX]; /* As saved, or "". */
 
 	/* Owned by the loop. */
+	bool is_watched;
 	struct job job;
 	struct lookup *lookup;
 	uint64_t next_lookup_ms;

@@ -111,7 +111,8 @@ void quarantine_enter(struct quarantine *q, enum quarantine_cause cause,
 	}
 	q->cause = cause;
 	isolate(q, evidence);
-	if (cause < QUARANTINE_DUPLICATE) {
+	if (cause == QUARANTINE_ROLLED_BACK || cause == QUARANTINE_CLONE ||
+	    cause == QUARANTINE_SUPERSEDED) {
 		job_start(&q->save_job, q->replica->loop, save_work, save_done);
 	}
 }

@@ -31,7 +31,7 @@ static int check_address(const struct options *o, const char *address,
 {
 	int rv = listen_address_resolve(address, out, err);
 
-	if (rv == 0 && !listen_address_is_local((struct sockaddr *)out) &&
+	if (rv == 0 && !listen_address_can_bind((struct sockaddr *)out) &&
 	    !is_saved_host(o, address)) {
 		err_set(err, ERR_EXIT_USAGE,
 			"cannot listen on %s: not an address of this machine",

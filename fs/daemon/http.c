@@ -162,7 +162,7 @@ int http_open(struct http *http, const struct options *o,
 	http->control = control;
 	http->serves_status = o->witness;
 	rv = -EADDRNOTAVAIL;
-	if (listen_address_is_local((struct sockaddr *)&resolved) ||
+	if (listen_address_can_bind((struct sockaddr *)&resolved) ||
 	    is_member(o)) {
 		rv = http_server_open(&http->server, &resolved, route, http);
 	}

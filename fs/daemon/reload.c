@@ -166,19 +166,28 @@ static int check_fixed(const struct keeper_page *page, const struct options *o,
 	return 0;
 }
 
-/* With --bootstrap, the next daemon would create a second cluster. */
+void reload_explain_lost_data(const struct options *o, struct err *err)
+{
+	err_set(err, ERR_EXIT_USAGE,
+		"%s: deleted or emptied while the node ran; backup.md has the "
+		"steps for a deleted data directory",
+		o->data_dir);
+}
+
+/*
+ * With --bootstrap, the next daemon would create a second cluster. The last one
+ * may have crashed, or be of a release that does not check its data.
+ */
 static int check_data_exists(const struct options *o, struct err *err)
 {
 	struct datadir datadir;
 
 	if (datadir_peek(&datadir, o->data_dir, err) != 0 ||
 	    datadir.node_id != 0) {
-		return 0; /* node_check() reports an error. */
+		return 0; /* Opening or checking the node reports an error. */
 	}
-	return FAIL_WITH(
-		-EINVAL, err, ERR_EXIT_USAGE,
-		"%s: deleted or emptied while the node ran; backup.md has the steps for a deleted data directory",
-		o->data_dir);
+	reload_explain_lost_data(o, err);
+	return -EINVAL;
 }
 
 static uint32_t port_of(const char *address)

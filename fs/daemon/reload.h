@@ -74,3 +74,6 @@ uint64_t reload_resumed(const struct keeper_link *link, const struct options *o,
  */
 void reload_exec(const struct keeper_link *link, char **argv, int state_fd,
 		 struct err *err);
+
+/* Fills `err` with why a node whose data was deleted gets no next daemon. */
+void reload_explain_lost_data(const struct options *o, struct err *err);

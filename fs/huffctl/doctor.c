@@ -191,7 +191,7 @@ static void examine_address(struct survey *s, const char *key, const char *text,
 	    listen_address_resolve(text, &address, NULL) != 0) {
 		return; /* examine_config() reports any problem. */
 	}
-	if (!listen_address_is_local((struct sockaddr *)&address)) {
+	if (!listen_address_can_bind((struct sockaddr *)&address)) {
 		add(s, "address",
 		    "If this machine is a copy of a member, run \"huffctl leave --force\". "
 		    "Otherwise restore the address, or write the new one there and reload or start the node.",

@@ -237,7 +237,6 @@ long_tests = {
     'cache_killed_user': ['faults/cache_killed', ['10', 'user'], 600],
     'cloned_machine_advertise_ipv6': ['faults/cloned_machine', ['advertise', 'ipv6'], 300],
     'cloned_machine_ipv6': ['faults/cloned_machine', ['listen', 'ipv6'], 300],
-    'cloned_machine_join': ['faults/cloned_machine', ['join'], 300],
     'cloned_machine_name': ['faults/cloned_machine', ['name'], 300],
     'cloned_machine_nonlocal_ipv6': ['faults/cloned_machine', ['listen', 'ipv6', 'nonlocal'], 300],
     'copied_data_faults': ['faults/copied_data_faults', [], 300],
@@ -449,6 +448,7 @@ integration_timeout = 900 * time_factor # Seconds; most tests need about 10.
 
 # {name: [script, arguments]}
 quick_runs = {
+  'cloned_machine_join': ['faults/cloned_machine', ['join']],
   'cloned_machine_advertise': ['faults/cloned_machine', ['advertise', 'nonlocal']],
   'inotify_cache': ['cluster/inotify', ['cache=600']],
   'released_history_0.6.0': ['admin/released_history', ['acecdef']],

@@ -387,7 +387,7 @@ int leave_run(const struct arguments *args)
 	}
 	if (d->step == DEPARTURE_UNKNOWN) {
 		output_note(
-			"If another member still lists it as offline, use huffctl member remove there, or huffctl join --replace here.");
+			"If another member still lists it as offline, and this machine was no copy of that one, use huffctl member remove there, or huffctl join --replace here.");
 	}
 	return 0;
 }

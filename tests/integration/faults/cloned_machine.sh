@@ -10,7 +10,8 @@
 #   listen     it listens there
 #   advertise  it listens on a wildcard, and advertises the address
 #   name       the same with a host name
-#   join       it listens on a wildcard, and finds its address in --join
+#   join       it listens on a wildcard, and finds its address in --join, which also
+#              lists machine 4
 #
 # "nonlocal" lets the clone bind any address. With "released", release 0.8.0 has
 # written the data directories.
@@ -53,7 +54,7 @@ advertise) MEMBER="--listen $WILDCARD --advertise $(address_of 2)" ;;
 name) MEMBER="--listen $WILDCARD --advertise two" ;;
 join) MEMBER="--listen $WILDCARD" ;;
 esac
-MEMBER="$MEMBER --join $(address_of 1),$(address_of 2),$(address_of 3)"
+MEMBER="$MEMBER --join $(address_of 1),$(address_of 2),$(address_of 3),$(address_of 4)"
 echo "${NET}2 two" >"$WORK/hosts"
 use_hosts "$WORK/hosts"
 

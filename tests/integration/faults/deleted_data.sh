@@ -17,6 +17,10 @@ writes() {
 	in_shell sh 'echo value >"$1"' "$WORK/m$1/key"
 }
 
+refuses_reload() {
+	fails_with "deleted or emptied while the node ran" limit "$HUFFCTL" reload --mount "$WORK/m$1"
+}
+
 has_noticed() {
 	node_becomes "$1" quarantined && health_is "$1" "data-missing: "
 }
@@ -37,8 +41,7 @@ check "a node without data refuses reads" not limit cat "$WORK/m2/key"
 check ".error says that the data is missing" limit grep "data-missing: " "$WORK/m2/.error"
 check "the daemon's log says that the data is missing" has_logged " quarantined .*data-missing" 2
 check "a node without data still has its files in .stale" holds "$WORK/m2/.stale/key" value
-check "a node without data refuses a reload" \
-	fails_with "deleted or emptied while the node ran" limit "$HUFFCTL" reload --mount "$WORK/m1"
+check "a node without data refuses a reload" refuses_reload 1
 check "nodes without data stop" stop_cluster
 check "a stop does not create the data directory again" not test -e "$WORK/d1"
 rm -rf "$WORK"/d?
@@ -47,15 +50,16 @@ rm -rf "$WORK"/d?
 
 # notices COMMAND...: runs the command beside a new cluster of one.
 notices() {
-	start_cluster 1 --read-mode lease && poll writes 1 && poll holds "$WORK/m1/key" value &&
-		"$@" && has_noticed 1 && not writes 1 && poll not limit cat "$WORK/m1/key"
+	start_cluster 1 --keep-mount --read-mode lease && poll writes 1 && poll holds "$WORK/m1/key" value &&
+		"$@" && has_noticed 1 && not writes 1 && poll not limit cat "$WORK/m1/key" &&
+		refuses_reload 1
 	noticed=$?
 	stop_node_of 1 && rm -rf "$WORK/d1" "$WORK/dold" && return "$noticed"
 }
 
 replace_by_copy() {
-	freeze "$(pid_of 1)" && mv "$WORK/d1" "$WORK/dold" && copy_data dold d1 &&
-		kill -CONT "$(pid_of 1)"
+	daemon=$(cat "$WORK/d1/LOCK")
+	freeze "$daemon" && mv "$WORK/d1" "$WORK/dold" && copy_data dold d1 && kill -CONT "$daemon"
 }
 
 # The node cannot create its next log segment, and so meets a fault first.

@@ -194,9 +194,18 @@ check "it crashes after a bad edit" crash_daemon
 check "the keeper exits with the daemon's status" ends_with 2
 check "calls fail" is_dead "$MNT"
 
-check "a node starts on the data" start
+must "a node starts on the data" start
 mv "$DATA" "$DATA.old"
-check "it crashes after the data was moved" kill -KILL "$(cat "$DATA.old/LOCK")"
+must "it crashes after the data was moved" kill -KILL "$(cat "$DATA.old/LOCK")"
+check "the keeper starts no daemon without data, and asks for no restart" ends_with 2
+check "no second cluster was created" not test -e "$DATA"
+
+must "a node starts on other data" start
+must "it stops" stop_node
+mv "$DATA" "$DATA.other" && mv "$DATA.old" "$DATA"
+must "a node starts on the data" start
+mv "$DATA" "$DATA.old" && mv "$DATA.other" "$DATA"
+check "it crashes after the data was replaced" kill -KILL "$(cat "$DATA.old/LOCK")"
 check "the mount does not pass to other data" ends_with 1
 check "the log says so" grep -q "the data directory was replaced" "$NODE_LOG"
 rm -r "$DATA" && mv "$DATA.old" "$DATA"

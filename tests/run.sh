@@ -101,6 +101,8 @@ if [ -x /usr/bin/python3 ]; then
 fi
 status=0
 logs=()
+wrapper=()
+[ -e /proc/self ] || wrapper=(--wrapper "$top/tests/lib/without_proc.sh")
 
 # run BUILD ARGUMENT...: runs the tests that the arguments select.
 run() {
@@ -108,7 +110,7 @@ run() {
 	rm -f "$log" # Do not count the results of an earlier run.
 	logs+=("$log")
 	# Many tests spend most of their time waiting.
-	meson test -C "$1" --no-rebuild --print-errorlogs \
+	meson test -C "$1" --no-rebuild --print-errorlogs "${wrapper[@]}" \
 		--num-processes $((2 * $(nproc) + 1)) "${@:2}" 3>&- || status=1
 }
 

@@ -43,7 +43,7 @@ readme_commands() {
 		grep 'get name = four nodes' "$log-quickstart.log"
 	check "$scenario: tests/run.sh passes" as "$1" tests/run.sh
 	cp "$OUTPUT" "$log-tests.log"
-	check "$scenario: the last line counts thousands of passes, and the skipped tests" eval \
+	check "$scenario: the last line counts over 1000 passes, and the skipped tests" eval \
 		'tail -n 1 "$log-tests.log" | grep -E "^[0-9]{4,} passed, 0 failed, [0-9]+ skipped$"'
 	tail -n 1 "$log-tests.log" | sed 's/^/# /'
 }

@@ -81,8 +81,8 @@ archive_files() {
 
 # remove FILE: also removes our directories that become empty.
 remove() {
-	# A Debian package that was installed later has taken over the links in /sbin.
-	case $1 in /sbin/*) ! has_debian_package || return 0 ;; esac
+	# A Debian package that was installed later has taken over these.
+	case $1 in /sbin/* | /etc/needrestart/*) ! has_debian_package || return 0 ;; esac
 	rm -f "$1"
 	directory=${1%/*}
 	while [ "${directory#*/huffleraft}" != "$directory" ] &&

@@ -101,12 +101,15 @@ if [ -x /usr/bin/python3 ]; then
 fi
 status=0
 logs=()
-wrapper=()
-[ -e /proc/self ] || wrapper=(--wrapper "$top/tests/lib/without_proc.sh")
+log_name=testlog wrapper=()
+if [ ! -e /proc/self ]; then
+	wrapper=(--wrapper "$top/tests/lib/without_proc.sh")
+	log_name+=-without_proc.sh # As meson names it.
+fi
 
 # run BUILD ARGUMENT...: runs the tests that the arguments select.
 run() {
-	local log=$1/meson-logs/testlog.json
+	local log=$1/meson-logs/$log_name.json
 	rm -f "$log" # Do not count the results of an earlier run.
 	logs+=("$log")
 	# Many tests spend most of their time waiting.

@@ -31,6 +31,7 @@ SKIP_REASON = re.compile(r"^(?:ok|not ok|1\.\.0)\b.*# SKIP (.+)", re.MULTILINE)
 # cmocka puts the test's name where the reason belongs: see SKIP_BECAUSE().
 UNIT_SKIP_REASON = re.compile(r"^# skipping: (.+)", re.MULTILINE)
 OTHER_LINTER = ", which the lint needs"  # From need_linter in tests/lint/lib.sh.
+WRAPPER = "/without_proc.sh"  # It does not make a program a script.
 
 REPORT_LINES = 40
 
@@ -64,7 +65,8 @@ def count_results(test):
 def count(test):
     """Returns (passed, failed, skipped) for the tests of one program or script."""
     passed, failed, skipped = count_results(test)
-    if not any(word.endswith(".sh") for word in test.get("command", [])):
+    words = (word for word in test.get("command", []) if not word.endswith(WRAPPER))
+    if not any(word.endswith(".sh") for word in words):
         return passed, failed, skipped
     if failed:
         return 0, 1, 0

@@ -10,11 +10,10 @@
 #   register-service.sh "/mnt/kv/services/web/$(hostname)" 10.0.0.1:80 \
 #       curl -fsS -m 2 -o /dev/null http://10.0.0.1/
 #
-# On any node, list the live instances, or follow them as they come and go:
+# On any node, list the live instances. keys.md in the manual shows how to reload
+# a service when they change.
 #
-#   cat /mnt/kv/services/web/*
-#   huffctl watch --wait /mnt/kv/services/web |
-#       grep -Ev '^[0-9]+ (modify|attrib) |/\.huffctl-put-'
+#   huffctl get -r /mnt/kv/services/web
 
 set -u
 

@@ -71,6 +71,7 @@ fs_lib = static_library(
   'ops/context.c',
   'ops/control_file.c',
   'ops/copy.c',
+  'ops/if_rev.c',
   'ops/lock.c',
   'ops/namespace.c',
   'ops/past_file.c',

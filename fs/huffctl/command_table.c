@@ -365,20 +365,31 @@ const struct subcommand subcommands[] = {
 	 .options =
 		 "json: print the value and the revision in one object\n" MOUNT},
 	{.name = "put",
-	 .operand = "PATH",
+	 .operand = "PATH [VALUE]",
 	 .run = transaction_put,
 	 .has_path = true,
-	 .summary = "store stdin in a file, atomically",
-	 .help = "Stores standard input, less than 1 MiB, and creates missing parent\n"
-		 "directories. Outside a mount, a PATH such as app/port starts at the\n"
-		 "mount's root. --if-rev is for root and the daemon's user, and exits\n"
-		 "with 7 if the file has another revision.\n"
+	 .summary = "store a value in a file, atomically",
+	 .help = "Stores exactly VALUE, or else standard input, and creates missing parent\n"
+		 "directories. All users can see arguments, so give secrets on standard\n"
+		 "input. Outside a mount, a PATH such as app/port starts at the mount's\n"
+		 "root. With --if-rev, exits with 7 if the file has another revision.\n"
 		 "\n"
-		 "  # echo 8080 | huffctl put app/port --if-rev 42\n",
+		 "  $ huffctl put app/port 8080 --if-rev 42\n",
 	 .options =
 		 "if-rev: only if the file has this revision (0: is missing)\n"
 		 "ttl: remove the file after this time, such as 30s\n"
 		 "ephemeral: remove the file when this node's session ends\n" MOUNT},
+	{.name = "delete",
+	 .operand = "PATH",
+	 .run = transaction_delete,
+	 .has_path = true,
+	 .summary = "remove a file",
+	 .help = "Removes a file, but no directory. Outside a mount, a PATH such as\n"
+		 "app/port starts at the mount's root. --if-rev is for root and the\n"
+		 "daemon's user, and exits with 7 if the file has another revision.\n"
+		 "\n"
+		 "  $ huffctl delete app/port\n",
+	 .options = "if-rev: only if the file has this revision\n" MOUNT},
 	{.name = "txn",
 	 .run = transaction_run,
 	 .has_path = true,

@@ -84,6 +84,7 @@ int status_list_members(const struct arguments *args);
 int status_list_locks(const struct arguments *args);
 int transaction_run(const struct arguments *args);
 int transaction_put(const struct arguments *args);
+int transaction_delete(const struct arguments *args);
 int tree_check_run(const struct arguments *args);
 int watch_run(const struct arguments *args); /* Returns only after an error. */
 

@@ -5,6 +5,7 @@
 
 #include "fs/config/option_table.h"
 #include "fs/huffctl/output.h"
+#include "store/base/check.h"
 
 enum { NAME_WIDTH = 10, OPTION_WIDTH = 19 };
 
@@ -97,18 +98,24 @@ void help_explain_group(const char *word)
 /* These are what other programs call the commands. */
 static void refuse_synonym(const char *word)
 {
-	if (strcmp(word, "backup") == 0) {
-		output_die(
-			ERR_EXIT_USAGE,
-			"unknown command \"backup\"; \"snapshot save FILE\" writes one, "
-			"and \"snapshot rotate DIR\" keeps a series");
-	}
-	if (strcmp(word, "restore") == 0) {
-		output_die(
-			ERR_EXIT_USAGE,
-			"unknown command \"restore\"; \"undo PATH\" brings files back, "
-			"\"snapshot export FILE\" takes them from a backup, and "
-			"\"init --restore FILE\" creates a cluster from one");
+	static const char *const hints[][2] = {
+		{"backup", "\"snapshot save FILE\" writes one, "
+			   "and \"snapshot rotate DIR\" keeps a series"},
+		{"restore",
+		 "\"undo PATH\" brings files back, "
+		 "\"snapshot export FILE\" takes them from a backup, and "
+		 "\"init --restore FILE\" creates a cluster from one"},
+		{"set", "\"put PATH VALUE\" sets a key, and "
+			"\"config set NAME VALUE\" a setting of the cluster"},
+		{"rm", "\"delete PATH\" removes a key"},
+		{"del", "\"delete PATH\" removes a key"},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(hints); i++) {
+		if (strcmp(word, hints[i][0]) == 0) {
+			output_die(ERR_EXIT_USAGE, "unknown command \"%s\"; %s",
+				   word, hints[i][1]);
+		}
 	}
 }
 

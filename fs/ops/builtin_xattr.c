@@ -323,9 +323,10 @@ int builtin_xattr_status(struct request *r, enum builtin_xattr xattr,
 	if (status == -ENODATA && xattr == BUILTIN_UNKNOWN &&
 	    c->type == COMMAND_SETXATTR &&
 	    store_cluster_version(fs->store) >= CLUSTER_VERSION_EVENTS) {
-		return explain(r, -EINVAL,
-			       "not applied: unknown name; of " PREFIX
-			       "*, only ttl and ephemeral can be set");
+		return explain(
+			r, -EINVAL,
+			"not applied: unknown name; of " PREFIX
+			"*, only ttl, ephemeral and if_rev.N can be set");
 	}
 	return status;
 }

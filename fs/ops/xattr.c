@@ -19,6 +19,7 @@
 #include "fs/file/deferred.h"
 #include "fs/ops/builtin_xattr.h"
 #include "fs/ops/handlers.h"
+#include "fs/ops/if_rev.h"
 #include "fs/proc/caller.h"
 #include "store/base/check.h"
 
@@ -256,10 +257,15 @@ static void change_start(struct request *r, int status)
 void fs_op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
 		    const char *value, size_t size, int flags)
 {
-	struct request *r = change_new(req, ino, name, size, VERB_SETXATTR);
+	struct request *r;
 	struct command *c;
 	int rv;
 
+	if (if_rev_is_name(name)) {
+		if_rev_set(req, ino, name, value, size);
+		return;
+	}
+	r = change_new(req, ino, name, size, VERB_SETXATTR);
 	if (r == NULL) {
 		return;
 	}

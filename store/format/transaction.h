@@ -56,6 +56,9 @@ enum transaction_op {
 
 #define TRANSACTION_NO_INODE UINT64_MAX
 
+/* With a revision appended, it names a compare-and-swap (fs/ops/if_rev.h). */
+#define TRANSACTION_IF_REV_XATTR "user.huffleraft.if_rev."
+
 /* The inodes that a path must lead to. 0 stands for any. */
 struct transaction_place {
 	uint64_t parent;

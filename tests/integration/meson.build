@@ -44,6 +44,8 @@ quick_tests = {
   'faults/full_flush': [],
   'faults/full_idle': [],
   'admin/guides': ['owners', 'transactions'],
+  'cluster/if_rev': [],
+  'admin/keys_guide': [],
   'admin/health': [],
   'admin/history': [],
   'faults/history_busy': ['250', '4M'], # Commits, and the history's size.
@@ -239,6 +241,9 @@ long_tests = {
     'cloned_machine_ipv6': ['faults/cloned_machine', ['listen', 'ipv6'], 300],
     'cloned_machine_name': ['faults/cloned_machine', ['name'], 300],
     'cloned_machine_nonlocal_ipv6': ['faults/cloned_machine', ['listen', 'ipv6', 'nonlocal'], 300],
+    'counters': ['faults/counters', ['12'], 300],
+    'counters_leases': ['faults/counters', ['6', '--read-mode', 'lease', '-o', 'inotify,cache=60'], 300],
+    'if_rev_cache': ['cluster/if_rev', ['--read-mode', 'lease', '-o', 'inotify,cache=60'], 300],
     'copied_data_faults': ['faults/copied_data_faults', [], 300],
     'corrupt': ['faults/corrupt', [], 240],
     'corruption_matrix': ['faults/corruption_matrix', [], 600],

@@ -24,6 +24,8 @@
 #include "store/base/check.h"
 #include "store/base/random.h"
 #include "store/format/expiry.h"
+#include "store/format/transaction.h"
+#include "store/format/value.h"
 
 #define TEMPORARY_PREFIX ".huffctl-put-"
 
@@ -31,6 +33,7 @@ enum { ABANDONED_S = 15 * 60, SETTING_MAX = 64 };
 
 /* The file that the put names. */
 struct target {
+	bool makes_parents;
 	int dir;
 	const char *name;
 	struct stat st; /* All zeros if the file does not exist. */
@@ -63,7 +66,7 @@ static int look_up(struct target *t, const char *name)
 	return S_ISLNK(t->st.st_mode) ? -ELOOP : 0;
 }
 
-/* Moves t->dir into a subdirectory, and creates that if necessary. */
+/* Moves t->dir into a subdirectory. */
 static int enter(struct target *t, const char *name)
 {
 	int rv = look_up(t, name);
@@ -72,8 +75,8 @@ static int enter(struct target *t, const char *name)
 	if (rv != 0) {
 		return rv;
 	}
-	if (t->st.st_mode == 0 && mkdirat(t->dir, name, 0777) != 0 &&
-	    errno != EEXIST) {
+	if (t->st.st_mode == 0 && t->makes_parents &&
+	    mkdirat(t->dir, name, 0777) != 0 && errno != EEXIST) {
 		return -errno;
 	}
 	fd = path_openat(t->dir, name, O_PATH | O_DIRECTORY | O_NOFOLLOW);
@@ -86,7 +89,7 @@ static int enter(struct target *t, const char *name)
 }
 
 /* Cuts `path` into names. The descriptors stay open until the child exits. */
-static int find_target(const char *mount, char *path, struct target *t)
+static int find_parent(const char *mount, char *path, struct target *t)
 {
 	int rv;
 
@@ -96,6 +99,13 @@ static int find_target(const char *mount, char *path, struct target *t)
 		rv = enter(t, strsep(&path, "/"));
 	}
 	t->name = path;
+	return rv;
+}
+
+static int find_target(const char *mount, char *path, struct target *t)
+{
+	int rv = find_parent(mount, path, t);
+
 	if (rv == 0) {
 		rv = look_up(t, t->name);
 	}
@@ -244,55 +254,187 @@ static int prepare(const struct replacement *r, const struct target *t)
 	return rv == 0 && getppid() != r->parent ? -EINTR : rv;
 }
 
-static int explain(const struct replacement *r, int rv, struct err *err)
-{
-	static const struct {
-		int rv;
-		const char *text;
-	} reasons[] = {
-		{-EACCES, "this user may not write to its directory"},
-		{-EPERM, "this user may not replace it"},
-		{-ELOOP, "put does not follow symbolic links"},
-		{-ENOTDIR, "a parent is not a directory"},
-		{-EISDIR, "it is a directory"},
-		{-EEXIST, "put cannot replace a FIFO or a socket"},
-		{-ENOENT, "the new file was removed before it was complete; "
-			  "use a longer TTL"},
-	};
+/* ---- Errors ------------------------------------------------------------- */
 
-	for (size_t i = 0; i < ARRAY_SIZE(reasons); i++) {
-		if (reasons[i].rv == rv) {
-			err_set(err,
-				rv == -EACCES || rv == -EPERM
-					? ERR_EXIT_DENIED
-					: ERR_EXIT_FAILURE,
-				"not applied: \"%.200s\": %s", r->args->path,
-				reasons[i].text);
+struct reason {
+	int rv;
+	enum err_exit status;
+	const char *text; /* NULL ends a list. */
+};
+
+/* Fills `err` if one of the reasons fits. Returns `rv`. */
+static int explain(const struct replacement *r, const struct reason *reasons,
+		   int rv, struct err *err)
+{
+	for (const struct reason *at = reasons; at->text != NULL; at++) {
+		if (at->rv == rv) {
+			err_set(err, at->status, "not applied: \"%.200s\": %s",
+				r->args->path, at->text);
 		}
 	}
+	return rv;
+}
+
+/* For an error before the target's change, which has thus not happened. */
+static int not_applied(int rv)
+{
 	return rv == -ETIMEDOUT ? -EROFS : rv;
+}
+
+/* ---- Compare-and-swap --------------------------------------------------- */
+
+static int check_revision(const struct replacement *r, const struct target *t)
+{
+	char text[SETTING_MAX] = "";
+
+	/* A user who may only write is left to the daemon's comparison. */
+	if (t->fd < 0) {
+		return t->st.st_mode != 0 && r->args->if_rev != 0 ? 0
+								  : -ECANCELED;
+	}
+	if (fgetxattr(t->fd, "user.huffleraft.rev", text, sizeof(text) - 1) <
+	    0) {
+		return not_applied(-errno);
+	}
+	return strtoll(text, NULL, 10) == r->args->if_rev ? 0 : -ECANCELED;
+}
+
+/* A swap renews the file's TTL, but cannot change how the file expires. */
+static int check_expiry(const struct arguments *args, const struct target *t)
+{
+	char text[SETTING_MAX] = "";
+	uint64_t wanted_ms;
+	uint64_t ttl_ms;
+
+	if (args->ephemeral || args->ttl == NULL) {
+		return args->ephemeral ? -ENODATA : 0;
+	}
+	if (fgetxattr(t->fd, EXPIRY_TTL_XATTR, text, sizeof(text) - 1) < 0) {
+		return t->fd < 0 ? -ENODATA : not_applied(-errno);
+	}
+	return parse_ttl(text, &ttl_ms) == 0 &&
+			       parse_ttl(args->ttl, &wanted_ms) == 0 &&
+			       ttl_ms == wanted_ms
+		       ? 0
+		       : -ENODATA;
+}
+
+static int swap(const struct replacement *r, const struct target *t,
+		struct err *err)
+{
+	static const struct reason reasons[] = {
+		{-ECANCELED, ERR_EXIT_COMPARISON,
+		 "the comparison of the revision failed"},
+		{-EACCES, ERR_EXIT_DENIED, "this user may not write to it"},
+		{-EPERM, ERR_EXIT_DENIED, "it is set-user-ID or set-group-ID"},
+		{-E2BIG, ERR_EXIT_FAILURE,
+		 "for this user, --if-rev stores at most 64 KiB"},
+		{-ENODATA, ERR_EXIT_DENIED,
+		 "for this user, --if-rev cannot change how a file expires; omit "
+		 "--ttl and --ephemeral, and the file keeps its setting"},
+		{-EINVAL, ERR_EXIT_MISMATCH,
+		 "for this user, --if-rev needs a daemon of release 0.9.0 or newer"},
+		{0},
+	};
+	char name[sizeof(TRANSACTION_IF_REV_XATTR "9223372036854775807")];
+	int rv = check_revision(r, t);
+
+	(void)snprintf(name, sizeof(name), TRANSACTION_IF_REV_XATTR "%" PRId64,
+		       r->args->if_rev);
+	if (rv == 0) {
+		rv = check_expiry(r->args, t);
+	}
+	if (rv == 0 && t->fd >= 0) {
+		rv = result_of(fsetxattr(t->fd, name, r->value, r->len, 0));
+	} else if (rv == 0) {
+		rv = not_applied(result_of(fchdir(t->dir)));
+		rv = rv != 0 ? rv
+			     : result_of(lsetxattr(t->name, name, r->value,
+						   r->len, 0));
+	}
+	return explain(r, reasons,
+		       rv == -ENOENT || rv == -ESTALE ? -ECANCELED : rv, err);
+}
+
+/* ---- The commands ------------------------------------------------------- */
+
+static int replace(const struct replacement *r, const struct target *t)
+{
+	const unsigned flags = r->args->if_rev == 0 ? RENAME_NOREPLACE : 0;
+	int rv = not_applied(prepare(r, t));
+
+	if (rv == 0) {
+		rv = result_of(renameat2(t->dir, r->temporary, t->dir, t->name,
+					 flags));
+	}
+	if (rv != 0) {
+		(void)unlinkat(t->dir, r->temporary, 0);
+	}
+	return rv == -EEXIST && flags != 0 ? -ECANCELED : rv;
 }
 
 int replacement_run(const void *ctx, struct err *err)
 {
+	static const struct reason reasons[] = {
+		{-ECANCELED, ERR_EXIT_COMPARISON,
+		 "the comparison of the revision failed"},
+		{-EACCES, ERR_EXIT_DENIED,
+		 "this user may not write to its directory"},
+		{-EPERM, ERR_EXIT_DENIED, "this user may not replace it"},
+		{-ELOOP, ERR_EXIT_FAILURE,
+		 "put does not follow symbolic links"},
+		{-ENOTDIR, ERR_EXIT_FAILURE, "a parent is not a directory"},
+		{-EISDIR, ERR_EXIT_FAILURE, "it is a directory"},
+		{-EEXIST, ERR_EXIT_FAILURE,
+		 "put cannot replace a FIFO or a socket"},
+		{-ENOENT, ERR_EXIT_FAILURE,
+		 "the new file was removed before it was complete; "
+		 "use a longer TTL"},
+		{0},
+	};
 	const struct replacement *r = ctx;
-	struct target t = {.fd = -1};
+	const int64_t if_rev = r->args->if_rev;
+	struct target t = {.makes_parents = if_rev <= 0, .fd = -1};
 	char path[PATH_MAX];
-	bool is_unknown = false;
 	int rv;
 
 	(void)snprintf(path, sizeof(path), "%s", r->args->path);
-	rv = find_target(r->args->mount, path, &t);
-	if (rv != 0 || renew(r, &t)) {
-		return explain(r, rv, err);
+	rv = not_applied(find_target(r->args->mount, path, &t));
+	if (if_rev > 0 && rv == -ENOENT) {
+		rv = -ECANCELED;
 	}
-	rv = prepare(r, &t);
+	/* A file from before cluster version 4 can have revision 0. */
+	if (rv == 0 && (if_rev > 0 || (if_rev == 0 && t.st.st_mode != 0))) {
+		return swap(r, &t, err);
+	}
+	if (rv == 0 && !renew(r, &t)) {
+		rv = replace(r, &t);
+	}
+	return explain(r, reasons, rv, err);
+}
+
+int replacement_delete(const void *ctx, struct err *err)
+{
+	static const struct reason reasons[] = {
+		{-ENOENT, ERR_EXIT_FAILURE, "no such file"},
+		{-EACCES, ERR_EXIT_DENIED,
+		 "this user may not write to its directory"},
+		{-EPERM, ERR_EXIT_DENIED, "this user may not remove it"},
+		{-ELOOP, ERR_EXIT_FAILURE, "a parent is a symbolic link"},
+		{-ENOTDIR, ERR_EXIT_FAILURE, "a parent is not a directory"},
+		{-EISDIR, ERR_EXIT_FAILURE,
+		 "it is a directory; use rmdir or rm -r"},
+		{0},
+	};
+	const struct replacement *r = ctx;
+	struct target t = {.fd = -1};
+	char path[PATH_MAX];
+	int rv;
+
+	(void)snprintf(path, sizeof(path), "%s", r->args->path);
+	rv = not_applied(find_parent(r->args->mount, path, &t));
 	if (rv == 0) {
-		rv = result_of(renameat(t.dir, r->temporary, t.dir, t.name));
-		is_unknown = rv == -ETIMEDOUT;
+		rv = result_of(unlinkat(t.dir, t.name, 0));
 	}
-	if (rv != 0) {
-		(void)unlinkat(t.dir, r->temporary, 0);
-	}
-	return is_unknown ? rv : explain(r, rv, err);
+	return explain(r, reasons, rv, err);
 }

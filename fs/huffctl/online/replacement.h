@@ -1,7 +1,8 @@
 /*
- * Does the work of put with ordinary system calls, so that the permissions of
- * the directory decide who may put: it writes a temporary file, sets its expiry
- * and renames it over the target.
+ * Does the work of put and delete with ordinary system calls, so that the
+ * kernel checks the permissions. A put writes a temporary file, sets its expiry
+ * and renames it over the target. With --if-rev, it changes an existing file in
+ * place by compare-and-swap (fs/ops/if_rev.h), and replaces none by its rename.
  */
 #pragma once
 
@@ -23,7 +24,9 @@ void replacement_init(struct replacement *out, const struct arguments *args,
 		      const char *value, size_t len);
 
 /*
- * The `call` of a CONTROL_CALL, with the replacement as `ctx`. Only the rename
- * can fail with -ETIMEDOUT; an earlier timeout gives -EROFS.
+ * Each is the `call` of a CONTROL_CALL, with the replacement as `ctx`. Only the
+ * change of the target can fail with -ETIMEDOUT; an earlier timeout gives
+ * -EROFS.
  */
 int replacement_run(const void *ctx, struct err *err);
+int replacement_delete(const void *ctx, struct err *err);

@@ -1,6 +1,8 @@
 /*
- * The commands txn and put. Each writes one document to .txn, and leaves its
- * validation to the daemon. For a user who may not do that, put renames a file.
+ * The commands txn, put and delete. Each writes one document to .txn, and
+ * leaves its validation to the daemon. A put by a user who may not do that, and
+ * a delete without a comparison, make ordinary system calls instead
+ * (replacement.h).
  */
 #include <errno.h>
 #include <stdio.h>
@@ -87,43 +89,46 @@ int transaction_run(const struct arguments *args)
 	return 0;
 }
 
-static json_t *put_document(const struct arguments *args, const char *value,
-			    size_t len)
+/* Commits a document with one put or delete, and the comparison of --if-rev. */
+static void commit_one(const struct arguments *args, const char *verb,
+		       json_t *step)
 {
-	const mode_t mask = umask(0);
-	json_t *put;
+	json_t *json;
+	char *document;
 
-	(void)umask(mask);
-	put = json_pack("{s:s, s:o, s:o, s:s*, s:o*}", "path", args->path,
-			"value_base64", output_base64(value, len), "mode",
-			json_sprintf("%04o", 0666 & ~mask), "ttl", args->ttl,
-			"ephemeral", args->ephemeral ? json_true() : NULL);
-	if (put == NULL) {
+	if (step == NULL) {
 		output_die(ERR_EXIT_USAGE, "PATH must be valid UTF-8");
 	}
-	if (args->if_rev < 0) {
-		return json_pack("{s:[o]}", "put", put);
-	}
-	return json_pack("{s:[{s:s, s:I}], s:[o]}", "compare", "path",
-			 args->path, "rev", (json_int_t)args->if_rev, "put",
-			 put);
-}
-
-static void put_value(const struct arguments *args, const char *value,
-		      size_t len)
-{
-	json_t *json = put_document(args, value, len);
-	char *document = json_dumps(json, JSON_COMPACT);
-
+	json = args->if_rev < 0
+		       ? json_pack("{s:[o]}", verb, step)
+		       : json_pack("{s:[{s:s, s:I}], s:[o]}", "compare", "path",
+				   args->path, "rev", (json_int_t)args->if_rev,
+				   verb, step);
+	document = json_dumps(json, JSON_COMPACT);
 	CHECK(document != NULL);
 	json_decref(json);
 	commit(args->mount, document);
 	free(document);
 }
 
-static void put_by_rename(const struct arguments *args, const char *value,
-			  size_t len)
+static json_t *put_step(const struct arguments *args, const char *value,
+			size_t len)
 {
+	const mode_t mask = umask(0);
+
+	(void)umask(mask);
+	return json_pack("{s:s, s:o, s:o, s:s*, s:o*}", "path", args->path,
+			 "value_base64", output_base64(value, len), "mode",
+			 json_sprintf("%04o", 0666 & ~mask), "ttl", args->ttl,
+			 "ephemeral", args->ephemeral ? json_true() : NULL);
+}
+
+/* Runs a function of replacement.h, or exits. */
+static void call(const struct arguments *args, const char *value, size_t len,
+		 int (*run)(const void *ctx, struct err *err))
+{
+	const char *slash = strrchr(args->path, '/');
+	const char *name = slash != NULL ? slash + 1 : args->path;
 	struct replacement replacement;
 
 	if (reserved_in_root(args->path, strcspn(args->path, "/"))) {
@@ -133,30 +138,67 @@ static void put_by_rename(const struct arguments *args, const char *value,
 			   args->path);
 	}
 	replacement_init(&replacement, args, value, len);
-	control_do(args->mount, &(struct control_change){
-					.action = CONTROL_CALL,
-					.file = args->path,
-					.subject = replacement.temporary,
-					.call = replacement_run,
-					.ctx = &replacement,
-				});
+	control_do(
+		args->mount,
+		&(struct control_change){
+			.action = CONTROL_CALL,
+			.file = args->path,
+			.subject = run == replacement_run && args->if_rev <= 0
+					   ? replacement.temporary
+					   : name,
+			.call = run,
+			.ctx = &replacement,
+		});
 }
 
-int transaction_put(const struct arguments *args)
+static void refuse_directory(const struct arguments *args)
 {
-	const char *value;
-	size_t len;
-
 	if (args->operand[strlen(args->operand) - 1] == '/' ||
 	    strcmp(args->path, ".") == 0) {
 		output_die(ERR_EXIT_USAGE, "%s names a directory",
 			   args->operand);
 	}
-	value = read_input(&len);
-	if (args->if_rev < 0 && control_is_denied(args->mount, ".txn")) {
-		put_by_rename(args, value, len);
+}
+
+/* An older daemon could store the attribute as data, and report success. */
+static void require_swap(const struct arguments *args)
+{
+	if (control_load(args->mount)->cluster_version <
+	    CLUSTER_VERSION_GUARDS) {
+		output_die(
+			ERR_EXIT_MISMATCH,
+			"not applied: for this user, --if-rev needs cluster "
+			"version 6; upgrade all members and run huffctl upgrade finish");
+	}
+}
+
+int transaction_put(const struct arguments *args)
+{
+	const char *value = args->second_operand;
+	size_t len = value != NULL ? strlen(value) : 0;
+
+	refuse_directory(args);
+	if (value == NULL) {
+		value = read_input(&len);
+	}
+	if (!control_is_denied(args->mount, ".txn")) {
+		commit_one(args, "put", put_step(args, value, len));
+		return 0;
+	}
+	if (args->if_rev >= 0) {
+		require_swap(args);
+	}
+	call(args, value, len, replacement_run);
+	return 0;
+}
+
+int transaction_delete(const struct arguments *args)
+{
+	refuse_directory(args);
+	if (args->if_rev < 0) {
+		call(args, NULL, 0, replacement_delete);
 	} else {
-		put_value(args, value, len);
+		commit_one(args, "delete", json_string(args->path));
 	}
 	return 0;
 }

@@ -35,6 +35,12 @@ raises_inotify_event() {
 		done | grep "CLOSE_WRITE.* empty$"
 }
 
+# Before cluster version 4, files got no revisions, so theirs is 0.
+swaps_old_file() {
+	revision=$(limit getfattr --absolute-names --only-values -n user.huffleraft.rev "$1") &&
+		limit setfattr -n "user.huffleraft.if_rev.$revision" -v swapped "$1" && holds "$1" swapped
+}
+
 must "released data opens" start_released_node
 must "n2 joins" join_node 2
 must "n3 joins" join_node 3
@@ -59,6 +65,8 @@ fi
 check "the tree is the released one" has_listed_tree "$WORK/m2"
 check_events_refused 2
 if ! release_has 6; then
+	check "a compare-and-swap is refused before version 6" fails_with "not supported" \
+		limit setfattr -n user.huffleraft.if_rev.0 -v new "$WORK/m2/flushed/empty"
 	check "a setting is refused" exits_with 5 "huffctl upgrade finish" \
 		limit "$HUFFCTL" config set max-inodes 1K --mount "$WORK/m2"
 fi
@@ -98,6 +106,7 @@ launch_node 4 --learner --join "$(address_of 2)"
 check "a learner joins" node_serves 4
 check "the new learner saves the cluster version" poll has_version 4 "$NEWEST"
 check "it has the released tree" has_listed_tree "$WORK/m4"
+check "a file of the release can be swapped at its revision" swaps_old_file "$WORK/m2/flushed/empty"
 check_old_files flushed 2 1 3 4
 check "all members have the same hash" \
 	poll limit "$HUFFCTL" check --cluster --mount "$WORK/m2"

@@ -93,8 +93,8 @@ limit touch "$MNT/sticky/key"
 check "a user cannot replace root's file in a sticky directory" exits_with 77 "may not replace" \
 	put x "$MNT/sticky/key"
 check "a reserved name is refused" exits_with 1 "reserved" put x "$MNT/.stale/key"
-check "--if-rev still needs .txn" exits_with 77 "put --if-rev" \
-	put x --if-rev 0 "$OWN/new"
+check "--if-rev 0 needs write permission on the directory" exits_with 77 "may not write to its directory" \
+	put x --if-rev 0 "$MNT/new"
 check "the daemon's reason is quoted" exits_with 1 "quota-bytes would be exceeded" \
 	put "$(printf %1500000s '')" "$OWN/large"
 check "no temporary file remains" is "" temporaries

@@ -1,0 +1,208 @@
+/* Turns a SETXATTR into a guarded transaction; see if_rev.h. */
+#include "fs/ops/if_rev.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "fs/control/paths.h"
+#include "fs/file/deferred.h"
+#include "store/base/check.h"
+#include "store/format/transaction.h"
+#include "store/format/version.h"
+
+enum {
+	PATH_BYTES = 1 + EVENT_PATH_MAX + 1, /* With "/" and a NUL. */
+	/* Of the two encoded steps, without the value. */
+	STEPS_BYTES = 2 * PATH_BYTES + 128,
+};
+
+struct swap_request {
+	struct request base;
+	uint64_t revision;
+	const uint8_t *value;
+	size_t len;
+};
+
+static struct swap_request *swap_of(struct request *r)
+{
+	return CONTAINER_OF(r, struct swap_request, base);
+}
+
+bool if_rev_is_name(const char *name)
+{
+	return strncmp(name, TRANSACTION_IF_REV_XATTR,
+		       strlen(TRANSACTION_IF_REV_XATTR)) == 0;
+}
+
+static void finish(struct request *r, int status)
+{
+	/* The file has no name any more, or not the one in the transaction. */
+	if (status == -ENOENT || status == -ENOTDIR || status == -ELOOP) {
+		status = -ECANCELED;
+	}
+	if (status == -ECANCELED) {
+		r->reason =
+			"not applied: the comparison of the revision failed";
+	}
+	request_reply(r, status);
+}
+
+/* ---- Building the transaction ------------------------------------------- */
+
+/* Reads the inode, and checks it as far as this node's copy allows. */
+static int check_file(struct request *r, struct inode *inode)
+{
+	struct fs *fs = fs_of(r);
+	int rv;
+
+	if (store_cluster_version(fs->store) < CLUSTER_VERSION_GUARDS) {
+		r->reason = "not applied: compare-and-swap needs cluster "
+			    "version 6; " UPGRADE_ADVICE;
+		return -EOPNOTSUPP;
+	}
+	rv = store_getattr(fs->store, NULL, files_real_ino(&fs->files, r->ino),
+			   inode);
+	if (rv != 0) {
+		return rv;
+	}
+	if (!S_ISREG(inode->mode)) {
+		return -EISDIR; /* The kernel refuses the other types. */
+	}
+	/* A write would clear these bits, but the edit would keep them. */
+	if ((inode->mode & (S_ISUID | S_ISGID)) != 0) {
+		r->reason = "not applied: compare-and-swap cannot change a "
+			    "set-user-ID or set-group-ID file";
+		return -EPERM;
+	}
+	return inode->revision == swap_of(r)->revision ? 0 : -ECANCELED;
+}
+
+static int encode(struct request *r, const struct inode *inode,
+		  const char *path)
+{
+	const struct swap_request *swap = swap_of(r);
+	const struct transaction_step steps[] = {
+		{.op = TRANSACTION_IF_REVISION,
+		 .path = path,
+		 .path_len = strlen(path),
+		 .revision = swap->revision},
+		{.op = TRANSACTION_MAKE,
+		 .path = path,
+		 .path_len = strlen(path),
+		 .value = swap->value,
+		 .value_len = swap->len,
+		 .mode = inode->mode,
+		 .uid = inode->uid,
+		 .gid = inode->gid,
+		 .mtime_ns = clock_realtime_ns(),
+		 .guard.at.ino = inode->ino},
+	};
+	struct err err;
+	uint8_t *data;
+	size_t len;
+	int rv =
+		transaction_encode(steps, ARRAY_SIZE(steps), &data, &len, &err);
+
+	if (rv != 0) {
+		return rv;
+	}
+	r->proposal.command = (struct command){
+		.type = COMMAND_TRANSACTION,
+		.uid = r->uid,
+		.gid = r->gid,
+		.data = request_copy(r, data, len),
+		.data_len = (uint32_t)len,
+	};
+	free(data);
+	return 0;
+}
+
+static int build(struct request *r)
+{
+	char path[PATH_BYTES];
+	struct inode inode;
+	struct paths paths;
+	int rv = check_file(r, &inode);
+
+	if (rv != 0) {
+		return rv;
+	}
+	paths_init(&paths, fs_of(r)->store);
+	rv = paths_find(&paths, inode.ino, path, sizeof(path));
+	paths_fini(&paths);
+	return rv != 0 ? rv : encode(r, &inode, path + 1);
+}
+
+/* ---- The request -------------------------------------------------------- */
+
+static void propose_after_barrier(struct request *r, int status)
+{
+	r->reason = NULL;
+	if (status == 0) {
+		status = build(r);
+	} else if (status != -EINTR) {
+		status = -EROFS; /* Nothing was proposed. */
+	}
+	if (status == 0) {
+		request_propose(r, finish);
+	} else {
+		finish(r, status);
+	}
+}
+
+/* This node's copy may be behind, so a refusal needs a read barrier. */
+static void start(struct request *r, int status)
+{
+	if (status != 0) {
+		finish(r, status);
+	} else if (deferred_resolve(&fs_of(r)->files, r->ino,
+				    DEFERRED_OF_CALLER, r, start)) {
+		return;
+	} else if (build(r) == 0) {
+		request_propose(r, finish);
+	} else {
+		request_read_barrier(r, propose_after_barrier);
+	}
+}
+
+static int check_call(struct request *r, const char *number)
+{
+	const size_t digits = strspn(number, "0123456789");
+
+	if (stale_contains(r->ino)) {
+		return -EROFS;
+	}
+	if (r->ino >= CONTROL_INO_MIN) {
+		return -EOPNOTSUPP;
+	}
+	if (digits == 0 || number[digits] != '\0') {
+		r->reason = "not applied: " TRANSACTION_IF_REV_XATTR
+			    " must be followed by a revision";
+		return -EINVAL;
+	}
+	/* A number that overflows matches no revision. */
+	swap_of(r)->revision = strtoull(number, NULL, 10);
+	return fs_check_writable(fs_of(r));
+}
+
+void if_rev_set(fuse_req_t req, uint64_t ino, const char *name,
+		const char *value, size_t size)
+{
+	struct swap_request *swap =
+		request_new_embedded(&fs_of_req(req)->requests, req, VERB_WRITE,
+				     sizeof(*swap), 2 * size + STEPS_BYTES);
+	struct request *r;
+	int rv;
+
+	if (swap == NULL) {
+		return;
+	}
+	r = &swap->base;
+	r->ino = ino;
+	swap->value = request_copy(r, value, size);
+	swap->len = size;
+	rv = check_call(r, name + strlen(TRANSACTION_IF_REV_XATTR));
+	start(r, rv != 0 ? rv : fs_admit_data(r));
+}

@@ -1,0 +1,30 @@
+/*
+ * Compare-and-swap by setxattr(2). Setting user.huffleraft.if_rev.N replaces a
+ * file's contents with the value, if the file's revision is N.
+ *
+ * 1. The kernel has checked that the caller may write to the inode.
+ * 2. The state machine has no such command for an inode, so the call becomes a
+ *    transaction on the inode's present path.
+ * 3. By the time it is applied, the path may lead to a file that the caller may
+ *    not write, even with revision N. So the edit is guarded by the inode.
+ * 4. The edit also sets the mode and the owner, to those at revision N. Any
+ *    change of them has given the file another revision.
+ *
+ * Thread: FUSE workers, the work queue, the loop and the apply thread.
+ */
+#pragma once
+
+#include "fs/ops/context.h"
+
+/* Returns whether the name of an extended attribute asks for this. */
+bool if_rev_is_name(const char *name);
+
+/*
+ * Handles the SETXATTR of such a name.
+ *
+ * Errors: -ECANCELED another revision, or the file was removed or moved;
+ * -EINVAL no number; -EISDIR; -EPERM a set-ID file; -EOPNOTSUPP a control file,
+ * or the cluster version; -ENAMETOOLONG the path; and those of a WRITE.
+ */
+void if_rev_set(fuse_req_t req, uint64_t ino, const char *name,
+		const char *value, size_t size);

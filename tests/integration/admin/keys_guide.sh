@@ -1,0 +1,81 @@
+#!/bin/sh
+#
+# Runs the transcripts of docs/keys.md as an ordinary user on one of three nodes,
+# and its last section after the other two have stopped.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/background_lib.sh
+. "$(dirname "$0")/../lib/background_lib.sh"
+
+need_fuse
+[ "$(id -u)" = 0 ] || skip_all "a private /mnt needs root"
+[ "$PPID" = 1 ] || skip_all "it changes /mnt, so it needs isolated.sh"
+SOURCE=$(cd "$(dirname "$0")/../../.." && pwd)
+AS_USER="setpriv --reuid 65534 --regid 65534 --clear-groups
+	env HOME=$WORK/home TMPDIR=$WORK/home PATH=$WORK:/usr/bin:/bin"
+
+# The source tree and the build directory may be closed to other users.
+chmod 755 "$WORK"
+cp "$HUFFCTL" "$SOURCE/tests/integration/lib/transcript.py" "$WORK"
+install -d -o 65534 "$WORK/home"
+sed '/^## Without a quorum/,$d' "$SOURCE/docs/keys.md" >"$WORK/with.md"
+sed -n '/^## Without a quorum/,$p' "$SOURCE/docs/keys.md" >"$WORK/without.md"
+
+follows() {
+	# shellcheck disable=SC2086 # A list of words.
+	(cd "$WORK" && limit $AS_USER transcript.py "$1")
+}
+
+# start_on_kv [OPTION...]: starts node 4 on /mnt/kv.
+start_on_kv() {
+	select_node 4
+	MNT=/mnt/kv
+	launch --name n4 --join "$(address_of 1)" "$@"
+	poll limit test -d /mnt/kv/app
+}
+
+reloads() {
+	grep -c '^reloaded$' "$WORK/watch.out"
+}
+
+# The script exits with 0 when it has compared the list.
+has_compared() {
+	grep -qx "compared $(limit cat /mnt/kv/.revision)" "$WORK/watch.out"
+}
+
+must "the test has its own /mnt" sh -c 'mount -t tmpfs -o mode=755 tmpfs /mnt && mkdir /mnt/kv'
+must "two nodes start" start_cluster 2
+must "the user gets a directory" limit install -d -o 65534 -g 65534 "$WORK/m1/app"
+# shellcheck disable=SC2086 # A list of words.
+must "the user's node starts" start_on_kv $NODE_OPTIONS
+must "the user's node votes" poll is_connected 1 3
+check "the transcripts of keys.md print what it shows" follows with.md
+
+for name in one two; do
+	must "key $name outlasts the test" limit setfattr -n user.huffleraft.ttl -v 1h "/mnt/kv/app/web/$name"
+done
+# shellcheck disable=SC2086 # A list of words.
+background watch "$HUFFCTL" watch /mnt/kv/app/web -- $AS_USER \
+	sh -c 'sh ~/update && echo "compared $HUFFLERAFT_REVISION"'
+must "the watch has started" poll has_compared
+must "an instance renews its key" limit "$HUFFCTL" put "$WORK/m2/app/web/one" 10.0.0.1:80 --ttl 1h
+must "the watch has seen the renewal" poll has_compared
+check "a renewal causes no reload under huffctl watch" not reloads
+must "an instance comes" limit "$HUFFCTL" put "$WORK/m2/app/web/three" 10.0.0.3:80 --ttl 1h
+check "a new instance causes a reload under huffctl watch" poll is 1 reloads
+must "the instance expires" limit setfattr -n user.huffleraft.ttl -v 1ms "$WORK/m2/app/web/three"
+check "an expired instance causes a reload under huffctl watch" poll is 2 reloads
+must "the watch has finished its run" poll has_compared
+must "the watch ends" ends_on watch KILL 137
+
+must "the user's node stops" stop_node
+must "the user's node starts with a short timeout" start_on_kv --request-timeout 1s --election-timeout 500ms
+must "the other nodes stop" stop_cluster
+must "the user's node has lost its quorum" poll limit grep -q '^quorum: no' /mnt/kv/.status
+check "the transcript without a quorum prints what keys.md shows" follows without.md
+check "the user's node stops" stop_node
+
+finish

@@ -1,0 +1,121 @@
+#!/usr/bin/env python3
+"""Clients of compare-and-swap by setxattr(2). Root runs them; they become USER.
+
+Usage: swap.py set FILE REVISION VALUE     one call; prints "ok" or the errno's name
+       swap.py count STOP FILE...          two counters on each FILE, until STOP exists
+       swap.py renames ROUNDS HERE THERE   one directory, on the mounts of two nodes
+"""
+import ctypes
+import errno
+import os
+import signal
+import sys
+import traceback
+
+USER = 65534
+RENAME_EXCHANGE = 2
+
+
+def become_user():
+    os.setgroups([])
+    os.setgid(USER)
+    os.setuid(USER)
+
+
+def in_child(function, *args):
+    pid = os.fork()
+    if pid == 0:
+        try:
+            function(*args)
+        except BaseException:
+            traceback.print_exc()
+            os._exit(1)
+        os._exit(0)
+    return pid
+
+
+def revision_of(file):
+    return int(os.getxattr(file, "user.huffleraft.rev"))
+
+
+def swap(file, revision, value):
+    try:
+        os.setxattr(file, f"user.huffleraft.if_rev.{revision}", value)
+    except OSError as error:
+        return errno.errorcode[error.errno]
+    return "ok"
+
+
+def set_once(file, revision, value):
+    become_user()
+    print(swap(file, revision, value.encode()))
+
+
+def count_on(stop, file):
+    """Prints "ok N" for each number that it got, and "unknown N" if it may have."""
+    become_user()
+    while not os.path.exists(stop):
+        try:
+            with open(file, "rb") as f:
+                revision = revision_of(f.fileno())
+                number = int(f.read()) + 1
+                result = swap(f.fileno(), revision, b"%d" % number)
+        except OSError:
+            result = "EROFS"  # The node is down, or has no leader.
+        if result == "ok":
+            os.write(1, b"ok %d\n" % number)
+        elif result in ("ETIMEDOUT", "ECONNABORTED", "ENOTCONN"):
+            os.write(1, b"unknown %d\n" % number)
+        elif result != "ECANCELED":
+            assert result == "EROFS", result
+            signal.sigtimedwait([], 0.05)
+
+
+def count(stop, *files):
+    pids = [in_child(count_on, stop, file) for file in 2 * files]
+    sys.exit(any([os.waitpid(pid, 0)[1] for pid in pids]))
+
+
+def exchange_for_ever(first, second):
+    libc = ctypes.CDLL(None)
+    while True:
+        libc.renameat2(-100, first.encode(), -100, second.encode(), RENAME_EXCHANGE)
+
+
+def try_swap(fd, revision, directory):
+    become_user()
+    unmoved = revision_of(directory)
+    while revision_of(directory) == unmoved:
+        pass
+    result = swap(fd, revision, b"user")
+    assert result in ("ok", "ECANCELED"), result
+
+
+def renames(rounds, here, there):
+    """The user's file and root's have one revision, while their paths alternate."""
+    for number in range(int(rounds)):
+        top = f"{here}/{number}"
+        for name, owner in ("own", USER), ("closed", 0):
+            os.makedirs(f"{top}/{name}")
+            with open(f"{top}/{name}/{'key' if owner else 'new'}", "w") as f:
+                f.write(name)
+                os.fchown(f.fileno(), owner, owner)
+        # A rename gives its revision to the file that it replaces, too.
+        os.link(f"{top}/own/key", f"{top}/closed/key")
+        os.rename(f"{top}/closed/new", f"{top}/closed/key")
+        own = os.open(f"{there}/{number}/own/key", os.O_RDONLY)
+        closed = os.open(f"{there}/{number}/closed/key", os.O_RDONLY)
+        directory = os.open(f"{there}/{number}/own", os.O_RDONLY)
+        revision = revision_of(own)
+        assert revision == revision_of(closed), "the revisions differ"
+        mover = in_child(exchange_for_ever, f"{top}/own", f"{top}/closed")
+        status = os.waitpid(in_child(try_swap, own, revision, directory), 0)[1]
+        os.kill(mover, signal.SIGKILL)
+        os.waitpid(mover, 0)
+        assert status == 0
+        assert os.read(closed, 100) == b"closed", "the user has changed root's file"
+        for fd in own, closed, directory:
+            os.close(fd)
+
+
+{"set": set_once, "count": count, "renames": renames}[sys.argv[1]](*sys.argv[2:])

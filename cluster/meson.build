@@ -83,6 +83,7 @@ cluster_lib = static_library(
   'raft/receive.c',
   'raft/send.c',
   'raft/start.c',
+  'raft/trace.c',
   'raft/workarounds.c',
   'replica/cluster_version.c',
   'replica/lease.c',

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "cluster/node/node_i.h"
+#include "cluster/raft/trace.h"
 #include "cluster/replica/rpc.h"
 #include "cluster/snapshot/retention.h"
 
@@ -20,7 +21,10 @@ static void store_changed(void *ctx, const struct store_change *change)
 
 static void store_event(void *ctx, const struct event *event)
 {
-	watch_add(((struct node *)ctx)->watch, event);
+	struct node *node = ctx;
+
+	trace_change(&node->logger, node->replica.store, event);
+	watch_add(node->watch, event);
 }
 
 static bool orphan_is_open(void *ctx, uint64_t ino)
@@ -271,6 +275,7 @@ static struct replica_config replica_config_of(struct node *node)
 	const struct node_memory *inherited = &config->inherited;
 
 	return (struct replica_config){
+		.name = node->identity.name,
 		.address = node->identity.address,
 		.request_timeout_ms = config->request_timeout_ms,
 		.election_timeout_ms = config->election_timeout_ms,

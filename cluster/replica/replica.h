@@ -96,6 +96,7 @@ struct replica_callbacks {
 };
 
 struct replica_config {
+	const char *name;
 	const char *address;
 	unsigned request_timeout_ms;
 	unsigned election_timeout_ms;

@@ -453,8 +453,9 @@ static void on_begin(struct snapshot_receiver *r, const struct peer *peer,
 	r->written = 0;
 	datadir_next_db(r->config.datadir, r->dir);
 	logger_event(r->config.logger, LOGGER_INFO, "checkpoint-arrives",
-		     "peer=%016llx index=%llu", (unsigned long long)peer->id,
-		     (unsigned long long)m->snapshot.index);
+		     "peer=%016llx index=%llu name=%s",
+		     (unsigned long long)peer->id,
+		     (unsigned long long)m->snapshot.index, peer->name);
 	if (!declines_size(r)) {
 		enqueue(r, m);
 	}

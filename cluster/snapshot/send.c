@@ -458,7 +458,8 @@ void snapshot_sender_start(struct snapshot_sender *s, uint64_t peer)
 	s->began_ms = now_ms(s);
 	s->chunk = check_malloc(WIRE_CHUNK_MAX);
 	logger_event(s->config.logger, LOGGER_INFO, "checkpoint-begun",
-		     "peer=%016llx", (unsigned long long)peer);
+		     "peer=%016llx name=%s", (unsigned long long)peer,
+		     found->name);
 	find_room(s, found, pause == NULL ? 0 : pause->declined_at);
 }
 

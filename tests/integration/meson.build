@@ -23,6 +23,7 @@ quick_tests = {
   'faults/deleted_data': [],
   'posix/crud': [],
   'admin/cycles': ['16'],
+  'cluster/debug_log': [],
   'posix/deep': [],
   'cluster/default_port': [],
   'cluster/descriptors': [],

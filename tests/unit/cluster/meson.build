@@ -206,6 +206,7 @@ unit_tests += {
   'cluster/raft/guards': {'deps': [cluster_dep, harness_dep]},
   'cluster/raft/pair': {'deps': [cluster_dep, harness_dep]},
   'cluster/raft/send': {'deps': [cluster_dep, raft_dep]},
+  'cluster/raft/trace': {'deps': [cluster_dep, harness_dep]},
   'cluster/replica/replica': {
     'deps': [fixture_deps['node']],
     'wrap': [

@@ -100,6 +100,7 @@ static void parse_status(const json_t *json, struct report *out)
 	GET_TEXT(json, "without_quorum", out->without_quorum);
 	out->has_quorum = get_flag(json, "quorum");
 	out->term = get_number(json, "term");
+	out->commit = get_number(json, "commit");
 	out->applied = get_number(json, "applied");
 	out->lag = get_number(json, "lag");
 	out->voters = get_number(json, "voters");

@@ -103,6 +103,7 @@ struct report {
 	char without_quorum[REPORT_WORD_MAX];
 	bool has_quorum;
 	int64_t term;
+	int64_t commit;
 	int64_t applied;
 	int64_t lag;
 	int64_t voters;

@@ -139,6 +139,9 @@ static void print_cluster(const struct page *page, const struct report *report)
 						   report->voters / 2
 			    ? ", but no leader"
 			    : "");
+	print_field(page,
+		    "Raft:", "commit index %" PRId64 ", applied index %" PRId64,
+		    report->commit, report->applied);
 }
 
 void table_print_status(const struct page *page, const struct report *report)

@@ -17,6 +17,7 @@ enum { NOW_S = 1800000000 }; /* 2027-01-15T08:00:00Z */
 static const char old_status[] =
 	"{'id':'a1','name':'n1','address':'10.0.0.1:1','cluster':'c1',"
 	"'state':'leader','term':4,'voters':3,'voters_reachable':3,"
+	"'commit':100,'applied':98,"
 	"'quorum':true,'db_bytes':1048576,'free_bytes':104857600,"
 	"'version':'0.1.0','request_timeout_ms':10000}";
 static const char old_members[] =
@@ -206,6 +207,7 @@ TEST(the_status_has_a_summary_and_a_table)
 			"Cluster: c1, cluster version 2\n"
 			"Leader:  n1, term 4\n"
 			"Quorum:  yes, 3 of 3 voters reachable\n"
+			"Raft:    commit index 100, applied index 98\n"
 			"Health:  ok\n"
 			"\n"
 			"NAME  ADDRESS     ID  ROLE    LAG  VERSION  HEALTH\n"

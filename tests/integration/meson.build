@@ -166,6 +166,7 @@ long_tests = {
     'operate_guides': ['admin/operate_guides', [], 400],
     'ordinary_user': ['admin/ordinary_user', [], 60],
     'quota': ['admin/quota', [], 180],
+    'raft_guide': ['admin/raft_guide', [], 300, 'timed'],
     'recipes_lost_lock': ['admin/recipes', ['lost_lock'], 240],
     'reload_rolling': ['admin/reload_rolling', [], 600, 'timed'],
     'reload_waiting': ['admin/reload', ['slow'], 300],

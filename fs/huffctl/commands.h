@@ -39,6 +39,7 @@ struct arguments {
 	int64_t busy_status; /* Or -1. */
 	int64_t keep;        /* Both are 0 if they are not given. */
 	int64_t count;
+	bool has_dashes; /* The command line has "--". */
 	bool ephemeral;
 	bool yes;
 	bool json;

@@ -244,6 +244,7 @@ static void add_word(struct command_line *line, const char *word)
 /* Takes the words after "--". */
 static void add_rest(struct command_line *line, char *const *words)
 {
+	line->args.has_dashes = true;
 	for (const struct subcommand *c = subcommands;
 	     line->words_n > 0 && c->name != NULL; c++) {
 		if (c->has_command && match(c, line) != 0) {

@@ -10,6 +10,10 @@
  * 4. The edit also sets the mode and the owner, to those at revision N. Any
  *    change of them has given the file another revision.
  *
+ * Unlike .txn, the reply does not wait for the invalidations of -o cache: they
+ * can need a lock whose holder waits for the inode, which the caller has
+ * locked.
+ *
  * Thread: FUSE workers, the work queue, the loop and the apply thread.
  */
 #pragma once

@@ -124,12 +124,13 @@ static json_t *put_step(const struct arguments *args, const char *value,
 }
 
 /* Runs a function of replacement.h, or exits. */
-static void call(const struct arguments *args, const char *value, size_t len,
+static void call(const struct replacement *replacement,
 		 int (*run)(const void *ctx, struct err *err))
 {
+	const struct arguments *args = replacement->args;
 	const char *slash = strrchr(args->path, '/');
 	const char *name = slash != NULL ? slash + 1 : args->path;
-	struct replacement replacement;
+	const bool renames = replacement->value != NULL && args->if_rev <= 0;
 
 	if (reserved_in_root(args->path, strcspn(args->path, "/"))) {
 		output_die(ERR_EXIT_FAILURE,
@@ -137,18 +138,14 @@ static void call(const struct arguments *args, const char *value, size_t len,
 			   "for control files",
 			   args->path);
 	}
-	replacement_init(&replacement, args, value, len);
-	control_do(
-		args->mount,
-		&(struct control_change){
-			.action = CONTROL_CALL,
-			.file = args->path,
-			.subject = run == replacement_run && args->if_rev <= 0
-					   ? replacement.temporary
-					   : name,
-			.call = run,
-			.ctx = &replacement,
-		});
+	control_do(args->mount,
+		   &(struct control_change){
+			   .action = CONTROL_CALL,
+			   .file = args->path,
+			   .subject = renames ? replacement->temporary : name,
+			   .call = run,
+			   .ctx = replacement,
+		   });
 }
 
 static void refuse_directory(const struct arguments *args)
@@ -160,9 +157,11 @@ static void refuse_directory(const struct arguments *args)
 	}
 }
 
-/* An older daemon could store the attribute as data, and report success. */
-static void require_swap(const struct arguments *args)
+static void prepare_swap(const struct arguments *args)
 {
+	struct err err;
+
+	/* An older daemon could store the attribute, and report success. */
 	if (control_load(args->mount)->cluster_version <
 	    CLUSTER_VERSION_GUARDS) {
 		output_die(
@@ -170,25 +169,35 @@ static void require_swap(const struct arguments *args)
 			"not applied: for this user, --if-rev needs cluster "
 			"version 6; upgrade all members and run huffctl upgrade finish");
 	}
+	/* A stale read must not fail the comparison. */
+	if (control_catch_up(args->mount, &err) < 0) {
+		output_die(err.exit_status, "not applied: %s", err.text);
+	}
 }
 
 int transaction_put(const struct arguments *args)
 {
 	const char *value = args->second_operand;
 	size_t len = value != NULL ? strlen(value) : 0;
+	struct replacement replacement;
 
 	refuse_directory(args);
 	if (value == NULL) {
 		value = read_input(&len);
+	} else if (strcmp(value, "-") == 0 && !args->has_dashes) {
+		output_die(
+			ERR_EXIT_USAGE,
+			"omit \"-\" to store standard input, or write \"-- -\" to store a hyphen");
 	}
 	if (!control_is_denied(args->mount, ".txn")) {
 		commit_one(args, "put", put_step(args, value, len));
 		return 0;
 	}
 	if (args->if_rev >= 0) {
-		require_swap(args);
+		prepare_swap(args);
 	}
-	call(args, value, len, replacement_run);
+	replacement_init(&replacement, args, value, len);
+	call(&replacement, replacement_run);
 	return 0;
 }
 
@@ -196,7 +205,7 @@ int transaction_delete(const struct arguments *args)
 {
 	refuse_directory(args);
 	if (args->if_rev < 0) {
-		call(args, NULL, 0, replacement_delete);
+		call(&(struct replacement){.args = args}, replacement_delete);
 	} else {
 		commit_one(args, "delete", json_string(args->path));
 	}

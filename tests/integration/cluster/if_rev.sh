@@ -87,6 +87,7 @@ check "a swap stores an empty value" is ok swap "$KEY" ""
 check "the swapped file is empty" is 0 limit stat -c %s "$KEY"
 check "a swap stores 64 KiB" is ok swap "$KEY" "$(letters 65536)"
 check "a swap refuses more than 64 KiB" is E2BIG swap "$KEY" "$(letters 65537)"
+check "fstat in the swapping process has each new size at once" limit "$SWAP" sizes "$KEY"
 check "a swap ignores a lock" is ok \
 	limit flock "$WORK/m1/own/key" "$SWAP" set "$KEY" "$(attribute rev "$KEY")" locked
 
@@ -122,6 +123,8 @@ check "put stores its argument" as_user put "$OWN/port" ' a\n'
 check "put stores the argument exactly" is '20 61 5c 6e' in_shell sh 'od -An -tx1 "$1" | cut -c 2-' "$OWN/port"
 check "root's put stores an argument after --" limit "$HUFFCTL" put "$OWN/negative" -- -1
 check "root's argument is stored exactly" is "2" limit stat -c %s "$OWN/negative"
+check "put does not take - for standard input" exits_with 2 "to store standard input" as_user put "$OWN/hyphen" -
+check "put stores - after --" as_user put "$OWN/hyphen" -- -
 check "put stores an empty argument, and reads no input" as_user put "$OWN/empty" "" </dev/zero
 check "a user's put --if-rev replaces the value" put "$OWN/port" 9090
 check "another node has the value of put --if-rev" holds "$WORK/m1/own/port" 9090
@@ -171,6 +174,15 @@ check "root's delete --if-rev removes the key" limit "$HUFFCTL" delete "$KEY" --
 check "the key of delete --if-rev is gone" not limit test -e "$KEY"
 check "set points to put" exits_with 2 '"put PATH VALUE"' as_user set a b
 check "rm points to delete" exits_with 2 '"delete PATH"' as_user rm a
+
+must "the cluster allows stale reads" limit "$HUFFCTL" config set without-quorum read-only --mount "$WORK/m1"
+must "node 2 has that setting" limit cat "$WORK/m2/.revision"
+must "the nodes stop" stop_cluster
+launch_node 2 --request-timeout 1s --election-timeout 500ms --heartbeat-interval 100ms
+must "node 2 serves stale reads" node_serves 2
+check "without a quorum, a user's put --if-rev compares nothing" \
+	exits_with 75 "not applied" as_user put "$OWN/missing" x --if-rev 1
+check "without a quorum, a swap is not applied" is EROFS swap "$OWN/drop" x 1
 
 check "the nodes stop" stop_cluster
 finish

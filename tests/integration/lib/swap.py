@@ -2,6 +2,7 @@
 """Clients of compare-and-swap by setxattr(2). Root runs them; they become USER.
 
 Usage: swap.py set FILE REVISION VALUE     one call; prints "ok" or the errno's name
+       swap.py sizes FILE                  checks the size after each of many swaps
        swap.py count STOP FILE...          two counters on each FILE, until STOP exists
        swap.py renames ROUNDS HERE THERE   one directory, on the mounts of two nodes
 """
@@ -49,6 +50,14 @@ def swap(file, revision, value):
 def set_once(file, revision, value):
     become_user()
     print(swap(file, revision, value.encode()))
+
+
+def sizes(file):
+    become_user()
+    fd = os.open(file, os.O_RDONLY)
+    for size in range(1, 200):
+        assert swap(fd, revision_of(fd), b"x" * size) == "ok"
+        assert os.fstat(fd).st_size == size, f"the size is not {size}"
 
 
 def count_on(stop, file):
@@ -118,4 +127,4 @@ def renames(rounds, here, there):
             os.close(fd)
 
 
-{"set": set_once, "count": count, "renames": renames}[sys.argv[1]](*sys.argv[2:])
+{"set": set_once, "sizes": sizes, "count": count, "renames": renames}[sys.argv[1]](*sys.argv[2:])

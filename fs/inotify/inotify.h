@@ -27,6 +27,8 @@
  *   3. fanotify_mark(2) sends a GETATTR too, but can cover the mount. After it,
  *      or after a call that cannot be identified, all inodes count as watched.
  *   4. They also do with -o cache, where a permission check needs no GETATTR.
+ *   5. A watch on a symbolic link may send no GETATTR either. So a link counts
+ *      as watched while the kernel knows it.
  *
  * `inotify` is NULL without the option, and every function accepts that.
  *

@@ -166,7 +166,8 @@ bool known_may_be_watched(struct known *known, uint64_t ino)
 	mutex_lock(&known->files->lock);
 	ref = refs_find(known->files, ino);
 	is_watched = ref != NULL &&
-		     (ref->known.is_watched || ref->known.listings != 0);
+		     (ref->known.is_watched || ref->known.listings != 0 ||
+		      S_ISLNK(ref->known.type));
 	mutex_unlock(&known->files->lock);
 	return is_watched || !atomic_load(&known->tracks_watches);
 }

@@ -97,6 +97,14 @@ check "a watch by a directory's descriptor sees a write" sees "$WRITE" descripto
 check "a watch by a file's descriptor sees a write" sees "$WRITE" descriptor "$M2/d/f"
 check "a watch from before a file's first write sees the next" \
 	sees 'echo 1 >d/new' unwritten "$M2/d/new"
+# The call that adds a watch may mark the directories of its path too. Events have a
+# link's first name, so the watch is added through a second one.
+must "a link gets two names" on_node 2 'mkdir here there && ln -s missing here/a && ln -P here/a there'
+for change in "chown -h 1" "touch -h"; do
+	must "the link is watched" add_watch symlink "$M2/there/a"
+	check "a watch on a symbolic link sees $change" reports "$change here/a"
+done
+must "the link is removed" on_node 2 'rm -r here there'
 check "dnotify sees a write" sees "$WRITE" dnotify "$M2/d"
 check "a watch that is added during a change misses nothing" \
 	sees "$WRITE" racing "$M2/d" "$M1/d"

@@ -15,7 +15,7 @@ import tempfile
 import threading
 import time
 
-MODIFY, CHANGES = 0x2, 0x7CE
+MODIFY, CHANGES, DONT_FOLLOW = 0x2, 0x7CE, 0x2000000
 FAN_MARK_ADD, FAN_EVENT_ON_CHILD = 0x1, 0x8000000
 FAN_MARKS = {"inode": 0, "mount": 0x10, "filesystem": 0x100}
 WAIT_SECONDS = 20 * int(os.environ.get("TIME_FACTOR", 1))
@@ -30,6 +30,13 @@ def checked(result):
 def inotify(path):
     fd = checked(libc.inotify_init())
     checked(libc.inotify_add_watch(fd, path.encode(), CHANGES))
+    return fd
+
+
+def symlink(path):
+    """Watches the link itself, and makes no other call on it."""
+    fd = checked(libc.inotify_init())
+    checked(libc.inotify_add_watch(fd, path.encode(), CHANGES | DONT_FOLLOW))
     return fd
 
 

@@ -282,12 +282,25 @@ HUFFLE_EXPORT int huffle_open_sized(size_t config_size,
  * @timeout_ms  the maximum time to wait; 0 checks without waiting.
  *
  * Errors:
- *   -ETIMEDOUT  The node is not ready yet.
+ *   -ETIMEDOUT  The node is not ready yet; huffle_explain() says why.
  *   -EIO        The node has failed and must be closed.
  *
  * Thread: any, but not from a callback.
  */
 HUFFLE_EXPORT int huffle_wait(struct huffle_node *node, unsigned timeout_ms);
+
+/*
+ * huffle_explain - says why a node is not ready. Since version 0.9.0.
+ *
+ * Call it after -ETIMEDOUT or -EROFS, which do not tell a missing quorum from a
+ * wrong token or address. The wording may change between versions.
+ *
+ * @reason  a buffer of HUFFLE_ERROR_MAX bytes; receives one line, which is
+ *          empty if the node is ready.
+ *
+ * Thread: any.
+ */
+HUFFLE_EXPORT void huffle_explain(struct huffle_node *node, char *reason);
 
 /*
  * huffle_close - stops a node and frees it.

@@ -19,6 +19,7 @@
 #include "cluster/api/handle_i.h"
 #include "cluster/api/sized.h"
 #include "store/base/check.h"
+#include "store/base/text.h"
 #include "store/format/version.h"
 
 enum { WAIT_POLL_MS = 5 };
@@ -109,6 +110,44 @@ int huffle_wait(struct huffle_node *node, unsigned timeout_ms)
 		now_ms = clock_ms();
 	} while (now_ms < deadline_ms);
 	return -ETIMEDOUT;
+}
+
+static void explain_no_quorum(struct node *node, struct err *err)
+{
+	struct node_member members[NODE_MEMBERS_MAX];
+	const unsigned n = node_members(node, members);
+
+	err_set(err, ERR_EXIT_UNAVAILABLE,
+		"this node reaches no leader that has a quorum");
+	for (unsigned i = 0; i < n; i++) {
+		if (!members[i].reachable) {
+			err_append(
+				err, "; %s %s", members[i].address,
+				members[i].error == -EKEYREJECTED
+					? "has another token, or a certificate was rejected"
+					: "is unreachable");
+		}
+	}
+}
+
+void huffle_explain(struct huffle_node *node, char *reason)
+{
+	struct node_status status;
+	struct err err = {.text = ""};
+
+	node_status(node->node, &status);
+	if (status.state == NODE_FAILED) {
+		err_set(&err, ERR_EXIT_FAILURE,
+			"this node has failed; see its log");
+	} else if (!node_state_may_serve(status.state) &&
+		   status.membership.kind != PROBLEM_NONE) {
+		err_set(&err, ERR_EXIT_UNAVAILABLE, "%s",
+			status.membership.detail);
+	} else if (!status.has_quorum || !node_state_may_serve(status.state)) {
+		explain_no_quorum(node->node, &err);
+	}
+	(void)text_escape(reason, HUFFLE_ERROR_MAX, err.text, strlen(err.text),
+			  TEXT_MESSAGE);
 }
 
 void huffle_close(struct huffle_node *node)

@@ -134,6 +134,47 @@ TEST(nodes_form_a_cluster_from_one_configuration, FIXTURE)
 	assert_member(f, 1, 2, 0);
 }
 
+static void await_reason(struct huffle_node *node, const char *text)
+{
+	const uint64_t deadline_ms = clock_ms() + READY_MS;
+	char reason[HUFFLE_ERROR_MAX];
+
+	do {
+		assert_true(clock_ms() < deadline_ms);
+		assert_int_equal(huffle_wait(node, 10), -ETIMEDOUT);
+		huffle_explain(node, reason);
+	} while (strstr(reason, text) == NULL);
+}
+
+TEST(a_node_with_a_wrong_token_says_so, FIXTURE)
+{
+	const struct huffle_config right = {.bootstrap = 1,
+					    .token_file = f->token_file};
+	struct huffle_config wrong = {.token = "another token altogether",
+				      .token_len = 24,
+				      .join = f->listen[0]};
+	char reason[HUFFLE_ERROR_MAX];
+
+	assert_int_equal(open_node(f, 0, right), 0);
+	assert_int_equal(huffle_wait(f->nodes[0], READY_MS), 0);
+	huffle_explain(f->nodes[0], reason);
+	assert_string_equal(reason, "");
+	assert_int_equal(open_node(f, 1, wrong), 0);
+	await_reason(f->nodes[1], "token differs");
+
+	/* A member gets the wrong token at a restart. */
+	assert_int_equal(
+		open_node(f, 2,
+			  (struct huffle_config){.token_file = f->token_file,
+						 .join = f->listen[0]}),
+		0);
+	assert_member(f, 2, 2, 0);
+	huffle_close(f->nodes[2]);
+	f->nodes[2] = NULL;
+	assert_int_equal(open_node(f, 2, wrong), 0);
+	await_reason(f->nodes[2], "another token");
+}
+
 TEST(a_token_file_is_checked_against_other_nodes, FIXTURE)
 {
 	struct huffle_config config = {.token = TOKEN,

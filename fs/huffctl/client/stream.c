@@ -1,6 +1,9 @@
 /*
- * The stream waits in poll(2), not in read(2): a read that the daemon has
- * accepted cannot be interrupted if that daemon then freezes.
+ * The stream waits through epoll(7), which asks the daemon only after it has
+ * announced an event. A request cannot be interrupted if the daemon freezes.
+ * read(2) would wait in one. poll(2) would send one when a signal or the
+ * freezer wakes it, so that a container with both processes could not be
+ * frozen.
  */
 #include "fs/huffctl/client/stream.h"
 
@@ -11,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/epoll.h>
 #include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
@@ -82,6 +86,27 @@ static int open_read_only(struct stream *s, uint64_t *current)
 	return rv != 0 ? rv : fd;
 }
 
+/* Makes `fd` the stream's descriptor, or closes it. */
+static int adopt(struct stream *s, int fd, struct err *err)
+{
+	struct epoll_event event = {.events = EPOLLIN};
+
+	if (s->epoll_fd < 0) {
+		s->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
+	}
+	if (s->epoll_fd < 0 ||
+	    epoll_ctl(s->epoll_fd, EPOLL_CTL_ADD, fd, &event) != 0) {
+		const int rv = -errno;
+
+		(void)close(fd);
+		return FAIL_WITH(rv, err, ERR_EXIT_FAILURE,
+				 "cannot wait for %s: %s", s->file,
+				 strerror(-rv));
+	}
+	s->fd = fd;
+	return 0;
+}
+
 /* Opens .watch after s->revision, or else after the current revision. */
 static int attach(struct stream *s, bool resumes, struct err *err)
 {
@@ -102,7 +127,10 @@ static int attach(struct stream *s, bool resumes, struct err *err)
 	if (rv < 0) {
 		return control_explain_read(s->mount, s->file, rv, start, err);
 	}
-	s->fd = rv;
+	rv = adopt(s, rv, err);
+	if (rv != 0) {
+		return rv;
+	}
 	if (!resumes) {
 		s->revision = current;
 	}
@@ -151,6 +179,7 @@ int stream_open(struct stream *stream, const char *mount, int64_t from,
 		.is_online = true,
 		.mount = mount,
 		.fd = -1,
+		.epoll_fd = -1,
 	};
 	return try_attach(stream, from >= 0, err);
 }
@@ -162,7 +191,9 @@ static void receive(struct stream *s)
 	if (n > 0) {
 		s->len += (size_t)n;
 	} else if (n == 0 || (errno != EAGAIN && errno != EINTR)) {
-		(void)close(s->fd); /* The daemon is gone. */
+		/* The daemon is gone. A child may still have the descriptor. */
+		(void)epoll_ctl(s->epoll_fd, EPOLL_CTL_DEL, s->fd, NULL);
+		(void)close(s->fd);
 		s->fd = -1;
 		s->len = 0; /* The next daemon repeats a partial line. */
 		add_notice(s, s->revision, "offline", "no-daemon");
@@ -172,7 +203,7 @@ static void receive(struct stream *s)
 int stream_wait(struct stream *stream, int timeout_ms, struct err *err)
 {
 	struct pollfd fds[] = {
-		{.fd = stream->fd, .events = POLLIN},
+		{.fd = stream->epoll_fd, .events = POLLIN},
 		{.fd = STDOUT_FILENO},
 	};
 

@@ -19,6 +19,7 @@ struct stream {
 	bool is_online;
 	int fd; /* -1 while there is no daemon. */
 
+	int epoll_fd; /* Contains `fd`. */
 	const char *mount;
 	const char *file;
 	size_t used; /* The bytes of `buffer` that were returned as lines. */

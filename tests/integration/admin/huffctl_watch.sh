@@ -235,6 +235,9 @@ change 'mkdir live/last'
 check "it has read all events" prints resumed "create live/last"
 check "the reconnected watcher waits for more events" poll grep poll "/proc/$(cat "$WORK/resumed.job")/wchan"
 check "the daemon freezes" freeze "$(pid_of 2)"
+# Like the freezer of a container, SIGSTOP interrupts the wait, and needs its end.
+check "a watcher can be frozen after its daemon" freeze "$(cat "$WORK/resumed.job")"
+send resumed CONT
 check "a signal still ends a watcher" ends_on resumed TERM 143
 kill -CONT "$(pid_of 2)"
 # Node 2 goes first: a reconnecting watcher's open would wait there for a quorum.

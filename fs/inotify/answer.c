@@ -182,6 +182,13 @@ static bool is_for(const struct call *call, enum call_action action,
 	       strcmp(name, call->name) == 0;
 }
 
+static bool is_to_remove(const struct call *call,
+			 const struct fuse_in_header *in, const char *name)
+{
+	return calls_removes_name(call->action) &&
+	       is_for(call, call->action, in, name);
+}
+
 /*
  * The scratch directory has only the call's target, and the placeholder for a
  * rename. It has no live directory, because the kernel would move that there.
@@ -239,7 +246,7 @@ static int look_up(struct answers *answers, const struct fuse_in_header *in,
 	} else {
 		rv = answers_look_up(answers, in->nodeid, name, &inode);
 	}
-	if (is_for(answers->call, CALL_DELETE, in, name)) {
+	if (is_to_remove(answers->call, in, name)) {
 		answers->prepared = rv == -ENOENT;
 		if (answers->prepared) {
 			inode = new_placeholder(answers);
@@ -289,8 +296,9 @@ static int rename_placeholder(struct answers *answers,
 }
 
 /*
- * Success would unlink whichever inode the kernel has cached. With -o cache it
- * may have sent no LOOKUP; ENOENT then drops the name for the next attempt.
+ * Success would unlink or move whichever inode the kernel has cached. With -o
+ * cache it may have sent no LOOKUP; ENOENT then drops the name for the next
+ * attempt.
  */
 static int remove_name(struct answers *answers, const struct fuse_in_header *in,
 		       const char *name) REQUIRES(answers->lock)
@@ -304,7 +312,7 @@ static int remove_name(struct answers *answers, const struct fuse_in_header *in,
 			       ? 0
 			       : -ENOENT;
 	}
-	if (!is_for(call, CALL_DELETE, in, name)) {
+	if (!is_to_remove(call, in, name)) {
 		return -EPERM;
 	}
 	if (answers->prepared) {
@@ -367,6 +375,12 @@ static int dispatch(struct answers *answers, const struct fuse_in_header *in,
 			      name_of(in, len, sizeof(struct fuse_mkdir_in)),
 			      out);
 	case FUSE_RENAME2:
+		if (answers->call->action == CALL_MOVE_AWAY) {
+			return remove_name(
+				answers, in,
+				name_of(in, len,
+					sizeof(struct fuse_rename2_in)));
+		}
 		return rename_placeholder(answers, in);
 	case FUSE_UNLINK:
 	case FUSE_RMDIR:

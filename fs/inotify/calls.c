@@ -153,6 +153,9 @@ static int act(int fd, int scratch_fd, const struct call *call)
 	case CALL_MOVE:
 		return checked(renameat2(scratch_fd, CALLS_MOVED_NAME, fd,
 					 call->name, RENAME_NOREPLACE));
+	case CALL_MOVE_AWAY:
+		return checked(renameat2(fd, call->name, scratch_fd,
+					 CALLS_MOVED_NAME, RENAME_NOREPLACE));
 	case CALL_DELETE:
 		return remove_name(fd, call->name, call->type);
 	case CALL_MODIFY:

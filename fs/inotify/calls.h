@@ -21,16 +21,17 @@
 /* The helper's argv[0]. */
 #define CALLS_HELPER_NAME "huffle-inotify"
 
-/* The name in the scratch directory that CALL_MOVE renames. */
+/* The name in the scratch directory for CALL_MOVE and CALL_MOVE_AWAY. */
 #define CALLS_MOVED_NAME "moved"
 
 enum { CALLS_SCRATCH_NAME_LEN = COMMAND_NAME_MAX + 1 };
 
 enum call_action {
 	/* On a name in the target, which is a directory. */
-	CALL_CREATE, /* mknod or mkdir: IN_CREATE */
-	CALL_MOVE,   /* rename out of the scratch directory: IN_MOVED_TO */
-	CALL_DELETE, /* unlink or rmdir: IN_DELETE */
+	CALL_CREATE,    /* mknod or mkdir: IN_CREATE */
+	CALL_MOVE,      /* rename out of the scratch directory: IN_MOVED_TO */
+	CALL_DELETE,    /* unlink or rmdir: IN_DELETE */
+	CALL_MOVE_AWAY, /* rename into the scratch directory: IN_MOVED_FROM */
 	/* On the target itself. */
 	CALL_MODIFY, /* open, fallocate, close: IN_MODIFY, IN_CLOSE_WRITE */
 	CALL_ATTRIB, /* removexattr: IN_ATTRIB */
@@ -56,6 +57,12 @@ struct call {
 static inline bool calls_adds_name(enum call_action action)
 {
 	return action == CALL_CREATE || action == CALL_MOVE;
+}
+
+/* Returns true if the call needs the kernel to take its name for present. */
+static inline bool calls_removes_name(enum call_action action)
+{
+	return action == CALL_DELETE || action == CALL_MOVE_AWAY;
 }
 
 /*

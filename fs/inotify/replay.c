@@ -93,9 +93,10 @@ static bool is_obsolete(struct replay *replay, const struct change *change,
 				 &inode);
 
 	if (rv == -ENOENT) {
-		return !calls_adds_name(action) && action != CALL_DELETE;
+		return !calls_adds_name(action) && !calls_removes_name(action);
 	}
-	return rv != 0 || inode.ino != change->ino || action == CALL_DELETE;
+	return rv != 0 || inode.ino != change->ino ||
+	       calls_removes_name(action);
 }
 
 /* Sets replay->path to a directory, or to a `name` in it. */
@@ -129,7 +130,7 @@ static int locate(struct replay *replay, const struct change *change,
 	if (change->parent != 0 && is_obsolete(replay, change, call->action)) {
 		return -EALREADY;
 	}
-	if (calls_adds_name(call->action) || call->action == CALL_DELETE) {
+	if (calls_adds_name(call->action) || calls_removes_name(call->action)) {
 		call->target = change->parent;
 		call->target_type = S_IFDIR;
 		call->name = change->name;
@@ -186,7 +187,7 @@ static int attempt(struct replay *replay, const struct change *change,
 /* Returns true if the call's path may have been out of date. */
 static bool is_transient(enum call_action action, int error)
 {
-	if (action == CALL_DELETE && error == -EPERM) {
+	if (calls_removes_name(action) && error == -EPERM) {
 		/* Another user's file is still cached in a sticky directory. */
 		return true;
 	}
@@ -336,12 +337,17 @@ static void replay_deleted(struct replay *replay, const struct change *change,
 			   bool in_parent)
 {
 	const bool moved = moves_directory(change, EVENT_MOVED_FROM);
+	/* After IN_MOVED_FROM, a program would drop its watches on a directory.
+	 */
+	const enum call_action action = change->op == EVENT_MOVED_FROM && !moved
+						? CALL_MOVE_AWAY
+						: CALL_DELETE;
 	const struct change parent = {.ino = change->parent, .type = S_IFDIR};
 
 	if (moved) {
 		replay_unlinked(replay, change->ino);
 	}
-	if (in_parent && !raise_event(replay, change, CALL_DELETE)) {
+	if (in_parent && !raise_event(replay, change, action)) {
 		(void)raise_event(replay, &parent, CALL_ATTRIB);
 	}
 	if (!moved) {

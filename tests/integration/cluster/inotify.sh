@@ -38,17 +38,20 @@ check "chmod" raises 'chmod 4755 d/f' "ATTRIB d/f"
 check "a write to a set-user-ID file" raises 'echo 3 >>d/f' "$(written d/f)"
 check "the set-user-ID file keeps its mode" is 4755 limit stat -c %a "$M2/d/f"
 check "rename" raises 'mv d/f "d/g h"' \
-	"DELETE d/f;$(renamed "d/g h")"
+	"MOVED_FROM d/f;$(renamed "d/g h")"
 check "a name is in use" holds "$M2/d/g h" "$(printf '2\n3')"
 check "another file is created" raises 'echo 4 >d/f' "CREATE d/f;$(written d/f)"
 check "a rename replaces that name" raises_late 'mv d/f "d/g h"' : \
-	"DELETE d/f;$(renamed "d/g h")"
+	"MOVED_FROM d/f;$(renamed "d/g h")"
+check "an editor's rename to a backup is no deletion" raises 'mv "d/g h" backup' "MOVED_FROM d/g h"
+check "that name is gone" not limit stat "$M2/d/g h"
+must "the file returns" eval 'on_node 1 "mv backup \"d/g h\"" && take_events'
 check "delete" raises 'rm "d/g h"' "DELETE d/g h"
 check "symlink" raises 'ln -s /etc d/link' "CREATE d/link"
 check "its owner" raises 'chown -h 1 d/link' "ATTRIB d/link"
 check "a link is renamed, and read at once" raises_late 'mv d/link d/link2' \
-	'limit ls "$M2/d/link2/" >/dev/null' "DELETE d/link;MOVED_TO d/link2;CREATE d/link2"
-check "it is moved out" raises 'mv d/link2 link' "DELETE d/link2"
+	'limit ls "$M2/d/link2/" >/dev/null' "MOVED_FROM d/link;MOVED_TO d/link2;CREATE d/link2"
+check "it is moved out" raises 'mv d/link2 link' "MOVED_FROM d/link2"
 check "it is moved in" raises 'mv link d' "MOVED_TO d/link;CREATE d/link"
 check "FIFO" raises 'mkfifo d/fifo' "CREATE d/fifo"
 check "mkdir" raises 'mkdir d/sub' "CREATE,ISDIR d/sub"
@@ -68,7 +71,7 @@ check "it is merged into one or two" eval \
 	'take_events | grep -xE "($(written d/t);?){1,2}"'
 check "a directory that is already gone" raises_late \
 	'mv d/t d/u; rm d/link d/fifo d/u; rmdir d/local d' : \
-	"DELETE d/t;MOVED_TO d/u;CREATE d/u;DELETE d/link;DELETE d/fifo;DELETE d/u;DELETE,ISDIR d/local;DELETE_SELF d/"
+	"MOVED_FROM d/t;MOVED_TO d/u;CREATE d/u;DELETE d/link;DELETE d/fifo;DELETE d/u;DELETE,ISDIR d/local;DELETE_SELF d/"
 
 # ---- A watch on a file --------------------------------------------------
 
@@ -141,7 +144,7 @@ check "an open file is not dropped" raises_late 'echo 1 >e/f' \
 	'exec 5<"$M2/e/f"' "$(written e/f)"
 check "it keeps its path" is "$M2/e/f" readlink "/proc/$$/fd/5"
 check "its new name is not in use" raises 'mv e/f e/g' \
-	"DELETE e/f;$(renamed e/g)"
+	"MOVED_FROM e/f;$(renamed e/g)"
 check "it is deleted" raises 'rm e/g' "DELETE e/g"
 check "it stays readable" is 1 limit cat "/proc/$$/fd/5"
 exec 5<&-
@@ -150,8 +153,8 @@ check "a file to rename is created" raises 'echo 2 >file' ""
 check "a mount on its new name is not dropped" raises_late 'mv file e/m' \
 	'limit mount --bind "$WORK/list" "$M2/e/m"' ""
 check "that mount stays" limit umount "$M2/e/m"
-check "a renamed file that stays open is reported as removed and written" raises_late 'mv e/m e/n' \
-	'exec 5<"$M2/e/n"' "DELETE e/m;$(written e/n)"
+check "a renamed file that stays open is reported as moved away and written" raises_late 'mv e/m e/n' \
+	'exec 5<"$M2/e/n"' "MOVED_FROM e/m;$(written e/n)"
 check "it keeps its new path" is "$M2/e/n" readlink "/proc/$$/fd/5"
 exec 5<&-
 

@@ -252,6 +252,7 @@ huffctl = executable(
   'huffctl/online/child.c',
   'huffctl/online/config.c',
   'huffctl/online/get.c',
+  'huffctl/online/get_tree.c',
   'huffctl/online/member.c',
   'huffctl/online/reload.c',
   'huffctl/online/replacement.c',

@@ -14,6 +14,7 @@ const struct command_option command_options[COMMAND_OPTIONS_MAX] = {
 	{"listen", 0, VALUE_ADDRESS, FIELD(listen)},
 	{"advertise", 0, VALUE_ADDRESS, FIELD(advertise)},
 	{"restore", 0, VALUE_FILE, FIELD(restore)},
+	{"recursive", 'r', VALUE_FLAG, FIELD(recursive)},
 	{"json", 0, VALUE_FLAG, FIELD(json)},
 	{"learner", 0, VALUE_FLAG, FIELD(learner)},
 	{"witness", 0, VALUE_FLAG, FIELD(witness)},
@@ -361,8 +362,10 @@ const struct subcommand subcommands[] = {
 		 "value, for put --if-rev. With --json, prints both in one object.\n"
 		 "Outside a mount, a PATH such as app/port starts at the mount's root.\n"
 		 "\n"
-		 "  $ huffctl get app/port --json\n",
+		 "  $ huffctl get app/port --json\n"
+		 "  $ huffctl get -r app\n",
 	 .options =
+		 "recursive: print all keys and values below PATH, of one moment\n"
 		 "json: print the value and the revision in one object\n" MOUNT},
 	{.name = "put",
 	 .operand = "PATH [VALUE]",

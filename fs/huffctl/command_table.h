@@ -24,7 +24,7 @@ enum kind {
 };
 
 /* With "-", options may follow words even under POSIXLY_CORRECT. */
-#define LETTERS "-:E:hn:pVw:"
+#define LETTERS "-:E:hn:prVw:"
 
 enum { COMMAND_OPTIONS_MAX = 64 };
 

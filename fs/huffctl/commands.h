@@ -61,6 +61,7 @@ struct arguments {
 	bool partial;
 	bool touches;
 	bool replaces;
+	bool recursive;
 };
 
 /* In setup/. All but invite get --mount and --data-dir as given. */

@@ -101,17 +101,22 @@ const char *output_word(const char *text)
 	return word;
 }
 
-void output_json(const json_t *json)
+void output_json_part(const json_t *json, size_t flags)
 {
-	char *text = json_dumps(json, JSON_COMPACT | JSON_ENSURE_ASCII);
+	char *text = json_dumps(json, JSON_COMPACT | JSON_ENSURE_ASCII | flags);
 
 	CHECK(text != NULL);
 	for (const char *c = text; *c != '\0'; c++) {
 		/* Jansson does not escape DEL. */
 		(void)(*c == 0x7f ? fputs("\\u007F", stdout) : putchar(*c));
 	}
-	(void)putchar('\n');
 	free(text);
+}
+
+void output_json(const json_t *json)
+{
+	output_json_part(json, 0);
+	(void)putchar('\n');
 }
 
 json_t *output_base64(const void *data, size_t len)

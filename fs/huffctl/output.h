@@ -38,6 +38,9 @@ void output_note(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Prints one line of ASCII, so that a series is a stream for jq. */
 void output_json(const json_t *json);
 
+/* Prints a part of such a line, with further `flags` for json_dumps(). */
+void output_json_part(const json_t *json, size_t flags);
+
 /* Returns the bytes as a base64 string. Owns: the caller releases it. */
 json_t *output_base64(const void *data, size_t len);
 

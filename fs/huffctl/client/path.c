@@ -250,6 +250,15 @@ bool path_is_ambiguous(const char *text)
 	       fnmatch("*[!./]*/../*", text, 0) == 0;
 }
 
+bool path_is_temporary(const char *name)
+{
+	const size_t len = strlen(TEMPORARY_PREFIX);
+
+	return strncmp(name, TEMPORARY_PREFIX, len) == 0 &&
+	       strspn(name + len, "0123456789abcdef") == 16 &&
+	       name[len + 16] == '\0';
+}
+
 bool path_is_within(const char *path, const char *dir)
 {
 	const size_t len = strlen(dir);

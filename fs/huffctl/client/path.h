@@ -15,6 +15,9 @@
 /* Deployments report here. No undo, revert or import of the root touches it. */
 #define BOARD_DIRECTORY ".huffctl-deploy"
 
+/* The temporary files of put have this name, with 16 hexadecimal digits. */
+#define TEMPORARY_PREFIX ".huffctl-put-"
+
 /* What SQLite appends to the name of a database. */
 static const char *const journal_suffixes[] = {"-journal", "-wal"};
 
@@ -40,6 +43,9 @@ int path_resolve(const char *mount, const char *text, struct path *out,
  * path_resolve() selects another file than the one that ls(1) shows.
  */
 bool path_is_ambiguous(const char *text);
+
+/* Returns whether `name` is that of a temporary file of put. */
+bool path_is_temporary(const char *name);
 
 /* Returns whether `path` is `dir` or lies below it. The root is "." or "". */
 bool path_is_within(const char *path, const char *dir);

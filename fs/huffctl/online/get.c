@@ -3,6 +3,8 @@
  * and tries again if they differ. These are ordinary, linearizable reads, so
  * they need no privilege.
  */
+#include "fs/huffctl/online/get.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -23,13 +25,6 @@
 #include "store/base/check.h"
 #include "store/base/thread.h"
 #include "store/format/reserved.h"
-
-enum {
-	RETRY_MS = 10 * 1000,
-	/* For a daemon that answers, but whose disk or loop is blocked. */
-	GET_TIMEOUT_MS = 5 * 60 * 1000,
-	JSON_VALUE_MAX = 64 * 1024 * 1024,
-};
 
 struct getting {
 	const struct arguments *args;
@@ -61,8 +56,7 @@ static int open_current(struct getting *g, int flags, struct stat *st)
 	return rv;
 }
 
-/* Returns the revision or a negative errno. */
-static int64_t revision_of(int fd)
+int64_t get_revision_of(int fd)
 {
 	char text[sizeof("9223372036854775807")] = "";
 
@@ -77,9 +71,9 @@ static int read_unchanged(struct getting *g, int fd)
 	int64_t after;
 	int rv;
 
-	g->revision = revision_of(fd);
+	g->revision = get_revision_of(fd);
 	rv = g->revision < 0 ? (int)g->revision : spool_fill(&g->value, fd);
-	after = rv != 0 ? rv : revision_of(fd);
+	after = rv != 0 ? rv : get_revision_of(fd);
 	if (after < 0) {
 		return (int)after;
 	}
@@ -116,7 +110,7 @@ static int attempt(struct getting *g)
 
 static int64_t run_get(struct mount_call *call)
 {
-	const uint64_t end_ms = clock_ms() + RETRY_MS;
+	const uint64_t end_ms = clock_ms() + GET_RETRY_MS;
 	int rv;
 
 	do {
@@ -127,8 +121,19 @@ static int64_t run_get(struct mount_call *call)
 
 /* ---- In huffctl -------------------------------------------------------- */
 
-/* Exits unless `rv` is 0. */
-static void check_result(const char *path, int rv)
+void get_check_node(const char *mount, int rv, bool at_barrier, time_t start)
+{
+	struct err err;
+
+	if (rv == -ENOTCONN || rv == -ECONNABORTED ||
+	    (at_barrier && rv != -EACCES)) {
+		output_check(control_explain_read(mount, ".revision", rv, start,
+						  &err),
+			     &err);
+	}
+}
+
+void get_check(const char *path, int rv)
 {
 	static const struct {
 		int rv;
@@ -142,6 +147,10 @@ static void check_result(const char *path, int rv)
 		 "get does not follow symbolic links"},
 		{-ENOTDIR, ERR_EXIT_FAILURE,
 		 "a parent is a symbolic link, or not a directory"},
+		{-EFBIG, ERR_EXIT_FAILURE,
+		 "a value above 64 MiB cannot be printed with --recursive"},
+		{-E2BIG, ERR_EXIT_FAILURE,
+		 "it holds more than 1 GiB; get its parts separately"},
 		{-ESTALE, ERR_EXIT_UNAVAILABLE,
 		 "it changes faster than it can be read"},
 		{-ETIMEDOUT, ERR_EXIT_UNAVAILABLE,
@@ -178,11 +187,11 @@ static void print_value(struct getting *g)
 	const struct arguments *args = g->args;
 	struct spool *value = &g->value;
 
-	check_result(args->path, spool_map(value));
+	get_check(args->path, spool_map(value));
 	if (!args->json) {
 		(void)fprintf(stderr, "revision %" PRId64 "\n", g->revision);
 		(void)fwrite(value->data, 1, value->len, stdout);
-	} else if (value->len <= JSON_VALUE_MAX) {
+	} else if (value->len <= GET_VALUE_MAX) {
 		print_json(args->path, g->revision, value->data, value->len);
 	} else {
 		output_die(ERR_EXIT_FAILURE,
@@ -207,24 +216,20 @@ static void get(struct getting *g)
 
 	output_check(mount_call(&call, &err), &err);
 	rv = (int)call.result;
-	if (rv == -ENOTCONN || rv == -ECONNABORTED ||
-	    (g->barrier_rv != 0 && rv != -EACCES)) {
-		output_check(control_explain_read(args->mount, ".revision", rv,
-						  start, &err),
-			     &err);
-	}
+	get_check_node(args->mount, rv, g->barrier_rv != 0, start);
 	if (rv == -ENOENT && args->json) {
 		print_json(args->path, 0, NULL, 0);
 	}
-	check_result(args->path, rv);
+	get_check(args->path, rv);
 }
 
 int get_run(const struct arguments *args)
 {
 	struct getting g = {.args = args};
 
-	if (args->operand[strlen(args->operand) - 1] == '/') {
-		output_die(ERR_EXIT_USAGE, "%s names a directory",
+	if (!args->recursive &&
+	    args->operand[strlen(args->operand) - 1] == '/') {
+		output_die(ERR_EXIT_USAGE, "%s names a directory; use get -r",
 			   args->operand);
 	}
 	if (reserved_in_root(args->path, strcspn(args->path, "/"))) {
@@ -232,7 +237,10 @@ int get_run(const struct arguments *args)
 			   "\"%s\": control files have no revision",
 			   args->path);
 	}
-	check_result(args->path, spool_open(&g.value));
+	if (args->recursive) {
+		return get_tree(args);
+	}
+	get_check(args->path, spool_open(&g.value));
 	get(&g);
 	print_value(&g);
 	return 0;

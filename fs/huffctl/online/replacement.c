@@ -27,8 +27,6 @@
 #include "store/format/transaction.h"
 #include "store/format/value.h"
 
-#define TEMPORARY_PREFIX ".huffctl-put-"
-
 enum { ABANDONED_S = 15 * 60, SETTING_MAX = 64 };
 
 /* The file that the put names. */

@@ -1,0 +1,152 @@
+#!/bin/sh
+#
+# Tests huffctl get -r. Root writes on node 1, and another user reads on node 2.
+#
+# Arguments: the rounds of the race (default 30), and options for the nodes.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/release_lib.sh
+. "$(dirname "$0")/../lib/release_lib.sh"
+
+need_fuse
+[ "$(id -u)" = 0 ] || skip_all "needs root"
+ROUNDS=${1:-30}
+[ "$#" = 0 ] || shift
+CALL_LIMIT=$((CALL_LIMIT + ROUNDS)) # One call runs all rounds of the race.
+M1=$WORK/m1
+M2=$WORK/m2
+umask 022
+
+# The build directory may be closed to other users.
+chmod 755 "$WORK"
+cp "$HUFFCTL" "$WORK"
+
+user_ctl() {
+	limit setpriv --reuid 65534 --regid 65534 --clear-groups \
+		"$WORK/huffctl" "$@" --mount "$M2"
+}
+
+as_root() {
+	in_shell sh "cd \"\$1\" && $1" "$M1"
+}
+
+# lists PATH TEXT: expects these lines, joined by ";" and with "=" for the tab.
+lists() {
+	user_ctl get -r "$1" >"$WORK/keys" 2>"$WORK/notes" &&
+		is "$2" eval 'tr "\t" = <"$WORK/keys" | paste -s -d ";"'
+}
+
+# fails STATUS TEXT PATH: expects that error in both forms, and no result.
+fails() {
+	for form in --recursive --json; do
+		user_ctl get -r "$form" "$3" >"$WORK/keys" 2>"$WORK/notes"
+		is "$1" echo "$?" && is "" cat "$WORK/keys" && cat "$WORK/notes" &&
+			grep -qF "$2" "$WORK/notes" || return 1
+	done
+}
+
+revision_of() {
+	limit getfattr --absolute-names --only-values -n user.huffleraft.rev "$M1/$1"
+}
+
+scenario() {
+	name=$1
+	shift
+	limit python3 "$(dirname "$0")/../lib/get_tree.py" "$name" "$WORK/huffctl" "$M1" "$M2" "$@"
+}
+
+must "three nodes start" start_cluster 3 "$@"
+
+# ---- Output -------------------------------------------------------------
+
+check "an empty root has no keys" lists "$M2" ""
+must "keys are written" as_root 'mkdir -p app/a app/empty one && printf 1 >app/a/x &&
+	printf 2 >app/a-b && printf 3 >app/a0 && : >app/B && printf 8080 >one/port'
+ALL='app/B=;app/a-b=2;app/a/x=1;app/a0=3'
+check "keys are sorted by their whole paths" lists app "$ALL"
+check "the revision is on standard error" holds "$WORK/notes" "revision $(limit cat "$M1/.revision")"
+check "the directory may end with a slash" lists app/ "$ALL"
+check "the root has all keys, and no control file" lists "$M2" "$ALL;one/port=8080"
+check "an empty directory has no keys" lists app/empty ""
+check "--json has the revisions of the tree and of each file" is \
+	"{\"revision\":$(limit cat "$M1/.revision"),\"path\":\"one\",\"files\":[{\"path\":\"one/port\",\"revision\":$(revision_of one/port),\"value\":\"8080\"}]}" \
+	user_ctl get --recursive --json one
+must "the user gets a key" as_root 'chown 65534 one one/port'
+check "put --if-rev accepts a file's revision" user_ctl put one/port 9090 --if-rev \
+	"$(user_ctl get -r --json one | sed 's/.*"revision":\([0-9]*\).*/\1/')"
+check "odd names and binary values stay intact, and are escaped" scenario odd
+
+# ---- What is no key -----------------------------------------------------
+
+must "put leaves a temporary file" as_root \
+	'(umask 077 && : >one/.huffctl-put-0123456789abcdef) && : >one/.huffctl-put-1'
+check "only the temporary files of put are left out" lists one 'one/.huffctl-put-1=;one/port=9090'
+must "links and a FIFO are made" as_root 'mkdir mixed && ln -s ../app mixed/link &&
+	mkfifo mixed/pipe && printf v >mixed/key && ln mixed/key mixed/same'
+check "symbolic links and FIFOs are no keys" lists mixed 'mixed/key=v;mixed/same=v'
+check "standard error names the skipped files" is 'huffctl: skipped "mixed/link": a symbolic link
+huffctl: skipped "mixed/pipe": not a regular file' sed 1d "$WORK/notes"
+check "--json names the skipped files" exits_with 0 \
+	'}],"skipped":[{"path":"mixed/link"},{"path":"mixed/pipe"}]}' user_ctl get -r --json mixed
+for path in mixed/key mixed/pipe mixed/link mixed/link/a; do
+	check "$path is refused as a directory" fails 1 "not a directory" "$path"
+done
+check "a missing directory is an error" fails 1 "no such file" app/missing/x
+check "control files are refused" fails 1 "control files" .stale
+must "a directory is covered" mount -t tmpfs none "$M2/app/a"
+track_mount "$M2/app/a"
+check "a nested mount hides no key" lists app "$ALL"
+must "the directory is uncovered" umount "$M2/app/a"
+
+# ---- Limits -------------------------------------------------------------
+
+must "a deep tree is made" limit python3 -c 'import os, sys
+os.chdir(sys.argv[1])
+for name in ["deep"] + ["d"] * 200:
+    os.mkdir(name)
+    os.chdir(name)
+open("key", "w").close()' "$M1"
+DEEP=deep$(printf '/d%.0s' $(seq 200))
+check "the depth may exceed the soft limit of descriptors" is "$DEEP/key	" \
+	limit prlimit --nofile=64: "$HUFFCTL" get -r "$M2/deep"
+must "its path grows beyond PATH_MAX" as_root "cd $DEEP && mkdir -p $(printf '%0250d/' $(seq 15))"
+check "a path beyond PATH_MAX is an error" fails 1 "too long" deep
+must "a huge value is made" as_root 'mkdir huge && truncate -s 65M huge/key'
+check "a value above 64 MiB is an error" fails 1 '"huge/key": a value above 64 MiB' huge
+
+# ---- Permissions --------------------------------------------------------
+
+must "a private tree is made" as_root 'mkdir -p s/t/u/v && printf secret >s/t/u/v/key'
+for change in "600 s/t/u/v/key" "711 s/t/u/v" "744 s/t/u/v" "711 s/t/u" "744 s/t" "700 s"; do
+	must "the mode is set" as_root "chmod -R 755 s && chmod $change"
+	check "the user is refused after chmod $change" fails 77 "may not read it" s/t/u
+done
+must "the parents can only be searched" as_root 'chmod -R 755 s && chmod 711 s s/t s/t/u'
+check "parents need no read permission" lists s/t/u/v s/t/u/v/key=secret
+
+# ---- One moment ---------------------------------------------------------
+
+check "the number of read barriers does not depend on the tree" scenario barriers
+check "busy parents and renewed keys do not make it fail" scenario busy
+check "each result is the tree of its revision, during changes" scenario race "$ROUNDS"
+
+must "stale reads are allowed" limit "$HUFFCTL" config set without-quorum read-only --mount "$M2"
+must "node 2 stops" stop_node_of 2
+launch_node 2 "$@" --request-timeout 3s
+must "node 2 returns with a short timeout" node_serves 2
+must "the quorum is lost" eval 'stop_node_of 3 && stop_node_of 1'
+must "cat gets stale values" poll holds "$M2/one/port" 9090
+check "without a quorum it exits with 75, although cat works" poll fails 75 "huffctl: " one
+must "the node stops" stop_cluster
+
+select_release 55ae1f3 # The last release without revisions.
+must "the data is removed" rm -r "$WORK/d1"
+must "a cluster of that release starts" start_released_node
+M2=$M1
+check "a cluster without revisions is refused" fails 5 "cluster version" "$M2"
+check "the node stops" stop_cluster
+
+finish

@@ -16,7 +16,7 @@ enum kind {
 	VALUE_ADDRESS,  /* const char * */
 	VALUE_NAME,     /* const char * */
 	VALUE_COMMAND,  /* const char * */
-	VALUE_TIME,     /* const char *, which parse_ttl() accepts */
+	VALUE_TIME,     /* const char *, for parse_ttl() or parse_timeout() */
 	VALUE_WHEN,     /* const char *, for past_parse() */
 	VALUE_REVISION, /* int64_t */
 	VALUE_COUNT,    /* int64_t, at least 1 */

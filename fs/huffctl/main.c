@@ -272,13 +272,14 @@ static void parse_number(const char *text, int64_t min, int64_t max,
 
 static void check_time(const char *option, const char *text)
 {
+	const bool is_ttl = strcmp(option, "ttl") == 0;
 	uint64_t ms;
 
-	if (parse_ttl(text, &ms) != 0) {
+	if ((is_ttl ? parse_ttl(text, &ms) : parse_timeout(text, &ms)) != 0) {
 		output_die(ERR_EXIT_USAGE,
-			   "--%s: \"%s\" is not a time from 1ms to "
+			   "--%s: \"%s\" is not a time from %s to "
 			   "3650d; the units are ms, s, m, h and d",
-			   option, text);
+			   option, text, is_ttl ? "1ms" : "0");
 	}
 }
 

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -84,27 +85,38 @@ static bool take_time_of_day(const char **at, int64_t *ns)
 	return (*at)[-1] != '.';
 }
 
+static bool is_utc(const char *zone)
+{
+	return strcasecmp(zone, "Z") == 0 || strcasecmp(zone, "UTC") == 0 ||
+	       strcasecmp(zone, "GMT") == 0;
+}
+
 /* `zone` must be the rest of the text. Returns seconds east of UTC. */
 static bool parse_zone(const char *zone, long *offset)
 {
-	const char *at = zone;
+	const char *at = zone + (zone[0] == ' ');
+	const bool is_west = *at == '-';
 	int hours;
 	int minutes = 0;
 
 	*offset = 0;
-	if (strcmp(zone, "Z") == 0) {
+	if (is_utc(at)) {
 		return true;
 	}
 	if (!skip(&at, "+-") || !take(&at, 2, 23, &hours)) {
 		return false;
 	}
-	if (*at != '\0') {
+	if (*at != '\0' && *at != ' ') {
 		(void)skip(&at, ":");
 		if (!take(&at, 2, 59, &minutes)) {
 			return false;
 		}
 	}
-	*offset = (hours * 60L + minutes) * (zone[0] == '-' ? -60 : 60);
+	*offset = (hours * 60L + minutes) * (is_west ? -60 : 60);
+	/* Go prints the zone's name after its offset. */
+	if (at[0] == ' ' && isupper((unsigned char)at[1])) {
+		at += 1 + strspn(at + 1, "ABCDEFGHIJKLMNOPQRSTUVWXYZ");
+	}
 	return *at == '\0';
 }
 
@@ -168,7 +180,8 @@ int timestamp_parse(const char *text, int64_t *time_ns)
 	long offset;
 
 	if (!take_date(&text, &day) ||
-	    (skip(&text, "T ") && !take_time_of_day(&text, &ns))) {
+	    (text[0] != '\0' && isdigit((unsigned char)text[1]) &&
+	     skip(&text, "T ") && !take_time_of_day(&text, &ns))) {
 		return -EINVAL;
 	}
 	if (*text == '\0' ? !find_local_offset(day + ns / NS_PER_S, &offset)

@@ -1,11 +1,12 @@
 /*
  * Converts between nanoseconds since the epoch and dates as users write them:
  *
- *   YYYY-MM-DD[THH:MM[:SS[.FRACTION]]][Z|+HH|+HH:MM|+HHMM]
+ *   YYYY-MM-DD[THH:MM[:SS[.FRACTION]]][ ][Z|UTC|GMT|+HH|+HH:MM|+HHMM]
  *
- * A space may replace the T, and a minus the plus. A time without a zone is
- * local. If the end of daylight saving time repeats it, it means the first.
- * If TZ names a zone that this machine lacks, there are no local times.
+ * A space may replace the T, and a minus the plus. A zone's name after an
+ * offset is ignored. A time without a zone is local. If the end of daylight
+ * saving time repeats it, it means the first. If TZ names a zone that this
+ * machine lacks, there are no local times.
  *
  * Thread: any.
  */

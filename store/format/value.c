@@ -6,6 +6,7 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -299,6 +300,25 @@ int parse_ttl(const char *text, uint64_t *out_ms)
 		return -ERANGE;
 	}
 	*out_ms = n * unit_ms;
+	return 0;
+}
+
+int parse_timeout(const char *text, uint64_t *out_ms)
+{
+	const bool has_unit = text[strspn(text, "0123456789.")] != '\0';
+	char full[64];
+	uint64_t ms = 0;
+	int rv;
+
+	if (snprintf(full, sizeof(full), "%s%s%s", text[0] == '.' ? "0" : "",
+		     text, has_unit ? "" : "s") >= (int)sizeof(full)) {
+		return -ERANGE;
+	}
+	rv = parse_duration(full, false, &ms);
+	if (rv != 0 || ms > EXPIRY_TTL_MAX_MS) {
+		return rv != 0 ? rv : -ERANGE;
+	}
+	*out_ms = ms;
 	return 0;
 }
 

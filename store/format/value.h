@@ -52,6 +52,9 @@ bool parse_may_mean_months(const char *text);
  */
 int parse_ttl(const char *text, uint64_t *out_ms);
 
+/* Also accepts 0, and seconds such as "0.5" or ".5", as flock(1) does. */
+int parse_timeout(const char *text, uint64_t *out_ms);
+
 /*
  * Parses an integer number of bytes, or a number followed by K, M, G or T.
  * These are powers of 1024, and may also be written Ki, KiB and so on, in

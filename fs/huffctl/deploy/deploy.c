@@ -56,7 +56,10 @@ static struct deployment *prepare(const struct arguments *args)
 	d->reload = args->reload != NULL ? args->reload : "";
 	d->timeout_ms = TIMEOUT_MS;
 	if (args->timeout != NULL) {
-		(void)parse_ttl(args->timeout, &d->timeout_ms);
+		(void)parse_timeout(args->timeout, &d->timeout_ms);
+	}
+	if (d->timeout_ms == 0) {
+		output_die(ERR_EXIT_USAGE, "--timeout must be at least 1ms");
 	}
 	if (args->operand[0] != '/') {
 		output_die(

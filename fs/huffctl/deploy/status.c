@@ -173,7 +173,7 @@ int deploy_status(const struct arguments *args)
 	json_t *table;
 
 	if (args->timeout != NULL) {
-		(void)parse_ttl(args->timeout, &wait_ms);
+		(void)parse_timeout(args->timeout, &wait_ms);
 	}
 	s = gather(args->mount, wait_ms, &err);
 	if (s == NULL) {

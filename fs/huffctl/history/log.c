@@ -247,6 +247,33 @@ static int64_t list(struct mount_call *call)
 
 /* ---- In huffctl -------------------------------------------------------- */
 
+/* A number above the newest revision is probably a date, such as 20261230. */
+static void check_revisions(const struct listing *l)
+{
+	const bool has_since = l->args->when != NULL && !l->since.is_time;
+	const bool has_until = l->args->until != NULL && !l->until.is_time;
+	struct err err;
+	int64_t newest;
+	bool is_since;
+
+	if (!has_since && !has_until) {
+		return;
+	}
+	newest = control_catch_up(l->args->mount, &err);
+	output_check(newest, &err);
+	is_since = has_since && l->since.value > newest;
+	err_set(&err, ERR_EXIT_USAGE,
+		"--%s lies after the newest revision, %" PRId64
+		"; write a date as 2026-12-26",
+		is_since ? "since" : "until", newest);
+	if (is_since) {
+		output_die(err.exit_status, "%s", err.text);
+	}
+	if (has_until && l->until.value > newest) {
+		output_note("huffctl: %s", err.text);
+	}
+}
+
 static void warn_of_times(const struct listing *l)
 {
 	if (l->since.is_time && l->since.value > clock_realtime_ns()) {
@@ -300,6 +327,7 @@ int log_list(const struct arguments *args, log_burst_cb *burst_cb)
 	if (args->until != NULL) {
 		l.until = past_parse(args->mount, args->until);
 	}
+	check_revisions(&l);
 	l.report = control_load(args->mount);
 	/* The path may have been a directory. */
 	if (past_check_links(args, &err) == -ENOTDIR) {

@@ -53,7 +53,7 @@ static uint64_t find_deadline(const struct arguments *args)
 			   "give --no-wait or --timeout, not both");
 	}
 	if (args->timeout != NULL) {
-		CHECK(parse_ttl(args->timeout, &ms) == 0);
+		CHECK(parse_timeout(args->timeout, &ms) == 0);
 	} else if (!args->no_wait) {
 		if (args->busy_status >= 0) {
 			output_die(

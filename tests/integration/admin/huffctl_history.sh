@@ -147,6 +147,17 @@ for when in 1h 1w "2 hours ago" yesterday "yesterday 9:30"; do
 done
 check "a time that lies ahead is pointed out" exits_with 0 "in the future" \
 	ctl log --since 2200-01-01
+for command in log "undo app"; do
+	# shellcheck disable=SC2086 # A list of words.
+	check "$command --since refuses a revision that lies ahead" exits_with 2 \
+		"write a date as 2026-12-26" ctl $command --since 20261230
+done
+check "--until points out a revision that lies ahead" exits_with 0 \
+	"write a date as 2026-12-26" ctl log --until 20261230
+for zone in " UTC" " +0000" " Z" GMT; do
+	check "--since takes a time that ends in \"$zone\"" is late json path -n 1 \
+		--since "2001-02-03 04:05:06$zone"
+done
 step 'mkdir .rev/yesterday'
 check "a point hides a time" is "" ctl log --since yesterday
 step 'rmdir .rev/yesterday'

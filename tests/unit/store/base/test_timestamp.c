@@ -33,6 +33,11 @@ TEST(a_time_is_local_unless_it_has_a_zone)
 	assert_int_equal(parsed("2026-12-26Z"), WINTER - 17 * HOUR / 2);
 	assert_int_equal(parsed("2026-12-26T08:30Z"), WINTER);
 	assert_int_equal(parsed("2026-12-26T10:30+02"), WINTER);
+	assert_int_equal(parsed("2026-12-26 08:30:00 UTC"), WINTER);
+	assert_int_equal(parsed("2026-12-26 08:30 gmt"), WINTER);
+	assert_int_equal(parsed("2026-12-26 09:30:00 +0100"), WINTER);
+	assert_int_equal(parsed("2026-12-26 09:30:00 +0100 CET"), WINTER);
+	assert_int_equal(parsed("2026-12-26 UTC"), WINTER - 17 * HOUR / 2);
 	assert_int_equal(parsed("2026-12-26T14:00+05:30"), WINTER);
 	assert_int_equal(parsed("2026-12-26T05:00-0330"), WINTER);
 	assert_int_equal(parsed("2028-02-29Z"), 1835395200 * SECOND);
@@ -105,6 +110,9 @@ TEST(other_forms_and_times_that_do_not_exist_are_refused)
 		"2026-12-26T09:30.5",
 		"2026-12-26T09:30:00.",
 		"2026-12-26T09:30Zx",
+		"2026-12-26T09:30 ",
+		"2026-12-26T09:30 CST", /* Several zones have this name. */
+		"2026-12-26T09:30 UTC+1",
 		"2026-12-26T09:30+1",
 		"2026-12-26T09:30+01:",
 		"2026-12-26T09:30+01000",

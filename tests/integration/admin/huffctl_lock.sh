@@ -165,13 +165,13 @@ quick_cases() {
 	check "signals and descriptors are inherited" inherits
 	check "the rest of the group ends" leaves_nothing
 
+	check "-w 0 takes a free lock" is ran lock -w 0 a -- echo ran
 	check "a command holds the lock" holding first a
 	check "--no-wait gives up" exits_with 75 "holds the lock" lock --no-wait a -- true
 	check "--timeout gives up on a held lock" exits_with 75 "holds the lock" lock -w 0.2s a -- true
 	for time in 0 0s 0.0 0.05 .05; do
 		check "-w $time gives up on a held lock" exits_with 75 "holds the lock" lock -w "$time" a -- true
 	done
-	check "-w 0 takes a free lock" is ran lock -w 0 free -- echo ran
 	for time in -1 . 0.5.1 1e3 "" 3651d; do
 		check "-w \"$time\" is refused" exits_with 2 "is not a time" lock -w "$time" a -- true
 	done

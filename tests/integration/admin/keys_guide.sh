@@ -73,7 +73,9 @@ must "the watch ends" ends_on watch KILL 137
 
 must "the user's node stops" stop_node
 must "the user's node starts with a short timeout" start_on_kv --request-timeout 1s --election-timeout 500ms
+user_node=$NODE_PID
 must "the other nodes stop" stop_cluster
+NODE_PID=$user_node
 must "the user's node has lost its quorum" poll limit grep -q '^quorum: no' /mnt/kv/.status
 check "the transcript without a quorum prints what keys.md shows" follows without.md
 check "the user's node stops" stop_node

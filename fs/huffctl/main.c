@@ -270,16 +270,16 @@ static void parse_number(const char *text, int64_t min, int64_t max,
 	}
 }
 
-static void check_time(const char *option, const char *text)
+static void check_time(const struct command_option *o, const char *text)
 {
-	const bool is_ttl = strcmp(option, "ttl") == 0;
+	const bool is_ttl = o->offset == offsetof(struct arguments, ttl);
 	uint64_t ms;
 
 	if ((is_ttl ? parse_ttl(text, &ms) : parse_timeout(text, &ms)) != 0) {
 		output_die(ERR_EXIT_USAGE,
 			   "--%s: \"%s\" is not a time from %s to "
 			   "3650d; the units are ms, s, m, h and d",
-			   option, text, is_ttl ? "1ms" : "0");
+			   o->name, text, is_ttl ? "1ms" : "0");
 	}
 }
 
@@ -301,7 +301,7 @@ static void set_option(struct command_line *line,
 		*(const char **)field = value;
 	}
 	if (o->kind == VALUE_TIME) {
-		check_time(o->name, value);
+		check_time(o, value);
 	}
 }
 

@@ -79,6 +79,7 @@ check "run_history.sh" prints '^the longest write while .*[0-9] ms$' run_history
 	"$BUILD" 1 100
 check "run_revert.sh" prints 'times as long$' run_revert.sh "$BUILD" 1 100
 check "run_undo.sh" prints 'times as long$' run_undo.sh "$BUILD" 1 2000
+check "run_prefix.sh" prints 'each key takes .* times as long$' run_prefix.sh "$BUILD" 1 1000
 check "run_summary.sh" prints 'times as long$' run_summary.sh "$BUILD" 1 1000
 check "run_catchup.sh" prints 'MB/s$' run_catchup.sh -b "$BUILD" -m 200 -t 3
 check "run_slow_link.sh" prints '^catch-up +20 +2 ' run_slow_link.sh "$BUILD" 2

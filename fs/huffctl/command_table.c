@@ -357,7 +357,7 @@ const struct subcommand subcommands[] = {
 	 .operand = "PATH",
 	 .run = get_run,
 	 .has_path = true,
-	 .summary = "print a file's value and its revision",
+	 .summary = "print a file's value and revision, or a directory's keys",
 	 .help = "Prints a file's value, and on standard error the revision of that\n"
 		 "value, for put --if-rev. With --json, prints both in one object.\n"
 		 "Outside a mount, a PATH such as app/port starts at the mount's root.\n"

@@ -26,7 +26,10 @@ static const char *const value_names[] = {
 
 void help_list_commands(FILE *out)
 {
-	(void)fputs("Usage: huffctl COMMAND [OPTION...]\n", out);
+	(void)fputs(
+		"Usage: huffctl COMMAND [OPTION...]\n"
+		"\"huffctl help COMMAND\" and huffctl(1) say more; --version shows the version.\n",
+		out);
 	for (const struct subcommand *c = subcommands; c->name != NULL; c++) {
 		if (c->heading != NULL) {
 			(void)fprintf(out, "\n%s\n", c->heading);
@@ -37,9 +40,6 @@ void help_list_commands(FILE *out)
 				      c->summary);
 		}
 	}
-	(void)fputs(
-		"\n\"huffctl help COMMAND\" and huffctl(1) say more; --version shows the version.\n",
-		out);
 }
 
 static void print_usage(const struct subcommand *c)

@@ -44,7 +44,7 @@ check "a file, after =" is "<default>" offers "$HUFFLERAFT" --config = /e
 check "no path for other values" is "" offers "$HUFFLERAFT" -o ""
 check "the mount point" is "<dirnames>" offers "$HUFFLERAFT" -f ""
 
-check "the start of a command" is "deploy doctor dump" offers "$HUFFCTL" d
+check "the start of a command" is "delete deploy doctor dump" offers "$HUFFCTL" d
 check "a second word" is "add list promote remove" offers "$HUFFCTL" member ""
 check "the command of help" is "member" offers "$HUFFCTL" help m
 check "help completes a command's second word" is "promote" offers "$HUFFCTL" help member p

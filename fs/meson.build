@@ -256,6 +256,7 @@ huffctl = executable(
   'huffctl/online/member.c',
   'huffctl/online/reload.c',
   'huffctl/online/replacement.c',
+  'huffctl/online/small_files.c',
   'huffctl/online/status.c',
   'huffctl/online/transaction.c',
   'huffctl/online/tree_check.c',

@@ -28,16 +28,16 @@
 #include "fs/huffctl/client/path.h"
 #include "fs/huffctl/client/spool.h"
 #include "fs/huffctl/online/get.h"
+#include "fs/huffctl/online/small_files.h"
 #include "fs/huffctl/output.h"
 #include "store/base/check.h"
 #include "store/base/text.h"
 #include "store/base/thread.h"
 
 enum {
-	ATTEMPTS_MIN =
-		3, /* One attempt on a large tree outlasts GET_RETRY_MS. */
+	/* One attempt on a large tree outlasts GET_RETRY_MS. */
+	ATTEMPTS_MIN = 3,
 	RESULT_MAX = 1024 * 1024 * 1024,
-	FIRST_READ_BYTES = 4096,
 };
 
 /* In the spool, the path and the value follow. */
@@ -58,6 +58,7 @@ struct walk {
 	FILE *entries;
 	size_t entries_len;
 	char *value; /* GET_VALUE_MAX + 1 bytes. */
+	struct small_files *small;
 	/* By depth, the parents that this user can search but not read. */
 	struct stat *unreadable;
 };
@@ -73,7 +74,7 @@ static int64_t check_revision(const struct walk *w, int fd)
 								     : revision;
 }
 
-static int add_entry(struct walk *w, struct entry entry)
+static int add_entry(struct walk *w, struct entry entry, const char *value)
 {
 	entry.path_len = (uint32_t)strlen(w->result->path);
 	w->entries_len += sizeof(entry) + entry.path_len + entry.value_len;
@@ -82,7 +83,7 @@ static int add_entry(struct walk *w, struct entry entry)
 	}
 	(void)fwrite(&entry, sizeof(entry), 1, w->entries);
 	(void)fwrite(w->result->path, 1, entry.path_len, w->entries);
-	(void)fwrite(w->value, 1, entry.value_len, w->entries);
+	(void)fwrite(value, 1, entry.value_len, w->entries);
 	return ferror(w->entries) ? -errno : 0;
 }
 
@@ -95,7 +96,7 @@ static int add_file(struct walk *w, int fd)
 
 	/* Only the end of the file makes a read short. */
 	do {
-		wanted = MIN(len + FIRST_READ_BYTES, GET_VALUE_MAX + 1 - len);
+		wanted = MIN(len + SMALL_FILE_BYTES, GET_VALUE_MAX + 1 - len);
 		n = read(fd, w->value + len, wanted);
 		if (n < 0) {
 			return -errno;
@@ -106,9 +107,11 @@ static int add_file(struct walk *w, int fd)
 	if (revision < 0 || len > GET_VALUE_MAX) {
 		return revision < 0 ? (int)revision : -EFBIG;
 	}
-	return add_entry(w, (struct entry){.revision = revision,
-					   .value_len = (uint32_t)len,
-					   .type = DT_REG});
+	return add_entry(w,
+			 (struct entry){.revision = revision,
+					.value_len = (uint32_t)len,
+					.type = DT_REG},
+			 w->value);
 }
 
 static int is_wanted(const struct dirent *d)
@@ -138,8 +141,10 @@ static int compare(const struct dirent **a, const struct dirent **b)
 
 static int add_directory(struct walk *w, int dir);
 
+/* `small` is NULL unless small_files_read() has tried the file. */
 /* NOLINTNEXTLINE(misc-no-recursion): PATH_MAX limits the depth. */
-static int add_child(struct walk *w, int dir, const struct dirent *d)
+static int add_child(struct walk *w, int dir, const struct dirent *d,
+		     const struct small_file *small)
 {
 	char *path = w->result->path;
 	const size_t len = strlen(path);
@@ -149,7 +154,15 @@ static int add_child(struct walk *w, int dir, const struct dirent *d)
 		return -ENAMETOOLONG;
 	}
 	(void)stpcpy(stpcpy(path + len, len > 0 ? "/" : ""), d->d_name);
-	if (d->d_type == DT_REG || d->d_type == DT_DIR) {
+	if (small != NULL && small->revision > w->result->revision) {
+		rv = -ESTALE;
+	} else if (small != NULL && small->revision >= 0) {
+		rv = add_entry(w,
+			       (struct entry){.revision = small->revision,
+					      .value_len = small->len,
+					      .type = DT_REG},
+			       small->value);
+	} else if (d->d_type == DT_REG || d->d_type == DT_DIR) {
 		const int fd = openat(dir, d->d_name,
 				      O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
 
@@ -160,7 +173,7 @@ static int add_child(struct walk *w, int dir, const struct dirent *d)
 					 : add_directory(w, fd);
 		(void)close(fd);
 	} else {
-		rv = add_entry(w, (struct entry){.type = d->d_type});
+		rv = add_entry(w, (struct entry){.type = d->d_type}, "");
 	}
 	if (rv == 0) {
 		path[len] = '\0';
@@ -175,8 +188,18 @@ static int add_directory(struct walk *w, int dir)
 	const int n = scandirat(dir, ".", &list, is_wanted, compare);
 	int rv = n < 0 ? -errno : (int)MIN(check_revision(w, dir), 0);
 
+	for (int i = 0; i < n && rv == 0;) {
+		const int files =
+			small_files_read(w->small, dir, list + i, n - i);
+
+		if (files == 0) {
+			rv = add_child(w, dir, list[i++], NULL);
+		}
+		for (int k = 0; k < files && rv == 0; k++) {
+			rv = add_child(w, dir, list[i++], &w->small->at[k]);
+		}
+	}
 	for (int i = 0; i < n; i++) {
-		rv = rv != 0 ? rv : add_child(w, dir, list[i]);
 		free(list[i]);
 	}
 	free(list);
@@ -301,10 +324,12 @@ static int64_t run_walk(struct mount_call *call)
 		(void)setrlimit(RLIMIT_NOFILE, &files);
 	}
 	w.value = check_malloc(GET_VALUE_MAX + 1);
+	w.small = check_malloc(sizeof(*w.small));
 	w.unreadable =
 		check_calloc(strlen(call->file) + 1, sizeof(struct stat));
 	rv = repeat_attempts(&w, call);
 	free(w.unreadable);
+	free(w.small);
 	free(w.value);
 	(void)fclose(w.entries); /* attempt() has flushed the result. */
 	return rv;

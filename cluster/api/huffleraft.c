@@ -139,6 +139,10 @@ void huffle_explain(struct huffle_node *node, char *reason)
 	if (status.state == NODE_FAILED) {
 		err_set(&err, ERR_EXIT_FAILURE,
 			"this node has failed; see its log");
+	} else if (status.missing_address.kind == PROBLEM_ADDRESS_MISSING) {
+		err_set(&err, ERR_EXIT_UNAVAILABLE,
+			"this machine lacks the node's address %s, and may be a clone",
+			status.address);
 	} else if (!node_state_may_serve(status.state) &&
 		   status.membership.kind != PROBLEM_NONE) {
 		err_set(&err, ERR_EXIT_UNAVAILABLE, "%s",

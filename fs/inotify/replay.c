@@ -337,8 +337,7 @@ static void replay_deleted(struct replay *replay, const struct change *change,
 			   bool in_parent)
 {
 	const bool moved = moves_directory(change, EVENT_MOVED_FROM);
-	/* After IN_MOVED_FROM, a program would drop its watches on a directory.
-	 */
+	/* IN_MOVED_FROM would make programs drop a directory's watches. */
 	const enum call_action action = change->op == EVENT_MOVED_FROM && !moved
 						? CALL_MOVE_AWAY
 						: CALL_DELETE;

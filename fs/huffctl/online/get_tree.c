@@ -90,19 +90,18 @@ static int add_entry(struct walk *w, struct entry entry, const char *value)
 static int add_file(struct walk *w, int fd)
 {
 	size_t len = 0;
-	size_t wanted;
 	ssize_t n;
 	int64_t revision;
 
-	/* Only the end of the file makes a read short. */
+	/* A read of several requests is also short if a later one fails. */
 	do {
-		wanted = MIN(len + SMALL_FILE_BYTES, GET_VALUE_MAX + 1 - len);
-		n = read(fd, w->value + len, wanted);
+		n = read(fd, w->value + len,
+			 MIN(len + SMALL_FILE_BYTES, GET_VALUE_MAX + 1 - len));
 		if (n < 0) {
 			return -errno;
 		}
 		len += (size_t)n;
-	} while ((size_t)n == wanted && len <= GET_VALUE_MAX);
+	} while (n > 0 && len <= GET_VALUE_MAX);
 	revision = check_revision(w, fd);
 	if (revision < 0 || len > GET_VALUE_MAX) {
 		return revision < 0 ? (int)revision : -EFBIG;

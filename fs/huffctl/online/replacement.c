@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include "fs/huffctl/client/path.h"
+#include "fs/huffctl/online/get.h"
 #include "store/base/check.h"
 #include "store/base/random.h"
 #include "store/format/expiry.h"
@@ -167,11 +168,6 @@ static bool renew(const struct replacement *r, const struct target *t)
 
 /* ---- Replacing -------------------------------------------------------- */
 
-static bool is_random_id(const char *text)
-{
-	return strlen(text) == 16 && strspn(text, "0123456789abcdef") == 16;
-}
-
 /* A mount lists names in byte order, so the search ends early. */
 static void remove_abandoned(int dir)
 {
@@ -183,7 +179,7 @@ static void remove_abandoned(int dir)
 
 	while (list != NULL && order <= 0 && (entry = readdir(list)) != NULL) {
 		order = strncmp(entry->d_name, TEMPORARY_PREFIX, len);
-		if (order == 0 && is_random_id(entry->d_name + len) &&
+		if (path_is_temporary(entry->d_name) &&
 		    fstatat(dir, entry->d_name, &st, AT_SYMLINK_NOFOLLOW) ==
 			    0 &&
 		    st.st_mtime < time(NULL) - ABANDONED_S) {
@@ -283,18 +279,18 @@ static int not_applied(int rv)
 
 static int check_revision(const struct replacement *r, const struct target *t)
 {
-	char text[SETTING_MAX] = "";
+	int64_t revision;
 
 	/* A user who may only write is left to the daemon's comparison. */
 	if (t->fd < 0) {
 		return t->st.st_mode != 0 && r->args->if_rev != 0 ? 0
 								  : -ECANCELED;
 	}
-	if (fgetxattr(t->fd, "user.huffleraft.rev", text, sizeof(text) - 1) <
-	    0) {
-		return not_applied(-errno);
+	revision = get_revision_of(t->fd);
+	if (revision < 0) {
+		return not_applied((int)revision);
 	}
-	return strtoll(text, NULL, 10) == r->args->if_rev ? 0 : -ECANCELED;
+	return revision == r->args->if_rev ? 0 : -ECANCELED;
 }
 
 /* A swap renews the file's TTL, but cannot change how the file expires. */

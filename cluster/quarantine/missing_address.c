@@ -229,11 +229,11 @@ void missing_address_open(struct missing_address *m,
 	const struct replica *r = m->quarantine->replica;
 	const char *advertised = r->config.address;
 
-	if (listen->sa_family == AF_UNSPEC) {
+	if (listen->sa_family == AF_UNSPEC ||
+	    address_resolved_is_loopback(listen)) {
 		return;
 	}
-	if (!address_resolved_is_wildcard(listen) &&
-	    !address_resolved_is_loopback(listen)) {
+	if (!address_resolved_is_wildcard(listen)) {
 		memcpy(&m->address, listen, sizeof(m->address));
 		m->is_own = true;
 	} else if (address_is_wildcard(advertised) ||

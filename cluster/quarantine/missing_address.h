@@ -5,9 +5,9 @@
  * down.
  *
  * 1. The machine must have the address that the node listens on.
- * 2. If that is a wildcard or loopback, the advertised host takes its place,
- *    once it is known to be the machine's own and not a forwarded one: the node
- *    has found it on an interface, or has taken it from --join.
+ * 2. If that is a wildcard, the advertised host takes its place, once it is
+ *    known to be the machine's own and not a forwarded one: the node has found
+ *    it on an interface, or has taken it from --join.
  * 3. The file <data>/address.local keeps that knowledge. For a name, its last
  *    local IP address suffices, so a member needs no name service to start.
  *

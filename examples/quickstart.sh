@@ -223,8 +223,7 @@ echo "==> Looking at the cluster"
 show "huffctl status m1"
 
 cat <<END
-
-The nodes keep running. Try "echo hi > build/quickstart/m1/greeting", and look in m2.
+==> The nodes keep running. Try "echo hi > build/quickstart/m1/greeting", and look in m2.
 To use huffctl and huffleraft, run: PATH=$(printf %q "$programs"):\$PATH
 To stop the nodes and remove their data, run: examples/quickstart.sh --stop
 END

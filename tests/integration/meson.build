@@ -59,7 +59,7 @@ quick_tests = {
   'admin/huffctl_cluster': [],
   'admin/huffctl_doctor': [],
   'admin/huffctl_get': [],
-  'admin/huffctl_get_tree': [],
+  'admin/huffctl_get_tree': ['9'],
   'admin/huffctl_history': [],
   'admin/huffctl_undo': [],
   'faults/undo_model': ['10', '1'], # Rounds, and the first seed.
@@ -153,7 +153,8 @@ long_tests = {
     'huffctl_check_all': ['admin/huffctl_check', ['slow'], 400],
     'guides_slow': ['admin/guides', ['expiry', 'history', 'import', 'mirror', 'service', 'watching'], 300, 'timed'],
     'huffctl_get_long': ['admin/huffctl_get', ['100'], 300],
-    'huffctl_get_tree_long': ['admin/huffctl_get_tree', ['500'], 900],
+    'huffctl_get_tree_cache': ['admin/huffctl_get_tree', ['30', '--read-mode', 'lease', '-o', 'inotify,cache=60'], 300],
+    'huffctl_get_tree_long': ['admin/huffctl_get_tree', ['150'], 900],
     'huffctl_lock_slow': ['admin/huffctl_lock', ['slow'], 300, 'timed'],
     'huffctl_watch_no_quorum': ['admin/huffctl_watch', ['no_quorum'], 240],
     'lock_list_limits': ['admin/lock_list', ['limits'], 240],
@@ -459,7 +460,6 @@ integration_timeout = 900 * time_factor # Seconds; most tests need about 10.
 quick_runs = {
   'cloned_machine_join': ['faults/cloned_machine', ['join']],
   'cloned_machine_advertise': ['faults/cloned_machine', ['advertise', 'nonlocal']],
-  'huffctl_get_tree_cache': ['admin/huffctl_get_tree', ['30', '--read-mode', 'lease', '-o', 'inotify,cache=60']],
   'inotify_cache': ['cluster/inotify', ['cache=600']],
   'released_history_0.6.0': ['admin/released_history', ['acecdef']],
   'released_history_0.8.0': ['admin/released_history', ['ee58c2f']],

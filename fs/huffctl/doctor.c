@@ -192,9 +192,13 @@ static void examine_address(struct survey *s, const char *key, const char *text,
 		return; /* examine_config() reports any problem. */
 	}
 	if (!listen_address_can_bind((struct sockaddr *)&address)) {
+		/* Only a missing `listen` keeps leave from removing the member.
+		 */
 		add(s, "address",
-		    "If this machine is a copy of a member, run \"huffctl leave --force\". "
-		    "Otherwise restore the address, or write the new one there and reload or start the node.",
+		    strcmp(key, "listen") == 0
+			    ? "If this machine is a copy of a member, run \"huffctl leave --force\". "
+			      "Otherwise restore the address, or write the new one there and reload or start the node."
+			    : "Restore the address, or write the new one there and reload or start the node.",
 		    "this machine does not have the address %s (%s in %s)",
 		    text, key, config);
 		return;

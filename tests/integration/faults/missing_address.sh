@@ -79,6 +79,11 @@ has_temporary_source() {
 	in_net 2 ip route get "${NET}1" | grep " src ${NET%:}" | grep -v " src ${NET}2 "
 }
 
+doctor_advises_leave() {
+	in_net 2 nsenter --mount="/proc/$$/ns/mnt" timeout "$CALL_LIMIT" "$HUFFCTL" doctor --config "$WORK/conf" |
+		grep -A 1 '^error *address ' | grep -c 'leave --force'
+}
+
 names_address() {
 	limit grep "^address-missing: .* ${NET}2;" "$MNT/.health"
 }
@@ -112,6 +117,7 @@ must "the tunnel is down" ip_address 2 delete 2
 must "a member mounts without its address" boot
 check "it reads its copy" holds "$MNT/key" v1
 check ".health names the missing address" names_address
+check "doctor advises leave for the missing listen, and not for metrics-listen" is 1 doctor_advises_leave
 check "it reloads without its address" reload_node
 must "its daemon crashes" crash_daemon
 check "the keeper restarts it without its address" poll holds "$MNT/key" v1

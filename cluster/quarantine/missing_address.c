@@ -71,6 +71,7 @@ static void save_record(struct missing_address *m)
 	char path[RECORD_PATH_MAX];
 	char ip[ADDRESS_MAX];
 	size_t len;
+	int rv;
 
 	format_ip(m, ip);
 	len = (size_t)snprintf(text, sizeof(text), "%s %.100s\n", m->host, ip);
@@ -78,11 +79,18 @@ static void save_record(struct missing_address *m)
 		return;
 	}
 	record_path(m, path);
-	if (file_replace(path, text,
-			 file_add_checksum(text, sizeof(text), len)) == 0) {
+	rv = file_replace(path, text,
+			  file_add_checksum(text, sizeof(text), len));
+	if (rv == 0) {
 		memcpy(m->record, text, len);
 		m->record[len] = '\0';
+	} else if (rv != m->save_error) {
+		logger_event(m->quarantine->replica->logger, LOGGER_WARNING,
+			     "address-not-saved",
+			     "reason=\"%s\" file=" DATADIR_LOCAL_ADDRESS,
+			     strerror(-rv));
 	}
+	m->save_error = rv;
 }
 
 /* ---- Checking --------------------------------------------------------- */

@@ -36,6 +36,7 @@ struct missing_address {
 	struct sockaddr_storage address; /* AF_UNSPEC for an unknown name. */
 	bool is_own;                     /* The machine must have it. */
 	char record[MISSING_ADDRESS_RECORD_MAX]; /* As saved, or "". */
+	int save_error; /* Of the last attempt; logged when it changes. */
 
 	/* Owned by the loop. */
 	bool is_watched;

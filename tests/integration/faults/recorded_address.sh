@@ -113,6 +113,14 @@ check "a node waits while its name does not lead to its machine" poll lacks_addr
 echo "10.77.0.6 two" >"$WORK/hosts"
 check "a node writes once its name has followed it" poll writes 2
 
+mkdir "$WORK/d2/address.local.tmp"
+must "machine 2 moves again" renumber 2 6 7
+echo "10.77.0.7 two" >"$WORK/hosts"
+check "a record that cannot be written is logged" \
+	poll grep -q " address-not-saved .*file=address.local" "$WORK/n2.log"
+rmdir "$WORK/d2/address.local.tmp"
+check "the record is written once that is possible" poll grep -sx "two 10.77.0.7" "$WORK/d2/address.local"
+
 echo "127.0.1.1 two" >"$WORK/hosts"
 rm "$WORK/d2/address.local"
 must "node 2 mounts with Debian's loopback entry for its name" boot_two two

@@ -106,6 +106,22 @@ check "a swap refuses a directory" is_refused "$OWN" EISDIR
 check "a swap refuses .stale" is EROFS swap "$WORK/m2/.stale/own/key" new "$(attribute rev "$KEY")"
 check "a swap refuses a control file" fails_with "not supported" \
 	limit setfattr -n user.huffleraft.if_rev.0 -v '{}' "$WORK/m2/.txn"
+must "a mount point exists" mkdir "$WORK/ro"
+must "the directory is bound" limit mount --bind "$OWN" "$WORK/ro"
+track_mount "$WORK/ro"
+must "the bind mount is read-only" mount_fuse -o remount,bind,ro "$WORK/ro"
+check "a read-only bind mount stops a swap" is_refused "$WORK/ro/key" EROFS
+must "the bind mount is removed" limit umount "$WORK/ro"
+# A stall of three seconds would end the TTL, so only the long test has this.
+if [ $# -gt 0 ]; then
+	must "a file for a TTL exists" create "$OWN/lease" 65534:65534 600
+	must "the file has a TTL" limit setfattr -n user.huffleraft.ttl -v 4s "$OWN/lease"
+	for second in 1 2 3 4 5 6; do
+		sleep 1
+		check "swaps have renewed a TTL of 4 s for $second s" is ok swap "$OWN/lease" "$second"
+	done
+	check "the file expires after the last swap" poll not limit test -e "$OWN/lease"
+fi
 must "a directory for renames exists" limit mkdir "$WORK/m1/renames"
 check "a swap never reaches a file that is renamed into its path" \
 	limit "$SWAP" renames 30 "$WORK/m1/renames" "$WORK/m2/renames"

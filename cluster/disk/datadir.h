@@ -5,7 +5,8 @@
  *    <data>/LOCK       locked by the process that uses it (dir_lock.h)
  *    <data>/identity   cluster version, node ID and cluster ID
  *    <data>/address    the address under which the cluster knows this node
- *    <data>/address.local  the machine had it (quarantine/missing_address.h)
+ *    <data>/address.local  the host, if it is this machine's own
+ *                      (quarantine/missing_address.h)
  *    <data>/origin     the cluster that this one was recovered or restored from
  *    <data>/vote       Raft term and vote (vote.h)
  *    <data>/log/       Raft log segments (log/log.h)

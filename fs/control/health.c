@@ -301,7 +301,8 @@ void health_examine(const struct node_status *s,
 		    const struct health_mount *mount, struct health *out)
 {
 	out->n = 0;
-	add_reported(out, &s->missing_address); /* It causes the next one. */
+	/* First, because a missing address causes the loss of the leader. */
+	add_reported(out, &s->missing_address);
 	if (!examine_state(out, s)) {
 		examine_member(out, s);
 	}

@@ -108,7 +108,6 @@ static void refuse_synonym(const char *word)
 		{"set", "\"put PATH VALUE\" sets a key, and "
 			"\"config set NAME VALUE\" a setting of the cluster"},
 		{"rm", "\"delete PATH\" removes a key"},
-		{"del", "\"delete PATH\" removes a key"},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(hints); i++) {

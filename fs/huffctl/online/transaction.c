@@ -124,8 +124,8 @@ static json_t *put_step(const struct arguments *args, const char *value,
 }
 
 /* Runs a function of replacement.h, or exits. */
-static void call(const struct replacement *replacement,
-		 int (*run)(const void *ctx, struct err *err))
+static void change_without_txn(const struct replacement *replacement,
+			       int (*run)(const void *ctx, struct err *err))
 {
 	const struct arguments *args = replacement->args;
 	const char *slash = strrchr(args->path, '/');
@@ -197,7 +197,7 @@ int transaction_put(const struct arguments *args)
 		prepare_swap(args);
 	}
 	replacement_init(&replacement, args, value, len);
-	call(&replacement, replacement_run);
+	change_without_txn(&replacement, replacement_run);
 	return 0;
 }
 
@@ -205,7 +205,8 @@ int transaction_delete(const struct arguments *args)
 {
 	refuse_directory(args);
 	if (args->if_rev < 0) {
-		call(&(struct replacement){.args = args}, replacement_delete);
+		change_without_txn(&(struct replacement){.args = args},
+				   replacement_delete);
 	} else {
 		commit_one(args, "delete", json_string(args->path));
 	}

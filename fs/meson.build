@@ -204,6 +204,7 @@ huffctl = executable(
   'huffctl/deploy/status.c',
   'huffctl/deploy/step.c',
   'huffctl/deploy/switch.c',
+  'huffctl/deploy/work.c',
   'huffctl/doctor.c',
   'huffctl/help.c',
   'huffctl/history/author.c',

@@ -39,7 +39,7 @@ int attempt_switch(struct deployment *d, void (*step)(void *), struct err *err)
 	(void)sigprocmask(SIG_BLOCK, &all, &before);
 	rv = step_run(step, d, NULL, err);
 	(void)sigprocmask(SIG_SETMASK, &before, NULL);
-	if (rv != 0 && access("next", F_OK) == 0) {
+	if (rv != 0 && work_has(WORK_NEXT)) {
 		err_append(err,
 			   "; %s is partly updated until that is corrected",
 			   d->directory);
@@ -64,7 +64,7 @@ int attempt_stage(struct deployment *d, struct err *err)
 		rv = step_run(stage_fetch, d, d->source.mount, err);
 		d->holds = false;
 	}
-	list_delete("new");
+	remove_tree(WORK_NEW);
 	return rv;
 }
 
@@ -72,9 +72,9 @@ int attempt_check(struct deployment *d, struct err *err)
 {
 	const int rv = step_run(switch_check, d, NULL, err);
 
-	list_delete("trial");
+	remove_tree(WORK_TRIAL);
 	if (rv != 0) {
-		list_delete("candidate"); /* It may have filled the disk. */
+		remove_tree(WORK_CANDIDATE); /* It may have filled the disk. */
 	}
 	return rv;
 }

@@ -25,17 +25,18 @@ static int open_board(const char *mount, bool creates, struct report *node)
 	struct stat st;
 	int fd;
 
-	step_require(control_catch_up(mount, &err), &err);
-	step_require(control_report(mount, node, NULL, &err), &err);
+	step_must(control_catch_up(mount, &err), &err);
+	step_must(control_report(mount, node, NULL, &err), &err);
 	(void)snprintf(path, sizeof(path), "%s/" BOARD_DIRECTORY, mount);
 	if (creates && mkdir(path, 0700) != 0 && errno != EEXIST) {
-		step_call(-1, "create", path);
+		step_must_syscall(-1, "create", path);
 	}
 	fd = control_open(mount, BOARD_DIRECTORY, O_PATH);
 	if (fd == -ENOENT && !creates) {
 		return fd;
 	}
-	step_call(fstat(step_check(fd, "open", path), &st), "open", path);
+	step_must_syscall(fstat(step_must_errno(fd, "open", path), &st), "open",
+			  path);
 	if (!S_ISDIR(st.st_mode) || st.st_uid != 0 || (st.st_mode & 077) != 0) {
 		step_fail(
 			ERR_EXIT_FAILURE,
@@ -59,7 +60,7 @@ static json_t *load(int board, const char *name)
 	if (fd == -ENOENT) {
 		return NULL;
 	}
-	if (fstat(step_check(fd, "read the report", name), &st) == 0 &&
+	if (fstat(step_must_errno(fd, "read the report", name), &st) == 0 &&
 	    st.st_uid == 0 &&
 	    (strstr(name, REPORT_SUFFIX) == NULL ||
 	     fgetxattr(fd, "user.huffleraft.ephemeral", NULL, 0) > 0)) {
@@ -87,7 +88,7 @@ static void store(const struct deployment *d, const char *suffix,
 	if (value == NULL) {
 		if (board >= 0 && unlinkat(board, name, 0) != 0 &&
 		    errno != ENOENT) {
-			step_call(-1, "remove", path);
+			step_must_syscall(-1, "remove", path);
 		}
 		return;
 	}
@@ -113,7 +114,8 @@ void board_register(void *deployment)
 	const json_t *value = json_pack("{s:s, s:s}", "directory", d->directory,
 					"source", d->source.relative);
 
-	step_check(value == NULL ? -EILSEQ : 0, "register", d->source.relative);
+	step_must_errno(value == NULL ? -EILSEQ : 0, "register",
+			d->source.relative);
 	store(d, "", value);
 }
 
@@ -183,8 +185,8 @@ void board_read(void *board)
 		    report_find(&b->node, id, &member) != 0) {
 			continue;
 		}
-		step_check(b->n == BOARD_ROWS_MAX ? -E2BIG : 0, "list",
-			   "the deployments");
+		step_must_errno(b->n == BOARD_ROWS_MAX ? -E2BIG : 0, "list",
+				"the deployments");
 		b->rows[b->n] = (struct board_row){.member = member};
 		(void)snprintf(b->rows[b->n].source.mount, PATH_MAX, "%s",
 			       b->mount);

@@ -121,8 +121,8 @@ static void resolve_source(struct deployment *d)
 /* Takes back a first add. A later one has changed nothing so far. */
 static int give_up(const struct deployment *d, const struct err *err)
 {
-	if (access("base", F_OK) != 0 && access("next", F_OK) != 0) {
-		(void)place_erase(d);
+	if (!work_has(WORK_BASE) && !work_has(WORK_NEXT)) {
+		(void)work_erase(d);
 	}
 	return output_error(err);
 }
@@ -186,12 +186,13 @@ static void erase_work(struct deployment *d)
 	place_lock(d, LOCK_RUN);
 	place_lock(d, LOCK_ATTEMPT);
 	output_check(attempt_switch(d, switch_finish, &err), &err);
-	if (access("reload", F_OK) == 0) {
+	if (work_has(WORK_RELOAD)) {
 		output_note(
 			"The service has not been reloaded since the last change.");
 	}
-	if (!place_erase(d)) {
-		output_note("The saved copies stay in %s/saved.", d->work);
+	if (!work_erase(d)) {
+		output_note("The saved copies stay in %s/" WORK_SAVED ".",
+			    d->work);
 	}
 }
 

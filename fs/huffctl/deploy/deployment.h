@@ -7,8 +7,7 @@
  *                                     +-----> candidate <------------+
  *                                              (check)
  *
- * A listing of the source (list.h) records the progress by its name: `offer`
- * when the files are staged, `next` during the switch, and `base` after it.
+ * work.h describes the entries of the work directory.
  *
  * STAGING (stage.c)
  *
@@ -55,8 +54,7 @@
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/deploy/list.h"
 #include "fs/huffctl/deploy/step.h"
-
-#define WORK_SUFFIX ".deploy"
+#include "fs/huffctl/deploy/work.h"
 
 enum { NOTES_MAX = 8192 };
 
@@ -105,9 +103,6 @@ void place_unlock(const struct deployment *d); /* LOCK_ATTEMPT. */
 
 /* Lists the directory, which may be missing. Refuses a deployment inside it. */
 struct list place_scan(const struct deployment *d);
-
-/* Removes the work directory. Returns false if saved copies keep it. */
-bool place_erase(const struct deployment *d);
 
 /* ---- stage.c ---- */
 

@@ -47,8 +47,8 @@ static void withdraw_at_exit(struct deployment *d)
 	int alive[2];
 	char byte;
 
-	step_call(pipe2(alive, O_CLOEXEC), "create", "a pipe");
-	if (step_call(fork(), "start", "a process") != 0) {
+	step_must_syscall(pipe2(alive, O_CLOEXEC), "create", "a pipe");
+	if (step_must_syscall(fork(), "start", "a process") != 0) {
 		(void)close(alive[0]);
 		return;
 	}

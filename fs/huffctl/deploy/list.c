@@ -7,7 +7,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <libgen.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,7 +22,7 @@
 #include "store/base/file.h"
 #include "store/base/text.h"
 
-enum { ITEMS_MAX = 1000000, LIST_PATH_MAX = 1024, OPEN_DIRECTORIES = 16 };
+enum { ITEMS_MAX = 1000000, LIST_PATH_MAX = 1024 };
 
 enum { FORMAT_VERSION = 1, NUMBERS_SIZE = 80 };
 
@@ -67,7 +66,7 @@ static void scan_directory(struct list *tree, const char *parent,
 {
 	const int fd =
 		path_open_below(tree->fd, parent, O_RDONLY | O_DIRECTORY);
-	DIR *dir = fdopendir(step_check(fd, "list", label));
+	DIR *dir = fdopendir(step_must_errno(fd, "list", label));
 	const struct dirent *found;
 
 	CHECK(dir != NULL); /* It needs only memory. */
@@ -93,7 +92,7 @@ static void scan_directory(struct list *tree, const char *parent,
 			break;
 		}
 	}
-	step_check(-errno, "list", label);
+	step_must_errno(-errno, "list", label);
 	(void)closedir(dir);
 }
 
@@ -111,7 +110,8 @@ struct list list_scan(int fd, const char *label)
 	if (fd == -ENOENT) {
 		return tree;
 	}
-	step_call(fstat(step_check(fd, "open", label), &st), "open", label);
+	step_must_syscall(fstat(step_must_errno(fd, "open", label), &st),
+			  "open", label);
 	append(&tree, describe(&st, "."), ".");
 	for (size_t i = 0; i < tree.n; i++) {
 		if (S_ISDIR(tree.items[i].mode)) {
@@ -143,7 +143,8 @@ struct list list_load(const char *file)
 	struct item it = {0};
 
 	if (f == NULL) {
-		step_call(errno == ENOENT ? 0 : -1, "read the listing", file);
+		step_must_syscall(errno == ENOENT ? 0 : -1, "read the listing",
+				  file);
 		return tree;
 	}
 	if (fread(&header, sizeof(header), 1, f) == 1) {
@@ -178,8 +179,8 @@ void list_save(const struct list *tree, const char *file)
 		(void)fwrite(it->path, strlen(it->path) + 1, 1, f);
 	}
 	CHECK(text_close(&stream) != NULL);
-	step_check(file_replace(file, stream.text, stream.len), "write",
-		   "the list of files");
+	step_must_errno(file_replace(file, stream.text, stream.len), "write",
+			"the list of files");
 }
 
 struct item *list_find(const struct list *tree, const char *path)
@@ -221,20 +222,6 @@ uint64_t list_revision(const struct list *tree)
 	return revision;
 }
 
-static int remove_one(const char *path, const struct stat *st, int type,
-		      struct FTW *at)
-{
-	(void)st;
-	(void)type;
-	(void)at;
-	return remove(path);
-}
-
-void list_delete(const char *path)
-{
-	(void)nftw(path, remove_one, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS);
-}
-
 /* ---- Single files ------------------------------------------------------ */
 
 bool item_can_be_copied(const struct item *it)
@@ -262,7 +249,7 @@ bool item_is_at(const struct item *it, int root)
 	if (S_ISREG(it->mode) && (uint64_t)st.st_size != it->size) {
 		return false;
 	}
-	return item_copy(it, root, it->path, NULL) == it->hash;
+	return item_hash(it, root, it->path) == it->hash;
 }
 
 int item_open_parent(int root, const char *path, const char **name)
@@ -284,26 +271,27 @@ static uint64_t copy_contents(const struct item *it, int from, const char *to)
 	/* The node may need the same disk. */
 	if (to != NULL && it->size > sizeof(block) &&
 	    disk_free_bytes(".", &room) == 0 && room < it->size) {
-		step_check(-ENOSPC, "copy", it->path);
+		step_must_errno(-ENOSPC, "copy", it->path);
 	}
 
 	if (to != NULL) {
-		fd = step_call(open(to, O_WRONLY | O_CREAT | O_EXCL, 0600),
-			       "copy", it->path);
+		fd = step_must_syscall(
+			open(to, O_WRONLY | O_CREAT | O_EXCL, 0600), "copy",
+			it->path);
 	}
 	for (uint64_t at = 0; at < it->size; at += sizeof(block)) {
 		const size_t n = MIN(it->size - at, sizeof(block));
 
-		step_check(file_read(from, block, n, at), "read all of",
-			   it->path);
+		step_must_errno(file_read(from, block, n, at), "read all of",
+				it->path);
 		hash = XXH3_64bits_withSeed(block, n, hash);
 		if (to != NULL) {
-			step_check(file_write(fd, block, n, at), "copy",
-				   it->path);
+			step_must_errno(file_write(fd, block, n, at), "copy",
+					it->path);
 		}
 	}
 	if (to != NULL) {
-		step_call(close(fd), "copy", it->path);
+		step_must_syscall(close(fd), "copy", it->path);
 	}
 	return hash;
 }
@@ -312,10 +300,10 @@ static uint64_t copy_link(const struct item *it, int from, const char *to)
 {
 	char target[PATH_MAX] = "";
 
-	step_call(readlinkat(from, "", target, sizeof(target) - 1), "read",
-		  it->path);
+	step_must_syscall(readlinkat(from, "", target, sizeof(target) - 1),
+			  "read", it->path);
 	if (to != NULL) {
-		step_call(symlink(target, to), "copy", it->path);
+		step_must_syscall(symlink(target, to), "copy", it->path);
 	}
 	return XXH3_64bits(target, strlen(target));
 }
@@ -333,18 +321,23 @@ uint64_t item_copy(const struct item *it, int root, const char *path,
 		const int from = path_open_below(
 			root, path, is_link ? O_PATH : O_RDONLY | O_NONBLOCK);
 
-		step_check(from, "read", it->path);
+		step_must_errno(from, "read", it->path);
 		hash = is_link ? copy_link(it, from, to)
 			       : copy_contents(it, from, to);
 		(void)close(from);
 	} else if (to != NULL) {
-		step_call(mkdir(to, 0700), "copy", it->path);
+		step_must_syscall(mkdir(to, 0700), "copy", it->path);
 	}
 	if (to != NULL &&
 	    (lchown(to, (uid_t)it->uid, (gid_t)it->gid) != 0 ||
 	     (!is_link && chmod(to, it->mode & (ACCESSPERMS | S_ISVTX)) != 0) ||
 	     utimensat(AT_FDCWD, to, times, AT_SYMLINK_NOFOLLOW) != 0)) {
-		step_call(-1, "copy the attributes of", it->path);
+		step_must_syscall(-1, "copy the attributes of", it->path);
 	}
 	return hash;
+}
+
+uint64_t item_hash(const struct item *it, int root, const char *path)
+{
+	return item_copy(it, root, path, NULL);
 }

@@ -52,10 +52,7 @@ struct item *list_parent(const struct list *tree, const char *path);
 uint64_t list_digest(const struct list *tree);   /* Of the stamps. */
 uint64_t list_revision(const struct list *tree); /* The highest. */
 
-/* Removes a tree in the work directory, as far as possible. */
-void list_delete(const char *path);
-
-/* Devices, FIFOs and sockets cannot. */
+/* Returns false for devices, FIFOs and sockets. */
 bool item_can_be_copied(const struct item *it);
 
 /* Compares the type, mode, owner and hash. `b` may be NULL. */
@@ -67,9 +64,9 @@ bool item_is_at(const struct item *it, int root);
 /* Returns the parent's descriptor or a negative errno, and the last name. */
 int item_open_parent(int root, const char *path, const char **name);
 
-/*
- * Reads `path` below `root` as a file of the item's type, and returns its hash.
- * Unless `to` is NULL, creates a copy there with the item's attributes.
- */
+/* Reads `path` below `root` as a file of the item's type, and hashes it. */
+uint64_t item_hash(const struct item *it, int root, const char *path);
+
+/* Does the same, and creates a copy at `to` with the item's attributes. */
 uint64_t item_copy(const struct item *it, int root, const char *path,
 		   const char *to);

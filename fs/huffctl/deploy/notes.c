@@ -41,7 +41,7 @@ static void add_note(char notes[NOTES_MAX], size_t *n, const char *kind,
 void notes_collect(void *deployment)
 {
 	struct deployment *d = deployment;
-	char top[PATH_MAX + sizeof("/saved")];
+	char top[PATH_MAX + sizeof("/" WORK_SAVED)];
 	char *notes = d->outcome.notes;
 	struct list base;
 	struct list local;
@@ -49,8 +49,8 @@ void notes_collect(void *deployment)
 	size_t edits_n = 0;
 	size_t copies_n = 0;
 
-	step_call(chdir(d->work), "enter", d->work);
-	base = list_load("base");
+	step_must_syscall(chdir(d->work), "enter", d->work);
+	base = list_load(WORK_BASE);
 	d->outcome.deployed = list_revision(&base);
 	local = place_scan(d);
 	LIST_EACH (it, &base) {
@@ -65,8 +65,8 @@ void notes_collect(void *deployment)
 				 d->directory, it);
 		}
 	}
-	(void)snprintf(top, sizeof(top), "%s/saved", d->work);
-	saved = list_scan(path_open(".", "saved", O_RDONLY), top);
+	(void)snprintf(top, sizeof(top), "%s/" WORK_SAVED, d->work);
+	saved = list_scan(path_open(".", WORK_SAVED, O_RDONLY), top);
 	for (size_t i = saved.n; i-- > 0;) {
 		if (!S_ISDIR(saved.items[i].mode)) {
 			add_note(notes, &copies_n, "saved copy", top,
@@ -87,7 +87,7 @@ void notes_preview(const struct deployment *d)
 	static struct list local;
 	size_t new_n = 0;
 
-	offer = list_load("offer");
+	offer = list_load(WORK_OFFER);
 	base = stage_load_base(&offer);
 	local = place_scan(d);
 	output_note("This will:");

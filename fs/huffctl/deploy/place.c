@@ -42,7 +42,7 @@ void place_find(struct deployment *d, const char *text)
 	if (realpath(parent, resolved) != NULL) {
 		parent = strcmp(resolved, "/") == 0 ? "" : resolved;
 	} else if (errno != ENOENT || parent[0] != '/') {
-		step_call(-1, "find", parent);
+		step_must_syscall(-1, "find", parent);
 	}
 	if (snprintf(d->directory, PATH_MAX, "%s/%s", parent, name) >=
 		    PATH_MAX ||
@@ -56,7 +56,7 @@ static void check_mounts(const char *directory)
 {
 	struct mount_table table;
 
-	step_check(mount_table_read(&table), "read", "the mount table");
+	step_must_errno(mount_table_read(&table), "read", "the mount table");
 	for (size_t i = 0; i < table.n; i++) {
 		const char *point = table.rows[i].point;
 
@@ -81,13 +81,13 @@ static void check_parents(const char *directory)
 
 	(void)snprintf(path, sizeof(path), "%s", directory);
 	while (strcmp(dirname(path), "/") != 0) {
-		step_call(lstat(path, &st), "find", path);
+		step_must_syscall(lstat(path, &st), "find", path);
 		if (st.st_uid != 0 ||
 		    ((st.st_mode & 022) != 0 && (st.st_mode & S_ISVTX) == 0)) {
 			REFUSE("users other than root can change %s, and could redirect the copy; choose another place",
 			       path);
 		}
-		name_work(path, "/base", base);
+		name_work(path, "/" WORK_BASE, base);
 		if (access(base, F_OK) == 0) {
 			REFUSE("%s overlaps the deployment %s", directory,
 			       path);
@@ -124,16 +124,17 @@ void place_enter(struct deployment *d)
 	struct stat st;
 
 	if (mkdir(d->work, 0700) != 0 && errno != EEXIST) {
-		step_call(-1, "create", d->work);
+		step_must_syscall(-1, "create", d->work);
 	}
-	step_call(lstat(d->work, &st), "find", d->work);
+	step_must_syscall(lstat(d->work, &st), "find", d->work);
 	if (!S_ISDIR(st.st_mode) || st.st_uid != 0 || (st.st_mode & 077) != 0) {
 		REFUSE("%s must be a directory that only root can use; move it away",
 		       d->work);
 	}
-	step_call(chdir(d->work), "enter", d->work);
-	d->lock_fd = step_call(open("lock", O_RDWR | O_CREAT | O_CLOEXEC, 0600),
-			       "write to", d->work);
+	step_must_syscall(chdir(d->work), "enter", d->work);
+	d->lock_fd = step_must_syscall(
+		open(WORK_LOCK, O_RDWR | O_CREAT | O_CLOEXEC, 0600), "write to",
+		d->work);
 }
 
 /* A step that was abandoned in the mount does not inherit this kind of lock. */
@@ -144,7 +145,7 @@ void place_lock(const struct deployment *d, enum place_lock which)
 	struct stat named;
 	char path[PATH_MAX];
 
-	name_work(d->directory, "/lock", path);
+	name_work(d->directory, "/" WORK_LOCK, path);
 
 	for (int ms = 0; fcntl(d->lock_fd, F_SETLK, &lock) != 0;
 	     ms += LOCK_POLL_MS) {
@@ -184,24 +185,11 @@ struct list place_scan(const struct deployment *d)
 		d->directory);
 
 	LIST_EACH (it, &local) {
-		if (fnmatch("*/.*" WORK_SUFFIX "/base", it->path, 0) == 0) {
+		if (fnmatch(WORK_PATTERN, it->path, 0) == 0) {
 			REFUSE("%s overlaps the deployment that uses %s%s",
 			       d->directory, d->directory,
 			       dirname(it->path) + 1);
 		}
 	}
 	return local;
-}
-
-bool place_erase(const struct deployment *d)
-{
-	static const char *const names[] = {
-		"offer", "offer.tmp", "base",   "new",       "stage",
-		"trial", "reserve",   "reload", "candidate", "lock"};
-
-	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
-		list_delete(names[i]);
-	}
-	(void)rmdir("saved");
-	return rmdir(d->work) == 0;
 }

@@ -80,8 +80,8 @@ bool shell_run(const struct deployment *d, const char *command,
 	int len;
 
 	(void)signal(SIGCHLD, SIG_DFL);
-	step_call(pipe2(output, O_CLOEXEC), "run", command);
-	pid = step_call(fork(), "run", command);
+	step_must_syscall(pipe2(output, O_CLOEXEC), "run", command);
+	pid = step_must_syscall(fork(), "run", command);
 	if (pid == 0) {
 		execute(d, command, candidate, output[1]);
 	}

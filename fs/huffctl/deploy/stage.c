@@ -29,8 +29,8 @@ static void close_like_parents(struct item *top, int root, const char *path)
 
 		(void)snprintf(parent, sizeof(parent), "./%.*s", (int)len,
 			       path);
-		step_call(fstatat(root, parent, &st, 0), "read a parent of",
-			  path);
+		step_must_syscall(fstatat(root, parent, &st, 0),
+				  "read a parent of", path);
 		if ((st.st_mode & S_IXGRP) != 0 &&
 		    (st.st_mode & S_IXOTH) != 0) {
 			continue;
@@ -72,7 +72,7 @@ struct list stage_list_source(const struct path *source, int root)
 	}
 	tree = list_scan(fd, label);
 	LIST_EACH (it, &tree) {
-		if (fnmatch("*/.*" WORK_SUFFIX "/base", it->path, 0) == 0) {
+		if (fnmatch(WORK_PATTERN, it->path, 0) == 0) {
 			step_fail(
 				ERR_EXIT_FAILURE,
 				"%s%s is a copy of a deployment's own file; remove it",
@@ -110,11 +110,11 @@ static struct list list_current(struct deployment *d)
 	int root;
 
 	d->outcome.seen =
-		step_require(control_catch_up(source->mount, &err), &err);
+		step_must(control_catch_up(source->mount, &err), &err);
 	if (d->holds) {
 		(void)hold_begin(source->mount, d->outcome.seen);
 	}
-	step_require(control_report(source->mount, &node, NULL, &err), &err);
+	step_must(control_report(source->mount, &node, NULL, &err), &err);
 	root = stage_open_revision(source->mount, d->outcome.seen);
 	if (node.history.is_off) {
 		step_fail(
@@ -136,7 +136,7 @@ static struct list list_current(struct deployment *d)
 
 struct list stage_load_base(const struct list *offer)
 {
-	struct list base = list_load("base");
+	struct list base = list_load(WORK_BASE);
 
 	if (base.origin != offer->origin) {
 		base.n = 0;
@@ -166,8 +166,8 @@ static void confirm_removals(const struct deployment *d,
 
 	for (int ms = 0; lost_n > 0 && ms < SETTLE_MS; ms += SETTLE_TICK_MS) {
 		(void)poll(NULL, 0, SETTLE_TICK_MS);
-		revision = step_require(control_catch_up(d->source.mount, &err),
-					&err);
+		revision = step_must(control_catch_up(d->source.mount, &err),
+				     &err);
 	}
 	if (revision == d->outcome.seen) {
 		return;
@@ -200,10 +200,10 @@ static uint64_t read_revision(const struct list *offer, const struct item *it)
 	if (!S_ISLNK(it->mode)) {
 		const int fd = path_open_below(offer->fd, it->path, O_RDONLY);
 
-		step_check(fd, "read", it->path);
-		step_call(fgetxattr(fd, "user.huffleraft.rev", text,
-				    sizeof(text) - 1),
-			  "read", it->path);
+		step_must_errno(fd, "read", it->path);
+		step_must_syscall(fgetxattr(fd, "user.huffleraft.rev", text,
+					    sizeof(text) - 1),
+				  "read", it->path);
 		(void)close(fd);
 	}
 	return strtoull(text, NULL, 10);
@@ -214,12 +214,12 @@ static void fetch(const struct list *offer, struct item *it)
 {
 	char path[NAME_MAX];
 
-	(void)snprintf(path, sizeof(path), "%s", stage_path("new", it));
+	(void)snprintf(path, sizeof(path), "%s", stage_path(WORK_NEW, it));
 	if (faccessat(AT_FDCWD, path, F_OK, AT_SYMLINK_NOFOLLOW) == 0) {
 		return;
 	}
-	if (rename(stage_path("stage", it), path) == 0) {
-		it->hash = item_copy(it, AT_FDCWD, path, NULL);
+	if (rename(stage_path(WORK_STAGE, it), path) == 0) {
+		it->hash = item_hash(it, AT_FDCWD, path);
 		return;
 	}
 	it->hash = item_copy(it, offer->fd, it->path, path);
@@ -261,8 +261,8 @@ void stage_fetch(void *deployment)
 	if (!d->resets && list_digest(&base) == d->outcome.digest) {
 		return;
 	}
-	list_delete("new");
-	step_call(mkdir("new", 0700), "write to", d->work);
+	remove_tree(WORK_NEW);
+	step_must_syscall(mkdir(WORK_NEW, 0700), "write to", d->work);
 	d->has_changes = d->resets || offer.n != base.n;
 	LIST_EACH (it, &offer) {
 		const struct item *old = list_find(&base, it->path);
@@ -281,13 +281,13 @@ void stage_fetch(void *deployment)
 		}
 	}
 	step_sync();
-	list_delete("stage");
-	step_call(rename("new", "stage"), "write to", d->work);
+	remove_tree(WORK_STAGE);
+	work_rename(d, WORK_NEW, WORK_STAGE);
 	confirm_removals(d, &base, &offer);
-	list_save(&offer, "offer");
+	list_save(&offer, WORK_OFFER);
 	d->offered = list_revision(&offer);
 	if (!d->has_changes) {
-		step_call(rename("offer", "base"), "write to", d->work);
-		list_delete("stage");
+		work_rename(d, WORK_OFFER, WORK_BASE);
+		remove_tree(WORK_STAGE);
 	}
 }

@@ -40,8 +40,8 @@ static void run_locally(void *data)
 
 	is_in_step = true;
 	/* The standard descriptors are closed, and a command needs them. */
-	while (step_call(open("/dev/null", O_RDWR), "open", "/dev/null") <
-	       STDERR_FILENO) {
+	while (step_must_syscall(open("/dev/null", O_RDWR), "open",
+				 "/dev/null") < STDERR_FILENO) {
 	}
 	step->run(step->data);
 	hold_end();
@@ -101,7 +101,7 @@ void step_fail(enum err_exit status, const char *format, ...)
 	_exit(1);
 }
 
-uint64_t step_require(int64_t rv, const struct err *err)
+uint64_t step_must(int64_t rv, const struct err *err)
 {
 	if (rv < 0) {
 		step_fail(err->exit_status, "%s", err->text);
@@ -109,7 +109,7 @@ uint64_t step_require(int64_t rv, const struct err *err)
 	return (uint64_t)rv;
 }
 
-int step_check(int rv, const char *verb, const char *path)
+int step_must_errno(int rv, const char *verb, const char *path)
 {
 	if (is_in_step && (rv == -ESTALE || rv == -ENODATA || rv == -EFBIG)) {
 		failure->is_pruned = true;
@@ -121,15 +121,15 @@ int step_check(int rv, const char *verb, const char *path)
 	return rv;
 }
 
-int step_call(long result, const char *verb, const char *path)
+int step_must_syscall(long result, const char *verb, const char *path)
 {
-	return step_check(result < 0 ? -errno : (int)result, verb, path);
+	return step_must_errno(result < 0 ? -errno : (int)result, verb, path);
 }
 
 void step_sync(void)
 {
 	const int fd = open(".", O_RDONLY | O_CLOEXEC);
 
-	step_call(syncfs(fd), "sync", "the files");
+	step_must_syscall(syncfs(fd), "sync", "the files");
 	(void)close(fd);
 }

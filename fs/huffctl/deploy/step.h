@@ -25,13 +25,13 @@ _Noreturn void step_fail(enum err_exit status, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 
 /* Fails with `err` if `rv` is negative, and otherwise returns `rv`. */
-uint64_t step_require(int64_t rv, const struct err *err);
+uint64_t step_must(int64_t rv, const struct err *err);
 
 /* Takes the result of a system call, and fails with "cannot VERB PATH". */
-int step_call(long result, const char *verb, const char *path);
+int step_must_syscall(long result, const char *verb, const char *path);
 
 /* Does the same for a result that is a negative errno. */
-int step_check(int rv, const char *verb, const char *path);
+int step_must_errno(int rv, const char *verb, const char *path);
 
 /* Syncs the file system of the working directory. */
 void step_sync(void);

@@ -38,22 +38,25 @@ static void save_if_local(const struct switching *s, const char *path,
 
 	if (old != NULL && !S_ISDIR(old->mode) && item_is_at(old, s->root)) {
 		if (!stays) {
-			step_call(unlinkat(parent, name, 0), "remove", path);
+			step_must_syscall(unlinkat(parent, name, 0), "remove",
+					  path);
 		}
 		return;
 	}
 	(void)snprintf(to, sizeof(to), "%s%s", s->saved, path + 1);
 	slash = strrchr(to, '/');
 	*slash = '\0';
-	step_check(file_make_directory(to, 0700, &err), "save", path);
+	step_must_errno(file_make_directory(to, 0700, &err), "save", path);
 	*slash = '/';
 	if (stays) {
-		step_call(linkat(parent, name, AT_FDCWD, to, 0), "save", path);
+		step_must_syscall(linkat(parent, name, AT_FDCWD, to, 0), "save",
+				  path);
 	} else {
-		step_call(renameat(parent, name, AT_FDCWD, to), "save", path);
+		step_must_syscall(renameat(parent, name, AT_FDCWD, to), "save",
+				  path);
 	}
 	if (!s->is_trial) {
-		step_check(file_sync_parent(to), "save", path);
+		step_must_errno(file_sync_parent(to), "save", path);
 	}
 }
 
@@ -64,7 +67,7 @@ static mode_t mode_at(int parent, const char *name)
 
 	if (fstatat(parent, name, &st, AT_SYMLINK_NOFOLLOW) != 0 &&
 	    errno != ENOENT) {
-		step_call(-1, "examine", name);
+		step_must_syscall(-1, "examine", name);
 	}
 	return st.st_mode;
 }
@@ -88,7 +91,7 @@ static void remove_below(const struct switching *s, const char *top)
 		if (parent == -ENOENT || parent == -ENOTDIR) {
 			continue;
 		}
-		mode = mode_at(step_check(parent, "remove", path), name);
+		mode = mode_at(step_must_errno(parent, "remove", path), name);
 		if (S_ISDIR(mode)) {
 			(void)unlinkat(parent, name, AT_REMOVEDIR);
 		} else if (mode != 0) {
@@ -102,16 +105,16 @@ static void set_access(const struct item *it, int parent, const char *name)
 {
 	const int fd = path_open_below(parent, name, O_RDONLY | O_DIRECTORY);
 
-	step_check(fd, "open", it->path);
-	step_call(fchown(fd, (uid_t)it->uid, (gid_t)it->gid), "change",
-		  it->path);
-	step_call(fchmod(fd, it->mode & ALLPERMS), "change", it->path);
+	step_must_errno(fd, "open", it->path);
+	step_must_syscall(fchown(fd, (uid_t)it->uid, (gid_t)it->gid), "change",
+			  it->path);
+	step_must_syscall(fchmod(fd, it->mode & ALLPERMS), "change", it->path);
 	(void)close(fd);
 }
 
 static void put(const struct switching *s, const struct item *it)
 {
-	const char *staged = stage_path("stage", it);
+	const char *staged = stage_path(WORK_STAGE, it);
 	const char *name;
 	const int parent = item_open_parent(s->root, it->path, &name);
 	mode_t mode;
@@ -119,7 +122,7 @@ static void put(const struct switching *s, const struct item *it)
 	if (parent == -ENOENT || parent == -ENOTDIR) {
 		return; /* A local edit after the check has taken the parent. */
 	}
-	mode = mode_at(step_check(parent, "replace", it->path), name);
+	mode = mode_at(step_must_errno(parent, "replace", it->path), name);
 	if (S_ISDIR(mode) && S_ISDIR(it->mode)) {
 		set_access(it, parent, name);
 		(void)close(parent);
@@ -134,11 +137,11 @@ static void put(const struct switching *s, const struct item *it)
 		save_if_local(s, it->path, parent, name, !S_ISDIR(it->mode));
 	}
 	if (s->is_trial) {
-		item_copy(it, AT_FDCWD, staged, "trial/file");
-		staged = "trial/file";
+		item_copy(it, AT_FDCWD, staged, WORK_TRIAL "/file");
+		staged = WORK_TRIAL "/file";
 	}
-	step_call(renameat(AT_FDCWD, staged, parent, name), "replace",
-		  it->path);
+	step_must_syscall(renameat(AT_FDCWD, staged, parent, name), "replace",
+			  it->path);
 	(void)close(parent);
 }
 
@@ -146,7 +149,7 @@ static void apply(const struct switching *s)
 {
 	LIST_EACH (it, &s->next) {
 		if (it->is_due &&
-		    mode_at(AT_FDCWD, stage_path("stage", it)) != 0) {
+		    mode_at(AT_FDCWD, stage_path(WORK_STAGE, it)) != 0) {
 			put(s, it);
 		}
 	}
@@ -156,22 +159,22 @@ static void apply(const struct switching *s)
 /* Deletes whatever differs from the directory in an earlier candidate. */
 static void trim_candidate(const struct list *local)
 {
-	const struct list old = list_scan(path_open(".", "candidate", O_RDONLY),
-					  "the candidate");
+	const struct list old = list_scan(
+		path_open(".", WORK_CANDIDATE, O_RDONLY), "the candidate");
 	char path[PATH_MAX];
 
 	LIST_EACH (it, &old) {
 		struct item *wanted = list_find(local, it->path);
 
 		if (wanted != NULL && item_can_be_copied(wanted)) {
-			wanted->hash =
-				item_copy(wanted, local->fd, it->path, NULL);
+			wanted->hash = item_hash(wanted, local->fd, it->path);
 			if (item_is_at(wanted, old.fd)) {
 				continue;
 			}
 		}
-		(void)snprintf(path, sizeof(path), "candidate%s", it->path + 1);
-		list_delete(path);
+		(void)snprintf(path, sizeof(path), WORK_CANDIDATE "%s",
+			       it->path + 1);
+		remove_tree(path);
 	}
 }
 
@@ -179,24 +182,25 @@ static void trim_candidate(const struct list *local)
 static void build_candidate(const struct deployment *d,
 			    const struct list *local)
 {
-	struct switching s = {.next = list_load("offer"),
-			      .saved = "trial/saved",
+	struct switching s = {.next = list_load(WORK_OFFER),
+			      .saved = WORK_TRIAL "/" WORK_SAVED,
 			      .is_trial = true};
 	char path[PATH_MAX];
 
 	s.base = stage_load_base(&s.next);
-	list_delete("trial");
-	step_call(mkdir("trial", 0700), "write to", d->work);
+	remove_tree(WORK_TRIAL);
+	step_must_syscall(mkdir(WORK_TRIAL, 0700), "write to", d->work);
 	trim_candidate(local);
 	LIST_EACH (it, local) {
-		(void)snprintf(path, sizeof(path), "candidate%s", it->path + 1);
+		(void)snprintf(path, sizeof(path), WORK_CANDIDATE "%s",
+			       it->path + 1);
 		if (item_can_be_copied(it) && mode_at(AT_FDCWD, path) == 0) {
 			item_copy(it, local->fd, it->path, path);
 		}
 	}
-	(void)mkdir("candidate", 0700);
-	s.root = step_call(open("candidate", O_RDONLY | O_CLOEXEC), "write to",
-			   d->work);
+	(void)mkdir(WORK_CANDIDATE, 0700);
+	s.root = step_must_syscall(open(WORK_CANDIDATE, O_RDONLY | O_CLOEXEC),
+				   "write to", d->work);
 	apply(&s);
 }
 
@@ -208,20 +212,21 @@ void switch_check(void *deployment)
 	bool passes;
 
 	if (d->check[0] == '\0') {
-		list_delete("candidate");
+		remove_tree(WORK_CANDIDATE);
 		return;
 	}
 	local = place_scan(d);
 	build_candidate(d, &local);
 	if (local.n == 0) { /* The candidate needs a mount point. */
-		step_call(mkdir(d->directory, 0700), "create", d->directory);
+		step_must_syscall(mkdir(d->directory, 0700), "create",
+				  d->directory);
 	}
-	passes = shell_run(d, d->check, "candidate", &err);
+	passes = shell_run(d, d->check, WORK_CANDIDATE, &err);
 	if (local.n == 0) {
 		(void)rmdir(d->directory);
 	}
 	if (local.n < REUSED_FILES_MIN) {
-		list_delete("candidate");
+		remove_tree(WORK_CANDIDATE);
 	}
 	if (!passes) {
 		step_fail(ERR_EXIT_FAILURE, "rejected %" PRIu64 ": %s",
@@ -232,7 +237,7 @@ void switch_check(void *deployment)
 void switch_finish(void *deployment)
 {
 	const struct deployment *d = deployment;
-	struct switching s = {.next = list_load("next")};
+	struct switching s = {.next = list_load(WORK_NEXT)};
 	unsigned serial = 0;
 
 	if (s.next.n == 0) {
@@ -240,28 +245,29 @@ void switch_finish(void *deployment)
 	}
 	s.base = stage_load_base(&s.next);
 	do {
-		(void)snprintf(s.saved, sizeof(s.saved), "saved/%04u",
+		(void)snprintf(s.saved, sizeof(s.saved), WORK_SAVED "/%04u",
 			       ++serial);
 	} while (access(s.saved, F_OK) == 0);
-	if (truncate("reserve", 0) == 0 || errno != ENOENT) {
-		step_call(rename("reserve", "reload"), "write to", d->work);
+	if (truncate(WORK_RESERVE, 0) == 0 || errno != ENOENT) {
+		work_rename(d, WORK_RESERVE, WORK_RELOAD);
 	}
 	(void)mkdir(d->directory, 0700);
-	s.root = step_check(
+	s.root = step_must_errno(
 		path_open("/", d->directory + 1, O_RDONLY | O_DIRECTORY),
 		"open", d->directory);
 	apply(&s);
 	step_sync();
-	step_call(rename("next", "base"), "write to", d->work);
-	step_check(file_sync_parent("./next"), "sync", d->work);
-	list_delete("stage");
+	work_rename(d, WORK_NEXT, WORK_BASE);
+	work_sync(d);
+	remove_tree(WORK_STAGE);
 }
 
 void switch_commit(void *deployment)
 {
 	const struct deployment *d = deployment;
-	const struct list offer = list_load("offer");
-	const int fd = step_call(creat("reserve", 0600), "write to", d->work);
+	const struct list offer = list_load(WORK_OFFER);
+	const int fd = step_must_syscall(creat(WORK_RESERVE, 0600), "write to",
+					 d->work);
 	off_t bytes = RESERVE_BYTES;
 
 	if (!offer.items[0].is_due && access(d->directory, F_OK) != 0) {
@@ -272,9 +278,9 @@ void switch_commit(void *deployment)
 		bytes += it->is_due ? RESERVE_FOR_NAME : 0;
 		bytes += S_ISDIR(it->mode) ? RESERVE_FOR_DIRECTORY : 0;
 	}
-	step_check(-posix_fallocate(fd, 0, bytes), "write to", d->work);
-	step_call(rename("offer", "next"), "write to", d->work);
-	step_check(file_sync_parent("./next"), "sync", d->work);
+	step_must_errno(-posix_fallocate(fd, 0, bytes), "write to", d->work);
+	work_rename(d, WORK_OFFER, WORK_NEXT);
+	work_sync(d);
 	switch_finish(deployment);
 }
 
@@ -283,11 +289,11 @@ void switch_reload(void *deployment)
 	const struct deployment *d = deployment;
 	struct err err;
 
-	if (access("reload", F_OK) != 0 || access("next", F_OK) == 0) {
+	if (!work_has(WORK_RELOAD) || work_has(WORK_NEXT)) {
 		return;
 	}
 	if (d->reload[0] != '\0' && !shell_run(d, d->reload, NULL, &err)) {
 		step_fail(ERR_EXIT_FAILURE, "reload failed: %s", err.text);
 	}
-	step_call(unlink("reload"), "write to", d->work);
+	step_must_syscall(unlink(WORK_RELOAD), "write to", d->work);
 }

@@ -1,0 +1,45 @@
+/*
+ * The entries of a deployment's work directory, which is the current directory
+ * of all steps. A listing (list.h) records the progress by its name:
+ *
+ *   Listing  Means                 After a crash             Becomes
+ *   offer    staged                the directory is intact   next
+ *   next     the switch has begun  the next attempt ends it  base
+ *   base     deployed              nothing to do
+ */
+#pragma once
+
+#include <stdbool.h>
+
+#define WORK_OFFER     "offer"
+#define WORK_NEXT      "next"
+#define WORK_BASE      "base"
+
+#define WORK_NEW       "new"       /* The stage, until it is synced. */
+#define WORK_STAGE     "stage"     /* The offer's new files. */
+#define WORK_CANDIDATE "candidate" /* The tree that the check sees. */
+#define WORK_TRIAL     "trial"     /* Temporary files for the candidate. */
+#define WORK_RESERVE   "reserve"   /* Space for the switch; becomes `reload`. */
+#define WORK_RELOAD    "reload"    /* Exists until a reload has succeeded. */
+#define WORK_SAVED     "saved" /* Local files that a switch has displaced. */
+#define WORK_LOCK      "lock"
+
+/* The work directory of /etc/nginx is /etc/.nginx.deploy. */
+#define WORK_SUFFIX ".deploy"
+
+/* Matches a path that gives away the work directory of any deployment. */
+#define WORK_PATTERN "*/.*" WORK_SUFFIX "/" WORK_BASE
+
+struct deployment;
+
+bool work_has(const char *name);
+
+/* Both end the step after an error. work_sync() makes the names durable. */
+void work_rename(const struct deployment *d, const char *from, const char *to);
+void work_sync(const struct deployment *d);
+
+/* Removes a file or a tree, as far as possible. */
+void remove_tree(const char *path);
+
+/* Removes the work directory. Returns false if saved copies keep it. */
+bool work_erase(const struct deployment *d);

@@ -50,6 +50,8 @@ const struct command_option command_options[COMMAND_OPTIONS_MAX] = {
 	{"cluster", 0, VALUE_FLAG, FIELD(cluster)},
 	{"check", 0, VALUE_COMMAND, FIELD(check)},
 	{"reload", 0, VALUE_COMMAND, FIELD(reload)},
+	{"service", 0, VALUE_UNIT, FIELD(service)},
+	{"one-at-a-time", 0, VALUE_FLAG, FIELD(takes_turns)},
 	{"once", 0, VALUE_FLAG, FIELD(once)},
 };
 
@@ -73,7 +75,9 @@ const struct command_option command_options[COMMAND_OPTIONS_MAX] = {
 	"touch: compare no times; new contents get the current one\n" MOUNT
 #define DEPLOY                                                                 \
 	"check: must accept the new files, which it sees at DIR\n"             \
-	"reload: runs after DIR has changed\n"                                 \
+	"service: reload or restart this unit, and see that it runs\n"         \
+	"reload: runs after DIR has changed; reloads the --service\n"          \
+	"one-at-a-time: try a change on one machine after the other\n"         \
 	"timeout: the time limit of each command (default 60s)\n"
 #define REPLACE "replace: give changed files new inodes\n"
 
@@ -287,11 +291,12 @@ const struct subcommand subcommands[] = {
 	 .run = deploy_add,
 	 .summary = "give a service a checked local copy of a directory",
 	 .help = "Copies SOURCE from the mount to the local DIR, and enables a unit that applies\n"
-		 "each change which the check accepts. It lists what it will replace, and asks.\n"
-		 "Repeating it resets local edits, and saves them. For root.\n"
+		 "each change which the check accepts. A change whose reload fails is taken back.\n"
+		 "It lists what it will replace, and asks. Repeating it resets local edits, and\n"
+		 "saves them. For root.\n"
 		 "\n"
-		 "  # huffctl deploy add /mnt/kv/nginx /etc/nginx --check 'nginx -t -q' \\\n"
-		 "        --reload 'systemctl try-reload-or-restart nginx'\n",
+		 "  # huffctl deploy add /mnt/kv/bind /etc/bind --check named-checkconf \\\n"
+		 "        --service named --one-at-a-time\n",
 	 .options = DEPLOY YES},
 	{.name = "deploy status",
 	 .run = deploy_status,
@@ -299,7 +304,8 @@ const struct subcommand subcommands[] = {
 		 "waits for those that are behind, and exits with 1 unless all are ok. For root.\n"
 		 "\n"
 		 "  # huffctl deploy status\n",
-	 .options = "timeout: how long to wait (default 12s)\n" MOUNT},
+	 .options =
+		 "timeout: how long to wait (default 12s for each answer)\n" MOUNT},
 	{.name = "deploy remove",
 	 .operand = "DIR",
 	 .run = deploy_remove,

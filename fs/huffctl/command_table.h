@@ -16,6 +16,7 @@ enum kind {
 	VALUE_ADDRESS,  /* const char * */
 	VALUE_NAME,     /* const char * */
 	VALUE_COMMAND,  /* const char * */
+	VALUE_UNIT,     /* const char * */
 	VALUE_TIME,     /* const char *, for parse_ttl() or parse_timeout() */
 	VALUE_WHEN,     /* const char *, for past_parse() */
 	VALUE_REVISION, /* int64_t */

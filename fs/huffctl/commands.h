@@ -31,6 +31,7 @@ struct arguments {
 	const char *node;
 	const char *check; /* Shell commands, or NULL. */
 	const char *reload;
+	const char *service; /* Or NULL. */
 	const char *restore; /* Or NULL. */
 	const char *when;    /* --since, --to or --before, or NULL. */
 	const char *until;   /* Or NULL. */
@@ -47,6 +48,7 @@ struct arguments {
 	bool no_wait;
 	bool watch;
 	bool once;
+	bool takes_turns;
 	bool learner;
 	bool witness;
 	bool no_inotify;

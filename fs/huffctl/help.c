@@ -19,6 +19,7 @@ static const char *const value_names[] = {
 	[VALUE_COUNT] = " N",
 	[VALUE_NAME] = " NAME",
 	[VALUE_COMMAND] = " COMMAND",
+	[VALUE_UNIT] = " UNIT",
 	[VALUE_STATUS] = " N",
 	[VALUE_FILE] = " FILE",
 	[VALUE_ADDRESS] = " ADDRESS",

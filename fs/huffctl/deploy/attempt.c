@@ -1,11 +1,13 @@
 /* Puts the steps of deployment.h in order. */
 #include <errno.h>
 #include <fnmatch.h>
+#include <inttypes.h>
 #include <signal.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "fs/huffctl/deploy/board.h"
+#include "fs/huffctl/deploy/edit.h"
 #include "store/base/text.h"
 #include "store/format/reserved.h"
 
@@ -39,12 +41,89 @@ int attempt_switch(struct deployment *d, void (*step)(void *), struct err *err)
 	(void)sigprocmask(SIG_BLOCK, &all, &before);
 	rv = step_run(step, d, NULL, err);
 	(void)sigprocmask(SIG_SETMASK, &before, NULL);
-	if (rv != 0 && work_has(WORK_NEXT)) {
+	if (rv != 0 && (work_has(WORK_NEXT) || work_has(WORK_BACK))) {
 		err_append(err,
 			   "; %s is partly updated until that is corrected",
 			   d->directory);
 	}
 	return rv;
+}
+
+/* ---- The reload --------------------------------------------------------- */
+
+static int fail_as_blamed(const struct edit *edit, struct err *err)
+{
+	return FAIL_WITH(-ECANCELED, err, ERR_EXIT_FAILURE,
+			 "taken back %" PRIu64 ": %.450s", edit->revision,
+			 edit->reason);
+}
+
+/* Completes `err`, which has the failure of the reload. */
+static void take_back(struct deployment *d, struct err *err)
+{
+	struct err second;
+	struct edit edit;
+
+	if (attempt_switch(d, way_back_commit, &second) != 0) {
+		err_append(err, "; %s", second.text);
+		return;
+	}
+	if (step_run(reload_if_due, d, NULL, &second) != 0) {
+		remove_tree(WORK_EDIT);
+		err_append(err, "; the previous files are back, but fail too");
+		return;
+	}
+	edit = edit_load();
+	if (edit_is_blamed(&edit)) {
+		(void)fail_as_blamed(&edit, err);
+	} else {
+		err_append(err, "; the previous files are back");
+	}
+}
+
+static int reload_or_take_back(struct deployment *d, struct err *err)
+{
+	int rv;
+
+	d->may_blame = false;
+	rv = step_run(reload_if_due, d, NULL, &d->failure);
+	if (rv == 0) {
+		return 0;
+	}
+	err_set(err, ERR_EXIT_FAILURE, "reload failed: %s", d->failure.text);
+	if (way_back_exists()) {
+		take_back(d, err);
+	} else {
+		remove_tree(WORK_EDIT);
+	}
+	return rv;
+}
+
+int attempt_resume(struct deployment *d, struct err *err)
+{
+	const int rv = attempt_switch(d, switch_finish, err);
+
+	return rv == 0 ? reload_or_take_back(d, err) : rv;
+}
+
+/* ---- Staging and checking ----------------------------------------------- */
+
+/* Applies rule 11 to the staged source. */
+static int consult_record(const struct deployment *d, struct err *err)
+{
+	const struct edit edit = edit_load();
+	const bool is_same = edit.contents == d->contents;
+
+	if (d->resets || edit.state == EDIT_NONE || way_back_exists()) {
+		return 0;
+	}
+	if (is_same && edit_is_blamed(&edit)) {
+		return fail_as_blamed(&edit, err);
+	}
+	if (!is_same || !d->has_changes) {
+		remove_tree(WORK_EDIT);
+	}
+	return 0;
 }
 
 int attempt_stage(struct deployment *d, struct err *err)
@@ -53,6 +132,7 @@ int attempt_stage(struct deployment *d, struct err *err)
 
 	d->outcome = (struct outcome){0};
 	d->has_changes = false;
+	d->is_held_back = false;
 	if (rv == 0) {
 		rv = attempt_resolve(d, err);
 	}
@@ -65,12 +145,12 @@ int attempt_stage(struct deployment *d, struct err *err)
 		d->holds = false;
 	}
 	remove_tree(WORK_NEW);
-	return rv;
+	return rv == 0 ? consult_record(d, err) : rv;
 }
 
 int attempt_check(struct deployment *d, struct err *err)
 {
-	const int rv = step_run(switch_check, d, NULL, err);
+	const int rv = step_run(candidate_check, d, NULL, err);
 
 	remove_tree(WORK_TRIAL);
 	if (rv != 0) {
@@ -79,18 +159,60 @@ int attempt_check(struct deployment *d, struct err *err)
 	return rv;
 }
 
+/* ---- The switch --------------------------------------------------------- */
+
+/*
+ * Another machine may have blamed the offer during the wait, and withdrawn its
+ * record because the source has changed since. So the source is read again.
+ */
+static int confirm_turn(struct deployment *d, struct err *err)
+{
+	const uint64_t checked = d->contents;
+	int rv = step_run(board_check_edits, d, d->source.mount, err);
+
+	if (rv == 0) {
+		rv = attempt_stage(d, err);
+	}
+	if (rv == 0 && d->has_changes && d->contents != checked) {
+		rv = attempt_check(d, err);
+	}
+	return rv;
+}
+
+static int commit(struct deployment *d, struct err *err)
+{
+	int rv = step_run(edit_begin, d, NULL, err);
+
+	if (rv == 0 && d->takes_turns) {
+		rv = step_run(board_publish_edit, d, d->source.mount, err);
+	}
+	if (rv == 0 && d->takes_turns) {
+		rv = step_run(board_check_edits, d, d->source.mount, err);
+	}
+	return rv == 0 ? attempt_switch(d, switch_commit, err) : rv;
+}
+
 int attempt_conclude(struct deployment *d, int rv, struct err *err)
 {
 	struct err reload;
+	int turn = -1;
 
+	if (rv == 0 && d->has_changes && d->takes_turns) {
+		turn = turn_take(d, err);
+		rv = turn < 0 ? turn : confirm_turn(d, err);
+	}
 	if (rv == 0 && d->has_changes) {
-		rv = attempt_switch(d, switch_commit, err);
+		rv = commit(d, err);
 	}
 	if (rv == 0) {
-		rv = step_run(switch_reload, d, NULL, err);
-	} else if (!d->resets &&
-		   step_run(switch_reload, d, NULL, &reload) != 0) {
+		rv = reload_or_take_back(d, err);
+	} else if (!d->resets && reload_or_take_back(d, &reload) != 0) {
 		err_append(err, "; %s", reload.text);
+	}
+	edit_drop_if_settled();
+	if (turn >= 0) { /* If this fails, the next report repeats it. */
+		(void)step_run(board_publish_edit, d, d->source.mount, NULL);
+		turn_end(turn);
 	}
 	(void)step_run(notes_collect, d, NULL, NULL);
 	if (rv != 0) {
@@ -105,6 +227,9 @@ int attempt_run(struct deployment *d, struct err *err)
 	int rv;
 
 	place_lock(d, LOCK_ATTEMPT);
+	if (work_has(WORK_EDIT)) { /* What follows reports a lasting error. */
+		(void)attempt_resume(d, err);
+	}
 	rv = attempt_stage(d, err);
 	if (rv == 0 && d->has_changes) {
 		rv = attempt_check(d, err);

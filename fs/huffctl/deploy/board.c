@@ -11,11 +11,14 @@
 #include <xxhash.h>
 
 #include "fs/huffctl/client/control.h"
+#include "fs/huffctl/deploy/edit.h"
 #include "store/base/check.h"
 #include "store/base/text.h"
 
 #define REPORT_SUFFIX ".report"
 #define REPORT_FORMAT "{s:I, s:I, s:I, s:s, s:s}"
+#define EDIT_SUFFIX   ".edit"
+#define EDIT_FORMAT   "{s:s, s:I, s:b}"
 
 /* Returns the directory or -ENOENT, and reads the node's own report. */
 static int open_board(const char *mount, bool creates, struct report *node)
@@ -60,14 +63,40 @@ static json_t *load(int board, const char *name)
 	if (fd == -ENOENT) {
 		return NULL;
 	}
-	if (fstat(step_must_errno(fd, "read the report", name), &st) == 0 &&
-	    st.st_uid == 0 &&
+	step_must_syscall(
+		fstat(step_must_errno(fd, "read the report", name), &st),
+		"read the report", name);
+	if (st.st_uid == 0 &&
 	    (strstr(name, REPORT_SUFFIX) == NULL ||
 	     fgetxattr(fd, "user.huffleraft.ephemeral", NULL, 0) > 0)) {
-		n = read(fd, text, sizeof(text));
+		n = step_must_syscall(read(fd, text, sizeof(text)),
+				      "read the report", name);
 	}
 	(void)close(fd);
 	return n > 0 ? json_loadb(text, (size_t)n, 0, NULL) : NULL;
+}
+
+static void name_own_file(const struct deployment *d, const struct report *node,
+			  const char *suffix, char path[NAME_MAX])
+{
+	(void)snprintf(path, NAME_MAX, BOARD_DIRECTORY "/%s-%016" PRIx64 "%s",
+		       node->id,
+		       XXH3_64bits(d->directory, strlen(d->directory)), suffix);
+}
+
+/* Returns the current member that a file belongs to, or NULL. */
+static const struct report_member *
+owner_of(const struct item *it, const struct report *node, const char *suffix)
+{
+	const struct report_member *member;
+	char id[REPORT_WORD_MAX];
+
+	if (sscanf(it->path, "./%16[0-9a-f]", id) != 1 ||
+	    strcmp(strchrnul(it->path + 1, '.'), suffix) != 0 ||
+	    report_find(node, id, &member) != 0) {
+		return NULL;
+	}
+	return member;
 }
 
 /* Stores one of the deployment's files, or removes it for NULL. */
@@ -82,9 +111,7 @@ static void store(const struct deployment *d, const char *suffix,
 	const char *name = path + sizeof(BOARD_DIRECTORY);
 	struct err err;
 
-	(void)snprintf(path, sizeof(path),
-		       BOARD_DIRECTORY "/%s-%016" PRIx64 "%s", node.id,
-		       XXH3_64bits(d->directory, strlen(d->directory)), suffix);
+	name_own_file(d, &node, suffix, path);
 	if (value == NULL) {
 		if (board >= 0 && unlinkat(board, name, 0) != 0 &&
 		    errno != ENOENT) {
@@ -98,7 +125,9 @@ static void store(const struct deployment *d, const char *suffix,
 	change.argument = json_dumps(
 		json_pack("{s:[{s:s, s:s, s:s, s:o*}]}", "put", "path", path,
 			  "value", json_dumps(value, 0), "mode", "0600",
-			  "ephemeral", suffix[0] != '\0' ? json_true() : NULL),
+			  "ephemeral",
+			  strcmp(suffix, REPORT_SUFFIX) == 0 ? json_true()
+							     : NULL),
 		0);
 	CHECK(change.argument != NULL);
 	if (control_apply(d->source.mount, &change, &err) != 0) {
@@ -119,12 +148,26 @@ void board_register(void *deployment)
 	store(d, "", value);
 }
 
+void board_publish_edit(void *deployment)
+{
+	const struct deployment *d = deployment;
+	const struct edit edit = edit_load();
+
+	store(d, EDIT_SUFFIX,
+	      !d->takes_turns || edit.state == EDIT_NONE
+		      ? NULL
+		      : json_pack(EDIT_FORMAT, "source", d->source.relative,
+				  "contents", (json_int_t)edit.contents,
+				  "blamed", edit_is_blamed(&edit)));
+}
+
 void board_report(void *deployment)
 {
 	struct deployment *d = deployment;
 	const struct outcome *o = &d->outcome;
 
 	board_register(d);
+	board_publish_edit(d);
 	store(d, REPORT_SUFFIX,
 	      json_pack(REPORT_FORMAT, "deployed", (json_int_t)o->deployed,
 			"seen", (json_int_t)o->seen, "digest",
@@ -140,7 +183,67 @@ void board_withdraw(void *deployment)
 void board_unregister(void *deployment)
 {
 	board_withdraw(deployment);
+	store(deployment, EDIT_SUFFIX, NULL);
 	store(deployment, "", NULL);
+}
+
+const char *board_lock_path(const struct deployment *d)
+{
+	static char path[NAME_MAX];
+	const char *source = d->source.relative;
+
+	(void)snprintf(path, sizeof(path),
+		       BOARD_DIRECTORY "/%016" PRIx64 ".lock",
+		       XXH3_64bits(source, strlen(source)));
+	return path;
+}
+
+void board_create_lock(void *deployment)
+{
+	const struct deployment *d = deployment;
+	const char *path = board_lock_path(d);
+	static struct report node;
+
+	step_must_syscall(openat(open_board(d->source.mount, true, &node),
+				 path + sizeof(BOARD_DIRECTORY),
+				 O_RDWR | O_CREAT | O_NOFOLLOW, 0600),
+			  "create", path);
+}
+
+void board_check_edits(void *deployment)
+{
+	struct deployment *d = deployment;
+	static struct report node;
+	const struct list files = list_scan(
+		open_board(d->source.mount, false, &node), BOARD_DIRECTORY);
+	char own[NAME_MAX];
+
+	name_own_file(d, &node, EDIT_SUFFIX, own);
+	LIST_EACH (it, &files) {
+		const struct report_member *member =
+			owner_of(it, &node, EDIT_SUFFIX);
+		const char *source;
+		json_int_t contents;
+		int is_blamed;
+
+		d->is_held_back =
+			member != NULL &&
+			strcmp(it->path + 1, strchr(own, '/')) != 0 &&
+			json_unpack(load(files.fd, it->path), EDIT_FORMAT,
+				    "source", &source, "contents", &contents,
+				    "blamed", &is_blamed) == 0 &&
+			strcmp(source, d->source.relative) == 0 &&
+			(uint64_t)contents == d->contents;
+		if (d->is_held_back) {
+			step_fail(
+				ERR_EXIT_FAILURE,
+				"held back %" PRIu64 ": %s %s", d->offered,
+				report_label(member),
+				is_blamed
+					? "has taken this edit back"
+					: "has not finished trying this edit");
+		}
+	}
 }
 
 /* A damaged registration gives a row without a report. */
@@ -177,12 +280,9 @@ void board_read(void *board)
 
 	b->n = 0;
 	LIST_EACH (it, &files) {
-		const struct report_member *member;
-		char id[REPORT_WORD_MAX];
+		const struct report_member *member = owner_of(it, &b->node, "");
 
-		if (sscanf(it->path, "./%16[0-9a-f]", id) != 1 ||
-		    strchr(it->path + 1, '.') != NULL ||
-		    report_find(&b->node, id, &member) != 0) {
+		if (member == NULL) {
 			continue;
 		}
 		step_must_errno(b->n == BOARD_ROWS_MAX ? -E2BIG : 0, "list",

@@ -1,11 +1,15 @@
 /*
  * The directory in the mount's root where deployments announce themselves; see
- * rules 10 to 12. Members of other releases read these JSON files too:
+ * rules 12 to 16. Members of other releases read these JSON files too:
  *
  *   NODE-HASH          the registration: "directory" and "source"
  *   NODE-HASH.report   ephemeral: the fields of struct outcome
+ *   NODE-HASH.edit     with --one-at-a-time, the record of edit.h: "source",
+ *                      "contents" and "blamed"
+ *   HASH.lock          empty; its lock gives a machine its turn
  *
- * NODE is the member's ID, and HASH that of the local directory's path.
+ * NODE is the member's ID, and HASH that of the local directory's path, or for
+ * the lock that of the source's.
  */
 #pragma once
 
@@ -31,9 +35,17 @@ struct board {
 
 /* Steps in the mount. They write only what differs. */
 void board_register(void *deployment);
-void board_report(void *deployment);     /* Also registers. */
-void board_withdraw(void *deployment);   /* Removes the report. */
-void board_unregister(void *deployment); /* Removes both files. */
+void board_publish_edit(void *deployment); /* Or removes it, without one. */
+void board_report(void *deployment);       /* Also does the two above. */
+void board_withdraw(void *deployment);     /* Removes the report. */
+void board_unregister(void *deployment);   /* Removes all three files. */
+void board_create_lock(void *deployment);
+
+/* A step that fails if another deployment has published d->contents. */
+void board_check_edits(void *deployment);
+
+/* Returns the lock's path below the mount, in a static buffer. */
+const char *board_lock_path(const struct deployment *d);
 
 /* A step that reads the rows of the current members from board->mount. */
 void board_read(void *board);

@@ -12,7 +12,8 @@
 #include "store/base/text.h"
 #include "store/format/value.h"
 
-enum { TIMEOUT_MS = 60 * 1000 };
+#define UNIT_CHARACTERS                                                        \
+	"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789:_.@-\\"
 
 static void check_text(const char *text, const char *what,
 		       const char *forbidden)
@@ -54,12 +55,20 @@ static struct deployment *prepare(const struct arguments *args)
 
 	d->check = args->check != NULL ? args->check : "";
 	d->reload = args->reload != NULL ? args->reload : "";
-	d->timeout_ms = TIMEOUT_MS;
+	d->service = args->service != NULL ? args->service : "";
+	d->takes_turns = args->takes_turns;
+	d->timeout_ms = DEPLOY_TIMEOUT_MS;
 	if (args->timeout != NULL) {
 		(void)parse_timeout(args->timeout, &d->timeout_ms);
 	}
 	if (d->timeout_ms == 0) {
 		output_die(ERR_EXIT_USAGE, "--timeout must be at least 1ms");
+	}
+	if (d->service[0] == '-' || strlen(d->service) > NAME_MAX ||
+	    d->service[strspn(d->service, UNIT_CHARACTERS)] != '\0') {
+		output_die(
+			ERR_EXIT_USAGE,
+			"--service takes the name of one unit, such as nginx");
 	}
 	if (args->operand[0] != '/') {
 		output_die(
@@ -118,10 +127,29 @@ static void resolve_source(struct deployment *d)
 	check_text(d->source_text, "SOURCE", DEPLOY_UNIT_SPECIAL);
 }
 
-/* Takes back a first add. A later one has changed nothing so far. */
+/* A misspelt unit would pass for a stopped one. */
+static void check_service(const struct deployment *d)
+{
+	const char *state = reload_property(d, "LoadState");
+
+	if (d->service[0] != '\0' && state[0] == '\0') {
+		output_die(
+			ERR_EXIT_USAGE,
+			"systemctl cannot show %s; without systemd, use --reload",
+			d->service);
+	}
+	if (strcmp(state, "not-found") == 0) {
+		output_die(ERR_EXIT_USAGE, "systemd has no unit %s",
+			   d->service);
+	}
+}
+
+/* Cleans up after a first add. A later one has changed nothing so far. */
 static int give_up(const struct deployment *d, const struct err *err)
 {
-	if (!work_has(WORK_BASE) && !work_has(WORK_NEXT)) {
+	if (!deploy_unit_exists(d->directory) && !work_has(WORK_BASE) &&
+	    !work_has(WORK_NEXT) && !work_has(WORK_RELOAD) &&
+	    !work_has(WORK_EDIT)) {
 		(void)work_erase(d);
 	}
 	return output_error(err);
@@ -130,14 +158,20 @@ static int give_up(const struct deployment *d, const struct err *err)
 int deploy_add(const struct arguments *args)
 {
 	struct deployment *d = prepare(args);
-	const struct deploy_unit unit = {d->source_text, d->directory, d->check,
-					 d->reload, d->timeout_ms};
+	const struct deploy_unit unit = {.source = d->source_text,
+					 .directory = d->directory,
+					 .check = d->check,
+					 .reload = d->reload,
+					 .service = d->service,
+					 .timeout_ms = d->timeout_ms,
+					 .takes_turns = d->takes_turns};
 	struct err err;
 	int status;
 	int started;
 
 	check_text(d->check, "--check", "");
 	check_text(d->reload, "--reload", "");
+	check_service(d);
 	resolve_source(d);
 	d->resets = true;
 	place_enter(d);
@@ -199,12 +233,12 @@ static void erase_work(struct deployment *d)
 int deploy_remove(const struct arguments *args)
 {
 	struct deployment *d = find(args->operand);
-	const bool has_unit = deploy_unit_source(d->directory, d->source_text);
+	const bool has_unit = deploy_unit_exists(d->directory);
 	const bool has_work = access(d->work, F_OK) == 0;
 	struct err err;
 	int rv;
 
-	if (has_unit) {
+	if (deploy_unit_source(d->directory, d->source_text)) {
 		rv = attempt_resolve(d, &err);
 	} else {
 		rv = path_resolve(args->mount, NULL, &d->source, &err);

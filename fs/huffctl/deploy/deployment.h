@@ -20,9 +20,10 @@
  *    add does, compares only with the directory.
  * 3. Whatever is in `stage` has been synced. A later attempt can thus reuse it.
  * 4. The listing has no set-ID bits, and its root admits nobody whom a parent
- *    of the source keeps out.
+ *    of the source keeps out. Only a reset closes the directory for that
+ * reason.
  *
- * THE CHECK AND THE SWITCH (switch.c)
+ * THE CHECK AND THE SWITCH (candidate.c, switch.c)
  *
  * 5. The candidate is a copy of the directory that has undergone the switch.
  *    A check cannot change the directory or the stage through it. A large
@@ -36,14 +37,30 @@
  *    path to it (place.c).
  * 9. The file `reload` exists from the switch until a reload has succeeded.
  *
+ * TAKING BACK (reload.c, way_back.c, edit.h)
+ *
+ * 10. Before a switch commits, all that it will displace is linked into `kept`.
+ *     If the reload fails, a second switch puts that back, under rules 6 to 9.
+ * 11. The edit is to blame only if its reload has failed in time and outside a
+ *     boot, and that of the previous files has succeeded. A blamed edit is not
+ *     tried again until the source has other contents, or a reset.
+ *
  * REPORTS (board.c, status.c)
  *
- * 10. A deployment has a lasting registration in the mount, and a report that
+ * 12. A deployment has a lasting registration in the mount, and a report that
  *     ends with its node's session or its process. Silence is therefore seen.
- * 11. A report names the listing that it is about. It counts as ok only if that
+ * 13. A report names the listing that it is about. It counts as ok only if that
  *     is the source's current listing, and its member is online.
- * 12. Both count only in a directory that belongs to root and is closed to all
+ * 14. Both count only in a directory that belongs to root and is closed to all
  *     others. No command and no path to write to is taken from them.
+ *
+ * ONE AT A TIME (turn.c)
+ *
+ * 15. A machine switches and reloads under the source's lock, and only after it
+ *     has published its record of the edit. The record lasts until the edit has
+ *     succeeded, or the previous files have failed too.
+ * 16. No machine tries an edit that another member has published. Two that have
+ *     both published it, after a lost lock, both yield.
  *
  * Functions that return no error end with step_fail(). No rule uses the time of
  * day.
@@ -75,13 +92,19 @@ struct deployment {
 	struct path source;         /* Empty until a node has answered. */
 	const char *check;          /* Both commands may be "". */
 	const char *reload;
-	uint64_t timeout_ms; /* For each of them. */
+	const char *service; /* A unit, or "". */
+	uint64_t timeout_ms; /* For each command. */
+	bool takes_turns;    /* --one-at-a-time */
 	bool resets;
 	bool holds; /* Staging protects its tree from pruning. */
 	int lock_fd;
 
-	bool has_changes; /* Staging has left an offer, of this revision: */
-	uint64_t offered;
+	bool has_changes;  /* Staging has left an offer. */
+	uint64_t offered;  /* The offer's revision. */
+	uint64_t contents; /* list_contents() of the source. */
+	bool is_held_back; /* Rule 16 has stopped the attempt. */
+	bool may_blame;    /* The failure of the last reload; see rule 11. */
+	struct err failure;
 	struct outcome outcome;
 };
 
@@ -118,13 +141,52 @@ struct list stage_load_base(const struct list *offer);
 /* Returns the item's path below the work directory, in a static buffer. */
 const char *stage_path(const char *stage, const struct item *it);
 
+/* ---- switch.c ---- */
+
+struct switching {
+	struct list base; /* A file that equals its item here is not saved. */
+	struct list next;
+	const char *stage; /* Has the files that are due in `next`. */
+	int root;
+	bool is_trial; /* The root is the candidate, and the stage must stay. */
+	bool renews_times;    /* Also of files that replace none. */
+	char saved[NAME_MAX]; /* A new directory for this switch's copies. */
+};
+
+/* Changes s->root from s->base to s->next. It can be repeated. */
+void switch_apply(const struct switching *s);
+
+/* Does the same to the directory, durably. Sets s->root and s->saved. */
+void switch_directory(const struct deployment *d, struct switching *s);
+
+/* ---- way_back.c ---- */
+
+/* Prepares the opposite of the switch to `offer`. */
+void way_back_prepare(const struct deployment *d, const struct list *offer);
+
+/* Returns whether the last switch still waits for its reload's success. */
+bool way_back_exists(void);
+void way_back_drop(void);
+
+/* Ends a take-back that has begun. */
+void way_back_finish(const struct deployment *d);
+
+/* ---- reload.c ---- */
+
+/* Returns a property of d->service, or "". The next call overwrites it. */
+const char *reload_property(const struct deployment *d, const char *name);
+
+/* Returns false for a unit that has failed, or that is about to start. */
+bool reload_service_is_stopped(const struct deployment *d);
+
 /* ---- Steps, which take the deployment ---- */
 
 void stage_fetch(void *deployment);
-void switch_check(void *deployment);
+void candidate_check(void *deployment);
 void switch_commit(void *deployment);
-void switch_finish(void *deployment);
-void switch_reload(void *deployment);
+void switch_finish(void *deployment); /* Also ends a take-back. */
+void reload_if_due(void *deployment);
+void way_back_commit(void *deployment);
 void notes_collect(void *deployment); /* Sets `deployed` and `notes`. */
 
 /* Prints what the offer would do to the directory. */
@@ -133,11 +195,17 @@ void notes_preview(const struct deployment *d);
 /* ---- shell.c ---- */
 
 /*
- * Runs one of the two commands. It sees `candidate`, unless that is NULL, in
- * place of the directory. If it fails, `err` has the end of its output.
+ * Runs a command. It sees `candidate`, unless that is NULL, in place of the
+ * directory. Errors, with `err`: -ETIMEDOUT; -EIO, with the end of its output.
  */
-bool shell_run(const struct deployment *d, const char *command,
-	       const char *candidate, struct err *err);
+int shell_run(const struct deployment *d, const char *command,
+	      const char *candidate, struct err *err);
+
+/* ---- turn.c ---- */
+
+/* Waits for the source's lock. Returns a handle, or a negative errno. */
+int turn_take(struct deployment *d, struct err *err);
+void turn_end(int handle);
 
 /* ---- attempt.c: these return a negative errno, and fill `err` ---- */
 
@@ -151,6 +219,9 @@ int attempt_conclude(struct deployment *d, int rv, struct err *err);
 
 /* Runs a step of the switch, which a signal to stop must wait for. */
 int attempt_switch(struct deployment *d, void (*step)(void *), struct err *err);
+
+/* Ends an interrupted switch, and reloads. It does not need the node. */
+int attempt_resume(struct deployment *d, struct err *err);
 
 /* Runs all steps, and fills d->outcome. */
 int attempt_run(struct deployment *d, struct err *err);

@@ -11,6 +11,7 @@
 #include "fs/huffctl/client/stream.h"
 #include "fs/huffctl/deploy/board.h"
 #include "fs/huffctl/output.h"
+#include "store/base/text.h"
 #include "store/base/thread.h"
 
 enum {
@@ -134,12 +135,14 @@ static void handle(struct following *f, const struct event *event)
 	const char *source = f->d->source.relative;
 	const bool may_close_parent = event->op == EVENT_ATTRIB &&
 				      path_is_within(source, event->path);
+	const bool is_on_board =
+		event_affects(event, BOARD_DIRECTORY, strlen(BOARD_DIRECTORY));
 
 	if (event->op == 0 || may_close_parent ||
+	    (is_on_board && f->d->is_held_back) ||
 	    event_affects(event, source, strlen(source))) {
 		note_change(f);
-	} else if (event_affects(event, BOARD_DIRECTORY,
-				 strlen(BOARD_DIRECTORY))) {
+	} else if (is_on_board) {
 		f->report_ms = MIN(f->report_ms, clock_ms() + QUIET_MS);
 	}
 }
@@ -174,13 +177,18 @@ static void watch(struct following *f)
 void follow_source(struct deployment *d)
 {
 	struct following f = {.d = d, .burst_end_ms = UINT64_MAX};
+	struct err err;
 
 	place_lock(d, LOCK_RUN);
 	withdraw_at_exit(d);
-	/* This must not wait for the node. The first attempt reports errors. */
 	place_lock(d, LOCK_ATTEMPT);
-	(void)attempt_switch(d, switch_finish, &(struct err){0});
-	(void)step_run(switch_reload, d, NULL, NULL);
+	if (attempt_resume(d, &err) != 0) {
+		char text[ERR_TEXT_MAX];
+
+		(void)text_escape(text, sizeof(text), err.text,
+				  strlen(err.text), TEXT_MESSAGE);
+		log_error(d, text);
+	}
 	place_unlock(d);
 	for (;;) {
 		watch(&f);

@@ -35,7 +35,7 @@ struct header {
 	uint64_t checksum;
 };
 
-static void append(struct list *tree, struct item it, const char *path)
+void list_append(struct list *tree, struct item it, const char *path)
 {
 	check_grow((void **)&tree->items, tree->n, &tree->size, sizeof(it));
 	it.path = check_strdup(path);
@@ -62,7 +62,7 @@ static struct item describe(const struct stat *st, const char *path)
 }
 
 static void scan_directory(struct list *tree, const char *parent,
-			   const char *label)
+			   const char *label, const char *skipped)
 {
 	const int fd =
 		path_open_below(tree->fd, parent, O_RDONLY | O_DIRECTORY);
@@ -75,7 +75,8 @@ static void scan_directory(struct list *tree, const char *parent,
 		char path[LIST_PATH_MAX];
 		struct stat st;
 
-		if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0) {
+		if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0 ||
+		    strcmp(name, skipped) == 0) {
 			continue;
 		}
 		if (snprintf(path, sizeof(path), "%s/%s", parent, name) >=
@@ -87,7 +88,7 @@ static void scan_directory(struct list *tree, const char *parent,
 				label);
 		}
 		if (fstatat(fd, name, &st, AT_SYMLINK_NOFOLLOW) == 0) {
-			append(tree, describe(&st, path), path);
+			list_append(tree, describe(&st, path), path);
 		} else if (errno != ENOENT) {
 			break;
 		}
@@ -102,7 +103,7 @@ static int compare_paths(const void *a, const void *b)
 		      ((const struct item *)b)->path);
 }
 
-struct list list_scan(int fd, const char *label)
+struct list list_scan_without(int fd, const char *label, const char *skipped)
 {
 	struct list tree = {.fd = fd};
 	struct stat st;
@@ -112,14 +113,20 @@ struct list list_scan(int fd, const char *label)
 	}
 	step_must_syscall(fstat(step_must_errno(fd, "open", label), &st),
 			  "open", label);
-	append(&tree, describe(&st, "."), ".");
+	list_append(&tree, describe(&st, "."), ".");
 	for (size_t i = 0; i < tree.n; i++) {
 		if (S_ISDIR(tree.items[i].mode)) {
-			scan_directory(&tree, tree.items[i].path, label);
+			scan_directory(&tree, tree.items[i].path, label,
+				       skipped);
 		}
 	}
 	qsort(tree.items, tree.n, sizeof(struct item), compare_paths);
 	return tree;
+}
+
+struct list list_scan(int fd, const char *label)
+{
+	return list_scan_without(fd, label, "");
 }
 
 static uint64_t checksum(const struct list *tree)
@@ -152,7 +159,7 @@ struct list list_load(const char *file)
 	}
 	while (fread(&it, NUMBERS_SIZE, 1, f) == 1 &&
 	       getdelim(&path, &size, '\0', f) > 0) {
-		append(&tree, it, path);
+		list_append(&tree, it, path);
 	}
 	if (tree.n == 0 || header.version != FORMAT_VERSION ||
 	    header.checksum != checksum(&tree)) {
@@ -206,6 +213,21 @@ uint64_t list_digest(const struct list *tree)
 		const uint64_t all[] = {
 			digest, it->stamp, it->mode, it->uid,
 			XXH3_64bits(it->path, strlen(it->path))};
+
+		digest = XXH3_64bits(all, sizeof(all));
+	}
+	return digest;
+}
+
+uint64_t list_contents(const struct list *tree)
+{
+	uint64_t digest = 0;
+
+	LIST_EACH (it, tree) {
+		const uint64_t all[] = {
+			digest,   it->hash,
+			it->mode, it->uid,
+			it->gid,  XXH3_64bits(it->path, strlen(it->path))};
 
 		digest = XXH3_64bits(all, sizeof(all));
 	}
@@ -296,6 +318,16 @@ static uint64_t copy_contents(const struct item *it, int from, const char *to)
 	return hash;
 }
 
+void item_read_link(int root, const char *path, char target[PATH_MAX])
+{
+	const char *name;
+	const int parent = item_open_parent(root, path, &name);
+	const ssize_t n = readlinkat(parent, name, target, PATH_MAX - 1);
+
+	target[MAX(n, 0)] = '\0';
+	(void)close(parent);
+}
+
 static uint64_t copy_link(const struct item *it, int from, const char *to)
 {
 	char target[PATH_MAX] = "";
@@ -308,36 +340,73 @@ static uint64_t copy_link(const struct item *it, int from, const char *to)
 	return XXH3_64bits(target, strlen(target));
 }
 
-uint64_t item_copy(const struct item *it, int root, const char *path,
-		   const char *to)
+void item_set_attributes(const struct item *it, const char *path)
 {
 	const struct timespec times[] = {
 		{.tv_nsec = UTIME_OMIT},
 		{(time_t)it->mtime_s, (long)it->mtime_ns}};
-	const bool is_link = S_ISLNK(it->mode);
+	const mode_t bits =
+		S_ISDIR(it->mode) ? ALLPERMS : ACCESSPERMS | S_ISVTX;
+
+	if (lchown(path, (uid_t)it->uid, (gid_t)it->gid) != 0 ||
+	    (!S_ISLNK(it->mode) && chmod(path, (mode_t)it->mode & bits) != 0) ||
+	    utimensat(AT_FDCWD, path, times, AT_SYMLINK_NOFOLLOW) != 0) {
+		step_must_syscall(-1, "copy the attributes of", it->path);
+	}
+}
+
+/* Returns a descriptor or a negative errno. A directory needs neither. */
+static int open_item(const struct item *it, int root, const char *path)
+{
+	if (S_ISDIR(it->mode)) {
+		return -EISDIR;
+	}
+	return path_open_below(
+		root, path, S_ISLNK(it->mode) ? O_PATH : O_RDONLY | O_NONBLOCK);
+}
+
+/* Closes `from`, the result of open_item(). `to` may be NULL. */
+static uint64_t copy_item(const struct item *it, int from, const char *to)
+{
 	uint64_t hash = 0;
 
 	if (!S_ISDIR(it->mode)) {
-		const int from = path_open_below(
-			root, path, is_link ? O_PATH : O_RDONLY | O_NONBLOCK);
-
 		step_must_errno(from, "read", it->path);
-		hash = is_link ? copy_link(it, from, to)
-			       : copy_contents(it, from, to);
+		hash = S_ISLNK(it->mode) ? copy_link(it, from, to)
+					 : copy_contents(it, from, to);
 		(void)close(from);
 	} else if (to != NULL) {
 		step_must_syscall(mkdir(to, 0700), "copy", it->path);
 	}
-	if (to != NULL &&
-	    (lchown(to, (uid_t)it->uid, (gid_t)it->gid) != 0 ||
-	     (!is_link && chmod(to, it->mode & (ACCESSPERMS | S_ISVTX)) != 0) ||
-	     utimensat(AT_FDCWD, to, times, AT_SYMLINK_NOFOLLOW) != 0)) {
-		step_must_syscall(-1, "copy the attributes of", it->path);
+	if (to != NULL) {
+		item_set_attributes(it, to);
 	}
 	return hash;
+}
+
+uint64_t item_copy(const struct item *it, int root, const char *path,
+		   const char *to)
+{
+	return copy_item(it, open_item(it, root, path), to);
 }
 
 uint64_t item_hash(const struct item *it, int root, const char *path)
 {
 	return item_copy(it, root, path, NULL);
+}
+
+bool item_copy_local(struct item *it, int root, const char *to)
+{
+	const int from = item_can_be_copied(it) ? open_item(it, root, it->path)
+						: -ENOENT;
+	struct stat st;
+
+	if (from == -ENOENT) {
+		return false;
+	}
+	if (from >= 0 && fstat(from, &st) == 0) {
+		it->size = (uint64_t)st.st_size;
+	}
+	it->hash = copy_item(it, from, to);
+	return true;
 }

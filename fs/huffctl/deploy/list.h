@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include <limits.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -32,6 +33,7 @@ struct list {
 	size_t size;
 	uint64_t origin; /* Identifies the cluster and the source's path. */
 	int fd;          /* Of the root, after list_scan(). */
+	bool is_closed;  /* The root has less access for a parent's sake. */
 };
 
 #define LIST_EACH(it, tree)                                                    \
@@ -40,6 +42,12 @@ struct list {
 
 /* Lists the directory `fd`. For -ENOENT, the tree is empty. */
 struct list list_scan(int fd, const char *label);
+
+/* Does the same, but leaves out whatever has the name `skipped`. */
+struct list list_scan_without(int fd, const char *label, const char *skipped);
+
+/* The caller keeps the order of the paths. */
+void list_append(struct list *tree, struct item it, const char *path);
 
 /* A missing file holds the empty tree. Saving is atomic and durable. */
 struct list list_load(const char *file);
@@ -50,6 +58,7 @@ struct item *list_find(const struct list *tree, const char *path);
 struct item *list_parent(const struct list *tree, const char *path);
 
 uint64_t list_digest(const struct list *tree);   /* Of the stamps. */
+uint64_t list_contents(const struct list *tree); /* Of item_equals(). */
 uint64_t list_revision(const struct list *tree); /* The highest. */
 
 /* Returns false for devices, FIFOs and sockets. */
@@ -70,3 +79,16 @@ uint64_t item_hash(const struct item *it, int root, const char *path);
 /* Does the same, and creates a copy at `to` with the item's attributes. */
 uint64_t item_copy(const struct item *it, int root, const char *path,
 		   const char *to);
+
+/*
+ * Copies a file of the directory, which its service may have replaced since the
+ * scan, and updates it->size and it->hash. `to` may be NULL. Returns false if
+ * the file is gone, or cannot be copied.
+ */
+bool item_copy_local(struct item *it, int root, const char *to);
+
+/* Gives `path` the item's owner, mode and time. */
+void item_set_attributes(const struct item *it, const char *path);
+
+/* After an error, the target is empty. */
+void item_read_link(int root, const char *path, char target[PATH_MAX]);

@@ -38,6 +38,39 @@ static void add_note(char notes[NOTES_MAX], size_t *n, const char *kind,
 	}
 }
 
+static void note_links(const struct deployment *d, const struct list *local,
+		       char notes[NOTES_MAX])
+{
+	char target[PATH_MAX];
+	size_t n = 0;
+
+	LIST_EACH (it, local) {
+		if (!S_ISLNK(it->mode) || d->source.mount[0] == '\0') {
+			continue;
+		}
+		item_read_link(local->fd, it->path, target);
+		if (path_is_within(target, d->source.mount)) {
+			add_note(notes, &n, "link into the mount", d->directory,
+				 it);
+		}
+	}
+}
+
+static void note_service(const struct deployment *d, char notes[NOTES_MAX])
+{
+	const char *state = reload_property(d, "ActiveState");
+
+	if (strcmp(state, "inactive") == 0) {
+		(void)snprintf(notes, NOTES_MAX,
+			       "stopped service: %s only gets its files\n",
+			       d->service);
+	} else if (strcmp(state, "failed") == 0) {
+		(void)snprintf(notes, NOTES_MAX,
+			       "failed service: see journalctl -u %s\n",
+			       d->service);
+	}
+}
+
 void notes_collect(void *deployment)
 {
 	struct deployment *d = deployment;
@@ -52,7 +85,9 @@ void notes_collect(void *deployment)
 	step_must_syscall(chdir(d->work), "enter", d->work);
 	base = list_load(WORK_BASE);
 	d->outcome.deployed = list_revision(&base);
+	note_service(d, notes);
 	local = place_scan(d);
+	note_links(d, &local, notes);
 	LIST_EACH (it, &base) {
 		if (list_find(&local, it->path) != NULL) {
 			if (is_edited(it, &local)) {
@@ -80,6 +115,24 @@ void notes_collect(void *deployment)
 	}
 }
 
+/* Whoever edits the source through such a link changes the local file. */
+static void warn_of_links(const struct deployment *d, const struct list *offer)
+{
+	char target[PATH_MAX];
+
+	LIST_EACH (it, offer) {
+		if (!S_ISLNK(it->mode)) {
+			continue;
+		}
+		item_read_link(AT_FDCWD, stage_path(WORK_STAGE, it), target);
+		if (path_is_within(target, d->directory)) {
+			output_note(
+				"%s%s leads to the local %s. Make that link relative before you edit through it.",
+				d->source_text, it->path + 1, target);
+		}
+	}
+}
+
 void notes_preview(const struct deployment *d)
 {
 	static struct list offer; /* The three own memory until the exit. */
@@ -90,6 +143,7 @@ void notes_preview(const struct deployment *d)
 	offer = list_load(WORK_OFFER);
 	base = stage_load_base(&offer);
 	local = place_scan(d);
+	warn_of_links(d, &offer);
 	output_note("This will:");
 	LIST_EACH (it, &local) {
 		const struct item *shared = list_find(&offer, it->path);

@@ -113,10 +113,15 @@ void place_check(const struct deployment *d)
 	}
 	check_mounts(d->directory);
 	check_parents(d->directory);
-	if (lstat(d->directory, &st) == 0 && !S_ISDIR(st.st_mode)) {
-		REFUSE("%s is a %s; put a directory in its place", d->directory,
-		       S_ISLNK(st.st_mode) ? "symbolic link" : "file");
+	if (lstat(d->directory, &st) != 0 || S_ISDIR(st.st_mode)) {
+		return;
 	}
+	if (S_ISLNK(st.st_mode)) {
+		REFUSE("%s is a symbolic link; put a directory in its place",
+		       d->directory);
+	}
+	REFUSE("%s is a file; deploy a directory that has a copy of it, with --reload 'cp %s %s'",
+	       d->directory, strrchr(d->directory, '/') + 1, d->directory);
 }
 
 void place_enter(struct deployment *d)

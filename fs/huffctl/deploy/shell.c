@@ -1,13 +1,13 @@
-/* Runs the check and the reload under timeout(1), which kills their children.
- */
+/* Runs the check or the reload, in a process group of its own. */
 #include <ctype.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <sched.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mount.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -16,15 +16,22 @@
 
 enum { TAIL_MAX = 400, POLL_MS = 10 };
 
+/*
+ * Makes the kernel kill `group` when the step ends, or none for 0. Whichever
+ * end of this pipe closes first raises the I/O signal of the other.
+ */
+static void kill_at_exit(const int ends[2], pid_t group)
+{
+	for (int i = 0; i < 2; i++) {
+		(void)fcntl(ends[i], F_SETOWN, -group);
+		(void)fcntl(ends[i], F_SETSIG, SIGKILL);
+		(void)fcntl(ends[i], F_SETFL, O_ASYNC);
+	}
+}
+
 static _Noreturn void execute(const struct deployment *d, const char *command,
 			      const char *candidate, int output)
 {
-	char seconds[32];
-
-	(void)snprintf(seconds, sizeof(seconds), "%.3f",
-		       (double)d->timeout_ms / 1000);
-	(void)setsid();
-	(void)prctl(PR_SET_PDEATHSIG, SIGTERM);
 	(void)dup2(output, STDOUT_FILENO);
 	(void)dup2(output, STDERR_FILENO);
 	if (candidate != NULL &&
@@ -35,11 +42,26 @@ static _Noreturn void execute(const struct deployment *d, const char *command,
 	} else if (chdir(d->directory) != 0) {
 		perror(d->directory);
 	} else {
-		(void)execlp("timeout", "timeout", "-sKILL", seconds, "/bin/sh",
-			     "-c", command, NULL);
-		perror("cannot run timeout");
+		(void)execl("/bin/sh", "/bin/sh", "-c", command, NULL);
+		perror("cannot run /bin/sh");
 	}
 	_exit(1);
+}
+
+/* A process that a reload has started would die of SIGPIPE without a reader. */
+static void discard_later_output(int fd)
+{
+	struct pollfd ended = {.fd = fd};
+
+	if (poll(&ended, 1, 0) == 0 && fork() == 0) {
+		(void)setsid();
+		(void)dup2(fd, STDIN_FILENO);
+		closefrom(STDERR_FILENO + 1);
+		if (chdir("/") == 0) {
+			(void)execlp("cat", "cat", NULL);
+		}
+		_exit(1);
+	}
 }
 
 /* Keeps the end of the output as one line. One read empties the pipe. */
@@ -69,32 +91,11 @@ static void collect(int fd, char tail[TAIL_MAX + 1])
 	}
 }
 
-bool shell_run(const struct deployment *d, const char *command,
-	       const char *candidate, struct err *err)
+static int explain(const char *tail, int status, struct err *err)
 {
-	const uint64_t deadline_ms = clock_ms() + d->timeout_ms;
-	char tail[TAIL_MAX + 1] = "";
-	int status = -1;
-	int output[2];
-	pid_t pid;
-	int len;
+	const int len = (int)strlen(tail);
 
-	(void)signal(SIGCHLD, SIG_DFL);
-	step_must_syscall(pipe2(output, O_CLOEXEC), "run", command);
-	pid = step_must_syscall(fork(), "run", command);
-	if (pid == 0) {
-		execute(d, command, candidate, output[1]);
-	}
-	while (waitpid(pid, &status, WNOHANG) == 0) {
-		collect(output[0], tail);
-	}
-	collect(output[0], tail);
-	len = (int)strlen(tail);
-	if (clock_ms() >= deadline_ms) {
-		err_set(err, ERR_EXIT_FAILURE,
-			"the command did not end within %g s",
-			(double)d->timeout_ms / 1000);
-	} else if (len > 0) {
+	if (len > 0) {
 		err_set(err, ERR_EXIT_FAILURE, "%.*s",
 			len - (tail[len - 1] == ' '), tail);
 	} else if (WIFEXITED(status)) {
@@ -104,5 +105,45 @@ bool shell_run(const struct deployment *d, const char *command,
 	} else {
 		err_set(err, ERR_EXIT_FAILURE, "the command was killed");
 	}
-	return status == 0;
+	return -EIO;
+}
+
+int shell_run(const struct deployment *d, const char *command,
+	      const char *candidate, struct err *err)
+{
+	const uint64_t deadline_ms = clock_ms() + d->timeout_ms;
+	char tail[TAIL_MAX + 1] = "";
+	bool is_late = false;
+	int status = -1;
+	int output[2];
+	int guard[2];
+	pid_t pid;
+
+	(void)signal(SIGCHLD, SIG_DFL);
+	step_must_syscall(pipe2(output, O_CLOEXEC), "run", command);
+	step_must_syscall(pipe2(guard, O_CLOEXEC), "run", command);
+	pid = step_must_syscall(fork(), "run", command);
+	if (pid == 0) {
+		kill_at_exit(guard, setsid());
+		execute(d, command, candidate, output[1]);
+	}
+	while (!is_late && waitpid(pid, &status, WNOHANG) == 0) {
+		collect(output[0], tail);
+		is_late = clock_ms() >= deadline_ms;
+	}
+	(void)close(output[1]);
+	collect(output[0], tail);
+	if (!is_late && candidate == NULL) {
+		kill_at_exit(guard, 0);
+		discard_later_output(output[0]);
+	}
+	(void)close(guard[0]);
+	(void)close(guard[1]);
+	(void)close(output[0]);
+	if (is_late) {
+		return FAIL_WITH(-ETIMEDOUT, err, ERR_EXIT_FAILURE,
+				 "the command did not end within %g s",
+				 (double)d->timeout_ms / 1000);
+	}
+	return status == 0 ? 0 : explain(tail, status, err);
 }

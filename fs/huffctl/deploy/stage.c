@@ -20,8 +20,11 @@ enum { SETTLE_MS = 1000, SETTLE_TICK_MS = 100 };
 
 /* ---- The listing ------------------------------------------------------- */
 
-static void close_like_parents(struct item *top, int root, const char *path)
+/* Returns whether it has changed `top`. */
+static bool close_like_parents(struct item *top, int root, const char *path)
 {
+	const struct item given = *top;
+
 	for (size_t len = 0; path[len] != '\0';
 	     len += 1 + strcspn(path + len + 1, "/")) {
 		char parent[PATH_MAX];
@@ -43,6 +46,7 @@ static void close_like_parents(struct item *top, int root, const char *path)
 			top->uid = 0;
 		}
 	}
+	return !item_equals(top, &given);
 }
 
 /* Vim's swap file would reload the service every few seconds during an edit. */
@@ -70,7 +74,7 @@ struct list stage_list_source(const struct path *source, int root)
 			  "%s is no directory, or its path has a symbolic link",
 			  label);
 	}
-	tree = list_scan(fd, label);
+	tree = list_scan_without(fd, label, ".git");
 	LIST_EACH (it, &tree) {
 		if (fnmatch(WORK_PATTERN, it->path, 0) == 0) {
 			step_fail(
@@ -89,7 +93,8 @@ struct list stage_list_source(const struct path *source, int root)
 		step_fail(ERR_EXIT_FAILURE, "%s %s", label,
 			  fd < 0 ? "is missing" : "has no files");
 	}
-	close_like_parents(&tree.items[0], root, source->relative);
+	tree.is_closed =
+		close_like_parents(&tree.items[0], root, source->relative);
 	return tree;
 }
 
@@ -182,6 +187,46 @@ static void confirm_removals(const struct deployment *d,
 	}
 }
 
+static bool has_visible_files(const struct list *tree)
+{
+	LIST_EACH (it, tree) {
+		if (!S_ISDIR(it->mode) && it->path[strlen("./")] != '.') {
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Refuses the changes that only a reset may make. */
+static void guard_base(const struct deployment *d, const struct list *base,
+		       const struct list *offer, const struct list *local)
+{
+	const struct item *top = offer->items;
+
+	if (base->n == 0 || local->n == 0) {
+		step_fail(
+			ERR_EXIT_FAILURE,
+			"%s %s; use huffctl deploy add or remove on its machine",
+			d->directory,
+			local->n == 0 ? "is missing"
+				      : "came from another cluster or source");
+	}
+	if (has_visible_files(base) && !has_visible_files(offer)) {
+		step_fail(
+			ERR_EXIT_FAILURE,
+			"%s has no files but hidden ones; put the others back, or repeat huffctl deploy add",
+			d->source_text);
+	}
+	if (offer->is_closed &&
+	    ((base->items->mode & ~top->mode & (S_IRWXG | S_IRWXO)) != 0 ||
+	     (base->items->uid != top->uid && top->uid == 0))) {
+		step_fail(
+			ERR_EXIT_FAILURE,
+			"a parent of %s now keeps out users who can read %s; restore its mode, or repeat huffctl deploy add to close the copy too",
+			d->source_text, d->directory);
+	}
+}
+
 /* ---- The files --------------------------------------------------------- */
 
 const char *stage_path(const char *stage, const struct item *it)
@@ -209,8 +254,37 @@ static uint64_t read_revision(const struct list *offer, const struct item *it)
 	return strtoull(text, NULL, 10);
 }
 
+/* A link into the source would make the service depend on the mount. */
+static void redirect_link(const struct deployment *d, struct item *it,
+			  const char *staged)
+{
+	char relative[2 * PATH_MAX];
+	char target[PATH_MAX];
+	char source[2 * PATH_MAX];
+	char *end = relative;
+	const char *rest;
+
+	(void)snprintf(source, sizeof(source), "%s/%s", d->source.mount,
+		       d->source.relative);
+	item_read_link(AT_FDCWD, staged, target);
+	if (!path_is_within(target, source) || path_is_ambiguous(target)) {
+		return;
+	}
+	for (const char *c = it->path + strlen("./"); *c != '\0'; c++) {
+		end = *c == '/' ? stpcpy(end, "../") : end;
+	}
+	rest = target + strlen(source);
+	rest += strspn(rest, "/");
+	(void)stpcpy(end, *rest == '\0' ? "." : rest);
+	step_must_syscall(unlink(staged), "copy", it->path);
+	step_must_syscall(symlink(relative, staged), "copy", it->path);
+	item_set_attributes(it, staged);
+	it->hash = item_hash(it, AT_FDCWD, staged);
+}
+
 /* Puts the file into `new`, and sets its hash. */
-static void fetch(const struct list *offer, struct item *it)
+static void fetch(const struct deployment *d, const struct list *offer,
+		  struct item *it)
 {
 	char path[NAME_MAX];
 
@@ -220,20 +294,23 @@ static void fetch(const struct list *offer, struct item *it)
 	}
 	if (rename(stage_path(WORK_STAGE, it), path) == 0) {
 		it->hash = item_hash(it, AT_FDCWD, path);
-		return;
+	} else {
+		it->hash = item_copy(it, offer->fd, it->path, path);
 	}
-	it->hash = item_copy(it, offer->fd, it->path, path);
+	if (S_ISLNK(it->mode)) {
+		redirect_link(d, it, path);
+	}
 }
 
 /* A file also needs those of its parents that were removed or replaced here. */
-static void make_due(const struct list *offer, const struct list *local,
-		     struct item *it)
+static void make_due(const struct deployment *d, const struct list *offer,
+		     const struct list *local, struct item *it)
 {
 	while (!it->is_due) {
 		const struct item *parent = list_parent(local, it->path);
 
 		it->is_due = true;
-		fetch(offer, it);
+		fetch(d, offer, it);
 		if (parent != NULL && S_ISDIR(parent->mode)) {
 			return;
 		}
@@ -250,15 +327,11 @@ void stage_fetch(void *deployment)
 
 	place_check(d);
 	local = place_scan(d);
-	if (!d->resets && base.origin != 0 && (base.n == 0 || local.n == 0)) {
-		step_fail(
-			ERR_EXIT_FAILURE,
-			"%s %s; use huffctl deploy add or remove on its machine",
-			d->directory,
-			local.n == 0 ? "is missing"
-				     : "came from another cluster or source");
+	if (!d->resets && base.origin != 0) {
+		guard_base(d, &base, &offer, &local);
 	}
 	if (!d->resets && list_digest(&base) == d->outcome.digest) {
+		d->contents = list_contents(&base);
 		return;
 	}
 	remove_tree(WORK_NEW);
@@ -267,17 +340,19 @@ void stage_fetch(void *deployment)
 	LIST_EACH (it, &offer) {
 		const struct item *old = list_find(&base, it->path);
 
-		if (old != NULL && old->stamp == it->stamp) {
+		/* Release 0.8.0 did not redirect links. */
+		if (old != NULL && old->stamp == it->stamp &&
+		    !S_ISLNK(it->mode)) {
 			it->hash = old->hash;
 			it->revision = old->revision;
 		} else {
-			fetch(&offer, it);
+			fetch(d, &offer, it);
 			it->revision = read_revision(&offer, it);
 		}
 		d->has_changes |= !item_equals(it, old);
 		if ((d->resets || !item_equals(it, old)) &&
 		    !item_is_at(it, local.fd)) {
-			make_due(&offer, &local, it);
+			make_due(d, &offer, &local, it);
 		}
 	}
 	step_sync();
@@ -286,6 +361,7 @@ void stage_fetch(void *deployment)
 	confirm_removals(d, &base, &offer);
 	list_save(&offer, WORK_OFFER);
 	d->offered = list_revision(&offer);
+	d->contents = list_contents(&offer);
 	if (!d->has_changes) {
 		work_rename(d, WORK_OFFER, WORK_BASE);
 		remove_tree(WORK_STAGE);

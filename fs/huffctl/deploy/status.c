@@ -1,4 +1,4 @@
-/* The command deploy status, which judges the reports by rule 11. */
+/* The command deploy status, which judges the reports by rule 13. */
 #include "fs/huffctl/deploy/status.h"
 
 #include <errno.h>
@@ -85,42 +85,70 @@ static int compare_rows(const void *left, const void *right)
 	return order != 0 ? order : (int)(a->member - b->member);
 }
 
+/* Finds or adds this machine's row. Returns NULL if there is no room. */
+static struct board_row *own_row(struct board *b, const char *directory)
+{
+	struct board_row *row = b->rows;
+
+	for (; row < b->rows + b->n; row++) {
+		if (row->member->is_self &&
+		    strcmp(row->directory, directory) == 0) {
+			return row;
+		}
+	}
+	if (b->n == BOARD_ROWS_MAX) {
+		return NULL;
+	}
+	*row = (struct board_row){0};
+	(void)text_escape(row->directory, PATH_MAX, directory,
+			  strlen(directory), TEXT_MESSAGE);
+	b->n += report_find(&b->node, b->node.id, &row->member) == 0;
+	return row;
+}
+
 /*
  * Adds what only this machine knows: the local edits of the last minute, and a
  * stopped deployment whose registration was deleted.
  */
-static void add_local(const char *directory, void *board)
+static void add_local(const struct deploy_unit *unit, void *board)
 {
 	struct deployment *d = step_share(sizeof(*d));
 	struct board *b = board;
-	struct board_row *row = b->rows;
+	struct board_row *row = own_row(b, unit->directory);
 
-	while (row < b->rows + b->n &&
-	       (!row->member->is_self ||
-		strcmp(row->directory, directory) != 0)) {
-		row++;
-	}
-	if (row == b->rows + BOARD_ROWS_MAX) {
-		return;
-	}
-	if (row == b->rows + b->n) {
-		*row = (struct board_row){0};
-		(void)text_escape(row->directory, PATH_MAX, directory,
-				  strlen(directory), TEXT_MESSAGE);
-		b->n += report_find(&b->node, b->node.id, &row->member) == 0;
-	}
-	place_find(d, directory);
-	if (step_run(notes_collect, d, NULL, NULL) == 0) {
+	place_find(d, unit->directory);
+	d->service = unit->service;
+	(void)snprintf(d->source.mount, PATH_MAX, "%s", b->mount);
+	if (row != NULL && step_run(notes_collect, d, NULL, NULL) == 0) {
 		memcpy(row->outcome.notes, d->outcome.notes, NOTES_MAX);
 	}
 }
 
-/* Returns NULL after an error. Owns: the caller releases its `digests`. */
-static struct survey *gather(const char *mount, uint64_t wait_ms,
+static void add_all_local(struct board *b)
+{
+	struct board_row *row = NULL;
+	struct err err;
+
+	if (deploy_unit_each(b->mount, add_local, b, &err) != 0) {
+		row = own_row(b, "?");
+	}
+	if (row != NULL) {
+		row->has_report = true;
+		(void)text_escape(row->outcome.problem, ERR_TEXT_MAX, err.text,
+				  strlen(err.text), TEXT_MESSAGE);
+	}
+}
+
+/*
+ * If it `extends`, the wait begins anew with each answer, because members may
+ * take turns. Returns NULL after an error. Owns: the caller releases `digests`.
+ */
+static struct survey *gather(const char *mount, uint64_t wait_ms, bool extends,
 			     struct err *err)
 {
 	const int64_t revision = control_catch_up(mount, err);
-	const uint64_t deadline_ms = clock_ms() + wait_ms;
+	uint64_t deadline_ms = clock_ms() + wait_ms;
+	size_t fewest_n = SIZE_MAX;
 	struct survey *s = step_share(sizeof(*s));
 	struct board *b = &s->board;
 
@@ -129,14 +157,17 @@ static struct survey *gather(const char *mount, uint64_t wait_ms,
 	s->digests = json_object();
 	while (revision >= 0 && step_run(board_read, b, mount, err) == 0) {
 		const bool is_late = clock_ms() >= deadline_ms;
-		bool is_settled = true;
+		size_t awaited_n = 0;
 
 		for (size_t i = 0; i < b->n; i++) {
-			is_settled &= !b->rows[i].member->online ||
-				      is_current(s, &b->rows[i]);
+			awaited_n += b->rows[i].member->online &&
+				     !is_current(s, &b->rows[i]);
 		}
-		if (is_settled || is_late) {
-			deploy_unit_each(mount, add_local, b);
+		if (extends && awaited_n > 0 && awaited_n < fewest_n) {
+			fewest_n = awaited_n;
+			deadline_ms = clock_ms() + wait_ms;
+		} else if (awaited_n == 0 || is_late) {
+			add_all_local(b);
 			qsort(b->rows, b->n, sizeof(b->rows[0]), compare_rows);
 			return s;
 		}
@@ -175,7 +206,7 @@ int deploy_status(const struct arguments *args)
 	if (args->timeout != NULL) {
 		(void)parse_timeout(args->timeout, &wait_ms);
 	}
-	s = gather(args->mount, wait_ms, &err);
+	s = gather(args->mount, wait_ms, args->timeout == NULL, &err);
 	if (s == NULL) {
 		return output_error(&err);
 	}
@@ -224,7 +255,7 @@ bool deploy_diagnose(const char *mount, const struct report *node,
 		.level = FINDING_WARNING,
 		.topic = "deploy",
 		.remedy = "Run \"huffctl deploy status\" as root."};
-	s = gather(mount, WAIT_MS, &err);
+	s = gather(mount, WAIT_MS, true, &err);
 	if (s == NULL) {
 		if (err.exit_status == ERR_EXIT_DENIED) {
 			out->level = FINDING_NOTE;

@@ -1,31 +1,14 @@
-/* Applies the stage to the candidate and the directory; see rules 5 to 9. */
+/* Renames staged files into a tree, and removes others; see rules 6 to 9. */
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "fs/huffctl/deploy/deployment.h"
 #include "store/base/file.h"
-
-/* From this size on, the next check reuses the candidate. */
-enum { REUSED_FILES_MIN = 1000 };
-
-/* Directories grow by new names, and saved copies need their parents. */
-enum {
-	RESERVE_BYTES = 64 * 1024,
-	RESERVE_FOR_NAME = 512,
-	RESERVE_FOR_DIRECTORY = 8192
-};
-
-struct switching {
-	struct list base;
-	struct list next;
-	int root;
-	bool is_trial; /* The root is the candidate, and the stage must stay. */
-	char saved[NAME_MAX]; /* A new directory for this switch's copies. */
-};
 
 /* A file that `stays` keeps its name until its successor takes that. */
 static void save_if_local(const struct switching *s, const char *path,
@@ -112,9 +95,28 @@ static void set_access(const struct item *it, int parent, const char *name)
 	(void)close(fd);
 }
 
+/* Some services, such as BIND, skip a file that is not newer than the last. */
+static void make_newer(const struct switching *s, const struct item *it,
+		       int parent, const char *name)
+{
+	struct timespec times[] = {{.tv_nsec = UTIME_OMIT}, {0}};
+	struct stat old = {.st_mtime = 0};
+
+	(void)fstatat(parent, name, &old, AT_SYMLINK_NOFOLLOW);
+	if (s->renews_times ||
+	    (old.st_mode != 0 && (time_t)it->mtime_s <= old.st_mtime)) {
+		(void)clock_gettime(CLOCK_REALTIME, &times[1]);
+		times[1].tv_sec = MAX(times[1].tv_sec,
+				      MIN(old.st_mtime, INT64_MAX - 1) + 1);
+		step_must_syscall(utimensat(AT_FDCWD, stage_path(s->stage, it),
+					    times, AT_SYMLINK_NOFOLLOW),
+				  "set the time of", it->path);
+	}
+}
+
 static void put(const struct switching *s, const struct item *it)
 {
-	const char *staged = stage_path(WORK_STAGE, it);
+	const char *staged = stage_path(s->stage, it);
 	const char *name;
 	const int parent = item_open_parent(s->root, it->path, &name);
 	mode_t mode;
@@ -127,6 +129,9 @@ static void put(const struct switching *s, const struct item *it)
 		set_access(it, parent, name);
 		(void)close(parent);
 		return;
+	}
+	if (!s->is_trial) {
+		make_newer(s, it, parent, name);
 	}
 	if (S_ISDIR(mode)) {
 		remove_below(s, it->path);
@@ -145,155 +150,67 @@ static void put(const struct switching *s, const struct item *it)
 	(void)close(parent);
 }
 
-static void apply(const struct switching *s)
+void switch_apply(const struct switching *s)
 {
 	LIST_EACH (it, &s->next) {
 		if (it->is_due &&
-		    mode_at(AT_FDCWD, stage_path(WORK_STAGE, it)) != 0) {
+		    mode_at(AT_FDCWD, stage_path(s->stage, it)) != 0) {
 			put(s, it);
 		}
 	}
 	remove_below(s, ".");
 }
 
-/* Deletes whatever differs from the directory in an earlier candidate. */
-static void trim_candidate(const struct list *local)
+void switch_directory(const struct deployment *d, struct switching *s)
 {
-	const struct list old = list_scan(
-		path_open(".", WORK_CANDIDATE, O_RDONLY), "the candidate");
-	char path[PATH_MAX];
+	unsigned serial = 0;
 
-	LIST_EACH (it, &old) {
-		struct item *wanted = list_find(local, it->path);
-
-		if (wanted != NULL && item_can_be_copied(wanted)) {
-			wanted->hash = item_hash(wanted, local->fd, it->path);
-			if (item_is_at(wanted, old.fd)) {
-				continue;
-			}
-		}
-		(void)snprintf(path, sizeof(path), WORK_CANDIDATE "%s",
-			       it->path + 1);
-		remove_tree(path);
-	}
-}
-
-/* Copies the directory, and applies the offer to that copy. */
-static void build_candidate(const struct deployment *d,
-			    const struct list *local)
-{
-	struct switching s = {.next = list_load(WORK_OFFER),
-			      .saved = WORK_TRIAL "/" WORK_SAVED,
-			      .is_trial = true};
-	char path[PATH_MAX];
-
-	s.base = stage_load_base(&s.next);
-	remove_tree(WORK_TRIAL);
-	step_must_syscall(mkdir(WORK_TRIAL, 0700), "write to", d->work);
-	trim_candidate(local);
-	LIST_EACH (it, local) {
-		(void)snprintf(path, sizeof(path), WORK_CANDIDATE "%s",
-			       it->path + 1);
-		if (item_can_be_copied(it) && mode_at(AT_FDCWD, path) == 0) {
-			item_copy(it, local->fd, it->path, path);
-		}
-	}
-	(void)mkdir(WORK_CANDIDATE, 0700);
-	s.root = step_must_syscall(open(WORK_CANDIDATE, O_RDONLY | O_CLOEXEC),
-				   "write to", d->work);
-	apply(&s);
-}
-
-void switch_check(void *deployment)
-{
-	const struct deployment *d = deployment;
-	struct list local;
-	struct err err;
-	bool passes;
-
-	if (d->check[0] == '\0') {
-		remove_tree(WORK_CANDIDATE);
-		return;
-	}
-	local = place_scan(d);
-	build_candidate(d, &local);
-	if (local.n == 0) { /* The candidate needs a mount point. */
-		step_must_syscall(mkdir(d->directory, 0700), "create",
-				  d->directory);
-	}
-	passes = shell_run(d, d->check, WORK_CANDIDATE, &err);
-	if (local.n == 0) {
-		(void)rmdir(d->directory);
-	}
-	if (local.n < REUSED_FILES_MIN) {
-		remove_tree(WORK_CANDIDATE);
-	}
-	if (!passes) {
-		step_fail(ERR_EXIT_FAILURE, "rejected %" PRIu64 ": %s",
-			  d->offered, err.text);
-	}
+	do {
+		(void)snprintf(s->saved, sizeof(s->saved), WORK_SAVED "/%04u",
+			       ++serial);
+	} while (work_has(s->saved));
+	(void)mkdir(d->directory, 0700);
+	s->root = step_must_errno(
+		path_open("/", d->directory + 1, O_RDONLY | O_DIRECTORY),
+		"open", d->directory);
+	switch_apply(s);
+	step_sync();
 }
 
 void switch_finish(void *deployment)
 {
 	const struct deployment *d = deployment;
-	struct switching s = {.next = list_load(WORK_NEXT)};
-	unsigned serial = 0;
+	struct switching s = {.next = list_load(WORK_NEXT),
+			      .stage = WORK_STAGE};
 
-	if (s.next.n == 0) {
-		return;
+	way_back_finish(d);
+	if (s.next.n > 0) {
+		s.base = stage_load_base(&s.next);
+		if (truncate(WORK_RESERVE, 0) == 0 || errno != ENOENT) {
+			work_rename(d, WORK_RESERVE, WORK_RELOAD);
+		}
+		switch_directory(d, &s);
+		work_rename(d, WORK_NEXT, WORK_BASE);
+		work_sync(d);
+		remove_tree(WORK_STAGE);
 	}
-	s.base = stage_load_base(&s.next);
-	do {
-		(void)snprintf(s.saved, sizeof(s.saved), WORK_SAVED "/%04u",
-			       ++serial);
-	} while (access(s.saved, F_OK) == 0);
-	if (truncate(WORK_RESERVE, 0) == 0 || errno != ENOENT) {
-		work_rename(d, WORK_RESERVE, WORK_RELOAD);
+	if (!way_back_exists()) {
+		way_back_drop();
 	}
-	(void)mkdir(d->directory, 0700);
-	s.root = step_must_errno(
-		path_open("/", d->directory + 1, O_RDONLY | O_DIRECTORY),
-		"open", d->directory);
-	apply(&s);
-	step_sync();
-	work_rename(d, WORK_NEXT, WORK_BASE);
-	work_sync(d);
-	remove_tree(WORK_STAGE);
 }
 
 void switch_commit(void *deployment)
 {
 	const struct deployment *d = deployment;
 	const struct list offer = list_load(WORK_OFFER);
-	const int fd = step_must_syscall(creat(WORK_RESERVE, 0600), "write to",
-					 d->work);
-	off_t bytes = RESERVE_BYTES;
 
 	if (!offer.items[0].is_due && access(d->directory, F_OK) != 0) {
 		step_fail(ERR_EXIT_FAILURE, "%s is missing since the check",
 			  d->directory);
 	}
-	LIST_EACH (it, &offer) {
-		bytes += it->is_due ? RESERVE_FOR_NAME : 0;
-		bytes += S_ISDIR(it->mode) ? RESERVE_FOR_DIRECTORY : 0;
-	}
-	step_must_errno(-posix_fallocate(fd, 0, bytes), "write to", d->work);
+	way_back_prepare(d, &offer);
+	work_reserve(d, WORK_RESERVE, &offer);
 	work_rename(d, WORK_OFFER, WORK_NEXT);
 	work_sync(d);
 	switch_finish(deployment);
-}
-
-void switch_reload(void *deployment)
-{
-	const struct deployment *d = deployment;
-	struct err err;
-
-	if (!work_has(WORK_RELOAD) || work_has(WORK_NEXT)) {
-		return;
-	}
-	if (d->reload[0] != '\0' && !shell_run(d, d->reload, NULL, &err)) {
-		step_fail(ERR_EXIT_FAILURE, "reload failed: %s", err.text);
-	}
-	step_must_syscall(unlink(WORK_RELOAD), "write to", d->work);
 }

@@ -1,6 +1,7 @@
 /* Handles the entries of the work directory; see work.h. */
 #include "fs/huffctl/deploy/work.h"
 
+#include <fcntl.h>
 #include <ftw.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -10,6 +11,13 @@
 #include "store/base/file.h"
 
 enum { OPEN_DIRECTORIES = 16 };
+
+/* Directories grow by new names, and saved copies need their parents. */
+enum {
+	RESERVE_BYTES = 64 * 1024,
+	RESERVE_FOR_NAME = 512,
+	RESERVE_FOR_DIRECTORY = 8192
+};
 
 bool work_has(const char *name)
 {
@@ -24,6 +32,21 @@ void work_rename(const struct deployment *d, const char *from, const char *to)
 void work_sync(const struct deployment *d)
 {
 	step_must_errno(file_sync_parent("./" WORK_LOCK), "sync", d->work);
+}
+
+void work_reserve(const struct deployment *d, const char *file,
+		  const struct list *tree)
+{
+	const int fd =
+		step_must_syscall(creat(file, 0600), "write to", d->work);
+	off_t bytes = RESERVE_BYTES;
+
+	LIST_EACH (it, tree) {
+		bytes += it->is_due ? RESERVE_FOR_NAME : 0;
+		bytes += S_ISDIR(it->mode) ? RESERVE_FOR_DIRECTORY : 0;
+	}
+	step_must_errno(-posix_fallocate(fd, 0, bytes), "write to", d->work);
+	(void)close(fd);
 }
 
 static int remove_one(const char *path, const struct stat *st, int type,
@@ -43,11 +66,15 @@ void remove_tree(const char *path)
 bool work_erase(const struct deployment *d)
 {
 	static const char *const names[] = {
-		WORK_OFFER,     WORK_OFFER ".tmp", WORK_BASE,    WORK_NEW,
-		WORK_STAGE,     WORK_TRIAL,        WORK_RESERVE, WORK_RELOAD,
-		WORK_CANDIDATE, WORK_LOCK};
+		WORK_OFFER,  WORK_BASE,      WORK_BEFORE, WORK_NEW,
+		WORK_STAGE,  WORK_CANDIDATE, WORK_TRIAL,  WORK_RESERVE,
+		WORK_RELOAD, WORK_KEPT,      WORK_EDIT,   WORK_LOCK};
+	char temporary[NAME_MAX];
 
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+		(void)snprintf(temporary, sizeof(temporary), "%s.tmp",
+			       names[i]);
+		remove_tree(temporary);
 		remove_tree(names[i]);
 	}
 	(void)rmdir(WORK_SAVED);

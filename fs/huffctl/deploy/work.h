@@ -2,10 +2,15 @@
  * The entries of a deployment's work directory, which is the current directory
  * of all steps. A listing (list.h) records the progress by its name:
  *
- *   Listing  Means                 After a crash             Becomes
- *   offer    staged                the directory is intact   next
- *   next     the switch has begun  the next attempt ends it  base
- *   base     deployed              nothing to do
+ *   Listing  Means                  After a crash             Becomes
+ *   offer    staged                 the directory is intact   next
+ *   next     the switch has begun   the next attempt ends it  base
+ *   base     deployed               nothing to do
+ *
+ * A listing of the directory as it was does the same for the way back:
+ *
+ *   before   the reload may fail    the reload is repeated    back, or nothing
+ *   back     a take-back has begun  the next attempt ends it  nothing
  */
 #pragma once
 
@@ -14,6 +19,8 @@
 #define WORK_OFFER     "offer"
 #define WORK_NEXT      "next"
 #define WORK_BASE      "base"
+#define WORK_BEFORE    "before"
+#define WORK_BACK      "back"
 
 #define WORK_NEW       "new"       /* The stage, until it is synced. */
 #define WORK_STAGE     "stage"     /* The offer's new files. */
@@ -22,6 +29,8 @@
 #define WORK_RESERVE   "reserve"   /* Space for the switch; becomes `reload`. */
 #define WORK_RELOAD    "reload"    /* Exists until a reload has succeeded. */
 #define WORK_SAVED     "saved" /* Local files that a switch has displaced. */
+#define WORK_KEPT      "kept"  /* The files of `before`; see way_back.c. */
+#define WORK_EDIT      "edit"  /* See edit.h. */
 #define WORK_LOCK      "lock"
 
 /* The work directory of /etc/nginx is /etc/.nginx.deploy. */
@@ -31,12 +40,17 @@
 #define WORK_PATTERN "*/.*" WORK_SUFFIX "/" WORK_BASE
 
 struct deployment;
+struct list;
 
 bool work_has(const char *name);
 
 /* Both end the step after an error. work_sync() makes the names durable. */
 void work_rename(const struct deployment *d, const char *from, const char *to);
 void work_sync(const struct deployment *d);
+
+/* Allocates a file with the space that a switch to `tree` may need. */
+void work_reserve(const struct deployment *d, const char *file,
+		  const struct list *tree);
 
 /* Removes a file or a tree, as far as possible. */
 void remove_tree(const char *path);

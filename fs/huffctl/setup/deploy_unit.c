@@ -10,12 +10,15 @@
 #include <unistd.h>
 
 #include "fs/huffctl/client/path.h"
+#include "fs/huffctl/output.h"
 #include "fs/huffctl/setup/service.h"
 #include "store/base/check.h"
 #include "store/base/file.h"
 #include "store/base/text.h"
+#include "store/format/value.h"
 
-#define PREFIX "huffleraft-deploy@"
+#define PREFIX        "huffleraft-deploy@"
+#define ONE_AT_A_TIME "--one-at-a-time"
 #define SYSTEMCTL(err, ...)                                                    \
 	service_run((const char *[]){"systemctl", __VA_ARGS__, NULL}, err)
 
@@ -79,6 +82,9 @@ int deploy_unit_start(const struct deploy_unit *unit, struct err *err)
 	print_value(f, "DEPLOY_CHECK", unit->check);
 	print_value(f, "DEPLOY_RELOAD", unit->reload);
 	(void)fprintf(f, "DEPLOY_TIMEOUT=%" PRIu64 "ms\n", unit->timeout_ms);
+	print_value(f, "DEPLOY_SERVICE", unit->service);
+	print_value(f, "DEPLOY_OPTIONS",
+		    unit->takes_turns ? ONE_AT_A_TIME : "");
 	CHECK(text_close(&stream) != NULL);
 	rv = file_make_directory(DEPLOY_UNIT_DIR, 0700, err);
 	if (rv == 0) {
@@ -121,44 +127,131 @@ void deploy_unit_forget(const char *directory)
 	}
 }
 
-static bool read_paths(const char *file, char source[PATH_MAX],
-		       char directory[PATH_MAX])
+bool deploy_unit_exists(const char *directory)
 {
-	char text[8 * PATH_MAX];
+	return access(file_of(directory), F_OK) == 0;
+}
 
-	return file_read_text(file, text, sizeof(text)) == 0 &&
-	       sscanf(text,
-		      "DEPLOY_SOURCE=\"%4095[^\"]\" DEPLOY_DIR=\"%4095[^\"]",
-		      source, directory) == 2 &&
-	       deploy_unit_name(directory) != NULL;
+/* Removes the quotes of an EnvironmentFile=. Returns false if one is open. */
+static bool unquote(char *value)
+{
+	const char *c = value + strspn(value, " \t");
+	char quote = '\0';
+
+	if (*c == '"' || *c == '\'') {
+		quote = *c++;
+	}
+	for (; *c != quote && *c != '\0'; c++) {
+		if (quote != '\'' && c[0] == '\\' && c[1] != '\0' &&
+		    strchr(DEPLOY_UNIT_SPECIAL, c[1]) != NULL) {
+			c++;
+		}
+		*value++ = *c;
+	}
+	if (*c != quote) {
+		return false;
+	}
+	*value = '\0';
+	return true;
+}
+
+/* The result points into a static buffer. Other variables are the user's. */
+static int read_unit(const char *file, struct deploy_unit *out, struct err *err)
+{
+	static char text[16 * PATH_MAX];
+	const char *timeout = "";
+	const char *options = "";
+	const struct {
+		const char *key;
+		const char **value;
+	} fields[] = {{"DEPLOY_SOURCE", &out->source},
+		      {"DEPLOY_DIR", &out->directory},
+		      {"DEPLOY_CHECK", &out->check},
+		      {"DEPLOY_RELOAD", &out->reload},
+		      {"DEPLOY_SERVICE", &out->service},
+		      {"DEPLOY_TIMEOUT", &timeout},
+		      {"DEPLOY_OPTIONS", &options}};
+	bool is_valid = file_read_text(file, text, sizeof(text)) == 0;
+
+	*out = (struct deploy_unit){"", "", "", "", "", 0, false};
+	for (char *rest = text; is_valid && rest != NULL;) {
+		char *value = strsep(&rest, "\r\n");
+		const char *key = strsep(&value, "=");
+
+		key += strspn(key, " \t");
+		for (size_t i = 0; i < ARRAY_SIZE(fields); i++) {
+			if (value != NULL && strcmp(key, fields[i].key) == 0) {
+				is_valid = unquote(value);
+				*fields[i].value = value;
+			}
+		}
+	}
+	out->takes_turns = strstr(options, ONE_AT_A_TIME) != NULL;
+	if (!is_valid || out->source[0] != '/' || out->directory[0] != '/' ||
+	    deploy_unit_name(out->directory) == NULL ||
+	    parse_timeout(timeout, &out->timeout_ms) != 0) {
+		return FAIL_WITH(
+			-EBADMSG, err, ERR_EXIT_FAILURE,
+			"cannot read a deployment from %s; repeat huffctl deploy add, or delete that file",
+			file);
+	}
+	return 0;
 }
 
 bool deploy_unit_source(const char *directory, char out[PATH_MAX])
 {
-	char unused[PATH_MAX];
+	struct deploy_unit unit;
 
-	return read_paths(file_of(directory), out, unused);
+	return read_unit(file_of(directory), &unit, NULL) == 0 &&
+	       snprintf(out, PATH_MAX, "%s", unit.source) < PATH_MAX;
 }
 
-void deploy_unit_each(const char *mount,
-		      void (*visit)(const char *directory, void *ctx),
-		      void *ctx)
+int deploy_unit_each(const char *mount,
+		     void (*visit)(const struct deploy_unit *unit, void *ctx),
+		     void *ctx, struct err *err)
 {
 	glob_t files = {.gl_pathc = 0};
 	char root[PATH_MAX];
+	int rv = 0;
 
 	if (realpath(mount, root) == NULL) {
 		(void)snprintf(root, sizeof(root), "%s", mount);
 	}
 	(void)glob(DEPLOY_UNIT_DIR "/*.conf", 0, NULL, &files);
 	for (size_t i = 0; root[0] != '\0' && i < files.gl_pathc; i++) {
-		char source[PATH_MAX];
-		char directory[PATH_MAX];
+		struct deploy_unit unit;
 
-		if (read_paths(files.gl_pathv[i], source, directory) &&
-		    path_is_within(source, root)) {
-			visit(directory, ctx);
+		if (read_unit(files.gl_pathv[i], &unit, err) != 0) {
+			rv = -EBADMSG;
+		} else if (path_is_within(unit.source, root)) {
+			visit(&unit, ctx);
 		}
 	}
 	globfree(&files);
+	return rv;
+}
+
+static void print_word(FILE *f, const char *prefix, const char *word)
+{
+	if (word[0] != '\0') {
+		(void)fprintf(f, "%s %s", prefix, output_word(word));
+	}
+}
+
+char *deploy_unit_command(const struct deploy_unit *unit)
+{
+	struct text_stream stream;
+	FILE *f = text_open(&stream);
+
+	print_word(f, "huffctl deploy add", unit->source);
+	print_word(f, "", unit->directory);
+	print_word(f, " --check", unit->check);
+	print_word(f, " --service", unit->service);
+	print_word(f, " --reload", unit->reload);
+	if (unit->timeout_ms != DEPLOY_TIMEOUT_MS) {
+		(void)fprintf(f, " --timeout %" PRIu64 "ms", unit->timeout_ms);
+	}
+	print_word(f, "", unit->takes_turns ? ONE_AT_A_TIME : "");
+	CHECK(text_close(&stream) != NULL);
+	return stream.text;
 }

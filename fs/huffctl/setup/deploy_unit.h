@@ -16,12 +16,16 @@
 /* The file escapes these characters. The two paths must not have any. */
 #define DEPLOY_UNIT_SPECIAL "\"\\$`"
 
+enum { DEPLOY_TIMEOUT_MS = 60 * 1000 }; /* The default. */
+
 struct deploy_unit {
 	const char *source;
 	const char *directory;
-	const char *check;
+	const char *check; /* These three may be "". */
 	const char *reload;
+	const char *service;
 	uint64_t timeout_ms;
+	bool takes_turns;
 };
 
 /* Returns a static buffer, or NULL if the name would be too long. */
@@ -36,10 +40,18 @@ int deploy_unit_start(const struct deploy_unit *unit, struct err *err);
 void deploy_unit_stop(const char *directory);   /* Also disables it. */
 void deploy_unit_forget(const char *directory); /* Deletes the file. */
 
-/* Returns false if the directory has no file. */
+bool deploy_unit_exists(const char *directory); /* Its file. */
+
+/* Returns false if the directory has no valid file. */
 bool deploy_unit_source(const char *directory, char out[PATH_MAX]);
 
-/* Visits this machine's deployments whose source is in `mount`. */
-void deploy_unit_each(const char *mount,
-		      void (*visit)(const char *directory, void *ctx),
-		      void *ctx);
+/*
+ * Visits this machine's deployments whose source is in `mount`.
+ * Errors, after it has visited the others: a file is unreadable or invalid.
+ */
+int deploy_unit_each(const char *mount,
+		     void (*visit)(const struct deploy_unit *unit, void *ctx),
+		     void *ctx, struct err *err);
+
+/* Returns the command that adds the deployment. Owns: the caller frees it. */
+char *deploy_unit_command(const struct deploy_unit *unit);

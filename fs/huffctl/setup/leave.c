@@ -248,10 +248,16 @@ static void plan_file(struct leave *v, const char *path)
 	}
 }
 
-static void plan_deployment(const char *directory, void *unused)
+static void plan_deployment(const struct deploy_unit *unit, void *unused)
 {
+	char *command = deploy_unit_command(unit);
+
 	(void)unused;
-	output_note("  stop deploying %s, which keeps its files", directory);
+	output_note(
+		"  stop deploying %s, which keeps its files; on a new node, run:",
+		unit->directory);
+	(void)fprintf(stderr, "    %s\n", command);
+	free(command);
 }
 
 static void plan(struct leave *v)
@@ -266,6 +272,7 @@ static void plan(struct leave *v)
 			"not remove this member, if its cluster still lists it",
 	};
 	const struct layout *l = &v->layout;
+	struct err err;
 
 	output_note("This will:");
 	output_note("  %s", steps[v->departure.step]);
@@ -275,7 +282,8 @@ static void plan(struct leave *v)
 	} else if (dir_lock_holder(l->data_dir) != 0) {
 		output_note("  stop its daemon");
 	}
-	deploy_unit_each(l->mount, plan_deployment, NULL);
+	output_check(deploy_unit_each(l->mount, plan_deployment, NULL, &err),
+		     &err);
 	output_note("  delete the node's data in %s", l->data_dir);
 	plan_file(v, l->token);
 	plan_file(v, l->next_token);
@@ -289,11 +297,11 @@ static void plan(struct leave *v)
 
 /* ---- Leaving ------------------------------------------------------------ */
 
-static void end_deployment(const char *directory, void *unused)
+static void end_deployment(const struct deploy_unit *unit, void *unused)
 {
 	(void)unused;
-	deploy_unit_stop(directory);
-	deploy_unit_forget(directory);
+	deploy_unit_stop(unit->directory);
+	deploy_unit_forget(unit->directory);
 }
 
 static void remove_if_usual(const struct leave *v, const char *directory,
@@ -375,7 +383,7 @@ int leave_run(const struct arguments *args)
 		datadir_mark_removed(l->data_dir);
 	}
 	timer_disable(&v.service);
-	deploy_unit_each(l->mount, end_deployment, NULL);
+	(void)deploy_unit_each(l->mount, end_deployment, NULL, NULL);
 	delete_files(&v);
 	if (layout_has_data(l)) {
 		output_note(

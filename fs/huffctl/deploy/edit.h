@@ -1,0 +1,38 @@
+/*
+ * The record of the edit that this machine has tried last; see rules 11 and 15.
+ * It is written before the switch, and later only overwritten or removed, which
+ * needs no free space. Like a listing, it has the machine's byte order.
+ */
+#pragma once
+
+#include "fs/huffctl/deploy/deployment.h"
+
+enum edit_state {
+	EDIT_NONE,    /* There is no record. */
+	EDIT_TRIED,   /* The result of its reload is not known. */
+	EDIT_SUSPECT, /* Taken back after a timeout, or during a boot. */
+	EDIT_BLAMED,  /* Taken back. Final once `reload` is gone. */
+};
+
+/* It fits into one sector, so that overwriting it is atomic. */
+struct edit {
+	uint64_t contents;
+	uint64_t revision;
+	uint32_t state;
+	uint32_t was_stopped; /* The service, before the switch. */
+	char reason[488];     /* The error of its reload. */
+};
+
+/* A missing or damaged record has the state EDIT_NONE. */
+struct edit edit_load(void);
+
+bool edit_is_blamed(const struct edit *edit);
+
+/* A step that records the offer, and the state of the service. */
+void edit_begin(void *deployment);
+
+/* Records d->failure. */
+void edit_fail(const struct deployment *d);
+
+/* Removes the record of an edit that is neither under way nor taken back. */
+void edit_drop_if_settled(void);

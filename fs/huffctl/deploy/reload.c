@@ -1,0 +1,134 @@
+/* Reloads the service, through the user's command or its unit. */
+#include <errno.h>
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "fs/huffctl/deploy/edit.h"
+#include "fs/huffctl/setup/service.h"
+#include "store/base/thread.h"
+
+enum { OBSERVE_MS = 1000, POLL_MS = 100 };
+
+const char *reload_property(const struct deployment *d, const char *name)
+{
+	static struct err shown;
+
+	return d->service[0] == '\0'
+		       ? ""
+		       : service_show(&(struct service){.unit = d->service},
+				      name, &shown);
+}
+
+static bool has_state(const struct deployment *d, const char *state)
+{
+	return strcmp(reload_property(d, "ActiveState"), state) == 0;
+}
+
+bool reload_service_is_stopped(const struct deployment *d)
+{
+	return has_state(d, "deactivating") ||
+	       (has_state(d, "inactive") &&
+		reload_property(d, "Job")[0] == '\0');
+}
+
+/* Then a service may fail because what it needs does not run. */
+static bool is_booting_or_stopping(void)
+{
+	struct err state = {0};
+
+	if (access("/run/systemd/system", F_OK) == 0) {
+		(void)service_run((const char *[]){"systemctl",
+						   "is-system-running", NULL},
+				  &state);
+	}
+	return strcmp(state.text, "initializing") == 0 ||
+	       strcmp(state.text, "starting") == 0 ||
+	       strcmp(state.text, "stopping") == 0;
+}
+
+static int systemctl(const struct deployment *d, const char *verb,
+		     struct err *err)
+{
+	char command[2 * NAME_MAX];
+
+	(void)snprintf(command, sizeof(command), "systemctl %s '%s'", verb,
+		       d->service);
+	return shell_run(d, command, NULL, err);
+}
+
+/* A unit that systemd restarts after each crash is active most of the time. */
+static int observe(const struct deployment *d, struct err *err)
+{
+	const uint64_t deadline_ms = clock_ms() + d->timeout_ms;
+	char invocation[ERR_TEXT_MAX];
+
+	(void)poll(NULL, 0, OBSERVE_MS);
+	(void)snprintf(invocation, sizeof(invocation), "%s",
+		       reload_property(d, "InvocationID"));
+	(void)poll(NULL, 0, OBSERVE_MS);
+	while (has_state(d, "reloading")) {
+		if (clock_ms() >= deadline_ms) {
+			return FAIL_WITH(-ETIMEDOUT, err, ERR_EXIT_FAILURE,
+					 "%s is still reloading", d->service);
+		}
+		(void)poll(NULL, 0, POLL_MS);
+	}
+	if (!has_state(d, "active") ||
+	    strcmp(invocation, reload_property(d, "InvocationID")) != 0) {
+		return FAIL_WITH(
+			-EIO, err, ERR_EXIT_FAILURE,
+			"%s did not keep running; see journalctl -u %s",
+			d->service, d->service);
+	}
+	return 0;
+}
+
+static int reload_unit(const struct deployment *d, struct err *err)
+{
+	int rv;
+
+	if (edit_load().was_stopped && reload_service_is_stopped(d)) {
+		return 0;
+	}
+	(void)systemctl(d, "reset-failed", err);
+	if (d->reload[0] == '\0') {
+		rv = systemctl(d, "reload-or-restart", err);
+	} else {
+		rv = systemctl(d, "start", err);
+		if (rv == 0) {
+			rv = shell_run(d, d->reload, NULL, err);
+		}
+	}
+	return rv == 0 ? observe(d, err) : rv;
+}
+
+void reload_if_due(void *deployment)
+{
+	struct deployment *d = deployment;
+	struct err err;
+	bool is_usual;
+	int rv = 0;
+
+	if (!work_has(WORK_RELOAD) || work_has(WORK_NEXT) ||
+	    work_has(WORK_BACK)) {
+		return;
+	}
+	is_usual = !is_booting_or_stopping();
+	if (d->service[0] != '\0') {
+		rv = reload_unit(d, &err);
+	} else if (d->reload[0] != '\0') {
+		rv = shell_run(d, d->reload, NULL, &err);
+	}
+	if (rv != 0) {
+		d->may_blame = is_usual && rv != -ETIMEDOUT;
+		step_fail(ERR_EXIT_FAILURE, "%s", err.text);
+	}
+	if (way_back_exists()) {
+		remove_tree(WORK_EDIT);
+	}
+	step_must_syscall(unlink(WORK_RELOAD), "write to", d->work);
+	work_sync(d);
+	way_back_drop();
+}

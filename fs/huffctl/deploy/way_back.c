@@ -1,0 +1,159 @@
+/*
+ * Takes a switch back; see rule 10. The listing `before` has the paths of the
+ * switch as they were in the directory, and `kept` has those that are due. They
+ * are hard links, so they keep local edits and need no space for their data.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "fs/huffctl/deploy/edit.h"
+
+#define KEPT_BASE    WORK_KEPT "/" WORK_BASE  /* The base before the switch. */
+#define KEPT_OFFER   WORK_KEPT "/" WORK_OFFER /* The base after it. */
+#define KEPT_RESERVE WORK_KEPT "/" WORK_RESERVE
+
+static bool is_same_file(const char *a, const char *b)
+{
+	struct stat first;
+	struct stat second;
+
+	return lstat(a, &first) == 0 && lstat(b, &second) == 0 &&
+	       first.st_ino == second.st_ino;
+}
+
+/* A file that takes the place of a directory displaces its local files too. */
+static bool is_displaced(const char *path, const struct list *offer,
+			 const struct list *base, const struct list *local)
+{
+	const struct item *next = list_find(offer, path);
+
+	if (next != NULL || list_find(base, path) != NULL) {
+		return next == NULL || next->is_due;
+	}
+	while (next == NULL) {
+		path = list_parent(local, path)->path;
+		next = list_find(offer, path);
+	}
+	return next->is_due && !S_ISDIR(next->mode);
+}
+
+/* A file that has just been removed is not missed by the take-back. */
+static void keep(const struct item *it, int root)
+{
+	const char *to = stage_path(WORK_KEPT, it);
+	const char *name;
+	int parent;
+
+	if (S_ISDIR(it->mode)) {
+		item_copy(it, root, it->path, to);
+		return;
+	}
+	parent = item_open_parent(root, it->path, &name);
+	if (parent != -ENOENT &&
+	    linkat(step_must_errno(parent, "keep", it->path), name, AT_FDCWD,
+		   to, 0) != 0 &&
+	    errno != ENOENT) {
+		step_must_syscall(-1, "keep", it->path);
+	}
+	(void)close(parent);
+}
+
+void way_back_prepare(const struct deployment *d, const struct list *offer)
+{
+	const struct list base = stage_load_base(offer);
+	const struct list local = place_scan(d);
+	struct list before = {0};
+
+	way_back_drop();
+	step_must_syscall(mkdir(WORK_KEPT, 0700), "write to", d->work);
+	LIST_EACH (it, &local) {
+		it->is_due = is_displaced(it->path, offer, &base, &local);
+		if (it->is_due) {
+			keep(it, local.fd);
+		}
+		if (it->is_due || list_find(offer, it->path) != NULL) {
+			list_append(&before, *it, it->path);
+		}
+	}
+	if (local.n == 0) { /* The directory stays, for the reload. */
+		list_append(&before, (struct item){.mode = S_IFDIR}, ".");
+	} else if (base.n > 0) {
+		step_must_syscall(link(WORK_BASE, KEPT_BASE), "write to",
+				  d->work);
+	}
+	step_must_syscall(link(WORK_OFFER, KEPT_OFFER), "write to", d->work);
+	work_reserve(d, KEPT_RESERVE, &before);
+	step_sync();
+	list_save(&before, WORK_BEFORE);
+}
+
+bool way_back_exists(void)
+{
+	return work_has(WORK_BEFORE) && work_has(WORK_RELOAD) &&
+	       is_same_file(KEPT_OFFER, WORK_BASE);
+}
+
+void way_back_drop(void)
+{
+	remove_tree(WORK_BEFORE);
+	remove_tree(WORK_KEPT);
+}
+
+void way_back_commit(void *deployment)
+{
+	const struct deployment *d = deployment;
+
+	(void)truncate(KEPT_RESERVE, 0);
+	edit_fail(d);
+	work_rename(d, WORK_BEFORE, WORK_BACK);
+	work_sync(d);
+	way_back_finish(d);
+}
+
+/* A file that is back needs no copy. Each retry would otherwise add one. */
+static void drop_saved_links(const struct deployment *d)
+{
+	const struct list saved =
+		list_scan(path_open(".", WORK_SAVED, O_RDONLY), WORK_SAVED);
+
+	for (size_t i = saved.n; i-- > 1;) {
+		const struct item *it = &saved.items[i]; /* ./0001/PATH */
+		const char *path = strchrnul(it->path + strlen("./"), '/');
+		char original[2 * PATH_MAX];
+		char copy[PATH_MAX];
+
+		(void)snprintf(copy, sizeof(copy), WORK_SAVED "%s",
+			       it->path + 1);
+		(void)snprintf(original, sizeof(original), "%s%s", d->directory,
+			       path);
+		if (S_ISDIR(it->mode) || is_same_file(copy, original)) {
+			(void)remove(copy); /* Only an empty directory goes. */
+		}
+	}
+}
+
+void way_back_finish(const struct deployment *d)
+{
+	struct switching s = {.next = list_load(WORK_BACK),
+			      .stage = WORK_KEPT,
+			      .renews_times = true};
+
+	if (s.next.n == 0) {
+		return;
+	}
+	s.base = list_load(KEPT_OFFER);
+	switch_directory(d, &s);
+	drop_saved_links(d);
+	remove_tree(WORK_BASE);
+	if (work_has(KEPT_BASE)) {
+		step_must_syscall(link(KEPT_BASE, WORK_BASE), "write to",
+				  d->work);
+	}
+	work_sync(d);
+	step_must_syscall(unlink(WORK_BACK), "write to", d->work);
+	work_sync(d);
+	way_back_drop();
+}

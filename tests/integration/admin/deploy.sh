@@ -100,6 +100,115 @@ local_edits() {
 	check "a purged directory is reported and not refilled" exits_with 1 "$DIR is missing" once
 }
 
+taking_back() {
+	locally 'echo mine >a && echo mine >own'
+	before=$(listing "$DIR")
+	shared 'echo fatal >b'
+	check "a first add whose reload fails is taken back" fails_with "taken back [0-9]+: fatal" add
+	check "the files from before a first add return" is "$before" listing "$DIR"
+	shared 'echo 1 >b && mkdir flat && touch flat/x deep'
+	must "the correction is deployed" once
+	check "the correction of a first add deploys all files" is "1 1 mine" paste -d ' ' "$DIR/a" "$DIR/sub/c" "$DIR/own"
+	locally 'echo mine | tee a sub/c flat/own && mkfifo flat/pipe && chmod 2750 flat && rm b && touch -d 2001-01-01 sub/c'
+	before=$(listing "$DIR") copies=$(listing "$WORK/local/.$NAME.deploy/saved")
+	: >"$WORK/$NAME.reloads"
+	shared 'rm -r sub flat deep && mkdir deep && echo fatal | tee a b flat deep/x && chmod 700 .'
+	check "a failed reload is taken back" exits_with 1 "taken back" once
+	check "the previous files return, with their local edits" is "$before" listing "$DIR"
+	check "a file that returns has a new time" test "$DIR/sub/c" -nt "$DIR/own"
+	check "a take-back leaves no saved copy" is "$copies" listing "$WORK/local/.$NAME.deploy/saved"
+	check "the service is reloaded with the previous files" is 2 reloads
+	check "a local edit that has returned is still listed" exits_with 1 "edited locally: $DIR/a" once
+	shared 'touch a .a.swp'
+	check "a blamed edit keeps its reason" fails_with "taken back [0-9]+: fatal" once
+	check "a blamed edit is not tried again, even with new times" is 2 reloads
+	check "a repeated add tries a blamed edit again" exits_with 0 "has revision" add --reload true
+	shared 'echo 2 >a'
+	check "an edit is not blamed if the previous files fail too" exits_with 1 "back, but fail too" once
+	check "previous files that fail too stay" holds "$DIR/a" fatal
+	check "an edit that was not blamed is tried again" once --reload true
+	shared 'echo 3 >a'
+	check "a late reload is taken back" exits_with 1 "within 0.5 s; the previous files are back" \
+		once --timeout 500ms --reload 'grep 2 a || sleep 600'
+	check "an edit whose reload was late is tried again" once --reload true
+	check "a successful reload leaves no previous file" not grep -rx 2 "$WORK/local/.$NAME.deploy"
+}
+
+turns() {
+	must "both machines deploy" eval 'in_turn 1 && in_turn 2'
+	shared 'echo fatal >a'
+	check "the first machine takes a fatal edit back" exits_with 1 "taken back" in_turn 1
+	check "the next machine leaves a blamed edit alone" exits_with 1 "n1 has taken this edit back" in_turn 2
+	check "only one machine has reloaded a fatal edit" is 4 reloads
+	shared 'echo 2 >a'
+	check "a correction does not wait for the machine that has blamed" in_turn 2
+	must "a machine fails with any files" exits_with 1 "fail too" in_turn 1 --reload false
+	shared 'echo 3 >a'
+	must "that machine tries the next edit first" exits_with 1 "fail too" in_turn 1 --reload false
+	check "a machine that fails with any files holds up nobody" in_turn 2
+	shared 'echo 4 >a'
+	background first "$HUFFCTL" deploy run --once "$SRC" "$DIR.1" --one-at-a-time \
+		--reload "touch $WORK/reloading; sleep 600"
+	must "a machine is reloading" poll test -e "$WORK/reloading"
+	check "a machine holds the lock while it reloads" \
+		not in_shell sh 'flock -n "$1"/.huffctl-deploy/*.lock true' "$WORK/m2"
+	must "that machine's deployer is killed" ends_on first KILL 137
+	check "the next machine leaves an unfinished edit alone" exits_with 1 "n1 has not finished" in_turn 2
+	must "the first deployment is removed" deploy remove "$DIR.1" --mount "$WORK/m1"
+	check "a removed deployment holds up nobody" in_turn 2
+}
+
+links() {
+	shared "ln -s $SRC/a sub/inner && ln -s $SRC top && ln -s $WORK/m1/other outer && ln -s $DIR/b local"
+	check "add names a link that leads to the local directory" exits_with 0 "$SRC/local leads to the local $DIR/b" add
+	check "a link into the source points into the copy" is "$DIR/a $DIR" eval 'realpath "$DIR/sub/inner" "$DIR/top" | xargs'
+	check "status names another link into the mount" exits_with 1 "link into the mount: $DIR/outer" state 1ms
+	check "status names no link that points into the copy" not grep -E "/(inner|top)" "$WORK/captured"
+}
+
+guards() {
+	shared 'mkdir .git && touch .git/index .gitignore'
+	must "the first attempt succeeds" once
+	shared 'echo 2 >.git/index'
+	must "an attempt follows a git command" once
+	check "a change in .git causes no reload" is 1 reloads
+	shared 'echo 2 >a && touch -d 2001-01-01 a'
+	locally 'cp -p a ../guards.time'
+	must "an old file is deployed" once
+	check "a changed file is newer than the one that it replaces" test "$DIR/a" -nt "$DIR.time"
+	before=$(listing "$DIR")
+	shared 'chmod 750 .. && echo secret >new'
+	check "a parent that is closed later stops the deployment" exits_with 1 "now keeps out users" once
+	check "the copy keeps its mode, and takes no further file" is "$before" listing "$DIR"
+	shared 'chmod 755 ..'
+	check "the deployment goes on when the parent's mode returns" once
+	shared 'chmod 750 ..'
+	must "add is repeated" add
+	check "add closes the copy like the parent" is 750 stat -c %a "$DIR"
+	shared 'chmod 755 .. && rm -r ./*'
+	check "hidden files do not let rm -r * empty the copy" exits_with 1 "no files but hidden ones" once
+	must "add accepts the hidden files" add
+	shared 'echo 2 >.gitignore'
+	check "a source that had only hidden files is deployed" once
+}
+
+commands() {
+	must "a reload starts a program that prints later" once --check "sleep 600 & echo \$! >$WORK/checker" \
+		--reload "(until [ -e $WORK/go ]; do sleep 0.05; done; echo && touch $WORK/printed) &"
+	touch "$WORK/go"
+	check "what a reload has started goes on working" poll test -e "$WORK/printed"
+	check "a check leaves no process behind" poll has_ended "$(cat "$WORK/checker")"
+	shared 'echo 2 >a'
+	check "the commands need no timeout program" env PATH=/missing "$HUFFCTL" deploy run --once "$SRC" "$DIR" --check :
+	must "the deployment is added" add
+	file=$(echo /etc/huffleraft-deploy/*.conf)
+	must "the registration is deleted" limit rm -r "$WORK/m1/.huffctl-deploy"
+	sed -i '1i # A comment' "$file"
+	check "a comment in the stored file hides no deployment" exits_with 1 "$DIR" state 1ms
+	sed -i 's/^DEPLOY_DIR=".*/DEPLOY_DIR="/' "$file"
+	check "a stored file that cannot be read is an error" exits_with 1 "cannot read a deployment from $file" state 1ms
+}
+
 # The candidate of a large directory outlasts its check.
 large() {
 	locally 'touch $(seq 1000) && echo 1 >own'
@@ -152,6 +261,8 @@ refusals() {
 	refused "overlaps the deployment" "$SRC" "$DIR/sub"
 	refused "overlaps the deployment" "$SRC" "$WORK/local"
 	refused "symbolic link" "$SRC" "$WORK/link"
+	refused "with --reload 'cp passwd /etc/passwd'" "$SRC" /etc/passwd
+	check "add refuses a command as a unit" exits_with 2 "name of one unit" add --service "a';b"
 	refused "other than root" "$SRC" "$WORK/open/copy"
 	refused "one of your directories" "$WORK/m1" "$WORK/copy"
 	refused "is not inside" "$DIR" "$WORK/copy"
@@ -203,7 +314,8 @@ no_history() {
 }
 
 must "two nodes start" start_cluster 2
-[ $# != 0 ] || set -- adding checking local_edits large safety refusals reports no_history
+[ $# != 0 ] || set -- adding checking local_edits taking_back turns links guards commands large safety refusals \
+	reports no_history
 for each; do
 	scenario "$each"
 done

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# Runs docs/deploy.md as printed on machines with systemd, and checks the unit of a
-# deployment across a power cut, a recovery and huffctl leave.
+# Runs docs/deploy.md as printed on machines with systemd, and checks --service, and the
+# unit of a deployment across a power cut, a recovery and huffctl leave.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -12,12 +12,43 @@ UNIT=huffleraft-deploy@etc-app
 ODD='/etc/my app-1%n'
 
 hide_figures() {
-	sed -E 's/(revision|rejected|one|two) +[0-9]+ */\1 .../g'
+	sed -E 's/(revision|rejected|back|one|two) +[0-9]+ */\1 .../g'
 }
 
 # joins I [OPTION]
 joins() {
 	invitation | on "$1" huffctl join --no-backup ${2:+"$2"}
+}
+
+# install_service I: the service refuses to start for the word "refuse", and ends late for "crash".
+install_service() {
+	write_file "$1" /etc/systemd/system/web.service <<'END' &&
+[Unit]
+StartLimitBurst=3
+StartLimitIntervalSec=1h
+[Service]
+ExecStartPre=sh -c 'echo start >>/run/starts; ! grep refuse /etc/web/config'
+ExecStart=sh -c 'cp /etc/web/config /run/web; grep crash /run/web && exec sleep 1.3; exec sleep 1d'
+Restart=always
+[Install]
+WantedBy=multi-user.target
+END
+		on "$1" sh -ec 'mkdir -p /etc/web /mnt/kv/web; echo first | tee /etc/web/config /mnt/kv/web/config
+			systemctl enable --now web'
+}
+
+# add_service I UNIT
+add_service() {
+	on "$1" huffctl deploy add --yes /mnt/kv/web /etc/web --service "$2" --one-at-a-time
+}
+
+edit() {
+	on 1 sh -c "echo $1 >/mnt/kv/web/config && huffctl deploy status"
+}
+
+# runs I WORD
+runs() {
+	on "$1" systemctl is-active web && is "$2" on "$1" cat /run/web
 }
 
 for i in 1 2 3; do
@@ -27,7 +58,8 @@ must "the cluster is created" on 1 huffctl init --no-backup
 must "a member joins" joins 2
 must "a witness joins" joins 3 --witness
 
-for heading in "Add a deployment" "Change the deployed files" "Local files and edits" "End a deployment"; do
+for heading in "Add a deployment" "Change the deployed files" "When the reload fails" "Local files and edits" \
+	"End a deployment"; do
 	check "\"$heading\" prints what it shows" shows "$heading"
 done
 check "remove disables the unit" exits_with 1 disabled on 2 systemctl is-enabled "$UNIT"
@@ -41,10 +73,56 @@ must "the source changes" on 1 sh -c 'echo a=1 >/mnt/kv/app/config && huffctl de
 check "the unit passes on paths and commands unchanged" holds "$WORK/root2/root/a b" "a=1 a=1"
 must "a unit stops" on 1 systemctl stop "$UNIT"
 check "another member sees a stopped unit" exits_with 1 "no report" on 2 huffctl deploy status -w 1s
+must "the unit starts again" on 1 systemctl start "$UNIT"
 
+must "both members have a service" eval 'install_service 1 && install_service 2'
+check "add refuses a unit that does not exist" exits_with 2 "no unit wbe" add_service 1 wbe
+must "both members deploy the service" eval 'add_service 1 web && add_service 2 web'
+check "an edit restarts the service" edit good
+check "the service runs with the edit" eval 'runs 1 good && runs 2 good'
+for mistake in refuse crash; do
+	check "an edit that makes the service $mistake is taken back" exits_with 1 "taken back" edit "$mistake"
+	check "the other machine leaves that edit alone" grep "held back" "$WORK/captured"
+	check "the service runs with the previous files" eval 'runs 1 good && runs 2 good'
+done
+must "one service is stopped" on 2 systemctl stop web
+check "status names a stopped service" exits_with 0 "two: stopped service: web" edit stopped
+check "a stopped service only gets its files" is "stopped inactive" \
+	on 2 sh -c 'echo $(cat /etc/web/config) $(systemctl is-active web)'
+must "that service fails" not on 2 sh -c 'echo refuse >/etc/web/config; systemctl start web'
+must "systemd gives up" poll on 2 systemctl is-failed web
+check "status names a failed service" exits_with 0 "two: failed service" on 2 huffctl deploy status
+must "the next edit is deployed" edit later
+check "an edit starts a failed service" runs 2 later
+check "--reload takes the place of the restart" on 1 sh -ec \
+	'huffctl deploy add --yes /mnt/kv/web /etc/web --service web --reload "cp config /run/reloaded"
+	echo reloaded >/mnt/kv/web/config; huffctl deploy status; grep reloaded /run/reloaded; grep later /run/web'
+must "machine 1 restarts its service again" add_service 1 web
+must "machine 2 deploys no service" on 2 huffctl deploy remove /etc/web
+
+must "a reload starts a program" on 1 huffctl deploy add --yes /mnt/kv/app /etc/app \
+	--reload 'sleep 600 & echo $! >/run/started'
+check "the unit runs with a stored file of release 0.8.0" on 1 sh -ec "rm /run/started
+	sed -i '/^DEPLOY_SERVICE=/d; /^DEPLOY_OPTIONS=/d' /etc/huffleraft-deploy/etc-app.conf
+	systemctl restart $UNIT; echo a=0 >/mnt/kv/app/config; huffctl deploy status"
+check "what a reload has started outlasts the deployment's unit" \
+	on 1 sh -ec "systemctl restart $UNIT; kill -0 \$(cat /run/started)"
+
+must "a job keeps the next boot from ending" on 1 sh -ec 'printf "%s\n" [Service] Type=oneshot \
+	"ExecStart=sh -c \"until [ -e /run/booted ]; do sleep 0.1; done\"" [Install] WantedBy=multi-user.target \
+	>/etc/systemd/system/slow.service; systemctl enable slow'
 must "the power of machine 1 is cut" end_machine 1 KILL
 must "the source changes meanwhile" poll on 2 sh -c 'echo a=2 >/mnt/kv/app/config'
-must "machine 1 boots again" boot_machine 1
+must "the service gets a fatal edit meanwhile" on 2 sh -c 'echo refuse >/mnt/kv/web/config'
+(until on 1 journalctl -b | grep "previous files are back"; do sleep 0.2; done && on 1 touch /run/booted) >/dev/null 2>&1 &
+track_pid "$!"
+check "an edit that fails during the boot is taken back without blame" boot_machine 1
+check "that edit is blamed after the boot" eval \
+	'on 1 touch /mnt/kv/web/config && poll exits_with 1 "taken back" on 1 huffctl deploy status'
+must "machine 1 boots once more" eval 'on 1 systemctl disable slow && end_machine 1 KILL && boot_machine 1'
+check "a blamed edit stays blamed after a boot" poll exits_with 1 "taken back" on 1 huffctl deploy status
+check "a blamed edit is not tried after a boot" is 1 on 1 grep -c . /run/starts
+must "the edit is corrected" edit good
 check "a deployment catches up after a boot" poll holds "$WORK/root1/etc/app/config" a=2
 check "a node stops cleanly below a deployment" on 1 sh -ec \
 	'systemctl stop huffleraft; systemctl show huffleraft | grep -x Result=success'
@@ -54,9 +132,15 @@ must "the node starts again" on 1 systemctl start huffleraft
 must "all deployments are ok" poll on 2 huffctl deploy status
 
 check "leave names the deployment" exits_with 0 "stop deploying $ODD" on 2 huffctl leave --yes
+ADD=$(grep '^ *huffctl deploy add' "$WORK/captured")
 check "leave stops the unit" is "" on 2 systemctl list-units --no-legend 'huffleraft-deploy@*'
 check "leave keeps the deployed files" holds "$WORK/root2$ODD/config" a=2
 check "status forgets a member that has left" poll on 1 huffctl deploy status
+must "the member joins again" joins 2
+check "the command that leave has printed adds the deployment again" on 2 sh -ec "rm '/root/a b'; $ADD --yes"
+check "that command has the same reload" holds "$WORK/root2/root/a b" "a=2 a=2"
+must "the member leaves again" on 2 huffctl leave --yes
+must "machine 1 deploys no service" on 1 huffctl deploy remove /etc/web
 
 must "machine 1 becomes a new cluster" on 1 sh -ec 'systemctl stop huffleraft
 	huffctl recover --yes --data-dir /var/lib/huffleraft/default; systemctl start huffleraft'

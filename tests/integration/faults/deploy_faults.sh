@@ -66,6 +66,45 @@ kills() {
 	done
 }
 
+# traced_back CALL N: makes an attempt whose reload fails. From then on, each new process is killed at
+# its Nth such call.
+traced_back() {
+	rm -f "$WORK/reloading" "$WORK/go"
+	background attempt "$HUFFCTL" deploy run --once "$SRC" "$DIR" \
+		--reload "touch $WORK/reloading; until [ -e $WORK/go ]; do sleep 0.01; done; $RELOAD"
+	poll test -e "$WORK/reloading" || return 1
+	background tracer strace -f -p "$(cat "$WORK/attempt.job")" -o "$WORK/trace" \
+		-e "trace=$1" -e "inject=$1:signal=KILL:when=$2"
+	prints tracer attached && touch "$WORK/go" && exits tracer 0 >/dev/null
+	exits attempt 1 >/dev/null
+	grep -q "killed by SIGKILL" "$WORK/trace"
+}
+
+is_taken_back() {
+	[ "$(listing "$DIR")" = "$old" ] && is 1 tail -n 1 "$WORK/$NAME.reloads"
+}
+
+take_back_survives_kills() {
+	n=1
+	while rewind && traced_back "$1" "$n"; do
+		echo "after call $n"
+		deploy run --once /stopped/source "$DIR" --reload "$RELOAD" 2>/dev/null
+		is_taken_back && exits_with 1 "taken back" once && is_taken_back || return 1
+		n=$((n + 1))
+	done
+	[ "$n" -gt 1 ]
+}
+
+take_back_kills() {
+	prepare_change
+	shared 'echo fatal >b'
+	RELOAD="cat b >>$WORK/$NAME.reloads; ! grep fatal b"
+	for call in truncate pwrite64 /^rename /^renameat /^link /^unlink unlinkat rmdir utimensat fsync syncfs; do
+		check "a take-back that is killed at any ${call#/^} is finished without the node" \
+			take_back_survives_kills "$call"
+	done
+}
+
 # Frees one block after the other, until an attempt succeeds.
 needs_all_its_space() {
 	rewind && sync -f "$DIR" || return 1
@@ -86,6 +125,78 @@ full_disk() {
 	check "with any amount of free space, all changes or nothing" needs_all_its_space
 	must "the disk is full" not dd if=/dev/zero of="$WORK/small/rest" bs=4k
 	check "an unchanged deployment starts on a full disk" once
+}
+
+# Another program takes all space during each reload.
+full_take_back() {
+	must "a small disk is mounted" create_disk 16 "$WORK/tiny" "" 4096
+	mkdir "$WORK/tiny/etc"
+	DIR=$WORK/tiny/etc/app
+	shared 'seq 500000 >large'
+	prepare_change
+	shared 'echo fatal >large'
+	must "the directory is rewound" rewind
+	check "an edit is taken back on a full disk" exits_with 1 "taken back" \
+		once --reload "cat /dev/zero >>$WORK/tiny/filler; sync; cat /dev/zero >>$WORK/tiny/filler; $RELOAD"
+	check "the previous files return on a full disk" is "$old" listing "$DIR"
+}
+
+# The reload stops the node, as a firewall rule would cut it off.
+cut_off() {
+	RELOAD="! grep fatal a || ! kill -STOP $(pid_of 2)"
+	follow 2 "$DIR.2" --one-at-a-time
+	must "the deployment is ok" poll exits_with 0 "$DIR.2" state
+	shared 'echo fatal >a'
+	must "node 2 is cut off" poll exits_with 1 offline state 1ms
+	check "an edit is taken back while the node hangs" poll holds "$DIR.2/a" 1
+	RELOAD="echo >>$WORK/$NAME.reloads"
+	follow 1 "$DIR" --one-at-a-time
+	check "an edit that has cut a machine off is left alone" poll exits_with 1 "n2 has not finished" state 1ms
+	kill -CONT "$(pid_of 2)"
+	check "the others learn of the blame when that machine returns" poll exits_with 1 "n2 has taken this" state 1ms
+	check "no other machine has reloaded that edit" test ! -e "$WORK/$NAME.reloads"
+	shared 'echo 2 >a'
+	check "the correction reaches both machines" poll state
+	must "node 2 is killed" kill_node_of 2
+	shared 'echo 3 >a'
+	check "a machine that is merely down holds up nobody" poll is_deployed
+	launch_node 2
+	must "the deployments are ok" poll state
+	must "the deployers stop" eval 'ends_on d1 TERM 143 && ends_on d2 TERM 143'
+	must "node 2 forgets the deployment" deploy remove "$DIR.2" --mount "$WORK/m2"
+}
+
+# Each reload takes five seconds, so that all together outlast the first wait of status.
+queue() {
+	RELOAD="mkdir $WORK/inside && sleep 5 && rmdir $WORK/inside || touch $WORK/overlap"
+	for i in 1 2 3; do
+		follow "$i" "$DIR.$i" --one-at-a-time
+	done
+	must "all machines are registered" poll is 3 eval 'state 1ms | grep -c "$DIR"'
+	must "the deployments are ok" state
+	shared 'echo 2 >a'
+	check "status waits while machines take turns" deploy status --mount "$WORK/m1"
+	check "no two machines reload at once" test ! -e "$WORK/overlap"
+	for i in 1 2 3; do
+		must "deployer $i stops" ends_on "d$i" TERM 143
+		must "node $i forgets the deployment" deploy remove "$DIR.$i" --mount "$WORK/m$i"
+	done
+}
+
+renaming_service() {
+	locally 'touch $(seq 200) state'
+	background service python3 -c 'import os, sys
+os.chdir(sys.argv[1])
+while True:
+    os.rename("state", "state.old"); os.rename("state.old", "state")' "$DIR"
+	check "edits succeed while the service renames its own files" edits_succeed 20
+	must "the service stops" ends_on service TERM 143
+}
+
+edits_succeed() {
+	for i in $(seq "$1"); do
+		in_shell sh "echo $i >$SRC/a" && once || return 1
+	done
 }
 
 hanging_check() {
@@ -244,7 +355,8 @@ learner() {
 }
 
 must "three nodes start" start_cluster 3
-[ $# != 0 ] || set -- kills full_disk hanging_check reads slow_removal busy_neighbour outages clocks idle learner
+[ $# != 0 ] || set -- kills take_back_kills full_disk full_take_back cut_off queue renaming_service hanging_check \
+	reads slow_removal busy_neighbour outages clocks idle learner
 for each; do
 	scenario "$each"
 done

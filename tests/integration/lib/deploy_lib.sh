@@ -2,7 +2,7 @@
 # Helpers for the tests of huffctl deploy; source after cluster_lib.sh.
 #
 # Each scenario has its own source $SRC in the mount of node 1, and its own directory $DIR.
-# The check rejects a tree in which a file has the word "typo".
+# The check rejects a tree in which a file has the word "typo", and the reload fails for "fatal".
 
 need_fuse
 [ "$(id -u)" = 0 ] || skip_all "a deployment needs root"
@@ -21,7 +21,7 @@ must "the test has its own /etc" mount --bind "$WORK/etc" /etc
 scenario() {
 	NAME=$1 SRC=$WORK/m1/$1 DIR=$WORK/local/$1
 	CHECK="! grep -r typo ."
-	RELOAD="echo >>$WORK/$1.reloads"
+	RELOAD="echo >>$WORK/$1.reloads; ! grep -rh fatal ."
 	must "the source of $1 is created" limit mkdir "$SRC"
 	shared 'mkdir sub && echo 1 >a && echo 1 >b && echo 1 >sub/c'
 	"$1"
@@ -46,6 +46,13 @@ add() {
 
 once() {
 	deploy run --once "$SRC" "$DIR" --check "$CHECK" --reload "$RELOAD" "$@"
+}
+
+# in_turn I [OPTION...]: makes an attempt with --one-at-a-time, from node I to $DIR.I.
+in_turn() {
+	member=$1
+	shift
+	deploy run --once "$WORK/m$member/$NAME" "$DIR.$member" --reload "$RELOAD" --one-at-a-time "$@"
 }
 
 # follow I DIRECTORY [OPTION...]: starts the job dI, which deploys from node I.

@@ -374,6 +374,7 @@ long_tests = {
     'reload_upgrade_0.6.0': ['admin/reload_rolling', ['2', 'acecdef'], 1200, 'timed'],
     'reload_upgrade_0.7.0': ['admin/reload_rolling', ['2', '438da10'], 1200, 'timed'],
     'reload_upgrade_0.8.0': ['admin/reload_rolling', ['2', 'ee58c2f'], 1200, 'timed'],
+    'deploy_released': ['admin/deploy_released', [], 1200],
     'small_member_released': ['faults/small_member', ['0d4301d'], 1200],
     'upgrade_three_releases': ['admin/upgrade_three_releases', [], 1200],
     'user_limits_released': ['admin/user_limits', ['released', '55ae1f3'], 300],

@@ -1,0 +1,70 @@
+#!/bin/sh
+#
+# Checks that a deployment which release 0.8.0 has made goes on without add.
+
+# shellcheck disable=SC2317,SC2119 # The scenarios are called by name, and options are optional.
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/release_lib.sh
+. "$(dirname "$0")/../lib/release_lib.sh"
+
+select_release ee58c2f
+must "release 0.8.0 is built" build_release
+must "its huffctl is built" ninja -C "$RELEASES/$RELEASE/build" fs/huffctl
+
+# shellcheck source=tests/integration/lib/deploy_lib.sh
+. "$(dirname "$0")/../lib/deploy_lib.sh"
+
+# released FUNCTION [ARGUMENT...]: calls it with the huffctl of the release.
+released() (
+	HUFFCTL=${OLD%/*}/huffctl
+	"$@"
+)
+
+unchanged() {
+	must "the release adds a deployment" released add
+	locally 'echo mine >a'
+	check "status reads the release's stored file" exits_with 1 "edited locally: $DIR/a" state 1ms
+	check "the deployment goes on" once
+	check "the upgrade causes no reload" is 1 reloads
+	before=$(listing "$DIR")
+	shared 'echo fatal >a'
+	check "the first edit after the upgrade can be taken back" exits_with 1 "taken back" once
+	check "the release's files return, with their local edit" is "$before" listing "$DIR"
+}
+
+failed_reload() {
+	must "the release adds a deployment" released add
+	shared 'echo fatal >a'
+	must "the release keeps a fatal edit" not released once
+	check "the release's failed reload is still reported" exits_with 1 "reload failed: fatal" once
+	shared 'echo 2 >a'
+	check "the correction of the release's fatal edit arrives" once
+}
+
+git_and_links() {
+	shared "mkdir .git && touch .git/index && ln -s $SRC/a link"
+	must "the release adds a deployment" released add
+	must "the deployment goes on" once
+	check "the release's copy of .git is removed" test ! -e "$DIR/.git"
+	check "the release's link into the source now points into the copy" is a readlink "$DIR/link"
+}
+
+mixed() {
+	must "a machine takes a fatal edit back" eval "in_turn 1 && shared 'echo fatal >a' && ! in_turn 1"
+	follow 1 "$DIR.1" --one-at-a-time
+	check "the release's status shows a take-back" poll exits_with 1 "taken back" released state
+	check "the release lists neither the lock nor the note as a deployment" is 1 grep -c n1 "$WORK/captured"
+	must "the deployer stops" ends_on d1 TERM 143
+	must "its deployment is removed" deploy remove "$DIR.1" --mount "$WORK/m1"
+}
+
+must "a node starts" start_cluster 1
+for each in unchanged failed_reload git_and_links mixed; do
+	scenario "$each"
+done
+check "the node stops" stop_cluster
+
+finish

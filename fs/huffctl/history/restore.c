@@ -35,6 +35,16 @@ static int64_t describe_link(struct mount_call *call)
 	return 1;
 }
 
+void restore_note_link(const struct arguments *args)
+{
+	struct err err;
+
+	if (control_read(args->mount, ".stale", describe_link, args, &err) >
+	    0) {
+		output_note("huffctl: %s", err.text);
+	}
+}
+
 void restore_check_path(const struct arguments *args)
 {
 	struct err err;
@@ -45,10 +55,7 @@ void restore_check_path(const struct arguments *args)
 			   "\"..\" may not follow a name in PATH");
 	}
 	output_check(past_check_links(args, &err), &err);
-	if (control_read(args->mount, ".stale", describe_link, args, &err) >
-	    0) {
-		output_note("huffctl: %s", err.text);
-	}
+	restore_note_link(args);
 }
 
 void restore_plan(struct plan_request *request, struct plan *out)

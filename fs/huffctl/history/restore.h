@@ -3,7 +3,10 @@
 
 #include "fs/huffctl/import/plan.h"
 
-/* Checks PATH, and points out that it is a symbolic link. */
+/* Names the target of PATH, if PATH is a symbolic link. */
+void restore_note_link(const struct arguments *args);
+
+/* Checks PATH, and calls restore_note_link(). */
 void restore_check_path(const struct arguments *args);
 
 /* Holds request->tree, makes the plan, and lists its changes. */

@@ -157,6 +157,7 @@ static int suggest(struct arguments args)
 	if (args.count == 0) {
 		args.count = args.when != NULL ? INT64_MAX : BURSTS_SHOWN;
 	}
+	restore_note_link(&args);
 	return log_list(&args, print_command);
 }
 

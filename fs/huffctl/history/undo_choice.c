@@ -409,6 +409,13 @@ static bool is_swap_of_save(const struct undo *u, const struct mark *m)
 	return saved != NULL && !saved->was_removed;
 }
 
+/* Returns whether the selected changes made the path a link to another file. */
+static bool is_merged(const struct mark *m)
+{
+	return m->wanted != NULL && m->now != NULL && m->now->links > 1 &&
+	       !is_inode(m, m->wanted) && !others_of(m).after;
+}
+
 /* Rules 2 and 3. */
 static int compare_states(struct undo *u, struct mark *m)
 {
@@ -418,6 +425,10 @@ static int compare_states(struct undo *u, struct mark *m)
 
 	if (rv < 0) {
 		return rv;
+	}
+	if (may_restore && is_merged(m)) {
+		m->wanted->needs_new_inode = true;
+		return restore(p, m); /* The two files may be equal. */
 	}
 	if (may_restore && has_other_time(m, m->wanted)) {
 		return restore(p, m); /* equals() would miss a touch(1). */
@@ -660,7 +671,7 @@ static void list_left(struct planner *p, const struct mark *m)
 	if (m->place == OUTSIDE_PATH) {
 		p->plan.leaves_outside = true;
 	} else if (m->now == NULL && m->wanted != NULL && !wants_dir(m) &&
-		   !m->is_journal) {
+		   !m->is_journal && stay_of(m) != STAY_IN_WAY) {
 		/* A revert of a missing file destroys nothing. */
 		plan_suggest_revert(p, m->path, m->wanted);
 	}

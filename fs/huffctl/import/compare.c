@@ -232,7 +232,7 @@ static int decide_file(struct planner *p, struct source_name *name)
 	const struct old_file *old = name->old;
 	/* Only a new inode is rid of an expiry that the file did not have. */
 	const bool is_alike =
-		old != NULL &&
+		old != NULL && !file->needs_new_inode &&
 		((old->attr.mode ^ file->attr.mode) & S_IFMT) == 0 &&
 		(!name->old_expires || had_expiry(p, name));
 	int rv = is_alike ? present_has_value(p, name, old, name->path) : 0;

@@ -51,6 +51,7 @@ struct source_file {
 	struct source_name *first;
 	uint32_t links_found;
 	uint32_t links;
+	bool needs_new_inode; /* Even if the file in the mount is equal. */
 	bool is_missing;    /* source_open() cannot get its contents. */
 	bool is_unreadable; /* That is for lack of permission. */
 };

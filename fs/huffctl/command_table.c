@@ -46,6 +46,7 @@ const struct command_option command_options[COMMAND_OPTIONS_MAX] = {
 	{"to", 0, VALUE_WHEN, FIELD(when)},
 	{"user", 0, VALUE_NAME, FIELD(user)},
 	{"node", 0, VALUE_NAME, FIELD(node)},
+	{"removed", 0, VALUE_FLAG, FIELD(removed)},
 	{"before", 0, VALUE_WHEN, FIELD(when)},
 	{"cluster", 0, VALUE_FLAG, FIELD(cluster)},
 	{"check", 0, VALUE_COMMAND, FIELD(check)},
@@ -201,6 +202,7 @@ const struct subcommand subcommands[] = {
 	 .options =
 		 "user: only the changes of this user, by name or ID\n"
 		 "node: only the changes that were made on this member\n"
+		 "removed: only bring back what was removed, as it was then\n"
 		 "max-count: without RANGE, show N changes instead of five\n"
 		 "since: without RANGE, show all after this revision or time\n" YES
 			 PLAN},

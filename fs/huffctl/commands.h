@@ -61,6 +61,7 @@ struct arguments {
 	bool summary;
 	bool force;
 	bool partial;
+	bool removed;
 	bool touches;
 	bool replaces;
 	bool recursive;

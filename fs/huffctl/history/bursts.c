@@ -81,7 +81,9 @@ struct group {
 	 * grows past them, its undo would reverse that change, so they count.
 	 */
 	uint64_t busy_n;
-	char *busy_path; /* They are all at or below it. */
+	char *busy_path;           /* They are all at or below it. */
+	bool follows_busy_removed; /* Likewise for a busy file that it removes.
+				    */
 };
 
 struct bursts {
@@ -354,6 +356,10 @@ static struct burst *fold_busy(struct bursts *b, const struct waiting *w)
 			cut_to_parent(around->busy_path);
 		}
 	}
+	if (around != NULL && w->trail->group == w->author->group) {
+		around->follows_busy_removed |=
+			w->trail->newest_op == EVENT_DELETE;
+	}
 	if (g == NULL || !g->burst.is_busy) {
 		g = add_group(b, w, &w->trail->group);
 	}
@@ -396,9 +402,11 @@ static struct burst *fold_ordinary(struct bursts *b, const struct waiting *w)
 	if (g->busy_n > 0) {
 		g->burst.changes += g->busy_n;
 		g->burst.counts[BURST_MODIFIED] += g->busy_n;
+		g->burst.busy_n += g->busy_n;
 		g->busy_n = 0;
 		add_path(&g->burst, g->busy_path);
 	}
+	g->burst.covers_busy_removed = g->follows_busy_removed;
 	count_path(&g->burst, w);
 	add_path(&g->burst, w->change->path);
 	if (w->origin != NULL) {

@@ -39,6 +39,9 @@ struct burst {
 	int64_t uid; /* Or -1. */
 	uint64_t changes;
 	uint64_t counts[BURST_EFFECTS]; /* Of paths; all 0 for a busy file. */
+	uint64_t busy_n; /* Of the modified paths, those that are busy. */
+	bool covers_busy_removed; /* Its range has writes to a busy file that it
+				     removes. */
 	bool is_busy;
 	bool moves_parent; /* As in struct change. */
 	char *path; /* All changes are at or below it. The root is ".". */

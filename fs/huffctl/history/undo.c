@@ -118,12 +118,35 @@ static void parse_node(struct undo_request *r, const struct report *report,
 
 /* ---- Without a range -------------------------------------------------- */
 
-static void print_command(const struct arguments *args,
-			  const struct report *report, const struct burst *b)
+static void print_undo(const struct arguments *args,
+		       const struct report *report, const struct burst *b,
+		       const char *label, bool only_removals)
 {
-	const char *node = author_node(report, b->node);
+	(void)printf("    %shuffctl undo ", label);
+	/* The line says nothing of other changes outside PATH. */
+	advice_print_path(stdout, args->mount,
+			  path_is_within(b->path, args->path) ? b->path
+							      : args->path);
+	advice_print_range(stdout, b->first, b->last,
+			   author_user(report, b->node, b->uid),
+			   author_node(report, b->node));
+	(void)puts(only_removals ? " --removed" : "");
+}
 
-	if (b->uid < 0 || node == NULL) {
+/* Busy files do not count, because their changes are routine. */
+static bool lists_only_removals(const struct burst *b)
+{
+	return b->counts[BURST_CREATED] == 0 && b->counts[BURST_ATTRIB] == 0 &&
+	       b->counts[BURST_RENAMED] == 0 &&
+	       b->counts[BURST_MODIFIED] == b->busy_n;
+}
+
+static void print_commands(const struct arguments *args,
+			   const struct report *report, const struct burst *b)
+{
+	const uint64_t deleted = b->counts[BURST_DELETED];
+
+	if (b->uid < 0 || author_node(report, b->node) == NULL) {
 		return; /* Files have expired. */
 	}
 	if (b->is_busy || b->moves_parent) {
@@ -133,32 +156,34 @@ static void print_command(const struct arguments *args,
 				: "    # a parent was renamed; see: huffctl undo ",
 			stdout);
 		advice_print_path(stdout, args->mount, b->path);
+		(void)putchar('\n');
+	} else if (deleted == 0 ||
+		   (deleted == b->changes && !b->covers_busy_removed)) {
+		print_undo(args, report, b, "", false);
+	} else if (lists_only_removals(b)) {
+		print_undo(args, report, b, "", true);
+		print_undo(args, report, b,
+			   "# all changes in the range: ", false);
 	} else {
-		/* The line says nothing of other changes outside PATH. */
-		(void)fputs("    huffctl undo ", stdout);
-		advice_print_path(stdout, args->mount,
-				  path_is_within(b->path, args->path)
-					  ? b->path
-					  : args->path);
-		advice_print_range(stdout, b->first, b->last,
-				   author_user(report, b->node, b->uid), node);
+		print_undo(args, report, b, "", false);
+		print_undo(args, report, b, "# only the removals: ", true);
 	}
-	(void)putchar('\n');
 }
 
 static int suggest(struct arguments args)
 {
 	/* A script whose range is missing must not go on. */
-	if (args.yes || args.user != NULL || args.node != NULL) {
+	if (args.yes || args.user != NULL || args.node != NULL ||
+	    args.removed) {
 		output_die(ERR_EXIT_USAGE,
-			   "--yes, --user and --node need a RANGE");
+			   "--yes, --user, --node and --removed need a RANGE");
 	}
 	args.summary = true;
 	if (args.count == 0) {
 		args.count = args.when != NULL ? INT64_MAX : BURSTS_SHOWN;
 	}
 	restore_note_link(&args);
-	return log_list(&args, print_command);
+	return log_list(&args, print_commands);
 }
 
 int undo_run(const struct arguments *args)

@@ -64,7 +64,8 @@ static struct others others_of(const struct mark *m)
  */
 static bool is_undisturbed(const struct undo *u, const struct mark *m)
 {
-	if (m->now != NULL && u->has_unlisted_changes) {
+	if (u->has_unlisted_changes &&
+	    (m->now != NULL || u->planner->args->removed)) {
 		return false;
 	}
 	return others_of(m).during == 0;
@@ -100,7 +101,9 @@ static int load(struct undo *u, struct mark *m)
 	if (m->now != NULL && !is_dir_now(m) && m->now->revision == 0) {
 		m->now->revision = present_revision(p, m->path, m->now);
 	}
-	if (is_undisturbed(u, m)) {
+	if (m->shared_tree != 0) {
+		tree = m->shared_tree;
+	} else if (is_undisturbed(u, m)) {
 		tree = MIN(tree, p->source.tree);
 	}
 	return source_read_one(&p->source, tree, m->path, &m->wanted);
@@ -699,6 +702,20 @@ static int add_wanted(struct planner *p, const struct mark *m)
 	return rv;
 }
 
+/* The range may hold the writes of a program that ran during an rm(1). */
+static void warn_of_writes(struct undo *u, const struct mark *m)
+{
+	if (u->has_warned_of_writes || !m->was_removed ||
+	    m->before_last == m->before || m->had_file_renamed ||
+	    !S_ISREG(m->wanted->attr.mode)) {
+		return;
+	}
+	u->has_warned_of_writes = true;
+	plan_note(
+		u->planner, "huffctl: warning:", m->path,
+		" returns without the changes that preceded its removal in this range; --removed keeps them");
+}
+
 static int hand_over(struct undo *u, struct mark *m)
 {
 	struct planner *p = u->planner;
@@ -718,6 +735,7 @@ static int hand_over(struct undo *u, struct mark *m)
 	PLAN_ASSERT(p, !undo_group_of(m)->is_group_left);
 	widen_path(p, m);
 	if (m->wanted != NULL) {
+		warn_of_writes(u, m);
 		return add_wanted(p, m);
 	}
 	return compare_add_extra(p, m->now, m->path, m->parent->now->ino,

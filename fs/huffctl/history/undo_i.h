@@ -21,6 +21,8 @@
  *    Leaving a path can affect others, so this repeats until nothing changes.
  * 5. Files that expire, and the swap file of a save in vim, are skipped.
  * 6. A write to a file after its verdict fails the edit (rule 3 in plan.h).
+ * 7. --removed selects only the last removal of each path, so `wanted` has the
+ *    writes before it. An SQLite database and its journal return from one tree.
  *
  * undo.c is the command. In the planner's child process, undo_marks.c gives
  * each path in the history a mark, and undo_choice.c gives each mark a verdict.
@@ -67,8 +69,10 @@ struct mark {
 	uint64_t before;      /* The tree before the first of them. */
 	uint64_t before_last; /* The trees around the last of them. */
 	uint64_t last;
-	bool was_removed;      /* By the last of them. */
-	bool had_creation;     /* Here, or at a former name. */
+	uint64_t
+		shared_tree; /* Of a database and its journal (rule 7), or 0. */
+	bool was_removed;    /* By the last of them. */
+	bool had_creation;   /* Here, or at a former name. */
 	bool had_file_renamed; /* To it or from it, and no directory. */
 	bool had_dir_renamed;
 	bool is_journal;     /* It is in the group of its database. */
@@ -108,6 +112,7 @@ struct undo {
 	struct rename *renames; /* The selected ones, oldest first. */
 	/* After a gap, or a write through a hard link, events can be absent. */
 	bool has_unlisted_changes;
+	bool has_warned_of_writes;
 	/* For rule 4d. */
 	void *left_names;     /* Of the files that are left, for tsearch(3). */
 	bool keeps_new_files; /* The range removed or shortened such a file. */

@@ -123,11 +123,26 @@ static void select_rename(struct undo *u, const struct rename *r)
 	}
 }
 
-static void select_change(struct undo *u, const struct change *c)
+/* Selects the change if it is the last removal of its path (rule 7). */
+static bool select_removal(const struct change *c, struct mark *m)
+{
+	if (c->op != EVENT_DELETE || m->is_selected) {
+		return false;
+	}
+	select_path(m, c->before, c->revision, true);
+	m->is_journal = c->type == 'f' && path_database_len(m->path) > 0;
+	return true;
+}
+
+/* Returns false if --removed excludes the change. */
+static bool select_change(struct undo *u, const struct change *c)
 {
 	struct mark *m = mark_of(u, c->path);
 	struct rename *r;
 
+	if (u->planner->args->removed) {
+		return select_removal(c, m);
+	}
 	if (c->from == NULL) {
 		select_path(m, c->before, c->revision, c->op == EVENT_DELETE);
 		m->had_creation |= c->op == EVENT_CREATE;
@@ -136,7 +151,7 @@ static void select_change(struct undo *u, const struct change *c)
 		if (c->type == 'f') {
 			select_database(u, m, c->before, c->revision);
 		}
-		return;
+		return true;
 	}
 	r = source_allocate(&u->planner->source, sizeof(*r));
 	*r = (struct rename){.from = mark_of(u, c->from),
@@ -151,6 +166,32 @@ static void select_change(struct undo *u, const struct change *c)
 	}
 	select_rename(u, r);
 	LL_PREPEND(u->renames, r);
+	return true;
+}
+
+/*
+ * Ties a removed journal to its database. While SQLite writes, it removes the
+ * journal itself at each commit, and the WAL when it closes the database.
+ */
+static void pair_journal(struct undo *u, struct mark *m)
+{
+	const size_t len = path_database_len(m->path);
+	struct mark *database = intern(u, m->path, len);
+	const bool may_be_commit =
+		strcmp(m->path + len, "-wal") != 0 && m->last < database->last;
+
+	if (database->of_path.during != 0 &&
+	    (!database->was_removed || may_be_commit)) {
+		plan_note(u->planner, "skipped", m->path,
+			  " (SQLite removes it after a write)");
+		m->verdict = VERDICT_DONE;
+	} else if (database->was_removed) {
+		m->shared_tree = MIN(m->before, database->before);
+		database->shared_tree = m->shared_tree;
+		join(database, m);
+	} else {
+		select_database(u, m, m->before, m->last);
+	}
 }
 
 static int find_entry(struct undo *u, const struct mark *dir, const char *name,
@@ -309,6 +350,10 @@ static void note_links(struct undo *u, const struct change *c, struct mark *m)
 	if (ino == 0) {
 		return;
 	}
+	if (u->planner->args->removed) {
+		u->has_unlisted_changes = true; /* No write is selected. */
+		return;
+	}
 	if (is_by_author(u, c) && !c->is_hidden) {
 		m->has_several_linked |=
 			m->linked_ino != 0 && m->linked_ino != ino;
@@ -341,8 +386,7 @@ static void note_change(struct undo *u, struct survey *s,
 		if (is_listed && c->uid >= 0) {
 			note_author(u, s, c);
 		}
-		if (is_listed && is_by_author(u, c)) {
-			select_change(u, c);
+		if (is_listed && is_by_author(u, c) && select_change(u, c)) {
 			return;
 		}
 	} else if (c->is_hidden || mark_of(u, c->path)->is_in_holding) {
@@ -390,6 +434,8 @@ int undo_read_marks(struct undo *u)
 	struct survey s = {.authors = ""};
 	const int rv = read_history(u, &s);
 	const int len = MAX((int)strlen(s.authors) - 1, 0);
+	const char *lead =
+		p->args->removed ? ", only changes by" : ", only those of";
 
 	if (rv != 0) {
 		return rv;
@@ -397,9 +443,14 @@ int undo_read_marks(struct undo *u)
 	if (mark_of(u, p->args->path)->selected_n == 0) {
 		return FAIL_WITH(
 			-ENOENT, &p->err, ERR_EXIT_FAILURE,
-			"the history has no such change of \"%.100s\" in that range%s%.*s",
-			p->args->path, len > 0 ? ", only those of" : "", len,
-			s.authors);
+			"the history has no such %s of \"%.100s\" in that range%s%.*s",
+			p->args->removed ? "removal" : "change", p->args->path,
+			len > 0 ? lead : "", len, s.authors);
+	}
+	for (struct mark *m = u->marks; m != NULL; m = m->hh.next) {
+		if (p->args->removed && m->is_journal) {
+			pair_journal(u, m);
+		}
 	}
 	if (s.selected_authors > 1) {
 		plan_remark(p,

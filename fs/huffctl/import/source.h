@@ -52,8 +52,8 @@ struct source_file {
 	uint32_t links_found;
 	uint32_t links;
 	bool needs_new_inode; /* Even if the file in the mount is equal. */
-	bool is_missing;    /* source_open() cannot get its contents. */
-	bool is_unreadable; /* That is for lack of permission. */
+	bool is_missing;      /* source_open() cannot get its contents. */
+	bool is_unreadable;   /* That is for lack of permission. */
 };
 
 /* What happens to the first name of a file. */

@@ -10,10 +10,12 @@
  */
 #include "fs/huffctl/history/bursts.h"
 
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include <uthash.h>
 #include <utlist.h>
@@ -33,6 +35,7 @@
 
 enum {
 	BUSY_TIMES = 20,
+	OVERWRITE_SAMPLES = 8,
 	AHEAD_MAX = 16384,
 	GROUPS_MAX = 32768,
 	TRAILS_MAX = 4 * AHEAD_MAX, /* A waiting change needs up to three. */
@@ -81,9 +84,8 @@ struct group {
 	 * grows past them, its undo would reverse that change, so they count.
 	 */
 	uint64_t busy_n;
-	char *busy_path;           /* They are all at or below it. */
-	bool follows_busy_removed; /* Likewise for a busy file that it removes.
-				    */
+	char *busy_path; /* They are all at or below it. */
+	bool is_judged;  /* By judge_overwrite(). */
 };
 
 struct bursts {
@@ -251,6 +253,71 @@ static bool is_chmod_or_chown(struct bursts *b, const struct waiting *w)
 	return true;
 }
 
+/* ---- Slow overwrites ---------------------------------------------------- */
+
+/* The size and the first bytes of a file. */
+struct version {
+	size_t size;
+	char head[4096];
+};
+
+/* Moves `v` to a tree. Returns whether the file may only have grown since. */
+static bool advance_version(struct bursts *b, uint64_t tree, const char *path,
+			    struct version *v)
+{
+	const struct version old = *v;
+	struct stat st;
+	int fd;
+
+	*v = (struct version){0};
+	if (!changes_stat(b->changes, tree, path, &st) ||
+	    !S_ISREG(st.st_mode)) {
+		return false;
+	}
+	v->size = (size_t)st.st_size;
+	fd = open(basename(path), O_RDONLY);
+	(void)!read(fd, v->head, sizeof(v->head)); /* It may not be kept. */
+	(void)close(fd);
+	return v->size >= old.size &&
+	       memcmp(old.head, v->head, MIN(old.size, sizeof(old.head))) == 0;
+}
+
+/*
+ * Returns whether the first change of a burst has replaced the file's contents,
+ * and the others have appended. The history does not list truncations as such.
+ */
+static bool is_overwrite(struct bursts *b, const struct burst *burst)
+{
+	const uint64_t span = burst->last - burst->first;
+	struct version v = {0};
+	bool matches = advance_version(b, burst->first - 1, burst->path, &v) &&
+		       !advance_version(b, burst->first, burst->path, &v);
+	const size_t first_size = v.size;
+
+	for (uint64_t i = 1; matches && i <= OVERWRITE_SAMPLES; i++) {
+		const uint64_t tree =
+			burst->first + span * i / OVERWRITE_SAMPLES;
+
+		matches = advance_version(b, tree, burst->path, &v);
+	}
+	return matches && v.size > first_size;
+}
+
+/* At its first pause, a busy burst becomes ordinary if it is an overwrite. */
+static void judge_overwrite(struct bursts *b, struct group *g)
+{
+	struct burst *burst = &g->burst;
+
+	if (burst->is_busy && !g->is_judged &&
+	    burst->time_ns - burst->first_time_ns >=
+		    (BUSY_TIMES - 1) * BUSY_STEP_NS &&
+	    is_overwrite(b, burst)) {
+		burst->is_busy = false;
+		burst->counts[BURST_MODIFIED] = 1;
+	}
+	g->is_judged = true;
+}
+
 /* ---- Folding ------------------------------------------------------------ */
 
 static void clear_names(struct burst *burst)
@@ -356,9 +423,13 @@ static struct burst *fold_busy(struct bursts *b, const struct waiting *w)
 			cut_to_parent(around->busy_path);
 		}
 	}
-	if (around != NULL && w->trail->group == w->author->group) {
-		around->follows_busy_removed |=
-			w->trail->newest_op == EVENT_DELETE;
+	if (around != NULL && w->trail->group == w->author->group &&
+	    w->trail->newest_op == EVENT_DELETE) {
+		around->burst.removes_busy = true;
+	}
+	if (g != NULL &&
+	    g->burst.first_time_ns - w->change->time_ns >= PAUSE_NS) {
+		judge_overwrite(b, g);
 	}
 	if (g == NULL || !g->burst.is_busy) {
 		g = add_group(b, w, &w->trail->group);
@@ -406,7 +477,6 @@ static struct burst *fold_ordinary(struct bursts *b, const struct waiting *w)
 		g->busy_n = 0;
 		add_path(&g->burst, g->busy_path);
 	}
-	g->burst.covers_busy_removed = g->follows_busy_removed;
 	count_path(&g->burst, w);
 	add_path(&g->burst, w->change->path);
 	if (w->origin != NULL) {
@@ -446,8 +516,8 @@ struct bursts *bursts_open(struct changes *changes)
 
 int bursts_next(struct bursts *bursts, const struct burst **out)
 {
-	const struct burst *head =
-		&bursts->groups[bursts->groups_head % GROUPS_MAX].burst;
+	struct group *group = &bursts->groups[bursts->groups_head % GROUPS_MAX];
+	const struct burst *head = &group->burst;
 
 	for (;;) {
 		const int rv = read_ahead(bursts);
@@ -461,6 +531,7 @@ int bursts_next(struct bursts *bursts, const struct burst **out)
 		}
 		if (n > 0 &&
 		    (is_end || n == GROUPS_MAX || !may_join(head, w->change))) {
+			judge_overwrite(bursts, group);
 			bursts->groups_head++;
 			*out = head;
 			return 1;

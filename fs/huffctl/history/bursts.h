@@ -5,7 +5,9 @@
  *
  * A file that its author changes again and again is busy. Its changes form a
  * burst of their own, whatever else that author does meanwhile. Its removal, or
- * a new mode or owner, is seldom routine, and joins the ordinary burst.
+ * a new mode or owner, is seldom routine, and joins the ordinary burst. If
+ * its newest changes are one slow overwrite, as from `dump >file`, they form a
+ * burst that is not busy.
  *
  * The range, the author and the path select a burst's changes, with all steps
  * of its renames and saves. They select no other file, except a busy one that
@@ -39,9 +41,8 @@ struct burst {
 	int64_t uid; /* Or -1. */
 	uint64_t changes;
 	uint64_t counts[BURST_EFFECTS]; /* Of paths; all 0 for a busy file. */
-	uint64_t busy_n; /* Of the modified paths, those that are busy. */
-	bool covers_busy_removed; /* Its range has writes to a busy file that it
-				     removes. */
+	uint64_t busy_n;   /* Of the modified paths, those that are busy. */
+	bool removes_busy; /* It removes a file that was busy until then. */
 	bool is_busy;
 	bool moves_parent; /* As in struct change. */
 	char *path; /* All changes are at or below it. The root is ".". */

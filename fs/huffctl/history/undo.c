@@ -158,7 +158,7 @@ static void print_commands(const struct arguments *args,
 		advice_print_path(stdout, args->mount, b->path);
 		(void)putchar('\n');
 	} else if (deleted == 0 ||
-		   (deleted == b->changes && !b->covers_busy_removed)) {
+		   (deleted == b->changes && !b->removes_busy)) {
 		print_undo(args, report, b, "", false);
 	} else if (lists_only_removals(b)) {
 		print_undo(args, report, b, "", true);

@@ -332,6 +332,11 @@ static uint64_t find_linked(struct undo *u, const struct change *c,
 	if (!is_in_place || is_known) {
 		return 0;
 	}
+	/* --removed must know whether the write has reached a removed link. */
+	if (u->planner->args->removed &&
+	    (ino = source_linked_inode(source, source->tree, c->path)) != 0) {
+		return ino;
+	}
 	if (may_lose_link(c, m)) {
 		return source_linked_inode(source, c->before, c->path);
 	}

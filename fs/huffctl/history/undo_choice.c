@@ -33,17 +33,19 @@ static bool is_inode(const struct mark *m, const struct source_file *file)
 }
 
 /* Returns whether the path has only files that expire, now and before. */
-static bool expires(struct planner *p, const struct mark *m)
+static bool check_expiry(struct planner *p, const struct mark *m)
 {
 	if (m->now != NULL &&
 	    !source_expires(cursor_enter(&p->present, m->path))) {
+		m->now->is_permanent = true;
 		return false;
 	}
 	if (m->wanted == NULL) {
 		return m->now != NULL;
 	}
-	return source_expires(
-		source_enter(&p->source, m->wanted->tree, m->path));
+	return !m->wanted->is_permanent &&
+	       source_expires(
+		       source_enter(&p->source, m->wanted->tree, m->path));
 }
 
 static struct others others_of(const struct mark *m)
@@ -91,6 +93,7 @@ static int load(struct undo *u, struct mark *m)
 		return 0;
 	}
 	m->is_loaded = true;
+	plan_count_step(p);
 	rv = m->parent != NULL ? load(u, m->parent) : 0;
 	if (rv == 0 && (m->parent == NULL || is_dir_now(m->parent))) {
 		rv = present_find(p, m->path, &m->now);
@@ -222,7 +225,7 @@ static int try_to_reverse(struct undo *u, const struct rename *r)
 	if (!is_inode(to, from->wanted) || to->now->revision > r->revision) {
 		return 0; /* The file was replaced or changed since. */
 	}
-	if (expires(p, from) || has_other_journal(u, to)) {
+	if (check_expiry(p, from) || has_other_journal(u, to)) {
 		return 0;
 	}
 	rv = has_unlisted_attrib(p, r);
@@ -467,7 +470,7 @@ static int judge(struct undo *u, struct mark *m)
 	}
 	if (m->has_long_paths) {
 		leave(m, " (it has paths above 4095 bytes)");
-	} else if (m->place != AT_PATH && expires(p, m)) {
+	} else if (m->place != AT_PATH && check_expiry(p, m)) {
 		plan_note_file(&p->plan.left_out, m->path);
 	} else if (is_swap_of_save(u, m)) {
 		plan_note(p, "skipped", m->path, " (a swap file of vim)");

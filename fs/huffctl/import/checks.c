@@ -91,7 +91,7 @@ static void check_touched(struct planner *p)
 			(void)snprintf(plan->no_undo, ERR_TEXT_MAX,
 				       "this user may not read \"%.255s\"",
 				       old->path);
-		} else if (plan->expiring.n == 0 &&
+		} else if (plan->expiring.n == 0 && !old->is_permanent &&
 			   source_expires(
 				   cursor_enter(&p->present, old->path))) {
 			plan_note_file(&plan->expiring, old->path);
@@ -326,7 +326,8 @@ static int check_database(struct planner *p, struct source_name *name)
 	static char path[PATH_MAX];
 
 	if (name->action == ACTION_NONE || name->action == ACTION_SETATTR ||
-	    name->file == NULL || !name->file->is_unread ||
+	    name->file == NULL || name->file->tree == 0 ||
+	    !S_ISREG(name->file->attr.mode) || name->file->value.len == 0 ||
 	    name->file->value.len % SQLITE_PAGE_MIN != 0) {
 		return 0;
 	}

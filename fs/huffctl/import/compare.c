@@ -105,7 +105,7 @@ static int find_old(struct planner *p, struct source_name *name)
 	}
 	name->old_expires = name->old != NULL &&
 			    S_ISREG(name->old->attr.mode) &&
-			    expires(p, name->path);
+			    !name->old->is_permanent && expires(p, name->path);
 	if (is_left_out(p, name)) {
 		plan_note_file(&p->plan.left_out, name->path);
 		HASH_DEL(p->source.names, name);

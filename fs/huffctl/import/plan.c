@@ -7,6 +7,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/param.h>
 #include <sys/resource.h>
 #include <time.h>
@@ -29,6 +30,7 @@
 
 enum {
 	NOTE_MARK = '!', /* Begins a line of the list that is no change. */
+	ACTIVITY_MAX = 64,
 };
 
 void plan_assert(struct planner *p, bool holds, const char *condition)
@@ -36,6 +38,13 @@ void plan_assert(struct planner *p, bool holds, const char *condition)
 	if (!holds && p->violation == NULL) {
 		p->violation = condition;
 	}
+}
+
+/* The parent reads the text once a second. Its last byte stays NUL. */
+void plan_count_step(struct planner *p)
+{
+	(void)snprintf(p->activity, ACTIVITY_MAX, "comparing: step %" PRIu64,
+		       ++p->steps_n);
 }
 
 int plan_each_name(struct planner *p,
@@ -47,6 +56,7 @@ int plan_each_name(struct planner *p,
 	HASH_ITER (hh, p->source.names, name, next) {
 		const int rv = pass(p, name);
 
+		plan_count_step(p);
 		if (rv != 0) {
 			return rv;
 		}
@@ -433,8 +443,7 @@ int plan_make(const struct plan_request *request, struct plan *out,
 				  .run = run_child,
 				  .out = &p,
 				  .out_size = sizeof(p),
-				  .timeout_ms = MOUNT_NO_TIMEOUT,
-				  .activity = "comparing"};
+				  .timeout_ms = MOUNT_NO_TIMEOUT};
 	int rv;
 
 	*out = (struct plan){.values = spool_create_file(),
@@ -447,7 +456,12 @@ int plan_make(const struct plan_request *request, struct plan *out,
 		return spool_explain(rv, err);
 	}
 	p.plan = *out;
+	p.activity = mmap(NULL, ACTIVITY_MAX, PROT_READ | PROT_WRITE,
+			  MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	CHECK(p.activity != MAP_FAILED);
+	call.activity = memcpy(p.activity, "comparing", sizeof("comparing"));
 	rv = mount_call(&call, err);
+	(void)munmap(p.activity, ACTIVITY_MAX);
 	if (progress_report("comparing", -1, err) != 0) {
 		return -EINTR;
 	}

@@ -42,6 +42,7 @@ struct old_file {
 	const char *path;
 	uint64_t parent; /* Valid if a name is removed. */
 	enum stay stay;
+	bool is_permanent;            /* It is known not to expire. */
 	bool is_claimed;              /* A file of the source keeps it. */
 	struct source_name *rewriter; /* It overwrites the contents in place. */
 	struct source_name *receiver; /* It needs these contents. */
@@ -111,6 +112,8 @@ struct planner {
 	uint64_t missing_n;    /* Names that a revert cannot restore. */
 	uint64_t spared_n;     /* Extra names that it must not remove. */
 	const char *violation; /* The first PLAN_ASSERT() that failed. */
+	char *activity; /* For the progress line; shared with the parent. */
+	uint64_t steps_n;
 	struct err err;
 };
 
@@ -145,6 +148,9 @@ void plan_assert(struct planner *p, bool holds, const char *condition);
 /* Calls `pass` for each name until it fails. It may delete that name. */
 int plan_each_name(struct planner *p,
 		   int (*pass)(struct planner *, struct source_name *));
+
+/* Counts the work on one path in the progress line. */
+void plan_count_step(struct planner *p);
 
 void plan_note_file(struct plan_files *files, const char *path);
 

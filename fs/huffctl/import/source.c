@@ -27,6 +27,9 @@
 
 enum {
 	ALLOCATION_BYTES = 32, /* What malloc() and the hash tables add. */
+	/* An undo copies small files while they are open, up to a total. */
+	SMALL_FILE_BYTES = 4096,
+	SMALL_FILES_BYTES = 32 << 20,
 };
 
 struct source_inode {
@@ -281,14 +284,19 @@ static int fail(struct walk *w, const char *why)
 	return -EIO;
 }
 
-/* Goes by the name, because a link or a socket cannot be opened. */
+/*
+ * Goes by the name, because a link or a socket cannot be opened. If `entry` is
+ * "", `dir` is the open file itself.
+ */
 static int read_xattrs(struct walk *w, int dir, const char *entry,
 		       struct source_file *file)
 {
 	ssize_t len = -1;
 	int rv = 0;
 
-	if (dir == AT_FDCWD || fchdir(dir) == 0) {
+	if (entry[0] == '\0') {
+		len = flistxattr(dir, w->names, sizeof(w->names));
+	} else if (dir == AT_FDCWD || fchdir(dir) == 0) {
 		len = llistxattr(entry, w->names, sizeof(w->names));
 	}
 	if (len < 0 && errno != ENOTSUP) {
@@ -302,7 +310,10 @@ static int read_xattrs(struct walk *w, int dir, const char *entry,
 		    strcmp(name, ACL_XATTR) != 0) {
 			continue;
 		}
-		n = lgetxattr(entry, name, w->value, sizeof(w->value));
+		n = entry[0] == '\0'
+			    ? fgetxattr(dir, name, w->value, sizeof(w->value))
+			    : lgetxattr(entry, name, w->value,
+					sizeof(w->value));
 		if (n < 0) {
 			return fail(w, strerror(errno));
 		}
@@ -560,14 +571,42 @@ uint64_t source_linked_inode(struct source *source, uint64_t tree,
 	return st.st_ino % PAST_INODES;
 }
 
+/*
+ * Reads all that an undo needs of a file in .rev. With a path, each call would
+ * make the kernel ask for the attributes of the directory again.
+ */
+static int read_open_file(struct walk *w, int fd, const struct stat *st,
+			  struct source_file *file)
+{
+	struct spool *spool = &w->source->spool;
+	const struct spool_range all = {0, (uint64_t)st->st_size};
+	int rv = read_inode(w, fd, "", st, file);
+
+	if (rv != 0 || !S_ISREG(st->st_mode)) {
+		return rv;
+	}
+	file->is_kept = true;
+	file->is_permanent = fgetxattr(fd, EXPIRY_TTL_XATTR, NULL, 0) < 0 &&
+			     fgetxattr(fd, EXPIRY_EPHEMERAL_XATTR, NULL, 0) < 0;
+	if (!file->is_unread || all.len > SMALL_FILE_BYTES ||
+	    spool->len >= SMALL_FILES_BYTES ||
+	    spool_read(fd, w->value, all) != 0) {
+		return 0;
+	}
+	file->is_unread = false;
+	rv = spool_append(spool, w->value, all.len, &file->value);
+	return rv == 0 ? 0 : spool_explain(rv, w->source->err);
+}
+
 int source_read_one(struct source *source, uint64_t tree, const char *path,
 		    struct source_file **out)
 {
 	static struct walk w;
-	const int rv = cursor_select(&source->past[tree != source->tree],
-				     source->mount, tree);
+	int rv = cursor_select(&source->past[tree != source->tree],
+			       source->mount, tree);
 	const char *name;
 	struct stat st;
+	int fd;
 
 	*out = NULL;
 	if (rv != 0) {
@@ -580,14 +619,23 @@ int source_read_one(struct source *source, uint64_t tree, const char *path,
 	w.tree = tree;
 	(void)snprintf(w.path, sizeof(w.path), "%s", path);
 	name = source_enter(source, tree, path);
-	if (lstat(name, &st) != 0) {
-		return errno == ENOENT ? 0 : fail(&w, strerror(errno));
+	fd = open(name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY);
+	if (fd < 0 && errno == ENOENT) {
+		return 0;
 	}
-	*out = file_of(source, &st);
-	if ((*out)->attr.mode != 0) {
-		return 0; /* It was read through another link. */
+	/* The past does not change, so the attributes from open(2) serve. */
+	if (fd < 0 ||
+	    fstatat(fd, "", &st, AT_EMPTY_PATH | AT_STATX_DONT_SYNC) != 0) {
+		rv = lstat(name, &st) == 0 ? 0 : fail(&w, strerror(errno));
 	}
-	return read_inode(&w, AT_FDCWD, name, &st, *out);
+	*out = rv == 0 ? file_of(source, &st) : NULL;
+	/* A file with a mode was read through another link. */
+	if (rv == 0 && (*out)->attr.mode == 0) {
+		rv = fd >= 0 ? read_open_file(&w, fd, &st, *out)
+			     : read_inode(&w, AT_FDCWD, name, &st, *out);
+	}
+	(void)close(fd);
+	return rv;
 }
 
 int source_open(struct source *source, struct source_file *file,

@@ -41,6 +41,7 @@ struct source_file {
 	bool has_long_paths; /* Its entries that have one are left out. */
 	bool is_unread;      /* The value is in .rev, not in the spool. */
 	bool is_kept;        /* source_open() has succeeded. */
+	bool is_permanent;   /* It is known not to expire. */
 	uint64_t past_ino;
 	uint32_t past_links;
 	int64_t ctime_ns;
@@ -110,7 +111,10 @@ int source_read_archive(struct source *source, int fd); /* In archive.c. */
  */
 int source_read_past(struct source *source);
 
-/* Reads one file of any tree likewise, or sets *out to NULL. Adds no name. */
+/*
+ * Reads one file of any tree likewise, or sets *out to NULL. Adds no name. It
+ * may put small contents into the spool.
+ */
 int source_read_one(struct source *source, uint64_t tree, const char *path,
 		    struct source_file **out);
 

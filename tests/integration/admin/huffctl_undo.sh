@@ -122,6 +122,13 @@ scene 'echo 1 >f' 'echo 2 >f; ln f g'
 check "a change and a new link are undone together" undoes "f=1"
 scene 'echo 1 >f; echo 2 >g' 'ln -f f g'
 check "a file that a link has replaced returns" undoes "f=1 g=2"
+scene 'echo 1 >f; cp -p f g' 'ln -f f g'
+must "the merge of two equal files is undone" undo
+check "equal files that a link has merged are separate again" not limit test "$D/f" -ef "$D/g"
+scene 'echo 1 >f; cp -p f g; ln g h' 'ln -f f g; ln -f f h'
+must "the merge of two links with an equal file is undone" undo
+check "merged links return as one file of their own" run 'test g -ef h; test ! f -ef g'
+check "a repeated undo of a merge changes nothing" changes_nothing undo
 scene 'echo 1 >f; ln f g' 'rm f g'
 check "removed hard links return as one file" undo
 check "the restored file has both names" limit test "$D/f" -ef "$D/g"
@@ -288,6 +295,12 @@ check "the journal's changes belong to a database that is PATH" ctl undo --yes "
 check "that database returns without a journal" has "db= 0"
 scene 'echo 1 >f' 'rm f' 'echo new >f; rm f'
 check "a file that stays away comes with a command that restores it" follows anyway "f=1" undo
+scene 'mkdir -p d/e; echo 1 >d/e/f' 'rm -r d' 'echo 2 >d'
+check "no revert is offered below a name that a file has taken" not exits_with 8 anyway undo
+check "the file below that name is listed" leaves d/e/f "d=2"
+scene 'echo 1 >f; ln -s f link' 'echo 2 >link'
+check "the list for a symbolic link names its target" exits_with 0 'name its target "f"' \
+	ctl undo "$D/link"
 check "-n excludes a range" refused 2 "exclude a RANGE" undo -n 1
 
 scene 'echo 1 >log' 'cp log log.1; : >log' 'echo 2 >>log'
@@ -337,7 +350,7 @@ for change in 'chmod 600' 'touch -d @1' 'setfattr -n user.a'; do
 done
 scene 'echo 1 >f; ln f g' 'rm f'
 check "a link that returns as a copy is named" exits_with 0 "as a separate file" undo
-scene 'echo 1 >f' 'echo 2 >f' "$HUFFCTL revert --yes --to \$((\$(cat ../.revision) - 1)) . 2>$WORK/said"
+scene 'echo 1 >f' 'echo 2 >f' "$HUFFCTL revert --yes --to \$((\$(cat ../.revision) - 1)) . 2>$WORK/said >/dev/null"
 must "later work is done" run 'echo 1 >new'
 check "a revert's command keeps later work" follows run "f=2 new=1" cat "$WORK/said"
 
@@ -353,6 +366,58 @@ check "a revert of the root leaves the reports of a deployment alone" \
 	not exits_with 0 .huffctl-deploy ctl revert --dry-run --to "$BEFORE" "$MNT"
 kill $DEPLOYER
 must "the report goes" poll not run 'ls ../.huffctl-deploy/*.report'
+
+# ---- Only the removals ----------------------------------------------------
+
+listed() {
+	ctl undo --since "$BEFORE" "$D"
+}
+
+scene 'echo 1 >old; echo 1 >f' 'echo 2 >new; echo 2 >f; rm old'
+check "a mixed burst also gets a command that only restores its removals" \
+	follows "only the removals" "f=2 new=2 old=1" listed
+scene 'echo 1 >f; echo 1 >g' 'rm f g'
+check "a burst of nothing but removals gets one command" not exits_with 0 --removed listed
+scene 'mkdir d; echo 1 >d/f; echo 1 >d/g' 'rm d/g; echo 2 >>d/f; echo 3 >d/new; rm -r d'
+check "an undo warns if a removed file returns without its last writes" \
+	exits_with 0 "$N/d/f returns without" undo --dry-run
+check "the command for a removal keeps the writes before it" pastes . "d d/f=1 2 d/g=1 d/new=3"
+check "a repeated undo of removals changes nothing" changes_nothing undo --removed
+scene 'echo 1 >f' 'echo 2 >f; rm f'
+check "a changed and removed file also gets a command for both changes" \
+	follows "all changes in the range" "f=1" listed
+scene 'echo 1 >f; echo 1 >g' 'rm f g; echo 2 >f'
+check "--removed lists a name that the range has taken again" exits_with 8 "left $N/f (" undo --removed
+check "--removed overwrites nothing" has "f=2 g=1"
+scene 'echo 1 >f; ln f g' 'echo 2 >g; rm g'
+check "--removed keeps a write that is listed under another link" undoes "f=2 g=2" --removed
+scene 'echo 1 >f; ln f g' 'echo 2 >g; rm g; echo 3 >f'
+check "--removed keeps that write if the other link changes again" undoes "f=3 g=2" --removed
+scene 'echo 1 >f; ln f g' 'echo 1 >new; rm f g'
+must "the removal of two links is undone with --removed" undo --removed
+check "--removed restores hard links as one file" limit test "$D/f" -ef "$D/g"
+scene 'echo 1 >f' 'mv f g; rm g'
+check "--removed reverses no rename" undoes "g=1" --removed
+scene 'echo 1 >f' 'echo 2 >f'
+check "--removed needs a removal in the range" refused 1 "no such removal" undo --removed
+check "--removed needs a range" refused 2 "need a RANGE" ctl undo --removed "$D"
+COMMIT="echo 0 >db-journal; $DATABASE; rm db-journal"
+scene 'printf %512s 0 >db; echo 1 >f' "$COMMIT; rm f"
+check "--removed does not restore the journal of a commit" undoes "db= 1 f=1" --removed
+scene 'printf %512s 0 >db' "$COMMIT; rm db"
+check "a removed database returns with its last commit" undoes "db= 1" --removed
+scene 'printf %512s 0 >db' "echo 0 >db-journal; $DATABASE; rm db db-journal"
+check "a database that was removed in a transaction returns with its journal" \
+	undoes "db= 1 db-journal=0" --removed
+scene "$DATABASE; echo 0 >db-journal" 'rm db-journal db'
+check "the journal of a crashed program returns" undoes "db= 1 db-journal=0" --removed
+scene "$DATABASE; echo 1 >db-wal" 'echo 2 >db-wal; rm db; echo 3 >db-wal; rm db-wal'
+check "a WAL returns as it was when its database was removed" undoes "db= 1 db-wal=2" --removed
+scene "$DATABASE; echo 1 >db-wal" 'rm db-wal; printf %512s 2 >db; rm db'
+check "a database returns as it was when its WAL was removed" undoes "db= 1 db-wal=1" --removed
+scene "$DATABASE; echo 1 >db-wal" 'rm db-wal' 'printf %512s 2 >db'
+check "--removed restores no WAL beside a database that has changed" \
+	exits_with 8 "left $N/db-wal (" undo --removed
 
 # ---- Others, while it runs ------------------------------------------------
 

@@ -170,6 +170,35 @@ mistake : "$(repeatedly 'touch conf'); chmod 666 conf; $(repeatedly 'touch conf'
 check "a lone chmod among many touches has its own line" exits_with 0 "1 with new attributes" \
 	limit huffctl undo -n 1 "$D"
 
+for mode in delete wal; do
+	mistake "sqlite3 db 'pragma journal_mode = $mode; create table t(x)'" "
+		mkfifo $WORK/sql$mode; sqlite3 db <$WORK/sql$mode & exec 3>$WORK/sql$mode
+		$(repeatedly "echo 'insert into t values (1);' >&3; [ \$i != 21 ] || rm -r sub")
+		sleep 0.5; rm ./*; exec 3>&-; wait"
+	must "the removal of a busy database is undone" paste_first 1 .
+	check "a database in $mode mode keeps the rows that it got during rm" \
+		is 25 run "sqlite3 db 'select count(*) from t'"
+	check "the files that were removed with that database return" equals_copy --exclude 'db*'
+done
+mistake : "$(repeatedly 'echo $i >>log; [ $i != 21 ] || rm -r sub'); rm log"
+must "the removal of a busy log is undone" paste_first 1 .
+check "a busy log keeps the lines that it got during rm" run 'seq 25 | cmp - log'
+
+DUMP="($(repeatedly 'echo $i-$$'))"
+mistake : "$DUMP >conf"
+check "an overwrite that lasts three seconds is undone" repaired 1 .
+mistake 'echo 1 >short' "$DUMP >short"
+check "a slow overwrite of a shorter file is undone" repaired 1 short
+mistake : "$DUMP >conf; $PAUSE; (echo again; $DUMP) >conf"
+check "two slow overwrites are undone newest first" repaired 2 conf
+mistake : "(for i in \$(seq 17000); do echo \$i; done; $DUMP) >conf"
+check "an overwrite of 17,000 writes is undone" repaired 1 conf
+for write in 'echo $i >>conf' 'echo $i >conf' '(echo head; seq $((30 - i))) >conf' \
+	"sqlite3 db 'insert into t values (zeroblob(5000))'"; do
+	mistake "sqlite3 db 'create table t(x)'" "$(repeatedly "$write")"
+	check "a file stays busy with $write" exits_with 0 "# busy" limit huffctl undo -n 1 "$D"
+done
+
 # ---- The job --------------------------------------------------------------
 
 mistake : 'rm conf'
@@ -182,4 +211,39 @@ check "no write of the job has failed" test $? = 0
 check "the job's log is whole" limit cmp "$WORK/written" "$MNT/job.log"
 check "the job's spool is whole" run 'cat ../spool/* | sort -n | cmp - "$WORK/written"'
 check "the nodes stop" stop_cluster
+
+# ---- Many files -----------------------------------------------------------
+
+requests() {
+	limit awk '/^huffleraft_fuse_ops_total/ { n += $2 } END { print n }' "$MNT/.metrics"
+}
+
+# on_many SCRIPT: runs it on the files in D, and sets RANGE to its revisions.
+on_many() {
+	first=$(($(limit cat "$MNT/.revision") + 1)) && run "$1" &&
+		RANGE=$first..$(limit cat "$MNT/.revision")
+}
+
+asks_little() {
+	before=$(requests) && limit huffctl undo --yes "$D" "$RANGE" >/dev/null &&
+		each=$((($(requests) - before) / FILES)) &&
+		echo "$each requests for each file" && [ "$each" -le 13 ]
+}
+
+# The count first appears after a second.
+shows_count() {
+	limit script -qec "huffctl undo --dry-run $D $RANGE >/dev/null" /dev/null |
+		grep -aE "comparing: step [0-9]+"
+}
+
+FILES=5000
+MNT=$WORK/many D=$WORK/many/d DATA=$WORK/many.data
+mkdir "$MNT" "$WORK/files" && seq $FILES | (cd "$WORK/files" && split -a 3 -l 1)
+must "a node with --inotify starts" start_node --inotify
+must "many files are imported" limit huffctl import "$WORK/files" "$D"
+must "they are removed" on_many 'rm -r "$PWD"'
+check "an undo of rm -r takes at most 13 requests for each file" asks_little
+check "all removed files return" limit diff -r "$WORK/files" "$D"
+must "their modes are changed" on_many 'chmod 600 ./*'
+check "a long comparison shows a count" shows_count
 finish

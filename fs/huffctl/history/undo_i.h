@@ -71,9 +71,10 @@ struct mark {
 	uint64_t last;
 	uint64_t
 		shared_tree; /* Of a database and its journal (rule 7), or 0. */
-	bool was_removed;    /* By the last of them. */
-	bool had_creation;   /* Here, or at a former name. */
-	bool had_file_renamed; /* To it or from it, and no directory. */
+	uint64_t before_creation; /* Of what --removed has selected, or 0. */
+	bool was_removed;         /* By the last of them. */
+	bool had_creation;        /* Here, or at a former name. */
+	bool had_file_renamed;    /* To it or from it, and no directory. */
 	bool had_dir_renamed;
 	bool is_journal;     /* It is in the group of its database. */
 	bool has_long_paths; /* A change below it has no path. */

@@ -1,9 +1,11 @@
 /* Notes at each path who has changed it, and when; see undo_i.h. */
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <string.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include <utlist.h>
 
@@ -126,6 +128,10 @@ static void select_rename(struct undo *u, const struct rename *r)
 /* Selects the change if it is the last removal of its path (rule 7). */
 static bool select_removal(const struct change *c, struct mark *m)
 {
+	if (c->op == EVENT_CREATE && m->is_selected &&
+	    m->before_creation == 0) {
+		m->before_creation = c->before;
+	}
 	if (c->op != EVENT_DELETE || m->is_selected) {
 		return false;
 	}
@@ -169,27 +175,56 @@ static bool select_change(struct undo *u, const struct change *c)
 	return true;
 }
 
+/* Returns false if the file has a size that no database has. */
+static bool read_first_page(struct undo *u, uint64_t tree, const char *path,
+			    char out[SQLITE_PAGE_MIN])
+{
+	const int fd = open(source_enter(&u->planner->source, tree, path),
+			    O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
+	struct stat st = {.st_size = 0};
+
+	(void)fstat(fd, &st);
+	(void)!read(fd, out, SQLITE_PAGE_MIN);
+	(void)close(fd);
+	return st.st_size % SQLITE_PAGE_MIN == 0;
+}
+
 /*
  * Ties a removed journal to its database. While SQLite writes, it removes the
- * journal itself at each commit, and the WAL when it closes the database.
+ * journal itself at each commit, and the WAL when it closes the database. Only
+ * a commit changes the first page.
  */
 static void pair_journal(struct undo *u, struct mark *m)
 {
 	const size_t len = path_database_len(m->path);
 	struct mark *database = intern(u, m->path, len);
-	const bool may_be_commit =
-		strcmp(m->path + len, "-wal") != 0 && m->last < database->last;
+	const uint64_t written = database->of_path.during;
+	char old[SQLITE_PAGE_MIN] = "";
+	char new[SQLITE_PAGE_MIN] = "";
+	bool is_commit = false;
 
-	if (database->of_path.during != 0 &&
-	    (!database->was_removed || may_be_commit)) {
+	if (written != 0 &&
+	    (!database->was_removed || m->last < database->last)) {
+		if (!read_first_page(u, m->before, database->path, new)) {
+			m->is_journal = false;
+			return;
+		}
+		(void)read_first_page(
+			u, MAX(m->before_creation, u->planner->source.tree),
+			database->path, old);
+		is_commit = strcmp(m->path + len, "-wal") != 0 &&
+			    (written > m->last ||
+			     memcmp(old, new, sizeof(new)) != 0);
+	}
+	if (is_commit || (written != 0 && !database->was_removed)) {
 		plan_note(u->planner, "skipped", m->path,
 			  " (SQLite removes it after a write)");
 		m->verdict = VERDICT_DONE;
-	} else if (database->was_removed) {
+	} else if (database->was_removed && written < m->last) {
 		m->shared_tree = MIN(m->before, database->before);
 		database->shared_tree = m->shared_tree;
 		join(database, m);
-	} else {
+	} else { /* Both are left if the database has changed since. */
 		select_database(u, m, m->before, m->last);
 	}
 }

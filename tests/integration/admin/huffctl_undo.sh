@@ -414,7 +414,12 @@ check "the journal of a crashed program returns" undoes "db= 1 db-journal=0" --r
 scene "$DATABASE; echo 1 >db-wal" 'echo 2 >db-wal; rm db; echo 3 >db-wal; rm db-wal'
 check "a WAL returns as it was when its database was removed" undoes "db= 1 db-wal=2" --removed
 scene "$DATABASE; echo 1 >db-wal" 'rm db-wal; printf %512s 2 >db; rm db'
-check "a database returns as it was when its WAL was removed" undoes "db= 1 db-wal=1" --removed
+check "a database that changed after its WAL was removed is left" exits_with 8 "left $N/db (" undo --removed
+scene 'printf %1024s 0 >db' 'echo 0 >db-journal; printf %1024s 1 1<>db; rm db-journal db'
+check "the journal of an open transaction returns, also if it was removed first" \
+	undoes "db= 1 db-journal=0" --removed
+scene 'echo 1 >f; echo 1 >f-journal' 'echo 2 >f; rm f-journal'
+check "a file that is only named like a journal returns" undoes "f=2 f-journal=1" --removed
 scene "$DATABASE; echo 1 >db-wal" 'rm db-wal' 'printf %512s 2 >db'
 check "--removed restores no WAL beside a database that has changed" \
 	exits_with 8 "left $N/db-wal (" undo --removed

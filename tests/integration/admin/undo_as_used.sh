@@ -180,6 +180,10 @@ for mode in delete wal; do
 		is 25 run "sqlite3 db 'select count(*) from t'"
 	check "the files that were removed with that database return" equals_copy --exclude 'db*'
 done
+mistake "sqlite3 db 'create table t(x, y); insert into t select 0, zeroblob(900) from generate_series(1, 200)'" \
+	"printf '%s\n' 'pragma cache_size = 2; begin; update t set x = 1;' '.shell rm db-journal db' | sqlite3 db || true"
+must "the removal of a database in a transaction is undone" paste_first 1 .
+check "no part of an open transaction returns" is "200|0" run "sqlite3 db 'select count(*), sum(x) from t'"
 mistake : "$(repeatedly 'echo $i >>log; [ $i != 21 ] || rm -r sub'); rm log"
 must "the removal of a busy log is undone" paste_first 1 .
 check "a busy log keeps the lines that it got during rm" run 'seq 25 | cmp - log'

@@ -128,8 +128,13 @@ static int consult_record(const struct deployment *d, struct err *err)
 
 int attempt_stage(struct deployment *d, struct err *err)
 {
-	int rv = attempt_switch(d, switch_finish, err);
+	int rv;
 
+	/* A new switch would lose the way back from the last one. */
+	if (work_has(WORK_EDIT)) {
+		(void)attempt_resume(d, err); /* A lasting error recurs. */
+	}
+	rv = attempt_switch(d, switch_finish, err);
 	d->outcome = (struct outcome){0};
 	d->has_changes = false;
 	d->is_held_back = false;
@@ -197,6 +202,9 @@ int attempt_conclude(struct deployment *d, int rv, struct err *err)
 	struct err reload;
 	int turn = -1;
 
+	if (rv == 0 && d->resets) { /* Even if another machine holds it back. */
+		remove_tree(WORK_EDIT);
+	}
 	if (rv == 0 && d->has_changes && d->takes_turns) {
 		turn = turn_take(d, err);
 		rv = turn < 0 ? turn : confirm_turn(d, err);
@@ -210,8 +218,11 @@ int attempt_conclude(struct deployment *d, int rv, struct err *err)
 		err_append(err, "; %s", reload.text);
 	}
 	edit_drop_if_settled();
-	if (turn >= 0) { /* If this fails, the next report repeats it. */
+	/* Only if the node has answered. The next report repeats it. */
+	if (d->takes_turns && d->outcome.seen != 0) {
 		(void)step_run(board_publish_edit, d, d->source.mount, NULL);
+	}
+	if (turn >= 0) {
 		turn_end(turn);
 	}
 	(void)step_run(notes_collect, d, NULL, NULL);
@@ -227,9 +238,6 @@ int attempt_run(struct deployment *d, struct err *err)
 	int rv;
 
 	place_lock(d, LOCK_ATTEMPT);
-	if (work_has(WORK_EDIT)) { /* What follows reports a lasting error. */
-		(void)attempt_resume(d, err);
-	}
 	rv = attempt_stage(d, err);
 	if (rv == 0 && d->has_changes) {
 		rv = attempt_check(d, err);

@@ -154,7 +154,7 @@ void board_publish_edit(void *deployment)
 	const struct edit edit = edit_load();
 
 	store(d, EDIT_SUFFIX,
-	      !d->takes_turns || edit.state == EDIT_NONE
+	      !d->takes_turns || !edit.is_edit
 		      ? NULL
 		      : json_pack(EDIT_FORMAT, "source", d->source.relative,
 				  "contents", (json_int_t)edit.contents,
@@ -227,7 +227,7 @@ void board_check_edits(void *deployment)
 		int is_blamed;
 
 		d->is_held_back =
-			member != NULL &&
+			d->is_edit && member != NULL &&
 			strcmp(it->path + 1, strchr(own, '/')) != 0 &&
 			json_unpack(load(files.fd, it->path), EDIT_FORMAT,
 				    "source", &source, "contents", &contents,

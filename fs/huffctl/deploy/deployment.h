@@ -58,7 +58,8 @@
  *
  * 15. A machine switches and reloads under the source's lock, and only after it
  *     has published its record of the edit. The record lasts until the edit has
- *     succeeded, or the previous files have failed too.
+ *     succeeded, or the previous files have failed too. After a crash, the
+ *     record alone protects the rest of the attempt.
  * 16. No machine tries an edit that another member has published. Two that have
  *     both published it, after a lost lock, both yield.
  *
@@ -102,6 +103,7 @@ struct deployment {
 	bool has_changes;  /* Staging has left an offer. */
 	uint64_t offered;  /* The offer's revision. */
 	uint64_t contents; /* list_contents() of the source. */
+	bool is_edit; /* They are not those of the base, as in a mere reset. */
 	bool is_held_back; /* Rule 16 has stopped the attempt. */
 	bool may_blame;    /* The failure of the last reload; see rule 11. */
 	struct err failure;

@@ -31,13 +31,11 @@ bool edit_is_blamed(const struct edit *edit)
 void edit_begin(void *deployment)
 {
 	const struct deployment *d = deployment;
-	/* While a reload is due, an earlier edit may have stopped the service.
-	 */
 	const struct edit edit = {.contents = d->contents,
 				  .revision = d->offered,
 				  .state = EDIT_TRIED,
-				  .was_stopped = !work_has(WORK_RELOAD) &&
-						 reload_service_is_stopped(d)};
+				  .is_edit = d->is_edit,
+				  .was_stopped = reload_service_is_stopped(d)};
 
 	step_must_errno(file_create_in_place(WORK_EDIT, &edit, sizeof(edit)),
 			"write to", d->work);

@@ -19,13 +19,15 @@ struct edit {
 	uint64_t contents;
 	uint64_t revision;
 	uint32_t state;
-	uint32_t was_stopped; /* The service, before the switch. */
+	uint16_t is_edit;     /* Others need not know of a mere reset. */
+	uint16_t was_stopped; /* The service, before the switch. */
 	char reason[488];     /* The error of its reload. */
 };
 
 /* A missing or damaged record has the state EDIT_NONE. */
 struct edit edit_load(void);
 
+/* Returns false while the reload of the previous files is due. */
 bool edit_is_blamed(const struct edit *edit);
 
 /* A step that records the offer, and the state of the service. */

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "fs/huffctl/client/stream.h"
@@ -42,15 +44,38 @@ static void log_error(const struct deployment *d, const char *text)
 	output_note("%s%s: %s", is_journal ? "<3>" : "", d->directory, text);
 }
 
+static struct {
+	pid_t parent;
+	pid_t child;
+	int channel; /* Its end makes the child withdraw the report. */
+} withdrawal;
+
+/* systemd would complain of a child that outlasts the unit. */
+static void await_withdrawal(int signal_number)
+{
+	if (getpid() == withdrawal.parent) {
+		(void)shutdown(withdrawal.channel, SHUT_RDWR);
+		(void)waitpid(withdrawal.child, NULL, 0);
+	}
+	(void)signal(signal_number, SIG_DFL);
+	(void)raise(signal_number);
+}
+
 /* An ephemeral file outlives its writer, so a child waits for any exit. */
 static void withdraw_at_exit(struct deployment *d)
 {
 	int alive[2];
 	char byte;
 
-	step_must_syscall(pipe2(alive, O_CLOEXEC), "create", "a pipe");
-	if (step_must_syscall(fork(), "start", "a process") != 0) {
+	step_must_syscall(
+		socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, alive),
+		"create", "a socket");
+	withdrawal.parent = getpid();
+	withdrawal.channel = alive[1];
+	withdrawal.child = step_must_syscall(fork(), "start", "a process");
+	if (withdrawal.child != 0) {
 		(void)close(alive[0]);
+		(void)signal(SIGTERM, await_withdrawal);
 		return;
 	}
 	(void)setsid();

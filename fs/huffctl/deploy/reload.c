@@ -87,19 +87,24 @@ static int observe(const struct deployment *d, struct err *err)
 
 static int reload_unit(const struct deployment *d, struct err *err)
 {
+	const struct edit edit = edit_load();
+	const bool has_command = d->reload[0] != '\0';
+	const char *verb = has_command ? "start" : "reload-or-restart";
 	int rv;
 
-	if (edit_load().was_stopped && reload_service_is_stopped(d)) {
+	if ((edit.state == EDIT_NONE || edit.was_stopped) &&
+	    reload_service_is_stopped(d)) {
 		return 0;
 	}
+	/* Only a restart ends the job that a late reload has left. */
+	if (edit.state == EDIT_SUSPECT &&
+	    reload_property(d, "Job")[0] != '\0') {
+		verb = "restart";
+	}
 	(void)systemctl(d, "reset-failed", err);
-	if (d->reload[0] == '\0') {
-		rv = systemctl(d, "reload-or-restart", err);
-	} else {
-		rv = systemctl(d, "start", err);
-		if (rv == 0) {
-			rv = shell_run(d, d->reload, NULL, err);
-		}
+	rv = systemctl(d, verb, err);
+	if (rv == 0 && has_command) {
+		rv = shell_run(d, d->reload, NULL, err);
 	}
 	return rv == 0 ? observe(d, err) : rv;
 }

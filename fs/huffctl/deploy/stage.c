@@ -362,6 +362,7 @@ void stage_fetch(void *deployment)
 	list_save(&offer, WORK_OFFER);
 	d->offered = list_revision(&offer);
 	d->contents = list_contents(&offer);
+	d->is_edit = d->contents != list_contents(&base);
 	if (!d->has_changes) {
 		work_rename(d, WORK_OFFER, WORK_BASE);
 		remove_tree(WORK_STAGE);

@@ -147,15 +147,53 @@ turns() {
 	must "that machine tries the next edit first" exits_with 1 "fail too" in_turn 1 --reload false
 	check "a machine that fails with any files holds up nobody" in_turn 2
 	shared 'echo 4 >a'
-	background first "$HUFFCTL" deploy run --once "$SRC" "$DIR.1" --one-at-a-time \
-		--reload "touch $WORK/reloading; sleep 600"
-	must "a machine is reloading" poll test -e "$WORK/reloading"
+	start_reloading run --once
 	check "a machine holds the lock while it reloads" \
 		not in_shell sh 'flock -n "$1"/.huffctl-deploy/*.lock true' "$WORK/m2"
 	must "that machine's deployer is killed" ends_on first KILL 137
 	check "the next machine leaves an unfinished edit alone" exits_with 1 "n1 has not finished" in_turn 2
+	must "the first machine finishes" in_turn 1
+	check "a finished edit holds up nobody" in_turn 2
+	shared 'echo fatal >a'
+	start_reloading add --yes
+	must "add is killed" ends_on first KILL 137
+	check "a repeated add takes back the edit of an interrupted one" exits_with 1 "taken back" add_in_turn 1
 	must "the first deployment is removed" deploy remove "$DIR.1" --mount "$WORK/m1"
-	check "a removed deployment holds up nobody" in_turn 2
+	check "a removed deployment holds up nobody" exits_with 1 "taken back" in_turn 2
+	must "the second deployment is removed" deploy remove "$DIR.2" --mount "$WORK/m2"
+}
+
+# start_reloading COMMAND...: starts the job "first" on node 1, and waits until its reload hangs.
+start_reloading() {
+	rm -f "$WORK/reloading"
+	background first "$HUFFCTL" deploy "$@" "$SRC" "$DIR.1" --one-at-a-time \
+		--reload "touch $WORK/reloading; sleep 600"
+	must "a machine is reloading" poll test -e "$WORK/reloading"
+}
+
+# add_in_turn I [OPTION...]
+add_in_turn() {
+	member=$1
+	shift
+	deploy add --yes "$WORK/m$member/$NAME" "$DIR.$member" --reload "$RELOAD" --one-at-a-time "$@"
+}
+
+repeated_adds() {
+	must "both machines deploy" eval 'in_turn 1 && in_turn 2'
+	echo mine >"$DIR.1/a"
+	must "a machine needs its local edit" exits_with 1 "taken back" add_in_turn 1 --reload 'grep mine a'
+	check "a failed reset of local edits holds up nobody" add_in_turn 2
+	shared 'echo fatal >a'
+	for i in 1 2; do
+		must "machine $i blames an edit by itself" exits_with 1 "taken back" \
+			deploy run --once "$WORK/m$i/$NAME" "$DIR.$i" --reload "$RELOAD"
+		must "machine $i publishes that" exits_with 1 "taken back" in_turn "$i"
+	done
+	must "the first machine yields" exits_with 1 "held back" add_in_turn 1 --reload true
+	check "two machines that blame one edit do not block each other's add" add_in_turn 2 --reload true
+	for i in 1 2; do
+		must "deployment $i is removed" deploy remove "$DIR.$i" --mount "$WORK/m$i"
+	done
 }
 
 links() {
@@ -314,8 +352,8 @@ no_history() {
 }
 
 must "two nodes start" start_cluster 2
-[ $# != 0 ] || set -- adding checking local_edits taking_back turns links guards commands large safety refusals \
-	reports no_history
+[ $# != 0 ] || set -- adding checking local_edits taking_back turns repeated_adds links guards commands large \
+	safety refusals reports no_history
 for each; do
 	scenario "$each"
 done

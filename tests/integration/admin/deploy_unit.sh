@@ -20,7 +20,8 @@ joins() {
 	invitation | on "$1" huffctl join --no-backup ${2:+"$2"}
 }
 
-# install_service I: the service refuses to start for the word "refuse", and ends late for "crash".
+# install_service I: the service refuses to start for the word "refuse", ends late for "crash",
+# and hangs for "hang".
 install_service() {
 	write_file "$1" /etc/systemd/system/web.service <<'END' &&
 [Unit]
@@ -28,6 +29,7 @@ StartLimitBurst=3
 StartLimitIntervalSec=1h
 [Service]
 ExecStartPre=sh -c 'echo start >>/run/starts; ! grep refuse /etc/web/config'
+ExecStartPre=sh -c '! grep hang /etc/web/config || sleep 1d'
 ExecStart=sh -c 'cp /etc/web/config /run/web; grep crash /run/web && exec sleep 1.3; exec sleep 1d'
 Restart=always
 [Install]
@@ -37,9 +39,15 @@ END
 			systemctl enable --now web'
 }
 
-# add_service I UNIT
+# add_service I UNIT [OPTION...]
 add_service() {
-	on "$1" huffctl deploy add --yes /mnt/kv/web /etc/web --service "$2" --one-at-a-time
+	machine=$1
+	shift
+	on "$machine" huffctl deploy add --yes /mnt/kv/web /etc/web --one-at-a-time --service "$@"
+}
+
+cannot_reload() {
+	on "$1" sh -c 'rm -r /run/systemd/system/web.service.d && systemctl daemon-reload'
 }
 
 edit() {
@@ -63,6 +71,7 @@ for heading in "Add a deployment" "Change the deployed files" "When the reload f
 	check "\"$heading\" prints what it shows" shows "$heading"
 done
 check "remove disables the unit" exits_with 1 disabled on 2 systemctl is-enabled "$UNIT"
+check "a unit that stops leaves no process" not on 2 journalctl --grep "remains running" -u "$UNIT"
 check "the journal has the rejection as an error" exits_with 0 rejected on 1 journalctl -p err -u "$UNIT"
 check "a witness refuses a deployment" exits_with 2 "a witness has no mount" \
 	on 3 huffctl deploy add /mnt/kv/app /etc/app
@@ -85,6 +94,24 @@ for mistake in refuse crash; do
 	check "the other machine leaves that edit alone" grep "held back" "$WORK/captured"
 	check "the service runs with the previous files" eval 'runs 1 good && runs 2 good'
 done
+must "those edits are corrected" edit good
+for i in 1 2; do
+	write_file "$i" /run/systemd/system/web.service.d/reload.conf <<'END'
+[Service]
+ExecReload=sh -c '! grep hang /etc/web/config || sleep 1d'
+END
+	must "service $i can reload" on "$i" systemctl daemon-reload
+	must "machine $i has a short timeout" add_service "$i" web --timeout 3s
+done
+check "an edit whose reload hangs is taken back" fails_with "3 s; the previous files are back$" edit hang
+check "an edit whose reload hangs reaches one machine" grep "has not finished" "$WORK/captured"
+must "that edit is corrected" edit good
+must "the services restart again" eval 'cannot_reload 1 && cannot_reload 2'
+must "one service fails with any files" exits_with 1 "fail too" add_service 2 web --reload false
+must "that service is stopped" on 2 systemctl stop web
+must "an edit follows" exits_with 0 "stopped service" edit other
+check "a service that is stopped after a failed reload stays stopped" not on 2 systemctl is-active web
+must "that service runs again" eval 'on 2 systemctl start web && add_service 2 web'
 must "one service is stopped" on 2 systemctl stop web
 check "status names a stopped service" exits_with 0 "two: stopped service: web" edit stopped
 check "a stopped service only gets its files" is "stopped inactive" \

@@ -26,11 +26,12 @@ must "a file has a typo" on 1 sed -i s/record/entry/ /mnt/kv/dnsmasq/printer.con
 check "the typo is rejected" fails_with "rejected.*printer.conf" on 1 huffctl deploy status
 
 must "a file names a user who does not exist" run 1 'echo user=missing >/mnt/kv/dnsmasq/printer.conf'
-check "a restart that fails after the check is reported" fails_with "reload failed" on 1 huffctl deploy status
-must "the machines try again" run 1 'touch /mnt/kv/dnsmasq/printer.conf'
-check "a dnsmasq that stays down is never ok" fails_with "reload failed" on 1 huffctl deploy status
+check "a restart that fails after the check is taken back" takes_back 1 dnsmasq
+must "the file is saved again" run 1 'touch /mnt/kv/dnsmasq/printer.conf'
+check "an edit that was taken back stays so with a new time" takes_back 1 dnsmasq
+check "all machines answer after the take-back" on_all resolves 10.0.0.9
 must "the file is corrected" move_printer 10.0.0.10
-check "the correction starts dnsmasq again" on_all resolves 10.0.0.10
+check "the correction reaches all machines" on_all resolves 10.0.0.10
 
 # A slow machine would otherwise stay below the limit.
 must "systemd counts the starts of an hour" run 2 'printf "[Unit]\nStartLimitIntervalSec=1h\n" |

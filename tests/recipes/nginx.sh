@@ -34,12 +34,15 @@ server { listen 8079; return 200 existing; }
 END
 
 check "the configuration is copied into the mount" follow_docs 1 "Share the configuration"
+check "Debian's link stays within the source" \
+	is ../sites-available/default on 2 readlink /mnt/kv/nginx/sites-enabled/default
 check "each machine deploys it" follow_transcript "Deploy it on each machine"
 check "all machines serve the first one's existing site" on_all serves 8079 existing
 check "the set-up can be repeated" follow_docs 2 "Deploy it on each machine"
 check "an edit reaches another machine" follow_transcript "Change it"
 check "all machines serve the edit" on_all serves 8080 hello
 check "a mistake is reported, and not deployed" follow_transcript "Change it" 2
+check "a port in use is taken back" follow_transcript "Change it" 3
 check "all machines restart with the old configuration" on_all restarts_with hello
 
 must "one machine installs a module" install_module 2
@@ -65,6 +68,21 @@ check "nginx and the deployment leave a stopped node alone" \
 must "the two nodes return" regain_quorum
 must "the configuration changes" answer 3 back echo
 check "all machines follow an edit after an outage" on_all serves 8080 back
+
+must "a site is enabled by a link into the source" run 1 'cd /mnt/kv/nginx
+	echo "server { listen 8081; return 200 shop; }" >sites-available/shop
+	ln -s /mnt/kv/nginx/sites-available/shop sites-enabled/'
+check "all machines serve the linked site" on_all serves 8081 shop
+must "the deployments end" all_deployed
+must "the linked site gets a typo" on 1 sed -i s/listen/lisen/ /mnt/kv/nginx/sites-available/shop
+must "the typo is rejected" fails_with "rejected.*lisen" on 1 huffctl deploy status
+check "nginx restarts after a typo in the linked site" restarts_with 2 back
+must "all machines shut down" together shut_down
+must "one machine boots" boot_machine 2
+check "a machine that boots without a quorum serves the linked site" serves 2 8081 shop
+must "the other machines boot" eval 'boot_machine 1 && boot_machine 3 && poll has_three_voters'
+must "the typo is corrected" on 1 sed -i s/lisen/listen/ /mnt/kv/nginx/sites-available/shop
+must "the deployments end" all_deployed
 
 must "a machine removes nginx and its module" run 2 'apt-get --yes remove --autoremove nginx'
 check "another machine keeps its module after that removal" restarts_with 1 back

@@ -70,6 +70,14 @@ all_deployed() {
 	poll on 1 huffctl deploy status
 }
 
+# takes_back I REASON: expects that machine's status to show that one machine has taken an edit
+# back, and that the others have not tried it.
+takes_back() {
+	exits_with 1 "taken back" on "$1" huffctl deploy status &&
+		is 1 grep -cE "taken back [0-9]+: .*$2" "$WORK/captured" &&
+		is 2 grep -c "held back .* has taken this edit back" "$WORK/captured"
+}
+
 # Hides what differs between two runs: numbers, months, machines' names and columns' widths.
 generalise() {
 	sed -E 's/\<(machine[123]|one|two|three)\>/HOST/g; s/=[A-Z][a-z]{2} +/=MONTH /
@@ -92,7 +100,7 @@ prints_step() {
 # "each# COMMAND" on all, and expects the output below it. --yes answers a question.
 # Commands that ask a service are repeated until it has followed.
 follow_transcript() {
-	documented "$@" >"$WORK/transcript" || return 1
+	documented "$@" | sed -z 's/\\\n *//g' >"$WORK/transcript"
 	prompt='^(one|two|three|each)# '
 	steps=$(grep -cE "$prompt" "$WORK/transcript") || return 1
 	for step in $(seq "$steps"); do

@@ -24,7 +24,7 @@ documented_commands() (
 	block=$(documented "$@") || exit
 	printf '%s\n' "$block" | awk '
 	NR == 1 { is_transcript = /^[a-z]+# / }
-	!is_transcript || sub(/^[a-z]+# /, "") { line[++n] = $0 }
+	!is_transcript || line[n] ~ /\\$/ || sub(/^[a-z]+# /, "") { line[++n] = $0 }
 	$0 == "Continue? [y/N] y" { line[n] = line[n] " --yes" }
 	END { for (i = 1; i <= n; i++) print line[i] }'
 )

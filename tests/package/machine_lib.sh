@@ -72,6 +72,7 @@ create_machine() {
 }
 
 # Without a cgroup of its own, a machine would share its units' with the others.
+# $CAPABILITY may name one more capability for it.
 boot_machine() {
 	(
 		for cgroup in $CGROUPS; do
@@ -79,7 +80,7 @@ boot_machine() {
 		done
 		exec systemd-nspawn --quiet --boot --register=no --keep-unit \
 			--console=pipe --link-journal=no --bind /dev/fuse \
-			--directory "$WORK/root$1" \
+			--directory "$WORK/root$1" ${CAPABILITY:+--capability "$CAPABILITY"} \
 			--network-namespace-path "/run/netns/machine$1"
 	) </dev/null >>"$NODE_LOG" 2>&1 &
 	echo "$!" >"$WORK/nspawn$1"

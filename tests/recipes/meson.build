@@ -1,5 +1,5 @@
 # Each test follows the guide of its name in docs/recipes, with this build's programs.
-recipes = ['nginx', 'certificate', 'dnsmasq', 'git', 'cron', 'volume']
+recipes = ['nginx', 'certificate', 'dnsmasq', 'services', 'git', 'cron', 'volume']
 # These combine several guides.
 recipes += ['accidents', 'links', 'dependent']
 foreach name : recipes

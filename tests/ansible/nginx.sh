@@ -16,6 +16,7 @@
 export ANSIBLE_PIPELINING=false
 
 LIST=$PLAYBOOKS/group_vars/huffleraft.yml
+ODD_FILE='/etc/huffleraft-deploy/srv-odd*.conf'
 
 list_deployments() {
 	mkdir -p "${LIST%/*}" && documented "List the deployments" >"$LIST"
@@ -79,10 +80,35 @@ check "one of them edits the configuration" poll publish 3 after
 check "the machine that booted alone follows the edit" serve after 2
 check "the other machines follow the edit" serve after 1 3
 
+check "the guide's service and turns are stored" \
+	is 2 on 2 grep -cE '^DEPLOY_(SERVICE="nginx"|OPTIONS="--one-at-a-time")' /etc/huffleraft-deploy/etc-nginx.conf
+must "the configuration names a port in use" publish 1 "after; listen 8740"
+check "the guide's reload notices a port in use" \
+	poll fails_with "taken back.*already in use" on 1 huffctl deploy status
+must "the port is corrected" publish 1 after
+must "the deployments end" poll on 1 huffctl deploy status
+
 must "the list grows" list_odd_deployment
 check "the role adds a second deployment" play --limit one
 check "quotes and variables reach the command" is "it's /srv/odd-name here" on 1 cat /run/reloaded
 check "an entry with odd characters is not added again" changes_nothing --limit one
+must "the deployment is stored as by 0.8.0, with a timeout of its own" \
+	run 1 "sed -i '/^DEPLOY_SERVICE/d; /^DEPLOY_OPTIONS/d; s/=60000ms/=5000ms/' $ODD_FILE"
+check "a deployment of 0.8.0 is not added again" changes_nothing --limit one
+printf '%s\n' "    timeout: 1.5m" "    service:" "    one_at_a_time: 'no'" >>"$LIST"
+check "the role applies a timeout" play --limit one
+check "the timeout is stored" run 1 "grep -x DEPLOY_TIMEOUT=90000ms $ODD_FILE"
+check "a quoted no takes no turns" run 1 "! grep one-at-a-time $ODD_FILE"
+sed -i s/1.5m/90/ "$LIST"
+check "the same timeout in seconds changes nothing" changes_nothing --limit one
+check "an empty list of deployments changes nothing" changes_nothing --limit one \
+	-e '{"huffleraft_deployments": null, "huffleraft_witnesses": null, "huffleraft_options": null}'
+check "a single deployment needs no list" exits_with 0 changed=1 play --limit one --check \
+	-e '{"huffleraft_deployments": {"source": "/mnt/kv/nginx", "directory": "/srv/single"}}'
+for wrong in "timeout: soon" "one_at_a_time: maybe" "check: [nginx, -t]"; do
+	check "the role refuses $wrong" fails_with "may have check" play --limit one \
+		-e "{huffleraft_deployments: [{source: /mnt/kv/nginx, directory: /srv/wrong, $wrong}]}"
+done
 echo "    checks: echo refused; false" >>"$LIST"
 check "the role refuses a misspelt key" fails_with "may have check" play --limit one
 sed -i s/checks/check/ "$LIST"

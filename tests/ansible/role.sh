@@ -61,8 +61,11 @@ form() {
 	sed -i '/^three /a four ansible_host=10.0.0.4' "$PLAYBOOKS/inventory.ini"
 	check "a failed join shows huffctl's message" fails_with "10.0.0.9" \
 		play --limit four -e '{"huffleraft_options": ["--listen", "10.0.0.9"]}'
-	check "the role adds a host, with options" \
-		play --limit four -e '{"huffleraft_options": ["--mount", "/srv/shared files"]}'
+	check "a list of options may be text" fails_with "10.0.0.9" \
+		play --limit four -e 'huffleraft_options="[--listen, 10.0.0.9]"'
+	# Host four must not pass for a witness because its name is part of another.
+	check "the role adds a host, with its options and the witnesses as strings" play --limit four \
+		-e '{"huffleraft_options": "--mount \"/srv/shared files\"\n", "huffleraft_witnesses": "one, fourteen"}'
 	check "the new host has the files" is shared on 4 cat "/srv/shared files/file"
 	check "the cluster has four voters" has_voters 4 1 2 3 4
 	note_token token

@@ -12,7 +12,8 @@ huffleraft_witnesses: []
 huffleraft_options: []
 
 # The deployments of each host but the witnesses, in the order of their creation. Each has
-# a source and a directory, and may have check, reload and "state: absent".
+# a source and a directory, and may have check, service, reload, one_at_a_time, timeout and
+# "state: absent".
 huffleraft_deployments: []
 
 # Replaces the token in each run, so give it only on the command line.

@@ -25,8 +25,8 @@
     - name: Run huffctl join
       ansible.builtin.command:
         cmd: >-
-          {{ huffleraft_ctl }} join {{ huffleraft_options | map('quote') | join(' ') }}
-          {{ '--witness' if inventory_hostname in huffleraft_witnesses else '' }}
+          {{ huffleraft_ctl }} join {{ huffleraft_option_words }}
+          {{ '--witness' if inventory_hostname in huffleraft_witness_hosts else '' }}
           {{ '' if huffleraft_inviter.value.members | map(attribute='online') is all else '--replace' }}
         stdin: "{{ huffleraft_invitation.stdout }}"
       when: huffleraft_invitation.rc == 0

@@ -2,9 +2,18 @@
 - name: Check the variables
   ansible.builtin.assert:
     that:
-      - huffleraft_archive | length > 0
+      - huffleraft_archive | default('', true) | length > 0
       - inventory_hostname in huffleraft_hosts
     fail_msg: Set huffleraft_archive, and put all members into the group {{ huffleraft_group }}.
+    quiet: true
+
+- name: Check the lists
+  ansible.builtin.assert:
+    that:
+      - huffleraft_given_options is not mapping
+      - huffleraft_witnesses is not mapping
+      - huffleraft_entries | reject('mapping') | list | length == 0
+    fail_msg: huffleraft_options and huffleraft_witnesses list words, and huffleraft_deployments lists mappings.
     quiet: true
 
 - name: Compute the checksum of the archive
@@ -70,5 +79,5 @@
 - name: Set up the deployments
   ansible.builtin.include_tasks: deploy.yml
   when:
-    - huffleraft_deployments | length > 0
-    - inventory_hostname not in huffleraft_witnesses
+    - huffleraft_entries | length > 0
+    - inventory_hostname not in huffleraft_witness_hosts

@@ -174,6 +174,7 @@ scenario_backup() {
 	transcript "Loss of the quorum"
 	transcript "Loss of the quorum" 2
 	transcript "Loss of the quorum" 3
+	given on 2 huffctl deploy add --yes /mnt/kv/app /srv/app --reload "cp config '/srv/in use'"
 	given on 1 sh -c 'echo newer >/mnt/kv/newer'
 	transcript "Restore a backup"
 	transcript "Restore a backup" 2
@@ -182,10 +183,14 @@ scenario_backup() {
 	check "the export has a file that is newer than the backup" \
 		is newer on 1 tar -xOf /backup/old-node.tar --wildcards '*newer'
 	for nth in 2 3; do
-		given follow_docs 2 "Restore a backup" "$nth"
 		given follow_docs 3 "Restore a backup" "$nth"
+		given follow_docs 2 "Restore a backup" "$nth"
 	done
+	printed=$(grep '^ *huffctl deploy add' "$OUTPUT")
 	transcript "Restore a backup" 4
+	check "the command that leave has printed adds the deployment again" on 2 sh -c "$printed --yes"
+	given on 1 sh -c 'echo restored >/mnt/kv/app/config'
+	check "an edit after the restore reaches the service" poll is restored on 2 cat "/srv/in use"
 }
 
 install_certificate() {

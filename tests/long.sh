@@ -49,7 +49,7 @@ package-trixie    7 the packages on Debian 13
 archive          10 the archive, its units and image
 archive-arm64    11 the archive for arm64, emulated
 ansible           9 the Ansible role
-recipes          15 the recipes, with the real programs
+recipes          25 the recipes, with the real programs
 newest           15 the README on Debian testing
 fallback         25 the README without the libraries
 container        12 the README in a plain container

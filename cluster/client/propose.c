@@ -173,6 +173,7 @@ void propose_add(struct propose *propose, struct proposal *p, uint64_t now_ms)
 
 	p->submitted = false;
 	p->resent = false;
+	p->added_ms = now_ms;
 	p->began_us = histogram_clock_us();
 	p->deadline_ms = request_deadline_ms(now_ms, propose->timeout_ms,
 					     propose->lost_ms);
@@ -425,6 +426,35 @@ static void forward_queued(struct propose *propose)
 		}
 		free(buf);
 	}
+}
+
+/* Returns whether other nodes or a timeout may be waiting for the command. */
+static bool is_urgent(const struct command *command)
+{
+	return command->type == COMMAND_LOCK ||
+	       command->type == COMMAND_LOCK_CANCEL ||
+	       command->type == COMMAND_SESSION_OPEN ||
+	       command->type == COMMAND_SESSION_EXPIRE;
+}
+
+bool propose_should_hold(const struct propose *propose, uint64_t now_ms)
+{
+	const uint64_t all = atomic_load(&propose->n);
+	const struct proposal *p;
+	uint64_t queued = 0;
+
+	if (propose->queue == NULL || propose->forwarded != NULL ||
+	    now_ms >= propose->queue->added_ms + PROPOSE_HOLD_MS ||
+	    waiting_bytes(propose) >= PROPOSE_HOLD_BYTES) {
+		return false;
+	}
+	DL_FOREACH (propose->queue, p) {
+		if (is_urgent(&p->command)) {
+			return false;
+		}
+		queued++;
+	}
+	return all >= queued + PROPOSE_HOLD_FLIGHT_MIN;
 }
 
 void propose_flush(struct propose *propose, int64_t time_ns)

@@ -75,6 +75,7 @@ struct proposal {
 	struct node *node;
 	struct proposal *prev; /* In the list `queue` or `submitted`. */
 	struct proposal *next;
+	uint64_t added_ms;
 	uint64_t began_us;
 	uint64_t deadline_ms;
 	bool submitted;     /* It was put in an entry or sent to the leader. */
@@ -98,6 +99,10 @@ enum {
 	PROPOSE_FLIGHT_BYTES_MAX = 16 * 1024 * 1024,
 	/* Forwarded bytes queued at the leader. Further batches are dropped. */
 	PROPOSE_FORWARDED_BYTES_MAX = 256 * 1024 * 1024,
+	/* See propose_should_hold(). */
+	PROPOSE_HOLD_FLIGHT_MIN = 8,
+	PROPOSE_HOLD_MS = 4,
+	PROPOSE_HOLD_BYTES = 64 * 1024,
 };
 
 struct propose_io {
@@ -247,6 +252,19 @@ void propose_new_session(struct propose *propose, uint64_t session) ON_LOOP;
  * wall-clock time for new entries. Call it once per loop iteration.
  */
 void propose_flush(struct propose *propose, int64_t time_ns) ON_LOOP;
+
+/*
+ * Returns true if propose_flush() should wait for more commands. An entry costs
+ * each member a sync and several messages, however little it holds. So the
+ * queue is held while at least PROPOSE_HOLD_FLIGHT_MIN of this node's commands
+ * are in flight, which up to eight writers never cause. The hold ends:
+ *
+ *   - when the oldest queued command has waited for PROPOSE_HOLD_MS;
+ *   - when the queue has PROPOSE_HOLD_BYTES;
+ *   - with a lock or session command, or a forwarded one.
+ */
+bool propose_should_hold(const struct propose *propose,
+			 uint64_t now_ms) ON_LOOP;
 
 /* Returns the bytes waiting for propose_flush(), forwarded ones included. */
 uint64_t propose_queued_bytes(const struct propose *propose) ON_LOOP;

@@ -56,6 +56,89 @@ TEST(uncommitted_entries_are_limited, PROPOSE_FIXTURE)
 	propose_close(&f->propose); /* The proposals are on the stack. */
 }
 
+/* Submits `n` commands, each as an entry of its own. */
+static void put_in_flight(struct propose_fixture *f, struct tracked_proposal *a,
+			  unsigned n) ON_LOOP
+{
+	for (unsigned i = 0; i < n; i++) {
+		propose_fixture_add(f, &a[i], COMMAND_MKDIR, 1000);
+		propose_flush(&f->propose, 42);
+	}
+}
+
+TEST(two_writers_are_never_held, PROPOSE_FIXTURE)
+{
+	struct tracked_proposal a[2];
+
+	thread_become_loop();
+	for (unsigned i = 0; i < 8; i++) {
+		if (i >= 2) {
+			propose_fixture_apply(f, i - 2, 0);
+		}
+		propose_fixture_add(f, &a[i % 2], COMMAND_MKDIR, 1000);
+		assert_false(propose_should_hold(&f->propose, 1000));
+		propose_flush(&f->propose, 42);
+	}
+	propose_close(&f->propose); /* The proposals are on the stack. */
+}
+
+TEST(a_hold_ends_in_time_or_with_the_flight, PROPOSE_FIXTURE)
+{
+	enum { N = PROPOSE_HOLD_FLIGHT_MIN, END_MS = 1000 + PROPOSE_HOLD_MS };
+	struct tracked_proposal a[N + 2];
+
+	thread_become_loop();
+	put_in_flight(f, a, N);
+	propose_fixture_add(f, &a[N], COMMAND_MKDIR, 1000);
+	propose_fixture_add(f, &a[N + 1], COMMAND_MKDIR, END_MS - 1);
+	assert_true(propose_should_hold(&f->propose, END_MS - 1));
+	assert_false(propose_should_hold(&f->propose, END_MS));
+	propose_fixture_apply(f, 0, 0);
+	assert_false(propose_should_hold(&f->propose, END_MS - 1));
+	propose_close(&f->propose); /* The proposals are on the stack. */
+}
+
+TEST(a_large_command_is_not_held, PROPOSE_FIXTURE)
+{
+	static const uint8_t data[PROPOSE_HOLD_BYTES];
+	struct tracked_proposal a[PROPOSE_HOLD_FLIGHT_MIN];
+	struct tracked_proposal large = {
+		.proposal = {.cb = propose_fixture_done,
+			     .command = {.type = COMMAND_WRITE,
+					 .data = data,
+					 .data_len = sizeof(data)}},
+		.status = NOT_YET,
+	};
+
+	thread_become_loop();
+	put_in_flight(f, a, ARRAY_SIZE(a));
+	propose_add(&f->propose, &large.proposal, 1000);
+	assert_false(propose_should_hold(&f->propose, 1000));
+	propose_close(&f->propose); /* The proposals are on the stack. */
+}
+
+TEST(a_lock_or_session_command_ends_a_hold, PROPOSE_FIXTURE)
+{
+	enum { N = PROPOSE_HOLD_FLIGHT_MIN, ID = 5 };
+	const enum command_type types[] = {COMMAND_LOCK, COMMAND_LOCK_CANCEL,
+					   COMMAND_SESSION_OPEN,
+					   COMMAND_SESSION_EXPIRE};
+	struct tracked_proposal a[N + 1];
+	struct tracked_proposal urgent;
+
+	thread_become_loop();
+	put_in_flight(f, a, N);
+	propose_fixture_add(f, &a[N], COMMAND_MKDIR, 1000);
+	for (size_t i = 0; i < ARRAY_SIZE(types); i++) {
+		assert_true(propose_should_hold(&f->propose, 1000));
+		propose_fixture_add(f, &urgent, types[i], 1000);
+		assert_false(propose_should_hold(&f->propose, 1000));
+		urgent.proposal.request_id = ID;
+		propose_cancel(&f->propose, ID, false);
+	}
+	propose_close(&f->propose); /* The proposals are on the stack. */
+}
+
 TEST(leader_loss_shortens_the_deadline, PROPOSE_FIXTURE)
 {
 	struct tracked_proposal early;

@@ -60,6 +60,7 @@ fs_lib = static_library(
   'lock/cleanup.c',
   'lock/trim.c',
   'lock/waiter.c',
+  'mount/companion.c',
   'mount/handshake.c',
   'mount/modules.c',
   'mount/mount.c',

@@ -26,5 +26,6 @@ void job_start(struct job *job, struct loop *loop, job_work_cb work_cb,
 	job->running = true;
 	job->work_cb = work_cb;
 	job->done_cb = done_cb;
+	thread_prepare_start(); /* The first job starts the pool. */
 	CHECK(uv_queue_work(&loop->uv, &job->work, run, finish) == 0);
 }

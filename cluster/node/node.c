@@ -127,6 +127,11 @@ bool node_read_barrier(struct node *node, struct read_barrier *barrier)
 	return false;
 }
 
+uint64_t node_read_barrier_count(struct node *node)
+{
+	return atomic_load(&node->read_barriers);
+}
+
 /* ---- Membership changes ------------------------------------------------ */
 
 struct change {

@@ -60,6 +60,7 @@ struct options {
 	bool exit_on_remove;
 	bool inotify;
 	bool keep_mount;
+	bool no_caller_affinity;
 	bool foreground;
 	bool debug;
 	unsigned mount_flags;  /* enum mount_flag, from -o. */

@@ -22,6 +22,7 @@
 #include "fs/control_ops/backup.h"
 #include "fs/control_ops/watch.h"
 #include "fs/file/lock_owner.h"
+#include "fs/mount/companion.h"
 #include "fs/mount/handshake.h"
 #include "fs/mount/modules.h"
 #include "fs/mount/mountinfo.h"
@@ -62,6 +63,7 @@ struct mount {
 	unsigned workers_n;
 
 	struct surplus surplus;
+	struct companion companion;
 	struct resume resume;
 	atomic_bool is_pausing; /* See pause_workers(). */
 
@@ -222,6 +224,11 @@ static void free_buf(void *arg)
 	free(buf->mem);
 }
 
+static void leave_companion(void *companion)
+{
+	companion_leave(companion);
+}
+
 /* Counts a reply that no handler has sent. */
 static void count_reply(struct mount *mount, uint32_t opcode, int status)
 {
@@ -264,6 +271,7 @@ static void process(struct mount *mount, const struct fuse_buf *buf)
 
 	note_check(mount->mountpoint->keeper, in->pid);
 	surplus_note_caller(&mount->surplus, (pid_t)in->pid);
+	companion_follow(&mount->companion, in);
 	if (end_failed_walk(mount, in)) {
 		return;
 	}
@@ -278,11 +286,11 @@ static void process(struct mount *mount, const struct fuse_buf *buf)
 
 static void serve(struct mount *mount, struct fuse_buf *buf)
 {
-	while (!mount->is_pausing && !fuse_session_exited(mount->session)) {
+	while (!mount->is_pausing && !fuse_session_exited(mount->session) &&
+	       companion_receive_begin(&mount->companion)) {
 		int old;
 		int n;
 
-		surplus_receive_begin(&mount->surplus);
 		(void)pthread_setcancelstate(PTHREAD_CANCEL_ENABLE, &old);
 		n = fuse_session_receive_buf(mount->session, buf);
 		(void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &old);
@@ -313,7 +321,9 @@ static void *worker_main(void *arg)
 	CHECK(pthread_sigmask(SIG_UNBLOCK, &wake, NULL) == 0);
 	(void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &old);
 	pthread_cleanup_push(free_buf, &buf);
+	pthread_cleanup_push(leave_companion, &mount->companion);
 	serve(mount, &buf);
+	pthread_cleanup_pop(1);
 	worker_exited(mount);
 	pthread_cleanup_pop(1);
 	return NULL;
@@ -772,6 +782,15 @@ static int start_serving(struct mount *mount)
 	resume_state(&mount->resume, fs, mount->session);
 	if (keeper != NULL) {
 		lock_owner_publish(&fs->files, &keeper->page->lock_owners);
+	}
+	mount->companion = (struct companion){
+		.node = fs->node,
+		.surplus = &mount->surplus,
+		.logger = &fs->logger,
+		.fuse_fd = fuse_session_fd(mount->session),
+	};
+	if (!fs->options->no_caller_affinity) {
+		companion_enable(&mount->companion);
 	}
 	return start_workers(mount);
 }

@@ -6,12 +6,17 @@
 
 #include <time.h>
 
-void surplus_receive_begin(struct surplus *surplus)
+void surplus_pause(void)
 {
 	const struct timespec pause = {.tv_nsec = SURPLUS_PAUSE_MS * 1000000L};
 
+	(void)nanosleep(&pause, NULL);
+}
+
+void surplus_receive_begin(struct surplus *surplus)
+{
 	if (surplus->run >= SURPLUS_RUN_MIN && surplus->receiving_n > 0) {
-		(void)nanosleep(&pause, NULL);
+		surplus_pause();
 	}
 	surplus->receiving_n++;
 }

@@ -30,6 +30,9 @@ struct surplus {
 	atomic_int run;          /* Their number, up to SURPLUS_RUN_MAX. */
 };
 
+/* Sleeps for SURPLUS_PAUSE_MS, or until a signal arrives. */
+void surplus_pause(void);
+
 /* Bracket a worker's wait for a request. The first function may pause. */
 void surplus_receive_begin(struct surplus *surplus);
 void surplus_receive_end(struct surplus *surplus);

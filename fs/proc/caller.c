@@ -39,8 +39,9 @@ enum {
 	RUNNING_PAUSE_MAX_US = 12800,
 	/* BusyBox copies this much at once. Rust's io::copy() asks for more. */
 	COPIER_BYTES_MAX = 16 * 1024 * 1024,
-	/* The field of /proc/PID/stat that holds the wait(2) status. */
-	STAT_EXIT_CODE = 52,
+	/* Fields of /proc/PID/stat. */
+	STAT_PROCESSOR = 39,
+	STAT_EXIT_CODE = 52, /* The wait(2) status. */
 	/* A 64-bit program can make these calls too, with int 0x80. */
 	I386_INOTIFY_ADD_WATCH = 292,
 	I386_FANOTIFY_MARK = 339,
@@ -143,6 +144,20 @@ static int read_file(pid_t tid, const char *name, char text[PROC_TEXT_MAX])
 
 	text[0] = '\0';
 	return proc_path(tid, name, path) ? read_text(path, text) : -ENOENT;
+}
+
+/* Returns a field of a stat file that is never negative, or -1. */
+static long read_stat_field(pid_t tid, const char *name, int wanted)
+{
+	char text[PROC_TEXT_MAX];
+	const char *at;
+
+	(void)read_file(tid, name, text); /* On error the text is empty. */
+	at = strrchr(text, ')');          /* The end of field 2, the name. */
+	for (int field = 2; at != NULL && field < wanted; field++) {
+		at = strchr(at + 1, ' ');
+	}
+	return at == NULL ? -1 : strtol(at, NULL, 10);
 }
 
 static int read_status(pid_t tid, char text[PROC_TEXT_MAX])
@@ -539,6 +554,17 @@ bool caller_shares_mounts(pid_t tid)
 	return walks_hold_no_lock() && shares_namespace(tid, "ns/mnt", &ours);
 }
 
+int caller_processor(pid_t tid)
+{
+	char name[PROC_PATH_MAX / 2];
+
+	/* The file of the process would add up all of its threads. */
+	(void)snprintf(name, sizeof(name), "task/%d/stat", (int)tid);
+	return walks_hold_no_lock()
+		       ? (int)read_stat_field(tid, name, STAT_PROCESSOR)
+		       : -1;
+}
+
 bool caller_is_opening(pid_t tid)
 {
 	struct caller_syscall call;
@@ -846,18 +872,12 @@ bool caller_can_read_instead(pid_t tid, dev_t device)
 static enum caller_flush_result check_killed(pid_t tid,
 					     enum caller_flush_result otherwise)
 {
-	char text[PROC_TEXT_MAX];
-	const char *at;
+	const long status = read_stat_field(tid, "stat", STAT_EXIT_CODE);
 
-	(void)read_file(tid, "stat", text); /* On error the text is empty. */
-	at = strrchr(text, ')');            /* The end of field 2, the name. */
-	for (int field = 2; at != NULL && field < STAT_EXIT_CODE; field++) {
-		at = strchr(at + 1, ' ');
-	}
-	if (at == NULL) {
+	if (status < 0) {
 		return CALLER_NOT_VISIBLE;
 	}
-	return WTERMSIG(strtol(at, NULL, 10)) != 0 ? CALLER_KILLED : otherwise;
+	return WTERMSIG(status) != 0 ? CALLER_KILLED : otherwise;
 }
 
 struct flush_query {

@@ -91,7 +91,7 @@ bool caller_is_copier(pid_t tid);
 bool caller_can_read_instead(pid_t tid, dev_t device);
 
 /*
- * The next five functions are only for a thread whose LOOKUP or GETATTR is
+ * The next six functions are only for a thread whose LOOKUP or GETATTR is
  * still unanswered. Reading /proc then waits at most for that thread to fall
  * asleep, so they need no thread switch.
  */
@@ -101,6 +101,9 @@ bool caller_can_read_instead(pid_t tid, dev_t device);
  * thread is not in a system call, is still running, or is not visible.
  */
 bool caller_get_syscall(pid_t tid, struct caller_syscall *out);
+
+/* Returns the processor on which the thread last ran; -1: not visible. */
+int caller_processor(pid_t tid);
 
 /* Returns true if the thread is visibly blocked in open(2) or a variant. */
 bool caller_is_opening(pid_t tid);

@@ -18,6 +18,7 @@ struct thread_role thread_role_apply;
 struct thread_role thread_role_log_writer;
 
 static _Thread_local const struct thread_role *my_role;
+static _Thread_local void (*before_start_cb)(void);
 
 NOT_ANALYSED void thread_become_loop(void)
 {
@@ -54,6 +55,18 @@ NOT_ANALYSED void assert_on_apply(void)
 	CHECK(my_role == &thread_role_apply);
 }
 
+void thread_before_start(void (*cb)(void))
+{
+	before_start_cb = cb;
+}
+
+void thread_prepare_start(void)
+{
+	if (before_start_cb != NULL) {
+		before_start_cb();
+	}
+}
+
 int thread_start(pthread_t *out, const char *name, void *(*fn)(void *),
 		 void *arg)
 {
@@ -62,6 +75,7 @@ int thread_start(pthread_t *out, const char *name, void *(*fn)(void *),
 	int rv;
 
 	CHECK(strlen(name) < 16);
+	thread_prepare_start();
 	(void)sigfillset(&all);
 	CHECK(pthread_sigmask(SIG_SETMASK, &all, &before) == 0);
 	rv = pthread_create(out, NULL, fn, arg);

@@ -68,6 +68,15 @@ void assert_on_apply(void)
 int thread_start(pthread_t *out, const char *name, void *(*fn)(void *),
 		 void *arg);
 
+/*
+ * A new thread inherits how its creator is scheduled. A thread that changes its
+ * own scheduling therefore registers a function that undoes the change.
+ * thread_start() calls that function through thread_prepare_start(), as must
+ * code that makes a library start threads.
+ */
+void thread_before_start(void (*cb)(void));
+void thread_prepare_start(void);
+
 struct THREAD_ATTRIBUTE(capability("mutex")) mutex {
 	pthread_mutex_t m;
 };

@@ -374,6 +374,10 @@ void thread_set_role(const struct thread_role *role)
 	current_role = role;
 }
 
+void thread_prepare_start(void)
+{
+}
+
 #define NOT_ANALYSED THREAD_ATTRIBUTE(no_thread_safety_analysis)
 
 NOT_ANALYSED void thread_become_loop(void)

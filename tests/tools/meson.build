@@ -138,6 +138,14 @@ slowreply = shared_module(
   dependencies: cc.find_library('dl', required: false),
 )
 
+starve = shared_module(
+  'starve',
+  '../lib/preload/starve.c',
+  name_prefix: '',
+  override_options: ['b_sanitize=none'],
+  dependencies: cc.find_library('dl', required: false),
+)
+
 txnhook = shared_module(
   'txnhook',
   '../lib/preload/txnhook.c',

@@ -32,6 +32,12 @@ void node_run_inline(struct node *node)
 	(void)node;
 }
 
+uint64_t node_read_barrier_count(struct node *node)
+{
+	(void)node;
+	return 0;
+}
+
 bool node_run_after(struct node *node, void (*cb)(void *arg), void *arg)
 {
 	(void)node;

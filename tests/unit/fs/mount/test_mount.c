@@ -368,6 +368,8 @@ int __wrap_thread_start(pthread_t *out, const char *name, void *(*fn)(void *),
 
 static void new_mount(struct fixture *f)
 {
+	/* Otherwise the number of threads would depend on the kernel. */
+	f->options.no_caller_affinity = true;
 	f->mount = mount_new(&f->options, &f->logger);
 	/* Its first member; create_session() checks. */
 	f->fs = (void *)f->mount;

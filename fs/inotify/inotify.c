@@ -7,6 +7,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -247,11 +248,13 @@ static void ready_cb(void *ctx)
 
 static void wait_for_events(struct inotify *inotify, uint64_t not_before_ms)
 {
-	mutex_lock(&inotify->lock);
-	while (clock_ms() < not_before_ms) {
-		(void)cond_wait_until(&inotify->cond, &inotify->lock,
-				      not_before_ms);
+	const uint64_t now_ms = clock_ms();
+
+	/* Not on `cond`, whose signal would wake this thread in vain. */
+	if (now_ms < not_before_ms) {
+		(void)poll(NULL, 0, (int)(not_before_ms - now_ms));
 	}
+	mutex_lock(&inotify->lock);
 	while (!inotify->is_ready && !is_stopping(inotify)) {
 		cond_wait(&inotify->cond, &inotify->lock);
 	}

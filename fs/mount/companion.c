@@ -2,12 +2,11 @@
  * Moves one worker to the processor of a lone caller; see companion.h. The
  * guard must not wait for a starved thread, so `state` replaces a mutex:
  *
- * State   Means                               Becomes
- * NONE    no worker may be the companion      VACANT, by the guard
- * VACANT  the next worker may                 -TID, by a worker; NONE
- * TID     this worker is the companion        -TID, by either thread
- * -TID    its scheduling is being changed     TID, by itself; NONE, by the
- * guard
+ * State   Means                            Becomes
+ * NONE    no worker may be the companion   VACANT, by the guard
+ * VACANT  the next worker may              -TID, by a worker; NONE
+ * TID     this worker is the companion     -TID, by either thread
+ * -TID    its scheduling is being changed  TID, by itself; NONE, by the guard
  */
 #include "fs/mount/companion.h"
 

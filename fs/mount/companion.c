@@ -14,7 +14,6 @@
 #include <limits.h>
 #include <poll.h>
 #include <sched.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -83,22 +82,11 @@ static bool has_default_scheduling(void)
 	       CPU_EQUAL(&own, &of_main);
 }
 
-/* Rule 3. The running threads include this one, which is about to pause. */
-static bool has_idle_processor(void)
+static bool has_several_processors(void)
 {
-	FILE *f = fopen("/proc/loadavg", "re");
 	cpu_set_t processors;
-	char running[16];
-	bool is_read;
 
-	if (f == NULL) {
-		return false;
-	}
-	is_read = fscanf(f, "%*s %*s %*s %15[0-9]", running) == 1;
-	(void)fclose(f);
-	return is_read && get_main_processors(&processors) &&
-	       CPU_COUNT(&processors) > 1 &&
-	       strtol(running, NULL, 10) <= CPU_COUNT(&processors);
+	return get_main_processors(&processors) && CPU_COUNT(&processors) > 1;
 }
 
 static void *try_policy(void *may_return)
@@ -173,7 +161,7 @@ static void guard(struct companion *c)
 		(uint64_t)COMPANION_STALLS_MAX * COMPANION_STALL_MS;
 
 	if (!c->is_enabled || c->stalls_end_ms > clock_ms() + credit_ms ||
-	    !has_idle_processor()) {
+	    !has_several_processors()) {
 		return;
 	}
 	c->state = VACANT;

@@ -19,11 +19,10 @@
  *   2. The guard dismisses the companion after one pause (surplus.h) with fewer
  *      than COMPANION_BUSY_MIN requests, or with a second caller. The worker is
  *      then scheduled like the main thread again.
- *   3. There is no new companion while the machine has no idle processor.
- *   4. After a few stalls, there is at most one for each COMPANION_STALL_MS.
- *   5. There is no companion unless a worker may leave SCHED_IDLE, which needs
+ *   3. After a few stalls, there is at most one for each COMPANION_STALL_MS.
+ *   4. There is no companion unless a worker may leave SCHED_IDLE, which needs
  *      CAP_SYS_NICE or an RLIMIT_NICE of 20.
- *   6. There is none before Linux 6.12. Older schedulers charge the time under
+ *   5. There is none before Linux 6.12. Older schedulers charge the time under
  *      SCHED_IDLE 341-fold, and the worker would still owe it after rule 2.
  *
  * A worker does not become the companion if an administrator has changed its
@@ -67,12 +66,12 @@ struct companion {
 	uint64_t stalls_end_ms; /* When all stalls so far are forgotten. */
 };
 
-/* Has no effect unless rules 5 and 6 are met. Thread: main, before workers. */
+/* Has no effect unless rules 4 and 5 are met. Thread: main, before workers. */
 void companion_enable(struct companion *c);
 
 /*
  * Replaces surplus_receive_begin(). Returns false if the worker must end
- * instead, because the daemon has lost the privilege of rule 5.
+ * instead, because the daemon has lost the privilege of rule 4.
  */
 bool companion_receive_begin(struct companion *c);
 

@@ -82,7 +82,9 @@ privilege() {
 
 # "No harm" is no election, no lost lock and no long stall.
 load() {
-	scenario "a saturated machine gets no companion" 1 saturated
+	must "node 3 restarts" restart_third "" --no-caller-affinity
+	scenario "a caller on a saturated machine is about as fast as without a companion" 2 saturated
+	must "node 3 restarts" restart_third ""
 	in_cgroup "load inside the leader's cgroup does no harm" 1 inside
 	in_cgroup "load outside the leader's cgroup does no harm" 1 outside
 	in_cgroup "load under the leader's CPU quota does no harm" 1 quota

@@ -244,10 +244,17 @@ def reload():
 
 
 def saturated():
-    with stopped_load() as load:
+    """The next node has --no-caller-affinity. The two take turns."""
+    calls = {MOUNT: 0, OTHER: 0}
+    with undisturbed(), stopped_load() as load:
         os.killpg(load, signal.SIGCONT)
-        time.sleep(0.1)
-        absent()
+        for mount in 10 * [MOUNT, OTHER]:
+            deadline = time.monotonic() + 0.5
+            while time.monotonic() < deadline:
+                os.stat(f"{mount}/key")
+                calls[mount] += 1
+    print(f"{calls[MOUNT]} calls with the option on, and {calls[OTHER]} with it off")
+    assert calls[MOUNT] >= 0.7 * calls[OTHER]
 
 
 def caller():
@@ -266,7 +273,7 @@ def caller():
 
 
 def rationed():
-    """Each companion stalls at once, but there is no load that would prevent the next."""
+    """Each companion stalls at once."""
     order = WORK / "starve"
     stalls, seconds = -1, 5
     deadline = time.monotonic() + seconds

@@ -334,14 +334,13 @@ busy_neighbour() {
 
 # arrives TEXT: succeeds if the directory has an edit by the time that status on node 4 says ok.
 arrives() {
-	shared "echo $1 >a"
-	deploy status --mount "$WORK/m4" --timeout 50s && holds "$DIR/a" "$1"
+	in_shell sh "echo $1 >$SRC/a" && deploy status --mount "$WORK/m4" --timeout 50s && holds "$DIR/a" "$1"
 }
 
 learner() {
 	launch_node 4 --learner --join "$(address_of 1)" --read-mode lease -o cache=60 --keep-mount
 	must "a learner with leases and a cache serves" node_serves 4
-	follow 4 "$DIR"
+	follow 4 "$DIR" --one-at-a-time
 	must "the deployment is ok" poll exits_with 0 "$DIR" state
 	check "a learner with leases and a cache deploys an edit" arrives 2
 	shared "mv $SRC $SRC.old"

@@ -66,7 +66,7 @@ watcher() {
 
 start_programs() {
 	for i in 2 3; do
-		watcher "inotify$i" inotifywait -m -e create,delete --format '%e %f' \
+		watcher "inotify$i" inotifywait -m -e create,delete,moved_from --format '%e %f' \
 			"$WORK/m$i/names"
 		poll grep -q established "$WORK/inotify$i" || return 1
 	done
@@ -128,9 +128,10 @@ has_each_once() {
 	limit "$@" | sort | diff "$WORK/wanted" -
 }
 
-# A name that is gone before its creation is replayed may raise only IN_DELETE.
+# A name that is gone before its creation is replayed may raise no IN_CREATE. Its rename
+# raises IN_MOVED_FROM, or before 0.9.0 IN_DELETE.
 has_reported_names() {
-	sed -n 's/^DELETE //p' "$WORK/inotify$1" | sort -u >"$WORK/reported"
+	sed -nE 's/^(MOVED_FROM|DELETE) //p' "$WORK/inotify$1" | sort -u >"$WORK/reported"
 	sort "$WORK/names.done" | diff - "$WORK/reported" >"$WORK/missing"
 }
 

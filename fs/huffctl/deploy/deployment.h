@@ -20,8 +20,7 @@
  *    add does, compares only with the directory.
  * 3. Whatever is in `stage` has been synced. A later attempt can thus reuse it.
  * 4. The listing has no set-ID bits, and its root admits nobody whom a parent
- *    of the source keeps out. Only a reset closes the directory for that
- * reason.
+ *    of the source keeps out. Only a reset may close the directory that way.
  *
  * THE CHECK AND THE SWITCH (candidate.c, switch.c)
  *
@@ -103,7 +102,7 @@ struct deployment {
 	bool has_changes;  /* Staging has left an offer. */
 	uint64_t offered;  /* The offer's revision. */
 	uint64_t contents; /* list_contents() of the source. */
-	bool is_edit; /* They are not those of the base, as in a mere reset. */
+	bool is_edit;      /* The source's contents differ from the base's. */
 	bool is_held_back; /* Rule 16 has stopped the attempt. */
 	bool may_blame;    /* The failure of the last reload; see rule 11. */
 	struct err failure;

@@ -15,7 +15,12 @@
 #include "fs/saved/ledger.h"
 #include "store/base/thread.h"
 
-enum { PAST_SLOTS = 1024, PAST_NOTES = 64 };
+enum {
+	PAST_SLOTS = 1024,
+	PAST_NOTES = 64,
+	/* A past tree never changes. Once it is pruned, OPEN and READ fail. */
+	PAST_CACHE_S = 10,
+};
 
 struct past_slot {
 	uint64_t revision; /* 0: unused. */

@@ -2,24 +2,34 @@
  * The FUSE handlers, grouped by source file. Their contracts are those of
  * struct fuse_lowlevel_ops. A handler never waits for the cluster: it returns,
  * and the reply is sent later from another thread.
+ *
+ * To be linearizable, a request passes the read barrier before it reads the
+ * store. It then continues on a FUSE worker, the work queue, or a loop thread
+ * outside the loop, or fails with -ETIMEDOUT. An error of the store is -EIO.
+ * Requests under .stale and .rev skip the barrier. Of their replies, the kernel
+ * caches at most the names and attributes in a past tree.
  */
 #pragma once
 
 #include "fs/ops/context.h"
 
-/* read.c */
+/* lookup.c */
 void fs_op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
+void fs_op_forget(fuse_req_t req, fuse_ino_t ino, uint64_t lookups);
+void fs_op_forget_multi(fuse_req_t req, size_t n,
+			struct fuse_forget_data *forgets);
+
+/* getattr.c, statfs.c and open.c */
 void fs_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
+void fs_op_statfs(fuse_req_t req, fuse_ino_t ino);
 void fs_op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
+
+/* read.c */
 void fs_op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 		struct fuse_file_info *fi);
 void fs_op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
 		struct fuse_pollhandle *poll);
 void fs_op_readlink(fuse_req_t req, fuse_ino_t ino);
-void fs_op_statfs(fuse_req_t req, fuse_ino_t ino);
-void fs_op_forget(fuse_req_t req, fuse_ino_t ino, uint64_t lookups);
-void fs_op_forget_multi(fuse_req_t req, size_t n,
-			struct fuse_forget_data *forgets);
 
 /* copy.c */
 void fs_op_copy_file_range(fuse_req_t req, fuse_ino_t ino_in, off_t off_in,

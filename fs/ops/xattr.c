@@ -1,5 +1,5 @@
 /*
- * Handlers for extended attributes. They read as read.c does and propose
+ * Handlers for extended attributes. They read as getattr.c does and propose
  * changes as write.c does, with the same errors.
  *
  * cp(1), ls(1) and the kernel constantly ask for `security` and `system`

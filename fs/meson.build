@@ -144,12 +144,15 @@ daemon_dep = declare_dependency(
 
 huffleraft = executable(
   'huffleraft',
+  'daemon/app.c',
   'daemon/check_config.c',
   'daemon/http.c',
   'daemon/http_server.c',
   'daemon/keeper.c',
   'daemon/main.c',
   'daemon/reload.c',
+  'daemon/start.c',
+  'daemon/stop.c',
   include_directories: root,
   dependencies: [daemon_dep, fs_dep, cluster_dep, microhttpd_dep, program_dep],
   install: true,

@@ -5,7 +5,7 @@
  *
  *   parent                          child
  *   fork, read from the pipe        setsid, chdir
- *                                   open the node, mount (main.c)
+ *                                   open the node, mount (start.c)
  *                                   write one report to the pipe
  *   print the report's message,     keep running, or exit
  *   exit with its status

@@ -2,6 +2,9 @@
 disk_lib = static_library(
   'disk',
   'disk/datadir.c',
+  'disk/datadir_erase.c',
+  'disk/datadir_names.c',
+  'disk/datadir_recover.c',
   'disk/dir_lock.c',
   'disk/repair_hints.c',
   'disk/vote.c',

@@ -22,7 +22,7 @@
  *
  * huffleraft-log(5) describes the formats. Other names may be a user's, so a
  * new temporary file must be listed in is_leftover(), and a new file in a
- * subdirectory in is_own_nested().
+ * subdirectory in is_own_nested(); both are in datadir_names.c.
  */
 #pragma once
 
@@ -198,7 +198,7 @@ void datadir_mark_stopping(const struct datadir *datadir) ANY_THREAD;
 /* Releases the lock. */
 void datadir_close(struct datadir *datadir);
 
-/* ---- A new cluster from old data, for huffctl --------------------------- */
+/* ---- A new cluster from old data (datadir_recover.c) -------------------- */
 
 /*
  * Opens and locks an existing directory without modifying it. If a recovery has
@@ -232,7 +232,7 @@ int datadir_finish(struct datadir *datadir, uint64_t node_id,
 /* Empties the directory after a failed restore or join, as far as possible. */
 void datadir_abandon(struct datadir *datadir) OFF_LOOP;
 
-/* ---- Leaving a cluster -------------------------------------------------- */
+/* ---- Leaving a cluster (datadir_erase.c) -------------------------------- */
 
 /* Notes a committed removal of the node, until the next datadir_open(). */
 void datadir_mark_removed(const char *path) OFF_LOOP;

@@ -22,10 +22,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "fs/cache/generation.h"
 #include "fs/file/handle.h"
 #include "fs/inotify/calls.h"
 #include "fs/inotify/known.h"
+#include "fs/syscall/generation.h"
 
 struct answers {
 	/* Constant while requests are served. */

@@ -40,9 +40,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "fs/cache/generation.h"
 #include "fs/cache/invalidate.h"
 #include "fs/file/handle.h"
+#include "fs/syscall/generation.h"
 
 struct inotify;
 

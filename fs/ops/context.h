@@ -7,7 +7,6 @@
 
 #include <fcntl.h>
 
-#include "fs/cache/generation.h"
 #include "fs/cache/invalidate.h"
 #include "fs/cache/page_cache.h"
 #include "fs/config/options.h"
@@ -20,10 +19,11 @@
 #include "fs/lock/cleanup.h"
 #include "fs/lock/trim.h"
 #include "fs/lock/waiter.h"
-#include "fs/request/failed_walks.h"
-#include "fs/request/nesting.h"
 #include "fs/request/request.h"
 #include "fs/request/share.h"
+#include "fs/syscall/failed_walks.h"
+#include "fs/syscall/generation.h"
+#include "fs/syscall/nesting.h"
 
 enum {
 	/* An open directory releases its view when idle for this long. */

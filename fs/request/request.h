@@ -27,9 +27,9 @@
 #include "fs/control/last_error.h"
 #include "fs/control/op_stats.h"
 #include "fs/proc/caller.h"
-#include "fs/request/barrier_reuse.h"
-#include "fs/request/retries.h"
 #include "fs/request/share.h"
+#include "fs/syscall/barrier_reuse.h"
+#include "fs/syscall/retries.h"
 #include "store/base/workqueue.h"
 
 enum { INTERRUPT_GRACE_MS = 1000, LARGE_TRUNCATION_BYTES = 1024 * 1024 };

@@ -89,7 +89,7 @@ struct saved_past {
 	uint64_t number, revision, name;
 };
 
-/* A note of fs/request/failed_walks.h. `error` is a positive errno. */
+/* A note of fs/syscall/failed_walks.h. `error` is a positive errno. */
 struct saved_walk {
 	uint64_t tid, ino, error;
 };

@@ -16,7 +16,7 @@
 LAYERS='
 packaging
 fs/daemon fs/mount fs/control_ops fs/ops fs/lock fs/inotify fs/cache fs/file
-fs/request fs/saved fs/control
+fs/request fs/syscall fs/saved fs/control
 fs/huffctl fs/huffctl/deploy
 fs/huffctl/setup fs/huffctl/history fs/huffctl/import fs/huffctl/lock
 fs/huffctl/online fs/huffctl/client fs/huffctl/offline fs/config fs/proc

@@ -85,7 +85,6 @@ offline_replay_dep = declare_dependency(
 
 unit_tests += {
   'fs/cache/backlog': {'deps': [fs_dep]},
-  'fs/cache/generation': {'deps': [fs_dep]},
   'fs/cache/helper': {'deps': [fs_dep]},
   'fs/cache/invalidate': {'deps': [fs_dep]},
   'fs/config/mount_helper': {'deps': [daemon_dep]},
@@ -178,7 +177,14 @@ unit_tests += {
     'deps': [fs_dep],
     'wrap': ['ferror'],
   },
-  'fs/request/barrier_reuse': {
+  'fs/request/request': {
+    'deps': [requests_dep, fs_dep, no_store_dep],
+    'wrap': requests_wrapped,
+  },
+  'fs/request/share': {'deps': [fs_dep]},
+  'fs/saved/ledger': {'deps': [fs_dep]},
+  'fs/saved/record': {'deps': [fs_dep, saved_sample_dep]},
+  'fs/syscall/barrier_reuse': {
     'deps': [fs_dep],
     'wrap': [
       'caller_get_syscall',
@@ -187,11 +193,5 @@ unit_tests += {
       'submounts_absent',
     ],
   },
-  'fs/request/request': {
-    'deps': [requests_dep, fs_dep, no_store_dep],
-    'wrap': requests_wrapped,
-  },
-  'fs/request/share': {'deps': [fs_dep]},
-  'fs/saved/ledger': {'deps': [fs_dep]},
-  'fs/saved/record': {'deps': [fs_dep, saved_sample_dep]},
+  'fs/syscall/generation': {'deps': [fs_dep]},
 }

@@ -4,7 +4,7 @@
  * All threads outside the daemon's PID namespace have the ID 0. One of them
  * must not use up another's note, so theirs only expire, but sooner.
  */
-#include "fs/request/failed_walks.h"
+#include "fs/syscall/failed_walks.h"
 
 #include <errno.h>
 #include <signal.h>

@@ -3,7 +3,7 @@
  * whose slot is taken by another, or that is not visible in /proc, only loses
  * the optimisation: its next request passes a barrier of its own.
  */
-#include "fs/request/barrier_reuse.h"
+#include "fs/syscall/barrier_reuse.h"
 
 #include <fcntl.h>
 #include <stdlib.h>

@@ -3,7 +3,7 @@
  * directories that were given a new inode generation. The first has a fixed
  * size, so threads that collide overwrite each other's entry.
  */
-#include "fs/cache/generation.h"
+#include "fs/syscall/generation.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /* A list of threads; see retries.h. It is nearly always empty. */
-#include "fs/request/retries.h"
+#include "fs/syscall/retries.h"
 
 void retries_init(struct retries *retries)
 {

@@ -1,5 +1,5 @@
 /* Watches for signs of nested mounts; see nesting.h. */
-#include "fs/request/nesting.h"
+#include "fs/syscall/nesting.h"
 
 #include "fs/proc/caller.h"
 

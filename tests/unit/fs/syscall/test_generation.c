@@ -3,7 +3,7 @@
  */
 #include <sys/mman.h>
 
-#include "fs/cache/generation.h"
+#include "fs/syscall/generation.h"
 #include "store/base/check.h"
 #include "store/format/command.h"
 #include "tests/lib/test.h"

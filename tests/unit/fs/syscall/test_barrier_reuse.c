@@ -6,7 +6,7 @@
 #include <sys/syscall.h>
 
 #include "fs/proc/caller.h"
-#include "fs/request/barrier_reuse.h"
+#include "fs/syscall/barrier_reuse.h"
 #include "tests/lib/test.h"
 
 enum { TID = 7, KEY = 100, OTHER = 101, DIR = 102 };

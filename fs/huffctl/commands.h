@@ -73,40 +73,39 @@ int join_run(const struct arguments *args);
 int leave_run(const struct arguments *args);
 int invite_run(const struct arguments *args);
 
-/* For a running node, in online/. The first word of a name is its file. */
+/* In admin/. The first word of a name is its file. */
 int config_show(const struct arguments *args);
 int config_set(const struct arguments *args);
 int config_unset(const struct arguments *args);
-int get_run(const struct arguments *args);
 int member_add(const struct arguments *args);
 int member_remove(const struct arguments *args);
 int member_promote(const struct arguments *args);
 int member_leader(const struct arguments *args);
 int member_finish_upgrade(const struct arguments *args);
-int reload_run(const struct arguments *args); /* Gets --mount as given. */
+int reload_run(const struct arguments *args);
 int status_show(const struct arguments *args);
 int status_list_members(const struct arguments *args);
 int status_list_locks(const struct arguments *args);
+int tree_check_run(const struct arguments *args);
+
+/* In files/. */
+int get_run(const struct arguments *args);
+int import_run(const struct arguments *args);
 int transaction_run(const struct arguments *args);
 int transaction_put(const struct arguments *args);
 int transaction_delete(const struct arguments *args);
-int tree_check_run(const struct arguments *args);
 int watch_run(const struct arguments *args); /* Returns only after an error. */
 
-/* In deploy/. Only status needs a running node; remove gets --mount as given.
- */
+/* In deploy/. Only status needs a running node. */
 int deploy_add(const struct arguments *args);
 int deploy_remove(const struct arguments *args);
 int deploy_run(const struct arguments *args);
 int deploy_status(const struct arguments *args);
 
-/* For a running node, in import/. */
-int import_run(const struct arguments *args);
-
-/* For a running node, in lock/. */
+/* In lock/. */
 int lock_run(const struct arguments *args);
 
-/* For a running node, in history/. */
+/* In history/ and undo/. */
 int forget_run(const struct arguments *args);
 int log_run(const struct arguments *args);
 int revert_run(const struct arguments *args);
@@ -119,7 +118,7 @@ int inspect_dump(const struct arguments *args);
 int inspect_verify(const struct arguments *args);
 int recover_run(const struct arguments *args);
 
-/* For a backup, in snapshot.c and rotation.c. */
+/* In backup/. */
 int snapshot_save(const struct arguments *args);
 int snapshot_rotate(const struct arguments *args);
 int snapshot_export(const struct arguments *args);

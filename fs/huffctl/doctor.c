@@ -1,5 +1,5 @@
 /*
- * The command doctor. online/diagnose.c judges the node's report. This file
+ * The command doctor. admin/diagnose.c judges the node's report. This file
  * adds what keeps the node from starting, now or after its next stop. It looks
  * for that in a child process, because the disk may hang.
  */
@@ -18,12 +18,12 @@
 #include "cluster/disk/dir_lock.h"
 #include "cluster/net/listen_address.h"
 #include "fs/config/parse.h"
+#include "fs/huffctl/admin/diagnose.h"
+#include "fs/huffctl/admin/table.h"
 #include "fs/huffctl/client/control.h"
 #include "fs/huffctl/client/deadline.h"
 #include "fs/huffctl/client/local.h"
 #include "fs/huffctl/deploy/status.h"
-#include "fs/huffctl/online/diagnose.h"
-#include "fs/huffctl/online/table.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/setup/service.h"
 #include "store/base/check.h"

@@ -1,6 +1,6 @@
 /*
  * huffctl, the administration tool: its command line. A command works on a
- * running node through the control files of its mount (online/), or on the data
+ * running node through the control files of its mount, or on the data
  * directory of a stopped node (offline/). command_table.c lists the commands.
  *
  * huffctl links neither libuv nor libraft, because it must work where a node

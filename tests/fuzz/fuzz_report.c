@@ -8,9 +8,9 @@
 
 #include "fs/control/health.h"
 #include "fs/control/status.h"
+#include "fs/huffctl/admin/diagnose.h"
+#include "fs/huffctl/admin/table.h"
 #include "fs/huffctl/client/report.h"
-#include "fs/huffctl/online/diagnose.h"
-#include "fs/huffctl/online/table.h"
 #include "store/base/check.h"
 #include "tests/fuzz/fuzz.h"
 

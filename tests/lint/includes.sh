@@ -18,8 +18,9 @@ packaging
 fs/daemon fs/mount fs/control_ops fs/ops fs/lock fs/inotify fs/cache fs/file
 fs/request fs/syscall fs/saved fs/control
 fs/huffctl fs/huffctl/deploy
-fs/huffctl/setup fs/huffctl/history fs/huffctl/import fs/huffctl/lock
-fs/huffctl/online fs/huffctl/client fs/huffctl/offline fs/config fs/proc
+fs/huffctl/setup fs/huffctl/undo fs/huffctl/history fs/huffctl/files
+fs/huffctl/plan fs/huffctl/lock fs/huffctl/admin fs/huffctl/backup
+fs/huffctl/client fs/huffctl/offline fs/config fs/proc
 cluster/api cluster cluster/node cluster/quarantine
 cluster/membership cluster/snapshot cluster/replica cluster/client cluster/raft
 cluster/watch cluster/net cluster/log cluster/disk cluster/loop
@@ -146,7 +147,7 @@ test_violations() {
 		'cluster/log/x.c store/state/store_i.h' \
 		'fs/daemon/x.c fs/ops/context.h' 'fs/ops/x.c tests/lib/x.h' \
 		'cluster/net/wire.c store/store.h' \
-		'fs/huffctl/offline/x.c fs/huffctl/online/x.h' \
+		'fs/huffctl/offline/x.c fs/huffctl/admin/x.h' \
 		'cluster/node/x.c fs/huffctl/x.h' \
 		'fs/huffctl/main.c cluster/node/node.h'; do
 		[ -n "$(echo "$pair" | violations)" ] ||
@@ -158,7 +159,7 @@ test_violations() {
 		'store/state/x.c store/store.h' 'store/x.c store/state/store_i.h' \
 		'tests/unit/x.c uv.h' 'cluster/node/x.c cluster/node/node_i.h' \
 		'fs/mount/x.c fs/ops/context.h' 'cluster/net/wire.c stdint.h' \
-		'fs/huffctl/online/x.c fs/huffctl/x.h' \
+		'fs/huffctl/admin/x.c fs/huffctl/x.h' \
 		'fs/huffctl/main.c store/fsck/fsck.h'; do
 		[ -z "$(echo "$pair" | violations)" ] ||
 			fail "allowed, but refused: $pair"

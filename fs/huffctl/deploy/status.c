@@ -8,9 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/huffctl/admin/columns.h"
 #include "fs/huffctl/client/control.h"
 #include "fs/huffctl/deploy/board.h"
-#include "fs/huffctl/online/columns.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/setup/deploy_unit.h"
 #include "store/base/text.h"

@@ -1,7 +1,7 @@
 /* The state of all members' deployments, for huffctl doctor. */
 #pragma once
 
-#include "fs/huffctl/online/diagnose.h"
+#include "fs/huffctl/admin/diagnose.h"
 
 /*
  * Sums up huffctl deploy status in one finding. Returns false if there are no

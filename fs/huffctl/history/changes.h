@@ -16,7 +16,7 @@
 #include "fs/huffctl/client/log_line.h"
 #include "fs/huffctl/client/report.h"
 #include "fs/huffctl/history/past.h"
-#include "fs/huffctl/import/cursor.h"
+#include "fs/huffctl/plan/cursor.h"
 
 enum { RENAME_EVENTS = 2 }; /* A plain rename takes this many revisions. */
 

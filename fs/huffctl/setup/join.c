@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fs/huffctl/online/config.h"
+#include "fs/huffctl/admin/config.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/progress.h"
 #include "fs/huffctl/setup/arrival.h"

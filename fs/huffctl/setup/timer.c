@@ -5,7 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fs/huffctl/online/backup_jobs.h"
+#include "fs/huffctl/backup/jobs.h"
 #include "fs/huffctl/output.h"
 
 #define RUN(err, ...) service_run((const char *[]){__VA_ARGS__, NULL}, err)
@@ -15,7 +15,7 @@ enum { UNIT_MAX = 2 * NAME_MAX, TIMEOUT_STATUS = 124 };
 struct names {
 	char timer[UNIT_MAX];
 	char service[UNIT_MAX];
-	char success[sizeof(BACKUP_JOBS_DIR) + UNIT_MAX]; /* backup_jobs.h */
+	char success[sizeof(BACKUP_JOBS_DIR) + UNIT_MAX]; /* backup/jobs.h */
 };
 
 /* Returns false if the node has no unit. */

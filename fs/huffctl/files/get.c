@@ -1,0 +1,247 @@
+/*
+ * The command get. It reads a file's revision before and after its contents,
+ * and tries again if they differ. These are ordinary, linearizable reads, so
+ * they need no privilege.
+ */
+#include "fs/huffctl/files/get.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/xattr.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "fs/huffctl/client/control.h"
+#include "fs/huffctl/client/mount.h"
+#include "fs/huffctl/client/path.h"
+#include "fs/huffctl/client/spool.h"
+#include "fs/huffctl/commands.h"
+#include "fs/huffctl/output.h"
+#include "store/base/check.h"
+#include "store/base/thread.h"
+#include "store/format/reserved.h"
+
+struct getting {
+	const struct arguments *args;
+	struct spool value;
+	int64_t revision;
+	int barrier_rv; /* Of opening .revision. */
+};
+
+/* ---- In the child process ---------------------------------------------- */
+
+/* Opens the file that has the path now, and fills `st`. */
+static int open_current(struct getting *g, int flags, struct stat *st)
+{
+	/* With -o cache, this waits until no name in the cache is outdated. */
+	int fd = control_open(g->args->mount, ".revision", O_RDONLY);
+	int rv;
+
+	if (fd < 0) {
+		g->barrier_rv = fd;
+		return fd;
+	}
+	(void)close(fd);
+	fd = path_open(g->args->mount, g->args->path, flags);
+	if (fd < 0 || fstat(fd, st) == 0) {
+		return fd;
+	}
+	rv = -errno;
+	(void)close(fd);
+	return rv;
+}
+
+int64_t get_revision_of(int fd)
+{
+	char text[sizeof("9223372036854775807")] = "";
+
+	if (fgetxattr(fd, "user.huffleraft.rev", text, sizeof(text) - 1) < 0) {
+		return -errno;
+	}
+	return strtoll(text, NULL, 10);
+}
+
+static int read_unchanged(struct getting *g, int fd)
+{
+	int64_t after;
+	int rv;
+
+	g->revision = get_revision_of(fd);
+	rv = g->revision < 0 ? (int)g->revision : spool_fill(&g->value, fd);
+	after = rv != 0 ? rv : get_revision_of(fd);
+	if (after < 0) {
+		return (int)after;
+	}
+	return after == g->revision ? 0 : -ESTALE;
+}
+
+/* Errors: -ESTALE if the file has changed meanwhile. */
+static int attempt(struct getting *g)
+{
+	struct stat before = {0};
+	struct stat after = {0};
+	int fd = open_current(g, O_RDONLY | O_NONBLOCK, &before);
+	int rv;
+
+	if (fd < 0) {
+		return fd;
+	}
+	rv = S_ISREG(before.st_mode) ? read_unchanged(g, fd) : -EISDIR;
+	(void)close(fd);
+	if (rv != 0) {
+		return rv;
+	}
+	/*
+	 * A file that was replaced just after open(2) has the old value, but
+	 * may have the revision of the file that replaced it.
+	 */
+	fd = open_current(g, O_PATH, &after);
+	if (fd < 0) {
+		return fd;
+	}
+	(void)close(fd);
+	return before.st_ino == after.st_ino ? 0 : -ESTALE;
+}
+
+static int64_t run_get(struct mount_call *call)
+{
+	const uint64_t end_ms = clock_ms() + GET_RETRY_MS;
+	int rv;
+
+	do {
+		rv = attempt(call->out);
+	} while (rv == -ESTALE && clock_ms() < end_ms);
+	return rv;
+}
+
+/* ---- In huffctl -------------------------------------------------------- */
+
+void get_check_node(const char *mount, int rv, bool at_barrier, time_t start)
+{
+	struct err err;
+
+	if (rv == -ENOTCONN || rv == -ECONNABORTED ||
+	    (at_barrier && rv != -EACCES)) {
+		output_check(control_explain_read(mount, ".revision", rv, start,
+						  &err),
+			     &err);
+	}
+}
+
+void get_check(const char *path, int rv)
+{
+	static const struct {
+		int rv;
+		enum err_exit status;
+		const char *text;
+	} reasons[] = {
+		{-ENOENT, ERR_EXIT_FAILURE, "no such file"},
+		{-EACCES, ERR_EXIT_DENIED, "this user may not read it"},
+		{-EISDIR, ERR_EXIT_FAILURE, "it is not a regular file"},
+		{-ELOOP, ERR_EXIT_FAILURE,
+		 "get does not follow symbolic links"},
+		{-ENOTDIR, ERR_EXIT_FAILURE,
+		 "a parent is a symbolic link, or not a directory"},
+		{-EFBIG, ERR_EXIT_FAILURE,
+		 "a value above 64 MiB cannot be printed with --recursive"},
+		{-E2BIG, ERR_EXIT_FAILURE,
+		 "it holds more than 1 GiB; get its parts separately"},
+		{-ESTALE, ERR_EXIT_UNAVAILABLE,
+		 "it changes faster than it can be read"},
+		{-ETIMEDOUT, ERR_EXIT_UNAVAILABLE,
+		 "the cluster did not answer in time"},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(reasons); i++) {
+		if (reasons[i].rv == rv) {
+			output_die(reasons[i].status, "\"%s\": %s", path,
+				   reasons[i].text);
+		}
+	}
+	if (rv != 0) {
+		output_die(ERR_EXIT_FAILURE, "\"%s\": %s", path, strerror(-rv));
+	}
+}
+
+/* `value` is NULL if the file does not exist. */
+static void print_json(const char *path, int64_t revision, const char *value,
+		       size_t len)
+{
+	json_t *json = json_pack("{s:I}", "revision", (json_int_t)revision);
+
+	output_add_bytes(json, "path", path, strlen(path));
+	if (value != NULL) {
+		output_add_bytes(json, "value", value, len);
+	}
+	output_json(json);
+	json_decref(json);
+}
+
+static void print_value(struct getting *g)
+{
+	const struct arguments *args = g->args;
+	struct spool *value = &g->value;
+
+	get_check(args->path, spool_map(value));
+	if (!args->json) {
+		(void)fprintf(stderr, "revision %" PRId64 "\n", g->revision);
+		(void)fwrite(value->data, 1, value->len, stdout);
+	} else if (value->len <= GET_VALUE_MAX) {
+		print_json(args->path, g->revision, value->data, value->len);
+	} else {
+		output_die(ERR_EXIT_FAILURE,
+			   "\"%s\": a value above 64 MiB cannot be "
+			   "printed with --json",
+			   args->path);
+	}
+}
+
+static void get(struct getting *g)
+{
+	const struct arguments *args = g->args;
+	const time_t start = time(NULL);
+	struct mount_call call = {.mount = args->mount,
+				  .file = args->path,
+				  .run = run_get,
+				  .out = g,
+				  .out_size = sizeof(*g),
+				  .timeout_ms = GET_TIMEOUT_MS};
+	struct err err;
+	int rv;
+
+	output_check(mount_call(&call, &err), &err);
+	rv = (int)call.result;
+	get_check_node(args->mount, rv, g->barrier_rv != 0, start);
+	if (rv == -ENOENT && args->json) {
+		print_json(args->path, 0, NULL, 0);
+	}
+	get_check(args->path, rv);
+}
+
+int get_run(const struct arguments *args)
+{
+	struct getting g = {.args = args};
+
+	if (!args->recursive &&
+	    args->operand[strlen(args->operand) - 1] == '/') {
+		output_die(ERR_EXIT_USAGE, "%s names a directory; use get -r",
+			   args->operand);
+	}
+	if (reserved_in_root(args->path, strcspn(args->path, "/"))) {
+		output_die(ERR_EXIT_FAILURE,
+			   "\"%s\": control files have no revision",
+			   args->path);
+	}
+	if (args->recursive) {
+		return get_tree(args);
+	}
+	get_check(args->path, spool_open(&g.value));
+	get(&g);
+	print_value(&g);
+	return 0;
+}

@@ -1,0 +1,456 @@
+/*
+ * The command get --recursive. An attempt reads .revision, and then walks
+ * .stale by descriptors. So the kernel checks the user's permissions, and only
+ * the start passes the read barrier. The result is the tree of that revision:
+ *
+ *   1. Each change of a file, and each new name, gives it a newer revision.
+ *      So a file that is not newer after it was read had that name and value.
+ *   2. Each change of its entries gives a directory a newer revision. So a
+ *      directory that is not newer after it was listed had those entries.
+ *   3. The parents of DIRECTORY may be busy. A step of the path is right if
+ *      either of its two directories is not newer afterwards, by rule 1 or 2.
+ *
+ * Otherwise the attempt ends with -ESTALE, and another begins.
+ */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/resource.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "fs/huffctl/client/control.h"
+#include "fs/huffctl/client/path.h"
+#include "fs/huffctl/client/spool.h"
+#include "fs/huffctl/files/get.h"
+#include "fs/huffctl/files/small_files.h"
+#include "fs/huffctl/output.h"
+#include "store/base/check.h"
+#include "store/base/text.h"
+#include "store/base/thread.h"
+
+enum {
+	/* One attempt on a large tree outlasts GET_RETRY_MS. */
+	ATTEMPTS_MIN = 3,
+	RESULT_MAX = 1024 * 1024 * 1024,
+};
+
+/* In the spool, the path and the value follow. */
+struct entry {
+	int64_t revision;
+	uint32_t path_len;
+	uint32_t value_len;
+	uint32_t type; /* As in struct dirent. */
+};
+
+struct result {
+	int64_t revision;    /* Or the error of reading .revision. */
+	char path[PATH_MAX]; /* Where the walk is, or where it has failed. */
+};
+
+struct walk {
+	struct result *result;
+	FILE *entries;
+	size_t entries_len;
+	char *value; /* GET_VALUE_MAX + 1 bytes. */
+	struct small_files *small;
+	/* By depth, the parents that this user can search but not read. */
+	struct stat *unreadable;
+};
+
+/* ---- In the child process ---------------------------------------------- */
+
+/* Returns the revision, or -ESTALE if it is newer than the result's. */
+static int64_t check_revision(const struct walk *w, int fd)
+{
+	const int64_t revision = get_revision_of(fd);
+
+	return revision > w->result->revision || revision == -ENOENT ? -ESTALE
+								     : revision;
+}
+
+static int add_entry(struct walk *w, struct entry entry, const char *value)
+{
+	entry.path_len = (uint32_t)strlen(w->result->path);
+	w->entries_len += sizeof(entry) + entry.path_len + entry.value_len;
+	if (w->entries_len > RESULT_MAX) {
+		return -E2BIG;
+	}
+	(void)fwrite(&entry, sizeof(entry), 1, w->entries);
+	(void)fwrite(w->result->path, 1, entry.path_len, w->entries);
+	(void)fwrite(value, 1, entry.value_len, w->entries);
+	return ferror(w->entries) ? -errno : 0;
+}
+
+static int add_file(struct walk *w, int fd)
+{
+	size_t len = 0;
+	ssize_t n;
+	int64_t revision;
+
+	/* A read of several requests is also short if a later one fails. */
+	do {
+		n = read(fd, w->value + len,
+			 MIN(len + SMALL_FILE_BYTES, GET_VALUE_MAX + 1 - len));
+		if (n < 0) {
+			return -errno;
+		}
+		len += (size_t)n;
+	} while (n > 0 && len <= GET_VALUE_MAX);
+	revision = check_revision(w, fd);
+	if (revision < 0 || len > GET_VALUE_MAX) {
+		return revision < 0 ? (int)revision : -EFBIG;
+	}
+	return add_entry(w,
+			 (struct entry){.revision = revision,
+					.value_len = (uint32_t)len,
+					.type = DT_REG},
+			 w->value);
+}
+
+static int is_wanted(const struct dirent *d)
+{
+	return strcmp(d->d_name, ".") != 0 && strcmp(d->d_name, "..") != 0 &&
+	       !(d->d_type == DT_REG && path_is_temporary(d->d_name));
+}
+
+/* Returns a byte of the name, which for a directory ends with a slash. */
+static int byte_at(const struct dirent *d, size_t i)
+{
+	return d->d_name[i] == '\0' && d->d_type == DT_DIR
+		       ? '/'
+		       : (unsigned char)d->d_name[i];
+}
+
+/* Orders the names so that whole paths are sorted by their bytes. */
+static int compare(const struct dirent **a, const struct dirent **b)
+{
+	size_t i = 0;
+
+	while ((*a)->d_name[i] != '\0' && (*a)->d_name[i] == (*b)->d_name[i]) {
+		i++;
+	}
+	return byte_at(*a, i) - byte_at(*b, i);
+}
+
+static int add_directory(struct walk *w, int dir);
+
+/* `small` is NULL unless small_files_read() has tried the file. */
+/* NOLINTNEXTLINE(misc-no-recursion): PATH_MAX limits the depth. */
+static int add_child(struct walk *w, int dir, const struct dirent *d,
+		     const struct small_file *small)
+{
+	char *path = w->result->path;
+	const size_t len = strlen(path);
+	int rv;
+
+	if (len + 1 + strlen(d->d_name) >= PATH_MAX) {
+		return -ENAMETOOLONG;
+	}
+	(void)stpcpy(stpcpy(path + len, len > 0 ? "/" : ""), d->d_name);
+	if (small != NULL && small->revision > w->result->revision) {
+		rv = -ESTALE;
+	} else if (small != NULL && small->revision >= 0) {
+		rv = add_entry(w,
+			       (struct entry){.revision = small->revision,
+					      .value_len = small->len,
+					      .type = DT_REG},
+			       small->value);
+	} else if (d->d_type == DT_REG || d->d_type == DT_DIR) {
+		const int fd = openat(dir, d->d_name,
+				      O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
+
+		if (fd < 0) {
+			return -errno;
+		}
+		rv = d->d_type == DT_REG ? add_file(w, fd)
+					 : add_directory(w, fd);
+		(void)close(fd);
+	} else {
+		rv = add_entry(w, (struct entry){.type = d->d_type}, "");
+	}
+	if (rv == 0) {
+		path[len] = '\0';
+	}
+	return rv;
+}
+
+/* NOLINTNEXTLINE(misc-no-recursion) */
+static int add_directory(struct walk *w, int dir)
+{
+	struct dirent **list = NULL;
+	const int n = scandirat(dir, ".", &list, is_wanted, compare);
+	int rv = n < 0 ? -errno : (int)MIN(check_revision(w, dir), 0);
+
+	for (int i = 0; i < n && rv == 0;) {
+		const int files =
+			small_files_read(w->small, dir, list + i, n - i);
+
+		if (files == 0) {
+			rv = add_child(w, dir, list[i++], NULL);
+		}
+		for (int k = 0; k < files && rv == 0; k++) {
+			rv = add_child(w, dir, list[i++], &w->small->at[k]);
+		}
+	}
+	for (int i = 0; i < n; i++) {
+		free(list[i]);
+	}
+	free(list);
+	/* The error may come from a name that was removed or replaced. */
+	return rv != 0 && check_revision(w, dir) == -ESTALE ? -ESTALE : rv;
+}
+
+static int open_parent(int dir, const char *name)
+{
+	int fd = openat(dir, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
+
+	if (fd < 0 && errno == EACCES) {
+		fd = openat(dir, name, O_PATH | O_DIRECTORY | O_NOFOLLOW);
+	}
+	return fd < 0 ? -errno : fd;
+}
+
+/*
+ * Only a reader can get a directory's revision. For other users, its ctime must
+ * be the one that an earlier attempt has left in `earlier`.
+ */
+static bool is_unchanged(const struct walk *w, int dir,
+			 const struct stat *earlier, struct stat *now)
+{
+	const int64_t revision = check_revision(w, dir);
+
+	if (revision >= 0 || revision == -ESTALE) {
+		return revision >= 0;
+	}
+	return fstat(dir, now) == 0 && now->st_ino == earlier->st_ino &&
+	       now->st_ctim.tv_sec == earlier->st_ctim.tv_sec &&
+	       now->st_ctim.tv_nsec == earlier->st_ctim.tv_nsec;
+}
+
+/* Opens the directory that had the path at the revision, by rule 3. */
+static int open_directory(struct walk *w, int root, const char *path)
+{
+	char names[PATH_MAX];
+	char *rest = names;
+	bool is_proven = true;
+	int dir = dup(root);
+
+	if (dir < 0) {
+		return -errno;
+	}
+	(void)snprintf(names, sizeof(names), "%s", path);
+	for (struct stat *seen = w->unreadable; dir >= 0 && rest != NULL;
+	     seen++) {
+		const int child = open_parent(dir, strsep(&rest, "/"));
+		const struct stat earlier = seen[0];
+		struct stat unused;
+
+		if (!is_unchanged(w, dir, &earlier, &seen[0]) &&
+		    (child < 0 || !is_unchanged(w, child, &seen[1], &unused))) {
+			is_proven = false;
+		}
+		(void)close(dir);
+		dir = child;
+	}
+	if (!is_proven && dir >= 0) {
+		(void)close(dir);
+	}
+	return is_proven ? dir : -ESTALE;
+}
+
+static int attempt(struct walk *w, int root, const char *path)
+{
+	const int dir = open_directory(w, root, path);
+	int rv;
+
+	(void)snprintf(w->result->path, PATH_MAX, "%s",
+		       strcmp(path, ".") == 0 ? "" : path);
+	if (dir < 0) {
+		return dir;
+	}
+	rewind(w->entries);
+	w->entries_len = 0;
+	rv = add_directory(w, dir);
+	(void)close(dir);
+	if (rv == 0 &&
+	    (fflush(w->entries) != 0 ||
+	     ftruncate(fileno(w->entries), (off_t)w->entries_len) != 0)) {
+		return -errno;
+	}
+	return rv;
+}
+
+static int repeat_attempts(struct walk *w, const struct mount_call *call)
+{
+	const uint64_t end_ms = clock_ms() + GET_RETRY_MS;
+	char stale[PATH_MAX + sizeof("/.stale")];
+	int root = -1; /* The child's exit closes it. */
+	int rv = -ESTALE;
+
+	(void)snprintf(stale, sizeof(stale), "%s/.stale", call->mount);
+	for (unsigned n = 0;
+	     rv == -ESTALE && (n < ATTEMPTS_MIN || clock_ms() < end_ms); n++) {
+		w->result->revision = control_revision(call->mount);
+		if (w->result->revision < 0) {
+			return (int)w->result->revision;
+		}
+		root = root < 0 ? open_parent(AT_FDCWD, stale) : root;
+		rv = root < 0 ? root : attempt(w, root, call->file);
+	}
+	return rv;
+}
+
+static int64_t run_walk(struct mount_call *call)
+{
+	const struct spool *spool = call->ctx;
+	struct walk w = {.result = call->out,
+			 .entries = fdopen(spool->fd, "w")};
+	struct rlimit files;
+	int rv;
+
+	if (w.entries == NULL) {
+		return -errno;
+	}
+	/* Each level of the tree takes a descriptor. */
+	if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
+		files.rlim_cur = files.rlim_max;
+		(void)setrlimit(RLIMIT_NOFILE, &files);
+	}
+	w.value = check_malloc(GET_VALUE_MAX + 1);
+	w.small = check_malloc(sizeof(*w.small));
+	w.unreadable =
+		check_calloc(strlen(call->file) + 1, sizeof(struct stat));
+	rv = repeat_attempts(&w, call);
+	free(w.unreadable);
+	free(w.small);
+	free(w.value);
+	(void)fclose(w.entries); /* attempt() has flushed the result. */
+	return rv;
+}
+
+/* ---- In huffctl -------------------------------------------------------- */
+
+static void print_escaped(const char *text, size_t len, char end)
+{
+	const size_t size = TEXT_ESCAPE_LEN * len + 1;
+	char *escaped = check_malloc(size);
+
+	(void)text_escape(escaped, size, text, len, TEXT_NAME);
+	(void)printf("%s%c", escaped, end);
+	free(escaped);
+}
+
+static void print_object(const struct entry *e, const char *path)
+{
+	json_t *json = json_object();
+
+	output_add_bytes(json, "path", path, e->path_len);
+	if (e->type == DT_REG) {
+		CHECK(json_object_set_new(json, "revision",
+					  json_integer(e->revision)) == 0);
+		output_add_bytes(json, "value", path + e->path_len,
+				 e->value_len);
+	}
+	output_json_part(json, 0);
+	json_decref(json);
+}
+
+/* Prints either the keys or the other entries. Returns how many are left. */
+static size_t print_entries(const struct spool *spool, bool json, bool keys)
+{
+	const char *separator = "";
+	size_t left = 0;
+	struct entry e;
+
+	for (uint64_t at = 0; at < spool->len;
+	     at += sizeof(e) + e.path_len + e.value_len) {
+		const char *path = spool->data + at + sizeof(e);
+
+		memcpy(&e, spool->data + at, sizeof(e));
+		if ((e.type == DT_REG) != keys) {
+			left++;
+		} else if (json) {
+			(void)fputs(separator, stdout);
+			print_object(&e, path);
+			separator = ",";
+		} else if (keys) {
+			print_escaped(path, e.path_len, '\t');
+			print_escaped(path + e.path_len, e.value_len, '\n');
+		} else {
+			output_note("huffctl: skipped \"%.*s\": %s",
+				    (int)e.path_len, path,
+				    e.type == DT_LNK ? "a symbolic link"
+						     : "not a regular file");
+		}
+	}
+	return left;
+}
+
+static void print_json(const struct spool *spool, const char *path,
+		       int64_t revision)
+{
+	json_t *head = json_pack("{s:I}", "revision", (json_int_t)revision);
+
+	output_add_bytes(head, "path", path, strlen(path));
+	(void)putchar('{');
+	output_json_part(head, JSON_EMBED);
+	json_decref(head);
+	(void)fputs(",\"files\":[", stdout);
+	if (print_entries(spool, true, true) > 0) {
+		(void)fputs("],\"skipped\":[", stdout);
+		(void)print_entries(spool, true, false);
+	}
+	(void)puts("]}");
+}
+
+int get_tree(const struct arguments *args)
+{
+	const time_t start = time(NULL);
+	struct result result = {0};
+	struct spool spool;
+	struct mount_call call = {.mount = args->mount,
+				  .file = args->path,
+				  .run = run_walk,
+				  .ctx = &spool,
+				  .out = &result,
+				  .out_size = sizeof(result),
+				  .timeout_ms = GET_TIMEOUT_MS};
+	struct err err;
+	int rv;
+
+	get_check(args->path, spool_open(&spool));
+	output_check(mount_call(&call, &err), &err);
+	rv = (int)call.result;
+	get_check_node(args->mount, rv, result.revision < 0, start);
+	if (rv == -ENOTDIR) {
+		output_die(
+			ERR_EXIT_FAILURE,
+			"\"%s\": not a directory; symbolic links are not followed",
+			args->path);
+	}
+	if (rv == -ENAMETOOLONG) {
+		output_die(ERR_EXIT_FAILURE,
+			   "\"%s\": a name or a path in it is too long",
+			   args->path);
+	}
+	get_check(result.path[0] == '\0' || rv == -ESTALE || rv == -E2BIG
+			  ? args->path
+			  : result.path,
+		  rv);
+	get_check(args->path, spool_map(&spool));
+	if (args->json) {
+		print_json(&spool, args->path, result.revision);
+	} else {
+		(void)fprintf(stderr, "revision %" PRId64 "\n",
+			      result.revision);
+		(void)print_entries(&spool, false, false);
+		(void)print_entries(&spool, false, true);
+	}
+	return 0;
+}

@@ -1,0 +1,434 @@
+/*
+ * A temporary file must not outlive its put. The child process therefore
+ * survives a kill of huffctl, and then removes the file instead of renaming it.
+ * What a crash or an outage leaves behind is removed by a later put.
+ */
+#include "fs/huffctl/files/replacement.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/xattr.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "fs/huffctl/client/path.h"
+#include "fs/huffctl/files/get.h"
+#include "store/base/check.h"
+#include "store/base/random.h"
+#include "store/format/expiry.h"
+#include "store/format/transaction.h"
+#include "store/format/value.h"
+
+enum { ABANDONED_S = 15 * 60, SETTING_MAX = 64 };
+
+/* The file that the put names. */
+struct target {
+	bool makes_parents;
+	int dir;
+	const char *name;
+	struct stat st; /* All zeros if the file does not exist. */
+	int fd;         /* For reading; -1 if it cannot be opened. */
+};
+
+void replacement_init(struct replacement *out, const struct arguments *args,
+		      const char *value, size_t len)
+{
+	*out = (struct replacement){
+		.args = args, .value = value, .len = len, .parent = getpid()};
+	(void)snprintf(out->temporary, sizeof(out->temporary),
+		       TEMPORARY_PREFIX "%016" PRIx64, random_id());
+}
+
+static int result_of(long rv)
+{
+	return rv < 0 ? -errno : 0;
+}
+
+/* ---- Finding the target ----------------------------------------------- */
+
+/* Fills t->st. Errors: -ELOOP it is a symbolic link, and those of stat(2). */
+static int look_up(struct target *t, const char *name)
+{
+	if (fstatat(t->dir, name, &t->st, AT_SYMLINK_NOFOLLOW) != 0) {
+		t->st = (struct stat){0};
+		return errno == ENOENT ? 0 : -errno;
+	}
+	return S_ISLNK(t->st.st_mode) ? -ELOOP : 0;
+}
+
+/* Moves t->dir into a subdirectory. */
+static int enter(struct target *t, const char *name)
+{
+	int rv = look_up(t, name);
+	int fd;
+
+	if (rv != 0) {
+		return rv;
+	}
+	if (t->st.st_mode == 0 && t->makes_parents &&
+	    mkdirat(t->dir, name, 0777) != 0 && errno != EEXIST) {
+		return -errno;
+	}
+	fd = path_openat(t->dir, name, O_PATH | O_DIRECTORY | O_NOFOLLOW);
+	if (fd < 0) {
+		return -errno;
+	}
+	(void)close(t->dir);
+	t->dir = fd;
+	return 0;
+}
+
+/* Cuts `path` into names. The descriptors stay open until the child exits. */
+static int find_parent(const char *mount, char *path, struct target *t)
+{
+	int rv;
+
+	t->dir = open(mount, O_PATH | O_DIRECTORY);
+	rv = result_of(t->dir);
+	while (rv == 0 && strchr(path, '/') != NULL) {
+		rv = enter(t, strsep(&path, "/"));
+	}
+	t->name = path;
+	return rv;
+}
+
+static int find_target(const char *mount, char *path, struct target *t)
+{
+	int rv = find_parent(mount, path, t);
+
+	if (rv == 0) {
+		rv = look_up(t, t->name);
+	}
+	if (rv != 0 || t->st.st_mode == 0) {
+		return rv;
+	}
+	if (!S_ISREG(t->st.st_mode)) {
+		return S_ISDIR(t->st.st_mode) ? -EISDIR : -EEXIST;
+	}
+	t->fd = openat(t->dir, t->name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
+	return t->fd >= 0 || errno == EACCES || errno == ENOENT ? 0 : -errno;
+}
+
+/* ---- Expiry ----------------------------------------------------------- */
+
+/* Sets an attribute to `value`, or else to the one that `old_fd` has. */
+static int set_setting(int fd, const char *name, const char *value, int old_fd)
+{
+	char old[SETTING_MAX] = "";
+
+	if (value == NULL && old_fd >= 0 &&
+	    fgetxattr(old_fd, name, old, sizeof(old) - 1) < 0 &&
+	    errno != ENODATA && errno != ESTALE) {
+		return -errno;
+	}
+	value = value != NULL ? value : old;
+	return value[0] == '\0' ? 0
+				: result_of(fsetxattr(fd, name, value,
+						      strlen(value), 0));
+}
+
+static int set_expiry(const struct arguments *args, int fd, int old_fd)
+{
+	int rv = set_setting(fd, EXPIRY_TTL_XATTR, args->ttl, old_fd);
+
+	return rv != 0 ? rv
+		       : set_setting(fd, EXPIRY_EPHEMERAL_XATTR,
+				     args->ephemeral ? "1" : NULL, old_fd);
+}
+
+/*
+ * Renews a file that has the value already, so that its watchers see no new
+ * file. Returns false if it must be replaced, also because it has just expired.
+ */
+static bool renew(const struct replacement *r, const struct target *t)
+{
+	struct stat st;
+	char *old;
+	bool is_same;
+
+	if (t->fd < 0 || r->args->ttl == NULL) {
+		return false;
+	}
+	old = check_malloc(r->len + 1);
+	is_same = read(t->fd, old, r->len + 1) == (ssize_t)r->len &&
+		  memcmp(old, r->value, r->len) == 0;
+	free(old);
+	return is_same && set_expiry(r->args, t->fd, -1) == 0 &&
+	       fstat(t->fd, &st) == 0 && st.st_nlink > 0;
+}
+
+/* ---- Replacing -------------------------------------------------------- */
+
+/* A mount lists names in byte order, so the search ends early. */
+static void remove_abandoned(int dir)
+{
+	const size_t len = strlen(TEMPORARY_PREFIX);
+	DIR *list = fdopendir(openat(dir, ".", O_RDONLY | O_DIRECTORY));
+	const struct dirent *entry;
+	struct stat st;
+	int order = 0;
+
+	while (list != NULL && order <= 0 && (entry = readdir(list)) != NULL) {
+		order = strncmp(entry->d_name, TEMPORARY_PREFIX, len);
+		if (path_is_temporary(entry->d_name) &&
+		    fstatat(dir, entry->d_name, &st, AT_SYMLINK_NOFOLLOW) ==
+			    0 &&
+		    st.st_mtime < time(NULL) - ABANDONED_S) {
+			(void)unlinkat(dir, entry->d_name, 0);
+		}
+	}
+	if (list != NULL) {
+		(void)closedir(list);
+	}
+}
+
+/* Keeps an old file's mode, but grants nothing to a different group. */
+static int set_mode(int fd, const struct stat *old, mode_t mask)
+{
+	mode_t mode = old->st_mode == 0 ? 0666 & ~mask : old->st_mode & 0777;
+
+	if (old->st_mode != 0 && fchown(fd, (uid_t)-1, old->st_gid) != 0) {
+		if (errno != EPERM) {
+			return -errno;
+		}
+		mode &= ~(mode_t)S_IRWXG | (mode & S_IRWXO) << 3;
+	}
+	return result_of(fchmod(fd, mode));
+}
+
+/* Sets the expiry first, so that it also removes an abandoned file. */
+static int fill(const struct replacement *r, const struct target *t, int fd,
+		mode_t mask)
+{
+	int rv = set_expiry(r->args, fd, t->fd);
+
+	for (size_t done = 0; rv == 0 && done < r->len;) {
+		ssize_t n = write(fd, r->value + done, r->len - done);
+
+		rv = result_of(n);
+		done += (size_t)n;
+	}
+	return rv != 0 ? rv : set_mode(fd, &t->st, mask);
+}
+
+/* Leaves the process group, which a kill may hit as a whole. */
+static void outlive_parent(void)
+{
+	(void)signal(SIGTERM, SIG_IGN);
+	(void)setsid();
+	(void)prctl(PR_SET_PDEATHSIG, 0);
+}
+
+/* Creates the complete temporary file. */
+static int prepare(const struct replacement *r, const struct target *t)
+{
+	const mode_t mask = umask(0);
+	int fd;
+	int rv;
+
+	remove_abandoned(t->dir);
+	outlive_parent();
+	fd = openat(t->dir, r->temporary, O_WRONLY | O_CREAT | O_EXCL, 0600);
+	if (fd < 0) {
+		return -errno;
+	}
+	rv = fill(r, t, fd, mask);
+	if (close(fd) != 0 && rv == 0) {
+		rv = -errno;
+	}
+	return rv == 0 && getppid() != r->parent ? -EINTR : rv;
+}
+
+/* ---- Errors ------------------------------------------------------------- */
+
+struct reason {
+	int rv;
+	enum err_exit status;
+	const char *text; /* NULL ends a list. */
+};
+
+/* Fills `err` if one of the reasons fits. Returns `rv`. */
+static int explain(const struct replacement *r, const struct reason *reasons,
+		   int rv, struct err *err)
+{
+	for (const struct reason *at = reasons; at->text != NULL; at++) {
+		if (at->rv == rv) {
+			err_set(err, at->status, "not applied: \"%.200s\": %s",
+				r->args->path, at->text);
+		}
+	}
+	return rv;
+}
+
+/* For an error before the target's change, which has thus not happened. */
+static int not_applied(int rv)
+{
+	return rv == -ETIMEDOUT ? -EROFS : rv;
+}
+
+/* ---- Compare-and-swap --------------------------------------------------- */
+
+static int check_revision(const struct replacement *r, const struct target *t)
+{
+	int64_t revision;
+
+	/* A user who may only write is left to the daemon's comparison. */
+	if (t->fd < 0) {
+		return t->st.st_mode != 0 && r->args->if_rev != 0 ? 0
+								  : -ECANCELED;
+	}
+	revision = get_revision_of(t->fd);
+	if (revision < 0) {
+		return not_applied((int)revision);
+	}
+	return revision == r->args->if_rev ? 0 : -ECANCELED;
+}
+
+/* A swap renews the file's TTL, but cannot change how the file expires. */
+static int check_expiry(const struct arguments *args, const struct target *t)
+{
+	char text[SETTING_MAX] = "";
+	uint64_t wanted_ms;
+	uint64_t ttl_ms;
+
+	if (args->ephemeral || args->ttl == NULL) {
+		return args->ephemeral ? -ENODATA : 0;
+	}
+	if (fgetxattr(t->fd, EXPIRY_TTL_XATTR, text, sizeof(text) - 1) < 0) {
+		return t->fd < 0 ? -ENODATA : not_applied(-errno);
+	}
+	return parse_ttl(text, &ttl_ms) == 0 &&
+			       parse_ttl(args->ttl, &wanted_ms) == 0 &&
+			       ttl_ms == wanted_ms
+		       ? 0
+		       : -ENODATA;
+}
+
+static int swap(const struct replacement *r, const struct target *t,
+		struct err *err)
+{
+	static const struct reason reasons[] = {
+		{-ECANCELED, ERR_EXIT_COMPARISON,
+		 "the comparison of the revision failed"},
+		{-EACCES, ERR_EXIT_DENIED, "this user may not write to it"},
+		{-EPERM, ERR_EXIT_DENIED, "it is set-user-ID or set-group-ID"},
+		{-E2BIG, ERR_EXIT_FAILURE,
+		 "for this user, --if-rev stores at most 64 KiB"},
+		{-ENODATA, ERR_EXIT_DENIED,
+		 "for this user, --if-rev cannot change how a file expires; omit "
+		 "--ttl and --ephemeral, and the file keeps its setting"},
+		{-EINVAL, ERR_EXIT_MISMATCH,
+		 "for this user, --if-rev needs a daemon of release 0.9.0 or newer"},
+		{0},
+	};
+	char name[sizeof(TRANSACTION_IF_REV_XATTR "9223372036854775807")];
+	int rv = check_revision(r, t);
+
+	(void)snprintf(name, sizeof(name), TRANSACTION_IF_REV_XATTR "%" PRId64,
+		       r->args->if_rev);
+	if (rv == 0) {
+		rv = check_expiry(r->args, t);
+	}
+	if (rv == 0 && t->fd >= 0) {
+		rv = result_of(fsetxattr(t->fd, name, r->value, r->len, 0));
+	} else if (rv == 0) {
+		rv = not_applied(result_of(fchdir(t->dir)));
+		rv = rv != 0 ? rv
+			     : result_of(lsetxattr(t->name, name, r->value,
+						   r->len, 0));
+	}
+	return explain(r, reasons,
+		       rv == -ENOENT || rv == -ESTALE ? -ECANCELED : rv, err);
+}
+
+/* ---- The commands ------------------------------------------------------- */
+
+static int replace(const struct replacement *r, const struct target *t)
+{
+	const unsigned flags = r->args->if_rev == 0 ? RENAME_NOREPLACE : 0;
+	int rv = not_applied(prepare(r, t));
+
+	if (rv == 0) {
+		rv = result_of(renameat2(t->dir, r->temporary, t->dir, t->name,
+					 flags));
+	}
+	if (rv != 0) {
+		(void)unlinkat(t->dir, r->temporary, 0);
+	}
+	return rv == -EEXIST && flags != 0 ? -ECANCELED : rv;
+}
+
+int replacement_run(const void *ctx, struct err *err)
+{
+	static const struct reason reasons[] = {
+		{-ECANCELED, ERR_EXIT_COMPARISON,
+		 "the comparison of the revision failed"},
+		{-EACCES, ERR_EXIT_DENIED,
+		 "this user may not write to its directory"},
+		{-EPERM, ERR_EXIT_DENIED, "this user may not replace it"},
+		{-ELOOP, ERR_EXIT_FAILURE,
+		 "put does not follow symbolic links"},
+		{-ENOTDIR, ERR_EXIT_FAILURE, "a parent is not a directory"},
+		{-EISDIR, ERR_EXIT_FAILURE, "it is a directory"},
+		{-EEXIST, ERR_EXIT_FAILURE,
+		 "put cannot replace a FIFO or a socket"},
+		{-ENOENT, ERR_EXIT_FAILURE,
+		 "the new file was removed before it was complete; "
+		 "use a longer TTL"},
+		{0},
+	};
+	const struct replacement *r = ctx;
+	const int64_t if_rev = r->args->if_rev;
+	struct target t = {.makes_parents = if_rev <= 0, .fd = -1};
+	char path[PATH_MAX];
+	int rv;
+
+	(void)snprintf(path, sizeof(path), "%s", r->args->path);
+	rv = not_applied(find_target(r->args->mount, path, &t));
+	if (if_rev > 0 && rv == -ENOENT) {
+		rv = -ECANCELED;
+	}
+	/* A file from before cluster version 4 can have revision 0. */
+	if (rv == 0 && (if_rev > 0 || (if_rev == 0 && t.st.st_mode != 0))) {
+		return swap(r, &t, err);
+	}
+	if (rv == 0 && !renew(r, &t)) {
+		rv = replace(r, &t);
+	}
+	return explain(r, reasons, rv, err);
+}
+
+int replacement_delete(const void *ctx, struct err *err)
+{
+	static const struct reason reasons[] = {
+		{-ENOENT, ERR_EXIT_FAILURE, "no such file"},
+		{-EACCES, ERR_EXIT_DENIED,
+		 "this user may not write to its directory"},
+		{-EPERM, ERR_EXIT_DENIED, "this user may not remove it"},
+		{-ELOOP, ERR_EXIT_FAILURE, "a parent is a symbolic link"},
+		{-ENOTDIR, ERR_EXIT_FAILURE, "a parent is not a directory"},
+		{-EISDIR, ERR_EXIT_FAILURE,
+		 "it is a directory; use rmdir or rm -r"},
+		{0},
+	};
+	const struct replacement *r = ctx;
+	struct target t = {.fd = -1};
+	char path[PATH_MAX];
+	int rv;
+
+	(void)snprintf(path, sizeof(path), "%s", r->args->path);
+	rv = not_applied(find_parent(r->args->mount, path, &t));
+	if (rv == 0) {
+		rv = result_of(unlinkat(t.dir, t.name, 0));
+	}
+	return explain(r, reasons, rv, err);
+}

@@ -1,0 +1,214 @@
+/*
+ * The commands txn, put and delete. Each writes one document to .txn, and
+ * leaves its validation to the daemon. A put by a user who may not do that, and
+ * a delete without a comparison, make ordinary system calls instead
+ * (replacement.h).
+ */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "fs/huffctl/client/control.h"
+#include "fs/huffctl/commands.h"
+#include "fs/huffctl/files/replacement.h"
+#include "fs/huffctl/output.h"
+#include "store/base/check.h"
+#include "store/format/command.h"
+#include "store/format/reserved.h"
+#include "store/format/value.h"
+#include "store/format/version.h"
+
+enum {
+	INPUT_MAX = 2 * COMMAND_DATA_MAX, /* The daemon accepts no more. */
+	CLAIM_BYTES = 256,                /* At most, in a document. */
+};
+
+/* Returns standard input, with a NUL appended. */
+static const char *read_input(size_t *len)
+{
+	static char data[INPUT_MAX + 1];
+
+	*len = fread(data, 1, sizeof(data), stdin);
+	if (ferror(stdin)) {
+		output_die(ERR_EXIT_FAILURE, "standard input: %s",
+			   strerror(errno));
+	}
+	if (*len > INPUT_MAX) {
+		output_die(ERR_EXIT_FAILURE,
+			   "standard input is too large for a transaction");
+	}
+	return data;
+}
+
+/* Any other document reaches the daemon as it is, and gets its own errors. */
+static bool may_claim(const char *document)
+{
+	json_t *json =
+		json_loads(document + parse_bom(document, strlen(document)),
+			   JSON_ALLOW_NUL, NULL);
+	const bool may = json_object_size(json) > 0 &&
+			 json_object_get(json, "claim") == NULL &&
+			 strlen(document) < INPUT_MAX - CLAIM_BYTES;
+
+	json_decref(json);
+	return may;
+}
+
+static void commit(const char *mount, const char *document)
+{
+	const int64_t version = control_load(mount)->cluster_version;
+	const struct control_change change = {
+		.action = CONTROL_WRITE,
+		.file = ".txn",
+		.argument = document,
+		.subject = ".txn",
+		.claims = version >= CLUSTER_VERSION_GUARDS &&
+			  may_claim(document),
+	};
+
+	control_do(mount, &change);
+}
+
+int transaction_run(const struct arguments *args)
+{
+	size_t len;
+	const char *document = read_input(&len);
+
+	if (parse_is_utf16(document, len)) {
+		output_die(ERR_EXIT_FAILURE,
+			   "standard input is in UTF-16; save it as UTF-8");
+	}
+	/* The daemon ignores white space, and would not see beyond a NUL. */
+	if (strspn(document, " \t\r\n") == len || strlen(document) != len) {
+		output_die(ERR_EXIT_FAILURE,
+			   "standard input is not a JSON document");
+	}
+	commit(args->mount, document);
+	return 0;
+}
+
+/* Commits a document with one put or delete, and the comparison of --if-rev. */
+static void commit_one(const struct arguments *args, const char *verb,
+		       json_t *step)
+{
+	json_t *json;
+	char *document;
+
+	if (step == NULL) {
+		output_die(ERR_EXIT_USAGE, "PATH must be valid UTF-8");
+	}
+	json = args->if_rev < 0
+		       ? json_pack("{s:[o]}", verb, step)
+		       : json_pack("{s:[{s:s, s:I}], s:[o]}", "compare", "path",
+				   args->path, "rev", (json_int_t)args->if_rev,
+				   verb, step);
+	document = json_dumps(json, JSON_COMPACT);
+	CHECK(document != NULL);
+	json_decref(json);
+	commit(args->mount, document);
+	free(document);
+}
+
+static json_t *put_step(const struct arguments *args, const char *value,
+			size_t len)
+{
+	const mode_t mask = umask(0);
+
+	(void)umask(mask);
+	return json_pack("{s:s, s:o, s:o, s:s*, s:o*}", "path", args->path,
+			 "value_base64", output_base64(value, len), "mode",
+			 json_sprintf("%04o", 0666 & ~mask), "ttl", args->ttl,
+			 "ephemeral", args->ephemeral ? json_true() : NULL);
+}
+
+/* Runs a function of replacement.h, or exits. */
+static void change_without_txn(const struct replacement *replacement,
+			       int (*run)(const void *ctx, struct err *err))
+{
+	const struct arguments *args = replacement->args;
+	const char *slash = strrchr(args->path, '/');
+	const char *name = slash != NULL ? slash + 1 : args->path;
+	const bool renames = replacement->value != NULL && args->if_rev <= 0;
+
+	if (reserved_in_root(args->path, strcspn(args->path, "/"))) {
+		output_die(ERR_EXIT_FAILURE,
+			   "not applied: \"%s\": this name is reserved "
+			   "for control files",
+			   args->path);
+	}
+	control_do(args->mount,
+		   &(struct control_change){
+			   .action = CONTROL_CALL,
+			   .file = args->path,
+			   .subject = renames ? replacement->temporary : name,
+			   .call = run,
+			   .ctx = replacement,
+		   });
+}
+
+static void refuse_directory(const struct arguments *args)
+{
+	if (args->operand[strlen(args->operand) - 1] == '/' ||
+	    strcmp(args->path, ".") == 0) {
+		output_die(ERR_EXIT_USAGE, "%s names a directory",
+			   args->operand);
+	}
+}
+
+static void prepare_swap(const struct arguments *args)
+{
+	struct err err;
+
+	/* An older daemon could store the attribute, and report success. */
+	if (control_load(args->mount)->cluster_version <
+	    CLUSTER_VERSION_GUARDS) {
+		output_die(
+			ERR_EXIT_MISMATCH,
+			"not applied: for this user, --if-rev needs cluster "
+			"version 6; upgrade all members and run huffctl upgrade finish");
+	}
+	/* A stale read must not fail the comparison. */
+	if (control_catch_up(args->mount, &err) < 0) {
+		output_die(err.exit_status, "not applied: %s", err.text);
+	}
+}
+
+int transaction_put(const struct arguments *args)
+{
+	const char *value = args->second_operand;
+	size_t len = value != NULL ? strlen(value) : 0;
+	struct replacement replacement;
+
+	refuse_directory(args);
+	if (value == NULL) {
+		value = read_input(&len);
+	} else if (strcmp(value, "-") == 0 && !args->has_dashes) {
+		output_die(
+			ERR_EXIT_USAGE,
+			"omit \"-\" to store standard input, or write \"-- -\" to store a hyphen");
+	}
+	if (!control_is_denied(args->mount, ".txn")) {
+		commit_one(args, "put", put_step(args, value, len));
+		return 0;
+	}
+	if (args->if_rev >= 0) {
+		prepare_swap(args);
+	}
+	replacement_init(&replacement, args, value, len);
+	change_without_txn(&replacement, replacement_run);
+	return 0;
+}
+
+int transaction_delete(const struct arguments *args)
+{
+	refuse_directory(args);
+	if (args->if_rev < 0) {
+		change_without_txn(&(struct replacement){.args = args},
+				   replacement_delete);
+	} else {
+		commit_one(args, "delete", json_string(args->path));
+	}
+	return 0;
+}

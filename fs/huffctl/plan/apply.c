@@ -1,0 +1,497 @@
+/*
+ * A file that is too large for a transaction is written to the mount's root,
+ * and then moved into place by one. Until then it has a TTL, so it goes away
+ * even if huffctl or the daemon is killed.
+ *
+ * Each edit has a guard, and .txn tells the numbers of the inodes that it has
+ * created for the guards of later ones. An older cluster knows no guards. There
+ * the edits that could write through a foreign hard link get a comparison. So
+ * do those of an undo that could destroy a later write.
+ */
+#include "fs/huffctl/plan/apply.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <openssl/evp.h>
+
+#include "fs/huffctl/client/control.h"
+#include "fs/huffctl/output.h"
+#include "fs/huffctl/plan/recheck.h"
+#include "fs/huffctl/plan/values.h"
+#include "fs/huffctl/progress.h"
+#include "store/base/check.h"
+#include "store/base/random.h"
+#include "store/base/text.h"
+#include "store/format/command.h"
+#include "store/format/version.h"
+
+#define UPLOAD_TTL "60s" /* Each write restarts it. */
+
+enum {
+	/* What one call uploads, within the time limit of a transaction. */
+	PIECE_BYTES = 8 * COMMAND_DATA_MAX,
+	SHORT_DOCUMENT_MAX = 256,
+};
+
+struct applier {
+	const char *mount;
+	struct plan *plan;
+	struct values values;
+	struct err *err;
+	bool has_guards;
+	uint64_t done;     /* Edits. */
+	uint64_t *inodes;  /* By plan_edit.new_inode; 0 until it is known. */
+	uint64_t inodes_n; /* How many of them exist. */
+	/* The next transaction. */
+	struct plan_edit edits[TRANSACTION_STEPS_MAX];
+	size_t n;
+	/* Its large file, or NULL, and the current piece of that. */
+	const struct plan_edit *large;
+	uint64_t large_ino;
+	struct spool_range piece;
+	char temporary[40];
+	uint8_t value[COMMAND_DATA_MAX];
+};
+
+static int commit(const struct applier *a, const char *text,
+		  uint64_t *first_ino, struct err *err)
+{
+	const struct control_change change = {
+		.action = CONTROL_WRITE,
+		.file = ".txn",
+		.argument = text,
+		.subject = ".txn",
+		.claims = a->has_guards,
+		.first_inode = a->has_guards ? first_ino : NULL,
+	};
+
+	return control_apply(a->mount, &change, err);
+}
+
+/* `part` is how much of the next transaction is uploaded, from 0 to 1. */
+static int report_progress(const struct applier *a, double part)
+{
+	const double done = (double)a->done + part * (double)a->n;
+
+	return progress_report("applying", done / (double)a->plan->totals.edits,
+			       a->err);
+}
+
+/* ---- Large files ------------------------------------------------------ */
+
+/* Whoever may write to the root can put another file in its place. */
+static int check_upload(const struct applier *a, int fd)
+{
+	struct stat st;
+
+	if (fstat(fd, &st) != 0) {
+		return -errno;
+	}
+	if (a->has_guards) {
+		return st.st_ino == a->large_ino ? 0 : -ENOENT;
+	}
+	if (st.st_mode != (S_IFREG | 0600) || st.st_nlink != 1 ||
+	    st.st_uid != geteuid()) {
+		return -ENOENT;
+	}
+	return 0;
+}
+
+static int write_piece(const void *ctx, struct err *err)
+{
+	const struct applier *a = ctx;
+	const struct plan_edit *edit = a->large;
+	const int fd =
+		control_open(a->mount, a->temporary, O_WRONLY | O_NONBLOCK);
+	int rv = fd < 0 ? fd : check_upload(a, fd);
+
+	if (rv == -ENOENT) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"%s was removed, or expired after a pause of " UPLOAD_TTL,
+			a->temporary);
+	}
+	/* A limit refuses the size at once, and a hole restarts the TTL too. */
+	if (rv == 0 && ftruncate(fd, (off_t)edit->step.value_len) != 0) {
+		rv = -errno;
+	}
+	if (rv == 0) {
+		rv = values_copy(&a->values, edit, a->piece, fd, err);
+	}
+	if (rv == 0 && close(fd) != 0) {
+		rv = -errno;
+	}
+	return rv == -ETIMEDOUT ? -EROFS : rv; /* DIR has not changed. */
+}
+
+static int upload(struct applier *a)
+{
+	const struct control_change change = {
+		.action = CONTROL_CALL,
+		.file = a->temporary,
+		.subject = a->temporary,
+		.call = write_piece,
+		.ctx = a,
+	};
+	const uint64_t len = a->large->step.value_len;
+	char text[SHORT_DOCUMENT_MAX];
+	int rv;
+
+	(void)snprintf(text, sizeof(text),
+		       "{\"compare\":[{\"path\":\"%s\",\"exists\":false}],"
+		       "\"put\":[{\"path\":\"%s\",\"value\":\"\","
+		       "\"mode\":\"0600\",\"ttl\":\"" UPLOAD_TTL "\"}]}",
+		       a->temporary, a->temporary);
+	rv = commit(a, text, &a->large_ino, a->err);
+	for (uint64_t at = 0; rv == 0 && at < len; at += PIECE_BYTES) {
+		a->piece = (struct spool_range){
+			at, MIN(len - at, (uint64_t)PIECE_BYTES)};
+		rv = report_progress(a, (double)at / (double)len);
+		rv = rv != 0 ? rv : control_apply(a->mount, &change, a->err);
+	}
+	return rv;
+}
+
+/* ---- Transactions ----------------------------------------------------- */
+
+static size_t size_of(const struct applier *a, const struct plan_edit *edit)
+{
+	struct transaction_step step = edit->step;
+
+	if (edit->is_upload) {
+		step.value_len = strlen(a->temporary);
+	}
+	return transaction_step_size(&step);
+}
+
+/* Returns the size of the edit's comparison, or 0 if it needs none. */
+static size_t comparison_size(const struct applier *a,
+			      const struct plan_edit *edit)
+{
+	const struct transaction_step step = {.op = TRANSACTION_IF_REVISION,
+					      .path_len = edit->step.path_len};
+
+	if (!edit->compares || (a->has_guards && edit->step.revision == 0)) {
+		return 0;
+	}
+	return transaction_step_size(&step);
+}
+
+/*
+ * Reads the edits of the next transaction. It separates joined edits only if
+ * they fill it on their own. A large file begins one, because its upload may
+ * need the space that earlier edits free. No hard link follows it, since its
+ * TTL rules one out until the transaction ends.
+ */
+static int fill(struct applier *a)
+{
+	/* Where the last group of joined edits begins: its offset and index. */
+	off_t group_at = 0;
+	size_t group_n = 0;
+	bool has_large = false;
+	size_t bytes = 0;
+	size_t steps = 0;
+	/* Without guards, half of the steps are left for comparisons. */
+	const size_t steps_max = a->has_guards || plan_is_atomic(a->plan)
+					 ? TRANSACTION_STEPS_MAX
+					 : TRANSACTION_STEPS_MAX / 2;
+
+	for (a->n = 0; a->done + a->n < a->plan->totals.edits; a->n++) {
+		off_t at = ftello(a->plan->edits);
+		struct plan_edit edit;
+		int rv = plan_read(a->plan, &edit, a->err);
+		bool is_full;
+		bool must_wait;
+
+		if (rv != 0) {
+			return rv;
+		}
+		if (!edit.is_joined) {
+			group_at = at;
+			group_n = a->n;
+		}
+		bytes += size_of(a, &edit);
+		steps++;
+		if (a->has_guards && comparison_size(a, &edit) > 0) {
+			bytes += comparison_size(a, &edit);
+			steps++;
+		}
+		is_full = steps > steps_max ||
+			  (bytes > COMMAND_DATA_MAX && a->n > 0);
+		must_wait = (edit.is_upload && group_n > 0) ||
+			    (has_large && edit.step.op == TRANSACTION_LINK);
+		if (is_full || must_wait) {
+			if (group_n > 0) { /* The whole group waits. */
+				a->n = group_n;
+				at = group_at;
+			}
+			rv = fseeko(a->plan->edits, at, SEEK_SET);
+			return rv == 0 ? 0 : spool_explain(-errno, a->err);
+		}
+		has_large |= edit.is_upload;
+		a->edits[a->n] = edit;
+	}
+	return 0;
+}
+
+static void put_base64(FILE *f, const char *key, const void *data, size_t len)
+{
+	uint8_t *text = check_malloc((len + 2) / 3 * 4 + 1);
+
+	(void)EVP_EncodeBlock(text, data, (int)len);
+	(void)fprintf(f, ",\"%s_base64\":\"%s\"", key, text);
+	free(text);
+}
+
+/* An inode that this very transaction creates needs no guard. */
+static void put_inode(const struct applier *a, FILE *f, const char *key,
+		      uint64_t ino)
+{
+	if (ino != TRANSACTION_NO_INODE && (ino & PLAN_NEW_INODE) != 0) {
+		ino = a->inodes[ino - PLAN_NEW_INODE];
+	}
+	if (ino != 0) {
+		(void)fprintf(f, ",\"if_%s\":%" PRIu64, key,
+			      ino == TRANSACTION_NO_INODE ? 0 : ino);
+	}
+}
+
+static void put_guard(const struct applier *a, FILE *f,
+		      const struct transaction_guard *guard)
+{
+	put_inode(a, f, "parent", guard->at.parent);
+	put_inode(a, f, "inode", guard->at.ino);
+	put_inode(a, f, "from_parent", guard->from.parent);
+	put_inode(a, f, "from_inode", guard->from.ino);
+	(void)fputs(guard->is_unlocked ? ",\"if_unlocked\":true" : "", f);
+}
+
+/* Prints as many comparisons as fit. They see the tree before all edits. */
+static void put_comparisons(const struct applier *a, FILE *f)
+{
+	json_t *list = json_array();
+	size_t bytes = 0;
+
+	for (size_t i = 0; i < a->n; i++) {
+		bytes += size_of(a, &a->edits[i]);
+	}
+	for (size_t i = 0; i < a->n; i++) {
+		const struct plan_edit *edit = &a->edits[i];
+		const size_t size = comparison_size(a, edit);
+		/* A parent that this transaction creates has no entries. */
+		const bool has_new_parent = edit->step.guard.at.parent >
+					    PLAN_NEW_INODE + a->inodes_n;
+		json_t *item;
+
+		if (size == 0 || has_new_parent) {
+			continue;
+		}
+		bytes += size;
+		if (bytes > COMMAND_DATA_MAX ||
+		    a->n + json_array_size(list) == TRANSACTION_STEPS_MAX) {
+			break;
+		}
+		item = json_pack("{s:I}", "rev",
+				 (json_int_t)edit->step.revision);
+		output_add_bytes(item, "path", edit->text, edit->step.path_len);
+		CHECK(json_array_append_new(list, item) == 0);
+	}
+	(void)fputs(",\"compare\":", f);
+	CHECK(json_dumpf(list, f, JSON_COMPACT) == 0);
+	json_decref(list);
+}
+
+/*
+ * Prints an edit as JSON. No string needs escaping, and jansson would take a
+ * sixth of an import's time to find that out.
+ */
+static int put_edit(struct applier *a, const struct plan_edit *edit, FILE *f)
+{
+	const struct transaction_step *step = &edit->step;
+	int rv = 0;
+
+	(void)fprintf(f, "{\"op\":\"%s\"", transaction_edit_name(step->op));
+	put_base64(f, "path", edit->text, step->path_len);
+	if (transaction_has(step, TRANSACTION_HAS_ATTRIBUTES)) {
+		(void)fprintf(f,
+			      ",\"type\":\"%s\",\"mode\":\"%04o\",\"uid\":%u,"
+			      "\"gid\":%u,\"mtime_ns\":%" PRId64,
+			      transaction_type_name(step->mode),
+			      step->mode & ALLPERMS, step->uid, step->gid,
+			      step->mtime_ns);
+	}
+	if (transaction_has(step, TRANSACTION_HAS_NAME)) {
+		put_base64(f, "name", edit->text + step->path_len,
+			   step->name_len);
+	}
+	if (a->has_guards) {
+		put_guard(a, f, &step->guard);
+	}
+	if (edit->is_upload) {
+		(void)fprintf(f, ",\"value\":\"%s\"", a->temporary);
+	} else if (transaction_has(step, TRANSACTION_HAS_VALUE)) {
+		rv = values_read(&a->values, edit, a->value);
+		put_base64(f, "value", a->value, step->value_len);
+	}
+	(void)fputc('}', f);
+	return rv == 0 ? 0 : spool_explain(rv, a->err);
+}
+
+/* Owns: the caller frees *text, also after an error. */
+static int format_edits(struct applier *a, char **text)
+{
+	struct text_stream stream;
+	FILE *f = text_open(&stream);
+	int rv = 0;
+
+	(void)fputs("{\"edit\":[", f);
+	for (size_t i = 0; rv == 0 && i < a->n; i++) {
+		(void)fputs(i == 0 ? "" : ",", f);
+		rv = put_edit(a, &a->edits[i], f);
+	}
+	(void)fputc(']', f);
+	put_comparisons(a, f);
+	(void)fputc('}', f);
+	*text = text_close(&stream);
+	CHECK(*text != NULL);
+	return rv;
+}
+
+static void remove_upload(const struct applier *a)
+{
+	char text[SHORT_DOCUMENT_MAX];
+
+	(void)snprintf(text, sizeof(text), "{\"delete\":[\"%s\"]}",
+		       a->temporary);
+	(void)commit(a, text, NULL, &(struct err){0});
+}
+
+static int upload_large(struct applier *a)
+{
+	for (size_t i = 0; i < a->n; i++) {
+		const struct plan_edit *edit = &a->edits[i];
+		int rv;
+
+		if (edit->is_upload) {
+			a->large = edit;
+			rv = upload(a);
+			a->inodes[edit->new_inode] = a->large_ino;
+			return rv;
+		}
+	}
+	return 0;
+}
+
+static int commit_edits(struct applier *a)
+{
+	uint64_t ino = 0;
+	char *text = NULL;
+	int rv = format_edits(a, &text);
+
+	if (rv == 0) {
+		rv = commit(a, text, &ino, a->err);
+	}
+	free(text);
+	for (size_t i = 0; rv == 0 && i < a->n; i++) {
+		const struct plan_edit *edit = &a->edits[i];
+
+		if (edit->new_inode != 0 && !edit->is_upload) {
+			CHECK(ino != 0 || !a->has_guards);
+			a->inodes[edit->new_inode] = ino++;
+		}
+		a->inodes_n = MAX(a->inodes_n, edit->new_inode);
+	}
+	return rv;
+}
+
+static int apply_next(struct applier *a)
+{
+	int rv = report_progress(a, 0);
+
+	a->large = NULL;
+	(void)snprintf(a->temporary, sizeof(a->temporary), "%s%08x",
+		       a->plan->upload_prefix, (uint32_t)random_id());
+	if (rv == 0) {
+		rv = fill(a);
+	}
+	if (rv == 0) {
+		rv = values_fetch(&a->values, a->edits, a->n, a->err);
+	}
+	if (rv == 0) {
+		rv = upload_large(a);
+	}
+	if (rv == 0) {
+		rv = commit_edits(a);
+	}
+	/* While the cluster does not answer, the TTL removes the upload. */
+	if (rv != 0 && rv != -EROFS && rv != -ETIMEDOUT && a->large != NULL) {
+		remove_upload(a);
+	}
+	return rv;
+}
+
+static bool edits_user_path(const struct applier *a)
+{
+	for (size_t i = 0; i < a->n; i++) {
+		if (!plan_is_temporary(a->edits[i].text)) {
+			return true;
+		}
+	}
+	return false;
+}
+
+int apply_plan(const char *mount, struct plan *plan, struct applied *applied,
+	       struct err *err)
+{
+	struct applier *a;
+	int rv;
+
+	/* The daemon of an older release would only report an unknown key. */
+	if (plan->cluster_version < CLUSTER_VERSION_EDITS) {
+		return FAIL_WITH(
+			-EOPNOTSUPP, err, ERR_EXIT_MISMATCH,
+			"import needs cluster version 5; upgrade all members "
+			"and run huffctl upgrade finish");
+	}
+	a = check_calloc(1, sizeof(*a));
+	a->mount = mount;
+	a->plan = plan;
+	a->err = err;
+	a->has_guards = plan->cluster_version >= CLUSTER_VERSION_GUARDS;
+	a->inodes =
+		check_calloc(plan->totals.new_inodes + 1, sizeof(*a->inodes));
+	rv = values_open(&a->values, mount, plan, err);
+	if (rv == 0) {
+		rv = recheck_files(mount, plan, err);
+	}
+	rewind(plan->edits);
+	while (rv == 0 && a->done < plan->totals.edits) {
+		rv = apply_next(a);
+		if (rv == 0) {
+			a->done += a->n;
+			applied->transactions += edits_user_path(a);
+		}
+	}
+	applied->has_changed |= a->done > 0 || rv == -ETIMEDOUT;
+	if (rv != 0 && applied->has_changed) {
+		const struct err cause = *err;
+
+		err_set(err, cause.exit_status,
+			"the command is incomplete and can be repeated; its "
+			"last step: %s",
+			cause.text);
+	} else if (rv == -ECANCELED || rv == -ENOTEMPTY) {
+		err_append(err,
+			   "; it has changed meanwhile, so repeat the command");
+	}
+	values_close(&a->values);
+	free(a->inodes);
+	free(a);
+	return rv;
+}

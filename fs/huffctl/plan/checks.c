@@ -1,0 +1,366 @@
+/* Compares a plan with the cluster's limits, history, disk and locks. */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "fs/huffctl/client/control.h"
+#include "fs/huffctl/plan/planner.h"
+#include "store/base/check.h"
+#include "store/format/command.h"
+#include "store/format/version.h"
+
+/* ---- The cluster's limits --------------------------------------------- */
+
+/* The leader's settings include those that the cluster stores. */
+static uint64_t limit_of(const struct report *report, enum setting which)
+{
+	const struct report_member *leader = report_leader(report);
+
+	if (leader == NULL || leader->settings[which] <= 0) {
+		return UINT64_MAX;
+	}
+	return (uint64_t)leader->settings[which];
+}
+
+int checks_read_limits(struct planner *p)
+{
+	const struct report *report = &p->report;
+	int rv = control_report(p->args->mount, &p->report, &p->report_json,
+				&p->err);
+
+	if (rv != 0) {
+		return rv;
+	}
+	p->limits = (struct limits){
+		.file_bytes = limit_of(report, SETTING_MAX_VALUE_BYTES),
+		.bytes = limit_of(report, SETTING_QUOTA_BYTES),
+		.inodes = limit_of(report, SETTING_MAX_INODES),
+	};
+	p->plan.cluster_version = (unsigned)MAX(report->cluster_version, 0);
+	return 0;
+}
+
+static const json_t *status_of(const struct planner *p, const char *key)
+{
+	return json_object_get(json_object_get(p->report_json, "status"), key);
+}
+
+static uint64_t size_of(const json_t *value)
+{
+	return (uint64_t)MAX(json_integer_value(value), 0);
+}
+
+/* Returns how much the history can take, or -1 if it records nothing. */
+static int64_t history_room(const struct planner *p)
+{
+	const json_t *undo = status_of(p, "history_undo_bytes");
+	const uint64_t spare = size_of(status_of(p, "history_spare_bytes"));
+	const uint64_t added =
+		p->plan.totals.added_bytes + p->plan.totals.copied_bytes;
+	char tree[sizeof(".rev/-9223372036854775807")];
+
+	if (undo != NULL && json_is_integer(status_of(p, "history_revision"))) {
+		const uint64_t displaced = added - MIN(added, spare);
+
+		return (int64_t)(size_of(undo) - MIN(size_of(undo), displaced));
+	}
+	/* A daemon of 0.5.0, or one that has just started, reports no more. */
+	(void)snprintf(tree, sizeof(tree), ".rev/%" PRId64,
+		       control_revision(p->args->mount));
+	/* Exit closes it. */
+	if (control_open(p->args->mount, tree, O_PATH) < 0) {
+		return -1;
+	}
+	return (int64_t)size_of(status_of(p, "history_max_bytes"));
+}
+
+/* Finds the touched files that a revert would leave out or could not read. */
+static void check_touched(struct planner *p)
+{
+	struct plan *plan = &p->plan;
+
+	for (const struct old_file *old = p->old_files;
+	     old != NULL && plan->no_undo[0] == '\0'; old = old->hh.next) {
+		if (!old->is_touched || !S_ISREG(old->attr.mode)) {
+			continue;
+		}
+		if (present_is_unreadable(p, old->path, old)) {
+			(void)snprintf(plan->no_undo, ERR_TEXT_MAX,
+				       "this user may not read \"%.255s\"",
+				       old->path);
+		} else if (plan->expiring.n == 0 && !old->is_permanent &&
+			   source_expires(
+				   cursor_enter(&p->present, old->path))) {
+			plan_note_file(&plan->expiring, old->path);
+		}
+	}
+}
+
+/* Finds out whether the history can hold what the plan destroys. */
+static void check_history(struct planner *p)
+{
+	const struct plan_totals *totals = &p->plan.totals;
+	const int64_t room = history_room(p);
+	char *why = p->plan.no_undo;
+
+	/* A full history drops something for any change, which is no news. */
+	p->plan.costs_history =
+		room >= 0 &&
+		totals->added_bytes + totals->history_bytes >
+			COMMAND_DATA_MAX &&
+		size_of(status_of(p, "history_bytes")) + totals->history_bytes >
+			(uint64_t)room;
+	if (room < 0) {
+		(void)snprintf(why, ERR_TEXT_MAX, "this node keeps no history");
+	} else if (totals->unkept.n > 0) {
+		(void)snprintf(
+			why, ERR_TEXT_MAX,
+			"files above %s cannot be restored, and it destroys %" PRIu64
+			", such as \"%s\"",
+			p->plan.cluster_version < CLUSTER_VERSION_REMOVED_FILES
+				? "16 MiB"
+				: "--max-value-bytes",
+			totals->unkept.n, totals->unkept.example);
+	} else if (totals->history_bytes > (uint64_t)room) {
+		(void)snprintf(why, ERR_TEXT_MAX,
+			       "that needs %" PRIu64
+			       " KiB of history, and there is room for %" PRId64
+			       " KiB",
+			       (totals->history_bytes + 1023) / 1024,
+			       room / 1024);
+	} else {
+		check_touched(p);
+	}
+}
+
+/* Holes and compression make the space that contents need uncertain. */
+static int check_disk(struct planner *p)
+{
+	const struct plan_totals *totals = &p->plan.totals;
+	const int64_t room = p->report.free_bytes - p->report.reserve_bytes;
+	int64_t needed = (int64_t)(totals->added_bytes + totals->copied_bytes);
+	struct stat st;
+
+	if (json_is_true(status_of(p, "disk_full")) &&
+	    (totals->added_bytes > 0 || totals->new_inodes > 0)) {
+		return FAIL_WITH(
+			-ENOSPC, &p->err, ERR_EXIT_FAILURE,
+			"not applied: this node's disk is nearly full; free space on it");
+	}
+	if (!restores_past(p) && fstat(p->plan.values, &st) == 0) {
+		needed = MIN(needed, st.st_blocks * DEV_BSIZE);
+	}
+	p->plan.may_fill_disk = needed > MAX(room, 0);
+	return 0;
+}
+
+/* ---- Locks ------------------------------------------------------------ */
+
+static const char *text_of(const json_t *lock, const char *key)
+{
+	const char *text = json_string_value(json_object_get(lock, key));
+
+	return text != NULL ? text : "unknown";
+}
+
+static int64_t number_of(const json_t *lock, const char *key)
+{
+	const json_t *value = json_object_get(lock, key);
+
+	return json_is_integer(value) ? json_integer_value(value) : -1;
+}
+
+static bool touches_path(struct planner *p, const char *path)
+{
+	struct old_file *old;
+
+	return present_find(p, path, &old) == 0 && old != NULL &&
+	       old->is_touched;
+}
+
+/* SQLite's lock on a database also stands for its journals. */
+static bool touches_journal(struct planner *p, const char *database)
+{
+	static char path[PATH_MAX];
+
+	for (size_t i = 0; i < ARRAY_SIZE(journal_suffixes); i++) {
+		const struct source_name *name;
+
+		(void)snprintf(path, sizeof(path), "%s%s", database,
+			       journal_suffixes[i]);
+		name = source_find(&p->source, path);
+		if ((name != NULL && name->action != ACTION_NONE) ||
+		    touches_path(p, path)) {
+			return true;
+		}
+	}
+	return false;
+}
+
+static bool is_moved(const struct planner *p, const char *path)
+{
+	for (const struct move *m = p->moves; m != NULL; m = m->next) {
+		const size_t len = strlen(m->from);
+
+		if (strncmp(path, m->from, len) == 0 && path[len] == '/') {
+			return true;
+		}
+	}
+	return false;
+}
+
+static bool is_same_holder(const json_t *a, const json_t *b)
+{
+	return number_of(a, "inode") == number_of(b, "inode") &&
+	       number_of(a, "pid") == number_of(b, "pid") &&
+	       strcmp(text_of(a, "node"), text_of(b, "node")) == 0;
+}
+
+/* Returns true, and names the holder, if the lock is in the plan's way. */
+static bool note_obstacle(struct planner *p, const json_t *lock)
+{
+	const struct old_file *old =
+		present_known(p, (uint64_t)number_of(lock, "inode"));
+	const char *path = text_of(lock, "path");
+	char holder[2 * REPORT_WORD_MAX];
+
+	path += path[0] == '/' ? 1 : 0;
+	if (json_is_true(json_object_get(lock, "waiting"))) {
+		return false;
+	}
+	if (old != NULL && old->is_touched) {
+		path = old->path;
+	} else if (!is_moved(p, path) &&
+		   (strcmp(text_of(lock, "kind"), "fcntl") != 0 ||
+		    !touches_journal(p, path))) {
+		return false;
+	}
+	(void)snprintf(holder, sizeof(holder),
+		       " by process %" PRId64 " of user %" PRId64 " on %.64s",
+		       number_of(lock, "pid"), number_of(lock, "uid"),
+		       text_of(lock, "node"));
+	plan_note(p, "locked", path, holder);
+	return true;
+}
+
+/*
+ * Names the holders of locks on the files that the plan touches. A lock that is
+ * taken later, or that .locks has no room for, meets the guard of the edit.
+ */
+static int check_locks(struct planner *p)
+{
+	const json_t *locks;
+	const json_t *noted = NULL;
+	bool is_locked;
+	json_t *json;
+	int rv;
+
+	if (p->args->force || p->plan.totals.edits == 0 ||
+	    p->plan.cluster_version < CLUSTER_VERSION_EDITS) {
+		return 0;
+	}
+	rv = control_locks(p->args->mount, &json, &p->err);
+	if (rv != 0) {
+		return rv;
+	}
+	locks = json_object_get(json, "locks");
+	for (size_t i = 0; i < json_array_size(locks); i++) {
+		const json_t *lock = json_array_get(locks, i);
+
+		/* One process may hold several ranges of a file. */
+		if (!is_same_holder(lock, noted) && note_obstacle(p, lock)) {
+			noted = lock;
+		}
+	}
+	is_locked = noted != NULL;
+	json_decref(json);
+	if (!is_locked) {
+		return 0;
+	}
+	return FAIL_WITH(
+		-EBUSY, &p->err, ERR_EXIT_UNAVAILABLE,
+		"not applied: files are locked; stop their holders, or use "
+		"--force, which can damage a database");
+}
+
+/* ---- Databases -------------------------------------------------------- */
+
+/* SQLite ends a journal by removing it, emptying it or zeroing its header. */
+bool checks_is_live_journal(const char *journal)
+{
+	const int fd = open(journal, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
+	char first = 0;
+	bool rv;
+
+	if (fd < 0) {
+		return errno == EFBIG; /* Its contents are not kept. */
+	}
+	rv = read(fd, &first, 1) == 1 && first != 0;
+	(void)close(fd);
+	return rv;
+}
+
+/* Returns where the journal is live, unless the plan takes care of it. */
+static const char *find_journal(struct planner *p, const char *path,
+				uint64_t tree)
+{
+	const struct source_name *name = source_find(&p->source, path);
+
+	if ((name != NULL && name->file != NULL && !name->file->is_missing) ||
+	    touches_path(p, path)) {
+		return NULL;
+	}
+	if (checks_is_live_journal(source_enter(&p->source, tree, path))) {
+		return "at that revision";
+	}
+	return checks_is_live_journal(cursor_enter(&p->present, path)) ? "now"
+								       : NULL;
+}
+
+/* A database that returns without its journal is corrupt, or lacks commits. */
+static int check_database(struct planner *p, struct source_name *name)
+{
+	static char path[PATH_MAX];
+
+	if (name->action == ACTION_NONE || name->action == ACTION_SETATTR ||
+	    name->file == NULL || name->file->tree == 0 ||
+	    !S_ISREG(name->file->attr.mode) || name->file->value.len == 0 ||
+	    name->file->value.len % SQLITE_PAGE_MIN != 0) {
+		return 0;
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(journal_suffixes); i++) {
+		const char *when;
+
+		(void)snprintf(path, sizeof(path), "%s%s", name->path,
+			       journal_suffixes[i]);
+		when = find_journal(p, path, name->file->tree);
+		if (when != NULL) {
+			return FAIL_WITH(
+				-EINVAL, &p->err, ERR_EXIT_FAILURE,
+				"not applied: \"%.200s\" holds a part of the database %s; "
+				"%s, or use --force, which can damage the database",
+				path, when,
+				is_undo(p)
+					? "begin the range at that file's creation, which huffctl log shows"
+					: "give its directory as PATH");
+		}
+	}
+	return 0;
+}
+
+int checks_of_cluster(struct planner *p)
+{
+	int rv = check_disk(p);
+
+	check_history(p);
+	if (rv == 0) {
+		rv = check_locks(p);
+	}
+	if (rv == 0 && !p->args->force) {
+		rv = plan_each_name(p, check_database);
+	}
+	return rv;
+}

@@ -1,0 +1,86 @@
+/* Keeps the last parent directory open; see cursor.h. */
+#include "fs/huffctl/plan/cursor.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "fs/huffctl/client/path.h"
+
+/* Its `dir` is the working directory. May be NULL. */
+static const struct cursor *current;
+
+int cursor_open(struct cursor *cursor, const char *root)
+{
+	const int fd = path_openat(AT_FDCWD, root, O_PATH | O_DIRECTORY);
+
+	*cursor = (struct cursor){.root = fd, .dir = fd < 0 ? fd : dup(fd)};
+	return cursor->dir < 0 ? -errno : 0;
+}
+
+int cursor_select(struct cursor *cursor, const char *mount, uint64_t tree)
+{
+	char root[PATH_MAX + sizeof("/.rev/18446744073709551615")];
+	int rv;
+
+	if (cursor->tree == tree) {
+		return 0;
+	}
+	if (cursor->tree != 0) {
+		(void)close(cursor->root);
+		(void)close(cursor->dir);
+	}
+	current = NULL;
+	(void)snprintf(root, sizeof(root), "%s/.rev/%" PRIu64, mount, tree);
+	rv = cursor_open(cursor, root);
+	cursor->tree = rv == 0 ? tree : 0;
+	return rv;
+}
+
+static int move_to(struct cursor *cursor, const char *dir)
+{
+	const size_t len = strlen(cursor->path);
+	const bool is_below =
+		strncmp(dir, cursor->path, len) == 0 && dir[len] == '/';
+	const int flags = O_PATH | O_DIRECTORY;
+	const int fd =
+		is_below ? path_open_below(cursor->dir, dir + len + 1, flags)
+			 : path_open_below(cursor->root,
+					   dir[0] != '\0' ? dir : ".", flags);
+
+	current = NULL;
+	if (fd < 0) {
+		return fd;
+	}
+	(void)close(cursor->dir);
+	cursor->dir = fd;
+	memcpy(cursor->path, dir, strlen(dir) + 1);
+	return 0;
+}
+
+const char *cursor_enter(struct cursor *cursor, const char *path)
+{
+	const char *slash = strrchr(path, '/');
+	char dir[PATH_MAX];
+	int rv;
+
+	(void)snprintf(dir, sizeof(dir), "%.*s",
+		       slash != NULL ? (int)(slash - path) : 0, path);
+	rv = strcmp(dir, cursor->path) != 0 ? move_to(cursor, dir) : 0;
+	if (rv != 0 || (current != cursor && fchdir(cursor->dir) != 0)) {
+		current = NULL;
+		if (rv == -ENOTDIR || fchdir(cursor->root) != 0) {
+			return ""; /* Any call fails with ENOENT. */
+		}
+		return path; /* The call meets the parent's error itself. */
+	}
+	current = cursor;
+	if (slash != NULL) {
+		return slash + 1;
+	}
+	return path[0] != '\0' ? path : ".";
+}

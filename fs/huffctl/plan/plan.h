@@ -1,0 +1,155 @@
+/*
+ * A plan is the list of edits that make a directory of a mount (DIR, or PATH)
+ * match a source: a directory, an archive, or a tree in .rev.
+ *
+ *   plan_make() (planner.h)  ->  plan_print(), a question  ->  apply_plan()
+ *
+ * 1. Making a plan changes nothing. A plan that would exceed a limit, touch a
+ *    locked file or fail a PLAN_ASSERT() is refused before its first edit.
+ * 2. A plan destroys nothing outside DIR, except huffctl's temporary files. A
+ *    file with a hard link elsewhere is replaced, and not changed in place. It
+ *    removes the extra names, which the source lacks, only if asked to. An undo
+ *    chooses its own names, by the rules in undo/undo_i.h.
+ * 3. Each edit has a guard: the inodes that it expects at its path. If another
+ *    file has taken the name meanwhile, the transaction fails. A guard misses a
+ *    write to the same inode, so an undo also compares revisions.
+ * 4. Contents that both trees have survive any interruption. If the plan
+ *    destroys them in one file (the donor) and needs them at another name (the
+ *    receiver), it renames the donor, or writes the receiver first. A donor in
+ *    the way gets a link in a holding directory until then.
+ * 5. A plan of several transactions removes last, if the limits allow that.
+ * 6. Nothing records the progress. After an interruption, a new plan compares
+ *    again, and takes over the holding directory.
+ */
+#pragma once
+
+#include <limits.h>
+#include <stdbool.h>
+#include <stdio.h>
+
+#include "fs/huffctl/commands.h"
+#include "fs/huffctl/plan/source.h"
+#include "store/format/transaction.h"
+
+/* In a guard, this flag and a number from 1 up name an inode that is new. */
+#define PLAN_NEW_INODE ((uint64_t)1 << 62)
+
+struct planner;
+
+struct plan_request {
+	/* The mount, the directory as `path`, and the options. */
+	const struct arguments *args;
+	const char *source; /* A directory, or NULL for an archive. */
+	int archive;        /* Its descriptor, above the standard ones. */
+	/*
+	 * Or else a tree in .rev, in which the path may be any file or none.
+	 * Missing parents, all owners and trusted.* are restored too.
+	 */
+	uint64_t tree;
+	bool holds_tree; /* The node will not prune that tree. */
+	/*
+	 * For an undo. It provides the names with their old files, the extra
+	 * names and the moves, and nothing else in the tree is compared.
+	 */
+	int (*choose)(struct planner *p);
+};
+
+/* Files that the user must be told of. */
+struct plan_files {
+	uint64_t n;
+	char example[256]; /* The path of one of them, perhaps truncated. */
+};
+
+/* What depends on the order of the edits. */
+struct plan_totals {
+	uint64_t edits;
+	uint64_t edit_bytes; /* The sum of transaction_step_size(). */
+	uint64_t new_inodes;
+	uint64_t added_bytes;
+	uint64_t copied_bytes;  /* See plan_copies_first(). */
+	uint64_t history_bytes; /* What undoing the edits needs. */
+	bool destroys;          /* A name or contents go away. */
+	/* They are destroyed, and are too large to be restored. */
+	struct plan_files unkept;
+};
+
+struct plan {
+	FILE *edits;
+	FILE *list;  /* For plan_print(). */
+	FILE *files; /* The state of the touched files, for recheck.h. */
+	int values;  /* A spool with all contents, except those in .rev. */
+	uint64_t held_tree; /* Or 0. */
+	struct plan_totals totals;
+	/* The list's lines of each kind. */
+	uint64_t changes[EVENT_MOVED_TO + 1];
+	uint64_t left_n;     /* The paths that an undo lists and leaves. */
+	bool leaves_outside; /* Some of those are outside PATH. */
+	uint64_t files_n;    /* In `files`. */
+	/* Without this many bytes at its end, PATH covers all of an undo. */
+	size_t path_excess;
+	unsigned cluster_version;
+	char upload_prefix[sizeof(".huffctl-import-01234567")];
+	/* Why the plan cannot be undone, or "". */
+	char no_undo[ERR_TEXT_MAX];
+	struct plan_files left_out;  /* Devices, or files that expire. */
+	struct plan_files with_acl;  /* In the source. */
+	struct plan_files retimed;   /* Same contents, but another mtime. */
+	struct plan_files backdated; /* They exist, and get an earlier mtime. */
+	struct plan_files expiring;  /* One that the plan changes or removes. */
+	struct plan_files unlinked;  /* They return without some hard links. */
+	bool changes_access;         /* Of DIR, which exists. */
+	struct source_attributes dir_attr; /* Its new ones. */
+	bool may_fill_disk;
+	bool costs_history; /* The node may prune to make room for it. */
+	bool is_archive_empty;
+};
+
+struct plan_edit {
+	struct transaction_step step;
+	uint64_t offset; /* Of the step's value in plan->values. */
+	/* If not 0, the value is at the step's path in this tree instead. */
+	uint64_t tree;
+	uint64_t new_inode; /* The number of the one that it creates, or 0. */
+	/*
+	 * The step is a TRANSACTION_MOVE, and its value is too large for a
+	 * transaction. It must first be written to a new file in the root.
+	 */
+	bool is_upload;
+	/* The path must have step.revision, or be absent if that is 0. */
+	bool compares;
+	bool is_joined; /* It belongs in one transaction with the last edit. */
+	char text[PATH_MAX + NAME_MAX]; /* The step's path and name. */
+};
+
+/*
+ * If it fails because files are missing or locked, it lists them on stderr.
+ * Owns: the caller calls plan_close(), also after an error.
+ */
+int plan_make(const struct plan_request *request, struct plan *out,
+	      struct err *err);
+void plan_close(struct plan *plan);
+
+/* Returns whether huffctl keeps this path in the root for its own use. */
+bool plan_is_temporary(const char *path);
+
+/* Returns whether the edits fit into one transaction. */
+bool plan_is_atomic(const struct plan *plan);
+
+/*
+ * Returns whether the edit's value could be pruned, and must be copied before
+ * the first edit. edit->offset is then its place among those copies.
+ */
+static inline bool plan_copies_first(const struct plan *plan,
+				     const struct plan_edit *edit)
+{
+	return edit->tree != 0 && edit->tree != plan->held_tree;
+}
+
+/* Reads the edit at the position of plan->edits. */
+int plan_read(struct plan *plan, struct plan_edit *out, struct err *err);
+
+/*
+ * Prints a line for each change, though not in the order of the edits, and on
+ * stderr one for each file that --partial leaves.
+ */
+int plan_print(struct plan *plan, struct err *err);

@@ -1,0 +1,285 @@
+/*
+ * Pairs donors with receivers (rule 4 in plan.h): by inode in a revert, and
+ * otherwise by size, hash and bytes. Each name has at most one donor, and each
+ * donor one receiver.
+ */
+#include <fcntl.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include <xxhash.h>
+
+#include "fs/huffctl/plan/planner.h"
+#include "store/format/command.h"
+
+enum { EDIT_BYTES = 64 }; /* At most, besides its path, name and value. */
+
+/* The hash of an entry that only says that some receiver has this size. */
+enum { ANY_HASH = 0 };
+
+/* The files that have equal contents. */
+struct contents {
+	uint64_t key[2];         /* The size and the hash. */
+	struct old_file *donors; /* Those that are still free. */
+	bool has_donor;
+	bool has_receiver; /* Rule 4 is met; more pairs only save copying. */
+	UT_hash_handle hh;
+};
+
+static struct contents *find(struct planner *p, uint64_t size, uint64_t hash,
+			     bool adds)
+{
+	struct contents *contents;
+	uint64_t key[2];
+
+	memset(key, 0, sizeof(key)); /* uthash reads the key as bytes. */
+	key[0] = size;
+	key[1] = hash;
+	HASH_FIND(hh, p->contents, key, sizeof(key), contents);
+	if (contents == NULL && adds) {
+		contents = source_allocate(&p->source, sizeof(*contents));
+		memcpy(contents->key, key, sizeof(key));
+		HASH_ADD(hh, p->contents, key, sizeof(key), contents);
+	}
+	return contents;
+}
+
+/* Never returns ANY_HASH. What is unreadable matches nothing in pair(). */
+static uint64_t hash_of(int fd, struct spool_range range)
+{
+	static char buf[COMMAND_DATA_MAX];
+	uint64_t hash = 0;
+
+	for (uint64_t at = 0; at < range.len; at += sizeof(buf)) {
+		const uint64_t len = MIN(range.len - at, sizeof(buf));
+
+		if (spool_read(fd, buf,
+			       (struct spool_range){range.offset + at, len}) !=
+		    0) {
+			break;
+		}
+		hash = XXH3_64bits_withSeed(buf, len, hash);
+	}
+	return hash | 1;
+}
+
+static bool is_donor(const struct old_file *old)
+{
+	return S_ISREG(old->attr.mode) && old->size > 0 &&
+	       old->receiver == NULL &&
+	       (old->links_removed == old->links || old->rewriter != NULL);
+}
+
+static bool is_receiver(const struct source_name *name)
+{
+	return (name->action == ACTION_MAKE ||
+		name->action == ACTION_OVERWRITE) &&
+	       name->donor == NULL && name->file != NULL &&
+	       S_ISREG(name->file->attr.mode) && name->file->value.len > 0;
+}
+
+/* Whoever has the donor open for writing could change the new file. */
+static bool may_take(const struct source_file *file, const struct old_file *old)
+{
+	const struct source_attributes *attr = &file->attr;
+
+	return file->past_ino == old->ino ||
+	       (old->attr.uid == attr->uid &&
+		((old->attr.mode & (S_IWGRP | S_IWOTH)) == 0 ||
+		 (old->attr.mode == attr->mode && old->attr.gid == attr->gid)));
+}
+
+static int move_if_possible(struct planner *p, struct source_name *name)
+{
+	struct old_file *old = name->donor;
+
+	old->moves = name->action == ACTION_MAKE && old->rewriter == NULL &&
+		     may_take(name->file, old);
+	return old->moves ? present_compare_xattrs(p, name, old->path) : 0;
+}
+
+static int pair(struct planner *p, struct source_name *name,
+		struct old_file *old)
+{
+	int rv;
+
+	/* A file that expires cannot be linked, and goes away by itself. */
+	if (source_expires(cursor_enter(&p->present, old->path))) {
+		return 0;
+	}
+	rv = present_has_value(p, name, old, old->path);
+	if (rv <= 0) {
+		return rv;
+	}
+	name->donor = old;
+	old->receiver = name;
+	return move_if_possible(p, name);
+}
+
+/* In a revert, the inode tells which file has only been renamed. */
+static int match_inode(struct planner *p, struct source_name *name)
+{
+	struct old_file *old;
+	int rv = 0;
+
+	if (!is_receiver(name)) {
+		return 0;
+	}
+	old = present_known(p, name->file->past_ino);
+	if (old != NULL && old != name->old && is_donor(old)) {
+		rv = pair(p, name, old);
+	}
+	if (name->donor == NULL) {
+		(void)find(p, name->file->value.len, ANY_HASH, true);
+	}
+	return rv;
+}
+
+static void offer(struct planner *p, struct old_file *old)
+{
+	struct contents *of_size = find(p, old->size, ANY_HASH, false);
+	struct contents *contents;
+	int fd;
+
+	if (of_size == NULL) {
+		return;
+	}
+	fd = open(cursor_enter(&p->present, old->path),
+		  O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
+	contents = find(p, old->size,
+			hash_of(fd, (struct spool_range){0, old->size}), true);
+	(void)close(fd);
+	/* An overwritten donor cannot be renamed, so it is a last resort. */
+	if (old->rewriter == NULL || !contents->has_donor) {
+		old->next_alike = contents->donors;
+		contents->donors = old;
+	}
+	contents->has_donor = true;
+	of_size->has_donor = true;
+}
+
+static int match_contents(struct planner *p, struct source_name *name)
+{
+	const struct source_file *file = name->file;
+	struct contents *contents;
+	struct old_file *old;
+	int fd;
+	int rv;
+
+	if (!is_receiver(name) ||
+	    !find(p, file->value.len, ANY_HASH, true)->has_donor) {
+		return 0;
+	}
+	fd = source_open(&p->source, name->file, name->path);
+	if (fd < 0) {
+		return fd;
+	}
+	contents = find(p, file->value.len, hash_of(fd, file->value), false);
+	(void)close(fd);
+	if (contents == NULL || contents->donors == NULL ||
+	    (contents->has_receiver && name->action != ACTION_MAKE)) {
+		return 0;
+	}
+	old = contents->donors;
+	contents->donors = old->next_alike;
+	rv = pair(p, name, old);
+	contents->has_receiver |= name->donor != NULL;
+	return rv;
+}
+
+/* Replaces a file instead of overwriting it. `name` may be NULL. */
+static int replace(struct planner *p, struct source_name *name)
+{
+	int rv;
+
+	if (name == NULL || name->action != ACTION_OVERWRITE) {
+		return 0;
+	}
+	name->action = ACTION_MAKE;
+	name->is_modified = true;
+	name->parent->entries_change = true;
+	name->old->rewriter = NULL;
+	rv = present_remove(p, name->old, name->path, name->parent->old->ino,
+			    STAY_IN_WAY);
+	return rv != 0 ? rv : present_compare_xattrs(p, name, NULL);
+}
+
+static int rename_donor(struct planner *p, struct source_name *name)
+{
+	int rv;
+
+	if (name->donor == NULL) {
+		return 0;
+	}
+	rv = replace(p, name);
+	if (rv == 0) {
+		rv = replace(p, name->donor->rewriter);
+	}
+	return rv != 0 ? rv : move_if_possible(p, name);
+}
+
+int reuse_without_copies(struct planner *p)
+{
+	return plan_each_name(p, rename_donor);
+}
+
+/*
+ * Files that overwrite each other in a cycle must do so in one transaction. If
+ * they do not fit, they are renamed instead.
+ */
+static int break_cycle(struct planner *p, struct source_name *start)
+{
+	struct source_name *name = start;
+	uint64_t bytes = 0;
+	uint64_t edits = 0;
+	int rv;
+
+	while (name != NULL && name->action == ACTION_OVERWRITE &&
+	       !name->is_cycle_checked) {
+		const size_t edit_bytes = EDIT_BYTES + strlen(name->path);
+
+		name->is_cycle_checked = true;
+		edits++;
+		bytes += edit_bytes + name->file->value.len;
+		for (const struct xattr_edit *x = name->xattr_edits; x != NULL;
+		     x = x->next) {
+			edits++;
+			bytes += edit_bytes + strlen(x->name) +
+				 (x->wanted != NULL ? x->wanted->value.len : 0);
+		}
+		name = name->old->receiver;
+	}
+	/* Without guards, half of a transaction's steps are comparisons. */
+	if (name != start ||
+	    (edits <= TRANSACTION_STEPS_MAX / 2 && bytes <= COMMAND_DATA_MAX)) {
+		return 0;
+	}
+	do {
+		rv = rename_donor(p, name);
+		name = name->old->receiver;
+	} while (rv == 0 && name != start);
+	return rv;
+}
+
+static void offer_all(struct planner *p, bool overwritten)
+{
+	for (struct old_file *old = p->old_files; old != NULL;
+	     old = old->hh.next) {
+		if (is_donor(old) && (old->rewriter != NULL) == overwritten) {
+			offer(p, old);
+		}
+	}
+}
+
+int reuse_contents(struct planner *p)
+{
+	int rv = plan_each_name(p, match_inode);
+
+	if (rv == 0) {
+		offer_all(p, false);
+		offer_all(p, true);
+		rv = plan_each_name(p, match_contents);
+	}
+	return rv != 0 ? rv : plan_each_name(p, break_cycle);
+}

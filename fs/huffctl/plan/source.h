@@ -1,0 +1,190 @@
+/*
+ * The tree that an import is to produce. It is read whole before anything is
+ * compared, so a source with any error changes nothing.
+ *
+ * It lives in a child process, whose exit frees it. The functions fill
+ * source->err when they fail.
+ */
+#pragma once
+
+#include <limits.h>
+#include <stdbool.h>
+#include <sys/stat.h>
+
+#include <uthash.h>
+
+#include "fs/huffctl/client/spool.h"
+#include "fs/huffctl/plan/cursor.h"
+
+struct source_xattr {
+	struct source_xattr *next;
+	struct spool_range value;
+	char name[];
+};
+
+struct source_attributes {
+	uint32_t mode; /* With the type. */
+	uint32_t uid;
+	uint32_t gid;
+	int64_t mtime_ns;
+};
+
+/* Hard links share one of these. Its mode is 0 until it has been read. */
+struct source_file {
+	struct source_attributes attr;
+	struct spool_range value; /* The contents, or a link's target. */
+	struct source_xattr *xattrs;
+	size_t xattr_list_len; /* Of their names, each with a NUL. */
+	bool has_acl;
+	/* Only a file in .rev has these. */
+	uint64_t tree;
+	bool has_long_paths; /* Its entries that have one are left out. */
+	bool is_unread;      /* The value is in .rev, not in the spool. */
+	bool is_kept;        /* source_open() has succeeded. */
+	bool is_permanent;   /* It is known not to expire. */
+	uint64_t past_ino;
+	uint32_t past_links;
+	int64_t ctime_ns;
+	/*
+	 * For the planner: its first name that exists in the mount, or else its
+	 * first name, and how many of its names lead to that one's inode.
+	 */
+	struct source_name *first;
+	uint32_t links_found;
+	uint32_t links;
+	bool needs_new_inode; /* Even if the file in the mount is equal. */
+	bool is_missing;      /* source_open() cannot get its contents. */
+	bool is_unreadable;   /* That is for lack of permission. */
+};
+
+/* What happens to the first name of a file. */
+enum source_action {
+	ACTION_NONE,
+	ACTION_SETATTR,
+	ACTION_OVERWRITE, /* The inode stays; see compare_may_overwrite(). */
+	ACTION_MAKE,      /* Another inode takes the name. */
+};
+
+struct source_name {
+	UT_hash_handle hh;
+	struct source_name *parent;
+	/* NULL for a directory that is only known as the parent of a name. */
+	struct source_file *file;
+	/* The rest is for the planner. */
+	struct old_file *old;   /* What the mount has at this path, or NULL. */
+	struct old_file *donor; /* It has the contents that this name needs. */
+	struct xattr_edit *xattr_edits;
+	uint64_t ino; /* What the edits so far leave here; 0 for nothing. */
+	enum source_action action;
+	bool old_expires;      /* Only a revert finds that out. */
+	bool is_modified;      /* It is made anew only to get new contents. */
+	bool entries_change;   /* That sets its mtime. */
+	bool is_cycle_checked; /* For reuse.c. */
+	bool is_written;       /* The edits so far include its action. */
+	char path[];           /* Relative to the mount's root, which is "". */
+};
+
+struct source {
+	const char *dir; /* Where the tree goes, in the form of such a path. */
+	bool deletes;    /* What it lacks is to be removed. */
+	const char *mount;
+	uint64_t tree;         /* Its revision in .rev, or 0. */
+	bool is_absent;        /* That tree has no file at `dir`. */
+	struct cursor past[2]; /* In that tree, and in any other. */
+	struct spool spool;
+	struct source_name *names;   /* By path, with all parents. */
+	struct source_inode *linked; /* The files that have several links. */
+	struct source_inode *spared; /* See source_spare(). */
+	uint64_t files_n;
+	uint64_t files_max;
+	uint64_t memory;
+	uint64_t memory_max;
+	struct err *err;
+};
+
+int source_read_directory(struct source *source, const char *path);
+int source_read_archive(struct source *source, int fd); /* In archive.c. */
+
+/*
+ * Reads source->dir in source->tree, and the attributes of its parents, but no
+ * contents of regular files.
+ */
+int source_read_past(struct source *source);
+
+/*
+ * Reads one file of any tree likewise, or sets *out to NULL. Adds no name. It
+ * may put small contents into the spool.
+ */
+int source_read_one(struct source *source, uint64_t tree, const char *path,
+		    struct source_file **out);
+
+/* Is cursor_enter() for a tree in .rev. Calls fail if that is not kept. */
+const char *source_enter(struct source *source, uint64_t tree,
+			 const char *path);
+
+/* Returns the inode of a file in .rev if it has several links, or else 0. */
+uint64_t source_linked_inode(struct source *source, uint64_t tree,
+			     const char *path);
+
+/*
+ * Returns a descriptor that has the file's value at file->value. Owns: the
+ * caller closes it. Errors: -ENODATA the contents are not kept or this user may
+ * not read them, and others.
+ */
+int source_open(struct source *source, struct source_file *file,
+		const char *path);
+
+/* Only checks that source_open() succeeds. */
+int source_check_kept(struct source *source, struct source_file *file,
+		      const char *path);
+
+/* A file whose past contents are missing must stay, under any present name. */
+void source_spare(struct source *source, const struct source_file *file);
+bool source_is_spared(const struct source *source, uint64_t ino);
+
+/* Returns zeroed memory. source_check_memory() fails after too much of it. */
+void *source_allocate(struct source *source, size_t size);
+int source_check_memory(struct source *source);
+
+struct source_name *source_find(const struct source *source, const char *path);
+
+/* Adds a name and its parents, or gives an existing name another file. */
+int source_add(struct source *source, const char *path,
+	       struct source_file *file);
+
+int64_t source_time_of(struct timespec time);
+struct source_attributes source_attributes_of(const struct stat *st);
+
+static inline bool source_has_access_of(const struct source_attributes *a,
+					const struct source_attributes *b)
+{
+	return a->mode == b->mode && a->uid == b->uid && a->gid == b->gid;
+}
+
+/* Returns whether a file in a mount has a TTL or is ephemeral. */
+bool source_expires(const char *path);
+
+/*
+ * An import leaves trusted.* alone, which belongs to the local system. The
+ * record of huffctl lock belongs to the holder, also in a revert.
+ */
+bool source_copies_xattr(const struct source *source, const char *name);
+
+/*
+ * Takes from the mode what an entry of the file's access ACL denies to anyone.
+ * `tag` and `permissions` are as in <linux/posix_acl.h>.
+ */
+void source_apply_acl(struct source_file *file, unsigned tag,
+		      unsigned permissions);
+
+/* Ignores an attribute that is not copied, or that the file cannot have. */
+int source_add_xattr(struct source *source, struct source_file *file,
+		     const char *name, const void *value, size_t len);
+
+bool source_can_join(const char *path, const char *name);
+
+/* Appends a name to a path that may be "". Fails unless source_can_join(). */
+int source_join(struct source *source, char path[PATH_MAX], const char *name);
+
+/* Fills source->err with the path and `why`, and returns -EINVAL. */
+int source_fail(struct source *source, const char *path, const char *why);

@@ -1,0 +1,36 @@
+/*
+ * The values of a plan's edits, while it is applied. Contents in .rev are read
+ * only when it is their turn, because a copy of them all could fill the disk
+ * and cost the history. Those that the node might prune are copied first.
+ */
+#pragma once
+
+#include "fs/huffctl/plan/plan.h"
+
+struct values {
+	const char *mount;
+	struct plan *plan;
+	int copies; /* A spool: what is copied first, and then `edits`. */
+	const struct plan_edit *edits;
+	size_t n;
+};
+
+/* Owns: the caller calls values_close(), also after an error. */
+int values_open(struct values *v, const char *mount, struct plan *plan,
+		struct err *err);
+void values_close(struct values *v);
+
+/* Prepares values_read() for the edits of a transaction, except its upload. */
+int values_fetch(struct values *v, struct plan_edit *edits, size_t n,
+		 struct err *err);
+
+/* Errors: those of spool_read(). */
+int values_read(const struct values *v, const struct plan_edit *edit,
+		void *out);
+
+/*
+ * Copies a part of an upload to the same place in `to`, without a time limit.
+ * Fills `err` only if reading fails.
+ */
+int values_copy(const struct values *v, const struct plan_edit *edit,
+		struct spool_range part, int to, struct err *err);

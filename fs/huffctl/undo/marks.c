@@ -1,0 +1,512 @@
+/* Notes at each path who has changed it, and when; see undo_i.h. */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include <utlist.h>
+
+#include "fs/huffctl/client/control.h"
+#include "fs/huffctl/history/author.h"
+#include "fs/huffctl/undo/undo_i.h"
+#include "store/base/check.h"
+#include "store/format/command.h"
+
+/* What the user is told about the range. */
+struct survey {
+	char authors[256];
+	unsigned selected_authors;
+	uint64_t unlisted; /* Events that the history has dropped. */
+};
+
+/* `top` is PATH. The root is always at or above it. */
+static enum place place_of(const struct mark *m, const char *top)
+{
+	if (m->parent == NULL) {
+		return strcmp(top, ".") == 0 ? AT_PATH : ABOVE_PATH;
+	}
+	if (path_is_within(top, m->path)) {
+		return strcmp(top, m->path) == 0 ? AT_PATH : ABOVE_PATH;
+	}
+	/* A temporary file of huffctl belongs to the path that it goes to. */
+	if (path_is_within(m->path, top) || plan_is_temporary(m->path)) {
+		return BELOW_PATH;
+	}
+	return OUTSIDE_PATH;
+}
+
+/* Finds or adds the first `len` bytes of a path. */
+static struct mark *intern(struct undo *u, const char *path, size_t len)
+{
+	const char *slash = memrchr(path, '/', len);
+	struct mark *m;
+
+	HASH_FIND(hh, u->marks, path, len, m);
+	if (m != NULL) {
+		return m;
+	}
+	m = source_allocate(&u->planner->source, sizeof(*m) + len + 1);
+	memcpy(m->path, path, len);
+	m->group = m;
+	m->is_in_holding = path_is_within(m->path, u->planner->holding_path);
+	if (len > 0) {
+		m->parent = intern(u, path,
+				   slash != NULL ? (size_t)(slash - path) : 0);
+	}
+	m->place = place_of(m, u->planner->args->path);
+	HASH_ADD_KEYPTR(hh, u->marks, m->path, len, m);
+	return m;
+}
+
+static struct mark *mark_of(struct undo *u, const char *path)
+{
+	return intern(u, path, strcmp(path, ".") == 0 ? 0 : strlen(path));
+}
+
+struct mark *undo_group_of(struct mark *mark)
+{
+	while (mark->group != mark) {
+		mark->group = mark->group->group;
+		mark = mark->group;
+	}
+	return mark;
+}
+
+static void join(struct mark *a, struct mark *b)
+{
+	undo_group_of(a)->group = undo_group_of(b);
+}
+
+/* ---- Selected changes ------------------------------------------------- */
+
+static void select_path(struct mark *m, uint64_t before, uint64_t revision,
+			bool is_removal)
+{
+	m->before = m->is_selected ? MIN(m->before, before) : before;
+	m->is_selected = true;
+	if (revision > m->last) {
+		m->before_last = before;
+		m->last = revision;
+		m->was_removed = is_removal;
+	}
+	for (; m != NULL; m = m->parent) {
+		m->selected_n++;
+	}
+}
+
+/* SQLite's journal must not return to a database that has changed since. */
+static void select_database(struct undo *u, struct mark *m, uint64_t before,
+			    uint64_t revision)
+{
+	const size_t len = path_database_len(m->path);
+
+	if (len > 0) {
+		struct mark *database = intern(u, m->path, len);
+
+		select_path(database, before, revision, false);
+		join(database, m);
+		m->is_journal = true;
+	}
+}
+
+static void select_rename(struct undo *u, const struct rename *r)
+{
+	select_path(r->to, r->before, r->revision, false);
+	select_path(r->from, r->before, r->revision, true);
+	join(r->from, r->to);
+	if (r->is_dir) {
+		r->from->had_dir_renamed = r->to->had_dir_renamed = true;
+	} else {
+		r->from->had_file_renamed = r->to->had_file_renamed = true;
+		select_database(u, r->to, r->before, r->revision);
+	}
+}
+
+/* Selects the change if it is the last removal of its path (rule 7). */
+static bool select_removal(const struct change *c, struct mark *m)
+{
+	if (c->op == EVENT_CREATE && m->is_selected &&
+	    m->before_creation == 0) {
+		m->before_creation = c->before;
+	}
+	if (c->op != EVENT_DELETE || m->is_selected) {
+		return false;
+	}
+	select_path(m, c->before, c->revision, true);
+	m->is_journal = c->type == 'f' && path_database_len(m->path) > 0;
+	return true;
+}
+
+/* Returns false if --removed excludes the change. */
+static bool select_change(struct undo *u, const struct change *c)
+{
+	struct mark *m = mark_of(u, c->path);
+	struct rename *r;
+
+	if (u->planner->args->removed) {
+		return select_removal(c, m);
+	}
+	if (c->from == NULL) {
+		select_path(m, c->before, c->revision, c->op == EVENT_DELETE);
+		m->had_creation |= c->op == EVENT_CREATE;
+		/* The history lists a too long path as a change of a parent. */
+		m->has_long_paths |= c->type == 'd' && c->op == EVENT_MODIFY;
+		if (c->type == 'f') {
+			select_database(u, m, c->before, c->revision);
+		}
+		return true;
+	}
+	r = source_allocate(&u->planner->source, sizeof(*r));
+	*r = (struct rename){.from = mark_of(u, c->from),
+			     .to = m,
+			     .before = c->before,
+			     .revision = c->revision,
+			     .is_dir = c->type == 'd'};
+	/* The save began earlier, when its new file may not have existed. */
+	if (c->is_save) {
+		select_path(m, c->before, c->revision, false);
+		r->before = c->revision - RENAME_EVENTS;
+	}
+	select_rename(u, r);
+	LL_PREPEND(u->renames, r);
+	return true;
+}
+
+/* Returns false if the file has a size that no database has. */
+static bool read_first_page(struct undo *u, uint64_t tree, const char *path,
+			    char out[SQLITE_PAGE_MIN])
+{
+	const int fd = open(source_enter(&u->planner->source, tree, path),
+			    O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
+	struct stat st = {.st_size = 0};
+
+	(void)fstat(fd, &st);
+	(void)!read(fd, out, SQLITE_PAGE_MIN);
+	(void)close(fd);
+	return st.st_size % SQLITE_PAGE_MIN == 0;
+}
+
+/*
+ * Ties a removed journal to its database. While SQLite writes, it removes the
+ * journal itself at each commit, and the WAL when it closes the database. Only
+ * a commit changes the first page.
+ */
+static void pair_journal(struct undo *u, struct mark *m)
+{
+	const size_t len = path_database_len(m->path);
+	struct mark *database = intern(u, m->path, len);
+	const uint64_t written = database->of_path.during;
+	char old[SQLITE_PAGE_MIN] = "";
+	char new[SQLITE_PAGE_MIN] = "";
+	bool is_commit = false;
+
+	if (written != 0 &&
+	    (!database->was_removed || m->last < database->last)) {
+		if (!read_first_page(u, m->before, database->path, new)) {
+			m->is_journal = false;
+			return;
+		}
+		(void)read_first_page(
+			u, MAX(m->before_creation, u->planner->source.tree),
+			database->path, old);
+		is_commit = strcmp(m->path + len, "-wal") != 0 &&
+			    (written > m->last ||
+			     memcmp(old, new, sizeof(new)) != 0);
+	}
+	if (is_commit || (written != 0 && !database->was_removed)) {
+		plan_note(u->planner, "skipped", m->path,
+			  " (SQLite removes it after a write)");
+		m->verdict = VERDICT_DONE;
+	} else if (database->was_removed && written < m->last) {
+		m->shared_tree = MIN(m->before, database->before);
+		database->shared_tree = m->shared_tree;
+		join(database, m);
+	} else { /* Both are left if the database has changed since. */
+		select_database(u, m, m->before, m->last);
+	}
+}
+
+static int find_entry(struct undo *u, const struct mark *dir, const char *name,
+		      struct mark **out)
+{
+	static char path[PATH_MAX];
+	struct source *source = &u->planner->source;
+	int rv;
+
+	(void)snprintf(path, sizeof(path), "%s", dir->path);
+	rv = source_join(source, path, name);
+	*out = mark_of(u, path);
+	return rv != 0 ? rv : source_check_memory(source);
+}
+
+/* PATH_MAX limits the depth. */
+int undo_mark_entries(struct undo *u, const struct rename *rename)
+{
+	struct source *source = &u->planner->source;
+	struct dirent **entries;
+	const int n = scandir(
+		source_enter(source, rename->before, rename->from->path),
+		&entries, NULL, NULL);
+	int rv = 0;
+
+	if (n < 0) {
+		return source_fail(source, rename->from->path, strerror(errno));
+	}
+	for (int i = 0; i < n; i++) {
+		const char *name = entries[i]->d_name;
+		struct rename r = *rename;
+
+		r.is_dir = entries[i]->d_type == DT_DIR;
+		if (rv == 0 && command_is_name(name, strlen(name)) &&
+		    (rv = find_entry(u, rename->from, name, &r.from)) == 0 &&
+		    (rv = find_entry(u, rename->to, name, &r.to)) == 0) {
+			select_rename(u, &r);
+			r.to->had_creation |= r.from->had_creation;
+			rv = r.is_dir ? undo_mark_entries(u, &r) : 0;
+		}
+		free(entries[i]);
+	}
+	free(entries);
+	return rv;
+}
+
+/* ---- Reading the history ---------------------------------------------- */
+
+static void note_other(struct undo *u, const struct change *c, const char *path)
+{
+	struct mark *m = mark_of(u, path);
+	const bool is_whole =
+		c->type == 'd' && (c->from != NULL || c->op == EVENT_DELETE);
+	struct others *others = is_whole ? &m->of_subtree : &m->of_path;
+
+	if (path == c->from && m->moved_to == NULL) {
+		m->moved_to = mark_of(u, c->path);
+		m->moved_revision = c->revision;
+	}
+	if (c->revision > u->request->last) {
+		others->after = true;
+	} else {
+		others->during = MAX(others->during, c->revision);
+	}
+}
+
+/* Returns whether --user and --node select it. An expiry has no author. */
+static bool is_by_author(const struct undo *u, const struct change *c)
+{
+	const struct undo_request *r = u->request;
+
+	return c->uid >= 0 && c->node[strspn(c->node, "0")] != '\0' &&
+	       (r->uid < 0 || r->uid == c->uid) &&
+	       (r->node[0] == '\0' || strcmp(r->node, c->node) == 0);
+}
+
+static void note_author(struct undo *u, struct survey *s,
+			const struct change *c)
+{
+	const struct report *report = &u->planner->report;
+	const size_t len = strlen(s->authors);
+	const char *node = author_node(report, c->node);
+	char text[sizeof(s->authors) / 2];
+
+	(void)snprintf(text, sizeof(text), " %.32s on %.64s,",
+		       author_user(report, c->node, c->uid),
+		       node != NULL ? node : "-");
+	if (strstr(s->authors, text) == NULL) {
+		(void)snprintf(s->authors + len, sizeof(s->authors) - len, "%s",
+			       text);
+		s->selected_authors += is_by_author(u, c);
+	}
+}
+
+/* Returns whether the range goes on to change what is at the path. */
+static bool has_newer_change(const struct mark *m)
+{
+	bool has_any = m->is_selected || m->of_path.during != 0;
+
+	for (; m != NULL; m = m->parent) {
+		has_any |= m->had_dir_renamed || m->of_subtree.during != 0;
+	}
+	return has_any;
+}
+
+/*
+ * Returns whether the transaction changes the path again, and so may remove the
+ * link under which this change is listed.
+ */
+static bool may_lose_link(const struct change *c, const struct mark *m)
+{
+	if (c->first <= c->before) {
+		return false; /* A temporary file has replaced the link. */
+	}
+	if (c->ends_rename) {
+		return false; /* The file is judged under its new name. */
+	}
+	return m->is_selected && m->before == c->before;
+}
+
+/*
+ * The history names only one link of a file that has changed in place. Returns
+ * the inode of such a file, once for a row of changes, or else 0.
+ */
+static uint64_t find_linked(struct undo *u, const struct change *c,
+			    struct mark *m)
+{
+	struct source *source = &u->planner->source;
+	const bool is_in_place = c->type != 'd' && change_is_in_place(c);
+	const bool is_known = m->knows_links;
+	/* Prefers the range's last tree, which is open already. */
+	const uint64_t after =
+		has_newer_change(m) ? c->revision : u->request->last;
+	uint64_t ino;
+
+	/* A single event cannot have replaced the file. */
+	m->knows_links = is_in_place && c->first == c->last;
+	if (!is_in_place || is_known) {
+		return 0;
+	}
+	/* --removed must know whether the write has reached a removed link. */
+	if (u->planner->args->removed &&
+	    (ino = source_linked_inode(source, source->tree, c->path)) != 0) {
+		return ino;
+	}
+	if (may_lose_link(c, m)) {
+		return source_linked_inode(source, c->before, c->path);
+	}
+	ino = source_linked_inode(source, after, c->path);
+	if (ino == 0 ||
+	    ino != source_linked_inode(source, c->before, c->path)) {
+		return 0;
+	}
+	return ino;
+}
+
+static void note_links(struct undo *u, const struct change *c, struct mark *m)
+{
+	const uint64_t ino = find_linked(u, c, m);
+
+	if (ino == 0) {
+		return;
+	}
+	if (u->planner->args->removed) {
+		u->has_unlisted_changes = true; /* No write is selected. */
+		return;
+	}
+	if (is_by_author(u, c) && !c->is_hidden) {
+		m->has_several_linked |=
+			m->linked_ino != 0 && m->linked_ino != ino;
+		m->linked_ino = ino;
+		return;
+	}
+	u->has_unlisted_changes = true;
+	/* Only a search of all of PATH could show that no link is there. */
+	if (is_by_author(u, c)) {
+		plan_leave(
+			u->planner, c->path,
+			" (it is outside PATH, but may have a hard link there)");
+	}
+}
+
+/* A hidden change is a step of a visible one, or lies outside PATH. */
+static void note_change(struct undo *u, struct survey *s,
+			const struct change *c)
+{
+	const bool is_listed = !c->is_hidden && !c->moves_parent;
+
+	if (c->revision <= u->request->last) {
+		struct mark *m = mark_of(u, c->path);
+
+		if (c->is_hidden && is_by_author(u, c) &&
+		    m->place != OUTSIDE_PATH) {
+			return;
+		}
+		note_links(u, c, m);
+		if (is_listed && c->uid >= 0) {
+			note_author(u, s, c);
+		}
+		if (is_listed && is_by_author(u, c) && select_change(u, c)) {
+			return;
+		}
+	} else if (c->is_hidden || mark_of(u, c->path)->is_in_holding) {
+		return; /* A file is held if this undo was interrupted. */
+	}
+	note_other(u, c, c->path);
+	if (c->from != NULL) {
+		note_other(u, c, c->from);
+	}
+}
+
+static int read_history(struct undo *u, struct survey *s)
+{
+	struct planner *p = u->planner;
+	const uint64_t start = u->request->plan.tree;
+	const char *file = changes_file(&p->report);
+	const time_t start_time = time(NULL);
+	uint64_t expected = u->request->last; /* The next, without a gap. */
+	struct changes changes;
+	struct change *c;
+	int rv = changes_open(&changes, p->args->mount, file, p->args->path);
+
+	changes.since.value = (int64_t)start;
+	changes.is_for_undo = true;
+	changes.start = u->request->first - 1;
+	changes.end = u->request->last;
+	while (rv == 0 && (rv = changes_next(&changes, &c)) > 0) {
+		note_change(u, s, c);
+		s->unlisted += expected - MIN(expected, c->revision);
+		expected = MIN(expected, c->before);
+		change_free(c);
+		rv = source_check_memory(&p->source);
+	}
+	s->unlisted += expected - MIN(expected, start);
+	if (rv != 0 && rv != -ENOMEM) {
+		return control_explain_read(p->args->mount, file, rv,
+					    start_time, &p->err);
+	}
+	return rv;
+}
+
+int undo_read_marks(struct undo *u)
+{
+	struct planner *p = u->planner;
+	struct survey s = {.authors = ""};
+	const int rv = read_history(u, &s);
+	const int len = MAX((int)strlen(s.authors) - 1, 0);
+	const char *lead =
+		p->args->removed ? ", only changes by" : ", only those of";
+
+	if (rv != 0) {
+		return rv;
+	}
+	if (mark_of(u, p->args->path)->selected_n == 0) {
+		return FAIL_WITH(
+			-ENOENT, &p->err, ERR_EXIT_FAILURE,
+			"the history has no such %s of \"%.100s\" in that range%s%.*s",
+			p->args->removed ? "removal" : "change", p->args->path,
+			len > 0 ? lead : "", len, s.authors);
+	}
+	for (struct mark *m = u->marks; m != NULL; m = m->hh.next) {
+		if (p->args->removed && m->is_journal) {
+			pair_journal(u, m);
+		}
+	}
+	if (s.selected_authors > 1) {
+		plan_remark(p,
+			    "huffctl: warning: several users or nodes wrote in "
+			    "this range:%.*s; --user and --node choose",
+			    len, s.authors);
+	}
+	if (s.unlisted > 0) {
+		u->has_unlisted_changes = true;
+		plan_remark(p,
+			    "huffctl: %" PRIu64
+			    " changes of busy files in this "
+			    "range are no longer kept, and are not undone",
+			    s.unlisted);
+		plan_leave(p, p->args->path,
+			   " (some of those changes may be here)");
+	}
+	return 0;
+}

@@ -1,0 +1,123 @@
+/* The command revert: import --delete from .rev, after a question. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/xattr.h>
+
+#include "fs/huffctl/client/control.h"
+#include "fs/huffctl/commands.h"
+#include "fs/huffctl/history/bursts.h"
+#include "fs/huffctl/history/past.h"
+#include "fs/huffctl/output.h"
+#include "fs/huffctl/plan/advice.h"
+#include "fs/huffctl/undo/restore.h"
+#include "store/base/thread.h"
+#include "store/base/timestamp.h"
+
+/* Returns 0 if the daemon does not know the time. */
+static int64_t read_time(struct mount_call *call)
+{
+	const struct plan_request *request = call->ctx;
+	char text[sizeof("9223372036854775807")] = "";
+	char tree[PAST_PATH_MAX];
+
+	past_locate(call->mount, request->tree, tree);
+	(void)getxattr(tree, "user.huffleraft.tree_time", text,
+		       sizeof(text) - 1);
+	return strtoll(text, NULL, 10);
+}
+
+static void show_totals(const struct plan_request *request,
+			const struct plan *plan)
+{
+	const int64_t time_ns =
+		control_read(request->args->mount, ".rev", read_time, request,
+			     &(struct err){0});
+	char time[TIMESTAMP_MAX] = "";
+	char heading[2 * TIMESTAMP_MAX];
+
+	if (time_ns > 0) {
+		timestamp_format(time_ns, true, time);
+	}
+	(void)snprintf(heading, sizeof(heading),
+		       "Back to revision %" PRIu64 "%s%s", request->tree,
+		       time_ns > 0 ? " of " : "", time);
+	restore_show_totals(request, plan, heading);
+}
+
+/* huffctl log rounds times down, so a listed time precedes its change. */
+static void explain_second(const struct plan_request *request, struct past to)
+{
+	int64_t last;
+
+	if (!to.is_time || to.value % NS_PER_S != 0) {
+		return;
+	}
+	to.value += NS_PER_S - 1;
+	last = past_resolve(request->args->mount, to, &(struct err){0});
+	if (last > (int64_t)request->tree) {
+		output_note(
+			"huffctl: this goes back to before the changes that the log lists "
+			"at that second; to keep them, use --to %" PRId64,
+			last);
+	}
+}
+
+/* Counts the bursts that the revert discards, up to two. */
+static int64_t count_bursts(struct mount_call *call)
+{
+	const struct plan_request *request = call->ctx;
+	const struct burst *burst;
+	struct changes changes;
+	struct bursts *bursts;
+	int64_t n = 0;
+
+	if (changes_open(&changes, call->mount, call->file,
+			 request->args->path) != 0) {
+		return 0;
+	}
+	changes.since.value = (int64_t)request->tree;
+	bursts = bursts_open(&changes);
+	while (n < 2 && bursts_next(bursts, &burst) > 0) {
+		n += burst->uid >= 0;
+	}
+	bursts_close(bursts);
+	return n;
+}
+
+static void suggest_undo(const struct plan_request *request)
+{
+	const struct arguments *args = request->args;
+
+	if (control_read(args->mount, changes_file(control_load(args->mount)),
+			 count_bursts, request, &(struct err){0}) > 1) {
+		(void)fputs(
+			"This discards several separate changes. To reverse "
+			"only one, see: huffctl undo ",
+			stderr);
+		advice_print_path(stderr, args->mount, args->path);
+		(void)fputc('\n', stderr);
+	}
+}
+
+int revert_run(const struct arguments *args)
+{
+	struct plan_request request = {.args = args};
+	struct plan plan;
+	struct err err;
+	struct past to;
+	int64_t revision;
+
+	restore_check_path(args);
+	to = past_parse(args->mount, args->when);
+	revision = past_resolve(args->mount, to, &err);
+	output_check(revision, &err);
+	request.tree = (uint64_t)revision;
+	restore_plan(&request, &plan);
+	show_totals(&request, &plan);
+	explain_second(&request, to);
+	if (plan.totals.edits > 0) {
+		suggest_undo(&request);
+	}
+	restore_apply(&request, &plan);
+	return 0;
+}

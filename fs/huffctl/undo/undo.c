@@ -1,0 +1,239 @@
+/* The command undo; see undo_i.h. */
+#include <ctype.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <libgen.h>
+#include <pwd.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "fs/huffctl/client/control.h"
+#include "fs/huffctl/history/author.h"
+#include "fs/huffctl/history/log.h"
+#include "fs/huffctl/output.h"
+#include "fs/huffctl/plan/advice.h"
+#include "fs/huffctl/undo/restore.h"
+#include "fs/huffctl/undo/undo_i.h"
+#include "store/format/version.h"
+
+enum { BURSTS_SHOWN = 5 };
+
+/* ---- The command line ------------------------------------------------- */
+
+/* Returns the number at *text and moves past it, or returns 0. */
+static uint64_t take_number(const char **text)
+{
+	char *end;
+	const uint64_t number = strtoull(*text, &end, 10);
+
+	if (!isdigit((unsigned char)**text) || number > INT64_MAX) {
+		return 0;
+	}
+	*text = end;
+	return number;
+}
+
+/* Sets the request's tree and revisions, if the node has the range. */
+static void parse_range(struct undo_request *r, const struct report *report)
+{
+	const struct arguments *args = r->plan.args;
+	const char *text = args->second_operand;
+	const uint64_t first = take_number(&text);
+	struct err err;
+	int64_t rv;
+
+	r->first = r->last = first;
+	if (strncmp(text, "..", 2) == 0) {
+		text += 2;
+		r->last = take_number(&text);
+	}
+	if (first == 0 || r->last == 0 || text[0] != '\0') {
+		output_die(ERR_EXIT_USAGE,
+			   "\"%.100s\" is not a revision or a range such as "
+			   "1041..2643; without one, undo lists some",
+			   args->second_operand);
+	}
+	if (first > r->last) {
+		output_die(ERR_EXIT_USAGE,
+			   "the range is reversed; write %" PRIu64 "..%" PRIu64,
+			   r->last, first);
+	}
+	/* Revision 1 is the empty tree of a new cluster. */
+	rv = past_resolve(args->mount, (struct past){.value = (int64_t)r->last},
+			  &err);
+	if (rv >= 0) {
+		rv = past_resolve(
+			args->mount,
+			(struct past){.value = MAX((int64_t)first - 1, 1)},
+			&err);
+	}
+	/* A point may have that tree, but not the changes after it. */
+	if (rv >= 0 && rv < report->history.horizon) {
+		rv = FAIL_WITH(-ENODATA, &err, ERR_EXIT_FAILURE,
+			       "not kept; this node lists the changes after "
+			       "revision %" PRId64,
+			       report->history.horizon);
+	}
+	if (rv < 0) {
+		output_die(err.exit_status, "%.100s: %s; nothing was changed",
+			   args->second_operand, err.text);
+	}
+	r->plan.tree = (uint64_t)rv;
+}
+
+static void parse_user(struct undo_request *r, const char *name)
+{
+	const struct passwd *user = getpwnam(name);
+	const char *end = name;
+
+	r->uid = (int64_t)take_number(&end);
+	if (end != name && end[0] == '\0') {
+		return;
+	}
+	if (user == NULL) {
+		output_die(ERR_EXIT_USAGE,
+			   "--user: this machine has no user \"%.100s\"", name);
+	}
+	r->uid = user->pw_uid;
+}
+
+/* The history names a former member by its ID. */
+static void parse_node(struct undo_request *r, const struct report *report,
+		       const char *name)
+{
+	const struct report_member *member;
+
+	if (report_find(report, name, &member) == 0) {
+		name = member->id;
+	}
+	if (strlen(name) != sizeof(r->node) - 1 ||
+	    name[strspn(name, "0123456789abcdef")] != '\0') {
+		output_die(ERR_EXIT_USAGE,
+			   "--node: \"%.100s\" does not name one member; see "
+			   "huffctl member list",
+			   name);
+	}
+	memcpy(r->node, name, sizeof(r->node));
+}
+
+/* ---- Without a range -------------------------------------------------- */
+
+static void print_undo(const struct arguments *args,
+		       const struct report *report, const struct burst *b,
+		       const char *label, bool only_removals)
+{
+	(void)printf("    %shuffctl undo ", label);
+	/* The line says nothing of other changes outside PATH. */
+	advice_print_path(stdout, args->mount,
+			  path_is_within(b->path, args->path) ? b->path
+							      : args->path);
+	advice_print_range(stdout, b->first, b->last,
+			   author_user(report, b->node, b->uid),
+			   author_node(report, b->node));
+	(void)puts(only_removals ? " --removed" : "");
+}
+
+/* Busy files do not count, because their changes are routine. */
+static bool lists_only_removals(const struct burst *b)
+{
+	return b->counts[BURST_CREATED] == 0 && b->counts[BURST_ATTRIB] == 0 &&
+	       b->counts[BURST_RENAMED] == 0 &&
+	       b->counts[BURST_MODIFIED] == b->busy_n;
+}
+
+static void print_commands(const struct arguments *args,
+			   const struct report *report, const struct burst *b)
+{
+	const uint64_t deleted = b->counts[BURST_DELETED];
+
+	if (b->uid < 0 || author_node(report, b->node) == NULL) {
+		return; /* Files have expired. */
+	}
+	if (b->is_busy || b->moves_parent) {
+		(void)fputs(
+			b->is_busy
+				? "    # busy; to choose a revision, see: huffctl log "
+				: "    # a parent was renamed; see: huffctl undo ",
+			stdout);
+		advice_print_path(stdout, args->mount, b->path);
+		(void)putchar('\n');
+	} else if (deleted == 0 ||
+		   (deleted == b->changes && !b->removes_busy)) {
+		print_undo(args, report, b, "", false);
+	} else if (lists_only_removals(b)) {
+		print_undo(args, report, b, "", true);
+		print_undo(args, report, b,
+			   "# all changes in the range: ", false);
+	} else {
+		print_undo(args, report, b, "", false);
+		print_undo(args, report, b, "# only the removals: ", true);
+	}
+}
+
+static int suggest(struct arguments args)
+{
+	/* A script whose range is missing must not go on. */
+	if (args.yes || args.user != NULL || args.node != NULL ||
+	    args.removed) {
+		output_die(ERR_EXIT_USAGE,
+			   "--yes, --user, --node and --removed need a RANGE");
+	}
+	args.summary = true;
+	if (args.count == 0) {
+		args.count = args.when != NULL ? INT64_MAX : BURSTS_SHOWN;
+	}
+	restore_note_link(&args);
+	return log_list(&args, print_commands);
+}
+
+int undo_run(const struct arguments *args)
+{
+	struct undo_request r = {.plan = {.args = args, .choose = undo_choose},
+				 .uid = -1};
+	const struct report *report;
+	struct plan plan;
+	char heading[64];
+
+	if (args->second_operand == NULL) {
+		return suggest(*args);
+	}
+	if (args->count != 0 || args->when != NULL) {
+		output_die(ERR_EXIT_USAGE, "-n and --since exclude a RANGE");
+	}
+	restore_check_path(args);
+	report = control_load(args->mount);
+	if (args->user != NULL) {
+		parse_user(&r, args->user);
+	}
+	if (args->node != NULL) {
+		parse_node(&r, report, args->node);
+	}
+	parse_range(&r, report);
+	if (report->cluster_version < CLUSTER_VERSION_GUARDS) {
+		output_die(ERR_EXIT_MISMATCH,
+			   "undo needs cluster version 6; upgrade all members "
+			   "and run huffctl upgrade finish");
+	}
+	restore_plan(&r.plan, &plan);
+	(void)snprintf(heading, sizeof(heading), "Undoing %s",
+		       args->second_operand);
+	restore_show_totals(&r.plan, &plan, heading);
+	restore_apply(&r.plan, &plan);
+	if (plan.left_n == 0) {
+		return 0;
+	}
+	if (plan.leaves_outside) {
+		(void)fputs(
+			"These changes reach outside PATH; see: huffctl undo ",
+			stderr);
+		advice_print_path(stderr, args->mount,
+				  dirname(strdupa(args->path)));
+		(void)fputc('\n', stderr);
+	}
+	return output_fail(ERR_EXIT_PARTIAL,
+			   "%" PRIu64 " listed %s left alone; %s/.rev/%" PRIu64
+			   " has the tree before the range",
+			   plan.left_n,
+			   plan.left_n == 1 ? "path is" : "paths are",
+			   args->mount, r.plan.tree);
+}

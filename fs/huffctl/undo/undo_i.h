@@ -1,0 +1,132 @@
+/*
+ * An undo is a revert (plan/plan.h) that is limited to chosen paths. It
+ * selects the changes of PATH in a range, by one author or by all, and compares
+ * three states of each path that they touch:
+ *
+ *   ---- wanted ---[ the selected changes ]--- after ---- others ---- now
+ *
+ * 1. A rename is reversed if no other selected change involves its paths, so a
+ *    directory keeps what has happened in it since. Any other rename counts as
+ *    a change of each path that moved.
+ * 2. A path is done if `now` equals `wanted`. So an undo can be repeated.
+ * 3. A path is restored if `now` equals `after`, and nobody else changed it in
+ *    the range after its first selected change. Any other path is left alone,
+ *    and listed. So is a path whose old contents are not kept.
+ * 4. A path is also left if restoring it alone could do harm:
+ *    a. another path of its group is left. The names of a renamed file form a
+ *       group, and so do an SQLite database and its journals;
+ *    b. a hard link would keep the change, or a journal has other changes;
+ *    c. its directory is gone, or it is a directory with entries that stay;
+ *    d. it may have the only copy of a file that is left, as log.gz for log.
+ *    Leaving a path can affect others, so this repeats until nothing changes.
+ * 5. Files that expire, and the swap file of a save in vim, are skipped.
+ * 6. A write to a file after its verdict fails the edit (rule 3 in plan.h).
+ * 7. --removed selects only the last removal of each path, so `wanted` has the
+ *    writes before it. An SQLite database and its journal return from one tree.
+ *
+ * undo.c is the command. In the planner's child process, marks.c gives each
+ * path in the history a mark, and choice.c gives each mark a verdict.
+ */
+#pragma once
+
+#include "fs/huffctl/history/changes.h"
+#include "fs/huffctl/plan/planner.h"
+
+/* It selects the changes of PATH in the range that have this author. */
+struct undo_request {
+	struct plan_request plan; /* Its tree is the one before the range. */
+	uint64_t first;
+	uint64_t last;
+	int64_t uid;                  /* Or -1 for any. */
+	char node[LOG_LINE_NODE_MAX]; /* Or "" for any. */
+};
+
+/* The changes that are not selected. */
+struct others {
+	uint64_t during; /* The newest within the range, or 0. */
+	bool after;
+};
+
+enum verdict {
+	VERDICT_NONE, /* Not yet judged, not selected, or skipped (rule 5). */
+	VERDICT_DONE, /* It is as it was before. */
+	VERDICT_RESTORE,
+	VERDICT_LEAVE,
+	VERDICT_MOVE, /* It is either end of a rename that is reversed. */
+};
+
+/* Where a path lies, relative to PATH. */
+enum place { ABOVE_PATH, AT_PATH, BELOW_PATH, OUTSIDE_PATH };
+
+struct mark {
+	UT_hash_handle hh;
+	struct mark *parent;
+	struct mark *group; /* Towards the mark that stands for its group. */
+	enum place place;
+	bool is_in_holding;   /* It is within planner.holding_path. */
+	uint64_t selected_n;  /* The selected changes at and below it. */
+	bool is_selected;     /* It has selected changes itself. */
+	uint64_t before;      /* The tree before the first of them. */
+	uint64_t before_last; /* The trees around the last of them. */
+	uint64_t last;
+	uint64_t
+		shared_tree; /* Of a database and its journal (rule 7), or 0. */
+	uint64_t before_creation; /* Of what --removed has selected, or 0. */
+	bool was_removed;         /* By the last of them. */
+	bool had_creation;        /* Here, or at a former name. */
+	bool had_file_renamed;    /* To it or from it, and no directory. */
+	bool had_dir_renamed;
+	bool is_journal;     /* It is in the group of its database. */
+	bool has_long_paths; /* A change below it has no path. */
+	uint64_t linked_ino; /* A file with hard links that they changed. */
+	bool has_several_linked;
+	bool knows_links; /* find_linked() can skip the next older change. */
+	struct others of_path;
+	struct others of_subtree; /* Renames and removals of a directory. */
+	/* The newest rename from here that is not selected. */
+	struct mark *moved_to;
+	uint64_t moved_revision;
+	/* For choice.c. */
+	bool is_loaded;
+	struct old_file *now;       /* Or NULL. */
+	struct source_file *wanted; /* Or NULL. */
+	enum verdict verdict;
+	const char *reason; /* For VERDICT_LEAVE. */
+	bool is_group_left; /* Valid in the mark that stands for the group. */
+	bool is_settled;    /* It is left, and its copies are protected. */
+	char path[];
+};
+
+struct rename {
+	struct rename *next;
+	struct mark *from;
+	struct mark *to;
+	uint64_t before;
+	uint64_t revision;
+	bool is_dir;
+};
+
+struct undo {
+	struct planner *planner;
+	const struct undo_request *request;
+	struct mark *marks;     /* By path, with all parents. */
+	struct rename *renames; /* The selected ones, oldest first. */
+	/* After a gap, or a write through a hard link, events can be absent. */
+	bool has_unlisted_changes;
+	bool has_warned_of_writes;
+	/* For rule 4d. */
+	void *left_names;     /* Of the files that are left, for tsearch(3). */
+	bool keeps_new_files; /* The range removed or shortened such a file. */
+};
+
+/* Reads the history from the start of the range on. */
+int undo_read_marks(struct undo *u);
+
+/* Marks each entry of a renamed directory as renamed. */
+int undo_mark_entries(struct undo *u, const struct rename *rename);
+
+/* Returns the mark that stands for the group; see rule 4a. */
+struct mark *undo_group_of(struct mark *mark);
+
+/* For plan_request.choose. */
+int undo_choose(struct planner *p);

@@ -96,6 +96,7 @@ const struct subcommand subcommands[] = {
 			     "watch: print the status again every second\n"},
 	{.name = "doctor",
 	 .run = doctor_run,
+	 .locate = LOCATE_IN_COMMAND,
 	 .summary = "look for problems and name their remedies",
 	 .help = "Examines the quorum, disks, network, clocks and settings, and gives\n"
 		 "a remedy for each problem. Exits with 1 after a warning or an error.\n"
@@ -115,6 +116,8 @@ const struct subcommand subcommands[] = {
 			  "yes: with --restore, do not ask for confirmation\n"},
 	{.name = "join",
 	 .run = join_run,
+	 .excess_error =
+		 "all users can see arguments; give the invitation on standard input",
 	 .summary = "join with the invitation on stdin",
 	 .help = "Sets up this machine like init, and returns when the node has caught up.\n"
 		 "A failed or interrupted join can be repeated. With --replace, it first\n"
@@ -148,6 +151,7 @@ const struct subcommand subcommands[] = {
 		 "force: leave even if a quorum, files or locks are lost\n" YES},
 	{.name = "config",
 	 .run = config_show,
+	 .has_subcommands = true,
 	 .summary = "show, set or unset the cluster's settings",
 	 .help = "Shows the value of each setting, and whether it is stored in the cluster,\n"
 		 "a member's option or the default. See also config set and config unset.\n"
@@ -174,7 +178,7 @@ const struct subcommand subcommands[] = {
 	 .name = "log",
 	 .operand = "[PATH]",
 	 .run = log_run,
-	 .has_path = true,
+	 .locate = LOCATE_BY_OPERAND,
 	 .summary = "list who changed what, newest first",
 	 .help = "Lists the revision, time, node, user, operation and path of each change\n"
 		 "at or below PATH, which may be deleted. WHEN is a revision, a time such as\n"
@@ -192,7 +196,7 @@ const struct subcommand subcommands[] = {
 	{.name = "undo",
 	 .operand = "PATH [RANGE]",
 	 .run = undo_run,
-	 .has_path = true,
+	 .locate = LOCATE_BY_OPERAND,
 	 .summary = "reverse some changes, and keep later ones",
 	 .help = "Lists what reverses the changes of PATH in RANGE, asks, and applies that.\n"
 		 "It leaves the paths that have changed since, and then exits with 8. Without\n"
@@ -209,7 +213,7 @@ const struct subcommand subcommands[] = {
 	{.name = "revert",
 	 .operand = "PATH",
 	 .run = revert_run,
-	 .has_path = true,
+	 .locate = LOCATE_BY_OPERAND,
 	 .summary = "make a file or directory as it was at one time",
 	 .help = "Lists the changes that make PATH as it was, asks, and applies them. That\n"
 		 "can be undone too. WHEN is a revision, a time such as 10m or\n"
@@ -257,6 +261,8 @@ const struct subcommand subcommands[] = {
 	{.name = "snapshot restore",
 	 .operand = "FILE",
 	 .run = snapshot_restore,
+	 .locate = LOCATE_NAMED_DATA_DIR,
+	 .no_node_hint = "; on a new machine, use huffctl init --restore FILE",
 	 .help = "Creates a new cluster of one node from a backup. DIR must be missing\n"
 		 "or empty. Other nodes join it with empty data directories.\n"
 		 "To also configure and start the node, use huffctl init --restore.\n"
@@ -277,7 +283,7 @@ const struct subcommand subcommands[] = {
 	 .name = "import",
 	 .operand = "SOURCE DIR",
 	 .run = import_run,
-	 .has_path = true,
+	 .locate = LOCATE_BY_SECOND_OPERAND,
 	 .summary = "copy a directory or an archive into the mount",
 	 .help = "Makes DIR in the mount match the directory SOURCE, or with - a tar\n"
 		 "archive on standard input. It changes only what differs, and can be\n"
@@ -311,6 +317,7 @@ const struct subcommand subcommands[] = {
 	{.name = "deploy remove",
 	 .operand = "DIR",
 	 .run = deploy_remove,
+	 .locate = LOCATE_IN_COMMAND,
 	 .help = "Ends a deployment on this machine. DIR keeps its files. For root.\n"
 		 "\n"
 		 "  # huffctl deploy remove /etc/nginx\n",
@@ -327,7 +334,7 @@ const struct subcommand subcommands[] = {
 	{.name = "watch",
 	 .operand = "[PATH]",
 	 .run = watch_run,
-	 .has_path = true,
+	 .locate = LOCATE_BY_OPERAND,
 	 .has_command = true,
 	 .summary = "print changes, and run a command after them",
 	 .help = "Prints each change at or below PATH, also across restarts of the\n"
@@ -341,7 +348,8 @@ const struct subcommand subcommands[] = {
 	{.name = "lock",
 	 .operand = "FILE",
 	 .run = lock_run,
-	 .has_path = true,
+	 .needs_command = true,
+	 .locate = LOCATE_BY_OPERAND,
 	 .has_command = true,
 	 .summary = "run a command on one machine at a time",
 	 .help = "Waits for the lock on FILE, runs COMMAND, and returns its status. If the\n"
@@ -364,7 +372,7 @@ const struct subcommand subcommands[] = {
 	{.name = "get",
 	 .operand = "PATH",
 	 .run = get_run,
-	 .has_path = true,
+	 .locate = LOCATE_BY_OPERAND,
 	 .summary = "print a file's value and revision, or a directory's keys",
 	 .help = "Prints a file's value, and on standard error the revision of that\n"
 		 "value, for put --if-rev. With --json, prints both in one object.\n"
@@ -378,7 +386,7 @@ const struct subcommand subcommands[] = {
 	{.name = "put",
 	 .operand = "PATH [VALUE]",
 	 .run = transaction_put,
-	 .has_path = true,
+	 .locate = LOCATE_BY_OPERAND,
 	 .summary = "store a value in a file, atomically",
 	 .help = "Stores exactly VALUE, or else standard input, and creates missing parent\n"
 		 "directories. All users can see arguments, so give secrets on standard\n"
@@ -393,7 +401,7 @@ const struct subcommand subcommands[] = {
 	{.name = "delete",
 	 .operand = "PATH",
 	 .run = transaction_delete,
-	 .has_path = true,
+	 .locate = LOCATE_BY_OPERAND,
 	 .summary = "remove a file",
 	 .help = "Removes a file, but no directory. Outside a mount, a PATH such as\n"
 		 "app/port starts at the mount's root. --if-rev is for root and the\n"
@@ -403,7 +411,7 @@ const struct subcommand subcommands[] = {
 	 .options = "if-rev: only if the file has this revision\n" MOUNT},
 	{.name = "txn",
 	 .run = transaction_run,
-	 .has_path = true,
+	 .locate = LOCATE_BY_OPERAND,
 	 .summary = "apply the JSON transaction on stdin",
 	 .help = "Compares files, and then puts and deletes several as one change.\n"
 		 "Paths start at the mount's root. Exits with 7 if a comparison fails.\n"
@@ -456,6 +464,7 @@ const struct subcommand subcommands[] = {
 	{.name = "reload",
 	 .operand = "[PID]",
 	 .run = reload_run,
+	 .locate = LOCATE_IN_COMMAND,
 	 .summary = "switch to the installed program and settings",
 	 .help = "Switches a node that runs with --keep-mount to the installed program and\n"
 		 "the current configuration. Open files and locks continue. Instead of a\n"
@@ -506,6 +515,7 @@ const struct subcommand subcommands[] = {
 	 .options = DATA_DIR},
 	{.name = "recover",
 	 .run = recover_run,
+	 .locate = LOCATE_NAMED_DATA_DIR,
 	 .summary = "make a stopped node a new cluster of one",
 	 .help = "Makes a stopped node a new cluster of one, after a majority of the\n"
 		 "voters is lost for good. Changes that this node lacks are lost.\n"

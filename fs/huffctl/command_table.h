@@ -36,19 +36,34 @@ struct command_option {
 	size_t offset;
 };
 
+/* How main.c finds what a command works on. */
+enum locate {
+	/*
+	 * The option that the command accepts, --mount or --data-dir, defaults
+	 * to this machine's node. With both or neither, nothing is looked up.
+	 */
+	LOCATE_BY_OPTION,
+	LOCATE_BY_OPERAND, /* The first is a PATH, which selects the mount. */
+	LOCATE_BY_SECOND_OPERAND,
+	LOCATE_IN_COMMAND,     /* The function gets --mount as given. */
+	LOCATE_NAMED_DATA_DIR, /* No default: the command changes it. */
+};
+
 struct subcommand {
 	const char *heading; /* Begins a group in the list of commands. */
 	const char *name;    /* One or two words. */
 	const char *operand; /* "FILE", "[MEMBER]", "FILE [PATH]" or NULL. */
 	int (*run)(const struct arguments *args); /* Returns the exit status. */
-	bool has_path;    /* path_resolve() selects the mount. */
+	enum locate locate;
 	bool has_command; /* The words after "--" are a program. */
-	/* For the list. Of the commands with one first word, the first has it.
-	 */
+	bool needs_command;
+	bool has_subcommands; /* Its name is also the first word of others. */
+	const char *excess_error; /* Replaces "too many arguments", or NULL. */
+	const char *no_node_hint; /* If --data-dir and a node are missing. */
+	/* For the list. Only the first command of a group has a summary. */
 	const char *summary;
 	const char *help; /* A few lines, an empty one, and an example. */
-	/* A line "NAME: TEXT" for each option, with at most 55 columns of text.
-	 */
+	/* A line "NAME: TEXT" for each option. TEXT has up to 55 columns. */
 	const char *options;
 };
 

@@ -128,5 +128,5 @@ int snapshot_restore(const struct arguments *args);
 /* The restore of init. It prints nothing on stdout, and returns its error. */
 int snapshot_load(const char *file, const char *data_dir, struct err *err);
 
-/* For any node, in doctor.c. It gets --mount as given. */
+/* In doctor.c. */
 int doctor_run(const struct arguments *args);

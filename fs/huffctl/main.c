@@ -63,14 +63,13 @@ static unsigned count_operands(const struct subcommand *c)
 static void check_usage(const struct subcommand *c,
 			const struct command_line *line, unsigned operands_n)
 {
-	if (operands_n > 0 && c->run == join_run) {
-		output_die(ERR_EXIT_USAGE,
-			   "all users can see arguments; give the "
-			   "invitation on standard input");
+	if (operands_n > count_operands(c) && c->excess_error != NULL) {
+		output_die(ERR_EXIT_USAGE, "%s", c->excess_error);
 	}
-	if (c->run == lock_run && line->args.command == NULL) {
+	if (c->needs_command && line->args.command == NULL) {
 		output_die(ERR_EXIT_USAGE,
-			   "lock needs FILE -- COMMAND; see huffctl help lock");
+			   "%s needs %s -- COMMAND; see huffctl help %s",
+			   c->name, c->operand, c->name);
 	}
 	if (operands_n > count_operands(c)) {
 		output_die(ERR_EXIT_USAGE,
@@ -105,20 +104,18 @@ static void check_usage(const struct subcommand *c,
 	}
 }
 
-/* A command that changes the directory must name it. */
 static const char *find_data_dir(const struct subcommand *c,
 				 struct local_node *node)
 {
 	struct err err;
 	const int rv = local_read(NULL, node, &err);
 
-	if (c->run == recover_run || c->run == snapshot_restore ||
-	    rv == -ENOENT || rv == -ENOTUNIQ) {
-		output_die(
-			ERR_EXIT_USAGE, "--data-dir is missing%s",
-			c->run == snapshot_restore && rv == -ENOENT
-				? "; on a new machine, use huffctl init --restore FILE"
-				: "");
+	if (c->locate == LOCATE_NAMED_DATA_DIR || rv == -ENOENT ||
+	    rv == -ENOTUNIQ) {
+		output_die(ERR_EXIT_USAGE, "--data-dir is missing%s",
+			   c->no_node_hint != NULL && rv == -ENOENT
+				   ? c->no_node_hint
+				   : "");
 	}
 	if (rv == -EBADMSG) {
 		output_die(ERR_EXIT_USAGE, "--data-dir is missing, and %s",
@@ -157,24 +154,25 @@ static int run_subcommand(const struct subcommand *c,
 	if (is_online && c->operand == NULL && args.mount == NULL &&
 	    line->words_n > name_words &&
 	    /* "config list" is a mistyped command. */
-	    (c->run != config_show ||
+	    (!c->has_subcommands ||
 	     strpbrk(line->words[name_words], "/.") != NULL)) {
 		args.mount = line->words[name_words++];
 	}
 	check_usage(c, line, line->words_n - name_words);
 	args.operand = line->words[name_words];
 	args.second_operand = line->words[name_words + 1];
-	if (c->has_path) {
+	if (c->locate == LOCATE_BY_OPERAND ||
+	    c->locate == LOCATE_BY_SECOND_OPERAND) {
 		resolve(&args,
-			c->run == import_run ? args.second_operand
-					     : args.operand,
+			c->locate == LOCATE_BY_SECOND_OPERAND
+				? args.second_operand
+				: args.operand,
 			&path);
 		args.mount = path.mount;
 		args.path = path.relative;
 	} else if (has_data_dir && !has_mount && args.data_dir == NULL) {
 		args.data_dir = find_data_dir(c, &node);
-	} else if (is_online && c->run != reload_run && c->run != doctor_run &&
-		   c->run != deploy_remove) {
+	} else if (is_online && c->locate != LOCATE_IN_COMMAND) {
 		output_check(command_accepts(c, "config")
 				     ? local_find(&args, path.mount, &err)
 				     : local_find_mount(&args, path.mount,
@@ -216,7 +214,7 @@ static int run(const struct command_line *line)
 		help_explain_group(line->words[0]);
 		return 0;
 	}
-	if (best == NULL || (best->run == config_show && line->words_n > 1)) {
+	if (best == NULL || (best->has_subcommands && line->words_n > 1)) {
 		help_suggest(line->words[0], line->words[1]);
 	}
 	if (best != NULL) {

@@ -189,9 +189,6 @@ int datadir_switch(struct datadir *datadir, uint64_t index, uint64_t term,
  */
 int datadir_set_log_aligned(struct datadir *datadir, struct err *err) OFF_LOOP;
 
-/* Removes a database that is no longer in use. Errors: -ENOENT, -EIO... */
-int datadir_remove_db(const char *path) OFF_LOOP;
-
 /* Makes processes that want the lock wait for datadir_close(). */
 void datadir_mark_stopping(const struct datadir *datadir) ANY_THREAD;
 

@@ -85,23 +85,6 @@ int datadir_check_names(const struct datadir *d, struct err *err)
 	return access(path, F_OK) == 0 ? 0 : rv;
 }
 
-static int remove_one(const char *path, const struct stat *st, int type,
-		      struct FTW *ftw)
-{
-	(void)st;
-	(void)type;
-	(void)ftw;
-	return remove(path);
-}
-
-int datadir_remove_db(const char *path)
-{
-	/* FTW_MOUNT would skip files on overlayfs: their st_dev can differ. */
-	int flags = FTW_DEPTH | FTW_PHYS;
-
-	return nftw(path, remove_one, REMOVE_FDS, flags) == 0 ? 0 : -errno;
-}
-
 /* What the Raft log, RocksDB and its checkpoints create in subdirectories. */
 static bool is_own_nested(const char *relative_path)
 {
@@ -121,7 +104,7 @@ static bool is_own_nested(const char *relative_path)
 	return false;
 }
 
-/* Like remove_one(), but keeps a user's files and their directories. */
+/* A callback of nftw(3) that keeps a user's files and their directories. */
 static int remove_own(const char *path, const struct stat *st, int type,
 		      struct FTW *ftw)
 {
@@ -230,7 +213,7 @@ int datadir_remove(const struct datadir *d, enum datadir_files which,
 		}
 		(void)snprintf(path, sizeof(path), "%s/%s", d->path,
 			       entry->d_name);
-		rv = which == DATADIR_LEFTOVERS ? datadir_remove_db(path)
+		rv = which == DATADIR_LEFTOVERS ? file_remove_tree(path)
 						: remove_own_files(path);
 		if (rv != 0) {
 			(void)file_error(err, path, rv);

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "cluster/replica/stored_state.h"
+#include "store/base/file.h"
 
 static int inspect_work(struct job *job);
 static void inspect_done(struct job *job, int rv);
@@ -301,7 +302,7 @@ static int swap(struct replica *r, struct install_attempt *a)
 	}
 	if (rv == 0 && a->is_repair) {
 		/* Still the corrupt database. A start removes any leftover. */
-		(void)datadir_remove_db(r->datadir->db);
+		(void)file_remove_tree(r->datadir->db);
 	}
 	return rv;
 }

@@ -66,7 +66,7 @@ static int begin_dir(struct snapshot_receiver *r)
 	int rv = close_file(r);
 
 	if (rv == 0) {
-		rv = datadir_remove_db(r->dir);
+		rv = file_remove_tree(r->dir);
 	}
 	rv = rv == -ENOENT ? 0 : rv;
 	if (rv == 0 && mkdir(r->dir, 0700) != 0) {
@@ -190,7 +190,7 @@ static int abandon_work(struct job *job)
 	store_verify_close(r->verify);
 	r->verify = NULL;
 	(void)close_file(r);
-	return datadir_remove_db(r->dir);
+	return file_remove_tree(r->dir);
 }
 
 /* ---- Loop ------------------------------------------------------------- */

@@ -1,6 +1,7 @@
 /* File I/O; see file.h. */
 #include <errno.h>
 #include <fcntl.h>
+#include <ftw.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdbool.h>
@@ -15,6 +16,8 @@
 
 #include "store/base/check.h"
 #include "store/base/file.h"
+
+enum { REMOVE_FDS = 16 };
 
 int file_error(struct err *err, const char *path, int rv)
 {
@@ -259,4 +262,21 @@ int file_make_directory(const char *path, mode_t mode, struct err *err)
 		return rv == 0 ? 0 : file_error(err, path, rv);
 	}
 	return errno == EEXIST ? 0 : file_error(err, path, -errno);
+}
+
+static int remove_one(const char *path, const struct stat *st, int type,
+		      struct FTW *ftw)
+{
+	(void)st;
+	(void)type;
+	(void)ftw;
+	return remove(path);
+}
+
+int file_remove_tree(const char *path)
+{
+	/* FTW_MOUNT would skip files on overlayfs: their st_dev can differ. */
+	int flags = FTW_DEPTH | FTW_PHYS;
+
+	return nftw(path, remove_one, REMOVE_FDS, flags) == 0 ? 0 : -errno;
 }

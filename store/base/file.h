@@ -14,6 +14,7 @@
 #include <sys/types.h>
 
 #include "store/base/err.h"
+#include "store/base/thread.h"
 
 enum { FILE_CHECKSUM_LEN = 11 + 16 + 1 }; /* Bytes of the checksum line. */
 
@@ -81,3 +82,6 @@ int file_sync_parent(const char *path);
  * 0755. Errors, with `err` filled: those of mkdir(2).
  */
 int file_make_directory(const char *path, mode_t mode, struct err *err);
+
+/* Is rm -r, and stops at the first error. Errors: -ENOENT, -EIO... */
+int file_remove_tree(const char *path) OFF_LOOP;

@@ -2,6 +2,7 @@
 #include "store/base/process.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <spawn.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -55,4 +56,17 @@ int process_run(struct process process, int output_fd)
 		rv = errno == EINTR ? 0 : -errno;
 	}
 	return rv == 0 ? status : rv;
+}
+
+int process_kill_at_close(const int ends[2], pid_t group)
+{
+	/* Whichever end closes first raises the I/O signal of the other. */
+	for (int i = 0; i < 2; i++) {
+		if (fcntl(ends[i], F_SETOWN, -group) != 0 ||
+		    fcntl(ends[i], F_SETSIG, SIGKILL) != 0 ||
+		    fcntl(ends[i], F_SETFL, O_ASYNC) != 0) {
+			return -errno;
+		}
+	}
+	return 0;
 }

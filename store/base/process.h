@@ -29,3 +29,6 @@ int process_start(const struct process *process, pid_t *pid);
  * `output_fd`. Resets SIGCHLD. Returns the wait status, or a negative errno.
  */
 int process_run(struct process process, int output_fd);
+
+/* Makes the kernel kill `group`, or none for 0, when this pipe is closed. */
+int process_kill_at_close(const int ends[2], pid_t group);

@@ -13,7 +13,6 @@
 #include "fs/huffctl/client/stream.h"
 #include "fs/huffctl/deploy/board.h"
 #include "fs/huffctl/output.h"
-#include "store/base/text.h"
 #include "store/base/thread.h"
 
 enum {
@@ -208,11 +207,7 @@ void follow_source(struct deployment *d)
 	withdraw_at_exit(d);
 	place_lock(d, LOCK_ATTEMPT);
 	if (attempt_resume(d, &err) != 0) {
-		char text[ERR_TEXT_MAX];
-
-		(void)text_escape(text, sizeof(text), err.text,
-				  strlen(err.text), TEXT_MESSAGE);
-		log_error(d, text);
+		log_error(d, err.text);
 	}
 	place_unlock(d);
 	for (;;) {

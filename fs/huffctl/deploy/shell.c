@@ -12,22 +12,10 @@
 #include <unistd.h>
 
 #include "fs/huffctl/deploy/deployment.h"
+#include "store/base/process.h"
 #include "store/base/thread.h"
 
 enum { TAIL_MAX = 400, POLL_MS = 10 };
-
-/*
- * Makes the kernel kill `group` when the step ends, or none for 0. Whichever
- * end of this pipe closes first raises the I/O signal of the other.
- */
-static void kill_at_exit(const int ends[2], pid_t group)
-{
-	for (int i = 0; i < 2; i++) {
-		(void)fcntl(ends[i], F_SETOWN, -group);
-		(void)fcntl(ends[i], F_SETSIG, SIGKILL);
-		(void)fcntl(ends[i], F_SETFL, O_ASYNC);
-	}
-}
 
 static _Noreturn void execute(const struct deployment *d, const char *command,
 			      const char *candidate, int output)
@@ -124,7 +112,7 @@ int shell_run(const struct deployment *d, const char *command,
 	step_must_syscall(pipe2(guard, O_CLOEXEC), "run", command);
 	pid = step_must_syscall(fork(), "run", command);
 	if (pid == 0) {
-		kill_at_exit(guard, setsid());
+		(void)process_kill_at_close(guard, setsid());
 		execute(d, command, candidate, output[1]);
 	}
 	while (!is_late && waitpid(pid, &status, WNOHANG) == 0) {
@@ -134,7 +122,7 @@ int shell_run(const struct deployment *d, const char *command,
 	(void)close(output[1]);
 	collect(output[0], tail);
 	if (!is_late && candidate == NULL) {
-		kill_at_exit(guard, 0);
+		(void)process_kill_at_close(guard, 0);
 		discard_later_output(output[0]);
 	}
 	(void)close(guard[0]);

@@ -2,15 +2,12 @@
 #include "fs/huffctl/deploy/work.h"
 
 #include <fcntl.h>
-#include <ftw.h>
 #include <stdio.h>
 #include <unistd.h>
 
 #include "fs/huffctl/deploy/deployment.h"
 #include "store/base/check.h"
 #include "store/base/file.h"
-
-enum { OPEN_DIRECTORIES = 16 };
 
 /* Directories grow by new names, and saved copies need their parents. */
 enum {
@@ -49,18 +46,9 @@ void work_reserve(const struct deployment *d, const char *file,
 	(void)close(fd);
 }
 
-static int remove_one(const char *path, const struct stat *st, int type,
-		      struct FTW *at)
-{
-	(void)st;
-	(void)type;
-	(void)at;
-	return remove(path);
-}
-
 void remove_tree(const char *path)
 {
-	(void)nftw(path, remove_one, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS);
+	(void)file_remove_tree(path);
 }
 
 bool work_erase(const struct deployment *d)

@@ -14,6 +14,7 @@
 #include "fs/huffctl/lock/descendants.h"
 #include "fs/huffctl/lock/terminal.h"
 #include "fs/huffctl/output.h"
+#include "store/base/process.h"
 #include "store/base/thread.h"
 
 enum {
@@ -178,19 +179,6 @@ static _Noreturn void run_guard(const struct group *g, pid_t parent, int gate)
 
 /* ---- huffctl ------------------------------------------------------------ */
 
-/*
- * Makes the kernel kill the group when huffctl and the guard are both gone.
- * Whichever end of this pipe closes first raises the I/O signal of the other.
- */
-static void kill_at_exit(const int ends[2], pid_t group)
-{
-	for (int i = 0; i < 2; i++) {
-		require(fcntl(ends[i], F_SETOWN, -group));
-		require(fcntl(ends[i], F_SETSIG, SIGKILL));
-		require(fcntl(ends[i], F_SETFL, O_ASYNC));
-	}
-}
-
 static void start(const struct group *g, struct family *f, struct terminal *t)
 {
 	const pid_t self = getpid();
@@ -211,7 +199,8 @@ static void start(const struct group *g, struct family *f, struct terminal *t)
 	if (read(gate[0], &f->group, sizeof(f->group)) <= 0) {
 		output_die(ERR_EXIT_FAILURE, "the command was not started");
 	}
-	kill_at_exit(ends, f->group);
+	/* The pipe closes when huffctl and the guard are both gone. */
+	require(process_kill_at_close(ends, f->group));
 	terminal_open(t, f->group);
 	(void)send(gate[0], "", 1, MSG_NOSIGNAL);
 	(void)close(gate[0]);

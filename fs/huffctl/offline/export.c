@@ -15,6 +15,7 @@
 #include "fs/huffctl/offline/tar.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/progress.h"
+#include "store/base/file.h"
 
 static int export_store(struct store *store, const struct datadir *datadir)
 {
@@ -52,7 +53,7 @@ static int export_clone(void *ctx, const char *clone)
 				   STORE_CLONE_TEMPORARY, &err);
 
 	/* Opening reads a part of the history. */
-	if (rv == -EBADMSG && datadir_remove_db(clone) == 0) {
+	if (rv == -EBADMSG && file_remove_tree(clone) == 0) {
 		rv = replay_open_salvaged(&store, datadir, clone, &err);
 	}
 	if (rv != 0) {

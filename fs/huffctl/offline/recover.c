@@ -24,6 +24,7 @@
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/progress.h"
 #include "store/backup/salvage.h"
+#include "store/base/file.h"
 #include "store/fsck/verify.h"
 
 enum { VERIFY_STEP_BYTES = 16 * 1024 * 1024 };
@@ -135,14 +136,14 @@ static int recover(struct datadir *datadir, struct err *err)
 		datadir->cluster_id = datadir->former_cluster_id;
 	}
 	datadir_next_db(datadir, clone);
-	(void)datadir_remove_db(clone); /* It exists only after a crash. */
+	(void)file_remove_tree(clone); /* It exists only after a crash. */
 	rv = build_database(datadir, clone, err);
 	if (rv == 0) {
 		memcpy(datadir->db, clone, sizeof(clone));
 		rv = new_cluster_create(datadir, DATADIR_ORIGIN_RECOVER, err);
 	}
 	if (rv != 0 && datadir->unfinished == DATADIR_ORIGIN_NONE) {
-		(void)datadir_remove_db(clone); /* Or the next start does. */
+		(void)file_remove_tree(clone); /* Or the next start does. */
 	}
 	return rv;
 }

@@ -25,7 +25,7 @@ static void remove_at_end(const char *dir, int fd)
 	(void)sigfillset(&all);
 	(void)sigprocmask(SIG_BLOCK, &all, NULL);
 	(void)setsid();
-	_exit(read(fd, &byte, 1) == 0 && datadir_remove_db(dir) == 0 ? 0 : 1);
+	_exit(read(fd, &byte, 1) == 0 && file_remove_tree(dir) == 0 ? 0 : 1);
 }
 
 /* Returns the child's pid or a negative errno. Closing *fd makes it act. */

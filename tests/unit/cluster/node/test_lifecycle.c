@@ -5,6 +5,7 @@
 
 #include "cluster/node/node_i.h"
 #include "cluster/replica/rpc.h"
+#include "store/base/file.h"
 #include "tests/lib/fixtures/node_fixture.h"
 #include "tests/lib/test.h"
 
@@ -130,7 +131,7 @@ TEST(a_fault_after_the_data_was_deleted_only_quarantines, FIXTURE)
 	struct node_status status;
 
 	node_fixture_start(f);
-	assert_int_equal(datadir_remove_db(f->node->datadir.log), 0);
+	assert_int_equal(file_remove_tree(f->node->datadir.log), 0);
 	replica_fail_database(&f->node->replica, -ENOENT);
 	do {
 		assert_true(clock_ms() < deadline_ms);

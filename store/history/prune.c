@@ -233,7 +233,7 @@ static void drop_points(struct prune *p)
  * As budget_measure(). When the disk first gets short, this asks for a reclaim
  * and counts the database's garbage as free, so that garbage goes first.
  */
-static struct budget measure(struct history *h)
+static struct budget reclaim_and_measure(struct history *h)
 {
 	struct database *database = h->view->database;
 	struct store_history *history = &h->store->history;
@@ -268,7 +268,7 @@ static int cut(struct prune *p)
 	}
 	/* What the quiet paths need may enlarge the budget. */
 	h->kept.cuts.quiet_bytes = p->kept.cuts.quiet_bytes;
-	b = measure(h);
+	b = reclaim_and_measure(h);
 	if (rv == 0 && versions != NULL && budget_is_exceeded(&b)) {
 		rv = versions_drop(versions, &b);
 	}
@@ -355,8 +355,8 @@ static bool record_loss(struct prune *p, const struct budget *b)
 }
 
 /* Returns 1 if something other than the size calls for a scan, or 0. */
-static int wants_scan(struct history *h, struct age_limit age,
-		      const struct budget *b)
+static int take_scan_turn(struct history *h, struct age_limit age,
+			  const struct budget *b)
 {
 	struct load l;
 
@@ -431,7 +431,7 @@ static int save_choice(struct prune *p)
 static int choose(struct prune *p)
 {
 	struct history *h = p->history;
-	const struct budget b = measure(h);
+	const struct budget b = reclaim_and_measure(h);
 	const bool is_full = b.bytes > b.most;
 	int rv = 0;
 
@@ -440,7 +440,7 @@ static int choose(struct prune *p)
 	}
 	p->needs_scan = record_loss(p, &b);
 	if (!p->needs_scan) {
-		rv = wants_scan(h, p->age, &b);
+		rv = take_scan_turn(h, p->age, &b);
 		p->needs_scan = rv > 0;
 	}
 	if (rv < 0 || (!p->needs_scan && !is_full)) {

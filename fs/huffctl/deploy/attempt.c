@@ -217,7 +217,7 @@ int attempt_conclude(struct deployment *d, int rv, struct err *err)
 	} else if (!d->resets && reload_or_take_back(d, &reload) != 0) {
 		err_append(err, "; %s", reload.text);
 	}
-	edit_drop_if_settled();
+	edit_drop_if_finished();
 	/* Only if the node has answered. The next report repeats it. */
 	if (d->takes_turns && d->outcome.seen != 0) {
 		(void)step_run(board_publish_edit, d, d->source.mount, NULL);

@@ -54,7 +54,7 @@ void edit_fail(const struct deployment *d)
 	(void)close(fd);
 }
 
-void edit_drop_if_settled(void)
+void edit_drop_if_finished(void)
 {
 	if (edit_load().state == EDIT_TRIED && !work_has(WORK_NEXT) &&
 	    !way_back_exists()) {

@@ -2,6 +2,9 @@
  * The record of the edit that this machine has tried last; see rules 11 and 15.
  * It is written before the switch, and later only overwritten or removed, which
  * needs no free space. Like a listing, it has the machine's byte order.
+ *
+ * It is removed if the reload succeeds, if the previous files are missing or
+ * fail too, if the staged source differs or changes nothing, and by a reset.
  */
 #pragma once
 
@@ -37,4 +40,4 @@ void edit_begin(void *deployment);
 void edit_fail(const struct deployment *d);
 
 /* Removes the record of an edit that is neither under way nor taken back. */
-void edit_drop_if_settled(void);
+void edit_drop_if_finished(void);

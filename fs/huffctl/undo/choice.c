@@ -470,6 +470,9 @@ static int judge(struct undo *u, struct mark *m)
 	}
 	if (m->has_long_paths) {
 		leave(m, " (it has paths above 4095 bytes)");
+	} else if (m->may_be_commit) {
+		leave(m,
+		      " (an earlier version of its database cannot be read)");
 	} else if (m->place != AT_PATH && check_expiry(p, m)) {
 		plan_note_file(&p->plan.left_out, m->path);
 	} else if (is_swap_of_save(u, m)) {

@@ -175,46 +175,66 @@ static bool select_change(struct undo *u, const struct change *c)
 	return true;
 }
 
-/* Returns false if the file has a size that no database has. */
-static bool read_first_page(struct undo *u, uint64_t tree, const char *path,
-			    char out[SQLITE_PAGE_MIN])
+/* Returns the file's size, 0 if it is missing, or -1 if it cannot be read. */
+static off_t read_first_page(struct undo *u, uint64_t tree, const char *path,
+			     char out[SQLITE_PAGE_MIN])
 {
-	const int fd = open(source_enter(&u->planner->source, tree, path),
-			    O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
-	struct stat st = {.st_size = 0};
+	const char *name = source_enter(&u->planner->source, tree, path);
+	const int fd = open(name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
+	struct stat st;
 
-	(void)fstat(fd, &st);
-	(void)!read(fd, out, SQLITE_PAGE_MIN);
+	if (fd < 0) { /* The name is empty if the tree is not kept. */
+		return errno == ENOENT && name[0] != '\0' ? 0 : -1;
+	}
+	if (fstat(fd, &st) != 0 || read(fd, out, SQLITE_PAGE_MIN) < 0) {
+		st.st_size = -1;
+	}
 	(void)close(fd);
-	return st.st_size % SQLITE_PAGE_MIN == 0;
+	return st.st_size;
+}
+
+/*
+ * Returns true if the journal's removal was a commit, which alone changes the
+ * database's first page. `page` is that page at the removal, or NULL.
+ */
+static bool judge_journal(struct undo *u, struct mark *m, const char *database,
+			  const char *page)
+{
+	const uint64_t begin = MAX(m->before_creation, u->planner->source.tree);
+	char old[SQLITE_PAGE_MIN] = "";
+
+	if (page == NULL || read_first_page(u, begin, database, old) < 0) {
+		m->may_be_commit = true;
+		return false;
+	}
+	return memcmp(old, page, sizeof(old)) != 0;
 }
 
 /*
  * Ties a removed journal to its database. While SQLite writes, it removes the
- * journal itself at each commit, and the WAL when it closes the database. Only
- * a commit changes the first page.
+ * journal itself at each commit, and the WAL when it closes the database.
  */
 static void pair_journal(struct undo *u, struct mark *m)
 {
 	const size_t len = path_database_len(m->path);
 	struct mark *database = intern(u, m->path, len);
 	const uint64_t written = database->of_path.during;
-	char old[SQLITE_PAGE_MIN] = "";
-	char new[SQLITE_PAGE_MIN] = "";
+	char page[SQLITE_PAGE_MIN] = "";
 	bool is_commit = false;
 
 	if (written != 0 &&
 	    (!database->was_removed || m->last < database->last)) {
-		if (!read_first_page(u, m->before, database->path, new)) {
-			m->is_journal = false;
+		const off_t size =
+			read_first_page(u, m->before, database->path, page);
+
+		if (size > 0 && size % SQLITE_PAGE_MIN != 0) {
+			m->is_journal = false; /* It is no database. */
 			return;
 		}
-		(void)read_first_page(
-			u, MAX(m->before_creation, u->planner->source.tree),
-			database->path, old);
 		is_commit = strcmp(m->path + len, "-wal") != 0 &&
 			    (written > m->last ||
-			     memcmp(old, new, sizeof(new)) != 0);
+			     judge_journal(u, m, database->path,
+					   size < 0 ? NULL : page));
 	}
 	if (is_commit || (written != 0 && !database->was_removed)) {
 		plan_note(u->planner, "skipped", m->path,

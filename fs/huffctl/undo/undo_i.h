@@ -77,6 +77,7 @@ struct mark {
 	bool had_file_renamed;    /* To it or from it, and no directory. */
 	bool had_dir_renamed;
 	bool is_journal;     /* It is in the group of its database. */
+	bool may_be_commit;  /* A journal; its database cannot tell. */
 	bool has_long_paths; /* A change below it has no path. */
 	uint64_t linked_ino; /* A file with hard links that they changed. */
 	bool has_several_linked;

@@ -418,6 +418,19 @@ check "a database that changed after its WAL was removed is left" exits_with 8 "
 scene 'printf %1024s 0 >db' 'echo 0 >db-journal; printf %1024s 1 1<>db; rm db-journal db'
 check "the journal of an open transaction returns, also if it was removed first" \
 	undoes "db= 1 db-journal=0" --removed
+undo_with_failing_read() {
+	limit strace -f -o /dev/null -P "$MNT/.rev/$BEFORE/$N/db" -e inject=read:error=EIO \
+		"$HUFFCTL" undo --yes --removed "$D" "$RANGE"
+}
+if strace -o /dev/null true; then
+	scene 'printf %1024s 0 >db' 'echo 0 >db-journal; printf %1024s 1 1<>db; rm db-journal db'
+	check "a database is left if a failed read hides whether its transaction was open" \
+		refused 8 "left $N/db (" undo_with_failing_read
+	check "the database alone returns with the revision of its removal" ctl_here undo --yes --removed "$D" "$LAST"
+	check "that database has no journal" has "db= 1"
+else
+	skip "a failed read of a database" "strace cannot run"
+fi
 scene 'echo 1 >f; echo 1 >f-journal' 'echo 2 >f; rm f-journal'
 check "a file that is only named like a journal returns" undoes "f=2 f-journal=1" --removed
 scene "$DATABASE; echo 1 >db-wal" 'rm db-wal' 'printf %512s 2 >db'

@@ -15,7 +15,7 @@ documented() (
 	END { exit !found }' install.md operations.md backup.md security.md \
 		upgrade.md watching.md import.md containers.md service.md mirror.md \
 		ansible.md configure.md members.md troubleshooting.md packages.md \
-		deploy.md recipes/*.md
+		deploy.md older-releases.md recipes/*.md
 )
 
 # documented_commands HEADING [N]: like documented, but a transcript with prompts such

@@ -655,7 +655,7 @@ static int check_mountpoint(struct parser *p)
 	return 0;
 }
 
-/* Whoever names a mount point must not be told that the start succeeded. */
+/* Refuses a mount point for a witness, which would start and mount nothing. */
 static int check_witness(struct parser *p)
 {
 	const struct options *o = &p->options;

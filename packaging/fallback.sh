@@ -15,7 +15,6 @@ umask 022
 
 top=$(cd "$(dirname "$0")/.." && pwd)
 release=trixie
-# shellcheck source=packaging/root_lib.sh
 . "$top/packaging/root_lib.sh"
 BUILD=$(realpath -m "${BUILD:-$top/build}")
 

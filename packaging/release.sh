@@ -16,7 +16,6 @@ umask 022
 
 top=$(cd "$(dirname "$0")/.." && pwd)
 release=trixie
-# shellcheck source=packaging/root_lib.sh
 . "$top/packaging/root_lib.sh"
 
 with_sources=true

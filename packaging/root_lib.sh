@@ -2,7 +2,6 @@
 # Creates clean Debian systems in the current directory, and runs commands in them.
 # Needs root and debootstrap. Set $top and $release first.
 
-# shellcheck source=tests/lib/apt_lib.sh
 . "${top:?}/tests/lib/apt_lib.sh"
 
 # The part of the tree that the programs and their manuals are made from.

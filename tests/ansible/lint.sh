@@ -2,9 +2,7 @@
 #
 # Runs ansible-lint on the role, and checks that the archive has the role.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/archive/archive_lib.sh
 . "$(dirname "$0")/../archive/archive_lib.sh"
 
 ROLE=$(cd "$(dirname "$0")/../../examples/ansible" && pwd)

@@ -5,11 +5,8 @@
 # the others have returned. No command repairs anything. Then changes the list of
 # deployments, and uninstalls.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/package/machine_lib.sh
 . "$(dirname "$0")/../package/machine_lib.sh"
-# shellcheck source=tests/ansible/ansible_lib.sh
 . "$(dirname "$0")/ansible_lib.sh"
 
 # Ansible's default, which copies each module to the host.

@@ -4,11 +4,8 @@
 #
 # Usage: role.sh [SCENARIO...]     form, reinstall, upgrade or rotate (default: all)
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/package/machine_lib.sh
 . "$(dirname "$0")/../package/machine_lib.sh"
-# shellcheck source=tests/ansible/ansible_lib.sh
 . "$(dirname "$0")/ansible_lib.sh"
 
 NO_INIT="is not created while these hosts have a node or are unreachable"

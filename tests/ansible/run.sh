@@ -9,7 +9,6 @@
 set -euo pipefail
 
 top=$(cd "$(dirname "$0")/../.." && pwd)
-# shellcheck source=packaging/root_lib.sh
 . "$top/packaging/root_lib.sh"
 
 SETUP='apt-get -qq update

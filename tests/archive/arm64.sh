@@ -3,11 +3,8 @@
 # Runs the programs of the arm64 archive under qemu-user. Their node joins one
 # from the amd64 archive, and each architecture reads the other's data.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../integration/lib/cluster_lib.sh"
-# shellcheck source=tests/archive/archive_lib.sh
 . "$(dirname "$0")/archive_lib.sh"
 
 TREE=$(dirname "$0")/../compat/tree.py

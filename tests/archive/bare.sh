@@ -4,11 +4,8 @@
 # or systemd. Two nodes there form a cluster with one from Debian's package, and
 # find each other through DNS. No feature may need a shared library.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/package/machine_lib.sh
 . "$(dirname "$0")/../package/machine_lib.sh"
-# shellcheck source=tests/archive/archive_lib.sh
 . "$(dirname "$0")/archive_lib.sh"
 
 BARE=$WORK/bare

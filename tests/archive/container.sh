@@ -4,11 +4,8 @@
 # Podman and runc. It follows docs/containers.md. The test's namespaces stand for
 # the host.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/integration/lib/docs_lib.sh
 . "$(dirname "$0")/../integration/lib/docs_lib.sh"
-# shellcheck source=tests/archive/archive_lib.sh
 . "$(dirname "$0")/archive_lib.sh"
 
 DOCS=$(cd "$(dirname "$0")/../../docs" && pwd)

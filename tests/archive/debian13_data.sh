@@ -3,9 +3,7 @@
 # Opens data directories that releases wrote on Debian 13 with the archive. The
 # releases run with the loader and the libraries of Debian 13, as in mixed_rocksdb.sh.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/archive/archive_lib.sh
 . "$(dirname "$0")/archive_lib.sh"
 
 COMPAT=$(dirname "$0")/../compat

@@ -3,11 +3,8 @@
 # Imitates on Debian what other distributions do differently: SUSE's separate
 # /usr/local, and RHEL's sudo and system call filter.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/package/machine_lib.sh
 . "$(dirname "$0")/../package/machine_lib.sh"
-# shellcheck source=tests/archive/archive_lib.sh
 . "$(dirname "$0")/archive_lib.sh"
 
 UNITS=/etc/systemd/system

@@ -3,11 +3,8 @@
 # Takes fresh machines under systemd through the life of a cluster, with huffctl
 # alone. After each refusal, it does what the message says.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/package/machine_lib.sh
 . "$(dirname "$0")/../package/machine_lib.sh"
-# shellcheck source=tests/archive/archive_lib.sh
 . "$(dirname "$0")/archive_lib.sh"
 
 run() {

@@ -3,11 +3,8 @@
 # Takes three fresh machines under systemd from the archive to a shared file, with
 # install.sh and one huffctl command on each. A fourth joins with the same line.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/package/machine_lib.sh
 . "$(dirname "$0")/../package/machine_lib.sh"
-# shellcheck source=tests/archive/archive_lib.sh
 . "$(dirname "$0")/archive_lib.sh"
 
 # Leaves the line for the other machines in $LINE.

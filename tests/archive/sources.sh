@@ -3,9 +3,7 @@
 # Checks that release.sh collects the LGPL sources in exactly the linked versions,
 # or fails. It runs on a copy of the build system, with a mirror of stand-ins.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/archive/archive_lib.sh
 . "$(dirname "$0")/archive_lib.sh"
 
 RELEASE=$(cd "$(dirname "$0")/../.." && pwd)/packaging/release.sh

@@ -3,11 +3,8 @@
 # Tests install.sh on machines that run systemd: a cluster with a node from
 # Debian 13's package, failures that systemd must see, an upgrade, and the removal.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/package/machine_lib.sh
 . "$(dirname "$0")/../package/machine_lib.sh"
-# shellcheck source=tests/archive/archive_lib.sh
 . "$(dirname "$0")/archive_lib.sh"
 
 # run I SCRIPT

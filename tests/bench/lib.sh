@@ -7,7 +7,6 @@ HUFFLERAFT=$build/fs/huffleraft
 TOOLS=$build/tests/tools
 TEST_TIMEOUT=3600
 export HUFFLERAFT TOOLS
-# shellcheck source=tests/integration/lib/lib.sh
 . "$top/tests/integration/lib/lib.sh"
 
 need_fuse

@@ -25,9 +25,7 @@ while getopts b:d:m:t: option; do
 	esac
 done
 
-# shellcheck source=tests/bench/lib.sh
 . "$top/tests/bench/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$top/tests/integration/lib/cluster_lib.sh"
 NODE_OPTIONS= # Measure the default configuration.
 WAIT_LIMIT=300 # Seconds. A large transfer is slow.

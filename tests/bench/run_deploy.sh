@@ -24,11 +24,8 @@ while getopts b:d:f:n: option; do
 done
 HUFFCTL=$build/fs/huffctl
 
-# shellcheck source=tests/bench/lib.sh
 . "$top/tests/bench/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$top/tests/integration/lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/background_lib.sh
 . "$top/tests/integration/lib/background_lib.sh"
 (umask 077 && head -c 32 /dev/urandom | base64 >"$WORK/token")
 NODE_OPTIONS="--inotify --cluster-token-file $WORK/token" # As huffctl init sets them.

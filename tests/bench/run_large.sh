@@ -27,9 +27,7 @@ while getopts b:d:m:n: option; do
 	esac
 done
 
-# shellcheck source=tests/bench/lib.sh
 . "$top/tests/bench/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$top/tests/integration/lib/cluster_lib.sh"
 
 # write_to FILE: copies the large file to FILE and syncs it.

@@ -21,9 +21,7 @@ while getopts b:d:t: option; do
 	esac
 done
 
-# shellcheck source=tests/bench/lib.sh
 . "$top/tests/bench/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$top/tests/integration/lib/cluster_lib.sh"
 NODE_OPTIONS= # Measure the default configuration.
 

@@ -19,7 +19,6 @@ while getopts b:d:t: option; do
 	esac
 done
 
-# shellcheck source=tests/bench/lib.sh
 . "$top/tests/bench/lib.sh"
 
 print_machine

@@ -26,13 +26,9 @@ while getopts b:d:f:n: option; do
 done
 HUFFCTL=$build/fs/huffctl
 
-# shellcheck source=tests/bench/lib.sh
 . "$top/tests/bench/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$top/tests/integration/lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/background_lib.sh
 . "$top/tests/integration/lib/background_lib.sh"
-# shellcheck source=tests/integration/lib/mirror_lib.sh
 . "$top/tests/integration/lib/mirror_lib.sh"
 NODE_OPTIONS= # Measure the default configuration.
 POLL_PERIOD=0.2

@@ -30,9 +30,7 @@ while getopts b:d:t:j:o:x option; do
 	esac
 done
 
-# shellcheck source=tests/bench/lib.sh
 . "$top/tests/bench/lib.sh"
-# shellcheck source=tests/bench/tar_lib.sh
 . "$top/tests/bench/tar_lib.sh"
 
 start_node >"$OUTPUT" || fail "the node does not start"

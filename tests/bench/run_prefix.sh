@@ -14,9 +14,7 @@ top=$(cd "$(dirname "$0")/../.." && pwd)
 build=$(cd "${1:-$top/build}" && pwd) || exit 2
 rounds=${2:-15}
 keys=${3:-100000}
-# shellcheck source=tests/bench/lib.sh
 . "$top/tests/bench/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$top/tests/integration/lib/cluster_lib.sh"
 
 # fill NAME KEYS: stores values of 100 bytes, in transactions of 100 keys.

@@ -12,7 +12,6 @@ top=$(cd "$(dirname "$0")/../.." && pwd)
 build=$(cd "${1:-$top/build}" && pwd) || exit 2
 rounds=${2:-5}
 files=${3:-10000}
-# shellcheck source=tests/bench/lib.sh
 . "$top/tests/bench/lib.sh"
 
 # measure COMMAND ARGUMENT...: appends huffctl's milliseconds to $WORK/COMMAND.

@@ -29,9 +29,7 @@ while getopts b:d:n:r: option; do
 done
 shift $((OPTIND - 1))
 
-# shellcheck source=tests/bench/lib.sh
 . "$top/tests/bench/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$top/tests/integration/lib/cluster_lib.sh"
 NODE_OPTIONS=$*
 bench=$build/tests/bench/bench_scale

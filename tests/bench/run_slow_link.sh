@@ -12,13 +12,9 @@ top=$(cd "$(dirname "$0")/../.." && pwd)
 build=$(cd "${1:-$top/build}" && pwd) || exit 2
 mebibytes=${2:-60}
 
-# shellcheck source=tests/bench/lib.sh
 . "$top/tests/bench/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$top/tests/integration/lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/net_lib.sh
 . "$top/tests/integration/lib/net_lib.sh"
-# shellcheck source=tests/integration/lib/slow_link_lib.sh
 . "$top/tests/integration/lib/slow_link_lib.sh"
 WAIT_LIMIT=$((60 + mebibytes))
 POLL_PERIOD=0.1

@@ -13,7 +13,6 @@ top=$(cd "$(dirname "$0")/../.." && pwd)
 build=$(cd "${1:-$top/build}" && pwd) || exit 2
 rounds=${2:-3}
 events=${3:-1000000}
-# shellcheck source=tests/bench/lib.sh
 . "$top/tests/bench/lib.sh"
 
 # measure NAME ARGUMENT...: appends the seconds and the peak KiB to $WORK/NAME.

@@ -12,7 +12,6 @@ top=$(cd "$(dirname "$0")/../.." && pwd)
 build=$(cd "${1:-$top/build}" && pwd) || exit 2
 rounds=${2:-15}
 files=${3:-100000}
-# shellcheck source=tests/bench/lib.sh
 . "$top/tests/bench/lib.sh"
 
 # Removals, overwrites, a creation, a mode and renames, in one directory.

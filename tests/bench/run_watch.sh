@@ -20,9 +20,7 @@ while getopts b:d:e: option; do
 	esac
 done
 
-# shellcheck source=tests/bench/lib.sh
 . "$top/tests/bench/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$top/tests/integration/lib/cluster_lib.sh"
 NODE_OPTIONS= # Measure the default timeouts.
 bench=$build/tests/bench/bench_watch

@@ -3,7 +3,6 @@
 # Runs the benchmarks briefly, and checks that they report every figure and
 # leave nothing behind. GlusterFS and etcd take part if they are installed.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
 
 need_fuse

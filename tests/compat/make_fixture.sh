@@ -13,9 +13,7 @@
 # Usage: HUFFLERAFT=DAEMON HUFFCTL=TOOL TOOLS=- tests/integration/lib/isolated.sh \
 #            tests/compat/make_fixture.sh tests/compat/COMMIT.tar.xz
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../integration/lib/cluster_lib.sh"
 
 TREE=$(dirname "$0")/tree.py

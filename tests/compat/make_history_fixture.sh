@@ -14,9 +14,7 @@
 #            tests/integration/lib/isolated.sh \
 #            tests/compat/make_history_fixture.sh tests/compat/COMMIT_history.tar.xz
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/integration/lib/fixed_clock_lib.sh
 . "$(dirname "$0")/../integration/lib/fixed_clock_lib.sh"
 
 TREE=$(dirname "$0")/tree.py

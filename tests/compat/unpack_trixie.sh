@@ -6,7 +6,6 @@
 
 set -eu
 
-# shellcheck source=tests/lib/apt_lib.sh
 . "$(dirname "$0")/../lib/apt_lib.sh"
 
 dir=$(realpath "${1:?a directory}")

@@ -10,7 +10,6 @@ set -euo pipefail
 
 release=${2:?a Debian release}
 top=$(cd "$(dirname "$0")/../.." && pwd)
-# shellcheck source=packaging/root_lib.sh
 . "$top/packaging/root_lib.sh"
 mkdir -p "$1/$release" "$1/ccache"
 chmod 777 "$1/ccache"

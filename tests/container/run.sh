@@ -10,7 +10,6 @@
 #   libraries  as root in Debian 11, which lacks the libraries
 
 # shellcheck disable=SC2016 # The inner shells expand their scripts.
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
 
 [ "$(id -u)" = 0 ] || skip_all "debootstrap needs root"

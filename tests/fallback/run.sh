@@ -5,7 +5,6 @@
 #
 # Usage: run.sh DIR bullseye|bookworm [SUITE...]
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
 
 [ "$(id -u)" = 0 ] || skip_all "debootstrap needs root"

@@ -14,7 +14,6 @@ set -eu
 release=${1:?a Debian release}
 dir=${2:?a directory}
 here=$(cd "$(dirname "$0")" && pwd)
-# shellcheck source=tests/lib/apt_lib.sh
 . "$here/../lib/apt_lib.sh"
 MODULES="virtio_pci 9pnet_virtio 9p fuse loop ext4 crc32c_generic veth bridge nf_tables"
 

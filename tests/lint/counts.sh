@@ -3,7 +3,6 @@
 # Tests tests/lib/count_tests.py: it must count failures and repeat their
 # diagnostics, including those far from the end of the output.
 
-# shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
 
 export STRICT_TESTS=false CI=true # Many systems set CI, also in plain containers.

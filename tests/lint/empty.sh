@@ -3,7 +3,6 @@
 # Tests the lints themselves. A lint must fail if it finds no files or if its
 # tool fails, because it would otherwise pass on any tree.
 
-# shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
 
 work=$(mktemp -d)

@@ -5,7 +5,6 @@
 # Usage: headers.sh [new]
 #   new  only the files that differ from main (see new_files)
 
-# shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
 
 headers=$(list '*.h')

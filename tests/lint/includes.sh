@@ -10,7 +10,6 @@
 # - huffctl and the wire codec use nothing that needs a running node.
 # - The files of fs/ops do not use each other in a cycle.
 
-# shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
 
 LAYERS='

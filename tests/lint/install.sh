@@ -3,7 +3,6 @@
 # Tests what .ci/install does on each distribution. It runs with an /etc of its own,
 # on a machine that seems to have no libraries, and its apt only prints the commands.
 
-# shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
 
 work=$(mktemp -d)

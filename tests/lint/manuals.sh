@@ -2,7 +2,6 @@
 #
 # Checks that all man pages are valid mdoc(7).
 
-# shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
 
 manuals=$(list '*.[1-8]')

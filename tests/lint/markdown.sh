@@ -3,7 +3,6 @@
 # Checks that each relative link in the Markdown files names a file that exists,
 # and that its anchor, if any, names a heading of that file.
 
-# shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
 
 # prose FILE: prints the file without its code blocks.

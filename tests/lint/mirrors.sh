@@ -3,9 +3,7 @@
 # Tests how tests/lib/apt_lib.sh chooses a mirror, with the real apt and a server of
 # its own. The mirror "old" has only Debian 12, and "new" also Debian 13.
 
-# shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
-# shellcheck source=tests/lib/apt_lib.sh
 . tests/lib/apt_lib.sh
 
 need_linter apt-get

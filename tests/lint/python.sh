@@ -2,7 +2,6 @@
 #
 # Runs pyflakes on all Python files.
 
-# shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
 
 files=$(list '*.py')

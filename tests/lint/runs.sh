@@ -7,7 +7,6 @@
 #
 # Usage: runs.sh BUILD
 
-# shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
 
 work=$(mktemp -d)

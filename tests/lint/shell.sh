@@ -6,7 +6,6 @@
 # Usage: shell.sh [new]
 #   new  run shellcheck only on scripts that differ from main (see new_files)
 
-# shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
 
 named=$(list '*.sh')

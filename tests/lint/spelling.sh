@@ -2,7 +2,6 @@
 #
 # Runs codespell on the sources, manuals and documents.
 
-# shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
 
 files=$(text_files)

@@ -7,7 +7,6 @@
 #   new  only the sources that differ from main (see new_files)
 
 build=$(cd "${1:?a build directory}" && pwd)
-# shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
 
 files=$(list '*.c')

@@ -4,7 +4,6 @@
 # specific to one machine, and no check whose name continues that of another. The
 # result does not depend on where the tree is.
 
-# shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
 
 # must_find_nothing OPTION... FILE...: fails if grep matches or has an error.

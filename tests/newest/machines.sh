@@ -6,9 +6,7 @@
 #
 # Usage: machines.sh DIR      DIR: programs that the commands and the units find first
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/package/machine_lib.sh
 . "$(dirname "$0")/../package/machine_lib.sh"
 
 PROGRAMS=${1:?a directory of programs}

@@ -10,7 +10,6 @@ set -euo pipefail
 
 release=testing
 top=$(cd "$(dirname "$0")/../.." && pwd)
-# shellcheck source=packaging/root_lib.sh
 . "$top/packaging/root_lib.sh"
 mkdir -p "${1:?a directory}"
 cd "$1"

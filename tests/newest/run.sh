@@ -7,7 +7,6 @@
 #
 # The system stays in DIR (see prepare.sh). All scenarios need the build of "user".
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
 
 [ "$(id -u)" = 0 ] || skip_all "debootstrap needs root"

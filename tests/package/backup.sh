@@ -2,9 +2,7 @@
 #
 # Tests the backup timer under a real systemd, with the commands of the guide.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/package/machine_lib.sh
 . "$(dirname "$0")/machine_lib.sh"
 
 UNITS=/etc/systemd/system

@@ -4,9 +4,7 @@
 # end, Docker must start after the node or without it, and the services of the
 # guide must start once the node has.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/package/machine_lib.sh
 . "$(dirname "$0")/machine_lib.sh"
 
 UNITS=/etc/systemd/system

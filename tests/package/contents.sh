@@ -3,9 +3,7 @@
 # Checks the Debian packages with lintian, checks what they install, and builds
 # and runs a program against the installed library.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/package/machine_lib.sh
 . "$(dirname "$0")/machine_lib.sh"
 
 CALL_LIMIT=600

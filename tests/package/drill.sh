@@ -5,9 +5,7 @@
 # two machines, recover the third, grow back to three, restore the backup on a
 # fourth machine, and compare the trees.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/package/machine_lib.sh
 . "$(dirname "$0")/machine_lib.sh"
 
 CONFIG=/etc/huffleraft/huffleraft.conf

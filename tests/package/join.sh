@@ -3,9 +3,7 @@
 # Tests huffctl init and join under a real systemd: what a failure leaves behind,
 # the options, and a reboot.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/package/machine_lib.sh
 . "$(dirname "$0")/machine_lib.sh"
 
 DROP_IN=/etc/systemd/system/huffleraft.service.d/test.conf

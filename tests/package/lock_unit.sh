@@ -2,9 +2,7 @@
 #
 # Tests the documented unit of a service that moves between machines.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/package/machine_lib.sh
 . "$(dirname "$0")/machine_lib.sh"
 
 # start I LINE: boots machine I with that further setting, and enables the unit.

@@ -8,7 +8,6 @@
 
 : "${DEBIAN:?run this test with tests/package/run.sh}"
 : "${SOURCE:=$(cd "$(dirname "$0")/../.." && pwd)}"
-# shellcheck source=tests/integration/lib/docs_lib.sh
 . "$SOURCE/tests/integration/lib/docs_lib.sh"
 DOCS=$SOURCE/docs
 # shellcheck disable=SC2034 # lib.sh uses it.

@@ -3,9 +3,7 @@
 # Tests that a systemd path unit fires for another machine's changes, and so that
 # the sandbox of the installed unit allows the system calls of -o inotify.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/package/machine_lib.sh
 . "$(dirname "$0")/machine_lib.sh"
 
 FILE=/mnt/kv/app/config

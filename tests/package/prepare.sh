@@ -16,7 +16,6 @@ set -euo pipefail
 
 release=${1:?a Debian release}
 top=$(cd "$(dirname "$0")/../.." && pwd)
-# shellcheck source=packaging/root_lib.sh
 . "$top/packaging/root_lib.sh"
 mkdir -p "${2:?a directory}"
 cd "$2"

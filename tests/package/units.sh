@@ -3,9 +3,7 @@
 # Tests the installed units and the package's scripts under a real systemd, with
 # the commands of the guides.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/package/machine_lib.sh
 . "$(dirname "$0")/machine_lib.sh"
 
 CONFIG=/etc/huffleraft/huffleraft.conf

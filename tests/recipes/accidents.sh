@@ -6,11 +6,8 @@
 # Usage: accidents.sh [SCENARIO...]
 #   typo, full_disk, upgrade, removal, purge or uninstall (default: all; uninstall goes last)
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/recipes/recipe_lib.sh
 . "$(dirname "$0")/recipe_lib.sh"
-# shellcheck source=tests/recipes/certificate_lib.sh
 . "$(dirname "$0")/certificate_lib.sh"
 
 EDITION=10 # The page's text, and the end of the printer's address.

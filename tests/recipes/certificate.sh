@@ -2,11 +2,8 @@
 #
 # Follows docs/recipes/certificate.md.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/recipes/recipe_lib.sh
 . "$(dirname "$0")/recipe_lib.sh"
-# shellcheck source=tests/recipes/certificate_lib.sh
 . "$(dirname "$0")/certificate_lib.sh"
 
 LIVE=/mnt/kv/letsencrypt/live

@@ -2,9 +2,7 @@
 #
 # Follows docs/recipes/cron.md with a real cron, for three of its minutes.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/recipes/recipe_lib.sh
 . "$(dirname "$0")/recipe_lib.sh"
 
 WAIT_LIMIT=$((WAIT_LIMIT + 120))

@@ -3,9 +3,7 @@
 # Gives the drop-ins of docs/configure.md to a dnsmasq that reads a hosts file in the mount.
 # dnsmasq does not exit if it cannot read that file, and does not try again.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/recipes/recipe_lib.sh
 . "$(dirname "$0")/recipe_lib.sh"
 
 # add_drop_in N

@@ -2,9 +2,7 @@
 #
 # Follows docs/recipes/dnsmasq.md.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/recipes/recipe_lib.sh
 . "$(dirname "$0")/recipe_lib.sh"
 
 # move_printer ADDRESS...: waits for the deployments after each edit.

@@ -3,11 +3,8 @@
 # Follows the nginx and certificate recipes of release 0.7.0, which are in the git history,
 # and then replaces their links as the current recipes say.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/recipes/recipe_lib.sh
 . "$(dirname "$0")/recipe_lib.sh"
-# shellcheck source=tests/recipes/certificate_lib.sh
 . "$(dirname "$0")/certificate_lib.sh"
 
 RELEASE=438da100

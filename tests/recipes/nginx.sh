@@ -2,9 +2,7 @@
 #
 # Follows docs/recipes/nginx.md, also with a module that only one machine has.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/recipes/recipe_lib.sh
 . "$(dirname "$0")/recipe_lib.sh"
 
 # answer I TEXT [DIRECTIVE]: edits the shared configuration on that machine.

@@ -9,7 +9,6 @@ set -euo pipefail
 
 release=trixie
 top=$(cd "$(dirname "$0")/../.." && pwd)
-# shellcheck source=packaging/root_lib.sh
 . "$top/packaging/root_lib.sh"
 mkdir -p "${1:?a directory}"
 cd "$1"

@@ -1,7 +1,6 @@
 # shellcheck shell=sh
 # Three machines with a cluster, for a recipe; source after lib.sh.
 
-# shellcheck source=tests/package/machine_lib.sh
 . "$(dirname "$0")/../package/machine_lib.sh"
 
 # Lays this build out like the archive, in $WORK/build/archive. The libraries that the

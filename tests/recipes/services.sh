@@ -7,9 +7,7 @@
 #   nginx, dnsmasq, sshd, haproxy, bind or nftables (default: all)
 
 # shellcheck disable=SC2317 # The scenarios are called by name.
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/recipes/recipe_lib.sh
 . "$(dirname "$0")/recipe_lib.sh"
 
 OUTAGE_MAX_MS=15000

@@ -2,9 +2,7 @@
 #
 # Follows docs/recipes/volume.md with Podman.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
-# shellcheck source=tests/recipes/recipe_lib.sh
 . "$(dirname "$0")/recipe_lib.sh"
 
 # The machines are containers themselves, and have no network from which to pull the image.

@@ -3,11 +3,8 @@
 # Saves, verifies and restores a backup as docs/backup.md says, and gives the
 # commands damaged files and directories that they must not touch.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/docs_lib.sh
 . "$(dirname "$0")/../lib/docs_lib.sh"
-# shellcheck source=tests/integration/lib/backup_lib.sh
 . "$(dirname "$0")/../lib/backup_lib.sh"
 
 need_fuse

@@ -3,9 +3,7 @@
 # Measures the memory that a backup of 1 GiB needs in each step. The limit is
 # 64 MiB for the whole of huffctl, and for the growth of the daemon.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/backup_lib.sh
 . "$(dirname "$0")/../lib/backup_lib.sh"
 
 need_fuse

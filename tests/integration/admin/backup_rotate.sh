@@ -3,11 +3,8 @@
 # Tests which files `huffctl snapshot rotate` deletes, also after failures and a
 # jump of the clock, and what `huffctl doctor` says about scheduled backups.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/backup_lib.sh
 . "$(dirname "$0")/../lib/backup_lib.sh"
 
 need_fuse

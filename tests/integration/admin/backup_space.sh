@@ -3,7 +3,6 @@
 # Tests that a backup goes neither into the mount nor into the disk space that the
 # node or its history needs.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

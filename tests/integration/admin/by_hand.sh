@@ -8,7 +8,6 @@
 #
 # Usage: by_hand.sh [DIR]      DIR: programs that the example finds first
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

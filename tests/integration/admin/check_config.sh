@@ -2,7 +2,6 @@
 #
 # Tests --check-config against real starts, and the mount point as a setting.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

@@ -3,7 +3,6 @@
 # Tests the bash completion: it must offer what --help lists, in the right
 # places, and must not run anything that a member's name contains.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

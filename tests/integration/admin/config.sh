@@ -3,11 +3,8 @@
 # Tests huffctl config: stored settings override the options of every kind of
 # member, and survive a crash, a snapshot, a recovery and a restore.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/embedded_lib.sh
 . "$(dirname "$0")/../lib/embedded_lib.sh"
 
 need_fuse

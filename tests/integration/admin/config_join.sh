@@ -3,9 +3,7 @@
 # Tests that huffctl join names the options on which the members rely, and that
 # its advice gives them to all later members.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/setup_lib.sh
 . "$(dirname "$0")/../lib/setup_lib.sh"
 
 need_fuse

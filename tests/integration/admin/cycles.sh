@@ -6,9 +6,7 @@
 # Usage: cycles.sh [CYCLES [NODES]]
 #   CYCLES  at least 8; with several nodes, the last one is cycled
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

@@ -5,11 +5,8 @@
 # Usage: deploy.sh [SCENARIO...]      The default is all; see the end.
 
 # shellcheck disable=SC2317 # The scenarios are called by name.
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/deploy_lib.sh
 . "$(dirname "$0")/../lib/deploy_lib.sh"
 
 as_nobody() {

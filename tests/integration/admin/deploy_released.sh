@@ -3,18 +3,14 @@
 # Checks that a deployment which release 0.8.0 has made goes on without add.
 
 # shellcheck disable=SC2317,SC2119 # The scenarios are called by name, and options are optional.
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/release_lib.sh
 . "$(dirname "$0")/../lib/release_lib.sh"
 
 select_release ee58c2f
 must "release 0.8.0 is built" build_release
 must "its huffctl is built" ninja -C "$RELEASES/$RELEASE/build" fs/huffctl
 
-# shellcheck source=tests/integration/lib/deploy_lib.sh
 . "$(dirname "$0")/../lib/deploy_lib.sh"
 
 # released FUNCTION [ARGUMENT...]: calls it with the huffctl of the release.

@@ -3,9 +3,7 @@
 # Runs docs/deploy.md as printed on machines with systemd, and checks --service, and the
 # unit of a deployment across a power cut, a recovery and huffctl leave.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/systemd_lib.sh
 . "$(dirname "$0")/../lib/systemd_lib.sh"
 
 UNIT=huffleraft-deploy@etc-app

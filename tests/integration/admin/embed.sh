@@ -6,11 +6,8 @@
 # Environment: BUILD is the build directory, and CC the compiler command that
 # built it, with its -fsanitize option.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/release_lib.sh
 . "$(dirname "$0")/../lib/release_lib.sh"
 
 : "${BUILD:?run the tests with meson test}" "${CC:=cc}"

@@ -3,7 +3,6 @@
 # Runs the daemon in an adverse environment: with a log destination that blocks,
 # and with low resource limits.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

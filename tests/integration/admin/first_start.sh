@@ -3,9 +3,7 @@
 # Starts the daemon without --bootstrap or --join, as a new user does, and
 # follows its advice for creating a cluster.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/setup_lib.sh
 . "$(dirname "$0")/../lib/setup_lib.sh"
 
 need_fuse

@@ -3,7 +3,6 @@
 # Runs examples/five_nodes.c, which starts five nodes in one process through the
 # library, and checks its output.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 CALL_LIMIT=$((100 * TIME_FACTOR))

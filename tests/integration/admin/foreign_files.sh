@@ -2,9 +2,7 @@
 #
 # Checks that the daemon and huffctl keep a user's files whose names resemble theirs.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/setup_lib.sh
 . "$(dirname "$0")/../lib/setup_lib.sh"
 
 need_fuse

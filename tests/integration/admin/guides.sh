@@ -5,11 +5,8 @@
 #
 # Usage: guides.sh GUIDE...      GUIDE: a name in docs/, without .md
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/background_lib.sh
 . "$(dirname "$0")/../lib/background_lib.sh"
-# shellcheck source=tests/integration/lib/docs_lib.sh
 . "$(dirname "$0")/../lib/docs_lib.sh"
 
 need_fuse
@@ -43,7 +40,6 @@ for guide; do
 	DATA=$WORK/$guide.data
 	[ "$guide" = tutorial ] || must "a new node starts" start_node -o inotify
 	if [ "$guide" = mirror ]; then
-		# shellcheck source=tests/integration/lib/mirror_lib.sh
 		. "$(dirname "$0")/../lib/mirror_lib.sh"
 		must "the node serves the mirror's key" set_up_mirror
 	fi

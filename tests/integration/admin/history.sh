@@ -2,9 +2,7 @@
 #
 # Uses .rev, .ctl/log and .ctl/forget on a cluster, with the standard tools.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

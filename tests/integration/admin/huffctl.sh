@@ -3,7 +3,6 @@
 # Tests huffctl on the data directory of a stopped node: its usage errors, and
 # its reports for intact and for corrupt data.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

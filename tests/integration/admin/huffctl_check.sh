@@ -7,13 +7,9 @@
 #   slow  also test a large tree, an embedded node, a member that does not
 #         answer, a corrupt table, and a restored backup
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/background_lib.sh
 . "$(dirname "$0")/../lib/background_lib.sh"
-# shellcheck source=tests/integration/lib/embedded_lib.sh
 . "$(dirname "$0")/../lib/embedded_lib.sh"
 
 need_fuse

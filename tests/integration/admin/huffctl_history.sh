@@ -2,9 +2,7 @@
 #
 # Tests huffctl log, revert and history forget on one node.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/import_lib.sh
 . "$(dirname "$0")/../lib/import_lib.sh"
 
 need_fuse

@@ -3,9 +3,7 @@
 # Tests huffctl init, join and invite with --config, where they start the daemon
 # themselves. tests/package/ tests them with systemd.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/setup_lib.sh
 . "$(dirname "$0")/../lib/setup_lib.sh"
 
 need_fuse

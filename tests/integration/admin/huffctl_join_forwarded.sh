@@ -2,11 +2,8 @@
 #
 # Tests huffctl init and join with --advertise, on nodes behind forwarded ports.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/setup_lib.sh
 . "$(dirname "$0")/../lib/setup_lib.sh"
-# shellcheck source=tests/integration/lib/encryption_lib.sh
 . "$(dirname "$0")/../lib/encryption_lib.sh"
 
 need_fuse

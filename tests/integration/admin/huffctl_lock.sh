@@ -4,9 +4,7 @@
 #
 # Usage: huffctl_lock.sh [slow]      slow: the cases that wait for deadlines
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/background_lib.sh
 . "$(dirname "$0")/../lib/background_lib.sh"
 
 need_fuse

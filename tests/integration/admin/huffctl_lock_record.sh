@@ -3,9 +3,7 @@
 # Tests that the record which huffctl lock keeps in its file is no change for
 # watch, log, revert and import, but remains one for .watch and .ctl/log.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/background_lib.sh
 . "$(dirname "$0")/../lib/background_lib.sh"
 
 need_fuse

@@ -2,9 +2,7 @@
 #
 # Checks that a command which names a stopped node never acts on a running one.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/setup_lib.sh
 . "$(dirname "$0")/../lib/setup_lib.sh"
 
 need_fuse

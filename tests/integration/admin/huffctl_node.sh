@@ -3,9 +3,7 @@
 # Tests how huffctl finds a running node, what it does if the daemon is dead,
 # and how doctor judges real certificates.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

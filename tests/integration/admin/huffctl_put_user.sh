@@ -2,9 +2,7 @@
 #
 # Tests huffctl put for a user who may not write .txn.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/background_lib.sh
 . "$(dirname "$0")/../lib/background_lib.sh"
 
 need_fuse

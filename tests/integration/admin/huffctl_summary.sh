@@ -3,11 +3,8 @@
 # Tests huffctl log --summary and --until, and the names of users, on two nodes.
 # The unit test of fs/huffctl/history/bursts.c has the rules that depend on time.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/import_lib.sh
 . "$(dirname "$0")/../lib/import_lib.sh"
 
 need_fuse

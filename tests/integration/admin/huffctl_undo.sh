@@ -2,11 +2,8 @@
 #
 # Tests huffctl undo on one node. faults/undo_model.sh has the random cases.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/import_lib.sh
 . "$(dirname "$0")/../lib/import_lib.sh"
 
 need_fuse

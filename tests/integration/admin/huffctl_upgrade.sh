@@ -7,11 +7,8 @@
 # The cluster begins with the data that the release wrote. With "program", the
 # release is built below $RELEASES, and huffctl first manages its daemons.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/release_lib.sh
 . "$(dirname "$0")/../lib/release_lib.sh"
 
 need_fuse

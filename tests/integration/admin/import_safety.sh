@@ -2,9 +2,7 @@
 #
 # Tests that huffctl import and revert do no harm, and promise only what holds.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/import_lib.sh
 . "$(dirname "$0")/../lib/import_lib.sh"
 
 need_fuse

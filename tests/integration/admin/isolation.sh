@@ -4,7 +4,6 @@
 # skipped where it lacks a privilege or a program.
 
 # shellcheck disable=SC2016 # The inner shells expand their scripts.
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

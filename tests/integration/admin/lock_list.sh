@@ -8,13 +8,9 @@
 # With "limits", which needs root, it also checks the limits on entries and on
 # memory.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/metrics_lib.sh
 . "$(dirname "$0")/../lib/metrics_lib.sh"
-# shellcheck source=tests/integration/lib/docs_lib.sh
 . "$(dirname "$0")/../lib/docs_lib.sh"
 
 need_fuse

@@ -3,9 +3,7 @@
 # Tests that doctor, locks and the metrics show a program that has lost its lock,
 # until it lets go of the file.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

@@ -4,7 +4,6 @@
 # fields, problems, log events and metrics that exist. The names come from the
 # programs, or from the sources where no program can list them.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

@@ -3,13 +3,9 @@
 # Checks the values in .metrics and /metrics, and the HTTP server with and
 # without a quorum.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/metrics_lib.sh
 . "$(dirname "$0")/../lib/metrics_lib.sh"
-# shellcheck source=tests/integration/lib/docs_lib.sh
 . "$(dirname "$0")/../lib/docs_lib.sh"
 
 need_fuse

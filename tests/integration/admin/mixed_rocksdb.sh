@@ -13,9 +13,7 @@ if [ "${1:-}" != isolated ]; then
 	exec "$(dirname "$0")/../lib/isolated.sh" "$0" isolated
 fi
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

@@ -4,7 +4,6 @@
 # the data directory, however slow its disk is. umount(8) does not wait for the
 # daemon.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

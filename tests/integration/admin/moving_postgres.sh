@@ -4,11 +4,8 @@
 # commits in a loop. Each backend has a session of its own, and a busy one outlives
 # the server's first process. None may commit once the successor has started.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/background_lib.sh
 . "$(dirname "$0")/../lib/background_lib.sh"
 
 need_fuse

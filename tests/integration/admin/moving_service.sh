@@ -6,13 +6,9 @@
 #
 # Usage: moving_service.sh [OPTION...]     for all nodes
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/net_lib.sh
 . "$(dirname "$0")/../lib/net_lib.sh"
-# shellcheck source=tests/integration/lib/background_lib.sh
 . "$(dirname "$0")/../lib/background_lib.sh"
 
 need_fuse

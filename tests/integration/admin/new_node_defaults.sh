@@ -3,9 +3,7 @@
 # Tests the defaults of huffctl init and join without systemd, and what they and
 # doctor say about the risks that remain.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/setup_lib.sh
 . "$(dirname "$0")/../lib/setup_lib.sh"
 
 need_fuse

@@ -4,7 +4,6 @@
 # does, learns when the mount is usable, when the daemon begins to stop, and why
 # it failed.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

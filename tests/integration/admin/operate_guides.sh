@@ -6,9 +6,7 @@
 # Usage: operate_guides.sh [SCENARIO...]      The default is all; see the end.
 
 # shellcheck disable=SC2317 # The scenarios are called by name.
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/systemd_lib.sh
 . "$(dirname "$0")/../lib/systemd_lib.sh"
 
 CONFIG=/etc/huffleraft/huffleraft.conf

@@ -4,11 +4,9 @@
 # again after a crash and after a clean stop. When started as root, the test
 # switches to the user nobody and gives it a world-writable /dev/fuse.
 
-# shellcheck source=tests/integration/lib/user_lib.sh
 . "$(dirname "$0")/../lib/user_lib.sh"
 rerun_as_user "$@"
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

@@ -6,7 +6,6 @@
 # The script runs in a stand-in for a checkout: the daemon is the real one, while
 # meson and the package installation are stubs that print many lines.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

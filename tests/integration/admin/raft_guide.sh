@@ -3,7 +3,6 @@
 # Runs docs/raft.md as printed, as a user without root, and expects the log lines
 # that it shows.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

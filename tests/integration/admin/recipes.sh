@@ -6,11 +6,8 @@
 #
 # With "lost_lock", it also pauses a node until its session expires.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/background_lib.sh
 . "$(dirname "$0")/../lib/background_lib.sh"
 
 need_fuse

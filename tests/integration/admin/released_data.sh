@@ -7,13 +7,9 @@
 #
 # Usage: released_data.sh COMMIT
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/release_lib.sh
 . "$(dirname "$0")/../lib/release_lib.sh"
-# shellcheck source=tests/integration/lib/upgrade_events_lib.sh
 . "$(dirname "$0")/../lib/upgrade_events_lib.sh"
 
 need_fuse

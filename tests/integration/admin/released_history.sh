@@ -6,13 +6,9 @@
 #
 # Usage: released_history.sh COMMIT
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/release_lib.sh
 . "$(dirname "$0")/../lib/release_lib.sh"
-# shellcheck source=tests/integration/lib/fixed_clock_lib.sh
 . "$(dirname "$0")/../lib/fixed_clock_lib.sh"
 
 need_fuse

@@ -7,11 +7,8 @@
 #
 # Without "all" it tries only one kind of file, and waits for no date.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/metrics_lib.sh
 . "$(dirname "$0")/../lib/metrics_lib.sh"
 
 need_fuse

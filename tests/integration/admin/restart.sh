@@ -3,7 +3,6 @@
 # Tests starting and stopping one node: data survives, a second or an invalid
 # start is refused with an explanation, and the exit statuses are right.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

@@ -4,11 +4,8 @@
 # far above their old values after a restore and a recovery. Both keep a TTL and
 # remove an ephemeral file.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/backup_lib.sh
 . "$(dirname "$0")/../lib/backup_lib.sh"
 
 need_fuse

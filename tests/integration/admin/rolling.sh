@@ -8,11 +8,8 @@
 # With 5 rounds or more, the nodes use their default timeouts, so the test needs
 # the machine to itself.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/rolling_lib.sh
 . "$(dirname "$0")/../lib/rolling_lib.sh"
 
 need_fuse

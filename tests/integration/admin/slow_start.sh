@@ -4,11 +4,8 @@
 # signals, and mounts in the end. The node replays the entries up to its applied
 # file while it opens, and the others once it leads.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/release_lib.sh
 . "$(dirname "$0")/../lib/release_lib.sh"
 
 need_fuse

@@ -6,9 +6,7 @@
 # Usage: snapshot_file.sh [slow]
 # With "slow", it also waits a minute for idle backups to expire.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

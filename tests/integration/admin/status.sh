@@ -3,7 +3,6 @@
 # Tests .status, .status.json and .health on one node. Their fields are right,
 # they do not appear in listings, and they cannot be changed.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

@@ -4,9 +4,7 @@
 # node, and repairs them only with commands that huffctl has printed. It knows no
 # revision, so it depends on the pauses that separate bursts.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

@@ -3,11 +3,8 @@
 # Checks that a daemon whose busy mount was detached or covered does not report
 # that all is well.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/metrics_lib.sh
 . "$(dirname "$0")/../lib/metrics_lib.sh"
 
 need_fuse

@@ -3,9 +3,7 @@
 # Forms one cluster from nodes that listen, join and connect by an IPv6 address,
 # by a host name and by an IPv4 address.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

@@ -4,11 +4,8 @@
 # a remote change soon invalidates the cached entry, even if a stale reply
 # reaches the kernel after the change.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/cache_lib.sh
 . "$(dirname "$0")/../lib/cache_lib.sh"
 
 LOOKUP_LEN=144 GETATTR_LEN=120 # The sizes of these replies in bytes.

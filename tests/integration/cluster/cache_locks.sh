@@ -7,15 +7,10 @@
 #   With ROUNDS, two nodes also make that many updates under each kind of lock,
 #   and a lock is granted inside a snapshot.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/cache_lib.sh
 . "$(dirname "$0")/../lib/cache_lib.sh"
-# shellcheck source=tests/integration/lib/background_lib.sh
 . "$(dirname "$0")/../lib/background_lib.sh"
-# shellcheck source=tests/integration/lib/watch_lib.sh
 . "$(dirname "$0")/../lib/watch_lib.sh"
 
 [ "$(id -u)" = 0 ] || skip_all "mounting a tmpfs needs root"

@@ -6,11 +6,8 @@
 # Most checks rename a file. A removed file would prove little, because its
 # attributes are invalidated too, and the kernel then repeats the lookup.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/cache_lib.sh
 . "$(dirname "$0")/../lib/cache_lib.sh"
 
 [ "$(id -u)" = 0 ] || skip_all "mounting a tmpfs needs root"

@@ -6,9 +6,7 @@
 # Usage: cluster.sh [quick]
 #   quick  repeats less, and omits what needs an idle machine
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

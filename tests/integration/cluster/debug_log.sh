@@ -4,9 +4,7 @@
 # leases: two full voters, a witness and a learner. The unit test cluster_raft_trace
 # checks the events of elections, and their order.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

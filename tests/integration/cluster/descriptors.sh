@@ -3,9 +3,7 @@
 # Checks that a daemon's open descriptors do not grow with the number of its
 # callers. It keeps one file of /proc open for each of up to 64 recent ones.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

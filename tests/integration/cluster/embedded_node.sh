@@ -4,17 +4,11 @@
 # changes, revisions and TTLs. It starts from the data of release 0.3.0, where
 # the library can list but has none of the features of cluster version 4.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/embedded_lib.sh
 . "$(dirname "$0")/../lib/embedded_lib.sh"
-# shellcheck source=tests/integration/lib/release_lib.sh
 . "$(dirname "$0")/../lib/release_lib.sh"
-# shellcheck source=tests/integration/lib/xattr_lib.sh
 . "$(dirname "$0")/../lib/xattr_lib.sh"
-# shellcheck source=tests/integration/lib/background_lib.sh
 . "$(dirname "$0")/../lib/background_lib.sh"
 
 need_fuse

@@ -4,9 +4,7 @@
 # cluster's. Reads must wait or fail until it has caught up, and .health must
 # say why it is not admitted.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

@@ -4,13 +4,9 @@
 # with a token and with certificates. Nodes with wrong credentials must be
 # refused with a reason.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/docs_lib.sh
 . "$(dirname "$0")/../lib/docs_lib.sh"
-# shellcheck source=tests/integration/lib/encryption_lib.sh
 . "$(dirname "$0")/../lib/encryption_lib.sh"
 
 need_fuse

@@ -3,11 +3,8 @@
 # Tests the attributes user.huffleraft.* and expiring files on two nodes, one of
 # them with -o cache. faults/expiry_faults.sh tests when files expire.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/expiry_lib.sh
 . "$(dirname "$0")/../lib/expiry_lib.sh"
 
 as_nobody() {

@@ -9,10 +9,8 @@
 # With 20 rounds or more, the nodes use their default timeouts, and the test
 # also bounds the failover time and the time until a minority refuses a call.
 
-# shellcheck source=tests/integration/lib/lib.sh
 TEST_TIMEOUT=${TEST_TIMEOUT:-1200}
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

@@ -5,10 +5,8 @@
 #
 # Usage: failover_time.sh VOTERS plain|tls [ROUNDS]
 
-# shellcheck source=tests/integration/lib/lib.sh
 TEST_TIMEOUT=${TEST_TIMEOUT:-300}
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

@@ -7,9 +7,7 @@
 # Usage: fairness.sh [MEBIBYTES]
 #   MEBIBYTES  the amount for each of the 24 writers
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

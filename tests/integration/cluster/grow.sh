@@ -7,9 +7,7 @@
 # Usage: grow.sh [MILLISECONDS]
 #   MILLISECONDS  the duration of the load during each change
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

@@ -5,11 +5,8 @@
 #
 # Usage: inotify.sh [OPTIONS]    further mount options, such as cache=600
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/inotify_lib.sh
 . "$(dirname "$0")/../lib/inotify_lib.sh"
 
 [ "$(id -u)" = 0 ] || skip_all "mounting a tmpfs needs root"

@@ -5,13 +5,9 @@
 #
 # Usage: inotify_programs.sh [OPTIONS]    further mount options
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/inotify_lib.sh
 . "$(dirname "$0")/../lib/inotify_lib.sh"
-# shellcheck source=tests/integration/lib/background_lib.sh
 . "$(dirname "$0")/../lib/background_lib.sh"
 
 [ "$(id -u)" = 0 ] || skip_all "incrond needs root"

@@ -5,15 +5,10 @@
 # Usage: inotify_watches.sh [OPTION...]        further options for the watched node
 #        inotify_watches.sh released COMMIT    reloads from and to that release
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/release_lib.sh
 . "$(dirname "$0")/../lib/release_lib.sh"
-# shellcheck source=tests/integration/lib/keeper_lib.sh
 . "$(dirname "$0")/../lib/keeper_lib.sh"
-# shellcheck source=tests/integration/lib/inotify_lib.sh
 . "$(dirname "$0")/../lib/inotify_lib.sh"
 
 [ "$(id -u)" = 0 ] || skip_all "fanotify and namespaces need root"

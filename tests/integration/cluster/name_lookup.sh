@@ -4,9 +4,7 @@
 # name server is down, and report a failed lookup as such. Checks for loopback
 # and wildcard addresses must use the resolved address.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

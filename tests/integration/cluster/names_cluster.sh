@@ -4,11 +4,8 @@
 # through one mount must be visible through the others. Also checks that a
 # removed file remains only on the nodes that have it open.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/posix_lib.sh
 . "$(dirname "$0")/../lib/posix_lib.sh"
 
 need_fuse

@@ -9,11 +9,8 @@
 #
 # "slow" adds --bootstrap, the restore, wrong tokens and a mistaken recovery.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/formation_lib.sh
 . "$(dirname "$0")/../lib/formation_lib.sh"
 
 SLOW=${1:-}

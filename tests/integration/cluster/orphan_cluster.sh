@@ -4,9 +4,7 @@
 # usable for programs that have it open on another, and each node frees it after
 # its own last close. A removed directory does not stay usable.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

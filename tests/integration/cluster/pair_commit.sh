@@ -5,11 +5,8 @@
 #
 # Usage: pair_commit.sh [OPTION...]    options for all nodes
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/encryption_lib.sh
 . "$(dirname "$0")/../lib/encryption_lib.sh"
 
 need_fuse

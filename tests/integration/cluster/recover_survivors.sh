@@ -3,13 +3,9 @@
 # Recovers unusual survivors: a learner, a node that was recovered before, and a
 # node that crashed after it installed a snapshot but before it reset its log.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/formation_lib.sh
 . "$(dirname "$0")/../lib/formation_lib.sh"
-# shellcheck source=tests/integration/lib/backup_lib.sh
 . "$(dirname "$0")/../lib/backup_lib.sh"
 
 need_fuse

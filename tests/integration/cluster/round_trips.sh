@@ -3,9 +3,7 @@
 # Counts the read barriers and log entries of common calls at a follower. More
 # of them would cost round trips. Fewer barriers would allow a stale read.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

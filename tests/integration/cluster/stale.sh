@@ -4,13 +4,9 @@
 # and starts alone shows exactly what it had applied, and a node without the
 # data shows no tree.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/docs_lib.sh
 . "$(dirname "$0")/../lib/docs_lib.sh"
-# shellcheck source=tests/integration/lib/xattr_lib.sh
 . "$(dirname "$0")/../lib/xattr_lib.sh"
 
 need_fuse

@@ -3,9 +3,7 @@
 # Checks that a member without a quorum mounts after a minute at most, even if
 # its request timeout is longer.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

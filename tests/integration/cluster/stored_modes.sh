@@ -3,9 +3,7 @@
 # Tests the stored settings read-mode and without-quorum: who follows them, and
 # what gets a local answer. faults/without_quorum.sh tests the timing.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

@@ -7,11 +7,9 @@
 #
 # The variable STORM_SECONDS also sets SECONDS.
 
-# shellcheck source=tests/integration/lib/lib.sh
 STORM_SECONDS=${1:-${STORM_SECONDS:-12}}
 TEST_TIMEOUT=${TEST_TIMEOUT:-$((STORM_SECONDS * 2 + 200))}
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

@@ -3,9 +3,7 @@
 # Tests transactions through .txn on three nodes: the ways to write a document,
 # the errors and their causes, and the result on every node.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

@@ -2,11 +2,8 @@
 #
 # Tests .watch and .revision on three nodes.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/watch_lib.sh
 . "$(dirname "$0")/../lib/watch_lib.sh"
 
 need_fuse

@@ -4,11 +4,8 @@
 # once, and each node frees the attributes of a removed file after its own last
 # close.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/xattr_lib.sh
 . "$(dirname "$0")/../lib/xattr_lib.sh"
 
 need_fuse

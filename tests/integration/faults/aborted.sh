@@ -3,12 +3,9 @@
 # Tests that an aborted FUSE connection is a failure, unlike an unmount.
 
 # shellcheck disable=SC2016 # The inner shells expand their scripts.
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 need_fuse
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/keeper_lib.sh
 . "$(dirname "$0")/../lib/keeper_lib.sh"
 
 [ "$(id -u)" = 0 ] || skip_all "umount -f needs root"

@@ -6,7 +6,6 @@
 #
 # Usage: broken_disk.sh [ROUNDS]
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

@@ -6,7 +6,6 @@
 #
 # Usage: btrfs.sh [QUOTA]
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

@@ -4,11 +4,8 @@
 # quorum and a snapshot install. The kernel cache must be invalidated in time,
 # and no process may stay blocked.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/cache_lib.sh
 . "$(dirname "$0")/../lib/cache_lib.sh"
 
 NODE_OPTIONS="--request-timeout 3s"

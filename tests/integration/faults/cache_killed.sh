@@ -6,15 +6,11 @@
 #
 # Usage: cache_killed.sh [ROUNDS [user]]    user: mount without privileges
 
-# shellcheck source=tests/integration/lib/user_lib.sh
 . "$(dirname "$0")/../lib/user_lib.sh"
 [ "${2:-}" != user ] || rerun_as_user "$@"
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/cache_lib.sh
 . "$(dirname "$0")/../lib/cache_lib.sh"
 
 ROUNDS=${1:-10}

@@ -30,13 +30,9 @@ VOTERS=${SIZE%+*}
 NODES=$(($SIZE))
 PAUSE_MAX=${PAUSE_MAX:-40}
 TEST_TIMEOUT=${TEST_TIMEOUT:-$((ROUNDS * (10 + PAUSE_MAX / 10) + 300))}
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/net_lib.sh
 . "$(dirname "$0")/../lib/net_lib.sh"
-# shellcheck source=tests/integration/lib/random_lib.sh
 . "$(dirname "$0")/../lib/random_lib.sh"
 
 need_fuse

@@ -16,13 +16,9 @@
 # "nonlocal" lets the clone bind any address. With "released", release 0.8.0 has
 # written the data directories.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/net_lib.sh
 . "$(dirname "$0")/../lib/net_lib.sh"
-# shellcheck source=tests/integration/lib/release_lib.sh
 . "$(dirname "$0")/../lib/release_lib.sh"
 
 need_fuse

@@ -5,10 +5,8 @@
 #
 # Usage: companion.sh [SCENARIO...]
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 need_fuse
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 [ "$(id -u)" = 0 ] || skip_all "it needs root"

@@ -3,11 +3,8 @@
 # Checks that a clone of a running member and a member restored from an older
 # copy are both quarantined, and that neither disturbs the cluster.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/copied_data_lib.sh
 . "$(dirname "$0")/../lib/copied_data_lib.sh"
 
 need_fuse

@@ -4,11 +4,8 @@
 # that cannot reach their original, members that move while their old connection
 # is half open, and a rollback that no running member can detect.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/copied_data_lib.sh
 . "$(dirname "$0")/../lib/copied_data_lib.sh"
 
 need_fuse

@@ -6,7 +6,6 @@
 #
 # Usage: crash.sh [ROUNDS [SEED]]
 
-# shellcheck source=tests/integration/lib/lib.sh
 TEST_TIMEOUT=${TEST_TIMEOUT:-$((60 + ${1:-10} * 20))}
 . "$(dirname "$0")/../lib/lib.sh"
 

@@ -3,9 +3,7 @@
 # Flips a bit in the past of a cluster's only member. It must be able to go on with
 # the present tree, and never with a damaged one.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/backup_lib.sh
 . "$(dirname "$0")/../lib/backup_lib.sh"
 
 need_fuse

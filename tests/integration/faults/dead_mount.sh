@@ -7,7 +7,6 @@
 # Usage: dead_mount.sh RESTARTS PART...
 #   PART  native, old_kernel, failed_starts, directory_below or orphaned_start
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

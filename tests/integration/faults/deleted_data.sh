@@ -3,11 +3,8 @@
 # Deletes the data of running nodes, and follows "A deleted data directory" in
 # backup.md.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/copied_data_lib.sh
 . "$(dirname "$0")/../lib/copied_data_lib.sh"
 
 need_fuse

@@ -5,14 +5,10 @@
 # Usage: deploy_faults.sh [SCENARIO...]      The default is all; see the end.
 
 # shellcheck disable=SC2317,SC2119 # The scenarios are called by name, and options are optional.
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/deploy_lib.sh
 . "$(dirname "$0")/../lib/deploy_lib.sh"
 
-# shellcheck source=tests/integration/lib/fixed_clock_lib.sh
 . "$(dirname "$0")/../lib/fixed_clock_lib.sh"
 
 command -v strace >/dev/null || skip_all "strace is not installed"

@@ -3,13 +3,9 @@
 # Pauses a node of the library until it needs a snapshot. Its watcher must
 # report the gap, and then the later changes.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/embedded_lib.sh
 . "$(dirname "$0")/../lib/embedded_lib.sh"
-# shellcheck source=tests/integration/lib/watch_lib.sh
 . "$(dirname "$0")/../lib/watch_lib.sh"
 
 need_fuse

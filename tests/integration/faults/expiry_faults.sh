@@ -3,11 +3,8 @@
 # Tests that files and sessions expire on time and never early: with renewals,
 # jumps of the wall clock, leader changes, pauses, crashes, and after a restore.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/expiry_lib.sh
 . "$(dirname "$0")/../lib/expiry_lib.sh"
 
 NODE_OPTIONS="--request-timeout 10s --election-timeout 1000ms

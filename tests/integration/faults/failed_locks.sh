@@ -6,9 +6,7 @@
 # Usage: failed_locks.sh [OPTION...]
 #   OPTION  for every node
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

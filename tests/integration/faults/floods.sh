@@ -3,11 +3,8 @@
 # Floods the ports of nodes that have only the required number of descriptors.
 # The log must grow, members must connect, and the probes must answer.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/metrics_lib.sh
 . "$(dirname "$0")/../lib/metrics_lib.sh"
 
 need_fuse

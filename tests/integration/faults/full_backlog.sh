@@ -3,7 +3,6 @@
 # Fills the disk just after a large copy that RocksDB has not compacted yet.
 # Removing enough files must free the space, even after a compaction has failed.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

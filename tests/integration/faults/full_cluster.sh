@@ -4,9 +4,7 @@
 # even if that node was the leader. With two, writes fail with ENOSPC on all
 # mounts, and rm still works.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

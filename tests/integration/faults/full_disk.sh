@@ -4,7 +4,6 @@
 # still work, and removing files must restore writes without intervention, also
 # after a restart.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

@@ -7,7 +7,6 @@
 # Usage: full_flush.sh [SECONDS]
 #   SECONDS  how long there is no space at all
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

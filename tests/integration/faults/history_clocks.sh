@@ -2,11 +2,8 @@
 #
 # Checks that wrong clocks neither erase the history nor select a wrong tree.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/history_lib.sh
 . "$(dirname "$0")/../lib/history_lib.sh"
 
 need_fuse

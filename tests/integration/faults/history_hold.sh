@@ -3,11 +3,8 @@
 # Copies a removed tree back on a disk that is too full to keep both, as a
 # revert does. The hold must save the files that are yet to be read.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/history_lib.sh
 . "$(dirname "$0")/../lib/history_lib.sh"
 
 need_fuse

@@ -3,9 +3,7 @@
 # Damages one member's history so that pruning would delete a present file. That
 # member must say so and serve on, and replacing it must help.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

@@ -2,11 +2,8 @@
 #
 # Checks that the history stays within its time, its size and the disk.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/history_lib.sh
 . "$(dirname "$0")/../lib/history_lib.sh"
 
 need_fuse

@@ -7,14 +7,10 @@
 #
 # Usage: history_model.sh [OPERATIONS_PER_ROUND [SEED]]
 
-# shellcheck source=tests/integration/lib/lib.sh
 TEST_TIMEOUT=${TEST_TIMEOUT:-1800}
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/random_lib.sh
 . "$(dirname "$0")/../lib/random_lib.sh"
-# shellcheck source=tests/integration/lib/history_lib.sh
 . "$(dirname "$0")/../lib/history_lib.sh"
 
 need_fuse

@@ -3,9 +3,7 @@
 # Tests what huffctl reports if a disk hangs or a daemon is stopped, and that it
 # does not blame the daemon for its own pause.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

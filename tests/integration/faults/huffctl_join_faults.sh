@@ -3,12 +3,9 @@
 # Tests huffctl init and join on a network: how they pick the address, and what
 # they do behind a firewall, without a mount, and when they are interrupted.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/setup_lib.sh
 . "$(dirname "$0")/../lib/setup_lib.sh"
 NODE_OPTIONS=
-# shellcheck source=tests/integration/lib/net_lib.sh
 . "$(dirname "$0")/../lib/net_lib.sh"
 
 need_fuse

@@ -3,9 +3,7 @@
 # Tests huffctl leave, join --replace and init --restore when they are killed, and
 # on nodes that are broken, removed, half set up or witnesses.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/setup_lib.sh
 . "$(dirname "$0")/../lib/setup_lib.sh"
 
 need_fuse

@@ -3,9 +3,7 @@
 # Makes the leader's database hang while its Raft log works. It must hand over,
 # so that files expire and writes go on.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

@@ -4,7 +4,6 @@
 # must return in time or be killable, and .status must still answer. When the
 # disk recovers, the node must too.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

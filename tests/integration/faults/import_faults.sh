@@ -5,13 +5,9 @@
 #
 # Usage: import_faults.sh [SEED]
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/background_lib.sh
 . "$(dirname "$0")/../lib/background_lib.sh"
-# shellcheck source=tests/integration/lib/import_lib.sh
 . "$(dirname "$0")/../lib/import_lib.sh"
 
 need_fuse

@@ -6,7 +6,6 @@
 # Usage: import_kills.sh [ROUNDS [SEED]]
 #   ROUNDS  of random changes for each command and quota (default: none)
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

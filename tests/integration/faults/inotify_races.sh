@@ -6,16 +6,12 @@
 # Usage: inotify_races.sh [plain|cache|user [SEED]]
 #   cache: with -o cache    user: mount without privileges
 
-# shellcheck source=tests/integration/lib/user_lib.sh
 . "$(dirname "$0")/../lib/user_lib.sh"
 MODE=${1:-plain}
 [ "$MODE" != user ] || rerun_as_user "$@"
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/inotify_lib.sh
 . "$(dirname "$0")/../lib/inotify_lib.sh"
 
 SEED=${2:-$(date +%s)}

@@ -6,13 +6,10 @@
 # Usage: keeper.sh [user]        user: run without privileges
 
 # shellcheck disable=SC2016 # The inner shells expand their scripts.
-# shellcheck source=tests/integration/lib/user_lib.sh
 . "$(dirname "$0")/../lib/user_lib.sh"
 [ "${1:-}" != user ] || rerun_as_user "$@"
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 need_fuse
-# shellcheck source=tests/integration/lib/keeper_lib.sh
 . "$(dirname "$0")/../lib/keeper_lib.sh"
 
 start() {

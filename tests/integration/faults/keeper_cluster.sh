@@ -3,12 +3,9 @@
 # Tests crashes under --keep-mount that involve the cluster or the disk.
 
 # shellcheck disable=SC2016 # The inner shells expand their scripts.
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 need_fuse
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/keeper_lib.sh
 . "$(dirname "$0")/../lib/keeper_lib.sh"
 
 # keeper_ends I STATUS

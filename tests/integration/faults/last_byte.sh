@@ -4,7 +4,6 @@
 # ENOSPC, rm and restarts must work, and writes must resume when that file is
 # removed.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

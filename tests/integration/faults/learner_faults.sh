@@ -3,9 +3,7 @@
 # Tests a single voter with learners under faults, and a learner that holds up
 # the snapshot for a voter.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

@@ -8,12 +8,9 @@
 #
 # The scenarios are cuts, one_way, pause and slow_link; the default is all.
 
-# shellcheck source=tests/integration/lib/lib.sh
 TEST_TIMEOUT=${TEST_TIMEOUT:-300}
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/net_lib.sh
 . "$(dirname "$0")/../lib/net_lib.sh"
 
 need_fuse

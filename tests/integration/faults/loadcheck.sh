@@ -4,7 +4,6 @@
 # accept every valid outcome. The test needs no node, because a local directory
 # behaves correctly.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 LOADCHECK=$TOOLS/loadcheck

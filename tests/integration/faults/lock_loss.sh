@@ -4,9 +4,7 @@
 # than its session timeout. Waiters must then get the lock, and the old holder's
 # writes must be refused. Without a quorum, no wait may last for ever.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

@@ -4,7 +4,6 @@
 # Both the daemon and huffctl must exit with status 4 and name the file, and
 # nothing may be mounted.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

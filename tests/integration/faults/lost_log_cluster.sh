@@ -3,9 +3,7 @@
 # Removes the end of the log on one of the two nodes that hold the last writes.
 # That node must not form a quorum with the third, which would spread the loss.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

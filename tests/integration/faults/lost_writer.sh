@@ -4,9 +4,7 @@
 # nothing. The leader must go on reading if it knew of that voter's state, and
 # otherwise explain the failure.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

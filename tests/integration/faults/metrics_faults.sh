@@ -4,11 +4,8 @@
 # loop hangs, that faults move their counters, and that the HTTP server works in
 # the background.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/metrics_lib.sh
 . "$(dirname "$0")/../lib/metrics_lib.sh"
 
 need_fuse

@@ -5,17 +5,11 @@
 #
 # Usage: mirror_ssh.sh [SEED [OPTION...]]      OPTION: for the nodes
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/background_lib.sh
 . "$(dirname "$0")/../lib/background_lib.sh"
-# shellcheck source=tests/integration/lib/mirror_lib.sh
 . "$(dirname "$0")/../lib/mirror_lib.sh"
-# shellcheck source=tests/integration/lib/random_lib.sh
 . "$(dirname "$0")/../lib/random_lib.sh"
-# shellcheck source=tests/integration/lib/net_lib.sh
 . "$(dirname "$0")/../lib/net_lib.sh"
 
 need_fuse

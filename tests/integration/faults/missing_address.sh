@@ -5,13 +5,9 @@
 #
 # Usage: missing_address.sh [ipv6]
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/net_lib.sh
 . "$(dirname "$0")/../lib/net_lib.sh"
-# shellcheck source=tests/integration/lib/keeper_lib.sh
 . "$(dirname "$0")/../lib/keeper_lib.sh"
 
 need_fuse

@@ -5,9 +5,7 @@
 # wrong cluster. The node must drop these connections without disturbing the
 # cluster, using much memory or flooding its log.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

@@ -4,11 +4,8 @@
 # port, one whose name has moved with it, and the only member. Node 2 listens on a
 # wildcard.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/net_lib.sh
 . "$(dirname "$0")/../lib/net_lib.sh"
 
 need_fuse

@@ -6,9 +6,7 @@
 #
 # Usage: recover_killed.sh [SYSTEM_CALL...]   With arguments, only SIGKILL is used.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/backup_lib.sh
 . "$(dirname "$0")/../lib/backup_lib.sh"
 
 need_fuse

@@ -3,11 +3,8 @@
 # Checks that revert and undo lose nothing of what they are to restore, on a
 # disk that is two thirds full and holds TMPDIR, and in a history with gaps.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/history_lib.sh
 . "$(dirname "$0")/../lib/history_lib.sh"
 
 need_fuse

@@ -3,7 +3,6 @@
 # Puts the data directory on ramfs, which reports a size of zero. The node must
 # not treat it as a full disk.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

@@ -5,13 +5,9 @@
 #
 # Usage: slow_link.sh member|witness plain|tls
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/net_lib.sh
 . "$(dirname "$0")/../lib/net_lib.sh"
-# shellcheck source=tests/integration/lib/slow_link_lib.sh
 . "$(dirname "$0")/../lib/slow_link_lib.sh"
 
 need_fuse

@@ -3,9 +3,7 @@
 # Checks that deleted data does not take the space that writes need on a small
 # disk, although it is less than COMPACTION_REMOVED_BYTES_MIN allows.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

@@ -5,11 +5,8 @@
 #
 # Usage: small_member.sh [COMMIT]    only: a member of that release joins
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/release_lib.sh
 . "$(dirname "$0")/../lib/release_lib.sh"
 
 need_fuse

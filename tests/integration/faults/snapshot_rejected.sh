@@ -3,9 +3,7 @@
 # Checks that .health reports a node that rejects one snapshot after another,
 # and that the problem ends with its cause.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

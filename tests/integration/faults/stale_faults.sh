@@ -3,9 +3,7 @@
 # Tests .stale/ and .snapshot while a program writes, after kill -9 at a random
 # moment, on a removed node, and with a corrupt database.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

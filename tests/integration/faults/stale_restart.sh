@@ -4,9 +4,7 @@
 # down, on a nearly full disk, and with a database that is corrupt or belongs
 # to another log. Also tests reads that span the install of a snapshot.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

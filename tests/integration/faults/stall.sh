@@ -4,9 +4,7 @@
 # must all end within about one request timeout. .health must name the cause on
 # every node that cannot serve, and the nodes must recover by themselves.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

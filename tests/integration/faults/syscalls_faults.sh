@@ -7,9 +7,7 @@
 # Usage: syscalls_faults.sh [KILLS]
 #   KILLS  how often to kill a daemon that is invalidating pages (default: 5)
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

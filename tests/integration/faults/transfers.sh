@@ -17,16 +17,12 @@
 
 ROUNDS=${1:-12}
 TEST_TIMEOUT=${TEST_TIMEOUT:-$((ROUNDS * 20 + 300))}
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/random_lib.sh
 . "$(dirname "$0")/../lib/random_lib.sh"
 
 need_fuse
 if [ "$ROUNDS" -gt 1 ]; then
-	# shellcheck source=tests/integration/lib/net_lib.sh
 	. "$(dirname "$0")/../lib/net_lib.sh"
 	need_net 3
 	NODE_OPTIONS="--request-timeout 3s --insecure"

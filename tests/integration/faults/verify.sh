@@ -7,7 +7,6 @@
 #   MUTATION  flip, zero, cut, empty, remove, append, old (an earlier copy) or
 #             foreign (from another cluster); the default is all
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

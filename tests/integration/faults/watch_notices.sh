@@ -3,13 +3,9 @@
 # Tests the notices of .watch after a leader change, a partition, a snapshot, a
 # removal and a recovery. Also tests its delay and the cost of many watchers.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/net_lib.sh
 . "$(dirname "$0")/../lib/net_lib.sh"
-# shellcheck source=tests/integration/lib/watch_lib.sh
 . "$(dirname "$0")/../lib/watch_lib.sh"
 
 need_fuse

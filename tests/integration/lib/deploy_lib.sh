@@ -8,7 +8,6 @@ need_fuse
 [ "$(id -u)" = 0 ] || skip_all "a deployment needs root"
 [ "$PPID" = 1 ] || skip_all "it changes /etc, so it needs isolated.sh"
 
-# shellcheck source=tests/integration/lib/background_lib.sh
 . "$(dirname "$0")/../lib/background_lib.sh"
 
 umask 022

@@ -11,7 +11,6 @@ command -v systemd-nspawn >/dev/null || skip_all "systemd-nspawn is not installe
 
 DEBIAN=none
 SOURCE=$(cd "$(dirname "$0")/../../.." && pwd)
-# shellcheck source=tests/package/machine_lib.sh
 . "$SOURCE/tests/package/machine_lib.sh"
 
 MACHINES="one two three four"

@@ -4,7 +4,6 @@
 # request for every lookup. With it the kernel answers from its cache, and
 # programs still see their own changes as they would on ext4.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

@@ -17,9 +17,7 @@ NODES=${5:-1}
 # A tenth of the sequences always runs, even if that exceeds SECONDS.
 TEST_TIMEOUT=${TEST_TIMEOUT:-$((SECONDS_MAX * 2 + 200))}
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

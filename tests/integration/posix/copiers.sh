@@ -6,9 +6,7 @@
 # Usage: copiers.sh        a program of the test's own, step by step
 #        copiers.sh DIR    the cat and cp in DIR, during overwrites
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

@@ -3,7 +3,6 @@
 # Tests creating, reading, changing, listing and removing files and directories
 # on one node, including empty and binary values and unusual names.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

@@ -7,9 +7,7 @@
 #   timed  uses two nodes with -o cache,inotify and 16,000 levels, and bounds
 #          the time of writes and locks
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

@@ -4,7 +4,6 @@
 # the right error, that .error explains it, and that a change reported as not
 # applied has no effect.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

@@ -4,7 +4,6 @@
 # new file open and unwritten. Before Linux 6.1.189 and 6.12.111, reading /proc
 # of such a program blocks until the daemon has answered its FLUSH.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

@@ -6,9 +6,7 @@
 # Node 1 can inspect its callers, and is also mounted below /dev. Node 2 has its
 # own pid namespace and the /proc of the outer one. Node 3 lacks CAP_SYS_PTRACE.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

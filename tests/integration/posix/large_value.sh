@@ -5,7 +5,6 @@
 #
 # Usage: large_value.sh [MEBIBYTES]
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

@@ -7,9 +7,7 @@
 # Usage: mmap.sh [NODES]
 #   NODES  3 (the default) or 1, in which case both mounts are the same
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

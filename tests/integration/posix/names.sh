@@ -8,9 +8,7 @@
 #
 # ORDINARY=true runs the same cases on a local file system.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/posix_lib.sh
 . "$(dirname "$0")/../lib/posix_lib.sh"
 
 need_fuse

@@ -4,9 +4,7 @@
 # programs on the same machine must find the file meanwhile, and creation must
 # also be deferred right after quorum returns.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

@@ -3,7 +3,6 @@
 # Tests orphan inodes on one node. A file that is removed while open stays
 # usable through its descriptors, and its space is freed after the last close.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

@@ -3,7 +3,6 @@
 # Tests rename(2) of files and directories on one node: it is atomic, takes one
 # log entry and survives a crash.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse

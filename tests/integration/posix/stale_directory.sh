@@ -4,11 +4,8 @@
 # a second node removes that name. Checks that the moved directory stays usable
 # on the second node. The cases are in lib/stale_directory.py.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-# shellcheck source=tests/integration/lib/cache_lib.sh
 . "$(dirname "$0")/../lib/cache_lib.sh"
 
 SLOWREPLY=$WORK/slowreply

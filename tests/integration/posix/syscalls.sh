@@ -4,9 +4,7 @@
 # copy_file_range, sendfile, mappings, file handles, and SQLite's WAL mode. The
 # cases are the test_ functions of lib/syscalls.py.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

@@ -9,10 +9,8 @@
 #   LENGTH  short (the default) or long, which runs all of Python's tests,
 #           builds the whole project and runs each stress test for a minute
 
-# shellcheck source=tests/integration/lib/lib.sh
 TEST_TIMEOUT=${TEST_TIMEOUT:-3600}
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

@@ -14,9 +14,7 @@
 # inspect its callers with "pid" (it has its own pid namespace) or with "ptrace"
 # (it lacks CAP_SYS_PTRACE).
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse

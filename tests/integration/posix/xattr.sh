@@ -3,9 +3,7 @@
 # Checks that extended attributes behave as on other file systems, survive a
 # crash, and are preserved by cp and rsync.
 
-# shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
-# shellcheck source=tests/integration/lib/xattr_lib.sh
 . "$(dirname "$0")/../lib/xattr_lib.sh"
 
 need_fuse

@@ -9,9 +9,8 @@
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 . "$(dirname "$0")/../lib/deploy_lib.sh"
 
-as_nobody() {
-	cp "$HUFFCTL" "$WORK/huffctl" &&
-		limit setpriv --reuid 65534 --regid 65534 --clear-groups "$WORK/huffctl" "$@"
+ctl_as_nobody() {
+	cp "$HUFFCTL" "$WORK/huffctl" && as_nobody "$WORK/huffctl" "$@"
 }
 
 adding() {
@@ -301,8 +300,8 @@ refusals() {
 	refused "other than root" "$SRC" "$WORK/open/copy"
 	refused "one of your directories" "$WORK/m1" "$WORK/copy"
 	refused "is not inside" "$DIR" "$WORK/copy"
-	check "an ordinary user cannot deploy" exits_with 77 "only root" as_nobody deploy add "$SRC" "$DIR"
-	check "an ordinary user cannot read reports" exits_with 77 "only root" as_nobody deploy status "$WORK/m1"
+	check "an ordinary user cannot deploy" exits_with 77 "only root" ctl_as_nobody deploy add "$SRC" "$DIR"
+	check "an ordinary user cannot read reports" exits_with 77 "only root" ctl_as_nobody deploy status "$WORK/m1"
 	must "a user owns the reports" limit chown 65534 "$WORK/m1/.huffctl-deploy"
 	check "status distrusts reports that a user can write" exits_with 1 "may be false" state
 	must "the reports are deleted" limit rm -r "$WORK/m1/.huffctl-deploy"

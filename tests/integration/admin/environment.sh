@@ -30,7 +30,7 @@ start_on_fifo() {
 	wait_for_state leader
 }
 
-has_logged() {
+was_drained() {
 	grep -aq -- "$1" "$WORK/drained.log"
 }
 
@@ -45,9 +45,9 @@ check "the node serves" write v2
 cat <&7 >"$WORK/drained.log" &
 reader=$!
 track_pid "$reader"
-check "a late reader gets the earlier lines" poll has_logged " info mounted "
+check "a late reader gets the earlier lines" poll was_drained " info mounted "
 check "the node stops" stop_node
-check "the last line arrives" poll has_logged " info stopped exit-status=0"
+check "the last line arrives" poll was_drained " info stopped exit-status=0"
 kill "$reader"
 wait "$reader" 2>/dev/null
 untrack_pid "$reader"

@@ -8,10 +8,6 @@
 need_fuse
 DB=$DATA/db-1
 
-ctl() {
-	timeout -k 1 60 "$HUFFCTL" "$@"
-}
-
 check "help" is "Usage: huffctl COMMAND [OPTION...]" \
 	in_shell sh '"$1" --help | head -n 1' "$HUFFCTL"
 check "version" in_shell sh '"$1" --version | grep -q "^huffctl [0-9]"' \

@@ -19,10 +19,6 @@ M2=$WORK/m2
 chmod 755 "$WORK"
 cp "$HUFFCTL" "$WORK"
 
-ctl() {
-	limit "$HUFFCTL" "$@" --mount "$M2"
-}
-
 user_ctl() {
 	limit setpriv --reuid 65534 --regid 65534 --clear-groups \
 		"$WORK/huffctl" "$@" --mount "$M2"
@@ -36,9 +32,9 @@ revision_of() {
 gets_bytes() {
 	head -c "$1" /dev/urandom >"$WORK/bytes" &&
 		limit cp "$WORK/bytes" "$M1/bytes" &&
-		ctl get bytes 2>"$WORK/revision" | cmp - "$WORK/bytes" &&
+		ctl_on 2 get bytes 2>"$WORK/revision" | cmp - "$WORK/bytes" &&
 		holds "$WORK/revision" "revision $(revision_of bytes)" &&
-		ctl get bytes --json | python3 -c 'import base64, json, sys
+		ctl_on 2 get bytes --json | python3 -c 'import base64, json, sys
 j = json.load(sys.stdin)
 sys.stdout.buffer.write(j["value"].encode() if "value" in j
                         else base64.b64decode(j["value_base64"]))' |
@@ -49,7 +45,7 @@ sys.stdout.buffer.write(j["value"].encode() if "value" in j
 json_has() {
 	name=$(printf %b "$1")
 	in_shell sh 'printf %b "$2" >"$1"' "$M1/$name" "$2" &&
-		is "{\"revision\":$(revision_of "$name"),$3}" ctl get "$name" --json
+		is "{\"revision\":$(revision_of "$name"),$3}" ctl_on 2 get "$name" --json
 }
 
 # increment MOUNT N: adds 1 to the counter N times, and creates it if necessary.
@@ -108,9 +104,9 @@ check "text stays text in JSON" json_has 'a\033' '"\0177\033\0303\0251\n' \
 	'"path":"a\u001B","value":"\"\u007F\u001B\u00E9\n"'
 check "other bytes become base64" json_has '\0377' 'a\0' \
 	'"path_base64":"/w==","value_base64":"YQA="'
-check "a missing file" exits_with 1 '"no/key": no such file' ctl get no/key
+check "a missing file" exits_with 1 '"no/key": no such file' ctl_on 2 get no/key
 check "has the revision 0" exits_with 1 '{"revision":0,"path":"no/key"}' \
-	ctl get no/key --json
+	ctl_on 2 get no/key --json
 
 check "more files are created" in_shell sh 'cd "$1" && mkdir d && echo v >d/key &&
 	ln -s d link && mkfifo fifo && truncate -s 65M huge &&
@@ -118,19 +114,19 @@ check "more files are created" in_shell sh 'cd "$1" && mkdir d && echo v >d/key 
 check "any user may get a file" is v user_ctl get d/key
 check "get refuses a file that the user may not read" exits_with 77 "may not read" user_ctl get secret
 check "an absolute path selects its mount" is v limit "$HUFFCTL" get "$M1/d/key"
-check "a directory is refused" exits_with 1 "not a regular file" ctl get d
-check "get refuses a FIFO" exits_with 1 "not a regular file" ctl get fifo
-check "get refuses a symbolic link" exits_with 1 "symbolic link" ctl get link
-check "get refuses a path through a symbolic link" exits_with 1 "symbolic link" ctl get link/key
-check "get refuses a control file" exits_with 1 "no revision" ctl get .watch
-check "get refuses a huge value in JSON" exits_with 1 "above 64 MiB" ctl get huge --json
+check "a directory is refused" exits_with 1 "not a regular file" ctl_on 2 get d
+check "get refuses a FIFO" exits_with 1 "not a regular file" ctl_on 2 get fifo
+check "get refuses a symbolic link" exits_with 1 "symbolic link" ctl_on 2 get link
+check "get refuses a path through a symbolic link" exits_with 1 "symbolic link" ctl_on 2 get link/key
+check "get refuses a control file" exits_with 1 "no revision" ctl_on 2 get .watch
+check "get refuses a huge value in JSON" exits_with 1 "above 64 MiB" ctl_on 2 get huge --json
 check "lost output is a failure" exits_with 1 "No space left" \
 	in_shell sh '"$1" get "$2" >/dev/full' "$HUFFCTL" "$M2/bytes"
 check "standard input may be closed" is v \
 	in_shell sh '"$1" get "$2" <&-' "$HUFFCTL" "$M2/d/key"
 check "a cached directory is replaced" in_shell sh \
 	'cd "$1" && mv d old && mkdir d && echo w >d/key' "$M1"
-check "get has the new file" is w ctl get d/key
+check "get has the new file" is w ctl_on 2 get d/key
 
 check "no increment is lost" counts_on_both $((ROUNDS / 2))
 check "value and revision agree during writes" races write
@@ -139,7 +135,7 @@ check "value and revision agree during renames" races rename
 # ---- locks ------------------------------------------------------------
 
 locks_are() {
-	ctl locks | tr -s ' ' | cut -d ' ' -f 1-5,7- >"$WORK/locks" &&
+	ctl_on 2 locks | tr -s ' ' | cut -d ' ' -f 1-5,7- >"$WORK/locks" &&
 		is "$1" sed 1d "$WORK/locks"
 }
 
@@ -159,7 +155,7 @@ waits shared flock all n2 0 z'
 check "other users see inodes" exits_with 0 \
 	"(inode $(limit stat -c %i "$M1/z"))" user_ctl locks
 check "--json prints .locks" is "$(limit python3 -m json.tool "$M2/.locks")" \
-	eval 'ctl locks --json | python3 -m json.tool'
+	eval 'ctl_on 2 locks --json | python3 -m json.tool'
 check "the holders end" eval 'ends_on holder TERM 143 && ends_on range TERM 143'
 check "the waiter gets the lock" exits waiter 0
 

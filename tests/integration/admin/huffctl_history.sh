@@ -10,10 +10,6 @@ need_fuse
 AS_USER="setpriv --reuid 65534 --regid 65534 --clear-groups"
 chmod 755 "$WORK"
 
-ctl() {
-	limit "$HUFFCTL" --mount "$MNT" "$@"
-}
-
 revision() {
 	limit cat "$MNT/.revision"
 }
@@ -28,7 +24,7 @@ step() {
 
 # logged ARGUMENT...: prints the log of the last step from the operation on.
 logged() {
-	ctl log --since "$BEFORE" "$@" >"$WORK/log" &&
+	ctl_here log --since "$BEFORE" "$@" >"$WORK/log" &&
 		sed -E 's/^[0-9]+  ([^ ]+ +){3}([a-z]+) +/\2 /' "$WORK/log"
 }
 
@@ -41,7 +37,7 @@ logs() {
 json() {
 	expression=$1
 	shift
-	ctl log --json "$@" | python3 -c 'import json, sys
+	ctl_here log --json "$@" | python3 -c 'import json, sys
 for line in sys.stdin:
     print(*eval(f"[{sys.argv[1]}]", json.loads(line)))' "$expression"
 }
@@ -126,7 +122,7 @@ check "a file that replaces a socket has one" logs 'mv plain sock' \
 @@ -0,0 +1 @@
 +1" -p
 check "a mistyped path is pointed out" exits_with 0 '"typo" does not exist' \
-	ctl log typo
+	ctl_here log typo
 check "an unchanged path gets no warning" is "" in_shell sh \
 	'"$1" log --since now "$2" 2>&1' "$HUFFCTL" "$MNT/app"
 check "-p needs diff" exits_with 1 "needs the program diff" \
@@ -144,31 +140,31 @@ for when in 1h 1w "2 hours ago" yesterday "yesterday 9:30"; do
 	check "--since takes \"$when\"" is late json path --since "$when" -n 1
 done
 check "a time that lies ahead is pointed out" exits_with 0 "in the future" \
-	ctl log --since 2200-01-01
+	ctl_here log --since 2200-01-01
 for command in log "undo app"; do
 	# shellcheck disable=SC2086 # A list of words.
 	check "$command --since refuses a revision that lies ahead" exits_with 2 \
-		"write a date as 2026-12-26" ctl $command --since 20261230
+		"write a date as 2026-12-26" ctl_here $command --since 20261230
 done
 check "--until points out a revision that lies ahead" exits_with 0 \
-	"write a date as 2026-12-26" ctl log --until 20261230
+	"write a date as 2026-12-26" ctl_here log --until 20261230
 for zone in " UTC" " +0000" " Z" GMT; do
 	check "--since takes a time that ends in \"$zone\"" is late json path -n 1 \
 		--since "2001-02-03 04:05:06$zone"
 done
 step 'mkdir .rev/yesterday'
-check "a point hides a time" is "" ctl log --since yesterday
+check "a point hides a time" is "" ctl_here log --since yesterday
 step 'rmdir .rev/yesterday'
 check "a local time needs its zone" exits_with 2 "time zone Nowhere/Missing" \
 	limit env TZ=Nowhere/Missing "$HUFFCTL" log --since 0:00 "$MNT"
 for command in "log --since" "revert app --yes --to" "history forget --before"; do
 	# shellcheck disable=SC2086 # A list of words.
-	check "$command refuses 1M" exits_with 2 "minutes or months" ctl $command 1M
+	check "$command refuses 1M" exits_with 2 "minutes or months" ctl_here $command 1M
 done
 for when in 2026-02-30 24:00 5x a/b .. ""; do
-	check "--since refuses \"$when\"" exits_with 2 "is not a revision" ctl log --since "$when"
+	check "--since refuses \"$when\"" exits_with 2 "is not a revision" ctl_here log --since "$when"
 done
-check "control files have no log" exits_with 2 "no history" ctl log .rev/1
+check "control files have no log" exits_with 2 "no history" ctl_here log .rev/1
 for command in log "revert app --to 1 --yes" "history forget --before now"; do
 	# shellcheck disable=SC2086 # Lists of words.
 	check "a user cannot run $command" exits_with 77 "only root" \
@@ -179,7 +175,7 @@ done
 
 # reverts SCRIPT PATH: expects a revert of PATH to undo the script.
 reverts() {
-	step "$1" && ctl revert "$MNT/$2" --to "$BEFORE" --yes &&
+	step "$1" && ctl_here revert "$MNT/$2" --to "$BEFORE" --yes &&
 		trees same "$MNT/.rev/$BEFORE/$2" "$MNT/$2"
 }
 
@@ -194,7 +190,7 @@ trees many "$WORK/many" 1000
 check "1,000 files are imported" import "$WORK/many" "$MNT/many"
 check "one command undoes rm -rf" reverts 'rm -rf many' many
 check "they are all back" limit diff -r "$WORK/many" "$MNT/many"
-check "what did not exist is removed" ctl revert many --to point --yes
+check "what did not exist is removed" ctl_here revert many --to point --yes
 check "with its directory" not limit test -e "$MNT/many"
 
 check "a tree has all kinds of files" step 'mkdir -p -m 700 top/d/sub; cd top
@@ -208,9 +204,9 @@ check "with trusted attributes" is "trusted.a=\"2\"
 trusted.a=\"2\"" in_shell sh \
 	'cd "$1" && getfattr -h -d -m trusted f link | grep ^trusted' "$MNT/top/d"
 check "a second revert changes nothing" changes_nothing exits_with 0 \
-	"Nothing to change" ctl revert top/d --to "$BEFORE"
+	"Nothing to change" ctl_here revert top/d --to "$BEFORE"
 check "a mistyped path is an error" changes_nothing exits_with 1 \
-	"no such file, now or" ctl revert top/typo --to "$BEFORE"
+	"no such file, now or" ctl_here revert top/typo --to "$BEFORE"
 check "a file is reverted" reverts 'echo 2 >top/d/big' top/d/big
 check "a symbolic link is reverted" reverts 'ln -sf other top/d/link' top/d/link
 check "a file that became a directory" reverts 'rm late; mkdir -p late/x' late
@@ -222,12 +218,12 @@ check "a parent that exists stays as it is" reverts 'chmod 700 top; rm top/d/big
 check "with its new mode" is 700 limit stat -c %a "$MNT/top"
 check "a link in the past is not followed" step 'rm link; mkdir -p link/etc'
 check "a path through a past link counts as missing" is "delete link/etc" \
-	ctl revert link/etc --to "$BEFORE" --dry-run
+	ctl_here revert link/etc --to "$BEFORE" --dry-run
 step 'ln -s app current'
 for path in current/ current/. current/f; do
 	check "$path leads through a link" refused 1 "links are not followed" \
-		ctl revert "$path" --to "$BEFORE" --yes
-	check "log points out the link in $path" exits_with 0 "links are not followed" ctl log "$path"
+		ctl_here revert "$path" --to "$BEFORE" --yes
+	check "log points out the link in $path" exits_with 0 "links are not followed" ctl_here log "$path"
 done
 check "the root is reverted" reverts 'rm -r app; echo 1 >new; chmod 775 .' .
 
@@ -241,28 +237,28 @@ check "some files expire" step 'mkdir reg; cd reg; touch dead live kept
 step 'cd reg; rm dead; echo 1 >live; touch young
 	setfattr -n user.huffleraft.ttl -v 1h young kept'
 check "a revert says that it leaves them alone" exits_with 0 "left alone" \
-	ctl revert reg --to "$BEFORE" --yes
+	ctl_here revert reg --to "$BEFORE" --yes
 check "a revert leaves expiring files alone" is "kept live young 1" \
 	in_shell sh 'cd "$1" && echo * "$(cat live)"' "$MNT/reg"
 check "a TTL that was added since is removed" not \
 	limit getfattr -n user.huffleraft.ttl "$MNT/reg/kept"
-check "such a file can be named" ctl revert reg/dead --to "$BEFORE" --yes
+check "such a file can be named" ctl_here revert reg/dead --to "$BEFORE" --yes
 check "an expiring file returns if revert names it" limit test -f "$MNT/reg/dead"
 step 'rm reg/live; echo permanent >reg/live'
 check "a file that has lost its TTL is not removed" is "attrib reg
-modify reg/live" ctl revert reg --to "$BEFORE" --dry-run
+modify reg/live" ctl_here revert reg --to "$BEFORE" --dry-run
 
 step 'echo new >app/f'
 check "--dry-run lists the changes" changes_nothing is "modify app/f" \
-	ctl revert app --to "$BEFORE" --dry-run
+	ctl_here revert app --to "$BEFORE" --dry-run
 check "without a terminal, --yes is needed" refused 2 "use --yes" \
-	ctl revert app --to "$BEFORE" </dev/null
+	ctl_here revert app --to "$BEFORE" </dev/null
 check "the answer no changes nothing" refused 1 cancelled \
 	answer n revert app --to "$BEFORE"
 check "yes applies the list, and tells how to undo that" exits_with 0 \
 	"huffctl undo $MNT/app $((AFTER + 1))" answer y revert app --to "$BEFORE"
 check "the file is old" holds "$MNT/app/f" 10
-check "the revert is undone" ctl revert app --to "$AFTER" --yes
+check "the revert is undone" ctl_here revert app --to "$AFTER" --yes
 check "the file is new" holds "$MNT/app/f" new
 
 # interfere SCRIPT ANSWER...: runs the script while a revert of app asks.
@@ -303,42 +299,42 @@ step 'mkdir db; sqlite3 db/wal "pragma journal_mode = wal; create table t (x)" \
 	".system cat .revision >db/revision" >/dev/null'
 BEFORE=$(limit cat "$MNT/db/revision")
 check "a database does not return without its live WAL" \
-	refused 1 '"db/wal-wal" holds a part' ctl revert db/wal --to "$BEFORE" --yes
-check "a revert of its directory restores both" ctl revert db --to "$BEFORE" --yes
+	refused 1 '"db/wal-wal" holds a part' ctl_here revert db/wal --to "$BEFORE" --yes
+check "a revert of its directory restores both" ctl_here revert db --to "$BEFORE" --yes
 check "the reverted database is whole" is t limit sqlite3 "$MNT/db/wal" .tables
 step 'sqlite3 db/idle "pragma journal_mode = persist; create table t (x)" >/dev/null'
 check "a journal that is not live is no obstacle" reverts \
 	'sqlite3 db/idle "pragma journal_mode = persist; drop table t"' db/idle
 step 'sqlite3 db/idle "create table u (x)"; echo hot >db/idle-journal'
 check "a database is not put beside a live journal" refused 1 db/idle-journal \
-	ctl revert db/idle --to "$BEFORE" --yes
+	ctl_here revert db/idle --to "$BEFORE" --yes
 
 step 'rm -rf current/*'
 check "a revert of a link names its target" exits_with 0 'name its target "app"' \
-	ctl revert current --to "$BEFORE" --yes
-check "a revert of the link's target restores the files" ctl revert app --to "$BEFORE" --yes
+	ctl_here revert current --to "$BEFORE" --yes
+check "a revert of the link's target restores the files" ctl_here revert app --to "$BEFORE" --yes
 
 has_passed() {
 	[ "$(date +%s)" -gt "$(date -d "$1" +%s)" ]
 }
 step 'echo timed >app/f'
-second=$(ctl log -n 1 | cut -d ' ' -f 3)
+second=$(ctl_here log -n 1 | cut -d ' ' -f 3)
 poll has_passed "$second"
 check "a time from the log is said to precede its change" exits_with 0 \
-	"to keep them, use --to $AFTER" ctl revert "$MNT" --to "$second" --dry-run
+	"to keep them, use --to $AFTER" ctl_here revert "$MNT" --to "$second" --dry-run
 check "a time before the cluster began is explained" refused 1 "cluster is younger" \
-	ctl revert app --to 10d --yes
+	ctl_here revert app --to 10d --yes
 
-check "--to is needed" refused 2 "--to is missing" ctl revert app --yes
+check "--to is needed" refused 2 "--to is missing" ctl_here revert app --yes
 check "a point must exist" refused 1 'no point is named "typo"' \
-	ctl revert app --to typo --yes
-check "revert refuses a future revision" refused 1 "future" ctl revert app --to 999999 --yes
+	ctl_here revert app --to typo --yes
+check "revert refuses a future revision" refused 1 "future" ctl_here revert app --to 999999 --yes
 
 # ---- history forget -------------------------------------------------------
 
 check "an older point stops forget" exits_with 1 ".rev/point is older" \
-	ctl history forget --before now
-check "unless it is the oldest tree to keep" ctl history forget --before point
+	ctl_here history forget --before now
+check "unless it is the oldest tree to keep" ctl_here history forget --before point
 check "the point at the oldest kept tree remains" limit test -d "$MNT/.rev/point/app"
 step 'rmdir .rev/point; echo secret >key; rm key'
 check "the past is forgotten" \
@@ -347,12 +343,12 @@ check "the past is forgotten" \
 check "the daemon logs by whom" poll grep -F \
 	"history-forgotten before=$AFTER outcome=done uid=0 claim=some\\0012one" "$NODE_LOG"
 check "a revert needs it" refused 1 "not kept" \
-	ctl revert key --to $((AFTER - 1)) --yes
-check "the log is empty" is "" ctl log
-check "an empty log says which changes it has" exits_with 0 "changes after revision $AFTER" ctl log
-check "status shows the reach" poll exits_with 0 "(revision $AFTER)" ctl status
+	ctl_here revert key --to $((AFTER - 1)) --yes
+check "the log is empty" is "" ctl_here log
+check "an empty log says which changes it has" exits_with 0 "changes after revision $AFTER" ctl_here log
+check "status shows the reach" poll exits_with 0 "(revision $AFTER)" ctl_here status
 for when in 1 1h; do
-	check "--since $when warns" exits_with 0 "further back" ctl log --since "$when"
+	check "--since $when warns" exits_with 0 "further back" ctl_here log --since "$when"
 done
 check "--since does not warn about a kept revision" is "" in_shell sh \
 	'"$1" log --since "$3" "$2" 2>&1' "$HUFFCTL" "$MNT" "$AFTER"

@@ -9,10 +9,6 @@
 need_fuse
 LOCK=$MNT/app/lock
 
-ctl() {
-	limit "$HUFFCTL" --mount "$MNT" "$@"
-}
-
 change() {
 	in_shell sh "set -e; cd \"\$1\"; $1" "$MNT"
 }
@@ -23,7 +19,7 @@ record() {
 
 # logged ARGUMENT...: prints the operations and paths since $START.
 logged() {
-	ctl log --since "$START" "$@" | awk '{ print $5, $6 }'
+	ctl_here log --since "$START" "$@" | awk '{ print $5, $6 }'
 }
 
 # watched JOB: prints the job's events, without their revisions.
@@ -44,7 +40,7 @@ must "a node has a lock file" set_up
 background job "$HUFFCTL" watch "$MNT/app" -- "$HUFFCTL" lock "$LOCK" -- echo ran
 check "a watcher's command takes the lock" prints job ran
 check "a watcher's command records its exit in the lock" poll is "$((START + 3))" limit cat "$MNT/.revision"
-check "the daemon is reloaded" ctl reload
+check "the daemon is reloaded" ctl_here reload
 check "the next holder does not wait" is "" in_shell sh '"$@" 2>&1' "$HUFFCTL" lock "$LOCK" -- true
 check "log does not list the record" is "" logged
 check "a summary does not list the record" is "" logged --summary
@@ -75,12 +71,12 @@ background holder flock "$LOCK" sh -c 'echo holds; exec sleep 1000'
 check "the lock is held" prints holder holds
 change 'setfattr -n user.huffctl.ended -v new app/lock; echo 3 >app/config'
 check "a revert passes a held lock whose record differs" is "modify app/config" \
-	ctl revert app --to "$START" --yes
+	ctl_here revert app --to "$START" --yes
 change 'echo 4 >app/config'
-check "an import passes a held lock whose record differs" ctl import --delete "$WORK/copy" app
+check "an import passes a held lock whose record differs" ctl_here import --delete "$WORK/copy" app
 check "both leave the record alone" is new record
 change 'chmod 644 app/lock'
 check "a revert stops at a held lock whose mode differs" exits_with 75 "locked app/lock" \
-	ctl revert app --to "$START" --yes
+	ctl_here revert app --to "$START" --yes
 
 finish

@@ -22,10 +22,6 @@ ctl_in() {
 		exec "$HUFFCTL" "$@"' "$WORK/etc" "$@" </dev/null
 }
 
-ctl() {
-	ctl_in / "$@"
-}
-
 # Node 1 is the machine's default node, and node 2 is stopped.
 set_up_both() {
 	mkdir -p "$ETC" && init_node 1 && init_node 2 && stop_daemon "$WORK/n2/node.data" &&
@@ -38,7 +34,7 @@ set_up_both() {
 leave_refuses() {
 	advice=$1
 	shift
-	exits_with 2 "$advice" ctl leave --yes --force "$@" &&
+	exits_with 2 "$advice" ctl_in / leave --yes --force "$@" &&
 		limit ls "$KV/.status" "$ETC/huffleraft.conf" "$WORK/n2/node.data/vote"
 }
 
@@ -46,17 +42,17 @@ must "two nodes are set up" set_up_both
 
 for command in status config reload; do
 	check "$command --config ignores another node on that mount point" \
-		exits_with 2 "does not describe" ctl "$command" --config "$WORK/taken"
+		exits_with 2 "does not describe" ctl_in / "$command" --config "$WORK/taken"
 done
 for command in status doctor reload; do
 	check "$command refuses a --config and --mount of different nodes" \
-		exits_with 2 "does not describe" ctl "$command" --config "$WEB_CONF" --mount "$KV"
+		exits_with 2 "does not describe" ctl_in / "$command" --config "$WEB_CONF" --mount "$KV"
 done
 check "status accepts a --config and --mount of one node" \
-	ctl status --config "$ETC/huffleraft.conf" --mount "$KV"
+	ctl_in / status --config "$ETC/huffleraft.conf" --mount "$KV"
 echo "witness = true" >"$WORK/witness"
 check "reload does not take the default node for a witness" \
-	exits_with 2 "names no data directory" ctl reload --config "$WORK/witness"
+	exits_with 2 "names no data directory" ctl_in / reload --config "$WORK/witness"
 
 check "put refuses in a stopped node's mount point" exits_with 1 "not mounted" ctl_in "$WEB" put key
 check "log refuses in a stopped node's mount point" exits_with 1 "not mounted" ctl_in "$WEB" log
@@ -75,8 +71,8 @@ mv "$WORK/n2/web.conf" "$ETC"
 echo mistake >>"$ETC/huffleraft.conf"
 check "leave asks for --config along with --data-dir" leave_refuses "with --config and --data-dir"
 sed -i /^mistake/d "$ETC/huffleraft.conf"
-check "the stopped node leaves with --config" ctl leave --yes --force --config "$WEB_CONF"
-check "the running node leaves with --mount" ctl leave --yes --force --mount "$KV"
+check "the stopped node leaves with --config" ctl_in / leave --yes --force --config "$WEB_CONF"
+check "the running node leaves with --mount" ctl_in / leave --yes --force --mount "$KV"
 check "both have deleted their data" is "" find "$WORK" -name identity
 
 finish

@@ -9,10 +9,6 @@
 need_fuse
 [ "$(id -u)" = 0 ] || skip_all "only root has a mount table of its own"
 
-ctl() {
-	limit "$HUFFCTL" "$@"
-}
-
 bind() {
 	mkdir "$2" && mount --bind "$1" "$2" && track_mount "$2"
 }
@@ -54,15 +50,14 @@ check "a read-only mount is not reported as a lost quorum" exits_with 1 "mounted
 check "it is unmounted" umount "$WORK/all of it"
 
 # The build directory may be closed to other users.
-as_nobody() {
-	limit setpriv --reuid 65534 --regid 65534 --clear-groups \
-		"$WORK/huffctl" "$@"
+ctl_as_nobody() {
+	as_nobody "$WORK/huffctl" "$@"
 }
 chmod 755 "$WORK" && cp "$HUFFCTL" "$WORK/huffctl"
-check "any user can see the status" exits_with 0 "Leader:  n1" as_nobody status
+check "any user can see the status" exits_with 0 "Leader:  n1" ctl_as_nobody status
 check "another user cannot add a member" exits_with 77 "only root" \
-	as_nobody member add "$(address_of 2)"
-check "another user cannot check the cluster" exits_with 77 "only root" as_nobody check --cluster
+	ctl_as_nobody member add "$(address_of 2)"
+check "another user cannot check the cluster" exits_with 77 "only root" ctl_as_nobody check --cluster
 check "the daemon's user can check the cluster" exits_with 0 "ok: all members" \
 	limit "$HUFFCTL" check --cluster
 

@@ -27,12 +27,8 @@ scene() {
 	RANGE=$((BEFORE + 1))..$LAST
 }
 
-ctl() {
-	limit "$HUFFCTL" --mount "$MNT" "$@"
-}
-
 undo() {
-	ctl undo --yes "$D" "$RANGE" "$@"
+	ctl_here undo --yes "$D" "$RANGE" "$@"
 }
 
 # has TEXT: expects that D holds these directories, and NAME=CONTENTS.
@@ -72,7 +68,7 @@ check "undoing the undo removes the restored files again" has "cert=2 new=1"
 
 scene 'echo 1 >f' 'echo 2 >f; echo 3 >f'
 check "revert does not name undo for one burst" not exits_with 0 "huffctl undo" \
-	ctl revert --dry-run --to "$BEFORE" "$D"
+	ctl_here revert --dry-run --to "$BEFORE" "$D"
 RANGE=$LAST
 check "a single revision is a range" undoes "f=2"
 
@@ -93,8 +89,8 @@ scene 'mkdir d; echo 1 >d/f' 'rm d/f' 'rmdir d; mkdir e; ln -s e d'
 check "nothing returns through a link that replaced its directory" leaves d/f "d e"
 scene 'mkdir -m 750 d d/e; echo 1 >d/e/f; echo 1 >d/g' 'rm -r d'
 check "a typing error restores no parent" refused 1 "no such change" \
-	ctl undo --yes "$D/d/typo" "$RANGE"
-check "one file returns from a removed directory" ctl undo --yes "$D/d/e/f" "$RANGE"
+	ctl_here undo --yes "$D/d/typo" "$RANGE"
+check "one file returns from a removed directory" ctl_here undo --yes "$D/d/e/f" "$RANGE"
 check "only its parents return with that file" has "d d/e d/e/f=1"
 check "those parents have their old mode" is 750 limit stat -c %a "$D/d/e"
 check "the rest of the directory can follow" undoes "d d/e d/e/f=1 d/g=1"
@@ -131,7 +127,7 @@ check "removed hard links return as one file" undo
 check "the restored file has both names" limit test "$D/f" -ef "$D/g"
 scene 'mkdir old; echo 1 >old/f; cp -al old new' 'chmod -R 777 new'
 check "a change that is listed under a link outside PATH is named" \
-	exits_with 8 "left $N/old/f (" ctl undo --yes "$D/new" "$RANGE"
+	exits_with 8 "left $N/old/f (" ctl_here undo --yes "$D/new" "$RANGE"
 check "a PATH above both links undoes that change" undo
 check "the link in the first PATH then has its old mode" is 644 limit stat -c %a "$D/new/f"
 DEEP=$(seq -s / 64)
@@ -150,7 +146,7 @@ DATABASE='printf %512s 1 >db'
 scene : "$DATABASE" 'echo 2 >db-wal'
 check "a new database stays if its WAL has later work" leaves db "db= 1 db-wal=2"
 check "that database also stays if it is PATH" exits_with 8 "left $N/db (" \
-	ctl undo --yes "$D/db" "$RANGE"
+	ctl_here undo --yes "$D/db" "$RANGE"
 scene 'printf %512s 0 >db; echo 1 >f' "$DATABASE; rm f" 'echo 2 >db-wal'
 check "later work in a WAL does not stop the rest of an undo" leaves db "db= 1 db-wal=2 f=1"
 scene "$DATABASE" 'mv db new' 'echo 2 >new-wal'
@@ -185,13 +181,13 @@ check "a file that was renamed back and edited keeps the edit" leaves a "a=2 lin
 scene 'echo 1 >a; echo 2 >b' 'mv a b'
 check "a rename over another file is undone" undoes "a=1 b=2"
 scene 'mkdir d; echo 1 >d/f; echo 1 >g' 'mv d e; rm g'
-check "PATH limits the undo, but a rename has two ends" ctl undo --yes "$D/d" "$RANGE"
+check "PATH limits the undo, but a rename has two ends" ctl_here undo --yes "$D/d" "$RANGE"
 check "a removal outside PATH is not undone" has "d d/f=1"
 scene 'mkdir d; echo 1 >d/b; echo 2 >b' 'echo 1 >a; echo 3 >b; mv a b d'
-check "files that were written outside PATH move back out" ctl undo --yes "$D/d" "$RANGE"
+check "files that were written outside PATH move back out" ctl_here undo --yes "$D/d" "$RANGE"
 check "they keep what was written outside PATH" has "a=1 b=3 d d/b=1"
 scene 'mkdir d; echo 1 >d/a; echo 2 >b' 'mv d/a b'
-ctl undo --yes "$D/d" "$RANGE" 2>"$WORK/said" >/dev/null
+ctl_here undo --yes "$D/d" "$RANGE" 2>"$WORK/said" >/dev/null
 in_shell sh "$(sed -n "s|To undo this, run: huffctl|$HUFFCTL|p" "$WORK/said") --yes" >/dev/null 2>&1
 check "the printed command also undoes what an undo did outside PATH" has "b=1 d"
 scene 'echo 1 >a; echo 2 >c' 'mv a b; mv c a; chmod 600 a; rm b'
@@ -209,7 +205,7 @@ check "an undo of an import ignores the name of its upload" not exits_with 0 .hu
 check "an undo of an import removes the imported files" has ""
 scene 'mkdir d; echo 1 >d/f' 'mv d e'
 check "an undo of a file does not rename its directory" refused 1 "no such change" \
-	ctl undo --yes "$D/d/f" "$RANGE"
+	ctl_here undo --yes "$D/d/f" "$RANGE"
 scene 'echo 1 >f' 'sed -i s/1/2/ f'
 RANGE=$LAST
 check "the revision of a save by rename undoes all of it" undoes "f=1"
@@ -243,18 +239,18 @@ scene 'echo 1 >f' "mv f old; $NOBODY sh -c 'echo 2 >g'; mv g f; rm old"
 check "another user's file that took part in a save returns" undoes "f=1 g=2" --user root
 
 scene 'mkdir "a b"; echo 1 >"a b/f"; echo 1 >"a b/g"; chmod 777 "a b"' "$NOBODY rm -f a\ b/*"
-ctl undo "$D" >"$WORK/said"
+ctl_here undo "$D" >"$WORK/said"
 check "without a range, a burst comes with its command" in_shell sh \
 	"$(sed -n "2s|huffctl|$HUFFCTL|p" "$WORK/said") --yes"
 check "the printed command undoes the burst" has "a b a b/f=1 a b/g=1"
-check "a range without PATH is an error" refused 1 "does not exist" ctl undo "$RANGE"
-check "--yes needs a range" refused 2 "need a RANGE" ctl undo --yes "$D"
+check "a range without PATH is an error" refused 1 "does not exist" ctl_here undo "$RANGE"
+check "--yes needs a range" refused 2 "need a RANGE" ctl_here undo --yes "$D"
 
 # ---- Printed commands -----------------------------------------------------
 
 # paste_all PATH: runs all commands that are listed since BEFORE, newest first.
 paste_all() {
-	ctl undo --since "$BEFORE" "$D/$1" >"$WORK/list" && cat "$WORK/list" &&
+	ctl_here undo --since "$BEFORE" "$D/$1" >"$WORK/list" && cat "$WORK/list" &&
 		in_shell sh "set -e; $(sed -n "s|^ *huffctl|$HUFFCTL --yes|p" "$WORK/list")"
 }
 
@@ -277,18 +273,18 @@ scene 'mkdir -m 750 d; echo 1 >d/f; echo 1 >d/g' 'rm -r d'
 check "the command for a file restores its removed directory" pastes d/f "d d/f=1"
 check "that directory has its old mode" is 750 limit stat -c %a "$D/d"
 scene 'mkdir d' 'echo 1 >d/f' 'rm -r d'
-check "no parent returns unless a file needs it" changes_nothing ctl undo --yes "$D/d/f" "$RANGE"
+check "no parent returns unless a file needs it" changes_nothing ctl_here undo --yes "$D/d/f" "$RANGE"
 scene 'echo 1 >f' 'sed -i s/1/2/ f' "$NOBODY sed -i s/2/3/ f"
 check "two saves by rename are undone newest first" pastes f "f=1"
 scene 'mkdir d; echo 1 >d/f' 'rm d/f' "$NOBODY rmdir d"
 check "rm and a later rmdir are undone newest first" pastes . "d d/f=1"
 scene 'mkdir d; echo 1 >d/f' 'mv d e'
 check "the rename of a parent points to a wider list" exits_with 0 "see: huffctl undo $D" \
-	ctl undo -n 1 "$D/d/f"
+	ctl_here undo -n 1 "$D/d/f"
 scene 'printf %512s 0 >db' "echo 1 >db-journal; $DATABASE; rm db-journal"
 check "a range inside a transaction is refused with a remedy" refused 1 "begin the range at" \
-	ctl undo --yes "$D" $((LAST - 1))
-check "the journal's changes belong to a database that is PATH" ctl undo --yes "$D/db" "$RANGE"
+	ctl_here undo --yes "$D" $((LAST - 1))
+check "the journal's changes belong to a database that is PATH" ctl_here undo --yes "$D/db" "$RANGE"
 check "that database returns without a journal" has "db= 0"
 scene 'echo 1 >f' 'rm f' 'echo new >f; rm f'
 check "a file that stays away comes with a command that restores it" follows anyway "f=1" undo
@@ -297,7 +293,7 @@ check "no revert is offered below a name that a file has taken" not exits_with 8
 check "the file below that name is listed" leaves d/e/f "d=2"
 scene 'echo 1 >f; ln -s f link' 'echo 2 >link'
 check "the list for a symbolic link names its target" exits_with 0 'name its target "f"' \
-	ctl undo "$D/link"
+	ctl_here undo "$D/link"
 check "-n excludes a range" refused 2 "exclude a RANGE" undo -n 1
 
 scene 'echo 1 >log' 'cp log log.1; : >log' 'echo 2 >>log'
@@ -316,7 +312,7 @@ scene 'echo 1 >f' 'mv f g'
 check "the command for a renamed new file gives it its name back" pastes g "f=1"
 scene 'mkdir app; echo 1 >app/f' 'mkdir new; mv app old; mv new app; rm -r old'
 check "a mistake that reaches outside PATH points to a wider list" \
-	exits_with 8 "see: huffctl undo $D" ctl undo --yes "$D/app" "$RANGE"
+	exits_with 8 "see: huffctl undo $D" ctl_here undo --yes "$D/app" "$RANGE"
 scene 'echo 1 >f; echo 1 >.f.swp' 'rm .f.swp'
 check "a swap file that was removed without a save returns" undoes ".f.swp=1 f=1"
 scene 'echo 1 >f; echo 1 >.f.swp' 'echo 2 >f; rm .f.swp'
@@ -356,18 +352,18 @@ scene 'mkdir src; echo 1 >src/f; echo 1 >g' 'rm g'
 "$HUFFCTL" deploy run "$D/src" "$WORK/etc/app" >/dev/null 2>&1 &
 DEPLOYER=$!
 track_pid $DEPLOYER
-must "the deployment reports" poll exits_with 0 " ok" ctl deploy status
+must "the deployment reports" poll exits_with 0 " ok" ctl_here deploy status
 check "the reports of a deployment are in no suggestion" is "    huffctl undo $D/g $LAST --user root --node n1" \
 	in_shell sh "$HUFFCTL undo --since $BEFORE $MNT | sed 1d"
 check "a revert of the root leaves the reports of a deployment alone" \
-	not exits_with 0 .huffctl-deploy ctl revert --dry-run --to "$BEFORE" "$MNT"
+	not exits_with 0 .huffctl-deploy ctl_here revert --dry-run --to "$BEFORE" "$MNT"
 kill $DEPLOYER
 must "the report goes" poll not run 'ls ../.huffctl-deploy/*.report'
 
 # ---- Only the removals ----------------------------------------------------
 
 listed() {
-	ctl undo --since "$BEFORE" "$D"
+	ctl_here undo --since "$BEFORE" "$D"
 }
 
 scene 'echo 1 >old; echo 1 >f' 'echo 2 >new; echo 2 >f; rm old'
@@ -397,7 +393,7 @@ scene 'echo 1 >f' 'mv f g; rm g'
 check "--removed reverses no rename" undoes "g=1" --removed
 scene 'echo 1 >f' 'echo 2 >f'
 check "--removed needs a removal in the range" refused 1 "no such removal" undo --removed
-check "--removed needs a range" refused 2 "need a RANGE" ctl undo --removed "$D"
+check "--removed needs a range" refused 2 "need a RANGE" ctl_here undo --removed "$D"
 COMMIT="echo 0 >db-journal; $DATABASE; rm db-journal"
 scene 'printf %512s 0 >db; echo 1 >f' "$COMMIT; rm f"
 check "--removed does not restore the journal of a commit" undoes "db= 1 f=1" --removed
@@ -495,14 +491,14 @@ check "a file whose old contents are gone is listed" exits_with 8 "left $N/big (
 check "the rest is restored without it" holds "$D/f" 1
 
 check "without a terminal, --yes is needed" refused 2 "use --yes" \
-	ctl undo "$MNT" "$(limit cat "$MNT/.revision")" </dev/null
-check "a reversed range is refused" refused 2 "write 3..5" ctl undo --yes "$D" 5..3
+	ctl_here undo "$MNT" "$(limit cat "$MNT/.revision")" </dev/null
+check "a reversed range is refused" refused 2 "write 3..5" ctl_here undo --yes "$D" 5..3
 for range in 0 x 5.. ..5 3..5x 3...5 1h 99999999999999999999; do
-	check "\"$range\" is no range" refused 2 "is not a revision" ctl undo --yes "$D" "$range"
+	check "\"$range\" is no range" refused 2 "is not a revision" ctl_here undo --yes "$D" "$range"
 done
-check "a range may not end in the future" refused 1 future ctl undo --yes "$D" 2..999999
+check "a range may not end in the future" refused 1 future ctl_here undo --yes "$D" 2..999999
 check "a range without a change of PATH is an error" refused 1 "no such change" \
-	ctl undo --yes "$D/typo" "$RANGE"
+	ctl_here undo --yes "$D/typo" "$RANGE"
 scene 'head -c 3M /dev/urandom >large; seq 1000 >small' 'rm large small'
 for _ in $(seq 16); do
 	in_shell sh 'echo "$2" >"$1/.ctl/hold"' "$MNT" "$LAST" 2>/dev/null
@@ -514,7 +510,7 @@ check "an undo without a hold restores the right contents" limit diff -r "$MNT/.
 
 check "an ordinary user cannot undo" refused 77 "only root" \
 	in_shell sh "$NOBODY $HUFFCTL undo --yes $D $RANGE"
-ctl history forget --before "$LAST"
+ctl_here history forget --before "$LAST"
 check "a range that is not kept is refused" refused 1 "not kept" undo
 
 has_gap() {
@@ -546,7 +542,7 @@ reads_little() {
 		[ "$reads" -gt 0 ] && [ "$reads" -lt 200 ] || return 1
 	done
 }
-must "the history may grow" ctl config set --yes history-bytes 256MiB
+must "the history may grow" ctl_here config set --yes history-bytes 256MiB
 for mistake in 'chmod -R 700 d' 'rm -r d' 'mv d/* .'; do
 	scene 'mkdir d; for i in $(seq 200); do echo 1 >d/$i; done' "$mistake"
 	check "an undo of $mistake takes no quorum read for each file" reads_little

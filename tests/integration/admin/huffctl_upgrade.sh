@@ -15,26 +15,21 @@ need_fuse
 [ "$(id -u)" = 0 ] || skip_all "only root can unpack the fixture"
 select_release "${1:?a commit}"
 
-# ctl ARGUMENT...: runs huffctl on node 1.
-ctl() {
-	limit "$HUFFCTL" "$@" --mount "$WORK/m1"
-}
-
 status_shows() {
-	ctl status >"$WORK/status" && cat "$WORK/status" &&
+	ctl_on 1 status >"$WORK/status" && cat "$WORK/status" &&
 		grep -qE -- "$1" "$WORK/status"
 }
 
 # add I [OPTION]: starts an empty node and adds it.
 add() {
 	launch_node "$1" && node_becomes "$1" unjoined &&
-		ctl member add "$(address_of "$1")" ${2:+"$2"}
+		ctl_on 1 member add "$(address_of "$1")" ${2:+"$2"}
 }
 
 # refuses_events TEXT: expects the commands of cluster version 4 to fail.
 refuses_events() {
 	release_has 4 || {
-		exits_with 5 "$1" ctl watch && exits_with 5 "$1" ctl put key </dev/null
+		exits_with 5 "$1" ctl_on 1 watch && exits_with 5 "$1" ctl_on 1 put key </dev/null
 	}
 }
 
@@ -46,14 +41,14 @@ manage_first_release() {
 	check "status" poll status_shows "^n2 .* leader +0 +- +ok"
 	check "it reminds of this node" status_shows "this node runs 0.1.0"
 	check "it has no learners" exits_with 5 "runs 0.1.0" \
-		ctl member add --learner "$(address_of 9)"
-	check "upgrade finish is refused on a node of 0.1.0" exits_with 5 "runs 0.1.0" ctl upgrade finish
+		ctl_on 1 member add --learner "$(address_of 9)"
+	check "upgrade finish is refused on a node of 0.1.0" exits_with 5 "runs 0.1.0" ctl_on 1 upgrade finish
 }
 
 manage_release() {
 	check "status" poll status_shows "^n2 .* leader +0 +$RELEASE_NAME +ok"
 	check "finishing keeps the release's version" \
-		is "the cluster is at version $RELEASE_VERSION" ctl upgrade finish
+		is "the cluster is at version $RELEASE_VERSION" ctl_on 1 upgrade finish
 }
 
 if [ "${2:-}" = program ]; then
@@ -61,12 +56,12 @@ if [ "${2:-}" = program ]; then
 	HUFFLERAFT=$OLD
 	must "an old cluster starts" start_cluster 1
 	check "member add" eval 'add 2 && add 3'
-	check "member remove" ctl member remove n3
+	check "member remove" ctl_on 1 member remove n3
 	check "n3 stops" eval 'stop_node_of 3 && rm -r "$WORK/d3"'
-	check "leader" poll ctl leader n2
-	check "doctor" exits_with 1 "2 of 2 voters" ctl doctor
+	check "leader" poll ctl_on 1 leader n2
+	check "doctor" exits_with 1 "2 of 2 voters" ctl_on 1 doctor
 	check "the daemon's reason" exits_with 1 ": connection refused" \
-		ctl member add "$(address_of 9)"
+		ctl_on 1 member add "$(address_of 9)"
 	check "watch and put name the release" refuses_events "older release"
 	if release_has 2; then
 		manage_release
@@ -78,9 +73,9 @@ if [ "${2:-}" = program ]; then
 	check "status shows the old member's release" poll status_shows "^n2 .* $RELEASE_NAME +ok"
 	finish_unless_older
 	check "status names the old member" poll status_shows "waits for n2 \(old\)"
-	check "n1 leads" poll ctl leader n1
+	check "n1 leads" poll ctl_on 1 leader n1
 	check "the upgrade is refused" exits_with 5 "n2 runs an older release" \
-		ctl upgrade finish
+		ctl_on 1 upgrade finish
 	check "n2 is upgraded" restart 2
 else
 	must "released data opens" start_released_node
@@ -89,31 +84,31 @@ else
 fi
 
 check "status reminds" poll status_shows 'Run "huffctl upgrade finish"'
-check "doctor reminds of upgrade finish" exits_with 1 "huffctl upgrade finish" ctl doctor
+check "doctor reminds of upgrade finish" exits_with 1 "huffctl upgrade finish" ctl_on 1 doctor
 release_has 2 ||
 	check "a learner is refused" exits_with 5 "learners need cluster version 2" \
-		ctl member add --learner "$(address_of 3)"
+		ctl_on 1 member add --learner "$(address_of 3)"
 check "watch and put name the remedy" refuses_events "huffctl upgrade finish"
 check "n3 joins" add 3
 check "n3 stops" stop_node_of 3
 check "status names it" poll status_shows "waits for n3 \(unreachable\)"
 check "the upgrade is refused" exits_with 75 "n3 is not connected" \
-	ctl upgrade finish
-check "n3 is removed" eval 'ctl member remove n3 && rm -r "$WORK/d3"'
-check "upgrade finish" is "the cluster is at version $NEWEST" ctl upgrade finish
+	ctl_on 1 upgrade finish
+check "n3 is removed" eval 'ctl_on 1 member remove n3 && rm -r "$WORK/d3"'
+check "upgrade finish" is "the cluster is at version $NEWEST" ctl_on 1 upgrade finish
 check "status shows the version" status_shows "cluster version $NEWEST\$"
 check "without a reminder" not grep "^Upgrade" "$WORK/status"
-check "finishing again succeeds" ctl upgrade finish
+check "finishing again succeeds" ctl_on 1 upgrade finish
 
 check "member add --learner" exits_with 0 "is now a learner" add 3 --learner
 check "its row" poll status_shows "^n3 .* learner +0 .* ok$"
-check "it cannot lead" exits_with 1 "only a voter can lead" ctl leader n3
+check "it cannot lead" exits_with 1 "only a voter can lead" ctl_on 1 leader n3
 check "a voter cannot be promoted" exits_with 1 "a voter already" \
-	ctl member promote n2
-check "member promote" is "n3 is now a voter" ctl member promote n3
+	ctl_on 1 member promote n2
+check "member promote" is "n3 is now a voter" ctl_on 1 member promote n3
 check "it votes" poll status_shows "3 of 3 voters"
 check "doctor is content" poll \
-	exits_with 0 "the cluster is at version $NEWEST" ctl doctor
+	exits_with 0 "the cluster is at version $NEWEST" ctl_on 1 doctor
 check "all stop" stop_cluster
 
 finish

@@ -8,10 +8,6 @@
 
 need_fuse
 
-ctl() {
-	limit "$HUFFCTL" "$@" --mount "$WORK/m3"
-}
-
 # hold NAME KIND [TYPE]: starts a program on n3 that keeps a lock; its process is $!.
 hold() {
 	python3 "$(dirname "$0")/../lib/locks.py" hold "$WORK/m3/$1" "$2" "${3:-exclusive}" \
@@ -26,7 +22,7 @@ has_lost() {
 
 # lists PATTERN: expects a row of huffctl locks.
 lists() {
-	ctl locks | grep -E "$1"
+	ctl_on 3 locks | grep -E "$1"
 }
 
 daemon() {
@@ -46,16 +42,16 @@ check "its session expires" limit flock "$WORK/m1/job" true
 kill -CONT "$(daemon)"
 check "the metric counts both lost locks" poll has_lost 2
 check "doctor fails, and names the process and the file" \
-	exits_with 1 "process $POSIX has lost its lock on app.db" ctl doctor
+	exits_with 1 "process $POSIX has lost its lock on app.db" ctl_on 3 doctor
 check "locks lists the lost fcntl lock with its type" lists "^lost +shared +fcntl .* $POSIX .* app.db$"
-check "the node reloads" ctl reload
+check "the node reloads" ctl_on 3 reload
 check "a reload keeps the process of a lost lock" lists "^lost +exclusive +flock .* $FLOCK .* job$"
 check "a program takes a lock in the new session" hold new flock
 check "the new lock is listed as held" lists "^holds .* new$"
 check "the new lock does not count as lost" has_lost 2
 kill "$POSIX" "$FLOCK" "$!"
 check "the metric returns to 0 when the programs end" poll has_lost 0
-check "doctor then names no lost lock" not eval 'ctl doctor | grep "lost its lock"'
+check "doctor then names no lost lock" not eval 'ctl_on 3 doctor | grep "lost its lock"'
 check "the nodes stop" stop_cluster
 
 finish

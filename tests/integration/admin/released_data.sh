@@ -16,14 +16,10 @@ need_fuse
 [ "$(id -u)" = 0 ] || skip_all "only root can read all files of the fixture"
 select_release "${1:?a commit}"
 
-ctl() {
-	limit "$HUFFCTL" "$1" --data-dir "$DATA"
-}
-
 # "check" reads the database alone, "verify" reports the log too.
 log_is_ahead_of_database() {
-	in_database=$(ctl check | sed -n 's/.*: entry \([0-9]*\),.*/\1/p')
-	in_log=$(ctl verify | sed -n 's/.*log: entries [0-9]* to \([0-9]*\).*/\1/p')
+	in_database=$(ctl check --data-dir "$DATA" | sed -n 's/.*: entry \([0-9]*\),.*/\1/p')
+	in_log=$(ctl verify --data-dir "$DATA" | sed -n 's/.*log: entries [0-9]* to \([0-9]*\).*/\1/p')
 	[ "$in_log" -gt $((in_database + 20)) ]
 }
 
@@ -40,7 +36,7 @@ has_stale_tree() {
 # Only the applied file tells the learner that its log's entries are committed.
 check_learner_alone() {
 	select_node 5
-	check "huffctl verifies the learner's data" ctl verify
+	check "huffctl verifies the learner's data" ctl verify --data-dir "$DATA"
 	check "its database is behind too" log_is_ahead_of_database
 	launch_node 5 --request-timeout 500ms --election-timeout 500ms \
 		--heartbeat-interval 50ms
@@ -83,7 +79,7 @@ has_stored_settings() {
 must "the fixture is unpacked" unpack_fixture
 ! release_has 2 || check_learner_alone
 select_node 1
-check "huffctl verifies it" ctl verify
+check "huffctl verifies it" ctl verify --data-dir "$DATA"
 check "its log has changes that its database lacks" log_is_ahead_of_database
 must "the node starts" starts
 check "at the release's cluster version" has_version 1 "$RELEASE_VERSION"
@@ -98,8 +94,8 @@ check_old_files logged 1
 check "old files can be changed" limit "$COMPAT/tree.py" change "$MNT/logged"
 check "new files can be created" limit "$COMPAT/tree.py" create "$MNT/new"
 check "the node stops" stop_node_of 1
-check "huffctl verifies the result" ctl verify
-check "the records are consistent" ctl check
+check "huffctl verifies the result" ctl verify --data-dir "$DATA"
+check "the records are consistent" ctl check --data-dir "$DATA"
 
 rm -r "$DATA"
 # Release 0.1.0 has no backups, so 0.2.0 wrote one of that release's fixture.
@@ -114,6 +110,6 @@ check "its upgrade is finished" poll finish_upgrade 1
 ! release_has 6 || check "the backup's stored settings apply" has_stored_settings
 check_old_files flushed 1
 check "the node stops" stop_node_of 1
-check "the records are consistent" ctl check
+check "the records are consistent" ctl check --data-dir "$DATA"
 
 finish

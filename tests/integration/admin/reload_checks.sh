@@ -64,11 +64,10 @@ in_background first '"$1" reload "$2"' "$HUFFCTL" "$NODE_PID"
 check "two more requests overlap with that" reload "$NODE_PID"
 check "both succeed" job_ends first 0
 check "each had its own reload" logged 5 reloading
-as_nobody() {
-	limit setpriv --reuid 65534 --regid 65534 --clear-groups \
-		/proc/self/fd/3 reload "$NODE_PID" 3<"$HUFFCTL"
+reload_as_nobody() {
+	as_nobody /proc/self/fd/3 reload "$NODE_PID" 3<"$HUFFCTL"
 }
-check "another user may not reload" exits_with 77 "only root" as_nobody
+check "another user may not reload" exits_with 77 "only root" reload_as_nobody
 
 # ---- Refusals -----------------------------------------------------------------
 

@@ -79,7 +79,7 @@ rotate_token() {
 		--cluster-token-file ETC/token --accepted-token-file ETC/token.next
 	[ "$FAILED" = 0 ] || finish
 	echo short >"$WORK/etc1/token"
-	check "a broken file is logged" has_logged 1 "credentials-kept.*16 to 4096"
+	check "a broken file is logged" poll has_logged "credentials-kept.*16 to 4096" 1
 	must "the old token works after a broken token file" join_node 5 --cluster-token-file "$WORK/old"
 	check "that node is removed" limit rmdir "$WORK/m1/.join/$(address_of 5)"
 	check "the removed node stops" stop_node_of 5
@@ -90,7 +90,7 @@ rotate_token() {
 	check "all accept it" change "1 2 3" \
 		documented_in "$WORK/new" "Rotate the token" 2
 	check "all drop the old one" rolls_out run_documented "Rotate the token" 4
-	check "its connections have ended" has_logged 1 "no longer accepted"
+	check "its connections have ended" poll has_logged "no longer accepted" 1
 	check "it is rejected" is_rejected --cluster-token-file "$WORK/old"
 	check "no log has a token" not grep -F -e "first secret" \
 		-f "$WORK/etc1/token" "$WORK"/n?.log
@@ -118,7 +118,7 @@ rotate_certificates() {
 	check "all get new certificates" change "1 2 3" issue "$WORK/new"
 	check "all drop the old CA" rolls_out \
 		documented_in "$WORK/new" Certificates 4
-	check "its connections have ended" has_logged 1 "no longer accepted"
+	check "its connections have ended" poll has_logged "no longer accepted" 1
 	check "it is rejected" is_rejected --cert-file "$WORK/old/node.crt" \
 		--key-file "$WORK/old/node.key" --trusted-ca-file "$WORK/new/ca.crt"
 }

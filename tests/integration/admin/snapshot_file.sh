@@ -29,11 +29,6 @@ saves() {
 		limit "$HUFFCTL" snapshot verify "${2:-$OUT}"
 }
 
-# as_nobody OPTION... COMMAND...
-as_nobody() {
-	limit setpriv --reuid 65534 --regid 65534 --clear-groups "$@"
-}
-
 head -c 2500000 /dev/urandom >"$WORK/large"
 must "two nodes start" start_cluster 2
 check "files are written" in_shell sh 'cp "$1" "$2" && echo first >"$2/key"' \

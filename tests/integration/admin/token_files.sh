@@ -23,10 +23,6 @@ fingerprint_of() {
 		sed -n 's/^ok  *token  *the token has the fingerprint //p'
 }
 
-as_nobody() {
-	limit setpriv --reuid 65534 --regid 65534 --clear-groups "$@"
-}
-
 hides_fingerprint() {
 	chmod 755 "$WORK" && install "$HUFFCTL" "$WORK/huffctl" || return 1
 	as_nobody "$WORK/huffctl" doctor --mount "$WORK/m1" >"$WORK/findings" 2>&1

@@ -124,10 +124,6 @@ launch_refused_release() {
 	launch_node "$@" --request-timeout 3s
 }
 
-has_logged() {
-	new_log | grep "$1"
-}
-
 check_finishing() {
 	check "n3 stops" stop_node_of 3
 	check "the upgrade cannot be finished without it" \
@@ -142,7 +138,7 @@ check_finishing() {
 	check "n3 is killed" kill_node_of 3
 	check "it has missed the new version" has_saved_version 3 "$RELEASE_VERSION"
 	launch_refused_release 3
-	check "downgraded, it is refused with a message" poll has_logged "$TOO_OLD"
+	check "downgraded, it is refused with a message" poll new_log_has "$TOO_OLD"
 	check "the downgraded node serves no read" not node_reads 3
 	check "it stops" stop_node_of 3
 	HUFFLERAFT=$NEW
@@ -152,7 +148,7 @@ check_finishing() {
 
 	launch_refused_release 5 --join "$(address_of 1)"
 	check "an empty node of the release is refused with a message" \
-		poll has_logged "join-failed.*Protocol not supported"
+		poll new_log_has "join-failed.*Protocol not supported"
 	check "it stops" stop_node_of 5
 	check "n2 stops" stop_node_of 2
 	select_node 2

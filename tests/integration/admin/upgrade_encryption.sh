@@ -58,8 +58,8 @@ launch_release() {
 
 refuses_release_as_client() {
 	launch_release --join "$(address_of 1)" &&
-		has_logged 1 "connection-refused.*$RELEASE_NAME, which is too old" &&
-		has_logged 4 "join-failed.*Protocol not supported" && stop_node_of 4
+		poll has_logged "connection-refused.*$RELEASE_NAME, which is too old" 1 &&
+		poll has_logged "join-failed.*Protocol not supported" 4 && stop_node_of 4
 }
 
 # The leader, which can be any node, connects to it.
@@ -68,7 +68,7 @@ refuses_to_invite_release() {
 		limit mkdir "$WORK/m1/.join/$(address_of 4)" &&
 		poll grep -q "connection-refused.*$RELEASE_NAME, which is too old" \
 			"$WORK"/n[123].log &&
-		has_logged 4 "$TOO_OLD" && stop_node_of 4
+		poll has_logged "$TOO_OLD" 4 && stop_node_of 4
 }
 
 must "the release is built" build_release
@@ -104,7 +104,7 @@ check "the release cannot be added" refuses_to_invite_release
 # No other node can tell n1 the version.
 check "all stop" stop_cluster
 launch_relayed 1
-check "n1 starts alone" has_logged 1 node-started
+check "n1 starts alone" poll has_logged node-started 1
 check "it still refuses the release" refuses_release_as_client
 launch_relayed 2
 launch_relayed 3

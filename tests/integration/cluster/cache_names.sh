@@ -24,10 +24,6 @@ sees_rename() {
 		poll gone "$1"
 }
 
-has_logged() {
-	grep -q " warning $1 " "$WORK/n2.log"
-}
-
 # ---- Unrelated names ----------------------------------------------------
 
 must "directories are created" limit mkdir -p "$M1/d/cwd" "$M1/d/sub"
@@ -76,7 +72,7 @@ is_gone_for_resident() {
 check "a file is cached in the working directory" cache_new_file e/cwd/hidden
 check "a tmpfs covers the directory" limit mount -t tmpfs tmpfs "$M2/e/cwd"
 check "node 1 renames the file" limit mv "$M1/e/cwd/hidden" "$M1/e/cwd/other"
-check "node 2 reports the stale name" poll has_logged cache-stale
+check "node 2 reports the stale name" poll has_logged " warning cache-stale " 2
 check "other names are still invalidated" sees_rename e/key
 check "the helper created nothing in the tmpfs" is "" limit ls -A "$M2/e/cwd"
 check "the directory is uncovered" poll limit umount "$M2/e/cwd"
@@ -90,7 +86,7 @@ check "a file system that never answers covers the directory" \
 	silent "$M2/e/cwd"
 check "node 1 renames the file" limit mv "$M1/e/cwd/blocked" "$M1/e/cwd/other"
 check "other names are still invalidated" sees_rename e/key
-check "the helper has not waited for it" not has_logged helper-failed
+check "the helper has not waited for it" not has_logged " warning helper-failed " 2
 exec 6<&-
 check "the directory is uncovered" poll limit umount -c "$M2/e/cwd"
 
@@ -113,7 +109,7 @@ check "the helper has inherited no descriptor" \
 	is "socket /dev/null /dev/null" helper_files
 kill -KILL "$(helper_of 2)"
 check "a rename is seen after the helper was killed" sees_rename again
-check "node 2 reports the failure" has_logged helper-failed
+check "node 2 reports the failure" has_logged " warning helper-failed " 2
 
 HELPER=$(helper_of 2)
 check "a new helper runs" [ -n "$HELPER" ]

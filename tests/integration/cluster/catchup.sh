@@ -89,18 +89,14 @@ check "its tree is identical" same 1 4
 
 # ---- Killed during a transfer -----------------------------------------
 
-has_logged() {
-	new_log | grep -q "$1"
-}
-
 # kill_during_transfer RECEIVER VICTIM: starts the receiver, and kills the
 # victim before the snapshot is installed.
 kill_during_transfer() {
 	select_node "$1"
 	mark_log
 	launch_node "$1"
-	poll has_logged checkpoint-arrives && kill_node_of "$2" &&
-		not has_logged checkpoint-installed
+	poll new_log_has checkpoint-arrives && kill_node_of "$2" &&
+		not new_log_has checkpoint-installed
 }
 
 check "the fourth is killed" kill_node_of 4

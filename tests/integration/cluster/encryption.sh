@@ -41,7 +41,7 @@ is_rejected() {
 	launch_node 3 "$@" && node_becomes 3 unjoined &&
 		fails_with "Key was rejected by service" \
 			limit mkdir "$WORK/m1/.join/$(address_of 3)" &&
-		has_logged 1 "connection-refused.*$reason" && stop_node_of 3
+		poll has_logged "connection-refused.*$reason" 1 && stop_node_of 3
 }
 
 # certified DIRECTORY NAME: prints the options for that certificate.
@@ -106,7 +106,7 @@ check "certificates are created" create_certificates
 		$(certified "$WORK/other" node)
 	check "an expired certificate is rejected" is_rejected "has expired" \
 		$(certified "$WORK/ca" expired)
-	check "its owner has warned" has_logged 3 "certificate-invalid.*has expired"
+	check "its owner has warned" poll has_logged "certificate-invalid.*has expired" 3
 	check "a certificate is issued for clients only" certify_for clientAuth
 	check "it is rejected" is_rejected "unsuitable certificate purpose" \
 		$(certified "$WORK/ca" clientAuth)

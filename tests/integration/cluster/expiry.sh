@@ -7,10 +7,6 @@
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 . "$(dirname "$0")/../lib/expiry_lib.sh"
 
-as_nobody() {
-	limit setpriv --reuid 65534 --regid 65534 --clear-groups "$@"
-}
-
 # grows FILE NAME COMMAND...: expects the command to raise the attribute.
 grows() {
 	file=$1 name=$2

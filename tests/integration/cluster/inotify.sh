@@ -161,13 +161,13 @@ check "its scratch directory is closed to programs" fails_with "too long" \
 	limit stat "$M2/$(printf %256s '' | tr ' ' .)"
 kill -KILL "$(inotify_helper)"
 check "a killed helper loses no event" raises 'mkdir e/z' "CREATE,ISDIR e/z"
-check "no event was lost" not has_logged inotify-lost
-check "the new cluster has needed no upgrade" not has_logged inotify-waiting
+check "no event was lost" not has_logged " warning inotify-lost " 2
+check "the new cluster has needed no upgrade" not has_logged " warning inotify-waiting " 2
 
 check "a tmpfs covers the mount" limit mount -t tmpfs tmpfs "$M2"
 check "it has the same directory" limit mkdir "$M2/e"
 check "node 1 creates a file" limit touch "$M1/e/hidden"
-check "node 2 reports the loss" poll has_logged inotify-lost
+check "node 2 reports the loss" poll has_logged " warning inotify-lost " 2
 check "the helper created nothing in the tmpfs" is "" limit ls -A "$M2/e"
 check "the mount is uncovered" poll limit umount "$M2"
 

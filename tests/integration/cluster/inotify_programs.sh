@@ -96,6 +96,6 @@ check "the copy follows a file in the renamed directory" mirrors 'echo 6 >d/j'
 send poller KILL
 send rsync KILL
 
-check "no event was lost" not has_logged inotify-lost
+check "no event was lost" not has_logged " warning inotify-lost " 2
 check "the nodes stop" stop_cluster
 finish

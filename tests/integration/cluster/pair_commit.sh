@@ -7,6 +7,7 @@
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
+. "$(dirname "$0")/../lib/bad_disks_lib.sh"
 . "$(dirname "$0")/../lib/encryption_lib.sh"
 
 need_fuse
@@ -15,10 +16,6 @@ need_bad_disk
 echo "a secret of this cluster" >"$WORK/token"
 chmod 600 "$WORK/token"
 NODE_OPTIONS="$NODE_OPTIONS --cluster-token-file $WORK/token $*"
-
-prefix_of() {
-	echo "env SLOWSYNC=$WORK/slow$1"
-}
 
 # at_node_2 STATEMENTS: runs Python statements, in which write() and read() use
 # open files, so that no lookup comes between them.

@@ -14,13 +14,6 @@ need_fuse
 NODE_OPTIONS="$NODE_OPTIONS --cluster-token-file $WORK/token"
 ADVICE="that node, and then run huffctl member remove"
 
-# ctl I ARGUMENT...: runs huffctl on node I.
-ctl() {
-	mount=$WORK/m$1
-	shift
-	limit "$HUFFCTL" "$@" --mount "$mount"
-}
-
 # The members are down meanwhile, so the second cluster takes a write.
 bootstrap_again() {
 	stop_cluster && rm -r "$WORK/d3" && launch_node 3 --bootstrap &&
@@ -37,16 +30,16 @@ must "a key is written" write_key 1 first
 must "node 3 loses its data and bootstraps" bootstrap_again
 
 check "a member's status advises stopping the node first" \
-	poll eval 'ctl 1 status | grep "; stop $ADVICE$"'
+	poll eval 'ctl_on 1 status | grep "; stop $ADVICE$"'
 check "a member's doctor advises stopping the node first" \
-	poll exits_with 1 "Stop $ADVICE." ctl 1 doctor
+	poll exits_with 1 "Stop $ADVICE." ctl_on 1 doctor
 check "a refused removal of another member advises stopping the node first" \
-	exits_with 75 "stop it for good and run huffctl member remove" ctl 1 member remove n2
+	exits_with 75 "stop it for good and run huffctl member remove" ctl_on 1 member remove n2
 check "the node's own .health has all steps in that order" \
 	health_says 3 "^other-cluster: .*stop this node, run huffctl member remove.*move.*--join"
 
 must "node 3 stops" stop_node_of 3
-check "the stopped node is removed" ctl 1 member remove "$(address_of 3)"
+check "the stopped node is removed" ctl_on 1 member remove "$(address_of 3)"
 mv "$WORK/d3" "$WORK/aside"
 launch_node 3 --join "$(address_of 1)"
 check "the three nodes are one cluster again" is_one_cluster 1 2 3

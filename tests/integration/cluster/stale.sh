@@ -55,10 +55,6 @@ copies_tree() {
 		same_tree "$WORK/copy/tree"
 }
 
-as_nobody() {
-	limit setpriv --reuid 65534 --regid 65534 --clear-groups "$@"
-}
-
 # start_alone I [OPTION...]: waits until node I has mounted without a quorum.
 # shellcheck disable=SC2086 # A list of words.
 start_alone() {

@@ -11,10 +11,6 @@ M=$WORK/m2
 STRICT=$WORK/m3
 SHORT="--request-timeout $((2 + TIME_FACTOR))s"
 
-ctl() {
-	limit "$HUFFCTL" --mount "$M" "$@"
-}
-
 # shellcheck disable=SC2086 # A list of words.
 set_up() {
 	start_cluster 1 && mkdir "$WORK/tree" &&
@@ -38,14 +34,14 @@ shows() {
 
 must "two voters and a learner start" set_up
 check "an unknown mode is refused" exits_with 2 "fail or read-only" \
-	ctl config set without-quorum yes
-check "lease mode is stored" ctl config set read-mode lease
+	ctl_on 2 config set without-quorum yes
+check "lease mode is stored" ctl_on 2 config set read-mode lease
 check "a node takes a lease without a reload" poll holds_lease
 check "config shows the stored mode" shows "$M" "read-mode\s+lease\s+cluster"
 check "a node's own mode wins" shows "$STRICT" "read-mode\s+quorum\s+option of n3"
-check "lease mode is unset" ctl config unset read-mode
+check "lease mode is unset" ctl_on 2 config unset read-mode
 check "the node gives up its lease" poll not holds_lease
-check "read-only is stored" ctl config set without-quorum read-only
+check "read-only is stored" ctl_on 2 config set without-quorum read-only
 check "the learner has the setting" node_serves 3
 
 exec 7<"$M/lock" 8<>"$M/app/key"
@@ -68,14 +64,14 @@ for proof in 'dd <&7' 'dd <&8' 'cat .revision' 'cat .snapshot' \
 		in_shell sh "cd \"\$1\" && $proof" "$M"
 done
 exec 7<&- 8<&-
-check "an import without changes fails" fails_with "leader|quorum" ctl import "$WORK/tree" "$M/empty"
-check "a revert fails" fails_with "leader|quorum" ctl revert "$M/app" --to 1s --yes
-check "huffctl lock starts nothing" fails_with "leader|quorum" ctl lock --no-wait "$M/lock" -- true
+check "an import without changes fails" fails_with "leader|quorum" ctl_on 2 import "$WORK/tree" "$M/empty"
+check "a revert fails" fails_with "leader|quorum" ctl_on 2 revert "$M/app" --to 1s --yes
+check "huffctl lock starts nothing" fails_with "leader|quorum" ctl_on 2 lock --no-wait "$M/lock" -- true
 check "huffctl lock does not take a lost quorum for a held lock" exits_with 75 quorum \
-	ctl lock --timeout 0.1s --busy-status 0 "$M/lock" -- true
+	ctl_on 2 lock --timeout 0.1s --busy-status 0 "$M/lock" -- true
 
 check ".health says since when" limit grep '^stale-reads: .* since 2' "$M/.health"
-check "huffctl status says since when" exits_with 0 "read-only since 2" ctl status
+check "huffctl status says since when" exits_with 0 "read-only since 2" ctl_on 2 status
 check "a metric says since when" limit grep 'stale_reads_since_seconds [1-9]' "$M/.metrics"
 check "the daemon logs the start once" poll is 1 grep -c stale-reads-began "$WORK/n2.log"
 check "a node that has chosen to fail does" fails_with "timed out" limit ls "$STRICT"

@@ -44,10 +44,6 @@ reader_ends_by() {
 	[ "$?" = "$2" ]
 }
 
-as_nobody() {
-	limit setpriv --reuid 65534 --regid 65534 --clear-groups "$@"
-}
-
 must "three nodes start" start_cluster 3
 expected_lines "$(revision_at 1)" >"$WORK/expected"
 check "cat reads at node 1" follow 1

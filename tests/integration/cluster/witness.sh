@@ -75,13 +75,6 @@ witness_serves() {
 	}
 }
 
-# ctl I ARGUMENT...: runs huffctl on node I.
-ctl() {
-	mount=$WORK/m$1
-	shift
-	limit "$HUFFCTL" --mount "$mount" "$@"
-}
-
 # shows PATTERN COMMAND...: searches the output, whatever the exit status.
 shows() {
 	pattern=$1
@@ -158,21 +151,21 @@ if [ "$MODE" = released ]; then
 fi
 
 must "two members start" start_cluster 2
-check "doctor recommends a witness" shows "join --witness" ctl 1 doctor
+check "doctor recommends a witness" shows "join --witness" ctl_on 1 doctor
 check "a member serves no status over HTTP" answers 1 /status.json ".* 404"
 launch_witness 3
 check "an unjoined witness serves its status" poll reports 3 '"unjoined"'
 check "an unjoined witness is not ready" answers 3 /readyz "unjoined 503"
-check "it is added" ctl 1 member add "$(address_of 3)"
+check "it is added" ctl_on 1 member add "$(address_of 3)"
 check "the added witness is ready" witness_serves 3
 check "all are connected" poll is_connected 2 3
 [ "$FAILED" = 0 ] || finish
 
 check ".members shows it" poll is n3:voter witnesses_at 2
-check "status shows it" poll shows "^n3 .* witness .* ok$" ctl 2 status
-check "doctor shows it" poll shows "^ok +witness +n3 " ctl 2 doctor
+check "status shows it" poll shows "^n3 .* witness .* ok$" ctl_on 2 status
+check "doctor shows it" poll shows "^ok +witness +n3 " ctl_on 2 doctor
 check "it serves metrics" metric_is 3 server_has_leader "== 1"
-check "the witness leads on request" poll ctl 2 leader n3
+check "the witness leads on request" poll ctl_on 2 leader n3
 check "a full member takes leadership back" poll lead 1
 test_losses
 if [ "$MODE" = quick ]; then
@@ -183,7 +176,7 @@ fi
 # ---- Transfers --------------------------------------------------------
 
 # With equal logs, the voter that joined first would be chosen.
-check "n2 leaves" ctl 1 member remove n2
+check "n2 leaves" ctl_on 1 member remove n2
 check "n2 stops after leaving" stop_node_of 2
 rm -r "$WORK/d2"
 must "it joins again, after the witness" join_node 2
@@ -195,7 +188,7 @@ check "n2 takes over" node_becomes 2 leader
 check "n1 returns" restart 1
 check "n1 leads" poll lead 1
 check "n1 knows its peers" settle 1
-check "the leader is removed" ctl 2 member remove n1
+check "the leader is removed" ctl_on 2 member remove n1
 check "n2 takes over" node_becomes 2 leader
 check "the witness did not lead in between" is "$before" terms_led
 check "n1 stops" stop_node_of 1
@@ -212,8 +205,8 @@ check "not to the witness" is "$before" terms_led
 check "n2 stops" stop_node_of 2
 check "the witness leads" poll reports 3 '"state": "leader"'
 check "its log says so" poll not is "$before" terms_led
-check "status says so" poll shows "^Leader: +n3 .witness." ctl 1 status
-check "doctor has a note on the witness" shows "^note +witness +the witness n3 is" ctl 1 doctor
+check "status says so" poll shows "^Leader: +n3 .witness." ctl_on 1 status
+check "doctor has a note on the witness" shows "^note +witness +the witness n3 is" ctl_on 1 doctor
 term=$(status_field 1 term)
 sleep 3
 check "it does not hand over to a full disk" is "$term" status_field 1 term
@@ -264,7 +257,7 @@ send holder KILL
 check "the learner stops" stop_node_of 4
 launch_witness 4
 check "as a witness, doctor warns of it" \
-	poll shows "^warning +witness +the witness n4 is a learner" ctl 1 doctor
+	poll shows "^warning +witness +the witness n4 is a learner" ctl_on 1 doctor
 check "a file is written" write_key 1 kept
 check "the witness n2 stops" stop_node_of 2
 chown -R "$(id -u):$(id -g)" "$WORK/d2"
@@ -306,7 +299,7 @@ check "the root directory does not become the witness's" \
 check "the witness stops" stop_node_of 1
 check "it returns in the background" detach_witness 1 --exit-on-remove
 check "the witness serves in the background" witness_serves 1
-check "it is removed" ctl 2 member remove n1
+check "it is removed" ctl_on 2 member remove n1
 check "the removed witness exits" poll has_ended "$DETACHED"
 check "all stop" stop_cluster
 finish

@@ -27,16 +27,9 @@ launch_witness() {
 	track_pid "$!"
 }
 
-# ctl I ARGUMENT...: runs huffctl on node I.
-ctl() {
-	mount=$WORK/m$1
-	shift
-	limit "$HUFFCTL" --mount "$mount" "$@"
-}
-
 # doctor_says I PATTERN
 doctor_says() {
-	ctl "$1" doctor >"$WORK/doctor"
+	ctl_on "$1" doctor >"$WORK/doctor"
 	grep -E -- "$2" "$WORK/doctor"
 }
 
@@ -52,7 +45,7 @@ test_cut() {
 	check "doctor does not suggest a recovery" not doctor_says 2 recover
 	id=$(sed -n 's/.*"huffctl leader \([^"]*\)".*/\1/p' "$WORK/doctor")
 	must "the suggested command makes the witness lead" \
-		is "n3 is now the leader" ctl 1 leader "$id"
+		is "n3 is now the leader" ctl_on 1 leader "$id"
 	term=$(status_field 1 term)
 	sleep 5
 	check "the witness keeps leading" is "$term" status_field 1 term
@@ -62,7 +55,7 @@ test_cut() {
 	check "n2 takes a lock" limit flock "$WORK/m2/key" true
 	must "the link is repaired" heal
 	must "the servers connect" poll is_connected 2 3
-	check "a server leads again on request" ctl 2 leader n2
+	check "a server leads again on request" ctl_on 2 leader n2
 }
 
 # drop_large I: drops the packets above 1,400 bytes from node 1 to node I.
@@ -97,7 +90,7 @@ test_mtu() {
 must "two servers start" start_cluster 2
 launch_witness
 must "a witness joins" poll is_connected 2 3
-must "n1 leads" poll ctl 1 leader n1
+must "n1 leads" poll ctl_on 1 leader n1
 "test_$SCENARIO"
 check "all stop" stop_cluster
 check_net_gone

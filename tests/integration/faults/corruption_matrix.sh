@@ -101,8 +101,8 @@ equal() {
 
 # ---- The third node ---------------------------------------------------
 
-# has_logged PATTERN: searches node 3's log since its last start.
-has_logged() {
+# third_has_logged PATTERN: searches node 3's log since its last start.
+third_has_logged() {
 	tail -n "+$((LOG_LINES + 1))" "$LOG3" | grep -qE -- "$1"
 }
 
@@ -132,7 +132,7 @@ collect_third() {
 # that is intact but outdated is reported as not matching the others instead.
 is_named() {
 	[ "$NODE_STATUS" = 4 ] &&
-		has_logged "failed.*reason=.*($1|belong together)"
+		third_has_logged "failed.*reason=.*($1|belong together)"
 }
 
 # Stops node 3 and copies its data to $SAVED. The previous copy becomes $OLD.
@@ -190,7 +190,7 @@ comes_back() {
 		is_named "$corrupted" || return 1
 		start_third
 		poll ended_or_serves || return 1
-		! third_has_ended && has_logged 'repaired' && equal
+		! third_has_ended && third_has_logged 'repaired' && equal
 	fi
 }
 
@@ -221,19 +221,19 @@ survives_corruption() {
 		return 1
 	}
 	# Pruning may find a corrupt history before the node has served.
-	if ! third_has_ended || { [ "$kind" = sst ] && has_logged node-failed; }; then
+	if ! third_has_ended || { [ "$kind" = sst ] && third_has_logged node-failed; }; then
 		[ "$must" != refused ] || {
 			echo "it serves"
 			return 1
 		}
 		comes_back || return 1
 		BACK=$((BACK + 1))
-		! has_logged 'repaired' || REPAIRED=$((REPAIRED + 1))
+		! third_has_logged 'repaired' || REPAIRED=$((REPAIRED + 1))
 		return 0
 	fi
 	collect_third
 	is_named "$corrupted" || return 1
-	! has_logged 'peer-connected' || return 1
+	! third_has_logged 'peer-connected' || return 1
 	REFUSED=$((REFUSED + 1))
 	put_back
 	[ "$must" != back ] && start_third &&
@@ -311,8 +311,8 @@ rm "$D3/$(path_of "$D3" manifest)"
 before=$(lines_written)
 start_third
 check "without a manifest it comes back" poll ended_or_serves
-check "it was repaired" has_logged 'repaired'
-check "it logs what was corrupt" has_logged 'database-damaged.*MANIFEST'
+check "it was repaired" third_has_logged 'repaired'
+check "it logs what was corrupt" third_has_logged 'database-damaged.*MANIFEST'
 check "it has the same files" equal
 more_written() {
 	[ "$(lines_written)" -gt "$before" ]

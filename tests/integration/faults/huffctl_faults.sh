@@ -5,17 +5,10 @@
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
+. "$(dirname "$0")/../lib/bad_disks_lib.sh"
 
 need_fuse
 need_bad_disk
-
-prefix_of() {
-	echo "env SLOWSYNC=$WORK/slow$1"
-}
-
-ctl() {
-	limit "$HUFFCTL" --mount "$WORK/m1" "$@"
-}
 
 # Stops the daemon and huffctl for longer than huffctl's limit, as a suspended
 # machine would, and lets huffctl continue first.
@@ -37,7 +30,7 @@ start_ctl() {
 	file=$WORK/$1
 	shift
 	{
-		ctl "$@"
+		ctl_on 1 "$@"
 		echo "exit status $?"
 	} 2>&1 | cat >"$file" &
 }
@@ -53,7 +46,7 @@ is_inviting() {
 }
 
 row_is() {
-	ctl member list | grep -E "^$1 .* $2\$"
+	ctl_on 1 member list | grep -E "^$1 .* $2\$"
 }
 
 must "three nodes start" start_cluster 3
@@ -61,7 +54,7 @@ echo LOG >"$WORK/slow3"
 check "the others go on writing while one disk hangs" in_shell sh \
 	'for i in $(seq 200); do echo "$i" >"$1/f" || exit; done' "$WORK/m1"
 check "the table shows that member" poll row_is n3 behind
-check "doctor warns of it" exits_with 1 "n3 is behind" ctl doctor
+check "doctor warns of it" exits_with 1 "n3 is behind" ctl_on 1 doctor
 rm "$WORK/slow3"
 check "it catches up" poll row_is n3 ok
 

@@ -8,13 +8,10 @@
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
+. "$(dirname "$0")/../lib/bad_disks_lib.sh"
 
 need_fuse
 need_bad_disk
-
-prefix_of() {
-	echo "env SLOWSYNC=$WORK/slow$1"
-}
 
 # put I FILE TEXT
 put() {

@@ -64,7 +64,7 @@ check "names are right while the helper is killed" \
 	run_case names 10 "$SEED" "$CACHES"
 check "contents are right while the helper is killed" run_case contents 5
 end_process "$BACKGROUND"
-check "no event was lost" not has_logged inotify-lost
+check "no event was lost" not has_logged " warning inotify-lost " 2
 
 # ---- Missed events ------------------------------------------------------
 
@@ -80,7 +80,7 @@ check "they are watched" watch_paths g other/changed other/gone
 check "their changes are pushed out of the ring" before_replay \
 	'chmod 700 g; sleep 0.2; echo 1 | tee g/changed g/new other/changed
 	rm g/gone other/gone' 'run_case overflow && limit cat "$M2/.revision"'
-check "node 2 reports the gap" poll has_logged inotify-gap
+check "node 2 reports the gap" poll has_logged " warning inotify-gap " 2
 check "the watchers learn of the changes" has_events "MODIFY g/changed" \
 	"CREATE g/new" "ATTRIB,ISDIR g/" "MODIFY other/changed" \
 	"ATTRIB other/gone"

@@ -5,22 +5,14 @@
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
+. "$(dirname "$0")/../lib/bad_disks_lib.sh"
 
 need_fuse
 need_bad_disk
 NODE_OPTIONS="$NODE_OPTIONS --session-timeout 7s"
 
-# Node I's disk hangs while $WORK/hang.I exists.
-prefix_of() {
-	echo "env SLOWSYNC=$WORK/hang.$1"
-}
-
 put() {
 	in_shell bash 'echo "$2" >"$1"' "$WORK/m$1/$2" "$3"
-}
-
-has_logged() {
-	grep -q "$2" "$WORK/n$1.log"
 }
 
 join_learner() {
@@ -51,7 +43,7 @@ check "except a stale one" holds "$WORK/m2/.stale/key" 1
 
 check "the voter's database is corrupted" corrupt_database_of 1
 launch_node 1
-check "it repairs itself from a learner" poll has_logged 1 repaired
+check "it repairs itself from a learner" poll has_logged repaired 1
 check "the repaired voter serves" node_serves 1
 check "the last write" holds "$WORK/m1/key" 2
 check "a learner serves" node_serves 3
@@ -69,16 +61,16 @@ check "the leader compacts the entries that they lack" \
 # Either node may have received a snapshot already, when it joined.
 : >"$WORK/n2.log"
 : >"$WORK/n5.log"
-printf /db-%s/ $(($(sed -n 's/^db-//p' "$WORK/d2/current") + 1)) >"$WORK/hang.2"
+printf /db-%s/ $(($(sed -n 's/^db-//p' "$WORK/d2/current") + 1)) >"$WORK/slow2"
 launch_node 2 --request-timeout 3s
-check "a snapshot arrives at the learner" poll has_logged 2 checkpoint-arrives
+check "a snapshot arrives at the learner" poll has_logged checkpoint-arrives 2
 launch_node 5
 check "its disk hangs, and the leader gives up" \
-	poll has_logged 1 "checkpoint-sent.*timed out"
-check "the voter gets its snapshot" poll has_logged 5 checkpoint-installed
+	poll has_logged "checkpoint-sent.*timed out" 1
+check "the voter gets its snapshot" poll has_logged checkpoint-installed 5
 check "the learner lags, and is not promoted" \
 	fails_with "temporarily unavailable" put 1 .ctl/promote n2
-rm "$WORK/hang.2"
+rm "$WORK/slow2"
 check "it catches up" node_serves 2
 check "the learner that has caught up is promoted" put 1 .ctl/promote n2
 check "all stop" stop_cluster

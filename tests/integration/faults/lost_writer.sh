@@ -6,16 +6,13 @@
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
+. "$(dirname "$0")/../lib/bad_disks_lib.sh"
 
 need_fuse
 need_bad_disk
 create_disk 256 "$WORK/d3" >"$OUTPUT" 2>&1 ||
 	skip_all "no loop device can be mounted here"
 NODE_OPTIONS="--request-timeout 5s --election-timeout 3000ms --disk-reserve 16MiB"
-
-prefix_of() {
-	echo "env SLOWSYNC=$WORK/slow$1"
-}
 
 # put I TEXT
 put() {

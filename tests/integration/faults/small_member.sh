@@ -46,10 +46,6 @@ has_history_above() {
 	[ "$(status_field 2 history-bytes)" -gt $(($1 << 20)) ]
 }
 
-has_logged() {
-	new_log | grep -- "$1"
-}
-
 resize_disk() {
 	mount -o "remount,size=$1m" "$WORK/d2"
 }
@@ -108,7 +104,7 @@ check "the tree grows beyond the log" eval 'overwrite large 340 1 && overwrite b
 check "the disk shrinks until the tree does not fit beside the history" resize_disk $((history_mib + 330))
 mark_log
 launch_node 2
-check "it makes room, and catches up" poll has_logged 'checkpoint-installed.*result="done"'
+check "it makes room, and catches up" poll new_log_has 'checkpoint-installed.*result="done"'
 check "it serves" node_serves 2
 check "it has the tree" limit cmp "$M/large" "$WORK/m2/large"
 check "the leader keeps its history" leader_has_its_history

@@ -6,16 +6,13 @@
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
+. "$(dirname "$0")/../lib/bad_disks_lib.sh"
 
 need_fuse
 need_bad_disk
 
 NODE_OPTIONS="--request-timeout 3s"
 BOUND=5500 # Milliseconds; less than two timeouts.
-
-prefix_of() {
-	echo "env SLOWSYNC=$WORK/slow$1"
-}
 
 # freeze_disk I...: makes the disks of these nodes hang.
 freeze_disk() {

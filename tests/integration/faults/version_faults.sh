@@ -34,12 +34,8 @@ create_released_node() {
 finish_without_saving() {
 	mkdir "$DATA/identity.tmp" && mark_log &&
 		finish_upgrade 1 &&
-		poll has_logged cluster-version-not-saved &&
+		poll new_log_has cluster-version-not-saved &&
 		has_saved_version 1 "$RELEASE_VERSION"
-}
-
-has_logged() {
-	new_log | grep "$1"
 }
 
 release_refuses() {

@@ -14,8 +14,8 @@ need_net 3
 NODE_OPTIONS="--insecure --keep-mount --inotify"
 M=$WORK/m3
 
-# ctl I ARGUMENT...
-ctl() {
+# ctl_in_net I ARGUMENT...
+ctl_in_net() {
 	node=$1
 	shift
 	in_net "$node" timeout "$CALL_LIMIT" "$HUFFCTL" "$@" --mount "$WORK/m$node"
@@ -29,7 +29,7 @@ put() {
 set_up() {
 	start_cluster 2 && join_node 3 "$@" && all_connected 1 2 3 &&
 		limit mkdir "$M/app" && put 3 v0 &&
-		ctl 1 config set without-quorum read-only && holds "$M/app/key" v0
+		ctl_in_net 1 config set without-quorum read-only && holds "$M/app/key" v0
 }
 
 # The reader ends at a failure, and prints each wait above 3.5 s.
@@ -51,13 +51,13 @@ start_watchers() {
 
 elect_and_reload() {
 	alone 1 && poll put 2 v1 && heal && all_connected 1 2 3 &&
-		ctl 3 reload && poll ctl 3 leader n3 && ctl 3 reload && holds "$M/app/key" v1
+		ctl_in_net 3 reload && poll ctl_in_net 3 leader n3 && ctl_in_net 3 reload && holds "$M/app/key" v1
 }
 
 # outage LEADER VALUE
 outage() {
 	old=$(limit cat "$M/app/key")
-	all_connected 1 2 3 && poll ctl 2 leader "$1" && alone 3 && poll put 2 "$2" &&
+	all_connected 1 2 3 && poll ctl_in_net 2 leader "$1" && alone 3 && poll put 2 "$2" &&
 		holds "$M/app/key" "$old"
 }
 
@@ -91,7 +91,7 @@ check "inotify reports the missed change" prints inotify "CLOSE_WRITE.* key"
 
 check "a leader that is cut off serves its copy" outage n3 v3
 check "it has had no leader for 3 s" poll limit grep "for [3-9]\." "$M/.health"
-check "it reloads without a quorum" ctl 3 reload
+check "it reloads without a quorum" ctl_in_net 3 reload
 check "it serves its copy without a new wait" within 1000 holds "$M/app/key" v2
 check "the former leader catches up" recover v3
 check "the reader is still running" ends_on reader TERM 143

@@ -4,10 +4,6 @@
 [ "$(id -u)" = 0 ] || skip_all "only root can give files other owners"
 COMPAT=$(cd "$(dirname "$0")/../../compat" && pwd)
 
-ctl() {
-	limit "$HUFFCTL" "$@"
-}
-
 # tree_of DIR: lists all that is stored about each file.
 tree_of() {
 	limit "$COMPAT/tree.py" list "$1"

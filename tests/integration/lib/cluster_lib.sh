@@ -74,6 +74,23 @@ status_field() {
 	limit sed -n "s/^$2: //p" "$WORK/m$1/.status"
 }
 
+# ctl_on I ARGUMENT...: runs huffctl on node I.
+ctl_on() {
+	ctl_mount=$WORK/m$1
+	shift
+	ctl --mount "$ctl_mount" "$@"
+}
+
+# has_logged PATTERN I...: succeeds if the log of one of these nodes matches.
+has_logged() {
+	log_pattern=$1
+	shift
+	for logger in "$@"; do
+		grep -q -- "$log_pattern" "$WORK/n$logger.log" && return 0
+	done
+	return 1
+}
+
 # node_becomes I STATE: waits until node I is in that state.
 node_becomes() {
 	poll_while_running "$1" node_is "$1" "$2" || {

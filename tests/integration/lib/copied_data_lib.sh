@@ -35,16 +35,6 @@ starts_quarantined() {
 		not limit ls "$WORK/m$copy"
 }
 
-# has_logged PATTERN I...: succeeds if the log of one of these nodes matches.
-has_logged() {
-	pattern=$1
-	shift
-	for logger in "$@"; do
-		grep -q -- "$pattern" "$WORK/n$logger.log" && return 0
-	done
-	return 1
-}
-
 # write_values I KEY: writes v1 to v20 to the key through node I.
 write_values() {
 	in_shell sh 'for i in $(seq 20); do echo "v$i" >"$1" || exit; done' \

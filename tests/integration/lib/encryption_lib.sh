@@ -51,11 +51,6 @@ is_hidden() {
 		! grep -qaF "$1" "$WORK/traffic"
 }
 
-# has_logged I PATTERN: waits until node I's log matches.
-has_logged() {
-	poll grep -q "$2" "$WORK/n$1.log"
-}
-
 # json_is I FILE EXPRESSION: evaluates Python with the control file in `it`.
 json_is() {
 	limit python3 -c 'import json, sys, time

@@ -75,7 +75,3 @@ before_replay() {
 raises_late() {
 	before_replay "$1" "$2" && is "$3" take_events
 }
-
-has_logged() {
-	grep -q " warning $1 " "$WORK/n2.log"
-}

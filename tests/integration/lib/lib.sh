@@ -281,6 +281,22 @@ in_shell() {
 	limit "$shell" -c "$script" "$shell" "$@"
 }
 
+# as_nobody [OPTION...] COMMAND...: like limit, as the user nobody. The options are
+# those of setpriv(1).
+as_nobody() {
+	limit setpriv --reuid 65534 --regid 65534 --clear-groups "$@"
+}
+
+# ctl ARGUMENT...: runs huffctl under limit().
+ctl() {
+	limit "$HUFFCTL" "$@"
+}
+
+# ctl_here ARGUMENT...: runs huffctl on the node that is mounted at $MNT.
+ctl_here() {
+	ctl --mount "$MNT" "$@"
+}
+
 # Sets ALL_SHELLS to bash and, if it is installed, dash.
 # shellcheck disable=SC2034 # The sourcing script reads it.
 find_shells() {
@@ -552,6 +568,11 @@ mark_log() {
 
 new_log() {
 	tail -c "+$((LOG_MARK + 1))" "$NODE_LOG"
+}
+
+# new_log_has PATTERN: searches what the node has logged since mark_log.
+new_log_has() {
+	new_log | grep -- "$1"
 }
 
 # memory_kib PID: prints the peak resident memory of the process.

@@ -38,7 +38,9 @@ slowest_unit_tests = [
   'cluster/net/peer',
   'cluster/snapshot/repair',
   'fs/ops/lock',
-  'store/history/history',
+  'store/history/invariants',
+  'store/history/model',
+  'store/history/versions',
 ]
 
 foreach path, unit : unit_tests

@@ -347,9 +347,25 @@ no_history() {
 	check "add works once the history is on" add
 }
 
+# It removes node 2, so it runs last.
+leaving() {
+	must "both machines deploy" eval 'in_turn 1 && in_turn 2'
+	shared 'echo fatal >a'
+	must "machine 2 takes a fatal edit back" exits_with 1 "taken back" in_turn 2
+	must "machine 1 is held back" exits_with 1 "n2 has taken this edit back" in_turn 1 --reload true
+	must "member 2 is removed" ctl_on 1 member remove n2
+	check "the blame of a removed member holds up nobody" in_turn 1 --reload true
+	printf '%s\n' "data-dir = $WORK/d2" "mountpoint = $WORK/m2" >"$WORK/2.conf"
+	mkdir -p /etc/huffleraft-deploy && echo damaged >/etc/huffleraft-deploy/damaged.conf
+	check "leave names a stored deployment that it cannot read" exits_with 1 "/etc/huffleraft-deploy/damaged.conf;" \
+		ctl leave --yes --force --config "$WORK/2.conf"
+	check "that leave deletes nothing" test -e "$WORK/d2/identity" -a -e "$WORK/2.conf"
+	rm /etc/huffleraft-deploy/damaged.conf
+}
+
 must "two nodes start" start_cluster 2
 [ $# != 0 ] || set -- adding checking local_edits taking_back turns repeated_adds links guards commands large \
-	safety refusals reports no_history
+	safety refusals reports no_history leaving
 for each; do
 	scenario "$each"
 done

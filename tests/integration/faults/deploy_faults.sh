@@ -179,6 +179,19 @@ queue() {
 	done
 }
 
+endless_turn() {
+	must "a machine deploys in turns" in_turn 1
+	shared 'echo 2 >a'
+	background holder sh -c 'exec 3<"$1" && flock 3 && echo held && exec sleep 600' sh \
+		"$(limit find "$WORK/m2/.huffctl-deploy" -name '*.lock' -newer "$SRC")"
+	must "another machine keeps the turn" prints holder held
+	check "the wait for a turn ends" exits_with 75 "still waiting for its turn" in_turn 1 --timeout 1s
+	check "nothing is deployed without a turn" holds "$DIR.1/a" 1
+	must "that machine ends its turn" ends_on holder TERM 143
+	check "the next attempt gets its turn" in_turn 1
+	must "node 1 forgets the deployment" deploy remove "$DIR.1" --mount "$WORK/m1"
+}
+
 renaming_service() {
 	locally 'touch $(seq 200) state'
 	background service python3 -c 'import os, sys
@@ -350,8 +363,8 @@ learner() {
 }
 
 must "three nodes start" start_cluster 3
-[ $# != 0 ] || set -- kills take_back_kills full_disk full_take_back cut_off queue renaming_service hanging_check \
-	reads slow_removal busy_neighbour outages clocks idle learner
+[ $# != 0 ] || set -- kills take_back_kills full_disk full_take_back cut_off queue endless_turn renaming_service \
+	hanging_check reads slow_removal busy_neighbour outages clocks idle learner
 for each; do
 	scenario "$each"
 done

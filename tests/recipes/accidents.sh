@@ -2,6 +2,7 @@
 #
 # Sets up nginx with HTTPS and dnsmasq as the recipes print them, in a cluster with the
 # default settings. Both must serve after each accident, and follow the next edit.
+# The power cut after the typo discards what was not synced.
 #
 # Usage: accidents.sh [SCENARIO...]
 #   typo, full_disk, upgrade, removal, purge or uninstall (default: all; uninstall goes last)

@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Follows docs/recipes/certificate.md.
+# Follows docs/recipes/certificate.md, and frees two deployments that wait for each other.
 
 . "$(dirname "$0")/../integration/lib/lib.sh"
 . "$(dirname "$0")/recipe_lib.sh"

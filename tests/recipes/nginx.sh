@@ -1,6 +1,7 @@
 #!/bin/sh
 #
 # Follows docs/recipes/nginx.md, also with a module that only one machine has.
+# A site that is enabled by a link into the source must be served after a boot without a quorum.
 
 . "$(dirname "$0")/../integration/lib/lib.sh"
 . "$(dirname "$0")/recipe_lib.sh"

@@ -2,6 +2,8 @@
 #
 # Gives each service an edit that passes its check, but with which it cannot run. The commands
 # are those of the table in docs/recipes/services.md, and of the recipes for nginx and dnsmasq.
+# The edit must be taken back and reported everywhere, and interrupt at most one machine,
+# for less than 15 s. An undo must reach BIND.
 #
 # Usage: services.sh [SCENARIO...]
 #   nginx, dnsmasq, sshd, haproxy, bind or nftables (default: all)

@@ -75,8 +75,7 @@ names_of() {
 
 export_as_nobody() {
 	chmod 755 "$WORK" && chmod 1777 "$TMPDIR" && cp "$HUFFCTL" "$WORK/huffctl" &&
-		limit setpriv --reuid 65534 --regid 65534 --clear-groups \
-			"$WORK/huffctl" snapshot export - <"$SNAP" >"$ARCHIVE"
+		as_nobody "$WORK/huffctl" snapshot export - <"$SNAP" >"$ARCHIVE"
 }
 
 has_temporary_files() {

@@ -22,8 +22,7 @@ chmod 755 "$WORK"
 cp "$HUFFCTL" "$WORK"
 
 user_ctl() {
-	limit setpriv --reuid 65534 --regid 65534 --clear-groups \
-		"$WORK/huffctl" "$@" --mount "$M2"
+	as_nobody "$WORK/huffctl" "$@" --mount "$M2"
 }
 
 as_root() {

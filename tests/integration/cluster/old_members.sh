@@ -38,10 +38,7 @@ serves() {
 # has_refused REASON: waits until node 1 has logged that refusal since its start.
 has_refused() {
 	select_node 1
-	poll is_in_new_log "connection-refused .*$1"
-}
-is_in_new_log() {
-	new_log | grep -- "$1"
+	poll new_log_has "connection-refused .*$1"
 }
 
 is_superseded() {

@@ -90,7 +90,7 @@ int datadir_resolve(struct datadir *d, const char *path, struct err *err)
 	return 0;
 }
 
-int datadir_report_absent(const struct datadir *d, struct err *err)
+int datadir_fail_without_identity(const struct datadir *d, struct err *err)
 {
 	return FAIL_WITH(-ENOENT, err, ERR_EXIT_USAGE,
 			 "%s: not a data directory", d->path);
@@ -455,7 +455,7 @@ static int open_locked(struct datadir *d, struct err *err)
 		rv = check_vote_exists(d, err);
 	}
 	if (rv == 0) {
-		rv = datadir_remove(d, DATADIR_LEFTOVERS, err);
+		rv = datadir_remove_files(d, DATADIR_LEFTOVERS, err);
 	}
 	return rv;
 }
@@ -494,12 +494,12 @@ int datadir_open(struct datadir *out, const char *path, struct err *err)
 	return 0;
 }
 
-int datadir_read_locked(struct datadir *d, struct err *err)
+int datadir_read_metadata(struct datadir *d, struct err *err)
 {
 	int rv = datadir_read_identity(d, err);
 
 	if (rv == -ENOENT) {
-		return datadir_report_absent(d, err);
+		return datadir_fail_without_identity(d, err);
 	}
 	if (rv == 0) {
 		rv = datadir_read_current(d, err);
@@ -530,10 +530,11 @@ int datadir_open_read_only(struct datadir *out, const char *path,
 
 	if (rv == 0) {
 		rv = dir_lock_acquire(d.path, false, &d.lock_fd, err);
-		rv = rv == -ENOENT ? datadir_report_absent(&d, err) : rv;
+		rv = rv == -ENOENT ? datadir_fail_without_identity(&d, err)
+				   : rv;
 	}
 	if (rv == 0) {
-		rv = datadir_read_locked(&d, err);
+		rv = datadir_read_metadata(&d, err);
 	}
 	if (rv != 0) {
 		datadir_close(&d);

@@ -39,7 +39,7 @@ static int erase_locked(const struct datadir *d, struct err *err)
 					   REMOVED, LOCK};
 	char path[DATADIR_PATH_MAX];
 	int rv = has_file(d->path, IDENTITY)
-			 ? datadir_remove(d, DATADIR_DATA, err)
+			 ? datadir_remove_files(d, DATADIR_DATA, err)
 			 : 0;
 
 	for (size_t i = 0; rv == 0 && i < ARRAY_SIZE(last); i++) {

@@ -23,7 +23,7 @@ int datadir_resolve_existing(struct datadir *d, const char *path,
 int datadir_create(struct datadir *d, const char *path, struct err *err);
 void datadir_join(char out[DATADIR_PATH_MAX], const struct datadir *d,
 		  const char *name);
-int datadir_report_absent(const struct datadir *d, struct err *err);
+int datadir_fail_without_identity(const struct datadir *d, struct err *err);
 
 /* Returns -ENOENT, without filling `err`, if there is no identity. */
 int datadir_read_identity(struct datadir *d, struct err *err);
@@ -35,7 +35,7 @@ int datadir_write_mark(struct datadir *d, enum datadir_origin command,
 
 /* Returns -ENOENT, without filling `err`, for a directory that is still new. */
 int datadir_read_current(struct datadir *d, struct err *err);
-int datadir_read_locked(struct datadir *d, struct err *err);
+int datadir_read_metadata(struct datadir *d, struct err *err);
 
 /*
  * Replaces `current`. Sets *replaced if the new file is in place, although a
@@ -72,5 +72,5 @@ enum datadir_files {
 	DATADIR_DATA,      /* All but the files that an erase deletes last. */
 };
 
-int datadir_remove(const struct datadir *d, enum datadir_files which,
-		   struct err *err);
+int datadir_remove_files(const struct datadir *d, enum datadir_files which,
+			 struct err *err);

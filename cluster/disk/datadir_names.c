@@ -190,8 +190,8 @@ static bool is_data(const struct datadir *d, const char *name)
 	       strcmp(name, CURRENT) != 0;
 }
 
-int datadir_remove(const struct datadir *d, enum datadir_files which,
-		   struct err *err)
+int datadir_remove_files(const struct datadir *d, enum datadir_files which,
+			 struct err *err)
 {
 	static bool (*const matches[])(const struct datadir *, const char *) = {
 		[DATADIR_LEFTOVERS] = is_leftover,

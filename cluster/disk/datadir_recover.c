@@ -1,5 +1,4 @@
-/* Prepares the directory of a new cluster, for huffctl's recover and restore.
- */
+/* Prepares a new cluster's directory, for huffctl's recover and restore. */
 #include <errno.h>
 
 #include "cluster/disk/datadir_i.h"
@@ -16,14 +15,14 @@ int datadir_open_to_recover(struct datadir *out, const char *path,
 
 	/* The exclusive lock would create a file in an empty directory. */
 	if (rv == 0 && datadir_read_identity(&d, NULL) == -ENOENT) {
-		rv = datadir_report_absent(&d, err);
+		rv = datadir_fail_without_identity(&d, err);
 	}
 	if (rv == 0) {
 		rv = dir_lock_acquire(d.path, true, &d.lock_fd, err);
 	}
 	if (rv == 0) {
 		d.unfinished = DATADIR_ORIGIN_NONE;
-		rv = datadir_read_locked(&d, err);
+		rv = datadir_read_metadata(&d, err);
 	}
 	if (rv == -EINPROGRESS && d.unfinished == DATADIR_ORIGIN_RECOVER) {
 		rv = 0;
@@ -85,7 +84,7 @@ int datadir_open_to_restore(struct datadir *out, const char *path,
 	datadir_join(d.db, &d, "db-1");
 	rv = datadir_write_mark(&d, DATADIR_ORIGIN_RESTORE, err);
 	if (rv == 0) {
-		rv = datadir_remove(&d, DATADIR_ANY_STATE, err);
+		rv = datadir_remove_files(&d, DATADIR_ANY_STATE, err);
 	}
 	if (rv != 0) {
 		datadir_abandon(&d);
@@ -111,7 +110,7 @@ int datadir_reset(struct datadir *datadir, enum datadir_origin command,
 	datadir->log_aligned = false;
 	rv = datadir_write_mark(datadir, command, err);
 	if (rv == 0) {
-		rv = datadir_remove(datadir, DATADIR_OLD_STATE, err);
+		rv = datadir_remove_files(datadir, DATADIR_OLD_STATE, err);
 	}
 	if (rv == 0) {
 		rv = datadir_write_origin(datadir, command, err);

@@ -6,7 +6,6 @@
  */
 #include <dirent.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,9 +14,8 @@
 
 #include "store/base/bytes.h"
 #include "store/base/check.h"
+#include "store/base/file.h"
 #include "tests/fuzz/fuzz.h"
-
-enum { REMOVE_FDS = 16 };
 
 static uint64_t accepted;
 static char directory[FUZZ_PATH_MAX];
@@ -58,18 +56,9 @@ uint8_t *fuzz_copy(const uint8_t *data, size_t size)
 
 /* ---- Files ------------------------------------------------------------ */
 
-static int remove_one(const char *path, const struct stat *st, int type,
-		      struct FTW *ftw)
-{
-	(void)st;
-	(void)type;
-	(void)ftw;
-	return remove(path);
-}
-
 static void remove_dir(void)
 {
-	(void)nftw(directory, remove_one, REMOVE_FDS, FTW_DEPTH | FTW_PHYS);
+	(void)file_remove_tree(directory);
 }
 
 const char *fuzz_dir(void)
@@ -126,8 +115,7 @@ void fuzz_empty_dir(const char *path)
 		}
 		(void)snprintf(inside, sizeof(inside), "%s/%s", path,
 			       entry->d_name);
-		CHECK(nftw(inside, remove_one, REMOVE_FDS,
-			   FTW_DEPTH | FTW_PHYS) == 0);
+		CHECK(file_remove_tree(inside) == 0);
 	}
 	(void)closedir(dir);
 }

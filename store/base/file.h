@@ -83,5 +83,5 @@ int file_sync_parent(const char *path);
  */
 int file_make_directory(const char *path, mode_t mode, struct err *err);
 
-/* Is rm -r, and stops at the first error. Errors: -ENOENT, -EIO... */
+/* Removes a file or a tree, up to the first error. Errors: -ENOENT, -EIO... */
 int file_remove_tree(const char *path) OFF_LOOP;

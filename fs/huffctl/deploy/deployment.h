@@ -40,9 +40,9 @@
  *
  * 10. Before a switch commits, all that it will displace is linked into `kept`.
  *     If the reload fails, a second switch puts that back, under rules 6 to 9.
- * 11. The edit is to blame only if its reload has failed in time and outside a
- *     boot, and that of the previous files has succeeded. A blamed edit is not
- *     tried again until the source has other contents, or a reset.
+ * 11. The edit is to blame only if its reload has failed in time, outside a
+ *     boot or shutdown, and that of the previous files has succeeded. A blamed
+ *     edit is not tried again until the source has other contents, or a reset.
  *
  * REPORTS (board.c, status.c)
  *

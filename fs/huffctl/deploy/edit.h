@@ -3,8 +3,8 @@
  * It is written before the switch, and later only overwritten or removed, which
  * needs no free space. Like a listing, it has the machine's byte order.
  *
- * It is removed if the reload succeeds, if the previous files are missing or
- * fail too, if the staged source differs or changes nothing, and by a reset.
+ * The record is removed when the reload succeeds, or fails without a working
+ * way back; when the staged source differs or changes nothing; and by a reset.
  */
 #pragma once
 
@@ -13,7 +13,7 @@
 enum edit_state {
 	EDIT_NONE,    /* There is no record. */
 	EDIT_TRIED,   /* The result of its reload is not known. */
-	EDIT_SUSPECT, /* Taken back after a timeout, or during a boot. */
+	EDIT_SUSPECT, /* Taken back after a timeout, or at boot or shutdown. */
 	EDIT_BLAMED,  /* Taken back. Final once `reload` is gone. */
 };
 
@@ -39,5 +39,5 @@ void edit_begin(void *deployment);
 /* Records d->failure. */
 void edit_fail(const struct deployment *d);
 
-/* Removes the record of an edit that is neither under way nor taken back. */
+/* Removes an EDIT_TRIED record, unless its switch or reload is still due. */
 void edit_drop_if_finished(void);

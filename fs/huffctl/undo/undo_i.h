@@ -69,15 +69,16 @@ struct mark {
 	uint64_t before;      /* The tree before the first of them. */
 	uint64_t before_last; /* The trees around the last of them. */
 	uint64_t last;
-	uint64_t
-		shared_tree; /* Of a database and its journal (rule 7), or 0. */
+	/* The tree from which a database and its journal return, or 0. */
+	uint64_t shared_tree;
 	uint64_t before_creation; /* Of what --removed has selected, or 0. */
 	bool was_removed;         /* By the last of them. */
 	bool had_creation;        /* Here, or at a former name. */
 	bool had_file_renamed;    /* To it or from it, and no directory. */
 	bool had_dir_renamed;
-	bool is_journal;     /* It is in the group of its database. */
-	bool may_be_commit;  /* A journal; its database cannot tell. */
+	bool is_journal; /* It is in the group of its database. */
+	/* It is a journal, and its database's first page is unreadable. */
+	bool may_be_commit;
 	bool has_long_paths; /* A change below it has no path. */
 	uint64_t linked_ino; /* A file with hard links that they changed. */
 	bool has_several_linked;

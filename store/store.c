@@ -227,6 +227,7 @@ static struct store *new_store(const struct store_config *config)
 	mutex_init(&store->database_lock);
 	mutex_init(&store->compact_lock);
 	mutex_init(&store->hold_lock);
+	mutex_init(&store->orphan_lock);
 	return store;
 }
 
@@ -370,6 +371,7 @@ void store_close(struct store *store)
 	free(store->history.ages.marks);
 	free(store->grants);
 	free(store->ancestors);
+	mutex_fini(&store->orphan_lock);
 	mutex_fini(&store->hold_lock);
 	mutex_fini(&store->compact_lock);
 	mutex_fini(&store->database_lock);

@@ -190,6 +190,10 @@ ssize_t builtin_xattr_get(struct fs *fs, enum builtin_xattr xattr, uint64_t ino,
 	if (rv != 0) {
 		return rv;
 	}
+	if (inode.nlink == 0) {
+		inode.revision =
+			store_orphan_revision(fs->store, stale_to_store(ino));
+	}
 	return xattr == BUILTIN_REV ? format_number(out, inode.revision, "")
 				    : format_mod_by(fs, &inode, out);
 }

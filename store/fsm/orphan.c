@@ -29,6 +29,9 @@ enum {
 	SWEEP_BYTES_MAX = 8 * 1024 * 1024, /* Bytes deleted. */
 };
 
+/* For the orphans of an earlier process. Only the root can have it too. */
+enum { REVISION_UNKNOWN = STORE_FIRST_REVISION };
+
 void orphan_count_bytes(struct store *store, uint64_t more, uint64_t less)
 {
 	/* Only this thread changes it. */
@@ -37,14 +40,34 @@ void orphan_count_bytes(struct store *store, uint64_t more, uint64_t less)
 			      memory_order_relaxed);
 }
 
-static void enqueue(struct store *store, uint64_t ino, uint64_t bytes)
+static void enqueue(struct store *store, uint64_t ino, uint64_t bytes,
+		    uint64_t revision)
 {
 	struct orphan *orphan = check_calloc(1, sizeof(*orphan));
 
 	orphan->ino = ino;
+	orphan->revision = revision;
+	mutex_lock(&store->orphan_lock);
+	HASH_ADD(hh, store->orphans_by_ino, ino, sizeof(ino), orphan);
+	mutex_unlock(&store->orphan_lock);
 	DL_APPEND(store->orphans, orphan);
 	orphan_count_bytes(store, bytes, 0);
 	(void)atomic_fetch_add(&store->orphan_inodes, 1);
+}
+
+/*
+ * Returns the revision of the EVENT_DELETE, or for a replaced file that of the
+ * EVENT_MOVED_FROM. No other file keeps either. The revision before a deletion
+ * is another file's, which can take the path when its directory is renamed.
+ */
+static uint64_t revision_to_show(const struct delta *delta,
+				 const struct inode *inode)
+{
+	const bool is_replaced =
+		delta->events != NULL &&
+		delta->events->prev->event.replaced == inode->ino;
+
+	return is_replaced ? inode->revision - 1 : inode->revision;
 }
 
 int orphan_add(struct delta *delta, struct record_inode *inode)
@@ -63,7 +86,8 @@ int orphan_add(struct delta *delta, struct record_inode *inode)
 	delta_delete(delta, FAMILY_INODE, &key);
 	delta_put_inode(delta, inode);
 	if (!delta->is_trial) {
-		enqueue(delta->store, inode->attr.ino, bytes);
+		enqueue(delta->store, inode->attr.ino, bytes,
+			revision_to_show(delta, &inode->attr));
 	}
 	return 0;
 }
@@ -74,36 +98,56 @@ void orphan_mark_expired(struct store *store, uint64_t ino)
 
 	CHECK(orphan->ino == ino);
 	orphan->expired = true;
-	HASH_ADD(hh, store->expired_orphans, ino, sizeof(ino), orphan);
+}
+
+static const struct orphan *find(const struct store *store, uint64_t ino)
+{
+	const struct orphan *orphan;
+
+	HASH_FIND(hh, store->orphans_by_ino, &ino, sizeof(ino), orphan);
+	return orphan;
 }
 
 bool orphan_has_expired(const struct store *store, uint64_t ino)
 {
-	struct orphan *orphan = NULL;
+	const struct orphan *orphan = find(store, ino);
 
-	HASH_FIND(hh, store->expired_orphans, &ino, sizeof(ino), orphan);
-	return orphan != NULL;
+	return orphan != NULL && orphan->expired;
+}
+
+uint64_t store_orphan_revision(struct store *store, uint64_t ino)
+{
+	const struct orphan *orphan;
+	uint64_t revision;
+
+	mutex_lock(&store->orphan_lock);
+	orphan = find(store, ino);
+	revision = orphan != NULL ? orphan->revision : REVISION_UNKNOWN;
+	mutex_unlock(&store->orphan_lock);
+	return revision;
 }
 
 size_t store_expired_orphans(const struct store *store, uint64_t **out)
 {
+	const struct orphan *orphan;
 	size_t n = 0;
 
-	*out = check_calloc(HASH_COUNT(store->expired_orphans) + 1,
+	*out = check_calloc(HASH_COUNT(store->orphans_by_ino) + 1,
 			    sizeof(**out));
-	for (const struct orphan *orphan = store->expired_orphans;
-	     orphan != NULL; orphan = orphan->hh.next) {
-		(*out)[n++] = orphan->ino;
+	DL_FOREACH (store->orphans, orphan) {
+		if (orphan->expired) {
+			(*out)[n++] = orphan->ino;
+		}
 	}
 	return n;
 }
 
 static void orphan_free(struct store *store, struct orphan *orphan)
 {
-	if (orphan->expired) {
-		CHECK(store->expired_orphans != NULL);
-		HASH_DEL(store->expired_orphans, orphan);
-	}
+	mutex_lock(&store->orphan_lock);
+	CHECK(store->orphans_by_ino != NULL);
+	HASH_DEL(store->orphans_by_ino, orphan);
+	mutex_unlock(&store->orphan_lock);
 	free(orphan);
 }
 
@@ -235,7 +279,7 @@ static int keep_orphan(struct store *store, uint64_t ino)
 	if (rv != 0) {
 		return rv;
 	}
-	enqueue(store, ino, bytes + inode.attr.size);
+	enqueue(store, ino, bytes + inode.attr.size, REVISION_UNKNOWN);
 	for (size_t i = 0; i < store->config.expired_n; i++) {
 		if (store->config.expired[i] == ino) {
 			orphan_mark_expired(store, ino);

@@ -97,8 +97,8 @@ static int attempt(struct getting *g)
 		return rv;
 	}
 	/*
-	 * A file that was replaced just after open(2) has the old value, but
-	 * may have the revision of the file that replaced it.
+	 * A file that was replaced just after open(2) has the old value, and
+	 * before 0.10.0 the revision of the file that replaced it.
 	 */
 	fd = open_current(g, O_PATH, &after);
 	if (fd < 0) {

@@ -315,6 +315,12 @@ int store_expiry(struct store *store, const struct store_view *view,
 	return -EIO;
 }
 
+uint64_t store_orphan_revision(struct store *store, uint64_t ino)
+{
+	(void)store;
+	return ino;
+}
+
 uint64_t store_install_count(const struct store *store)
 {
 	(void)store;

@@ -51,6 +51,7 @@ fs_lib = static_library(
   'file/read_view.c',
   'file/refs.c',
   'file/saved_files.c',
+  'file/swap.c',
   'inotify/answer.c',
   'inotify/calls.c',
   'inotify/inotify.c',

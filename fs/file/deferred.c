@@ -2,7 +2,7 @@
  * Commits deferred creates and truncations; deferred.h explains when and why.
  *
  *   change               with the first WRITE        without a WRITE
- *   truncate             WRITE with COMMAND_REPLACE  conditional TRUNCATE
+ *   truncate             WRITE with COMMAND_REPLACE  conditional TRUNCATE, cut
  *   create with O_TRUNC  CREATE or replace, + data   exclusive CREATE
  *   create (`>> key`)    exclusive CREATE, + data    exclusive CREATE
  *
@@ -19,15 +19,17 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 
 #include "fs/file/lock_owner.h"
 #include "fs/file/refs.h"
+#include "fs/file/swap.h"
 #include "fs/proc/caller.h"
 
-enum { COMMITS_PER_TICK_MAX = 64 };
+enum { COMMITS_PER_TICK_MAX = 64, CUTS_MAX = 5 };
 
 /* Keeps the IDs of parked requests apart from those that the node assigns. */
 static const uint64_t parked_bit = UINT64_C(1) << 63;
@@ -38,6 +40,9 @@ struct commit_request {
 	struct files *files;
 	struct file *file;
 	bool keeps_truncates; /* After the create, truncations stay deferred. */
+	unsigned cuts;        /* Attempts so far. */
+	uint8_t *cut_data;    /* Of the attempt in flight. */
+	struct inode found; /* The file after the commit, unless it was cut. */
 };
 
 /* ---- Parked requests ------------------------------------------------ */
@@ -66,8 +71,13 @@ static void park_cancel(void *ctx, uint64_t id, bool abandon)
 }
 
 /*
- * Parks r on a file until a commit of it ends, or on a handle until its turn
- * ends. request_watch() must follow.
+ * Parks r. request_watch() must follow.
+ *
+ *   on                   until
+ *   a file               any commit of it ends
+ *   its `writes`         that number is 0
+ *   a handle             its turn ends
+ *   its `committing`     its own commit ends
  */
 static void park(struct files *files, const void *on, struct request *r,
 		 request_step step) REQUIRES(files->lock)
@@ -78,12 +88,9 @@ static void park(struct files *files, const void *on, struct request *r,
 	LL_PREPEND(files->parked, &r->work);
 }
 
-/*
- * Removes the requests that wait for `on` and returns them, oldest first.
- * With a handle, it takes only the requests of that handle.
- */
-static struct work *park_take(struct files *files, const void *on,
-			      const struct handle *handle) REQUIRES(files->lock)
+/* Removes the requests that wait for `on` and returns them, oldest first. */
+static struct work *park_take(struct files *files, const void *on)
+	REQUIRES(files->lock)
 {
 	struct work **at = &files->parked;
 	struct work *taken = NULL;
@@ -93,8 +100,7 @@ static struct work *park_take(struct files *files, const void *on,
 		const struct request *r =
 			CONTAINER_OF(work, struct request, work);
 
-		if (r->parked_on == on &&
-		    (handle == NULL || r->handle == handle)) {
+		if (r->parked_on == on) {
 			*at = work->next;
 			LL_PREPEND(taken, work);
 		} else {
@@ -112,6 +118,18 @@ static void park_wake(struct work *waiters, int status)
 
 		waiters = waiters->next;
 		request_wake(r, status);
+	}
+}
+
+/* Parks r until the commit that is in flight for the handle ends. */
+static void park_on_commit(struct files *files, struct handle *handle,
+			   struct request *r, request_step step)
+	REQUIRES(files->lock)
+{
+	if (handle->committing) {
+		park(files, &handle->committing, r, step);
+	} else {
+		park(files, handle->file, r, step);
 	}
 }
 
@@ -148,9 +166,116 @@ void deferred_end_turn(struct files *files, struct handle *handle)
 
 	mutex_lock(&files->lock);
 	handle->arrived_ms = 0; /* Nobody can begin to wait now. */
-	waiters = park_take(files, handle, NULL);
+	waiters = park_take(files, handle);
 	mutex_unlock(&files->lock);
 	park_wake(waiters, 0);
+}
+
+/* ---- The old value -------------------------------------------------- */
+
+static void set_old_value(struct handle *handle, const struct inode *inode)
+{
+	handle->seen_written = inode->written;
+	handle->seen_size = inode->size;
+}
+
+/* Returns true if the old value is not empty, and none of it has changed. */
+static bool has_old_value(const struct handle *handle,
+			  const struct inode *inode)
+{
+	return handle->seen_size != 0 &&
+	       inode->rewritten <= handle->seen_written;
+}
+
+bool deferred_truncate_begin(struct files *files, struct request *r,
+			     uint64_t written, request_step step)
+{
+	struct handle *handle = r->handle;
+	struct file *file;
+	bool parked;
+
+	mutex_lock(&files->lock);
+	handle->committing = true; /* New writers wait, and commit nothing. */
+	mutex_unlock(&files->lock);
+	handle_truncate(files, handle, written, r->uid);
+
+	mutex_lock(&files->lock);
+	file = file_real(handle->file);
+	parked = file->writes > 0;
+	if (parked) {
+		park(files, &file->writes, r, step);
+	}
+	mutex_unlock(&files->lock);
+	if (parked) {
+		request_watch(r);
+	}
+	return parked;
+}
+
+int deferred_truncate_end(struct files *files, struct handle *handle,
+			  int status)
+{
+	struct work *waiters;
+	struct inode inode;
+
+	if (status == 0) {
+		status = store_getattr(files->store, NULL,
+				       handle_ino(files, handle), &inode);
+	}
+	mutex_lock(&files->lock);
+	handle->committing = false;
+	if (status == 0) {
+		set_old_value(handle, &inode);
+	} else {
+		handle_clear_deferred(files, handle);
+	}
+	waiters = park_take(files, file_real(handle->file));
+	mutex_unlock(&files->lock);
+	park_wake(waiters, 0);
+	return status;
+}
+
+/* Ends the handle's change after a commit without a WRITE left `inode`. */
+static void clear_or_skip(struct files *files, struct handle *handle,
+			  const struct inode *inode) REQUIRES(files->lock)
+{
+	const bool skipped =
+		handle->truncate && inode->size != 0 && !handle->old_value_gone;
+
+	handle_clear_deferred(files, handle);
+	handle->skipped = skipped;
+	set_old_value(handle, inode); /* For recheck_truncate(). */
+}
+
+/* Tells the file's handles that the entry `index` has replaced its contents. */
+static void note_replaced(const struct file *file, uint64_t index)
+{
+	struct handle *h;
+
+	DL_FOREACH (file->handles, h) {
+		if (h->truncate && !h->committing && h->seen_written < index) {
+			h->old_value_gone = true;
+		}
+	}
+}
+
+static void revive_skipped(struct files *files, const struct request *r)
+	REQUIRES(files->lock)
+{
+	struct handle *h = r->handle;
+
+	if (h->skipped && !h->truncate) {
+		h->truncate = true;
+		h->truncated_by = r->uid;
+		handle_defer(files, h);
+	}
+}
+
+void deferred_revive_skipped(struct files *files, const struct request *r)
+{
+	mutex_lock(&files->lock);
+	revive_skipped(files, r);
+	mutex_unlock(&files->lock);
 }
 
 /* ---- Results of commands -------------------------------------------- */
@@ -180,8 +305,11 @@ static void mark_committed(struct files *files, struct file *file,
 		h->unreadable =
 			is_alias && !inode_allows(inode, file->attr.uid,
 						  file->gid, INODE_READ);
-		if (!truncations_wait || h == writer || !h->truncate) {
+		h->old_value_gone = writer != NULL && !is_alias;
+		if (h == writer || !h->truncate) {
 			handle_clear_deferred(files, h);
+		} else if (!truncations_wait) {
+			clear_or_skip(files, h, inode);
 		}
 	}
 	if (is_alias) {
@@ -257,7 +385,7 @@ static int end_create(struct files *files, const struct request *r,
 		}
 		file_discard_provisional(files, file);
 	}
-	waiters = park_take(files, file, NULL);
+	waiters = park_take(files, file);
 	mutex_unlock(&files->lock);
 	/* If only the WRITE was at fault, the others retry without its data. */
 	park_wake(waiters, writer != NULL && is_request_specific(r, status)
@@ -266,10 +394,14 @@ static int end_create(struct files *files, const struct request *r,
 	return status;
 }
 
-/* Handles the result of a TRUNCATE, or of a WRITE with COMMAND_REPLACE. */
+/*
+ * Handles the result of a WRITE with COMMAND_REPLACE, or of a commit without a
+ * WRITE, after which the file is `found`.
+ */
 static void end_truncate(struct files *files, const struct request *r,
-			 bool is_write, int status)
+			 const struct inode *found, int status)
 {
+	const bool is_write = found == NULL;
 	struct handle *handle = r->handle;
 	const struct file *file;
 	struct work *others;
@@ -278,7 +410,13 @@ static void end_truncate(struct files *files, const struct request *r,
 
 	mutex_lock(&files->lock);
 	handle->committing = false;
-	if (status == 0 || status == -ESTALE) {
+	file = file_real(handle->file);
+	if (status == 0 && (is_write || found->size == 0)) {
+		note_replaced(file, r->inode.written);
+	}
+	if (status == 0 && !is_write) {
+		clear_or_skip(files, handle, found);
+	} else if (status == 0 || status == -ESTALE) {
 		/* After -ESTALE, the lock that covered it is lost. */
 		handle_clear_deferred(files, handle);
 	} else if (is_write) {
@@ -288,9 +426,8 @@ static void end_truncate(struct files *files, const struct request *r,
 	}
 	/* If it is still pending, resumed requests would only wait again. */
 	may_continue = is_request_specific(r, status) && !handle->pending;
-	file = file_real(handle->file);
-	own = park_take(files, file, handle);
-	others = park_take(files, file, NULL);
+	own = park_take(files, &handle->committing);
+	others = park_take(files, file);
 	mutex_unlock(&files->lock);
 	park_wake(own, may_continue && is_write ? 0 : status);
 	park_wake(others, may_continue ? 0 : status);
@@ -325,14 +462,18 @@ static bool is_truncated(const struct file *file)
 	return h != NULL;
 }
 
-static void commit_done(struct request *r, int status)
+static struct commit_request *commit_of(struct request *r)
 {
-	struct commit_request *commit =
-		CONTAINER_OF(r, struct commit_request, base);
+	return CONTAINER_OF(r, struct commit_request, base);
+}
+
+static void end_commit(struct request *r, int status)
+{
+	struct commit_request *commit = commit_of(r);
 	struct files *files = commit->files;
 
 	if (r->handle != NULL) {
-		end_truncate(files, r, false, status);
+		end_truncate(files, r, &commit->found, status);
 	} else {
 		(void)end_create(files, r, commit->file, NULL,
 				 commit->keeps_truncates, status);
@@ -344,6 +485,58 @@ static void commit_done(struct request *r, int status)
 	file_put(files, commit->file);
 	mutex_unlock(&files->lock);
 	request_free(r);
+}
+
+static void cut_start(struct request *r, int status);
+
+static void cut_done(struct request *r, int status)
+{
+	struct commit_request *commit = commit_of(r);
+
+	free(commit->cut_data);
+	charge_clear(&r->charge);
+	if (swap_is_conflict(status) && ++commit->cuts < CUTS_MAX) {
+		request_post(r, cut_start, 0);
+		return;
+	}
+	if (status == 0) {
+		commit->found = (struct inode){0};
+	} else if (status == -ENOSPC || (r->rejected && status != -ESTALE)) {
+		status = 0; /* Skipping it must fail no waiting writer. */
+	}
+	end_commit(r, status);
+}
+
+/* Removes the old value from before the bytes that other nodes appended. */
+static void cut_start(struct request *r, int status)
+{
+	struct commit_request *commit = commit_of(r);
+	struct files *files = commit->files;
+	const struct handle *h = r->handle;
+	struct inode *found = &commit->found;
+	/* RELEASE unlocks at once, and the next holder must see no change. */
+	const bool was_unlocked =
+		r->proposal.fence != 0 && lock_owner_io_fence(files, h, 0) == 0;
+
+	r->charge = charge_new(h->charge.shares, r->uid, SHARE_CHANGES);
+	if (!was_unlocked &&
+	    store_getattr(files->store, NULL, found->ino, found) == 0 &&
+	    has_old_value(h, found) &&
+	    swap_build_tail(r, *found, h->seen_size, &commit->cut_data) == 0) {
+		request_propose(r, cut_done);
+	} else {
+		end_commit(r, status);
+	}
+}
+
+static void commit_done(struct request *r, int status)
+{
+	commit_of(r)->found = r->inode;
+	if (status == 0 && r->handle != NULL && r->inode.size != 0) {
+		request_post(r, cut_start, 0); /* It reads the store. */
+	} else {
+		end_commit(r, status);
+	}
 }
 
 /*
@@ -384,9 +577,14 @@ queue_commit(struct files *files, struct file *file, struct handle *handle,
 	commit->base.handle = handle;
 	handle->refs++;
 	handle->committing = true;
-	c->type = COMMAND_TRUNCATE;
-	c->target = handle->seen_written;
-	c->flags = handle->truncated_by == 0 ? 0 : COMMAND_KILL_SUID;
+	if (handle->skipped) { /* The change that follows clears set-ID bits. */
+		c->type = COMMAND_SETATTR;
+		c->set = COMMAND_SET_SIZE;
+	} else {
+		c->type = COMMAND_TRUNCATE;
+		c->target = handle->seen_written;
+		c->flags = handle->truncated_by == 0 ? 0 : COMMAND_KILL_SUID;
+	}
 	c->ino = file_real(file)->ino;
 	commit->base.proposal.fence =
 		lock_owner_io_fence_locked(files, handle, 0);
@@ -515,7 +713,7 @@ bool deferred_commit_wait(struct files *files, struct handle *handle,
 		parked = file->creating || handle->committing;
 	}
 	if (parked) {
-		park(files, file, r, step);
+		park_on_commit(files, handle, r, step);
 	}
 	mutex_unlock(&files->lock);
 	if (!parked && unreported_error != 0) {
@@ -605,16 +803,70 @@ bool deferred_resolve(struct files *files, uint64_t ino,
 	return send_commits(commits, parked ? r : NULL);
 }
 
+/* Returns 1 if the store has a file or contents that the open did not find. */
+static int find_newer_contents(struct files *files, const struct handle *h)
+{
+	const struct file *file = h->file;
+	uint64_t seen_written;
+	struct inode inode;
+	bool provisional;
+	int rv;
+
+	mutex_lock(&files->lock);
+	provisional = file->provisional;
+	seen_written = h->seen_written;
+	mutex_unlock(&files->lock);
+	if (provisional) {
+		rv = store_lookup(files->store, NULL, file->name.parent,
+				  file->name.bytes, file->name_len, &inode);
+	} else {
+		rv = store_getattr(files->store, NULL, handle_ino(files, h),
+				   &inode);
+	}
+	if (rv != 0) {
+		return rv == -ENOENT ? 0 : rv;
+	}
+	return inode.size != 0 && inode.written != seen_written;
+}
+
+/* A deferred change reads as an empty file, which must hide no later write. */
+static void check_before_read(struct request *r, int status)
+{
+	struct io_request *io = io_request_of(r);
+	int rv = status != 0 ? status
+			     : find_newer_contents(io->files, r->handle);
+
+	r->confirmed = false; /* A locked file needs a stricter barrier. */
+	if (rv > 0 &&
+	    deferred_commit_wait(io->files, r->handle, r, r->resume)) {
+		return;
+	}
+	io->is_checked = true;
+	r->resume(r, MIN(rv, 0));
+}
+
 bool deferred_resolve_for_read(struct files *files, struct request *r,
 			       request_step step)
 {
-	const struct handle *h = r->handle;
+	struct io_request *io = io_request_of(r);
+	struct handle *h = r->handle;
 	bool others;
+	bool own;
 
 	mutex_lock(&files->lock);
+	if (!io->page) {
+		handle_accept_contents(h);
+	}
+	own = h->pending && !io->page && !io->is_checked;
 	others = files->deferred != NULL && !h->truncate &&
 		 !h->file->provisional && is_truncated(file_real(h->file));
 	mutex_unlock(&files->lock);
+	if (own) {
+		io->files = files;
+		r->resume = step;
+		request_read_barrier(r, check_before_read);
+		return true;
+	}
 	return others && deferred_resolve(files, h->file->ino,
 					  DEFERRED_OF_CALLER, r, step);
 }
@@ -843,8 +1095,8 @@ enum write_action {
  * a mapping never does: the kernel writes it through any writable handle, so it
  * need not come from the handle's program.
  */
-static enum write_action plan_write(struct files *files, struct io_request *io)
-	REQUIRES(files->lock)
+static enum write_action plan_write(struct files *files, struct io_request *io,
+				    struct work **commits) REQUIRES(files->lock)
 {
 	struct request *r = &io->base;
 	struct handle *h = r->handle;
@@ -861,7 +1113,13 @@ static enum write_action plan_write(struct files *files, struct io_request *io)
 	if (file->creating || h->committing) {
 		return WRITE_PARK;
 	}
-	if (!carries_change && (file->provisional || h->truncate)) {
+	if (!io->page) {
+		if (suspended && !file->provisional) {
+			return WRITE_RECHECK;
+		}
+		revive_skipped(files, r);
+	}
+	if (!carries_change && (file->provisional || h->pending)) {
 		handle_defer(files, h);
 		return WRITE_COMMIT_OWN;
 	}
@@ -871,21 +1129,21 @@ static enum write_action plan_write(struct files *files, struct io_request *io)
 		fill_create(file, !h->truncate || suspended, c);
 		c->flags |= r->uid == 0 ? 0 : COMMAND_KILL_SUID;
 		file->creating = true;
-	} else if (suspended) {
-		return WRITE_RECHECK;
 	} else if (h->truncate) {
 		c->flags |= COMMAND_REPLACE;
 		h->committing = true;
+	} else if (queue_truncates(files, file_real(file), 0, commits)) {
+		return WRITE_COMMIT_OTHERS;
 	} else {
 		c->flags |= append ? COMMAND_APPEND : 0;
-		return is_truncated(file_real(file)) ? WRITE_COMMIT_OTHERS
-						     : WRITE_PROPOSE;
+		io->is_counted = true;
+		file_real(file)->writes++;
 	}
 	return WRITE_PROPOSE;
 }
 
 /*
- * Resumes a suspended truncation, unless the file has been written to since the
+ * Resumes a suspended truncation, unless the file has got a new value since the
  * open. Runs after a read barrier, as this node may have been partitioned.
  */
 static void recheck_truncate(struct request *r, int status)
@@ -903,7 +1161,8 @@ static void recheck_truncate(struct request *r, int status)
 				       &inode);
 	}
 	mutex_lock(&files->lock);
-	if (status == 0 && inode.written == h->seen_written) {
+	if (status == 0 &&
+	    (inode.written == h->seen_written || has_old_value(h, &inode))) {
 		handle_defer(files, h);
 	} else if (status == 0) {
 		handle_clear_deferred(files, h);
@@ -942,6 +1201,7 @@ bool deferred_write_begin(struct files *files, struct io_request *io,
 {
 	struct request *r = &io->base;
 	struct file *file = r->handle->file;
+	struct work *commits = NULL;
 	enum write_action action;
 
 	if (follows_old_size(files, io)) {
@@ -952,23 +1212,23 @@ bool deferred_write_begin(struct files *files, struct io_request *io,
 		return false;
 	}
 	mutex_lock(&files->lock);
-	action = plan_write(files, io);
+	action = plan_write(files, io, &commits);
 	if (action == WRITE_PARK) {
+		park_on_commit(files, r->handle, r, step);
+	} else if (action == WRITE_COMMIT_OTHERS) {
 		park(files, file_real(file), r, step);
 	}
 	mutex_unlock(&files->lock);
 	switch (action) {
 	case WRITE_PARK:
-		request_watch(r);
+	case WRITE_COMMIT_OTHERS:
+		send_commits(commits, r);
 		return false;
 	case WRITE_COMMIT_OWN:
 		if (!deferred_commit_wait(files, r->handle, r, step)) {
 			request_post(r, step, -ENOMEM);
 		}
 		return false;
-	case WRITE_COMMIT_OTHERS:
-		return !deferred_resolve(files, file->ino, DEFERRED_OF_ALL, r,
-					 step);
 	case WRITE_RECHECK:
 		io->files = files;
 		r->resume = step;
@@ -978,6 +1238,22 @@ bool deferred_write_begin(struct files *files, struct io_request *io,
 	default:
 		return true;
 	}
+}
+
+static void end_counted_write(struct files *files, struct io_request *io)
+{
+	struct work *waiters = NULL;
+	struct file *file;
+
+	io->is_counted = false;
+	mutex_lock(&files->lock);
+	file = file_real(io->base.handle->file);
+	file->writes--;
+	if (file->writes == 0) {
+		waiters = park_take(files, &file->writes);
+	}
+	mutex_unlock(&files->lock);
+	park_wake(waiters, 0);
 }
 
 bool deferred_write_end(struct files *files, struct io_request *io, int status,
@@ -995,7 +1271,9 @@ bool deferred_write_end(struct files *files, struct io_request *io, int status,
 			return false;
 		}
 	} else if ((c->flags & COMMAND_REPLACE) != 0) {
-		end_truncate(files, r, true, status);
+		end_truncate(files, r, NULL, status);
+	} else if (io->is_counted) {
+		end_counted_write(files, io);
 	}
 	return true;
 }

@@ -14,8 +14,8 @@
  *     its first write; see deferred_await_name().
  *   - All other callers, on any node, see the old value or no such name.
  *
- * If no WRITE comes, as in `: > key`, the file is committed empty, unless a
- * program on any node has written to it since the open. This happens
+ * If no WRITE comes, as in `: > key`, the change is committed alone. This
+ * happens
  *
  *   - at a FLUSH by the opening process, if /proc shows that the process has no
  *     descriptor of the file left and was not killed (a shell also causes a
@@ -23,6 +23,17 @@
  *   - at FSYNC and RELEASE, which also cover the cases that /proc cannot tell;
  *   - before another operation of that process that depends on the change;
  *   - before any local process changes the same name or the file's contents.
+ *
+ * Such a commit must not erase what others have written since the open:
+ *
+ *   the file was          the commit
+ *   not written           empties it
+ *   only appended to      "cuts" the old value off, by a compare-and-swap
+ *   overwritten           is "skipped", as is a cut that does not succeed
+ *
+ * Local appends never need a cut: the open waits for those in flight, and later
+ * ones wait for the commit. The store does not tell whether all old bytes were
+ * overwritten, so after a skip the first WRITE still replaces the contents.
  *
  * Time alone never commits a truncation: during `(sleep 9999; echo v) > key`
  * readers see the old value. A new file has no old value to protect, so a timer
@@ -32,7 +43,7 @@
  *
  * Once a program has been told that its WRITE or FLUSH failed, the file must
  * stay unchanged, so the change is "suspended". Only another WRITE through the
- * handle retries it. If the file has been written to in the meantime, that
+ * handle retries it. If the file has got a new value in the meantime, that
  * WRITE drops the truncation and writes into the file as it is. A change that
  * fails to commit at RELEASE is lost.
  *
@@ -48,6 +59,26 @@
 #include "fs/file/handle.h"
 
 struct caller_flush;
+
+/*
+ * Defers the truncation of r->handle, and parks r until the file's WRITEs in
+ * flight have ended. `written` is the current inode.written.
+ */
+bool deferred_truncate_begin(struct files *files, struct request *r,
+			     uint64_t written, request_step step);
+
+/*
+ * Must follow, with the status of that wait. Records the old value, and lets
+ * the other writers go on. Returns `status`, or an error of the store.
+ */
+int deferred_truncate_end(struct files *files, struct handle *handle,
+			  int status);
+
+/*
+ * Makes a skipped truncation of r->handle pending again, now unconditionally.
+ * For a change of the size, which counts as the handle's first write.
+ */
+void deferred_revive_skipped(struct files *files, const struct request *r);
 
 /*
  * Returns true if a FLUSH of the handle has a deferred change to commit or an
@@ -90,7 +121,8 @@ bool deferred_resolve(struct files *files, uint64_t ino,
 
 /*
  * Like deferred_resolve(), so that a process reads what it truncated through
- * another descriptor. A change in r->handle itself stays deferred.
+ * another descriptor. A change in r->handle itself stays deferred, unless
+ * another program has created or written the file. r is an io_request.
  */
 bool deferred_resolve_for_read(struct files *files, struct request *r,
 			       request_step step);

@@ -379,7 +379,15 @@ void handle_suspend_deferred(struct files *files, struct handle *handle,
 void handle_clear_deferred(struct files *files, struct handle *handle)
 {
 	handle->truncate = false;
+	handle->skipped = false;
 	handle_suspend_deferred(files, handle, 0);
+}
+
+void handle_accept_contents(struct handle *handle)
+{
+	if (!handle->truncate) {
+		handle->skipped = false;
+	}
 }
 
 void file_discard_provisional(struct files *files, struct file *file)
@@ -412,6 +420,7 @@ bool handle_seek_end(struct files *files, struct handle *handle)
 
 	mutex_lock(&files->lock);
 	handle->seeked_end = true;
+	handle_accept_contents(handle);
 	truncate = handle->truncate;
 	mutex_unlock(&files->lock);
 	return truncate;

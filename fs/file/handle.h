@@ -90,8 +90,12 @@ struct handle {
 	bool truncate;         /* The next WRITE replaces the contents. */
 	int64_t truncated_ns;  /* The time of the truncation. */
 	uint64_t seen_written; /* inode.written at that time; 0: new file. */
+	uint64_t seen_size;    /* inode.size at that time; 0 if unknown. */
 	uid_t truncated_by;
-	bool committing;        /* The truncation is in flight. */
+	bool old_value_gone; /* Another handle has truncated the file since. */
+	bool skipped; /* The commit has left the old value to the first WRITE.
+		       */
+	bool committing;        /* The truncation or its OPEN is in flight. */
 	int unreported_error;   /* For the next FLUSH or FSYNC. */
 	uint64_t reported_size; /* Old size given to another caller, or 0. */
 	bool seeked_end;        /* lseek(2) has asked for the size. */
@@ -121,6 +125,7 @@ struct file {
 	struct file *real; /* The target of an alias, or NULL. */
 	unsigned refs;
 	unsigned opens;      /* Handles, those of aliases included. */
+	unsigned writes;     /* WRITEs in flight that are `is_counted`. */
 	bool provisional;    /* Its create is not committed yet. */
 	bool creating;       /* Its CREATE is in flight. */
 	struct inode attr;   /* Attributes while provisional. */
@@ -178,7 +183,11 @@ struct io_request {
 	uint64_t lock_owner; /* The lock owner that the kernel names. */
 	uint64_t fence;      /* Of a READ; see lock_owner.h. */
 	unsigned view_epoch; /* Of a READ; see read_view_begin(). */
-	struct files *files; /* Private to deferred.c. */
+
+	/* Private to deferred.c. */
+	struct files *files;
+	bool is_counted; /* A WRITE that counts in file.writes. */
+	bool is_checked; /* A READ that has looked for newer contents. */
 };
 
 static inline struct io_request *io_request_of(struct request *r)
@@ -238,7 +247,7 @@ size_t files_list_controls(struct files *files, struct handle ***out);
  */
 struct read_view *handle_close(struct files *files, struct handle *handle);
 
-/* Defers a truncation. `seen_written` is the current inode.written. */
+/* The part of deferred_truncate_begin() that records the truncation. */
 void handle_truncate(struct files *files, struct handle *handle,
 		     uint64_t seen_written, uid_t uid);
 
@@ -313,6 +322,12 @@ void handle_suspend_deferred(struct files *files, struct handle *handle,
 			     int unreported_error) REQUIRES(files->lock);
 void handle_clear_deferred(struct files *files, struct handle *handle)
 	REQUIRES(files->lock);
+
+/*
+ * Drops a skipped truncation, because the program is shown the file's contents
+ * or their end, and its writes may build on them. Call it under files->lock.
+ */
+void handle_accept_contents(struct handle *handle);
 
 /* Detaches the read view and returns it, or NULL, for read_view_put(). */
 struct read_view *handle_drop_view(struct files *files, struct handle *handle)

@@ -92,6 +92,9 @@ static void save_handle(const struct handle *h, struct ledger *state)
 		.view_rewritten = h->view_rewritten,
 		.last_from = h->last_from,
 		.last_to = h->last_to,
+		.seen_size = h->seen_size,
+		.old_value_gone = h->old_value_gone,
+		.skipped = h->skipped,
 	};
 
 	ledger_add(state,
@@ -130,6 +133,9 @@ void files_restore_handle(struct files *files, struct shares *shares,
 	h->view_rewritten = saved->view_rewritten;
 	h->last_from = saved->last_from;
 	h->last_to = saved->last_to;
+	h->seen_size = saved->seen_size;
+	h->old_value_gone = saved->old_value_gone != 0;
+	h->skipped = saved->skipped != 0;
 	mutex_unlock(&files->lock);
 }
 

@@ -6,17 +6,10 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "fs/control/paths.h"
 #include "fs/file/deferred.h"
-#include "store/base/check.h"
+#include "fs/file/swap.h"
 #include "store/format/transaction.h"
 #include "store/format/version.h"
-
-enum {
-	PATH_BYTES = 1 + EVENT_PATH_MAX + 1, /* With "/" and a NUL. */
-	/* Of the two encoded steps, without the value. */
-	STEPS_BYTES = 2 * PATH_BYTES + 128,
-};
 
 struct swap_request {
 	struct request base;
@@ -38,11 +31,8 @@ bool if_rev_is_name(const char *name)
 
 static void finish(struct request *r, int status)
 {
-	/* The file has no name any more, or not the one in the transaction. */
-	if (status == -ENOENT || status == -ENOTDIR || status == -ELOOP) {
+	if (swap_is_conflict(status)) {
 		status = -ECANCELED;
-	}
-	if (status == -ECANCELED) {
 		r->reason =
 			"not applied: the comparison of the revision failed";
 	}
@@ -79,60 +69,23 @@ static int check_file(struct request *r, struct inode *inode)
 	return inode->revision == swap_of(r)->revision ? 0 : -ECANCELED;
 }
 
-static int encode(struct request *r, const struct inode *inode,
-		  const char *path)
-{
-	const struct swap_request *swap = swap_of(r);
-	const struct transaction_step steps[] = {
-		{.op = TRANSACTION_IF_REVISION,
-		 .path = path,
-		 .path_len = strlen(path),
-		 .revision = swap->revision},
-		{.op = TRANSACTION_MAKE,
-		 .path = path,
-		 .path_len = strlen(path),
-		 .value = swap->value,
-		 .value_len = swap->len,
-		 .mode = inode->mode,
-		 .uid = inode->uid,
-		 .gid = inode->gid,
-		 .mtime_ns = clock_realtime_ns(),
-		 .guard.at.ino = inode->ino},
-	};
-	struct err err;
-	uint8_t *data;
-	size_t len;
-	int rv =
-		transaction_encode(steps, ARRAY_SIZE(steps), &data, &len, &err);
-
-	if (rv != 0) {
-		return rv;
-	}
-	r->proposal.command = (struct command){
-		.type = COMMAND_TRANSACTION,
-		.uid = r->uid,
-		.gid = r->gid,
-		.data = request_copy(r, data, len),
-		.data_len = (uint32_t)len,
-	};
-	free(data);
-	return 0;
-}
-
 static int build(struct request *r)
 {
-	char path[PATH_BYTES];
+	const struct swap_request *swap = swap_of(r);
+	struct command *c = &r->proposal.command;
 	struct inode inode;
-	struct paths paths;
+	uint8_t *data;
 	int rv = check_file(r, &inode);
 
+	if (rv == 0) {
+		rv = swap_build(r, &inode, swap->value, swap->len, &data);
+	}
 	if (rv != 0) {
 		return rv;
 	}
-	paths_init(&paths, fs_of(r)->store);
-	rv = paths_find(&paths, inode.ino, path, sizeof(path));
-	paths_fini(&paths);
-	return rv != 0 ? rv : encode(r, &inode, path + 1);
+	c->data = request_copy(r, data, c->data_len);
+	free(data);
+	return 0;
 }
 
 /* ---- The request -------------------------------------------------------- */
@@ -190,9 +143,9 @@ static int check_call(struct request *r, const char *number)
 void if_rev_set(fuse_req_t req, uint64_t ino, const char *name,
 		const char *value, size_t size)
 {
-	struct swap_request *swap =
-		request_new_embedded(&fs_of_req(req)->requests, req, VERB_WRITE,
-				     sizeof(*swap), 2 * size + STEPS_BYTES);
+	struct swap_request *swap = request_new_embedded(
+		&fs_of_req(req)->requests, req, VERB_WRITE, sizeof(*swap),
+		2 * size + SWAP_STEPS_BYTES);
 	struct request *r;
 	int rv;
 

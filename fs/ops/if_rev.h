@@ -2,13 +2,8 @@
  * Compare-and-swap by setxattr(2). Setting user.huffleraft.if_rev.N replaces a
  * file's contents with the value, if the file's revision is N.
  *
- * 1. The kernel has checked that the caller may write to the inode.
- * 2. The state machine has no such command for an inode, so the call becomes a
- *    transaction on the inode's present path.
- * 3. By the time it is applied, the path may lead to a file that the caller may
- *    not write, even with revision N. So the edit is guarded by the inode.
- * 4. The edit also sets the mode and the owner, to those at revision N. Any
- *    change of them has given the file another revision.
+ * The kernel has checked that the caller may write to the inode, and the
+ * command of fs/file/swap.h changes no other.
  *
  * Unlike .txn, the reply does not wait for the invalidations of -o cache: they
  * can need a lock whose holder waits for the inode, which the caller has

@@ -489,6 +489,9 @@ static void setattr_start(struct request *r, int status)
 		reply_committed(r, status);
 		return;
 	}
+	if ((c->set & COMMAND_SET_SIZE) != 0 && r->handle != NULL) {
+		deferred_revive_skipped(&fs->files, r);
+	}
 	if (contents && r->handle != NULL &&
 	    deferred_commit_wait(&fs->files, r->handle, r, setattr_start)) {
 		return;

@@ -85,6 +85,20 @@ static void open_truncated(struct request *r, int status)
 	open_reply(r, false);
 }
 
+static void open_after_writes(struct request *r, int status)
+{
+	struct files *files = &fs_of(r)->files;
+	int rv = deferred_truncate_end(files, r->handle, status);
+
+	/* If no write can follow, commit the truncation now. */
+	if (rv == 0 &&
+	    (open_request_of(r)->open_flags & O_ACCMODE) == O_RDONLY &&
+	    deferred_commit_wait(files, r->handle, r, open_truncated)) {
+		return;
+	}
+	open_truncated(r, rv);
+}
+
 static void open_after_barrier(struct request *r, int status)
 {
 	struct fs *fs = fs_of(r);
@@ -102,14 +116,13 @@ static void open_after_barrier(struct request *r, int status)
 		return;
 	}
 	if ((args->open_flags & O_TRUNC) != 0) {
-		handle_truncate(&fs->files, r->handle, inode.written, r->uid);
-		/* No write can follow, so commit the truncate now. */
-		if ((args->open_flags & O_ACCMODE) == O_RDONLY &&
-		    deferred_commit_wait(&fs->files, r->handle, r,
-					 open_truncated)) {
-			return;
+		if (!deferred_truncate_begin(&fs->files, r, inode.written,
+					     open_after_writes)) {
+			open_after_writes(r, 0);
 		}
-	} else if ((args->open_flags & O_ACCMODE) == O_RDONLY) {
+		return;
+	}
+	if ((args->open_flags & O_ACCMODE) == O_RDONLY) {
 		r->handle->keeps_view = true;
 		/* FLUSH is needed only to release POSIX locks. */
 		noflush = !lock_owner_any_on_file(&fs->files, r->handle);

@@ -84,6 +84,7 @@ quick_tests = {
   'faults/import_kills': [],
   'admin/import_safety': [],
   'cluster/inotify': [],
+  'posix/interleavings': ['37'], # Every 37th case.
   'admin/isolation': [],
   'faults/keeper': [],
   'faults/last_byte': [],
@@ -100,6 +101,7 @@ quick_tests = {
   'admin/notify': [],
   'cluster/old_members': [],
   'posix/orphan': [],
+  'posix/other_writers': [],
   'cluster/orphan_cluster': [],
   'cluster/recover': [],
   'faults/recover_killed': ['rename'], # System calls.
@@ -342,6 +344,9 @@ long_tests = {
     'compare_many': ['posix/compare', ['2000', '3600', '1', '397'], 900],
     'compare_three': ['posix/compare', ['300', '250', '1', '397', '3'], 700],
     'deep_timed': ['posix/deep', ['timed'], 400, 'timed'],
+    'interleavings_all': ['posix/interleavings', ['1'], 900],
+    'interleavings_cache': ['posix/interleavings', ['1', '--read-mode', 'lease', '-o', 'inotify,cache=60'], 900],
+    'interleavings_leases': ['posix/interleavings', ['1', '--read-mode', 'lease'], 900],
     'interrupts': ['posix/interrupts', [], 120, 'timed'],
     'interrupts_three': ['posix/interrupts', ['3'], 120, 'timed'],
     'large_value': ['posix/large_value', [], 120],
@@ -349,6 +354,7 @@ long_tests = {
     'mmap': ['posix/mmap', [], 300],
     'mmap_one': ['posix/mmap', ['1'], 300],
     'names_many': ['posix/names', [], 400],
+    'other_writers_cache': ['posix/other_writers', ['--read-mode', 'lease', '-o', 'inotify,cache=60'], 300],
     'read_view_three': ['posix/read_view', ['3'], 120],
     'stale_directory': ['posix/stale_directory', [], 180],
     'tools': ['posix/tools', [], 500],

@@ -36,6 +36,13 @@ swaps_old_file() {
 		limit setfattr -n "user.huffleraft.if_rev.$revision" -v swapped "$1" && holds "$1" swapped
 }
 
+# Prints a file after `>`, an append on each of two nodes, and then the first write.
+truncate_beside_appends() {
+	in_shell bash 'set -e; printf old >"$1"; exec 7>"$1"; printf +far >>"$2"
+		(printf +near >>"$1"); cat "$2"; printf " new" >&7; cat "$2"; rm "$1"' \
+		"$WORK/m2/appended" "$WORK/m1/appended"
+}
+
 must "released data opens" start_released_node
 must "n2 joins" join_node 2
 must "n3 joins" join_node 3
@@ -62,6 +69,8 @@ check_events_refused 2
 if ! release_has 6; then
 	check "a compare-and-swap is refused before version 6" fails_with "not supported" \
 		limit setfattr -n user.huffleraft.if_rev.0 -v new "$WORK/m2/flushed/empty"
+	check "before version 6, only the first write removes an old value that another node appended to" \
+		is "old+far+near new" truncate_beside_appends
 	check "a setting is refused" exits_with 5 "huffctl upgrade finish" \
 		limit "$HUFFCTL" config set max-inodes 1K --mount "$WORK/m2"
 fi
@@ -105,6 +114,8 @@ check "a file of the release can be swapped at its revision" swaps_old_file "$WO
 check_old_files flushed 2 1 3 4
 check "all members have the same hash" \
 	poll limit "$HUFFCTL" check --cluster --mount "$WORK/m2"
+check "the old value goes although another node appended to it" \
+	is "+far+near new+near" truncate_beside_appends
 check "an import works" limit "$HUFFCTL" import "$COMPAT" "$WORK/m2/imported"
 check "-o inotify takes effect without a restart" raises_inotify_event
 check "all stop" stop_cluster

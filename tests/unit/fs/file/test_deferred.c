@@ -273,6 +273,87 @@ TEST(a_failed_create_is_discarded_after_release, DEFERRED_FIXTURE)
 	assert_false(files_get_provisional(&f->fs->files, INO, &inode));
 }
 
+/* ---- Other local writers -------------------------------------------- */
+
+enum { STILL_WAITING = 1 };
+
+static void note_status(struct request *r, int status)
+{
+	r->value = (uint64_t)status;
+}
+
+static struct request *new_waiter(struct deferred_fixture *f)
+{
+	struct request *r = request_new(&f->fs->requests, NULL, VERB_OPEN, 0);
+
+	r->handle = handle_open(&f->fs->files, INO, getpid());
+	r->value = STILL_WAITING;
+	return r;
+}
+
+TEST(a_truncating_open_goes_between_two_appends, DEFERRED_FIXTURE)
+{
+	struct files *files = &f->fs->files;
+	struct handle *log = handle_open(files, INO, getppid());
+	struct request *r = new_waiter(f);
+
+	deferred_fixture_write(f, log, 0, O_WRONLY | O_APPEND);
+	assert_true(deferred_truncate_begin(files, r, SEEN, note_status));
+	deferred_fixture_write(f, log, 0, O_WRONLY | O_APPEND);
+	deferred_fixture_run_queue(f);
+	assert_int_equal(r->value, STILL_WAITING);
+	assert_int_equal(f->proposed_n, 1);
+
+	f->written = SEEN + 1;
+	deferred_fixture_apply(f, 0, INO);
+	deferred_fixture_run_queue(f);
+	assert_int_equal(r->value, 0);
+	assert_int_equal(deferred_truncate_end(files, r->handle, 0), 0);
+	deferred_fixture_run_queue(f);
+	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_TRUNCATE);
+	assert_int_equal(deferred_fixture_proposed(f)->target, SEEN + 1);
+	deferred_fixture_apply(f, 0, INO);
+	deferred_fixture_run_queue(f);
+	assert_int_equal(deferred_fixture_proposed(f)->flags, COMMAND_APPEND);
+	deferred_fixture_apply(f, 0, INO);
+	request_free(r);
+}
+
+TEST(an_interrupted_open_lets_the_appender_go_on, DEFERRED_FIXTURE)
+{
+	struct files *files = &f->fs->files;
+	struct handle *log = handle_open(files, INO, getppid());
+	struct request *r = new_waiter(f);
+
+	assert_false(deferred_truncate_begin(files, r, SEEN, note_status));
+	deferred_fixture_write(f, log, 0, O_WRONLY | O_APPEND);
+	assert_int_equal(deferred_truncate_end(files, r->handle, -EINTR),
+			 -EINTR);
+	deferred_fixture_run_queue(f);
+	assert_int_equal(deferred_fixture_proposed(f)->flags, COMMAND_APPEND);
+	deferred_fixture_apply(f, 0, INO);
+	request_free(r);
+}
+
+TEST(a_close_gets_the_result_of_its_own_truncation, DEFERRED_FIXTURE)
+{
+	struct files *files = &f->fs->files;
+	struct handle *other = handle_open(files, INO, getppid());
+	struct request *r = new_waiter(f);
+
+	handle_truncate(files, other, SEEN, 0);
+	handle_truncate(files, r->handle, SEEN, 0);
+	deferred_commit(files, other);
+	assert_true(deferred_commit_wait(files, r->handle, r, note_status));
+	deferred_fixture_apply(f, 0, INO);
+	deferred_fixture_run_queue(f);
+	assert_int_equal(r->value, STILL_WAITING);
+	deferred_fixture_fail(f, -ETIMEDOUT);
+	deferred_fixture_run_queue(f);
+	assert_int_equal((int)r->value, -ETIMEDOUT);
+	request_free(r);
+}
+
 /* ---- Pages of mappings ---------------------------------------------- */
 
 /* The kernel writes a page through any writable handle. */

@@ -499,6 +499,43 @@ TEST(a_deferred_truncate_is_lost_with_the_lock, FUSE_FAKE)
 	fuse_fake_assert_reads(f, ino, "kept");
 }
 
+/* Runs `exec 9>k; flock 9`, and then appends to "old" on another node. */
+static struct open_file lock_beside_appender(struct fuse_fake *f)
+{
+	const struct command append = {.type = COMMAND_WRITE,
+				       .flags = COMMAND_APPEND,
+				       .ino = fuse_fake_file(f, "k", "old"),
+				       .data = (const uint8_t *)"tail",
+				       .data_len = 4};
+	struct open_file a = open_as(f, "k", 1, O_WRONLY | O_TRUNC);
+	fuse_req_t req = fuse_fake_request(f);
+
+	req->ctx.pid = getppid();
+	fs_op_flock(req, a.ino, &a.fi, LOCK_EX);
+	assert_int_equal(fuse_fake_wait(f), 0);
+	assert_int_equal(fuse_fake_apply_remote(f, &append), 0);
+	return a;
+}
+
+TEST(the_holder_of_a_lock_cuts_the_old_value_off, FUSE_FAKE)
+{
+	struct open_file a = lock_beside_appender(f);
+
+	assert_int_equal(FAKE(f, fs_op_fsync, a.ino, 0, &a.fi), 0);
+	close_file(f, &a);
+	fuse_fake_assert_reads(f, a.ino, "tail");
+}
+
+TEST(a_lost_lock_cuts_nothing_off, FUSE_FAKE)
+{
+	struct open_file a = lock_beside_appender(f);
+
+	lose_session(f);
+	assert_int_equal(FAKE(f, fs_op_fsync, a.ino, 0, &a.fi), ESTALE);
+	close_file(f, &a);
+	fuse_fake_assert_reads(f, a.ino, "oldtail");
+}
+
 /* The fence covers all descriptors of the process, not only the locking one. */
 TEST(a_process_with_ranges_is_fenced_as_a_whole, FUSE_FAKE)
 {

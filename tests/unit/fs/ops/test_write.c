@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <poll.h>
 
+#include "fs/file/deferred.h"
 #include "store/base/check.h"
 #include "tests/lib/fakes/fuse_fake.h"
 #include "tests/lib/test.h"
@@ -205,6 +206,23 @@ TEST(a_deferred_truncate_keeps_a_later_value, FUSE_FAKE)
 	assert_int_equal(fuse_fake_file(f, "k", "new"), ino);
 	close_file(f, ino, &fi);
 	fuse_fake_assert_reads(f, ino, "new");
+}
+
+TEST(a_retried_first_write_replaces_an_appended_file, FUSE_FAKE)
+{
+	const struct command append = {.type = COMMAND_WRITE,
+				       .flags = COMMAND_APPEND,
+				       .ino = fuse_fake_file(f, "k", "old"),
+				       .data = (const uint8_t *)"tail",
+				       .data_len = 4};
+	struct fuse_file_info fi = truncate_file(f, append.ino);
+	struct files *files = &f->fs->files;
+
+	deferred_suspend(files, handle_find(files, fi.fh));
+	assert_int_equal(fuse_fake_apply_remote(f, &append), 0);
+	assert_int_equal(FAKE(f, fs_op_write, append.ino, "n", 1, 0, &fi), 0);
+	close_file(f, append.ino, &fi);
+	fuse_fake_assert_reads(f, append.ino, "n");
 }
 
 /* exec 7>k; sh -c 'echo new >>k'; exec 7>&- */

@@ -1,0 +1,90 @@
+/* Encodes a compare-and-swap as a guarded transaction; see swap.h. */
+#include "fs/file/swap.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "fs/control/paths.h"
+#include "store/base/check.h"
+#include "store/format/transaction.h"
+#include "store/format/version.h"
+
+int swap_build(struct request *r, const struct inode *inode,
+	       const uint8_t *value, size_t len, uint8_t **data)
+{
+	char path[SWAP_PATH_BYTES];
+	struct transaction_step steps[] = {
+		{.op = TRANSACTION_IF_REVISION, .revision = inode->revision},
+		{.op = TRANSACTION_MAKE,
+		 .value = value,
+		 .value_len = len,
+		 .mode = inode->mode,
+		 .uid = inode->uid,
+		 .gid = inode->gid,
+		 .mtime_ns = clock_realtime_ns(),
+		 .guard.at.ino = inode->ino},
+	};
+	struct paths paths;
+	struct err err;
+	size_t size;
+	int rv;
+
+	paths_init(&paths, r->requests->store);
+	rv = paths_find(&paths, inode->ino, path, sizeof(path));
+	paths_fini(&paths);
+	if (rv != 0) {
+		return rv;
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(steps); i++) {
+		steps[i].path = path + 1;
+		steps[i].path_len = strlen(path + 1);
+	}
+	rv = transaction_encode(steps, ARRAY_SIZE(steps), data, &size, &err);
+	if (rv != 0) {
+		return rv;
+	}
+	r->proposal.command = (struct command){
+		.type = COMMAND_TRANSACTION,
+		.uid = r->uid,
+		.gid = r->gid,
+		.data = *data,
+		.data_len = (uint32_t)size,
+	};
+	return 0;
+}
+
+int swap_build_tail(struct request *r, struct inode inode, uint64_t offset,
+		    uint8_t **data)
+{
+	struct store *store = r->requests->store;
+	const uint64_t len = inode.size - offset;
+	uint8_t *tail;
+	ssize_t n;
+	int rv;
+
+	if (store_cluster_version(store) < CLUSTER_VERSION_GUARDS) {
+		return -EOPNOTSUPP;
+	}
+	if (len > SWAP_TAIL_MAX) {
+		return -EFBIG;
+	}
+	if (!charge_add(&r->charge, len + SWAP_STEPS_BYTES)) {
+		return -ENOBUFS;
+	}
+	if (r->uid != 0) {
+		inode_kill_suid(&inode);
+	}
+	/* If these bytes are newer than `inode`, the comparison will fail. */
+	tail = check_malloc(len + 1);
+	n = store_read(store, NULL, inode.ino, offset, tail, len, NULL);
+	rv = n < 0 ? (int)n : swap_build(r, &inode, tail, (size_t)n, data);
+	free(tail);
+	return rv;
+}
+
+bool swap_is_conflict(int status)
+{
+	return status == -ECANCELED || status == -ENOENT ||
+	       status == -ENOTDIR || status == -ELOOP;
+}

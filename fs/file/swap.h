@@ -1,0 +1,44 @@
+/*
+ * Builds the command that replaces a file's contents unless the file has
+ * changed since it was read.
+ *
+ * 1. The state machine has no such command for an inode, so it is a transaction
+ *    on the inode's present path, which compares the revision.
+ * 2. By the time it is applied, the path may lead to a file that the caller may
+ *    not write, even with that revision. So the edit is guarded by the inode.
+ * 3. The edit also sets the mode and the owner, to those that were read. Any
+ *    change of them has given the file another revision.
+ *
+ * Thread: any that may read the store.
+ */
+#pragma once
+
+#include "fs/request/request.h"
+
+enum {
+	SWAP_PATH_BYTES = 1 + EVENT_PATH_MAX + 1, /* With "/" and a NUL. */
+	/* Of the command's data, without the value. */
+	SWAP_STEPS_BYTES = 2 * SWAP_PATH_BYTES + 128,
+	SWAP_TAIL_MAX = 256 * 1024,
+};
+
+/*
+ * Sets r's command, which needs CLUSTER_VERSION_GUARDS.
+ * Errors: those of paths_find() and transaction_encode().
+ * Owns: the caller frees *data, to which the command points.
+ */
+int swap_build(struct request *r, const struct inode *inode,
+	       const uint8_t *value, size_t len, uint8_t **data);
+
+/*
+ * Like swap_build(), with the file's bytes from `offset` on as the value. The
+ * command clears set-ID bits as a write by r->uid does, and is added to
+ * r->charge.
+ * Further errors: -EFBIG more than SWAP_TAIL_MAX bytes; -ENOBUFS the charge;
+ * -EOPNOTSUPP the cluster version; and those of store_read().
+ */
+int swap_build_tail(struct request *r, struct inode inode, uint64_t offset,
+		    uint8_t **data);
+
+/* Returns true if `status` means that the file was changed or moved. */
+bool swap_is_conflict(int status);

@@ -150,7 +150,7 @@ endif
 huffleraft_shared = shared_library(
   'huffleraft',
   'api/libraft_pic.c',
-  version: '0.9.0',
+  version: '0.10.0',
   link_whole: huffleraft_lib,
   link_args: ['-Wl,--exclude-libs,libraft.a', '-Wl,--wrap=stderr,--wrap=__progname'],
   dependencies: api_dependencies,

@@ -1,14 +1,16 @@
 #!/bin/sh
 #
-# Checks that a deployment which release 0.8.0 has made goes on without add.
+# Checks that a deployment which a release has made goes on without add.
+#
+# Usage: deploy_released.sh COMMIT
 
 # shellcheck disable=SC2317,SC2119 # The scenarios are called by name, and options are optional.
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 . "$(dirname "$0")/../lib/release_lib.sh"
 
-select_release ee58c2f
-must "release 0.8.0 is built" build_release
+select_release "${1:?a commit}"
+must "release $RELEASE_NAME is built" build_release
 must "its huffctl is built" ninja -C "$RELEASES/$RELEASE/build" fs/huffctl
 
 . "$(dirname "$0")/../lib/deploy_lib.sh"
@@ -40,6 +42,16 @@ failed_reload() {
 	check "the correction of the release's fatal edit arrives" once
 }
 
+taken_back() {
+	must "the release adds a deployment" released add
+	shared 'echo fatal >a'
+	must "the release takes a fatal edit back" exits_with 1 "taken back" released once
+	check "the release's take-back is still reported" exits_with 1 "taken back" once
+	check "the edit that the release took back stays out" holds "$DIR/a" 1
+	shared 'echo 2 >a'
+	check "the correction of an edit that the release took back arrives" eval 'once && is_deployed'
+}
+
 git_and_links() {
 	shared "mkdir .git && touch .git/index && ln -s $SRC/a link"
 	must "the release adds a deployment" released add
@@ -57,8 +69,12 @@ mixed() {
 	must "its deployment is removed" deploy remove "$DIR.1" --mount "$WORK/m1"
 }
 
+# Release 0.8.0 keeps a fatal edit.
+FATAL_EDIT=taken_back
+[ "$RELEASE_NAME" != 0.8.0 ] || FATAL_EDIT=failed_reload
+
 must "a node starts" start_cluster 1
-for each in unchanged failed_reload git_and_links mixed; do
+for each in unchanged "$FATAL_EDIT" git_and_links mixed; do
 	scenario "$each"
 done
 check "the node stops" stop_cluster

@@ -201,6 +201,7 @@ static void reconcile_timer_cb(uv_timer_t *timer)
 	assert_on_loop();
 	replica_mark_changed(&node->replica);
 	applied_file_sync(&node->applied_file, &node->loop);
+	rollback_repeat(&node->rollback, disk_full_here(&node->disk_full));
 	missing_data_check(&node->missing_data);
 	missing_address_check(&node->missing_address);
 }

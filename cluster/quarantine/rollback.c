@@ -44,6 +44,7 @@ static bool raise_floors(struct rollback *r, const struct wire_status *status,
 	}
 	memcpy(r->floors, floors, n * sizeof(floors[0]));
 	r->n_floors = n;
+	r->has_risen = r->has_risen || raised;
 	return raised;
 }
 
@@ -57,8 +58,10 @@ static void merge_floor(struct rollback *r, const struct wire_match *floor)
 	}
 	if (i == r->n_floors && i < ROLLBACK_FLOORS_MAX) {
 		r->floors[r->n_floors++] = *floor;
+		r->has_risen = true;
 	} else if (i < r->n_floors && floor->index > r->floors[i].index) {
 		r->floors[i] = *floor;
+		r->has_risen = true;
 	}
 }
 
@@ -78,6 +81,21 @@ void rollback_connected(struct rollback *r, const struct peer *peer,
 	memcpy(&m.status.matches[1], r->floors,
 	       r->n_floors * sizeof(r->floors[0]));
 	(void)peers_send(r->replica->peers, peer->id, &m, NULL);
+}
+
+void rollback_repeat(struct rollback *r, bool disk_full)
+{
+	if (!r->has_risen) {
+		return;
+	}
+	r->has_risen = false;
+	for (size_t i = 0; i < PEERS_MAX; i++) {
+		const struct peer *peer = &r->replica->peers->slots[i];
+
+		if (peer->connection != NULL) {
+			rollback_connected(r, peer, disk_full);
+		}
+	}
 }
 
 void rollback_update(struct rollback *r)

@@ -15,6 +15,10 @@
  * all floors, so a node checks its own before it sees a vote request or an
  * entry from a node that has the evidence.
  *
+ * Every node also repeats its floors when they rise. Two copies of a member may
+ * each be connected to different members, and the one that the leader does not
+ * reach thus learns that the other has acknowledged entries.
+ *
  * Floors are kept in memory only. They survive a rolling restart, but not a
  * restart of all members at once.
  *
@@ -33,6 +37,7 @@ struct rollback {
 
 	struct wire_match floors[ROLLBACK_FLOORS_MAX]; /* Of the members. */
 	unsigned n_floors;
+	bool has_risen;     /* A floor rose after rollback_repeat(). */
 	uint64_t own_floor; /* As last checked against the log. */
 	/* The leader's last APPEND, and its last status in the same term. */
 	uint64_t epoch;
@@ -44,6 +49,9 @@ struct rollback {
 /* Sends the floors to a newly connected peer, in a status message. */
 void rollback_connected(struct rollback *r, const struct peer *peer,
 			bool disk_full) ON_LOOP;
+
+/* Sends the floors to all peers if one has risen. Call it once a second. */
+void rollback_repeat(struct rollback *r, bool disk_full) ON_LOOP;
 
 /* Leader: updates the floors after an acknowledgement or a lost connection. */
 void rollback_update(struct rollback *r) ON_LOOP;

@@ -1030,6 +1030,11 @@ void peers_refuse(struct peers *peers, uint64_t id, uint32_t error)
 	}
 }
 
+void peers_refuse_new(struct peers *peers, int error)
+{
+	peers->isolated = error;
+}
+
 void peers_isolate(struct peers *peers, int error)
 {
 	peers->isolated = error;

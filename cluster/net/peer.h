@@ -186,7 +186,7 @@ struct peers {
 	uint64_t status_ms;
 	bool status_due;
 	uint64_t clocks_ms; /* When the peers were last asked for the time. */
-	int isolated;       /* The error passed to peers_isolate(), or 0. */
+	int isolated;       /* The error that refuses new peers, or 0. */
 	struct peer slots[PEERS_MAX];
 	struct inbound *inbound; /* Oldest first. */
 	unsigned inbound_n;
@@ -249,6 +249,9 @@ void peers_send_status_soon(struct peers *peers) ON_LOOP;
  * accepting them. Clients can still connect. An `error` of 0 ends that.
  */
 void peers_isolate(struct peers *peers, int error) ON_LOOP;
+
+/* Like peers_isolate(), but keeps the connections that exist. */
+void peers_refuse_new(struct peers *peers, int error) ON_LOOP;
 
 /* Dials a peer whose id is unknown. Does nothing while a probe is in flight. */
 void peers_probe(struct peers *peers, const char *address) ON_LOOP;

@@ -53,12 +53,38 @@ static ON_LOOP void exclude_non_members(struct node *node,
 	}
 }
 
+/* Isolation does not stop the only voter. The only member may go on. */
+static ON_LOOP bool is_quorum_without_address(const struct node *node,
+					      const struct consensus_view *view)
+{
+	unsigned voters = 0;
+
+	for (unsigned i = 0; i < view->n_members; i++) {
+		voters += view->members[i].voter;
+	}
+	return missing_address_is_active(&node->missing_address) &&
+	       view->role == CONSENSUS_LEADER && voters == 1 && !view->alone;
+}
+
+/* Lets requests wait as if there were no leader. */
+static ON_LOOP void hold_requests(struct node *node,
+				  const struct consensus_view *view)
+{
+	struct consensus_view leaderless = *view;
+
+	leaderless.role = CONSENSUS_FOLLOWER;
+	leaderless.leader = 0;
+	leaderless.established = false;
+	replica_set_leader(&node->replica, &leaderless);
+	/* Learners send their requests again on a new connection. */
+	missing_address_disconnect(&node->missing_address);
+}
+
 static ON_LOOP bool is_untrusted(struct node *node,
 				 const struct consensus_view *view)
 {
-	/* Isolation alone would not stop the only voter. */
-	if (missing_address_is_active(&node->missing_address) &&
-	    view->role == CONSENSUS_LEADER && !view->alone) {
+	if (node->missing_address.is_lasting &&
+	    is_quorum_without_address(node, view)) {
 		return true;
 	}
 	return node->quarantine.active || replica_is_halted(&node->replica) ||
@@ -146,7 +172,11 @@ static ON_LOOP void reconcile_running(struct node *node)
 	replica_allow_local_reads(r, view.alone && view.established &&
 					     !is_untrusted(node, &view));
 	cluster_version_update(&node->cluster_version, &view);
-	replica_set_leader(r, &view);
+	if (is_quorum_without_address(node, &view)) {
+		hold_requests(node, &view);
+	} else {
+		replica_set_leader(r, &view);
+	}
 	disk_full_update(&node->disk_full, &view);
 	step_down_if_log_hangs(node, &view);
 	step_down_if_database_hangs(node, &view);

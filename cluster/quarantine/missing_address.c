@@ -140,19 +140,28 @@ static ON_LOOP void set_missing(struct missing_address *m, bool is_missing)
 		return;
 	}
 	if (is_missing) {
+		m->lost_ms = uv_now(&r->loop->uv);
 		explain(m);
 		logger_event(r->logger, LOGGER_ERROR, "address-missing",
 			     "reason=\"%s; %s\"", m->problem.detail,
 			     m->problem.advice);
 	} else {
 		m->problem.kind = PROBLEM_NONE;
+		m->is_lasting = false;
 		logger_event(r->logger, LOGGER_INFO, "address-found",
 			     "address=%s", r->config.address);
 	}
 	if (!m->quarantine->active) {
-		peers_isolate(r->peers, is_missing ? PEERS_QUARANTINED : 0);
+		peers_refuse_new(r->peers, is_missing ? PEERS_QUARANTINED : 0);
 	}
 	replica_mark_changed(r);
+}
+
+void missing_address_disconnect(struct missing_address *m)
+{
+	if (!m->quarantine->active) {
+		peers_isolate(m->quarantine->replica->peers, PEERS_QUARANTINED);
+	}
 }
 
 static void lookup_done(void *ctx, int status, struct addrinfo *found)
@@ -182,6 +191,12 @@ static void check_done(struct job *job, int rv)
 		return;
 	}
 	set_missing(m, rv != 0 && m->is_own);
+	if (missing_address_is_active(m) && !m->is_lasting &&
+	    now_ms - m->lost_ms >= PEERS_SILENCE_MS) {
+		m->is_lasting = true;
+		missing_address_disconnect(m);
+		replica_mark_changed(r);
+	}
 	if (rv != 0 && m->is_name && m->lookup == NULL &&
 	    (m->is_own || now_ms >= m->next_lookup_ms)) {
 		m->next_lookup_ms = now_ms + FORWARDED_LOOKUP_MS;
@@ -224,6 +239,7 @@ static void begin_watching(void *arg)
 	m->is_watched = true;
 	/* Unlike a later check, the first must prove the address. */
 	set_missing(m, m->first_result != 0 && m->is_own);
+	m->is_lasting = missing_address_is_active(m);
 	if (m->first_result != -EADDRNOTAVAIL && missing_address_is_active(m)) {
 		problem_append(&m->problem,
 			       ", or cannot list its addresses: %s",

@@ -11,8 +11,12 @@
  * 3. The file <data>/address.local keeps that knowledge. For a name, its last
  *    local IP address suffices, so a member needs no name service to start.
  *
- * Without the address the node has no peers, as in a partition. Unlike a
+ * Without the address the node gets no new peers, as in a partition. Unlike a
  * quarantine, that ends when the address appears.
+ *
+ * A running node keeps its connections for PEERS_SILENCE_MS, as it would with a
+ * pulled cable. A clone gains nothing from that: they were made while the
+ * machine had the address. Then they close, even if they use another address.
  */
 #pragma once
 
@@ -43,6 +47,8 @@ struct missing_address {
 	struct job job;
 	struct lookup *lookup;
 	uint64_t next_lookup_ms;
+	uint64_t lost_ms; /* When it was found missing. */
+	bool is_lasting; /* Missing since the start, or for PEERS_SILENCE_MS. */
 	struct problem problem; /* PROBLEM_NONE unless it is missing. */
 };
 
@@ -55,6 +61,9 @@ void missing_address_open(struct missing_address *m,
 
 /* Starts another check. Call it once a second. */
 void missing_address_check(struct missing_address *m) ON_LOOP;
+
+/* Closes the connections now. The address must be missing. */
+void missing_address_disconnect(struct missing_address *m) ON_LOOP;
 
 void missing_address_stop(struct missing_address *m) ON_LOOP;
 

@@ -9,6 +9,9 @@
 #include "store/base/file.h"
 
 #define RECORD "/" DATADIR_LOCAL_ADDRESS
+#define LAST_COPY                                                              \
+	"on the last copy of a cluster, then follow 'Loss of the quorum' "     \
+	"in backup.md"
 
 enum {
 	RECORD_PATH_MAX = DATADIR_PATH_MAX + sizeof(RECORD),
@@ -114,20 +117,23 @@ static void explain(struct missing_address *m)
 
 	format_ip(m, ip);
 	problem_set(&m->problem, PROBLEM_ADDRESS_MISSING,
-		    "if this machine is a copy of a member, run huffctl leave "
-		    "--force here; the node has no contact with other nodes "
-		    "while the machine lacks its address %s",
+		    "if this machine is a copy of a member and the cluster "
+		    "still exists elsewhere, run huffctl leave --force here; "
+		    "the node has no contact with other nodes while the "
+		    "machine lacks its address %s",
 		    m->host[0] != '\0' ? m->host : ip);
 	if (m->host[0] == '\0') {
 		problem_advise(&m->problem,
-			       "if it is no copy, restore the address, or "
-			       "correct listen and run huffctl reload");
+			       "if it is no such copy, restore the address, or "
+			       "correct listen and run huffctl reload; if "
+			       "listen is a name that now leads here, only "
+			       "reload; " LAST_COPY);
 	} else {
 		problem_advise(&m->problem,
-			       "if it is no copy, restore the address, or put "
-			       "the right one into advertise and run huffctl "
-			       "reload; for an address that is forwarded to "
-			       "this machine, first delete %s" RECORD,
+			       "if it is no such copy, restore the address, or "
+			       "correct advertise and run huffctl reload; for "
+			       "an address that is forwarded to this machine, "
+			       "first delete %s" RECORD "; " LAST_COPY,
 			       m->quarantine->replica->datadir->path);
 	}
 }

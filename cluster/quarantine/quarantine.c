@@ -44,8 +44,10 @@ static const struct explanation {
 		 "again with --join to join the new cluster"},
 	[QUARANTINE_DATA_MISSING] =
 		{PROBLEM_DATA_MISSING,
-		 "the data directory was deleted or emptied while this node ran",
-		 "do not restart this node, whose .stale may be the last copy; "
+		 "the data directory was deleted, emptied or moved while this "
+		 "node ran",
+		 "if it was only moved, move it back and restart; otherwise do "
+		 "not restart, as .stale may be the last copy; "
 		 "backup.md has the steps for a deleted data directory"},
 };
 

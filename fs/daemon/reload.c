@@ -169,7 +169,8 @@ static int check_fixed(const struct keeper_page *page, const struct options *o,
 void reload_explain_lost_data(const struct options *o, struct err *err)
 {
 	err_set(err, ERR_EXIT_USAGE,
-		"%s: deleted or emptied while the node ran; backup.md has the "
+		"%s: moved, deleted or emptied while the node ran; if it was "
+		"only moved, move it back and restart; backup.md has the "
 		"steps for a deleted data directory",
 		o->data_dir);
 }

@@ -43,6 +43,23 @@ check "nodes without data stop" stop_cluster
 check "a stop does not create the data directory again" not test -e "$WORK/d1"
 rm -rf "$WORK"/d?
 
+# ---- A directory that was only moved -----------------------------------------
+
+must "two nodes start" start_cluster 2 --keep-mount
+must "a value is written" poll writes 2
+mv "$WORK/d2" "$WORK/moved"
+must "node 2 notices the move" has_noticed 2
+check ".health advises a restart after a move" health_is 2 "data-missing: .*move it back and restart"
+mv "$WORK/moved" "$WORK/d2"
+check "a refused reload advises a restart after a move" \
+	fails_with "move it back and restart" ctl_on 2 reload
+must "node 2 stops" stop_node_of 2
+check "a node restarts on a directory that was moved back" start_again 2
+check "a directory that was moved back has its files" poll holds "$WORK/m2/key" value
+check "a node votes on a directory that was moved back" poll writes 1
+must "both nodes stop" stop_cluster
+rm -rf "$WORK"/d?
+
 # ---- Other ways to lose the data ---------------------------------------------
 
 # notices COMMAND...: runs the command beside a new cluster of one.

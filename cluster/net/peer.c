@@ -1037,7 +1037,7 @@ void peers_refuse_new(struct peers *peers, int error)
 
 void peers_isolate(struct peers *peers, int error)
 {
-	peers->isolated = error;
+	peers_refuse_new(peers, error);
 	for (size_t i = 0; i < PEERS_MAX && error != 0; i++) {
 		peers_refuse(peers, peers->slots[i].id, (uint32_t)error);
 		peers->slots[i].error = 0; /* The cause is on this side. */

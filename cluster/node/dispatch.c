@@ -173,8 +173,8 @@ static void up_cb(void *ctx, const struct peer *peer)
 
 	assert_on_loop();
 	replica_mark_changed(&node->replica);
-	rollback_connected(&node->rollback, peer,
-			   disk_full_here(&node->disk_full));
+	rollback_send_floors(&node->rollback, peer,
+			     disk_full_here(&node->disk_full));
 	tree_check_send(&node->tree_check, peer);
 	if (node->replica.phase == REPLICA_RUNNING) {
 		rpc_connected(&node->replica, peer);

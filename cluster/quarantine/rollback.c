@@ -67,8 +67,8 @@ static void merge_floor(struct rollback *r, const struct wire_match *floor)
 
 /* ---- Evidence for other nodes ------------------------------------------ */
 
-void rollback_connected(struct rollback *r, const struct peer *peer,
-			bool disk_full)
+void rollback_send_floors(struct rollback *r, const struct peer *peer,
+			  bool disk_full)
 {
 	struct wire_message m = {.type = WIRE_STATUS};
 
@@ -93,7 +93,7 @@ void rollback_repeat(struct rollback *r, bool disk_full)
 		const struct peer *peer = &r->replica->peers->slots[i];
 
 		if (peer->connection != NULL) {
-			rollback_connected(r, peer, disk_full);
+			rollback_send_floors(r, peer, disk_full);
 		}
 	}
 }

@@ -46,9 +46,9 @@ struct rollback {
 	struct wire_status status;
 };
 
-/* Sends the floors to a newly connected peer, in a status message. */
-void rollback_connected(struct rollback *r, const struct peer *peer,
-			bool disk_full) ON_LOOP;
+/* Sends the floors to a peer, in a status message. */
+void rollback_send_floors(struct rollback *r, const struct peer *peer,
+			  bool disk_full) ON_LOOP;
 
 /* Sends the floors to all peers if one has risen. Call it once a second. */
 void rollback_repeat(struct rollback *r, bool disk_full) ON_LOOP;

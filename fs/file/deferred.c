@@ -13,6 +13,15 @@
  *        ^                     |
  *        `-------error---------'
  *
+ * The flags of a handle give the state of its truncation:
+ *
+ *   state       truncate  pending  skipped  the next WRITE
+ *   deferred    yes       yes      no       replaces
+ *   skipped     no        no       yes      revives it, unless `old_value_gone`
+ *   revived     yes       yes      yes      replaces; so does a commit
+ *   suspended   yes       no       either   calls recheck_truncate()
+ *   done        no        no       no       writes in place
+ *
  * Thread: any; commands end on the loop and apply threads.
  */
 #include "fs/file/deferred.h"
@@ -29,7 +38,12 @@
 #include "fs/file/swap.h"
 #include "fs/proc/caller.h"
 
-enum { COMMITS_PER_TICK_MAX = 64, CUTS_MAX = 5 };
+enum {
+	COMMITS_PER_TICK_MAX = 64,
+	/* Either ends the attempts to cut, for which local writers wait. */
+	CUTS_MAX = 10,
+	CUTS_MS = 1000,
+};
 
 /* Keeps the IDs of parked requests apart from those that the node assigns. */
 static const uint64_t parked_bit = UINT64_C(1) << 63;
@@ -173,12 +187,6 @@ void deferred_end_turn(struct files *files, struct handle *handle)
 
 /* ---- The old value -------------------------------------------------- */
 
-static void set_old_value(struct handle *handle, const struct inode *inode)
-{
-	handle->seen_written = inode->written;
-	handle->seen_size = inode->size;
-}
-
 /* Returns true if the old value is not empty, and none of it has changed. */
 static bool has_old_value(const struct handle *handle,
 			  const struct inode *inode)
@@ -188,18 +196,20 @@ static bool has_old_value(const struct handle *handle,
 }
 
 bool deferred_truncate_begin(struct files *files, struct request *r,
-			     uint64_t written, request_step step)
+			     request_step step)
 {
+	const pid_t process = caller_pid(r->handle->tid);
 	struct handle *handle = r->handle;
 	struct file *file;
 	bool parked;
 
 	mutex_lock(&files->lock);
 	handle->committing = true; /* New writers wait, and commit nothing. */
-	mutex_unlock(&files->lock);
-	handle_truncate(files, handle, written, r->uid);
-
-	mutex_lock(&files->lock);
+	handle->process = process;
+	handle->truncate = true;
+	handle->truncated_ns = clock_realtime_ns();
+	handle->truncated_by = r->uid;
+	handle_defer(files, handle);
 	file = file_real(handle->file);
 	parked = file->writes > 0;
 	if (parked) {
@@ -225,7 +235,9 @@ int deferred_truncate_end(struct files *files, struct handle *handle,
 	mutex_lock(&files->lock);
 	handle->committing = false;
 	if (status == 0) {
-		set_old_value(handle, &inode);
+		handle->seen_written = inode.written;
+		handle->seen_size = inode.size;
+		handle->old_value_gone = inode.size == 0;
 	} else {
 		handle_clear_deferred(files, handle);
 	}
@@ -239,23 +251,29 @@ int deferred_truncate_end(struct files *files, struct handle *handle,
 static void clear_or_skip(struct files *files, struct handle *handle,
 			  const struct inode *inode) REQUIRES(files->lock)
 {
-	const bool skipped =
-		handle->truncate && inode->size != 0 && !handle->old_value_gone;
+	const bool skipped = handle->truncate && inode->size != 0;
 
 	handle_clear_deferred(files, handle);
 	handle->skipped = skipped;
-	set_old_value(handle, inode); /* For recheck_truncate(). */
 }
 
-/* Tells the file's handles that the entry `index` has replaced its contents. */
+/* Tells the handles that all bytes from before the entry `index` are gone. */
 static void note_replaced(const struct file *file, uint64_t index)
 {
 	struct handle *h;
 
 	DL_FOREACH (file->handles, h) {
-		if (h->truncate && !h->committing && h->seen_written < index) {
+		if (h->seen_written < index) {
 			h->old_value_gone = true;
 		}
+	}
+}
+
+/* Drops a skipped truncation, because the program builds on the contents. */
+static void accept_contents(struct handle *handle)
+{
+	if (!handle->truncate) {
+		handle->skipped = false;
 	}
 }
 
@@ -264,7 +282,7 @@ static void revive_skipped(struct files *files, const struct request *r)
 {
 	struct handle *h = r->handle;
 
-	if (h->skipped && !h->truncate) {
+	if (h->skipped && !h->truncate && !h->old_value_gone) {
 		h->truncate = true;
 		h->truncated_by = r->uid;
 		handle_defer(files, h);
@@ -305,7 +323,7 @@ static void mark_committed(struct files *files, struct file *file,
 		h->unreadable =
 			is_alias && !inode_allows(inode, file->attr.uid,
 						  file->gid, INODE_READ);
-		h->old_value_gone = writer != NULL && !is_alias;
+		h->old_value_gone = !is_alias;
 		if (h == writer || !h->truncate) {
 			handle_clear_deferred(files, h);
 		} else if (!truncations_wait) {
@@ -412,7 +430,9 @@ static void end_truncate(struct files *files, const struct request *r,
 	handle->committing = false;
 	file = file_real(handle->file);
 	if (status == 0 && (is_write || found->size == 0)) {
-		note_replaced(file, r->inode.written);
+		/* The result of a cut has no inode. */
+		note_replaced(file,
+			      MAX(r->inode.written, handle->seen_written + 1));
 	}
 	if (status == 0 && !is_write) {
 		clear_or_skip(files, handle, found);
@@ -495,7 +515,8 @@ static void cut_done(struct request *r, int status)
 
 	free(commit->cut_data);
 	charge_clear(&r->charge);
-	if (swap_is_conflict(status) && ++commit->cuts < CUTS_MAX) {
+	if (swap_is_conflict(status) && ++commit->cuts < CUTS_MAX &&
+	    clock_ms() < r->wait_started_ms + CUTS_MS) {
 		request_post(r, cut_start, 0);
 		return;
 	}
@@ -533,6 +554,7 @@ static void commit_done(struct request *r, int status)
 {
 	commit_of(r)->found = r->inode;
 	if (status == 0 && r->handle != NULL && r->inode.size != 0) {
+		r->wait_started_ms = clock_ms();
 		request_post(r, cut_start, 0); /* It reads the store. */
 	} else {
 		end_commit(r, status);
@@ -854,9 +876,7 @@ bool deferred_resolve_for_read(struct files *files, struct request *r,
 	bool own;
 
 	mutex_lock(&files->lock);
-	if (!io->page) {
-		handle_accept_contents(h);
-	}
+	accept_contents(h);
 	own = h->pending && !io->page && !io->is_checked;
 	others = files->deferred != NULL && !h->truncate &&
 		 !h->file->provisional && is_truncated(file_real(h->file));
@@ -1057,6 +1077,7 @@ bool deferred_overlay(struct files *files, uint64_t ino, pid_t tid,
 	pid_t process;
 
 	if (changed_at(files, ino, is_dir, 0, &ignored) == 0) {
+		note_reported_size(files, ino, inode->size); /* After a skip. */
 		return true;
 	}
 	process = caller_pid(tid);
@@ -1114,6 +1135,9 @@ static enum write_action plan_write(struct files *files, struct io_request *io,
 		return WRITE_PARK;
 	}
 	if (!io->page) {
+		if (!carries_change && io->offset == h->reported_size) {
+			accept_contents(h); /* It has sought the end. */
+		}
 		if (suspended && !file->provisional) {
 			return WRITE_RECHECK;
 		}
@@ -1161,8 +1185,8 @@ static void recheck_truncate(struct request *r, int status)
 				       &inode);
 	}
 	mutex_lock(&files->lock);
-	if (status == 0 &&
-	    (inode.written == h->seen_written || has_old_value(h, &inode))) {
+	if (status == 0 && (h->skipped || inode.written == h->seen_written ||
+			    has_old_value(h, &inode))) {
 		handle_defer(files, h);
 	} else if (status == 0) {
 		handle_clear_deferred(files, h);

@@ -62,10 +62,10 @@ struct caller_flush;
 
 /*
  * Defers the truncation of r->handle, and parks r until the file's WRITEs in
- * flight have ended. `written` is the current inode.written.
+ * flight have ended.
  */
 bool deferred_truncate_begin(struct files *files, struct request *r,
-			     uint64_t written, request_step step);
+			     request_step step);
 
 /*
  * Must follow, with the status of that wait. Records the old value, and lets

@@ -383,13 +383,6 @@ void handle_clear_deferred(struct files *files, struct handle *handle)
 	handle_suspend_deferred(files, handle, 0);
 }
 
-void handle_accept_contents(struct handle *handle)
-{
-	if (!handle->truncate) {
-		handle->skipped = false;
-	}
-}
-
 void file_discard_provisional(struct files *files, struct file *file)
 {
 	if (file->provisional && !file->creating && file->opens == 0) {
@@ -399,28 +392,12 @@ void file_discard_provisional(struct files *files, struct file *file)
 	}
 }
 
-void handle_truncate(struct files *files, struct handle *handle,
-		     uint64_t seen_written, uid_t uid)
-{
-	pid_t process = caller_pid(handle->tid);
-
-	mutex_lock(&files->lock);
-	handle->process = process;
-	handle->truncate = true;
-	handle->truncated_ns = clock_realtime_ns();
-	handle->seen_written = seen_written;
-	handle->truncated_by = uid;
-	handle_defer(files, handle);
-	mutex_unlock(&files->lock);
-}
-
 bool handle_seek_end(struct files *files, struct handle *handle)
 {
 	bool truncate;
 
 	mutex_lock(&files->lock);
 	handle->seeked_end = true;
-	handle_accept_contents(handle);
 	truncate = handle->truncate;
 	mutex_unlock(&files->lock);
 	return truncate;

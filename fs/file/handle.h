@@ -92,7 +92,7 @@ struct handle {
 	uint64_t seen_written; /* inode.written at that time; 0: new file. */
 	uint64_t seen_size;    /* inode.size at that time; 0 if unknown. */
 	uid_t truncated_by;
-	bool old_value_gone; /* Another handle has truncated the file since. */
+	bool old_value_gone; /* It was empty, or another handle removed it. */
 	bool skipped; /* The commit has left the old value to the first WRITE.
 		       */
 	bool committing;        /* The truncation or its OPEN is in flight. */
@@ -247,10 +247,6 @@ size_t files_list_controls(struct files *files, struct handle ***out);
  */
 struct read_view *handle_close(struct files *files, struct handle *handle);
 
-/* The part of deferred_truncate_begin() that records the truncation. */
-void handle_truncate(struct files *files, struct handle *handle,
-		     uint64_t seen_written, uid_t uid);
-
 /* Records an lseek(2) to the end. Returns true if a truncation is deferred. */
 bool handle_seek_end(struct files *files, struct handle *handle);
 
@@ -322,12 +318,6 @@ void handle_suspend_deferred(struct files *files, struct handle *handle,
 			     int unreported_error) REQUIRES(files->lock);
 void handle_clear_deferred(struct files *files, struct handle *handle)
 	REQUIRES(files->lock);
-
-/*
- * Drops a skipped truncation, because the program is shown the file's contents
- * or their end, and its writes may build on them. Call it under files->lock.
- */
-void handle_accept_contents(struct handle *handle);
 
 /* Detaches the read view and returns it, or NULL, for read_view_put(). */
 struct read_view *handle_drop_view(struct files *files, struct handle *handle)

@@ -116,7 +116,7 @@ static void open_after_barrier(struct request *r, int status)
 		return;
 	}
 	if ((args->open_flags & O_TRUNC) != 0) {
-		if (!deferred_truncate_begin(&fs->files, r, inode.written,
+		if (!deferred_truncate_begin(&fs->files, r,
 					     open_after_writes)) {
 			open_after_writes(r, 0);
 		}

@@ -66,6 +66,7 @@ removes_old() {
 	done
 }
 
+# shellcheck disable=SC2094 # The descriptor outlasts the name.
 empties_removed_file() {
 	{ limit rm "$HERE" && removes_old 10 ': >"$1"' /dev/fd/8; } 8<"$HERE"
 }
@@ -128,6 +129,10 @@ check_forced_truncations() {
 		leaves newal '(printf local >>"$HERE"); printf new >&7'
 	check "the first write keeps what was appended after the old value was cut off" \
 		leaves newllocal "$APPEND"'; (printf local >>"$HERE"); printf new >&7'
+	check "a second descriptor's first write keeps what was appended after the old value was cut off" \
+		leaves Yaillocal 'exec 8>"$HERE"; '"$APPEND"'; (printf local >>"$HERE"); printf X >&7; printf Y >&8'
+	check "the first write keeps what was appended to a file that had no old value" \
+		leaves newllocal "$FORCE"'; exec 7>"$HERE"; '"$APPEND"'; (printf local >>"$HERE"); printf new >&7'
 	check "with >log 2>log, a late first write keeps the log" \
 		leaves "new two" '{ printf one; printf " two"; } >"$HERE"; printf new >&7'
 	check "only the first write replaces the value after a skipped truncation" \
@@ -138,6 +143,9 @@ check_forced_truncations() {
 	check "a write after seeking to the end keeps another node's value" \
 		leaves theirs-mine 'printf theirs >"$THERE"; '"$FORCE"'
 			python3 -c "import os; os.lseek(7, 0, os.SEEK_END)"; printf -- -mine >&7'
+	check "a write at the size from fstat keeps another node's value" \
+		leaves theirs-mine 'printf theirs >"$THERE"; '"$FORCE"'
+			python3 -c "import os; os.pwrite(7, b\"-mine\", os.fstat(7).st_size)"'
 	check "a write after reading another node's value keeps it" \
 		leaves theirs-mine 'python3 -c "import sys; key = open(sys.argv[1], \"w+\")
 with open(sys.argv[2], \"w\") as other: other.write(\"theirs\")

@@ -9,13 +9,22 @@
 #include "tests/lib/fixtures/deferred_fixture.h"
 #include "tests/lib/test.h"
 
+static void defer_truncation(struct deferred_fixture *f, struct handle *h,
+			     uid_t uid)
+{
+	struct request r = {.handle = h, .uid = uid};
+
+	assert_false(deferred_truncate_begin(&f->fs->files, &r, NULL));
+	assert_int_equal(deferred_truncate_end(&f->fs->files, h, 0), 0);
+}
+
 /* ---- Writes and closes ---------------------------------------------- */
 
 TEST(the_first_write_carries_the_truncation, DEFERRED_FIXTURE)
 {
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 
-	handle_truncate(&f->fs->files, h, SEEN, 0);
+	defer_truncation(f, h, 0);
 	assert_int_equal(f->proposed_n, 0);
 	deferred_fixture_write(f, h, 0, O_WRONLY);
 	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_WRITE);
@@ -36,7 +45,7 @@ TEST(the_next_write_retries_a_failed_truncation, DEFERRED_FIXTURE)
 {
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 
-	handle_truncate(&f->fs->files, h, SEEN, 0);
+	defer_truncation(f, h, 0);
 	deferred_fixture_write(f, h, 0, O_WRONLY);
 	deferred_fixture_apply(f, -ENOSPC, INO);
 	assert_int_equal(f->last_status, -ENOSPC);
@@ -52,7 +61,7 @@ TEST(a_retried_truncation_keeps_a_newer_value, DEFERRED_FIXTURE)
 {
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 
-	handle_truncate(&f->fs->files, h, SEEN, 0);
+	defer_truncation(f, h, 0);
 	deferred_fixture_write(f, h, 0, O_WRONLY);
 	deferred_fixture_apply(f, -EROFS, INO);
 	f->written = SEEN + 1;
@@ -89,7 +98,7 @@ TEST(a_retried_truncation_needs_a_read_barrier, DEFERRED_FIXTURE)
 {
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 
-	handle_truncate(&f->fs->files, h, SEEN, 0);
+	defer_truncation(f, h, 0);
 	deferred_fixture_write(f, h, 0, O_WRONLY);
 	deferred_fixture_apply(f, -EROFS, INO);
 	f->is_partitioned = true;
@@ -108,7 +117,7 @@ TEST(release_commits_a_truncation_without_a_write, DEFERRED_FIXTURE)
 {
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 
-	handle_truncate(&f->fs->files, h, SEEN, 0);
+	defer_truncation(f, h, 0);
 	release_handle(f->fs, h);
 	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_TRUNCATE);
 	assert_int_equal(deferred_fixture_proposed(f)->flags, 0);
@@ -125,7 +134,7 @@ TEST(a_truncation_by_non_root_clears_set_user_id, DEFERRED_FIXTURE)
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 	struct inode out;
 
-	handle_truncate(&f->fs->files, h, SEEN, 1000);
+	defer_truncation(f, h, 1000);
 	release_handle(f->fs, h);
 	assert_int_equal(deferred_fixture_proposed(f)->flags,
 			 COMMAND_KILL_SUID);
@@ -145,7 +154,7 @@ TEST(only_the_truncating_process_sees_size_zero, DEFERRED_FIXTURE)
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 	struct inode inode = {.ino = INO, .mode = S_IFREG | 04755, .size = 5};
 
-	handle_truncate(&f->fs->files, h, SEEN, 1000);
+	defer_truncation(f, h, 1000);
 	assert_false(deferred_overlay(&f->fs->files, INO, getppid(), &inode));
 	assert_int_equal(inode.size, 5);
 	assert_int_equal(inode.mode, S_IFREG | 04755);
@@ -298,7 +307,7 @@ TEST(a_truncating_open_goes_between_two_appends, DEFERRED_FIXTURE)
 	struct request *r = new_waiter(f);
 
 	deferred_fixture_write(f, log, 0, O_WRONLY | O_APPEND);
-	assert_true(deferred_truncate_begin(files, r, SEEN, note_status));
+	assert_true(deferred_truncate_begin(files, r, note_status));
 	deferred_fixture_write(f, log, 0, O_WRONLY | O_APPEND);
 	deferred_fixture_run_queue(f);
 	assert_int_equal(r->value, STILL_WAITING);
@@ -325,7 +334,7 @@ TEST(an_interrupted_open_lets_the_appender_go_on, DEFERRED_FIXTURE)
 	struct handle *log = handle_open(files, INO, getppid());
 	struct request *r = new_waiter(f);
 
-	assert_false(deferred_truncate_begin(files, r, SEEN, note_status));
+	assert_false(deferred_truncate_begin(files, r, note_status));
 	deferred_fixture_write(f, log, 0, O_WRONLY | O_APPEND);
 	assert_int_equal(deferred_truncate_end(files, r->handle, -EINTR),
 			 -EINTR);
@@ -341,8 +350,8 @@ TEST(a_close_gets_the_result_of_its_own_truncation, DEFERRED_FIXTURE)
 	struct handle *other = handle_open(files, INO, getppid());
 	struct request *r = new_waiter(f);
 
-	handle_truncate(files, other, SEEN, 0);
-	handle_truncate(files, r->handle, SEEN, 0);
+	defer_truncation(f, other, 0);
+	defer_truncation(f, r->handle, 0);
 	deferred_commit(files, other);
 	assert_true(deferred_commit_wait(files, r->handle, r, note_status));
 	deferred_fixture_apply(f, 0, INO);
@@ -389,7 +398,7 @@ TEST(a_page_does_not_carry_the_truncation, DEFERRED_FIXTURE)
 {
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 
-	handle_truncate(&f->fs->files, h, SEEN, 0);
+	defer_truncation(f, h, 0);
 	write_page(f, h, 0);
 	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_TRUNCATE);
 	deferred_fixture_apply(f, 0, INO);
@@ -439,7 +448,7 @@ TEST(the_timer_commits_no_truncation, DEFERRED_FIXTURE)
 	for (unsigned i = 0; i < 2; i++) {
 		struct handle *h = handle_open(&f->fs->files, INO, openers[i]);
 
-		handle_truncate(&f->fs->files, h, SEEN, 0);
+		defer_truncation(f, h, 0);
 		for (uint64_t ms = DEFERRED_RETRY_MS; ms < year_ms; ms *= 2) {
 			tick_at(f, ms);
 		}

@@ -334,7 +334,9 @@ TEST(a_wait_for_a_deferred_commit_is_cancelled, REQUEST_FIXTURE)
 	struct handle *handle = handle_open(&f->fs->files, INO, TID);
 	unsigned i;
 
-	handle_truncate(&f->fs->files, handle, 0, 0);
+	assert_false(deferred_truncate_begin(
+		&f->fs->files, &(struct request){.handle = handle}, NULL));
+	assert_int_equal(deferred_truncate_end(&f->fs->files, handle, 0), 0);
 	deferred_commit(&f->fs->files, handle);
 	for (i = 0; i < 3; i++) {
 		assert_true(deferred_commit_wait(&f->fs->files, handle,
@@ -397,7 +399,9 @@ TEST(a_rejected_write_does_not_fail_others, REQUEST_FIXTURE)
 	struct handle *one = handle_open(&f->fs->files, INO, TID);
 	struct handle *two = handle_open(&f->fs->files, INO, TID);
 
-	handle_truncate(&f->fs->files, one, 0, 0);
+	assert_false(deferred_truncate_begin(
+		&f->fs->files, &(struct request){.handle = one}, NULL));
+	assert_int_equal(deferred_truncate_end(&f->fs->files, one, 0), 0);
 	write_by(f, 0, one);
 	write_by(f, 1, two);
 	assert_int_equal(f->proposed_n, 1);

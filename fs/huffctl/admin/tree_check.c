@@ -211,7 +211,9 @@ static void print_remedy(const struct answers *all,
 			 const struct answer *reference)
 {
 	(void)printf(
-		"Replace each faulty member. First, on a member that is equal, run:\n");
+		"First save the files of each faulty member, since it may alone have acknowledged\n"
+		"writes: copy .stale from its mount, or stop it and run huffctl export.\n"
+		"Replace each faulty member next. On a member that is equal, run:\n");
 	for (unsigned i = 0; i < all->n; i++) {
 		const struct answer *a = &all->of[i];
 

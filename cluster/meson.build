@@ -55,6 +55,8 @@ cluster_lib = static_library(
   'net/tls.c',
   'net/wire.c',
   'node/applied_file.c',
+  'node/check_schedule.c',
+  'node/comparison.c',
   'node/disk_full.c',
   'node/dispatch.c',
   'node/events.c',

@@ -12,6 +12,7 @@
  *    <data>/log/       Raft log segments (log/log.h)
  *    <data>/synced     how far the log is known to be on disk (log/synced.h)
  *    <data>/applied    the last applied entry (node/applied_file.h)
+ *    <data>/compared   the members whose files differ (node/comparison.h)
  *    <data>/current    name of the database in use, and its snapshot position
  *    <data>/db-N/      the database (store/store.h)
  *    <data>/members    last committed member list (repair_hints.h)

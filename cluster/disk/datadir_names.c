@@ -150,10 +150,11 @@ static bool is_own_db(const struct datadir *d, const char *name)
 static bool is_leftover(const struct datadir *d, const char *name)
 {
 	static const char *const temporary[] = {
-		"address.tmp", "ballast.tmp",    "current.tmp",
-		"damaged.tmp", "identity.tmp",   "members.tmp",
-		"origin.tmp",  "quarantine.tmp", "stand-in.tmp",
-		"vote.tmp",    REMOVED,          "address.local.tmp",
+		"address.tmp",  "ballast.tmp",    "current.tmp",
+		"damaged.tmp",  "identity.tmp",   "members.tmp",
+		"origin.tmp",   "quarantine.tmp", "stand-in.tmp",
+		"vote.tmp",     REMOVED,          "address.local.tmp",
+		"compared.tmp",
 	};
 
 	return is_listed(name, temporary, ARRAY_SIZE(temporary)) ||
@@ -164,13 +165,8 @@ static bool is_leftover(const struct datadir *d, const char *name)
 static bool is_old_state(const struct datadir *d, const char *name)
 {
 	static const char *const names[] = {
-		ADDRESS,
-		ORIGIN,
-		"applied",
-		"members",
-		"damaged",
-		"quarantine",
-		DATADIR_LOCAL_ADDRESS,
+		ADDRESS,   ORIGIN,    "applied",    "compared",
+		"members", "damaged", "quarantine", DATADIR_LOCAL_ADDRESS,
 	};
 
 	return is_listed(name, names, ARRAY_SIZE(names)) ||

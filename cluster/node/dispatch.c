@@ -175,6 +175,7 @@ static void up_cb(void *ctx, const struct peer *peer)
 	replica_mark_changed(&node->replica);
 	rollback_send_floors(&node->rollback, peer,
 			     disk_full_here(&node->disk_full));
+	comparison_connected(&node->comparison, peer->id);
 	tree_check_send(&node->tree_check, peer);
 	if (node->replica.phase == REPLICA_RUNNING) {
 		rpc_connected(&node->replica, peer);

@@ -187,6 +187,7 @@ static int open_storage(struct node *node, const char *join, struct err *err)
 		return FAIL_WITH(rv, err, ERR_EXIT_FAILURE,
 				 "cannot start a thread: %s", strerror(-rv));
 	}
+	comparison_open(&node->comparison);
 	applied_file_open(&node->applied_file, &node->datadir, &node->logger);
 	if (!node->repair.needed) {
 		applied_file_replay(&node->applied_file, r->log, r->store);

@@ -12,6 +12,7 @@
 #include "cluster/membership/other_cluster.h"
 #include "cluster/net/credential_watch.h"
 #include "cluster/node/applied_file.h"
+#include "cluster/node/comparison.h"
 #include "cluster/node/disk_full.h"
 #include "cluster/node/events.h"
 #include "cluster/node/hung_disk.h"
@@ -84,6 +85,7 @@ struct node {
 	struct witness witness;
 	struct quota quota;
 	struct tree_check tree_check;
+	struct comparison comparison;
 	struct events events;
 	struct status status;
 	struct stale_reads stale_reads;

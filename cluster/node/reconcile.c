@@ -196,6 +196,10 @@ static ON_LOOP void reconcile_running(struct node *node)
 		     other_cluster_refuses(&node->other_cluster, &view));
 	uninitialised = join_is_uninitialised(&node->join);
 	stopped = r->removed || is_untrusted(node, &view);
+	comparison_update(
+		&node->comparison, &view,
+		!stopped && !disk_full_here(&node->disk_full) &&
+			!disk_full_elsewhere(&node->disk_full, &view));
 	status_publish(node, &view, uninitialised && !stopped);
 	events_log(node, &view);
 

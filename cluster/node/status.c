@@ -274,6 +274,26 @@ static ON_LOOP void explain_membership(struct node *node,
 	}
 }
 
+static ON_LOOP void explain_difference(struct node *node, struct problem *out)
+{
+	out->kind = PROBLEM_NONE;
+	for (unsigned i = 0; i < node->status.n_members; i++) {
+		const struct node_member *m = &node->status.members[i];
+		const char *label = m->name[0] != '\0' ? m->name : m->address;
+
+		if (!comparison_differs(&node->comparison, m->id)) {
+			continue;
+		}
+		if (out->kind != PROBLEM_NONE) {
+			problem_append(out, ", %s", label);
+			continue;
+		}
+		problem_set(out, PROBLEM_MEMBER_DIFFERS,
+			    "this node's files differ from those of %s", label);
+		problem_advise(out, "%s", problem_remedy(out));
+	}
+}
+
 void status_publish(struct node *node, const struct consensus_view *view,
 		    bool uninitialised)
 {
@@ -299,6 +319,7 @@ void status_publish(struct node *node, const struct consensus_view *view,
 	out->in_snapshot =
 		node->receiver.active && leader_stored(node) > view->last;
 	fill_members(node, view);
+	explain_difference(node, &out->difference);
 	set_state(node, formation_is_incomplete(&node->formation, view)
 				? NODE_UNJOINED
 				: roles[view->role]);

@@ -80,8 +80,11 @@ static void continue_check(struct tree_check *check)
 
 static void begin_task(struct loop_task *task)
 {
+	struct tree_check *check = CONTAINER_OF(task, struct tree_check, task);
+
 	assert_on_loop();
-	continue_check(CONTAINER_OF(task, struct tree_check, task));
+	replica_mark_changed(check->replica);
+	continue_check(check);
 }
 
 void tree_check_applied(struct tree_check *check,

@@ -346,6 +346,7 @@ void wiring_init(struct node *node)
 	node->pruning.replica = r;
 	node->pruning.compaction = &node->compaction;
 	node->tree_check.replica = r;
+	node->comparison.check = &node->tree_check;
 	node->identity.settings = (struct wire_settings){
 		.election_timeout_ms = node->config.election_timeout_ms,
 		.value_max_bytes = node->config.value_max_bytes,
@@ -365,6 +366,7 @@ void wiring_init(struct node *node)
 void wiring_fini(struct node *node)
 {
 	watch_close(node->watch);
+	comparison_close(&node->comparison);
 	tree_check_fini(&node->tree_check);
 	replica_fini(&node->replica);
 	applied_file_close(&node->applied_file);

@@ -190,6 +190,7 @@ static void examine_member(struct health *h, const struct node_status *s)
 		add_lost_quorum(h, s);
 	}
 	add_reported(h, &s->membership);
+	add_reported(h, &s->difference);
 	if (s->cluster_full) {
 		problem_set(add(h), PROBLEM_CLUSTER_FULL,
 			    "the leader or a majority of the voters is out of "

@@ -83,6 +83,11 @@ static const struct {
 		{"history-inconsistent", PROBLEM_REPORTED,
 		 "take a backup, and replace this node before its disk fills; "
 		 "if no member is healthy, restore the backup"},
+	[PROBLEM_MEMBER_DIFFERS] =
+		{"member-differs", PROBLEM_REPORTED,
+		 "first save the files of the member that differs from the rest, "
+		 "since it may alone have acknowledged writes: copy .stale from "
+		 "its mount; then follow the advice of huffctl check --cluster"},
 	[PROBLEM_ADDRESS_MISSING] = {"address-missing", PROBLEM_UNREADY,
 				     READ_LOG},
 	[PROBLEM_ADDRESS_MISSING_ALONE] = {"address-missing", PROBLEM_REPORTED,

@@ -25,7 +25,8 @@ shows() {
 	grep -E "^$1 .*  $2\$" "$WORK/captured"
 }
 
-# reaches N [I]: succeeds if that node reaches N members, itself included.
+# reaches N [I]: succeeds if that node reaches N members, itself included
+# unless it has a problem.
 reaches() {
 	[ "$(limit "$HUFFCTL" member list --mount "$WORK/m${2:-1}" |
 		grep -c ' ok$')" = "$1" ]
@@ -97,6 +98,8 @@ check "doctor warns of the learner's retention" \
 	limit "$HUFFCTL" doctor --mount "$WORK/m1"
 check "doctor warns of the learner's history size" grep -e "--history-bytes is 1048576 on n4" "$WORK/captured"
 
+check "no equal member has reported a difference" not has_logged member-differs 1 2 3 4
+
 check "n2 stops" stop_node_of 2
 check "the check is incomplete" exits_with 75 "1 of 4 members" compare
 check "the incomplete check names n2" shows n2 "unchecked: unreachable"
@@ -106,13 +109,16 @@ launch_node 2
 check "n2 returns" poll reaches 4
 check "the check finds a difference" exits_with 4 "Replace" compare
 check "in n2" shows n2 differs
+check "the witness logs the difference" poll has_logged member-differs 3
+check "the learner logs the difference" poll has_logged member-differs 4
 check "the other three members are equal" is 3 grep -c ' equal$' "$WORK/captured"
 
 check "n4 stops" stop_node_of 4
 check "two of four are no majority" exits_with 4 "No majority" compare
 check "n2 is not blamed without a majority" shows n2 disputed
 launch_node 4
-check "n4 returns" poll reaches 4 2
+check "n2 lists itself as differing" poll exits_with 0 member-differs ctl_on 2 member list
+check "n4 returns, so that n2 reaches three healthy members" poll reaches 3 2
 
 check "n2 finds its own difference" exits_with 4 "Replace" compare 2
 check "the remedy can be followed" follow_remedy 2
@@ -157,6 +163,7 @@ check "it catches up" node_serves 4
 check "by a snapshot" grep -q checkpoint-installed "$WORK/n4.log"
 check "a member that caught up by a snapshot has no hash for the missed check" has_state_of waiting
 check "the next check includes it" all_equal 4
+check "the member with the snapshot compares its hash" poll has_logged members-equal 4
 
 check "many checks replace each other" start_often 500
 check "a node stops in the middle of one" within 3000 stop_node_of 4
@@ -181,6 +188,9 @@ check "n4 returns" poll reaches 4
 check "the check fails" exits_with 4 "Replace" compare
 check "the check names a member that cannot read its database" shows n4 "unchecked: cannot read its database"
 check "its log names the file" grep 'check-failed.*\.sst' "$WORK/n4.log"
+check "no snapshot, replay or failed hash has counted as a difference" \
+	not grep "member-differs.*$(address_of 4)" "$WORK/n1.log" "$WORK/n3.log"
+check "n4 has reported no difference either" not has_logged member-differs 4
 check "the remedy can be followed" follow_remedy 4 --learner
 
 check "n4 leaves" poll limit rmdir "$WORK/m1/.join/$(address_of 4)"

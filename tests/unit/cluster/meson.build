@@ -186,6 +186,7 @@ unit_tests += {
   'cluster/net/tls': {'deps': [certificates_dep]},
   'cluster/net/token': {'deps': [cluster_dep]},
   'cluster/net/wire': {'deps': [cluster_dep]},
+  'cluster/node/check_schedule': {'deps': [cluster_dep]},
   'cluster/node/dispatch': {
     'deps': [fixture_deps['dispatch']],
     'wrap': dispatch_wrapped,

@@ -1,0 +1,229 @@
+#!/bin/sh
+#
+# Checks how members with different files are found and reported. The times of
+# the leader's checks are tested in tests/sim/test_checks.c.
+#
+# Usage: member_differs.sh [SCENARIO...]
+#   report    the report lasts until the member is equal or removed (default)
+#   pair      two members differ, so that there is no majority (default)
+#   rollback  the leader finds by itself that a majority was rolled back
+#   full      a member with a full disk finds a difference
+#   released  members of release 0.9.0 cause no false report
+#   old       no check starts below cluster version 5
+
+SCENARIOS=${*:-report pair}
+. "$(dirname "$0")/../lib/lib.sh"
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+. "$(dirname "$0")/../lib/metrics_lib.sh"
+. "$(dirname "$0")/../lib/release_lib.sh"
+
+need_fuse
+
+put() {
+	in_shell sh 'echo "$2" >"$1"' "$WORK/m$1/$2" "$3"
+}
+
+start_check() {
+	put "$1" .ctl/check start
+}
+
+# reports I NAMES: succeeds if node I differs from exactly these members.
+reports() {
+	limit grep "^member-differs: this node's files differ from those of $2; first save " \
+		"$WORK/m$1/.health"
+}
+
+is_healthy() {
+	holds "$WORK/m$1/.health" ok
+}
+
+in_two_minutes() {
+	end_s=$(($(date +%s) + 120))
+	until poll "$@"; do
+		[ "$(date +%s)" -lt "$end_s" ] || return 1
+	done
+}
+
+# spoil I: changes a record of node I, and keeps its intact data in $WORK/intact.
+spoil() {
+	poll holds "$WORK/m$1/key" value && stop_node_of "$1" &&
+		cp -a "$WORK/d$1" "$WORK/intact" &&
+		"$TOOLS/corrupt_nlink" "$WORK/d$1"/db-* key
+}
+
+# replace I THROUGH: follows the advice for node I.
+replace() {
+	limit cp -a "$WORK/m$1/.stale" "$WORK/saved" &&
+		exits_with 4 "First save" ctl_on "$2" check --cluster &&
+		id=$(sed -n "s/^  huffctl member remove \([0-9a-f]*\) *# n$1\$/\1/p" "$WORK/captured") &&
+		ctl_on "$2" member remove "$id" && poll is_healthy "$2" &&
+		stop_node_of "$1" && mv "$WORK/d$1" "$WORK/aside" &&
+		launch_node "$1" --join "$(address_of "$2")" && node_serves "$1"
+}
+
+# Pauses all nodes first, so that none reacts to the end of another.
+cut_power() {
+	for i in "$@"; do
+		kill -STOP "$(pid_of "$i")" || return 1
+	done
+	for i in "$@"; do
+		kill_node_of "$i" || return 1
+	done
+}
+
+scenario_report() {
+	must "three nodes start" start_cluster 3 --keep-mount
+	must "a file is written" put 1 key value
+	must "n3 is changed" spoil 3
+	launch_node 3
+	must "n3 returns" all_connected 1 2 3
+	must "a check starts" start_check 2
+	check "the leader names the member that differs" poll reports 1 n3
+	check "a follower names the member that differs" poll reports 2 n3
+	check "the member that differs names the others" poll reports 3 "n[12], n[12]"
+	check "doctor reports the difference" exits_with 1 "member-differs: " ctl_on 1 doctor
+	check "a metric reports the difference" metric_is 1 'server_problem{problem="member-differs"}' "== 1"
+	check "the difference is logged once" is 1 grep -c "error member-differs" "$WORK/n1.log"
+	for i in 1 2; do
+		check "n$i stays ready" poll answers "$i" /readyz "ok 200"
+	done
+	check "the member that differs is not quarantined" put 3 other value
+
+	must "n3 takes the lead" poll ctl_on 1 leader n3
+	must "another check ends" exits_with 4 differs ctl_on 3 check --cluster
+	check "a leader that differs is reported" reports 1 n3
+	must "n1 takes the lead" poll ctl_on 1 leader n1
+	must "n3 stops" stop_node_of 3
+	must "a check ends without n3" exits_with 75 Incomplete ctl_on 1 check --cluster
+	check "the report outlasts a check without that member" reports 1 n3
+	must "n2 reloads" ctl_on 2 reload
+	check "the report outlasts a reload" reports 2 "$(address_of 3)"
+	must "n2 stops" stop_node_of 2
+	launch_node 2
+	must "n2 returns" node_serves 2
+	check "the report outlasts a restart" reports 2 "$(address_of 3)"
+
+	launch_node 3
+	must "n3 returns" all_connected 1 2 3
+	check "the advice can be followed" replace 3 1
+	check "the removal ends a follower's report" poll is_healthy 2
+}
+
+scenario_pair() {
+	must "two nodes start" start_cluster 2
+	must "a file is written" put 1 key value
+	must "n2 is changed" spoil 2
+	launch_node 2
+	must "n2 returns" all_connected 1 2
+	must "a check starts" start_check 1
+	for i in 1 2; do
+		check "n$i of two names the other" poll reports "$i" "n$((3 - i))"
+		check "n$i of two stays ready" poll answers "$i" /readyz "ok 200"
+	done
+	must "n2 stops" stop_node_of 2
+	check "the files of a stopped member can be saved" is value in_shell sh \
+		'"$1" export --data-dir "$2" | tar -xO' "$HUFFCTL" "$WORK/d2"
+	must "n2 gets its intact database back" in_shell sh \
+		'rm -r "$1"/d2/db-* && mv "$1"/intact/db-* "$1/d2"' "$WORK"
+	launch_node 2
+	must "n2 returns" all_connected 1 2
+	must "another check starts" start_check 1
+	for i in 1 2; do
+		check "the report of n$i ends when both are equal" poll is_healthy "$i"
+	done
+}
+
+# Only n1 can time out, so both histories get the same term and leader.
+boot_two() {
+	launch_node 2 --election-timeout 30s
+	launch_node 1
+	node_becomes 1 leader && node_serves 2
+}
+
+scenario_rollback() {
+	must "three nodes start" start_cluster 3
+	must "the power is cut" cut_power 1 2 3
+	mkdir "$WORK/intact"
+	cp -a "$WORK/d1" "$WORK/d2" "$WORK/intact"
+	must "n1 and n2 boot" boot_two
+	launch_node 3
+	must "n3 boots" node_serves 3
+	must "a write is acknowledged" put 3 first value
+	must "the power is cut again" cut_power 1 2 3
+	rm -r "$WORK/d1" "$WORK/d2"
+	mv "$WORK/intact"/* "$WORK"
+	must "the copies boot" boot_two
+	for n in $(seq 20); do
+		must "the copies take writes" put 1 second "$n"
+	done
+	launch_node 3
+	must "n3 returns" all_connected 1 2 3
+	revision=$(limit cat "$WORK/m1/.revision")
+	check "the leader finds the difference by itself" in_two_minutes reports 1 n3
+	check "n3 reports the rollback too" poll reports 3 "n[12], n[12]"
+	check "the check has not changed the revision" holds "$WORK/m1/.revision" "$revision"
+	check "the advice can be followed after a rollback" replace 3 1
+	check "the advice has saved the write that only n3 had" holds "$WORK/saved/first" value
+	check "the new n3 is equal" poll ctl_on 1 check --cluster
+}
+
+scenario_full() {
+	[ "$(id -u)" = 0 ] || skip_all "only root can mount a small file system"
+	mkdir "$WORK/d2"
+	must "a small disk is mounted" mount -t tmpfs -o size=96m,mode=700 tmpfs "$WORK/d2"
+	track_mount "$WORK/d2"
+	must "three nodes start" start_cluster 3 --disk-reserve 1MiB
+	must "a file is written" put 1 key value
+	must "n3 is changed" spoil 3
+	launch_node 3
+	must "n3 returns" all_connected 1 2 3
+	must "the disk of n2 is filled" not dd if=/dev/zero of="$WORK/d2/else" bs=1M
+	must "n2 notices" poll answers 2 /readyz "disk-full 503"
+	must "its reserve is filled" not dd if=/dev/zero of="$WORK/d2/more" bs=4k
+	must "a check starts" start_check 1
+	check "a node with a full disk reports a difference" poll reports 2 n3
+	check "the node with a full disk still serves reads" holds "$WORK/m2/key" value
+	rm "$WORK/d2/else" "$WORK/d2/more"
+	check "the report is saved when there is room" poll test -s "$WORK/d2/compared"
+	must "n2 stops" stop_node_of 2
+	must "the small disk is unmounted" umount "$WORK/d2"
+}
+
+scenario_released() {
+	select_release b158549
+	must "the release is built" build_release
+	must "two new nodes start" start_cluster 2
+	HUFFLERAFT=$OLD
+	must "a node of the release joins" join_node 3
+	HUFFLERAFT=$NEW
+	for i in 1 3; do
+		must "n$i changes files" in_shell sh 'mkdir "$1" && cd "$1" &&
+			echo old >a && exec 3>a && echo more >>a && echo new >&3 &&
+			echo b >b && exec 4>>b && mv a b && echo orphan >&4 &&
+			ln b c && ln -s b d && : >c' "$WORK/m$i/dir$i"
+	done
+	check "the leader's own check finds the release equal" in_two_minutes has_logged members-equal 1
+	must "the release takes the lead" poll ctl_on 1 leader n3
+	must "it starts a check" start_check 3
+	check "a follower of the release finds all equal" poll is 2 grep -c members-equal "$WORK/n2.log"
+	check "no difference was reported beside the release" not has_logged member-differs 1 2
+	check "the release stays healthy" poll is_healthy 3
+}
+
+scenario_old() {
+	select_release "$(awk '$3 == 4 { print $1; exit }' "$COMPAT/releases")"
+	must "a cluster of version 4 starts" start_released_node
+	must "a second node joins" join_node 2
+	sleep 70 # A check is due after a minute.
+	check "no check starts at cluster version 4" holds "$WORK/m1/.ctl/check" ""
+	must "the upgrade is finished" finish_upgrade 1
+	check "the check starts after the upgrade" poll has_logged members-equal 1
+}
+
+for scenario in $SCENARIOS; do
+	"scenario_$scenario"
+	check "$scenario: all stop" stop_cluster
+	rm -rf "$WORK"/d[1-3] "$WORK"/n[1-3].log "$WORK/intact" "$WORK/saved" "$WORK/aside"
+done
+
+finish

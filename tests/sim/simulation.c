@@ -63,6 +63,10 @@ static void stepped(struct sim_host *host)
 			"host %u is intact, but quarantined (cause %d)",
 			host->number, (int)m->node->quarantine.cause);
 	}
+	if (machine_is_up(m) && m->node->comparison.differing[0] != 0) {
+		invariant_violated("host %u reports a member that differs",
+				   host->number);
+	}
 	if (machine_is_up(m)) {
 		invariants_check_leader(host, m->node->replica.consensus);
 	} else if (m->closing != NULL && !host->powered_off) {

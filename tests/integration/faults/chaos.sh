@@ -6,7 +6,7 @@
 # - the clients' history is linearizable (tests/tools/linearizability);
 # - no call hangs, and a majority keeps making progress;
 # - no acknowledged write is lost or duplicated;
-# - all nodes end with the same records.
+# - all nodes end with the same records, and none ever reports a difference.
 #
 # Usage: chaos.sh [ROW [ROUNDS [VOTERS[+LEARNERS] [SEED [MODE]]]]]
 #   ROW        the kind of fault: crash, pause, network, stop or all (default);
@@ -280,6 +280,15 @@ verifies() {
 	limit "$TOOLS/loadcheck" verify "$WORK/m$1/load" "$JOURNAL"
 }
 
+# The leader's own checks are too rare to meet many faults.
+start_checks() {
+	until [ -e "$HISTORY.stop" ]; do
+		random_node
+		in_shell sh 'echo start >"$1/.ctl/check"' "$WORK/m$node"
+		sleep 1
+	done
+}
+
 save_artifacts() {
 	[ -z "${KEEP:-}" ] || [ "$FAILED" = 0 ] ||
 		cp -r "$JOURNAL" "$HISTORY"* "$WORK"/n*.log "$KEEP"
@@ -354,6 +363,9 @@ has_begun() {
 	grep -q '^done .* 0 ' "$JOURNAL" && grep -q ' ok ' "$HISTORY.d"/*
 }
 check "the loads begin" poll has_begun
+start_checks >/dev/null 2>&1 &
+CHECKER=$!
+track_pid "$CHECKER"
 count=0
 while [ "$count" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	count=$((count + 1))
@@ -385,6 +397,8 @@ clients_end() {
 }
 check "no client hangs, and the majority makes progress" clients_end
 echo "# $(head -n 1 "$OUTPUT")"
+wait "$CHECKER"
+untrack_pid "$CHECKER"
 is_linearizable() {
 	timeout -k 1 600 "$TOOLS/history" "$HISTORY"
 }
@@ -396,6 +410,10 @@ done
 echo "# $(tail -n 1 "$OUTPUT")"
 [ "$MODE" = quorum ] ||
 	check "leases were used" poll is yes status_field 1 leases-used
+check "a last check finds all members equal" poll ctl_on 1 check --cluster
+check "the nodes have compared their hashes" grep -c members-equal "$WORK"/n*.log
+echo "# $(grep -c members-equal "$WORK/n1.log") complete checks at n1"
+check "no node has reported a difference" not grep member-differs "$WORK"/n*.log
 check "the cluster is idle" poll is_quiet
 check "all stop" signal_all TERM 0
 check "all have the same records" are_equal

@@ -29,7 +29,8 @@ static const struct explanation {
 		 "this data directory lacks entries that this node has "
 		 "acknowledged, so it is an old copy",
 		 "if the other members work, run huffctl leave --force here, "
-		 "and then huffctl join --replace"},
+		 "and then huffctl join --replace, unless another running node "
+		 "has this ID"},
 	[QUARANTINE_CLONE] = DUPLICATE,
 	[QUARANTINE_DUPLICATE] = DUPLICATE,
 	[QUARANTINE_DIVERGED] =

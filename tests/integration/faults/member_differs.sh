@@ -7,6 +7,7 @@
 #   report    the report lasts until the member is equal or removed (default)
 #   pair      two members differ, so that there is no majority (default)
 #   rollback  the leader finds by itself that a majority was rolled back
+#   longer    the same, while the third member has the longer Raft log
 #   full      a member with a full disk finds a difference
 #   released  members of release 0.9.0 cause no false report
 #   old       no check starts below cluster version 5
@@ -140,7 +141,16 @@ boot_two() {
 	node_becomes 1 leader && node_serves 2
 }
 
-scenario_rollback() {
+# put_often N I NAME
+put_often() {
+	for n in $(seq "$1"); do
+		put "$2" "$3" "$n" || return 1
+	done
+}
+
+# roll_back_two LOST NEW: rolls n1 and n2 back by so many writes, and makes new ones
+# before n3 returns.
+roll_back_two() {
 	must "three nodes start" start_cluster 3
 	must "the power is cut" cut_power 1 2 3
 	mkdir "$WORK/intact"
@@ -149,15 +159,26 @@ scenario_rollback() {
 	launch_node 3
 	must "n3 boots" node_serves 3
 	must "a write is acknowledged" put 3 first value
+	must "more writes are acknowledged" put_often "$1" 3 lost
 	must "the power is cut again" cut_power 1 2 3
 	rm -r "$WORK/d1" "$WORK/d2"
 	mv "$WORK/intact"/* "$WORK"
 	must "the copies boot" boot_two
-	for n in $(seq 20); do
-		must "the copies take writes" put 1 second "$n"
-	done
+	must "the copies take writes" put_often "$2" 1 second
 	launch_node 3
-	must "n3 returns" all_connected 1 2 3
+	must "n3 returns" poll is_connected 1 3
+}
+
+scenario_longer() {
+	roll_back_two 50 1
+	check "a member with a longer log is not healthy" \
+		poll limit grep -E '^(stalled|no-session):' "$WORK/m3/.health"
+	must "the leader's log grows" put_often 100 1 second
+	check "the leader finds the difference once its log is as long" in_two_minutes reports 1 n3
+}
+
+scenario_rollback() {
+	roll_back_two 0 20
 	revision=$(limit cat "$WORK/m1/.revision")
 	check "the leader finds the difference by itself" in_two_minutes reports 1 n3
 	check "n3 reports the rollback too" poll reports 3 "n[12], n[12]"
@@ -202,6 +223,9 @@ scenario_released() {
 			echo b >b && exec 4>>b && mv a b && echo orphan >&4 &&
 			ln b c && ln -s b d && : >c' "$WORK/m$i/dir$i"
 	done
+	must "a new node truncates beside an appender of the release" in_shell sh \
+		'echo old >"$1/m1/log" && exec 3>"$1/m1/log" && echo tail >>"$1/m3/log"' "$WORK"
+	check "the release applies that truncation" poll holds "$WORK/m3/log" tail
 	check "the leader's own check finds the release equal" in_two_minutes has_logged members-equal 1
 	must "the release takes the lead" poll ctl_on 1 leader n3
 	must "it starts a check" start_check 3

@@ -514,6 +514,16 @@ def old_descriptors_are_stale(a, b):
     equal(os.read(fresh[0], 9), b"old")
 
 
+@after("crash")
+def a_stale_close_undoes_no_write(a, b):
+    fd = os.open(a + "/k", os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
+    os.write(fd, b"applied")
+    yield
+    yield
+    fails(errno.ESTALE, os.close, fd)
+    equal(value(b + "/k"), b"applied")
+
+
 # It is last, so that the timer has not created the file yet.
 @after("reload")
 def a_new_file_keeps_its_inode(a, b):

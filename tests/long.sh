@@ -26,9 +26,9 @@ RECORDS=build/long
 # Each part's name, its rough minutes on two cores, and its subject. Split a part
 # that needs more than 30. Most parts are the meson suite of that name.
 DEFAULT_PARTS='quick 10 the quick tests
-posix            21 system calls and common programs
+posix            29 system calls and common programs
 cluster          14 membership, snapshots and failover
-faults           25 crashes, partitions and bad disks
+faults           27 crashes, partitions and bad disks
 chaos            18 linearizability under random faults
 admin            18 backups, reloads and huffctl
 history          27 the history, revert and undo

@@ -540,14 +540,17 @@ static void cut_start(struct request *r, int status)
 		r->proposal.fence != 0 && lock_owner_io_fence(files, h, 0) == 0;
 
 	r->charge = charge_new(h->charge.shares, r->uid, SHARE_CHANGES);
-	if (!was_unlocked &&
-	    store_getattr(files->store, NULL, found->ino, found) == 0 &&
-	    has_old_value(h, found) &&
-	    swap_build_tail(r, *found, h->seen_size, &commit->cut_data) == 0) {
-		request_propose(r, cut_done);
-	} else {
-		end_commit(r, status);
+	status = store_getattr(files->store, NULL, found->ino, found);
+	if (status == 0 && !was_unlocked && has_old_value(h, found)) {
+		status = swap_build_tail(r, *found, h->seen_size,
+					 &commit->cut_data);
+		if (status == 0) {
+			request_propose(r, cut_done);
+			return;
+		}
 	}
+	/* A fault of the store is an error. Any other obstacle is a skip. */
+	end_commit(r, status == -EIO || status == -EBADMSG ? status : 0);
 }
 
 static void commit_done(struct request *r, int status)

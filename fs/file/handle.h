@@ -92,11 +92,10 @@ struct handle {
 	uint64_t seen_written; /* inode.written at that time; 0: new file. */
 	uint64_t seen_size;    /* inode.size at that time; 0 if unknown. */
 	uid_t truncated_by;
-	bool old_value_gone; /* It was empty, or another handle removed it. */
-	bool skipped; /* The commit has left the old value to the first WRITE.
-		       */
-	bool committing;        /* The truncation or its OPEN is in flight. */
-	int unreported_error;   /* For the next FLUSH or FSYNC. */
+	bool old_value_gone;  /* It was empty, or another handle removed it. */
+	bool skipped;         /* The old value awaits the first WRITE. */
+	bool committing;      /* The truncation or its OPEN is in flight. */
+	int unreported_error; /* For the next FLUSH or FSYNC. */
 	uint64_t reported_size; /* Old size given to another caller, or 0. */
 	bool seeked_end;        /* lseek(2) has asked for the size. */
 	uint64_t due_ms;        /* When the timer commits the create. */

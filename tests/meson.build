@@ -15,10 +15,10 @@ subdir('fuzz')
 alias_target('unit-programs', unit_executables)
 subdir('sim')
 subdir('integration')
-subdir('package')
-subdir('archive')
-subdir('ansible')
-subdir('recipes')
+subdir('system/package')
+subdir('system/archive')
+subdir('system/ansible')
+subdir('system/recipes')
 subdir('bench')
 subdir('lint')
 
@@ -28,7 +28,7 @@ static_library('counters', 'coverage/counters.c', c_args: '-DCOUNTERS_DIR="."')
 # It builds everything again, in a Debian testing.
 test(
   'newest',
-  files('newest/run.sh'),
+  files('system/newest/run.sh'),
   args: meson.project_build_root() / 'newest',
   suite: 'newest',
   protocol: 'tap',
@@ -39,7 +39,7 @@ test(
 # It builds everything again, in a Debian 13 and in a Debian 11.
 test(
   'container',
-  files('container/run.sh'),
+  files('system/container/run.sh'),
   args: meson.project_build_root() / 'container',
   suite: 'container',
   protocol: 'tap',
@@ -51,7 +51,7 @@ test(
 foreach release : ['bullseye', 'bookworm']
   test(
     'fallback_' + release,
-    files('fallback/run.sh'),
+    files('system/fallback/run.sh'),
     args: [meson.project_build_root() / 'fallback', release, 'core'],
     suite: 'fallback',
     protocol: 'tap',

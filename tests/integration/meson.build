@@ -591,7 +591,7 @@ foreach release : ['bullseye', 'bookworm', 'trixie']
     endif
     test(
       release + '_' + paths.name(name),
-      files('../kernel/run.sh'),
+      files('../system/kernel/run.sh'),
       args: [release, files(name + '.sh')] + arguments,
       suite: 'kernel-' + release,
       protocol: 'tap',

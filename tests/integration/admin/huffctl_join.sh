@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Tests huffctl init, join and invite with --config, where they start the daemon
-# themselves. tests/package/ tests them with systemd.
+# themselves. tests/system/package/ tests them with systemd.
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/setup_lib.sh"

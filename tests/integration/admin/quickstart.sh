@@ -114,7 +114,7 @@ check_as_root "without /dev/fuse the needs of a mount are named" grep 'modprobe 
 check_as_root "without /dev/fuse .ci/run fails" \
 	exits_with 1 "0 passed, 1 failed" without_fuse "$TREE/.ci/run"
 
-# tests/fallback has the fallback that succeeds.
+# tests/system/fallback has the fallback that succeeds.
 cp -r "$SOURCE/packaging" "$TREE"
 printf '#!/bin/sh\necho "cannot install $1"\nexit 3\n' >"$TREE/.ci/install"
 check "without libraries the fallback is tried" fails_with 'cannot install fallback' quickstart

@@ -11,7 +11,7 @@ command -v systemd-nspawn >/dev/null || skip_all "systemd-nspawn is not installe
 
 DEBIAN=none
 SOURCE=$(cd "$(dirname "$0")/../../.." && pwd)
-. "$SOURCE/tests/package/machine_lib.sh"
+. "$SOURCE/tests/system/package/machine_lib.sh"
 
 MACHINES="one two three four"
 

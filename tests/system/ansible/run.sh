@@ -1,0 +1,33 @@
+#!/usr/bin/env bash
+#
+# Runs a test of the Ansible role in its own namespaces. First creates the system
+# $BUILD/ansible/managed: the Debian that built the archive, with sshd, sudo, Python
+# and nginx, but without huffleraft. Run it through tests/system/archive/run.sh.
+#
+# Usage: run.sh TEST [ARGUMENT...]
+
+set -euo pipefail
+
+top=$(cd "$(dirname "$0")/../../.." && pwd)
+. "$top/packaging/root_lib.sh"
+
+SETUP='apt-get -qq update
+	apt-get -qq install nginx openssh-server python3 sudo
+	systemctl disable nginx
+	useradd --create-home --home-dir /var/lib/admin admin
+	echo "admin ALL=(ALL) NOPASSWD: ALL" >/etc/sudoers.d/admin'
+
+make_managed() {
+	rm -rf --one-file-system managed
+	cp -a "$BUILD/release/work/base" managed
+	inside managed "$SETUP"
+}
+
+export DEBIAN=${BUILD:?a build directory}/ansible
+mkdir -p "$DEBIAN"
+(
+	cd "$DEBIAN"
+	flock 9
+	step managed "$(cat "$BUILD/release/work/base.done") $SETUP"
+) 9>"$DEBIAN.lock" >&2
+exec "$top/tests/integration/lib/isolated.sh" "$@"

@@ -1,0 +1,54 @@
+#!/bin/sh
+#
+# Opens data directories that releases wrote on Debian 13 with the archive. The
+# releases run with the loader and the libraries of Debian 13, as in mixed_rocksdb.sh.
+
+. "$(dirname "$0")/../../integration/lib/lib.sh"
+. "$(dirname "$0")/archive_lib.sh"
+
+COMPAT=$(dirname "$0")/../../compat
+SYSTEM=${DEBIAN:?run this test with tests/system/package/run.sh}/installed
+LIBS=$SYSTEM/usr/lib/x86_64-linux-gnu
+DEBIAN_13="$LIBS/ld-linux-x86-64.so.2 --library-path $WORK/lib:$LIBS"
+
+mkdir "$WORK/lib"
+ln -s "$LIBS/librocksdb.so.9.10" "$WORK/lib/librocksdb.so.7.8"
+head -c 40M /dev/urandom >"$WORK/large"
+
+# start_release COMMIT: starts it on a new data directory, and writes a tree.
+start_release() {
+	"$COMPAT/build_release.sh" "$1" "${RELEASES:?}/$1" || return 1
+	HUFFLERAFT=$RELEASES/$1/build/fs/huffleraft NODE_PREFIX=$DEBIAN_13 DATA=$WORK/$1
+	start_node && grep -F rocksdb_version=9.10 "$DATA"/db-*/OPTIONS-* &&
+		limit "$COMPAT/tree.py" create "$MNT/tree" &&
+		limit "$COMPAT/tree.py" list "$MNT/tree" >"$WORK/list" &&
+		limit cp "$WORK/large" "$MNT/large"
+}
+
+select_archive() {
+	NODE_PREFIX=
+	use_archive amd64
+}
+
+has_files() {
+	limit "$COMPAT/tree.py" list "$MNT/tree" | diff "$WORK/list" - &&
+		limit cmp "$WORK/large" "$MNT/large"
+}
+
+must "0.4.0 writes a tree on Debian 13" start_release 1e72871
+check "it stops" stop_node
+must "the archive is unpacked" select_archive
+check "it verifies the data" limit "$HUFFCTL" verify --data-dir "$DATA"
+must "its daemon starts" start_node
+check "it has the files" has_files
+check "it stops" stop_node
+rm -r "$DATA"
+
+must "0.1.0 writes a tree on Debian 13" start_release 3ab7e81
+check "it writes its tables" eval 'restart_node && stop_node'
+select_archive
+must "the archive's daemon starts on them" start_node
+check "it converts them for RocksDB 7.8" grep tables-rewritten "$NODE_LOG"
+check "it has the files" has_files
+
+finish

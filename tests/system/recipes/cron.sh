@@ -1,0 +1,41 @@
+#!/bin/sh
+#
+# Follows docs/recipes/cron.md with a real cron, for three of its minutes.
+
+. "$(dirname "$0")/../../integration/lib/lib.sh"
+. "$(dirname "$0")/recipe_lib.sh"
+
+WAIT_LIMIT=$((WAIT_LIMIT + 120))
+
+# cron hands its mail to this program.
+collect_mail() {
+	printf '#!/bin/sh\nsed "1,/^$/d" >>/root/mail\n' | write_file "$1" /usr/sbin/sendmail &&
+		on "$1" sh -c 'chmod +x /usr/sbin/sendmail && : >/root/mail'
+}
+
+has_run_twice() {
+	on 1 grep -sc . /mnt/kv/report.log | grep -x '[2-9]' && on_all not_running
+}
+
+not_running() {
+	! on "$1" pgrep -f 'huffctl lock'
+}
+
+must "three machines form a cluster" form_cluster
+must "each machine collects cron's mail" on_all collect_mail
+
+check "each machine installs the job" on_all follow_docs "Install the job"
+check "cron runs the job in two minutes" poll has_run_twice
+check "the log has a line for each run" follow_transcript "Install the job" 2
+check "a machine that starts late is silent" is "" on 3 sh -c \
+	'sed "s/.* root //" /etc/cron.d/report | sh 2>&1'
+check "no minute has two runs" is "" on 1 sh -c 'cut -d " " -f 1 /mnt/kv/report.log | sort | uniq -d'
+check "the only mail is the notice of the first run" \
+	is "huffctl: /mnt/kv/locks/report records no clean exit; starting in 8 s" cat "$WORK"/root[123]/root/mail
+
+must "reads are allowed without a quorum" on 1 huffctl config set without-quorum read-only
+must "two nodes stop" lose_quorum
+check "a lost quorum is mailed" poll grep "the node is down or has no quorum" "$WORK/root1/root/mail"
+check "a stopped node is mailed" poll grep "not inside" "$WORK/root2/root/mail"
+
+finish

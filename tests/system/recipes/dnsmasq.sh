@@ -1,0 +1,46 @@
+#!/bin/sh
+#
+# Follows docs/recipes/dnsmasq.md.
+
+. "$(dirname "$0")/../../integration/lib/lib.sh"
+. "$(dirname "$0")/recipe_lib.sh"
+
+# move_printer ADDRESS...: waits for the deployments after each edit.
+move_printer() {
+	for address; do
+		run 1 "echo host-record=printer.example.com,$address >/mnt/kv/dnsmasq/printer.conf
+			huffctl deploy status" || return 1
+	done
+}
+
+must "three machines form a cluster" form_cluster
+must "the machines run dnsmasq" on_all on systemctl enable --now dnsmasq
+
+check "the names are copied into the mount" follow_docs 1 "Deploy the names"
+check "each machine deploys them" follow_transcript "Deploy the names" 2
+check "a name is added" follow_docs 2 "Add a name"
+check "all machines answer for the name" on_all resolves 10.0.0.9
+must "a file has a typo" on 1 sed -i s/record/entry/ /mnt/kv/dnsmasq/printer.conf
+check "the typo is rejected" fails_with "rejected.*printer.conf" on 1 huffctl deploy status
+
+must "a file names a user who does not exist" run 1 'echo user=missing >/mnt/kv/dnsmasq/printer.conf'
+check "a restart that fails after the check is taken back" takes_back 1 dnsmasq
+must "the file is saved again" run 1 'touch /mnt/kv/dnsmasq/printer.conf'
+check "an edit that was taken back stays so with a new time" takes_back 1 dnsmasq
+check "all machines answer after the take-back" on_all resolves 10.0.0.9
+must "the file is corrected" move_printer 10.0.0.10
+check "the correction reaches all machines" on_all resolves 10.0.0.10
+
+# A slow machine would otherwise stay below the limit.
+must "systemd counts the starts of an hour" run 2 'printf "[Unit]\nStartLimitIntervalSec=1h\n" |
+	systemctl edit --stdin dnsmasq'
+# shellcheck disable=SC2046 # A list of words.
+check "six edits in a row are deployed" move_printer $(seq -f 10.0.0.%g 11 16)
+check "all machines answer after six restarts" on_all resolves 10.0.0.16
+
+check "a machine stops sharing" follow_docs 3 "Stop sharing the names"
+must "the name changes" move_printer 10.0.0.20
+must "dnsmasq restarts" on 3 systemctl restart dnsmasq
+check "the way out keeps the names" resolves 3 10.0.0.16
+
+finish

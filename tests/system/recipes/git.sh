@@ -1,0 +1,44 @@
+#!/bin/sh
+#
+# Follows docs/recipes/git.md.
+
+. "$(dirname "$0")/../../integration/lib/lib.sh"
+. "$(dirname "$0")/recipe_lib.sh"
+
+# in_home I SCRIPT
+in_home() {
+	on "$1" env HOME=/root sh -ec "cd; $2"
+}
+
+revision_of() {
+	on 3 getfattr --absolute-names --only-values -n user.huffleraft.rev "/mnt/kv/site/$1"
+}
+
+# Commit times count in seconds, so only a later second shows the need for --touch.
+is_after() {
+	[ "$(date +%s)" -gt "$1" ]
+}
+
+must "three machines form a cluster" form_cluster
+must "git is configured" \
+	on_all in_home 'git config --global user.name root; git config --global user.email root@localhost'
+
+check "the repository is created" follow_docs 1 "Create the repository"
+check "a push deploys its files" follow_transcript "Push a commit"
+check "only the owner can write to the files" is 644 on 2 stat -c %a /mnt/kv/site/index.html
+UNCHANGED=$(revision_of style.css)
+must "a new second begins" poll is_after "$(date +%s)"
+check "a second push deploys its change" follow_transcript "Push a commit" 2
+check "an unchanged file has raised no event" is "$UNCHANGED" revision_of style.css
+check "an import without --touch suggests it" exits_with 0 "use --touch" in_home 1 \
+	'git -C site archive main | huffctl import --dry-run - /mnt/kv/site'
+
+must "machine 1 shuts down" shut_down 1
+check "another machine takes a push while the first is down" in_home 2 'git clone -q /mnt/kv/site.git
+	cd site; git rm -q style.css; git commit -qm "Remove the style"; git push -q'
+check "the removal is deployed" is index.html on 3 ls /mnt/kv/site
+must "a deployed file is removed" on 3 rm /mnt/kv/site/index.html
+check "the hook deploys again when it is run by hand" in_home 3 \
+	'cd /mnt/kv/site.git; hooks/post-receive; grep welcome ../site/index.html'
+
+finish

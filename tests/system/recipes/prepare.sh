@@ -1,0 +1,30 @@
+#!/usr/bin/env bash
+#
+# Creates DIR/recipes, a Debian 13 with systemd and the programs of the recipes, unless
+# it exists. Its /packages has some of their packages, for dpkg. Needs root.
+#
+# Usage: prepare.sh DIR
+
+set -euo pipefail
+
+release=trixie
+top=$(cd "$(dirname "$0")/../../.." && pwd)
+. "$top/packaging/root_lib.sh"
+mkdir -p "${1:?a directory}"
+cd "$1"
+
+make_recipes() {
+	copy_base recipes
+	inside recipes 'apt-get -qq update
+		apt-get -qq install attr busybox-static certbot cron curl dnsmasq git nginx openssl \
+			crun pebble podman procps bind9 haproxy netcat-openbsd nftables openssh-server
+		systemctl disable dnsmasq haproxy named ssh
+		# Without this, packages neither start nor stop their services.
+		apt-get -qq install systemd-sysv
+		mkdir /packages
+		cd /packages
+		apt-get -qq download nginx nginx-common libnginx-mod-http-echo certbot dnsmasq'
+}
+
+step base "$release"
+step recipes "$(sha256sum <"$top/tests/system/recipes/prepare.sh")"

@@ -1,0 +1,205 @@
+#!/bin/sh
+#
+# Gives each service an edit that passes its check, but with which it cannot run. The commands
+# are those of the table in docs/recipes/services.md, and of the recipes for nginx and dnsmasq.
+# The edit must be taken back and reported everywhere, and interrupt at most one machine,
+# for less than 15 s. An undo must reach BIND.
+#
+# Usage: services.sh [SCENARIO...]
+#   nginx, dnsmasq, sshd, haproxy, bind or nftables (default: all)
+
+# shellcheck disable=SC2317 # The scenarios are called by name.
+. "$(dirname "$0")/../../integration/lib/lib.sh"
+. "$(dirname "$0")/recipe_lib.sh"
+
+OUTAGE_MAX_MS=15000
+CAPABILITY=CAP_NET_ADMIN # For the firewall in each machine's own network namespace.
+
+# cell SERVICE COLUMN: prints the code in that cell of the table.
+cell() {
+	grep "^| $1 |" "$DOCS/recipes/services.md" | cut -d '|' -f "$(($2 + 1))" | cut -s -d '`' -f 2
+}
+
+# add_row I SERVICE SOURCE
+add_row() {
+	on "$1" huffctl deploy add --yes "$3" "$(cell "$2" 2)" --check "$(cell "$2" 3)" \
+		--service "$(cell "$2" 4)" --reload "$(cell "$2" 5)" --one-at-a-time
+}
+
+# edit FILE TEXT
+edit() {
+	printf '%s\n' "$2" | write_file 1 "/mnt/kv/$1"
+}
+
+# start_probe KIND
+start_probe() {
+	targets="10.0.0.1 10.0.0.2 10.0.0.3"
+	[ "$1" != file ] || targets=$(on_all init_of | sed 's,.*,/proc/&/root/mnt/kv/key,')
+	: >"$WORK/outages"
+	# shellcheck disable=SC2086 # A list of words.
+	python3 "$SOURCE/tests/system/recipes/probe.py" "$1" $targets >"$WORK/outages" &
+	PROBE=$!
+	poll grep -q ready "$WORK/outages"
+}
+
+# interrupts N: ends the probe, and expects at most N machines to have been out, and briefly.
+interrupts() {
+	kill "$PROBE" && wait "$PROBE" && awk -v most="$1" -v limit="$OUTAGE_MAX_MS" '
+		NR > 1 { all = all " " $1; n += $1 > 0; is_long += $1 > limit }
+		END { print "milliseconds without an answer:" all; exit NR != 4 || n > most || is_long }' "$WORK/outages"
+}
+
+# survives SERVICE PROBE N REASON FILE TEXT: makes a fatal edit, which may interrupt N machines.
+survives() {
+	must "$1: all deployments are ok" all_deployed
+	must "$1: all machines answer the probe" start_probe "$2"
+	must "$1: a file gets a fatal edit" edit "$5" "$6"
+	check "$1: one machine takes a fatal edit back, and the others hold it back" poll takes_back 1 "$4"
+	check "$1: every machine reports the fatal edit" on_all takes_back "$4"
+	check "$1: the fatal edit interrupts at most $3 of the machines, for seconds" interrupts "$3"
+	sed -n "s/^milli/# $1: &/p" "$OUTPUT"
+}
+
+# end_service UNIT DIRECTORY: frees the ports for the next scenario.
+end_service() {
+	check "$1: all deployments are ok after the correction" all_deployed
+	must "$1: the deployments end" on_all run "huffctl deploy remove $2; systemctl stop $1"
+}
+
+scenario_nginx() {
+	must "nginx runs" on_all on systemctl start nginx
+	must "nginx is shared" follow_docs 1 "Share the configuration"
+	must "nginx has a site" edit nginx/conf.d/site.conf 'server { listen 8080; return 200 old; }'
+	must "nginx is deployed" follow_transcript "Deploy it on each machine"
+	survives nginx http 0 "already in use" nginx/conf.d/new.conf 'server { listen 8740; }'
+	check "nginx: all machines can restart it" on_all on systemctl restart nginx
+	must "the edit is corrected" edit nginx/conf.d/new.conf 'server { listen 8081; return 200 new; }'
+	check "nginx: the correction reaches all machines" on_all serves 8081 new
+	end_service nginx /etc/nginx
+}
+
+scenario_dnsmasq() {
+	must "dnsmasq runs" on_all on systemctl start dnsmasq
+	must "dnsmasq is shared" follow_docs 1 "Deploy the names"
+	must "dnsmasq has a name" edit dnsmasq/printer.conf host-record=printer.example.com,10.0.0.9
+	must "dnsmasq is deployed" follow_transcript "Deploy the names" 2
+	survives dnsmasq dns 1 dnsmasq dnsmasq/printer.conf log-facility=/missing/log
+	must "the edit is corrected" edit dnsmasq/printer.conf host-record=printer.example.com,10.0.0.10
+	check "dnsmasq: the correction reaches all machines" on_all resolves 10.0.0.10
+	end_service dnsmasq /etc/dnsmasq.d
+}
+
+greets() {
+	poll run "$1" "nc -w 1 localhost 22 | grep $2"
+}
+
+scenario_sshd() {
+	# sshd would otherwise lock out the probe, which never logs in.
+	must "sshd runs" on_all run 'echo PerSourcePenalties no >>/etc/ssh/sshd_config; systemctl start ssh'
+	check "sshd: the example prints what it shows" follow_transcript "Deploy a service"
+	must "sshd is stopped on one machine" on 3 systemctl stop ssh
+	check "sshd: the table's check passes while sshd is stopped" on_all add_row sshd /mnt/kv/sshd
+	must "sshd runs again" on 3 systemctl start ssh
+	survives sshd ssh 1 ssh sshd/new.conf 'ListenAddress 10.0.0.99'
+	must "the edit is corrected" edit sshd/new.conf 'VersionAddendum corrected'
+	check "sshd: the correction reaches all machines" on_all greets corrected
+	check "sshd: the way out runs" follow_docs 3 "Stop sharing a service's files"
+	end_service ssh /etc/ssh/sshd_config.d
+}
+
+# haproxy_site TEXT [LINE]: prints Debian's configuration with a site.
+haproxy_site() {
+	cat "$DEBIAN/recipes/etc/haproxy/haproxy.cfg"
+	printf '%s\n' "frontend site" "bind :8080" "${2:-}" \
+		"http-request return status 200 content-type text/plain string $1"
+}
+
+scenario_haproxy() {
+	must "HAProxy runs" on_all on systemctl start haproxy
+	must "HAProxy is shared" on 1 huffctl import /etc/haproxy /mnt/kv/haproxy
+	must "HAProxy has a site" edit haproxy/haproxy.cfg "$(haproxy_site old)"
+	must "HAProxy is deployed" on_all add_row HAProxy /mnt/kv/haproxy
+	survives HAProxy http 1 "" haproxy/haproxy.cfg "$(haproxy_site old 'bind 10.0.0.99:8081')"
+	check "HAProxy: all machines can restart it" on_all on systemctl restart haproxy
+	must "the edit is corrected" edit haproxy/haproxy.cfg "$(haproxy_site new)"
+	check "HAProxy: the correction reaches all machines" on_all serves 8080 new
+	end_service haproxy /etc/haproxy
+}
+
+# zone ADDRESS
+zone() {
+	printf '%s\n' '$TTL 60' "@ SOA ns admin ${1##*.} 60 60 60 60" "@ NS ns" "ns A 10.0.0.1" "printer A $1"
+}
+
+scenario_bind() {
+	declared='zone "example.com" { type primary; file "/etc/bind/db.example"; };'
+	must "BIND runs" on_all on systemctl start named
+	must "BIND is shared" run 1 'huffctl import /etc/bind /mnt/kv/bind; rm /mnt/kv/bind/rndc.key'
+	must "BIND has a zone" edit bind/db.example "$(zone 10.0.0.9)"
+	must "the zone is declared" edit bind/named.conf.local "$declared"
+	must "BIND is deployed" on_all add_row BIND /mnt/kv/bind
+	survives BIND dns 1 named bind/named.conf.local "$declared
+		logging { channel lost { file \"/missing/log\"; }; category default { lost; }; };"
+	check "BIND: all machines can restart it" on_all on systemctl restart named
+	must "the edit is corrected" edit bind/named.conf.local "$declared // corrected"
+	check "BIND: the correction reaches all machines" \
+		poll on_all on grep corrected /etc/bind/named.conf.local
+
+	must "the zone changes" edit bind/db.example "$(zone 10.0.0.10)"
+	must "all machines have the change" on_all resolves 10.0.0.10
+	must "the change is undone" run 2 'huffctl undo --yes /mnt/kv/bind \
+		"$(getfattr --only-values -n user.huffleraft.rev /mnt/kv/bind/db.example)"'
+	check "BIND: an undo reaches all machines" on_all resolves 10.0.0.9
+
+	must "only root may read the zone" on 1 chmod 600 /mnt/kv/bind/db.example
+	check "BIND: a zone that it cannot read is rejected" \
+		poll fails_with "rejected.*permission denied" on 1 huffctl deploy status
+	must "all may read the zone" on 1 chmod 644 /mnt/kv/bind/db.example
+	end_service named /etc/bind
+}
+
+# rules PORT [OUTPUT_RULE]
+rules() {
+	cat <<-END
+		table inet shared {
+			chain input {
+				type filter hook input priority filter; policy drop;
+				iifname lo accept
+				ct state established,related accept
+				ip saddr 10.0.0.0/24 tcp dport $1 accept
+			}
+			chain output {
+				type filter hook output priority filter;
+				${2:-}
+			}
+		}
+	END
+}
+
+scenario_nftables() {
+	must "nftables is prepared" on_all follow_docs "Prepare nftables"
+	must "there is a key to read" edit key value
+	must "nftables has rules" edit nftables/shared.nft "$(rules 8740)"
+	must "nftables is deployed" on_all add_row nftables /mnt/kv/nftables
+	survives nftables file 1 "no member can connect" nftables/shared.nft "$(rules 8704)"
+	must "the rules forbid new connections to the members" \
+		edit nftables/shared.nft "$(rules 8740 'tcp dport 8740 ct state new drop')"
+	check "nftables: a rule against dialling is taken back" poll takes_back 1 "timed out"
+	must "the edit is corrected" edit nftables/shared.nft "$(rules '{ 22, 8740 }')"
+	check "nftables: the correction reaches all machines" poll on_all run 'nft list ruleset | grep "22, 8740"'
+	must "the deployments end" all_deployed
+	must "all nodes restart" on_all on systemctl restart huffleraft
+	check "nftables: the nodes find each other after a restart" poll has_three_voters
+	end_service nftables /etc/nftables.d
+}
+
+must "three machines form a cluster" form_cluster
+must "the test can reach the machines" ip address add 10.0.0.254/24 dev switch
+
+[ $# != 0 ] || set -- nginx dnsmasq sshd haproxy bind nftables
+for scenario; do
+	must "$scenario is a scenario" command -v "scenario_$scenario"
+	"scenario_$scenario"
+done
+
+finish

@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Writes the fixture that tests/integration/admin/released_data.sh opens. Run it
+# Writes the fixture that tests/integration/upgrades/released_data.sh opens. Run it
 # once for each release, as root, with that release's programs. Never regenerate
 # an existing fixture. The archive holds:
 #

@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Writes the fixture that tests/integration/admin/released_history.sh opens. Run
+# Writes the fixture that tests/integration/upgrades/released_history.sh opens. Run
 # it once for each release since 0.5.0, as root, with that release's programs.
 # Never regenerate an existing fixture. The archive holds:
 #

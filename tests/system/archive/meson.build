@@ -10,7 +10,7 @@ archive_tests = {
   'sources': ['sources.sh', isolated],
   # Built on Debian 12, release 0.9.0 has the RocksDB and the libfuse of its archive.
   'reload': ['../../integration/admin/reload_rolling.sh', isolated, ['2', 'b158549']],
-  'upgrade': ['../../integration/admin/upgrade.sh', isolated, ['b158549']],
+  'upgrade': ['../../integration/upgrades/upgrade.sh', isolated, ['b158549']],
 }
 archive_bin = '@0@/release/work/amd64/result/huffleraft-@1@-linux-amd64/root/usr/local/bin'.format(
   meson.project_build_root(),

@@ -33,7 +33,7 @@ static_library(
   'compat',
   files('../tests/compat/finish_upgrade.c', '../tests/compat/old_program.c'),
   files('../tests/tools/library_follow.c'),
-  c_args: '-DRELEASE_HEADER="huffleraft_55ae1f3.h"',
+  c_args: '-DRELEASE_HEADER="huffleraft_0.3.0.h"',
   include_directories: root,
 )
 

@@ -1,15 +1,15 @@
 #!/bin/sh
 #
-# Builds the daemon of a released commit from this repository's history, as
+# Builds the daemon of a release from this repository's history, as
 # DIR/build/fs/huffleraft. A second call has nothing to do.
 #
-# Usage: build_release.sh COMMIT DIR
+# Usage: build_release.sh RELEASE DIR
 
 set -eu
 
-commit=${1:?a commit}
 dir=${2:?a directory}
 top=$(cd "$(dirname "$0")/../.." && pwd)
+commit=$(grep "^${1:?a release} " "$top/tests/compat/releases" | cut -d ' ' -f 2)
 
 mkdir -p "$dir"
 exec 9>"$dir.lock" # Tests run in parallel.

@@ -11,7 +11,7 @@
 #   backup   a backup of the tree (since 0.2.0)
 #
 # Usage: HUFFLERAFT=DAEMON HUFFCTL=TOOL TOOLS=- tests/integration/lib/isolated.sh \
-#            tests/compat/make_fixture.sh tests/compat/COMMIT.tar.xz
+#            tests/compat/make_fixture.sh tests/compat/RELEASE.tar.xz
 
 . "$(dirname "$0")/../integration/lib/lib.sh"
 . "$(dirname "$0")/../integration/lib/cluster_lib.sh"

@@ -12,7 +12,7 @@
 #
 # Usage: HUFFLERAFT=DAEMON HUFFCTL=TOOL TOOLS=build/tests/tools \
 #            tests/integration/lib/isolated.sh \
-#            tests/compat/make_history_fixture.sh tests/compat/COMMIT_history.tar.xz
+#            tests/compat/make_history_fixture.sh tests/compat/RELEASE_history.tar.xz
 
 . "$(dirname "$0")/../integration/lib/lib.sh"
 . "$(dirname "$0")/../integration/lib/fixed_clock_lib.sh"

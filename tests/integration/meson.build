@@ -5,55 +5,103 @@
 # fail by chance: it waits for conditions and asserts nothing about durations.
 # {script: arguments}
 quick_tests = {
-  'faults/aborted': [],
-  'huffctl/backup': [],
-  'huffctl/backup_rotate': [],
-  'huffctl/backup_space': [],
-  'faults/blocked_proc': [],
-  'cluster/bootstrap_expect': [],
-  'cluster/cache_locks': [],
-  'cluster/cache_names': [],
   'admin/check_config': [],
-  'cluster/cluster': ['quick'],
-  'faults/cloned_machine': ['listen'],
-  'posix/compare': ['50', '3600', '1', '397'], # Sequences, seconds, seed, step.
-  'faults/copied_data': [],
-  'posix/copiers': [],
-  'faults/crash': ['3', '1'], # Rounds and a seed.
-  'faults/deleted_data': [],
-  'posix/crud': [],
   'admin/cycles': ['16'],
-  'cluster/debug_log': [],
-  'posix/deep': [],
-  'cluster/default_port': [],
-  'cluster/descriptors': [],
-  'faults/damaged_history': [],
-  'faults/dead_mount': ['1', 'native', 'old_kernel', 'failed_starts', 'directory_below'],
-  'cluster/embedded_node': [],
-  'cluster/empty_node': [],
-  'cluster/encryption': [],
   'admin/environment': [],
-  'posix/errors': [],
-  'posix/exec_unwritten': [],
-  'cluster/expiry': [],
-  'huffctl/export': [],
-  'cluster/failover': ['2'], # Rounds.
+  'admin/first_start': [],
   'admin/foreign_config': [],
   'admin/foreign_files': [],
   'admin/fstab': [],
+  'admin/guides': ['owners', 'transactions'],
+  'admin/health': [],
+  'admin/history': [],
+  'admin/isolation': [],
+  'admin/keys_guide': [],
+  'admin/lock_list': [],
+  'admin/manual': [],
+  'admin/metrics': [],
+  'admin/mirror': [],
+  'admin/notify': [],
+  'admin/recipes': [],
+  'admin/reload': [],
+  'admin/reload_checks': [],
+  'admin/reload_machine': [],
+  'admin/renewal': [],
+  'admin/restart': [],
+  'admin/revisions': [],
+  'admin/rotation': ['token'],
+  'admin/snapshot_file': [],
+  'admin/stop_waiting': [],
+  'admin/unmounted': [],
+  'admin/user_limits': [],
+  'cluster/bootstrap_expect': [],
+  'cluster/cache_locks': [],
+  'cluster/cache_names': [],
+  'cluster/cluster': ['quick'],
+  'cluster/debug_log': [],
+  'cluster/default_port': [],
+  'cluster/descriptors': [],
+  'cluster/embedded_node': [],
+  'cluster/empty_node': [],
+  'cluster/encryption': [],
+  'cluster/expiry': [],
+  'cluster/failover': ['2'], # Rounds.
+  'cluster/if_rev': [],
+  'cluster/inotify': [],
+  'cluster/learner': [],
+  'cluster/leases': [],
+  'cluster/membership': [],
+  'cluster/old_members': [],
+  'cluster/orphan_cluster': [],
+  'cluster/recover': [],
+  'cluster/round_trips': [],
+  'cluster/same_configuration': [],
+  'cluster/second_cluster': [],
+  'cluster/stale': [],
+  'cluster/stored_modes': [],
+  'cluster/truncations': [],
+  'cluster/txn': [],
+  'cluster/watch': [],
+  'cluster/witness': [],
+  'cluster/wrong_restore': [],
+  'faults/aborted': [],
+  'faults/address_advice': ['listen'],
+  'faults/address_gap': ['leader'],
+  'faults/blocked_proc': [],
+  'faults/cloned_machine': ['listen'],
+  'faults/copied_data': [],
+  'faults/crash': ['3', '1'], # Rounds and a seed.
+  'faults/damaged_history': [],
+  'faults/dead_mount': ['1', 'native', 'old_kernel', 'failed_starts', 'directory_below'],
+  'faults/deleted_data': [],
   'faults/full_disk': [],
   'faults/full_flush': [],
   'faults/full_idle': [],
-  'admin/guides': ['owners', 'transactions'],
-  'cluster/if_rev': [],
-  'admin/keys_guide': [],
-  'admin/health': [],
-  'admin/history': [],
   'faults/history_busy': ['250', '4M'], # Commits, and the history's size.
   'faults/history_clocks': [],
   'faults/history_gaps': ['500', '96K', 'overwrite'],
   'faults/history_inconsistent': [],
-  'posix/hidden_callers': [],
+  'faults/import_kills': [],
+  'faults/keeper': [],
+  'faults/last_byte': [],
+  'faults/lost_log': [],
+  'faults/member_differs': [],
+  'faults/missing_address': [],
+  'faults/recorded_address': [],
+  'faults/recover_killed': ['rename'], # System calls.
+  'faults/same_address': ['1', 'learner'],
+  'faults/sizeless_disk': [],
+  'faults/transfers': ['1', '1'], # Rounds and a seed.
+  'faults/undo_model': ['10', '1'], # Rounds, and the first seed.
+  'faults/verify': ['flip'],
+  'huffctl/backup': [],
+  'huffctl/backup_rotate': [],
+  'huffctl/backup_space': [],
+  'huffctl/completion': [],
+  'huffctl/config': [],
+  'huffctl/config_join': [],
+  'huffctl/deploy': [],
+  'huffctl/export': [],
   'huffctl/huffctl': [],
   'huffctl/huffctl_check': [],
   'huffctl/huffctl_cluster': [],
@@ -61,12 +109,8 @@ quick_tests = {
   'huffctl/huffctl_get': [],
   'huffctl/huffctl_get_tree': ['9'],
   'huffctl/huffctl_history': [],
-  'huffctl/huffctl_undo': [],
-  'faults/undo_model': ['10', '1'], # Rounds, and the first seed.
   'huffctl/huffctl_join': [],
   'huffctl/huffctl_join_forwarded': [],
-  'admin/first_start': [],
-  'huffctl/new_node_defaults': [],
   'huffctl/huffctl_leave': [],
   'huffctl/huffctl_lock': [],
   'huffctl/huffctl_lock_record': [],
@@ -75,72 +119,27 @@ quick_tests = {
   'huffctl/huffctl_put': [],
   'huffctl/huffctl_put_user': [],
   'huffctl/huffctl_summary': [],
+  'huffctl/huffctl_undo': [],
   'huffctl/huffctl_watch': [],
-  'huffctl/completion': [],
-  'huffctl/config': [],
-  'huffctl/config_join': [],
-  'huffctl/deploy': [],
   'huffctl/import': [],
-  'faults/import_kills': [],
   'huffctl/import_safety': [],
-  'cluster/inotify': [],
+  'huffctl/new_node_defaults': [],
+  'posix/compare': ['50', '3600', '1', '397'], # Sequences, seconds, seed, step.
+  'posix/copiers': [],
+  'posix/crud': [],
+  'posix/deep': [],
+  'posix/errors': [],
+  'posix/exec_unwritten': [],
+  'posix/hidden_callers': [],
   'posix/interleavings': ['37'], # Every 37th case.
-  'admin/isolation': [],
-  'faults/keeper': [],
-  'faults/last_byte': [],
-  'admin/lock_list': [],
-  'faults/lost_log': [],
-  'faults/member_differs': [],
-  'admin/manual': [],
-  'cluster/membership': [],
-  'admin/metrics': [],
-  'admin/mirror': [],
-  'faults/address_advice': ['listen'],
-  'faults/address_gap': ['leader'],
-  'faults/missing_address': [],
-  'faults/recorded_address': [],
-  'faults/same_address': ['1', 'learner'],
   'posix/names': ['1500'],
   'posix/new_file': [],
-  'admin/notify': [],
-  'cluster/old_members': [],
   'posix/orphan': [],
   'posix/other_writers': [],
-  'cluster/orphan_cluster': [],
-  'cluster/recover': [],
-  'faults/recover_killed': ['rename'], # System calls.
-  'cluster/learner': [],
-  'cluster/leases': [],
-  'upgrades/released_history': ['0d4301d'],
-  'admin/reload': [],
-  'admin/reload_checks': [],
-  'admin/reload_machine': [],
-  'posix/rename': [],
-  'admin/recipes': [],
-  'admin/renewal': [],
-  'admin/restart': [],
-  'admin/revisions': [],
-  'admin/rotation': ['token'],
-  'cluster/round_trips': [],
-  'cluster/same_configuration': [],
-  'faults/sizeless_disk': [],
-  'cluster/second_cluster': [],
-  'admin/snapshot_file': [],
-  'admin/stop_waiting': [],
-  'cluster/stale': [],
-  'cluster/stored_modes': [],
-  'cluster/truncations': [],
-  'cluster/txn': [],
   'posix/read_view': [],
+  'posix/rename': [],
   'posix/syscalls': [],
-  'faults/transfers': ['1', '1'], # Rounds and a seed.
-  'admin/unmounted': [],
-  'admin/user_limits': [],
-  'faults/verify': ['flip'],
-  'cluster/watch': [],
-  'cluster/witness': [],
   'posix/write_forms': ['quick'],
-  'cluster/wrong_restore': [],
 }
 # These are also the suite `core`, for tests/run.sh --fast.
 core_tests = ['backup', 'cluster', 'crash', 'crud', 'history', 'rename', 'txn', 'watch']
@@ -385,28 +384,28 @@ long_tests = {
     'cloned_released_advertise': ['faults/cloned_machine', ['advertise', 'released'], 1200],
     'cloned_released_join': ['faults/cloned_machine', ['join', 'released'], 1200],
     'config_released': ['upgrades/config_released', [], 1200],
-    'inotify_watches_released': ['cluster/inotify_watches', ['released', '438da10'], 1200],
+    'inotify_watches_released': ['cluster/inotify_watches', ['released', '0.7.0'], 1200],
     'member_differs_released': ['faults/member_differs', ['released', 'old'], 1200],
-    'released_history_0.7.0': ['upgrades/released_history', ['438da10'], 300],
-    'reload_machine_released': ['admin/reload_machine', ['0d4301d'], 1200],
-    'reload_released': ['admin/reload_checks', ['released', '1e72871'], 1200],
-    'reload_upgrade': ['admin/reload_rolling', ['2', '0d4301d'], 1200, 'timed'],
-    'reload_upgrade_0.6.0': ['admin/reload_rolling', ['2', 'acecdef'], 1200, 'timed'],
-    'reload_upgrade_0.7.0': ['admin/reload_rolling', ['2', '438da10'], 1200, 'timed'],
-    'reload_upgrade_0.8.0': ['admin/reload_rolling', ['2', 'ee58c2f'], 1200, 'timed'],
-    'reload_upgrade_0.9.0': ['admin/reload_rolling', ['2', 'b158549'], 1200, 'timed'],
-    'deploy_released': ['upgrades/deploy_released', ['ee58c2f'], 1200],
-    'deploy_released_0.9.0': ['upgrades/deploy_released', ['b158549'], 1200],
-    'intact_member_released': ['faults/intact_member', ['b158549'], 1200],
+    'released_history_0.7.0': ['upgrades/released_history', ['0.7.0'], 300],
+    'reload_machine_released': ['admin/reload_machine', ['0.5.0'], 1200],
+    'reload_released': ['admin/reload_checks', ['released', '0.4.0'], 1200],
+    'reload_upgrade_0.5.0': ['admin/reload_rolling', ['2', '0.5.0'], 1200, 'timed'],
+    'reload_upgrade_0.6.0': ['admin/reload_rolling', ['2', '0.6.0'], 1200, 'timed'],
+    'reload_upgrade_0.7.0': ['admin/reload_rolling', ['2', '0.7.0'], 1200, 'timed'],
+    'reload_upgrade_0.8.0': ['admin/reload_rolling', ['2', '0.8.0'], 1200, 'timed'],
+    'reload_upgrade_0.9.0': ['admin/reload_rolling', ['2', '0.9.0'], 1200, 'timed'],
+    'deploy_released_0.8.0': ['upgrades/deploy_released', ['0.8.0'], 1200],
+    'deploy_released_0.9.0': ['upgrades/deploy_released', ['0.9.0'], 1200],
+    'intact_member_released': ['faults/intact_member', ['0.9.0'], 1200],
     'same_address_released': ['faults/same_address', ['1', 'released'], 1200],
-    'small_member_released': ['faults/small_member', ['0d4301d'], 1200],
+    'small_member_released': ['faults/small_member', ['0.5.0'], 1200],
     'upgrade_three_releases': ['upgrades/upgrade_three_releases', [], 1200],
-    'user_limits_released': ['admin/user_limits', ['released', '55ae1f3'], 300],
-    'witness_released': ['cluster/witness', ['released', '1e72871'], 1200],
+    'user_limits_released': ['admin/user_limits', ['released', '0.3.0'], 300],
+    'witness_released': ['cluster/witness', ['released', '0.4.0'], 1200],
   },
 }
 # These run once for each release in tests/compat/releases, as NAME_RELEASE, with
-# its commit as their first argument. The first list belongs to the suite `shell`, and
+# its name as their first argument. The first list belongs to the suite `shell`, and
 # so does the second for the oldest release and the previous cluster version. The
 # rest is `upgrades`.
 quick_release_tests = ['upgrades/released_data']
@@ -487,8 +486,9 @@ quick_runs = {
   'cloned_machine_join': ['faults/cloned_machine', ['join']],
   'cloned_machine_advertise': ['faults/cloned_machine', ['advertise', 'nonlocal']],
   'inotify_cache': ['cluster/inotify', ['cache=600']],
-  'released_history_0.6.0': ['upgrades/released_history', ['acecdef']],
-  'released_history_0.8.0': ['upgrades/released_history', ['ee58c2f']],
+  'released_history_0.5.0': ['upgrades/released_history', ['0.5.0']],
+  'released_history_0.6.0': ['upgrades/released_history', ['0.6.0']],
+  'released_history_0.8.0': ['upgrades/released_history', ['0.8.0']],
 }
 foreach script, arguments : quick_tests
   quick_runs += {paths.name(script): [script, arguments]}
@@ -502,23 +502,23 @@ foreach line : paths.read('../compat/releases').strip().split('\n')
   endif
 endforeach
 foreach line : releases
-  commit = line.split()[0]
-  suffix = '_' + line.split()[1]
+  release = line.split()[0]
+  suffix = '_' + release
   has_previous_version = paths.read('../../store/format/version.h').contains(
     'CLUSTER_VERSION_NEWEST = @0@,'.format(line.split()[2].to_int() + 1),
   )
   foreach script : quick_release_tests
-    quick_runs += {paths.name(script) + suffix: [script, [commit]]}
+    quick_runs += {paths.name(script) + suffix: [script, [release]]}
   endforeach
   foreach script : sampled_release_tests
     if line == releases[0] or has_previous_version
-      quick_runs += {paths.name(script) + suffix: [script, [commit]]}
+      quick_runs += {paths.name(script) + suffix: [script, [release]]}
     else
-      upgrade_tests += {paths.name(script) + suffix: [script, [commit], 450]}
+      upgrade_tests += {paths.name(script) + suffix: [script, [release], 450]}
     endif
   endforeach
   foreach name, entry : long_release_tests
-    upgrade_tests += {name + suffix: [entry[0], [commit] + entry[1], 1200]}
+    upgrade_tests += {name + suffix: [entry[0], [release] + entry[1], 1200]}
   endforeach
 endforeach
 long_tests += {'upgrades': upgrade_tests}

@@ -86,7 +86,7 @@ old_program_runs() {
 upgrades_released_data() {
 	mkdir "$WORK/released"
 	# shellcheck disable=SC2046 # A list of words.
-	tar -xf "$COMPAT/3ab7e81.tar.xz" -C "$WORK/released" &&
+	tar -xf "$COMPAT/0.1.0.tar.xz" -C "$WORK/released" &&
 		compile -I "$SOURCE" -o "$WORK/upgrade" \
 			"$COMPAT/finish_upgrade.c" $(config --libs) &&
 		is "result 0, from 1 to the newest" \
@@ -145,9 +145,10 @@ check "the manual's follow() waits for a missing directory" follows 0
 check "the program uses the shared library" needs_shared_library "$WORK/program"
 check "that exports only what the header declares" \
 	is "$(declared "$SOURCE/cluster/huffleraft.h")" exported
-for commit in $(releases); do
-	select_release "$commit"
-	check "it has the functions of $RELEASE_NAME" exports_old_functions
+# A release has a header there only if it changed the declarations.
+for header in "$COMPAT"/huffleraft_*.h; do
+	select_release "$(basename "${header##*_}" .h)"
+	check "it has the functions of $RELEASE" exports_old_functions
 	# shellcheck disable=SC2046 # A list of words.
 	check "a program of that release runs with it" old_program_runs $(config --libs)
 done

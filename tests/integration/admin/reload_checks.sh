@@ -3,7 +3,7 @@
 # Tests how a reload is requested, checked and refused, what happens if the new
 # program then fails, and the restart that systemd asks for.
 #
-# Usage: reload_checks.sh [released COMMIT]    only: a release is left alone
+# Usage: reload_checks.sh [released RELEASE]    only: a release is left alone
 
 # shellcheck disable=SC2016 # The inner shells expand their scripts.
 . "$(dirname "$0")/../lib/lib.sh"

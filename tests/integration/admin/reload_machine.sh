@@ -3,7 +3,7 @@
 # Tests reloads on a machine that has changed since the node started: its host
 # name, its log file, its free space, the places of its files, and its token.
 #
-# Usage: reload_machine.sh [COMMIT]    the keepers are of this release
+# Usage: reload_machine.sh [RELEASE]    the keepers are of this release
 
 # shellcheck disable=SC2016 # The inner shells expand their scripts.
 . "$(dirname "$0")/../lib/lib.sh"

@@ -3,9 +3,9 @@
 # Reloads three nodes in turn while programs use all of them. No call may fail,
 # no lock may change hands, and every change must be there, and be reported.
 #
-# Usage: reload_rolling.sh [ROUNDS [COMMIT]]
-#   ROUNDS  each reloads every node (default: 20)
-#   COMMIT  the nodes begin with this release, which is built below $RELEASES
+# Usage: reload_rolling.sh [ROUNDS [RELEASE]]
+#   ROUNDS   each reloads every node (default: 20)
+#   RELEASE  the nodes begin with this release, which is built below $RELEASES
 
 # shellcheck disable=SC2016 # The inner shells expand their scripts.
 . "$(dirname "$0")/../lib/lib.sh"

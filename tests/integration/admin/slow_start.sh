@@ -26,7 +26,7 @@ has() {
 	poll grep -qE -- "$2" "$WORK/$1"
 }
 
-select_release 3ab7e81 # One member, without a name index.
+select_release 0.1.0 # One member, without a name index.
 must "an old data directory is unpacked" unpack_fixture
 launch_node 1
 must "the node starts" node_serves 1

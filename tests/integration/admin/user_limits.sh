@@ -3,7 +3,7 @@
 # Checks that users who take all they can get are refused, while a daemon with
 # the least memory that it accepts goes on serving root and other users.
 #
-# Usage: user_limits.sh [all | released COMMIT]
+# Usage: user_limits.sh [all | released RELEASE]
 #
 # By default one user opens directories. With "all", several users take each
 # resource, and keep all of them at the same time. With "released", a user takes

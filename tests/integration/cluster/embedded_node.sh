@@ -13,7 +13,7 @@
 
 need_fuse
 [ "$(id -u)" = 0 ] || skip_all "only root can read all files of the fixture"
-select_release 55ae1f3
+select_release 0.3.0
 M=$WORK/m1
 NODE_OPTIONS="$NODE_OPTIONS -o inotify --read-mode quorum"
 

@@ -3,7 +3,7 @@
 # Tests that -o inotify notices every kind of watch, and repeats no other change.
 #
 # Usage: inotify_watches.sh [OPTION...]        further options for the watched node
-#        inotify_watches.sh released COMMIT    reloads from and to that release
+#        inotify_watches.sh released RELEASE    reloads from and to that release
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"

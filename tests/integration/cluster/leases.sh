@@ -14,7 +14,7 @@
 
 need_fuse
 [ "$(id -u)" = 0 ] || skip_all "only root can read all files of the fixture"
-select_release 65d7e84
+select_release 0.2.0
 TIMED=${1:-}
 KEY=$WORK/m3/leased
 

@@ -111,7 +111,7 @@ check "it catches up" holds "$M1/new" new
 check "the nodes stop" stop_cluster
 check "the database is consistent" ctl check --data-dir "$D1"
 
-rm -r "$D1" && tar -xf "$COMPAT/3ab7e81.tar.xz" -C "$WORK" && mv "$WORK/data" "$D1"
+rm -r "$D1" && tar -xf "$COMPAT/0.1.0.tar.xz" -C "$WORK" && mv "$WORK/data" "$D1"
 check "a directory of the first release is recovered" recover "$D1" --yes
 check "it keeps its cluster version" is 1 identity_of "$D1" format
 launch_node 1

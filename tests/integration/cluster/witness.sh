@@ -3,7 +3,7 @@
 # Runs two full members and a witness, node 3, and loses each of them. Under
 # root, a witness runs as an ordinary user who cannot open /dev/fuse.
 #
-# Usage: witness.sh [slow | released COMMIT]
+# Usage: witness.sh [slow | released RELEASE]
 #   slow      also test a snapshot, full disks, locks, TTLs, leases, load, two
 #             witnesses, changes of the role and --bootstrap-expect
 #   released  the full members run that release, which is built below $RELEASES

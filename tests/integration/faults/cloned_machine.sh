@@ -92,7 +92,7 @@ attach() {
 }
 
 if has_word released; then
-	select_release ee58c2f
+	select_release 0.8.0
 	must "the release is built" build_release
 	HUFFLERAFT=$OLD
 fi

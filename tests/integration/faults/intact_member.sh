@@ -3,7 +3,7 @@
 # Checks that a member which merely falls behind is not taken for an old copy, while
 # the others keep writing and repeat what it has acknowledged.
 #
-# Usage: intact_member.sh [COMMIT]     COMMIT: the release that the member runs
+# Usage: intact_member.sh [RELEASE]     RELEASE: the release that the member runs
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"

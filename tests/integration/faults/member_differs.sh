@@ -211,7 +211,7 @@ scenario_full() {
 }
 
 scenario_released() {
-	select_release b158549
+	select_release 0.9.0
 	must "the release is built" build_release
 	must "two new nodes start" start_cluster 2
 	HUFFLERAFT=$OLD

@@ -27,7 +27,7 @@ for word; do
 		;;
 	learner) ROLE=--learner ;;
 	released)
-		select_release b158549
+		select_release 0.9.0
 		must "the release is built" build_release
 		;;
 	esac

@@ -3,7 +3,7 @@
 # A member whose disk cannot hold the leader's history joins, and catches up
 # although its own history takes the space. The leader loses none of its own.
 #
-# Usage: small_member.sh [COMMIT]    only: a member of that release joins
+# Usage: small_member.sh [RELEASE]    only: a member of that release joins
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"

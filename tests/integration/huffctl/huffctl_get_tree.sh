@@ -138,7 +138,7 @@ must "cat gets stale values" poll holds "$M2/one/port" 9090
 check "without a quorum it exits with 75, although cat works" poll fails 75 "huffctl: " one
 must "the node stops" stop_cluster
 
-select_release 55ae1f3 # The last release without revisions.
+select_release 0.3.0 # The last release without revisions.
 must "the data is removed" rm -r "$WORK/d1"
 must "a cluster of that release starts" start_released_node
 M2=$M1

@@ -358,7 +358,7 @@ check "an import warns that the node keeps no history" exits_with 0 "keeps no hi
 
 start_released() {
 	stop_node && rm -r "$DATA" &&
-		tar -xf "$(dirname "$0")/../../compat/0d4301d_history.tar.xz" -C "$WORK" data &&
+		tar -xf "$(dirname "$0")/../../compat/0.5.0_history.tar.xz" -C "$WORK" data &&
 		start_node && limit grep -q '^cluster-version:* 5' "$MNT/.status"
 }
 

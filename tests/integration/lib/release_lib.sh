@@ -8,15 +8,10 @@ NEW=$HUFFLERAFT
 NEWEST=$(sed -n 's/^\tCLUSTER_VERSION_NEWEST = \([0-9]*\),$/\1/p' \
 	"$COMPAT/../../store/format/version.h")
 
-# Prints the commits of all releases, oldest first.
-releases() {
-	sed -n 's/^\([0-9a-f]*\) .*/\1/p' "$COMPAT/releases"
-}
-
-# select_release COMMIT: sets RELEASE to the commit, RELEASE_NAME to its name,
-# such as 0.1.0, and RELEASE_VERSION to its newest cluster version.
+# select_release RELEASE: takes a name such as 0.1.0. Sets RELEASE to it, and
+# RELEASE_VERSION to its newest cluster version.
 select_release() {
-	read -r RELEASE RELEASE_NAME RELEASE_VERSION <<-END
+	read -r RELEASE _ RELEASE_VERSION <<-END
 		$(grep "^$1 " "$COMPAT/releases")
 	END
 	if [ -z "$RELEASE_VERSION" ]; then

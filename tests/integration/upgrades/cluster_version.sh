@@ -3,7 +3,7 @@
 # Grows a cluster from a data directory that a release wrote, and finishes its
 # upgrade. upgrade.sh does that with the release's program among the members.
 #
-# Usage: cluster_version.sh COMMIT
+# Usage: cluster_version.sh RELEASE
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
@@ -13,7 +13,7 @@
 
 need_fuse
 [ "$(id -u)" = 0 ] || skip_all "only root can read all files of the fixture"
-select_release "${1:?a commit}"
+select_release "${1:?a release}"
 
 reminds() {
 	status_field "$1" cluster-version | grep -q 'upgrade finish'

@@ -8,7 +8,7 @@
 . "$(dirname "$0")/../lib/release_lib.sh"
 
 need_fuse
-select_release 0d4301d
+select_release 0.5.0
 
 must "the release is built" build_release
 check "with its huffctl" flock "$RELEASES/$RELEASE.lock" \

@@ -2,15 +2,15 @@
 #
 # Checks that a deployment which a release has made goes on without add.
 #
-# Usage: deploy_released.sh COMMIT
+# Usage: deploy_released.sh RELEASE
 
 # shellcheck disable=SC2317,SC2119 # The scenarios are called by name, and options are optional.
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 . "$(dirname "$0")/../lib/release_lib.sh"
 
-select_release "${1:?a commit}"
-must "release $RELEASE_NAME is built" build_release
+select_release "${1:?a release}"
+must "release $RELEASE is built" build_release
 must "its huffctl is built" ninja -C "$RELEASES/$RELEASE/build" fs/huffctl
 
 . "$(dirname "$0")/../lib/deploy_lib.sh"
@@ -71,7 +71,7 @@ mixed() {
 
 # Release 0.8.0 keeps a fatal edit.
 FATAL_EDIT=taken_back
-[ "$RELEASE_NAME" != 0.8.0 ] || FATAL_EDIT=failed_reload
+[ "$RELEASE" != 0.8.0 ] || FATAL_EDIT=failed_reload
 
 must "a node starts" start_cluster 1
 for each in unchanged "$FATAL_EDIT" git_and_links mixed; do

@@ -2,7 +2,7 @@
 #
 # Finishes an upgrade with huffctl, and then manages a learner.
 #
-# Usage: huffctl_upgrade.sh COMMIT [program]
+# Usage: huffctl_upgrade.sh RELEASE [program]
 #
 # The cluster begins with the data that the release wrote. With "program", the
 # release is built below $RELEASES, and huffctl first manages its daemons.
@@ -13,7 +13,7 @@
 
 need_fuse
 [ "$(id -u)" = 0 ] || skip_all "only root can unpack the fixture"
-select_release "${1:?a commit}"
+select_release "${1:?a release}"
 
 status_shows() {
 	ctl_on 1 status >"$WORK/status" && cat "$WORK/status" &&
@@ -46,7 +46,7 @@ manage_first_release() {
 }
 
 manage_release() {
-	check "status" poll status_shows "^n2 .* leader +0 +$RELEASE_NAME +ok"
+	check "status" poll status_shows "^n2 .* leader +0 +$RELEASE +ok"
 	check "finishing keeps the release's version" \
 		is "the cluster is at version $RELEASE_VERSION" ctl_on 1 upgrade finish
 }
@@ -70,7 +70,7 @@ if [ "${2:-}" = program ]; then
 	fi
 	HUFFLERAFT=$NEW
 	check "n1 is upgraded" restart 1
-	check "status shows the old member's release" poll status_shows "^n2 .* $RELEASE_NAME +ok"
+	check "status shows the old member's release" poll status_shows "^n2 .* $RELEASE +ok"
 	finish_unless_older
 	check "status names the old member" poll status_shows "waits for n2 \(old\)"
 	check "n1 leads" poll ctl_on 1 leader n1

@@ -25,7 +25,7 @@ ln -s "$LIBS/librocksdb.so.9.10" "$WORK/lib/librocksdb.so.7.8"
 LOADER=$(echo "$LIBS"/ld-linux-*.so.*)
 
 NEW=$HUFFLERAFT
-DAEMON_0_6=$RELEASES/acecdef/build/fs/huffleraft
+DAEMON_0_6=$RELEASES/0.6.0/build/fs/huffleraft
 
 build_release() {
 	"$(dirname "$0")/../../compat/build_release.sh" "$1" "$RELEASES/$1"
@@ -95,7 +95,7 @@ has_snapshot() {
 }
 
 head -c 40M /dev/urandom >"$WORK/large"
-must "0.6.0 is built" build_release acecdef
+must "0.6.0 is built" build_release 0.6.0
 HUFFLERAFT=$DAEMON_0_6
 must "n1 starts with 0.6.0" start_cluster 1
 check "it has RocksDB 9.10" has_version 1 9.10
@@ -134,9 +134,9 @@ for i in 1 3; do
 done
 
 # ---- Release 0.1.0 wrote tables in the default format of 9.10 ----
-must "0.1.0 is built" build_release 3ab7e81
+must "0.1.0 is built" build_release 0.1.0
 select_node 4
-HUFFLERAFT=$RELEASES/3ab7e81/build/fs/huffleraft NODE_PREFIX=$(prefix_of 4)
+HUFFLERAFT=$RELEASES/0.1.0/build/fs/huffleraft NODE_PREFIX=$(prefix_of 4)
 check "it writes tables with 9.10" eval 'start_node &&
 	limit cp "$WORK/large" "$MNT" && restart_node && stop_node'
 HUFFLERAFT=$NEW NODE_PREFIX=

@@ -4,7 +4,7 @@
 # release stop serving. Those of release 0.1.0 go on until they are upgraded,
 # and the recovered node reports them.
 #
-# Usage: old_members_released.sh COMMIT
+# Usage: old_members_released.sh RELEASE
 #
 # The release is built below $RELEASES.
 
@@ -14,7 +14,7 @@
 . "$(dirname "$0")/../lib/formation_lib.sh"
 
 need_fuse
-select_release "${1:?a commit}"
+select_release "${1:?a release}"
 (umask 077 && echo "a token of a released cluster" >"$WORK/token")
 NODE_OPTIONS="$NODE_OPTIONS --cluster-token-file $WORK/token"
 

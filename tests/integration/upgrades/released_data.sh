@@ -5,7 +5,7 @@
 # were only in the log when the daemon was killed. tests/compat/make_fixture.sh
 # describes the contents. Then exports and restores a backup of the same tree.
 #
-# Usage: released_data.sh COMMIT
+# Usage: released_data.sh RELEASE
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
@@ -14,7 +14,7 @@
 
 need_fuse
 [ "$(id -u)" = 0 ] || skip_all "only root can read all files of the fixture"
-select_release "${1:?a commit}"
+select_release "${1:?a release}"
 
 # "check" reads the database alone, "verify" reports the log too.
 log_is_ahead_of_database() {

@@ -4,7 +4,7 @@
 # must read as they did then: before and after the upgrade is finished, and after
 # more changes and pruning. tests/compat/make_history_fixture.sh has the contents.
 #
-# Usage: released_history.sh COMMIT
+# Usage: released_history.sh RELEASE
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
@@ -13,7 +13,7 @@
 
 need_fuse
 [ "$(id -u)" = 0 ] || skip_all "only root can read all files of the fixture"
-select_release "${1:?a commit}"
+select_release "${1:?a release}"
 export TZ=UTC
 
 # The node lives in the fixture's time, so the retention never runs out.

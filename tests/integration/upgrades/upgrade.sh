@@ -5,7 +5,7 @@
 # leads, survives the other's crash, and sends the other a snapshot. In the end
 # the upgrade is finished, and the release is refused.
 #
-# Usage: upgrade.sh COMMIT
+# Usage: upgrade.sh RELEASE
 #
 # The release is built below $RELEASES.
 
@@ -17,7 +17,7 @@
 
 need_fuse
 [ "$(id -u)" = 0 ] || skip_all "only root can create all files of the tree"
-select_release "${1:?a commit}"
+select_release "${1:?a release}"
 SNAPSHOT_MIB=160 # More than the leader's log retains for an absent follower.
 # The words with which the release logs that the cluster has refused it.
 TOO_OLD="too old for cluster version $NEWEST"

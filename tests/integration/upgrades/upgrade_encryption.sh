@@ -5,7 +5,7 @@
 # cluster then changes its kind of credentials: it begins with certificates and
 # ends with a token, or the reverse if the release has no TLS.
 #
-# Usage: upgrade_encryption.sh COMMIT
+# Usage: upgrade_encryption.sh RELEASE
 #
 # The release is built below $RELEASES.
 
@@ -17,7 +17,7 @@
 . "$(dirname "$0")/../lib/encryption_lib.sh"
 
 need_fuse
-select_release "${1:?a commit}"
+select_release "${1:?a release}"
 (umask 077 && echo "a token of a released cluster" >"$WORK/token")
 TOKEN="--cluster-token-file $WORK/token"
 CERTIFICATE="--cert-file $WORK/ca/node.crt --key-file $WORK/ca/node.key
@@ -58,7 +58,7 @@ launch_release() {
 
 refuses_release_as_client() {
 	launch_release --join "$(address_of 1)" &&
-		poll has_logged "connection-refused.*$RELEASE_NAME, which is too old" 1 &&
+		poll has_logged "connection-refused.*$RELEASE, which is too old" 1 &&
 		poll has_logged "join-failed.*Protocol not supported" 4 && stop_node_of 4
 }
 
@@ -66,7 +66,7 @@ refuses_release_as_client() {
 refuses_to_invite_release() {
 	launch_release && fails_with "Protocol not supported" \
 		limit mkdir "$WORK/m1/.join/$(address_of 4)" &&
-		poll grep -q "connection-refused.*$RELEASE_NAME, which is too old" \
+		poll grep -q "connection-refused.*$RELEASE, which is too old" \
 			"$WORK"/n[123].log &&
 		poll has_logged "$TOO_OLD" 4 && stop_node_of 4
 }
@@ -88,7 +88,7 @@ HUFFLERAFT=$NEW
 roll upgrade "$FIRST" 1 2
 check "each node encrypts if it can" poll json_is 1 .members \
 	"all(m['encrypted'] == (m['version'] != '0.1.0') and
-	     (m['name'] != 'n3' or m['version'] == '$RELEASE_NAME') for m in it)"
+	     (m['name'] != 'n3' or m['version'] == '$RELEASE') for m in it)"
 check "the versions replicate a value" replicates "a value of a mixed cluster"
 if release_has 2; then
 	check "none was visible" not grep -aF "a value of" "$WORK/traffic"

@@ -4,7 +4,7 @@
 # clients run on all mounts. The nodes must use leases only once the upgrade is
 # finished, and the clients' whole history must be linearizable.
 #
-# Usage: upgrade_leases.sh COMMIT
+# Usage: upgrade_leases.sh RELEASE
 #
 # The release is built below $RELEASES.
 
@@ -14,7 +14,7 @@
 . "$(dirname "$0")/../lib/rolling_lib.sh"
 
 need_fuse
-select_release "${1:?a commit}"
+select_release "${1:?a release}"
 HISTORY=$WORK/history
 STEP_CALLS=150 # The clients' successful calls in each state of the cluster.
 

@@ -32,12 +32,12 @@ all_have_version() {
 	done
 }
 
-select_release 3ab7e81
+select_release 0.1.0
 must "release 0.1.0 is built" build_release
 HUFFLERAFT=$OLD
 must "three of its nodes start" start_cluster 3
 must "they store a tree" create_old_tree 1
-select_release 65d7e84
+select_release 0.2.0
 must "release 0.2.0 is built" build_release
 [ "$FAILED" = 0 ] || finish
 HUFFLERAFT=$OLD
@@ -64,7 +64,7 @@ check "the cluster is still at version 1" all_have_version 1
 check "release 0.2.0 finishes its own upgrade" finish_upgrade 2
 check "the cluster is at version 2" all_have_version 2
 
-select_release 55ae1f3
+select_release 0.3.0
 must "release 0.3.0 is built" build_release
 HUFFLERAFT=$OLD
 restart_under_load 2 third.n2

@@ -3,7 +3,7 @@
 # Checks that this version and a release connect with token files that the
 # release takes literally. In a join, each of the two nodes dials the other.
 #
-# Usage: upgrade_tokens.sh COMMIT
+# Usage: upgrade_tokens.sh RELEASE
 #
 # The release is built below $RELEASES.
 
@@ -12,7 +12,7 @@
 . "$(dirname "$0")/../lib/release_lib.sh"
 
 need_fuse
-select_release "${1:?a commit}"
+select_release "${1:?a release}"
 umask 077
 printf 'a token of a released cluster \n\n' >"$WORK/trailing"
 printf '\357\273\277a token of a released cluster\r\n\r\n' >"$WORK/marked"

@@ -4,7 +4,7 @@
 # cluster version, after the database has it, and after the identity file has
 # it. The release must then serve nothing, and this version must finish.
 #
-# Usage: version_faults.sh COMMIT
+# Usage: version_faults.sh RELEASE
 #
 # The release is built below $RELEASES.
 
@@ -15,7 +15,7 @@
 
 need_fuse
 [ "$(id -u)" = 0 ] || skip_all "only root can create all files of the tree"
-select_release "${1:?a commit}"
+select_release "${1:?a release}"
 
 # starts DAEMON: starts a stand-alone node that has the value.
 starts() {

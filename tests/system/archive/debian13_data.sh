@@ -15,7 +15,7 @@ mkdir "$WORK/lib"
 ln -s "$LIBS/librocksdb.so.9.10" "$WORK/lib/librocksdb.so.7.8"
 head -c 40M /dev/urandom >"$WORK/large"
 
-# start_release COMMIT: starts it on a new data directory, and writes a tree.
+# start_release RELEASE: starts it on a new data directory, and writes a tree.
 start_release() {
 	"$COMPAT/build_release.sh" "$1" "${RELEASES:?}/$1" || return 1
 	HUFFLERAFT=$RELEASES/$1/build/fs/huffleraft NODE_PREFIX=$DEBIAN_13 DATA=$WORK/$1
@@ -35,7 +35,7 @@ has_files() {
 		limit cmp "$WORK/large" "$MNT/large"
 }
 
-must "0.4.0 writes a tree on Debian 13" start_release 1e72871
+must "0.4.0 writes a tree on Debian 13" start_release 0.4.0
 check "it stops" stop_node
 must "the archive is unpacked" select_archive
 check "it verifies the data" limit "$HUFFCTL" verify --data-dir "$DATA"
@@ -44,7 +44,7 @@ check "it has the files" has_files
 check "it stops" stop_node
 rm -r "$DATA"
 
-must "0.1.0 writes a tree on Debian 13" start_release 3ab7e81
+must "0.1.0 writes a tree on Debian 13" start_release 0.1.0
 check "it writes its tables" eval 'restart_node && stop_node'
 select_archive
 must "the archive's daemon starts on them" start_node

@@ -7,12 +7,12 @@
 . "$(dirname "$0")/recipe_lib.sh"
 . "$(dirname "$0")/certificate_lib.sh"
 
-RELEASE=438da100
+COMMIT=$(awk '$1 == "0.7.0" { print $2 }' "$SOURCE/tests/compat/releases")
 
 follow_old_recipes() (
 	DOCS=$WORK/docs
 	cp -r "$SOURCE/docs" "$WORK" &&
-		git -C "$SOURCE" archive "$RELEASE" docs/recipes | tar -C "$WORK" -x &&
+		git -C "$SOURCE" archive "$COMMIT" docs/recipes | tar -C "$WORK" -x &&
 		follow_docs 1 "Move the configuration" && on_all follow_docs "Use it on each machine" &&
 		follow_docs 1 "Share certbot's files" && on_all follow_docs "Renew under a lock" &&
 		on_all stop_timer && follow_docs 1 "Get the certificate" && follow_transcript "Change it"

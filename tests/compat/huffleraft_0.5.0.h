@@ -1,4 +1,4 @@
-/* The declarations of cluster/huffleraft.h in release 0d4301d. Never change
+/* The declarations of cluster/huffleraft.h in release 0.5.0. Never change
  * them. */
 #pragma once
 

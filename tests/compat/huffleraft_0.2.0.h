@@ -1,4 +1,4 @@
-/* The declarations of cluster/huffleraft.h in release 65d7e84. Never change
+/* The declarations of cluster/huffleraft.h in release 0.2.0. Never change
  * them. */
 #pragma once
 

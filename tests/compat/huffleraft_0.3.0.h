@@ -1,4 +1,4 @@
-/* The declarations of cluster/huffleraft.h in release acecdef. Never change
+/* The declarations of cluster/huffleraft.h in release 0.3.0. Never change
  * them. */
 #pragma once
 
@@ -12,8 +12,6 @@ enum {
 	HUFFLE_KEY_MAX = 4095,
 	HUFFLE_VALUE_MAX = 1024 * 1024,
 	HUFFLE_ERROR_MAX = 512,
-	HUFFLE_LIST_MAX = 1000,
-	HUFFLE_STEPS_MAX = 128,
 };
 struct huffle_node;
 enum huffle_read_mode {
@@ -46,8 +44,6 @@ struct huffle_config {
 	unsigned bootstrap_expect;
 	int learner;
 	uint64_t read_mode;
-	int64_t history_retention_ms;
-	uint64_t history_bytes;
 };
 HUFFLE_EXPORT int huffle_open(struct huffle_node **out,
 			      const struct huffle_config *config, char *error);
@@ -75,109 +71,6 @@ HUFFLE_EXPORT int huffle_get_async(struct huffle_node *node, const char *key,
 HUFFLE_EXPORT int huffle_delete(struct huffle_node *node, const char *key);
 HUFFLE_EXPORT int huffle_delete_async(struct huffle_node *node, const char *key,
 				      huffle_cb cb, void *ctx);
-enum huffle_type {
-	HUFFLE_TYPE_VALUE = 1,
-	HUFFLE_TYPE_DIRECTORY = 2,
-	HUFFLE_TYPE_OTHER = 3,
-};
-struct huffle_entry {
-	struct huffle_entry *next;
-	uint64_t revision;
-	enum huffle_type type;
-	char name[256];
-};
-typedef void (*huffle_list_cb)(void *ctx, int status,
-			       const struct huffle_entry *entries);
-HUFFLE_EXPORT int huffle_list(struct huffle_node *node, const char *directory,
-			      const char *after, unsigned limit,
-			      struct huffle_entry **entries);
-HUFFLE_EXPORT int huffle_list_async(struct huffle_node *node,
-				    const char *directory, const char *after,
-				    unsigned limit, huffle_list_cb cb,
-				    void *ctx);
-typedef void (*huffle_revision_cb)(void *ctx, int status, uint64_t revision);
-typedef void (*huffle_get_rev_cb)(void *ctx, int status, const void *value,
-				  size_t len, uint64_t revision);
-HUFFLE_EXPORT int huffle_revision(struct huffle_node *node, uint64_t *revision);
-HUFFLE_EXPORT int huffle_revision_async(struct huffle_node *node,
-					huffle_revision_cb cb, void *ctx);
-HUFFLE_EXPORT int huffle_get_rev(struct huffle_node *node, const char *key,
-				 void **value, size_t *len, uint64_t *revision);
-HUFFLE_EXPORT int huffle_get_rev_async(struct huffle_node *node,
-				       const char *key, huffle_get_rev_cb cb,
-				       void *ctx);
-enum huffle_step_op {
-	HUFFLE_IF_REVISION = 1,
-	HUFFLE_IF_VALUE = 2,
-	HUFFLE_IF_EXISTS = 3,
-	HUFFLE_IF_ABSENT = 4,
-	HUFFLE_PUT = 5,
-	HUFFLE_DELETE = 6,
-};
-struct huffle_step {
-	enum huffle_step_op op;
-	int ephemeral;
-	const char *key;
-	const void *value;
-	size_t len;
-	uint64_t revision;
-	uint64_t ttl_ms;
-};
-typedef void (*huffle_txn_cb)(void *ctx, int status, uint64_t revision,
-			      size_t failed);
-HUFFLE_EXPORT int huffle_txn_sized(size_t step_size, struct huffle_node *node,
-				   const struct huffle_step *steps, size_t n,
-				   uint64_t *revision, size_t *failed);
-HUFFLE_EXPORT int huffle_txn_async_sized(size_t step_size,
-					 struct huffle_node *node,
-					 const struct huffle_step *steps,
-					 size_t n, huffle_txn_cb cb, void *ctx);
-/* NOLINTBEGIN(readability-identifier-naming) */
-#define huffle_txn(...)                                                        \
-	huffle_txn_sized(sizeof(struct huffle_step), __VA_ARGS__)
-#define huffle_txn_async(...)                                                  \
-	huffle_txn_async_sized(sizeof(struct huffle_step), __VA_ARGS__)
-/* NOLINTEND(readability-identifier-naming) */
-HUFFLE_EXPORT int huffle_set_ttl(struct huffle_node *node, const char *key,
-				 uint64_t ttl_ms);
-HUFFLE_EXPORT int huffle_set_ttl_async(struct huffle_node *node,
-				       const char *key, uint64_t ttl_ms,
-				       huffle_cb cb, void *ctx);
-struct huffle_watcher;
-enum huffle_event_op {
-	HUFFLE_EVENT_CREATE = 1,
-	HUFFLE_EVENT_MODIFY = 2,
-	HUFFLE_EVENT_ATTRIB = 3,
-	HUFFLE_EVENT_DELETE = 4,
-	HUFFLE_EVENT_MOVED_FROM = 5,
-	HUFFLE_EVENT_MOVED_TO = 6,
-	HUFFLE_EVENT_GAP = 7,
-	HUFFLE_EVENT_OFFLINE = 8,
-	HUFFLE_EVENT_ONLINE = 9,
-};
-struct huffle_event {
-	uint64_t revision;
-	enum huffle_event_op op;
-	enum huffle_type type;
-	char key[HUFFLE_KEY_MAX + 1];
-};
-typedef void (*huffle_watch_cb)(void *ctx, int status,
-				struct huffle_watcher *watcher);
-HUFFLE_EXPORT int huffle_watch(struct huffle_node *node, const char *key,
-			       uint64_t from, struct huffle_watcher **out);
-HUFFLE_EXPORT int huffle_watch_async(struct huffle_node *node, const char *key,
-				     uint64_t from, huffle_watch_cb cb,
-				     void *ctx);
-HUFFLE_EXPORT int huffle_watch_next_sized(size_t event_size,
-					  struct huffle_watcher *watcher,
-					  unsigned timeout_ms,
-					  struct huffle_event *event);
-/* NOLINTNEXTLINE(readability-identifier-naming) */
-#define huffle_watch_next(...)                                                 \
-	huffle_watch_next_sized(sizeof(struct huffle_event), __VA_ARGS__)
-HUFFLE_EXPORT int huffle_watch_fd(struct huffle_watcher *watcher);
-HUFFLE_EXPORT void huffle_watch_stop(struct huffle_watcher *watcher);
-HUFFLE_EXPORT void huffle_watch_close(struct huffle_watcher *watcher);
 HUFFLE_EXPORT int huffle_join(struct huffle_node *node, const char *address);
 HUFFLE_EXPORT int huffle_join_async(struct huffle_node *node,
 				    const char *address, huffle_cb cb,

@@ -1,4 +1,4 @@
-/* The declarations of cluster/huffleraft.h in release b158549. Never change
+/* The declarations of cluster/huffleraft.h in release 0.9.0. Never change
  * them. */
 #pragma once
 

@@ -1,4 +1,4 @@
-/* The declarations of cluster/huffleraft.h in release 1e72871. Never change
+/* The declarations of cluster/huffleraft.h in release 0.4.0. Never change
  * them. */
 #pragma once
 

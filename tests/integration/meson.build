@@ -557,6 +557,17 @@ foreach suite, tests : long_tests
   endforeach
 endforeach
 
+test(
+  'unit_as_user',
+  isolated,
+  args: files('admin/unit_as_user.sh'),
+  suite: 'shell',
+  protocol: 'tap',
+  depends: unit_executables,
+  env: integration_env,
+  timeout: integration_timeout,
+)
+
 # It may download Prometheus, which is impossible in a network namespace.
 test(
   'prometheus',

@@ -2,21 +2,36 @@
 
 #include "tests/lib/test.h"
 
-enum { TESTS_MAX = 256, EXIT_USAGE = 2 };
+enum { TESTS_MAX = 256, TITLE_BYTES = 256, EXIT_USAGE = 2 };
 
 static struct CMUnitTest tests[TESTS_MAX];
+/* What cmocka prints after each test: its name, and any TAP directive. */
+static char titles[TESTS_MAX][TITLE_BYTES];
 static size_t tests_n;
 
 void test_register(const char *name, CMUnitTestFunction run,
 		   CMFixtureFunction set_up, CMFixtureFunction tear_down)
 {
 	assert_true(tests_n < TESTS_MAX);
-	tests[tests_n++] = (struct CMUnitTest){
-		.name = name,
+	(void)snprintf(titles[tests_n], TITLE_BYTES, "%s", name);
+	tests[tests_n] = (struct CMUnitTest){
+		.name = titles[tests_n],
 		.test_func = run,
 		.setup_func = set_up,
 		.teardown_func = tear_down,
 	};
+	tests_n++;
+}
+
+void test_mark_skipped(const char *name, const char *reason)
+{
+	for (size_t i = 0; i < tests_n; i++) {
+		if (strcmp(titles[i], name) == 0) {
+			(void)snprintf(titles[i], TITLE_BYTES, "%s # SKIP %s", name, reason);
+			return;
+		}
+	}
+	fail_msg("%s() is no TEST, so it cannot skip", name);
 }
 
 /* Returns false if no test matches. */

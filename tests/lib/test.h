@@ -37,8 +37,12 @@
 #include <cmocka.h>
 #undef stop /* cmocka 2 takes this common name for a macro. */
 
-/* Skips the test. tests/lib/count_tests.py reports the reason. */
-#define SKIP_BECAUSE(reason) (print_message("# skipping: %s\n", reason), skip())
+/*
+ * Ends a TEST as skipped. cmocka's own skip() takes no reason, and version
+ * 1.1.5 prints "not ok" for it, which meson counts as a failure.
+ */
+#define SKIP_BECAUSE(reason) do { test_mark_skipped(__func__, reason); return; } while (0)
+#undef skip
 
 /* The arguments of a fixture displace the defaults. */
 #define TEST(...) TEST_DEFINE(__VA_ARGS__, void *no_fixture, NULL, NULL, )
@@ -57,6 +61,7 @@
 
 void test_register(const char *name, CMUnitTestFunction run,
 		   CMFixtureFunction set_up, CMFixtureFunction tear_down);
+void test_mark_skipped(const char *name, const char *reason);
 
 /*
  * Runs the tests in the order of their definition, and returns the exit status.

@@ -1,6 +1,8 @@
 /*
  * Tests parsing the arguments that mount(8) passes to mount.huffleraft.
  */
+#include <sched.h>
+
 #include "fs/config/mount_helper.h"
 #include "tests/lib/test.h"
 
@@ -67,9 +69,6 @@ TEST(invalid_arguments_are_rejected)
 	assert_int_equal(PARSE("kv", "/mnt", "-x"), -EINVAL);
 	assert_string_equal(err.text, "unknown option '-x'");
 	assert_int_equal(err.exit_status, ERR_EXIT_USAGE);
-	assert_int_equal(PARSE("kv", "/mnt", "-N", "/dev/null"), 0);
-	assert_int_equal(mount_helper_enter_namespace(&helper, &err), -EINVAL);
-	assert_string_equal(err.text, "-N: /dev/null: Invalid argument");
 	assert_int_equal(PARSE("kv", "/mnt", "-o"), -EINVAL);
 	assert_string_equal(err.text, "-o: the value is missing");
 	assert_int_equal(PARSE("", "/mnt"), -EINVAL);
@@ -89,6 +88,16 @@ TEST(invalid_arguments_are_rejected)
 	assert_int_equal(parse(words), -EINVAL);
 	words[n - 2] = NULL;
 	assert_int_equal(parse(words), 0);
+}
+
+TEST(a_file_that_is_no_namespace_is_rejected)
+{
+	if (unshare(CLONE_FS) != 0) {
+		SKIP_BECAUSE("unshare() is not permitted");
+	}
+	assert_int_equal(PARSE("kv", "/mnt", "-N", "/dev/null"), 0);
+	assert_int_equal(mount_helper_enter_namespace(&helper, &err), -EINVAL);
+	assert_string_equal(err.text, "-N: /dev/null: Invalid argument");
 }
 
 TEST(exit_statuses_follow_mount)

@@ -265,17 +265,12 @@ TEST(corruption_has_its_own_exit_status, FIXTURE)
 
 /* ---- A successful start ----------------------------------------------- */
 
-/* Skips the test and returns false if nothing can be mounted here. */
 static bool can_mount(void)
 {
 	const char *obstacle = getenv("CANNOT_MOUNT"); /* From tests/run.sh. */
 
-	if (access("/dev/fuse", R_OK | W_OK) == 0 &&
-	    (obstacle == NULL || obstacle[0] == '\0')) {
-		return true;
-	}
-	SKIP_BECAUSE("nothing can be mounted here");
-	return false;
+	return access("/dev/fuse", R_OK | W_OK) == 0 &&
+	    (obstacle == NULL || obstacle[0] == '\0');
 }
 
 /* Also checks that a directory survives the restart. */
@@ -284,7 +279,7 @@ TEST(sigterm_and_unmount_stop_the_daemon, FIXTURE)
 	char path[PATH_BYTES + 16];
 
 	if (!can_mount()) {
-		return;
+		SKIP_BECAUSE("nothing can be mounted here");
 	}
 	release_port(f);
 	(void)snprintf(path, sizeof(path), "%s/dir", f->mnt);

@@ -410,15 +410,28 @@ static bool is_seen_sequential(bool use_pread)
 		assert_int_equal(waitpid(pid, &status, 0), pid);
 	}
 	(void)close(fd);
-	if (WEXITSTATUS(status) == 2) {
-		SKIP_BECAUSE("ptrace() is not permitted");
-	}
 	assert_int_equal(status, 0);
 	return seen;
 }
 
+static bool may_trace_children(void)
+{
+	pid_t pid = fork();
+	int status;
+
+	if (pid == 0) {
+		_exit(ptrace(PTRACE_TRACEME, 0, NULL, NULL) != 0);
+	}
+	assert_true(pid > 0);
+	assert_int_equal(waitpid(pid, &status, 0), pid);
+	return status == 0;
+}
+
 TEST(only_a_visible_read_is_sequential)
 {
+	if (!may_trace_children()) {
+		SKIP_BECAUSE("ptrace() is not permitted");
+	}
 	assert_false(is_seen_sequential(true));
 	assert_true(is_seen_sequential(false));
 	assert_true(caller_may_use_offset(0)); /* In another pid namespace. */

@@ -1,0 +1,38 @@
+#!/bin/sh
+#
+# Runs the unit tests that can skip a case as an ordinary user. For root they skip
+# nothing, so a strict run would never see how they report it.
+
+. "$(dirname "$0")/../lib/lib.sh"
+
+TESTS=$(cd "$(dirname "$0")/../.." && pwd)
+
+as_user() {
+	if [ "$(id -u)" = 0 ]; then
+		as_nobody "$@"
+	else
+		limit "$@"
+	fi
+}
+
+# passes PROGRAM: meson fails a test for any "not ok", even one that says SKIP.
+passes() {
+	install "$TOOLS/../unit/$1" "$WORK/bin" || return 1
+	as_user env -C "$WORK/tmp" CMOCKA_MESSAGE_OUTPUT=TAP TMPDIR="$WORK/tmp" \
+		CANNOT_MOUNT="$(as_user sh <"$TESTS/lib/mount_obstacle.sh")" \
+		HUFFLERAFT="$WORK/bin/huffleraft" "$WORK/bin/$1" >"$WORK/$1.tap"
+	result=$?
+	! grep -A 5 '^not ok' "$WORK/$1.tap" && [ "$result" = 0 ]
+}
+
+[ -e /proc/self ] || skip_all "/proc is not mounted"
+# The user may be unable to reach the build directory.
+mkdir -m 777 "$WORK/bin" "$WORK/tmp"
+chmod 755 "$WORK"
+install "$HUFFLERAFT" "$WORK/bin"
+names=$(cd "$TESTS/unit" && grep -rl SKIP_BECAUSE -- * | sed 's,/test_,/,; s/\.c$//' | tr / _)
+for name in $names; do
+	check "$name passes for an ordinary user" passes "test_$name"
+done
+check "a skipped case is reported with its reason" grep '^ok .* # SKIP .* needs root$' "$WORK"/*.tap
+finish

@@ -23,9 +23,13 @@ dpkg-query*) [ -n "$ABSENT" ] && [ "$4" != "$ABSENT" ] && echo '0.22.1-1 install
 		'The following packages will be upgraded:' '  old' 'After this operation, 1 MB'
 	;;
 'apt-cache madison'*) echo "libraft-dev | $RAFT-1 | mirror" ;;
-'apt-get indextargets --format'*) echo bookworm main mirror ;;
+'apt-get indextargets --format'*) printf 'bookworm main %s\n' cdrom:disc mirror ;;
 'apt-get install'* | 'dnf install'*) echo "${0##*/} $*" && find "$SOURCES" -type f -exec cat {} + ;;
-'apt-get update'*) [ "$RAFT" = 0.22.1 ] || [ -z "$(ls "$SOURCES")" ] ;;
+'apt-get update'*)
+	[ "$BAD_SOURCES" = all ] || echo 'Hit:1 mirror'
+	[ -z "$BAD_SOURCES" ] || { echo 'E: no Release file' && exit 100; }
+	[ "$RAFT" = 0.22.1 ] || [ -z "$(ls "$SOURCES")" ]
+	;;
 *) exit 1 ;;
 esac
 END
@@ -64,6 +68,18 @@ expect 3 '^ +sudo dnf install .* raft-devel' none ID=fedora
 expect 3 '^ +sudo pacman .* raft ' none ID=manjaro ID_LIKE=arch
 expect 3 packaging/release.sh none ID=rocky 'ID_LIKE="rhel centos fedora"'
 ! grep dnf "$work/output" || fail "RHEL gets the packages of Fedora"
+
+export BAD_SOURCES=one
+expect 0 'install .* librocksdb-dev' 0.22.1 ID=debian
+expect 0 '-t bookworm-backports libraft-dev' 0.22.1 ID=debian VERSION_CODENAME=bookworm
+[ "$(grep -c '^ *Warning: apt-get update' "$work/output")" = 1 ] ||
+	fail "a bad source does not get one warning"
+expect 3 'apt offers no libraft' 0.18.1 ID=ubuntu ID_LIKE=debian
+group=fallback expect 0 '^apt-get install .* debootstrap' 0.18.1 ID=ubuntu ID_LIKE=debian
+group='' BAD_SOURCES=all
+expect 1 'apt reaches none of its sources' none ID=debian
+expect 1 'apt reaches none of its sources' 0.15.0 ID=debian VERSION_CODENAME=bookworm
+unset BAD_SOURCES
 
 export ABSENT=strace
 group=tests

@@ -153,7 +153,7 @@ fail() {
 # configure BUILD OPTION...: builds there for run(), or records a failure.
 configure() {
 	build=$1
-	if ! tests/lib/configure.sh "$@" || ! meson compile -C "$build"; then
+	if ! tests/lib/configure.sh "$@" || ! meson compile -C "$build" | tests/lib/progress.sh; then
 		fail "building in $build"
 		return 1
 	fi
@@ -171,7 +171,8 @@ run() {
 	rm -f "$log"
 	logs+=("$log")
 	if ! meson test -C "$build" --no-rebuild --print-errorlogs \
-		--logbase "$name" --num-processes $(($1 * $(nproc))) "${@:2}" 3>&-; then
+		--logbase "$name" --num-processes $(($1 * $(nproc))) "${@:2}" 3>&- |
+		tests/lib/progress.sh; then
 		# The log of a meson that was killed may show no failure.
 		! tests/lib/count_tests.py "$log" || fail "running $part"
 	fi

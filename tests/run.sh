@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 #
 # Installs the dependencies, builds, and runs the quick, deterministic tests.
-# Repeated runs rebuild only what changed. It prints a line for each suite and
-# the failures; all other output goes to build/tests.log. The last line is
+# Repeated runs rebuild only what changed. It prints its progress, a line for each
+# suite and the failures; all other output goes to build/tests.log. The last line is
 # always "N passed, N failed", even if the installation or the build fails, with
 # ", N skipped" added if some tests cannot run here.
 #
@@ -80,13 +80,14 @@ export CANNOT_MOUNT
 [ -z "$CANNOT_MOUNT" ] || echo "The tests that mount cannot run, because $CANNOT_MOUNT." >&3
 begin "building"
 configure=$top/tests/lib/configure.sh
+progress=$top/tests/lib/progress.sh
 "$configure" "$build"
-meson compile -C "$build"
+meson compile -C "$build" | "$progress"
 if [ -n "$asan" ]; then
 	# Use clang, which also checks the thread annotations of
 	# store/base/thread.h.
 	CC=clang "$configure" "$asan" -Db_sanitize=address,undefined -Doptimization=1
-	meson compile -C "$asan" unit-programs
+	meson compile -C "$asan" unit-programs | "$progress"
 fi
 
 begin "running the tests"
@@ -114,7 +115,7 @@ run() {
 	logs+=("$log")
 	# Many tests spend most of their time waiting.
 	meson test -C "$1" --no-rebuild --print-errorlogs "${wrapper[@]}" \
-		--num-processes $((2 * $(nproc) + 1)) "${@:2}" 3>&- || status=1
+		--num-processes $((2 * $(nproc) + 1)) "${@:2}" 3>&- | "$progress" || status=1
 }
 
 [ ${#suites[@]} = 0 ] || run "$build" "${suites[@]}"

@@ -9,10 +9,10 @@ A script is one test, because its TAP results are steps that build on each other
 It counts as skipped if any step is. In a compiled program each TAP result is a
 test, and a program that fails without a "not ok" line adds one failure. Skipped
 tests are counted separately, or as failures with STRICT_TESTS=true.
-A lint whose program has another version is never a failure.
+A lint whose program has another version fails only with STRICT_LINTS=true.
 
-Each failure is printed with its diagnostics and the end of its output, and each
-reason for skipping with the programs that gave it. The last line is
+Each reason for skipping gets one line. Then come the failures, each with its
+diagnostics and the end of its output, and a list of their names. The last line is
 "N passed, N failed", or "N passed, N failed, N skipped".
 
 Exit status: 0 if no test failed and at least one passed.
@@ -24,16 +24,15 @@ import os
 import pathlib
 import re
 import sys
-import textwrap
 
 TAP_LINE = re.compile(r"^(not )?ok\b[^#]*(#\s*(skip|todo))?", re.IGNORECASE)
 SKIP_REASON = re.compile(r"^(?:ok|not ok|1\.\.0)\b.*# SKIP (.+)", re.MULTILINE)
-# cmocka puts the test's name where the reason belongs: see SKIP_BECAUSE().
-UNIT_SKIP_REASON = re.compile(r"^# skipping: (.+)", re.MULTILINE)
 OTHER_LINTER = ", which the lint needs"  # From need_linter in tests/lint/lib.sh.
 WRAPPER = "/without_proc.sh"  # It does not make a program a script.
 
 REPORT_LINES = 40
+SKIPPED_NAMES = 3
+FAILED_NAMES = 20
 
 
 def count_results(test):
@@ -56,8 +55,8 @@ def count_results(test):
         skipped = max(skipped, 1)
     elif failed == 0:
         failed = 1
-    is_strict = os.environ.get("STRICT_TESTS") == "true"
-    if is_strict and OTHER_LINTER not in test.get("stdout", ""):
+    is_other_linter = OTHER_LINTER in test.get("stdout", "")
+    if os.environ.get("STRICT_LINTS" if is_other_linter else "STRICT_TESTS") == "true":
         return passed, failed + skipped, 0
     return passed, failed, skipped
 
@@ -98,17 +97,21 @@ def report_failure(path, test):
         print("    " + line)
 
 
+def list_names(tests, limit):
+    """Returns the first names of these programs, and the number of the others."""
+    names = sorted({re.split(r" / | - \w+:", test["name"])[-1] for test in tests})
+    rest = f" and {len(names) - limit} more" if len(names) > limit else ""
+    return ", ".join(names[:limit]) + rest
+
+
 def report_skips(tests):
     """Prints each reason for skipping, and the programs that gave it."""
-    names = collections.defaultdict(set)
+    by_reason = collections.defaultdict(list)
     for test in tests:
-        output = test.get("stdout", "")
-        reasons = UNIT_SKIP_REASON.findall(output) or SKIP_REASON.findall(output)
-        for reason in reasons or ["no reason given"]:
-            names[reason].add(re.split("[ :]", test["name"])[-1])
-    for reason in sorted(names):
-        line = f"skipped ({reason}): {', '.join(sorted(names[reason]))}"
-        print(textwrap.fill(line, width=100, subsequent_indent="    "))
+        for reason in SKIP_REASON.findall(test.get("stdout", "")) or ["no reason given"]:
+            by_reason[reason].append(test)
+    for reason in sorted(by_reason):
+        print(f"skipped ({reason}): {list_names(by_reason[reason], SKIPPED_NAMES)}")
 
 
 def tests_of(path):
@@ -150,11 +153,13 @@ def main(arguments):
     for suite, counts in sorted(suites.items()):
         passed, failed, _ = add(counts)
         print(f"{suite:24} {passed:5} ok" + (f", {failed} FAILED" if failed else ""))
-    for path, test in tests:
-        if count(test)[1]:
-            report_failure(path, test)
-    passed, failed, skipped = add(count(test) for _, test in tests)
     report_skips(test for _, test in tests if count(test)[2])
+    failing = [(path, test) for path, test in tests if count(test)[1]]
+    for path, test in failing:
+        report_failure(path, test)
+    if failing:
+        print("failed:", list_names((test for _, test in failing), FAILED_NAMES))
+    passed, failed, skipped = add(count(test) for _, test in tests)
     print(f"{passed} passed, {failed} failed" + (f", {skipped} skipped" if skipped else ""))
     return 1 if failed or not passed else 0
 

@@ -5,7 +5,7 @@
 
 . "$(dirname "$0")/lib.sh"
 
-export STRICT_TESTS=false CI=true # Many systems set CI, also in plain containers.
+export STRICT_TESTS=false STRICT_LINTS=false CI=true # Many systems set CI, also in plain containers.
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 logs=$work/build/meson-logs
@@ -27,7 +27,7 @@ log("wrong.json", right, wrong)
 log("died.json", {"name": "died", "result": "TIMEOUT", "stdout": "ok 1\n"})
 log("skips.json", right,
     {"name": "shell - p:whole", "result": "SKIP", "stdout": "1..0 # SKIP b\n"},
-    {"name": "p:unit / case", "result": "OK", "stdout": "# skipping: c\nok 1 # SKIP name\n"})
+    {"name": "p:unit / case", "result": "OK", "stdout": "ok 1 - name # SKIP c\n"})
 log("linter.json", {"name": "passes", "result": "OK"},
     {"name": "lint", "result": "SKIP", "stdout": "1..0 # SKIP not 14, which the lint needs"})
 script = {"name": "p:shell / script", "command": ["isolated.sh", "a.sh", "3"], "result": "OK"}
@@ -35,6 +35,7 @@ log("scripts.json",
     script | {"stdout": "ok 1\nok 2\n"},
     script | {"stdout": "ok 1\nok 2 # SKIP b\nok 3 # SKIP b\n"},
     script | {"stdout": "ok 1\nnot ok 2\nnot ok 3\n", "result": "FAIL"})
+log("many.json", wrong, *(right | {"name": f"p:shell / t{i}"} for i in range(200)))
 log("none.json")' "$logs"
 
 # expect STATUS TEXT LOG: expects that exit status, and TEXT as the last line.
@@ -49,6 +50,8 @@ expect() {
 expect 0 '2 passed, 0 failed, 1 skipped' right.json
 STRICT_TESTS=true
 expect 0 '1 passed, 0 failed, 1 skipped' linter.json
+STRICT_LINTS=true
+expect 1 '1 passed, 1 failed' linter.json
 expect 1 '2 passed, 1 failed' right.json
 expect 1 '1 passed, 2 failed' scripts.json
 STRICT_TESTS=false
@@ -61,11 +64,16 @@ printf '%s\n' 'build shell 0 ok' 'build unit 1 ok' 'skipped (b): right, whole' \
 sed '$d' "$work/output" | tr -s ' ' | diff "$work/expected" - ||
 	fail "skips.json: wrong suites or reasons"
 expect 1 '102 passed, 1 failed, 1 skipped' wrong.json
-printf '%s\n' 'build shell 101 ok, 1 FAILED' 'build unit 1 ok' \
+printf '%s\n' 'build shell 101 ok, 1 FAILED' 'build unit 1 ok' skipped \
 	'==== FAILED: p:shell / wrong' 'not ok 1 - a' '# because' '# and so' \
 	' ok - c' >"$work/expected"
-sed 's/ (.*//' "$work/output" | tr -s ' ' | uniq | head -n 7 |
+sed 's/ (.*//' "$work/output" | tr -s ' ' | uniq | head -n 8 |
 	diff "$work/expected" - || fail "wrong.json: wrong summary or diagnostics"
 grep -qx '    the end' "$work/output" ||
 	fail "wrong.json: the end of the output is missing"
+expect 1 '301 passed, 1 failed, 200 skipped' many.json
+grep -qx 'skipped (b): t0, t1, t10 and 197 more' "$work/output" ||
+	fail "many.json: the skipped tests take more than one line"
+tail -n 2 "$work/output" | grep -qx 'failed: wrong' ||
+	fail "many.json: the failures are not named last"
 exit "$failed"

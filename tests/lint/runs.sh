@@ -16,7 +16,7 @@ mkdir -p "$work/tree/.ci" "$work/tree/tests/lib" "$work/tree/tests/coverage" "$w
 cp .ci/run "$work/tree/.ci"
 cp tests/run.sh tests/long.sh "$work/tree/tests"
 cp tests/lib/count_tests.py tests/lib/configure.sh tests/lib/mount_obstacle.sh \
-	"$work/tree/tests/lib"
+	tests/lib/progress.sh "$work/tree/tests/lib"
 for script in .ci/install tests/coverage/prepare.sh tests/coverage/report.py; do
 	printf '#!/bin/sh\n[ "$BREAK" != %s ]\n' "${script##*/}" >"$work/tree/$script"
 	chmod +x "$work/tree/$script"
@@ -48,7 +48,9 @@ setup)
 	mkdir -p "$build/meson-logs" "$build/tests"
 	echo "$*" >"$build/build.ninja"
 	;;
+compile) echo '[1/9] Compiling' ;;
 test)
+	printf ' %s/30 p:unit / t%s %s 0.1s\n' 1 1 OK 2 2 FAIL 2 2 FAIL
 	name=testlog
 	while [ $# -gt 0 ]; do
 		[ "$1" != --logbase ] || name=$2
@@ -88,6 +90,8 @@ expect_next() {
 expect 0 '2 passed, 0 failed' nothing tests/run.sh
 ! grep speaks "$work/output" || fail "meson's output is printed"
 grep -q 'test speaks' "$work/tree/build/tests.log" || fail "it is not in the log"
+printf '  %s\n' '1 of 9' '1 of 30' '2 of 30: t2 FAILED' >"$work/expected"
+grep '^  ' "$work/output" | diff "$work/expected" - || fail "the progress is not shown"
 expect 0 '2 passed, 0 failed' nothing tests/run.sh --fast
 grep -qE -- '--num-processes [0-9]+ --suite core$' "$work/tree/build/tests.log" ||
 	fail "--fast selects other suites"

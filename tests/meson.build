@@ -36,7 +36,7 @@ test(
   timeout: 5400,
 )
 
-# It builds everything again, in a Debian 13 and in a Debian 11.
+# It builds everything again, in Debian 11, 12 and 13.
 test(
   'container',
   files('system/container/run.sh'),

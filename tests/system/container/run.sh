@@ -5,9 +5,9 @@
 #
 # Usage: run.sh DIR [SCENARIO...]
 #
-#   root       in Debian 13
-#   user       without sudo or strace, in the system that "root" has left
-#   libraries  as root in Debian 11, which lacks the libraries
+#   bookworm-root, trixie-root  in a new Debian 12 or 13, with one bad apt source
+#   bookworm-user, trixie-user  without sudo or strace, in the system that root has left
+#   bullseye-libraries          as root in Debian 11, which lacks the libraries
 
 # shellcheck disable=SC2016 # The inner shells expand their scripts.
 . "$(dirname "$0")/../../integration/lib/lib.sh"
@@ -17,7 +17,7 @@ HERE=$(cd "$(dirname "$0")" && pwd)
 git -C "$HERE" rev-parse HEAD >"$OUTPUT" 2>&1 || skip_all "there is no repository to clone"
 DIR=$(realpath -m "${1:?a directory}")
 shift
-[ $# != 0 ] || set -- root user libraries
+[ $# != 0 ] || set -- bookworm-root bookworm-user trixie-root trixie-user bullseye-libraries
 
 # as ACCOUNT SCRIPT
 as() {
@@ -34,6 +34,7 @@ clone_for() {
 readme_commands() {
 	log=$DIR/$scenario
 	must "the tree is cloned" clone_for "$1"
+	must "unshare is refused" fails_with 'not permitted' as "$1" 'unshare true'
 	check "$scenario: examples/quickstart.sh succeeds" as "$1" examples/quickstart.sh
 	cp "$OUTPUT" "$log-quickstart.log"
 	check "$scenario: the quickstart says why it cannot mount" \
@@ -44,6 +45,10 @@ readme_commands() {
 	cp "$OUTPUT" "$log-tests.log"
 	check "$scenario: the last line counts over 1000 passes, and the skipped tests" eval \
 		'tail -n 1 "$log-tests.log" | grep -E "^[0-9]{4,} passed, 0 failed, [0-9]+ skipped$"'
+	check "$scenario: the tests show their progress" eval \
+		'sed "1,/^running the tests/d" "$log-tests.log" | grep -E "^  [0-9]+ of [0-9]+$"'
+	check "$scenario: the summary fits on a screen" \
+		test "$(sed -n '/ ok$/,$p' "$log-tests.log" | wc -l)" -le 24
 	tail -n 1 "$log-tests.log" | sed 's/^/# /'
 }
 
@@ -53,24 +58,31 @@ sources_and_services() {
 }
 
 for scenario; do
-	DEBIAN=$DIR/trixie
+	release=${scenario%-*}
+	DEBIAN=$DIR/$release
 	case $scenario in
-	root)
-		must "Debian 13 is prepared" "$HERE/prepare.sh" "$DIR" trixie
+	*-root)
+		must "$release is prepared" "$HERE/prepare.sh" "$DIR" "$release"
+		must "the tree is cloned" clone_for root
+		check "$scenario: without a network, the quickstart names the cause" \
+			exits_with 1 'apt reaches none of its sources' \
+			unshare --net "$HERE/enter.sh" "$DEBIAN" root examples/quickstart.sh
+		sed -i "1i deb cdrom:[Debian DVD]/ $release main" "$DEBIAN/system/etc/apt/sources.list"
 		before=$(sources_and_services)
 		readme_commands root
-		check "root: the quickstart lists what it installs" \
+		check "$scenario: the quickstart warns of the bad source" \
+			grep 'E: .*cdrom' "$log-quickstart.log"
+		check "$scenario: the quickstart lists what it installs" \
 			grep 'Running apt-get install gcc' "$log-quickstart.log"
-		check "root: no source is added, and no service is disabled" \
+		check "$scenario: no source is added, and no service is disabled" \
 			is "$before" sources_and_services
 		;;
-	user)
+	*-user)
 		must "an optional tool is removed" as root 'dpkg --purge strace'
 		readme_commands user
 		;;
-	libraries)
-		DEBIAN=$DIR/bullseye
-		must "Debian 11 is prepared" "$HERE/prepare.sh" "$DIR" bullseye
+	*-libraries)
+		must "$release is prepared" "$HERE/prepare.sh" "$DIR" "$release"
 		readme_commands root
 		;;
 	*) must "$scenario is a scenario" false ;;

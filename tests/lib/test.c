@@ -27,7 +27,8 @@ void test_mark_skipped(const char *name, const char *reason)
 {
 	for (size_t i = 0; i < tests_n; i++) {
 		if (strcmp(titles[i], name) == 0) {
-			(void)snprintf(titles[i], TITLE_BYTES, "%s # SKIP %s", name, reason);
+			(void)snprintf(titles[i], TITLE_BYTES, "%s # SKIP %s",
+				       name, reason);
 			return;
 		}
 	}

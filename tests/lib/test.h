@@ -41,7 +41,11 @@
  * Ends a TEST as skipped. cmocka's own skip() takes no reason, and version
  * 1.1.5 prints "not ok" for it, which meson counts as a failure.
  */
-#define SKIP_BECAUSE(reason) do { test_mark_skipped(__func__, reason); return; } while (0)
+#define SKIP_BECAUSE(reason)                                                   \
+	do {                                                                   \
+		test_mark_skipped(__func__, reason);                           \
+		return;                                                        \
+	} while (0)
 #undef skip
 
 /* The arguments of a fixture displace the defaults. */

@@ -270,7 +270,7 @@ static bool can_mount(void)
 	const char *obstacle = getenv("CANNOT_MOUNT"); /* From tests/run.sh. */
 
 	return access("/dev/fuse", R_OK | W_OK) == 0 &&
-	    (obstacle == NULL || obstacle[0] == '\0');
+	       (obstacle == NULL || obstacle[0] == '\0');
 }
 
 /* Also checks that a directory survives the restart. */

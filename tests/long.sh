@@ -26,6 +26,7 @@ RECORDS=build/long
 # Each part's name, its rough minutes on two cores, and its subject. Split a part
 # that needs more than 30. Most parts are the meson suite of that name.
 DEFAULT_PARTS='quick 10 the quick tests
+guarantees        2 a short run for each guarantee
 posix            29 system calls and common programs
 cluster          14 membership, snapshots and failover
 faults           27 crashes, partitions and bad disks
@@ -52,7 +53,7 @@ ansible           9 the Ansible role
 recipes          25 the recipes, with the real programs
 newest           15 the README on Debian testing
 fallback         25 the README without the libraries
-container        12 the README in a plain container
+container        25 the README in plain containers
 coverage         11 the lines that the quick tests run
 tidy             15 the slow lints, on all files'
 mapfile -t NAMES < <(cut -d ' ' -f 1 <<<"$PARTS")

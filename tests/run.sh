@@ -10,9 +10,9 @@
 #        tests/run.sh --fast       the suite core
 #        tests/run.sh --long       also the slow tests; see tests/long.sh
 #
-# A SUITE is lint, unit, sim, shell (the integration tests), core (most of unit,
-# and central tests of sim and shell), asan (the unit tests under sanitizers) or
-# fuzz (the unit tests that replay the fuzz corpus).
+# A SUITE is lint, unit, sim, shell (the integration tests), guarantees (real nodes
+# under faults), core (most of unit, and central tests of sim and shell), asan (the
+# unit tests under sanitizers) or fuzz (the unit tests that replay the fuzz corpus).
 #
 # Where libraries are missing, the tests run in a Debian 13: see packaging/fallback.sh.
 #

@@ -144,6 +144,18 @@ quick_tests = {
 # These are also the suite `core`, for tests/run.sh --fast.
 core_tests = ['backup', 'cluster', 'crash', 'crud', 'history', 'rename', 'txn', 'watch']
 
+# The suite `guarantees` has a short run for each guarantee of the README, in their order.
+# It also runs for every change, so the scripts get fixed seeds and UNTIMED=true.
+# {name: [script, arguments]}
+guarantee_tests = {
+  'durable_writes': ['faults/power_cut', ['under_load']],
+  'linearizable_reads': ['faults/chaos', ['partitions', '5', '3', '1']],
+  'definite_errors': ['faults/partition', ['1']],
+  'atomic_updates': ['posix/write_forms', ['common', '3']],
+  'cluster_wide_locks': ['faults/lock_loss', []],
+  'detected_corruption': ['faults/corruption_matrix', ['--only', 'flip', '--seed', '1']],
+}
+
 # The long tests use new seeds, assert durations or are slow. Each group is a
 # suite, and a part of tests/long.sh. A timed test bounds a duration so tightly
 # that it needs the machine to itself.
@@ -309,7 +321,7 @@ long_tests = {
     'same_address_leader': ['faults/same_address', ['2', 'secure'], 300],
     'same_address_voters': ['faults/same_address', ['1'], 300],
     'partition': ['faults/partition', [], 300],
-    'power_cut': ['faults/power_cut', [], 300, 'timed'],
+    'power_cut': ['faults/power_cut', ['alone'], 300, 'timed'],
     'port': ['faults/port', [], 120],
     'recover_killed_all': ['faults/recover_killed', [], 900],
     'resets': ['faults/resets', [], 300],
@@ -534,6 +546,22 @@ foreach name, entry : quick_runs
     priority: name in ['cluster', 'membership', 'write_forms'] ? 1 : 0,
     depends: integration_depends,
     env: integration_env + {'TEST_TIMEOUT': (integration_timeout - 10).to_string()},
+    timeout: integration_timeout,
+  )
+endforeach
+
+foreach name, entry : guarantee_tests
+  test(
+    name,
+    isolated,
+    args: [files(entry[0] + '.sh')] + entry[1],
+    suite: 'guarantees',
+    protocol: 'tap',
+    depends: integration_depends,
+    env: integration_env + {
+      'TEST_TIMEOUT': (integration_timeout - 10).to_string(),
+      'UNTIMED': 'true',
+    },
     timeout: integration_timeout,
   )
 endforeach

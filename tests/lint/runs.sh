@@ -54,6 +54,7 @@ test)
 	name=testlog
 	while [ $# -gt 0 ]; do
 		[ "$1" != --logbase ] || name=$2
+		[ "--$BREAK" != "$1 $2" ] || exit 1
 		shift
 	done
 	printf '%s\n' '{"name": "t", "result": "OK", "stdout": "ok 1\nok 2\n"}' \
@@ -106,7 +107,8 @@ grep -q 'compile speaks' "$work/output" || fail "a build's errors are hidden"
 expect 1 '0 passed, 1 failed' 'compile build-asan' tests/run.sh unit asan
 expect 1 '2 passed, 1 failed' 'test build-asan' tests/run.sh unit asan
 expect 1 '0 passed, 1 failed' test .ci/run
-expect 0 '2 passed, 0 failed' nothing .ci/run
+expect 0 '4 passed, 0 failed' nothing .ci/run
+expect 1 '2 passed, 1 failed' 'suite guarantees' .ci/run
 
 printf '#!/bin/sh\necho 99\n' >"$work/bin/cc"
 chmod +x "$work/bin/cc"
@@ -126,7 +128,7 @@ lists() {
 # Each part runs meson once, except for the two with a sanitizer.
 parts=$("$work/tree/tests/run.sh" --long --list | sed '1d; s/ .*//')
 n=$(echo "$parts" | wc -l)
-expect 0 '30 passed, 0 failed' nothing tests/run.sh --long
+expect 0 '32 passed, 0 failed' nothing tests/run.sh --long
 lists seeds '20.* s'
 lists archive never
 expect 0 "$((2 * n + 4)) passed, 0 failed" nothing tests/run.sh --long --release
@@ -163,12 +165,24 @@ expect 1 '5 passed, 2 failed' '! echo 5 passed, 2 failed' tests/run.sh
 expect 1 '0 passed, 1 failed' false tests/run.sh
 
 # A suite that no part runs would never be tested.
-suites=$(meson introspect --tests "${1:?a build directory}" |
-	grep -o '"huffleraft:[^"]*' | cut -d : -f 2 | sort -u)
+meson introspect --tests "${1:?a build directory}" >"$work/tests"
+suites=$(grep -o '"huffleraft:[^"]*' "$work/tests" | cut -d : -f 2 | sort -u)
 for suite in ${suites:?}; do
 	case $suite in
 	lint | unit | fuzz | sim | shell | core) ;;
 	*) echo "$parts" | grep -qx "$suite" || fail "no part runs the suite $suite" ;;
 	esac
 done
+
+# Neither would a script without a test, or a part that no night runs. The test
+# mixed_rocksdb exists only with the RocksDB of Debian 12.
+grep -o 'integration/[a-z_0-9/]*\.sh' "$work/tests" | sort -u >"$work/scripts"
+! printf '%s\n' tests/integration/*/*.sh | grep -v -e /lib/ -e /mixed_rocksdb |
+	grep -vFf "$work/scripts" || fail "no test runs these scripts"
+if [ -d .github ]; then
+	seq 0 6 | xargs -n 1 .github/parts.sh >"$work/week"
+	for part in $parts; do
+		grep -qF "\"$part\"" "$work/week" || fail "no night runs the part $part"
+	done
+fi
 exit "$failed"

@@ -11,7 +11,8 @@
 # Usage: chaos.sh [ROW [ROUNDS [VOTERS[+LEARNERS] [SEED [MODE]]]]]
 #   ROW        the kind of fault: crash, pause, network, stop or all (default);
 #              or bursts: a crash, a pause and a partition in turn, with load on
-#              one node at a time, so that followers use the pair commit
+#              one node at a time, so that followers use the pair commit;
+#              or partitions: each of the five kinds of partition in turn
 #   SEED       empty for a random one
 #   MODE       quorum (default), lease, or mixed: the voters start with quorum,
 #              and nodes that join or restart later use lease
@@ -46,6 +47,7 @@ GAP=${GAP:-$((6000 * TIME_FACTOR))}
 # The longest allowed call in milliseconds: the request timeout, a second, and a
 # margin for a busy machine.
 BOUND=$(((3000 + 1000) * TIME_FACTOR + 1500))
+[ "$UNTIMED" = false ] || GAP=$((WAIT_LIMIT * 1000)) BOUND=$((WAIT_LIMIT * 1000))
 # The longest partition, in tenths of a second. It exceeds BOUND, to expose
 # calls that wait for the partition to heal.
 CUT_MAX=60
@@ -255,6 +257,12 @@ one_fault() {
 	crash | 0) random 10 ;;
 	pause | 1) random 5 && random=$((random + 10)) ;;
 	network | 2) random 10 && random=$((random + 15)) ;;
+	partitions)
+		set -- alone one_way split bridge flap
+		shift $(((count - 1) % $#))
+		"fault_$1" && all_serve
+		return
+		;;
 	stop) random 2 && random=$((random * 25)) ;;
 	all) random 26 ;;
 	esac
@@ -322,7 +330,7 @@ case $ROW in
 bursts) kill_ms=0 bursts=--bursts ;;
 crash | stop) kill_ms=2000 ;;
 all) kill_ms=5000 ;;
-pause | network) kill_ms=0 ;;
+pause | network | partitions) kill_ms=0 ;;
 *)
 	echo "Bail out! no such row: $ROW"
 	exit 1

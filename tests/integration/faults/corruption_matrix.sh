@@ -6,7 +6,7 @@
 # repairs a corrupt database from a snapshot. With a corrupt identity, vote or
 # log it must not connect to any peer.
 #
-# Usage: corruption_matrix.sh [--full] [--seed SEED] [--rounds N]
+# Usage: corruption_matrix.sh [--full | --only MUTATION] [--seed SEED] [--rounds N]
 #
 # corrupt.sh covers a one-node cluster.
 
@@ -14,21 +14,22 @@
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse
-NODE_OPTIONS="--request-timeout 3s"
+[ "$UNTIMED" = true ] || NODE_OPTIONS="--request-timeout 3s"
 
 SEED=$(od -An -N2 -tu2 /dev/urandom | tr -d ' ')
-ROUNDS=1 FULL=false
+ROUNDS=1 FULL=false ONLY=
 while [ $# -gt 0 ]; do
 	case $1 in
 	--seed) SEED=$2 ;;
 	--rounds) ROUNDS=$2 ;;
+	--only) ONLY=$2 FULL=true ;;
 	--full)
 		FULL=true
 		shift
 		continue
 		;;
 	*)
-		echo "Bail out! usage: $0 [--full] [--seed S] [--rounds N]"
+		echo "Bail out! usage: $0 [--full | --only M] [--seed S] [--rounds N]"
 		exit 2
 		;;
 	esac
@@ -263,7 +264,7 @@ chosen() {
 
 # A corrupt database is replaced. Any other required file prevents the start.
 one_round() {
-	for mutation in flip zero cut empty remove; do
+	for mutation in ${ONLY:-flip zero cut empty remove}; do
 		for case in sst:back manifest:back rocksdb-current:back \
 			options:back members:back identity:refused \
 			current:refused log:refused address:refused vote:any; do
@@ -279,6 +280,7 @@ one_round() {
 				check_case "$kind" "$mutation" "$must"
 		done
 	done
+	[ -z "$ONLY" ] || return 0
 	for kind in $OLD_KINDS; do
 		check_case "$kind" old back
 	done

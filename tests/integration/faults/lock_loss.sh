@@ -3,12 +3,14 @@
 # Tests the loss of locks when the holder's node is killed, or paused for longer
 # than its session timeout. Waiters must then get the lock, and the old holder's
 # writes must be refused. Without a quorum, no wait may last for ever.
+#
+# With UNTIMED=true, only node 3 loses locks, and the timeouts suit a busy machine.
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse
-NODE_OPTIONS="--request-timeout 3s"
+"$UNTIMED" || NODE_OPTIONS="--request-timeout 3s --session-timeout 2s"
 
 py() {
 	limit python3 "$(dirname "$0")/../lib/locks.py" "$@"
@@ -66,7 +68,61 @@ stays_locked() {
 	[ $? = 9 ]
 }
 
-must "three nodes start" start_cluster 3 --session-timeout 2s
+# A short run must also pass before Linux 6.6, which refuses shared mappings.
+check_mapped() {
+	"$UNTIMED" || check "$@"
+}
+
+# check_paused_holder NODE OTHER: pauses NODE while its programs hold locks, and
+# takes the locks on OTHER.
+check_paused_holder() {
+	file=p$1
+	check "n$1: a first holder locks and writes" \
+		spawn "fenced$1" fenced "$WORK/m$1/$file" \
+			"$WORK/ready$1" "$WORK/go$1"
+	check "n$1: a second holder locks, and will write" \
+		spawn "writer$1" writer "$WORK/m$1/$file.w" \
+			"$WORK/readyw$1" "$WORK/gow$1"
+	check_mapped "n$1: a third holder locks a mapped file" \
+		spawn "mapper$1" mapper "$WORK/m$1/$file.m" \
+			"$WORK/readym$1" "$WORK/gom$1"
+	check "n$1: the first has its lock" poll exists "ready$1"
+	check "n$1: the second has its lock" poll exists "readyw$1"
+	check_mapped "n$1: the third has its lock" poll exists "readym$1"
+	check_mapped "n$2: the mapped write is visible" holds "$WORK/m$2/$file.m" mine!
+	check "n$2: a program requests the first lock" \
+		spawn "next$1" take "$WORK/m$2/$file" flock second
+	check "n$2: it waits" poll has_printed "next$1" waits
+	check "n$1 is paused" signal_node "$1" STOP
+	check "n$1: the second holder writes during the pause" \
+		touch "$WORK/gow$1"
+	check "n$2: the waiter gets the lock when the session expires" \
+		printed "next$1" "waits locked"
+	check "n$2: the second lock is free" \
+		py take "$WORK/m$2/$file.w" posix second
+	check_mapped "n$2: the third lock is free" \
+		py take "$WORK/m$2/$file.m" posix second
+	check "n$1 resumes" signal_node "$1" CONT
+	check "n$1: the write during the pause is refused" \
+		printed "writer$1" "write ESTALE"
+	check "n$1: the first holder continues" touch "$WORK/go$1"
+	check "n$1: it gets ESTALE until it unlocks" printed "fenced$1" \
+		"write ESTALE read ESTALE truncate ESTALE lock ESTALE write ESTALE unlock ESTALE lock ok read second"
+	check "n$2: the first holder's writes were not applied" \
+		holds "$WORK/m$2/$file" second
+	check "n$2: the second holder's write was not applied" \
+		holds "$WORK/m$2/$file.w" second
+	check_mapped "n$1: the third stores into its mapping" touch "$WORK/gom$1"
+	check_mapped "n$1: msync fails with ESTALE" \
+		printed "mapper$1" "msync ESTALE"
+	check_mapped "n$2: the mapped write was not applied" \
+		holds "$WORK/m$2/$file.m" second
+	check "n$1: .error says why" limit grep -q "has lost its locks" \
+		"$WORK/m$1/.error"
+	check "all are connected" all_connected 1 2 3
+}
+
+must "three nodes start" start_cluster 3
 
 # ---- Killed ------------------------------------------------------------
 
@@ -79,7 +135,7 @@ check "it waits" poll has_printed waiter waits
 check "n3 is killed" kill_node_of 3
 check "the waiter gets the lock when the session expires" \
 	printed waiter "waits locked"
-launch_node 3 --session-timeout 2s
+launch_node 3
 check "n3 starts again" node_serves 3
 check "its old lock is gone" is locked py try "$WORK/m3/a" flock
 
@@ -88,9 +144,16 @@ check "a program on n3 requests a lock" \
 	spawn holder2 hold "$WORK/m3/b" posix
 check "it is granted" poll has_printed holder2 locked
 check "n3 is killed" kill_node_of 3
-launch_node 3 --session-timeout 2s
+launch_node 3
 check "n3 starts again" node_serves 3
+must "n3 has a new session" limit touch "$WORK/m3/b"
 check "its lock is free" is locked py try "$WORK/m2/b" posix
+
+if "$UNTIMED"; then
+	check_paused_holder 3 1
+	check "all stop" stop_cluster
+	finish
+fi
 
 # ---- The leader is killed ----------------------------------------------
 
@@ -108,60 +171,11 @@ check "n$other: the lock is not free after two sessions" \
 check "the holder continues" touch "$WORK/go.k"
 check "it still has the lock" printed kept \
 	"write ok read STALE truncate ok lock ok write ok unlock ok lock ok read STALE"
-launch_node "$leader" --session-timeout 2s
+launch_node "$leader"
 check "n$leader starts again" node_serves "$leader"
 check "all are connected" all_connected 1 2 3
 
 # ---- Paused ------------------------------------------------------------
-
-# check_paused_holder NODE OTHER: pauses NODE while its programs hold locks, and
-# takes the locks on OTHER.
-check_paused_holder() {
-	file=p$1
-	check "n$1: a first holder locks and writes" \
-		spawn "fenced$1" fenced "$WORK/m$1/$file" \
-			"$WORK/ready$1" "$WORK/go$1"
-	check "n$1: a second holder locks, and will write" \
-		spawn "writer$1" writer "$WORK/m$1/$file.w" \
-			"$WORK/readyw$1" "$WORK/gow$1"
-	check "n$1: a third holder locks a mapped file" \
-		spawn "mapper$1" mapper "$WORK/m$1/$file.m" \
-			"$WORK/readym$1" "$WORK/gom$1"
-	check "n$1: the first has its lock" poll exists "ready$1"
-	check "n$1: the second has its lock" poll exists "readyw$1"
-	check "n$1: the third has its lock" poll exists "readym$1"
-	check "n$2: the mapped write is visible" holds "$WORK/m$2/$file.m" mine!
-	check "n$2: a program requests the first lock" \
-		spawn "next$1" take "$WORK/m$2/$file" flock second
-	check "n$2: it waits" poll has_printed "next$1" waits
-	check "n$1 is paused" signal_node "$1" STOP
-	check "n$1: the second holder writes during the pause" \
-		touch "$WORK/gow$1"
-	check "n$2: the waiter gets the lock when the session expires" \
-		printed "next$1" "waits locked"
-	check "n$2: the second lock is free" \
-		py take "$WORK/m$2/$file.w" posix second
-	check "n$2: the third lock is free" \
-		py take "$WORK/m$2/$file.m" posix second
-	check "n$1 resumes" signal_node "$1" CONT
-	check "n$1: the write during the pause is refused" \
-		printed "writer$1" "write ESTALE"
-	check "n$1: the first holder continues" touch "$WORK/go$1"
-	check "n$1: it gets ESTALE until it unlocks" printed "fenced$1" \
-		"write ESTALE read ESTALE truncate ESTALE lock ESTALE write ESTALE unlock ESTALE lock ok read second"
-	check "n$2: the first holder's writes were not applied" \
-		holds "$WORK/m$2/$file" second
-	check "n$2: the second holder's write was not applied" \
-		holds "$WORK/m$2/$file.w" second
-	check "n$1: the third stores into its mapping" touch "$WORK/gom$1"
-	check "n$1: msync fails with ESTALE" \
-		printed "mapper$1" "msync ESTALE"
-	check "n$2: the mapped write was not applied" \
-		holds "$WORK/m$2/$file.m" second
-	check "n$1: .error says why" limit grep -q "has lost its locks" \
-		"$WORK/m$1/.error"
-	check "all are connected" all_connected 1 2 3
-}
 
 follower=3
 [ "$(leader_number 1 2 3)" != 3 ] || follower=2

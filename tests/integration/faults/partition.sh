@@ -86,7 +86,7 @@ refuses_writes() {
 
 ends() {
 	limit "$@"
-	echo "status $?"
+	[ $? -lt 124 ]
 }
 
 unmounts() {
@@ -94,11 +94,25 @@ unmounts() {
 		rm "$WORK/n$1.pid"
 }
 
-all_have() {
-	for i in 1 2 3; do
-		holds "$WORK/m$i/k" "$1" || return 1
-	done
+# has I VALUE: a read may fail during an election, but must not return another value.
+has() {
+	is "$2" poll limit cat "$WORK/m$1/k"
 }
+
+all_have() {
+	has 1 "$1" && has 2 "$1" && has 3 "$1"
+}
+
+# loses_answer LEADER FOLLOWER: the follower's write reaches the leader, but nothing comes
+# back. The error may say "rejected" only if the write is never applied.
+loses_answer() {
+	cut "$1" "$2" && cut "$((6 - $1 - $2))" "$2" || return 1
+	fails_with 'timed out|Read-only' in_shell bash 'echo once >&3' && heal &&
+		all_connected 1 2 3 && writes_soon "$2" later || return 1
+	applied=$(poll limit cat "$WORK/m$1/log$round") || return 1
+	echo "the file holds '$applied'"
+	[ -z "$applied" ] || { [ "$applied" = once ] && grep -q 'timed out' "$WORK/captured"; }
+} 3>>"$WORK/m$2/log$round"
 
 # Starts a program that maps a file on node 1. For each line of input it stores
 # the first letter, calls msync(2) and prints the result.
@@ -132,7 +146,7 @@ must "three nodes in three namespaces" start_cluster 3
 round=0
 while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	round=$((round + 1))
-	leader=$(leader_number 1 2 3)
+	leader=$(poll leader_number 1 2 3)
 	other=$((leader % 3 + 1))
 	third=$((other % 3 + 1))
 	check "round $round: a value is written" writes_soon "$other" "a$round"
@@ -140,15 +154,14 @@ while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	check "round $round: the leader n$leader is cut off" alone "$leader"
 	check "round $round: the others accept writes" \
 		writes_soon "$other" "b$round"
-	check "round $round: the third node has the new value" \
-		holds "$WORK/m$third/k" "b$round"
+	check "round $round: the third node has the new value" has "$third" "b$round"
 	check "round $round: it serves no old value" never_old "$leader" "b$round" 2
 	check "round $round: it refuses writes" refuses_writes "$leader"
 	check "round $round: the network is healed" heal
 	check "round $round: it is connected again" all_connected 1 2 3
 	check "round $round: all have the value" all_have "b$round"
 
-	leader=$(leader_number 1 2 3)
+	leader=$(poll leader_number 1 2 3)
 	other=$((leader % 3 + 1))
 	third=$((other % 3 + 1))
 	check "round $round: a follower, n$other, is cut off" alone "$other"
@@ -159,7 +172,7 @@ while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	check "round $round: it is connected again" all_connected 1 2 3
 	check "round $round: all have the value" all_have "c$round"
 
-	leader=$(leader_number 1 2 3)
+	leader=$(poll leader_number 1 2 3)
 	other=$((leader % 3 + 1))
 	check "round $round: packets from n$other to n$leader are dropped" \
 		cut "$other" "$leader"
@@ -169,7 +182,7 @@ while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	check "round $round: all are connected" all_connected 1 2 3
 	check "round $round: all have the value" all_have "d$round"
 
-	leader=$(leader_number 1 2 3)
+	leader=$(poll leader_number 1 2 3)
 	other=$((leader % 3 + 1))
 	start_reading "$leader"
 	check "round $round: programs read at the leader" poll has_read "d$round"
@@ -182,6 +195,11 @@ while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 		sees_nothing_old "e$round" "$written"
 	check "round $round: all are connected" all_connected 1 2 3
 	check "round $round: all have the value" all_have "e$round"
+
+	leader=$(poll leader_number 1 2 3)
+	must "a file is created" poll limit touch "$WORK/m$leader/log$round"
+	check "round $round: a write whose answer is lost is not reported as rejected" \
+		loses_answer "$leader" "$((leader % 3 + 1))"
 done
 check "the refused writes were not applied" limit test ! -e "$WORK/m1/never"
 
@@ -191,7 +209,7 @@ MAPPER=
 if can_map "$WORK/m1"; then
 	start_mapping
 	check "a program maps a file at n1" msync_returns a kept
-else
+elif ! "$UNTIMED"; then
 	skip "a program maps a file" "no shared mappings on this kernel"
 fi
 check "n1 is cut off" alone 1

@@ -10,6 +10,7 @@
 #   CANNOT_MOUNT   why nothing can be mounted here; set by isolated.sh
 #   TEST_TIMEOUT   the time limit of the whole test, in seconds
 #   TIME_FACTOR    multiplies the time limits of calls and waits
+#   UNTIMED=true   bound no duration; only a hang fails
 #   POLL_PERIOD    the seconds between two attempts of a wait
 #   SANITIZER      "address" or "thread" if the daemon was built with one
 #   ORDINARY=true  start no daemon and use an ordinary directory as the mount
@@ -24,7 +25,7 @@ export LC_ALL=C.UTF-8 HUFFLERAFT_CONFIG=/dev/null
 unset POSIXLY_CORRECT
 
 : "${HUFFLERAFT:=}" "${TOOLS:?run the tests with meson test}"
-: "${STRICT_TESTS:=false}" "${SANITIZER:=}" "${ORDINARY:=false}"
+: "${STRICT_TESTS:=false}" "${SANITIZER:=}" "${ORDINARY:=false}" "${UNTIMED:=false}"
 
 TEST_NAME=$(basename "$0" .sh)
 TEST_TIMEOUT=${TEST_TIMEOUT:-290} # Expires before meson's own timeout.
@@ -366,6 +367,7 @@ now_ms() {
 # within MILLISECONDS COMMAND...: expects the command to succeed in that time.
 within() {
 	bound=$1
+	[ "$UNTIMED" = false ] || bound=$((CALL_LIMIT * 1000))
 	shift
 	begin=$(now_ms)
 	"$@"

@@ -6,9 +6,10 @@
 #
 # The test first shows on a local file that the reader detects each violation.
 #
-# Usage: write_forms.sh [quick] [NODES [pid|ptrace]]
+# Usage: write_forms.sh [quick|common] [NODES [pid|ptrace]]
 #
 # With "quick", only bash runs the forms that pause, and only one pause is long.
+# With "common", only the most common forms and concurrent appends are tested.
 #
 # With several nodes, node 3 is written and node 2 is read. Node 3 cannot
 # inspect its callers with "pid" (it has its own pid namespace) or with "ptrace"
@@ -19,11 +20,11 @@
 
 need_fuse
 
-QUICK=false
-if [ "${1:-}" = quick ]; then
-	QUICK=true
-	shift
-fi
+QUICK=false COMMON=false
+case ${1:-} in
+quick) QUICK=true && shift ;;
+common) COMMON=true && shift ;;
+esac
 NODES=${1:-1}
 HIDDEN=${2:-}
 [ -z "$HIDDEN" ] || [ "$(id -u)" = 0 ] || skip_all "only root can hide callers"
@@ -258,6 +259,10 @@ else
 fi
 
 both 'echo > k' 'echo "$v" >"$k"'
+both 'mv new k' 'echo "$v" >"$k.new" && mv "$k.new" "$k"'
+check ">> of four programs loses and doubles nothing" appends_lose_nothing
+! "$COMMON" || finish
+
 both 'printf > k' 'printf "%s\n" "$v" >"$k"'
 both 'cat <<E > k' 'cat <<E >"$k"
 $v
@@ -277,7 +282,6 @@ both 'exec 7> k' 'exec 7>"$k"; echo "$v" >&7; exec 7>&-'
 replaces 'dd of=k' 'echo "$v" | dd of="$k" status=none'
 replaces 'sed -i k' 'sed -i "s/.*/$v/" "$k"'
 replaces 'perl -i k' 'perl -i -pe "s/.*/$v/" "$k"'
-both 'mv new k' 'echo "$v" >"$k.new" && mv "$k.new" "$k"'
 
 # A pause between opening and writing.
 ROUNDS=1
@@ -468,6 +472,5 @@ for shell in $ALL_SHELLS; do
 	check "$shell: echo v > new is one entry" \
 		one_entry remove_key in_shell "$shell" 'echo v >"$1"' "$K"
 done
-check ">> of four programs loses and doubles nothing" appends_lose_nothing
 
 finish

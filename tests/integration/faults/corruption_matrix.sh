@@ -326,6 +326,29 @@ check "it accepts a write" in_shell sh 'echo here >"$1/k"' "$M3"
 check "the write is visible on node 1" holds "$M1/k" here
 check "it stops" stop_third
 
+# Flips one bit in each copy of key0 in node 3's tables. Random bytes are not compressed.
+corrupt_value() {
+	limit cp "$M1/key0" "$WORK/key0" && python3 -c 'import pathlib, sys
+value, *tables = map(pathlib.Path, sys.argv[1:])
+good = value.read_bytes()[100:132]
+tables = [table for table in tables if good in table.read_bytes()]
+for table in tables:
+    table.write_bytes(table.read_bytes().replace(good, bytes([good[0] ^ 1]) + good[1:]))
+sys.exit(not tables)' "$WORK/key0" "$D3"/db-*/*.sst
+}
+
+serves_no_wrong_value() {
+	poll ended_or_serves || return 1
+	! limit cat "$M3/key0" >"$WORK/served" || cmp "$WORK/key0" "$WORK/served"
+}
+
+must "a stored value is corrupted" corrupt_value
+corrupted='\.sst'
+start_third
+check "a corrupt value is not served" serves_no_wrong_value
+check "the node with the corrupt value is repaired" comes_back
+must "it stops" stop_third
+
 # Simulate the leftovers of a repair that was killed.
 cp -a "$D3/$(database "$D3")" "$D3/stand-in.tmp"
 NEXT=$D3/db-$(($(database "$D3" | cut -d - -f 2) + 1))

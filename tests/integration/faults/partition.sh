@@ -106,13 +106,13 @@ all_have() {
 # loses_answer LEADER FOLLOWER: the follower's write reaches the leader, but nothing comes
 # back. The error may say "rejected" only if the write is never applied.
 loses_answer() {
-	cut "$1" "$2" && cut "$((6 - $1 - $2))" "$2" || return 1
-	fails_with 'timed out|Read-only' in_shell bash 'echo once >&3' && heal &&
-		all_connected 1 2 3 && writes_soon "$2" later || return 1
+	cut "$((6 - $1 - $2))" "$2" && cut "$1" "$2" || return 1
+	fails_with 'timed out|Read-only' limit python3 -c 'import os; os.write(3, b"once")' &&
+		heal && all_connected 1 2 3 && writes_soon "$2" later || return 1
 	applied=$(poll limit cat "$WORK/m$1/log$round") || return 1
 	echo "the file holds '$applied'"
 	[ -z "$applied" ] || { [ "$applied" = once ] && grep -q 'timed out' "$WORK/captured"; }
-} 3>>"$WORK/m$2/log$round"
+} 3<>"$WORK/m$2/log$round"
 
 # Starts a program that maps a file on node 1. For each line of input it stores
 # the first letter, calls msync(2) and prints the result.
@@ -200,6 +200,7 @@ while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	must "a file is created" poll limit touch "$WORK/m$leader/log$round"
 	check "round $round: a write whose answer is lost is not reported as rejected" \
 		loses_answer "$leader" "$((leader % 3 + 1))"
+	echo "# $(tail -n 1 "$OUTPUT")"
 done
 check "the refused writes were not applied" limit test ! -e "$WORK/m1/never"
 

@@ -10,7 +10,7 @@
 #   register-service.sh "/mnt/kv/services/web/$(hostname)" 10.0.0.1:80 \
 #       curl -fsS -m 2 -o /dev/null http://10.0.0.1/
 #
-# On any node, list the live instances. keys.md in the manual shows how to reload
+# On any node, list the live instances. use/keys.md in the manual shows how to reload
 # a service when they change.
 #
 #   huffctl get -r /mnt/kv/services/web

@@ -141,7 +141,7 @@ install_files() {
 	echo "Installed $version in $PREFIX."
 	if [ -n "$old_files" ]; then
 		echo "A running daemon keeps its old version until you reload or restart it."
-		echo "Do that on one machine at a time: $PREFIX/share/doc/huffleraft/docs/upgrade.md"
+		echo "Do that on one machine at a time: $PREFIX/share/doc/huffleraft/docs/operate/upgrade.md"
 	elif [ -e /etc/huffleraft/huffleraft.conf ]; then
 		echo "This machine is already configured. Enable and start its daemon."
 	else

@@ -17,7 +17,7 @@
 # Where libraries are missing, the tests run in a Debian 13: see packaging/fallback.sh.
 #
 # BUILD=DIR builds in DIR instead of build/. STRICT_TESTS=true counts skipped tests
-# as failed, and makes warnings errors with any compiler. See docs/testing.md.
+# as failed, and makes warnings errors with any compiler. See docs/internals/testing.md.
 
 set -euo pipefail
 

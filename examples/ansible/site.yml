@@ -1,6 +1,6 @@
 ---
 # ansible-playbook -i inventory.ini site.yml -e huffleraft_archive=FILE
-# The guide ansible.md describes the role.
+# The guide operate/ansible.md describes the role.
 - name: Set up a huffleraft cluster
   hosts: huffleraft
   become: true

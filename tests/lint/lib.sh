@@ -28,10 +28,15 @@ ci_files() {
 	find .ci -type f | need_some ".ci"
 }
 
+markdown_files() {
+	find . -maxdepth 1 -name '*.md'
+	find docs -name '*.md' | need_some '*.md'
+}
+
 # Prints all sources, scripts, manuals and documents.
 text_files() {
 	list '*.c' '*.h' '*.sh' '*.py' 'meson.build' '*.[1-8]' || return 1
-	find . docs docs/recipes -maxdepth 1 -name '*.md' | need_some '*.md' || return 1
+	markdown_files || return 1
 	find packaging -type f ! -name '*.sh' ! -name '*.c' ! -name meson.build |
 		need_some packaging || return 1
 	ci_files

@@ -15,7 +15,7 @@ anchors() {
 	prose "$1" | sed -n 's/^##* //p' | tr 'A-Z ' 'a-z-' | tr -cd 'a-z0-9_\n-'
 }
 
-files=$(find . docs docs/recipes -maxdepth 1 -name '*.md' | need_some '*.md')
+files=$(markdown_files)
 for file in $files; do
 	for link in $(prose "$file" | grep -o '\]([^):]*)' | tr -d ']()'); do
 		case $link in

@@ -1,5 +1,5 @@
 /*
- * Lets scenarios provoke the libraft bugs of docs/libraft.md, by calling a
+ * Lets scenarios provoke the libraft bugs of docs/internals/libraft.md, by calling a
  * simulated node's consensus code directly. The linker's --wrap routes
  * consensus_receive() through this file, which records messages for replay.
  */

@@ -1,6 +1,6 @@
 /*
  * Scenarios in which libraft fails unless one of our guards is on (enum
- * consensus_guard; see docs/libraft.md). Each attempts what its guard prevents,
+ * consensus_guard; see docs/internals/libraft.md). Each attempts what its guard prevents,
  * and continues whether or not that succeeds.
  *
  * A scenario is a sequence of steps, and each waits for a condition. If a

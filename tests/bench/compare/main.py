@@ -2,7 +2,7 @@
 
 All systems run at the same time and take turns, so that changes in the speed of
 the machine affect them alike. Prints a Markdown table of medians for each profile.
-docs/performance.md describes the method.
+docs/reference/performance.md describes the method.
 """
 
 import argparse

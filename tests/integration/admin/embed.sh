@@ -44,7 +44,7 @@ builds() {
 }
 
 builds_manual() {
-	sed -n '/^```c$/,/^```$/{/^```/!p}' "$SOURCE/docs/library.md" >"$WORK/hello.c"
+	sed -n '/^```c$/,/^```$/{/^```/!p}' "$SOURCE/docs/use/library.md" >"$WORK/hello.c"
 	# shellcheck disable=SC2046 # A list of words.
 	compile -Wall -Wextra -Werror -o "$WORK/hello" "$WORK/hello.c" \
 		$(config --cflags --libs)

@@ -3,7 +3,7 @@
 # Runs the transcripts of some guides as printed, and compares their output. Each
 # gets a new cluster of one node on /mnt/kv; the tutorial creates its own.
 #
-# Usage: guides.sh GUIDE...      GUIDE: a name in docs/, without .md
+# Usage: guides.sh GUIDE...      GUIDE: a name that text_of knows
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/background_lib.sh"
@@ -30,9 +30,18 @@ set_up_mirror() {
 		sed "s,ssh-ed25519.*,$(cat "$WORK/ssh/key.pub")," >"$WORK/ssh/authorized1"
 }
 
+text_of() {
+	case $1 in
+	tutorial) cat "$DOCS/tutorial.md" ;;
+	owners) cat "$DOCS/operate/owners.md" ;;
+	service) cat "$DOCS/use/lock.md" ;;
+	*) cat "$DOCS/use/$1.md" ;;
+	esac
+}
+
 follows() {
-	(cd "$WORK" && limit env TMPDIR="$WORK" "$SOURCE/tests/integration/lib/transcript.py" \
-		"$SOURCE/docs/$1.md")
+	text_of "$1" >"$WORK/guide" &&
+		(cd "$WORK" && limit env TMPDIR="$WORK" "$SOURCE/tests/integration/lib/transcript.py" guide)
 }
 
 must "the test has its own /mnt and /etc" make_private

@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Runs the transcripts of docs/keys.md as an ordinary user on one of three nodes,
+# Runs the transcripts of docs/use/keys.md as an ordinary user on one of three nodes,
 # and its last section after the other two have stopped.
 
 . "$(dirname "$0")/../lib/lib.sh"
@@ -18,8 +18,8 @@ AS_USER="setpriv --reuid 65534 --regid 65534 --clear-groups
 chmod 755 "$WORK"
 cp "$HUFFCTL" "$SOURCE/tests/integration/lib/transcript.py" "$WORK"
 install -d -o 65534 "$WORK/home"
-sed '/^## Without a quorum/,$d' "$SOURCE/docs/keys.md" >"$WORK/with.md"
-sed -n '/^## Without a quorum/,$p' "$SOURCE/docs/keys.md" >"$WORK/without.md"
+sed '/^## Without a quorum/,$d' "$SOURCE/docs/use/keys.md" >"$WORK/with.md"
+sed -n '/^## Without a quorum/,$p' "$SOURCE/docs/use/keys.md" >"$WORK/without.md"
 
 follows() {
 	# shellcheck disable=SC2086 # A list of words.

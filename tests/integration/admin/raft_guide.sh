@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Runs docs/raft.md as printed, as a user without root, and expects the log lines
+# Runs docs/internals/raft.md as printed, as a user without root, and expects the log lines
 # that it shows.
 
 . "$(dirname "$0")/../lib/lib.sh"
@@ -15,7 +15,7 @@ SOURCE=$(cd "$(dirname "$0")/../../.." && pwd)
 set_up_user() {
 	chmod 755 "$WORK" && mkdir -m 755 "$WORK/bin" &&
 		install -d -o 65534 -g 65534 "$WORK/home" &&
-		install -m 755 "$HUFFLERAFT" "$HUFFCTL" "$SOURCE/docs/raft.md" \
+		install -m 755 "$HUFFLERAFT" "$HUFFCTL" "$SOURCE/docs/internals/raft.md" \
 			"$SOURCE"/tests/integration/lib/*transcript.py "$WORK/bin" &&
 		mknod -m 666 "$WORK/fuse" c 10 229 && mount --bind "$WORK/fuse" /dev/fuse
 }

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Rotates the credentials of three nodes under writes, with the commands of
-# docs/security.md. No call may fail, and the old credentials must be useless
+# docs/operate/security.md. No call may fail, and the old credentials must be useless
 # afterwards.
 #
 # Usage: rotation.sh token|certificates

@@ -164,7 +164,7 @@ for letter in a b; do
 	yes "a line of $letter" | head -c 900000 >"$WORK/$letter"
 done
 check "a text file is written" put a
-# Under overload the daemon cannot inspect tac in time; see docs/kernel.md.
+# Under overload the daemon cannot inspect tac in time; see docs/reference/kernel.md.
 [ "$MODE" = quick ] || check "tac prints whole versions" reads_complete_versions tac
 check "tail -c prints ends of whole versions" \
 	reads_complete_versions tail -c 500000

@@ -59,7 +59,7 @@ check "where it is open, the file can be read" is value limit cat <&3
 check "that node is killed" kill_node_of 3
 exec 3<&- 4<&-
 
-# The first attempt can get ESTALE; see docs/kernel.md.
+# The first attempt can get ESTALE; see docs/reference/kernel.md.
 check "a repeated mv moves a directory that another node has moved" in_shell sh '
 	mkdir -p "$1/hop1/d" "$1/hop2" "$1/hop3" && mv "$2/hop1/d" "$2/hop2" &&
 	{ mv -T "$1/hop2/d" "$1/hop3/d" || mv -T "$1/hop2/d" "$1/hop3/d"; } &&

@@ -22,7 +22,7 @@ REMEDY="superseded: .*stop this node, move its data directory aside and start it
 NODE_OPTIONS="--request-timeout 30s --election-timeout 600ms
 	--cluster-token-file $WORK/token"
 
-# configured I [OPTION...]: starts node I with the settings of configure.md.
+# configured I [OPTION...]: starts node I with the settings of docs/operate/configure.md.
 configured() {
 	own=$1
 	shift

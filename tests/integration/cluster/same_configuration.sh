@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Follows "Configure" and "Bootstrap" of configure.md on three network
+# Follows "Configure" and "Bootstrap" of docs/operate/configure.md on three network
 # namespaces with one configuration file, and checks how a node finds its own
 # address. A firewall holds up the last node, to show that the new cluster
 # serves nothing before all three vote.

@@ -21,7 +21,7 @@ need_fuse
 NODE_OPTIONS="--request-timeout 30s --election-timeout 600ms
 	--cluster-token-file $WORK/token"
 
-# configured I: starts node I with the settings of configure.md.
+# configured I: starts node I with the settings of docs/operate/configure.md.
 configured() {
 	launch_node "$1" --bootstrap-expect 3 --join "$(list_of 1 2 3)"
 }

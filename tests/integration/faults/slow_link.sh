@@ -14,7 +14,7 @@ need_fuse
 need_net 3
 set_rate 20 || skip_all "the kernel cannot limit the rate of a link"
 # When the rate drops, BBR can stall for long enough to cause an election; see
-# docs/performance.md. It is the default of some kernels, and all have Reno.
+# docs/reference/performance.md. It is the default of some kernels, and all have Reno.
 for end in 1 3; do
 	must "node $end uses Reno" \
 		in_net "$end" sysctl -qw net.ipv4.tcp_congestion_control=reno

@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Saves, verifies and restores a backup as docs/backup.md says, and gives the
+# Saves, verifies and restores a backup as docs/operate/backup.md says, and gives the
 # commands damaged files and directories that they must not touch.
 
 . "$(dirname "$0")/../lib/lib.sh"

@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Runs docs/deploy.md as printed on machines with systemd, and checks --service, and the
+# Runs docs/use/deploy.md as printed on machines with systemd, and checks --service, and the
 # unit of a deployment across a power cut, a recovery and huffctl leave.
 
 . "$(dirname "$0")/../lib/lib.sh"

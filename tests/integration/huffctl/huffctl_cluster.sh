@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Manages a cluster with huffctl, including the commands that
-# docs/members.md shows for that.
+# docs/operate/members.md shows for that.
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"

@@ -150,7 +150,7 @@ class Client:
         except OSError as error:
             if error.errno != errno.ENOMEM:
                 raise
-            # See "Nested mounts" in docs/kernel.md.
+            # See "Nested mounts" in docs/reference/kernel.md.
             raise OSError(errno.ETIMEDOUT, "no quorum") from None
 
     def open_folder(self):

@@ -12,10 +12,8 @@ documented() (
 	/^```/ { in_block = !in_block; n += in_section && in_block; next }
 	!in_block && sub(/^#+ /, "") { in_section = $0 == heading }
 	in_section && in_block && n == wanted { print; found = 1 }
-	END { exit !found }' install.md operations.md backup.md security.md \
-		upgrade.md watching.md import.md containers.md service.md mirror.md \
-		ansible.md configure.md members.md troubleshooting.md packages.md \
-		deploy.md older-releases.md recipes/*.md
+	END { exit !found }' install.md operate/*.md recipes/*.md reference/upgrade-notes.md \
+		use/deploy.md use/import.md use/lock.md use/mirror.md use/watching.md
 )
 
 # documented_commands HEADING [N]: like documented, but a transcript with prompts such

@@ -137,7 +137,7 @@ class Worker:
         # After this write, no command of an earlier daemon can take effect.
         os.makedirs(self.root, exist_ok=True)
         os.utime(f"{mount}/busy")
-        # Lets the kernel find what other nodes have moved; see docs/kernel.md.
+        # Lets the kernel find what other nodes have moved; see docs/reference/kernel.md.
         list(os.walk(self.root))
         self.record()
 

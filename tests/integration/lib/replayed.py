@@ -126,7 +126,7 @@ def await_equal(mount, reference):
 
 
 def may_show_as_deleted(ino):
-    """The helper waits only so long for a renamed file; see docs/kernel.md."""
+    """The helper waits only so long for a renamed file; see docs/reference/kernel.md."""
     now = time.monotonic()
     return now - renamed_there.get(ino, now) >= POLLED_SECONDS
 
@@ -229,7 +229,7 @@ def contents(seconds):
         address = libc.mmap(None, size, mmap.PROT_READ, mmap.MAP_PRIVATE, log, 0)
         deadline = time.monotonic() + 1
         while (tail := ctypes.string_at(address + size - len(line), len(line))) != line:
-            # The kernel can clear them for a moment; see docs/kernel.md.
+            # The kernel can clear them for a moment; see docs/reference/kernel.md.
             assert not any(tail) and time.monotonic() < deadline, tail
         libc.munmap(address, size)
 

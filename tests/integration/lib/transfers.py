@@ -47,7 +47,7 @@ class Mount:
         except OSError as error:
             if error.errno != errno.ENOMEM:
                 raise
-            # See "Nested mounts" in docs/kernel.md.
+            # See "Nested mounts" in docs/reference/kernel.md.
             raise OSError(errno.ETIMEDOUT, "no quorum") from None
 
     def __enter__(self):

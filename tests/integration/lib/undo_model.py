@@ -137,7 +137,7 @@ class Round:
         elif kind == "symlink":
             os.symlink(f"{step:04}", path)
         elif kind == "rename":
-            os.lstat(path)  # Avoids the ESTALE that docs/kernel.md describes.
+            os.lstat(path)  # Avoids the ESTALE that docs/reference/kernel.md describes.
             os.rename(path, f"{mount}/{self.dir}/{paths[1]}")
         elif kind == "remove":
             (shutil.rmtree if os.path.isdir(path) else os.unlink)(path)

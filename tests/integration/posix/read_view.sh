@@ -32,7 +32,7 @@ read_next_block() {
 	limit dd bs=65536 count=1 status=none <&3 >>"$WORK/read"
 }
 
-# A cat that splices would stop at the new size; see "cat and cp" in docs/kernel.md.
+# A cat that splices would stop at the new size; see "cat and cp" in docs/reference/kernel.md.
 read_rest() {
 	limit dd bs=65536 status=none <&3 >>"$WORK/read"
 	exec 3<&-

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Builds the image with buildah, and runs the Compose file with docker-compose on
-# Podman and runc. It follows docs/containers.md. The test's namespaces stand for
+# Podman and runc. It follows docs/operate/containers.md. The test's namespaces stand for
 # the host.
 
 . "$(dirname "$0")/../../integration/lib/lib.sh"

@@ -21,11 +21,11 @@ use_system() {
 		mount -t proc proc "$ROOT/proc" && track_mount "$ROOT/proc"
 }
 
-# Builds the example of docs/library.md with the command given there.
+# Builds the example of docs/use/library.md with the command given there.
 builds_example() {
-	sed -n '/^```c$/,/^```$/{/^```/!p}' "$SOURCE/docs/library.md" \
+	sed -n '/^```c$/,/^```$/{/^```/!p}' "$SOURCE/docs/use/library.md" \
 		>"$ROOT/tmp/hello.c" &&
-		inside "cd /tmp; $(grep -m 1 '^cc hello.c' "$SOURCE/docs/library.md")"
+		inside "cd /tmp; $(grep -m 1 '^cc hello.c' "$SOURCE/docs/use/library.md")"
 }
 
 must "there is the system that built the packages" use_system builder
@@ -43,7 +43,7 @@ for file in usr/bin/huffctl sbin/mount.huffleraft sbin/mount.fuse.huffleraft \
 	usr/share/man/man1/huffleraft-mirror.1.gz \
 	usr/share/bash-completion/completions/huffctl \
 	usr/share/man/man1/huffctl.1.gz usr/share/man/man8/huffleraft.8.gz \
-	"$DOC/docs/operations.md" "$DOC/examples/huffleraft.conf" \
+	"$DOC/docs/operate/operations.md" "$DOC/examples/huffleraft.conf" \
 	"$DOC/examples/ansible/roles/huffleraft/tasks/main.yml" \
 	"$DOC/examples/*.yml" "$DOC/CHANGELOG.md" "$DOC/docs/cluster.svg"; do
 	check "/$file is installed" inside "test -s /$file"

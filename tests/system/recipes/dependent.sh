@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Gives the drop-ins of docs/configure.md to a dnsmasq that reads a hosts file in the mount.
+# Gives the drop-ins of docs/operate/configure.md to a dnsmasq that reads a hosts file in the mount.
 # dnsmasq does not exit if it cannot read that file, and does not try again.
 
 . "$(dirname "$0")/../../integration/lib/lib.sh"

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Follows the nginx and certificate recipes of release 0.7.0, which are in the git history,
-# and then replaces their links as docs/older-releases.md says.
+# and then replaces their links as docs/reference/upgrade-notes.md says.
 
 . "$(dirname "$0")/../../integration/lib/lib.sh"
 . "$(dirname "$0")/recipe_lib.sh"

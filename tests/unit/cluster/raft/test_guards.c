@@ -1,5 +1,5 @@
 /*
- * Shows that each libraft guard is needed (docs/libraft.md). Each scenario runs
+ * Shows that each libraft guard is needed (docs/internals/libraft.md). Each scenario runs
  * twice: with all guards, where the bug must not appear, and without one guard,
  * where it must. A guard that has become unnecessary therefore fails its test.
  */

@@ -30,10 +30,17 @@ set_up_mirror() {
 		sed "s,ssh-ed25519.*,$(cat "$WORK/ssh/key.pub")," >"$WORK/ssh/authorized1"
 }
 
+# section PAGE HEADING: prints a second-level section with its subsections.
+section() {
+	awk -v heading="## $2" '/^## / { inside = $0 == heading } inside' "$DOCS/$1"
+}
+
 text_of() {
 	case $1 in
 	tutorial) cat "$DOCS/tutorial.md" ;;
-	owners) cat "$DOCS/operate/owners.md" ;;
+	owners) section operate/security.md "Owners and service accounts" ;;
+	transactions) section use/transactions.md Transactions ;;
+	expiry) section use/transactions.md "Expiring files" ;;
 	service) cat "$DOCS/use/lock.md" ;;
 	*) cat "$DOCS/use/$1.md" ;;
 	esac
@@ -52,7 +59,7 @@ for guide; do
 		. "$(dirname "$0")/../lib/mirror_lib.sh"
 		must "the node serves the mirror's key" set_up_mirror
 	fi
-	check "the transcripts of $guide.md print what it shows" follows "$guide"
+	check "the transcripts of the guide '$guide' print what it shows" follows "$guide"
 	[ "$guide" = tutorial ] || must "the node stops" stop_node
 done
 

@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Loses two of three nodes, recovers the third as docs/operate/backup.md says, and
+# Loses two of three nodes, recovers the third as docs/operate/recovery.md says, and
 # grows the new cluster back to three.
 
 . "$(dirname "$0")/../lib/lib.sh"

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Deletes the data of running nodes, and follows "A deleted data directory" in
-# docs/operate/backup.md.
+# docs/operate/recovery.md.
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"

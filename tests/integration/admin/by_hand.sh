@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Runs the tutorial's example that starts nodes by hand, and compares its output.
+# Starts three nodes by hand, adds them with mkdir, and crashes the leader.
 #
 # Lines that start with "$ " are commands, and all other lines are their expected
 # output. Only the port numbers are replaced, because a user other than root runs the
@@ -11,13 +11,35 @@
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse
-SOURCE=$(cd "$(dirname "$0")/../../.." && pwd)
 EXAMPLE_PATH=${1:+$1:}$PATH
 FIRST=$(free_port 3)
 
+example() {
+	cat <<'END'
+$ cd "$(mktemp -d)"; mkdir m1 m2 m3
+$ export HUFFLERAFT_CONFIG=/dev/null    # ignore this machine's own configuration
+$ huffleraft --data-dir d1 --listen 127.0.0.1:8751 --bootstrap m1
+$ huffleraft --data-dir d2 --listen 127.0.0.1:8752 m2
+$ huffleraft --data-dir d3 --listen 127.0.0.1:8753 m3
+$ mkdir m1/.join/127.0.0.1:8752 m1/.join/127.0.0.1:8753   # add two members
+$ echo hello >m1/key
+$ cat m3/key
+hello
+$ kill -9 "$(cat d1/LOCK)"    # crash the leader; LOCK holds its process ID
+$ echo world >>m2/key         # returns once a new leader is elected
+$ cat m3/key
+hello
+world
+$ rm m2/key                   # a mistake, which is now the latest revision
+$ huffctl undo --yes m3/key "$(cat m3/.revision)" 2>/dev/null
+create key
+$ for m in m1 m2 m3; do fusermount3 -u $m; done           # stop the nodes
+$ unset HUFFLERAFT_CONFIG
+END
+}
+
 extract_example() {
-	awk '/^## .*by hand/ { found = 1 } /^```/ && inside { exit } inside
-		found && /^```console$/ { inside = 1 }' "$SOURCE/docs/tutorial.md" |
+	example |
 		sed -e "s/:8751/:$FIRST/g" -e "s/:8752/:$((FIRST + 1))/g" \
 			-e "s/:8753/:$((FIRST + 2))/g" >"$WORK/example"
 	sed -n 's/^\$ //p' "$WORK/example" >"$WORK/commands"
@@ -51,9 +73,9 @@ all_nodes_exit() {
 	done
 }
 
-must "the tutorial has an example with commands and output" extract_example
+must "the example has commands and output" extract_example
 check "every command succeeds" run_example
-check "the output is that of the tutorial" diff "$WORK/expected" "$WORK/printed"
+check "the output is that of the example" diff "$WORK/expected" "$WORK/printed"
 check "the example leaves nothing mounted" is "" mount_points
 for leftover in $(mount_points); do
 	unmount "$leftover"

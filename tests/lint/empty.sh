@@ -47,7 +47,7 @@ must_fail "with a grep that fails" env PATH="$work/bin:$PATH" \
 	tests/lint/words.sh
 
 # A tree at a place like /app may name that place, but no home directory.
-(cd "$work/empty" && touch .ci/a docs/a.md docs/a.1 fs/a.c fs/a.h fs/a.py fs/meson.build packaging/a)
+(cd "$work/empty" && touch .ci/a docs/a.1 fs/a.c fs/a.h fs/a.py fs/meson.build packaging/a)
 echo "$work/empty/config" >"$work/empty/docs/a.md"
 "$work/empty/tests/lint/words.sh" || fail "words.sh depends on the place of the tree"
 printf '/%s/me/config\n' home >"$work/empty/docs/a.md"

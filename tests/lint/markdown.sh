@@ -1,7 +1,9 @@
 #!/bin/sh
 #
 # Checks that each relative link in the Markdown files names a file that exists,
-# and that its anchor, if any, names a heading of that file.
+# and that its anchor, if any, names a heading of that file. Also checks that each
+# page exists which a source, test, man page or unit names, by its path from the
+# root of the tree or from docs/.
 
 . "$(dirname "$0")/lib.sh"
 
@@ -13,6 +15,18 @@ prose() {
 # anchors FILE: prints the anchors that GitHub derives from the headings.
 anchors() {
 	prose "$1" | sed -n 's/^##* //p' | tr 'A-Z ' 'a-z-' | tr -cd 'a-z0-9_\n-'
+}
+
+# named_pages: prints FILE:LINE:PATH for each page that another kind of file names.
+# It leaves out the headers of old releases, placeholders, and the tests' scratch
+# files, whose paths start with a slash or with $WORK.
+named_pages() {
+	grep -rnoIE --exclude='*.md' --exclude='huffleraft_*.h' \
+		'[$[:alnum:]_./-]*[[:alnum:]]\.md\b' \
+		.ci cluster docs examples fs packaging store tests |
+		sed -E '/:(\$(WORK|work)\/[^:]*|FILE\.md)$/d
+			s,:(\$SOURCE|\$DOCS?|[^:]*doc/huffleraft)/,:,
+			/:\/|\$/d'
 }
 
 files=$(markdown_files)
@@ -29,5 +43,11 @@ for file in $files; do
 				fail "$file: no such heading: $link"
 		fi
 	done
+done
+
+mentions=$(named_pages | need_some "sources that name a page")
+for mention in $mentions; do
+	page=${mention##*:}
+	[ -e "$page" ] || [ -e "docs/$page" ] || fail "${mention%:*}: no such page: $page"
 done
 exit "$failed"

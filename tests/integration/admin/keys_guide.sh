@@ -18,8 +18,8 @@ AS_USER="setpriv --reuid 65534 --regid 65534 --clear-groups
 chmod 755 "$WORK"
 cp "$HUFFCTL" "$SOURCE/tests/integration/lib/transcript.py" "$WORK"
 install -d -o 65534 "$WORK/home"
-sed '/^## Without a quorum/,$d' "$SOURCE/docs/use/keys.md" >"$WORK/with.md"
-sed -n '/^## Without a quorum/,$p' "$SOURCE/docs/use/keys.md" >"$WORK/without.md"
+sed '/^## Without a quorum/,$d' "$SOURCE/docs/use/keys.md" >"$WORK/with_quorum"
+sed -n '/^## Without a quorum/,$p' "$SOURCE/docs/use/keys.md" >"$WORK/without_quorum"
 
 follows() {
 	# shellcheck disable=SC2086 # A list of words.
@@ -49,7 +49,7 @@ must "the user gets a directory" limit install -d -o 65534 -g 65534 "$WORK/m1/ap
 # shellcheck disable=SC2086 # A list of words.
 must "the user's node starts" start_on_kv $NODE_OPTIONS
 must "the user's node votes" poll is_connected 1 3
-check "the transcripts of keys.md print what it shows" follows with.md
+check "the transcripts of use/keys.md print what it shows" follows with_quorum
 
 for name in one two; do
 	must "key $name outlasts the test" limit setfattr -n user.huffleraft.ttl -v 1h "/mnt/kv/app/web/$name"
@@ -74,7 +74,7 @@ user_node=$NODE_PID
 must "the other nodes stop" stop_cluster
 NODE_PID=$user_node
 must "the user's node has lost its quorum" poll limit grep -q '^quorum: no' /mnt/kv/.status
-check "the transcript without a quorum prints what keys.md shows" follows without.md
+check "the transcript without a quorum prints what use/keys.md shows" follows without_quorum
 check "the user's node stops" stop_node
 
 finish

@@ -33,7 +33,7 @@ has_left_nothing() {
 }
 
 must "an ordinary user has the programs and /dev/fuse" set_up_user
-check "the transcripts of raft.md print what it shows" follows
+check "the transcripts of internals/raft.md print what it shows" follows
 [ "$FAILED" != 0 ] ||
 	check "the guide's last step leaves no node, mount or file" poll has_left_nothing
 

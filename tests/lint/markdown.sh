@@ -1,9 +1,8 @@
 #!/bin/sh
 #
 # Checks that each relative link in the Markdown files names a file that exists,
-# and that its anchor, if any, names a heading of that file. Also checks that each
-# page exists which a source, test, man page or unit names, by its path from the
-# root of the tree or from docs/.
+# and that its anchor, if any, names a heading of that file. Also checks each page
+# that a source, test, man page or unit names, by its path or its bare name.
 
 . "$(dirname "$0")/lib.sh"
 
@@ -29,6 +28,14 @@ named_pages() {
 			/:\/|\$/d'
 }
 
+# has_page PATH: succeeds if the path of some Markdown file ends in PATH.
+has_page() {
+	for file in $files; do
+		case /$file in */"$1") return 0 ;; esac
+	done
+	return 1
+}
+
 files=$(markdown_files)
 for file in $files; do
 	for link in $(prose "$file" | grep -o '\]([^):]*)' | tr -d ']()'); do
@@ -48,6 +55,6 @@ done
 mentions=$(named_pages | need_some "sources that name a page")
 for mention in $mentions; do
 	page=${mention##*:}
-	[ -e "$page" ] || [ -e "docs/$page" ] || fail "${mention%:*}: no such page: $page"
+	has_page "$page" || fail "${mention%:*}: no such page: $page"
 done
 exit "$failed"

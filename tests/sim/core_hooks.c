@@ -1,7 +1,8 @@
 /*
- * Lets scenarios provoke the libraft bugs of docs/internals/libraft.md, by calling a
- * simulated node's consensus code directly. The linker's --wrap routes
- * consensus_receive() through this file, which records messages for replay.
+ * Lets scenarios provoke the libraft bugs of docs/internals/libraft.md, by
+ * calling a simulated node's consensus code directly. The linker's --wrap
+ * routes consensus_receive() through this file, which records messages for
+ * replay.
  */
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /*
  * Scenarios in which libraft fails unless one of our guards is on (enum
- * consensus_guard; see docs/internals/libraft.md). Each attempts what its guard prevents,
- * and continues whether or not that succeeds.
+ * consensus_guard; see docs/internals/libraft.md). Each attempts what its guard
+ * prevents, and continues whether or not that succeeds.
  *
  * A scenario is a sequence of steps, and each waits for a condition. If a
  * condition does not occur with this seed, the scenario ends early without a

@@ -1,6 +1,6 @@
 /*
- * Creates the keys dir/1 to dir/COUNT, and runs follow() of docs/use/library.md on
- * them until it is killed. Meanwhile, another thread creates dir/last.
+ * Creates the keys dir/1 to dir/COUNT, and runs follow() of docs/use/library.md
+ * on them until it is killed. Meanwhile, another thread creates dir/last.
  *
  * Usage: library_follow DATA_DIR HOST:PORT COUNT
  */

@@ -1,7 +1,8 @@
 /*
- * Shows that each libraft guard is needed (docs/internals/libraft.md). Each scenario runs
- * twice: with all guards, where the bug must not appear, and without one guard,
- * where it must. A guard that has become unnecessary therefore fails its test.
+ * Shows that each libraft guard is needed (docs/internals/libraft.md). Each
+ * scenario runs twice: with all guards, where the bug must not appear, and
+ * without one guard, where it must. A guard that has become unnecessary
+ * therefore fails its test.
  */
 #include "cluster/raft/consensus_i.h"
 #include "store/base/check.h"

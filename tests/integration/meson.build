@@ -233,6 +233,7 @@ long_tests = {
     'failover_gaps': ['cluster/failover', ['20'], 600, 'timed'],
     'failover_time': ['cluster/failover_time', ['3', 'plain'], 300, 'timed'],
     'failover_time_five': ['cluster/failover_time', ['5', 'tls'], 300, 'timed'],
+    'failover_time_silent': ['cluster/failover_time', ['3', 'tls', '15', 'STOP'], 300, 'timed'],
     'fairness': ['cluster/fairness', [], 400, 'timed'],
     'grow': ['cluster/grow', [], 240],
     'inotify_programs': ['cluster/inotify_programs', [], 240],

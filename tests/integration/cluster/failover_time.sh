@@ -3,7 +3,8 @@
 # Measures the time from kill -9 of the leader to the next completed write at a
 # follower, with the default timeouts, and prints the median.
 #
-# Usage: failover_time.sh VOTERS plain|tls [ROUNDS]
+# Usage: failover_time.sh VOTERS plain|tls [ROUNDS [STOP]]
+#   STOP  freeze the leader instead, so that it falls silent like a lost machine
 
 TEST_TIMEOUT=${TEST_TIMEOUT:-300}
 . "$(dirname "$0")/../lib/lib.sh"
@@ -12,7 +13,9 @@ TEST_TIMEOUT=${TEST_TIMEOUT:-300}
 need_fuse
 VOTERS=$1
 ROUNDS=${3:-15}
+SIGNAL=${4:-KILL}
 MEDIAN_MS_MAX=300
+[ "$SIGNAL" = KILL ] || MEDIAN_MS_MAX=1500
 NODES=$(seq "$VOTERS")
 NODE_OPTIONS=
 if [ "$2" = tls ]; then
@@ -35,19 +38,21 @@ def load():
 def is_dead():
     try:
         with open(f"/proc/{pid}/stat") as file:
-            return file.read().rpartition(") ")[2][0] in "ZX"
+            return file.read().rpartition(") ")[2][0] in "TZX"
     except (FileNotFoundError, ProcessLookupError):
         return True
 loaded = threading.Event()
 threading.Thread(target=load, daemon=True).start()
 loaded.wait()
 start = time.monotonic()
-os.kill(pid, signal.SIGKILL)
+os.kill(pid, signal.Signals["SIG" + sys.argv[3]])
 while not is_dead():
     time.sleep(0.001)
 write(path)
 print(round((time.monotonic() - start) * 1000), flush=True)
-os._exit(0)' "$1" "$2" >>"$WORK/times"
+if sys.argv[3] == "STOP":
+    os.kill(pid, signal.SIGKILL)
+os._exit(0)' "$1" "$2" "$SIGNAL" >>"$WORK/times"
 }
 
 # shellcheck disable=SC2086 # A list of words.

@@ -66,7 +66,7 @@ static int read_text(const char *path, char text[PROC_TEXT_MAX])
 }
 
 /* Returns the value after `key` (such as "Tgid:") in `text`, or NULL. */
-static const char *find_line(const char *text, const char *key)
+static const char *proc_find_line(const char *text, const char *key)
 {
 	size_t len = strlen(key);
 	const char *at = text;
@@ -99,7 +99,7 @@ static int read_status_file(const char *path, char text[PROC_TEXT_MAX])
 		return -errno;
 	}
 	while (len < PROC_TEXT_MAX && getline(&line, &size, f) > 0) {
-		if (find_line(line, "Groups:") == NULL) {
+		if (proc_find_line(line, "Groups:") == NULL) {
 			len += (size_t)snprintf(text + len, PROC_TEXT_MAX - len,
 						"%s", line);
 		}
@@ -122,7 +122,7 @@ static bool proc_is_ours(void)
 	if (!atomic_load(&confirmed) &&
 	    read_status_file("/proc/self/status", text) == 0) {
 		/* NSpid lists one pid per nested namespace. */
-		const char *pids = find_line(text, "NSpid:");
+		const char *pids = proc_find_line(text, "NSpid:");
 
 		atomic_store(&confirmed,
 			     pids == NULL ||
@@ -138,7 +138,7 @@ static bool proc_path(pid_t tid, const char *name, char path[PROC_PATH_MAX])
 	return tid > 0 && proc_is_ours();
 }
 
-static int read_file(pid_t tid, const char *name, char text[PROC_TEXT_MAX])
+static int proc_read(pid_t tid, const char *name, char text[PROC_TEXT_MAX])
 {
 	char path[PROC_PATH_MAX];
 
@@ -147,12 +147,12 @@ static int read_file(pid_t tid, const char *name, char text[PROC_TEXT_MAX])
 }
 
 /* Returns a field of a stat file that is never negative, or -1. */
-static long read_stat_field(pid_t tid, const char *name, int wanted)
+static long proc_stat_field(pid_t tid, const char *name, int wanted)
 {
 	char text[PROC_TEXT_MAX];
 	const char *at;
 
-	(void)read_file(tid, name, text); /* On error the text is empty. */
+	(void)proc_read(tid, name, text); /* On error the text is empty. */
 	at = strrchr(text, ')');          /* The end of field 2, the name. */
 	for (int field = 2; at != NULL && field < wanted; field++) {
 		at = strchr(at + 1, ' ');
@@ -160,7 +160,7 @@ static long read_stat_field(pid_t tid, const char *name, int wanted)
 	return at == NULL ? -1 : strtol(at, NULL, 10);
 }
 
-static int read_status(pid_t tid, char text[PROC_TEXT_MAX])
+static int proc_read_status(pid_t tid, char text[PROC_TEXT_MAX])
 {
 	char path[PROC_PATH_MAX];
 
@@ -169,11 +169,12 @@ static int read_status(pid_t tid, char text[PROC_TEXT_MAX])
 }
 
 /* Returns the pid in the line `key` of the thread's status file, or 0. */
-static pid_t read_pid(pid_t tid, const char *key)
+static pid_t proc_read_pid(pid_t tid, const char *key)
 {
 	char text[PROC_TEXT_MAX];
-	const char *value =
-		read_status(tid, text) == 0 ? find_line(text, key) : NULL;
+	const char *value = proc_read_status(tid, text) == 0
+				    ? proc_find_line(text, key)
+				    : NULL;
 
 	return value == NULL ? 0 : (pid_t)strtol(value, NULL, 10);
 }
@@ -189,7 +190,7 @@ static void pid_job(void *data, const atomic_bool *expired)
 	pid_t *pid = data;
 
 	(void)expired;
-	*pid = read_pid(*pid, "Tgid:");
+	*pid = proc_read_pid(*pid, "Tgid:");
 }
 
 pid_t caller_pid(pid_t tid)
@@ -220,8 +221,8 @@ static void ancestry_job(void *data, const atomic_bool *expired)
 	struct caller_ancestry *ancestry = data;
 
 	while (ancestry->n < CALLER_ANCESTRY_MAX && !atomic_load(expired)) {
-		pid_t parent =
-			read_pid(ancestry->processes[ancestry->n - 1], "PPid:");
+		pid_t parent = proc_read_pid(
+			ancestry->processes[ancestry->n - 1], "PPid:");
 
 		if (parent <= 0) {
 			break;
@@ -243,7 +244,7 @@ void caller_get_ancestry(pid_t tid, struct caller_ancestry *out)
 /* Tests a bit of the hexadecimal mask in the line `key` of a status file. */
 static bool has_bit(const char *status, const char *key, unsigned bit)
 {
-	const char *value = find_line(status, key);
+	const char *value = proc_find_line(status, key);
 
 	return value != NULL && (strtoull(value, NULL, 16) & 1ULL << bit) != 0;
 }
@@ -265,8 +266,8 @@ static uint64_t namespace_of(pid_t tid, const char *name)
 }
 
 /* *ours caches the daemon's namespace, which never changes. */
-static bool shares_namespace(pid_t tid, const char *name,
-			     _Atomic uint64_t *ours)
+static bool proc_shares_namespace(pid_t tid, const char *name,
+				  _Atomic uint64_t *ours)
 {
 	if (*ours == 0) {
 		*ours = namespace_of(getpid(), name);
@@ -279,7 +280,7 @@ static bool is_in_our_user_namespace(pid_t tid)
 {
 	static _Atomic uint64_t ours;
 
-	return shares_namespace(tid, "ns/user", &ours);
+	return proc_shares_namespace(tid, "ns/user", &ours);
 }
 
 /*
@@ -293,7 +294,7 @@ static bool maps_user(pid_t tid, uid_t uid)
 	unsigned long count;
 	char *at = text;
 
-	(void)read_file(tid, "uid_map", text); /* On error the text is empty. */
+	(void)proc_read(tid, "uid_map", text); /* On error the text is empty. */
 	do {
 		(void)strtoul(at, &at, 10);
 		first = strtoul(at, &at, 10);
@@ -303,7 +304,7 @@ static bool maps_user(pid_t tid, uid_t uid)
 }
 
 /* A yes-or-no question about a thread. */
-struct query {
+struct caller_query {
 	pid_t tid;
 	unsigned capability;
 	uid_t owner;
@@ -312,7 +313,7 @@ struct query {
 };
 
 /* Returns false for a thread that is not visible. */
-static bool run_query(inspect_job job, struct query query)
+static bool caller_run_query(inspect_job job, struct caller_query query)
 {
 	return query.tid > 0 && inspect_wait(job, &query, sizeof(query)) &&
 	       query.answer;
@@ -321,26 +322,27 @@ static bool run_query(inspect_job job, struct query query)
 static void is_admin_job(void *data, const atomic_bool *expired)
 {
 	char text[PROC_TEXT_MAX];
-	struct query *q = data;
+	struct caller_query *q = data;
 
 	(void)expired;
-	q->answer = read_status(q->tid, text) == 0 &&
+	q->answer = proc_read_status(q->tid, text) == 0 &&
 		    has_bit(text, "CapEff:", CAP_SYS_ADMIN) &&
 		    is_in_our_user_namespace(q->tid);
 }
 
 bool caller_is_admin(pid_t tid)
 {
-	return run_query(is_admin_job, (struct query){.tid = tid});
+	return caller_run_query(is_admin_job,
+				(struct caller_query){.tid = tid});
 }
 
 static void lacks_capability_job(void *data, const atomic_bool *expired)
 {
 	char text[PROC_TEXT_MAX];
-	struct query *q = data;
+	struct caller_query *q = data;
 
 	(void)expired;
-	q->answer = read_status(q->tid, text) == 0 &&
+	q->answer = proc_read_status(q->tid, text) == 0 &&
 		    (!has_bit(text, "CapEff:", q->capability) ||
 		     !(is_in_our_user_namespace(q->tid) ||
 		       maps_user(q->tid, q->owner)));
@@ -348,19 +350,19 @@ static void lacks_capability_job(void *data, const atomic_bool *expired)
 
 bool caller_lacks_capability(pid_t tid, unsigned capability, uid_t owner)
 {
-	const struct query query = {
+	const struct caller_query query = {
 		.tid = tid, .capability = capability, .owner = owner};
 
-	return run_query(lacks_capability_job, query);
+	return caller_run_query(lacks_capability_job, query);
 }
 
 static void is_dying_job(void *data, const atomic_bool *expired)
 {
 	char text[PROC_TEXT_MAX];
-	struct query *q = data;
+	struct caller_query *q = data;
 
 	(void)expired;
-	if (read_status(q->tid, text) != 0) {
+	if (proc_read_status(q->tid, text) != 0) {
 		/* /proc may hide the processes of others. */
 		q->answer = kill(q->tid, 0) != 0 && errno == ESRCH;
 	} else {
@@ -371,7 +373,8 @@ static void is_dying_job(void *data, const atomic_bool *expired)
 
 bool caller_is_dying(pid_t tid)
 {
-	return run_query(is_dying_job, (struct query){.tid = tid});
+	return caller_run_query(is_dying_job,
+				(struct caller_query){.tid = tid});
 }
 
 /* Returns true if an open(2) with these flags can modify the file. */
@@ -472,7 +475,7 @@ struct syscall_query {
  * queues its FUSE request before it sleeps, so it may still be running, or
  * waiting for a CPU, when the request arrives.
  */
-static void syscall_job(void *data, const atomic_bool *expired)
+static void caller_syscall_job(void *data, const atomic_bool *expired)
 {
 	struct syscall_query *q = data;
 	char text[SYSCALL_TEXT_MAX];
@@ -501,7 +504,7 @@ static bool find_syscall(pid_t tid, bool retry, struct caller_syscall *out)
 {
 	struct syscall_query q = {.tid = tid, .retry = retry};
 
-	if (tid <= 0 || !inspect_wait(syscall_job, &q, sizeof(q))) {
+	if (tid <= 0 || !inspect_wait(caller_syscall_job, &q, sizeof(q))) {
 		return false;
 	}
 	*out = q.call;
@@ -532,7 +535,7 @@ bool caller_get_syscall(pid_t tid, struct caller_syscall *out)
 	if (tid <= 0 || !walks_hold_no_lock()) {
 		return find_syscall(tid, false, out);
 	}
-	syscall_job(&q, NULL);
+	caller_syscall_job(&q, NULL);
 	*out = q.call;
 	return q.found;
 }
@@ -551,7 +554,8 @@ bool caller_shares_mounts(pid_t tid)
 {
 	static _Atomic uint64_t ours;
 
-	return walks_hold_no_lock() && shares_namespace(tid, "ns/mnt", &ours);
+	return walks_hold_no_lock() &&
+	       proc_shares_namespace(tid, "ns/mnt", &ours);
 }
 
 int caller_processor(pid_t tid)
@@ -561,7 +565,7 @@ int caller_processor(pid_t tid)
 	/* The file of the process would add up all of its threads. */
 	(void)snprintf(name, sizeof(name), "task/%d/stat", (int)tid);
 	return walks_hold_no_lock()
-		       ? (int)read_stat_field(tid, name, STAT_PROCESSOR)
+		       ? (int)proc_stat_field(tid, name, STAT_PROCESSOR)
 		       : -1;
 }
 
@@ -762,16 +766,16 @@ static enum caller_flush_result check_fd(const struct caller_flush *flush,
 		return CALLER_LAST_CLOSE; /* "socket:[1]", "pipe:[2]", ... */
 	}
 	(void)snprintf(info, sizeof(info), "fdinfo/%d", fd);
-	rv = read_file(flush->tid, info, text);
+	rv = proc_read(flush->tid, info, text);
 	if (rv == -ENOENT) {
 		return CALLER_LAST_CLOSE; /* It is not open. */
 	}
-	flags = find_line(text, "flags:");
+	flags = proc_find_line(text, "flags:");
 	if (flags == NULL) {
 		return CALLER_NOT_VISIBLE;
 	}
 	return is_for_writing(strtoul(flags, NULL, 8))
-		       ? check_file(flush, link, find_line(text, "ino:"))
+		       ? check_file(flush, link, proc_find_line(text, "ino:"))
 		       : CALLER_LAST_CLOSE;
 }
 
@@ -814,7 +818,7 @@ bool caller_is_copier(pid_t tid)
 					    "busybox\n"};
 	char name[PROC_TEXT_MAX];
 
-	(void)read_file(tid, "comm", name); /* On error the text is empty. */
+	(void)proc_read(tid, "comm", name); /* On error the text is empty. */
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
 		if (strcmp(name, names[i]) == 0) {
 			return true;
@@ -832,7 +836,7 @@ static bool is_copying(const struct caller_syscall *call)
 }
 
 /* splice(2) shows only a pipe, so the target of cp could be any descriptor. */
-static enum caller_flush_result check_target(const struct query *q,
+static enum caller_flush_result check_target(const struct caller_query *q,
 					     const struct caller_syscall *call,
 					     const atomic_bool *expired)
 {
@@ -842,17 +846,17 @@ static enum caller_flush_result check_target(const struct query *q,
 	if (call->number == SYS_sendfile) {
 		return check_fd(&any, (int)call->args[0]);
 	}
-	(void)read_file(q->tid, "comm", name);
+	(void)proc_read(q->tid, "comm", name);
 	return strcmp(name, "cat\n") == 0 ? check_fd(&any, STDOUT_FILENO)
 					  : scan_fds(&any, expired);
 }
 
 static void copies_out_job(void *data, const atomic_bool *expired)
 {
-	struct query *q = data;
+	struct caller_query *q = data;
 	struct syscall_query current = {.tid = q->tid, .retry = true};
 
-	syscall_job(&current, expired);
+	caller_syscall_job(&current, expired);
 	q->answer =
 		current.found && is_copying(&current.call) &&
 		check_target(q, &current.call, expired) == CALLER_LAST_CLOSE;
@@ -860,9 +864,9 @@ static void copies_out_job(void *data, const atomic_bool *expired)
 
 bool caller_can_read_instead(pid_t tid, dev_t device)
 {
-	const struct query query = {.tid = tid, .device = device};
+	const struct caller_query query = {.tid = tid, .device = device};
 
-	return caller_is_copier(tid) && run_query(copies_out_job, query);
+	return caller_is_copier(tid) && caller_run_query(copies_out_job, query);
 }
 
 /*
@@ -872,7 +876,7 @@ bool caller_can_read_instead(pid_t tid, dev_t device)
 static enum caller_flush_result check_killed(pid_t tid,
 					     enum caller_flush_result otherwise)
 {
-	const long status = read_stat_field(tid, "stat", STAT_EXIT_CODE);
+	const long status = proc_stat_field(tid, "stat", STAT_EXIT_CODE);
 
 	if (status < 0) {
 		return CALLER_NOT_VISIBLE;
@@ -894,7 +898,8 @@ static void flush_job(void *data, const atomic_bool *expired)
 {
 	struct flush_query *q = data;
 	pid_t tid = q->flush.tid;
-	pid_t process = is_thread_of(tid, tid) ? tid : read_pid(tid, "Tgid:");
+	pid_t process =
+		is_thread_of(tid, tid) ? tid : proc_read_pid(tid, "Tgid:");
 
 	if (process != q->flush.opener) {
 		q->result =

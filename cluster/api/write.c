@@ -75,7 +75,9 @@ static void change_done_cb(struct proposal *p, int status,
 {
 	struct write_call *w = CONTAINER_OF(p, struct write_call, proposal);
 
-	status = status == 0 ? result->code : status;
+	if (status == 0) {
+		status = result->code;
+	}
 	if (status == -ENOENT && w->type == COMMAND_CREATE &&
 	    w->position.at > 0 && ++w->attempts < ATTEMPTS_MAX) {
 		call_barrier(&w->call);
@@ -89,7 +91,9 @@ static void mkdir_done_cb(struct proposal *p, int status,
 {
 	struct write_call *w = CONTAINER_OF(p, struct write_call, proposal);
 
-	status = status == 0 ? result->code : status;
+	if (status == 0) {
+		status = result->code;
+	}
 	if (status == 0 || status == -EEXIST ||
 	    (status == -ENOENT && w->attempts < ATTEMPTS_MAX)) {
 		call_barrier(&w->call);

@@ -530,8 +530,9 @@ int datadir_open_read_only(struct datadir *out, const char *path,
 
 	if (rv == 0) {
 		rv = dir_lock_acquire(d.path, false, &d.lock_fd, err);
-		rv = rv == -ENOENT ? datadir_fail_without_identity(&d, err)
-				   : rv;
+		if (rv == -ENOENT) {
+			rv = datadir_fail_without_identity(&d, err);
+		}
 	}
 	if (rv == 0) {
 		rv = datadir_read_metadata(&d, err);

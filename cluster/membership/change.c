@@ -414,7 +414,9 @@ static int change_address(struct membership *m,
 
 	for (i = 0; i < n; i++) {
 		addresses[i] = view->members[i].address;
-		at = view->members[i].id == id ? i : at;
+		if (view->members[i].id == id) {
+			at = i;
+		}
 	}
 	if (at == n) {
 		return -ENOENT;

@@ -303,7 +303,9 @@ static void timer_cb(uv_timer_t *timer)
 		peers_probe(r->peers, next_address(join));
 	} else if (r->peers->client == NULL && !join->is_deferred) {
 		join->replaces &= join->identity->cluster_id == 0;
-		request.op = join->replaces ? WIRE_MEMBER_REPLACE : request.op;
+		if (join->replaces) {
+			request.op = WIRE_MEMBER_REPLACE;
+		}
 		/* One at a time, so that `address` names the responder. */
 		memcpy(request.argument, join->identity->address, WIRE_TEXT);
 		(void)peers_request(r->peers, next_address(join), &request,

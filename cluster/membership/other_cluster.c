@@ -87,7 +87,9 @@ static void answer_cb(struct inquiry *inquiry, int answer)
 	if (!node->is_authenticated) {
 		/* A node refuses a caller that has its own ID with EINVAL. */
 		node->alias_of = answer == -EINVAL ? own->node_id : 0;
-		node->cluster_id = o->is_sticky ? node->cluster_id : 0;
+		if (!o->is_sticky) {
+			node->cluster_id = 0;
+		}
 	} else if (is_other(o, hello->cluster_id)) {
 		node->cluster_id = hello->cluster_id;
 		node->is_idle = answer == -EAGAIN;

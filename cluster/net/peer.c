@@ -653,7 +653,9 @@ static void on_peer_message(struct peers *peers, struct peer *peer,
 	} else if (m->type == WIRE_CLOCK) {
 		on_clock(peer, &m->clock);
 	} else {
-		peer->term = m->type == WIRE_PING ? m->ping.term : peer->term;
+		if (m->type == WIRE_PING) {
+			peer->term = m->ping.term;
+		}
 		peers->config.message_cb(peers->config.ctx, peer, m);
 	}
 }
@@ -771,7 +773,9 @@ static void on_ended(void *ctx, struct connection *c, int error) ON_LOOP
 	int refused = error > 0 ? error : 0;
 	uint64_t term = peer != NULL && peer->connection == c ? peer->term : 0;
 
-	error = error > 0 ? -error : error;
+	if (error > 0) {
+		error = -error;
+	}
 	if (c->is_up && c->purpose == WIRE_CLIENT &&
 	    refused == PEERS_DUPLICATE) {
 		/* A clone of this node has detected it; see duplicate.c. */

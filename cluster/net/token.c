@@ -111,7 +111,9 @@ int token_read(const char *path, struct token *out, struct err *err)
 	}
 	if (n < sizeof(buf)) {
 		n -= n > 0 && buf[n - 1] == '\n' ? 1 : 0;
-		n = n > TOKEN_MAX ? trim(buf, n) : n;
+		if (n > TOKEN_MAX) {
+			n = trim(buf, n);
+		}
 	}
 	if (n <= TOKEN_MAX) {
 		memcpy(token.bytes, buf, n);

@@ -16,6 +16,8 @@
  * is logged and dropped here. Only a faulty peer sends such a message, and Raft
  * tolerates its loss.
  */
+#include <sys/param.h>
+
 #include "cluster/raft/consensus_i.h"
 #include "cluster/raft/workarounds.h"
 #include "store/base/check.h"
@@ -253,8 +255,7 @@ static void skip_compacted_prefix(const struct consensus *c,
 	    m->prev_log_index >= c->applied) {
 		return;
 	}
-	skip = c->applied - m->prev_log_index;
-	skip = skip < m->n_entries ? skip : m->n_entries;
+	skip = MIN(c->applied - m->prev_log_index, m->n_entries);
 	if (skip > 0) { /* A heartbeat has no entries array. */
 		incoming->entries += skip;
 		m->n_entries -= (unsigned)skip;

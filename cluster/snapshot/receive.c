@@ -68,7 +68,9 @@ static int begin_dir(struct snapshot_receiver *r)
 	if (rv == 0) {
 		rv = file_remove_tree(r->dir);
 	}
-	rv = rv == -ENOENT ? 0 : rv;
+	if (rv == -ENOENT) {
+		rv = 0;
+	}
 	if (rv == 0 && mkdir(r->dir, 0700) != 0) {
 		rv = -errno;
 	}

@@ -8,6 +8,7 @@
 
 #include <fcntl.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "store/base/check.h"
 
@@ -678,7 +679,7 @@ static void *page_cache_main(void *arg)
 			if (due <= now_ms || !cache->running) {
 				break;
 			}
-			next_ms = due < next_ms ? due : next_ms;
+			next_ms = MIN(due, next_ms);
 		}
 		cache->wake_ms = file != NULL ? 0 : next_ms;
 		if (file != NULL) {

@@ -75,7 +75,9 @@ static bool convert_utf16(char **text, size_t *len)
 			c = 0x10000 + ((lead & 0x3ff) << 10) + (c & 0x3ff);
 		}
 		lead = c >= 0xd800 && c < 0xdc00 ? c : 0;
-		out = lead == 0 ? put_utf8(out, c) : out;
+		if (lead == 0) {
+			out = put_utf8(out, c);
+		}
 	}
 	free(*text);
 	*text = utf8;

@@ -50,7 +50,9 @@ static bool find_in_fstab(const char *config, char mount[PATH_MAX])
 	while (!found && (line = getmntent(file)) != NULL) {
 		char *option = hasmntopt(line, "conf");
 
-		option = option != NULL ? option : hasmntopt(line, "config");
+		if (option == NULL) {
+			option = hasmntopt(line, "config");
+		}
 		(void)strsep(&option, "=");
 		found = option != NULL &&
 			strstr(line->mnt_type, "huffleraft") != NULL &&

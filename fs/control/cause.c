@@ -166,7 +166,9 @@ static unsigned find_target(const struct search *s,
 	const char *learner = control_learner_address(name);
 	unsigned found = 0;
 
-	name = learner != NULL ? learner : name;
+	if (learner != NULL) {
+		name = learner;
+	}
 	*out = NULL;
 	for (unsigned i = 0; name[0] != '\0' && i < s->n; i++) {
 		const struct node_member *m = &s->members[i];
@@ -195,7 +197,9 @@ static bool explain_refused_removal(const struct search *s,
 		if (m->voter && m != target) {
 			voters++;
 			reachable += m->reachable ? 1 : 0;
-			down = m->reachable ? down : m;
+			if (!m->reachable) {
+				down = m;
+			}
 		}
 	}
 	if (voters == 0) {

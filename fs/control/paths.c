@@ -167,8 +167,10 @@ int paths_find(struct paths *paths, uint64_t ino, char *out, size_t size)
 
 		rv = has_index ? store_name(paths->store, view, ino, &name)
 			       : find_name(paths, view, ino, &name);
-		if (rv != 0 || name.len >= start) {
-			rv = rv != 0 ? rv : -ENAMETOOLONG;
+		if (rv == 0 && name.len >= start) {
+			rv = -ENAMETOOLONG;
+		}
+		if (rv != 0) {
 			break;
 		}
 		start -= name.len + 1;

@@ -810,7 +810,9 @@ bool deferred_resolve(struct files *files, uint64_t ino,
 	}
 	if (scope == DEFERRED_OF_CALLER) {
 		process = caller_pid(r->tid); /* Reads /proc, so unlocked. */
-		scope = process == 0 ? DEFERRED_CREATE_ONLY : scope;
+		if (process == 0) {
+			scope = DEFERRED_CREATE_ONLY;
+		}
 	}
 
 	mutex_lock(&files->lock);

@@ -320,7 +320,9 @@ static void apply_outcome(struct lock_owner *owner, enum lock_outcome outcome,
 	case LOCK_OUTCOME_RELEASED:
 		if (is_last_request(owner)) {
 			/* A failed request may still be in the queue. */
-			owner->session = owner->doubt != 0 ? owner->session : 0;
+			if (owner->doubt == 0) {
+				owner->session = 0;
+			}
 			owner->granted = false;
 		}
 		break;

@@ -79,7 +79,9 @@ void refs_add(struct files *files, const struct inode *inode, const char *name)
 
 	mutex_lock(&files->lock);
 	ref = refs_find(files, inode->ino);
-	ref = ref == NULL ? &first : ref;
+	if (ref == NULL) {
+		ref = &first;
+	}
 	ref->lookups++;
 	if (!ref->is_wal_index && is_wal_index_name(name)) {
 		if (files->wal_indexes_n < REFS_WAL_INDEXES_MAX) {

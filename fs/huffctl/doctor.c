@@ -104,7 +104,9 @@ static int find_config(struct survey *s, struct err *err)
 	}
 	if (fnmatch("*.mount", mount, 0) == 0) { /* From init --config. */
 		memcpy(strrchr(mount, '.'), ".conf", sizeof(".conf"));
-		likely = access(mount, F_OK) == 0 ? mount : likely;
+		if (access(mount, F_OK) == 0) {
+			likely = mount;
+		}
 	}
 	return likely != NULL ? local_read(likely, &s->node, err) : -ENOENT;
 }

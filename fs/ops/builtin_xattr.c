@@ -135,13 +135,15 @@ static int find_tree_time(struct history *h, uint64_t revision, int64_t *out)
 	rv = history_list_hours(h, &hours, &n);
 	*out = INT64_MAX;
 	for (uint32_t i = 0; i < n; i++) {
-		*out = hours[i].revision == revision ? hours[i].from_ns : *out;
+		if (hours[i].revision == revision) {
+			*out = hours[i].from_ns;
+		}
 	}
 	free(hours);
 	for (uint32_t i = 0; i < h->points.n && *out == INT64_MAX; i++) {
-		*out = h->points.at[i].revision == revision
-			       ? h->points.at[i].time_ns
-			       : *out;
+		if (h->points.at[i].revision == revision) {
+			*out = h->points.at[i].time_ns;
+		}
 	}
 	return rv == 0 && *out == INT64_MAX ? missing : rv;
 }

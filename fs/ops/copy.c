@@ -142,7 +142,9 @@ static void copy_next(struct request *r, int status)
 			&fs->files,
 			lock_owner_copy_fence(&fs->files, c->source));
 
-		n = rv != 0 ? rv : n;
+		if (rv != 0) {
+			n = rv;
+		}
 	}
 	if (n < 0) {
 		copy_fail(r, (int)n);

@@ -110,7 +110,9 @@ static enum caller_flush_result scan_fds(const struct caller_flush *flush,
 		errno = 0;
 		entry = readdir(dir);
 		if (entry == NULL) {
-			result = errno == 0 ? result : CALLER_NOT_VISIBLE;
+			if (errno != 0) {
+				result = CALLER_NOT_VISIBLE;
+			}
 			break;
 		}
 		if (atomic_load(expired)) {

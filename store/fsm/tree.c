@@ -173,7 +173,9 @@ static int go_to_parent(struct delta *delta, uint64_t *dir)
 
 	if (delta->cluster_version >= CLUSTER_VERSION_EVENTS) {
 		rv = names_get_ancestor(delta, *dir, &name);
-		*dir = rv == 0 ? name.parent : *dir;
+		if (rv == 0) {
+			*dir = name.parent;
+		}
 		return rv;
 	}
 	rv = delta_get_inode(delta, *dir, &inode);

@@ -25,7 +25,9 @@ static int find_break(const char *text, int room)
 		is_quoted ^= text[i] == '"';
 		if (text[i] == ' ') {
 			any = i;
-			unquoted = is_quoted ? unquoted : i;
+			if (!is_quoted) {
+				unquoted = i;
+			}
 		}
 	}
 	return unquoted > 0 ? unquoted : any;

@@ -182,7 +182,9 @@ static int walk_from_root(struct walk *w, struct walk *root, const char *text,
 
 	if (root->len == 0) {
 		rv = reject_stopped(w, err);
-		rv = rv == 0 ? walk_to_mount(root, NULL, err) : rv;
+		if (rv == 0) {
+			rv = walk_to_mount(root, NULL, err);
+		}
 	}
 	*w = *root;
 	return rv == 0 ? walk_from(w, text, err) : rv;
@@ -231,7 +233,9 @@ int path_resolve(const char *mount, const char *text, struct path *out,
 	if (rv != 0) {
 		return rv;
 	}
-	text = text == NULL ? "." : text;
+	if (text == NULL) {
+		text = ".";
+	}
 	if (text[0] == '\0' || !is_inside(&w, &root)) {
 		err_set(err, ERR_EXIT_USAGE, "\"%s\" is not inside %s", text,
 			root.len > 0 ? root.path

@@ -33,7 +33,9 @@ static int move_above_standard(int fd)
 {
 	int rv = fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
 
-	rv = rv < 0 ? -errno : rv;
+	if (rv < 0) {
+		rv = -errno;
+	}
 	(void)close(fd);
 	return rv;
 }

@@ -271,7 +271,9 @@ static void redirect_link(const struct deployment *d, struct item *it,
 		return;
 	}
 	for (const char *c = it->path + strlen("./"); *c != '\0'; c++) {
-		end = *c == '/' ? stpcpy(end, "../") : end;
+		if (*c == '/') {
+			end = stpcpy(end, "../");
+		}
 	}
 	rest = target + strlen(source);
 	rest += strspn(rest, "/");

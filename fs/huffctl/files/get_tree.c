@@ -300,7 +300,9 @@ static int repeat_attempts(struct walk *w, const struct mount_call *call)
 		if (w->result->revision < 0) {
 			return (int)w->result->revision;
 		}
-		root = root < 0 ? open_parent(AT_FDCWD, stale) : root;
+		if (root < 0) {
+			root = open_parent(AT_FDCWD, stale);
+		}
 		rv = root < 0 ? root : attempt(w, root, call->file);
 	}
 	return rv;

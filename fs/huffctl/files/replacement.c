@@ -130,7 +130,9 @@ static int set_setting(int fd, const char *name, const char *value, int old_fd)
 	    errno != ENODATA && errno != ESTALE) {
 		return -errno;
 	}
-	value = value != NULL ? value : old;
+	if (value == NULL) {
+		value = old;
+	}
 	return value[0] == '\0' ? 0
 				: result_of(fsetxattr(fd, name, value,
 						      strlen(value), 0));
@@ -342,9 +344,10 @@ static int swap(const struct replacement *r, const struct target *t,
 		rv = result_of(fsetxattr(t->fd, name, r->value, r->len, 0));
 	} else if (rv == 0) {
 		rv = not_applied(result_of(fchdir(t->dir)));
-		rv = rv != 0 ? rv
-			     : result_of(lsetxattr(t->name, name, r->value,
-						   r->len, 0));
+		if (rv == 0) {
+			rv = result_of(
+				lsetxattr(t->name, name, r->value, r->len, 0));
+		}
 	}
 	return explain(r, reasons,
 		       rv == -ENOENT || rv == -ESTALE ? -ECANCELED : rv, err);

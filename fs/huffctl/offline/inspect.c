@@ -241,7 +241,9 @@ int inspect_verify(const struct arguments *args)
 		int next =
 			verify[i](&parts, &err) == 0 ? 0 : output_error(&err);
 
-		status = status == 0 ? next : status;
+		if (status == 0) {
+			status = next;
+		}
 	}
 	if (status == 0 && verify_together(&parts, &err) != 0) {
 		status = output_error(&err);

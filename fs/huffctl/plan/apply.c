@@ -153,7 +153,9 @@ static int upload(struct applier *a)
 		a->piece = (struct spool_range){
 			at, MIN(len - at, (uint64_t)PIECE_BYTES)};
 		rv = report_progress(a, (double)at / (double)len);
-		rv = rv != 0 ? rv : control_apply(a->mount, &change, a->err);
+		if (rv == 0) {
+			rv = control_apply(a->mount, &change, a->err);
+		}
 	}
 	return rv;
 }

@@ -43,7 +43,10 @@ static la_ssize_t read_cb(struct archive *archive, void *ctx, const void **buf)
 	while (end > 0 && r->buf[end - 1] == '\0') {
 		end--;
 	}
-	r->zeros = (end == 0 ? r->zeros : 0) + (uint64_t)(n - end);
+	if (end != 0) {
+		r->zeros = 0;
+	}
+	r->zeros += (uint64_t)(n - end);
 	*buf = r->buf;
 	return n;
 }

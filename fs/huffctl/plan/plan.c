@@ -70,7 +70,9 @@ static void add_path(struct planner *p, const char *word, const char *path)
 {
 	char line[EVENT_LINE_MAX];
 
-	path = path[0] != '\0' ? path : ".";
+	if (path[0] == '\0') {
+		path = ".";
+	}
 	(void)text_escape(line, sizeof(line), path, strlen(path), TEXT_NAME);
 	(void)fprintf(p->plan.list, "%s %s", word, line);
 }
@@ -450,8 +452,12 @@ int plan_make(const struct plan_request *request, struct plan *out,
 			     .held_tree =
 				     request->holds_tree ? request->tree : 0};
 	rv = out->values < 0 ? out->values : create_stream(&out->edits);
-	rv = rv != 0 ? rv : create_stream(&out->list);
-	rv = rv != 0 ? rv : create_stream(&out->files);
+	if (rv == 0) {
+		rv = create_stream(&out->list);
+	}
+	if (rv == 0) {
+		rv = create_stream(&out->files);
+	}
 	if (rv != 0) {
 		return spool_explain(rv, err);
 	}

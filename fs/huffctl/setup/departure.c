@@ -134,8 +134,9 @@ static struct others count_others(const struct report *r)
 			o.mounts_online += m->online && !m->is_witness &&
 					   strcmp(m->role, "standby") != 0;
 			o.witnesses += m->is_witness;
-			o.offline_voter =
-				votes && !m->online ? m : o.offline_voter;
+			if (votes && !m->online) {
+				o.offline_voter = m;
+			}
 		}
 	}
 	return o;

@@ -93,7 +93,9 @@ int init_run(const struct arguments *args)
 	}
 	listen_choose(args, NULL, &layout);
 	layout.adopts_data = source == NULL && has_new_cluster(&layout);
-	source = layout.adopts_data ? layout.data_dir : source;
+	if (layout.adopts_data) {
+		source = layout.data_dir;
+	}
 	if (source != NULL) {
 		confirm(source, args->yes);
 	}
@@ -105,7 +107,9 @@ int init_run(const struct arguments *args)
 	output_note("This node's address is %s.", layout.advertise);
 	service_init(&service, &layout, service_unit_for(args));
 	rv = create_cluster(&service, args->restore, &err);
-	rv = rv == 0 ? service_start(&service, &err) : rv;
+	if (rv == 0) {
+		rv = service_start(&service, &err);
+	}
 	if (rv != 0 && !layout.adopts_data) {
 		service_stop(&service);
 		(void)layout_remove(&layout, false); /* It has never served. */

@@ -13,7 +13,7 @@
 #define PAST_INODES (1ULL << 40)
 
 /* Deployments report here. No undo, revert or import of the root touches it. */
-#define BOARD_DIRECTORY ".huffctl-deploy"
+#define DEPLOY_REPORTS_DIR ".huffctl-deploy"
 
 /* The temporary files of put have this name, with 16 hexadecimal digits. */
 #define TEMPORARY_PREFIX ".huffctl-put-"

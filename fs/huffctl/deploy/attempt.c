@@ -6,8 +6,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fs/huffctl/deploy/board.h"
 #include "fs/huffctl/deploy/edit.h"
+#include "fs/huffctl/deploy/reports.h"
 #include "store/base/text.h"
 #include "store/format/reserved.h"
 
@@ -22,7 +22,7 @@ int attempt_resolve(struct deployment *d, struct err *err)
 	}
 	if (strcmp(path, ".") == 0 ||
 	    reserved_in_root(path, strcspn(path, "/")) ||
-	    fnmatch(BOARD_DIRECTORY, path, FNM_LEADING_DIR) == 0) {
+	    fnmatch(DEPLOY_REPORTS_DIR, path, FNM_LEADING_DIR) == 0) {
 		step_fail(ERR_EXIT_USAGE,
 			  "the source must be one of your directories below %s",
 			  found.mount);
@@ -41,7 +41,7 @@ int attempt_switch(struct deployment *d, void (*step)(void *), struct err *err)
 	(void)sigprocmask(SIG_BLOCK, &all, &before);
 	rv = step_run(step, d, NULL, err);
 	(void)sigprocmask(SIG_SETMASK, &before, NULL);
-	if (rv != 0 && (work_has(WORK_NEXT) || work_has(WORK_BACK))) {
+	if (rv != 0 && (work_has(WORK_NEXT) || work_has(WORK_ROLLBACK))) {
 		err_append(err,
 			   "; %s is partly updated until that is corrected",
 			   d->directory);
@@ -59,12 +59,12 @@ static int fail_as_blamed(const struct edit *edit, struct err *err)
 }
 
 /* Completes `err`, which has the failure of the reload. */
-static void take_back(struct deployment *d, struct err *err)
+static void roll_back(struct deployment *d, struct err *err)
 {
 	struct err second;
 	struct edit edit;
 
-	if (attempt_switch(d, way_back_commit, &second) != 0) {
+	if (attempt_switch(d, rollback_commit, &second) != 0) {
 		err_append(err, "; %s", second.text);
 		return;
 	}
@@ -81,7 +81,7 @@ static void take_back(struct deployment *d, struct err *err)
 	}
 }
 
-static int reload_or_take_back(struct deployment *d, struct err *err)
+static int reload_or_roll_back(struct deployment *d, struct err *err)
 {
 	int rv;
 
@@ -91,8 +91,8 @@ static int reload_or_take_back(struct deployment *d, struct err *err)
 		return 0;
 	}
 	err_set(err, ERR_EXIT_FAILURE, "reload failed: %s", d->failure.text);
-	if (way_back_exists()) {
-		take_back(d, err);
+	if (rollback_is_possible()) {
+		roll_back(d, err);
 	} else {
 		remove_tree(WORK_EDIT);
 	}
@@ -103,7 +103,7 @@ int attempt_resume(struct deployment *d, struct err *err)
 {
 	const int rv = attempt_switch(d, switch_finish, err);
 
-	return rv == 0 ? reload_or_take_back(d, err) : rv;
+	return rv == 0 ? reload_or_roll_back(d, err) : rv;
 }
 
 /* ---- Staging and checking ----------------------------------------------- */
@@ -114,7 +114,7 @@ static int consult_record(const struct deployment *d, struct err *err)
 	const struct edit edit = edit_load();
 	const bool is_same = edit.contents == d->contents;
 
-	if (d->resets || edit.state == EDIT_NONE || way_back_exists()) {
+	if (d->resets || edit.state == EDIT_NONE || rollback_is_possible()) {
 		return 0;
 	}
 	if (is_same && edit_is_blamed(&edit)) {
@@ -173,7 +173,7 @@ int attempt_check(struct deployment *d, struct err *err)
 static int confirm_turn(struct deployment *d, struct err *err)
 {
 	const uint64_t checked = d->contents;
-	int rv = step_run(board_check_edits, d, d->source.mount, err);
+	int rv = step_run(reports_check_edits, d, d->source.mount, err);
 
 	if (rv == 0) {
 		rv = attempt_stage(d, err);
@@ -189,10 +189,10 @@ static int commit(struct deployment *d, struct err *err)
 	int rv = step_run(edit_begin, d, NULL, err);
 
 	if (rv == 0 && d->takes_turns) {
-		rv = step_run(board_publish_edit, d, d->source.mount, err);
+		rv = step_run(reports_publish_edit, d, d->source.mount, err);
 	}
 	if (rv == 0 && d->takes_turns) {
-		rv = step_run(board_check_edits, d, d->source.mount, err);
+		rv = step_run(reports_check_edits, d, d->source.mount, err);
 	}
 	return rv == 0 ? attempt_switch(d, switch_commit, err) : rv;
 }
@@ -213,14 +213,14 @@ int attempt_conclude(struct deployment *d, int rv, struct err *err)
 		rv = commit(d, err);
 	}
 	if (rv == 0) {
-		rv = reload_or_take_back(d, err);
-	} else if (!d->resets && reload_or_take_back(d, &reload) != 0) {
+		rv = reload_or_roll_back(d, err);
+	} else if (!d->resets && reload_or_roll_back(d, &reload) != 0) {
 		err_append(err, "; %s", reload.text);
 	}
 	edit_drop_if_finished();
 	/* Only if the node has answered. The next report repeats it. */
 	if (d->takes_turns && d->outcome.seen != 0) {
-		(void)step_run(board_publish_edit, d, d->source.mount, NULL);
+		(void)step_run(reports_publish_edit, d, d->source.mount, NULL);
 	}
 	if (turn >= 0) {
 		turn_end(turn);

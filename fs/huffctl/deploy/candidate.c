@@ -34,7 +34,7 @@ static void trim_candidate(const struct list *local)
 static void build_candidate(const struct deployment *d,
 			    const struct list *local)
 {
-	struct switching s = {.next = list_load(WORK_OFFER),
+	struct switching s = {.next = list_load(WORK_STAGED_LIST),
 			      .stage = WORK_STAGE,
 			      .saved = WORK_TRIAL "/" WORK_SAVED,
 			      .is_trial = true};
@@ -83,6 +83,6 @@ void candidate_check(void *deployment)
 	}
 	if (!passes) {
 		step_fail(ERR_EXIT_FAILURE, "rejected %" PRIu64 ": %s",
-			  d->offered, err.text);
+			  d->staged_revision, err.text);
 	}
 }

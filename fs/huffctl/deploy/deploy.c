@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "fs/huffctl/client/local.h"
-#include "fs/huffctl/deploy/board.h"
+#include "fs/huffctl/deploy/reports.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/setup/deploy_unit.h"
 #include "store/base/text.h"
@@ -184,7 +184,7 @@ int deploy_add(const struct arguments *args)
 		return give_up(d, &err);
 	}
 	if (attempt_check(d, &err) != 0 ||
-	    step_run(board_register, d, d->source.mount, &err) != 0) {
+	    step_run(reports_register, d, d->source.mount, &err) != 0) {
 		err_append(&err, "; nothing was changed");
 		return give_up(d, &err);
 	}
@@ -198,7 +198,7 @@ int deploy_add(const struct arguments *args)
 		return give_up(d, &err);
 	}
 	/* A report of the time before would pass for the result of this add. */
-	(void)step_run(board_withdraw, d, d->source.mount, NULL);
+	(void)step_run(reports_withdraw, d, d->source.mount, NULL);
 	status = conclude(d, attempt_conclude(d, 0, &err), &err);
 	if (started > 0) {
 		output_note("%s keeps it up to date.",
@@ -249,7 +249,7 @@ int deploy_remove(const struct arguments *args)
 	}
 	deploy_unit_forget(d->directory);
 	if (rv == 0) {
-		rv = step_run(board_unregister, d, d->source.mount, &err);
+		rv = step_run(reports_unregister, d, d->source.mount, &err);
 	}
 	if (has_unit || has_work) {
 		output_note("%s is no longer deployed, and keeps its files.",

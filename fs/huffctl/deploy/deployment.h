@@ -36,7 +36,7 @@
  *    path to it (place.c).
  * 9. The file `reload` exists from the switch until a reload has succeeded.
  *
- * TAKING BACK (reload.c, way_back.c, edit.h)
+ * TAKING BACK (reload.c, rollback.c, edit.h)
  *
  * 10. Before a switch commits, all that it will displace is linked into `kept`.
  *     If the reload fails, a second switch puts that back, under rules 6 to 9.
@@ -44,7 +44,7 @@
  *     boot or shutdown, and that of the previous files has succeeded. A blamed
  *     edit is not tried again until the source has other contents, or a reset.
  *
- * REPORTS (board.c, status.c)
+ * REPORTS (reports.c, status.c)
  *
  * 12. A deployment has a lasting registration in the mount, and a report that
  *     ends with its node's session or its process. Silence is therefore seen.
@@ -99,9 +99,9 @@ struct deployment {
 	bool holds; /* Staging protects its tree from pruning. */
 	int lock_fd;
 
-	bool has_changes;  /* Staging has left an offer. */
-	uint64_t offered;  /* The offer's revision. */
-	uint64_t contents; /* list_contents() of the source. */
+	bool has_changes;         /* Staging has left an offer. */
+	uint64_t staged_revision; /* The offer's revision. */
+	uint64_t contents;        /* list_contents() of the source. */
 	bool is_edit;      /* The source's contents differ from the base's. */
 	bool is_held_back; /* Rule 16 has stopped the attempt. */
 	bool may_blame;    /* The failure of the last reload; see rule 11. */
@@ -137,7 +137,7 @@ struct list stage_list_source(const struct path *source, int root);
 int stage_open_revision(const char *mount, uint64_t revision);
 
 /* Returns the base, or an empty tree if that has another origin. */
-struct list stage_load_base(const struct list *offer);
+struct list stage_load_base(const struct list *staged);
 
 /* Returns the item's path below the work directory, in a static buffer. */
 const char *stage_path(const char *stage, const struct item *it);
@@ -160,17 +160,17 @@ void switch_apply(const struct switching *s);
 /* Does the same to the directory, durably. Sets s->root and s->saved. */
 void switch_directory(const struct deployment *d, struct switching *s);
 
-/* ---- way_back.c ---- */
+/* ---- rollback.c ---- */
 
 /* Prepares the opposite of the switch to `offer`. */
-void way_back_prepare(const struct deployment *d, const struct list *offer);
+void rollback_prepare(const struct deployment *d, const struct list *staged);
 
 /* Returns whether the last switch still waits for its reload's success. */
-bool way_back_exists(void);
-void way_back_drop(void);
+bool rollback_is_possible(void);
+void rollback_discard(void);
 
 /* Ends a take-back that has begun. */
-void way_back_finish(const struct deployment *d);
+void rollback_finish(const struct deployment *d);
 
 /* ---- reload.c ---- */
 
@@ -187,7 +187,7 @@ void candidate_check(void *deployment);
 void switch_commit(void *deployment);
 void switch_finish(void *deployment); /* Also ends a take-back. */
 void reload_if_due(void *deployment);
-void way_back_commit(void *deployment);
+void rollback_commit(void *deployment);
 void notes_collect(void *deployment); /* Sets `deployed` and `notes`. */
 
 /* Prints what the offer would do to the directory. */

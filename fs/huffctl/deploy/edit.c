@@ -32,7 +32,7 @@ void edit_begin(void *deployment)
 {
 	const struct deployment *d = deployment;
 	const struct edit edit = {.contents = d->contents,
-				  .revision = d->offered,
+				  .revision = d->staged_revision,
 				  .state = EDIT_TRIED,
 				  .is_edit = d->is_edit,
 				  .was_stopped = reload_service_is_stopped(d)};
@@ -57,7 +57,7 @@ void edit_fail(const struct deployment *d)
 void edit_drop_if_finished(void)
 {
 	if (edit_load().state == EDIT_TRIED && !work_has(WORK_NEXT) &&
-	    !way_back_exists()) {
+	    !rollback_is_possible()) {
 		remove_tree(WORK_EDIT);
 	}
 }

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "fs/huffctl/client/stream.h"
-#include "fs/huffctl/deploy/board.h"
+#include "fs/huffctl/deploy/reports.h"
 #include "fs/huffctl/output.h"
 #include "store/base/thread.h"
 
@@ -82,7 +82,7 @@ static void withdraw_at_exit(struct deployment *d)
 	(void)close(alive[1]);
 	if (read(alive[0], &byte, 1) == 0 && d->source.mount[0] != '\0') {
 		(void)alarm(WITHDRAW_S);
-		(void)step_run(board_withdraw, d, d->source.mount, NULL);
+		(void)step_run(reports_withdraw, d, d->source.mount, NULL);
 	}
 	_exit(0);
 }
@@ -138,8 +138,8 @@ static void report(struct following *f)
 		return; /* An attempt follows when the node serves. */
 	}
 	f->report_fails =
-		step_run(f->has_outcome ? board_report : board_register, f->d,
-			 f->d->source.mount, &err) != 0;
+		step_run(f->has_outcome ? reports_publish : reports_register,
+			 f->d, f->d->source.mount, &err) != 0;
 	if (f->report_fails) {
 		f->report_ms = clock_ms() + UNAVAILABLE_RETRY_MS;
 	}
@@ -157,16 +157,16 @@ static void note_change(struct following *f)
 static void handle(struct following *f, const struct event *event)
 {
 	const char *source = f->d->source.relative;
-	const bool may_close_parent = event->op == EVENT_ATTRIB &&
-				      path_is_within(source, event->path);
-	const bool is_on_board =
-		event_affects(event, BOARD_DIRECTORY, strlen(BOARD_DIRECTORY));
+	const bool may_restrict_parent = event->op == EVENT_ATTRIB &&
+					 path_is_within(source, event->path);
+	const bool affects_reports = event_affects(event, DEPLOY_REPORTS_DIR,
+						   strlen(DEPLOY_REPORTS_DIR));
 
-	if (event->op == 0 || may_close_parent ||
-	    (is_on_board && f->d->is_held_back) ||
+	if (event->op == 0 || may_restrict_parent ||
+	    (affects_reports && f->d->is_held_back) ||
 	    event_affects(event, source, strlen(source))) {
 		note_change(f);
-	} else if (is_on_board) {
+	} else if (affects_reports) {
 		f->report_ms = MIN(f->report_ms, clock_ms() + QUIET_MS);
 	}
 }

@@ -31,9 +31,9 @@ struct list {
 	struct item *items; /* By path, so a parent precedes its files. */
 	size_t n;
 	size_t size;
-	uint64_t origin; /* Identifies the cluster and the source's path. */
-	int fd;          /* Of the root, after list_scan(). */
-	bool is_closed;  /* The root has less access for a parent's sake. */
+	uint64_t origin;    /* Identifies the cluster and the source's path. */
+	int fd;             /* Of the root, after list_scan(). */
+	bool is_restricted; /* The root has less access for a parent's sake. */
 };
 
 #define LIST_EACH(it, tree)                                                    \

@@ -116,11 +116,11 @@ void notes_collect(void *deployment)
 }
 
 /* Whoever edits the source through such a link changes the local file. */
-static void warn_of_links(const struct deployment *d, const struct list *offer)
+static void warn_of_links(const struct deployment *d, const struct list *staged)
 {
 	char target[PATH_MAX];
 
-	LIST_EACH (it, offer) {
+	LIST_EACH (it, staged) {
 		if (!S_ISLNK(it->mode)) {
 			continue;
 		}
@@ -135,19 +135,19 @@ static void warn_of_links(const struct deployment *d, const struct list *offer)
 
 void notes_preview(const struct deployment *d)
 {
-	static struct list offer; /* The three own memory until the exit. */
+	static struct list staged; /* The three own memory until the exit. */
 	static struct list base;
 	static struct list local;
 	size_t new_n = 0;
 
-	offer = list_load(WORK_OFFER);
-	base = stage_load_base(&offer);
+	staged = list_load(WORK_STAGED_LIST);
+	base = stage_load_base(&staged);
 	local = place_scan(d);
-	warn_of_links(d, &offer);
+	warn_of_links(d, &staged);
 	output_note("This will:");
 	LIST_EACH (it, &local) {
-		const struct item *shared = list_find(&offer, it->path);
-		const struct item *parent = list_parent(&offer, it->path);
+		const struct item *shared = list_find(&staged, it->path);
+		const struct item *parent = list_parent(&staged, it->path);
 		const char *path = it->path + 1;
 
 		if (shared != NULL && !shared->is_due) {
@@ -169,7 +169,7 @@ void notes_preview(const struct deployment *d)
 				    d->directory, path);
 		}
 	}
-	LIST_EACH (it, &offer) {
+	LIST_EACH (it, &staged) {
 		new_n += !S_ISDIR(it->mode) &&
 			 list_find(&local, it->path) == NULL;
 	}

@@ -117,7 +117,7 @@ void reload_if_due(void *deployment)
 	int rv = 0;
 
 	if (!work_has(WORK_RELOAD) || work_has(WORK_NEXT) ||
-	    work_has(WORK_BACK)) {
+	    work_has(WORK_ROLLBACK)) {
 		return;
 	}
 	is_usual = !is_booting_or_stopping();
@@ -130,10 +130,10 @@ void reload_if_due(void *deployment)
 		d->may_blame = is_usual && rv != -ETIMEDOUT;
 		step_fail(ERR_EXIT_FAILURE, "%s", err.text);
 	}
-	if (way_back_exists()) {
+	if (rollback_is_possible()) {
 		remove_tree(WORK_EDIT);
 	}
 	step_must_syscall(unlink(WORK_RELOAD), "write to", d->work);
 	work_sync(d);
-	way_back_drop();
+	rollback_discard();
 }

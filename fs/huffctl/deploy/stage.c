@@ -21,7 +21,8 @@ enum { SETTLE_MS = 1000, SETTLE_TICK_MS = 100 };
 /* ---- The listing ------------------------------------------------------- */
 
 /* Returns whether it has changed `top`. */
-static bool close_like_parents(struct item *top, int root, const char *path)
+static bool restrict_to_parent_access(struct item *top, int root,
+				      const char *path)
 {
 	const struct item given = *top;
 
@@ -93,8 +94,8 @@ struct list stage_list_source(const struct path *source, int root)
 		step_fail(ERR_EXIT_FAILURE, "%s %s", label,
 			  fd < 0 ? "is missing" : "has no files");
 	}
-	tree.is_closed =
-		close_like_parents(&tree.items[0], root, source->relative);
+	tree.is_restricted = restrict_to_parent_access(&tree.items[0], root,
+						       source->relative);
 	return tree;
 }
 
@@ -139,11 +140,11 @@ static struct list list_current(struct deployment *d)
 	return tree;
 }
 
-struct list stage_load_base(const struct list *offer)
+struct list stage_load_base(const struct list *staged)
 {
 	struct list base = list_load(WORK_BASE);
 
-	if (base.origin != offer->origin) {
+	if (base.origin != staged->origin) {
 		base.n = 0;
 	}
 	return base;
@@ -162,9 +163,9 @@ static size_t count_lost(const struct list *base, const struct list *tree)
 
 /* Only time with a quorum counts, because an election also pauses the rm. */
 static void confirm_removals(const struct deployment *d,
-			     const struct list *base, const struct list *offer)
+			     const struct list *base, const struct list *staged)
 {
-	const size_t lost_n = count_lost(base, offer);
+	const size_t lost_n = count_lost(base, staged);
 	uint64_t revision = d->outcome.seen;
 	struct list later;
 	struct err err;
@@ -199,9 +200,9 @@ static bool has_visible_files(const struct list *tree)
 
 /* Refuses the changes that only a reset may make. */
 static void guard_base(const struct deployment *d, const struct list *base,
-		       const struct list *offer, const struct list *local)
+		       const struct list *staged, const struct list *local)
 {
-	const struct item *top = offer->items;
+	const struct item *top = staged->items;
 
 	if (base->n == 0 || local->n == 0) {
 		step_fail(
@@ -211,13 +212,13 @@ static void guard_base(const struct deployment *d, const struct list *base,
 			local->n == 0 ? "is missing"
 				      : "came from another cluster or source");
 	}
-	if (has_visible_files(base) && !has_visible_files(offer)) {
+	if (has_visible_files(base) && !has_visible_files(staged)) {
 		step_fail(
 			ERR_EXIT_FAILURE,
 			"%s has no files but hidden ones; put the others back, or repeat huffctl deploy add",
 			d->source_text);
 	}
-	if (offer->is_closed &&
+	if (staged->is_restricted &&
 	    ((base->items->mode & ~top->mode & (S_IRWXG | S_IRWXO)) != 0 ||
 	     (base->items->uid != top->uid && top->uid == 0))) {
 		step_fail(
@@ -238,12 +239,12 @@ const char *stage_path(const char *stage, const struct item *it)
 }
 
 /* A link has no attributes, but its creation has changed its parent. */
-static uint64_t read_revision(const struct list *offer, const struct item *it)
+static uint64_t read_revision(const struct list *staged, const struct item *it)
 {
 	char text[sizeof("18446744073709551615")] = "";
 
 	if (!S_ISLNK(it->mode)) {
-		const int fd = path_open_below(offer->fd, it->path, O_RDONLY);
+		const int fd = path_open_below(staged->fd, it->path, O_RDONLY);
 
 		step_must_errno(fd, "read", it->path);
 		step_must_syscall(fgetxattr(fd, "user.huffleraft.rev", text,
@@ -256,7 +257,7 @@ static uint64_t read_revision(const struct list *offer, const struct item *it)
 
 /* A link into the source would make the service depend on the mount. */
 static void redirect_link(const struct deployment *d, struct item *it,
-			  const char *staged)
+			  const char *link_path)
 {
 	char relative[2 * PATH_MAX];
 	char target[PATH_MAX];
@@ -266,7 +267,7 @@ static void redirect_link(const struct deployment *d, struct item *it,
 
 	(void)snprintf(source, sizeof(source), "%s/%s", d->source.mount,
 		       d->source.relative);
-	item_read_link(AT_FDCWD, staged, target);
+	item_read_link(AT_FDCWD, link_path, target);
 	if (!path_is_within(target, source) || path_is_ambiguous(target)) {
 		return;
 	}
@@ -278,14 +279,14 @@ static void redirect_link(const struct deployment *d, struct item *it,
 	rest = target + strlen(source);
 	rest += strspn(rest, "/");
 	(void)stpcpy(end, *rest == '\0' ? "." : rest);
-	step_must_syscall(unlink(staged), "copy", it->path);
-	step_must_syscall(symlink(relative, staged), "copy", it->path);
-	item_set_attributes(it, staged);
-	it->hash = item_hash(it, AT_FDCWD, staged);
+	step_must_syscall(unlink(link_path), "copy", it->path);
+	step_must_syscall(symlink(relative, link_path), "copy", it->path);
+	item_set_attributes(it, link_path);
+	it->hash = item_hash(it, AT_FDCWD, link_path);
 }
 
 /* Puts the file into `new`, and sets its hash. */
-static void fetch(const struct deployment *d, const struct list *offer,
+static void fetch(const struct deployment *d, const struct list *staged,
 		  struct item *it)
 {
 	char path[NAME_MAX];
@@ -297,7 +298,7 @@ static void fetch(const struct deployment *d, const struct list *offer,
 	if (rename(stage_path(WORK_STAGE, it), path) == 0) {
 		it->hash = item_hash(it, AT_FDCWD, path);
 	} else {
-		it->hash = item_copy(it, offer->fd, it->path, path);
+		it->hash = item_copy(it, staged->fd, it->path, path);
 	}
 	if (S_ISLNK(it->mode)) {
 		redirect_link(d, it, path);
@@ -305,32 +306,32 @@ static void fetch(const struct deployment *d, const struct list *offer,
 }
 
 /* A file also needs those of its parents that were removed or replaced here. */
-static void make_due(const struct deployment *d, const struct list *offer,
+static void make_due(const struct deployment *d, const struct list *staged,
 		     const struct list *local, struct item *it)
 {
 	while (!it->is_due) {
 		const struct item *parent = list_parent(local, it->path);
 
 		it->is_due = true;
-		fetch(d, offer, it);
+		fetch(d, staged, it);
 		if (parent != NULL && S_ISDIR(parent->mode)) {
 			return;
 		}
-		it = list_parent(offer, it->path);
+		it = list_parent(staged, it->path);
 	}
 }
 
 void stage_fetch(void *deployment)
 {
 	struct deployment *d = deployment;
-	const struct list offer = list_current(d);
-	const struct list base = stage_load_base(&offer);
+	const struct list staged = list_current(d);
+	const struct list base = stage_load_base(&staged);
 	struct list local;
 
 	place_check(d);
 	local = place_scan(d);
 	if (!d->resets && base.origin != 0) {
-		guard_base(d, &base, &offer, &local);
+		guard_base(d, &base, &staged, &local);
 	}
 	if (!d->resets && list_digest(&base) == d->outcome.digest) {
 		d->contents = list_contents(&base);
@@ -338,8 +339,8 @@ void stage_fetch(void *deployment)
 	}
 	remove_tree(WORK_NEW);
 	step_must_syscall(mkdir(WORK_NEW, 0700), "write to", d->work);
-	d->has_changes = d->resets || offer.n != base.n;
-	LIST_EACH (it, &offer) {
+	d->has_changes = d->resets || staged.n != base.n;
+	LIST_EACH (it, &staged) {
 		const struct item *old = list_find(&base, it->path);
 
 		/* Release 0.8.0 did not redirect links. */
@@ -348,25 +349,25 @@ void stage_fetch(void *deployment)
 			it->hash = old->hash;
 			it->revision = old->revision;
 		} else {
-			fetch(d, &offer, it);
-			it->revision = read_revision(&offer, it);
+			fetch(d, &staged, it);
+			it->revision = read_revision(&staged, it);
 		}
 		d->has_changes |= !item_equals(it, old);
 		if ((d->resets || !item_equals(it, old)) &&
 		    !item_is_at(it, local.fd)) {
-			make_due(d, &offer, &local, it);
+			make_due(d, &staged, &local, it);
 		}
 	}
 	step_sync();
 	remove_tree(WORK_STAGE);
 	work_rename(d, WORK_NEW, WORK_STAGE);
-	confirm_removals(d, &base, &offer);
-	list_save(&offer, WORK_OFFER);
-	d->offered = list_revision(&offer);
-	d->contents = list_contents(&offer);
+	confirm_removals(d, &base, &staged);
+	list_save(&staged, WORK_STAGED_LIST);
+	d->staged_revision = list_revision(&staged);
+	d->contents = list_contents(&staged);
 	d->is_edit = d->contents != list_contents(&base);
 	if (!d->has_changes) {
-		work_rename(d, WORK_OFFER, WORK_BASE);
+		work_rename(d, WORK_STAGED_LIST, WORK_BASE);
 		remove_tree(WORK_STAGE);
 	}
 }

@@ -10,7 +10,7 @@
 
 #include "fs/huffctl/admin/columns.h"
 #include "fs/huffctl/client/control.h"
-#include "fs/huffctl/deploy/board.h"
+#include "fs/huffctl/deploy/reports.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/setup/deploy_unit.h"
 #include "store/base/text.h"
@@ -20,7 +20,7 @@
 enum { WAIT_MS = 12 * 1000, POLL_MS = 200 };
 
 struct survey {
-	struct board board;
+	struct reports reports;
 	uint64_t revision; /* When the command began. */
 	json_t *digests;   /* Of the sources at that revision, by path. */
 	const struct path *source; /* For digest_source(), with its result. */
@@ -30,18 +30,18 @@ struct survey {
 static void digest_source(void *survey)
 {
 	struct survey *s = survey;
-	int root = stage_open_revision(s->board.mount, s->revision);
+	int root = stage_open_revision(s->reports.mount, s->revision);
 	struct list tree;
 
 	if (root < 0) { /* The tree was pruned, or the history is off. */
-		root = control_open(s->board.mount, ".", O_RDONLY);
+		root = control_open(s->reports.mount, ".", O_RDONLY);
 	}
 	tree = stage_list_source(s->source, root);
 	s->digest = list_digest(&tree);
 }
 
 /* A source that cannot be listed has the digest 0, as in a failed attempt. */
-static bool is_current(struct survey *s, const struct board_row *row)
+static bool is_current(struct survey *s, const struct reports_row *row)
 {
 	const char *path = row->source.relative;
 
@@ -51,9 +51,10 @@ static bool is_current(struct survey *s, const struct board_row *row)
 	if (json_object_get(s->digests, path) == NULL) {
 		s->source = &row->source;
 		s->digest = 0;
-		if (step_run(digest_source, s, s->board.mount, NULL) ==
+		if (step_run(digest_source, s, s->reports.mount, NULL) ==
 		    -ESTALE) {
-			(void)step_run(digest_source, s, s->board.mount, NULL);
+			(void)step_run(digest_source, s, s->reports.mount,
+				       NULL);
 		}
 		(void)json_object_set_new(s->digests, path,
 					  json_integer((json_int_t)s->digest));
@@ -62,7 +63,7 @@ static bool is_current(struct survey *s, const struct board_row *row)
 	       (uint64_t)json_integer_value(json_object_get(s->digests, path));
 }
 
-static const char *judge(struct survey *s, const struct board_row *row)
+static const char *judge(struct survey *s, const struct reports_row *row)
 {
 	if (!row->member->online) {
 		return "unknown: the member is offline";
@@ -78,31 +79,31 @@ static const char *judge(struct survey *s, const struct board_row *row)
 
 static int compare_rows(const void *left, const void *right)
 {
-	const struct board_row *a = left;
-	const struct board_row *b = right;
+	const struct reports_row *a = left;
+	const struct reports_row *b = right;
 	const int order = strcmp(a->directory, b->directory);
 
 	return order != 0 ? order : (int)(a->member - b->member);
 }
 
 /* Finds or adds this machine's row. Returns NULL if there is no room. */
-static struct board_row *own_row(struct board *b, const char *directory)
+static struct reports_row *own_row(struct reports *r, const char *directory)
 {
-	struct board_row *row = b->rows;
+	struct reports_row *row = r->rows;
 
-	for (; row < b->rows + b->n; row++) {
+	for (; row < r->rows + r->n; row++) {
 		if (row->member->is_self &&
 		    strcmp(row->directory, directory) == 0) {
 			return row;
 		}
 	}
-	if (b->n == BOARD_ROWS_MAX) {
+	if (r->n == REPORTS_ROWS_MAX) {
 		return NULL;
 	}
-	*row = (struct board_row){0};
+	*row = (struct reports_row){0};
 	(void)text_escape(row->directory, PATH_MAX, directory,
 			  strlen(directory), TEXT_MESSAGE);
-	b->n += report_find(&b->node, b->node.id, &row->member) == 0;
+	r->n += report_find(&r->node, r->node.id, &row->member) == 0;
 	return row;
 }
 
@@ -110,27 +111,27 @@ static struct board_row *own_row(struct board *b, const char *directory)
  * Adds what only this machine knows: the local edits of the last minute, and a
  * stopped deployment whose registration was deleted.
  */
-static void add_local(const struct deploy_unit *unit, void *board)
+static void add_local(const struct deploy_unit *unit, void *reports)
 {
 	struct deployment *d = step_share(sizeof(*d));
-	struct board *b = board;
-	struct board_row *row = own_row(b, unit->directory);
+	struct reports *r = reports;
+	struct reports_row *row = own_row(r, unit->directory);
 
 	place_find(d, unit->directory);
 	d->service = unit->service;
-	(void)snprintf(d->source.mount, PATH_MAX, "%s", b->mount);
+	(void)snprintf(d->source.mount, PATH_MAX, "%s", r->mount);
 	if (row != NULL && step_run(notes_collect, d, NULL, NULL) == 0) {
 		memcpy(row->outcome.notes, d->outcome.notes, NOTES_MAX);
 	}
 }
 
-static void add_all_local(struct board *b)
+static void add_all_local(struct reports *r)
 {
-	struct board_row *row = NULL;
+	struct reports_row *row = NULL;
 	struct err err;
 
-	if (deploy_unit_each(b->mount, add_local, b, &err) != 0) {
-		row = own_row(b, "?");
+	if (deploy_unit_each(r->mount, add_local, r, &err) != 0) {
+		row = own_row(r, "?");
 	}
 	if (row != NULL) {
 		row->has_report = true;
@@ -150,25 +151,25 @@ static struct survey *gather(const char *mount, uint64_t wait_ms, bool extends,
 	uint64_t deadline_ms = clock_ms() + wait_ms;
 	size_t fewest_n = SIZE_MAX;
 	struct survey *s = step_share(sizeof(*s));
-	struct board *b = &s->board;
+	struct reports *r = &s->reports;
 
-	b->mount = mount;
+	r->mount = mount;
 	s->revision = (uint64_t)revision;
 	s->digests = json_object();
-	while (revision >= 0 && step_run(board_read, b, mount, err) == 0) {
+	while (revision >= 0 && step_run(reports_read, r, mount, err) == 0) {
 		const bool is_late = clock_ms() >= deadline_ms;
 		size_t awaited_n = 0;
 
-		for (size_t i = 0; i < b->n; i++) {
-			awaited_n += b->rows[i].member->online &&
-				     !is_current(s, &b->rows[i]);
+		for (size_t i = 0; i < r->n; i++) {
+			awaited_n += r->rows[i].member->online &&
+				     !is_current(s, &r->rows[i]);
 		}
 		if (extends && awaited_n > 0 && awaited_n < fewest_n) {
 			fewest_n = awaited_n;
 			deadline_ms = clock_ms() + wait_ms;
 		} else if (awaited_n == 0 || is_late) {
-			add_all_local(b);
-			qsort(b->rows, b->n, sizeof(b->rows[0]), compare_rows);
+			add_all_local(r);
+			qsort(r->rows, r->n, sizeof(r->rows[0]), compare_rows);
 			return s;
 		}
 		(void)poll(NULL, 0, POLL_MS);
@@ -177,7 +178,7 @@ static struct survey *gather(const char *mount, uint64_t wait_ms, bool extends,
 	return NULL;
 }
 
-static void print_notes(struct board_row *row)
+static void print_notes(struct reports_row *row)
 {
 	for (char *rest = row->outcome.notes; rest != NULL && *rest != '\0';) {
 		const char *line = strsep(&rest, "\n");
@@ -199,7 +200,7 @@ int deploy_status(const struct arguments *args)
 	uint64_t wait_ms = WAIT_MS;
 	bool is_ok = true;
 	struct survey *s;
-	struct board *b;
+	struct reports *r;
 	struct err err;
 	json_t *table;
 
@@ -210,9 +211,9 @@ int deploy_status(const struct arguments *args)
 	if (s == NULL) {
 		return output_error(&err);
 	}
-	b = &s->board;
+	r = &s->reports;
 	table = json_array();
-	for (struct board_row *row = b->rows; row < b->rows + b->n; row++) {
+	for (struct reports_row *row = r->rows; row < r->rows + r->n; row++) {
 		const uint64_t revision = row->outcome.deployed;
 
 		is_ok &= strcmp(judge(s, row), "ok") == 0;
@@ -225,13 +226,13 @@ int deploy_status(const struct arguments *args)
 					  : json_sprintf("%" PRIu64, revision),
 				  judge(s, row)));
 	}
-	if (b->n == 0) {
+	if (r->n == 0) {
 		output_note("No member has a deployment.");
 	} else {
 		columns_print(&(struct page){stdout, false}, columns, table);
 	}
-	for (size_t i = 0; i < b->n; i++) {
-		print_notes(&b->rows[i]);
+	for (size_t i = 0; i < r->n; i++) {
+		print_notes(&r->rows[i]);
 	}
 	json_decref(table);
 	json_decref(s->digests);
@@ -247,7 +248,7 @@ bool deploy_diagnose(const char *mount, const struct report *node,
 
 	/* Without deployments, doctor must not wait for the cluster. */
 	if (mount == NULL || node == NULL || !node->has_quorum ||
-	    control_text(mount, ".stale/" BOARD_DIRECTORY, unused, NULL) ==
+	    control_text(mount, ".stale/" DEPLOY_REPORTS_DIR, unused, NULL) ==
 		    -ENOENT) {
 		return false;
 	}
@@ -263,8 +264,8 @@ bool deploy_diagnose(const char *mount, const struct report *node,
 		(void)snprintf(out->text, sizeof(out->text), "%s", err.text);
 		return true;
 	}
-	for (size_t i = 0; i < s->board.n && out->text[0] == '\0'; i++) {
-		const struct board_row *row = &s->board.rows[i];
+	for (size_t i = 0; i < s->reports.n && out->text[0] == '\0'; i++) {
+		const struct reports_row *row = &s->reports.rows[i];
 
 		if (strcmp(judge(s, row), "ok") != 0) {
 			(void)snprintf(out->text, sizeof(out->text),
@@ -279,5 +280,5 @@ bool deploy_diagnose(const char *mount, const struct report *node,
 			""};
 	}
 	json_decref(s->digests);
-	return s->board.n > 0;
+	return s->reports.n > 0;
 }

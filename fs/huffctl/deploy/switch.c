@@ -116,7 +116,7 @@ static void make_newer(const struct switching *s, const struct item *it,
 
 static void put(const struct switching *s, const struct item *it)
 {
-	const char *staged = stage_path(s->stage, it);
+	const char *from = stage_path(s->stage, it);
 	const char *name;
 	const int parent = item_open_parent(s->root, it->path, &name);
 	mode_t mode;
@@ -142,10 +142,10 @@ static void put(const struct switching *s, const struct item *it)
 		save_if_local(s, it->path, parent, name, !S_ISDIR(it->mode));
 	}
 	if (s->is_trial) {
-		item_copy(it, AT_FDCWD, staged, WORK_TRIAL "/file");
-		staged = WORK_TRIAL "/file";
+		item_copy(it, AT_FDCWD, from, WORK_TRIAL "/file");
+		from = WORK_TRIAL "/file";
 	}
-	step_must_syscall(renameat(AT_FDCWD, staged, parent, name), "replace",
+	step_must_syscall(renameat(AT_FDCWD, from, parent, name), "replace",
 			  it->path);
 	(void)close(parent);
 }
@@ -183,7 +183,7 @@ void switch_finish(void *deployment)
 	struct switching s = {.next = list_load(WORK_NEXT),
 			      .stage = WORK_STAGE};
 
-	way_back_finish(d);
+	rollback_finish(d);
 	if (s.next.n > 0) {
 		s.base = stage_load_base(&s.next);
 		if (truncate(WORK_RESERVE, 0) == 0 || errno != ENOENT) {
@@ -194,23 +194,23 @@ void switch_finish(void *deployment)
 		work_sync(d);
 		remove_tree(WORK_STAGE);
 	}
-	if (!way_back_exists()) {
-		way_back_drop();
+	if (!rollback_is_possible()) {
+		rollback_discard();
 	}
 }
 
 void switch_commit(void *deployment)
 {
 	const struct deployment *d = deployment;
-	const struct list offer = list_load(WORK_OFFER);
+	const struct list staged = list_load(WORK_STAGED_LIST);
 
-	if (!offer.items[0].is_due && access(d->directory, F_OK) != 0) {
+	if (!staged.items[0].is_due && access(d->directory, F_OK) != 0) {
 		step_fail(ERR_EXIT_FAILURE, "%s is missing since the check",
 			  d->directory);
 	}
-	way_back_prepare(d, &offer);
-	work_reserve(d, WORK_RESERVE, &offer);
-	work_rename(d, WORK_OFFER, WORK_NEXT);
+	rollback_prepare(d, &staged);
+	work_reserve(d, WORK_RESERVE, &staged);
+	work_rename(d, WORK_STAGED_LIST, WORK_NEXT);
 	work_sync(d);
 	switch_finish(deployment);
 }

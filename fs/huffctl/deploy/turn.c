@@ -13,7 +13,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "fs/huffctl/deploy/board.h"
+#include "fs/huffctl/deploy/reports.h"
 
 /* A turn has up to two reloads, and this much besides. */
 enum { TURN_EXTRA_MS = 30 * 1000 };
@@ -27,7 +27,7 @@ static _Noreturn void hold(const struct deployment *d, int channel)
 	(void)prctl(PR_SET_PDEATHSIG, SIGKILL);
 	(void)dup2(channel, STDIN_FILENO);
 	closefrom(STDOUT_FILENO);
-	fd = path_open(d->source.mount, board_lock_path(d), O_RDWR);
+	fd = path_open(d->source.mount, reports_lock_path(d), O_RDWR);
 	error = fd < 0 ? -fd : flock(fd, LOCK_EX) == 0 ? 0 : errno;
 	if (send(STDIN_FILENO, &error, sizeof(error), MSG_NOSIGNAL) > 0) {
 		(void)recv(STDIN_FILENO, &error, sizeof(error), 0);
@@ -38,7 +38,7 @@ static _Noreturn void hold(const struct deployment *d, int channel)
 int turn_take(struct deployment *d, struct err *err)
 {
 	const uint64_t wait_ms = 2 * d->timeout_ms + TURN_EXTRA_MS;
-	const int rv = step_run(board_create_lock, d, d->source.mount, err);
+	const int rv = step_run(reports_create_lock, d, d->source.mount, err);
 	struct pollfd answer = {.events = POLLIN};
 	int error = ECANCELED;
 	int ends[2];
@@ -67,7 +67,7 @@ int turn_take(struct deployment *d, struct err *err)
 		(void)close(ends[0]);
 		return FAIL_WITH(-error, err, ERR_EXIT_UNAVAILABLE,
 				 "cannot lock %s/%s: %s", d->source.mount,
-				 board_lock_path(d), strerror(error));
+				 reports_lock_path(d), strerror(error));
 	}
 	return ends[0];
 }

@@ -54,9 +54,9 @@ void remove_tree(const char *path)
 bool work_erase(const struct deployment *d)
 {
 	static const char *const names[] = {
-		WORK_OFFER,  WORK_BASE,      WORK_BEFORE, WORK_NEW,
-		WORK_STAGE,  WORK_CANDIDATE, WORK_TRIAL,  WORK_RESERVE,
-		WORK_RELOAD, WORK_KEPT,      WORK_EDIT,   WORK_LOCK};
+		WORK_STAGED_LIST, WORK_BASE,      WORK_BEFORE, WORK_NEW,
+		WORK_STAGE,       WORK_CANDIDATE, WORK_TRIAL,  WORK_RESERVE,
+		WORK_RELOAD,      WORK_KEPT,      WORK_EDIT,   WORK_LOCK};
 	char temporary[NAME_MAX];
 
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {

@@ -16,22 +16,22 @@
 
 #include <stdbool.h>
 
-#define WORK_OFFER     "offer"
-#define WORK_NEXT      "next"
-#define WORK_BASE      "base"
-#define WORK_BEFORE    "before"
-#define WORK_BACK      "back"
+#define WORK_STAGED_LIST "offer"
+#define WORK_NEXT        "next"
+#define WORK_BASE        "base"
+#define WORK_BEFORE      "before"
+#define WORK_ROLLBACK    "back"
 
-#define WORK_NEW       "new"       /* The stage, until it is synced. */
-#define WORK_STAGE     "stage"     /* The offer's new files. */
-#define WORK_CANDIDATE "candidate" /* The tree that the check sees. */
-#define WORK_TRIAL     "trial"     /* Temporary files for the candidate. */
-#define WORK_RESERVE   "reserve"   /* Space for the switch; becomes `reload`. */
-#define WORK_RELOAD    "reload"    /* Exists until a reload has succeeded. */
-#define WORK_SAVED     "saved" /* Local files that a switch has displaced. */
-#define WORK_KEPT      "kept"  /* The files of `before`; see way_back.c. */
-#define WORK_EDIT      "edit"  /* See edit.h. */
-#define WORK_LOCK      "lock"
+#define WORK_NEW         "new"       /* The stage, until it is synced. */
+#define WORK_STAGE       "stage"     /* The offer's new files. */
+#define WORK_CANDIDATE   "candidate" /* The tree that the check sees. */
+#define WORK_TRIAL       "trial"     /* Temporary files for the candidate. */
+#define WORK_RESERVE     "reserve"   /* Reserved space; becomes `reload`. */
+#define WORK_RELOAD      "reload"    /* Exists until a reload succeeds. */
+#define WORK_SAVED       "saved" /* Local files that a switch has displaced. */
+#define WORK_KEPT        "kept"  /* The files of `before`; see rollback.c. */
+#define WORK_EDIT        "edit"  /* See edit.h. */
+#define WORK_LOCK        "lock"
 
 /* The work directory of /etc/nginx is /etc/.nginx.deploy. */
 #define WORK_SUFFIX ".deploy"

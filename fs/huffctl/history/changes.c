@@ -36,7 +36,7 @@ static bool is_selected(const struct changes *changes, enum event_op op,
 		.op = op, .path = path, .path_len = strlen(path)};
 	const size_t len = strlen(changes->path);
 
-	if (path_is_within(path, BOARD_DIRECTORY) &&
+	if (path_is_within(path, DEPLOY_REPORTS_DIR) &&
 	    strcmp(changes->path, ".") == 0) {
 		return false;
 	}

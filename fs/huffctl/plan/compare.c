@@ -20,9 +20,9 @@ static bool begins_with(const char *text, const char *prefix)
 	return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
-static bool is_deploy_board(const struct planner *p, const char *path)
+static bool is_in_deploy_reports(const struct planner *p, const char *path)
 {
-	return path_is_within(path, BOARD_DIRECTORY) &&
+	return path_is_within(path, DEPLOY_REPORTS_DIR) &&
 	       strcmp(p->args->path, ".") == 0;
 }
 
@@ -79,7 +79,7 @@ static int find_old(struct planner *p, struct source_name *name)
 				   "its parent in the archive is no directory");
 	}
 	if (begins_with(name->path, p->holding_path) ||
-	    is_deploy_board(p, name->path)) {
+	    is_in_deploy_reports(p, name->path)) {
 		HASH_DEL(p->source.names, name);
 		return 0;
 	}
@@ -401,7 +401,7 @@ static int visit(struct planner *p, char path[PATH_MAX], const char *entry,
 {
 	const bool is_internal =
 		path[0] == '\0' && (reserved_in_root(entry, strlen(entry)) ||
-				    is_deploy_board(p, entry) ||
+				    is_in_deploy_reports(p, entry) ||
 				    strcmp(entry, p->holding_path) == 0);
 	int rv;
 

@@ -11,8 +11,9 @@
 
 #include "fs/huffctl/deploy/edit.h"
 
-#define KEPT_BASE    WORK_KEPT "/" WORK_BASE  /* The base before the switch. */
-#define KEPT_OFFER   WORK_KEPT "/" WORK_OFFER /* The base after it. */
+/* The bases before and after the switch, and the space for a rollback. */
+#define KEPT_BASE    WORK_KEPT "/" WORK_BASE
+#define KEPT_STAGED  WORK_KEPT "/" WORK_STAGED_LIST
 #define KEPT_RESERVE WORK_KEPT "/" WORK_RESERVE
 
 static bool is_same_file(const char *a, const char *b)
@@ -25,17 +26,17 @@ static bool is_same_file(const char *a, const char *b)
 }
 
 /* A file that takes the place of a directory displaces its local files too. */
-static bool is_displaced(const char *path, const struct list *offer,
+static bool is_displaced(const char *path, const struct list *staged,
 			 const struct list *base, const struct list *local)
 {
-	const struct item *next = list_find(offer, path);
+	const struct item *next = list_find(staged, path);
 
 	if (next != NULL || list_find(base, path) != NULL) {
 		return next == NULL || next->is_due;
 	}
 	while (next == NULL) {
 		path = list_parent(local, path)->path;
-		next = list_find(offer, path);
+		next = list_find(staged, path);
 	}
 	return next->is_due && !S_ISDIR(next->mode);
 }
@@ -61,20 +62,20 @@ static void keep(const struct item *it, int root)
 	(void)close(parent);
 }
 
-void way_back_prepare(const struct deployment *d, const struct list *offer)
+void rollback_prepare(const struct deployment *d, const struct list *staged)
 {
-	const struct list base = stage_load_base(offer);
+	const struct list base = stage_load_base(staged);
 	const struct list local = place_scan(d);
 	struct list before = {0};
 
-	way_back_drop();
+	rollback_discard();
 	step_must_syscall(mkdir(WORK_KEPT, 0700), "write to", d->work);
 	LIST_EACH (it, &local) {
-		it->is_due = is_displaced(it->path, offer, &base, &local);
+		it->is_due = is_displaced(it->path, staged, &base, &local);
 		if (it->is_due) {
 			keep(it, local.fd);
 		}
-		if (it->is_due || list_find(offer, it->path) != NULL) {
+		if (it->is_due || list_find(staged, it->path) != NULL) {
 			list_append(&before, *it, it->path);
 		}
 	}
@@ -84,33 +85,34 @@ void way_back_prepare(const struct deployment *d, const struct list *offer)
 		step_must_syscall(link(WORK_BASE, KEPT_BASE), "write to",
 				  d->work);
 	}
-	step_must_syscall(link(WORK_OFFER, KEPT_OFFER), "write to", d->work);
+	step_must_syscall(link(WORK_STAGED_LIST, KEPT_STAGED), "write to",
+			  d->work);
 	work_reserve(d, KEPT_RESERVE, &before);
 	step_sync();
 	list_save(&before, WORK_BEFORE);
 }
 
-bool way_back_exists(void)
+bool rollback_is_possible(void)
 {
 	return work_has(WORK_BEFORE) && work_has(WORK_RELOAD) &&
-	       is_same_file(KEPT_OFFER, WORK_BASE);
+	       is_same_file(KEPT_STAGED, WORK_BASE);
 }
 
-void way_back_drop(void)
+void rollback_discard(void)
 {
 	remove_tree(WORK_BEFORE);
 	remove_tree(WORK_KEPT);
 }
 
-void way_back_commit(void *deployment)
+void rollback_commit(void *deployment)
 {
 	const struct deployment *d = deployment;
 
 	(void)truncate(KEPT_RESERVE, 0);
 	edit_fail(d);
-	work_rename(d, WORK_BEFORE, WORK_BACK);
+	work_rename(d, WORK_BEFORE, WORK_ROLLBACK);
 	work_sync(d);
-	way_back_finish(d);
+	rollback_finish(d);
 }
 
 /* A file that is back needs no copy. Each retry would otherwise add one. */
@@ -135,16 +137,16 @@ static void drop_saved_links(const struct deployment *d)
 	}
 }
 
-void way_back_finish(const struct deployment *d)
+void rollback_finish(const struct deployment *d)
 {
-	struct switching s = {.next = list_load(WORK_BACK),
+	struct switching s = {.next = list_load(WORK_ROLLBACK),
 			      .stage = WORK_KEPT,
 			      .renews_times = true};
 
 	if (s.next.n == 0) {
 		return;
 	}
-	s.base = list_load(KEPT_OFFER);
+	s.base = list_load(KEPT_STAGED);
 	switch_directory(d, &s);
 	drop_saved_links(d);
 	remove_tree(WORK_BASE);
@@ -153,7 +155,7 @@ void way_back_finish(const struct deployment *d)
 				  d->work);
 	}
 	work_sync(d);
-	step_must_syscall(unlink(WORK_BACK), "write to", d->work);
+	step_must_syscall(unlink(WORK_ROLLBACK), "write to", d->work);
 	work_sync(d);
-	way_back_drop();
+	rollback_discard();
 }

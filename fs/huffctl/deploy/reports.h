@@ -16,9 +16,9 @@
 #include "fs/huffctl/client/report.h"
 #include "fs/huffctl/deploy/deployment.h"
 
-enum { BOARD_ROWS_MAX = 1024 };
+enum { REPORTS_ROWS_MAX = 1024 };
 
-struct board_row {
+struct reports_row {
 	const struct report_member *member;
 	char directory[PATH_MAX]; /* Safe for a terminal. */
 	struct path source;
@@ -26,26 +26,26 @@ struct board_row {
 	struct outcome outcome;
 };
 
-struct board {
+struct reports {
 	const char *mount;
 	struct report node;
 	size_t n;
-	struct board_row rows[BOARD_ROWS_MAX];
+	struct reports_row rows[REPORTS_ROWS_MAX];
 };
 
 /* Steps in the mount. They write only what differs. */
-void board_register(void *deployment);
-void board_publish_edit(void *deployment); /* Or removes it, without one. */
-void board_report(void *deployment);       /* Also does the two above. */
-void board_withdraw(void *deployment);     /* Removes the report. */
-void board_unregister(void *deployment);   /* Removes all three files. */
-void board_create_lock(void *deployment);
+void reports_register(void *deployment);
+void reports_publish_edit(void *deployment); /* Or removes it, without one. */
+void reports_publish(void *deployment);      /* Also does the two above. */
+void reports_withdraw(void *deployment);     /* Removes the report. */
+void reports_unregister(void *deployment);   /* Removes all three files. */
+void reports_create_lock(void *deployment);
 
 /* A step that fails if another deployment has published d->contents. */
-void board_check_edits(void *deployment);
+void reports_check_edits(void *deployment);
 
 /* Returns the lock's path below the mount, in a static buffer. */
-const char *board_lock_path(const struct deployment *d);
+const char *reports_lock_path(const struct deployment *d);
 
-/* A step that reads the rows of the current members from board->mount. */
-void board_read(void *board);
+/* A step that reads the rows of the current members from reports->mount. */
+void reports_read(void *reports);

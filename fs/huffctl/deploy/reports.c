@@ -1,5 +1,5 @@
-/* Writes and reads registrations and reports; see board.h. */
-#include "fs/huffctl/deploy/board.h"
+/* Writes and reads registrations and reports; see reports.h. */
+#include "fs/huffctl/deploy/reports.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -21,20 +21,20 @@
 #define EDIT_FORMAT   "{s:s, s:I, s:b}"
 
 /* Returns the directory or -ENOENT, and reads the node's own report. */
-static int open_board(const char *mount, bool creates, struct report *node)
+static int open_reports(const char *mount, bool creates, struct report *node)
 {
-	char path[PATH_MAX + sizeof(BOARD_DIRECTORY)];
+	char path[PATH_MAX + sizeof(DEPLOY_REPORTS_DIR)];
 	struct err err;
 	struct stat st;
 	int fd;
 
 	step_must(control_catch_up(mount, &err), &err);
 	step_must(control_report(mount, node, NULL, &err), &err);
-	(void)snprintf(path, sizeof(path), "%s/" BOARD_DIRECTORY, mount);
+	(void)snprintf(path, sizeof(path), "%s/" DEPLOY_REPORTS_DIR, mount);
 	if (creates && mkdir(path, 0700) != 0 && errno != EEXIST) {
 		step_must_syscall(-1, "create", path);
 	}
-	fd = control_open(mount, BOARD_DIRECTORY, O_PATH);
+	fd = control_open(mount, DEPLOY_REPORTS_DIR, O_PATH);
 	if (fd == -ENOENT && !creates) {
 		return fd;
 	}
@@ -53,10 +53,10 @@ static int open_board(const char *mount, bool creates, struct report *node)
 }
 
 /* Returns NULL if the file is missing or invalid, as a restored report is. */
-static json_t *load(int board, const char *name)
+static json_t *load(int dir, const char *name)
 {
 	static char text[REPORT_FILE_MAX];
-	const int fd = path_open_below(board, name, O_RDONLY | O_NONBLOCK);
+	const int fd = path_open_below(dir, name, O_RDONLY | O_NONBLOCK);
 	struct stat st;
 	ssize_t n = 0;
 
@@ -79,8 +79,8 @@ static json_t *load(int board, const char *name)
 static void name_own_file(const struct deployment *d, const struct report *node,
 			  const char *suffix, char path[NAME_MAX])
 {
-	(void)snprintf(path, NAME_MAX, BOARD_DIRECTORY "/%s-%016" PRIx64 "%s",
-		       node->id,
+	(void)snprintf(path, NAME_MAX,
+		       DEPLOY_REPORTS_DIR "/%s-%016" PRIx64 "%s", node->id,
 		       XXH3_64bits(d->directory, strlen(d->directory)), suffix);
 }
 
@@ -104,22 +104,22 @@ static void store(const struct deployment *d, const char *suffix,
 		  const json_t *value)
 {
 	static struct report node;
-	const int board = open_board(d->source.mount, value != NULL, &node);
+	const int dir = open_reports(d->source.mount, value != NULL, &node);
 	struct control_change change = {
 		.action = CONTROL_WRITE, .file = ".txn", .subject = ".txn"};
 	char path[NAME_MAX];
-	const char *name = path + sizeof(BOARD_DIRECTORY);
+	const char *name = path + sizeof(DEPLOY_REPORTS_DIR);
 	struct err err;
 
 	name_own_file(d, &node, suffix, path);
 	if (value == NULL) {
-		if (board >= 0 && unlinkat(board, name, 0) != 0 &&
+		if (dir >= 0 && unlinkat(dir, name, 0) != 0 &&
 		    errno != ENOENT) {
 			step_must_syscall(-1, "remove", path);
 		}
 		return;
 	}
-	if (json_equal(load(board, name), value)) {
+	if (json_equal(load(dir, name), value)) {
 		return;
 	}
 	change.argument = json_dumps(
@@ -132,12 +132,12 @@ static void store(const struct deployment *d, const char *suffix,
 	CHECK(change.argument != NULL);
 	if (control_apply(d->source.mount, &change, &err) != 0) {
 		step_fail(err.exit_status,
-			  "cannot write to %s/" BOARD_DIRECTORY ": %s",
+			  "cannot write to %s/" DEPLOY_REPORTS_DIR ": %s",
 			  d->source.mount, err.text);
 	}
 }
 
-void board_register(void *deployment)
+void reports_register(void *deployment)
 {
 	struct deployment *d = deployment;
 	const json_t *value = json_pack("{s:s, s:s}", "directory", d->directory,
@@ -148,7 +148,7 @@ void board_register(void *deployment)
 	store(d, "", value);
 }
 
-void board_publish_edit(void *deployment)
+void reports_publish_edit(void *deployment)
 {
 	const struct deployment *d = deployment;
 	const struct edit edit = edit_load();
@@ -161,13 +161,13 @@ void board_publish_edit(void *deployment)
 				  "blamed", edit_is_blamed(&edit)));
 }
 
-void board_report(void *deployment)
+void reports_publish(void *deployment)
 {
 	struct deployment *d = deployment;
 	const struct outcome *o = &d->outcome;
 
-	board_register(d);
-	board_publish_edit(d);
+	reports_register(d);
+	reports_publish_edit(d);
 	store(d, REPORT_SUFFIX,
 	      json_pack(REPORT_FORMAT, "deployed", (json_int_t)o->deployed,
 			"seen", (json_int_t)o->seen, "digest",
@@ -175,47 +175,48 @@ void board_report(void *deployment)
 			o->notes));
 }
 
-void board_withdraw(void *deployment)
+void reports_withdraw(void *deployment)
 {
 	store(deployment, REPORT_SUFFIX, NULL);
 }
 
-void board_unregister(void *deployment)
+void reports_unregister(void *deployment)
 {
-	board_withdraw(deployment);
+	reports_withdraw(deployment);
 	store(deployment, EDIT_SUFFIX, NULL);
 	store(deployment, "", NULL);
 }
 
-const char *board_lock_path(const struct deployment *d)
+const char *reports_lock_path(const struct deployment *d)
 {
 	static char path[NAME_MAX];
 	const char *source = d->source.relative;
 
 	(void)snprintf(path, sizeof(path),
-		       BOARD_DIRECTORY "/%016" PRIx64 ".lock",
+		       DEPLOY_REPORTS_DIR "/%016" PRIx64 ".lock",
 		       XXH3_64bits(source, strlen(source)));
 	return path;
 }
 
-void board_create_lock(void *deployment)
+void reports_create_lock(void *deployment)
 {
 	const struct deployment *d = deployment;
-	const char *path = board_lock_path(d);
+	const char *path = reports_lock_path(d);
 	static struct report node;
 
-	step_must_syscall(openat(open_board(d->source.mount, true, &node),
-				 path + sizeof(BOARD_DIRECTORY),
+	step_must_syscall(openat(open_reports(d->source.mount, true, &node),
+				 path + sizeof(DEPLOY_REPORTS_DIR),
 				 O_RDWR | O_CREAT | O_NOFOLLOW, 0600),
 			  "create", path);
 }
 
-void board_check_edits(void *deployment)
+void reports_check_edits(void *deployment)
 {
 	struct deployment *d = deployment;
 	static struct report node;
-	const struct list files = list_scan(
-		open_board(d->source.mount, false, &node), BOARD_DIRECTORY);
+	const struct list files =
+		list_scan(open_reports(d->source.mount, false, &node),
+			  DEPLOY_REPORTS_DIR);
 	char own[NAME_MAX];
 
 	name_own_file(d, &node, EDIT_SUFFIX, own);
@@ -237,8 +238,8 @@ void board_check_edits(void *deployment)
 		if (d->is_held_back) {
 			step_fail(
 				ERR_EXIT_FAILURE,
-				"held back %" PRIu64 ": %s %s", d->offered,
-				report_label(member),
+				"held back %" PRIu64 ": %s %s",
+				d->staged_revision, report_label(member),
 				is_blamed
 					? "has taken this edit back"
 					: "has not finished trying this edit");
@@ -247,7 +248,7 @@ void board_check_edits(void *deployment)
 }
 
 /* A damaged registration gives a row without a report. */
-static void read_row(int board, const char *name, struct board_row *row)
+static void read_row(int dir, const char *name, struct reports_row *row)
 {
 	struct outcome *o = &row->outcome;
 	char report[PATH_MAX];
@@ -258,9 +259,9 @@ static void read_row(int board, const char *name, struct board_row *row)
 
 	(void)snprintf(report, sizeof(report), "%s" REPORT_SUFFIX, name);
 	row->has_report =
-		json_unpack(load(board, name), "{s:s, s:s}", "directory",
+		json_unpack(load(dir, name), "{s:s, s:s}", "directory",
 			    &directory, "source", &source) == 0 &&
-		json_unpack(load(board, report), REPORT_FORMAT, "deployed",
+		json_unpack(load(dir, report), REPORT_FORMAT, "deployed",
 			    &o->deployed, "seen", &o->seen, "digest",
 			    &o->digest, "problem", &problem, "notes",
 			    &notes) == 0;
@@ -272,24 +273,24 @@ static void read_row(int board, const char *name, struct board_row *row)
 	(void)snprintf(row->source.relative, PATH_MAX, "%s", source);
 }
 
-void board_read(void *board)
+void reports_read(void *reports)
 {
-	struct board *b = board;
+	struct reports *r = reports;
 	const struct list files = list_scan(
-		open_board(b->mount, false, &b->node), BOARD_DIRECTORY);
+		open_reports(r->mount, false, &r->node), DEPLOY_REPORTS_DIR);
 
-	b->n = 0;
+	r->n = 0;
 	LIST_EACH (it, &files) {
-		const struct report_member *member = owner_of(it, &b->node, "");
+		const struct report_member *member = owner_of(it, &r->node, "");
 
 		if (member == NULL) {
 			continue;
 		}
-		step_must_errno(b->n == BOARD_ROWS_MAX ? -E2BIG : 0, "list",
+		step_must_errno(r->n == REPORTS_ROWS_MAX ? -E2BIG : 0, "list",
 				"the deployments");
-		b->rows[b->n] = (struct board_row){.member = member};
-		(void)snprintf(b->rows[b->n].source.mount, PATH_MAX, "%s",
-			       b->mount);
-		read_row(files.fd, it->path, &b->rows[b->n++]);
+		r->rows[r->n] = (struct reports_row){.member = member};
+		(void)snprintf(r->rows[r->n].source.mount, PATH_MAX, "%s",
+			       r->mount);
+		read_row(files.fd, it->path, &r->rows[r->n++]);
 	}
 }

@@ -109,12 +109,12 @@ int attempt_resume(struct deployment *d, struct err *err)
 /* ---- Staging and checking ----------------------------------------------- */
 
 /* Applies rule 11 to the staged source. */
-static int consult_record(const struct deployment *d, struct err *err)
+static int check_edit_record(const struct deployment *d, struct err *err)
 {
 	const struct edit edit = edit_load();
 	const bool is_same = edit.contents == d->contents;
 
-	if (d->resets || edit.state == EDIT_NONE || rollback_is_possible()) {
+	if (d->is_reset || edit.state == EDIT_NONE || rollback_is_possible()) {
 		return 0;
 	}
 	if (is_same && edit_is_blamed(&edit)) {
@@ -145,12 +145,12 @@ int attempt_stage(struct deployment *d, struct err *err)
 		rv = step_run(stage_fetch, d, d->source.mount, err);
 	}
 	if (rv == -ESTALE) { /* Only now, because a hold writes to the disk. */
-		d->holds = true;
+		d->holds_revision = true;
 		rv = step_run(stage_fetch, d, d->source.mount, err);
-		d->holds = false;
+		d->holds_revision = false;
 	}
 	remove_tree(WORK_NEW);
-	return rv == 0 ? consult_record(d, err) : rv;
+	return rv == 0 ? check_edit_record(d, err) : rv;
 }
 
 int attempt_check(struct deployment *d, struct err *err)
@@ -202,7 +202,8 @@ int attempt_conclude(struct deployment *d, int rv, struct err *err)
 	struct err reload;
 	int turn = -1;
 
-	if (rv == 0 && d->resets) { /* Even if another machine holds it back. */
+	if (rv == 0 &&
+	    d->is_reset) { /* Even if another machine holds it back. */
 		remove_tree(WORK_EDIT);
 	}
 	if (rv == 0 && d->has_changes && d->takes_turns) {
@@ -214,7 +215,7 @@ int attempt_conclude(struct deployment *d, int rv, struct err *err)
 	}
 	if (rv == 0) {
 		rv = reload_or_roll_back(d, err);
-	} else if (!d->resets && reload_or_roll_back(d, &reload) != 0) {
+	} else if (!d->is_reset && reload_or_roll_back(d, &reload) != 0) {
 		err_append(err, "; %s", reload.text);
 	}
 	edit_drop_if_finished();

@@ -81,7 +81,8 @@ static struct deployment *prepare(const struct arguments *args)
 	return d;
 }
 
-static int conclude(const struct deployment *d, int rv, const struct err *err)
+static int print_outcome(const struct deployment *d, int rv,
+			 const struct err *err)
 {
 	(void)fputs(d->outcome.notes, stderr);
 	if (rv != 0) {
@@ -101,7 +102,7 @@ int deploy_run(const struct arguments *args)
 	if (!args->once) {
 		follow_source(d);
 	}
-	return conclude(d, attempt_run(d, &err), &err);
+	return print_outcome(d, attempt_run(d, &err), &err);
 }
 
 /* ---- Adding ------------------------------------------------------------ */
@@ -173,7 +174,7 @@ int deploy_add(const struct arguments *args)
 	check_text(d->reload, "--reload", "");
 	check_service(d);
 	resolve_source(d);
-	d->resets = true;
+	d->is_reset = true;
 	place_enter(d);
 	place_lock(d, LOCK_ATTEMPT);
 	if (attempt_stage(d, &err) != 0) {
@@ -199,7 +200,7 @@ int deploy_add(const struct arguments *args)
 	}
 	/* A report of the time before would pass for the result of this add. */
 	(void)step_run(reports_withdraw, d, d->source.mount, NULL);
-	status = conclude(d, attempt_conclude(d, 0, &err), &err);
+	status = print_outcome(d, attempt_conclude(d, 0, &err), &err);
 	if (started > 0) {
 		output_note("%s keeps it up to date.",
 			    deploy_unit_name(d->directory));

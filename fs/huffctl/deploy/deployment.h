@@ -95,16 +95,16 @@ struct deployment {
 	const char *service; /* A unit, or "". */
 	uint64_t timeout_ms; /* For each command. */
 	bool takes_turns;    /* --one-at-a-time */
-	bool resets;
-	bool holds; /* Staging protects its tree from pruning. */
+	bool is_reset;
+	bool holds_revision; /* Staging protects its tree from pruning. */
 	int lock_fd;
 
 	bool has_changes;         /* Staging has left an offer. */
 	uint64_t staged_revision; /* The offer's revision. */
 	uint64_t contents;        /* list_contents() of the source. */
-	bool is_edit;      /* The source's contents differ from the base's. */
-	bool is_held_back; /* Rule 16 has stopped the attempt. */
-	bool may_blame;    /* The failure of the last reload; see rule 11. */
+	bool source_changed; /* The source's contents differ from the base's. */
+	bool is_held_back;   /* Rule 16 has stopped the attempt. */
+	bool may_blame;      /* The failure of the last reload; see rule 11. */
 	struct err failure;
 	struct outcome outcome;
 };

@@ -34,7 +34,7 @@ void edit_begin(void *deployment)
 	const struct edit edit = {.contents = d->contents,
 				  .revision = d->staged_revision,
 				  .state = EDIT_TRIED,
-				  .is_edit = d->is_edit,
+				  .source_changed = d->source_changed,
 				  .was_stopped = reload_service_is_stopped(d)};
 
 	step_must_errno(file_create_in_place(WORK_EDIT, &edit, sizeof(edit)),

@@ -22,9 +22,9 @@ struct edit {
 	uint64_t contents;
 	uint64_t revision;
 	uint32_t state;
-	uint16_t is_edit;     /* Others need not know of a mere reset. */
-	uint16_t was_stopped; /* The service, before the switch. */
-	char reason[488];     /* The error of its reload. */
+	uint16_t source_changed; /* Others need not know of a mere reset. */
+	uint16_t was_stopped;    /* The service, before the switch. */
+	char reason[488];        /* The error of its reload. */
 };
 
 /* A missing or damaged record has the state EDIT_NONE. */

@@ -105,7 +105,7 @@ static void attempt(struct following *f)
 	const struct outcome last = *now;
 	struct err err;
 	const int rv = attempt_run(f->d, &err);
-	const bool is_brief =
+	const bool is_transient =
 		rv != 0 && err.exit_status == ERR_EXIT_UNAVAILABLE;
 
 	if (now->digest == last.digest &&
@@ -123,7 +123,7 @@ static void attempt(struct following *f)
 	}
 	f->has_outcome = true;
 	f->attempt_ms =
-		clock_ms() + (is_brief ? UNAVAILABLE_RETRY_MS : RETRY_MS);
+		clock_ms() + (is_transient ? UNAVAILABLE_RETRY_MS : RETRY_MS);
 	f->burst_end_ms = UINT64_MAX;
 	f->report_ms = 0;
 }

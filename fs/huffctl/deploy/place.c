@@ -19,8 +19,8 @@
 
 enum { LOCK_POLL_MS = 20, LOCK_NOTE_MS = 2000, LOCK_WAIT_MS = 10 * 60 * 1000 };
 
-static void name_work(const char *directory, const char *rest,
-		      char out[PATH_MAX])
+static void format_work_path(const char *directory, const char *rest,
+			     char out[PATH_MAX])
 {
 	const char *name = strrchr(directory, '/') + 1;
 
@@ -49,7 +49,7 @@ void place_find(struct deployment *d, const char *text)
 	    deploy_unit_name(d->directory) == NULL) {
 		REFUSE("the directory's path is too long for the name of a unit");
 	}
-	name_work(d->directory, "", d->work);
+	format_work_path(d->directory, "", d->work);
 }
 
 static void check_mounts(const char *directory)
@@ -87,7 +87,7 @@ static void check_parents(const char *directory)
 			REFUSE("users other than root can change %s, and could redirect the copy; choose another place",
 			       path);
 		}
-		name_work(path, "/" WORK_BASE, base);
+		format_work_path(path, "/" WORK_BASE, base);
 		if (access(base, F_OK) == 0) {
 			REFUSE("%s overlaps the deployment %s", directory,
 			       path);
@@ -150,7 +150,7 @@ void place_lock(const struct deployment *d, enum place_lock which)
 	struct stat named;
 	char path[PATH_MAX];
 
-	name_work(d->directory, "/" WORK_LOCK, path);
+	format_work_path(d->directory, "/" WORK_LOCK, path);
 
 	for (int ms = 0; fcntl(d->lock_fd, F_SETLK, &lock) != 0;
 	     ms += LOCK_POLL_MS) {

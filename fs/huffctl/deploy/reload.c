@@ -59,7 +59,7 @@ static int systemctl(const struct deployment *d, const char *verb,
 }
 
 /* A unit that systemd restarts after each crash is active most of the time. */
-static int observe(const struct deployment *d, struct err *err)
+static int check_unit_stays_active(const struct deployment *d, struct err *err)
 {
 	const uint64_t deadline_ms = clock_ms() + d->timeout_ms;
 	char invocation[ERR_TEXT_MAX];
@@ -106,28 +106,28 @@ static int reload_unit(const struct deployment *d, struct err *err)
 	if (rv == 0 && has_command) {
 		rv = shell_run(d, d->reload, NULL, err);
 	}
-	return rv == 0 ? observe(d, err) : rv;
+	return rv == 0 ? check_unit_stays_active(d, err) : rv;
 }
 
 void reload_if_due(void *deployment)
 {
 	struct deployment *d = deployment;
 	struct err err;
-	bool is_usual;
+	bool is_system_up;
 	int rv = 0;
 
 	if (!work_has(WORK_RELOAD) || work_has(WORK_NEXT) ||
 	    work_has(WORK_ROLLBACK)) {
 		return;
 	}
-	is_usual = !is_booting_or_stopping();
+	is_system_up = !is_booting_or_stopping();
 	if (d->service[0] != '\0') {
 		rv = reload_unit(d, &err);
 	} else if (d->reload[0] != '\0') {
 		rv = shell_run(d, d->reload, NULL, &err);
 	}
 	if (rv != 0) {
-		d->may_blame = is_usual && rv != -ETIMEDOUT;
+		d->may_blame = is_system_up && rv != -ETIMEDOUT;
 		step_fail(ERR_EXIT_FAILURE, "%s", err.text);
 	}
 	if (rollback_is_possible()) {

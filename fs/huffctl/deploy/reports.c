@@ -76,8 +76,9 @@ static json_t *load(int dir, const char *name)
 	return n > 0 ? json_loadb(text, (size_t)n, 0, NULL) : NULL;
 }
 
-static void name_own_file(const struct deployment *d, const struct report *node,
-			  const char *suffix, char path[NAME_MAX])
+static void format_own_path(const struct deployment *d,
+			    const struct report *node, const char *suffix,
+			    char path[NAME_MAX])
 {
 	(void)snprintf(path, NAME_MAX,
 		       DEPLOY_REPORTS_DIR "/%s-%016" PRIx64 "%s", node->id,
@@ -111,7 +112,7 @@ static void store(const struct deployment *d, const char *suffix,
 	const char *name = path + sizeof(DEPLOY_REPORTS_DIR);
 	struct err err;
 
-	name_own_file(d, &node, suffix, path);
+	format_own_path(d, &node, suffix, path);
 	if (value == NULL) {
 		if (dir >= 0 && unlinkat(dir, name, 0) != 0 &&
 		    errno != ENOENT) {
@@ -154,7 +155,7 @@ void reports_publish_edit(void *deployment)
 	const struct edit edit = edit_load();
 
 	store(d, EDIT_SUFFIX,
-	      !d->takes_turns || !edit.is_edit
+	      !d->takes_turns || !edit.source_changed
 		      ? NULL
 		      : json_pack(EDIT_FORMAT, "source", d->source.relative,
 				  "contents", (json_int_t)edit.contents,
@@ -219,7 +220,7 @@ void reports_check_edits(void *deployment)
 			  DEPLOY_REPORTS_DIR);
 	char own[NAME_MAX];
 
-	name_own_file(d, &node, EDIT_SUFFIX, own);
+	format_own_path(d, &node, EDIT_SUFFIX, own);
 	LIST_EACH (it, &files) {
 		const struct report_member *member =
 			owner_of(it, &node, EDIT_SUFFIX);
@@ -228,7 +229,7 @@ void reports_check_edits(void *deployment)
 		int is_blamed;
 
 		d->is_held_back =
-			d->is_edit && member != NULL &&
+			d->source_changed && member != NULL &&
 			strcmp(it->path + 1, strchr(own, '/')) != 0 &&
 			json_unpack(load(files.fd, it->path), EDIT_FORMAT,
 				    "source", &source, "contents", &contents,

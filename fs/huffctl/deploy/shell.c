@@ -101,7 +101,7 @@ int shell_run(const struct deployment *d, const char *command,
 {
 	const uint64_t deadline_ms = clock_ms() + d->timeout_ms;
 	char tail[TAIL_MAX + 1] = "";
-	bool is_late = false;
+	bool timed_out = false;
 	int status = -1;
 	int output[2];
 	int guard[2];
@@ -115,20 +115,20 @@ int shell_run(const struct deployment *d, const char *command,
 		(void)process_kill_at_close(guard, setsid());
 		execute(d, command, candidate, output[1]);
 	}
-	while (!is_late && waitpid(pid, &status, WNOHANG) == 0) {
+	while (!timed_out && waitpid(pid, &status, WNOHANG) == 0) {
 		collect(output[0], tail);
-		is_late = clock_ms() >= deadline_ms;
+		timed_out = clock_ms() >= deadline_ms;
 	}
 	(void)close(output[1]);
 	collect(output[0], tail);
-	if (!is_late && candidate == NULL) {
+	if (!timed_out && candidate == NULL) {
 		(void)process_kill_at_close(guard, 0);
 		discard_later_output(output[0]);
 	}
 	(void)close(guard[0]);
 	(void)close(guard[1]);
 	(void)close(output[0]);
-	if (is_late) {
+	if (timed_out) {
 		return FAIL_WITH(-ETIMEDOUT, err, ERR_EXIT_FAILURE,
 				 "the command did not end within %g s",
 				 (double)d->timeout_ms / 1000);

@@ -117,7 +117,7 @@ static struct list list_current(struct deployment *d)
 
 	d->outcome.seen =
 		step_must(control_catch_up(source->mount, &err), &err);
-	if (d->holds) {
+	if (d->holds_revision) {
 		(void)hold_begin(source->mount, d->outcome.seen);
 	}
 	step_must(control_report(source->mount, &node, NULL, &err), &err);
@@ -151,7 +151,7 @@ struct list stage_load_base(const struct list *staged)
 }
 
 /* Returns how many paths of the base the tree lacks. */
-static size_t count_lost(const struct list *base, const struct list *tree)
+static size_t count_removed(const struct list *base, const struct list *tree)
 {
 	size_t n = 0;
 
@@ -165,12 +165,13 @@ static size_t count_lost(const struct list *base, const struct list *tree)
 static void confirm_removals(const struct deployment *d,
 			     const struct list *base, const struct list *staged)
 {
-	const size_t lost_n = count_lost(base, staged);
+	const size_t removed_n = count_removed(base, staged);
 	uint64_t revision = d->outcome.seen;
 	struct list later;
 	struct err err;
 
-	for (int ms = 0; lost_n > 0 && ms < SETTLE_MS; ms += SETTLE_TICK_MS) {
+	for (int ms = 0; removed_n > 0 && ms < SETTLE_MS;
+	     ms += SETTLE_TICK_MS) {
 		(void)poll(NULL, 0, SETTLE_TICK_MS);
 		revision = step_must(control_catch_up(d->source.mount, &err),
 				     &err);
@@ -181,7 +182,7 @@ static void confirm_removals(const struct deployment *d,
 	/* Unlike a tree in .rev, the live one cannot be pruned. */
 	later = stage_list_source(
 		&d->source, control_open(d->source.mount, ".stale", O_RDONLY));
-	if (count_lost(base, &later) != lost_n) {
+	if (count_removed(base, &later) != removed_n) {
 		step_fail(ERR_EXIT_UNAVAILABLE,
 			  "files in %s are still being removed or put back",
 			  d->source_text);
@@ -199,8 +200,10 @@ static bool has_visible_files(const struct list *tree)
 }
 
 /* Refuses the changes that only a reset may make. */
-static void guard_base(const struct deployment *d, const struct list *base,
-		       const struct list *staged, const struct list *local)
+static void refuse_unsafe_changes(const struct deployment *d,
+				  const struct list *base,
+				  const struct list *staged,
+				  const struct list *local)
 {
 	const struct item *top = staged->items;
 
@@ -330,16 +333,16 @@ void stage_fetch(void *deployment)
 
 	place_check(d);
 	local = place_scan(d);
-	if (!d->resets && base.origin != 0) {
-		guard_base(d, &base, &staged, &local);
+	if (!d->is_reset && base.origin != 0) {
+		refuse_unsafe_changes(d, &base, &staged, &local);
 	}
-	if (!d->resets && list_digest(&base) == d->outcome.digest) {
+	if (!d->is_reset && list_digest(&base) == d->outcome.digest) {
 		d->contents = list_contents(&base);
 		return;
 	}
 	remove_tree(WORK_NEW);
 	step_must_syscall(mkdir(WORK_NEW, 0700), "write to", d->work);
-	d->has_changes = d->resets || staged.n != base.n;
+	d->has_changes = d->is_reset || staged.n != base.n;
 	LIST_EACH (it, &staged) {
 		const struct item *old = list_find(&base, it->path);
 
@@ -353,7 +356,7 @@ void stage_fetch(void *deployment)
 			it->revision = read_revision(&staged, it);
 		}
 		d->has_changes |= !item_equals(it, old);
-		if ((d->resets || !item_equals(it, old)) &&
+		if ((d->is_reset || !item_equals(it, old)) &&
 		    !item_is_at(it, local.fd)) {
 			make_due(d, &staged, &local, it);
 		}
@@ -365,7 +368,7 @@ void stage_fetch(void *deployment)
 	list_save(&staged, WORK_STAGED_LIST);
 	d->staged_revision = list_revision(&staged);
 	d->contents = list_contents(&staged);
-	d->is_edit = d->contents != list_contents(&base);
+	d->source_changed = d->contents != list_contents(&base);
 	if (!d->has_changes) {
 		work_rename(d, WORK_STAGED_LIST, WORK_BASE);
 		remove_tree(WORK_STAGE);

@@ -41,7 +41,7 @@ static void digest_source(void *survey)
 }
 
 /* A source that cannot be listed has the digest 0, as in a failed attempt. */
-static bool is_current(struct survey *s, const struct reports_row *row)
+static bool check_up_to_date(struct survey *s, const struct reports_row *row)
 {
 	const char *path = row->source.relative;
 
@@ -63,7 +63,8 @@ static bool is_current(struct survey *s, const struct reports_row *row)
 	       (uint64_t)json_integer_value(json_object_get(s->digests, path));
 }
 
-static const char *judge(struct survey *s, const struct reports_row *row)
+static const char *determine_state(struct survey *s,
+				   const struct reports_row *row)
 {
 	if (!row->member->online) {
 		return "unknown: the member is offline";
@@ -74,7 +75,7 @@ static const char *judge(struct survey *s, const struct reports_row *row)
 	if (row->outcome.problem[0] != '\0') {
 		return row->outcome.problem;
 	}
-	return is_current(s, row) ? "ok" : "behind";
+	return check_up_to_date(s, row) ? "ok" : "behind";
 }
 
 static int compare_rows(const void *left, const void *right)
@@ -87,7 +88,8 @@ static int compare_rows(const void *left, const void *right)
 }
 
 /* Finds or adds this machine's row. Returns NULL if there is no room. */
-static struct reports_row *own_row(struct reports *r, const char *directory)
+static struct reports_row *find_or_add_own_row(struct reports *r,
+					       const char *directory)
 {
 	struct reports_row *row = r->rows;
 
@@ -115,7 +117,7 @@ static void add_local(const struct deploy_unit *unit, void *reports)
 {
 	struct deployment *d = step_share(sizeof(*d));
 	struct reports *r = reports;
-	struct reports_row *row = own_row(r, unit->directory);
+	struct reports_row *row = find_or_add_own_row(r, unit->directory);
 
 	place_find(d, unit->directory);
 	d->service = unit->service;
@@ -131,7 +133,7 @@ static void add_all_local(struct reports *r)
 	struct err err;
 
 	if (deploy_unit_each(r->mount, add_local, r, &err) != 0) {
-		row = own_row(r, "?");
+		row = find_or_add_own_row(r, "?");
 	}
 	if (row != NULL) {
 		row->has_report = true;
@@ -157,17 +159,17 @@ static struct survey *gather(const char *mount, uint64_t wait_ms, bool extends,
 	s->revision = (uint64_t)revision;
 	s->digests = json_object();
 	while (revision >= 0 && step_run(reports_read, r, mount, err) == 0) {
-		const bool is_late = clock_ms() >= deadline_ms;
+		const bool timed_out = clock_ms() >= deadline_ms;
 		size_t awaited_n = 0;
 
 		for (size_t i = 0; i < r->n; i++) {
 			awaited_n += r->rows[i].member->online &&
-				     !is_current(s, &r->rows[i]);
+				     !check_up_to_date(s, &r->rows[i]);
 		}
 		if (extends && awaited_n > 0 && awaited_n < fewest_n) {
 			fewest_n = awaited_n;
 			deadline_ms = clock_ms() + wait_ms;
-		} else if (awaited_n == 0 || is_late) {
+		} else if (awaited_n == 0 || timed_out) {
 			add_all_local(r);
 			qsort(r->rows, r->n, sizeof(r->rows[0]), compare_rows);
 			return s;
@@ -216,7 +218,7 @@ int deploy_status(const struct arguments *args)
 	for (struct reports_row *row = r->rows; row < r->rows + r->n; row++) {
 		const uint64_t revision = row->outcome.deployed;
 
-		is_ok &= strcmp(judge(s, row), "ok") == 0;
+		is_ok &= strcmp(determine_state(s, row), "ok") == 0;
 		(void)json_array_append_new(
 			table,
 			json_pack("[s, s, o, s]", row->directory,
@@ -224,7 +226,7 @@ int deploy_status(const struct arguments *args)
 				  revision == 0
 					  ? json_string("-")
 					  : json_sprintf("%" PRIu64, revision),
-				  judge(s, row)));
+				  determine_state(s, row)));
 	}
 	if (r->n == 0) {
 		output_note("No member has a deployment.");
@@ -267,11 +269,11 @@ bool deploy_diagnose(const char *mount, const struct report *node,
 	for (size_t i = 0; i < s->reports.n && out->text[0] == '\0'; i++) {
 		const struct reports_row *row = &s->reports.rows[i];
 
-		if (strcmp(judge(s, row), "ok") != 0) {
+		if (strcmp(determine_state(s, row), "ok") != 0) {
 			(void)snprintf(out->text, sizeof(out->text),
 				       "%.200s on %.200s: %s", row->directory,
 				       report_label(row->member),
-				       judge(s, row));
+				       determine_state(s, row));
 		}
 	}
 	if (out->text[0] == '\0') {

@@ -10,9 +10,9 @@
 #include "fs/huffctl/deploy/deployment.h"
 #include "store/base/file.h"
 
-/* A file that `stays` keeps its name until its successor takes that. */
+/* A file that `keeps_name` keeps its name until its successor takes that. */
 static void save_if_local(const struct switching *s, const char *path,
-			  int parent, const char *name, bool stays)
+			  int parent, const char *name, bool keeps_name)
 {
 	const struct item *old = list_find(&s->base, path);
 	char to[PATH_MAX];
@@ -20,7 +20,7 @@ static void save_if_local(const struct switching *s, const char *path,
 	char *slash;
 
 	if (old != NULL && !S_ISDIR(old->mode) && item_is_at(old, s->root)) {
-		if (!stays) {
+		if (!keeps_name) {
 			step_must_syscall(unlinkat(parent, name, 0), "remove",
 					  path);
 		}
@@ -31,7 +31,7 @@ static void save_if_local(const struct switching *s, const char *path,
 	*slash = '\0';
 	step_must_errno(file_make_directory(to, 0700, &err), "save", path);
 	*slash = '/';
-	if (stays) {
+	if (keeps_name) {
 		step_must_syscall(linkat(parent, name, AT_FDCWD, to, 0), "save",
 				  path);
 	} else {

@@ -166,7 +166,7 @@ static void advise_range(const struct arguments *args, const struct plan *plan,
 			 const struct report *report)
 {
 	const int64_t after = control_catch_up(args->mount, &(struct err){0});
-	const size_t len = strlen(args->path) - plan->path_excess;
+	const size_t len = strlen(args->path) - plan->undo_path_trim;
 	struct selection s = {.path = ".",
 			      .first = (uint64_t)applied->before + 1,
 			      .last = (uint64_t)after,

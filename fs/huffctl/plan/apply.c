@@ -191,7 +191,7 @@ static size_t comparison_size(const struct applier *a,
  * need the space that earlier edits free. No hard link follows it, since its
  * TTL rules one out until the transaction ends.
  */
-static int fill(struct applier *a)
+static int fill_transaction(struct applier *a)
 {
 	/* Where the last group of joined edits begins: its offset and index. */
 	off_t group_at = 0;
@@ -420,7 +420,7 @@ static int apply_next(struct applier *a)
 	(void)snprintf(a->temporary, sizeof(a->temporary), "%s%08x",
 		       a->plan->upload_prefix, (uint32_t)random_id());
 	if (rv == 0) {
-		rv = fill(a);
+		rv = fill_transaction(a);
 	}
 	if (rv == 0) {
 		rv = values_fetch(&a->values, a->edits, a->n, a->err);

@@ -115,7 +115,7 @@ static void check_history(struct planner *p)
 			(uint64_t)room;
 	if (room < 0) {
 		(void)snprintf(why, ERR_TEXT_MAX, "this node keeps no history");
-	} else if (totals->unkept.n > 0) {
+	} else if (totals->unrestorable.n > 0) {
 		(void)snprintf(
 			why, ERR_TEXT_MAX,
 			"files above %s cannot be restored, and it destroys %" PRIu64
@@ -123,7 +123,7 @@ static void check_history(struct planner *p)
 			p->plan.cluster_version < CLUSTER_VERSION_REMOVED_FILES
 				? "16 MiB"
 				: "--max-value-bytes",
-			totals->unkept.n, totals->unkept.example);
+			totals->unrestorable.n, totals->unrestorable.example);
 	} else if (totals->history_bytes > (uint64_t)room) {
 		(void)snprintf(why, ERR_TEXT_MAX,
 			       "that needs %" PRIu64
@@ -351,7 +351,7 @@ static int check_database(struct planner *p, struct source_name *name)
 	return 0;
 }
 
-int checks_of_cluster(struct planner *p)
+int checks_run(struct planner *p)
 {
 	int rv = check_disk(p);
 

@@ -180,7 +180,7 @@ static int decide_change(struct planner *p, struct source_name *name,
 	const struct source_attributes *attr = &name->file->attr;
 	const int rv = present_compare_xattrs(p, name, name->path);
 	const bool is_same = same_value && name->xattr_edits == NULL &&
-			     source_has_access_of(&old->attr, attr) &&
+			     source_has_same_access(&old->attr, attr) &&
 			     old->attr.mtime_ns == attr->mtime_ns;
 	/* What an undo reverses has reached all links too. */
 	const bool is_undone = is_undo(p) && old->ino == name->file->past_ino &&
@@ -231,11 +231,12 @@ static int decide_file(struct planner *p, struct source_name *name)
 	const struct source_file *file = name->file;
 	const struct old_file *old = name->old;
 	/* Only a new inode is rid of an expiry that the file did not have. */
-	const bool is_alike =
+	const bool may_keep_inode =
 		old != NULL && !file->needs_new_inode &&
 		((old->attr.mode ^ file->attr.mode) & S_IFMT) == 0 &&
 		(!name->old_expires || had_expiry(p, name));
-	int rv = is_alike ? present_has_value(p, name, old, name->path) : 0;
+	int rv = may_keep_inode ? present_has_value(p, name, old, name->path)
+				: 0;
 	const bool same_value = rv > 0;
 
 	if (rv == 0) {
@@ -246,7 +247,7 @@ static int decide_file(struct planner *p, struct source_name *name)
 	}
 	set_time(p, name, same_value);
 	name->action = ACTION_MAKE;
-	rv = is_alike ? decide_change(p, name, same_value) : 0;
+	rv = may_keep_inode ? decide_change(p, name, same_value) : 0;
 	if (rv == 0 && name->action == ACTION_MAKE) {
 		rv = present_compare_xattrs(p, name, NULL);
 	}
@@ -317,8 +318,8 @@ static int note_replaced(struct planner *p, struct source_name *name)
 	if (name->old == NULL) {
 		return 0;
 	}
-	return present_remove(p, name->old, name->path, name->parent->old->ino,
-			      STAY_IN_WAY);
+	return present_note_removal(p, name->old, name->path,
+				    name->parent->old->ino, STAY_IN_WAY);
 }
 
 /* ---- Extra names ------------------------------------------------------ */
@@ -353,7 +354,7 @@ int compare_add_extra(struct planner *p, struct old_file *old, const char *path,
 
 	extra->old = old;
 	DL_PREPEND(p->extras, extra);
-	return present_remove(p, old, extra->path, parent, stay);
+	return present_note_removal(p, old, extra->path, parent, stay);
 }
 
 /* Adds an entry of `dir`, after all that is below it. */
@@ -373,7 +374,8 @@ static int add_extra(struct planner *p, char path[PATH_MAX], struct search dir)
 		return 0;
 	}
 	/* This comes first, because the way back up is long in a deep tree. */
-	rv = present_remove(p, extra->old, extra->path, dir.ino, dir.stay);
+	rv = present_note_removal(p, extra->old, extra->path, dir.ino,
+				  dir.stay);
 	if (rv == 0 && S_ISDIR(extra->old->attr.mode)) {
 		rv = search(
 			p, path,

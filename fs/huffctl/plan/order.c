@@ -73,23 +73,23 @@ static void add_bytes(struct order *o, uint64_t bytes)
 	o->totals->added_bytes += bytes;
 }
 
-static void lose_bytes(struct order *o, uint64_t bytes)
+static void release_bytes(struct order *o, uint64_t bytes)
 {
 	o->usage.bytes -= MIN(bytes, o->usage.bytes);
 	o->totals->history_bytes += bytes;
 }
 
-static void lose_contents(struct order *o, const struct old_file *old,
-			  const char *path)
+static void release_contents(struct order *o, const struct old_file *old,
+			     const char *path)
 {
 	const struct planner *p = o->planner;
 
-	lose_bytes(o, old->size);
+	release_bytes(o, old->size);
 	if (S_ISREG(old->attr.mode) &&
 	    (old->size > p->limits.file_bytes ||
 	     (old->size > HISTORY_FILE_BYTES_MAX &&
 	      p->plan.cluster_version < CLUSTER_VERSION_REMOVED_FILES))) {
-		plan_note_file(&o->totals->unkept, path);
+		plan_note_file(&o->totals->unrestorable, path);
 	}
 }
 
@@ -169,7 +169,8 @@ static void set_value(struct plan_edit *edit, struct spool_range value)
 }
 
 /* Makes the edit fail while the file is locked, or if it has changed. */
-static void touch(struct order *o, struct plan_edit *edit, struct old_file *old)
+static void guard_file(struct order *o, struct plan_edit *edit,
+		       struct old_file *old)
 {
 	/* Any edit of the file changes its revision. */
 	if (old->revision != 0 && !old->is_touched &&
@@ -230,7 +231,7 @@ static void reverse_moves(struct order *o)
 			edit_of(TRANSACTION_MOVE, m->to, m->to_parent, 0);
 
 		begin_group(o);
-		touch(o, &edit, m->old);
+		guard_file(o, &edit, m->old);
 		emit_from(o, &edit, m->from, m->from_parent, m->old->ino);
 	}
 }
@@ -260,13 +261,13 @@ static bool is_awaited(const struct old_file *old)
 static void unlink_old(struct order *o, struct plan_edit *edit,
 		       struct old_file *old)
 {
-	touch(o, edit, old);
+	guard_file(o, edit, old);
 	note_destruction(o, edit, old);
 	if (--old->links_left == 0) {
 		PLAN_ASSERT(o->planner, !is_awaited(old));
 		o->usage.inodes--;
-		lose_bytes(o, old->xattr_bytes);
-		lose_contents(o, old, old->path);
+		release_bytes(o, old->xattr_bytes);
+		release_contents(o, old, old->path);
 	}
 }
 
@@ -369,7 +370,7 @@ static void hold_donor(struct order *o, struct old_file *old)
 	}
 	locate_held(o, old, path);
 	edit = edit_of(TRANSACTION_LINK, path, o->holding, 0);
-	touch(o, &edit, old);
+	guard_file(o, &edit, old);
 	old->links_left++;
 	emit_from(o, &edit, old->path, old->parent, old->ino);
 }
@@ -424,7 +425,7 @@ static void emit_xattrs(struct order *o, const struct source_name *name)
 		struct plan_edit edit = edit_at(TRANSACTION_REMOVEXATTR, name);
 
 		edit.step.name = x->name;
-		lose_bytes(o, x->old_bytes);
+		release_bytes(o, x->old_bytes);
 		if (x->wanted != NULL) {
 			edit.step.op = TRANSACTION_SETXATTR;
 			set_value(&edit, x->wanted->value);
@@ -493,7 +494,7 @@ static void make_from_donor(struct order *o, struct source_name *name)
 	edit = move_to(o, name);
 	name->ino = donor->ino;
 	o->totals->destroys = true;
-	touch(o, &edit, donor);
+	guard_file(o, &edit, donor);
 	if (donor->is_held) {
 		locate_held(o, donor, held);
 		emit_from(o, &edit, held, o->holding, donor->ino);
@@ -549,12 +550,12 @@ static void change_in_place(struct order *o, struct source_name *name)
 	set_attributes(&edit, name->file->attr);
 	old->is_rechecked = true;
 	if (!is_dir(name)) {
-		touch(o, &edit, old);
+		guard_file(o, &edit, old);
 	}
 	if (name->action == ACTION_OVERWRITE) {
 		edit.step.op = TRANSACTION_MAKE;
 		note_destruction(o, &edit, old);
-		lose_contents(o, old, name->path);
+		release_contents(o, old, name->path);
 		add_contents(o, &edit, name, old->size);
 	}
 	emit(o, &edit);

@@ -356,7 +356,7 @@ static int check_top(struct planner *p)
 				 p->source.dir);
 	}
 	if (top->old != NULL && top->file != NULL) {
-		p->plan.changes_access = !source_has_access_of(
+		p->plan.changes_access = !source_has_same_access(
 			&top->old->attr, &top->file->attr);
 		p->plan.dir_attr = top->file->attr;
 	}
@@ -393,11 +393,9 @@ static int64_t run_child(struct mount_call *call)
 {
 	/* The second report follows the read barrier of present_open(). */
 	static int (*const steps[])(struct planner *) = {
-		prepare,      read_source,
-		present_open, checks_read_limits,
-		choose,       compare_trees,
-		check_top,    check_missing,
-		order_edits,  checks_of_cluster,
+		prepare,     read_source,   present_open, checks_read_limits,
+		choose,      compare_trees, check_top,    check_missing,
+		order_edits, checks_run,
 	};
 	struct planner *p = call->out;
 	int rv = 0;

@@ -70,7 +70,7 @@ struct plan_totals {
 	uint64_t history_bytes; /* What undoing the edits needs. */
 	bool destroys;          /* A name or contents go away. */
 	/* They are destroyed, and are too large to be restored. */
-	struct plan_files unkept;
+	struct plan_files unrestorable;
 };
 
 struct plan {
@@ -86,7 +86,7 @@ struct plan {
 	bool leaves_outside; /* Some of those are outside PATH. */
 	uint64_t files_n;    /* In `files`. */
 	/* Without this many bytes at its end, PATH covers all of an undo. */
-	size_t path_excess;
+	size_t undo_path_trim;
 	unsigned cluster_version;
 	char upload_prefix[sizeof(".huffctl-import-01234567")];
 	/* Why the plan cannot be undone, or "". */

@@ -47,7 +47,7 @@ struct old_file {
 	struct source_name *rewriter; /* It overwrites the contents in place. */
 	struct source_name *receiver; /* It needs these contents. */
 	bool moves;                   /* The receiver takes the inode. */
-	struct old_file *next_alike;  /* A donor of the same contents. */
+	struct old_file *next_donor;  /* A donor of the same contents. */
 	/* For order.c. */
 	bool is_held;        /* It gets a link in the holding directory. */
 	bool is_touched;     /* An edit so far changes it. */
@@ -205,8 +205,8 @@ int present_compare_xattrs(struct planner *p, struct source_name *name,
 			   const char *path);
 
 /* Notes that the plan removes this name of `old`. */
-int present_remove(struct planner *p, struct old_file *old, const char *path,
-		   uint64_t parent, enum stay stay);
+int present_note_removal(struct planner *p, struct old_file *old,
+			 const char *path, uint64_t parent, enum stay stay);
 
 /* ---- The other steps -------------------------------------------------- */
 
@@ -239,7 +239,7 @@ int order_edits(struct planner *p);
 /* Fills the report, the limits and the plan's cluster version. */
 int checks_read_limits(struct planner *p);
 
-int checks_of_cluster(struct planner *p);
+int checks_run(struct planner *p);
 
 enum { SQLITE_PAGE_MIN = 512 }; /* It divides the size of any database. */
 

@@ -283,8 +283,8 @@ int present_compare_xattrs(struct planner *p, struct source_name *name,
 	return MIN(len, 0);
 }
 
-int present_remove(struct planner *p, struct old_file *old, const char *path,
-		   uint64_t parent, enum stay stay)
+int present_note_removal(struct planner *p, struct old_file *old,
+			 const char *path, uint64_t parent, enum stay stay)
 {
 	const int len = old->links_removed++ == 0 ? list_xattrs(p, path) : 0;
 

@@ -27,7 +27,7 @@ static bool has_changed(struct planner *p, const char *path,
 		return was->revision != 0; /* Otherwise its guard decides. */
 	}
 	if (now->ino != was->ino || now->links > was->links ||
-	    !source_has_access_of(&now->attr, &was->attr) ||
+	    !source_has_same_access(&now->attr, &was->attr) ||
 	    (was->moves && now->ctime_ns != was->ctime_ns)) {
 		return true;
 	}

@@ -136,7 +136,7 @@ static int match_inode(struct planner *p, struct source_name *name)
 	return rv;
 }
 
-static void offer(struct planner *p, struct old_file *old)
+static void index_donor(struct planner *p, struct old_file *old)
 {
 	struct contents *of_size = find(p, old->size, ANY_HASH, false);
 	struct contents *contents;
@@ -152,7 +152,7 @@ static void offer(struct planner *p, struct old_file *old)
 	(void)close(fd);
 	/* An overwritten donor cannot be renamed, so it is a last resort. */
 	if (old->rewriter == NULL || !contents->has_donor) {
-		old->next_alike = contents->donors;
+		old->next_donor = contents->donors;
 		contents->donors = old;
 	}
 	contents->has_donor = true;
@@ -182,7 +182,7 @@ static int match_contents(struct planner *p, struct source_name *name)
 		return 0;
 	}
 	old = contents->donors;
-	contents->donors = old->next_alike;
+	contents->donors = old->next_donor;
 	rv = pair(p, name, old);
 	contents->has_receiver |= name->donor != NULL;
 	return rv;
@@ -200,8 +200,8 @@ static int replace(struct planner *p, struct source_name *name)
 	name->is_modified = true;
 	name->parent->entries_change = true;
 	name->old->rewriter = NULL;
-	rv = present_remove(p, name->old, name->path, name->parent->old->ino,
-			    STAY_IN_WAY);
+	rv = present_note_removal(p, name->old, name->path,
+				  name->parent->old->ino, STAY_IN_WAY);
 	return rv != 0 ? rv : present_compare_xattrs(p, name, NULL);
 }
 
@@ -262,12 +262,12 @@ static int break_cycle(struct planner *p, struct source_name *start)
 	return rv;
 }
 
-static void offer_all(struct planner *p, bool overwritten)
+static void index_donors(struct planner *p, bool overwritten)
 {
 	for (struct old_file *old = p->old_files; old != NULL;
 	     old = old->hh.next) {
 		if (is_donor(old) && (old->rewriter != NULL) == overwritten) {
-			offer(p, old);
+			index_donor(p, old);
 		}
 	}
 }
@@ -277,8 +277,8 @@ int reuse_contents(struct planner *p)
 	int rv = plan_each_name(p, match_inode);
 
 	if (rv == 0) {
-		offer_all(p, false);
-		offer_all(p, true);
+		index_donors(p, false);
+		index_donors(p, true);
 		rv = plan_each_name(p, match_contents);
 	}
 	return rv != 0 ? rv : plan_each_name(p, break_cycle);

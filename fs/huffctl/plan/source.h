@@ -155,8 +155,8 @@ int source_add(struct source *source, const char *path,
 int64_t source_time_of(struct timespec time);
 struct source_attributes source_attributes_of(const struct stat *st);
 
-static inline bool source_has_access_of(const struct source_attributes *a,
-					const struct source_attributes *b)
+static inline bool source_has_same_access(const struct source_attributes *a,
+					  const struct source_attributes *b)
 {
 	return a->mode == b->mode && a->uid == b->uid && a->gid == b->gid;
 }

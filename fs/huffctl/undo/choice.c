@@ -188,7 +188,7 @@ static int has_unlisted_attrib(struct planner *p, const struct rename *r)
 	if (rv != 0 || before == NULL) {
 		return rv;
 	}
-	if (!source_has_access_of(&before->attr, &r->to->now->attr) ||
+	if (!source_has_same_access(&before->attr, &r->to->now->attr) ||
 	    has_other_time(r->to, before)) {
 		return 1;
 	}
@@ -291,7 +291,7 @@ static int equals(struct planner *p, const struct mark *m,
 	if (file == NULL || m->now == NULL) {
 		return file == NULL && m->now == NULL;
 	}
-	if (!source_has_access_of(&file->attr, &m->now->attr)) {
+	if (!source_has_same_access(&file->attr, &m->now->attr)) {
 		return 0;
 	}
 	name = name_of(p, m, file);
@@ -668,8 +668,8 @@ static void widen_path(struct planner *p, const struct mark *m)
 		m = m->parent;
 	}
 	if (m->place == ABOVE_PATH) {
-		p->plan.path_excess =
-			MAX(p->plan.path_excess,
+		p->plan.undo_path_trim =
+			MAX(p->plan.undo_path_trim,
 			    strlen(p->args->path) - strlen(m->path));
 	}
 }

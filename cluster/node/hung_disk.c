@@ -17,9 +17,9 @@ static bool quorum_is_ahead(const struct consensus_view *view)
 	return ahead > voters / 2;
 }
 
-bool hung_disk_should_transfer(struct hung_disk *h,
-			       const struct consensus_view *view,
-			       uint64_t last_write_ms, uint64_t now_ms)
+bool hung_disk_poll_transfer(struct hung_disk *h,
+			     const struct consensus_view *view,
+			     uint64_t last_write_ms, uint64_t now_ms)
 {
 	const uint64_t limit_ms =
 		MIN(HUNG_DISK_MIN_MS + HUNG_DISK_WRITES * last_write_ms,

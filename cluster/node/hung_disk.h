@@ -40,9 +40,9 @@ struct hung_disk {
  * Returns true if the caller must now transfer leadership. A disconnected
  * member's `match` must be 0. Call it periodically.
  */
-bool hung_disk_should_transfer(struct hung_disk *h,
-			       const struct consensus_view *view,
-			       uint64_t last_write_ms, uint64_t now_ms);
+bool hung_disk_poll_transfer(struct hung_disk *h,
+			     const struct consensus_view *view,
+			     uint64_t last_write_ms, uint64_t now_ms);
 
 /* Starts zeroed. */
 struct hung_database {

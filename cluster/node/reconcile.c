@@ -97,9 +97,9 @@ static ON_LOOP void step_down_as_witness(struct node *node,
 {
 	const uint64_t transferee = transferee_preferred(&node->peers, view);
 
-	if (witness_should_transfer(&node->witness, view, transferee,
-				    node->config.election_timeout_ms,
-				    uv_now(&node->loop.uv))) {
+	if (witness_poll_transfer(&node->witness, view, transferee,
+				  node->config.election_timeout_ms,
+				  uv_now(&node->loop.uv))) {
 		(void)replica_transfer_leadership(&node->replica, transferee);
 	}
 }
@@ -127,9 +127,8 @@ static ON_LOOP void step_down_if_log_hangs(struct node *node,
 		}
 	}
 	/* disk_full.c handles a log that waits for space. */
-	if (hung_disk_should_transfer(&node->hung_disk, &connected,
-				      r->log_write_ms,
-				      uv_now(&node->loop.uv)) &&
+	if (hung_disk_poll_transfer(&node->hung_disk, &connected,
+				    r->log_write_ms, uv_now(&node->loop.uv)) &&
 	    !r->log_full) {
 		step_down_as_hung(node, view);
 	}

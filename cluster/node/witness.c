@@ -3,10 +3,9 @@
 
 #include <sys/param.h>
 
-bool witness_should_transfer(struct witness *w,
-			     const struct consensus_view *view,
-			     uint64_t transferee, uint64_t election_timeout_ms,
-			     uint64_t now_ms)
+bool witness_poll_transfer(struct witness *w, const struct consensus_view *view,
+			   uint64_t transferee, uint64_t election_timeout_ms,
+			   uint64_t now_ms)
 {
 	const uint64_t pause_max_ms = WITNESS_PAUSE_MAX * election_timeout_ms;
 

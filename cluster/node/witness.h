@@ -42,7 +42,6 @@ struct witness {
  * which is 0 if no full member is ready. Call it whenever the view has changed,
  * and periodically.
  */
-bool witness_should_transfer(struct witness *w,
-			     const struct consensus_view *view,
-			     uint64_t transferee, uint64_t election_timeout_ms,
-			     uint64_t now_ms);
+bool witness_poll_transfer(struct witness *w, const struct consensus_view *view,
+			   uint64_t transferee, uint64_t election_timeout_ms,
+			   uint64_t now_ms);

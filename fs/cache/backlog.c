@@ -104,7 +104,7 @@ static void report_if_ready(struct backlog *backlog) REQUIRES(backlog->lock)
 	}
 }
 
-bool backlog_has_passed(struct backlog *backlog, uint64_t revision)
+bool backlog_poll(struct backlog *backlog, uint64_t revision)
 {
 	bool passed;
 

@@ -67,7 +67,7 @@ void backlog_shutdown(struct backlog *backlog);
  * to it are invalidated, or have been outstanding for timeout_ms. After false,
  * ready_cb runs when that may have changed.
  */
-bool backlog_has_passed(struct backlog *backlog, uint64_t revision);
+bool backlog_poll(struct backlog *backlog, uint64_t revision);
 
 /* Returns true if an entry had timed out at the last tick, and remains. */
 bool backlog_is_overdue(struct backlog *backlog);

@@ -94,7 +94,7 @@ static void drop_line(struct watch_stream *s)
  * Returns true if s->line is filled and may be read. If not, ready_cb() runs
  * when that may change.
  */
-static bool has_line(struct watch_stream *s) REQUIRES(s->lock)
+static bool fetch_line(struct watch_stream *s) REQUIRES(s->lock)
 {
 	char line[EVENT_LINE_MAX];
 	struct watch_item item;
@@ -107,14 +107,13 @@ static bool has_line(struct watch_stream *s) REQUIRES(s->lock)
 		s->line_read = 0;
 		s->line = check_strdup(line);
 	}
-	return s->line != NULL &&
-	       backlog_has_passed(s->backlog, s->line_revision);
+	return s->line != NULL && backlog_poll(s->backlog, s->line_revision);
 }
 
 /* Returns whether a READ would be answered at once. */
-static bool is_readable(struct watch_stream *s) REQUIRES(s->lock)
+static bool poll_readable(struct watch_stream *s) REQUIRES(s->lock)
 {
-	return s->watcher == NULL || has_line(s);
+	return s->watcher == NULL || fetch_line(s);
 }
 
 /* Answers a READ of a readable stream. */
@@ -138,7 +137,7 @@ static void reply_lines(struct watch_stream *s, fuse_req_t req, size_t size)
 		if (s->line_read == s->line_len) {
 			drop_line(s);
 		}
-	} while (used < size && has_line(s) && s->line_len <= size - used);
+	} while (used < size && fetch_line(s) && s->line_len <= size - used);
 	(void)fuse_reply_buf(count_success(req), buf, used);
 }
 
@@ -162,11 +161,11 @@ static void set_poll(struct watch_stream *s, struct fuse_pollhandle *poll)
 /* Answers the parked READs and notifies poll(2), as far as possible. */
 static void serve(struct watch_stream *s) REQUIRES(s->lock)
 {
-	while (s->reads != NULL && is_readable(s)) {
+	while (s->reads != NULL && poll_readable(s)) {
 		reply_lines(s, s->reads->req, s->reads->size);
 		unpark(s, s->reads);
 	}
-	if (s->poll != NULL && is_readable(s)) {
+	if (s->poll != NULL && poll_readable(s)) {
 		(void)fuse_lowlevel_notify_poll(s->poll);
 		set_poll(s, NULL);
 	}
@@ -245,7 +244,7 @@ static void watch_read(fuse_req_t req, uint64_t ino, size_t size,
 	fuse_req_interrupt_func(req, interrupt_cb, s);
 	mutex_lock(&s->lock);
 	s->was_read = true;
-	if (is_readable(s)) {
+	if (poll_readable(s)) {
 		reply_lines(s, req, size);
 	} else if ((fi->flags & O_NONBLOCK) != 0) {
 		reply_status(req, -EAGAIN);
@@ -280,7 +279,7 @@ static unsigned watch_poll(void *state, struct fuse_pollhandle **poll)
 	unsigned events = POLLOUT | POLLWRNORM;
 
 	mutex_lock(&s->lock);
-	if (is_readable(s)) {
+	if (poll_readable(s)) {
 		events |= POLLIN | POLLRDNORM;
 	}
 	if (s->watcher == NULL) {

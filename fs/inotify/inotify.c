@@ -118,7 +118,7 @@ static void await_invalidation(struct inotify *inotify, uint64_t revision)
 	if (revision > atomic_load(&inotify->moves_replayed)) {
 		atomic_store(&inotify->moves_replayed, revision);
 	}
-	while (!backlog_has_passed(&inotify->invalidator->backlog, revision) &&
+	while (!backlog_poll(&inotify->invalidator->backlog, revision) &&
 	       !is_stopping(inotify)) {
 		(void)nanosleep(&pause, NULL);
 	}

@@ -105,7 +105,7 @@ void fs_begin_read(struct request *r, uint64_t ino, request_step step)
 	} else if (stale_contains(ino)) {
 		step(r, node_check_local_tree(fs_of(r)->node));
 	} else {
-		r->barrier.may_be_stale = !r->is_proof &&
+		r->barrier.may_be_stale = !r->must_be_current &&
 					  !r->barrier.needs_quorum &&
 					  node_may_read_stale(fs_of(r)->node);
 		request_read_barrier(r, step);

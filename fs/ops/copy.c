@@ -227,7 +227,7 @@ static void copy_start(struct request *r, int status)
 	if (deferred_resolve_for_read(&fs->files, r, copy_start)) {
 		return;
 	}
-	r->is_proof = true; /* Its result is written. */
+	r->must_be_current = true; /* Its result is written. */
 	r->barrier.needs_quorum =
 		lock_owner_copy_fence(&fs->files, c->source) != 0;
 	if (r->barrier.needs_quorum ||

@@ -104,7 +104,7 @@ static void getxattr_start(struct request *r, int status)
 	} else if (!builtin_xattr_always_exists(fs, builtin) ||
 		   !deferred_resolve(&fs->files, r->ino, scope, r,
 				     getxattr_start)) {
-		r->is_proof =
+		r->must_be_current =
 			builtin == BUILTIN_REV || builtin == BUILTIN_FENCE;
 		fs_begin_read(r, r->ino, getxattr_after_barrier);
 	}

@@ -100,11 +100,11 @@ struct request {
 	 */
 	void (*result_cb)(struct request *r);
 	int status;
-	const char *reason;  /* Optional: the cause of an error, for .error. */
-	bool confirmed;      /* Covered by a read barrier. */
-	bool reuses_barrier; /* Its system call has passed a barrier. */
-	bool is_proof;       /* The read must never be stale. */
-	bool rejected;       /* By the state machine; a retry would fail too. */
+	const char *reason;   /* Optional: the cause of an error, for .error. */
+	bool confirmed;       /* Covered by a read barrier. */
+	bool reuses_barrier;  /* Its system call has passed a barrier. */
+	bool must_be_current; /* The read must never be stale. */
+	bool rejected; /* By the state machine; a retry would fail too. */
 	enum caller_intent intent; /* Known once a barrier has timed out. */
 	_Atomic int arrivals_left; /* The step runs when this reaches 0. */
 

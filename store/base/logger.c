@@ -153,8 +153,8 @@ static bool admit(struct limit *l, uint32_t hash, uint64_t now_ms)
 	return false;
 }
 
-static bool is_within_limit(int fd, enum logger_level level, const char *event,
-			    const char *format, const char *text)
+static bool admit_event(int fd, enum logger_level level, const char *event,
+			const char *format, const char *text)
 {
 	struct limit *l;
 	uint64_t now_ms;
@@ -189,7 +189,7 @@ void logger_event(const struct logger *logger, enum logger_level level,
 	(void)vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
 	if (!is_limited(logger) ||
-	    is_within_limit(logger->fd, level, event, format, text)) {
+	    admit_event(logger->fd, level, event, format, text)) {
 		write_line(logger->fd, level, event, text);
 	}
 }

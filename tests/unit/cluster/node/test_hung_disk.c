@@ -23,7 +23,7 @@ static uint64_t await_transfer(const char *members, uint64_t last_write_ms,
 		};
 	}
 	while (ms < NEVER_MS &&
-	       !hung_disk_should_transfer(&h, &view, last_write_ms, 1 + ms)) {
+	       !hung_disk_poll_transfer(&h, &view, last_write_ms, 1 + ms)) {
 		view.stored = ++ms / period_ms;
 	}
 	return ms;

@@ -17,8 +17,8 @@ static uint64_t await_transfer(struct clocked *c, bool leads,
 	uint64_t waited_ms = 0;
 
 	while (waited_ms < NEVER_MS &&
-	       !witness_should_transfer(&c->witness, &view, transferee,
-					TIMEOUT_MS, c->now_ms)) {
+	       !witness_poll_transfer(&c->witness, &view, transferee,
+				      TIMEOUT_MS, c->now_ms)) {
 		c->now_ms++;
 		waited_ms++;
 	}
@@ -59,8 +59,8 @@ TEST(the_pause_outlasts_a_short_term_of_another_leader)
 	for (unsigned i = 0; i < 5; i++) {
 		(void)await_transfer(&c, true, MEMBER);
 	}
-	assert_false(witness_should_transfer(&c.witness, &follower, MEMBER,
-					     TIMEOUT_MS, c.now_ms));
+	assert_false(witness_poll_transfer(&c.witness, &follower, MEMBER,
+					   TIMEOUT_MS, c.now_ms));
 	assert_int_equal(await_transfer(&c, true, MEMBER),
 			 WITNESS_PAUSE_MAX * TIMEOUT_MS);
 }

@@ -82,13 +82,13 @@ TEST(an_event_waits_for_the_changes_up_to_it, FIXTURE)
 	struct backlog_entry *first = backlog_add(f, REVISION);
 	struct backlog_entry *second = backlog_add(f, REVISION + 1);
 
-	assert_true(backlog_has_passed(f, REVISION));
-	assert_false(backlog_has_passed(f, REVISION + 1));
-	assert_false(backlog_has_passed(f, REVISION + 2));
+	assert_true(backlog_poll(f, REVISION));
+	assert_false(backlog_poll(f, REVISION + 1));
+	assert_false(backlog_poll(f, REVISION + 2));
 	backlog_remove(f, first);
 	assert_int_equal(ready_calls, 1);
-	assert_true(backlog_has_passed(f, REVISION + 1));
-	assert_false(backlog_has_passed(f, REVISION + 2));
+	assert_true(backlog_poll(f, REVISION + 1));
+	assert_false(backlog_poll(f, REVISION + 2));
 	backlog_remove(f, second);
 	assert_int_equal(ready_calls, 2);
 }
@@ -98,16 +98,16 @@ TEST(an_entry_that_has_timed_out_delays_no_event, FIXTURE)
 	struct backlog_entry *stuck = backlog_add(f, REVISION);
 	struct backlog_entry *later;
 
-	assert_false(backlog_has_passed(f, REVISION + 1));
+	assert_false(backlog_poll(f, REVISION + 1));
 	assert_false(backlog_is_overdue(f));
 	backlog_tick(f);
 	assert_true(backlog_is_overdue(f));
 	assert_int_equal(ready_calls, 1);
 	later = backlog_add(f, REVISION + 1);
-	assert_true(backlog_has_passed(f, REVISION + 1));
-	assert_false(backlog_has_passed(f, REVISION + 2));
+	assert_true(backlog_poll(f, REVISION + 1));
+	assert_false(backlog_poll(f, REVISION + 2));
 	backlog_remove(f, later);
-	assert_true(backlog_has_passed(f, REVISION + 2));
+	assert_true(backlog_poll(f, REVISION + 2));
 	backlog_remove(f, stuck);
 	assert_false(backlog_is_overdue(f));
 }

@@ -58,7 +58,7 @@ static int fail_as_blamed(const struct edit *edit, struct err *err)
 			 edit->reason);
 }
 
-/* Completes `err`, which has the failure of the reload. */
+/* Rolls back after a failed reload, and adds the result to its error. */
 static void roll_back(struct deployment *d, struct err *err)
 {
 	struct err second;
@@ -130,7 +130,7 @@ int attempt_stage(struct deployment *d, struct err *err)
 {
 	int rv;
 
-	/* A new switch would lose the way back from the last one. */
+	/* A new switch would discard the rollback data of the last one. */
 	if (work_has(WORK_EDIT)) {
 		(void)attempt_resume(d, err); /* A lasting error recurs. */
 	}
@@ -144,7 +144,8 @@ int attempt_stage(struct deployment *d, struct err *err)
 	if (rv == 0) {
 		rv = step_run(stage_fetch, d, d->source.mount, err);
 	}
-	if (rv == -ESTALE) { /* Only now, because a hold writes to the disk. */
+	/* Hold the revision only on a retry: a hold writes to the disk. */
+	if (rv == -ESTALE) {
 		d->holds_revision = true;
 		rv = step_run(stage_fetch, d, d->source.mount, err);
 		d->holds_revision = false;
@@ -167,8 +168,9 @@ int attempt_check(struct deployment *d, struct err *err)
 /* ---- The switch --------------------------------------------------------- */
 
 /*
- * Another machine may have blamed the offer during the wait, and withdrawn its
- * record because the source has changed since. So the source is read again.
+ * Stages the source again after the wait for the lock. Meanwhile, another
+ * machine may have blamed the staged edit, and then withdrawn its record
+ * because the source has changed.
  */
 static int confirm_turn(struct deployment *d, struct err *err)
 {
@@ -202,8 +204,8 @@ int attempt_conclude(struct deployment *d, int rv, struct err *err)
 	struct err reload;
 	int turn = -1;
 
-	if (rv == 0 &&
-	    d->is_reset) { /* Even if another machine holds it back. */
+	/* A reset drops the edit record, even if rule 16 then stops it. */
+	if (rv == 0 && d->is_reset) {
 		remove_tree(WORK_EDIT);
 	}
 	if (rv == 0 && d->has_changes && d->takes_turns) {
@@ -219,7 +221,7 @@ int attempt_conclude(struct deployment *d, int rv, struct err *err)
 		err_append(err, "; %s", reload.text);
 	}
 	edit_drop_if_finished();
-	/* Only if the node has answered. The next report repeats it. */
+	/* Skip a node that has not answered; the next report publishes too. */
 	if (d->takes_turns && d->outcome.seen != 0) {
 		(void)step_run(reports_publish_edit, d, d->source.mount, NULL);
 	}

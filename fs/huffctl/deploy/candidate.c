@@ -30,7 +30,7 @@ static void trim_candidate(const struct list *local)
 	}
 }
 
-/* Copies the directory, and applies the offer to that copy. */
+/* Copies the directory, and applies the staged changes to that copy. */
 static void build_candidate(const struct deployment *d,
 			    const struct list *local)
 {

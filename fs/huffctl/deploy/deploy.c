@@ -128,7 +128,7 @@ static void resolve_source(struct deployment *d)
 	check_text(d->source_text, "SOURCE", DEPLOY_UNIT_SPECIAL);
 }
 
-/* A misspelt unit would pass for a stopped one. */
+/* Refuses an unknown unit, which would otherwise be treated as stopped. */
 static void check_service(const struct deployment *d)
 {
 	const char *state = reload_property(d, "LoadState");
@@ -145,7 +145,7 @@ static void check_service(const struct deployment *d)
 	}
 }
 
-/* Cleans up after a first add. A later one has changed nothing so far. */
+/* Prints the error. Erases the work directory if this is the first add. */
 static int give_up(const struct deployment *d, const struct err *err)
 {
 	if (!deploy_unit_exists(d->directory) && !work_has(WORK_BASE) &&
@@ -198,7 +198,7 @@ int deploy_add(const struct arguments *args)
 			output_word(d->directory));
 		return give_up(d, &err);
 	}
-	/* A report of the time before would pass for the result of this add. */
+	/* An older report would be mistaken for the result of this add. */
 	(void)step_run(reports_withdraw, d, d->source.mount, NULL);
 	status = print_outcome(d, attempt_conclude(d, 0, &err), &err);
 	if (started > 0) {

@@ -7,7 +7,9 @@
  *                                     +-----> candidate <------------+
  *                                              (check)
  *
- * work.h describes the entries of the work directory.
+ * work.h describes the entries of the work directory. The base is the listing
+ * (list.h) of the source as it was last deployed. An edit is a change of the
+ * source's contents. The switch moves the staged files into the directory.
  *
  * STAGING (stage.c)
  *
@@ -15,28 +17,28 @@
  *    A source that is missing, empty or not that of the base is an error.
  *    So is one that lacks files of the base, and is still losing or regaining
  *    them: half of an rm -rf would otherwise stay deployed.
- * 2. A path is due if the source differs there from both the base and the
- *    directory. Local files and edits therefore stay. A reset, which is what
- *    add does, compares only with the directory.
+ * 2. A path is due for an update if the source differs there from both the base
+ *    and the directory. Local changes therefore stay. A reset, which is what
+ *    deploy add does, compares only with the directory.
  * 3. Whatever is in `stage` has been synced. A later attempt can thus reuse it.
  * 4. The listing has no set-ID bits, and its root admits nobody whom a parent
- *    of the source keeps out. Only a reset may close the directory that way.
+ *    of the source keeps out. Only a reset may restrict the directory that way.
  *
  * THE CHECK AND THE SWITCH (candidate.c, switch.c)
  *
  * 5. The candidate is a copy of the directory that has undergone the switch.
  *    A check cannot change the directory or the stage through it. A large
  *    candidate stays, and its files are reused if their contents still match.
- * 6. Renaming `offer` to `next` commits. Until then the directory is unchanged.
- *    The rest needs no node, and only space that was reserved. It can be
- *    repeated, and every attempt begins by finishing it.
+ * 6. Renaming the staged listing to `next` commits. Until then the directory is
+ *    unchanged. The rest of the switch needs no node, and only reserved space.
+ *    It can be repeated, and every attempt begins by finishing it.
  * 7. Right before a file is replaced or removed, its contents are compared with
  *    the base. If they differ, the file goes to `saved`, which is never pruned.
  * 8. No call follows a link below the directory, and only root can change the
  *    path to it (place.c).
  * 9. The file `reload` exists from the switch until a reload has succeeded.
  *
- * TAKING BACK (reload.c, rollback.c, edit.h)
+ * ROLLBACK (reload.c, rollback.c, edit.h)
  *
  * 10. Before a switch commits, all that it will displace is linked into `kept`.
  *     If the reload fails, a second switch puts that back, under rules 6 to 9.
@@ -47,11 +49,12 @@
  * REPORTS (reports.c, status.c)
  *
  * 12. A deployment has a lasting registration in the mount, and a report that
- *     ends with its node's session or its process. Silence is therefore seen.
+ *     ends with its node's session or its process. A registration without a
+ *     report thus reveals a deployment that has stopped.
  * 13. A report names the listing that it is about. It counts as ok only if that
  *     is the source's current listing, and its member is online.
- * 14. Both count only in a directory that belongs to root and is closed to all
- *     others. No command and no path to write to is taken from them.
+ * 14. Registrations and reports count only in a directory that is private to
+ *     root. No command and no path to write to is taken from them.
  *
  * ONE AT A TIME (turn.c)
  *
@@ -79,12 +82,12 @@ enum { NOTES_MAX = 8192 };
 struct outcome {
 	uint64_t deployed; /* The revision of the base, or 0. */
 	uint64_t seen;     /* The tree in .rev that was read, or 0. */
-	uint64_t digest;   /* Of the source's listing in that tree, or 0. */
+	uint64_t digest;   /* list_digest() of the source in that tree, or 0. */
 	char problem[ERR_TEXT_MAX]; /* Empty if all is well. */
 	char notes[NOTES_MAX];      /* Lines on local edits and saved copies. */
 };
 
-/* It is shared with the steps, which run in the work directory. */
+/* This struct is shared with the steps, which run in the work directory. */
 struct deployment {
 	char directory[PATH_MAX];
 	char work[PATH_MAX];
@@ -96,15 +99,15 @@ struct deployment {
 	uint64_t timeout_ms; /* For each command. */
 	bool takes_turns;    /* --one-at-a-time */
 	bool is_reset;
-	bool holds_revision; /* Staging protects its tree from pruning. */
+	bool holds_revision; /* Staging protects `seen` from pruning. */
 	int lock_fd;
 
-	bool has_changes;         /* Staging has left an offer. */
-	uint64_t staged_revision; /* The offer's revision. */
+	bool has_changes;         /* The staged listing needs a switch. */
+	uint64_t staged_revision; /* list_revision() of the staged listing. */
 	uint64_t contents;        /* list_contents() of the source. */
 	bool source_changed; /* The source's contents differ from the base's. */
 	bool is_held_back;   /* Rule 16 has stopped the attempt. */
-	bool may_blame;      /* The failure of the last reload; see rule 11. */
+	bool may_blame; /* Rule 11 allows blaming the edit for `failure`. */
 	struct err failure;
 	struct outcome outcome;
 };
@@ -123,7 +126,7 @@ void place_check(const struct deployment *d);
 void place_enter(struct deployment *d);
 
 void place_lock(const struct deployment *d, enum place_lock which);
-void place_unlock(const struct deployment *d); /* LOCK_ATTEMPT. */
+void place_unlock(const struct deployment *d); /* Releases LOCK_ATTEMPT. */
 
 /* Lists the directory, which may be missing. Refuses a deployment inside it. */
 struct list place_scan(const struct deployment *d);
@@ -136,7 +139,7 @@ struct list stage_list_source(const struct path *source, int root);
 /* Returns the descriptor of a tree in .rev, or a negative errno. */
 int stage_open_revision(const char *mount, uint64_t revision);
 
-/* Returns the base, or an empty tree if that has another origin. */
+/* Returns the base, or an empty listing if `staged` has another origin. */
 struct list stage_load_base(const struct list *staged);
 
 /* Returns the item's path below the work directory, in a static buffer. */
@@ -147,29 +150,29 @@ const char *stage_path(const char *stage, const struct item *it);
 struct switching {
 	struct list base; /* A file that equals its item here is not saved. */
 	struct list next;
-	const char *stage; /* Has the files that are due in `next`. */
+	const char *stage; /* The directory with the due files of `next`. */
 	int root;
 	bool is_trial; /* The root is the candidate, and the stage must stay. */
-	bool renews_times;    /* Also of files that replace none. */
+	bool renews_times;    /* Every file put in place gets a new mtime. */
 	char saved[NAME_MAX]; /* A new directory for this switch's copies. */
 };
 
 /* Changes s->root from s->base to s->next. It can be repeated. */
 void switch_apply(const struct switching *s);
 
-/* Does the same to the directory, durably. Sets s->root and s->saved. */
+/* Applies `s` to d->directory, and syncs. Sets s->root and s->saved. */
 void switch_directory(const struct deployment *d, struct switching *s);
 
 /* ---- rollback.c ---- */
 
-/* Prepares the opposite of the switch to `offer`. */
+/* Saves what is needed to roll back the switch to `staged`. */
 void rollback_prepare(const struct deployment *d, const struct list *staged);
 
 /* Returns whether the last switch still waits for its reload's success. */
 bool rollback_is_possible(void);
 void rollback_discard(void);
 
-/* Ends a take-back that has begun. */
+/* Completes a rollback that has begun. */
 void rollback_finish(const struct deployment *d);
 
 /* ---- reload.c ---- */
@@ -185,12 +188,12 @@ bool reload_service_is_stopped(const struct deployment *d);
 void stage_fetch(void *deployment);
 void candidate_check(void *deployment);
 void switch_commit(void *deployment);
-void switch_finish(void *deployment); /* Also ends a take-back. */
+void switch_finish(void *deployment); /* Also completes a rollback. */
 void reload_if_due(void *deployment);
 void rollback_commit(void *deployment);
 void notes_collect(void *deployment); /* Sets `deployed` and `notes`. */
 
-/* Prints what the offer would do to the directory. */
+/* Prints what a switch to the staged listing would do to the directory. */
 void notes_preview(const struct deployment *d);
 
 /* ---- shell.c ---- */
@@ -218,10 +221,10 @@ int attempt_stage(struct deployment *d, struct err *err);
 int attempt_check(struct deployment *d, struct err *err);
 int attempt_conclude(struct deployment *d, int rv, struct err *err);
 
-/* Runs a step of the switch, which a signal to stop must wait for. */
+/* Runs a step of the switch with all signals blocked. */
 int attempt_switch(struct deployment *d, void (*step)(void *), struct err *err);
 
-/* Ends an interrupted switch, and reloads. It does not need the node. */
+/* Completes an interrupted switch, and reloads. Does not need the node. */
 int attempt_resume(struct deployment *d, struct err *err);
 
 /* Runs all steps, and fills d->outcome. */

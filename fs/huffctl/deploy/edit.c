@@ -41,7 +41,7 @@ void edit_begin(void *deployment)
 			"write to", d->work);
 }
 
-/* An error leaves the state EDIT_TRIED, and must not prevent the take-back. */
+/* An error leaves the state EDIT_TRIED, and must not prevent the rollback. */
 void edit_fail(const struct deployment *d)
 {
 	const int fd = open(WORK_EDIT, O_WRONLY | O_DSYNC | O_CLOEXEC);

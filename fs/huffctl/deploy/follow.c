@@ -46,7 +46,7 @@ static void log_error(const struct deployment *d, const char *text)
 static struct {
 	pid_t parent;
 	pid_t child;
-	int channel; /* Its end makes the child withdraw the report. */
+	int channel; /* When it closes, the child withdraws the report. */
 } withdrawal;
 
 /* systemd would complain of a child that outlasts the unit. */
@@ -60,7 +60,10 @@ static void await_withdrawal(int signal_number)
 	(void)raise(signal_number);
 }
 
-/* An ephemeral file outlives its writer, so a child waits for any exit. */
+/*
+ * Forks a child that removes the report however this process ends. The report
+ * is ephemeral, but would last as long as the node's session.
+ */
 static void withdraw_at_exit(struct deployment *d)
 {
 	int alive[2];

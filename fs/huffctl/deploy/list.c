@@ -69,7 +69,7 @@ static void scan_directory(struct list *tree, const char *parent,
 	DIR *dir = fdopendir(step_must_errno(fd, "list", label));
 	const struct dirent *found;
 
-	CHECK(dir != NULL); /* It needs only memory. */
+	CHECK(dir != NULL); /* fdopendir() can only run out of memory. */
 	for (errno = 0; (found = readdir(dir)) != NULL; errno = 0) {
 		const char *name = found->d_name;
 		char path[LIST_PATH_MAX];
@@ -290,7 +290,7 @@ static uint64_t copy_contents(const struct item *it, int from, const char *to)
 	uint64_t room;
 	int fd = -1;
 
-	/* The node may need the same disk. */
+	/* Do not fill the disk, which the node may be using too. */
 	if (to != NULL && it->size > sizeof(block) &&
 	    disk_free_bytes(".", &room) == 0 && room < it->size) {
 		step_must_errno(-ENOSPC, "copy", it->path);
@@ -355,7 +355,7 @@ void item_set_attributes(const struct item *it, const char *path)
 	}
 }
 
-/* Returns a descriptor or a negative errno. A directory needs neither. */
+/* Returns a descriptor or a negative errno. Directories are not opened. */
 static int open_item(const struct item *it, int root, const char *path)
 {
 	if (S_ISDIR(it->mode)) {

@@ -12,7 +12,7 @@
 
 /* The numbers before `path` are stored as they are; see list.c. */
 struct item {
-	uint64_t mode; /* With the type. */
+	uint64_t mode; /* Includes the file type. */
 	uint64_t uid;
 	uint64_t gid;
 	uint64_t size;
@@ -20,7 +20,7 @@ struct item {
 	uint64_t mtime_ns;
 	uint64_t stamp; /* Changes with the file. Equal on all nodes. */
 	/* Staging adds the rest. */
-	uint64_t hash; /* Of the contents or the link's target. */
+	uint64_t hash; /* Covers the contents or the link's target. */
 	uint64_t revision;
 	uint64_t is_due;
 
@@ -28,38 +28,41 @@ struct item {
 };
 
 struct list {
-	struct item *items; /* By path, so a parent precedes its files. */
+	struct item *items; /* Sorted by path, so parents come first. */
 	size_t n;
 	size_t size;
 	uint64_t origin;    /* Identifies the cluster and the source's path. */
-	int fd;             /* Of the root, after list_scan(). */
-	bool is_restricted; /* The root has less access for a parent's sake. */
+	int fd;             /* The open root directory, after list_scan(). */
+	bool is_restricted; /* Rule 4 has reduced the access to the root. */
 };
 
 #define LIST_EACH(it, tree)                                                    \
 	for (struct item * (it) = (tree)->items;                               \
 	     (it) != NULL && (it) < (tree)->items + (tree)->n; (it)++)
 
-/* Lists the directory `fd`. For -ENOENT, the tree is empty. */
+/* Lists the directory `fd`. If `fd` is -ENOENT, the listing is empty. */
 struct list list_scan(int fd, const char *label);
 
-/* Does the same, but leaves out whatever has the name `skipped`. */
+/* Like list_scan(), but leaves out every entry named `skipped`. */
 struct list list_scan_without(int fd, const char *label, const char *skipped);
 
-/* The caller keeps the order of the paths. */
+/* The caller must keep the listing sorted by path. */
 void list_append(struct list *tree, struct item it, const char *path);
 
-/* A missing file holds the empty tree. Saving is atomic and durable. */
+/* A missing file loads as an empty listing. Saving is atomic and durable. */
 struct list list_load(const char *file);
 void list_save(const struct list *tree, const char *file);
 
-/* Both return NULL if there is none. The root is its own parent. */
+/* Both return NULL if there is no such item. The root is its own parent. */
 struct item *list_find(const struct list *tree, const char *path);
 struct item *list_parent(const struct list *tree, const char *path);
 
-uint64_t list_digest(const struct list *tree);   /* Of the stamps. */
-uint64_t list_contents(const struct list *tree); /* Of item_equals(). */
-uint64_t list_revision(const struct list *tree); /* The highest. */
+/* Hashes the paths, stamps, modes and owners, which a scan alone provides. */
+uint64_t list_digest(const struct list *tree);
+/* Hashes the paths, and the fields that item_equals() compares. */
+uint64_t list_contents(const struct list *tree);
+/* Returns the highest revision of any item. */
+uint64_t list_revision(const struct list *tree);
 
 /* Returns false for devices, FIFOs and sockets. */
 bool item_can_be_copied(const struct item *it);
@@ -76,7 +79,7 @@ int item_open_parent(int root, const char *path, const char **name);
 /* Reads `path` below `root` as a file of the item's type, and hashes it. */
 uint64_t item_hash(const struct item *it, int root, const char *path);
 
-/* Does the same, and creates a copy at `to` with the item's attributes. */
+/* Like item_hash(), but also creates a copy at `to` with the attributes. */
 uint64_t item_copy(const struct item *it, int root, const char *path,
 		   const char *to);
 

@@ -7,9 +7,9 @@
 #include "fs/huffctl/output.h"
 #include "store/base/text.h"
 
-enum { LISTED_MAX = 10 }; /* Of each kind, in a report. */
+enum { LISTED_MAX = 10 }; /* Notes of each kind in one report. */
 
-/* Trusts the size and the time, which spares an idle machine the reading. */
+/* Reads a file only if its size or mtime differs, to keep idle runs cheap. */
 static bool is_edited(const struct item *it, const struct list *local)
 {
 	const struct item *found = list_find(local, it->path);
@@ -115,7 +115,10 @@ void notes_collect(void *deployment)
 	}
 }
 
-/* Whoever edits the source through such a link changes the local file. */
+/*
+ * Warns of links from the source into the local directory. An edit through such
+ * a link changes the local file instead of the source.
+ */
 static void warn_of_links(const struct deployment *d, const struct list *staged)
 {
 	char target[PATH_MAX];
@@ -135,7 +138,8 @@ static void warn_of_links(const struct deployment *d, const struct list *staged)
 
 void notes_preview(const struct deployment *d)
 {
-	static struct list staged; /* The three own memory until the exit. */
+	/* The listings are static, because only the exit frees them. */
+	static struct list staged;
 	static struct list base;
 	static struct list local;
 	size_t new_n = 0;

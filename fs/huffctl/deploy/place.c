@@ -1,4 +1,4 @@
-/* Vets the directory of a deployment, and keeps its work directory. */
+/* Validates a deployment's directory; creates and locks its work directory. */
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
@@ -38,7 +38,7 @@ void place_find(struct deployment *d, const char *text)
 		REFUSE("\"%s\" does not end with the name of a directory",
 		       text);
 	}
-	/* A deployment can be removed after its parent. */
+	/* deploy remove must work even if the parent directory is gone. */
 	if (realpath(parent, resolved) != NULL) {
 		parent = strcmp(resolved, "/") == 0 ? "" : resolved;
 	} else if (errno != ENOENT || parent[0] != '/') {
@@ -142,7 +142,7 @@ void place_enter(struct deployment *d)
 		d->work);
 }
 
-/* A step that was abandoned in the mount does not inherit this kind of lock. */
+/* Uses fcntl(2) locks, which a step that hangs in the mount cannot inherit. */
 void place_lock(const struct deployment *d, enum place_lock which)
 {
 	struct flock lock = {.l_type = F_WRLCK, .l_start = which, .l_len = 1};

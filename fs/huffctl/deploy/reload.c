@@ -33,7 +33,7 @@ bool reload_service_is_stopped(const struct deployment *d)
 		reload_property(d, "Job")[0] == '\0');
 }
 
-/* Then a service may fail because what it needs does not run. */
+/* During a boot or shutdown, a service may fail for lack of a dependency. */
 static bool is_booting_or_stopping(void)
 {
 	struct err state = {0};
@@ -58,7 +58,10 @@ static int systemctl(const struct deployment *d, const char *verb,
 	return shell_run(d, command, NULL, err);
 }
 
-/* A unit that systemd restarts after each crash is active most of the time. */
+/*
+ * Also compares invocation IDs, because a unit that systemd restarts after each
+ * crash is active most of the time.
+ */
 static int check_unit_stays_active(const struct deployment *d, struct err *err)
 {
 	const uint64_t deadline_ms = clock_ms() + d->timeout_ms;
@@ -96,7 +99,7 @@ static int reload_unit(const struct deployment *d, struct err *err)
 	    reload_service_is_stopped(d)) {
 		return 0;
 	}
-	/* Only a restart ends the job that a late reload has left. */
+	/* Only a restart ends the job of a reload that has timed out. */
 	if (edit.state == EDIT_SUSPECT &&
 	    reload_property(d, "Job")[0] != '\0') {
 		verb = "restart";

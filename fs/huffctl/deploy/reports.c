@@ -20,7 +20,7 @@
 #define EDIT_SUFFIX   ".edit"
 #define EDIT_FORMAT   "{s:s, s:I, s:b}"
 
-/* Returns the directory or -ENOENT, and reads the node's own report. */
+/* Opens DEPLOY_REPORTS_DIR or returns -ENOENT. Fills in the node's status. */
 static int open_reports(const char *mount, bool creates, struct report *node)
 {
 	char path[PATH_MAX + sizeof(DEPLOY_REPORTS_DIR)];
@@ -52,7 +52,10 @@ static int open_reports(const char *mount, bool creates, struct report *node)
 	return fd;
 }
 
-/* Returns NULL if the file is missing or invalid, as a restored report is. */
+/*
+ * Returns NULL if the file is missing or invalid. A report that is not
+ * ephemeral, such as a restored copy, is invalid.
+ */
 static json_t *load(int dir, const char *name)
 {
 	static char text[REPORT_FILE_MAX];
@@ -100,7 +103,7 @@ owner_of(const struct item *it, const struct report *node, const char *suffix)
 	return member;
 }
 
-/* Stores one of the deployment's files, or removes it for NULL. */
+/* Stores one of the deployment's files, or removes it if `value` is NULL. */
 static void store(const struct deployment *d, const char *suffix,
 		  const json_t *value)
 {

@@ -33,12 +33,14 @@ struct reports {
 	struct reports_row rows[REPORTS_ROWS_MAX];
 };
 
-/* Steps in the mount. They write only what differs. */
+/* These steps write to the mount, but only the files that would change. */
 void reports_register(void *deployment);
-void reports_publish_edit(void *deployment); /* Or removes it, without one. */
-void reports_publish(void *deployment);      /* Also does the two above. */
-void reports_withdraw(void *deployment);     /* Removes the report. */
-void reports_unregister(void *deployment);   /* Removes all three files. */
+/* Publishes the edit record, or removes the published copy if none is due. */
+void reports_publish_edit(void *deployment);
+/* Publishes the registration, the edit record and the report. */
+void reports_publish(void *deployment);
+void reports_withdraw(void *deployment);   /* Removes the report. */
+void reports_unregister(void *deployment); /* Removes all three files. */
 void reports_create_lock(void *deployment);
 
 /* A step that fails if another deployment has published d->contents. */

@@ -1,6 +1,6 @@
 /*
- * Takes a switch back; see rule 10. The listing `before` has the paths of the
- * switch as they were in the directory, and `kept` has those that are due. They
+ * Rolls a switch back; see rule 10. The listing `before` describes the affected
+ * paths as they were, and `kept` has the files that the switch displaces. They
  * are hard links, so they keep local edits and need no space for their data.
  */
 #include <errno.h>
@@ -41,7 +41,7 @@ static bool is_displaced(const char *path, const struct list *staged,
 	return next->is_due && !S_ISDIR(next->mode);
 }
 
-/* A file that has just been removed is not missed by the take-back. */
+/* Links a file into `kept`. Skips one that was removed since the scan. */
 static void keep(const struct item *it, int root)
 {
 	const char *to = stage_path(WORK_KEPT, it);
@@ -79,7 +79,8 @@ void rollback_prepare(const struct deployment *d, const struct list *staged)
 			list_append(&before, *it, it->path);
 		}
 	}
-	if (local.n == 0) { /* The directory stays, for the reload. */
+	/* A rollback keeps a new directory, because the reload runs in it. */
+	if (local.n == 0) {
 		list_append(&before, (struct item){.mode = S_IFDIR}, ".");
 	} else if (base.n > 0) {
 		step_must_syscall(link(WORK_BASE, KEPT_BASE), "write to",
@@ -115,7 +116,7 @@ void rollback_commit(void *deployment)
 	rollback_finish(d);
 }
 
-/* A file that is back needs no copy. Each retry would otherwise add one. */
+/* Removes the saved copies of restored files, or each retry would add one. */
 static void drop_saved_links(const struct deployment *d)
 {
 	const struct list saved =
@@ -132,7 +133,8 @@ static void drop_saved_links(const struct deployment *d)
 		(void)snprintf(original, sizeof(original), "%s%s", d->directory,
 			       path);
 		if (S_ISDIR(it->mode) || is_same_file(copy, original)) {
-			(void)remove(copy); /* Only an empty directory goes. */
+			/* Fails for a directory with files. */
+			(void)remove(copy);
 		}
 	}
 }

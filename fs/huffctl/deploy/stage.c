@@ -20,7 +20,10 @@ enum { SETTLE_MS = 1000, SETTLE_TICK_MS = 100 };
 
 /* ---- The listing ------------------------------------------------------- */
 
-/* Returns whether it has changed `top`. */
+/*
+ * Removes from `top` any access that a parent of the source denies. Returns
+ * true if it removed some.
+ */
 static bool restrict_to_parent_access(struct item *top, int root,
 				      const char *path)
 {
@@ -161,7 +164,10 @@ static size_t count_removed(const struct list *base, const struct list *tree)
 	return n;
 }
 
-/* Only time with a quorum counts, because an election also pauses the rm. */
+/*
+ * Fails if files are still being removed or put back (rule 1). Only time with a
+ * quorum counts towards the wait, because an election also pauses an rm -rf.
+ */
 static void confirm_removals(const struct deployment *d,
 			     const struct list *base, const struct list *staged)
 {
@@ -241,7 +247,10 @@ const char *stage_path(const char *stage, const struct item *it)
 	return path;
 }
 
-/* A link has no attributes, but its creation has changed its parent. */
+/*
+ * Returns 0 for a symbolic link, which has no extended attributes. Its creation
+ * shows in the revision of its parent.
+ */
 static uint64_t read_revision(const struct list *staged, const struct item *it)
 {
 	char text[sizeof("18446744073709551615")] = "";
@@ -258,7 +267,7 @@ static uint64_t read_revision(const struct list *staged, const struct item *it)
 	return strtoull(text, NULL, 10);
 }
 
-/* A link into the source would make the service depend on the mount. */
+/* Makes a link into the source relative, so that it works without the mount. */
 static void redirect_link(const struct deployment *d, struct item *it,
 			  const char *link_path)
 {
@@ -308,7 +317,7 @@ static void fetch(const struct deployment *d, const struct list *staged,
 	}
 }
 
-/* A file also needs those of its parents that were removed or replaced here. */
+/* Marks and fetches a file, and any parents that the local directory lacks. */
 static void make_due(const struct deployment *d, const struct list *staged,
 		     const struct list *local, struct item *it)
 {

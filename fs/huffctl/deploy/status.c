@@ -21,9 +21,10 @@ enum { WAIT_MS = 12 * 1000, POLL_MS = 200 };
 
 struct survey {
 	struct reports reports;
-	uint64_t revision; /* When the command began. */
-	json_t *digests;   /* Of the sources at that revision, by path. */
-	const struct path *source; /* For digest_source(), with its result. */
+	uint64_t revision; /* The cluster's revision when the command began. */
+	json_t *digests;   /* Each source's digest at that revision, by path. */
+	/* The argument and the result of digest_source(). */
+	const struct path *source;
 	uint64_t digest;
 };
 
@@ -40,7 +41,10 @@ static void digest_source(void *survey)
 	s->digest = list_digest(&tree);
 }
 
-/* A source that cannot be listed has the digest 0, as in a failed attempt. */
+/*
+ * Returns whether the row's report is about the current source, and caches the
+ * source's digest. That is 0 if listing fails, as in a failed attempt.
+ */
 static bool check_up_to_date(struct survey *s, const struct reports_row *row)
 {
 	const char *path = row->source.relative;
@@ -143,8 +147,9 @@ static void add_all_local(struct reports *r)
 }
 
 /*
- * If it `extends`, the wait begins anew with each answer, because members may
- * take turns. Returns NULL after an error. Owns: the caller releases `digests`.
+ * Waits for current reports from all online members. With `extends`, each new
+ * one restarts the wait, because members may take turns. Returns NULL after an
+ * error. Owns: the caller releases `digests`.
  */
 static struct survey *gather(const char *mount, uint64_t wait_ms, bool extends,
 			     struct err *err)

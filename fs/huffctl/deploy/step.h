@@ -1,6 +1,7 @@
 /*
- * Runs one step of a deployment in a child process. Its exit frees its memory,
- * descriptors and hold, so it can fail at any depth. A step cannot print.
+ * Runs one step of a deployment in a child process. The child's exit releases
+ * its memory, its descriptors and its hold on the history, so a step can fail
+ * at any call depth. A step cannot print.
  */
 #pragma once
 
@@ -30,7 +31,7 @@ uint64_t step_must(int64_t rv, const struct err *err);
 /* Takes the result of a system call, and fails with "cannot VERB PATH". */
 int step_must_syscall(long result, const char *verb, const char *path);
 
-/* Does the same for a result that is a negative errno. */
+/* Like step_must_syscall(), for a call that returns a negative errno. */
 int step_must_errno(int rv, const char *verb, const char *path);
 
 /* Syncs the file system of the working directory. */

@@ -10,7 +10,10 @@
 #include "fs/huffctl/deploy/deployment.h"
 #include "store/base/file.h"
 
-/* A file that `keeps_name` keeps its name until its successor takes that. */
+/*
+ * Removes a file, or moves it to s->saved if it differs from the base. With
+ * `keeps_name`, the file also stays in place, for a rename to replace it.
+ */
 static void save_if_local(const struct switching *s, const char *path,
 			  int parent, const char *name, bool keeps_name)
 {
@@ -55,7 +58,7 @@ static mode_t mode_at(int parent, const char *name)
 	return st.st_mode;
 }
 
-/* Removes what the source has lost. A directory with local files stays. */
+/* Removes base paths that s->next lacks. A directory with local files stays. */
 static void remove_below(const struct switching *s, const char *top)
 {
 	const size_t len = strlen(top);
@@ -95,7 +98,7 @@ static void set_access(const struct item *it, int parent, const char *name)
 	(void)close(fd);
 }
 
-/* Some services, such as BIND, skip a file that is not newer than the last. */
+/* Some services, such as BIND, reload a file only if its mtime has grown. */
 static void make_newer(const struct switching *s, const struct item *it,
 		       int parent, const char *name)
 {
@@ -122,7 +125,7 @@ static void put(const struct switching *s, const struct item *it)
 	mode_t mode;
 
 	if (parent == -ENOENT || parent == -ENOTDIR) {
-		return; /* A local edit after the check has taken the parent. */
+		return; /* The parent was removed locally after the check. */
 	}
 	mode = mode_at(step_must_errno(parent, "replace", it->path), name);
 	if (S_ISDIR(mode) && S_ISDIR(it->mode)) {

@@ -1,6 +1,6 @@
 /*
  * Holds the lock of --one-at-a-time. A child process does that, because even
- * closing a file can hang in the mount, and a take-back must not.
+ * closing a file can hang in the mount, which must not delay a rollback.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -15,7 +15,7 @@
 
 #include "fs/huffctl/deploy/reports.h"
 
-/* A turn has up to two reloads, and this much besides. */
+/* A turn may take two reload timeouts plus this margin. */
 enum { TURN_EXTRA_MS = 30 * 1000 };
 
 /* Sends an errno or 0, and keeps the lock until the channel is shut down. */
@@ -72,7 +72,7 @@ int turn_take(struct deployment *d, struct err *err)
 	return ends[0];
 }
 
-/* An abandoned step may still have the descriptor. */
+/* close(2) is not enough: an abandoned step may still have the descriptor. */
 void turn_end(int handle)
 {
 	(void)shutdown(handle, SHUT_RDWR);

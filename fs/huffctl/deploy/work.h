@@ -7,10 +7,10 @@
  *   next     the switch has begun   the next attempt ends it  base
  *   base     deployed               nothing to do
  *
- * A listing of the directory as it was does the same for the way back:
+ * A listing of the directory as it was records the progress of a rollback:
  *
  *   before   the reload may fail    the reload is repeated    back, or nothing
- *   back     a take-back has begun  the next attempt ends it  nothing
+ *   back     a rollback has begun   the next attempt ends it  nothing
  */
 #pragma once
 
@@ -23,7 +23,7 @@
 #define WORK_ROLLBACK    "back"
 
 #define WORK_NEW         "new"       /* The stage, until it is synced. */
-#define WORK_STAGE       "stage"     /* The offer's new files. */
+#define WORK_STAGE       "stage"     /* The staged listing's new files. */
 #define WORK_CANDIDATE   "candidate" /* The tree that the check sees. */
 #define WORK_TRIAL       "trial"     /* Temporary files for the candidate. */
 #define WORK_RESERVE     "reserve"   /* Reserved space; becomes `reload`. */
@@ -36,7 +36,7 @@
 /* The work directory of /etc/nginx is /etc/.nginx.deploy. */
 #define WORK_SUFFIX ".deploy"
 
-/* Matches a path that gives away the work directory of any deployment. */
+/* Matches a file by which any deployment's work directory is recognised. */
 #define WORK_PATTERN "*/.*" WORK_SUFFIX "/" WORK_BASE
 
 struct deployment;

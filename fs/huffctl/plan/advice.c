@@ -102,7 +102,7 @@ void advice_warn(const struct plan_request *request, const struct plan *plan)
 
 static int64_t find_tree(struct mount_call *call)
 {
-	/* Exit closes it. */
+	/* The child's exit closes the file. */
 	return control_open(call->mount, call->file, O_PATH);
 }
 
@@ -133,7 +133,7 @@ struct selection {
 	uint64_t first;
 	uint64_t last;
 	char user[sizeof("4294967295")];
-	const char *node; /* Its ID. */
+	const char *node; /* The node's ID. */
 };
 
 /* Returns how many transactions and system calls the undo would reverse. */
@@ -141,8 +141,8 @@ static int64_t count_selected(struct mount_call *call)
 {
 	const struct selection *s = call->ctx;
 	const int fd = control_open(call->mount, call->file, O_RDONLY);
-	FILE *log = fdopen(fd, "r"); /* Exit closes it. */
-	uint64_t newest = s->last;   /* Of the uncounted revisions. */
+	FILE *log = fdopen(fd, "r"); /* The child's exit closes the file. */
+	uint64_t newest = s->last;   /* The newest revision not yet counted. */
 	struct log_line line;
 	int64_t n = 0;
 	int rv = fd;
@@ -177,7 +177,7 @@ static void advise_range(const struct arguments *args, const struct plan *plan,
 	if (after <= applied->before) {
 		return;
 	}
-	memcpy(s.path, args->path, len); /* With nothing left, it stays ".". */
+	memcpy(s.path, args->path, len); /* If len is 0, the path stays ".". */
 	(void)snprintf(s.user, sizeof(s.user), "%u", geteuid());
 	n = control_read(args->mount, ".ctl/log", count_selected, &s,
 			 &(struct err){0});

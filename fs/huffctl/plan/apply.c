@@ -46,13 +46,13 @@ struct applier {
 	struct values values;
 	struct err *err;
 	bool has_guards;
-	uint64_t done;     /* Edits. */
+	uint64_t done;     /* The number of edits applied. */
 	uint64_t *inodes;  /* By plan_edit.new_inode; 0 until it is known. */
-	uint64_t inodes_n; /* How many of them exist. */
+	uint64_t inodes_n; /* The number of inodes created so far. */
 	/* The next transaction. */
 	struct plan_edit edits[TRANSACTION_STEPS_MAX];
 	size_t n;
-	/* Its large file, or NULL, and the current piece of that. */
+	/* The transaction's upload, or NULL, and the piece being written. */
 	const struct plan_edit *large;
 	uint64_t large_ino;
 	struct spool_range piece;
@@ -86,7 +86,7 @@ static int report_progress(const struct applier *a, double part)
 
 /* ---- Large files ------------------------------------------------------ */
 
-/* Whoever may write to the root can put another file in its place. */
+/* Checks that no other writer to the root has replaced the temporary file. */
 static int check_upload(const struct applier *a, int fd)
 {
 	struct stat st;
@@ -117,7 +117,10 @@ static int write_piece(const void *ctx, struct err *err)
 			"%s was removed, or expired after a pause of " UPLOAD_TTL,
 			a->temporary);
 	}
-	/* A limit refuses the size at once, and a hole restarts the TTL too. */
+	/*
+	 * Setting the size fails early if it exceeds a limit, and restarts the
+	 * TTL even if this piece is only a hole.
+	 */
 	if (rv == 0 && ftruncate(fd, (off_t)edit->step.value_len) != 0) {
 		rv = -errno;
 	}

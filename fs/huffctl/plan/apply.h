@@ -5,9 +5,12 @@
 
 /* What one command has done, perhaps with several plans. */
 struct applied {
-	int64_t before;        /* The revision, which the caller sets. */
-	bool has_changed;      /* It may have, at least. */
-	uint64_t transactions; /* Those that edit a path of the user. */
+	/* The revision before the command; the caller sets it. */
+	int64_t before;
+	/* The tree has changed, or may have after a timeout. */
+	bool has_changed;
+	/* Counts the transactions that edit more than temporary files. */
+	uint64_t transactions;
 };
 
 /*

@@ -26,7 +26,8 @@ struct reader {
 	struct source *source;
 	struct archive *archive;
 	int fd;
-	uint64_t zeros; /* At the end of the input so far. */
+	/* The number of zero bytes that end the input so far. */
+	uint64_t zeros;
 	char buf[64 * 1024];
 };
 
@@ -276,7 +277,7 @@ static int read_members(struct reader *r)
 
 int source_read_archive(struct source *source, int fd)
 {
-	/* Members that follow an end mark must not pass for missing. */
+	/* Read past an end mark, or later members would count as missing. */
 	static const char options[] = "read_concatenated_archives";
 	struct reader r = {
 		.source = source, .archive = archive_read_new(), .fd = fd};

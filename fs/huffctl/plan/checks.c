@@ -67,10 +67,10 @@ static int64_t history_room(const struct planner *p)
 
 		return (int64_t)(size_of(undo) - MIN(size_of(undo), displaced));
 	}
-	/* A daemon of 0.5.0, or one that has just started, reports no more. */
+	/* Those fields are missing in 0.5.0, and just after a start. */
 	(void)snprintf(tree, sizeof(tree), ".rev/%" PRId64,
 		       control_revision(p->args->mount));
-	/* Exit closes it. */
+	/* The child's exit closes the file. */
 	if (control_open(p->args->mount, tree, O_PATH) < 0) {
 		return -1;
 	}
@@ -106,7 +106,7 @@ static void check_history(struct planner *p)
 	const int64_t room = history_room(p);
 	char *why = p->plan.no_undo;
 
-	/* A full history drops something for any change, which is no news. */
+	/* Small plans get no warning: a full history prunes for any change. */
 	p->plan.costs_history =
 		room >= 0 &&
 		totals->added_bytes + totals->history_bytes >
@@ -247,8 +247,8 @@ static bool note_obstacle(struct planner *p, const json_t *lock)
 }
 
 /*
- * Names the holders of locks on the files that the plan touches. A lock that is
- * taken later, or that .locks has no room for, meets the guard of the edit.
+ * Names the holders of locks on the files that the plan touches. The edits'
+ * guards catch a lock that is taken later, or that .locks has no room for.
  */
 static int check_locks(struct planner *p)
 {
@@ -303,7 +303,10 @@ bool checks_is_live_journal(const char *journal)
 	return rv;
 }
 
-/* Returns where the journal is live, unless the plan takes care of it. */
+/*
+ * Returns "now" or "at that revision" for a live journal. Returns NULL for any
+ * other, or if the plan restores or removes it.
+ */
 static const char *find_journal(struct planner *p, const char *path,
 				uint64_t tree)
 {
@@ -320,7 +323,7 @@ static const char *find_journal(struct planner *p, const char *path,
 								       : NULL;
 }
 
-/* A database that returns without its journal is corrupt, or lacks commits. */
+/* A database restored without its journal is corrupt, or lacks commits. */
 static int check_database(struct planner *p, struct source_name *name)
 {
 	static char path[PATH_MAX];

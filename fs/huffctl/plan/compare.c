@@ -42,7 +42,7 @@ static bool expires(struct planner *p, const char *path)
 	       source_expires(cursor_enter(&p->present, path));
 }
 
-/* The same for the tree in .rev. Ask last, because reading that is slow. */
+/* Like expires(), for the file in .rev. Call it last, because it is slow. */
 static bool had_expiry(struct planner *p, const struct source_name *name)
 {
 	return restores_past(p) &&
@@ -129,7 +129,7 @@ static int find_old(struct planner *p, struct source_name *name)
 
 /* ---- Deciding --------------------------------------------------------- */
 
-/* Like rsync(1), a user other than root gives no files away. */
+/* As in rsync(1), only root can give a file another owner. */
 static void limit_owner(struct source_attributes *attr,
 			const struct old_file *old)
 {
@@ -163,7 +163,7 @@ static bool may_be_running(struct planner *p, const struct source_name *name)
 
 bool compare_may_overwrite(struct planner *p, const struct source_name *name)
 {
-	/* The history keeps a removed file of any size, but copies no more. */
+	/* The history keeps a large file if removed, but not if overwritten. */
 	const bool is_too_large =
 		p->plan.cluster_version >= CLUSTER_VERSION_REMOVED_FILES &&
 		name->old->size > HISTORY_COPY_BYTES_MAX;
@@ -182,7 +182,7 @@ static int decide_change(struct planner *p, struct source_name *name,
 	const bool is_same = same_value && name->xattr_edits == NULL &&
 			     source_has_same_access(&old->attr, attr) &&
 			     old->attr.mtime_ns == attr->mtime_ns;
-	/* What an undo reverses has reached all links too. */
+	/* The change to undo affected all links, so the undo may as well. */
 	const bool is_undone = is_undo(p) && old->ino == name->file->past_ino &&
 			       old->links == name->file->past_links &&
 			       !old->is_claimed && old->rewriter == NULL;
@@ -206,7 +206,7 @@ static int decide_change(struct planner *p, struct source_name *name,
 	return rv;
 }
 
-/* With --touch, only new contents get a time, and that is the present. */
+/* With --touch, new contents get the current time; other files keep theirs. */
 static void set_time(struct planner *p, struct source_name *name,
 		     bool same_value)
 {
@@ -230,7 +230,7 @@ static int decide_file(struct planner *p, struct source_name *name)
 {
 	const struct source_file *file = name->file;
 	const struct old_file *old = name->old;
-	/* Only a new inode is rid of an expiry that the file did not have. */
+	/* An expiry that the past file lacked goes away only with the inode. */
 	const bool may_keep_inode =
 		old != NULL && !file->needs_new_inode &&
 		((old->attr.mode ^ file->attr.mode) & S_IFMT) == 0 &&
@@ -254,7 +254,7 @@ static int decide_file(struct planner *p, struct source_name *name)
 	return rv;
 }
 
-/* Returns whether a past file returns apart from some of its hard links. */
+/* Returns whether a file is restored without some of its hard links. */
 static bool loses_links(const struct source_name *name)
 {
 	if (is_dir(name) || name->file->links >= name->file->past_links) {
@@ -329,9 +329,9 @@ static int note_replaced(struct planner *p, struct source_name *name)
 /* A directory that is being searched. */
 struct search {
 	uint64_t ino;
-	enum stay stay;            /* Of its entries. */
+	enum stay stay; /* How long the directory's entries can stay. */
 	struct source_name *known; /* Its name in the source, or NULL. */
-	const char *prefix;        /* Of the entries that count. */
+	const char *prefix; /* Only entries with this prefix are visited. */
 };
 
 static int search(struct planner *p, char path[PATH_MAX], struct search dir);
@@ -373,7 +373,7 @@ static int add_extra(struct planner *p, char path[PATH_MAX], struct search dir)
 		p->spared_n++;
 		return 0;
 	}
-	/* This comes first, because the way back up is long in a deep tree. */
+	/* Do this before descending: moving the cursor back up is slow. */
 	rv = present_note_removal(p, extra->old, extra->path, dir.ino,
 				  dir.stay);
 	if (rv == 0 && S_ISDIR(extra->old->attr.mode)) {
@@ -508,7 +508,7 @@ int compare_find_uploads(struct planner *p)
 	return search(p, path, in_root(p, STAY_EXTRA, p->plan.upload_prefix));
 }
 
-/* Takes over what an interrupted command has left. */
+/* Takes over the holding directory of an interrupted command. */
 static int find_held(struct planner *p)
 {
 	char path[PATH_MAX];

@@ -11,7 +11,7 @@
 
 #include "fs/huffctl/client/path.h"
 
-/* Its `dir` is the working directory. May be NULL. */
+/* The cursor whose `dir` is the working directory, or NULL. */
 static const struct cursor *current;
 
 int cursor_open(struct cursor *cursor, const char *root)

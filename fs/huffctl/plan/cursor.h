@@ -1,6 +1,6 @@
 /*
- * Reaches the files of a tree by their last name. The kernel looks up each
- * component of a path anew, so the process moves to the parent directory.
+ * Accesses the files of a tree by their base names. The kernel looks up each
+ * component of a path anew, so the process changes to the parent directory.
  */
 #pragma once
 
@@ -11,13 +11,13 @@ struct cursor {
 	int root;
 	int dir; /* The directory at `path`. */
 	char path[PATH_MAX];
-	uint64_t tree; /* Its revision in .rev, or 0. */
+	uint64_t tree; /* The revision of the tree in .rev, or 0. */
 };
 
 /* The descriptors stay open until the process exits. Returns -errno or 0. */
 int cursor_open(struct cursor *cursor, const char *root);
 
-/* Moves a cursor, which may be zeroed, to a tree in .rev. Returns likewise. */
+/* Moves an open or zeroed cursor to a tree in .rev. Returns -errno or 0. */
 int cursor_select(struct cursor *cursor, const char *mount, uint64_t tree);
 
 /*

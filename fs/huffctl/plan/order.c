@@ -20,10 +20,10 @@
 enum strategy {
 	ALL_AT_ONCE, /* One transaction needs no precautions. */
 	REMOVE_LAST,
-	REMOVE_UNNEEDED_FIRST, /* The extra files that are not donors. */
-	/* Also the directories, and the files that others replace. */
+	REMOVE_UNNEEDED_FIRST, /* First the extra files that are not donors. */
+	/* First those files, the directories, and the files to be replaced. */
 	REMOVE_ALL_FIRST,
-	COPY_NOTHING, /* The same, after reuse_without_copies(). */
+	COPY_NOTHING, /* REMOVE_ALL_FIRST after reuse_without_copies(). */
 };
 
 struct usage {
@@ -35,13 +35,13 @@ struct order {
 	struct planner *planner;
 	struct plan_totals *totals;
 	enum strategy strategy;
-	int error;        /* The first; emit() then writes no more. */
+	int error;        /* The first error; emit() then writes no more. */
 	bool joins;       /* The next edit belongs to the previous one. */
 	bool uploads;     /* Some file is too large for a transaction. */
 	uint64_t holding; /* The inode of the holding directory, or 0. */
 	struct usage usage;
-	struct usage checked; /* At the last point between transactions. */
-	struct usage peak;    /* Of those points at which it has grown. */
+	struct usage checked; /* The usage at the last group boundary. */
+	struct usage peak; /* The highest usage at a boundary after growth. */
 };
 
 /* ---- One edit --------------------------------------------------------- */
@@ -58,7 +58,7 @@ static void note_peak(struct order *o)
 	o->checked = o->usage;
 }
 
-/* A transaction may end here. */
+/* Begins a group of joined edits. A transaction may end between groups. */
 static void begin_group(struct order *o)
 {
 	o->joins = false;
@@ -338,7 +338,7 @@ static void locate_held(const struct order *o, const struct old_file *old,
 		       o->planner->holding_path, old->ino);
 }
 
-/* Others may not enter it: the old path may have been closed to them. */
+/* Creates the holding directory with mode 0700, as donors may be private. */
 static void make_holding(struct order *o)
 {
 	struct planner *p = o->planner;
@@ -605,7 +605,7 @@ static void update(struct order *o, struct source_name *name)
 		return;
 	}
 	if (is_pending_donor(name)) {
-		return; /* overwrite_donors() does it, after the receiver. */
+		return; /* overwrite_donors() writes it after the receiver. */
 	}
 	emit_file(o, name);
 }
@@ -778,7 +778,10 @@ static int prepare(struct order *o, enum strategy strategy)
 
 int order_edits(struct planner *p)
 {
-	/* A repeated undo would take a name that is vacant for changed. */
+	/*
+	 * An undo must not remove files before it replaces them: after an
+	 * interruption, it would mistake the vacant name for a later change.
+	 */
 	const enum strategy last =
 		is_undo(p) ? REMOVE_UNNEEDED_FIRST : COPY_NOTHING;
 	struct order o = {.planner = p};

@@ -29,7 +29,7 @@
 #include "store/format/version.h"
 
 enum {
-	NOTE_MARK = '!', /* Begins a line of the list that is no change. */
+	NOTE_MARK = '!', /* Marks a line of the list as a note. */
 	ACTIVITY_MAX = 64,
 };
 
@@ -366,7 +366,7 @@ static int check_top(struct planner *p)
 static int prepare(struct planner *p)
 {
 	const char *dir = p->args->path;
-	/* The next command for this path finds what this one leaves. */
+	/* A stable tag lets a repeated command find these temporary files. */
 	const uint32_t tag =
 		(uint32_t)XXH3_64bits_withSeed(dir, strlen(dir), geteuid());
 	const mode_t mask = umask(0);
@@ -391,7 +391,7 @@ static int prepare(struct planner *p)
 
 static int64_t run_child(struct mount_call *call)
 {
-	/* The second report follows the read barrier of present_open(). */
+	/* The limits are read again after the barrier of present_open(). */
 	static int (*const steps[])(struct planner *) = {
 		prepare,     read_source,   present_open, checks_read_limits,
 		choose,      compare_trees, check_top,    check_missing,
@@ -413,7 +413,8 @@ static int64_t run_child(struct mount_call *call)
 		list_changes(p);
 		recheck_note_files(p);
 	}
-	errno = ENOSPC; /* For an earlier write, whose error is forgotten. */
+	/* ferror() does not keep the errno of a failed write. */
+	errno = ENOSPC;
 	if ((fflush(p->plan.list) != 0 || ferror(p->plan.list) ||
 	     fflush(p->plan.files) != 0 || ferror(p->plan.files) ||
 	     fflush(p->plan.edits) != 0) &&

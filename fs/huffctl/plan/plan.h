@@ -2,7 +2,7 @@
  * A plan is the list of edits that make a directory of a mount (DIR, or PATH)
  * match a source: a directory, an archive, or a tree in .rev.
  *
- *   plan_make() (planner.h)  ->  plan_print(), a question  ->  apply_plan()
+ *   plan_make() (planner.h)  ->  plan_print(), confirmation  ->  apply_plan()
  *
  * 1. Making a plan changes nothing. A plan that would exceed a limit, touch a
  *    locked file or fail a PLAN_ASSERT() is refused before its first edit.
@@ -40,16 +40,17 @@ struct plan_request {
 	/* The mount, the directory as `path`, and the options. */
 	const struct arguments *args;
 	const char *source; /* A directory, or NULL for an archive. */
-	int archive;        /* Its descriptor, above the standard ones. */
+	int archive;        /* The archive's descriptor; at least 3. */
 	/*
-	 * Or else a tree in .rev, in which the path may be any file or none.
-	 * Missing parents, all owners and trusted.* are restored too.
+	 * If not 0, the source is this tree in .rev, where the path may be any
+	 * file or none. Missing parents, all owners and trusted.* are restored
+	 * too.
 	 */
 	uint64_t tree;
 	bool holds_tree; /* The node will not prune that tree. */
 	/*
-	 * For an undo. It provides the names with their old files, the extra
-	 * names and the moves, and nothing else in the tree is compared.
+	 * Only an undo sets this callback. It provides the names with their old
+	 * files, the extra names and the moves; nothing else is compared.
 	 */
 	int (*choose)(struct planner *p);
 };
@@ -60,16 +61,16 @@ struct plan_files {
 	char example[256]; /* The path of one of them, perhaps truncated. */
 };
 
-/* What depends on the order of the edits. */
+/* The figures that depend on the order of the edits. */
 struct plan_totals {
 	uint64_t edits;
 	uint64_t edit_bytes; /* The sum of transaction_step_size(). */
 	uint64_t new_inodes;
 	uint64_t added_bytes;
 	uint64_t copied_bytes;  /* See plan_copies_first(). */
-	uint64_t history_bytes; /* What undoing the edits needs. */
+	uint64_t history_bytes; /* The history needed to undo the edits. */
 	bool destroys;          /* A name or contents go away. */
-	/* They are destroyed, and are too large to be restored. */
+	/* Destroyed files that are too large to be restored. */
 	struct plan_files unrestorable;
 };
 
@@ -78,38 +79,39 @@ struct plan {
 	FILE *list;  /* For plan_print(). */
 	FILE *files; /* The state of the touched files, for recheck.h. */
 	int values;  /* A spool with all contents, except those in .rev. */
-	uint64_t held_tree; /* Or 0. */
+	/* The tree in .rev that is safe from pruning, or 0. */
+	uint64_t held_tree;
 	struct plan_totals totals;
-	/* The list's lines of each kind. */
+	/* The number of lines of each kind in `list`. */
 	uint64_t changes[EVENT_MOVED_TO + 1];
 	uint64_t left_n;     /* The paths that an undo lists and leaves. */
 	bool leaves_outside; /* Some of those are outside PATH. */
-	uint64_t files_n;    /* In `files`. */
-	/* Without this many bytes at its end, PATH covers all of an undo. */
+	uint64_t files_n;    /* The number of records in `files`. */
+	/* Bytes to cut from the end of PATH so that it covers all edits. */
 	size_t undo_path_trim;
 	unsigned cluster_version;
 	char upload_prefix[sizeof(".huffctl-import-01234567")];
 	/* Why the plan cannot be undone, or "". */
 	char no_undo[ERR_TEXT_MAX];
 	struct plan_files left_out;  /* Devices, or files that expire. */
-	struct plan_files with_acl;  /* In the source. */
+	struct plan_files with_acl;  /* Source files that have an ACL. */
 	struct plan_files retimed;   /* Same contents, but another mtime. */
-	struct plan_files backdated; /* They exist, and get an earlier mtime. */
-	struct plan_files expiring;  /* One that the plan changes or removes. */
-	struct plan_files unlinked;  /* They return without some hard links. */
-	bool changes_access;         /* Of DIR, which exists. */
-	struct source_attributes dir_attr; /* Its new ones. */
+	struct plan_files backdated; /* Files whose mtime goes back. */
+	struct plan_files expiring;  /* An expiring file that the plan edits. */
+	struct plan_files unlinked;  /* Files restored without some links. */
+	bool changes_access; /* The existing DIR gets another mode or owner. */
+	struct source_attributes dir_attr; /* The new attributes of DIR. */
 	bool may_fill_disk;
-	bool costs_history; /* The node may prune to make room for it. */
+	bool costs_history; /* Applying the plan may evict older history. */
 	bool is_archive_empty;
 };
 
 struct plan_edit {
 	struct transaction_step step;
-	uint64_t offset; /* Of the step's value in plan->values. */
+	uint64_t offset; /* Where the step's value is in plan->values. */
 	/* If not 0, the value is at the step's path in this tree instead. */
 	uint64_t tree;
-	uint64_t new_inode; /* The number of the one that it creates, or 0. */
+	uint64_t new_inode; /* The plan's number for a created inode, or 0. */
 	/*
 	 * The step is a TRANSACTION_MOVE, and its value is too large for a
 	 * transaction. It must first be written to a new file in the root.
@@ -117,7 +119,8 @@ struct plan_edit {
 	bool is_upload;
 	/* The path must have step.revision, or be absent if that is 0. */
 	bool compares;
-	bool is_joined; /* It belongs in one transaction with the last edit. */
+	/* The edit shares a transaction with the previous one. */
+	bool is_joined;
 	char text[PATH_MAX + NAME_MAX]; /* The step's path and name. */
 };
 

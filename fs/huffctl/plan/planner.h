@@ -23,7 +23,7 @@
 enum stay {
 	STAY_IN_WAY = 1, /* Another file needs its place. */
 	STAY_EXTRA,
-	STAY_HELD, /* It is in the holding directory already. */
+	STAY_HELD, /* The name is in the holding directory already. */
 };
 
 /* An inode in the mount. */
@@ -38,21 +38,21 @@ struct old_file {
 	uint32_t links;
 	uint32_t links_removed;
 	uint32_t links_undone; /* Its names that an undo restores or removes. */
-	/* Of its removed names the last to go, or else the first name found. */
+	/* The name that is removed last, or else the first name found. */
 	const char *path;
 	uint64_t parent; /* Valid if a name is removed. */
 	enum stay stay;
-	bool is_permanent;            /* It is known not to expire. */
-	bool is_claimed;              /* A file of the source keeps it. */
-	struct source_name *rewriter; /* It overwrites the contents in place. */
-	struct source_name *receiver; /* It needs these contents. */
+	bool is_permanent; /* The file is known not to expire. */
+	bool is_claimed;   /* A file of the source keeps this inode. */
+	struct source_name *rewriter; /* The name that overwrites this inode. */
+	struct source_name *receiver; /* The name that needs these contents. */
 	bool moves;                   /* The receiver takes the inode. */
 	struct old_file *next_donor;  /* A donor of the same contents. */
 	/* For order.c. */
-	bool is_held;        /* It gets a link in the holding directory. */
-	bool is_touched;     /* An edit so far changes it. */
-	bool is_rechecked;   /* See recheck.h. */
-	uint32_t links_left; /* After the edits so far. */
+	bool is_held;      /* The file gets a link in the holding directory. */
+	bool is_touched;   /* An edit written so far changes the file. */
+	bool is_rechecked; /* See recheck.h. */
+	uint32_t links_left; /* The link count after the edits so far. */
 };
 
 /* A name in the mount that the source lacks. Entries precede their parent. */
@@ -79,7 +79,7 @@ struct move {
 struct xattr_edit {
 	struct xattr_edit *next;
 	const struct source_xattr *wanted; /* NULL removes the attribute. */
-	uint64_t old_bytes; /* Of the name and value that exist. */
+	uint64_t old_bytes; /* The size of the existing name and value. */
 	char name[];
 };
 
@@ -110,7 +110,7 @@ struct planner {
 	char holding_path[sizeof(".huffctl-keep-01234567")];
 	struct old_file *holding;
 	uint64_t missing_n;    /* Names that a revert cannot restore. */
-	uint64_t spared_n;     /* Extra names that it must not remove. */
+	uint64_t spared_n;     /* Extra names that a revert must not remove. */
 	const char *violation; /* The first PLAN_ASSERT() that failed. */
 	char *activity; /* For the progress line; shared with the parent. */
 	uint64_t steps_n;
@@ -145,7 +145,7 @@ static inline bool was_dir(const struct source_name *name)
 
 void plan_assert(struct planner *p, bool holds, const char *condition);
 
-/* Calls `pass` for each name until it fails. It may delete that name. */
+/* Calls `pass` for each name until it fails. `pass` may delete its name. */
 int plan_each_name(struct planner *p,
 		   int (*pass)(struct planner *, struct source_name *));
 
@@ -165,7 +165,7 @@ void plan_leave(struct planner *p, const char *path, const char *detail);
 void plan_suggest_revert(struct planner *p, const char *path,
 			 struct source_file *file);
 
-/* Adds a line of other text likewise. */
+/* Adds a line of free text for standard error. */
 void plan_remark(struct planner *p, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 
@@ -176,7 +176,7 @@ int present_open(struct planner *p);
 /* Explains errno after a call on the path. */
 int present_fail(struct planner *p, const char *path);
 
-/* Sets *out to NULL if no file is there. It may keep a pointer to `path`. */
+/* Looks up `path`, or sets *out to NULL. May keep a pointer to `path`. */
 int present_find(struct planner *p, const char *path, struct old_file **out);
 
 /* Returns the inode if present_find() has met it, or NULL. */
@@ -228,7 +228,7 @@ bool compare_needs_link(const struct source_name *name);
 /* Pairs donors with receivers. */
 int reuse_contents(struct planner *p);
 
-/* Renames each donor that may be, even if its receiver loses its inode. */
+/* Renames donors wherever possible, even if a receiver loses its inode. */
 int reuse_without_copies(struct planner *p);
 
 /* Returns whether a transaction can hold the name's contents. */
@@ -241,7 +241,7 @@ int checks_read_limits(struct planner *p);
 
 int checks_run(struct planner *p);
 
-enum { SQLITE_PAGE_MIN = 512 }; /* It divides the size of any database. */
+enum { SQLITE_PAGE_MIN = 512 }; /* Any database's size is a multiple of this. */
 
 /* Returns whether this SQLite journal or WAL holds a part of its database. */
 bool checks_is_live_journal(const char *journal);

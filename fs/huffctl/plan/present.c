@@ -135,7 +135,7 @@ static bool is_unchanged(struct planner *p, const struct source_name *name,
 	}
 	revision = read_revision(enter(p, path));
 	if (revision == 0) {
-		/* Then the time is all that can be compared. */
+		/* Without read permission, the equal ctime has to suffice. */
 		return present_is_unreadable(p, path, old);
 	}
 	return revision ==

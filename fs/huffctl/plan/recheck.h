@@ -1,6 +1,6 @@
 /*
- * Notices the changes, made while a revert or an undo waits for the answer,
- * that the guards of its edits would miss or would find only half-way through.
+ * Detects changes made while a revert or an undo waits for confirmation. The
+ * guards of the edits would miss them, or find them only half-way through.
  */
 #pragma once
 

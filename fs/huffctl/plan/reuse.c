@@ -13,7 +13,8 @@
 #include "fs/huffctl/plan/planner.h"
 #include "store/format/command.h"
 
-enum { EDIT_BYTES = 64 }; /* At most, besides its path, name and value. */
+/* The largest size of an edit without its path, name and value. */
+enum { EDIT_BYTES = 64 };
 
 /* The hash of an entry that only says that some receiver has this size. */
 enum { ANY_HASH = 0 };
@@ -21,7 +22,7 @@ enum { ANY_HASH = 0 };
 /* The files that have equal contents. */
 struct contents {
 	uint64_t key[2];         /* The size and the hash. */
-	struct old_file *donors; /* Those that are still free. */
+	struct old_file *donors; /* The donors that have no receiver yet. */
 	bool has_donor;
 	bool has_receiver; /* Rule 4 is met; more pairs only save copying. */
 	UT_hash_handle hh;
@@ -45,7 +46,7 @@ static struct contents *find(struct planner *p, uint64_t size, uint64_t hash,
 	return contents;
 }
 
-/* Never returns ANY_HASH. What is unreadable matches nothing in pair(). */
+/* Never returns ANY_HASH. Ignores read errors, as pair() compares the bytes. */
 static uint64_t hash_of(int fd, struct spool_range range)
 {
 	static char buf[COMMAND_DATA_MAX];
@@ -79,7 +80,10 @@ static bool is_receiver(const struct source_name *name)
 	       S_ISREG(name->file->attr.mode) && name->file->value.len > 0;
 }
 
-/* Whoever has the donor open for writing could change the new file. */
+/*
+ * Returns whether `file` may take over the donor's inode. Whoever has the donor
+ * open for writing could then change the new file.
+ */
 static bool may_take(const struct source_file *file, const struct old_file *old)
 {
 	const struct source_attributes *attr = &file->attr;

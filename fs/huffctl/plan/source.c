@@ -266,7 +266,7 @@ int source_add_xattr(struct source *source, struct source_file *file,
 struct walk {
 	struct source *source;
 	const char *root;
-	uint64_t tree;       /* In .rev, or 0. */
+	uint64_t tree;       /* The revision in .rev, or 0. */
 	size_t root_len;     /* The part of `path` that `root` stands for. */
 	char path[PATH_MAX]; /* Where the current file goes. */
 	char names[XATTR_LIST_MAX];
@@ -285,8 +285,8 @@ static int fail(struct walk *w, const char *why)
 }
 
 /*
- * Goes by the name, because a link or a socket cannot be opened. If `entry` is
- * "", `dir` is the open file itself.
+ * Reads attributes by path, because a link or a socket cannot be opened. If
+ * `entry` is "", `dir` is the open file itself.
  */
 static int read_xattrs(struct walk *w, int dir, const char *entry,
 		       struct source_file *file)
@@ -401,7 +401,7 @@ static int read_entries(struct walk *w, int fd)
 	return rv;
 }
 
-/* Closes `fd`, a parent of source->dir, and reads only the way to that. */
+/* Reads only the entry of `fd` that leads to source->dir. Closes `fd`. */
 static int read_towards_dir(struct walk *w, int fd)
 {
 	const char *rest = w->source->dir + strlen(w->path);
@@ -426,7 +426,7 @@ static int read_towards_dir(struct walk *w, int fd)
 	return rv;
 }
 
-/* Reads all but the entries of a directory, and the contents of a file. */
+/* Reads the attributes and a link's target, but no entries or contents. */
 static int read_inode(struct walk *w, int dir, const char *name,
 		      const struct stat *st, struct source_file *file)
 {

@@ -23,7 +23,7 @@ struct source_xattr {
 };
 
 struct source_attributes {
-	uint32_t mode; /* With the type. */
+	uint32_t mode; /* Includes the file type. */
 	uint32_t uid;
 	uint32_t gid;
 	int64_t mtime_ns;
@@ -34,27 +34,27 @@ struct source_file {
 	struct source_attributes attr;
 	struct spool_range value; /* The contents, or a link's target. */
 	struct source_xattr *xattrs;
-	size_t xattr_list_len; /* Of their names, each with a NUL. */
+	size_t xattr_list_len; /* The size of the xattrs' names, with NULs. */
 	bool has_acl;
-	/* Only a file in .rev has these. */
+	/* The next fields are set only for a file in .rev. */
 	uint64_t tree;
-	bool has_long_paths; /* Its entries that have one are left out. */
+	bool has_long_paths; /* Entries beyond PATH_MAX were left out. */
 	bool is_unread;      /* The value is in .rev, not in the spool. */
 	bool is_kept;        /* source_open() has succeeded. */
-	bool is_permanent;   /* It is known not to expire. */
+	bool is_permanent;   /* The file is known not to expire. */
 	uint64_t past_ino;
 	uint32_t past_links;
 	int64_t ctime_ns;
 	/*
-	 * For the planner: its first name that exists in the mount, or else its
-	 * first name, and how many of its names lead to that one's inode.
+	 * For the planner: the file's first name that exists in the mount, or
+	 * else its first name; and how many of its names share that inode.
 	 */
 	struct source_name *first;
 	uint32_t links_found;
 	uint32_t links;
-	bool needs_new_inode; /* Even if the file in the mount is equal. */
+	bool needs_new_inode; /* Replace even an equal file in the mount. */
 	bool is_missing;      /* source_open() cannot get its contents. */
-	bool is_unreadable;   /* That is for lack of permission. */
+	bool is_unreadable;   /* source_open() was denied permission. */
 };
 
 /* What happens to the first name of a file. */
@@ -72,25 +72,25 @@ struct source_name {
 	struct source_file *file;
 	/* The rest is for the planner. */
 	struct old_file *old;   /* What the mount has at this path, or NULL. */
-	struct old_file *donor; /* It has the contents that this name needs. */
+	struct old_file *donor; /* The file whose contents this name needs. */
 	struct xattr_edit *xattr_edits;
-	uint64_t ino; /* What the edits so far leave here; 0 for nothing. */
+	uint64_t ino; /* The inode here after the edits so far, or 0. */
 	enum source_action action;
-	bool old_expires;      /* Only a revert finds that out. */
-	bool is_modified;      /* It is made anew only to get new contents. */
-	bool entries_change;   /* That sets its mtime. */
+	bool old_expires;    /* `old` expires; an import does not check that. */
+	bool is_modified;    /* The inode is replaced only for new contents. */
+	bool entries_change; /* Edits in this directory change its mtime. */
 	bool is_cycle_checked; /* For reuse.c. */
 	bool is_written;       /* The edits so far include its action. */
 	char path[];           /* Relative to the mount's root, which is "". */
 };
 
 struct source {
-	const char *dir; /* Where the tree goes, in the form of such a path. */
-	bool deletes;    /* What it lacks is to be removed. */
+	const char *dir; /* The destination, relative to the mount's root. */
+	bool deletes;    /* Names that the source lacks are to be removed. */
 	const char *mount;
-	uint64_t tree;         /* Its revision in .rev, or 0. */
+	uint64_t tree;         /* The source's revision in .rev, or 0. */
 	bool is_absent;        /* That tree has no file at `dir`. */
-	struct cursor past[2]; /* In that tree, and in any other. */
+	struct cursor past[2]; /* Cursors for `tree` and for any other tree. */
 	struct spool spool;
 	struct source_name *names;   /* By path, with all parents. */
 	struct source_inode *linked; /* The files that have several links. */
@@ -112,13 +112,13 @@ int source_read_archive(struct source *source, int fd); /* In archive.c. */
 int source_read_past(struct source *source);
 
 /*
- * Reads one file of any tree likewise, or sets *out to NULL. Adds no name. It
- * may put small contents into the spool.
+ * Reads the attributes of one file in any tree of .rev, or sets *out to NULL.
+ * Adds no name. May put small contents into the spool.
  */
 int source_read_one(struct source *source, uint64_t tree, const char *path,
 		    struct source_file **out);
 
-/* Is cursor_enter() for a tree in .rev. Calls fail if that is not kept. */
+/* Like cursor_enter(), in .rev. If the tree is not kept, returns "". */
 const char *source_enter(struct source *source, uint64_t tree,
 			 const char *path);
 

@@ -89,7 +89,7 @@ bool deferred_is_pending(struct files *files, const struct handle *handle,
 
 /* Starts to commit the handle's change, without waiting. */
 void deferred_commit(struct files *files, struct handle *handle);
-/* Likewise for the provisional file of that name, or all in a directory. */
+/* These start to commit one provisional file, or all in a directory. */
 void deferred_commit_name(struct files *files, const struct file_name *name);
 void deferred_commit_dir(struct files *files, uint64_t parent);
 

@@ -10,8 +10,9 @@
 
 #include "store/base/err.h"
 
+/* The string of an option or operand is NULL if it is not given. */
 struct arguments {
-	const char *operand; /* NULL if there is none. */
+	const char *operand;
 	const char *second_operand;
 	const char *data_dir; /* Set if the command accepts --data-dir. */
 	/*
@@ -22,22 +23,22 @@ struct arguments {
 	/* The last operand as a PATH, relative to the root of `mount`. */
 	const char *path;
 	char *const *command; /* The words after "--", or NULL. */
-	const char *ttl;      /* Valid, or NULL. */
-	const char *timeout;  /* Likewise. */
-	const char *config;   /* Both are NULL if they are not given. */
+	const char *ttl;      /* A valid duration. */
+	const char *timeout;  /* A valid duration. */
+	const char *config;
 	const char *listen;
 	const char *advertise;
-	const char *user; /* Likewise. */
+	const char *user;
 	const char *node;
-	const char *check; /* Shell commands, or NULL. */
+	const char *check; /* `check` and `reload` are shell commands. */
 	const char *reload;
-	const char *service; /* Or NULL. */
-	const char *restore; /* Or NULL. */
-	const char *when;    /* --since, --to or --before, or NULL. */
-	const char *until;   /* Or NULL. */
-	int64_t from;        /* Both revisions are -1 if they are not given. */
+	const char *service;
+	const char *restore;
+	const char *when; /* --since, --to or --before. */
+	const char *until;
+	int64_t from; /* Both revisions are -1 if they are not given. */
 	int64_t if_rev;
-	int64_t busy_status; /* Or -1. */
+	int64_t busy_status; /* -1 if it is not given. */
 	int64_t keep;        /* Both are 0 if they are not given. */
 	int64_t count;
 	bool has_dashes; /* The command line has "--". */

@@ -38,9 +38,9 @@ struct file_locks {
 	struct delta *delta;
 	uint64_t ino;
 	struct lockset set;
-	bool needs_fence;        /* An exclusive lock was granted. */
-	size_t weight;           /* The weight when it was read. */
-	size_t n_held;           /* Likewise. */
+	bool needs_fence; /* An exclusive lock was granted. */
+	size_t weight;    /* The weight when it was read. */
+	size_t n_held;    /* The number of held locks when it was read. */
 	struct lock_tally users; /* Begins with their negated weights. */
 };
 

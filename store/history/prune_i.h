@@ -64,21 +64,21 @@ int history_open_recorded(struct history **out, struct store *store);
 
 /* Where the retention ends. Either field proves that a revision has expired. */
 struct age_limit {
-	uint64_t revision; /* It was reached more than the retention ago. */
-	int64_t time_ns;   /* So was this time; 0 if that is uncertain. */
+	uint64_t revision; /* A revision that is older than the retention. */
+	int64_t time_ns; /* A time older than the retention; 0 if uncertain. */
 };
 
 /* One half of a round, which works on one view of the database. */
 struct prune {
-	struct history *history;  /* What the view has. */
+	struct history *history;  /* The history as stored in the view. */
 	struct history_kept kept; /* What is to replace history->kept. */
 	int64_t now_ns;
-	struct age_limit age; /* Only the choice has it. */
+	struct age_limit age; /* Set while choosing, but not for the scan. */
 	bool is_copy;         /* For history_shrink(). */
 	bool needs_scan;
 	struct db_batch *batch;
 	unsigned batched;
-	uint64_t installs; /* Of snapshots, before the view was opened. */
+	uint64_t installs; /* Snapshots installed before the view was opened. */
 };
 
 /* Counts a visited record, and writes the batch after enough of them. */
@@ -112,7 +112,7 @@ struct budget {
 	uint64_t target;
 	bool is_disk_short; /* The disk has made `most` lower. */
 	bool exempts_quiet; /* Quiet changes come on top of the limit. */
-	bool points_block_snapshot; /* It would fit without `named`. */
+	bool points_block_snapshot; /* A snapshot fits only without `named`. */
 	/* As in history_status. */
 	uint64_t limit_bytes;
 	uint64_t undo_bytes;
@@ -138,7 +138,7 @@ static inline bool budget_is_exceeded(const struct budget *b)
 struct versions;
 
 /*
- * Reads them, and sets p->kept.cuts.quiet_bytes.
+ * Reads the changes, and sets p->kept.cuts.quiet_bytes.
  * Owns: the caller frees *out with free(), also after an error.
  */
 int versions_read(struct prune *p, struct versions **out);

@@ -57,7 +57,10 @@ int64_t control_read(const char *mount, const char *file,
 		     int64_t (*run)(struct mount_call *call), const void *ctx,
 		     struct err *err);
 
-/* Waits until the node is current, and returns the revision likewise. */
+/*
+ * Waits until the node is current, and returns its revision. Errors: those of
+ * control_read().
+ */
 int64_t control_catch_up(const char *mount, struct err *err);
 
 /* Returns true if this user may not write the control file. */

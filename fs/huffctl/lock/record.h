@@ -38,7 +38,10 @@ struct locked_file {
 /* Sets file->fence. It is ours only if the lock is confirmed afterwards. */
 int record_read_fence(struct locked_file *file);
 
-/* Likewise, after taking a new one with a brief fcntl(2) lock, if it can. */
+/*
+ * Like record_read_fence(), but first tries to take a new fence with a brief
+ * fcntl(2) lock.
+ */
 int record_renew_fence(struct locked_file *file);
 
 /* Returns false if the path has named its present file since `revision`. */

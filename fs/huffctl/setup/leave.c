@@ -68,7 +68,7 @@ static void check_data_dir(const struct leave *v, const struct arguments *args)
 	}
 }
 
-/* Likewise for --mount. A node that answers there shows whose it is. */
+/* Refuses a --mount that belongs to another node, running or not. */
 static void check_mount(const struct leave *v, const struct arguments *args)
 {
 	const struct layout *l = &v->layout;

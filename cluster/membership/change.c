@@ -1,15 +1,28 @@
 /*
  * The leader's side of a membership change, and the timer that also drives the
- * requester's side (request.c). The leader's phases:
+ * requester's side (request.c). A request leads from IDLE to its first phase:
  *
- *   add       IDLE -> INVITING -> ADDING -> CATCHING_UP -> IDLE
- *                         ^------ REPLACING <---'
- *   remove    IDLE -> AWAITING_QUORUM -> REMOVING or STEPPING_DOWN -> IDLE
- *   transfer  IDLE -> TRANSFERRING -> IDLE
- *   promote   IDLE -> PROMOTING -> IDLE
- *   upgrade   IDLE -> CHECKING_VERSIONS -> RAISING_VERSION -> IDLE
+ *   Request   Phase              Waits for                 Next phase
+ *   ADD       INVITING           the new node's answer     ADDING
+ *             ADDING             its configuration entry   CATCHING_UP
+ *             CATCHING_UP        its promotion (1)         IDLE
+ *                                or its removal, if wiped  REPLACING
+ *             REPLACING          that removal's commit     INVITING
+ *   REMOVE    AWAITING_QUORUM    the remaining voters (2)  REMOVING (3)
+ *             REMOVING           the removal's commit      IDLE
+ *             STEPPING_DOWN      the loss of leadership    IDLE
+ *   TRANSFER  TRANSFERRING       the loss of leadership    IDLE
+ *   PROMOTE   PROMOTING          the promotion's commit    IDLE
+ *   UPGRADE   CHECKING_VERSIONS  all members' versions     RAISING_VERSION
+ *             RAISING_VERSION    the new version to apply  IDLE
  *
- * If the leader loses leadership, the operation ends with NOT_LEADER.
+ * (1) ADD_LEARNER waits only until the node has caught up. An addition that is
+ *     resumed for a node in the configuration begins in this phase.
+ * (2) REPLACE is a REMOVE that first waits until the member is seen as wiped.
+ * (3) STEPPING_DOWN if the member is the leader; its successor removes it.
+ *
+ * MOVE needs no phase. An error or a timeout leads to IDLE. So does the loss of
+ * leadership, whose answer NOT_LEADER makes the requester ask the next leader.
  */
 #include <errno.h>
 #include <inttypes.h>

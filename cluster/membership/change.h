@@ -8,14 +8,11 @@
  *   requester  membership_submit()       for a local user or a client
  *                 | MEMBER_REQUEST       (a direct call on the leader)
  *   leader     membership_on_request()
- *                 |  ADD       invite the node, add it as a standby, and
- *                 |            promote it to voter once it has caught up
- *                 |            (ADD_LEARNER omits the promotion)
+ *                 |  ADD       add a voter, or with ADD_LEARNER a learner
  *                 |  PROMOTE   make a learner a voter once it has caught up
  *                 |  UPGRADE   raise the cluster version to the requester's
  *                 |            newest, if all members support that
- *                 |  REMOVE    remove the member; a leader first transfers
- *                 |            leadership, and the next leader removes it
+ *                 |  REMOVE    remove a member
  *                 |  TRANSFER  transfer leadership
  *                 |  MOVE      change the requester's address (members only)
  *                 | MEMBER_ANSWER
@@ -107,18 +104,19 @@ struct membership_config {
 	void (*fault_cb)(void *ctx, int rv);
 };
 
+/* The table in change.c describes the phases. */
 enum membership_phase {
 	MEMBERSHIP_IDLE,
 	MEMBERSHIP_INVITING,
-	MEMBERSHIP_ADDING,      /* Invited, but not yet in the configuration. */
-	MEMBERSHIP_CATCHING_UP, /* Added as a standby. */
-	MEMBERSHIP_REPLACING,   /* Removing a wiped standby before inviting. */
-	MEMBERSHIP_AWAITING_QUORUM, /* Waiting for the remaining voters. */
+	MEMBERSHIP_ADDING,
+	MEMBERSHIP_CATCHING_UP,
+	MEMBERSHIP_REPLACING,
+	MEMBERSHIP_AWAITING_QUORUM,
 	MEMBERSHIP_REMOVING,
-	MEMBERSHIP_STEPPING_DOWN, /* Transferring, to be removed. */
+	MEMBERSHIP_STEPPING_DOWN,
 	MEMBERSHIP_TRANSFERRING,
 	MEMBERSHIP_PROMOTING,
-	MEMBERSHIP_CHECKING_VERSIONS, /* Waiting for all members. */
+	MEMBERSHIP_CHECKING_VERSIONS,
 	MEMBERSHIP_RAISING_VERSION,
 };
 

@@ -2,7 +2,8 @@
 #
 # Enforces the direction of includes; docs/architecture.md describes the layers.
 #
-# - A folder includes only itself and the folders after it in LAYERS.
+# - A folder includes only itself and the folders after it in LAYERS. huffctl
+#   precedes the daemon, so that the daemon cannot include it.
 # - The folders of huffctl may also include the headers in fs/huffctl.
 # - A private header (*_i.h) stays in its folder.
 # - Only fs/ uses libfuse, only cluster/ libuv and libraft, and only store/db/
@@ -14,12 +15,12 @@
 
 LAYERS='
 packaging
-fs/daemon fs/mount fs/control_ops fs/ops fs/lock fs/inotify fs/cache fs/file
-fs/request fs/syscall fs/saved fs/control
 fs/huffctl fs/huffctl/deploy
 fs/huffctl/setup fs/huffctl/undo fs/huffctl/history fs/huffctl/files
 fs/huffctl/plan fs/huffctl/lock fs/huffctl/admin fs/huffctl/backup
-fs/huffctl/client fs/huffctl/offline fs/config fs/proc
+fs/huffctl/client fs/huffctl/offline
+fs/daemon fs/mount fs/control_ops fs/ops fs/lock fs/inotify fs/cache fs/file
+fs/request fs/syscall fs/saved fs/control fs/config fs/proc
 cluster/api cluster cluster/node cluster/quarantine
 cluster/membership cluster/snapshot cluster/replica cluster/client cluster/raft
 cluster/watch cluster/net cluster/log cluster/disk cluster/loop
@@ -147,7 +148,9 @@ test_violations() {
 		'fs/daemon/x.c fs/ops/context.h' 'fs/ops/x.c tests/lib/x.h' \
 		'cluster/net/wire.c store/store.h' \
 		'fs/huffctl/offline/x.c fs/huffctl/admin/x.h' \
-		'cluster/node/x.c fs/huffctl/x.h' \
+		'cluster/node/x.c fs/huffctl/x.h' 'fs/daemon/x.c fs/huffctl/x.h' \
+		'fs/control/x.c fs/huffctl/offline/x.h' \
+		'fs/huffctl/x.c fs/daemon/x.h' 'fs/huffctl/x.c fs/control/x.h' \
 		'fs/huffctl/main.c cluster/node/node.h'; do
 		[ -n "$(echo "$pair" | violations)" ] ||
 			fail "forbidden, but accepted: $pair"
@@ -158,7 +161,7 @@ test_violations() {
 		'store/state/x.c store/store.h' 'store/x.c store/state/store_i.h' \
 		'tests/unit/x.c uv.h' 'cluster/node/x.c cluster/node/node_i.h' \
 		'fs/mount/x.c fs/ops/context.h' 'cluster/net/wire.c stdint.h' \
-		'fs/huffctl/admin/x.c fs/huffctl/x.h' \
+		'fs/huffctl/admin/x.c fs/huffctl/x.h' 'fs/huffctl/x.c fs/config/x.h' \
 		'fs/huffctl/main.c store/fsck/fsck.h'; do
 		[ -z "$(echo "$pair" | violations)" ] ||
 			fail "allowed, but refused: $pair"

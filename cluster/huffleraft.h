@@ -1,7 +1,7 @@
 /*
  * The huffleraft library embeds a node of a replicated key-value store in your
  * program. The nodes of a cluster replicate their data with Raft.
- * docs/library.md has a complete example and the build instructions.
+ * docs/use/library.md has a complete example and the build instructions.
  *
  * Keys are paths such as "config/web/port". They form the same tree that the
  * huffleraft daemon mounts, and a cluster may mix embedded nodes and daemons.

@@ -11,7 +11,7 @@
 #define RECORD "/" DATADIR_LOCAL_ADDRESS
 #define LAST_COPY                                                              \
 	"on the last copy of a cluster, then follow 'Loss of the quorum' "     \
-	"in backup.md"
+	"in recovery.md"
 
 enum {
 	RECORD_PATH_MAX = DATADIR_PATH_MAX + sizeof(RECORD),

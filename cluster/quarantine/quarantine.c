@@ -37,7 +37,7 @@ static const struct explanation {
 		{PROBLEM_DIVERGED,
 		 "the leader lacks committed entries that this node has, so "
 		 "another member was restored from an old copy",
-		 "see \"Copied and restored data directories\" in backup.md"},
+		 "see \"Copied and restored data directories\" in recovery.md"},
 	[QUARANTINE_SUPERSEDED] =
 		{PROBLEM_SUPERSEDED,
 		 "huffctl recover has replaced this node's cluster with a new one",
@@ -49,7 +49,7 @@ static const struct explanation {
 		 "node ran",
 		 "if it was only moved, move it back and restart; otherwise do "
 		 "not restart, as .stale may be the last copy; "
-		 "backup.md has the steps for a deleted data directory"},
+		 "recovery.md has the steps for a deleted data directory"},
 };
 
 void quarantine_explain(const struct quarantine *q, struct problem *out)

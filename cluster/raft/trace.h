@@ -1,6 +1,7 @@
 /*
- * Shows Raft at work in the daemon's log, at the level debug; docs/raft.md
- * explains the lines. libraft's own tracer is not thread-safe.
+ * Shows Raft at work in the daemon's log, at the level debug;
+ * docs/internals/raft.md explains the lines. libraft's own tracer is not
+ * thread-safe.
  *
  * Only changes are logged, so heartbeats and their answers never appear. The
  * data of an entry is never read. At other levels each function returns after

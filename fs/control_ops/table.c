@@ -1,4 +1,4 @@
-/* Lists the control files; docs/architecture.md says how to add one. */
+/* Lists the control files. To add one, see docs/internals/architecture.md. */
 #include "fs/control_ops/table.h"
 
 #include <stdio.h>

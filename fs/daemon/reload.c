@@ -170,7 +170,7 @@ void reload_explain_lost_data(const struct options *o, struct err *err)
 {
 	err_set(err, ERR_EXIT_USAGE,
 		"%s: moved, deleted or emptied while the node ran; if it was "
-		"only moved, move it back and restart; backup.md has the "
+		"only moved, move it back and restart; recovery.md has the "
 		"steps for a deleted data directory",
 		o->data_dir);
 }

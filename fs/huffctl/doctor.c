@@ -201,7 +201,7 @@ static void examine_address(struct survey *s, const char *key, const char *text,
 			    ? "If this machine is a copy of a member and the cluster still exists elsewhere, run \"huffctl leave --force\". "
 			      "Otherwise restore the address, or write the new one there and reload or start the node. "
 			      "A name whose DNS entry is late needs no edit, only that reload. "
-			      "On the last copy of a cluster, then follow \"Loss of the quorum\" in backup.md."
+			      "On the last copy of a cluster, then follow \"Loss of the quorum\" in recovery.md."
 			    : "Restore the address, or write the new one there and reload or start the node.",
 		    "this machine does not have the address %s (%s in %s)",
 		    text, key, config);

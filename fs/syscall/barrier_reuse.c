@@ -93,7 +93,7 @@ static bool access_checks(unsigned long mode, bool is_dir)
  *
  * No call sends one for a file in the middle of its path, or for a link that it
  * follows. But a later call begins at such an inode only through a descriptor
- * or a bind mount; docs/kernel.md lists that exception.
+ * or a bind mount; docs/reference/kernel.md lists that exception.
  */
 static bool getattr_follows(const struct caller_syscall *call, bool is_dir)
 {

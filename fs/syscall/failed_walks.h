@@ -10,8 +10,9 @@
  * request for it, normally the GETATTR that checks permissions, therefore gets
  * the error, even if the quorum is back or another daemon has taken over.
  *
- * A few calls send no such request; docs/kernel.md lists them. Their note ends
- * when the thread is seen in another call or finds the inode again, or expires.
+ * A few calls send no such request; docs/reference/kernel.md lists them. Their
+ * note ends when the thread is seen in another call or finds the inode again,
+ * or expires.
  *
  * Thread: any.
  */

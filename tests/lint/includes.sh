@@ -1,6 +1,7 @@
 #!/bin/sh
 #
-# Enforces the direction of includes; docs/architecture.md describes the layers.
+# Enforces the direction of includes; docs/internals/architecture.md describes
+# the layers.
 #
 # - A folder includes only itself and the folders after it in LAYERS. huffctl
 #   precedes the daemon, so that the daemon cannot include it.

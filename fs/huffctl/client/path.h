@@ -58,7 +58,7 @@ size_t path_database_len(const char *path);
 
 /*
  * Like openat(2), for a path in a mount. Gives ETIMEDOUT where O_PATH gets
- * ENOMEM for a lost quorum; see "Nested mounts" in docs/kernel.md.
+ * ENOMEM for a lost quorum; see "Nested mounts" in docs/reference/kernel.md.
  */
 int path_openat(int dir, const char *path, int flags);
 

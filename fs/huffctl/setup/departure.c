@@ -234,7 +234,7 @@ static bool read_report(struct departure *d)
 		output_die(
 			ERR_EXIT_FAILURE,
 			"the running node has lost its data directory, and may have "
-			"the last copy of the files; nothing was changed. Follow \"A deleted data directory\" in backup.md");
+			"the last copy of the files; nothing was changed. Follow \"A deleted data directory\" in recovery.md");
 	}
 	/* Another witness may have taken the port of a stopped one. */
 	if (l->mount[0] != '\0') {

@@ -96,7 +96,7 @@ take_back_kills() {
 	shared 'echo fatal >b'
 	RELOAD="cat b >>$WORK/$NAME.reloads; ! grep fatal b"
 	for call in truncate pwrite64 /^rename /^renameat /^link /^unlink unlinkat rmdir utimensat fsync syncfs; do
-		check "a take-back that is killed at any ${call#/^} is finished without the node" \
+		check "a rollback that is killed at any ${call#/^} is finished without the node" \
 			take_back_survives_kills "$call"
 	done
 }

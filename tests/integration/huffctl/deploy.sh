@@ -112,7 +112,7 @@ taking_back() {
 	check "a failed reload is taken back" exits_with 1 "taken back" once
 	check "the previous files return, with their local edits" is "$before" listing "$DIR"
 	check "a file that returns has a new time" test "$DIR/sub/c" -nt "$DIR/own"
-	check "a take-back leaves no saved copy" is "$copies" listing "$WORK/local/.$NAME.deploy/saved"
+	check "a rollback leaves no saved copy" is "$copies" listing "$WORK/local/.$NAME.deploy/saved"
 	check "the service is reloaded with the previous files" is 2 reloads
 	check "a local edit that has returned is still listed" exits_with 1 "edited locally: $DIR/a" once
 	shared 'touch a .a.swp'

@@ -22,7 +22,7 @@ dpkg-query*) [ -n "$ABSENT" ] && [ "$4" != "$ABSENT" ] && echo '0.22.1-1 install
 	printf '%s\n' 'The following NEW packages will be installed:' '  new' \
 		'The following packages will be upgraded:' '  old' 'After this operation, 1 MB'
 	;;
-'apt-cache madison'*) echo "libraft-dev | $RAFT-1 | mirror" ;;
+'apt-cache madison'*) [ -z "$RAFT" ] || echo "libraft-dev | $RAFT-1 | mirror" ;;
 'apt-get indextargets --format'*) printf 'bookworm main %s\n' cdrom:disc mirror ;;
 'apt-get install'* | 'dnf install'*) echo "${0##*/} $*" && find "$SOURCES" -type f -exec cat {} + ;;
 'apt-get update'*)
@@ -72,14 +72,16 @@ expect 3 packaging/release.sh none ID=rocky 'ID_LIKE="rhel centos fedora"'
 export BAD_SOURCES=one
 expect 0 'install .* librocksdb-dev' 0.22.1 ID=debian
 expect 0 '-t bookworm-backports libraft-dev' 0.22.1 ID=debian VERSION_CODENAME=bookworm
-[ "$(grep -c '^ *Warning: apt-get update' "$work/output")" = 1 ] ||
+[ "$(grep -c '^ *Warning: ' "$work/output")" = 1 ] ||
 	fail "a bad source does not get one warning"
-expect 3 'apt offers no libraft' 0.18.1 ID=ubuntu ID_LIKE=debian
 group=fallback expect 0 '^apt-get install .* debootstrap' 0.18.1 ID=ubuntu ID_LIKE=debian
-group='' BAD_SOURCES=all
-expect 1 'apt reaches none of its sources' none ID=debian
-expect 1 'apt reaches none of its sources' 0.15.0 ID=debian VERSION_CODENAME=bookworm
+group=''
+expect 1 'apt cannot fetch its package lists' '' ID=debian # The main source is the bad one.
+BAD_SOURCES=all
+expect 1 '^E: no Release file' 0.15.0 ID=debian VERSION_CODENAME=bookworm
+expect 3 'apt offers no libraft' 0.18.1 ID=ubuntu ID_LIKE=debian # The fallback may be ready.
 unset BAD_SOURCES
+expect 1 'apt cannot fetch its package lists' '' ID=debian # Offline, apt-get update only warns.
 
 export ABSENT=strace
 group=tests

@@ -65,7 +65,7 @@ for scenario; do
 		must "$release is prepared" "$HERE/prepare.sh" "$DIR" "$release"
 		must "the tree is cloned" clone_for root
 		check "$scenario: without a network, the quickstart names the cause" \
-			exits_with 1 'apt reaches none of its sources' \
+			exits_with 1 'apt cannot fetch its package lists' \
 			unshare --net "$HERE/enter.sh" "$DEBIAN" root examples/quickstart.sh
 		sed -i "1i deb cdrom:[Debian DVD]/ $release main" "$DEBIAN/system/etc/apt/sources.list"
 		before=$(sources_and_services)

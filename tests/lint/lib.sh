@@ -23,8 +23,9 @@ c_files() {
 	list '*.c' '*.h'
 }
 
-# Prints the CI scripts, whose names do not end in .sh.
+# Prints the CI scripts, whose names need not end in .sh.
 ci_files() {
+	[ ! -d .github ] || find .github -name '*.sh'
 	find .ci -type f | need_some ".ci"
 }
 

@@ -48,8 +48,8 @@ GAP=${GAP:-$((6000 * TIME_FACTOR))}
 # margin for a busy machine.
 BOUND=$(((3000 + 1000) * TIME_FACTOR + 1500))
 [ "$UNTIMED" = false ] || GAP=$((WAIT_LIMIT * 1000)) BOUND=$((WAIT_LIMIT * 1000))
-# The longest partition, in tenths of a second. It exceeds BOUND, to expose
-# calls that wait for the partition to heal.
+# The longest partition, in tenths of a second. It exceeds the usual BOUND, to
+# expose calls that wait for the partition to heal.
 CUT_MAX=60
 ALL=$(seq "$NODES")
 LEARNERS=$(seq "$((VOTERS + 1))" "$NODES")
@@ -345,8 +345,8 @@ for i in $LEARNERS; do
 	check "n$i joins as a learner" node_serves "$i"
 done
 [ "$FAILED" = 0 ] || finish
-must "a directory for the load is created" limit mkdir "$WORK/m1/load"
-must "a directory for the clients is created" limit mkdir "$WORK/m1/clients"
+must "a directory for the load is created" poll limit mkdir -p "$WORK/m1/load"
+must "a directory for the clients is created" poll limit mkdir -p "$WORK/m1/clients"
 dirs=
 client_dirs=
 for i in $ALL; do

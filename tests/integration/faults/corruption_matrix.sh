@@ -271,6 +271,8 @@ one_round() {
 			kind=${case%:*}
 			must=${case#*:}
 			case $kind:$mutation in
+			# The node may find this at any later time; see corrupt_value.
+			sst:*) ! "$UNTIMED" || continue ;;
 			address:remove) must=back ;;
 			vote:remove) must=refused ;;
 			# This may hit the last marker, which holds no entry.

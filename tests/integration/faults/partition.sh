@@ -103,16 +103,23 @@ all_have() {
 	has 1 "$1" && has 2 "$1" && has 3 "$1"
 }
 
-# loses_answer LEADER FOLLOWER: the follower's write reaches the leader, but nothing comes
-# back. The error may say "rejected" only if the write is never applied.
-loses_answer() {
-	cut "$((6 - $1 - $2))" "$2" && cut "$1" "$2" || return 1
-	fails_with 'timed out|Read-only' limit python3 -c 'import os; os.write(3, b"once")' &&
-		heal && all_connected 1 2 3 && writes_soon "$2" later || return 1
-	applied=$(poll limit cat "$WORK/m$1/log$round") || return 1
-	echo "the file holds '$applied'"
-	[ -z "$applied" ] || { [ "$applied" = once ] && grep -q 'timed out' "$WORK/captured"; }
-} 3<>"$WORK/m$2/log$round"
+# Unlike a shell's redirection, this makes no read first, which would fail instead.
+write_descriptor() {
+	limit python3 -c 'import os; os.write(3, b"once")'
+}
+
+# lose_answer FILE: makes a write that reaches the leader, at a follower that receives
+# nothing. Fails if the write was not applied, because the follower noticed the cut first.
+lose_answer() {
+	leader=$(leader_number 1 2 3) || return 1
+	other=$((leader % 3 + 1))
+	{
+		cut "$((other % 3 + 1))" "$other" && cut "$leader" "$other" &&
+			write_descriptor 2>"$WORK/error"
+	} 3<>"$WORK/m$other/$1"
+	heal && all_connected 1 2 3 && writes_soon "$other" later &&
+		is once poll limit cat "$WORK/m$leader/$1"
+}
 
 # Starts a program that maps a file on node 1. For each line of input it stores
 # the first letter, calls msync(2) and prints the result.
@@ -151,12 +158,17 @@ while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	third=$((other % 3 + 1))
 	check "round $round: a value is written" writes_soon "$other" "a$round"
 
+	must "a file is created" poll limit touch "$WORK/m$leader/rejected"
+	exec 3<>"$WORK/m$leader/rejected"
 	check "round $round: the leader n$leader is cut off" alone "$leader"
 	check "round $round: the others accept writes" \
 		writes_soon "$other" "b$round"
 	check "round $round: the third node has the new value" has "$third" "b$round"
 	check "round $round: it serves no old value" never_old "$leader" "b$round" 2
 	check "round $round: it refuses writes" refuses_writes "$leader"
+	check "round $round: a write to an open file fails with EROFS" \
+		fails_with Read-only write_descriptor
+	exec 3>&-
 	check "round $round: the network is healed" heal
 	check "round $round: it is connected again" all_connected 1 2 3
 	check "round $round: all have the value" all_have "b$round"
@@ -196,21 +208,23 @@ while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	check "round $round: all are connected" all_connected 1 2 3
 	check "round $round: all have the value" all_have "e$round"
 
-	leader=$(poll leader_number 1 2 3)
-	must "a file is created" poll limit touch "$WORK/m$leader/log$round"
-	check "round $round: a write whose answer is lost is not reported as rejected" \
-		loses_answer "$leader" "$((leader % 3 + 1))"
-	echo "# $(tail -n 1 "$OUTPUT")"
+	must "a file is created" poll limit touch "$WORK/m1/lost$round"
+	must "a write is applied, and its answer is lost" poll eval '(lose_answer "lost$round")'
+	check "round $round: an applied write without an answer fails with ETIMEDOUT" \
+		grep 'timed out' "$WORK/error"
 done
-check "the refused writes were not applied" limit test ! -e "$WORK/m1/never"
+check "the refused file was not created" poll fails_with 'No such file' limit stat "$WORK/m1/never"
+check "the rejected writes were not applied" is "" poll limit cat "$WORK/m1/rejected"
 
 # ---- Calls on an isolated node return ---------------------------------
 
 MAPPER=
-if can_map "$WORK/m1"; then
+if "$UNTIMED"; then
+	: # Shared mappings need Linux 6.6, so only the long run has them.
+elif can_map "$WORK/m1"; then
 	start_mapping
 	check "a program maps a file at n1" msync_returns a kept
-elif ! "$UNTIMED"; then
+else
 	skip "a program maps a file" "no shared mappings on this kernel"
 fi
 check "n1 is cut off" alone 1

@@ -10,7 +10,7 @@
 #   CANNOT_MOUNT   why nothing can be mounted here; set by isolated.sh
 #   TEST_TIMEOUT   the time limit of the whole test, in seconds
 #   TIME_FACTOR    multiplies the time limits of calls and waits
-#   UNTIMED=true   bound no duration; only a hang fails
+#   UNTIMED=true   assert no duration, but still detect hangs
 #   POLL_PERIOD    the seconds between two attempts of a wait
 #   SANITIZER      "address" or "thread" if the daemon was built with one
 #   ORDINARY=true  start no daemon and use an ordinary directory as the mount

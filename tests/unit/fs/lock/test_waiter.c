@@ -256,6 +256,7 @@ TEST(probes_come_one_at_a_time_and_not_too_often, REQUEST_FIXTURE)
 
 	waiters_tick(&f->fs->waiters);
 	first = f->barrier;
+	assert_true(first->needs_quorum); /* Locks rely on no lease. */
 	f->barrier = NULL;
 	f->clock_ms += WAITERS_PROBE_MS;
 	waiters_tick(&f->fs->waiters); /* The first has no answer yet. */

@@ -1,0 +1,97 @@
+"""Fails unless a call of the table passes a read barrier that asks the quorum.
+
+Usage: barrier_counts.py MOUNT CALL
+"""
+
+import errno
+import fcntl
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+os.chdir(sys.argv[1])
+NAME = f"barrier-{sys.argv[2]}"
+# A path through the mount's root would pass a barrier itself.
+METRICS = Path(f"/proc/self/fd/{os.open('.metrics', os.O_RDONLY)}")
+
+
+def barriers():
+    return re.search(r"read_indexes_total (\d+)", METRICS.read_text())[1]
+
+
+def link():
+    os.symlink("target", NAME)
+    os.lstat(NAME)
+    return os.open(NAME, os.O_PATH | os.O_NOFOLLOW)
+
+
+def value(flags=os.O_RDWR):
+    Path(NAME).write_text("value")
+    return os.open(NAME, flags)
+
+
+def with_lease(fd):
+    while True:
+        before = barriers()
+        os.listxattr(fd)
+        if barriers() == before:
+            return fd
+
+
+def locked(flags=os.O_RDWR):
+    fd = value(flags)
+    fcntl.flock(fd, fcntl.LOCK_EX)
+    return with_lease(fd)
+
+
+def truncated_under_lock():
+    fcntl.lockf(value(), fcntl.LOCK_EX)
+    return with_lease(os.open(NAME, os.O_RDWR | os.O_TRUNC))
+
+
+def opening(path, flags=os.O_WRONLY):
+    return lambda: os.open(path, flags)
+
+
+def refused(error, call, *arguments):
+    def attempt(fd):
+        try:
+            call(fd, *arguments)
+            sys.exit("the request was accepted")
+        except OSError as e:
+            assert e.errno == error, e
+    return attempt
+
+
+def huffctl(*arguments):
+    return lambda _: subprocess.run([os.environ["HUFFCTL"], "--mount", sys.argv[1], *arguments])
+
+
+# {name: (how to open, the call)}
+CALLS = {
+    "readlink": (link, lambda fd: os.readlink("", dir_fd=fd)),
+    "opendir": (opening(".", os.O_PATH), lambda fd: os.open(".", os.O_RDONLY)),
+    "txn": (opening(".txn"), refused(errno.EOPNOTSUPP, os.write, b'{"delete": ["k"]}')),
+    "config": (opening(".ctl/config"), refused(errno.EOPNOTSUPP, os.write, b"max_inodes 5000")),
+    "swap": (value, refused(errno.ECANCELED, os.setxattr, "user.huffleraft.if_rev.1", b"")),
+    "huffctl_set": (opening(".", os.O_PATH), huffctl("config", "set", "max-inodes", "5000")),
+    "huffctl_config": (opening(".", os.O_PATH), huffctl("config")),
+    "huffctl_get": (link, huffctl("get", NAME)),
+    "sendfile": (lambda: locked(os.O_RDONLY), lambda fd: os.sendfile(os.pipe()[1], fd, 0, 1)),
+    "copy": (locked, lambda fd: os.copy_file_range(fd, fd, 1, 0, 1)),
+    "truncated": (truncated_under_lock, lambda fd: os.read(fd, 1)),
+}
+
+
+def main():
+    open_file, call = CALLS[sys.argv[2]]
+    fd = open_file()
+    os.fstat(fd)  # Fills the cache of attributes.
+    before = barriers()
+    call(fd)
+    assert barriers() != before, "the call has not asked the quorum"
+
+
+main()

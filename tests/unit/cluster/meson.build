@@ -126,7 +126,7 @@ unit_tests += {
   },
   'cluster/disk/ballast': {
     'deps': [cluster_dep],
-    'wrap': ['disk_free_bytes', 'fallocate64'],
+    'wrap': ['disk_free_bytes', 'fallocate64', 'fsync', 'statfs64', 'syncfs'],
   },
   'cluster/disk/datadir': {
     'deps': [cluster_dep],
@@ -145,7 +145,7 @@ unit_tests += {
     'deps': [logs_dep],
     'wrap': ['disk_free_bytes', 'pread64'],
   },
-  'cluster/log/recover': {'deps': [logs_dep], 'wrap': ['fstat64']},
+  'cluster/log/recover': {'deps': [logs_dep], 'wrap': ['fstat64', 'fsync']},
   'cluster/log/segment': {'deps': [cluster_dep]},
   'cluster/loop/loop': {'deps': [cluster_dep]},
   'cluster/membership/address_change': {

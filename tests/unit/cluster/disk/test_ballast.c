@@ -3,7 +3,9 @@
  * start-up. The free space of the disk is faked.
  */
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 
 #include "cluster/disk/ballast.h"
 #include "store/base/check.h"
@@ -23,6 +25,9 @@ struct fixture {
 	uint64_t released_bytes; /* Added to the free space once released. */
 	int fallocate_errno;
 	bool reserves_nothing;
+	off_t synced_bytes; /* The size of the last file that was synced. */
+	bool is_btrfs;
+	unsigned commits;
 };
 
 static struct fixture *fixture;
@@ -32,6 +37,9 @@ static struct fixture *fixture;
 int __wrap_disk_free_bytes(const char *path, uint64_t *out);
 int __wrap_fallocate64(int fd, int mode, off_t offset, off_t len);
 int __real_fallocate64(int fd, int mode, off_t offset, off_t len);
+int __wrap_fsync(int fd);
+int __wrap_statfs64(const char *path, struct statfs *st);
+int __wrap_syncfs(int fd);
 
 int __wrap_disk_free_bytes(const char *path, uint64_t *out)
 {
@@ -55,6 +63,27 @@ int __wrap_fallocate64(int fd, int mode, off_t offset, off_t len)
 		return -1;
 	}
 	return __real_fallocate64(fd, mode, offset, len);
+}
+
+int __wrap_fsync(int fd)
+{
+	fixture->synced_bytes = lseek(fd, 0, SEEK_END);
+	return 0;
+}
+
+int __wrap_statfs64(const char *path, struct statfs *st)
+{
+	(void)path;
+	*st = (struct statfs){.f_type = fixture->is_btrfs ? BTRFS_SUPER_MAGIC
+							  : 0};
+	return 0;
+}
+
+int __wrap_syncfs(int fd)
+{
+	(void)fd;
+	fixture->commits++;
+	return 0;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
@@ -119,6 +148,25 @@ TEST(space_is_reserved_and_released, FIXTURE)
 	must_open(f, BYTES, BALLAST_RELEASED);
 	assert_int_equal(ballast_reserve(&f->ballast), 0);
 	must_open(f, BYTES, BALLAST_RESERVED);
+}
+
+/* Some file systems take and free the blocks only at the sync. */
+TEST(each_new_size_is_synced, FIXTURE)
+{
+	must_open(f, BYTES, BALLAST_NONE);
+	assert_int_equal(ballast_reserve(&f->ballast), 0);
+	assert_int_equal(f->synced_bytes, BYTES);
+	assert_int_equal(ballast_release(&f->ballast), 0);
+	assert_int_equal(f->synced_bytes, BYTES / 2);
+}
+
+TEST(a_release_on_btrfs_commits_the_file_system, FIXTURE)
+{
+	f->is_btrfs = true;
+	must_open(f, BYTES, BALLAST_NONE);
+	assert_int_equal(ballast_reserve(&f->ballast), 0);
+	assert_int_equal(ballast_release(&f->ballast), 0);
+	assert_int_equal(f->commits, 1);
 }
 
 TEST(a_start_on_a_full_disk_releases_the_ballast, FIXTURE)

@@ -17,9 +17,15 @@
 static ino_t unreadable_ino;
 static int unreadable_fd;
 
+/* Whether this thread has written or removed a file since its last sync. */
+static _Thread_local bool has_written;
+static _Thread_local bool has_removed;
+
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 int __real_fstat64(int fd, struct stat *st);
 int __wrap_fstat64(int fd, struct stat *st);
+int __real_fsync(int fd);
+int __wrap_fsync(int fd);
 
 int __wrap_fstat64(int fd, struct stat *st)
 {
@@ -31,6 +37,19 @@ int __wrap_fstat64(int fd, struct stat *st)
 		return -1;
 	}
 	return rv;
+}
+
+int __wrap_fsync(int fd)
+{
+	struct stat st;
+
+	CHECK(__real_fstat64(fd, &st) == 0);
+	if (S_ISDIR(st.st_mode)) {
+		has_removed = false;
+	} else {
+		has_written = false;
+	}
+	return __real_fsync(fd);
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
@@ -480,6 +499,56 @@ TEST(a_synced_file_that_cannot_be_updated_is_removed, SYNCED_LOG_FIXTURE)
 	logs_open(f);
 	logs_assert_holds(f, f->last - 1, f->last);
 	assert_int_equal(access(f->synced, F_OK), 0);
+}
+
+static atomic_uint removals;
+static atomic_uint early_removals;
+
+static ssize_t noting_pwrite(int fd, const void *buf, size_t n, off_t offset)
+{
+	const ssize_t written = pwrite_without_space(fd, buf, n, offset);
+
+	has_written |= written > 0;
+	return written;
+}
+
+static int noting_unlink(const char *path)
+{
+	if (strstr(strrchr(path, '/'), "log-") != NULL) {
+		removals++;
+		early_removals += has_written || has_removed;
+	}
+	has_removed = true;
+	return unlink(path);
+}
+
+/*
+ * After a power cut, a gap between segments would look like corruption, and a
+ * synced file that still names a removed segment like a loss.
+ */
+TEST(a_segment_is_removed_only_after_a_sync, SYNCED_LOG_FIXTURE)
+{
+	static struct log_io io;
+
+	assert_on_loop();
+	io = log_io_real;
+	io.pwrite = noting_pwrite;
+	io.fdatasync = __wrap_fsync;
+	io.unlink = noting_unlink;
+	f->config.io = &io;
+	for (unsigned round = 1; round <= 2; round++) {
+		removals = 0;
+		logs_open(f);
+		fill_up_to(f, 6ULL * round);
+		logs_wait_spare(f);
+		is_disk_full = round == 2;
+		log_compact(f->log, f->last - 1);
+		logs_put(f, f->last + 1, 1, 1, 20);
+		logs_close(f);
+		is_disk_full = false;
+		assert_true(removals >= 2);
+		assert_int_equal(early_removals, 0);
+	}
 }
 
 /* ---- A newer version ------------------------------------------------ */

@@ -32,6 +32,26 @@ void __wrap_rocksdb_write(rocksdb_t *db, const rocksdb_writeoptions_t *options,
 	}
 }
 
+/* So many flushes return without waiting, as after a full disk. */
+static unsigned early_flushes;
+static bool is_flushing;
+
+void __wrap_rocksdb_flush(rocksdb_t *db, const rocksdb_flushoptions_t *options,
+			  char **message);
+void __real_rocksdb_flush(rocksdb_t *db, const rocksdb_flushoptions_t *options,
+			  char **message);
+
+void __wrap_rocksdb_flush(rocksdb_t *db, const rocksdb_flushoptions_t *options,
+			  char **message)
+{
+	is_flushing = early_flushes > 0;
+	if (is_flushing) {
+		early_flushes--;
+	} else {
+		__real_rocksdb_flush(db, options, message);
+	}
+}
+
 static uint64_t failures; /* Added to RocksDB's background errors. */
 
 int __wrap_rocksdb_property_int(rocksdb_t *db, const char *name, uint64_t *out);
@@ -41,6 +61,7 @@ int __wrap_rocksdb_property_int(rocksdb_t *db, const char *name, uint64_t *out)
 {
 	assert_int_equal(__real_rocksdb_property_int(db, name, out), 0);
 	*out += strstr(name, "background-errors") != NULL ? failures : 0;
+	*out += is_flushing && strstr(name, "num-immutable") != NULL;
 	return 0;
 }
 
@@ -116,6 +137,25 @@ TEST(the_write_buffer_has_its_configured_size)
 	}
 	assert_true(db_unflushed_bytes(db) > 64 * sizeof(value));
 	assert_int_equal(db_disk_bytes(db), 0);
+	db_close(db);
+	tempdir_remove(dir);
+}
+
+TEST(a_checkpoint_waits_for_a_flush_that_returns_early)
+{
+	char dir[TEMPDIR_MAX];
+	char copy[TEMPDIR_MAX + 8];
+	struct db_config config = {.dir = dir, .buffer_bytes = 1 << 20};
+	struct db *db;
+	struct err err;
+
+	tempdir_create(dir);
+	(void)snprintf(copy, sizeof(copy), "%s/copy", dir);
+	assert_int_equal(db_open(&db, &config, &err), 0);
+	early_flushes = 1;
+	is_flushing = true;
+	assert_int_equal(db_checkpoint(db, copy, &err), 0);
+	assert_false(is_flushing);
 	db_close(db);
 	tempdir_remove(dir);
 }

@@ -67,10 +67,12 @@ quick_tests = {
   'faults/aborted': [],
   'faults/address_advice': ['listen'],
   'faults/address_gap': ['leader'],
+  'faults/barrier_counts': [],
   'faults/blocked_proc': [],
   'faults/cloned_machine': ['listen'],
   'faults/copied_data': [],
   'faults/crash': ['3', '1'], # Rounds and a seed.
+  'faults/cut_off_reads': [],
   'faults/damaged_history': [],
   'faults/dead_mount': ['1', 'native', 'old_kernel', 'failed_starts', 'directory_below'],
   'faults/deleted_data': [],
@@ -91,6 +93,7 @@ quick_tests = {
   'faults/recover_killed': ['rename'], # System calls.
   'faults/same_address': ['1', 'learner'],
   'faults/sizeless_disk': [],
+  'faults/sync_order': [],
   'faults/transfers': ['1', '1'], # Rounds and a seed.
   'faults/undo_model': ['10', '1'], # Rounds, and the first seed.
   'faults/verify': ['flip'],
@@ -229,6 +232,8 @@ long_tests = {
     'cluster_all': ['cluster/cluster', [], 300, 'timed'],
     'compaction': ['cluster/compaction', [], 300],
     'compaction_three': ['cluster/compaction', ['', '', '3'], 600],
+    'cut_off_reads_cache': ['faults/cut_off_reads', ['-o', 'cache=600'], 300],
+    'cut_off_reads_leases': ['faults/cut_off_reads', ['--read-mode', 'lease', '-o', 'inotify'], 300],
     'deferred_cluster': ['cluster/deferred_cluster', [], 120],
     'failover_gaps': ['cluster/failover', ['20'], 600, 'timed'],
     'failover_time': ['cluster/failover_time', ['3', 'plain'], 300, 'timed'],
@@ -498,6 +503,7 @@ integration_timeout = 900 * time_factor # Seconds; most tests need about 10.
 quick_runs = {
   'cloned_machine_join': ['faults/cloned_machine', ['join']],
   'cloned_machine_advertise': ['faults/cloned_machine', ['advertise', 'nonlocal']],
+  'cut_off_reads_local': ['faults/cut_off_reads', ['--without-quorum', 'read-only']],
   'inotify_cache': ['cluster/inotify', ['cache=600']],
   'released_history_0.5.0': ['upgrades/released_history', ['0.5.0']],
   'released_history_0.6.0': ['upgrades/released_history', ['0.6.0']],

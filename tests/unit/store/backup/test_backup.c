@@ -1,6 +1,4 @@
 /* Tests the backup writer and reader against each other and a real store. */
-#include <rocksdb/c.h>
-
 #include "store/backup/detach.h"
 #include "store/backup/loader.h"
 #include "store/backup/reader.h"
@@ -23,25 +21,6 @@ static struct backup backup;
 static struct backup other;
 static struct backup_header header;
 static unsigned records[FAMILY_COUNT];
-
-static unsigned flushes_left; /* The nth flush from now fails; 0 for none. */
-
-/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-void __wrap_rocksdb_flush(rocksdb_t *db, const rocksdb_flushoptions_t *options,
-			  char **message);
-void __real_rocksdb_flush(rocksdb_t *db, const rocksdb_flushoptions_t *options,
-			  char **message);
-
-void __wrap_rocksdb_flush(rocksdb_t *db, const rocksdb_flushoptions_t *options,
-			  char **message)
-{
-	if (flushes_left > 0 && --flushes_left == 0) {
-		*message = strdup("IO error: injected");
-	} else {
-		__real_rocksdb_flush(db, options, message);
-	}
-}
-/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
 static int set_up(void **state)
 {
@@ -370,27 +349,6 @@ TEST(a_missing_database_does_not_become_an_empty_cluster, FIXTURE)
 	tempdir_remove(f->db);
 	assert_int_equal(store_detach(f->db, "", 0, &detached, &err), -EBADMSG);
 	assert_non_null(strstr(err.text, ": empty"));
-}
-
-/* Closing the database flushes it too, but cannot report an error. */
-TEST(a_failed_flush_fails_a_restore, FIXTURE)
-{
-	struct store_detached detached;
-	struct backup_loader *loader;
-	struct err err;
-
-	fixture_close(f);
-	flushes_left = 1;
-	assert_int_equal(store_detach(f->db, "", 0, &detached, &err), -EIO);
-	/* The loader flushes the records, and then the header. */
-	for (unsigned n = 1; n <= 2; n++) {
-		tempdir_remove(f->db);
-		assert_int_equal(backup_loader_open(&loader, f->db, &err), 0);
-		flushes_left = n;
-		assert_int_equal(backup_loader_finish(loader, &header, &err),
-				 -EIO);
-		backup_loader_close(loader);
-	}
 }
 
 static unsigned steps_left;

@@ -7,9 +7,12 @@
 
 #include <rocksdb/c.h>
 
+#include "store/backup/detach.h"
+#include "store/backup/loader.h"
 #include "store/base/bytes.h"
 #include "store/base/check.h"
 #include "store/db/db_i.h"
+#include "tests/lib/fixtures/store_fixture.h"
 #include "tests/lib/fixtures/tempdir.h"
 #include "tests/lib/test.h"
 
@@ -35,6 +38,7 @@ void __wrap_rocksdb_write(rocksdb_t *db, const rocksdb_writeoptions_t *options,
 /* So many flushes return without waiting, as after a full disk. */
 static unsigned early_flushes;
 static bool is_flushing;
+static unsigned flushes_left; /* The nth flush from now fails; 0 for none. */
 
 void __wrap_rocksdb_flush(rocksdb_t *db, const rocksdb_flushoptions_t *options,
 			  char **message);
@@ -47,6 +51,8 @@ void __wrap_rocksdb_flush(rocksdb_t *db, const rocksdb_flushoptions_t *options,
 	is_flushing = early_flushes > 0;
 	if (is_flushing) {
 		early_flushes--;
+	} else if (flushes_left > 0 && --flushes_left == 0) {
+		*message = strdup("IO error: injected");
 	} else {
 		__real_rocksdb_flush(db, options, message);
 	}
@@ -158,6 +164,30 @@ TEST(a_checkpoint_waits_for_a_flush_that_returns_early)
 	assert_false(is_flushing);
 	db_close(db);
 	tempdir_remove(dir);
+}
+
+/* Closing the database flushes it too, but cannot report an error. */
+TEST(a_failed_flush_fails_a_restore)
+{
+	struct store_fixture *f = fixture_new();
+	struct backup_header header = {0};
+	struct store_detached detached;
+	struct backup_loader *loader;
+	struct err err;
+
+	fixture_close(f);
+	flushes_left = 1;
+	assert_int_equal(store_detach(f->db, "", 0, &detached, &err), -EIO);
+	/* The loader flushes the records, and then the header. */
+	for (unsigned n = 1; n <= 2; n++) {
+		tempdir_remove(f->db);
+		assert_int_equal(backup_loader_open(&loader, f->db, &err), 0);
+		flushes_left = n;
+		assert_int_equal(backup_loader_finish(loader, &header, &err),
+				 -EIO);
+		backup_loader_close(loader);
+	}
+	fixture_free(f);
 }
 
 static size_t count_descriptors(void)

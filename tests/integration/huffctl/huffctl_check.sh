@@ -106,7 +106,8 @@ check "the incomplete check names n2" shows n2 "unchecked: unreachable"
 
 check "its tree is changed" plant_difference 2
 launch_node 2
-check "n2 returns" poll reaches 4
+# n2 replays the check that it missed, so n1 may already report the difference.
+check "n2 returns" eval 'node_serves 2 && poll is_connected 1 3'
 check "the check finds a difference" exits_with 4 "Replace" compare
 check "in n2" shows n2 differs
 check "the witness logs the difference" poll has_logged member-differs 3

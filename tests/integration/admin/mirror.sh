@@ -15,7 +15,8 @@ need_fuse
 umask 022
 WEB="$WORK/m1/sites/web %a 'b"
 COPY=$WORK/a/current
-FAST="OFFER_PERIOD=0.2 RETRY_PAUSE=1 SILENCE_LIMIT=60 READER_GRACE=3600"
+# Each step of an edit may become a copy, so keep them all.
+FAST="OFFER_PERIOD=0.2 RETRY_PAUSE=1 SILENCE_LIMIT=60 READER_GRACE=3600 OLD_COPIES=1000"
 
 # reinstall [CONSTANT=VALUE...]
 reinstall() {
@@ -257,6 +258,12 @@ check "the copy that the service has is not removed" test -d "$APPLIED"
 rm "$WORK/hang"
 check "until the command succeeds" poll test ! -e "$APPLIED"
 check "a write through a first hard link elsewhere arrives" arrives 'echo new >../other'
+must "the follower keeps two old copies" restart n1 OLD_COPIES=2
+for value in 1 2 3 4; do
+	must "a change arrives" arrives "echo $value >file"
+done
+check "copies beyond the limit are removed" \
+	poll is 3 in_shell sh 'ls "$1" | grep -c -e -' "$WORK/a/.huffleraft-mirror"
 
 # ---- Incomplete copies ----
 wrap comm :

@@ -153,10 +153,10 @@ core_tests = ['backup', 'cluster', 'crash', 'crud', 'history', 'rename', 'txn', 
 guarantee_tests = {
   'durable_writes': ['faults/power_cut', ['under_load']],
   'linearizable_reads': ['faults/chaos', ['partitions', '5', '3', '1']],
-  'definite_errors': ['faults/partition', ['1']],
+  'definite_errors': ['faults/partition', ['short']],
   'atomic_updates': ['posix/write_forms', ['common', '3']],
-  'cluster_wide_locks': ['faults/lock_loss', []],
-  'detected_corruption': ['faults/corruption_matrix', ['--only', 'flip', '--seed', '1']],
+  'cluster_wide_locks': ['faults/lock_loss', ['short']],
+  'detected_corruption': ['faults/corruption_matrix', ['--only', 'flip', '--no-tables', '--seed', '1']],
 }
 
 # The long tests use new seeds, assert durations or are slow. Each group is a

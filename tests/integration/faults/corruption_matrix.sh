@@ -6,8 +6,10 @@
 # repairs a corrupt database from a snapshot. With a corrupt identity, vote or
 # log it must not connect to any peer.
 #
-# Usage: corruption_matrix.sh [--full | --only MUTATION] [--seed SEED] [--rounds N]
+# Usage: corruption_matrix.sh [--full | --only MUTATION] [--no-tables] [--seed SEED]
+#                             [--rounds N]
 #
+# --no-tables leaves out the random corruption of the database's tables.
 # corrupt.sh covers a one-node cluster.
 
 . "$(dirname "$0")/../lib/lib.sh"
@@ -17,19 +19,24 @@ need_fuse
 [ "$UNTIMED" = true ] || NODE_OPTIONS="--request-timeout 3s"
 
 SEED=$(od -An -N2 -tu2 /dev/urandom | tr -d ' ')
-ROUNDS=1 FULL=false ONLY=
+ROUNDS=1 FULL=false TABLES=true ONLY=
 while [ $# -gt 0 ]; do
 	case $1 in
 	--seed) SEED=$2 ;;
 	--rounds) ROUNDS=$2 ;;
 	--only) ONLY=$2 FULL=true ;;
+	--no-tables)
+		TABLES=false
+		shift
+		continue
+		;;
 	--full)
 		FULL=true
 		shift
 		continue
 		;;
 	*)
-		echo "Bail out! usage: $0 [--full | --only M] [--seed S] [--rounds N]"
+		echo "Bail out! usage: $0 [--full | --only M] [--no-tables] [--seed S] [--rounds N]"
 		exit 2
 		;;
 	esac
@@ -272,7 +279,7 @@ one_round() {
 			must=${case#*:}
 			case $kind:$mutation in
 			# The node may find this at any later time; see corrupt_value.
-			sst:*) ! "$UNTIMED" || continue ;;
+			sst:*) "$TABLES" || continue ;;
 			address:remove) must=back ;;
 			vote:remove) must=refused ;;
 			# This may hit the last marker, which holds no entry.

@@ -4,12 +4,14 @@
 # than its session timeout. Waiters must then get the lock, and the old holder's
 # writes must be refused. Without a quorum, no wait may last for ever.
 #
-# With UNTIMED=true, only node 3 loses locks, and the timeouts suit a busy machine.
+# Usage: lock_loss.sh [short]      short: only node 3 loses locks
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse
+SHORT=false
+[ "${1:-}" != short ] || SHORT=true
 "$UNTIMED" || NODE_OPTIONS="--request-timeout 3s --session-timeout 2s"
 
 py() {
@@ -70,7 +72,7 @@ stays_locked() {
 
 # Shared mappings need Linux 6.6, so only the long run has them.
 check_mapped() {
-	"$UNTIMED" || check "$@"
+	"$SHORT" || check "$@"
 }
 
 # check_paused_holder NODE OTHER: pauses NODE while its programs hold locks, and
@@ -149,7 +151,7 @@ check "n3 starts again" node_serves 3
 ! "$UNTIMED" || must "n3 has a new session" limit touch "$WORK/m3/b"
 check "its lock is free" is locked py try "$WORK/m2/b" posix
 
-if "$UNTIMED"; then
+if "$SHORT"; then
 	check_paused_holder 3 1
 	check "all stop" stop_cluster
 	finish

@@ -5,7 +5,9 @@
 # must continue, the minority must refuse writes, no node may serve a stale
 # value, and all must agree afterwards.
 #
-# Usage: partition.sh [ROUNDS]
+# Usage: partition.sh [ROUNDS | short]
+#
+# The short run has one round and no shared mappings, which need Linux 6.6.
 
 TEST_TIMEOUT=${TEST_TIMEOUT:-1200}
 . "$(dirname "$0")/../lib/lib.sh"
@@ -14,7 +16,8 @@ TEST_TIMEOUT=${TEST_TIMEOUT:-1200}
 
 need_fuse
 NODE_OPTIONS="--request-timeout 3s --insecure"
-ROUNDS=${1:-2}
+ROUNDS=${1:-2} SHORT=false
+[ "$ROUNDS" != short ] || ROUNDS=1 SHORT=true
 
 # ---- What is checked ----------------------------------------------------
 
@@ -94,9 +97,18 @@ unmounts() {
 		rm "$WORK/n$1.pid"
 }
 
-# has I VALUE: a read may fail during an election, but must not return another value.
+# Only a busy machine may have a needless election, in which a call can fail.
+on_quorum() {
+	if "$UNTIMED"; then
+		poll "$@"
+	else
+		"$@"
+	fi
+}
+
+# has I VALUE
 has() {
-	is "$2" poll limit cat "$WORK/m$1/k"
+	is "$2" on_quorum limit cat "$WORK/m$1/k"
 }
 
 all_have() {
@@ -153,7 +165,7 @@ must "three nodes in three namespaces" start_cluster 3
 round=0
 while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	round=$((round + 1))
-	leader=$(poll leader_number 1 2 3)
+	leader=$(on_quorum leader_number 1 2 3)
 	other=$((leader % 3 + 1))
 	third=$((other % 3 + 1))
 	check "round $round: a value is written" writes_soon "$other" "a$round"
@@ -173,7 +185,7 @@ while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	check "round $round: it is connected again" all_connected 1 2 3
 	check "round $round: all have the value" all_have "b$round"
 
-	leader=$(poll leader_number 1 2 3)
+	leader=$(on_quorum leader_number 1 2 3)
 	other=$((leader % 3 + 1))
 	third=$((other % 3 + 1))
 	check "round $round: a follower, n$other, is cut off" alone "$other"
@@ -184,7 +196,7 @@ while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	check "round $round: it is connected again" all_connected 1 2 3
 	check "round $round: all have the value" all_have "c$round"
 
-	leader=$(poll leader_number 1 2 3)
+	leader=$(on_quorum leader_number 1 2 3)
 	other=$((leader % 3 + 1))
 	check "round $round: packets from n$other to n$leader are dropped" \
 		cut "$other" "$leader"
@@ -194,7 +206,7 @@ while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	check "round $round: all are connected" all_connected 1 2 3
 	check "round $round: all have the value" all_have "d$round"
 
-	leader=$(poll leader_number 1 2 3)
+	leader=$(on_quorum leader_number 1 2 3)
 	other=$((leader % 3 + 1))
 	start_reading "$leader"
 	check "round $round: programs read at the leader" poll has_read "d$round"
@@ -213,18 +225,17 @@ while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	check "round $round: an applied write without an answer fails with ETIMEDOUT" \
 		grep 'timed out' "$WORK/error"
 done
-check "the refused file was not created" poll fails_with 'No such file' limit stat "$WORK/m1/never"
-check "the rejected writes were not applied" is "" poll limit cat "$WORK/m1/rejected"
+check "the refused file was not created" \
+	on_quorum fails_with 'No such file' limit stat "$WORK/m1/never"
+check "the rejected writes were not applied" is "" on_quorum limit cat "$WORK/m1/rejected"
 
 # ---- Calls on an isolated node return ---------------------------------
 
 MAPPER=
-if "$UNTIMED"; then
-	: # Shared mappings need Linux 6.6, so only the long run has them.
-elif can_map "$WORK/m1"; then
+if ! "$SHORT" && can_map "$WORK/m1"; then
 	start_mapping
 	check "a program maps a file at n1" msync_returns a kept
-else
+elif ! "$SHORT"; then
 	skip "a program maps a file" "no shared mappings on this kernel"
 fi
 check "n1 is cut off" alone 1

@@ -27,7 +27,8 @@ passes() {
 
 [ -e /proc/self ] || skip_all "/proc is not mounted"
 # The user may be unable to reach the build directory.
-mkdir -m 777 "$WORK/bin" "$WORK/tmp"
+mkdir -m 755 "$WORK/bin"
+mkdir -m 1777 "$WORK/tmp"
 chmod 755 "$WORK"
 install "$HUFFLERAFT" "$WORK/bin"
 names=$(cd "$TESTS/unit" && grep -rl SKIP_BECAUSE -- * | sed 's,/test_,/,; s/\.c$//' | tr / _)

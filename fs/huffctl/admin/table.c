@@ -54,6 +54,10 @@ static json_t *health_cell(const struct report *report,
 	if (strcmp(member->role, "standby") == 0) {
 		return json_string("catching-up");
 	}
+	/* This node cannot tell which side of a difference is the wrong one. */
+	if (report_has_problem(report, PROBLEM_MEMBER_DIFFERS)) {
+		return json_string("member-differs");
+	}
 	return json_string(report_lag(report, member) >= REPORT_LAG_BEHIND
 				   ? "behind"
 				   : "ok");

@@ -83,6 +83,8 @@ scenario_report() {
 	check "a follower names the member that differs" poll reports 2 n3
 	check "the member that differs names the others" poll reports 3 "n[12], n[12]"
 	check "doctor reports the difference" exits_with 1 "member-differs: " ctl_on 1 doctor
+	check "member list does not single out the node that is asked" \
+		poll is 3 eval 'ctl_on 1 member list | grep -c " member-differs$"'
 	check "a metric reports the difference" metric_is 1 'server_problem{problem="member-differs"}' "== 1"
 	check "the difference is logged once" is 1 grep -c "error member-differs" "$WORK/n1.log"
 	for i in 1 2; do

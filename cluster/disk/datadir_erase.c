@@ -32,6 +32,16 @@ bool datadir_is_removed(const char *path)
 	return has_file(path, REMOVED);
 }
 
+static int sync_removals(const struct datadir *d, struct err *err)
+{
+	char path[DATADIR_PATH_MAX];
+	int rv;
+
+	datadir_join(path, d, LOCK);
+	rv = file_sync_parent(path);
+	return rv == 0 ? 0 : file_error(err, d->path, rv);
+}
+
 static int erase_locked(const struct datadir *d, struct err *err)
 {
 	/* They say what the other files are, so they go last. */
@@ -42,13 +52,16 @@ static int erase_locked(const struct datadir *d, struct err *err)
 			 ? datadir_remove_files(d, DATADIR_DATA, err)
 			 : 0;
 
+	if (rv == 0) {
+		rv = sync_removals(d, err);
+	}
 	for (size_t i = 0; rv == 0 && i < ARRAY_SIZE(last); i++) {
 		datadir_join(path, d, last[i]);
 		if (unlink(path) != 0 && errno != ENOENT) {
 			rv = file_error(err, path, -errno);
 		}
 	}
-	return rv;
+	return rv != 0 ? rv : sync_removals(d, err);
 }
 
 void datadir_abandon(struct datadir *datadir)

@@ -94,6 +94,8 @@ node|the spare segment's name|rename .*/spare|fsync /var/data/log
 node|the Raft log's end at a stop|pwrite .*/synced|fsync .*/synced
 node|each record of the Raft log|pwrite .*/log-0*1|fsync .*/log-0*1|pwrite .*/synced
 leave|the mark of a removed node|mknod .*/removed.tmp|fsync /var/data|unlink /var/data/
+leave|the removal of the data|unlink /var/data/vote|fsync /var/data|unlink /var/data/identity
+leave|the removal of the identity|unlink /var/data/identity|fsync /var/data|unlink /node/node.token
 leave|the token's removal|unlink /node/node.token|fsync /node|unlink /node/node.conf
 backup|a backup|open .*-partial[.].*|fsync .*-partial[.].*|rename
 backup|the name of a saved backup|rename .*-partial|fsync /backups|rename

@@ -15,6 +15,9 @@
 #include "store/base/check.h"
 #include "store/format/command.h"
 
+/* A byte of an SQLite database's header, and its value in WAL mode. */
+enum { SQLITE_WRITE_VERSION = 18, SQLITE_VERSION_WAL = 2 };
+
 /* What the user is told about the range. */
 struct survey {
 	char authors[256];
@@ -128,10 +131,6 @@ static void select_rename(struct undo *u, const struct rename *r)
 /* Selects the change if it is the last removal of its path (rule 7). */
 static bool select_removal(const struct change *c, struct mark *m)
 {
-	if (c->op == EVENT_CREATE && m->is_selected &&
-	    m->before_creation == 0) {
-		m->before_creation = c->before;
-	}
 	if (c->op != EVENT_DELETE || m->is_selected) {
 		return false;
 	}
@@ -194,20 +193,34 @@ static off_t read_first_page(struct undo *u, uint64_t tree, const char *path,
 }
 
 /*
- * Returns true if the journal's removal was a commit, which alone changes the
- * database's first page. `page` is that page at the removal, or NULL.
+ * Returns true if the journal's transaction has committed before the database
+ * was removed. Only a commit changes the first page, and it does so between the
+ * last write to the journal and the journal's removal. If the database was
+ * written later, the transaction may have gone on without its journal.
  */
-static bool judge_journal(struct undo *u, struct mark *m, const char *database,
-			  const char *page)
+static bool judge_journal(struct undo *u, struct mark *m,
+			  const struct mark *database)
 {
-	const uint64_t begin = MAX(m->before_creation, u->planner->source.tree);
+	const bool was_written_later = database->of_path.during > m->last;
+	const uint64_t begin =
+		was_written_later ? m->before
+				  : MAX(m->last_write, u->planner->source.tree);
 	char old[SQLITE_PAGE_MIN] = "";
+	char new[SQLITE_PAGE_MIN] = "";
+	off_t size;
 
-	if (page == NULL || read_first_page(u, begin, database, old) < 0) {
+	if (was_written_later && m->of_path.during > m->last) {
+		return true; /* A later transaction has its own journal. */
+	}
+	size = read_first_page(u, database->before, database->path, new);
+	if (new[SQLITE_WRITE_VERSION] == SQLITE_VERSION_WAL) {
+		return true; /* The journal served only to turn the WAL on. */
+	}
+	if (size < 0 || read_first_page(u, begin, database->path, old) < 0) {
 		m->may_be_commit = true;
 		return false;
 	}
-	return memcmp(old, page, sizeof(old)) != 0;
+	return memcmp(old, new, sizeof(old)) != 0;
 }
 
 /*
@@ -231,10 +244,9 @@ static void pair_journal(struct undo *u, struct mark *m)
 			m->is_journal = false; /* It is no database. */
 			return;
 		}
-		is_commit = strcmp(m->path + len, "-wal") != 0 &&
-			    (written > m->last ||
-			     judge_journal(u, m, database->path,
-					   size < 0 ? NULL : page));
+		is_commit = database->was_removed &&
+			    strcmp(m->path + len, "-wal") != 0 &&
+			    judge_journal(u, m, database);
 	}
 	if (is_commit || (written != 0 && !database->was_removed)) {
 		plan_note(u->planner, "skipped", m->path,
@@ -305,6 +317,9 @@ static void note_other(struct undo *u, const struct change *c, const char *path)
 	if (path == c->from && m->moved_to == NULL) {
 		m->moved_to = mark_of(u, c->path);
 		m->moved_revision = c->revision;
+	}
+	if (m->is_selected && m->last_write == 0) {
+		m->last_write = c->revision;
 	}
 	if (c->revision > u->request->last) {
 		others->after = true;

@@ -71,10 +71,11 @@ struct mark {
 	uint64_t last;
 	/* The tree from which a database and its journal return, or 0. */
 	uint64_t shared_tree;
-	uint64_t before_creation; /* Of what --removed has selected, or 0. */
-	bool was_removed;         /* By the last of them. */
-	bool had_creation;        /* Here, or at a former name. */
-	bool had_file_renamed;    /* To it or from it, and no directory. */
+	/* The newest change before the removal that --removed selects, or 0. */
+	uint64_t last_write;
+	bool was_removed;      /* By the last of them. */
+	bool had_creation;     /* Here, or at a former name. */
+	bool had_file_renamed; /* To it or from it, and no directory. */
 	bool had_dir_renamed;
 	bool is_journal; /* It is in the group of its database. */
 	/* It is a journal, and its database's first page is unreadable. */

@@ -411,8 +411,31 @@ check "a database that changed after its WAL was removed is left" exits_with 8 "
 scene 'printf %1024s 0 >db' 'echo 0 >db-journal; printf %1024s 1 1<>db; rm db-journal db'
 check "the journal of an open transaction returns, also if it was removed first" \
 	undoes "db= 1 db-journal=0" --removed
+# A transaction writes the journal first. Only its commit changes the first page.
+SPILL='printf %1024s 2 | tail -c 512 | dd of=db bs=512 seek=1 conv=notrunc status=none'
+COMMIT_PAGE='printf %512s 1 1<>db'
+for end in ': >db-journal' 'head -c 1 /dev/zero 1<>db-journal'; do
+	scene 'printf %1024s 0 >db' \
+		"echo 0 >db-journal; $COMMIT_PAGE; $end; echo 1 >db-journal; $SPILL; rm db-journal db"
+	check "a journal returns if the commit before its transaction ended with $end" \
+		undoes "db= 1 2 db-journal=1" --removed
+done
+scene 'printf %1024s 0 >db; chmod 666 db' "$NOBODY sh -ec 'echo 0 >db-journal; $COMMIT_PAGE
+	rm db-journal; echo 1 >db-journal; $SPILL'; rm db-journal db"
+check "the journal of another user's open transaction returns" \
+	undoes "db= 1 2 db-journal=1" --removed --user root
+scene 'printf %1024s 0 >db' "echo 0 >db-journal; rm db-journal; $SPILL; rm db"
+check "a database is left if its transaction went on without the journal" \
+	exits_with 8 "left $N/db (" undo --removed
+scene 'printf %1024s 0 >db' "echo 0 >db-journal; rm db-journal; $SPILL; $COMMIT_PAGE; rm db"
+check "a database returns if that transaction has committed" undoes "db= 1 2" --removed
+scene : "sqlite3 db 'pragma journal_mode = wal; create table t(x)' >/dev/null
+	sqlite3 db 'insert into t values (7)'; rm db"
+must "the removal of a new database in WAL mode is undone" undo --removed
+check "that database has its row" is 7 run "sqlite3 db 'select x from t'"
+# Fails the read of the database as it was at the last write to its journal.
 undo_with_failing_read() {
-	limit strace -f -o /dev/null -P "$MNT/.rev/$BEFORE/$N/db" -e inject=read:error=EIO \
+	limit strace -f -o /dev/null -P "$MNT/.rev/$((LAST - 3))/$N/db" -e inject=read:error=EIO \
 		"$HUFFCTL" undo --yes --removed "$D" "$RANGE"
 }
 if strace -o /dev/null true; then

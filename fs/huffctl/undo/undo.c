@@ -133,9 +133,15 @@ static void print_undo(const struct arguments *args,
 	(void)puts(only_removals ? " --removed" : "");
 }
 
-/* Busy files do not count, because their changes are routine. */
-static bool lists_only_removals(const struct burst *b)
+/*
+ * A plain undo would drop what a removed busy file has got during the burst.
+ * The changes of other busy files do not count, because they are routine.
+ */
+static bool prefers_removed(const struct burst *b)
 {
+	if (b->removes_busy) {
+		return true;
+	}
 	return b->counts[BURST_CREATED] == 0 && b->counts[BURST_ATTRIB] == 0 &&
 	       b->counts[BURST_RENAMED] == 0 &&
 	       b->counts[BURST_MODIFIED] == b->busy_n;
@@ -160,7 +166,7 @@ static void print_commands(const struct arguments *args,
 	} else if (deleted == 0 ||
 		   (deleted == b->changes && !b->removes_busy)) {
 		print_undo(args, report, b, "", false);
-	} else if (lists_only_removals(b)) {
+	} else if (prefers_removed(b)) {
 		print_undo(args, report, b, "", true);
 		print_undo(args, report, b,
 			   "# all changes in the range: ", false);

@@ -168,20 +168,27 @@ mistake : "$(repeatedly 'touch conf'); chmod 666 conf; $(repeatedly 'touch conf'
 check "a lone chmod among many touches has its own line" exits_with 0 "1 with new attributes" \
 	limit huffctl undo -n 1 "$D"
 
-for mode in delete wal; do
+mkdir "$WORK/empty"
+for case in 'delete rm ./*' 'wal rm ./*' "delete rsync -a --delete $WORK/empty/ ." \
+	"wal rsync -a --delete $WORK/empty/ ."; do
+	mode=${case%% *} remove=${case#* }
 	mistake "sqlite3 db 'pragma journal_mode = $mode; create table t(x)'" "
-		mkfifo $WORK/sql$mode; sqlite3 db <$WORK/sql$mode & exec 3>$WORK/sql$mode
+		mkfifo $WORK/sql$N; sqlite3 db <$WORK/sql$N & exec 3>$WORK/sql$N
 		$(repeatedly "echo 'insert into t values (1);' >&3; [ \$i != 21 ] || rm -r sub")
-		sleep 0.5; rm ./*; exec 3>&-; wait"
+		sleep 0.5; $remove; exec 3>&-; wait"
 	must "the removal of a busy database is undone" paste_first 1 .
-	check "a database in $mode mode keeps the rows that it got during rm" \
+	check "a database in $mode mode keeps the rows that it got during ${remove%% *}" \
 		is 25 run "sqlite3 db 'select count(*) from t'"
 	check "the files that were removed with that database return" equals_copy --exclude 'db*'
 done
-mistake "sqlite3 db 'create table t(x, y); insert into t select 0, zeroblob(900) from generate_series(1, 200)'" \
-	"printf '%s\n' 'pragma cache_size = 2; begin; update t set x = 1;' '.shell rm db-journal db' | sqlite3 db || true"
-must "the removal of a database in a transaction is undone" paste_first 1 .
-check "no part of an open transaction returns" is "200|0" run "sqlite3 db 'select count(*), sum(x) from t'"
+for mode in delete truncate persist; do
+	mistake "sqlite3 db 'create table t(x, y); insert into t select 0, zeroblob(900) from generate_series(1, 200)'" \
+		"printf '%s\n' 'pragma journal_mode = $mode; pragma cache_size = 2; insert into t values (0, 0);' \
+			'begin; update t set x = 1;' '.shell rm db-journal db' | sqlite3 db || true"
+	must "the removal of a database in a transaction is undone" paste_first 1 .
+	check "in $mode mode, the last commit returns, and no part of an open transaction" \
+		is "201|0" run "sqlite3 db 'select count(*), sum(x) from t'"
+done
 mistake : "$(repeatedly 'echo $i >>log; [ $i != 21 ] || rm -r sub'); rm log"
 must "the removal of a busy log is undone" paste_first 1 .
 check "a busy log keeps the lines that it got during rm" run 'seq 25 | cmp - log'

@@ -272,6 +272,7 @@ huffctl = executable(
   'huffctl/plan/order.c',
   'huffctl/plan/plan.c',
   'huffctl/plan/present.c',
+  'huffctl/plan/probe.c',
   'huffctl/plan/recheck.c',
   'huffctl/plan/reuse.c',
   'huffctl/plan/source.c',

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include <openssl/evp.h>
@@ -19,7 +20,9 @@
 
 int output_error(const struct err *err)
 {
-	return output_fail(err->exit_status, "%s", err->text);
+	/* An `err` that nothing has filled must not turn into a success. */
+	return output_fail(MAX(err->exit_status, ERR_EXIT_FAILURE), "%s",
+			   err->text);
 }
 
 static void __attribute__((format(printf, 2, 0)))
@@ -50,7 +53,7 @@ void output_die(enum err_exit status, const char *format, ...)
 	print_line("huffctl: ", format, ap);
 	va_end(ap);
 	/* exit() would destroy RocksDB's globals under an open database. */
-	_exit(output_flush((int)status));
+	_exit(output_flush((int)MAX(status, ERR_EXIT_FAILURE)));
 }
 
 void output_note(const char *format, ...)

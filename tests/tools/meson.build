@@ -80,6 +80,13 @@ stale_lookup = executable(
   link_with: tool_lib,
 )
 
+fail_call = executable(
+  'fail_call',
+  'fail_call.c',
+  include_directories: root,
+  link_with: tool_lib,
+)
+
 overwrite = executable(
   'overwrite',
   'overwrite.c',

@@ -560,7 +560,7 @@ int control_apply(const char *mount, const struct control_change *change,
 		return (int)request_ms;
 	}
 	rv = mount_call(&call, err);
-	if (rv == -ETIMEDOUT || rv == -ECANCELED || call.result == -ENOTCONN ||
+	if (rv == -ETIMEDOUT || rv == -ECHILD || call.result == -ENOTCONN ||
 	    call.result == -ECONNABORTED) {
 		return FAIL_WITH(
 			-ETIMEDOUT, err, ERR_EXIT_UNKNOWN,

@@ -60,7 +60,7 @@ static int await_child(pid_t child, int fd, bool (*extend)(const void *data),
 		return -ETIMEDOUT;
 	}
 	(void)waitpid(child, NULL, 0);
-	return (done.revents & POLLIN) != 0 ? 0 : -ECANCELED;
+	return (done.revents & POLLIN) != 0 ? 0 : -ECHILD;
 }
 
 int deadline_run(void (*run)(void *data), bool (*extend)(const void *data),

@@ -9,7 +9,7 @@
  * back. The function cannot print, and its other changes to memory are lost.
  * Each time `timeout_ms` passes, the wait continues only if extend(data)
  * returns true. `extend` may be NULL, and may itself call deadline_run().
- * Errors: -ETIMEDOUT, -ECANCELED if the child was killed, and those of fork().
+ * Errors: -ETIMEDOUT, -ECHILD if the child was killed, and those of fork().
  */
 int deadline_run(void (*run)(void *data), bool (*extend)(const void *data),
 		 void *data, size_t size, int timeout_ms);

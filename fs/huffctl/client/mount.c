@@ -251,18 +251,18 @@ bool mount_may_appear(int rv)
 	       rv == -ETIMEDOUT;
 }
 
-bool mount_is_listed(const char *path)
+int mount_is_listed(const char *path)
 {
 	struct mount_table table;
+	const int rv = mount_table_read(&table);
 	bool found = false;
 
-	(void)mount_table_read(&table);
 	for (size_t i = 0; !found && i < table.n; i++) {
 		found = table.rows[i].is_huffleraft &&
 			strcmp(table.rows[i].point, path) == 0;
 	}
 	mount_table_free(&table);
-	return found;
+	return rv != 0 && rv != -ENOENT ? rv : found;
 }
 
 int mount_explain(const char *mount, const char *name, int rv, struct err *err)
@@ -275,6 +275,9 @@ int mount_explain(const char *mount, const char *name, int rv, struct err *err)
 	} else if (rv == -ENOTCONN || rv == -ECONNABORTED) {
 		err_set(err, ERR_EXIT_FAILURE,
 			"the daemon of %s has exited; start it again", mount);
+	} else if (rv == -ECHILD) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"the child process that read %s was killed", mount);
 	} else {
 		err_set(err, rv == -EACCES ? ERR_EXIT_DENIED : ERR_EXIT_FAILURE,
 			"%s/%s: %s", mount, name, strerror(-rv));

@@ -28,7 +28,7 @@ struct mount_call {
 
 /*
  * Returns 0 if call->run has returned, whatever its result.
- * Errors, with `err`: -ETIMEDOUT, -ECANCELED if it was killed, those of fork().
+ * Errors, with `err`: -ETIMEDOUT, -ECHILD if it was killed, those of fork().
  */
 int mount_call(struct mount_call *call, struct err *err);
 
@@ -43,8 +43,11 @@ int mount_find(const char *given, char out[PATH_MAX], struct err *err);
 /* Returns whether a daemon that starts or resumes can end the error `rv`. */
 bool mount_may_appear(int rv);
 
-/* Returns whether the mount table has a huffleraft mount at exactly `path`. */
-bool mount_is_listed(const char *path);
+/*
+ * Returns 1 if the mount table has a huffleraft mount at exactly `path`, 0 if
+ * not or if there is no table, or a negative errno.
+ */
+int mount_is_listed(const char *path);
 
 /* Explains and returns the error `rv` of a call on the control file `name`. */
 int mount_explain(const char *mount, const char *name, int rv, struct err *err);

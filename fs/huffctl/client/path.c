@@ -9,6 +9,7 @@
 #include <fnmatch.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "fs/config/local_node.h"
@@ -33,6 +34,13 @@ static void pop(struct walk *w)
 	}
 }
 
+/* After any other error of readlink(2), the path may lead into a mount. */
+static bool is_no_link(int error)
+{
+	return error == EINVAL || error == ENOENT || error == ENOTDIR ||
+	       error == EACCES || error == ENAMETOOLONG;
+}
+
 /* Appends one name. If that is a link to follow, fills `target` instead. */
 static int push(struct walk *w, const char *name, size_t len,
 		char target[PATH_MAX])
@@ -46,14 +54,20 @@ static int push(struct walk *w, const char *name, size_t len,
 	memcpy(w->path + w->len, name, len);
 	w->len += len;
 	w->path[w->len] = '\0';
-	if (w->mount_len == 0 && mount_is_listed(w->path)) {
+	if (w->mount_len > 0) {
+		return 0;
+	}
+	n = mount_is_listed(w->path);
+	if (n != 0) {
 		w->mount_len = w->len;
+		return (int)MIN(n, 0);
 	}
-	n = w->mount_len == 0 ? readlink(w->path, target, PATH_MAX - 1) : -1;
-	if (n > 0) {
-		target[n] = '\0';
-		pop(w);
+	n = readlink(w->path, target, PATH_MAX - 1);
+	if (n < 0) {
+		return is_no_link(errno) ? 0 : -errno;
 	}
+	target[n] = '\0';
+	pop(w);
 	return 0;
 }
 
@@ -70,12 +84,15 @@ static int advance(struct walk *w, const char *text)
 		const size_t len = strcspn(text, "/");
 		char *rest = buffers[links % 2]; /* `text` is in the other. */
 		char target[PATH_MAX] = "";
+		int rv = 0;
 
 		if (len == 2 && text[0] == '.' && text[1] == '.') {
 			pop(w);
-		} else if ((len != 1 || text[0] != '.') &&
-			   push(w, text, len, target) != 0) {
-			return -ENAMETOOLONG;
+		} else if (len != 1 || text[0] != '.') {
+			rv = push(w, text, len, target);
+		}
+		if (rv != 0) {
+			return rv;
 		}
 		text += len;
 		if (target[0] == '\0') {
@@ -101,7 +118,10 @@ static int walk_from(struct walk *w, const char *text, struct err *err)
 	int rv = advance(w, text);
 
 	if (rv != 0) {
-		err_set(err, ERR_EXIT_USAGE, "%s: %s", strerror(-rv), text);
+		err_set(err,
+			rv == -ELOOP || rv == -ENAMETOOLONG ? ERR_EXIT_USAGE
+							    : ERR_EXIT_FAILURE,
+			"%s: %s", strerror(-rv), text);
 	}
 	return rv;
 }

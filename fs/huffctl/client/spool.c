@@ -71,6 +71,12 @@ int spool_explain(int rv, struct err *err)
 		directory(), strerror(-rv));
 }
 
+int spool_rewind(FILE *stream, struct err *err)
+{
+	return fseeko(stream, 0, SEEK_SET) == 0 ? 0
+						: spool_explain(-errno, err);
+}
+
 int spool_reserve(struct spool *spool, uint64_t len, struct spool_range *out)
 {
 	if (len > INT64_MAX - spool->len) {

@@ -10,6 +10,7 @@
 
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 
 #include "store/base/err.h"
 
@@ -37,6 +38,9 @@ int spool_map(struct spool *spool);
 
 /* Creates a spool's file on disk. Returns its descriptor or an error. */
 int spool_create_file(void);
+
+/* Moves to the start of a stream on such a file. Fills `err` on failure. */
+int spool_rewind(FILE *stream, struct err *err);
 
 /* Fills `err` for the error `rv` of such a file, and returns `rv`. */
 int spool_explain(int rv, struct err *err);

@@ -10,6 +10,7 @@
  */
 #include "fs/huffctl/history/bursts.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -24,6 +25,7 @@
 #include "fs/huffctl/client/path.h"
 #include "fs/huffctl/history/author.h"
 #include "fs/huffctl/output.h"
+#include "fs/huffctl/plan/probe.h"
 #include "store/base/check.h"
 #include "store/base/timestamp.h"
 #include "store/format/event_line.h"
@@ -276,7 +278,9 @@ static bool advance_version(struct bursts *b, uint64_t tree, const char *path,
 	}
 	v->size = (size_t)st.st_size;
 	fd = open(basename(path), O_RDONLY);
-	(void)!read(fd, v->head, sizeof(v->head)); /* It may not be kept. */
+	if (fd < 0 || read(fd, v->head, sizeof(v->head)) < 0) {
+		probe_note_error(path, errno); /* It may not be kept. */
+	}
 	(void)close(fd);
 	return v->size >= old.size &&
 	       memcmp(old.head, v->head, MIN(old.size, sizeof(old.head))) == 0;
@@ -534,7 +538,7 @@ int bursts_next(struct bursts *bursts, const struct burst **out)
 			judge_overwrite(bursts, group);
 			bursts->groups_head++;
 			*out = head;
-			return 1;
+			return probe_error() != 0 ? probe_error() : 1;
 		}
 		fold(bursts, w);
 		bursts->ahead_head++;

@@ -58,7 +58,7 @@ struct bursts *bursts_open(struct changes *changes);
 /*
  * Returns 1 and the next burst, which is valid until the next call, or 0 at the
  * end. It reads far ahead: to the start of a busy file's changes, for example.
- * Errors: those of changes_next().
+ * Errors: those of changes_next() and probe_error().
  */
 int bursts_next(struct bursts *bursts, const struct burst **out);
 

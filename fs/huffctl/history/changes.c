@@ -10,6 +10,7 @@
  */
 #include "fs/huffctl/history/changes.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <inttypes.h>
@@ -20,6 +21,7 @@
 
 #include "fs/huffctl/client/control.h"
 #include "fs/huffctl/client/path.h"
+#include "fs/huffctl/plan/probe.h"
 #include "store/base/check.h"
 #include "store/format/event_line.h"
 #include "store/format/version.h"
@@ -212,8 +214,15 @@ static void fold_backup(const struct changes *changes, struct change *rename)
 bool changes_stat(struct changes *changes, uint64_t tree, const char *path,
 		  struct stat *out)
 {
-	return cursor_select(&changes->tree, changes->mount, tree) == 0 &&
-	       lstat(cursor_enter(&changes->tree, path), out) == 0;
+	int rv = cursor_select(&changes->tree, changes->mount, tree);
+
+	if (rv == 0 && lstat(cursor_enter(&changes->tree, path), out) != 0) {
+		rv = -errno;
+	}
+	if (rv != 0) {
+		probe_note_error(path, -rv);
+	}
+	return rv == 0;
 }
 
 /* Returns whether a rename replaced a file. Reads a tree only if it must. */
@@ -367,6 +376,9 @@ int changes_next(struct changes *changes, struct change **out)
 
 	while (rv == 0 && !feof(changes->log) && !is_settled(changes)) {
 		rv = read_event(changes);
+	}
+	if (rv == 0) {
+		rv = probe_error();
 	}
 	c = changes->window;
 	if (rv != 0 || c == NULL) {

@@ -86,7 +86,10 @@ int changes_open(struct changes *changes, const char *mount, const char *file,
  */
 int changes_next(struct changes *changes, struct change **out);
 
-/* Returns whether a tree has the path. It changes the working directory. */
+/*
+ * Returns whether a tree has the path, and leaves errors to probe.h. It changes
+ * the working directory.
+ */
 bool changes_stat(struct changes *changes, uint64_t tree, const char *path,
 		  struct stat *out);
 

@@ -475,7 +475,9 @@ int apply_plan(const char *mount, struct plan *plan, struct applied *applied,
 	if (rv == 0) {
 		rv = recheck_files(mount, plan, err);
 	}
-	rewind(plan->edits);
+	if (rv == 0) {
+		rv = spool_rewind(plan->edits, err);
+	}
 	while (rv == 0 && a->done < plan->totals.edits) {
 		rv = apply_next(a);
 		if (rv == 0) {

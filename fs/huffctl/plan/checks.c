@@ -8,6 +8,7 @@
 
 #include "fs/huffctl/client/control.h"
 #include "fs/huffctl/plan/planner.h"
+#include "fs/huffctl/plan/probe.h"
 #include "store/base/check.h"
 #include "store/format/command.h"
 #include "store/format/version.h"
@@ -61,6 +62,7 @@ static int64_t history_room(const struct planner *p)
 	const uint64_t added =
 		p->plan.totals.added_bytes + p->plan.totals.copied_bytes;
 	char tree[sizeof(".rev/-9223372036854775807")];
+	int64_t rv;
 
 	if (undo != NULL && json_is_integer(status_of(p, "history_revision"))) {
 		const uint64_t displaced = added - MIN(added, spare);
@@ -68,10 +70,11 @@ static int64_t history_room(const struct planner *p)
 		return (int64_t)(size_of(undo) - MIN(size_of(undo), displaced));
 	}
 	/* Those fields are missing in 0.5.0, and just after a start. */
-	(void)snprintf(tree, sizeof(tree), ".rev/%" PRId64,
-		       control_revision(p->args->mount));
+	rv = control_revision(p->args->mount);
+	(void)snprintf(tree, sizeof(tree), ".rev/%" PRId64, rv);
 	/* The child's exit closes the file. */
-	if (control_open(p->args->mount, tree, O_PATH) < 0) {
+	if (rv < 0 || (rv = control_open(p->args->mount, tree, O_PATH)) < 0) {
+		probe_note_error(".rev", (int)-rv);
 		return -1;
 	}
 	return (int64_t)size_of(status_of(p, "history_max_bytes"));
@@ -293,14 +296,15 @@ bool checks_is_live_journal(const char *journal)
 {
 	const int fd = open(journal, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
 	char first = 0;
-	bool rv;
+	int error = 0;
 
-	if (fd < 0) {
-		return errno == EFBIG; /* Its contents are not kept. */
+	if (fd < 0 || read(fd, &first, 1) < 0) {
+		error = errno;
+		probe_note_error(journal, error);
 	}
-	rv = read(fd, &first, 1) == 1 && first != 0;
 	(void)close(fd);
-	return rv;
+	/* Contents that are not kept, or not readable, may be in use. */
+	return first != 0 || error == EFBIG || error == EACCES;
 }
 
 /*

@@ -2,9 +2,9 @@
 #include <dirent.h>
 #include <elf.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <fnmatch.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include <utlist.h>
@@ -152,11 +152,10 @@ static bool may_be_running(struct planner *p, const struct source_name *name)
 	    fnmatch("*.sh", name->path, 0) == 0) {
 		return true;
 	}
-	fd = open(cursor_enter(&p->present, name->path),
-		  O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
-	if (fd < 0 || read(fd, start, SELFMAG) < 0) {
-		start[0] = '\0';
-	}
+	fd = present_open_file(p, name->path);
+	(void)present_read(
+		name->path, fd, start,
+		(struct spool_range){0, MIN(name->old->size, SELFMAG)});
 	(void)close(fd);
 	return begins_with(start, "#!") || begins_with(start, ELFMAG);
 }

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "fs/huffctl/client/path.h"
+#include "fs/huffctl/plan/probe.h"
 
 /* The cursor whose `dir` is the working directory, or NULL. */
 static const struct cursor *current;
@@ -71,10 +72,18 @@ const char *cursor_enter(struct cursor *cursor, const char *path)
 	(void)snprintf(dir, sizeof(dir), "%.*s",
 		       slash != NULL ? (int)(slash - path) : 0, path);
 	rv = strcmp(dir, cursor->path) != 0 ? move_to(cursor, dir) : 0;
-	if (rv != 0 || (current != cursor && fchdir(cursor->dir) != 0)) {
+	if (rv == 0 && current != cursor && fchdir(cursor->dir) != 0) {
+		rv = -errno;
+	}
+	if (rv != 0) {
 		current = NULL;
-		if (rv == -ENOTDIR || fchdir(cursor->root) != 0) {
+		probe_note_error(dir, -rv);
+		if (rv == -ENOTDIR) {
 			return ""; /* Any call fails with ENOENT. */
+		}
+		if (fchdir(cursor->root) != 0) {
+			probe_note_error(".", errno);
+			return "";
 		}
 		return path; /* The call meets the parent's error itself. */
 	}

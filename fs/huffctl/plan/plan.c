@@ -19,6 +19,7 @@
 #include "fs/huffctl/client/mount.h"
 #include "fs/huffctl/plan/advice.h"
 #include "fs/huffctl/plan/planner.h"
+#include "fs/huffctl/plan/probe.h"
 #include "fs/huffctl/plan/recheck.h"
 #include "fs/huffctl/progress.h"
 #include "store/base/check.h"
@@ -184,10 +185,13 @@ static void list_changes(struct planner *p)
 /* Prints either the notes or the changes. */
 static int print_lines(struct plan *plan, bool notes, struct err *err)
 {
+	const int rv = spool_rewind(plan->list, err);
 	char *line = NULL;
 	size_t size = 0;
 
-	rewind(plan->list);
+	if (rv != 0) {
+		return rv;
+	}
 	while (getline(&line, &size, plan->list) > 0) {
 		if ((line[0] == NOTE_MARK) == notes) {
 			(void)fputs(notes ? line + 1 : line,
@@ -254,7 +258,8 @@ static int check_overlap(struct planner *p)
 	const char *rest;
 
 	if (realpath(p->request->source, source) == NULL) {
-		return 0; /* Reading it reports the error. */
+		probe_note_error(p->request->source, errno);
+		return 0; /* Reading it reports any other error. */
 	}
 	(void)snprintf(target, sizeof(target), "%s%s%s", p->args->mount,
 		       dir[0] != '\0' ? "/" : "", dir);
@@ -402,6 +407,10 @@ static int64_t run_child(struct mount_call *call)
 
 	for (size_t i = 0; rv == 0 && i < ARRAY_SIZE(steps); i++) {
 		rv = steps[i](p);
+		/* A wrong answer may also have caused the step's own error. */
+		if (probe_error() != 0) {
+			rv = present_fail_probe(p);
+		}
 		if (rv == 0 && p->violation != NULL) {
 			rv = FAIL_WITH(
 				-EUCLEAN, &p->err, ERR_EXIT_FAILURE,
@@ -470,7 +479,7 @@ int plan_make(const struct plan_request *request, struct plan *out,
 	if (progress_report("comparing", -1, err) != 0) {
 		return -EINTR;
 	}
-	if (rv == -ECANCELED) {
+	if (rv == -ECHILD) {
 		return FAIL_WITH(
 			-ENOMEM, err, ERR_EXIT_FAILURE,
 			"the comparison was killed, perhaps for lack of memory; "

@@ -176,6 +176,17 @@ int present_open(struct planner *p);
 /* Explains errno after a call on the path. */
 int present_fail(struct planner *p, const char *path);
 
+/* Explains probe_error(). */
+int present_fail_probe(struct planner *p);
+
+/*
+ * Both leave their errors to probe.h. The first returns a descriptor or -1,
+ * which the second takes too. That returns whether it has read the whole range.
+ */
+int present_open_file(struct planner *p, const char *path);
+bool present_read(const char *path, int fd, void *buf,
+		  struct spool_range range);
+
 /* Looks up `path`, or sets *out to NULL. May keep a pointer to `path`. */
 int present_find(struct planner *p, const char *path, struct old_file **out);
 
@@ -243,5 +254,6 @@ int checks_run(struct planner *p);
 
 enum { SQLITE_PAGE_MIN = 512 }; /* Any database's size is a multiple of this. */
 
-/* Returns whether this SQLite journal or WAL holds a part of its database. */
+/* Returns whether this SQLite journal or WAL may hold a part of its database.
+ */
 bool checks_is_live_journal(const char *journal);

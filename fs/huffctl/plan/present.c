@@ -17,6 +17,7 @@
 #include "fs/huffctl/client/mount.h"
 #include "fs/huffctl/client/path.h"
 #include "fs/huffctl/plan/planner.h"
+#include "fs/huffctl/plan/probe.h"
 #include "store/format/command.h"
 #include "store/store.h"
 
@@ -48,6 +49,12 @@ int present_fail(struct planner *p, const char *path)
 		return mount_explain(p->args->mount, ".stale", -errno, &p->err);
 	}
 	return source_fail(&p->source, path, strerror(errno));
+}
+
+int present_fail_probe(struct planner *p)
+{
+	errno = -probe_error();
+	return present_fail(p, probe_error_path());
 }
 
 /* ---- Inodes ----------------------------------------------------------- */
@@ -94,16 +101,22 @@ int present_find(struct planner *p, const char *path, struct old_file **out)
 bool present_is_unreadable(struct planner *p, const char *path,
 			   const struct old_file *old)
 {
-	return (old->attr.mode & 0444) != 0444 &&
-	       faccessat(AT_FDCWD, enter(p, path), R_OK, AT_EACCESS) != 0 &&
-	       errno == EACCES;
+	if ((old->attr.mode & 0444) == 0444 ||
+	    faccessat(AT_FDCWD, enter(p, path), R_OK, AT_EACCESS) == 0) {
+		return false;
+	}
+	probe_note_error(path, errno);
+	return errno == EACCES;
 }
 
 static uint64_t read_revision(const char *file)
 {
 	char text[sizeof("18446744073709551615")] = "";
 
-	(void)lgetxattr(file, "user.huffleraft.rev", text, sizeof(text) - 1);
+	if (lgetxattr(file, "user.huffleraft.rev", text, sizeof(text) - 1) <
+	    0) {
+		probe_note_error(file, errno);
+	}
 	return strtoull(text, NULL, 10);
 }
 
@@ -113,8 +126,11 @@ uint64_t present_revision(struct planner *p, const char *path,
 	const uint64_t revision = read_revision(enter(p, path));
 	struct stat st;
 
-	if (lstat(enter(p, path), &st) != 0 ||
-	    st.st_ino % STALE_FLAG != old->ino ||
+	if (lstat(enter(p, path), &st) != 0) {
+		probe_note_error(path, errno);
+		return INT64_MAX;
+	}
+	if (st.st_ino % STALE_FLAG != old->ino ||
 	    source_time_of(st.st_ctim) != old->ctime_ns) {
 		return INT64_MAX;
 	}
@@ -142,6 +158,26 @@ static bool is_unchanged(struct planner *p, const struct source_name *name,
 	       read_revision(source_enter(&p->source, file->tree, name->path));
 }
 
+int present_open_file(struct planner *p, const char *path)
+{
+	const int fd = open(enter(p, path), O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
+
+	if (fd < 0) {
+		probe_note_error(path, errno);
+	}
+	return fd;
+}
+
+bool present_read(const char *path, int fd, void *buf, struct spool_range range)
+{
+	const int rv = fd < 0 ? -ENODATA : spool_read(fd, buf, range);
+
+	if (rv != 0) {
+		probe_note_error(path, -rv);
+	}
+	return rv == 0;
+}
+
 /* Equal sizes and times prove nothing, so this compares every byte. */
 static bool has_bytes(struct planner *p, const char *path, uint32_t mode,
 		      int source, struct spool_range value)
@@ -152,23 +188,25 @@ static bool has_bytes(struct planner *p, const char *path, uint32_t mode,
 	int fd;
 
 	if (S_ISLNK(mode)) {
-		return readlink(enter(p, path), theirs, sizeof(theirs)) ==
-			       (ssize_t)value.len &&
-		       spool_read(source, ours, value) == 0 &&
+		const ssize_t n =
+			readlink(enter(p, path), theirs, sizeof(theirs));
+
+		if (n < 0 && errno != EINVAL) { /* It is no longer a link. */
+			probe_note_error(path, errno);
+		}
+		return n == (ssize_t)value.len &&
+		       present_read(path, source, ours, value) &&
 		       memcmp(ours, theirs, value.len) == 0;
 	}
-	fd = open(enter(p, path), O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
-	if (fd < 0) {
-		return false;
-	}
+	fd = present_open_file(p, path);
 	for (uint64_t at = 0; is_same && at < value.len; at += sizeof(ours)) {
 		const uint64_t len = MIN(value.len - at, sizeof(ours));
 
-		is_same = spool_read(fd, theirs,
-				     (struct spool_range){at, len}) == 0 &&
-			  spool_read(source, ours,
-				     (struct spool_range){value.offset + at,
-							  len}) == 0 &&
+		is_same = present_read(path, fd, theirs,
+				       (struct spool_range){at, len}) &&
+			  present_read(path, source, ours,
+				       (struct spool_range){value.offset + at,
+							    len}) &&
 			  memcmp(ours, theirs, len) == 0;
 	}
 	(void)close(fd);
@@ -220,7 +258,11 @@ static uint64_t read_xattr(struct planner *p, const char *path,
 	const ssize_t n = lgetxattr(enter(p, path), name, xattr_value,
 				    sizeof(xattr_value));
 
-	return n < 0 ? 0 : strlen(name) + (uint64_t)n;
+	if (n < 0) {
+		probe_note_error(path, errno);
+		return 0;
+	}
+	return strlen(name) + (uint64_t)n;
 }
 
 static void add_xattr_edit(struct planner *p, struct source_name *name,
@@ -260,7 +302,7 @@ int present_compare_xattrs(struct planner *p, struct source_name *name,
 			len > 0 ? read_xattr(p, path, x->name) : 0;
 
 		if (bytes != strlen(x->name) + x->value.len ||
-		    spool_read(p->plan.values, ours, x->value) != 0 ||
+		    !present_read(name->path, p->plan.values, ours, x->value) ||
 		    memcmp(ours, xattr_value, x->value.len) != 0) {
 			add_xattr_edit(p, name, x->name, x, bytes);
 		}

@@ -6,6 +6,7 @@
 
 #include "fs/huffctl/client/control.h"
 #include "fs/huffctl/plan/planner.h"
+#include "fs/huffctl/plan/probe.h"
 
 void recheck_note_files(struct planner *p)
 {
@@ -49,7 +50,9 @@ static int64_t compare(struct mount_call *call)
 	size_t size = 0;
 	int rv = present_open(&p);
 
-	rewind(plan->files);
+	if (rv == 0) {
+		rv = spool_rewind(plan->files, &p.err);
+	}
 	while (rv == 0 && fread(&was, sizeof(was), 1, plan->files) == 1 &&
 	       getdelim(&path, &size, '\0', plan->files) > 0) {
 		rv = present_find(&p, path, &now);
@@ -64,6 +67,8 @@ static int64_t compare(struct mount_call *call)
 	free(path);
 	if (ferror(plan->files)) {
 		rv = spool_explain(-EIO, &p.err);
+	} else if (probe_error() != 0) {
+		rv = present_fail_probe(&p);
 	}
 	call->err = p.err;
 	return rv;

@@ -3,7 +3,6 @@
  * otherwise by size, hash and bytes. Each name has at most one donor, and each
  * donor one receiver.
  */
-#include <fcntl.h>
 #include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
@@ -46,8 +45,9 @@ static struct contents *find(struct planner *p, uint64_t size, uint64_t hash,
 	return contents;
 }
 
-/* Never returns ANY_HASH. Ignores read errors, as pair() compares the bytes. */
-static uint64_t hash_of(int fd, struct spool_range range)
+/* Never returns ANY_HASH. The file may be unreadable; pair() compares the
+ * bytes. */
+static uint64_t hash_of(const char *path, int fd, struct spool_range range)
 {
 	static char buf[COMMAND_DATA_MAX];
 	uint64_t hash = 0;
@@ -55,9 +55,9 @@ static uint64_t hash_of(int fd, struct spool_range range)
 	for (uint64_t at = 0; at < range.len; at += sizeof(buf)) {
 		const uint64_t len = MIN(range.len - at, sizeof(buf));
 
-		if (spool_read(fd, buf,
-			       (struct spool_range){range.offset + at, len}) !=
-		    0) {
+		if (!present_read(
+			    path, fd, buf,
+			    (struct spool_range){range.offset + at, len})) {
 			break;
 		}
 		hash = XXH3_64bits_withSeed(buf, len, hash);
@@ -149,10 +149,11 @@ static void index_donor(struct planner *p, struct old_file *old)
 	if (of_size == NULL) {
 		return;
 	}
-	fd = open(cursor_enter(&p->present, old->path),
-		  O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
-	contents = find(p, old->size,
-			hash_of(fd, (struct spool_range){0, old->size}), true);
+	fd = present_open_file(p, old->path);
+	contents =
+		find(p, old->size,
+		     hash_of(old->path, fd, (struct spool_range){0, old->size}),
+		     true);
 	(void)close(fd);
 	/* An overwritten donor cannot be renamed, so it is a last resort. */
 	if (old->rewriter == NULL || !contents->has_donor) {
@@ -179,7 +180,8 @@ static int match_contents(struct planner *p, struct source_name *name)
 	if (fd < 0) {
 		return fd;
 	}
-	contents = find(p, file->value.len, hash_of(fd, file->value), false);
+	contents = find(p, file->value.len,
+			hash_of(name->path, fd, file->value), false);
 	(void)close(fd);
 	if (contents == NULL || contents->donors == NULL ||
 	    (contents->has_receiver && name->action != ACTION_MAKE)) {

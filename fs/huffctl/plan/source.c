@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "fs/huffctl/client/path.h"
+#include "fs/huffctl/plan/probe.h"
 #include "store/base/bytes.h"
 #include "store/base/check.h"
 #include "store/base/timestamp.h"
@@ -196,10 +197,20 @@ struct source_attributes source_attributes_of(const struct stat *st)
 	};
 }
 
+/* Takes the result of a getxattr(2) on `path`. */
+static bool has_xattr(const char *path, ssize_t result)
+{
+	if (result < 0) {
+		probe_note_error(path, errno);
+	}
+	return result >= 0;
+}
+
 bool source_expires(const char *path)
 {
-	return lgetxattr(path, EXPIRY_TTL_XATTR, NULL, 0) >= 0 ||
-	       lgetxattr(path, EXPIRY_EPHEMERAL_XATTR, NULL, 0) >= 0;
+	return has_xattr(path, lgetxattr(path, EXPIRY_TTL_XATTR, NULL, 0)) ||
+	       has_xattr(path,
+			 lgetxattr(path, EXPIRY_EPHEMERAL_XATTR, NULL, 0));
 }
 
 bool source_copies_xattr(const struct source *source, const char *name)
@@ -552,8 +563,10 @@ int source_read_past(struct source *source)
 const char *source_enter(struct source *source, uint64_t tree, const char *path)
 {
 	struct cursor *cursor = &source->past[tree != source->tree];
+	const int rv = cursor_select(cursor, source->mount, tree);
 
-	if (cursor_select(cursor, source->mount, tree) != 0) {
+	if (rv != 0) {
+		probe_note_error(".rev", -rv);
 		return ""; /* Any call fails with ENOENT. */
 	}
 	return cursor_enter(cursor, path);
@@ -564,11 +577,12 @@ uint64_t source_linked_inode(struct source *source, uint64_t tree,
 {
 	struct stat st;
 
-	if (lstat(source_enter(source, tree, path), &st) != 0 ||
-	    S_ISDIR(st.st_mode) || st.st_nlink < 2) {
+	if (lstat(source_enter(source, tree, path), &st) != 0) {
+		probe_note_error(path, errno);
 		return 0;
 	}
-	return st.st_ino % PAST_INODES;
+	return S_ISDIR(st.st_mode) || st.st_nlink < 2 ? 0
+						      : st.st_ino % PAST_INODES;
 }
 
 /*
@@ -586,8 +600,10 @@ static int read_open_file(struct walk *w, int fd, const struct stat *st,
 		return rv;
 	}
 	file->is_kept = true;
-	file->is_permanent = fgetxattr(fd, EXPIRY_TTL_XATTR, NULL, 0) < 0 &&
-			     fgetxattr(fd, EXPIRY_EPHEMERAL_XATTR, NULL, 0) < 0;
+	file->is_permanent =
+		!has_xattr(w->path, fgetxattr(fd, EXPIRY_TTL_XATTR, NULL, 0)) &&
+		!has_xattr(w->path,
+			   fgetxattr(fd, EXPIRY_EPHEMERAL_XATTR, NULL, 0));
 	if (!file->is_unread || all.len > SMALL_FILE_BYTES ||
 	    spool->len >= SMALL_FILES_BYTES ||
 	    spool_read(fd, w->value, all) != 0) {

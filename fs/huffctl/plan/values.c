@@ -81,12 +81,12 @@ static int64_t copy_unheld(struct mount_call *call)
 	const struct values *v = call->ctx;
 	struct plan *plan = v->plan;
 	struct plan_edit edit;
-	int rv = 0;
+	int rv;
 
 	if (ftruncate(v->copies, (off_t)plan->totals.copied_bytes) != 0) {
 		return spool_explain(-errno, &call->err);
 	}
-	rewind(plan->edits);
+	rv = spool_rewind(plan->edits, &call->err);
 	for (uint64_t i = 0; rv == 0 && i < plan->totals.edits; i++) {
 		rv = plan_read(plan, &edit, &call->err);
 		if (rv == 0 && plan_copies_first(plan, &edit)) {

@@ -167,7 +167,7 @@ static void remove_dead_mount(const char *path)
 	char found[PATH_MAX];
 	struct err err;
 
-	while (mount_is_listed(path) &&
+	while (mount_is_listed(path) > 0 &&
 	       mount_find(path, found, &err) == -ENOTCONN &&
 	       (umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW) == 0 ||
 		service_run((const char *[]){"fusermount3", "-uz", path, NULL},
@@ -327,7 +327,7 @@ void service_stop(const struct service *service)
 	stop_daemon(l);
 	if (neighbour_naming(l->config, l->mount) == NULL) {
 		remove_dead_mount(l->mount);
-		if (service->unit != NULL && !mount_is_listed(l->mount)) {
+		if (service->unit != NULL && mount_is_listed(l->mount) <= 0) {
 			unprotect(l->mount);
 		}
 	}

@@ -545,12 +545,18 @@ static int check_entries(struct undo *u, struct mark *dir)
 	const struct dirent *entry;
 	char path[PATH_MAX + NAME_MAX + 1];
 	const struct mark *m;
+	int rv = 0;
 
 	if (entries == NULL) {
 		return present_fail(p, dir->path);
 	}
-	while (dir->verdict == VERDICT_RESTORE &&
-	       (entry = readdir(entries)) != NULL) {
+	while (dir->verdict == VERDICT_RESTORE) {
+		errno = 0;
+		entry = readdir(entries);
+		if (entry == NULL) {
+			rv = errno == 0 ? 0 : present_fail(p, dir->path);
+			break;
+		}
 		(void)snprintf(path, sizeof(path), "%s/%s", dir->path,
 			       entry->d_name);
 		HASH_FIND_STR(u->marks, path, m);
@@ -560,7 +566,7 @@ static int check_entries(struct undo *u, struct mark *dir)
 		}
 	}
 	(void)closedir(entries);
-	return 0;
+	return rv;
 }
 
 /* The parts of rule 4 that read the mount, and need no repeating. */

@@ -53,7 +53,7 @@ TEST(a_killed_child_has_no_result)
 
 	assert_int_equal(
 		deadline_run(die, NULL, &value, sizeof(value), LONG_MS),
-		-ECANCELED);
+		-ECHILD);
 	assert_int_equal(value, 1);
 }
 

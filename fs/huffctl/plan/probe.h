@@ -1,0 +1,19 @@
+/*
+ * Many questions about a file can only be answered with yes or no, such as
+ * whether it expires. If the system call behind one fails, the answer is a
+ * guess. The failure is kept here, and the process must check for it before it
+ * uses any answer. Only huffctl's child processes ask such questions.
+ */
+#pragma once
+
+/*
+ * Notes that a call on `path` has failed with this errno, unless that describes
+ * the file: it is absent, of another type, not kept or not readable.
+ */
+void probe_note_error(const char *path, int error);
+
+/* Returns the first noted error as a negative errno, or 0. */
+int probe_error(void);
+
+/* Returns the path of that error. */
+const char *probe_error_path(void);

@@ -1,21 +1,26 @@
 /*
  * The library's calls that set and delete a key.
  *
- *    start_write()           caller   proposes a top-level key at once, and
- *                                     starts a read barrier for any other key
+ *    start_write()           caller   proposes a top-level key at once, and the
+ *                                     set of a nested key as a transaction;
+ *                                     otherwise starts a read barrier
+ *    put_done_cb()           apply    completes, or starts a read barrier if
+ *                                     the transaction was refused
  *    resolve_and_propose()   worker   looks up the parent directory; proposes
  *                                     the change, or a missing directory
  *    mkdir_done_cb()         apply    starts again with a new read barrier
  *    change_done_cb()        apply    completes, or starts again if the parent
  *                                     was removed in the meantime
  *
- * A write needs the read barrier because commands identify the parent directory
- * by inode number. A lookup that missed a completed rename would find the wrong
+ * A transaction names the whole path, and so takes one round trip. The other
+ * commands identify the parent directory by inode number. They need the read
+ * barrier, because a lookup that missed a completed rename would find the wrong
  * directory.
  *
  * Thread: any, except as shown above.
  */
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "cluster/api/call.h"
@@ -23,6 +28,8 @@
 #include "cluster/api/key_path.h"
 #include "cluster/api/waiter.h"
 #include "store/base/check.h"
+#include "store/format/transaction.h"
+#include "store/format/version.h"
 
 /* Bounds the retries when parent directories keep being removed. */
 enum { ATTEMPTS_MAX = 16 };
@@ -35,6 +42,7 @@ struct write_call {
 	unsigned attempts;      /* Retries since `deepest` last grew. */
 	size_t deepest; /* The largest value that position.at has had. */
 	struct key_position position;
+	uint8_t *transaction; /* The data of the proposal, in propose_put(). */
 	size_t value_len;
 	uint8_t *value; /* Stored after the key, in the same allocation. */
 	char key[];
@@ -152,6 +160,48 @@ static struct write_call *new_write(enum command_type type, const char *key,
 	return w;
 }
 
+/* A refused transaction has changed nothing, but its errors are not a set's. */
+static void put_done_cb(struct proposal *p, int status,
+			const struct command_result *result)
+{
+	struct write_call *w = CONTAINER_OF(p, struct write_call, proposal);
+
+	free(w->transaction);
+	if (status == 0 && result->code != 0) {
+		call_barrier(&w->call);
+	} else {
+		complete(w, status);
+	}
+}
+
+/*
+ * Returns false if no transaction can express the call, as with a very deep key
+ * or a value that leaves no room for the key.
+ */
+static bool propose_put(struct write_call *w)
+{
+	const struct transaction_step step = {.op = TRANSACTION_PUT,
+					      .path = w->key,
+					      .path_len = strlen(w->key),
+					      .value = w->value,
+					      .value_len = w->value_len,
+					      .mode = KEY_FILE_MODE};
+	struct command command = {.type = COMMAND_TRANSACTION};
+	struct err err;
+	size_t len;
+
+	if (w->type != COMMAND_CREATE ||
+	    store_cluster_version(w->call.h->store) <
+		    CLUSTER_VERSION_TRANSACTIONS ||
+	    transaction_encode(&step, 1, &w->transaction, &len, &err) != 0) {
+		return false;
+	}
+	command.data = w->transaction;
+	command.data_len = (uint32_t)len;
+	call_propose(&w->call, &w->proposal, &command, put_done_cb);
+	return true;
+}
+
 static int start_write(struct huffle_node *h, struct write_call *w,
 		       huffle_cb cb, void *ctx)
 {
@@ -159,14 +209,16 @@ static int start_write(struct huffle_node *h, struct write_call *w,
 
 	w->call = (struct call){.run = resolve_and_propose, .ctx = ctx};
 	w->cb = cb;
-	if (strchr(w->key, '/') != NULL) {
-		return call_begin_read(h, &w->call);
-	}
 	rv = call_begin(h, &w->call);
-	if (rv == 0) {
-		propose(w, w->type, KEY_FILE_MODE, change_done_cb);
+	if (rv != 0) {
+		return rv;
 	}
-	return rv;
+	if (strchr(w->key, '/') == NULL) {
+		propose(w, w->type, KEY_FILE_MODE, change_done_cb);
+	} else if (!propose_put(w)) {
+		call_barrier(&w->call);
+	}
+	return 0;
 }
 
 int huffle_set_async(struct huffle_node *node, const char *key,

@@ -375,7 +375,6 @@ TEST(a_failed_node_returns_errors, FIXTURE)
 	assert_int_equal(huffle_get(f->node, "k", &value, &len), -ETIMEDOUT);
 }
 
-/* The lookup of the parent directory fails before anything is proposed. */
 TEST(a_nested_write_that_was_never_proposed_has_no_effect, FIXTURE)
 {
 	assert_int_equal(huffle_set(f->node, "d/k", "v", 1), 0);

@@ -1,10 +1,15 @@
 # Benchmark programs, which tests/bench/run*.sh run.
-bench_lib = static_library('bench', 'samples.c', include_directories: root)
+bench_lib = static_library(
+  'bench',
+  'operations.c',
+  'repeat.c',
+  'samples.c',
+  include_directories: root,
+)
 
 bench_mount = executable(
   'bench_mount',
   'bench_mount.c',
-  'operations.c',
   include_directories: root,
   link_with: [bench_lib, tool_lib],
   dependencies: threads_dep,

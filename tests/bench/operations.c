@@ -17,9 +17,9 @@
 
 #include "tests/tools/tool.h"
 
-enum { VALUE_LEN = 100, BIG_LEN = 1024 * 1024, MIX_PERIOD = 10 };
+enum { VALUE_LEN = OPERATION_VALUE_LEN, BIG_LEN = 1024 * 1024 };
 
-static void format_value(char value[VALUE_LEN + 1], uint64_t count)
+void operation_format_value(char value[OPERATION_VALUE_LEN + 1], uint64_t count)
 {
 	(void)snprintf(value, VALUE_LEN + 1, "%0*" PRIu64, VALUE_LEN, count);
 }
@@ -37,7 +37,7 @@ static void put_value(const char *path, int flags, uint64_t count)
 {
 	char value[VALUE_LEN + 1];
 
-	format_value(value, count);
+	operation_format_value(value, count);
 	put(path, flags, value, VALUE_LEN);
 }
 
@@ -92,7 +92,7 @@ static void write_open(struct operand *o)
 {
 	char value[VALUE_LEN + 1];
 
-	format_value(value, o->count);
+	operation_format_value(value, o->count);
 	if (pwrite(open_once(o), value, VALUE_LEN, 0) != VALUE_LEN) {
 		tool_die(errno, "%s", o->path);
 	}
@@ -128,7 +128,7 @@ static void replace_synced(struct operand *o)
 	char path[PATH_MAX];
 	int fd;
 
-	format_value(value, o->count);
+	operation_format_value(value, o->count);
 	(void)snprintf(path, sizeof(path), "%s.new", o->path);
 	fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
 	if (fd < 0 || write(fd, value, VALUE_LEN) != VALUE_LEN ||
@@ -142,11 +142,12 @@ static void mix(struct operand *o)
 	char expected[VALUE_LEN + 1];
 	char value[VALUE_LEN + 1];
 
-	if (o->count % MIX_PERIOD == 0) {
+	if (o->count % OPERATION_MIX_PERIOD == 0) {
 		overwrite(o);
 		return;
 	}
-	format_value(expected, o->count - o->count % MIX_PERIOD);
+	operation_format_value(expected,
+			       o->count - o->count % OPERATION_MIX_PERIOD);
 	get_value(o->path, value);
 	if (memcmp(value, expected, VALUE_LEN) != 0) {
 		tool_die(0, "%s: read an old value", o->path);

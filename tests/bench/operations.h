@@ -5,6 +5,11 @@
 
 #include <stdint.h>
 
+enum {
+	OPERATION_VALUE_LEN = 100,
+	OPERATION_MIX_PERIOD = 10, /* A mix has one write in this many calls. */
+};
+
 /* The file that one thread works on. */
 struct operand {
 	const char *path; /* An existing file of 100 bytes. */
@@ -17,6 +22,10 @@ struct operand {
  * `count` as 100 decimal digits, so that the caller can check it afterwards.
  */
 typedef void (*operation_fn)(struct operand *operand);
+
+/* Formats that value. */
+void operation_format_value(char value[OPERATION_VALUE_LEN + 1],
+			    uint64_t count);
 
 /* Exits if there is no operation of that name. operations.c lists them. */
 operation_fn operation_find(const char *name);

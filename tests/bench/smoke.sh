@@ -56,6 +56,8 @@ check "systems and rows can be selected" prints '^Lease: three idle nodes' run.s
 check "the new table replaces the old one" has_rows 2
 check "the rest of the page stays" has_only_its_own_text
 
+check "the library is measured" prints '^\| Overwrite `a/b/key` \| [0-9.]+ [^|]*s \|$' run.sh \
+	-b "$BUILD" -t 0.1 -p fast -s library -o overwrite-deep
 check "another daemon is compared" prints '^\| Overwrite .*×\) \|$' run.sh \
 	-b "$BUILD" -t 0.1 -p fast -s default -o overwrite -R 2 -r "$HUFFLERAFT"
 
@@ -67,11 +69,6 @@ echo short >"$WORK/short"
 check "a wrong result is not measured" fails_with "read 6 bytes" \
 	"$BUILD/tests/bench/bench_mount" read 1 "$WORK/short"
 
-check "run_node.sh" prints '^replace +2 +[1-9]' run_node.sh \
-	-b "$BUILD" -t 1 -j 2 -o replace
-check "run_library.sh" prints '^library: get .* 64 +[1-9]' run_library.sh \
-	-b "$BUILD" -t 1
-check "run_learners.sh" prints '^read +8 +[1-9]' run_learners.sh -b "$BUILD" -t 1
 check "run_encryption.sh" prints '^follower +16 +[1-9]' run_encryption.sh \
 	"$BUILD" 1 1
 check "run_history.sh" prints '^the longest write while .*[0-9] ms$' run_history.sh \

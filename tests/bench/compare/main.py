@@ -23,7 +23,7 @@ from pathlib import Path
 import report
 from network import MACHINES, Network
 from processes import Failure, run
-from systems import Etcd, Floor, Gluster, Huffleraft
+from systems import Etcd, Floor, Gluster, Huffleraft, Library
 from workloads import EXTRA_ROWS, PROFILES, REST_S, Failover, slow_disk
 
 TOP = Path(__file__).resolve().parents[3]
@@ -33,7 +33,7 @@ MODES = {
     "lease": Mode("Lease", ["--read-mode", "lease"]),
     "cache": Mode("Lease and cache", ["--read-mode", "lease", "-o", "cache=60"]),
 }
-SYSTEMS = [*MODES, "gluster", "etcd", "floor"]
+SYSTEMS = [*MODES, "library", "gluster", "etcd", "floor"]
 STEP_LIMIT_S = 600  # Only detects hangs.
 
 
@@ -128,6 +128,9 @@ def create_systems(settings):
     daemon = settings.build / "fs/huffleraft"
     systems = {
         **{mode: huffleraft(mode, daemon, MODES[mode].title) for mode in MODES},
+        "library": Library(
+            "Library", work / "library", next(ports), settings.programs / "bench_library"
+        ),
         "gluster": Gluster("GlusterFS", work / "gluster"),
         "etcd": Etcd("etcd", work / "etcd"),
         "floor": Floor("Floor", work / "floor", settings.programs / "bench_floor"),

@@ -34,7 +34,7 @@ def timed(*command):
 def spawn(log, *command, **options):
     """Starts a server. It ends with the benchmark's pid namespace."""
     with open(log, "ab") as output:
-        return subprocess.Popen(words(command), stdout=output, stderr=output, **options)
+        return subprocess.Popen(words(command), **{"stdout": output, "stderr": output, **options})
 
 
 def wait_for(what, condition):

@@ -17,10 +17,11 @@ MARKERS = [
     ("#2f7ed8", "M-5,0a5,5 0 1,0 10,0a5,5 0 1,0 -10,0"),
     ("#0fa37f", "M-4.5,-4.5h9v9h-9z"),
     ("#d9730d", "M0,-6l6,6l-6,6l-6,-6z"),
+    ("#d1344b", "M-2,-6h4v4h4v4h-4v4h-4v-4h-4v-4h4z"),
     ("#a45fd0", "M0,-6l6,10h-12z"),
     ("#858585", "M0,6l6,-10h-12z"),
 ]
-CHARTED = ["Default", "Lease", "Lease and cache", "GlusterFS", "etcd"]
+CHARTED = ["Default", "Lease", "Lease and cache", "Library", "GlusterFS", "etcd"]
 STYLE = """
 text { font: 13px sans-serif; fill: #1f2328 }
 .page { fill: #ffffff } .band { fill: #f3f5f7 } line { stroke: #d0d7de }
@@ -120,7 +121,7 @@ def plot(result, top, powers):
         for name, seconds in medians(row).items():
             index = CHARTED.index(name)
             # The offset keeps equal results apart.
-            yield marker(index, x_of(seconds), middle + 3.5 * (index - 2))
+            yield marker(index, x_of(seconds), middle + 3 * (index - 2.5))
 
 
 def chart(results):
@@ -131,7 +132,7 @@ def chart(results):
     parts = [text(12, 22, "Time for each operation (logarithmic; left is faster)")]
     for index, name in enumerate(CHARTED):
         if any(name in row for row in rows):
-            parts += [marker(index, 18 + 160 * index, 44), text(30 + 160 * index, 48, name)]
+            parts += [marker(index, 18 + 140 * index, 44), text(30 + 140 * index, 48, name)]
     height = PLOT_TOP
     for result in results:
         parts += plot(result, height + 2 * ROW_HEIGHT - 12, powers)

@@ -1,8 +1,8 @@
 """The systems under test. Each runs one server on each of the three machines.
 
-A subclass of System implements start_server(machine). If it has elections, it also
-implements write_once(), which returns when a write at the follower has succeeded,
-and transfer_leadership(machine).
+A subclass of System implements start_server(machine). For the rows that kill the leader,
+it also implements write_once(), which returns when a write at the follower has
+succeeded, and transfer_leadership(machine).
 """
 
 import json
@@ -13,6 +13,7 @@ import signal
 import socket
 import statistics
 import struct
+import subprocess
 import time
 
 from network import MACHINES, address, on
@@ -56,6 +57,9 @@ class System:
 class FileSystem(System):
     def mount(self, machine):
         return self.directory / f"mount{machine}"
+
+    def read(self, machine, name):
+        return (self.mount(machine) / name).read_bytes()
 
     def list_everywhere(self, directories):
         """Makes the files known to each kernel, where that can add to the cost of a change."""
@@ -132,6 +136,51 @@ class Huffleraft(FileSystem):
 
     def transfer_leadership(self, machine):
         (self.mount(machine) / ".leader").write_text(self.status(machine)["id"])
+
+
+class Library(System):
+    """Three programs that embed a node, with TLS. Each is its own client: bench_library.c."""
+
+    OPERATIONS = ("read", "overwrite", "mix")
+
+    def __init__(self, title, directory, port, program):
+        super().__init__(title, directory)
+        self.port = port
+        self.program = program
+
+    def start_server(self, machine):
+        token = self.directory / "token"
+        if machine == 1:
+            token.touch(0o600)
+            token.write_text(secrets.token_hex(32))
+        join = [] if machine == 1 else [f"{address(1)}:{self.port}"]
+        self.servers[machine] = self.spawn_on(
+            machine, self.program, self.directory / f"data{machine}", token,
+            f"{address(machine)}:{self.port}", *join,
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
+        )
+        self.ask(machine, "status")  # Answered once the node is ready.
+
+    def ask(self, machine, *request):
+        server = self.servers[machine]
+        print(*request, file=server.stdin, flush=True)
+        if not (answer := server.stdout.readline()):
+            log = (self.directory / f"{machine}.log").read_text()
+            raise SystemExit(f"{log}{self.program} has exited")
+        return answer.split()
+
+    def settled_term(self):
+        states, terms, reachable = zip(*(self.ask(machine, "status") for machine in MACHINES))
+        if sorted(states) != ["follower", "follower", "leader"] or set(reachable) != {"3"}:
+            return None
+        self.set_leader(states.index("leader") + 1)
+        return terms[self.leader - 1]
+
+    def find_roles(self):
+        return wait_for(f"a leader of {self.title}", self.settled_term)
+
+    def read(self, machine, key):
+        return self.ask(machine, "get", key)[0].encode()
 
 
 class Gluster(FileSystem):

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from network import MACHINES
 from processes import Failure, run, timed, wait_for
-from systems import VALUE_LEN, Etcd, FileSystem, Floor, Huffleraft
+from systems import VALUE_LEN, Etcd, FileSystem, Floor, Huffleraft, Library
 
 SLOW_SYNC_MS = 5
 TREE_FILES = 1000
@@ -76,12 +76,14 @@ class Workload:
         if system in self.written:
             name, contents = self.written[system]
             for machine in (system.leader, system.follower):
-                path = system.mount(machine) / name
-                wait_for(f"the last write to reach {path}", lambda: path.read_bytes() == contents)
+                wait_for(
+                    f"the last write of {name} to reach machine {machine} of {system.title}",
+                    lambda: system.read(machine, name) == contents,
+                )
 
 
 class Loop(Workload):
-    """Repeats an operation of bench_mount, or etcd's counterpart, for one slice."""
+    """Repeats an operation of bench_mount, or its counterpart in etcd or the library, for one slice."""
 
     def __init__(self, name, title, operation, path=None, threads=1):
         super().__init__(name, title)
@@ -100,6 +102,8 @@ class Loop(Workload):
     def applies_to(self, system):
         if isinstance(system, Etcd):
             return self.operation in Etcd.METHODS
+        if isinstance(system, Library):
+            return self.operation in Library.OPERATIONS
         return super().applies_to(system)
 
     def machine(self, system):
@@ -110,6 +114,8 @@ class Loop(Workload):
             for path in self.paths:
                 create(system.mount(self.machine(system)) / path)
             system.list_everywhere({Path(path).parent for path in self.paths})
+        elif isinstance(system, Library):
+            system.ask(self.machine(system), "overwrite", 1, *self.paths)
 
     def measure(self, system, settings, turn):
         if isinstance(system, Etcd):
@@ -121,9 +127,13 @@ class Loop(Workload):
         return 1 / rate if self.threads > 1 or self.operation == "mix" else median
 
     def repeat(self, system, settings, paths):
-        mount = system.mount(self.machine(system))
-        command = [settings.programs / "bench_mount", self.operation, self.slice_ms(settings)]
-        count, rate, median_ms, *_ = run(*command, *(mount / path for path in paths)).split()
+        machine, request = self.machine(system), [self.operation, self.slice_ms(settings)]
+        if isinstance(system, Library):
+            answer = system.ask(machine, *request, *paths)
+        else:
+            files = (system.mount(machine) / path for path in paths)
+            answer = run(settings.programs / "bench_mount", *request, *files).split()
+        count, rate, median_ms, *_ = answer
         last = int(count) - 1
         if self.operation == "create":
             self.written[system] = f"{paths[0]}-{last}", value(last)

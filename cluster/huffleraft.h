@@ -104,6 +104,15 @@ enum huffle_read_mode {
 	HUFFLE_READ_LEASE = 1,
 };
 
+/* Each level also includes the messages of the levels before it. */
+enum huffle_log_level {
+	HUFFLE_LOG_ERROR = 1,
+	HUFFLE_LOG_WARNING = 2,
+	HUFFLE_LOG_INFO = 3,
+	/* Each step of Raft and each changed key, without a rate limit. */
+	HUFFLE_LOG_DEBUG = 4,
+};
+
 /*
  * The configuration for huffle_open(). Only data_dir and listen are required.
  * Initialise the other fields to 0 or NULL to select their defaults.
@@ -228,6 +237,21 @@ struct huffle_config {
 	 */
 	int64_t history_retention_ms;
 	uint64_t history_bytes;
+
+	/* The fields below exist since version 0.10.0. */
+
+	/* An enum huffle_log_level, for log_fd. Default: HUFFLE_LOG_INFO. */
+	uint32_t log_level;
+	/*
+	 * The owner, group and mode (at most 0777) that mounts show for the
+	 * keys that this node creates, also in transactions. New parent
+	 * directories get this owner and group, and the mode 0755. Below a
+	 * directory with the set-group-ID bit, the group is that directory's.
+	 * Existing keys keep theirs. Defaults: root, root and 0644.
+	 */
+	uint32_t key_uid;
+	uint32_t key_gid;
+	uint32_t key_mode;
 };
 
 /* ---- Opening and closing ---------------------------------------------- */
@@ -343,9 +367,8 @@ typedef void (*huffle_get_cb)(void *ctx, int status, const void *value,
  * huffle_set - creates a key or replaces its value, atomically.
  *
  * Creates missing parent directories first. They remain even if the call then
- * fails. In a mount, new files and directories belong to root and have the
- * modes 0644 and 0755. The library ignores the owners and modes of existing
- * files.
+ * fails. key_uid, key_gid and key_mode of the configuration apply to a new key.
+ * The library ignores the owners and modes of existing files.
  *
  * A key that has a TTL keeps it, and the TTL starts again. An ephemeral key
  * stays ephemeral.
@@ -409,7 +432,7 @@ HUFFLE_EXPORT int huffle_get_async(struct huffle_node *node, const char *key,
  *   -ENOENT        The key does not exist.
  *   -EINVAL        The key is malformed.
  *   -ENAMETOOLONG  The key or one of its components is too long.
- *   -EISDIR        The key is a directory.
+ *   -EISDIR        The key is a directory; see huffle_rmdir().
  *   -ENOTDIR       A parent of the key is not a directory.
  *
  * Thread: any; only the _async form from a callback.
@@ -417,6 +440,23 @@ HUFFLE_EXPORT int huffle_get_async(struct huffle_node *node, const char *key,
 HUFFLE_EXPORT int huffle_delete(struct huffle_node *node, const char *key);
 HUFFLE_EXPORT int huffle_delete_async(struct huffle_node *node, const char *key,
 				      huffle_cb cb, void *ctx);
+
+/*
+ * huffle_rmdir - removes an empty directory. Since version 0.10.0.
+ *
+ * @directory  a key, as for huffle_set().
+ *
+ * Errors, in addition to the common ones:
+ *   -ENOTEMPTY  The directory has entries.
+ *   -ENOTDIR    It or one of its parents is not a directory.
+ *   -ENOENT, -EINVAL, -ENAMETOOLONG  As for huffle_delete().
+ *
+ * Thread: any; only the _async form from a callback.
+ */
+HUFFLE_EXPORT int huffle_rmdir(struct huffle_node *node, const char *directory);
+HUFFLE_EXPORT int huffle_rmdir_async(struct huffle_node *node,
+				     const char *directory, huffle_cb cb,
+				     void *ctx);
 
 /* ---- Listing ---------------------------------------------------------- */
 

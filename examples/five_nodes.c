@@ -3,9 +3,10 @@
  * joins them into a cluster, each through a different member. It then sets,
  * reads and deletes keys on different nodes, also after stopping the leader.
  *
- * Usage: five_nodes [DIRECTORY [PORT PORT PORT PORT PORT]]
+ * Usage: five_nodes [-v] [DIRECTORY [PORT PORT PORT PORT PORT]]
  *
- * Without a directory, it uses a temporary one and removes it at the end.
+ * Without a directory, it uses a temporary one and removes it at the end. With
+ * -v, node n2 logs each of its Raft steps to the standard error.
  */
 #ifndef _GNU_SOURCE
 /* nftw(). NOLINTNEXTLINE(bugprone-reserved-identifier,cert-dcl*-c) */
@@ -18,6 +19,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <huffleraft.h>
 
@@ -42,7 +44,7 @@ static void expect(const char *what, bool condition)
 	}
 }
 
-static void open_node(int i, const char *directory)
+static void open_node(int i, const char *directory, bool logs)
 {
 	char error[HUFFLE_ERROR_MAX] = "";
 	char data_dir[512];
@@ -52,6 +54,8 @@ static void open_node(int i, const char *directory)
 		.name = name,
 		.listen = addresses[i],
 		.bootstrap = i == 0, /* The first node creates the cluster. */
+		.log_fd = logs ? STDERR_FILENO : 0,
+		.log_level = HUFFLE_LOG_DEBUG,
 	};
 	int rv;
 
@@ -162,17 +166,25 @@ int main(int argc, char **argv)
 	static const char *const ports[NODES] = {"8790", "8795", "8798", "8750",
 						 "8755"};
 	char temporary[] = "/tmp/five_nodes-XXXXXX";
-	const char *directory = argc > 1 ? argv[1] : mkdtemp(temporary);
+	const bool verbose = argc > 1 && strcmp(argv[1], "-v") == 0;
 	struct huffle_status status;
+	const char *directory;
 	int i;
 
-	expect("usage: five_nodes [DIRECTORY [PORT PORT PORT PORT PORT]]",
-	       directory != NULL && (argc <= 2 || argc == 2 + NODES));
+	if (verbose) {
+		argc--;
+		argv++;
+	}
+	expect("usage: five_nodes [-v] [DIRECTORY [PORT PORT PORT PORT PORT]]",
+	       argc <= 1 ||
+		       (argv[1][0] != '-' && (argc == 2 || argc == 2 + NODES)));
+	directory = argc > 1 ? argv[1] : mkdtemp(temporary);
+	expect("cannot create a temporary directory", directory != NULL);
 	for (i = 0; i < NODES; i++) {
 		(void)snprintf(addresses[i], sizeof(addresses[i]),
 			       "127.0.0.1:%.5s",
 			       argc > 2 ? argv[2 + i] : ports[i]);
-		open_node(i, directory);
+		open_node(i, directory, verbose && i == 1);
 	}
 	must("wait", huffle_wait(nodes[0], READY_MS));
 	join(1, 0);

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "cluster/api/sized.h"
 #include "cluster/net/address.h"
@@ -12,6 +13,7 @@ enum {
 	DEFAULT_REQUEST_MS = 10000,
 	DEFAULT_ELECTION_MS = 1000,
 	DEFAULT_HEARTBEAT_MS = 100,
+	DEFAULT_KEY_MODE = 0644,
 	SESSION_MS = 10000,
 	HEARTBEATS_MIN = 3, /* Per election timeout. */
 };
@@ -28,8 +30,7 @@ enum {
  * A later field must not start in what is padding today, because compiled
  * programs leave that uninitialised. Name the last field here.
  */
-_Static_assert(offsetof(struct huffle_config, history_bytes) +
-			       sizeof(uint64_t) ==
+_Static_assert(offsetof(struct huffle_config, key_mode) + sizeof(uint32_t) ==
 		       sizeof(struct huffle_config),
 	       "struct huffle_config must not end with padding");
 
@@ -208,9 +209,40 @@ static const char *check_config(struct node_config *c,
 	return check_credentials(c, insecure);
 }
 
+/* Checks the fields that the node does not get as they are. */
+static const char *check_ranges(const struct huffle_config *config)
+{
+	if (config->read_mode > HUFFLE_READ_LEASE) {
+		return "read_mode is not an enum huffle_read_mode";
+	}
+	if (config->log_level > HUFFLE_LOG_DEBUG) {
+		return "log_level is not an enum huffle_log_level";
+	}
+	if (config->key_uid == UINT32_MAX || config->key_gid == UINT32_MAX) {
+		return "key_uid and key_gid must not be -1";
+	}
+	if (config->key_mode > ACCESSPERMS) {
+		return "key_mode is more than 0777";
+	}
+	return NULL;
+}
+
+static struct logger build_logger(const struct huffle_config *config)
+{
+	static const enum logger_level levels[] = {
+		[0] = LOGGER_INFO,
+		[HUFFLE_LOG_ERROR] = LOGGER_ERROR,
+		[HUFFLE_LOG_WARNING] = LOGGER_WARNING,
+		[HUFFLE_LOG_INFO] = LOGGER_INFO,
+		[HUFFLE_LOG_DEBUG] = LOGGER_DEBUG,
+	};
+
+	return (struct logger){.fd = config->log_fd > 0 ? config->log_fd : -1,
+			       .level = levels[config->log_level]};
+}
+
 int config_translate(const struct huffle_config *config, size_t size,
-		     struct config_addresses *addresses,
-		     struct node_config *out, struct err *err)
+		     struct config *out, struct err *err)
 {
 	struct huffle_config known;
 	const char *problem;
@@ -226,12 +258,21 @@ int config_translate(const struct huffle_config *config, size_t size,
 			"library lacks",
 			HUFFLERAFT_VERSION);
 	}
-	*out = build_node_config(&known);
-	problem = known.read_mode > HUFFLE_READ_LEASE
-			  ? "read_mode is not an enum huffle_read_mode"
-			  : check_config(out, addresses, known.insecure != 0);
+	out->node = build_node_config(&known);
+	problem = check_ranges(&known);
+	if (problem == NULL) {
+		problem = check_config(&out->node, &out->addresses,
+				       known.insecure != 0);
+	}
 	if (problem != NULL) {
 		return FAIL_WITH(-EINVAL, err, ERR_EXIT_USAGE, "%s", problem);
 	}
+	out->logger = build_logger(&known);
+	out->node.logger = &out->logger;
+	out->keys = (struct config_keys){
+		.uid = known.key_uid,
+		.gid = known.key_gid,
+		.mode = or_default(known.key_mode, DEFAULT_KEY_MODE),
+	};
 	return 0;
 }

@@ -16,12 +16,25 @@ struct config_addresses {
 	char join[32 * NODE_ADDRESS_MAX];
 };
 
+/* What a configuration says about new keys. */
+struct config_keys {
+	uint32_t uid;
+	uint32_t gid;
+	uint32_t mode;
+};
+
+/* A configuration with all defaults. `node` points into the other members. */
+struct config {
+	struct node_config node;
+	struct config_addresses addresses;
+	struct logger logger;
+	struct config_keys keys;
+};
+
 /*
  * Checks `config`, which has `size` bytes in the caller's version of the
- * header, and fills `out` with it and the defaults. `out` borrows the strings
- * and `addresses`, and has no logger. Errors, with `err` filled: -EINVAL;
- * -E2BIG if an unknown field is set.
+ * header, and fills `out` with it and the defaults. `out` borrows the strings.
+ * Errors, with `err` filled: -EINVAL; -E2BIG if an unknown field is set.
  */
 int config_translate(const struct huffle_config *config, size_t size,
-		     struct config_addresses *addresses,
-		     struct node_config *out, struct err *err);
+		     struct config *out, struct err *err);

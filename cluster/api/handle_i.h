@@ -4,6 +4,7 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 
+#include "cluster/api/config.h"
 #include "cluster/huffleraft.h"
 #include "cluster/node/node.h"
 #include "store/base/workqueue.h"
@@ -12,7 +13,7 @@ struct huffle_node {
 	/* Constant while the node is open. */
 	struct node *node;
 	struct store *store;
-	struct logger logger;
+	struct config_keys keys;
 
 	struct workqueue worker; /* One thread. */
 

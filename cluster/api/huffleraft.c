@@ -57,21 +57,17 @@ int huffle_open_sized(size_t config_size, struct huffle_node **out,
 		      const struct huffle_config *config, char *error)
 {
 	struct huffle_node *h = check_calloc(1, sizeof(*h));
-	struct config_addresses addresses;
-	struct node_config node_config;
+	struct config full;
 	struct err err = {.text = ""};
-	int rv = config_translate(config, config_size, &addresses, &node_config,
-				  &err);
+	int rv = config_translate(config, config_size, &full, &err);
 
 	mutex_init(&h->lock);
 	cond_init(&h->cond);
 	mutex_init(&h->watchers_lock);
 	atomic_init(&h->references, 1);
 	if (rv == 0) {
-		h->logger.fd = config->log_fd > 0 ? config->log_fd : -1;
-		h->logger.level = LOGGER_INFO;
-		node_config.logger = &h->logger;
-		rv = start_node(h, &node_config, &err);
+		h->keys = full.keys;
+		rv = start_node(h, &full.node, &err);
 	}
 	if (rv != 0) {
 		(void)snprintf(error, HUFFLE_ERROR_MAX, "%.*s",

@@ -12,9 +12,6 @@
 #include "cluster/huffleraft.h"
 #include "store/store.h"
 
-/* The modes of the files and directories that the library creates. */
-enum { KEY_FILE_MODE = 0644, KEY_DIRECTORY_MODE = 0755 };
-
 /* How far a lookup has come. */
 struct key_position {
 	size_t at; /* Offset in the key of the first unresolved name. */

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "cluster/api/call.h"
-#include "cluster/api/key_path.h"
+#include "cluster/api/handle_i.h"
 #include "cluster/api/sized.h"
 #include "cluster/api/waiter.h"
 #include "store/base/check.h"
@@ -37,7 +37,7 @@ struct txn_call {
 };
 
 /* Reads a step in the layout of the caller's version of the header. */
-static int translate_step(const void *from, size_t size,
+static int translate_step(const void *from, size_t size, uint32_t mode,
 			  struct transaction_step *out)
 {
 	static const enum transaction_op ops[] = {
@@ -64,7 +64,7 @@ static int translate_step(const void *from, size_t size,
 		.revision = step.revision,
 		.value = step.value,
 		.value_len = step.len,
-		.mode = KEY_FILE_MODE,
+		.mode = mode,
 		.ttl_ms = step.ttl_ms,
 		.ephemeral = step.ephemeral != 0,
 	};
@@ -72,7 +72,7 @@ static int translate_step(const void *from, size_t size,
 }
 
 static int encode(const struct huffle_step *steps, size_t step_size, size_t n,
-		  uint8_t **data, size_t *len)
+		  uint32_t mode, uint8_t **data, size_t *len)
 {
 	struct transaction_step known[TRANSACTION_STEPS_MAX];
 	struct err err;
@@ -86,7 +86,7 @@ static int encode(const struct huffle_step *steps, size_t step_size, size_t n,
 	}
 	for (size_t i = 0; rv == 0 && i < n; i++) {
 		rv = translate_step((const char *)steps + i * step_size,
-				    step_size, &known[i]);
+				    step_size, mode, &known[i]);
 	}
 	return rv != 0 ? rv : transaction_encode(known, n, data, len, &err);
 }
@@ -115,6 +115,8 @@ static void propose(struct call *call, int status)
 	struct txn_call *t = CONTAINER_OF(call, struct txn_call, call);
 	const struct command command = {
 		.type = COMMAND_TRANSACTION,
+		.uid = call->h->keys.uid,
+		.gid = call->h->keys.gid,
 		.data = t->data,
 		.data_len = (uint32_t)t->len,
 	};
@@ -133,7 +135,7 @@ int huffle_txn_async_sized(size_t step_size, struct huffle_node *node,
 	struct txn_call *t;
 	uint8_t *data;
 	size_t len;
-	int rv = encode(steps, step_size, n, &data, &len);
+	int rv = encode(steps, step_size, n, node->keys.mode, &data, &len);
 
 	if (rv != 0) {
 		return rv;

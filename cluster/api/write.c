@@ -1,5 +1,5 @@
 /*
- * The library's calls that set and delete a key.
+ * The library's calls that set and delete a key, and remove a directory.
  *
  *    start_write()           caller   proposes a top-level key at once, and the
  *                                     set of a nested key as a transaction;
@@ -34,11 +34,13 @@
 /* Bounds the retries when parent directories keep being removed. */
 enum { ATTEMPTS_MAX = 16 };
 
+enum { PARENT_MODE = 0755 };
+
 struct write_call {
 	struct call call;
 	struct proposal proposal;
 	huffle_cb cb;
-	enum command_type type; /* CREATE: set; UNLINK: delete. */
+	enum command_type type; /* CREATE (a set), UNLINK or RMDIR. */
 	unsigned attempts;      /* Retries since `deepest` last grew. */
 	size_t deepest; /* The largest value that position.at has had. */
 	struct key_position position;
@@ -54,16 +56,19 @@ static void complete(struct write_call *w, int status)
 	call_end(&w->call);
 }
 
-static void propose(struct write_call *w, enum command_type type, uint32_t mode,
+static void propose(struct write_call *w, enum command_type type,
 		    proposal_cb cb)
 {
+	const struct config_keys *keys = &w->call.h->keys;
 	const char *name = w->key + w->position.at;
 	struct command command = {
 		.type = type,
 		.parent = w->position.directory,
 		.name = name,
 		.name_len = (uint16_t)key_path_name_len(name),
-		.mode = mode,
+		.mode = type == COMMAND_MKDIR ? PARENT_MODE : keys->mode,
+		.uid = keys->uid,
+		.gid = keys->gid,
 	};
 
 	if (type == COMMAND_CREATE) {
@@ -74,8 +79,8 @@ static void propose(struct write_call *w, enum command_type type, uint32_t mode,
 }
 
 /*
- * Completes a set or delete. If the parent directory was removed after the
- * lookup, a set starts again and recreates it. For a delete, -ENOENT is the
+ * Completes a call. If the parent directory was removed after the
+ * lookup, a set starts again and recreates it. For a removal, -ENOENT is the
  * correct result.
  */
 static void change_done_cb(struct proposal *p, int status,
@@ -89,6 +94,15 @@ static void change_done_cb(struct proposal *p, int status,
 	if (status == -ENOENT && w->type == COMMAND_CREATE &&
 	    w->position.at > 0 && ++w->attempts < ATTEMPTS_MAX) {
 		call_barrier(&w->call);
+		return;
+	}
+	/* The key exists, and a CREATE needs permission to replace its value.
+	 */
+	if (status == -EACCES && p->command.uid != 0) {
+		struct command as_root = p->command;
+
+		as_root.uid = 0;
+		call_propose(&w->call, p, &as_root, change_done_cb);
 		return;
 	}
 	complete(w, status);
@@ -121,7 +135,7 @@ static void resolve_and_propose(struct call *call, int rv)
 		rv = key_path_parent(store, NULL, w->key, &w->position);
 	}
 	/* Deleting a missing key should not cost a log entry. */
-	if (rv == 0 && w->type == COMMAND_UNLINK) {
+	if (rv == 0 && w->type != COMMAND_CREATE) {
 		const char *name = w->key + w->position.at;
 
 		rv = store_lookup(store, NULL, w->position.directory, name,
@@ -132,11 +146,11 @@ static void resolve_and_propose(struct call *call, int rv)
 		w->attempts = 0;
 	}
 	if (rv == 0) {
-		propose(w, w->type, KEY_FILE_MODE, change_done_cb);
+		propose(w, w->type, change_done_cb);
 	} else if (rv == -ENOENT && w->type == COMMAND_CREATE &&
 		   w->attempts < ATTEMPTS_MAX) {
 		w->attempts++;
-		propose(w, COMMAND_MKDIR, KEY_DIRECTORY_MODE, mkdir_done_cb);
+		propose(w, COMMAND_MKDIR, mkdir_done_cb);
 	} else {
 		complete(w, call_write_error(call, rv));
 	}
@@ -180,13 +194,16 @@ static void put_done_cb(struct proposal *p, int status,
  */
 static bool propose_put(struct write_call *w)
 {
+	const struct config_keys *keys = &w->call.h->keys;
 	const struct transaction_step step = {.op = TRANSACTION_PUT,
 					      .path = w->key,
 					      .path_len = strlen(w->key),
 					      .value = w->value,
 					      .value_len = w->value_len,
-					      .mode = KEY_FILE_MODE};
-	struct command command = {.type = COMMAND_TRANSACTION};
+					      .mode = keys->mode};
+	struct command command = {.type = COMMAND_TRANSACTION,
+				  .uid = keys->uid,
+				  .gid = keys->gid};
 	struct err err;
 	size_t len;
 
@@ -213,8 +230,10 @@ static int start_write(struct huffle_node *h, struct write_call *w,
 	if (rv != 0) {
 		return rv;
 	}
-	if (strchr(w->key, '/') == NULL) {
-		propose(w, w->type, KEY_FILE_MODE, change_done_cb);
+	/* With another owner, only a transaction replaces any value at once. */
+	if (strchr(w->key, '/') == NULL &&
+	    (w->type != COMMAND_CREATE || h->keys.uid == 0)) {
+		propose(w, w->type, change_done_cb);
 	} else if (!propose_put(w)) {
 		call_barrier(&w->call);
 	}
@@ -236,16 +255,27 @@ int huffle_set_async(struct huffle_node *node, const char *key,
 			   ctx);
 }
 
-int huffle_delete_async(struct huffle_node *node, const char *key, huffle_cb cb,
-			void *ctx)
+static int start_removal(struct huffle_node *h, enum command_type type,
+			 const char *key, huffle_cb cb, void *ctx)
 {
 	int rv = key_path_check(key);
 
 	if (rv != 0) {
 		return rv;
 	}
-	return start_write(node, new_write(COMMAND_UNLINK, key, NULL, 0), cb,
-			   ctx);
+	return start_write(h, new_write(type, key, NULL, 0), cb, ctx);
+}
+
+int huffle_delete_async(struct huffle_node *node, const char *key, huffle_cb cb,
+			void *ctx)
+{
+	return start_removal(node, COMMAND_UNLINK, key, cb, ctx);
+}
+
+int huffle_rmdir_async(struct huffle_node *node, const char *directory,
+		       huffle_cb cb, void *ctx)
+{
+	return start_removal(node, COMMAND_RMDIR, directory, cb, ctx);
 }
 
 int huffle_set(struct huffle_node *node, const char *key, const void *value,
@@ -264,4 +294,13 @@ int huffle_delete(struct huffle_node *node, const char *key)
 
 	waiter_init(&w);
 	return waiter_wait(&w, huffle_delete_async(node, key, waiter_wake, &w));
+}
+
+int huffle_rmdir(struct huffle_node *node, const char *directory)
+{
+	struct waiter w;
+
+	waiter_init(&w);
+	return waiter_wait(
+		&w, huffle_rmdir_async(node, directory, waiter_wake, &w));
 }

@@ -9,8 +9,9 @@ CALL_LIMIT=$((100 * TIME_FACTOR))
 # The example gets five of these ports, in no particular order.
 FIRST=$(free_port 10)
 
+# run_it [-v]
 run_it() {
-	limit "$FIVE_NODES" "$WORK/data" "$((FIRST + 1))" "$FIRST" \
+	limit "$FIVE_NODES" "$@" "$(mktemp -d "$WORK/data-XXXXXX")" "$((FIRST + 1))" "$FIRST" \
 		"$((FIRST + 9))" "$((FIRST + 4))" "$((FIRST + 6))"
 }
 
@@ -18,7 +19,6 @@ printed() {
 	grep -qxF -- "$1" "$WORK/captured"
 }
 
-mkdir "$WORK/data"
 check "five nodes form a cluster" run_it
 cp "$OUTPUT" "$WORK/captured"
 check "each joined through another one" \
@@ -30,5 +30,11 @@ check "a deleted key is gone" printed "n3: get name: No such file or directory"
 check "the leader is stopped" grep -x 'n., the leader, has stopped' "$WORK/captured"
 check "the other nodes go on without the leader" \
 	grep -x 'n.: get name = four nodes' "$WORK/captured"
+check "no node logs without -v" not grep -E ' (info|debug) ' "$WORK/captured"
+
+check "the example runs with -v" run_it -v
+cp "$OUTPUT" "$WORK/captured"
+check "-v shows the steps of Raft" grep ' debug entry-committed ' "$WORK/captured"
+check "an unknown option is refused" exits_with 1 usage "$FIVE_NODES" -x
 
 finish

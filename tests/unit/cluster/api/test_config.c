@@ -262,18 +262,61 @@ TEST(a_new_cluster_needs_no_upgrade, FIXTURE)
 	assert_int_equal(huffle_finish_upgrade(f->nodes[0]), 0);
 }
 
+static int translate(struct huffle_config config, size_t size,
+		     struct config *out)
+{
+	config.data_dir = "data";
+	config.listen = "127.0.0.1";
+	return config_translate(&config, size, out, NULL);
+}
+
+TEST(the_log_level_is_info_unless_it_is_set)
+{
+	static const enum logger_level levels[] = {LOGGER_INFO, LOGGER_ERROR,
+						   LOGGER_WARNING, LOGGER_INFO,
+						   LOGGER_DEBUG};
+	struct huffle_config config = {.log_level = 0};
+	struct config c;
+
+	for (; config.log_level < ARRAY_SIZE(levels); config.log_level++) {
+		assert_int_equal(translate(config, sizeof(config), &c), 0);
+		assert_int_equal(c.logger.level, levels[config.log_level]);
+	}
+	assert_int_equal(translate(config, sizeof(config), &c), -EINVAL);
+}
+
+TEST(a_bad_owner_or_mode_is_rejected_unless_the_header_lacks_it)
+{
+	static const struct huffle_config bad[] = {
+		{.key_uid = UINT32_MAX},
+		{.key_gid = UINT32_MAX},
+		{.key_mode = 01000},
+	};
+	const size_t old_size = offsetof(struct huffle_config, log_level);
+	struct config c;
+
+	for (size_t i = 0; i < ARRAY_SIZE(bad); i++) {
+		assert_int_equal(translate(bad[i], sizeof(bad[i]), &c),
+				 -EINVAL);
+		assert_int_equal(translate(bad[i], old_size, &c), 0);
+		assert_int_equal(c.keys.uid, 0);
+		assert_int_equal(c.keys.gid, 0);
+		assert_int_equal(c.keys.mode, 0644);
+	}
+}
+
 static int translate_history(int64_t retention_ms, uint64_t bytes,
 			     struct node_config *out)
 {
 	const struct huffle_config config = {
-		.data_dir = "data",
-		.listen = "127.0.0.1",
 		.history_retention_ms = retention_ms,
 		.history_bytes = bytes,
 	};
-	static struct config_addresses addresses;
+	static struct config c;
+	const int rv = translate(config, sizeof(config), &c);
 
-	return config_translate(&config, sizeof(config), &addresses, out, NULL);
+	*out = c.node;
+	return rv;
 }
 
 TEST(the_history_has_defaults_and_limits_and_can_be_off)

@@ -1,5 +1,7 @@
-/* Tests the library's sets and removals: round trips, events and errors. */
+/* Tests the library's sets and removals: round trips, events, errors, owners.
+ */
 #include <sys/param.h>
+#include <sys/stat.h>
 
 #include "cluster/api/handle_i.h"
 #include "cluster/api/key_path.h"
@@ -152,5 +154,92 @@ TEST(a_nested_set_keeps_the_ttl, ONE_NODE)
 		assert_int_equal(huffle_watch_next(watcher, READY_MS, &event),
 				 0);
 	} while (event.op != HUFFLE_EVENT_DELETE);
+	huffle_watch_close(watcher);
+}
+
+static void reopen_with_owner(struct fixture *f, uint32_t mode)
+{
+	close_node(f, 0);
+	f->base = (struct huffle_config){
+		.key_uid = 1000, .key_gid = 2000, .key_mode = mode};
+	assert_int_equal(open_node(f, 0), 0);
+	assert_int_equal(huffle_wait(f->nodes[0], READY_MS), 0);
+}
+
+static void assert_owner(struct fixture *f, const char *key, uint32_t uid,
+			 uint32_t gid, uint32_t mode)
+{
+	const struct inode inode = inode_of(f, key);
+
+	assert_int_equal(inode.uid, uid);
+	assert_int_equal(inode.gid, gid);
+	assert_int_equal(inode.mode & ALLPERMS, mode);
+}
+
+TEST(new_keys_get_the_configured_owner_and_mode, ONE_NODE)
+{
+	static const char *const keys[] = {"k", "a/k", "large", "b/large",
+					   "c/put"};
+	const struct huffle_step put = {.op = HUFFLE_PUT, .key = "c/put"};
+
+	reopen_with_owner(f, 0640);
+	set(f, 0, "k", "v");
+	set(f, 0, "a/k", "v");
+	assert_int_equal(set_zeros(f, "large", HUFFLE_VALUE_MAX), 0);
+	assert_int_equal(set_zeros(f, "b/large", HUFFLE_VALUE_MAX), 0);
+	assert_int_equal(huffle_txn(f->nodes[0], &put, 1, NULL, NULL), 0);
+	for (size_t i = 0; i < ARRAY_SIZE(keys); i++) {
+		assert_owner(f, keys[i], 1000, 2000, 0640);
+	}
+	assert_owner(f, "a", 1000, 2000, 0755);
+	assert_owner(f, "b", 1000, 2000, 0755);
+	assert_owner(f, "c", 1000, 2000, 0755);
+}
+
+TEST(existing_keys_are_replaced_whatever_their_owner_and_mode, ONE_NODE)
+{
+	static const char *const keys[] = {"root", "a/root", "own", "a/own"};
+
+	set(f, 0, "root", "");
+	set(f, 0, "a/root", "");
+	reopen_with_owner(f, 0400);
+	set(f, 0, "own", "");
+	set(f, 0, "a/own", "");
+	for (size_t k = 0; k < ARRAY_SIZE(keys); k++) {
+		for (size_t i = 0; i < ARRAY_SIZE(sizes); i++) {
+			assert_int_equal(set_zeros(f, keys[k], sizes[i]), 0);
+			assert_int_equal(inode_of(f, keys[k]).size, sizes[i]);
+		}
+	}
+	assert_owner(f, "root", 0, 0, 0644);
+	assert_owner(f, "a", 0, 0, 0755);
+	assert_owner(f, "a/root", 0, 0, 0644);
+	assert_owner(f, "a/own", 1000, 2000, 0400);
+	assert_int_equal(huffle_delete(f->nodes[0], "root"), 0);
+	assert_int_equal(huffle_delete(f->nodes[0], "a/root"), 0);
+}
+
+TEST(only_an_empty_directory_is_removed, ONE_NODE)
+{
+	struct huffle_node *node = f->nodes[0];
+	struct huffle_watcher *watcher;
+
+	set(f, 0, "a/b/k", "v");
+	create_link(f, STORE_ROOT_INO, "link");
+	watcher = start_watcher(f, 0, "", 0);
+	assert_int_equal(huffle_rmdir(node, ""), -EINVAL);
+	assert_int_equal(huffle_rmdir(node, "a"), -ENOTEMPTY);
+	assert_int_equal(huffle_rmdir(node, "a/b"), -ENOTEMPTY);
+	assert_int_equal(huffle_rmdir(node, "a/b/k"), -ENOTDIR);
+	assert_int_equal(huffle_rmdir(node, "a/b/k/x"), -ENOTDIR);
+	assert_int_equal(huffle_rmdir(node, "link"), -ENOTDIR);
+	assert_int_equal(huffle_delete(node, "a/b/k"), 0);
+	assert_int_equal(huffle_rmdir(node, "a/b"), 0);
+	assert_int_equal(huffle_rmdir(node, "a"), 0);
+	assert_int_equal(huffle_rmdir(node, "a/b"), -ENOENT);
+	assert_int_equal(huffle_rmdir(node, "a"), -ENOENT);
+	(void)expect_event(watcher, HUFFLE_EVENT_DELETE, "a/b/k");
+	(void)expect_event(watcher, HUFFLE_EVENT_DELETE, "a/b");
+	(void)expect_event(watcher, HUFFLE_EVENT_DELETE, "a");
 	huffle_watch_close(watcher);
 }

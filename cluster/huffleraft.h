@@ -62,7 +62,22 @@
  *
  * Any number of threads may use a node at the same time. Callbacks run on the
  * node's own threads. They must not block, and may call only the _async
- * functions, huffle_status() and the functions of a watcher.
+ * functions, huffle_status() and the functions of a watcher. There, a call that
+ * would block fails with -EDEADLK, and huffle_close() does nothing.
+ *
+ * Exit, fork and signals
+ *
+ * exit(3) and dlclose(3) stop the open nodes as huffle_close() does, but wait
+ * for at most five seconds, and exit(3) in a callback stops none. That happens
+ * before the exit handlers and destructors that were registered before the
+ * first huffle_open(). In those, and in other threads, calls then fail with
+ * -EROFS, and huffle_close() does nothing.
+ *
+ * Once a process has opened a node, its forked children cannot use the library.
+ * Their calls fail with -ECHILD, and those without a result do nothing. Such a
+ * child must end with _exit(2) or execve(2), because exit(3) can hang.
+ *
+ * The library's threads block all signals.
  *
  * Compatibility
  *
@@ -261,7 +276,7 @@ struct huffle_config {
  *
  * Returns once the node listens for other nodes, which can be before it has a
  * leader; see huffle_wait(). There is no timeout: recovery takes as long as the
- * disk needs.
+ * disk needs. The calling thread blocks all signals meanwhile.
  *
  * @out     receives the node; unchanged on failure.
  * @config  copied, including the strings and the token.
@@ -915,7 +930,10 @@ HUFFLE_EXPORT int huffle_finish_upgrade_async(struct huffle_node *node,
 struct huffle_status {
 	uint64_t id;        /* This node's ID. */
 	uint64_t leader_id; /* 0 if no leader is known. */
-	/* As in a mount's .status: "leader", "follower", "unjoined", ... */
+	/*
+	 * As in a mount's .status: "leader", "follower", "unjoined", ... It is
+	 * "stopped" during exit(3) and in a forked child.
+	 */
 	char state[32];
 	char leader_address[256];
 	uint64_t term;    /* The current Raft term. */

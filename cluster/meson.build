@@ -123,6 +123,7 @@ huffleraft_lib = static_library(
   'huffleraft',
   'api/call.c',
   'api/config.c',
+  'api/host.c',
   'api/huffleraft.c',
   'api/key_path.c',
   'api/list.c',
@@ -134,7 +135,7 @@ huffleraft_lib = static_library(
   'api/watcher.c',
   'api/write.c',
   include_directories: root,
-  dependencies: [store_dep, uv_dep, threads_dep],
+  dependencies: [store_dep, uv_dep, crypto_dep, threads_dep],
   link_whole: [cluster_lib, disk_lib, store_lib],
   install: not static,
 )

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "cluster/api/handle_i.h"
+#include "cluster/api/host.h"
 #include "store/base/check.h"
 #include "store/format/version.h"
 
@@ -35,10 +36,14 @@ int call_begin(struct huffle_node *h, struct call *call)
 {
 	int rv = -EROFS;
 
+	if (host_is_child()) {
+		free(call);
+		return -ECHILD;
+	}
 	call->h = h;
 	mutex_lock(&h->lock);
 	if (!h->closing) {
-		h->in_flight++;
+		h->in_flight += 2;
 		rv = 0;
 	}
 	mutex_unlock(&h->lock);
@@ -48,21 +53,32 @@ int call_begin(struct huffle_node *h, struct call *call)
 	return rv;
 }
 
-void call_end(struct call *call)
+static void count_down(struct huffle_node *h)
 {
-	struct huffle_node *h = call->h;
-
-	free(call);
 	mutex_lock(&h->lock);
 	h->in_flight--;
 	cond_broadcast(&h->cond);
 	mutex_unlock(&h->lock);
 }
 
+void call_sent(struct huffle_node *h)
+{
+	count_down(h);
+}
+
+void call_end(struct call *call)
+{
+	struct huffle_node *h = call->h;
+
+	free(call);
+	count_down(h);
+}
+
 static void run_call(struct work *work)
 {
 	struct call *call = CONTAINER_OF(work, struct call, work);
 
+	host_mark_worker();
 	if (call->status == 0 && !call_is_supported(call)) {
 		call->status = -EOPNOTSUPP;
 	}
@@ -96,6 +112,7 @@ int call_begin_read(struct huffle_node *h, struct call *call)
 
 	if (rv == 0) {
 		call_barrier(call);
+		call_sent(h);
 	}
 	return rv;
 }

@@ -3,6 +3,7 @@
  *
  *    call_begin()     caller   registers it, for huffle_close() to wait for
  *    call_barrier()   any      starts a read barrier
+ *    call_sent()      caller   ends the caller's use of the node
  *    call->run()      worker   reads the store; may call call_propose()
  *    call_end()       any      frees it, after the caller's callback
  *
@@ -43,14 +44,19 @@ int call_start_worker(struct huffle_node *h);
 /* Waits for all calls to end, then stops the worker. No new call may begin. */
 void call_stop_worker(struct huffle_node *h);
 
-/* Owns: takes `call`. Errors: -EROFS the node is closing; `call` is freed. */
+/*
+ * Keeps the node open until both call_sent() and call_end(), which may come
+ * first. Owns: takes `call`, and frees it on an error. Errors: -EROFS the node
+ * is closing; -ECHILD.
+ */
 int call_begin(struct huffle_node *h, struct call *call);
+void call_sent(struct huffle_node *h);
 void call_end(struct call *call);
 
 /* Starts a read barrier, after which the worker calls call->run. */
 void call_barrier(struct call *call);
 
-/* call_begin() and, if that succeeds, call_barrier(). */
+/* call_begin() and, if that succeeds, call_barrier() and call_sent(). */
 int call_begin_read(struct huffle_node *h, struct call *call);
 
 /* Returns whether this node knows the cluster to have call->min_version. */

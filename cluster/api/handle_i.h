@@ -10,7 +10,11 @@
 #include "store/base/workqueue.h"
 
 struct huffle_node {
-	/* Constant while the node is open. */
+	struct huffle_node *next_open; /* Belongs to host.c. */
+
+	/* Keeps `node` open for the calls that only read its status. */
+	struct mutex status_lock;
+	/* Constant until handle_stop(), which sets `node` to NULL. */
 	struct node *node;
 	struct store *store;
 	struct config_keys keys;
@@ -20,8 +24,8 @@ struct huffle_node {
 	struct mutex lock;
 	struct cond cond; /* Signals the end of a call. */
 	struct pending_change *changes GUARDED_BY(lock); /* For cancellation. */
-	unsigned in_flight GUARDED_BY(lock); /* Calls not yet completed. */
-	bool closing GUARDED_BY(lock);       /* New calls are rejected. */
+	unsigned in_flight GUARDED_BY(lock);             /* See call_begin(). */
+	bool closing GUARDED_BY(lock); /* New calls are rejected. */
 
 	/* Not `lock`, which the loop and the apply thread wait for. */
 	struct mutex watchers_lock;
@@ -32,6 +36,12 @@ struct huffle_node {
 
 /* Drops a reference. The last one frees the handle. Thread: any. */
 void handle_release(struct huffle_node *h);
+
+/* Rejects new calls, and waits for the last callback. */
+void handle_drain(struct huffle_node *h);
+
+/* Stops the watchers and closes the node, after handle_drain(). */
+void handle_stop(struct huffle_node *h);
 
 /* Cancels the pending membership changes. The caller holds h->lock. */
 void handle_cancel_changes(struct huffle_node *h);

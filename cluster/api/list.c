@@ -158,8 +158,7 @@ int huffle_list(struct huffle_node *node, const char *directory,
 	struct list_waiter w = {.entries = NULL};
 	int rv;
 
-	waiter_init(&w.waiter);
-	rv = waiter_wait(&w.waiter,
+	rv = WAITER_CALL(&w.waiter,
 			 huffle_list_async(node, directory, after, limit,
 					   wake_with_entries, &w));
 	if (rv == 0) {

@@ -34,10 +34,9 @@ static int change_members(struct huffle_node *h, enum node_change_op op,
 			  const char *argument, huffle_cb cb, void *ctx)
 {
 	struct pending_change *change = check_calloc(1, sizeof(*change));
-	const struct node_change request = {
+	struct node_change request = {
 		.op = op,
 		.argument = argument,
-		.request_id = node_new_request_id(h->node),
 		.cb = change_members_cb,
 		.ctx = change,
 	};
@@ -46,6 +45,7 @@ static int change_members(struct huffle_node *h, enum node_change_op op,
 	if (rv != 0) {
 		return rv;
 	}
+	request.request_id = node_new_request_id(h->node);
 	change->call.ctx = ctx;
 	change->cb = cb;
 	change->request_id = request.request_id;
@@ -57,6 +57,7 @@ static int change_members(struct huffle_node *h, enum node_change_op op,
 		node_cancel(h->node, request.request_id, false);
 	}
 	mutex_unlock(&h->lock);
+	call_sent(h);
 	return 0;
 }
 
@@ -110,8 +111,7 @@ static int change_and_wait(struct huffle_node *h, enum node_change_op op,
 {
 	struct waiter w;
 
-	waiter_init(&w);
-	return waiter_wait(&w,
+	return WAITER_CALL(&w,
 			   change_members(h, op, argument, waiter_wake, &w));
 }
 

@@ -147,8 +147,7 @@ int huffle_get(struct huffle_node *node, const char *key, void **value,
 	struct read_waiter w = {.value.bytes = NULL};
 	int rv;
 
-	waiter_init(&w.waiter);
-	rv = waiter_wait(&w.waiter,
+	rv = WAITER_CALL(&w.waiter,
 			 huffle_get_async(node, key, wake_with_value, &w));
 	if (rv == 0) {
 		*value = w.value.bytes;
@@ -163,8 +162,7 @@ int huffle_get_rev(struct huffle_node *node, const char *key, void **value,
 	struct read_waiter w = {.value.bytes = NULL};
 	int rv;
 
-	waiter_init(&w.waiter);
-	rv = waiter_wait(
+	rv = WAITER_CALL(
 		&w.waiter,
 		huffle_get_rev_async(node, key, wake_with_value_rev, &w));
 	if (rv == 0) {
@@ -222,8 +220,7 @@ int huffle_revision(struct huffle_node *node, uint64_t *revision)
 	struct read_waiter w = {.value.bytes = NULL};
 	int rv;
 
-	waiter_init(&w.waiter);
-	rv = waiter_wait(&w.waiter,
+	rv = WAITER_CALL(&w.waiter,
 			 huffle_revision_async(node, wake_with_revision, &w));
 	if (rv == 0) {
 		*revision = w.value.revision;

@@ -159,6 +159,7 @@ int huffle_txn_async_sized(size_t step_size, struct huffle_node *node,
 	} else {
 		call_barrier(&t->call);
 	}
+	call_sent(node);
 	return 0;
 }
 
@@ -185,8 +186,7 @@ int huffle_txn_sized(size_t step_size, struct huffle_node *node,
 	struct txn_waiter w = {.revision = 0};
 	int rv;
 
-	waiter_init(&w.waiter);
-	rv = waiter_wait(&w.waiter,
+	rv = WAITER_CALL(&w.waiter,
 			 huffle_txn_async_sized(step_size, node, steps, n,
 						wake_with_result, &w));
 	if (rv == 0 && revision != NULL) {

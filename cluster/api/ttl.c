@@ -79,7 +79,6 @@ int huffle_set_ttl(struct huffle_node *node, const char *key, uint64_t ttl_ms)
 {
 	struct waiter w;
 
-	waiter_init(&w);
-	return waiter_wait(
+	return WAITER_CALL(
 		&w, huffle_set_ttl_async(node, key, ttl_ms, waiter_wake, &w));
 }

@@ -8,6 +8,7 @@
 
 #include <stdbool.h>
 
+#include "cluster/api/host.h"
 #include "store/base/thread.h"
 
 struct waiter {
@@ -27,3 +28,11 @@ void waiter_wake(void *ctx, int status);
  * the result of the _async call; if it is an error, no callback will come.
  */
 int waiter_wait(struct waiter *w, int rv);
+
+/*
+ * Makes an _async call and waits for it, unless host_check_blocking() fails.
+ * This is a macro because the call must not even start in that case.
+ */
+#define WAITER_CALL(w, call)                                                   \
+	(host_check_blocking() != 0 ? host_check_blocking()                    \
+				    : (waiter_init(w), waiter_wait(w, call)))

@@ -19,6 +19,7 @@
 
 #include "cluster/api/call.h"
 #include "cluster/api/handle_i.h"
+#include "cluster/api/host.h"
 #include "cluster/api/key_path.h"
 #include "cluster/api/sized.h"
 #include "cluster/api/waiter.h"
@@ -141,8 +142,7 @@ int huffle_watch(struct huffle_node *node, const char *key, uint64_t from,
 {
 	struct watch_waiter w = {.out = out};
 
-	waiter_init(&w.waiter);
-	return waiter_wait(
+	return WAITER_CALL(
 		&w.waiter,
 		huffle_watch_async(node, key, from, wake_with_watcher, &w));
 }
@@ -233,8 +233,11 @@ int huffle_watch_next_sized(size_t event_size, struct huffle_watcher *watcher,
 {
 	struct huffle_event full;
 	struct watch_item item;
-	int rv;
+	int rv = host_check_wait(timeout_ms);
 
+	if (rv != 0) {
+		return rv;
+	}
 	mutex_lock(&watcher->lock);
 	watcher->readers++;
 	rv = wait_for_item(watcher, clock_ms() + timeout_ms, &item);
@@ -254,6 +257,9 @@ int huffle_watch_fd(struct huffle_watcher *watcher)
 {
 	int rv;
 
+	if (host_is_child()) {
+		return -ECHILD;
+	}
 	mutex_lock(&watcher->lock);
 	if (watcher->fd < 0) {
 		/* Readable at first, because events may be waiting. */
@@ -295,6 +301,9 @@ void huffle_watch_stop(struct huffle_watcher *watcher)
 {
 	struct huffle_node *h = watcher->h;
 
+	if (host_is_child()) {
+		return;
+	}
 	mutex_lock(&h->watchers_lock);
 	stop(watcher);
 	mutex_unlock(&h->watchers_lock);
@@ -302,7 +311,7 @@ void huffle_watch_stop(struct huffle_watcher *watcher)
 
 void huffle_watch_close(struct huffle_watcher *watcher)
 {
-	if (watcher == NULL) {
+	if (watcher == NULL || host_is_child()) {
 		return;
 	}
 	huffle_watch_stop(watcher);

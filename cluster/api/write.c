@@ -237,6 +237,7 @@ static int start_write(struct huffle_node *h, struct write_call *w,
 	} else if (!propose_put(w)) {
 		call_barrier(&w->call);
 	}
+	call_sent(h);
 	return 0;
 }
 
@@ -283,8 +284,7 @@ int huffle_set(struct huffle_node *node, const char *key, const void *value,
 {
 	struct waiter w;
 
-	waiter_init(&w);
-	return waiter_wait(
+	return WAITER_CALL(
 		&w, huffle_set_async(node, key, value, len, waiter_wake, &w));
 }
 
@@ -292,15 +292,13 @@ int huffle_delete(struct huffle_node *node, const char *key)
 {
 	struct waiter w;
 
-	waiter_init(&w);
-	return waiter_wait(&w, huffle_delete_async(node, key, waiter_wake, &w));
+	return WAITER_CALL(&w, huffle_delete_async(node, key, waiter_wake, &w));
 }
 
 int huffle_rmdir(struct huffle_node *node, const char *directory)
 {
 	struct waiter w;
 
-	waiter_init(&w);
-	return waiter_wait(
+	return WAITER_CALL(
 		&w, huffle_rmdir_async(node, directory, waiter_wake, &w));
 }

@@ -114,13 +114,35 @@ exports_old_functions() {
 		is "" comm -13 "$WORK/exported" "$WORK/declared"
 }
 
-compiles_as_cxx() {
+# The destructor of a global closes the node, after main() has returned.
+cxx_program_runs() {
 	cat >"$WORK/program.cc" <<-END
 		#include <huffleraft.h>
-		int main() { struct huffle_status s; huffle_status(0, &s); return !huffle_open; }
+		static struct holder {
+			huffle_node *node;
+			~holder() { huffle_close(node); }
+		} global;
+		int main(int, char **argv) {
+			huffle_config config = {};
+			char error[HUFFLE_ERROR_MAX];
+			struct huffle_status status;
+			config.data_dir = argv[1];
+			config.listen = argv[2];
+			config.bootstrap = 1;
+			if (huffle_open(&global.node, &config, error) != 0) return 1;
+			huffle_status(global.node, &status);
+			return huffle_wait(global.node, 60000) || huffle_set(global.node, "k", "v", 1);
+		}
 	END
 	# shellcheck disable=SC2046 # A list of words.
-	limit c++ -fsyntax-only $(config --cflags) "$WORK/program.cc"
+	compile -fno-exceptions -o "$WORK/global" "$WORK/program.cc" $(config --cflags --libs) &&
+		limit "$WORK/global" "$WORK/global-data" "127.0.0.1:$FIRST"
+}
+
+unloads() {
+	compile -I "$SOURCE" -o "$WORK/unload" "$SOURCE/tests/tools/library_unload.c" &&
+		limit "$WORK/unload" "$(config --variable=libdir)/libhuffleraft.so" \
+			"$WORK/unload-data" "127.0.0.1:$FIRST"
 }
 
 must "it is installed" installs
@@ -156,9 +178,10 @@ done
 check "a program of that release runs with the static library" \
 	old_program_runs -Wl,--as-needed -l:libhuffleraft.a $(config --static --libs)
 check "the statically linked program needs no shared library of ours" not needs_shared_library "$WORK/old"
+check "the library can be unloaded with an open node" unloads
 check "a program finishes the upgrade of released data" upgrades_released_data
 if command -v c++ >"$WORK/cxx"; then
-	check "the header compiles as C++" compiles_as_cxx
+	check "a C++ global may hold a node" cxx_program_runs
 fi
 
 finish

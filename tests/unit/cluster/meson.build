@@ -28,6 +28,8 @@ library_dep = declare_dependency(
   dependencies: huffleraft_dep,
 )
 
+host_program = executable('host_program', 'api/host_program.c', dependencies: huffleraft_dep)
+
 certificates_dep = declare_dependency(
   sources: files('../../lib/fixtures/certificates.c'),
   dependencies: cluster_dep,
@@ -109,10 +111,8 @@ membership_wrapped = [
 unit_tests += {
   'cluster/api/cluster': {'deps': [library_dep]},
   'cluster/api/config': {'deps': [huffleraft_dep, certificates_dep]},
-  'cluster/api/huffleraft': {
-    'deps': [huffleraft_dep],
-    'wrap': ['node_wait_serving', 'thread_start'],
-  },
+  'cluster/api/host': {'deps': [], 'programs': {'HOST_PROGRAM': host_program}},
+  'cluster/api/huffleraft': {'deps': [huffleraft_dep], 'wrap': ['thread_start']},
   'cluster/api/list': {'deps': [library_dep]},
   'cluster/api/read': {'deps': [library_dep], 'wrap': ['delta_commit']},
   'cluster/api/transaction': {'deps': [library_dep]},

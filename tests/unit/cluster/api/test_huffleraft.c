@@ -5,6 +5,7 @@
 #include <poll.h>
 #include <stdatomic.h>
 
+#include "cluster/api/handle_i.h"
 #include "cluster/huffleraft.h"
 #include "cluster/node/node.h"
 #include "store/base/check.h"
@@ -18,7 +19,7 @@ enum {
 	MANY = 300,
 	QUOTA = 3 << 20,
 	INODES = 330,
-	WAITS = 3,
+	WAIT_MS = 50,
 };
 
 struct fixture {
@@ -29,37 +30,10 @@ struct fixture {
 	atomic_int error;
 };
 
-/*
- * Records the timeouts that huffle_wait() passes down, while `counting` is set.
- */
-static struct {
-	bool counting;
-	unsigned n;
-	unsigned timeout_ms[WAITS];
-} waits;
-
-/* The node behind the handle that huffle_wait() was last called for. */
-static struct node *inner_node;
-
 static const char *failing_thread = "";
 
-/*
- * Replaces node_wait_serving() and thread_start() through the linker's --wrap.
- */
+/* Replaces thread_start() through the linker's --wrap. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-int __real_node_wait_serving(struct node *node, unsigned timeout_ms);
-int __wrap_node_wait_serving(struct node *node, unsigned timeout_ms);
-
-int __wrap_node_wait_serving(struct node *node, unsigned timeout_ms)
-{
-	inner_node = node;
-	if (!waits.counting) {
-		return __real_node_wait_serving(node, timeout_ms);
-	}
-	waits.timeout_ms[waits.n++] = timeout_ms;
-	return waits.n < WAITS ? 0 : -ETIMEDOUT;
-}
-
 int __real_thread_start(pthread_t *thread, const char *name,
 			void *(*run)(void *), void *arg);
 int __wrap_thread_start(pthread_t *thread, const char *name,
@@ -367,7 +341,7 @@ TEST(a_failed_node_returns_errors, FIXTURE)
 	void *value = NULL;
 	size_t len = 0;
 
-	node_report_corruption(inner_node);
+	node_report_corruption(f->node->node);
 	assert_int_equal(huffle_wait(f->node, READY_MS), -EIO);
 	assert_int_equal(huffle_wait(f->node, 0), -EIO);
 	assert_int_equal(huffle_set(f->node, "k", "v", 1), -EROFS);
@@ -378,15 +352,12 @@ TEST(a_failed_node_returns_errors, FIXTURE)
 TEST(a_nested_write_that_was_never_proposed_has_no_effect, FIXTURE)
 {
 	assert_int_equal(huffle_set(f->node, "d/k", "v", 1), 0);
-	node_report_corruption(inner_node);
+	node_report_corruption(f->node->node);
 	assert_int_equal(huffle_wait(f->node, READY_MS), -EIO);
 	assert_int_equal(huffle_set(f->node, "d/k", "w", 1), -EROFS);
 	assert_int_equal(huffle_delete(f->node, "d/k"), -EROFS);
 }
 
-/*
- * huffle_wait() polls an unjoined node, each time with the remaining timeout.
- */
 TEST(wait_respects_its_timeout, FIXTURE)
 {
 	char error[HUFFLE_ERROR_MAX] = "";
@@ -395,16 +366,15 @@ TEST(wait_respects_its_timeout, FIXTURE)
 		.data_dir = dir,
 		.listen = f->listen,
 	};
+	uint64_t began_ms;
 
 	huffle_close(f->node);
 	(void)snprintf(dir, sizeof(dir), "%s/new", f->dir);
 	assert_int_equal(huffle_open(&f->node, &config, error), 0);
-	waits.counting = true;
-	assert_int_equal(huffle_wait(f->node, READY_MS), -ETIMEDOUT);
-	waits.counting = false;
-	assert_int_equal(waits.n, WAITS);
-	assert_true(waits.timeout_ms[0] <= READY_MS);
-	assert_true(waits.timeout_ms[WAITS - 1] < waits.timeout_ms[0]);
+	assert_int_equal(huffle_wait(f->node, 0), -ETIMEDOUT);
+	began_ms = clock_ms();
+	assert_int_equal(huffle_wait(f->node, WAIT_MS), -ETIMEDOUT);
+	assert_in_range(clock_ms() - began_ms, WAIT_MS, READY_MS);
 }
 
 static void assert_refused(struct fixture *f, struct huffle_config config,

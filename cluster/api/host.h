@@ -1,0 +1,49 @@
+/*
+ * Keeps the nodes safe in the program that hosts them: at its exit, in its
+ * forked children, and in its callbacks.
+ *
+ * exit() runs the handlers and destructors that were registered last first.
+ * RocksDB and OpenSSL register theirs in the first huffle_open(), so they are
+ * gone before any earlier handler can close a node. The library registers a
+ * handler just after them:
+ *
+ * 1. The handler stops all open nodes. It keeps their handles, because other
+ *    threads may still use them.
+ * 2. A thread of its own does the stopping, and the handler waits only for a
+ *    limited time. A callback may need a lock that the caller of exit() holds.
+ * 3. In a forked child or on a node's thread, the handler stops nothing.
+ * 4. After the handler, huffle_close() does nothing.
+ *
+ * dlclose() also runs the handler.
+ *
+ * Thread: any.
+ */
+#pragma once
+
+#include <stdbool.h>
+
+#include "cluster/huffleraft.h"
+
+/* Registers a node that has opened. */
+void host_add(struct huffle_node *h);
+
+/*
+ * Stops a registered node and forgets it. Returns false if the process is
+ * exiting; the handle must then stay allocated.
+ */
+bool host_close(struct huffle_node *h);
+
+/* Returns whether this process was forked from one that had opened a node. */
+bool host_is_child(void);
+
+/* Marks the calling thread as one that runs callbacks. */
+void host_mark_worker(void);
+
+/*
+ * Returns 0 if the calling thread may wait for a node. Errors: -ECHILD in a
+ * forked child; -EDEADLK in a callback.
+ */
+int host_check_blocking(void);
+
+/* The same, but a callback may call with a timeout of 0. */
+int host_check_wait(unsigned timeout_ms);

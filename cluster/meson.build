@@ -120,7 +120,7 @@ cluster_dep = declare_dependency(
 api_dependencies = [raft_dep, uv_dep, rocksdb_dep, xxhash_dep, ssl_dep, crypto_dep, threads_dep]
 
 huffleraft_lib = static_library(
-  'huffleraft',
+  'api',
   'api/call.c',
   'api/config.c',
   'api/host.c',
@@ -137,7 +137,6 @@ huffleraft_lib = static_library(
   include_directories: root,
   dependencies: [store_dep, uv_dep, crypto_dep, threads_dep],
   link_whole: [cluster_lib, disk_lib, store_lib],
-  install: not static,
 )
 huffleraft_dep = declare_dependency(
   link_with: huffleraft_lib,
@@ -148,6 +147,23 @@ huffleraft_dep = declare_dependency(
 if static
   subdir_done()
 endif
+
+huffleraft_static = custom_target(
+  input: huffleraft_lib,
+  output: 'libhuffleraft.a',
+  command: [
+    files('hide_symbols.sh'),
+    '@INPUT@',
+    '@OUTPUT@',
+    find_program('objcopy'),
+    find_program('ar'),
+    cc.cmd_array(),
+    # With link-time optimisation, GCC would keep code that objcopy cannot read.
+    cc.get_supported_link_arguments('-flinker-output=nolto-rel'),
+  ],
+  install: true,
+  install_dir: get_option('libdir'),
+)
 
 # The first number is the soname's. It changes only if compiled programs break.
 huffleraft_shared = shared_library(

@@ -50,7 +50,7 @@ test(
   args: files('../tests/integration/admin/embed.sh'),
   suite: 'shell',
   protocol: 'tap',
-  depends: [huffctl, huffleraft, huffleraft_shared, five_nodes],
+  depends: [huffctl, huffleraft, huffleraft_shared, huffleraft_static, five_nodes],
   env: integration_env + {
     'BUILD': meson.project_build_root(),
     'CC': ' '.join(embed_compiler),

@@ -102,6 +102,12 @@ exported() {
 		"$(config --variable=libdir)/libhuffleraft.so" | sort
 }
 
+# A sanitizer adds names that begin with underscores.
+exported_statically() {
+	nm --extern-only --defined-only --format=just-symbols \
+		"$(config --variable=libdir)/libhuffleraft.a" | grep -v '^__' | sort
+}
+
 # declared HEADER: prints the names of its functions.
 declared() {
 	sed -n 's/^HUFFLE_EXPORT [a-z]* \([a-z_]*\)(.*/\1/p' "$1" | sort
@@ -174,9 +180,12 @@ for header in "$COMPAT"/huffleraft_*.h; do
 	# shellcheck disable=SC2046 # A list of words.
 	check "a program of that release runs with it" old_program_runs $(config --libs)
 done
+check "the static library exports only what the header declares" \
+	is "$(declared "$SOURCE/cluster/huffleraft.h")" exported_statically
+echo 'void mutex_init(void) { __builtin_trap(); }' >"$WORK/own.c"
 # shellcheck disable=SC2046
-check "a program of that release runs with the static library" \
-	old_program_runs -Wl,--as-needed -l:libhuffleraft.a $(config --static --libs)
+check "a program with its own mutex_init runs with the static library" \
+	old_program_runs "$WORK/own.c" -Wl,--as-needed -l:libhuffleraft.a $(config --static --libs)
 check "the statically linked program needs no shared library of ours" not needs_shared_library "$WORK/old"
 check "the library can be unloaded with an open node" unloads
 check "a program finishes the upgrade of released data" upgrades_released_data

@@ -67,11 +67,12 @@
  *
  * Exit, fork and signals
  *
- * exit(3) and dlclose(3) stop the open nodes as huffle_close() does, but wait
- * for at most five seconds, and exit(3) in a callback stops none. That happens
- * before the exit handlers and destructors that were registered before the
- * first huffle_open(). In those, and in other threads, calls then fail with
- * -EROFS, and huffle_close() does nothing.
+ * exit(3) stops the open nodes as huffle_close() does, unless a callback calls
+ * it, and waits at most five seconds for that. The exit handlers and
+ * destructors that were registered before the first huffle_open() run
+ * afterwards. In those, and in other threads, calls then fail with -EROFS, and
+ * huffle_close() does nothing. dlclose(3) leaves the shared library loaded and
+ * its nodes running.
  *
  * Once a process has opened a node, its forked children cannot use the library.
  * Their calls fail with -ECHILD, and those without a result do nothing. Such a

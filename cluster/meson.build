@@ -171,7 +171,12 @@ huffleraft_shared = shared_library(
   'api/libraft_pic.c',
   version: '0.10.0',
   link_whole: huffleraft_lib,
-  link_args: ['-Wl,--exclude-libs,libraft.a', '-Wl,--wrap=stderr,--wrap=__progname'],
+  link_args: [
+    '-Wl,--exclude-libs,libraft.a',
+    '-Wl,--wrap=stderr,--wrap=__progname',
+    # Nodes cannot stop within dlclose(), which holds a lock that their threads need.
+    '-Wl,-z,nodelete',
+  ],
   dependencies: api_dependencies,
   install: true,
 )

@@ -13,12 +13,19 @@
 /* A leader takes up to four seconds to transfer leadership. */
 enum { EXIT_WAIT_MS = 5000 };
 
+enum phase {
+	RUNNING,
+	STOPPING, /* The exit handler waits for stop_all(). */
+	STOPPED,  /* stop_all() has finished. */
+	SKIPPED,  /* The exit handler has returned without that. */
+};
+
 static struct {
 	struct mutex lock;
 	struct cond cond; /* Signals a change of `closes` or `phase`. */
 	struct huffle_node *open GUARDED_BY(lock);
 	unsigned closes GUARDED_BY(lock); /* Running calls of host_close(). */
-	enum { RUNNING, STOPPING, STOPPED, ABANDONED } phase GUARDED_BY(lock);
+	enum phase phase GUARDED_BY(lock);
 } host;
 
 static bool is_child; /* Written only while the process has one thread. */
@@ -86,7 +93,8 @@ static void stop_at_exit(void)
 	}
 	mutex_lock(&host.lock);
 	host.phase = STOPPING;
-	has_thread = host_check_blocking() == 0 &&
+	has_thread = (host.open != NULL || host.closes > 0) &&
+		     host_check_blocking() == 0 &&
 		     thread_start(&thread, "api-exit", stop_all, NULL) == 0;
 	while (has_thread && rv == 0 && host.phase == STOPPING) {
 		rv = cond_wait_until(&host.cond, &host.lock, deadline_ms);
@@ -94,7 +102,7 @@ static void stop_at_exit(void)
 	if (host.phase == STOPPED) {
 		(void)pthread_join(thread, NULL);
 	} else {
-		host.phase = ABANDONED;
+		host.phase = SKIPPED;
 		cond_broadcast(&host.cond);
 	}
 	mutex_unlock(&host.lock);

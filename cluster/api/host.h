@@ -14,8 +14,6 @@
  * 3. In a forked child or on a node's thread, the handler stops nothing.
  * 4. After the handler, huffle_close() does nothing.
  *
- * dlclose() also runs the handler.
- *
  * Thread: any.
  */
 #pragma once

@@ -187,7 +187,7 @@ echo 'void mutex_init(void) { __builtin_trap(); }' >"$WORK/own.c"
 check "a program with its own mutex_init runs with the static library" \
 	old_program_runs "$WORK/own.c" -Wl,--as-needed -l:libhuffleraft.a $(config --static --libs)
 check "the statically linked program needs no shared library of ours" not needs_shared_library "$WORK/old"
-check "the library can be unloaded with an open node" unloads
+check "dlclose() leaves an open node running" unloads
 check "a program finishes the upgrade of released data" upgrades_released_data
 if command -v c++ >"$WORK/cxx"; then
 	check "a C++ global may hold a node" cxx_program_runs

@@ -8,6 +8,7 @@
 #include <pthread.h>
 #include <semaphore.h>
 #include <signal.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,6 +25,7 @@ static struct huffle_config config = {.bootstrap = 1,
 static struct huffle_node *node;
 static struct huffle_watcher *watcher;
 static sem_t progress;
+static bool cannot_stop;
 
 static void wait_for_progress(void)
 {
@@ -43,6 +45,10 @@ static void close_at_exit(void)
 {
 	huffle_close(node);
 	printf("closed\n");
+	/* A node that keeps running would race with libuv's destructor. */
+	if (cannot_stop) {
+		_exit(fflush(stdout));
+	}
 }
 
 static void exit_at_once(void)
@@ -105,6 +111,7 @@ static void exit_cb(void *ctx, int status)
 
 static void exit_in_callback(void)
 {
+	cannot_stop = true;
 	CHECK(huffle_delete_async(node, "a/k", exit_cb, NULL) == 0);
 	wait_for_ever();
 }
@@ -119,6 +126,7 @@ static void hang_cb(void *ctx, int status)
 
 static void exit_beside_stuck_callback(void)
 {
+	cannot_stop = true;
 	CHECK(huffle_delete_async(node, "a/none", hang_cb, NULL) == 0);
 	wait_for_progress();
 }

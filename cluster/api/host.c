@@ -117,8 +117,7 @@ static void register_handlers(void)
 {
 	mutex_init(&host.lock);
 	cond_init(&host.cond);
-	/* Registers OpenSSL's handler now, in case only a later node has TLS.
-	 */
+	/* Registers OpenSSL's handler now, in case a later node has TLS. */
 	(void)OPENSSL_init_crypto(OPENSSL_INIT_LOAD_CRYPTO_STRINGS, NULL);
 	CHECK(pthread_atfork(NULL, NULL, note_child) == 0);
 	CHECK(atexit(stop_at_exit) == 0);

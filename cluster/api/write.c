@@ -1,9 +1,9 @@
 /*
  * The library's calls that set and delete a key, and remove a directory.
  *
- *    start_write()           caller   proposes a top-level key at once, and the
- *                                     set of a nested key as a transaction;
- *                                     otherwise starts a read barrier
+ *    start_write()           caller   proposes a top-level key at once, and a
+ *                                     set that is nested or has an owner as a
+ *                                     transaction; else starts a read barrier
  *    put_done_cb()           apply    completes, or starts a read barrier if
  *                                     the transaction was refused
  *    resolve_and_propose()   worker   looks up the parent directory; proposes
@@ -79,9 +79,8 @@ static void propose(struct write_call *w, enum command_type type,
 }
 
 /*
- * Completes a call. If the parent directory was removed after the
- * lookup, a set starts again and recreates it. For a removal, -ENOENT is the
- * correct result.
+ * Completes a call. If the parent directory was removed after the lookup, a set
+ * starts again and recreates it. For a removal, -ENOENT is the correct result.
  */
 static void change_done_cb(struct proposal *p, int status,
 			   const struct command_result *result)
@@ -96,8 +95,7 @@ static void change_done_cb(struct proposal *p, int status,
 		call_barrier(&w->call);
 		return;
 	}
-	/* The key exists, and a CREATE needs permission to replace its value.
-	 */
+	/* A CREATE needs write permission if the key exists. */
 	if (status == -EACCES && p->command.uid != 0) {
 		struct command as_root = p->command;
 

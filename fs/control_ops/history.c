@@ -308,9 +308,23 @@ static int resolve(struct request *r, struct history *h, struct inode *root)
 			  root);
 }
 
-static void reply_root(struct request *r, int status)
+/* Replies with r->inode, unless `status` is an error. */
+static void reply_tree(struct request *r, int status)
 {
 	const struct command *c = &r->proposal.command;
+
+	if (status != 0) {
+		request_reply(r, status);
+		return;
+	}
+	last_error_note_name(&fs_of(r)->last_errors, r->inode.ino, c->parent,
+			     c->name);
+	reply_entry(fs_of(r), r->req, &r->inode, NULL);
+	request_free(r);
+}
+
+static void reply_root(struct request *r, int status)
+{
 	struct history *h;
 	int rv = history_open_for(r, status, false, &h);
 
@@ -318,14 +332,7 @@ static void reply_root(struct request *r, int status)
 		rv = resolve(r, h, &r->inode);
 	}
 	history_close(h);
-	if (rv != 0) {
-		request_reply(r, rv);
-		return;
-	}
-	last_error_note_name(&fs_of(r)->last_errors, r->inode.ino, c->parent,
-			     c->name);
-	reply_entry(fs_of(r), r->req, &r->inode, NULL);
-	request_free(r);
+	reply_tree(r, rv);
 }
 
 static void rev_lookup(fuse_req_t req, uint64_t parent, const char *name)
@@ -449,6 +456,45 @@ const struct control_ops rev_ops = {
 	.mkdir = rev_mkdir,
 	.rmdir = rev_rmdir,
 };
+
+/* ---- .ctl/frozen -------------------------------------------------------- */
+
+static void reply_frozen(struct request *r, int status)
+{
+	struct fs *fs = fs_of(r);
+	struct history *h;
+	int rv = history_open_for(r, status, true, &h);
+
+	if (rv == 0) {
+		const uint64_t ino =
+			shares_is_privileged(&fs->shares, r->uid)
+				? past_root(&fs->past, h->revision, r->uid)
+				: past_user_root(&fs->past, h->revision,
+						 r->uid);
+
+		rv = fs_getattr(fs, ino, &r->inode);
+	}
+	history_close(h);
+	reply_tree(r, rv);
+}
+
+static void frozen_lookup(fuse_req_t req, uint64_t parent, const char *name)
+{
+	struct request *r;
+
+	if (strcmp(name, "now") != 0) {
+		reply_status(req, -ENOENT);
+		return;
+	}
+	r = request_new(&fs_of_req(req)->requests, req, VERB_LOOKUP,
+			strlen(name) + 1);
+	if (r != NULL) {
+		request_set_name(r, parent, name);
+		request_read_barrier(r, reply_frozen);
+	}
+}
+
+const struct control_ops frozen_ops = {.lookup = frozen_lookup};
 
 /* ---- .ctl/forget -------------------------------------------------------- */
 

@@ -3,6 +3,10 @@
  * .ctl/forget and .ctl/hold. fs/ops serves what lies below those entries
  * (file/past.h).
  *
+ * .ctl/frozen/now is the current tree, as .rev would show it, for any user. It
+ * is not in .rev, because the kernel's cache of that directory would tell users
+ * which named points exist, and let them drop those names.
+ *
  * A name is resolved after the read barrier, so a point or a `forget` holds on
  * every node as soon as its call has returned.
  *
@@ -16,6 +20,7 @@
 #include "store/history/history.h"
 
 extern const struct control_ops rev_ops;
+extern const struct control_ops frozen_ops;
 extern const struct control_ops forget_ops;
 extern const struct control_ops hold_ops;
 

@@ -135,5 +135,6 @@ const struct control_file control_files[] = {
 	 .arg = LOG_FILE_EVENTS},
 	{"watch", S_IFREG | 0600, ".ctl", .ops = &watch_ops,
 	 .arg = WATCH_DETAILED},
+	{"frozen", S_IFDIR | 0555, ".ctl", .ops = &frozen_ops},
 	{0},
 };

@@ -5,6 +5,8 @@
 
 #define SLOT_NUMBERS (1ULL << PAST_SLOT_BITS)
 
+enum { FIRST_USER_SLOT = PAST_SLOTS - PAST_USER_SLOTS };
+
 void past_slots_init(struct past_slots *slots)
 {
 	mutex_init(&slots->lock);
@@ -33,12 +35,13 @@ void past_restore(struct past_slots *slots, const struct saved *record)
 }
 
 /* Returns the slot of this name, or else the least recently used one. */
-static struct past_slot *find(struct past_slots *slots, uint64_t revision,
-			      uint64_t name) REQUIRES(slots->lock)
+static struct past_slot *find(struct past_slots *slots, unsigned first,
+			      unsigned end, uint64_t revision, uint64_t name)
+	REQUIRES(slots->lock)
 {
-	struct past_slot *oldest = &slots->at[0];
+	struct past_slot *oldest = &slots->at[first];
 
-	for (unsigned i = 0; i < PAST_SLOTS; i++) {
+	for (unsigned i = first; i < end; i++) {
 		struct past_slot *slot = &slots->at[i];
 
 		if (slot->revision == revision && slot->name == name) {
@@ -57,17 +60,41 @@ static struct past_slot *find(struct past_slots *slots, uint64_t revision,
 	return oldest;
 }
 
-uint64_t past_root(struct past_slots *slots, uint64_t revision, uint64_t name)
+static uint64_t take_root(struct past_slots *slots, unsigned first,
+			  unsigned end, uint64_t revision, uint64_t name)
 {
 	struct past_slot *slot;
 	uint64_t number;
 
 	mutex_lock(&slots->lock);
-	slot = find(slots, revision, name);
+	slot = find(slots, first, end, revision, name);
 	slot->used = ++slots->uses;
 	number = slot->number;
 	mutex_unlock(&slots->lock);
 	return STALE_ROOT_INO | PAST_INO_FLAG | number << PAST_STORE_BITS;
+}
+
+uint64_t past_root(struct past_slots *slots, uint64_t revision, uint64_t name)
+{
+	return take_root(slots, 0, FIRST_USER_SLOT, revision, name);
+}
+
+uint64_t past_user_root(struct past_slots *slots, uint64_t revision, uid_t uid)
+{
+	return take_root(slots, FIRST_USER_SLOT, PAST_SLOTS, revision, uid);
+}
+
+bool past_admits_user(struct past_slots *slots, uint64_t ino, uid_t uid)
+{
+	const uint64_t number = (ino >> PAST_STORE_BITS) % SLOT_NUMBERS;
+	const unsigned i = number % PAST_SLOTS;
+	bool admits;
+
+	mutex_lock(&slots->lock);
+	admits = i >= FIRST_USER_SLOT &&
+		 (slots->at[i].name == uid || slots->at[i].number != number);
+	mutex_unlock(&slots->lock);
+	return admits;
 }
 
 uint64_t past_revision(struct past_slots *slots, uint64_t ino)

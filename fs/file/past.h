@@ -6,6 +6,9 @@
  * goes to the next revision under a new number. Inodes with the old number then
  * get ESTALE.
  *
+ * Ordinary users have slots apart, so they cannot evict the trees of root and
+ * the daemon's user. The name in such a slot is the one user who may read it.
+ *
  * Thread: any.
  */
 #pragma once
@@ -17,6 +20,7 @@
 
 enum {
 	PAST_SLOTS = 1024,
+	PAST_USER_SLOTS = 256, /* The last of those. */
 	PAST_NOTES = 64,
 	/* A past tree never changes. Once it is pruned, OPEN and READ fail. */
 	PAST_CACHE_S = 10,
@@ -52,6 +56,13 @@ void past_restore(struct past_slots *slots, const struct saved *record);
 
 /* Returns the inode number of a tree's root. `name` identifies its name. */
 uint64_t past_root(struct past_slots *slots, uint64_t revision, uint64_t name);
+
+/* Does the same for a tree that an ordinary user may read. */
+uint64_t past_user_root(struct past_slots *slots, uint64_t revision, uid_t uid);
+
+/* Returns false unless the inode is of that user's tree, or of a reused slot.
+ */
+bool past_admits_user(struct past_slots *slots, uint64_t ino, uid_t uid);
 
 /* Returns the revision of the kernel's inode, or 0 if its slot is reused. */
 uint64_t past_revision(struct past_slots *slots, uint64_t ino);

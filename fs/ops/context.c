@@ -100,7 +100,8 @@ int fs_admit_data(struct request *r)
 void fs_begin_read(struct request *r, uint64_t ino, request_step step)
 {
 	if (past_contains(ino) &&
-	    !shares_is_privileged(&fs_of(r)->shares, r->uid)) {
+	    !shares_is_privileged(&fs_of(r)->shares, r->uid) &&
+	    !past_admits_user(&fs_of(r)->past, ino, r->uid)) {
 		step(r, -EACCES);
 	} else if (stale_contains(ino)) {
 		step(r, node_check_local_tree(fs_of(r)->node));

@@ -148,8 +148,8 @@ int fs_admit_data(struct request *r);
 /*
  * Runs the step once the store may be read for the kernel's inode `ino`: after
  * the read barrier, or at once under .stale and .rev. There the step gets the
- * result of node_check_local_tree(), or -EACCES if the user may not see the
- * past. Only reads that begin here follow `without-quorum read-only`.
+ * result of node_check_local_tree(), or -EACCES if the user may not see that
+ * past tree. Only reads that begin here follow `without-quorum read-only`.
  */
 void fs_begin_read(struct request *r, uint64_t ino, request_step step);
 

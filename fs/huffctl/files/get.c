@@ -147,7 +147,7 @@ void get_check(const char *path, int rv)
 		 "get does not follow symbolic links"},
 		{-ENOTDIR, ERR_EXIT_FAILURE,
 		 "a parent is a symbolic link, or not a directory"},
-		{-EFBIG, ERR_EXIT_FAILURE,
+		{-EMSGSIZE, ERR_EXIT_FAILURE,
 		 "a value above 64 MiB cannot be printed with --recursive"},
 		{-E2BIG, ERR_EXIT_FAILURE,
 		 "it holds more than 1 GiB; get its parts separately"},

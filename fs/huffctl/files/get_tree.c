@@ -10,7 +10,8 @@
  *   3. The parents of DIRECTORY may be busy. A step of the path is right if
  *      either of its two directories is not newer afterwards, by rule 1 or 2.
  *
- * Otherwise the attempt ends with -ESTALE, and another begins.
+ * Otherwise the attempt ends with -ESTALE. The next one walks .ctl/frozen/now,
+ * which cannot change, but is slower and needs the history.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -22,6 +23,7 @@
 #include <sys/param.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "fs/huffctl/client/control.h"
@@ -104,7 +106,7 @@ static int add_file(struct walk *w, int fd)
 	} while (n > 0 && len <= GET_VALUE_MAX);
 	revision = check_revision(w, fd);
 	if (revision < 0 || len > GET_VALUE_MAX) {
-		return revision < 0 ? (int)revision : -EFBIG;
+		return revision < 0 ? (int)revision : -EMSGSIZE;
 	}
 	return add_entry(w,
 			 (struct entry){.revision = revision,
@@ -264,9 +266,9 @@ static int open_directory(struct walk *w, int root, const char *path)
 	return is_proven ? dir : -ESTALE;
 }
 
-static int attempt(struct walk *w, int root, const char *path)
+/* Closes `dir`, which is the result of opening `path`. */
+static int attempt(struct walk *w, int dir, const char *path)
 {
-	const int dir = open_directory(w, root, path);
 	int rv;
 
 	(void)snprintf(w->result->path, PATH_MAX, "%s",
@@ -286,6 +288,30 @@ static int attempt(struct walk *w, int root, const char *path)
 	return rv;
 }
 
+static int attempt_frozen(struct walk *w, const struct mount_call *call)
+{
+	const int root = control_open(call->mount, ".ctl/frozen/now",
+				      O_PATH | O_DIRECTORY);
+	char text[sizeof("9223372036854775807")] = "";
+	int dir;
+	int rv;
+
+	if (root < 0) {
+		return -ESTALE; /* The history is off, or the daemon is older.
+				 */
+	}
+	dir = path_open_below(root, call->file, O_RDONLY | O_DIRECTORY);
+	(void)close(root);
+	if (dir >= 0 && fgetxattr(dir, "user.huffleraft.tree", text,
+				  sizeof(text) - 1) < 0) {
+		(void)close(dir);
+		return -ESTALE;
+	}
+	w->result->revision = strtoll(text, NULL, 10);
+	rv = attempt(w, dir, call->file);
+	return rv == -EFBIG ? -ESTALE : rv; /* Pruning has dropped a value. */
+}
+
 static int repeat_attempts(struct walk *w, const struct mount_call *call)
 {
 	const uint64_t end_ms = clock_ms() + GET_RETRY_MS;
@@ -303,7 +329,15 @@ static int repeat_attempts(struct walk *w, const struct mount_call *call)
 		if (root < 0) {
 			root = open_parent(AT_FDCWD, stale);
 		}
-		rv = root < 0 ? root : attempt(w, root, call->file);
+		if (root < 0) {
+			/* Without .stale, the node was unmounted just now. */
+			return root == -ENOENT ? -ENOTCONN : root;
+		}
+		rv = attempt(w, open_directory(w, root, call->file),
+			     call->file);
+		if (rv == -ESTALE) {
+			rv = attempt_frozen(w, call);
+		}
 	}
 	return rv;
 }

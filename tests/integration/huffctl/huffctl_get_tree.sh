@@ -128,6 +128,35 @@ check "parents need no read permission" lists s/t/u/v s/t/u/v/key=secret
 check "the number of read barriers does not depend on the tree" scenario barriers
 check "busy parents and renewed keys do not make it fail" scenario busy
 check "each result is the tree of its revision, during changes" scenario race "$ROUNDS"
+check "keys that are renewed without a pause are read at one moment" scenario live 200 2
+
+# ---- .ctl/frozen --------------------------------------------------------
+
+FROZEN=$M2/.ctl/frozen
+check "a user reads a key in the frozen tree" is 9090 as_nobody cat "$FROZEN/now/one/port"
+must "a directory is closed" as_root 'chmod 700 s/t'
+check "the frozen tree has the usual permissions" \
+	fails_with "Permission denied" as_nobody cat "$FROZEN/now/s/t/u/v/key"
+check "the frozen tree is read-only" fails_with "Read-only" as_nobody touch "$FROZEN/now/one/port"
+check "a user reads only the trees that it has frozen itself" scenario owners
+check "a user cannot evict root's trees" scenario eviction
+must "a point is named" limit mkdir "$M2/.rev/point"
+check ".ctl/frozen lists nothing" is "" as_nobody ls -A "$FROZEN"
+for name in point missing "$(revision_of one/port)"; do
+	check ".ctl/frozen has no tree $name" fails_with "No such file" as_nobody ls "$FROZEN/$name"
+	check "a user cannot look up .rev/$name" fails_with "Permission denied" as_nobody ls -d "$M2/.rev/$name"
+done
+must ".ctl/frozen is covered" mount -t tmpfs none "$FROZEN"
+track_mount "$FROZEN"
+must "a key changes" as_root 'echo >frozen'
+check "a mount on .ctl/frozen hides the tree" fails_with "No such file" as_nobody ls "$FROZEN/now"
+must ".ctl/frozen is uncovered" umount "$FROZEN"
+must "the history is turned off" limit "$HUFFCTL" config set history-retention 0 --yes --mount "$M1"
+check "without a history there is no frozen tree" \
+	poll fails_with "not supported" as_nobody ls "$FROZEN/now"
+check "without a history, get -r still starts again after a change" scenario busy
+
+# ---- No quorum, and an old cluster ----------------------------------------
 
 must "stale reads are allowed" limit "$HUFFCTL" config set without-quorum read-only --mount "$M2"
 must "node 2 stops" stop_node_of 2
@@ -136,6 +165,7 @@ must "node 2 returns with a short timeout" node_serves 2
 must "the quorum is lost" eval 'stop_node_of 3 && stop_node_of 1'
 must "cat gets stale values" poll holds "$M2/one/port" 9090
 check "without a quorum it exits with 75, although cat works" poll fails 75 "huffctl: " one
+check "without a quorum there is no frozen tree" fails_with "timed out" as_nobody ls "$FROZEN/now"
 must "the node stops" stop_cluster
 
 select_release 0.3.0 # The last release without revisions.

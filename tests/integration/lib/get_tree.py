@@ -1,10 +1,11 @@
-"""The longer scenarios of huffctl_get_tree.sh.
+"""The longer scenarios of huffctl_get_tree.sh and live_registry.sh.
 
-Usage: get_tree.py SCENARIO HUFFCTL WRITER READER [ARGUMENT]
+Usage: get_tree.py SCENARIO HUFFCTL WRITER READER [ARGUMENT...]
 
 Root changes the mount WRITER, and the user nobody runs get -r in READER.
 """
 import base64
+import errno
 import itertools
 import json
 import os
@@ -125,6 +126,95 @@ def busy():
     finally:
         done.set()
         thread.join()
+
+
+def live():
+    """Each read succeeds and shows one moment, although all keys are renewed in turn."""
+    count, reads = map(int, arguments)
+    keys = [f"live/registry/{i:05}" for i in range(count)]
+    batches = [keys[i:i + 20] for i in range(0, count, 20)]
+    done = threading.Event()
+    renewed = 0
+
+    def renew(batch, value):
+        # The first and the last key always change, and are equal at any moment.
+        transact(put=[{"path": path, "value": value, "ttl": "1h"}
+                      for path in {keys[0], *batch, keys[-1]}])
+
+    def renew_all():
+        nonlocal renewed
+        for batch in itertools.cycle(batches):
+            if done.wait(0.01):
+                return
+            renewed += len(batch)
+            renew(batch, str(renewed))
+
+    for batch in batches:
+        renew(batch, "0")
+    os.chmod("live", 0o711)
+    thread = threading.Thread(target=renew_all)
+    thread.start()
+    try:
+        for _ in range(reads):
+            with open(".revision", encoding="ascii") as file:
+                before = int(file.read())
+            result = json.loads(get("live/registry", "--json"))
+            files = result["files"]
+            assert [entry["path"] for entry in files] == keys
+            assert files[0]["value"] == files[-1]["value"]
+            assert result["revision"] >= max(before, *(entry["revision"] for entry in files))
+        assert thread.is_alive()
+    finally:
+        done.set()
+        thread.join()
+    print(f"{reads} reads of {count} keys during {renewed} renewals")
+
+
+def read_as(uid, tree, path):
+    """Returns the contents of a file below a descriptor, or the name of the error."""
+    os.seteuid(uid)
+    try:
+        with open(os.open(path, os.O_RDONLY, dir_fd=tree), "rb") as file:
+            return file.read()
+    except OSError as error:
+        return errno.errorcode[error.errno]
+    finally:
+        os.seteuid(0)
+
+
+def freeze_as(uid):
+    os.seteuid(uid)
+    try:
+        return os.open(f"{READER}/.ctl/frozen/now", os.O_PATH)
+    finally:
+        os.seteuid(0)
+
+
+def owners():
+    """A frozen tree stays as it was, and is closed to the other users."""
+    write("frozen", b"old")
+    trees = {uid: freeze_as(uid) for uid in (0, 1001, 1002)}
+    write("frozen", b"new")
+    for owner, tree in trees.items():
+        for uid in trees:
+            assert read_as(uid, tree, "frozen") == (b"old" if uid in (0, owner) else "EACCES")
+    assert read_as(1001, freeze_as(1001), "frozen") == b"new"
+    os.chmod("frozen", 0o600)
+    assert read_as(1001, freeze_as(1001), "frozen") == "EACCES"
+
+
+def eviction():
+    """A user who freezes more trees than the node has slots loses only users' trees."""
+    write("frozen", b"old")
+    os.chmod("frozen", 0o644)
+    with open(".revision", encoding="ascii") as file:
+        roots = [os.open(f"{READER}/.rev/{int(file.read())}", os.O_PATH), freeze_as(0)]
+    own = freeze_as(1001)
+    for _ in range(1100):
+        put_all(["frozen"], "new")
+        os.close(freeze_as(1001))
+    assert [read_as(0, tree, "frozen") for tree in roots] == [b"old", b"old"]
+    assert read_as(1001, own, "frozen") == "ESTALE"
 
 
 class Model:

@@ -1,6 +1,6 @@
 /*
- * Builds the command that replaces a file's contents unless the file has
- * changed since it was read.
+ * Builds the command that replaces a file's contents, or removes the file,
+ * unless it has changed since it was read.
  *
  * 1. The state machine has no such command for an inode, so it is a transaction
  *    on the inode's present path, which compares the revision.
@@ -29,6 +29,10 @@ enum {
  */
 int swap_build(struct request *r, const struct inode *inode,
 	       const uint8_t *value, size_t len, uint8_t **data);
+
+/* Like swap_build(), but removes the file, if it is in `parent`. */
+int swap_build_removal(struct request *r, const struct inode *inode,
+		       uint64_t parent, uint8_t **data);
 
 /*
  * Like swap_build(), with the file's bytes from `offset` on as the value. The

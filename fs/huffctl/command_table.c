@@ -404,8 +404,8 @@ const struct subcommand subcommands[] = {
 	 .locate = LOCATE_BY_OPERAND,
 	 .summary = "remove a file",
 	 .help = "Removes a file, but no directory. Outside a mount, a PATH such as\n"
-		 "app/port starts at the mount's root. --if-rev is for root and the\n"
-		 "daemon's user, and exits with 7 if the file has another revision.\n"
+		 "app/port starts at the mount's root. With --if-rev, exits with 7 if\n"
+		 "the file has another revision.\n"
 		 "\n"
 		 "  $ huffctl delete app/port\n",
 	 .options = "if-rev: only if the file has this revision\n" MOUNT},

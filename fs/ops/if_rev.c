@@ -1,4 +1,4 @@
-/* Turns a SETXATTR into a guarded transaction; see if_rev.h. */
+/* Turns a SETXATTR or REMOVEXATTR into a guarded transaction; see if_rev.h. */
 #include "fs/ops/if_rev.h"
 
 #include <errno.h>
@@ -14,6 +14,7 @@
 struct swap_request {
 	struct request base;
 	uint64_t revision;
+	bool removes;
 	const uint8_t *value;
 	size_t len;
 };
@@ -27,6 +28,13 @@ bool if_rev_is_name(const char *name)
 {
 	return strncmp(name, TRANSACTION_IF_REV_XATTR,
 		       strlen(TRANSACTION_IF_REV_XATTR)) == 0;
+}
+
+bool if_rev_is_removal(struct fs *fs, uint64_t ino, const char *name)
+{
+	return if_rev_is_name(name) &&
+	       store_getxattr(fs->store, NULL, files_real_ino(&fs->files, ino),
+			      name, NULL, 0) < 0;
 }
 
 static void finish(struct request *r, int status)
@@ -61,12 +69,76 @@ static int check_file(struct request *r, struct inode *inode)
 		return -EISDIR; /* The kernel refuses the other types. */
 	}
 	/* A write would clear these bits, but the edit would keep them. */
-	if ((inode->mode & (S_ISUID | S_ISGID)) != 0) {
+	if (!swap_of(r)->removes && (inode->mode & (S_ISUID | S_ISGID)) != 0) {
 		r->reason = "not applied: compare-and-swap cannot change a "
 			    "set-user-ID or set-group-ID file";
 		return -EPERM;
 	}
 	return inode->revision == swap_of(r)->revision ? 0 : -ECANCELED;
+}
+
+/*
+ * Returns true if the user can certainly write to the directory and search it.
+ * A request names only the primary group, so any other may or may not apply.
+ */
+static bool may_write_to(const struct request *r, const struct inode *dir)
+{
+	const uint32_t as_group = S_IWGRP | S_IXGRP;
+	uint32_t needed = as_group | S_IWOTH | S_IXOTH;
+
+	if (r->uid == dir->uid) {
+		needed = S_IWUSR | S_IXUSR;
+	} else if (r->gid == dir->gid) {
+		needed = as_group;
+	}
+	return (dir->mode & needed) == needed;
+}
+
+/* Refuses unless unlink(2) would let the user remove the file from `dir`. */
+static int check_removal(struct request *r, const struct inode *inode,
+			 const struct inode *dir)
+{
+	/* The request does not say which of the names the caller means. */
+	if (inode->nlink > 1) {
+		r->reason = "not applied: a file with several links cannot be "
+			    "removed by its revision";
+		return -EMLINK;
+	}
+	if (r->uid == 0) {
+		return 0;
+	}
+	if (!may_write_to(r, dir)) {
+		r->reason = "not applied: this user needs write and search "
+			    "permission on the directory, and supplementary "
+			    "groups do not count";
+		return -EACCES;
+	}
+	if ((dir->mode & S_ISVTX) != 0 && r->uid != inode->uid &&
+	    r->uid != dir->uid) {
+		r->reason = "not applied: the directory is sticky, and the "
+			    "file is another user's";
+		return -EPERM;
+	}
+	return 0;
+}
+
+static int build_removal(struct request *r, const struct inode *inode,
+			 uint8_t **data)
+{
+	struct store *store = fs_of(r)->store;
+	struct store_view *view = store_view_open(store);
+	struct store_name name;
+	struct inode dir;
+	int rv = store_name(store, view, inode->ino, &name);
+
+	if (rv == 0) {
+		rv = store_getattr(store, view, name.parent, &dir);
+	}
+	store_view_close(store, view);
+	if (rv == 0) {
+		rv = check_removal(r, inode, &dir);
+	}
+	return rv != 0 ? rv : swap_build_removal(r, inode, dir.ino, data);
 }
 
 static int build(struct request *r)
@@ -78,7 +150,9 @@ static int build(struct request *r)
 	int rv = check_file(r, &inode);
 
 	if (rv == 0) {
-		rv = swap_build(r, &inode, swap->value, swap->len, &data);
+		rv = swap->removes ? build_removal(r, &inode, &data)
+				   : swap_build(r, &inode, swap->value,
+						swap->len, &data);
 	}
 	if (rv != 0) {
 		return rv;
@@ -105,7 +179,10 @@ static void propose_after_barrier(struct request *r, int status)
 	}
 }
 
-/* This node's copy may be behind, so a refusal needs a read barrier. */
+/*
+ * This node's copy may be behind, so a refusal needs a read barrier. So does a
+ * removal, because the transaction does not compare the directory's mode.
+ */
 static void start(struct request *r, int status)
 {
 	if (status != 0) {
@@ -113,7 +190,7 @@ static void start(struct request *r, int status)
 	} else if (deferred_resolve(&fs_of(r)->files, r->ino,
 				    DEFERRED_OF_CALLER, r, start)) {
 		return;
-	} else if (build(r) == 0) {
+	} else if (!swap_of(r)->removes && build(r) == 0) {
 		request_propose(r, finish);
 	} else {
 		request_read_barrier(r, propose_after_barrier);
@@ -158,4 +235,25 @@ void if_rev_set(fuse_req_t req, uint64_t ino, const char *name,
 	swap->len = size;
 	rv = check_call(r, name + strlen(TRANSACTION_IF_REV_XATTR));
 	start(r, rv != 0 ? rv : fs_admit_data(r));
+}
+
+void if_rev_remove(fuse_req_t req, uint64_t ino, const char *name)
+{
+	struct swap_request *swap = request_new_embedded(
+		&fs_of_req(req)->requests, req, VERB_UNLINK, sizeof(*swap),
+		SWAP_STEPS_BYTES);
+	struct request *r;
+	int rv;
+
+	if (swap == NULL) {
+		return;
+	}
+	r = &swap->base;
+	r->ino = ino;
+	swap->removes = true;
+	rv = check_call(r, name + strlen(TRANSACTION_IF_REV_XATTR));
+	if (rv == 0) {
+		rv = fs_charge(r, SHARE_CHANGES, sizeof(*swap) + r->capacity);
+	}
+	start(r, rv);
 }

@@ -5,6 +5,10 @@
  * The kernel has checked that the caller may write to the inode, and the
  * command of fs/file/swap.h changes no other.
  *
+ * Removing that attribute removes the file, on the same condition. It is not
+ * a value to set, because programs that copy attributes only set them.
+ * The kernel has not checked the directory then, so if_rev.c does.
+ *
  * Unlike .txn, the reply does not wait for the invalidations of -o cache: they
  * can need a lock whose holder waits for the inode, which the caller has
  * locked.
@@ -27,3 +31,17 @@ bool if_rev_is_name(const char *name);
  */
 void if_rev_set(fuse_req_t req, uint64_t ino, const char *name,
 		const char *value, size_t size);
+
+/*
+ * Returns whether removing this attribute asks to remove the file. An attribute
+ * that was stored under such a name remains plain data (builtin_xattr.h).
+ */
+bool if_rev_is_removal(struct fs *fs, uint64_t ino, const char *name);
+
+/*
+ * Handles that REMOVEXATTR.
+ *
+ * Errors: as above, but -EPERM a sticky directory; -EACCES the permission on
+ * the directory is not proven; -EMLINK several links.
+ */
+void if_rev_remove(fuse_req_t req, uint64_t ino, const char *name);

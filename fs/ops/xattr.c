@@ -283,8 +283,13 @@ void fs_op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
 
 void fs_op_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name)
 {
-	struct request *r = change_new(req, ino, name, 0, VERB_REMOVEXATTR);
+	struct request *r;
 
+	if (if_rev_is_removal(fs_of_req(req), ino, name)) {
+		if_rev_remove(req, ino, name);
+		return;
+	}
+	r = change_new(req, ino, name, 0, VERB_REMOVEXATTR);
 	if (r != NULL) {
 		r->proposal.command.type = COMMAND_REMOVEXATTR;
 		change_start(r, builtin_xattr_rewrite(r, xattr_of(r)->builtin));

@@ -512,7 +512,7 @@ static void explain(const struct mount_call *call, time_t start,
 		err_set(err, ERR_EXIT_DENIED,
 			"only root and the daemon's user can %s",
 			strcmp(change->file, ".txn") == 0
-				? "use txn and delete --if-rev"
+				? "use txn"
 				: "change the cluster");
 	} else if (call->result == -EAGAIN && change->action == CONTROL_RMDIR) {
 		err_set(err, ERR_EXIT_UNAVAILABLE,

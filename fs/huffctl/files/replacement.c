@@ -28,9 +28,14 @@
 #include "store/format/transaction.h"
 #include "store/format/value.h"
 
-enum { ABANDONED_S = 15 * 60, SETTING_MAX = 64 };
+enum {
+	ABANDONED_S = 15 * 60,
+	SETTING_MAX = 64,
+	IF_REV_NAME_MAX =
+		sizeof(TRANSACTION_IF_REV_XATTR "9223372036854775807"),
+};
 
-/* The file that the put names. */
+/* The file that the command names. */
 struct target {
 	bool makes_parents;
 	int dir;
@@ -279,6 +284,13 @@ static int not_applied(int rv)
 
 /* ---- Compare-and-swap --------------------------------------------------- */
 
+static void format_if_rev(const struct replacement *r,
+			  char out[IF_REV_NAME_MAX])
+{
+	(void)snprintf(out, IF_REV_NAME_MAX,
+		       TRANSACTION_IF_REV_XATTR "%" PRId64, r->args->if_rev);
+}
+
 static int check_revision(const struct replacement *r, const struct target *t)
 {
 	int64_t revision;
@@ -332,11 +344,10 @@ static int swap(const struct replacement *r, const struct target *t,
 		 "for this user, --if-rev needs a daemon of release 0.9.0 or newer"},
 		{0},
 	};
-	char name[sizeof(TRANSACTION_IF_REV_XATTR "9223372036854775807")];
+	char name[IF_REV_NAME_MAX];
 	int rv = check_revision(r, t);
 
-	(void)snprintf(name, sizeof(name), TRANSACTION_IF_REV_XATTR "%" PRId64,
-		       r->args->if_rev);
+	format_if_rev(r, name);
 	if (rv == 0) {
 		rv = check_expiry(r->args, t);
 	}
@@ -434,4 +445,69 @@ int replacement_delete(const void *ctx, struct err *err)
 		rv = result_of(unlinkat(t.dir, t.name, 0));
 	}
 	return explain(r, reasons, rv, err);
+}
+
+/*
+ * Below cluster version 4, a file could store the attribute as plain data.
+ * removexattr(2) would then succeed, and leave the file.
+ */
+static int remove_if_rev(const struct replacement *r, const struct target *t)
+{
+	static char stored[XATTR_LIST_MAX];
+	char name[IF_REV_NAME_MAX];
+	ssize_t n;
+
+	format_if_rev(r, name);
+	n = fchdir(t->dir) != 0 ? -1
+				: llistxattr(t->name, stored, sizeof(stored));
+	if (n < 0) {
+		return not_applied(-errno);
+	}
+	if (memmem(stored, (size_t)n, name, strlen(name) + 1) != NULL) {
+		return -ENOTUNIQ;
+	}
+	return result_of(lremovexattr(t->name, name));
+}
+
+int replacement_delete_if_rev(const void *ctx, struct err *err)
+{
+	static const struct reason reasons[] = {
+		{-ECANCELED, ERR_EXIT_COMPARISON,
+		 "the comparison of the revision failed"},
+		{-EACCES, ERR_EXIT_DENIED,
+		 "this user must be able to write to it, and to its directory "
+		 "without a supplementary group; see sg(1)"},
+		{-EPERM, ERR_EXIT_DENIED, "this user may not remove it"},
+		{-EMLINK, ERR_EXIT_DENIED,
+		 "for this user, --if-rev removes no file with several links"},
+		{-ELOOP, ERR_EXIT_FAILURE,
+		 "for this user, --if-rev accepts no symbolic link in the path"},
+		{-EEXIST, ERR_EXIT_FAILURE,
+		 "for this user, --if-rev removes no FIFO or socket"},
+		{-EISDIR, ERR_EXIT_FAILURE,
+		 "it is a directory; use rmdir or rm -r"},
+		{-ENOTUNIQ, ERR_EXIT_FAILURE,
+		 "it stores an attribute " TRANSACTION_IF_REV_XATTR
+		 "N; remove that with setfattr -x"},
+		{-ENODATA, ERR_EXIT_MISMATCH,
+		 "for this user, delete --if-rev needs a daemon of release 0.10.0 or newer"},
+		{0},
+	};
+	const struct replacement *r = ctx;
+	struct target t = {.fd = -1};
+	char path[PATH_MAX];
+	int rv;
+
+	(void)snprintf(path, sizeof(path), "%s", r->args->path);
+	rv = not_applied(find_target(r->args->mount, path, &t));
+	if (rv == -ENOENT || rv == -ENOTDIR || (rv == 0 && t.st.st_mode == 0)) {
+		/* A missing file has revision 0. */
+		return explain(r, reasons,
+			       r->args->if_rev == 0 ? 0 : -ECANCELED, err);
+	}
+	if (rv == 0) {
+		rv = remove_if_rev(r, &t);
+	}
+	return explain(r, reasons,
+		       rv == -ENOENT || rv == -ESTALE ? -ECANCELED : rv, err);
 }

@@ -3,6 +3,7 @@
  * kernel checks the permissions. A put writes a temporary file, sets its expiry
  * and renames it over the target. With --if-rev, it changes an existing file in
  * place by compare-and-swap (fs/ops/if_rev.h), and replaces none by its rename.
+ * A delete with --if-rev asks the daemon in the same way.
  */
 #pragma once
 
@@ -30,3 +31,4 @@ void replacement_init(struct replacement *out, const struct arguments *args,
  */
 int replacement_run(const void *ctx, struct err *err);
 int replacement_delete(const void *ctx, struct err *err);
+int replacement_delete_if_rev(const void *ctx, struct err *err);

@@ -1,7 +1,7 @@
 /*
  * The commands txn, put and delete. Each writes one document to .txn, and
- * leaves its validation to the daemon. A put by a user who may not do that, and
- * a delete without a comparison, make ordinary system calls instead
+ * leaves its validation to the daemon. For a user who may not do that, and for
+ * a delete without a comparison, huffctl makes ordinary system calls instead
  * (replacement.h).
  */
 #include <errno.h>
@@ -204,11 +204,15 @@ int transaction_put(const struct arguments *args)
 int transaction_delete(const struct arguments *args)
 {
 	refuse_directory(args);
-	if (args->if_rev < 0) {
-		change_without_txn(&(struct replacement){.args = args},
-				   replacement_delete);
-	} else {
+	if (args->if_rev >= 0 && !control_is_denied(args->mount, ".txn")) {
 		commit_one(args, "delete", json_string(args->path));
+		return 0;
 	}
+	if (args->if_rev >= 0) {
+		prepare_swap(args);
+	}
+	change_without_txn(&(struct replacement){.args = args},
+			   args->if_rev < 0 ? replacement_delete
+					    : replacement_delete_if_rev);
 	return 0;
 }

@@ -181,8 +181,6 @@ check "delete needs write permission on the directory" exits_with 77 "may not wr
 must "a link to a directory exists" limit ln -s new "$OWN/link"
 check "delete follows no link" exits_with 1 "symbolic link" as_user delete "$OWN/link/leader"
 check "delete removes a link itself" as_user delete "$OWN/link"
-check "delete --if-rev is for root" exits_with 77 "delete --if-rev" \
-	as_user delete "$KEY" --if-rev "$(attribute rev "$KEY")"
 check "root's delete --if-rev fails with 7" exits_with 7 comparison limit "$HUFFCTL" delete "$KEY" --if-rev 1
 check "root's delete --if-rev removes the key" limit "$HUFFCTL" delete "$KEY" --if-rev "$(attribute rev "$KEY")"
 check "the key of delete --if-rev is gone" not limit test -e "$KEY"

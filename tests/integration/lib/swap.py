@@ -1,13 +1,20 @@
 #!/usr/bin/env python3
-"""Clients of compare-and-swap by setxattr(2). Root runs them; they become USER.
+"""Clients of compare-and-swap by setxattr(2) and removexattr(2).
+Root runs them; they become USER.
 
 Usage: swap.py set FILE REVISION VALUE     one call; prints "ok" or the errno's name
        swap.py sizes FILE                  checks the size after each of many swaps
        swap.py count STOP FILE...          two counters on each FILE, until STOP exists
        swap.py renames ROUNDS HERE THERE   one directory, on the mounts of two nodes
+       swap.py remove FILE REVISION        like set, but keeps its user and groups
+       swap.py modes DIRECTORY             compares removals with unlink(2)
+       swap.py revokes ROUNDS HERE THERE   closes a directory just before a removal
+       swap.py moves ROUNDS HERE THERE     moves a file's directory during its removal
 """
+import contextlib
 import ctypes
 import errno
+import itertools
 import os
 import signal
 import sys
@@ -127,4 +134,102 @@ def renames(rounds, here, there):
             os.close(fd)
 
 
-{"set": set_once, "sizes": sizes, "count": count, "renames": renames}[sys.argv[1]](*sys.argv[2:])
+def result_of(function, *args):
+    try:
+        function(*args)
+    except OSError as error:
+        return errno.errorcode[error.errno]
+    return "ok"
+
+
+def remove(file, revision):
+    return result_of(os.removexattr, file, f"user.huffleraft.if_rev.{revision}")
+
+
+@contextlib.contextmanager
+def as_user(groups=()):
+    os.setgroups(groups)
+    os.setegid(USER)
+    os.seteuid(USER)
+    yield
+    os.seteuid(0)
+    os.setegid(0)
+
+
+def create(path, owner):
+    """Returns a descriptor of a new file that all may write."""
+    fd = os.open(path, os.O_CREAT | os.O_RDONLY)
+    os.fchown(fd, owner, owner)
+    os.fchmod(fd, 0o666)
+    return fd
+
+
+def modes(top):
+    """A removal succeeds if unlink(2) does, both with and without a further group."""
+    other = 4100
+    os.mkdir(top)
+    parents = [(USER, 0, mode) for mode in (0o300, 0o577, 0o677, 0o1700)]
+    parents += [(0, group, mode) for group in (USER, other)
+                for mode in (0o730, 0o757, 0o767, 0o775, 0o776, 0o733, 0o1777)]
+    for (uid, gid, mode), owner in itertools.product(parents, (USER, 0)):
+        os.chown(top, uid, gid)
+        os.chmod(top, mode)
+        unlinks, removals = [], []
+        for groups in [], [other]:
+            os.close(create(f"{top}/unlinked", owner))
+            fd = create(f"{top}/key", owner)
+            with as_user(groups):
+                unlinks.append(result_of(os.unlink, f"{top}/unlinked"))
+                removals.append(remove(fd, revision_of(fd)))
+            assert os.path.exists(f"{top}/key") == (removals[-1] != "ok")
+            os.close(fd)
+        expected = next((result for result in unlinks if result != "ok"), "ok")
+        assert removals == 2 * [expected], (uid, gid, oct(mode), owner, unlinks, removals)
+
+
+def revokes(rounds, here, there):
+    """The removing node must not judge by the directory's old mode."""
+    os.close(create(f"{here}/key", USER))
+    fd = os.open(f"{there}/key", os.O_RDONLY)
+    revision = revision_of(fd)
+    for _ in range(int(rounds)):
+        os.chmod(here, 0o777)
+        revision_of(fd)
+        os.chmod(here, 0o755)
+        with as_user():
+            assert remove(fd, revision) == "EACCES"
+    os.chmod(here, 0o777)
+    with as_user():
+        assert remove(fd, revision) == "ok"
+
+
+def moves(rounds, here, there):
+    """Root's file has the same revision, and takes over the path of the user's."""
+    for number in range(int(rounds)):
+        top = f"{here}/{number}"
+        for name, owner in ("own", USER), ("closed", 0):
+            os.makedirs(f"{top}/{name}")
+            os.chown(f"{top}/{name}", owner, owner)
+            os.close(create(f"{top}/{name}/{'key' if owner else 'new'}", owner))
+        os.link(f"{top}/own/key", f"{top}/closed/key")
+        os.rename(f"{top}/closed/new", f"{top}/closed/key")
+        own, closed, directory = (os.open(f"{there}/{number}/{name}", os.O_RDONLY)
+                                  for name in ("own/key", "closed", "own"))
+        revision, unmoved = revision_of(own), revision_of(directory)
+        assert revision == revision_of(f"{top}/closed/key"), "the revisions differ"
+        mover = in_child(exchange_for_ever, f"{top}/own", f"{top}/closed")
+        while revision_of(directory) == unmoved:
+            pass
+        with as_user():
+            result = remove(own, revision)
+        os.kill(mover, signal.SIGKILL)
+        os.waitpid(mover, 0)
+        assert os.listdir(closed) == ["key"], "the user has removed root's file"
+        assert (result, os.listdir(directory)) in (("ok", []), ("ECANCELED", ["key"])), result
+        for fd in own, closed, directory:
+            os.close(fd)
+
+
+{"set": set_once, "sizes": sizes, "count": count, "renames": renames, "modes": modes,
+ "remove": lambda *args: print(remove(*args)), "revokes": revokes, "moves": moves,
+ }[sys.argv[1]](*sys.argv[2:])

@@ -1,7 +1,10 @@
 /*
  * The command get. It reads a file's revision before and after its contents,
- * and tries again if they differ. These are ordinary, linearizable reads, so
- * they need no privilege.
+ * and tries again if they differ. These are ordinary reads, so they need no
+ * privilege.
+ *
+ * Opening .revision makes the node current. The reads that follow in .stale are
+ * therefore linearizable, but take no round trip.
  */
 #include "fs/huffctl/files/get.h"
 
@@ -31,23 +34,31 @@ struct getting {
 	struct spool value;
 	int64_t revision;
 	int barrier_rv; /* Of opening .revision. */
+	int root;       /* Of the mount. */
+	int tree;       /* The directory at which the path starts. */
 };
 
 /* ---- In the child process ---------------------------------------------- */
 
+/* With -o cache, this also waits until no name in the cache is outdated. */
+static int catch_up(struct getting *g)
+{
+	const int fd = openat(g->root, ".revision", O_RDONLY | O_NOFOLLOW);
+
+	g->barrier_rv = fd < 0 ? -errno : 0;
+	if (fd >= 0) {
+		(void)close(fd);
+	}
+	return g->barrier_rv;
+}
+
 /* Opens the file that has the path now, and fills `st`. */
 static int open_current(struct getting *g, int flags, struct stat *st)
 {
-	/* With -o cache, this waits until no name in the cache is outdated. */
-	int fd = control_open(g->args->mount, ".revision", O_RDONLY);
-	int rv;
+	int rv = g->tree == g->root ? catch_up(g) : 0;
+	const int fd =
+		rv != 0 ? rv : path_open_below(g->tree, g->args->path, flags);
 
-	if (fd < 0) {
-		g->barrier_rv = fd;
-		return fd;
-	}
-	(void)close(fd);
-	fd = path_open(g->args->mount, g->args->path, flags);
 	if (fd < 0 || fstat(fd, st) == 0) {
 		return fd;
 	}
@@ -108,29 +119,67 @@ static int attempt(struct getting *g)
 	return before.st_ino == after.st_ino ? 0 : -ESTALE;
 }
 
-static int64_t run_get(struct mount_call *call)
+static int read_from(struct getting *g, int tree)
 {
 	const uint64_t end_ms = clock_ms() + GET_RETRY_MS;
 	int rv;
 
+	g->tree = tree;
 	do {
-		rv = attempt(call->out);
+		rv = attempt(g);
 	} while (rv == -ESTALE && clock_ms() < end_ms);
+	return rv;
+}
+
+/* The child's exit closes the descriptors. */
+static int64_t run_get(struct mount_call *call)
+{
+	struct getting *g = call->out;
+	struct stat st;
+	int stale;
+	int rv;
+
+	g->root = open(call->mount, O_PATH | O_DIRECTORY);
+	rv = g->root < 0 ? -errno : catch_up(g);
+	if (rv != 0) {
+		return rv;
+	}
+	/* A sandbox may have covered .stale. */
+	stale = openat(g->root, ".stale", O_PATH | O_DIRECTORY | O_NOFOLLOW);
+	if (stale < 0 || fstat(stale, &st) != 0 ||
+	    (st.st_ino & STALE_FLAG) == 0) {
+		return read_from(g, g->root);
+	}
+	rv = read_from(g, stale);
+	/* Only the normal tree waits for a file that this node is creating. */
+	if (rv == -ENOENT &&
+	    fstatat(g->root, g->args->path, &st, AT_SYMLINK_NOFOLLOW) == 0) {
+		return read_from(g, g->root);
+	}
 	return rv;
 }
 
 /* ---- In huffctl -------------------------------------------------------- */
 
-void get_check_node(const char *mount, int rv, bool at_barrier, time_t start)
+int get_call(struct mount_call *call, const int *barrier_rv)
 {
+	const time_t start = time(NULL);
 	struct err err;
+	const int call_rv = mount_call(call, &err);
+	const int rv = (int)call->result;
 
-	if (rv == -ENOTCONN || rv == -ECONNABORTED ||
-	    (at_barrier && rv != -EACCES)) {
-		output_check(control_explain_read(mount, ".revision", rv, start,
-						  &err),
-			     &err);
+	if (call_rv == 0) {
+		if (rv != -ENOTCONN && rv != -ECONNABORTED &&
+		    (*barrier_rv == 0 || rv == -EACCES)) {
+			return rv;
+		}
+		(void)control_explain_read(call->mount, ".revision", rv, start,
+					   &err);
 	}
+	/* Scripts take the status 1 for a missing key. */
+	output_die(err.exit_status == ERR_EXIT_FAILURE ? ERR_EXIT_UNAVAILABLE
+						       : err.exit_status,
+		   "%s", err.text);
 }
 
 void get_check(const char *path, int rv)
@@ -204,19 +253,14 @@ static void print_value(struct getting *g)
 static void get(struct getting *g)
 {
 	const struct arguments *args = g->args;
-	const time_t start = time(NULL);
 	struct mount_call call = {.mount = args->mount,
 				  .file = args->path,
 				  .run = run_get,
 				  .out = g,
 				  .out_size = sizeof(*g),
 				  .timeout_ms = GET_TIMEOUT_MS};
-	struct err err;
-	int rv;
+	const int rv = get_call(&call, &g->barrier_rv);
 
-	output_check(mount_call(&call, &err), &err);
-	rv = (int)call.result;
-	get_check_node(args->mount, rv, g->barrier_rv != 0, start);
 	if (rv == -ENOENT && args->json) {
 		print_json(args->path, 0, NULL, 0);
 	}

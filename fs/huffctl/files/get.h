@@ -1,10 +1,9 @@
 /* What get.c, for one file, shares with get_tree.c, for a directory. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
-#include <time.h>
 
+#include "fs/huffctl/client/mount.h"
 #include "fs/huffctl/commands.h"
 
 enum {
@@ -18,10 +17,10 @@ enum {
 int64_t get_revision_of(int fd);
 
 /*
- * Exits if the error `rv` concerns the node and not the file. `at_barrier` says
- * that it came from .revision. The call began at `start`.
+ * Makes the call and returns its result, but exits if an error concerns the
+ * node and not the file. The call leaves an error of .revision in *barrier_rv.
  */
-void get_check_node(const char *mount, int rv, bool at_barrier, time_t start);
+int get_call(struct mount_call *call, const int *barrier_rv);
 
 /* Exits unless `rv`, the result of reading `path`, is 0. */
 void get_check(const char *path, int rv);

@@ -51,7 +51,8 @@ struct entry {
 };
 
 struct result {
-	int64_t revision;    /* Or the error of reading .revision. */
+	int64_t revision;
+	int barrier_rv;      /* Of reading .revision. */
 	char path[PATH_MAX]; /* Where the walk is, or where it has failed. */
 };
 
@@ -324,7 +325,8 @@ static int repeat_attempts(struct walk *w, const struct mount_call *call)
 	     rv == -ESTALE && (n < ATTEMPTS_MIN || clock_ms() < end_ms); n++) {
 		w->result->revision = control_revision(call->mount);
 		if (w->result->revision < 0) {
-			return (int)w->result->revision;
+			w->result->barrier_rv = (int)w->result->revision;
+			return w->result->barrier_rv;
 		}
 		if (root < 0) {
 			root = open_parent(AT_FDCWD, stale);
@@ -447,7 +449,6 @@ static void print_json(const struct spool *spool, const char *path,
 
 int get_tree(const struct arguments *args)
 {
-	const time_t start = time(NULL);
 	struct result result = {0};
 	struct spool spool;
 	struct mount_call call = {.mount = args->mount,
@@ -457,13 +458,10 @@ int get_tree(const struct arguments *args)
 				  .out = &result,
 				  .out_size = sizeof(result),
 				  .timeout_ms = GET_TIMEOUT_MS};
-	struct err err;
 	int rv;
 
 	get_check(args->path, spool_open(&spool));
-	output_check(mount_call(&call, &err), &err);
-	rv = (int)call.result;
-	get_check_node(args->mount, rv, result.revision < 0, start);
+	rv = get_call(&call, &result.barrier_rv);
 	if (rv == -ENOTDIR) {
 		output_die(
 			ERR_EXIT_FAILURE,

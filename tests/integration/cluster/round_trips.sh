@@ -14,7 +14,7 @@ is_inspectable || skip_all "$NOT_INSPECTABLE"
 # more if the daemon finds its caller still running, or adds an entry of its own.
 costs() {
 	limit python3 - "$WORK/m2" "$@" <<'END'
-import ctypes, itertools, os, sys, time
+import ctypes, itertools, os, subprocess, sys, time
 mount, barriers, entries, statements = sys.argv[1:]
 expected = int(barriers), int(entries)
 os.chdir(mount)
@@ -43,6 +43,10 @@ def call_twice(first, second, flags):
         fd = libc_open(buffer, flags, 0)
         if fd >= 0:
             os.close(fd)
+
+def get(status, *arguments):
+    command = [os.environ["HUFFCTL"], "get", *arguments]
+    assert subprocess.run(command, capture_output=True).returncode == status
 
 deep = os.open("a/b", os.O_PATH)
 for run in itertools.count():
@@ -90,6 +94,14 @@ check "a call that ends at a directory does not cover the next" costs 5 0 '
 os.fchdir(deep)
 call_twice(b"../b", b"missing", os.O_WRONLY)
 os.chdir(mount)'
+
+DEEP=a/b/c/d/e/f/g/h/i/j
+must "a deep key is written" ctl put "$WORK/m1/$DEEP/key" value
+for path in key a/b/c/key "$DEEP/key"; do
+	check "huffctl get $path" costs 4 0 "get(0, '$path')"
+done
+check "huffctl get with --mount" costs 5 0 "get(0, '$DEEP/key', '--mount', mount)"
+check "huffctl get of a missing key" costs 5 0 "get(1, '$DEEP/missing')"
 
 if mount -t tmpfs tmpfs "$WORK/m2/sub"; then
 	track_mount "$WORK/m2/sub"

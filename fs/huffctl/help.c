@@ -109,6 +109,9 @@ static void refuse_synonym(const char *word)
 		{"set", "\"put PATH VALUE\" sets a key, and "
 			"\"config set NAME VALUE\" a setting of the cluster"},
 		{"rm", "\"delete PATH\" removes a key"},
+		{"del", "\"delete PATH\" removes a key"},
+		{"ls",
+		 "\"get -r DIRECTORY\" prints a directory's keys, and ls(1) their names"},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(hints); i++) {

@@ -24,6 +24,8 @@
 #include "store/base/check.h"
 #include "store/format/value.h"
 
+#define TO_REMOVE_TREE "rm -r removes a directory with its keys"
+
 enum { WORDS_MAX = 5 };
 
 struct command_line {
@@ -63,6 +65,11 @@ static unsigned count_operands(const struct subcommand *c)
 static void check_usage(const struct subcommand *c,
 			const struct command_line *line, unsigned operands_n)
 {
+	if (c->run == transaction_delete && line->args.recursive) {
+		output_die(
+			ERR_EXIT_USAGE,
+			"delete does not accept --recursive; " TO_REMOVE_TREE);
+	}
 	if (operands_n > count_operands(c) && c->excess_error != NULL) {
 		output_die(ERR_EXIT_USAGE, "%s", c->excess_error);
 	}
@@ -124,10 +131,41 @@ static const char *find_data_dir(const struct subcommand *c,
 	return node->options.data_dir;
 }
 
+/* Exits with the error of path_resolve() for the PATH of get, put or delete. */
+static _Noreturn void refuse_key(const struct subcommand *c,
+				 const struct arguments *args,
+				 const struct err *err)
+{
+	bool is_down = err->exit_status == ERR_EXIT_FAILURE;
+	char mount[PATH_MAX];
+	struct err search;
+
+	/* The path lies outside the mount, or the mount is missing. */
+	if (err->exit_status == ERR_EXIT_USAGE) {
+		const int rv = mount_find(args->mount, mount, &search);
+
+		if (rv == 0 && args->operand[0] == '/') {
+			output_die(ERR_EXIT_USAGE,
+				   "%s; for a key of that name, write %s%s",
+				   err->text, mount, args->operand);
+		}
+		is_down = rv == -ENODEV &&
+			  (args->mount != NULL ||
+			   search.exit_status == ERR_EXIT_FAILURE);
+	}
+	/* Scripts take get's status 1 for a missing key. */
+	output_die(c->run == get_run && is_down ? ERR_EXIT_UNAVAILABLE
+						: err->exit_status,
+		   "%s", err->text);
+}
+
 /* With --wait, tries again for as long as the mount is missing or dead. */
-static void resolve(const struct arguments *args, const char *text,
+static void resolve(const struct subcommand *c, const struct arguments *args,
 		    struct path *out)
 {
+	const char *text = c->locate == LOCATE_BY_SECOND_OPERAND
+				   ? args->second_operand
+				   : args->operand;
 	bool is_reported = false;
 	struct err err;
 	int rv;
@@ -135,6 +173,10 @@ static void resolve(const struct arguments *args, const char *text,
 	while ((rv = path_resolve(args->mount, text, out, &err)) != 0 &&
 	       args->wait && mount_may_appear(rv)) {
 		stream_pause(&err, &is_reported);
+	}
+	if (rv != 0 && (c->run == get_run || c->run == transaction_put ||
+			c->run == transaction_delete)) {
+		refuse_key(c, args, &err);
 	}
 	output_check(rv, &err);
 }
@@ -163,11 +205,7 @@ static int run_subcommand(const struct subcommand *c,
 	args.second_operand = line->words[name_words + 1];
 	if (c->locate == LOCATE_BY_OPERAND ||
 	    c->locate == LOCATE_BY_SECOND_OPERAND) {
-		resolve(&args,
-			c->locate == LOCATE_BY_SECOND_OPERAND
-				? args.second_operand
-				: args.operand,
-			&path);
+		resolve(c, &args, &path);
 		args.mount = path.mount;
 		args.path = path.relative;
 	} else if (has_data_dir && !has_mount && args.data_dir == NULL) {
@@ -270,14 +308,18 @@ static void parse_number(const char *text, int64_t min, int64_t max,
 
 static void check_time(const struct command_option *o, const char *text)
 {
+	static const char removal[] =
+		"; to keep a key for good, omit --ttl, and remove an earlier TTL "
+		"with setfattr -x user.huffleraft.ttl FILE";
 	const bool is_ttl = o->offset == offsetof(struct arguments, ttl);
 	uint64_t ms;
 
 	if ((is_ttl ? parse_ttl(text, &ms) : parse_timeout(text, &ms)) != 0) {
 		output_die(ERR_EXIT_USAGE,
 			   "--%s: \"%s\" is not a time from %s to "
-			   "3650d; the units are ms, s, m, h and d",
-			   o->name, text, is_ttl ? "1ms" : "0");
+			   "3650d; the units are ms, s, m, h and d%s",
+			   o->name, text, is_ttl ? "1ms" : "0",
+			   is_ttl ? removal : "");
 	}
 }
 
@@ -320,6 +362,97 @@ static const struct command_option *find_option(int code)
 	return &command_options[i];
 }
 
+/* Returns the row of put if the words so far name that command, or NULL. */
+static const struct subcommand *find_put(const struct command_line *line)
+{
+	for (const struct subcommand *c = subcommands;
+	     line->words_n > 0 && c->name != NULL; c++) {
+		if (c->run == transaction_put && match(c, line) != 0) {
+			return c;
+		}
+	}
+	return NULL;
+}
+
+static bool is_negative_number(const char *word)
+{
+	char *end;
+
+	if (word[0] != '-' || strspn(word + 1, ".0123456789") == 0) {
+		return false;
+	}
+	(void)strtod(word, &end);
+	return *end == '\0';
+}
+
+/* Any other word may be a secret VALUE, so the error does not repeat it. */
+static void check_put_option(const struct subcommand *put, int code,
+			     const char *word)
+{
+	if (code == ':') {
+		code = optopt; /* The option that lacks its value. */
+	}
+	if (code == 1 || strcmp(word, "-h") == 0 ||
+	    strcmp(word, "--help") == 0 || strcmp(word, "--version") == 0) {
+		return;
+	}
+	if (code == '?' || code == 'h' || code == 'V' ||
+	    !command_accepts(put, find_option(code)->name)) {
+		output_die(ERR_EXIT_USAGE,
+			   "an argument is no option of put; write -- before a "
+			   "VALUE that begins with a hyphen");
+	}
+}
+
+static _Noreturn void refuse_option(const char *word)
+{
+	if (strcmp(word, "--prefix") == 0) {
+		output_die(
+			ERR_EXIT_USAGE,
+			"unknown option --prefix; \"get -r DIRECTORY\" prints a directory's keys, and " TO_REMOVE_TREE);
+	}
+	output_die(ERR_EXIT_USAGE, "unknown option %s", word);
+}
+
+/* Takes the next word or option. Returns false at the end, or after "--". */
+static bool parse_next(struct command_line *line, int argc, char **argv,
+		       const struct option *known)
+{
+	const struct subcommand *put = find_put(line);
+	const char *word = argv[optind];
+	int code;
+
+	if (put != NULL && word != NULL && is_negative_number(word)) {
+		add_word(line, argv[optind++]);
+		return true;
+	}
+	code = getopt_long(argc, argv, LETTERS, known, NULL);
+	if (code == -1 || word == NULL) {
+		return false;
+	}
+	if (put != NULL) {
+		check_put_option(put, code, word);
+	}
+	switch (code) {
+	case 1:
+		add_word(line, word);
+		break;
+	case 'h':
+		line->wants_help = true;
+		break;
+	case 'V':
+		(void)printf("huffctl %s\n", HUFFLERAFT_VERSION);
+		exit(output_flush(0));
+	case ':':
+		output_die(ERR_EXIT_USAGE, "%s needs a value", word);
+	case '?':
+		refuse_option(word);
+	default:
+		set_option(line, find_option(code), optarg);
+	}
+	return true;
+}
+
 int main(int argc, char **argv)
 {
 	struct command_line line = {
@@ -328,7 +461,6 @@ int main(int argc, char **argv)
 		{"help", no_argument, NULL, 'h'},
 		{"version", no_argument, NULL, 'V'},
 	};
-	int option;
 
 	for (size_t i = 0; command_options[i].name != NULL; i++) {
 		known[2 + i] = (struct option){
@@ -340,26 +472,7 @@ int main(int argc, char **argv)
 		};
 	}
 	opterr = 0;
-	while ((option = getopt_long(argc, argv, LETTERS, known, NULL)) != -1) {
-		switch (option) {
-		case 1:
-			add_word(&line, optarg);
-			continue;
-		case 'h':
-			line.wants_help = true;
-			continue;
-		case 'V':
-			(void)printf("huffctl %s\n", HUFFLERAFT_VERSION);
-			return output_flush(0);
-		case ':':
-			output_die(ERR_EXIT_USAGE, "%s needs a value",
-				   argv[optind - 1]);
-		case '?':
-			output_die(ERR_EXIT_USAGE, "unknown option %s",
-				   argv[optind - 1]);
-		default:
-			set_option(&line, find_option(option), optarg);
-		}
+	while (parse_next(&line, argc, argv, known)) {
 	}
 	if (optind < argc || strcmp(argv[argc - 1], "--") == 0) {
 		add_rest(&line, argv + optind);

@@ -175,11 +175,25 @@ static void prepare_swap(const struct arguments *args)
 	}
 }
 
+static void store(const struct arguments *args, const char *value, size_t len)
+{
+	struct replacement replacement;
+
+	if (!control_is_denied(args->mount, ".txn")) {
+		commit_one(args, "put", put_step(args, value, len));
+		return;
+	}
+	if (args->if_rev >= 0) {
+		prepare_swap(args);
+	}
+	replacement_init(&replacement, args, value, len);
+	change_without_txn(&replacement, replacement_run);
+}
+
 int transaction_put(const struct arguments *args)
 {
 	const char *value = args->second_operand;
 	size_t len = value != NULL ? strlen(value) : 0;
-	struct replacement replacement;
 
 	refuse_directory(args);
 	if (value == NULL) {
@@ -189,15 +203,12 @@ int transaction_put(const struct arguments *args)
 			ERR_EXIT_USAGE,
 			"omit \"-\" to store standard input, or write \"-- -\" to store a hyphen");
 	}
-	if (!control_is_denied(args->mount, ".txn")) {
-		commit_one(args, "put", put_step(args, value, len));
-		return 0;
+	store(args, value, len);
+	if (len == 0 && args->second_operand == NULL) {
+		output_note(
+			"huffctl: standard input was empty, so \"%s\" is empty now",
+			args->path);
 	}
-	if (args->if_rev >= 0) {
-		prepare_swap(args);
-	}
-	replacement_init(&replacement, args, value, len);
-	change_without_txn(&replacement, replacement_run);
 	return 0;
 }
 

@@ -137,6 +137,13 @@ check "put stores its argument" as_user put "$OWN/port" ' a\n'
 check "put stores the argument exactly" is '20 61 5c 6e' in_shell sh 'od -An -tx1 "$1" | cut -c 2-' "$OWN/port"
 check "root's put stores an argument after --" limit "$HUFFCTL" put "$OWN/negative" -- -1
 check "root's argument is stored exactly" is "2" limit stat -c %s "$OWN/negative"
+for number in -100 -0.5 -1e3; do
+	check "put stores $number without --" as_user put "$OWN/limit" "$number" --ttl 1h
+	check "the stored number is $number" holds "$OWN/limit" "$number"
+done
+check "put says that an empty input has emptied the key" \
+	exits_with 0 'standard input was empty, so "own/limit" is empty now' as_user put "$OWN/limit" </dev/null
+check "put says nothing about an empty argument" is "" eval 'as_user put "$OWN/limit" "" 2>&1'
 check "put does not take - for standard input" exits_with 2 "to store standard input" as_user put "$OWN/hyphen" -
 check "put stores - after --" as_user put "$OWN/hyphen" -- -
 check "put stores an empty argument, and reads no input" as_user put "$OWN/empty" "" </dev/zero

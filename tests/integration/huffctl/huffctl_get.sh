@@ -127,6 +127,15 @@ check "a cached directory is replaced" in_shell sh \
 	'cd "$1" && mv d old && mkdir d && echo w >d/key' "$M1"
 check "get has the new file" is w ctl_on 2 get d/key
 
+must ".stale is covered" mount -t tmpfs none "$M2/.stale"
+track_mount "$M2/.stale"
+check "get works in a sandbox that hides .stale" is w user_ctl get d/key
+must ".stale is uncovered" umount "$M2/.stale"
+check "get finds a file that its parent has only just opened" exits_with 0 revision \
+	in_shell sh 'exec 3>"$2" && "$1" get "$2"; exit' "$HUFFCTL" "$M2/opened"
+check "get names the path that a leading slash may have meant" \
+	exits_with 2 "for a key of that name, write $M2/d/key" ctl_on 2 get /d/key
+
 check "no increment is lost" counts_on_both $((ROUNDS / 2))
 check "value and revision agree during writes" races write
 check "value and revision agree during renames" races rename
@@ -158,6 +167,23 @@ check "--json prints .locks" is "$(limit python3 -m json.tool "$M2/.locks")" \
 check "the holders end" eval 'ends_on holder TERM 143 && ends_on range TERM 143'
 check "the waiter gets the lock" exits waiter 0
 
+# ---- Without a daemon -------------------------------------------------
+
+must "node 2 is killed" kill_node_of 2
+for form in --json --recursive; do
+	check "get $form exits with 75 on a dead mount" exits_with 75 "has exited" ctl get "$form" "$M2/d"
+done
+check "put still exits with 1 on a dead mount" exits_with 1 "has exited" ctl put "$M2/d/key" v
+must "the dead mount is removed" unmount "$M2"
+check "get exits with 2 for a path outside the running node's mount" exits_with 2 "not inside" ctl get /no/key
 check "all stop" stop_cluster
+# Only isolated.sh hides the machine's own nodes.
+if [ "$PPID" = 1 ]; then
+	for path in d/key "$M1/d/key"; do
+		check "get ${path#"$WORK"} exits with 75 while no node runs" exits_with 75 "huffctl: " ctl get "$path"
+	done
+	check "get --mount exits with 75 while no node runs" exits_with 75 "is the node running" ctl_on 1 get d/key
+	check "delete still exits with 1 while no node runs" exits_with 1 "start the node" ctl delete d/key
+fi
 
 finish

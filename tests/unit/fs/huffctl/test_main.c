@@ -102,6 +102,14 @@ TEST(invalid_arguments_are_refused)
 		{{"huffctl", "check", "dump"}, "too many arguments"},
 		{{"huffctl", "check", "--milk"}, "unknown option --milk"},
 		{{"huffctl", "-x", "check"}, "unknown option -x"},
+		{{"huffctl", "check", "-xy"}, "unknown option -xy"},
+		{{"huffctl", "del", "key"}, "\"delete PATH\""},
+		{{"huffctl", "ls"}, "\"get -r DIRECTORY\""},
+		{{"huffctl", "get", "app", "--prefix"}, "\"get -r DIRECTORY\""},
+		{{"huffctl", "delete", "-r", "app"}, "rm -r"},
+		{{"huffctl", "put", "key", "--ttl", "0"}, "setfattr -x"},
+		{{"huffctl", "put", "key", "--ttl"}, "--ttl needs a value"},
+		{{"huffctl", "put", "key", "--ttl", "-5"}, "is not a time"},
 		{{"huffctl", "check", "--data-dir"},
 		 "--data-dir needs a value"},
 		{{"huffctl", "check"}, "--data-dir is missing"},
@@ -117,6 +125,53 @@ TEST(invalid_arguments_are_refused)
 		assert_int_equal(p.status, ERR_EXIT_USAGE);
 		assert_string_equal(p.out, "");
 		assert_complains(&p, cases[i].text);
+	}
+}
+
+TEST(put_does_not_repeat_a_value_that_looks_like_an_option)
+{
+	static const char *const values[] = {
+		"-Vq7x",
+		"-V",
+		"-hunter2",
+		"--he",
+		"-n",
+		"-nsecret",
+		"-r",
+		"--json",
+		"--from=secret",
+		"--ephemeral=secret",
+		"-1x",
+		"-.",
+		"-----BEGIN PRIVATE KEY-----\nsecret",
+	};
+	static struct program p;
+
+	for (size_t i = 0; i < ARRAY_SIZE(values); i++) {
+		const char *const argv[] = {"huffctl", "put", "key", values[i],
+					    NULL};
+
+		program_run(&p, "HUFFCTL", argv, NULL);
+		assert_int_equal(p.status, ERR_EXIT_USAGE);
+		assert_string_equal(p.out, "");
+		assert_complains(&p, "write -- before");
+		assert_null(strstr(p.err, values[i]));
+		assert_null(strstr(p.err, "secret"));
+	}
+}
+
+TEST(put_accepts_help_and_version)
+{
+	static const char *const options[] = {"-h", "--help", "--version"};
+	static struct program p;
+
+	for (size_t i = 0; i < ARRAY_SIZE(options); i++) {
+		const char *const argv[] = {"huffctl", "put", "key", options[i],
+					    NULL};
+
+		program_run(&p, "HUFFCTL", argv, NULL);
+		assert_int_equal(p.status, 0);
+		assert_non_null(strstr(p.out, "huffctl"));
 	}
 }
 

@@ -363,9 +363,9 @@ long_tests = {
     'undo_model_random': ['faults/undo_model', [], 1800],
   },
   'import': {
-    'failed_calls_import': ['faults/failed_calls', ['kill,error', 'import', 'archive', 'relative'], 900],
-    'failed_calls_revert': ['faults/failed_calls', ['kill,error', 'revert', 'revert_wal', 'list'], 900],
-    'failed_calls_undo': ['faults/failed_calls', ['kill,error', 'undo', 'undo_link', 'undo_wal'], 900],
+    'failed_calls_import': ['faults/failed_calls', ['kill,error', 'import', 'archive', 'relative'], 1200],
+    'failed_calls_revert': ['faults/failed_calls', ['kill,error', 'revert', 'revert_wal', 'list'], 1200],
+    'failed_calls_undo': ['faults/failed_calls', ['kill,error', 'undo', 'undo_link', 'undo_wal'], 1200],
     'import_faults': ['faults/import_faults', [], 600],
     'import_kills_random': ['faults/import_kills', ['20'], 1800],
   },

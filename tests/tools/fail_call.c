@@ -21,6 +21,7 @@
 #include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -35,9 +36,24 @@ static struct {
 } processes[PROCESSES_MAX];
 static size_t processes_n;
 
-static bool can_fail(int number)
+/* A close fails only if it has to flush. */
+static bool is_open_for_writing(const struct seccomp_notif *call)
 {
-	switch (number) {
+	const int fd = (int)call->data.args[0];
+	char path[64];
+	struct stat st;
+
+	(void)snprintf(path, sizeof(path), "/proc/%u/fd/%d", call->pid, fd);
+	return fd > STDERR_FILENO && lstat(path, &st) == 0 &&
+	       (st.st_mode & S_IWUSR) != 0;
+}
+
+/* Returns false for a call that always succeeds if its arguments are valid. */
+static bool can_fail(const struct seccomp_notif *call)
+{
+	switch (call->data.nr) {
+	case SYS_close:
+		return is_open_for_writing(call);
 	case SYS_brk:
 	case SYS_exit_group:
 	case SYS_futex:
@@ -46,8 +62,14 @@ static bool can_fail(int number)
 	case SYS_getgid:
 	case SYS_getpid:
 	case SYS_getuid:
+	case SYS_munmap:
+	case SYS_prctl:
+	case SYS_rt_sigaction:
+	case SYS_rt_sigprocmask:
 	case SYS_rt_sigreturn:
+	case SYS_set_robust_list:
 	case SYS_umask:
+	case SYS_wait4:
 		return false;
 	default:
 		return true;
@@ -120,7 +142,7 @@ static void answer(int listener, bool kills, uint64_t *left)
 		 (call.data.nr == SYS_write &&
 		  (pid_t)call.pid != processes[0].pid);
 	if (!kills) {
-		counts = can_fail(call.data.nr);
+		counts = can_fail(&call);
 	}
 	if (counts && *left > 0 && --*left == 0) {
 		(void)fprintf(stderr, "fail_call: call %d of process %zu\n",

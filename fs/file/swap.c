@@ -10,27 +10,31 @@
 #include "store/format/transaction.h"
 #include "store/format/version.h"
 
-/* Gives all steps the path of `ino`, and sets r's command. */
-static int encode(struct request *r, uint64_t ino,
-		  struct transaction_step *steps, size_t n, uint8_t **data)
+/* Sets r's command to the edit at the inode's path, after the comparison. */
+static int encode(struct request *r, const struct inode *inode,
+		  struct transaction_step edit, uint8_t **data)
 {
 	char path[SWAP_PATH_BYTES];
+	struct transaction_step steps[] = {
+		{.op = TRANSACTION_IF_REVISION, .revision = inode->revision},
+		edit,
+	};
 	struct paths paths;
 	struct err err;
 	size_t size;
 	int rv;
 
 	paths_init(&paths, r->requests->store);
-	rv = paths_find(&paths, ino, path, sizeof(path));
+	rv = paths_find(&paths, inode->ino, path, sizeof(path));
 	paths_fini(&paths);
 	if (rv != 0) {
 		return rv;
 	}
-	for (size_t i = 0; i < n; i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(steps); i++) {
 		steps[i].path = path + 1;
 		steps[i].path_len = strlen(path + 1);
 	}
-	rv = transaction_encode(steps, n, data, &size, &err);
+	rv = transaction_encode(steps, ARRAY_SIZE(steps), data, &size, &err);
 	if (rv != 0) {
 		return rv;
 	}
@@ -47,30 +51,29 @@ static int encode(struct request *r, uint64_t ino,
 int swap_build(struct request *r, const struct inode *inode,
 	       const uint8_t *value, size_t len, uint8_t **data)
 {
-	struct transaction_step steps[] = {
-		{.op = TRANSACTION_IF_REVISION, .revision = inode->revision},
-		{.op = TRANSACTION_MAKE,
-		 .value = value,
-		 .value_len = len,
-		 .mode = inode->mode,
-		 .uid = inode->uid,
-		 .gid = inode->gid,
-		 .mtime_ns = clock_realtime_ns(),
-		 .guard.at.ino = inode->ino},
+	const struct transaction_step edit = {
+		.op = TRANSACTION_MAKE,
+		.value = value,
+		.value_len = len,
+		.mode = inode->mode,
+		.uid = inode->uid,
+		.gid = inode->gid,
+		.mtime_ns = clock_realtime_ns(),
+		.guard.at.ino = inode->ino,
 	};
 
-	return encode(r, inode->ino, steps, ARRAY_SIZE(steps), data);
+	return encode(r, inode, edit, data);
 }
 
 int swap_build_removal(struct request *r, const struct inode *inode,
 		       uint64_t parent, uint8_t **data)
 {
-	struct transaction_step steps[] = {
-		{.op = TRANSACTION_IF_REVISION, .revision = inode->revision},
-		{.op = TRANSACTION_REMOVE, .guard.at = {parent, inode->ino}},
+	const struct transaction_step edit = {
+		.op = TRANSACTION_REMOVE,
+		.guard.at = {.parent = parent, .ino = inode->ino},
 	};
 
-	return encode(r, inode->ino, steps, ARRAY_SIZE(steps), data);
+	return encode(r, inode, edit, data);
 }
 
 int swap_build_tail(struct request *r, struct inode inode, uint64_t offset,

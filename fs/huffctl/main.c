@@ -153,7 +153,7 @@ static _Noreturn void refuse_key(const struct subcommand *c,
 			  (args->mount != NULL ||
 			   search.exit_status == ERR_EXIT_FAILURE);
 	}
-	/* Scripts take get's status 1 for a missing key. */
+	/* Scripts take the status 1 of get for a missing key. */
 	output_die(c->run == get_run && is_down ? ERR_EXIT_UNAVAILABLE
 						: err->exit_status,
 		   "%s", err->text);

@@ -39,6 +39,7 @@ enum {
 struct target {
 	bool makes_parents;
 	int dir;
+	char path[PATH_MAX]; /* Cut into names. */
 	const char *name;
 	struct stat st; /* All zeros if the file does not exist. */
 	int fd;         /* For reading; -1 if it cannot be opened. */
@@ -92,12 +93,14 @@ static int enter(struct target *t, const char *name)
 	return 0;
 }
 
-/* Cuts `path` into names. The descriptors stay open until the child exits. */
-static int find_parent(const char *mount, char *path, struct target *t)
+/* The descriptors stay open until the child exits. */
+static int find_parent(const struct arguments *args, struct target *t)
 {
+	char *path = t->path;
 	int rv;
 
-	t->dir = open(mount, O_PATH | O_DIRECTORY);
+	(void)snprintf(t->path, sizeof(t->path), "%s", args->path);
+	t->dir = open(args->mount, O_PATH | O_DIRECTORY);
 	rv = result_of(t->dir);
 	while (rv == 0 && strchr(path, '/') != NULL) {
 		rv = enter(t, strsep(&path, "/"));
@@ -106,9 +109,9 @@ static int find_parent(const char *mount, char *path, struct target *t)
 	return rv;
 }
 
-static int find_target(const char *mount, char *path, struct target *t)
+static int find_target(const struct arguments *args, struct target *t)
 {
-	int rv = find_parent(mount, path, t);
+	int rv = find_parent(args, t);
 
 	if (rv == 0) {
 		rv = look_up(t, t->name);
@@ -403,11 +406,9 @@ int replacement_run(const void *ctx, struct err *err)
 	const struct replacement *r = ctx;
 	const int64_t if_rev = r->args->if_rev;
 	struct target t = {.makes_parents = if_rev <= 0, .fd = -1};
-	char path[PATH_MAX];
 	int rv;
 
-	(void)snprintf(path, sizeof(path), "%s", r->args->path);
-	rv = not_applied(find_target(r->args->mount, path, &t));
+	rv = not_applied(find_target(r->args, &t));
 	if (if_rev > 0 && rv == -ENOENT) {
 		rv = -ECANCELED;
 	}
@@ -436,11 +437,9 @@ int replacement_delete(const void *ctx, struct err *err)
 	};
 	const struct replacement *r = ctx;
 	struct target t = {.fd = -1};
-	char path[PATH_MAX];
 	int rv;
 
-	(void)snprintf(path, sizeof(path), "%s", r->args->path);
-	rv = not_applied(find_parent(r->args->mount, path, &t));
+	rv = not_applied(find_parent(r->args, &t));
 	if (rv == 0) {
 		rv = result_of(unlinkat(t.dir, t.name, 0));
 	}
@@ -495,11 +494,9 @@ int replacement_delete_if_rev(const void *ctx, struct err *err)
 	};
 	const struct replacement *r = ctx;
 	struct target t = {.fd = -1};
-	char path[PATH_MAX];
 	int rv;
 
-	(void)snprintf(path, sizeof(path), "%s", r->args->path);
-	rv = not_applied(find_target(r->args->mount, path, &t));
+	rv = not_applied(find_target(r->args, &t));
 	if (rv == -ENOENT || rv == -ENOTDIR || (rv == 0 && t.st.st_mode == 0)) {
 		/* A missing file has revision 0. */
 		return explain(r, reasons,

@@ -54,7 +54,7 @@ check "the transcripts of use/keys.md print what it shows" follows with_quorum
 # load NAME: runs the guide's script on standard input, for a directory of the user.
 load() {
 	# shellcheck disable=SC2086 # A list of words.
-	limit $AS_USER python3 "$WORK/home/load" "/mnt/kv/app/$1"
+	limit $AS_USER sh -c 'python3 ~/load "$0"' "/mnt/kv/app/$1"
 }
 
 # etcd_dump KEY...: prints a dump of these keys, in printf's %b, without values.
@@ -71,22 +71,22 @@ refuses_keys() {
 }
 
 # The output of etcdctl 3.4.
-ETCD_DUMP='{"header":{"cluster_id":15118495548433857066,"member_id":13668033151171901709,"revision":5,"raft_term":2},
+echo '{"header":{"cluster_id":15118495548433857066,"member_id":13668033151171901709,"revision":5,"raft_term":2},
 "kvs":[{"key":"Ly1kYXNo","create_revision":4,"mod_revision":4,"version":1,"value":"LTE="},
 {"key":"L2Jpbv8=","create_revision":5,"mod_revision":5,"version":1,"value":"AP8K"},
 {"key":"L2RiL2VtcHR5","create_revision":3,"mod_revision":3,"version":1},
-{"key":"L2RiL2hvc3Q=","create_revision":2,"mod_revision":2,"version":1,"value":"MTAuMC4wLjU="}],"count":4}'
+{"key":"L2RiL2hvc3Q=","create_revision":2,"mod_revision":2,"version":1,"value":"MTAuMC4wLjU="}],"count":4}' >"$WORK/etcd.json"
 ETCD_KEYS='app/etcd/-dash	-1;app/etcd/bin\0377	\0000\0377\0012;app/etcd/db/empty	;app/etcd/db/host	10.0.0.5'
 keys_of() {
 	ctl get -r "/mnt/kv/app/$1" | paste -sd ';'
 }
-check "the guide's script loads a dump of etcd" eval 'echo "$ETCD_DUMP" | load etcd'
+check "the guide's script loads a dump of etcd" load etcd <"$WORK/etcd.json"
 check "etcd's binary and empty values are intact" is "$ETCD_KEYS" keys_of etcd
 check "the guide's script loads a dump of get -r" eval 'ctl get -r --json /mnt/kv/app/etcd | load again'
 check "binary names and values outlast a dump and a load" \
 	is "$(printf %s "$ETCD_KEYS" | sed s,/etcd/,/again/,g)" keys_of again
 for key in / /dir/ /b//c /b/../c /b/./c '/b\0c' "/$(printf '%0256d' 0)"; do
-	check "the guide's script refuses the key $(printf %.10s "$key" | tr -d '\\')" refuses_keys "cannot be a path" "$key"
+	check "the guide's script refuses the key $(printf %.10s "$key" | tr -cd '/.a-z0')" refuses_keys "cannot be a path" "$key"
 done
 check "the guide's script refuses a key that is also a directory" refuses_keys collides /b /b-c /b/c
 check "the guide's script refuses two keys of one path" refuses_keys collides /b b

@@ -95,6 +95,13 @@ os.fchdir(deep)
 call_twice(b"../b", b"missing", os.O_WRONLY)
 os.chdir(mount)'
 
+# The removal takes two: the kernel's check of the file, and ours of the directory.
+check "create and conditional delete" costs 7 2 '
+write(name, os.O_TRUNC)
+fd = os.open(name, os.O_RDONLY)
+os.removexattr(fd, "user.huffleraft.if_rev." + os.getxattr(fd, "user.huffleraft.rev").decode())
+os.close(fd)'
+
 DEEP=a/b/c/d/e/f/g/h/i/j
 must "a deep key is written" ctl put "$WORK/m1/$DEEP/key" value
 for path in key a/b/c/key "$DEEP/key"; do

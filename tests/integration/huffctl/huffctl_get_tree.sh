@@ -156,7 +156,7 @@ check "without a history there is no frozen tree" \
 	poll fails_with "not supported" as_nobody ls "$FROZEN/now"
 check "without a history, get -r still starts again after a change" scenario busy
 
-# ---- No quorum, and an old cluster ----------------------------------------
+# ---- No quorum, and an old cluster --------------------------------------
 
 must "stale reads are allowed" limit "$HUFFCTL" config set without-quorum read-only --mount "$M2"
 must "node 2 stops" stop_node_of 2

@@ -220,6 +220,7 @@ def moves(rounds, here, there):
         mover = in_child(exchange_for_ever, f"{top}/own", f"{top}/closed")
         while revision_of(directory) == unmoved:
             pass
+        signal.sigtimedwait([], number / 3000)  # Any phase of the mover.
         with as_user():
             result = remove(own, revision)
         os.kill(mover, signal.SIGKILL)

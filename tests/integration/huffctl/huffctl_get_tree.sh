@@ -12,7 +12,7 @@ need_fuse
 [ "$(id -u)" = 0 ] || skip_all "needs root"
 ROUNDS=${1:-30}
 [ "$#" = 0 ] || shift
-CALL_LIMIT=$((CALL_LIMIT + ROUNDS)) # One call runs all rounds of the race.
+CALL_LIMIT=$((2 * CALL_LIMIT + ROUNDS)) # One call runs all rounds of a scenario.
 M1=$WORK/m1
 M2=$WORK/m2
 umask 022

@@ -181,7 +181,7 @@ def modes(top):
             with as_user(groups):
                 unlinks.append(result_of(os.unlink, f"{top}/unlinked"))
                 removals.append(remove(fd, revision_of(fd)))
-            assert os.path.exists(f"{top}/key") == (removals[-1] != "ok")
+            assert ("key" in os.listdir(top)) == (removals[-1] != "ok")
             os.close(fd)
         expected = next((result for result in unlinks if result != "ok"), "ok")
         assert removals == 2 * [expected], (uid, gid, oct(mode), owner, unlinks, removals)

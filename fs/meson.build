@@ -163,12 +163,13 @@ huffleraft = executable(
 )
 
 # mount(8) looks for helpers only in /sbin, under the type given by the user or
-# the one that the kernel shows.
+# the one that the kernel shows. An installation elsewhere stays in its prefix.
+is_system_wide = get_option('prefix') in ['/', '/usr', '/usr/local']
 foreach type : ['huffleraft', 'fuse.huffleraft']
   install_symlink(
     'mount.' + type,
     pointing_to: get_option('prefix') / get_option('bindir') / 'huffleraft',
-    install_dir: '/sbin',
+    install_dir: is_system_wide ? '/sbin' : get_option('sbindir'),
   )
 endforeach
 

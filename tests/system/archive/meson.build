@@ -43,3 +43,13 @@ foreach name, entry : archive_tests
     timeout: 3600,
   )
 endforeach
+
+# This test needs no archive.
+test(
+  'install_prefix',
+  files('prefix.sh'),
+  suite: 'archive',
+  protocol: 'tap',
+  env: integration_env,
+  timeout: 900,
+)

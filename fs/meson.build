@@ -173,6 +173,16 @@ foreach type : ['huffleraft', 'fuse.huffleraft']
   )
 endforeach
 
+# A deployment finds these scripts by name, wherever huffleraft is installed.
+reload_dir = get_option('prefix') / get_option('libexecdir') / 'huffleraft' / 'reload'
+foreach service : ['nftables', 'nginx', 'sshd']
+  install_data(
+    'reload' / service + '.sh',
+    rename: 'reload-' + service,
+    install_dir: reload_dir,
+  )
+endforeach
+
 install_data(
   'mirror/mirror.sh',
   rename: 'huffleraft-mirror',
@@ -298,6 +308,7 @@ huffctl = executable(
   'huffctl/undo/revert.c',
   'huffctl/undo/undo.c',
   'proc/mount_table.c',
+  c_args: '-DRELOAD_DIR="@0@"'.format(reload_dir),
   include_directories: root,
   link_with: [config_lib, disk_lib],
   dependencies: [store_dep, xxhash_dep, archive_dep, crypto_dep, report_dep, program_dep],

@@ -6,6 +6,7 @@
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/wait.h>
@@ -17,11 +18,24 @@
 
 enum { TAIL_MAX = 400, POLL_MS = 10 };
 
+/* The reload scripts come last in PATH, so that they hide no other command. */
+static void add_scripts_to_path(void)
+{
+	const char *path = getenv("PATH");
+	char *longer;
+
+	if (path != NULL && asprintf(&longer, "%s:%s", path, RELOAD_DIR) > 0) {
+		(void)setenv("PATH", longer, 1);
+		free(longer);
+	}
+}
+
 static _Noreturn void execute(const struct deployment *d, const char *command,
 			      const char *candidate, int output)
 {
 	(void)dup2(output, STDOUT_FILENO);
 	(void)dup2(output, STDERR_FILENO);
+	add_scripts_to_path();
 	if (candidate != NULL &&
 	    (unshare(CLONE_NEWNS) != 0 ||
 	     mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) != 0 ||

@@ -40,6 +40,8 @@ for file in usr/bin/huffctl sbin/mount.huffleraft sbin/mount.fuse.huffleraft \
 	lib/systemd/system/huffleraft.service lib/systemd/system/huffleraft@.service \
 	usr/bin/huffleraft-mirror lib/systemd/system/huffleraft-mirror@.service \
 	lib/systemd/system/huffleraft-deploy@.service \
+	usr/libexec/huffleraft/reload/reload-nginx usr/libexec/huffleraft/reload/reload-sshd \
+	usr/libexec/huffleraft/reload/reload-nftables \
 	usr/share/man/man1/huffleraft-mirror.1.gz \
 	usr/share/bash-completion/completions/huffctl \
 	usr/share/man/man1/huffctl.1.gz usr/share/man/man8/huffleraft.8.gz \

@@ -66,6 +66,11 @@ end_service() {
 	must "$1: the deployments end" on_all run "huffctl deploy remove $2; systemctl stop $1"
 }
 
+add_old_nginx() {
+	on "$1" huffctl deploy add --yes /mnt/kv/nginx /etc/nginx --service nginx --one-at-a-time --reload \
+		'newest="pgrep -nP $(cat /run/nginx.pid)"; old=$($newest); systemctl reload nginx; sleep 3; tail -n2 /var/log/nginx/error.log; [ $($newest) != $old ]'
+}
+
 scenario_nginx() {
 	must "nginx runs" on_all on systemctl start nginx
 	must "nginx is shared" follow_docs 1 "Share the configuration"
@@ -75,6 +80,28 @@ scenario_nginx() {
 	check "nginx: all machines can restart it" on_all on systemctl restart nginx
 	must "the edit is corrected" edit nginx/conf.d/new.conf 'server { listen 8081; return 200 new; }'
 	check "nginx: the correction reaches all machines" on_all serves 8081 new
+	must "the deployments end" all_deployed
+	check "nginx: a slow reload succeeds, and ignores the errors of others" run 1 'master=$(cat /run/nginx.pid)
+		kill -STOP "$master"
+		(sleep 1; echo "[emerg] 1#1: a check" >>/var/log/nginx/error.log; sleep 4; kill -CONT "$master") &
+		/usr/local/libexec/huffleraft/reload/reload-nginx'
+	must "nginx gets an address that no machine has" edit nginx/conf.d/new.conf 'server { listen 10.0.0.99:8082; }'
+	check "nginx: an address that no machine has is taken back" poll takes_back 1 "Cannot assign"
+	check "nginx: the reason quotes no earlier error" not grep "already in use" "$WORK/captured"
+	must "the edit is removed" on 1 rm /mnt/kv/nginx/conf.d/new.conf
+	must "the deployments end" all_deployed
+	check "nginx: the command of release 0.9.0 can be stored" on_all add_old_nginx
+	must "nginx is edited" edit nginx/conf.d/new.conf 'server { listen 8081; return 200 stored; }'
+	check "nginx: the stored command of release 0.9.0 reloads" on_all serves 8081 stored
+	must "the deployments end" all_deployed
+	must "a machine has only a reload command, and its nginx is down" run 1 'huffctl deploy add --yes \
+		/mnt/kv/nginx /etc/nginx --reload "systemctl reload nginx"; huffctl deploy status; systemctl stop nginx'
+	must "nginx is edited" edit nginx/conf.d/new.conf 'server { listen 8081; return 200 down; }'
+	check "nginx: without --service, no edit stays while it is down" \
+		poll fails_with "machine1 .*reload failed" on 1 huffctl deploy status
+	must "add is repeated with --service" follow_docs 1 "Deploy it on each machine"
+	must "nginx starts" on 1 systemctl start nginx
+	check "nginx: add with --service delivers that edit" serves 1 8081 down
 	end_service nginx /etc/nginx
 }
 
@@ -103,8 +130,17 @@ scenario_sshd() {
 	survives sshd ssh 1 ssh sshd/new.conf 'ListenAddress 10.0.0.99'
 	must "the edit is corrected" edit sshd/new.conf 'VersionAddendum corrected'
 	check "sshd: the correction reaches all machines" on_all greets corrected
+	must "another program has an IPv4 port" on_all on systemd-run --unit squatter nc -4lk 2222
+	must "sshd gets that port" edit sshd/new.conf 'Port 2222'
+	check "sshd: a port that is free only for IPv6 is taken back" poll takes_back 1 "IPv4 port 2222"
+	must "the port is given up" on_all on systemctl stop squatter
+	must "the edit is removed" on 1 rm /mnt/kv/sshd/new.conf
+	must "the deployments end" all_deployed
+	must "a socket unit starts sshd" on_all run 'systemctl stop ssh; systemctl start ssh.socket ssh'
+	must "sshd is edited" edit sshd/new.conf 'VersionAddendum socket'
+	check "sshd: an edit reaches all machines under ssh.socket" eval 'on_all greets socket && all_deployed'
 	check "sshd: the way out runs" follow_docs 3 "Stop sharing a service's files"
-	end_service ssh /etc/ssh/sshd_config.d
+	end_service "ssh.socket ssh" /etc/ssh/sshd_config.d
 }
 
 # haproxy_site TEXT [LINE]: prints Debian's configuration with a site.

@@ -1,0 +1,32 @@
+#!/bin/sh
+#
+# Reloads nginx for a deployment, and fails if nginx refuses the configuration.
+# systemctl reports success either way, but only an accepted one gets new workers.
+#
+# Usage: reload-nginx [ERROR_LOG]      Needs pgrep.
+
+set -eu
+
+log=${1:-/var/log/nginx/error.log}
+master=$(systemctl show --value --property MainPID nginx)
+old_workers=$(pgrep -P "$master") || [ $? = 1 ]
+old_size=$(stat -c %s "$log" 2>/dev/null) || old_size=0
+
+new_errors() {
+	tail -c "+$((old_size + 1))" "$log" 2>/dev/null | grep -F "[emerg] $master#"
+}
+
+systemctl reload nginx
+for _ in $(seq 150); do
+	if pgrep -P "$master" | grep -qvxF "$old_workers"; then
+		exit 0
+	fi
+	# nginx tries a port that is in use five times, and then logs another error.
+	if new_errors | grep -qv 'Address already in use'; then
+		new_errors | tail -n 2
+		exit 1
+	fi
+	sleep 0.2
+done
+echo "nginx has started no new worker within 30 s; see its error log"
+exit 1

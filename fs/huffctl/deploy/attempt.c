@@ -69,7 +69,7 @@ static void roll_back(struct deployment *d, struct err *err)
 		return;
 	}
 	if (step_run(reload_if_due, d, NULL, &second) != 0) {
-		remove_tree(WORK_EDIT);
+		edit_abandon();
 		err_append(err, "; the previous files are back, but fail too");
 		return;
 	}
@@ -94,22 +94,35 @@ static int reload_or_roll_back(struct deployment *d, struct err *err)
 	if (rollback_is_possible()) {
 		roll_back(d, err);
 	} else {
-		remove_tree(WORK_EDIT);
+		edit_abandon();
 	}
 	return rv;
 }
 
+/* An idle deployment does not wait for the others of its service. */
+static int lock_service_if_due(const struct deployment *d)
+{
+	return work_has(WORK_NEXT) || work_has(WORK_RELOAD)
+		       ? place_lock_service(d)
+		       : -1;
+}
+
 int attempt_resume(struct deployment *d, struct err *err)
 {
-	const int rv = attempt_switch(d, switch_finish, err);
+	const int service = lock_service_if_due(d);
+	int rv = attempt_switch(d, switch_finish, err);
 
-	return rv == 0 ? reload_or_roll_back(d, err) : rv;
+	if (rv == 0) {
+		rv = reload_or_roll_back(d, err);
+	}
+	(void)close(service);
+	return rv;
 }
 
 /* ---- Staging and checking ----------------------------------------------- */
 
-/* Applies rule 11 to the staged source. */
-static int check_edit_record(const struct deployment *d, struct err *err)
+/* Applies rules 11 and 18 to the staged source. Sets d->is_retry. */
+static int apply_edit_record(struct deployment *d, struct err *err)
 {
 	const struct edit edit = edit_load();
 	const bool is_same = edit.contents == d->contents;
@@ -118,7 +131,9 @@ static int check_edit_record(const struct deployment *d, struct err *err)
 		return 0;
 	}
 	if (is_same && edit_is_blamed(&edit)) {
-		return fail_as_blamed(&edit, err);
+		d->is_retry = edit.retries < d->retries_due && d->has_changes &&
+			      reload_can_test_edit(d);
+		return d->is_retry ? 0 : fail_as_blamed(&edit, err);
 	}
 	if (!is_same || !d->has_changes) {
 		remove_tree(WORK_EDIT);
@@ -137,6 +152,7 @@ int attempt_stage(struct deployment *d, struct err *err)
 	rv = attempt_switch(d, switch_finish, err);
 	d->outcome = (struct outcome){0};
 	d->has_changes = false;
+	d->is_retry = false;
 	d->is_held_back = false;
 	if (rv == 0) {
 		rv = attempt_resolve(d, err);
@@ -151,7 +167,7 @@ int attempt_stage(struct deployment *d, struct err *err)
 		d->holds_revision = false;
 	}
 	remove_tree(WORK_NEW);
-	return rv == 0 ? check_edit_record(d, err) : rv;
+	return rv == 0 ? apply_edit_record(d, err) : rv;
 }
 
 int attempt_check(struct deployment *d, struct err *err)
@@ -188,8 +204,12 @@ static int confirm_turn(struct deployment *d, struct err *err)
 
 static int commit(struct deployment *d, struct err *err)
 {
-	int rv = step_run(edit_begin, d, NULL, err);
+	/* The service may have stopped during the check or a wait. */
+	int rv = d->is_retry ? apply_edit_record(d, err) : 0;
 
+	if (rv == 0) {
+		rv = step_run(edit_begin, d, NULL, err);
+	}
 	if (rv == 0 && d->takes_turns) {
 		rv = step_run(reports_publish_edit, d, d->source.mount, err);
 	}
@@ -203,24 +223,29 @@ int attempt_conclude(struct deployment *d, int rv, struct err *err)
 {
 	struct err reload;
 	int turn = -1;
+	int service;
 
 	/* A reset drops the edit record, even if rule 16 then stops it. */
 	if (rv == 0 && d->is_reset) {
 		remove_tree(WORK_EDIT);
 	}
-	if (rv == 0 && d->has_changes && d->takes_turns) {
+	if (rv == 0 && d->has_changes && (d->takes_turns || d->is_retry)) {
 		turn = turn_take(d, err);
 		rv = turn < 0 ? turn : confirm_turn(d, err);
 	}
 	if (rv == 0 && d->has_changes) {
+		service = place_lock_service(d);
 		rv = commit(d, err);
+	} else {
+		service = lock_service_if_due(d);
 	}
 	if (rv == 0) {
 		rv = reload_or_roll_back(d, err);
 	} else if (!d->is_reset && reload_or_roll_back(d, &reload) != 0) {
 		err_append(err, "; %s", reload.text);
 	}
-	edit_drop_if_finished();
+	(void)close(service);
+	edit_abandon_if_finished();
 	/* Skip a node that has not answered; the next report publishes too. */
 	if (d->takes_turns && d->outcome.seen != 0) {
 		(void)step_run(reports_publish_edit, d, d->source.mount, NULL);

@@ -102,6 +102,7 @@ int deploy_run(const struct arguments *args)
 	if (!args->once) {
 		follow_source(d);
 	}
+	d->retries_due = RETRIES_MAX;
 	return print_outcome(d, attempt_run(d, &err), &err);
 }
 
@@ -131,7 +132,7 @@ static void resolve_source(struct deployment *d)
 /* Refuses an unknown unit, which would otherwise be treated as stopped. */
 static void check_service(const struct deployment *d)
 {
-	const char *state = reload_property(d, "LoadState");
+	const char *state = reload_property(d->service, "LoadState");
 
 	if (d->service[0] != '\0' && state[0] == '\0') {
 		output_die(

@@ -43,8 +43,8 @@
  * 10. Before a switch commits, all that it will displace is linked into `kept`.
  *     If the reload fails, a second switch puts that back, under rules 6 to 9.
  * 11. The edit is to blame only if its reload has failed in time, outside a
- *     boot or shutdown, and that of the previous files has succeeded. A blamed
- *     edit is not tried again until the source has other contents, or a reset.
+ *     boot or shutdown, and that of the previous files has succeeded. The blame
+ *     lasts until the source has other contents, a reset, or a retry's success.
  *
  * REPORTS (reports.c, status.c)
  *
@@ -52,7 +52,8 @@
  *     ends with its node's session or its process. A registration without a
  *     report thus reveals a deployment that has stopped.
  * 13. A report names the listing that it is about. It counts as ok only if that
- *     is the source's current listing, and its member is online.
+ *     is the source's current listing, its member is online, and its unit has
+ *     not failed.
  * 14. Registrations and reports count only in a directory that is private to
  *     root. No command and no path to write to is taken from them.
  *
@@ -65,6 +66,15 @@
  * 16. No machine tries an edit that another member has published. Two that have
  *     both published it, after a lost lock, both yield.
  *
+ * FALSE BLAME (attempt.c, follow.c)
+ *
+ * 17. A machine switches, reloads and rolls back under a lock for the service,
+ *     so that its deployments do not disturb each other. It takes that lock
+ *     after the source's, so no wait for another machine holds up the service.
+ * 18. A blamed edit gets two retries, each counted before its switch. A retry
+ *     needs a running service, and always takes the source's lock. Rule 16 does
+ *     not apply to it, because the edit reaches no further machine.
+ *
  * Functions that return no error end with step_fail(). No rule uses the time of
  * day.
  */
@@ -76,7 +86,7 @@
 #include "fs/huffctl/deploy/step.h"
 #include "fs/huffctl/deploy/work.h"
 
-enum { NOTES_MAX = 8192 };
+enum { NOTES_MAX = 8192, RETRIES_MAX = 2 };
 
 /* What an attempt has found. */
 struct outcome {
@@ -99,13 +109,15 @@ struct deployment {
 	uint64_t timeout_ms; /* For each command. */
 	bool takes_turns;    /* --one-at-a-time */
 	bool is_reset;
-	bool holds_revision; /* Staging protects `seen` from pruning. */
+	unsigned retries_due; /* A blamed edit with fewer gets one now. */
+	bool holds_revision;  /* Staging protects `seen` from pruning. */
 	int lock_fd;
 
 	bool has_changes;         /* The staged listing needs a switch. */
 	uint64_t staged_revision; /* list_revision() of the staged listing. */
 	uint64_t contents;        /* list_contents() of the source. */
 	bool source_changed; /* The source's contents differ from the base's. */
+	bool is_retry;       /* The staged edit is blamed; see rule 18. */
 	bool is_held_back;   /* Rule 16 has stopped the attempt. */
 	bool may_blame; /* Rule 11 allows blaming the edit for `failure`. */
 	struct err failure;
@@ -127,6 +139,9 @@ void place_enter(struct deployment *d);
 
 void place_lock(const struct deployment *d, enum place_lock which);
 void place_unlock(const struct deployment *d); /* Releases LOCK_ATTEMPT. */
+
+/* Waits for the lock of rule 17. Returns a descriptor to close, or -1. */
+int place_lock_service(const struct deployment *d);
 
 /* Lists the directory, which may be missing. Refuses a deployment inside it. */
 struct list place_scan(const struct deployment *d);
@@ -177,8 +192,11 @@ void rollback_finish(const struct deployment *d);
 
 /* ---- reload.c ---- */
 
-/* Returns a property of d->service, or "". The next call overwrites it. */
-const char *reload_property(const struct deployment *d, const char *name);
+/* Returns a property of the unit, or "". The next call overwrites it. */
+const char *reload_property(const char *unit, const char *name);
+
+/* Returns whether there is a reload, and its unit, if any, is active. */
+bool reload_can_test_edit(const struct deployment *d);
 
 /* Returns false for a unit that has failed, or that is about to start. */
 bool reload_service_is_stopped(const struct deployment *d);
@@ -192,6 +210,9 @@ void switch_finish(void *deployment); /* Also completes a rollback. */
 void reload_if_due(void *deployment);
 void rollback_commit(void *deployment);
 void notes_collect(void *deployment); /* Sets `deployed` and `notes`. */
+
+/* Returns whether the notes, of any release, name a failed unit. */
+bool notes_have_failure(const char *notes);
 
 /* Prints what a switch to the staged listing would do to the directory. */
 void notes_preview(const struct deployment *d);

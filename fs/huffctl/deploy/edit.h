@@ -1,10 +1,11 @@
 /*
- * The record of the edit that this machine has tried last; see rules 11 and 15.
- * It is written before the switch, and later only overwritten or removed, which
- * needs no free space. Like a listing, it has the machine's byte order.
+ * The record of the edit that this machine has tried last; see rules 11, 15 and
+ * 18. It is written before the switch, and later only overwritten or removed,
+ * which needs no free space. Like a listing, it has the machine's byte order.
  *
- * The record is removed when the reload succeeds, or fails without a working
- * rollback; when the staged source differs or changes nothing; and by a reset.
+ * The record is removed when the reload succeeds, when the staged source
+ * differs, and by a reset. Unless the edit is blamed, it is also removed when
+ * the reload fails without a working rollback, or the source changes nothing.
  */
 #pragma once
 
@@ -22,22 +23,26 @@ struct edit {
 	uint64_t contents;
 	uint64_t revision;
 	uint32_t state;
-	uint16_t source_changed; /* If 0, the record is not published. */
-	uint16_t was_stopped; /* The service was stopped before the switch. */
-	char reason[488];     /* The error of the failed reload. */
+	uint16_t source_changed;   /* If 0, the record is not published. */
+	uint16_t may_stay_stopped; /* No reload starts a stopped service. */
+	char reason[487];          /* The error of the failed reload. */
+	uint8_t retries; /* Release 0.9.0 has the end of `reason` here. */
 };
 
 /* A missing or damaged record has the state EDIT_NONE. */
 struct edit edit_load(void);
 
-/* Returns false while the reload of the previous files is due. */
+/* Returns false until the previous files have first been reloaded. */
 bool edit_is_blamed(const struct edit *edit);
 
-/* A step that records the staged edit, and the state of the service. */
+/* A step that records the staged edit and the service's state, or a retry. */
 void edit_begin(void *deployment);
 
 /* Records d->failure. */
 void edit_fail(const struct deployment *d);
 
-/* Removes an EDIT_TRIED record, unless its switch or reload is still due. */
-void edit_drop_if_finished(void);
+/* Ends a trial that has proved nothing. Only an earlier blame stays. */
+void edit_abandon(void);
+
+/* Abandons an EDIT_TRIED record, unless its switch or reload is still due. */
+void edit_abandon_if_finished(void);

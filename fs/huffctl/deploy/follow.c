@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "fs/huffctl/client/stream.h"
+#include "fs/huffctl/deploy/edit.h"
 #include "fs/huffctl/deploy/reports.h"
 #include "fs/huffctl/output.h"
 #include "store/base/thread.h"
@@ -23,6 +24,10 @@ enum {
 	WITHDRAW_S = 3,
 };
 
+/* The wait before each retry of a blamed edit. A new process begins it anew. */
+static const uint64_t blame_waits_ms[RETRIES_MAX] = {60 * 1000UL,
+						     3600 * 1000UL};
+
 struct following {
 	struct deployment *d;
 	struct stream stream;
@@ -30,6 +35,8 @@ struct following {
 	uint64_t attempt_ms;
 	uint64_t burst_end_ms; /* UINT64_MAX outside a burst of changes. */
 	uint64_t report_ms;    /* UINT64_MAX if the report is in place. */
+	struct edit blamed;    /* As of the last attempt. */
+	uint64_t retry_ms;     /* UINT64_MAX if no retry is left. */
 	bool has_outcome;
 	bool report_fails;
 };
@@ -102,15 +109,34 @@ static bool is_same_problem(const char *a, const char *b)
 	}
 }
 
+/* Reads the record, because deploy add and run --once may have changed it. */
+static void schedule_retry(struct following *f)
+{
+	const struct edit edit = edit_load();
+
+	if (!edit_is_blamed(&edit) || edit.retries >= RETRIES_MAX) {
+		f->retry_ms = UINT64_MAX;
+	} else if (f->retry_ms == UINT64_MAX ||
+		   edit.contents != f->blamed.contents ||
+		   edit.retries != f->blamed.retries) {
+		f->retry_ms = clock_ms() + blame_waits_ms[edit.retries];
+	}
+	f->blamed = edit;
+}
+
 static void attempt(struct following *f)
 {
 	struct outcome *now = &f->d->outcome;
 	const struct outcome last = *now;
 	struct err err;
-	const int rv = attempt_run(f->d, &err);
-	const bool is_transient =
-		rv != 0 && err.exit_status == ERR_EXIT_UNAVAILABLE;
+	bool is_transient;
+	int rv;
 
+	f->d->retries_due =
+		clock_ms() >= f->retry_ms ? f->blamed.retries + 1U : 0;
+	rv = attempt_run(f->d, &err);
+	is_transient = rv != 0 && err.exit_status == ERR_EXIT_UNAVAILABLE;
+	schedule_retry(f);
 	if (now->digest == last.digest &&
 	    is_same_problem(now->problem, last.problem)) {
 		now->seen = last.seen;
@@ -203,7 +229,8 @@ static void watch(struct following *f)
 
 void follow_source(struct deployment *d)
 {
-	struct following f = {.d = d, .burst_end_ms = UINT64_MAX};
+	struct following f = {
+		.d = d, .burst_end_ms = UINT64_MAX, .retry_ms = UINT64_MAX};
 	struct err err;
 
 	place_lock(d, LOCK_RUN);

@@ -7,6 +7,9 @@
 #include "fs/huffctl/output.h"
 #include "store/base/text.h"
 
+/* Members of other releases write and read this text too. */
+#define FAILURE_NOTE "failed service: "
+
 enum { LISTED_MAX = 10 }; /* Notes of each kind in one report. */
 
 /* Reads a file only if its size or mtime differs, to keep idle runs cheap. */
@@ -56,19 +59,48 @@ static void note_links(const struct deployment *d, const struct list *local,
 	}
 }
 
-static void note_service(const struct deployment *d, char notes[NOTES_MAX])
+static void note_unit(const char *unit, char notes[NOTES_MAX])
 {
-	const char *state = reload_property(d, "ActiveState");
+	const char *state = strdupa(reload_property(unit, "ActiveState"));
+	const size_t len = strlen(notes);
+	/* A unit that systemd restarts for ever is never "failed". */
+	const bool awaits_restart =
+		strcmp(state, "activating") == 0 &&
+		strcmp(reload_property(unit, "Result"), "success") != 0;
 
 	if (strcmp(state, "inactive") == 0) {
-		(void)snprintf(notes, NOTES_MAX,
+		(void)snprintf(notes + len, NOTES_MAX - len,
 			       "stopped service: %s only gets its files\n",
-			       d->service);
-	} else if (strcmp(state, "failed") == 0) {
-		(void)snprintf(notes, NOTES_MAX,
-			       "failed service: see journalctl -u %s\n",
-			       d->service);
+			       unit);
+	} else if (strcmp(state, "failed") == 0 || awaits_restart) {
+		(void)snprintf(notes + len, NOTES_MAX - len,
+			       FAILURE_NOTE "see journalctl -u %s\n", unit);
 	}
+}
+
+/* Units such as openvpn run no program, and stay active if their parts fail. */
+static void note_service(const struct deployment *d, char notes[NOTES_MAX])
+{
+	char *parts = strdupa(reload_property(d->service, "ConsistsOf"));
+	const char *start = reload_property(d->service, "ExecStart");
+
+	if (parts[0] != '\0' &&
+	    (start[0] == '\0' || strstr(start, "/bin/true ;") != NULL)) {
+		(void)snprintf(
+			notes, NOTES_MAX,
+			"untested service: %s only groups %s; repeat add with the real unit as --service\n",
+			d->service, parts);
+		while (parts != NULL) {
+			note_unit(strsep(&parts, " "), notes);
+		}
+	}
+	note_unit(d->service, notes);
+}
+
+bool notes_have_failure(const char *notes)
+{
+	return strstr(notes, FAILURE_NOTE) == notes ||
+	       strstr(notes, "\n" FAILURE_NOTE) != NULL;
 }
 
 void notes_collect(void *deployment)

@@ -9,6 +9,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include <xxhash.h>
+
 #include "fs/huffctl/deploy/deployment.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/setup/deploy_unit.h"
@@ -16,6 +18,9 @@
 #include "store/base/check.h"
 
 #define REFUSE(...) step_fail(ERR_EXIT_USAGE, __VA_ARGS__)
+
+/* Each service has one byte of this empty file as its lock. */
+#define SERVICE_LOCKS "/run/huffleraft-deploy.lock"
 
 enum { LOCK_POLL_MS = 20, LOCK_NOTE_MS = 2000, LOCK_WAIT_MS = 10 * 60 * 1000 };
 
@@ -143,29 +148,34 @@ void place_enter(struct deployment *d)
 }
 
 /* Uses fcntl(2) locks, which a step that hangs in the mount cannot inherit. */
+static void lock_byte(int fd, off_t byte, int wait_ms, const char *subject)
+{
+	struct flock lock = {.l_type = F_WRLCK, .l_start = byte, .l_len = 1};
+
+	for (int ms = 0; fcntl(fd, F_SETLK, &lock) != 0; ms += LOCK_POLL_MS) {
+		if (ms == wait_ms) {
+			step_fail(
+				ERR_EXIT_IN_USE,
+				"another huffctl is deploying %s; stop it first",
+				subject);
+		}
+		if (ms == LOCK_NOTE_MS) {
+			output_note("Waiting for another huffctl deploy of %s.",
+				    subject);
+		}
+		(void)poll(NULL, 0, LOCK_POLL_MS);
+	}
+}
+
 void place_lock(const struct deployment *d, enum place_lock which)
 {
-	struct flock lock = {.l_type = F_WRLCK, .l_start = which, .l_len = 1};
 	struct stat held;
 	struct stat named;
 	char path[PATH_MAX];
 
 	format_work_path(d->directory, "/" WORK_LOCK, path);
-
-	for (int ms = 0; fcntl(d->lock_fd, F_SETLK, &lock) != 0;
-	     ms += LOCK_POLL_MS) {
-		if (which == LOCK_RUN || ms == LOCK_WAIT_MS) {
-			step_fail(
-				ERR_EXIT_IN_USE,
-				"another huffctl is deploying %s; stop it first",
-				d->directory);
-		}
-		if (ms == LOCK_NOTE_MS) {
-			output_note("Waiting for another huffctl deploy of %s.",
-				    d->directory);
-		}
-		(void)poll(NULL, 0, LOCK_POLL_MS);
-	}
+	lock_byte(d->lock_fd, which, which == LOCK_RUN ? 0 : LOCK_WAIT_MS,
+		  d->directory);
 	/* A file system that is mounted late can hide the work directory. */
 	if (fstat(d->lock_fd, &held) != 0 || stat(path, &named) != 0 ||
 	    named.st_dev != held.st_dev || named.st_ino != held.st_ino) {
@@ -181,6 +191,28 @@ void place_unlock(const struct deployment *d)
 		.l_type = F_UNLCK, .l_start = LOCK_ATTEMPT, .l_len = 1};
 
 	(void)fcntl(d->lock_fd, F_SETLK, &lock);
+}
+
+/*
+ * A service is known by its unit's real name, or else by its reload command.
+ * Without a writable /run there is no lock, and only rule 18 helps.
+ */
+int place_lock_service(const struct deployment *d)
+{
+	const char *name = d->service[0] != '\0'
+				   ? reload_property(d->service, "Id")
+				   : d->reload;
+	int fd;
+
+	if (name[0] == '\0') {
+		return -1;
+	}
+	fd = open(SERVICE_LOCKS, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+	if (fd >= 0) {
+		lock_byte(fd, (off_t)(XXH3_64bits(name, strlen(name)) >> 2),
+			  LOCK_WAIT_MS, "the same service");
+	}
+	return fd;
 }
 
 struct list place_scan(const struct deployment *d)

@@ -11,26 +11,31 @@
 
 enum { OBSERVE_MS = 1000, POLL_MS = 100 };
 
-const char *reload_property(const struct deployment *d, const char *name)
+const char *reload_property(const char *unit, const char *name)
 {
 	static struct err shown;
 
-	return d->service[0] == '\0'
-		       ? ""
-		       : service_show(&(struct service){.unit = d->service},
-				      name, &shown);
+	return unit[0] == '\0' ? ""
+			       : service_show(&(struct service){.unit = unit},
+					      name, &shown);
 }
 
 static bool has_state(const struct deployment *d, const char *state)
 {
-	return strcmp(reload_property(d, "ActiveState"), state) == 0;
+	return strcmp(reload_property(d->service, "ActiveState"), state) == 0;
 }
 
 bool reload_service_is_stopped(const struct deployment *d)
 {
 	return has_state(d, "deactivating") ||
 	       (has_state(d, "inactive") &&
-		reload_property(d, "Job")[0] == '\0');
+		reload_property(d->service, "Job")[0] == '\0');
+}
+
+bool reload_can_test_edit(const struct deployment *d)
+{
+	return d->service[0] != '\0' ? has_state(d, "active")
+				     : d->reload[0] != '\0';
 }
 
 /* During a boot or shutdown, a service may fail for lack of a dependency. */
@@ -69,7 +74,7 @@ static int check_unit_stays_active(const struct deployment *d, struct err *err)
 
 	(void)poll(NULL, 0, OBSERVE_MS);
 	(void)snprintf(invocation, sizeof(invocation), "%s",
-		       reload_property(d, "InvocationID"));
+		       reload_property(d->service, "InvocationID"));
 	(void)poll(NULL, 0, OBSERVE_MS);
 	while (has_state(d, "reloading")) {
 		if (clock_ms() >= deadline_ms) {
@@ -79,7 +84,8 @@ static int check_unit_stays_active(const struct deployment *d, struct err *err)
 		(void)poll(NULL, 0, POLL_MS);
 	}
 	if (!has_state(d, "active") ||
-	    strcmp(invocation, reload_property(d, "InvocationID")) != 0) {
+	    strcmp(invocation, reload_property(d->service, "InvocationID")) !=
+		    0) {
 		return FAIL_WITH(
 			-EIO, err, ERR_EXIT_FAILURE,
 			"%s did not keep running; see journalctl -u %s",
@@ -95,13 +101,13 @@ static int reload_unit(const struct deployment *d, struct err *err)
 	const char *verb = has_command ? "start" : "reload-or-restart";
 	int rv;
 
-	if ((edit.state == EDIT_NONE || edit.was_stopped) &&
+	if ((edit.state == EDIT_NONE || edit.may_stay_stopped) &&
 	    reload_service_is_stopped(d)) {
 		return 0;
 	}
 	/* Only a restart ends the job of a reload that has timed out. */
 	if (edit.state == EDIT_SUSPECT &&
-	    reload_property(d, "Job")[0] != '\0') {
+	    reload_property(d->service, "Job")[0] != '\0') {
 		verb = "restart";
 	}
 	(void)systemctl(d, "reset-failed", err);

@@ -232,7 +232,7 @@ void reports_check_edits(void *deployment)
 		int is_blamed;
 
 		d->is_held_back =
-			d->source_changed && member != NULL &&
+			d->source_changed && !d->is_retry && member != NULL &&
 			strcmp(it->path + 1, strchr(own, '/')) != 0 &&
 			json_unpack(load(files.fd, it->path), EDIT_FORMAT,
 				    "source", &source, "contents", &contents,

@@ -43,7 +43,7 @@ void reports_withdraw(void *deployment);   /* Removes the report. */
 void reports_unregister(void *deployment); /* Removes all three files. */
 void reports_create_lock(void *deployment);
 
-/* A step that fails if another deployment has published d->contents. */
+/* A step that fails if rule 16 holds d->contents back. */
 void reports_check_edits(void *deployment);
 
 /* Returns the lock's path below the mount, in a static buffer. */

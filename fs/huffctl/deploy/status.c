@@ -79,6 +79,9 @@ static const char *determine_state(struct survey *s,
 	if (row->outcome.problem[0] != '\0') {
 		return row->outcome.problem;
 	}
+	if (notes_have_failure(row->outcome.notes)) {
+		return "service failed";
+	}
 	return check_up_to_date(s, row) ? "ok" : "behind";
 }
 

@@ -166,7 +166,8 @@ cut_off() {
 queue() {
 	RELOAD="mkdir $WORK/inside && sleep 5 && rmdir $WORK/inside || touch $WORK/overlap"
 	for i in 1 2 3; do
-		follow "$i" "$DIR.$i" --one-at-a-time
+		# With one command, they would wait for each other as deployments of one service.
+		follow "$i" "$DIR.$i" --one-at-a-time --reload "$RELOAD # $i"
 	done
 	must "all machines are registered" poll is 3 eval 'state 1ms | grep -c "$DIR"'
 	must "the deployments are ok" state
@@ -179,13 +180,51 @@ queue() {
 	done
 }
 
+# attempt_at SECONDS: moves the deployer's clock that far ahead, and waits for an attempt.
+attempt_at() {
+	ln -sfn "$1" "$WORK/jump"
+	shared 'touch a'
+	must "the deployer makes an attempt" exits_with 1 "taken back" state
+}
+
+follow_with_jumps() {
+	LD_PRELOAD=$TOOLS/clockjump.so MONOTONIC_JUMP=$WORK/jump follow 1 "$DIR"
+}
+
+retry_times() {
+	must "the first attempt succeeds" once
+	shared 'echo fatal >a'
+	follow_with_jumps
+	must "the edit is taken back" poll exits_with 1 "taken back" state
+	attempt_at 30
+	check "a blamed edit is not retried within a minute" is 3 reloads
+	attempt_at 61
+	check "a blamed edit is retried after a minute" poll is 5 reloads
+	must "the deployer is killed" ends_on d1 KILL 137
+	must "its report is gone" poll exits_with 1 "no report" state 1ms
+	follow_with_jumps
+	must "the next deployer reports" poll exits_with 1 "taken back" state
+	attempt_at 3500
+	check "the second retry waits for an hour, also in a new process" is 5 reloads
+	attempt_at 3700
+	check "a blamed edit is retried after an hour" poll is 7 reloads
+	attempt_at 100000
+	check "run --once finds the retries used up" exits_with 1 "taken back" once
+	check "a blamed edit gets no third retry" is 7 reloads
+	must "the deployer stops" ends_on d1 TERM 143
+}
+
 endless_turn() {
 	must "a machine deploys in turns" in_turn 1
 	shared 'echo 2 >a'
 	background holder sh -c 'exec 3<"$1" && flock 3 && echo held && exec sleep 600' sh \
 		"$(limit find "$WORK/m2/.huffctl-deploy" -name '*.lock' -newer "$SRC")"
 	must "another machine keeps the turn" prints holder held
-	check "the wait for a turn ends" exits_with 75 "still waiting for its turn" in_turn 1 --timeout 1s
+	background waiter "$HUFFCTL" deploy run --once "$SRC" "$DIR.1" --reload "$RELOAD" --one-at-a-time --timeout 1s
+	must "a deployment waits for its turn" poll eval 'limit "$HUFFCTL" locks --mount "$WORK/m1" | grep -i wait'
+	check "a deployment that waits for its turn leaves the service to others" \
+		within 15000 deploy run --once "$SRC/sub" "$DIR" --reload "$RELOAD"
+	check "the wait for a turn ends" eval 'exits waiter 75 && grep "still waiting for its turn" "$WORK/waiter.out"'
 	check "nothing is deployed without a turn" holds "$DIR.1/a" 1
 	must "that machine ends its turn" ends_on holder TERM 143
 	check "the next attempt gets its turn" in_turn 1
@@ -363,8 +402,8 @@ learner() {
 }
 
 must "three nodes start" start_cluster 3
-[ $# != 0 ] || set -- kills take_back_kills full_disk full_take_back cut_off queue endless_turn renaming_service \
-	hanging_check reads slow_removal busy_neighbour outages clocks idle learner
+[ $# != 0 ] || set -- kills take_back_kills full_disk full_take_back cut_off queue retry_times endless_turn \
+	renaming_service hanging_check reads slow_removal busy_neighbour outages clocks idle learner
 for each; do
 	scenario "$each"
 done

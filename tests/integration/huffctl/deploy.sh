@@ -117,7 +117,10 @@ taking_back() {
 	check "a local edit that has returned is still listed" exits_with 1 "edited locally: $DIR/a" once
 	shared 'touch a .a.swp'
 	check "a blamed edit keeps its reason" fails_with "taken back [0-9]+: fatal" once
-	check "a blamed edit is not tried again, even with new times" is 2 reloads
+	check "each run --once has retried the blamed edit" is 6 reloads
+	shared 'touch a'
+	check "an edit stays blamed after two retries" exits_with 1 "taken back" once --reload true
+	check "a blamed edit gets no third retry, even with new times" is "$before" listing "$DIR"
 	check "a repeated add tries a blamed edit again" exits_with 0 "has revision" add --reload true
 	shared 'echo 2 >a'
 	check "an edit is not blamed if the previous files fail too" exits_with 1 "back, but fail too" once
@@ -128,6 +131,63 @@ taking_back() {
 		once --timeout 500ms --reload 'grep 2 a || sleep 600'
 	check "an edit whose reload was late is tried again" once --reload true
 	check "a successful reload leaves no previous file" not grep -rx 2 "$WORK/local/.$NAME.deploy"
+}
+
+# blame TEXT: lets machine 1 take a good edit back.
+blame() {
+	shared "echo $1 >a"
+	must "machine 1 blames an edit" exits_with 1 "taken back" in_turn 1 --reload "! grep $1 a"
+}
+
+retries() {
+	must "both machines deploy" eval 'in_turn 1 && in_turn 2'
+	blame 2
+	check "an attempt without a reload lifts no blame" exits_with 1 "taken back" in_turn 1 --reload ''
+	check "a retry is checked" exits_with 1 rejected in_turn 1 --check false
+	check "a retry can fail with the previous files too" exits_with 1 "fail too" in_turn 1 --reload false
+	check "the blame outlasts previous files that fail" exits_with 1 "n1 has taken this" in_turn 2
+	check "the second retry deploys a good edit" eval 'in_turn 1 && holds "$DIR.1/a" 2'
+	check "a successful retry frees the other machines" in_turn 2
+	blame 3
+	check "a late retry is taken back" exits_with 1 "taken back" \
+		in_turn 1 --timeout 500ms --reload 'grep 2 a || sleep 600'
+	start_reloading run --once
+	must "the second retry is killed" ends_on first KILL 137
+	check "the blame outlasts a killed retry" exits_with 1 "n1 has taken this" in_turn 2
+	must "the killed retry is finished" exits_with 1 "taken back" in_turn 1 --reload '! grep 3 a'
+	check "a late retry and a killed one both count" exits_with 1 "taken back" in_turn 1
+	blame 4
+	background first "$HUFFCTL" deploy run --once "$SRC" "$DIR.1" --reload "$(stall first)"
+	must "machine 1 retries" poll test -e "$WORK/first.began"
+	check "a retry takes the turn even without --one-at-a-time" not turn_is_free
+	touch "$WORK/first.ends"
+	must "the retry succeeds" exits first 0
+	for i in 1 2; do
+		must "deployment $i is removed" deploy remove "$DIR.$i" --mount "$WORK/m$i"
+	done
+}
+
+# stall NAME: prints a command that creates $WORK/NAME.began, and waits for $WORK/NAME.ends.
+stall() {
+	echo "touch $WORK/$1.began; until [ -e $WORK/$1.ends ]; do sleep 0.02; done"
+}
+
+turn_is_free() {
+	in_shell sh 'for lock in "$1"/.huffctl-deploy/*.lock; do flock -n "$lock" true || exit; done' "$WORK/m2"
+}
+
+one_service() {
+	RELOAD=$(stall one)
+	background first "$HUFFCTL" deploy run --once "$SRC" "$DIR" --reload "$RELOAD"
+	must "a deployment is reloading" poll test -e "$WORK/one.began"
+	background second "$HUFFCTL" deploy run --once "$SRC/sub" "$DIR.2" --reload "$RELOAD" --one-at-a-time
+	check "a deployment waits for another of its service" prints second "Waiting for .* the same service"
+	check "a deployment that waits for its service has not switched" test ! -e "$DIR.2/c"
+	check "a deployment takes its turn before its service" not turn_is_free
+	check "a deployment of another service does not wait" deploy run --once "$SRC" "$DIR.3" --reload true
+	check "an ordinary user cannot hold up a service" not as_nobody cat /run/huffleraft-deploy.lock
+	touch "$WORK/one.ends"
+	check "both deployments of one service succeed" eval 'exits first 0 && exits second 0'
 }
 
 turns() {
@@ -144,8 +204,7 @@ turns() {
 	check "a machine that fails with any files holds up nobody" in_turn 2
 	shared 'echo 4 >a'
 	start_reloading run --once
-	check "a machine holds the lock while it reloads" \
-		not in_shell sh 'flock -n "$1"/.huffctl-deploy/*.lock true' "$WORK/m2"
+	check "a machine holds the lock while it reloads" not turn_is_free
 	must "that machine's deployer is killed" ends_on first KILL 137
 	check "the next machine leaves an unfinished edit alone" exits_with 1 "n1 has not finished" in_turn 2
 	must "the first machine finishes" in_turn 1
@@ -364,8 +423,8 @@ leaving() {
 }
 
 must "two nodes start" start_cluster 2
-[ $# != 0 ] || set -- adding checking local_edits taking_back turns repeated_adds links guards commands large \
-	safety refusals reports no_history leaving
+[ $# != 0 ] || set -- adding checking local_edits taking_back turns retries one_service repeated_adds links \
+	guards commands large safety refusals reports no_history leaving
 for each; do
 	scenario "$each"
 done

@@ -44,6 +44,20 @@ add_service() {
 	on "$machine" huffctl deploy add --yes /mnt/kv/web /etc/web --one-at-a-time --service "$@"
 }
 
+# install_group I: installs units like those of OpenVPN. The real one has a part too.
+install_group() {
+	on "$1" sh -ec 'cd /etc/systemd/system
+		printf "%s\n" [Service] Type=oneshot RemainAfterExit=yes ExecStart=/bin/true ExecReload=/bin/true >vpn.service
+		printf "%s\n" [Unit] PartOf=vpn.service [Service] Restart=always RestartSec=1h \
+			"ExecStart=sh -c \"trap \\\"exit 143\\\" TERM; sleep 1d & wait\"" >vpn@.service
+		printf "%s\n" [Unit] PartOf=vpn@office.service [Service] "ExecStart=sleep 1d" >route.service
+		systemctl start vpn vpn@office route'
+}
+
+retry() {
+	on 1 huffctl deploy run --once /mnt/kv/web /etc/web --service web "$@"
+}
+
 cannot_reload() {
 	on "$1" sh -c 'rm -r /run/systemd/system/web.service.d && systemctl daemon-reload'
 }
@@ -106,6 +120,7 @@ check "an edit whose reload hangs reaches one machine" grep "has not finished" "
 must "that edit is corrected" edit good
 must "the services restart again" eval 'cannot_reload 1 && cannot_reload 2'
 must "one service fails with any files" exits_with 1 "fail too" add_service 2 web --reload false
+must "its unit has repeated the reload" poll exits_with 1 "reload failed" on 2 huffctl deploy status
 must "that service is stopped" on 2 systemctl stop web
 must "an edit follows" exits_with 0 "stopped service" edit other
 check "a service that is stopped after a failed reload stays stopped" not on 2 systemctl is-active web
@@ -116,7 +131,10 @@ check "a stopped service only gets its files" is "stopped inactive" \
 	on 2 sh -c 'echo $(cat /etc/web/config) $(systemctl is-active web)'
 must "that service fails" not on 2 sh -c 'echo refuse >/etc/web/config; systemctl start web'
 must "systemd gives up" poll on 2 systemctl is-failed web
-check "status names a failed service" exits_with 0 "two: failed service" on 2 huffctl deploy status
+check "status names a failed service" exits_with 1 "two: failed service" on 2 huffctl deploy status
+check "doctor reports a failed service" exits_with 1 "on two: service failed" on 2 huffctl doctor
+check "another member sees a failed service without an edit" \
+	eval '(WAIT_LIMIT=120; poll fails_with "two .* service failed" on 1 huffctl deploy status)'
 must "the next edit is deployed" edit later
 check "an edit starts a failed service" runs 2 later
 check "--reload takes the place of the restart" on 1 sh -ec \
@@ -124,6 +142,44 @@ check "--reload takes the place of the restart" on 1 sh -ec \
 	echo reloaded >/mnt/kv/web/config; huffctl deploy status; grep reloaded /run/reloaded; grep later /run/web'
 must "machine 1 restarts its service again" add_service 1 web
 must "machine 2 deploys no service" on 2 huffctl deploy remove /etc/web
+
+must "an edit is blamed" exits_with 1 "taken back" edit refuse
+must "the service and its deployment stop" on 1 systemctl stop web huffleraft-deploy@etc-web
+for _ in 1 2; do
+	check "a stopped service lifts no blame" exits_with 1 "taken back" retry
+done
+check "a retry starts no stopped service" not on 1 systemctl is-active web
+must "the service starts" on 1 systemctl start web
+check "a service that stops during the check lifts no blame" exits_with 1 "taken back" retry --check 'systemctl stop web'
+must "the service starts" on 1 systemctl start web
+check "a retry in which the previous files fail too is an error" exits_with 1 "fail too" retry --reload false
+must "the service is stopped" on 1 systemctl stop web
+must "an attempt follows" exits_with 1 "taken back" retry
+check "a service that is stopped after a failed retry stays stopped" not on 1 systemctl is-active web
+must "the service starts" on 1 systemctl start web
+check "the retries have waited for the service to run" retry --reload true
+must "the deployment starts with a good edit" on 1 sh -ec \
+	'echo good >/mnt/kv/web/config; systemctl start huffleraft-deploy@etc-web; huffctl deploy status'
+check "two names of one unit share its lock" exits_with 0 "the same service" on 1 sh -ec '
+	huffctl deploy run --once /mnt/kv/app /etc/first --service web --reload "touch /run/began; sleep 4" &
+	until [ -e /run/began ]; do sleep 0.1; done
+	huffctl deploy run --once /mnt/kv/app /etc/second --service web.service; wait $!'
+
+must "a machine has a unit that groups another" install_group 2
+check "add names the real unit of a group" exits_with 0 "vpn only groups vpn@office.service" add_service 2 vpn
+check "status names the real unit of a group" exits_with 0 "vpn only groups vpn@office.service" edit grouped
+check "the deployment of a group delivers its files" holds "$WORK/root2/etc/web/config" grouped
+must "the real unit dies" on 2 systemctl kill --signal KILL vpn@office
+check "a group is not ok while its real unit waits for a restart" \
+	poll exits_with 1 "failed service: see journalctl -u vpn@office" on 2 huffctl deploy status
+check "add accepts the real unit" add_service 2 vpn@office
+must "status succeeds with the real unit" exits_with 0 /etc/web on 2 huffctl deploy status
+check "a unit with a program and a part is no group" not grep "only groups" "$WORK/captured"
+must "the real unit is stopped" on 2 systemctl stop vpn@office
+check "a unit that exits with 143 counts as failed" exits_with 1 "service failed" on 2 huffctl deploy status
+must "its failure is cleared" on 2 systemctl reset-failed vpn@office
+check "after reset-failed, an edit leaves that unit stopped" exits_with 0 "stopped service: vpn@office" edit good
+must "machine 2 deploys no group" on 2 huffctl deploy remove /etc/web
 
 must "a reload starts a program" on 1 huffctl deploy add --yes /mnt/kv/app /etc/app \
 	--reload 'sleep 600 & echo $! >/run/started'
@@ -146,7 +202,7 @@ check "that edit is blamed after the boot" eval \
 	'on 1 touch /mnt/kv/web/config && poll exits_with 1 "taken back" on 1 huffctl deploy status'
 must "machine 1 boots once more" eval 'on 1 systemctl disable slow && end_machine 1 KILL && boot_machine 1'
 check "a blamed edit stays blamed after a boot" poll exits_with 1 "taken back" on 1 huffctl deploy status
-check "a blamed edit is not tried after a boot" is 1 on 1 grep -c . /run/starts
+check "a blamed edit is not tried at once after a boot" is 1 on 1 grep -c . /run/starts
 must "the edit is corrected" edit good
 check "a deployment catches up after a boot" poll holds "$WORK/root1/etc/app/config" a=2
 check "a node stops cleanly below a deployment" on 1 sh -ec \

@@ -1,7 +1,7 @@
 # Each test follows the guide of its name in docs/recipes, with this build's programs.
 recipes = ['nginx', 'certificate', 'dnsmasq', 'services', 'git', 'cron', 'volume']
 # These combine several guides.
-recipes += ['accidents', 'links', 'dependent']
+recipes += ['accidents', 'good_edits', 'links', 'dependent']
 foreach name : recipes
   test(
     'recipe_' + name,

@@ -1,6 +1,7 @@
 #!/bin/sh
 #
-# Follows docs/recipes/cron.md with a real cron, for three of its minutes.
+# Follows docs/recipes/cron.md with a real cron, and the alert on deployments of
+# docs/operate/operations.md.
 
 . "$(dirname "$0")/../../integration/lib/lib.sh"
 . "$(dirname "$0")/recipe_lib.sh"
@@ -11,6 +12,11 @@ WAIT_LIMIT=$((WAIT_LIMIT + 120))
 collect_mail() {
 	printf '#!/bin/sh\nsed "1,/^$/d" >>/root/mail\n' | write_file "$1" /usr/sbin/sendmail &&
 		on "$1" sh -c 'chmod +x /usr/sbin/sendmail && : >/root/mail'
+}
+
+# Makes the alert run each minute.
+install_alert() {
+	follow_docs 3 "Alert on deployments" && on 3 sed -i 's,^\*/15,*,' /etc/cron.d/huffleraft-deploy
 }
 
 has_run_twice() {
@@ -24,6 +30,9 @@ not_running() {
 must "three machines form a cluster" form_cluster
 must "each machine collects cron's mail" on_all collect_mail
 
+must "a machine has a deployment" run 2 'mkdir /mnt/kv/app; echo good >/mnt/kv/app/config
+	huffctl deploy add --yes /mnt/kv/app /etc/app --check "! grep typo config"; huffctl deploy status'
+check "another machine installs the alert on deployments" install_alert
 check "each machine installs the job" on_all follow_docs "Install the job"
 check "cron runs the job in two minutes" poll has_run_twice
 check "the log has a line for each run" follow_transcript "Install the job" 2
@@ -33,9 +42,15 @@ check "no minute has two runs" is "" on 1 sh -c 'cut -d " " -f 1 /mnt/kv/report.
 check "the only mail is the notice of the first run" \
 	is "huffctl: /mnt/kv/locks/report records no clean exit; starting in 8 s" cat "$WORK"/root[123]/root/mail
 
+must "the deployment gets a typo" run 1 'echo typo >/mnt/kv/app/config'
+check "a rejected edit is mailed" poll grep "machine2 .*rejected.*typo" "$WORK/root3/root/mail"
+
 must "reads are allowed without a quorum" on 1 huffctl config set without-quorum read-only
 must "two nodes stop" lose_quorum
 check "a lost quorum is mailed" poll grep "the node is down or has no quorum" "$WORK/root1/root/mail"
 check "a stopped node is mailed" poll grep "not inside" "$WORK/root2/root/mail"
+
+check "each machine stops sharing the job" on_all follow_docs "Stop sharing the job"
+check "no crontab names the job after the way out" on_all run '! grep -r /mnt/kv /etc/cron*'
 
 finish

@@ -41,4 +41,12 @@ must "a deployed file is removed" on 3 rm /mnt/kv/site/index.html
 check "the hook deploys again when it is run by hand" in_home 3 \
 	'cd /mnt/kv/site.git; hooks/post-receive; grep welcome ../site/index.html'
 
+check "a machine stops importing" follow_docs 2 "Stop importing"
+check "the way out keeps all commits" is 3 on 2 git -C /srv/site.git rev-list --count main
+check "both repositories take a push after the way out" in_home 2 'cd site; echo later >index.html
+	git commit -qam "Change the page"; git push -q; git push -q /srv/site.git main'
+check "the way out keeps the files, and imports no later push" is welcome on 3 cat /mnt/kv/site/index.html
+must "the shared repository is deleted" on 2 rm -r /mnt/kv/site.git
+check "the copy does not need the shared repository" on 2 git -C /srv/site.git fsck
+
 finish

@@ -48,4 +48,10 @@ must "all machines lose power" on_all end_machine KILL
 must "one machine boots" boot_machine 1
 check "a machine that boots alone after a power cut serves the volume" serves 1 8081 restarted
 
+check "a machine stops sharing the volume" follow_docs 1 "Stop sharing the volume"
+must "that machine uninstalls huffleraft" on 1 /archive/install.sh --uninstall
+check "the container serves its copy without huffleraft" serves 1 8081 restarted
+must "that machine reboots" eval 'shut_down 1 && boot_machine 1'
+check "the container starts at a boot without huffleraft" serves 1 8081 restarted
+
 finish

@@ -21,6 +21,10 @@ start_cluster() {
 	create_hosts 1 2 3 && play && note_token token && run 1 'echo kept >/mnt/kv/file'
 }
 
+only_root() {
+	run "$1" 'rm /usr/bin/sudo; mkdir -p /root/.ssh; cp /var/lib/admin/.ssh/authorized_keys /root/.ssh'
+}
+
 has_no_node() {
 	on "$1" test ! -e /etc/huffleraft/huffleraft.conf
 }
@@ -65,6 +69,9 @@ form() {
 		-e '{"huffleraft_options": "--mount \"/srv/shared files\"\n", "huffleraft_witnesses": "one, fourteen"}'
 	check "the new host has the files" is shared on 4 cat "/srv/shared files/file"
 	check "the cluster has four voters" has_voters 4 1 2 3 4
+	must "the hosts lose sudo, and admit root" \
+		eval 'only_root 1 && only_root 2 && only_root 3 && only_root 4'
+	check "with -u root, the role needs no sudo" changes_nothing -u root
 	note_token token
 }
 

@@ -18,7 +18,9 @@ huffleraft_option_words: >-
      else huffleraft_given_options | map('quote') | join(' ') }}
 huffleraft_witness_hosts: >-
   {{ [huffleraft_witnesses or []] | flatten | join(' ') | regex_findall('[^][\s,"\x27]+') }}
-huffleraft_entries: "{{ [huffleraft_deployments | from_yaml or []] | flatten }}"
+huffleraft_entries: >-
+  {{ [(huffleraft_deployments | from_yaml if huffleraft_deployments is string else huffleraft_deployments) or []]
+     | flatten }}
 
 # The deployment in "item", as words for the shell. A folded value ends with a newline.
 huffleraft_entry:

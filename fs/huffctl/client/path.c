@@ -265,6 +265,10 @@ int path_resolve(const char *mount, const char *text, struct path *out,
 	(void)snprintf(out->relative, sizeof(out->relative), "%s",
 		       w.len > w.mount_len ? w.path + w.mount_len + 1 : ".");
 	w.path[w.mount_len] = '\0';
+	if (root.len > 0) { /* walk_to_mount() has checked it. */
+		memcpy(out->mount, w.path, w.mount_len + 1);
+		return 0;
+	}
 	return mount_find(w.path, out->mount, err);
 }
 

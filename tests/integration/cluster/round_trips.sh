@@ -107,8 +107,10 @@ must "a deep key is written" ctl put "$WORK/m1/$DEEP/key" value
 for path in key a/b/c/key "$DEEP/key"; do
 	check "huffctl get $path" costs 4 0 "get(0, '$path')"
 done
-check "huffctl get with --mount" costs 5 0 "get(0, '$DEEP/key', '--mount', mount)"
+check "huffctl get with --mount" costs 4 0 "get(0, '$DEEP/key', '--mount', mount)"
 check "huffctl get of a missing key" costs 5 0 "get(1, '$DEEP/missing')"
+check "huffctl get of a missing key with --mount" \
+	costs 5 0 "get(1, '$DEEP/missing', '--mount', mount)"
 
 if mount -t tmpfs tmpfs "$WORK/m2/sub"; then
 	track_mount "$WORK/m2/sub"

@@ -69,6 +69,9 @@ static int64_t history_room(const struct planner *p)
 
 		return (int64_t)(size_of(undo) - MIN(size_of(undo), displaced));
 	}
+	if (p->plan.cluster_version < CLUSTER_VERSION_HISTORY) {
+		return -1;
+	}
 	/* Those fields are missing in 0.5.0, and just after a start. */
 	rv = control_revision(p->args->mount);
 	(void)snprintf(tree, sizeof(tree), ".rev/%" PRId64, rv);

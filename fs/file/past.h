@@ -60,8 +60,7 @@ uint64_t past_root(struct past_slots *slots, uint64_t revision, uint64_t name);
 /* Does the same for a tree that an ordinary user may read. */
 uint64_t past_user_root(struct past_slots *slots, uint64_t revision, uid_t uid);
 
-/* Returns false unless the inode is of that user's tree, or of a reused slot.
- */
+/* Returns whether the inode is of that user's tree, or of a reused slot. */
 bool past_admits_user(struct past_slots *slots, uint64_t ino, uid_t uid);
 
 /* Returns the revision of the kernel's inode, or 0 if its slot is reused. */

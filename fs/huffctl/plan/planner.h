@@ -254,6 +254,5 @@ int checks_run(struct planner *p);
 
 enum { SQLITE_PAGE_MIN = 512 }; /* Any database's size is a multiple of this. */
 
-/* Returns whether this SQLite journal or WAL may hold a part of its database.
- */
+/* Returns whether an SQLite journal or WAL may hold part of its database. */
 bool checks_is_live_journal(const char *journal);

@@ -45,8 +45,7 @@ static struct contents *find(struct planner *p, uint64_t size, uint64_t hash,
 	return contents;
 }
 
-/* Never returns ANY_HASH. The file may be unreadable; pair() compares the
- * bytes. */
+/* Never returns ANY_HASH. It may read only a part; pair() compares all. */
 static uint64_t hash_of(const char *path, int fd, struct spool_range range)
 {
 	static char buf[COMMAND_DATA_MAX];

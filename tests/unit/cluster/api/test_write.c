@@ -1,5 +1,4 @@
-/* Tests the library's sets and removals: round trips, events, errors, owners.
- */
+/* Tests the library's writes: their round trips, events, errors and owners. */
 #include <sys/param.h>
 #include <sys/stat.h>
 

@@ -21,6 +21,10 @@ for _ in $(seq 150); do
 	if pgrep -P "$master" | grep -qvxF "$old_workers"; then
 		exit 0
 	fi
+	if ! kill -0 "$master" 2>/dev/null; then
+		echo "nginx has stopped or restarted during the reload"
+		exit 1
+	fi
 	# nginx tries a port that is in use five times, and then logs another error.
 	if new_errors | grep -qv 'Address already in use'; then
 		new_errors | tail -n 2

@@ -11,7 +11,7 @@ foreach name : recipes
     protocol: 'tap',
     env: {
       'BUILD': meson.project_build_root(),
-      'TEST_TIMEOUT': '900',
+      'TEST_TIMEOUT': '1500',
       'TOOLS': integration_env['TOOLS'],
     },
     timeout: 2700,

@@ -13,6 +13,7 @@
 . "$(dirname "$0")/recipe_lib.sh"
 
 OUTAGE_MAX_MS=15000
+RELOAD_NGINX=/usr/local/libexec/huffleraft/reload/reload-nginx
 CAPABILITY=CAP_NET_ADMIN # For the firewall in each machine's own network namespace.
 
 # cell SERVICE COLUMN: prints the code in that cell of the table.
@@ -66,6 +67,13 @@ end_service() {
 	must "$1: the deployments end" on_all run "huffctl deploy remove $2; systemctl stop $1"
 }
 
+# reload_slowly SCRIPT: pauses nginx's master on machine 1, and reloads. Runs the script once SIGHUP is pending.
+reload_slowly() {
+	run 1 "master=\$(cat /run/nginx.pid); kill -STOP \$master
+		(until grep -q 'ShdPnd:.*1$' /proc/\$master/status; do sleep 0.1; done; sleep 1; $1) &
+		$RELOAD_NGINX"
+}
+
 add_old_nginx() {
 	on "$1" huffctl deploy add --yes /mnt/kv/nginx /etc/nginx --service nginx --one-at-a-time --reload \
 		'newest="pgrep -nP $(cat /run/nginx.pid)"; old=$($newest); systemctl reload nginx; sleep 3; tail -n2 /var/log/nginx/error.log; [ $($newest) != $old ]'
@@ -81,15 +89,16 @@ scenario_nginx() {
 	must "the edit is corrected" edit nginx/conf.d/new.conf 'server { listen 8081; return 200 new; }'
 	check "nginx: the correction reaches all machines" on_all serves 8081 new
 	must "the deployments end" all_deployed
-	check "nginx: a slow reload succeeds, and ignores the errors of others" run 1 'master=$(cat /run/nginx.pid)
-		kill -STOP "$master"
-		(sleep 1; echo "[emerg] 1#1: a check" >>/var/log/nginx/error.log; sleep 4; kill -CONT "$master") &
-		/usr/local/libexec/huffleraft/reload/reload-nginx'
-	must "nginx gets an address that no machine has" edit nginx/conf.d/new.conf 'server { listen 10.0.0.99:8082; }'
-	check "nginx: an address that no machine has is taken back" poll takes_back 1 "Cannot assign"
-	check "nginx: the reason quotes no earlier error" not grep "already in use" "$WORK/captured"
-	must "the edit is removed" on 1 rm /mnt/kv/nginx/conf.d/new.conf
-	must "the deployments end" all_deployed
+	check "nginx: a slow reload succeeds, and ignores the errors of others" reload_slowly \
+		'echo "[emerg] 1#1: a check" >>/var/log/nginx/error.log; sleep 4; kill -CONT "$master"'
+	check "nginx: the script fails if nginx dies meanwhile" \
+		exits_with 1 "stopped or restarted" reload_slowly 'kill -KILL "$master"'
+	must "nginx runs again" on 1 systemctl restart nginx
+	must "nginx gets an address that the machine lacks" \
+		run 1 'echo "server { listen 10.0.0.99:8082; }" >/etc/nginx/conf.d/local.conf'
+	check "nginx: the script quotes why nginx refuses" exits_with 1 "Cannot assign" on 1 "$RELOAD_NGINX"
+	check "nginx: the script quotes no earlier error" is 1 grep -c emerg "$WORK/captured"
+	must "that address is removed" on 1 rm /etc/nginx/conf.d/local.conf
 	check "nginx: the command of release 0.9.0 can be stored" on_all add_old_nginx
 	must "nginx is edited" edit nginx/conf.d/new.conf 'server { listen 8081; return 200 stored; }'
 	check "nginx: the stored command of release 0.9.0 reloads" on_all serves 8081 stored

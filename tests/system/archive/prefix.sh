@@ -19,8 +19,8 @@ for prefix in /usr /usr/local; do
 	must "the build is configured for $prefix" eval 'installed "$prefix" >"$WORK/paths"'
 	check "an installation in $prefix has both mount helpers in /sbin" is 2 grep -c '^/sbin/mount\.' "$WORK/paths"
 done
-must "the build is configured for a home" eval 'installed "$WORK/home" >"$WORK/paths"'
-check "an installation in a home has both mount helpers" is 2 grep -c "^$WORK/home/sbin/mount\." "$WORK/paths"
-check "an installation in a home writes nothing outside it" not grep -v "^$WORK/home/" "$WORK/paths"
+must "the build is configured for a home" eval 'installed "$WORK/user" >"$WORK/paths"'
+check "an installation in a home has both mount helpers" is 2 grep -c "^$WORK/user/sbin/mount\." "$WORK/paths"
+check "an installation in a home writes nothing outside it" not grep -v "^$WORK/user/" "$WORK/paths"
 
 finish

@@ -33,7 +33,7 @@ faults           27 crashes, partitions and bad disks
 chaos            18 linearizability under random faults
 admin            18 backups, reloads and huffctl
 history          27 the history, revert and undo
-import            8 import and revert under faults
+import           16 import and revert under faults
 upgrades         10 upgrades from every release
 asan              9 ASan and UBSan
 tsan             15 TSan

@@ -28,7 +28,7 @@ int cursor_select(struct cursor *cursor, const char *mount, uint64_t tree)
 	char root[PATH_MAX + sizeof("/.rev/18446744073709551615")];
 	int rv;
 
-	if (cursor->tree == tree) {
+	if (cursor->tree == tree && tree != 0) {
 		return 0;
 	}
 	if (cursor->tree != 0) {

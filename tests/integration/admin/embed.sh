@@ -141,7 +141,7 @@ cxx_program_runs() {
 		}
 	END
 	# shellcheck disable=SC2046 # A list of words.
-	compile -fno-exceptions -o "$WORK/global" "$WORK/program.cc" $(config --cflags --libs) &&
+	compile -o "$WORK/global" "$WORK/program.cc" $(config --cflags --libs) -lstdc++ &&
 		limit "$WORK/global" "$WORK/global-data" "127.0.0.1:$FIRST"
 }
 

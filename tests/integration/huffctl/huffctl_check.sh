@@ -119,7 +119,8 @@ check "two of four are no majority" exits_with 4 "No majority" compare
 check "n2 is not blamed without a majority" shows n2 disputed
 launch_node 4
 check "n2 lists itself as differing" poll exits_with 0 member-differs ctl_on 2 member list
-check "n4 returns, so that n2 reaches three healthy members" poll reaches 3 2
+check "n4 returns, so that n2 lists no member as unreachable" \
+	poll is 4 eval 'ctl_on 2 member list | grep -c " member-differs$"'
 
 check "n2 finds its own difference" exits_with 4 "Replace" compare 2
 check "the remedy can be followed" follow_remedy 2

@@ -303,6 +303,7 @@ huffctl = executable(
   'huffctl/setup/summary.c',
   'huffctl/setup/timer.c',
   'huffctl/undo/choice.c',
+  'huffctl/undo/commit.c',
   'huffctl/undo/marks.c',
   'huffctl/undo/restore.c',
   'huffctl/undo/revert.c',

@@ -129,6 +129,7 @@ quick_tests = {
   'huffctl/import': [],
   'huffctl/import_safety': [],
   'huffctl/new_node_defaults': [],
+  'huffctl/undo_commits': [],
   'posix/compare': ['50', '3600', '1', '397'], # Sequences, seconds, seed, step.
   'posix/copiers': [],
   'posix/crud': [],
@@ -363,12 +364,13 @@ long_tests = {
     'revert_disk': ['faults/revert_disk', [], 900],
     'small_member': ['faults/small_member', [], 600],
     'undo_as_used': ['huffctl/undo_as_used', [], 900],
+    'undo_commits_all': ['huffctl/undo_commits', ['all'], 900],
     'undo_model_random': ['faults/undo_model', [], 1800],
   },
   'import': {
     'failed_calls_import': ['faults/failed_calls', ['kill,error', 'import', 'archive', 'relative'], 1200],
     'failed_calls_revert': ['faults/failed_calls', ['kill,error', 'revert', 'revert_wal', 'list'], 1200],
-    'failed_calls_undo': ['faults/failed_calls', ['kill,error', 'undo', 'undo_link', 'undo_wal'], 1200],
+    'failed_calls_undo': ['faults/failed_calls', ['kill,error', 'undo', 'undo_link', 'undo_wal', 'undo_commit'], 1200],
     'import_faults': ['faults/import_faults', [], 600],
     'import_kills_random': ['faults/import_kills', ['20'], 1800],
   },

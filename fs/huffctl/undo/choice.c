@@ -7,12 +7,14 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fnmatch.h>
+#include <inttypes.h>
 #include <search.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include <utlist.h>
 
+#include "fs/huffctl/output.h"
 #include "fs/huffctl/undo/undo_i.h"
 #include "store/base/check.h"
 #include "store/format/command.h"
@@ -471,8 +473,7 @@ static int judge(struct undo *u, struct mark *m)
 	if (m->has_long_paths) {
 		leave(m, " (it has paths above 4095 bytes)");
 	} else if (m->may_be_commit) {
-		leave(m,
-		      " (an earlier version of its database cannot be read)");
+		leave(m, " (its transaction may be half written)");
 	} else if (m->place != AT_PATH && check_expiry(p, m)) {
 		plan_note_file(&p->plan.left_out, m->path);
 	} else if (is_swap_of_save(u, m)) {
@@ -685,6 +686,11 @@ static void list_left(struct planner *p, const struct mark *m)
 	plan_leave(p, m->path, m->reason);
 	if (m->place == OUTSIDE_PATH) {
 		p->plan.leaves_outside = true;
+	} else if (m->may_be_commit) {
+		plan_remark(p,
+			    "    # to roll it back, copy the journal and its "
+			    "database from %s/.rev/%" PRIu64,
+			    output_word(p->args->mount), m->before);
 	} else if (m->now == NULL && m->wanted != NULL && !wants_dir(m) &&
 		   !m->is_journal && stay_of(m) != STAY_IN_WAY) {
 		/* A revert of a missing file destroys nothing. */

@@ -1,22 +1,19 @@
 /* Notes at each path who has changed it, and when; see undo_i.h. */
 #include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <string.h>
 #include <sys/param.h>
-#include <unistd.h>
 
 #include <utlist.h>
 
 #include "fs/huffctl/client/control.h"
 #include "fs/huffctl/history/author.h"
+#include "fs/huffctl/plan/probe.h"
+#include "fs/huffctl/undo/commit.h"
 #include "fs/huffctl/undo/undo_i.h"
 #include "store/base/check.h"
 #include "store/format/command.h"
-
-/* A byte of an SQLite database's header, and its value in WAL mode. */
-enum { SQLITE_WRITE_VERSION = 18, SQLITE_VERSION_WAL = 2 };
 
 /* What the user is told about the range. */
 struct survey {
@@ -174,53 +171,34 @@ static bool select_change(struct undo *u, const struct change *c)
 	return true;
 }
 
-/* Returns the file's size, 0 if it is missing, or -1 if it cannot be read. */
-static off_t read_first_page(struct undo *u, uint64_t tree, const char *path,
-			     char out[SQLITE_PAGE_MIN])
+static bool may_be_database(struct undo *u, uint64_t tree, const char *path)
 {
-	const char *name = source_enter(&u->planner->source, tree, path);
-	const int fd = open(name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
 	struct stat st;
 
-	if (fd < 0) { /* The name is empty if the tree is not kept. */
-		return errno == ENOENT && name[0] != '\0' ? 0 : -1;
+	if (lstat(source_enter(&u->planner->source, tree, path), &st) != 0) {
+		probe_note_error(path, errno);
+		return true;
 	}
-	if (fstat(fd, &st) != 0 || read(fd, out, SQLITE_PAGE_MIN) < 0) {
-		st.st_size = -1;
-	}
-	(void)close(fd);
-	return st.st_size;
+	return st.st_size % SQLITE_PAGE_MIN == 0;
 }
 
-/*
- * Returns true if the journal's transaction has committed before the database
- * was removed. Only a commit changes the first page, and it does so between the
- * last write to the journal and the journal's removal. If the database was
- * written later, the transaction may have gone on without its journal.
- */
-static bool judge_journal(struct undo *u, struct mark *m,
-			  const struct mark *database)
+/* Judges the transaction of a journal that was removed before its database. */
+static enum commit_state judge_journal(struct undo *u, const struct mark *m,
+				       const struct mark *database)
 {
-	const bool was_written_later = database->of_path.during > m->last;
-	const uint64_t begin =
-		was_written_later ? m->before
-				  : MAX(m->last_write, u->planner->source.tree);
-	char old[SQLITE_PAGE_MIN] = "";
-	char new[SQLITE_PAGE_MIN] = "";
-	off_t size;
+	const enum commit_state state =
+		commit_judge(u->planner, m, database, m->before);
 
-	if (was_written_later && m->of_path.during > m->last) {
-		return true; /* A later transaction has its own journal. */
+	if (state == COMMIT_COMPLETE || database->of_path.during < m->last) {
+		return state;
 	}
-	size = read_first_page(u, database->before, database->path, new);
-	if (new[SQLITE_WRITE_VERSION] == SQLITE_VERSION_WAL) {
-		return true; /* The journal served only to turn the WAL on. */
+	/* A later transaction has its own journal, or this one has gone on. */
+	if (m->of_path.during > m->last ||
+	    commit_judge(u->planner, m, database, database->before) ==
+		    COMMIT_COMPLETE) {
+		return COMMIT_COMPLETE;
 	}
-	if (size < 0 || read_first_page(u, begin, database->path, old) < 0) {
-		m->may_be_commit = true;
-		return false;
-	}
-	return memcmp(old, new, sizeof(old)) != 0;
+	return COMMIT_UNPROVEN;
 }
 
 /*
@@ -232,23 +210,28 @@ static void pair_journal(struct undo *u, struct mark *m)
 	const size_t len = path_database_len(m->path);
 	struct mark *database = intern(u, m->path, len);
 	const uint64_t written = database->of_path.during;
-	char page[SQLITE_PAGE_MIN] = "";
-	bool is_commit = false;
+	const bool went_first =
+		!database->was_removed || m->last < database->last;
+	enum commit_state state = COMMIT_NOT_BEGUN;
 
-	if (written != 0 &&
-	    (!database->was_removed || m->last < database->last)) {
-		const off_t size =
-			read_first_page(u, m->before, database->path, page);
-
-		if (size > 0 && size % SQLITE_PAGE_MIN != 0) {
-			m->is_journal = false; /* It is no database. */
-			return;
-		}
-		is_commit = database->was_removed &&
-			    strcmp(m->path + len, "-wal") != 0 &&
-			    judge_journal(u, m, database);
+	if (written != 0 && went_first &&
+	    !may_be_database(u, m->before, database->path)) {
+		m->is_journal = false;
+		return;
 	}
-	if (is_commit || (written != 0 && !database->was_removed)) {
+	if (database->was_removed && went_first &&
+	    strcmp(m->path + len, "-wal") != 0) {
+		state = judge_journal(u, m, database);
+	}
+	/* The versions behind the journal of an old crash may be gone. */
+	m->may_be_commit = state == COMMIT_UNPROVEN ||
+			   (state == COMMIT_UNREADABLE && written != 0);
+	/* The tree before the range may still have the journal. */
+	if (state == COMMIT_COMPLETE && database->shared_tree == 0) {
+		database->shared_tree = database->before;
+	}
+	if (state == COMMIT_COMPLETE ||
+	    (written != 0 && !database->was_removed)) {
 		plan_note(u->planner, "skipped", m->path,
 			  " (SQLite removes it after a write)");
 		m->verdict = VERDICT_DONE;
@@ -318,8 +301,8 @@ static void note_other(struct undo *u, const struct change *c, const char *path)
 		m->moved_to = mark_of(u, c->path);
 		m->moved_revision = c->revision;
 	}
-	if (m->is_selected && m->last_write == 0) {
-		m->last_write = c->revision;
+	if (m->was_removed && c->op != EVENT_MODIFY) {
+		m->last_non_write = MAX(m->last_non_write, c->revision);
 	}
 	if (c->revision > u->request->last) {
 		others->after = true;

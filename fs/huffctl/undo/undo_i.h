@@ -22,7 +22,8 @@
  * 5. Files that expire, and the swap file of a save in vim, are skipped.
  * 6. A write to a file after its verdict fails the edit (rule 3 in plan.h).
  * 7. --removed selects only the last removal of each path, so `wanted` has the
- *    writes before it. An SQLite database and its journal return from one tree.
+ *    writes before it. An SQLite database and its journal return from one tree,
+ *    unless the journal's transaction has committed (commit.h).
  *
  * undo.c is the command. In the planner's child process, marks.c gives each
  * path in the history a mark, and choice.c gives each mark a verdict.
@@ -71,14 +72,14 @@ struct mark {
 	uint64_t last;
 	/* The tree from which a database and its journal return, or 0. */
 	uint64_t shared_tree;
-	/* The newest change before the removal that --removed selects, or 0. */
-	uint64_t last_write;
+	/* Of the changes before its removal, the newest that is no write. */
+	uint64_t last_non_write;
 	bool was_removed;      /* By the last of them. */
 	bool had_creation;     /* Here, or at a former name. */
 	bool had_file_renamed; /* To it or from it, and no directory. */
 	bool had_dir_renamed;
 	bool is_journal; /* It is in the group of its database. */
-	/* It is a journal, and its database's first page is unreadable. */
+	/* It is a journal, and its transaction may or may not be complete. */
 	bool may_be_commit;
 	bool has_long_paths; /* A change below it has no path. */
 	uint64_t linked_ino; /* A file with hard links that they changed. */

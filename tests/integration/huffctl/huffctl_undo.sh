@@ -397,8 +397,9 @@ check "--removed needs a range" refused 2 "need a RANGE" ctl_here undo --removed
 COMMIT="echo 0 >db-journal; $DATABASE; rm db-journal"
 scene 'printf %512s 0 >db; echo 1 >f' "$COMMIT; rm f"
 check "--removed does not restore the journal of a commit" undoes "db= 1 f=1" --removed
-scene 'printf %512s 0 >db' "$COMMIT; rm db"
-check "a removed database returns with its last commit" undoes "db= 1" --removed
+scene "sqlite3 db 'create table t(x)'" "sqlite3 db 'insert into t values (7)'; rm db"
+must "the removal of a database is undone" undo --removed
+check "a removed database returns with its last commit" is 7 run "sqlite3 db 'select x from t'"
 scene 'printf %512s 0 >db' "echo 0 >db-journal; $DATABASE; rm db db-journal"
 check "a database that was removed in a transaction returns with its journal" \
 	undoes "db= 1 db-journal=0" --removed
@@ -428,20 +429,20 @@ scene 'printf %1024s 0 >db' "echo 0 >db-journal; rm db-journal; $SPILL; rm db"
 check "a database is left if its transaction went on without the journal" \
 	exits_with 8 "left $N/db (" undo --removed
 scene 'printf %1024s 0 >db' "echo 0 >db-journal; rm db-journal; $SPILL; $COMMIT_PAGE; rm db"
-check "a database returns if that transaction has committed" undoes "db= 1 2" --removed
+check "a database is left if only its first page shows a commit" exits_with 8 "left $N/db (" undo --removed
 scene : "sqlite3 db 'pragma journal_mode = wal; create table t(x)' >/dev/null
 	sqlite3 db 'insert into t values (7)'; rm db"
 must "the removal of a new database in WAL mode is undone" undo --removed
 check "that database has its row" is 7 run "sqlite3 db 'select x from t'"
-# Fails the read of the database as it was at the last write to its journal.
+# Fails the read of the database as it was before the last write to its journal.
 undo_with_failing_read() {
-	limit strace -f -o /dev/null -P "$MNT/.rev/$((LAST - 3))/$N/db" -e inject=read:error=EIO \
+	limit strace -f -o /dev/null -P "$MNT/.rev/$((LAST - 4))/$N/db" -e inject=pread64:error=EIO \
 		"$HUFFCTL" undo --yes --removed "$D" "$RANGE"
 }
 if strace -o /dev/null true; then
 	scene 'printf %1024s 0 >db' 'echo 0 >db-journal; printf %1024s 1 1<>db; rm db-journal db'
-	check "a database is left if a failed read hides whether its transaction was open" \
-		refused 8 "left $N/db (" undo_with_failing_read
+	check "an undo fails if a failed read hides whether a transaction was open" \
+		refused 1 "Input/output error" undo_with_failing_read
 	check "the database alone returns with the revision of its removal" ctl_here undo --yes --removed "$D" "$LAST"
 	check "that database has no journal" has "db= 1"
 else

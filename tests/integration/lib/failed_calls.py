@@ -38,6 +38,7 @@ SCENARIOS = {
     "undo": (FILES, MISTAKE, "echo 3 >later", "undo --yes . {range}", 0),
     "undo_link": ("echo 1 >a; ln a b", "echo 2 >a; rm a", ":", "undo --yes --removed . {range}", 0),
     "undo_wal": (DATABASE, "printf %512s 1 >db", "echo 2 >db-wal", "undo --yes . {range}", 8),
+    "undo_commit": (":", "sqlite3 db 'create table t(x)'; rm db", ":", "undo --yes --removed . {range}", 0),
     "list": ("echo 0 >log", "for i in $(seq 25); do echo $i >>log; sleep 0.12; done", ":", "undo -n 1 log", 0),
 }
 

@@ -330,6 +330,16 @@ static const char *find_journal(struct planner *p, const char *path,
 								       : NULL;
 }
 
+static const char *journal_advice(const struct planner *p)
+{
+	if (!is_undo(p)) {
+		return "give its directory as PATH";
+	}
+	return p->args->removed
+		       ? "end the range at that file's removal, which huffctl log shows, and omit --user and --node"
+		       : "begin the range at that file's creation, which huffctl log shows";
+}
+
 /* A database restored without its journal is corrupt, or lacks commits. */
 static int check_database(struct planner *p, struct source_name *name)
 {
@@ -352,10 +362,7 @@ static int check_database(struct planner *p, struct source_name *name)
 				-EINVAL, &p->err, ERR_EXIT_FAILURE,
 				"not applied: \"%.200s\" holds a part of the database %s; "
 				"%s, or use --force, which can damage the database",
-				path, when,
-				is_undo(p)
-					? "begin the range at that file's creation, which huffctl log shows"
-					: "give its directory as PATH");
+				path, when, journal_advice(p));
 		}
 	}
 	return 0;

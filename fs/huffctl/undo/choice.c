@@ -106,8 +106,8 @@ static int load(struct undo *u, struct mark *m)
 	if (m->now != NULL && !is_dir_now(m) && m->now->revision == 0) {
 		m->now->revision = present_revision(p, m->path, m->now);
 	}
-	if (m->shared_tree != 0) {
-		tree = m->shared_tree;
+	if (m->sqlite_tree != 0) {
+		tree = m->sqlite_tree;
 	} else if (is_undisturbed(u, m)) {
 		tree = MIN(tree, p->source.tree);
 	}

@@ -15,8 +15,7 @@
 
 #define JOURNAL_MAGIC 0xd9d505f9
 
-/* Offsets of 32-bit fields. A journal's record is a number, page and checksum.
- */
+/* The offsets of 32-bit fields. */
 enum {
 	JOURNAL_RECORDS = 8,
 	JOURNAL_OLD_PAGES = 16,
@@ -43,8 +42,9 @@ struct commit {
 	int journal;
 	int database;
 	uint32_t page_size;
-	uint32_t pages_n;   /* Of the database's file. */
-	struct page *pages; /* By number, from 1. */
+	uint32_t pages_n;     /* Of the database's file. */
+	uint32_t old_pages_n; /* Before the transaction. */
+	struct page *pages;   /* By number, from 1. */
 	bool is_unreadable;
 };
 
@@ -120,8 +120,7 @@ static bool page_differs(struct commit *c, int a, int b, uint64_t number)
 
 /* ---- The pages that the commit can write (rule 3) ------------------------ */
 
-/* Returns true if the journal ends with synced records, as it does at a commit.
- */
+/* Returns true if the journal ends with synced records, as at a commit. */
 static bool mark_saved(struct commit *c)
 {
 	const uint64_t size = read_size(c, c->journal);
@@ -140,7 +139,7 @@ static bool mark_saved(struct commit *c)
 			if (n <= c->pages_n && c->pages[n].saved_at == 0) {
 				c->pages[n].saved_at = at + 4;
 			}
-			at += 4 + c->page_size + 4;
+			at += 4 + c->page_size + 4; /* With the checksum. */
 		}
 		if (at >= size) {
 			return left == 0;
@@ -150,8 +149,7 @@ static bool mark_saved(struct commit *c)
 	return false;
 }
 
-/* Returns a static buffer. `is_old` asks for the page before the transaction.
- */
+/* Returns a static buffer, with the page before or after the transaction. */
 static const uint8_t *read_page(struct commit *c, uint64_t n, bool is_old)
 {
 	static uint8_t page[PAGE_MAX];
@@ -166,8 +164,7 @@ static const uint8_t *read_page(struct commit *c, uint64_t n, bool is_old)
 	return page;
 }
 
-/* A chain of trunk pages lists the free pages. Returns false if it is broken.
- */
+/* Follows the trunk pages of the free list. Returns false if it is broken. */
 static bool mark_free(struct commit *c, bool is_old)
 {
 	uint32_t trunk =
@@ -196,37 +193,56 @@ static bool mark_free(struct commit *c, bool is_old)
 
 /* ---- The verdict ------------------------------------------------------- */
 
-/* Pairs the writes with the pages, backwards. Moves c->database into the past.
- */
+/* Returns the highest page below `n` that the commit can write, or 0. */
+static uint32_t page_below(const struct commit *c, uint32_t n)
+{
+	while (n-- > 1) {
+		if (n > c->old_pages_n || c->pages[n].saved_at != 0 ||
+		    c->pages[n].was_free) {
+			return n;
+		}
+	}
+	return 0;
+}
+
+/* Returns whether a page from `first` to `last` differs in `before`. */
+static bool any_differs(struct commit *c, int before, uint32_t first,
+			uint32_t last)
+{
+	for (uint32_t n = page_below(c, last + 1); n >= first;
+	     n = page_below(c, n)) {
+		if (page_differs(c, before, c->database, n)) {
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Pairs the writes with the pages, backwards, and moves c->database along. */
 static bool match_last_writes(struct commit *c, uint32_t last_page)
 {
-	const uint32_t old_n = read_field(c, c->journal, JOURNAL_OLD_PAGES);
-	int before = open_before_change(c, c->database);
-	bool is_match = false;
-	unsigned writes = 0;
+	uint32_t n = page_below(c, last_page + 1);
 
-	for (uint32_t n = last_page; n > 0 && writes < WRITES_MAX; n--) {
-		const struct page *page = &c->pages[n];
+	while (n > 1 && c->pages[n].is_free) {
+		n = page_below(c, n);
+	}
+	for (unsigned i = 0; n > 0 && i < WRITES_MAX; i++) {
+		const bool is_write = get_revision_of(c->database) >
+				      (int64_t)c->only_writes_after;
+		const int before = open_before_change(c, c->database);
+		const bool is_first = page_differs(c, before, c->database, 1);
+		const bool is_match =
+			is_first ? n == 1
+				 : any_differs(c, before, n, last_page);
 
-		if (n <= old_n && page->saved_at == 0 && !page->was_free) {
-			continue;
-		}
-		is_match = page_differs(c, before, c->database, n);
-		if (!is_match && page->is_free && writes == 0) {
-			continue;
-		}
-		if (is_match || page_differs(c, before, c->database, 1) ||
-		    get_revision_of(c->database) <=
-			    (int64_t)c->only_writes_after) {
-			break;
-		}
 		(void)close(c->database);
 		c->database = before;
-		before = open_before_change(c, c->database);
-		writes++;
+		if (is_match || is_first || !is_write) {
+			return is_match;
+		}
+		n = MAX(page_below(c, n), 1);
 	}
-	(void)close(before);
-	return is_match;
+	return false;
 }
 
 /* If the transaction has outlived its journal, that may lack some pages. */
@@ -244,6 +260,7 @@ static bool prove_complete(struct commit *c, bool has_outlived)
 	if (last_page == 0 || last_page > c->pages_n) {
 		return false;
 	}
+	c->old_pages_n = read_field(c, c->journal, JOURNAL_OLD_PAGES);
 	c->pages = check_calloc(c->pages_n + 1, sizeof(*c->pages));
 	if (!mark_saved(c) && has_outlived) {
 		return false;
@@ -263,6 +280,7 @@ enum commit_state commit_judge(struct planner *p, const struct mark *journal,
 		.page_size = SQLITE_PAGE_MIN,
 	};
 	enum commit_state state = COMMIT_UNPROVEN;
+	bool has_begun;
 	int before;
 
 	if (!checks_is_live_journal(
@@ -272,15 +290,18 @@ enum commit_state commit_judge(struct planner *p, const struct mark *journal,
 	c.journal = open_past(&c, journal->before, journal->path);
 	c.database = open_past(&c, tree, database->path);
 	before = open_before_change(&c, c.journal);
-	if (!page_differs(&c, before, c.database, 1)) {
+	has_begun = page_differs(&c, before, c.database, 1);
+	if (c.is_unreadable) {
+		state = COMMIT_UNREADABLE;
+	} else if (!has_begun) {
 		state = COMMIT_NOT_BEGUN;
-	} else if (!c.is_unreadable &&
-		   prove_complete(&c, tree != journal->before)) {
+	} else if (prove_complete(&c, tree != journal->before) &&
+		   !c.is_unreadable) {
 		state = COMMIT_COMPLETE;
 	}
 	free(c.pages);
 	(void)close(before);
 	(void)close(c.database);
 	(void)close(c.journal);
-	return c.is_unreadable ? COMMIT_UNREADABLE : state;
+	return state;
 }

@@ -182,23 +182,41 @@ static bool may_be_database(struct undo *u, uint64_t tree, const char *path)
 	return st.st_size % SQLITE_PAGE_MIN == 0;
 }
 
+/* Returns whether the range goes on to use another journal, or a WAL. */
+static bool has_successor(const struct undo *u, const struct mark *journal,
+			  const struct mark *database)
+{
+	char path[PATH_MAX + NAME_MAX];
+	const struct mark *wal;
+
+	(void)snprintf(path, sizeof(path), "%s-wal", database->path);
+	HASH_FIND_STR(u->marks, path, wal);
+	return journal->of_path.during > journal->last ||
+	       (wal != NULL && wal->of_path.during > journal->last);
+}
+
 /* Judges the transaction of a journal that was removed before its database. */
 static enum commit_state judge_journal(struct undo *u, const struct mark *m,
 				       const struct mark *database)
 {
 	const enum commit_state state =
 		commit_judge(u->planner, m, database, m->before);
+	const bool was_written_later = database->of_path.during > m->last;
 
-	if (state == COMMIT_COMPLETE || database->of_path.during < m->last) {
+	if (state == COMMIT_NOT_BEGUN && !was_written_later) {
 		return state;
 	}
-	/* A later transaction has its own journal, or this one has gone on. */
-	if (m->of_path.during > m->last ||
-	    commit_judge(u->planner, m, database, database->before) ==
-		    COMMIT_COMPLETE) {
+	if (state == COMMIT_COMPLETE || has_successor(u, m, database)) {
 		return COMMIT_COMPLETE;
 	}
-	return COMMIT_UNPROVEN;
+	if (!was_written_later) {
+		return state;
+	}
+	/* The transaction has gone on without its journal. */
+	return commit_judge(u->planner, m, database, database->before) ==
+			       COMMIT_COMPLETE
+		       ? COMMIT_COMPLETE
+		       : COMMIT_UNPROVEN;
 }
 
 /*
@@ -226,18 +244,21 @@ static void pair_journal(struct undo *u, struct mark *m)
 	/* The versions behind the journal of an old crash may be gone. */
 	m->may_be_commit = state == COMMIT_UNPROVEN ||
 			   (state == COMMIT_UNREADABLE && written != 0);
-	/* The tree before the range may still have the journal. */
-	if (state == COMMIT_COMPLETE && database->shared_tree == 0) {
-		database->shared_tree = database->before;
+	/* To return alone, the database needs a tree without the journal. */
+	if ((state == COMMIT_COMPLETE || m->may_be_commit) &&
+	    database->sqlite_tree == 0) {
+		database->sqlite_tree = database->before;
 	}
 	if (state == COMMIT_COMPLETE ||
 	    (written != 0 && !database->was_removed)) {
 		plan_note(u->planner, "skipped", m->path,
 			  " (SQLite removes it after a write)");
 		m->verdict = VERDICT_DONE;
+	} else if (m->may_be_commit) {
+		join(database, m);
 	} else if (database->was_removed && written < m->last) {
-		m->shared_tree = MIN(m->before, database->before);
-		database->shared_tree = m->shared_tree;
+		m->sqlite_tree = MIN(m->before, database->before);
+		database->sqlite_tree = m->sqlite_tree;
 		join(database, m);
 	} else { /* Both are left if the database has changed since. */
 		select_database(u, m, m->before, m->last);

@@ -70,8 +70,8 @@ struct mark {
 	uint64_t before;      /* The tree before the first of them. */
 	uint64_t before_last; /* The trees around the last of them. */
 	uint64_t last;
-	/* The tree from which a database and its journal return, or 0. */
-	uint64_t shared_tree;
+	/* The tree from which a database or its journal returns, or 0. */
+	uint64_t sqlite_tree;
 	/* Of the changes before its removal, the newest that is no write. */
 	uint64_t last_non_write;
 	bool was_removed;      /* By the last of them. */

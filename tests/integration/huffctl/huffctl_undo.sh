@@ -430,6 +430,8 @@ check "a database is left if its transaction went on without the journal" \
 	exits_with 8 "left $N/db (" undo --removed
 scene 'printf %1024s 0 >db' "echo 0 >db-journal; rm db-journal; $SPILL; $COMMIT_PAGE; rm db"
 check "a database is left if only its first page shows a commit" exits_with 8 "left $N/db (" undo --removed
+scene 'printf %512s 0 >db' "$COMMIT; echo 2 >db-wal; rm db db-wal"
+check "a later WAL proves a commit in a database that looks encrypted" undoes "db= 1 db-wal=2" --removed
 scene : "sqlite3 db 'pragma journal_mode = wal; create table t(x)' >/dev/null
 	sqlite3 db 'insert into t values (7)'; rm db"
 must "the removal of a new database in WAL mode is undone" undo --removed

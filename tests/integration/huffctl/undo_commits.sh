@@ -68,7 +68,7 @@ follow_advice() {
 
 survives_kills() {
 	write=1
-	while begin && ! transact $write; do
+	while begin && ! transact "$write"; do
 		echo "killed at write $write"
 		limit rm "$D/db-journal" "$D/db" || return 1
 		undo >"$WORK/said" 2>&1
@@ -80,7 +80,7 @@ survives_kills() {
 		is "$OLD" describe "$D/db" || return 1
 		write=$((write + 1))
 	done
-	[ $write -gt 1 ]
+	[ "$write" -gt 1 ]
 }
 
 keeps_commit() {
@@ -138,9 +138,31 @@ FIRST=$(($(revision) + 1))
 must "the copies are removed" limit rm "$D/db-journal" "$D/db"
 check "a copy of a database in a commit returns with its journal" returns_as "$OLD"
 
+must "both files are copied over a database, and removed" in_shell sh \
+	'cd "$1" && cp "$WORK/db-journal" "$WORK/db" . && rm db-journal db' "$D"
+check "the write of a copy does not count as the last write of a commit" exits_with 8 "left $N/db (" undo
+
+must "the database is copied" begin
+must "a commit is interrupted" not transact 3
+must "the database is removed first" limit rm "$D/db"
+check "a range without the journal's removal is refused" exits_with 1 "end the range at that file's removal" undo
+must "the journal is removed" limit rm "$D/db-journal"
+check "a range with both removals restores a whole database" returns_as "$OLD"
+
+# The highest pages leave the cache before the commit, which then does not write them.
+must "the database is prepared" prepare "$TABLE; insert into t select a.* from t a, t, t" \
+	'pragma cache_size = 2; begin; update t set x = 0 where rowid > 60; update t set x = 0; commit'
+must "the database is copied" begin
+must "a large transaction commits" transact 9999
+must "the database is removed" limit rm "$D/db"
+undo >"$WORK/said" 2>&1
+check "a database is left if its finished commit cannot be proven" test $? = 8
+must "the listed revert runs" in_shell sh "$(sed -n "s|.*anyway: huffctl|$HUFFCTL|p" "$WORK/said") --yes"
+check "the listed revert restores the database with that commit" is "$NEW" describe "$D/db"
+
 if [ "$EXTENT" = all ]; then
 	for setting in 'journal_mode = delete' 'journal_mode = truncate' 'journal_mode = persist' \
-		'synchronous = off' 'secure_delete = off'; do
+		'locking_mode = exclusive' 'synchronous = off' 'secure_delete = off'; do
 		for sql in "$INSERT" 'delete from t' "update t set y = printf('%.5000c', 'z')" \
 			'create index i on t(y)' vacuum; do
 			scenario "${sql%% *} with $setting" "$TABLE; $FREE" "pragma $setting; $sql"
@@ -152,6 +174,7 @@ if [ "$EXTENT" = all ]; then
 	for size in 512 65536; do
 		scenario "insert with pages of $size bytes" "pragma page_size = $size; $TABLE" "$INSERT"
 	done
+	scenario "table that is made and dropped" "$TABLE" "begin; $FREE; commit"
 	scenario "first transaction" 'select 1' "begin; $TABLE; commit"
 fi
 

@@ -15,11 +15,16 @@ mkdir "$WORK/lib"
 ln -s "$LIBS/librocksdb.so.9.10" "$WORK/lib/librocksdb.so.7.8"
 head -c 40M /dev/urandom >"$WORK/large"
 
+# RocksDB replaces these files while it runs, so one look can miss them.
+has_rocksdb_9() {
+	grep -F rocksdb_version=9.10 "$DATA"/db-*/OPTIONS-*
+}
+
 # start_release RELEASE: starts it on a new data directory, and writes a tree.
 start_release() {
 	"$COMPAT/build_release.sh" "$1" "${RELEASES:?}/$1" || return 1
 	HUFFLERAFT=$RELEASES/$1/build/fs/huffleraft NODE_PREFIX=$DEBIAN_13 DATA=$WORK/$1
-	start_node && grep -F rocksdb_version=9.10 "$DATA"/db-*/OPTIONS-* &&
+	start_node && poll has_rocksdb_9 &&
 		limit "$COMPAT/tree.py" create "$MNT/tree" &&
 		limit "$COMPAT/tree.py" list "$MNT/tree" >"$WORK/list" &&
 		limit cp "$WORK/large" "$MNT/large"

@@ -66,8 +66,8 @@ ASAN_TESTS=(
 	backup bootstrap_expect cache_names cluster crash crud embed embedded_node
 	encryption expiry export failover history huffctl_cluster huffctl_put
 	huffctl_watch inotify learner leases lock_list metrics old_members port
-	recover rotation reload snapshot_file stale status truncations txn watch
-	write_forms
+	recover rotation reload snapshot_file stale status truncations txn
+	undo_commits watch write_forms
 )
 TSAN_TESTS=(
 	bootstrap_expect cache_names cluster_version_0.1.0 crash embedded_node

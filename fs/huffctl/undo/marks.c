@@ -238,7 +238,8 @@ static void pair_journal(struct undo *u, struct mark *m)
 		return;
 	}
 	if (database->was_removed && went_first &&
-	    strcmp(m->path + len, "-wal") != 0) {
+	    strcmp(m->path + len, "-wal") != 0 &&
+	    may_be_database(u, m->before, database->path)) {
 		state = judge_journal(u, m, database);
 	}
 	/* The versions behind the journal of an old crash may be gone. */

@@ -452,6 +452,9 @@ else
 fi
 scene 'echo 1 >f; echo 1 >f-journal' 'echo 2 >f; rm f-journal'
 check "a file that is only named like a journal returns" undoes "f=2 f-journal=1" --removed
+scene 'echo 1 >f; echo 1 >f-journal; echo 2 >f' 'rm f-journal f'
+check "two files that are only named like a database and its journal return" \
+	undoes "f=2 f-journal=1" --removed
 scene "$DATABASE; echo 1 >db-wal" 'rm db-wal' 'printf %512s 2 >db'
 check "--removed restores no WAL beside a database that has changed" \
 	exits_with 8 "left $N/db-wal (" undo --removed

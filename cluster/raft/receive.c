@@ -173,6 +173,9 @@ static int step_append(struct consensus *c, struct incoming *incoming,
  * libraft's record of it. A leader appends a CHANGE only after the previous one
  * is committed, so this is safe if our log matches the leader's up to the new
  * CHANGE. An empty AppendEntries tests that; *matches is the result.
+ *
+ * A message of an older term proves nothing: libraft rejects it, and its match
+ * index still refers to the current leader's log.
  */
 static int commit_previous_change(struct consensus *c,
 				  struct incoming *incoming, bool *matches)
@@ -184,7 +187,7 @@ static int commit_previous_change(struct consensus *c,
 
 	*matches = true;
 	if (!consensus_guard_on(c, GUARD_PREVIOUS_CHANGE) || previous == 0 ||
-	    previous > m->prev_log_index) {
+	    previous > m->prev_log_index || c->outdated) {
 		return 0;
 	}
 	rv = step_append(c, incoming, 0);

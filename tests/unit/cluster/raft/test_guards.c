@@ -421,6 +421,30 @@ TEST(guard_previous_change, FIXTURE)
 	needs_guard(h, forgets_a_committed_change, GUARD_PREVIOUS_CHANGE);
 }
 
+TEST(a_deposed_leaders_change_is_rejected_and_commits_nothing, FIXTURE)
+{
+	const struct raft_append_entries current = {.term = 3,
+						    .prev_log_index = 1,
+						    .prev_log_term = 1,
+						    .n_entries = 1};
+	const struct raft_append_entries late = {.term = 2,
+						 .prev_log_index = 2,
+						 .prev_log_term = 2,
+						 .n_entries = 1};
+	const struct raft_message *reply = &h->nodes[1].last_sent;
+	struct entry *entry;
+
+	harness_begin(h, 3, 0);
+	entry = harness_change(2, 3, 4, RAFT_STANDBY);
+	harness_send_append(h, 3, 1, current, &entry);
+	entry = harness_change(3, 2, 4, RAFT_STANDBY);
+	harness_send_append(h, 2, 1, late, &entry);
+	assert_true(harness_view(h, 1).changing);
+	assert_int_equal(reply->server_id, 2);
+	assert_int_equal(reply->append_entries_result.term, 3);
+	assert_int_equal(reply->append_entries_result.rejected, 2);
+}
+
 /* Connects a node to all running nodes, or disconnects it from them. */
 static void link_to_all(struct harness *h, uint64_t id, bool up)
 {

@@ -43,7 +43,8 @@
  * 8. The leader announces only if no lease but the partner's can be valid. That
  *    includes its own, and those of earlier terms.
  * 9. A leader that is left as the only member reads without barriers only after
- *    it has applied the announced index.
+ *    it has applied all that its log held then. The removed node may yet apply
+ *    those entries, through an announcement or an APPEND that is still queued.
  *
  * A later leader answers with at least its own first entry, which follows all
  * that a pair of an earlier term can commit.

@@ -56,7 +56,8 @@ struct membership_request;
  *   -EBUSY      another operation is running, or the quorum would be lost
  *   -EINVAL     the argument is invalid, or several members have that name
  *   -EAGAIN     the target of a leadership transfer or promotion lags, or a
- *               voter that the quorum needs after a removal
+ *               voter that the quorum needs after a removal; or leadership has
+ *               moved on before the target of a transfer answered
  *   -EMLINK     there would be too many voters or members
  *   -EADDRNOTAVAIL  the new node is on loopback, and a member is not
  *   -EROFS      no leader received the request, so it had no effect
@@ -82,6 +83,8 @@ struct membership_request {
 	bool sent;
 	bool done; /* Succeeded, but not yet in the local configuration. */
 	bool redirected; /* The presumed leader answered "not leader". */
+	/* The terms seen since it first asked a leader to hand over, or 0. */
+	unsigned terms;
 	/* When the current wait began, or 0 while a leader has the request. */
 	uint64_t waiting_since_ms;
 };

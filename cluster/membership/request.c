@@ -4,10 +4,15 @@
  * A request is sent again whenever the leader changes or answers NOT_LEADER. If
  * it finds no leader within the request timeout, it fails with -EROFS if no
  * leader ever received it, and otherwise with -ETIMEDOUT.
+ *
+ * A transfer, or the removal of the leader, causes an election. Two such
+ * requests could undo each other for ever, so each lasts for at most TERMS_MAX
+ * terms. For a transfer, a term that its target leads is the last.
  */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include <utlist.h>
 
@@ -16,6 +21,9 @@
 
 /* How long a successful change may take to reach the requester. */
 enum { VISIBLE_WAIT_MS = 2000 };
+
+/* Enough for the loss of a leader, a few split votes, and the transfer. */
+enum { TERMS_MAX = 6 };
 
 static void complete(struct membership *m, struct membership_request *request,
 		     int status)
@@ -164,6 +172,27 @@ static bool pin_member_id(struct membership *m,
 		       MEMBERSHIP_CONNECT_WAIT_MS;
 }
 
+/* See pin_member_id(). */
+static bool names_leader(const struct membership *m,
+			 const struct membership_request *request)
+{
+	return m->leader != 0 &&
+	       strtoull(request->message.argument, NULL, 16) == m->leader;
+}
+
+static bool is_transfer(const struct membership_request *request)
+{
+	return request->message.op == WIRE_MEMBER_TRANSFER;
+}
+
+static bool deposes_leader(const struct membership *m,
+			   const struct membership_request *request)
+{
+	return names_leader(m, request)
+		       ? request->message.op == WIRE_MEMBER_REMOVE
+		       : is_transfer(request);
+}
+
 static void send_request(struct membership *m,
 			 struct membership_request *request) ON_LOOP
 {
@@ -177,6 +206,9 @@ static void send_request(struct membership *m,
 		return;
 	}
 	request->sent = true;
+	if (request->terms == 0 && deposes_leader(m, request)) {
+		request->terms = 1;
+	}
 	if (!request->redirected) {
 		request->waiting_since_ms = 0;
 	}
@@ -197,6 +229,11 @@ static bool expire(struct membership *m, struct membership_request *request)
 
 	if (request->done && age_ms >= VISIBLE_WAIT_MS) {
 		complete(m, request, 0);
+		return true;
+	}
+	if (!request->done && request->terms > TERMS_MAX) {
+		complete(m, request,
+			 is_transfer(request) ? -EAGAIN : -ETIMEDOUT);
 		return true;
 	}
 	if (!request->sent && age_ms >= m->config.request_timeout_ms) {
@@ -233,6 +270,7 @@ void membership_submit(struct membership *m, struct membership_request *request)
 	request->message.id = ++m->next_id;
 	request->sent = false;
 	request->done = false;
+	request->terms = 0;
 	request->redirected = false;
 	request->waiting_since_ms = now_ms(m);
 	DL_APPEND(m->requests, request);
@@ -269,18 +307,32 @@ void membership_cancel(struct membership *m, uint64_t request_id)
 	}
 }
 
+static void count_term(const struct membership *m,
+		       struct membership_request *request, bool is_new)
+{
+	if (request->terms == 0) {
+		return;
+	}
+	request->terms += is_new;
+	if (is_transfer(request) && names_leader(m, request)) {
+		request->terms = MAX(request->terms, TERMS_MAX);
+	}
+}
+
 void membership_update(struct membership *m, uint64_t term, uint64_t leader,
 		       uint64_t epoch)
 {
+	const bool is_new_term = term != m->term;
 	struct membership_request *request;
 
-	if (term != m->term || leader != m->leader || epoch != m->epoch) {
+	if (is_new_term || leader != m->leader || epoch != m->epoch) {
 		m->term = term;
 		m->leader = leader;
 		m->epoch = epoch;
 		DL_FOREACH (m->requests, request) {
 			requeue(m, request);
 			request->redirected = false;
+			count_term(m, request, is_new_term);
 		}
 	}
 	membership_tick(m);

@@ -5,11 +5,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "cluster/net/address.h"
 
 enum {
 	JOIN_RETRY_MS = 1000,
+	/* The backoff doubles with each attempt that reaches a leader. */
+	JOIN_BACKOFF_MIN_MS = 30 * 1000,
+	JOIN_BACKOFF_MAX_MS = 5 * 60 * 1000,
 	/* A running cluster dials each absent member within this time. */
 	JOIN_DIAL_WAIT_MS = 2 * PEERS_RETRY_MAX_MS,
 	/* After this silence, a foreign cluster has stopped dialling. */
@@ -129,14 +133,27 @@ void join_adopt(struct join *join, uint64_t cluster_id)
 
 /* ---- Requesting admission ---------------------------------------------- */
 
-static ON_LOOP bool has_leader(const struct replica *r)
+/* Whether the node has a leader, or is in the backoff after losing it. */
+static bool had_leader_recently(const struct join *join)
 {
-	struct consensus_view view = {.leader = 0};
+	return now_ms(join) < join->backoff_end_ms;
+}
 
-	if (r->phase == REPLICA_RUNNING) {
-		consensus_view(r->consensus, &view);
+void join_update(struct join *join, const struct consensus_view *view)
+{
+	/* A node that starts with its addition had a leader before. */
+	const bool starts_as_member =
+		join->backoff_ms == 0 && view->role != CONSENSUS_IDLE;
+
+	if (view->leader == 0 && !starts_as_member) {
+		return;
 	}
-	return view.leader != 0;
+	if (!had_leader_recently(join)) {
+		join->backoff_ms =
+			MIN(MAX(2 * join->backoff_ms, JOIN_BACKOFF_MIN_MS),
+			    JOIN_BACKOFF_MAX_MS);
+	}
+	join->backoff_end_ms = now_ms(join) + join->backoff_ms;
 }
 
 static bool is_network_error(int error)
@@ -246,7 +263,7 @@ static void answer_cb(void *ctx, int error)
 	const bool is_answer = join->replica->peers->client_was_answered;
 
 	assert_on_loop();
-	if (has_leader(join->replica)) {
+	if (had_leader_recently(join)) {
 		/* A long catch-up outlasts the connection of the request. */
 		return;
 	}
@@ -276,6 +293,12 @@ static void answer_cb(void *ctx, int error)
 	}
 }
 
+/* An addition that is not committed may be lost with its leader. */
+static bool is_member(const struct consensus_view *view)
+{
+	return view->admitted && view->role != CONSENSUS_IDLE;
+}
+
 static void timer_cb(uv_timer_t *timer)
 {
 	struct join *join = CONTAINER_OF(timer, struct join, timer);
@@ -298,9 +321,13 @@ static void timer_cb(uv_timer_t *timer)
 	if (view.leader != 0) {
 		return;
 	}
-	if (view.role != CONSENSUS_IDLE) {
-		/* A member, but the addresses that it knows may be outdated. */
-		peers_probe(r->peers, next_address(join));
+	if (is_member(&view) || had_leader_recently(join)) {
+		/* An outage may have swallowed the answer. */
+		peers_cancel_request(r->peers, join);
+		if (view.role != CONSENSUS_IDLE) {
+			/* The addresses that it knows may be outdated. */
+			peers_probe(r->peers, next_address(join));
+		}
 	} else if (r->peers->client == NULL && !join->is_deferred) {
 		join->replaces &= join->identity->cluster_id == 0;
 		if (join->replaces) {
@@ -399,6 +426,12 @@ void join_explain(const struct join *join, const struct consensus_view *view,
 	if (peers_is_up(join->replica->peers, view->leader)) {
 		problem_append(out, "it is catching up with the leader");
 		problem_advise(out, "wait");
+		out->outlook = PROBLEM_PENDING;
+	} else if (join->addresses != NULL && had_leader_recently(join)) {
+		problem_append(out,
+			       "it lost the leader while it was catching up");
+		problem_advise(out, "wait: it asks again within %u s",
+			       (unsigned)(join->backoff_ms / 1000));
 		out->outlook = PROBLEM_PENDING;
 	} else if (join->error != 0) {
 		problem_append(out, "joining through %s failed: %s",

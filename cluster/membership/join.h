@@ -5,6 +5,10 @@
  * cluster id, then accepts the invitation. With --join it also asks the listed
  * members to add it, one address each second, until it has a leader.
  *
+ * A node that loses its leader before it knows its addition to be committed
+ * asks again, after a backoff. The leader runs one change at a time, so a node
+ * that can never catch up would otherwise block all others.
+ *
  * Thread: loop.
  */
 #pragma once
@@ -38,7 +42,9 @@ struct join {
 	const char *next;        /* The rest of `addresses`. */
 	int error;               /* The most informative failure, or 0. */
 	char error_address[WIRE_TEXT];
-	bool was_answered; /* `error` is that member's answer. */
+	bool was_answered;   /* `error` is that member's answer. */
+	uint64_t backoff_ms; /* 0 until a leader has begun to add it. */
+	uint64_t backoff_end_ms;
 
 	struct job adopt_job;
 	struct datadir datadir; /* A copy that adopt_job may change. */
@@ -58,6 +64,8 @@ char *join_without_self(const char *list, const char *own);
 
 /* Call it when the port is open. */
 void join_start(struct join *join) ON_LOOP;
+/* Call it whenever the view has changed, and once a second. */
+void join_update(struct join *join, const struct consensus_view *view) ON_LOOP;
 /* Makes the next request now instead of within a second. */
 void join_retry_now(struct join *join) ON_LOOP;
 /* Accepts an invitation that waits, and starts asking for admission. */

@@ -1092,6 +1092,13 @@ int peers_request(struct peers *peers, const char *address,
 	return 0;
 }
 
+void peers_cancel_request(struct peers *peers, const void *ctx)
+{
+	if (peers->answer_ctx == ctx) {
+		close_and_clear(&peers->client);
+	}
+}
+
 /* ---- Opening and closing ---------------------------------------------- */
 
 static int start_listening(struct peers *peers, const struct sockaddr *address)

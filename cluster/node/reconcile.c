@@ -167,6 +167,7 @@ static ON_LOOP void reconcile_running(struct node *node)
 	}
 	connect_members(node, &view);
 	exclude_non_members(node, &view);
+	join_update(&node->join, &view);
 	other_cluster_update(&node->other_cluster, &view);
 	replica_allow_local_reads(r, view.alone && view.established &&
 					     !is_untrusted(node, &view));

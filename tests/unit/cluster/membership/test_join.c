@@ -15,6 +15,7 @@ TEST(the_addresses_are_tried_in_turn, DISPATCH_FIXTURE)
 	}
 	/* A member without a leader probes the addresses instead. */
 	f->view.role = CONSENSUS_FOLLOWER;
+	f->view.admitted = true;
 	f->node.join.timer.timer_cb(&f->node.join.timer);
 	assert_string_equal(f->probed, "h3:3");
 	f->probed[0] = '\0';
@@ -34,6 +35,8 @@ TEST(an_error_is_ignored_once_there_is_a_leader, DISPATCH_FIXTURE)
 	f->joined_cb(f->joined_ctx, -EHOSTUNREACH);
 	assert_int_equal(f->node.join.error, -EHOSTUNREACH);
 	f->view.leader = PEER;
+	thread_become_loop();
+	join_update(&f->node.join, &f->view);
 	f->joined_cb(f->joined_ctx, -ECONNRESET);
 	assert_int_equal(f->node.join.error, -EHOSTUNREACH);
 }

@@ -89,6 +89,16 @@ void core_clear_recorded(void)
 
 /* ---- Calls -------------------------------------------------------------- */
 
+int core_submit_no_op(struct consensus *c, uint64_t id, uint64_t now_ms)
+{
+	struct entry *entry = entry_new(ENTRY_BARRIER, 0);
+	const int rv = consensus_submit(c, &entry, 1, now_ms);
+
+	(void)id;
+	entry_unref(entry);
+	return rv;
+}
+
 int core_swap_first(struct consensus *c, uint64_t id, uint64_t now_ms)
 {
 	struct raft_configuration wanted =

@@ -32,6 +32,9 @@ int core_remove(struct consensus *c, uint64_t id, uint64_t now_ms);
 /* Replays a random message of an old connection: GUARD_CONNECTION_EPOCH. */
 int core_replay(struct consensus *c, uint64_t id, uint64_t now_ms);
 
+/* A call that no guard rejects: appends an entry without any effect. */
+int core_submit_no_op(struct consensus *c, uint64_t id, uint64_t now_ms);
+
 /* Whether the core is in the leader state. Always sets `term` and `id`. */
 bool core_leads(const struct consensus *c, uint64_t *term, uint64_t *id);
 

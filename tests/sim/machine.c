@@ -27,6 +27,7 @@ enum {
 struct machine machines[SIM_HOSTS_MAX];
 static struct machines_config config;
 static uint64_t crashes;
+static char all_addresses[SIM_HOSTS_MAX * sizeof(sim.hosts[0].address)];
 
 bool machine_is_up(const struct machine *m)
 {
@@ -158,6 +159,9 @@ static int open_node(struct machine *m, struct err *err)
 		.advertise = m->host->address,
 		.listen = m->host->address,
 		.bootstrap = m->bootstrap,
+		.join = m->joins ? all_addresses : NULL,
+		.learner = m->joins && m->is_learner,
+		.witness = m->is_witness,
 		.modes.plus_one[SETTING_READ_MODE] =
 			1 + (config.lease_hosts >> m->host->number & 1),
 		.request_timeout_ms = 5000,
@@ -347,6 +351,22 @@ int machine_call(struct machine *m, core_fn fn, const struct machine *about)
 	return rv;
 }
 
+void machine_change(struct machine *m, enum node_change_op op,
+		    const struct machine *target,
+		    void (*cb)(void *ctx, int status), void *ctx)
+{
+	const struct node_change change = {
+		.op = op,
+		.argument = target->host->address,
+		.cb = cb,
+		.ctx = ctx,
+	};
+	struct sim_host *before = sim_enter(m->host);
+
+	node_change(m->node, &change);
+	(void)sim_enter(before);
+}
+
 static void describe(const struct machine *m)
 {
 	struct consensus_view view;
@@ -384,6 +404,7 @@ void machines_describe(void)
 
 void machines_init(const struct machines_config *c)
 {
+	size_t len = 0;
 	unsigned i;
 
 	config = *c;
@@ -391,6 +412,9 @@ void machines_init(const struct machines_config *c)
 	memset(machines, 0, sizeof(machines));
 	for (i = 0; i < SIM_HOSTS_MAX; i++) {
 		machines[i].host = &sim.hosts[i];
+		len += (size_t)snprintf(
+			all_addresses + len, sizeof(all_addresses) - len,
+			"%s%s", i == 0 ? "" : ",", sim.hosts[i].address);
 	}
 	sim.power_cut_cb = power_cut;
 }

@@ -28,6 +28,10 @@ struct machine {
 	bool off;               /* It stays off until machine_power_on(). */
 	bool restored;          /* Its disk is an older copy. */
 	bool disconnected;      /* The network has seen its crash. */
+	/* The options of its next start. */
+	bool joins; /* --join, with the addresses of all hosts. */
+	bool is_learner;
+	bool is_witness;
 };
 
 extern struct machine machines[SIM_HOSTS_MAX];
@@ -80,6 +84,11 @@ bool machine_missed_removal(const struct machine *m,
  * Returns its result, or -EAGAIN if the node has no consensus core just now.
  */
 int machine_call(struct machine *m, core_fn fn, const struct machine *about);
+
+/* Requests a change of members, or a transfer, at a machine that is up. */
+void machine_change(struct machine *m, enum node_change_op op,
+		    const struct machine *target,
+		    void (*cb)(void *ctx, int status), void *ctx);
 
 /* Prints the state of all machines to stderr, to explain a failure. */
 void machines_describe(void);

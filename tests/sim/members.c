@@ -40,18 +40,10 @@ static void change_done(void *ctx, int status)
 void members_request(struct machine *m, enum node_change_op op,
 		     const struct machine *target)
 {
-	struct node_change change = {
-		.op = op,
-		.argument = target->host->address,
-		.cb = change_done,
-	};
-	struct sim_host *before = sim_enter(m->host);
-
 	request.busy = true;
 	request.op = op;
 	request.target = target->host->number;
-	node_change(m->node, &change);
-	(void)sim_enter(before);
+	machine_change(m, op, target, change_done, NULL);
 }
 
 bool members_idle(void)

@@ -66,7 +66,18 @@ sim_dep = declare_dependency(
 )
 
 sim_tests = {}
-foreach name : ['random', 'guards', 'checks', 'failover', 'leases', 'pair', 'quorum', 'rounds', 'timeouts']
+foreach name : [
+  'random',
+  'guards',
+  'checks',
+  'failover',
+  'leases',
+  'members',
+  'pair',
+  'quorum',
+  'rounds',
+  'timeouts',
+]
   sim_tests += {
     name: executable(
       'test_' + name,

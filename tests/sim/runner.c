@@ -133,3 +133,20 @@ void runner_run(const struct simulation_config *config, struct run *out)
 	out->cpu_s = seconds_of(&usage);
 	out->result = *shared;
 }
+
+bool runner_passes(const struct simulation_config *config, uint64_t seeds)
+{
+	struct simulation_config seeded = *config;
+	bool passed = true;
+	struct run run;
+
+	for (seeded.seed = 1; seeded.seed <= seeds; seeded.seed++) {
+		runner_run(&seeded, &run);
+		if (run.status != 0) {
+			printf("# seed %llu: %s\n",
+			       (unsigned long long)seeded.seed, run.last_line);
+			passed = false;
+		}
+	}
+	return passed;
+}

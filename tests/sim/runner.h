@@ -23,3 +23,6 @@ void runner_init(char **argv);
 void runner_fini(void);
 
 void runner_run(const struct simulation_config *config, struct run *out);
+/* Runs the seeds from 1 to `seeds`, and prints each failure as a TAP comment.
+ */
+bool runner_passes(const struct simulation_config *config, uint64_t seeds);

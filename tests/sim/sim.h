@@ -148,6 +148,8 @@ struct sim_net {
 	bool rejects[SIM_HOSTS_MAX][SIM_HOSTS_MAX]; /* See sim_net_reject(). */
 	/* Only the host's process has crashed, so its kernel still answers. */
 	bool answers[SIM_HOSTS_MAX];
+	/* One write fills the buffers of a cut link, as a large value would. */
+	bool cuts_congest;
 };
 extern struct sim_net sim_net;
 

@@ -424,13 +424,24 @@ static void note_written(struct sim_tcp *tcp, struct waiting_write *write,
 	}
 }
 
+static bool has_room(const struct sim_tcp *tcp)
+{
+	const struct sim_connection *c = tcp->connection;
+	const unsigned to = 1 - tcp->side;
+
+	if (sim_net.cuts_congest && is_cut(tcp->host, c->hosts[to])) {
+		return c->pipes[to].bytes == 0;
+	}
+	return c->pipes[to].bytes < WINDOW_BYTES;
+}
+
 static void send_waiting(struct sim_tcp *tcp)
 {
 	struct sim_connection *c = tcp->connection;
 	struct waiting_write *write;
 
 	while (!tcp->closing && (write = tcp->waiting) != NULL &&
-	       c->pipes[1 - tcp->side].bytes < WINDOW_BYTES) {
+	       has_room(tcp)) {
 		tcp->waiting = write->next;
 		if (tcp->waiting == NULL) {
 			tcp->waiting_end = &tcp->waiting;
@@ -469,7 +480,10 @@ int uv_write(uv_write_t *request, uv_stream_t *stream, const uv_buf_t bufs[],
 
 size_t uv_stream_get_write_queue_size(const uv_stream_t *stream)
 {
-	return tcp_of((const uv_handle_t *)stream)->waiting_bytes;
+	const size_t bytes = tcp_of((const uv_handle_t *)stream)->waiting_bytes;
+
+	return sim_net.cuts_congest && bytes > 0 ? bytes + TCP_FULL_BYTES
+						 : bytes;
 }
 
 /* ---- Connecting --------------------------------------------------------- */

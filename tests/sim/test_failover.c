@@ -545,26 +545,16 @@ static const struct scenario scenarios[] = {
 
 static bool passes(const struct scenario *scenario, uint64_t seeds)
 {
-	struct simulation_config config = {
+	const struct simulation_config config = {
 		.voters = scenario->voters,
 		.clients = 2,
 		.think_max_us = 500 * MS,
 		.spares = true,
 		.scenario = scenario,
 	};
-	bool passed = true;
-	struct run run;
 
 	voters = scenario->voters;
-	for (config.seed = 1; config.seed <= seeds; config.seed++) {
-		runner_run(&config, &run);
-		if (run.status != 0) {
-			printf("# seed %" PRIu64 ": %s\n", config.seed,
-			       run.last_line);
-			passed = false;
-		}
-	}
-	return passed;
+	return runner_passes(&config, seeds);
 }
 
 int main(int argc, char **argv)

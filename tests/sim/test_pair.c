@@ -267,23 +267,13 @@ static void forward_on_an_old_connection(void)
 	expect(!simulation_wait(is_open, PROMPT_US), "nothing is announced");
 }
 
-static int submit_no_op(struct consensus *c, uint64_t id, uint64_t now_ms)
-{
-	struct entry *entry = entry_new(ENTRY_BARRIER, 0);
-	const int rv = consensus_submit(c, &entry, 1, now_ms);
-
-	(void)id;
-	entry_unref(entry);
-	return rv;
-}
-
 /* The log does not reach the announced index again. */
 static void lose_the_announced_entries(void)
 {
 	hold_messages(leader, partner);
 	hold_messages(leader, other);
 	for (unsigned i = 0; i < 10; i++) {
-		expect(machine_call(leader, submit_no_op, NULL) == 0,
+		expect(machine_call(leader, core_submit_no_op, NULL) == 0,
 		       "an entry is appended");
 	}
 	forward_a_write(partner);
@@ -365,7 +355,7 @@ static void overtake_the_leaders_log(void)
 {
 	announce_to_a_hung_log();
 	hang_log(leader, SECOND_US);
-	expect(machine_call(leader, submit_no_op, NULL) == 0,
+	expect(machine_call(leader, core_submit_no_op, NULL) == 0,
 	       "an entry is appended");
 	hold_messages(partner, leader);
 	expect(simulation_wait(write_is_done, LIMIT_US), "the pair commits");
@@ -482,23 +472,16 @@ static void script(void)
 	expect(simulation_wait(write_is_done, LIMIT_US), "the write ends");
 }
 
-static bool passes(uint64_t seed)
+static bool passes(void)
 {
 	const struct simulation_config config = {
-		.seed = seed,
 		.voters = current->voters,
 		.spares = true,
 		.script = script,
 		.lease_hosts = current->lease_hosts,
 	};
-	struct run run;
 
-	runner_run(&config, &run);
-	if (run.status != 0) {
-		printf("# seed %llu: %s\n", (unsigned long long)seed,
-		       run.last_line);
-	}
-	return run.status == 0;
+	return runner_passes(&config, SEEDS);
 }
 
 int main(int argc, char **argv)
@@ -509,12 +492,10 @@ int main(int argc, char **argv)
 	runner_init(argv);
 	printf("1..%zu\n", ARRAY_SIZE(scenarios));
 	for (size_t i = 0; i < ARRAY_SIZE(scenarios); i++) {
-		bool passed = true;
+		bool passed;
 
 		current = &scenarios[i];
-		for (uint64_t seed = 1; passed && seed <= SEEDS; seed++) {
-			passed = passes(seed);
-		}
+		passed = passes();
 		printf("%s %zu - %s\n", passed ? "ok" : "not ok", i + 1,
 		       current->name);
 		all_passed = all_passed && passed;

@@ -1,0 +1,456 @@
+/*
+ * Runs scripted scenarios of membership changes, joins and leadership transfers
+ * on simulated clusters.
+ *
+ * Usage: test_members [PATTERN]   runs the matching scenarios, with logs
+ */
+#include <errno.h>
+#include <fnmatch.h>
+#include <stdio.h>
+
+#include "cluster/raft/consensus_i.h"
+#include "tests/sim/faults.h"
+#include "tests/sim/lease_reads.h"
+#include "tests/sim/members.h"
+#include "tests/sim/runner.h"
+#include "tests/sim/steps.h"
+
+enum { SEEDS = 3, PENDING = 1 };
+
+/* `a` leads at the start. */
+static struct machine *const a = &machines[0];
+static struct machine *b = &machines[1];
+static struct machine *c = &machines[2];
+static struct machine *d = &machines[3];
+static struct machine *e = &machines[4];
+static struct machine *const joiner = &machines[5];
+
+/* ---- Steps -------------------------------------------------------------- */
+
+#define WAIT_UNTIL(condition, limit_s)                                         \
+	for (const uint64_t end_us =                                           \
+		     sim.now_us + (uint64_t)(limit_s)*SECOND_US;               \
+	     !(condition);) {                                                  \
+		expect(sim_step(end_us), #condition);                          \
+	}
+
+static void run_seconds(uint64_t n)
+{
+	run_for(n * SECOND_US);
+}
+
+static struct consensus_view view_of(const struct machine *m)
+{
+	struct consensus_view view = {.role = CONSENSUS_IDLE};
+
+	(void)machine_view(m, &view);
+	return view;
+}
+
+static void set_cut(const struct machine *x, const struct machine *y,
+		    bool is_cut)
+{
+	sim_net.cut[x->host->number][y->host->number] = is_cut;
+	sim_net.cut[y->host->number][x->host->number] = is_cut;
+	sim_net_healed();
+}
+
+/* Data that the machine has sent is lost too. */
+static void power_off(struct machine *m)
+{
+	sim_net_break_all_of(m->host);
+	m->off = true;
+	machine_crash(m);
+}
+
+/* If a follower has won an election, makes it `b` and returns true. */
+static bool find_successor(void)
+{
+	struct machine **const roles[] = {&b, &c, &d, &e};
+
+	for (size_t i = 0; i < ARRAY_SIZE(roles); i++) {
+		struct machine *m = *roles[i];
+
+		if (view_of(m).role == CONSENSUS_LEADER) {
+			*roles[i] = b;
+			b = m;
+			return true;
+		}
+	}
+	return false;
+}
+
+static void call(struct machine *m, core_fn fn, const struct machine *about)
+{
+	expect(machine_call(m, fn, about) == 0, "the leader appends an entry");
+}
+
+static void answered_cb(void *ctx, int status)
+{
+	*(int *)ctx = status;
+}
+
+static void request(struct machine *m, enum node_change_op op,
+		    const struct machine *target, int *status)
+{
+	*status = PENDING;
+	machine_change(m, op, target, answered_cb, status);
+}
+
+static void change(enum node_change_op op, const struct machine *target)
+{
+	int status;
+
+	request(a, op, target, &status);
+	WAIT_UNTIL(status == 0, 10);
+	run_seconds(3); /* All members connect to each other. */
+}
+
+/* ---- Changes that overlap ----------------------------------------------- */
+
+/* The CHANGE of `a` has a higher index than the one that is pending at `c`. */
+static void deliver_a_deposed_leaders_change(void)
+{
+	unsigned side_of[SIM_HOSTS_MAX] = {0};
+
+	isolate(a);
+	call(a, core_submit_no_op, NULL);
+	call(a, core_submit_no_op, NULL);
+	call(a, core_remove, e);
+	WAIT_UNTIL(find_successor(), 10);
+	run_for(PROMPT_US);
+
+	side_of[b->host->number] = side_of[c->host->number] = 1;
+	faults_partition(side_of);
+	call(b, core_remove, e);
+	run_for(PROMPT_US);
+	set_cut(a, c, false);
+	run_for(PROMPT_US);
+	set_cut(a, c, true);
+
+	WAIT_UNTIL(machine_leads(a) || machine_leads(d) || machine_leads(e),
+		   10);
+	faults_heal();
+	run_seconds(3);
+	for (unsigned i = 0; i < 5; i++) {
+		expect(view_of(&machines[i]).n_members == 5,
+		       "each node has five members");
+	}
+}
+
+static bool has_queue_for(const struct machine *m)
+{
+	return send_find_peer(a->node->replica.consensus,
+			      m->node->datadir.node_id)
+		       ->queue != NULL;
+}
+
+/* The queued message gets the commit index of the time when it is sent. */
+static void remove_a_congested_learner(void)
+{
+	change(NODE_ADD_LEARNER, b);
+	sim_net.cuts_congest = true;
+	set_cut(a, b, true);
+	WAIT_UNTIL(has_queue_for(b), 1);
+
+	a->host->database_hangs = true;
+	a->host->hung_until_us = sim.now_us + PROMPT_US;
+	begin_write(a);
+	run_for(MS_US);
+	call(a, core_remove, b);
+	WAIT_UNTIL(!view_of(a).changing, 1);
+	set_cut(a, b, false);
+	run_for(PROMPT_US);
+	expect(!lease_reads_begin(a, false), "the read waits for the write");
+
+	faults_heal();
+	run_seconds(2);
+	expect(read_at(a), "later reads need no barrier");
+}
+
+static void read_during_the_last_removal(void)
+{
+	change(NODE_ADD_LEARNER, b);
+	a->host->hung_until_us = sim.now_us + LIMIT_US;
+	call(a, core_remove, b);
+	run_for(PROMPT_US);
+	(void)lease_reads_begin(a, false);
+	run_for(PROMPT_US);
+	expect(!lease_reads_is_waiting(a), "the read does not wait");
+}
+
+/* With the promotion, `a` needs the learner's vote, and refuses `c` its own. */
+static void reach_only_the_learner(void)
+{
+	change(NODE_ADD_LEARNER, d);
+	isolate(a);
+	call(a, consensus_promote, d);
+	sim_net_break_all_of(a->host);
+	WAIT_UNTIL(find_successor(), 10);
+	set_cut(b, c, true);
+	run_for(SECOND_US / 4);
+	power_off(b);
+	faults_heal();
+	WAIT_UNTIL(machine_leader() != NULL, 20);
+	machine_power_on(b);
+}
+
+static void delay_the_first_commit(void)
+{
+	const uint64_t *sent =
+		&sim_net.sent_bytes[b->host->number][d->host->number];
+	uint64_t sent_before;
+
+	change(NODE_ADD_LEARNER, d);
+	a->host->hung_until_us = c->host->hung_until_us = sim.now_us + LIMIT_US;
+	call(a, consensus_transfer, b);
+	run_seconds(1);
+	sent_before = *sent;
+	while (!machine_leads(b)) {
+		expect(view_of(d).leader == b->node->datadir.node_id,
+		       "the learner keeps its leader");
+		run_for(PROMPT_US);
+	}
+	expect(*sent - sent_before < 32 * UINT64_C(1024),
+	       "the leader sends little but heartbeats");
+	run_for(SECOND_US / 4);
+	expect(view_of(d).commit == view_of(b).last, "the learner catches up");
+}
+
+/* ---- Joins -------------------------------------------------------------- */
+
+static void begin_join(void)
+{
+	joiner->joins = true;
+	machine_stop(joiner);
+	machine_schedule_start(joiner, 0);
+	WAIT_UNTIL(view_of(joiner).leader != 0, 10);
+}
+
+static bool has_joined(void)
+{
+	return view_of(joiner).admitted && machine_lists_member(b, joiner);
+}
+
+static void cut_off_the_joiner(uint64_t seconds)
+{
+	isolate(joiner);
+	sim_net_break_all_of(joiner->host);
+	run_seconds(seconds);
+	faults_heal();
+}
+
+static void join_with_a_long_outage(void)
+{
+	begin_join();
+	cut_off_the_joiner(40);
+	expect(!machine_lists_member(a, joiner), "the leader has given up");
+	WAIT_UNTIL(has_joined(), 15);
+}
+
+static void join_with_a_short_outage(void)
+{
+	begin_join();
+	cut_off_the_joiner(5);
+	WAIT_UNTIL(has_joined(), 5);
+}
+
+static void lose_the_addition(void)
+{
+	set_cut(a, b, true);
+	set_cut(a, c, true);
+	begin_join();
+	WAIT_UNTIL(machine_is_member(joiner), 1);
+	run_for(PROMPT_US);
+	power_off(a);
+	faults_heal();
+	WAIT_UNTIL(machine_leader() != NULL, 10);
+	machine_power_on(a);
+	WAIT_UNTIL(has_joined(), 45);
+}
+
+static void never_catch_up(void)
+{
+	static const uint64_t pauses_s[] = {30, 60, 120, 240, 300, 300};
+
+	begin_join();
+	for (size_t i = 0; i < ARRAY_SIZE(pauses_s); i++) {
+		const uint64_t lost_ms = sim_host_ms(joiner->host);
+
+		cut_off_the_joiner(35);
+		if (i == 1) {
+			change(NODE_ADD, c);
+		}
+		WAIT_UNTIL(view_of(joiner).leader != 0,
+			   pauses_s[i] * 9 / 8 - 20);
+		expect(sim_host_ms(joiner->host) - lost_ms >=
+			       (pauses_s[i] - 2) * 1000,
+		       "the pause doubles up to its limit");
+	}
+	WAIT_UNTIL(has_joined(), 5);
+}
+
+/* No later CHANGE shows a learner that its addition is committed. */
+static void remove_a_crashed_learner(void)
+{
+	joiner->is_learner = true;
+	begin_join();
+	WAIT_UNTIL(has_joined(), 5);
+	run_seconds(3);
+	power_off(joiner);
+	change(NODE_REMOVE, joiner);
+	set_cut(a, joiner, true); /* Only the leader reports a removal. */
+	machine_power_on(joiner);
+	run_seconds(60);
+	expect(joiner->node->join.error == 0 &&
+		       joiner->node->peers.client == NULL,
+	       "the removed node does not ask to join");
+	faults_heal();
+	WAIT_UNTIL(joiner->node->replica.removed, 10);
+}
+
+/* ---- Transfers ---------------------------------------------------------- */
+
+static int first_status;
+static int second_status;
+
+static void expect_both_answers(uint64_t elections_max)
+{
+	const uint64_t term = view_of(a).term;
+
+	WAIT_UNTIL(first_status != PENDING && second_status != PENDING, 10);
+	run_seconds(2);
+	expect(view_of(machine_leader()).term - term <= elections_max,
+	       "the elections end");
+}
+
+/* `a` would refuse the second request, so the next leader gets both. */
+static void oppose_two_transfers(void)
+{
+	isolate(a);
+	request(b, NODE_TRANSFER, c, &first_status);
+	request(c, NODE_TRANSFER, b, &second_status);
+	expect_both_answers(4);
+	expect((machine_leads(c) ? first_status : second_status) == 0,
+	       "the request for the last leader succeeds");
+	expect((machine_leads(c) ? second_status : first_status) == -EAGAIN,
+	       "the request that its target has not answered fails");
+}
+
+static void oppose_transfers_to_unreachable_nodes(void)
+{
+	set_cut(d, b, true);
+	set_cut(e, a, true);
+	request(d, NODE_TRANSFER, b, &first_status);
+	request(e, NODE_TRANSFER, a, &second_status);
+	expect_both_answers(12);
+	expect(first_status != 0 && second_status != 0,
+	       "only the target's answer means success");
+}
+
+/* A leader that is to be removed first hands over. */
+static void leave_together(void)
+{
+	request(a, NODE_REMOVE, a, &first_status);
+	WAIT_UNTIL(find_successor(), 1);
+	request(b, NODE_REMOVE, b, &second_status);
+	expect_both_answers(12);
+	expect(view_of(machine_leader()).n_members == 1, "one node has left");
+}
+
+static void transfer_to_a_witness(void)
+{
+	c->is_witness = true;
+	machine_stop(c);
+	run_seconds(10);
+	request(b, NODE_TRANSFER, c, &first_status);
+	WAIT_UNTIL(first_status == 0, 1);
+	run_seconds(10);
+	expect(machine_leads(c), "the witness keeps leading");
+}
+
+static void transfer_across_a_crash(void)
+{
+	isolate(a);
+	request(b, NODE_TRANSFER, c, &first_status);
+	WAIT_UNTIL(first_status == 0 && machine_leads(c), 10);
+}
+
+static void transfer_back_to_a_deposed_leader(void)
+{
+	isolate(c);
+	call(a, consensus_transfer, b);
+	WAIT_UNTIL(machine_leads(b), 1);
+	request(c, NODE_TRANSFER, a, &first_status);
+	run_for(PROMPT_US);
+	faults_heal();
+	WAIT_UNTIL(first_status == 0 && machine_leads(a), 5);
+}
+
+/* ---- Running ------------------------------------------------------------ */
+
+static const struct members_scenario {
+	const char *name;
+	void (*run)(void);
+	unsigned voters;
+} scenarios[] = {
+	{"a deposed leader's CHANGE commits nothing",
+	 deliver_a_deposed_leaders_change, 5},
+	{"the last member reads all that a removed learner shows",
+	 remove_a_congested_learner, 1},
+	{"the last member reads while its Raft log hangs",
+	 read_during_the_last_removal, 1},
+	{"a learner blocks no election", reach_only_the_learner, 3},
+	{"a learner gets heartbeats before the first commit",
+	 delay_the_first_commit, 3},
+	{"a join is repeated after a long outage", join_with_a_long_outage, 3},
+	{"a join goes on after a short outage", join_with_a_short_outage, 3},
+	{"a join is repeated if its addition is lost", lose_the_addition, 3},
+	{"a join that cannot end leaves time for other changes", never_catch_up,
+	 2},
+	{"a removed learner does not join again", remove_a_crashed_learner, 3},
+	{"opposing transfers end", oppose_two_transfers, 3},
+	{"opposing transfers to unreachable nodes end",
+	 oppose_transfers_to_unreachable_nodes, 5},
+	{"two nodes that both leave stop handing over", leave_together, 2},
+	{"a transfer to a witness lasts", transfer_to_a_witness, 3},
+	{"a transfer outlasts the loss of the leader", transfer_across_a_crash,
+	 3},
+	{"a transfer returns to a leader that was just deposed",
+	 transfer_back_to_a_deposed_leader, 3},
+};
+
+static const struct members_scenario *current;
+
+static void script(void)
+{
+	run_seconds(3);
+	expect(machine_leads(a), "the first machine leads");
+	current->run();
+}
+
+int main(int argc, char **argv)
+{
+	struct simulation_config config = {
+		.spares = true, .script = script, .verbose = argc > 1};
+	bool all_passed = true;
+	unsigned n = 0;
+
+	runner_init(argv);
+	for (size_t i = 0; i < ARRAY_SIZE(scenarios); i++) {
+		bool passed;
+
+		current = &scenarios[i];
+		if (argc > 1 && fnmatch(argv[1], current->name, 0) != 0) {
+			continue;
+		}
+		config.voters = current->voters;
+		passed = runner_passes(&config, SEEDS);
+		printf("%s %u - %s\n", passed ? "ok" : "not ok", ++n,
+		       current->name);
+		all_passed = all_passed && passed;
+	}
+	runner_fini();
+	printf("1..%u\n", n);
+	return all_passed ? 0 : 1;
+}

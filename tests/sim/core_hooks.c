@@ -1,18 +1,35 @@
 /*
  * Lets scenarios provoke the libraft bugs of docs/internals/libraft.md, by
  * calling a simulated node's consensus code directly. The linker's --wrap
- * routes consensus_receive() through this file, which records messages for
- * replay.
+ * routes peers_send() and consensus_receive() through this file, which
+ * observes messages and records some for replay.
  */
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/net/peer.h"
 #include "cluster/raft/consensus_i.h"
 #include "store/base/check.h"
 #include "tests/sim/core_hooks.h"
 #include "tests/sim/sim.h"
 
 enum { RECORDED_MAX = 64 };
+
+/* ---- Observing messages ------------------------------------------------- */
+
+void (*core_send_cb)(uint64_t id, const struct wire_message *m,
+		     struct entry *const *entries);
+
+__typeof__(peers_send) __real_peers_send, __wrap_peers_send;
+
+/* The network is too late for the checks: a frame may wait in a queue. */
+bool __wrap_peers_send(struct peers *peers, uint64_t id,
+		       const struct wire_message *m,
+		       struct entry *const *entries)
+{
+	core_send_cb(id, m, entries);
+	return __real_peers_send(peers, id, m, entries);
+}
 
 /* ---- Replaying messages of old connections ------------------------------ */
 

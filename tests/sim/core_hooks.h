@@ -14,6 +14,12 @@
 #include <stdint.h>
 
 struct consensus;
+struct entry;
+struct wire_message;
+
+/* Called when the current host sends a message to the node `id`. */
+extern void (*core_send_cb)(uint64_t id, const struct wire_message *m,
+			    struct entry *const *entries);
 
 /*
  * A call for machine_call() that a guard must reject, because it triggers a bug

@@ -177,19 +177,24 @@ static bool was_member(uint64_t id, size_t *end)
 	return i < members_n && members[i] == id;
 }
 
+static void note_member(uint64_t id)
+{
+	size_t end;
+
+	if (!was_member(id, &end)) {
+		members =
+			grow_to(members, &members_n, end + 1, sizeof(*members));
+		members[end] = id;
+	}
+}
+
 static void note_members(const struct entry *entry)
 {
 	struct raft_configuration list;
-	size_t end;
-	unsigned i;
 
 	CHECK(configuration_decode(entry->data, entry->len, true, &list) == 0);
-	for (i = 0; i < list.n; i++) {
-		if (!was_member(list.servers[i].id, &end)) {
-			members = grow_to(members, &members_n, end + 1,
-					  sizeof(*members));
-			members[end] = list.servers[i].id;
-		}
+	for (unsigned i = 0; i < list.n; i++) {
+		note_member(list.servers[i].id);
 	}
 	raft_configuration_close(&list);
 }
@@ -403,6 +408,11 @@ void invariants_check_leader(const struct sim_host *host,
 	}
 	current_members_index = core_members(
 		c, current_members_index, current_members, &current_members_n);
+	/* A commit makes a member, even if a lease keeps it from being applied.
+	 */
+	for (unsigned i = 0; i < current_members_n; i++) {
+		note_member(current_members[i]);
+	}
 }
 
 void invariants_init(uint64_t s)

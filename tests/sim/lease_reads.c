@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "tests/sim/invariants.h"
+#include "tests/sim/read_checks.h"
 
 enum {
 	THINK_MAX_US = 100 * 1000,
@@ -43,6 +44,7 @@ static void barrier_cb(struct read_barrier *barrier, int status)
 
 	reader->is_waiting = false;
 	if (status == 0 && machine_is_up(m)) {
+		read_checks_barrier(m, barrier);
 		complete(m, reader->due, "after ReadIndex");
 	}
 }

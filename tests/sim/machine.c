@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/raft/consensus_i.h"
 #include "store/base/check.h"
 #include "tests/sim/invariants.h"
 #include "tests/sim/machine.h"
@@ -26,7 +27,7 @@ enum {
 
 struct machine machines[SIM_HOSTS_MAX];
 static struct machines_config config;
-static uint64_t crashes;
+static struct machines_count count;
 static char all_addresses[SIM_HOSTS_MAX * sizeof(sim.hosts[0].address)];
 
 bool machine_is_up(const struct machine *m)
@@ -58,7 +59,7 @@ static void close_node(struct machine *m)
 static void finish_shutdown(struct machine *m)
 {
 	if (m->host->powered_off) {
-		crashes++;
+		count.crashes++;
 		sim_files_restore(m->host);
 	}
 	open_files_close_host(m->host);
@@ -90,6 +91,38 @@ void machine_stop(struct machine *m)
 	m->host->paused = false;
 	close_node(m);
 	finish_shutdown(m);
+}
+
+/* Whether all nodes are intact, and a fellow member has applied as much. */
+static bool can_be_repaired(const struct machine *m)
+{
+	bool has_source = false;
+
+	for (const struct machine *other = machines;
+	     other < machines + SIM_HOSTS_MAX; other++) {
+		if (machine_replica(other) == NULL) {
+			return false;
+		}
+		has_source |= other != m && machine_lists_member(m, other) &&
+			      machine_is_member(other) &&
+			      store_applied_index(node_store(other->node)) >=
+				      store_applied_index(node_store(m->node));
+	}
+	return has_source;
+}
+
+void machine_corrupt(struct machine *m)
+{
+	const struct datadir *datadir = &m->node->datadir;
+	struct sim_host *before;
+
+	if (!can_be_repaired(m)) {
+		return;
+	}
+	before = sim_enter(m->host);
+	repair_hints_mark_corrupt(datadir, datadir->db, "simulated");
+	(void)sim_enter(before);
+	machine_stop(m);
 }
 
 static void crash_event(struct sim_event *event)
@@ -205,6 +238,7 @@ static void start(struct sim_event *event)
 	}
 	if (m->wipe) {
 		m->wipe = false;
+		m->joins = false;
 		sim_files_wipe(m->host);
 		sim_disk_wipe(m->host);
 	}
@@ -232,6 +266,9 @@ static void start(struct sim_event *event)
 		invariant_violated("host %u does not start: %s",
 				   m->host->number, err.text);
 	}
+	count.repairs += m->node->repair.needed;
+	count.joins += m->joins;
+	m->id = m->node->datadir.node_id;
 	m->bootstrap = false;
 	m->state = MACHINE_UP;
 }
@@ -261,6 +298,18 @@ struct machine *machine_pick(void)
 		}
 	}
 	return n == 0 ? NULL : up[sim_random_below(n)];
+}
+
+const struct replica *machine_replica(const struct machine *m)
+{
+	const struct node *node = m->state == MACHINE_UP ? m->node : m->closing;
+
+	if (node == NULL || m->host->powered_off || m->host->loop == NULL ||
+	    node->replica.consensus == NULL ||
+	    node->replica.consensus->failed != 0) {
+		return NULL;
+	}
+	return &node->replica;
 }
 
 bool machine_view(const struct machine *m, struct consensus_view *out)
@@ -334,9 +383,32 @@ bool machine_missed_removal(const struct machine *m,
 	return true;
 }
 
+bool machines_are_majority(unsigned hosts,
+			   const struct raft_configuration *members)
+{
+	unsigned n = 0;
+
+	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
+		const struct raft_server *server =
+			configuration_find(members, machines[i].id);
+
+		n += (hosts >> i & 1) != 0 && server != NULL &&
+		     server->role == RAFT_VOTER;
+	}
+	return n > configuration_voters(members) / 2;
+}
+
+bool machine_has_quorum(const struct machine *m, unsigned hosts)
+{
+	const struct raft *raft = &machine_replica(m)->consensus->raft;
+
+	return machines_are_majority(hosts, &raft->configuration) ||
+	       machines_are_majority(hosts, &raft->configuration_committed);
+}
+
 int machine_call(struct machine *m, core_fn fn, const struct machine *about)
 {
-	uint64_t id = about == NULL ? 0 : about->node->datadir.node_id;
+	uint64_t id = about == NULL ? 0 : about->id;
 	struct sim_host *before = sim_enter(m->host);
 	const struct thread_role *role = thread_role();
 	int rv = -EAGAIN;
@@ -373,6 +445,12 @@ static void describe(const struct machine *m)
 	unsigned i;
 
 	(void)fprintf(stderr, "host %u: state %d", m->host->number, m->state);
+	if (machine_is_up(m)) {
+		(void)fprintf(stderr, " phase %d%s%s",
+			      (int)m->node->replica.phase,
+			      m->joins ? " --join" : "",
+			      m->node->replica.removed ? " removed" : "");
+	}
 	if (machine_view(m, &view)) {
 		(void)fprintf(stderr,
 			      " id %016" PRIx64 " role %d term %" PRIu64
@@ -400,6 +478,14 @@ void machines_describe(void)
 	}
 }
 
+void machine_require(const struct machine *m, bool holds, const char *violation)
+{
+	if (!holds) {
+		machines_describe();
+		invariant_violated("host %u %s", m->host->number, violation);
+	}
+}
+
 /* ---- Set-up and tear-down ----------------------------------------------- */
 
 void machines_init(const struct machines_config *c)
@@ -408,7 +494,7 @@ void machines_init(const struct machines_config *c)
 	unsigned i;
 
 	config = *c;
-	crashes = 0;
+	count = (struct machines_count){0};
 	memset(machines, 0, sizeof(machines));
 	for (i = 0; i < SIM_HOSTS_MAX; i++) {
 		machines[i].host = &sim.hosts[i];
@@ -441,7 +527,16 @@ void machines_end_power_cuts(void)
 	}
 }
 
-uint64_t machines_crashes(void)
+void machines_replace_broken_disks(void)
 {
-	return crashes;
+	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
+		if (sim.hosts[i].disk_broken && machine_is_up(&machines[i])) {
+			machine_crash(&machines[i]);
+		}
+	}
+}
+
+const struct machines_count *machines_count(void)
+{
+	return &count;
 }

@@ -23,6 +23,7 @@ struct member_request {
 };
 
 static struct member_request request;
+static unsigned overlapping; /* Requests of members_overlap() in flight. */
 
 static void change_done(void *ctx, int status)
 {
@@ -46,9 +47,23 @@ void members_request(struct machine *m, enum node_change_op op,
 	machine_change(m, op, target, change_done, NULL);
 }
 
+static void overlap_done(void *ctx, int status)
+{
+	(void)ctx;
+	overlapping--;
+	request.done += status == 0;
+}
+
+void members_overlap(struct machine *m, enum node_change_op op,
+		     const struct machine *target)
+{
+	overlapping++;
+	machine_change(m, op, target, overlap_done, NULL);
+}
+
 bool members_idle(void)
 {
-	return !request.busy;
+	return !request.busy && overlapping == 0;
 }
 
 int members_status(void)
@@ -61,8 +76,7 @@ uint64_t members_changes(void)
 	return request.done;
 }
 
-/* Tries a random change that the guards must reject. */
-static void try_guarded_change(struct machine *m)
+void members_try_guarded_change(struct machine *m, const struct machine *other)
 {
 	static const core_fn calls[] = {
 		core_swap_first,
@@ -70,9 +84,15 @@ static void try_guarded_change(struct machine *m)
 		core_make_spare,
 		core_remove,
 	};
+	const core_fn call = calls[sim_random_below(ARRAY_SIZE(calls))];
 
-	if (machine_call(m, calls[sim_random_below(ARRAY_SIZE(calls))], m) ==
-		    0 &&
+	if (!machine_is_member(m)) {
+		return;
+	}
+	if (call == core_remove && machine_leads(m)) {
+		other = m; /* It may remove others once it has committed. */
+	}
+	if (machine_call(m, call, other) == 0 &&
 	    m->node->config.guards_off == 0) {
 		invariant_violated(
 			"host %u accepted a change that its guards must reject",
@@ -121,7 +141,7 @@ static void random_change(struct sim_event *event)
 	if (!machine_is_up(target)) {
 		maybe_remove_stopped(m, target);
 	} else if (machine_leads(target) && sim_chance(300)) {
-		try_guarded_change(target);
+		members_try_guarded_change(target, target);
 	} else if (target->wipe) {
 		machine_stop(target);
 	} else if (!request.busy) {

@@ -1,5 +1,5 @@
 /*
- * Membership changes and leadership transfers in a simulation, one at a time.
+ * Membership changes and leadership transfers in a simulation.
  */
 #pragma once
 
@@ -8,7 +8,7 @@
 #include "tests/sim/machine.h"
 
 void members_begin(void);
-/* Starts random changes, which go on until members_end(). */
+/* Starts random changes, one at a time, until members_end(). */
 void members_start_random(void);
 void members_end(void);
 
@@ -18,7 +18,13 @@ void members_end(void);
  */
 void members_request(struct machine *m, enum node_change_op op,
 		     const struct machine *target);
+/* Submits a request beside any others. Its result is only counted. */
+void members_overlap(struct machine *m, enum node_change_op op,
+		     const struct machine *target);
 bool members_idle(void);
 int members_status(void);
 /* Returns the number of successful requests. */
 uint64_t members_changes(void);
+
+/* Submits a random change of `m` or `other` that the guards must reject. */
+void members_try_guarded_change(struct machine *m, const struct machine *other);

@@ -4,6 +4,7 @@
 sim_lib = static_library(
   'sim',
   'absences.c',
+  'actions.c',
   'clients.c',
   'core_hooks.c',
   'faults.c',
@@ -16,6 +17,8 @@ sim_lib = static_library(
   'members.c',
   'open_files.c',
   'quorum.c',
+  'raft_checks.c',
+  'read_checks.c',
   'restore_scenarios.c',
   'runner.c',
   'sim.c',
@@ -27,6 +30,7 @@ sim_lib = static_library(
   'sim_uv.c',
   'simulation.c',
   'steps.c',
+  'swarm.c',
   'transactions.c',
   '../lib/fixtures/store_check.c',
   '../lib/fixtures/store_fixture.c',
@@ -34,8 +38,8 @@ sim_lib = static_library(
   include_directories: root,
   dependencies: [cmocka_dep, cluster_dep, raft_dep, uv_dep, xxhash_dep],
 )
-# core_hooks.c records messages for replay, lease_rules.c weakens rules, and
-# invariants.c compares events.
+# core_hooks.c observes and records messages, lease_rules.c weakens rules,
+# invariants.c compares events, and simulation.c labels the nodes' log lines.
 sim_link_args = []
 foreach name : [
   'consensus_read_index',
@@ -46,8 +50,10 @@ foreach name : [
   'lease_leader_begin',
   'lease_leader_grant',
   'lease_leader_release',
+  'peers_send',
   'rpc_send',
   'watch_add',
+  'write',
 ]
   sim_link_args += '-Wl,--wrap=' + name
 endforeach
@@ -113,6 +119,15 @@ foreach name, args : {
 endforeach
 
 test(
+  'sim_random_swarm',
+  sim_tests['random'],
+  args: ['--swarm', '--lives', '100'],
+  suite: 'sim',
+  protocol: 'tap',
+  timeout: 900,
+)
+
+test(
   'seeds_fixed',
   sim_tests['random'],
   args: ['--lives', '20'],
@@ -126,14 +141,16 @@ test(
 foreach name, args : {
   'seeds': [],
   'seeds_leases': ['--leases'],
+  'seeds_swarm': ['--swarm'],
   'seeds_uneven': ['--uneven'],
   'seeds_uneven_leases': ['--uneven', '--leases'],
 }
   test(
     name,
     sim_tests['random'],
-    args: args + ['--seed', 'now', '--seconds', '300'],
+    args: args + ['--seed', 'now', '--seconds', name == 'seeds_swarm' ? '600' : '300'],
     suite: 'seeds',
+    priority: name == 'seeds_swarm' ? 1 : 0, # The longest starts first.
     env: sanitizer_env,
     protocol: 'tap',
     timeout: 900,

@@ -162,12 +162,9 @@ static void afflict(struct machine *m, enum fate fate)
 
 static void afflict_all(const struct quorum_plan *plan)
 {
+	machines_replace_broken_disks();
 	quorum_n = 0;
 	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
-		/* Its node would otherwise fail at some later write. */
-		if (sim.hosts[i].disk_broken && machine_is_up(&machines[i])) {
-			machine_crash(&machines[i]);
-		}
 		afflict(&machines[i], plan->fates[i]);
 		if ((plan->voters >> i & 1) != 0 && fates[i] == HEALTHY) {
 			quorum[quorum_n++] = &machines[i];

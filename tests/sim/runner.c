@@ -4,6 +4,7 @@
  * violation.
  */
 #include <errno.h>
+#include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -43,6 +44,8 @@ static void disable_aslr(char **argv)
 void runner_init(char **argv)
 {
 	disable_aslr(argv);
+	/* Or calloc() clears megabytes at each restart of a node. */
+	(void)mallopt(M_MMAP_THRESHOLD, 256 * 1024);
 	if (getenv("TMPDIR") == NULL && access("/dev/shm", W_OK) == 0) {
 		/* Nothing must be durable. No other thread exists yet. */
 		CHECK(setenv("TMPDIR", "/dev/shm", 1) == 0);

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "cluster/loop/loop.h"
 #include "store/base/check.h"
@@ -80,6 +81,17 @@ uint64_t sim_random_below(uint64_t below)
 {
 	CHECK(below > 0);
 	return next_random() % below;
+}
+
+unsigned sim_random_scale(unsigned low, unsigned high)
+{
+	unsigned doublings = 1;
+
+	while (low << doublings < high) {
+		doublings++;
+	}
+	low <<= sim_random_below(doublings);
+	return low + (unsigned)sim_random_below(MIN(low, high - low));
 }
 
 bool sim_chance(unsigned in_1000)

@@ -109,6 +109,8 @@ void sim_fini(void);
 
 /* Returns a random n with 0 <= n < below. `below` must not be 0. */
 uint64_t sim_random_below(uint64_t below);
+/* Returns low <= n < high. Each doubling of `low` is equally likely. */
+unsigned sim_random_scale(unsigned low, unsigned high);
 bool sim_chance(unsigned in_1000);
 
 /* Schedules the event on the host's loop, or reschedules it. */

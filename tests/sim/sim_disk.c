@@ -27,6 +27,7 @@ struct list {
 	struct entry **entries;
 	size_t n;
 	size_t size;
+	uint64_t changes_end; /* No CHANGE has a higher index. */
 };
 
 enum change_kind { CHANGE_APPEND, CHANGE_COMPACT, CHANGE_RESET };
@@ -95,6 +96,9 @@ static void list_append(struct list *list, struct entry *const *entries,
 	}
 	for (i = 0; i < n; i++) {
 		list->entries[list->n++] = entry_ref(entries[i]);
+		if (entries[i]->type == ENTRY_CHANGE) {
+			list->changes_end = entries[i]->index;
+		}
 	}
 }
 
@@ -478,6 +482,30 @@ const struct entry *sim_disk_entry(const struct sim_host *host, uint64_t index)
 		return NULL;
 	}
 	return log->list.entries[index - log->list.first];
+}
+
+const struct entry *sim_disk_last_change(const struct sim_host *host,
+					 uint64_t index)
+{
+	const struct list *list = &host->log->open->list;
+
+	for (uint64_t i = MIN(index, list->changes_end); i >= list->first;
+	     i--) {
+		if (i <= list_last(list) &&
+		    list->entries[i - list->first]->type == ENTRY_CHANGE) {
+			return list->entries[i - list->first];
+		}
+	}
+	return NULL;
+}
+
+bool sim_disk_is_durable(const struct sim_host *host, const struct entry *entry)
+{
+	const struct list *disk = &host->log->list;
+
+	return entry->index < disk->first ||
+	       (entry->index <= list_last(disk) &&
+		disk->entries[entry->index - disk->first]->term == entry->term);
 }
 
 /* ---- cluster/disk/vote.h ------------------------------------------------ */

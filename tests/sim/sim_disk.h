@@ -3,6 +3,7 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -21,3 +22,9 @@ void sim_disk_roll_back(struct sim_host *host);
 
 /* Returns an entry of the log as the host's node sees it, or NULL. */
 const struct entry *sim_disk_entry(const struct sim_host *host, uint64_t index);
+/* Returns the last CHANGE up to `index` in that log, or NULL. */
+const struct entry *sim_disk_last_change(const struct sim_host *host,
+					 uint64_t index);
+/* Whether the host would have the entry, or a later snapshot, after a crash. */
+bool sim_disk_is_durable(const struct sim_host *host,
+			 const struct entry *entry);

@@ -4,17 +4,20 @@
  *   1. Bootstrap the cluster and add its voters.
  *   2. Run the clients under random faults and changes, or under a scenario.
  *   3. After random faults, heal only a quorum, which must serve (quorum.h).
- *   4. Heal all faults and wait until the cluster converges.
- *   5. Check that all members have the same state, with every acknowledged
- *      write.
+ *      In a swarm run, it only has to elect a leader.
+ *   4. Heal all faults and wait until the cluster converges and elections stop.
+ *   5. Check that all members have the same members and the same state, with
+ *      every acknowledged write.
  */
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include <xxhash.h>
 
+#include "cluster/raft/consensus_i.h"
 #include "store/base/check.h"
 #include "store/format/version.h"
 #include "tests/lib/fixtures/store_check.h"
@@ -28,14 +31,20 @@
 #include "tests/sim/machine.h"
 #include "tests/sim/members.h"
 #include "tests/sim/quorum.h"
+#include "tests/sim/raft_checks.h"
+#include "tests/sim/read_checks.h"
 #include "tests/sim/scenario.h"
 #include "tests/sim/simulation.h"
+#include "tests/sim/swarm.h"
 #include "tests/sim/transactions.h"
 
 enum {
 	SECOND_US = 1000 * 1000,
 	FORM_LIMIT_US = 60 * SECOND_US,
 	HEAL_LIMIT_US = 120 * SECOND_US,
+	STABLE_US = 3 * SECOND_US,
+	LATE_ELECTIONS_MAX = 3,
+	JOIN_LIMIT_US = 300 * SECOND_US, /* The longest backoff of a join. */
 	POLL_US = SECOND_US / 10,
 	REPLAY_MAX_US = 4 * SECOND_US,
 	REPLAY_BUSY_US = 1000,
@@ -47,6 +56,19 @@ static uint64_t fingerprint;
 static struct sim_event replay_event;
 static struct logger logger;
 
+__typeof__(write) __real_write, __wrap_write;
+
+/* Begins each line of a node's log with the simulated time and the host. */
+ssize_t __wrap_write(int fd, const void *buf, size_t len)
+{
+	if (sim.host != NULL && fd == logger.fd) {
+		(void)dprintf(fd,
+			      "%.6f host %u: ", (double)sim.now_us / SECOND_US,
+			      sim.host->number);
+	}
+	return __real_write(fd, buf, len);
+}
+
 /* ---- Checks after each event -------------------------------------------- */
 
 static void stepped(struct sim_host *host)
@@ -55,6 +77,10 @@ static void stepped(struct sim_host *host)
 	uint64_t now[] = {sim.now_us, host->number, fingerprint};
 
 	fingerprint = XXH3_64bits(now, sizeof(now));
+	if (!config->breaks_rules && machine_replica(m) != NULL) {
+		raft_checks_step(m);
+		read_checks_step(m);
+	}
 	if (config->lease_hosts != 0) {
 		lease_reads_check();
 	}
@@ -72,6 +98,24 @@ static void stepped(struct sim_host *host)
 	} else if (m->closing != NULL && !host->powered_off) {
 		/* A closing node may still lead and remove a member. */
 		invariants_check_leader(host, m->closing->replica.consensus);
+	}
+}
+
+static void sent(uint64_t id, const struct wire_message *message,
+		 struct entry *const *entries)
+{
+	struct machine *from = &machines[sim.host->number];
+
+	if (config->breaks_rules || machine_replica(from) == NULL) {
+		return;
+	}
+	for (struct machine *to = machines; to < machines + SIM_HOSTS_MAX;
+	     to++) {
+		if (to->id == id) {
+			raft_checks_message(from, to, message);
+			read_checks_message(from, to, message);
+			swarm_note_message(from, to, message, entries);
+		}
 	}
 }
 
@@ -144,7 +188,7 @@ static bool has_leader(void)
  */
 static bool try_to_add(struct machine *m, bool again)
 {
-	uint64_t crashes = machines_crashes();
+	uint64_t crashes = machines_count()->crashes;
 	struct machine *leader;
 	int status;
 
@@ -166,7 +210,7 @@ static bool try_to_add(struct machine *m, bool again)
 		return true;
 	}
 	if (status != -EAGAIN && status != -EROFS &&
-	    machines_crashes() == crashes) {
+	    machines_count()->crashes == crashes) {
 		invariant_violated("host %u does not join: %s", m->host->number,
 				   strerror(-status));
 	}
@@ -205,9 +249,47 @@ static const struct machine *find_member(uint64_t id)
 	return NULL;
 }
 
+static bool is_joining(const struct machine *m)
+{
+	struct consensus_view view;
+
+	return m->joins && !m->wipe &&
+	       !(machine_view(m, &view) && view.admitted && view.leader != 0);
+}
+
+static bool have_joins_ended(void)
+{
+	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
+		if (is_joining(&machines[i])) {
+			return false;
+		}
+	}
+	return true;
+}
+
+/*
+ * Only the leader reports a removal, and only to a node that dials it. In a
+ * swarm run, the leader may have joined after all that the node has received.
+ */
+static bool awaits_removal_notice(const struct machine *m,
+				  const struct consensus_view *view)
+{
+	bool dials_leader = !config->swarm || m->joins;
+	struct consensus_view own;
+
+	if (!machine_missed_removal(m, view) || !machine_view(m, &own)) {
+		return false;
+	}
+	for (unsigned i = 0; i < own.n_members; i++) {
+		dials_leader |= own.members[i].id == view->leader;
+	}
+	return dials_leader;
+}
+
 /*
  * Whether all members are up, follow the leader, have applied its whole log and
- * have no orphan inodes, and all removed nodes know of their removal.
+ * have no orphan inodes, all removed nodes know of their removal, and each node
+ * with --join has joined.
  */
 static bool is_converged(void)
 {
@@ -233,15 +315,16 @@ static bool is_converged(void)
 		}
 	}
 	for (i = 0; i < SIM_HOSTS_MAX; i++) {
-		if (machine_missed_removal(&machines[i], &view)) {
+		if (awaits_removal_notice(&machines[i], &view)) {
 			return false;
 		}
 	}
-	return true;
+	return have_joins_ended();
 }
 
 static void stop_activity(void)
 {
+	swarm_end();
 	faults_end();
 	members_end();
 	sim_cancel(&replay_event);
@@ -253,6 +336,9 @@ static void stop_activity(void)
 static void heal(void)
 {
 	stop_activity();
+	if (!have_joins_ended()) {
+		(void)poll_until(have_joins_ended, JOIN_LIMIT_US);
+	}
 	if (!poll_until(is_converged, HEAL_LIMIT_US)) {
 		machines_describe();
 		invariant_violated(
@@ -296,6 +382,50 @@ static bool have_pauses_ended(void)
 	return true;
 }
 
+/* Whether the running nodes are a majority of all configurations in use. */
+static bool is_quorum_running(void)
+{
+	unsigned running = 0;
+
+	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
+		if (machine_is_member(&machines[i]) && !machines[i].wipe) {
+			running |= 1U << i;
+		}
+	}
+	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
+		if ((running >> i & 1) != 0 &&
+		    !machines_are_majority(running,
+					   &machines[i]
+						    .node->replica.consensus
+						    ->raft.configuration)) {
+			return false;
+		}
+	}
+	return running != 0;
+}
+
+static bool has_leader_if_possible(void)
+{
+	return has_leader() || !is_quorum_running();
+}
+
+static void heal_all_but_the_dead(void)
+{
+	stop_activity();
+	machines_replace_broken_disks();
+	for (struct machine *m = machines; m < machines + SIM_HOSTS_MAX; m++) {
+		if (m->off) {
+			(void)simulation_wait(NULL, STABLE_US);
+			machine_require(
+				m,
+				poll_until(has_leader_if_possible,
+					   HEAL_LIMIT_US),
+				"is off, and the others elect no leader");
+			machine_power_on(m);
+		}
+	}
+}
+
 static void heal_a_quorum(void)
 {
 	if (config->membership) {
@@ -310,6 +440,39 @@ static void heal_a_quorum(void)
 	}
 }
 
+/* A message or a timer that the faults have left may cause one more election.
+ */
+static void await_stable_leader(void)
+{
+	for (unsigned i = 0; i < LATE_ELECTIONS_MAX; i++) {
+		const struct machine *leader = machine_leader();
+		const uint64_t term = leader->host->vote_term;
+
+		(void)simulation_wait(NULL, STABLE_US);
+		heal();
+		if (machine_leads(leader) && leader->host->vote_term == term) {
+			return;
+		}
+	}
+	machines_describe();
+	invariant_violated("elections do not stop");
+}
+
+static bool has_members(const struct machine *m,
+			const struct consensus_view *view)
+{
+	struct consensus_view own;
+	bool is_equal =
+		machine_view(m, &own) && own.n_members == view->n_members;
+
+	for (unsigned i = 0; is_equal && i < own.n_members; i++) {
+		is_equal = own.members[i].id == view->members[i].id &&
+			   own.members[i].voter == view->members[i].voter &&
+			   own.members[i].learner == view->members[i].learner;
+	}
+	return is_equal;
+}
+
 static void compare_members(void)
 {
 	struct machine *leader = machine_leader();
@@ -320,6 +483,8 @@ static void compare_members(void)
 	for (i = 0; i < view.n_members; i++) {
 		const struct machine *m = find_member(view.members[i].id);
 
+		machine_require(m, has_members(m, &view),
+				"disagrees with the leader about the members");
 		invariants_check_state(m->host, m->node->replica.store);
 		if (store_cluster_version(m->node->replica.store) !=
 		    CLUSTER_VERSION_NEWEST) {
@@ -349,7 +514,10 @@ static void set_up(const struct simulation_config *c, const char *dir)
 	sim_init(c->seed, dir);
 	sim.stepped_cb = stepped;
 	sim.worked_cb = worked;
+	core_send_cb = sent;
 	invariants_init(c->seed);
+	raft_checks_init();
+	read_checks_init();
 	core_clear_recorded();
 	machines_init(&machines_config);
 	absences_start();
@@ -382,6 +550,10 @@ static void run_phases(void)
 		scenario_run(config->scenario);
 	} else if (config->script != NULL) {
 		config->script();
+	} else if (config->swarm) {
+		swarm_begin(config->voters, config->duration_us);
+		(void)simulation_wait(NULL, config->duration_us);
+		heal_all_but_the_dead();
 	} else {
 		if (config->lease_hosts != 0) {
 			lease_reads_start_random(config->uneven);
@@ -391,6 +563,7 @@ static void run_phases(void)
 		heal_a_quorum();
 	}
 	heal();
+	await_stable_leader();
 	compare_members();
 }
 
@@ -416,8 +589,10 @@ void simulation_run(const struct simulation_config *c,
 		.events = sim.events,
 		.fingerprint = fingerprint,
 		.faults = faults_count(),
-		.crashes = machines_crashes(),
+		.crashes = machines_count()->crashes,
 		.changes = members_changes(),
+		.repairs = machines_count()->repairs,
+		.joins = machines_count()->joins,
 		.operations = clients_count()->done,
 		.reads = clients_count()->reads,
 		.lease_reads = lease_reads_count(),

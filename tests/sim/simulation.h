@@ -18,6 +18,7 @@ struct simulation_config {
 	uint64_t fault_max_us; /* The longest gap between faults; 0: none. */
 	bool membership;       /* Add and remove nodes, transfer leadership. */
 	bool uneven;           /* See faults_make_uneven(). */
+	bool swarm; /* Add the faults of swarm.h. It needs `spares`. */
 	/* Also start the machines that are not members. */
 	bool spares;
 	uint64_t flush_interval_bytes;
@@ -28,7 +29,12 @@ struct simulation_config {
 	unsigned guards_off;     /* enum consensus_guard */
 	unsigned lease_hosts;    /* Bit i: host i is in lease mode. */
 	unsigned lease_rule_off; /* See lease_rules.h. */
-	bool verbose;            /* Print the nodes' logs to stderr. */
+	/*
+	 * The run breaks a rule on purpose, to show the consequences.
+	 * raft_checks.h and read_checks.h would end it before them.
+	 */
+	bool breaks_rules;
+	bool verbose; /* Print the nodes' logs to stderr. */
 };
 
 struct simulation_result {
@@ -38,6 +44,8 @@ struct simulation_result {
 	uint64_t faults;
 	uint64_t crashes;
 	uint64_t changes; /* Membership changes and transfers. */
+	uint64_t repairs; /* Starts with a corrupt database. */
+	uint64_t joins;   /* Starts with --join. */
 	uint64_t operations;
 	uint64_t reads;
 	uint64_t lease_reads; /* Of lease_reads.h. */

@@ -33,6 +33,7 @@ static int run_scenario(const struct scenario *scenario, uint64_t seed,
 		.flush_interval_bytes = scenario->flush_interval_bytes,
 		.scenario = scenario,
 		.guards_off = guards_off,
+		.breaks_rules = guards_off != 0,
 		.verbose = verbose,
 	};
 

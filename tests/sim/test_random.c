@@ -3,7 +3,8 @@
  * simulation.h.
  *
  *   test_random [--seed S|now] [--lives N] [--seconds N] [--guards-off MASK]
- *               [--leases] [--uneven] [--rule-off N] [--list] [--verbose]
+ *               [--leases] [--uneven] [--swarm] [--rule-off N] [--list]
+ *               [--verbose]
  *
  *   --seed        the first seed; `now` takes it from the clock
  *   --lives       the number of runs, with consecutive seeds
@@ -11,6 +12,7 @@
  *   --guards-off  disable these guards (enum consensus_guard)
  *   --leases      put all or some nodes into lease mode
  *   --uneven      short runs of small clusters, with some slow links and disks
+ *   --swarm       short runs whose faults follow protocol events (swarm.h)
  *   --rule-off    disable this rule of the lease protocol (lease_rules.h)
  *   --list        print a line for each run
  *   --verbose     print the nodes' logs
@@ -31,6 +33,9 @@
 
 #define SECOND_US UINT64_C(1000000)
 
+/* More than any machine runs, so that `--seed now` repeats no seed. */
+enum { SEEDS_PER_SECOND = 1000 };
+
 /* Seeds that failed once. */
 static const uint64_t regressions[] = {
 	12,      26,         39,         53,         100034,
@@ -45,6 +50,7 @@ struct arguments {
 	unsigned guards_off;
 	bool leases;
 	bool uneven;
+	bool swarm;
 	unsigned rule_off;
 	bool list;
 	bool verbose;
@@ -83,6 +89,24 @@ static struct simulation_config made_uneven(struct simulation_config config)
 	return config;
 }
 
+/* The moduli have no common factor, so that all combinations occur. */
+static struct simulation_config as_swarm(struct simulation_config config)
+{
+	static const unsigned voters[] = {3, 2, 3, 5, 3, 1, 4, 3, 2};
+
+	config.swarm = true;
+	config.spares = true;
+	config.membership = false;
+	config.voters = voters[config.seed % ARRAY_SIZE(voters)];
+	config.lease_hosts = config.seed % 5 < 2 ? ~0U : 0;
+	config.clients = 2;
+	config.think_max_us = 2 * SECOND_US;
+	config.fault_max_us = config.seed % 7 == 0 ? 4 * SECOND_US : 0;
+	/* In a long run, a fault can outlast the timeouts of a change. */
+	config.duration_us = (config.seed % 29 == 0 ? 150 : 12) * SECOND_US;
+	return config;
+}
+
 /* Derives the workload from the seed: short runs have more frequent faults. */
 static struct simulation_config config_of(uint64_t seed,
 					  const struct arguments *a)
@@ -112,6 +136,9 @@ static struct simulation_config config_of(uint64_t seed,
 		.verbose = a->verbose,
 	};
 
+	if (a->swarm) {
+		return as_swarm(config);
+	}
 	if (a->leases) {
 		config = with_leases(config);
 	}
@@ -129,6 +156,8 @@ static void add(struct simulation_result *sum,
 	sum->faults += r->faults;
 	sum->crashes += r->crashes;
 	sum->changes += r->changes;
+	sum->repairs += r->repairs;
+	sum->joins += r->joins;
 	sum->states += r->states;
 	sum->orphan_reads += r->orphan_reads;
 	sum->transfers += r->transfers;
@@ -191,6 +220,7 @@ static void parse(int argc, char **argv, struct arguments *out)
 		{"guards-off", required_argument, NULL, 'g'},
 		{"leases", no_argument, NULL, 'L'},
 		{"uneven", no_argument, NULL, 'u'},
+		{"swarm", no_argument, NULL, 'w'},
 		{"rule-off", required_argument, NULL, 'r'},
 		{"list", no_argument, NULL, 'l'},
 		{"verbose", no_argument, NULL, 'v'},
@@ -202,7 +232,8 @@ static void parse(int argc, char **argv, struct arguments *out)
 		switch (c) {
 		case 's':
 			out->seed = strcmp(optarg, "now") == 0
-					    ? (uint64_t)time(NULL)
+					    ? (uint64_t)time(NULL) *
+						      SEEDS_PER_SECOND
 					    : strtoull(optarg, NULL, 10);
 			break;
 		case 'n':
@@ -219,6 +250,9 @@ static void parse(int argc, char **argv, struct arguments *out)
 			break;
 		case 'u':
 			out->uneven = true;
+			break;
+		case 'w':
+			out->swarm = true;
 			break;
 		case 'r':
 			out->rule_off = (unsigned)strtoul(optarg, NULL, 10);
@@ -244,7 +278,7 @@ static void print_totals(const struct arguments *a, const struct totals *t,
 	       "%llu operations, %llu reads, %llu unknown, %llu faults, "
 	       "%llu crashes, %llu membership changes, %llu states compared, "
 	       "%llu reads of removed files, %llu under a lease, "
-	       "%llu transfers, %llu expiries\n",
+	       "%llu transfers, %llu expiries, %llu repairs, %llu joins\n",
 	       (unsigned long long)t->runs, (unsigned long long)a->seed,
 	       (double)s->simulated_us / 1e6 / 3600, took_s,
 	       (unsigned long long)s->operations, (unsigned long long)s->reads,
@@ -253,10 +287,22 @@ static void print_totals(const struct arguments *a, const struct totals *t,
 	       (unsigned long long)s->states,
 	       (unsigned long long)s->orphan_reads,
 	       (unsigned long long)s->lease_reads,
-	       (unsigned long long)s->transfers,
-	       (unsigned long long)s->expired);
+	       (unsigned long long)s->transfers, (unsigned long long)s->expired,
+	       (unsigned long long)s->repairs, (unsigned long long)s->joins);
 	printf("# %.0f times as fast as real time, by CPU time\n",
 	       (double)s->simulated_us / 1e6 / t->cpu_s);
+}
+
+/* Runs in which nothing happens would keep the invariants too. */
+static bool did_work(const struct arguments *a,
+		     const struct simulation_result *sum)
+{
+	if (a->swarm) {
+		return sum->operations > 0 && sum->lease_reads > 0 &&
+		       sum->repairs > 0 && sum->joins > 0;
+	}
+	return sum->operations > 0 && sum->transfers > 0 && sum->expired > 0 &&
+	       (sum->lease_reads > 0) == a->leases;
 }
 
 int main(int argc, char **argv)
@@ -282,11 +328,7 @@ int main(int argc, char **argv)
 	runner_fini();
 	printf("1..2\n%s 1 - all runs keep the invariants\n"
 	       "%s 2 - a seed reproduces its run\n",
-	       t.failed == 0 && t.sum.operations > 0 && t.sum.transfers > 0 &&
-			       t.sum.expired > 0 &&
-			       (t.sum.lease_reads > 0) == a.leases
-		       ? "ok"
-		       : "not ok",
+	       t.failed == 0 && did_work(&a, &t.sum) ? "ok" : "not ok",
 	       repeated ? "ok" : "not ok");
 	return t.failed == 0 && repeated ? 0 : 1;
 }

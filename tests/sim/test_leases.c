@@ -59,6 +59,33 @@ static void delay_a_grant(void)
 	run_for(SECOND_US);
 }
 
+static void expect_no_grant(struct machine *m)
+{
+	(void)lease_reads_begin(m, false);
+	run_for(PROMPT_US);
+	expect(m->node->replica.lease.holder.expires_ms <= sim_host_ms(m->host),
+	       "no lease is granted");
+}
+
+/* The others may have elected a new leader. */
+static void ask_without_a_quorum(void)
+{
+	obtain_lease(leader);
+	run_for(SECOND_US);
+	isolate(leader);
+	expect_no_grant(leader);
+}
+
+/* The next leader may lack COMMAND_USE_LEASES, and would not wait. */
+static void ask_before_the_mark_is_committed(void)
+{
+	hang_disk(holder);
+	hang_disk(other);
+	expect_no_grant(leader);
+	run_for(SECOND_US);
+	obtain_lease(leader);
+}
+
 static void ask_from_behind(void)
 {
 	obtain_lease(holder);
@@ -351,6 +378,10 @@ static const struct lease_scenario {
 	{"a leader that holds a lease", transfer_away_from_a_holder, .rule = 9},
 	{"a sole voter that restarts", restart_a_sole_voter, .rule = 9,
 	 .one_voter = true},
+	{"a leader without a quorum grants nothing", ask_without_a_quorum,
+	 .rule = 0},
+	{"the first lease waits for the mark", ask_before_the_mark_is_committed,
+	 .rule = 0},
 	{"a paused holder reads nothing stale", pause_a_holder, .rule = 0},
 	{"a holder with a frozen clock reads a stale value", freeze_a_holder,
 	 .is_stale = true},
@@ -387,6 +418,7 @@ static bool ends_as_expected(uint64_t seed, unsigned rule_off, bool is_stale)
 		.script = script,
 		.lease_hosts = 1U << 0 | 1U << 1, /* All but `other`. */
 		.lease_rule_off = rule_off,
+		.breaks_rules = is_stale,
 	};
 	struct run run;
 

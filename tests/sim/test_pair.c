@@ -314,6 +314,8 @@ static void hold_a_lease_of_an_earlier_term(void)
 {
 	obtain_lease(other);
 	isolate(other);
+	/* While it seems connected, rule 11 also prevents an announcement. */
+	sim_net_break_link(partner->host, other->host);
 	change(NODE_TRANSFER, partner);
 	leader = partner;
 	partner = &machines[0];

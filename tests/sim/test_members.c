@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <fnmatch.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "cluster/raft/consensus_i.h"
 #include "tests/sim/faults.h"
@@ -290,6 +291,27 @@ static void never_catch_up(void)
 	WAIT_UNTIL(has_joined(), 5);
 }
 
+/* Only the first entry needs no leader, so `b` can apply nothing else. */
+static void join_after_a_snapshot_of_the_first_entry(void)
+{
+	char applied_file[SIM_PATH_MAX];
+
+	machine_corrupt(a);
+	a->off = true;
+	power_off(b);
+	(void)snprintf(applied_file, sizeof(applied_file), "%s/applied",
+		       b->host->dir);
+	(void)unlink(applied_file); /* The power cut may have lost it. */
+	machine_power_on(a);
+	machine_power_on(b);
+	WAIT_UNTIL(machine_leader() != NULL, 20);
+	expect(log_first(a->node->replica.log) == 2,
+	       "the snapshot has replaced only the first entry");
+	change(NODE_TRANSFER, a);
+	begin_join();
+	WAIT_UNTIL(has_joined(), 5);
+}
+
 /* No later CHANGE shows a learner that its addition is committed. */
 static void remove_a_crashed_learner(void)
 {
@@ -408,6 +430,8 @@ static const struct members_scenario {
 	{"a join is repeated if its addition is lost", lose_the_addition, 3},
 	{"a join that cannot end leaves time for other changes", never_catch_up,
 	 2},
+	{"a join succeeds after a snapshot at index 1",
+	 join_after_a_snapshot_of_the_first_entry, 2},
 	{"a removed learner does not join again", remove_a_crashed_learner, 3},
 	{"opposing transfers end", oppose_two_transfers, 3},
 	{"opposing transfers to unreachable nodes end",

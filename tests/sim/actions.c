@@ -58,8 +58,9 @@ static void change_members(struct machine *m, struct machine *other)
 	}
 }
 
-static void start_soon(struct machine *m)
+static void restart(struct machine *m)
 {
+	machine_crash(m);
 	machine_schedule_start(m, sim_random_scale(MS_US, 256 * MS_US));
 }
 
@@ -70,8 +71,7 @@ static void join(void)
 	if (!m->joins && !machine_is_member(m)) {
 		m->joins = true;
 		m->is_learner = sim_chance(300);
-		machine_crash(m);
-		start_soon(m);
+		restart(m);
 	}
 }
 
@@ -106,6 +106,17 @@ static void split(unsigned side, uint64_t us)
 {
 	hold(side, ~side, us);
 	hold(~side, side, us);
+}
+
+static void drop(const struct machine *m, const struct machine *spared,
+		 uint64_t us)
+{
+	hold(machine_bit(m), ~machine_bit(spared), us);
+	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
+		if (i != spared->host->number) {
+			sim_net_break_link(m->host, &sim.hosts[i]);
+		}
+	}
 }
 
 static void draw_speeds(struct sim_host *host, const struct sim_host *other)
@@ -174,6 +185,9 @@ void action_run(enum action action, struct machine *m, struct machine *other,
 	case ACTION_RESET:
 		sim_net_break_link(m->host, other->host);
 		break;
+	case ACTION_DROP:
+		drop(m, other, duration_us);
+		break;
 	case ACTION_HANG_LOG:
 		m->host->hung_until_us = sim.now_us + duration_us;
 		break;
@@ -190,10 +204,8 @@ void action_run(enum action action, struct machine *m, struct machine *other,
 	case ACTION_CORRUPT:
 		machine_corrupt(m);
 		break;
-	default:
-		CHECK(action == ACTION_CRASH);
-		machine_crash(m);
-		start_soon(m);
+	case ACTION_CRASH:
+		restart(m);
 		break;
 	}
 }

@@ -18,14 +18,16 @@ enum action {
 	ACTION_SPLIT,    /* Isolate it together with the other machine. */
 	ACTION_DELIVER,  /* End the delay of all that it receives. */
 	ACTION_RESET,    /* Reset its connections to the other machine. */
+	ACTION_DROP,     /* Lose its data for all but the other machine. */
 	ACTION_HANG_LOG,
 	ACTION_SLOW, /* Draw new speeds for its disk and for one link. */
 	ACTION_PAUSE,
 	ACTION_CRASH, /* Crash, and restart within moments. */
 	ACTION_DIE,   /* Stay off until the end, unless another machine does. */
 	ACTION_CORRUPT, /* Restart with a corrupt database. */
-	ACTIONS
 };
+
+enum { ACTIONS = ACTION_CORRUPT + 1 };
 
 /* Changes keep the number of members near `members`. */
 void actions_begin(unsigned members);

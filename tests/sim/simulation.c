@@ -551,6 +551,7 @@ static void run_phases(void)
 	} else if (config->script != NULL) {
 		config->script();
 	} else if (config->swarm) {
+		transactions_start(config->think_max_us);
 		swarm_begin(config->voters, config->duration_us);
 		(void)simulation_wait(NULL, config->duration_us);
 		heal_all_but_the_dead();

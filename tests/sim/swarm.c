@@ -46,41 +46,35 @@ struct reaction {
 	struct machine *roles[ROLES];
 };
 
+/* A run concentrates on reads and writes, or on members and elections. */
+enum focus { DATA, MEMBERS, FOCUSES };
+
 /* For the random reactions. A repeated trigger is more likely. */
-static const int triggers[] = {
-	ON_TICK,
-	ON_NEW_TERM,
-	ON_NEW_TERM,
-	ON_CHANGE,
-	ON_CHANGE,
-	WIRE_FORWARD,
-	WIRE_PAIR_ANNOUNCE,
-	WIRE_PAIR_ANNOUNCE,
-	WIRE_PAIR_ANNOUNCE,
-	WIRE_PAIR_ANNOUNCE,
-	WIRE_PAIR_WITHDRAW,
-	WIRE_PAIR_WITHDRAWN,
-	WIRE_LEASE_GRANT,
-	WIRE_TIMEOUT_NOW,
-	WIRE_VOTE,
-	WIRE_SNAPSHOT_END,
+static const int triggers[FOCUSES][10] = {
+	[DATA] = {ON_TICK, ON_NEW_TERM, ON_CHANGE, WIRE_FORWARD,
+		  WIRE_PAIR_ANNOUNCE, WIRE_PAIR_ANNOUNCE, WIRE_PAIR_ANNOUNCE,
+		  WIRE_PAIR_WITHDRAW, WIRE_PAIR_WITHDRAWN, WIRE_LEASE_GRANT},
+	[MEMBERS] = {ON_TICK, ON_NEW_TERM, ON_NEW_TERM, ON_CHANGE, ON_CHANGE,
+		     ON_CHANGE, WIRE_TIMEOUT_NOW, WIRE_VOTE, WIRE_VOTE_RESULT,
+		     WIRE_SNAPSHOT_END},
 };
 
 /* Steady activities, which cause those triggers. */
 static const struct load {
 	enum action action;
 	enum role at;
-	unsigned runs_in_1000;
+	unsigned runs_in_1000[FOCUSES];
 	unsigned rest_low_ms;
 	unsigned rest_high_ms;
 } loads[] = {
-	{ACTION_WRITE, RECEIVER, 900, 64, 1000},
-	{ACTION_WRITE, SENDER, 400, 64, 1000},
-	{ACTION_READ, RECEIVER, 600, 128, 2000},
-	{ACTION_CHANGE, SENDER, 400, 256, 2000},
-	{ACTION_JOIN, SENDER, 150, 1000, 8000},
-	{ACTION_ISOLATE, SENDER, 300, 4000, 8000},
-	{ACTION_TRANSFER, SENDER, 300, 1000, 8000},
+	{ACTION_WRITE, RECEIVER, {1000, 300}, 64, 1000},
+	{ACTION_WRITE, SENDER, {400, 300}, 64, 1000},
+	{ACTION_READ, RECEIVER, {700, 300}, 128, 2000},
+	{ACTION_CHANGE, SENDER, {400, 600}, 256, 2000},
+	{ACTION_CHANGE, RECEIVER, {0, 400}, 256, 2000},
+	{ACTION_JOIN, SENDER, {0, 600}, 500, 4000},
+	{ACTION_ISOLATE, SENDER, {300, 400}, 4000, 8000},
+	{ACTION_TRANSFER, RECEIVER, {300, 500}, 128, 8000},
 };
 
 /*
@@ -178,7 +172,8 @@ static void draw_steps(struct plan *plan)
 		step->at = pair[0];
 		step->other = pair[1];
 		step->delay_max_ms = i == 0 || sim_chance(300) ? 0 : pace_ms;
-		step->duration_ms = sim_random_scale(32, duration_max_ms);
+		step->duration_ms =
+			sim_random_scale(duration_max_ms / 16, duration_max_ms);
 	}
 }
 
@@ -257,22 +252,23 @@ static void add_load(const struct load *load)
 	add_reaction(&plan);
 }
 
-static void draw_reactions(void)
+static void draw_reactions(enum focus focus)
 {
 	enabled_actions =
 		draw(1U << ACTIONS) | 1U << ACTION_WRITE | 1U << ACTION_READ;
-	if (sim_chance(600)) {
+	if (focus == DATA) {
 		/* It would end most activity in a small cluster. */
 		enabled_actions &= ~(1U << ACTION_DIE);
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(loads); i++) {
-		if (sim_chance(loads[i].runs_in_1000)) {
+		if (sim_chance(loads[i].runs_in_1000[focus])) {
 			add_load(&loads[i]);
 		}
 	}
 	for (unsigned i = 0; i < RANDOM_REACTIONS; i++) {
 		struct plan plan = {
-			.trigger = triggers[draw(ARRAY_SIZE(triggers))]};
+			.trigger =
+				triggers[focus][draw(ARRAY_SIZE(triggers[0]))]};
 
 		plan.rest_max_ms = sim_random_scale(duration_max_ms / 2,
 						    duration_max_ms * 2);
@@ -282,7 +278,10 @@ static void draw_reactions(void)
 
 void swarm_begin(unsigned voters, uint64_t duration_us)
 {
-	duration_max_ms = (unsigned)(duration_us / MS_US / 3) >> draw(5);
+	const enum focus focus = draw(FOCUSES);
+
+	duration_max_ms = (unsigned)(duration_us / MS_US / 3) >>
+			  draw(focus == DATA ? 5 : 2);
 	if (voters > 3 && sim_chance(500)) {
 		actions_begin(voters - 1);
 		for (size_t i = 0; i < ARRAY_SIZE(rival_leaders); i++) {
@@ -290,13 +289,14 @@ void swarm_begin(unsigned voters, uint64_t duration_us)
 		}
 	} else {
 		actions_begin(voters);
-		draw_reactions();
+		draw_reactions(focus);
 	}
 	if (sim_chance(300)) {
 		lease_reads_start_random(true);
 	}
 	sim_net.cuts_congest = sim_chance(300);
 	for (struct machine *m = machines; m < machines + SIM_HOSTS_MAX; m++) {
+		m->is_witness = sim_chance(100);
 		if (sim_chance(500)) {
 			action_run(ACTION_SLOW, m, draw_member(m, m), 0);
 		}

@@ -48,7 +48,9 @@ taken_back() {
 	must "the release takes a fatal edit back" exits_with 1 "taken back" released once
 	check "the release's take-back is still reported" exits_with 1 "taken back" once
 	check "the edit that the release took back stays out" holds "$DIR/a" 1
-	check "the release still blames an edit after a retry" exits_with 1 "taken back" released once --reload true
+	if [ "$RELEASE" = 0.9.0 ]; then # Later releases would make the second retry themselves.
+		check "the release still blames an edit after a retry" exits_with 1 "taken back" released once --reload true
+	fi
 	check "the release's record allows a second retry" eval 'once --reload true && is_deployed'
 	shared 'echo 2 >a'
 	check "the correction of an edit that the release took back arrives" eval 'once && is_deployed'

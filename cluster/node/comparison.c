@@ -14,6 +14,9 @@
 
 enum { SAVE_PERIOD_MS = 1000 };
 
+/* No hexadecimal digit begins it, so release 0.10.0 stops reading there. */
+#define FAILED_LABEL "unreadable "
+
 /* ---- The file ---------------------------------------------------------- */
 
 void comparison_open(struct comparison *c)
@@ -37,6 +40,11 @@ void comparison_open(struct comparison *c)
 	for (size_t i = 0; i < ARRAY_SIZE(c->differing); i++) {
 		c->differing[i] = strtoull(next, &next, 16);
 	}
+	next = strstr(next, FAILED_LABEL);
+	if (next != NULL) {
+		c->failed_index =
+			strtoull(next + strlen(FAILED_LABEL), NULL, 10);
+	}
 }
 
 static void format_file(struct comparison *c)
@@ -51,6 +59,11 @@ static void format_file(struct comparison *c)
 	     i++) {
 		len += (size_t)snprintf(c->text + len, sizeof(c->text) - len,
 					"%016" PRIx64 "\n", c->differing[i]);
+	}
+	if (c->failed_index != 0) {
+		len += (size_t)snprintf(c->text + len, sizeof(c->text) - len,
+					FAILED_LABEL "%" PRIu64 "\n",
+					c->failed_index);
 	}
 	(void)file_add_checksum(c->text, sizeof(c->text), len);
 }
@@ -88,6 +101,23 @@ bool comparison_differs(const struct comparison *c, uint64_t id)
 		}
 	}
 	return false;
+}
+
+/* After an earlier snapshot, the node applies the check's entry again. */
+bool comparison_has_failed(const struct comparison *c)
+{
+	return c->failed_index > c->check->replica->datadir->base_index;
+}
+
+static ON_LOOP void record_own_result(struct comparison *c)
+{
+	const struct wire_check *own = &c->check->state;
+	const uint64_t failed_index = own->has_failed ? own->index : 0;
+
+	if (own->has_ended && failed_index != c->failed_index) {
+		c->failed_index = failed_index;
+		c->is_unsaved = true;
+	}
 }
 
 static bool are_comparable(const struct wire_check *a,
@@ -192,6 +222,7 @@ void comparison_update(struct comparison *c, const struct consensus_view *view,
 	const uint64_t rest_end_ms = s->rest_end_ms;
 	struct check_progress progress;
 
+	record_own_result(c);
 	compare(c, view);
 	progress = progress_of(c);
 	check_schedule_update(s, &progress, now_ms);

@@ -5,8 +5,13 @@
  * that both completed. A missing or failed hash changes nothing. No node judges
  * which tree is right, so the result needs neither a leader nor a majority.
  *
- * <data>/compared keeps those members and a long rest (check_schedule.h) across
- * restarts. It is only a hint; huffleraft-log(5) has the format.
+ * A failure of this node's own hash lasts until a hash succeeds or a snapshot
+ * replaces the database. It does not mark the database for a repair: if all
+ * members were marked, none would serve after a restart.
+ *
+ * <data>/compared keeps those members, that failure and a long rest
+ * (check_schedule.h) across restarts. It is only a hint; huffleraft-log(5) has
+ * the format.
  *
  * Thread: loop.
  */
@@ -19,7 +24,8 @@ struct comparison {
 	struct tree_check *check; /* Constant; the caller sets it. */
 	struct check_schedule schedule;
 	uint64_t term;
-	uint64_t equal_index; /* The last check that found all equal. */
+	uint64_t equal_index;  /* The last check that found all equal. */
+	uint64_t failed_index; /* The last ended check, if it failed here. */
 	uint64_t differing[CONSENSUS_MEMBERS_MAX]; /* Node IDs, then zeros. */
 	struct proposal proposal;
 	atomic_bool is_proposing;
@@ -43,3 +49,6 @@ void comparison_update(struct comparison *c, const struct consensus_view *view,
 		       bool may_start) ON_LOOP;
 
 bool comparison_differs(const struct comparison *c, uint64_t id);
+
+/* Returns true if the last check could not read the database that is in use. */
+bool comparison_has_failed(const struct comparison *c) ON_LOOP;

@@ -320,6 +320,7 @@ void status_publish(struct node *node, const struct consensus_view *view,
 		node->receiver.active && leader_stored(node) > view->last;
 	fill_members(node, view);
 	explain_difference(node, &out->difference);
+	out->check_failed = comparison_has_failed(&node->comparison);
 	set_state(node, formation_is_incomplete(&node->formation, view)
 				? NODE_UNJOINED
 				: roles[view->role]);

@@ -191,6 +191,14 @@ static void examine_member(struct health *h, const struct node_status *s)
 	}
 	add_reported(h, &s->membership);
 	add_reported(h, &s->difference);
+	if (s->check_failed) {
+		struct problem *p = add(h);
+
+		problem_set(
+			p, PROBLEM_CHECK_FAILED,
+			"the last check could not read this node's database");
+		advise(h, problem_remedy(p));
+	}
 	if (s->cluster_full) {
 		problem_set(add(h), PROBLEM_CLUSTER_FULL,
 			    "the leader or a majority of the voters is out of "

@@ -21,7 +21,7 @@ enum {
 	HEALTH_BLOCKED_MS = 2000,
 	/* A loop that is blocked this long, but not by the disk, is stuck. */
 	HEALTH_STUCK_MS = 60 * 1000,
-	HEALTH_PROBLEMS_MAX = 17,
+	HEALTH_PROBLEMS_MAX = 18,
 };
 
 /* Where programs expect the mount, and what it reports. */

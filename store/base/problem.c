@@ -88,6 +88,12 @@ static const struct {
 		 "first save the files of the member that differs from the rest, "
 		 "since it may alone have acknowledged writes: copy .stale from "
 		 "its mount; then follow the advice of huffctl check --cluster"},
+	[PROBLEM_CHECK_FAILED] =
+		{"check-failed", PROBLEM_REPORTED,
+		 "check this node's disk; if another member is healthy, stop "
+		 "this node, move db-* out of its data directory, and start it; "
+		 "otherwise stop it, save its files with huffctl export, and "
+		 "restore a backup"},
 	[PROBLEM_ADDRESS_MISSING] = {"address-missing", PROBLEM_UNREADY,
 				     READ_LOG},
 	[PROBLEM_ADDRESS_MISSING_ALONE] = {"address-missing", PROBLEM_REPORTED,

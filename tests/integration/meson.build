@@ -70,6 +70,7 @@ quick_tests = {
   'faults/address_gap': ['leader'],
   'faults/barrier_counts': [],
   'faults/blocked_proc': [],
+  'faults/check_failed': [],
   'faults/cloned_machine': ['listen'],
   'faults/copied_data': [],
   'faults/crash': ['3', '1'], # Rounds and a seed.
@@ -272,6 +273,7 @@ long_tests = {
     'address_advice_advertise': ['faults/address_advice', ['advertise'], 300],
     'address_gap_long': ['faults/address_gap', ['long_gap', 'other_route', 'no_new_connection'], 300],
     'address_gap_short': ['faults/address_gap', ['no_election', 'only_voter'], 300, 'timed'],
+    'check_failed_all': ['faults/check_failed', ['reload', 'alone', 'all', 'repair', 'cancelled'], 300],
     'cloned_machine_advertise_ipv6': ['faults/cloned_machine', ['advertise', 'ipv6'], 300],
     'cloned_machine_ipv6': ['faults/cloned_machine', ['listen', 'ipv6'], 300],
     'cloned_machine_name': ['faults/cloned_machine', ['name'], 300],
@@ -407,6 +409,7 @@ long_tests = {
     'xattr_cost_three': ['posix/xattr_cost', ['3'], 180, 'timed'],
   },
   'upgrades': {
+    'check_failed_released': ['faults/check_failed', ['released'], 1200],
     'cloned_released': ['faults/cloned_machine', ['listen', 'released'], 1200],
     'cloned_released_advertise': ['faults/cloned_machine', ['advertise', 'released'], 1200],
     'cloned_released_join': ['faults/cloned_machine', ['join', 'released'], 1200],

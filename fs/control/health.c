@@ -18,6 +18,13 @@
 #include "store/base/text.h"
 #include "store/base/timestamp.h"
 
+#define CHECK_DISKS "check the disks of all members"
+/* A follower cannot tell a leader that has lost entries from a slow one. */
+#define CHECK_DISKS_OR_ROLLBACK                                                \
+	"check the disks of all members; after a rollback of the other "       \
+	"members, this node may alone have acknowledged writes: copy "         \
+	".stale from its mount, and then replace it"
+
 static double seconds(uint64_t ms)
 {
 	return (double)ms / 1000.0;
@@ -135,11 +142,13 @@ static void examine_delays(struct health *h, const struct node_status *s)
 			    "the leader's disk has completed no log write for "
 			    "%.1fs",
 			    seconds(d->leader_log_ms));
+		advise(h, CHECK_DISKS_OR_ROLLBACK);
 	} else if (d->write_ms != 0) {
 		problem_set(add(h), PROBLEM_STALLED,
 			    "no change has been committed for %.1fs",
 			    seconds(d->write_ms));
-		advise(h, "check the disks of all members");
+		advise(h, s->state == NODE_LEADER ? CHECK_DISKS
+						  : CHECK_DISKS_OR_ROLLBACK);
 	} else if (d->lag_ms != 0) {
 		problem_set(add(h), PROBLEM_CATCHING_UP,
 			    "this node has been behind for %.1fs, and has "

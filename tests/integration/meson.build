@@ -320,7 +320,7 @@ long_tests = {
     'lock_loss': ['faults/lock_loss', [], 300],
     'lost_locks': ['admin/lost_locks', [], 300],
     'lost_log_cluster': ['faults/lost_log_cluster', [], 240],
-    'member_differs_longer': ['faults/member_differs', ['longer'], 300],
+    'member_differs_longer': ['faults/member_differs', ['longer', 'stalled'], 300],
     'member_differs_rollback': ['faults/member_differs', ['rollback', 'full'], 300],
     'lost_writer': ['faults/lost_writer', [], 300, 'timed'],
     'metrics_faults': ['faults/metrics_faults', [], 400],

@@ -8,6 +8,7 @@
 #   pair      two members differ, so that there is no majority (default)
 #   rollback  the leader finds by itself that a majority was rolled back
 #   longer    the same, while the third member has the longer Raft log
+#   stalled   that member names the rollback, and its advice works
 #   full      a member with a full disk finds a difference
 #   released  members of release 0.9.0 cause no false report
 #   old       no check starts below cluster version 5
@@ -177,6 +178,23 @@ scenario_longer() {
 		poll limit grep -E '^(stalled|no-session):' "$WORK/m3/.health"
 	must "the leader's log grows" put_often 100 1 second
 	check "the leader finds the difference once its log is as long" in_two_minutes reports 1 n3
+}
+
+scenario_stalled() {
+	roll_back_two 50 1
+	check "a member with a longer log names a rollback" \
+		poll limit grep '^stalled: .*rollback.*copy .stale' "$WORK/m3/.health"
+	check "doctor names a rollback" poll exits_with 1 rollback ctl_on 3 doctor
+	check "the member with the longer log reads its own values" holds "$WORK/m3/first" value
+	check "the leader that was rolled back reports nothing" poll is_healthy 1
+	must "the files of n3 are saved" limit cp -a "$WORK/m3/.stale" "$WORK/saved"
+	check "the copy has the last write that only n3 had" holds "$WORK/saved/lost" 50
+	must "n3 is removed" ctl_on 1 member remove n3
+	must "n3 stops" stop_node_of 3
+	mv "$WORK/d3" "$WORK/aside"
+	must "an empty n3 joins" join_node 3
+	check "the replaced member is healthy" poll is_healthy 3
+	check "the replaced member is equal" poll ctl_on 1 check --cluster
 }
 
 scenario_rollback() {

@@ -12,6 +12,8 @@
 
 enum {
 	SAMPLE_MS = 100,
+	/* This much of a cut counts as service; see replica/service_time.h. */
+	COUNTED_CUT_MS = 500,
 	/* The leader may miss a connection that is shorter than this. */
 	RETURN_MS = 2 * SESSION_EXPIRY_TICK_MS,
 	/* Sampling and short gaps in the service cause some error. */
@@ -30,6 +32,7 @@ static struct absence *absences;
 static size_t absences_n;
 static size_t absences_size;
 static struct sim_event sample_event;
+static uint64_t cut_ms[SIM_HOSTS_MAX][SIM_HOSTS_MAX]; /* [from][to] */
 
 static struct absence *absence_of(uint64_t session)
 {
@@ -67,7 +70,8 @@ static bool serves(const struct machine *leader)
 				 strcmp(view.members[i].address,
 					sim.hosts[k].address) == 0 &&
 				 is_running(&sim.hosts[k]) &&
-				 !sim_net.cut[k][leader->host->number];
+				 cut_ms[k][leader->host->number] <=
+					 COUNTED_CUT_MS;
 		}
 	}
 	return heard > voters / 2;
@@ -109,6 +113,11 @@ static void sample(struct sim_event *event)
 {
 	sim_schedule(event, SAMPLE_MS * UINT64_C(1000), sample, NULL);
 	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
+		for (unsigned k = 0; k < SIM_HOSTS_MAX; k++) {
+			cut_ms[k][i] = sim_net.cut[k][i]
+					       ? cut_ms[k][i] + SAMPLE_MS
+					       : 0;
+		}
 		if (serves(&machines[i])) {
 			sample_at(&machines[i]);
 		}

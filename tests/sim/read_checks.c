@@ -148,17 +148,40 @@ void read_checks_message(const struct machine *from, const struct machine *to,
 
 /* ---- States ------------------------------------------------------------- */
 
-/* Check 2. Only reads of the partner do not wait for an open announcement. */
+static uint64_t highest_snapshot(void)
+{
+	uint64_t index = 0;
+
+	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
+		const struct replica *r = machine_replica(&machines[i]);
+
+		if (r != NULL) {
+			index = MAX(index, r->datadir->base_index);
+		}
+	}
+	return index;
+}
+
+/*
+ * Check 2. Reads wait for an open announcement, except for those of the
+ * partner. So only the partner may be ahead, or a node that was repaired from
+ * its database.
+ */
 static void check_read_index(const struct machine *m, const struct replica *r)
 {
 	const uint64_t index = consensus_read_index(r->consensus);
-	const uint64_t shown =
-		MAX(shown_by_others(0), invariants_applied_index());
+	const uint64_t partner = r->read_index.partner_id;
+	const uint64_t covered =
+		partner == 0 ? index : MAX(index, r->pair.open_index);
 
 	machine_require(m,
-			index >= shown_by_others(r->read_index.partner_id) &&
-				MAX(index, r->pair.open_index) >= shown,
+			covered >= shown_by_others(0) &&
+				covered >= invariants_applied_index(),
 			"leads, but a node can show more than its read index");
+	machine_require(m,
+			partner == 0 || MAX(index, highest_snapshot()) >=
+						shown_by_others(partner),
+			"leads, but a node besides its partner is ahead");
 }
 
 /* Checks 3 and 4. */

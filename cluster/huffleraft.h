@@ -895,7 +895,8 @@ HUFFLE_EXPORT int huffle_remove_async(struct huffle_node *node,
  *
  * Errors:
  *   -EINVAL     There is no such voter, or several members have this name.
- *   -EAGAIN     The member did not take over: it lags or is unreachable.
+ *   -EAGAIN     The member did not take over: it lags or is unreachable, or
+ *               another election followed.
  *   -EBUSY      A membership change is in progress.
  *   -EROFS, -ETIMEDOUT, -EINTR  As for huffle_remove().
  *

@@ -28,8 +28,8 @@ RECORDS=build/long
 DEFAULT_PARTS='quick 10 the quick tests
 guarantees        2 a short run for each guarantee
 posix            29 system calls and common programs
-cluster          14 membership, snapshots and failover
-faults           27 crashes, partitions and bad disks
+cluster          15 membership, snapshots and failover
+faults           28 crashes, partitions and bad disks
 chaos            18 linearizability under random faults
 admin            18 backups, reloads and huffctl
 history          27 the history, revert and undo
@@ -37,7 +37,7 @@ import           16 import and revert under faults
 upgrades         10 upgrades from every release
 asan              9 ASan and UBSan
 tsan             15 TSan
-seeds            10 new simulator seeds, under ASan
+seeds            17 new simulator seeds, under ASan
 fuzzing          13 the fuzzers, under ASan'
 PARTS=$DEFAULT_PARTS'
 million          13 a million overwrites of one file

@@ -191,7 +191,8 @@ static const struct {
 	 "not applied: a file that has a TTL or is ephemeral cannot have a "
 	 "second link"},
 	{-EAGAIN, VERB_TRANSFER,
-	 "that member did not become leader: it is behind; try again"},
+	 "that member did not become leader: it is behind, or another "
+	 "election followed; try again"},
 	{-EINVAL, VERB_JOIN, "the name is not HOST[:PORT]"},
 	{-EEXIST, VERB_JOIN,
 	 "that node is a member already; see huffctl member list"},

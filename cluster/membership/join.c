@@ -294,9 +294,11 @@ static void answer_cb(void *ctx, int error)
 }
 
 /* An addition that is not committed may be lost with its leader. */
-static bool is_member(const struct consensus_view *view)
+static bool is_member(const struct join *join,
+		      const struct consensus_view *view)
 {
-	return view->admitted && view->role != CONSENSUS_IDLE;
+	return (view->admitted || join->may_be_admitted) &&
+	       view->role != CONSENSUS_IDLE;
 }
 
 static void timer_cb(uv_timer_t *timer)
@@ -321,9 +323,9 @@ static void timer_cb(uv_timer_t *timer)
 	if (view.leader != 0) {
 		return;
 	}
-	if (is_member(&view) || had_leader_recently(join)) {
+	if (is_member(join, &view) || had_leader_recently(join)) {
 		/* An outage may have swallowed the answer. */
-		peers_cancel_request(r->peers, join);
+		peers_cancel_request(r->peers);
 		if (view.role != CONSENSUS_IDLE) {
 			/* The addresses that it knows may be outdated. */
 			peers_probe(r->peers, next_address(join));

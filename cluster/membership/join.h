@@ -28,6 +28,8 @@ struct join {
 	const char *addresses; /* Of --join, with commas; or NULL. */
 	bool is_listed;        /* --join also named this node itself. */
 	bool as_learner;
+	/* The start could not replay all that the node had applied. */
+	bool may_be_admitted;
 	/* The node has saved the id of the cluster that invited it. */
 	void (*adopted_cb)(void *ctx);
 	void *ctx;

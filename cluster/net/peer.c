@@ -1092,11 +1092,9 @@ int peers_request(struct peers *peers, const char *address,
 	return 0;
 }
 
-void peers_cancel_request(struct peers *peers, const void *ctx)
+void peers_cancel_request(struct peers *peers)
 {
-	if (peers->answer_ctx == ctx) {
-		close_and_clear(&peers->client);
-	}
+	close_and_clear(&peers->client);
 }
 
 /* ---- Opening and closing ---------------------------------------------- */

@@ -297,8 +297,8 @@ void peers_cancel_invite(struct peers *peers) ON_LOOP;
 int peers_request(struct peers *peers, const char *address,
 		  const struct wire_member *request, peers_answer_cb cb,
 		  void *ctx) ON_LOOP;
-/* Ends the request that was made with `ctx`, if any, without its callback. */
-void peers_cancel_request(struct peers *peers, const void *ctx) ON_LOOP;
+/* Cancels the request in flight, if any, without calling its callback. */
+void peers_cancel_request(struct peers *peers) ON_LOOP;
 /* Records that another cluster has called this node as one of its members. */
 void peers_note_foreign(struct peers *peers,
 			const char address[WIRE_TEXT]) ON_LOOP;

@@ -77,6 +77,9 @@ void applied_file_write(struct applied_file *file, const struct entry *entry)
 		/* After an error the file is older or invalid: no harm. */
 		(void)file_write(file->fd, record, sizeof(record), 0);
 		atomic_store(&file->is_synced, false);
+		if (entry->type == ENTRY_CHANGE) {
+			(void)fdatasync(file->fd);
+		}
 	}
 }
 
@@ -177,7 +180,7 @@ static ON_APPLY OFF_LOOP int apply_batch(struct log *log, struct store *store,
 	return rv;
 }
 
-void applied_file_replay(const struct applied_file *file, struct log *log,
+bool applied_file_replay(const struct applied_file *file, struct log *log,
 			 struct store *store)
 {
 	const struct thread_role *role = thread_role();
@@ -185,7 +188,7 @@ void applied_file_replay(const struct applied_file *file, struct log *log,
 	int rv = 0;
 
 	if (!continues_store(log, store)) {
-		return;
+		return true;
 	}
 	thread_become_apply();
 	while (rv == 0 && store_applied_index(store) < last) {
@@ -201,4 +204,5 @@ void applied_file_replay(const struct applied_file *file, struct log *log,
 			     (unsigned long long)store_applied_index(store),
 			     (unsigned long long)last, strerror(-rv));
 	}
+	return rv == 0;
 }

@@ -10,7 +10,10 @@
  * bound of the commit index. It holds the entry's term too. If the log has an
  * entry with that index and term, all earlier entries of the log are committed
  * (the Log Matching Property). Otherwise the file is ignored, as is a missing
- * or torn one; that costs only freshness. The format is in huffleraft-log(5).
+ * or torn one. The format is in huffleraft-log(5).
+ *
+ * After a CHANGE it is synced at once. A new learner has no other record that
+ * its addition is committed, and would otherwise join again after its removal.
  */
 #pragma once
 
@@ -45,8 +48,9 @@ uint64_t applied_file_index(const struct applied_file *file,
  * the applier is opened. It stops early if the disk is nearly full, and at an
  * entry that cannot be read or applied; the replica meets that error again and
  * reports it. It applies nothing to the database of another log.
+ * Returns false if it has stopped early.
  */
-void applied_file_replay(const struct applied_file *file, struct log *log,
+bool applied_file_replay(const struct applied_file *file, struct log *log,
 			 struct store *store) OFF_LOOP;
 
 /*

@@ -190,7 +190,8 @@ static int open_storage(struct node *node, const char *join, struct err *err)
 	comparison_open(&node->comparison);
 	applied_file_open(&node->applied_file, &node->datadir, &node->logger);
 	if (!node->repair.needed) {
-		applied_file_replay(&node->applied_file, r->log, r->store);
+		node->join.may_be_admitted = !applied_file_replay(
+			&node->applied_file, r->log, r->store);
 	}
 	return replica_open_applier(r);
 }

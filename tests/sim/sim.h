@@ -63,6 +63,7 @@ struct sim_host {
 	uint64_t hung_until_us; /* No log sync completes before this time. */
 	bool database_hangs;    /* No entry is applied. */
 	bool disk_full;
+	bool disk_low;    /* Only 16 MiB are free, but writes succeed. */
 	bool disk_broken; /* Writes fail with EIO until the next start. */
 	bool paused;
 	uint64_t resume_us;
@@ -125,6 +126,12 @@ void sim_cancel(struct sim_event *event);
 bool sim_step(uint64_t until_us);
 /* Runs this host's next event, due or not. Returns false if it has none. */
 bool sim_step_host(struct sim_host *host);
+
+/*
+ * Postpones the host's events. It never shortens a pause: the events that are
+ * postponed already would stay so, while the rest of the node runs.
+ */
+void sim_pause(struct sim_host *host, uint64_t until_us);
 
 /* Makes `host` the current host and returns the previous one. */
 struct sim_host *sim_enter(struct sim_host *host);

@@ -242,7 +242,9 @@ void lookup_cancel(struct lookup *lookup)
 int disk_free_bytes(const char *path, uint64_t *out)
 {
 	(void)path;
-	*out = sim.host->disk_full ? 0 : (uint64_t)1 << 40;
+	*out = sim.host->disk_full
+		       ? 0
+		       : (uint64_t)1 << (sim.host->disk_low ? 24 : 40);
 	return 0;
 }
 

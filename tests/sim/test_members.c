@@ -301,7 +301,7 @@ static void join_after_a_snapshot_of_the_first_entry(void)
 	power_off(b);
 	(void)snprintf(applied_file, sizeof(applied_file), "%s/applied",
 		       b->host->dir);
-	(void)unlink(applied_file); /* The power cut may have lost it. */
+	(void)unlink(applied_file); /* It is only a hint. */
 	machine_power_on(a);
 	machine_power_on(b);
 	WAIT_UNTIL(machine_leader() != NULL, 20);
@@ -313,22 +313,45 @@ static void join_after_a_snapshot_of_the_first_entry(void)
 }
 
 /* No later CHANGE shows a learner that its addition is committed. */
-static void remove_a_crashed_learner(void)
+static void crash_and_remove_a_new_learner(void)
 {
 	joiner->is_learner = true;
 	begin_join();
 	WAIT_UNTIL(has_joined(), 5);
-	run_seconds(3);
+	run_for(PROMPT_US);
 	power_off(joiner);
 	change(NODE_REMOVE, joiner);
-	set_cut(a, joiner, true); /* Only the leader reports a removal. */
+}
+
+static void expect_no_join(void)
+{
+	const uint64_t end_us = sim.now_us + UINT64_C(60) * SECOND_US;
+
 	machine_power_on(joiner);
-	run_seconds(60);
-	expect(joiner->node->join.error == 0 &&
-		       joiner->node->peers.client == NULL,
-	       "the removed node does not ask to join");
+	while (sim_step(end_us)) {
+		expect(!machine_lists_member(a, joiner), "the node stays out");
+	}
+	expect(machine_is_up(joiner), "the node runs");
+}
+
+static void restart_a_removed_learner(void)
+{
+	crash_and_remove_a_new_learner();
+	set_cut(a, joiner, true); /* Only the leader reports a removal. */
+	expect_no_join();
+	expect(joiner->node->join.error == 0, "the node has not asked to join");
 	faults_heal();
 	WAIT_UNTIL(joiner->node->replica.removed, 10);
+}
+
+/* It has no room to replay its Raft log up to the addition. */
+static void restart_a_removed_learner_with_little_space(void)
+{
+	crash_and_remove_a_new_learner();
+	joiner->host->disk_low = true;
+	expect_no_join();
+	joiner->host->disk_low = false;
+	machine_crash(joiner);
 }
 
 /* ---- Transfers ---------------------------------------------------------- */
@@ -378,6 +401,8 @@ static void leave_together(void)
 	request(b, NODE_REMOVE, b, &second_status);
 	expect_both_answers(12);
 	expect(view_of(machine_leader()).n_members == 1, "one node has left");
+	expect((machine_leads(a) ? first_status : second_status) != 0,
+	       "the request of the remaining node fails");
 }
 
 static void transfer_to_a_witness(void)
@@ -432,7 +457,9 @@ static const struct members_scenario {
 	 2},
 	{"a join succeeds after a snapshot at index 1",
 	 join_after_a_snapshot_of_the_first_entry, 2},
-	{"a removed learner does not join again", remove_a_crashed_learner, 3},
+	{"a removed learner does not join again", restart_a_removed_learner, 3},
+	{"a removed learner with little space does not join again",
+	 restart_a_removed_learner_with_little_space, 3},
 	{"opposing transfers end", oppose_two_transfers, 3},
 	{"opposing transfers to unreachable nodes end",
 	 oppose_transfers_to_unreachable_nodes, 5},

@@ -12,7 +12,7 @@
 
 enum {
 	SAMPLE_MS = 100,
-	/* This much of a cut counts as service; see replica/service_time.h. */
+	/* At most this much of a cut counts as service; see service_time.h. */
 	COUNTED_CUT_MS = 500,
 	/* The leader may miss a connection that is shorter than this. */
 	RETURN_MS = 2 * SESSION_EXPIRY_TICK_MS,

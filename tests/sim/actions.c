@@ -178,9 +178,8 @@ void action_run(enum action action, struct machine *m, struct machine *other,
 	case ACTION_SPLIT:
 		split(machine_bit(m) | machine_bit(other), duration_us);
 		break;
-	case ACTION_DELIVER:
-		hold(ALL_HOSTS, machine_bit(m),
-		     1); /* The delay ends at once. */
+	case ACTION_DELIVER: /* A new hold replaces the old one. */
+		hold(ALL_HOSTS, machine_bit(m), 1);
 		break;
 	case ACTION_RESET:
 		sim_net_break_link(m->host, other->host);
@@ -195,8 +194,7 @@ void action_run(enum action action, struct machine *m, struct machine *other,
 		draw_speeds(m->host, other->host);
 		break;
 	case ACTION_PAUSE:
-		m->host->paused = true;
-		m->host->resume_us = sim.now_us + duration_us;
+		sim_pause(m->host, sim.now_us + duration_us);
 		break;
 	case ACTION_DIE:
 		die(m);

@@ -205,19 +205,9 @@ static void pause_some(const struct machine *m)
 	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
 		if (machine_is_up(&machines[i]) &&
 		    (&machines[i] == m || sim_chance(others_in_1000))) {
-			sim.hosts[i].paused = true;
-			sim.hosts[i].resume_us =
-				resume_us + sim_random_below(SECOND_US);
+			sim_pause(&sim.hosts[i],
+				  resume_us + sim_random_below(SECOND_US));
 		}
-	}
-}
-
-static void wake_paused(void)
-{
-	unsigned i;
-
-	for (i = 0; i < SIM_HOSTS_MAX; i++) {
-		sim.hosts[i].resume_us = sim.now_us;
 	}
 }
 
@@ -329,7 +319,6 @@ void faults_end(void)
 	sim_cancel(&heal_event);
 	is_uneven = false;
 	faults_heal();
-	wake_paused();
 	machines_end_power_cuts();
 }
 

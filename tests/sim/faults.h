@@ -18,7 +18,7 @@ void faults_begin(uint64_t every_max_us, bool limits_drift);
  * heal. The members then learn of a commit at very different times.
  */
 void faults_make_uneven(void);
-/* Stops the faults and heals those that are active. */
+/* Stops the faults and heals those that are active, except for pauses. */
 void faults_end(void);
 uint64_t faults_count(void);
 

@@ -408,8 +408,7 @@ void invariants_check_leader(const struct sim_host *host,
 	}
 	current_members_index = core_members(
 		c, current_members_index, current_members, &current_members_n);
-	/* A commit makes a member, even if a lease keeps it from being applied.
-	 */
+	/* A lease may keep the committed addition from being applied. */
 	for (unsigned i = 0; i < current_members_n; i++) {
 		note_member(current_members[i]);
 	}

@@ -86,7 +86,7 @@ void members_try_guarded_change(struct machine *m, const struct machine *other)
 	};
 	const core_fn call = calls[sim_random_below(ARRAY_SIZE(calls))];
 
-	if (!machine_is_member(m)) {
+	if (!machine_is_member(m) || m->host->paused) {
 		return;
 	}
 	if (call == core_remove && machine_leads(m)) {

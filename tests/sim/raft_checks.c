@@ -8,8 +8,9 @@
 #include "tests/sim/sim_disk.h"
 
 static struct {
-	uint64_t commit; /* The highest at any node. */
-	uint64_t term;   /* The highest at any node. */
+	uint64_t commit;                 /* The highest at any node. */
+	uint64_t term;                   /* The highest at any node. */
+	uint64_t pending[SIM_HOSTS_MAX]; /* The CHANGE at its last step. */
 } seen;
 
 static bool has_newer_log(const struct consensus_view *x,
@@ -55,6 +56,13 @@ static void check_commit(const struct machine *m, const struct raft *raft)
 	}
 	machine_require(m, machine_has_quorum(m, disks),
 			"commits without a quorum of disks");
+	if (raft->state == RAFT_LEADER &&
+	    raft->configuration_uncommitted_index ==
+		    seen.pending[m->host->number]) {
+		machine_require(
+			m, machines_are_majority(disks, &raft->configuration),
+			"commits with the quorum of its old members");
+	}
 	machine_require(m,
 			entry->term == raft->current_term ||
 				machine_has_quorum(m, machine_bit(m)),
@@ -132,6 +140,7 @@ void raft_checks_step(const struct machine *m)
 	const struct consensus *c = machine_replica(m)->consensus;
 
 	check_commit(m, &c->raft);
+	seen.pending[m->host->number] = c->raft.configuration_uncommitted_index;
 	check_members(m, &c->raft);
 	/* Check 4: `configured` follows the commit index, but only upwards. */
 	machine_require(m, c->raft.commit_index >= c->configured,
@@ -190,6 +199,7 @@ void raft_checks_message(const struct machine *from, const struct machine *to,
 
 void raft_checks_init(void)
 {
+	memset(&seen, 0, sizeof(seen));
 	seen.commit = 1;
 	seen.term = 1;
 }

@@ -26,6 +26,15 @@ static struct {
 	struct request requests[SIM_HOSTS_MAX][REQUESTS_MAX];
 } seen;
 
+static uint64_t shown_by(const struct replica *r)
+{
+	const struct consensus *c = r->consensus;
+	const uint64_t released = consensus_released(c);
+
+	return c->pair_term == consensus_term(c) ? MAX(released, c->pair_index)
+						 : released;
+}
+
 /* Returns the highest index that a node other than `id` can show. */
 static uint64_t shown_by_others(uint64_t id)
 {
@@ -34,12 +43,8 @@ static uint64_t shown_by_others(uint64_t id)
 	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
 		const struct replica *r = machine_replica(&machines[i]);
 
-		if (r == NULL || machines[i].id == id) {
-			continue;
-		}
-		index = MAX(index, consensus_released(r->consensus));
-		if (r->consensus->pair_term == consensus_term(r->consensus)) {
-			index = MAX(index, r->consensus->pair_index);
+		if (r != NULL && machines[i].id != id) {
+			index = MAX(index, shown_by(r));
 		}
 	}
 	return index;
@@ -148,20 +153,6 @@ void read_checks_message(const struct machine *from, const struct machine *to,
 
 /* ---- States ------------------------------------------------------------- */
 
-static uint64_t highest_snapshot(void)
-{
-	uint64_t index = 0;
-
-	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
-		const struct replica *r = machine_replica(&machines[i]);
-
-		if (r != NULL) {
-			index = MAX(index, r->datadir->base_index);
-		}
-	}
-	return index;
-}
-
 /*
  * Check 2. Reads wait for an open announcement, except for those of the
  * partner. So only the partner may be ahead, or a node that was repaired from
@@ -178,10 +169,17 @@ static void check_read_index(const struct machine *m, const struct replica *r)
 			covered >= shown_by_others(0) &&
 				covered >= invariants_applied_index(),
 			"leads, but a node can show more than its read index");
-	machine_require(m,
-			partner == 0 || MAX(index, highest_snapshot()) >=
-						shown_by_others(partner),
-			"leads, but a node besides its partner is ahead");
+	for (unsigned i = 0; partner != 0 && i < SIM_HOSTS_MAX; i++) {
+		const struct replica *other = machine_replica(&machines[i]);
+
+		if (other != NULL && machines[i].id != partner) {
+			machine_require(
+				&machines[i],
+				shown_by(other) <=
+					MAX(index, other->datadir->base_index),
+				"is ahead of the leader, but not its partner");
+		}
+	}
 }
 
 /* Checks 3 and 4. */

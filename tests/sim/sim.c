@@ -208,6 +208,13 @@ struct sim_host *sim_enter(struct sim_host *host)
 	return before;
 }
 
+void sim_pause(struct sim_host *host, uint64_t until_us)
+{
+	host->resume_us =
+		host->paused ? MAX(host->resume_us, until_us) : until_us;
+	host->paused = true;
+}
+
 /* Postpones an event whose host is paused or off. Returns true if it did. */
 static bool postpone(struct sim_event *event)
 {

@@ -287,9 +287,9 @@ static bool awaits_removal_notice(const struct machine *m,
 }
 
 /*
- * Whether all members are up, follow the leader, have applied its whole log and
- * have no orphan inodes, all removed nodes know of their removal, and each node
- * with --join has joined.
+ * Whether all members run as voters or learners, follow the leader, have
+ * applied its whole log and have no orphan inodes, all removed nodes know of
+ * their removal, and each node with --join has joined.
  */
 static bool is_converged(void)
 {
@@ -306,7 +306,9 @@ static bool is_converged(void)
 	for (i = 0; i < view.n_members; i++) {
 		const struct machine *m = find_member(view.members[i].id);
 
-		if (m == NULL || !machine_view(m, &other) || other.changing ||
+		if (m == NULL || m->host->paused ||
+		    !(view.members[i].voter || view.members[i].learner) ||
+		    !machine_view(m, &other) || other.changing ||
 		    other.leader != view.leader || other.term != view.term ||
 		    other.commit != view.last || other.last != view.last ||
 		    store_applied_index(m->node->replica.store) != view.last ||
@@ -371,7 +373,6 @@ static unsigned find_voters(void)
 	return hosts;
 }
 
-/* A pause that has postponed a host's events lasts until they are due. */
 static bool have_pauses_ended(void)
 {
 	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
@@ -440,8 +441,7 @@ static void heal_a_quorum(void)
 	}
 }
 
-/* A message or a timer that the faults have left may cause one more election.
- */
+/* A late message or timer may cause one more election. */
 static void await_stable_leader(void)
 {
 	for (unsigned i = 0; i < LATE_ELECTIONS_MAX; i++) {

@@ -299,7 +299,7 @@ static bool did_work(const struct arguments *a,
 {
 	if (a->swarm) {
 		return sum->operations > 0 && sum->lease_reads > 0 &&
-		       sum->repairs > 0 && sum->joins > 0;
+		       sum->changes > 0 && sum->repairs > 0 && sum->joins > 0;
 	}
 	return sum->operations > 0 && sum->transfers > 0 && sum->expired > 0 &&
 	       (sum->lease_reads > 0) == a->leases;

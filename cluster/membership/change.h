@@ -83,7 +83,7 @@ struct membership_request {
 	bool sent;
 	bool done; /* Succeeded, but not yet in the local configuration. */
 	bool redirected; /* The presumed leader answered "not leader". */
-	/* The terms seen since it first asked a leader to hand over, or 0. */
+	/* The used part of TERMS_MAX; 0 until it asks a leader to hand over. */
 	unsigned terms;
 	/* When the current wait began, or 0 while a leader has the request. */
 	uint64_t waiting_since_ms;

@@ -103,7 +103,10 @@ bool comparison_differs(const struct comparison *c, uint64_t id)
 	return false;
 }
 
-/* After an earlier snapshot, the node applies the check's entry again. */
+/*
+ * A snapshot at or after the check has replaced that database. After an earlier
+ * one, the node applies the check's entry again.
+ */
 bool comparison_has_failed(const struct comparison *c)
 {
 	return c->failed_index > c->check->replica->datadir->base_index;

@@ -21,9 +21,9 @@
 #define CHECK_DISKS "check the disks of all members"
 /* A follower cannot tell a leader that has lost entries from a slow one. */
 #define CHECK_DISKS_OR_ROLLBACK                                                \
-	"check the disks of all members; after a rollback of the other "       \
-	"members, this node may alone have acknowledged writes: copy "         \
-	".stale from its mount, and then replace it"
+	CHECK_DISKS "; after a rollback of the other members, this node may "  \
+		    "alone have acknowledged writes: copy .stale from its "    \
+		    "mount, and then replace the node"
 
 static double seconds(uint64_t ms)
 {
@@ -206,6 +206,7 @@ static void examine_member(struct health *h, const struct node_status *s)
 		problem_set(
 			p, PROBLEM_CHECK_FAILED,
 			"the last check could not read this node's database");
+		/* The doctor of an older release does not know the remedy. */
 		advise(h, problem_remedy(p));
 	}
 	if (s->cluster_full) {

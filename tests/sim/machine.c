@@ -15,6 +15,7 @@
 #include "tests/sim/invariants.h"
 #include "tests/sim/machine.h"
 #include "tests/sim/open_files.h"
+#include "tests/sim/sim_disk.h"
 #include "tests/sim/sim_files.h"
 
 enum {
@@ -304,8 +305,8 @@ const struct replica *machine_replica(const struct machine *m)
 {
 	const struct node *node = m->state == MACHINE_UP ? m->node : m->closing;
 
-	if (node == NULL || m->host->powered_off || m->host->loop == NULL ||
-	    node->replica.consensus == NULL ||
+	if (node == NULL || m->host->powered_off ||
+	    !sim_disk_is_open(m->host) || node->replica.consensus == NULL ||
 	    node->replica.consensus->failed != 0) {
 		return NULL;
 	}

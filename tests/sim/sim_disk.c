@@ -473,6 +473,11 @@ bool log_is_deleted(const char *dir)
 	return false;
 }
 
+bool sim_disk_is_open(const struct sim_host *host)
+{
+	return host->log->open != NULL;
+}
+
 const struct entry *sim_disk_entry(const struct sim_host *host, uint64_t index)
 {
 	const struct log *log = host->log->open;

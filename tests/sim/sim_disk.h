@@ -20,6 +20,7 @@ void sim_disk_back_up(const struct sim_host *host);
 /* Replaces the log and the vote of a host that is off with that copy. */
 void sim_disk_roll_back(struct sim_host *host);
 
+bool sim_disk_is_open(const struct sim_host *host);
 /* Returns an entry of the log as the host's node sees it, or NULL. */
 const struct entry *sim_disk_entry(const struct sim_host *host, uint64_t index);
 /* Returns the last CHANGE up to `index` in that log, or NULL. */

@@ -100,10 +100,8 @@ static void request(struct machine *m, enum node_change_op op,
 
 static void change(enum node_change_op op, const struct machine *target)
 {
-	int status;
-
-	request(a, op, target, &status);
-	WAIT_UNTIL(status == 0, 10);
+	members_request(a, op, target);
+	WAIT_UNTIL(members_idle() && members_status() == 0, 10);
 	run_seconds(3); /* All members connect to each other. */
 }
 

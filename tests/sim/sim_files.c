@@ -197,6 +197,16 @@ static void files_synced(struct files *files, ino_t ino)
 	}
 }
 
+static int real_rename(const char *from, const char *to)
+{
+	return (int)syscall(SYS_renameat2, AT_FDCWD, from, AT_FDCWD, to, 0);
+}
+
+static int real_link(const char *from, const char *to)
+{
+	return (int)syscall(SYS_linkat, AT_FDCWD, from, AT_FDCWD, to, 0);
+}
+
 static void drop_op(const struct sim_host *host, struct files *files,
 		    struct op *op)
 {
@@ -204,7 +214,7 @@ static void drop_op(const struct sim_host *host, struct files *files,
 
 	if (op->saved != 0) {
 		saved_path(host, op->saved, path);
-		(void)syscall(SYS_unlink, path);
+		(void)syscall(SYS_unlinkat, AT_FDCWD, path, 0);
 	}
 	DL_DELETE(files->ops, op);
 	files->ops_n--;
@@ -249,7 +259,7 @@ static uint64_t files_save(const struct sim_host *host, const char *path,
 	char to[SIM_PATH_MAX];
 
 	saved_path(host, ++saved_n, to);
-	CHECK(syscall(move ? SYS_rename : SYS_link, path, to) == 0);
+	CHECK((move ? real_rename : real_link)(path, to) == 0);
 	return saved_n;
 }
 
@@ -289,7 +299,7 @@ static void copy_file(const struct sim_host *host, const char *from,
 	CHECK(lstat(from, &st) == 0);
 	u = find_unsynced(files, st.st_ino);
 	if (u == NULL && !is_open(host, st.st_ino)) {
-		CHECK(syscall(SYS_link, from, to) == 0);
+		CHECK(real_link(from, to) == 0);
 		return;
 	}
 	size = (uint64_t)st.st_size;
@@ -407,7 +417,7 @@ static void undo(const struct sim_host *host, const struct op *op)
 	image_path(host, op, op->name, path);
 	switch (op->kind) {
 	case OP_CREATE:
-		(void)syscall(SYS_unlink, path);
+		(void)syscall(SYS_unlinkat, AT_FDCWD, path, 0);
 		break;
 	case OP_MKDIR:
 		if (lstat(path, &st) == 0) {
@@ -418,11 +428,11 @@ static void undo(const struct sim_host *host, const struct op *op)
 		restore_saved(host, op, path);
 		break;
 	case OP_RMDIR:
-		(void)syscall(SYS_mkdir, path, 0700);
+		(void)syscall(SYS_mkdirat, AT_FDCWD, path, 0700);
 		break;
 	case OP_RENAME:
 		image_path(host, op, op->new_name, new_path);
-		if (syscall(SYS_rename, new_path, path) == 0 && op->of_dir) {
+		if (real_rename(new_path, path) == 0 && op->of_dir) {
 			files_renamed(files_of(host), op, op->new_name,
 				      op->name);
 		}
@@ -527,7 +537,7 @@ void sim_files_restore(struct sim_host *host)
 	(void)snprintf(image, sizeof(image), "%s.image", host->dir);
 	CHECK(files_of(host)->frozen);
 	remove_dir(host->dir);
-	CHECK(syscall(SYS_rename, image, host->dir) == 0);
+	CHECK(real_rename(image, host->dir) == 0);
 	clear_tracking(host);
 	files_of(host)->frozen = false;
 }
@@ -554,7 +564,7 @@ void sim_files_roll_back(struct sim_host *host)
 
 	(void)snprintf(backup, sizeof(backup), "%s.backup", host->dir);
 	sim_files_wipe(host);
-	CHECK(syscall(SYS_rename, backup, host->dir) == 0);
+	CHECK(real_rename(backup, host->dir) == 0);
 }
 
 void sim_files_arm(struct sim_host *host, unsigned changes)
@@ -618,7 +628,7 @@ static int fail_with(int error)
 static int open_tracked(struct sim_host *host, const char *path, const char *in,
 			int flags, mode_t mode)
 {
-	bool existed = syscall(SYS_access, path, F_OK) == 0;
+	bool existed = syscall(SYS_faccessat, AT_FDCWD, path, F_OK) == 0;
 	struct stat st;
 	int fd;
 
@@ -784,14 +794,14 @@ CALL int rename(const char *from, const char *to)
 
 	if (files_find_tracked(from, &from_in) == NULL ||
 	    (host = files_find_tracked(to, &to_in)) == NULL) {
-		return (int)syscall(SYS_rename, from, to);
+		return real_rename(from, to);
 	}
 	count_operation(host);
 	if (!files_of(host)->frozen && lstat(to, &st) == 0 &&
 	    S_ISREG(st.st_mode)) {
 		saved = files_save(host, to, false);
 	}
-	rv = (int)syscall(SYS_rename, from, to);
+	rv = real_rename(from, to);
 	if (rv == 0 && !files_of(host)->frozen) {
 		op = files_add_op(host, OP_RENAME, from_in);
 		(void)snprintf(op->new_name, sizeof(op->new_name), "%s",
@@ -813,10 +823,10 @@ CALL int link(const char *from, const char *to)
 	int rv;
 
 	if ((host = files_find_tracked(to, &in)) == NULL) {
-		return (int)syscall(SYS_link, from, to);
+		return real_link(from, to);
 	}
 	count_operation(host);
-	rv = (int)syscall(SYS_link, from, to);
+	rv = real_link(from, to);
 	if (rv == 0 && !files_of(host)->frozen) {
 		(void)files_add_op(host, OP_CREATE, in);
 	}
@@ -832,11 +842,11 @@ CALL int unlink(const char *path)
 
 	if ((host = files_find_tracked(path, &in)) == NULL ||
 	    lstat(path, &st) != 0 || S_ISDIR(st.st_mode)) {
-		return (int)syscall(SYS_unlink, path);
+		return (int)syscall(SYS_unlinkat, AT_FDCWD, path, 0);
 	}
 	count_operation(host);
 	if (files_of(host)->frozen) {
-		(void)syscall(SYS_unlink, path);
+		(void)syscall(SYS_unlinkat, AT_FDCWD, path, 0);
 	} else {
 		saved = files_save(host, path, true);
 		files_add_op(host, OP_REMOVE, in)->saved = saved;
@@ -852,14 +862,14 @@ CALL int mkdir(const char *path, mode_t mode)
 	int rv;
 
 	if ((host = files_find_tracked(path, &in)) == NULL) {
-		return (int)syscall(SYS_mkdir, path, mode);
+		return (int)syscall(SYS_mkdirat, AT_FDCWD, path, mode);
 	}
 	error = disk_error(host);
 	if (error != 0) {
 		return fail_with(error);
 	}
 	count_operation(host);
-	rv = (int)syscall(SYS_mkdir, path, mode);
+	rv = (int)syscall(SYS_mkdirat, AT_FDCWD, path, mode);
 	if (rv == 0 && !files_of(host)->frozen) {
 		(void)files_add_op(host, OP_MKDIR, in);
 	}
@@ -873,10 +883,10 @@ CALL int rmdir(const char *path)
 	int rv;
 
 	if ((host = files_find_tracked(path, &in)) == NULL) {
-		return (int)syscall(SYS_rmdir, path);
+		return (int)syscall(SYS_unlinkat, AT_FDCWD, path, AT_REMOVEDIR);
 	}
 	count_operation(host);
-	rv = (int)syscall(SYS_rmdir, path);
+	rv = (int)syscall(SYS_unlinkat, AT_FDCWD, path, AT_REMOVEDIR);
 	if (rv == 0 && !files_of(host)->frozen) {
 		(void)files_add_op(host, OP_RMDIR, in);
 	}

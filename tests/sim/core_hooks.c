@@ -176,18 +176,9 @@ bool core_leads(const struct consensus *c, uint64_t *term, uint64_t *id)
 	return c->raft.state == RAFT_LEADER;
 }
 
-uint64_t core_members(const struct consensus *c, uint64_t index, uint64_t *ids,
-		      unsigned *n)
+const struct raft_configuration *core_members(const struct consensus *c,
+					      uint64_t *index)
 {
-	const struct raft_configuration *members =
-		&c->raft.configuration_committed;
-
-	if (c->raft.configuration_committed_index <= index) {
-		return index;
-	}
-	CHECK(members->n <= CONSENSUS_MEMBERS_MAX);
-	for (*n = 0; *n < members->n; (*n)++) {
-		ids[*n] = members->servers[*n].id;
-	}
-	return c->raft.configuration_committed_index;
+	*index = c->raft.configuration_committed_index;
+	return &c->raft.configuration_committed;
 }

@@ -44,12 +44,9 @@ int core_submit_no_op(struct consensus *c, uint64_t id, uint64_t now_ms);
 /* Whether the core is in the leader state. Always sets `term` and `id`. */
 bool core_leads(const struct consensus *c, uint64_t *term, uint64_t *id);
 
-/*
- * Copies the committed members to ids[0..*n) if their configuration is newer
- * than `index`. Returns the index of the newer of the two.
- */
-uint64_t core_members(const struct consensus *c, uint64_t index, uint64_t *ids,
-		      unsigned *n);
+/* Returns the committed configuration, and sets `index` to its index. */
+const struct raft_configuration *core_members(const struct consensus *c,
+					      uint64_t *index);
 
 /* Discards the recorded messages. */
 void core_clear_recorded(void);

@@ -44,16 +44,19 @@ struct index_record {
 	uint64_t state_hash;   /* 0: no state was hashed at this index. */
 };
 
+struct member {
+	uint64_t id;
+	bool is_voter;
+	bool was_removed; /* It may have been added again since. */
+};
+
 static struct index_record *records; /* By index. */
 static size_t records_n;
 static uint64_t *leaders; /* The leader's id, by term. */
 static size_t leaders_n;
-static uint64_t *members; /* The ids of all past and present members. */
-static size_t members_n;  /* The array's capacity; an id of 0 ends it. */
-/* The members in the newest configuration that a leader has committed. */
-static uint64_t current_members[CONSENSUS_MEMBERS_MAX];
-static unsigned current_members_n;
-static uint64_t current_members_index;
+static struct member *members; /* All past and present members. */
+static size_t members_n;       /* The array's capacity; an id of 0 ends it. */
+static uint64_t members_index; /* Of the newest committed configuration. */
 static uint64_t *event_hashes; /* By revision. 0: no node has reported it. */
 static size_t event_hashes_n;
 static uint64_t first_revision; /* Of the first event on any node. */
@@ -166,55 +169,61 @@ static void appended(struct sim_host *host, struct entry *const *entries,
 	}
 }
 
-static bool was_member(uint64_t id, size_t *end)
+/* Returns the member with this id, or else the unused one at the end. */
+static struct member *find_member(uint64_t id)
 {
 	size_t i = 0;
 
-	while (i < members_n && members[i] != 0 && members[i] != id) {
+	while (i < members_n && members[i].id != 0 && members[i].id != id) {
 		i++;
 	}
-	*end = i;
-	return i < members_n && members[i] == id;
+	members = grow_to(members, &members_n, i, sizeof(*members));
+	return &members[i];
 }
 
-static void note_member(uint64_t id)
+static void note_members(const struct raft_configuration *list, uint64_t index)
 {
-	size_t end;
+	if (index <= members_index) {
+		return;
+	}
+	members_index = index;
+	for (unsigned i = 0; i < list->n; i++) {
+		find_member(list->servers[i].id)->id = list->servers[i].id;
+	}
+	for (size_t m = 0; m < members_n && members[m].id != 0; m++) {
+		unsigned i = 0;
 
-	if (!was_member(id, &end)) {
-		members =
-			grow_to(members, &members_n, end + 1, sizeof(*members));
-		members[end] = id;
+		while (i < list->n && list->servers[i].id != members[m].id) {
+			i++;
+		}
+		members[m].was_removed |= i == list->n;
+		members[m].is_voter =
+			i < list->n && list->servers[i].role == RAFT_VOTER;
 	}
 }
 
-static void note_members(const struct entry *entry)
+static void note_change(const struct entry *entry)
 {
 	struct raft_configuration list;
 
 	CHECK(configuration_decode(entry->data, entry->len, true, &list) == 0);
-	for (unsigned i = 0; i < list.n; i++) {
-		note_member(list.servers[i].id);
-	}
+	note_members(&list, entry->index);
 	raft_configuration_close(&list);
 }
 
 void invariants_check_removed(const struct sim_host *host, uint64_t id)
 {
-	size_t end;
+	const struct member *member = find_member(id);
 
-	if (!was_member(id, &end)) {
+	if (!member->was_removed) {
 		invariant_violated(
-			"host %u reports its removal, but never was a member",
+			"host %u reports its removal, but never was removed",
 			host->number);
 	}
-	for (unsigned i = 0; i < current_members_n; i++) {
-		if (current_members[i] == id) {
-			invariant_violated(
-				"host %u is still a member, but reports that "
-				"it was removed",
-				host->number);
-		}
+	if (member->is_voter) {
+		invariant_violated(
+			"host %u is a voter again, but reports that it was removed",
+			host->number);
 	}
 }
 
@@ -224,7 +233,7 @@ static void committed(struct sim_host *host, const struct entry *entry)
 	uint64_t hash = hash_of(entry);
 
 	if (record->committed_term == 0 && entry->type == ENTRY_CHANGE) {
-		note_members(entry);
+		note_change(entry);
 	}
 	if (record->committed_term == 0) {
 		record->committed_term = entry->term;
@@ -392,6 +401,8 @@ uint64_t invariants_states_compared(void)
 void invariants_check_leader(const struct sim_host *host,
 			     const struct consensus *c)
 {
+	const struct raft_configuration *list;
+	uint64_t index;
 	uint64_t term;
 	uint64_t id;
 
@@ -406,12 +417,9 @@ void invariants_check_leader(const struct sim_host *host,
 			"election safety: host %u leads term %llu, too",
 			host->number, (unsigned long long)term);
 	}
-	current_members_index = core_members(
-		c, current_members_index, current_members, &current_members_n);
-	/* A lease may keep the committed addition from being applied. */
-	for (unsigned i = 0; i < current_members_n; i++) {
-		note_member(current_members[i]);
-	}
+	/* A lease may keep a committed change from being applied. */
+	list = core_members(c, &index);
+	note_members(list, index);
 }
 
 void invariants_init(uint64_t s)
@@ -447,6 +455,5 @@ void invariants_fini(void)
 	leaders_n = 0;
 	members = NULL;
 	members_n = 0;
-	current_members_n = 0;
-	current_members_index = 0;
+	members_index = 0;
 }

@@ -23,7 +23,10 @@ void invariants_fini(void);
 void invariants_check_leader(const struct sim_host *host,
 			     const struct consensus *c);
 
-/* Checks that a node that reports its removal was a member and no longer is. */
+/*
+ * Checks that a node that reports its removal was removed. A new addition may
+ * have begun while the notice was on its way, but the node must not be a voter.
+ */
 void invariants_check_removed(const struct sim_host *host, uint64_t id);
 
 /*

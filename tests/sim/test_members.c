@@ -25,6 +25,8 @@ static struct machine *c = &machines[2];
 static struct machine *d = &machines[3];
 static struct machine *e = &machines[4];
 static struct machine *const joiner = &machines[5];
+static int first_status;
+static int second_status;
 
 /* ---- Steps -------------------------------------------------------------- */
 
@@ -352,10 +354,52 @@ static void restart_a_removed_learner_with_little_space(void)
 	machine_crash(joiner);
 }
 
-/* ---- Transfers ---------------------------------------------------------- */
+/* The leader does this when a former member's first status message arrives. */
+static int send_notice(struct consensus *consensus, uint64_t id,
+		       uint64_t now_ms)
+{
+	(void)now_ms;
+	assert_on_loop();
+	peers_exclude(&machine_leader()->node->peers, id,
+		      consensus->raft.current_term);
+	return 0;
+}
 
-static int first_status;
-static int second_status;
+/* The notice of the removal crosses the node's answer to the invitation. */
+static void add_a_node_that_learns_of_its_removal(void)
+{
+	/* With the lower id, a node keeps the connection that it has dialled.
+	 */
+	const bool is_b = b->node->datadir.node_id < c->node->datadir.node_id;
+	struct machine *removed = is_b ? b : c;
+	struct machine *leader = is_b ? c : b;
+	const uint64_t id = removed->node->datadir.node_id;
+	struct peers *peers = &leader->node->peers;
+
+	power_off(removed);
+	change(NODE_REMOVE, removed);
+	change(NODE_TRANSFER, leader);
+	machine_power_on(removed);
+	WAIT_UNTIL(peers_is_up(peers, id), 10);
+	request(leader, NODE_ADD, removed, &first_status);
+	WAIT_UNTIL(peers->invite != NULL && peers->invite->is_up, 1);
+	sim_net.cut[removed->host->number][leader->host->number] = true;
+	run_for(MS_US);
+	set_cut(leader, removed, true);
+	call(leader, send_notice, removed);
+	sim_net.cut[removed->host->number][leader->host->number] = false;
+	sim_net_healed();
+	run_for(PROMPT_US);
+	expect(machine_lists_member(a, removed), "the addition begins");
+	faults_heal();
+
+	WAIT_UNTIL(removed->node->replica.removed, 1);
+	power_off(removed); /* It would be wiped, and be added as a new node. */
+	WAIT_UNTIL(first_status == -ETIMEDOUT, 40);
+	WAIT_UNTIL(!machine_lists_member(a, removed), 1);
+}
+
+/* ---- Transfers ---------------------------------------------------------- */
 
 static void expect_both_answers(uint64_t elections_max)
 {
@@ -458,6 +502,8 @@ static const struct members_scenario {
 	{"a removed learner does not join again", restart_a_removed_learner, 3},
 	{"a removed learner with little space does not join again",
 	 restart_a_removed_learner_with_little_space, 3},
+	{"an addition fails if the node just learns of its removal",
+	 add_a_node_that_learns_of_its_removal, 3},
 	{"opposing transfers end", oppose_two_transfers, 3},
 	{"opposing transfers to unreachable nodes end",
 	 oppose_transfers_to_unreachable_nodes, 5},

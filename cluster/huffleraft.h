@@ -68,15 +68,19 @@
  * Exit, fork and signals
  *
  * exit(3) stops the open nodes as huffle_close() does, unless a callback calls
- * it, and waits at most five seconds for that. The exit handlers and
- * destructors that were registered before the first huffle_open() run
- * afterwards. In those, and in other threads, calls then fail with -EROFS, and
- * huffle_close() does nothing. dlclose(3) leaves the shared library loaded and
- * its nodes running.
+ * it. It waits up to 60 seconds for that and for other threads' calls of
+ * huffle_close(), but only five seconds for a callback that does not return.
+ * A program must not exit while another thread is in huffle_open().
+ *
+ * The exit handlers and destructors that were registered before the first
+ * huffle_open() run after the nodes have stopped. In those, and in other
+ * threads, calls then fail with -EROFS, and huffle_close() does nothing.
+ * dlclose(3) leaves the shared library loaded and its nodes running.
  *
  * Once a process has opened a node, its forked children cannot use the library.
  * Their calls fail with -ECHILD, and those without a result do nothing. Such a
- * child must end with _exit(2) or execve(2), because exit(3) can hang.
+ * child must end with _exit(2) or execve(2), because exit(3) can hang. Until
+ * then it keeps the nodes' ports open.
  *
  * The library's threads block all signals.
  *

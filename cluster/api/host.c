@@ -2,6 +2,7 @@
 #include "cluster/api/host.h"
 
 #include <errno.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 
 #include <openssl/crypto.h>
@@ -10,8 +11,7 @@
 #include "cluster/api/handle_i.h"
 #include "store/base/check.h"
 
-/* A leader takes up to four seconds to transfer leadership. */
-enum { EXIT_WAIT_MS = 5000 };
+enum { EXIT_WAIT_MS = 60000, CALLBACK_WAIT_MS = 5000, POLL_MS = 100 };
 
 enum phase {
 	RUNNING,
@@ -25,6 +25,8 @@ static struct {
 	struct cond cond; /* Signals a change of `closes` or `phase`. */
 	struct huffle_node *open GUARDED_BY(lock);
 	unsigned closes GUARDED_BY(lock); /* Running calls of host_close(). */
+	unsigned stops GUARDED_BY(lock);  /* Running calls of handle_stop(). */
+	atomic_int callbacks; /* Running callbacks of the program. */
 	enum phase phase GUARDED_BY(lock);
 } host;
 
@@ -34,6 +36,11 @@ static _Thread_local bool is_worker;
 bool host_is_child(void)
 {
 	return is_child;
+}
+
+void host_count_callback(int change)
+{
+	atomic_fetch_add(&host.callbacks, change);
 }
 
 void host_mark_worker(void)
@@ -54,24 +61,38 @@ int host_check_wait(unsigned timeout_ms)
 	return timeout_ms > 0 || is_child ? host_check_blocking() : 0;
 }
 
-/* Calls `step` for each node, until the handler gives up and RocksDB may go. */
-static void for_each_node(void (*step)(struct huffle_node *h))
-	REQUIRES(host.lock)
+static void drain_node(struct huffle_node *h) REQUIRES(host.lock)
 {
-	for (struct huffle_node *h = host.open;
-	     h != NULL && host.phase == STOPPING; h = h->next_open) {
-		mutex_unlock(&host.lock);
-		step(h);
-		mutex_lock(&host.lock);
+	mutex_unlock(&host.lock);
+	handle_drain(h);
+	mutex_lock(&host.lock);
+}
+
+/* Returns false if the exit handler has given up, so RocksDB may be gone. */
+static bool stop_node(struct huffle_node *h) REQUIRES(host.lock)
+{
+	if (host.phase == SKIPPED) {
+		return false;
 	}
+	host.stops++;
+	mutex_unlock(&host.lock);
+	handle_stop(h);
+	mutex_lock(&host.lock);
+	host.stops--;
+	return true;
 }
 
 /* The calls in flight end first, because they may need the other nodes. */
 static void *stop_all(void *unused)
 {
 	mutex_lock(&host.lock);
-	for_each_node(handle_drain);
-	for_each_node(handle_stop);
+	for (struct huffle_node *h = host.open;
+	     h != NULL && host.phase == STOPPING; h = h->next_open) {
+		drain_node(h);
+	}
+	for (struct huffle_node *h = host.open; h != NULL; h = h->next_open) {
+		(void)stop_node(h);
+	}
 	while (host.closes > 0) {
 		cond_wait(&host.cond, &host.lock);
 	}
@@ -81,23 +102,38 @@ static void *stop_all(void *unused)
 	return unused;
 }
 
+static void wait_for_stop(void) REQUIRES(host.lock)
+{
+	const uint64_t start_ms = clock_ms();
+	uint64_t idle_ms = start_ms; /* The last time without a callback. */
+
+	while (host.phase == STOPPING) {
+		const uint64_t now_ms = clock_ms();
+
+		if (atomic_load(&host.callbacks) == 0) {
+			idle_ms = now_ms;
+		}
+		if (now_ms - start_ms >= EXIT_WAIT_MS ||
+		    (now_ms - idle_ms >= CALLBACK_WAIT_MS && host.stops == 0)) {
+			return;
+		}
+		(void)cond_wait_until(&host.cond, &host.lock, now_ms + POLL_MS);
+	}
+}
+
 static void stop_at_exit(void)
 {
-	const uint64_t deadline_ms = clock_ms() + EXIT_WAIT_MS;
 	pthread_t thread = {0};
-	bool has_thread;
-	int rv = 0;
 
 	if (is_child) {
 		return;
 	}
 	mutex_lock(&host.lock);
 	host.phase = STOPPING;
-	has_thread = (host.open != NULL || host.closes > 0) &&
-		     host_check_blocking() == 0 &&
-		     thread_start(&thread, "api-exit", stop_all, NULL) == 0;
-	while (has_thread && rv == 0 && host.phase == STOPPING) {
-		rv = cond_wait_until(&host.cond, &host.lock, deadline_ms);
+	if ((host.open != NULL || host.closes > 0) &&
+	    host_check_blocking() == 0 &&
+	    thread_start(&thread, "api-exit", stop_all, NULL) == 0) {
+		wait_for_stop();
 	}
 	if (host.phase == STOPPED) {
 		(void)pthread_join(thread, NULL);
@@ -137,6 +173,8 @@ void host_add(struct huffle_node *h)
 
 bool host_close(struct huffle_node *h)
 {
+	bool has_stopped;
+
 	mutex_lock(&host.lock);
 	while (host.phase == STOPPING) {
 		cond_wait(&host.cond, &host.lock);
@@ -147,14 +185,10 @@ bool host_close(struct huffle_node *h)
 	}
 	LL_DELETE2(host.open, h, next_open);
 	host.closes++;
-	mutex_unlock(&host.lock);
-
-	handle_drain(h);
-	handle_stop(h);
-
-	mutex_lock(&host.lock);
+	drain_node(h);
+	has_stopped = stop_node(h);
 	host.closes--;
 	cond_broadcast(&host.cond);
 	mutex_unlock(&host.lock);
-	return true;
+	return has_stopped;
 }

@@ -9,8 +9,10 @@
  *
  * 1. The handler stops all open nodes. It keeps their handles, because other
  *    threads may still use them.
- * 2. A thread of its own does the stopping, and the handler waits only for a
- *    limited time. A callback may need a lock that the caller of exit() holds.
+ * 2. A thread of its own does the stopping. The handler waits up to a minute,
+ *    because a node that outlives it can crash the process. It gives up early
+ *    on a callback, which may need a lock that the caller of exit() holds, but
+ *    not while another node is closing its database.
  * 3. In a forked child or on a node's thread, the handler stops nothing.
  * 4. After the handler, huffle_close() does nothing.
  *
@@ -33,6 +35,11 @@ bool host_close(struct huffle_node *h);
 
 /* Returns whether this process was forked from one that had opened a node. */
 bool host_is_child(void);
+
+/* Calls a callback of the program, and counts it meanwhile for rule 2. */
+#define HOST_CALLBACK(call)                                                    \
+	(host_count_callback(1), (call), host_count_callback(-1))
+void host_count_callback(int change);
 
 /* Marks the calling thread as one that runs callbacks. */
 void host_mark_worker(void);

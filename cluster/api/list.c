@@ -10,6 +10,7 @@
 
 #include "cluster/api/call.h"
 #include "cluster/api/handle_i.h"
+#include "cluster/api/host.h"
 #include "cluster/api/key_path.h"
 #include "cluster/api/waiter.h"
 #include "store/base/check.h"
@@ -94,8 +95,8 @@ static void run_list(struct call *call, int rv)
 		store_view_close(call->h->store, view);
 	}
 	link_entries(page.entries, page.n);
-	list->cb(call->ctx, call_read_error(call, rv),
-		 rv == 0 ? page.entries : NULL);
+	HOST_CALLBACK(list->cb(call->ctx, call_read_error(call, rv),
+			       rv == 0 ? page.entries : NULL));
 	free(page.entries);
 	call_end(call);
 }

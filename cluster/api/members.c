@@ -7,6 +7,7 @@
 
 #include "cluster/api/call.h"
 #include "cluster/api/handle_i.h"
+#include "cluster/api/host.h"
 #include "cluster/api/waiter.h"
 #include "store/base/check.h"
 
@@ -23,7 +24,7 @@ static void change_members_cb(void *ctx, int status)
 	struct pending_change *change = ctx;
 	struct huffle_node *h = change->call.h;
 
-	change->cb(change->call.ctx, status);
+	HOST_CALLBACK(change->cb(change->call.ctx, status));
 	mutex_lock(&h->lock);
 	DL_DELETE(h->changes, change);
 	mutex_unlock(&h->lock);

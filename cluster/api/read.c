@@ -11,6 +11,7 @@
 
 #include "cluster/api/call.h"
 #include "cluster/api/handle_i.h"
+#include "cluster/api/host.h"
 #include "cluster/api/key_path.h"
 #include "cluster/api/waiter.h"
 #include "store/base/check.h"
@@ -80,10 +81,10 @@ static void run_get(struct call *call, int rv)
 	}
 	rv = call_read_error(call, rv);
 	if (get->cb != NULL) {
-		get->cb(call->ctx, rv, value.bytes, value.len);
+		HOST_CALLBACK(get->cb(call->ctx, rv, value.bytes, value.len));
 	} else {
-		get->rev_cb(call->ctx, rv, value.bytes, value.len,
-			    value.revision);
+		HOST_CALLBACK(get->rev_cb(call->ctx, rv, value.bytes, value.len,
+					  value.revision));
 	}
 	free(value.bytes);
 	call_end(call);
@@ -189,7 +190,8 @@ static void run_revision(struct call *call, int status)
 	if (status == 0) {
 		status = store_read_revision(call->h->store, &revision);
 	}
-	r->cb(call->ctx, call_read_error(call, status), revision);
+	HOST_CALLBACK(
+		r->cb(call->ctx, call_read_error(call, status), revision));
 	call_end(call);
 }
 

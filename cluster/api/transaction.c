@@ -12,6 +12,7 @@
 
 #include "cluster/api/call.h"
 #include "cluster/api/handle_i.h"
+#include "cluster/api/host.h"
 #include "cluster/api/sized.h"
 #include "cluster/api/waiter.h"
 #include "store/base/check.h"
@@ -93,8 +94,8 @@ static int encode(const struct huffle_step *steps, size_t step_size, size_t n,
 
 static void complete(struct txn_call *t, int status, uint64_t value)
 {
-	t->cb(t->call.ctx, status, status == 0 ? value : 0,
-	      status == -ECANCELED ? (size_t)value : 0);
+	HOST_CALLBACK(t->cb(t->call.ctx, status, status == 0 ? value : 0,
+			    status == -ECANCELED ? (size_t)value : 0));
 	call_end(&t->call);
 }
 

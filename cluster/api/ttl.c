@@ -9,6 +9,7 @@
 
 #include "cluster/api/call.h"
 #include "cluster/api/handle_i.h"
+#include "cluster/api/host.h"
 #include "cluster/api/key_path.h"
 #include "cluster/api/waiter.h"
 #include "store/base/check.h"
@@ -24,7 +25,7 @@ struct ttl_call {
 
 static void complete(struct ttl_call *t, int status)
 {
-	t->cb(t->call.ctx, status);
+	HOST_CALLBACK(t->cb(t->call.ctx, status));
 	call_end(&t->call);
 }
 

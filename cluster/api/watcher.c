@@ -94,8 +94,9 @@ static void run_watch(struct call *call, int status)
 {
 	struct watch_call *c = CONTAINER_OF(call, struct watch_call, call);
 
-	c->cb(call->ctx, status,
-	      status == 0 ? open_watcher(call->h, c->key, c->from) : NULL);
+	HOST_CALLBACK(c->cb(call->ctx, status,
+			    status == 0 ? open_watcher(call->h, c->key, c->from)
+					: NULL));
 	call_end(call);
 }
 

@@ -25,6 +25,7 @@
 
 #include "cluster/api/call.h"
 #include "cluster/api/handle_i.h"
+#include "cluster/api/host.h"
 #include "cluster/api/key_path.h"
 #include "cluster/api/waiter.h"
 #include "store/base/check.h"
@@ -52,7 +53,7 @@ struct write_call {
 
 static void complete(struct write_call *w, int status)
 {
-	w->cb(w->call.ctx, status);
+	HOST_CALLBACK(w->cb(w->call.ctx, status));
 	call_end(&w->call);
 }
 

@@ -8,17 +8,19 @@
 #include <pthread.h>
 #include <semaphore.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "cluster/huffleraft.h"
 #include "store/base/check.h"
 
-enum { READY_MS = 60000, CALLERS = 4 };
+enum { READY_MS = 60000, CALLERS = 4, SLOW_SYNC_S = 6 };
 
 static struct huffle_config config = {.bootstrap = 1,
 				      .request_timeout_ms = READY_MS};
@@ -26,6 +28,20 @@ static struct huffle_node *node;
 static struct huffle_watcher *watcher;
 static sem_t progress;
 static bool cannot_stop;
+static atomic_bool is_next_sync_slow;
+static atomic_bool is_in_slow_sync;
+
+/* Replaces the C library's function, also for RocksDB. */
+__attribute__((visibility("default"))) int fdatasync(int fildes)
+{
+	if (atomic_exchange(&is_next_sync_slow, false)) {
+		is_in_slow_sync = true;
+		(void)sem_post(&progress);
+		(void)sleep(SLOW_SYNC_S);
+		is_in_slow_sync = false;
+	}
+	return (int)syscall(SYS_fdatasync, fildes);
+}
 
 static void wait_for_progress(void)
 {
@@ -43,6 +59,7 @@ static void wait_for_ever(void)
 /* Registered before the node is opened, like the destructor of a C++ global. */
 static void close_at_exit(void)
 {
+	CHECK(!is_next_sync_slow && !is_in_slow_sync);
 	huffle_close(node);
 	printf("closed\n");
 	/* A node that keeps running would race with libuv's destructor. */
@@ -103,6 +120,40 @@ static void exit_beside_callers(void)
 	}
 }
 
+static void exit_on_slow_disk(void)
+{
+	is_next_sync_slow = true;
+}
+
+static void *close_node(void *closed)
+{
+	huffle_close(closed);
+	return NULL;
+}
+
+static void exit_beside_slow_close(void)
+{
+	pthread_t thread;
+
+	is_next_sync_slow = true;
+	CHECK(pthread_create(&thread, NULL, close_node, node) == 0);
+	CHECK(pthread_detach(thread) == 0);
+	node = NULL;
+	wait_for_progress();
+}
+
+static void written_cb(void *ctx, int status)
+{
+	(void)ctx;
+	CHECK(status == 0);
+}
+
+static void exit_beside_slow_write(void)
+{
+	is_next_sync_slow = true;
+	CHECK(huffle_set_async(node, "a/k", "w", 1, written_cb, NULL) == 0);
+}
+
 static void exit_cb(void *ctx, int status)
 {
 	(void)ctx;
@@ -129,6 +180,7 @@ static void exit_beside_stuck_callback(void)
 	cannot_stop = true;
 	CHECK(huffle_delete_async(node, "a/none", hang_cb, NULL) == 0);
 	wait_for_progress();
+	(void)alarm(55); /* Only a slow disk may cost a minute. */
 }
 
 static void check_blocking_calls_fail(int error)
@@ -243,6 +295,9 @@ int main(int argc, char **argv)
 		{"exit_at_once", exit_at_once},
 		{"close_in_later_handler", close_in_later_handler},
 		{"exit_beside_callers", exit_beside_callers},
+		{"exit_on_slow_disk", exit_on_slow_disk},
+		{"exit_beside_slow_close", exit_beside_slow_close},
+		{"exit_beside_slow_write", exit_beside_slow_write},
 		{"exit_in_callback", exit_in_callback},
 		{"exit_beside_stuck_callback", exit_beside_stuck_callback},
 		{"block_in_callbacks", block_in_callbacks},

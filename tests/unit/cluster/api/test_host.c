@@ -35,6 +35,21 @@ TEST(other_threads_may_call_during_the_exit)
 	run_scenario("exit_beside_callers");
 }
 
+TEST(the_exit_waits_for_a_slow_disk)
+{
+	run_scenario("exit_on_slow_disk");
+}
+
+TEST(the_exit_waits_for_a_close_in_another_thread)
+{
+	run_scenario("exit_beside_slow_close");
+}
+
+TEST(the_exit_waits_for_a_slow_write)
+{
+	run_scenario("exit_beside_slow_write");
+}
+
 TEST(a_callback_may_exit)
 {
 	run_scenario("exit_in_callback");

@@ -2,7 +2,8 @@
 #
 # Copies a static library, and makes its hidden symbols local, so that they
 # cannot clash with a program's. Its objects become one, because they still have
-# to reach each other's symbols.
+# to reach each other's symbols. If the toolchain cannot do that, the symbols stay
+# global, so that the build goes on.
 #
 # Usage: hide_symbols.sh INPUT OUTPUT OBJCOPY AR COMPILER...
 
@@ -11,8 +12,19 @@ input=$1 output=$2 objcopy=$3 ar=$4
 shift 4
 object=${output%.a}.o
 
-"$@" -r -nostdlib -Wl,--force-group-allocation -Wl,--whole-archive "$input" -o "$object"
-"$objcopy" --localize-hidden "$object"
+# combine COMPILER...
+combine() {
+	"$@" -r -nostdlib -Wl,--force-group-allocation -Wl,--whole-archive "$input" -o "$object" &&
+		"$objcopy" --localize-hidden "$object"
+}
+
 rm -f "$output"
-"$ar" rcsD "$output" "$object"
-rm "$object"
+# gold and older versions of lld lack one option. Clang reads bitcode only with -flto.
+if combine "$@" 2>/dev/null || combine "$@" -fuse-ld=bfd -flto; then
+	"$ar" rcsD "$output" "$object"
+else
+	echo "Warning: the internal symbols of $output stay global." >&2
+	# The input is a thin archive, which lists the paths of its objects.
+	"$ar" t "$input" | xargs "$ar" qcsD "$output"
+fi
+rm -f "$object"

@@ -9,6 +9,7 @@ foreach name : [
   'mirrors',
   'python',
   'spelling',
+  'toolchains',
   'words',
 ]
   test(name, files(name + '.sh'), suite: 'lint', timeout: 900)

@@ -17,6 +17,7 @@ case "${0##*/} $*" in
 'sudo --prompt'*) shift && exec sudo "$@" ;;
 sudo*) [ -z "$NO_SUDO" ] && exec "$@" ;;
 'id -u') echo 1000 ;;
+'getconf LONG_BIT') echo "${BITS:-64}" ;;
 dpkg-query*) [ -n "$ABSENT" ] && [ "$4" != "$ABSENT" ] && echo '0.22.1-1 installed' ;;
 'apt-get install'*--print-uris*)
 	printf '%s\n' 'The following NEW packages will be installed:' '  new' \
@@ -34,7 +35,7 @@ dpkg-query*) [ -n "$ABSENT" ] && [ "$4" != "$ABSENT" ] && echo '0.22.1-1 install
 esac
 END
 chmod +x "$work/bin/fake"
-for program in apt-cache apt-get dnf dpkg-query id pkg-config sudo; do
+for program in apt-cache apt-get dnf dpkg-query getconf id pkg-config sudo; do
 	ln -s fake "$work/bin/$program"
 done
 
@@ -68,6 +69,11 @@ expect 3 '^ +sudo dnf install .* raft-devel' none ID=fedora
 expect 3 '^ +sudo pacman .* raft ' none ID=manjaro ID_LIKE=arch
 expect 3 packaging/release.sh none ID=rocky 'ID_LIKE="rhel centos fedora"'
 ! grep dnf "$work/output" || fail "RHEL gets the packages of Fedora"
+
+export BITS=32
+expect 1 'needs a 64-bit system' 0.22.1 ID=raspbian ID_LIKE=debian
+! grep apt-get "$work/output" || fail "packages are installed on a 32-bit system"
+unset BITS
 
 export BAD_SOURCES=one
 expect 0 'install .* librocksdb-dev' 0.22.1 ID=debian

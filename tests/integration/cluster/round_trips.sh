@@ -5,6 +5,7 @@
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
+. "$(dirname "$0")/../lib/metrics_lib.sh"
 
 need_fuse
 is_inspectable || skip_all "$NOT_INSPECTABLE"
@@ -13,15 +14,18 @@ is_inspectable || skip_all "$NOT_INSPECTABLE"
 # follower's mount, and expects these counts for the cheapest run. A run costs
 # more if the daemon finds its caller still running, or adds an entry of its own.
 costs() {
-	limit python3 - "$WORK/m2" "$@" <<'END'
-import ctypes, itertools, os, subprocess, sys, time
-mount, barriers, entries, statements = sys.argv[1:]
+	limit python3 - "$WORK/m2" "$(http_address_of 2)" "$@" <<'END'
+import ctypes, http.client, itertools, os, subprocess, sys
+mount, address, barriers, entries, statements = sys.argv[1:]
 expected = int(barriers), int(entries)
 os.chdir(mount)
 
 def counts():
-    with open(".metrics") as f:
-        samples = dict(line.rsplit(None, 1) for line in f)
+    """Uses HTTP, because opening .metrics takes a barrier unless the last was slow."""
+    server = http.client.HTTPConnection(address)
+    server.request("GET", "/metrics")
+    lines = server.getresponse().read().decode().splitlines()
+    samples = dict(line.rsplit(None, 1) for line in lines)
     return (int(samples["huffleraft_server_read_indexes_total"]),
             int(samples["huffleraft_server_proposals_applied_total"]))
 
@@ -51,15 +55,10 @@ def get(status, *arguments):
 deep = os.open("a/b", os.O_PATH)
 for run in itertools.count():
     name = f"{os.getpid()}.{run}"
-    start = time.monotonic()
     before = counts()
     exec(statements)
     after = counts()
-    # Opening .metrics takes one barrier, but none for 2 s after a slow one.
-    if time.monotonic() - start >= 0.3:
-        time.sleep(2)
-        continue
-    found = after[0] - before[0] - 1, after[1] - before[1]
+    found = after[0] - before[0], after[1] - before[1]
     print(found, flush=True)
     assert found[0] >= expected[0] and found[1] >= expected[1]
     if found == expected and run >= 10:

@@ -1,5 +1,9 @@
 name: Test
-on: [push, pull_request]
+on:
+  push:
+    branches: ['**'] # For a tag, release.yml calls this workflow.
+  pull_request:
+  workflow_call:
 permissions:
   contents: read
 jobs:
@@ -12,13 +16,21 @@ jobs:
       # A strict run fails if a test lacks the user namespace that it needs.
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: .github/in-debian.sh 13 .ci/run
+  arm64:
+    runs-on: ubuntu-24.04-arm
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false}
+      - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+      - run: .github/in-debian.sh 13 'STRICT_TESTS=true tests/run.sh'
   lint:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
-      # The lints need the programs of Debian 12, so the job above skips five of them.
+      # The lints need the programs of Debian 12, so the job "test" skips some of them.
       - run: .github/in-debian.sh 12 'STRICT_TESTS=true STRICT_LINTS=true tests/run.sh lint tidy'
   sanitizers:
     runs-on: ubuntu-24.04

@@ -73,7 +73,7 @@ fi
 enter=("$top/tests/lib/enter.sh" . root)
 "${enter[@]}" true 2>/dev/null || enter=(inside system) # A container forbids pivot_root.
 # The path that the run itself prints is valid only inside.
-echo "The output continues in $PWD/system/build/tests.log."
+echo "The output continues in $PWD/system/build/tests*.log."
 "${enter[@]}" 'cd /srv/huffleraft; exec env LANG=C.UTF-8 "$@"' \
 	BUILD=/build STRICT_TESTS="${STRICT_TESTS:-}" tests/run.sh "${@:2}" 9>&- |
 	sed -u '/^The full output is in/d'

@@ -1,18 +1,20 @@
 #!/usr/bin/env bash
 #
-# Installs the dependencies, builds, and runs the quick, deterministic tests.
+# Installs the dependencies, builds, and runs deterministic tests.
 # Repeated runs rebuild only what changed. It prints its progress, a line for each
-# suite and the failures; all other output goes to build/tests.log. The last line is
+# suite and the failures; all other output goes to a log in build/. The last line is
 # always "N passed, N failed", even if the installation or the build fails, with
 # ", N skipped" added if some tests cannot run here.
 #
-# Usage: tests/run.sh [SUITE...]   (default: lint unit sim shell)
-#        tests/run.sh --fast       the suite core
-#        tests/run.sh --long       also the slow tests; see tests/long.sh
+# Usage: tests/run.sh            the suite core, in a few minutes (also: --fast)
+#        tests/run.sh --all      all quick tests: the suites lint, unit, sim and shell
+#        tests/run.sh SUITE...   these suites
+#        tests/run.sh --long     also the slow tests; see tests/long.sh
 #
-# A SUITE is lint, unit, sim, shell (the integration tests), guarantees (real nodes
-# under faults), core (most of unit, and central tests of sim and shell), asan (the
-# unit tests under sanitizers) or fuzz (the unit tests that replay the fuzz corpus).
+# A SUITE is lint, unit, sim, shell (the integration tests), core (unit, sim and the
+# central tests of shell), extra (the rest of shell), guarantees (real nodes under
+# faults), asan (the unit tests under sanitizers) or fuzz (the unit tests that replay
+# the fuzz corpus).
 #
 # Where libraries are missing, the tests run in a Debian 13: see packaging/fallback.sh.
 #
@@ -28,20 +30,25 @@ if [ "${1:-}" = --long ]; then
 fi
 
 build=${BUILD:-$top/build}
-[ $# -gt 0 ] || set -- lint unit sim shell
-[ "$1" != --fast ] || set -- core "${@:2}"
 suites=()
 asan=
-for suite; do
-	if [ "$suite" = asan ]; then
-		asan=$build-asan
-	else
-		suites+=(--suite "$suite")
-	fi
+label= # Each choice of suites has its own logs.
+for suite in "${@:---fast}"; do
+	case $suite in
+	--fast) suites+=(--suite core) ;;
+	--all) suites+=(--suite lint --suite unit --suite sim --suite shell) ;;
+	asan) asan=$build-asan ;;
+	-* | *[!a-z0-9-]*)
+		echo "usage: $0 [--all | SUITE... | --long [PART...]]" >&2
+		exit 2
+		;;
+	*) suites+=(--suite "$suite") ;;
+	esac
+	[[ $suite = --* ]] || label+=-$suite
 done
 
 mkdir -p "$build"
-output=$build/tests.log
+output=$build/tests$label.log
 echo "The full output is in $output."
 exec 3>&1 >"$output" 2>&1
 
@@ -102,7 +109,7 @@ if [ -x /usr/bin/python3 ]; then
 fi
 status=0
 logs=()
-log_name=testlog wrapper=()
+log_name=testlog$label wrapper=()
 if [ ! -e /proc/self ]; then
 	wrapper=(--wrapper "$top/tests/lib/without_proc.sh")
 	log_name+=-without_proc.sh # As meson names it.
@@ -114,12 +121,14 @@ run() {
 	rm -f "$log" # Do not count the results of an earlier run.
 	logs+=("$log")
 	# Many tests spend most of their time waiting.
-	meson test -C "$1" --no-rebuild --print-errorlogs "${wrapper[@]}" \
+	meson test -C "$1" --no-rebuild --print-errorlogs --logbase "testlog$label" "${wrapper[@]}" \
 		--num-processes $((2 * $(nproc) + 1)) "${@:2}" 3>&- | "$progress" || status=1
 }
 
 [ ${#suites[@]} = 0 ] || run "$build" "${suites[@]}"
 [ -z "$asan" ] || run "$asan" --suite unit
 trap - EXIT
-"$top/tests/lib/count_tests.py" "${logs[@]}" >&3 2>&3 || status=1
+note=
+[ $# != 0 ] || note="More tests: tests/run.sh --all (all quick tests), tests/run.sh --long (the slow ones)."
+"$top/tests/lib/count_tests.py" --note "$note" "${logs[@]}" >&3 2>&3 || status=1
 exit "$status"

@@ -148,8 +148,21 @@ quick_tests = {
   'posix/syscalls': [],
   'posix/write_forms': ['quick'],
 }
-# These are also the suite `core`, for tests/run.sh --fast.
-core_tests = ['backup', 'cluster', 'crash', 'crud', 'history', 'rename', 'txn', 'watch']
+# These are also in the suite `core`, for a plain tests/run.sh, and the others in `extra`.
+core_tests = [
+  'backup',
+  'cache_locks',
+  'cluster',
+  'crash',
+  'crud',
+  'embedded_node',
+  'failover',
+  'history',
+  'keys_guide',
+  'rename',
+  'txn',
+  'watch',
+]
 
 # The suite `guarantees` has a short run for each guarantee of the README, in their order.
 # It also runs for every change, so the scripts get fixed seeds and UNTIMED=true.
@@ -566,7 +579,7 @@ foreach name, entry : quick_runs
     name,
     isolated,
     args: [files(entry[0] + '.sh')] + entry[1],
-    suite: name in core_tests ? ['shell', 'core'] : 'shell',
+    suite: ['shell', name in core_tests ? 'core' : 'extra'],
     protocol: 'tap',
     # Start the slowest tests first.
     priority: name in ['cluster', 'membership', 'write_forms'] ? 1 : 0,
@@ -615,7 +628,7 @@ test(
   'unit_as_user',
   isolated,
   args: files('admin/unit_as_user.sh'),
-  suite: 'shell',
+  suite: ['shell', 'extra'],
   protocol: 'tap',
   depends: unit_executables,
   env: integration_env,

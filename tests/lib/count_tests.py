@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 """Summarises meson's testlog.json files: suites, failures and totals.
 
-Usage: count_tests.py [-f NAME]... LOG...
+Usage: count_tests.py [-f NAME]... [--note TEXT] LOG...
 
 -f NAME counts one failure that is in no log. A missing log also counts as one.
+--note TEXT prints that text before the last line.
 
 A script is one test, because its TAP results are steps that build on each other.
 It counts as skipped if any step is. In a compiled program each TAP result is a
@@ -142,6 +143,7 @@ def add(counts):
 def main(arguments):
     options = argparse.ArgumentParser()
     options.add_argument("-f", action="append", default=[], metavar="NAME")
+    options.add_argument("--note")
     options.add_argument("logs", nargs="*")
     given = options.parse_args(arguments)
     tests = [("-", {"name": name, "result": "FAIL"}) for name in given.f]
@@ -159,6 +161,8 @@ def main(arguments):
         report_failure(path, test)
     if failing:
         print("failed:", list_names((test for _, test in failing), FAILED_NAMES))
+    if given.note:
+        print(given.note)
     passed, failed, skipped = add(count(test) for _, test in tests)
     print(f"{passed} passed, {failed} failed" + (f", {skipped} skipped" if skipped else ""))
     return 1 if failed or not passed else 0

@@ -93,9 +93,19 @@ expect 0 '2 passed, 0 failed' nothing tests/run.sh
 grep -q 'test speaks' "$work/tree/build/tests.log" || fail "it is not in the log"
 printf '  %s\n' '1 of 9' '1 of 30' '2 of 30: t2 FAILED' >"$work/expected"
 grep '^  ' "$work/output" | diff "$work/expected" - || fail "the progress is not shown"
+tail -n 2 "$work/output" | grep -q 'run.sh --all' || fail "the other tests are not named"
+
+# has_run SUITES: expects that the logs show these suites.
+has_run() {
+	found=$(cat "$work"/tree/build/tests*.log | grep -o -- '--suite [a-z]*' | cut -c 9- | sort | xargs)
+	[ "$found" = "$1" ] || fail "$command runs the suites $found, not $1"
+}
+
+has_run core
 expect 0 '2 passed, 0 failed' nothing tests/run.sh --fast
-grep -qE -- '--num-processes [0-9]+ --suite core$' "$work/tree/build/tests.log" ||
-	fail "--fast selects other suites"
+has_run core
+expect 0 '2 passed, 0 failed' nothing tests/run.sh --all
+has_run 'lint shell sim unit'
 expect 0 '4 passed, 0 failed' nothing tests/run.sh unit asan
 expect 0 '2 passed, 0 failed' nothing tests/run.sh unit lint
 expect 0 '2 passed, 0 failed' nothing tests/run.sh asan
@@ -107,8 +117,10 @@ grep -q 'compile speaks' "$work/output" || fail "a build's errors are hidden"
 expect 1 '0 passed, 1 failed' 'compile build-asan' tests/run.sh unit asan
 expect 1 '2 passed, 1 failed' 'test build-asan' tests/run.sh unit asan
 expect 1 '0 passed, 1 failed' test .ci/run
-expect 0 '4 passed, 0 failed' nothing .ci/run
-expect 1 '2 passed, 1 failed' 'suite guarantees' .ci/run
+expect 0 '6 passed, 0 failed' nothing .ci/run
+has_run 'core extra guarantees lint'
+expect 1 '2 passed, 1 failed' 'suite extra' .ci/run
+expect 1 '4 passed, 1 failed' 'suite guarantees' .ci/run
 
 printf '#!/bin/sh\necho 99\n' >"$work/bin/cc"
 chmod +x "$work/bin/cc"
@@ -169,12 +181,17 @@ meson introspect --tests "${1:?a build directory}" >"$work/tests"
 suites=$(grep -o '"huffleraft:[^"]*' "$work/tests" | cut -d : -f 2 | sort -u)
 for suite in ${suites:?}; do
 	case $suite in
-	lint | unit | fuzz | sim | shell | core) ;;
+	lint | unit | fuzz | sim | shell | core | extra) ;;
 	*) echo "$parts" | grep -qx "$suite" || fail "no part runs the suite $suite" ;;
 	esac
 done
 
-# Neither would a script without a test, or a part that no night runs. The test
+# .ci/run must run each quick test once.
+! grep -oE '"suite": \["huffleraft:(unit|sim|shell)"[^]]*' "$work/tests" |
+	grep -vE ':(unit|fuzz|sim|shell)", "huffleraft:(core|extra)"$' ||
+	fail "each quick test must be in either core or extra"
+
+# Nothing would test a script without a test, or a part that no night runs. The test
 # mixed_rocksdb exists only with the RocksDB of Debian 12.
 grep -o 'integration/[a-z_0-9/]*\.sh' "$work/tests" | sort -u >"$work/scripts"
 ! printf '%s\n' tests/integration/*/*.sh | grep -v -e /lib/ -e /mixed_rocksdb |

@@ -96,7 +96,7 @@ foreach name : [
   test(
     'sim_' + name,
     sim_tests[name],
-    suite: name == 'random' ? ['sim', 'core'] : 'sim',
+    suite: ['sim', 'core'],
     protocol: 'tap',
     priority: name == 'random' ? 1 : 0, # The slowest starts first.
     timeout: 900,
@@ -112,7 +112,7 @@ foreach name, args : {
     'sim_random_' + name,
     sim_tests['random'],
     args: args + ['--lives', '12'],
-    suite: 'sim',
+    suite: ['sim', 'core'],
     protocol: 'tap',
     timeout: 900,
   )
@@ -122,7 +122,7 @@ test(
   'sim_random_swarm',
   sim_tests['random'],
   args: ['--swarm', '--lives', '100'],
-  suite: 'sim',
+  suite: ['sim', 'core'],
   protocol: 'tap',
   timeout: 900,
 )

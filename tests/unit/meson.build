@@ -32,9 +32,10 @@ if get_option('b_sanitize') == 'none' and not get_option('b_coverage')
   linker_args = cc.get_supported_link_arguments('-fuse-ld=gold')
 endif
 
-# All but these are also in the suite `core`, which must end within two minutes.
+# These start first.
 slowest_unit_tests = [
   'cluster/api/cluster',
+  'cluster/api/host',
   'cluster/net/peer',
   'cluster/snapshot/repair',
   'fs/ops/lock',
@@ -67,7 +68,8 @@ foreach path, unit : unit_tests
   test(
     path.underscorify(),
     unit_executable,
-    suite: path in slowest_unit_tests ? 'unit' : ['unit', 'core'],
+    suite: ['unit', 'core'],
+    priority: path in slowest_unit_tests ? 1 : 0,
     protocol: 'tap',
     depends: programs,
     env: unit_env,

@@ -96,7 +96,7 @@ ci_run() {
 cp "$SOURCE/.ci/run" "$TREE/.ci"
 must "another node listens on the port of n2" eval 'ADDRESS=127.0.0.1:$((PORT + 2)) && start_node'
 check ".ci/run runs the tests beside the nodes, which avoid a port in use, and stops them" \
-	is "0: 14 passed, 0 failed, 2 skipped" \
+	is "0: 21 passed, 0 failed, 3 skipped" \
 	ci_run "grep -q hello $NODES/m1/key && echo 7 passed, 0 failed, 1 skipped"
 check ".ci/run counts a write to the quickstart's nodes as a failure" is "1: 7 passed, 2 failed" \
 	ci_run "echo >$NODES/m1/key; echo 7 passed, 1 failed; exit 1"

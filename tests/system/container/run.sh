@@ -41,7 +41,7 @@ readme_commands() {
 		grep 'because there is no /dev/fuse' "$log-quickstart.log"
 	check "$scenario: five embedded nodes survive the loss of their leader" \
 		grep 'get name = four nodes' "$log-quickstart.log"
-	check "$scenario: tests/run.sh passes" as "$1" tests/run.sh
+	check "$scenario: tests/run.sh --all passes" as "$1" 'tests/run.sh --all'
 	cp "$OUTPUT" "$log-tests.log"
 	check "$scenario: the last line counts over 1000 passes, and the skipped tests" eval \
 		'tail -n 1 "$log-tests.log" | grep -E "^[0-9]{4,} passed, 0 failed, [0-9]+ skipped$"'

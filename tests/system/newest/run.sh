@@ -42,10 +42,10 @@ readme_commands() {
 	check "$1: examples/quickstart.sh succeeds" \
 		offline "$1" 'examples/quickstart.sh; examples/quickstart.sh --stop'
 	must "the tests' dependencies are installed" online "$1" '.ci/install lint'
-	check "$1: tests/run.sh passes beside the quickstart's nodes, and leaves them alone" \
+	check "$1: tests/run.sh --all passes beside the quickstart's nodes, and leaves them alone" \
 		offline "$1" 'examples/quickstart.sh >/dev/null
 		revision=$(cat build/quickstart/m1/.revision)
-		tests/run.sh
+		tests/run.sh --all
 		test "$revision" = "$(cat build/quickstart/m1/.revision)"'
 	cp "$OUTPUT" "$DEBIAN/$1.log"
 	tail -n 1 "$OUTPUT" | sed 's/^/# /'

@@ -107,7 +107,8 @@ static void put_buckets(struct output *out, struct labels labels,
 	bucket.at[LABELS_MAX - 1].value = bound;
 	for (unsigned i = 0; i < HISTOGRAM_BOUNDS; i++) {
 		(void)snprintf(bound, sizeof(bound), "%g",
-			       (double)histogram_bounds_us[i] / US_PER_S);
+			       (double)histogram_bounds_us[i] /
+				       (double)US_PER_S);
 		put_sample(out, "_bucket", bucket, totals->up_to[i]);
 	}
 	bucket.at[LABELS_MAX - 1].value = "+Inf";

@@ -234,7 +234,7 @@ static void lookup_after_barrier(struct request *r, int status)
 	/* The result is unused: only past attributes of a LOOKUP are cached. */
 	(void)deferred_overlay(&fs->files, inode.ino, r->tid, &inode);
 	reply_lookup(r, &inode,
-		     past_contains(c->parent) ? PAST_CACHE_S : cache_s);
+		     past_contains(c->parent) ? (double)PAST_CACHE_S : cache_s);
 }
 
 /* A deferred create that failed to commit is not an error of this LOOKUP. */

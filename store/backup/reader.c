@@ -214,8 +214,8 @@ int backup_reader_finish(const struct backup_reader *reader,
 double backup_reader_progress(const struct backup_reader *reader)
 {
 	const struct record_state *state = &reader->header.state;
-	const double expected =
-		(double)state->bytes + (double)state->inodes * INODE_BYTES;
+	const double expected = (double)state->bytes +
+				(double)state->inodes * (double)INODE_BYTES;
 
 	if (reader->part == PART_HEADER) {
 		return 0;

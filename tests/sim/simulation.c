@@ -62,8 +62,8 @@ __typeof__(write) __real_write, __wrap_write;
 ssize_t __wrap_write(int fd, const void *buf, size_t len)
 {
 	if (sim.host != NULL && fd == logger.fd) {
-		(void)dprintf(fd,
-			      "%.6f host %u: ", (double)sim.now_us / SECOND_US,
+		(void)dprintf(fd, "%.6f host %u: ",
+			      (double)sim.now_us / (double)SECOND_US,
 			      sim.host->number);
 	}
 	return __real_write(fd, buf, len);

@@ -366,6 +366,7 @@ static int send_notice(struct consensus *consensus, uint64_t id,
 }
 
 /* The notice of the removal crosses the node's answer to the invitation. */
+THREAD_ATTRIBUTE(no_thread_safety_analysis)
 static void add_a_node_that_learns_of_its_removal(void)
 {
 	/* With the lower id, a node keeps the connection that it has dialled.

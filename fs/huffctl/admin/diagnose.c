@@ -718,7 +718,7 @@ static void examine_backup(struct diagnosis *d, const struct backup_job *job)
 		put(d, warn_if(is_overdue), remedy,
 		    "%s %slast succeeded %.1f hours ago", job->name,
 		    is_overdue ? "is overdue: it " : "",
-		    (double)MAX(age_s, 0) / HOUR_S);
+		    (double)MAX(age_s, 0) / (double)HOUR_S);
 	}
 }
 

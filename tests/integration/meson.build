@@ -58,6 +58,7 @@ quick_tests = {
   'cluster/round_trips': [],
   'cluster/same_configuration': [],
   'cluster/second_cluster': [],
+  'cluster/snapshot': [],
   'cluster/stale': [],
   'cluster/stored_modes': [],
   'cluster/truncations': [],
@@ -160,6 +161,7 @@ core_tests = [
   'history',
   'keys_guide',
   'rename',
+  'snapshot',
   'txn',
   'watch',
 ]

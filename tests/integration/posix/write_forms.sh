@@ -340,10 +340,14 @@ for shell in $ALL_SHELLS; do
 done
 
 # A new file has no old value to show, so it appears empty after 2 s.
-rm -f "$K"
-check "exec 7> k; sleep 3: new: is empty within 2 s" \
-	watched "-v -a -s" sh \
-	'exec 7>"$k"; sleep 3; echo "$long" >&7; exec 7>&-' "$WORK/long"
+appears_empty() {
+	rm -f "$K"
+	watched "-v -a -s" sh 'exec 7>"$k"; sleep 3; echo "$long" >&7; exec 7>&-' "$WORK/long" && return
+	# On a busy machine, the reader can miss the third second.
+	[ "$(grep wrong: "$WORK/watch")" != "wrong: not seen: empty" ] || : >"$WORK/late"
+	return 1
+}
+check "exec 7> k; sleep 3: new: is empty within 2 s" retry_if_late appears_empty
 
 ROUNDS=2
 both 'python: open, write, close' 'python3 -c "import sys

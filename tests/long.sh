@@ -49,6 +49,7 @@ package-bookworm  9 the packages on Debian 12
 package-trixie    7 the packages on Debian 13
 archive          10 the archive, its units and image
 archive-arm64    11 the archive for arm64, emulated
+arm64            20 a cross-build for arm64, emulated
 ansible           9 the Ansible role
 recipes          25 the recipes, with the real programs
 newest           15 the README on Debian testing
@@ -197,7 +198,7 @@ run_part() {
 		tests/coverage/report.py build-coverage >&3 || fail "reporting the coverage"
 		;;
 	seeds) configure_asan && run 1 --suite seeds ;;
-	kernel-* | tidy) configure build && run 1 --suite "$part" ;;
+	arm64 | kernel-* | tidy) configure build && run 1 --suite "$part" ;;
 	*) configure build && run 2 --suite "$part" ;;
 	esac
 }

@@ -3,10 +3,12 @@
 # touching this machine's package lists.
 
 # private_apt COMMAND ARGUMENT...: runs apt-get or apt-cache on the private
-# package lists. Call use_release first.
+# package lists. Call use_release first. APT_ARCH selects another architecture.
 private_apt() {
 	command=$1
 	shift
+	[ -z "${APT_ARCH:-}" ] ||
+		set -- -o "APT::Architecture=$APT_ARCH" -o "APT::Architectures=$APT_ARCH" "$@"
 	"$command" -o "Dir::Etc::SourceList=$PWD/sources.list" \
 		-o Dir::Etc::SourceParts=- -o "Dir::State::Lists=$PWD/lists" \
 		-o Dir::State::Status=/dev/null -o "Dir::Cache=$PWD" \

@@ -8,6 +8,7 @@
 #
 # The script takes the oldest kernel that the release still offers, because that
 # one lacks the most fixes. KERNEL_PACKAGE names another package of the release.
+# With ARM64_ROOT (see run.sh), the kernel is for arm64.
 
 set -eu
 
@@ -23,9 +24,11 @@ rm -rf "$dir"
 mkdir -p "$dir/scratch/root"
 cd "$dir/scratch"
 
+APT_ARCH=amd64
+[ -z "${ARM64_ROOT:-}" ] || APT_ARCH=arm64
 use_release "$release"
 package=${KERNEL_PACKAGE:-$(private_apt apt-cache pkgnames linux-image- |
-	grep -E '^linux-image-[0-9][-+.0-9deb]*-amd64$' | sort -V | head -n 1)}
+	grep -E "^linux-image-[0-9][-+.0-9deb]*-$APT_ARCH\$" | sort -V | head -n 1)}
 private_apt apt-get -qq download "${package:?$release offers no kernel}"
 dpkg-deb -x ./*.deb package
 version=${package#linux-image-}
@@ -35,7 +38,7 @@ mv "package/boot/vmlinuz-$version" ../vmlinuz
 [ -d package/lib ] || ln -s usr/lib package/lib
 depmod -b package "$version"
 mkdir root/bin root/modules
-cp "$(command -v busybox)" root/bin/busybox
+cp "${ARM64_ROOT:-}/bin/busybox" root/bin/busybox
 cp "$here/init.sh" root/init
 # shellcheck disable=SC2086 # A list of words.
 modprobe -d package -S "$version" -C /dev/null --show-depends -a $MODULES |

@@ -11,6 +11,7 @@
 # variables of tests/integration/lib/lib.sh. TEST_TIMEOUT also bounds the
 # guest's lifetime. GUEST_CPUS is 1 by default, because several emulated
 # processors spin for each other unless each has a real one to itself.
+# ARM64_ROOT names the root directory for an arm64 guest.
 
 set -euo pipefail
 
@@ -23,6 +24,11 @@ export TEST_TIMEOUT=${TEST_TIMEOUT:-900}
 BOOT_LIMIT=120 # Seconds.
 # With random addresses, QEMU would translate each program's libraries again.
 FASTER="norandmaps mitigations=off init_on_alloc=0 cryptomgr.notests"
+machine=(qemu-system-x86_64 -cpu Nehalem) console=ttyS0
+if [ -n "${ARM64_ROOT:-}" ]; then
+	machine=(qemu-system-aarch64 -machine virt -cpu cortex-a72) console=ttyAMA0
+	kernel+=-arm64
+fi
 
 mkdir -p "$KERNELS"
 flock "$kernel.lock" "$here/fetch.sh" "$release" "$kernel" >&2
@@ -40,12 +46,12 @@ trap 'rm -rf "$exchange"' EXIT
 : >"$exchange/output"
 
 timeout --foreground -s KILL $((TEST_TIMEOUT + BOOT_LIMIT)) setpriv --pdeathsig KILL \
-	qemu-system-x86_64 -nodefaults -display none -no-reboot -nic none \
-	-accel tcg -cpu Nehalem -smp "${GUEST_CPUS:-1}" -m 2G \
+	"${machine[@]}" -nodefaults -display none -no-reboot -nic none \
+	-accel tcg -smp "${GUEST_CPUS:-1}" -m 2G \
 	-serial "file:$exchange/console" \
 	-kernel "$kernel/vmlinuz" -initrd "$kernel/initramfs" \
-	-append "console=ttyS0 quiet panic=-1 $FASTER" \
-	-virtfs local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap \
+	-append "console=$console quiet panic=-1 $FASTER" \
+	-virtfs "local,path=${ARM64_ROOT:-/},mount_tag=host,security_model=none,readonly=on,multidevs=remap" \
 	-virtfs "local,path=$exchange,mount_tag=exchange,security_model=none" ||
 	true
 

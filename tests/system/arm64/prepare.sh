@@ -17,7 +17,7 @@ APT_ARCH=arm64
 PACKAGES=(
 	libarchive-dev libcmocka-dev libfuse3-dev libjansson-dev libmicrohttpd-dev
 	librocksdb-dev libssl-dev libuv1-dev libxxhash-dev uthash-dev
-	'?essential' attr busybox-static fuse3 git iproute2 mawk mount procps python3
+	'?essential' attr busybox-static fuse3 iproute2 mawk mount procps python3
 )
 
 download() {

@@ -111,6 +111,10 @@ unit_tests += {
     'deps': [deferred_dep, fs_dep, no_store_dep],
     'wrap': deferred_wrapped,
   },
+  'fs/file/deferred_states': {
+    'deps': [deferred_dep, fs_dep, no_store_dep],
+    'wrap': deferred_wrapped,
+  },
   'fs/file/handle': {
     'deps': [deferred_dep, fs_dep, no_store_dep],
     'wrap': deferred_wrapped,

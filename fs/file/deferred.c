@@ -13,14 +13,7 @@
  *        ^                     |
  *        `-------error---------'
  *
- * The flags of a handle give the state of its truncation:
- *
- *   state       truncate  pending  skipped  the next WRITE
- *   deferred    yes       yes      no       replaces
- *   skipped     no        no       yes      revives it, unless `old_value_gone`
- *   revived     yes       yes      yes      replaces; so does a commit
- *   suspended   yes       no       either   calls recheck_truncate()
- *   done        no        no       no       writes in place
+ * change.h has the states of each handle's change.
  *
  * Thread: any; commands end on the loop and apply threads.
  */
@@ -28,172 +21,31 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "fs/file/deferred_i.h"
 #include "fs/file/lock_owner.h"
+#include "fs/file/park.h"
 #include "fs/file/refs.h"
-#include "fs/file/swap.h"
 #include "fs/proc/caller.h"
 
-enum {
-	COMMITS_PER_TICK_MAX = 64,
-	/* Either ends the attempts to cut, for which local writers wait. */
-	CUTS_MAX = 10,
-	CUTS_MS = 1000,
-};
-
-/* Keeps the IDs of parked requests apart from those that the node assigns. */
-static const uint64_t parked_bit = UINT64_C(1) << 63;
-
-/* Commits a deferred create, or the deferred truncation of base.handle. */
-struct commit_request {
-	struct request base;
-	struct files *files;
-	struct file *file;
-	bool keeps_truncates; /* After the create, truncations stay deferred. */
-	unsigned cuts;        /* Attempts so far. */
-	uint8_t *cut_data;    /* Of the attempt in flight. */
-	struct inode found; /* The file after the commit, unless it was cut. */
-};
-
-/* ---- Parked requests ------------------------------------------------ */
-
-/* Ends the wait with -EINTR. Nothing was proposed that `abandon` could drop. */
-static void park_cancel(void *ctx, uint64_t id, bool abandon)
-{
-	struct files *files = ctx;
-	struct request *r = NULL;
-	struct work **at;
-
-	(void)abandon;
-	mutex_lock(&files->lock);
-	for (at = &files->parked; *at != NULL; at = &(*at)->next) {
-		r = CONTAINER_OF(*at, struct request, work);
-		if (r->id == id) {
-			*at = r->work.next;
-			break;
-		}
-		r = NULL;
-	}
-	mutex_unlock(&files->lock);
-	if (r != NULL) {
-		request_wake(r, -EINTR);
-	}
-}
-
-/*
- * Parks r. request_watch() must follow.
- *
- *   on                   until
- *   a file               any commit of it ends
- *   its `writes`         that number is 0
- *   a handle             its turn ends
- *   its `committing`     its own commit ends
- */
-static void park(struct files *files, const void *on, struct request *r,
-		 request_step step) REQUIRES(files->lock)
-{
-	request_park(r, step, parked_bit | ++files->last_park_id,
-		     (struct request_cancel){park_cancel, files});
-	r->parked_on = on;
-	LL_PREPEND(files->parked, &r->work);
-}
-
-/* Removes the requests that wait for `on` and returns them, oldest first. */
-static struct work *park_take(struct files *files, const void *on)
-	REQUIRES(files->lock)
-{
-	struct work **at = &files->parked;
-	struct work *taken = NULL;
-
-	while (*at != NULL) {
-		struct work *work = *at;
-		const struct request *r =
-			CONTAINER_OF(work, struct request, work);
-
-		if (r->parked_on == on) {
-			*at = work->next;
-			LL_PREPEND(taken, work);
-		} else {
-			at = &work->next;
-		}
-	}
-	return taken;
-}
-
-/* Resumes the requests from park_take(). Called without files->lock. */
-static void park_wake(struct work *waiters, int status)
-{
-	while (waiters != NULL) {
-		struct request *r = CONTAINER_OF(waiters, struct request, work);
-
-		waiters = waiters->next;
-		request_wake(r, status);
-	}
-}
+enum { COMMITS_PER_TICK_MAX = 64 };
 
 /* Parks r until the commit that is in flight for the handle ends. */
 static void park_on_commit(struct files *files, struct handle *handle,
 			   struct request *r, request_step step)
 	REQUIRES(files->lock)
 {
-	if (handle->committing) {
-		park(files, &handle->committing, r, step);
+	if (handle->flight != FLIGHT_NONE) {
+		park(files, &handle->flight, r, step);
 	} else {
 		park(files, handle->file, r, step);
 	}
 }
 
-void deferred_sleep(struct files *files, struct request *r, request_step step)
-{
-	mutex_lock(&files->lock);
-	park(files, NULL, r, step);
-	mutex_unlock(&files->lock);
-	request_watch(r);
-}
-
-bool deferred_await_turn(struct files *files, uint64_t id, struct request *r,
-			 request_step step)
-{
-	struct handle *handle;
-	bool parked;
-
-	mutex_lock(&files->lock);
-	HASH_FIND(hh, files->by_id, &id, sizeof(id), handle);
-	parked = handle != NULL && handle->arrived_ms != 0;
-	if (parked) {
-		park(files, handle, r, step);
-	}
-	mutex_unlock(&files->lock);
-	if (parked) {
-		request_watch(r);
-	}
-	return parked;
-}
-
-void deferred_end_turn(struct files *files, struct handle *handle)
-{
-	struct work *waiters;
-
-	mutex_lock(&files->lock);
-	handle->arrived_ms = 0; /* Nobody can begin to wait now. */
-	waiters = park_take(files, handle);
-	mutex_unlock(&files->lock);
-	park_wake(waiters, 0);
-}
-
 /* ---- The old value -------------------------------------------------- */
-
-/* Returns true if the old value is not empty, and none of it has changed. */
-static bool has_old_value(const struct handle *handle,
-			  const struct inode *inode)
-{
-	return handle->seen_size != 0 &&
-	       inode->rewritten <= handle->seen_written;
-}
 
 bool deferred_truncate_begin(struct files *files, struct request *r,
 			     request_step step)
@@ -204,12 +56,12 @@ bool deferred_truncate_begin(struct files *files, struct request *r,
 	bool parked;
 
 	mutex_lock(&files->lock);
-	handle->committing = true; /* New writers wait, and commit nothing. */
+	handle->flight =
+		FLIGHT_OPEN; /* New writers wait, and commit nothing. */
 	handle->process = process;
-	handle->truncate = true;
 	handle->truncated_ns = clock_realtime_ns();
 	handle->truncated_by = r->uid;
-	handle_defer(files, handle);
+	handle_change(files, handle, ON_TRUNCATE);
 	file = file_real(handle->file);
 	parked = file->writes > 0;
 	if (parked) {
@@ -233,13 +85,13 @@ int deferred_truncate_end(struct files *files, struct handle *handle,
 				       handle_ino(files, handle), &inode);
 	}
 	mutex_lock(&files->lock);
-	handle->committing = false;
+	handle->flight = FLIGHT_NONE;
 	if (status == 0) {
 		handle->seen_written = inode.written;
 		handle->seen_size = inode.size;
 		handle->old_value_gone = inode.size == 0;
 	} else {
-		handle_clear_deferred(files, handle);
+		handle_change(files, handle, ON_END);
 	}
 	waiters = park_take(files, file_real(handle->file));
 	mutex_unlock(&files->lock);
@@ -251,10 +103,10 @@ int deferred_truncate_end(struct files *files, struct handle *handle,
 static void clear_or_skip(struct files *files, struct handle *handle,
 			  const struct inode *inode) REQUIRES(files->lock)
 {
-	const bool skipped = handle->truncate && inode->size != 0;
+	const bool skipped =
+		change_truncates(handle->change) && inode->size != 0;
 
-	handle_clear_deferred(files, handle);
-	handle->skipped = skipped;
+	handle_change(files, handle, skipped ? ON_SKIP : ON_END);
 }
 
 /* Tells the handles that all bytes from before the entry `index` are gone. */
@@ -269,23 +121,14 @@ static void note_replaced(const struct file *file, uint64_t index)
 	}
 }
 
-/* Drops a skipped truncation, because the program builds on the contents. */
-static void accept_contents(struct handle *handle)
-{
-	if (!handle->truncate) {
-		handle->skipped = false;
-	}
-}
-
 static void revive_skipped(struct files *files, const struct request *r)
 	REQUIRES(files->lock)
 {
 	struct handle *h = r->handle;
 
-	if (h->skipped && !h->truncate && !h->old_value_gone) {
-		h->truncate = true;
+	if (h->change == CHANGE_SKIPPED && !h->old_value_gone) {
 		h->truncated_by = r->uid;
-		handle_defer(files, h);
+		handle_change(files, h, ON_REVIVE);
 	}
 }
 
@@ -324,8 +167,8 @@ static void mark_committed(struct files *files, struct file *file,
 			is_alias && !inode_allows(inode, file->attr.uid,
 						  file->gid, INODE_READ);
 		h->old_value_gone = !is_alias;
-		if (h == writer || !h->truncate) {
-			handle_clear_deferred(files, h);
+		if (h == writer || !change_truncates(h->change)) {
+			handle_change(files, h, ON_END);
 		} else if (!truncations_wait) {
 			clear_or_skip(files, h, inode);
 		}
@@ -342,8 +185,9 @@ static void postpone(struct files *files, struct handle *handle,
 {
 	if (status == -ENOSPC) {
 		handle->due_ms = clock_ms() + DEFERRED_RETRY_FULL_MS;
-	} else if (r->rejected && handle->pending) {
-		handle_suspend_deferred(files, handle, status);
+	} else if (r->rejected && change_is_pending(handle->change)) {
+		handle_change(files, handle, ON_SUSPEND);
+		handle->unreported_error = status;
 	}
 }
 
@@ -396,7 +240,7 @@ static int end_create(struct files *files, const struct request *r,
 		mark_committed(files, file, &r->inode, writer, keeps_truncates);
 	} else {
 		if (writer != NULL) {
-			handle_suspend_deferred(files, writer, 0);
+			handle_change(files, writer, ON_SUSPEND);
 		}
 		DL_FOREACH (file->handles, h) {
 			postpone(files, h, r, status);
@@ -414,20 +258,21 @@ static int end_create(struct files *files, const struct request *r,
 
 /*
  * Handles the result of a WRITE with COMMAND_REPLACE, or of a commit without a
- * WRITE, after which the file is `found`.
+ * WRITE. The file is now `found`.
  */
 static void end_truncate(struct files *files, const struct request *r,
 			 const struct inode *found, int status)
 {
-	const bool is_write = found == NULL;
 	struct handle *handle = r->handle;
 	const struct file *file;
 	struct work *others;
 	struct work *own;
 	bool may_continue;
+	bool is_write;
 
 	mutex_lock(&files->lock);
-	handle->committing = false;
+	is_write = handle->flight == FLIGHT_WRITE;
+	handle->flight = FLIGHT_NONE;
 	file = file_real(handle->file);
 	if (status == 0 && (is_write || found->size == 0)) {
 		/* The result of a cut has no inode. */
@@ -438,15 +283,16 @@ static void end_truncate(struct files *files, const struct request *r,
 		clear_or_skip(files, handle, found);
 	} else if (status == 0 || status == -ESTALE) {
 		/* After -ESTALE, the lock that covered it is lost. */
-		handle_clear_deferred(files, handle);
+		handle_change(files, handle, ON_END);
 	} else if (is_write) {
-		handle_suspend_deferred(files, handle, 0);
+		handle_change(files, handle, ON_SUSPEND);
 	} else {
 		postpone(files, handle, r, status);
 	}
 	/* If it is still pending, resumed requests would only wait again. */
-	may_continue = is_request_specific(r, status) && !handle->pending;
-	own = park_take(files, &handle->committing);
+	may_continue = is_request_specific(r, status) &&
+		       !change_is_pending(handle->change);
+	own = park_take(files, &handle->flight);
 	others = park_take(files, file);
 	mutex_unlock(&files->lock);
 	park_wake(own, may_continue && is_write ? 0 : status);
@@ -478,13 +324,12 @@ static bool is_truncated(const struct file *file)
 {
 	const struct handle *h;
 
-	DL_SEARCH_SCALAR(file->handles, h, truncate, true);
-	return h != NULL;
-}
-
-static struct commit_request *commit_of(struct request *r)
-{
-	return CONTAINER_OF(r, struct commit_request, base);
+	DL_FOREACH (file->handles, h) {
+		if (change_truncates(h->change)) {
+			return true;
+		}
+	}
+	return false;
 }
 
 static void end_commit(struct request *r, int status)
@@ -507,58 +352,11 @@ static void end_commit(struct request *r, int status)
 	request_free(r);
 }
 
-static void cut_start(struct request *r, int status);
-
-static void cut_done(struct request *r, int status)
-{
-	struct commit_request *commit = commit_of(r);
-
-	free(commit->cut_data);
-	charge_clear(&r->charge);
-	if (swap_is_conflict(status) && ++commit->cuts < CUTS_MAX &&
-	    clock_ms() < r->wait_started_ms + CUTS_MS) {
-		request_post(r, cut_start, 0);
-		return;
-	}
-	if (status == 0) {
-		commit->found = (struct inode){0};
-	} else if (status == -ENOSPC || (r->rejected && status != -ESTALE)) {
-		status = 0; /* Skipping it must fail no waiting writer. */
-	}
-	end_commit(r, status);
-}
-
-/* Removes the old value from before the bytes that other nodes appended. */
-static void cut_start(struct request *r, int status)
-{
-	struct commit_request *commit = commit_of(r);
-	struct files *files = commit->files;
-	const struct handle *h = r->handle;
-	struct inode *found = &commit->found;
-	/* RELEASE unlocks at once, and the next holder must see no change. */
-	const bool was_unlocked =
-		r->proposal.fence != 0 && lock_owner_io_fence(files, h, 0) == 0;
-
-	r->charge = charge_new(h->charge.shares, r->uid, SHARE_CHANGES);
-	status = store_getattr(files->store, NULL, found->ino, found);
-	if (status == 0 && !was_unlocked && has_old_value(h, found)) {
-		status = swap_build_tail(r, *found, h->seen_size,
-					 &commit->cut_data);
-		if (status == 0) {
-			request_propose(r, cut_done);
-			return;
-		}
-	}
-	/* A fault of the store is an error. Any other obstacle is a skip. */
-	end_commit(r, status == -EIO || status == -EBADMSG ? status : 0);
-}
-
 static void commit_done(struct request *r, int status)
 {
 	commit_of(r)->found = r->inode;
 	if (status == 0 && r->handle != NULL && r->inode.size != 0) {
-		r->wait_started_ms = clock_ms();
-		request_post(r, cut_start, 0); /* It reads the store. */
+		cut_old_value(commit_of(r), end_commit);
 	} else {
 		end_commit(r, status);
 	}
@@ -577,9 +375,10 @@ queue_commit(struct files *files, struct file *file, struct handle *handle,
 	struct commit_request *commit;
 	struct command *c;
 
-	if (file->provisional ? file->creating
-			      : handle == NULL || handle->committing ||
-					!handle->truncate) {
+	if (file->provisional
+		    ? file->creating
+		    : handle == NULL || handle->flight != FLIGHT_NONE ||
+			      !change_truncates(handle->change)) {
 		return NULL;
 	}
 	commit = request_new_embedded(files->requests, NULL, VERB_WRITE,
@@ -601,8 +400,9 @@ queue_commit(struct files *files, struct file *file, struct handle *handle,
 	commit->base.uid = handle->truncated_by;
 	commit->base.handle = handle;
 	handle->refs++;
-	handle->committing = true;
-	if (handle->skipped) { /* The change that follows clears set-ID bits. */
+	handle->flight = FLIGHT_COMMIT;
+	if (change_is_revived(handle->change)) {
+		/* The change that follows clears set-ID bits. */
 		c->type = COMMAND_SETATTR;
 		c->set = COMMAND_SET_SIZE;
 	} else {
@@ -651,7 +451,7 @@ void deferred_commit(struct files *files, struct handle *handle)
 	struct work *commits = NULL;
 
 	mutex_lock(&files->lock);
-	if (handle->pending) {
+	if (change_is_pending(handle->change)) {
 		queue_commit(files, handle->file, handle, &commits);
 	}
 	mutex_unlock(&files->lock);
@@ -687,8 +487,12 @@ static bool will_be_committed(const struct file *file)
 {
 	const struct handle *h;
 
-	DL_SEARCH_SCALAR(file->handles, h, pending, true);
-	return h != NULL || file->creating;
+	DL_FOREACH (file->handles, h) {
+		if (change_is_pending(h->change)) {
+			return true;
+		}
+	}
+	return file->creating;
 }
 
 void deferred_commit_name(struct files *files, const struct file_name *name)
@@ -733,9 +537,9 @@ bool deferred_commit_wait(struct files *files, struct handle *handle,
 	file = file_real(handle->file);
 	unreported_error = handle->unreported_error;
 	handle->unreported_error = 0;
-	if (handle->pending) {
+	if (change_is_pending(handle->change)) {
 		queue_commit(files, file, handle, &commits);
-		parked = file->creating || handle->committing;
+		parked = file->creating || handle->flight != FLIGHT_NONE;
 	}
 	if (parked) {
 		park_on_commit(files, handle, r, step);
@@ -754,7 +558,8 @@ bool deferred_is_pending(struct files *files, const struct handle *handle,
 	bool pending;
 
 	mutex_lock(&files->lock);
-	pending = handle->pending || handle->unreported_error != 0;
+	pending = change_is_pending(handle->change) ||
+		  handle->unreported_error != 0;
 	flush->opener = handle->process;
 	flush->inos[0] = handle->file->ino;
 	flush->inos[1] = file_real(handle->file)->ino;
@@ -765,7 +570,7 @@ bool deferred_is_pending(struct files *files, const struct handle *handle,
 void deferred_suspend(struct files *files, struct handle *handle)
 {
 	mutex_lock(&files->lock);
-	handle_suspend_deferred(files, handle, 0);
+	handle_change(files, handle, ON_SUSPEND);
 	mutex_unlock(&files->lock);
 }
 
@@ -781,10 +586,11 @@ static bool queue_truncates(struct files *files, struct file *file,
 	struct handle *h;
 
 	DL_FOREACH (file->handles, h) {
-		if (h->truncate && h->pending &&
+		if (change_truncates(h->change) &&
+		    change_is_pending(h->change) &&
 		    (process == 0 || h->process == process)) {
 			queue_commit(files, file, h, commits);
-			in_flight = in_flight || h->committing;
+			in_flight = in_flight || h->flight != FLIGHT_NONE;
 		}
 	}
 	return in_flight;
@@ -881,9 +687,9 @@ bool deferred_resolve_for_read(struct files *files, struct request *r,
 	bool own;
 
 	mutex_lock(&files->lock);
-	accept_contents(h);
-	own = h->pending && !io->page && !io->is_checked;
-	others = files->deferred != NULL && !h->truncate &&
+	handle_change(files, h, ON_ACCEPT);
+	own = change_is_pending(h->change) && !io->page && !io->is_checked;
+	others = files->deferred != NULL && !change_truncates(h->change) &&
 		 !h->file->provisional && is_truncated(file_real(h->file));
 	mutex_unlock(&files->lock);
 	if (own) {
@@ -1047,7 +853,7 @@ static int64_t changed_at(struct files *files, uint64_t ino, bool is_dir,
 	} else if (files->deferred != NULL) {
 		file = file_find_real(files, ino);
 		DL_FOREACH (file == NULL ? NULL : file->handles, h) {
-			if (h->truncate &&
+			if (change_truncates(h->change) &&
 			    (process == 0 || h->process == process)) {
 				time_ns = MAX(time_ns, h->truncated_ns);
 				*kill_suid |= h->truncated_by != 0;
@@ -1130,37 +936,39 @@ static enum write_action plan_write(struct files *files, struct io_request *io,
 	struct command *c = &r->proposal.command;
 	bool append = !io->page && (io->open_flags & O_APPEND) != 0;
 	bool carries_change = !io->page && (append || io->offset == 0);
-	bool suspended = h->truncate && !h->pending;
+	bool suspended = change_is_suspended(h->change);
 
 	c->type = COMMAND_WRITE;
 	c->flags = r->uid == 0 ? 0 : COMMAND_KILL_SUID;
 	c->offset = append ? 0 : io->offset;
 	c->ino = file_real(file)->ino;
-	if (file->creating || h->committing) {
+	if (file->creating || h->flight != FLIGHT_NONE) {
 		return WRITE_PARK;
 	}
 	if (!io->page) {
 		if (!carries_change && io->offset == h->reported_size) {
-			accept_contents(h); /* It has sought the end. */
+			/* The program has sought the end. */
+			handle_change(files, h, ON_ACCEPT);
 		}
 		if (suspended && !file->provisional) {
 			return WRITE_RECHECK;
 		}
 		revive_skipped(files, r);
 	}
-	if (!carries_change && (file->provisional || h->pending)) {
-		handle_defer(files, h);
+	if (!carries_change &&
+	    (file->provisional || change_is_pending(h->change))) {
+		handle_change(files, h, ON_RESUME);
 		return WRITE_COMMIT_OWN;
 	}
 	if (io->page) {
 		c->flags = COMMAND_NO_EXTEND;
 	} else if (file->provisional) {
-		fill_create(file, !h->truncate || suspended, c);
+		fill_create(file, !change_truncates(h->change) || suspended, c);
 		c->flags |= r->uid == 0 ? 0 : COMMAND_KILL_SUID;
 		file->creating = true;
-	} else if (h->truncate) {
+	} else if (change_truncates(h->change)) {
 		c->flags |= COMMAND_REPLACE;
-		h->committing = true;
+		h->flight = FLIGHT_WRITE;
 	} else if (queue_truncates(files, file_real(file), 0, commits)) {
 		return WRITE_COMMIT_OTHERS;
 	} else {
@@ -1190,11 +998,12 @@ static void recheck_truncate(struct request *r, int status)
 				       &inode);
 	}
 	mutex_lock(&files->lock);
-	if (status == 0 && (h->skipped || inode.written == h->seen_written ||
-			    has_old_value(h, &inode))) {
-		handle_defer(files, h);
+	if (status == 0 &&
+	    (change_is_revived(h->change) || inode.written == h->seen_written ||
+	     has_old_value(h, &inode))) {
+		handle_change(files, h, ON_RESUME);
 	} else if (status == 0) {
-		handle_clear_deferred(files, h);
+		handle_change(files, h, ON_END);
 	}
 	mutex_unlock(&files->lock);
 	r->resume(r, status);
@@ -1219,7 +1028,8 @@ static bool follows_old_size(struct files *files, const struct io_request *io)
 		return false;
 	}
 	mutex_lock(&files->lock);
-	at_old_size = h->truncate && h->reported_size == io->offset;
+	at_old_size =
+		change_truncates(h->change) && h->reported_size == io->offset;
 	opener = h->seeked_end ? 0 : h->process;
 	mutex_unlock(&files->lock);
 	return at_old_size && (opener == 0 || caller_pid(r->tid) != opener);
@@ -1300,7 +1110,7 @@ bool deferred_write_end(struct files *files, struct io_request *io, int status,
 			return false;
 		}
 	} else if ((c->flags & COMMAND_REPLACE) != 0) {
-		end_truncate(files, r, NULL, status);
+		end_truncate(files, r, &r->inode, status);
 	} else if (io->is_counted) {
 		end_counted_write(files, io);
 	}

@@ -45,7 +45,7 @@
  * stay unchanged, so the change is "suspended". Only another WRITE through the
  * handle retries it. If the file has got a new value in the meantime, that
  * WRITE drops the truncation and writes into the file as it is. A change that
- * fails to commit at RELEASE is lost.
+ * fails to commit at RELEASE is lost. change.h lists all states.
  *
  * The functions that take a `step` can park the request, which holds no thread.
  * step(r, status) then follows, usually on the work queue. Unless stated
@@ -167,17 +167,6 @@ bool deferred_write_begin(struct files *files, struct io_request *io,
  */
 bool deferred_write_end(struct files *files, struct io_request *io, int status,
 			request_step step);
-
-/* Parks r until its deadline or an interrupt. `step` receives -EINTR. */
-void deferred_sleep(struct files *files, struct request *r, request_step step);
-
-/*
- * Like deferred_sleep(), but the step gets 0 at deferred_end_turn() of the
- * handle `id`. Returns false if that has happened already. For open_order.h.
- */
-bool deferred_await_turn(struct files *files, uint64_t id, struct request *r,
-			 request_step step);
-void deferred_end_turn(struct files *files, struct handle *handle);
 
 /* Creates the provisional files that are due. Thread: the tick. */
 void deferred_tick(struct files *files);

@@ -346,41 +346,37 @@ struct handle *handle_create(struct files *files, const struct file_name *name,
 	}
 	handle = handle_new(files, files->next_id++, file, caller->pid);
 	handle->process = process;
-	handle->truncate = truncate;
 	handle->truncated_ns = truncate ? attr->mtime_ns : 0;
-	handle_defer(files, handle);
+	handle_change(files, handle, truncate ? ON_TRUNCATE : ON_CREATE);
 	*out = file->attr;
 	mutex_unlock(&files->lock);
 	return handle;
 }
 
-void handle_defer(struct files *files, struct handle *handle)
+void handle_set_change(struct files *files, struct handle *handle,
+		       enum change_state state)
 {
-	if (!handle->pending) {
-		handle->pending = true;
+	const bool was_pending = change_is_pending(handle->change);
+
+	handle->change = state;
+	if (!was_pending && change_is_pending(state)) {
 		handle->unreported_error = 0;
 		handle->due_ms = clock_ms() + DEFERRED_CREATE_MS;
 		DL_APPEND2(files->deferred, handle, deferred_prev,
 			   deferred_next);
-	}
-}
-
-void handle_suspend_deferred(struct files *files, struct handle *handle,
-			     int unreported_error)
-{
-	handle->unreported_error = unreported_error;
-	if (handle->pending) {
-		handle->pending = false;
+	} else if (was_pending && !change_is_pending(state)) {
 		DL_DELETE2(files->deferred, handle, deferred_prev,
 			   deferred_next);
 	}
 }
 
-void handle_clear_deferred(struct files *files, struct handle *handle)
+void handle_change(struct files *files, struct handle *handle,
+		   enum change_event event)
 {
-	handle->truncate = false;
-	handle->skipped = false;
-	handle_suspend_deferred(files, handle, 0);
+	if (event == ON_SUSPEND || event == ON_SKIP || event == ON_END) {
+		handle->unreported_error = 0; /* There is a newer result. */
+	}
+	handle_set_change(files, handle, change_after(handle->change, event));
 }
 
 void file_discard_provisional(struct files *files, struct file *file)
@@ -398,7 +394,7 @@ bool handle_seek_end(struct files *files, struct handle *handle)
 
 	mutex_lock(&files->lock);
 	handle->seeked_end = true;
-	truncate = handle->truncate;
+	truncate = change_truncates(handle->change);
 	mutex_unlock(&files->lock);
 	return truncate;
 }
@@ -473,7 +469,7 @@ struct read_view *handle_close(struct files *files, struct handle *handle)
 	struct read_view *view;
 
 	mutex_lock(&files->lock);
-	handle_clear_deferred(files, handle);
+	handle_change(files, handle, ON_END);
 	view = handle_drop_view(files, handle);
 	handle_remove(files, handle);
 	DL_DELETE(file_real(file)->handles, handle);
@@ -496,7 +492,7 @@ struct handle *files_abandon_handle(struct files *files)
 	mutex_lock(&files->lock);
 	found = files->by_id;
 	if (found != NULL && found->file != NULL) {
-		handle_clear_deferred(files, found);
+		handle_change(files, found, ON_END);
 		found->file->creating = true; /* Prevents a commit. */
 	}
 	mutex_unlock(&files->lock);

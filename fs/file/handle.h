@@ -22,6 +22,7 @@
 #include <utlist.h>
 
 #include "fs/control/stale.h"
+#include "fs/file/change.h"
 #include "fs/request/request.h"
 #include "fs/saved/ledger.h"
 #include "store/base/check.h"
@@ -84,17 +85,15 @@ struct handle {
 	bool opened_to_truncate;
 
 	/* The deferred change; see deferred.h. */
-	struct handle *deferred_prev; /* In files->deferred while `pending`. */
+	struct handle *deferred_prev; /* In files->deferred while pending. */
 	struct handle *deferred_next;
-	bool pending;          /* There is a change, and it is not suspended. */
-	bool truncate;         /* The next WRITE replaces the contents. */
+	enum change_state change;
+	enum change_flight flight;
 	int64_t truncated_ns;  /* The time of the truncation. */
 	uint64_t seen_written; /* inode.written at that time; 0: new file. */
 	uint64_t seen_size;    /* inode.size at that time; 0 if unknown. */
 	uid_t truncated_by;
 	bool old_value_gone;  /* It was empty, or another handle removed it. */
-	bool skipped;         /* The old value awaits the first WRITE. */
-	bool committing;      /* The truncation or its OPEN is in flight. */
 	int unreported_error; /* For the next FLUSH or FSYNC. */
 	uint64_t reported_size; /* Old size given to another caller, or 0. */
 	bool seeked_end;        /* lseek(2) has asked for the size. */
@@ -158,7 +157,7 @@ struct files {
 	struct file *by_name GUARDED_BY(lock);
 	struct handle *deferred GUARDED_BY(lock);
 	struct read_view *views GUARDED_BY(lock);
-	struct work *parked GUARDED_BY(lock); /* See deferred.c. */
+	struct work *parked GUARDED_BY(lock); /* See park.h. */
 	uint64_t last_park_id GUARDED_BY(lock);
 	/* The orphan inode that the store is deleting, or deleted last. */
 	uint64_t deleting_ino GUARDED_BY(lock);
@@ -307,16 +306,12 @@ struct handle *handle_new(struct files *files, uint64_t id, struct file *file,
 void handle_put(struct files *files, struct handle *handle)
 	REQUIRES(files->lock);
 
-/*
- * These make the handle's change pending, suspend it, and discard it.
- * `unreported_error` is an error that the program has yet to see, or 0.
- */
-void handle_defer(struct files *files, struct handle *handle)
-	REQUIRES(files->lock);
-void handle_suspend_deferred(struct files *files, struct handle *handle,
-			     int unreported_error) REQUIRES(files->lock);
-void handle_clear_deferred(struct files *files, struct handle *handle)
-	REQUIRES(files->lock);
+/* Applies an event to the handle's deferred change. */
+void handle_change(struct files *files, struct handle *handle,
+		   enum change_event event) REQUIRES(files->lock);
+/* Sets the state without an event, for a restored handle. */
+void handle_set_change(struct files *files, struct handle *handle,
+		       enum change_state state) REQUIRES(files->lock);
 
 /* Detaches the read view and returns it, or NULL, for read_view_put(). */
 struct read_view *handle_drop_view(struct files *files, struct handle *handle)

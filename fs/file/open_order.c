@@ -3,7 +3,7 @@
 
 #include <fcntl.h>
 
-#include "fs/file/deferred.h"
+#include "fs/file/park.h"
 
 enum { RIVALS_MAX = 32 }; /* Each can cost a read of /proc. */
 
@@ -41,6 +41,37 @@ static unsigned list_rivals(struct files *files, struct handle *handle,
 	return n;
 }
 
+/* Parks r until the turn of the handle `id` ends. Returns false if it has. */
+static bool await_turn(struct files *files, uint64_t id, struct request *r,
+		       request_step step)
+{
+	struct handle *handle;
+	bool parked;
+
+	mutex_lock(&files->lock);
+	HASH_FIND(hh, files->by_id, &id, sizeof(id), handle);
+	parked = handle != NULL && handle->arrived_ms != 0;
+	if (parked) {
+		park(files, handle, r, step);
+	}
+	mutex_unlock(&files->lock);
+	if (parked) {
+		request_watch(r);
+	}
+	return parked;
+}
+
+void open_order_end_turn(struct files *files, struct handle *handle)
+{
+	struct work *waiters;
+
+	mutex_lock(&files->lock);
+	handle->arrived_ms = 0; /* Nobody can begin to wait now. */
+	waiters = park_take(files, handle);
+	mutex_unlock(&files->lock);
+	park_wake(waiters, 0);
+}
+
 bool open_order_wait(struct files *files, struct request *r, int flags,
 		     request_step step)
 {
@@ -54,7 +85,7 @@ bool open_order_wait(struct files *files, struct request *r, int flags,
 	for (unsigned i = 0; i < n; i++) {
 		r->deadline_ms = rivals[i].until_ms;
 		if ((!truncates || caller_is_copier(rivals[i].tid)) &&
-		    deferred_await_turn(files, rivals[i].id, r, step)) {
+		    await_turn(files, rivals[i].id, r, step)) {
 			return true;
 		}
 	}

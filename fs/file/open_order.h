@@ -21,3 +21,6 @@ enum { OPEN_ORDER_MS = 200 };
  */
 bool open_order_wait(struct files *files, struct request *r, int flags,
 		     request_step step);
+
+/* Resumes the OPENs that wait for the handle. */
+void open_order_end_turn(struct files *files, struct handle *handle);

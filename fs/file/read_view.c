@@ -237,7 +237,7 @@ static enum read_source source_of(const struct handle *handle)
 	if (handle->unreadable) {
 		return READ_DENIED;
 	}
-	return handle->truncate || handle->file->provisional
+	return change_truncates(handle->change) || handle->file->provisional
 		       ? READ_EMPTY
 		       : READ_AFTER_BARRIER;
 }

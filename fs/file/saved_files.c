@@ -76,8 +76,8 @@ static void save_handle(const struct handle *h, struct ledger *state)
 		.keeps_view = h->keeps_view,
 		.unreadable = h->unreadable,
 		.for_exec = h->for_exec,
-		.pending = h->pending,
-		.truncate = h->truncate,
+		.pending = change_is_pending(h->change),
+		.truncate = change_truncates(h->change),
 		.truncated_ns = (uint64_t)h->truncated_ns,
 		.seen_written = h->seen_written,
 		.truncated_by = h->truncated_by,
@@ -94,12 +94,29 @@ static void save_handle(const struct handle *h, struct ledger *state)
 		.last_to = h->last_to,
 		.seen_size = h->seen_size,
 		.old_value_gone = h->old_value_gone,
-		.skipped = h->skipped,
+		.skipped = h->change == CHANGE_SKIPPED ||
+			   change_is_revived(h->change),
 	};
 
 	ledger_add(state,
 		   &(struct saved){.kind = SAVED_HANDLE, .handle = saved});
 	lock_owner_save(h, state);
+}
+
+static enum change_state saved_change(const struct saved_handle *saved)
+{
+	const bool is_pending = saved->pending != 0;
+
+	if (saved->truncate != 0 && saved->skipped != 0) {
+		return is_pending ? CHANGE_REVIVED : CHANGE_REVIVED_SUSPENDED;
+	}
+	if (saved->truncate != 0) {
+		return is_pending ? CHANGE_TRUNCATE : CHANGE_SUSPENDED;
+	}
+	if (saved->skipped != 0) {
+		return CHANGE_SKIPPED;
+	}
+	return is_pending ? CHANGE_CREATE : CHANGE_NONE;
 }
 
 void files_restore_handle(struct files *files, struct shares *shares,
@@ -110,15 +127,12 @@ void files_restore_handle(struct files *files, struct shares *shares,
 	mutex_lock(&files->lock);
 	h = handle_new(files, saved->id, file_get(files, saved->ino),
 		       (pid_t)saved->tid);
-	if (saved->pending != 0) {
-		handle_defer(files, h);
-	}
+	handle_set_change(files, h, saved_change(saved));
 	h->charge = charge_inherit(shares, (uid_t)saved->uid, SHARE_HANDLES, 1);
 	h->process = (pid_t)saved->process;
 	h->keeps_view = saved->keeps_view != 0;
 	h->unreadable = saved->unreadable != 0;
 	h->for_exec = saved->for_exec != 0;
-	h->truncate = saved->truncate != 0;
 	h->truncated_ns = (int64_t)saved->truncated_ns;
 	h->seen_written = saved->seen_written;
 	h->truncated_by = (uid_t)saved->truncated_by;
@@ -135,7 +149,6 @@ void files_restore_handle(struct files *files, struct shares *shares,
 	h->last_to = saved->last_to;
 	h->seen_size = saved->seen_size;
 	h->old_value_gone = saved->old_value_gone != 0;
-	h->skipped = saved->skipped != 0;
 	mutex_unlock(&files->lock);
 }
 

@@ -18,6 +18,7 @@
 
 #include "fs/file/deferred.h"
 #include "fs/file/lock_owner.h"
+#include "fs/file/open_order.h"
 #include "fs/ops/control_file.h"
 #include "fs/ops/handlers.h"
 #include "fs/ops/reply.h"
@@ -268,7 +269,7 @@ void release_handle(struct fs *fs, struct handle *handle)
 			cleanup_unlock(&fs->cleanups, &identity, true);
 		}
 	}
-	deferred_end_turn(&fs->files, handle);
+	open_order_end_turn(&fs->files, handle);
 	read_view_put(&fs->files, handle_close(&fs->files, handle));
 }
 

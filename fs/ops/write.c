@@ -19,6 +19,7 @@
 
 #include "fs/file/deferred.h"
 #include "fs/file/lock_owner.h"
+#include "fs/file/park.h"
 #include "fs/file/refs.h"
 #include "fs/ops/control_file.h"
 #include "fs/ops/handlers.h"
@@ -106,7 +107,7 @@ static void await_inode_number(struct request *r)
 		request_reply(r, -EINTR);
 	} else {
 		r->deadline_ms = now_ms;
-		deferred_sleep(&fs->files, r, create_start);
+		park_sleep(&fs->files, r, create_start);
 	}
 }
 

@@ -107,6 +107,7 @@ unit_tests += {
     'deps': [cluster_dep, fs_dep],
     'programs': {'HUFFLERAFT': huffleraft},
   },
+  'fs/file/change': {'deps': [fs_dep]},
   'fs/file/deferred': {
     'deps': [deferred_dep, fs_dep, no_store_dep],
     'wrap': deferred_wrapped,

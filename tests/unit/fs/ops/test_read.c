@@ -285,7 +285,7 @@ static bool is_deferred(struct fuse_fake *f, const struct fuse_file_info *fi)
 	bool deferred;
 
 	mutex_lock(&f->fs->files.lock);
-	deferred = handle->pending;
+	deferred = change_is_pending(handle->change);
 	mutex_unlock(&f->fs->files.lock);
 	return deferred;
 }

@@ -1,0 +1,79 @@
+/*
+ * The states of a handle's deferred change. deferred.h says when they occur,
+ * and change.c has the transitions.
+ *
+ *   state              a commit              the next WRITE
+ *   NONE               -                     writes in place, or creates
+ *   CREATE             creates the file      creates the file
+ *   TRUNCATE           removes the old value replaces the contents
+ *   SUSPENDED          -                     resumes, unless the value is newer
+ *   SKIPPED            -                     revives, unless `old_value_gone`
+ *   REVIVED            empties the file      replaces the contents
+ *   REVIVED_SUSPENDED  -                     resumes
+ *
+ * Whether the file exists yet is a state of the file, which all its handles
+ * share. So TRUNCATE also creates a provisional file, and a suspended CREATE is
+ * NONE.
+ *
+ * Thread: any.
+ */
+#pragma once
+
+#include <stdbool.h>
+
+enum change_state {
+	CHANGE_NONE,
+	CHANGE_CREATE,
+	CHANGE_TRUNCATE,
+	CHANGE_SUSPENDED,
+	CHANGE_SKIPPED,
+	CHANGE_REVIVED,
+	CHANGE_REVIVED_SUSPENDED,
+};
+
+enum change_event {
+	ON_CREATE,   /* An open of a provisional file, without O_TRUNC. */
+	ON_TRUNCATE, /* An open with O_TRUNC. */
+	ON_SUSPEND,  /* The program gets an error, or was killed. */
+	ON_RESUME,   /* The program writes again. */
+	ON_SKIP,     /* A commit has left other writers' contents alone. */
+	ON_ACCEPT,   /* The program reads those contents, or seeks their end. */
+	ON_REVIVE,   /* The program writes instead. */
+	ON_END,      /* The change is committed or dropped. */
+};
+
+/* What is in flight for a handle's truncation. A CREATE is in file.creating. */
+enum change_flight {
+	FLIGHT_NONE,
+	FLIGHT_OPEN,   /* The OPEN waits for WRITEs, and reads the old value. */
+	FLIGHT_WRITE,  /* A WRITE with COMMAND_REPLACE. */
+	FLIGHT_COMMIT, /* A commit without a WRITE, or its cut. */
+};
+
+enum change_state change_after(enum change_state state,
+			       enum change_event event);
+
+/* Returns true if the change is to be committed even without a WRITE. */
+static inline bool change_is_pending(enum change_state state)
+{
+	return state == CHANGE_CREATE || state == CHANGE_TRUNCATE ||
+	       state == CHANGE_REVIVED;
+}
+
+static inline bool change_is_suspended(enum change_state state)
+{
+	return state == CHANGE_SUSPENDED || state == CHANGE_REVIVED_SUSPENDED;
+}
+
+/* Returns true if the handle sees an empty file because of its O_TRUNC. */
+static inline bool change_truncates(enum change_state state)
+{
+	return state == CHANGE_TRUNCATE || state == CHANGE_REVIVED ||
+	       change_is_suspended(state);
+}
+
+/* Returns true if the truncation also removes what others have written. */
+static inline bool change_is_revived(enum change_state state)
+{
+	return state == CHANGE_REVIVED || state == CHANGE_REVIVED_SUSPENDED;
+}

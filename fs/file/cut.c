@@ -1,0 +1,67 @@
+/*
+ * The "cut" of deferred.h: removes the old value from before the bytes that
+ * other nodes have appended since the open, by a compare-and-swap.
+ *
+ * Thread: the work queue; commands end on the loop and apply threads.
+ */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "fs/file/deferred_i.h"
+#include "fs/file/lock_owner.h"
+#include "fs/file/swap.h"
+
+/* Either ends the attempts, for which local writers wait. */
+enum { CUTS_MAX = 10, CUTS_MS = 1000 };
+
+static void attempt(struct request *r, int status);
+
+static void attempt_done(struct request *r, int status)
+{
+	struct commit_request *commit = commit_of(r);
+
+	free(commit->cut_data);
+	charge_clear(&r->charge);
+	if (swap_is_conflict(status) && ++commit->cuts < CUTS_MAX &&
+	    clock_ms() < r->wait_started_ms + CUTS_MS) {
+		request_post(r, attempt, 0);
+		return;
+	}
+	if (status == 0) {
+		commit->found = (struct inode){0};
+	} else if (status == -ENOSPC || (r->rejected && status != -ESTALE)) {
+		status = 0; /* Skipping it must fail no waiting writer. */
+	}
+	commit->after_cut(r, status);
+}
+
+static void attempt(struct request *r, int status)
+{
+	struct commit_request *commit = commit_of(r);
+	struct files *files = commit->files;
+	const struct handle *h = r->handle;
+	struct inode *found = &commit->found;
+	/* RELEASE unlocks at once, and the next holder must see no change. */
+	const bool was_unlocked =
+		r->proposal.fence != 0 && lock_owner_io_fence(files, h, 0) == 0;
+
+	r->charge = charge_new(h->charge.shares, r->uid, SHARE_CHANGES);
+	status = store_getattr(files->store, NULL, found->ino, found);
+	if (status == 0 && !was_unlocked && has_old_value(h, found)) {
+		status = swap_build_tail(r, *found, h->seen_size,
+					 &commit->cut_data);
+		if (status == 0) {
+			request_propose(r, attempt_done);
+			return;
+		}
+	}
+	/* A fault of the store is an error. Any other obstacle is a skip. */
+	commit->after_cut(r, status == -EIO || status == -EBADMSG ? status : 0);
+}
+
+void cut_old_value(struct commit_request *commit, request_step step)
+{
+	commit->after_cut = step;
+	commit->base.wait_started_ms = clock_ms();
+	request_post(&commit->base, attempt, 0); /* It reads the store. */
+}

@@ -1,0 +1,37 @@
+/* What deferred.c and cut.c share. */
+#pragma once
+
+#include "fs/file/handle.h"
+
+/* Commits a deferred create, or the deferred truncation of base.handle. */
+struct commit_request {
+	struct request base;
+	struct files *files;
+	struct file *file;
+	bool keeps_truncates; /* After the create, truncations stay deferred. */
+	struct inode found; /* The file after the commit, unless it was cut. */
+
+	/* Private to cut.c. */
+	request_step after_cut;
+	unsigned cuts;     /* Attempts so far. */
+	uint8_t *cut_data; /* Of the attempt in flight. */
+};
+
+static inline struct commit_request *commit_of(struct request *r)
+{
+	return CONTAINER_OF(r, struct commit_request, base);
+}
+
+/* Returns true if the old value is not empty, and none of it has changed. */
+static inline bool has_old_value(const struct handle *handle,
+				 const struct inode *inode)
+{
+	return handle->seen_size != 0 &&
+	       inode->rewritten <= handle->seen_written;
+}
+
+/*
+ * Cuts the old value off the file `found`, if it is still there. `step`
+ * receives 0 after a cut, which zeroes `found`, and also after a skip.
+ */
+void cut_old_value(struct commit_request *commit, request_step step);

@@ -15,6 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
 #include <time.h>
@@ -30,6 +31,7 @@
 
 enum {
 	ABANDONED_S = 15 * 60,
+	ATOMIC_WRITE_MAX = 1020 * 1024, /* From a buffer of any alignment. */
 	SETTING_MAX = 64,
 	IF_REV_NAME_MAX =
 		sizeof(TRANSACTION_IF_REV_XATTR "9223372036854775807"),
@@ -43,6 +45,7 @@ struct target {
 	const char *name;
 	struct stat st; /* All zeros if the file does not exist. */
 	int fd;         /* For reading; -1 if it cannot be opened. */
+	int settings;   /* From open_settings(). */
 };
 
 void replacement_init(struct replacement *out, const struct arguments *args,
@@ -74,17 +77,16 @@ static int look_up(struct target *t, const char *name)
 /* Moves t->dir into a subdirectory. */
 static int enter(struct target *t, const char *name)
 {
-	int rv = look_up(t, name);
-	int fd;
+	const int flags = O_PATH | O_DIRECTORY | O_NOFOLLOW;
+	int fd = path_openat(t->dir, name, flags);
 
-	if (rv != 0) {
-		return rv;
+	if (fd < 0 && errno == ENOENT && t->makes_parents &&
+	    (mkdirat(t->dir, name, 0777) == 0 || errno == EEXIST)) {
+		fd = path_openat(t->dir, name, flags);
 	}
-	if (t->st.st_mode == 0 && t->makes_parents &&
-	    mkdirat(t->dir, name, 0777) != 0 && errno != EEXIST) {
-		return -errno;
+	if (fd < 0 && errno == ENOTDIR) {
+		return look_up(t, name) == -ELOOP ? -ELOOP : -ENOTDIR;
 	}
-	fd = path_openat(t->dir, name, O_PATH | O_DIRECTORY | O_NOFOLLOW);
 	if (fd < 0) {
 		return -errno;
 	}
@@ -124,6 +126,28 @@ static int find_target(const struct arguments *args, struct target *t)
 	}
 	t->fd = openat(t->dir, t->name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
 	return t->fd >= 0 || errno == EACCES || errno == ENOENT ? 0 : -errno;
+}
+
+/*
+ * Returns a descriptor for reading the target's extended attributes. Its open
+ * has made the node current, so reads in .stale can save their round trips.
+ */
+static int open_settings(const struct arguments *args, const struct target *t)
+{
+	char stale[PATH_MAX + sizeof("/.stale")];
+	struct stat st;
+	int fd;
+
+	if (t->fd < 0) {
+		return -1;
+	}
+	(void)snprintf(stale, sizeof(stale), "%s/.stale", args->mount);
+	fd = path_open(stale, args->path, O_RDONLY | O_NONBLOCK);
+	if (fd < 0 || fstat(fd, &st) != 0 ||
+	    st.st_ino != (t->st.st_ino | STALE_FLAG)) {
+		return t->fd;
+	}
+	return fd;
 }
 
 /* ---- Expiry ----------------------------------------------------------- */
@@ -201,11 +225,9 @@ static void remove_abandoned(int dir)
 	}
 }
 
-/* Keeps an old file's mode, but grants nothing to a different group. */
-static int set_mode(int fd, const struct stat *old, mode_t mask)
+/* Keeps an old file's group, or else grants nothing to the different one. */
+static int set_access(int fd, const struct stat *old, mode_t mode)
 {
-	mode_t mode = old->st_mode == 0 ? 0666 & ~mask : old->st_mode & 0777;
-
 	if (old->st_mode != 0 && fchown(fd, (uid_t)-1, old->st_gid) != 0) {
 		if (errno != EPERM) {
 			return -errno;
@@ -215,11 +237,9 @@ static int set_mode(int fd, const struct stat *old, mode_t mask)
 	return result_of(fchmod(fd, mode));
 }
 
-/* Sets the expiry first, so that it also removes an abandoned file. */
-static int fill(const struct replacement *r, const struct target *t, int fd,
-		mode_t mask)
+static int write_value(const struct replacement *r, int fd)
 {
-	int rv = set_expiry(r->args, fd, t->fd);
+	int rv = 0;
 
 	for (size_t done = 0; rv == 0 && done < r->len;) {
 		ssize_t n = write(fd, r->value + done, r->len - done);
@@ -227,7 +247,7 @@ static int fill(const struct replacement *r, const struct target *t, int fd,
 		rv = result_of(n);
 		done += (size_t)n;
 	}
-	return rv != 0 ? rv : set_mode(fd, &t->st, mask);
+	return rv;
 }
 
 /* Leaves the process group, which a kill may hit as a whole. */
@@ -238,20 +258,61 @@ static void outlive_parent(void)
 	(void)prctl(PR_SET_PDEATHSIG, 0);
 }
 
-/* Creates the complete temporary file. */
+/*
+ * Without O_EXCL, the create and the first write are one commit. That is safe
+ * only where no other user can create the name first.
+ */
+static int create_flags(const struct stat *dir)
+{
+	const bool is_private = dir->st_uid == geteuid() &&
+				(dir->st_mode & (S_IWGRP | S_IWOTH)) == 0;
+
+	return O_WRONLY | O_CREAT | (is_private ? O_TRUNC : O_EXCL);
+}
+
+/* The mode must admit no other group, and must let the owner set the expiry. */
+static bool may_create_with(mode_t mode, const struct stat *dir,
+			    const struct stat *old)
+{
+	const gid_t group =
+		(dir->st_mode & S_ISGID) != 0 ? dir->st_gid : getegid();
+
+	return (mode & S_IWUSR) != 0 &&
+	       (old->st_mode == 0 || old->st_gid == group);
+}
+
+/*
+ * Creates the complete temporary file. Sets the expiry first, so that it also
+ * removes an abandoned file.
+ */
 static int prepare(const struct replacement *r, const struct target *t)
 {
 	const mode_t mask = umask(0);
+	const mode_t mode =
+		t->st.st_mode == 0 ? 0666 & ~mask : t->st.st_mode & 0777;
+	struct stat dir;
+	bool has_mode;
 	int fd;
 	int rv;
 
 	remove_abandoned(t->dir);
+	if (fstat(t->dir, &dir) != 0) {
+		return -errno;
+	}
+	has_mode = may_create_with(mode, &dir, &t->st);
 	outlive_parent();
-	fd = openat(t->dir, r->temporary, O_WRONLY | O_CREAT | O_EXCL, 0600);
+	fd = openat(t->dir, r->temporary, create_flags(&dir),
+		    has_mode ? mode : 0600);
 	if (fd < 0) {
 		return -errno;
 	}
-	rv = fill(r, t, fd, mask);
+	rv = set_expiry(r->args, fd, t->settings);
+	if (rv == 0) {
+		rv = write_value(r, fd);
+	}
+	if (rv == 0 && !has_mode) {
+		rv = set_access(fd, &t->st, mode);
+	}
 	if (close(fd) != 0 && rv == 0) {
 		rv = -errno;
 	}
@@ -283,6 +344,70 @@ static int explain(const struct replacement *r, const struct reason *reasons,
 static int not_applied(int rv)
 {
 	return rv == -ETIMEDOUT ? -EROFS : rv;
+}
+
+/* ---- Changing in place -------------------------------------------------- */
+
+/* Returns true if one write can set the value, and changes no other key. */
+static bool fits_in_place(const struct replacement *r, const struct stat *st)
+{
+	struct rlimit size;
+
+	return st->st_uid == geteuid() && (st->st_mode & S_IWUSR) != 0 &&
+	       st->st_nlink == 1 && r->len <= ATOMIC_WRITE_MAX &&
+	       getrlimit(RLIMIT_FSIZE, &size) == 0 && r->len <= size.rlim_cur;
+}
+
+/* Returns 1 if the file has a fencing number, 0 if not, or a negative errno. */
+static int has_been_locked(const struct target *t)
+{
+	char fence[SETTING_MAX] = "0";
+
+	if (t->settings >= 0 &&
+	    fgetxattr(t->settings, "user.huffleraft.fence", fence,
+		      sizeof(fence) - 1) < 0 &&
+	    errno != ENODATA) {
+		return not_applied(-errno);
+	}
+	return strcmp(fence, "0") != 0;
+}
+
+/*
+ * A write also succeeds if the file has just expired or been removed. A removal
+ * after the write, which must stay in effect, leaves a later ctime.
+ */
+static bool has_missed_key(const struct stat *written, const struct stat *key)
+{
+	return written->st_ino != key->st_ino ||
+	       (written->st_nlink == 0 &&
+		written->st_ctim.tv_sec == written->st_mtim.tv_sec &&
+		written->st_ctim.tv_nsec == written->st_mtim.tv_nsec);
+}
+
+/* Errors: -ESTALE or -ENOENT the file has lost its name first, and others. */
+static int change_in_place(const struct replacement *r, const struct target *t)
+{
+	const int flags = O_WRONLY | O_NOFOLLOW | O_NONBLOCK;
+	int rv = set_expiry(r->args, t->fd, -1);
+	struct stat st;
+	int fd;
+
+	if (rv != 0) {
+		return rv;
+	}
+	outlive_parent(); /* A kill after O_TRUNC could empty the file. */
+	/* O_TRUNC without a write can keep the value; see fs/file/deferred.h.
+	 */
+	fd = openat(t->dir, t->name, r->len > 0 ? flags | O_TRUNC : flags);
+	if (fd < 0) {
+		return not_applied(-errno);
+	}
+	rv = r->len > 0 ? write_value(r, fd) : result_of(ftruncate(fd, 0));
+	if (rv == 0 && fstat(fd, &st) != 0) {
+		rv = -ETIMEDOUT;
+	}
+	(void)close(fd); /* The change has been committed, or has failed. */
+	return rv == 0 && has_missed_key(&st, &t->st) ? -ESTALE : rv;
 }
 
 /* ---- Compare-and-swap --------------------------------------------------- */
@@ -384,6 +509,30 @@ static int replace(const struct replacement *r, const struct target *t)
 	return rv == -EEXIST && flags != 0 ? -ECANCELED : rv;
 }
 
+static int store_value(const struct replacement *r, const struct target *t,
+		       struct err *err)
+{
+	/* huffctl quotes .error only if that names the temporary file. */
+	static const struct reason reasons[] = {
+		{-ENOSPC, ERR_EXIT_FAILURE,
+		 "the quota or a disk is full; see huffctl doctor"},
+		{0},
+	};
+	int rv = fits_in_place(r, &t->st) ? has_been_locked(t) : 0;
+
+	if (rv == 0) {
+		return replace(r, t);
+	}
+	if (rv > 0) {
+		rv = change_in_place(r, t);
+	}
+	/* The file has just been removed, or is a running program. */
+	if (rv == -ENOENT || rv == -ESTALE || rv == -ETXTBSY) {
+		return replace(r, t);
+	}
+	return explain(r, reasons, rv, err);
+}
+
 int replacement_run(const void *ctx, struct err *err)
 {
 	static const struct reason reasons[] = {
@@ -417,7 +566,8 @@ int replacement_run(const void *ctx, struct err *err)
 		return swap(r, &t, err);
 	}
 	if (rv == 0 && !renew(r, &t)) {
-		rv = replace(r, &t);
+		t.settings = open_settings(r->args, &t);
+		rv = store_value(r, &t, err);
 	}
 	return explain(r, reasons, rv, err);
 }

@@ -4,6 +4,9 @@
  * and renames it over the target. With --if-rev, it changes an existing file in
  * place by compare-and-swap (fs/ops/if_rev.h), and replaces none by its rename.
  * A delete with --if-rev asks the daemon in the same way.
+ *
+ * Locks belong to the file, and not to its name. So a put overwrites a file
+ * that has ever been locked exclusively, if it can do that atomically.
  */
 #pragma once
 

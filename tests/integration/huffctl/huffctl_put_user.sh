@@ -1,6 +1,8 @@
 #!/bin/sh
 #
 # Tests huffctl put for a user who may not write .txn.
+#
+# Usage: huffctl_put_user.sh [OPTION...]     for the node
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/background_lib.sh"
@@ -9,6 +11,7 @@ need_fuse
 [ "$(id -u)" = 0 ] || skip_all "needs root"
 AS_USER="setpriv --reuid 65534 --regid 65534 --clear-groups"
 OWN=$MNT/own
+LEADER=$OWN/leader
 
 # The source tree and the build directory may be closed to other users.
 chmod 755 "$WORK"
@@ -56,7 +59,36 @@ os.killpg(put.pid, signal.SIGKILL)
 put.wait()' "$MNT" $AS_USER huffctl put "$OWN/killed"
 }
 
-must "the node starts" start_node --quota-bytes 1M
+# creates_with FLAGS MODE FILE: expects that open(2) of a put's temporary file.
+creates_with() {
+	# shellcheck disable=SC2086 # A list of words.
+	exits_with 0 "O_CREAT|$1, $2)" limit strace -f -e trace=openat $AS_USER huffctl put "$3" new
+}
+
+# Makes $LEADER a new file of the user that has been locked.
+new_leader() {
+	as_nobody sh -c 'rm -f "$0" && echo old >"$0" && flock "$0" true' "$LEADER"
+}
+
+# put_around CALL N COMMAND...: runs the command while a put is stopped after its Nth
+# such system call on $LEADER.
+put_around() {
+	new_leader || return 1
+	# shellcheck disable=SC2086 # A list of words.
+	background put strace -f -P leader -P "$LEADER" -e "inject=$1:signal=STOP:when=$2" \
+		$AS_USER huffctl put "$LEADER" new
+	shift 2
+	prints put "stopped by SIGSTOP" && limit "$@" &&
+		kill -CONT "$(sed -n 's/^.pid *\([0-9]*\).*stopped by.*/\1/p' "$WORK/put.out")" && exits put 0
+}
+
+# is_replaced_after COMMAND...: expects a put to rename after that change of $LEADER.
+is_replaced_after() {
+	new_leader && limit "$@" && before=$(revision) && put new "$LEADER" &&
+		is "moved_to own/leader" events_since "$before"
+}
+
+must "the node starts" start_node --quota-bytes 1M "$@"
 check "the user gets a directory" limit install -d -o 65534 -g 65534 "$OWN"
 
 umask 027
@@ -78,6 +110,49 @@ before=$(revision)
 check "a put of the same value" put two --ttl 2h "$OWN/entry"
 check "only renews the file" is "attrib own/entry" events_since "$before"
 check "with the new TTL" is 7200s attribute ttl "$OWN/entry"
+
+must "there are directories with other writers and groups" in_shell sh 'cd "$1" &&
+	install -d -o 65534 -m 775 shared && install -d -o 65534 -g 7 -m 2755 setgid &&
+	install -m 640 -g 7 /dev/null foreign && install -m 640 -g 65534 /dev/null setgid/key &&
+	install -m 444 -g 65534 /dev/null fixed' "$OWN"
+check "put creates its file with the final mode" creates_with O_TRUNC 0640 "$OWN/a/b/key"
+check "put creates exclusively where others can write" creates_with O_EXCL 0644 "$OWN/shared/key"
+check "put hides the value from the user's group" creates_with O_TRUNC 0600 "$OWN/foreign"
+check "put hides the value from the directory's group" creates_with O_TRUNC 0600 "$OWN/setgid/key"
+check "put gives a read-only key a TTL" put new --ttl 1h "$OWN/fixed"
+check "put keeps the mode, but grants nothing to a new group" is "65534:600 65534:640 65534:444 " \
+	limit stat --printf '%g:%a ' "$OWN/foreign" "$OWN/setgid/key" "$OWN/fixed"
+
+must "a key exists" new_leader
+background holder flock -F "$LEADER" sh -c 'echo held; exec sleep 600'
+must "the key is locked" prints holder held
+before=$(revision)
+check "the user puts a locked key" put me --ttl 1h "$LEADER"
+check "a locked key gets its TTL, and then its value in one change" \
+	is "attrib own/leader,modify own/leader" events_since "$before"
+must "little of the quota is left" limit truncate -s 1000K "$OWN/filler"
+check "a put of a locked key fails above the quota" exits_with 1 "quota" put "$(printf %99999s '')" "$LEADER"
+check "a failed put leaves a locked key's value" holds "$LEADER" me
+must "the quota is free" limit rm "$OWN/filler"
+before=$(revision)
+check "a locked key takes 1020 KiB" put "$(printf %1044480s '')" "$LEADER"
+check "1020 KiB are one change" is "modify own/leader" events_since "$before"
+check "put empties a locked key" eval 'put "" "$LEADER" && holds "$LEADER" ""'
+# shellcheck disable=SC2086 # A list of words.
+check "put works in a sandbox that hides .stale" limit unshare --mount \
+	sh -c 'mount -t tmpfs none "$0/.stale" && exec "$@"' "$MNT" $AS_USER huffctl put "$LEADER" me
+check "a locked key keeps its TTL" is 3600s attribute ttl "$LEADER"
+check "put keeps a key's lock" not limit flock -n "$LEADER" true
+check "a value above 1020 KiB replaces a locked key" \
+	eval 'put "$(printf %1044481s "")" "$LEADER" && limit flock -n "$LEADER" true'
+must "the holder ends" ends_on holder KILL 137
+check "put replaces a locked key with two links" is_replaced_after ln "$LEADER" "$OWN/second"
+check "put replaces a locked key that is read-only" is_replaced_after chmod 444 "$LEADER"
+check "put replaces another user's locked key" is_replaced_after chown 1 "$LEADER"
+check "a locked key is removed just before put writes" put_around openat 2 rm "$LEADER"
+check "put creates a key again that was removed before its write" holds "$LEADER" new
+check "a locked key is removed just after put has written" put_around write 1 rm "$LEADER"
+check "put does not undo a removal that followed its write" not limit test -e "$LEADER"
 
 limit ln -s a "$OWN/link"
 for path in link link/key; do

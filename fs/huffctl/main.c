@@ -144,6 +144,9 @@ static _Noreturn void refuse_key(const struct subcommand *c,
 	if (err->exit_status == ERR_EXIT_USAGE) {
 		const int rv = mount_find(args->mount, mount, &search);
 
+		if (rv == -EXDEV) {
+			output_die(search.exit_status, "%s", search.text);
+		}
 		if (rv == 0 && args->operand[0] == '/') {
 			output_die(ERR_EXIT_USAGE,
 				   "%s; for a key of that name, write %s%s",
@@ -174,8 +177,9 @@ static void resolve(const struct subcommand *c, const struct arguments *args,
 	       args->wait && mount_may_appear(rv)) {
 		stream_pause(&err, &is_reported);
 	}
-	if (rv != 0 && (c->run == get_run || c->run == transaction_put ||
-			c->run == transaction_delete)) {
+	if (rv != 0 && rv != -EXDEV &&
+	    (c->run == get_run || c->run == transaction_put ||
+	     c->run == transaction_delete)) {
 		refuse_key(c, args, &err);
 	}
 	output_check(rv, &err);

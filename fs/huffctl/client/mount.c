@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
@@ -141,6 +142,28 @@ static void add_candidate(struct candidates *c, const char *path)
 	add_path(c, path);
 }
 
+static int refuse_part(const char *path, struct err *err)
+{
+	return FAIL_WITH(
+		-EXDEV, err, ERR_EXIT_USAGE,
+		"%s is not the root of its huffleraft file system, which huffctl needs; "
+		"in a bind mount of a subdirectory, only system calls work, as in cat and echo",
+		path);
+}
+
+/* A bind mount that a stopped node has left behind does not count. */
+static bool is_live_part(const struct mount_row *row)
+{
+	bool is_root = false;
+	dev_t device = 0;
+	struct statvfs st;
+
+	return row->is_huffleraft &&
+	       identify(row->point, &device, &is_root) == 0 &&
+	       device == row->device && !is_root &&
+	       statvfs(row->point, &st) == 0;
+}
+
 static int discover(const struct mount_table *table, char out[PATH_MAX],
 		    struct err *err)
 {
@@ -170,15 +193,20 @@ static int discover(const struct mount_table *table, char out[PATH_MAX],
 			trusted.paths);
 	}
 	if (foreign.paths[0] != '\0') {
-		err_set(err, ERR_EXIT_USAGE,
+		return FAIL_WITH(
+			-ENODEV, err, ERR_EXIT_USAGE,
 			"only other users have mounts; choose one with "
 			"--mount: %s",
 			foreign.paths);
-	} else {
-		err_set(err, ERR_EXIT_FAILURE,
-			"no huffleraft file system is mounted; start the node, or see huffctl doctor");
 	}
-	return -ENODEV;
+	for (size_t i = 0; i < table->n; i++) {
+		if (is_live_part(&table->rows[i])) {
+			return refuse_part(table->rows[i].point, err);
+		}
+	}
+	return FAIL_WITH(
+		-ENODEV, err, ERR_EXIT_FAILURE,
+		"no huffleraft file system is mounted; start the node, or see huffctl doctor");
 }
 
 static int check_given(const struct mount_table *table, const char *path,
@@ -193,10 +221,10 @@ static int check_given(const struct mount_table *table, const char *path,
 			"%s: %s", path, strerror(-rv));
 		return rv == -ENOENT ? -ENODEV : rv;
 	}
-	for (size_t i = 0; is_root && i < table->n; i++) {
+	for (size_t i = 0; i < table->n; i++) {
 		if (table->rows[i].is_huffleraft &&
 		    table->rows[i].device == device) {
-			return 0;
+			return is_root ? 0 : refuse_part(path, err);
 		}
 	}
 	return FAIL_WITH(

@@ -36,7 +36,8 @@ int mount_call(struct mount_call *call, struct err *err);
  * Checks that `given` is the root of a huffleraft mount whose daemon answers,
  * and copies it to `out`. If `given` is NULL, takes the only huffleraft file
  * system that root or the calling user has mounted.
- * Errors: -ENODEV there is no such mount, and others.
+ * Errors: -ENODEV there is no such mount; -EXDEV only a part of the file system
+ * is mounted or given; and others.
  */
 int mount_find(const char *given, char out[PATH_MAX], struct err *err);
 

@@ -77,6 +77,13 @@ int64_t get_revision_of(int fd)
 	return strtoll(text, NULL, 10);
 }
 
+bool get_is_covered(int stale)
+{
+	struct stat st;
+
+	return fstat(stale, &st) == 0 && (st.st_ino & STALE_FLAG) == 0;
+}
+
 static int read_unchanged(struct getting *g, int fd)
 {
 	int64_t after;
@@ -144,10 +151,8 @@ static int64_t run_get(struct mount_call *call)
 	if (rv != 0) {
 		return rv;
 	}
-	/* A sandbox may have covered .stale. */
 	stale = openat(g->root, ".stale", O_PATH | O_DIRECTORY | O_NOFOLLOW);
-	if (stale < 0 || fstat(stale, &st) != 0 ||
-	    (st.st_ino & STALE_FLAG) == 0) {
+	if (stale < 0 || get_is_covered(stale)) {
 		return read_from(g, g->root);
 	}
 	rv = read_from(g, stale);
@@ -191,6 +196,8 @@ void get_check(const char *path, int rv)
 	} reasons[] = {
 		{-ENOENT, ERR_EXIT_FAILURE, "no such file"},
 		{-EACCES, ERR_EXIT_DENIED, "this user may not read it"},
+		{-EXDEV, ERR_EXIT_DENIED,
+		 "get -r needs .stale, which is hidden here; get each key by itself"},
 		{-EISDIR, ERR_EXIT_FAILURE, "it is not a regular file"},
 		{-ELOOP, ERR_EXIT_FAILURE,
 		 "get does not follow symbolic links"},

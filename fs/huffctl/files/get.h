@@ -16,6 +16,9 @@ enum {
 /* Returns the revision of an open file, or a negative errno. */
 int64_t get_revision_of(int fd);
 
+/* Returns true if an open of .stale has found what a sandbox mounted on it. */
+bool get_is_covered(int stale);
+
 /*
  * Makes the call and returns its result, but exits if an error concerns the
  * node and not the file. The call leaves an error of .revision in *barrier_rv.

@@ -334,6 +334,9 @@ static int repeat_attempts(struct walk *w, const struct mount_call *call)
 			/* Without .stale, the node was unmounted just now. */
 			return root == -ENOENT ? -ENOTCONN : root;
 		}
+		if (get_is_covered(root)) {
+			return -EXDEV;
+		}
 		rv = attempt(w, open_directory(w, root, call->file),
 			     call->file);
 		if (rv == -ESTALE) {

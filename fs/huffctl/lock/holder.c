@@ -91,6 +91,17 @@ static void require_call(const struct holder *h, int result)
 	require(h, result < 0 ? -errno : 0);
 }
 
+/* Without .stale, each attempt would take the file for replaced. */
+static void require_local_tree(const struct holder *h)
+{
+	struct stat st;
+
+	if (stat(h->file.local, &st) == 0 && (st.st_ino & STALE_FLAG) == 0) {
+		give_up(h, ERR_EXIT_DENIED,
+			"huffctl lock needs .stale, which is hidden here; use flock(1)");
+	}
+}
+
 static void open_file(struct holder *h, bool is_retry)
 {
 	const int flags = O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC;
@@ -128,6 +139,7 @@ static void open_file(struct holder *h, bool is_retry)
 	if (!S_ISREG(f->st.st_mode) || f->st.st_dev != root.st_dev) {
 		require(h, -EOPNOTSUPP);
 	}
+	require_local_tree(h);
 }
 
 /* Errors: -ENOENT the path no longer names the open file, and others. */

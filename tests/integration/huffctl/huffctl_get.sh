@@ -130,6 +130,10 @@ check "get has the new file" is w ctl_on 2 get d/key
 must ".stale is covered" mount -t tmpfs none "$M2/.stale"
 track_mount "$M2/.stale"
 check "get works in a sandbox that hides .stale" is w user_ctl get d/key
+check "get -r says that a sandbox hides .stale" exits_with 77 "needs .stale" user_ctl get -r d
+check "lock says that a sandbox hides .stale" exits_with 77 "needs .stale" ctl lock "$M2/d/key" -- true
+must "the cover is closed to all" chmod 0 "$M2/.stale"
+check "get -r says that a sandbox closes .stale" exits_with 77 "needs .stale" user_ctl get -r d
 must ".stale is uncovered" umount "$M2/.stale"
 check "get finds a file that its parent has only just opened" exits_with 0 revision \
 	in_shell sh 'exec 3>"$2" && "$1" get "$2"; exit' "$HUFFCTL" "$M2/opened"

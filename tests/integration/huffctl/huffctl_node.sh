@@ -49,6 +49,19 @@ check "a read-only mount is not reported as a lost quorum" exits_with 1 "mounted
 	ctl leader n1 --mount "$WORK/all of it"
 check "it is unmounted" umount "$WORK/all of it"
 
+# Runs huffctl where only the bound subdirectory is mounted.
+ctl_in_sandbox() {
+	limit unshare --mount sh -c 'umount -cl "$0/foreign" "$0/m1"; exec "$@"' "$WORK" "$HUFFCTL" "$@"
+}
+check "get suggests no other key for a bound subdirectory" \
+	eval 'ctl get "$WORK/sub/key" 2>&1 | grep "only system calls work, as in cat and echo$"'
+for command in "get $WORK/sub/key" "put $WORK/sub/key value" "delete key" "get /key" status \
+	"watch --wait $WORK/sub"; do
+	# shellcheck disable=SC2086 # A list of words.
+	check "${command%% "$WORK"*} says that only system calls work in a bound subdirectory" \
+		exits_with 2 "only system calls work" ctl_in_sandbox $command
+done
+
 # The build directory may be closed to other users.
 ctl_as_nobody() {
 	as_nobody "$WORK/huffctl" "$@"
@@ -73,8 +86,10 @@ check "a failed write of the output ends --watch" in_shell sh \
 
 check "node 2 is killed" kill_node_of 2
 check "a dead mount" exits_with 1 "has exited" ctl status --mount "$WORK/m2"
-check "the bind mount goes" umount "$WORK/sub"
 check "node 1 stops" stop_cluster
+must "the dead mount goes" unmount "$WORK/m2"
+check "a stopped node's bind mount is not taken for a sandbox" exits_with 75 "start the node" ctl_in_sandbox get key
+check "the bind mount goes" umount "$WORK/sub"
 
 # certify NAME DAYS [OPTION...]
 certify() {

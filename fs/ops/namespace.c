@@ -27,6 +27,8 @@
 /* Fits two names, or a name and a symlink target, with their NULs. */
 enum { NAMES_BYTES = COMMAND_NAME_MAX + 1 + COMMAND_TARGET_MAX + 1 };
 
+enum { STICKY_ATTEMPTS_MAX = 100 };
+
 /* A change to one name, or to two for a rename. */
 struct name_request {
 	struct request base;
@@ -34,6 +36,7 @@ struct name_request {
 	struct cache_ref new_ref; /* The new name of a rename. */
 	/* The directory that the kernel thinks is removed; see generation.h. */
 	uint64_t assumed_ino;
+	unsigned attempts; /* Of a rename into a sticky directory. */
 };
 
 static struct name_request *name_request_of(struct request *r)
@@ -251,6 +254,73 @@ static void rename_done(struct request *r, int status)
 	request_reply(r, status);
 }
 
+/* Returns true if the sticky bit limits what the caller's rename replaces. */
+static bool is_bound_by_sticky_bit(struct request *r)
+{
+	const struct command *c = &r->proposal.command;
+	struct inode dir;
+
+	return c->flags == 0 && r->uid != 0 &&
+	       store_getattr(fs_of(r)->store, NULL, c->new_parent, &dir) == 0 &&
+	       (dir.mode & S_ISVTX) != 0 && dir.uid != r->uid;
+}
+
+/*
+ * Decides on a target of another user. Either it is newer than the kernel's
+ * check, or the caller has CAP_FOWNER. After -ESTALE the kernel checks again,
+ * and repeats the request only for such a caller.
+ */
+static int check_foreign_target(struct request *r, uint64_t ino)
+{
+	if (name_request_of(r)->attempts > 0) {
+		r->reason = "not applied: the directory is sticky, and another "
+			    "user has just created the target";
+		return -EPERM;
+	}
+	if (r->tid == 0) {
+		return 0; /* Its repeated request could not be recognised. */
+	}
+	return retries_end(&r->requests->retries, r->tid) == ino ? 0 : -ESTALE;
+}
+
+static void sticky_rename_start(struct request *r, int status);
+
+static void sticky_rename_done(struct request *r, int status)
+{
+	if (status != -EEXIST) {
+		rename_done(r, status);
+	} else if (++name_request_of(r)->attempts < STICKY_ATTEMPTS_MAX) {
+		request_post(r, sticky_rename_start, 0);
+	} else {
+		r->reason = "not applied: the target keeps coming and going";
+		rename_done(r, -EBUSY);
+	}
+}
+
+/*
+ * Only the kernel knows the sticky bit's rule, and another node may create the
+ * target after its check. So a rename to a name that seems free replaces
+ * nothing, and starts again if the name is taken.
+ */
+static void sticky_rename_start(struct request *r, int status)
+{
+	struct command *c = &r->proposal.command;
+	struct inode target;
+	int rv = store_lookup(fs_of(r)->store, NULL, c->new_parent, c->new_name,
+			      c->new_name_len, &target);
+
+	(void)status;
+	if (rv == 0 && target.uid != r->uid) {
+		rv = check_foreign_target(r, target.ino);
+	}
+	if (rv != 0 && rv != -ENOENT) {
+		rename_done(r, rv);
+		return;
+	}
+	c->flags = rv == -ENOENT ? COMMAND_NOREPLACE : 0;
+	request_propose(r, sticky_rename_done);
+}
+
 void fs_op_rename(fuse_req_t req, fuse_ino_t parent, const char *name,
 		  fuse_ino_t new_parent, const char *new_name, unsigned flags)
 {
@@ -290,7 +360,11 @@ void fs_op_rename(fuse_req_t req, fuse_ino_t parent, const char *name,
 	/* The kernel always looks up the name that a rename replaces. */
 	names->assumed_ino = generation_last_lookup(&fs->generations, r->tid,
 						    new_parent, new_name);
-	request_propose(r, rename_done);
+	if (is_bound_by_sticky_bit(r)) {
+		sticky_rename_start(r, 0);
+	} else {
+		request_propose(r, rename_done);
+	}
 }
 
 void fs_op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent,

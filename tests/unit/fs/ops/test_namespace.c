@@ -2,6 +2,7 @@
  * Tests the handlers that change names and attributes, without a kernel.
  */
 #include <fcntl.h>
+#include <unistd.h>
 
 #include "store/base/check.h"
 #include "tests/lib/fakes/fuse_fake.h"
@@ -44,6 +45,39 @@ TEST(rename_honours_its_flags, FUSE_FAKE)
 	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "b"), ENOENT);
 	assert_int_equal(FAKE(f, fs_op_rename, ROOT, "none", ROOT, "c", 0),
 			 ENOENT);
+}
+
+/* Renames "a" to "b" in a sticky root, as a user who owns none of them. */
+static int rename_as_user(struct fuse_fake *f, pid_t tid, unsigned flags)
+{
+	struct stat st = {.st_mode = 01777};
+	fuse_req_t req;
+
+	assert_int_equal(
+		FAKE(f, fs_op_setattr, ROOT, &st, FUSE_SET_ATTR_MODE, NULL), 0);
+	req = fuse_fake_request(f);
+	req->ctx.uid = getuid() + 1;
+	req->ctx.pid = tid;
+	fs_op_rename(req, ROOT, "a", ROOT, "b", flags);
+	return fuse_fake_wait(f);
+}
+
+TEST(a_sticky_rename_replaces_only_what_the_kernel_has_checked, FUSE_FAKE)
+{
+	const pid_t tid = fuse_fake_request(f)->ctx.pid;
+
+	(void)fuse_fake_file(f, "a", "1");
+	(void)fuse_fake_file(f, "b", "2");
+	assert_int_equal(rename_as_user(f, tid, RENAME_NOREPLACE), EEXIST);
+	assert_int_equal(rename_as_user(f, tid, RENAME_EXCHANGE), 0);
+	assert_int_equal(rename_as_user(f, tid, 0), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "a"), 0);
+	assert_int_equal(rename_as_user(f, tid, 0), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "b"), 0);
+	assert_int_equal(rename_as_user(f, tid, 0), 0);
+	/* A caller outside the pid namespace keeps the use of CAP_FOWNER. */
+	(void)fuse_fake_file(f, "a", "3");
+	assert_int_equal(rename_as_user(f, 0, 0), 0);
 }
 
 /*

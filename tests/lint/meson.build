@@ -10,6 +10,7 @@ foreach name : [
   'python',
   'spelling',
   'toolchains',
+  'types',
   'words',
 ]
   test(name, files(name + '.sh'), suite: 'lint', timeout: 900)

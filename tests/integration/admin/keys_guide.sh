@@ -12,12 +12,12 @@ need_fuse
 [ "$PPID" = 1 ] || skip_all "it changes /mnt, so it needs isolated.sh"
 SOURCE=$(cd "$(dirname "$0")/../../.." && pwd)
 AS_USER="setpriv --reuid 65534 --regid 65534 --clear-groups
-	env HOME=$WORK/home TMPDIR=$WORK/home PATH=$WORK:/usr/bin:/bin"
+	env HOME=$WORK/user TMPDIR=$WORK/user PATH=$WORK:/usr/bin:/bin"
 
 # The source tree and the build directory may be closed to other users.
 chmod 755 "$WORK"
-cp "$HUFFCTL" "$SOURCE/tests/integration/lib/transcript.py" "$WORK"
-install -d -o 65534 "$WORK/home"
+cp "$HUFFCTL" "$SOURCE/tests/integration/lib/transcript.py" "$SOURCE/examples/load-keys.py" "$WORK"
+install -d -o 65534 "$WORK/user"
 sed '/^## Without a quorum/,$d' "$SOURCE/docs/use/keys.md" >"$WORK/with_quorum"
 sed -n '/^## Without a quorum/,$p' "$SOURCE/docs/use/keys.md" >"$WORK/without_quorum"
 
@@ -44,17 +44,17 @@ has_compared() {
 }
 
 must "the test has its own /mnt" sh -c 'mount -t tmpfs -o mode=755 tmpfs /mnt && mkdir /mnt/kv'
-must "two nodes start" start_cluster 2
+must "two nodes start" start_cluster 2 --quota-bytes 2M
 must "the user gets a directory" limit install -d -o 65534 -g 65534 "$WORK/m1/app"
 # shellcheck disable=SC2086 # A list of words.
-must "the user's node starts" start_on_kv $NODE_OPTIONS
+must "the user's node starts" start_on_kv $NODE_OPTIONS -o inotify
 must "the user's node votes" poll is_connected 1 3
 check "the transcripts of use/keys.md print what it shows" follows with_quorum
 
 # load NAME: runs the guide's script on standard input, for a directory of the user.
 load() {
 	# shellcheck disable=SC2086 # A list of words.
-	limit $AS_USER sh -c 'python3 ~/load "$0"' "/mnt/kv/app/$1"
+	limit $AS_USER load-keys.py "/mnt/kv/app/$1"
 }
 
 # etcd_dump KEY...: prints a dump of these keys, in printf's %b, without values.
@@ -91,6 +91,34 @@ done
 check "the guide's script refuses a key that is also a directory" refuses_keys collides /b /b-c /b/c
 check "the guide's script refuses two keys of one path" refuses_keys collides /b b
 
+# loads STATUS TEXT NAME ITEMS: expects that result for a dump with these "kvs".
+loads() {
+	printf '{"header":{},"kvs":[%s]}' "$4" | exits_with "$1" "$2" load "$3"
+}
+
+# The keys are a and b.
+check "the guide's script names a leased key" loads 0 "'b': skipped" leased '{"key":"YQ=="},{"key":"Yg==","lease":7}'
+check "the guide's script stores only keys without a lease" is a limit ls /mnt/kv/app/leased
+large='{"key":"YQ==","value":"'$(head -c 1400000 /dev/urandom | tee "$WORK/large" | base64 -w 0)'"}'
+check "the guide's script loads a value of 1.4 MB" loads 0 "keys stored: 1" large "$large"
+check "the guide's script stops at the quota" loads 1 "stopped after 0 of 1 keys" second "$large"
+must "the quota is free" limit rm -r /mnt/kv/app/large
+check "the guide's script can be run again" loads 0 "keys stored: 1" second "$large"
+check "a loaded value of 1.4 MB is intact" limit cmp "$WORK/large" /mnt/kv/app/second/a
+for item in '{' 1 '{}' '{"key":1}' '{"key":"YQ==","value":"?"}'; do
+	check "the guide's script refuses the malformed item $item" loads 1 "is not a dump" refused "$item"
+done
+echo '{"header":{},"kvs":[{"key":"YQ=="}],"more":true,"count":2}' >"$WORK/part.json"
+check "the guide's script refuses a partial dump" exits_with 1 "without --limit" load refused <"$WORK/part.json"
+check "the guide's script refuses a directory outside the mount" loads 1 "not in a working" "../../..$WORK/user" ""
+must "a link exists" limit ln -s db /mnt/kv/app/link
+for key in /.txn /other /app/db /app/counter/x /app/link /app/link/host; do
+	check "the guide's script refuses $key in the mount's root" \
+		eval 'etcd_dump /app/a "$key" | exits_with 1 "nothing was stored" load .. && not limit test -e /mnt/kv/app/a'
+done
+check "etcd's keys keep their paths, with or without a leading slash" \
+	eval 'etcd_dump /app/a app/b | load .. && limit cat /mnt/kv/app/a /mnt/kv/app/b'
+
 for name in one two; do
 	must "key $name outlasts the test" limit setfattr -n user.huffleraft.ttl -v 1h "/mnt/kv/app/web/$name"
 done
@@ -108,8 +136,19 @@ check "an expired instance causes a reload under huffctl watch" poll is 2 reload
 must "the watch has finished its run" poll has_compared
 must "the watch ends" ends_on watch KILL 137
 
+# shellcheck disable=SC2086 # A list of words.
+background loop $AS_USER sh -c "$(sed -n '/^## React to changes/,/^done/p' "$WORK/with_quorum" | sed '1,/^```/d')"
+must "the guide's loop waits" poll pgrep -x inotifywait
+must "an instance moves" ctl put "$WORK/m2/app/web/one" 10.0.0.4:80
+check "the guide's loop sees a change" poll grep -q 10.0.0.4 "$WORK/user/backends.loaded"
+background resident sh -c 'cd /mnt/kv/app && echo inside && exec sleep 600'
+must "a program keeps the old mount alive" prints resident inside
 must "the user's node stops" stop_node
 must "the user's node starts with a short timeout" start_on_kv --request-timeout 1s --election-timeout 500ms
+must "the instance moves back" ctl put "$WORK/m2/app/web/one" 10.0.0.1:80
+check "the guide's loop sees a change after a restart of the node" poll grep -q 10.0.0.1 "$WORK/user/backends.loaded"
+must "the loop ends" ends_on loop KILL 137
+must "the loop's last run ends" poll not pgrep -u 65534 -r R,S,D
 user_node=$NODE_PID
 must "the other nodes stop" stop_cluster
 NODE_PID=$user_node

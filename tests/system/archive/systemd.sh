@@ -67,7 +67,8 @@ check "nothing was enabled" fails_with disabled on 1 systemctl is-enabled huffle
 for file in man/man1/huffctl.1 man/man8/huffleraft.8 bash-completion/completions/huffctl \
 	doc/huffleraft/docs/use/keys.md doc/huffleraft/docs/operate/recovery.md \
 	doc/huffleraft/docs/reference/upgrade-notes.md doc/huffleraft/docs/internals/raft.md \
-	doc/huffleraft/docs/install.md doc/huffleraft/examples/huffleraft-alerts.yml; do
+	doc/huffleraft/docs/install.md doc/huffleraft/examples/huffleraft-alerts.yml \
+	doc/huffleraft/examples/load-keys.py; do
 	check "$file is installed" on 1 test -s "/usr/local/share/$file"
 done
 check "huffleraft-mirror is installed" on 1 huffleraft-mirror --help

@@ -105,7 +105,7 @@ static void forget_origin(struct change *c)
 	c->from = NULL;
 }
 
-/* Hides a new file that goes on to replace another, or is from rsync or sed. */
+/* Hides a new file that replaces another, or is from put, rsync or sed. */
 static void fold_temporary(const struct changes *changes,
 			   struct change *creation)
 {
@@ -120,6 +120,9 @@ static void fold_temporary(const struct changes *changes,
 	if (creation->revision <= changes->start &&
 	    c->before >= changes->start) {
 		return; /* The file exists at the start of an undo's range. */
+	}
+	if (c->op == EVENT_MOVED_TO && path_is_temporary(basename(c->from))) {
+		c->op = EVENT_CREATE;
 	}
 	if (c->op == EVENT_MOVED_TO && changes->is_for_undo &&
 	    fnmatch("@(.*.|sed)??????", basename(c->from), FNM_EXTMATCH) == 0) {

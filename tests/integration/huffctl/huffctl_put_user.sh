@@ -97,6 +97,8 @@ umask 022
 check "with its value" holds "$OWN/a/b/key" one
 check "put creates parents under the user's umask" is "65534 750
 65534 640" limit stat -c '%u %a' "$OWN/a/b" "$OWN/a/b/key"
+check "log shows a new key in one line" is "create  own/a/b/key" \
+	eval 'ctl log "$OWN/a/b" | grep -o "[a-z]*  own/a/b/.*"'
 check "a second put replaces the value" put two "$OWN/a/b/key"
 check "a second put keeps the mode" is "640 3" limit stat -c '%a %s' "$OWN/a/b/key"
 

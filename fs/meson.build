@@ -277,6 +277,7 @@ huffctl = executable(
   'huffctl/offline/replay.c',
   'huffctl/offline/scratch.c',
   'huffctl/offline/tar.c',
+  'huffctl/plan/admit.c',
   'huffctl/plan/advice.c',
   'huffctl/plan/apply.c',
   'huffctl/plan/archive.c',

@@ -122,6 +122,18 @@ static struct spool_range next_data(int fd, uint64_t at, uint64_t end)
 		at, (hole > data ? MIN((uint64_t)hole, end) : end) - at};
 }
 
+uint64_t spool_data_bytes(int fd, uint64_t len)
+{
+	struct spool_range data = {0};
+	uint64_t bytes = 0;
+
+	do {
+		data = next_data(fd, data.offset + data.len, len);
+		bytes += data.len;
+	} while (data.len > 0 && data.offset + data.len < len);
+	return bytes;
+}
+
 int spool_copy(int from, struct spool_range range, int to, uint64_t offset,
 	       int *failed)
 {

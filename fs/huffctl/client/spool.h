@@ -53,6 +53,9 @@ int spool_append(struct spool *spool, const void *data, size_t len,
 int spool_read(int fd, void *buf, struct spool_range range);
 int spool_write(int fd, const void *buf, struct spool_range range);
 
+/* Returns how many of the first `len` bytes of a file are not in holes. */
+uint64_t spool_data_bytes(int fd, uint64_t len);
+
 /*
  * Copies a range of `from` to `offset` in `to`, and skips its holes. Sets
  * *failed to the descriptor that had the error.

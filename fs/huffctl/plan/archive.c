@@ -17,6 +17,7 @@
 #include <archive.h>
 #include <archive_entry.h>
 
+#include "fs/huffctl/plan/admit.h"
 #include "fs/huffctl/plan/source.h"
 #include "store/base/check.h"
 
@@ -101,6 +102,10 @@ static int read_contents(struct reader *r, uint64_t size,
 		if (status != ARCHIVE_OK || (uint64_t)at > size ||
 		    len > size - (uint64_t)at) {
 			return fail(r, archive_error_string(r->archive));
+		}
+		rv = admit_write(r->source, len);
+		if (rv != 0) {
+			return rv;
 		}
 		rv = spool_write(spool->fd, buf,
 				 (struct spool_range){
@@ -244,6 +249,10 @@ static int read_member(struct reader *r, struct archive_entry *entry)
 	}
 	file = source_allocate(r->source, sizeof(*file));
 	rv = source_add(r->source, path, file);
+	if (rv == 0 && archive_entry_filetype(entry) == AE_IFREG) {
+		rv = admit_file(r->source, path,
+				(uint64_t)archive_entry_size(entry));
+	}
 	return rv != 0 ? rv : read_file(r, entry, file);
 }
 

@@ -11,6 +11,7 @@
 
 #include <utlist.h>
 
+#include "fs/huffctl/plan/admit.h"
 #include "fs/huffctl/plan/planner.h"
 #include "store/base/check.h"
 #include "store/format/history.h"
@@ -452,10 +453,7 @@ static void add_contents(struct order *o, struct plan_edit *edit,
 	PLAN_ASSERT(p, !file->is_missing);
 	if (o->error == 0 && S_ISREG(file->attr.mode) &&
 	    file->value.len > MAX(p->limits.file_bytes, old_size)) {
-		o->error = source_fail(
-			&p->source, name->path,
-			"the file is larger than --max-value-bytes; "
-			"raise it with huffctl config set");
+		o->error = admit_refuse_file(&p->source, name->path);
 	}
 	set_value(edit, file->value);
 	add_bytes(o, file->value.len);

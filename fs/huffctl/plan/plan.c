@@ -17,6 +17,7 @@
 #include <xxhash.h>
 
 #include "fs/huffctl/client/mount.h"
+#include "fs/huffctl/plan/admit.h"
 #include "fs/huffctl/plan/advice.h"
 #include "fs/huffctl/plan/planner.h"
 #include "fs/huffctl/plan/probe.h"
@@ -307,9 +308,13 @@ static int read_source(struct planner *p)
 		.mount = p->args->mount,
 		.tree = request->tree,
 		.spool.fd = p->plan.values,
-		/* The limit may have been lowered. */
+		/* The limits may have been lowered. */
 		.files_max =
 			MAX(p->limits.inodes, (uint64_t)p->report.used_inodes),
+		.bytes_max =
+			MAX(p->limits.bytes, (uint64_t)p->report.used_bytes),
+		.file_bytes_max = MAX(p->limits.file_bytes,
+				      (uint64_t)p->report.used_bytes),
 		.memory_max = memory_limit(),
 		.err = &p->err,
 	};
@@ -320,6 +325,8 @@ static int read_source(struct planner *p)
 	if (restores_past(p)) {
 		return source_read_past(source);
 	}
+	source->free_bytes_min =
+		admit_free_bytes_min(&p->report, source->spool.fd);
 	if (request->source != NULL) {
 		rv = check_overlap(p);
 		return rv != 0 ? rv
@@ -398,9 +405,9 @@ static int64_t run_child(struct mount_call *call)
 {
 	/* The limits are read again after the barrier of present_open(). */
 	static int (*const steps[])(struct planner *) = {
-		prepare,     read_source,   present_open, checks_read_limits,
-		choose,      compare_trees, check_top,    check_missing,
-		order_edits, checks_run,
+		present_catch_up,   prepare,     read_source,   present_open,
+		checks_read_limits, choose,      compare_trees, check_top,
+		check_missing,      order_edits, checks_run,
 	};
 	struct planner *p = call->out;
 	int rv = 0;

@@ -171,6 +171,8 @@ void plan_remark(struct planner *p, const char *format, ...)
 
 /* ---- present.c -------------------------------------------------------- */
 
+/* Both wait until the node has all committed changes. */
+int present_catch_up(struct planner *p);
 int present_open(struct planner *p);
 
 /* Explains errno after a call on the path. */

@@ -26,17 +26,27 @@ static const char *enter(struct planner *p, const char *path)
 	return cursor_enter(&p->present, path);
 }
 
-int present_open(struct planner *p)
+int present_catch_up(struct planner *p)
 {
 	const char *mount = p->args->mount;
 	const time_t start = time(NULL);
 	const int64_t revision = control_revision(mount);
-	char root[PATH_MAX + sizeof("/.stale")];
-	int rv;
 
 	if (revision < 0) {
 		return control_explain_read(mount, ".revision", (int)revision,
 					    start, &p->err);
+	}
+	return 0;
+}
+
+int present_open(struct planner *p)
+{
+	const char *mount = p->args->mount;
+	char root[PATH_MAX + sizeof("/.stale")];
+	int rv = present_catch_up(p);
+
+	if (rv != 0) {
+		return rv;
 	}
 	(void)snprintf(root, sizeof(root), "%s/.stale", mount);
 	rv = cursor_open(&p->present, root);

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "fs/huffctl/client/path.h"
+#include "fs/huffctl/plan/admit.h"
 #include "fs/huffctl/plan/probe.h"
 #include "store/base/bytes.h"
 #include "store/base/check.h"
@@ -131,6 +132,10 @@ int source_add(struct source *source, const char *path,
 	/* A further link already has its mode. */
 	if (name->file == NULL && file != NULL && file->attr.mode == 0) {
 		source->files_n++;
+	}
+	/* A later member of an archive replaces an earlier one. */
+	if (name->file != NULL) {
+		source->bytes -= MIN(source->bytes, name->file->value.len);
 	}
 	name->file = file;
 	if (source->files_n > source->files_max) {
@@ -269,7 +274,8 @@ int source_add_xattr(struct source *source, struct source_file *file,
 	xattr->next = file->xattrs;
 	file->xattrs = xattr;
 	rv = spool_append(&source->spool, value, len, &xattr->value);
-	return rv == 0 ? 0 : spool_explain(rv, source->err);
+	return rv == 0 ? admit_write(source, 0)
+		       : spool_explain(rv, source->err);
 }
 
 /* ---- Reading a directory ---------------------------------------------- */
@@ -341,8 +347,15 @@ static int read_contents(struct walk *w, int fd, const struct stat *st,
 	const struct spool_range all = {0, (uint64_t)st->st_size};
 	int failed = spool->fd;
 	struct stat after;
-	int rv = spool_reserve(spool, all.len, &file->value);
+	int rv = admit_file(w->source, w->path, all.len);
 
+	if (rv == 0) {
+		rv = admit_write(w->source, spool_data_bytes(fd, all.len));
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	rv = spool_reserve(spool, all.len, &file->value);
 	if (rv == 0) {
 		rv = spool_copy(fd, all, spool->fd, file->value.offset,
 				&failed);

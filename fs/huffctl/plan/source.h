@@ -97,6 +97,10 @@ struct source {
 	struct source_inode *spared; /* See source_spare(). */
 	uint64_t files_n;
 	uint64_t files_max;
+	uint64_t bytes; /* Of the regular files; see admit.h. */
+	uint64_t bytes_max;
+	uint64_t file_bytes_max;
+	uint64_t free_bytes_min; /* What the spool must leave free, or 0. */
 	uint64_t memory;
 	uint64_t memory_max;
 	struct err *err;

@@ -1,0 +1,87 @@
+/* Compares sizes with the limits and the free space; see admit.h. */
+#include "fs/huffctl/plan/admit.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <sys/param.h>
+#include <sys/statvfs.h>
+
+enum {
+	SMALL_SPOOL_BYTES = 4 << 20,
+	OTHER_WRITES_BYTES = 16 << 20, /* For the node's writes meanwhile. */
+	/* What store/history/budget.c keeps free beside the disk reserve. */
+	MARGIN_BYTES_MAX = 64 << 20,
+	COMPACTION_BYTES_MAX = 128 << 20,
+	FREE_SHARE = 4,
+};
+
+uint64_t admit_free_bytes_min(const struct report *report, int spool)
+{
+	const struct report_history *h = &report->history;
+	const int64_t reserve = MAX(report->reserve_bytes, 0);
+	int64_t bytes = reserve;
+	struct statvfs disk;
+	struct stat st;
+	int64_t share;
+
+	if (fstat(spool, &st) != 0 ||
+	    (int64_t)st.st_dev != report->disk_device ||
+	    fstatvfs(spool, &disk) != 0 || disk.f_blocks == 0) {
+		return 0;
+	}
+	if (!h->is_off) {
+		bytes += MIN(reserve, MARGIN_BYTES_MAX) +
+			 MIN(MAX(h->bytes, 0), COMPACTION_BYTES_MAX);
+	}
+	share = (int64_t)(disk.f_blocks * disk.f_frsize / FREE_SHARE);
+	if (h->is_automatic && h->bytes > h->max_bytes) {
+		bytes = MAX(bytes, share);
+	}
+	return (uint64_t)bytes + OTHER_WRITES_BYTES;
+}
+
+int admit_refuse_file(struct source *source, const char *path)
+{
+	return source_fail(source, path,
+			   "the file is larger than --max-value-bytes; "
+			   "raise it with huffctl config set");
+}
+
+int admit_file(struct source *source, const char *path, uint64_t size)
+{
+	if (size > source->file_bytes_max) {
+		return admit_refuse_file(source, path);
+	}
+	if (size > source->bytes_max - source->bytes) {
+		return FAIL_WITH(-ENOSPC, source->err, ERR_EXIT_FAILURE,
+				 "the source has more than %" PRIu64
+				 " bytes, which exceeds --quota-bytes; "
+				 "raise it with huffctl config set",
+				 source->bytes_max);
+	}
+	source->bytes += size;
+	return 0;
+}
+
+int admit_write(struct source *source, uint64_t len)
+{
+	struct statvfs disk;
+	struct stat st;
+
+	if (source->free_bytes_min == 0) {
+		return 0;
+	}
+	if (fstatvfs(source->spool.fd, &disk) != 0 ||
+	    fstat(source->spool.fd, &st) != 0) {
+		return spool_explain(-errno, source->err);
+	}
+	if (disk.f_bavail * disk.f_frsize >= source->free_bytes_min + len ||
+	    (uint64_t)st.st_blocks * DEV_BSIZE + len <= SMALL_SPOOL_BYTES) {
+		return 0;
+	}
+	return FAIL_WITH(
+		-ENOSPC, source->err, ERR_EXIT_FAILURE,
+		"not applied: a temporary copy of the source would leave less than the %" PRIu64
+		" MiB that the node needs on its disk; free space, or set TMPDIR to another file system",
+		source->free_bytes_min >> 20);
+}

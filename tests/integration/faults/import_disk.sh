@@ -1,0 +1,80 @@
+#!/bin/sh
+#
+# Checks that the temporary copy of an import harms no node whose disk it shares.
+#
+# Usage: import_disk.sh [large]      large adds a history above its automatic limit.
+
+. "$(dirname "$0")/../lib/lib.sh"
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+. "$(dirname "$0")/../lib/history_lib.sh"
+. "$(dirname "$0")/../lib/import_lib.sh"
+
+need_fuse
+[ "$(id -u)" = 0 ] || skip_all "only root can mount a small file system"
+DISK=$WORK/d1
+S=$WORK/source
+D=$WORK/m1/dir
+
+# leave_free MEBIBYTES
+leave_free() {
+	mount -o "remount,size=$(($(df --output=used -m "$DISK" | tail -n 1) + $1))m" "$DISK"
+}
+
+import_archive() {
+	tar c --sparse -C "$S" . | import "$@" - "$D"
+}
+
+# both_refused TEXT, both_pass: for the directory and for its archive.
+both_refused() {
+	refused 1 "$1" import --dry-run "$S" "$D" && refused 1 "$1" import_archive
+}
+both_pass() {
+	import --delete "$S" "$D" && import_archive --delete
+}
+
+mkdir "$DISK" "$S"
+mount -t tmpfs -o size=2g,mode=700 tmpfs "$DISK" && track_mount "$DISK"
+must "a node starts" start_cluster 1 --disk-reserve 32M
+select_node 1
+mkdir "$DISK/tmp"
+export TMPDIR="$DISK/tmp"
+
+head -c 40M /dev/zero >"$S/large"
+must "the node has reserved its space" poll has_ballast
+must "the disk has little room" leave_free 100
+check "a copy that would take the node's space is refused" both_refused "set TMPDIR"
+check "a copy on another file system is not refused" limit env TMPDIR="$WORK" "$HUFFCTL" import --dry-run "$S" "$D"
+must "the quota is lowered" ctl_here config set quota-bytes 35M
+check "a source above the quota is refused before its copy" both_refused --quota-bytes
+must "the limit on a file is lowered" ctl_here config set max-value-bytes 30M
+check "a file above the limit is refused before its copy" both_refused --max-value-bytes
+
+: >"$S/large" && truncate -s 30M "$S/large" && ln "$S/large" "$S/link" && echo 1 >"$S/small"
+check "holes need no room, and hard links count once" both_pass
+check "a member of an archive that is repeated counts once" \
+	eval '{ tar cS -C "$S" large && tar cS -C "$S" large; } | import --dry-run - "$D"'
+must "both limits are lowered below the tree" \
+	eval 'ctl_here config set max-value-bytes 1M && ctl_here config set quota-bytes 2M'
+check "an unchanged file above the limits passes" both_pass
+
+rm "$S/large" "$S/link"
+must "the disk is nearly full" poll eval 'leave_free 20 && ! has_ballast'
+check "a small import frees a nearly full disk" eval 'both_pass && is small limit ls "$D"'
+
+if [ "${1:-}" = large ]; then
+	must "the disk has room" leave_free 2000
+	must "the limits are raised" eval 'ctl_here config set quota-bytes 2G && ctl_here config set max-value-bytes 1G'
+	for i in $(seq 16); do
+		must "a file is written" poll limit dd if=/dev/urandom of="$D/$i" bs=1M count=20
+	done
+	BEFORE=$(limit cat "$MNT/.revision")
+	must "the files are removed" limit rm -r "$D"
+	must "the history takes them" poll not history_at_most $((300 << 20))
+	must "a third of the disk is free" fallocate -l "$(($(df --output=avail -m "$DISK" | tail -n 1) - 700))M" "$DISK/other"
+	head -c 450M /dev/zero >"$S/large"
+	check "a copy that would cost a large history is refused" both_refused "set TMPDIR"
+	check "the history keeps all removed files" is 16 in_shell sh 'cksum "$1"/[0-9]* | wc -l' "$MNT/.rev/$BEFORE/dir"
+fi
+
+check "the node stops" stop_cluster
+finish

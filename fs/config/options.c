@@ -368,6 +368,13 @@ static bool is_service_variable(const char *variable, size_t len)
 	       (at[0] == '=' && strstr(at, "://") != NULL);
 }
 
+/* huffctl lock and huffctl watch set these for the command that they run. */
+static bool is_huffctl_variable(const char *variable)
+{
+	return strstr(variable, "HUFFLERAFT_FENCE=") == variable ||
+	       strstr(variable, "HUFFLERAFT_REVISION=") == variable;
+}
+
 static int fail_variable(struct parser *p, const char *variable, size_t len)
 {
 	const size_t skip = strlen(OPTION_VARIABLE_PREFIX);
@@ -400,7 +407,8 @@ static int read_variable(struct parser *p, const char *variable, visit_fn visit)
 			return visit(p, spec, variable + len + 1, name);
 		}
 	}
-	return is_service_variable(variable, len)
+	return is_service_variable(variable, len) ||
+			       is_huffctl_variable(variable)
 		       ? 0
 		       : fail_variable(p, variable, len);
 }

@@ -33,7 +33,8 @@ static void show_totals(const struct plan_request *request,
 		control_read(request->args->mount, ".rev", read_time, request,
 			     &(struct err){0});
 	char time[TIMESTAMP_MAX] = "";
-	char heading[2 * TIMESTAMP_MAX];
+	char heading[sizeof("Back to revision 18446744073709551615 of ") +
+		     TIMESTAMP_MAX];
 
 	if (time_ns > 0) {
 		timestamp_format(time_ns, true, time);

@@ -525,6 +525,19 @@ TEST(kubernetes_service_variables_are_ignored, FIXTURE)
 	assert_int_equal(unsetenv("HUFFLERAFT_PORT"), 0);
 }
 
+TEST(the_variables_of_huffctl_lock_and_watch_are_ignored, FIXTURE)
+{
+	assert_int_equal(setenv("HUFFLERAFT_FENCE", "7", 1), 0);
+	assert_int_equal(setenv("HUFFLERAFT_REVISION", "7", 1), 0);
+	assert_int_equal(PARSE(f, "--name=n", "m"), 0);
+	assert_int_equal(setenv("HUFFLERAFT_FENCES", "7", 1), 0);
+	ASSERT_REJECTED(f, "unknown environment variable 'HUFFLERAFT_FENCES'",
+			"--name=n", "m");
+	assert_int_equal(unsetenv("HUFFLERAFT_FENCES"), 0);
+	assert_int_equal(unsetenv("HUFFLERAFT_FENCE"), 0);
+	assert_int_equal(unsetenv("HUFFLERAFT_REVISION"), 0);
+}
+
 TEST(help_works_despite_other_errors, FIXTURE)
 {
 	assert_int_equal(setenv("HUFFLERAFT_TYPO", "1", 1), 0);

@@ -31,6 +31,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -46,6 +47,7 @@ struct recovery {
 	size_t numbers_size;
 	bool has_spare;
 	struct synced synced;
+	struct err wrong_size; /* See read_file(). Its text may be empty. */
 
 	/* The segment being read. */
 	char path[LOG_PATH_MAX];
@@ -255,7 +257,11 @@ static int open_flags(const struct recovery *r)
 	return (r->log->read_only ? O_RDONLY : O_RDWR) | O_CLOEXEC;
 }
 
-/* Opens r->path, checks its size and reads it into r->buf. */
+/*
+ * Opens r->path, checks its size and reads it into r->buf. A read-only log goes
+ * on after a wrong size and fails at the end, so that an export gets its
+ * entries.
+ */
 static int read_file(struct recovery *r, uint32_t size)
 {
 	struct stat st;
@@ -266,13 +272,16 @@ static int read_file(struct recovery *r, uint32_t size)
 		return report_error(r, r->path, -errno);
 	}
 	if (!S_ISREG(st.st_mode) || st.st_size != (off_t)size) {
-		return FAIL_WITH(-EBADMSG, r->err, ERR_EXIT_CORRUPT,
-				 "%s: corrupt: %lld bytes instead of %u",
-				 r->path, (long long)st.st_size, size);
+		err_set(&r->wrong_size, ERR_EXIT_CORRUPT,
+			"%s: corrupt: %lld bytes instead of %u", r->path,
+			(long long)st.st_size, size);
+		if (!S_ISREG(st.st_mode) || !r->log->read_only) {
+			return -EBADMSG;
+		}
 	}
 	r->size = size;
-	r->buf = check_malloc(r->size);
-	rv = file_read(r->fd, r->buf, r->size, 0);
+	r->buf = check_calloc(1, r->size);
+	rv = file_read(r->fd, r->buf, (size_t)MIN(st.st_size, (off_t)size), 0);
 	return rv == 0 ? 0 : report_error(r, r->path, rv);
 }
 
@@ -634,6 +643,10 @@ int log_recover(struct log *log, struct err *err)
 	} else if (rv == 0) {
 		rv = must_exist(&r) ? report_no_segment(&r)
 				    : create_first_segment(&r);
+	}
+	if (r.wrong_size.text[0] != '\0') {
+		rv = FAIL_WITH(-EBADMSG, err, ERR_EXIT_CORRUPT, "%s",
+			       r.wrong_size.text);
 	}
 	if (rv == 0) {
 		rv = write_synced(&r);

@@ -37,6 +37,11 @@ static void *opener_thread(void *arg)
 
 	config.inherited = *mount_inherited(a->mount);
 	a->open_status = node_open(&a->node, &config, &a->open_err);
+	if (a->open_status != 0 &&
+	    a->open_err.exit_status == ERR_EXIT_CORRUPT) {
+		err_append(&a->open_err,
+			   "; see \"Corrupt data\" in recovery.md");
+	}
 	mutex_lock(&a->mutex);
 	a->has_opened = true;
 	cond_signal(&a->cond);

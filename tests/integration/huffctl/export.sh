@@ -160,6 +160,21 @@ check "the log is corrupt near its end" flip "$WORK/copy/log/log-000000000000000
 check "the export says what it lacks" \
 	exits_with 4 "lacks the changes after entry" export_to_archive "$WORK/copy"
 check "it has the changes before the corruption" archive_has '^./logged/hard$'
+SEGMENT=$WORK/copy/log/log-0000000000000002
+for change in -4096 +4096; do
+	copy_data && truncate -s "$change" "$SEGMENT"
+	check "the export reports a segment whose size is off by $change" \
+		exits_with 4 "bytes instead of" export_to_archive "$WORK/copy"
+	check "the export has all files of a segment whose size is off by $change" cmp "$ARCHIVE" "$WORK/whole.tar"
+done
+truncate -s "$(grep -abo deepest "$SEGMENT" | sed 's/:.*//; q')" "$SEGMENT"
+check "the export reports a segment that has lost entries" exits_with 4 "bytes instead of" export_to_archive "$WORK/copy"
+check "the export has the changes before the cut" archive_has '^./logged/hard$'
+copy_data && truncate -s -4096 "$SEGMENT"
+check "verify refuses a short segment" exits_with 4 "bytes instead of" ctl verify --data-dir "$WORK/copy"
+check "recover refuses a short segment" exits_with 4 "bytes instead of" ctl recover --yes --data-dir "$WORK/copy"
+check "the daemon refuses a short segment, and names the guide" \
+	exits_with 4 recovery.md limit "$HUFFLERAFT" --data-dir "$WORK/copy" "$MNT"
 copy_data
 check "a block of the large file is corrupt" \
 	flip "$(find "$WORK/copy" -name '*.sst' -size +1M)" 40 60
@@ -181,6 +196,13 @@ for dir in flushed logged odd; do
 	check "with the same directory $dir, but for trusted attributes" \
 		has_comparable_tree "$MNT/copy/$dir" "$WORK/$dir.tree"
 done
+must "the node stops" stop_node
+must "a recovery makes the revisions long" ctl recover --yes --data-dir "$DATA"
+must "the recovered node starts" start_node
+must "a file is created" limit touch "$MNT/new"
+must "the file is removed" limit rm "$MNT/new"
+check "revert prints the whole time of a long revision" \
+	eval 'ctl revert --dry-run --to $(($(limit cat "$MNT/.revision") - 1)) "$MNT/new" 2>&1 | grep -E "T[0-9]{2}(:[0-9]{2}){2}"'
 check "no temporary files remain" rmdir "$TMPDIR"
 
 finish

@@ -734,6 +734,16 @@ static void warn_of_writes(struct undo *u, const struct mark *m)
 		" returns without the changes that preceded its removal in this range; --removed keeps them");
 }
 
+/* The rules of commit.h can take an interrupted commit for a complete one. */
+static void advise_check(struct planner *p, const struct mark *m)
+{
+	if (m->skips_journal) {
+		plan_note(
+			p, "huffctl:", m->path,
+			" returns without its journal; run PRAGMA integrity_check, and check its last transaction");
+	}
+}
+
 static int hand_over(struct undo *u, struct mark *m)
 {
 	struct planner *p = u->planner;
@@ -754,6 +764,7 @@ static int hand_over(struct undo *u, struct mark *m)
 	widen_path(p, m);
 	if (m->wanted != NULL) {
 		warn_of_writes(u, m);
+		advise_check(p, m);
 		return add_wanted(p, m);
 	}
 	return compare_add_extra(p, m->now, m->path, m->parent->now->ino,

@@ -21,6 +21,7 @@ enum {
 	JOURNAL_OLD_PAGES = 16,
 	JOURNAL_HEADER_SIZE = 20,
 	JOURNAL_PAGE_SIZE = 24,
+	DATABASE_PAGE_SIZE = 16, /* In the upper half; 1 means PAGE_MAX. */
 	DATABASE_PAGES = 28,
 	DATABASE_FIRST_TRUNK = 32,
 	TRUNK_LEAVES_N = 4,
@@ -106,6 +107,14 @@ static uint64_t read_size(struct commit *c, int fd)
 		fail(c, errno);
 	}
 	return (uint64_t)st.st_size;
+}
+
+static uint32_t read_database_page_size(struct commit *c)
+{
+	const uint32_t size =
+		read_field(c, c->database, DATABASE_PAGE_SIZE) >> 16;
+
+	return size == 1 ? PAGE_MAX : size;
 }
 
 static bool page_differs(struct commit *c, int a, int b, uint64_t number)
@@ -253,6 +262,10 @@ static bool prove_complete(struct commit *c, bool has_outlived)
 	c->page_size = read_field(c, c->journal, JOURNAL_PAGE_SIZE);
 	if (read_field(c, c->journal, 0) != JOURNAL_MAGIC ||
 	    c->page_size < SQLITE_PAGE_MIN || c->page_size > PAGE_MAX) {
+		return false;
+	}
+	/* After a VACUUM to another size, last_page counts other pages. */
+	if (c->page_size != read_database_page_size(c)) {
 		return false;
 	}
 	c->pages_n = (uint32_t)MIN(read_size(c, c->database) / c->page_size,

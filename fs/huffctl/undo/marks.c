@@ -255,6 +255,7 @@ static void pair_journal(struct undo *u, struct mark *m)
 		plan_note(u->planner, "skipped", m->path,
 			  " (SQLite removes it after a write)");
 		m->verdict = VERDICT_DONE;
+		database->skips_journal = true;
 	} else if (m->may_be_commit) {
 		join(database, m);
 	} else if (database->was_removed && written < m->last) {

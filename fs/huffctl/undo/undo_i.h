@@ -81,6 +81,7 @@ struct mark {
 	bool is_journal; /* It is in the group of its database. */
 	/* It is a journal, and its transaction may or may not be complete. */
 	bool may_be_commit;
+	bool skips_journal;  /* It is a database whose commit seems complete. */
 	bool has_long_paths; /* A change below it has no path. */
 	uint64_t linked_ino; /* A file with hard links that they changed. */
 	bool has_several_linked;

@@ -101,6 +101,8 @@ scenario "insert into free pages" "$TABLE; $FREE" "$INSERT"
 scenario "update that leaves its last page as it was" "$TABLE" \
 	'begin; update t set x = -x; update t set x = -x where x < -2; commit'
 scenario "delete that shortens the file" "pragma auto_vacuum = full; $TABLE" 'delete from t where x > 1'
+must "the database is prepared" prepare "$TABLE" 'pragma page_size = 8192; vacuum'
+check "an interrupted VACUUM to larger pages is rolled back" survives_kills
 
 must "the database is prepared" prepare "$TABLE" 'update t set x = -x'
 must "the database is copied" begin
@@ -108,6 +110,10 @@ must "a transaction commits" transact 9999
 FIRST=$(revision)
 must "the database is removed" limit rm "$D/db"
 check "a commit returns if the range begins with its last step" returns_as "$NEW"
+must "the database is copied" begin
+must "a transaction commits" transact 9999
+must "the database is removed" limit rm "$D/db"
+check "undo advises checking a database that returns without its journal" exits_with 0 integrity_check undo
 
 # without_journal PAGE...: removes the journal of a commit, which then writes these pages.
 without_journal() {

@@ -8,6 +8,7 @@
 
 #include "fs/huffctl/deploy/edit.h"
 #include "fs/huffctl/deploy/reports.h"
+#include "fs/huffctl/output.h"
 #include "store/base/text.h"
 #include "store/format/reserved.h"
 
@@ -215,6 +216,13 @@ static int commit(struct deployment *d, struct err *err)
 	}
 	if (rv == 0 && d->takes_turns) {
 		rv = step_run(reports_check_edits, d, d->source.mount, err);
+	}
+	if (rv == 0 && d->is_retry) {
+		const struct edit edit = edit_load();
+
+		output_note("%s: retry %d of %d for revision %" PRIu64,
+			    d->directory, edit.retries, RETRIES_MAX,
+			    edit.revision);
 	}
 	return rv == 0 ? attempt_switch(d, switch_commit, err) : rv;
 }

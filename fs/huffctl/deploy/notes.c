@@ -1,9 +1,10 @@
 /* Tells the user how the directory differs from its source. */
 #include <fcntl.h>
+#include <inttypes.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "fs/huffctl/deploy/deployment.h"
+#include "fs/huffctl/deploy/edit.h"
 #include "fs/huffctl/output.h"
 #include "store/base/text.h"
 
@@ -97,6 +98,19 @@ static void note_service(const struct deployment *d, char notes[NOTES_MAX])
 	note_unit(d->service, notes);
 }
 
+static void note_retry(const struct deployment *d, char notes[NOTES_MAX])
+{
+	const struct edit edit = edit_load();
+	const size_t len = strlen(notes);
+
+	if (edit_is_blamed(&edit) && edit.retries < RETRIES_MAX) {
+		(void)snprintf(notes + len, NOTES_MAX - len,
+			       "retry pending: %s will try revision %" PRIu64
+			       " again, which can interrupt its service\n",
+			       d->directory, edit.revision);
+	}
+}
+
 bool notes_have_failure(const char *notes)
 {
 	return strstr(notes, FAILURE_NOTE) == notes ||
@@ -118,6 +132,7 @@ void notes_collect(void *deployment)
 	base = list_load(WORK_BASE);
 	d->outcome.deployed = list_revision(&base);
 	note_service(d, notes);
+	note_retry(d, notes);
 	local = place_scan(d);
 	note_links(d, &local, notes);
 	LIST_EACH (it, &base) {

@@ -198,8 +198,12 @@ retry_times() {
 	must "the edit is taken back" poll exits_with 1 "taken back" state
 	attempt_at 30
 	check "a blamed edit is not retried within a minute" is 3 reloads
+	check "status announces the retries" exits_with 1 "n1: retry pending: $DIR" state
+	check "an attempt without a retry logs none" not grep "retry [0-9]" "$WORK/d1.out"
 	attempt_at 61
 	check "a blamed edit is retried after a minute" poll is 5 reloads
+	check "a retry is logged" prints d1 "retry 1 of 2"
+	check "the retries are announced once" is 1 grep -c "retry pending" "$WORK/d1.out"
 	must "the deployer is killed" ends_on d1 KILL 137
 	must "its report is gone" poll exits_with 1 "no report" state 1ms
 	follow_with_jumps
@@ -211,6 +215,7 @@ retry_times() {
 	attempt_at 100000
 	check "run --once finds the retries used up" exits_with 1 "taken back" once
 	check "a blamed edit gets no third retry" is 7 reloads
+	check "status announces no third retry" not exits_with 1 "retry pending" state
 	must "the deployer stops" ends_on d1 TERM 143
 }
 

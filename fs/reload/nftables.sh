@@ -8,11 +8,20 @@
 set -eu
 
 port=${1:-8740}
+
+# connections FILTER: prints the local and the remote address of each.
+connections() {
+	ss -Htn state established "$1" | awk '{ print $3, $4 }' | tr -d '[]'
+}
+
 systemctl reload nftables
 
 # Cut the node's connections, and keep it from dialling, so that another member must.
 nft -f - <<END
 table inet huffleraft_probe {
+	chain input {
+		type filter hook input priority 0
+	}
 	chain output {
 		type filter hook output priority 0
 		tcp dport $port tcp flags == syn drop
@@ -21,11 +30,17 @@ table inet huffleraft_probe {
 END
 trap 'nft delete table inet huffleraft_probe' EXIT
 ss -Kt "sport $port or dport $port" >/dev/null
+# Some kernels ignore ss -K. Answer the next packet of each remaining connection with a reset.
+old=$(connections "sport $port or dport $port")
+echo "$old" | while read -r here there && [ -n "$here" ]; do
+	nft add rule inet huffleraft_probe input tcp sport "${there##*:}" tcp dport "${here##*:}" \
+		'tcp flags & rst == 0' reject with tcp reset
+done
 sleep 4
 trap - EXIT
 nft delete table inet huffleraft_probe
 
-member=$(ss -Htn state established sport "$port" | awk '{ print $4; exit }' | tr -d '[]')
+member=$(connections "sport $port" | grep -vxF "$old" | awk '{ print $2; exit }')
 if [ -z "$member" ]; then
 	echo "no member can connect to port $port"
 	exit 1

@@ -13,12 +13,23 @@ old_workers=$(pgrep -P "$master") || [ $? = 1 ]
 old_size=$(stat -c %s "$log" 2>/dev/null) || old_size=0
 
 new_errors() {
-	tail -c "+$((old_size + 1))" "$log" 2>/dev/null | grep -F "[emerg] $master#"
+	tail -c "+$((old_size + 1))" "$log" 2>/dev/null | grep -E "\[emerg\] $master#|\[alert\] $master#.*fatal code"
+}
+
+# A worker gets this title only after its set-up has succeeded.
+first_new_worker() {
+	pgrep -P "$master" -f 'worker process' | grep -vxF "$old_workers" | head -n 1
 }
 
 systemctl reload nginx
-for _ in $(seq 150); do
-	if pgrep -P "$master" | grep -qvxF "$old_workers"; then
+worker=
+for round in $(seq 150); do
+	previous=$worker
+	worker=$(first_new_worker)
+	# It must last a second. By then, the old workers accept no more requests.
+	if [ -z "$worker" ] || [ "$worker" != "$previous" ]; then
+		since=$round
+	elif [ $((round - since)) -ge 5 ]; then
 		exit 0
 	fi
 	if ! kill -0 "$master" 2>/dev/null; then
@@ -32,5 +43,5 @@ for _ in $(seq 150); do
 	fi
 	sleep 0.2
 done
-echo "nginx has started no new worker within 30 s; see its error log"
+echo "nginx has started no lasting worker within 30 s; see its error log"
 exit 1

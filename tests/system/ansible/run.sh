@@ -12,7 +12,7 @@ top=$(cd "$(dirname "$0")/../../.." && pwd)
 . "$top/packaging/root_lib.sh"
 
 SETUP='apt-get -qq update
-	apt-get -qq install nginx openssh-server python3 sudo
+	apt-get -qq install curl nginx openssh-server python3 sudo
 	systemctl disable nginx
 	useradd --create-home --home-dir /var/lib/admin admin
 	echo "admin ALL=(ALL) NOPASSWD: ALL" >/etc/sudoers.d/admin'

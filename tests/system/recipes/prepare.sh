@@ -17,7 +17,7 @@ make_recipes() {
 	copy_base recipes
 	inside recipes 'apt-get -qq update
 		apt-get -qq install attr busybox-static certbot cron curl dnsmasq git nginx openssl \
-			crun pebble podman procps bind9 haproxy netcat-openbsd nftables openssh-server
+			crun pebble podman procps bind9 bind9-host haproxy netcat-openbsd nftables openssh-server
 		systemctl disable dnsmasq haproxy named ssh
 		# Without this, packages neither start nor stop their services.
 		apt-get -qq install systemd-sysv

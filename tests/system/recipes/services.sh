@@ -13,7 +13,8 @@
 . "$(dirname "$0")/recipe_lib.sh"
 
 OUTAGE_MAX_MS=15000
-RELOAD_NGINX=/usr/local/libexec/huffleraft/reload/reload-nginx
+SCRIPTS=/usr/local/libexec/huffleraft/reload
+RELOAD_NGINX=$SCRIPTS/reload-nginx
 CAPABILITY=CAP_NET_ADMIN # For the firewall in each machine's own network namespace.
 
 # cell SERVICE COLUMN: prints the code in that cell of the table.
@@ -61,6 +62,24 @@ survives() {
 	sed -n "s/^milli/# $1: &/p" "$OUTPUT"
 }
 
+# refuses SERVICE WHAT REASON FILE TEXT: expects that the edit is taken back, and removes the file.
+refuses() {
+	must "$1: all deployments are ok" all_deployed
+	must "$1: a file gets a fatal edit" edit "$4" "$5"
+	check "$1: $2 is taken back" poll takes_back 1 "$3"
+	must "$1: the fatal file is removed" on 1 rm "/mnt/kv/$4"
+}
+
+# Accepts connections on port 9000, and never answers.
+start_hung_backend() {
+	run "$1" 'systemctl is-active backend || systemd-run --unit backend nc -dlk 9000'
+}
+
+# wrap I PROGRAM SCRIPT: imitates another system's version of a program.
+wrap() {
+	printf '#!/bin/sh\n%s\n' "$3" | write_file "$1" "/usr/local/bin/$2" && on "$1" chmod +x "/usr/local/bin/$2"
+}
+
 # end_service UNIT DIRECTORY: frees the ports for the next scenario.
 end_service() {
 	check "$1: all deployments are ok after the correction" all_deployed
@@ -88,7 +107,20 @@ scenario_nginx() {
 	check "nginx: all machines can restart it" on_all on systemctl restart nginx
 	must "the edit is corrected" edit nginx/conf.d/new.conf 'server { listen 8081; return 200 new; }'
 	check "nginx: the correction reaches all machines" on_all serves 8081 new
+	survives "nginx without workers" http 1 "fatal code" nginx/modules-enabled/new.conf 'working_directory /none;'
+	must "the edit is removed" on 1 rm /mnt/kv/nginx/modules-enabled/new.conf
+	refuses nginx "an edit that ends all answers" curl nginx/conf.d/deaf.conf 'server { listen 80 proxy_protocol; }
+		server { listen [::]:80 proxy_protocol; }'
+	narrow='server { listen 127.0.0.1:8081; return 200 narrow; }'
+	refuses nginx "a narrower listen" "already in use" nginx/conf.d/new.conf "$narrow"
 	must "the deployments end" all_deployed
+	must "the narrower listen follows the removal" edit nginx/conf.d/new.conf "$narrow"
+	check "nginx: a narrower listen arrives in two edits" on_all serves 8081 narrow
+	must "that site is removed" on 1 rm /mnt/kv/nginx/conf.d/new.conf
+	must "a backend hangs" on_all start_hung_backend
+	must "nginx passes all requests to it" edit nginx/sites-available/default \
+		'server { listen 80; location / { proxy_pass http://127.0.0.1:9000; } }'
+	check "nginx: a hung backend keeps no edit out" all_deployed
 	check "nginx: a slow reload succeeds, and ignores the errors of others" reload_slowly \
 		'echo "[emerg] 1#1: a check" >>/var/log/nginx/error.log; sleep 4; kill -CONT "$master"'
 	check "nginx: the script fails if nginx dies meanwhile" \
@@ -122,6 +154,7 @@ scenario_dnsmasq() {
 	survives dnsmasq dns 1 dnsmasq dnsmasq/printer.conf log-facility=/missing/log
 	must "the edit is corrected" edit dnsmasq/printer.conf host-record=printer.example.com,10.0.0.10
 	check "dnsmasq: the correction reaches all machines" on_all resolves 10.0.0.10
+	refuses dnsmasq "an edit that turns DNS off" refused dnsmasq/deaf.conf port=0
 	end_service dnsmasq /etc/dnsmasq.d
 }
 
@@ -140,11 +173,19 @@ scenario_sshd() {
 	must "the edit is corrected" edit sshd/new.conf 'VersionAddendum corrected'
 	check "sshd: the correction reaches all machines" on_all greets corrected
 	must "another program has an IPv4 port" on_all on systemd-run --unit squatter nc -4lk 2222
-	must "sshd gets that port" edit sshd/new.conf 'Port 2222'
-	check "sshd: a port that is free only for IPv6 is taken back" poll takes_back 1 "IPv4 port 2222"
-	must "the port is given up" on_all on systemctl stop squatter
-	must "the edit is removed" on 1 rm /mnt/kv/sshd/new.conf
+	refuses sshd "a port that is free only for IPv6" "IPv4 port 2222" sshd/port.conf 'Port 2222'
 	must "the deployments end" all_deployed
+	must "sshd prints its settings as OpenSSH 10.4 does" \
+		wrap 1 sshd '/usr/sbin/sshd "$@" | sed s/^listenaddress/ListenAddress/'
+	must "the unit is named sshd" run 1 'systemctl stop ssh
+		cp /usr/lib/systemd/system/ssh.service /etc/systemd/system/sshd.service; systemctl daemon-reload'
+	check "sshd: the script restarts the unit that it is given" \
+		run 1 "$SCRIPTS/reload-sshd sshd; systemctl is-active sshd"
+	check "sshd: the script reads settings in mixed case" exits_with 1 "IPv4 port 2222" \
+		run 1 "echo Port 2222 >/etc/ssh/sshd_config.d/local.conf; $SCRIPTS/reload-sshd sshd"
+	must "Debian's sshd returns" run 1 'systemctl stop sshd
+		rm /usr/local/bin/sshd /etc/ssh/sshd_config.d/local.conf; systemctl start ssh'
+	must "the port is given up" on_all on systemctl stop squatter
 	must "a socket unit starts sshd" on_all run 'systemctl stop ssh; systemctl start ssh.socket ssh'
 	must "sshd is edited" edit sshd/new.conf 'VersionAddendum socket'
 	check "sshd: an edit reaches all machines under ssh.socket" eval 'on_all greets socket && all_deployed'
@@ -152,19 +193,23 @@ scenario_sshd() {
 	end_service "ssh.socket ssh" /etc/ssh/sshd_config.d
 }
 
-# haproxy_site TEXT [LINE]: prints Debian's configuration with a site.
+# haproxy_site TEXT [LINE]: prints Debian's configuration with a site, and a proxy for the hung backend.
 haproxy_site() {
 	cat "$DEBIAN/recipes/etc/haproxy/haproxy.cfg"
 	printf '%s\n' "frontend site" "bind :8080" "${2:-}" \
-		"http-request return status 200 content-type text/plain string $1"
+		"http-request return status 200 content-type text/plain string $1" \
+		"listen proxy" "bind :80" "server hung 127.0.0.1:9000"
 }
 
 scenario_haproxy() {
-	must "HAProxy runs" on_all on systemctl start haproxy
+	must "HAProxy runs" on_all run 'systemctl stop nginx; systemctl start haproxy'
+	must "a backend hangs" on_all start_hung_backend
 	must "HAProxy is shared" on 1 huffctl import /etc/haproxy /mnt/kv/haproxy
 	must "HAProxy has a site" edit haproxy/haproxy.cfg "$(haproxy_site old)"
 	must "HAProxy is deployed" on_all add_row HAProxy /mnt/kv/haproxy
 	survives HAProxy http 1 "" haproxy/haproxy.cfg "$(haproxy_site old 'bind 10.0.0.99:8081')"
+	must "a frontend is disabled" edit haproxy/haproxy.cfg "$(haproxy_site old && echo disabled)"
+	check "HAProxy: an edit that closes its port is taken back" poll takes_back 1 curl
 	check "HAProxy: all machines can restart it" on_all on systemctl restart haproxy
 	must "the edit is corrected" edit haproxy/haproxy.cfg "$(haproxy_site new)"
 	check "HAProxy: the correction reaches all machines" on_all serves 8080 new
@@ -185,6 +230,12 @@ scenario_bind() {
 	must "BIND is deployed" on_all add_row BIND /mnt/kv/bind
 	survives BIND dns 1 named bind/named.conf.local "$declared
 		logging { channel lost { file \"/missing/log\"; }; category default { lost; }; };"
+	must "the edit is removed" edit bind/named.conf.local "$declared"
+	must "BIND's options are saved" on 1 cp /mnt/kv/bind/named.conf.options /root
+	survives "BIND without clients" dns 1 REFUSED bind/named.conf.options \
+		'options { directory "/var/cache/bind"; allow-query { none; }; };'
+	must "BIND's options return" on 1 cp /root/named.conf.options /mnt/kv/bind
+	must "the deployments end" all_deployed
 	check "BIND: all machines can restart it" on_all on systemctl restart named
 	must "the edit is corrected" edit bind/named.conf.local "$declared // corrected"
 	check "BIND: the correction reaches all machines" \
@@ -233,6 +284,11 @@ scenario_nftables() {
 	must "the edit is corrected" edit nftables/shared.nft "$(rules '{ 22, 8740 }')"
 	check "nftables: the correction reaches all machines" poll on_all run 'nft list ruleset | grep "22, 8740"'
 	must "the deployments end" all_deployed
+	must "ss -K closes nothing" on_all wrap ss 'case $1 in -K*) ;; *) exec /usr/bin/ss "$@" ;; esac'
+	survives "nftables without ss -K" file 1 "no member can connect" nftables/shared.nft "$(rules 8704)"
+	must "the edit is corrected" edit nftables/shared.nft "$(rules 8740) # corrected"
+	check "nftables without ss -K: a good edit reaches all machines" all_deployed
+	check "nftables without ss -K: each machine accepts good rules at once" on_all on "$SCRIPTS/reload-nftables"
 	must "all nodes restart" on_all on systemctl restart huffleraft
 	check "nftables: the nodes find each other after a restart" poll has_three_voters
 	end_service nftables /etc/nftables.d

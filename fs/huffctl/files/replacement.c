@@ -396,8 +396,7 @@ static int change_in_place(const struct replacement *r, const struct target *t)
 		return rv;
 	}
 	outlive_parent(); /* A kill after O_TRUNC could empty the file. */
-	/* O_TRUNC without a write can keep the value; see fs/file/deferred.h.
-	 */
+	/* O_TRUNC without a write can keep the value; see deferred.h. */
 	fd = openat(t->dir, t->name, r->len > 0 ? flags | O_TRUNC : flags);
 	if (fd < 0) {
 		return not_applied(-errno);

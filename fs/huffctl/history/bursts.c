@@ -63,6 +63,7 @@ struct trail {
 	uint64_t group; /* Of the oldest change that was folded, or 0. */
 	enum event_op newest_op; /* Both are within that group. */
 	enum burst_effect effect;
+	bool is_retimed; /* It counts in that group's retimed_n. */
 
 	UT_hash_handle hh;
 	struct trail *prev;
@@ -449,6 +450,7 @@ static void count_path(struct burst *burst, const struct waiting *w)
 
 	if (t->group == w->author->group) {
 		burst->counts[t->effect]--;
+		burst->retimed_n -= t->is_retimed;
 	} else {
 		t->group = w->author->group;
 		t->newest_op = op;
@@ -467,6 +469,23 @@ static void count_path(struct burst *burst, const struct waiting *w)
 	burst->counts[t->effect]++;
 }
 
+/* Follows count_path(). Reads trees only while the count goes on. */
+static void count_retimed(struct bursts *b, struct burst *burst,
+			  const struct waiting *w)
+{
+	const struct change *c = w->change;
+	struct stat new;
+
+	w->trail->is_retimed =
+		c->type == 'd' && w->trail->effect == BURST_ATTRIB &&
+		burst->counts[BURST_CREATED] == 0 &&
+		burst->counts[BURST_ATTRIB] == burst->retimed_n + 1 &&
+		changes_stat(b->changes, MAX(burst->last, c->last), c->path,
+			     &new) &&
+		!had_other_access(b, b->ahead_head, c->path, &new);
+	burst->retimed_n += w->trail->is_retimed;
+}
+
 static struct burst *fold_ordinary(struct bursts *b, const struct waiting *w)
 {
 	struct group *g = find_group(b, w->author->group, w->change);
@@ -482,6 +501,7 @@ static struct burst *fold_ordinary(struct bursts *b, const struct waiting *w)
 		add_path(&g->burst, g->busy_path);
 	}
 	count_path(&g->burst, w);
+	count_retimed(b, &g->burst, w);
 	add_path(&g->burst, w->change->path);
 	if (w->origin != NULL) {
 		add_path(&g->burst, w->change->from);

@@ -41,7 +41,12 @@ struct burst {
 	int64_t uid; /* Or -1. */
 	uint64_t changes;
 	uint64_t counts[BURST_EFFECTS]; /* Of paths; all 0 for a busy file. */
-	uint64_t busy_n;   /* Of the modified paths, those that are busy. */
+	uint64_t busy_n; /* Of the modified paths, those that are busy. */
+	/*
+	 * The directories with new attributes, but the same mode and owner. The
+	 * count stops at a creation, and at any other new attributes.
+	 */
+	uint64_t retimed_n;
 	bool removes_busy; /* It removes a file that was busy until then. */
 	bool is_busy;
 	bool moves_parent; /* As in struct change. */

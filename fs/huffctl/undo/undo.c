@@ -136,13 +136,15 @@ static void print_undo(const struct arguments *args,
 /*
  * A plain undo would drop what a removed busy file has got during the burst.
  * The changes of other busy files do not count, because they are routine.
+ * Nor do the times of directories, which rsync --delete sets.
  */
 static bool prefers_removed(const struct burst *b)
 {
 	if (b->removes_busy) {
 		return true;
 	}
-	return b->counts[BURST_CREATED] == 0 && b->counts[BURST_ATTRIB] == 0 &&
+	return b->counts[BURST_CREATED] == 0 &&
+	       b->counts[BURST_ATTRIB] == b->retimed_n &&
 	       b->counts[BURST_RENAMED] == 0 &&
 	       b->counts[BURST_MODIFIED] == b->busy_n;
 }

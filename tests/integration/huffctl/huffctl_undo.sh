@@ -369,6 +369,13 @@ listed() {
 scene 'echo 1 >old; echo 1 >f' 'echo 2 >new; echo 2 >f; rm old'
 check "a mixed burst also gets a command that only restores its removals" \
 	follows "only the removals" "f=2 new=2 old=1" listed
+scene 'mkdir d; echo 1 >d/f' 'echo 2 >>d/f; rm d/f; touch d . d'
+check "new times of directories leave the command for all changes listed" exits_with 0 "all changes in the range" listed
+check "the command for a removal with new times of directories keeps the writes before it" pastes . "d d/f=1 2"
+for change in 'chmod 700 d' 'chown 1 d' 'touch g'; do
+	scene 'mkdir d; touch d/f g' "rm d/f; $change; touch d"
+	check "a removal with $change gets the command for all changes first" exits_with 0 "only the removals" listed
+done
 scene 'echo 1 >f; echo 1 >g' 'rm f g'
 check "a burst of nothing but removals gets one command" not exits_with 0 --removed listed
 scene 'mkdir d; echo 1 >d/f; echo 1 >d/g' 'rm d/g; echo 2 >>d/f; echo 3 >d/new; rm -r d'

@@ -6,6 +6,9 @@
  * A node that starts at a new address has either moved or been cloned, so it
  * first asks its previous address. If it cannot reach the original there, the
  * other members still refuse it while connected to the original (net/peer.c).
+ *
+ * The node is a clone if the answer has its own id and another address. It then
+ * connects to no member.
  */
 #pragma once
 

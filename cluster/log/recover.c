@@ -21,7 +21,8 @@
  * CLOSE refers to is therefore empty, and is removed.
  *
  * Recovered entries count as durable, but the previous process may have left
- * them only in the page cache. Recovery therefore syncs them.
+ * them only in the page cache, or its sync may have failed. The start therefore
+ * rewrites and syncs the last group, the last CLOSE and both slots of the vote.
  *
  * Thread: any, before the log's threads start.
  */

@@ -9,6 +9,9 @@
  * that does not maintain it, it is out of date, torn or missing, and never
  * ahead of the log.
  *
+ * The file is synced at a start, at a stop and before a segment is removed.
+ * Each MARK starts its writeback.
+ *
  * The format is in huffleraft-log(5). Thread: any, one at a time.
  */
 #pragma once

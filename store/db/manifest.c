@@ -8,6 +8,9 @@
  * to sort before the records with the same key and sequence number. The type of
  * a range deletion does that too, so it takes the placeholder's place.
  *
+ * The conversion changes type 26 to 15, in each snapshot that a node sends and
+ * in a database that it could not open otherwise.
+ *
  * The file consists of blocks of 32 KiB, which hold checksummed fragments. The
  * fragments' contents form one sequence of tagged fields. Sources:
  * db/log_format.h and db/version_edit.cc of RocksDB.

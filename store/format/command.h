@@ -74,7 +74,13 @@ enum command_type {
 	/* Fields of both: parent, name. */
 	COMMAND_UNLINK = 9,
 	COMMAND_RMDIR = 10,
-	/* Fields: parent, name, new_parent, new_name, flags. */
+	/*
+	 * Fields: parent, name, new_parent, new_name, flags.
+	 * From cluster version 5 on, MKDIR and RENAME fail with -ENAMETOOLONG
+	 * if they would put a directory more than 2048 levels below the root.
+	 * RENAME does not check the directory's subdirectories, a rename within
+	 * one parent, or an empty destination of an exchange.
+	 */
 	COMMAND_RENAME = 11,
 	/*
 	 * Empties a file, unless it was written after the caller saw it.
@@ -105,6 +111,7 @@ enum command_type {
 	 * Acquires or releases a lock for the session; see store/fsm/lock.c.
 	 * Fields: ino, lock, flags (LOCK_WAIT, LOCK_OWNER_GONE).
 	 * Result: value is an enum lock_result.
+	 * From cluster version 5 on, the lock records the caller.
 	 */
 	COMMAND_LOCK = 18,
 	/*
@@ -118,11 +125,13 @@ enum command_type {
 	 * already. It has no session: session, seq and floor are 0.
 	 * Fields: count (the version). The step to CLUSTER_VERSION_EVENTS must
 	 * be the first command of its entry.
+	 * That step builds the name index.
 	 */
 	COMMAND_RAISE_VERSION = 20,
 	/*
 	 * Records for good that nodes may hold read leases; see
 	 * cluster/replica/lease.h. It has no session and no fields.
+	 * It is alone in its entry, and has no effect below cluster version 3.
 	 */
 	COMMAND_USE_LEASES = 21,
 	/*
@@ -130,6 +139,10 @@ enum command_type {
 	 * Fields: ino, target (the TTL in ms, or 1 to bind; 0 clears), uid,
 	 * flags (EPHEMERAL, BY_USER, XATTR_CREATE or XATTR_REPLACE).
 	 * Result: with -EDQUOT, value is an enum expiry_limit.
+	 * It deletes an extended attribute of the setting's name. With BY_USER,
+	 * uid must own the file. From cluster version 5 on, uid must also stay
+	 * within the limits for users, and own the directory unless that is
+	 * writable by its group or others.
 	 */
 	COMMAND_SET_EXPIRY = 22,
 	/*
@@ -142,7 +155,7 @@ enum command_type {
 	 * Compares, puts and deletes files atomically.
 	 * Fields: uid and gid (of new files), data (see transaction.h).
 	 * Result: value is the tree's revision afterwards, or the index of the
-	 * step that was refused.
+	 * step that was refused. With -ENOSPC, it is the number of steps.
 	 */
 	COMMAND_TRANSACTION = 24,
 	/*
@@ -157,11 +170,13 @@ enum command_type {
 	/*
 	 * Changes nothing, and makes each node hash its tree after the entry;
 	 * see cluster/node/tree_check.h. It has no fields.
+	 * A retried command starts the hashing too.
 	 */
 	COMMAND_CHECK = 28,
 	/*
 	 * Stores a setting for all members; see settings.h.
 	 * Fields: count (an enum setting), target (its value or SETTING_UNSET).
+	 * A limit overrides that of the batch from the next command on.
 	 */
 	COMMAND_CONFIGURE = 29,
 };
@@ -282,6 +297,10 @@ enum { COMMAND_HEADER = 40 };
  * The leader's limits. They travel in each batch so that all nodes refuse the
  * same commands. 0 means unlimited, or 1 GiB for value_max. Stored settings
  * override them.
+ *
+ * A command that would exceed value_max fails with -EFBIG, and one that would
+ * exceed another limit with -ENOSPC. A command that increases no size or count
+ * passes, even if a limit is already exceeded.
  */
 struct command_limits {
 	uint64_t value_max;  /* Size of one file in bytes. */

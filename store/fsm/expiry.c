@@ -10,6 +10,10 @@
  * to do so is checked when the setting is made and again when it takes effect,
  * because the file may have moved and its directory may have changed.
  *
+ * From cluster version 5 on, a SETATTR that replaces an owner other than root
+ * deletes the record. SESSION_OPEN and SESSION_EXPIRE unlink the files whose
+ * session no longer exists, in the order of their inode numbers.
+ *
  * No rule looks at a clock. The leader decides when a TTL has run out; see
  * cluster/client/file_expiry.h.
  *

@@ -14,6 +14,10 @@
  *
  * The separate family keeps applying deterministic: rules that affect
  * replicated state never see an orphan.
+ *
+ * WRITE, SETATTR, TRUNCATE, SETXATTR and REMOVEXATTR can change an orphan. On
+ * every node, their stored result then has 0 as its code, inode and value.
+ * Installing a snapshot deletes all orphans.
  */
 #include <errno.h>
 #include <stdlib.h>

@@ -59,6 +59,9 @@ static void put_meta(struct db_batch *batch, const struct backup_header *header,
 }
 
 /*
+ * Returns the time in microseconds, plus the lowest multiple of RESTORE_GAP
+ * that puts it at least RESTORE_GAP above `counter`.
+ *
  * The low bits always come from the clock, because a counter of a cluster that
  * was itself restored may be ahead of it.
  */

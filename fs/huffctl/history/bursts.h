@@ -9,6 +9,10 @@
  * its newest changes are one slow overwrite, as from `dump >file`, they form a
  * burst that is not busy.
  *
+ * A busy file changes at least every ten minutes. Its removal or rename is
+ * routine only if the file is removed as regularly. If its last change lies
+ * within an ordinary burst of its author, it counts there too.
+ *
  * The range, the author and the path select a burst's changes, with all steps
  * of its renames and saves. They select no other file, except a busy one that
  * is changed again after the range.

@@ -17,6 +17,11 @@
  *
  * The first serves a waiter while other files are written all the time. The
  * second lasts while other files are locked. Neither depends on a clock.
+ *
+ * huffctl assumes that a directory on PATH has moved if it and its parent have
+ * both changed. One that the user cannot read counts as changed. The second
+ * proof also fails if other files were written without a pause during the exit.
+ * A new file has no record, and may have replaced one whose command still runs.
  */
 #pragma once
 

@@ -16,8 +16,10 @@
  * 4. Contents that both trees have survive any interruption. If the plan
  *    destroys them in one file (the donor) and needs them at another name (the
  *    receiver), it renames the donor, or writes the receiver first. A donor in
- *    the way gets a link in a holding directory until then.
- * 5. A plan of several transactions removes last, if the limits allow that.
+ *    the way gets a link in a holding directory until then. A donor that
+ *    another user could still write to is not renamed.
+ * 5. A plan of several transactions removes last, if the limits allow that. As
+ *    a last resort, it first removes the files that it will replace.
  * 6. Nothing records the progress. After an interruption, a new plan compares
  *    again, and takes over the holding directory.
  */

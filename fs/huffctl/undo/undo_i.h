@@ -25,6 +25,11 @@
  *    writes before it. An SQLite database and its journal return from one tree,
  *    unless the journal's transaction has committed (commit.h).
  *
+ * The possible copies of rule 4d are the files that have the left file's name
+ * with a suffix, new files of the same name, and all new files if the range
+ * removed or shortened the left file. Rule 1 also needs the old name to be
+ * free. Rule 4b also lists a changed file outside PATH that has several links.
+ *
  * undo.c is the command. In the planner's child process, marks.c gives each
  * path in the history a mark, and choice.c gives each mark a verdict.
  */

@@ -7,6 +7,9 @@
  * transfer costs only speed. It keeps leading if a user has asked it to,
  * because it may be the only voter that all members reach.
  *
+ * A leader that stops, is removed or has a full disk chooses a witness only if
+ * no full member has caught up and has free disk space.
+ *
  * Being a witness is not part of the Raft configuration. A node tells its peers
  * in SETTINGS, so a restart can change it, and older releases ignore it.
  *

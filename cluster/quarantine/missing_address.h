@@ -17,6 +17,9 @@
  * A running node keeps its connections for PEERS_SILENCE_MS, as it would with a
  * pulled cable. A clone gains nothing from that: they were made while the
  * machine had the address. Then they close, even if they use another address.
+ *
+ * On the only voter of several members, reads and writes wait for that time at
+ * most.
  */
 #pragma once
 

@@ -12,6 +12,9 @@
  *
  * Rules 2 to 4 depend on later changes, so each change waits in a window.
  *
+ * A temporary file that outlasts the window, which holds a few seconds or a few
+ * hundred changes, counts as a path of its own.
+ *
  * Errors: -EBADMSG, -EIO. Thread: any.
  */
 #pragma once

@@ -2,7 +2,7 @@
  * fs/file/deferred: what a failed commit does in each state of a change.
  *
  * The states are set and read as at a reload, so they are spelled by the
- * released fields: t truncate, p pending, s skipped, e unreported_errno.
+ * released fields: t truncate, p pending, s skipped, u unreported_errno.
  */
 #include <fcntl.h>
 #include <sys/mman.h>
@@ -63,7 +63,7 @@ static void assert_saved(const char *state)
 	(void)snprintf(found, sizeof(found), "%s%s%s%s",
 		       h->truncate != 0 ? "t" : "", h->pending != 0 ? "p" : "",
 		       h->skipped != 0 ? "s" : "",
-		       h->unreported_errno != 0 ? "e" : "");
+		       h->unreported_errno != 0 ? "u" : "");
 	ledger_close(ledger);
 	(void)close(fd);
 	assert_string_equal(found, state);
@@ -142,17 +142,17 @@ TEST(a_failed_commit_stays_pending_unless_a_retry_cannot_help)
 {
 	static const struct row rows[] = {
 		{"", NEW_FILE, NO_COMMAND, {NULL}},
-		{"p", NEW_FILE, COMMAND_CREATE, {"", "p", "p", "e", "e"}},
-		{"tp", NEW_FILE, COMMAND_CREATE, {"", "tp", "tp", "te", "te"}},
+		{"p", NEW_FILE, COMMAND_CREATE, {"", "p", "p", "u", "u"}},
+		{"tp", NEW_FILE, COMMAND_CREATE, {"", "tp", "tp", "tu", "tu"}},
 		{"t", NEW_FILE, NO_COMMAND, {NULL}},
 		{"", OLD_FILE, NO_COMMAND, {NULL}},
-		{"tp", OLD_FILE, COMMAND_TRUNCATE, {"", "tp", "tp", "", "te"}},
+		{"tp", OLD_FILE, COMMAND_TRUNCATE, {"", "tp", "tp", "", "tu"}},
 		{"t", OLD_FILE, NO_COMMAND, {NULL}},
 		{"s", OLD_FILE, NO_COMMAND, {NULL}},
 		{"tps",
 		 OLD_FILE,
 		 COMMAND_SETATTR,
-		 {"", "tps", "tps", "", "tse"}},
+		 {"", "tps", "tps", "", "tsu"}},
 		{"ts", OLD_FILE, NO_COMMAND, {NULL}},
 	};
 

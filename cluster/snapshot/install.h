@@ -24,6 +24,14 @@
  * alignment is durable. Until then a start resets a log that does not match.
  * Afterwards a mismatch is corruption: an empty log must not silently replace
  * acknowledged entries.
+ *
+ * A follower needs a snapshot, which log events call a checkpoint, if the
+ * leader has compacted the entries that it lacks (compaction.h), or if its
+ * database is corrupt (repair.c). These steps precede the installation:
+ *
+ *   store/history/fit.h  the leader omits history for which there is no room
+ *   send.c, retention.c  it streams its database, and retains later entries
+ *   receive.c            the follower saves the files, and verifies them
  */
 #pragma once
 

@@ -2,6 +2,22 @@
  * The function of each command. main.c checks the command line against the
  * command's row in its table, and then calls the function. That prints its own
  * errors, and exits or returns the exit status.
+ *
+ * command_table.c lists the commands. Each folder may include the headers here,
+ * and the folders below it in this table:
+ *
+ *   folder   start at      job
+ *   deploy   deployment.h  keeps a checked local copy of a directory
+ *   setup    join.c        init, join, invite and leave
+ *   undo     undo_i.h      undo and revert
+ *   history  changes.h     reads the history; log and history forget
+ *   files    get.c         get, put, delete, txn, watch and import
+ *   plan     plan.h        makes a directory match a source
+ *   lock     state.h       runs a command under a lock, and ends it in time
+ *   admin    status.c      shows and changes members, settings and health
+ *   backup   snapshot.c    the commands of snapshot
+ *   client   control.h     finds a node and reads its control files
+ *   offline  inspect.c     works on the data directory of a stopped node
  */
 #pragma once
 

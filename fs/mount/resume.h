@@ -41,6 +41,12 @@
  *                        open_order.h, the calls of failed_walks.h
  *   reports              .error, the metrics, the warnings that are given once
  *
+ * Prefer rebuilding new state to saving it, because later releases must read
+ * every saved field. To save it, append a field or a kind in fs/saved/record.h,
+ * restore it in resume.c, and add a case to
+ * tests/integration/lib/continuity.py. The keeper outlives upgrades, so
+ * keeper_link.h and fs/config/reload_socket.h are released interfaces too.
+ *
  * Thread: the one that starts and stops the mount.
  */
 #pragma once

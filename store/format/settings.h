@@ -3,6 +3,14 @@
  * CLUSTER_VERSION_CONFIGURE on. A stored limit wins over a node's own option.
  * A mode is 0 or 1. Since 1 weakens a guarantee, a node's own choice wins.
  *
+ * A write to .ctl/config proposes COMMAND_CONFIGURE. The values are part of the
+ * record `state`, so snapshots, backups and `huffctl recover` carry them, and
+ * no change of the tree can touch them.
+ *
+ * Nothing is notified: a module calls store_setting() or store_mode() each time
+ * it needs a value. A node that starts may lack the latest values, so it
+ * neither prunes by a limit nor expires sessions until it has caught up.
+ *
  * Thread: any.
  */
 #pragma once

@@ -2,6 +2,24 @@
  * The cluster version selects the commands, records and protocol that a cluster
  * uses. It is replicated, and only rises, once every member supports the new
  * one. Each feature that an older program cannot handle names its version here.
+ *
+ * cluster/replica/cluster_version.h shows how a node follows the version.
+ * All features of one release share a version. To add a feature:
+ *
+ * 1. Raise CLUSTER_VERSION_NEWEST unless that is still unreleased, and name the
+ *    feature's version, as CLUSTER_VERSION_LEARNERS does.
+ * 2. In a rule, choose the behaviour by delta->cluster_version. It changes at
+ *    one log entry on all nodes, and may skip versions, so compare it with >=.
+ *    Keep the old behaviour: every release replays old Raft logs. Raising the
+ *    version converts no records, so the rules, store/fsck and store/backup
+ *    must go on reading the old ones. store/fsm/names.c shows how it can build
+ *    new records from them.
+ * 3. Propose a new command or flag only if store_cluster_version() is high
+ *    enough, and send a new frame only if the peer's newest_version is.
+ *    Otherwise fail with EOPNOTSUPP, with a reason in fs/control/last_error.c.
+ * 4. List the version in docs/reference/upgrade-notes.md, and test both sides
+ *    of it in tests/integration/upgrades/cluster_version.sh. That test and
+ *    upgrade.sh run from every release in tests/compat/releases.
  */
 #pragma once
 

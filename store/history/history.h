@@ -20,6 +20,16 @@
  * A kept tree has all its names and attributes. A file in it may have lost its
  * contents; reading then fails, and never returns other bytes.
  *
+ * No rule of the state machine reads the history, so a mistake in it cannot
+ * make the replicas differ. Its other parts:
+ *
+ *   store/state/past.h        a view reads through the undo records
+ *   fs/control_ops/history.c  a name in .rev becomes a revision
+ *   fs/file/past.h            the inode numbers below it select that revision
+ *   store/fsm/orphan.c        the history adopts a removed file's blocks
+ *   store/state/hold.h        protects the tree that a revert reads
+ *   store/state/changes.h     recognises busy paths, which versions.c prunes
+ *
  * Errors, besides those listed: -EBADMSG, -EIO.
  */
 #pragma once

@@ -11,7 +11,8 @@ trap 'rm -rf "$work"' EXIT
 # Select the lints that read the sources. The others take programs as arguments
 # or test scripts, as this one does.
 checks=$(grep -l '^\. .*/lib\.sh"$' tests/lint/*.sh | xargs -n 1 basename |
-	grep -vxE 'counts\.sh|empty\.sh|install\.sh|mirrors\.sh|runs\.sh' | need_some "checks")
+	grep -vxE 'counts\.sh|empty\.sh|install\.sh|mirrors\.sh|runs\.sh|toolchains\.sh' |
+	need_some "checks")
 
 # must_fail TEXT COMMAND...: records a failure if the command succeeds.
 must_fail() {

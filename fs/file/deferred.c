@@ -56,8 +56,7 @@ bool deferred_truncate_begin(struct files *files, struct request *r,
 	bool parked;
 
 	mutex_lock(&files->lock);
-	handle->flight =
-		FLIGHT_OPEN; /* New writers wait, and commit nothing. */
+	handle->flight = FLIGHT_OPEN; /* New writers wait for it. */
 	handle->process = process;
 	handle->truncated_ns = clock_realtime_ns();
 	handle->truncated_by = r->uid;
@@ -362,6 +361,12 @@ static void commit_done(struct request *r, int status)
 	}
 }
 
+static bool can_commit(const struct handle *handle)
+{
+	return handle != NULL && handle->flight == FLIGHT_NONE &&
+	       change_truncates(handle->change);
+}
+
 /*
  * Adds a request to *commits that creates `file` if it is provisional, or else
  * commits the truncation of `handle`. Returns NULL if there is no such change,
@@ -375,10 +380,7 @@ queue_commit(struct files *files, struct file *file, struct handle *handle,
 	struct commit_request *commit;
 	struct command *c;
 
-	if (file->provisional
-		    ? file->creating
-		    : handle == NULL || handle->flight != FLIGHT_NONE ||
-			      !change_truncates(handle->change)) {
+	if (file->provisional ? file->creating : !can_commit(handle)) {
 		return NULL;
 	}
 	commit = request_new_embedded(files->requests, NULL, VERB_WRITE,

@@ -32,6 +32,7 @@
 enum {
 	ABANDONED_S = 15 * 60,
 	ATOMIC_WRITE_MAX = 1020 * 1024, /* From a buffer of any alignment. */
+	ATTEMPTS_MAX = 100, /* Each leaves a few descriptors open. */
 	SETTING_MAX = 64,
 	IF_REV_NAME_MAX =
 		sizeof(TRANSACTION_IF_REV_XATTR "9223372036854775807"),
@@ -376,25 +377,19 @@ static int has_been_locked(const struct target *t)
  * A write also succeeds if the file has just expired or been removed. A removal
  * after the write, which must stay in effect, leaves a later ctime.
  */
-static bool has_missed_key(const struct stat *written, const struct stat *key)
+static bool was_removed_before_write(const struct stat *st)
 {
-	return written->st_ino != key->st_ino ||
-	       (written->st_nlink == 0 &&
-		written->st_ctim.tv_sec == written->st_mtim.tv_sec &&
-		written->st_ctim.tv_nsec == written->st_mtim.tv_nsec);
+	return st->st_nlink == 0 && st->st_ctim.tv_sec == st->st_mtim.tv_sec &&
+	       st->st_ctim.tv_nsec == st->st_mtim.tv_nsec;
 }
 
-/* Errors: -ESTALE or -ENOENT the file has lost its name first, and others. */
-static int change_in_place(const struct replacement *r, const struct target *t)
+static int overwrite(const struct replacement *r, const struct target *t)
 {
 	const int flags = O_WRONLY | O_NOFOLLOW | O_NONBLOCK;
-	int rv = set_expiry(r->args, t->fd, -1);
 	struct stat st;
 	int fd;
+	int rv;
 
-	if (rv != 0) {
-		return rv;
-	}
 	outlive_parent(); /* A kill after O_TRUNC could empty the file. */
 	/* O_TRUNC without a write can keep the value; see deferred.h. */
 	fd = openat(t->dir, t->name, r->len > 0 ? flags | O_TRUNC : flags);
@@ -405,18 +400,54 @@ static int change_in_place(const struct replacement *r, const struct target *t)
 	if (rv == 0 && fstat(fd, &st) != 0) {
 		rv = -ETIMEDOUT;
 	}
+	/* The key may be a new file by now, which still needs the expiry. */
+	if (rv == 0 && st.st_ino != t->st.st_ino && st.st_nlink != 0 &&
+	    set_expiry(r->args, fd, -1) != 0) {
+		rv = -ETIMEDOUT;
+	}
 	(void)close(fd); /* The change has been committed, or has failed. */
-	return rv == 0 && has_missed_key(&st, &t->st) ? -ESTALE : rv;
+	return rv == 0 && was_removed_before_write(&st) ? -ESTALE : rv;
+}
+
+static void format_if_rev(int64_t revision, char out[IF_REV_NAME_MAX])
+{
+	(void)snprintf(out, IF_REV_NAME_MAX,
+		       TRANSACTION_IF_REV_XATTR "%" PRId64, revision);
+}
+
+/*
+ * Uses a swap where the cluster and the file allow one. ftruncate(2) commits
+ * the O_TRUNC of a concurrent put, whose write then replaces only part of a
+ * value.
+ */
+static int make_empty(const struct replacement *r, const struct target *t)
+{
+	const int64_t revision = get_revision_of(t->fd);
+	char name[IF_REV_NAME_MAX];
+	int rv = not_applied((int)revision);
+
+	if (revision >= 0) {
+		format_if_rev(revision, name);
+		rv = result_of(fsetxattr(t->fd, name, "", 0, 0));
+	}
+	if (rv == -ENODATA || rv == -EOPNOTSUPP || rv == -EINVAL ||
+	    rv == -EPERM) {
+		return overwrite(r, t);
+	}
+	return rv;
+}
+
+static int change_in_place(const struct replacement *r, const struct target *t)
+{
+	int rv = set_expiry(r->args, t->fd, -1);
+
+	if (rv == 0) {
+		rv = r->len > 0 ? overwrite(r, t) : make_empty(r, t);
+	}
+	return rv;
 }
 
 /* ---- Compare-and-swap --------------------------------------------------- */
-
-static void format_if_rev(const struct replacement *r,
-			  char out[IF_REV_NAME_MAX])
-{
-	(void)snprintf(out, IF_REV_NAME_MAX,
-		       TRANSACTION_IF_REV_XATTR "%" PRId64, r->args->if_rev);
-}
 
 static int check_revision(const struct replacement *r, const struct target *t)
 {
@@ -474,7 +505,7 @@ static int swap(const struct replacement *r, const struct target *t,
 	char name[IF_REV_NAME_MAX];
 	int rv = check_revision(r, t);
 
-	format_if_rev(r, name);
+	format_if_rev(r->args->if_rev, name);
 	if (rv == 0) {
 		rv = check_expiry(r->args, t);
 	}
@@ -525,14 +556,17 @@ static int store_value(const struct replacement *r, const struct target *t,
 	if (rv > 0) {
 		rv = change_in_place(r, t);
 	}
-	/* The file has just been removed, or is a running program. */
-	if (rv == -ENOENT || rv == -ESTALE || rv == -ETXTBSY) {
+	if (rv == -ETXTBSY) {
 		return replace(r, t);
+	}
+	if (rv == -ENOENT || rv == -ESTALE || rv == -ECANCELED) {
+		return -EAGAIN;
 	}
 	return explain(r, reasons, rv, err);
 }
 
-int replacement_run(const void *ctx, struct err *err)
+/* Errors: -EAGAIN a locked key was removed or changed first, and others. */
+static int attempt_put(const struct replacement *r, struct err *err)
 {
 	static const struct reason reasons[] = {
 		{-ECANCELED, ERR_EXIT_COMPARISON,
@@ -551,7 +585,6 @@ int replacement_run(const void *ctx, struct err *err)
 		 "use a longer TTL"},
 		{0},
 	};
-	const struct replacement *r = ctx;
 	const int64_t if_rev = r->args->if_rev;
 	struct target t = {.makes_parents = if_rev <= 0, .fd = -1};
 	int rv;
@@ -569,6 +602,22 @@ int replacement_run(const void *ctx, struct err *err)
 		rv = store_value(r, &t, err);
 	}
 	return explain(r, reasons, rv, err);
+}
+
+/* Starts again, because a rename would drop the lock of the key's successor. */
+int replacement_run(const void *ctx, struct err *err)
+{
+	static const struct reason reasons[] = {
+		{-EAGAIN, ERR_EXIT_UNAVAILABLE,
+		 "other programs keep changing it; try again"},
+		{0},
+	};
+	int rv = -EAGAIN;
+
+	for (int i = 0; i < ATTEMPTS_MAX && rv == -EAGAIN; i++) {
+		rv = attempt_put(ctx, err);
+	}
+	return explain(ctx, reasons, rv, err);
 }
 
 int replacement_delete(const void *ctx, struct err *err)
@@ -605,7 +654,7 @@ static int remove_if_rev(const struct replacement *r, const struct target *t)
 	char name[IF_REV_NAME_MAX];
 	ssize_t n;
 
-	format_if_rev(r, name);
+	format_if_rev(r->args->if_rev, name);
 	n = fchdir(t->dir) != 0 ? -1
 				: llistxattr(t->name, stored, sizeof(stored));
 	if (n < 0) {

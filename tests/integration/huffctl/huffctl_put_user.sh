@@ -155,6 +155,15 @@ check "a locked key is removed just before put writes" put_around openat 2 rm "$
 check "put creates a key again that was removed before its write" holds "$LEADER" new
 check "a locked key is removed just after put has written" put_around write 1 rm "$LEADER"
 check "put does not undo a removal that followed its write" not limit test -e "$LEADER"
+check "an empty and a long put pass a put that has opened the key" put_around openat 2 \
+	sh -c "$AS_USER huffctl put $LEADER '' && $AS_USER huffctl put $LEADER longer"
+check "concurrent puts of a locked key mix no values" holds "$LEADER" new
+for opens in 1 2; do
+	check "a successor creates and locks the key after put's open $opens" put_around openat $opens \
+		sh -c "rm $LEADER && $AS_USER flock $LEADER stat -c %i $LEADER >$WORK/successor"
+	check "after open $opens, put changes the successor's file in place" \
+		eval 'holds "$LEADER" new && is "$(cat "$WORK/successor")" limit stat -c %i "$LEADER"'
+done
 
 limit ln -s a "$OWN/link"
 for path in link link/key; do

@@ -472,6 +472,7 @@ static void reply_frozen(struct request *r, int status)
 				: past_user_root(&fs->past, h->revision,
 						 r->uid);
 
+		past_keep_view(&fs->past, fs->store, ino, h->revision, h->view);
 		rv = fs_getattr(fs, ino, &r->inode);
 	}
 	history_close(h);

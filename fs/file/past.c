@@ -7,6 +7,11 @@
 
 enum { FIRST_USER_SLOT = PAST_SLOTS - PAST_USER_SLOTS };
 
+static uint64_t number_of(uint64_t ino)
+{
+	return (ino >> PAST_STORE_BITS) % SLOT_NUMBERS;
+}
+
 void past_slots_init(struct past_slots *slots)
 {
 	mutex_init(&slots->lock);
@@ -14,6 +19,7 @@ void past_slots_init(struct past_slots *slots)
 	for (unsigned i = 0; i < PAST_SLOTS; i++) {
 		slots->at[i] = (struct past_slot){.number = i};
 	}
+	memset(slots->views, 0, sizeof(slots->views));
 	memset(slots->notes, 0, sizeof(slots->notes));
 	mutex_unlock(&slots->lock);
 }
@@ -86,7 +92,7 @@ uint64_t past_user_root(struct past_slots *slots, uint64_t revision, uid_t uid)
 
 bool past_admits_user(struct past_slots *slots, uint64_t ino, uid_t uid)
 {
-	const uint64_t number = (ino >> PAST_STORE_BITS) % SLOT_NUMBERS;
+	const uint64_t number = number_of(ino);
 	const unsigned i = number % PAST_SLOTS;
 	bool admits;
 
@@ -99,7 +105,7 @@ bool past_admits_user(struct past_slots *slots, uint64_t ino, uid_t uid)
 
 uint64_t past_revision(struct past_slots *slots, uint64_t ino)
 {
-	const uint64_t number = (ino >> PAST_STORE_BITS) % SLOT_NUMBERS;
+	const uint64_t number = number_of(ino);
 	struct past_slot *slot;
 	uint64_t revision = 0;
 
@@ -111,6 +117,57 @@ uint64_t past_revision(struct past_slots *slots, uint64_t ino)
 	}
 	mutex_unlock(&slots->lock);
 	return revision;
+}
+
+void past_keep_view(struct past_slots *slots, struct store *store, uint64_t ino,
+		    uint64_t revision, struct store_view *view)
+{
+	const unsigned i = number_of(ino) % PAST_SLOTS;
+	struct store_view *old;
+
+	mutex_lock(&slots->lock);
+	old = slots->views[i].view;
+	slots->views[i] = (struct past_view){store_view_ref(view), revision,
+					     clock_ms() + PAST_VIEW_MS};
+	mutex_unlock(&slots->lock);
+	if (old != NULL) {
+		store_view_close(store, old);
+	}
+}
+
+struct store_view *past_ref_view(struct past_slots *slots, uint64_t ino)
+{
+	const unsigned i = number_of(ino) % PAST_SLOTS;
+	struct store_view *view = NULL;
+
+	mutex_lock(&slots->lock);
+	if (slots->views[i].view != NULL &&
+	    slots->at[i].number == number_of(ino) &&
+	    slots->views[i].revision == slots->at[i].revision) {
+		view = store_view_ref(slots->views[i].view);
+	}
+	mutex_unlock(&slots->lock);
+	return view;
+}
+
+void past_release_views(struct past_slots *slots, struct store *store,
+			uint64_t now_ms)
+{
+	struct store_view *due[PAST_SLOTS];
+	unsigned n = 0;
+
+	mutex_lock(&slots->lock);
+	for (unsigned i = 0; i < PAST_SLOTS; i++) {
+		if (slots->views[i].view != NULL &&
+		    slots->views[i].until_ms <= now_ms) {
+			due[n++] = slots->views[i].view;
+			slots->views[i].view = NULL;
+		}
+	}
+	mutex_unlock(&slots->lock);
+	while (n > 0) { /* This may close a replaced database, which is slow. */
+		store_view_close(store, due[--n]);
+	}
 }
 
 void past_leave_note(struct past_slots *slots, pid_t tid, uint64_t key,

@@ -9,6 +9,10 @@
  * Ordinary users have slots apart, so they cannot evict the trees of root and
  * the daemon's user. The name in such a slot is the one user who may read it.
  *
+ * A listing through the history passes every name that the directory has ever
+ * had there. So a tree that was just frozen keeps the store's view of that
+ * moment for its listings. Losing the view, as at a reload, costs only time.
+ *
  * Thread: any.
  */
 #pragma once
@@ -17,6 +21,7 @@
 
 #include "fs/saved/ledger.h"
 #include "store/base/thread.h"
+#include "store/store.h"
 
 enum {
 	PAST_SLOTS = 1024,
@@ -24,6 +29,7 @@ enum {
 	PAST_NOTES = 64,
 	/* A past tree never changes. Once it is pruned, OPEN and READ fail. */
 	PAST_CACHE_S = 10,
+	PAST_VIEW_MS = 5000, /* A view keeps deleted data on the disk. */
 };
 
 struct past_slot {
@@ -32,6 +38,12 @@ struct past_slot {
 	uint64_t used;     /* `uses` at its last use. */
 	uint64_t number;   /* Its index, modulo PAST_SLOTS. */
 	size_t in_ledger;
+};
+
+struct past_view {
+	struct store_view *view; /* NULL: unused. */
+	uint64_t revision;       /* Its slot may have gone to another one. */
+	uint64_t until_ms;
 };
 
 struct past_note {
@@ -46,6 +58,7 @@ struct past_slots {
 	struct mutex lock;
 	uint64_t uses GUARDED_BY(lock);
 	struct past_slot at[PAST_SLOTS] GUARDED_BY(lock);
+	struct past_view views[PAST_SLOTS] GUARDED_BY(lock);
 	struct past_note notes[PAST_NOTES] GUARDED_BY(lock);
 };
 
@@ -65,6 +78,17 @@ bool past_admits_user(struct past_slots *slots, uint64_t ino, uid_t uid);
 
 /* Returns the revision of the kernel's inode, or 0 if its slot is reused. */
 uint64_t past_revision(struct past_slots *slots, uint64_t ino);
+
+/* Keeps a reference to `view`, whose present is the inode's tree. */
+void past_keep_view(struct past_slots *slots, struct store *store, uint64_t ino,
+		    uint64_t revision, struct store_view *view);
+
+/* Returns the view of the inode's tree for store_view_close(), or NULL. */
+struct store_view *past_ref_view(struct past_slots *slots, uint64_t ino);
+
+/* Releases the views that have expired by `now_ms`. */
+void past_release_views(struct past_slots *slots, struct store *store,
+			uint64_t now_ms);
 
 /*
  * A request leaves a note for the same thread's next request about `key`, which

@@ -48,7 +48,8 @@ void fs_op_fsyncdir(fuse_req_t req, fuse_ino_t ino, int datasync,
 
 /*
  * Releases the views that have been idle for `idle_ms`, or are
- * LISTING_AGE_FACTOR times as old. Called periodically.
+ * LISTING_AGE_FACTOR times as old, and the expired ones of frozen trees. Called
+ * periodically.
  */
 void readdir_unpin_idle(struct fs *fs, uint64_t idle_ms);
 

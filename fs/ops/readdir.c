@@ -31,6 +31,7 @@
 #include "fs/ops/handlers.h"
 #include "fs/ops/readdir_cookie.h"
 #include "fs/ops/reply.h"
+#include "fs/proc/caller.h"
 #include "store/base/check.h"
 
 enum {
@@ -68,27 +69,29 @@ struct listing {
 	char last_name[COMMAND_NAME_MAX] GUARDED_BY(lock);
 	bool has_pending GUARDED_BY(lock); /* `pending` is not returned yet. */
 	struct store_dirent pending GUARDED_BY(lock);
+	/* A READDIR has yielded after its seek, and will go on in `dir`. */
+	bool is_filling GUARDED_BY(lock);
+};
+
+/* The buffer of one READDIR reply. */
+struct list_buf {
+	fuse_req_t req;
+	char *bytes; /* NULL until the first turn. */
+	size_t size;
+	size_t used;
 };
 
 struct readdir_request {
 	struct request base;
 	struct listing *listing;
 	uint64_t offset;
-	size_t size;
+	struct list_buf buf;
 };
 
 static struct readdir_request *readdir_of(struct request *r)
 {
 	return CONTAINER_OF(r, struct readdir_request, base);
 }
-
-/* The buffer of one READDIR reply. */
-struct list_buf {
-	fuse_req_t req;
-	char *bytes;
-	size_t size;
-	size_t used;
-};
 
 /* Returns NULL if the daemon that opened the directory has crashed. */
 static struct listing *listing_of(struct fs *fs, uint64_t id)
@@ -132,11 +135,14 @@ void readdir_unpin_idle(struct fs *fs, uint64_t idle_ms)
 		if (due_ms > now_ms || !mutex_trylock(&l->lock)) {
 			continue;
 		}
-		store_dir_close(l->dir);
-		l->dir = NULL;
+		if (!l->is_filling) {
+			store_dir_close(l->dir);
+			l->dir = NULL;
+		}
 		mutex_unlock(&l->lock);
 	}
 	mutex_unlock(&fs->listings.lock);
+	past_release_views(&fs->past, fs->store, now_ms);
 }
 
 static struct listing *any_listing(struct fs *fs)
@@ -156,6 +162,7 @@ void readdir_close_all(struct fs *fs)
 	while ((l = any_listing(fs)) != NULL) {
 		listing_free(fs, l);
 	}
+	past_release_views(&fs->past, fs->store, UINT64_MAX);
 }
 
 /* Returns any listing of the directory, or NULL. */
@@ -209,7 +216,11 @@ static int listing_pin(struct fs *fs, struct listing *l) REQUIRES(l->lock)
 	struct inode self;
 	int rv = fs_getattr(fs, l->ino, &self);
 
-	if (rv == 0) {
+	/* fs_getattr() has failed if the history no longer has the tree. */
+	if (rv == 0 && past_contains(l->ino)) {
+		view = past_ref_view(&fs->past, l->ino);
+	}
+	if (rv == 0 && view == NULL) {
 		rv = fs_view_open(fs, l->ino, &view);
 	}
 	if (rv == 0) {
@@ -501,6 +512,7 @@ static int list_add_names(struct listing *l, struct list_buf *b)
 			int rv = store_dir_next(l->dir, &l->pending);
 
 			if (rv <= 0) {
+				l->is_filling = rv == -EAGAIN;
 				return rv;
 			}
 			l->position++;
@@ -556,33 +568,48 @@ static int list_fill(struct fs *fs, struct listing *l, struct list_buf *b,
 	return 0;
 }
 
-/* A far seek takes turns with other requests on the work queue. */
+/* A caller that survives its signal does not expect readdir(3) to fail. */
+static bool is_abandoned(const struct request *r)
+{
+	return atomic_load(&r->requests->closing) ||
+	       (fuse_req_interrupted(r->req) && caller_is_dying(r->tid));
+}
+
+/*
+ * A far seek, and a past directory with many removed names, take turns with
+ * other requests on the work queue.
+ */
 static void list_reply(struct request *r, int status)
 {
 	struct readdir_request *args = readdir_of(r);
 	struct listing *l = args->listing;
-	struct list_buf b = {.req = r->req, .size = args->size};
+	struct list_buf *b = &args->buf;
+	char *bytes = b->bytes != NULL ? b->bytes : malloc(b->size);
+	bool yields;
 	int rv;
 
 	(void)status;
-	b.bytes = malloc(args->size);
-	if (b.bytes == NULL) {
+	if (bytes == NULL) {
 		request_reply(r, -ENOMEM);
 		return;
 	}
+	b->bytes = bytes;
 	atomic_store(&l->used_ms, clock_ms());
 	mutex_lock(&l->lock);
-	rv = list_fill(fs_of(r), l, &b, args->offset);
-	if (l->dir != NULL) {
+	rv = l->is_filling ? list_add_names(l, b)
+			   : list_fill(fs_of(r), l, b, args->offset);
+	yields = rv == -EAGAIN && !is_abandoned(r);
+	l->is_filling = l->is_filling && yields;
+	if (l->dir != NULL && !(yields && past_contains(l->ino))) {
 		store_dir_pause(l->dir);
 	}
 	mutex_unlock(&l->lock);
-	if (rv == -EAGAIN && !atomic_load(&r->requests->closing)) {
+	if (yields) {
 		request_post(r, list_reply, 0);
-	} else {
-		reply_data(r, rv < 0 && b.used == 0 ? rv : 0, b.bytes, b.used);
+		return;
 	}
-	free(b.bytes);
+	reply_data(r, rv < 0 && b->used == 0 ? rv : 0, bytes, b->used);
+	free(bytes);
 }
 
 static void readdir_after_barrier(struct request *r, int status)
@@ -633,7 +660,8 @@ void fs_op_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 		return;
 	}
 	args->listing = l;
-	args->size = MIN(size, REPLY_BYTES_MAX);
+	args->buf = (struct list_buf){.req = req,
+				      .size = MIN(size, REPLY_BYTES_MAX)};
 	args->offset = (uint64_t)offset;
 	mutex_lock(&l->lock);
 	pinned = l->names != NULL || (offset != 0 && l->dir != NULL);
@@ -674,6 +702,7 @@ void readdir_save(struct fs *fs, struct ledger *state)
 		mutex_unlock(&l->lock);
 		listing_free(fs, l);
 	}
+	past_release_views(&fs->past, fs->store, UINT64_MAX);
 }
 
 void readdir_restore(struct fs *fs, const struct saved *record)

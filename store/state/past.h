@@ -9,6 +9,13 @@
 
 #include "store/state/store_i.h"
 
+/* Returns the same state of the database, without the view's revision. */
+static inline struct store_view present_of(const struct store_view *view)
+{
+	return (struct store_view){.database = view->database,
+				   .snapshot = view->snapshot};
+}
+
 /* Like store_get(). Blocks are valid only after past_check_contents(). */
 int past_get(struct store *store, const struct store_view *view,
 	     enum family family, const struct key *key, struct db_value *out);

@@ -333,6 +333,11 @@ struct store_view *store_view_open(struct store *store)
 	return NULL;
 }
 
+struct store_view *store_view_ref(struct store_view *view)
+{
+	return view;
+}
+
 void store_view_close(struct store *store, struct store_view *view)
 {
 	(void)store;

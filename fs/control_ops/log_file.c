@@ -52,11 +52,13 @@ static int next_line(struct log_reader *reader, struct history *history,
 	char path[EVENT_PATH_MAX + 1];
 	char uid[sizeof("4294967295")] = "-";
 	struct history_event e;
-	int rv = history_get_event(history, reader->revision, &e, path);
+	int rv = history_get_event_backwards(history, reader->revision, &e,
+					     path);
 
 	if (rv == -ENOMSG) {
 		reader->revision = e.first - 1;
-		rv = history_get_event(history, reader->revision, &e, path);
+		rv = history_get_event_backwards(history, reader->revision, &e,
+						 path);
 	}
 	if (rv != 0) {
 		return rv;

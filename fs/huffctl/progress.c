@@ -39,6 +39,11 @@ void progress_begin(void)
 	}
 	(void)signal(SIGPIPE, SIG_IGN);
 	(void)signal(SIGXFSZ, SIG_IGN);
+	progress_enable();
+}
+
+void progress_enable(void)
+{
 	has_terminal = isatty(STDERR_FILENO);
 }
 

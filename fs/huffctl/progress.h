@@ -13,6 +13,9 @@
  */
 void progress_begin(void);
 
+/* Replaces progress_begin() in a command that signals may simply end. */
+void progress_enable(void);
+
 /*
  * Shows the activity and the completed part of it, from 0 to 1, or -1 if that
  * is unknown. Errors, with `err` filled: -EINTR a signal has arrived.

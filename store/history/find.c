@@ -147,6 +147,7 @@ int history_open_recorded(struct history **out, struct store *store)
 	}
 	h = check_malloc(sizeof(*h));
 	h->holds.n = 0;
+	h->run = NULL;
 	h->store = store;
 	h->view = store_view_open(store);
 	h->kept = (struct history_kept){0};
@@ -194,6 +195,7 @@ void history_close(struct history *history)
 		store_view_close(history->store, history->view);
 	}
 	free(history->kept.hours);
+	free(history->run);
 	free(history);
 }
 

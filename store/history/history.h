@@ -47,14 +47,15 @@ struct history {
 	struct history_points points;
 	/* Earlier points are missing on this node; see history_shrink(). */
 	uint64_t points_from;
+	struct store_view *view; /* Of the tree at `revision`. */
 
 	/* Private. */
 	struct store *store;
-	struct store_view *view;
 	struct history_limits limits; /* With the stored settings. */
 	struct history_recording recording;
 	struct history_kept kept;
 	struct history_holds holds; /* Only pruning loads them. */
+	struct history_run *run;    /* See backwards.c; or NULL. */
 };
 
 /* Errors: -EOPNOTSUPP the cluster version is too low. */
@@ -92,6 +93,11 @@ int64_t history_next_hour(int64_t time_ns);
  */
 int history_get_event(struct history *history, uint64_t revision,
 		      struct history_event *out, char path[EVENT_PATH_MAX + 1]);
+
+/* The same, but faster for many events in descending order. */
+int history_get_event_backwards(struct history *history, uint64_t revision,
+				struct history_event *out,
+				char path[EVENT_PATH_MAX + 1]);
 
 /* The same without the path, but reads the event after a gap. */
 int history_event_from(struct history *history, uint64_t revision,

@@ -18,10 +18,12 @@
 #include <string.h>
 
 #include <utlist.h>
+#include <xxhash.h>
 
 #include "fs/huffctl/client/control.h"
 #include "fs/huffctl/client/path.h"
 #include "fs/huffctl/plan/probe.h"
+#include "fs/huffctl/progress.h"
 #include "store/base/check.h"
 #include "store/format/event_line.h"
 #include "store/format/version.h"
@@ -29,7 +31,10 @@
 #define DETAILED_FILE ".ctl/events"
 #define WINDOW_NS     INT64_C(5000000000)
 
-enum { WINDOW_MAX = 1024 };
+enum {
+	WINDOW_MAX = 1024,
+	PROGRESS_EVENTS = 32 * 1024,
+};
 
 static bool is_selected(const struct changes *changes, enum event_op op,
 			const char *path)
@@ -62,15 +67,23 @@ static bool is_from(const struct change *c, const char *path)
 	return c->from != NULL && strcmp(c->from, path) == 0;
 }
 
+static uint64_t hash_of(const char *path)
+{
+	return XXH3_64bits(path, strlen(path));
+}
+
 /* Returns the change of `path` after `start`, if it may be of the same save. */
 static struct change *follow(const struct changes *changes,
 			     const struct change *start, const char *path)
 {
+	const uint64_t hash = hash_of(path);
+
 	for (const struct change *c = start; c != changes->window;
 	     c = c->prev) {
 		struct change *newer = c->prev;
 
-		if (!newer->is_hidden &&
+		if ((newer->path_hash == hash || newer->from_hash == hash) &&
+		    !newer->is_hidden &&
 		    (strcmp(newer->path, path) == 0 || is_from(newer, path))) {
 			const bool is_related =
 				newer->uid == start->uid &&
@@ -241,6 +254,7 @@ static void complete_rename(struct changes *changes, struct change *rename,
 			    const char *from)
 {
 	rename->from = check_strdup(from);
+	rename->from_hash = hash_of(from);
 	rename->moves_parent =
 		!is_selected(changes, EVENT_CREATE, from) &&
 		!is_selected(changes, EVENT_CREATE, rename->path) &&
@@ -291,7 +305,17 @@ static struct change *change_of(const struct log_line *line)
 	memcpy(c->node, line->node, sizeof(c->node));
 	memcpy(c->claim, line->claim, sizeof(c->claim));
 	memcpy(c->path, event->path, event->path_len);
+	c->path_hash = hash_of(c->path);
 	return c;
+}
+
+static void show_progress(uint64_t revision)
+{
+	char text[64];
+
+	(void)snprintf(text, sizeof(text),
+		       "reading the history at revision %" PRIu64, revision);
+	(void)progress_report(text, -1, NULL);
 }
 
 static int read_event(struct changes *changes)
@@ -304,6 +328,10 @@ static int read_event(struct changes *changes)
 
 	if (rv <= 0) {
 		return rv;
+	}
+	if (changes->shows_progress &&
+	    ++changes->events_n % PROGRESS_EVENTS == 0) {
+		show_progress(line.last);
 	}
 	c = change_of(&line);
 	if (c->op == EVENT_MOVED_FROM) {
@@ -369,6 +397,8 @@ int changes_open(struct changes *changes, const char *mount, const char *file,
 				    .path = path,
 				    .log = fdopen(fd, "r")};
 	CHECK(changes->log != NULL);
+	(void)setvbuf(changes->log, changes->buffer, _IOFBF,
+		      sizeof(changes->buffer));
 	return 0;
 }
 

@@ -36,8 +36,10 @@ struct change {
 	bool ends_rename; /* An attrib right after a rename in a transaction. */
 	char claim[LOG_LINE_CLAIM_MAX]; /* Escaped, or "". */
 
-	bool is_hidden;      /* It is not selected, or is a step of a save. */
-	bool has_replaced;   /* A rename, by the word of .ctl/events. */
+	bool is_hidden;    /* It is not selected, or is a step of a save. */
+	bool has_replaced; /* A rename, by the word of .ctl/events. */
+	uint64_t path_hash;
+	uint64_t from_hash;
 	struct change *prev; /* The newer one; for the newest, the oldest. */
 	struct change *next;
 	char path[];
@@ -56,6 +58,7 @@ struct changes {
 	 */
 	uint64_t start;
 	uint64_t end;
+	bool shows_progress; /* Through progress_report(). */
 	/* The revision before the oldest change that was read. */
 	uint64_t oldest;
 	bool has_reached_since;
@@ -63,10 +66,12 @@ struct changes {
 	const char *mount;
 	const char *path;
 	FILE *log;
+	char buffer[32 * 1024]; /* For `log`: the daemon's largest reply. */
 	bool is_detailed;
 	struct cursor tree;    /* The last one that was read. */
 	struct change *window; /* Read, but not yet returned. */
 	unsigned window_n;
+	uint64_t events_n; /* Read so far. */
 };
 
 /* Returns the control file that tells most about this cluster's events. */

@@ -18,6 +18,7 @@
 #include "fs/huffctl/history/diff.h"
 #include "fs/huffctl/history/past.h"
 #include "fs/huffctl/output.h"
+#include "fs/huffctl/progress.h"
 #include "store/base/check.h"
 #include "store/base/text.h"
 #include "store/base/thread.h"
@@ -31,7 +32,8 @@ struct listing {
 	struct past since;
 	struct past until;
 	const struct report *report;
-	int output; /* Standard output, which deadline_run() closes. */
+	int output;   /* Standard output, which deadline_run() closes. */
+	int terminal; /* Standard error if it shows the progress, or -1. */
 };
 
 /* ---- In the child process ---------------------------------------------- */
@@ -114,6 +116,7 @@ static int print_change(const struct listing *l, const struct change *c,
 	struct spool diff = {.fd = -1};
 	int rv = 0;
 
+	progress_erase();
 	if (l->args->patch && c->type == 'f' && c->op != EVENT_ATTRIB &&
 	    c->op != EVENT_MOVED_TO) {
 		rv = spool_open(&diff);
@@ -155,6 +158,7 @@ static int64_t list_changes(const struct listing *l, struct changes *changes,
 		listed += !c->is_hidden;
 		change_free(c);
 	}
+	progress_erase();
 	return rv < 0 ? rv : listed;
 }
 
@@ -174,6 +178,7 @@ static int64_t list_bursts(const struct listing *l, struct changes *changes)
 		} else if (++routine > l->args->count) {
 			continue;
 		}
+		progress_erase();
 		if (l->args->json) {
 			burst_print_json(l->report, burst);
 		} else {
@@ -183,6 +188,7 @@ static int64_t list_bursts(const struct listing *l, struct changes *changes)
 			l->burst_cb(l->args, l->report, burst);
 		}
 	}
+	progress_erase();
 	if (routine > l->args->count) {
 		(void)puts(
 			"More files are busy or have expired; a higher -n shows them.");
@@ -217,6 +223,10 @@ static int64_t list(struct mount_call *call)
 	int64_t rv;
 
 	(void)dup2(l->output, STDOUT_FILENO);
+	if (l->terminal >= 0) {
+		(void)dup2(l->terminal, STDERR_FILENO);
+		progress_enable();
+	}
 	(void)signal(SIGPIPE, SIG_IGN);
 	rv = newest < 0 ? newest
 			: changes_open(&changes, mount, l->file, l->args->path);
@@ -225,6 +235,7 @@ static int64_t list(struct mount_call *call)
 	}
 	changes.since = l->since;
 	changes.until = l->until;
+	changes.shows_progress = l->terminal >= 0;
 	changes.is_for_undo = l->burst_cb != NULL;
 	rv = l->args->summary ? list_bursts(l, &changes)
 			      : list_changes(l, &changes, err);
@@ -311,8 +322,10 @@ static void warn_if_incomplete(const struct listing *l, int64_t oldest)
 
 int log_list(const struct arguments *args, log_burst_cb *burst_cb)
 {
-	struct listing l = {
-		.args = args, .burst_cb = burst_cb, .until.value = INT64_MAX};
+	struct listing l = {.args = args,
+			    .burst_cb = burst_cb,
+			    .until.value = INT64_MAX,
+			    .terminal = -1};
 	struct err err = {.text = ""};
 	int64_t rv;
 
@@ -337,6 +350,11 @@ int log_list(const struct arguments *args, log_burst_cb *burst_cb)
 	if (l.output < 0) {
 		output_die(ERR_EXIT_FAILURE, "standard output: %s",
 			   strerror(errno));
+	}
+	/* The progress would garble the screen of a pager. */
+	if (isatty(STDOUT_FILENO) && isatty(STDERR_FILENO)) {
+		l.terminal = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC,
+				   STDERR_FILENO + 1);
 	}
 	l.file = changes_file(l.report);
 	l.since = past_earliest(args->mount, l.since);

@@ -122,6 +122,16 @@ const struct fuse_ctx *fuse_req_ctx(fuse_req_t req)
 	return &req->ctx;
 }
 
+int fuse_req_interrupted(fuse_req_t req)
+{
+	bool interrupted;
+
+	mutex_lock(&req->lock);
+	interrupted = req->interrupted;
+	mutex_unlock(&req->lock);
+	return interrupted;
+}
+
 void fuse_req_interrupt_func(fuse_req_t req, fuse_interrupt_func_t func,
 			     void *data)
 {

@@ -119,3 +119,30 @@ TEST(a_time_finds_the_tree_after_the_last_earlier_change, FIXTURE)
 	assert_int_equal(revision_at(f, began_ns - 1), -ENODATA);
 	assert_int_equal(revision_at(f, INT64_MAX), -ERANGE);
 }
+
+TEST(events_with_short_and_long_paths_are_read_backwards, FIXTURE)
+{
+	const uint64_t start = store_revision(f->store);
+	char name[COMMAND_NAME_MAX + 1];
+	char path[EVENT_PATH_MAX + 1];
+	struct history_event event;
+	struct history *h;
+
+	for (unsigned i = 1; i <= 600; i++) {
+		(void)snprintf(name, sizeof(name), "%0*u",
+			       i < 300 ? 1 : COMMAND_NAME_MAX, i);
+		(void)fixture_create(f, ROOT, name, "");
+	}
+	assert_int_equal(forget(f, start + 10), 0);
+	assert_int_equal(history_open(&h, f->store), 0);
+	for (uint64_t i = 600; i > 10; i--) {
+		assert_int_equal(
+			history_get_event_backwards(h, start + i, &event, path),
+			0);
+		assert_int_equal(strtoull(path, NULL, 10), i);
+	}
+	assert_int_equal(
+		history_get_event_backwards(h, start + 10, &event, path),
+		-ENODATA);
+	history_close(h);
+}

@@ -173,6 +173,7 @@ static int reclaim_work(struct job *job)
 	if (is_wanted && store_reclaim(store)) {
 		c->has_deletions = false;
 	}
+	store_compact_names(store);
 	return 0;
 }
 

@@ -5,7 +5,7 @@
  * A flush or compaction that runs out of space makes RocksDB refuse writes, so
  * each starts only if its output is likely to fit. This file chooses the mode
  * of automatic compaction, derives a write rate limit from the backlog, and
- * runs manual compactions that release the space of deleted file contents.
+ * runs manual compactions that drop deleted file contents and names.
  */
 #include <errno.h>
 #include <string.h>
@@ -13,6 +13,7 @@
 
 #include "store/base/disk.h"
 #include "store/state/store_i.h"
+#include "store/state/undo.h"
 
 enum {
 	INODE_BYTES = 1024, /* Estimated size of an inode and its names. */
@@ -38,6 +39,8 @@ enum {
 	/* Bytes per millisecond for each level-0 file left below the limit. */
 	RATE_PER_FILE = 256,
 	RATE_MIN = 4096,
+	/* A listing passes this many tombstones in a few milliseconds. */
+	DELETED_NAMES_MIN = 16 * 1024,
 };
 
 /*
@@ -360,6 +363,37 @@ bool store_reclaim(struct store *store)
 	note_progress(database, !fits || database->backoff_ms != 0);
 	database_unref(store, database);
 	return is_done;
+}
+
+/* Returns whether a compaction that frees little space may run now. */
+static bool can_spare_compaction(struct store *store, struct database *database)
+{
+	bool is_on;
+
+	mutex_lock(&store->compact_lock);
+	is_on = database->auto_compaction != DB_AUTO_OFF;
+	mutex_unlock(&store->compact_lock);
+	return is_on && free_space(database) >=
+				db_backlog(database->db).bytes + RECLAIM_BYTES +
+					CONCURRENT_BYTES +
+					undo_free_bytes_min(store);
+}
+
+void store_compact_names(struct store *store)
+{
+	struct database *database = database_ref(store);
+	/* It rewrites all names, so a large tree waits for more removals. */
+	const uint64_t due =
+		DELETED_NAMES_MIN + atomic_load(&store->usage_inodes) / 16;
+
+	if (atomic_load(&database->deleted_names) >= due &&
+	    can_spare_compaction(store, database) &&
+	    db_compact_prepare(database->db)) {
+		atomic_store(&database->deleted_names, 0);
+		/* It logs a failure, which costs only speed. */
+		(void)db_compact(database->db, FAMILY_DENTRY, DB_COMPACT_ALL);
+	}
+	database_unref(store, database);
 }
 
 /* Takes the larger of two estimates, since deleted_blocks restarts at 0. */

@@ -624,6 +624,7 @@ int delta_commit(struct delta *delta)
 	const struct delta_item *item;
 	uint8_t state[RECORD_STATE_MAX];
 	uint64_t deleted_blocks = 0;
+	uint64_t deleted_names = 0;
 	struct key key;
 	int rv;
 
@@ -648,12 +649,15 @@ int delta_commit(struct delta *delta)
 				     item->value, item->len);
 		} else if (item->kind == ITEM_DELETED) {
 			db_batch_delete(batch, item->key, item->hh.keylen);
+			deleted_names += item->key[0] == FAMILY_DENTRY;
 		}
 	}
 	rv = delta_write_batch(delta);
 	if (rv == 0) {
 		(void)atomic_fetch_add(&store->newest.database->deleted_blocks,
 				       deleted_blocks);
+		(void)atomic_fetch_add(&store->newest.database->deleted_names,
+				       deleted_names);
 		undo_committed(delta);
 	}
 	return rv;

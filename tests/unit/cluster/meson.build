@@ -227,6 +227,7 @@ unit_tests += {
       'consensus_compact',
       'log_compact',
       'store_applied_index',
+      'store_compact_names',
       'store_disk_bytes',
       'store_flush',
       'store_throttle_rate',

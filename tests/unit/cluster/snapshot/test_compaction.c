@@ -50,6 +50,7 @@ void __wrap_store_usage(struct store *store, struct store_usage *out);
 uint64_t __wrap_store_disk_bytes(struct store *store);
 unsigned __wrap_store_throttle_rate(struct store *store);
 bool __wrap_store_reclaim(struct store *store);
+void __wrap_store_compact_names(struct store *store);
 void __wrap_store_reclaim_stop(struct store *store);
 void __wrap_store_set_auto_compaction(struct store *store,
 				      enum store_auto_compaction wanted);
@@ -104,6 +105,11 @@ uint64_t __wrap_store_reclaimable(struct store *store)
 {
 	(void)store;
 	return now->reclaimable;
+}
+
+void __wrap_store_compact_names(struct store *store)
+{
+	(void)store;
 }
 
 void __wrap_store_reclaim_stop(struct store *store)

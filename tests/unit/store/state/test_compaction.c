@@ -379,6 +379,38 @@ TEST(reclaiming_does_not_start_without_space, FIXTURE)
 	assert_in_range(store_disk_bytes(f->store), 3000000, 4000000);
 }
 
+static bool compacts_names(struct store_fixture *f)
+{
+	const uint64_t before = store_disk_bytes(f->store);
+
+	assert_int_equal(
+		fixture_rename(f, STORE_ROOT_INO, "a", STORE_ROOT_INO, "b", 0),
+		0);
+	assert_int_equal(
+		fixture_rename(f, STORE_ROOT_INO, "b", STORE_ROOT_INO, "a", 0),
+		0);
+	store_compact_names(f->store);
+	return store_disk_bytes(f->store) != before; /* It has flushed. */
+}
+
+TEST(names_are_compacted_after_many_removals_if_there_is_space, FIXTURE)
+{
+	open_with_session(f);
+	(void)fixture_create(f, STORE_ROOT_INO, "a", "");
+	store_set_auto_compaction(f->store, STORE_COMPACT_ON);
+	assert_false(compacts_names(f));
+	free_bytes = 100 << 20;
+	for (int i = 0; i < 8192; i++) {
+		assert_false(compacts_names(f));
+	}
+	free_bytes = 1 << 30;
+	store_set_auto_compaction(f->store, STORE_COMPACT_OFF);
+	assert_false(compacts_names(f));
+	store_set_auto_compaction(f->store, STORE_COMPACT_ON);
+	assert_true(compacts_names(f));
+	assert_false(compacts_names(f));
+}
+
 /* Flushes a 3 MB file, opens `view` if not NULL, and empties the file. */
 static void remove_large(struct store_fixture *f, struct store_view **view)
 {

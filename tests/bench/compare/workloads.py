@@ -7,13 +7,14 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
-from network import MACHINES
+from network import MACHINES, on
 from processes import Failure, run, timed, wait_for
 from systems import VALUE_LEN, Etcd, FileSystem, Floor, Huffleraft, Library
 
 SLOW_SYNC_MS = 5
 TREE_FILES = 1000
 REPOSITORY_FILES = 200
+TOOL_CALLS = 5  # In one turn.
 SLICE_MS = 100
 SLICE_WRITES = 20  # A slice on a slow disk or network has time for about this many.
 THREAD_MS = 5  # Starting and ending many threads must not dominate a slice.
@@ -280,6 +281,31 @@ class Cat(Command):
         return seconds
 
 
+class Tool(Workload):
+    """Times put or get of huffctl and of etcdctl, with the program's start."""
+
+    def applies_to(self, system):
+        return isinstance(system, (Huffleraft, Etcd))
+
+    def call(self, system, settings, verb, *arguments):
+        if isinstance(system, Etcd):
+            command = ["etcdctl", "--endpoints", system.url(system.follower), verb, self.name]
+        else:
+            command = [settings.build / "fs/huffctl", verb, system.mount(system.follower) / self.name]
+        with on(system.follower):
+            return timed(*command, *arguments)
+
+    def measure(self, system, settings, turn):
+        times = {"put": [], "get": []}
+        for count in range(TOOL_CALLS):
+            text = value(count).decode()
+            times["put"].append(self.call(system, settings, "put", text)[0])
+            seconds, output = self.call(system, settings, "get")
+            expect("get", output.split()[-1:], [text])
+            times["get"].append(seconds)
+        return statistics.median(times[self.name])
+
+
 class List(Command):
     def __init__(self, name, title, files, turns_max=None):
         super().__init__(name, title, turns_max)
@@ -441,6 +467,8 @@ PROFILES = {
         Loop("lock", "`flock` and unlock", "lock"),
         Tar("tar", TAR_TITLE, SLOW_TURNS),
         IMPORT,
+        Tool("put", "`huffctl put`, `etcdctl put`"),
+        Tool("get", "`huffctl get`, `etcdctl get`"),
         Loop("stat", "`stat`", "stat"),
         Loop("append", "Append", "append"),
         Loop("big", "Overwrite with 1 MiB", "big"),

@@ -1,12 +1,12 @@
 #!/bin/sh
 #
 # Measures what the history costs: small writes beside a cluster without it, a
-# read in the past as later changes add up, the longest write during pruning, a
-# past listing as removed names add up, and the bytes that overwrites write.
+# read in the past as later changes add up, the longest write during pruning, and
+# the bytes that overwrites write.
 #
 # Usage: tests/bench/run_history.sh [BUILD [ROUNDS [CHANGES]]]
 #   ROUNDS   turns of one second for each figure (default: 9)
-#   CHANGES  later changes for the second read, and removed names (default: 100000)
+#   CHANGES  later changes for the second read (default: 100000)
 #
 # The data is below $TMPDIR.
 
@@ -50,20 +50,6 @@ print_read() {
 		measure 1 write $(($1 > 10 ? 1000 : 1)) "$M/file" >/dev/null
 	done
 	echo "a read after $1 changes: $(measure 3 read 2000 "$M/.rev/$before/file") ms"
-}
-
-# listing_ms N: lists a directory as it was before N temporary names.
-listing_ms() {
-	mkdir "$S/names$1" && : >"$S/names$1/kept"
-	listed=$(cat "$S/.revision")
-	(cd "$S/names$1" && seq -f 'a%.0f' "$1" | xargs touch &&
-		seq -f 'a%.0f' "$1" | xargs rm) || fail "the names are not made"
-	for _ in $(seq "$rounds"); do
-		began=$(now_ms)
-		ls "$S/.rev/$listed/names$1" >/dev/null || fail "it is not listed"
-		echo $(($(now_ms) - began))
-	done >"$WORK/listings"
-	median "$WORK/listings"
 }
 
 written_bytes() {
@@ -114,6 +100,4 @@ for option in --history-retention=0 --history-bytes=256M; do
 	stop_node_of 7 >"$OUTPUT" 2>&1 || fail "the node has not stopped"
 done
 print_amplification
-echo "a past listing after $((changes / 10)) and $changes removed names:" \
-	"$(listing_ms $((changes / 10))) and $(listing_ms "$changes") ms"
 stop_cluster >"$OUTPUT" 2>&1 || fail "the node has not stopped"

@@ -41,7 +41,7 @@ has_only_its_own_text() {
 echo before >"$PAGE"
 check "every row is measured" prints '^\| Write to an open .*s \|$' run.sh \
 	-b "$BUILD" -t 0.1 -n 1 -x -w "$PAGE"
-check "the tables are complete" has_rows 51
+check "the tables are complete" has_rows 53
 # An overwrite at a follower needs a sync and two round trips on any machine.
 check "the slow disk takes effect" takes_at_least 7 "5 ms sync"
 check "the round-trip time takes effect" takes_at_least 40 "Fast disk, 20 ms"
@@ -76,6 +76,7 @@ check "run_history.sh" prints '^the longest write while .*[0-9] ms$' run_history
 check "run_revert.sh" prints 'times as long$' run_revert.sh "$BUILD" 1 100
 check "run_undo.sh" prints 'times as long$' run_undo.sh "$BUILD" 1 2000
 check "run_prefix.sh" prints 'each key takes .* times as long$' run_prefix.sh "$BUILD" 1 1000
+check "run_aged.sh" prints '^\| `get -r` of the busy queue \| [0-9]' run_aged.sh "$BUILD" 1 100
 check "run_summary.sh" prints 'times as long$' run_summary.sh "$BUILD" 1 1000
 check "run_catchup.sh" prints 'MB/s$' run_catchup.sh -b "$BUILD" -m 200 -t 3
 check "run_slow_link.sh" prints '^catch-up +20 +2 ' run_slow_link.sh "$BUILD" 2

@@ -167,6 +167,18 @@ clockjump = shared_module(
   override_options: ['b_sanitize=none'],
 )
 
+countsteps = shared_module(
+  'countsteps',
+  '../unit/store/db/countsteps.c',
+  name_prefix: '',
+  override_options: ['b_sanitize=none'],
+  dependencies: [
+    fuse_dep.partial_dependency(compile_args: true, includes: true),
+    rocksdb_dep,
+    cc.find_library('dl', required: false),
+  ],
+)
+
 countops = shared_module(
   'countops',
   '../lib/preload/countops.c',

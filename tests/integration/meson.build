@@ -104,6 +104,7 @@ quick_tests = {
   'faults/transfers': ['1', '1'], # Rounds and a seed.
   'faults/undo_model': ['10', '1'], # Rounds, and the first seed.
   'faults/verify': ['flip'],
+  'huffctl/aged_store': [],
   'huffctl/backup': [],
   'huffctl/backup_rotate': [],
   'huffctl/backup_space': [],
@@ -520,6 +521,7 @@ integration_depends = [
   corrupt_history,
   corrupt_nlink,
   countops,
+  countsteps,
   fail_call,
   history,
   huffctl,

@@ -495,6 +495,7 @@ static int read_history(struct undo *u, struct survey *s)
 	changes.start = u->request->first - 1;
 	changes.end = u->request->last;
 	while (rv == 0 && (rv = changes_next(&changes, &c)) > 0) {
+		plan_count_step(p);
 		note_change(u, s, c);
 		s->unlisted += expected - MIN(expected, c->revision);
 		expected = MIN(expected, c->before);

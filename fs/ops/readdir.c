@@ -31,7 +31,6 @@
 #include "fs/ops/handlers.h"
 #include "fs/ops/readdir_cookie.h"
 #include "fs/ops/reply.h"
-#include "fs/proc/caller.h"
 #include "store/base/check.h"
 
 enum {
@@ -86,6 +85,7 @@ struct readdir_request {
 	struct listing *listing;
 	uint64_t offset;
 	struct list_buf buf;
+	uint64_t give_up_ms; /* 0 until it is interrupted. */
 };
 
 static struct readdir_request *readdir_of(struct request *r)
@@ -568,11 +568,16 @@ static int list_fill(struct fs *fs, struct listing *l, struct list_buf *b,
 	return 0;
 }
 
-/* A caller that survives its signal does not expect readdir(3) to fail. */
-static bool is_abandoned(const struct request *r)
+/* Returns -EINTR if the grace after a signal has passed, and else -EAGAIN. */
+static int check_interrupt(struct readdir_request *args)
 {
-	return atomic_load(&r->requests->closing) ||
-	       (fuse_req_interrupted(r->req) && caller_is_dying(r->tid));
+	if (!fuse_req_interrupted(args->base.req)) {
+		return -EAGAIN;
+	}
+	if (args->give_up_ms == 0) {
+		args->give_up_ms = clock_ms() + INTERRUPT_GRACE_MS;
+	}
+	return clock_ms() < args->give_up_ms ? -EAGAIN : -EINTR;
 }
 
 /*
@@ -598,14 +603,17 @@ static void list_reply(struct request *r, int status)
 	mutex_lock(&l->lock);
 	rv = l->is_filling ? list_add_names(l, b)
 			   : list_fill(fs_of(r), l, b, args->offset);
-	yields = rv == -EAGAIN && !is_abandoned(r);
+	if (rv == -EAGAIN && past_contains(l->ino)) {
+		rv = check_interrupt(args);
+	}
+	yields = rv == -EAGAIN && !atomic_load(&r->requests->closing);
 	l->is_filling = l->is_filling && yields;
 	if (l->dir != NULL && !(yields && past_contains(l->ino))) {
 		store_dir_pause(l->dir);
 	}
 	mutex_unlock(&l->lock);
 	if (yields) {
-		request_post(r, list_reply, 0);
+		request_yield(r, list_reply);
 		return;
 	}
 	reply_data(r, rv < 0 && b->used == 0 ? rv : 0, bytes, b->used);

@@ -274,6 +274,14 @@ void request_post(struct request *r, request_step step, int status)
 	workqueue_post(&r->requests->workqueue, &r->work);
 }
 
+void request_yield(struct request *r, request_step step)
+{
+	r->step = step;
+	r->status = 0;
+	r->work.run = run_step;
+	workqueue_yield(&r->requests->workqueue, &r->work);
+}
+
 /* Returns true for the second of the two callers, which runs the step. */
 static bool arrive(struct request *r)
 {

@@ -231,6 +231,8 @@ void request_change_members(struct request *r, enum node_change_op op,
 
 /* Runs step(r, status) on the work queue. */
 void request_post(struct request *r, request_step step, int status);
+/* The same with status 0, for the next turn of a long job. */
+void request_yield(struct request *r, request_step step);
 
 /*
  * request_park() prepares a wait that `cancel` can end by its `id`. The step

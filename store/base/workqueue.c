@@ -19,10 +19,34 @@ void workqueue_init(struct workqueue *queue, const char *name, unsigned threads,
 	cond_init(&queue->cond);
 }
 
+static void push(struct work_list *list, struct work *work)
+{
+	work->next = NULL;
+	if (list->head == NULL) {
+		list->head = work;
+	} else {
+		list->tail->next = work;
+	}
+	list->tail = work;
+}
+
+/* Moves the oldest yielded item to the ready ones, unless one is there. */
+static void promote(struct workqueue *queue) REQUIRES(queue->lock)
+{
+	struct work *work = queue->yielded.head;
+
+	if (queue->promoted == NULL && work != NULL) {
+		queue->yielded.head = work->next;
+		queue->promoted = work;
+		push(&queue->ready, work);
+		cond_signal(&queue->cond);
+	}
+}
+
 /* Runs the tick if it is due, or else one item, or else waits. */
 static void run_once(struct workqueue *queue) REQUIRES(queue->lock)
 {
-	struct work *work = queue->head;
+	struct work *work = queue->ready.head;
 
 	if (queue->tick != NULL && !queue->ticking && !queue->stopping &&
 	    clock_ms() >= queue->next_tick_ms) {
@@ -33,9 +57,10 @@ static void run_once(struct workqueue *queue) REQUIRES(queue->lock)
 		queue->ticking = false;
 		queue->next_tick_ms = clock_ms() + WORKQUEUE_TICK_MS;
 	} else if (work != NULL) {
-		queue->head = work->next;
-		if (queue->head == NULL) {
-			queue->tail = NULL;
+		queue->ready.head = work->next;
+		if (work == queue->promoted) {
+			queue->promoted = NULL;
+			promote(queue);
 		}
 		mutex_unlock(&queue->lock);
 		work->run(work);
@@ -53,7 +78,7 @@ static void *workqueue_main(void *arg)
 	struct workqueue *queue = arg;
 
 	mutex_lock(&queue->lock);
-	while (!queue->stopping || queue->head != NULL) {
+	while (!queue->stopping || queue->ready.head != NULL) {
 		run_once(queue);
 	}
 	mutex_unlock(&queue->lock);
@@ -76,16 +101,18 @@ int workqueue_start(struct workqueue *queue)
 
 void workqueue_post(struct workqueue *queue, struct work *work)
 {
-	work->next = NULL;
 	mutex_lock(&queue->lock);
-	if (queue->tail == NULL) {
-		queue->head = work;
-	} else {
-		queue->tail->next = work;
-	}
-	queue->tail = work;
+	push(&queue->ready, work);
 	/* Signal first: after the unlock the queue may be stopped and freed. */
 	cond_signal(&queue->cond);
+	mutex_unlock(&queue->lock);
+}
+
+void workqueue_yield(struct workqueue *queue, struct work *work)
+{
+	mutex_lock(&queue->lock);
+	push(&queue->yielded, work);
+	promote(queue);
 	mutex_unlock(&queue->lock);
 }
 

@@ -21,6 +21,11 @@ struct work {
 	void (*run)(struct work *work);
 };
 
+struct work_list {
+	struct work *head;
+	struct work *tail;
+};
+
 struct workqueue {
 	/* Constant. */
 	const char *name; /* Of the threads. */
@@ -30,8 +35,9 @@ struct workqueue {
 
 	struct mutex lock;
 	struct cond cond;
-	struct work *head GUARDED_BY(lock);
-	struct work *tail GUARDED_BY(lock);
+	struct work_list ready GUARDED_BY(lock);
+	struct work_list yielded GUARDED_BY(lock);
+	const struct work *promoted GUARDED_BY(lock); /* Yielded, in `ready`. */
 	uint64_t next_tick_ms GUARDED_BY(lock);
 	bool ticking GUARDED_BY(lock);
 	bool stopping GUARDED_BY(lock);
@@ -48,6 +54,12 @@ int workqueue_start(struct workqueue *queue);
 
 /* Queues a call of work->run(work). Thread: any. */
 void workqueue_post(struct workqueue *queue, struct work *work);
+
+/*
+ * The same for the next turn of a long job. However many such turns wait, only
+ * one is ahead of the work that workqueue_post() adds.
+ */
+void workqueue_yield(struct workqueue *queue, struct work *work);
 
 /* Finishes the queued work and joins the threads. Thread: not the queue's. */
 void workqueue_stop(struct workqueue *queue);

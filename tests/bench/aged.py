@@ -179,6 +179,7 @@ def main(new_mount, aged_mount, rounds, ages, pattern):
     for row, columns in cells.items():
         print(f"| {row.title} |", *(f"{columns.get(c, '')} |" for c in ("new", *ages, "cat")))
     print("\n".join(broken) or "Both rules hold.")
+    sys.exit(any(line.startswith("Rule 2") for line in broken))
 
 
 main(*sys.argv[1:])

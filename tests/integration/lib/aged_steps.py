@@ -115,9 +115,14 @@ def signals():
     fd, names = open_queue(newest())
     signal.signal(signal.SIGUSR1, lambda *_: None)
     for number, delay_us, status in ((signal.SIGUSR1, 20000, 0), (signal.SIGKILL, 500000, 9)):
+        os.lseek(fd, 0, os.SEEK_SET)
         COUNTS.queue_steps, COUNTS.delay_us = 0, delay_us
         if (child := os.fork()) == 0:
-            os._exit(os.listdir(fd) != names)
+            start = time.monotonic()
+            try:
+                os._exit(os.listdir(fd) != names)
+            except InterruptedError:  # A busy machine can outlast the grace of a second.
+                os._exit(time.monotonic() - start < 0.99)
         wait_for(lambda: COUNTS.queue_steps > 0)
         os.kill(child, number)
         assert os.waitpid(child, 0)[1] == status

@@ -107,3 +107,32 @@ TEST(ticks_do_not_overlap, FIXTURE)
 	assert_true(f->ticks >= 3);
 	assert_int_equal(f->overlaps, 0);
 }
+
+static struct work turns[MANY];
+static ptrdiff_t order[MANY];
+static size_t order_n;
+
+static void note_turn(struct work *work)
+{
+	order[order_n++] = work - turns;
+}
+
+TEST(only_one_of_many_yielded_turns_delays_other_work)
+{
+	struct workqueue queue = {0};
+
+	workqueue_init(&queue, "test", 1, NULL, NULL);
+	for (size_t i = 0; i < MANY; i++) {
+		turns[i].run = note_turn;
+		if (i != 1) {
+			workqueue_yield(&queue, &turns[i]);
+		}
+	}
+	workqueue_post(&queue, &turns[1]);
+	assert_int_equal(workqueue_start(&queue), 0);
+	workqueue_stop(&queue);
+	workqueue_fini(&queue);
+	for (size_t i = 0; i < MANY; i++) {
+		assert_int_equal(order[i], i);
+	}
+}

@@ -35,8 +35,23 @@ section() {
 	awk -v heading="## $2" '/^## / { inside = $0 == heading } inside' "$DOCS/$1"
 }
 
+# adding_before HEADING PAGE: prints the page, with the transcript on standard input
+# before that section.
+adding_before() {
+	grep -qx "## $1" "$DOCS/$2" && sed "/^## $1\$/,\$d" "$DOCS/$2" &&
+		printf '```console\n%s\n```\n' "$(cat)" && sed -n "/^## $1\$/,\$p" "$DOCS/$2"
+}
+
 text_of() {
 	case $1 in
+	history)
+		adding_before "See what changed" use/history.md <<-'END'
+			# huffctl log --summary --until 9 /mnt/kv
+			9     2026-12-26T09:31:43  n1  root      1 modified: cert
+			6..8  2026-12-26T09:31:40  n1  root      3 deleted in app: hosts, config
+			2..5  2026-12-26T09:31:37  n1  root      4 created in .: cert, app
+		END
+		;;
 	tutorial) cat "$DOCS/tutorial.md" ;;
 	owners) section operate/security.md "Owners and service accounts" ;;
 	transactions) section use/transactions.md Transactions ;;

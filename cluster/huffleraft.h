@@ -33,6 +33,9 @@
  * form would have returned. The callback runs on another thread, possibly
  * before the _async call has returned.
  *
+ * Calls that are in flight together may take effect in any order. To order two
+ * writes, start the second when the first has completed.
+ *
  * Errors
  *
  * Functions return 0 or a negative errno value. All reads and writes can return
@@ -45,7 +48,8 @@
  *               Read: the node could not confirm in time that it is current.
  *   -ENOSPC     The write had no effect: the disks are full, or a quota is
  *               reached. Deleting still works.
- *   -EIO        This node's copy of the data is corrupt or unreadable.
+ *   -EIO        This node's copy of the data is corrupt or unreadable. Close
+ *               the node, and use another.
  *
  * Revisions, watchers, transactions and TTLs need cluster version 4. Below it,
  * their calls fail with -EOPNOTSUPP; see huffle_finish_upgrade().
@@ -70,7 +74,9 @@
  * exit(3) stops the open nodes as huffle_close() does, unless a callback calls
  * it. It waits up to 60 seconds for that and for other threads' calls of
  * huffle_close(), but only five seconds for a callback that does not return.
- * A program must not exit while another thread is in huffle_open().
+ * A program must not exit while another thread is in huffle_open(). In a
+ * callback, prefer _exit(2): a node that still runs can crash the process
+ * during exit(3).
  *
  * The exit handlers and destructors that were registered before the first
  * huffle_open() run after the nodes have stopped. In those, and in other
@@ -79,8 +85,8 @@
  *
  * Once a process has opened a node, its forked children cannot use the library.
  * Their calls fail with -ECHILD, and those without a result do nothing. Such a
- * child must end with _exit(2) or execve(2), because exit(3) can hang. Until
- * then it keeps the nodes' ports open.
+ * child must end with _exit(2) or execve(2), because exit(3) can hang in
+ * RocksDB's destructors. Until then it keeps the nodes' ports open.
  *
  * The library's threads block all signals.
  *
@@ -268,6 +274,10 @@ struct huffle_config {
 	 * directories get this owner and group, and the mode 0755. Below a
 	 * directory with the set-group-ID bit, the group is that directory's.
 	 * Existing keys keep theirs. Defaults: root, root and 0644.
+	 *
+	 * A huffle_set() that races with a delete of its key can create the key
+	 * with root as its owner. That needs a set that huffle_txn() would
+	 * refuse, as for a value of about 1 MiB.
 	 */
 	uint32_t key_uid;
 	uint32_t key_gid;

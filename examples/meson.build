@@ -1,9 +1,10 @@
-# An example program for the library, the bash completion, and the tests of all examples.
+# The examples for the library, the bash completion, and the tests of all examples.
 five_nodes = executable(
   'five_nodes',
   'five_nodes.c',
   dependencies: huffleraft_dep,
 )
+static_library('registry', 'registry.c', dependencies: huffleraft_dep)
 
 foreach command : ['huffctl', 'huffleraft']
   install_data(

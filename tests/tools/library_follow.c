@@ -1,5 +1,5 @@
 /*
- * Creates the keys dir/1 to dir/COUNT, and runs follow() of docs/use/library.md
+ * Creates the keys dir/1 to dir/COUNT, and runs follow() of examples/registry.c
  * on them until it is killed. Meanwhile, another thread creates dir/last.
  *
  * Usage: library_follow DATA_DIR HOST:PORT COUNT

@@ -52,12 +52,13 @@ builds_manual() {
 
 builds_follow() {
 	# shellcheck disable=SC2046 # A list of words.
-	compile -c -Dmain=hello -o "$WORK/hello.o" "$WORK/hello.c" $(config --cflags) &&
-		compile -I "$SOURCE" -pthread -o "$WORK/follow" "$WORK/hello.o" \
+	compile -c -Wall -Wextra -Werror -o "$WORK/registry.o" "$SOURCE/examples/registry.c" \
+		$(config --cflags) &&
+		compile -I "$SOURCE" -pthread -o "$WORK/follow" "$WORK/registry.o" \
 			"$SOURCE/tests/tools/library_follow.c" $(config --libs)
 }
 
-# follows COUNT: the manual's follow() must print that many keys, and a later one.
+# follows COUNT: the example's follow() must print that many keys, and a later one.
 follows() {
 	"$WORK/follow" "$WORK/follow$1" "127.0.0.1:$FIRST" "$1" >"$WORK/followed$1" &
 	following=$!
@@ -167,9 +168,9 @@ check "it runs" runs
 cp "$OUTPUT" "$WORK/printed"
 check "five nodes agree" grep -qxF "n5: get name = huffleraft" "$WORK/printed"
 check "the examples of the manual are built too" builds_manual
-must "a program is built with the manual's follow()" builds_follow
-check "the manual's follow() lists all of 1200 keys" follows 1200
-check "the manual's follow() waits for a missing directory" follows 0
+must "a program is built with the example's follow()" builds_follow
+check "the example's follow() lists all of 1200 keys" follows 1200
+check "the example's follow() waits for a missing directory" follows 0
 check "the program uses the shared library" needs_shared_library "$WORK/program"
 check "that exports only what the header declares" \
 	is "$(declared "$SOURCE/cluster/huffleraft.h")" exported

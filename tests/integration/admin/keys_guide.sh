@@ -51,6 +51,24 @@ must "the user's node starts" start_on_kv $NODE_OPTIONS -o inotify
 must "the user's node votes" poll is_connected 1 3
 check "the transcripts of use/keys.md print what it shows" follows with_quorum
 
+cat >"$WORK/in_python" <<'GUIDE'
+```console
+$ python3 <<'END'
+import json, pathlib, subprocess
+jobs = pathlib.Path("/mnt/kv/app/jobs")
+for job in jobs.glob("new/[!.]*"):
+    taken = job.rename(jobs / "worker1" / job.name)
+    print(taken.read_text())
+    taken.unlink()
+listing = subprocess.check_output(["huffctl", "get", "-r", "--json", "/mnt/kv/app/web"])
+print([key["value"].strip() for key in json.loads(listing)["files"]])
+END
+resize b.png
+['10.0.0.1:80', '10.0.0.2:80']
+```
+GUIDE
+check "a Python program takes the next job and lists the instances" follows in_python
+
 # load NAME: runs the guide's script on standard input, for a directory of the user.
 load() {
 	# shellcheck disable=SC2086 # A list of words.

@@ -56,7 +56,21 @@ text_of() {
 	owners) section operate/security.md "Owners and service accounts" ;;
 	transactions) section use/transactions.md Transactions ;;
 	expiry) section use/transactions.md "Expiring files" ;;
-	service) cat "$DOCS/use/lock.md" ;;
+	service)
+		adding_before "Limit the wait" use/lock.md <<-'END'
+			# huffctl lock /mnt/kv/scheduler.lock -- sh -c 'echo held; exec sleep 600' &
+			held
+			# huffctl locks
+			STATE  TYPE       KIND   RANGE  NODE  PID  UID  FILE
+			holds  exclusive  flock  all    n1    ...  0    scheduler.lock
+			# huffctl lock --no-wait /mnt/kv/scheduler.lock -- date; echo $?
+			huffctl: /mnt/kv/scheduler.lock: another program holds the lock; see huffctl locks
+			75
+			# huffctl lock --timeout 2s --busy-status 0 /mnt/kv/scheduler.lock -- date; echo $?
+			0
+			# kill $!
+		END
+		;;
 	*) cat "$DOCS/use/$1.md" ;;
 	esac
 }

@@ -55,7 +55,19 @@ text_of() {
 	tutorial) cat "$DOCS/tutorial.md" ;;
 	owners) section operate/security.md "Owners and service accounts" ;;
 	transactions) section use/transactions.md Transactions ;;
-	expiry) section use/transactions.md "Expiring files" ;;
+	expiry)
+		section use/transactions.md "Expiring files" && cat <<-'END'
+			```console
+			# setfattr -n user.huffleraft.ttl -v 1m30s web2
+			# getfattr --only-values -n user.huffleraft.ttl web2
+			90s
+			# setfattr -x user.huffleraft.ttl web2
+			# setfattr -n user.huffleraft.ephemeral web2
+			# getfattr --only-values -n user.huffleraft.ephemeral web2
+			1
+			```
+		END
+		;;
 	service)
 		adding_before "Limit the wait" use/lock.md <<-'END'
 			# huffctl lock /mnt/kv/scheduler.lock -- sh -c 'echo held; exec sleep 600' &

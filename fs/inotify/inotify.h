@@ -30,6 +30,9 @@
  *   5. A watch on a symbolic link may send no GETATTR either. So a link counts
  *      as watched while the kernel knows it.
  *
+ * The directories on the path to a watched inode count as watched too. The
+ * removal or renaming of a file that a local program has used is also repeated.
+ *
  * `inotify` is NULL without the option, and every function accepts that.
  *
  * Thread: any, unless a prototype says otherwise.

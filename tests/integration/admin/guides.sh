@@ -83,6 +83,17 @@ text_of() {
 			# kill $!
 		END
 		;;
+	watching)
+		adding_before inotify use/watching.md <<-'END'
+			# cat .revision
+			7
+			# exec 3<>.watch
+			# echo "from $next" >&3
+			# read -r revision op path <&3; echo "$op $path"
+			create app/config.new
+			# exec 3<&-
+		END
+		;;
 	*) cat "$DOCS/use/$1.md" ;;
 	esac
 }

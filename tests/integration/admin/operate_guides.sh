@@ -92,8 +92,27 @@ scenario_by_hand() {
 scenario_operations() {
 	given form_cluster
 	given poll on 1 huffctl leader one
-	transcript "Operate a cluster"
-	transcript Monitor 2
+	check "status shows three healthy members" poll prints 1 "huffctl status" "
+		Node:    one at 10.0.0.1:8740, leader
+		Cluster: eaabf0b6f7973d35, cluster version 7
+		Leader:  one, term ...
+		Quorum:  yes, 3 of 3 voters reachable
+		Raft:    commit index ..., applied index ...
+		Undo:    reaches back to 2026-12-29T03:09:48 (revision 1)
+		Health:  ok
+		NAME   ADDRESS        ID                ROLE    LAG  VERSION  HEALTH
+		one    10.0.0.1:8740  0aa6d8604b6a4646  leader  0    ...      ok
+		three  10.0.0.3:8740  f2f908f74fcffcda  voter   0    ...      ok
+		two    10.0.0.2:8740  357492ad672a0c94  voter   0    ...      ok"
+	given on 3 systemctl stop huffleraft
+	check ".health is ok while another member is down" poll is ok on 1 cat /mnt/kv/.health
+	check "doctor warns of a member that is down" poll prints 1 "huffctl doctor" '
+		ok       health  this node reports no problem
+		warning  quorum  2 of 3 voters are reachable; 0 more may fail
+		                 Stop no voter until a spare one is running.
+		warning  quorum  the voter three is unreachable: Connection refused
+		                 Start it, check the network, or run "huffctl member remove". ...'
+	given on 3 systemctl start huffleraft
 	given add_option 1 "metrics-listen = 10.0.0.1:8742"
 	given on 1 systemctl reload huffleraft
 	given each is_connected

@@ -132,8 +132,8 @@ check_case 2 mapping_is_whole
 check "cp -a copies it" copies_tree 'cp -a "$1/tree" "$2"'
 check "rsync -a copies it" copies_tree 'rsync -aHX "$1/tree" "$2"'
 check "tar copies it" copies_tree 'tar -C "$1" -c tree | tar -C "$2" -x'
-check "the documented commands work" run_documented "If the quorum is already lost" 2
-check "they save the files" same_tree "$WORK/backup/kv/tree"
+check "the documented command reads .stale" run_documented "If the quorum is already lost" 2
+check "rsync copies all of .stale" copies_tree 'rsync -aHX "$1/" "$2"'
 check "it stops" stop_node_of 2
 
 # ---- Without the data -----------------------------------------------------

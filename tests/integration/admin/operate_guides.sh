@@ -164,11 +164,16 @@ scenario_troubleshooting() {
 	given ip link set port1 nomaster
 	given poll on 2 test -e /locked
 	given ip link set port1 master switch
-	transcript Locks 2
+	check "doctor names the program that has lost its lock" poll prints 1 "huffctl doctor | grep ^error" \
+		"error locks process ... has lost its lock on job.lock"
 	given on 1 systemctl stop holder
 
 	given on 1 huffctl config set quota-bytes 1M
-	transcript "The quota is reached"
+	check "a write beyond the quota fails" \
+		fails_with "No space left on device" on 1 sh -c 'head -c 2M /dev/zero >/mnt/kv/big'
+	check ".health names the quota and the remedy" poll prints 1 "cat /mnt/kv/.health" "
+		quota: ... of 1048576 bytes are used; remove files, or raise the limit with
+		huffctl config set quota-bytes SIZE"
 	given on 1 huffctl config unset quota-bytes
 	given mount -o "remount,size=$(($(df --output=used -m "$WORK/root3" | tail -n 1) + 30))M" "$WORK/root3"
 	transcript "A disk is full"
@@ -177,7 +182,12 @@ scenario_troubleshooting() {
 	given lose_quorum
 	given poll fails_with "Read-only file system" on 1 sh -c 'echo x >/mnt/kv/x'
 	transcript Troubleshoot
-	transcript Troubleshoot 2
+	check "doctor names the second unreachable voter" \
+		poll exits_with 1 "two is unreachable: Connection refused" on 1 huffctl doctor
+	check "doctor says how to start a stopped node" poll prints 3 "huffctl doctor" '
+		ok     config  /etc/huffleraft/huffleraft.conf is valid
+		error  node    the node is not running
+		Correct any other error, start it with "systemctl start huffleraft.service", and run doctor again.'
 }
 
 scenario_backup() {

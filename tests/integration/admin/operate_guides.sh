@@ -198,6 +198,10 @@ scenario_backup() {
 	transcript "Get files back" 2
 	given lose_quorum
 	transcript "Corrupt data"
+	check "verify reports each part of the data directory" prints 3 "huffctl verify" "
+		.../default: node 050f141995a80e01 of cluster eaabf0b6f7973d35
+		.../vote: term ..., vote for 0000000000000000
+		.../log: entries 1 to ..."
 	transcript "Loss of the quorum"
 	transcript "Loss of the quorum" 2
 	transcript "Loss of the quorum" 3

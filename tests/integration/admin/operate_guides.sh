@@ -86,6 +86,7 @@ scenario_by_hand() {
 	given receive 4 /etc/huffleraft/token
 	given add_option 4 "$(documented Configure 2 | sed '/^bootstrap/d; s/^join.*/advertise = 10.0.0.4/')"
 	given follow_docs 4 "Start with systemd"
+	given is_connected 1
 	transcript "Change members by hand"
 }
 

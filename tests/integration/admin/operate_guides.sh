@@ -194,6 +194,8 @@ scenario_troubleshooting() {
 scenario_backup() {
 	given form_cluster
 	transcript "Back up"
+	check "doctor reports the first backup" poll prints 1 "huffctl doctor | grep backup" \
+		"ok backup huffleraft-backup.timer last succeeded ... hours ago"
 	transcript "Take one backup"
 	given follow_docs 1 "Get files back"
 	transcript "Get files back" 2

@@ -71,6 +71,8 @@ scenario_configure() {
 	given form_cluster
 	transcript "Change an option"
 	transcript "Check the configuration"
+	check "--check-config tells a line of the file from a default" prints 1 "huffleraft --check-config" \
+		"... data-dir = /var/lib/huffleraft/default # $CONFIG:5 bootstrap = false # default ..."
 	given on 1 sed -i "s,^mountpoint.*,$(documented "Change the mount point")," "$CONFIG"
 	transcript "Change the mount point" 2
 }
@@ -81,6 +83,8 @@ scenario_by_hand() {
 	given each add_option "$(documented Configure 2)"
 	given each follow_docs "Start with systemd"
 	transcript Bootstrap
+	check ".members lists the first node as a voter" poll prints 1 "cat /mnt/kv/.members" \
+		'[ { "id": "8fde3b8b7567bee9", "name": "one", "address": "10.0.0.1:8740", "role": "voter", ...'
 
 	given new_machine 4
 	given receive 4 /etc/huffleraft/token

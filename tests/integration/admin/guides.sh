@@ -1,7 +1,8 @@
 #!/bin/sh
 #
 # Runs the transcripts of some guides as printed, and compares their output. Each
-# gets a new cluster of one node on /mnt/kv; the tutorial creates its own.
+# gets a new cluster of one node on /mnt/kv; the tutorial creates its own. text_of adds
+# transcripts for what a guide only describes.
 #
 # Usage: guides.sh GUIDE...      GUIDE: a name that text_of knows
 
@@ -53,7 +54,19 @@ text_of() {
 		END
 		;;
 	tutorial) cat "$DOCS/tutorial.md" ;;
-	owners) section operate/security.md "Owners and service accounts" ;;
+	owners)
+		section operate/security.md "Owners and service accounts" && cat <<-'END'
+			```console
+			# runuser -u app -- sh -c 'echo secret >/mnt/kv/app/password'
+			# runuser -u nobody -- cat /mnt/kv/app/password
+			cat: /mnt/kv/app/password: Permission denied
+			# chown root:app /mnt/kv/app /mnt/kv/app/password
+			# chmod 640 /mnt/kv/app/password
+			# runuser -u app -- cat /mnt/kv/app/password
+			secret
+			```
+		END
+		;;
 	transactions) section use/transactions.md Transactions ;;
 	expiry)
 		section use/transactions.md "Expiring files" && cat <<-'END'

@@ -4,6 +4,11 @@
 # examples/quickstart.sh and tests/run.sh call it when .ci/install exits with 3. It
 # shares build/release, or $BUILD/release, with release.sh. Needs root or sudo.
 #
+# Nothing of that system stays mounted, also after Ctrl-C, and the next run repeats the
+# interrupted step. In a container that forbids namespaces, the system is a plain chroot,
+# and the tests that need /proc are skipped. Where nothing can be mounted, the quickstart
+# runs its embedded nodes in that system.
+#
 # Usage: fallback.sh explain          say what the other commands do to this machine
 #        fallback.sh programs         build the static programs, in release/work/bin
 #        fallback.sh example          build and run examples/five_nodes.c

@@ -4,6 +4,10 @@
 # Only the steps whose input has changed are repeated; delete work/ to get the
 # newest libraries. Runs on any distribution, and needs root and debootstrap.
 #
+# On Debian it downloads from the machine's own mirrors, if one of them has Debian 13,
+# and otherwise from debootstrap's default mirror. Signatures are checked with Debian's
+# release key in trixie.key, so the machine needs no keyring of Debian.
+#
 # Usage: release.sh [--no-sources] [ARCH...]      ARCH: amd64 or arm64 (default: both)
 # Result, in build/release or $BUILD/release:
 #   huffleraft-VERSION-linux-ARCH.tar.gz

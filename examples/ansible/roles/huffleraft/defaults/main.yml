@@ -1,5 +1,8 @@
 ---
+# A list of one may be written as that value.
+
 # The release archive, on the control node. Another archive upgrades the cluster.
+# Set it for each host if the architectures differ.
 huffleraft_archive: ""
 
 # The inventory group that has all members of the cluster.
@@ -8,7 +11,8 @@ huffleraft_group: huffleraft
 # The hosts that join as witnesses.
 huffleraft_witnesses: []
 
-# More options for huffctl init and join, such as [--listen, 10.0.0.1].
+# More options for huffctl init and join, such as [--listen, 10.0.0.1] on a host with several
+# addresses. They may also be one string.
 huffleraft_options: []
 
 # The deployments of each host but the witnesses, in the order of their creation. Each has

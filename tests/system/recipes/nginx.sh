@@ -40,8 +40,12 @@ check "all machines serve the first one's existing site" on_all serves 8079 exis
 check "the set-up can be repeated" follow_docs 2 "Deploy it on each machine"
 check "an edit reaches another machine" follow_transcript "Change it"
 check "all machines serve the edit" on_all serves 8080 hello
-check "a mistake is reported, and not deployed" follow_transcript "Change it" 2
-check "a port in use is taken back" follow_transcript "Change it" 3
+must "the configuration gets a typo" on 1 sed -i s/listen/lisen/ /mnt/kv/nginx/conf.d/hello.conf
+check "the typo is reported" \
+	fails_with 'rejected.*unknown directive "lisen" in /etc/nginx/conf.d/hello.conf:1' on 1 huffctl deploy status
+check "nginx restarts without the typo" restarts_with 2 hello
+must "an edit names a port in use" run 1 'echo "server { listen 8740; }" >/mnt/kv/nginx/conf.d/hello.conf'
+check "a port in use is taken back" takes_back 1 "0.0.0.0:8740 failed .98: Address already in use"
 check "all machines restart with the old configuration" on_all restarts_with hello
 
 must "one machine installs a module" install_module 2

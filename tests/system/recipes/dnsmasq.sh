@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Follows docs/recipes/dnsmasq.md.
+# Follows the row for dnsmasq in docs/recipes/services.md.
 
 . "$(dirname "$0")/../../integration/lib/lib.sh"
 . "$(dirname "$0")/recipe_lib.sh"
@@ -16,9 +16,9 @@ move_printer() {
 must "three machines form a cluster" form_cluster
 must "the machines run dnsmasq" on_all on systemctl enable --now dnsmasq
 
-check "the names are copied into the mount" follow_docs 1 "Deploy the names"
-check "each machine deploys them" follow_transcript "Deploy the names" 2
-check "a name is added" follow_docs 2 "Add a name"
+check "the names are copied into the mount" on 1 huffctl import /etc/dnsmasq.d /mnt/kv/dnsmasq
+check "each machine deploys them" on_all add_row dnsmasq /mnt/kv/dnsmasq
+check "a name is added" move_printer 10.0.0.9
 check "all machines answer for the name" on_all resolves 10.0.0.9
 must "a file has a typo" on 1 sed -i s/record/entry/ /mnt/kv/dnsmasq/printer.conf
 check "the typo is rejected" fails_with "rejected.*printer.conf" on 1 huffctl deploy status
@@ -38,7 +38,7 @@ must "systemd counts the starts of an hour" run 2 'printf "[Unit]\nStartLimitInt
 check "six edits in a row are deployed" move_printer $(seq -f 10.0.0.%g 11 16)
 check "all machines answer after six restarts" on_all resolves 10.0.0.16
 
-check "a machine stops sharing" follow_docs 3 "Stop sharing the names"
+check "a machine stops sharing" on 3 huffctl deploy remove /etc/dnsmasq.d
 must "the name changes" move_printer 10.0.0.20
 must "dnsmasq restarts" on 3 systemctl restart dnsmasq
 check "the way out keeps the names" resolves 3 10.0.0.16

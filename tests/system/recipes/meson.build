@@ -1,4 +1,4 @@
-# Each test follows the guide of its name in docs/recipes, with this build's programs.
+# Each test follows the recipe of its name in docs/recipes, with this build's programs.
 recipes = ['nginx', 'certificate', 'dnsmasq', 'services', 'git', 'cron', 'volume']
 # These combine several guides.
 recipes += ['accidents', 'good_edits', 'links', 'dependent']

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Gives each service an edit that passes its check, but with which it cannot run. The commands
-# are those of the table in docs/recipes/services.md, and of the recipes for nginx and dnsmasq.
+# are those of the table in docs/recipes/services.md, and of the recipe for nginx.
 # The edit must be taken back and reported everywhere, and interrupt at most one machine,
 # for less than 15 s. An undo must reach BIND.
 #
@@ -16,17 +16,6 @@ OUTAGE_MAX_MS=15000
 SCRIPTS=/usr/local/libexec/huffleraft/reload
 RELOAD_NGINX=$SCRIPTS/reload-nginx
 CAPABILITY=CAP_NET_ADMIN # For the firewall in each machine's own network namespace.
-
-# cell SERVICE COLUMN: prints the code in that cell of the table.
-cell() {
-	grep "^| $1 |" "$DOCS/recipes/services.md" | cut -d '|' -f "$(($2 + 1))" | cut -s -d '`' -f 2
-}
-
-# add_row I SERVICE SOURCE
-add_row() {
-	on "$1" huffctl deploy add --yes "$3" "$(cell "$2" 2)" --check "$(cell "$2" 3)" \
-		--service "$(cell "$2" 4)" --reload "$(cell "$2" 5)" --one-at-a-time
-}
 
 # edit FILE TEXT
 edit() {
@@ -148,9 +137,9 @@ scenario_nginx() {
 
 scenario_dnsmasq() {
 	must "dnsmasq runs" on_all on systemctl start dnsmasq
-	must "dnsmasq is shared" follow_docs 1 "Deploy the names"
+	must "dnsmasq is shared" on 1 huffctl import /etc/dnsmasq.d /mnt/kv/dnsmasq
 	must "dnsmasq has a name" edit dnsmasq/printer.conf host-record=printer.example.com,10.0.0.9
-	must "dnsmasq is deployed" follow_transcript "Deploy the names" 2
+	must "dnsmasq is deployed" on_all add_row dnsmasq /mnt/kv/dnsmasq
 	survives dnsmasq dns 1 dnsmasq dnsmasq/printer.conf log-facility=/missing/log
 	must "the edit is corrected" edit dnsmasq/printer.conf host-record=printer.example.com,10.0.0.10
 	check "dnsmasq: the correction reaches all machines" on_all resolves 10.0.0.10

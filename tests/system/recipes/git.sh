@@ -28,7 +28,10 @@ check "a push deploys its files" follow_transcript "Push a commit"
 check "only the owner can write to the files" is 644 on 2 stat -c %a /mnt/kv/site/index.html
 UNCHANGED=$(revision_of style.css)
 must "a new second begins" poll is_after "$(date +%s)"
-check "a second push deploys its change" follow_transcript "Push a commit" 2
+must "a page changes" in_home 1 'echo welcome >site/index.html; git -C site commit -qam "Change the greeting"'
+check "a second push prints how to undo it" prints_step 1 "git -C site push -q /mnt/kv/site.git main" \
+	"remote: To undo this, run: huffctl undo /mnt/kv/site 141..143 --user 0 --node one"
+check "a second push deploys its change" is welcome on 2 cat /mnt/kv/site/index.html
 check "an unchanged file has raised no event" is "$UNCHANGED" revision_of style.css
 check "an import without --touch suggests it" exits_with 0 "use --touch" in_home 1 \
 	'git -C site archive main | huffctl import --dry-run - /mnt/kv/site'

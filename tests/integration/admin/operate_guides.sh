@@ -62,7 +62,11 @@ scenario_install() {
 	transcript "Create a cluster"
 	transcript "Create a cluster" 2
 	transcript "Create a cluster" 3
-	transcript Checklist
+	check "doctor finds a new cluster healthy" poll prints 1 "huffctl doctor" "
+		ok  health      this node reports no problem
+		ok  quorum      3 of 3 voters are reachable; 1 more may fail ...
+		ok  encryption  connections use TLS (token) ...
+		ok  backup      huffleraft-backup.timer last succeeded ..."
 	given on 3 huffctl leave --yes
 	transcript "Two machines and a witness"
 }

@@ -26,6 +26,10 @@
  *   - a page READ that arrives during an invalidation is answered from the
  *     local state, without waiting for the read barrier.
  *
+ * One race in the kernel remains. If this node and another both append, and a
+ * stat(2) or an inotify event brings the kernel the larger size, a mapping can
+ * show zeros at the file's end for a moment.
+ *
  * Inode numbers are the kernel's. Thread: any, unless a prototype says
  * otherwise.
  */

@@ -4,6 +4,27 @@
  * The store may have changed again since the event. A call that no longer fits
  * is left out, because the later change raises an event for the same path.
  *
+ * In these cases the events differ from the table in docs/reference/kernel.md:
+ *
+ * - A name that is deleted or renamed, and at once recreated, may report only
+ *   the creation.
+ * - If a local program enters, lists, executes or holds a new name before the
+ *   helper reaches it, there is no IN_CREATE or IN_MOVED_TO, because the kernel
+ *   would have to drop the name. The same holds after a lookup by a caller that
+ *   cannot be inspected, and for a name that is renamed back at once. A regular
+ *   file reports a write, and anything else IN_ATTRIB.
+ * - A renamed directory reports only IN_ATTRIB if a local program looks it up
+ *   first, because dropping its name would unmount everything below it.
+ * - If local programs open or stat a new file without a pause, a created one
+ *   reports only a write. A renamed one raises its events about 0.1 s late, and
+ *   /proc shows its open descriptors as deleted.
+ * - After a snapshot, or if the helper falls too far behind, the daemon
+ *   compares revisions. Changed files report a write or a creation, and deleted
+ *   names IN_ATTRIB.
+ * - A write reports IN_ATTRIB if the file is a running program, has a lease
+ *   (F_SETLEASE), or an unprivileged daemon may not write it. So does a change
+ *   in a directory that this daemon may not write.
+ *
  * Thread: one at a time, unless a prototype says otherwise.
  */
 #pragma once

@@ -126,7 +126,7 @@ def await_equal(mount, reference):
 
 
 def may_show_as_deleted(ino):
-    """The helper waits only so long for a renamed file; see docs/reference/kernel.md."""
+    """The helper waits only so long for a renamed file; see fs/inotify/replay.h."""
     now = time.monotonic()
     return now - renamed_there.get(ino, now) >= POLLED_SECONDS
 

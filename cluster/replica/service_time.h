@@ -19,6 +19,9 @@
  *   longer: an outage          one tick, and nothing of the SERVICE_GRACE_MS
  *                              that follow, in which nodes reconnect
  *
+ * An outage is a gap of over 1.5 s, and its grace lasts 2 s. By default, a
+ * shorter gap uses up at most 0.5 s of a timeout.
+ *
  * Some of each gap counts, so that repeated stalls cannot keep the locks of a
  * dead node for ever. Followers keep the time too, so that a new leader goes on
  * with each TTL where the old one left off.

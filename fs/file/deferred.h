@@ -35,6 +35,17 @@
  * ones wait for the commit. The store does not tell whether all old bytes were
  * overwritten, so after a skip the first WRITE still replaces the contents.
  *
+ * These obstacles, if they arise after the open, cause a skip:
+ *
+ *   - Change in place: another node, a shared mapping or an earlier truncation
+ *     has overwritten or removed some of the old bytes.
+ *   - Large or restless appender: other nodes have appended over 256 KiB, or
+ *     they change the file during each of a few attempts.
+ *   - Removed file: another node has appended, and the file has lost its name.
+ *   - No rewrite possible: another node has appended, and the cluster version
+ *     is below 6, the disk is full, the user's share of memory is used up, the
+ *     path is too long for a transaction, or the descriptor's lock is released.
+ *
  * Time alone never commits a truncation: during `(sleep 9999; echo v) > key`
  * readers see the old value. A new file has no old value to protect, so a timer
  * creates it empty after DEFERRED_CREATE_MS; its truncation stays deferred. The

@@ -13,7 +13,7 @@ then the first one acts and closes the file. Every STRIDE-th case runs. With
 A case passes if the results of its calls and the files that it leaves are those
 of the model, and if no revision of `key` has named two values. The model runs the
 same calls in LOCAL, once for each moment at which the open may take effect. The
-functions named exception_* are the exceptions of docs/reference/consistency.md.
+functions named exception_* are obstacles that fs/file/deferred.h lists.
 """
 
 import collections

@@ -21,6 +21,7 @@
 #
 # Without a ROW, all rows run. After a failure, --keep copies the history, the
 # journal and the logs to DIR. BUILD=DIR builds in DIR instead of build/.
+# --nodes and --keep apply to the first five rows.
 
 set -euo pipefail
 

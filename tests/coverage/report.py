@@ -4,7 +4,12 @@
 Usage: report.py BUILD
 
 It lists what never ran in BUILD/uncovered-functions.txt and uncovered-lines.txt.
-Counts add up, so it can run again after further tests.
+Counts add up, so it can run again after `meson test -C BUILD NAME`.
+
+The build uses gcc --coverage -O0, and gcov reads the counts. A line counts if any
+part of it has run, and a few lines depend on timing. A process is left out if its
+user cannot reach BUILD. The part `coverage` runs no long tests, so the lists include
+code that only they reach, such as that for systemd, Btrfs and unprivileged mounts.
 """
 
 import collections

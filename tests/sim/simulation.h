@@ -2,6 +2,35 @@
  * One complete simulated run: machines, clients and faults, all determined by
  * one seed. simulation_run() either returns or exits through
  * invariant_violated().
+ *
+ * Throughout a run, the simulator checks:
+ *
+ * - Raft's safety properties (invariants.h);
+ * - at each step, that a committed entry is on a quorum of disks, and that a
+ *   node uses the last change of members in its Raft log (raft_checks.h);
+ * - at each step, that only a confirmed leader answers a read, and that no node
+ *   can show more than its read index or a lease holder covers (read_checks.h);
+ * - that the replicas have the same records and events, and that none reports a
+ *   difference;
+ * - the results that clients receive, including those of transactions;
+ * - that a read right after a write sees all that any node has applied, also
+ *   with --uneven, which slows down some links and disks;
+ * - that no session or file expires early;
+ * - with --leases, that no node could return an old value while clocks drift as
+ *   far as leases allow.
+ *
+ * With --swarm, runs are short, and each takes a random subset of the faults.
+ * Protocol events, such as a new leader's first message, trigger them. Changes
+ * of members and transfers overlap, each direction of a link heals separately,
+ * nodes join with --join, and databases become corrupt.
+ *
+ * At the end of the other random runs, the simulator heals only a quorum, and
+ * leaves the other nodes dead, full, hung or behind a slow link. Reads, writes
+ * and expiry must then complete in time (quorum.h).
+ *
+ * Every run then heals all faults. Elections must stop, and the members must
+ * agree on the files and the members. Each node with --join must have joined,
+ * or have been removed after its admission.
  */
 #pragma once
 

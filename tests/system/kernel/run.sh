@@ -11,6 +11,7 @@
 # variables of tests/integration/lib/lib.sh. TEST_TIMEOUT also bounds the
 # guest's lifetime. GUEST_CPUS is 1 by default, because several emulated
 # processors spin for each other unless each has a real one to itself.
+# With idle cores, GUEST_CPUS=2 can show more races.
 # ARM64_ROOT names the root directory for an arm64 guest.
 
 set -euo pipefail

@@ -41,6 +41,7 @@ trap 'rm -rf "$exchange"' EXIT
 	for name in STRICT_TESTS HUFFCTL HUFFLERAFT TEST_TIMEOUT TOOLS; do
 		printf 'export %s=%q\n' "$name" "${!name:-}"
 	done
+	echo 'hostname localhost'
 	echo 'echo "# Linux $(uname -r), $(uname -v)"'
 	printf '%q ' exec "$here/../../integration/lib/isolated.sh" "$script" "$@"
 } >"$exchange/command"

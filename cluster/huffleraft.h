@@ -653,7 +653,8 @@ HUFFLE_EXPORT int huffle_txn_async_sized(size_t step_size,
  * The cluster deletes the key once `ttl_ms` have passed since this call or the
  * key's last write. A change of leader can delay that, but never hastens it.
  * The call changes the key's revision. To set a value and its TTL atomically,
- * use a put of huffle_txn().
+ * use a put of huffle_txn(). huffle_set() also renews a TTL, but recreates an
+ * expired key without one.
  *
  * @ttl_ms  at most 3650 days; 0 removes the TTL.
  *
@@ -725,6 +726,10 @@ typedef void (*huffle_watch_cb)(void *ctx, int status,
  * key is an event too. A watcher can start as far back as the node's history on
  * disk reaches. The node never waits for a watcher: one that starts earlier, or
  * falls too far behind, gets HUFFLE_EVENT_GAP.
+ *
+ * To miss no change, watch first and list afterwards. Or call
+ * huffle_revision(), list, and watch from that revision plus 1. Either way, an
+ * event may repeat a change that the listing shows.
  *
  * @key   a key, which need not exist, or "" for the whole tree.
  * @from  the first revision to report. With 0 the start is linearizable: the

@@ -13,8 +13,8 @@
  *             locks do not conflict, and no request waits needlessly
  *   counters  equal the sums over all records
  *
- * Orphan inodes are local to the node and deleted at its next start, so each is
- * checked on its own and not counted.
+ * Orphan inodes are local to the node, so each is checked on its own and not
+ * counted.
  *
  * The check needs 64 bytes of memory per inode and 24 per lock.
  */

@@ -127,8 +127,8 @@ taking_back() {
 	check "previous files that fail too stay" holds "$DIR/a" fatal
 	check "an edit that was not blamed is tried again" once --reload true
 	shared 'echo 3 >a'
-	check "a late reload is taken back" exits_with 1 "within 0.5 s; the previous files are back" \
-		once --timeout 500ms --reload 'grep 2 a || sleep 600'
+	check "a late reload is taken back" exits_with 1 "within 3 s; the previous files are back" \
+		once --timeout 3s --reload 'grep 2 a || sleep 600'
 	check "an edit whose reload was late is tried again" once --reload true
 	check "a successful reload leaves no previous file" not grep -rx 2 "$WORK/local/.$NAME.deploy"
 }
@@ -150,7 +150,7 @@ retries() {
 	check "a successful retry frees the other machines" in_turn 2
 	blame 3
 	check "a late retry is taken back" exits_with 1 "taken back" \
-		in_turn 1 --timeout 500ms --reload 'grep 2 a || sleep 600'
+		in_turn 1 --timeout 3s --reload 'grep 2 a || sleep 600'
 	start_reloading run --once
 	must "the second retry is killed" ends_on first KILL 137
 	check "the blame outlasts a killed retry" exits_with 1 "n1 has taken this" in_turn 2

@@ -288,11 +288,10 @@ static bool may_create_with(mode_t mode, const struct stat *dir,
  */
 static int prepare(const struct replacement *r, const struct target *t)
 {
-	const mode_t mask = umask(0);
-	const mode_t mode =
-		t->st.st_mode == 0 ? 0666 & ~mask : t->st.st_mode & 0777;
 	struct stat dir;
 	bool has_mode;
+	mode_t mask;
+	mode_t mode;
 	int fd;
 	int rv;
 
@@ -300,10 +299,13 @@ static int prepare(const struct replacement *r, const struct target *t)
 	if (fstat(t->dir, &dir) != 0) {
 		return -errno;
 	}
+	mask = umask(0);
+	mode = t->st.st_mode == 0 ? 0666 & ~mask : t->st.st_mode & 0777;
 	has_mode = may_create_with(mode, &dir, &t->st);
 	outlive_parent();
 	fd = openat(t->dir, r->temporary, create_flags(&dir),
 		    has_mode ? mode : 0600);
+	(void)umask(mask); /* Another attempt may follow. */
 	if (fd < 0) {
 		return -errno;
 	}

@@ -21,7 +21,9 @@ struct history_run {
 	uint8_t bytes[RUN_BYTES];
 };
 
-/* `end` has an event, so the walk stops there and passes no later tombstones.
+/*
+ * Loads the events before the revision `end`. That revision has an event, so
+ * the walk stops there and passes no later tombstones.
  */
 static void load_run(struct history *h, uint64_t end)
 {

@@ -307,8 +307,21 @@ void membership_cancel(struct membership *m, uint64_t request_id)
 	}
 }
 
+static bool leader_is_full(const struct membership *m) ON_LOOP
+{
+	struct peers *peers = m->config.peers;
+	const struct peer *peer = peers_find(peers, m->leader);
+	struct wire_status own = {0};
+
+	if (m->leader != m->config.node_id) {
+		return peer != NULL && peer->disk_full;
+	}
+	peers->config.fill_status_cb(peers->config.ctx, &own);
+	return own.disk_full;
+}
+
 static void count_term(const struct membership *m,
-		       struct membership_request *request, bool is_new)
+		       struct membership_request *request, bool is_new) ON_LOOP
 {
 	if (request->terms == 0) {
 		return;
@@ -316,6 +329,8 @@ static void count_term(const struct membership *m,
 	request->terms += is_new;
 	if (is_transfer(request) && names_leader(m, request)) {
 		request->terms = MAX(request->terms, TERMS_MAX);
+		/* A full target hands over before it can answer. */
+		request->done |= leader_is_full(m);
 	}
 }
 

@@ -459,6 +459,35 @@ static void transfer_to_a_witness(void)
 	expect(machine_leads(c), "the witness keeps leading");
 }
 
+/* Unlike with `disk_full`, the node can still write its Raft log. */
+static void fill_disk(struct machine *m)
+{
+	m->node->space.config.reserve_bytes = UINT64_MAX / 2;
+	run_seconds(5);
+}
+
+/* The target hands over as soon as it is elected. */
+static void transfer_to_a_full_node(void)
+{
+	fill_disk(c);
+	for (unsigned i = 0; i < 9; i++) {
+		const uint64_t term = view_of(a).term;
+
+		request(&machines[i % 3], NODE_TRANSFER, c, &first_status);
+		run_seconds(2);
+		expect(first_status == 0, "the transfer succeeds");
+		expect(view_of(a).term == term + 2, "the target hands over");
+	}
+}
+
+static void transfer_to_a_full_node_that_is_cut_off(void)
+{
+	fill_disk(c);
+	isolate(c);
+	request(b, NODE_TRANSFER, c, &first_status);
+	WAIT_UNTIL(first_status == -EAGAIN, 5);
+}
+
 static void transfer_across_a_crash(void)
 {
 	isolate(a);
@@ -510,6 +539,9 @@ static const struct members_scenario {
 	 oppose_transfers_to_unreachable_nodes, 5},
 	{"two nodes that both leave stop handing over", leave_together, 2},
 	{"a transfer to a witness lasts", transfer_to_a_witness, 3},
+	{"a transfer to a full node succeeds", transfer_to_a_full_node, 3},
+	{"a transfer to a full node that is cut off fails",
+	 transfer_to_a_full_node_that_is_cut_off, 3},
 	{"a transfer outlasts the loss of the leader", transfer_across_a_crash,
 	 3},
 	{"a transfer returns to a leader that was just deposed",

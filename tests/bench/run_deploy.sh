@@ -2,6 +2,7 @@
 #
 # Measures the time from an edit of one file until three deployments with a check have
 # reloaded. All files have 5 KiB. The members and the copies share this machine. It needs root.
+# Each attempt lists the source, and updates a copy of the local directory for the check.
 #
 # Usage: tests/bench/run_deploy.sh [-b BUILD] [-d DIRECTORY] [-f FILES] [-n ROUNDS]
 #   -b  build directory, already compiled (default: build)

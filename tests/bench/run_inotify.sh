@@ -2,6 +2,7 @@
 #
 # Measures what --inotify costs for files that no program watches. Two clusters
 # of three nodes with TLS, one without the option and one with it, take turns.
+# The requests of the helper process are counted by its context switches.
 #
 # Usage: tests/bench/run_inotify.sh [BUILD [ROUNDS [FILES]]]
 #   ROUNDS  the ratios are their medians (default: 15)

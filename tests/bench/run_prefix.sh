@@ -2,7 +2,7 @@
 #
 # Measures huffctl get -r beside etcdctl get --prefix, each at a follower of
 # three members, and then huffctl alone for many keys. Without etcd, it measures
-# only huffctl.
+# only huffctl. Values have 100 bytes, and the times include each program's start.
 #
 # Usage: tests/bench/run_prefix.sh [BUILD [ROUNDS [KEYS]]]
 #   ROUNDS  the figures for 2,000 keys are their medians (default: 15)

@@ -1,7 +1,8 @@
 #!/bin/sh
 #
 # Measures for how long a reload pauses a program that appends in a loop, at a
-# follower and at the leader of three nodes.
+# follower and at the leader of three nodes. The pause is the longest call, which
+# ends with the leader's next message.
 #
 # Usage: tests/bench/run_reload.sh [-b BUILD] [-d DIRECTORY] [-n RELOADS]
 #                                  [-f FILES] [-o OPTIONS]

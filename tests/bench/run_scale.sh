@@ -11,7 +11,8 @@
 #   -b  build directory, already compiled (default: build)
 #   -d  directory on the disk to measure (default: $TMPDIR or /tmp)
 #   -n  number of files in the large tree (default: 1000000)
-#   -r  repetitions of each operation in each tree (default: 2000)
+#   -r  repetitions of each operation, on random files; the figures are their
+#       medians (default: 2000)
 
 top=$(cd "$(dirname "$0")/../.." && pwd)
 build=$top/build

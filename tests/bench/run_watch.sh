@@ -1,7 +1,8 @@
 #!/bin/sh
 #
 # Measures what reacting to changes costs: the memory of idle watchers, and the
-# delay from a write to its event on another node.
+# delay from the return of a write to its event on another node. The overwrites are
+# 20 ms apart. An event that arrives before the write returns counts as 0.
 #
 # Usage: tests/bench/run_watch.sh [-b BUILD] [-d DIRECTORY] [-e EVENTS]
 #   -b  build directory, already compiled (default: build)

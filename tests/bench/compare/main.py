@@ -2,8 +2,29 @@
 
 All systems run at the same time and take turns, so that changes in the speed of
 the machine affect them alike. Prints a Markdown table of medians for each profile.
-docs/reference/performance.md describes the method.
+docs/reference/performance.md describes the systems.
 """
+
+# Machines: each namespace runs one server of every system. All nodes of a cluster use the
+# same mode, and may serve one busy caller on its processor, as under the units.
+#
+# Other nodes: before a row of single operations, tar or import, every huffleraft node lists
+# the directory, so that its kernel knows the files. No program watches them.
+#
+# Single operations run in a C loop, by absolute path, in slices of 0.1 to 0.4 s that add up
+# to 1.5 s; beside reads once a second, a slice lasts a second. The systems' order is random.
+# The figure is the median of the slices' medians, or of their means for the mix, for rates
+# and where several nodes are busy.
+#
+# Programs get 5 turns, 3 in the slower rows, and 1 for tar on slow disks. "First time" lists
+# a directory that another node has written. With delayed packets, cat and ls run after a
+# rest of a second, so they start without a lease, but with what -o cache has kept.
+#
+# Failover is the time from kill -9 of the leader until a write at a follower succeeds. The
+# etcd client retries every 50 ms.
+#
+# Checks: a failed call or a wrong listing ends the run, as does a last write that does not
+# arrive at another node. A cluster that holds an election during a row gets no figure for it.
 
 import argparse
 import collections

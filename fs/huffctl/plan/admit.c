@@ -9,10 +9,12 @@
 enum {
 	SMALL_SPOOL_BYTES = 4 << 20,
 	OTHER_WRITES_BYTES = 16 << 20, /* For the node's writes meanwhile. */
-	/* What store/history/budget.c keeps free beside the disk reserve. */
-	MARGIN_BYTES_MAX = 64 << 20,
-	COMPACTION_BYTES_MAX = 128 << 20,
-	FREE_SHARE = 4,
+	/* What the Raft log and a flush take while new contents arrive. */
+	TRANSIT_BYTES_MAX = 192 << 20,
+	/* What the history keeps free beside the disk reserve. */
+	MARGIN_BYTES_MAX = 64 << 20,      /* As in history_limits_of(). */
+	COMPACTION_BYTES_MAX = 128 << 20, /* As UNDO_COMPACTION_BYTES. */
+	FREE_SHARE = 4,                   /* As in store/history/budget.c. */
 };
 
 uint64_t admit_free_bytes_min(const struct report *report, int spool)
@@ -63,8 +65,10 @@ int admit_file(struct source *source, const char *path, uint64_t size)
 	return 0;
 }
 
-int admit_write(struct source *source, uint64_t len)
+/* Checks that the spool can grow by `len`, and the node by `node_bytes`. */
+static int check_space(struct source *source, uint64_t len, uint64_t node_bytes)
 {
+	const uint64_t needed = source->free_bytes_min + node_bytes;
 	struct statvfs disk;
 	struct stat st;
 
@@ -75,7 +79,7 @@ int admit_write(struct source *source, uint64_t len)
 	    fstat(source->spool.fd, &st) != 0) {
 		return spool_explain(-errno, source->err);
 	}
-	if (disk.f_bavail * disk.f_frsize >= source->free_bytes_min + len ||
+	if (disk.f_bavail * disk.f_frsize >= needed + len ||
 	    (uint64_t)st.st_blocks * DEV_BSIZE + len <= SMALL_SPOOL_BYTES) {
 		return 0;
 	}
@@ -83,5 +87,16 @@ int admit_write(struct source *source, uint64_t len)
 		-ENOSPC, source->err, ERR_EXIT_FAILURE,
 		"not applied: a temporary copy of the source would leave less than the %" PRIu64
 		" MiB that the node needs on its disk; free space, or set TMPDIR to another file system",
-		source->free_bytes_min >> 20);
+		needed >> 20);
+}
+
+int admit_write(struct source *source, uint64_t len)
+{
+	return check_space(source, len, 0);
+}
+
+int admit_new_contents(struct source *source, uint64_t bytes)
+{
+	return check_space(source, 0,
+			   bytes + MIN(2 * bytes, TRANSIT_BYTES_MAX));
 }

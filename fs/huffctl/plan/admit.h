@@ -27,3 +27,6 @@ int admit_refuse_file(struct source *source, const char *path);
 
 /* Checks that `len` more bytes may be written to the spool. */
 int admit_write(struct source *source, uint64_t len);
+
+/* Checks that the complete spool leaves the node room to store `bytes`. */
+int admit_new_contents(struct source *source, uint64_t bytes);

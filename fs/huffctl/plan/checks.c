@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "fs/huffctl/client/control.h"
+#include "fs/huffctl/plan/admit.h"
 #include "fs/huffctl/plan/planner.h"
 #include "fs/huffctl/plan/probe.h"
 #include "store/base/check.h"
@@ -160,7 +161,7 @@ static int check_disk(struct planner *p)
 		needed = MIN(needed, st.st_blocks * DEV_BSIZE);
 	}
 	p->plan.may_fill_disk = needed > MAX(room, 0);
-	return 0;
+	return admit_new_contents(&p->source, (uint64_t)needed);
 }
 
 /* ---- Locks ------------------------------------------------------------ */

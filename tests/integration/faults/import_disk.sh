@@ -44,6 +44,11 @@ must "the node has reserved its space" poll has_ballast
 must "the disk has little room" leave_free 100
 check "a copy that would take the node's space is refused" both_refused "set TMPDIR"
 check "a copy on another file system is not refused" limit env TMPDIR="$WORK" "$HUFFCTL" import --dry-run "$S" "$D"
+must "the disk has room for the copy and the contents, but not for the Raft log" leave_free 180
+check "a copy that leaves no room to store its contents is refused" both_refused "set TMPDIR"
+must "the disk has room for the whole import" leave_free 260
+check "a copy that leaves room to store its contents passes" import --dry-run "$S" "$D"
+must "the disk has little room again" leave_free 100
 must "the quota is lowered" ctl_here config set quota-bytes 35M
 check "a source above the quota is refused before its copy" both_refused --quota-bytes
 must "the limit on a file is lowered" ctl_here config set max-value-bytes 30M
@@ -61,9 +66,16 @@ rm "$S/large" "$S/link"
 must "the disk is nearly full" poll eval 'leave_free 20 && ! has_ballast'
 check "a small import frees a nearly full disk" eval 'both_pass && is small limit ls "$D"'
 
+must "the disk has room" leave_free 2000
+must "the node has reserved its space again" poll has_ballast
+must "the limits are raised" eval 'ctl_here config set quota-bytes 2G && ctl_here config set max-value-bytes 1G'
+head -c 24M /dev/zero >"$S/large"
+must "a large file is imported" poll import "$S" "$D"
+must "the disk has room for little more than a copy" leave_free 170
+check "unchanged contents need room only for their copy" both_pass
+
 if [ "${1:-}" = large ]; then
-	must "the disk has room" leave_free 2000
-	must "the limits are raised" eval 'ctl_here config set quota-bytes 2G && ctl_here config set max-value-bytes 1G'
+	must "the disk has room again" leave_free 2000
 	for i in $(seq 16); do
 		must "a file is written" poll limit dd if=/dev/urandom of="$D/$i" bs=1M count=20
 	done

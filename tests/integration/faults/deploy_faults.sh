@@ -180,6 +180,20 @@ queue() {
 	done
 }
 
+# The reader of a recipe replaces the address of its request. One server is both service and proxy.
+requests() {
+	request=$(grep -ho 'curl -sS .* localhost:80' "$(dirname "$0")"/../../../docs/recipes/*.md | sort -u)
+	check "all recipes send the same HTTP request" is 1 eval 'echo "$request" | grep -c curl'
+	request="http_proxy=http://127.0.0.2:80 ${request% *}"
+	background web python3 -m http.server --bind 127.0.0.2 --directory "$WORK/local" 80
+	must "the server answers" poll limit curl -s --noproxy '*' 127.0.0.2
+	check "the recipes' request passes if the service answers" once --reload "$request 127.0.0.2:80"
+	shared 'echo 2 >a'
+	check "no proxy answers the recipes' request for a closed port" \
+		exits_with 1 "port 81" once --reload "$request 127.0.0.2:81"
+	must "the server stops" ends_on web TERM 143
+}
+
 # attempt_at SECONDS: moves the deployer's clock that far ahead, and waits for an attempt.
 attempt_at() {
 	ln -sfn "$1" "$WORK/jump"
@@ -408,7 +422,7 @@ learner() {
 
 must "three nodes start" start_cluster 3
 [ $# != 0 ] || set -- kills take_back_kills full_disk full_take_back cut_off queue retry_times endless_turn \
-	renaming_service hanging_check reads slow_removal busy_neighbour outages clocks idle learner
+	requests renaming_service hanging_check reads slow_removal busy_neighbour outages clocks idle learner
 for each; do
 	scenario "$each"
 done

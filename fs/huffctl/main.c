@@ -134,8 +134,9 @@ static const char *find_data_dir(const struct subcommand *c,
 /* Exits with the error of path_resolve() for the PATH of get, put or delete. */
 static _Noreturn void refuse_key(const struct subcommand *c,
 				 const struct arguments *args,
-				 const struct err *err)
+				 const struct err *err, bool is_in_part)
 {
+	const char *text = err->text;
 	bool is_down = err->exit_status == ERR_EXIT_FAILURE;
 	char mount[PATH_MAX];
 	struct err search;
@@ -144,10 +145,7 @@ static _Noreturn void refuse_key(const struct subcommand *c,
 	if (err->exit_status == ERR_EXIT_USAGE) {
 		const int rv = mount_find(args->mount, mount, &search);
 
-		if (rv == -EXDEV) {
-			output_die(search.exit_status, "%s", search.text);
-		}
-		if (rv == 0 && args->operand[0] == '/') {
+		if (rv == 0 && !is_in_part && args->operand[0] == '/') {
 			output_die(ERR_EXIT_USAGE,
 				   "%s; for a key of that name, write %s%s",
 				   err->text, mount, args->operand);
@@ -155,11 +153,15 @@ static _Noreturn void refuse_key(const struct subcommand *c,
 		is_down = rv == -ENODEV &&
 			  (args->mount != NULL ||
 			   search.exit_status == ERR_EXIT_FAILURE);
+		if (rv == -EXDEV) {
+			text = search.text;
+			is_down = args->mount == NULL;
+		}
 	}
 	/* Scripts take the status 1 of get for a missing key. */
 	output_die(c->run == get_run && is_down ? ERR_EXIT_UNAVAILABLE
 						: err->exit_status,
-		   "%s", err->text);
+		   "%s", text);
 }
 
 /* With --wait, tries again for as long as the mount is missing or dead. */
@@ -177,10 +179,9 @@ static void resolve(const struct subcommand *c, const struct arguments *args,
 	       args->wait && mount_may_appear(rv)) {
 		stream_pause(&err, &is_reported);
 	}
-	if (rv != 0 && rv != -EXDEV &&
-	    (c->run == get_run || c->run == transaction_put ||
-	     c->run == transaction_delete)) {
-		refuse_key(c, args, &err);
+	if (rv != 0 && (c->run == get_run || c->run == transaction_put ||
+			c->run == transaction_delete)) {
+		refuse_key(c, args, &err, rv == -EXDEV);
 	}
 	output_check(rv, &err);
 }

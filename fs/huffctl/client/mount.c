@@ -142,10 +142,10 @@ static void add_candidate(struct candidates *c, const char *path)
 	add_path(c, path);
 }
 
-static int refuse_part(const char *path, struct err *err)
+static int refuse_part(const char *path, enum err_exit status, struct err *err)
 {
 	return FAIL_WITH(
-		-EXDEV, err, ERR_EXIT_USAGE,
+		-EXDEV, err, status,
 		"%s is not the root of its huffleraft file system, which huffctl needs; "
 		"in a bind mount of a subdirectory, only system calls work, as in cat and echo",
 		path);
@@ -201,7 +201,8 @@ static int discover(const struct mount_table *table, char out[PATH_MAX],
 	}
 	for (size_t i = 0; i < table->n; i++) {
 		if (is_live_part(&table->rows[i])) {
-			return refuse_part(table->rows[i].point, err);
+			return refuse_part(table->rows[i].point,
+					   ERR_EXIT_FAILURE, err);
 		}
 	}
 	return FAIL_WITH(
@@ -224,7 +225,8 @@ static int check_given(const struct mount_table *table, const char *path,
 	for (size_t i = 0; i < table->n; i++) {
 		if (table->rows[i].is_huffleraft &&
 		    table->rows[i].device == device) {
-			return is_root ? 0 : refuse_part(path, err);
+			return is_root ? 0
+				       : refuse_part(path, ERR_EXIT_USAGE, err);
 		}
 	}
 	return FAIL_WITH(

@@ -55,11 +55,13 @@ ctl_in_sandbox() {
 }
 check "get suggests no other key for a bound subdirectory" \
 	eval 'ctl get "$WORK/sub/key" 2>&1 | grep "only system calls work, as in cat and echo$"'
-for command in "get $WORK/sub/key" "put $WORK/sub/key value" "delete key" "get /key" status \
-	"watch --wait $WORK/sub"; do
+for case in "75 get $WORK/sub/key" "75 get /key" "75 get key" "2 get --mount $WORK/sub key" \
+	"2 put $WORK/sub/key value" "2 put /key value" "1 delete key" "1 status" \
+	"2 watch --wait $WORK/sub"; do
+	command=${case#* }
 	# shellcheck disable=SC2086 # A list of words.
 	check "${command%% "$WORK"*} says that only system calls work in a bound subdirectory" \
-		exits_with 2 "only system calls work" ctl_in_sandbox $command
+		exits_with "${case%% *}" "only system calls work" ctl_in_sandbox $command
 done
 
 # The build directory may be closed to other users.

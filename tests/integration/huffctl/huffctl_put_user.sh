@@ -164,6 +164,11 @@ for opens in 1 2; do
 	check "after open $opens, put changes the successor's file in place" \
 		eval 'holds "$LEADER" new && is "$(cat "$WORK/successor")" limit stat -c %i "$LEADER"'
 done
+# shellcheck disable=SC2086 # A list of words.
+check "put gives up if each attempt finds the key removed" exits_with 75 "keep changing it" \
+	limit prlimit --nofile=1024 strace -f -o /dev/null -e inject=fgetxattr:error=ESTALE \
+	$AS_USER huffctl put "$LEADER" never
+check "a put that has given up leaves the value" holds "$LEADER" new
 
 limit ln -s a "$OWN/link"
 for path in link link/key; do

@@ -30,14 +30,14 @@ static void push(struct work_list *list, struct work *work)
 	list->tail = work;
 }
 
-/* Moves the oldest yielded item to the ready ones, unless one is there. */
+/* Moves the oldest yielded item to the ready ones, if it is its turn. */
 static void promote(struct workqueue *queue) REQUIRES(queue->lock)
 {
 	struct work *work = queue->yielded.head;
 
-	if (queue->promoted == NULL && work != NULL) {
+	if (!queue->has_turn && work != NULL) {
 		queue->yielded.head = work->next;
-		queue->promoted = work;
+		queue->has_turn = true;
 		push(&queue->ready, work);
 		cond_signal(&queue->cond);
 	}
@@ -57,14 +57,16 @@ static void run_once(struct workqueue *queue) REQUIRES(queue->lock)
 		queue->ticking = false;
 		queue->next_tick_ms = clock_ms() + WORKQUEUE_TICK_MS;
 	} else if (work != NULL) {
+		const bool has_yielded = work->has_yielded;
+
 		queue->ready.head = work->next;
-		if (work == queue->promoted) {
-			queue->promoted = NULL;
-			promote(queue);
-		}
 		mutex_unlock(&queue->lock);
 		work->run(work);
 		mutex_lock(&queue->lock);
+		if (has_yielded) {
+			queue->has_turn = false;
+			promote(queue);
+		}
 	} else if (queue->tick == NULL) {
 		cond_wait(&queue->cond, &queue->lock);
 	} else {
@@ -102,6 +104,7 @@ int workqueue_start(struct workqueue *queue)
 void workqueue_post(struct workqueue *queue, struct work *work)
 {
 	mutex_lock(&queue->lock);
+	work->has_yielded = false;
 	push(&queue->ready, work);
 	/* Signal first: after the unlock the queue may be stopped and freed. */
 	cond_signal(&queue->cond);
@@ -111,6 +114,7 @@ void workqueue_post(struct workqueue *queue, struct work *work)
 void workqueue_yield(struct workqueue *queue, struct work *work)
 {
 	mutex_lock(&queue->lock);
+	work->has_yielded = true;
 	push(&queue->yielded, work);
 	promote(queue);
 	mutex_unlock(&queue->lock);

@@ -19,6 +19,7 @@ enum {
 struct work {
 	struct work *next;
 	void (*run)(struct work *work);
+	bool has_yielded; /* Set by the queue. */
 };
 
 struct work_list {
@@ -37,7 +38,7 @@ struct workqueue {
 	struct cond cond;
 	struct work_list ready GUARDED_BY(lock);
 	struct work_list yielded GUARDED_BY(lock);
-	const struct work *promoted GUARDED_BY(lock); /* Yielded, in `ready`. */
+	bool has_turn GUARDED_BY(lock); /* A yielded item is ready, or runs. */
 	uint64_t next_tick_ms GUARDED_BY(lock);
 	bool ticking GUARDED_BY(lock);
 	bool stopping GUARDED_BY(lock);
@@ -56,8 +57,8 @@ int workqueue_start(struct workqueue *queue);
 void workqueue_post(struct workqueue *queue, struct work *work);
 
 /*
- * The same for the next turn of a long job. However many such turns wait, only
- * one is ahead of the work that workqueue_post() adds.
+ * The same for the next turn of a long job. Such turns run one at a time, so a
+ * second thread stays free for the work that workqueue_post() adds.
  */
 void workqueue_yield(struct workqueue *queue, struct work *work);
 

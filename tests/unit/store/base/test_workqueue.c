@@ -136,3 +136,42 @@ TEST(only_one_of_many_yielded_turns_delays_other_work)
 		assert_int_equal(order[i], i);
 	}
 }
+
+static _Atomic unsigned long_turns;
+static _Atomic unsigned long_turns_seen;
+
+/* Lasts until the other work has run, unless that has no thread left. */
+static void take_long_turn(struct work *work)
+{
+	(void)work;
+	long_turns++;
+	while (long_turns_seen == 0 && long_turns == 1) {
+		(void)poll(NULL, 0, 1);
+	}
+}
+
+static void count_long_turns(struct work *work)
+{
+	(void)work;
+	long_turns_seen = long_turns;
+}
+
+TEST(yielded_turns_leave_a_thread_for_other_work)
+{
+	struct work jobs[] = {{.run = take_long_turn}, {.run = take_long_turn}};
+	struct work other = {.run = count_long_turns};
+	struct workqueue queue = {0};
+
+	workqueue_init(&queue, "test", 2, NULL, NULL);
+	workqueue_yield(&queue, &jobs[0]);
+	workqueue_yield(&queue, &jobs[1]);
+	assert_int_equal(workqueue_start(&queue), 0);
+	while (long_turns == 0) {
+		(void)poll(NULL, 0, 1);
+	}
+	workqueue_post(&queue, &other);
+	workqueue_stop(&queue);
+	workqueue_fini(&queue);
+	assert_int_equal(long_turns_seen, 1);
+	assert_int_equal(long_turns, 2);
+}

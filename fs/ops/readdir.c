@@ -606,7 +606,10 @@ static void list_reply(struct request *r, int status)
 	if (rv == -EAGAIN && past_contains(l->ino)) {
 		rv = check_interrupt(args);
 	}
-	yields = rv == -EAGAIN && !atomic_load(&r->requests->closing);
+	if (rv == -EAGAIN && atomic_load(&r->requests->closing)) {
+		rv = -ETIMEDOUT;
+	}
+	yields = rv == -EAGAIN;
 	l->is_filling = l->is_filling && yields;
 	if (l->dir != NULL && !(yields && past_contains(l->ino))) {
 		store_dir_pause(l->dir);

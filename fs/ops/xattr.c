@@ -165,24 +165,46 @@ static size_t hide_trusted(const struct request *r, char *list, size_t len)
 	return used;
 }
 
-static void listxattr_after_barrier(struct request *r, int status)
+static ssize_t read_names(struct request *r, char *list)
 {
 	struct fs *fs = fs_of(r);
-	char *list = malloc(STORE_XATTR_LIST_MAX);
-	ssize_t n = list == NULL ? -ENOMEM : request_read_status(r, status);
-	struct store_view *view = NULL;
+	struct store_view *view;
+	ssize_t n = fs_view_open(fs, r->ino, &view);
 
-	if (n == 0) {
-		n = fs_view_open(fs, r->ino, &view);
-	}
 	if (n == 0) {
 		n = store_listxattr(fs->store, view,
 				    files_real_ino(&fs->files, r->ino), list);
 	}
 	fs_view_close(fs, view);
+	return n;
+}
+
+static void reply_names(struct request *r, int status)
+{
+	char *list = malloc(STORE_XATTR_LIST_MAX);
+	ssize_t n = atomic_load(&r->requests->closing) ? -ETIMEDOUT : status;
+
+	if (n == 0) {
+		n = list == NULL ? -ENOMEM : read_names(r, list);
+	}
 	reply_bytes(r, list,
 		    n < 0 ? n : (ssize_t)hide_trusted(r, list, (size_t)n));
 	free(list);
+}
+
+/* A walk over the names also passes the removed ones, so it is a long job. */
+static void listxattr_after_barrier(struct request *r, int status)
+{
+	ssize_t n = request_read_status(r, status);
+
+	if (n == 0) {
+		n = read_names(r, NULL);
+	}
+	if (n == -ERANGE) {
+		request_yield(r, reply_names);
+	} else {
+		reply_bytes(r, "", n);
+	}
 }
 
 void fs_op_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size)

@@ -403,5 +403,8 @@ ssize_t store_listxattr(struct store *store, const struct store_view *view,
 	if (n == -ENODATA) {
 		return store_getattr(store, view, ino, &inode);
 	}
+	if (n >= 0 && buf == NULL) {
+		return -ERANGE;
+	}
 	return n < 0 ? n : list_names(store, view, &key, buf);
 }

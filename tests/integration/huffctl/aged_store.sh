@@ -29,6 +29,8 @@ check "an old tree lists an unchanged directory in few steps" scenario unchanged
 check "a long listing leaves its worker, and goes on without starting again" scenario yields
 check "a long listing survives a signal, and ends when its caller is killed" scenario signals
 check "seekdir and a small buffer work in a frozen tree after a reload" scenario reload
+check "a listing that outlasts a reload times out, and can go on" scenario outlasts_reload
+check "a list of attributes leaves its worker" scenario attributes
 check "log does not look each event up" scenario log
 check "log shows its progress only on a terminal, and erases it" scenario progress
 check "history forget ends a frozen tree, and its tombstones are passed once" scenario forget

@@ -11,6 +11,7 @@ import struct
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from ageing import USER, WAITING, Store
@@ -151,6 +152,29 @@ def reload():
     fd, names = open_queue(newest())
     os.lseek(fd, 1 + len(names), os.SEEK_SET)
     assert [name for name, _ in entries(fd)] == names[-1:]
+
+
+def outlasts_reload():
+    fd, names = open_queue(newest())
+    os.lseek(fd, 1 + len(names), os.SEEK_SET)
+    COUNTS.queue_steps, COUNTS.delay_us = 0, 900000
+    with ThreadPoolExecutor() as pool:
+        listing = pool.submit(list, entries(fd))
+        wait_for(lambda: COUNTS.queue_steps > 0)
+        shell("huffctl reload --mount ..")
+    COUNTS.delay_us = 0
+    assert str(listing.exception()) == os.strerror(errno.ETIMEDOUT), listing.exception()
+    assert [name for name, _ in entries(fd)] == names[-1:]
+
+
+def attributes():
+    """The walk passes each attribute that the file has had, and cannot pause."""
+    os.setxattr(MOUNT / "app/busy", "user.kept", b"")
+    for tree in (".", ".ctl/frozen/now"):
+        fd = os.open(MOUNT / tree / "app/busy", os.O_RDONLY)
+        steps(os.listxattr, fd)
+        assert COUNTS.worker_steps == 0 < COUNTS.queue_steps
+        assert os.listxattr(fd) == ["user.kept"]
 
 
 def log():

@@ -204,7 +204,7 @@ static bool renew(const struct replacement *r, const struct target *t)
 /* ---- Replacing -------------------------------------------------------- */
 
 /* A mount lists names in byte order, so the search ends early. */
-static void remove_abandoned(int dir)
+static void remove_abandoned(int dir, time_t now)
 {
 	const size_t len = strlen(TEMPORARY_PREFIX);
 	DIR *list = fdopendir(openat(dir, ".", O_RDONLY | O_DIRECTORY));
@@ -217,7 +217,7 @@ static void remove_abandoned(int dir)
 		if (path_is_temporary(entry->d_name) &&
 		    fstatat(dir, entry->d_name, &st, AT_SYMLINK_NOFOLLOW) ==
 			    0 &&
-		    st.st_mtime < time(NULL) - ABANDONED_S) {
+		    st.st_mtime < now - ABANDONED_S) {
 			(void)unlinkat(dir, entry->d_name, 0);
 		}
 	}
@@ -295,10 +295,10 @@ static int prepare(const struct replacement *r, const struct target *t)
 	int fd;
 	int rv;
 
-	remove_abandoned(t->dir);
 	if (fstat(t->dir, &dir) != 0) {
 		return -errno;
 	}
+	remove_abandoned(t->dir, dir.st_ctime); /* By the cluster's clock. */
 	mask = umask(0);
 	mode = t->st.st_mode == 0 ? 0666 & ~mask : t->st.st_mode & 0777;
 	has_mode = may_create_with(mode, &dir, &t->st);

@@ -204,4 +204,15 @@ check "the recipe registers a service without root" poll holds "$OWN/web" web:80
 check "with a TTL" is 10s attribute ttl "$OWN/web"
 check "the service is killed" ends_on service KILL 137
 
+if [ -z "$SANITIZER" ]; then # It allows no preloaded library.
+	. "$(dirname "$0")/../lib/fixed_clock_lib.sh"
+	set_clock $(($(date +%s) - 86400))
+	must "the node stops" stop_node
+	must "the node starts with yesterday's time" start_node "$@"
+	must "another put is under way" limit touch "$OWN/a/.huffctl-put-0123456789abcdef"
+	must "a put runs beside it" put x "$OWN/a/key"
+	check "a put whose clock is ahead of the cluster's keeps the file of another put" \
+		limit test -e "$OWN/a/.huffctl-put-0123456789abcdef"
+fi
+
 finish

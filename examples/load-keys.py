@@ -133,7 +133,11 @@ def main() -> None:
         os.makedirs(directory, exist_ok=True)
         top = os.open(directory, os.O_PATH | os.O_DIRECTORY)
         for key, value in keys:
-            store(top, key, value)
+            try:
+                store(top, key, value)
+            except (OSError, KeyboardInterrupt):
+                report(key, "may be incomplete")
+                raise
             stored += 1
     except (OSError, KeyboardInterrupt) as error:
         sys.exit(f"load-keys.py: stopped after {stored} of {len(keys)} keys: {str(error) or 'interrupted'}")

@@ -120,6 +120,7 @@ check "the guide's script stores only keys without a lease" is a limit ls /mnt/k
 large='{"key":"YQ==","value":"'$(head -c 1400000 /dev/urandom | tee "$WORK/large" | base64 -w 0)'"}'
 check "the guide's script loads a value of 1.4 MB" loads 0 "keys stored: 1" large "$large"
 check "the guide's script stops at the quota" loads 1 "stopped after 0 of 1 keys" second "$large"
+check "the guide's script names the key at which it stops" loads 1 "'a': may be incomplete" second "$large"
 must "the quota is free" limit rm -r /mnt/kv/app/large
 check "the guide's script can be run again" loads 0 "keys stored: 1" second "$large"
 check "a loaded value of 1.4 MB is intact" limit cmp "$WORK/large" /mnt/kv/app/second/a

@@ -75,7 +75,7 @@ def existing_part(path: bytes) -> tuple[bytes, os.stat_result]:
             path = os.path.dirname(path)
 
 
-def find_problem(directory: bytes, key: bytes, following: bytes) -> str:
+def find_problem(directory: bytes, key: bytes, following: bytes, has_values: bool) -> str:
     """Returns why the key cannot be stored, or an empty string."""
     path = directory + b"/" + key
     if b"\0" in key or len(path) >= PATH_MAX or any(
@@ -89,6 +89,8 @@ def find_problem(directory: bytes, key: bytes, following: bytes) -> str:
     expected = stat.S_IFREG if found == path else stat.S_IFDIR
     if stat.S_IFMT(status.st_mode) != expected or os.path.realpath(found) != found:
         return f"collides with the existing {os.fsdecode(found)!r}"
+    if found == path and status.st_size > 0 and not has_values:
+        return "would be emptied by a dump without any value; make it without --keys-only, or remove the file"
     return "" if os.access(found, os.W_OK) else f"this user may not write to {os.fsdecode(found)!r}"
 
 
@@ -99,9 +101,10 @@ def check(directory: bytes, keys: Keys) -> None:
         report(directory, f"is not in a working huffleraft mount: {error.strerror}")
         sys.exit(1)
     names = [key for key, _ in keys]
+    has_values = any(value for _, value in keys)
     is_valid = True
     for key, following in zip(names, names[1:] + [b""]):
-        if problem := find_problem(directory, key, following):
+        if problem := find_problem(directory, key, following, has_values):
             report(key, problem)
             is_valid = False
     if not is_valid:

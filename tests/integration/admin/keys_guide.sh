@@ -123,6 +123,10 @@ check "the guide's script stops at the quota" loads 1 "stopped after 0 of 1 keys
 check "the guide's script names the key at which it stops" loads 1 "'a': may be incomplete" second "$large"
 must "the quota is free" limit rm -r /mnt/kv/app/large
 check "the guide's script can be run again" loads 0 "keys stored: 1" second "$large"
+check "a dump without values empties no file" loads 1 "without --keys-only" second '{"key":"YQ=="}'
+for time in first second; do
+	check "empty keys are loaded a $time time" loads 0 "keys stored: 1" second '{"key":"eg=="}'
+done
 check "a loaded value of 1.4 MB is intact" limit cmp "$WORK/large" /mnt/kv/app/second/a
 for item in '{' 1 '{}' '{"key":1}' '{"key":"YQ==","value":"?"}'; do
 	check "the guide's script refuses the malformed item $item" loads 1 "is not a dump" refused "$item"

@@ -68,7 +68,8 @@ mixed() {
 	must "a machine takes a fatal edit back" eval "in_turn 1 && shared 'echo fatal >a' && ! in_turn 1"
 	follow 1 "$DIR.1" --one-at-a-time
 	check "the release's status shows a take-back" poll exits_with 1 "taken back" released state
-	check "the release lists neither the lock nor the note as a deployment" is 1 grep -c n1 "$WORK/captured"
+	check "the release's status announces the retry" grep '^n1: retry pending' "$WORK/captured"
+	check "the release lists neither the lock nor the note as a deployment" is 1 grep -c ' n1 ' "$WORK/captured"
 	must "the deployer stops" ends_on d1 TERM 143
 	must "its deployment is removed" deploy remove "$DIR.1" --mount "$WORK/m1"
 }

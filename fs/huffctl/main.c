@@ -137,7 +137,7 @@ static _Noreturn void refuse_key(const struct subcommand *c,
 				 const struct err *err, bool is_in_part)
 {
 	const char *text = err->text;
-	bool is_down = err->exit_status == ERR_EXIT_FAILURE;
+	bool is_unavailable = err->exit_status == ERR_EXIT_FAILURE;
 	char mount[PATH_MAX];
 	struct err search;
 
@@ -150,17 +150,17 @@ static _Noreturn void refuse_key(const struct subcommand *c,
 				   "%s; for a key of that name, write %s%s",
 				   err->text, mount, args->operand);
 		}
-		is_down = rv == -ENODEV &&
-			  (args->mount != NULL ||
-			   search.exit_status == ERR_EXIT_FAILURE);
+		is_unavailable = rv == -ENODEV &&
+				 (args->mount != NULL ||
+				  search.exit_status == ERR_EXIT_FAILURE);
 		if (rv == -EXDEV) {
 			text = search.text;
-			is_down = args->mount == NULL;
+			is_unavailable = args->mount == NULL;
 		}
 	}
 	/* Scripts take the status 1 of get for a missing key. */
-	output_die(c->run == get_run && is_down ? ERR_EXIT_UNAVAILABLE
-						: err->exit_status,
+	output_die(c->run == get_run && is_unavailable ? ERR_EXIT_UNAVAILABLE
+						       : err->exit_status,
 		   "%s", text);
 }
 

@@ -198,7 +198,7 @@ static void listxattr_after_barrier(struct request *r, int status)
 	ssize_t n = request_read_status(r, status);
 
 	if (n == 0) {
-		n = read_names(r, NULL);
+		n = read_names(r, NULL); /* -ERANGE if there are any. */
 	}
 	if (n == -ERANGE) {
 		request_yield(r, reply_names);

@@ -13,6 +13,7 @@ BUILD=$TOOLS/../..
 PAGE=$WORK/page.md
 export TMPDIR="$WORK/tmp"
 mkdir "$TMPDIR"
+chmod 755 "$WORK" "$TMPDIR" # run_aged.sh also runs as an ordinary user.
 
 # prints PATTERN SCRIPT ARGUMENT...: the script succeeds, and its output matches.
 prints() {

@@ -7,7 +7,7 @@
 #include <sys/statvfs.h>
 
 enum {
-	SMALL_SPOOL_BYTES = 4 << 20,
+	SMALL_IMPORT_BYTES = 4 << 20,
 	OTHER_WRITES_BYTES = 16 << 20, /* For the node's writes meanwhile. */
 	/* What the Raft log and a flush take while new contents arrive. */
 	TRANSIT_BYTES_MAX = 192 << 20,
@@ -80,7 +80,7 @@ static int check_space(struct source *source, uint64_t len, uint64_t node_bytes)
 		return spool_explain(-errno, source->err);
 	}
 	if (disk.f_bavail * disk.f_frsize >= needed + len ||
-	    (uint64_t)st.st_blocks * DEV_BSIZE + len <= SMALL_SPOOL_BYTES) {
+	    (uint64_t)st.st_blocks * DEV_BSIZE + len <= SMALL_IMPORT_BYTES) {
 		return 0;
 	}
 	return FAIL_WITH(
@@ -95,8 +95,24 @@ int admit_write(struct source *source, uint64_t len)
 	return check_space(source, len, 0);
 }
 
-int admit_new_contents(struct source *source, uint64_t bytes)
+int admit_new_contents(struct source *source, const struct report *report,
+		       uint64_t bytes)
 {
-	return check_space(source, 0,
-			   bytes + MIN(2 * bytes, TRANSIT_BYTES_MAX));
+	const uint64_t growth = bytes + MIN(2 * bytes, TRANSIT_BYTES_MAX);
+	const uint64_t needed =
+		growth + (uint64_t)MAX(report->reserve_bytes, 0);
+
+	if (source->free_bytes_min > 0) {
+		return check_space(source, 0, growth);
+	}
+	if (bytes <= SMALL_IMPORT_BYTES || report->free_bytes < 0 ||
+	    (uint64_t)report->free_bytes >= needed) {
+		return 0;
+	}
+	return FAIL_WITH(
+		-ENOSPC, source->err, ERR_EXIT_FAILURE,
+		"not applied: the new contents need %" PRIu64
+		" MiB on this node's disk, and %" PRId64
+		" MiB are free; free space, or import fewer files at a time",
+		howmany(needed, 1 << 20), report->free_bytes >> 20);
 }

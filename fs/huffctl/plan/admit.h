@@ -6,8 +6,10 @@
  * order.c applies the exact limits later.
  *
  * On the node's file system, the spool leaves the free space below which the
- * node refuses writes or drops history. A small spool is exempt, because an
- * import may be what frees a full disk.
+ * node refuses writes or drops history. Wherever the spool is, the new contents
+ * must fit above the disk reserve. The history does not count as room, because
+ * its space returns too slowly. A small import is exempt, because it may be
+ * what frees a full disk.
  *
  * The functions fill source->err when they fail.
  */
@@ -28,5 +30,6 @@ int admit_refuse_file(struct source *source, const char *path);
 /* Checks that `len` more bytes may be written to the spool. */
 int admit_write(struct source *source, uint64_t len);
 
-/* Checks that the complete spool leaves the node room to store `bytes`. */
-int admit_new_contents(struct source *source, uint64_t bytes);
+/* Checks that the node has room to store `bytes`. The spool is complete. */
+int admit_new_contents(struct source *source, const struct report *report,
+		       uint64_t bytes);

@@ -161,7 +161,11 @@ static int check_disk(struct planner *p)
 		needed = MIN(needed, st.st_blocks * DEV_BSIZE);
 	}
 	p->plan.may_fill_disk = needed > MAX(room, 0);
-	return admit_new_contents(&p->source, (uint64_t)needed);
+	/* A revert or an undo may be urgent, so it gets only the warning. */
+	if (restores_past(p)) {
+		return 0;
+	}
+	return admit_new_contents(&p->source, &p->report, (uint64_t)needed);
 }
 
 /* ---- Locks ------------------------------------------------------------ */

@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Checks that the temporary copy of an import harms no node whose disk it shares.
+# Checks that neither an import nor its temporary copy fills the node's disk.
 #
 # Usage: import_disk.sh [large]      large adds a history above its automatic limit.
 
@@ -32,6 +32,20 @@ both_pass() {
 	import --delete "$S" "$D" && import_archive --delete
 }
 
+# elsewhere COMMAND...: runs it with TMPDIR on another file system, once the node
+# has measured its free space.
+elsewhere() {
+	poll knows_free_space || return
+	TMPDIR=$WORK
+	"$@"
+	set -- $?
+	TMPDIR=$DISK/tmp
+	return "$1"
+}
+knows_free_space() {
+	limit grep "^free-bytes: $(($(df --output=avail -B1 "$DISK" | tail -n 1)))\b" "$MNT/.status"
+}
+
 mkdir "$DISK" "$S"
 mount -t tmpfs -o size=2g,mode=700 tmpfs "$DISK" && track_mount "$DISK"
 must "a node starts" start_cluster 1 --disk-reserve 32M
@@ -43,9 +57,11 @@ head -c 40M /dev/zero >"$S/large"
 must "the node has reserved its space" poll has_ballast
 must "the disk has little room" leave_free 100
 check "a copy that would take the node's space is refused" both_refused "set TMPDIR"
-check "a copy on another file system is not refused" limit env TMPDIR="$WORK" "$HUFFCTL" import --dry-run "$S" "$D"
+check "contents that do not fit are refused with any TMPDIR" elsewhere both_refused "import fewer files"
+check "the refused imports change nothing" is "" limit ls "$MNT"
 must "the disk has room for the copy and the contents, but not for the Raft log" leave_free 180
 check "a copy that leaves no room to store its contents is refused" both_refused "set TMPDIR"
+check "a copy on another file system is not refused" elsewhere import --dry-run "$S" "$D"
 must "the disk has room for the whole import" leave_free 260
 check "a copy that leaves room to store its contents passes" import --dry-run "$S" "$D"
 must "the disk has little room again" leave_free 100
@@ -64,6 +80,7 @@ check "an unchanged file above the limits passes" both_pass
 
 rm "$S/large" "$S/link"
 must "the disk is nearly full" poll eval 'leave_free 20 && ! has_ballast'
+check "a small import needs no room with any TMPDIR" elsewhere import --delete --dry-run "$S" "$D"
 check "a small import frees a nearly full disk" eval 'both_pass && is small limit ls "$D"'
 
 must "the disk has room" leave_free 2000
@@ -73,6 +90,8 @@ head -c 24M /dev/zero >"$S/large"
 must "a large file is imported" poll import "$S" "$D"
 must "the disk has room for little more than a copy" leave_free 170
 check "unchanged contents need room only for their copy" both_pass
+must "the disk has no room for a copy" leave_free 80
+check "unchanged contents need no room if their copy is elsewhere" elsewhere both_pass
 
 if [ "${1:-}" = large ]; then
 	must "the disk has room again" leave_free 2000

@@ -131,37 +131,44 @@ static const char *find_data_dir(const struct subcommand *c,
 	return node->options.data_dir;
 }
 
-/* Exits with the error of path_resolve() for the PATH of get, put or delete. */
+/*
+ * Exits with the error of path_resolve() for the PATH of get, put or delete.
+ * `is_bound` means that PATH is in a bind mount of a subdirectory.
+ */
 static _Noreturn void refuse_key(const struct subcommand *c,
 				 const struct arguments *args,
-				 const struct err *err, bool is_in_part)
+				 const struct err *err, bool is_bound)
 {
-	const char *text = err->text;
-	bool is_unavailable = err->exit_status == ERR_EXIT_FAILURE;
+	/* Scripts take the status 1 of get for a missing key. */
+	const enum err_exit no_mount_status =
+		c->run == get_run ? ERR_EXIT_UNAVAILABLE : err->exit_status;
 	char mount[PATH_MAX];
 	struct err search;
+	int rv;
 
-	/* The path lies outside the mount, or the mount is missing. */
-	if (err->exit_status == ERR_EXIT_USAGE) {
-		const int rv = mount_find(args->mount, mount, &search);
-
-		if (rv == 0 && !is_in_part && args->operand[0] == '/') {
-			output_die(ERR_EXIT_USAGE,
-				   "%s; for a key of that name, write %s%s",
-				   err->text, mount, args->operand);
-		}
-		is_unavailable = rv == -ENODEV &&
-				 (args->mount != NULL ||
-				  search.exit_status == ERR_EXIT_FAILURE);
-		if (rv == -EXDEV) {
-			text = search.text;
-			is_unavailable = args->mount == NULL;
-		}
+	if (err->exit_status == ERR_EXIT_FAILURE) {
+		output_die(no_mount_status, "%s", err->text);
 	}
-	/* Scripts take the status 1 of get for a missing key. */
-	output_die(c->run == get_run && is_unavailable ? ERR_EXIT_UNAVAILABLE
-						       : err->exit_status,
-		   "%s", text);
+	if (err->exit_status != ERR_EXIT_USAGE) {
+		output_die(err->exit_status, "%s", err->text);
+	}
+	/* PATH is in no whole mount. Find out whether there is one at all. */
+	rv = mount_find(args->mount, mount, &search);
+	if (rv == 0 && !is_bound && args->operand[0] == '/') {
+		output_die(ERR_EXIT_USAGE,
+			   "%s; for a key of that name, write %s%s", err->text,
+			   mount, args->operand);
+	}
+	if (rv == -EXDEV) { /* Only a subdirectory is mounted. */
+		output_die(args->mount == NULL ? no_mount_status
+					       : ERR_EXIT_USAGE,
+			   "%s", search.text);
+	}
+	if (rv == -ENODEV &&
+	    (args->mount != NULL || search.exit_status == ERR_EXIT_FAILURE)) {
+		output_die(no_mount_status, "%s", err->text);
+	}
+	output_die(ERR_EXIT_USAGE, "%s", err->text);
 }
 
 /* With --wait, tries again for as long as the mount is missing or dead. */

@@ -9,8 +9,8 @@
 enum {
 	SMALL_IMPORT_BYTES = 4 << 20,
 	OTHER_WRITES_BYTES = 16 << 20, /* For the node's writes meanwhile. */
-	/* What the Raft log and a flush take while new contents arrive. */
-	TRANSIT_BYTES_MAX = 192 << 20,
+	/* For the Raft log, a flush and a compaction while contents arrive. */
+	TRANSIT_BYTES_MAX = 256 << 20,
 	/* What the history keeps free beside the disk reserve. */
 	MARGIN_BYTES_MAX = 64 << 20,      /* As in history_limits_of(). */
 	COMPACTION_BYTES_MAX = 128 << 20, /* As UNDO_COMPACTION_BYTES. */
@@ -99,8 +99,8 @@ int admit_new_contents(struct source *source, const struct report *report,
 		       uint64_t bytes)
 {
 	const uint64_t growth = bytes + MIN(2 * bytes, TRANSIT_BYTES_MAX);
-	const uint64_t needed =
-		growth + (uint64_t)MAX(report->reserve_bytes, 0);
+	const uint64_t needed = growth + OTHER_WRITES_BYTES +
+				(uint64_t)MAX(report->reserve_bytes, 0);
 
 	if (source->free_bytes_min > 0) {
 		return check_space(source, 0, growth);

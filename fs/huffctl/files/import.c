@@ -80,6 +80,7 @@ static int import(struct importer *im, struct err *err)
 	int rv;
 
 	do {
+		im->request.has_begun = im->applied.has_changed;
 		rv = plan_make(&im->request, &plan, err);
 		if (rv == 0) {
 			rv = use_plan(im, &plan, err);

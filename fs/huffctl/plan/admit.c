@@ -102,17 +102,17 @@ int admit_new_contents(struct source *source, const struct report *report,
 	const uint64_t needed = growth + OTHER_WRITES_BYTES +
 				(uint64_t)MAX(report->reserve_bytes, 0);
 
-	if (source->free_bytes_min > 0) {
+	if (source->free_bytes_min > 0) { /* The spool shares the disk. */
 		return check_space(source, 0, growth);
 	}
-	if (bytes <= SMALL_IMPORT_BYTES || report->free_bytes < 0 ||
+	if (bytes <= SMALL_IMPORT_BYTES || report->free_bytes <= 0 ||
 	    (uint64_t)report->free_bytes >= needed) {
 		return 0;
 	}
 	return FAIL_WITH(
 		-ENOSPC, source->err, ERR_EXIT_FAILURE,
-		"not applied: the new contents need %" PRIu64
-		" MiB on this node's disk, and %" PRId64
-		" MiB are free; free space, or import fewer files at a time",
+		"not applied: to store the new contents, this node needs %" PRIu64
+		" MiB with its reserve and working space, but has %" PRId64
+		" MiB; free space on its disk",
 		howmany(needed, 1 << 20), report->free_bytes >> 20);
 }

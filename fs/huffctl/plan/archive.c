@@ -84,11 +84,13 @@ static int to_path(struct reader *r, const char *member, char out[PATH_MAX])
 }
 
 static int read_contents(struct reader *r, uint64_t size,
-			 struct spool_range *value)
+			 struct source_file *file)
 {
 	struct spool *spool = &r->source->spool;
+	struct spool_range *value = &file->value;
 	int rv = spool_reserve(spool, size, value);
 
+	file->hole_bytes = size;
 	while (rv == 0) {
 		const void *buf;
 		la_int64_t at;
@@ -107,6 +109,7 @@ static int read_contents(struct reader *r, uint64_t size,
 		if (rv != 0) {
 			return rv;
 		}
+		file->hole_bytes -= MIN(len, file->hole_bytes);
 		rv = spool_write(spool->fd, buf,
 				 (struct spool_range){
 					 value->offset + (uint64_t)at, len});
@@ -205,7 +208,7 @@ static int read_file(struct reader *r, struct archive_entry *entry,
 	read_acl(entry, file);
 	rv = read_xattrs(r, entry, file);
 	if (rv == 0 && S_ISREG(st->st_mode)) {
-		return read_contents(r, (uint64_t)st->st_size, &file->value);
+		return read_contents(r, (uint64_t)st->st_size, file);
 	}
 	if (rv != 0 || !S_ISLNK(st->st_mode) || target == NULL) {
 		return rv;

@@ -143,13 +143,13 @@ static void check_history(struct planner *p)
 	}
 }
 
-/* Holes and compression make the space that contents need uncertain. */
+/* Compression makes the space that contents need uncertain. */
 static int check_disk(struct planner *p)
 {
 	const struct plan_totals *totals = &p->plan.totals;
 	const int64_t room = p->report.free_bytes - p->report.reserve_bytes;
-	int64_t needed = (int64_t)(totals->added_bytes + totals->copied_bytes);
-	struct stat st;
+	const uint64_t needed =
+		totals->added_bytes - totals->hole_bytes + totals->copied_bytes;
 
 	if (json_is_true(status_of(p, "disk_full")) &&
 	    (totals->added_bytes > 0 || totals->new_inodes > 0)) {
@@ -157,15 +157,15 @@ static int check_disk(struct planner *p)
 			-ENOSPC, &p->err, ERR_EXIT_FAILURE,
 			"not applied: this node's disk is nearly full; free space on it");
 	}
-	if (!restores_past(p) && fstat(p->plan.values, &st) == 0) {
-		needed = MIN(needed, st.st_blocks * DEV_BSIZE);
-	}
-	p->plan.may_fill_disk = needed > MAX(room, 0);
-	/* A revert or an undo may be urgent, so it gets only the warning. */
-	if (restores_past(p)) {
+	p->plan.may_fill_disk = needed > (uint64_t)MAX(room, 0);
+	/*
+	 * A revert or an undo may be urgent, so it gets only the warning. An
+	 * import that has begun occupies its working space already.
+	 */
+	if (restores_past(p) || p->request->has_begun) {
 		return 0;
 	}
-	return admit_new_contents(&p->source, &p->report, (uint64_t)needed);
+	return admit_new_contents(&p->source, &p->report, needed);
 }
 
 /* ---- Locks ------------------------------------------------------------ */

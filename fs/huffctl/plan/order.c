@@ -457,6 +457,7 @@ static void add_contents(struct order *o, struct plan_edit *edit,
 	}
 	set_value(edit, file->value);
 	add_bytes(o, file->value.len);
+	o->totals->hole_bytes += file->hole_bytes;
 	edit->tree = file->is_unread ? file->tree : 0;
 	if (plan_copies_first(&p->plan, edit)) {
 		edit->offset = o->totals->copied_bytes;

@@ -43,6 +43,7 @@ struct plan_request {
 	const struct arguments *args;
 	const char *source; /* A directory, or NULL for an archive. */
 	int archive;        /* The archive's descriptor; at least 3. */
+	bool has_begun;     /* An earlier plan of this import made changes. */
 	/*
 	 * If not 0, the source is this tree in .rev, where the path may be any
 	 * file or none. Missing parents, all owners and trusted.* are restored
@@ -69,6 +70,7 @@ struct plan_totals {
 	uint64_t edit_bytes; /* The sum of transaction_step_size(). */
 	uint64_t new_inodes;
 	uint64_t added_bytes;
+	uint64_t hole_bytes;    /* The part of added_bytes that is in holes. */
 	uint64_t copied_bytes;  /* See plan_copies_first(). */
 	uint64_t history_bytes; /* The history needed to undo the edits. */
 	bool destroys;          /* A name or contents go away. */

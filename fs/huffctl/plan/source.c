@@ -345,16 +345,18 @@ static int read_contents(struct walk *w, int fd, const struct stat *st,
 {
 	struct spool *spool = &w->source->spool;
 	const struct spool_range all = {0, (uint64_t)st->st_size};
+	const uint64_t data_bytes = spool_data_bytes(fd, all.len);
 	int failed = spool->fd;
 	struct stat after;
 	int rv = admit_file(w->source, w->path, all.len);
 
 	if (rv == 0) {
-		rv = admit_write(w->source, spool_data_bytes(fd, all.len));
+		rv = admit_write(w->source, data_bytes);
 	}
 	if (rv != 0) {
 		return rv;
 	}
+	file->hole_bytes = all.len - data_bytes;
 	rv = spool_reserve(spool, all.len, &file->value);
 	if (rv == 0) {
 		rv = spool_copy(fd, all, spool->fd, file->value.offset,

@@ -33,6 +33,7 @@ struct source_attributes {
 struct source_file {
 	struct source_attributes attr;
 	struct spool_range value; /* The contents, or a link's target. */
+	uint64_t hole_bytes;      /* How much of the contents is in holes. */
 	struct source_xattr *xattrs;
 	size_t xattr_list_len; /* The size of the xattrs' names, with NULs. */
 	bool has_acl;

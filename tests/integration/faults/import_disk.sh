@@ -24,9 +24,12 @@ import_archive() {
 	tar c --sparse -C "$S" . | import "$@" - "$D"
 }
 
-# both_refused TEXT, both_pass: for the directory and for its archive.
+# both_refused TEXT, both_accepted, both_pass: for the directory and for its archive.
 both_refused() {
 	refused 1 "$1" import --dry-run "$S" "$D" && refused 1 "$1" import_archive
+}
+both_accepted() {
+	import --dry-run "$S" "$D" && import_archive --dry-run
 }
 both_pass() {
 	import --delete "$S" "$D" && import_archive --delete
@@ -57,7 +60,7 @@ head -c 40M /dev/zero >"$S/large"
 must "the node has reserved its space" poll has_ballast
 must "the disk has little room" leave_free 100
 check "a copy that would take the node's space is refused" both_refused "set TMPDIR"
-check "contents that do not fit are refused with any TMPDIR" elsewhere both_refused "import fewer files"
+check "contents that do not fit are refused with any TMPDIR" elsewhere both_refused "to store the new contents"
 check "the refused imports change nothing" is "" limit ls "$MNT"
 must "the disk has room for the copy and the contents, but not for the Raft log" leave_free 180
 check "a copy that leaves no room to store its contents is refused" both_refused "set TMPDIR"
@@ -80,7 +83,6 @@ check "an unchanged file above the limits passes" both_pass
 
 rm "$S/large" "$S/link"
 must "the disk is nearly full" poll eval 'leave_free 20 && ! has_ballast'
-check "a small import needs no room with any TMPDIR" elsewhere import --delete --dry-run "$S" "$D"
 check "a small import frees a nearly full disk" eval 'both_pass && is small limit ls "$D"'
 
 must "the disk has room" leave_free 2000
@@ -92,6 +94,26 @@ must "the disk has room for little more than a copy" leave_free 170
 check "unchanged contents need room only for their copy" both_pass
 must "the disk has no room for a copy" leave_free 80
 check "unchanged contents need no room if their copy is elsewhere" elsewhere both_pass
+truncate -s 100M "$S/sparse"
+check "holes beside unchanged contents need no room" elsewhere both_accepted
+rm "$S/sparse"
+must "the disk has little more than its reserve" leave_free 50
+head -c 4M /dev/zero >"$S/new"
+check "a small import is not refused" elsewhere both_accepted
+echo >>"$S/new"
+check "one more byte is refused" elsewhere both_refused "to store the new contents"
+
+must "the disk has room for an import" leave_free 400
+mkdir "$S/a" && (cd "$S/a" && seq 200 | xargs touch)
+head -c 60M /dev/zero >"$S/new"
+check "an import that plans again midway does not ask for its room again" \
+	meanwhile 2 "mv a moved && mkdir a && fallocate -l 150M '$DISK/other'" import "$S" "$D"
+rm -r "$DISK/other" "$S/a" "$S/new"
+
+BEFORE=$(limit cat "$MNT/.revision")
+must "a large file is removed" limit rm "$D/new"
+must "the disk has too little room to import it" leave_free 200
+check "a revert is not refused" elsewhere limit "$HUFFCTL" revert --dry-run --to "$BEFORE" "$D"
 
 if [ "${1:-}" = large ]; then
 	must "the disk has room again" leave_free 2000

@@ -25,15 +25,6 @@ revert() {
 	limit "$HUFFCTL" revert --yes --to "$BEFORE" "$D" "$@"
 }
 
-# meanwhile POINT SCRIPT ARGUMENT...: runs the script in DIR at that point of
-# huffctl; see tests/lib/preload/txnhook.c.
-meanwhile() {
-	point=$1 script=$2
-	shift 2
-	limit env LD_PRELOAD="$TOOLS/txnhook.so" TXN_POINT="$point" \
-		TXN_HOOK="cd '$D' && $script" "$HUFFCTL" "$@"
-}
-
 # Imports an archive, for which huffctl does not plan again.
 import_meanwhile() {
 	tar c -C "$S" . | meanwhile "$1" "$2" import --delete - "$D"

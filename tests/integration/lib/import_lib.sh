@@ -20,6 +20,15 @@ import() {
 	limit "$HUFFCTL" import "$@"
 }
 
+# meanwhile POINT SCRIPT ARGUMENT...: runs the script in $D at that point of
+# huffctl; see tests/lib/preload/txnhook.c.
+meanwhile() {
+	point=$1 script=$2
+	shift 2
+	limit env LD_PRELOAD="$TOOLS/txnhook.so" TXN_POINT="$point" \
+		TXN_HOOK="cd '$D' && $script" "$HUFFCTL" "$@"
+}
+
 # import_members DIR MEMBER...: imports an archive of import_trees.py.
 import_members() {
 	into=$1

@@ -84,6 +84,8 @@ static int import(struct importer *im, struct err *err)
 		rv = plan_make(&im->request, &plan, err);
 		if (rv == 0) {
 			rv = use_plan(im, &plan, err);
+		} else if (im->request.has_begun) {
+			apply_explain_incomplete(err);
 		}
 		plan_close(&plan);
 	} while (rv == -ECANCELED && --plans_left > 0);

@@ -451,6 +451,15 @@ static bool edits_user_path(const struct applier *a)
 	return false;
 }
 
+void apply_explain_incomplete(struct err *err)
+{
+	const struct err cause = *err;
+
+	err_set(err, cause.exit_status,
+		"the command is incomplete and can be repeated; its last step: %s",
+		cause.text);
+}
+
 int apply_plan(const char *mount, struct plan *plan, struct applied *applied,
 	       struct err *err)
 {
@@ -487,12 +496,7 @@ int apply_plan(const char *mount, struct plan *plan, struct applied *applied,
 	}
 	applied->has_changed |= a->done > 0 || rv == -ETIMEDOUT;
 	if (rv != 0 && applied->has_changed) {
-		const struct err cause = *err;
-
-		err_set(err, cause.exit_status,
-			"the command is incomplete and can be repeated; its "
-			"last step: %s",
-			cause.text);
+		apply_explain_incomplete(err);
 	} else if (rv == -ECANCELED || rv == -ENOTEMPTY) {
 		err_append(err,
 			   "; it has changed meanwhile, so repeat the command");

@@ -20,3 +20,6 @@ struct applied {
  */
 int apply_plan(const char *mount, struct plan *plan, struct applied *applied,
 	       struct err *err);
+
+/* Adds to an error that the command has made a part of its changes. */
+void apply_explain_incomplete(struct err *err);

@@ -107,7 +107,7 @@ must "the disk has room for an import" leave_free 400
 mkdir "$S/a" && (cd "$S/a" && seq 200 | xargs touch)
 head -c 60M /dev/zero >"$S/new"
 check "an import whose second copy is refused says that it is incomplete" exits_with 1 "is incomplete" \
-	meanwhile 2 "rm -r a && mkdir a && fallocate -l 280M '$DISK/other'" import "$S" "$D"
+	meanwhile 2 "rm -r a && mkdir a && fallocate -l 260M '$DISK/other'" import "$S" "$D"
 limit rm -r "$DISK/other" "$D/a"
 check "an import that plans again midway does not ask for its room again" \
 	meanwhile 2 "rm -r a && mkdir a && fallocate -l 150M '$DISK/other'" import "$S" "$D"

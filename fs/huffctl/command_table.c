@@ -15,6 +15,8 @@ const struct command_option command_options[COMMAND_OPTIONS_MAX] = {
 	{"advertise", 0, VALUE_ADDRESS, FIELD(advertise)},
 	{"restore", 0, VALUE_FILE, FIELD(restore)},
 	{"recursive", 'r', VALUE_FLAG, FIELD(recursive)},
+	{"quiet", 'q', VALUE_FLAG, FIELD(quiet)},
+	{"print-revision", 0, VALUE_FLAG, FIELD(prints_revision)},
 	{"json", 0, VALUE_FLAG, FIELD(json)},
 	{"learner", 0, VALUE_FLAG, FIELD(learner)},
 	{"witness", 0, VALUE_FLAG, FIELD(witness)},
@@ -375,13 +377,15 @@ const struct subcommand subcommands[] = {
 	 .locate = LOCATE_BY_OPERAND,
 	 .summary = "print a file's value and revision, or a directory's keys",
 	 .help = "Prints a file's value, and on standard error the revision of that\n"
-		 "value, for put --if-rev. With --json, prints both in one object.\n"
+		 "value, for put --if-rev. Exits with 1 if the file is missing.\n"
 		 "Outside a mount, a PATH such as app/port starts at the mount's root.\n"
 		 "\n"
-		 "  $ huffctl get app/port --json\n"
+		 "  $ port=$(huffctl get -q app/port)\n"
 		 "  $ huffctl get -r app\n",
 	 .options =
 		 "recursive: print all keys and values below PATH, of one moment\n"
+		 "quiet: omit the revision\n"
+		 "print-revision: print only the revision, on standard output\n"
 		 "json: print the value and the revision in one object\n" MOUNT},
 	{.name = "put",
 	 .operand = "PATH [VALUE]",

@@ -25,7 +25,7 @@ enum kind {
 };
 
 /* With "-", options may follow words even under POSIXLY_CORRECT. */
-#define LETTERS "-:E:hn:prVw:"
+#define LETTERS "-:E:hn:pqrVw:"
 
 enum { COMMAND_OPTIONS_MAX = 64 };
 

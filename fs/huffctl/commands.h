@@ -82,6 +82,8 @@ struct arguments {
 	bool touches;
 	bool replaces;
 	bool recursive;
+	bool quiet;
+	bool prints_revision;
 };
 
 /* In setup/. All but invite get --mount and --data-dir as given. */

@@ -90,7 +90,13 @@ static int read_unchanged(struct getting *g, int fd)
 	int rv;
 
 	g->revision = get_revision_of(fd);
-	rv = g->revision < 0 ? (int)g->revision : spool_fill(&g->value, fd);
+	if (g->revision < 0) {
+		return (int)g->revision;
+	}
+	if (g->args->prints_revision) {
+		return 0;
+	}
+	rv = spool_fill(&g->value, fd);
 	after = rv != 0 ? rv : get_revision_of(fd);
 	if (after < 0) {
 		return (int)after;
@@ -224,6 +230,13 @@ void get_check(const char *path, int rv)
 	}
 }
 
+void get_note_revision(const struct arguments *args, int64_t revision)
+{
+	if (!args->quiet) {
+		(void)fprintf(stderr, "revision %" PRId64 "\n", revision);
+	}
+}
+
 /* `value` is NULL if the file does not exist. */
 static void print_json(const char *path, int64_t revision, const char *value,
 		       size_t len)
@@ -238,14 +251,16 @@ static void print_json(const char *path, int64_t revision, const char *value,
 	json_decref(json);
 }
 
-static void print_value(struct getting *g)
+static void print_result(struct getting *g)
 {
 	const struct arguments *args = g->args;
 	struct spool *value = &g->value;
 
 	get_check(args->path, spool_map(value));
-	if (!args->json) {
-		(void)fprintf(stderr, "revision %" PRId64 "\n", g->revision);
+	if (args->prints_revision) {
+		(void)printf("%" PRId64 "\n", g->revision);
+	} else if (!args->json) {
+		get_note_revision(args, g->revision);
 		(void)fwrite(value->data, 1, value->len, stdout);
 	} else if (value->len <= GET_VALUE_MAX) {
 		print_json(args->path, g->revision, value->data, value->len);
@@ -271,6 +286,9 @@ static void get(struct getting *g)
 	if (rv == -ENOENT && args->json) {
 		print_json(args->path, 0, NULL, 0);
 	}
+	if (rv == -ENOENT && args->prints_revision) {
+		(void)puts("0");
+	}
 	get_check(args->path, rv);
 }
 
@@ -278,6 +296,11 @@ int get_run(const struct arguments *args)
 {
 	struct getting g = {.args = args};
 
+	if (args->prints_revision && (args->recursive || args->json)) {
+		output_die(ERR_EXIT_USAGE,
+			   "give --print-revision or --%s, not both",
+			   args->json ? "json" : "recursive");
+	}
 	if (!args->recursive &&
 	    args->operand[strlen(args->operand) - 1] == '/') {
 		output_die(ERR_EXIT_USAGE, "%s names a directory; use get -r",
@@ -293,6 +316,6 @@ int get_run(const struct arguments *args)
 	}
 	get_check(args->path, spool_open(&g.value));
 	get(&g);
-	print_value(&g);
+	print_result(&g);
 	return 0;
 }

@@ -28,5 +28,8 @@ int get_call(struct mount_call *call, const int *barrier_rv);
 /* Exits unless `rv`, the result of reading `path`, is 0. */
 void get_check(const char *path, int rv);
 
+/* Prints the line "revision N" on standard error, unless --quiet is given. */
+void get_note_revision(const struct arguments *args, int64_t revision);
+
 /* Runs get --recursive. */
 int get_tree(const struct arguments *args);

@@ -16,7 +16,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -483,8 +482,7 @@ int get_tree(const struct arguments *args)
 	if (args->json) {
 		print_json(&spool, args->path, result.revision);
 	} else {
-		(void)fprintf(stderr, "revision %" PRId64 "\n",
-			      result.revision);
+		get_note_revision(args, result.revision);
 		(void)print_entries(&spool, false, false);
 		(void)print_entries(&spool, false, true);
 	}

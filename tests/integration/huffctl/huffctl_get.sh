@@ -27,12 +27,13 @@ revision_of() {
 	limit getfattr --absolute-names --only-values -n user.huffleraft.rev "$M1/$1"
 }
 
-# gets_bytes N: expects a value of N random bytes in both forms.
+# gets_bytes N: expects a value of N random bytes in all forms.
 gets_bytes() {
 	head -c "$1" /dev/urandom >"$WORK/bytes" &&
 		limit cp "$WORK/bytes" "$M1/bytes" &&
 		ctl_on 2 get bytes 2>"$WORK/revision" | cmp - "$WORK/bytes" &&
 		holds "$WORK/revision" "revision $(revision_of bytes)" &&
+		ctl_on 2 get -q bytes 2>&1 | cmp - "$WORK/bytes" &&
 		ctl_on 2 get bytes --json | python3 -c 'import base64, json, sys
 j = json.load(sys.stdin)
 sys.stdout.buffer.write(j["value"].encode() if "value" in j
@@ -47,21 +48,27 @@ json_has() {
 		is "{\"revision\":$(revision_of "$name"),$3}" ctl_on 2 get "$name" --json
 }
 
-# increment MOUNT N: adds 1 to the counter N times, and creates it if necessary.
+# increment MOUNT N together|apart: adds 1 to the counter N times, and creates it if
+# necessary. It reads the revision and the value with one get, or with two.
 increment() {
 	in_shell sh 'for _ in $(seq "$3"); do
 		until
-			rev=$("$1" get "$2" 2>&1 >"$4") || rev=0
+			if [ "$5" = together ]; then
+				rev=$("$1" get "$2" 2>&1 >"$4") || rev=0
+			else
+				rev=$("$1" get --print-revision "$2")
+				"$1" get -q "$2" >"$4"
+			fi
 			echo $(($(cat "$4") + 1)) | "$1" put "$2" --if-rev "${rev#revision }"
 		do :; done
-	done 2>"$4.errors"' "$HUFFCTL" "$1/counter" "$2" "$1.value" ||
+	done 2>"$4.errors"' "$HUFFCTL" "$1/counter" "$2" "$1.value" "$3" ||
 		! { echo "the loop ended with status $?" && sort "$1.value.errors" | uniq -c; }
 }
 
 counts_on_both() {
-	increment "$M1" "$1" &
+	increment "$M1" "$1" together &
 	other=$!
-	increment "$M2" "$1" && wait "$other" && holds "$M1/counter" $((2 * $1))
+	increment "$M2" "$1" apart && wait "$other" && holds "$M1/counter" $((2 * $1))
 }
 
 # races MODE: changes a file in place or by renaming, while get reads it on the
@@ -89,6 +96,13 @@ for _ in range(int(rounds)):
     got = json.loads(get.communicate()[0])
     assert written[got["revision"]] == got["value"], got
 END
+}
+
+# streams ARGUMENT...: prints get's standard output, its status and its standard error.
+streams() {
+	user_ctl get "$@" 2>"$WORK/errors"
+	echo "status $?"
+	cat "$WORK/errors"
 }
 
 must "two nodes start" eval \
@@ -119,6 +133,25 @@ check "get refuses a symbolic link" exits_with 1 "symbolic link" ctl_on 2 get li
 check "get refuses a path through a symbolic link" exits_with 1 "symbolic link" ctl_on 2 get link/key
 check "get refuses a control file" exits_with 1 "no revision" ctl_on 2 get .watch
 check "get refuses a huge value in JSON" exits_with 1 "above 64 MiB" ctl_on 2 get huge --json
+for key in d/key huge; do
+	check "--print-revision prints only the revision of $key" is "$(revision_of $key)
+status 0" streams --print-revision $key
+done
+check "--print-revision prints 0 for a missing file" is '0
+status 1
+huffctl: "no/key": no such file' streams --print-revision no/key
+for option in --quiet --print-revision; do
+	check "get $option prints only the error of an unreadable file" is 'status 77
+huffctl: "secret": this user may not read it' streams $option secret
+done
+for option in --json --recursive; do
+	check "--print-revision is refused with $option" exits_with 2 "$option, not both" \
+		ctl_on 2 get --print-revision $option d
+done
+must "a directory has a link" limit ln -s key "$M1/d/link"
+check "get -r -q omits the revision, and keeps the warning" is 'd/key	v\0012
+status 0
+huffctl: skipped "d/link": a symbolic link' streams -rq d
 check "lost output is a failure" exits_with 1 "No space left" \
 	in_shell sh '"$1" get "$2" >/dev/full' "$HUFFCTL" "$M2/bytes"
 check "standard input may be closed" is v \
@@ -174,7 +207,7 @@ check "the waiter gets the lock" exits waiter 0
 # ---- Without a daemon -------------------------------------------------
 
 must "node 2 is killed" kill_node_of 2
-for form in --json --recursive; do
+for form in --json --recursive --quiet --print-revision; do
 	check "get $form exits with 75 on a dead mount" exits_with 75 "has exited" ctl get "$form" "$M2/d"
 done
 check "put still exits with 1 on a dead mount" exits_with 1 "has exited" ctl put "$M2/d/key" v

@@ -524,26 +524,41 @@ static void explain(const struct mount_call *call, time_t start,
 	}
 }
 
-/* Asks only once, because an import makes many changes. */
-static int64_t request_timeout_ms(const char *mount, struct err *err)
+/*
+ * Returns a number of .status.json, or a negative errno. A run of huffctl reads
+ * the file only once for this, because each read takes a child process.
+ */
+static int64_t status_number(const char *mount, const char *key,
+			     struct err *err)
 {
-	static int64_t ms = -1;
+	static json_t *status;
 	char text[REPORT_FILE_MAX];
 
-	if (ms < 0 &&
-	    (ms = control_text(mount, ".status.json", text, err)) == 0) {
-		json_t *json = json_loads(text, 0, NULL);
+	if (status == NULL) {
+		const int rv = control_text(mount, ".status.json", text, err);
 
-		ms = (uint32_t)get_count(json, "request_timeout_ms");
-		json_decref(json);
+		if (rv != 0) {
+			return rv;
+		}
+		status = json_loads(text, 0, NULL);
 	}
-	return ms;
+	return (uint32_t)get_count(status, key);
+}
+
+int64_t control_cluster_version(const char *mount)
+{
+	struct err err;
+	const int64_t version = status_number(mount, "cluster_version", &err);
+
+	output_check(version, &err);
+	return version;
 }
 
 int control_apply(const char *mount, const struct control_change *change,
 		  struct err *err)
 {
-	const int64_t request_ms = request_timeout_ms(mount, err);
+	const int64_t request_ms =
+		status_number(mount, "request_timeout_ms", err);
 	const time_t start = time(NULL);
 	struct mount_call call = {
 		.mount = mount,

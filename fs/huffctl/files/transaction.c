@@ -58,7 +58,7 @@ static bool may_claim(const char *document)
 
 static void commit(const char *mount, const char *document)
 {
-	const int64_t version = control_load(mount)->cluster_version;
+	const int64_t version = control_cluster_version(mount);
 	const struct control_change change = {
 		.action = CONTROL_WRITE,
 		.file = ".txn",
@@ -162,8 +162,7 @@ static void prepare_swap(const struct arguments *args)
 	struct err err;
 
 	/* An older daemon could store the attribute, and report success. */
-	if (control_load(args->mount)->cluster_version <
-	    CLUSTER_VERSION_GUARDS) {
+	if (control_cluster_version(args->mount) < CLUSTER_VERSION_GUARDS) {
 		output_die(
 			ERR_EXIT_MISMATCH,
 			"not applied: for this user, --if-rev needs cluster "

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Counts the commits and read barriers of put, get and delete on a follower, for root
-# and for an ordinary user.
+# and for an ordinary user. Also checks that root's commands read no status twice.
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
@@ -30,6 +30,12 @@ costs() {
 			exit $3 - $1 != commits || $4 - $2 > barriers + 2 }'
 }
 
+# control_files_of ARGUMENT...: prints the control files that huffctl opens, in order.
+control_files_of() {
+	echo '{"delete": ["own/key"]}' | limit strace -f -e trace=openat -o "$WORK/trace" huffctl "$@" &&
+		sed -n "s,.*\"$WORK/m2/\(\.[a-z.]*\)\".*,\1,p" "$WORK/trace" | paste -sd ' '
+}
+
 must "two nodes start" start_cluster 2
 must "the user gets a directory" limit install -d -o 65534 -g 65534 "$WORK/m2/own"
 exec 8<"$WORK/m2/.metrics"
@@ -51,6 +57,12 @@ done <<'END'
 0 4|0 4|get|echo old >$0|huffctl get $0
 1 5|1 5|delete|echo old >$0|huffctl delete $0
 END
+
+check "put reads only the status" is ".status .txn .status.json .txn" control_files_of put "$KEY" v
+check "delete reads only the status" is ".status .status.json" control_files_of delete "$KEY"
+check "delete --if-rev reads only the status" is ".status .txn .status.json .txn" \
+	control_files_of delete "$KEY" --if-rev 0
+check "txn reads only the status" is ".status .status.json .txn" control_files_of txn --mount "$WORK/m2"
 
 exec 8<&-
 must "the nodes stop" stop_cluster

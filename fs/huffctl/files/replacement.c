@@ -49,6 +49,12 @@ struct target {
 	int settings;   /* From open_settings(). */
 };
 
+/* The values of a file's attributes. One that is not set is empty. */
+struct expiry {
+	char ttl[SETTING_MAX];
+	char ephemeral[SETTING_MAX];
+};
+
 void replacement_init(struct replacement *out, const struct arguments *args,
 		      const char *value, size_t len)
 {
@@ -129,21 +135,28 @@ static int find_target(const struct arguments *args, struct target *t)
 	return t->fd >= 0 || errno == EACCES || errno == ENOENT ? 0 : -errno;
 }
 
+/* Opens the file that has the target's path in .stale. */
+static int open_stale(const struct arguments *args)
+{
+	char stale[PATH_MAX + sizeof("/.stale")];
+
+	(void)snprintf(stale, sizeof(stale), "%s/.stale", args->mount);
+	return path_open(stale, args->path, O_RDONLY | O_NONBLOCK);
+}
+
 /*
  * Returns a descriptor for reading the target's extended attributes. Its open
  * has made the node current, so reads in .stale can save their round trips.
  */
 static int open_settings(const struct arguments *args, const struct target *t)
 {
-	char stale[PATH_MAX + sizeof("/.stale")];
 	struct stat st;
 	int fd;
 
 	if (t->fd < 0) {
 		return -1;
 	}
-	(void)snprintf(stale, sizeof(stale), "%s/.stale", args->mount);
-	fd = path_open(stale, args->path, O_RDONLY | O_NONBLOCK);
+	fd = open_stale(args);
 	if (fd < 0 || fstat(fd, &st) != 0 ||
 	    st.st_ino != (t->st.st_ino | STALE_FLAG)) {
 		return t->fd;
@@ -153,31 +166,78 @@ static int open_settings(const struct arguments *args, const struct target *t)
 
 /* ---- Expiry ----------------------------------------------------------- */
 
-/* Sets an attribute to `value`, or else to the one that `old_fd` has. */
-static int set_setting(int fd, const char *name, const char *value, int old_fd)
+static int get_setting(int fd, const char *name, char out[SETTING_MAX])
 {
-	char old[SETTING_MAX] = "";
+	const int rv = result_of(fgetxattr(fd, name, out, SETTING_MAX - 1));
 
-	if (value == NULL && old_fd >= 0 &&
-	    fgetxattr(old_fd, name, old, sizeof(old) - 1) < 0 &&
-	    errno != ENODATA && errno != ESTALE) {
-		return -errno;
+	return rv == -ENODATA ? 0 : rv;
+}
+
+/* Errors: -ESTALE the file has lost its name, and its expiry with it. */
+static int get_expiry(int fd, struct expiry *out)
+{
+	struct statx st;
+	int rv;
+
+	*out = (struct expiry){0};
+	rv = get_setting(fd, EXPIRY_TTL_XATTR, out->ttl);
+	if (rv == 0) {
+		rv = get_setting(fd, EXPIRY_EPHEMERAL_XATTR, out->ephemeral);
 	}
-	if (value == NULL) {
-		value = old;
+	if (rv == 0) {
+		rv = result_of(statx(fd, "",
+				     AT_EMPTY_PATH | AT_STATX_FORCE_SYNC,
+				     STATX_NLINK, &st));
 	}
+	return rv == -ENOENT || (rv == 0 && st.stx_nlink == 0) ? -ESTALE : rv;
+}
+
+/*
+ * Reads the expiry that the new file inherits. If the target was just replaced,
+ * this reads its successor in .stale. Starting again would take round trips, in
+ * which a busy key is replaced once more.
+ * Errors: -EAGAIN the put must start again, and others.
+ */
+static int inherit_expiry(const struct arguments *args, const struct target *t,
+			  struct expiry *out)
+{
+	int rv = t->settings >= 0 ? get_expiry(t->settings, out) : 0;
+
+	for (int i = 0; i < ATTEMPTS_MAX && rv == -ESTALE; i++) {
+		const int fd = open_stale(args);
+
+		if (fd < 0 || get_is_covered(fd)) {
+			break;
+		}
+		rv = get_expiry(fd, out);
+		(void)close(fd);
+	}
+	return rv == -ESTALE ? -EAGAIN : rv;
+}
+
+static int set_setting(int fd, const char *name, const char *value)
+{
 	return value[0] == '\0' ? 0
 				: result_of(fsetxattr(fd, name, value,
 						      strlen(value), 0));
 }
 
-static int set_expiry(const struct arguments *args, int fd, int old_fd)
+/* Sets what `args` asks for, and otherwise what `old` has. */
+static int set_expiry(const struct arguments *args, int fd,
+		      const struct expiry *old)
 {
-	int rv = set_setting(fd, EXPIRY_TTL_XATTR, args->ttl, old_fd);
+	const int rv = set_setting(fd, EXPIRY_TTL_XATTR,
+				   args->ttl != NULL ? args->ttl : old->ttl);
 
 	return rv != 0 ? rv
 		       : set_setting(fd, EXPIRY_EPHEMERAL_XATTR,
-				     args->ephemeral ? "1" : NULL, old_fd);
+				     args->ephemeral ? "1" : old->ephemeral);
+}
+
+/* Gives the key itself the expiry that the command asks for. */
+static int change_expiry(const struct replacement *r, int fd)
+{
+	return set_expiry(r->args, fd, &(struct expiry){0});
 }
 
 /*
@@ -197,7 +257,7 @@ static bool renew(const struct replacement *r, const struct target *t)
 	is_same = read(t->fd, old, r->len + 1) == (ssize_t)r->len &&
 		  memcmp(old, r->value, r->len) == 0;
 	free(old);
-	return is_same && set_expiry(r->args, t->fd, -1) == 0 &&
+	return is_same && change_expiry(r, t->fd) == 0 &&
 	       fstat(t->fd, &st) == 0 && st.st_nlink > 0;
 }
 
@@ -288,13 +348,17 @@ static bool may_create_with(mode_t mode, const struct stat *dir,
  */
 static int prepare(const struct replacement *r, const struct target *t)
 {
+	struct expiry old = {0};
 	struct stat dir;
 	bool has_mode;
 	mode_t mask;
 	mode_t mode;
 	int fd;
-	int rv;
+	int rv = inherit_expiry(r->args, t, &old);
 
+	if (rv != 0) {
+		return rv;
+	}
 	if (fstat(t->dir, &dir) != 0) {
 		return -errno;
 	}
@@ -309,7 +373,7 @@ static int prepare(const struct replacement *r, const struct target *t)
 	if (fd < 0) {
 		return -errno;
 	}
-	rv = set_expiry(r->args, fd, t->settings);
+	rv = set_expiry(r->args, fd, &old);
 	if (rv == 0) {
 		rv = write_value(r, fd);
 	}
@@ -404,7 +468,7 @@ static int overwrite(const struct replacement *r, const struct target *t)
 	}
 	/* The key may be a new file by now, which still needs the expiry. */
 	if (rv == 0 && st.st_ino != t->st.st_ino && st.st_nlink != 0 &&
-	    set_expiry(r->args, fd, -1) != 0) {
+	    change_expiry(r, fd) != 0) {
 		rv = -ETIMEDOUT;
 	}
 	(void)close(fd); /* The change has been committed, or has failed. */
@@ -441,7 +505,7 @@ static int make_empty(const struct replacement *r, const struct target *t)
 
 static int change_in_place(const struct replacement *r, const struct target *t)
 {
-	int rv = set_expiry(r->args, t->fd, -1);
+	int rv = change_expiry(r, t->fd);
 
 	if (rv == 0) {
 		rv = r->len > 0 ? overwrite(r, t) : make_empty(r, t);
@@ -567,7 +631,7 @@ static int store_value(const struct replacement *r, const struct target *t,
 	return explain(r, reasons, rv, err);
 }
 
-/* Errors: -EAGAIN a locked key was removed or changed first, and others. */
+/* Errors: -EAGAIN the key was removed or changed first, and others. */
 static int attempt_put(const struct replacement *r, struct err *err)
 {
 	static const struct reason reasons[] = {
@@ -606,7 +670,7 @@ static int attempt_put(const struct replacement *r, struct err *err)
 	return explain(r, reasons, rv, err);
 }
 
-/* Starts again, because a rename would drop the lock of the key's successor. */
+/* Starts again where a rename could drop the lock or expiry of a successor. */
 int replacement_run(const void *ctx, struct err *err)
 {
 	static const struct reason reasons[] = {

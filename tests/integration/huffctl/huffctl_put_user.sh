@@ -70,16 +70,27 @@ new_leader() {
 	as_nobody sh -c 'rm -f "$0" && echo old >"$0" && flock "$0" true' "$LEADER"
 }
 
-# put_around CALL N COMMAND...: runs the command while a put is stopped after its Nth
+# interrupt_put CALL N COMMAND...: runs the command while a put is stopped after its Nth
 # such system call on $LEADER.
-put_around() {
-	new_leader || return 1
+interrupt_put() {
 	# shellcheck disable=SC2086 # A list of words.
-	background put strace -f -P leader -P "$LEADER" -e "inject=$1:signal=STOP:when=$2" \
-		$AS_USER huffctl put "$LEADER" new
+	background put strace -f -P leader -P "$LEADER" -P "$MNT/.stale/own/leader" \
+		-e "inject=$1:signal=STOP:when=$2" $AS_USER huffctl put "$LEADER" new
 	shift 2
 	prints put "stopped by SIGSTOP" && limit "$@" &&
 		kill -CONT "$(sed -n 's/^.pid *\([0-9]*\).*stopped by.*/\1/p' "$WORK/put.out")" && exits put 0
+}
+
+# Like interrupt_put, for a key that has been locked.
+put_around() {
+	new_leader && interrupt_put "$@"
+}
+
+# expiry_after CALL N COMMAND...: like interrupt_put, for a key that expires. Prints the
+# value and the expiry that remain.
+expiry_after() {
+	limit rm -f "$LEADER" && put old --ttl 1h --ephemeral "$LEADER" && interrupt_put "$@" >&2 || return 1
+	echo "$(limit cat "$LEADER"),$(attribute ttl "$LEADER"),$(attribute ephemeral "$LEADER")"
 }
 
 # is_replaced_after COMMAND...: expects a put to rename after that change of $LEADER.
@@ -169,6 +180,22 @@ check "put gives up if each attempt finds the key removed" exits_with 75 "keep c
 	limit prlimit --nofile=1024 strace -f -o /dev/null -e inject=fgetxattr:error=ESTALE \
 	$AS_USER huffctl put "$LEADER" never
 check "a put that has given up leaves the value" holds "$LEADER" new
+
+for step in "openat 1" "fgetxattr 1" "fgetxattr 2"; do
+	# shellcheck disable=SC2086 # Lists of words.
+	check "put keeps the expiry of a key that another put replaces after its $step" \
+		is new,3600s,1 expiry_after $step $AS_USER huffctl put "$LEADER" other
+done
+check "a key that expires during a put returns without an expiry" is new,, expiry_after openat 1 \
+	sh -c 'setfattr -n user.huffleraft.ttl -v 1ms "$0" && while [ -e "$0" ]; do :; done' "$LEADER"
+must ".stale is covered" mount -t tmpfs none "$MNT/.stale"
+track_mount "$MNT/.stale"
+# shellcheck disable=SC2086 # A list of words.
+check "without .stale, put keeps the expiry of a key that another put replaces" \
+	is new,3600s,1 expiry_after openat 1 $AS_USER huffctl put "$LEADER" other
+must ".stale is uncovered" umount "$MNT/.stale"
+must "a key is unreadable" limit chmod 200 "$LEADER"
+check "put replaces an unreadable key" eval 'put newer "$LEADER" && holds "$LEADER" newer'
 
 limit ln -s a "$OWN/link"
 for path in link link/key; do

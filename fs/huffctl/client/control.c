@@ -358,7 +358,7 @@ static int write_file(const char *mount, const struct control_change *change,
 {
 	const char *text = change->argument;
 	int fd = control_open(mount, change->file,
-			      change->first_inode != NULL ? O_RDWR : O_WRONLY);
+			      change->out != NULL ? O_RDWR : O_WRONLY);
 	int rv;
 
 	if (fd < 0) {
@@ -367,8 +367,8 @@ static int write_file(const char *mount, const struct control_change *change,
 	}
 	rv = change->claims ? write_claiming(fd, text)
 			    : write_all(fd, text, strlen(text));
-	if (rv == 0 && change->first_inode != NULL) {
-		rv = read_first_inode(fd, change->first_inode);
+	if (rv == 0 && change->out != NULL) {
+		rv = read_first_inode(fd, change->out);
 	}
 	/* Only close() can report that a document for .txn is incomplete. */
 	return close(fd) != 0 && rv == 0 ? -errno : rv;
@@ -565,8 +565,8 @@ int control_apply(const char *mount, const struct control_change *change,
 		.file = change->file,
 		.run = run_change,
 		.ctx = change,
-		.out = change->first_inode,
-		.out_size = sizeof(*change->first_inode),
+		.out = change->out,
+		.out_size = change->out_size,
 		.timeout_ms = request_ms + CHANGE_TIMEOUT_MS + change->extra_ms,
 	};
 	int rv;

@@ -91,8 +91,12 @@ struct control_change {
 	int64_t extra_ms; /* The time that it needs beyond any other change. */
 	/* For CONTROL_WRITE of .txn, from CLUSTER_VERSION_GUARDS on. */
 	bool claims; /* Names $SUDO_USER in the document. */
-	uint64_t
-		*first_inode; /* Gets the first new inode, or 0. May be NULL. */
+	/*
+	 * May be NULL. For .txn, a uint64_t that gets the first new inode, or
+	 * 0. For CONTROL_CALL, the bytes that `call` passes to the caller.
+	 */
+	void *out;
+	size_t out_size;
 	/*
 	 * Runs in a child process, and returns 0 or a negative errno. It fills
 	 * `err` if it knows the reason better than .error does.

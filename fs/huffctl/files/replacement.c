@@ -56,10 +56,14 @@ struct expiry {
 };
 
 void replacement_init(struct replacement *out, const struct arguments *args,
-		      const char *value, size_t len)
+		      const char *value, size_t len,
+		      struct side_effects *effects)
 {
-	*out = (struct replacement){
-		.args = args, .value = value, .len = len, .parent = getpid()};
+	*out = (struct replacement){.args = args,
+				    .value = value,
+				    .len = len,
+				    .effects = effects,
+				    .parent = getpid()};
 	(void)snprintf(out->temporary, sizeof(out->temporary),
 		       TEMPORARY_PREFIX "%016" PRIx64, random_id());
 }
@@ -222,7 +226,7 @@ static int set_setting(int fd, const char *name, const char *value)
 						      strlen(value), 0));
 }
 
-/* Sets what `args` asks for, and otherwise what `old` has. */
+/* Gives the new file what `args` asks for, and otherwise what `old` has. */
 static int set_expiry(const struct arguments *args, int fd,
 		      const struct expiry *old)
 {
@@ -237,7 +241,17 @@ static int set_expiry(const struct arguments *args, int fd,
 /* Gives the key itself the expiry that the command asks for. */
 static int change_expiry(const struct replacement *r, int fd)
 {
-	return set_expiry(r->args, fd, &(struct expiry){0});
+	int rv = 0;
+
+	if (r->args->ttl != NULL) {
+		rv = set_setting(fd, EXPIRY_TTL_XATTR, r->args->ttl);
+		r->effects->has_set_expiry |= rv == 0;
+	}
+	if (rv == 0 && r->args->ephemeral) {
+		rv = set_setting(fd, EXPIRY_EPHEMERAL_XATTR, "1");
+		r->effects->has_set_expiry |= rv == 0;
+	}
+	return rv;
 }
 
 /*
@@ -590,7 +604,8 @@ static int swap(const struct replacement *r, const struct target *t,
 
 /* ---- The commands ------------------------------------------------------- */
 
-static int replace(const struct replacement *r, const struct target *t)
+static int replace(const struct replacement *r, const struct target *t,
+		   bool was_locked)
 {
 	const unsigned flags = r->args->if_rev == 0 ? RENAME_NOREPLACE : 0;
 	int rv = not_applied(prepare(r, t));
@@ -602,6 +617,7 @@ static int replace(const struct replacement *r, const struct target *t)
 	if (rv != 0) {
 		(void)unlinkat(t->dir, r->temporary, 0);
 	}
+	r->effects->has_replaced_locked = rv == 0 && was_locked;
 	return rv == -EEXIST && flags != 0 ? -ECANCELED : rv;
 }
 
@@ -612,18 +628,22 @@ static int store_value(const struct replacement *r, const struct target *t,
 	static const struct reason reasons[] = {
 		{-ENOSPC, ERR_EXIT_FAILURE,
 		 "the quota or a disk is full; see huffctl doctor"},
+		{-EFBIG, ERR_EXIT_FAILURE,
+		 "the file would be larger than --max-value-bytes; "
+		 "raise it with huffctl config set"},
 		{0},
 	};
-	int rv = fits_in_place(r, &t->st) ? has_been_locked(t) : 0;
+	const int locked = has_been_locked(t);
+	int rv = locked;
 
-	if (rv == 0) {
-		return replace(r, t);
+	if (locked == 0 || !fits_in_place(r, &t->st)) {
+		return replace(r, t, locked > 0);
 	}
-	if (rv > 0) {
+	if (locked > 0) {
 		rv = change_in_place(r, t);
 	}
 	if (rv == -ETXTBSY) {
-		return replace(r, t);
+		return replace(r, t, true);
 	}
 	if (rv == -ENOENT || rv == -ESTALE || rv == -ECANCELED) {
 		return -EAGAIN;
@@ -655,6 +675,7 @@ static int attempt_put(const struct replacement *r, struct err *err)
 	struct target t = {.makes_parents = if_rev <= 0, .fd = -1};
 	int rv;
 
+	*r->effects = (struct side_effects){0};
 	rv = not_applied(find_target(r->args, &t));
 	if (if_rev > 0 && rv == -ENOENT) {
 		rv = -ECANCELED;

@@ -16,16 +16,24 @@
 #include "fs/huffctl/commands.h"
 #include "store/base/err.h"
 
+/* What a put has done that its result does not show. */
+struct side_effects {
+	bool has_set_expiry;      /* On the old file, before its value. */
+	bool has_replaced_locked; /* A file that has a fencing number. */
+};
+
 struct replacement {
 	const struct arguments *args;
 	const char *value;
 	size_t len;
+	struct side_effects *effects; /* The child fills them. */
 	pid_t parent;       /* The process that waits for the result. */
 	char temporary[32]; /* A random name in the target's directory. */
 };
 
 void replacement_init(struct replacement *out, const struct arguments *args,
-		      const char *value, size_t len);
+		      const char *value, size_t len,
+		      struct side_effects *effects);
 
 /*
  * Each is the `call` of a CONTROL_CALL, with the replacement as `ctx`. Only the

@@ -123,14 +123,24 @@ static json_t *put_step(const struct arguments *args, const char *value,
 			 "ephemeral", args->ephemeral ? json_true() : NULL);
 }
 
-/* Runs a function of replacement.h, or exits. */
-static void change_without_txn(const struct replacement *replacement,
-			       int (*run)(const void *ctx, struct err *err))
+/* Runs a function of replacement.h. */
+static int change_without_txn(const struct replacement *replacement,
+			      int (*run)(const void *ctx, struct err *err),
+			      struct err *err)
 {
 	const struct arguments *args = replacement->args;
 	const char *slash = strrchr(args->path, '/');
 	const char *name = slash != NULL ? slash + 1 : args->path;
 	const bool renames = replacement->value != NULL && args->if_rev <= 0;
+	const struct control_change change = {
+		.action = CONTROL_CALL,
+		.file = args->path,
+		.subject = renames ? replacement->temporary : name,
+		.out = replacement->effects,
+		.out_size = sizeof(*replacement->effects),
+		.call = run,
+		.ctx = replacement,
+	};
 
 	if (reserved_in_root(args->path, strcspn(args->path, "/"))) {
 		output_die(ERR_EXIT_FAILURE,
@@ -138,14 +148,7 @@ static void change_without_txn(const struct replacement *replacement,
 			   "for control files",
 			   args->path);
 	}
-	control_do(args->mount,
-		   &(struct control_change){
-			   .action = CONTROL_CALL,
-			   .file = args->path,
-			   .subject = renames ? replacement->temporary : name,
-			   .call = run,
-			   .ctx = replacement,
-		   });
+	return control_apply(args->mount, &change, err);
 }
 
 static void refuse_directory(const struct arguments *args)
@@ -174,19 +177,39 @@ static void prepare_swap(const struct arguments *args)
 	}
 }
 
-static void store(const struct arguments *args, const char *value, size_t len)
+static void put_without_txn(const struct arguments *args, const char *value,
+			    size_t len)
 {
+	struct side_effects effects = {0};
 	struct replacement replacement;
+	struct err err;
 
-	if (!control_is_denied(args->mount, ".txn")) {
-		commit_one(args, "put", put_step(args, value, len));
-		return;
-	}
 	if (args->if_rev >= 0) {
 		prepare_swap(args);
 	}
-	replacement_init(&replacement, args, value, len);
-	change_without_txn(&replacement, replacement_run);
+	replacement_init(&replacement, args, value, len, &effects);
+	if (change_without_txn(&replacement, replacement_run, &err) < 0) {
+		output_die(
+			err.exit_status, "%s%s", err.text,
+			effects.has_set_expiry
+				? "; the key's new expiry is in effect nevertheless"
+				: "");
+	}
+	if (effects.has_replaced_locked) {
+		output_note(
+			"huffctl: \"%s\" is a new file now, without any lock that was held on "
+			"the old one; lock a file that nobody replaces",
+			args->path);
+	}
+}
+
+static void store(const struct arguments *args, const char *value, size_t len)
+{
+	if (control_is_denied(args->mount, ".txn")) {
+		put_without_txn(args, value, len);
+	} else {
+		commit_one(args, "put", put_step(args, value, len));
+	}
 }
 
 int transaction_put(const struct arguments *args)
@@ -213,6 +236,8 @@ int transaction_put(const struct arguments *args)
 
 int transaction_delete(const struct arguments *args)
 {
+	struct err err;
+
 	refuse_directory(args);
 	if (args->if_rev >= 0 && !control_is_denied(args->mount, ".txn")) {
 		commit_one(args, "delete", json_string(args->path));
@@ -221,8 +246,11 @@ int transaction_delete(const struct arguments *args)
 	if (args->if_rev >= 0) {
 		prepare_swap(args);
 	}
-	change_without_txn(&(struct replacement){.args = args},
-			   args->if_rev < 0 ? replacement_delete
-					    : replacement_delete_if_rev);
+	output_check(change_without_txn(&(struct replacement){.args = args},
+					args->if_rev < 0
+						? replacement_delete
+						: replacement_delete_if_rev,
+					&err),
+		     &err);
 	return 0;
 }

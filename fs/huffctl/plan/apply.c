@@ -69,7 +69,8 @@ static int commit(const struct applier *a, const char *text,
 		.argument = text,
 		.subject = ".txn",
 		.claims = a->has_guards,
-		.first_inode = a->has_guards ? first_ino : NULL,
+		.out = a->has_guards ? first_ino : NULL,
+		.out_size = sizeof(*first_ino),
 	};
 
 	return control_apply(a->mount, &change, err);

@@ -65,6 +65,11 @@ creates_with() {
 	exits_with 0 "O_CREAT|$1, $2)" limit strace -f -e trace=openat $AS_USER huffctl put "$3" new
 }
 
+# messages_of ARGUMENT...: prints the errors and warnings of a put, whatever its status.
+messages_of() {
+	put "$@" 2>&1 || true
+}
+
 # Makes $LEADER a new file of the user that has been locked.
 new_leader() {
 	as_nobody sh -c 'rm -f "$0" && echo old >"$0" && flock "$0" true' "$LEADER"
@@ -93,9 +98,11 @@ expiry_after() {
 	echo "$(limit cat "$LEADER"),$(attribute ttl "$LEADER"),$(attribute ephemeral "$LEADER")"
 }
 
-# is_replaced_after COMMAND...: expects a put to rename after that change of $LEADER.
+# is_replaced_after COMMAND...: expects a put to rename, with a warning, after that change
+# of $LEADER.
 is_replaced_after() {
-	new_leader && limit "$@" && before=$(revision) && put new "$LEADER" &&
+	new_leader && limit "$@" && before=$(revision) &&
+		exits_with 0 "without any lock" put new "$LEADER" &&
 		is "moved_to own/leader" events_since "$before"
 }
 
@@ -144,7 +151,17 @@ check "the user puts a locked key" put me --ttl 1h "$LEADER"
 check "a locked key gets its TTL, and then its value in one change" \
 	is "attrib own/leader,modify own/leader" events_since "$before"
 must "little of the quota is left" limit truncate -s 1000K "$OWN/filler"
-check "a put of a locked key fails above the quota" exits_with 1 "quota" put "$(printf %99999s '')" "$LEADER"
+full='huffctl: not applied: "own/leader": the quota or a disk is full; see huffctl doctor'
+check "a put of a locked key fails above the quota" exits_with 1 "$full" put "$(printf %99999s '')" "$LEADER"
+check "a failed put without options names no expiry" is "$full" messages_of "$(printf %99999s '')" "$LEADER"
+for option in --ttl=3600s --ephemeral; do
+	check "a failed put of a locked key says that $option is in effect" \
+		exits_with 1 "$full; the key's new expiry is in effect" put "$(printf %99999s '')" $option "$LEADER"
+done
+check "the expiry that a failed put names is in effect" is 1 attribute ephemeral "$LEADER"
+check "a failed replacement names no expiry" not exits_with 1 expiry \
+	put "$(printf %99999s '')" --ttl 1m "$OWN/entry"
+check "a failed replacement leaves the expiry" is 7200s attribute ttl "$OWN/entry"
 check "a failed put leaves a locked key's value" holds "$LEADER" me
 must "the quota is free" limit rm "$OWN/filler"
 before=$(revision)
@@ -162,6 +179,9 @@ must "the holder ends" ends_on holder KILL 137
 check "put replaces a locked key with two links" is_replaced_after ln "$LEADER" "$OWN/second"
 check "put replaces a locked key that is read-only" is_replaced_after chmod 444 "$LEADER"
 check "put replaces another user's locked key" is_replaced_after chown 1 "$LEADER"
+check "put does not warn if it replaces a key that was never locked" is "" messages_of newer "$LEADER"
+must "the key is locked again" new_leader
+check "put does not warn if it keeps the lock" is "" messages_of new "$LEADER"
 check "a locked key is removed just before put writes" put_around openat 2 rm "$LEADER"
 check "put creates a key again that was removed before its write" holds "$LEADER" new
 check "a locked key is removed just after put has written" put_around write 1 rm "$LEADER"

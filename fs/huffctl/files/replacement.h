@@ -16,6 +16,8 @@
 #include "fs/huffctl/commands.h"
 #include "store/base/err.h"
 
+#define SWAP_LIMIT_TEXT "for this user, --if-rev stores at most 64 KiB"
+
 /* What a put has done that its result does not show. */
 struct side_effects {
 	bool has_set_expiry;      /* On the old file, before its value. */

@@ -25,7 +25,10 @@ enum {
 	CLAIM_BYTES = 256,                /* At most, in a document. */
 };
 
-/* Returns standard input, with a NUL appended. */
+/*
+ * Returns standard input, with a NUL appended. The caller must refuse a `len`
+ * above INPUT_MAX, which is only a part of it.
+ */
 static const char *read_input(size_t *len)
 {
 	static char data[INPUT_MAX + 1];
@@ -34,10 +37,6 @@ static const char *read_input(size_t *len)
 	if (ferror(stdin)) {
 		output_die(ERR_EXIT_FAILURE, "standard input: %s",
 			   strerror(errno));
-	}
-	if (*len > INPUT_MAX) {
-		output_die(ERR_EXIT_FAILURE,
-			   "standard input is too large for a transaction");
 	}
 	return data;
 }
@@ -76,6 +75,12 @@ int transaction_run(const struct arguments *args)
 	size_t len;
 	const char *document = read_input(&len);
 
+	if (len > INPUT_MAX) {
+		output_die(
+			ERR_EXIT_FAILURE,
+			"standard input is too large for a transaction: the document must "
+			"fit in 2 MiB, and its paths and values in 1 MiB");
+	}
 	if (parse_is_utf16(document, len)) {
 		output_die(ERR_EXIT_FAILURE,
 			   "standard input is in UTF-16; save it as UTF-8");
@@ -177,6 +182,14 @@ static void prepare_swap(const struct arguments *args)
 	}
 }
 
+static _Noreturn void refuse_value(const struct arguments *args,
+				   const char *limit)
+{
+	output_die(ERR_EXIT_FAILURE,
+		   "not applied: \"%.200s\": the value is too large; %s",
+		   args->path, limit);
+}
+
 static void put_without_txn(const struct arguments *args, const char *value,
 			    size_t len)
 {
@@ -184,6 +197,13 @@ static void put_without_txn(const struct arguments *args, const char *value,
 	struct replacement replacement;
 	struct err err;
 
+	if (len > INPUT_MAX) {
+		refuse_value(
+			args,
+			args->if_rev > 0
+				? SWAP_LIMIT_TEXT
+				: "for this user, put stores at most 2 MiB");
+	}
 	if (args->if_rev >= 0) {
 		prepare_swap(args);
 	}
@@ -207,6 +227,8 @@ static void store(const struct arguments *args, const char *value, size_t len)
 {
 	if (control_is_denied(args->mount, ".txn")) {
 		put_without_txn(args, value, len);
+	} else if (len > COMMAND_DATA_MAX) {
+		refuse_value(args, "with its path, it must fit in 1 MiB");
 	} else {
 		commit_one(args, "put", put_step(args, value, len));
 	}

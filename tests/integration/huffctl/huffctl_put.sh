@@ -76,7 +76,12 @@ check "a name may look like an option or JSON" stores 'a/-\"' -- '-\"'
 for size in 0 1 2 3 1000000; do
 	check "$size random bytes are stored" put_bytes "$size"
 done
-check "too many are refused" exits_with 1 "huffctl: not applied" put_bytes 1500000
+for size in 1048576 1500000 2000000 3000000; do
+	check "$size bytes are refused with the limit" exits_with 1 "must fit in 1 MiB" put_bytes "$size"
+done
+check "a refused value is not applied" exits_with 1 "huffctl: not applied" put_bytes 1500000
+check "txn refuses endless input with its limits" exits_with 1 "2 MiB, and its paths and values in 1 MiB" \
+	in_shell sh 'yes | "$1" txn --mount "$2"' "$HUFFCTL" "$M1"
 check "put refuses endless input" exits_with 1 "too large" \
 	in_shell sh 'yes | "$1" put "$2"' "$HUFFCTL" "$M1/bytes"
 check "the mode follows the umask" is 640 in_shell sh \

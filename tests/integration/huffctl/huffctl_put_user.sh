@@ -233,6 +233,15 @@ check "--if-rev 0 needs write permission on the directory" exits_with 77 "may no
 	put x --if-rev 0 "$MNT/new"
 check "the daemon's reason is quoted" exits_with 1 "quota-bytes would be exceeded" \
 	put "$(printf %1500000s '')" "$OWN/large"
+must "the limits are raised" eval 'ctl_here config set quota-bytes 8M && ctl_here config set max-value-bytes 4M'
+check "a user's put stores 2 MiB" put "$(printf %2097152s '')" "$OWN/large"
+check "a user's put names its limit" exits_with 1 "put stores at most 2 MiB" \
+	put "$(printf %2097153s '')" "$OWN/large"
+check "a user's put --if-rev names its own limit for any size" exits_with 1 "at most 64 KiB" \
+	put "$(printf %3000000s '')" --if-rev "$(attribute rev "$OWN/large")" "$OWN/large"
+check "a refused value leaves the old one" is 2097152 limit stat -c %s "$OWN/large"
+must "a locked key has a lower limit" eval 'new_leader && ctl_here config set max-value-bytes 1K'
+check "a put in place names --max-value-bytes" exits_with 1 --max-value-bytes put "$(printf %2000s '')" "$LEADER"
 check "no temporary file remains" is "" temporaries
 
 for round in 1 2 3; do

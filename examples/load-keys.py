@@ -20,6 +20,7 @@ from typing import Any
 NAME_MAX = 255
 PATH_MAX = 4096
 ROOT_INODE = 1
+NOT_A_DUMP = "load-keys.py: standard input is not a dump of etcdctl get -w json or huffctl get -r --json"
 
 Keys = list[tuple[bytes, bytes]]
 
@@ -45,7 +46,7 @@ def keys_of_huffctl(dump: dict[str, Any]) -> Keys:
 
 def keys_of_etcd(dump: dict[str, Any]) -> Keys:
     items = dump.get("kvs", [])  # etcd omits all that is empty or 0.
-    if dump.get("count", 0) > len(items):
+    if dump.get("more"):
         sys.exit("load-keys.py: the dump lacks some keys; make it without --limit")
     keys = []
     for item in items:
@@ -61,9 +62,11 @@ def read_dump() -> Keys:
     """Returns the keys in an order in which a/b directly follows a."""
     try:
         dump = json.load(sys.stdin.buffer)
+        if not isinstance(dump, dict) or not dump.keys() & {"header", "files"}:
+            sys.exit(NOT_A_DUMP)
         keys = keys_of_etcd(dump) if "header" in dump else keys_of_huffctl(dump)
     except (AttributeError, KeyError, RecursionError, TypeError, ValueError) as error:
-        sys.exit(f"load-keys.py: standard input is not a dump: {type(error).__name__}: {error}")
+        sys.exit(f"{NOT_A_DUMP}: {type(error).__name__}: {error}")
     return sorted(keys, key=lambda pair: pair[0].split(b"/"))
 
 
@@ -109,6 +112,8 @@ def check(directory: bytes, keys: Keys) -> None:
             is_valid = False
     if not is_valid:
         sys.exit("load-keys.py: nothing was stored")
+    if keys and not has_values:
+        print("load-keys.py: all values are empty; was the dump made with --keys-only?", file=sys.stderr)
 
 
 def store(top: int, key: bytes, value: bytes) -> None:

@@ -133,6 +133,13 @@ for item in '{' 1 '{}' '{"key":1}' '{"key":"YQ==","value":"?"}'; do
 done
 echo '{"header":{},"kvs":[{"key":"YQ=="}],"more":true,"count":2}' >"$WORK/part.json"
 check "the guide's script refuses a partial dump" exits_with 1 "without --limit" load refused <"$WORK/part.json"
+echo '{"header":{},"kvs":[{"key":"YQ==","value":"MQ=="}],"count":2}' >"$WORK/edited.json"
+check "the guide's script loads a dump from which a key was removed" is "keys stored: 1" \
+	eval 'load edited <"$WORK/edited.json" 2>&1'
+check "the guide's script warns of a dump without values" loads 0 "made with --keys-only?" bare '{"key":"YQ=="}'
+check "the guide's script answers Consul's export with the formats that it takes" \
+	is "load-keys.py: standard input is not a dump of etcdctl get -w json or huffctl get -r --json" \
+	eval 'echo "[{\"key\": \"a\", \"flags\": 0, \"value\": \"MQ==\"}]" | not load refused 2>&1'
 check "the guide's script refuses a directory outside the mount" loads 1 "not in a working" "../../..$WORK/user" ""
 must "a link exists" limit ln -s db /mnt/kv/app/link
 for key in /.txn /other /app/db /app/counter/x /app/link /app/link/host; do

@@ -13,7 +13,7 @@
 # On any node, list the live instances. use/keys.md in the manual shows how to reload
 # a service when they change.
 #
-#   huffctl get -r /mnt/kv/services/web
+#   huffctl get -q -r /mnt/kv/services/web
 
 set -u
 

@@ -26,7 +26,7 @@ now=$(date +%s)
 shift 2
 
 fail() {
-	echo "run-once.sh: $1" >&2
+	printf 'run-once.sh: %s\n' "$1" >&2
 	exit 1
 }
 
@@ -48,8 +48,8 @@ findmnt --types fuse.huffleraft --target "$directory" >/dev/null ||
 exec 9<>"$file"
 flock --nonblock --conflict-exit-code 100 9 || exit $(($? == 100 ? 0 : 1))
 
-FENCE=$(getfattr --absolute-names --only-values -n user.huffleraft.fence "$file")
-last=$(cat "$file")
+FENCE=$(getfattr --absolute-names --only-values -n user.huffleraft.fence -- "$file")
+last=$(cat <"$file")
 if ! last=$(period_of "${last:-0}") || [ "$last" -gt "$period" ]; then
 	fail "$file records no earlier period; check the clocks, or empty it"
 fi

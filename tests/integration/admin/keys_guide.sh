@@ -1,7 +1,8 @@
 #!/bin/sh
 #
-# Runs the transcripts of docs/use/keys.md as an ordinary user on one of three nodes,
-# and its last section after the other two have stopped.
+# Runs the transcripts of docs/use/keys.md as root and as an ordinary user on one of three
+# nodes, and its last section after the other two have stopped. Also gives its scripts
+# awkward keys and values.
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
@@ -13,17 +14,20 @@ need_fuse
 SOURCE=$(cd "$(dirname "$0")/../../.." && pwd)
 AS_USER="setpriv --reuid 65534 --regid 65534 --clear-groups
 	env HOME=$WORK/user TMPDIR=$WORK/user PATH=$WORK:/usr/bin:/bin"
+AS_ROOT="env HOME=$WORK/root PATH=$WORK:/usr/bin:/bin"
 
 # The source tree and the build directory may be closed to other users.
 chmod 755 "$WORK"
 cp "$HUFFCTL" "$SOURCE/tests/integration/lib/transcript.py" "$SOURCE/examples/load-keys.py" "$WORK"
 install -d -o 65534 "$WORK/user"
+mkdir "$WORK/root"
 sed '/^## Without a quorum/,$d' "$SOURCE/docs/use/keys.md" >"$WORK/with_quorum"
 sed -n '/^## Without a quorum/,$p' "$SOURCE/docs/use/keys.md" >"$WORK/without_quorum"
 
+# follows FILE [PREFIX]: runs a transcript, by default as the user.
 follows() {
 	# shellcheck disable=SC2086 # A list of words.
-	(cd "$WORK" && limit $AS_USER transcript.py "$1")
+	(cd "$WORK" && limit ${2:-$AS_USER} transcript.py "$1")
 }
 
 # start_on_kv [OPTION...]: starts node 4 on /mnt/kv.
@@ -49,7 +53,43 @@ must "the user gets a directory" limit install -d -o 65534 -g 65534 "$WORK/m1/ap
 # shellcheck disable=SC2086 # A list of words.
 must "the user's node starts" start_on_kv $NODE_OPTIONS -o inotify
 must "the user's node votes" poll is_connected 1 3
+check "root's transcripts of use/keys.md print what it shows" follows with_quorum "$AS_ROOT"
+must "root's keys are removed" limit find /mnt/kv/app -mindepth 1 -delete
 check "the transcripts of use/keys.md print what it shows" follows with_quorum
+
+# awkward SCRIPT: runs it as the user in an empty directory, with $text in $value and in $key.
+awkward() {
+	# shellcheck disable=SC2086 # A list of words.
+	limit $AS_USER key="${text}x" value="$text" sh -ec \
+		'rm -rf /mnt/kv/app/odd; mkdir /mnt/kv/app/odd; cd /mnt/kv/app/odd; eval "$0"' "$1"
+}
+
+# command_of PATTERN: prints the commands of the guide that match.
+command_of() {
+	sed -n 's/^\$ //p' "$WORK/with_quorum" | grep -- "$1"
+}
+
+while IFS='|' read -r kind text; do
+	text=$(printf %b "$text")
+	check "the guide's put and get keep $kind" is "$text" awkward "$(command_of '"$key"')"
+	check "the guide's counter counts in a key with $kind" is 42 \
+		awkward 'huffctl put -- "$key" 41; sh ~/next "$key"'
+	check "the guide's counter refuses $kind as a value" exits_with 1 "must be digits" \
+		awkward 'huffctl put -- "$key" "$value"; sh ~/next "$key"'
+	check "the guide's swap keeps $kind" is "$text
+port 5433" awkward 'printf "%s\nport 1\n" "$value" | huffctl put -- "$key"; sh ~/switch "$key"; cat <"$key"'
+	check "the guide's queue delivers $kind" is "$text" awkward 'mkdir -p jobs/worker1
+		huffctl put -- "jobs/new/1$(printf %s "$key" | tr / _)" "$value"
+		'"$(command_of '^for job')"
+	check "the guide's list of instances keeps $kind" is "$text" awkward 'mkdir web; huffctl put -- "web/1$key" "$value"
+		sed s,app/web,app/odd/web, ~/update | HOME=$PWD sh >/dev/null; cat backends'
+done <<'END'
+a crontab's times|*/5 * * * *
+two lines|one\ntwo
+a leading hyphen|-n
+a backslash|a\\nb\\c
+nothing|
+END
 
 cat >"$WORK/in_python" <<'GUIDE'
 ```console
@@ -184,6 +224,7 @@ must "the other nodes stop" stop_cluster
 NODE_PID=$user_node
 must "the user's node has lost its quorum" poll limit grep -q '^quorum: no' /mnt/kv/.status
 check "the transcript without a quorum prints what use/keys.md shows" follows without_quorum
+check "root's transcript without a quorum prints what use/keys.md shows" follows without_quorum "$AS_ROOT"
 check "the user's node stops" stop_node
 
 finish

@@ -200,6 +200,8 @@ long_tests = {
     'huffctl_get_tree_cache': ['huffctl/huffctl_get_tree', ['30', '--read-mode', 'lease', '-o', 'inotify,cache=60'], 300],
     'huffctl_get_tree_long': ['huffctl/huffctl_get_tree', ['150'], 900],
     'live_registry': ['huffctl/live_registry', [], 600],
+    'put_races': ['huffctl/put_races', ['100'], 600],
+    'put_races_cache': ['huffctl/put_races', ['30', '--read-mode', 'lease', '-o', 'inotify,cache=60'], 600],
     'huffctl_lock_slow': ['huffctl/huffctl_lock', ['slow'], 300, 'timed'],
     'huffctl_watch_no_quorum': ['huffctl/huffctl_watch', ['no_quorum'], 240],
     'lock_list_limits': ['admin/lock_list', ['limits'], 240],

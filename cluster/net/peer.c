@@ -1034,6 +1034,13 @@ void peers_refuse(struct peers *peers, uint64_t id, uint32_t error)
 	}
 }
 
+void peers_disconnect_all(struct peers *peers)
+{
+	for (size_t i = 0; i < PEERS_MAX; i++) {
+		peers_refuse(peers, peers->slots[i].id, 0);
+	}
+}
+
 void peers_refuse_new(struct peers *peers, int error)
 {
 	peers->isolated = error;

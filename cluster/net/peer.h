@@ -232,6 +232,9 @@ void peers_set_leader(struct peers *peers, uint64_t id) ON_LOOP;
 /* Sends REFUSED with a positive errno to a peer and disconnects it. */
 void peers_refuse(struct peers *peers, uint64_t id, uint32_t error) ON_LOOP;
 
+/* Closes the connections to all peers, without a REFUSED frame. */
+void peers_disconnect_all(struct peers *peers) ON_LOOP;
+
 /*
  * Notifies a peer that it is not a member, and disconnects it. Only the leader
  * of `term` may call this.

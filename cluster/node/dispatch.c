@@ -155,10 +155,7 @@ static int admit_cb(void *ctx, const struct connection *connection)
 		return EAGAIN;
 	}
 	/* A removed node must be emptied before it can be added again. */
-	return connection->purpose == WIRE_INVITE && !connection->dialled &&
-			       r->removed
-		       ? ENOTEMPTY
-		       : 0;
+	return r->removed ? ENOTEMPTY : 0;
 }
 
 static void adopt_cb(void *ctx, uint64_t cluster_id)
@@ -249,6 +246,8 @@ static void refused_cb(void *ctx, uint64_t id, int error, uint64_t term)
 		logger_event(&node->logger, LOGGER_WARNING, "removed",
 			     "said_by=%016llx", (unsigned long long)id);
 		replica_mark_removed(&node->replica);
+		/* Another leader may have begun to add this node again. */
+		peers_disconnect_all(&node->peers);
 	}
 }
 

@@ -48,6 +48,7 @@ struct member {
 	uint64_t id;
 	bool is_voter;
 	bool was_removed; /* It may have been added again since. */
+	bool says_removed;
 };
 
 static struct index_record *records; /* By index. */
@@ -181,6 +182,15 @@ static struct member *find_member(uint64_t id)
 	return &members[i];
 }
 
+static void check_no_removed_voter(const struct member *member)
+{
+	if (member->is_voter && member->says_removed) {
+		invariant_violated(
+			"node %016llx is a voter, but reports that it was removed",
+			(unsigned long long)member->id);
+	}
+}
+
 static void note_members(const struct raft_configuration *list, uint64_t index)
 {
 	if (index <= members_index) {
@@ -199,6 +209,7 @@ static void note_members(const struct raft_configuration *list, uint64_t index)
 		members[m].was_removed |= i == list->n;
 		members[m].is_voter =
 			i < list->n && list->servers[i].role == RAFT_VOTER;
+		check_no_removed_voter(&members[m]);
 	}
 }
 
@@ -213,18 +224,15 @@ static void note_change(const struct entry *entry)
 
 void invariants_check_removed(const struct sim_host *host, uint64_t id)
 {
-	const struct member *member = find_member(id);
+	struct member *member = find_member(id);
 
 	if (!member->was_removed) {
 		invariant_violated(
 			"host %u reports its removal, but never was removed",
 			host->number);
 	}
-	if (member->is_voter) {
-		invariant_violated(
-			"host %u is a voter again, but reports that it was removed",
-			host->number);
-	}
+	member->says_removed = true;
+	check_no_removed_voter(member);
 }
 
 static void committed(struct sim_host *host, const struct entry *entry)

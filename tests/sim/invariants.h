@@ -25,7 +25,8 @@ void invariants_check_leader(const struct sim_host *host,
 
 /*
  * Checks that a node that reports its removal was removed. A new addition may
- * have begun while the notice was on its way, but the node must not be a voter.
+ * have begun while the notice was on its way, so the node may be a standby. It
+ * must not be a voter, now or in any later configuration.
  */
 void invariants_check_removed(const struct sim_host *host, uint64_t id);
 

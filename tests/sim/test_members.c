@@ -365,6 +365,15 @@ static int send_notice(struct consensus *consensus, uint64_t id,
 	return 0;
 }
 
+static void expect_failed_addition(const struct machine *removed)
+{
+	WAIT_UNTIL(removed->node->replica.removed, 1);
+	faults_heal();
+	WAIT_UNTIL(first_status != PENDING, 10);
+	expect(first_status == -ENOTEMPTY, "the node must be emptied first");
+	WAIT_UNTIL(!machine_lists_member(a, removed), 1);
+}
+
 /* The notice of the removal crosses the node's answer to the invitation. */
 THREAD_ATTRIBUTE(no_thread_safety_analysis)
 static void add_a_node_that_learns_of_its_removal(void)
@@ -393,11 +402,54 @@ static void add_a_node_that_learns_of_its_removal(void)
 	run_for(PROMPT_US);
 	expect(machine_lists_member(a, removed), "the addition begins");
 	faults_heal();
+	expect_failed_addition(removed);
+}
 
-	WAIT_UNTIL(removed->node->replica.removed, 1);
-	power_off(removed); /* It would be wiped, and be added as a new node. */
-	WAIT_UNTIL(first_status == -ETIMEDOUT, 40);
-	WAIT_UNTIL(!machine_lists_member(a, removed), 1);
+/* The notice is from `a`, so the connection to the new leader outlasts it. */
+THREAD_ATTRIBUTE(no_thread_safety_analysis)
+static void add_a_node_before_a_former_leaders_notice(void)
+{
+	const uint64_t id = c->node->datadir.node_id;
+	bool *is_notice_held = &sim_net.cut[a->host->number][c->host->number];
+
+	power_off(c);
+	change(NODE_REMOVE, c);
+	set_cut(b, c, true);
+	machine_power_on(c);
+	WAIT_UNTIL(machine_is_up(c) && peers_is_up(&a->node->peers, id) &&
+			   peers_is_up(&c->node->peers, a->id),
+		   10);
+	*is_notice_held = true;
+	call(a, send_notice, c);
+	call(a, consensus_transfer, b);
+	WAIT_UNTIL(machine_leads(b), 1);
+
+	request(b, NODE_ADD, c, &first_status);
+	set_cut(b, c, false);
+	WAIT_UNTIL(machine_lists_member(b, c), 1);
+	set_cut(b, c, true);
+	expect(peers_is_up(&c->node->peers, b->id), "the new leader connects");
+	set_cut(a, c, false);
+	expect_failed_addition(c);
+}
+
+/* `d` still dials the removed node, which refuses it as a wiped one would. */
+static void miss_the_removal_of_another_node(void)
+{
+	power_off(d);
+	change(NODE_REMOVE, e);
+	expect(e->node->replica.removed, "the node learns of its removal");
+	isolate(d);
+	set_cut(d, e, false);
+	machine_power_on(d);
+	run_seconds(10);
+	expect(machine_lists_member(d, e), "the member has missed the removal");
+
+	power_off(a);
+	faults_heal();
+	WAIT_UNTIL(machine_leader() != NULL && !machine_lists_member(d, e), 10);
+	(void)write_at(d);
+	machine_power_on(a);
 }
 
 /* ---- Transfers ---------------------------------------------------------- */
@@ -534,6 +586,10 @@ static const struct members_scenario {
 	 restart_a_removed_learner_with_little_space, 3},
 	{"an addition fails if the node just learns of its removal",
 	 add_a_node_that_learns_of_its_removal, 3},
+	{"an addition fails if a former leader's notice of removal is late",
+	 add_a_node_before_a_former_leaders_notice, 3},
+	{"a member that has missed a removal works without the removed node",
+	 miss_the_removal_of_another_node, 5},
 	{"opposing transfers end", oppose_two_transfers, 3},
 	{"opposing transfers to unreachable nodes end",
 	 oppose_transfers_to_unreachable_nodes, 5},

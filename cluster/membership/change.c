@@ -188,8 +188,8 @@ static bool quorum_survives(struct membership *m,
 
 /*
  * Returns whether a member has lost its data: the node at its address has no
- * cluster, or a different one. A member that is merely restarting never refuses
- * with ENOTEMPTY.
+ * cluster, or a different one, or has learned of an earlier removal. A member
+ * that is merely restarting never refuses with ENOTEMPTY.
  */
 static bool is_wiped(struct membership *m, uint64_t id) ON_LOOP
 {

@@ -192,6 +192,8 @@ void node_change(struct node *node, const struct node_change *change)
 	_Static_assert((int)NODE_ADD == (int)WIRE_MEMBER_ADD &&
 			       (int)NODE_UPGRADE == (int)WIRE_MEMBER_UPGRADE,
 		       "they are the same numbers");
+	_Static_assert((int)NODE_JOIN_STALLED_MS == (int)MEMBERSHIP_STALLED_MS,
+		       "they are the same limit");
 	c->node = node;
 	c->cb = change->cb;
 	c->ctx = change->ctx;

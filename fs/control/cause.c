@@ -184,6 +184,36 @@ static unsigned find_target(const struct search *s,
 	return found;
 }
 
+/* A new learner has its role at once, but no entry until its snapshot ends. */
+static bool is_joining(const struct node_member *m)
+{
+	if (!m->learner) {
+		return !m->voter;
+	}
+	return m->match == 0 && m->last_contact_ms >= 0 &&
+	       m->last_contact_ms < NODE_JOIN_STALLED_MS;
+}
+
+/* Prefers the newest member: the leader adds one at a time. */
+static bool explain_busy_leader(const struct search *s)
+{
+	for (unsigned i = s->n; i-- > 0;) {
+		const struct node_member *m = &s->members[i];
+
+		if (is_joining(m)) {
+			return say(
+				s,
+				"not applied: another membership change is "
+				"in progress: the %s %s is catching up; try "
+				"again later, or stop that node and wait %d s "
+				"until the leader has removed it",
+				m->learner ? "learner" : "standby", label(m),
+				NODE_JOIN_STALLED_MS / 1000);
+		}
+	}
+	return false;
+}
+
 static bool explain_refused_removal(const struct search *s,
 				    const struct node_member *target)
 {
@@ -215,6 +245,9 @@ static bool explain_refused_removal(const struct search *s,
 			   "stop it for good and run huffctl member remove %s",
 			   label(target), reachable, voters, label(down),
 			   label(down));
+	}
+	if (explain_busy_leader(s)) {
+		return true;
 	}
 	return target->leader &&
 	       say(s, "not applied: the leader could not step down; try again");
@@ -252,13 +285,13 @@ static bool explain_change(const struct search *s)
 	if (rv == -EINVAL) {
 		return explain_bad_target(s, found, target);
 	}
-	if (target == NULL) {
-		return false;
+	if (rv == -EBUSY) {
+		return verb == VERB_LEAVE && target != NULL
+			       ? explain_refused_removal(s, target)
+			       : explain_busy_leader(s);
 	}
-	if (verb == VERB_LEAVE && rv == -EBUSY) {
-		return explain_refused_removal(s, target);
-	}
-	return verb == VERB_TRANSFER && rv == -EAGAIN && !target->reachable &&
+	return verb == VERB_TRANSFER && rv == -EAGAIN && target != NULL &&
+	       !target->reachable &&
 	       say(s, "that member did not become leader: it is unreachable; "
 		      "see huffctl member list");
 }
@@ -287,6 +320,10 @@ bool cause_find(const struct failed_call *call,
 		return say(&s,
 			   "this node has no copy of the cluster's files: it "
 			   "was removed from the cluster");
+	}
+	if (call->status == -EBUSY &&
+	    (call->verb == VERB_JOIN || call->verb == VERB_UPGRADE)) {
+		return explain_busy_leader(&s);
 	}
 	return (call->verb == VERB_LEAVE || call->verb == VERB_TRANSFER ||
 		call->verb == VERB_PROMOTE) &&

@@ -234,6 +234,63 @@ TEST(a_refused_change_names_one_cause)
 		       "n1 is the only voter");
 }
 
+/* Returns the line for a busy leader, in a cluster whose newest member is n3.
+ */
+static char *busy_with(enum verb verb, const char *name, struct node_member n3)
+{
+	const struct failed_call call = {
+		.verb = verb, .status = -EBUSY, .name = name};
+	const struct node_status status = {.state = NODE_LEADER};
+	struct node_member members[] = {
+		{.name = "n1", .voter = 1, .reachable = 1, .leader = 1},
+		{.name = "n2", .voter = 1, .reachable = 1},
+		n3,
+	};
+
+	strcpy(members[2].name, "n3");
+	return last_error_format("/k", &call, &status, members,
+				 ARRAY_SIZE(members));
+}
+
+TEST(a_busy_leader_names_the_node_that_is_joining)
+{
+	static const enum verb verbs[] = {VERB_JOIN, VERB_LEAVE, VERB_TRANSFER,
+					  VERB_PROMOTE, VERB_UPGRADE};
+	static const char *const names[] = {"n1", "n2", "n3", "unknown"};
+	const struct node_member standby = {.last_contact_ms = -1};
+	const struct node_member learner = {.learner = true,
+					    .last_contact_ms = 7000};
+
+	for (size_t v = 0; v < ARRAY_SIZE(verbs); v++) {
+		for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+			assert_matches(
+				busy_with(verbs[v], names[i], standby),
+				"standby n3 .* stop that node and wait 30 s");
+			assert_matches(
+				busy_with(verbs[v], names[i], learner),
+				"learner n3 .* stop that node and wait 30 s");
+		}
+	}
+	assert_matches(busy_with(VERB_LOCK, "k", standby), "WAL mode");
+}
+
+TEST(a_busy_leader_blames_no_member_that_has_joined)
+{
+	static const struct node_member joined[] = {
+		{.voter = true, .reachable = true},
+		{.learner = true, .reachable = true, .match = 5},
+		{.learner = true, .last_contact_ms = -1},
+		{.learner = true, .last_contact_ms = 60000},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(joined); i++) {
+		assert_matches(busy_with(VERB_TRANSFER, "n2", joined[i]),
+			       "in progress; try again");
+		assert_matches(busy_with(VERB_LEAVE, "n3", joined[i]),
+			       "in progress; try again");
+	}
+}
+
 TEST(join_timeout_names_the_new_node_given_a_quorum)
 {
 	const struct failed_call call = {.verb = VERB_JOIN,

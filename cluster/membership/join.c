@@ -411,7 +411,12 @@ bool join_is_uninitialised(const struct join *join)
 
 static enum problem_outlook outlook_of(const struct join *join)
 {
-	if (join->error == -EBUSY || join->error == -EAGAIN) {
+	/* A network or a quorum that has served this join may return. */
+	const bool is_outage =
+		join->backoff_ms != 0 &&
+		(is_network_error(join->error) || join->error == -EROFS);
+
+	if (join->error == -EBUSY || join->error == -EAGAIN || is_outage) {
 		return PROBLEM_PENDING;
 	}
 	return join->error == -EKEYREJECTED || join->error == -EADDRINUSE

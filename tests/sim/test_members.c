@@ -241,11 +241,44 @@ static void cut_off_the_joiner(uint64_t seconds)
 	faults_heal();
 }
 
+/* The outlook decides how long huffctl join waits after a failed request. */
+THREAD_ATTRIBUTE(no_thread_safety_analysis)
+static void expect_outlook(enum problem_outlook outlook)
+{
+	expect(joiner->node->join.error != 0, "a request has failed");
+	expect(joiner->node->status.published.membership.outlook == outlook,
+	       "waiting is advised only once a leader has begun the addition");
+}
+
 static void join_with_a_long_outage(void)
 {
 	begin_join();
 	cut_off_the_joiner(40);
 	expect(!machine_lists_member(a, joiner), "the leader has given up");
+	expect_outlook(PROBLEM_PENDING);
+	WAIT_UNTIL(has_joined(), 15);
+}
+
+static void lose_the_quorum_during_a_join(void)
+{
+	begin_join();
+	isolate(a);
+	sim_net_break_all_of(a->host);
+	set_cut(b, c, true);
+	WAIT_UNTIL(joiner->node->join.error == -EROFS, 60);
+	run_for(PROMPT_US);
+	expect_outlook(PROBLEM_PENDING);
+	faults_heal();
+	WAIT_UNTIL(has_joined(), 30);
+}
+
+static void join_without_a_first_contact(void)
+{
+	joiner->joins = true;
+	machine_stop(joiner);
+	machine_schedule_start(joiner, 0);
+	cut_off_the_joiner(40);
+	expect_outlook(PROBLEM_UNCERTAIN);
 	WAIT_UNTIL(has_joined(), 15);
 }
 
@@ -575,6 +608,10 @@ static const struct members_scenario {
 	{"a learner gets heartbeats before the first commit",
 	 delay_the_first_commit, 3},
 	{"a join is repeated after a long outage", join_with_a_long_outage, 3},
+	{"a join outlasts a loss of the quorum", lose_the_quorum_during_a_join,
+	 3},
+	{"a join that has reached nobody promises nothing",
+	 join_without_a_first_contact, 3},
 	{"a join goes on after a short outage", join_with_a_short_outage, 3},
 	{"a join is repeated if its addition is lost", lose_the_addition, 3},
 	{"a join that cannot end leaves time for other changes", never_catch_up,

@@ -185,8 +185,9 @@ static struct failure describe(const struct join *join)
 {
 	static const struct failure known[] = {
 		{-EEXIST, "another member has this address",
-		 "if it is dead, use huffctl join --replace, or remove it with "
-		 "huffctl member remove or rmdir in .join on a member"},
+		 JOIN_DISK_REMEDY
+		 "; if that member's data is lost, use huffctl join "
+		 "--replace, or remove it with huffctl member remove or rmdir in .join on a member"},
 		{-EKEYREJECTED,
 		 "the cluster token differs, or a certificate was rejected",
 		 JOIN_CREDENTIALS_REMEDY},
@@ -461,7 +462,8 @@ void join_explain(const struct join *join, const struct consensus_view *view,
 			       "node has no data",
 			       join->replica->peers->foreign_address);
 		problem_advise(out,
-			       "check that its disk is mounted, or run rmdir "
+			       JOIN_DISK_REMEDY
+			       "; if its data is lost, run rmdir "
 			       "and then mkdir .join/%s on a member",
 			       own);
 	} else {
@@ -470,7 +472,8 @@ void join_explain(const struct join *join, const struct consensus_view *view,
 					    : "it has no --join");
 		problem_advise(
 			out,
-			"to create a cluster, stop this node, and run huffctl "
+			JOIN_DISK_REMEDY
+			"; to create a cluster, stop this node, and run huffctl "
 			"init or start the node with --bootstrap; to join one, "
 			"run huffctl member add %s on a member",
 			own);

@@ -279,8 +279,8 @@ bool other_cluster_explain(const struct other_cluster *o,
 			    "cluster",
 			    o->join->replica->peers->foreign_address);
 		problem_advise(
-			out,
-			"if this node has lost its data, --bootstrap has "
+			out, JOIN_DISK_REMEDY
+			"; if this node has lost its data, --bootstrap has "
 			"created a second cluster: stop this node, run huffctl "
 			"member remove on a member, move this data directory "
 			"away, and start with --join in place of --bootstrap");

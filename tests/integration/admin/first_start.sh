@@ -23,10 +23,21 @@ must "a node starts without a cluster" starts_unjoined
 check ".health says how to create a cluster, and how to join one" \
 	limit grep "to $ADVICE; to join one, run huffctl member add" "$MNT/.health"
 check "doctor says how to create a cluster" \
-	exits_with 1 "To $ADVICE" limit "$HUFFCTL" doctor --mount "$MNT"
+	exits_with 1 "to $ADVICE" limit "$HUFFCTL" doctor --mount "$MNT"
 must "the node stops" stop_node
 must "the node starts with --bootstrap" start_node
 check "the bootstrapped node takes a write" write_to "$MNT"
+must "the node stops" stop_node
+
+mv "$DATA" "$WORK/disk"
+must "the member starts without its disk" starts_unjoined
+check "doctor first advises checking the disk" exits_with 1 \
+	"If this node was a member, stop it, check that its disk is mounted, and start it again" \
+	limit "$HUFFCTL" doctor --mount "$MNT"
+must "the node stops" stop_node
+rm -r "$DATA" && mv "$WORK/disk" "$DATA"
+must "the member starts with its disk" eval 'launch && wait_for_state leader'
+check "the member has its files again" holds "$MNT/key" v
 must "the node stops" stop_node
 
 rm -r "$DATA"

@@ -13,6 +13,7 @@ M1=$WORK/m1
 M3=$WORK/m3
 SHORT="--request-timeout 300ms --election-timeout 300ms
 	--heartbeat-interval 50ms"
+DISK_ADVICE="if this node was a member, stop it, check that its disk is mounted, and start it again"
 
 # health_matches I PATTERN: matches node I's .health.
 health_matches() {
@@ -44,6 +45,12 @@ reads_at_once() {
 		poll is_mounted "$M3" && holds "$M3/key" v1
 }
 
+# returns_with_disk [OPTION...]: follows that advice on node 3.
+returns_with_disk() {
+	stop_node_of 3 && rm -r "$WORK/d3" && mv "$WORK/disk" "$WORK/d3" &&
+		launch_node 3 "$@" && all_connected 1 2 3 && holds "$M3/key" v1
+}
+
 must "a cluster of two starts" start_cluster 2
 check "a key is written" in_shell sh 'echo v1 >"$1"' "$M1/key"
 check "the first read of a new member finds the key" reads_at_once
@@ -51,11 +58,15 @@ check "all three vote" all_connected 1 2 3
 check "a backup is made" limit rsync -a --delete "$M3/" "$WORK/backup/"
 check "the member stops" stop_node_of 3
 
+mv "$WORK/d3" "$WORK/disk"
 check "it starts empty with --join" \
 	start_empty 3 --join "$(address_of 1),$(address_of 9)"
 check "it shows no tree" shows_no_tree
 check ".health names the old member and the remedy" \
 	poll health_matches 3 "^unjoined: .*another member has this address.*rmdir"
+check ".health first advises checking the disk" \
+	health_matches 3 "has this address; $DISK_ADVICE"
+check "the member returns with its disk" returns_with_disk --join "$(address_of 1)"
 check "it stops" stop_node_of 3
 
 check "it starts empty with --bootstrap --join" \
@@ -80,6 +91,8 @@ rm -rf "$WORK/d3"
 launch_node 3 --bootstrap
 check "with --bootstrap alone it creates a cluster" node_becomes 3 leader
 check ".health reports the old one" poll health_matches 3 "^other-cluster: "
+check ".health of a second cluster first advises checking the disk" \
+	health_matches 3 "^other-cluster: [^;]*; $DISK_ADVICE"
 check "it stops" stop_node_of 3
 
 rm -rf "$WORK/d3"
@@ -92,6 +105,8 @@ check "it stops" stop_node_of 3
 check "it starts empty without --join" start_empty 3
 check ".health says that the old cluster dials it" \
 	poll health_matches 3 "^unjoined: .*lists a member at this address"
+check ".health of a dialled node first advises checking the disk" \
+	health_matches 3 "has no data; $DISK_ADVICE"
 check "it shows no tree" shows_no_tree
 check "the old member is removed" limit rmdir "$M1/.join/$(address_of 3)"
 check "the node is added" limit mkdir "$M1/.join/$(address_of 3)"

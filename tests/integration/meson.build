@@ -365,6 +365,7 @@ long_tests = {
     'port': ['faults/port', [], 120],
     'recover_killed_all': ['faults/recover_killed', [], 900],
     'resets': ['faults/resets', [], 300],
+    'slow_joiner': ['faults/slow_joiner', [], 500, 'timed'],
     'slow_link': ['faults/slow_link', ['member', 'plain'], 400, 'timed'],
     'slow_link_witness_tls': ['faults/slow_link', ['witness', 'tls'], 400, 'timed'],
     'small_disk': ['faults/small_disk', [], 240],

@@ -21,6 +21,7 @@
 #include "tests/sim/absences.h"
 #include "tests/sim/core_hooks.h"
 #include "tests/sim/invariants.h"
+#include "tests/sim/locks.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_apply.h"
 #include "tests/sim/sim_disk.h"
@@ -270,6 +271,7 @@ static void applied(struct sim_host *host, struct store *store,
 			absences_check_expiry(results[i].ended);
 		}
 	}
+	locks_check_entry(store, results, n);
 	/* Each node handles its orphan inodes itself, so batches may differ. */
 	for (i = 0; i < n; i++) {
 		hash = results[i].orphan ? n : hash;

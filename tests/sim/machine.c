@@ -13,6 +13,7 @@
 #include "cluster/raft/consensus_i.h"
 #include "store/base/check.h"
 #include "tests/sim/invariants.h"
+#include "tests/sim/locks.h"
 #include "tests/sim/machine.h"
 #include "tests/sim/open_files.h"
 #include "tests/sim/sim_disk.h"
@@ -212,6 +213,7 @@ static int open_node(struct machine *m, struct err *err)
 		.guards_off = config.guards_off,
 		.ctx = m,
 		.is_open_cb = is_open_cb,
+		.grant_cb = locks_granted,
 		.fault_cb = fault_cb,
 		.removed_cb = removed_cb,
 	};

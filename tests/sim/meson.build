@@ -13,6 +13,7 @@ sim_lib = static_library(
   'invariants.c',
   'lease_reads.c',
   'lease_rules.c',
+  'locks.c',
   'machine.c',
   'members.c',
   'open_files.c',

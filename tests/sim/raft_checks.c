@@ -135,6 +135,16 @@ static void check_term(const struct machine *m, const struct raft *raft)
 			"leads a term in which it has not voted for itself");
 }
 
+/* Check 7. */
+static void check_vote(const struct machine *m, const struct raft *raft)
+{
+	machine_require(m,
+			machine_replica(m)->saving_vote ||
+				(m->host->vote_term == raft->current_term &&
+				 m->host->voted_for == raft->voted_for),
+			"has a term or a vote that is not on its disk");
+}
+
 void raft_checks_step(const struct machine *m)
 {
 	const struct consensus *c = machine_replica(m)->consensus;
@@ -142,6 +152,7 @@ void raft_checks_step(const struct machine *m)
 	check_commit(m, &c->raft);
 	seen.pending[m->host->number] = c->raft.configuration_uncommitted_index;
 	check_members(m, &c->raft);
+	check_vote(m, &c->raft);
 	/* Check 4: `configured` follows the commit index, but only upwards. */
 	machine_require(m, c->raft.commit_index >= c->configured,
 			"lowers its commit index");

@@ -12,6 +12,7 @@
  * leadership.
  * 6. A node acknowledges or announces only entries that are on its disk. It
  *    announces them only to a node that forms a quorum with it.
+ * 7. A node's term and vote are on its disk, except while it saves them.
  */
 #pragma once
 

@@ -28,6 +28,7 @@
 #include "tests/sim/invariants.h"
 #include "tests/sim/lease_reads.h"
 #include "tests/sim/lease_rules.h"
+#include "tests/sim/locks.h"
 #include "tests/sim/machine.h"
 #include "tests/sim/members.h"
 #include "tests/sim/quorum.h"
@@ -299,7 +300,7 @@ static bool is_converged(void)
 	unsigned i;
 
 	if (leader == NULL || !clients_idle() || !transactions_idle() ||
-	    !members_idle()) {
+	    !locks_idle(leader) || !members_idle()) {
 		return false;
 	}
 	(void)machine_view(leader, &view);
@@ -332,7 +333,27 @@ static void stop_activity(void)
 	sim_cancel(&replay_event);
 	clients_stop();
 	transactions_stop();
+	locks_stop();
 	lease_reads_stop();
+}
+
+static const char *find_obstacle(void)
+{
+	const struct machine *leader = machine_leader();
+
+	if (!clients_idle() || !transactions_idle()) {
+		return ": a client is waiting";
+	}
+	if (!members_idle()) {
+		return ": a membership change is pending";
+	}
+	if (leader != NULL && !locks_idle(leader)) {
+		return ": a client still holds or waits for the lock";
+	}
+	if (leader != NULL && !clients_no_orphans(leader->node)) {
+		return ": an orphan inode remains";
+	}
+	return "";
 }
 
 static void heal(void)
@@ -343,17 +364,8 @@ static void heal(void)
 	}
 	if (!poll_until(is_converged, HEAL_LIMIT_US)) {
 		machines_describe();
-		invariant_violated(
-			"the cluster does not converge%s%s",
-			!clients_idle() || !transactions_idle()
-				? ": a client is waiting"
-			: !members_idle() ? ": a membership change is pending"
-					  : "",
-			machine_leader() != NULL &&
-					!clients_no_orphans(
-						machine_leader()->node)
-				? ": an orphan inode remains"
-				: "");
+		invariant_violated("the cluster does not converge%s",
+				   find_obstacle());
 	}
 }
 
@@ -494,6 +506,7 @@ static void compare_members(void)
 	}
 	store_check(leader->node->replica.store);
 	clients_check_end(leader->node);
+	locks_check_end(leader->node->replica.store);
 }
 
 static void set_up(const struct simulation_config *c, const char *dir)
@@ -552,6 +565,7 @@ static void run_phases(void)
 		config->script();
 	} else if (config->swarm) {
 		transactions_start(config->think_max_us);
+		locks_start(config->think_max_us / 2);
 		swarm_begin(config->voters, config->duration_us);
 		(void)simulation_wait(NULL, config->duration_us);
 		heal_all_but_the_dead();
@@ -573,6 +587,7 @@ static void tear_down(void)
 	machines_fini();
 	absences_stop();
 	clients_fini();
+	locks_fini();
 	invariants_fini();
 	sim_fini();
 }
@@ -602,6 +617,7 @@ void simulation_run(const struct simulation_config *c,
 		.orphan_reads = clients_count()->orphan_reads,
 		.transfers = transactions_count()->transfers,
 		.expired = transactions_count()->expired,
+		.handovers = locks_handovers(),
 	};
 	tear_down();
 	tempdir_remove(dir);

@@ -6,8 +6,9 @@
  * Throughout a run, the simulator checks:
  *
  * - Raft's safety properties (invariants.h);
- * - at each step, that a committed entry is on a quorum of disks, and that a
- *   node uses the last change of members in its Raft log (raft_checks.h);
+ * - at each step, that a committed entry is on a quorum of disks, that a node's
+ *   vote is on its disk, and that it uses the last change of members in its
+ *   Raft log (raft_checks.h);
  * - at each step, that only a confirmed leader answers a read, and that no node
  *   can show more than its read index or a lease holder covers (read_checks.h);
  * - that the replicas have the same records and events, and that none reports a
@@ -22,7 +23,8 @@
  * With --swarm, runs are short, and each takes a random subset of the faults.
  * Protocol events, such as a new leader's first message, trigger them. Changes
  * of members and transfers overlap, each direction of a link heals separately,
- * nodes join with --join, and databases become corrupt.
+ * nodes join with --join, and databases become corrupt. Clients also compete
+ * for a lock, and write under it (locks.h).
  *
  * At the end of the other random runs, the simulator heals only a quorum, and
  * leaves the other nodes dead, full, hung or behind a slow link. Reads, writes
@@ -83,6 +85,7 @@ struct simulation_result {
 	uint64_t orphan_reads; /* Reads of open files after their removal. */
 	uint64_t transfers;    /* Of transactions.h. */
 	uint64_t expired;
+	uint64_t handovers; /* Of locks.h. */
 };
 
 void simulation_run(const struct simulation_config *config,

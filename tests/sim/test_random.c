@@ -162,6 +162,7 @@ static void add(struct simulation_result *sum,
 	sum->orphan_reads += r->orphan_reads;
 	sum->transfers += r->transfers;
 	sum->expired += r->expired;
+	sum->handovers += r->handovers;
 }
 
 static void run_seed(uint64_t seed, const struct arguments *a, struct totals *t)
@@ -278,7 +279,8 @@ static void print_totals(const struct arguments *a, const struct totals *t,
 	       "%llu operations, %llu reads, %llu unknown, %llu faults, "
 	       "%llu crashes, %llu membership changes, %llu states compared, "
 	       "%llu reads of removed files, %llu under a lease, "
-	       "%llu transfers, %llu expiries, %llu repairs, %llu joins\n",
+	       "%llu transfers, %llu expiries, %llu repairs, %llu joins, "
+	       "%llu lock handovers\n",
 	       (unsigned long long)t->runs, (unsigned long long)a->seed,
 	       (double)s->simulated_us / 1e6 / 3600, took_s,
 	       (unsigned long long)s->operations, (unsigned long long)s->reads,
@@ -288,7 +290,8 @@ static void print_totals(const struct arguments *a, const struct totals *t,
 	       (unsigned long long)s->orphan_reads,
 	       (unsigned long long)s->lease_reads,
 	       (unsigned long long)s->transfers, (unsigned long long)s->expired,
-	       (unsigned long long)s->repairs, (unsigned long long)s->joins);
+	       (unsigned long long)s->repairs, (unsigned long long)s->joins,
+	       (unsigned long long)s->handovers);
 	printf("# %.0f times as fast as real time, by CPU time\n",
 	       (double)s->simulated_us / 1e6 / t->cpu_s);
 }
@@ -299,7 +302,8 @@ static bool did_work(const struct arguments *a,
 {
 	if (a->swarm) {
 		return sum->operations > 0 && sum->lease_reads > 0 &&
-		       sum->changes > 0 && sum->repairs > 0 && sum->joins > 0;
+		       sum->changes > 0 && sum->repairs > 0 && sum->joins > 0 &&
+		       sum->handovers > 0;
 	}
 	return sum->operations > 0 && sum->transfers > 0 && sum->expired > 0 &&
 	       (sum->lease_reads > 0) == a->leases;

@@ -925,12 +925,15 @@ enum write_action {
 };
 
 /*
+ * Fills in the WRITE's command, and advances the handle's deferred change.
+ *
  * Only a write at the start of the file carries the deferred change. A page of
  * a mapping never does: the kernel writes it through any writable handle, so it
  * need not come from the handle's program.
  */
-static enum write_action plan_write(struct files *files, struct io_request *io,
-				    struct work **commits) REQUIRES(files->lock)
+static enum write_action
+prepare_write(struct files *files, struct io_request *io, struct work **commits)
+	REQUIRES(files->lock)
 {
 	struct request *r = &io->base;
 	struct handle *h = r->handle;
@@ -1053,7 +1056,7 @@ bool deferred_write_begin(struct files *files, struct io_request *io,
 		return false;
 	}
 	mutex_lock(&files->lock);
-	action = plan_write(files, io, &commits);
+	action = prepare_write(files, io, &commits);
 	if (action == WRITE_PARK) {
 		park_on_commit(files, r->handle, r, step);
 	} else if (action == WRITE_COMMIT_OTHERS) {

@@ -1,8 +1,7 @@
 /*
  * fs/file/deferred: what a failed commit does in each state of a change.
  *
- * The states are set and read as at a reload, so they are spelled by the
- * released fields: t truncate, p pending, s skipped, u unreported_errno.
+ * The states are set and read as at a reload, through the released fields.
  */
 #include <fcntl.h>
 #include <sys/mman.h>
@@ -17,16 +16,38 @@ enum age { OLD_FILE, NEW_FILE };
 /* The timeout comes from the node, and the others from the store. */
 static const int results[RESULTS] = {0, -ETIMEDOUT, -ENOSPC, -ESTALE, -EFBIG};
 
+/* Those of enum change_state. With UNREPORTED, the next FLUSH fails. */
+enum {
+	NONE = CHANGE_NONE,
+	CREATE = CHANGE_CREATE,
+	TRUNCATE = CHANGE_TRUNCATE,
+	SUSPENDED = CHANGE_SUSPENDED,
+	SKIPPED = CHANGE_SKIPPED,
+	REVIVED = CHANGE_REVIVED,
+	REVIVED_SUSPENDED = CHANGE_REVIVED_SUSPENDED,
+	UNREPORTED = 0x100,
+};
+
+static const struct saved_handle fields_of[] = {
+	[NONE] = {0},
+	[CREATE] = {.pending = 1},
+	[TRUNCATE] = {.truncate = 1, .pending = 1},
+	[SUSPENDED] = {.truncate = 1},
+	[SKIPPED] = {.skipped = 1},
+	[REVIVED] = {.truncate = 1, .pending = 1, .skipped = 1},
+	[REVIVED_SUSPENDED] = {.truncate = 1, .skipped = 1},
+};
+
 struct row {
-	const char *before;
+	int before;
 	enum age age;
 	int command;
-	const char *after[RESULTS];
+	int after[RESULTS];
 };
 
 static struct deferred_fixture *fixture;
 
-static struct handle *restore(const char *state, enum age age)
+static struct handle *restore(int state, enum age age)
 {
 	struct files *files = &fixture->fs->files;
 	const struct saved_handle saved = {
@@ -34,9 +55,9 @@ static struct handle *restore(const char *state, enum age age)
 		.ino = INO,
 		.due_ms = UINT64_MAX, /* The timer must not retry. */
 		.seen_written = age == NEW_FILE ? 0 : SEEN,
-		.truncate = strchr(state, 't') != NULL,
-		.pending = strchr(state, 'p') != NULL,
-		.skipped = strchr(state, 's') != NULL,
+		.truncate = fields_of[state].truncate,
+		.pending = fields_of[state].pending,
+		.skipped = fields_of[state].skipped,
 	};
 
 	if (age == NEW_FILE) {
@@ -47,26 +68,25 @@ static struct handle *restore(const char *state, enum age age)
 	return handle_find(files, ID);
 }
 
-static void assert_saved(const char *state)
+static void assert_saved(int state)
 {
 	const int fd = memfd_create("state", MFD_CLOEXEC);
 	struct saved record = {0};
 	const struct saved_handle *h = &record.handle;
+	const struct saved_handle *expected = &fields_of[state & ~UNREPORTED];
 	struct ledger *ledger;
-	char found[8];
 
 	assert_int_equal(ledger_open(&ledger, fd), 0);
 	files_save(&fixture->fs->files, ledger);
 	do {
 		assert_true(ledger_next(ledger, &record));
 	} while (record.kind != SAVED_HANDLE || h->id != ID);
-	(void)snprintf(found, sizeof(found), "%s%s%s%s",
-		       h->truncate != 0 ? "t" : "", h->pending != 0 ? "p" : "",
-		       h->skipped != 0 ? "s" : "",
-		       h->unreported_errno != 0 ? "u" : "");
 	ledger_close(ledger);
 	(void)close(fd);
-	assert_string_equal(found, state);
+	assert_int_equal(h->truncate, expected->truncate);
+	assert_int_equal(h->pending, expected->pending);
+	assert_int_equal(h->skipped, expected->skipped);
+	assert_int_equal(h->unreported_errno != 0, (state & UNREPORTED) != 0);
 }
 
 static void check_row(const struct row *row, void (*act)(struct handle *h))
@@ -105,16 +125,46 @@ static void write_at_start(struct handle *h)
 TEST(a_failed_write_suspends_the_change)
 {
 	static const struct row rows[] = {
-		{"", NEW_FILE, COMMAND_CREATE, {"", "", "", "", ""}},
-		{"p", NEW_FILE, COMMAND_CREATE, {"", "", "", "", ""}},
-		{"tp", NEW_FILE, COMMAND_CREATE, {"", "t", "t", "t", "t"}},
-		{"t", NEW_FILE, COMMAND_CREATE, {"", "t", "t", "t", "t"}},
-		{"", OLD_FILE, COMMAND_WRITE, {"", "", "", "", ""}},
-		{"tp", OLD_FILE, COMMAND_WRITE, {"", "t", "t", "", "t"}},
-		{"t", OLD_FILE, COMMAND_WRITE, {"", "t", "t", "", "t"}},
-		{"s", OLD_FILE, COMMAND_WRITE, {"", "ts", "ts", "", "ts"}},
-		{"tps", OLD_FILE, COMMAND_WRITE, {"", "ts", "ts", "", "ts"}},
-		{"ts", OLD_FILE, COMMAND_WRITE, {"", "ts", "ts", "", "ts"}},
+		{NONE,
+		 NEW_FILE,
+		 COMMAND_CREATE,
+		 {NONE, NONE, NONE, NONE, NONE}},
+		{CREATE,
+		 NEW_FILE,
+		 COMMAND_CREATE,
+		 {NONE, NONE, NONE, NONE, NONE}},
+		{TRUNCATE,
+		 NEW_FILE,
+		 COMMAND_CREATE,
+		 {NONE, SUSPENDED, SUSPENDED, SUSPENDED, SUSPENDED}},
+		{SUSPENDED,
+		 NEW_FILE,
+		 COMMAND_CREATE,
+		 {NONE, SUSPENDED, SUSPENDED, SUSPENDED, SUSPENDED}},
+		{NONE, OLD_FILE, COMMAND_WRITE, {NONE, NONE, NONE, NONE, NONE}},
+		{TRUNCATE,
+		 OLD_FILE,
+		 COMMAND_WRITE,
+		 {NONE, SUSPENDED, SUSPENDED, NONE, SUSPENDED}},
+		{SUSPENDED,
+		 OLD_FILE,
+		 COMMAND_WRITE,
+		 {NONE, SUSPENDED, SUSPENDED, NONE, SUSPENDED}},
+		{SKIPPED,
+		 OLD_FILE,
+		 COMMAND_WRITE,
+		 {NONE, REVIVED_SUSPENDED, REVIVED_SUSPENDED, NONE,
+		  REVIVED_SUSPENDED}},
+		{REVIVED,
+		 OLD_FILE,
+		 COMMAND_WRITE,
+		 {NONE, REVIVED_SUSPENDED, REVIVED_SUSPENDED, NONE,
+		  REVIVED_SUSPENDED}},
+		{REVIVED_SUSPENDED,
+		 OLD_FILE,
+		 COMMAND_WRITE,
+		 {NONE, REVIVED_SUSPENDED, REVIVED_SUSPENDED, NONE,
+		  REVIVED_SUSPENDED}},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
@@ -141,19 +191,30 @@ static void commit_alone(struct handle *h)
 TEST(a_failed_commit_stays_pending_unless_a_retry_cannot_help)
 {
 	static const struct row rows[] = {
-		{"", NEW_FILE, NO_COMMAND, {NULL}},
-		{"p", NEW_FILE, COMMAND_CREATE, {"", "p", "p", "u", "u"}},
-		{"tp", NEW_FILE, COMMAND_CREATE, {"", "tp", "tp", "tu", "tu"}},
-		{"t", NEW_FILE, NO_COMMAND, {NULL}},
-		{"", OLD_FILE, NO_COMMAND, {NULL}},
-		{"tp", OLD_FILE, COMMAND_TRUNCATE, {"", "tp", "tp", "", "tu"}},
-		{"t", OLD_FILE, NO_COMMAND, {NULL}},
-		{"s", OLD_FILE, NO_COMMAND, {NULL}},
-		{"tps",
+		{NONE, NEW_FILE, NO_COMMAND, {0}},
+		{CREATE,
+		 NEW_FILE,
+		 COMMAND_CREATE,
+		 {NONE, CREATE, CREATE, NONE | UNREPORTED, NONE | UNREPORTED}},
+		{TRUNCATE,
+		 NEW_FILE,
+		 COMMAND_CREATE,
+		 {NONE, TRUNCATE, TRUNCATE, SUSPENDED | UNREPORTED,
+		  SUSPENDED | UNREPORTED}},
+		{SUSPENDED, NEW_FILE, NO_COMMAND, {0}},
+		{NONE, OLD_FILE, NO_COMMAND, {0}},
+		{TRUNCATE,
+		 OLD_FILE,
+		 COMMAND_TRUNCATE,
+		 {NONE, TRUNCATE, TRUNCATE, NONE, SUSPENDED | UNREPORTED}},
+		{SUSPENDED, OLD_FILE, NO_COMMAND, {0}},
+		{SKIPPED, OLD_FILE, NO_COMMAND, {0}},
+		{REVIVED,
 		 OLD_FILE,
 		 COMMAND_SETATTR,
-		 {"", "tps", "tps", "", "tsu"}},
-		{"ts", OLD_FILE, NO_COMMAND, {NULL}},
+		 {NONE, REVIVED, REVIVED, NONE,
+		  REVIVED_SUSPENDED | UNREPORTED}},
+		{REVIVED_SUSPENDED, OLD_FILE, NO_COMMAND, {0}},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {

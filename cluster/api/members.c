@@ -1,5 +1,5 @@
 /*
- * The library's membership calls. They go straight to node_change().
+ * The library's membership calls. They go straight to node_change_members().
  *
  * Thread: any.
  */
@@ -53,7 +53,7 @@ static int change_members(struct huffle_node *h, enum node_change_op op,
 	/* All under the lock, so that closing cannot miss the change. */
 	mutex_lock(&h->lock);
 	DL_APPEND(h->changes, change);
-	node_change(h->node, &request);
+	node_change_members(h->node, &request);
 	if (h->closing) {
 		node_cancel(h->node, request.request_id, false);
 	}

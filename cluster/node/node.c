@@ -182,7 +182,7 @@ static void add_change(struct loop_task *task)
 	}
 }
 
-void node_change(struct node *node, const struct node_change *change)
+void node_change_members(struct node *node, const struct node_change *change)
 {
 	struct change *c = check_calloc(1, sizeof(*c));
 	struct wire_member *message = &c->request.message;

@@ -1,4 +1,4 @@
-/* Turns calls on control files into node_change(); see membership.h. */
+/* Turns calls on control files into node_change_members(); see membership.h. */
 #include "fs/control_ops/membership.h"
 
 #include <ctype.h>

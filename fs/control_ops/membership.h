@@ -9,7 +9,7 @@
  *   echo finish > .ctl/upgrade     raises the cluster version
  *
  * An interrupted caller stops waiting, but the change continues.
- * Errors: those of node_change().
+ * Errors: those of node_change_members().
  * Thread: FUSE workers and the work queue.
  */
 #pragma once

@@ -613,7 +613,7 @@ void request_change_members(struct request *r, enum node_change_op op,
 
 	park_on_node(r, step);
 	change.request_id = r->id;
-	node_change(r->requests->node, &change);
+	node_change_members(r->requests->node, &change);
 	watch(r);
 	arrive_and_run(r);
 }

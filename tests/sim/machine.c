@@ -438,7 +438,7 @@ void machine_change(struct machine *m, enum node_change_op op,
 	};
 	struct sim_host *before = sim_enter(m->host);
 
-	node_change(m->node, &change);
+	node_change_members(m->node, &change);
 	(void)sim_enter(before);
 }
 

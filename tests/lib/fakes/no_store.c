@@ -126,7 +126,7 @@ void node_metrics(struct node *node, struct node_metrics *out)
 	*out = (struct node_metrics){0};
 }
 
-void node_change(struct node *node, const struct node_change *change)
+void node_change_members(struct node *node, const struct node_change *change)
 {
 	(void)node;
 	(void)change;

@@ -28,7 +28,7 @@ requests_lib = static_library(
 requests_dep = declare_dependency(link_with: requests_lib)
 requests_wrapped = [
   'clock_ms',
-  'node_change',
+  'node_change_members',
   'node_report_corruption',
   'node_read_barrier',
   'node_new_request_id',

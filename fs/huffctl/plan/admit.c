@@ -65,10 +65,15 @@ int admit_file(struct source *source, const char *path, uint64_t size)
 	return 0;
 }
 
-/* Checks that the spool can grow by `len`, and the node by `node_bytes`. */
-static int check_space(struct source *source, uint64_t len, uint64_t node_bytes)
+/*
+ * Checks that the spool can grow by `len`, and the node by `node_bytes`. Until
+ * the spool is complete, the shortage is only a lower bound.
+ */
+static int check_space(struct source *source, uint64_t len, uint64_t node_bytes,
+		       bool is_complete)
 {
-	const uint64_t needed = source->free_bytes_min + node_bytes;
+	const uint64_t needed = source->free_bytes_min + node_bytes + len;
+	uint64_t free_bytes;
 	struct statvfs disk;
 	struct stat st;
 
@@ -79,20 +84,22 @@ static int check_space(struct source *source, uint64_t len, uint64_t node_bytes)
 	    fstat(source->spool.fd, &st) != 0) {
 		return spool_explain(-errno, source->err);
 	}
-	if (disk.f_bavail * disk.f_frsize >= needed + len ||
+	free_bytes = disk.f_bavail * disk.f_frsize;
+	if (free_bytes >= needed ||
 	    (uint64_t)st.st_blocks * DEV_BSIZE + len <= SMALL_IMPORT_BYTES) {
 		return 0;
 	}
 	return FAIL_WITH(
 		-ENOSPC, source->err, ERR_EXIT_FAILURE,
-		"not applied: a temporary copy of the source would leave less than the %" PRIu64
-		" MiB that the node needs on its disk; free space, or set TMPDIR to another file system",
-		needed >> 20);
+		"not applied: a temporary copy of the source would take space that the node needs; free %s%" PRIu64
+		" MiB on its disk, set TMPDIR to another file system, or use cp, which makes no such copy",
+		is_complete ? "" : "at least ",
+		howmany(needed - free_bytes, 1 << 20));
 }
 
 int admit_write(struct source *source, uint64_t len)
 {
-	return check_space(source, len, 0);
+	return check_space(source, len, 0, false);
 }
 
 int admit_new_contents(struct source *source, const struct report *report,
@@ -103,7 +110,7 @@ int admit_new_contents(struct source *source, const struct report *report,
 				(uint64_t)MAX(report->reserve_bytes, 0);
 
 	if (source->free_bytes_min > 0) { /* The spool shares the disk. */
-		return check_space(source, 0, growth);
+		return check_space(source, 0, growth, true);
 	}
 	if (bytes <= SMALL_IMPORT_BYTES || report->free_bytes <= 0 ||
 	    (uint64_t)report->free_bytes >= needed) {
@@ -113,6 +120,8 @@ int admit_new_contents(struct source *source, const struct report *report,
 		-ENOSPC, source->err, ERR_EXIT_FAILURE,
 		"not applied: to store the new contents, this node needs %" PRIu64
 		" MiB with its reserve and working space, but has %" PRId64
-		" MiB; free space on its disk",
-		howmany(needed, 1 << 20), report->free_bytes >> 20);
+		" MiB; free %" PRIu64
+		" MiB on its disk, or use cp if the contents compress well",
+		howmany(needed, 1 << 20), report->free_bytes >> 20,
+		howmany(needed - (uint64_t)report->free_bytes, 1 << 20));
 }

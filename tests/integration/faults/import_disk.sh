@@ -49,6 +49,12 @@ knows_free_space() {
 	limit grep "^free-bytes: $(($(df --output=avail -B1 "$DISK" | tail -n 1)))\b" "$MNT/.status"
 }
 
+# free_as_advised: enlarges the disk by what the last refusal has asked for.
+free_as_advised() {
+	advised=$(sed -n 's/.*; free \([0-9]*\) MiB on its disk.*/\1/p' "$WORK/captured")
+	[ -n "$advised" ] && mount -o "remount,size=$(($(df --output=size -m "$DISK" | tail -n 1) + advised))m" "$DISK"
+}
+
 mkdir "$DISK" "$S"
 mount -t tmpfs -o size=2g,mode=700 tmpfs "$DISK" && track_mount "$DISK"
 must "a node starts" start_cluster 1 --disk-reserve 32M
@@ -62,9 +68,14 @@ must "the disk has little room" leave_free 100
 check "a copy that would take the node's space is refused" both_refused "set TMPDIR"
 check "contents that do not fit are refused with any TMPDIR" elsewhere both_refused "to store the new contents"
 check "the refused imports change nothing" is "" limit ls "$MNT"
+check "an unfinished copy gives only a lower bound of the space to free" both_refused "free at least"
+check "the refusal of contents that do not fit names cp" elsewhere exits_with 1 "use cp" import --dry-run "$S" "$D"
+check "the contents fit once the advised space is free" eval 'free_as_advised && elsewhere both_accepted'
 must "the disk has room for the copy and the contents, but not for the Raft log" leave_free 180
 check "a copy that leaves no room to store its contents is refused" both_refused "set TMPDIR"
 check "a copy on another file system is not refused" elsewhere import --dry-run "$S" "$D"
+check "the refusal of a copy names cp" exits_with 1 "use cp" import --dry-run "$S" "$D"
+check "the copy fits once the advised space is free" eval 'free_as_advised && both_accepted'
 must "the disk has room for the whole import" leave_free 260
 check "a copy that leaves room to store its contents passes" import --dry-run "$S" "$D"
 must "the disk has little room again" leave_free 100

@@ -227,6 +227,15 @@ static int commit(struct deployment *d, struct err *err)
 	return rv == 0 ? attempt_switch(d, switch_commit, err) : rv;
 }
 
+/* After an attempt: a reload is still due, or an edit escaped blame. */
+static bool will_repeat_reload(void)
+{
+	const struct edit edit = edit_load();
+
+	return work_has(WORK_RELOAD) ||
+	       (edit.state == EDIT_SUSPECT && !edit_is_blamed(&edit));
+}
+
 int attempt_conclude(struct deployment *d, int rv, struct err *err)
 {
 	struct err reload;
@@ -261,6 +270,7 @@ int attempt_conclude(struct deployment *d, int rv, struct err *err)
 	if (turn >= 0) {
 		turn_end(turn);
 	}
+	d->repeats_reload = will_repeat_reload();
 	(void)step_run(notes_collect, d, NULL, NULL);
 	if (rv != 0) {
 		(void)text_escape(d->outcome.problem, ERR_TEXT_MAX, err->text,

@@ -202,7 +202,11 @@ int deploy_add(const struct arguments *args)
 	/* An older report would be mistaken for the result of this add. */
 	(void)step_run(reports_withdraw, d, d->source.mount, NULL);
 	status = print_outcome(d, attempt_conclude(d, 0, &err), &err);
-	if (started > 0) {
+	if (started > 0 && d->repeats_reload) {
+		output_note(
+			"The commands are stored, and %s will run the reload each minute. Correct the cause, or repeat add with a --reload that works.",
+			deploy_unit_name(d->directory));
+	} else if (started > 0) {
 		output_note("%s keeps it up to date.",
 			    deploy_unit_name(d->directory));
 	} else {

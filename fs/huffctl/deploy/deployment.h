@@ -120,6 +120,7 @@ struct deployment {
 	bool is_retry;       /* The staged edit is blamed; see rule 18. */
 	bool is_held_back;   /* Rule 16 has stopped the attempt. */
 	bool may_blame; /* Rule 11 allows blaming the edit for `failure`. */
+	bool repeats_reload; /* It has failed, and each attempt will run it. */
 	struct err failure;
 	struct outcome outcome;
 };
@@ -213,6 +214,9 @@ void notes_collect(void *deployment); /* Sets `deployed` and `notes`. */
 
 /* Returns whether the notes, of any release, name a failed unit. */
 bool notes_have_failure(const char *notes);
+
+/* Returns whether the notes announce that a failed reload is repeated. */
+bool notes_have_repeated_reload(const char *notes);
 
 /* Prints what a switch to the staged listing would do to the directory. */
 void notes_preview(const struct deployment *d);

@@ -11,6 +11,8 @@
 /* Members of other releases write and read this text too. */
 #define FAILURE_NOTE "failed service: "
 
+#define REPEAT_NOTE "repeated reload: "
+
 enum { LISTED_MAX = 10 }; /* Notes of each kind in one report. */
 
 /* Reads a file only if its size or mtime differs, to keep idle runs cheap. */
@@ -111,6 +113,26 @@ static void note_retry(const struct deployment *d, char notes[NOTES_MAX])
 	}
 }
 
+static void note_repeated_reload(const struct deployment *d,
+				 char notes[NOTES_MAX])
+{
+	const size_t len = strlen(notes);
+
+	if (d->repeats_reload) {
+		(void)snprintf(
+			notes + len, NOTES_MAX - len,
+			REPEAT_NOTE
+			"%s will run its reload each minute until that succeeds, which can interrupt its service\n",
+			d->directory);
+	}
+}
+
+bool notes_have_repeated_reload(const char *notes)
+{
+	return strstr(notes, REPEAT_NOTE) == notes ||
+	       strstr(notes, "\n" REPEAT_NOTE) != NULL;
+}
+
 bool notes_have_failure(const char *notes)
 {
 	return strstr(notes, FAILURE_NOTE) == notes ||
@@ -133,6 +155,7 @@ void notes_collect(void *deployment)
 	d->outcome.deployed = list_revision(&base);
 	note_service(d, notes);
 	note_retry(d, notes);
+	note_repeated_reload(d, notes);
 	local = place_scan(d);
 	note_links(d, &local, notes);
 	LIST_EACH (it, &base) {

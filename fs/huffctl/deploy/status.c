@@ -129,6 +129,9 @@ static void add_local(const struct deploy_unit *unit, void *reports)
 	place_find(d, unit->directory);
 	d->service = unit->service;
 	(void)snprintf(d->source.mount, PATH_MAX, "%s", r->mount);
+	/* The work directory cannot tell a failed reload from a running one. */
+	d->repeats_reload =
+		row != NULL && notes_have_repeated_reload(row->outcome.notes);
 	if (row != NULL && step_run(notes_collect, d, NULL, NULL) == 0) {
 		memcpy(row->outcome.notes, d->outcome.notes, NOTES_MAX);
 	}

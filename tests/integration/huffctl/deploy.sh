@@ -133,6 +133,49 @@ taking_back() {
 	check "a successful reload leaves no previous file" not grep -rx 2 "$WORK/local/.$NAME.deploy"
 }
 
+announces_repeats() {
+	grep "repeated reload: $DIR will run its reload each minute" "$WORK/captured"
+}
+
+repeated_reloads() {
+	RELOAD="echo >>$WORK/$NAME.reloads; ! grep -h fatal a && ! ls $WORK/broken"
+	must "the deployment is added" add
+	check "a successful reload is not announced as repeated" not announces_repeats
+	follow 1 "$DIR"
+	shared 'echo fatal >a'
+	must "an edit is taken back" poll exits_with 1 "taken back" state
+	check "the reload of an edit that was taken back is not announced as repeated" not announces_repeats
+	touch "$WORK/broken"
+	shared 'echo 2 >a'
+	must "the reload fails with any files" exits_with 1 "fail too" state
+	check "status says that a failed reload is repeated" announces_repeats
+	must "another member reports the failure" exits_with 1 "fail too" deploy status --mount "$WORK/m2"
+	check "another member's status says that a failed reload is repeated" announces_repeats
+	before=$(reloads)
+	shared 'touch a'
+	check "the announced reload is repeated" poll is "$((before + 2))" reloads
+	rm "$WORK/broken"
+	shared 'echo 3 >a'
+	must "the reload succeeds again" exits_with 0 "ok" state
+	check "status announces no repetition after a success" not announces_repeats
+	check "the log announces the repetition once" is 1 grep -c "repeated reload" "$WORK/d1.out"
+	must "the deployer stops" ends_on d1 TERM 143
+
+	shared 'echo 4 >a'
+	must "a reload is late" exits_with 1 "the previous files are back" once --timeout 3s --reload 'grep 3 a || sleep 600'
+	check "a late reload is announced as repeated" announces_repeats
+	shared 'echo fatal >a'
+	must "an edit is blamed" exits_with 1 "taken back" once
+	must "its retry fails with any files" exits_with 1 "fail too" once --reload false
+	check "the reload of a retry that fails with any files is announced as repeated" announces_repeats
+	shared 'echo 5 >a'
+	background first "$HUFFCTL" deploy run --once "$SRC" "$DIR" --reload "$(stall running)"
+	must "a reload is running" poll test -e "$WORK/running.began"
+	must "status lists the deployment" exits_with 1 "$DIR" state 1ms
+	check "a running reload is not announced as repeated" not announces_repeats
+	must "that reload is killed" ends_on first KILL 137
+}
+
 # blame TEXT: lets machine 1 take a good edit back.
 blame() {
 	shared "echo $1 >a"
@@ -423,8 +466,8 @@ leaving() {
 }
 
 must "two nodes start" start_cluster 2
-[ $# != 0 ] || set -- adding checking local_edits taking_back turns retries one_service repeated_adds links \
-	guards commands large safety refusals reports no_history leaving
+[ $# != 0 ] || set -- adding checking local_edits taking_back repeated_reloads turns retries one_service \
+	repeated_adds links guards commands large safety refusals reports no_history leaving
 for each; do
 	scenario "$each"
 done

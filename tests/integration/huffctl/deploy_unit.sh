@@ -120,6 +120,7 @@ check "an edit whose reload hangs reaches one machine" grep "has not finished" "
 must "that edit is corrected" edit good
 must "the services restart again" eval 'cannot_reload 1 && cannot_reload 2'
 must "one service fails with any files" exits_with 1 "fail too" add_service 2 web --reload false
+check "add says that it has stored a reload that fails" grep "are stored.* each minute" "$WORK/captured"
 must "its unit has repeated the reload" poll exits_with 1 "reload failed" on 2 huffctl deploy status
 must "that service is stopped" on 2 systemctl stop web
 must "an edit follows" exits_with 0 "stopped service" edit other

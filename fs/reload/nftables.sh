@@ -24,7 +24,7 @@ table inet huffleraft_probe {
 	}
 	chain output {
 		type filter hook output priority 0
-		tcp dport $port tcp flags == syn drop
+		tcp dport $port tcp flags & (syn | ack) == syn drop
 	}
 }
 END

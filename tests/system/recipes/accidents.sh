@@ -19,7 +19,7 @@ give_disk() {
 
 share_dnsmasq() {
 	on_all on systemctl enable --now dnsmasq && on 1 huffctl import /etc/dnsmasq.d /mnt/kv/dnsmasq &&
-		on_all add_row dnsmasq /mnt/kv/dnsmasq
+		on_all add_service dnsmasq
 }
 
 # The clients trust the issuer of the certificate.
@@ -160,7 +160,7 @@ removal() {
 reinstall() {
 	run "$1" 'cd /packages; dpkg --install nginx*.deb dnsmasq*.deb certbot*.deb' && stop_timer "$1" &&
 		follow_docs "$1" "Renew under a lock" && follow_docs "$1" "Deploy it on each machine" &&
-		add_row "$1" dnsmasq /mnt/kv/dnsmasq
+		add_service "$1" dnsmasq
 }
 
 purge() {

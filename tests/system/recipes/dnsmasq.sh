@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Follows the row for dnsmasq in docs/recipes/services.md.
+# Follows the section on dnsmasq in docs/recipes/services.md.
 
 . "$(dirname "$0")/../../integration/lib/lib.sh"
 . "$(dirname "$0")/recipe_lib.sh"
@@ -17,7 +17,7 @@ must "three machines form a cluster" form_cluster
 must "the machines run dnsmasq" on_all on systemctl enable --now dnsmasq
 
 check "the names are copied into the mount" on 1 huffctl import /etc/dnsmasq.d /mnt/kv/dnsmasq
-check "each machine deploys them" on_all add_row dnsmasq /mnt/kv/dnsmasq
+check "each machine deploys them" on_all add_service dnsmasq
 check "a name is added" move_printer 10.0.0.9
 check "all machines answer for the name" on_all resolves 10.0.0.9
 must "a file has a typo" on 1 sed -i s/record/entry/ /mnt/kv/dnsmasq/printer.conf
@@ -37,6 +37,19 @@ must "systemd counts the starts of an hour" run 2 'printf "[Unit]\nStartLimitInt
 # shellcheck disable=SC2046 # A list of words.
 check "six edits in a row are deployed" move_printer $(seq -f 10.0.0.%g 11 16)
 check "all machines answer after six restarts" on_all resolves 10.0.0.16
+
+must "one dnsmasq listens only on its own address" run 3 \
+	'printf "%s\n" listen-address=10.0.0.3 bind-interfaces >/etc/dnsmasq.conf; systemctl restart dnsmasq'
+check "add says that it has stored a request that cannot succeed" \
+	fails_with "are stored.* each minute" add_service 3 dnsmasq
+check "status says that the failed reload is repeated" \
+	poll exits_with 1 "machine3: repeated reload" on 3 huffctl deploy status
+check "the log says once that the failed reload is repeated" \
+	poll is 1 run 3 'journalctl -u "huffleraft-deploy@*" | grep -c "repeated reload"'
+check "add with that machine's address succeeds" run 3 "$(documented dnsmasq | sed s/127.0.0.1/10.0.0.3/) --yes"
+must "all deployments are ok" exits_with 0 machine3 on 3 huffctl deploy status
+check "a request that succeeds ends the repetition" not grep "repeated reload" "$WORK/captured"
+must "that dnsmasq listens everywhere again" run 3 ': >/etc/dnsmasq.conf; systemctl restart dnsmasq'
 
 check "a machine stops sharing" on 3 huffctl deploy remove /etc/dnsmasq.d
 must "the name changes" move_printer 10.0.0.20

@@ -130,13 +130,7 @@ regain_quorum() {
 	on 2 systemctl start huffleraft && on 3 systemctl start huffleraft && poll has_three_voters
 }
 
-# cell SERVICE COLUMN: prints the code in that cell of the table in docs/recipes/services.md.
-cell() {
-	grep "^| $1 |" "$DOCS/recipes/services.md" | cut -d '|' -f "$(($2 + 1))" | cut -s -d '`' -f 2
-}
-
-# add_row I SERVICE SOURCE
-add_row() {
-	on "$1" huffctl deploy add --yes "$3" "$(cell "$2" 2)" --check "$(cell "$2" 3)" \
-		--service "$(cell "$2" 4)" --reload "$(cell "$2" 5)" --one-at-a-time
+# add_service I SERVICE [N]: runs the deploy add with which that block of docs/recipes/services.md ends.
+add_service() {
+	block=$(documented "$2" "${3:-1}") && run "$1" "$block --yes"
 }

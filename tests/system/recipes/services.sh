@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Gives each service an edit that passes its check, but with which it cannot run. The commands
-# are those of the table in docs/recipes/services.md, and of the recipe for nginx.
+# are those of docs/recipes/services.md, and of the recipe for nginx.
 # The edit must be taken back and reported everywhere, and interrupt at most one machine,
 # for less than 15 s. An undo must reach BIND.
 #
@@ -57,6 +57,11 @@ refuses() {
 	must "$1: a file gets a fatal edit" edit "$4" "$5"
 	check "$1: $2 is taken back" poll takes_back 1 "$3"
 	must "$1: the fatal file is removed" on 1 rm "/mnt/kv/$4"
+}
+
+# Unlike all_deployed, it does not wait for a retry.
+deployed_at_once() {
+	on 1 huffctl deploy status --timeout 55s
 }
 
 # Accepts connections on port 9000, and never answers.
@@ -139,11 +144,18 @@ scenario_dnsmasq() {
 	must "dnsmasq runs" on_all on systemctl start dnsmasq
 	must "dnsmasq is shared" on 1 huffctl import /etc/dnsmasq.d /mnt/kv/dnsmasq
 	must "dnsmasq has a name" edit dnsmasq/printer.conf host-record=printer.example.com,10.0.0.9
-	must "dnsmasq is deployed" on_all add_row dnsmasq /mnt/kv/dnsmasq
+	must "dnsmasq is deployed" on_all add_service dnsmasq
 	survives dnsmasq dns 1 dnsmasq dnsmasq/printer.conf log-facility=/missing/log
 	must "the edit is corrected" edit dnsmasq/printer.conf host-record=printer.example.com,10.0.0.10
 	check "dnsmasq: the correction reaches all machines" on_all resolves 10.0.0.10
 	refuses dnsmasq "an edit that turns DNS off" refused dnsmasq/deaf.conf port=0
+	refuses dnsmasq "an edit that moves its port" refused dnsmasq/deaf.conf port=5353
+	must "the deployments end" all_deployed
+	must "a block list takes 8 s to read on one machine" run 1 'mkfifo /etc/blocked; systemd-run --unit blocked \
+		sh -c "while sleep 1; do { sleep 8; echo 0.0.0.0 ads.example.com; } >/etc/blocked; done"'
+	must "dnsmasq gets that list" edit dnsmasq/blocked.conf addn-hosts=/etc/blocked
+	check "dnsmasq: a block list that loads slowly arrives" deployed_at_once
+	must "that list is removed" on 1 rm /mnt/kv/dnsmasq/blocked.conf
 	end_service dnsmasq /etc/dnsmasq.d
 }
 
@@ -151,12 +163,16 @@ greets() {
 	poll run "$1" "nc -w 1 localhost 22 | grep $2"
 }
 
+add_sshd() {
+	run "$1" "$(documented_commands sshd | sed 1d)"
+}
+
 scenario_sshd() {
 	# sshd would otherwise lock out the probe, which never logs in.
 	must "sshd runs" on_all run 'echo PerSourcePenalties no >>/etc/ssh/sshd_config; systemctl start ssh'
-	check "sshd: the example prints what it shows" follow_transcript "Deploy a service"
+	check "sshd: the example prints what it shows" follow_transcript sshd
 	must "sshd is stopped on one machine" on 3 systemctl stop ssh
-	check "sshd: the table's check passes while sshd is stopped" on_all add_row sshd /mnt/kv/sshd
+	check "sshd: the check passes while sshd is stopped" on_all add_sshd
 	must "sshd runs again" on 3 systemctl start ssh
 	survives sshd ssh 1 ssh sshd/new.conf 'ListenAddress 10.0.0.99'
 	must "the edit is corrected" edit sshd/new.conf 'VersionAddendum corrected'
@@ -195,13 +211,21 @@ scenario_haproxy() {
 	must "a backend hangs" on_all start_hung_backend
 	must "HAProxy is shared" on 1 huffctl import /etc/haproxy /mnt/kv/haproxy
 	must "HAProxy has a site" edit haproxy/haproxy.cfg "$(haproxy_site old)"
-	must "HAProxy is deployed" on_all add_row HAProxy /mnt/kv/haproxy
-	survives HAProxy http 1 "" haproxy/haproxy.cfg "$(haproxy_site old 'bind 10.0.0.99:8081')"
+	must "HAProxy is deployed" on_all add_service HAProxy
+	survives HAProxy http 1 "Cannot assign" haproxy/haproxy.cfg "$(haproxy_site old 'bind 10.0.0.99:8081')"
 	must "a frontend is disabled" edit haproxy/haproxy.cfg "$(haproxy_site old && echo disabled)"
 	check "HAProxy: an edit that closes its port is taken back" poll takes_back 1 curl
 	check "HAProxy: all machines can restart it" on_all on systemctl restart haproxy
 	must "the edit is corrected" edit haproxy/haproxy.cfg "$(haproxy_site new)"
 	check "HAProxy: the correction reaches all machines" on_all serves 8080 new
+	must "the deployments end" all_deployed
+	must "systemctl returns before HAProxy has announced its reload" wrap 1 systemctl \
+		'[ "$*" != "reload haproxy" ] || set -- kill -s USR2 --kill-whom=main haproxy; exec /usr/bin/systemctl "$@"'
+	must "a script takes 6 s to load on one machine" on_all run \
+		'echo "os.execute(\"test $(hostname) != machine1 || sleep 6\")" >/etc/slow.lua'
+	must "HAProxy gets that script" edit haproxy/haproxy.cfg "$(haproxy_site slow | sed '/^global/a lua-load /etc/slow.lua')"
+	check "HAProxy: a configuration that loads slowly arrives" deployed_at_once
+	must "Debian's systemctl returns" on 1 rm /usr/local/bin/systemctl
 	end_service haproxy /etc/haproxy
 }
 
@@ -216,13 +240,16 @@ scenario_bind() {
 	must "BIND is shared" run 1 'huffctl import /etc/bind /mnt/kv/bind; rm /mnt/kv/bind/rndc.key'
 	must "BIND has a zone" edit bind/db.example "$(zone 10.0.0.9)"
 	must "the zone is declared" edit bind/named.conf.local "$declared"
-	must "BIND is deployed" on_all add_row BIND /mnt/kv/bind
+	must "BIND is deployed" on_all add_service BIND
 	survives BIND dns 1 named bind/named.conf.local "$declared
 		logging { channel lost { file \"/missing/log\"; }; category default { lost; }; };"
 	must "the edit is removed" edit bind/named.conf.local "$declared"
 	must "BIND's options are saved" on 1 cp /mnt/kv/bind/named.conf.options /root
 	survives "BIND without clients" dns 1 REFUSED bind/named.conf.options \
 		'options { directory "/var/cache/bind"; allow-query { none; }; };'
+	must "BIND ignores all requests" edit bind/named.conf.options \
+		'options { directory "/var/cache/bind"; blackhole { any; }; };'
+	check "BIND: an edit that ends all answers is taken back with its cause" poll takes_back 1 "timed out"
 	must "BIND's options return" on 1 cp /root/named.conf.options /mnt/kv/bind
 	must "the deployments end" all_deployed
 	check "BIND: all machines can restart it" on_all on systemctl restart named
@@ -261,11 +288,16 @@ rules() {
 	END
 }
 
+# set_ecn I VALUE
+set_ecn() {
+	echo "$2" | ip netns exec "machine$1" tee /proc/sys/net/ipv4/tcp_ecn
+}
+
 scenario_nftables() {
-	must "nftables is prepared" on_all follow_docs "Prepare nftables"
+	must "nftables is prepared" on_all follow_docs nftables
 	must "there is a key to read" edit key value
 	must "nftables has rules" edit nftables/shared.nft "$(rules 8740)"
-	must "nftables is deployed" on_all add_row nftables /mnt/kv/nftables
+	must "nftables is deployed" on_all add_service nftables 2
 	survives nftables file 1 "no member can connect" nftables/shared.nft "$(rules 8704)"
 	must "the rules forbid new connections to the members" \
 		edit nftables/shared.nft "$(rules 8740 'tcp dport 8740 ct state new drop')"
@@ -273,6 +305,9 @@ scenario_nftables() {
 	must "the edit is corrected" edit nftables/shared.nft "$(rules '{ 22, 8740 }')"
 	check "nftables: the correction reaches all machines" poll on_all run 'nft list ruleset | grep "22, 8740"'
 	must "the deployments end" all_deployed
+	must "the machines ask for ECN" on_all set_ecn 1
+	check "nftables with ECN: each machine accepts good rules" on_all on "$SCRIPTS/reload-nftables"
+	must "the machines only accept ECN" on_all set_ecn 2
 	must "ss -K closes nothing" on_all wrap ss 'case $1 in -K*) ;; *) exec /usr/bin/ss "$@" ;; esac'
 	survives "nftables without ss -K" file 1 "no member can connect" nftables/shared.nft "$(rules 8704)"
 	must "the edit is corrected" edit nftables/shared.nft "$(rules 8740) # corrected"

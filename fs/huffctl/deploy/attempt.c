@@ -232,6 +232,9 @@ static bool will_repeat_reload(void)
 {
 	const struct edit edit = edit_load();
 
+	if (work_has(WORK_NEXT) || work_has(WORK_ROLLBACK)) {
+		return false; /* No reload runs until the switch has ended. */
+	}
 	return work_has(WORK_RELOAD) ||
 	       (edit.state == EDIT_SUSPECT && !edit_is_blamed(&edit));
 }

@@ -8,10 +8,9 @@
 #include "fs/huffctl/output.h"
 #include "store/base/text.h"
 
-/* Members of other releases write and read this text too. */
+/* Members of other releases write and read these texts too. */
 #define FAILURE_NOTE "failed service: "
-
-#define REPEAT_NOTE "repeated reload: "
+#define REPEAT_NOTE  "repeated reload: "
 
 enum { LISTED_MAX = 10 }; /* Notes of each kind in one report. */
 

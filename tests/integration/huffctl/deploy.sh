@@ -173,7 +173,13 @@ repeated_reloads() {
 	must "a reload is running" poll test -e "$WORK/running.began"
 	must "status lists the deployment" exits_with 1 "$DIR" state 1ms
 	check "a running reload is not announced as repeated" not announces_repeats
-	must "that reload is killed" ends_on first KILL 137
+	touch "$WORK/running.ends"
+	must "that reload ends" exits first 0
+	shared 'echo 1 >sub/new'
+	must "a switch fails midway" exits_with 1 "partly updated" \
+		once --check "nsenter -m -t $$ mount --bind -o ro $DIR/sub $DIR/sub"
+	check "a reload that waits for its switch is not announced as repeated" not announces_repeats
+	must "the obstacle is removed" umount "$DIR/sub"
 }
 
 # blame TEXT: lets machine 1 take a good edit back.

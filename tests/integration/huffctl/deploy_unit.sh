@@ -54,6 +54,11 @@ install_group() {
 		systemctl start vpn vpn@office route'
 }
 
+# systemd's own restarts after a fatal edit may have used up the unit's starts.
+start_service() {
+	on 1 sh -c 'systemctl reset-failed web; systemctl start web'
+}
+
 retry() {
 	on 1 huffctl deploy run --once /mnt/kv/web /etc/web --service web "$@"
 }
@@ -150,14 +155,14 @@ for _ in 1 2; do
 	check "a stopped service lifts no blame" exits_with 1 "taken back" retry
 done
 check "a retry starts no stopped service" not on 1 systemctl is-active web
-must "the service starts" on 1 systemctl start web
+must "the service starts" start_service
 check "a service that stops during the check lifts no blame" exits_with 1 "taken back" retry --check 'systemctl stop web'
-must "the service starts" on 1 systemctl start web
+must "the service starts" start_service
 check "a retry in which the previous files fail too is an error" exits_with 1 "fail too" retry --reload false
 must "the service is stopped" on 1 systemctl stop web
 must "an attempt follows" exits_with 1 "taken back" retry
 check "a service that is stopped after a failed retry stays stopped" not on 1 systemctl is-active web
-must "the service starts" on 1 systemctl start web
+must "the service starts" start_service
 check "the retries have waited for the service to run" retry --reload true
 must "the deployment starts with a good edit" on 1 sh -ec \
 	'echo good >/mnt/kv/web/config; systemctl start huffleraft-deploy@etc-web; huffctl deploy status'

@@ -76,7 +76,8 @@
  * huffle_close(), but only five seconds for a callback that does not return.
  * A program must not exit while another thread is in huffle_open(). In a
  * callback, prefer _exit(2): a node that still runs can crash the process
- * during exit(3).
+ * during exit(3). Use _exit(2) in a signal handler too: if the signal has
+ * interrupted a call of the library, exit(3) can wait for a minute.
  *
  * The exit handlers and destructors that were registered before the first
  * huffle_open() run after the nodes have stopped. In those, and in other

@@ -5,7 +5,7 @@
 reload_dir = get_option('prefix') / get_option('libexecdir') / 'huffleraft' / 'reload'
 foreach service : ['nftables', 'nginx', 'sshd']
   install_data(
-    '../reload' / service + '.sh',
+    '../services' / service + '.sh',
     rename: 'reload-' + service,
     install_dir: reload_dir,
   )

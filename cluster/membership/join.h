@@ -21,8 +21,8 @@
 	"give all nodes the same token file, or certificates of one CA"
 #define JOIN_FIREWALL_REMEDY "open the port in the firewalls on the way"
 /*
- * A member whose disk is not mounted looks new. It must stop first, or its
- * database would delete files from the disk that is mounted in its place.
+ * A member whose disk is not mounted looks new. It must stop first, because a
+ * flush or compaction would write to the disk that is mounted in its place.
  */
 #define JOIN_DISK_REMEDY                                                       \
 	"if this node was a member, stop it, check that its disk is mounted, and start it again"

@@ -280,3 +280,19 @@ int file_remove_tree(const char *path)
 
 	return nftw(path, remove_one, REMOVE_FDS, flags) == 0 ? 0 : -errno;
 }
+
+struct file_id file_id_of(const char *path)
+{
+	struct stat st;
+
+	return stat(path, &st) == 0 ? (struct file_id){st.st_dev, st.st_ino}
+				    : (struct file_id){0};
+}
+
+bool file_is_replaced(const char *path, struct file_id id)
+{
+	const struct file_id now = file_id_of(path);
+
+	return id.inode != 0 && now.inode != 0 &&
+	       (now.device != id.device || now.inode != id.inode);
+}

@@ -9,6 +9,7 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -82,6 +83,17 @@ int file_sync_parent(const char *path);
  * 0755. Errors, with `err` filled: those of mkdir(2).
  */
 int file_make_directory(const char *path, mode_t mode, struct err *err);
+
+/* Identifies a file or directory while it is in use. All zero if unknown. */
+struct file_id {
+	dev_t device;
+	ino_t inode;
+};
+
+struct file_id file_id_of(const char *path);
+
+/* Returns true if `path` exists and is known to name another file than `id`. */
+bool file_is_replaced(const char *path, struct file_id id);
 
 /* Removes a file or a tree, up to the first error. Errors: -ENOENT, -EIO... */
 int file_remove_tree(const char *path) OFF_LOOP;

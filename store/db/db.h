@@ -73,7 +73,8 @@ int db_open(struct db **out, const struct db_config *config, struct err *err);
 
 /*
  * May lose unflushed writes. Close all snapshots and iterators first. Can take
- * seconds if the disk has just been full.
+ * seconds if the disk has just been full. If the directory was replaced, the
+ * process keeps the memory, and db_open() of that path fails with -EBUSY.
  */
 void db_close(struct db *db);
 

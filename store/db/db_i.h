@@ -6,11 +6,13 @@
 
 #include <rocksdb/c.h>
 
+#include "store/base/file.h"
 #include "store/db/db.h"
 #include "store/db/record_cache.h"
 
 struct db {
 	char *dir;
+	struct file_id dir_id; /* Unknown for a read-only database. */
 	char *clone; /* A temporary clone that is open instead, or NULL. */
 	enum db_mode mode;
 	rocksdb_t *db;
@@ -22,6 +24,7 @@ struct db {
 	rocksdb_writeoptions_t *no_wal;
 	struct logger logger;
 	_Atomic uint64_t failures_logged;
+	struct db *next_abandoned;
 
 	/* Owned by the caller of db_compact_prepare(). */
 	uint64_t failures;     /* Failures already handled. */

@@ -227,7 +227,12 @@ static void tune_memtable(struct db *db, size_t bytes)
 static void set_options(struct db *db, const struct db_config *config)
 {
 	rocksdb_options_t *o = db->options;
+	char *message = NULL;
 
+	/* db_close() decides whether to flush. The C API has no setter. */
+	rocksdb_get_options_from_string(o, "avoid_flush_during_shutdown=true",
+					o, &message);
+	CHECK(message == NULL);
 	rocksdb_options_set_create_if_missing(o, 1);
 	rocksdb_options_set_paranoid_checks(o, 1);
 	rocksdb_options_set_db_write_buffer_size(o, config->buffer_bytes);
@@ -453,6 +458,7 @@ int db_open(struct db **out, const struct db_config *config, struct err *err)
 		return rv;
 	}
 	if (config->mode == DB_READ_WRITE) {
+		db->dir_id = file_id_of(db->dir);
 		tune_memtable(db, config->buffer_bytes);
 	}
 	if (config->rewrite_tables) {
@@ -511,9 +517,29 @@ static void flush_before_close(struct db *db)
 	}
 }
 
+/*
+ * Stops a database whose directory was replaced, but leaves it open. A close
+ * would delete the tables that it does not know, and RocksDB 9 may also write a
+ * new manifest.
+ */
+static void abandon(struct db *db)
+{
+	static struct db *_Atomic abandoned; /* Reachable for leak checkers. */
+	char *message = NULL;
+
+	rocksdb_disable_file_deletions(db->db, &message);
+	rocksdb_free(message);
+	rocksdb_cancel_all_background_work(db->db, 1);
+	db->next_abandoned = atomic_exchange(&abandoned, db);
+}
+
 void db_close(struct db *db)
 {
 	if (db == NULL) {
+		return;
+	}
+	if (file_is_replaced(db->dir, db->dir_id)) {
+		abandon(db);
 		return;
 	}
 	if (db->db != NULL) {

@@ -98,7 +98,7 @@ for _ in range(int(rounds)):
 END
 }
 
-# streams ARGUMENT...: prints get's standard output, its status and its standard error.
+# streams ARGUMENT...: runs get, and prints its standard output, status and standard error.
 streams() {
 	user_ctl get "$@" 2>"$WORK/errors"
 	echo "status $?"

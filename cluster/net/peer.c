@@ -602,7 +602,10 @@ static void on_up(void *ctx, struct connection *c) ON_LOOP
 	} else if (c->purpose == WIRE_PEER) {
 		error = peers->config.admit_cb(peers->config.ctx, c);
 		if (error != 0) {
-			connection_refuse(c, error, strerror(error));
+			connection_refuse(c, error,
+					  error == ENOTEMPTY
+						  ? "this node was removed"
+						  : strerror(error));
 			return;
 		}
 		if (inbound != NULL) {

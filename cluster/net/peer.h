@@ -121,7 +121,7 @@ struct peers_config {
 	 * Decides whether to accept a connection. For a peer it is called after
 	 * authentication, for an invitation when the HELLO arrives (and, on the
 	 * invited node, again after authentication). Returns 0, or a positive
-	 * errno to refuse the connection.
+	 * errno to refuse the connection: ENOTEMPTY if this node was removed.
 	 */
 	int (*admit_cb)(void *ctx, const struct connection *connection);
 	/*

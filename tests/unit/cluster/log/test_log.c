@@ -173,8 +173,10 @@ TEST(an_io_error_fails_the_log, SYNCED_LOG_FIXTURE)
 		logs_open(f);
 		f->job = 0;
 		durable = log_last(f->log);
-		logs_fail_from(number, EIO);
+		logs_fail_only(number, EIO);
 		do {
+			/* An ignored error would let this loop go on. */
+			assert_true(f->job == 0 || f->last < LOGS_INDEX_MAX / 2);
 			durable = f->job == 0 ? durable : f->last;
 			logs_append(f, durable + 1, number, 20, 1000);
 		} while (logs_wait_durable(f));
@@ -502,20 +504,24 @@ TEST(a_claiming_thread_writes_the_log, SYNCED_LOG_FIXTURE)
 	logs_assert_holds(f, 1, 3);
 }
 
-TEST(a_failed_claimed_write_ends_all_writing, SYNCED_LOG_FIXTURE)
+/* The calls of a group: its write, its sync, and the synced file's write. */
+TEST(a_failed_claimed_write_or_sync_ends_all_writing, SYNCED_LOG_FIXTURE)
 {
-	logs_open(f);
-	logs_wait_spare(f);
-	claim_when_marked(f);
-	logs_fail_from(1, EIO);
-	logs_append(f, 1, 1, 1, 100);
-	log_run_claimed(f->log);
-	logs_heal();
-	assert_int_equal(f->faults, 1);
-	assert_false(log_claim(f->log));
-	logs_append(f, 2, 1, 1, 100);
-	logs_close(f);
-	assert_int_equal(f->durable_job, 0);
+	for (unsigned call = 1; call <= 3; call++) {
+		logs_open(f);
+		logs_wait_spare(f);
+		claim_when_marked(f);
+		logs_fail_only(call, EIO);
+		logs_append(f, 1, 1, 1, 100);
+		log_run_claimed(f->log);
+		logs_heal();
+		assert_int_equal(f->faults, 1);
+		assert_false(log_claim(f->log));
+		logs_append(f, 2, 1, 1, 100);
+		logs_close(f);
+		assert_int_equal(f->durable_job, 0);
+		logs_remove(f);
+	}
 }
 
 static bool had_first_segment;

@@ -120,10 +120,10 @@ TEST(later_records_of_a_torn_group_are_erased, LOG_FIXTURE)
 	logs_poke(path, first + 9, 1); /* The first of the three. */
 	logs_open(f);
 	assert_int_equal(log_last(f->log), 0);
-	/*
-	 * Same size as the old first record, so the stale second one lines up.
-	 */
-	logs_put(f, 1, 5, 1, 20);
+	/* With its MARK, this entry ends where the stale third one begins. */
+	assert_int_equal(segment_record_size(48) + SEGMENT_RECORD_HEADER,
+			 2 * size);
+	logs_put(f, 1, 5, 1, 48);
 	logs_reopen(f);
 	logs_assert_holds(f, 1, 1);
 }

@@ -650,3 +650,18 @@ TEST(a_full_leader_refuses_commands_that_need_space, PROPOSE_FIXTURE)
 	assert_int_equal(propose_fixture_command(f, 1, 0).type, COMMAND_UNLINK);
 	propose_close(&f->propose);
 }
+
+/* The first leader may have appended the command. */
+TEST(a_resent_command_that_is_refused_has_an_unknown_outcome, PROPOSE_FIXTURE)
+{
+	struct tracked_proposal a;
+
+	thread_become_loop();
+	propose_set_target(&f->propose, PROPOSE_FORWARD, 2, 9, 1);
+	propose_fixture_add(f, &a, COMMAND_MKDIR, 1000);
+	propose_flush(&f->propose, 42);
+	propose_set_target(&f->propose, PROPOSE_FORWARD, 3, 8, 2);
+	assert_int_equal(f->n_sent, 2);
+	propose_refused(&f->propose, SESSION, 1, ENOSPC);
+	assert_int_equal(a.status, -ETIMEDOUT);
+}

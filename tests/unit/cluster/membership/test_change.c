@@ -23,6 +23,7 @@ TEST(a_node_joins, MEMBERSHIP_FIXTURE)
 	assert_int_equal(f->promoted, 0);
 	mock_commit(f);
 	assert_int_equal(f->promoted, 9);
+	mock_tick_after(f, 1);
 	assert_int_equal(a.status, NOT_YET); /* It does not vote yet. */
 	mock_commit(f);
 	assert_int_equal(a.status, 0);

@@ -207,6 +207,42 @@ TEST(a_missing_snapshot_is_requested_again, FIXTURE)
 	}
 }
 
+/* Asks node 1 for its vote in term 9. `last` is the index and its term. */
+static int request_vote(struct harness *h, uint64_t candidate, uint64_t last)
+{
+	const struct raft_message m = {
+		.type = RAFT_REQUEST_VOTE,
+		.server_address = "peer",
+		.request_vote = {.version = 2,
+				 .term = 9,
+				 .candidate_id = candidate,
+				 .last_log_index = last,
+				 .last_log_term = last},
+	};
+
+	return consensus_receive(h->nodes[1].c, candidate,
+				 h->epochs[candidate][1], &m, NULL, h->now_ms);
+}
+
+TEST(a_vote_in_a_known_term_survives_a_restart, FIXTURE)
+{
+	const struct harness_node *node = &h->nodes[1];
+
+	harness_begin(h, 3, 0);
+	/* A candidate with an empty log gets no vote, but brings the term. */
+	assert_int_equal(request_vote(h, 2, 0), 0);
+	assert_int_equal(node->term, 9);
+	assert_int_equal(node->voted_for, 0);
+	assert_int_equal(request_vote(h, 3, 1), 0);
+	assert_true(node->last_sent.request_vote_result.vote_granted);
+	assert_int_equal(node->voted_for, 3);
+
+	harness_crash(h, 1);
+	assert_int_equal(harness_start(h, 1), 0);
+	assert_int_equal(request_vote(h, 2, 1), 0);
+	assert_false(node->last_sent.request_vote_result.vote_granted);
+}
+
 TEST(failing_to_save_a_vote_is_fatal, FIXTURE)
 {
 	unsigned sent;
@@ -216,22 +252,7 @@ TEST(failing_to_save_a_vote_is_fatal, FIXTURE)
 	sent = h->nodes[1].sent;
 	h->now_ms = h->nodes[1].armed_at_ms;
 	/* A real vote must be saved; a pre-vote would not be. */
-	{
-		struct raft_message m = {
-			.type = RAFT_REQUEST_VOTE,
-			.server_address = "peer",
-			.request_vote = {.version = 2,
-					 .term = 9,
-					 .candidate_id = 2,
-					 .last_log_index = 9,
-					 .last_log_term = 9},
-		};
-
-		assert_int_equal(consensus_receive(h->nodes[1].c, 2,
-						   h->epochs[2][1], &m, NULL,
-						   h->now_ms),
-				 -EIO);
-	}
+	assert_int_equal(request_vote(h, 2, 9), -EIO);
 	assert_int_equal(h->nodes[1].sent, sent); /* No vote went out. */
 	assert_int_equal(consensus_timeout(h->nodes[1].c, h->now_ms), -EIO);
 	assert_int_equal(harness_propose(h, 1, 1), -EIO);

@@ -174,6 +174,7 @@ TEST(a_failed_comparison_changes_nothing, FIXTURE)
 	assert_refused(f, if_revision("missing", revision), -ECANCELED);
 	assert_refused(f, IF_VALUE("old", "1"), -ECANCELED);
 	assert_refused(f, IF_VALUE("old", "13"), -ECANCELED);
+	assert_refused(f, IF_VALUE("old", "123"), -ECANCELED);
 	assert_refused(f, IF_VALUE("missing", ""), -ECANCELED);
 	assert_refused(f, IF_VALUE("dir", ""), -ECANCELED);
 	assert_refused(f, IF_VALUE("link", "12"), -ECANCELED);

@@ -103,6 +103,30 @@ uint64_t db_map_written(void)
 	return written;
 }
 
+static unsigned reads_until_failure; /* 0: none will fail. */
+
+void db_map_fail_read(unsigned number)
+{
+	reads_until_failure = number;
+}
+
+bool db_map_cancel_failure(void)
+{
+	const bool was_pending = reads_until_failure > 0;
+
+	reads_until_failure = 0;
+	return was_pending;
+}
+
+static bool read_fails(const struct db *db, struct err *err)
+{
+	if (reads_until_failure == 0 || --reads_until_failure > 0) {
+		return false;
+	}
+	err_set(err, ERR_EXIT_CORRUPT, "%s: checksum mismatch", db->dir);
+	return true;
+}
+
 /* ---- Records --------------------------------------------------------- */
 
 /* Like memcmp(3), but accepts NULL and different lengths. */
@@ -531,7 +555,9 @@ int db_get(struct db *db, const struct db_snapshot *at, const void *key,
 	size_t i = find(db, key, key_len);
 	struct version *version;
 
-	(void)err;
+	if (read_fails(db, err)) {
+		return -EBADMSG;
+	}
 	if (!is_at(db, i, key, key_len)) {
 		return -ENOENT;
 	}
@@ -613,7 +639,9 @@ void db_iter_seek(struct db_iter *iter, const void *key, size_t key_len)
 
 int db_iter_next(struct db_iter *iter, struct db_record *out, struct err *err)
 {
-	(void)err;
+	if (read_fails(iter->db, err)) {
+		return -EBADMSG;
+	}
 	while (iter->next < iter->n) {
 		const struct record *r = iter->records[iter->next++];
 		const struct version *v = version_at(r, iter->batch);

@@ -3,6 +3,7 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /*
@@ -10,3 +11,11 @@
  * history, which is not replicated.
  */
 uint64_t db_map_written(void);
+
+/*
+ * Makes one db_get() or db_iter_next() fail with -EBADMSG. The next such call
+ * has the number 1.
+ */
+void db_map_fail_read(unsigned number);
+/* Returns false if that call has already been made. */
+bool db_map_cancel_failure(void);

@@ -598,5 +598,10 @@ TEST(changed_inodes_and_names_are_reported)
 	/* A refused command reports nothing. */
 	assert_int_equal(fixture_unlink(f, STORE_ROOT_INO, "none"), -ENOENT);
 	assert_changes(&changes, "");
+	/* A removed file may still be open, and cached. */
+	assert_int_equal(fixture_unlink(f, STORE_ROOT_INO, "k2"), 0);
+	changes.text[0] = '\0';
+	assert_int_equal(fixture_write(f, ino, 0, "y", 1, 0), 0);
+	assert_changes(&changes, " 2");
 	fixture_free(f);
 }

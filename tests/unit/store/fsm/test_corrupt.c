@@ -92,3 +92,30 @@ TEST(corrupt_locks_are_a_fault, CORRUPTION_FIXTURE)
 	corruption_put(c, FAMILY_LOCK, &key, "x", 1);
 	assert_fails_unapplied(c, cmd);
 }
+
+TEST(a_corrupt_count_of_locks_is_a_fault, CORRUPTION_FIXTURE)
+{
+	const struct command cmd = {
+		.type = COMMAND_LOCK,
+		.ino = c->small,
+		.lock = {.kind = LOCK_KIND_POSIX, .type = LOCK_TYPE_EXCLUSIVE}};
+	struct key key;
+
+	key_locks(&key);
+	corruption_put(c, FAMILY_META, &key, "", 0);
+	assert_fails_unapplied(c, cmd);
+}
+
+TEST(a_corrupt_bitmap_of_inode_numbers_is_a_fault, CORRUPTION_FIXTURE)
+{
+	const struct command cmd = {.type = COMMAND_CREATE,
+				    .parent = STORE_ROOT_INO,
+				    .ino = c->range,
+				    .name = "new",
+				    .name_len = 3};
+	struct key key;
+
+	key_ino_bitmap(&key, c->range, 0);
+	corruption_put(c, FAMILY_SESSION, &key, "", 1);
+	assert_fails_unapplied(c, cmd);
+}

@@ -326,6 +326,33 @@ TEST(ranges_exclude_where_they_overlap, FIXTURE)
 	assert_int_equal(store_lock_test(f->store, 999, &want, &found), 0);
 }
 
+static int held_by_others(struct store_fixture *f, const struct party *p,
+			  uint64_t ino, struct store_lock l)
+{
+	l.session = p->session;
+	return store_lock_held_by_others(f->store, ino, &l);
+}
+
+TEST(only_an_overlapping_lock_of_another_session_is_held_by_others, FIXTURE)
+{
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	struct party p[3];
+
+	open_three(f, p);
+	assert_int_equal(lock(f, &p[0], ino, range(SHARED, 10, 19), 0), 0);
+	assert_int_equal(lock(f, &p[1], ino, range(SHARED, 50, 59), 0), 0);
+	assert_int_equal(flock_it(f, &p[2], ino, SHARED, 0), LOCK_GRANTED);
+	assert_int_equal(held_by_others(f, &p[0], ino, range(SHARED, 0, 49)),
+			 0);
+	assert_int_equal(held_by_others(f, &p[1], ino, range(SHARED, 0, 9)), 0);
+	assert_int_equal(held_by_others(f, &p[1], ino, range(SHARED, 0, 10)),
+			 1);
+	assert_int_equal(held_by_others(f, &p[1], ino, range(SHARED, 19, 99)),
+			 1);
+	assert_int_equal(held_by_others(f, &p[1], ino, range(SHARED, 20, 99)),
+			 0);
+}
+
 TEST(a_range_upgrade_keeps_the_shared_lock, FIXTURE)
 {
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
@@ -651,9 +678,13 @@ TEST(splitting_a_range_counts_against_the_limit, FIXTURE)
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	struct party self = {.session = f->session, .seq = 20000};
 	uint64_t at = UINT64_C(1) << 20;
+	struct store_lock waiting = range(EXCLUSIVE, at + 50, at + 50);
 
-	(void)lock_many(f, ino, LOCKSET_WEIGHT_MAX - 5, 0, true);
+	waiting.owner++;
+	(void)lock_many(f, ino, LOCKSET_WEIGHT_MAX - LOCKSET_WAITING_WEIGHT - 5,
+			0, true);
 	assert_int_equal(lock(f, &self, ino, range(SHARED, at, at + 99), 0), 0);
+	assert_int_equal(lock_range(f, &self, ino, waiting, WAIT), LOCK_QUEUED);
 	assert_int_equal(
 		lock(f, &self, ino, range(UNLOCK, at + 10, at + 10), 0), 0);
 	assert_int_equal(
@@ -665,6 +696,7 @@ TEST(splitting_a_range_counts_against_the_limit, FIXTURE)
 	assert_int_equal(
 		lock(f, &self, ino, range(UNLOCK, at + 50, at + 50), 0),
 		-ENOLCK);
+	assert_int_equal(grants(f), 0); /* The range is still held. */
 	assert_int_equal(
 		lock(f, &self, ino, range(UNLOCK, at + 90, at + 99), 0), 0);
 }

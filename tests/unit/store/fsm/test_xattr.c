@@ -277,6 +277,7 @@ TEST(attributes_count_against_the_quota, FIXTURE)
 
 TEST(names_and_values_have_a_limit, FIXTURE)
 {
+	static char names[STORE_XATTR_LIST_MAX];
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	char name[COMMAND_NAME_MAX + 2] = "user.";
 
@@ -287,6 +288,10 @@ TEST(names_and_values_have_a_limit, FIXTURE)
 	assert_int_equal(
 		fixture_setxattr(f, ino, name, large, COMMAND_XATTR_MAX + 1, 0),
 		-E2BIG);
+	/* Neither limit makes the stored attribute look corrupt. */
+	assert_int_equal(store_listxattr(f->store, NULL, ino, names),
+			 COMMAND_NAME_MAX + 1);
+	assert_int_equal(set(f, ino, name, "1"), 0);
 	name[COMMAND_NAME_MAX] = 'n';
 	assert_int_equal(get(f, ino, name), -ERANGE);
 }

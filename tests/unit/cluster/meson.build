@@ -146,7 +146,7 @@ unit_tests += {
     'deps': [logs_dep],
     'wrap': ['disk_free_bytes', 'pread64'],
   },
-  'cluster/log/recover': {'deps': [logs_dep], 'wrap': ['fstat64', 'fsync']},
+  'cluster/log/recover': {'deps': [logs_dep], 'wrap': ['fstat64', 'fsync', 'opendir']},
   'cluster/log/segment': {'deps': [cluster_dep]},
   'cluster/loop/loop': {'deps': [cluster_dep]},
   'cluster/membership/address_change': {
@@ -161,6 +161,7 @@ unit_tests += {
     'deps': [fixture_deps['membership']],
     'wrap': membership_wrapped,
   },
+  'cluster/membership/formation': {'deps': [cluster_dep]},
   'cluster/membership/learner': {
     'deps': [fixture_deps['membership']],
     'wrap': membership_wrapped,

@@ -176,7 +176,8 @@ TEST(an_io_error_fails_the_log, SYNCED_LOG_FIXTURE)
 		logs_fail_only(number, EIO);
 		do {
 			/* An ignored error would let this loop go on. */
-			assert_true(f->job == 0 || f->last < LOGS_INDEX_MAX / 2);
+			assert_true(f->job == 0 ||
+				    f->last < LOGS_INDEX_MAX / 2);
 			durable = f->job == 0 ? durable : f->last;
 			logs_append(f, durable + 1, number, 20, 1000);
 		} while (logs_wait_durable(f));

@@ -4,6 +4,7 @@
  */
 #include <stdatomic.h>
 
+#include <dirent.h>
 #include <fcntl.h>
 #include <sys/stat.h>
 
@@ -16,6 +17,7 @@
 /* fstat() fails for this inode, and records the descriptor. */
 static ino_t unreadable_ino;
 static int unreadable_fd;
+static bool next_opendir_fails;
 
 /* Whether this thread has written or removed a file since its last sync. */
 static _Thread_local bool has_written;
@@ -26,6 +28,18 @@ int __real_fstat64(int fd, struct stat *st);
 int __wrap_fstat64(int fd, struct stat *st);
 int __real_fsync(int fd);
 int __wrap_fsync(int fd);
+DIR *__real_opendir(const char *path);
+DIR *__wrap_opendir(const char *path);
+
+DIR *__wrap_opendir(const char *path)
+{
+	if (next_opendir_fails) {
+		next_opendir_fails = false;
+		errno = EIO;
+		return NULL;
+	}
+	return __real_opendir(path);
+}
 
 int __wrap_fstat64(int fd, struct stat *st)
 {
@@ -1132,4 +1146,56 @@ TEST(an_unreadable_segment_is_named_and_kept, LOG_FIXTURE)
 	assert_non_null(strstr(f->err.text, path));
 	logs_open(f);
 	logs_assert_holds(f, 1, 3);
+}
+
+TEST(an_unreadable_directory_is_not_taken_for_a_new_log, LOG_FIXTURE)
+{
+	logs_open(f);
+	logs_put(f, 1, 1, 3, 20);
+	logs_close(f);
+	next_opendir_fails = true;
+	assert_int_equal(logs_try_open(f), -EIO);
+	logs_open(f);
+	logs_assert_holds(f, 1, 3);
+}
+
+/* Fails each I/O call of a start in turn, after `prepare`. */
+static void assert_each_error_fails_start(struct log_fixture *f,
+					  void (*prepare)(struct log_fixture *))
+{
+	for (unsigned number = 1;; number++) {
+		int rv;
+
+		prepare(f);
+		logs_fail_only(number, EIO);
+		rv = logs_try_open(f);
+		logs_heal();
+		assert_int_equal(rv, logs_has_failed_here() ? -EIO : 0);
+		if (rv == 0) {
+			assert_true(number > 1);
+			return;
+		}
+	}
+}
+
+TEST(an_io_error_fails_the_creation_of_a_log, SYNCED_LOG_FIXTURE)
+{
+	logs_open(f);
+	logs_close(f);
+	assert_each_error_fails_start(f, logs_remove);
+}
+
+TEST(an_io_error_fails_the_recovery_of_a_torn_log, LOG_FIXTURE)
+{
+	const off_t end = SEGMENT_HEADER + 3 * (off_t)segment_record_size(20);
+	char path[SEGMENT_PATH_MAX];
+
+	logs_open(f);
+	logs_put(f, 1, 1, 3, 20);
+	logs_close(f);
+	(void)logs_find_segment(f, 1, path);
+	logs_zero(path, end, end + SEGMENT_RECORD_HEADER); /* The MARK. */
+	logs_poke(path, SEGMENT_HEADER + 9, 1);
+	logs_save(f);
+	assert_each_error_fails_start(f, logs_restore);
 }

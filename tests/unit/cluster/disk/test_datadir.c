@@ -399,6 +399,74 @@ TEST(a_missing_file_is_corruption, FIXTURE)
 	assert_true(exists(f, "db-1"));
 }
 
+/* With a new vote file, the node could vote twice in one term. */
+TEST(any_trace_of_a_log_requires_a_vote, FIXTURE)
+{
+	static const char *const traces[] = {"log", "synced"};
+	char path[512];
+
+	for (size_t i = 0; i < 2; i++) {
+		must_open(f);
+		make_file(f, traces[i]);
+		assert_int_equal(try_open(f), -EBADMSG);
+		assert_non_null(strstr(f->err.text, "vote: missing"));
+		path_of(f, traces[i], path);
+		assert_int_equal(unlink(path), 0);
+	}
+}
+
+TEST(an_interrupted_recovery_resumes_with_its_own_database, FIXTURE)
+{
+	must_open(f);
+	make_dir(f, "db-1");
+	make_dir(f, "db-2");
+	datadir_next_db(&f->d, f->d.db);
+	assert_int_equal(
+		datadir_reset(&f->d, DATADIR_ORIGIN_RECOVER, 7, 2, &f->err), 0);
+	assert_int_equal(try_open(f), -EINPROGRESS);
+	assert_int_equal(datadir_open_to_recover(&f->d, f->path, &f->err), 0);
+	assert_non_null(strstr(f->d.db, "/data/db-2"));
+	assert_true(exists(f, "db-2"));
+}
+
+/* Takes a restore's steps in the data directory, as far as they succeed. */
+static int restore(struct fixture *f)
+{
+	int rv = datadir_open_to_restore(&f->d, f->path, &f->err);
+
+	if (rv == 0) {
+		assert_int_equal(mkdir(f->d.db, 0700), 0);
+		rv = datadir_reset(&f->d, DATADIR_ORIGIN_RESTORE, 7, 2,
+				   &f->err);
+	}
+	if (rv == 0) {
+		rv = datadir_finish(&f->d, 1, 77, &f->err);
+	}
+	datadir_close(&f->d);
+	return rv;
+}
+
+TEST(a_restore_reports_each_failed_sync, FIXTURE)
+{
+	for (unsigned number = 1;; number++) {
+		int rv;
+
+		fsyncs_left = number;
+		rv = restore(f);
+		assert_int_equal(rv, fsyncs_left == 0 ? -EIO : 0);
+		fsyncs_left = 0;
+		if (rv == 0) {
+			break;
+		}
+		tempdir_remove(f->dir);
+		assert_int_equal(mkdir(f->dir, 0700), 0);
+	}
+	must_open(f);
+	assert_int_equal(f->d.cluster_id, 77);
+	assert_int_equal(f->d.base_index, 7);
+	assert_true(exists(f, "db-1"));
+}
+
 TEST(leftovers_are_removed_and_links_not_followed, FIXTURE)
 {
 	char outside[512];

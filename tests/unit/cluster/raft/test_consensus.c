@@ -406,6 +406,26 @@ TEST(inconsistent_durable_state_is_refused, FIXTURE)
 	assert_int_equal(harness_start(h, 1), 0);
 }
 
+/* Only a new cluster, whose log has one entry of term 1, has no term yet. */
+TEST(a_log_with_entries_requires_a_saved_term, FIXTURE)
+{
+	struct harness_node *node = &h->nodes[1];
+
+	harness_init(h, 3);
+	node->term = 5;
+	assert_int_equal(harness_start(h, 1), 0);
+	assert_int_equal(harness_view(h, 1).term, 5);
+	harness_crash(h, 1);
+	node->term = 0;
+	node->voted_for = 2;
+	assert_int_equal(harness_start(h, 1), -EBADMSG);
+	node->voted_for = 0;
+	node->log[++node->log_last] = harness_command(2, 1);
+	assert_int_equal(harness_start(h, 1), -EBADMSG);
+	node->term = 1;
+	assert_int_equal(harness_start(h, 1), 0);
+}
+
 TEST(members_change_one_at_a_time, FIXTURE)
 {
 	struct consensus *c;

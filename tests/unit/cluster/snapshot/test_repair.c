@@ -11,6 +11,7 @@
 #include "cluster/disk/repair_hints.h"
 #include "cluster/disk/vote.h"
 #include "cluster/huffleraft.h"
+#include "cluster/log/log.h"
 #include "store/base/check.h"
 #include "store/base/file.h"
 #include "store/base/thread.h"
@@ -325,14 +326,27 @@ TEST(a_missing_vote_prevents_a_repair, FIXTURE)
 TEST(an_old_vote_prevents_a_repair, FIXTURE)
 {
 	struct datadir d;
+	struct err err;
+	uint64_t term;
 
 	close_node(f, 2);
 	corrupt_database(f, 2);
+	term = term_of(f, 2);
 	open_datadir(f, 2, &d);
 	datadir_close(&d);
 	assert_int_equal(vote_create(d.vote, 0), 0);
 	assert_int_equal(open_node(f, 2), -EBADMSG);
 	assert_non_null(strstr(f->error, "/d2/vote: term 0 is older"));
+	assert_int_equal(vote_create(d.vote, 1), 0);
+	assert_int_equal(open_node(f, 2), -EBADMSG);
+	assert_non_null(strstr(f->error, "/d2/vote: term 1 is older"));
+
+	/* The vote fits the log, but not the last snapshot. */
+	assert_int_equal(vote_create(d.vote, term), 0);
+	assert_int_equal(datadir_switch(&d, 1, term + 1, &err), 0);
+	repair_hints_mark_corrupt(&d, d.db, "000009.sst: bad checksum");
+	assert_int_equal(open_node(f, 2), -EBADMSG);
+	assert_non_null(strstr(f->error, "is older than the log or the"));
 }
 
 /* Otherwise it would lose entries that it has acknowledged. */
@@ -340,7 +354,10 @@ TEST(a_missing_log_prevents_a_repair, FIXTURE)
 {
 	const struct repair_hints_members others = {1, {{77, "127.0.0.1:1"}}};
 	char path[TEMPDIR_MAX + 32];
+	const struct log_config empty = {.dir = path};
 	struct datadir d;
+	struct log *log;
+	struct err err;
 
 	close_node(f, 2);
 	open_datadir(f, 2, &d);
@@ -351,6 +368,18 @@ TEST(a_missing_log_prevents_a_repair, FIXTURE)
 	tempdir_remove(path);
 	assert_int_equal(open_node(f, 2), -EBADMSG);
 	assert_non_null(strstr(f->error, "/d2/log"));
+
+	/* A log without entries is no better. */
+	assert_int_equal(unlink(d.synced), 0);
+	assert_int_equal(log_open(&log, &empty, &err), 0);
+	log_close(log);
+	assert_int_equal(open_node(f, 2), -EBADMSG);
+	assert_non_null(strstr(f->error, "/d2/log: there are no entries"));
+	/* Nor is one that does not continue from the last snapshot. */
+	assert_int_equal(datadir_switch(&d, 5, 1, &err), 0);
+	repair_hints_mark_corrupt(&d, d.db, "000009.sst: bad checksum");
+	assert_int_equal(open_node(f, 2), -EBADMSG);
+	assert_non_null(strstr(f->error, "/d2/log: there are no entries"));
 }
 
 /* Waits until `current` records that the log is aligned with the snapshot. */
@@ -420,6 +449,18 @@ TEST(a_lone_node_cannot_be_repaired, ALONE)
 	corrupt_database(f, 0);
 	assert_int_equal(open_node(f, 0), -EBADMSG);
 	assert_non_null(strstr(f->error, "MANIFEST"));
+}
+
+TEST(a_corrupt_vote_prevents_a_start, ALONE)
+{
+	struct datadir d;
+
+	close_node(f, 0);
+	open_datadir(f, 0, &d);
+	datadir_close(&d);
+	assert_int_equal(truncate(d.vote, 1), 0);
+	assert_int_equal(open_node(f, 0), -EBADMSG);
+	assert_non_null(strstr(f->error, "/d0/vote: corrupt"));
 }
 
 /* No peer could repair it, so it ignores the corruption mark. */

@@ -309,6 +309,94 @@ TEST(local_reads_begin_after_a_full_apply_queue, FIXTURE)
 	assert_int_equal(pass_barrier(f), 0);
 }
 
+/* ---- Roles --------------------------------------------------------------- */
+
+#define AWAIT(condition)                                                       \
+	for (const uint64_t end_ms = clock_ms() + NODE_DEADLINE_MS;            \
+	     !(condition); (void)poll(NULL, 0, 1)) {                           \
+		assert_true(clock_ms() < end_ms);                              \
+	}
+
+/* Waits until no reservation of inode numbers is in flight. */
+static void await_reservation(struct node_fixture *f)
+{
+	struct session *session = &f->node->replica.session;
+	uint64_t deadline_ms = clock_ms() + NODE_DEADLINE_MS;
+	bool is_full;
+
+	do {
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 1);
+		mutex_lock(&session->lock);
+		is_full = !session->busy && session->spare.end != 0;
+		mutex_unlock(&session->lock);
+	} while (!is_full);
+}
+
+static void do_nothing(void *arg)
+{
+	(void)arg;
+}
+
+/* Proposes a command, and waits until the loop has put it into the log. */
+static uint64_t propose_check(struct node_fixture *f, struct waiting *w)
+{
+	struct log *log = f->node->replica.log;
+	const uint64_t index = log_last(log) + 1;
+
+	*w = (struct waiting){
+		.proposal = {.cb = proposed_cb, .command.type = COMMAND_CHECK},
+		.status = NOT_YET,
+	};
+	node_propose(f->node, &w->proposal);
+	AWAIT(log_last(log) == index);
+	return index;
+}
+
+/* Waits for the end of the loop's round, and of the work that follows it. */
+static void await_idle_loop(struct node_fixture *f)
+{
+	loop_call(&f->node->loop, do_nothing, NULL);
+	AWAIT(atomic_load(&f->node->loop.busy_thread) == NULL);
+}
+
+TEST(only_the_thread_that_has_claimed_the_log_writes_it, FIXTURE)
+{
+	struct log *log = f->node->replica.log;
+	static struct waiting w;
+	size_t queued;
+
+	await_reservation(f);
+	await_idle_loop(f);
+	AWAIT(log_claim(log));
+	(void)propose_check(f, &w);
+	await_idle_loop(f);
+	queued = log_queued_bytes(log);
+	log_run_claimed(log);
+	assert_int_not_equal(queued, 0);
+	assert_int_equal(await(&w), 0);
+}
+
+TEST(only_the_thread_that_has_claimed_the_applier_applies, FIXTURE)
+{
+	struct replica *r = &f->node->replica;
+	static struct waiting w;
+	uint64_t applied;
+	uint64_t index;
+
+	await_reservation(f);
+	AWAIT(applier_claim(r->applier));
+	index = propose_check(f, &w);
+	AWAIT(atomic_load(&r->commit) == index);
+	AWAIT(log_claim(r->log)); /* Its writer may apply, too. */
+	log_run_claimed(r->log);
+	await_idle_loop(f);
+	applied = store_applied_index(r->store);
+	applier_run_claimed(r->applier);
+	assert_int_equal(applied, index - 1);
+	assert_int_equal(await(&w), 0);
+}
+
 /* ---- Throttling ---------------------------------------------------------- */
 
 enum { DELAY_MS = 256 };
@@ -465,6 +553,19 @@ TEST(an_io_error_is_not_corruption, FIXTURE)
 	assert_failed(f, f->fault.text);
 }
 
+TEST(a_repair_is_served_only_from_a_current_and_sound_database, FIXTURE)
+{
+	const struct repair *repair = &f->node->repair;
+	uint64_t applied;
+
+	await_reservation(f);
+	applied = store_applied_index(node_store(f->node));
+	assert_true(repair_can_serve(repair, applied));
+	assert_false(repair_can_serve(repair, applied + 100));
+	node_report_corruption(f->node);
+	assert_false(repair_can_serve(repair, applied));
+}
+
 /* Only the log knows the file's name. */
 TEST(a_fault_of_the_log_keeps_its_text, FIXTURE)
 {
@@ -533,22 +634,6 @@ TEST(a_lost_session_is_replaced, FIXTURE)
 	assert_int_equal(atomic_load(&f->faults), 0);
 }
 
-/* Waits until no reservation of inode numbers is in flight. */
-static void await_reservation(struct node_fixture *f)
-{
-	struct session *session = &f->node->replica.session;
-	uint64_t deadline_ms = clock_ms() + NODE_DEADLINE_MS;
-	bool is_full;
-
-	do {
-		assert_true(clock_ms() < deadline_ms);
-		(void)poll(NULL, 0, 1);
-		mutex_lock(&session->lock);
-		is_full = !session->busy && session->spare.end != 0;
-		mutex_unlock(&session->lock);
-	} while (!is_full);
-}
-
 /* Loses the session while a reservation is queued but not sent. */
 static void lose_session(void *arg)
 {
@@ -560,6 +645,8 @@ static void lose_session(void *arg)
 	session->spare = (struct session_range){0};
 	mutex_unlock(&session->lock);
 	session_start(session);
+	session_start(session); /* The proposal must not be queued twice. */
+	CHECK(node->replica.propose.n == 1);
 	CHECK(node->replica.propose.queue->command.type == COMMAND_INO_RESERVE);
 	propose_new_session(&node->replica.propose, 77);
 	session_restart(session);

@@ -210,6 +210,34 @@ TEST(the_deadline_is_that_of_the_oldest_barrier_in_any_stage)
 	assert_int_equal(read_index_deadline_ms(&r), 1020 + TIMEOUT_MS);
 }
 
+TEST(barriers_that_may_be_stale_expire_early_in_any_stage)
+{
+	struct waiter stale[3] = {0}; /* Confirmed, active and next. */
+	struct waiter strict = {0};
+	struct read_index r;
+
+	thread_become_loop();
+	begin(&r, READ_INDEX_LEADER);
+	add(&r, &strict, 9, 1000);
+	for (unsigned i = 0; i < 3; i++) {
+		stale[i].barrier.may_be_stale = true;
+	}
+	add(&r, &stale[0], 1, 1000);
+	flush(&r, 50, 49);
+	read_index_receive_pong(&r, 2, 7, sent.ping_id);
+	flush(&r, 50, 49);
+	add(&r, &stale[1], 2, 1000);
+	flush(&r, 50, 49);
+	add(&r, &stale[2], 3, 1000);
+	read_index_expire_stale(&r);
+	for (unsigned i = 0; i < 3; i++) {
+		assert_int_equal(stale[i].status, -ETIMEDOUT);
+	}
+	assert_int_equal(strict.status, NOT_YET);
+	flush(&r, 50, 50);
+	assert_int_equal(strict.status, 0);
+}
+
 TEST(a_round_needs_a_quorum_in_the_same_term)
 {
 	struct read_index r;

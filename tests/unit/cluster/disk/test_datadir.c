@@ -467,6 +467,18 @@ TEST(a_restore_reports_each_failed_sync, FIXTURE)
 	assert_true(exists(f, "db-1"));
 }
 
+TEST(only_a_stopped_node_is_erased, FIXTURE)
+{
+	must_open(f);
+	make_dir(f, "db-1");
+	assert_int_equal(datadir_erase(f->path, &f->err), -EBUSY);
+	assert_true(exists(f, "db-1"));
+	datadir_close(&f->d);
+	assert_int_equal(datadir_erase(f->path, &f->err), 0);
+	assert_false(exists(f, "db-1"));
+	assert_false(exists(f, "identity"));
+}
+
 TEST(leftovers_are_removed_and_links_not_followed, FIXTURE)
 {
 	char outside[512];

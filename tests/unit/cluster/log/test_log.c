@@ -161,6 +161,8 @@ TEST(compacting_past_the_end_restarts_the_log, SYNCED_LOG_FIXTURE)
 	logs_put(f, 1002, 8, 1, 10);
 	logs_reopen(f);
 	logs_assert_holds(f, 1002, 1002);
+	log_compact(f->log, 1003); /* Just past the end. */
+	assert_int_equal(log_last(f->log), 1003);
 }
 
 /* Fails each I/O call in turn. Nothing is reported durable afterwards. */

@@ -107,11 +107,17 @@ static struct store_fixture *open_store(void)
 static int set_up(void **state)
 {
 	struct store_fixture *f = open_store();
+	uint64_t inner;
 
 	*state = f;
 	RUN(f, SESSION_OPEN, .node_id = FIXTURE_NODE);
 	dir = RUN(f, MKDIR, .parent = ROOT, .name = "dir", .mode = 0777);
-	sub = RUN(f, MKDIR, .parent = dir, .name = "sub");
+	sub = RUN(f, MKDIR, .parent = ROOT, .name = "sub");
+	inner = RUN(f, MKDIR, .parent = dir, .name = "inner");
+	RUN(f, RENAME, .parent = ROOT, .name = "sub", .new_parent = inner,
+	    .new_name = "sub");
+	RUN(f, RENAME, .parent = inner, .name = "sub", .new_parent = dir,
+	    .new_name = "sub");
 	linked = RUN(f, CREATE, .parent = dir, .name = "b");
 	RUN(f, RAISE_VERSION, .count = CLUSTER_VERSION_NEWEST);
 	RUN(f, LINK, .ino = linked, .parent = dir, .name = "a");
@@ -260,7 +266,7 @@ TEST(a_failed_read_stops_a_transaction, FIXTURE)
 {
 	run_step(f, TRANSACTION_IF_VALUE, "dir/large", NULL);
 	run_step(f, TRANSACTION_PUT, "dir/large", "v");
-	run_step(f, TRANSACTION_PUT, "dir/new/key", "v");
+	run_step(f, TRANSACTION_PUT, "dir/new/new/key", "v");
 	run_step(f, TRANSACTION_DELETE, "dir/large", "");
 	run_step(f, TRANSACTION_MAKE, "dir/made", "v");
 	run_step(f, TRANSACTION_MAKE, "dir/small", "v");

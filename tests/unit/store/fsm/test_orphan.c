@@ -126,6 +126,8 @@ TEST(an_open_orphan_is_read_and_written, FIXTURE)
 	assert_int_equal(f->results[0].inode.nlink, 0);
 	assert_int_equal(f->results[0].inode.ctime_ns, f->time_ns);
 	assert_int_equal(fixture_lookup(f, ROOT, "k"), 0);
+	assert_int_equal(store_orphan_revision(f->store, ino),
+			 f->results[0].inode.revision);
 	fixture_sweep(f);
 	fixture_sweep(f);
 	assert_int_equal(n->asked, 2);

@@ -166,7 +166,9 @@ TEST(compacting_past_the_end_restarts_the_log, SYNCED_LOG_FIXTURE)
 }
 
 /* Fails each I/O call in turn. Nothing is reported durable afterwards. */
-TEST(an_io_error_fails_the_log, SYNCED_LOG_FIXTURE)
+static void assert_each_error_fails_log(struct log_fixture *f,
+					void (*inject)(unsigned number,
+						       int error))
 {
 	uint64_t durable;
 	unsigned number;
@@ -175,11 +177,10 @@ TEST(an_io_error_fails_the_log, SYNCED_LOG_FIXTURE)
 		logs_open(f);
 		f->job = 0;
 		durable = log_last(f->log);
-		logs_fail_only(number, EIO);
+		inject(number, EIO);
 		do {
 			/* An ignored error would let this loop go on. */
-			assert_true(f->job == 0 ||
-				    f->last < LOGS_INDEX_MAX / 2);
+			assert_true(durable < LOGS_INDEX_MAX / 2);
 			durable = f->job == 0 ? durable : f->last;
 			logs_append(f, durable + 1, number, 20, 1000);
 		} while (logs_wait_durable(f));
@@ -197,6 +198,16 @@ TEST(an_io_error_fails_the_log, SYNCED_LOG_FIXTURE)
 		logs_close(f);
 		logs_remove(f);
 	}
+}
+
+TEST(an_io_error_fails_the_log, SYNCED_LOG_FIXTURE)
+{
+	assert_each_error_fails_log(f, logs_fail_from);
+}
+
+TEST(an_io_error_fails_the_log_even_if_later_calls_succeed, SYNCED_LOG_FIXTURE)
+{
+	assert_each_error_fails_log(f, logs_fail_only);
 }
 
 static void assert_waits_for_space(struct log_fixture *f, int error)

@@ -349,12 +349,18 @@ TEST(an_old_vote_prevents_a_repair, FIXTURE)
 	assert_non_null(strstr(f->error, "is older than the log or the"));
 }
 
+static void ignore_full(void *ctx, bool full)
+{
+	(void)ctx;
+	(void)full;
+}
+
 /* Otherwise it would lose entries that it has acknowledged. */
 TEST(a_missing_log_prevents_a_repair, FIXTURE)
 {
 	const struct repair_hints_members others = {1, {{77, "127.0.0.1:1"}}};
 	char path[TEMPDIR_MAX + 32];
-	const struct log_config empty = {.dir = path};
+	const struct log_config empty = {.dir = path, .full_cb = ignore_full};
 	struct datadir d;
 	struct log *log;
 	struct err err;
@@ -369,13 +375,13 @@ TEST(a_missing_log_prevents_a_repair, FIXTURE)
 	assert_int_equal(open_node(f, 2), -EBADMSG);
 	assert_non_null(strstr(f->error, "/d2/log"));
 
-	/* A log without entries is no better. */
+	/* The log exists, but has no entries. */
 	assert_int_equal(unlink(d.synced), 0);
 	assert_int_equal(log_open(&log, &empty, &err), 0);
 	log_close(log);
 	assert_int_equal(open_node(f, 2), -EBADMSG);
 	assert_non_null(strstr(f->error, "/d2/log: there are no entries"));
-	/* Nor is one that does not continue from the last snapshot. */
+	/* That empty log does not continue from the last snapshot. */
 	assert_int_equal(datadir_switch(&d, 5, 1, &err), 0);
 	repair_hints_mark_corrupt(&d, d.db, "000009.sst: bad checksum");
 	assert_int_equal(open_node(f, 2), -EBADMSG);

@@ -103,7 +103,7 @@ static struct store_fixture *open_store(void)
 	return f;
 }
 
-/* Creates half of the files before the name index, which must be built. */
+/* Creates some files in the first cluster version, which has no name index. */
 static int set_up(void **state)
 {
 	struct store_fixture *f = open_store();

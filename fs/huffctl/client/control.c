@@ -533,6 +533,7 @@ static int64_t status_number(const char *mount, const char *key,
 {
 	static json_t *status;
 	char text[REPORT_FILE_MAX];
+	json_int_t number;
 
 	if (status == NULL) {
 		const int rv = control_text(mount, ".status.json", text, err);
@@ -542,7 +543,8 @@ static int64_t status_number(const char *mount, const char *key,
 		}
 		status = json_loads(text, 0, NULL);
 	}
-	return (uint32_t)get_count(status, key);
+	number = get_count(status, key);
+	return number < 0 || number > UINT32_MAX ? 0 : number;
 }
 
 int64_t control_cluster_version(const char *mount)

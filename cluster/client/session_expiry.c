@@ -30,8 +30,12 @@ static uint64_t last_seen_ms(const struct session_expiry *expiry,
 			     const struct store_session_info *info,
 			     uint64_t now_ms) ON_LOOP
 {
+	const struct peer *peer =
+		peers_find(expiry->config.peers, info->node_id);
+
+	/* A former member can dial for ever, but cannot release its locks. */
 	if (info->node_id == expiry->config.node_id ||
-	    peers_is_up(expiry->config.peers, info->node_id)) {
+	    (peer != NULL && peer->is_member && peer->connection != NULL)) {
 		return now_ms;
 	}
 	for (size_t i = 0; i < expiry->n_nodes; i++) {

@@ -2,7 +2,7 @@
  * On the leader, expires the sessions of nodes that have been disconnected for
  * longer than the session timeout. This releases their locks.
  *
- * A live connection is enough to keep a session, so no log entries are written
+ * A member's live connection keeps its session, so no log entries are written
  * while all nodes are up. A new leader does not know how long a node has been
  * disconnected, and gives each one the full timeout. The expiry itself is a
  * command in the log, so that all replicas agree on it. Time in which the

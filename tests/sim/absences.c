@@ -81,7 +81,8 @@ static bool is_connected(struct node *node, uint64_t id)
 {
 	for (unsigned i = 0; i < PEERS_MAX; i++) {
 		if (node->peers.slots[i].id == id) {
-			return node->peers.slots[i].connection != NULL;
+			return node->peers.slots[i].is_member &&
+			       node->peers.slots[i].connection != NULL;
 		}
 	}
 	return id == node->datadir.node_id;

@@ -90,6 +90,7 @@ void __wrap_propose_add(struct propose *propose, struct proposal *p,
 static void connect_peer(struct fixture *f, uint64_t id, bool connected)
 {
 	f->peers[id].id = id;
+	f->peers[id].is_member = true;
 	/* It is only compared with NULL. */
 	f->peers[id].connection =
 		connected ? (struct connection *)(void *)f : NULL;
@@ -221,6 +222,19 @@ TEST(a_connected_node_keeps_its_session, FIXTURE)
 	tick_after(f, TIMEOUT_MS + 1);
 	tick_after(f, (uint64_t)100 * TIMEOUT_MS);
 	assert_int_equal(f->n_proposed, 0);
+}
+
+/* A node that takes itself for a standby ignores the notice, and dials again.
+ */
+TEST(a_removed_node_loses_its_session_although_it_is_connected, FIXTURE)
+{
+	assert_on_loop();
+	lead(f);
+	f->peers[2].is_member = false;
+	tick_after(f, TIMEOUT_MS);
+	assert_int_equal(f->n_proposed, 0);
+	tick_after(f, 1);
+	assert_int_equal(complete_proposal(f, 0, true), 0x22);
 }
 
 /* The timeout counts from the last tick at which the node was connected. */
@@ -456,7 +470,6 @@ static void store_timeout(struct fixture *f, uint64_t ms)
 static void cut_off(struct fixture *f, uint64_t id)
 {
 	connect_peer(f, id, false);
-	f->peers[id].is_member = true;
 	f->peers[id].received_ms = f->clock_ms;
 }
 

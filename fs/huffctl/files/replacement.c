@@ -227,8 +227,8 @@ static int set_setting(int fd, const char *name, const char *value)
 }
 
 /* Gives the new file what `args` asks for, and otherwise what `old` has. */
-static int set_expiry(const struct arguments *args, int fd,
-		      const struct expiry *old)
+static int set_new_file_expiry(const struct arguments *args, int fd,
+			       const struct expiry *old)
 {
 	const int rv = set_setting(fd, EXPIRY_TTL_XATTR,
 				   args->ttl != NULL ? args->ttl : old->ttl);
@@ -239,7 +239,7 @@ static int set_expiry(const struct arguments *args, int fd,
 }
 
 /* Gives the key itself the expiry that the command asks for. */
-static int change_expiry(const struct replacement *r, int fd)
+static int set_key_expiry(const struct replacement *r, int fd)
 {
 	int rv = 0;
 
@@ -271,7 +271,7 @@ static bool renew(const struct replacement *r, const struct target *t)
 	is_same = read(t->fd, old, r->len + 1) == (ssize_t)r->len &&
 		  memcmp(old, r->value, r->len) == 0;
 	free(old);
-	return is_same && change_expiry(r, t->fd) == 0 &&
+	return is_same && set_key_expiry(r, t->fd) == 0 &&
 	       fstat(t->fd, &st) == 0 && st.st_nlink > 0;
 }
 
@@ -387,7 +387,7 @@ static int prepare(const struct replacement *r, const struct target *t)
 	if (fd < 0) {
 		return -errno;
 	}
-	rv = set_expiry(r->args, fd, &old);
+	rv = set_new_file_expiry(r->args, fd, &old);
 	if (rv == 0) {
 		rv = write_value(r, fd);
 	}
@@ -482,7 +482,7 @@ static int overwrite(const struct replacement *r, const struct target *t)
 	}
 	/* The key may be a new file by now, which still needs the expiry. */
 	if (rv == 0 && st.st_ino != t->st.st_ino && st.st_nlink != 0 &&
-	    change_expiry(r, fd) != 0) {
+	    set_key_expiry(r, fd) != 0) {
 		rv = -ETIMEDOUT;
 	}
 	(void)close(fd); /* The change has been committed, or has failed. */
@@ -519,7 +519,7 @@ static int make_empty(const struct replacement *r, const struct target *t)
 
 static int change_in_place(const struct replacement *r, const struct target *t)
 {
-	int rv = change_expiry(r, t->fd);
+	int rv = set_key_expiry(r, t->fd);
 
 	if (rv == 0) {
 		rv = r->len > 0 ? overwrite(r, t) : make_empty(r, t);

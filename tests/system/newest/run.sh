@@ -1,7 +1,8 @@
 #!/bin/sh
 #
 # Follows the README in a Debian testing, to meet new libraries, compilers and tools
-# before users do. The ordinary user installs and builds, and root reuses the result.
+# before users do. The ordinary user installs and builds, with uutils as on Ubuntu 26.04.
+# Root reuses the result, with GNU's coreutils and then with uutils.
 #
 # Usage: run.sh DIR [SCENARIO...]      SCENARIO: user, root, uutils, busybox or shared
 #
@@ -36,18 +37,20 @@ integration() {
 	return 1
 }
 
-# readme_commands ACCOUNT: each command gets only the packages that it asks for.
+# readme_commands ACCOUNT [DIR]: each command gets only the packages that it asks for.
+# DIR comes first in PATH.
 readme_commands() {
-	must "the dependencies are installed" online "$1" .ci/install
-	check "$1: examples/quickstart.sh succeeds" \
-		offline "$1" 'examples/quickstart.sh; examples/quickstart.sh --stop'
-	must "the tests' dependencies are installed" online "$1" '.ci/install lint'
-	check "$1: tests/run.sh --all passes beside the quickstart's nodes, and leaves them alone" \
-		offline "$1" 'examples/quickstart.sh >/dev/null
+	path=${2:+"PATH=$2:\$PATH;"}
+	must "the dependencies are installed" online "$1" "$path .ci/install"
+	check "$scenario: examples/quickstart.sh succeeds" \
+		offline "$1" "$path examples/quickstart.sh; examples/quickstart.sh --stop"
+	must "the tests' dependencies are installed" online "$1" "$path .ci/install lint"
+	check "$scenario: tests/run.sh --all passes beside the quickstart's nodes, and leaves them alone" \
+		offline "$1" "$path"'examples/quickstart.sh >/dev/null
 		revision=$(cat build/quickstart/m1/.revision)
 		tests/run.sh --all
 		test "$revision" = "$(cat build/quickstart/m1/.revision)"'
-	cp "$OUTPUT" "$DEBIAN/$1.log"
+	cp "$OUTPUT" "$DEBIAN/$scenario.log"
 	tail -n 1 "$OUTPUT" | sed 's/^/# /'
 }
 
@@ -80,7 +83,7 @@ shared_libraft() {
 must "the system is prepared" "$HERE/prepare.sh" "$DEBIAN"
 for scenario; do
 	case $scenario in
-	user) readme_commands user ;;
+	user) readme_commands user /opt/uutils ;;
 	root)
 		readme_commands root
 		check "root: only lints are skipped" \
@@ -88,10 +91,7 @@ for scenario; do
 		;;
 	uutils)
 		other_programs uutils
-		for test in admin/mirror cluster/txn posix/read_view; do
-			check "uutils: the test $test passes" \
-				integration root "env PATH=/opt/uutils:\$PATH $test.sh"
-		done
+		readme_commands root /opt/uutils
 		;;
 	busybox) other_programs busybox ;;
 	shared) check "the daemon and the library work with a shared libraft" shared_libraft ;;

@@ -61,6 +61,11 @@ check "the library is measured" prints '^\| Overwrite `a/b/key` \| [0-9.]+ [^|]*
 	-b "$BUILD" -t 0.1 -p fast -s library -o overwrite-deep
 check "another daemon is compared" prints '^\| Overwrite .*×\) \|$' run.sh \
 	-b "$BUILD" -t 0.1 -p fast -s default -o overwrite -R 2 -r "$HUFFLERAFT"
+mkdir "$WORK/bin"
+ln -s "$HUFFLERAFT" "$WORK/bin"
+ln -s /bin/false "$WORK/bin/huffctl"
+check "installed programs replace those of the build" fails_with "/bin/huffctl put" \
+	"$BENCH/run.sh" -b "$BUILD" -a "$WORK/bin" -p fast -s default -o put
 
 check "an unknown row is refused" fails_with "unknown: nothing" \
 	"$BENCH/run.sh" -o nothing

@@ -83,6 +83,9 @@ def parse_arguments():
     add = parser.add_argument
     add("-b", dest="build", type=Path, default=TOP / "build",
         help="build directory, already compiled (default: build)")
+    add("-a", dest="installed", type=Path, metavar="DIRECTORY",
+        help="take huffleraft and huffctl from here, for example those of the archive "
+             "(default: from the build)")
     add("-d", dest="directory", type=Path,
         help="directory on the disk to measure (default: $TMPDIR or /tmp)")
     add("-r", dest="others", type=Path, action="append", default=[], metavar="DAEMON",
@@ -109,6 +112,11 @@ def parse_arguments():
     settings = parser.parse_args()
     settings.build = settings.build.resolve()
     settings.programs = settings.build / "tests/bench"
+    installed = (settings.installed or settings.build / "fs").resolve()
+    settings.daemon, settings.huffctl = installed / "huffleraft", installed / "huffctl"
+    for program in settings.daemon, settings.huffctl:
+        if not program.is_file():
+            parser.error(f"{program} does not exist")
     if settings.systems is None:
         settings.systems = [name for name in SYSTEMS if not missing_programs(name)]
     if set(settings.systems) == {"floor"}:
@@ -146,9 +154,8 @@ def create_systems(settings):
         port = next(ports)
         return Huffleraft(title, work / f"{mode}{port}", port, [daemon, *MODES[mode].options])
 
-    daemon = settings.build / "fs/huffleraft"
     systems = {
-        **{mode: huffleraft(mode, daemon, MODES[mode].title) for mode in MODES},
+        **{mode: huffleraft(mode, settings.daemon, MODES[mode].title) for mode in MODES},
         "library": Library(
             "Library", work / "library", next(ports), settings.programs / "bench_library"
         ),

@@ -291,7 +291,7 @@ class Tool(Workload):
         if isinstance(system, Etcd):
             command = ["etcdctl", "--endpoints", system.url(system.follower), verb, self.name]
         else:
-            command = [settings.build / "fs/huffctl", verb, system.mount(system.follower) / self.name]
+            command = [settings.huffctl, verb, system.mount(system.follower) / self.name]
         with on(system.follower):
             return timed(*command, *arguments)
 
@@ -377,7 +377,7 @@ class Import(Tar):
         return isinstance(system, Huffleraft)
 
     def command(self, system, settings, target):
-        return [settings.build / "fs/huffctl", "import", system.directory / "tree", target]
+        return [settings.huffctl, "import", system.directory / "tree", target]
 
 
 class GitStatus(Command):

@@ -34,7 +34,8 @@ remove_former() {
 abort_abandoned() {
 	status=0
 	timeout -s KILL 2 stat -f -- "$dir" >/dev/null 2>&1 || status=$?
-	[ "$status" = 137 ] || return 0
+	# The timeout of GNU reports the signal, and that of uutils only the timeout.
+	[ "$status" = 137 ] || [ "$status" = 124 ] || return 0
 	fs_at "$dir" MAJ:MIN | while read -r type device; do
 		[ "$type" != fuse.huffleraft ] ||
 			echo 1 >"/sys/fs/fuse/connections/${device#*:}/abort" || true

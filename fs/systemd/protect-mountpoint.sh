@@ -11,9 +11,9 @@
 set -eu
 
 # fs_at DIR [COLUMN]: prints the type and the source, or COLUMN, of each mount there.
+# DIR must be canonical already, because realpath(1) can wait for a mount that hangs.
 fs_at() {
-	findmnt --list --noheadings --nocanonicalize --output "FSTYPE,${2:-SOURCE}" \
-		--mountpoint "$(realpath --canonicalize-missing -- "$1")"
+	findmnt --list --noheadings --nocanonicalize --output "FSTYPE,${2:-SOURCE}" --mountpoint "$1"
 }
 
 # A restart leaves a dead mount for the next daemon to replace. Removes it if
@@ -48,6 +48,8 @@ if [ "$dir" = --of ]; then
 	dir=$("$@" --print-mountpoint)
 	[ -z "${RUNTIME_DIRECTORY:-}" ] || remove_former
 	[ -n "$dir" ] || exit 0
+else
+	dir=$(realpath --canonicalize-missing -- "$dir")
 fi
 
 case ${SERVICE_RESULT:-} in

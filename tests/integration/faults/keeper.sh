@@ -138,11 +138,14 @@ start_invalidating() {
 	NODE_PRELOAD=
 	daemon=$(daemon_pid) && reads_during_invalidation
 }
-# Runs the unit's ExecStopPost, which needs the usual mount of fusectl.
+# Runs the unit's ExecStopPost, which needs the usual mount of fusectl. The mount point
+# may be named by a symbolic link.
 after_the_unit() {
-	unshare --mount sh -c 'mount -t fusectl none /sys/fs/fuse/connections
+	ln -s "$MNT" "$WORK/link"
+	limit unshare --mount sh -c 'mount -t fusectl none /sys/fs/fuse/connections
 		SERVICE_RESULT=signal exec "$@"' sh \
-		"$(dirname "$0")/../../../fs/systemd/protect-mountpoint.sh" "$MNT"
+		"$(dirname "$0")/../../../fs/systemd/protect-mountpoint.sh" \
+		--of "$HUFFLERAFT" --default-mountpoint "$WORK/link"
 }
 if [ -z "$SANITIZER" ] && [ "$(id -u)" = 0 ]; then
 	export SLOWREPLY="$WORK/slowreply"

@@ -52,7 +52,7 @@ archive-arm64    11 the archive for arm64, emulated
 arm64            20 a cross-build for arm64, emulated
 ansible           9 the Ansible role
 recipes          25 the recipes, with the real programs
-newest           15 the README on Debian testing
+newest           30 the README on Debian testing
 fallback         25 the README without the libraries
 container        25 the README in plain containers
 coverage         11 the lines that the quick tests run

@@ -17,7 +17,7 @@ FIFO=$WORK/fifo
 mkfifo "$FIFO"
 
 fill_fifo() {
-	fails_with "Resource temporarily unavailable" \
+	fails_with "Resource temporarily unavailable|Would block" \
 		dd if=/dev/zero of="$FIFO" bs=4096 oflag=nonblock
 }
 

@@ -25,7 +25,7 @@ logged() {
 
 # write NAME BYTES: writes that many zeros through node 2.
 write() {
-	limit dd if=/dev/zero of="$M2/$1" bs="$2" count=1 status=none
+	limit dd if=/dev/zero of="$M2/$1" bs="$2" count=1 conv=notrunc status=none
 }
 
 launch_node 1 --bootstrap --quota-bytes 100000 --max-inodes 4

@@ -80,7 +80,7 @@ check "there is no lock" shows "$M1" "whole == dict(
 	locks=[], lost=[], truncated=False, used=0, top_uid=None, top_used=0)"
 check "a newline, a quote and UTF-8 stay in the path" \
 	finds_path "$(printf 'a\n"\\\033\303\251')" "'/a\\n\"\\\\\\x1b\\xe9'"
-check "invalid UTF-8 is escaped" finds_path "$(printf 'b\377')" "r'/b\\0377'"
+check_with_binary_argument "invalid UTF-8 is escaped" finds_path "$(printf 'b\377')" "r'/b\\0377'"
 check "DEL stays in the path" finds_path "$(printf 'c\177')" "'/c\\x7f'"
 
 check "a private file is created" \

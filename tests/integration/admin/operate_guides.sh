@@ -184,7 +184,7 @@ scenario_troubleshooting() {
 		quota: ... of 1048576 bytes are used; remove files, or raise the limit with
 		huffctl config set quota-bytes SIZE"
 	given on 1 huffctl config unset quota-bytes
-	given mount -o "remount,size=$(($(df --output=used -m "$WORK/root3" | tail -n 1) + 30))M" "$WORK/root3"
+	given mount -o "remount,size=$(($(df --output=used -B1M "$WORK/root3" | tail -n 1) + 30))M" "$WORK/root3"
 	transcript "A disk is full"
 	given mount -o remount,size=4G "$WORK/root3"
 

@@ -43,7 +43,11 @@ check "a user who may read all files cannot read .snapshot" fails_with "Permissi
 	cat "$SNAPSHOT"
 
 check "cp" saves 'cp "$1" "$2"'
-check "cp --sparse=always" saves 'cp --sparse=always "$1" "$2"'
+if makes_call ftruncate cp --sparse=always "$0" "$WORK/probe"; then
+	skip "cp --sparse=always" "this cp takes the length of a sparse copy from stat"
+else
+	check "cp --sparse=always" saves 'cp --sparse=always "$1" "$2"'
+fi
 check "cp within the mount" saves 'cp "$1" "$2"' "$M2/copy"
 check "cat within the mount" saves 'cat "$1" >"$2"' "$M2/copy"
 check "the copy is removed" limit rm "$M2/copy"

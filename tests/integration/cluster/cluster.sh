@@ -83,7 +83,7 @@ check ".error says why" limit grep -q \
 check "the other cluster still works" in_shell sh 'echo x >"$1/x"' "$WORK/m7"
 check "it stops" stop_node_of 7
 check "no file can be created in .join" fails_with "not permitted" \
-	limit touch "$M1/.join/file"
+	in_shell sh ': >"$1/.join/file"' "$M1"
 check "nothing can be created in a member's directory" fails_with "." \
 	limit mkdir "$M1/.join/$A2/x"
 

@@ -77,9 +77,8 @@ done
 check "a change of an attribute is logged" logs 2 'change-applied .* op=attrib key=file'
 check "huffctl status shows the commit and applied index" poll status_shows_indexes
 
-must "files with odd names are created" limit touch \
-	"$WORK/m1/$(printf 'a\nb')" "$WORK/m1/$(printf '\033[2J')" \
-	"$WORK/m1/$(printf 'x\377')" "$WORK/m1/\"%s\" \\ é "
+must "files with odd names are created" in_shell sh 'cd "$1" && touch \
+	"$(printf "a\nb")" "$(printf "\033[2J")" "$(printf "x\377")" "\"%s\" \\ é "' "$WORK/m1"
 check "a newline in a key is escaped" logs_key 2 'a\0012b'
 check "an escape sequence in a key is escaped" logs_key 2 '\0033[2J'
 check "invalid UTF-8 in a key is escaped" logs_key 2 'x\0377'

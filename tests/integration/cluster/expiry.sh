@@ -49,7 +49,8 @@ check "rev is read-only" fails_with "not permitted" set_attribute "$M1/a" rev 1
 check "the owner sets a TTL" \
 	as_nobody setfattr -n user.huffleraft.ttl -v 1h "$M2/a"
 check "another node shows it" is 3600s attribute "$M1/a" ttl
-check "a second link is refused" fails_with "not permitted" limit ln "$M1/a" "$M1/b"
+check "a second link is refused" fails_with "not permitted" \
+	limit python3 -c 'import os, sys; os.link(*sys.argv[1:])' "$M1/a" "$M1/b"
 check "with the reason" explained "cannot have a second link"
 check "cp -a copies the file" limit cp -a "$M1/a" "$M1/copy"
 check "the copy has no TTL" fails_with "No such attribute" attribute "$M1/copy" ttl

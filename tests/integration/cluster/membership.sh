@@ -127,14 +127,17 @@ becomes_standby() {
 	start_unjoined 4 || return 1
 	printf LOG >"$SLOWSYNC"
 	# A command in the background ignores SIGINT, unless env(1) undoes that.
-	env --default-signal=INT timeout -k 1 "$CALL_LIMIT" mkdir "$M2/.join/$(address_of 4)" &
+	env --default-signal=INT mkdir "$M2/.join/$(address_of 4)" &
 	join_pid=$!
 	poll has_role_4 standby
 }
-interrupted() {
-	kill -INT "$join_pid"
+join_ends_with() {
+	poll has_ended "$join_pid" || return 1
 	wait "$join_pid"
-	[ $? = 130 ]
+	[ $? = "$1" ]
+}
+interrupted() {
+	kill -INT "$join_pid" && join_ends_with 130
 }
 dies() {
 	kill_node_of 4 && rm "$SLOWSYNC"
@@ -155,7 +158,7 @@ dies_early() {
 	check "it is killed" dies
 	check "it loses its data" loses_data
 	launch_node 4 # It may be added before it is seen unjoined.
-	check "it restarts empty, and the waiting call adds it" wait "$join_pid"
+	check "it restarts empty, and the waiting call adds it" join_ends_with 0
 	check "it becomes a voter" has_role_4 voter
 	check "it is removed" leaves_4
 	NODE_PRELOAD=

@@ -60,7 +60,7 @@ check_if_inspectable "unlink of a missing file is refused" \
 	fails_with "Read-only" limit unlink "$M/none"
 for proof in 'dd <&7' 'dd <&8' 'cat .revision' 'cat .snapshot' \
 	'getfattr -n user.huffleraft.fence lock'; do
-	check "\"$proof\" gets no local answer" fails_with "timed out" \
+	check "\"$proof\" gets no local answer" fails_with "[Tt]imed out" \
 		in_shell sh "cd \"\$1\" && $proof" "$M"
 done
 exec 7<&- 8<&-

@@ -132,7 +132,7 @@ directory_below() {
 	: >"$MNT/stray"
 	if chattr +i "$MNT" 2>/dev/null; then
 		check "an immutable mount point refuses writes" \
-			fails_with "not permitted" touch "$MNT/other"
+			fails_with "not permitted" in_shell sh ': >"$1/other"' "$MNT"
 	fi
 	must "the node starts on it" start_node
 	check "it warns of the hidden file" poll grep \

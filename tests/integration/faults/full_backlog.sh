@@ -18,7 +18,7 @@ copy() {
 
 # has_free COMPARISON MEBIBYTES: tests the disk's free space, e.g. -gt 64.
 has_free() {
-	test "$(df --output=avail -m "$DISK" | tail -n 1)" "$@"
+	test "$(df --output=avail -B1M "$DISK" | tail -n 1)" "$@"
 }
 
 put() {

@@ -21,7 +21,7 @@ write_files() {
 
 # leave_free MIB: fills the disk with other data.
 leave_free() {
-	more=$(($(df --output=avail -m "$DISK" | tail -n 1) - $1))
+	more=$(($(df --output=avail -B1M "$DISK" | tail -n 1) - $1))
 	[ "$more" -le 0 ] || fallocate -l "${more}M" "$DISK/ballast$1"
 }
 

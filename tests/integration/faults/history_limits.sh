@@ -26,7 +26,7 @@ resize() {
 }
 
 used_mib() {
-	df --output=used -m "$DISK" | tail -n 1
+	df --output=used -B1M "$DISK" | tail -n 1
 }
 
 history_between() {
@@ -47,7 +47,7 @@ squeezed_to() {
 }
 
 has_free() {
-	[ "$(df --output=avail -m "$DISK" | tail -n 1)" -ge "$1" ]
+	[ "$(df --output=avail -B1M "$DISK" | tail -n 1)" -ge "$1" ]
 }
 
 # count_kept REVISION: counts the files in that tree's `big` that can be read.

@@ -17,7 +17,7 @@ D=$WORK/m1/dir
 
 # leave_free MEBIBYTES
 leave_free() {
-	mount -o "remount,size=$(($(df --output=used -m "$DISK" | tail -n 1) + $1))m" "$DISK"
+	mount -o "remount,size=$(($(df --output=used -B1M "$DISK" | tail -n 1) + $1))m" "$DISK"
 }
 
 import_archive() {
@@ -52,7 +52,7 @@ knows_free_space() {
 # free_as_advised: enlarges the disk by what the last refusal has asked for.
 free_as_advised() {
 	advised=$(sed -n 's/.*; free \([0-9]*\) MiB on its disk.*/\1/p' "$WORK/captured")
-	[ -n "$advised" ] && mount -o "remount,size=$(($(df --output=size -m "$DISK" | tail -n 1) + advised))m" "$DISK"
+	[ -n "$advised" ] && mount -o "remount,size=$(($(df --output=size -B1M "$DISK" | tail -n 1) + advised))m" "$DISK"
 }
 
 mkdir "$DISK" "$S"
@@ -137,7 +137,7 @@ if [ "${1:-}" = large ]; then
 	BEFORE=$(limit cat "$MNT/.revision")
 	must "the files are removed" limit rm -r "$D"
 	must "the history takes them" poll not history_at_most $((300 << 20))
-	must "a third of the disk is free" fallocate -l "$(($(df --output=avail -m "$DISK" | tail -n 1) - 700))M" "$DISK/other"
+	must "a third of the disk is free" fallocate -l "$(($(df --output=avail -B1M "$DISK" | tail -n 1) - 700))M" "$DISK/other"
 	head -c 450M /dev/zero >"$S/large"
 	check "a copy that would cost a large history is refused" both_refused "set TMPDIR"
 	check "the history keeps all removed files" is 16 in_shell sh 'cksum "$1"/[0-9]* | wc -l' "$MNT/.rev/$BEFORE/dir"

@@ -48,7 +48,7 @@ limit rm -r "$M/other"
 BEFORE=$(cat "$M/.revision")
 limit rm -r "$M/big"
 check "the history takes both removals" poll not history_at_most $((550 << 20))
-fallocate -l "$(($(df --output=avail -m "$DISK" | tail -n 1) - 980))M" "$DISK/ballast"
+fallocate -l "$(($(df --output=avail -B1M "$DISK" | tail -n 1) - 980))M" "$DISK/ballast"
 
 check "a preview says that the revert can cost other history" \
 	poll exits_with 0 "may drop other history" revert "$HUFFCTL" --dry-run

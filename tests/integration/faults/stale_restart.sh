@@ -66,7 +66,7 @@ check "it is killed" kill_node_of 2
 check "the voter stops" stop_node_of 1
 [ "$FAILED" = 0 ] || finish
 
-fallocate -l $(($(df --output=avail -m "$WORK/d2" | tail -n 1) - 30))M \
+fallocate -l $(($(df --output=avail -B1M "$WORK/d2" | tail -n 1) - 30))M \
 	"$WORK/d2/else"
 check "it starts alone on a nearly full disk" start_alone
 check "it does not replay" poll grep "replay-incomplete.*No space" "$NODE_LOG"

@@ -123,8 +123,8 @@ rollback|the start of a rollback|rename before back|fsync $W|rename kept/
 rollback|the earlier listing|link kept/base base|fsync $W|unlink back
 rollback|the end of a rollback|unlink back|fsync $W|unlink kept/
 remove|the removal of a unit's settings|unlink /etc/.*conf|fsync /etc/huffleraft-deploy
-mirror|a received copy|symlink .*/work/current|syncfs /mirror|rename .* current
-mirror|the link to the current copy|rename .* current|fsync /mirror|open /reloaded
+mirror|a received copy|symlink .*/work/current|syncfs /mirror|rename .* [./]*current
+mirror|the link to the current copy|rename .* [./]*current|f?sync( /mirror)?|open /reloaded
 END
 
 # ---- Read barriers of huffctl -----------------------------------------

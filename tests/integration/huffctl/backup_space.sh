@@ -17,7 +17,7 @@ snapshot() {
 
 # leave_free MEBIBYTES: has another file take the rest of the disk.
 leave_free() {
-	rm -f "$DISK/else" && free=$(df --output=avail -m "$DISK" | tail -n 1) &&
+	rm -f "$DISK/else" && free=$(df --output=avail -B1M "$DISK" | tail -n 1) &&
 		fallocate -l "$((free - $1))M" "$DISK/else"
 }
 

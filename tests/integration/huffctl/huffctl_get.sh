@@ -115,7 +115,7 @@ for size in 0 1 3000000; do
 done
 check "text stays text in JSON" json_has 'a\033' '"\0177\033\0303\0251\n' \
 	'"path":"a\u001B","value":"\"\u007F\u001B\u00E9\n"'
-check "other bytes become base64" json_has '\0377' 'a\0' \
+check_with_binary_argument "other bytes become base64" json_has '\0377' 'a\0' \
 	'"path_base64":"/w==","value_base64":"YQA="'
 check "a missing file" exits_with 1 '"no/key": no such file' ctl_on 2 get no/key
 check "has the revision 0" exits_with 1 '{"revision":0,"path":"no/key"}' \

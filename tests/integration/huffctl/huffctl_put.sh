@@ -61,7 +61,7 @@ check "put refuses a path in another mount" exits_with 2 "is not inside $M1" \
 check "put refuses a relative path in another mount" exits_with 2 "is not inside $M1" \
 	put x --mount "$M1" m2/a/e
 check "put refuses an empty path" exits_with 2 "is not inside" put x --mount "$M1" ""
-check "put refuses a path that is not UTF-8" exits_with 2 "UTF-8" \
+check_with_binary_argument "put refuses a path that is not UTF-8" exits_with 2 "UTF-8" \
 	put x "$M1/$(printf '\377')"
 check "put refuses a directory" exits_with 2 "names a directory" put x "$M1/new/"
 FROM=$M1/a

@@ -496,12 +496,12 @@ for when in while_asked before_commit; do
 	check "a recreated name survives $when" survives $when 'echo 3 >g' "f=1 g=3 m"
 done
 check "a directory's new mode survives the question" survives while_asked 'chmod 711 m' "f=1 g=1 m"
-LATIN1=$(printf 'f\351')
+LATIN1='$(printf "f\351")' # For the scripts to expand.
 scene "echo 1 >$LATIN1; echo 1 >g" "echo 2 >$LATIN1; rm g"
 before_commit "echo 3 >$LATIN1" >/dev/null 2>&1
-check "a write to a name that is not UTF-8 survives an undo" holds "$D/$LATIN1" 3
+check "a write to a name that is not UTF-8 survives an undo" is 3 run "cat $LATIN1"
 scene "echo 1 >$LATIN1" "echo 2 >$LATIN1"
-check "an overwrite of a name that is not UTF-8 is undone" undoes "$LATIN1=1"
+check "an overwrite of a name that is not UTF-8 is undone" undoes "$(printf 'f\351')=1"
 scene 'echo 1 >f' 'rm f'
 before_commit "$NOBODY touch other" 2>"$WORK/said" >/dev/null
 in_shell sh "$(sed -n "s|To undo this, run: huffctl|$HUFFCTL|p" "$WORK/said") --yes" >/dev/null 2>&1

@@ -14,7 +14,6 @@ need_fuse
 M1=$WORK/m1
 M2=$WORK/m2
 ODD=$(printf ' a\n\033\\b\177\303\251 ')
-BINARY=$(printf 'x\377')
 
 revision() {
 	limit cat "$M1/.revision"
@@ -113,9 +112,9 @@ check "lost output is an error" exits_with 1 "standard output" \
 change 'mkdir odd'
 watch odd "$M2/odd"
 watch json --json "$M2/odd"
-change 'mkdir "odd/$1" "odd/$2"' "$ODD" "$BINARY"
+change 'mkdir "odd/$1" "odd/$(printf "x\377")"' "$ODD"
 check "odd names arrive" eval 'prints odd odd/x && prints json base64'
-check "read and printf restore them" is "odd/$ODD/odd/$BINARY/" restores_names
+check "read and printf restore them" is "odd/$ODD/odd/$(printf 'x\377')/" restores_names
 check "JSON has them exactly" json_is_exact
 
 background future "$HUFFCTL" watch --json --from 999999999 "$M2/none"

@@ -232,7 +232,7 @@ undoes() {
 		limit bash "$WORK/undo" && is old limit ls "$MNT/$1"
 }
 check "an import prints a command that undoes it" undoes "it's a \$name"
-check "for any name" undoes "$(printf 'a\033\n\377b')"
+check_with_binary_argument "for any name" undoes "$(printf 'a\033\n\377b')"
 check "an import that only adds prints no undo" never_says undo import "$S" "$MNT/added"
 in_dir 'truncate -s 3M more'
 check "an import warns if it cannot be undone" exits_with 0 "cannot be undone" \
@@ -336,9 +336,9 @@ check "a revert names who used sudo" claims second.user revert --yes --to "$BEFO
 check "put names who used sudo" claims third.user put "$MNT/put" </dev/null
 echo '{"delete": ["put"]}' >"$WORK/document"
 check "txn names who used sudo" claims fourth.user txn --mount "$MNT" <"$WORK/document"
-for user in "" "two words" "$(printf '\377')" "$(printf %065d 0)"; do
+for user in "" "two words" '\0377' "$(printf %065d 0)"; do
 	check "an unusable name is left out" \
-		limit env SUDO_USER="$user" "$HUFFCTL" put "$MNT/put" </dev/null
+		in_shell sh 'SUDO_USER=$(printf %b "$1") "$HUFFCTL" put "$2"' "$user" "$MNT/put" </dev/null
 done
 
 check "the node restarts without a history" restart_node --history-retention 0

@@ -239,6 +239,24 @@ check_if_inspectable() {
 	fi
 }
 
+# check_with_binary_argument TEXT COMMAND...: like check, if limit() passes on an argument
+# that is not UTF-8. The timeout(1) of uutils does not.
+check_with_binary_argument() {
+	if limit true "$(printf '\377')" 2>/dev/null; then
+		check "$@"
+	else
+		skip "$1" "this timeout refuses arguments that are not UTF-8"
+	fi
+}
+
+# makes_call SYSTEM_CALLS COMMAND...: succeeds if the command is seen to make one of these
+# calls, which a regular expression names. The implementations of coreutils differ in them.
+makes_call() {
+	calls=$1
+	shift
+	strace -f -e "trace=/$calls" "$@" 2>&1 </dev/null | grep -qE "($calls)[a-z0-9]*\("
+}
+
 # skip_all REASON: ends a test that cannot run here. In a strict run it fails.
 skip_all() {
 	if [ "$STRICT_TESTS" = true ]; then
@@ -625,7 +643,7 @@ has_ballast() {
 # space is taken too. Call it repeatedly, until the node has done that.
 fill_disk_leaving() {
 	given=$(find "$DATA/ballast" ! -size +8M)
-	free=$(df --output=avail -m "$DISK" | tail -n 1)
+	free=$(df --output=avail -B1M "$DISK" | tail -n 1)
 	if [ "$free" -gt "$1" ]; then
 		taken=$(stat -c %s "$DISK/else" 2>/dev/null || echo 0)
 		fallocate -l $((taken + (free - $1) * 1048576)) "$DISK/else"

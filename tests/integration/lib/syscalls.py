@@ -85,14 +85,21 @@ def shell(script, *args):
 # ---- copy_file_range ---------------------------------------------------
 
 
-def test_cp_and_cat_replace_a_value_in_one_entry(a, b):
+def replaces_in_one_entry(script, a, b):
     for size in (500000, MIB):
         data = os.urandom(size)
         put(b + "/source", data)
-        for script in ('cp "$1/source" "$1/k"', 'cat "$1/source" >"$1/k"'):
-            put(a + "/k", b"x" * (MIB + 5))
-            takes_entries(a, 1, lambda: shell(script, a))
-            equal(get(b + "/k"), data)
+        put(a + "/k", b"x" * (MIB + 5))
+        takes_entries(a, 1, lambda: shell(script, a))
+        equal(get(b + "/k"), data)
+
+
+def test_cp_replaces_a_value_in_one_entry(a, b):
+    replaces_in_one_entry('cp "$1/source" "$1/k"', a, b)
+
+
+def test_cat_replaces_a_value_in_one_entry(a, b):
+    replaces_in_one_entry('cat "$1/source" >"$1/k"', a, b)
 
 
 def test_a_larger_copy_has_one_version(a, b):

@@ -30,8 +30,13 @@ case_passed() {
 must "the nodes start" start_cluster 2 --max-value-bytes 4M
 names=$(sed -n 's/^def test_\([a-z0-9_]*\)(a, b).*/\1/p' "$CASES")
 check "there are cases" test -n "$names"
+touch "$WORK/probe"
 for name in $names; do
-	run_case "$name"
+	if [ "$name" = cp_replaces_a_value_in_one_entry ] && makes_call chmod cp "$0" "$WORK/probe"; then
+		skip "cp replaces a value in one entry" "this cp also calls chmod"
+	else
+		run_case "$name"
+	fi
 done
 check "the nodes stop" stop_cluster
 finish

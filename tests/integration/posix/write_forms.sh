@@ -279,7 +279,11 @@ replaces 'cp file k' "$cp_form"
 # deferred, and the file is empty until the data follows.
 creates 'cp file k' "$cp_form" "-a -e"
 both 'exec 7> k' 'exec 7>"$k"; echo "$v" >&7; exec 7>&-'
-replaces 'dd of=k' 'echo "$v" | dd of="$k" status=none'
+if makes_call ftruncate dd of="$WORK/probe"; then
+	skip 'dd of=k' "this dd stores an empty value first, with ftruncate"
+else
+	replaces 'dd of=k' 'echo "$v" | dd of="$k" status=none'
+fi
 replaces 'sed -i k' 'sed -i "s/.*/$v/" "$k"'
 replaces 'perl -i k' 'perl -i -pe "s/.*/$v/" "$k"'
 

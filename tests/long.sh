@@ -34,7 +34,7 @@ chaos            18 linearizability under random faults
 admin            18 backups, reloads and huffctl
 history          27 the history, revert and undo
 import           16 import and revert under faults
-upgrades         10 upgrades from every release
+upgrades         18 upgrades from every release
 asan              9 ASan and UBSan
 tsan             15 TSan
 seeds            17 new simulator seeds, under ASan

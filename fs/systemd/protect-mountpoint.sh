@@ -11,9 +11,10 @@
 set -eu
 
 # fs_at DIR [COLUMN]: prints the type and the source, or COLUMN, of each mount there.
-# DIR must be canonical already, because realpath(1) can wait for a mount that hangs.
+# The realpath of uutils waits for a mount that hangs. DIR is then taken as it is.
 fs_at() {
-	findmnt --list --noheadings --nocanonicalize --output "FSTYPE,${2:-SOURCE}" --mountpoint "$1"
+	findmnt --list --noheadings --nocanonicalize --output "FSTYPE,${2:-SOURCE}" \
+		--mountpoint "$(timeout -s KILL 2 realpath --canonicalize-missing -- "$1" || printf %s "$1")"
 }
 
 # A restart leaves a dead mount for the next daemon to replace. Removes it if
@@ -48,8 +49,6 @@ if [ "$dir" = --of ]; then
 	dir=$("$@" --print-mountpoint)
 	[ -z "${RUNTIME_DIRECTORY:-}" ] || remove_former
 	[ -n "$dir" ] || exit 0
-else
-	dir=$(realpath --canonicalize-missing -- "$dir")
 fi
 
 case ${SERVICE_RESULT:-} in

@@ -2,7 +2,7 @@
 #
 # Runs the slow and the randomised tests, in named parts.
 #
-# Usage: tests/run.sh --long             the default parts, in about three hours
+# Usage: tests/run.sh --long             the default parts, in about four hours
 #        tests/run.sh --long --release   all parts
 #        tests/run.sh --long PART...     these parts; 'kernel-*' is a pattern
 #        tests/run.sh --long --resume    those that earlier runs left unfinished

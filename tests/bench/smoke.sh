@@ -64,7 +64,10 @@ check "another daemon is compared" prints '^\| Overwrite .*×\) \|$' run.sh \
 mkdir "$WORK/bin"
 ln -s "$HUFFLERAFT" "$WORK/bin"
 ln -s /bin/false "$WORK/bin/huffctl"
-check "installed programs replace those of the build" fails_with "/bin/huffctl put" \
+check "an installed huffctl replaces that of the build" fails_with "/bin/huffctl put" \
+	"$BENCH/run.sh" -b "$BUILD" -a "$WORK/bin" -p fast -s default -o put
+ln -sf /bin/false "$WORK/bin/huffleraft"
+check "so does an installed daemon" fails_with "has exited" \
 	"$BENCH/run.sh" -b "$BUILD" -a "$WORK/bin" -p fast -s default -o put
 
 check "an unknown row is refused" fails_with "unknown: nothing" \

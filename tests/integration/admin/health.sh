@@ -23,7 +23,8 @@ logged() {
 	poll grep -E -- "$2" "$WORK/n$1.log"
 }
 
-# write NAME BYTES: writes that many zeros through node 2.
+# write NAME BYTES: writes that many zeros through node 2. Without notrunc, the dd of uutils
+# would create the file although the write is refused.
 write() {
 	limit dd if=/dev/zero of="$M2/$1" bs="$2" count=1 conv=notrunc status=none
 }

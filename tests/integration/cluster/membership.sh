@@ -126,7 +126,8 @@ has_role_4() {
 becomes_standby() {
 	start_unjoined 4 || return 1
 	printf LOG >"$SLOWSYNC"
-	# A command in the background ignores SIGINT, unless env(1) undoes that.
+	# A command in the background ignores SIGINT, unless env(1) undoes that. The
+	# timeout(1) of uutils would not pass the signal on.
 	env --default-signal=INT mkdir "$M2/.join/$(address_of 4)" &
 	join_pid=$!
 	poll has_role_4 standby

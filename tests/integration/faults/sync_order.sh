@@ -83,6 +83,7 @@ must "its trace ends" exits node 0
 # ---- The order --------------------------------------------------------
 
 W=/local/.app.deploy
+# The mirror's rows also accept uutils, whose "sync FILE" syncs all file systems.
 # trace | what must be durable | the change | its sync | the step that relies on it
 while IFS='|' read -r trace subject change sync next; do
 	check "$trace: $subject is synced in time" in_order "$trace" "$change" "$sync" "$next"

@@ -249,12 +249,12 @@ check_with_binary_argument() {
 	fi
 }
 
-# makes_call SYSTEM_CALLS COMMAND...: succeeds if the command is seen to make one of these
-# calls, which a regular expression names. The implementations of coreutils differ in them.
+# makes_call SYSTEM_CALL COMMAND...: succeeds if the command is seen to make that call, or a
+# form of it such as fchmodat for chmod. The coreutils of GNU and uutils differ in their calls.
 makes_call() {
-	calls=$1
+	call=$1
 	shift
-	strace -f -e "trace=/$calls" "$@" 2>&1 </dev/null | grep -qE "($calls)[a-z0-9]*\("
+	strace -f -e "trace=/$call" "$@" 2>&1 </dev/null | grep -q "${call}[a-z0-9]*("
 }
 
 # skip_all REASON: ends a test that cannot run here. In a strict run it fails.

@@ -92,6 +92,8 @@ for scenario; do
 	uutils)
 		other_programs uutils
 		readme_commands root /opt/uutils
+		check "uutils: only lints and steps that need GNU's programs are skipped" is "" sed -En \
+			'/which the lint needs|^skipped \(this (cp|dd|timeout) /d; /^skipped/p' "$DEBIAN/uutils.log"
 		;;
 	busybox) other_programs busybox ;;
 	shared) check "the daemon and the library work with a shared libraft" shared_libraft ;;

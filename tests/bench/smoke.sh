@@ -67,7 +67,7 @@ ln -s /bin/false "$WORK/bin/huffctl"
 check "an installed huffctl replaces that of the build" fails_with "/bin/huffctl put" \
 	"$BENCH/run.sh" -b "$BUILD" -a "$WORK/bin" -p fast -s default -o put
 ln -sf /bin/false "$WORK/bin/huffleraft"
-check "so does an installed daemon" fails_with "has exited" \
+check "an installed daemon replaces that of the build" fails_with "has exited" \
 	"$BENCH/run.sh" -b "$BUILD" -a "$WORK/bin" -p fast -s default -o put
 
 check "an unknown row is refused" fails_with "unknown: nothing" \

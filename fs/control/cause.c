@@ -205,8 +205,7 @@ static bool explain_busy_leader(const struct search *s)
 				s,
 				"not applied: another membership change is "
 				"in progress: the %s %s is catching up; try "
-				"again later, or stop that node and wait %d s "
-				"until the leader has removed it",
+				"again later, or stop that node and wait %d s",
 				m->learner ? "learner" : "standby", label(m),
 				NODE_JOIN_STALLED_MS / 1000);
 		}

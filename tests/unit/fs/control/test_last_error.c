@@ -265,10 +265,10 @@ TEST(a_busy_leader_names_the_node_that_is_joining)
 		for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
 			assert_matches(
 				busy_with(verbs[v], names[i], standby),
-				"standby n3 .* stop that node and wait 30 s");
+				"standby n3 .* stop that node and wait 30 s\n");
 			assert_matches(
 				busy_with(verbs[v], names[i], learner),
-				"learner n3 .* stop that node and wait 30 s");
+				"learner n3 .* stop that node and wait 30 s\n");
 		}
 	}
 	assert_matches(busy_with(VERB_LOCK, "k", standby), "WAL mode");

@@ -17,6 +17,15 @@ void checkpoint_path(const char *dir, char path[STORE_PATH_MAX])
 	CHECK(n > 0 && n < STORE_PATH_MAX);
 }
 
+/* Saves the error of a call on `path` for store_fault(). */
+static int note_file_error(struct store *store, const char *path, int rv)
+{
+	struct err err;
+
+	(void)file_error(&err, path, rv);
+	return store_note_error(store, rv == -ENOSPC ? rv : -EIO, &err);
+}
+
 /* Creates the checkpoint in `path`, replacing the remains of a failed one. */
 static int copy_database(struct store *store, const char *path)
 {
@@ -25,7 +34,7 @@ static int copy_database(struct store *store, const char *path)
 	int rv = db_remove(path);
 
 	if (rv != 0) {
-		return rv == -ENOSPC ? rv : -EIO;
+		return note_file_error(store, path, rv);
 	}
 	/* A checkpoint flushes first. */
 	rv = compaction_check_flush_space(store, database);
@@ -49,7 +58,9 @@ int store_checkpoint(struct store *store, int *dir_fd, uint64_t *index)
 	rv = copy_database(store, path);
 	if (rv == 0) {
 		fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-		rv = fd < 0 ? -EIO : 0;
+		if (fd < 0) {
+			rv = note_file_error(store, path, -errno);
+		}
 	}
 	if (rv != 0) {
 		store_checkpoint_end(store);

@@ -1,6 +1,6 @@
 /*
- * Tests that the remains of an interrupted checkpoint are removed. test_store.c
- * covers installing a checkpoint.
+ * Tests that the remains of an interrupted checkpoint are removed or reported.
+ * test_store.c covers installing a checkpoint.
  */
 #include <sys/stat.h>
 
@@ -33,5 +33,22 @@ TEST(a_stale_checkpoint_is_removed)
 	assert_int_equal(close(fd), 0);
 	store_checkpoint_end(f->store);
 	assert_int_equal(stat(path, &st), -1);
+	fixture_free(f);
+}
+
+TEST(remains_that_cannot_be_removed_are_named)
+{
+	struct store_fixture *f = fixture_new_closed();
+	char path[TEMPDIR_MAX + 48];
+	struct err err;
+	uint64_t index;
+	int fd;
+
+	fixture_open(f);
+	(void)snprintf(path, sizeof(path), "%s/copy", f->db);
+	assert_int_equal(mknod(path, S_IFREG | 0600, 0), 0);
+	assert_int_equal(store_checkpoint(f->store, &fd, &index), -EIO);
+	store_fault(f->store, &err);
+	assert_non_null(strstr(err.text, "/copy: Not a directory"));
 	fixture_free(f);
 }

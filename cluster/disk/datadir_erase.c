@@ -72,14 +72,15 @@ void datadir_abandon(struct datadir *datadir)
 int datadir_erase(const char *path, struct err *err)
 {
 	struct datadir d = {.lock_fd = -1};
-	int rv = datadir_resolve(&d, path, err);
+	int rv = datadir_pin(&d, path, err);
 
 	if (rv != 0) {
 		return rv == -ENOENT ? 0 : rv;
 	}
 	/* Another program may have files of the same names. */
 	if (datadir_check_names(&d, NULL) != 0 ||
-	    (!has_file(path, LOCK) && datadir_read_identity(&d, NULL) != 0)) {
+	    (!has_file(d.path, LOCK) && datadir_read_identity(&d, NULL) != 0)) {
+		datadir_close(&d);
 		return 0;
 	}
 	datadir_join(d.db, &d, "db-1");

@@ -13,6 +13,9 @@ int datadir_open_to_recover(struct datadir *out, const char *path,
 	struct datadir d = {.lock_fd = -1};
 	int rv = datadir_resolve_existing(&d, path, err);
 
+	if (rv == 0) {
+		rv = datadir_pin(&d, d.path, err);
+	}
 	/* The exclusive lock would create a file in an empty directory. */
 	if (rv == 0 && datadir_read_identity(&d, NULL) == -ENOENT) {
 		rv = datadir_fail_without_identity(&d, err);

@@ -9,7 +9,8 @@ case $1 in
 */lint/*.sh) status=77 ;; # The lints print no TAP.
 *.sh) status=0 ;;
 *)
-	grep -qE '(^|[^a-z])/proc/' "$1" || exec "$@"
+	# Nearly every program has the path of store/base/pin.h, and can do without it.
+	LC_ALL=C grep -qaP '(?<![a-z])/proc/(?!thread-self/fd/)' "$1" || exec "$@"
 	status=0
 	;;
 esac

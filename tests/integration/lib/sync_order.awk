@@ -6,6 +6,20 @@
 # "rename /a/b.tmp /a/b". The forms of a call, such as renameat2, have one name.
 # `next_step` need only match the start.
 
+# Replaces each pinned path (store/base/pin.h) with the directory that was opened for it.
+function unpin(line,    fd) {
+	if (line ~ /O_DIRECTORY/ && match(line, /= [0-9]+</)) {
+		fd = substr(line, RSTART + 2, RLENGTH - 3)
+		opened[fd] = substr(line, RSTART + RLENGTH, length(line) - RSTART - RLENGTH)
+	}
+	while (match(line, /\/proc\/thread-self\/fd\/[0-9]+/)) {
+		fd = substr(line, RSTART, RLENGTH)
+		sub(/.*\//, "", fd)
+		line = substr(line, 1, RSTART - 1) opened[fd] substr(line, RSTART + RLENGTH)
+	}
+	return line
+}
+
 function simplify(line,    call) {
 	gsub(/AT_FDCWD<[^>]*>/, "", line)
 	sub(/^[0-9]+ +/, "", line)
@@ -25,7 +39,7 @@ function simplify(line,    call) {
 }
 
 / = -1 / && !/ openat/ { next }
-{ $0 = simplify($0) }
+{ $0 = simplify(unpin($0)) }
 $0 ~ "^" sync "$" { unsynced = "" }
 changes && next_step != "" && $0 ~ "^" next_step {
 	steps++

@@ -8,6 +8,7 @@
 
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/setup/invitation.h"
+#include "store/base/pin.h"
 
 enum { LAYOUT_CREATED_MAX = 64 };
 
@@ -27,6 +28,8 @@ struct layout {
 	bool is_learner;
 	bool has_inotify;
 	bool adopts_data; /* The data directory need not be empty. */
+	/* The data directory that layout_create() has accepted, or NULL. */
+	struct pin *data;
 
 	/* The first `len` bytes of one of the paths above, oldest first. */
 	struct layout_created {
@@ -73,8 +76,15 @@ void layout_create(struct layout *layout, const struct invitation *invitation);
 void layout_update(const struct layout *layout);
 
 /*
- * Undoes layout_create() and the start of a daemon, which has stopped. Returns
- * false, and removes nothing, if the data directory is in use or unreadable, or
- * if it belongs to a cluster and `spare_member` is set.
+ * Returns true if a disk was mounted over the data directory after
+ * layout_create(). The start of the unit can cause that.
+ */
+bool layout_is_covered(const struct layout *layout);
+
+/*
+ * Undoes layout_create() and the start of a daemon, which has stopped. Adopted
+ * data stays, and so does that on a covering disk. Returns false, and removes
+ * nothing, if the data directory is in use or unreadable, or if it belongs to a
+ * cluster and `spare_member` is set.
  */
 bool layout_remove(struct layout *layout, bool spare_member);

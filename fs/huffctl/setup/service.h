@@ -62,6 +62,9 @@ void service_stop(const struct service *service);
 const char *service_show(const struct service *service, const char *property,
 			 struct err *out);
 
+/* Returns true if the unit, which must exist, is not ordered after a mount. */
+bool service_starts_before(const struct service *service, const char *mount);
+
 /* Says what starts the daemon after a boot, unless systemd does. */
 void service_explain(const struct service *service);
 

@@ -72,8 +72,11 @@ void datadir_abandon(struct datadir *datadir)
 int datadir_erase(const char *path, struct err *err)
 {
 	struct datadir d = {.lock_fd = -1};
-	int rv = datadir_pin(&d, path, err);
+	int rv = datadir_resolve(&d, path, err);
 
+	if (rv == 0) {
+		rv = datadir_pin(&d, err);
+	}
 	if (rv != 0) {
 		return rv == -ENOENT ? 0 : rv;
 	}

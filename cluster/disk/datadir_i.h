@@ -16,12 +16,13 @@ enum { NAME_BYTES = 64 }; /* Space kept in a path for a file name. */
 
 /* ---- datadir.c -------------------------------------------------------- */
 
-/* Sets the paths for a reader. */
+/* Sets the paths. They are absolute, so that they survive chdir(2). */
+int datadir_resolve(struct datadir *d, const char *path, struct err *err);
 int datadir_resolve_existing(struct datadir *d, const char *path,
 			     struct err *err);
 
-/* These two set the pinned paths that a writer needs. Owns: datadir_close(). */
-int datadir_pin(struct datadir *d, const char *path, struct err *err);
+/* These two pin the paths, as a writer must. Owns: datadir_close(). */
+int datadir_pin(struct datadir *d, struct err *err);
 int datadir_create(struct datadir *d, const char *path, struct err *err);
 
 void datadir_join(char out[DATADIR_PATH_MAX], const struct datadir *d,

@@ -14,7 +14,7 @@ int datadir_open_to_recover(struct datadir *out, const char *path,
 	int rv = datadir_resolve_existing(&d, path, err);
 
 	if (rv == 0) {
-		rv = datadir_pin(&d, d.path, err);
+		rv = datadir_pin(&d, err);
 	}
 	/* The exclusive lock would create a file in an empty directory. */
 	if (rv == 0 && datadir_read_identity(&d, NULL) == -ENOENT) {

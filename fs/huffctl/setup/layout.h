@@ -8,6 +8,7 @@
 
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/setup/invitation.h"
+#include "store/base/file.h"
 #include "store/base/pin.h"
 
 enum { LAYOUT_CREATED_MAX = 64 };
@@ -28,8 +29,9 @@ struct layout {
 	bool is_learner;
 	bool has_inotify;
 	bool adopts_data; /* The data directory need not be empty. */
-	/* The data directory that layout_create() has accepted, or NULL. */
-	struct pin *data;
+	/* The data directory at layout_pin(); zero if there was none. */
+	struct pin *pin;
+	struct file_id pin_id;
 
 	/* The first `len` bytes of one of the paths above, oldest first. */
 	struct layout_created {
@@ -55,6 +57,12 @@ bool layout_exists(const struct layout *layout);
 /* Returns whether a cluster has begun to add the node. The daemon may run. */
 bool layout_has_cluster(const struct layout *layout);
 
+/* Notes which directory has the data's path now. layout_create() does too. */
+void layout_pin(struct layout *layout);
+
+/* Returns whether another has that path by now, as after a mount. */
+bool layout_is_covered(const struct layout *layout);
+
 /* Returns whether the data directory holds any file. */
 bool layout_has_data(const struct layout *layout);
 
@@ -76,15 +84,8 @@ void layout_create(struct layout *layout, const struct invitation *invitation);
 void layout_update(const struct layout *layout);
 
 /*
- * Returns true if a disk was mounted over the data directory after
- * layout_create(). The start of the unit can cause that.
- */
-bool layout_is_covered(const struct layout *layout);
-
-/*
- * Undoes layout_create() and the start of a daemon, which has stopped. Adopted
- * data stays, and so does that on a covering disk. Returns false, and removes
- * nothing, if the data directory is in use or unreadable, or if it belongs to a
- * cluster and `spare_member` is set.
+ * Undoes layout_create() and the start of a daemon, which has stopped. Returns
+ * false, and removes nothing, if the data directory is in use, unreadable or
+ * covered, or if it belongs to a cluster and `spare_member` is set.
  */
 bool layout_remove(struct layout *layout, bool spare_member);

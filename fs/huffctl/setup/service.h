@@ -21,6 +21,9 @@ static inline const char *service_unit_for(const struct arguments *args)
 void service_init(struct service *out, const struct layout *layout,
 		  const char *unit);
 
+/* Mounts the disks that a start of the unit would. One may have an old node. */
+void service_mount_disks(const struct service *service);
+
 /*
  * Returns whether the unit runs without the layout's data directory or, unless
  * that `is_given`, has been edited to choose one. `usual` is an instance's.
@@ -58,11 +61,14 @@ int service_start(const struct service *service, struct err *err);
  */
 void service_stop(const struct service *service);
 
+/* Stops the node of layout_create() and exits, if a disk has covered it. */
+void service_exit_if_covered(const struct service *service);
+
 /* Returns the value of a property of the unit, which must exist, or "". */
 const char *service_show(const struct service *service, const char *property,
 			 struct err *out);
 
-/* Returns true if the unit, which must exist, is not ordered after a mount. */
+/* Returns true if systemd shows that the unit is not ordered after a mount. */
 bool service_starts_before(const struct service *service, const char *mount);
 
 /* Says what starts the daemon after a boot, unless systemd does. */

@@ -142,68 +142,56 @@ old_node_serves() {
 		has_old_key
 }
 
-init_backs_out() {
-	exits_with 1 "a disk was mounted over $DEFAULT" on 1 huffctl init
-}
-
+# joins [OPTION...]
 joins() {
-	on 2 huffctl invite | on 1 huffctl join --no-backup
+	on 2 huffctl invite | on 1 huffctl join --no-backup "$@"
 }
 
 start_other_cluster() {
 	new_machine 2 && on 2 huffctl init --no-backup
 }
 
-failed_init() {
-	must "the disk has an old node" leave_old_node
-	before=$(list_disk)
-	must "the unit cannot start" set_unit "$(printf '[Service]\nExecStartPre=/bin/false')"
-	check "a failed init names the disk that the unit has mounted" init_backs_out
-	check "a failed init leaves an old node's disk unchanged" is "$before" list_disk
-	must "the unit is repaired" set_unit ""
-	check "the old node has its key after a failed init" old_node_serves
+# spares_old_node NAME COMMAND...
+spares_old_node() {
+	before=$(list_disk) name=$1
+	shift
+	check "$name refuses an old node's unmounted disk" exits_with 2 "$DEFAULT is not empty" "$@"
+	check "$name leaves an old node's disk unchanged" is "$before" list_disk
 }
 
 old_init() {
 	must "the disk has an old node" leave_old_node
-	check "init does not report an old cluster as new" init_backs_out
-	check "a repeated init refuses the old node's disk" exits_with 2 "is not empty" on 1 huffctl init
-	check "the old node has its key after init has started it" old_node_serves
-}
-
-empty_init() {
-	must "the disk is empty" set_fstab "$DEFAULT" nofail
-	check "init names the empty disk that the unit has mounted" init_backs_out
-	check "a repeated init uses the empty disk" run 'huffctl init --no-backup; ls /disk/identity'
-	check "doctor accepts nofail for the default directory" on 1 huffctl doctor
-}
-
-failed_join() {
-	must "another cluster runs" start_other_cluster
-	must "the disk has an old node" leave_old_node
-	must "its address is corrupt" run 'mv /disk/address /address; echo x >/disk/address'
-	before=$(list_disk | grep -v LOCK)
-	check "a failed join names the disk that the unit has mounted" fails_with "disk was mounted over" joins
-	check "a failed join leaves an old node's disk unchanged" is "$before" eval 'list_disk | grep -v LOCK'
-	must "the address is repaired" run 'mv /address /disk/address'
-	check "the old node has its key after a failed join" old_node_serves
+	must "the unit cannot start" set_unit "$(printf '[Service]\nExecStartPre=/bin/false')"
+	spares_old_node init on 1 huffctl init
+	must "the unit is repaired" set_unit ""
+	check "the old node has its key after init" old_node_serves
 }
 
 old_join() {
 	must "another cluster runs" start_other_cluster
 	must "the disk has an old node" leave_old_node
-	check "join does not report an old cluster as joined" exits_with 1 "holds another cluster" joins
-	check "the old node has its key after join has started it" old_node_serves
+	must "the old node cannot start" run 'mv /disk/address /address; echo corrupt >/disk/address'
+	spares_old_node join joins
+	must "the old node is repaired" run "mv /address /disk/address; umount $DEFAULT"
+	spares_old_node "join --replace" joins --replace
+	check "the old node has its key after join" old_node_serves
+}
+
+empty_init() {
+	must "the disk is dead" run "echo dead $DEFAULT deadfs nofail >/etc/fstab; systemctl daemon-reload"
+	check "init fails if the unit's disk cannot be mounted" not on 1 huffctl init --no-backup
+	must "the disk is empty" set_fstab "$DEFAULT" nofail
+	check "a repeated init uses the unit's unmounted disk" run 'huffctl init --no-backup; ls /disk/identity'
+	check "doctor accepts nofail for the default directory" on 1 huffctl doctor
 }
 
 empty_join() {
 	must "another cluster runs" start_other_cluster
 	must "the disk is empty" set_fstab "$DEFAULT" nofail
-	check "join succeeds with an empty disk that the unit mounts" joins
-	check "the joined node has its data on the disk" run 'ls /disk/identity'
+	check "join uses the unit's unmounted disk" eval 'joins && run "ls /disk/identity"'
 }
 
-[ $# != 0 ] || set -- boot orders failed_init old_init empty_init failed_join old_join empty_join
+[ $# != 0 ] || set -- boot orders old_init old_join empty_init empty_join
 for scenario; do
 	must "a machine boots" new_machine 1
 	must "it has a disk" run 'mkdir -m 700 /disk'

@@ -51,15 +51,19 @@ prepare_old_data() {
 
 # reset [DATA]: ends all nodes, and leaves that old data on the unmounted disk.
 reset() {
+	killed=$(ls "$WORK/pids")
 	kill_all
+	for process in $killed; do
+		poll has_ended "$process" || return 1
+	done
 	unmount_all
-	PREFIX=
+	PREFIX='' LISTED=.
 	rm -rf "$WORK"/d? "$WORK"/n?.pid "$WORK/setup" && mkdir "$WORK/d2" &&
 		copy_data "${1:-db-1}" disk && list_disk >"$WORK/listing"
 }
 
 list_disk() (
-	cd "$LATE_DISK" && find . -printf '%p %T@\n' -type f -exec cksum {} + | sort
+	cd "$LATE_DISK" && find "$LISTED" -printf '%p %T@\n' -type f -exec cksum {} + | sort
 )
 
 cover() {
@@ -180,7 +184,8 @@ library() {
 	must "a library node starts" start_library
 	must "it is busy" fill 1 3900K
 	must "the disk is mounted" cover
-	fill 1 8M 2>/dev/null &
+	timeout "$CALL_LIMIT" dd if=/dev/zero of="$WORK/m1/big" bs=1M count=8 2>/dev/null &
+	track_pid "$!"
 	check "a busy library node notices a late disk" poll grep -q data-missing "$WORK/n2.log"
 	check "a busy library node leaves a late disk intact" library_finds_disk_intact
 }
@@ -189,10 +194,11 @@ without_proc() {
 	echo 'mount -t tmpfs tmpfs /proc && exec "$@"' >"$WORK/hide_proc"
 	check "a library node works without /proc" start_library \
 		"unshare --mount sh $WORK/hide_proc env LD_LIBRARY_PATH=$TOOLS/../../cluster"
-	must "it has its ballast" poll test -e "$WORK/d2/ballast"
-	must "the disk is mounted" cover
-	must "the node sees it" nsenter --mount --target "$EMBEDDED" mount --bind "$LATE_DISK" "$WORK/d2"
-	check "an idle node without /proc leaves a late disk intact" library_finds_disk_intact
+	LISTED=db-1 # Its other files are not protected.
+	list_disk >"$WORK/listing"
+	must "the disk is mounted" nsenter --mount --target "$EMBEDDED" mount --bind "$LATE_DISK" "$WORK/d2"
+	must "the node stops" stop_embedded_node
+	check "the stop of a node without /proc leaves a late disk's database unchanged" disk_is_unchanged
 }
 
 # ---- huffctl ----------------------------------------------------------
@@ -214,29 +220,47 @@ offline() {
 	check "recover leaves a late disk intact" at_steps db-2 recover
 }
 
-# init_backs_out [OPTION...]
-init_backs_out() {
+CONFIG=$WORK/setup/node.conf
+
+# backs_out init|join [OPTION...]: also follows the advice for removing the new node.
+backs_out() {
 	LATE_STEP=3
-	reset && exits_with 1 "a disk was mounted over $WORK/d2" late_ctl init "$@" \
-		--config "$WORK/setup/node.conf" --listen "$(address_of 2)" &&
-		not ls "$WORK/setup" && poll not pgrep -f -- "--config $WORK/setup" &&
-		disk_is_intact && unmount_all && is "" ls -A "$WORK/d2"
+	exits_with 1 "first unmount that disk, and then run: huffctl leave --config $CONFIG --force" \
+		late_ctl "$@" --config "$CONFIG" --listen "$(address_of 2)" &&
+		poll not pgrep -f -- "--config $CONFIG" && disk_is_intact && unmount_all &&
+		ctl leave --config "$CONFIG" --force --yes && is "" ls -A "$WORK/d2"
 }
 
 init() {
-	check "init erases only its own node below a late disk" init_backs_out
-	check "init --restore erases only its own node below a late disk" \
-		init_backs_out --yes --restore "$WORK/backup"
+	check "init leaves a late disk intact" backs_out init
+	must "the disk is prepared" reset
+	check "init --restore leaves a late disk intact" backs_out init --yes --restore "$WORK/backup"
+}
+
+join() {
+	must "there is a token" sh -c 'umask 077; echo 0123456789abcdef >"$0"' "$WORK/token"
+	must "a cluster runs" start_cluster 1 --cluster-token-file "$WORK/token"
+	must "it has an invitation" eval 'ctl_on 1 invite >"$WORK/invitation"'
+	check "join leaves a late disk intact" backs_out join <"$WORK/invitation"
+}
+
+leave() {
+	LATE_STEP=1
+	must "another node is stopped" copy_data db-2 d2
+	check "leave refuses to erase a late disk" exits_with 1 "was replaced meanwhile" \
+		late_ctl leave --force --yes --config "$CONFIG"
+	check "leave leaves a late disk intact" disk_is_intact
 }
 
 track_mount "$WORK/d2"
 track_mount "$WORK/setup/node.mount"
 must "an old node leaves its data" prepare_old_data
-[ $# != 0 ] || set -- starting busy uncovered removed own_mount library without_proc offline init
+[ $# != 0 ] || set -- starting busy uncovered removed own_mount library without_proc offline init join leave
 for scenario; do
 	must "the disk is prepared" reset
 	"$scenario"
+	cat "$WORK/n2.log" >>"$WORK/logs"
 done
-check "no daemon's log shows a path in /proc" not grep /proc/ "$WORK"/n?.log
+check "no node's log shows a path in /proc" not grep /proc/ "$WORK/logs"
 
 finish

@@ -6,9 +6,9 @@
 # "rename /a/b.tmp /a/b". The forms of a call, such as renameat2, have one name.
 # `next_step` need only match the start.
 
-# Replaces each pinned path (store/base/pin.h) with the directory that was opened for it.
+# Replaces each pinned path (store/base/pin.h) with the data directory that was opened for it.
 function unpin(line,    fd) {
-	if (line ~ /O_DIRECTORY/ && match(line, /= [0-9]+</)) {
+	if (line ~ /\/data>$/ && match(line, /= [0-9]+</)) {
 		fd = substr(line, RSTART + 2, RLENGTH - 3)
 		opened[fd] = substr(line, RSTART + RLENGTH, length(line) - RSTART - RLENGTH)
 	}

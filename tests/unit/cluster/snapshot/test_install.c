@@ -387,10 +387,11 @@ static void assert_current(struct fixture *f, const char *db, uint64_t index)
 	if (datadir_open(&again, f->dir, &err) != 0) {
 		fail_msg("%s", err.text);
 	}
-	assert_string_equal(again.db, db);
+	assert_string_equal(basename(again.db), basename(db));
 	assert_int_equal(again.base_index, index);
 	assert_int_equal(again.base_term, index == 0 ? 0 : TERM);
 	f->datadir.lock_fd = again.lock_fd;
+	f->datadir.pin = again.pin;
 }
 
 /* Checks that nothing has changed and that the node runs. */

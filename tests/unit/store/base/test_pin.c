@@ -5,6 +5,7 @@
 
 #include "store/base/check.h"
 #include "store/base/err.h"
+#include "store/base/file.h"
 #include "store/base/logger.h"
 #include "store/base/pin.h"
 #include "tests/lib/fixtures/tempdir.h"
@@ -47,13 +48,14 @@ static void replace_directory(const struct fixture *f)
 
 TEST(a_pinned_path_never_leads_to_a_replacement, FIXTURE)
 {
+	const struct file_id id = file_id_of(f->dir);
+
 	if (access("/proc/self", F_OK) != 0) {
 		SKIP_BECAUSE("/proc is not mounted");
 	}
-	assert_true(pin_is_at(f->pin, f->dir));
 	replace_directory(f);
-	assert_false(pin_is_at(f->pin, f->dir));
-	assert_true(pin_is_at(f->pin, f->pin->path));
+	assert_true(file_is_replaced(f->dir, id));
+	assert_int_equal(file_id_of(f->pin->path).inode, id.inode);
 }
 
 TEST(errors_and_log_lines_have_the_name_even_after_a_deletion, FIXTURE)

@@ -51,4 +51,20 @@ check "init then creates a cluster" init_node 1 --data-dir "$DATA"
 check "the node of init takes a write" write_to "$(mount_of 1)"
 must "the node stops" stop_daemon "$DATA"
 
+# prints_at_start TEXT [OPTION...]: starts a daemon in the background, and stops it.
+prints_at_start() {
+	note=$1
+	shift
+	limit "$HUFFLERAFT" --data-dir "$WORK/new" --listen "$ADDRESS" "$@" "$MNT" 2>"$WORK/notes" &&
+		unmount "$MNT" && poll has_ended "$(cat "$WORK/new/LOCK")" && holds "$WORK/notes" "$note"
+}
+
+NOTE="huffleraft: waiting to be added to a cluster; a first node needs --bootstrap"
+check "a start without a cluster succeeds, and names --bootstrap" prints_at_start "$NOTE"
+check "a start with --join is silent" prints_at_start "" --join "$(address_of 2)"
+check "a start with --bootstrap is silent" prints_at_start "" --bootstrap
+check "the start of a member is silent" prints_at_start ""
+rm -r "$WORK/new"
+check "a start with --keep-mount names --bootstrap too" prints_at_start "$NOTE" --keep-mount
+
 finish

@@ -146,6 +146,13 @@ static void await_reason(struct huffle_node *node, const char *text)
 	} while (strstr(reason, text) == NULL);
 }
 
+TEST(a_first_node_without_bootstrap_says_so, FIXTURE)
+{
+	assert_int_equal(open_node(f, 0, (struct huffle_config){0}), 0);
+	await_reason(f->nodes[0], "not a member of a cluster yet; it has "
+				  "neither --bootstrap nor --join");
+}
+
 TEST(a_node_with_a_wrong_token_says_so, FIXTURE)
 {
 	const struct huffle_config right = {.bootstrap = 1,

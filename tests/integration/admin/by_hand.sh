@@ -1,12 +1,10 @@
 #!/bin/sh
 #
-# Starts three nodes by hand, adds them with mkdir, and crashes the leader.
+# Runs the README's transcript for three nodes, and the example of huffleraft --help.
+# Only the port numbers are replaced, because a user other than root runs the test
+# without a private network.
 #
-# Lines that start with "$ " are commands, and all other lines are their expected
-# output. Only the port numbers are replaced, because a user other than root runs the
-# test without a private network.
-#
-# Usage: by_hand.sh [DIR]      DIR: programs that the example finds first
+# Usage: by_hand.sh [DIR]      DIR: programs that the examples find first
 
 . "$(dirname "$0")/../lib/lib.sh"
 
@@ -14,72 +12,47 @@ need_fuse
 EXAMPLE_PATH=${1:+$1:}$PATH
 FIRST=$(free_port 3)
 
-example() {
-	cat <<'END'
-$ cd "$(mktemp -d)"; mkdir m1 m2 m3
-$ export HUFFLERAFT_CONFIG=/dev/null    # ignore this machine's own configuration
-$ huffleraft --data-dir d1 --listen 127.0.0.1:8751 --bootstrap m1
-$ huffleraft --data-dir d2 --listen 127.0.0.1:8752 m2
-$ huffleraft --data-dir d3 --listen 127.0.0.1:8753 m3
-$ mkdir m1/.join/127.0.0.1:8752 m1/.join/127.0.0.1:8753   # add two members
-$ echo hello >m1/key
-$ cat m3/key
-hello
-$ kill -9 "$(cat d1/LOCK)"    # crash the leader; LOCK holds its process ID
-$ echo world >>m2/key         # returns once a new leader is elected
-$ cat m3/key
-hello
-world
-$ rm m2/key                   # a mistake, which is now the latest revision
-$ huffctl undo --yes m3/key "$(cat m3/.revision)" 2>/dev/null
-create key
-$ for m in m1 m2 m3; do fusermount3 -u $m; done           # stop the nodes
-$ unset HUFFLERAFT_CONFIG
-END
+SOURCE=$(cd "$(dirname "$0")/../../.." && pwd)
+
+with_free_ports() {
+	sed -e "s/:8751/:$FIRST/g" -e "s/:8752/:$((FIRST + 1))/g" -e "s/:8753/:$((FIRST + 2))/g"
 }
 
-extract_example() {
-	example |
-		sed -e "s/:8751/:$FIRST/g" -e "s/:8752/:$((FIRST + 1))/g" \
-			-e "s/:8753/:$((FIRST + 2))/g" >"$WORK/example"
-	sed -n 's/^\$ //p' "$WORK/example" >"$WORK/commands"
-	sed '/^\$ /d' "$WORK/example" >"$WORK/expected"
-	[ -s "$WORK/commands" ] && [ -s "$WORK/expected" ]
-}
-
-# The commands start in the root of a checkout that has been built, on a machine
-# that is configured for another cluster.
-run_example() {
-	printf 'join = 127.0.0.1:1,127.0.0.1:2\nbootstrap-expect = 2\n' >"$WORK/other.conf"
-	mkdir -p "$WORK/checkout/build/fs" "$WORK/tmp"
-	ln -s "$HUFFLERAFT" "$WORK/checkout/build/fs/huffleraft"
-	ln -s "$HUFFCTL" "$WORK/checkout/build/fs/huffctl"
-	(cd "$WORK/checkout" && TMPDIR=$WORK/tmp limit env HUFFLERAFT_CONFIG="$WORK/other.conf" \
-		PATH="$PWD/build/fs:$EXAMPLE_PATH" bash -e "$WORK/commands") \
-		>"$WORK/printed" 2>&1
-	result=$?
-	cat "$WORK/printed"
-	return "$result"
+# in_checkout COMMAND...: runs it in the root of a checkout that has been built, on a
+# machine that is configured for another cluster.
+in_checkout() {
+	limit env -C "$WORK/checkout" TMPDIR="$WORK/tmp" HUFFLERAFT_CONFIG="$WORK/other.conf" \
+		PATH="$EXAMPLE_PATH" "$@"
 }
 
 mount_points() {
-	awk -v prefix="$WORK/tmp/" 'index($5, prefix) == 1 { print $5 }' \
-		/proc/self/mountinfo
+	awk -v prefix="$WORK/" 'index($5, prefix) == 1 { print $5 }' /proc/self/mountinfo
 }
 
-all_nodes_exit() {
-	for lock in "$WORK"/tmp/*/*/LOCK; do
-		[ -s "$lock" ] && poll has_ended "$(cat "$lock")" || return 1
+has_no_daemon() {
+	! grep -qsxzE "127.0.0.1:($FIRST|$((FIRST + 1))|$((FIRST + 2)))" /proc/[0-9]*/cmdline
+}
+
+leaves_no_node() {
+	leftovers=$(mount_points)
+	for leftover in $leftovers; do
+		unmount "$leftover"
 	done
+	poll has_no_daemon && [ -z "$leftovers" ]
 }
 
-must "the example has commands and output" extract_example
-check "every command succeeds" run_example
-check "the output is that of the example" diff "$WORK/expected" "$WORK/printed"
-check "the example leaves nothing mounted" is "" mount_points
-for leftover in $(mount_points); do
-	unmount "$leftover"
-done
-check "all nodes exit" all_nodes_exit
+printf 'join = 127.0.0.1:1,127.0.0.1:2\nbootstrap-expect = 2\n' >"$WORK/other.conf"
+mkdir -p "$WORK/checkout/build/fs" "$WORK/tmp"
+ln -s "$HUFFLERAFT" "$WORK/checkout/build/fs/huffleraft"
+
+with_free_ports <"$SOURCE/README.md" >"$WORK/page"
+check "the README's transcript prints what it shows" \
+	in_checkout "$SOURCE/tests/integration/lib/transcript.py" "$WORK/page"
+check "the README's transcript leaves no node" leaves_no_node
+
+"$HUFFLERAFT" --help | sed '1,/^Example/d' | with_free_ports >"$WORK/example"
+EXAMPLE_PATH=$WORK/checkout/build/fs:$EXAMPLE_PATH
+check "the example of --help reads a key on its second node" is hello in_checkout sh -e "$WORK/example"
+check "the example of --help leaves no node" leaves_no_node
 
 finish

@@ -82,9 +82,8 @@ fi
 	fi
 	exit "$status"
 }
-CANNOT_MOUNT=$("$top/tests/lib/mount_obstacle.sh")
-export CANNOT_MOUNT
-[ -z "$CANNOT_MOUNT" ] || echo "The tests that mount cannot run, because $CANNOT_MOUNT." >&3
+obstacle=$("$top/tests/lib/mount_obstacle.sh")
+[ -z "$obstacle" ] || echo "The tests that mount cannot run, because $obstacle." >&3
 begin "building"
 configure=$top/tests/lib/configure.sh
 progress=$top/tests/lib/progress.sh

@@ -186,6 +186,11 @@ for suite in ${suites:?}; do
 	esac
 done
 
+# A plain "meson test" must select the quick tests, and no other.
+meson test -C "$1" --no-rebuild --list >"$work/default"
+meson test -C "$1" --no-rebuild --list --suite lint --suite unit --suite sim --suite shell |
+	diff - "$work/default" || fail "exclude_suites in tests/meson.build must list the long suites"
+
 # .ci/run must run each quick test once.
 ! grep -oE '"suite": \["huffleraft:(unit|sim|shell)"[^]]*' "$work/tests" |
 	grep -vE ':(unit|fuzz|sim|shell)", "huffleraft:(core|extra)"$' ||

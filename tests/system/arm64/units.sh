@@ -8,6 +8,7 @@
 
 UNITS=$TOOLS/../unit
 export HOST_PROGRAM="$UNITS/cluster/host_program"
+export MOUNT_OBSTACLE="${0%/*}/../../lib/mount_obstacle.sh"
 
 for name; do
 	check "the unit test $name passes" "$UNITS/test_$name"

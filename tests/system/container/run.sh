@@ -8,6 +8,8 @@
 #   bookworm-root, trixie-root  in a new Debian 12 or 13, with one bad apt source
 #   bookworm-user, trixie-user  without sudo or strace, in the system that root has left
 #   bullseye-libraries          as root in Debian 11, which lacks the libraries
+#   trixie-meson                the README's packages and plain Meson instead, as root and
+#                               with a /dev/fuse that is of no use; also bookworm-meson
 
 # shellcheck disable=SC2016 # The inner shells expand their scripts.
 . "$(dirname "$0")/../../integration/lib/lib.sh"
@@ -17,7 +19,7 @@ HERE=$(cd "$(dirname "$0")" && pwd)
 git -C "$HERE" rev-parse HEAD >"$OUTPUT" 2>&1 || skip_all "there is no repository to clone"
 DIR=$(realpath -m "${1:?a directory}")
 shift
-[ $# != 0 ] || set -- bookworm-root bookworm-user trixie-root trixie-user bullseye-libraries
+[ $# != 0 ] || set -- bookworm-root bookworm-user trixie-meson trixie-root trixie-user bullseye-libraries
 
 # as ACCOUNT SCRIPT
 as() {
@@ -52,6 +54,32 @@ readme_commands() {
 	tail -n 1 "$log-tests.log" | sed 's/^/# /'
 }
 
+# by_hand PATTERN: runs the matching commands of the README's build, as root.
+by_hand() {
+	commands=$(sed -n '/^## Build/,/^```$/p' "$DEBIAN/system/app/README.md" |
+		sed -z 's/\\\n//g' | grep -oE "$1") && as root "$commands"
+}
+
+install_by_hand() {
+	echo 'APT::Get::Assume-Yes "true";' >"$DEBIAN/system/etc/apt/apt.conf.d/yes"
+	# Only the base of Debian 12 has backports.
+	cp "$DEBIAN/base/etc/apt/sources.list" "$DEBIAN/system/etc/apt" && as root 'apt-get update' &&
+		{ [ "$release" != bookworm ] || by_hand 'apt install -t[^`]*'; } &&
+		by_hand 'apt install gcc.*'
+}
+
+plain_meson() {
+	must "the tree is cloned" clone_for root
+	must "the container has /dev/fuse" mknod -m 666 "$DEBIAN/system/dev/fuse" c 10 229
+	must "the README's packages are installed" install_by_hand
+	check "$scenario: meson test passes right after meson setup" by_hand '^meson (setup|test).*'
+	cp "$OUTPUT" "$DIR/$scenario.log"
+	check "$scenario: over 200 test programs have passed" grep -E '^Ok: +[2-9][0-9]{2}' "$DIR/$scenario.log"
+	check "$scenario: the tests that mount say why they are skipped" \
+		grep -q 'SKIP the capability SYS_ADMIN' "$DEBIAN/system/app/build/meson-logs/testlog.txt"
+	check "$scenario: meson compile builds the rest" by_hand '^meson compile.*'
+}
+
 sources_and_services() {
 	(cd "$DEBIAN/system/etc" && cat apt/sources.list && ls apt/sources.list.d &&
 		find rc?.d -name 'K*')
@@ -84,6 +112,10 @@ for scenario; do
 	*-libraries)
 		must "$release is prepared" "$HERE/prepare.sh" "$DIR" "$release"
 		readme_commands root
+		;;
+	*-meson)
+		must "$release is prepared" "$HERE/prepare.sh" "$DIR" "$release"
+		plain_meson
 		;;
 	*) must "$scenario is a scenario" false ;;
 	esac

@@ -265,12 +265,12 @@ TEST(corruption_has_its_own_exit_status, FIXTURE)
 
 /* ---- A successful start ----------------------------------------------- */
 
-static bool can_mount(void)
+static bool can_mount(struct fixture *f)
 {
-	const char *obstacle = getenv("CANNOT_MOUNT"); /* From tests/run.sh. */
+	static const char *const argv[] = {"mount_obstacle.sh", NULL};
 
-	return access("/dev/fuse", R_OK | W_OK) == 0 &&
-	       (obstacle == NULL || obstacle[0] == '\0');
+	program_run(&f->program, "MOUNT_OBSTACLE", argv, NULL);
+	return f->program.out[0] == '\0';
 }
 
 /* Also checks that a directory survives the restart. */
@@ -278,7 +278,7 @@ TEST(sigterm_and_unmount_stop_the_daemon, FIXTURE)
 {
 	char path[PATH_BYTES + 16];
 
-	if (!can_mount()) {
+	if (!can_mount(f)) {
 		SKIP_BECAUSE("nothing can be mounted here");
 	}
 	release_port(f);

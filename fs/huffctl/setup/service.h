@@ -21,7 +21,10 @@ static inline const char *service_unit_for(const struct arguments *args)
 void service_init(struct service *out, const struct layout *layout,
 		  const char *unit);
 
-/* Mounts the disks that a start of the unit would. One may have an old node. */
+/*
+ * Mounts the disks that a start of the unit would, or exits. One of them may
+ * hold an old node.
+ */
 void service_mount_disks(const struct service *service);
 
 /*

@@ -179,7 +179,8 @@ old_join() {
 
 empty_init() {
 	must "the disk is dead" run "echo dead $DEFAULT deadfs nofail >/etc/fstab; systemctl daemon-reload"
-	check "init fails if the unit's disk cannot be mounted" not on 1 huffctl init --no-backup
+	check "init fails if the unit's disk cannot be mounted" \
+		exits_with 1 "cannot be mounted; nothing was changed" on 1 huffctl init --no-backup
 	must "the disk is empty" set_fstab "$DEFAULT" nofail
 	check "a repeated init uses the unit's unmounted disk" run 'huffctl init --no-backup; ls /disk/identity'
 	check "doctor accepts nofail for the default directory" on 1 huffctl doctor

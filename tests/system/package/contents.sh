@@ -25,7 +25,7 @@ use_system() {
 builds_example() {
 	sed -n '/^```c$/,/^```$/{/^```/!p}' "$SOURCE/docs/use/library.md" \
 		>"$ROOT/tmp/hello.c" &&
-		inside "cd /tmp; $(grep -m 1 '^cc hello.c' "$SOURCE/docs/use/library.md")"
+		inside "cd /tmp; $(grep -m 1 '^cc hello.c.*pkg-config' "$SOURCE/docs/use/library.md")"
 }
 
 must "there is the system that built the packages" use_system builder

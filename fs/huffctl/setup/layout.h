@@ -60,7 +60,7 @@ bool layout_has_cluster(const struct layout *layout);
 /* Notes which directory has the data's path now. layout_create() does too. */
 void layout_pin(struct layout *layout);
 
-/* Returns whether another directory has that path by now, as after a mount. */
+/* Returns whether that directory has been hidden or replaced, as by a mount. */
 bool layout_is_covered(const struct layout *layout);
 
 /* Returns whether the data directory holds any file. */

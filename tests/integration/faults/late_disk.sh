@@ -15,12 +15,11 @@
 
 need_fuse
 [ "$(id -u)" = 0 ] || skip_all "this needs root"
-[ -z "$SANITIZER" ] || skip_all "a library cannot be preloaded under a sanitizer"
 STRIDE=$1
 shift
 NODE_OPTIONS="$RELAXED_OPTIONS --disk-reserve 1M"
 # The disk belongs to node 2, so that node 1 can lead another cluster.
-export LATE_DISK="$WORK/disk" LATE_TARGET="$WORK/d2" LATE_STEP
+export LATE_DISK="$WORK/disk" LATE_TARGET="$WORK/d2" LATE_DATA LATE_STEP
 PREFIX=
 
 prefix_of() {
@@ -57,7 +56,7 @@ reset() {
 		poll has_ended "$process" || return 1
 	done
 	unmount_all
-	PREFIX='' LISTED=.
+	PREFIX='' LISTED=. LATE_DATA=$WORK/d2 CONFIG=$WORK/setup/node.conf
 	rm -rf "$WORK"/d? "$WORK"/n?.pid "$WORK/setup" && mkdir "$WORK/d2" &&
 		copy_data "${1:-db-1}" disk && list_disk >"$WORK/listing"
 }
@@ -204,7 +203,7 @@ without_proc() {
 # ---- huffctl ----------------------------------------------------------
 
 late_ctl() {
-	limit env LD_PRELOAD="$TOOLS/latemount.so" "$HUFFCTL" "$@" --data-dir "$WORK/d2"
+	limit env LD_PRELOAD="$TOOLS/latemount.so" "$HUFFCTL" "$@" --data-dir "$LATE_DATA"
 }
 
 restore() {
@@ -220,15 +219,13 @@ offline() {
 	check "recover leaves a late disk intact" at_steps db-2 recover
 }
 
-CONFIG=$WORK/setup/node.conf
-
 # backs_out init|join [OPTION...]: also follows the advice for removing the new node.
 backs_out() {
 	LATE_STEP=3
 	exits_with 1 "first unmount that disk, and then run: huffctl leave --config $CONFIG --force" \
 		late_ctl "$@" --config "$CONFIG" --listen "$(address_of 2)" &&
 		poll not pgrep -f -- "--config $CONFIG" && disk_is_intact && unmount_all &&
-		ctl leave --config "$CONFIG" --force --yes && is "" ls -A "$WORK/d2"
+		ctl leave --config "$CONFIG" --force --yes && is "" ls -A "$LATE_DATA"
 }
 
 init() {
@@ -252,10 +249,45 @@ leave() {
 	check "leave leaves a late disk intact" disk_is_intact
 }
 
+# The disk will cover the configuration too, and has no directory for the data.
+prepare_parent() {
+	reset && echo old >"$LATE_DISK/node.conf" && list_disk >"$WORK/listing" &&
+		LATE_DATA=$WORK/d2/data CONFIG=$WORK/d2/node.conf
+}
+
+parent() {
+	must "the disk has a configuration" prepare_parent
+	check "init leaves intact a late disk on a parent directory" backs_out init --yes --restore "$WORK/backup"
+	must "the disk has a configuration" prepare_parent
+	must "another node is stopped" copy_data db-2 d2/data
+	echo "data-dir = $LATE_DATA" >"$CONFIG"
+	LATE_STEP=1
+	check "leave notices a late disk on a parent directory" exits_with 1 "was replaced meanwhile" \
+		late_ctl leave --force --yes --config "$CONFIG"
+	check "leave leaves intact a late disk on a parent directory" disk_is_intact
+}
+
+# Deletes the data directory while leave waits for its confirmation.
+leaves_without_data() {
+	{ poll grep -qs "This will" "$WORK/plan" >&2 && rm -r "$WORK/d2" && echo y; } |
+		limit script -qec "'$HUFFCTL' leave --force --config '$CONFIG'" /dev/null | tee "$WORK/plan"
+	[ ! -e "$CONFIG" ]
+}
+
+deleted() {
+	CONFIG=$WORK/node.conf
+	echo "data-dir = $WORK/d2" >"$CONFIG"
+	check "leave does not take a deleted data directory for a hidden one" leaves_without_data
+}
+
 track_mount "$WORK/d2"
 track_mount "$WORK/setup/node.mount"
 must "an old node leaves its data" prepare_old_data
-[ $# != 0 ] || set -- starting busy uncovered removed own_mount library without_proc offline init join leave
+if [ $# = 0 ]; then
+	set -- busy uncovered removed own_mount library deleted
+	# A sanitizer needs /proc, and allows no preloaded library.
+	[ -n "$SANITIZER" ] || set -- "$@" without_proc starting offline init join leave parent
+fi
 for scenario; do
 	must "the disk is prepared" reset
 	"$scenario"

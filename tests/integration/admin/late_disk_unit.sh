@@ -186,13 +186,24 @@ empty_init() {
 	check "doctor accepts nofail for the default directory" on 1 huffctl doctor
 }
 
+slow_init() {
+	must "the machine has a slow disk" add_slow_disk
+	must "the disk spins down" run 'rm /run/spun-up; systemctl stop /srv/data spin-up'
+	must "the unit requires it" set_unit RequiresMountsFor=/srv/data
+	CALL_LIMIT=100
+	check "init stops waiting for a disk that does not appear" \
+		exits_with 1 "within a minute; nothing was changed" on 1 huffctl init --data-dir /srv/data/kv
+	check "init waits for a disk that appears after some seconds" \
+		run '(sleep 5; touch /run/spun-up) & huffctl init --data-dir /srv/data/kv; ls /disk/kv/identity'
+}
+
 empty_join() {
 	must "another cluster runs" start_other_cluster
 	must "the disk is empty" set_fstab "$DEFAULT" nofail
 	check "join uses the unit's unmounted disk" eval 'joins && run "ls /disk/identity"'
 }
 
-[ $# != 0 ] || set -- boot orders old_init old_join empty_init empty_join
+[ $# != 0 ] || set -- boot orders old_init old_join empty_init slow_init empty_join
 for scenario; do
 	must "a machine boots" new_machine 1
 	must "it has a disk" run 'mkdir -m 700 /disk'

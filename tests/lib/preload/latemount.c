@@ -1,8 +1,8 @@
 /*
- * An LD_PRELOAD library that mounts the directory $LATE_DISK over the data
- * directory $LATE_TARGET, just before step number $LATE_STEP of a process. A
- * step is a sync or the listing of a directory, once the data directory has its
- * file LOCK. Thread: any.
+ * An LD_PRELOAD library that mounts the directory $LATE_DISK over $LATE_TARGET,
+ * just before step number $LATE_STEP of a process. A step is a sync or the
+ * listing of a directory, once the data directory $LATE_DATA has its file LOCK.
+ * Thread: any.
  */
 #include <dirent.h>
 #include <dlfcn.h>
@@ -33,7 +33,7 @@ static void count_step(void)
 	const char *target = variable("LATE_TARGET");
 	char lock[PATH_MAX];
 
-	(void)snprintf(lock, sizeof(lock), "%s/LOCK", target);
+	(void)snprintf(lock, sizeof(lock), "%s/LOCK", variable("LATE_DATA"));
 	if (access(lock, F_OK) == 0 &&
 	    ++steps == strtol(variable("LATE_STEP"), NULL, 10) &&
 	    mount(variable("LATE_DISK"), target, NULL, MS_BIND, NULL) != 0) {

@@ -220,7 +220,8 @@ static bool is_named(const struct history *h, uint64_t revision)
 	return found && revision >= h->points_from;
 }
 
-static bool is_kept(struct history *h, uint64_t revision)
+/* Errors: -ENODATA the tree is not kept; those of reading its event. */
+static int check_kept(struct history *h, uint64_t revision)
 {
 	struct history_event event = {0};
 	const int rv = history_get_event(h, revision, &event, NULL);
@@ -231,7 +232,10 @@ static bool is_kept(struct history *h, uint64_t revision)
 	for (uint32_t i = 0; !found && i < h->kept.n_hours; i++) {
 		found = h->kept.hours[i].revision == revision;
 	}
-	return found || is_named(h, revision);
+	if (found || is_named(h, revision)) {
+		return 0;
+	}
+	return rv == -ENOMSG ? -ENODATA : rv;
 }
 
 int history_find_revision(struct history *history, uint64_t revision,
@@ -251,7 +255,7 @@ int history_find_revision(struct history *history, uint64_t revision,
 	if (rv == 0 && revision != event.last) {
 		*out = event.first - 1; /* The tree before the command. */
 	}
-	return is_kept(history, *out) ? 0 : -ENODATA;
+	return check_kept(history, *out);
 }
 
 int history_view_open(struct store *store, uint64_t revision,
@@ -260,13 +264,14 @@ int history_view_open(struct store *store, uint64_t revision,
 	struct history *h;
 	int rv = history_open(&h, store);
 
-	if (rv == 0 && is_kept(h, revision)) {
+	if (rv == 0) {
+		rv = check_kept(h, revision);
+	}
+	if (rv == 0) {
 		*out = h->view;
 		h->view->revision = revision;
 		h->view->is_named = is_named(h, revision);
 		h->view = NULL;
-	} else if (rv == 0) {
-		rv = -ENODATA;
 	}
 	history_close(h);
 	return rv;

@@ -459,12 +459,15 @@ static int choose(struct prune *p)
 static int load_holds(struct history *h, int64_t now_ns)
 {
 	struct history_holds all;
-	const int rv = hold_list(h->store, h->view, now_ns, &all);
+	int rv = hold_list(h->store, h->view, now_ns, &all);
 	uint64_t tree;
 
-	for (uint32_t i = 0; i < all.n; i++) {
-		if (history_find_revision(h, all.at[i].revision, &tree) == 0) {
+	for (uint32_t i = 0; rv == 0 && i < all.n; i++) {
+		rv = history_find_revision(h, all.at[i].revision, &tree);
+		if (rv == 0) {
 			h->holds.at[h->holds.n++] = all.at[i];
+		} else if (rv == -ENODATA || rv == -ERANGE) {
+			rv = 0;
 		}
 	}
 	return rv;

@@ -213,8 +213,13 @@ int history_list_hours(struct history *history, struct history_hour **hours,
 		if (rv == 0 && s.first > history->horizon) {
 			rv = get_time(&s, s.first, LATEST, &reached_ns);
 		}
-		if (from_ns >= 0 && history_find_revision(history, s.first,
-							  &tree) != -ENODATA) {
+		if (rv != 0) {
+			break;
+		}
+		rv = history_find_revision(history, s.first, &tree);
+		if (rv == -ENODATA) {
+			rv = 0;
+		} else if (rv == 0 && from_ns >= 0) {
 			*hours = check_realloc(*hours,
 					       (*n + 1) * sizeof(**hours));
 			(*hours)[(*n)++] = (struct history_hour){

@@ -181,6 +181,7 @@ unit_tests += {
   },
   'cluster/net/address': {'deps': [cluster_dep]},
   'cluster/net/connection': {'deps': [fixture_deps['connection'], names_dep]},
+  'cluster/net/credential_watch': {'deps': [cluster_dep]},
   'cluster/net/credentials': {'deps': [certificates_dep]},
   'cluster/net/handshake': {'deps': [fixture_deps['connection'], certificates_dep]},
   'cluster/net/invite': {'deps': [fixture_deps['peer']]},

@@ -1,6 +1,7 @@
 /*
  * Tests invitations into a cluster and client requests (cluster/net/peer.c).
  */
+#include "cluster/net/tls.h"
 #include "tests/lib/fixtures/peer_fixture.h"
 #include "tests/lib/test.h"
 
@@ -69,6 +70,7 @@ TEST(a_failed_invitation_reports_its_cause, PEER_FIXTURE)
 	assert_int_equal(invite(f, f->a.identity.address), -EEXIST);
 	f->b.identity.cluster_id = CLUSTER + 1;
 	assert_int_equal(invite(f, f->b.identity.address), -ENOTEMPTY);
+	assert_int_equal(f->a.admissions + f->b.admissions, 0);
 	f->b.identity.cluster_id = 0;
 	f->b.identity.credentials = &token;
 	assert_int_equal(invite(f, f->b.identity.address), -EKEYREJECTED);
@@ -168,12 +170,14 @@ TEST(unauthenticated_callers_do_not_evict_a_client, PEER_FIXTURE)
 	}
 }
 
-/* As after a power failure: no answer arrives, and no end of file. */
-TEST(unanswered_invitations_and_requests_time_out, PEER_FIXTURE)
+/* Sends an invitation and a request from a to b, which answers neither. */
+static void leave_unanswered(struct peer_fixture *f) ON_LOOP
 {
 	const struct wire_member request = {.op = WIRE_MEMBER_ADD, .id = 5};
 
-	thread_become_loop();
+	f->a.answer = NOT_YET;
+	f->b.adopted = 0;
+	f->b.requests = 0;
 	f->b.identity.cluster_id = 0;
 	f->b.mute = true;
 	f->a.invited = NOT_YET;
@@ -188,11 +192,43 @@ TEST(unanswered_invitations_and_requests_time_out, PEER_FIXTURE)
 	}
 	assert_int_equal(f->a.invited, NOT_YET);
 	assert_int_equal(f->a.answer, NOT_YET);
-	f->a.peers.invite->received_ms -= PEERS_SILENCE_MS;
-	f->a.peers.client->received_ms -= PEERS_CLIENT_IDLE_MS;
+}
+
+static void assert_both_fail(struct peer_fixture *f, int error)
+{
 	while (f->a.invited == NOT_YET || f->a.answer == NOT_YET) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
-	assert_int_equal(f->a.invited, -ETIMEDOUT);
-	assert_int_equal(f->a.answer, -ETIMEDOUT);
+	assert_int_equal(f->a.invited, error);
+	assert_int_equal(f->a.answer, error);
+}
+
+/* As after a power failure: no answer arrives, and no end of file. */
+TEST(unanswered_invitations_and_requests_time_out, PEER_FIXTURE)
+{
+	thread_become_loop();
+	leave_unanswered(f);
+	f->a.peers.invite->received_ms -= PEERS_SILENCE_MS;
+	f->a.peers.client->received_ms -= PEERS_CLIENT_IDLE_MS;
+	assert_both_fail(f, -ETIMEDOUT);
+}
+
+TEST(a_token_dropped_at_either_end_ends_invitations_and_requests, PEER_FIXTURE)
+{
+	static struct credentials of_a_and_b[2];
+	struct credentials shared = {.tokens = {{.len = 20}},
+				     .n_tokens = 1,
+				     .token_context = tls_context_new()};
+
+	thread_become_loop();
+	f->a.identity.credentials = &of_a_and_b[0];
+	f->b.identity.credentials = &of_a_and_b[1];
+	for (int i = 0; i < 2; i++) {
+		of_a_and_b[0] = of_a_and_b[1] = shared;
+		leave_unanswered(f);
+		of_a_and_b[i].tokens[0].bytes[0]++;
+		of_a_and_b[i].generation++;
+		assert_both_fail(f, -EKEYREJECTED);
+	}
+	credentials_fini(&shared);
 }

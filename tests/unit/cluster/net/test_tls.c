@@ -1,4 +1,5 @@
 /* Tests TLS sessions with a pre-shared key, with both ends in memory. */
+#include <openssl/conf.h>
 #include <openssl/ssl.h>
 
 #include "cluster/net/tls.h"
@@ -90,6 +91,30 @@ TEST(a_shared_key_has_forward_secrecy, FIXTURE)
 {
 	assert_true(shake_hands(f, key));
 	assert_int_equal(seen.key_shares, 2);
+}
+
+TEST(the_systems_configuration_cannot_give_up_forward_secrecy)
+{
+	BIO *text = BIO_new_mem_buf("openssl_conf = init\n"
+				    "[init]\nssl_conf = ssl\n"
+				    "[ssl]\nsystem_default = all\n"
+				    "[all]\nOptions = AllowNoDHEKEX\n",
+				    -1);
+	CONF *conf = NCONF_new(NULL);
+	SSL_CTX *usual;
+	SSL_CTX *ours;
+
+	CHECK(OPENSSL_init_ssl(0, NULL) == 1 &&
+	      NCONF_load_bio(conf, text, NULL) == 1 &&
+	      CONF_modules_load(conf, NULL, 0) == 1);
+	usual = SSL_CTX_new(TLS_method());
+	ours = tls_context_new();
+	assert_true(SSL_CTX_get_options(usual) & SSL_OP_ALLOW_NO_DHE_KEX);
+	assert_false(SSL_CTX_get_options(ours) & SSL_OP_ALLOW_NO_DHE_KEX);
+	SSL_CTX_free(usual);
+	SSL_CTX_free(ours);
+	NCONF_free(conf);
+	BIO_free(text);
 }
 
 TEST(another_key_fails, FIXTURE)

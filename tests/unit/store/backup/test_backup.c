@@ -197,15 +197,16 @@ static int verify_built(const struct backup_header *h,
 	return verify(&backup, backup.len);
 }
 
+static const uint8_t root_key[] = {FAMILY_INODE, [8] = 1};
+static const struct record_inode root = {
+	.attr = {.ino = STORE_ROOT_INO,
+		 .mode = S_IFDIR,
+		 .revision = STORE_ROOT_INO,
+		 .mod_uid = STORE_UID_UNKNOWN}};
+
 TEST(valid_checksums_do_not_excuse_invalid_contents)
 {
-	static const uint8_t root_key[] = {FAMILY_INODE, [8] = 1};
 	static const uint8_t lock_key[] = {FAMILY_LOCK, [8] = 1};
-	const struct record_inode root = {
-		.attr = {.ino = STORE_ROOT_INO,
-			 .mode = S_IFDIR,
-			 .revision = STORE_ROOT_INO,
-			 .mod_uid = STORE_UID_UNKNOWN}};
 	uint8_t value[RECORD_INODE_MAX];
 	const size_t len = record_inode_encode(&root, value);
 	struct backup_record all[2] = {{root_key, 9, value, len},
@@ -232,6 +233,25 @@ TEST(valid_checksums_do_not_excuse_invalid_contents)
 	assert_int_equal(verify_built(&h, all, 1), -EBADMSG);
 	h.cluster_version = CLUSTER_VERSION_NEWEST + 1;
 	assert_int_equal(verify_built(&h, all, 1), -EOPNOTSUPP);
+}
+
+/* Otherwise a backup could hold two values for one key. */
+TEST(records_out_of_order_are_refused)
+{
+	static const uint8_t low[] = {FAMILY_DATA, [8] = 2, [12] = 0};
+	static const uint8_t high[] = {FAMILY_DATA, [8] = 2, [12] = 1};
+	uint8_t value[RECORD_INODE_MAX];
+	const struct backup_record all[] = {{root_key, sizeof(root_key), value,
+					     record_inode_encode(&root, value)},
+					    {low, sizeof(low), value, 1},
+					    {high, sizeof(high), value, 1},
+					    {low, sizeof(low), value, 2}};
+	const struct backup_header h = {.cluster_version =
+						CLUSTER_VERSION_FIRST,
+					.state = {.next_ino = 2, .inodes = 1}};
+
+	assert_int_equal(verify_built(&h, all, 3), 0);
+	assert_int_equal(verify_built(&h, all, 4), -EBADMSG);
 }
 
 /* Replaces the fixture's store by one restored from a backup of it. */
@@ -351,6 +371,21 @@ TEST(a_missing_database_does_not_become_an_empty_cluster, FIXTURE)
 	assert_non_null(strstr(err.text, ": empty"));
 }
 
+TEST(an_inconsistent_database_does_not_become_a_cluster, FIXTURE)
+{
+	struct store_detached detached;
+	struct err err;
+	struct key key;
+	uint64_t index;
+
+	key_inode(&key, fixture_create(f, STORE_ROOT_INO, "a", "value"));
+	records_put(records_db(f->store), FAMILY_INODE, &key, NULL, 0);
+	assert_int_equal(store_flush(f->store, &index), 0);
+	fixture_close(f);
+	assert_int_equal(store_detach(f->db, "", 0, &detached, &err), -EBADMSG);
+	assert_non_null(strstr(err.text, "there is no inode"));
+}
+
 static unsigned steps_left;
 
 static int progress_cb(struct err *err)
@@ -364,10 +399,12 @@ static int progress_cb(struct err *err)
 TEST(a_salvage_has_the_tree_without_orphans_or_fails, FIXTURE)
 {
 	const uint64_t ino = create_large(f, "kept");
-	static const uint8_t data[LARGE] = {1};
+	static uint8_t data[LARGE + 3 * BLOCK_SIZE] = {1};
 	char copy[TEMPDIR_MAX + 8];
 	struct err err;
 
+	data[sizeof(data) - 1] = 'x'; /* It lies behind a hole. */
+	assert_int_equal(fixture_write(f, ino, sizeof(data) - 1, "x", 1, 0), 0);
 	(void)create_large(f, "orphan");
 	assert_int_equal(fixture_unlink(f, STORE_ROOT_INO, "orphan"), 0);
 	fixture_close(f);
@@ -381,7 +418,7 @@ TEST(a_salvage_has_the_tree_without_orphans_or_fails, FIXTURE)
 	f->config.dir = copy;
 	fixture_open(f);
 	store_check(f->store);
-	fixture_assert_contents(f, ino, data, LARGE);
+	fixture_assert_contents(f, ino, data, sizeof(data));
 	drain(open_writer(f), &backup, 65536);
 	assert_int_equal(verify(&backup, backup.len), 0);
 	assert_int_equal(records[FAMILY_XATTR], 2);

@@ -74,6 +74,23 @@ TEST(a_missing_inode_is_found, CORRUPTION_FIXTURE)
 			"meta \"state\": says 7 inodes, there are 6\n"));
 }
 
+TEST(a_root_that_is_no_directory_is_found, CORRUPTION_FIXTURE)
+{
+	struct raw_record record;
+	struct record_inode root = corruption_get_inode(c, ROOT, &record);
+
+	root.attr.mode = S_IFREG | 0644;
+	root.attr.size = 0;
+	corruption_replace_inode(
+		c, &root,
+		"dentry 1/\"dir\": inode 1 is not a directory\n"
+		"dentry 1/\"large\": inode 1 is not a directory\n"
+		"dentry 1/\"own\": inode 1 is not a directory\n"
+		"dentry 1/\"small\": inode 1 is not a directory\n"
+		"inode 1: there is no root directory\n"
+		"inode 1: 3 links, but 0 names\n");
+}
+
 TEST(wrong_counts_and_parents_are_found, CORRUPTION_FIXTURE)
 {
 	struct raw_record record;

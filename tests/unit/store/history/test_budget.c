@@ -163,6 +163,25 @@ TEST(a_full_disk_copies_a_moderate_truncation_for_a_named_point, FIXTURE)
 	assert_int_equal(byte_at(f, named, "a", 0), -EFBIG);
 }
 
+TEST(a_point_made_just_after_others_were_given_up_keeps_its_tree, VERSION_6)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "b", "0");
+	uint64_t named;
+
+	(void)create_sparse(f, "a", 10 * MIB, 'a');
+	assert_int_equal(point(f, COMMAND_ADD_POINT, "lost"), 0);
+	(void)remove_file(f, "a");
+	assert_int_equal(history_shrink(f->store, MIB), 0);
+	reopen(f, f->config.history);
+	assert_int_equal(point(f, COMMAND_ADD_POINT, "kept"), 0);
+	named = store_revision(f->store);
+	overwrite(f, ino, "1");
+	(void)prune(f);
+	f->time_ns += 102 * HOUR_NS;
+	assert_true(prune(f).horizon > named);
+	assert_int_equal(byte_at(f, named, "b", 0), '0');
+}
+
 TEST(a_copy_for_a_small_disk_gives_up_named_points_last, VERSION_6)
 {
 	struct history_status status;

@@ -75,6 +75,32 @@ TEST(time_that_a_node_was_down_counts_despite_restarts, FIXTURE)
 	assert_int_equal(byte_at(f, first, "a", 0), -ENODATA);
 }
 
+TEST(time_that_a_node_was_down_counts_after_hours_of_running, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "0");
+	const uint64_t first = store_revision(f->store);
+
+	overwrite(f, ino, "1");
+	(void)run_for(f, 2 * HOUR_NS, 0);
+	reopen(f, f->config.history);
+	f->time_ns += 102 * HOUR_NS;
+	(void)run_for(f, 3 * HOUR_NS, 0);
+	assert_int_equal(byte_at(f, first, "a", 0), -ENODATA);
+}
+
+TEST(the_retention_ends_although_the_nodes_clock_stays_behind, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "0");
+	const uint64_t first = store_revision(f->store);
+
+	f->time_ns += 40 * DAY_NS;
+	overwrite(f, ino, "1");
+	(void)run_for(f, 99 * HOUR_NS, -30 * DAY_NS);
+	assert_int_equal(byte_at(f, first, "a", 0), '0');
+	(void)run_for(f, 4 * HOUR_NS, -30 * DAY_NS);
+	assert_int_equal(byte_at(f, first, "a", 0), -ENODATA);
+}
+
 TEST(a_node_that_catches_up_goes_by_the_leaders_times, FIXTURE)
 {
 	const uint64_t ino = fixture_create(f, ROOT, "a", "0");
@@ -104,6 +130,9 @@ TEST(a_time_that_fits_two_trees_finds_both, FIXTURE)
 	assert_int_equal(revision_at(f, changed_ns - HOUR_NS / 2), -ENOTUNIQ);
 	assert_int_equal(revision_at(f, changed_ns + HOUR_NS / 2), first + 1);
 	assert_int_equal(revision_at(f, f->time_ns), first + 2);
+	/* The later tree must not pass for the only one that fits. */
+	assert_int_equal(forget(f, (uint64_t)first + 1), 0);
+	assert_int_equal(revision_at(f, changed_ns - HOUR_NS / 2), -ENODATA);
 }
 
 TEST(a_time_in_the_future_does_not_spoil_later_ones, FIXTURE)
@@ -118,4 +147,24 @@ TEST(a_time_in_the_future_does_not_spoil_later_ones, FIXTURE)
 	assert_int_equal(revision_at(f, first_ns), -ENOTUNIQ);
 	assert_int_equal(revision_at(f, f->time_ns - 1), first + 2);
 	assert_int_equal(revision_at(f, f->time_ns), first + 3);
+}
+
+TEST(a_horizon_in_the_future_gives_no_tree_a_wrong_time, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "0");
+	struct history_hour *hours;
+	struct history *history;
+	uint32_t n;
+
+	overwrite_with_error(f, ino, "1", clock_realtime_ns() + DAY_NS);
+	assert_int_equal(forget(f, store_revision(f->store)), 0);
+	overwrite(f, ino, "2");
+	assert_int_equal(revision_at(f, f->time_ns - 1), -ENODATA);
+	assert_int_equal(revision_at(f, f->time_ns), store_revision(f->store));
+	assert_int_equal(history_open(&history, f->store), 0);
+	assert_int_equal(history_list_hours(history, &hours, &n), 0);
+	history_close(history);
+	assert_int_equal(n, 1);
+	assert_int_equal(hours[0].revision, store_revision(f->store));
+	free(hours);
 }

@@ -61,7 +61,7 @@ keep_killing_helper() {
 }
 in_background keep_killing_helper
 check "names are right while the helper is killed" \
-	run_case names 10 "$SEED" "$CACHES"
+	run_case names_during_kills 10 "$SEED" "$CACHES"
 check "contents are right while the helper is killed" run_case contents 5
 end_process "$BACKGROUND"
 check "no event was lost" not has_logged " warning inotify-lost " 2

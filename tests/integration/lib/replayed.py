@@ -4,6 +4,7 @@
 Usage: replayed.py CASE HERE THERE [ARGUMENT...]. HERE is a directory on the
 node with the option, and THERE is the same directory on another node.
 """
+import builtins
 import ctypes
 import errno
 import fcntl
@@ -37,7 +38,8 @@ class Watcher:
 
     def add(self, path, mask):
         wd = libc.inotify_add_watch(self.fd, path.encode(), mask)
-        assert wd > 0, (path, os.strerror(ctypes.get_errno()))
+        if wd < 0:
+            raise OSError(ctypes.get_errno(), "cannot watch", path)
         return wd
 
     def read(self, timeout=WAIT_SECONDS):
@@ -196,6 +198,27 @@ def names(seconds, seed, caches):
     run_threads(seconds, change, observe)
     assert sorted(os.listdir(HERE)) == sorted(os.listdir(THERE))
     check_deleted(0.5)
+
+
+def repeating_stale(call):
+    def repeat(*args, **options):
+        deadline = time.monotonic() + 1
+        while True:
+            try:
+                return call(*args, **options)
+            except OSError as e:
+                if e.errno != errno.ESTALE or time.monotonic() > deadline:
+                    raise
+    return repeat
+
+
+def names_during_kills(*args):
+    """A lookup can give ESTALE just as the helper dies; see kernel.md."""
+    for name in "chdir", "open", "rename", "rmdir", "stat", "unlink":
+        setattr(os, name, repeating_stale(getattr(os, name)))
+    builtins.open = repeating_stale(open)
+    Watcher.add = repeating_stale(Watcher.add)
+    names(*args)
 
 
 def cached_size(fd):

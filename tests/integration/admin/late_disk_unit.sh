@@ -8,6 +8,7 @@
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/systemd_lib.sh"
 
+CALL_LIMIT=$((CALL_LIMIT + 60)) # init waits a minute for a disk.
 DEFAULT=/var/lib/huffleraft/default
 WARNING="huffleraft.service can start before its data disk is mounted"
 
@@ -190,7 +191,6 @@ slow_init() {
 	must "the machine has a slow disk" add_slow_disk
 	must "the disk spins down" run 'rm /run/spun-up; systemctl stop /srv/data spin-up'
 	must "the unit requires it" set_unit RequiresMountsFor=/srv/data
-	CALL_LIMIT=100
 	check "init stops waiting for a disk that does not appear" \
 		exits_with 1 "within a minute; nothing was changed" on 1 huffctl init --data-dir /srv/data/kv
 	check "init waits for a disk that appears after some seconds" \

@@ -270,8 +270,8 @@ parent() {
 # Deletes the data directory while leave waits for its confirmation.
 leaves_without_data() {
 	{ poll grep -qs "This will" "$WORK/plan" >&2 && rm -r "$WORK/d2" && echo y; } |
-		limit script -qec "'$HUFFCTL' leave --force --config '$CONFIG'" /dev/null | tee "$WORK/plan"
-	[ ! -e "$CONFIG" ]
+		limit script -qefc "'$HUFFCTL' leave --force --config '$CONFIG'" "$WORK/plan" &&
+		[ ! -e "$CONFIG" ]
 }
 
 deleted() {

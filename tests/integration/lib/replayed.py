@@ -214,7 +214,7 @@ def repeating_stale(call):
 
 def names_during_kills(*args):
     """A lookup can give ESTALE just as the helper dies; see kernel.md."""
-    for name in "chdir", "open", "rename", "rmdir", "stat", "unlink":
+    for name in "chdir", "mkdir", "open", "rename", "rmdir", "stat", "unlink":
         setattr(os, name, repeating_stale(getattr(os, name)))
     builtins.open = repeating_stale(open)
     Watcher.add = repeating_stale(Watcher.add)

@@ -113,6 +113,7 @@ TEST(the_systems_configuration_cannot_give_up_forward_secrecy)
 	assert_false(SSL_CTX_get_options(ours) & SSL_OP_ALLOW_NO_DHE_KEX);
 	SSL_CTX_free(usual);
 	SSL_CTX_free(ours);
+	CONF_modules_finish();
 	NCONF_free(conf);
 	BIO_free(text);
 }

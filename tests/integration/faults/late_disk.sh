@@ -267,17 +267,21 @@ parent() {
 	check "leave leaves intact a late disk on a parent directory" disk_is_intact
 }
 
-# Deletes the data directory while leave waits for its confirmation.
-leaves_without_data() {
-	{ poll grep -qs "This will" "$WORK/plan" >&2 && rm -r "$WORK/d2" && echo y; } |
-		limit script -qefc "'$HUFFCTL' leave --force --config '$CONFIG'" "$WORK/plan" &&
-		[ ! -e "$CONFIG" ]
+# leave_after COMMAND...: runs the command while leave waits for its confirmation.
+leave_after() {
+	rm -f "$WORK/plan"
+	echo "data-dir = $LATE_DATA" >"$CONFIG"
+	{ poll grep -qs "This will" "$WORK/plan" >&2 && "$@" && echo y; } |
+		limit script -qefc "'$HUFFCTL' leave --force --config '$CONFIG'" "$WORK/plan"
 }
 
 deleted() {
 	CONFIG=$WORK/node.conf
-	echo "data-dir = $WORK/d2" >"$CONFIG"
-	check "leave does not take a deleted data directory for a hidden one" leaves_without_data
+	check "leave does not take a deleted data directory for a hidden one" leave_after rm -r "$WORK/d2"
+	check "leave does not take an edited configuration for a late disk" leave_after sed -i 1p "$CONFIG"
+	must "the disk has a configuration" prepare_parent
+	check "leave without data notices a late disk" exits_with 1 "was replaced meanwhile" leave_after cover
+	check "leave without data leaves a late disk intact" disk_is_intact
 }
 
 track_mount "$WORK/d2"

@@ -35,7 +35,8 @@ static int catch_reply(struct fuse_session *session, struct init_request *init,
 {
 	const struct fuse_buf buf = {.mem = init, .size = init->header.len};
 	const int fd = fuse_session_fd(session);
-	const int device = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+	/* Reserves a number for a copy of fd. TSan would not see F_DUPFD. */
+	const int device = open("/", O_PATH | O_CLOEXEC);
 	int pipe_fds[2];
 	int rv = 0;
 
@@ -47,7 +48,6 @@ static int catch_reply(struct fuse_session *session, struct init_request *init,
 		(void)close(device);
 		return rv;
 	}
-	/* This changes nothing. It shows the copy to TSan, unlike F_DUPFD. */
 	CHECK(dup3(fd, device, O_CLOEXEC) == device);
 	CHECK(dup3(pipe_fds[1], fd, O_CLOEXEC) == fd);
 	fuse_session_process_buf(session, &buf);

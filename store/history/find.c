@@ -22,6 +22,9 @@ static int get_event(struct history *h, uint64_t revision,
 		rv = gap_find(h->store, h->view, revision, &gap);
 		*out = (struct history_event){.first = gap.first,
 					      .last = gap.last};
+		if (rv < 0) {
+			return rv;
+		}
 		return rv > 0 && l.fault == 0 ? -ENOMSG : load_missed(&l);
 	}
 	rv = history_event_decode(out, revision, l.bytes, l.len);

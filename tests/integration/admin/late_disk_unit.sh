@@ -8,7 +8,7 @@
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/systemd_lib.sh"
 
-CALL_LIMIT=$((CALL_LIMIT + 60)) # init waits a minute for a disk.
+CALL_LIMIT=$((CALL_LIMIT + 60)) # init and join wait a minute for a disk.
 DEFAULT=/var/lib/huffleraft/default
 WARNING="huffleraft.service can start before its data disk is mounted"
 
@@ -187,12 +187,15 @@ empty_init() {
 	check "doctor accepts nofail for the default directory" on 1 huffctl doctor
 }
 
-slow_init() {
+slow_disk() {
+	must "another cluster runs" start_other_cluster
 	must "the machine has a slow disk" add_slow_disk
 	must "the disk spins down" run 'rm /run/spun-up; systemctl stop /srv/data spin-up'
 	must "the unit requires it" set_unit RequiresMountsFor=/srv/data
 	check "init stops waiting for a disk that does not appear" \
 		exits_with 1 "within a minute; nothing was changed" on 1 huffctl init --data-dir /srv/data/kv
+	check "join stops waiting for a disk that does not appear" \
+		exits_with 1 "within a minute; nothing was changed" joins --data-dir /srv/data/kv
 	check "init waits for a disk that appears after some seconds" \
 		run '(sleep 5; touch /run/spun-up) & huffctl init --data-dir /srv/data/kv; ls /disk/kv/identity'
 }
@@ -203,7 +206,7 @@ empty_join() {
 	check "join uses the unit's unmounted disk" eval 'joins && run "ls /disk/identity"'
 }
 
-[ $# != 0 ] || set -- boot orders old_init old_join empty_init slow_init empty_join
+[ $# != 0 ] || set -- boot orders old_init old_join empty_init slow_disk empty_join
 for scenario; do
 	must "a machine boots" new_machine 1
 	must "it has a disk" run 'mkdir -m 700 /disk'

@@ -234,11 +234,17 @@ init() {
 	check "init --restore leaves a late disk intact" backs_out init --yes --restore "$WORK/backup"
 }
 
+invite() {
+	start_cluster 1 --cluster-token-file "$WORK/token" && ctl_on 1 invite >"$WORK/invitation"
+}
+
 join() {
 	must "there is a token" sh -c 'umask 077; echo 0123456789abcdef >"$0"' "$WORK/token"
-	must "a cluster runs" start_cluster 1 --cluster-token-file "$WORK/token"
-	must "it has an invitation" eval 'ctl_on 1 invite >"$WORK/invitation"'
+	must "a cluster has an invitation" invite
 	check "join leaves a late disk intact" backs_out join <"$WORK/invitation"
+	must "the disk has a configuration" prepare_parent
+	must "a cluster has an invitation" invite
+	check "join leaves intact a late disk on a parent directory" backs_out join <"$WORK/invitation"
 }
 
 leave() {
@@ -275,7 +281,7 @@ leave_after() {
 		limit script -qefc "'$HUFFCTL' leave --force --config '$CONFIG'" "$WORK/plan"
 }
 
-deleted() {
+confirming() {
 	CONFIG=$WORK/node.conf
 	check "leave does not take a deleted data directory for a hidden one" leave_after rm -r "$WORK/d2"
 	check "leave does not take an edited configuration for a late disk" leave_after sed -i 1p "$CONFIG"
@@ -288,7 +294,7 @@ track_mount "$WORK/d2"
 track_mount "$WORK/setup/node.mount"
 must "an old node leaves its data" prepare_old_data
 if [ $# = 0 ]; then
-	set -- busy uncovered removed own_mount library deleted
+	set -- busy uncovered removed own_mount library confirming
 	# A sanitizer needs /proc, and allows no preloaded library.
 	[ -n "$SANITIZER" ] || set -- "$@" without_proc starting offline init join leave parent
 fi

@@ -35,7 +35,7 @@ static int catch_reply(struct fuse_session *session, struct init_request *init,
 {
 	const struct fuse_buf buf = {.mem = init, .size = init->header.len};
 	const int fd = fuse_session_fd(session);
-	/* Reserves a number for a copy of fd. TSan would not see F_DUPFD. */
+	/* Reserves a number for fd's copy. F_DUPFD causes false TSan races. */
 	const int device = open("/", O_PATH | O_CLOEXEC);
 	int pipe_fds[2];
 	int rv = 0;

@@ -278,7 +278,8 @@ leave_after() {
 	rm -f "$WORK/plan"
 	echo "data-dir = $LATE_DATA" >"$CONFIG"
 	{ poll grep -qs "This will" "$WORK/plan" >&2 && "$@" && echo y; } |
-		limit script -qefc "'$HUFFCTL' leave --force --config '$CONFIG'" "$WORK/plan"
+		limit script -qefc "'$HUFFCTL' leave --force --config '$CONFIG'" "$WORK/plan" &&
+		[ ! -e "$CONFIG" ]
 }
 
 confirming() {

@@ -14,7 +14,7 @@ uint64_t db_map_written(void);
 
 /*
  * Makes one db_get() or db_iter_next() fail with -EBADMSG. The next such call
- * has the number 1.
+ * has the number 1. With 0, none fails.
  */
 void db_map_fail_read(unsigned number);
 /* Returns false if that call has already been made. */

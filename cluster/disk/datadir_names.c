@@ -2,7 +2,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fnmatch.h>
-#include <ftw.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,8 +12,6 @@
 #include "cluster/disk/datadir_i.h"
 #include "store/base/check.h"
 #include "store/base/file.h"
-
-enum { REMOVE_FDS = 16 };
 
 /* A pattern for the directories of databases and of their checkpoints. */
 #define DB_DIRS "@(db-+([0-9])|stand-in.tmp)?(/copy|/copy.tmp)"
@@ -104,32 +101,6 @@ static bool is_own_nested(const char *relative_path)
 	return false;
 }
 
-/* A callback of nftw(3) that keeps a user's files and their directories. */
-static int remove_own(const char *path, const struct stat *st, int type,
-		      struct FTW *ftw)
-{
-	const char *slash = path + ftw->base - 1;
-
-	(void)st;
-	for (int i = 0; i < ftw->level; i++) {
-		slash = memrchr(path, '/', (size_t)(slash - path));
-	}
-	if (ftw->level > 0 && !is_own_nested(slash + 1)) {
-		return 0;
-	}
-	if (remove(path) == 0 || (type == FTW_DP && errno == ENOTEMPTY)) {
-		return 0;
-	}
-	return -1;
-}
-
-static int remove_own_files(const char *path)
-{
-	int flags = FTW_DEPTH | FTW_PHYS;
-
-	return nftw(path, remove_own, REMOVE_FDS, flags) == 0 ? 0 : -errno;
-}
-
 static bool is_listed(const char *name, const char *const *names, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
@@ -207,11 +178,12 @@ int datadir_remove_files(const struct datadir *d, enum datadir_files which,
 		if (!matches[which](d, entry->d_name)) {
 			continue;
 		}
-		(void)snprintf(path, sizeof(path), "%s/%s", d->path,
-			       entry->d_name);
-		rv = which == DATADIR_LEFTOVERS ? file_remove_tree(path)
-						: remove_own_files(path);
+		rv = file_remove_at(dirfd(dir), entry->d_name,
+				    which == DATADIR_LEFTOVERS ? NULL
+							       : is_own_nested);
 		if (rv != 0) {
+			(void)snprintf(path, sizeof(path), "%s/%s", d->path,
+				       entry->d_name);
 			(void)file_error(err, path, rv);
 		}
 	}

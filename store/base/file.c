@@ -1,7 +1,7 @@
 /* File I/O; see file.h. */
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdbool.h>
@@ -16,8 +16,6 @@
 
 #include "store/base/check.h"
 #include "store/base/file.h"
-
-enum { REMOVE_FDS = 16 };
 
 int file_error(struct err *err, const char *path, int rv)
 {
@@ -264,21 +262,81 @@ int file_make_directory(const char *path, mode_t mode, struct err *err)
 	return errno == EEXIST ? 0 : file_error(err, path, -errno);
 }
 
-static int remove_one(const char *path, const struct stat *st, int type,
-		      struct FTW *ftw)
+DIR *file_opendir_at(int parent, const char *name)
 {
-	(void)st;
-	(void)type;
-	(void)ftw;
-	return remove(path);
+	const int fd = openat(parent, name,
+			      O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	DIR *dir = fd < 0 ? NULL : fdopendir(fd);
+
+	if (fd >= 0 && dir == NULL) {
+		(void)close(fd);
+	}
+	return dir;
+}
+
+struct removal {
+	file_filter_fn selects;
+	char path[PATH_MAX]; /* The current entry. Its size limits the depth. */
+};
+
+static int remove_entry(struct removal *r, int parent, const char *name);
+
+static int empty_directory(struct removal *r, DIR *dir)
+{
+	const size_t len = strlen(r->path);
+	const struct dirent *entry;
+	int rv;
+
+	for (errno = 0; (entry = readdir(dir)) != NULL; errno = 0) {
+		const char *name = entry->d_name;
+
+		if ((size_t)snprintf(r->path + len, PATH_MAX - len, "/%s",
+				     name) >= PATH_MAX - len) {
+			return -ENAMETOOLONG;
+		}
+		if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0 ||
+		    (r->selects != NULL && !r->selects(r->path))) {
+			continue;
+		}
+		rv = remove_entry(r, dirfd(dir), name);
+		if (rv != 0) {
+			return rv;
+		}
+	}
+	return -errno;
+}
+
+static int remove_entry(struct removal *r, int parent, const char *name)
+{
+	int rv = unlinkat(parent, name, 0) == 0 ? 0 : -errno;
+	DIR *dir;
+
+	if (rv != -EISDIR) {
+		return rv;
+	}
+	dir = file_opendir_at(parent, name);
+	if (dir == NULL) {
+		return -errno;
+	}
+	rv = empty_directory(r, dir);
+	(void)closedir(dir);
+	if (rv != 0 || unlinkat(parent, name, AT_REMOVEDIR) == 0) {
+		return rv;
+	}
+	return r->selects != NULL && errno == ENOTEMPTY ? 0 : -errno;
+}
+
+int file_remove_at(int parent, const char *name, file_filter_fn selects)
+{
+	struct removal r = {.selects = selects};
+
+	(void)snprintf(r.path, sizeof(r.path), "%s", name);
+	return remove_entry(&r, parent, name);
 }
 
 int file_remove_tree(const char *path)
 {
-	/* FTW_MOUNT would skip files on overlayfs: their st_dev can differ. */
-	int flags = FTW_DEPTH | FTW_PHYS;
-
-	return nftw(path, remove_one, REMOVE_FDS, flags) == 0 ? 0 : -errno;
+	return file_remove_at(AT_FDCWD, path, NULL);
 }
 
 struct file_id file_id_of(const char *path)

@@ -9,6 +9,7 @@
  */
 #pragma once
 
+#include <dirent.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -95,5 +96,19 @@ struct file_id file_id_of(const char *path);
 /* Returns true if `path` exists and is known to name another file than `id`. */
 bool file_is_replaced(const char *path, struct file_id id);
 
-/* Removes a file or a tree, up to the first error. Errors: -ENOENT, -EIO... */
+/* Like opendir(3), but fails with ENOTDIR if `name` is a symbolic link. */
+DIR *file_opendir_at(int parent, const char *name);
+
+/*
+ * Removes a file or a tree, up to the first error. Follows no symbolic link in
+ * the tree, even one that appears meanwhile. Errors: -ENOENT, -EIO...
+ */
 int file_remove_tree(const char *path) OFF_LOOP;
+
+/*
+ * Like file_remove_tree(). If `selects` is not NULL, it gets each path below
+ * `name`, as "name/...". Those that it rejects stay, and so do their parents.
+ */
+typedef bool (*file_filter_fn)(const char *path);
+int file_remove_at(int parent, const char *name,
+		   file_filter_fn selects) OFF_LOOP;

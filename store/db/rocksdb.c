@@ -17,6 +17,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -426,6 +427,20 @@ static rocksdb_readoptions_t *new_readoptions(const struct db *db)
 	return options;
 }
 
+/*
+ * RocksDB takes the modes of its files from the umask, which a library must not
+ * change. It reports a failed mkdir itself, and a file system may lack modes.
+ */
+static void make_private_directory(const char *dir)
+{
+	struct stat st;
+
+	if (mkdir(dir, 0700) != 0 && stat(dir, &st) == 0 &&
+	    (st.st_mode & 077) != 0) {
+		(void)chmod(dir, st.st_mode & ALLPERMS & ~077U);
+	}
+}
+
 int db_open(struct db **out, const struct db_config *config, struct err *err)
 {
 	struct db *db;
@@ -449,6 +464,9 @@ int db_open(struct db **out, const struct db_config *config, struct err *err)
 	rocksdb_writeoptions_disable_WAL(db->no_wal, 1);
 	set_options(db, config);
 	set_table_options(db, config);
+	if (config->mode == DB_READ_WRITE) {
+		make_private_directory(db->dir);
+	}
 	rv = check_current(db, err);
 	if (rv == 0) {
 		rv = open_files(db, err);

@@ -35,7 +35,10 @@ in_mount() {
 }
 
 must "the daemon starts on released data" start_released_node
+umask 022
+mkdir "$WORK/d2"
 must "the embedded node joins" start_embedded_node 2
+check "its files are private in a data directory of mode 755" has_private_files 2
 check "the daemon creates files" in_mount 'mkdir app app/dir && ln -s dir app/link'
 check "the library sets a key" is ok call set app/key old
 check "the library lists without revisions" \
@@ -85,6 +88,10 @@ check "the watcher reports both, and the expiry" \
 check "the daemon has removed the file" not limit test -e "$M/moved/new"
 
 check "the library has ignored the stored lease mode" is no status_field 1 leases-used
+must "the embedded node stops" stop_embedded_node
+chmod 755 "$WORK"/d2/db-*
+must "the embedded node starts again" start_embedded_node 2
+check "a database that an older release left open becomes private" has_private_files 2
 check "the embedded node stops" stop_embedded_node
 check "the daemon stops" stop_cluster
 

@@ -22,6 +22,8 @@ next_change() {
 }
 
 must "two daemons start" start_cluster 2
+umask 022
+mkdir "$WORK/d3"
 must "the embedded node joins" start_embedded_node 3
 check "it watches a key" is ok call watch key
 check "it is paused" kill -STOP "$EMBEDDED"
@@ -31,6 +33,7 @@ check "the daemons compact their logs" outrun_the_log
 check "the embedded node continues" kill -CONT "$EMBEDDED"
 check "its watcher reports a gap" is "gap:none: ok" next_change
 check "it has the daemons' revision" is "$(revision_at 1) ok" call revision
+check_as_root "the received database is private" has_private_files 3
 check "the key is removed" limit rmdir "$WORK/m1/key"
 check "the watcher reports that" is "delete:directory:key ok" next_change
 check "the embedded node stops" stop_embedded_node

@@ -102,6 +102,7 @@ huffctl_sources = [
   'huffctl/offline/replay.c',
   'huffctl/offline/scratch.c',
   'huffctl/offline/tar.c',
+  'huffctl/plan/access.c',
   'huffctl/plan/admit.c',
   'huffctl/plan/advice.c',
   'huffctl/plan/apply.c',

@@ -2,6 +2,7 @@
 #include <dirent.h>
 #include <elf.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <fnmatch.h>
 #include <string.h>
 #include <sys/param.h>
@@ -11,6 +12,7 @@
 
 #include "fs/huffctl/plan/planner.h"
 #include "store/base/check.h"
+#include "store/base/file.h"
 #include "store/format/history.h"
 #include "store/format/reserved.h"
 #include "store/format/version.h"
@@ -160,6 +162,30 @@ static bool may_be_running(struct planner *p, const struct source_name *name)
 	return begins_with(start, "#!") || begins_with(start, ELFMAG);
 }
 
+/*
+ * Returns whether a user who may have the old file open must not read the new
+ * contents. A revert to the same inode is exempt, for the sake of open
+ * databases.
+ */
+static bool loses_reader(const struct source_name *name)
+{
+	const unsigned lost = access_lost(ACCESS_OF(name->old->attr),
+					  ACCESS_OF(name->file->attr));
+
+	return (lost & R_OK) != 0 && name->file->past_ino != name->old->ino;
+}
+
+/* Returns whether another user's file has taken the name of the past one. */
+static bool is_substitute(const struct planner *p,
+			  const struct source_name *name)
+{
+	const struct old_file *old = name->old;
+
+	return restores_past(p) && !is_dir(name) &&
+	       old->ino != name->file->past_ino &&
+	       old->attr.uid != name->file->attr.uid && old->attr.uid != 0;
+}
+
 bool compare_may_overwrite(struct planner *p, const struct source_name *name)
 {
 	/* The history keeps a large file if removed, but not if overwritten. */
@@ -168,7 +194,7 @@ bool compare_may_overwrite(struct planner *p, const struct source_name *name)
 		name->old->size > HISTORY_COPY_BYTES_MAX;
 
 	return !p->args->replaces && !is_too_large && order_fits(name) &&
-	       !may_be_running(p, name);
+	       !loses_reader(name) && !may_be_running(p, name);
 }
 
 /* Chooses the action for a name whose inode has the right type. */
@@ -232,6 +258,7 @@ static int decide_file(struct planner *p, struct source_name *name)
 	/* An expiry that the past file lacked goes away only with the inode. */
 	const bool may_keep_inode =
 		old != NULL && !file->needs_new_inode &&
+		!is_substitute(p, name) &&
 		((old->attr.mode ^ file->attr.mode) & S_IFMT) == 0 &&
 		(!name->old_expires || had_expiry(p, name));
 	int rv = may_keep_inode ? present_has_value(p, name, old, name->path)
@@ -437,7 +464,8 @@ static int visit(struct planner *p, char path[PATH_MAX], const char *entry,
 static int search(struct planner *p, char path[PATH_MAX], struct search dir)
 {
 	const size_t len = strlen(path);
-	DIR *entries = opendir(cursor_enter(&p->present, path));
+	DIR *entries =
+		file_opendir_at(AT_FDCWD, cursor_enter(&p->present, path));
 	int rv = 0;
 
 	if (entries == NULL) {

@@ -78,7 +78,9 @@ const char *cursor_enter(struct cursor *cursor, const char *path)
 	if (rv != 0) {
 		current = NULL;
 		probe_note_error(dir, -rv);
-		if (rv == -ENOTDIR) {
+		/* Outside .rev, a link may have taken the parent's name by now.
+		 */
+		if (rv == -ENOTDIR || (cursor->tree == 0 && rv != -EACCES)) {
 			return ""; /* Any call fails with ENOENT. */
 		}
 		if (fchdir(cursor->root) != 0) {

@@ -22,7 +22,7 @@ int cursor_select(struct cursor *cursor, const char *mount, uint64_t tree);
 
 /*
  * Changes the working directory, and returns a name for `path` in system calls.
- * The root is "". If the parent cannot be reached, those calls get the error,
- * and probe.h notes it. Nothing exists below a symbolic link.
+ * The root is "". If the parent cannot be reached, those calls fail, and
+ * probe.h notes the error. Nothing exists below a symbolic link.
  */
 const char *cursor_enter(struct cursor *cursor, const char *path);

@@ -598,9 +598,41 @@ static void shrink(struct order *o, struct source_name *name)
 	}
 }
 
+/* Rule 7: leaves what a directory's users gain to finish_dir(). */
+static void restrict_dir(struct order *o, struct source_name *name)
+{
+	const struct access old = ACCESS_OF(name->old->attr);
+	const struct access next = ACCESS_OF(name->file->attr);
+	const struct access during = access_during_change(old, next);
+	const bool changes_now = !access_equals(during, old);
+	struct plan_edit edit = edit_at(TRANSACTION_SETATTR, name);
+
+	/* A repeated undo would take a third mode for someone else's change. */
+	if (access_equals(during, next) ||
+	    (changes_now && is_undo(o->planner))) {
+		emit_file(o, name);
+	} else if (changes_now) {
+		set_attributes(&edit, name->file->attr);
+		edit.step.mode = during.mode;
+		emit(o, &edit);
+	}
+}
+
+static void finish_dir(struct order *o, struct source_name *name)
+{
+	if (name->action == ACTION_SETATTR && !name->is_written) {
+		emit_file(o, name);
+	}
+}
+
 static void update(struct order *o, struct source_name *name)
 {
 	if (name->action == ACTION_NONE || name->is_written) {
+		return;
+	}
+	if (name->action == ACTION_SETATTR && is_dir(name) &&
+	    o->strategy != ALL_AT_ONCE) {
+		restrict_dir(o, name);
 		return;
 	}
 	if (is_pending_donor(name)) {
@@ -699,6 +731,7 @@ static void write_edits(struct order *o)
 	each_old(o, release_donor);
 	remove_extras(o, LATE);
 	remove_holding(o);
+	each_name(o, finish_dir);
 	if (!o->planner->source.is_absent && !o->planner->args->touches) {
 		each_name(o, set_dir_time);
 	}

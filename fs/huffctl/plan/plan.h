@@ -22,6 +22,8 @@
  *    a last resort, it first removes the files that it will replace.
  * 6. Nothing records the progress. After an interruption, a new plan compares
  *    again, and takes over the holding directory.
+ * 7. A plan of several transactions restricts a directory before it changes the
+ *    entries, and opens it to further users afterwards (access.h).
  */
 #pragma once
 

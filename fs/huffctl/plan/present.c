@@ -112,7 +112,8 @@ bool present_is_unreadable(struct planner *p, const char *path,
 			   const struct old_file *old)
 {
 	if ((old->attr.mode & 0444) == 0444 ||
-	    faccessat(AT_FDCWD, enter(p, path), R_OK, AT_EACCESS) == 0) {
+	    faccessat(AT_FDCWD, enter(p, path), R_OK,
+		      AT_EACCESS | AT_SYMLINK_NOFOLLOW) == 0) {
 		return false;
 	}
 	probe_note_error(path, errno);

@@ -476,26 +476,41 @@ static int read_inode(struct walk *w, int dir, const char *name,
 	return rv;
 }
 
+/* Another file may have taken the name since `listed` was read. */
+static int read_opened_inode(struct walk *w, int fd, const struct stat *listed,
+			     struct source_file *file)
+{
+	struct stat st;
+
+	if (fd < 0 || fstat(fd, &st) != 0) {
+		return fail(w, strerror(errno));
+	}
+	if (((st.st_mode ^ listed->st_mode) & S_IFMT) != 0) {
+		return fail(w, "it changed while it was read");
+	}
+	return read_inode(w, fd, "", &st, file);
+}
+
 static int read_file(struct walk *w, int dir, const char *name,
 		     const struct stat *st, struct source_file *file)
 {
 	const bool copies_contents = S_ISREG(st->st_mode) && w->tree == 0;
-	int rv = read_inode(w, dir, name, st, file);
 	int fd;
+	int rv;
 
-	if (rv != 0 || (!S_ISDIR(st->st_mode) && !copies_contents)) {
-		return rv;
+	if (!S_ISDIR(st->st_mode) && !copies_contents) {
+		return read_inode(w, dir, name, st, file);
 	}
 	fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY);
-	if (fd < 0) {
-		return fail(w, strerror(errno));
-	}
-	if (S_ISDIR(st->st_mode)) {
+	rv = read_opened_inode(w, fd, st, file);
+	if (rv == 0 && S_ISDIR(st->st_mode)) {
 		return strlen(w->path) < strlen(w->source->dir)
 			       ? read_towards_dir(w, fd)
 			       : read_entries(w, fd);
 	}
-	rv = read_contents(w, fd, st, file);
+	if (rv == 0) {
+		rv = read_contents(w, fd, st, file);
+	}
 	(void)close(fd);
 	return rv;
 }

@@ -14,6 +14,7 @@
 #include <uthash.h>
 
 #include "fs/huffctl/client/spool.h"
+#include "fs/huffctl/plan/access.h"
 #include "fs/huffctl/plan/cursor.h"
 
 struct source_xattr {
@@ -163,7 +164,7 @@ struct source_attributes source_attributes_of(const struct stat *st);
 static inline bool source_has_same_access(const struct source_attributes *a,
 					  const struct source_attributes *b)
 {
-	return a->mode == b->mode && a->uid == b->uid && a->gid == b->gid;
+	return access_equals(ACCESS_OF(*a), ACCESS_OF(*b));
 }
 
 /* Returns whether a file in a mount has a TTL or is ephemeral. */

@@ -6,6 +6,7 @@
 #include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <fnmatch.h>
 #include <inttypes.h>
 #include <search.h>
@@ -17,6 +18,7 @@
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/undo/undo_i.h"
 #include "store/base/check.h"
+#include "store/base/file.h"
 #include "store/format/command.h"
 
 static bool is_dir_now(const struct mark *m)
@@ -542,7 +544,8 @@ static bool will_be_dir(const struct mark *m)
 static int check_entries(struct undo *u, struct mark *dir)
 {
 	struct planner *p = u->planner;
-	DIR *entries = opendir(cursor_enter(&p->present, dir->path));
+	DIR *entries =
+		file_opendir_at(AT_FDCWD, cursor_enter(&p->present, dir->path));
 	const struct dirent *entry;
 	char path[PATH_MAX + NAME_MAX + 1];
 	const struct mark *m;

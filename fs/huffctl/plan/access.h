@@ -1,0 +1,32 @@
+/*
+ * Compares who may use a file before and after a change. Each machine has its
+ * own group members, so any user is taken to be perhaps in any group.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct access {
+	uint32_t mode;
+	uint32_t uid;
+	uint32_t gid;
+};
+
+/* Takes any struct that has these three fields. */
+#define ACCESS_OF(from)                                                        \
+	((struct access){(uint32_t)(from).mode, (uint32_t)(from).uid,          \
+			 (uint32_t)(from).gid})
+
+bool access_equals(struct access a, struct access b);
+
+/* Returns the bits of R_OK, W_OK and X_OK that some user may lose. */
+unsigned access_lost(struct access old, struct access next);
+
+/*
+ * Returns the access for a directory while its entries change, since `old` may
+ * protect entries that go, and `next` those that come. Whoever has a permission
+ * under both keeps it, so a new owner or group that costs anyone a permission
+ * applies at once.
+ */
+struct access access_during_change(struct access old, struct access next);

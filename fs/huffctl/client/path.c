@@ -345,6 +345,19 @@ int path_open_below(int root, const char *relative, int flags)
 	return rv;
 }
 
+int path_stat_below(int root, const char *relative, struct stat *out)
+{
+	const int fd = path_open_below(root, relative, O_PATH);
+	int rv;
+
+	if (fd < 0) {
+		return fd;
+	}
+	rv = fstat(fd, out) == 0 ? 0 : -errno;
+	(void)close(fd);
+	return rv;
+}
+
 int path_open(const char *root, const char *relative, int flags)
 {
 	const int fd = open(root, O_PATH | O_DIRECTORY | O_CLOEXEC);

@@ -4,6 +4,7 @@
 #include <limits.h>
 #include <stdbool.h>
 #include <stddef.h>
+#include <sys/stat.h>
 
 #include "store/base/err.h"
 
@@ -68,3 +69,6 @@ int path_openat(int dir, const char *path, int flags);
  */
 int path_open(const char *root, const char *relative, int flags);
 int path_open_below(int root, const char *relative, int flags);
+
+/* Like lstat(2), on what path_open_below() finds. Returns -errno or 0. */
+int path_stat_below(int root, const char *relative, struct stat *out);

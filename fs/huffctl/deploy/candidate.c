@@ -1,7 +1,9 @@
 /* Builds the candidate, and runs the check on it; see rule 5. */
+#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "fs/huffctl/deploy/deployment.h"
@@ -19,8 +21,7 @@ static void trim_candidate(const struct list *local)
 	LIST_EACH (it, &old) {
 		struct item *wanted = list_find(local, it->path);
 
-		if (wanted != NULL &&
-		    item_copy_local(wanted, local->fd, NULL) &&
+		if (wanted != NULL && item_copy_local(wanted, local, NULL) &&
 		    item_is_at(wanted, old.fd)) {
 			continue;
 		}
@@ -28,6 +29,24 @@ static void trim_candidate(const struct list *local)
 			       it->path + 1);
 		remove_tree(path);
 	}
+}
+
+/* A process of an earlier check may still be changing a reused candidate. */
+static void copy_if_missing(const struct list *local, struct item *it,
+			    int candidate)
+{
+	const char *name = basename(it->path);
+	const int parent =
+		list_open(local, candidate, list_parent(local, it->path));
+
+	if (parent != -ENOENT &&
+	    faccessat(parent, name, F_OK, AT_SYMLINK_NOFOLLOW) != 0 &&
+	    item_copy_local(it, local, WORK_TRIAL_FILE)) {
+		step_must_syscall(
+			renameat(AT_FDCWD, WORK_TRIAL_FILE, parent, name),
+			"copy", it->path);
+	}
+	(void)close(parent);
 }
 
 /* Copies the directory, and applies the staged changes to that copy. */
@@ -38,22 +57,20 @@ static void build_candidate(const struct deployment *d,
 			      .stage = WORK_STAGE,
 			      .saved = WORK_TRIAL "/" WORK_SAVED,
 			      .is_trial = true};
-	char path[PATH_MAX];
 
 	s.base = stage_load_base(&s.next);
 	remove_tree(WORK_TRIAL);
 	step_must_syscall(mkdir(WORK_TRIAL, 0700), "write to", d->work);
 	trim_candidate(local);
-	LIST_EACH (it, local) {
-		(void)snprintf(path, sizeof(path), WORK_CANDIDATE "%s",
-			       it->path + 1);
-		if (faccessat(AT_FDCWD, path, F_OK, AT_SYMLINK_NOFOLLOW) != 0) {
-			(void)item_copy_local(it, local->fd, path);
-		}
+	if (local->n > 0 && !work_has(WORK_CANDIDATE)) {
+		(void)item_copy_local(local->items, local, WORK_CANDIDATE);
 	}
 	(void)mkdir(WORK_CANDIDATE, 0700);
 	s.root = step_must_syscall(open(WORK_CANDIDATE, O_RDONLY | O_CLOEXEC),
 				   "write to", d->work);
+	LIST_EACH (it, local) {
+		copy_if_missing(local, it, s.root);
+	}
 	switch_apply(&s);
 }
 

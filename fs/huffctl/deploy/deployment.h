@@ -34,8 +34,9 @@
  *    It can be repeated, and every attempt begins by finishing it.
  * 7. Right before a file is replaced or removed, its contents are compared with
  *    the base. If they differ, the file goes to `saved`, which is never pruned.
- * 8. No call follows a link below the directory, and only root can change the
- *    path to it (place.c).
+ * 8. Other accounts may change the directory, the candidate and saved copies,
+ *    so "Other accounts' directories" in architecture.md applies to all three.
+ *    Only root can change the path to the directory's parent (place.c).
  * 9. The file `reload` exists from the switch until a reload has succeeded.
  *
  * ROLLBACK (reload.c, rollback.c, edit.h)
@@ -143,6 +144,9 @@ void place_unlock(const struct deployment *d); /* Releases LOCK_ATTEMPT. */
 
 /* Waits for the lock of rule 17. Returns a descriptor to close, or -1. */
 int place_lock_service(const struct deployment *d);
+
+/* Returns a descriptor of the directory, or a negative errno. */
+int place_open(const struct deployment *d);
 
 /* Lists the directory, which may be missing. Refuses a deployment inside it. */
 struct list place_scan(const struct deployment *d);

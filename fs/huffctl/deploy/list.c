@@ -17,6 +17,7 @@
 
 #include "fs/huffctl/client/path.h"
 #include "fs/huffctl/deploy/step.h"
+#include "fs/huffctl/plan/access.h"
 #include "store/base/check.h"
 #include "store/base/disk.h"
 #include "store/base/file.h"
@@ -259,12 +260,10 @@ bool item_equals(const struct item *a, const struct item *b)
 
 bool item_is_at(const struct item *it, int root)
 {
-	const int fd = path_open_below(root, it->path, O_PATH);
 	struct stat st;
-	const bool exists = fstat(fd, &st) == 0;
 
-	(void)close(fd);
-	if (!exists || st.st_mode != it->mode || st.st_uid != it->uid ||
+	if (path_stat_below(root, it->path, &st) != 0 ||
+	    st.st_mode != it->mode || st.st_uid != it->uid ||
 	    st.st_gid != it->gid) {
 		return false;
 	}
@@ -365,7 +364,7 @@ static int open_item(const struct item *it, int root, const char *path)
 		root, path, S_ISLNK(it->mode) ? O_PATH : O_RDONLY | O_NONBLOCK);
 }
 
-/* Closes `from`, the result of open_item(). `to` may be NULL. */
+/* Closes `from`, which may be a negative errno. `to` may be NULL. */
 static uint64_t copy_item(const struct item *it, int from, const char *to)
 {
 	uint64_t hash = 0;
@@ -374,10 +373,10 @@ static uint64_t copy_item(const struct item *it, int from, const char *to)
 		step_must_errno(from, "read", it->path);
 		hash = S_ISLNK(it->mode) ? copy_link(it, from, to)
 					 : copy_contents(it, from, to);
-		(void)close(from);
 	} else if (to != NULL) {
 		step_must_syscall(mkdir(to, 0700), "copy", it->path);
 	}
+	(void)close(from);
 	if (to != NULL) {
 		item_set_attributes(it, to);
 	}
@@ -395,17 +394,47 @@ uint64_t item_hash(const struct item *it, int root, const char *path)
 	return item_copy(it, root, path, NULL);
 }
 
-bool item_copy_local(struct item *it, int root, const char *to)
+int list_open(const struct list *tree, int root, struct item *it)
 {
-	const int from = item_can_be_copied(it) ? open_item(it, root, it->path)
-						: -ENOENT;
+	const int flags = S_ISREG(it->mode) ? O_RDONLY | O_NONBLOCK : O_PATH;
+	const int parent =
+		it == tree->items
+			? step_must_syscall(dup(root), "open", it->path)
+			: list_open(tree, root, list_parent(tree, it->path));
+	struct item found;
 	struct stat st;
+	int fd;
+
+	if (parent == -ENOENT) {
+		return parent;
+	}
+	fd = path_open_below(parent, basename(it->path), flags);
+	(void)close(parent);
+	if (fd == -ENOENT) {
+		return fd;
+	}
+	step_must_syscall(fstat(step_must_errno(fd, "read", it->path), &st),
+			  "read", it->path);
+	found = describe(&st, it->path);
+	found.path = it->path;
+	if (!S_ISDIR(it->mode) && ((it->mode ^ found.mode) & S_IFMT) == 0) {
+		*it = found;
+	} else if (!access_equals(ACCESS_OF(*it), ACCESS_OF(found))) {
+		step_fail(ERR_EXIT_FAILURE,
+			  "%.300s changed while it was copied for the check",
+			  it->path);
+	}
+	return fd;
+}
+
+bool item_copy_local(struct item *it, const struct list *local, const char *to)
+{
+	const int from = item_can_be_copied(it)
+				 ? list_open(local, local->fd, it)
+				 : -ENOENT;
 
 	if (from == -ENOENT) {
 		return false;
-	}
-	if (from >= 0 && fstat(from, &st) == 0) {
-		it->size = (uint64_t)st.st_size;
 	}
 	it->hash = copy_item(it, from, to);
 	return true;

@@ -79,16 +79,26 @@ int item_open_parent(int root, const char *path, const char **name);
 /* Reads `path` below `root` as a file of the item's type, and hashes it. */
 uint64_t item_hash(const struct item *it, int root, const char *path);
 
-/* Like item_hash(), but also creates a copy at `to` with the attributes. */
+/*
+ * Like item_hash(), but also creates a copy at `to` with the attributes. Only
+ * root may be able to change that path.
+ */
 uint64_t item_copy(const struct item *it, int root, const char *path,
 		   const char *to);
 
 /*
- * Copies a file of the directory, which its service may have replaced since the
- * scan, and updates it->size and it->hash. `to` may be NULL. Returns false if
- * the file is gone, or cannot be copied.
+ * Opens an item of `tree` below `root`, or returns -ENOENT. Its service may
+ * have replaced a file since the scan, so the item gets the attributes of the
+ * open file. Fails if the type differs, or the mode or owner of a directory on
+ * the way: the file could then have other readers than the listing says.
  */
-bool item_copy_local(struct item *it, int root, const char *to);
+int list_open(const struct list *tree, int root, struct item *it);
+
+/*
+ * Like item_copy(), through list_open(). Sets it->hash; `to` may be NULL.
+ * Returns false if the file is gone, or cannot be copied.
+ */
+bool item_copy_local(struct item *it, const struct list *local, const char *to);
 
 /* Gives `path` the item's owner, mode and time. */
 void item_set_attributes(const struct item *it, const char *path);

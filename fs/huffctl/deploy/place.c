@@ -215,11 +215,14 @@ int place_lock_service(const struct deployment *d)
 	return fd;
 }
 
+int place_open(const struct deployment *d)
+{
+	return path_open("/", d->directory + 1, O_RDONLY | O_DIRECTORY);
+}
+
 struct list place_scan(const struct deployment *d)
 {
-	const struct list local = list_scan(
-		path_open("/", d->directory + 1, O_RDONLY | O_DIRECTORY),
-		d->directory);
+	const struct list local = list_scan(place_open(d), d->directory);
 
 	LIST_EACH (it, &local) {
 		if (fnmatch(WORK_PATTERN, it->path, 0) == 0) {

@@ -5,7 +5,6 @@
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -16,12 +15,13 @@
 #define KEPT_STAGED  WORK_KEPT "/" WORK_STAGED_LIST
 #define KEPT_RESERVE WORK_KEPT "/" WORK_RESERVE
 
-static bool is_same_file(const char *a, const char *b)
+static bool is_same_file(int a_root, const char *a, int b_root, const char *b)
 {
 	struct stat first;
 	struct stat second;
 
-	return lstat(a, &first) == 0 && lstat(b, &second) == 0 &&
+	return path_stat_below(a_root, a, &first) == 0 &&
+	       path_stat_below(b_root, b, &second) == 0 &&
 	       first.st_ino == second.st_ino;
 }
 
@@ -96,7 +96,7 @@ void rollback_prepare(const struct deployment *d, const struct list *staged)
 bool rollback_is_possible(void)
 {
 	return work_has(WORK_BEFORE) && work_has(WORK_RELOAD) &&
-	       is_same_file(KEPT_STAGED, WORK_BASE);
+	       is_same_file(AT_FDCWD, KEPT_STAGED, AT_FDCWD, WORK_BASE);
 }
 
 void rollback_discard(void)
@@ -117,25 +117,25 @@ void rollback_commit(void *deployment)
 }
 
 /* Removes the saved copies of restored files, or each retry would add one. */
-static void drop_saved_links(const struct deployment *d)
+static void drop_saved_links(int root)
 {
 	const struct list saved =
 		list_scan(path_open(".", WORK_SAVED, O_RDONLY), WORK_SAVED);
 
 	for (size_t i = saved.n; i-- > 1;) {
 		const struct item *it = &saved.items[i]; /* ./0001/PATH */
-		const char *path = strchrnul(it->path + strlen("./"), '/');
-		char original[2 * PATH_MAX];
-		char copy[PATH_MAX];
+		const char *slash = strchr(it->path + strlen("./"), '/');
+		const char *name;
+		const int parent = item_open_parent(saved.fd, it->path, &name);
 
-		(void)snprintf(copy, sizeof(copy), WORK_SAVED "%s",
-			       it->path + 1);
-		(void)snprintf(original, sizeof(original), "%s%s", d->directory,
-			       path);
-		if (S_ISDIR(it->mode) || is_same_file(copy, original)) {
+		if (S_ISDIR(it->mode)) {
 			/* Fails for a directory with files. */
-			(void)remove(copy);
+			(void)unlinkat(parent, name, AT_REMOVEDIR);
+		} else if (slash != NULL &&
+			   is_same_file(parent, name, root, slash + 1)) {
+			(void)unlinkat(parent, name, 0);
 		}
+		(void)close(parent);
 	}
 }
 
@@ -150,7 +150,7 @@ void rollback_finish(const struct deployment *d)
 	}
 	s.base = list_load(KEPT_STAGED);
 	switch_directory(d, &s);
-	drop_saved_links(d);
+	drop_saved_links(s.root);
 	remove_tree(WORK_BASE);
 	if (work_has(KEPT_BASE)) {
 		step_must_syscall(link(KEPT_BASE, WORK_BASE), "write to",

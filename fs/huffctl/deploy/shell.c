@@ -30,23 +30,45 @@ static void add_scripts_to_path(void)
 	}
 }
 
+/* In a sticky parent, the directory's owner can put a link in its place. */
+static void enter_directory(const struct deployment *d)
+{
+	const int fd = place_open(d);
+
+	if (fd < 0 || fchdir(fd) != 0) {
+		(void)fprintf(stderr, "%s: %s\n", d->directory,
+			      strerror(fd < 0 ? -fd : errno));
+		_exit(1);
+	}
+}
+
+/* Mounts the candidate on the working directory, in a new mount namespace. */
+static void mount_candidate(const struct deployment *d, const char *candidate)
+{
+	char path[PATH_MAX + NAME_MAX];
+
+	(void)snprintf(path, sizeof(path), "%s/%s", d->work, candidate);
+	if (unshare(CLONE_NEWNS) != 0 ||
+	    mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) != 0 ||
+	    mount(path, ".", NULL, MS_BIND, NULL) != 0) {
+		perror("the check cannot get a mount namespace");
+		_exit(1);
+	}
+}
+
 static _Noreturn void execute(const struct deployment *d, const char *command,
 			      const char *candidate, int output)
 {
 	(void)dup2(output, STDOUT_FILENO);
 	(void)dup2(output, STDERR_FILENO);
 	add_scripts_to_path();
-	if (candidate != NULL &&
-	    (unshare(CLONE_NEWNS) != 0 ||
-	     mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) != 0 ||
-	     mount(candidate, d->directory, NULL, MS_BIND, NULL) != 0)) {
-		perror("the check cannot get a mount namespace");
-	} else if (chdir(d->directory) != 0) {
-		perror(d->directory);
-	} else {
-		(void)execl("/bin/sh", "/bin/sh", "-c", command, NULL);
-		perror("cannot run /bin/sh");
+	enter_directory(d);
+	if (candidate != NULL) {
+		mount_candidate(d, candidate);
+		enter_directory(d);
 	}
+	(void)execl("/bin/sh", "/bin/sh", "-c", command, NULL);
+	perror("cannot run /bin/sh");
 	_exit(1);
 }
 

@@ -34,10 +34,10 @@ static bool restrict_to_parent_access(struct item *top, int root,
 		char parent[PATH_MAX];
 		struct stat st;
 
-		(void)snprintf(parent, sizeof(parent), "./%.*s", (int)len,
-			       path);
-		step_must_syscall(fstatat(root, parent, &st, 0),
-				  "read a parent of", path);
+		(void)snprintf(parent, sizeof(parent), "%.*s", (int)len, path);
+		step_must_errno(
+			path_stat_below(root, len > 0 ? parent : ".", &st),
+			"read a parent of", path);
 		if ((st.st_mode & S_IXGRP) != 0 &&
 		    (st.st_mode & S_IXOTH) != 0) {
 			continue;

@@ -8,7 +8,31 @@
 #include <unistd.h>
 
 #include "fs/huffctl/deploy/deployment.h"
-#include "store/base/file.h"
+#include "fs/huffctl/plan/access.h"
+
+/* Creates and opens the directory below s->saved for the copy of `path`. */
+static int make_saved_parent(const struct switching *s, const char *path)
+{
+	int dir = step_must_syscall(open(".", O_RDONLY), "save", path);
+	char copy[PATH_MAX];
+	char *rest = copy;
+
+	(void)snprintf(copy, sizeof(copy), "%s%s", s->saved, path + 1);
+	while (strchr(rest, '/') != NULL) {
+		const char *name = strsep(&rest, "/");
+		const int parent = dir;
+
+		if (mkdirat(parent, name, 0700) == 0) {
+			step_must_syscall(fsync(parent), "save", path);
+		} else if (errno != EEXIST) {
+			step_must_syscall(-1, "save", path);
+		}
+		dir = path_open_below(parent, name, O_RDONLY | O_DIRECTORY);
+		step_must_errno(dir, "save", path);
+		(void)close(parent);
+	}
+	return dir;
+}
 
 /*
  * Removes a file, or moves it to s->saved if it differs from the base. With
@@ -18,9 +42,7 @@ static void save_if_local(const struct switching *s, const char *path,
 			  int parent, const char *name, bool keeps_name)
 {
 	const struct item *old = list_find(&s->base, path);
-	char to[PATH_MAX];
-	struct err err;
-	char *slash;
+	int to;
 
 	if (old != NULL && !S_ISDIR(old->mode) && item_is_at(old, s->root)) {
 		if (!keeps_name) {
@@ -29,21 +51,18 @@ static void save_if_local(const struct switching *s, const char *path,
 		}
 		return;
 	}
-	(void)snprintf(to, sizeof(to), "%s%s", s->saved, path + 1);
-	slash = strrchr(to, '/');
-	*slash = '\0';
-	step_must_errno(file_make_directory(to, 0700, &err), "save", path);
-	*slash = '/';
+	to = make_saved_parent(s, path);
 	if (keeps_name) {
-		step_must_syscall(linkat(parent, name, AT_FDCWD, to, 0), "save",
+		step_must_syscall(linkat(parent, name, to, name, 0), "save",
 				  path);
 	} else {
-		step_must_syscall(renameat(parent, name, AT_FDCWD, to), "save",
+		step_must_syscall(renameat(parent, name, to, name), "save",
 				  path);
 	}
 	if (!s->is_trial) {
-		step_must_errno(file_sync_parent(to), "save", path);
+		step_must_syscall(fsync(to), "save", path);
 	}
+	(void)close(to);
 }
 
 /* Returns 0 for a missing file. */
@@ -87,14 +106,41 @@ static void remove_below(const struct switching *s, const char *top)
 	}
 }
 
-static void set_access(const struct item *it, int parent, const char *name)
+static void apply_access(int fd, struct access to, const char *path)
 {
-	const int fd = path_open_below(parent, name, O_RDONLY | O_DIRECTORY);
+	step_must_syscall(fchown(fd, to.uid, to.gid), "change", path);
+	step_must_syscall(fchmod(fd, to.mode & ALLPERMS), "change", path);
+}
 
-	step_must_errno(fd, "open", it->path);
-	step_must_syscall(fchown(fd, (uid_t)it->uid, (gid_t)it->gid), "change",
-			  it->path);
-	step_must_syscall(fchmod(fd, it->mode & ALLPERMS), "change", it->path);
+/* `is_final` says that the directory's entries are up to date. */
+static void set_access(const struct switching *s, const struct item *it,
+		       bool is_final)
+{
+	const int fd =
+		path_open_below(s->root, it->path, O_RDONLY | O_DIRECTORY);
+	struct access to = ACCESS_OF(*it);
+	struct access first;
+	struct stat st;
+
+	if (fd == -ENOENT || fd == -ENOTDIR) {
+		return; /* The directory was removed locally meanwhile. */
+	}
+	step_must_syscall(fstat(step_must_errno(fd, "open", it->path), &st),
+			  "open", it->path);
+	if (!is_final) {
+		to = access_during_change(
+			(struct access){st.st_mode, st.st_uid, st.st_gid}, to);
+	}
+	/* No user who keeps its access may be refused between these calls. */
+	first = to;
+	if (to.uid == 0) {
+		first.uid = st.st_uid;
+	}
+	if (((to.mode ^ (to.mode >> 3)) & S_IRWXO) == 0) {
+		first.gid = st.st_gid;
+	}
+	apply_access(fd, first, it->path);
+	apply_access(fd, to, it->path);
 	(void)close(fd);
 }
 
@@ -129,7 +175,7 @@ static void put(const struct switching *s, const struct item *it)
 	}
 	mode = mode_at(step_must_errno(parent, "replace", it->path), name);
 	if (S_ISDIR(mode) && S_ISDIR(it->mode)) {
-		set_access(it, parent, name);
+		set_access(s, it, false);
 		(void)close(parent);
 		return;
 	}
@@ -145,23 +191,33 @@ static void put(const struct switching *s, const struct item *it)
 		save_if_local(s, it->path, parent, name, !S_ISDIR(it->mode));
 	}
 	if (s->is_trial) {
-		item_copy(it, AT_FDCWD, from, WORK_TRIAL "/file");
-		from = WORK_TRIAL "/file";
+		item_copy(it, AT_FDCWD, from, WORK_TRIAL_FILE);
+		from = WORK_TRIAL_FILE;
 	}
 	step_must_syscall(renameat(AT_FDCWD, from, parent, name), "replace",
 			  it->path);
 	(void)close(parent);
 }
 
+/* A directory that the tree already has never leaves the stage. */
+static bool is_staged(const struct switching *s, const struct item *it)
+{
+	return it->is_due && mode_at(AT_FDCWD, stage_path(s->stage, it)) != 0;
+}
+
 void switch_apply(const struct switching *s)
 {
 	LIST_EACH (it, &s->next) {
-		if (it->is_due &&
-		    mode_at(AT_FDCWD, stage_path(s->stage, it)) != 0) {
+		if (is_staged(s, it)) {
 			put(s, it);
 		}
 	}
 	remove_below(s, ".");
+	LIST_EACH (it, &s->next) {
+		if (S_ISDIR(it->mode) && is_staged(s, it)) {
+			set_access(s, it, true);
+		}
+	}
 }
 
 void switch_directory(const struct deployment *d, struct switching *s)
@@ -173,9 +229,7 @@ void switch_directory(const struct deployment *d, struct switching *s)
 			       ++serial);
 	} while (work_has(s->saved));
 	(void)mkdir(d->directory, 0700);
-	s->root = step_must_errno(
-		path_open("/", d->directory + 1, O_RDONLY | O_DIRECTORY),
-		"open", d->directory);
+	s->root = step_must_errno(place_open(d), "open", d->directory);
 	switch_apply(s);
 	step_sync();
 }

@@ -48,7 +48,13 @@ void work_reserve(const struct deployment *d, const char *file,
 
 void remove_tree(const char *path)
 {
-	(void)file_remove_tree(path);
+	const char *name;
+	const int parent = item_open_parent(AT_FDCWD, path, &name);
+
+	if (parent >= 0) {
+		(void)file_remove_at(parent, name, NULL);
+		(void)close(parent);
+	}
 }
 
 bool work_erase(const struct deployment *d)

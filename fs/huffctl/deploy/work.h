@@ -33,6 +33,9 @@
 #define WORK_EDIT        "edit"  /* See edit.h. */
 #define WORK_LOCK        "lock"
 
+/* Where a file gets its attributes, before it moves into the candidate. */
+#define WORK_TRIAL_FILE WORK_TRIAL "/file"
+
 /* The work directory of /etc/nginx is /etc/.nginx.deploy. */
 #define WORK_SUFFIX ".deploy"
 
@@ -52,7 +55,7 @@ void work_sync(const struct deployment *d);
 void work_reserve(const struct deployment *d, const char *file,
 		  const struct list *tree);
 
-/* Removes a file or a tree, as far as possible. */
+/* Removes a file or a tree in the work directory, as far as possible. */
 void remove_tree(const char *path);
 
 /* Removes the work directory. Returns false if saved copies keep it. */

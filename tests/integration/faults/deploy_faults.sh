@@ -16,10 +16,10 @@ NODE_OPTIONS="--request-timeout 3s --without-quorum read-only"
 
 # Prepares a change of each kind, and sets $old and $new to the listings around it.
 prepare_change() {
-	shared 'mkdir flat && touch flat/x deep'
+	shared 'mkdir flat && touch flat/x deep && chmod 770 .'
 	must "the first attempt succeeds" once
 	locally 'echo precious-a >a && echo precious-c >sub/c && touch own'
-	shared 'echo 2 | tee a b && rm -r sub flat deep && mkdir deep && seq 9000 | tee flat deep/x >/dev/null'
+	shared 'chmod 755 . && echo 2 | tee a b && rm -r sub flat deep && mkdir deep && seq 9000 | tee flat deep/x >/dev/null'
 	rm -rf "$WORK/start" && cp -a "${DIR%/*}" "$WORK/start"
 	old=$(listing "$DIR")
 	must "an undisturbed attempt succeeds" once
@@ -57,7 +57,7 @@ survives_kills() {
 
 kills() {
 	prepare_change
-	for call in /^rename /^renameat /^link /^unlink unlinkat /^mkdir fsync pwrite64 fallocate truncate; do
+	for call in /^rename /^renameat /^link /^unlink unlinkat /^mkdir fchmod fsync pwrite64 fallocate truncate; do
 		check "a kill at any ${call#/^} leaves the old tree, or is finished without the node" survives_kills "$call"
 	done
 }
@@ -95,7 +95,7 @@ take_back_kills() {
 	prepare_change
 	shared 'echo fatal >b'
 	RELOAD="cat b >>$WORK/$NAME.reloads; ! grep fatal b"
-	for call in truncate pwrite64 /^rename /^renameat /^link /^unlink unlinkat rmdir utimensat fsync syncfs; do
+	for call in truncate pwrite64 /^rename /^renameat /^link /^unlink unlinkat utimensat fsync syncfs; do
 		check "a rollback that is killed at any ${call#/^} is finished without the node" \
 			take_back_survives_kills "$call"
 	done

@@ -139,6 +139,8 @@ int recover_run(const struct arguments *args);
 
 /* In backup/. */
 int snapshot_save(const struct arguments *args);
+/* `dir` is the open directory of the operand, or -1 for standard output. */
+void snapshot_save_at(const struct arguments *args, int dir);
 int snapshot_rotate(const struct arguments *args);
 int snapshot_export(const struct arguments *args);
 int snapshot_verify(const struct arguments *args);

@@ -177,7 +177,7 @@ static void rotate(const struct rotation *r, const struct arguments *args)
 
 	delete_partial(r);
 	(void)snprintf(partial, sizeof(partial), "%s/" PARTIAL_NAME, r->path);
-	(void)snapshot_save(&save); /* It exits on failure. */
+	snapshot_save_at(&save, fd); /* It exits on failure. */
 	rv = identify(r, PARTIAL_NAME, &added);
 	if (rv != 0) {
 		fail(r, rv);

@@ -25,6 +25,7 @@
 #include "store/backup/reader.h"
 #include "store/base/check.h"
 #include "store/base/file.h"
+#include "store/base/random.h"
 #include "store/base/timestamp.h"
 #include "store/fsck/fsck.h"
 
@@ -143,15 +144,27 @@ static void print_header(FILE *out, const struct backup_header *header)
 
 /* ---- Save ------------------------------------------------------------- */
 
-/* Writes a temporary file, so that a failure leaves an older backup intact. */
-static int save_to_file(struct pass *pass, const char *file, struct err *err)
+/* Unlike basename(3), returns "" for a path that ends with a slash. */
+static const char *last_name(const char *path)
 {
+	const char *slash = strrchr(path, '/');
+
+	return slash != NULL ? slash + 1 : path;
+}
+
+/* Writes a temporary file, so that a failure leaves an older backup intact. */
+static int save_to_file(struct pass *pass, int dir, const char *file,
+			struct err *err)
+{
+	const char *name = last_name(file);
 	char temporary[PATH_MAX + 8];
 	int fd;
 	int rv;
 
-	(void)snprintf(temporary, sizeof(temporary), "%s.XXXXXX", file);
-	fd = mkostemp(temporary, O_CLOEXEC);
+	(void)snprintf(temporary, sizeof(temporary), "%s.%06" PRIx64, name,
+		       random_id() & 0xffffff);
+	fd = openat(dir, temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
+		    0600);
 	if (fd < 0) {
 		return file_error(err, file, -errno);
 	}
@@ -159,40 +172,29 @@ static int save_to_file(struct pass *pass, const char *file, struct err *err)
 	CHECK(pass->copy != NULL); /* It fails only without memory. */
 	pass->copy_name = file;
 	rv = pass_run(pass, err);
-	if (rv == 0 && (fsync(fd) != 0 || rename(temporary, file) != 0)) {
+	if (rv == 0 &&
+	    (fsync(fd) != 0 || renameat(dir, temporary, dir, name) != 0)) {
 		rv = file_error(err, file, -errno);
 	}
 	(void)fclose(pass->copy); /* It is synced, or not wanted. */
 	if (rv != 0) {
-		(void)unlink(temporary);
+		(void)unlinkat(dir, temporary, 0);
 		return rv;
 	}
-	rv = file_sync_parent(file);
-	return rv == 0 ? 0 : file_error(err, file, rv);
+	return fsync(dir) == 0 ? 0 : file_error(err, file, -errno);
 }
 
-int snapshot_save(const struct arguments *args)
+void snapshot_save_at(const struct arguments *args, int dir)
 {
-	const bool is_stdout = strcmp(args->operand, "-") == 0;
+	const bool is_stdout = dir < 0;
 	char source[PATH_MAX + 16];
 	struct pass pass = {.activity = "saving",
 			    .in_name = source,
 			    .copy = stdout,
 			    .copy_name = "standard output"};
 	struct err err = {.text = ""};
-	struct stat st;
 	int rv;
 
-	if (is_stdout && isatty(STDOUT_FILENO)) {
-		output_die(ERR_EXIT_USAGE, "standard output is a terminal");
-	}
-	if (!is_stdout && lstat(args->operand, &st) == 0 &&
-	    !S_ISREG(st.st_mode)) {
-		output_die(ERR_EXIT_USAGE, "%s: not a regular file",
-			   args->operand);
-	}
-	backup_target_refuse_mount(args->mount,
-				   is_stdout ? NULL : args->operand);
 	if (!is_stdout) {
 		backup_target_init(&pass.target, args->mount, args->operand);
 	}
@@ -210,10 +212,41 @@ int snapshot_save(const struct arguments *args)
 	}
 	progress_begin();
 	rv = is_stdout ? pass_run(&pass, &err)
-		       : save_to_file(&pass, args->operand, &err);
+		       : save_to_file(&pass, dir, args->operand, &err);
 	(void)close(pass.in);
 	output_check(rv, &err);
 	print_header(is_stdout ? stderr : stdout, &pass.header);
+}
+
+/* Returns the directory in which to save `file`, or exits. */
+static int open_destination(const char *file)
+{
+	const size_t len = (size_t)(last_name(file) - file);
+	struct stat st;
+	int dir;
+
+	if (lstat(file, &st) == 0 && !S_ISREG(st.st_mode)) {
+		output_die(ERR_EXIT_USAGE, "%s: not a regular file", file);
+	}
+	dir = open(len > 0 ? strndupa(file, len) : ".",
+		   O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (dir < 0) {
+		output_die(ERR_EXIT_FAILURE, "%s: %s", file, strerror(errno));
+	}
+	return dir;
+}
+
+int snapshot_save(const struct arguments *args)
+{
+	const bool is_stdout = strcmp(args->operand, "-") == 0;
+
+	if (is_stdout && isatty(STDOUT_FILENO)) {
+		output_die(ERR_EXIT_USAGE, "standard output is a terminal");
+	}
+	backup_target_refuse_mount(args->mount,
+				   is_stdout ? NULL : args->operand);
+	snapshot_save_at(args,
+			 is_stdout ? -1 : open_destination(args->operand));
 	return 0;
 }
 

@@ -40,7 +40,9 @@ usage() {
 }
 
 say() {
-	printf 'huffleraft-mirror: %s\n' "${*//[[:cntrl:]]/?}" >&2
+	local LC_ALL=C
+
+	printf 'huffleraft-mirror: %s\n' "${*//[^ -~]/?}" >&2
 }
 
 fail() {
@@ -147,7 +149,7 @@ enter_subtree() {
 	fi
 	is_private=false
 	while [ -n "$rest" ]; do
-		[[ $(stat -c %a .) == *[1357] ]] || is_private=true
+		[[ $(stat -c %a .) == *[1357][1357] ]] || is_private=true
 		path=$path/${rest%%/*} rest=${rest#*/}
 		[[ $(stat -c %F "$path" 2>&1) == directory ]] && cd -P "$path" ||
 			fail "$subtree is missing, or is no directory, or its path has a symbolic link"
@@ -397,6 +399,7 @@ serve() {
 #   $STORE/NAME.*   The current copy and earlier ones. A digest of the local listing
 #                   and a random number follow the name.
 #   $STORE/applied  A link to the copy with which the command last succeeded.
+#   $STORE/basis    Hard links to the regular files of the latest copy; private.
 #   $STORE/work     The connection and an incomplete copy; private.
 
 # enter_directory DIRECTORY
@@ -445,10 +448,18 @@ remove_old() {
 	done
 }
 
+# rsync follows links below --link-dest, so it must not get a copy that has any, or that
+# other users can change.
+renew_basis() {
+	rm -rf "$STORE/basis" && mkdir -m 700 "$STORE/basis" &&
+		env -C "$work/new" find . -type f -exec cp -l --parents -t ../../basis {} + 2>/dev/null
+}
+
 # switch_to NAME: makes the received copy the current one.
 switch_to() {
 	local copy
 
+	renew_basis || say "warning: cannot fill $STORE/basis, so unchanged files will be fetched again"
 	# uutils' "mv -T" refuses to replace a link to a directory.
 	copy=$1.$(listing "$work/new" | digest).$RANDOM && mv -T "$work/new" "$STORE/$copy" &&
 		ln -s "$STORE/$copy" "$work/current" && sync -f . && mv -f "$work/current" . || return
@@ -492,11 +503,13 @@ transfer() {
 	local modes=Fug-s
 
 	((EUID == 0)) || modes+=,u+r,Du+wx # To compare and to remove the copy.
-	[ ! -e "$work/new" ] || rm -rf "$work/new" || return
+	rm -rf "$work/new" && mkdir "$work/new" || return
 	# rsync appends its host and its path to the ssh command, which gives the request.
-	"${BOUND[@]}" rsync -rlptgoH --specials --numeric-ids --checksum --chmod "$modes" \
-		--timeout "$ANSWER_LIMIT" --no-motd "${@:2}" -e "${ssh[*]} -o ControlMaster=no $host" \
-		--rsync-path "$1" mirror-pull::copy/ "$work/new" >&5 2>&5 3>&- 4<&- &
+	# It would enter any destination but "." by its absolute path.
+	"${BOUND[@]}" env -C "$work/new" rsync -rlptgoH --specials --numeric-ids --checksum \
+		--chmod "$modes" --timeout "$ANSWER_LIMIT" --no-motd "${@:2}" \
+		-e "${ssh[*]} -S ../ssh$$ -o ControlMaster=no $host" \
+		--rsync-path "$1" mirror-pull::copy/ . >&5 2>&5 3>&- 4<&- &
 	wait $!
 }
 
@@ -507,8 +520,8 @@ is_complete() {
 
 # pull NAME
 pull() {
-	if [ -n "$current" ]; then
-		transfer "$1" --link-dest "$PWD/$STORE/$current" || return
+	if [ -d "$STORE/basis" ]; then
+		transfer "$1" --link-dest ../../basis || return
 		# That keeps equal files linked, even if they no longer are in the subtree.
 		! is_complete "$1" || return 0
 	fi
@@ -599,7 +612,7 @@ connect() {
 	exec 5> >(LC_ALL=C exec sed -uE "s/\r\$//; s/[^ -~]/?/g
 		s/mirror-offers: .*not found/&; the key lacks its forced command/
 		s|^(huffleraft-mirror: )?|huffleraft-mirror: $host: |" >&2 9<&-)
-	"${BOUND[@]}" "${ssh[@]}" -o ControlMaster=yes "$host" mirror-offers \
+	"${BOUND[@]}" "${ssh[@]}" -S "$work/ssh$$" -o ControlMaster=yes "$host" mirror-offers \
 		<"$work/to" >"$work/from" 2>&5 9<&- &
 	exec 3>"$work/to" 4<"$work/from"
 }
@@ -622,11 +635,11 @@ follow() {
 		refuse "'$1' is not a list of ssh destinations, such as root@one,root@two"
 	IFS=, read -ra hosts <<<"$1"
 	command=("${@:4}") origin=$PWD work=$STORE/work is_due=true failures=0 reported=
-	ssh=(ssh -Tax -S "$work/ssh$$" -o ControlPersist=no -o BatchMode=yes
+	ssh=(ssh -Tax -o ControlPersist=no -o BatchMode=yes
 		-o ConnectTimeout=10 -o ServerAliveInterval=5 -o ServerAliveCountMax=3)
 	declare -gA source_of=()
 	need flock rsync setpriv ssh "${command[@]:0:1}"
-	refuse_busybox find flock rm sed setpriv
+	refuse_busybox env find flock rm sed setpriv
 	enter_directory "$2"
 	trap disconnect EXIT
 	trap : PIPE

@@ -24,31 +24,14 @@ reinstall() {
 	install_mirror $FAST "$@"
 }
 
-# The script looks for a parent named sshd.
-cat >"$BIN/ssh" <<'END'
-#!/bin/sh
-while [ "${2#mirror-}" = "$2" ]; do shift; done
-exec sshd "$@"
-END
-cat >"$BIN/sshd" <<'END'
-#!/bin/sh
-export MEMBER="$1"
-shift
-SSH_ORIGINAL_COMMAND=$* huffleraft-mirror serve "$(cat "$0.$MEMBER")"
-exit
-END
+imitate_ssh
 cat >"$BIN/reload" <<END
 #!/bin/sh
 echo >>$WORK/runs
 [ ! -e $WORK/hang ] || sleep 600
 [ ! -e $WORK/break ]
 END
-chmod +x "$BIN/ssh" "$BIN/sshd" "$BIN/reload"
-
-# serves HOST SUBTREE
-serves() {
-	echo "$2" >"$BIN/sshd.$1"
-}
+chmod +x "$BIN/reload"
 
 # offer_of SUBTREE
 offer_of() {
@@ -175,6 +158,7 @@ for second in $(seq "$now" $((now + 14))); do
 done
 check "a hundred files arrive" arrives "huffctl import --atomic $WORK/many many"
 check "the member does not read unchanged files again" opens_fewer 100
+check "copies share their unchanged files" env test "$COPY/file" -ef "$FIRST/file"
 check "directories whose files differ only in contents are swapped" \
 	arrives 'mv many/x ../x; mv many/y many/x; mv ../x many/y'
 check "a hard link into a renamed directory is kept" env test "$COPY/many/aa" -ef "$COPY/many/y/linked"
@@ -185,6 +169,13 @@ check "a new owner arrives" arrives 'rm hard; chown -h 56:78 file link'
 check "new contents of the same size and time arrive" arrives 'cp -p file ../new
 	echo two >../new; touch -r file ../new; mv ../new file'
 check "the first copy is unchanged" is "$KEPT" describe "$FIRST"
+for mode in 700 750 705; do
+	edit "chmod $mode .."
+	check "a parent of mode $mode makes the copy private" poll is 700 stat -L -c %a "$COPY"
+	check "a parent that all may enter opens the copy again" arrives 'chmod 711 ..'
+done
+must "a link has control characters in its name" arrives 'rm link out; ln -s / "$(printf "a\233b\033c")"'
+check "the warning prints no control character" prints a "not copied: a[?]b[?]c "
 touch "$WORK/break"
 edit 'echo >../new; chmod 6755 ../new; mv ../new program'
 check "setuid and setgid are dropped" poll is 755 stat -c %a "$COPY/program"
@@ -229,9 +220,6 @@ check "the root is served without control files" reaches b "$WORK/m1"
 check "that follower stops" unfollow b
 rm "$COPY/file"
 check "an edited copy is repaired" reaches a "$WEB"
-edit 'chmod 700 ..'
-check "a private parent makes the copy private" poll is 700 stat -L -c %a "$COPY"
-check "until it is opened" arrives 'chmod 755 ..'
 check "a file gets a link elsewhere" eval 'edit "ln twin ../../a" && confirms a'
 check "a write through that arrives" arrives 'echo new >../../a'
 

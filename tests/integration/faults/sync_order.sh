@@ -51,15 +51,8 @@ must "a change is taken back" fails_with 'taken back' \
 must "the deployment is removed" traced remove deploy remove "$DIR" --mount "$WORK/m1"
 rm -r /run/systemd
 
-# The mirror's server looks for a parent named sshd.
-cat >"$BIN/ssh" <<'END'
-#!/bin/sh
-while [ "${2#mirror-}" = "$2" ]; do shift; done
-shift
-SSH_ORIGINAL_COMMAND=$* exec sshd
-END
-printf '#!/bin/sh\nhuffleraft-mirror serve %s\nexit\n' "$SRC" >"$BIN/sshd"
-chmod +x "$BIN/ssh" "$BIN/sshd"
+imitate_ssh
+serves n1 "$SRC"
 install_mirror OFFER_PERIOD=0.2
 # shellcheck disable=SC2086 # A list of words.
 background mirror $STRACE -D -o "$WORK/mirror.trace" \
@@ -94,8 +87,8 @@ node|the ballast|fallocate .*/ballast.tmp|fsync .*/ballast.tmp|rename .*/ballast
 node|the spare segment's name|rename .*/spare|fsync /var/data/log
 node|the Raft log's end at a stop|pwrite .*/synced|fsync .*/synced
 node|each record of the Raft log|pwrite .*/log-0*1|fsync .*/log-0*1|pwrite .*/synced
-leave|the mark of a removed node|mknod .*/removed.tmp|fsync /var/data|unlink /var/data/
-leave|the removal of the data|unlink /var/data/vote|fsync /var/data|unlink /var/data/identity
+leave|the mark of a removed node|mknod .*/removed.tmp|fsync /var/data|unlink /var/data[/ ]
+leave|the removal of the data|unlink /var/data vote|fsync /var/data|unlink /var/data/identity
 leave|the removal of the identity|unlink /var/data/identity|fsync /var/data|unlink /node/node.token
 leave|the token's removal|unlink /node/node.token|fsync /node|unlink /node/node.conf
 backup|a backup|open .*-partial[.].*|fsync .*-partial[.].*|rename
@@ -115,14 +108,14 @@ deploy|the link that enables the unit|rename /etc/.*conf|fsync .*/multi-user.tar
 deploy|a staged file|pwrite $W/new/.*|syncfs $W|rename new stage
 deploy|a file for the rollback|link .* kept/.*|syncfs $W|rename before.tmp
 deploy|the start of a switch|rename offer next|fsync $W|rename reserve reload
-deploy|a saved local file|link .* saved/0001/a|fsync $W/saved/0001|rename stage/
+deploy|a saved local file|link .* $W/saved/0001 a|fsync $W/saved/0001|rename stage/
 deploy|a deployed file|rename stage/.*|syncfs $W|rename next base
 deploy|the end of a switch|rename next base|fsync $W|unlink reload
-deploy|the end of a reload|unlink reload|fsync $W|unlink before
+deploy|the end of a reload|unlink reload|fsync $W|unlink $W before
 rollback|the reason for a rollback|rename next base|open_dsync edit|rename before back
 rollback|the start of a rollback|rename before back|fsync $W|rename kept/
 rollback|the earlier listing|link kept/base base|fsync $W|unlink back
-rollback|the end of a rollback|unlink back|fsync $W|unlink kept/
+rollback|the end of a rollback|unlink back|fsync $W|unlink $W/kept
 remove|the removal of a unit's settings|unlink /etc/.*conf|fsync /etc/huffleraft-deploy
 mirror|a received copy|symlink .*/work/current|syncfs /mirror|rename .* [./]*current
 mirror|the link to the current copy|rename .* [./]*current|f?sync( /mirror)?|open /reloaded

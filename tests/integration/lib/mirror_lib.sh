@@ -23,6 +23,31 @@ install_mirror() {
 	mv "$BIN/new" "$BIN/huffleraft-mirror"
 }
 
+# Installs a stand-in for ssh, whose hosts are defined by serves(). The script looks for a
+# parent named sshd. If there is a file $WORK/before_pull, the next transfer first runs it.
+imitate_ssh() {
+	cat >"$BIN/ssh" <<-'END'
+		#!/bin/sh
+		while [ "${2#mirror-}" = "$2" ]; do shift; done
+		exec sshd "$@"
+	END
+	cat >"$BIN/sshd" <<-'END'
+		#!/bin/sh
+		export MEMBER="$1"
+		shift
+		hook=${0%/*}/../before_pull
+		if [ "$1" = mirror-pull ] && [ -e "$hook" ]; then sh "$hook" && rm "$hook"; fi
+		SSH_ORIGINAL_COMMAND=$* huffleraft-mirror serve "$(cat "$0.$MEMBER")"
+		exit
+	END
+	chmod +x "$BIN/ssh" "$BIN/sshd"
+}
+
+# serves HOST SUBTREE
+serves() {
+	echo "$2" >"$BIN/sshd.$1"
+}
+
 # start_sshd N: starts a server for each of N nodes, which serves its directory "web".
 # Neither side reads the keys or the configuration of this machine.
 start_sshd() {

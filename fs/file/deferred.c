@@ -7,7 +7,8 @@
  *   create (`>> key`)    exclusive CREATE, + data    exclusive CREATE
  *
  * If the name exists by then, the provisional inode number becomes an alias of
- * the existing file, and the data goes there.
+ * the existing file, and the data goes there. In a sticky directory the owner
+ * of that file is checked first, so every CREATE there is exclusive.
  *
  *   provisional --CREATE--> creating --0, EEXIST--> committed, or alias
  *        ^                     |
@@ -166,6 +167,11 @@ static void mark_committed(struct files *files, struct file *file,
 			is_alias && !inode_allows(inode, file->attr.uid,
 						  file->gid, INODE_READ);
 		h->old_value_gone = !is_alias;
+		if (h == writer && is_alias && file->in_sticky_dir &&
+		    h->change == CHANGE_TRUNCATE) {
+			continue; /* The repeated WRITE replaces the contents.
+				   */
+		}
 		if (h == writer || !change_truncates(h->change)) {
 			handle_change(files, h, ON_END);
 		} else if (!truncations_wait) {
@@ -204,6 +210,10 @@ static int check_existing(const struct file *file, const struct inode *inode)
 	}
 	if (inode->ino == file->ino) {
 		return 0; /* Created by an attempt whose result was lost. */
+	}
+	if (file->in_sticky_dir && inode->uid != file->attr.uid &&
+	    inode->uid != 0) {
+		return -EACCES; /* As with the sysctl fs.protected_regular. */
 	}
 	return inode_allows(inode, file->attr.uid, file->gid, INODE_WRITE)
 		       ? 0
@@ -311,7 +321,7 @@ static void fill_create(const struct file *file, bool exclusive,
 	c->mode = file->attr.mode & 07777;
 	c->uid = file->attr.uid;
 	c->gid = file->gid;
-	if (exclusive) {
+	if (exclusive || file->in_sticky_dir) {
 		c->flags = COMMAND_EXCLUSIVE;
 	} else { /* O_TRUNC may hit a file that another user created. */
 		c->flags = file->attr.uid == 0 ? 0 : COMMAND_KILL_SUID;

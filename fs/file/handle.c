@@ -325,8 +325,9 @@ struct file *file_get_provisional(struct files *files,
 }
 
 struct handle *handle_create(struct files *files, const struct file_name *name,
-			     const struct inode *attr, int flags,
-			     const struct fuse_ctx *caller, struct inode *out)
+			     bool in_sticky_dir, const struct inode *attr,
+			     int flags, const struct fuse_ctx *caller,
+			     struct inode *out)
 {
 	pid_t process = caller_pid(caller->pid);
 	bool truncate = (flags & O_TRUNC) != 0;
@@ -343,6 +344,7 @@ struct handle *handle_create(struct files *files, const struct file_name *name,
 		file->refs++;
 	} else {
 		file = file_get_provisional(files, name, attr, caller->gid);
+		file->in_sticky_dir = in_sticky_dir;
 	}
 	handle = handle_new(files, files->next_id++, file, caller->pid);
 	handle->process = process;

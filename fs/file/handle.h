@@ -126,6 +126,7 @@ struct file {
 	unsigned writes;     /* WRITEs in flight that are `is_counted`. */
 	bool provisional;    /* Its create is not committed yet. */
 	bool creating;       /* Its CREATE is in flight. */
+	bool in_sticky_dir;  /* While provisional; see check_existing(). */
 	struct inode attr;   /* Attributes while provisional. */
 	uint64_t created_ms; /* When it became provisional. */
 	gid_t gid; /* The creator's; attr.gid may be the directory's. */
@@ -226,8 +227,9 @@ struct handle *handle_open(struct files *files, uint64_t ino, pid_t tid);
  * Returns NULL if the file is another user's or its mode denies the access.
  */
 struct handle *handle_create(struct files *files, const struct file_name *name,
-			     const struct inode *attr, int flags,
-			     const struct fuse_ctx *caller, struct inode *out);
+			     bool in_sticky_dir, const struct inode *attr,
+			     int flags, const struct fuse_ctx *caller,
+			     struct inode *out);
 
 /* Open and close a control file. The caller frees `state`. */
 struct handle *handle_open_control(struct files *files, uint64_t id,

@@ -15,7 +15,8 @@ static void save_file(const struct file *file, struct ledger *state)
 				.gid = file->attr.gid,
 				.creator_gid = file->gid,
 				.time_ns = (uint64_t)file->attr.mtime_ns,
-				.created_ms = file->created_ms},
+				.created_ms = file->created_ms,
+				.in_sticky_dir = file->in_sticky_dir},
 		.bytes = (const uint8_t *)file->name.bytes,
 		.len = file->name_len,
 	};
@@ -50,6 +51,7 @@ void files_restore_provisional(struct files *files, const struct saved *record)
 	mutex_lock(&files->lock);
 	file = file_get_provisional(files, &name, &attr, (gid_t)p->creator_gid);
 	file->created_ms = p->created_ms;
+	file->in_sticky_dir = p->in_sticky_dir != 0;
 	file_put(files, file);
 	mutex_unlock(&files->lock);
 }

@@ -103,6 +103,7 @@ struct saved_node {
 /* The bytes are the name. */
 struct saved_provisional {
 	uint64_t ino, parent, mode, uid, gid, creator_gid, time_ns, created_ms;
+	uint64_t in_sticky_dir;
 };
 
 struct saved_alias {

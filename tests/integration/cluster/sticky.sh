@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Tests renames into a sticky directory while another node creates the target.
+# Tests creates and renames in a sticky directory while another node creates the name.
 #
 # Usage: sticky.sh ROUNDS [OPTION...]     the options are for the nodes
 
@@ -19,6 +19,11 @@ race() {
 	limit python3 "$(dirname "$0")/../lib/sticky.py" "$WORK/m1/sticky" "$DIR" "$ROUNDS" "$@"
 }
 
+# creates SCENARIO [ARGUMENT...]
+creates() {
+	limit python3 -B "$(dirname "$0")/../lib/sticky_creates.py" "$DIR" "$WORK/m1/sticky" "$@"
+}
+
 # replaces UID [OPTION...]: that user renames a file over one of user 1. The options
 # are those of setpriv(1).
 replaces() {
@@ -27,7 +32,7 @@ replaces() {
 		holds "$WORK/m1/sticky/key" new
 }
 
-must "two nodes start" start_cluster 2 "$@"
+must "two nodes start" start_cluster 2 --keep-mount --max-value-bytes 64K "$@"
 must "user 3 has a sticky directory" limit install -d -o 3 -m 1777 "$DIR"
 
 check "root replaces a user's file" replaces 0
@@ -37,6 +42,9 @@ check "the directory's owner replaces a user's file" replaces 3
 check "a user with CAP_FOWNER replaces another's file" replaces 2 --inh-caps +fowner --ambient-caps +fowner
 check "of a create and another user's rename, exactly one succeeds" race 1 2
 check "a rename succeeds beside the same user's create, and keeps its TTL" race 1 1
+check "a new file's first write goes into no other user's file" creates late_writes
+check "after a reload, the first write goes into no other user's file" creates reloaded "$HUFFCTL" reload "$(pid_of 2)"
+check "a key that two nodes create is never mixed" creates racing "$ROUNDS"
 
 must "the nodes stop" stop_cluster
 finish

@@ -140,8 +140,8 @@ TEST(a_truncation_by_non_root_clears_set_user_id, DEFERRED_FIXTURE)
 			 COMMAND_KILL_SUID);
 	deferred_fixture_apply(f, 0, INO);
 	/* The create is exclusive, so it leaves another node's file alone. */
-	h = handle_create(&f->fs->files, &name, &created, O_WRONLY | O_TRUNC,
-			  &caller, &out);
+	h = handle_create(&f->fs->files, &name, false, &created,
+			  O_WRONLY | O_TRUNC, &caller, &out);
 	release_handle(f->fs, h);
 	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_CREATE);
 	assert_int_equal(deferred_fixture_proposed(f)->flags,
@@ -228,7 +228,7 @@ TEST(a_retried_create_accepts_its_own_file, DEFERRED_FIXTURE)
 		.ino = INO, .mode = S_IFREG | 0444, .uid = 5};
 	const struct fuse_ctx caller = {.pid = getpid(), .uid = 5};
 	struct inode out;
-	struct handle *h = handle_create(&f->fs->files, &name, &created,
+	struct handle *h = handle_create(&f->fs->files, &name, false, &created,
 					 O_WRONLY, &caller, &out);
 
 	deferred_fixture_write(f, h, 0, O_WRONLY | O_APPEND);

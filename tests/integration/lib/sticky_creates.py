@@ -1,0 +1,85 @@
+"""Another node creates a name while this node's create of it is deferred.
+
+Usage: sticky_creates.py STICKY_DIRECTORY SAME_ON_OTHER_NODE SCENARIO [ARGUMENT...]
+"""
+
+import errno
+import itertools
+import os
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from accounts import APP, OTHER, acting_as
+
+HERE, THERE = map(Path, sys.argv[1:3])
+NAMES = (f"{sys.argv[3]}-{i}" for i in itertools.count())
+THEIRS = "their value"
+
+
+def error_of(call, *arguments):
+    try:
+        call(*arguments)
+    except OSError as error:
+        return error.errno
+    return 0
+
+
+def create_on_both(uid, flag, their_uid, after_open=lambda fd: None):
+    # On a busy machine, the daemon's timer may commit the first create in between.
+    for name in itertools.islice(NAMES, 10):
+        with acting_as(uid):
+            fd = os.open(HERE / name, os.O_WRONLY | os.O_CREAT | flag, 0o600)
+        after_open(fd)
+        try:
+            with acting_as(their_uid), open(THERE / name, "x") as file:
+                file.write(THEIRS)
+        except FileExistsError:
+            continue
+        return fd, THERE / name
+    sys.exit("no create was deferred")
+
+
+def late_writes():
+    for mode, uid, flag, offset, their_uid, value in [
+        (0o777, 0, os.O_TRUNC, 0, APP, "new"),
+        (0o1777, 0, os.O_TRUNC, 0, APP, THEIRS),
+        (0o1777, 0, os.O_TRUNC, 1, APP, THEIRS),
+        (0o1777, 0, os.O_APPEND, 0, APP, THEIRS),
+        (0o1777, OTHER, os.O_TRUNC, 0, APP, THEIRS),
+        (0o1777, APP, os.O_TRUNC, 0, APP, "new"),
+        (0o1777, APP, os.O_APPEND, 0, APP, THEIRS + "new"),
+        (0o1777, APP, os.O_TRUNC, 0, 0, "new"),
+    ]:
+        HERE.chmod(mode)
+        fd, path = create_on_both(uid, flag, their_uid)
+        with acting_as(uid):
+            error = error_of(os.pwrite, fd, b"new", offset)
+            # A second attempt must be refused too.
+            assert error == 0 or error_of(os.pwrite, fd, b"new", offset) == error
+        error_of(os.close, fd)
+        expected = errno.EACCES if value == THEIRS else 0, value
+        assert (error, path.read_text()) == expected, (path, error, path.read_text())
+
+
+def reloaded(*command):
+    def stop_timer(fd):
+        assert error_of(os.write, fd, bytes(100_000)) == errno.EFBIG
+
+    fd, path = create_on_both(0, os.O_TRUNC, APP, stop_timer)
+    subprocess.run(command, check=True)
+    assert error_of(os.write, fd, b"new") == errno.EACCES
+    assert path.read_text() == THEIRS
+
+
+def racing(rounds):
+    values = ["short", "a longer value"]
+    with ThreadPoolExecutor(2) as pool:
+        for name in itertools.islice(NAMES, int(rounds)):
+            list(pool.map(Path.write_text, [HERE / name, THERE / name], values))
+            assert (HERE / name).read_text() in values
+
+
+os.umask(0)
+globals()[sys.argv[3]](*sys.argv[4:])

@@ -34,19 +34,13 @@ static bool has_text(const struct seccomp_notif *call, int argument)
 	return strstr(string, text) != NULL;
 }
 
+/* An unused argument or a buffer may match too, which only adds a pause. */
 static bool is_selected(const struct seccomp_notif *call)
 {
-	switch (call->data.nr) {
-	case SYS_close: /* These would match by what is left in their registers.
-			 */
-	case SYS_fchdir:
-	case SYS_getdents64:
-	case SYS_read:
+	if (call->data.nr == SYS_close || call->data.nr == SYS_read) {
 		return text[0] == '\0';
-	default:
-		return has_text(call, 0) || has_text(call, 1) ||
-		       has_text(call, 3);
 	}
+	return has_text(call, 0) || has_text(call, 1) || has_text(call, 3);
 }
 
 static int pause_if_selected(const struct intercepted *in)

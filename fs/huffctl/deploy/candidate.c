@@ -7,9 +7,57 @@
 #include <unistd.h>
 
 #include "fs/huffctl/deploy/deployment.h"
+#include "fs/huffctl/plan/access.h"
 
 /* From this size on, the next check reuses the candidate. */
 enum { REUSED_FILES_MIN = 1000 };
+
+/*
+ * Opens a directory of `local`, or returns -ENOENT. The candidate gets the
+ * listed modes, so this fails if a directory on the way now admits fewer users.
+ */
+static int open_listed(const struct list *local, const struct item *dir)
+{
+	const int parent =
+		dir == local->items
+			? dup(local->fd)
+			: open_listed(local, list_parent(local, dir->path));
+	struct stat st;
+	int fd;
+
+	if (parent == -ENOENT) {
+		return parent;
+	}
+	fd = path_open_below(parent, basename(dir->path), O_PATH | O_DIRECTORY);
+	(void)close(parent);
+	if (fd == -ENOENT) {
+		return fd;
+	}
+	step_must_syscall(fstat(step_must_errno(fd, "open", dir->path), &st),
+			  "open", dir->path);
+	if ((access_lost(ACCESS_OF(*dir), access_of_stat(&st)) & X_OK) != 0) {
+		step_fail(
+			ERR_EXIT_FAILURE,
+			"the mode or owner of %.300s changed while it was copied for the check",
+			dir->path);
+	}
+	return fd;
+}
+
+/* Like item_copy_local(). A directory is created from the listing alone. */
+static bool copy_listed(const struct list *local, struct item *it,
+			const char *to)
+{
+	const int parent =
+		S_ISDIR(it->mode)
+			? -EBADF
+			: open_listed(local, list_parent(local, it->path));
+	const bool is_copied =
+		parent != -ENOENT && item_copy_local(it, parent, to);
+
+	(void)close(parent);
+	return is_copied;
+}
 
 /* Deletes whatever differs from the directory in an earlier candidate. */
 static void trim_candidate(const struct list *local)
@@ -21,7 +69,7 @@ static void trim_candidate(const struct list *local)
 	LIST_EACH (it, &old) {
 		struct item *wanted = list_find(local, it->path);
 
-		if (wanted != NULL && item_copy_local(wanted, local, NULL) &&
+		if (wanted != NULL && copy_listed(local, wanted, NULL) &&
 		    item_is_at(wanted, old.fd)) {
 			continue;
 		}
@@ -35,13 +83,12 @@ static void trim_candidate(const struct list *local)
 static void copy_if_missing(const struct list *local, struct item *it,
 			    int candidate)
 {
-	const char *name = basename(it->path);
-	const int parent =
-		list_open(local, candidate, list_parent(local, it->path));
+	const char *name;
+	const int parent = item_open_parent(candidate, it->path, &name);
 
-	if (parent != -ENOENT &&
-	    faccessat(parent, name, F_OK, AT_SYMLINK_NOFOLLOW) != 0 &&
-	    item_copy_local(it, local, WORK_TRIAL_FILE)) {
+	step_must_errno(parent, "copy", it->path);
+	if (faccessat(parent, name, F_OK, AT_SYMLINK_NOFOLLOW) != 0 &&
+	    copy_listed(local, it, WORK_TRIAL_FILE)) {
 		step_must_syscall(
 			renameat(AT_FDCWD, WORK_TRIAL_FILE, parent, name),
 			"copy", it->path);
@@ -62,10 +109,9 @@ static void build_candidate(const struct deployment *d,
 	remove_tree(WORK_TRIAL);
 	step_must_syscall(mkdir(WORK_TRIAL, 0700), "write to", d->work);
 	trim_candidate(local);
-	if (local->n > 0 && !work_has(WORK_CANDIDATE)) {
-		(void)item_copy_local(local->items, local, WORK_CANDIDATE);
+	if (mkdir(WORK_CANDIDATE, 0700) == 0 && local->n > 0) {
+		item_set_attributes(local->items, WORK_CANDIDATE);
 	}
-	(void)mkdir(WORK_CANDIDATE, 0700);
 	s.root = step_must_syscall(open(WORK_CANDIDATE, O_RDONLY | O_CLOEXEC),
 				   "write to", d->work);
 	LIST_EACH (it, local) {

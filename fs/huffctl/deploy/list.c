@@ -17,7 +17,6 @@
 
 #include "fs/huffctl/client/path.h"
 #include "fs/huffctl/deploy/step.h"
-#include "fs/huffctl/plan/access.h"
 #include "store/base/check.h"
 #include "store/base/disk.h"
 #include "store/base/file.h"
@@ -364,7 +363,7 @@ static int open_item(const struct item *it, int root, const char *path)
 		root, path, S_ISLNK(it->mode) ? O_PATH : O_RDONLY | O_NONBLOCK);
 }
 
-/* Closes `from`, which may be a negative errno. `to` may be NULL. */
+/* Closes `from`, the result of open_item(). `to` may be NULL. */
 static uint64_t copy_item(const struct item *it, int from, const char *to)
 {
 	uint64_t hash = 0;
@@ -373,10 +372,10 @@ static uint64_t copy_item(const struct item *it, int from, const char *to)
 		step_must_errno(from, "read", it->path);
 		hash = S_ISLNK(it->mode) ? copy_link(it, from, to)
 					 : copy_contents(it, from, to);
+		(void)close(from);
 	} else if (to != NULL) {
 		step_must_syscall(mkdir(to, 0700), "copy", it->path);
 	}
-	(void)close(from);
 	if (to != NULL) {
 		item_set_attributes(it, to);
 	}
@@ -394,47 +393,26 @@ uint64_t item_hash(const struct item *it, int root, const char *path)
 	return item_copy(it, root, path, NULL);
 }
 
-int list_open(const struct list *tree, int root, struct item *it)
+bool item_copy_local(struct item *it, int parent, const char *to)
 {
-	const int flags = S_ISREG(it->mode) ? O_RDONLY | O_NONBLOCK : O_PATH;
-	const int parent =
-		it == tree->items
-			? step_must_syscall(dup(root), "open", it->path)
-			: list_open(tree, root, list_parent(tree, it->path));
-	struct item found;
-	struct stat st;
-	int fd;
-
-	if (parent == -ENOENT) {
-		return parent;
-	}
-	fd = path_open_below(parent, basename(it->path), flags);
-	(void)close(parent);
-	if (fd == -ENOENT) {
-		return fd;
-	}
-	step_must_syscall(fstat(step_must_errno(fd, "read", it->path), &st),
-			  "read", it->path);
-	found = describe(&st, it->path);
-	found.path = it->path;
-	if (!S_ISDIR(it->mode) && ((it->mode ^ found.mode) & S_IFMT) == 0) {
-		*it = found;
-	} else if (!access_equals(ACCESS_OF(*it), ACCESS_OF(found))) {
-		step_fail(ERR_EXIT_FAILURE,
-			  "%.300s changed while it was copied for the check",
-			  it->path);
-	}
-	return fd;
-}
-
-bool item_copy_local(struct item *it, const struct list *local, const char *to)
-{
+	char *path = it->path;
 	const int from = item_can_be_copied(it)
-				 ? list_open(local, local->fd, it)
+				 ? open_item(it, parent, basename(path))
 				 : -ENOENT;
+	struct stat st;
 
 	if (from == -ENOENT) {
 		return false;
+	}
+	if (from >= 0) {
+		step_must_syscall(fstat(from, &st), "read", path);
+		if (((st.st_mode ^ it->mode) & S_IFMT) != 0) {
+			step_fail(ERR_EXIT_FAILURE,
+				  "%.300s changed its type while it was read",
+				  path);
+		}
+		*it = describe(&st, path);
+		it->path = path;
 	}
 	it->hash = copy_item(it, from, to);
 	return true;

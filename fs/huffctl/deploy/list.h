@@ -87,18 +87,11 @@ uint64_t item_copy(const struct item *it, int root, const char *path,
 		   const char *to);
 
 /*
- * Opens an item of `tree` below `root`, or returns -ENOENT. Its service may
- * have replaced a file since the scan, so the item gets the attributes of the
- * open file. Fails if the type differs, or the mode or owner of a directory on
- * the way: the file could then have other readers than the listing says.
- */
-int list_open(const struct list *tree, int root, struct item *it);
-
-/*
- * Like item_copy(), through list_open(). Sets it->hash; `to` may be NULL.
+ * Copies a file of the directory from its open parent. Its service may have
+ * replaced it since the scan, so this updates the item. `to` may be NULL.
  * Returns false if the file is gone, or cannot be copied.
  */
-bool item_copy_local(struct item *it, const struct list *local, const char *to);
+bool item_copy_local(struct item *it, int parent, const char *to);
 
 /* Gives `path` the item's owner, mode and time. */
 void item_set_attributes(const struct item *it, const char *path);

@@ -132,16 +132,20 @@ void place_check(const struct deployment *d)
 void place_enter(struct deployment *d)
 {
 	struct stat st;
+	int fd;
 
 	if (mkdir(d->work, 0700) != 0 && errno != EEXIST) {
 		step_must_syscall(-1, "create", d->work);
 	}
-	step_must_syscall(lstat(d->work, &st), "find", d->work);
+	fd = step_must_errno(path_open("/", d->work + 1, O_PATH), "find",
+			     d->work);
+	step_must_syscall(fstat(fd, &st), "find", d->work);
 	if (!S_ISDIR(st.st_mode) || st.st_uid != 0 || (st.st_mode & 077) != 0) {
 		REFUSE("%s must be a directory that only root can use; move it away",
 		       d->work);
 	}
-	step_must_syscall(chdir(d->work), "enter", d->work);
+	step_must_syscall(fchdir(fd), "enter", d->work);
+	(void)close(fd);
 	d->lock_fd = step_must_syscall(
 		open(WORK_LOCK, O_RDWR | O_CREAT | O_CLOEXEC, 0600), "write to",
 		d->work);

@@ -106,10 +106,23 @@ static void remove_below(const struct switching *s, const char *top)
 	}
 }
 
-static void apply_access(int fd, struct access to, const char *path)
+/*
+ * No call sets both the owner and the mode. So that no lasting user is refused
+ * in between, the old owner and group outlast the old mode if that is harmless.
+ */
+static int change_access(int fd, struct access old, struct access to)
 {
-	step_must_syscall(fchown(fd, to.uid, to.gid), "change", path);
-	step_must_syscall(fchmod(fd, to.mode & ALLPERMS), "change", path);
+	const bool group_matters =
+		((to.mode >> 3) & S_IRWXO) != (to.mode & S_IRWXO);
+
+	if (fchown(fd, to.uid != 0 ? to.uid : old.uid,
+		   group_matters ? to.gid : old.gid) != 0 ||
+	    fchmod(fd, to.mode & ALLPERMS) != 0 ||
+	    fchown(fd, to.uid, to.gid) != 0) {
+		return -1;
+	}
+	return fchmod(fd,
+		      to.mode & ALLPERMS); /* The old owner could change it. */
 }
 
 /* `is_final` says that the directory's entries are up to date. */
@@ -118,8 +131,8 @@ static void set_access(const struct switching *s, const struct item *it,
 {
 	const int fd =
 		path_open_below(s->root, it->path, O_RDONLY | O_DIRECTORY);
-	struct access to = ACCESS_OF(*it);
-	struct access first;
+	struct access old;
+	struct access to;
 	struct stat st;
 
 	if (fd == -ENOENT || fd == -ENOTDIR) {
@@ -127,20 +140,13 @@ static void set_access(const struct switching *s, const struct item *it,
 	}
 	step_must_syscall(fstat(step_must_errno(fd, "open", it->path), &st),
 			  "open", it->path);
-	if (!is_final) {
-		to = access_during_change(
-			(struct access){st.st_mode, st.st_uid, st.st_gid}, to);
+	old = access_of_stat(&st);
+	to = is_final ? ACCESS_OF(*it)
+		      : access_during_change(old, ACCESS_OF(*it));
+	if (!access_equals(old, to)) {
+		step_must_syscall(change_access(fd, old, to), "change",
+				  it->path);
 	}
-	/* No user who keeps its access may be refused between these calls. */
-	first = to;
-	if (to.uid == 0) {
-		first.uid = st.st_uid;
-	}
-	if (((to.mode ^ (to.mode >> 3)) & S_IRWXO) == 0) {
-		first.gid = st.st_gid;
-	}
-	apply_access(fd, first, it->path);
-	apply_access(fd, to, it->path);
 	(void)close(fd);
 }
 

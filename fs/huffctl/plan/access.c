@@ -1,7 +1,6 @@
 /* Compares modes and owners; see access.h. */
 #include "fs/huffctl/plan/access.h"
 
-#include <sys/stat.h>
 #include <unistd.h>
 
 bool access_equals(struct access a, struct access b)

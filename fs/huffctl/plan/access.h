@@ -6,6 +6,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/stat.h>
 
 struct access {
 	uint32_t mode;
@@ -17,6 +18,11 @@ struct access {
 #define ACCESS_OF(from)                                                        \
 	((struct access){(uint32_t)(from).mode, (uint32_t)(from).uid,          \
 			 (uint32_t)(from).gid})
+
+static inline struct access access_of_stat(const struct stat *st)
+{
+	return (struct access){st->st_mode, st->st_uid, st->st_gid};
+}
 
 bool access_equals(struct access a, struct access b);
 

@@ -78,7 +78,9 @@ const char *cursor_enter(struct cursor *cursor, const char *path)
 	if (rv != 0) {
 		current = NULL;
 		probe_note_error(dir, -rv);
-		/* Outside .rev, a link may have taken the parent's name by now.
+		/*
+		 * Outside .rev, the whole path could lead through a new link.
+		 * Only a user other than root needs it, to meet EACCES.
 		 */
 		if (rv == -ENOTDIR || (cursor->tree == 0 && rv != -EACCES)) {
 			return ""; /* Any call fails with ENOENT. */

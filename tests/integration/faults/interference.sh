@@ -15,9 +15,9 @@ CALL_LIMIT=$TEST_TIMEOUT # One call runs huffctl up to a hundred times.
 OUTSIDE=$WORK/outside
 AS_ACCOUNT="setpriv --reuid 65534 --regid 65534 --clear-groups"
 
-# pulls_after SCRIPT: the account runs the script in its home once the next rsync has started.
+# pulls_after SCRIPT: the account runs the script in its directory once the next rsync has started.
 pulls_after() {
-	echo "cd $WORK/home && $AS_ACCOUNT sh -c '$1'" >"$WORK/before_pull"
+	echo "cd $WORK/account && $AS_ACCOUNT sh -c '$1'" >"$WORK/before_pull"
 	shared 'echo >>changed'
 	poll test ! -e "$WORK/before_pull"
 }
@@ -39,7 +39,7 @@ mirror() {
 	shared 'chown -R 65534 dir ../next && chown 65534 .'
 	mkdir -p "$OUTSIDE/.huffleraft-mirror/work/new"
 	must "an equal file is outside" limit cp -p "$SRC/dir/file" "$OUTSIDE"
-	install -d -o 65534 "$WORK/home" && ln -s home/web "$WORK/web" && mkdir "$WORK/home/web"
+	install -d -o 65534 "$WORK/account" && ln -s account/web "$WORK/web" && mkdir "$WORK/account/web"
 	imitate_ssh
 	install_mirror OFFER_PERIOD=0.2
 	serves n1 "$SRC"
@@ -47,6 +47,7 @@ mirror() {
 	must "the subtree is mirrored" reaches web "$SRC"
 
 	watch_outside
+	rm -rf "$WORK/web/.huffleraft-mirror/basis" # As after an upgrade.
 	must "the copy gets a link" pulls_after "cd web/current && mv dir moved && ln -s $OUTSIDE dir"
 	must "the change arrives" reaches web "$SRC"
 	check "mirror: a link in the current copy is not followed" is_untouched
@@ -59,7 +60,7 @@ mirror() {
 	check "mirror: a former link of the subtree is not followed" is_untouched
 
 	watch_outside
-	ln -sfT home/moved "$WORK/web"
+	ln -sfT account/moved "$WORK/web"
 	must "its directory becomes a link" pulls_after "mv web moved && ln -s $OUTSIDE web"
 	check "mirror: it goes on in its renamed directory" reaches web "$SRC"
 	check "mirror: a link in place of its directory is not followed" is_untouched
@@ -69,7 +70,7 @@ mirror() {
 
 [ $# != 0 ] || set -- snapshot_save snapshot_rotate leave import_source import_closed import_target \
 	revert undo deploy_directory deploy_candidate deploy_closed_file deploy_closed_tree \
-	deploy_saved_link deploy_rollback deploy_sticky_parent mirror
+	deploy_saved_link deploy_rollback deploy_sticky_parent deploy_remove deploy_busy mirror
 must "a node starts" start_cluster 1
 for name; do
 	if [ "$name" = mirror ]; then

@@ -26,6 +26,7 @@ OUTSIDE = LOCAL / f"{SCENARIO}.outside"
 SECRET = "only-for-root"
 AS_APP = f"setpriv --reuid {APP} --regid {APP} --clear-groups"
 IN_ALL_EVENTS = 0xFFF
+ALWAYS_SUCCEED = "deploy_busy", "snapshot_save", "snapshot_rotate"
 
 
 def fill(top, value, *paths):
@@ -176,6 +177,32 @@ def deploy_sticky_parent(shared, local):
     return deploy(shared, local / DIR, "--check", "ls", "--reload", "ls"), link_for(local / DIR)
 
 
+def deploy_remove(shared, local):
+    """The account has been given the deployment's parent."""
+    fill(shared, "new", "other")
+    huffctl(*deploy(shared, local / DIR))
+    os.chown(local, APP, APP)
+    return ["deploy", "remove", "--mount", MOUNT, local / DIR], link_for(local / f".{DIR}.deploy")
+
+
+def deploy_busy(shared, local):
+    """A service opens a directory that it has filled, closes an empty one, and replaces a file."""
+    fill(shared, "new", "other")
+    fill(local / "app", "old")
+    with acting_as(APP):
+        (local / "app" / DIR).chmod(0o700)
+        (local / "app" / EXTRA).mkdir()
+
+    def act():
+        with account_in(local / "app"):
+            os.chmod(DIR, 0o755)
+            os.chmod(EXTRA, 0o700)
+            Path("next").touch(0o600)
+            os.rename("next", f"{DIR}/{FILE}")
+
+    return deploy_checked(shared, local / "app"), act
+
+
 # ---- Backups and leave ----
 
 
@@ -241,7 +268,7 @@ def run(step, events):
             os.chdir("/")
 
     steps, status, output = huffctl_in_steps("CURRENT" if SCENARIO == "leave" else MARK, arguments, before_step)
-    assert status < 128, (step, status, output)
+    assert status == 0 if SCENARIO in ALWAYS_SUCCEED else status < 128, (step, status, output)
     assert not select.select([events], [], [], 0)[0], (step, "touched", os.read(events, 4096), output)
     leaked = subprocess.run([*AS_APP.split(), "grep", "-rsl", SECRET, shared], capture_output=True).stdout
     assert not leaked, (step, "leaked", leaked)

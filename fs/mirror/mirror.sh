@@ -40,9 +40,7 @@ usage() {
 }
 
 say() {
-	local LC_ALL=C
-
-	printf 'huffleraft-mirror: %s\n' "${*//[^ -~]/?}" >&2
+	printf 'huffleraft-mirror: %s\n' "${*//[[:cntrl:]]/?}" >&2
 }
 
 fail() {
@@ -448,18 +446,20 @@ remove_old() {
 	done
 }
 
-# rsync follows links below --link-dest, so it must not get a copy that has any, or that
-# other users can change.
+# renew_basis COPY WORK: rsync follows links below --link-dest, so it must not get a copy
+# that has any, or that other users can change. WORK is the path from COPY to $work.
 renew_basis() {
-	rm -rf "$STORE/basis" && mkdir -m 700 "$STORE/basis" &&
-		env -C "$work/new" find . -type f -exec cp -l --parents -t ../../basis {} + 2>/dev/null
+	rm -rf "$work/basis" && mkdir -m 700 "$work/basis" &&
+		env -C "$1" find . -type f -exec cp -l --parents -t "$2/basis" {} + 2>/dev/null &&
+		rm -rf "$STORE/basis" && mv "$work/basis" "$STORE" ||
+		say "warning: cannot update $STORE/basis, so unchanged files may be fetched again"
 }
 
 # switch_to NAME: makes the received copy the current one.
 switch_to() {
 	local copy
 
-	renew_basis || say "warning: cannot fill $STORE/basis, so unchanged files will be fetched again"
+	renew_basis "$work/new" ..
 	# uutils' "mv -T" refuses to replace a link to a directory.
 	copy=$1.$(listing "$work/new" | digest).$RANDOM && mv -T "$work/new" "$STORE/$copy" &&
 		ln -s "$STORE/$copy" "$work/current" && sync -f . && mv -f "$work/current" . || return
@@ -520,6 +520,10 @@ is_complete() {
 
 # pull NAME
 pull() {
+	if [[ -n $current && ! -d $STORE/basis &&
+		-z $(find current/ -type d '(' ! -uid "$EUID" -o -perm /022 ')' -print -quit) ]]; then
+		renew_basis current ../work
+	fi
 	if [ -d "$STORE/basis" ]; then
 		transfer "$1" --link-dest ../../basis || return
 		# That keeps equal files linked, even if they no longer are in the subtree.
@@ -530,7 +534,7 @@ pull() {
 
 # Reports the symbolic links that leave the copy, when they have changed.
 warn_of_links() {
-	local links targets outside=() i
+	local LC_ALL=C links targets outside=() i
 
 	mapfile -d '' links < <(find current/ -type l -print0)
 	mapfile -d '' targets < <(find current/ -type l -exec realpath -mz {} +)
@@ -539,7 +543,7 @@ warn_of_links() {
 	done
 	if [[ -n ${outside[*]} && ${outside[*]} != "$reported" ]]; then
 		say "warning: links lead out of the subtree, to files that are not copied:" \
-			"${outside[0]} (${#outside[@]} in all)"
+			"${outside[0]//[^ -~]/?} (${#outside[@]} in all)"
 	fi
 	reported=${outside[*]}
 }

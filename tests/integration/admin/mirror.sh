@@ -164,6 +164,9 @@ check "directories whose files differ only in contents are swapped" \
 check "a hard link into a renamed directory is kept" env test "$COPY/many/aa" -ef "$COPY/many/y/linked"
 check "a copy with reused files has the digest of a new one" has_released_digest
 check "removals arrive" arrives 'mv many ../many'
+rm -r "$WORK/a/.huffleraft-mirror/basis"
+check "a mirror that lacks its basis, as after an upgrade, goes on" arrives 'echo newer >small'
+check "a mirror that lacks its basis reuses its files" env test "$COPY/file" -ef "$FIRST/file"
 check "a new mode arrives" arrives 'chmod 600 file'
 check "a new owner arrives" arrives 'rm hard; chown -h 56:78 file link'
 check "new contents of the same size and time arrive" arrives 'cp -p file ../new

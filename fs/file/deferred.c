@@ -169,8 +169,7 @@ static void mark_committed(struct files *files, struct file *file,
 		h->old_value_gone = !is_alias;
 		if (h == writer && is_alias && file->in_sticky_dir &&
 		    h->change == CHANGE_TRUNCATE) {
-			continue; /* The repeated WRITE replaces the contents.
-				   */
+			continue; /* The WRITE is repeated, and replaces. */
 		}
 		if (h == writer || !change_truncates(h->change)) {
 			handle_change(files, h, ON_END);
@@ -197,6 +196,18 @@ static void postpone(struct files *files, struct handle *handle,
 }
 
 /*
+ * Resembles the sysctl fs.protected_regular. A user can also move a file of
+ * root into place, so that must be as private as the new file would have been.
+ */
+static bool may_be_planted(const struct file *file, const struct inode *inode)
+{
+	if (inode->uid != 0) {
+		return inode->uid != file->attr.uid;
+	}
+	return (inode->mode & ~file->attr.mode & (S_IRGRP | S_IROTH)) != 0;
+}
+
+/*
  * Returns 0 if a create may use the inode that already has its name. The kernel
  * has not checked that inode's mode, as it takes the file for the caller's own.
  */
@@ -211,9 +222,8 @@ static int check_existing(const struct file *file, const struct inode *inode)
 	if (inode->ino == file->ino) {
 		return 0; /* Created by an attempt whose result was lost. */
 	}
-	if (file->in_sticky_dir && inode->uid != file->attr.uid &&
-	    inode->uid != 0) {
-		return -EACCES; /* As with the sysctl fs.protected_regular. */
+	if (file->in_sticky_dir && may_be_planted(file, inode)) {
+		return -EACCES;
 	}
 	return inode_allows(inode, file->attr.uid, file->gid, INODE_WRITE)
 		       ? 0

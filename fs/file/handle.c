@@ -325,9 +325,8 @@ struct file *file_get_provisional(struct files *files,
 }
 
 struct handle *handle_create(struct files *files, const struct file_name *name,
-			     bool in_sticky_dir, const struct inode *attr,
-			     int flags, const struct fuse_ctx *caller,
-			     struct inode *out)
+			     bool in_sticky_dir, struct inode *attr, int flags,
+			     const struct fuse_ctx *caller)
 {
 	pid_t process = caller_pid(caller->pid);
 	bool truncate = (flags & O_TRUNC) != 0;
@@ -350,7 +349,7 @@ struct handle *handle_create(struct files *files, const struct file_name *name,
 	handle->process = process;
 	handle->truncated_ns = truncate ? attr->mtime_ns : 0;
 	handle_change(files, handle, truncate ? ON_TRUNCATE : ON_CREATE);
-	*out = file->attr;
+	*attr = file->attr;
 	mutex_unlock(&files->lock);
 	return handle;
 }

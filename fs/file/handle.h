@@ -223,13 +223,12 @@ struct handle *handle_open(struct files *files, uint64_t ino, pid_t tid);
 
 /*
  * Opens the provisional file of that name, creating it from `attr` if there is
- * none, and returns its attributes in *out. `flags` are those of open(2).
+ * none, and returns its attributes in *attr. `flags` are those of open(2).
  * Returns NULL if the file is another user's or its mode denies the access.
  */
 struct handle *handle_create(struct files *files, const struct file_name *name,
-			     bool in_sticky_dir, const struct inode *attr,
-			     int flags, const struct fuse_ctx *caller,
-			     struct inode *out);
+			     bool in_sticky_dir, struct inode *attr, int flags,
+			     const struct fuse_ctx *caller);
 
 /* Open and close a control file. The caller frees `state`. */
 struct handle *handle_open_control(struct files *files, uint64_t id,

@@ -127,7 +127,7 @@ static bool create_deferred(struct request *r, const struct file_name *name)
 	attr = provisional_inode(&r->proposal.command, &dir);
 	handle = handle_create(&fs->files, name, (dir.mode & S_ISVTX) != 0,
 			       &attr, open_request_of(r)->open_flags,
-			       fuse_req_ctx(r->req), &attr);
+			       fuse_req_ctx(r->req));
 	if (handle == NULL) {
 		return false;
 	}

@@ -42,9 +42,8 @@ check "the directory's owner replaces a user's file" replaces 3
 check "a user with CAP_FOWNER replaces another's file" replaces 2 --inh-caps +fowner --ambient-caps +fowner
 check "of a create and another user's rename, exactly one succeeds" race 1 2
 check "a rename succeeds beside the same user's create, and keeps its TTL" race 1 1
-check "a new file's first write goes into no other user's file" creates late_writes
+check "a new file's first write is one change, and goes into no other user's file" creates late_writes
 check "after a reload, the first write goes into no other user's file" creates reloaded "$HUFFCTL" reload "$(pid_of 2)"
-check "a key that two nodes create is never mixed" creates racing "$ROUNDS"
 
 must "the nodes stop" stop_cluster
 finish

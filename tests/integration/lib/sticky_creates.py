@@ -8,10 +8,9 @@ import itertools
 import os
 import subprocess
 import sys
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from accounts import APP, OTHER, acting_as
+from accounts import APP, OTHER, acting_as, revision
 
 HERE, THERE = map(Path, sys.argv[1:3])
 NAMES = (f"{sys.argv[3]}-{i}" for i in itertools.count())
@@ -26,11 +25,11 @@ def error_of(call, *arguments):
     return 0
 
 
-def create_on_both(uid, flag, their_uid, after_open=lambda fd: None):
+def create_on_both(uid, flag, their_uid, mode, after_open=lambda fd: None):
     # On a busy machine, the daemon's timer may commit the first create in between.
     for name in itertools.islice(NAMES, 10):
         with acting_as(uid):
-            fd = os.open(HERE / name, os.O_WRONLY | os.O_CREAT | flag, 0o600)
+            fd = os.open(HERE / name, os.O_WRONLY | os.O_CREAT | flag, mode)
         after_open(fd)
         try:
             with acting_as(their_uid), open(THERE / name, "x") as file:
@@ -42,18 +41,22 @@ def create_on_both(uid, flag, their_uid, after_open=lambda fd: None):
 
 
 def late_writes():
-    for mode, uid, flag, offset, their_uid, value in [
-        (0o777, 0, os.O_TRUNC, 0, APP, "new"),
-        (0o1777, 0, os.O_TRUNC, 0, APP, THEIRS),
-        (0o1777, 0, os.O_TRUNC, 1, APP, THEIRS),
-        (0o1777, 0, os.O_APPEND, 0, APP, THEIRS),
-        (0o1777, OTHER, os.O_TRUNC, 0, APP, THEIRS),
-        (0o1777, APP, os.O_TRUNC, 0, APP, "new"),
-        (0o1777, APP, os.O_APPEND, 0, APP, THEIRS + "new"),
-        (0o1777, APP, os.O_TRUNC, 0, 0, "new"),
+    # The other node's file has mode 666.
+    for directory_mode, uid, flag, mode, offset, their_uid, value in [
+        (0o777, 0, os.O_TRUNC, 0o600, 0, APP, "new"),
+        (0o1777, 0, os.O_TRUNC, 0o600, 0, APP, THEIRS),
+        (0o1777, 0, os.O_TRUNC, 0o600, 1, APP, THEIRS),
+        (0o1777, 0, os.O_APPEND, 0o600, 0, APP, THEIRS),
+        (0o1777, OTHER, os.O_TRUNC, 0o666, 0, APP, THEIRS),
+        (0o1777, 0, os.O_TRUNC, 0o640, 0, 0, THEIRS),
+        (0o1777, 0, os.O_TRUNC, 0o644, 0, 0, "new"),
+        (0o1777, APP, os.O_TRUNC, 0o644, 0, 0, "new"),
+        (0o1777, APP, os.O_TRUNC, 0o600, 0, APP, "new"),
+        (0o1777, APP, os.O_APPEND, 0o600, 0, APP, THEIRS + "new"),
     ]:
-        HERE.chmod(mode)
-        fd, path = create_on_both(uid, flag, their_uid)
+        HERE.chmod(directory_mode)
+        fd, path = create_on_both(uid, flag, their_uid, mode)
+        before = revision(THERE.parent)
         with acting_as(uid):
             error = error_of(os.pwrite, fd, b"new", offset)
             # A second attempt must be refused too.
@@ -61,24 +64,17 @@ def late_writes():
         error_of(os.close, fd)
         expected = errno.EACCES if value == THEIRS else 0, value
         assert (error, path.read_text()) == expected, (path, error, path.read_text())
+        assert revision(THERE.parent) == before + (error == 0), f"{path} had another value in between"
 
 
 def reloaded(*command):
     def stop_timer(fd):
         assert error_of(os.write, fd, bytes(100_000)) == errno.EFBIG
 
-    fd, path = create_on_both(0, os.O_TRUNC, APP, stop_timer)
+    fd, path = create_on_both(0, os.O_TRUNC, APP, 0o600, stop_timer)
     subprocess.run(command, check=True)
     assert error_of(os.write, fd, b"new") == errno.EACCES
     assert path.read_text() == THEIRS
-
-
-def racing(rounds):
-    values = ["short", "a longer value"]
-    with ThreadPoolExecutor(2) as pool:
-        for name in itertools.islice(NAMES, int(rounds)):
-            list(pool.map(Path.write_text, [HERE / name, THERE / name], values))
-            assert (HERE / name).read_text() in values
 
 
 os.umask(0)

@@ -128,11 +128,9 @@ TEST(release_commits_a_truncation_without_a_write, DEFERRED_FIXTURE)
 TEST(a_truncation_by_non_root_clears_set_user_id, DEFERRED_FIXTURE)
 {
 	const struct file_name name = {.parent = 1, .bytes = "new"};
-	const struct inode created = {
-		.ino = INO, .mode = S_IFREG | 0600, .uid = 5};
+	struct inode created = {.ino = INO, .mode = S_IFREG | 0600, .uid = 5};
 	const struct fuse_ctx caller = {.pid = getpid(), .uid = 5};
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
-	struct inode out;
 
 	defer_truncation(f, h, 1000);
 	release_handle(f->fs, h);
@@ -141,7 +139,7 @@ TEST(a_truncation_by_non_root_clears_set_user_id, DEFERRED_FIXTURE)
 	deferred_fixture_apply(f, 0, INO);
 	/* The create is exclusive, so it leaves another node's file alone. */
 	h = handle_create(&f->fs->files, &name, false, &created,
-			  O_WRONLY | O_TRUNC, &caller, &out);
+			  O_WRONLY | O_TRUNC, &caller);
 	release_handle(f->fs, h);
 	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_CREATE);
 	assert_int_equal(deferred_fixture_proposed(f)->flags,
@@ -224,12 +222,10 @@ TEST(an_append_that_loses_the_race_still_appends, DEFERRED_FIXTURE)
 TEST(a_retried_create_accepts_its_own_file, DEFERRED_FIXTURE)
 {
 	const struct file_name name = {.parent = 1, .bytes = "new"};
-	const struct inode created = {
-		.ino = INO, .mode = S_IFREG | 0444, .uid = 5};
+	struct inode created = {.ino = INO, .mode = S_IFREG | 0444, .uid = 5};
 	const struct fuse_ctx caller = {.pid = getpid(), .uid = 5};
-	struct inode out;
 	struct handle *h = handle_create(&f->fs->files, &name, false, &created,
-					 O_WRONLY, &caller, &out);
+					 O_WRONLY, &caller);
 
 	deferred_fixture_write(f, h, 0, O_WRONLY | O_APPEND);
 	deferred_fixture_fail(f, -ETIMEDOUT);

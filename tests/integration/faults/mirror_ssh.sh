@@ -87,6 +87,7 @@ for i in 1 2 3; do
 	background "writer$i" writer "$WORK" "$i"
 done
 check "three followers get a copy" all_confirm
+check "a transfer uses its follower's connection" is 1 grep -c Accepted "$WORK/sshd2.out"
 
 # ---- Faults ----
 for end in kill_node_of stop_node_of; do

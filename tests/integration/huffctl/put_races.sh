@@ -30,8 +30,8 @@ has_expiry() {
 		is 1 limit getfattr --absolute-names --only-values -n user.huffleraft.ephemeral "$WORK/m1/own/key"
 }
 
-# put_at_once TIMES I...: starts a loop of puts for each of these nodes.
-put_at_once() {
+# put_in_loops TIMES I...: starts a loop of puts for each of these nodes.
+put_in_loops() {
 	times=$1
 	shift
 	: >"$WORK/failures"
@@ -43,7 +43,11 @@ put_at_once() {
 		done
 		wait
 	)
-	is "" cat "$WORK/failures" && has_expiry
+	is "" cat "$WORK/failures"
+}
+
+put_at_once() {
+	put_in_loops "$@" && has_expiry
 }
 
 play_rounds() {
@@ -75,10 +79,14 @@ echo "$(relay_of 3) 0.02" >"$WORK/distant"
 must "the relays start again" start_relays 1 2 3
 must "a cluster with a distant node has the key" start_with_key "$@"
 background replacer setpriv --reuid 65534 --regid 65534 --clear-groups \
-	sh -c 'while huffctl put "$0" busy; do echo replaced; sleep 0.02; done' "$WORK/m1/own/key"
+	sh -c 'until [ -e "$1" ]; do huffctl put "$0" busy || exit; echo replaced; sleep 0.02; done' \
+	"$WORK/m1/own/key" "$WORK/stop"
 must "node 1 keeps replacing the key" prints replacer replaced
-check "puts at a distant node succeed beside constant replacements, and keep the expiry" put_at_once 10 3
-check "the replacements have not failed" ends_on replacer KILL 137
+check "puts at a distant node succeed beside constant replacements" put_in_loops 10 3
+# getxattr(2) could otherwise reach a file that has just lost its name, and so its expiry.
+: >"$WORK/stop"
+check "the replacements have not failed" exits replacer 0
+check "the puts of both nodes have kept the expiry" has_expiry
 check "the nodes stop" stop_cluster
 
 finish

@@ -109,7 +109,10 @@ static void build_candidate(const struct deployment *d,
 	remove_tree(WORK_TRIAL);
 	step_must_syscall(mkdir(WORK_TRIAL, 0700), "write to", d->work);
 	trim_candidate(local);
-	if (mkdir(WORK_CANDIDATE, 0700) == 0 && local->n > 0) {
+	if (mkdir(WORK_CANDIDATE, 0700) != 0 && errno != EEXIST) {
+		step_must_syscall(-1, "write to", d->work);
+	}
+	if (local->n > 0) {
 		item_set_attributes(local->items, WORK_CANDIDATE);
 	}
 	s.root = step_must_syscall(open(WORK_CANDIDATE, O_RDONLY | O_CLOEXEC),

@@ -121,8 +121,8 @@ static int change_access(int fd, struct access old, struct access to)
 	    fchown(fd, to.uid, to.gid) != 0) {
 		return -1;
 	}
-	return fchmod(fd,
-		      to.mode & ALLPERMS); /* The old owner could change it. */
+	/* The old owner may have changed the mode meanwhile. */
+	return fchmod(fd, to.mode & ALLPERMS);
 }
 
 /* `is_final` says that the directory's entries are up to date. */

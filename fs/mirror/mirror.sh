@@ -449,7 +449,9 @@ remove_old() {
 # renew_basis COPY WORK: rsync follows links below --link-dest, so it must not get a copy
 # that has any, or that other users can change. WORK is the path from COPY to $work.
 renew_basis() {
+	# With -l, the cp of uutils creates no parents.
 	rm -rf "$work/basis" && mkdir -m 700 "$work/basis" &&
+		env -C "$1" find . -type d -exec env -C "$2/basis" mkdir -p {} + 2>/dev/null &&
 		env -C "$1" find . -type f -exec cp -l --parents -t "$2/basis" {} + 2>/dev/null &&
 		rm -rf "$STORE/basis" && mv "$work/basis" "$STORE" ||
 		say "warning: cannot update $STORE/basis, so unchanged files may be fetched again"

@@ -49,11 +49,23 @@ own_mirror() {
 	own_mirrors Debian | mirror_with "$1"
 }
 
+# add_suite MIRROR SUITE
+add_suite() {
+	keyring=/usr/share/keyrings/debian-archive-keyring.gpg
+	echo "deb [signed-by=$keyring] $1 $2 main" >>sources.list
+	mkdir -p lists/partial archives/partial
+	private_apt apt-get -qq update
+}
+
 # use_release RELEASE: fetches the release's package lists from that mirror.
 use_release() {
 	mirror=$(own_mirror "$1") || return 1
-	keyring=/usr/share/keyrings/debian-archive-keyring.gpg
-	echo "deb [signed-by=$keyring] $mirror $1 main" >sources.list
-	mkdir -p lists/partial archives/partial
-	private_apt apt-get -qq update
+	: >sources.list
+	add_suite "$mirror" "$1"
+}
+
+# add_security RELEASE: also fetches the lists of the release's security updates.
+add_security() {
+	mirror=$(own_mirrors Debian-Security | mirror_with "$1-security") || return 1
+	add_suite "$mirror" "$1-security"
 }

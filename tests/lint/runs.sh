@@ -150,7 +150,7 @@ lists chaos '19.* at abc in 7 s'
 expect_next 0 '2 passed, 0 failed' nothing tests/run.sh --long --oldest
 lists chaos '20.* s'
 expect 1 "0 passed, $n failed" compile tests/run.sh --long --release
-expect 0 '6 passed, 0 failed' nothing tests/run.sh --long 'kernel-*' kernel-trixie
+expect 0 '8 passed, 0 failed' nothing tests/run.sh --long 'kernel-*' kernel-trixie
 lists chaos never
 expect 2 "There is no part 'x'; see tests/run.sh --long --list." nothing \
 	tests/run.sh --long chaos x

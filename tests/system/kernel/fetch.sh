@@ -3,11 +3,13 @@
 # Downloads and unpacks the kernel of a Debian release, and builds an initramfs
 # for it. Nothing is installed. A directory that is up to date is left alone.
 #
-# Usage: fetch.sh RELEASE DIR      RELEASE: bullseye, bookworm or trixie
+# Usage: fetch.sh RELEASE DIR      RELEASE: bullseye, bookworm, trixie or updated
 # Result: DIR/vmlinuz and DIR/initramfs
 #
 # The script takes the oldest kernel that the release still offers, because that
-# one lacks the most fixes. KERNEL_PACKAGE names another package of the release.
+# one lacks the most fixes. Fixes also change behaviour, so `updated` is trixie's
+# newest kernel, which is fetched again each day.
+# KERNEL_PACKAGE names another package of the release.
 # With ARM64_ROOT (see run.sh), the kernel is for arm64.
 
 set -eu
@@ -19,6 +21,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 MODULES="virtio_pci 9pnet_virtio 9p fuse loop ext4 crc32c_generic veth bridge nf_tables"
 
 recipe=$(cat "$0" "$here/init.sh" | sha256sum)
+[ "$release" != updated ] || recipe="$recipe $(date +%F)"
 [ "$(cat "$dir/recipe" 2>/dev/null)" != "$recipe" ] || exit 0
 rm -rf "$dir"
 mkdir -p "$dir/scratch/root"
@@ -26,9 +29,16 @@ cd "$dir/scratch"
 
 APT_ARCH=amd64
 [ -z "${ARM64_ROOT:-}" ] || APT_ARCH=arm64
-use_release "$release"
+if [ "$release" = updated ]; then
+	use_release trixie
+	add_security trixie
+	line='$'
+else
+	use_release "$release"
+	line=1
+fi
 package=${KERNEL_PACKAGE:-$(private_apt apt-cache pkgnames linux-image- |
-	grep -E "^linux-image-[0-9][-+.0-9deb]*-$APT_ARCH\$" | sort -V | head -n 1)}
+	grep -E "^linux-image-[0-9][-+.0-9deb]*-$APT_ARCH\$" | sort -V | sed -n "${line}p")}
 private_apt apt-get -qq download "${package:?$release offers no kernel}"
 dpkg-deb -x ./*.deb package
 version=${package#linux-image-}

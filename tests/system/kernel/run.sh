@@ -5,7 +5,7 @@
 # network device. The output and the exit status are those of the test.
 #
 # Usage: run.sh RELEASE TEST [ARGUMENT...]
-#   RELEASE  bullseye, bookworm or trixie
+#   RELEASE  bullseye, bookworm, trixie, or updated for trixie's newest kernel
 #
 # KERNELS names the directory for the downloaded kernels. The test gets the
 # variables of tests/integration/lib/lib.sh. TEST_TIMEOUT also bounds the

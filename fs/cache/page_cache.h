@@ -2,7 +2,7 @@
  * Keeps the kernel's page cache and cached size of open files current.
  *
  * read(2) and write(2) bypass the page cache (FOPEN_DIRECT_IO). Mappings use
- * it, and so do sendfile(2) and splice(2) since Linux 6.5: they send a READ
+ * it, and so do sendfile(2) and splice(2) on many kernels: they send a READ
  * only for a missing page, and stop at the size that the kernel has cached.
  * The kernel invalidates the pages when the file is opened or a GETATTR shows a
  * change. For a descriptor that stays open, a thread of this module does it:

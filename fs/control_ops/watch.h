@@ -21,7 +21,7 @@
  *
  * Errors of OPEN: -EOPNOTSUPP the cluster version is too low; -ENFILE too many
  * streams; -ETIMEDOUT; -ENOTCONN the mount is stopping.
- * Errors of READ: -EAGAIN; -EINTR; -ENOTCONN; -EINVAL it is for the page cache.
+ * Errors of READ: -EAGAIN; -EINTR; -ENOTCONN; those of control_op_read().
  * Errors of WRITE: -EINVAL it is malformed, or follows a READ; -ENOTCONN.
  */
 extern const struct control_ops watch_ops;

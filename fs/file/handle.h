@@ -42,6 +42,12 @@ enum { FILE_BLOCK_BYTES = 1024 * 1024 };
 /* The lowest ID. fs/inotify/answer.c uses the one below. */
 enum { HANDLE_ID_FIRST = 2 };
 
+/*
+ * The size of a reply to OPEN that every kernel accepts. In the headers of
+ * Linux 7.4, struct fuse_open_out is larger.
+ */
+enum { OPEN_REPLY_BYTES = 16 };
+
 struct caller_ancestry;
 struct control_ops;
 

@@ -389,7 +389,7 @@ static int dispatch(struct answers *answers, const struct fuse_in_header *in,
 		out->open.fh = HELPER_FH;
 		out->open.open_flags =
 			FOPEN_DIRECT_IO | FOPEN_KEEP_CACHE | FOPEN_NOFLUSH;
-		return sizeof(out->open);
+		return OPEN_REPLY_BYTES;
 	case FUSE_FALLOCATE:
 	case FUSE_REMOVEXATTR:
 		return 0;

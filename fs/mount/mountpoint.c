@@ -278,11 +278,12 @@ int mountpoint_remount(const char *path, unsigned flags, unsigned mask,
 
 /*
  * Returns true if the error indicates a dead mount. A request fails with
- * ECONNABORTED if the daemon dies while the request is in flight.
+ * ECONNABORTED if the daemon dies while the request is in flight, and in Linux
+ * 7.2 with ECONNREFUSED if it never answered INIT.
  */
 static bool means_dead(int rv)
 {
-	return rv == -ENOTCONN || rv == -ECONNABORTED;
+	return rv == -ENOTCONN || rv == -ECONNABORTED || rv == -ECONNREFUSED;
 }
 
 int mountpoint_check(const char *path, struct err *err)

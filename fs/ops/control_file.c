@@ -9,6 +9,7 @@
 #include <linux/fuse.h>
 
 #include "fs/ops/reply.h"
+#include "fs/proc/caller.h"
 
 /* The state of an open text file. */
 struct control_text {
@@ -129,7 +130,7 @@ static int send_handle(fuse_req_t req, const struct handle *handle)
 
 	return handle->ops->is_stream
 		       ? fuse_reply_buf(count_success(req),
-					(const char *)&stream, sizeof(stream))
+					(const char *)&stream, OPEN_REPLY_BYTES)
 		       : fuse_reply_open(count_success(req), &fi);
 }
 
@@ -210,10 +211,21 @@ static void read_text(fuse_req_t req, struct handle *handle, size_t size,
 	free(copy);
 }
 
+/*
+ * Where splice(2) makes ordinary READs, the kernel keeps the pipe locked while
+ * one waits, and the pipe's reader cannot get the events before it.
+ */
+static bool would_block_pipe(fuse_req_t req, const struct handle *handle)
+{
+	return handle->ops->is_stream &&
+	       caller_can_read_instead(fuse_req_ctx(req)->pid,
+				       fs_of_req(req)->device);
+}
+
 void control_op_read(fuse_req_t req, struct handle *handle, size_t size,
 		     uint64_t offset, const struct fuse_file_info *fi)
 {
-	if (read_is_for_page(fi)) {
+	if (read_is_for_page(fi) || would_block_pipe(req, handle)) {
 		reply_status(req, -EINVAL);
 	} else if (handle->ops->read != NULL) {
 		handle->ops->read(req, handle->control_ino, size, offset, fi);

@@ -70,7 +70,10 @@ void control_op_getattr(struct request *r);
  */
 void control_op_open(fuse_req_t req, uint64_t ino, int flags);
 
-/* Answers a READ. Errors: -EINVAL it is for a page; those of `read`. */
+/*
+ * Answers a READ. Errors: -EINVAL it is for a page, or cat is splicing a
+ * stream; those of `read`.
+ */
 void control_op_read(fuse_req_t req, struct handle *handle, size_t size,
 		     uint64_t offset, const struct fuse_file_info *fi);
 

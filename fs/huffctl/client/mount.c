@@ -54,8 +54,10 @@ static int64_t check_alive(struct mount_call *call)
 	(void)snprintf(path, sizeof(path), "%s/.status", call->mount);
 	fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
 	if (fd < 0) {
-		return mount_explain(call->mount, ".status", -errno,
-				     &call->err);
+		/* See means_dead() in fs/mount/mountpoint.c. */
+		const int rv = errno == ECONNREFUSED ? -ENOTCONN : -errno;
+
+		return mount_explain(call->mount, ".status", rv, &call->err);
 	}
 	(void)close(fd); /* Nothing was written. */
 	return 0;

@@ -109,7 +109,7 @@ void rollback_commit(void *deployment)
 {
 	const struct deployment *d = deployment;
 
-	(void)truncate(KEPT_RESERVE, 0);
+	(void)!truncate(KEPT_RESERVE, 0);
 	edit_fail(d);
 	work_rename(d, WORK_BEFORE, WORK_ROLLBACK);
 	work_sync(d);

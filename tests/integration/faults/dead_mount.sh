@@ -5,7 +5,7 @@
 # when the new start fails.
 #
 # Usage: dead_mount.sh RESTARTS PART...
-#   PART  native, old_kernel, failed_starts, directory_below or orphaned_start
+#   PART  native, old_kernel, failed_starts, unfinished_start, directory_below or orphaned_start
 
 . "$(dirname "$0")/../lib/lib.sh"
 
@@ -124,6 +124,29 @@ failed_starts() {
 	check "the mount is still dead" is_dead
 	check "it can be unmounted" limit umount "$MNT"
 	check "no mount remains" is_bare
+}
+
+# replaces_unfinished DESCRIPTION
+replaces_unfinished() {
+	check "$1: huffctl says that the daemon has exited" \
+		fails_with "has exited; start it again" limit "$HUFFCTL" --mount "$MNT" status
+	check "$1: huffctl get says that the daemon has exited" \
+		fails_with "has exited; start it again" limit "$HUFFCTL" get "$MNT/key"
+	check "$1: huffctl lock says that the node is down" \
+		fails_with "node is down" limit "$HUFFCTL" lock --no-wait "$MNT/key" -- true
+	check "$1: a node starts" start_node
+	check "$1: the node stops" stop_node
+	check "$1: no mount remains" is_bare
+}
+
+# Linux 7.2 gives ECONNREFUSED if INIT was never answered, and every kernel if it was refused.
+unfinished_start() {
+	must "a daemon exits before INIT" python3 "$HELPER" unfinished "$MNT" exit
+	replaces_unfinished "without INIT"
+	python3 "$HELPER" unfinished "$MNT" refuse &
+	track_pid "$!"
+	must "a daemon refuses INIT" poll fails_with "Connection refused" limit ls "$MNT"
+	replaces_unfinished "after a refused INIT"
 }
 
 directory_below() {

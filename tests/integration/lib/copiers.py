@@ -11,6 +11,8 @@ import json
 import mmap
 import os
 import pathlib
+import select
+import signal
 import subprocess
 import sys
 import time
@@ -119,6 +121,9 @@ def other_programs_need_no_fallback(call):
     become(b"nginx")
     (REMOTE / "k").write_bytes(b"value")
     assert transfer(call, os.open(LOCAL / "k", os.O_RDONLY)) == b"value"
+    watch = os.open(LOCAL / ".watch", os.O_RDONLY | os.O_DIRECT)
+    (REMOTE / "k").write_bytes(b"event")
+    assert transfer(call, watch, 1)
 
 
 def a_copy_within_the_mount_is_one_change(call):
@@ -132,6 +137,54 @@ def a_copy_within_the_mount_is_one_change(call):
         else:
             assert os.sendfile(target.fileno(), source, None, CHUNK) == CHUNK
     assert int((LOCAL / ".revision").read_text()) == before + 1
+
+
+def passes_on_event(copy, flags):
+    """Runs `copy <.watch | reader`, with a reader that is slower than the copier."""
+    watch = os.open(LOCAL / ".watch", os.O_RDONLY | flags)
+    out, into = os.pipe()
+    if (pid := os.fork()) == 0:
+        os.dup2(watch, 0)
+        os.dup2(into, 1)
+        become(b"cat")
+        copy()
+        os._exit(0)
+    (REMOTE / f"event{pid}").mkdir()
+    assert select.select([out], [], [], 30)[0]
+    time.sleep(0.2)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        event = pool.submit(os.read, out, CHUNK)
+        arrived = concurrent.futures.wait([event], 2).done
+        os.kill(pid, signal.SIGKILL)
+    assert os.waitpid(pid, 0)[1] == signal.SIGKILL
+    assert b"event%d" % pid in event.result()
+    return arrived
+
+
+def assert_passes_on_event(copy, flags=0):
+    # On a stalled machine, the inspection times out and pauses for a second.
+    assert any(passes_on_event(copy, flags) for _ in range(5)), "the event is held back"
+
+
+def cat_passes_on_each_event(call, flags=0):
+    def copy():
+        try:
+            while os.splice(0, 1, CHUNK) if call == "splice" else os.sendfile(1, 0, None, CHUNK):
+                pass
+        except OSError:
+            while os.write(1, os.read(0, 4096)):
+                pass
+
+    assert_passes_on_event(copy, flags)
+
+
+def cat_passes_on_each_event_with_o_direct(call):
+    """With that flag, every kernel makes ordinary READs."""
+    cat_passes_on_each_event(call, os.O_DIRECT)
+
+
+def programs_pass_on_each_event(programs):
+    assert_passes_on_event(lambda: os.execl(programs + "/cat", "cat"))
 
 
 def run(*command):

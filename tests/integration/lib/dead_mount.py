@@ -2,6 +2,8 @@
 
 probe DIR STOP    create files in DIR and look up DIR/key until the file STOP
                   exists; print how often the directory below was visible
+unfinished DIR exit|refuse
+                  mount on DIR, and exit before INIT, or refuse it and stay
 old COMMAND...    run the command as on a kernel without MOVE_MOUNT_BENEATH
 confined COMMAND...
                   run the command without fsopen(2), as in a container
@@ -10,6 +12,7 @@ confined COMMAND...
 import ctypes
 import errno
 import os
+import signal
 import struct
 import sys
 
@@ -28,6 +31,17 @@ def probe(directory, stop):
         except OSError:
             pass
     print(exposed)
+
+
+def unfinished(directory, how):
+    fd = os.open("/dev/fuse", os.O_RDWR)
+    options = b"fd=%d,rootmode=40000,user_id=0,group_id=0" % fd
+    mount = ctypes.CDLL(None).mount
+    assert mount(b"huffleraft", directory.encode(), b"fuse.huffleraft", ctypes.c_ulong(0), options) == 0
+    if how == "refuse":
+        unique = struct.unpack_from("IIQ", os.read(fd, 1 << 20))[2]
+        os.write(fd, struct.pack("IiQ", 16, -errno.EPROTO, unique))
+        signal.pause()
 
 
 def run_without(command, call, argument, flag, error):
@@ -61,4 +75,4 @@ def confined(*command):
     run_without(command, fsopen, 1, cloexec, errno.ENOSYS)
 
 
-{"probe": probe, "old": old, "confined": confined}[sys.argv[1]](*sys.argv[2:])
+{"probe": probe, "unfinished": unfinished, "old": old, "confined": confined}[sys.argv[1]](*sys.argv[2:])

@@ -145,3 +145,17 @@ TEST(a_replay_starts_libfuse_and_sends_nothing, FIXTURE)
 	assert_int_equal(out.unique, in.unique);
 	assert_int_equal(out.error, 0);
 }
+
+/*
+ * The daemon builds these replies itself, and an older kernel refuses a larger
+ * one. If newer headers extend one, give it a fixed size, like
+ * OPEN_REPLY_BYTES.
+ */
+TEST(the_replies_have_the_sizes_that_every_kernel_accepts)
+{
+	assert_int_equal(sizeof(struct fuse_out_header), 16);
+	assert_int_equal(sizeof(struct fuse_init_out), 64);
+	assert_int_equal(sizeof(struct fuse_entry_out), 128);
+	assert_int_equal(sizeof(struct fuse_attr_out), 104);
+	assert_int_equal(sizeof(struct fuse_notify_poll_wakeup_out), 8);
+}

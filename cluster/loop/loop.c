@@ -488,6 +488,7 @@ void loop_offload(struct loop *loop, void (*work_cb)(void *arg),
 		}
 		CHECK(pthread_join(thread, NULL) == 0);
 	}
+	uv_update_time(&loop->uv);
 	cond_fini(&waiter.cond);
 	mutex_fini(&waiter.lock);
 }

@@ -853,8 +853,9 @@ static void tick_leader(struct membership *m,
 	case MEMBERSHIP_STEPPING_DOWN:
 	case MEMBERSHIP_TRANSFERRING:
 		/* This node still leads, so the transfer has failed. */
-		if (waited_ms(m) >
-		    2 * (uint64_t)m->config.election_timeout_ms) {
+		if (!view->transferring &&
+		    waited_ms(m) >
+			    2 * (uint64_t)m->config.election_timeout_ms) {
 			finish(m, m->phase == MEMBERSHIP_STEPPING_DOWN
 					  ? -EBUSY
 					  : -EAGAIN);

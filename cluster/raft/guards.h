@@ -147,7 +147,7 @@ enum consensus_guard {
 	 * The target of a leadership transfer sets disrupt_leader, so that
 	 * nodes vote although they have a leader. libraft keeps the flag while
 	 * the node is a candidate. A target that is partitioned, removed and
-	 * reconnected never wins, and deposes every leader.
+	 * reconnected cannot win, but deposes the leader.
 	 * fix_disrupt_leader() clears the flag after one election timeout.
 	 */
 	GUARD_TRANSFER_EXPIRES = 1 << 15,

@@ -14,6 +14,7 @@ enum {
 	PAUSE_MAX_US = 30 * SECOND_US, /* Longer than the session timeout. */
 	BUSY_RETRY_US = 1000,
 	SLOW_DISK_US = SECOND_US / 2,
+	SLOW_SYNC_US = SECOND_US,
 	SLOW_APPLY_US = SECOND_US / 10,
 	SLOW_NETWORK_US = 300 * 1000,
 	SLOW_RATE = 2000,          /* Bytes per second, at least. */
@@ -182,6 +183,27 @@ static void slow_down(struct machine *m)
 	heal_later();
 }
 
+void faults_draw_syncs(void)
+{
+	const unsigned slow_in_1000 =
+		sim_chance(600) ? 0 : 500U << sim_random_below(2);
+	const uint64_t half_us = 1 + sim_random_below(SLOW_SYNC_US / 2);
+
+	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
+		sim.hosts[i].sync_us =
+			sim_chance(slow_in_1000)
+				? half_us + sim_random_below(half_us)
+				: 0;
+	}
+}
+
+void faults_heal_syncs(void)
+{
+	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
+		sim.hosts[i].sync_us = 0;
+	}
+}
+
 static void crash_some(void)
 {
 	bool everyone = sim_chance(300);
@@ -249,7 +271,7 @@ static void disturb_disk(struct machine *m)
 
 static void inject(struct machine *m)
 {
-	switch (sim_random_below(13)) {
+	switch (sim_random_below(14)) {
 	case 0:
 	case 1:
 		machine_crash(m);
@@ -278,6 +300,9 @@ static void inject(struct machine *m)
 		break;
 	case 9:
 		disturb_disk(m);
+		break;
+	case 10:
+		faults_draw_syncs();
 		break;
 	default:
 		partition_randomly();

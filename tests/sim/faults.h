@@ -28,3 +28,10 @@ uint64_t faults_count(void);
  */
 void faults_partition(const unsigned side_of[]);
 void faults_heal(void);
+
+/*
+ * Slows down the syncs and votes of all hosts, some or none. That outlasts
+ * faults_end(), so that the last elections must cope with it.
+ */
+void faults_draw_syncs(void);
+void faults_heal_syncs(void);

@@ -67,6 +67,7 @@ static void finish_shutdown(struct machine *m)
 	open_files_close_host(m->host);
 	m->host->powered_off = false;
 	m->host->paused = false;
+	m->host->saving_until_us = 0;
 	m->disconnected = false;
 	m->state = MACHINE_OFF;
 	machine_schedule_start(m, sim_random_below(DOWN_MAX_US));

@@ -444,9 +444,11 @@ static void heal_a_quorum(void)
 	if (config->membership) {
 		/* Until then, the nodes may disagree about the voters. */
 		heal();
+		faults_heal_syncs();
 		quorum_check_random(find_voters());
 	} else {
 		stop_activity();
+		faults_heal_syncs();
 		CHECK(have_pauses_ended() ||
 		      poll_until(have_pauses_ended, HEAL_LIMIT_US));
 		quorum_check_random((1U << config->voters) - 1);
@@ -566,6 +568,9 @@ static void run_phases(void)
 	} else if (config->swarm) {
 		transactions_start(config->think_max_us);
 		locks_start(config->think_max_us / 2);
+		if (sim_chance(500)) {
+			faults_draw_syncs();
+		}
 		swarm_begin(config->voters, config->duration_us);
 		(void)simulation_wait(NULL, config->duration_us);
 		heal_all_but_the_dead();

@@ -30,7 +30,8 @@
  * leaves the other nodes dead, full, hung or behind a slow link. Reads, writes
  * and expiry must then complete in time (quorum.h).
  *
- * Every run then heals all faults. Elections must stop, and the members must
+ * Every run then heals all faults, except for the slow syncs of a swarm run.
+ * Elections must stop, and the members must
  * agree on the files and the members. Each node with --join must have joined,
  * or have been removed after its admission.
  */

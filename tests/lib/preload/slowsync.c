@@ -6,6 +6,7 @@
  *    LOG            syncs of the Raft log block, so the node stays reachable
  *                   but acknowledges no entries
  *    SLOW           syncs of the Raft log take 3.5 s
+ *    a number       all syncs take that many milliseconds
  *    /db-N/         syncs in that database block, such as those of a snapshot
  *    ENOSPC         writes to RocksDB's table files fail; syncs work
  *    anything else  all syncs block
@@ -34,6 +35,7 @@ enum fault {
 	FAULT_EIO,
 	FAULT_STALL_LOG,
 	FAULT_SLOW_LOG,
+	FAULT_DELAY,
 	FAULT_STALL_DB,
 	FAULT_ENOSPC
 };
@@ -61,6 +63,9 @@ static enum fault read_fault(char word[WORD_SIZE])
 	}
 	if (n > 0 && strcmp(word, "SLOW") == 0) {
 		return FAULT_SLOW_LOG;
+	}
+	if (word[0] >= '0' && word[0] <= '9') {
+		return FAULT_DELAY;
 	}
 	if (word[0] == '/') {
 		return FAULT_STALL_DB;
@@ -95,6 +100,9 @@ static bool inject_fault(int fd)
 
 	if (fault == FAULT_SLOW_LOG && path_has(fd, "/log/")) {
 		(void)nanosleep(&slow, NULL);
+	}
+	if (fault == FAULT_DELAY) {
+		(void)usleep(1000 * (useconds_t)strtoul(word, NULL, 10));
 	}
 	while (fault == FAULT_STALL ||
 	       (fault == FAULT_STALL_LOG && path_has(fd, "/log/")) ||

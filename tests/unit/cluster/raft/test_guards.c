@@ -637,9 +637,8 @@ TEST(guard_new_term_at_timeout, FIXTURE)
 		    GUARD_NEW_TERM_AT_TIMEOUT);
 }
 
-/* A transferee is partitioned and removed, returns, and deposes leaders. */
-static bool transferee_keeps_deposing_leaders(struct harness *h,
-					      unsigned guards_off)
+/* A transferee is partitioned and removed, returns, and deposes the leader. */
+static bool transferee_deposes_leader(struct harness *h, unsigned guards_off)
 {
 	uint64_t leader;
 	uint64_t transferee;
@@ -660,15 +659,13 @@ static bool transferee_keeps_deposing_leaders(struct harness *h,
 	assert_int_equal(
 		consensus_remove(h->nodes[leader].c, transferee, h->now_ms), 0);
 	harness_run(h, 1000, 0, NULL);
-	link_to_all(h, transferee, true);
-	harness_run(h, 1000, 0, NULL);
 	term = harness_view(h, leader).term;
+	link_to_all(h, transferee, true);
 	harness_run(h, 20000, 0, NULL);
 	return harness_view(h, leader).term > term;
 }
 
 TEST(guard_transfer_expires, FIXTURE)
 {
-	needs_guard(h, transferee_keeps_deposing_leaders,
-		    GUARD_TRANSFER_EXPIRES);
+	needs_guard(h, transferee_deposes_leader, GUARD_TRANSFER_EXPIRES);
 }

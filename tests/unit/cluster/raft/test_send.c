@@ -472,7 +472,7 @@ static void receive_result(struct fixture *f, uint64_t last, uint64_t rejected)
 	const struct raft_append_entries_result result = {
 		.term = TERM, .rejected = rejected, .last_log_index = last};
 
-	send_note_result(&f->c, send_find_peer(&f->c, ID), &result);
+	send_note_result(&f->c, send_find_peer(&f->c, ID), &result, 0);
 }
 
 TEST(entries_on_their_way_are_not_repeated, FIXTURE)

@@ -379,9 +379,12 @@ static json_t *connection_json(const struct node_member *member)
 	const struct cause cause = cause_of_member_error(member->error);
 
 	return json_pack(
-		"{s:s, s:i, s:b, s:b, s:b, s:o, s:o, s:s++, s:s, s:s, s:I}",
+		"{s:s, s:i, s:b, s:b, s:b, s:b, s:o, s:o, s:s++, s:s, s:s, s:I}",
 		"version", member->release, "newest_version",
 		(int)member->newest_version, "witness", (int)member->witness,
+		"avoids_leadership",
+		(int)(member->has_settings &&
+		      member->settings.avoids_leadership),
 		"encrypted", (int)member->encrypted, "disk_full",
 		(int)member->disk_full, "round_trip_us",
 		integer_or_null(measured, (int64_t)member->round_trip_us),

@@ -198,6 +198,7 @@ static int open_node(struct machine *m, struct err *err)
 		.join = m->joins ? all_addresses : NULL,
 		.learner = m->joins && m->is_learner,
 		.witness = m->is_witness,
+		.avoids_leadership = m->avoids_leadership,
 		.modes.plus_one[SETTING_READ_MODE] =
 			1 + (config.lease_hosts >> m->host->number & 1),
 		.request_timeout_ms = 5000,

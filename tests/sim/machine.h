@@ -33,6 +33,7 @@ struct machine {
 	bool joins; /* --join, with the addresses of all hosts. */
 	bool is_learner;
 	bool is_witness;
+	bool avoids_leadership;
 };
 
 extern struct machine machines[SIM_HOSTS_MAX];

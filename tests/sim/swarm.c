@@ -297,6 +297,7 @@ void swarm_begin(unsigned voters, uint64_t duration_us)
 	sim_net.cuts_congest = sim_chance(300);
 	for (struct machine *m = machines; m < machines + SIM_HOSTS_MAX; m++) {
 		m->is_witness = sim_chance(100);
+		m->avoids_leadership = sim_chance(150);
 		if (sim_chance(500)) {
 			action_run(ACTION_SLOW, m, draw_member(m, m), 0);
 		}

@@ -593,6 +593,92 @@ static void transfer_back_to_a_deposed_leader(void)
 
 /* ---- Running ------------------------------------------------------------ */
 
+/* ---- Avoiding leadership ------------------------------------------------ */
+
+static void avoid_leadership(struct machine *m)
+{
+	m->avoids_leadership = true;
+	machine_stop(m);
+	run_seconds(10);
+}
+
+/* Makes it the leader as an election would, and not as a user's choice. */
+static void elect(const struct machine *m)
+{
+	if (!machine_leads(m)) {
+		call(machine_leader(), consensus_transfer, m);
+		WAIT_UNTIL(machine_leads(m), 1);
+	}
+}
+
+static void expect_rest_at(const struct machine *m)
+{
+	uint64_t term;
+
+	WAIT_UNTIL(machine_leads(m), 5);
+	term = view_of(m).term;
+	for (unsigned i = 0; i < 100; i++) {
+		expect(!view_of(m).transferring, "no transfer holds up writes");
+		run_for(SECOND_US / 10);
+	}
+	expect(machine_leads(m) && view_of(m).term == term, "leadership rests");
+}
+
+static void avoid_with_one_ordinary_voter(void)
+{
+	uint64_t term;
+
+	avoid_leadership(b);
+	avoid_leadership(c);
+	elect(c);
+	term = view_of(c).term;
+	expect_rest_at(a);
+	expect(view_of(a).term == term + 1, "one transfer is enough");
+	change(NODE_TRANSFER, c);
+	expect_rest_at(c);
+}
+
+static void avoid_at_a_stop(void)
+{
+	avoid_leadership(b);
+	machine_stop(a);
+	WAIT_UNTIL(machine_leader() != NULL, 1);
+	expect(machine_leads(c), "the ordinary voter takes over");
+}
+
+static void avoid_everywhere(void)
+{
+	avoid_leadership(a);
+	avoid_leadership(b);
+	avoid_leadership(c);
+	elect(c);
+	expect_rest_at(c);
+}
+
+static void avoid_beside_a_witness(void)
+{
+	b->is_witness = true;
+	machine_stop(b);
+	run_seconds(10);
+	avoid_leadership(c);
+	elect(b);
+	power_off(a);
+	expect_rest_at(c);
+	machine_power_on(a);
+	expect_rest_at(a);
+}
+
+static void avoid_beside_unfit_voters(void)
+{
+	avoid_leadership(c);
+	fill_disk(b);
+	a->host->hung_until_us = UINT64_MAX;
+	elect(c);
+	expect_rest_at(c);
+	faults_heal();
+	expect_rest_at(a);
+}
+
 static const struct members_scenario {
 	const char *name;
 	void (*run)(void);
@@ -639,6 +725,15 @@ static const struct members_scenario {
 	 3},
 	{"a transfer returns to a leader that was just deposed",
 	 transfer_back_to_a_deposed_leader, 3},
+	{"a node avoids leadership unless a user chose it",
+	 avoid_with_one_ordinary_voter, 3},
+	{"a stopping leader passes over a node that avoids leadership",
+	 avoid_at_a_stop, 3},
+	{"leadership rests if all avoid it", avoid_everywhere, 3},
+	{"a node that avoids leadership ranks above a witness",
+	 avoid_beside_a_witness, 3},
+	{"a node that avoids leadership keeps it from full and lagging voters",
+	 avoid_beside_unfit_voters, 3},
 };
 
 static const struct members_scenario *current;

@@ -178,6 +178,7 @@ static void parse_member(const json_t *json, struct report *report)
 	out->is_self = strcmp(out->id, report->id) == 0;
 	out->is_leader = strcmp(state, "leader") == 0;
 	out->is_witness = get_flag(json, "witness");
+	out->avoids_leadership = get_flag(json, "avoids_leadership");
 	out->online = get_flag(json, "online");
 	out->encrypted = get_flag(json, "encrypted");
 	out->disk_full = get_flag(json, "disk_full");

@@ -51,6 +51,7 @@ struct report_member {
 	bool is_self;
 	bool is_leader;
 	bool is_witness;
+	bool avoids_leadership;
 	bool online;
 	bool encrypted;
 	bool disk_full;

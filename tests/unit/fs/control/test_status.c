@@ -393,10 +393,10 @@ static json_t *member(const char *words[5], int online, json_int_t match,
 		"id", words[0], "name", words[1], "address", words[2], "role",
 		words[3], "state", words[4], "online", online, "match", match,
 		"last_contact_ms", last_contact_ms, "version", "",
-		"newest_version", 0, "witness", 0, "encrypted", 0, "disk_full",
-		0, "round_trip_us", "clock_offset_ms", "error", "",
-		"error_cause", "", "error_remedy", "", "recent_breaks", 0,
-		"settings");
+		"newest_version", 0, "witness", 0, "avoids_leadership", 0,
+		"encrypted", 0, "disk_full", 0, "round_trip_us",
+		"clock_offset_ms", "error", "", "error_cause", "",
+		"error_remedy", "", "recent_breaks", 0, "settings");
 }
 
 TEST(members_are_a_list_in_json)

@@ -32,6 +32,7 @@ struct layout {
 	/* The data directory at layout_pin(); zero if there was none. */
 	struct pin *pin;
 	struct file_id pin_id;
+	struct file_id config_id; /* Of the file from layout_create(). */
 
 	/* The first `len` bytes of one of the paths above, oldest first. */
 	struct layout_created {

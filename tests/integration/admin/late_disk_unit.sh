@@ -162,7 +162,7 @@ spares_old_node() {
 
 old_init() {
 	must "the disk has an old node" leave_old_node
-	must "the unit cannot start" set_unit "$(printf '[Service]\nExecStartPre=/bin/false')"
+	must "the unit cannot start" set_service ExecStartPre=/bin/false
 	spares_old_node init on 1 huffctl init
 	must "the unit is repaired" set_unit ""
 	check "the old node has its key after init" old_node_serves
@@ -206,7 +206,94 @@ empty_join() {
 	check "join uses the unit's unmounted disk" eval 'joins && run "ls /disk/identity"'
 }
 
-[ $# != 0 ] || set -- boot orders old_init old_join empty_init slow_disk empty_join
+# ---- A disk that is mounted during a command --------------------------
+
+# set_service LINE
+set_service() {
+	set_unit "$(printf '[Service]\n%s' "$1")"
+}
+
+cluster_writes() {
+	poll on 2 sh -c 'echo new >/mnt/kv/key' && is new on 1 cat /mnt/kv/key
+}
+
+new_line() {
+	must "another cluster runs" start_other_cluster
+	must "fstab has a line that systemd has not read" run "echo /disk $DEFAULT none bind,nofail >/etc/fstab"
+	check "join uses a disk that is new in fstab" eval 'joins && run "ls /disk/identity"'
+	check "the cluster writes after a join with a disk that is new in fstab" cluster_writes
+	must "a third voter joins" eval 'new_machine 3 && on 2 huffctl invite | on 3 huffctl join --no-backup'
+	must "the machine is reinstalled" eval 'lose_machine 1 && new_machine 1'
+	must "fstab has the line again" run "mkdir -m 700 /disk; echo /disk $DEFAULT none bind,nofail >/etc/fstab"
+	must "the unit cannot start" set_broken_unit
+	check "join --replace says that a voter is stopped if the unit fails" \
+		exits_with 1 "may count it as a voter" joins --replace
+	must "the unit is repaired" set_unit ""
+	check "a repeated join --replace starts the voter on its disk" eval 'joins --replace && run "ls /disk/identity"'
+}
+
+# Unlike set_unit, it does not make systemd read fstab.
+set_broken_unit() {
+	printf '[Service]\nExecStartPre=/bin/false\n' |
+		write_file 1 /etc/systemd/system/huffleraft.service.d/override.conf
+}
+
+empty_at_start() {
+	must "another cluster runs" start_other_cluster
+	must "the unit mounts the disk itself" set_service "ExecStartPre=mount --bind /disk $DEFAULT"
+	check "join uses an empty disk that the unit mounts" eval 'joins && run "ls /disk/identity"'
+	check "the cluster writes after a join with a disk that the unit mounts" cluster_writes
+}
+
+old_at_start() {
+	must "another cluster runs" start_other_cluster
+	must "the disk has an old node" eval 'leave_old_node && run "rm /etc/fstab"'
+	must "the unit mounts the disk itself" set_service "ExecStartPre=mount --bind /disk $DEFAULT"
+	check "join refuses an old node on a disk that the unit mounts" exits_with 1 "first unmount that disk" joins
+	check "join does not call an old stand-alone node a voter" not grep voter "$WORK/captured"
+	check "the old node has its key after the unit has mounted it" old_node_serves
+}
+
+old_member_at_start() {
+	must "another cluster runs" start_other_cluster
+	must "a third cluster runs" eval 'new_machine 3 && on 3 huffctl init --no-backup'
+	must "the disk has a member of it" run "mount --mkdir --bind /disk $DEFAULT
+		echo $(on 3 huffctl invite | grep -o 'huffleraft1[^ ]*') | huffctl join --no-backup
+		systemctl disable --now huffleraft; mv /etc/huffleraft /etc/old; umount $DEFAULT"
+	must "the unit mounts that member's data and configuration" \
+		set_service "ExecStartPre=sh -c 'mount --bind /disk $DEFAULT; mount --bind /etc/old /etc/huffleraft'"
+	check "join does not take another cluster's member for the new node" exits_with 1 "first unmount that disk" joins
+	check "join says that it has stopped another cluster's voter" grep "as a voter" "$WORK/captured"
+}
+
+covered_voter() {
+	must "another cluster runs" start_other_cluster
+	must "the disk is mounted once the node votes" set_service \
+		"ExecStartPost=sh -c 'until grep -qx \"voters: 2\" /mnt/kv/.status; do sleep 0.1; done; mount --bind /disk $DEFAULT'"
+	check "join says what a stopped voter does to its cluster" exits_with 1 "with two voters it has no quorum" joins
+	check "join does not advise to delete a stopped voter" not grep -e --force "$WORK/captured"
+	must "the disk is unmounted" eval 'set_unit "" && run "umount $DEFAULT"'
+	check "a repeated join starts the stopped voter" joins
+	check "the cluster writes after the repeated join" cluster_writes
+}
+
+late_leave() {
+	must "the disk has an old node" eval 'leave_old_node && run "rm /etc/fstab; systemctl daemon-reload"'
+	must "a new node runs" on 1 huffctl init
+	write_file 1 /wrapper/systemctl <<-END
+		#!/bin/sh
+		case \$* in disable*.timer) mount --bind /disk $DEFAULT ;; esac
+		exec /bin/systemctl "\$@"
+	END
+	before=$(list_disk)
+	check "leave notices a disk that is mounted while it disables the timer" exits_with 1 "was replaced meanwhile" \
+		run 'chmod +x /wrapper/systemctl; PATH=/wrapper:$PATH huffctl leave --yes'
+	check "leave erases no disk that is mounted while it disables the timer" is "$before" list_disk
+	check "leave finishes once that disk is unmounted" run "umount $DEFAULT; huffctl leave --yes"
+}
+
+[ $# != 0 ] || set -- boot orders old_init old_join empty_init slow_disk empty_join \
+	new_line empty_at_start old_at_start old_member_at_start covered_voter late_leave
 for scenario; do
 	must "a machine boots" new_machine 1
 	must "it has a disk" run 'mkdir -m 700 /disk'

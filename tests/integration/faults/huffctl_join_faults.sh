@@ -80,6 +80,8 @@ check "init says which address it took" grep -F 10.77.0.1:8740 "$WORK/notes"
 
 close_port 1
 check "the member's port is closed" leaves_nothing 2 1 "firewall" join_node 2
+check "join suggests another invitation if no member answers" \
+	grep "huffctl invite on another member" "$WORK/captured"
 heal
 close_port 2
 check "the new node's port is closed" leaves_nothing 2 1 \

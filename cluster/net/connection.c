@@ -18,6 +18,7 @@
  */
 #include <errno.h>
 #include <netdb.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -200,6 +201,20 @@ static struct tcp_config tcp_config_of(struct connection *c)
 	};
 }
 
+/* The last error alone misleads if the node listens on an earlier address. */
+static void note_failure(struct connection *c, const struct sockaddr *address,
+			 int error)
+{
+	const size_t len = strlen(c->tried);
+	char host[INET6_ADDRSTRLEN];
+
+	if (c->found != NULL && uv_ip_name(address, host, sizeof(host)) == 0) {
+		(void)snprintf(c->tried + len, sizeof(c->tried) - len,
+			       "%s%s at %s", len == 0 ? "" : ", ",
+			       strerror(-error), host);
+	}
+}
+
 /* Returns 0 if the attempt has started. */
 static int try_address(struct connection *c, const struct sockaddr *address,
 		       bool is_last) ON_LOOP
@@ -214,6 +229,8 @@ static int try_address(struct connection *c, const struct sockaddr *address,
 			       : sizeof(struct sockaddr_in));
 		start_timer(c, is_last ? CONNECTION_HANDSHAKE_MS
 				       : CONNECTION_ATTEMPT_MS);
+	} else {
+		note_failure(c, address, rv);
 	}
 	return rv;
 }
@@ -256,6 +273,7 @@ static void fail_attempt(struct connection *c, int error) ON_LOOP
 		finish(c, error, 0);
 		return;
 	}
+	note_failure(c, (struct sockaddr *)&c->target, error);
 	end_attempt(c);
 	if (c->lookup == NULL) { /* Else timer_cb() or resolved_cb() retries. */
 		try_next(c, error);
@@ -393,6 +411,7 @@ static void open_cb(void *ctx)
 	struct connection *c = ctx;
 
 	c->opened = true;
+	c->tried[0] = '\0';
 	if (c->lookup != NULL) {
 		start_handshake_clock(c);
 	}

@@ -131,8 +131,10 @@ struct connection {
 	uint64_t received_ms;    /* uv_now() when bytes last arrived. */
 	bool opened;             /* Dialled, and TCP has connected. */
 	struct sockaddr_storage target; /* The address dialled last. */
-	uint64_t deadline_ms;           /* The handshake must finish by then. */
-	enum wire_type expected;        /* The next frame of the handshake. */
+	/* The addresses of a name that have failed, each with its error. */
+	char tried[ADDRESS_MAX];
+	uint64_t deadline_ms;    /* The handshake must finish by then. */
+	enum wire_type expected; /* The next frame of the handshake. */
 	/* The remote program, valid from up_cb on. */
 	bool negotiates;         /* It is newer than release 0.1.0. */
 	unsigned newest_version; /* The highest cluster version it supports. */

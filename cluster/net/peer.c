@@ -120,6 +120,7 @@ static void on_peer_lost(struct peers *peers, struct peer *peer, int error)
 	peer->retry_at_ms = peer->lost_ms;
 	peer->retry_ms = PEERS_RETRY_MS;
 	peer->error = error;
+	peer->tried[0] = '\0';
 	logger_event(peers->config.logger, LOGGER_INFO, "peer-lost",
 		     "peer=%016llx address=%s reason=\"%s\"",
 		     (unsigned long long)peer->id, peer->address,
@@ -743,6 +744,7 @@ static void on_dial_failed(struct peers *peers, struct peer *peer,
 {
 	const bool has_opened = peer->dialling->opened;
 
+	memcpy(peer->tried, peer->dialling->tried, sizeof(peer->tried));
 	peer->dialling = NULL;
 	if (peer->connection != NULL) {
 		return;

@@ -109,6 +109,7 @@ struct peer {
 	char contender[WIRE_TEXT]; /* The address of that connection's node. */
 	/* What `address` resolved to when last reached, or AF_UNSPEC. */
 	struct sockaddr_storage resolved;
+	char tried[ADDRESS_MAX]; /* Details of `error`; see connection.h. */
 };
 
 struct peers_config {

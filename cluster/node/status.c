@@ -152,6 +152,10 @@ static void fill_from_peer(const struct peer *peer, struct node_member *out)
 	(void)snprintf(out->release, sizeof(out->release), "%s", peer->release);
 	out->newest_version = peer->newest_version;
 	out->error = peer->error;
+	if (peer->error != 0) {
+		(void)snprintf(out->tried, sizeof(out->tried), "%s",
+			       peer->tried);
+	}
 	out->breaks = peer->breaks;
 	out->disk_full = peer->disk_full;
 	out->encrypted = peer->encrypted;

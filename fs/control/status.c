@@ -379,7 +379,7 @@ static json_t *connection_json(const struct node_member *member)
 	const struct cause cause = cause_of_member_error(member->error);
 
 	return json_pack(
-		"{s:s, s:i, s:b, s:b, s:b, s:b, s:o, s:o, s:s++, s:s, s:s, s:I}",
+		"{s:s, s:i, s:b, s:b, s:b, s:b, s:o, s:o, s:s++, s:s, s:s, s:s, s:I}",
 		"version", member->release, "newest_version",
 		(int)member->newest_version, "witness", (int)member->witness,
 		"avoids_leadership",
@@ -392,7 +392,8 @@ static json_t *connection_json(const struct node_member *member)
 		integer_or_null(measured, member->clock_offset_ms), "error",
 		cause.text, cause.remedy[0] != '\0' ? "; " : "", cause.remedy,
 		"error_cause", cause.text, "error_remedy", cause.remedy,
-		"recent_breaks", (json_int_t)member->breaks);
+		"error_addresses", member->tried, "recent_breaks",
+		(json_int_t)member->breaks);
 }
 
 static json_t *settings_json(const struct node_member *member)

@@ -157,6 +157,7 @@ static void parse_error(const json_t *json, struct report_member *out)
 	GET_TEXT(json, "error", out->error);
 	GET_TEXT(json, "error_cause", out->cause);
 	GET_TEXT(json, "error_remedy", out->remedy);
+	GET_TEXT(json, "error_addresses", out->tried);
 	if (out->cause[0] == '\0') { /* Up to 0.5.0. */
 		(void)sscanf(out->error, "%63[^;]; %63[^\n]", out->cause,
 			     out->remedy);

@@ -81,6 +81,19 @@ check "both start while the name server is silent" restart_both --request-timeou
 check "they mount" poll test -e "$WORK/m1/.status" -a -e "$WORK/m2/.status"
 check "a stop does not wait for the lookup" stop_cluster
 
+# ---- A name with both families --------------------------------------------
+
+# This namespace has no route for IPv6.
+printf '2001:db8::2 n2.test\n127.0.0.1 n1.test n2.test\n' >>"$WORK/hosts"
+launch_node 1 --advertise "$(name_of 1)"
+check "doctor names the IPv6 address that it cannot reach" \
+	poll fails_with "is unreachable: .* at 2001:db8::2" ctl_on 1 doctor
+check "doctor names the IPv4 address that refuses" grep "Connection refused at 127.0.0.1" "$WORK/captured"
+launch_node 2 --advertise "$(name_of 2)"
+check "members connect through the one address that works" all_connected 1 2
+check ".members names no address of a connected member" poll not limit grep 2001:db8 "$WORK/m1/.members"
+check "both stop" stop_cluster
+
 # ---- Addresses that resolve to loopback or to a wildcard ------------------
 
 launch_node 3 --bootstrap --insecure --listen "myhost:$((BASE_PORT + 3))"

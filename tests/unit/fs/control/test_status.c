@@ -389,14 +389,15 @@ static json_t *member(const char *words[5], int online, json_int_t match,
 {
 	return json_pack(
 		"{s:s, s:s, s:s, s:s, s:s, s:b, s:I, s:I,"
-		" s:s, s:i, s:b, s:b, s:b, s:n, s:n, s:s, s:s, s:s, s:i, s:n}",
+		" s:s, s:i, s:b, s:b, s:b, s:b, s:n, s:n, s:s, s:s, s:s, s:s, s:i, s:n}",
 		"id", words[0], "name", words[1], "address", words[2], "role",
 		words[3], "state", words[4], "online", online, "match", match,
 		"last_contact_ms", last_contact_ms, "version", "",
 		"newest_version", 0, "witness", 0, "avoids_leadership", 0,
 		"encrypted", 0, "disk_full", 0, "round_trip_us",
 		"clock_offset_ms", "error", "", "error_cause", "",
-		"error_remedy", "", "recent_breaks", 0, "settings");
+		"error_remedy", "", "error_addresses", "", "recent_breaks", 0,
+		"settings");
 }
 
 TEST(members_are_a_list_in_json)

@@ -16,6 +16,14 @@
     fail_msg: huffleraft_options and huffleraft_witnesses list words, and huffleraft_deployments lists mappings.
     quiet: true
 
+- name: Check the witnesses
+  ansible.builtin.assert:
+    that: huffleraft_witness_hosts is subset(groups.all)
+    fail_msg: >-
+      These huffleraft_witnesses are no hosts of the inventory:
+      {{ huffleraft_witness_hosts | difference(groups.all) | join(', ') }}
+    quiet: true
+
 - name: Compute the checksum of the archive
   ansible.builtin.stat:
     path: "{{ huffleraft_archive_path }}"

@@ -258,7 +258,7 @@ old_member_at_start() {
 	must "another cluster runs" start_other_cluster
 	must "a third cluster runs" eval 'new_machine 3 && on 3 huffctl init --no-backup'
 	must "the disk has a member of it" run "mount --mkdir --bind /disk $DEFAULT
-		echo $(on 3 huffctl invite | grep -o 'huffleraft1[^ ]*') | huffctl join --no-backup
+		echo $(on 3 huffctl invite 2>&1 | grep -o 'huffleraft1[^ ]*') | huffctl join --no-backup
 		systemctl disable --now huffleraft; mv /etc/huffleraft /etc/old; umount $DEFAULT"
 	must "the unit mounts that member's data and configuration" \
 		set_service "ExecStartPre=sh -c 'mount --bind /disk $DEFAULT; mount --bind /etc/old /etc/huffleraft'"

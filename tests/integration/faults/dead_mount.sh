@@ -132,8 +132,8 @@ replaces_unfinished() {
 		fails_with "has exited; start it again" limit "$HUFFCTL" --mount "$MNT" status
 	check "$1: huffctl get says that the daemon has exited" \
 		fails_with "has exited; start it again" limit "$HUFFCTL" get "$MNT/key"
-	check "$1: huffctl lock says that the node is down" \
-		fails_with "node is down" limit "$HUFFCTL" lock --no-wait "$MNT/key" -- true
+	check "$1: huffctl lock says that the daemon has exited" \
+		fails_with "has exited; start it again" limit "$HUFFCTL" lock --no-wait "$MNT/key" -- true
 	check "$1: a node starts" start_node
 	check "$1: the node stops" stop_node
 	check "$1: no mount remains" is_bare

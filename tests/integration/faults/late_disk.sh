@@ -219,11 +219,13 @@ offline() {
 	check "recover leaves a late disk intact" at_steps db-2 recover
 }
 
-# backs_out init|join [OPTION...]: also follows the advice for removing the new node.
+# backs_out init|join [OPTION...]: also removes the new node.
 backs_out() {
 	LATE_STEP=3
-	exits_with 1 "first unmount that disk, and then run: huffctl leave --config $CONFIG --force" \
-		late_ctl "$@" --config "$CONFIG" --listen "$(address_of 2)" &&
+	advice="first unmount that disk, and then run: huffctl leave --config $CONFIG --force"
+	# A node that may have become a voter gets other advice; see admin/late_disk_unit.sh.
+	[ "$1" = init ] || advice="unmount that disk"
+	exits_with 1 "$advice" late_ctl "$@" --config "$CONFIG" --listen "$(address_of 2)" &&
 		poll not pgrep -f -- "--config $CONFIG" && disk_is_intact && unmount_all &&
 		ctl leave --config "$CONFIG" --force --yes && is "" ls -A "$LATE_DATA"
 }

@@ -73,9 +73,9 @@ static ON_LOOP uint64_t find_transferee(const struct disk_full *d,
 }
 
 /*
- * Returns true while a transfer is in progress. It lasts up to an election
- * timeout and blocks all commands, even those that would free space. So a
- * failed attempt is repeated only after a long pause.
+ * Returns true while a transfer is in progress. It blocks all commands, even
+ * those that would free space. So a failed attempt is repeated only after a
+ * long pause.
  */
 static ON_LOOP bool transfer_leadership(struct disk_full *d,
 					const struct consensus_view *view)
@@ -93,7 +93,7 @@ static ON_LOOP bool transfer_leadership(struct disk_full *d,
 		d->transfer_ms = now_ms;
 		(void)replica_transfer_leadership(d->replica, transferee);
 	}
-	return now_ms - d->transfer_ms < timeout_ms;
+	return view->transferring || now_ms - d->transfer_ms < timeout_ms;
 }
 
 void disk_full_update(struct disk_full *d, const struct consensus_view *view)

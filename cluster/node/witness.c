@@ -16,7 +16,8 @@ bool witness_poll_transfer(struct witness *w, const struct consensus_view *view,
 	if (w->leads_since_ms == 0) {
 		w->leads_since_ms = now_ms;
 	}
-	if (transferee == 0 || now_ms < w->leads_since_ms + WITNESS_SETTLE_MS ||
+	if (transferee == 0 || view->transferring ||
+	    now_ms < w->leads_since_ms + WITNESS_SETTLE_MS ||
 	    now_ms < w->attempt_ms + w->pause_ms) {
 		return false;
 	}

@@ -66,6 +66,7 @@ void candidate_ask_again(struct consensus *c, uint64_t id)
 static bool stays_in_term(const struct consensus *c)
 {
 	const uint64_t term = consensus_term(c);
+	unsigned answered = 1;
 	bool is_refused = false;
 	bool awaits_vote = false;
 
@@ -73,10 +74,15 @@ static bool stays_in_term(const struct consensus *c)
 		const struct candidate_answers *a = &c->candidate.answers[i];
 
 		if (a->vote_term == term) {
+			answered++;
 			is_refused |= a->has_refused;
 		} else {
 			awaits_vote |= a->pre_vote_term == term;
 		}
+	}
+	if (!c->candidate.was_save_slow &&
+	    answered > configuration_voters(&c->raft.configuration) / 2) {
+		awaits_vote = false;
 	}
 	return !is_refused || (awaits_vote && c->candidate.waits < WAITS_MAX);
 }
@@ -106,10 +112,17 @@ static void stay_or_start_over(struct consensus *c, uint64_t now_ms)
 
 void candidate_on_timeout(struct consensus *c, uint64_t now_ms)
 {
-	if (c->candidate.has_saved && c->raft.state != RAFT_LEADER) {
-		workaround_restart_election_timer(&c->raft, now_ms);
-	} else if (collects_votes(c) && raft_timeout(&c->raft) <= now_ms) {
+	struct candidate *candidate = &c->candidate;
+
+	if (candidate->save_began_ms != 0) {
+		candidate->was_save_slow = now_ms - candidate->save_began_ms >
+					   c->config.election_timeout_ms / 2;
+		candidate->save_began_ms = 0;
+		if (candidate->was_save_slow && c->raft.state != RAFT_LEADER) {
+			workaround_restart_election_timer(&c->raft, now_ms);
+		}
+	}
+	if (collects_votes(c) && raft_timeout(&c->raft) <= now_ms) {
 		stay_or_start_over(c, now_ms);
 	}
-	c->candidate.has_saved = false;
 }

@@ -5,16 +5,21 @@
  * outlasts the timeout, libraft starts the next term before the votes arrive,
  * and no election ever ends. These rules replace that:
  *
- * 1. A node's timer starts again once it has saved its term and vote.
- * 2. A candidate stays in its term until a voter refuses it. At each timeout,
- *    and on each new connection, it asks those again that have not answered.
+ * 1. After a slow save of its term and vote, a node's timer starts again.
+ * 2. A candidate stays in its term until a voter refuses it in that term. At
+ *    each timeout, and on each new connection, it asks the missing voters
+ * again.
  * 3. A refused candidate still waits, for a limited time, for the voters that
- *    have granted its pre-vote. They are alive, and their votes may yet elect
- *    it or its rival. A silent leader is not among them, and delays nothing.
+ *    have granted its pre-vote, because they may yet elect it or its rival.
+ *    But their disks may have failed. So it does not wait if a new election
+ *    would be quick: its own save was, and a majority has answered.
  * 4. The candidate then returns to the pre-vote. A node that is saving answers
  *    none, so two rivals do not overlap again, however long a save takes.
  * 5. For that limited time, a candidate that stays ignores pre-votes. Quick
  *    voters would otherwise start the next term before the slow ones answer.
+ *
+ * An election then takes about five syncs: two at the candidate, two at the
+ * voters, and one for the first entry.
  *
  * No timeout ever grows, so a quorum that returns elects as quickly as ever.
  * Only the time of requests changes, and Raft's safety does not depend on it.
@@ -38,8 +43,9 @@ struct candidate_answers {
 };
 
 struct candidate {
-	/* The vote was saved, and only the next timeout tells the time. */
-	bool has_saved;
+	/* Set from a save until the next timeout, which shows its duration. */
+	uint64_t save_began_ms;
+	bool was_save_slow;
 	struct raft_request_vote request; /* The last one of libraft. */
 	unsigned waits;                   /* The timeouts since then. */
 	/*

@@ -65,7 +65,6 @@ static void require(const struct holder *h, int rv)
 	case ENOMEDIUM:
 	case ENOTCONN:
 	case ECONNABORTED:
-	case ECONNREFUSED:
 		give_up(h, ERR_EXIT_UNAVAILABLE,
 			"the node is down or has no quorum; see huffctl doctor");
 	case EACCES:

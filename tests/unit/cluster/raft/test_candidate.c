@@ -124,8 +124,43 @@ TEST(a_refused_candidate_does_not_wait_for_silent_voters, FIXTURE)
 TEST(a_refused_candidate_waits_for_a_live_voter_but_not_for_ever, FIXTURE)
 {
 	answer(h, 2, false, false);
+	answer(h, 4, false, true);
 	assert_true(stays_for(h, 16));
 	assert_false(stays_for(h, 1));
+}
+
+TEST(a_quick_majority_does_not_wait_for_a_voter_whose_disk_hangs, FIXTURE)
+{
+	answer(h, 2, false, false);
+	answer(h, 3, false, false);
+	assert_false(stays_for(h, 1));
+	term++;
+	answer(h, 2, true, true);
+	answer(h, 3, true, true);
+	assert_int_equal(time_out(h, 0), 0); /* This save is quick. */
+	answer(h, 2, false, false);
+	assert_true(stays_for(h, 1));
+	answer(h, 4, false, true);
+	assert_true(grants(h, true));
+	assert_false(stays_for(h, 1));
+}
+
+/* In 0.13.0, a candidate with an old log starts term after term. */
+TEST(a_quickly_refused_vote_does_not_restart_the_timer, FIXTURE)
+{
+	uint64_t due_ms;
+
+	assert_true(grants(h, false));
+	assert_int_equal(time_out(h, 0), 0);
+	due_ms = node->armed_at_ms;
+	h->now_ms = due_ms - 10;
+	receive(h, 3,
+		(struct raft_message){
+			.type = RAFT_REQUEST_VOTE,
+			.request_vote = {.term = term + 2, .candidate_id = 3}});
+	assert_int_equal(node->term, term + 2);
+	assert_int_equal(time_out(h, 0), 0);
+	assert_int_equal(node->armed_at_ms, due_ms);
 }
 
 TEST(a_waiting_candidate_ignores_pre_votes_but_not_for_ever, FIXTURE)

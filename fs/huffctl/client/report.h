@@ -47,8 +47,7 @@ struct report_member {
 	char error[2 * REPORT_WORD_MAX]; /* Of the last attempt to connect. */
 	char cause[REPORT_WORD_MAX];     /* Its two parts. */
 	char remedy[REPORT_WORD_MAX];
-	char tried[REPORT_ADDRESS_MAX]; /* The error at each address of a name.
-					 */
+	char tried[REPORT_ADDRESS_MAX]; /* The error at each address. */
 	bool shares_name;
 	bool is_self;
 	bool is_leader;

@@ -64,6 +64,9 @@ int service_start(const struct service *service, struct err *err);
  */
 void service_stop(const struct service *service);
 
+#define SERVICE_COVERED                                                        \
+	"a disk was mounted over %s or a parent meanwhile; nothing was deleted. "
+
 /* Stops the node of layout_create() and exits, if a disk has covered it. */
 void service_exit_if_covered(const struct service *service);
 

@@ -213,6 +213,11 @@ set_service() {
 	set_unit "$(printf '[Service]\n%s' "$1")"
 }
 
+# once_voting COMMAND: prints a line for the unit.
+once_voting() {
+	echo "ExecStartPost=sh -c 'until grep -qx \"voters: 2\" /mnt/kv/.status; do sleep 0.1; done; $1'"
+}
+
 cluster_writes() {
 	poll on 2 sh -c 'echo new >/mnt/kv/key' && is new on 1 cat /mnt/kv/key
 }
@@ -245,6 +250,16 @@ empty_at_start() {
 	check "the cluster writes after a join with a disk that the unit mounts" cluster_writes
 }
 
+failure_after_start() {
+	must "another cluster runs" start_other_cluster
+	must "the unit mounts the disk, and fails once the node votes" \
+		set_service "$(printf '%s\n' "ExecStartPre=mount --bind /disk $DEFAULT" "$(once_voting false)")"
+	check "join says how to start a voter that has failed on a late disk" \
+		exits_with 1 "If it was empty, repeat the command" joins
+	must "the unit is repaired" set_unit ""
+	check "a repeated join starts the voter on the late disk" eval 'joins && cluster_writes'
+}
+
 old_at_start() {
 	must "another cluster runs" start_other_cluster
 	must "the disk has an old node" eval 'leave_old_node && run "rm /etc/fstab"'
@@ -268,8 +283,7 @@ old_member_at_start() {
 
 covered_voter() {
 	must "another cluster runs" start_other_cluster
-	must "the disk is mounted once the node votes" set_service \
-		"ExecStartPost=sh -c 'until grep -qx \"voters: 2\" /mnt/kv/.status; do sleep 0.1; done; mount --bind /disk $DEFAULT'"
+	must "the disk is mounted once the node votes" set_service "$(once_voting "mount --bind /disk $DEFAULT")"
 	check "join says what a stopped voter does to its cluster" exits_with 1 "with two voters it has no quorum" joins
 	check "join does not advise to delete a stopped voter" not grep -e --force "$WORK/captured"
 	must "the disk is unmounted" eval 'set_unit "" && run "umount $DEFAULT"'
@@ -293,7 +307,7 @@ late_leave() {
 }
 
 [ $# != 0 ] || set -- boot orders old_init old_join empty_init slow_disk empty_join \
-	new_line empty_at_start old_at_start old_member_at_start covered_voter late_leave
+	new_line empty_at_start failure_after_start old_at_start old_member_at_start covered_voter late_leave
 for scenario; do
 	must "a machine boots" new_machine 1
 	must "it has a disk" run 'mkdir -m 700 /disk'

@@ -20,7 +20,7 @@
   ansible.builtin.assert:
     that: huffleraft_witness_hosts is subset(groups.all)
     fail_msg: >-
-      These huffleraft_witnesses are no hosts of the inventory:
+      These huffleraft_witnesses are not in the inventory:
       {{ huffleraft_witness_hosts | difference(groups.all) | join(', ') }}
     quiet: true
 

@@ -1,6 +1,6 @@
 /*
  * A problem of a running node. The module that detects one describes it in a
- * struct problem, and fs/control/health.c collects them in the one list that
+ * struct problem, and cluster/node/health.c collects them in the one list that
  * .health, the probes, the metrics and huffctl doctor print.
  *
  * Thread: any.

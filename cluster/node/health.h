@@ -1,0 +1,38 @@
+/*
+ * Lists the problems that a node knows of. The daemon's probes and the
+ * library's huffle_wait() both judge by this list, so that they agree.
+ *
+ * To add a problem, give it a kind in store/base/problem.h, put it on the list
+ * in health.c, and describe it under .health in huffleraft(8).
+ *
+ * Thread: any.
+ */
+#pragma once
+
+#include "cluster/node/node.h"
+#include "store/base/problem.h"
+
+enum {
+	/* A log write that takes this long is not just due to a busy disk. */
+	HEALTH_SLOW_DISK_MS = 1000,
+	/* An idle event loop still runs four times a second. */
+	HEALTH_BLOCKED_MS = 2000,
+	/* A loop that is blocked this long, but not by the disk, is stuck. */
+	HEALTH_STUCK_MS = 60 * 1000,
+	HEALTH_PROBLEMS_MAX = 18,
+};
+
+/* Problems with one keyword are adjacent. */
+struct health {
+	struct problem problems[HEALTH_PROBLEMS_MAX];
+	unsigned n;
+};
+
+/* Returns true if the named points leave no room for new ones. */
+bool health_history_is_full(const struct node_status *s);
+
+/* Appends a problem, which the caller fills. */
+struct problem *health_add(struct health *h);
+
+/* Waits neither for the cluster nor for the node's event loop. */
+void health_examine_node(const struct node_status *s, struct health *out);

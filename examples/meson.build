@@ -4,7 +4,6 @@ five_nodes = executable(
   'five_nodes.c',
   dependencies: huffleraft_dep,
 )
-static_library('registry', 'registry.c', dependencies: huffleraft_dep)
 
 foreach command : ['huffctl', 'huffleraft']
   install_data(

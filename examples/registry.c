@@ -1,5 +1,5 @@
 /*
- * Service discovery with the library: two functions to copy into a program that
+ * Service discovery with the library: functions to copy into a program that
  * has opened a node. Each returns 0 or a negative errno value.
  */
 #include <errno.h>
@@ -11,14 +11,17 @@
 
 enum { TTL_MS = 30000, WAIT_MS = 60000 };
 
-/*
- * Registers an instance for TTL_MS, or returns -ECANCELED if the key is taken.
- *
- * Renew the key with huffle_set_ttl(), which returns -ENOENT if it has expired.
- * huffle_set() also renews a TTL, but recreates an expired key without one.
- */
+/* Registers an instance for TTL_MS. Returns -ECANCELED if the key is taken. */
 int register_instance(struct huffle_node *node, const char *key,
 		      const char *address);
+
+/*
+ * Renews a registration; call it about three times in each TTL_MS. Returns
+ * -ECANCELED if the key has expired, and perhaps belongs to another address
+ * now. huffle_set_ttl() would renew that other instance's key, and succeed.
+ */
+int renew_instance(struct huffle_node *node, const char *key,
+		   const char *address);
 
 /*
  * Lists a directory, and again after every event, which also covers a gap.
@@ -29,19 +32,38 @@ int register_instance(struct huffle_node *node, const char *key,
  */
 int follow(struct huffle_node *node, const char *directory);
 
-int register_instance(struct huffle_node *node, const char *key,
-		      const char *address)
+static int put_if(struct huffle_node *node, struct huffle_step condition,
+		  const char *address)
 {
 	const struct huffle_step steps[] = {
-		{.op = HUFFLE_IF_ABSENT, .key = key},
+		condition,
 		{.op = HUFFLE_PUT,
-		 .key = key,
+		 .key = condition.key,
 		 .value = address,
 		 .len = strlen(address),
 		 .ttl_ms = TTL_MS},
 	};
 
 	return huffle_txn(node, steps, 2, NULL, NULL);
+}
+
+int register_instance(struct huffle_node *node, const char *key,
+		      const char *address)
+{
+	const struct huffle_step is_free = {.op = HUFFLE_IF_ABSENT, .key = key};
+
+	return put_if(node, is_free, address);
+}
+
+int renew_instance(struct huffle_node *node, const char *key,
+		   const char *address)
+{
+	const struct huffle_step is_ours = {.op = HUFFLE_IF_VALUE,
+					    .key = key,
+					    .value = address,
+					    .len = strlen(address)};
+
+	return put_if(node, is_ours, address);
 }
 
 /* Lists page by page. A missing directory counts as empty. */

@@ -30,7 +30,7 @@ struct huffle_node {
 	/* Not `lock`, which the loop and the apply thread wait for. */
 	struct mutex watchers_lock;
 	struct huffle_watcher *watchers GUARDED_BY(watchers_lock);
-	/* One for the open node and one per watcher, which may outlive it. */
+	/* One for the open node, each watcher and each call of status.c. */
 	atomic_uint references;
 };
 

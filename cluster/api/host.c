@@ -56,6 +56,13 @@ int host_check_blocking(void)
 	return is_worker || thread_role() != NULL ? -EDEADLK : 0;
 }
 
+const char *host_describe_error(int rv)
+{
+	return rv == -ECHILD
+		       ? "this process was forked from one that had opened a node"
+		       : "a callback must not block";
+}
+
 int host_check_wait(unsigned timeout_ms)
 {
 	return timeout_ms > 0 || is_child ? host_check_blocking() : 0;

@@ -52,3 +52,6 @@ int host_check_blocking(void);
 
 /* The same, but a callback may call with a timeout of 0. */
 int host_check_wait(unsigned timeout_ms);
+
+/* Returns the text for an error of those two. */
+const char *host_describe_error(int rv);

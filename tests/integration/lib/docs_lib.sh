@@ -13,7 +13,7 @@ documented() (
 	!in_block && sub(/^#+ /, "") { in_section = $0 == heading }
 	in_section && in_block && n == wanted { print; found = 1 }
 	END { exit !found }' install.md operate/*.md recipes/*.md reference/upgrade-notes.md \
-		use/deploy.md use/import.md use/lock.md use/mirror.md use/watching.md
+		use/deploy.md use/import.md use/library.md use/lock.md use/mirror.md use/watching.md
 )
 
 # documented_commands HEADING [N]: like documented, but a transcript with prompts such

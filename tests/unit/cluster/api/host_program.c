@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -85,6 +86,25 @@ static void close_in_later_handler(void)
 	CHECK(atexit(set_and_close) == 0);
 }
 
+static int list_members(void)
+{
+	struct huffle_member *members = NULL;
+	const int rv = huffle_members(node, &members);
+
+	CHECK((rv == 0) == (members != NULL));
+	free(members);
+	return rv;
+}
+
+static void back_up(void)
+{
+	const int fd = memfd_create("backup", 0);
+	const int rv = huffle_backup(node, fd);
+
+	CHECK(rv == 0 || rv == -EINTR || rv == -EROFS);
+	(void)close(fd);
+}
+
 /* Goes on calling while the process exits. */
 static void *call_for_ever(void *unused)
 {
@@ -101,6 +121,8 @@ static void *call_for_ever(void *unused)
 		(void)huffle_transfer(node, "node");
 		(void)huffle_watch_next(watcher, 0, &event);
 		(void)huffle_wait(node, 0);
+		(void)list_members();
+		back_up();
 		huffle_explain(node, reason);
 		huffle_status(node, &status);
 		(void)sem_post(&progress);
@@ -207,6 +229,7 @@ static void check_blocking_calls_fail(int error)
 	CHECK(huffle_watch_next(watcher, READY_MS, &event) == error);
 	CHECK(huffle_transfer(node, "node") == error);
 	CHECK(huffle_wait(node, READY_MS) == error);
+	CHECK(huffle_backup(node, -1) == error);
 	CHECK(huffle_open(&second, &config, text) == error);
 	huffle_close(node);
 }
@@ -231,6 +254,7 @@ static void block_cb(void *ctx, int status)
 	check_blocking_calls_fail(-EDEADLK);
 	CHECK(huffle_watch_next(watcher, 0, &event) != -EDEADLK);
 	CHECK(huffle_wait(node, 0) == 0);
+	CHECK(list_members() == 0);
 	(void)sem_post(&progress);
 }
 
@@ -258,6 +282,7 @@ static void call_in_child(void)
 		CHECK(huffle_set_async(node, "k", "", 0, exit_cb, NULL) ==
 		      -ECHILD);
 		CHECK(huffle_wait(node, 0) == -ECHILD);
+		CHECK(list_members() == -ECHILD);
 		CHECK(huffle_watch_fd(watcher) == -ECHILD);
 		huffle_watch_stop(watcher);
 		huffle_watch_close(watcher);

@@ -15,7 +15,10 @@
 /* Prints each member's address, role and state on a line. */
 int print_members(struct huffle_node *node, FILE *out);
 
-/* Replaces `path` with a private file, but only once the backup is complete. */
+/*
+ * Replaces `path` with a private file, but only once the backup is complete.
+ * Any error of that file is -EBADFD, with its cause in errno.
+ */
 int save_backup(struct huffle_node *node, const char *path);
 
 int print_members(struct huffle_node *node, FILE *out)
@@ -42,34 +45,35 @@ static int sync_directory(const char *path)
 	int rv;
 
 	if (fd < 0) {
-		return -errno;
+		return -EBADFD;
 	}
-	rv = fsync(fd) == 0 ? 0 : -errno;
+	rv = fsync(fd) == 0 ? 0 : -EBADFD;
 	(void)close(fd);
 	return rv;
 }
 
 int save_backup(struct huffle_node *node, const char *path)
 {
-	char temporary[PATH_MAX];
+	char temporary[PATH_MAX + 8];
+	int cause;
 	int fd;
 	int rv;
 
-	if (snprintf(temporary, PATH_MAX, "%s.XXXXXX", path) >= PATH_MAX) {
-		return -ENAMETOOLONG;
-	}
+	(void)snprintf(temporary, sizeof(temporary), "%s.XXXXXX", path);
 	fd = mkstemp(temporary); /* It has the mode 0600. */
 	if (fd < 0) {
-		return -errno;
+		return -EBADFD;
 	}
 	(void)fcntl(fd, F_SETFD, FD_CLOEXEC);
 	rv = huffle_backup(node, fd);
-	if (rv == -EBADFD || (rv == 0 && rename(temporary, path) != 0)) {
-		rv = -errno;
+	if (rv == 0 && rename(temporary, path) != 0) {
+		rv = -EBADFD;
 	}
+	cause = errno;
 	(void)close(fd);
 	if (rv != 0) {
 		(void)unlink(temporary);
+		errno = cause;
 		return rv;
 	}
 	return sync_directory(dirname(temporary));

@@ -64,8 +64,7 @@ static void wake_caller(struct call *call, int status)
 	waiter_wake(call->ctx, status);
 }
 
-/* A pipe could block huffle_close(), and old contents would spoil the backup.
- */
+/* A pipe could block huffle_close(), and old bytes would spoil the backup. */
 static bool is_empty_file(int fd)
 {
 	struct stat st;
@@ -97,6 +96,8 @@ int huffle_backup(struct huffle_node *node, int fd)
 	}
 	if (rv == 0) {
 		rv = call_read_error(call, copy(node, fd, &file_rv));
+	} else if (is_closing(node)) {
+		rv = -EINTR;
 	}
 	call_sent(node);
 	call_end(call);

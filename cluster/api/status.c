@@ -46,7 +46,9 @@ static bool makes_unready(const struct problem *p,
 			  const struct node_status *status)
 {
 	if (p->kind == PROBLEM_DISK_FULL) {
-		return status->snapshot_unfit;
+		/* This problem also stands for a log that cannot be written. */
+		return status->snapshot_unfit ||
+		       status->log_stall_ms >= HEALTH_SLOW_DISK_MS;
 	}
 	return problem_impact(p->kind) >= PROBLEM_UNREADY;
 }
@@ -98,6 +100,10 @@ static int check_ready(struct node *node, void *out)
 		if (p->kind == PROBLEM_NO_LEADER ||
 		    p->kind == PROBLEM_NO_QUORUM) {
 			name_unreachable(node, reason);
+		} else if (p->kind == PROBLEM_OTHER_CLUSTER) {
+			err_append(
+				reason,
+				", so bootstrap or a restore has created a second one");
 		}
 	}
 	if (reason->text[0] != '\0') {
@@ -140,7 +146,7 @@ void huffle_explain(struct huffle_node *node, char *reason)
 	if (rv == -ECHILD) {
 		text = host_describe_error(rv);
 	} else if (rv == -EROFS) {
-		text = "the process is exiting";
+		text = "the node is closed, or the process is exiting";
 	}
 	(void)text_escape(reason, HUFFLE_ERROR_MAX, text, strlen(text),
 			  TEXT_MESSAGE);
@@ -198,6 +204,10 @@ static int read_members(struct node *node, void *out)
 	const unsigned n = node_members(node, members);
 	struct huffle_member *list = NULL;
 
+	_Static_assert(sizeof(list->address) == NODE_ADDRESS_MAX &&
+			       sizeof(list->name) == NODE_NAME_MAX &&
+			       sizeof(list->release) == NODE_RELEASE_MAX,
+		       "the texts must fit");
 	/* A removed node still has its last list, but reaches nobody. */
 	if (n > 0 && node_state(node) != NODE_REMOVED) {
 		list = check_calloc(n, sizeof(*list));

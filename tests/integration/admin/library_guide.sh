@@ -77,6 +77,7 @@ operate() {
 	check "the guide mounts a learner" mount_learner
 	check "the learner has the program's key" holds "$APP/mnt/dir/secret" value
 	check "the program lists the learner" poll lists 2 "learner ok"
+	check "doctor finds no other quota on the learner" not eval 'ctl --mount "$APP/mnt" doctor | grep -e --quota-bytes -e --max-inodes'
 	must "the key becomes private" limit chmod -R go= "$APP/mnt/dir"
 	[ "$(id -u)" != 0 ] || must "the key gets an owner" limit chown -R 12:34 "$APP/mnt/dir"
 	before=$(attributes)
@@ -93,6 +94,8 @@ operate() {
 	must "a later key is set" is ok call set later v
 	must "the program stops" stop_embedded_node
 	check "the guide restores the backup" follow "Back up a cluster of programs"
+	check "the guide can restore a second time" follow "Back up a cluster of programs"
+	check "the restore keeps the old data" test -e "$APP/data.~1~/identity"
 	check "the program starts on the restored data" start_program
 	check "the backup has both keys of a recent transaction" has_whole_pair "$acknowledged"
 	check "the backup lacks the later key" is "No such file or directory" call get later

@@ -8,6 +8,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "cluster/api/handle_i.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/library_fixture.h"
 #include "tests/lib/test.h"
@@ -117,6 +118,21 @@ TEST(a_node_without_a_cluster_gives_no_empty_backup, FIXTURE)
 	(void)close(fd);
 }
 
+TEST(a_follower_backs_up_the_latest_write, struct fixture *f, set_up_cluster,
+     tear_down)
+{
+	const int fd = create_file(f, O_RDWR);
+	char bytes[4096] = "";
+
+	close_node(f, 2);
+	set(f, 0, "k", "latest");
+	assert_int_equal(open_node(f, 2), 0);
+	assert_int_equal(huffle_backup(f->nodes[2], fd), 0);
+	assert_true(read(fd, bytes, sizeof(bytes)) > 0);
+	assert_non_null(memmem(bytes, sizeof(bytes), "latest", 6));
+	(void)close(fd);
+}
+
 static void overwrite(struct fixture *f)
 {
 	set(f, 0, "k", "short");
@@ -148,6 +164,38 @@ static void begin_close(struct fixture *f)
 		(void)poll(NULL, 0, 1);
 	}
 	f->nodes[0] = NULL;
+}
+
+static void *close_during_call(void *arg)
+{
+	struct huffle_node *node = arg;
+
+	for (bool has_call = false; !has_call; (void)poll(NULL, 0, 1)) {
+		mutex_lock(&node->lock);
+		has_call = node->in_flight > 0;
+		mutex_unlock(&node->lock);
+	}
+	return close_in_thread(node);
+}
+
+/* After -ETIMEDOUT, the caller would ask the freed node for an explanation. */
+TEST(a_backup_that_waits_for_a_quorum_reports_a_close, FIXTURE)
+{
+	const int fd = create_file(f, O_WRONLY);
+
+	open_on_free_port(f, 1);
+	assert_int_equal(huffle_join(f->nodes[0], f->listen[1]), 0);
+	close_node(f, 1);
+	close_node(f, 0);
+	f->base.request_timeout_ms = 2 * ELECTION_MS;
+	assert_int_equal(open_node(f, 0), 0);
+	assert_int_equal(
+		pthread_create(&closer, NULL, close_during_call, f->nodes[0]),
+		0);
+	assert_int_equal(huffle_backup(f->nodes[0], fd), -EINTR);
+	assert_int_equal(pthread_join(closer, NULL), 0);
+	f->nodes[0] = NULL;
+	(void)close(fd);
 }
 
 TEST(a_close_interrupts_a_backup, FIXTURE)

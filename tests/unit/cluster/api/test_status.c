@@ -81,6 +81,23 @@ static int hang_disk(struct fixture *f)
 	return start_write(f);
 }
 
+static void raise_reserve(void *node)
+{
+	((struct node *)node)->space.config.reserve_bytes = UINT64_MAX / 2;
+}
+
+static int hang_full_disk(struct fixture *f)
+{
+	struct node *node = f->nodes[0]->node;
+
+	set(f, 0, "k", "v");
+	loop_call(&node->loop, raise_reserve, node);
+	is_disk_hung = true;
+	assert_int_equal(huffle_delete_async(f->nodes[0], "k", done_cb, NULL),
+			 0);
+	return 0;
+}
+
 static int break_disk(struct fixture *f)
 {
 	is_disk_broken = true;
@@ -137,11 +154,12 @@ static const struct state {
 	{PROBLEM_NO_LEADER, "is unreachable", close_second},
 	{PROBLEM_SLOW_DISK, "this node's disk", hang_disk},
 	{PROBLEM_STALLED, " for ", hang_disk},
+	{PROBLEM_DISK_FULL, "bytes free", hang_full_disk},
 	{PROBLEM_BLOCKED, "event loop", block_loop},
 	{PROBLEM_FAILED, "Input/output error", break_disk},
 	{PROBLEM_DAMAGED, "the database failed", report_corruption},
 	{PROBLEM_DATA_MISSING, "deleted, moved or replaced", move_data},
-	{PROBLEM_OTHER_CLUSTER, "member of another cluster", reinstall_first},
+	{PROBLEM_OTHER_CLUSTER, "cluster, so bootstrap", reinstall_first},
 	{PROBLEM_STARTING, "opening its session", NULL},
 	{PROBLEM_NO_QUORUM, "the leader has had no quorum", NULL},
 	{PROBLEM_NO_SESSION, "session to open", NULL},
@@ -252,7 +270,8 @@ static void check_state(struct fixture *f, const struct state *state)
 	if (state->kind != PROBLEM_NO_LEADER) {
 		assert_null(strstr(v.reason, "unreachable"));
 	}
-	if (state->cause == hang_disk || state->cause == block_loop) {
+	if (state->cause == hang_disk || state->cause == hang_full_disk ||
+	    state->cause == block_loop) {
 		assert_int_equal(huffle_wait(v.node, READY_MS), 0);
 	}
 }

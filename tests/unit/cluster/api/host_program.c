@@ -13,7 +13,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -98,11 +97,11 @@ static int list_members(void)
 
 static void back_up(void)
 {
-	const int fd = memfd_create("backup", 0);
-	const int rv = huffle_backup(node, fd);
+	FILE *file = tmpfile();
+	const int rv = huffle_backup(node, fileno(file));
 
 	CHECK(rv == 0 || rv == -EINTR || rv == -EROFS);
-	(void)close(fd);
+	(void)fclose(file);
 }
 
 /* Goes on calling while the process exits. */

@@ -12,7 +12,7 @@
 #        tests/run.sh --long     also the slow tests; see tests/long.sh
 #
 # A SUITE is lint, unit, sim, shell (the integration tests), core (unit, sim and the
-# central tests of shell), extra (the rest of shell), guarantees (real nodes under
+# basic tests of shell), extra (the rest of shell), guarantees (real nodes under
 # faults), asan (the unit tests under sanitizers) or fuzz (the unit tests that replay
 # the fuzz corpus).
 #

@@ -160,7 +160,8 @@ static void create_start(struct request *r, int status)
 	struct command *c = &r->proposal.command;
 	struct file_name key = {.parent = c->parent};
 
-	(void)status; /* The tick ends each wait with -EINTR. */
+	/* await_inode_number() always resumes here with -EINTR, to retry. */
+	(void)status;
 	r->deadline_ms = 0;
 	memcpy(key.bytes, c->name, c->name_len);
 	c->ino = node_take_ino(fs->node);

@@ -492,7 +492,11 @@ static void set_caller(struct request *r)
 				CLUSTER_VERSION_EVENTS;
 }
 
-/* If such a change waited for the quorum, it could hit the wrong file. */
+/*
+ * Returns whether the kernel may have resolved this change's path in the local,
+ * outdated tree. The change must then fail at once: if it waited for the
+ * quorum, the path could belong to another file by then.
+ */
 static bool may_follow_stale_lookup(const struct request *r)
 {
 	return r->req != NULL && r->handle == NULL &&

@@ -26,7 +26,10 @@ static inline struct access access_of_stat(const struct stat *st)
 
 bool access_equals(struct access a, struct access b);
 
-/* Returns the bits of R_OK, W_OK and X_OK that some user may lose. */
+/*
+ * Returns the bits of R_OK, W_OK and X_OK that some user may lose. An unchanged
+ * owner's bits do not count, because the owner can set them again.
+ */
 unsigned access_lost(struct access old, struct access next);
 
 /*

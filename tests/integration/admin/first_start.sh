@@ -59,7 +59,7 @@ prints_at_start() {
 		unmount "$MNT" && poll has_ended "$(cat "$WORK/new/LOCK")" && holds "$WORK/notes" "$note"
 }
 
-NOTE="huffleraft: waiting to be added; only a new cluster's first node needs --bootstrap"
+NOTE="huffleraft: waiting for mkdir .join/$ADDRESS on a member (--bootstrap creates a new cluster)"
 check "a start without a cluster succeeds, and names --bootstrap" prints_at_start "$NOTE"
 check "a start with --join is silent" prints_at_start "" --join "$(address_of 2)"
 check "a start with --bootstrap is silent" prints_at_start "" --bootstrap

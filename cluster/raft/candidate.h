@@ -7,8 +7,8 @@
  *
  * 1. After a slow save of its term and vote, a node's timer starts again.
  * 2. A candidate stays in its term until a voter refuses it in that term. At
- *    each timeout, and on each new connection, it asks the missing voters
- * again.
+ *    each timeout, and on each new connection, it repeats its request to the
+ *    voters that have not answered.
  * 3. A refused candidate still waits, for a limited time, for the voters that
  *    have granted its pre-vote, because they may yet elect it or its rival.
  *    But their disks may have failed. So it does not wait if a new election

@@ -31,9 +31,9 @@
  * and expiry must then complete in time (quorum.h).
  *
  * Every run then heals all faults, except for the slow syncs of a swarm run.
- * Elections must stop, and the members must
- * agree on the files and the members. Each node with --join must have joined,
- * or have been removed after its admission.
+ * Elections must stop, and the members must agree on the files and the members.
+ * Each node with --join must have joined, or have been removed after its
+ * admission.
  */
 #pragma once
 

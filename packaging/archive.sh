@@ -16,7 +16,6 @@ configure() {
 		[binaries]
 		c = '$triplet-gcc'
 		ar = '$triplet-ar'
-		strip = '$triplet-strip'
 		pkg-config = '$triplet-pkg-config'
 
 		[host_machine]
@@ -32,6 +31,8 @@ configure() {
 		  # A cross compiler's own C library gets no security updates.
 		  '-B/usr/lib/$triplet',
 		  '-Wl,-z,relro,-z,now', '-Wl,-Map=%.map',
+		  # The symbol table stays, so that a crash has a readable stack.
+		  '-Wl,--strip-debug',
 		  # RocksDB's pkg-config file omits what it needs.
 		  '-lsnappy', '-lz', '-lbz2', '-llz4', '-lzstd', '-lstdc++', '-lm']
 	END
@@ -75,7 +76,7 @@ version=$(sed -n "s/^  version: '\(.*\)',$/\1/p" /source/meson.build)
 name=huffleraft-$version-linux-$arch
 doc=/result/$name/root/usr/local/share/doc/huffleraft
 rm -rf /result
-meson install -C /build --quiet --strip --destdir "/result/$name/root"
+meson install -C /build --quiet --destdir "/result/$name/root"
 
 cd /source
 cp packaging/install.sh packaging/Containerfile packaging/compose.yaml "/result/$name"

@@ -64,6 +64,10 @@ stop() {
 		wait "$(cat "$WORK/n$2.pid")"
 }
 
+names_functions() {
+	nm "$1" | grep -E ' [tT] check_failed$'
+}
+
 sees_event() {
 	inotifywait --event close_write "$BARE/m2" >"$WORK/event" 2>"$WORK/watching" &
 	track_pid "$!"
@@ -81,6 +85,9 @@ check "there is a system with Debian's package" eval \
 check "install.sh works" exits_with 0 "Installed huffleraft" bare /archive/install.sh
 check "needrestart ignores the nodes' units" "$(dirname "$0")/../package/needrestart.sh" "$BARE"
 check "the libraries have their notices" has_notices "$BARE"
+for program in huffleraft huffctl; do
+	check "$program names its functions" names_functions "$BARE/usr/local/bin/$program"
+done
 
 printf 'log-file = "/tmp/%s"\r\n' "$NAME" | iconv -f UTF-8 -t UTF-16 >"$BARE/utf16.conf"
 start "$BARE" 1 --config /utf16.conf --metrics-listen n1.test:8742 -o cache=60

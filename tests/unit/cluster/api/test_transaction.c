@@ -125,6 +125,10 @@ TEST(steps_of_a_later_version_work, ONE_NODE)
 		-E2BIG);
 	assert_int_equal(huffle_txn_sized(8, f->nodes[0], first, 2, NULL, NULL),
 			 -EINVAL);
+	steps[1].added = UINT64_C(1) << 56; /* Only the last byte is set. */
+	assert_int_equal(
+		huffle_txn_sized(size, f->nodes[0], first, 2, NULL, NULL),
+		-E2BIG);
 	steps[1].added = 0;
 	assert_int_equal(
 		huffle_txn_sized(size, f->nodes[0], first, 2, NULL, NULL), 0);

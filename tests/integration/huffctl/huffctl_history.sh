@@ -208,6 +208,8 @@ check "a second revert changes nothing" changes_nothing exits_with 0 \
 check "a mistyped path is an error" changes_nothing exits_with 1 \
 	"no such file, now or" ctl_here revert top/typo --to "$BEFORE"
 check "a file is reverted" reverts 'echo 2 >top/d/big' top/d/big
+must "a large file has only zeros before its last byte" step 'truncate -s 2097151 sparse; printf x >>sparse'
+check "a revert does not take a block for a hole if only its last byte is set" reverts 'rm sparse' sparse
 check "a symbolic link is reverted" reverts 'ln -sf other top/d/link' top/d/link
 check "a file that became a directory" reverts 'rm late; mkdir -p late/x' late
 check "a file whose parents are gone" reverts 'rm -r top' top/d/big

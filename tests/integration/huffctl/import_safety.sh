@@ -140,6 +140,12 @@ check "a revert leaves the journal of its open transaction alone" exits_with 0 \
 check "the open transaction commits after the revert" is 1 limit sqlite3 "$D/db" "select * from t"
 check "its holder is named once" is 1 limit sqlite3 "$D/db" "begin; delete from t" \
 	".system '$HUFFCTL' revert --yes --to $BEFORE '$D' 2>&1 | grep -c '^locked'"
+must "a database is imported without its WAL" fresh 'echo 1 >db'
+in_dir 'echo 1 >db-wal'
+check "a revert leaves the WAL of a locked database alone" exits_with 75 "locked dir/db by process" \
+	limit python3 -c 'import fcntl, os, subprocess, sys
+fcntl.lockf(os.open(sys.argv[1], os.O_RDWR), fcntl.LOCK_EX)
+sys.exit(subprocess.call(sys.argv[2:]))' "$D/db" "$HUFFCTL" revert --yes --to "$BEFORE" "$D"
 
 # ---- Changes after the planning ---------------------------------------
 
@@ -183,6 +189,13 @@ check "no other file receives an upload" exits_with 1 "was removed" \
 	import_meanwhile 4 "$SWAP"
 touch -d 2001-01-01 "$S"
 check "no other file is moved in place of an upload" spares 5 "$SWAP"
+
+# The holding directory has the same tag as the uploads.
+HOLDING=$MNT/.huffctl-keep-$(limit sed -n 's/.*huffctl-import-\(.\{8\}\).*/\1/p' "$MNT/.ctl/log" | tail -n 1)
+must "a user takes the holding directory's name" in_shell sh 'mkdir -m 700 "$1" && chown 12 "$1"' "$HOLDING"
+check "another user's directory is not taken for the holding directory" \
+	refused 1 "huffctl needs this name" import "$S" "$D"
+must "the user's directory is removed" limit rmdir "$HOLDING"
 
 # ---- Access -----------------------------------------------------------
 

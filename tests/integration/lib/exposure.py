@@ -162,6 +162,7 @@ def directories():
         ((0, 0, 0o700), (OTHER, 0, 0o700), [hides_old]),
         ((0, APP, 0o750), (0, 0, 0o755), [hides_old, serves_app]),
         ((0, APP, 0o770), (0, APP, 0o755), [serves_app] + in_two_steps),
+        ((0, APP, 0o770), (0, OTHER, 0o755), [serves_app]),
         ((0, APP, 0o750), (0, APP, 0o705), [hides_new] + in_two_steps),
         ((0, APP, 0o770), (0, APP, 0o1777), [is_sticky_for_new] + in_two_steps),
         ((0, 0, 0o755), (0, 0, 0o700), [hides_new]),

@@ -79,6 +79,8 @@ check "a save that cannot write fails" exits_with 1 "too large" save_with_size_l
 check "the older backup is intact" cmp "$SNAP" "$WORK/good.snap"
 check "no temporary file remains" is kv.snap ls "$WORK/backup"
 check "a directory is not replaced" exits_with 2 "not a regular file" save "$WORK/backup"
+ln -s "$SNAP" "$WORK/latest"
+check "a symbolic link to a backup is not replaced" exits_with 2 "not a regular file" save "$WORK/latest"
 check "a terminal gets no backup" \
 	exits_with 2 "is a terminal" on_terminal "" snapshot save --mount "$MNT" -
 check "a terminal shows the progress" \

@@ -76,6 +76,7 @@ check "a damaged backup leaves nothing" leaves_nothing 4 4 "$WORK/cut" \
 must "the backup is restored" init_node 2 --restore "$WORK/backup" --yes
 check "stdout has only the invitation" is 1 grep -c '' "$WORK/line"
 check "the file is back" holds "$(mount_of 2)/key" one
+must "the tree has only that file" limit rm "$(mount_of 2)/lock1" "$(mount_of 2)/lock2"
 check "the last member stays for its files" stays 2 1 "the tree is not empty"
 check "unless it is forced" leave 2 --force
 
@@ -83,6 +84,8 @@ check "unless it is forced" leave 2 --force
 
 check "a new cluster gets a witness" eval 'init_node 1 && join_node 3 --witness'
 check "the witness prints an invitation" invite_at_witness 3
+must "a file is written beside the witness" in_shell sh 'echo one >"$1/key"' "$M1"
+check "the last member with a mount stays although a witness runs" poll stays 1 1 "the tree is not empty"
 must "a node joins with the witness's invitation" join_node 4
 
 finish

@@ -53,6 +53,9 @@ check "status accepts a --config and --mount of one node" \
 echo "witness = true" >"$WORK/witness"
 check "reload does not take the default node for a witness" \
 	exits_with 2 "names no data directory" ctl_in / reload --config "$WORK/witness"
+cp "$WORK/witness" "$WORK/etc/huffleraft.conf"
+check "a huffleraft.conf in another directory does not stand for the default node" \
+	exits_with 2 "names no data directory" ctl_in / reload --config /etc/huffleraft.conf
 
 check "put refuses in a stopped node's mount point" exits_with 1 "not mounted" ctl_in "$WEB" put key
 check "log refuses in a stopped node's mount point" exits_with 1 "not mounted" ctl_in "$WEB" log

@@ -172,6 +172,9 @@ check "a new owner arrives" arrives 'rm hard; chown -h 56:78 file link'
 check "new contents of the same size and time arrive" arrives 'cp -p file ../new
 	echo two >../new; touch -r file ../new; mv ../new file'
 check "the first copy is unchanged" is "$KEPT" describe "$FIRST"
+must "a file outside the subtree gets a link inside" arrives 'ln ../other inside'
+check "a write to a file's first link arrives from outside the subtree" arrives 'echo changed >../other'
+must "that link is removed" arrives 'rm inside'
 for mode in 700 750 705; do
 	edit "chmod $mode .."
 	check "a parent of mode $mode makes the copy private" poll is 700 stat -L -c %a "$COPY"
@@ -192,6 +195,32 @@ check "a user's 'current' is refused" exits_with 2 "in the way" \
 check "an option is refused as a host" exits_with 2 "not a list" \
 	limit huffleraft-mirror follow n1,-v "$WORK/b"
 check "the user's file remains" holds "$WORK/a/my-file" mine
+mkdir -m 775 "$WORK/group" && mkdir "$WORK/user" && chown 12 "$WORK/user"
+for writer in group user; do
+	check "a directory that another $writer can write to is refused" exits_with 2 "writable by no other" \
+		limit huffleraft-mirror follow n1 "$WORK/$writer"
+done
+
+# Fails while the member rewrites that file.
+read_latest_offer() {
+	IFS=- read -r source revision _ <"$(echo "$CACHE"/n1/*/latest)"
+}
+
+# Makes up a mirror that has had its copy for years, and is one revision ahead of the member.
+make_mirror_ahead() {
+	confirms a && poll read_latest_offer || return 1
+	AHEAD=$WORK/ahead/.huffleraft-mirror
+	newest=$source-$((revision + 1))-1_1-$(printf %032d 0).0
+	mkdir -p "$AHEAD/$newest" "$AHEAD/in-use" "$AHEAD/un-used" && ln -s in-use "$AHEAD/applied" &&
+		ln -s ".huffleraft-mirror/$newest" "$WORK/ahead/current" &&
+		touch -h -d @1000000000 "$WORK/ahead/current"
+}
+must "a mirror is ahead of its member" make_mirror_ahead
+follow ahead n1 -- false
+check "an offer that is one revision older than the copy is refused" prints ahead "is older than"
+check "an old copy is removed, unless the service still has it" \
+	test -d "$AHEAD/in-use" -a ! -e "$AHEAD/un-used"
+must "that mirror stops" unfollow ahead
 
 # ---- BusyBox ----
 mkdir "$WORK/applets"

@@ -1,5 +1,4 @@
-/* Tests the limits of a quarantine that real and simulated nodes rarely meet.
- */
+/* Tests the limits of a quarantine that other tests rarely meet. */
 #include <errno.h>
 
 #include "cluster/node/node_i.h"

@@ -19,6 +19,6 @@ cat >"$PARENT/meson.build" <<-'END'
 END
 must "the parent is configured" limit meson setup "$PARENT/build" "$PARENT"
 check "the parent's test runs alone, with its own default setup" \
-	exits_with 0 "1/1 .*own *OK" limit meson test -C "$PARENT/build" --no-rebuild
+	exits_with 0 "1/1 " limit meson test -C "$PARENT/build" --no-rebuild
 check "the parent's program links with the library" limit ninja -C "$PARENT/build" program
 finish

@@ -43,6 +43,13 @@ groups:
           summary: "A program on {{ $labels.instance }} has lost a lock, so its calls on that file fail."
           remedy: Restart the program that "huffctl doctor" names on that machine.
 
+      - alert: HuffleraftCrashed
+        expr: abs(time() - (huffleraft_server_last_crash_timestamp_seconds > 0)) < 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The daemon of {{ $labels.instance }} has crashed or was killed within the last day."
+          remedy: See "When the daemon crashes" in troubleshooting.md.
+
       - alert: HuffleraftFrequentElections
         expr: increase(huffleraft_server_leader_changes_seen_total[15m]) > 5
         for: 5m

@@ -61,6 +61,7 @@ struct control {
 	struct node *node;
 	struct last_errors *last_errors;
 	pid_t keeper_pid; /* 0 without --keep-mount. */
+	int64_t crash_s;  /* As in struct keeper_page. */
 
 	/* The mount feeds these. */
 	struct op_stats op_stats;

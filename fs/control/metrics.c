@@ -445,6 +445,9 @@ char *metrics_text(struct node *node, const struct control *control)
 	node_metrics(node, &metrics);
 	put_identity(&out, &status);
 	put_health(&out, &status, &control->mount);
+	put_gauge(&out, "server_last_crash_timestamp_seconds",
+		  (uint64_t)control->crash_s,
+		  "When the keeper last replaced a crashed daemon, or 0.");
 	put_consensus(&out, &status, &metrics);
 	put_durations(&out, &metrics);
 	put_space(&out, &status);

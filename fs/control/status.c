@@ -208,7 +208,8 @@ static json_t *problems_json(const struct health *health)
 	return json_pack("{s:o}", "problems", list);
 }
 
-char *status_json(const struct node_status *s, const struct health *health)
+char *status_json(const struct node_status *s, const struct health *health,
+		  int64_t crash_s)
 {
 	char reason[sizeof(s->reason)];
 	char id[17];
@@ -237,9 +238,10 @@ char *status_json(const struct node_status *s, const struct health *health)
 		(json_int_t)s->disk_free_bytes, "version", HUFFLERAFT_VERSION,
 		"request_timeout_ms", (int)s->request_timeout_ms, "trouble",
 		reason);
-	json = merge(json,
-		     json_pack("{s:s, s:I}", "role", own_role_of(s),
-			       "disk_device", (json_int_t)s->disk_device));
+	json = merge(json, json_pack("{s:s, s:I, s:o}", "role", own_role_of(s),
+				     "disk_device", (json_int_t)s->disk_device,
+				     "last_crash",
+				     integer_or_null(crash_s != 0, crash_s)));
 	json = merge(merge(json, setup_json(s)), limits_json(s));
 	json = merge(merge(json, reads_json(s)), problems_json(health));
 	json = merge(merge(json, history_json(s)), reach_json(s));

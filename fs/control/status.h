@@ -13,7 +13,8 @@
 
 /* Return the contents of .status and of .status.json. */
 char *status_text(const struct node_status *s);
-char *status_json(const struct node_status *s, const struct health *health);
+char *status_json(const struct node_status *s, const struct health *health,
+		  int64_t crash_s);
 
 /* Returns the contents of .ctl/fingerprints, a JSON object. */
 char *status_fingerprints(const struct node_status *s);

@@ -26,7 +26,7 @@ static char *get_status_json(struct control_query *q)
 	struct health health;
 
 	health_examine(&q->status, &q->control->mount, &health);
-	return status_json(&q->status, &health);
+	return status_json(&q->status, &health, q->control->crash_s);
 }
 
 static char *get_members(struct control_query *q)

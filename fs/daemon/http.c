@@ -51,10 +51,11 @@ static struct http_answer answer_status(struct http *http, struct node *node,
 	}
 	node_status(node, &status);
 	health_examine(&status, &http->control->mount, &health);
-	return (struct http_answer){MHD_HTTP_OK,
-				    strcmp(path, "/health") == 0
-					    ? health_text(&health)
-					    : status_json(&status, &health)};
+	return (struct http_answer){
+		MHD_HTTP_OK, strcmp(path, "/health") == 0
+				     ? health_text(&health)
+				     : status_json(&status, &health,
+						   http->control->crash_s)};
 }
 
 /* Fails with the keywords of the problems that have at least that impact. */

@@ -69,6 +69,10 @@ struct keeper_page {
 
 	/* `epoch`, for as long as nothing can be nested; see nesting.h. */
 	_Atomic uint64_t unnested_epoch;
+
+	/* Release 0.14.0 neither sets nor reads the rest. */
+
+	int64_t crash_s; /* When a daemon last replaced a crashed one, or 0. */
 };
 
 _Static_assert(sizeof(struct keeper_page) <= KEEPER_PAGE_BYTES,

@@ -78,7 +78,7 @@ static void seed(const char *name, const struct node_status *status,
 {
 	const struct health health = health_of(status);
 	char *texts[] = {
-		status_json(status, &health),
+		status_json(status, &health, 0),
 		status_members(members, n),
 		health_text(&health),
 	};

@@ -121,6 +121,7 @@ static void parse_status(const json_t *json, struct report *out)
 	out->max_inodes = get_number(json, "max_inodes");
 	out->cert_expiry_s = get_number(json, "cert_expiry");
 	out->ca_expiry_s = get_number(json, "ca_expiry");
+	out->crash_s = get_number(json, "last_crash");
 }
 
 static void parse_history(const json_t *json, struct report_history *out)

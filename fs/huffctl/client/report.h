@@ -128,6 +128,7 @@ struct report {
 	bool is_own[SETTING_COUNT]; /* This node has chosen the mode. */
 	int64_t cert_expiry_s;
 	int64_t ca_expiry_s;
+	int64_t crash_s;
 	struct report_history history;
 	/* From report_add_fingerprints(). */
 	char token[REPORT_WORD_MAX];

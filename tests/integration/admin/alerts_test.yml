@@ -175,6 +175,22 @@ tests:
         exp_samples:
           - {labels: '{alertname="HuffleraftLockLost", instance="a"}', value: 1}
 
+  - name: a daemon has crashed
+    interval: 1m
+    input_series:
+      - series: 'huffleraft_server_last_crash_timestamp_seconds{instance="a"}'
+        values: 0 60x1441
+      - series: 'huffleraft_server_last_crash_timestamp_seconds{instance="b"}'
+        values: 0x1442
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1d
+        exp_samples:
+          - {labels: '{alertname="HuffleraftCrashed", instance="a"}', value: 1}
+      - expr: *firing
+        eval_time: 1d1m
+        exp_samples: []
+
   - name: a certificate expires
     interval: 1m
     input_series:

@@ -278,13 +278,13 @@ TEST(the_json_has_every_field)
 		"history_retention_ambiguous", 0);
 	json_t *only_in_json = json_pack(
 		"{s:i, s:i, s:s, s:n, s:n, s:n, s:i, s:i, s:i, s:i, s:i, s:i,"
-		" s:i, s:i, s:s, s:i}",
+		" s:i, s:i, s:s, s:i, s:n}",
 		"cluster_version", 0, "newest_version", CLUSTER_VERSION_NEWEST,
 		"encryption", "none", "cert_expiry", "ca_expiry", "sync_us",
 		"reserve_bytes", 0, "election_timeout_ms", 1000, "used_bytes",
 		1, "quota_bytes", 2, "used_inodes", 3, "max_inodes", 4,
 		"read_wait_us", 5, "write_wait_us", 6, "role", "none",
-		"disk_device", 0);
+		"disk_device", 0, "last_crash");
 
 	s.stored.plus_one[SETTING_MAX_INODES] = 1;
 	assert_int_equal(
@@ -303,7 +303,7 @@ TEST(the_json_has_every_field)
 	assert_int_equal(json_object_update_new(expected, history), 0);
 	assert_int_equal(
 		json_object_set_new(expected, "problems", json_array()), 0);
-	assert_json(load(status_json(&s, &no_problems)), expected);
+	assert_json(load(status_json(&s, &no_problems, 0)), expected);
 }
 
 TEST(an_unknown_leader_is_empty_in_json)
@@ -312,7 +312,7 @@ TEST(an_unknown_leader_is_empty_in_json)
 	json_t *json;
 
 	s.disk_full = true;
-	json = load(status_json(&s, &no_problems));
+	json = load(status_json(&s, &no_problems, 0));
 	assert_string_equal(json_string_value(json_object_get(json, "leader")),
 			    "");
 	assert_true(json_is_false(json_object_get(json, "quorum")));
@@ -355,7 +355,7 @@ TEST(the_trouble_field_is_sanitised)
 		text = status_text(&s);
 		assert_non_null(strstr(text, line));
 		free(text);
-		json = load(status_json(&s, &no_problems));
+		json = load(status_json(&s, &no_problems, 0));
 		assert_string_equal(
 			json_string_value(json_object_get(json, "trouble")),
 			reasons[i].shown);

@@ -255,8 +255,8 @@ const struct subcommand subcommands[] = {
 	 .operand = "FILE [PATH]",
 	 .run = snapshot_export,
 	 .help = "Writes the files of a backup as a tar archive. PATH selects a file or\n"
-		 "directory, from the root of the tree. $TMPDIR or /tmp needs space for\n"
-		 "the whole backup.\n"
+		 "directory, from the root of the tree. $TMPDIR, or else /tmp or /var/tmp,\n"
+		 "needs space for the whole backup.\n"
 		 "\n"
 		 "  # huffctl snapshot export kv.backup app/config | tar -x\n",
 	 .options = ""},

@@ -397,7 +397,9 @@ serve() {
 #   $STORE/NAME.*   The current copy and earlier ones. A digest of the local listing
 #                   and a random number follow the name.
 #   $STORE/applied  A link to the copy with which the command last succeeded.
-#   $STORE/basis    Hard links to the regular files of the latest copy; private.
+#   $STORE/basis    Hard links to the regular files of the latest copy; private. It
+#                   outlasts a transfer only if other users can change that copy,
+#                   because programs such as cron refuse a file with several links.
 #   $STORE/work     The connection and an incomplete copy; private.
 
 # enter_directory DIRECTORY
@@ -431,10 +433,19 @@ read_current() {
 	fi
 }
 
+# is_unshared COPY: no other user can change its directories.
+is_unshared() {
+	[ -z "$(find "$1" -type d '(' ! -uid "$EUID" -o -perm /022 ')' -print -quit)" ]
+}
+
 # Readers may still be inside a recent copy, and the service inside the applied one.
 remove_old() {
 	local copy
 
+	# A failed transfer leaves a basis, and so does release 0.14.0.
+	if [[ -n $current && -d $STORE/basis ]] && is_unshared current/; then
+		rm -rf "$STORE/basis"
+	fi
 	if ((${#recent[@]} > 1)) && [ -L current ] &&
 		((EPOCHSECONDS - $(stat -c %Y current) > READER_GRACE)); then
 		recent=("$current")
@@ -461,7 +472,11 @@ renew_basis() {
 switch_to() {
 	local copy
 
-	renew_basis "$work/new" ..
+	if is_unshared "$work/new"; then
+		rm -rf "$STORE/basis"
+	else
+		renew_basis "$work/new" ..
+	fi
 	# uutils' "mv -T" refuses to replace a link to a directory.
 	copy=$1.$(listing "$work/new" | digest).$RANDOM && mv -T "$work/new" "$STORE/$copy" &&
 		ln -s "$STORE/$copy" "$work/current" && sync -f . && mv -f "$work/current" . || return
@@ -522,12 +537,12 @@ is_complete() {
 
 # pull NAME
 pull() {
-	if [[ -n $current && ! -d $STORE/basis &&
-		-z $(find current/ -type d '(' ! -uid "$EUID" -o -perm /022 ')' -print -quit) ]]; then
+	if [[ -n $current && ! -d $STORE/basis ]] && is_unshared current/; then
 		renew_basis current ../work
 	fi
 	if [ -d "$STORE/basis" ]; then
-		transfer "$1" --link-dest ../../basis || return
+		# Descriptor 9 is $STORE. rsync 3.4.3 and its backports cannot read below "..".
+		transfer "$1" --link-dest /proc/self/fd/9/basis || return
 		# That keeps equal files linked, even if they no longer are in the subtree.
 		! is_complete "$1" || return 0
 	fi

@@ -81,6 +81,10 @@ opens_fewer() {
 		opens=$(($(count_opens) - before)) && echo "$opens opens" && [ "$opens" -lt "$1" ]
 }
 
+leave_basis() {
+	confirms a && cp -al "$COPY/." "$WORK/basis" && mv -T "$WORK/basis" "$WORK/a/.huffleraft-mirror/basis"
+}
+
 count_opens() {
 	limit sed -n 's/^huffleraft_fuse_ops_total{op="open",errno="OK"} //p' "$WORK/m1/.metrics"
 }
@@ -164,9 +168,21 @@ check "directories whose files differ only in contents are swapped" \
 check "a hard link into a renamed directory is kept" env test "$COPY/many/aa" -ef "$COPY/many/y/linked"
 check "a copy with reused files has the digest of a new one" has_released_digest
 check "removals arrive" arrives 'mv many ../many'
-rm -r "$WORK/a/.huffleraft-mirror/basis"
-check "a mirror that lacks its basis, as after an upgrade, goes on" arrives 'echo newer >small'
-check "a mirror that lacks its basis reuses its files" env test "$COPY/file" -ef "$FIRST/file"
+must "a file of some kilobytes arrives" arrives 'seq 2000 >small'
+check "an edit arrives that leaves most blocks of a file" arrives 'echo newer >>small'
+check "a new file has one link" poll is 1 stat -c %h "$COPY/small"
+check "a mirror that keeps no basis reuses its files" env test "$COPY/file" -ef "$FIRST/file"
+must "another user can write to a directory" arrives 'chmod 777 empty'
+check "an edit arrives in a copy that others can change" arrives 'echo newest >>small'
+check "a copy that others can change reuses its files" env test "$COPY/file" -ef "$FIRST/file"
+must "that directory is closed again" arrives 'chmod 755 empty; echo closed >>small'
+must "the mirror has a basis, as release 0.14.0 leaves it" leave_basis
+check "a left basis is removed without a change" poll is 1 stat -c %h "$COPY/small"
+wrap rsync '[ -n "${MEMBER:-}" ] || exit 1'
+must "a transfer fails" eval 'edit "echo >unsent" && prints a "could not be copied"'
+must "the change is taken back" edit 'rm unsent'
+wrap rsync :
+check "a file has one link after a failed transfer" eval 'confirms a && poll is 1 stat -c %h "$COPY/small"'
 check "a new mode arrives" arrives 'chmod 600 file'
 check "a new owner arrives" arrives 'rm hard; chown -h 56:78 file link'
 check "new contents of the same size and time arrive" arrives 'cp -p file ../new

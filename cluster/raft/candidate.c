@@ -80,7 +80,7 @@ static bool stays_in_term(const struct consensus *c)
 			awaits_vote |= a->pre_vote_term == term;
 		}
 	}
-	if (!c->candidate.was_save_slow &&
+	if (c->candidate.waits >= c->candidate.save_halves &&
 	    answered > configuration_voters(&c->raft.configuration) / 2) {
 		awaits_vote = false;
 	}
@@ -115,10 +115,12 @@ void candidate_on_timeout(struct consensus *c, uint64_t now_ms)
 	struct candidate *candidate = &c->candidate;
 
 	if (candidate->save_began_ms != 0) {
-		candidate->was_save_slow = now_ms - candidate->save_began_ms >
-					   c->config.election_timeout_ms / 2;
+		candidate->save_halves =
+			(unsigned)(2 * (now_ms - candidate->save_began_ms) /
+				   c->config.election_timeout_ms);
 		candidate->save_began_ms = 0;
-		if (candidate->was_save_slow && c->raft.state != RAFT_LEADER) {
+		if (candidate->save_halves > 0 &&
+		    c->raft.state != RAFT_LEADER) {
 			workaround_restart_election_timer(&c->raft, now_ms);
 		}
 	}

@@ -11,8 +11,8 @@
  *    voters that have not answered.
  * 3. A refused candidate still waits, for a limited time, for the voters that
  *    have granted its pre-vote, because they may yet elect it or its rival.
- *    But their disks may have failed. So it does not wait if a new election
- *    would be quick: its own save was, and a majority has answered.
+ *    But their disks may have failed. So once a majority has answered, it waits
+ *    only one timeout for each half timeout that its own save took.
  * 4. The candidate then returns to the pre-vote. A node that is saving answers
  *    none, so two rivals do not overlap again, however long a save takes.
  * 5. For that limited time, a candidate that stays ignores pre-votes. Quick
@@ -45,7 +45,8 @@ struct candidate_answers {
 struct candidate {
 	/* Set from a save until the next timeout, which shows its duration. */
 	uint64_t save_began_ms;
-	bool was_save_slow;
+	/* That duration, in whole half timeouts. It is 0 for a quick save. */
+	unsigned save_halves;
 	struct raft_request_vote request; /* The last one of libraft. */
 	unsigned waits;                   /* The timeouts since then. */
 	/*

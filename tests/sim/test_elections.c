@@ -29,8 +29,10 @@ static const struct disks *disks;
 static const struct election *election;
 static unsigned voters;
 static struct machine *const leader = &machines[0];
-static uint64_t term; /* That of the last leader. */
+static struct machine *hung; /* NULL unless a disk hangs. */
+static uint64_t term;        /* That of the last leader. */
 static uint64_t began_us;
+static unsigned results;
 
 /* ---- Steps -------------------------------------------------------------- */
 
@@ -124,6 +126,14 @@ static void split_votes(void)
 	}
 }
 
+/* The last voter grants pre-votes, and then hangs when it saves its vote. */
+static void split_votes_beside_hung_disk(void)
+{
+	split_votes();
+	hung = &machines[voters - 1];
+	hung->host->sync_us = LIMIT_US * UINT64_C(3);
+}
+
 /* Only the time from the quorum's return counts. */
 static void lose_quorum_in_election(void)
 {
@@ -201,6 +211,10 @@ static void script(void)
 	printf(" %" PRIu64, outage_ms);
 	(void)fflush(stdout);
 	faults_heal_syncs();
+	if (hung != NULL) {
+		run_for(LIMIT_US * UINT64_C(6)); /* Its two syncs end. */
+		hung = NULL;
+	}
 	if (leader->off) {
 		machine_power_on(leader);
 	}
@@ -222,34 +236,47 @@ static bool passes(uint64_t seeds)
 	return passed;
 }
 
+/* Prints one result, unless the pattern excludes it. Returns false if it fails.
+ */
+static bool run(uint64_t seeds, const char *pattern)
+{
+	char name[128];
+	bool passed;
+
+	(void)snprintf(
+		name, sizeof(name),
+		"%u voters with syncs of %s%u ms elect a leader after %s",
+		voters, disks->are_mixed ? "up to " : "", disks->sync_ms,
+		election->name);
+	if (fnmatch(pattern, name, 0) != 0) {
+		return true;
+	}
+	passed = passes(seeds);
+	printf("%s %u - %s\n", passed ? "ok" : "not ok", ++results, name);
+	return passed;
+}
+
 int main(int argc, char **argv)
 {
 	const uint64_t seeds = argc > 1 ? strtoull(argv[1], NULL, 10) : 1;
+	const char *pattern = argc > 2 ? argv[2] : "*";
 	bool all_passed = true;
-	unsigned n = 0;
 
 	runner_init(argv);
 	for (size_t i = 0; i < 2 * ARRAY_SIZE(speeds) * ARRAY_SIZE(elections);
 	     i++) {
-		char name[128];
-		bool passed;
-
 		voters = i % 2 == 0 ? 3 : 5;
 		election = &elections[i / 2 % ARRAY_SIZE(elections)];
 		disks = &speeds[i / 2 / ARRAY_SIZE(elections)];
-		(void)snprintf(
-			name, sizeof(name),
-			"%u voters with syncs of %s%u ms elect a leader after %s",
-			voters, disks->are_mixed ? "up to " : "",
-			disks->sync_ms, election->name);
-		if (argc > 2 && fnmatch(argv[2], name, 0) != 0) {
-			continue;
-		}
-		passed = passes(seeds);
-		printf("%s %u - %s\n", passed ? "ok" : "not ok", ++n, name);
-		all_passed = all_passed && passed;
+		all_passed = run(seeds, pattern) && all_passed;
 	}
+	/* Three voters would have no quorum. Not each seed splits the votes. */
+	voters = 5;
+	election = &(struct election){"split votes beside a hung disk",
+				      split_votes_beside_hung_disk};
+	disks = &(struct disks){300, false, 10000};
+	all_passed = run(5 * seeds, pattern) && all_passed;
 	runner_fini();
-	printf("1..%u\n", n);
+	printf("1..%u\n", results);
 	return all_passed ? 0 : 1;
 }

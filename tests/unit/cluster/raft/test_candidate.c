@@ -2,6 +2,7 @@
  * Tests the rules of cluster/raft/candidate.h. Node 1 is the candidate, and the
  * test answers for the other four voters.
  */
+#include "cluster/raft/consensus_i.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/cluster_harness.h"
 #include "tests/lib/test.h"
@@ -142,6 +143,24 @@ TEST(a_quick_majority_does_not_wait_for_a_voter_whose_disk_hangs, FIXTURE)
 	assert_true(stays_for(h, 1));
 	answer(h, 4, false, true);
 	assert_true(grants(h, true));
+	assert_false(stays_for(h, 1));
+}
+
+TEST(a_slightly_slow_majority_waits_as_long_as_its_save_took, FIXTURE)
+{
+	const uint64_t half_ms = node->c->config.election_timeout_ms / 2;
+
+	answer(h, 2, false, false);
+	answer(h, 3, false, false);
+	assert_false(stays_for(h, 1));
+	term++;
+	answer(h, 2, true, true);
+	answer(h, 3, true, true);
+	h->now_ms += 2 * half_ms; /* The duration of this save. */
+	assert_int_equal(consensus_timeout(node->c, h->now_ms), 0);
+	answer(h, 2, false, false);
+	answer(h, 4, false, true);
+	assert_true(stays_for(h, 2));
 	assert_false(stays_for(h, 1));
 }
 

@@ -274,7 +274,11 @@ bool other_cluster_explain(const struct other_cluster *o,
 			     "members, move their data directories aside and "
 			     "restart this node");
 	} else if (is_listed_elsewhere(o, view)) {
-		problem_set(out, PROBLEM_OTHER_CLUSTER,
+		/* A node that goes on serving must also stay ready. */
+		problem_set(out,
+			    other_cluster_refuses(o, view)
+				    ? PROBLEM_OTHER_CLUSTER
+				    : PROBLEM_OTHER_CLUSTER_SEEN,
 			    "%s lists this address as a member of another "
 			    "cluster",
 			    o->join->replica->peers->foreign_address);

@@ -6,6 +6,7 @@
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
+. "$(dirname "$0")/../lib/metrics_lib.sh"
 
 need_fuse
 
@@ -88,6 +89,14 @@ check ".health names the token" \
 check "it stops" stop_node_of 3
 
 rm -rf "$WORK/d3"
+launch_node 3 --bootstrap --cluster-token-file "$WORK/token"
+must "with another token it creates a cluster" node_becomes 3 leader
+check ".health reports callers without the token" poll health_matches 3 "^other-cluster: "
+check "callers without the token leave the node writable" in_shell sh 'echo v >"$1"' "$M3/new"
+check "callers without the token leave the node ready" answers 3 /readyz "ok 200"
+must "it stops" stop_node_of 3
+
+rm -rf "$WORK/d3"
 launch_node 3 --bootstrap
 check "with --bootstrap alone it creates a cluster" node_becomes 3 leader
 check ".health reports the old one" poll health_matches 3 "^other-cluster: "
@@ -100,6 +109,7 @@ launch_node 3 --bootstrap --join "$(address_of 9)"
 check "it also creates a cluster with a dead --join" node_becomes 3 leader
 check ".health reports the old one" poll health_matches 3 "^other-cluster: "
 check "it shows no tree" shows_no_tree
+check "a node that refuses requests is not ready" poll answers 3 /readyz "other-cluster 503"
 check "it stops" stop_node_of 3
 
 check "it starts empty without --join" start_empty 3

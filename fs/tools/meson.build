@@ -75,6 +75,7 @@ huffctl_sources = [
   'huffctl/files/get.c',
   'huffctl/files/get_tree.c',
   'huffctl/files/import.c',
+  'huffctl/files/oom_victim.c',
   'huffctl/files/replacement.c',
   'huffctl/files/small_files.c',
   'huffctl/files/transaction.c',

@@ -24,6 +24,7 @@
 #include "fs/huffctl/client/path.h"
 #include "fs/huffctl/client/spool.h"
 #include "fs/huffctl/commands.h"
+#include "fs/huffctl/files/oom_victim.h"
 #include "fs/huffctl/output.h"
 #include "store/base/check.h"
 #include "store/base/thread.h"
@@ -84,7 +85,7 @@ bool get_is_covered(int stale)
 	return fstat(stale, &st) == 0 && (st.st_ino & STALE_FLAG) == 0;
 }
 
-static int read_unchanged(struct getting *g, int fd)
+static int read_unchanged(struct getting *g, int fd, off_t size)
 {
 	int64_t after;
 	int rv;
@@ -96,6 +97,7 @@ static int read_unchanged(struct getting *g, int fd)
 	if (g->args->prints_revision) {
 		return 0;
 	}
+	oom_victim_note_size((uint64_t)size);
 	rv = spool_fill(&g->value, fd);
 	after = rv != 0 ? rv : get_revision_of(fd);
 	if (after < 0) {
@@ -115,7 +117,8 @@ static int attempt(struct getting *g)
 	if (fd < 0) {
 		return fd;
 	}
-	rv = S_ISREG(before.st_mode) ? read_unchanged(g, fd) : -EISDIR;
+	rv = S_ISREG(before.st_mode) ? read_unchanged(g, fd, before.st_size)
+				     : -EISDIR;
 	(void)close(fd);
 	if (rv != 0) {
 		return rv;
@@ -311,6 +314,7 @@ int get_run(const struct arguments *args)
 			   "\"%s\": control files have no revision",
 			   args->path);
 	}
+	oom_victim_prepare();
 	if (args->recursive) {
 		return get_tree(args);
 	}

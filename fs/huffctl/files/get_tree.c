@@ -29,6 +29,7 @@
 #include "fs/huffctl/client/path.h"
 #include "fs/huffctl/client/spool.h"
 #include "fs/huffctl/files/get.h"
+#include "fs/huffctl/files/oom_victim.h"
 #include "fs/huffctl/files/small_files.h"
 #include "fs/huffctl/output.h"
 #include "store/base/check.h"
@@ -83,6 +84,7 @@ static int add_entry(struct walk *w, struct entry entry, const char *value)
 	if (w->entries_len > RESULT_MAX) {
 		return -E2BIG;
 	}
+	oom_victim_note_size(w->entries_len);
 	(void)fwrite(&entry, sizeof(entry), 1, w->entries);
 	(void)fwrite(w->result->path, 1, entry.path_len, w->entries);
 	(void)fwrite(value, 1, entry.value_len, w->entries);

@@ -204,6 +204,26 @@ check "--json prints .locks" is "$(limit python3 -m json.tool "$M2/.locks")" \
 check "the holders end" eval 'ends_on holder TERM 143 && ends_on range TERM 143'
 check "the waiter gets the lock" exits waiter 0
 
+# ---- Memory -------------------------------------------------------------
+
+# oom_score_of ARGUMENT...: prints the oom_score_adj of a get that waits for its reader.
+oom_score_of() {
+	rm -f "$WORK/pipe" && mkfifo "$WORK/pipe" || return 1
+	"$HUFFCTL" get -q --mount "$M1" "$@" >"$WORK/pipe" &
+	getting=$!
+	{ limit head -c 1 >/dev/null && cat "/proc/$getting/oom_score_adj"; } <"$WORK/pipe"
+	wait "$getting" || :
+}
+
+OWN_SCORE=$(cat /proc/self/oom_score_adj)
+must "two values add up to more than 16 MiB" in_shell sh 'mkdir "$1" && cd "$1" && mkdir less &&
+	truncate -s 16M exact && truncate -s 1M less/value' "$M1/memory"
+check "get of 16 MiB is no preferred victim of the OOM killer" is "$OWN_SCORE" oom_score_of memory/exact
+check "get -r of less is no preferred victim of the OOM killer" is "$OWN_SCORE" oom_score_of -r memory/less
+check "get -r of more than 16 MiB is the OOM killer's first victim" is 1000 oom_score_of -r memory
+must "a value grows by one byte" in_shell sh 'echo >>"$1"' "$M1/memory/exact"
+check "get of more than 16 MiB is the OOM killer's first victim" is 1000 oom_score_of memory/exact
+
 # ---- Without a daemon -------------------------------------------------
 
 must "node 2 is killed" kill_node_of 2

@@ -1,0 +1,40 @@
+/* Raises oom_score_adj; see oom_victim.h. */
+#include "fs/huffctl/files/oom_victim.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#define SCORE_PATH "/proc/self/oom_score_adj"
+
+/* huffctl's own file, which the child inherits. It is -1 once it is written. */
+static int parent_fd = -1;
+
+void oom_victim_prepare(void)
+{
+	const int fd = open(SCORE_PATH, O_WRONLY | O_CLOEXEC);
+
+	if (fd >= 0) {
+		/* The child closes the standard descriptors. */
+		parent_fd = fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+		(void)close(fd);
+	}
+}
+
+static void raise_and_close(int fd)
+{
+	static const char highest[] = "1000";
+
+	if (fd >= 0) {
+		(void)!write(fd, highest, sizeof(highest) - 1);
+		(void)close(fd);
+	}
+}
+
+void oom_victim_note_size(uint64_t bytes)
+{
+	if (bytes > OOM_VICTIM_BYTES && parent_fd >= 0) {
+		raise_and_close(parent_fd);
+		raise_and_close(open(SCORE_PATH, O_WRONLY | O_CLOEXEC));
+		parent_fd = -1;
+	}
+}

@@ -14,6 +14,7 @@
 
 #include "cluster/disk/datadir.h"
 #include "fs/huffctl/output.h"
+#include "store/base/disk.h"
 #include "store/base/file.h"
 
 static void remove_at_end(const char *dir, int fd)
@@ -51,9 +52,30 @@ static pid_t start_remover(const char *dir, int *fd)
 	return child;
 }
 
+static uint64_t room_in(const char *dir)
+{
+	uint64_t bytes;
+
+	if (access(dir, W_OK | X_OK) != 0 ||
+	    disk_free_bytes(dir, &bytes) != 0) {
+		return 0;
+	}
+	return bytes;
+}
+
+/* /tmp is often in memory, but /var may be the full disk of the node. */
+static const char *choose_parent(void)
+{
+	const char *dir = getenv("TMPDIR");
+
+	if (dir != NULL && dir[0] != '\0') {
+		return dir;
+	}
+	return room_in("/var/tmp") > room_in("/tmp") ? "/var/tmp" : "/tmp";
+}
+
 int scratch_run(int (*run)(void *ctx, const char *db), void *ctx)
 {
-	const char *parent = getenv("TMPDIR");
 	char dir[DATADIR_PATH_MAX];
 	char db[DATADIR_PATH_MAX + 4];
 	struct err err = {.text = ""};
@@ -61,8 +83,7 @@ int scratch_run(int (*run)(void *ctx, const char *db), void *ctx)
 	int status;
 	int fd = -1;
 
-	(void)snprintf(dir, sizeof(dir), "%s/huffctl-XXXXXX",
-		       parent == NULL || parent[0] == '\0' ? "/tmp" : parent);
+	(void)snprintf(dir, sizeof(dir), "%s/huffctl-XXXXXX", choose_parent());
 	child = mkdtemp(dir) == NULL ? -errno : start_remover(dir, &fd);
 	if (child < 0) {
 		(void)rmdir(dir); /* It may not exist. */

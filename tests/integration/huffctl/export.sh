@@ -78,6 +78,13 @@ export_as_nobody() {
 		as_nobody "$WORK/huffctl" snapshot export - <"$SNAP" >"$ARCHIVE"
 }
 
+# export_with_space TMP VAR_TMP [TMPDIR]: gives /tmp and /var/tmp these sizes.
+export_with_space() {
+	limit unshare --mount sh -c 'mount -t tmpfs -o "size=$1" tmpfs /tmp &&
+		mount -t tmpfs -o "size=$2" tmpfs /var/tmp && TMPDIR=$3 exec /proc/self/fd/3 snapshot export -' \
+		sh "$1" "$2" "${3:-}" <"$SNAP" >"$ARCHIVE" 3<"$HUFFCTL"
+}
+
 has_temporary_files() {
 	[ -n "$(ls "$TMPDIR")" ]
 }
@@ -139,6 +146,9 @@ check "the documented command gets a directory back" run_documented "Get files b
 check "it has the file" holds "$WORK/backup/old/app/file" linked
 check "no space for temporary files is an error" exits_with 1 "too large" \
 	limit prlimit --fsize=1000000 "$HUFFCTL" snapshot export "$SNAP"
+check_as_root "an export uses /var/tmp if /tmp is small" export_with_space 1m 256m
+check_as_root "an export uses /tmp if /var is full" export_with_space 256m 4k
+check_as_root "an export uses TMPDIR even if it is smaller" fails_with "No space" export_with_space 1m 256m /tmp
 check "an interrupted export leaves nothing" interrupt_export TERM
 check "a killed export leaves nothing" interrupt_export KILL
 check "a closed pipe is an error" exits_with 0 "status 1" export_to_closed_pipe

@@ -113,8 +113,9 @@ struct snapshot_sender {
 	uint64_t sent; /* Bytes sent, over all files. */
 	uint64_t acked;
 	uint64_t acks;
-	uint64_t declined_at; /* `sent` when the receiver declined, or 0. */
-	uint64_t began_ms;
+	uint64_t declined_at;  /* `sent` when the receiver declined, or 0. */
+	uint64_t requested_ms; /* When the transfer was started. */
+	uint64_t began_ms;     /* The same, until the streaming begins. */
 	uint64_t last_ack_ms;
 	struct job job;
 	bool aborted; /* End the transfer when the worker returns. */

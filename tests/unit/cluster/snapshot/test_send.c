@@ -2,6 +2,7 @@
  * Tests the snapshot sender: completeness, flow control, log retention, and
  * cleanup after every kind of failure.
  */
+#include <sys/mman.h>
 #include <sys/stat.h>
 
 #include "store/base/check.h"
@@ -419,6 +420,46 @@ TEST(a_declined_transfer_ends_at_once, SENDER_FIXTURE)
 	ack(f, WIRE_ACK_END);
 	assert_ended(f);
 	assert_int_equal(f->n, n);
+}
+
+/* Ends the transfer as its receiver, and returns whether `text` is logged. */
+static bool end_logs(struct sender_fixture *f, const char *text) ON_LOOP
+{
+	char line[1024] = "";
+
+	f->logger = (struct logger){.fd = memfd_create("log", MFD_CLOEXEC),
+				    .level = LOGGER_INFO};
+	ack(f, WIRE_ACK_END);
+	assert_ended(f);
+	assert_true(pread(f->logger.fd, line, sizeof(line) - 1, 0) > 0);
+	assert_int_equal(close(f->logger.fd), 0);
+	f->logger.fd = -1;
+	return strstr(line, text) != NULL;
+}
+
+TEST(a_declined_transfer_is_neither_done_nor_timed, SENDER_FIXTURE)
+{
+	assert_on_loop();
+	create_large_file(f);
+	send_to(f, PEER);
+	settle(f);
+	assert_true(end_logs(f, "result=\"declined\""));
+	assert_int_equal(histogram_read(&f->sender.durations).count, 0);
+}
+
+TEST(the_duration_of_a_transfer_includes_the_checkpoint, SENDER_FIXTURE)
+{
+	struct histogram_totals totals;
+
+	assert_on_loop();
+	send_to(f, PEER);
+	assert_int_equal(f->sender.phase, SENDER_CHECKPOINTING);
+	f->offset_ms += 100000;
+	settle(f);
+	assert_true(end_logs(f, "result=\"done\""));
+	totals = histogram_read(&f->sender.durations);
+	assert_int_equal(totals.count, 1);
+	assert_true(totals.sum_us >= UINT64_C(100000) * 1000);
 }
 
 /* Otherwise adding a node that lacks disk space would never time out. */

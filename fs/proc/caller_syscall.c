@@ -26,6 +26,11 @@ enum {
 	/* A 64-bit program can make these calls too, with int 0x80. */
 	I386_INOTIFY_ADD_WATCH = 292,
 	I386_FANOTIFY_MARK = 339,
+	/* Older headers lack these, which are the same on amd64 and arm64. */
+	FCHMODAT2 = 452,
+	SETXATTRAT = 463,
+	REMOVEXATTRAT = 466,
+	FILE_SETATTR = 469,
 };
 
 /* Returns true if an open(2) with these flags can modify the file. */
@@ -50,7 +55,8 @@ static bool is_modifying(const struct caller_syscall *call)
 		SYS_mknodat,      SYS_truncate,     SYS_fchmodat,
 		SYS_fchownat,     SYS_utimensat,    SYS_setxattr,
 		SYS_lsetxattr,    SYS_fsetxattr,    SYS_removexattr,
-		SYS_lremovexattr, SYS_fremovexattr,
+		SYS_lremovexattr, SYS_fremovexattr, FCHMODAT2,
+		SETXATTRAT,       REMOVEXATTRAT,    FILE_SETATTR,
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(modifying_calls); i++) {

@@ -8,6 +8,7 @@
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/background_lib.sh"
+. "$(dirname "$0")/../lib/cover_lib.sh"
 . "$(dirname "$0")/../lib/docs_lib.sh"
 
 need_fuse
@@ -20,12 +21,12 @@ MNT=/mnt/kv
 # The guides add accounts, and mount on /mnt/kv.
 make_private() {
 	cp -a /etc "$WORK/etc" && mount --bind "$WORK/etc" /etc &&
-		mount -t tmpfs -o mode=755 tmpfs /mnt && mkdir "$MNT"
+		cover_directory /mnt && mkdir "$MNT"
 }
 
 # The guide's steps that are no transcript. All its hosts are this node.
 set_up_mirror() {
-	install_mirror "CACHE=$CACHE" && start_sshd 1 && mount -t tmpfs -o mode=755 tmpfs /srv &&
+	install_mirror "CACHE=$CACHE" && start_sshd 1 && cover_directory /srv &&
 		sed -i 's/^Host n1$/Host one two three/' "$WORK/ssh/config" &&
 		documented "Set up a mirror" |
 		sed "s,ssh-ed25519.*,$(cat "$WORK/ssh/key.pub")," >"$WORK/ssh/authorized1"

@@ -5,6 +5,7 @@
 # awkward keys and values.
 
 . "$(dirname "$0")/../lib/lib.sh"
+. "$(dirname "$0")/../lib/cover_lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 . "$(dirname "$0")/../lib/background_lib.sh"
 
@@ -47,7 +48,7 @@ has_compared() {
 	grep -qx "compared $(limit cat /mnt/kv/.revision)" "$WORK/watch.out"
 }
 
-must "the test has its own /mnt" sh -c 'mount -t tmpfs -o mode=755 tmpfs /mnt && mkdir /mnt/kv'
+must "the test has its own /mnt" eval 'cover_directory /mnt && mkdir /mnt/kv'
 must "two nodes start" start_cluster 2 --quota-bytes 2M
 must "the user gets a directory" limit install -d -o 65534 -g 65534 "$WORK/m1/app"
 # shellcheck disable=SC2086 # A list of words.

@@ -40,6 +40,17 @@ members_are() {
 	is "$1" limit grep -c '"id"' "$(mount_of 1)/.members"
 }
 
+# after_join COMMAND...: runs a change of members. A join can return just before the leader
+# admits the next change, so the command is repeated while that is why it is refused.
+after_join() {
+	poll is_admitted "$@" && cat "$WORK/change" && return "$changed"
+}
+is_admitted() {
+	"$@" >"$WORK/change" 2>&1
+	changed=$?
+	[ "$changed" != 75 ] || ! grep -q "another membership change" "$WORK/change"
+}
+
 # close_port I: drops new connections to node I.
 close_port() {
 	in_net "$1" nft 'add table inet wall;
@@ -63,7 +74,7 @@ check "machine 2 prefers a temporary IPv6 address" poll \
 	eval 'in_net 2 ip route get fd00::1 | grep -v "src fd00::2 "'
 must "init takes an IPv6 address" init_node 1 --listen fd00::1
 check "join takes the permanent one" exits_with 0 "[fd00::2]:8740" join_node 2
-check "both leave" eval 'leaves 2 && leaves 1'
+check "both leave" eval 'after_join leave 2 && leaves 2 && leaves 1'
 for host in 127.0.0.1 127.0.1.1; do
 	must "init takes $host if it is told to" init_node 1 --listen "$host"
 	check "another machine's join blames that" fails_with loopback join_node 2
@@ -149,11 +160,11 @@ check "node 4 stops" stop_daemon "$WORK/n4/node.data"
 rm -r "$WORK/n4/node.data"
 check "without its data it is not added twice" exits_with 1 \
 	"another member has this address" join_node 4
-check "its old membership is removed" limit "$HUFFCTL" member remove \
+check "its old membership is removed" after_join limit "$HUFFCTL" member remove \
 	10.77.0.4:8740 --mount "$(mount_of 1)"
 must "the node joins again after its old membership is removed" join_node 4
 
-check "it is removed" limit "$HUFFCTL" member remove 10.77.0.4:8740 \
+check "it is removed" after_join limit "$HUFFCTL" member remove 10.77.0.4:8740 \
 	--mount "$(mount_of 1)"
 check "the node knows of its removal" poll grep -x 'state: removed' "$(mount_of 4)/.status"
 check "join does not call that a success" exits_with 1 removed join_node 4
@@ -170,7 +181,7 @@ kill_join() {
 		kill -KILL "$command"
 }
 check "a killed join can be repeated at once" eval 'kill_join 4 && join_node 4'
-check "that node leaves" limit "$HUFFCTL" member remove 10.77.0.4:8740 \
+check "that node leaves" after_join limit "$HUFFCTL" member remove 10.77.0.4:8740 \
 	--mount "$(mount_of 1)"
 check "the node that has left stops" stop_daemon "$WORK/n4/node.data"
 rm -r "$WORK/n4"

@@ -18,19 +18,14 @@ if [ $# = 0 ]; then
 fi
 OLD=$WORK/old
 
-# The names are those of x86-64. Other architectures have only the second forms.
-calls_like() {
-	echo "?$1,?$1at,?$1at2"
-}
-
 # with_fault CALL FAULT N ARGUMENT...: runs huffctl with a fault at the Nth call.
 # Fails if there are fewer calls.
 with_fault() {
-	calls=$(calls_like "$1")
-	injection=$calls:$2:when=$3
+	traced="?$1" # This architecture may lack the call.
+	injection=$traced:$2:when=$3
 	shift 3
 	# LeakSanitizer does not work under ptrace.
-	ASAN_OPTIONS=detect_leaks=0 limit strace -f -o "$WORK/trace" -e "trace=$calls" \
+	ASAN_OPTIONS=detect_leaks=0 limit strace -f -o "$WORK/trace" -e "trace=$traced" \
 		-e "inject=$injection" "$HUFFCTL" "$@" --data-dir "$DATA" >"$WORK/said" 2>&1
 	STATUS=$?
 	grep -qE 'INJECTED|SIGKILL' "$WORK/trace"
@@ -97,6 +92,19 @@ at_each_call() {
 	[ "$STATUS" = 0 ] && is_complete
 }
 
+# at_each_form COMMAND CALL FAULT: strace counts each form of a call by itself, so a set of
+# forms would get several faults in one run.
+at_each_form() {
+	case $2 in
+	rename) forms="rename renameat renameat2" ;;
+	mkdir | link | unlink) forms="$2 $2at" ;;
+	*) forms=$2 ;;
+	esac
+	for form in $forms; do
+		at_each_call "$1" "$form" "$3" || return 1
+	done
+}
+
 must "the node starts" start_node --disk-reserve 1MiB
 check "a file is written" in_shell sh 'seq 10000 >"$1/flushed"' "$MNT"
 check "a restart flushes it" restart_node --disk-reserve 1MiB
@@ -115,7 +123,7 @@ for command in recover restore; do
 	for fault in $FAULTS; do
 		for call in "$@"; do
 			check "$command survives $fault at each $call" \
-				at_each_call "$command" "$call" "$fault"
+				at_each_form "$command" "$call" "$fault"
 		done
 	done
 	check "that were $TRIED faults" [ "$TRIED" -ge 5 ]

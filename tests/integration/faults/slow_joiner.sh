@@ -40,6 +40,11 @@ is_listed() {
 	limit grep -qF "$(address_of 3)" "$(mount_of "$1")/.members"
 }
 
+# A member names a learner in its refusals only once it has reached it.
+has_reached_joiner() {
+	sees "$1" 3 3
+}
+
 has_carried() {
 	[ "$(link_bytes)" -gt "$1" ]
 }
@@ -50,7 +55,7 @@ begin_join() {
 	enough=$(($(link_bytes) + 200000))
 	join_node 3 "$@" >"$WORK/join" 2>&1 &
 	JOIN_PID=$!
-	poll has_carried "$enough" && track_daemon 3 && poll is_listed 2
+	poll has_carried "$enough" && track_daemon 3 && poll has_reached_joiner 2
 }
 
 # Waits for the command of begin_join, and returns its output and its status.

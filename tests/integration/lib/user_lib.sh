@@ -13,6 +13,7 @@ rerun_as_user() {
 	cp -r "$(dirname "$0")/../lib" "$home"
 	cp "$0" "$home/lib"
 	[ -z "${HUFFLERAFT:-}" ] || cp "$HUFFLERAFT" "$home/huffleraft"
+	[ -z "${HUFFCTL:-}" ] || cp "$HUFFCTL" "$home/huffctl"
 	chmod 755 "$home"
 	chown 65534:65534 "$home/tmp"
 	mknod -m 666 "$home/fuse" c 10 229 2>/dev/null || return 0
@@ -20,7 +21,7 @@ rerun_as_user() {
 	unshare -m sh -c 'mount --bind "$0/fuse" /dev/fuse &&
 		exec setpriv --reuid 65534 --regid 65534 --clear-groups \
 			env HOME="$0/tmp" TMPDIR="$0/tmp" \
-			HUFFLERAFT="$0/huffleraft" sh "$@"' \
+			HUFFLERAFT="$0/huffleraft" HUFFCTL="$0/huffctl" sh "$@"' \
 		"$home" "$home/lib/$(basename "$0")" "$@"
 	exit
 }

@@ -18,6 +18,14 @@ hold_lock() {
 	poll test -e "$WORK/locked$1"
 }
 
+# leave_after I COMMAND...: runs the command while node I's leave asks, and then agrees.
+leave_after() {
+	config=$WORK/n$1/node.conf
+	shift
+	{ poll grep -qs Continue "$WORK/screen" >&2 && "$@" >&2 && echo y; } |
+		limit script -qefc "'$HUFFCTL' leave --config '$config'" "$WORK/screen"
+}
+
 must "two machines run init" eval 'init_node 2 && init_node 1'
 check "join names the way out" exits_with 2 "run: huffctl leave --config" join_node 2
 check "leave asks first" exits_with 2 "use --yes" \
@@ -26,6 +34,9 @@ check "leave says what it would delete" grep -F "$WORK/n2/node.data" "$WORK/capt
 check "an empty cluster of one can leave" leaves 2
 check "leave can be repeated" leaves 2
 must "a machine that has left can join" join_node 2
+check "leave does not end a cluster whose other member has left during the question" \
+	exits_with 75 "has changed meanwhile" leave_after 1 poll leaves 2
+must "that member joins again" join_node 2
 must "a third node joins" join_node 3
 check "its configuration lists both others" \
 	grep "^join = .*$(address_of 2)" "$WORK/n3/node.conf"

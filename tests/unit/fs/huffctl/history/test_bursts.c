@@ -250,6 +250,23 @@ TEST(a_busy_file_is_one_burst_around_its_authors_other_work, FIXTURE)
 	expect(p, "1..300 busy beat\n101..199 50d app\n");
 }
 
+TEST(a_slow_overwrite_is_not_busy, FIXTURE)
+{
+	add(p, "create", "other");
+	add_beats(p, "dump", 25, SECOND);
+	assert_int_equal(mkdir(".rev", 0700), 0);
+	for (int tree = 1; tree <= 26; tree++) {
+		char path[NAME_LEN];
+
+		(void)snprintf(path, sizeof(path), ".rev/%d", tree);
+		assert_int_equal(mkdir(path, 0700), 0);
+		(void)snprintf(path, sizeof(path), ".rev/%d/dump", tree);
+		assert_int_equal(mknod(path, S_IFREG | 0600, 0), 0);
+		assert_int_equal(truncate(path, tree == 1 ? 9 : tree), 0);
+	}
+	expect(p, "2..26 1m dump\n1..1 1c other\n");
+}
+
 TEST(a_database_and_its_journal_are_two_bursts, FIXTURE)
 {
 	for (unsigned i = 0; i < 100; i++) {

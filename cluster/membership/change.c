@@ -69,13 +69,31 @@ static void send_answer(struct membership *m, uint64_t origin,
 	(void)peers_send(m->config.peers, origin, &frame, NULL);
 }
 
+static const char *operation_name(uint8_t op)
+{
+	static const char *const names[] = {
+		[WIRE_MEMBER_ADD] = "add",
+		[WIRE_MEMBER_REMOVE] = "remove",
+		[WIRE_MEMBER_TRANSFER] = "transfer-leadership",
+		[WIRE_MEMBER_MOVE] = "change-address",
+		[WIRE_MEMBER_ADD_LEARNER] = "add-learner",
+		[WIRE_MEMBER_PROMOTE] = "promote",
+		[WIRE_MEMBER_UPGRADE] = "upgrade",
+		[WIRE_MEMBER_REPLACE] = "replace",
+	};
+
+	return op < ARRAY_SIZE(names) && names[op] != NULL ? names[op]
+							   : "unknown";
+}
+
 static void finish(struct membership *m, int status) ON_LOOP
 {
 	CHECK(m->phase != MEMBERSHIP_IDLE);
 	logger_event(m->config.logger, LOGGER_INFO, "member-operation",
-		     "op=%d argument=%s result=\"%s\"", m->operation.op,
-		     m->operation.argument,
-		     status == 0 ? "done" : strerror(-status));
+		     "op=%d argument=%s result=\"%s\" operation=%s",
+		     m->operation.op, m->operation.argument,
+		     status == 0 ? "done" : strerror(-status),
+		     operation_name(m->operation.op));
 	m->phase = MEMBERSHIP_IDLE;
 	peers_cancel_invite(m->config.peers);
 	send_answer(m, m->origin, &m->operation, status);

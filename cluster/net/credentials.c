@@ -169,7 +169,7 @@ static int use_key(SSL_CTX *context, const char *path, struct err *err)
 		   SSL_CTX_check_private_key(context) != 1) {
 		rv = credential_file_fail(
 			&file, -EINVAL,
-			"the key does not match the certificate", err);
+			"the key does not match the first certificate", err);
 	}
 	EVP_PKEY_free(key);
 	BIO_free(pem);

@@ -243,7 +243,7 @@ static void examine_disk(struct health *h, const struct node_status *s)
 		problem_set(health_add(h), PROBLEM_DISK_FULL,
 			    "this node's disk has only %" PRIu64 " bytes free",
 			    s->disk_free_bytes);
-		advise(h, "remove files or add space");
+		advise(h, "remove files or add space, and check df -i");
 	} else if (s->log_stall_ms >= HEALTH_SLOW_DISK_MS) {
 		problem_set(health_add(h), PROBLEM_SLOW_DISK,
 			    "a log write has been waiting for this node's disk "

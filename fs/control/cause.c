@@ -120,7 +120,7 @@ static bool explain_space(const struct search *s)
 		return say(
 			s,
 			"not applied: this node's disk is full, with %" PRIu64
-			" bytes free; free space on it",
+			" bytes free; free space on it, and check df -i",
 			s->status->disk_free_bytes);
 	}
 	if (s->status->cluster_full && full != NULL) {

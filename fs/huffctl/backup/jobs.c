@@ -28,8 +28,8 @@ static void read_job(struct backup_job *job, const char *name, bool is_timer)
 	}
 	job->success_s = st.st_mtime;
 	if (file_read_text(path, text, sizeof(text)) == 0) {
-		text[strcspn(text, "\n")] = '\0';
-		if (parse_ttl(text, &ms) == 0) {
+		text[strcspn(text, "\r\n")] = '\0';
+		if (parse_ttl(parse_trim(text), &ms) == 0) {
 			job->max_age_s = (int64_t)(ms / 1000);
 		}
 	}

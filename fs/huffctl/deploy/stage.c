@@ -53,11 +53,17 @@ static bool restrict_to_parent_access(struct item *top, int root,
 	return !item_equals(top, &given);
 }
 
-/* Vim's swap file would reload the service every few seconds during an edit. */
+/*
+ * Editors' own files are left out, or typing would reload the service: Vim's
+ * swap file, and the link with which Emacs, joe and mcedit lock a file.
+ */
 static bool is_copied(const struct item *it)
 {
 	if (S_ISREG(it->mode)) {
 		return fnmatch("/.*.sw[nop]", strrchr(it->path, '/'), 0) != 0;
+	}
+	if (S_ISLNK(it->mode)) {
+		return fnmatch("/.#*", strrchr(it->path, '/'), 0) != 0;
 	}
 	return item_can_be_copied(it);
 }

@@ -51,6 +51,7 @@ check "both are ok again" both_report "^ok$"
 check "the log has the leader" \
 	logged 2 "info leader-changed .*address=$(address_of 1) "
 check "the log has the new member" logged 1 "info members-changed voters=2 "
+check "the log names the operation" logged 1 'member-operation op=1 .* result="done" operation=add$'
 check "the follower is killed" kill_node_of 2
 check "the log has the loss of quorum" logged 1 "warning quorum-lost reachable=1 .* cause=too-few-voters"
 launch_node 2 --disk-reserve 1000TiB

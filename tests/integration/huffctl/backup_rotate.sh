@@ -125,6 +125,10 @@ check "it warns of a timer that has never succeeded" \
 	is "warning: huffleraft-backup@a.timer has never succeeded" findings
 echo 30h >"$JOBS/huffleraft-backup@a.timer"
 check "it accepts a recent success" finds "ok: .*succeeded 0.0 hours ago"
+for end in '\r\n' ' \n' ''; do
+	printf '30h%b' "$end" >"$JOBS/huffleraft-backup@a.timer"
+	check "it accepts an age that ends with '$end'" finds "ok: .*succeeded 0.0 hours ago"
+done
 touch -d '-31 hours' "$JOBS/huffleraft-backup@a.timer"
 check "it warns of an old one" finds "warning: .*overdue.* 31.0 hours ago"
 rm "$TIMERS/huffleraft-backup@a.timer"

@@ -30,6 +30,13 @@ keeps_files() {
 		is "$before" cat "$kept/node.conf" "$kept/node.token"
 }
 
+# check_appended SETTING: checks node 1's configuration after it has lost its last line end,
+# and a setting was appended.
+check_appended() {
+	printf '%s%s\n' "$(cat "$WORK/n1/node.conf")" "$1" >"$WORK/appended.conf" &&
+		limit "$HUFFLERAFT" --check-config --config "$WORK/appended.conf"
+}
+
 # ---- init
 
 must "init creates a cluster" init_node 1
@@ -38,6 +45,8 @@ check "init says that the invitation is a secret" grep secret "$WORK/notes"
 check "stdout has only the command that joins" prints_one_command
 check "the mount serves at once" in_shell sh 'echo one >"$1/key"' "$(mount_of 1)"
 check "the token is private" is 600 stat -c %a "$WORK/n1/node.token"
+check "a setting that runs into the configuration's last line is an error" \
+	exits_with 2 appended.conf: check_appended "avoid-leadership = true"
 check "nothing would bootstrap again" not grep -a bootstrap \
 	"$WORK/n1/node.conf" "/proc/$(daemon_of 1)/cmdline"
 check "the node can be reloaded" limit "$HUFFCTL" reload --mount "$(mount_of 1)"

@@ -126,7 +126,7 @@ TEST(the_files_must_go_together, FIXTURE)
 TEST(the_key_must_be_private_and_match, FIXTURE)
 {
 	f->source.paths[CREDENTIALS_KEY] = "ca.key";
-	assert_refused(f, "does not match the certificate");
+	assert_refused(f, "does not match the first certificate");
 	f->source.paths[CREDENTIALS_KEY] = "n1.crt";
 	assert_refused(f, "expected a private key");
 	CHECK(chmod("n1.crt", 0644) == 0);

@@ -157,7 +157,7 @@ TEST(a_full_disk_is_not_slow)
 	s.disk_full = true;
 	s.log_stall_ms = 3400;
 	assert_health(&s, "disk-full: this node's disk has only 4096 bytes "
-			  "free; remove files or add space\n");
+			  "free; remove files or add space, and check df -i\n");
 }
 
 TEST(several_reasons_are_several_lines)
@@ -171,7 +171,7 @@ TEST(several_reasons_are_several_lines)
 		      "no-leader: no contact with a leader for 0.0s; 3 of 3 "
 		      "voters reachable\n"
 		      "disk-full: this node's disk has only 4096 bytes "
-		      "free; remove files or add space\n");
+		      "free; remove files or add space, and check df -i\n");
 }
 
 static void assert_reason(const struct node_status *s, const char *start)

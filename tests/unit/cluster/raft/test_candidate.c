@@ -146,7 +146,7 @@ TEST(a_quick_majority_does_not_wait_for_a_voter_whose_disk_hangs, FIXTURE)
 	assert_false(stays_for(h, 1));
 }
 
-TEST(a_slightly_slow_majority_waits_as_long_as_its_save_took, FIXTURE)
+TEST(a_slightly_slow_majority_waits_twice_as_long_as_its_save, FIXTURE)
 {
 	const uint64_t half_ms = node->c->config.election_timeout_ms / 2;
 

@@ -14,7 +14,7 @@
 
 #define PREFIX "user.huffleraft."
 
-enum { SETTING_MAX = 64 }; /* Bytes in a value that is set, with a NUL. */
+enum { SETTING_MAX = 64 }; /* Size of a value to set, with its NUL. */
 
 static const char *const names[BUILTIN_UNKNOWN] = {
 	[BUILTIN_REV] = PREFIX "rev",
@@ -115,7 +115,10 @@ static int get_expiry(struct fs *fs, enum builtin_xattr xattr, uint64_t ino,
 		       : format_number(out, expiry.ttl_ms, "ms");
 }
 
-/* If only a named point keeps the tree, its time is the best that is known. */
+/*
+ * Finds the time of a revision. If only a named point keeps its tree, the time
+ * of that point is the best that is known.
+ */
 static int find_tree_time(struct history *h, uint64_t revision, int64_t *out)
 {
 	struct history_event event;
@@ -214,7 +217,7 @@ static bool parse_setting(const struct command *c, enum builtin_xattr xattr,
 {
 	char buf[SETTING_MAX] = "";
 	const char *text;
-	bool binds = true; /* For setfattr(1) without a value. */
+	bool binds = true; /* The default, for setfattr(1) without -v. */
 
 	if (c->data_len >= sizeof(buf) ||
 	    memchr(c->data, '\0', c->data_len) != NULL) {

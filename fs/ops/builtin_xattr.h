@@ -43,7 +43,7 @@ ssize_t builtin_xattr_get(struct fs *fs, enum builtin_xattr xattr, uint64_t ino,
 /*
  * Rewrites the request's SETXATTR or REMOVEXATTR to the command that the
  * attribute needs. Errors: -EINVAL (a bad value), -EOPNOTSUPP (the cluster
- * version).
+ * version is too low).
  */
 int builtin_xattr_rewrite(struct request *r, enum builtin_xattr xattr);
 

@@ -6,7 +6,7 @@
 
 #include "store/history/history.h"
 
-enum { ORPHAN_BYTES_ALLOWED = 1 << 30 }; /* Whatever the quota. */
+enum { ORPHAN_BYTES_ALLOWED = 1 << 30 }; /* Even under a tiny quota. */
 
 void fs_reject_old_handle(fuse_req_t req, enum verb verb, uint64_t ino)
 {
@@ -70,8 +70,8 @@ int fs_charge(struct request *r, enum share_kind kind, size_t amount)
 }
 
 /*
- * The quota does not count orphan inodes, so they could fill the disk. Every
- * removed file is an orphan for a moment, which needs a generous limit.
+ * The quota does not count orphan inodes, so they could fill the disk. The
+ * limit is generous, because every removed file is an orphan for a moment.
  */
 static bool has_too_many_orphans(struct fs *fs)
 {

@@ -26,9 +26,9 @@
 #include "fs/syscall/nesting.h"
 
 enum {
-	/* An open directory releases its view when idle for this long. */
+	/* An open directory drops its view when idle for this long. */
 	LISTING_IDLE_MS = READ_VIEW_AGE_MAX_MS,
-	/* One that is being read does so after this many times as long. */
+	/* Even a busy one drops it at this many times that age. */
 	LISTING_AGE_FACTOR = 10,
 };
 
@@ -120,7 +120,7 @@ static inline bool read_is_for_page(const struct fuse_file_info *fi)
 struct handle *handle_of(fuse_req_t req, enum verb verb, uint64_t ino,
 			 const struct fuse_file_info *fi);
 
-/* Sends that reply. */
+/* Fails a request with ESTALE, because its handle is of a crashed daemon. */
 void fs_reject_old_handle(fuse_req_t req, enum verb verb, uint64_t ino);
 
 /*

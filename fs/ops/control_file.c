@@ -26,15 +26,16 @@ const struct control_ops *control_ops_of(struct fs *fs, uint64_t ino)
 }
 
 /*
- * If another program's call overtakes this reply, lseek(2) finds the large
- * size. So tail(1), which seeks first, gets an error and reads from the start.
- * Java seeks between its reads, and accepts any size but no error.
+ * Answers the GETATTR of an lseek(2) to the end. If another program's call
+ * overtakes this reply, lseek(2) returns CONTROL_CACHED_SIZE. A seek before the
+ * first read therefore fails, and tail(1) then reads from the start. A later
+ * seek succeeds, because Java accepts any size there but no error.
  */
 static void seek_end(struct request *r, struct inode *inode)
 {
 	const struct control_text *text = r->handle->state;
 
-	if (r->handle->last_to == 0) { /* Only read_text() sets it. */
+	if (r->handle->last_to == 0) { /* Nothing has been read yet. */
 		reply_status(r->req, -ESPIPE);
 		request_free(r);
 		return;
@@ -149,7 +150,10 @@ void control_reply_open(struct request *r, int status)
 	request_free(r);
 }
 
-/* The kernel's check admits root and CAP_DAC_* whatever the mode. */
+/*
+ * Checks the mode again, because the kernel admits root and CAP_DAC_* whatever
+ * the mode.
+ */
 static bool mode_allows(const struct request *r, uint32_t mode, int flags)
 {
 	return ((mode & S_IRWXO) != 0 ||
@@ -212,8 +216,9 @@ static void read_text(fuse_req_t req, struct handle *handle, size_t size,
 }
 
 /*
- * Where splice(2) makes ordinary READs, the kernel keeps the pipe locked while
- * one waits, and the pipe's reader cannot get the events before it.
+ * Returns true if a program such as cat splices from a stream. On kernels where
+ * splice(2) sends ordinary READs, the pipe stays locked while a READ waits, so
+ * the pipe's reader could not get the earlier events.
  */
 static bool would_block_pipe(fuse_req_t req, const struct handle *handle)
 {
@@ -271,7 +276,7 @@ void control_restore(struct fs *fs, const struct saved *record)
 	const struct control_ops *ops = control_ops_of(fs, s->ino);
 	struct handle *handle;
 
-	/* Another release may have other files. */
+	/* Another version of the daemon may have other control files. */
 	if (file == NULL || (ops->restore == NULL && ops->release != NULL)) {
 		return;
 	}

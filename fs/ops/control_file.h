@@ -24,7 +24,7 @@ enum { CONTROL_CACHED_SIZE = 1 << 30 };
  * are NULL. Those that take a request reply to it, at once or later.
  */
 struct control_ops {
-	/* Opens r->handle, and ends in control_reply_open(). */
+	/* Opens r->handle, and finally calls control_reply_open(). */
 	request_step open;
 	bool passes_barrier; /* `open` follows the read barrier. */
 	/* Required if a handle of control_hold() is open for reading. */
@@ -34,14 +34,14 @@ struct control_ops {
 		      size_t size, struct handle *handle);
 	/* Answers FLUSH and FSYNC. */
 	void (*flush)(fuse_req_t req, uint64_t ino, void *state);
-	/* Returns the events. Sets *poll to NULL if it keeps that handle. */
+	/* Returns the events. Sets *poll to NULL if it keeps that pointer. */
 	unsigned (*poll)(void *state, struct fuse_pollhandle **poll);
 	/* Frees the state. The default is free(). */
 	void (*release)(struct fs *fs, void *state);
 	/*
-	 * For a reload: completes the record and adds it to `out`, and makes a
-	 * state from it. If they are NULL but `release` is not, the descriptor
-	 * gets ESTALE afterwards.
+	 * For a reload: `save` completes the record and adds it to `out`, and
+	 * `restore` makes a state from it. If they are NULL but `release` is
+	 * not, the descriptor gets ESTALE after the reload.
 	 */
 	void (*save)(void *state, struct saved *record, struct ledger *out);
 	void *(*restore)(struct fs *fs, const struct saved *record);
@@ -63,9 +63,9 @@ const struct control_ops *control_ops_of(struct fs *fs, uint64_t ino);
 void control_op_getattr(struct request *r);
 
 /*
- * Answers an OPEN. The owner's bits of the mode bind even root. If the mode
- * gives others nothing, no capability admits them.
- * Errors: -EACCES; -ENFILE the user's share is used; those of control_read()
+ * Answers an OPEN. The owner's bits of the mode apply even to root. If the mode
+ * gives others no access, no capability admits them.
+ * Errors: -EACCES; -ENFILE the user's share is used up; those of control_read()
  * and of `open`.
  */
 void control_op_open(fuse_req_t req, uint64_t ino, int flags);

@@ -59,7 +59,10 @@ static void copy_end(struct request *r, int status)
 	reply_written(r, 0);
 }
 
-/* Fails before a part is proposed, so the target must not be truncated. */
+/*
+ * Fails the copy before a part is proposed. The target must then stay
+ * unchanged, so its deferred change is suspended.
+ */
 static void copy_fail(struct request *r, int status)
 {
 	deferred_suspend(&fs_of(r)->files, copy_of(r)->target);
@@ -227,7 +230,7 @@ static void copy_start(struct request *r, int status)
 	if (deferred_resolve_for_read(&fs->files, r, copy_start)) {
 		return;
 	}
-	r->must_be_current = true; /* Its result is written. */
+	r->must_be_current = true; /* Stale data must not be copied. */
 	r->barrier.needs_quorum =
 		lock_owner_copy_fence(&fs->files, c->source) != 0;
 	if (r->barrier.needs_quorum ||
@@ -274,7 +277,10 @@ void fs_op_copy_file_range(fuse_req_t req, fuse_ino_t ino_in, off_t off_in,
 		return;
 	}
 	if (target->file == NULL) {
-		/* A control file: the kernel falls back to READ and WRITE. */
+		/*
+		 * The target is a control file. After this error, the kernel
+		 * falls back to READ and WRITE.
+		 */
 		reply_status(req, -EOPNOTSUPP);
 		return;
 	}

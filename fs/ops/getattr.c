@@ -72,12 +72,15 @@ static void getattr_reply(struct request *r, bool confirmed)
 		read_view_note_size(&fs->files, ino, inode.size);
 		page_cache_getattr_end(&fs->page_cache, r->ino, inode.size);
 	}
-	/* Any sandbox looks at the root, without going further. */
+	/*
+	 * The root is left out, because every sandbox examines it without
+	 * walking further.
+	 */
 	if (S_ISDIR(inode.mode) && ino != STORE_ROOT_INO) {
 		nesting_note_walk(&fs->nesting, r->tid, ino);
 	}
 	ino = r->ino;
-	/* The root of a past tree is also a name in .rev, which may change. */
+	/* Cache no tree's root: its name in .rev may get another tree. */
 	if (past_contains(ino) && stale_to_store(ino) != STORE_ROOT_INO &&
 	    !inotify_tracks_watches(fs->inotify)) {
 		cache_s = PAST_CACHE_S;

@@ -47,9 +47,9 @@ void fs_op_fsyncdir(fuse_req_t req, fuse_ino_t ino, int datasync,
 		    struct fuse_file_info *fi);
 
 /*
- * Releases the views that have been idle for `idle_ms`, or are
- * LISTING_AGE_FACTOR times as old, and the expired ones of frozen trees. Called
- * periodically.
+ * Releases the view of each open directory that has been idle for `idle_ms`, or
+ * whose view is LISTING_AGE_FACTOR times as old. Also releases the expired
+ * views of frozen trees (past.h). Called periodically.
  */
 void readdir_unpin_idle(struct fs *fs, uint64_t idle_ms);
 

@@ -68,7 +68,7 @@ static int check_file(struct request *r, struct inode *inode)
 	if (!S_ISREG(inode->mode)) {
 		return -EISDIR; /* The kernel refuses the other types. */
 	}
-	/* A write would clear these bits, but the edit would keep them. */
+	/* A write would clear these bits, but the transaction would not. */
 	if (!swap_of(r)->removes && (inode->mode & (S_ISUID | S_ISGID)) != 0) {
 		r->reason = "not applied: compare-and-swap cannot change a "
 			    "set-user-ID or set-group-ID file";
@@ -180,8 +180,8 @@ static void propose_after_barrier(struct request *r, int status)
 }
 
 /*
- * This node's copy may be behind, so a refusal needs a read barrier. So does a
- * removal, because the transaction does not compare the directory's mode.
+ * This node's copy may be behind, so a refusal needs a read barrier. A removal
+ * needs one too, because the transaction does not compare the directory's mode.
  */
 static void start(struct request *r, int status)
 {

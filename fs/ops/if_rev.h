@@ -5,9 +5,10 @@
  * The kernel has checked that the caller may write to the inode, and the
  * command of fs/file/swap.h changes no other.
  *
- * Removing that attribute removes the file, on the same condition. It is not
- * a value to set, because programs that copy attributes only set them.
- * The kernel has not checked the directory then, so if_rev.c does.
+ * Removing that attribute removes the file, on the same condition. Removal is
+ * not requested by setting a value, because programs that copy attributes set
+ * them, but never remove them. The kernel does not check the directory's
+ * permissions for that call, so if_rev.c does.
  *
  * Unlike .txn, the reply does not wait for the invalidations of -o cache: they
  * can need a lock whose holder waits for the inode, which the caller has
@@ -27,7 +28,8 @@ bool if_rev_is_name(const char *name);
  *
  * Errors: -ECANCELED another revision, or the file was removed or moved;
  * -EINVAL no number; -EISDIR; -EPERM a set-ID file; -EOPNOTSUPP a control file,
- * or the cluster version; -ENAMETOOLONG the path; and those of a WRITE.
+ * or the cluster version is too low; -ENAMETOOLONG the file's path is too long;
+ * and those of a WRITE.
  */
 void if_rev_set(fuse_req_t req, uint64_t ino, const char *name,
 		const char *value, size_t size);

@@ -9,8 +9,8 @@
  *
  * Errors: -EROFS not locked; -ETIMEDOUT a late grant is undone (trim.h);
  * -ESTALE the session expired, and the handle's locks with it; -EAGAIN; -EINTR;
- * -ENOLCK too many locks, or under .stale; -EBUSY see is_wal_lock(). Never
- * -EDEADLK.
+ * -ENOLCK too many locks, or under .stale; -EBUSY see is_wal_lock();
+ * -EOPNOTSUPP a control file; -EINVAL a bad range. Never -EDEADLK.
  * Thread: FUSE workers, the work queue, the loop and the apply thread.
  */
 #include <errno.h>
@@ -30,7 +30,7 @@ struct lock_request {
 	struct lock_owner *owner;
 	struct waiter waiter; /* Used only with COMMAND_LOCK_WAIT. */
 	struct lock_claim claim;
-	struct lock_mark mark; /* From before the proposal. */
+	struct lock_mark mark; /* The owner's locks before the proposal. */
 };
 
 static struct lock_request *lock_of(struct request *r)
@@ -66,7 +66,7 @@ static struct request *new_lock_request(fuse_req_t req, fuse_ino_t ino,
 		return NULL;
 	}
 	if (stale_contains(ino)) {
-		/* A local lock would pass for one that holds on all nodes. */
+		/* A local lock would be mistaken for a cluster-wide one. */
 		request_reject(req, VERB_LOCK, ino, NULL, -ENOLCK);
 		return NULL;
 	}
@@ -120,7 +120,7 @@ static const char *limit_reason(uint64_t result)
 	}
 }
 
-/* Unlocks if the owner's handles were all closed meanwhile. */
+/* Ends the owner's request. Unlocks if all its handles have been closed. */
 static void leave_owner(struct request *r, enum lock_outcome outcome)
 {
 	struct fs *fs = fs_of(r);
@@ -160,7 +160,10 @@ static void note(struct request *r)
 			&r->proposal.command.lock);
 }
 
-/* On ESTALE the lock was already lost. The unlock reports that and ends it. */
+/*
+ * ESTALE means that the lock was already lost. The unlock reports that error,
+ * but still counts as done.
+ */
 static enum lock_outcome unlock_outcome(const struct request *r, int status)
 {
 	if (is_outcome_unknown(r, status)) {
@@ -228,7 +231,10 @@ static bool is_downgrade(struct request *r)
 	       r->proposal.command.lock.type == LOCK_TYPE_SHARED;
 }
 
-/* A failed downgrade counts as done. A failed flock(2) upgrade unlocks. */
+/*
+ * Updates the owner's `told` after a failed conversion of a lock. A downgrade
+ * counts as done, and a flock(2) upgrade has given up the shared lock.
+ */
 static void note_failed_conversion(struct request *r)
 {
 	const struct lock_request *lock = lock_of(r);
@@ -267,7 +273,7 @@ static void reply_granted(struct request *r, int status)
 	lock_reply(r, LOCK_OUTCOME_HELD, status);
 }
 
-/* Fails a request that the cluster has granted. It reads the database. */
+/* Fails a request that the cluster has granted. This reads the database. */
 static void refuse_grant(struct request *r, int status)
 {
 	leave_owner(r, LOCK_OUTCOME_UNKNOWN);
@@ -290,7 +296,8 @@ static void sync_contents(struct request *r, int status)
 
 /*
  * Drops cached names, attributes and data, so that reads under the lock see all
- * earlier writes. A downgrade follows no other holder, and cannot be undone.
+ * earlier writes. A downgrade does not wait for names and attributes: no other
+ * holder came before it, and it could not be undone after a timeout.
  */
 static void lock_granted(struct request *r)
 {
@@ -440,9 +447,9 @@ static void lock_start(struct request *r, int status)
 }
 
 /*
- * Every node's work for a request grows with the square of the file's locks, so
- * it is charged like a large write until it is applied. Unlocking everything is
- * never refused. Errors: -ENOLCK, and those of the store.
+ * Charges a lock request like a large write until it is applied, because every
+ * node's work for it grows with the square of the file's locks. Unlocking the
+ * whole file is never refused. Errors: -ENOLCK, and those of the store.
  */
 static int charge_work(struct request *r)
 {
@@ -467,9 +474,10 @@ static int charge_work(struct request *r)
 }
 
 /*
- * Keeps an ordinary user to its share of the locks. In an older cluster, this
- * node can only keep it out of the reserve. Unlocking may split a range, and so
- * is limited too. Errors: -ENOLCK, and those of the store.
+ * Limits an ordinary user to their share of the locks. At an older cluster
+ * version, this node can only keep the user out of the reserve. An unlock may
+ * split a range, and so is limited too. Errors: -ENOLCK, and those of the
+ * store.
  */
 static int limit_user(struct request *r)
 {
@@ -579,8 +587,9 @@ static void getlk_after_barrier(struct request *r, int status)
 	if (rv == 1 && !node_is_own_session(fs->node, found.session)) {
 		found.pid = 0; /* It is a process ID on another machine. */
 		/*
-		 * SQLite trusts an index that has a user, even if that user's
-		 * node fails before the lock is requested.
+		 * Refuse here already. Otherwise SQLite would trust the index,
+		 * even if the other node failed before SQLite requests its
+		 * lock.
 		 */
 		if (found.type == LOCK_TYPE_SHARED && is_wal_lock(r, &want)) {
 			rv = -EBUSY;

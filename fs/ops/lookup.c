@@ -32,7 +32,10 @@ static void lookup_stale_root(struct fs *fs, fuse_req_t req, const char *name)
 	reply_entry(fs, req, &inode, name);
 }
 
-/* Answers control names and the caller's deferred creates. False: neither. */
+/*
+ * Answers for a control file or for the caller's provisional file. Returns
+ * false if the name is neither.
+ */
 static bool lookup_local(struct fs *fs, fuse_req_t req, uint64_t parent,
 			 const char *name)
 {
@@ -154,7 +157,7 @@ static void lookup_fail_later(struct request *r, int status)
 	struct inode inode = {0};
 
 	(void)retries_end(&r->requests->retries, r->tid);
-	/* The mount of a failed node is about to die. */
+	/* A failed node's mount is about to end, so it need not keep names. */
 	if (node_state(fs_of(r)->node) == NODE_FAILED ||
 	    !nesting_is_possible(&fs_of(r)->nesting) ||
 	    lookup_in_store(r, &inode) != 0) {
@@ -174,8 +177,9 @@ static void lookup_fail_later(struct request *r, int status)
 }
 
 /*
- * A change must not act on a stale name, even if the quorum returns just then.
- * But a directory or a link may lead out of the mount, as to a log file.
+ * Returns true if the call would change a name from the stale local tree. It
+ * must fail, even if the quorum returns just then. Directories and symbolic
+ * links pass, because the path may lead out of the mount, as to a log file.
  */
 static bool would_change_stale_name(struct request *r)
 {
@@ -231,7 +235,7 @@ static void lookup_after_barrier(struct request *r, int status)
 				      c->name, inode.ino);
 	}
 	last_error_note_name(&fs->last_errors, inode.ino, c->parent, c->name);
-	/* The result is unused: only past attributes of a LOOKUP are cached. */
+	/* Ignore the result: only under .rev are these attributes cached. */
 	(void)deferred_overlay(&fs->files, inode.ino, r->tid, &inode);
 	reply_lookup(r, &inode,
 		     past_contains(c->parent) ? (double)PAST_CACHE_S : cache_s);
@@ -268,11 +272,12 @@ void fs_op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 		return;
 	}
 	request_set_name(r, parent, name);
-	if (parent == STORE_ROOT_INO) { /* getattr_reply() notes the others. */
+	/* getattr_reply() notes the walks from other directories. */
+	if (parent == STORE_ROOT_INO) {
 		nesting_note_walk(&fs->nesting, r->tid, parent);
 	}
 	if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0) {
-		/* No barrier to reuse: this may be a call's first request. */
+		/* Reuse no barrier: this may be a call's first request. */
 		fs_begin_read(r, parent, lookup_dots_after_barrier);
 	} else if (invalidate_is_helper(&fs->invalidator, r->tid)) {
 		lookup_after_barrier(r, 0);

@@ -96,7 +96,10 @@ static struct request *new_name_request(fuse_req_t req, uint64_t parent,
 	return r;
 }
 
-/* ENOENT refers to an inode here: the parent, or the target of a hard link. */
+/*
+ * Replies with the new inode. ENOENT here means that the parent or a hard
+ * link's target is gone, so it becomes ESTALE.
+ */
 static void reply_created(struct request *r, int status)
 {
 	if (status != 0) {
@@ -200,7 +203,10 @@ void fs_op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 	}
 }
 
-/* The cached target of a name is newer than the thread's last LOOKUP of it. */
+/*
+ * To find the directory that the kernel removes, prefer the cached target of
+ * the name. It is newer than the thread's last LOOKUP.
+ */
 static void rmdir_done(struct request *r, int status)
 {
 	struct name_request *names = name_request_of(r);
@@ -266,9 +272,10 @@ static bool is_bound_by_sticky_bit(struct request *r)
 }
 
 /*
- * Decides on a target of another user. Either it is newer than the kernel's
- * check, or the caller has CAP_FOWNER. After -ESTALE the kernel checks again,
- * and repeats the request only for such a caller.
+ * Decides whether a rename may replace another user's file. The kernel let the
+ * request through either because the file is newer than its check, or because
+ * the caller has CAP_FOWNER. After -ESTALE the kernel checks again, and repeats
+ * the request only in the second case.
  */
 static int check_foreign_target(struct request *r, uint64_t ino)
 {
@@ -278,7 +285,8 @@ static int check_foreign_target(struct request *r, uint64_t ino)
 		return -EPERM;
 	}
 	if (r->tid == 0) {
-		return 0; /* Its repeated request could not be recognised. */
+		/* Without a thread ID, a retry cannot be recognised. */
+		return 0;
 	}
 	return retries_end(&r->requests->retries, r->tid) == ino ? 0 : -ESTALE;
 }
@@ -298,9 +306,9 @@ static void sticky_rename_done(struct request *r, int status)
 }
 
 /*
- * Only the kernel knows the sticky bit's rule, and another node may create the
- * target after its check. So a rename to a name that seems free replaces
- * nothing, and starts again if the name is taken.
+ * Only the kernel enforces the sticky bit, and another node may create the
+ * target after its check. So a rename to a name that seems free uses
+ * COMMAND_NOREPLACE, and starts again if the name is taken.
  */
 static void sticky_rename_start(struct request *r, int status)
 {
@@ -476,7 +484,10 @@ static bool sets_contents(const struct command *c)
 	return (c->set & ~owner_bits) != 0;
 }
 
-/* A deferred truncate clears these bits, so it has to commit first. */
+/*
+ * Returns true if the command sets set-ID bits. A deferred truncation would
+ * clear them, so it has to be committed first.
+ */
 static bool sets_special_bits(const struct command *c)
 {
 	return (c->set & COMMAND_SET_MODE) != 0 &&

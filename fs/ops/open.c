@@ -22,7 +22,9 @@ static bool begin_retry(struct request *r)
 /*
  * With -o cache, a removed or replaced file may be reached through a name that
  * is not invalidated yet. A program that has just created a lock file must not
- * read it, and that call cannot wait for the invalidation (backlog.h).
+ * read such a file, but the create cannot wait for the invalidation
+ * (backlog.h). The OPEN therefore fails with ESTALE, so that the kernel looks
+ * the name up again.
  */
 static bool needs_new_lookup(struct request *r, const struct inode *inode)
 {
@@ -76,7 +78,7 @@ static void open_truncated(struct request *r, int status)
 	struct fs *fs = fs_of(r);
 
 	if (status != 0) {
-		/* The error means that the file is unchanged. */
+		/* An error promises that the file stays unchanged. */
 		deferred_suspend(&fs->files, r->handle);
 		release_handle(fs, r->handle);
 		request_reply(r, request_ino_status(status));
@@ -135,7 +137,7 @@ static void open_with_handle(struct request *r, int status)
 	struct fs *fs = fs_of(r);
 
 	if (fs->options->cache_s == 0) {
-		/* Its LOOKUP passed the barrier. */
+		/* The LOOKUP before this OPEN has passed the barrier. */
 		open_after_barrier(r, status);
 	} else {
 		fs_begin_read(r, r->ino, open_after_barrier);

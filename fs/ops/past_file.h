@@ -2,9 +2,9 @@
  * OPEN and READ of the files under .rev. Their contents never change, so they
  * need no handle, no read view and no invalidation.
  *
- * Errors: those of fs_view_open(); -EFBIG the contents are not kept. OPEN
- * reports that too, so that a copy fails before it has begun. Thread: FUSE
- * workers.
+ * Errors: those of fs_view_open(); -EACCES the user may not see that tree;
+ * -EFBIG the contents are not kept. OPEN already reports -EFBIG, so that a copy
+ * fails before it has begun. Thread: FUSE workers.
  */
 #pragma once
 

@@ -58,7 +58,8 @@ struct listing {
 	struct mutex lock;
 	uint64_t parent GUARDED_BY(lock);       /* 0: ".." is `ino` itself. */
 	struct store_dir *dir GUARDED_BY(lock); /* NULL: no view is pinned. */
-	uint64_t first GUARDED_BY(lock);    /* From it on, numbers count dir. */
+	/* The number at which list_restart() began the current run. */
+	uint64_t first GUARDED_BY(lock);
 	uint64_t position GUARDED_BY(lock); /* The last number read from dir. */
 	uint64_t highest GUARDED_BY(lock);  /* The highest number assigned. */
 	struct readdir_cookies cookies GUARDED_BY(lock);
@@ -68,7 +69,7 @@ struct listing {
 	char last_name[COMMAND_NAME_MAX] GUARDED_BY(lock);
 	bool has_pending GUARDED_BY(lock); /* `pending` is not returned yet. */
 	struct store_dirent pending GUARDED_BY(lock);
-	/* A READDIR has yielded after its seek, and will go on in `dir`. */
+	/* A READDIR yielded after its seek, and will continue in `dir`. */
 	bool is_filling GUARDED_BY(lock);
 };
 
@@ -216,7 +217,7 @@ static int listing_pin(struct fs *fs, struct listing *l) REQUIRES(l->lock)
 	struct inode self;
 	int rv = fs_getattr(fs, l->ino, &self);
 
-	/* fs_getattr() has failed if the history no longer has the tree. */
+	/* If the tree was pruned, fs_getattr() has already failed. */
 	if (rv == 0 && past_contains(l->ino)) {
 		view = past_ref_view(&fs->past, l->ino);
 	}
@@ -384,7 +385,7 @@ void fs_op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	if (ino >= CONTROL_INO_MIN) {
 		request_read_barrier(r, open_listed_dir);
 	} else if (fs->options->cache_s == 0 && !past_contains(ino)) {
-		/* Its LOOKUP passed the barrier. */
+		/* The LOOKUP before this OPENDIR has passed the barrier. */
 		opendir_after_barrier(r, 0);
 	} else {
 		fs_begin_read(r, ino, opendir_after_barrier);
@@ -568,7 +569,7 @@ static int list_fill(struct fs *fs, struct listing *l, struct list_buf *b,
 	return 0;
 }
 
-/* Returns -EINTR if the grace after a signal has passed, and else -EAGAIN. */
+/* Returns -EINTR from INTERRUPT_GRACE_MS after a signal on, else -EAGAIN. */
 static int check_interrupt(struct readdir_request *args)
 {
 	if (!fuse_req_interrupted(args->base.req)) {
@@ -581,8 +582,9 @@ static int check_interrupt(struct readdir_request *args)
 }
 
 /*
- * A far seek, and a past directory with many removed names, take turns with
- * other requests on the work queue.
+ * Fills the buffer and replies. A far seek, or a past directory with many
+ * removed names, takes several turns on the work queue, so that other requests
+ * can run in between.
  */
 static void list_reply(struct request *r, int status)
 {
@@ -635,7 +637,7 @@ static void readdir_after_barrier(struct request *r, int status)
 		mutex_unlock(&l->lock);
 	}
 	if (rv != 0) {
-		/* readdir(3) takes the ENOENT of a removed directory as EOF. */
+		/* Keep ENOENT: readdir(3) takes it as the end of the list. */
 		request_reply(r, rv);
 		return;
 	}
@@ -726,7 +728,7 @@ void readdir_restore(struct fs *fs, const struct saved *record)
 					   SHARE_HANDLES, LISTING_HANDLES));
 
 	if (control_ops_of(fs, s->ino)->list != NULL) {
-		listing_free(fs, l); /* Its names need the read barrier. */
+		listing_free(fs, l); /* Listing it would need a read barrier. */
 		return;
 	}
 	if (s->ino >= CONTROL_INO_MIN) {

@@ -34,8 +34,8 @@ static size_t cookie_size(const struct cookie *cookie)
 }
 
 /*
- * Drops every second number, and then the oldest until a quarter is free, and
- * at least `needed` bytes.
+ * Drops every second cookie. Then drops the oldest ones until a quarter of the
+ * buffer, and at least `needed` bytes, are free.
  */
 static void thin_out(struct readdir_cookies *cookies, size_t needed)
 {
@@ -65,7 +65,7 @@ static void thin_out(struct readdir_cookies *cookies, size_t needed)
 	cookies->used = to - from;
 }
 
-/* Doubles the buffer if it may. The first one is not charged. */
+/* Doubles the buffer if the limits allow. Its first size is not charged. */
 static bool grow(struct readdir_cookies *cookies)
 {
 	if (cookies->capacity == READDIR_COOKIE_BYTES_MAX ||

@@ -135,8 +135,9 @@ static void flush_inspected(struct request *r, int result)
 }
 
 /*
- * A step that waits may inspect the caller again, so it needs another thread.
- * The FLUSH that a shell causes before its write has nothing to wait for.
+ * Continues on the work queue, because the next step may inspect the caller
+ * again, which this thread must not do. The FLUSH that a shell causes before
+ * its write needs no further step, and is answered here.
  */
 static void inspected_cb(void *ctx, enum caller_flush_result result)
 {
@@ -226,7 +227,10 @@ void fs_op_fsync(fuse_req_t req, fuse_ino_t ino, int datasync,
 	}
 }
 
-/* Yama hides only the system call, so flush_inspected() does not notice it. */
+/*
+ * Logs once that the daemon may not see callers' system calls. Yama hides
+ * nothing else, so flush_inspected() does not notice it.
+ */
 static void warn_if_denied(struct fs *fs)
 {
 	if (caller_syscall_was_denied() &&

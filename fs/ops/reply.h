@@ -19,7 +19,7 @@ void reply_entry(struct fs *fs, fuse_req_t req, const struct inode *inode,
 
 /*
  * Does the same for a LOOKUP, and frees r. The kernel may cache the name for
- * `cache_s` seconds, but never the attributes (see invalidate.h).
+ * `cache_s` seconds, but the attributes only under .rev (see invalidate.h).
  */
 void reply_lookup(struct request *r, const struct inode *inode, double cache_s);
 

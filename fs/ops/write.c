@@ -160,7 +160,7 @@ static void create_start(struct request *r, int status)
 	struct command *c = &r->proposal.command;
 	struct file_name key = {.parent = c->parent};
 
-	/* await_inode_number() always resumes here with -EINTR, to retry. */
+	/* Ignore the -EINTR with which await_inode_number() retries. */
 	(void)status;
 	r->deadline_ms = 0;
 	memcpy(key.bytes, c->name, c->name_len);

@@ -192,13 +192,13 @@ static void reply_names(struct request *r, int status)
 	free(list);
 }
 
-/* A walk over the names also passes the removed ones, so it is a long job. */
+/* This runs as a long job, because it also steps over removed names. */
 static void listxattr_after_barrier(struct request *r, int status)
 {
 	ssize_t n = request_read_status(r, status);
 
 	if (n == 0) {
-		n = read_names(r, NULL); /* -ERANGE if there are any. */
+		n = read_names(r, NULL); /* -ERANGE if there are names. */
 	}
 	if (n == -ERANGE) {
 		request_yield(r, reply_names);

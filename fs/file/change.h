@@ -32,13 +32,13 @@ enum change_state {
 };
 
 enum change_event {
-	ON_CREATE,   /* An open of a provisional file, without O_TRUNC. */
+	ON_CREATE,   /* A provisional file is opened without O_TRUNC. */
 	ON_TRUNCATE, /* An open with O_TRUNC. */
 	ON_SUSPEND,  /* The program gets an error, or was killed. */
 	ON_RESUME,   /* The program writes again. */
-	ON_SKIP,     /* A commit has left other writers' contents alone. */
+	ON_SKIP,     /* A commit kept what other writers have written. */
 	ON_ACCEPT,   /* The program reads those contents, or seeks their end. */
-	ON_REVIVE,   /* The program writes instead. */
+	ON_REVIVE,   /* After a skip, the program writes or resizes. */
 	ON_END,      /* The change is committed or dropped. */
 };
 

@@ -11,7 +11,7 @@
 #include "fs/file/lock_owner.h"
 #include "fs/file/swap.h"
 
-/* Either ends the attempts, for which local writers wait. */
+/* The attempts end at either limit, because local writers wait for them. */
 enum { CUTS_MAX = 10, CUTS_MS = 1000 };
 
 static void attempt(struct request *r, int status);
@@ -30,7 +30,7 @@ static void attempt_done(struct request *r, int status)
 	if (status == 0) {
 		commit->found = (struct inode){0};
 	} else if (status == -ENOSPC || (r->rejected && status != -ESTALE)) {
-		status = 0; /* Skipping it must fail no waiting writer. */
+		status = 0; /* Skip the cut; waiting writers must not fail. */
 	}
 	commit->after_cut(r, status);
 }
@@ -41,7 +41,10 @@ static void attempt(struct request *r, int status)
 	struct files *files = commit->files;
 	const struct handle *h = r->handle;
 	struct inode *found = &commit->found;
-	/* RELEASE unlocks at once, and the next holder must see no change. */
+	/*
+	 * RELEASE unlocks without waiting for the cut. Skip the cut after that,
+	 * or the file would change under the lock's next holder.
+	 */
 	const bool was_unlocked =
 		r->proposal.fence != 0 && lock_owner_io_fence(files, h, 0) == 0;
 
@@ -55,7 +58,7 @@ static void attempt(struct request *r, int status)
 			return;
 		}
 	}
-	/* A fault of the store is an error. Any other obstacle is a skip. */
+	/* Only a fault of the store is an error. Otherwise skip the cut. */
 	commit->after_cut(r, status == -EIO || status == -EBADMSG ? status : 0);
 }
 

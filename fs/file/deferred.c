@@ -99,7 +99,10 @@ int deferred_truncate_end(struct files *files, struct handle *handle,
 	return status;
 }
 
-/* Ends the handle's change after a commit without a WRITE left `inode`. */
+/*
+ * Ends the handle's change after a commit without a WRITE. A truncation counts
+ * as skipped if the resulting `inode` is not empty.
+ */
 static void clear_or_skip(struct files *files, struct handle *handle,
 			  const struct inode *inode) REQUIRES(files->lock)
 {
@@ -109,7 +112,10 @@ static void clear_or_skip(struct files *files, struct handle *handle,
 	handle_change(files, handle, skipped ? ON_SKIP : ON_END);
 }
 
-/* Tells the handles that all bytes from before the entry `index` are gone. */
+/*
+ * Sets `old_value_gone` in each handle whose old value was written before the
+ * Raft log entry `index`.
+ */
 static void note_replaced(const struct file *file, uint64_t index)
 {
 	struct handle *h;
@@ -169,7 +175,8 @@ static void mark_committed(struct files *files, struct file *file,
 		h->old_value_gone = !is_alias;
 		if (h == writer && is_alias && file->in_sticky_dir &&
 		    h->change == CHANGE_TRUNCATE) {
-			continue; /* The WRITE is repeated, and replaces. */
+			/* The repeated WRITE will replace the contents. */
+			continue;
 		}
 		if (h == writer || !change_truncates(h->change)) {
 			handle_change(files, h, ON_END);
@@ -196,8 +203,9 @@ static void postpone(struct files *files, struct handle *handle,
 }
 
 /*
- * Resembles the sysctl fs.protected_regular. A user can also move a file of
- * root into place, so that must be as private as the new file would have been.
+ * Returns true if another user may have planted the existing file, much as the
+ * sysctl fs.protected_regular does. A user can also move one of root's files
+ * into place, so such a file must be as private as the new one would have been.
  */
 static bool may_be_planted(const struct file *file, const struct inode *inode)
 {
@@ -208,8 +216,9 @@ static bool may_be_planted(const struct file *file, const struct inode *inode)
 }
 
 /*
- * Returns 0 if a create may use the inode that already has its name. The kernel
- * has not checked that inode's mode, as it takes the file for the caller's own.
+ * Returns 0 if a create may use the existing inode that has its name. The
+ * kernel has not checked that inode's mode, because it believes that the caller
+ * has created the file.
  */
 static int check_existing(const struct file *file, const struct inode *inode)
 {
@@ -277,7 +286,7 @@ static int end_create(struct files *files, const struct request *r,
 
 /*
  * Handles the result of a WRITE with COMMAND_REPLACE, or of a commit without a
- * WRITE. The file is now `found`.
+ * WRITE. `found` holds the file's attributes afterwards.
  */
 static void end_truncate(struct files *files, const struct request *r,
 			 const struct inode *found, int status)
@@ -294,21 +303,21 @@ static void end_truncate(struct files *files, const struct request *r,
 	handle->flight = FLIGHT_NONE;
 	file = file_real(handle->file);
 	if (status == 0 && (is_write || found->size == 0)) {
-		/* The result of a cut has no inode. */
+		/* A cut returns no inode, so r->inode.written may be 0. */
 		note_replaced(file,
 			      MAX(r->inode.written, handle->seen_written + 1));
 	}
 	if (status == 0 && !is_write) {
 		clear_or_skip(files, handle, found);
 	} else if (status == 0 || status == -ESTALE) {
-		/* After -ESTALE, the lock that covered it is lost. */
+		/* After -ESTALE, the lock that covered the change is lost. */
 		handle_change(files, handle, ON_END);
 	} else if (is_write) {
 		handle_change(files, handle, ON_SUSPEND);
 	} else {
 		postpone(files, handle, r, status);
 	}
-	/* If it is still pending, resumed requests would only wait again. */
+	/* While the change is pending, woken requests would wait again. */
 	may_continue = is_request_specific(r, status) &&
 		       !change_is_pending(handle->change);
 	own = park_take(files, &handle->flight);
@@ -424,7 +433,10 @@ queue_commit(struct files *files, struct file *file, struct handle *handle,
 	handle->refs++;
 	handle->flight = FLIGHT_COMMIT;
 	if (change_is_revived(handle->change)) {
-		/* The change that follows clears set-ID bits. */
+		/*
+		 * No COMMAND_KILL_SUID: the change that follows clears set-ID
+		 * bits.
+		 */
 		c->type = COMMAND_SETATTR;
 		c->set = COMMAND_SET_SIZE;
 	} else {
@@ -658,7 +670,10 @@ bool deferred_resolve(struct files *files, uint64_t ino,
 	return send_commits(commits, parked ? r : NULL);
 }
 
-/* Returns 1 if the store has a file or contents that the open did not find. */
+/*
+ * Returns 1 if the store has contents that were written since the open, 0 if it
+ * has none, or a negative errno.
+ */
 static int find_newer_contents(struct files *files, const struct handle *h)
 {
 	const struct file *file = h->file;
@@ -684,7 +699,10 @@ static int find_newer_contents(struct files *files, const struct handle *h)
 	return inode.size != 0 && inode.written != seen_written;
 }
 
-/* A deferred change reads as an empty file, which must hide no later write. */
+/*
+ * A handle with a deferred change reads an empty file. If others have written
+ * since the open, commit the change first, so that the READ sees their data.
+ */
 static void check_before_read(struct request *r, int status)
 {
 	struct io_request *io = io_request_of(r);
@@ -727,8 +745,9 @@ bool deferred_resolve_for_read(struct files *files, struct request *r,
 /* ---- Waiting for the first write ------------------------------------ */
 
 /*
- * -EINTR also comes from the tick when the wait is over, and from a first write
- * that was interrupted. The caller then checks again.
+ * Resumes a request that waited for a first write. -EINTR also arrives when the
+ * wait is over, or when that write was interrupted. In those cases the step
+ * gets 0, and checks again.
  */
 static void first_write_resumed(struct request *r, int status)
 {
@@ -910,7 +929,8 @@ bool deferred_overlay(struct files *files, uint64_t ino, pid_t tid,
 	pid_t process;
 
 	if (changed_at(files, ino, is_dir, 0, &ignored) == 0) {
-		note_reported_size(files, ino, inode->size); /* After a skip. */
+		/* A skipped truncation needs the reported size too. */
+		note_reported_size(files, ino, inode->size);
 		return true;
 	}
 	process = caller_pid(tid);
@@ -972,7 +992,7 @@ prepare_write(struct files *files, struct io_request *io, struct work **commits)
 	}
 	if (!io->page) {
 		if (!carries_change && io->offset == h->reported_size) {
-			/* The program has sought the end. */
+			/* The program has seeked to the end. */
 			handle_change(files, h, ON_ACCEPT);
 		}
 		if (suspended && !file->provisional) {
@@ -1037,10 +1057,10 @@ static void recheck_truncate(struct request *r, int status)
 /*
  * Returns true if the first write after a deferred truncation starts at the old
  * size, which would prefix the new value with NUL bytes, and the writer may
- * have been given that size. There are two ways. fstat(2), which fseek(3) uses,
- * has no handle, so only a caller known to be the opener gets size 0. lseek(2)
- * has a handle, but returns the last size that the kernel received for any
- * caller.
+ * have been given that size. The writer can get that size in two ways.
+ * fstat(2), which fseek(3) uses, has no handle, so only a caller known to be
+ * the opener gets size 0. lseek(2) has a handle, but returns the last size that
+ * the kernel received for any caller.
  */
 static bool follows_old_size(struct files *files, const struct io_request *io)
 {

@@ -79,15 +79,17 @@ bool deferred_truncate_begin(struct files *files, struct request *r,
 			     request_step step);
 
 /*
- * Must follow, with the status of that wait. Records the old value, and lets
- * the other writers go on. Returns `status`, or an error of the store.
+ * Must follow deferred_truncate_begin(), with the status of its wait. Records
+ * the old value, and lets the other writers go on. Returns `status`, or an
+ * error of the store.
  */
 int deferred_truncate_end(struct files *files, struct handle *handle,
 			  int status);
 
 /*
  * Makes a skipped truncation of r->handle pending again, now unconditionally.
- * For a change of the size, which counts as the handle's first write.
+ * Call it before a change of the size, which counts as the handle's first
+ * write.
  */
 void deferred_revive_skipped(struct files *files, const struct request *r);
 

@@ -22,7 +22,7 @@ static inline struct commit_request *commit_of(struct request *r)
 	return CONTAINER_OF(r, struct commit_request, base);
 }
 
-/* Returns true if the old value is not empty, and none of it has changed. */
+/* Returns true if the file still begins with its non-empty old value. */
 static inline bool has_old_value(const struct handle *handle,
 				 const struct inode *inode)
 {
@@ -31,7 +31,7 @@ static inline bool has_old_value(const struct handle *handle,
 }
 
 /*
- * Cuts the old value off the file `found`, if it is still there. `step`
- * receives 0 after a cut, which zeroes `found`, and also after a skip.
+ * Cuts the old value off the file commit->found, if it is still there. `step`
+ * receives 0 both after a cut, which zeroes commit->found, and after a skip.
  */
 void cut_old_value(struct commit_request *commit, request_step step);

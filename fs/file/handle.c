@@ -296,7 +296,10 @@ struct handle *handle_open(struct files *files, uint64_t ino, pid_t tid)
 	return handle;
 }
 
-/* Checks permissions here, because the kernel has not found this file. */
+/*
+ * Checks the permissions to open another handle's provisional file. The kernel
+ * has not checked them, because its lookup did not find the file.
+ */
 static bool may_open(const struct file *file, int flags,
 		     const struct fuse_ctx *caller)
 {
@@ -375,7 +378,7 @@ void handle_change(struct files *files, struct handle *handle,
 		   enum change_event event)
 {
 	if (event == ON_SUSPEND || event == ON_SKIP || event == ON_END) {
-		handle->unreported_error = 0; /* There is a newer result. */
+		handle->unreported_error = 0; /* A newer result replaces it. */
 	}
 	handle_set_change(files, handle, change_after(handle->change, event));
 }

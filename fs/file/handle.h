@@ -39,7 +39,7 @@ enum {
 /* st_blksize. It makes cp(1) and others write up to 1 MiB in one call. */
 enum { FILE_BLOCK_BYTES = 1024 * 1024 };
 
-/* The lowest ID. fs/inotify/answer.c uses the one below. */
+/* The lowest ID of a handle. fs/inotify/answer.c uses the one below. */
 enum { HANDLE_ID_FIRST = 2 };
 
 /*
@@ -85,8 +85,8 @@ struct handle {
 	struct handle *next;
 	unsigned refs;
 
-	/* See open_order.h. All are 0 unless this daemon has seen an OPEN. */
-	uint64_t arrival;    /* Orders those requests. */
+	/* See open_order.h. These are 0 if this daemon did not see the OPEN. */
+	uint64_t arrival;    /* The position of its OPEN among all OPENs. */
 	uint64_t arrived_ms; /* 0 again once its turn has ended. */
 	bool opened_to_truncate;
 
@@ -99,7 +99,7 @@ struct handle {
 	uint64_t seen_written; /* inode.written at that time; 0: new file. */
 	uint64_t seen_size;    /* inode.size at that time; 0 if unknown. */
 	uid_t truncated_by;
-	bool old_value_gone;  /* It was empty, or another handle removed it. */
+	bool old_value_gone;  /* The old value was empty or has been removed. */
 	int unreported_error; /* For the next FLUSH or FSYNC. */
 	uint64_t reported_size; /* Old size given to another caller, or 0. */
 	bool seeked_end;        /* lseek(2) has asked for the size. */
@@ -173,9 +173,10 @@ struct files {
 	unsigned wal_indexes_n GUARDED_BY(lock); /* With `is_wal_index`. */
 	bool wal_indexes_overflowed GUARDED_BY(lock);
 	uint64_t last_owner_id GUARDED_BY(lock);
-	uint64_t last_doubt GUARDED_BY(lock); /* lock_owner_doubt() */
-	bool has_doubts GUARDED_BY(lock);     /* Some owner may have one. */
-	_Atomic uint32_t *owners_n GUARDED_BY(lock); /* lock_owner_publish() */
+	uint64_t last_doubt GUARDED_BY(lock); /* See lock_owner_doubt(). */
+	bool has_doubts GUARDED_BY(lock);     /* Some owner may be in doubt. */
+	/* See lock_owner_publish(). */
+	_Atomic uint32_t *owners_n GUARDED_BY(lock);
 };
 
 /* A READ, a WRITE or a copy through base.handle. */
@@ -213,8 +214,8 @@ void files_attach(struct files *files, struct store *store);
 struct handle *files_abandon_handle(struct files *files);
 
 /*
- * Returns true if the orphan inode is in use; see mount_is_open(). Otherwise
- * the store deletes it, and later handles of it are `opened_late`.
+ * Returns true if the orphan inode is in use; see mount_is_open(). After false,
+ * the store deletes it, and new handles of it are `opened_late`.
  */
 bool files_are_open(struct files *files, uint64_t ino);
 
@@ -255,7 +256,10 @@ struct read_view *handle_close(struct files *files, struct handle *handle);
 /* Records an lseek(2) to the end. Returns true if a truncation is deferred. */
 bool handle_seek_end(struct files *files, struct handle *handle);
 
-/* The store's inode number, which differs for an alias and under .stale. */
+/*
+ * These return the store's inode number, which differs from the kernel's for an
+ * alias and under .stale.
+ */
 uint64_t files_real_ino(struct files *files, uint64_t ino);
 uint64_t handle_ino(struct files *files, const struct handle *handle);
 

@@ -4,7 +4,10 @@
 #include <errno.h>
 #include <stdlib.h>
 
-/* Matches no session. Of locks from two sessions, some must be lost. */
+/*
+ * A fence that matches no session. It stands for locks from two sessions, of
+ * which at least one must have expired.
+ */
 #define FENCE_LOST UINT64_MAX
 
 static struct lock_owner *find(const struct files *files, struct file *file,
@@ -47,7 +50,7 @@ static bool may_hold(const struct lock_owner *owner)
 	       (owner->session != 0 && owner->handles > 0);
 }
 
-/* Must follow each change of the fields that may_hold() reads. */
+/* Updates files->owners_n. Call it whenever may_hold() may have changed. */
 static void recount(const struct files *files, struct lock_owner *owner)
 	REQUIRES(files->lock)
 {
@@ -223,7 +226,10 @@ static void note(struct lock_owner *owner, uint64_t start, uint64_t end,
 	}
 	owner->notes++;
 	(void)lockset_put(&owner->told, &range);
-	/* Failed unlocks split ranges, but the store's limits miss them. */
+	/*
+	 * Failed unlocks split ranges in `told` but not in the store, so the
+	 * store's limits do not bound this list.
+	 */
 	if (owner->told.n_held > LOCKSET_WEIGHT_MAX) {
 		lockset_fini(&owner->told);
 		owner->told = (struct lockset){0};
@@ -319,7 +325,10 @@ static void apply_outcome(struct lock_owner *owner, enum lock_outcome outcome,
 		break;
 	case LOCK_OUTCOME_RELEASED:
 		if (is_last_request(owner)) {
-			/* A failed request may still be in the queue. */
+			/*
+			 * In doubt, keep the session: a failed request may
+			 * still be queued.
+			 */
 			if (owner->doubt == 0) {
 				owner->session = 0;
 			}

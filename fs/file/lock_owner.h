@@ -10,8 +10,8 @@
  * An owner lives until the last handle that it used is closed, which releases
  * its locks. This applies to every kind of lock, because the kernel neither
  * distinguishes OFD locks from POSIX locks nor sends an unlock for them. Any
- * number of processes may inherit a handle, so it also forgets the owners that
- * hold nothing when a new one uses it.
+ * number of processes may inherit a handle. So when a new owner uses a handle,
+ * the handle forgets the owners that hold nothing.
  *
  * Locks belong to the node's session and are lost when it expires. A "fence" is
  * the session that an operation depends on, or 0 for none. A write is applied
@@ -44,10 +44,14 @@ struct lock_owner {
 	/* For fs/lock/trim.h. */
 	struct lockset told; /* The locks that its program may rely on. */
 	uint64_t notes;      /* Counts the changes of `told`. */
-	bool is_unlisted;    /* `told` is incomplete: never trim. */
+	bool is_unlisted;    /* `told` is incomplete, so never trim. */
 	bool is_saved;       /* `told` is in the saved state. */
 	bool is_trimming;
-	uint64_t doubt; /* Numbers its last failure; 0: it has no excess. */
+	/*
+	 * The number of its last failed request, after which it may hold more
+	 * than `told`. 0 if it is not in doubt.
+	 */
+	uint64_t doubt;
 	struct lock_claim *claims;
 	struct lockset failed; /* Failed waits that may still be queued. */
 };
@@ -67,9 +71,10 @@ struct lock_identity {
 };
 
 /*
- * Keeps *out at the number of owners that may hold a lock, which includes those
- * with a request in flight. An owner is counted before its program is told of a
- * lock, so the number is safe to read after a crash. Call it at most once.
+ * From now on, keeps *out equal to the number of owners that may hold a lock,
+ * which includes those with a request in flight. An owner is counted before its
+ * program is told of a lock, so the number is safe to read after a crash. Call
+ * it at most once.
  */
 void lock_owner_publish(struct files *files, _Atomic uint32_t *out);
 /* Returns true if any owner may hold a lock. */
@@ -89,7 +94,7 @@ struct lock_owner *lock_owner_begin_unlock(struct files *files,
 /* Records a grant or an unlock in `told`, before the program learns of it. */
 void lock_owner_note(struct files *files, struct lock_owner *owner,
 		     const struct store_lock *lock);
-/* Notes that the owner may hold more than `told`. */
+/* Puts the owner in doubt: it may hold more locks than `told` lists. */
 void lock_owner_doubt(struct files *files, struct lock_owner *owner);
 void lock_owner_end_doubt(const struct files *files, struct lock_owner *owner)
 	REQUIRES(files->lock);
@@ -115,8 +120,8 @@ struct lock_owner *lock_owner_find_id(struct files *files, uint64_t ino,
 enum lock_outcome {
 	LOCK_OUTCOME_UNCHANGED,
 	LOCK_OUTCOME_HELD,     /* Granted in the given session. */
-	LOCK_OUTCOME_UNKNOWN,  /* Possibly granted there; a doubt. */
-	LOCK_OUTCOME_RELEASED, /* None left, but for other requests. */
+	LOCK_OUTCOME_UNKNOWN,  /* Possibly granted; the owner is in doubt. */
+	LOCK_OUTCOME_RELEASED, /* None left, unless another request locked. */
 };
 
 /*
@@ -129,8 +134,8 @@ bool lock_owner_end(struct files *files, struct lock_owner *owner,
 
 /*
  * Gives the owner a new ID after a failed unlock. The caller must unlock the
- * old *identity. Returns false if the owner holds nothing, or if other requests
- * use the old ID.
+ * old *identity. Returns false, and changes nothing, if the owner holds nothing
+ * or other requests use the old ID.
  */
 bool lock_owner_renew(struct files *files, struct lock_owner *owner,
 		      struct lock_identity *identity);

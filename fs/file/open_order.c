@@ -13,7 +13,10 @@ struct rival {
 	pid_t tid;
 };
 
-/* Lists the rivals that have arrived shortly before the handle. */
+/*
+ * Lists the handle's rivals: those opened shortly before it, with O_TRUNC if it
+ * has none, or the other way round.
+ */
 static unsigned list_rivals(struct files *files, struct handle *handle,
 			    int flags, struct rival rivals[RIVALS_MAX])
 {
@@ -41,7 +44,7 @@ static unsigned list_rivals(struct files *files, struct handle *handle,
 	return n;
 }
 
-/* Parks r until the turn of the handle `id` ends. Returns false if it has. */
+/* Parks r until the turn of handle `id` ends. Returns false if it is over. */
 static bool await_turn(struct files *files, uint64_t id, struct request *r,
 		       request_step step)
 {

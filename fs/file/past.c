@@ -40,7 +40,7 @@ void past_restore(struct past_slots *slots, const struct saved *record)
 	mutex_unlock(&slots->lock);
 }
 
-/* Returns the slot of this name, or else the least recently used one. */
+/* Returns the slot of this name, or reassigns the least recently used one. */
 static struct past_slot *find(struct past_slots *slots, unsigned first,
 			      unsigned end, uint64_t revision, uint64_t name)
 	REQUIRES(slots->lock)

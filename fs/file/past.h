@@ -6,12 +6,14 @@
  * goes to the next revision under a new number. Inodes with the old number then
  * get ESTALE.
  *
- * Ordinary users have slots apart, so they cannot evict the trees of root and
- * the daemon's user. The name in such a slot is the one user who may read it.
+ * Ordinary users have separate slots, so they cannot evict the trees of root
+ * and the daemon's user. In such a slot, `name` is the ID of the only user who
+ * may read the tree.
  *
- * A listing through the history passes every name that the directory has ever
- * had there. So a tree that was just frozen keeps the store's view of that
- * moment for its listings. Losing the view, as at a reload, costs only time.
+ * Listing a directory from the history must step over every name that the
+ * directory has had in the history. So a tree that was just frozen keeps the
+ * store's view of that moment for its listings. Losing the view, as at a
+ * reload, costs only time.
  *
  * Thread: any.
  */
@@ -25,24 +27,31 @@
 
 enum {
 	PAST_SLOTS = 1024,
-	PAST_USER_SLOTS = 256, /* The last of those. */
+	PAST_USER_SLOTS = 256, /* The last slots are for ordinary users. */
 	PAST_NOTES = 64,
-	/* A past tree never changes. Once it is pruned, OPEN and READ fail. */
+	/*
+	 * A past tree never changes, so the kernel may cache its names and
+	 * attributes. Once it is pruned, OPEN and READ fail.
+	 */
 	PAST_CACHE_S = 10,
 	PAST_VIEW_MS = 5000, /* A view keeps deleted data on the disk. */
 };
 
 struct past_slot {
 	uint64_t revision; /* 0: unused. */
-	uint64_t name;     /* The kernel allows a directory only one name. */
-	uint64_t used;     /* `uses` at its last use. */
-	uint64_t number;   /* Its index, modulo PAST_SLOTS. */
+	/*
+	 * Identifies the tree's name in .rev. Each name needs its own slot,
+	 * because the kernel allows a directory only one name.
+	 */
+	uint64_t name;
+	uint64_t used;   /* `uses` at its last use. */
+	uint64_t number; /* Modulo PAST_SLOTS, this is the slot's index. */
 	size_t in_ledger;
 };
 
 struct past_view {
 	struct store_view *view; /* NULL: unused. */
-	uint64_t revision;       /* Its slot may have gone to another one. */
+	uint64_t revision;       /* Shows whether the slot was reused since. */
 	uint64_t until_ms;
 };
 
@@ -73,13 +82,16 @@ uint64_t past_root(struct past_slots *slots, uint64_t revision, uint64_t name);
 /* Does the same for a tree that an ordinary user may read. */
 uint64_t past_user_root(struct past_slots *slots, uint64_t revision, uid_t uid);
 
-/* Returns whether the inode is of that user's tree, or of a reused slot. */
+/*
+ * Returns true if the inode is in that user's tree, or in a user slot that has
+ * been reused. A read of the latter then fails with ESTALE.
+ */
 bool past_admits_user(struct past_slots *slots, uint64_t ino, uid_t uid);
 
 /* Returns the revision of the kernel's inode, or 0 if its slot is reused. */
 uint64_t past_revision(struct past_slots *slots, uint64_t ino);
 
-/* Keeps a reference to `view`, whose present is the inode's tree. */
+/* Keeps a reference to `view`, whose latest state is the inode's tree. */
 void past_keep_view(struct past_slots *slots, struct store *store, uint64_t ino,
 		    uint64_t revision, struct store_view *view);
 

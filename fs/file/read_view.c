@@ -20,7 +20,10 @@
 
 enum {
 	EXPIRED_PER_TICK_MAX = 64,
-	/* A younger view ignores appends, or cat would chase a busy writer. */
+	/*
+	 * At its end, a view younger than this ignores appended bytes.
+	 * Otherwise cat would keep chasing a busy writer.
+	 */
 	READ_VIEW_YOUNG_MS = 100,
 	TAC_BLOCK_BYTES = 8192,
 };
@@ -188,7 +191,10 @@ void read_view_extend(struct files *files, struct handle *handle, uint64_t end)
 	read_view_put(files, old);
 }
 
-/* tac checks for end of file if its first READ has returned a whole block. */
+/*
+ * Returns true if the handle has read just one block, and not at the start. tac
+ * does that, checks for end of file, and then reads backwards.
+ */
 static bool has_read_like_tac(const struct handle *handle)
 {
 	uint64_t from = atomic_load(&handle->last_from);

@@ -79,8 +79,9 @@ void read_view_note_read(struct handle *handle, uint64_t offset, size_t n);
 /* Records the size that a GETATTR reports for `ino`, which is no alias. */
 void read_view_note_size(struct files *files, uint64_t ino, uint64_t size);
 /*
- * Precedes a read up to offset `end`. If a GETATTR has reported bytes beyond
- * the handle's view, and they were only appended, the view now includes them.
+ * Call it before a read up to offset `end`. If a GETATTR has reported bytes
+ * beyond the handle's view, and they were only appended, this extends the view
+ * to include them.
  */
 void read_view_extend(struct files *files, struct handle *handle, uint64_t end);
 

@@ -21,28 +21,32 @@
 #include "fs/file/handle.h"
 
 /*
- * Open orphans escape --max-inodes. A further FIFO or socket that is removed
- * while it is open keeps working, but has no attributes.
+ * Limits the FIFOs and sockets that count as open, because --max-inodes does
+ * not count open orphans. One beyond the limit keeps working if it is removed
+ * while open, but has no attributes.
  */
 enum { REFS_KEPT_OPEN_MAX = 16384 };
 
 /*
- * The kernel also keeps inodes that were removed without its knowledge, so
- * --max-inodes does not limit these either. After one too many, every file is
- * taken for a WAL index, which at worst refuses a lock.
+ * Limits the records of *-shm files. --max-inodes does not, because the kernel
+ * also keeps inodes that were removed without its knowledge. Beyond the limit,
+ * every file is taken for a WAL index, which at worst refuses a lock.
  */
 enum { REFS_WAL_INDEXES_MAX = 65536 };
 
 /* How an inode was used, for fs/inotify/known.c. */
 struct known_inode {
-	uint64_t parent; /* Of a directory, in the last reply. */
-	/* Its revisions in the first reply, the last, and the last held one. */
+	uint64_t parent; /* A directory's parent in the last reply. */
+	/*
+	 * Its revision in the first reply, in the last reply, and in the last
+	 * reply after which the kernel may hold the name.
+	 */
 	uint64_t first;
 	uint64_t last;
 	uint64_t held;
-	uint64_t looked_up_ms; /* By a program. */
-	uint64_t getattr_ms;   /* The arrival of an unanswered one, or 0. */
-	unsigned getattrs;     /* Counts the answered ones. */
+	uint64_t looked_up_ms; /* The time of a program's last LOOKUP. */
+	uint64_t getattr_ms;   /* When an unanswered GETATTR arrived, or 0. */
+	unsigned getattrs;     /* Counts the answered GETATTRs. */
 	uint32_t nlink;        /* In the last entry that a program got. */
 	uint32_t type;         /* 0 if this struct is unused. */
 	int listings;          /* The number of open listings. */
@@ -87,8 +91,8 @@ struct inode_ref *refs_find(struct files *files, uint64_t ino)
 	REQUIRES(files->lock);
 
 /*
- * Stops keeping a file alive that has ceased to be provisional without becoming
- * an alias. The caller has a reference of its own.
+ * Drops the record's reference to a file that is no longer provisional and has
+ * not become an alias. The caller must have a reference of its own.
  */
 void refs_release_file(struct files *files, struct file *file)
 	REQUIRES(files->lock);

@@ -9,7 +9,7 @@
 /* Releases the read views. Control files are left to the caller. */
 void files_save(struct files *files, struct ledger *state);
 
-/* These follow refs_restore(), whose records keep such files alive. */
+/* Call these after refs_restore(), whose records keep such files alive. */
 void files_restore_provisional(struct files *files, const struct saved *record);
 void files_restore_alias(struct files *files, const struct saved_alias *alias);
 

@@ -10,7 +10,10 @@
 #include "store/format/transaction.h"
 #include "store/format/version.h"
 
-/* Sets r's command to the edit at the inode's path, after the comparison. */
+/*
+ * Sets r's command to a transaction that compares the inode's revision and then
+ * makes `edit` at the inode's path.
+ */
 static int encode(struct request *r, const struct inode *inode,
 		  struct transaction_step edit, uint8_t **data)
 {

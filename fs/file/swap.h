@@ -5,7 +5,8 @@
  * 1. The state machine has no such command for an inode, so it is a transaction
  *    on the inode's present path, which compares the revision.
  * 2. By the time it is applied, the path may lead to a file that the caller may
- *    not write, even with that revision. So the edit is guarded by the inode.
+ *    not write, even with that revision. So the transaction's edit has a
+ *    precondition (its `guard`) that names the inode.
  * 3. The edit also sets the mode and the owner, to those that were read. Any
  *    change of them has given the file another revision.
  *
@@ -17,7 +18,7 @@
 
 enum {
 	SWAP_PATH_BYTES = 1 + EVENT_PATH_MAX + 1, /* With "/" and a NUL. */
-	/* Of the command's data, without the value. */
+	/* The size of the command's data, without the value. */
 	SWAP_STEPS_BYTES = 2 * SWAP_PATH_BYTES + 128,
 	SWAP_TAIL_MAX = 256 * 1024,
 };
@@ -38,8 +39,9 @@ int swap_build_removal(struct request *r, const struct inode *inode,
  * Like swap_build(), with the file's bytes from `offset` on as the value. The
  * command clears set-ID bits as a write by r->uid does, and is added to
  * r->charge.
- * Further errors: -EFBIG more than SWAP_TAIL_MAX bytes; -ENOBUFS the charge;
- * -EOPNOTSUPP the cluster version; and those of store_read().
+ * Further errors: -EFBIG more than SWAP_TAIL_MAX bytes; -ENOBUFS the user's
+ * share is used up; -EOPNOTSUPP the cluster version is too low; and those of
+ * store_read().
  */
 int swap_build_tail(struct request *r, struct inode inode, uint64_t offset,
 		    uint8_t **data);

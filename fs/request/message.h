@@ -12,16 +12,17 @@
 struct message {
 	uint64_t words[SAVED_REQUEST_MAX / sizeof(uint64_t)];
 	size_t len;
-	struct saved_request queued; /* Its LOCK, or zeros if it has none. */
+	/* Identifies the request's queued LOCK command; zeros if none. */
+	struct saved_request queued;
 };
 
 /* Sets the message that this thread is about to pass to libfuse. */
 void message_begin(const void *bytes, size_t len, struct saved_request queued);
 
-/* Returns the opcode of that message once, and 0 after that. */
+/* Returns the message's opcode at the first call, and 0 at later calls. */
 uint32_t message_take_opcode(void);
 
-/* Returns the start of that message. Only the handler may call it. */
+/* Copies the start of the current message. Only its handler may call this. */
 struct message message_copy(void);
 
 void message_save(const struct message *message, struct ledger *state);

@@ -195,7 +195,7 @@ struct overdue {
 	bool grace_over; /* INTERRUPT_GRACE_MS has passed. */
 };
 
-/* The node limits every wait except these. */
+/* Returns true for the membership requests, which the node never times out. */
 static bool has_no_timeout(const struct request *r)
 {
 	return r->verb == VERB_JOIN || r->verb == VERB_LEAVE ||
@@ -351,7 +351,10 @@ void request_record_barrier(struct request *r, const struct inode *found)
 	}
 }
 
-/* Reusing a barrier costs a read of /proc, which is more than a lease check. */
+/*
+ * While read barriers pass at once, as under a lease, nothing is recorded.
+ * Reusing a barrier would cost a read of /proc, which is slower.
+ */
 void request_record_create(struct request *r)
 {
 	if (r->requests->reuses_barriers &&
@@ -381,7 +384,10 @@ static void run_step_cb(void *work)
 	run_step(work);
 }
 
-/* The step reads the database, which the loop and the apply role must not. */
+/*
+ * The step reads the database, which the loop and the apply thread must not do.
+ * It therefore runs after this thread has left that role, or on the work queue.
+ */
 static void request_barrier_cb(struct read_barrier *barrier, int status)
 {
 	struct request *r = CONTAINER_OF(barrier, struct request, barrier);
@@ -480,7 +486,10 @@ static void request_proposal_cb(struct proposal *proposal, int status,
 	arrive_and_run(r);
 }
 
-/* The kernel names no user when it writes back mapped pages. */
+/*
+ * Attributes the command to its user, where one is known. The kernel names none
+ * when it writes back mapped pages (COMMAND_NO_EXTEND).
+ */
 static void set_caller(struct request *r)
 {
 	struct command *c = &r->proposal.command;
@@ -517,7 +526,11 @@ static void propose_now(struct request *r, request_step step)
 	arrive_and_run(r);
 }
 
-/* Not COMMAND_TRUNCATE: release_handle() unlocks without waiting for it. */
+/*
+ * Returns true if the command removes more than LARGE_TRUNCATION_BYTES.
+ * COMMAND_TRUNCATE never counts: release_handle() proposes an unlock right
+ * after it, and that unlock would overtake a queued truncation.
+ */
 static bool is_large_truncation(const struct request *r)
 {
 	const struct command *c = &r->proposal.command;
@@ -530,7 +543,10 @@ static bool is_large_truncation(const struct request *r)
 	       old.size > (sets_size ? c->size : 0) + LARGE_TRUNCATION_BYTES;
 }
 
-/* Only a dying caller leaves the queue. The first request has had its turn. */
+/*
+ * Removes a waiting truncation from the queue, but only if its caller is dying.
+ * The first in the queue stays, because it has already been woken.
+ */
 static void cancel_truncation(void *ctx, uint64_t id, bool abandon)
 {
 	struct requests *requests = ctx;
@@ -578,7 +594,7 @@ void request_propose(struct request *r, request_step step)
 	struct requests *requests = r->requests;
 	bool is_first;
 
-	/* A stale lookup must fail now, before the quorum can return. */
+	/* After a stale lookup, fail at once instead of queueing. */
 	if (!is_large_truncation(r) || may_follow_stale_lookup(r)) {
 		propose_now(r, step);
 		return;
@@ -703,7 +719,7 @@ void request_record_error(struct request *r, int status)
 	};
 
 	if (status == -EROFS && r->verb < VERB_CHANGE) {
-		/* The lookup before a change; see request_read_status(). */
+		/* A lookup before a change failed (request_read_status()). */
 		call.verb = VERB_CHANGE;
 	}
 	/* A write has a name if it creates its file. */

@@ -55,9 +55,15 @@ struct requests {
 	/* The last read barrier passed at once, as under a read lease. */
 	atomic_bool reads_locally;
 	_Atomic uint64_t in_flight; /* Allocated and not yet freed. */
-	/* The same without cleanups, which the next daemon can repeat. */
+	/*
+	 * Like in_flight, but without the background lock requests, which the
+	 * next daemon can repeat after a reload.
+	 */
 	_Atomic uint64_t delaying_reload;
-	/* The newest proposal with an unknown outcome, and the last applied. */
+	/*
+	 * IDs of the newest proposal whose outcome is unknown, and of the last
+	 * proposal that was applied.
+	 */
 	_Atomic uint64_t unknown_id;
 	_Atomic uint64_t applied_id;
 	atomic_bool closing; /* See requests_shutdown(). */
@@ -92,7 +98,8 @@ struct request {
 	fuse_req_t req; /* NULL for a background request. */
 	enum verb verb; /* The operation, as .error names it. */
 	request_step step;
-	request_step resume; /* Follows a wait that has a step of its own. */
+	/* Runs after a wait whose own function occupies `step`. */
+	request_step resume;
 	/*
 	 * Optional. Called when the proposal ends, with `status` and `value`
 	 * set, before the step and before the results of later entries are
@@ -102,7 +109,7 @@ struct request {
 	int status;
 	const char *reason;   /* Optional: the cause of an error, for .error. */
 	bool confirmed;       /* Covered by a read barrier. */
-	bool reuses_barrier;  /* Its system call has passed a barrier. */
+	bool reuses_barrier;  /* Shares an earlier request's barrier. */
 	bool must_be_current; /* The read must never be stale. */
 	bool rejected; /* By the state machine; a retry would fail too. */
 	enum caller_intent intent; /* Known once a barrier has timed out. */
@@ -196,8 +203,8 @@ void request_set_name(struct request *r, uint64_t parent, const char *name);
 void request_read_barrier(struct request *r, request_step step);
 
 /*
- * Bracket a LOOKUP or GETATTR, so that it can share a read barrier with its
- * thread's other requests. barrier_reuse.h describes the arguments.
+ * A LOOKUP or GETATTR calls these before and after its read, so that it can
+ * share a read barrier with its thread's other requests (barrier_reuse.h).
  */
 void request_reuse_barrier(struct request *r, uint64_t ino);
 void request_record_barrier(struct request *r, const struct inode *found);
@@ -220,8 +227,9 @@ int request_read_status(struct request *r, int status);
  * command's result code, and may run on the loop or the apply thread.
  *
  * The apply thread copies truncated data to the history. Large truncations are
- * therefore proposed one at a time, and other changes pass those that wait. For
- * a truncation this reads the database, and uses r->resume and r->result_cb.
+ * therefore proposed one at a time, and other changes overtake those that wait.
+ * For a truncation this reads the database, and uses r->resume and
+ * r->result_cb.
  */
 void request_propose(struct request *r, request_step step);
 
@@ -231,7 +239,7 @@ void request_change_members(struct request *r, enum node_change_op op,
 
 /* Runs step(r, status) on the work queue. */
 void request_post(struct request *r, request_step step, int status);
-/* The same with status 0, for the next turn of a long job. */
+/* Like request_post() with status 0, for the next turn of a long job. */
 void request_yield(struct request *r, request_step step);
 
 /*
@@ -245,9 +253,10 @@ void request_watch(struct request *r);
 void request_wake(struct request *r, int status);
 
 /*
- * libfuse does not show its replies, so each must pass one of these to reach
- * the metrics. count_success() returns `req` for fuse_reply_buf() and the like.
- * reply_status() sends 0 or a negative errno, and leaves .error alone.
+ * libfuse has no hook for replies, so each reply must go through one of these
+ * functions to be counted in the metrics. count_success() returns `req` for
+ * fuse_reply_buf() and the like. reply_status() sends 0 or a negative errno,
+ * and leaves .error alone.
  */
 fuse_req_t count_success(fuse_req_t req);
 void reply_status(fuse_req_t req, int status);

@@ -15,13 +15,17 @@
 #define MIB ((size_t)1 << 20)
 
 /*
- * The pools of ordinary and of privileged users. The ordinary ones, halved and
- * all full, must fit into the least memory that rlimits.c accepts.
+ * The sizes of the pools, for ordinary and for privileged users. Even when
+ * full, the halved ordinary pools must fit into the lowest memory limit that
+ * rlimits.c accepts.
  */
 static const size_t pools[SHARE_KINDS][2] = {
 	[SHARE_HANDLES] = {64 * KIB, 128 * KIB},
 	[SHARE_LOCK_OWNERS] = {64 * KIB, 256 * KIB},
-	/* The kernel writes mapped pages back as root, and cannot retry. */
+	/*
+	 * Root has no limit, because the kernel writes mapped pages back as
+	 * root and cannot retry.
+	 */
 	[SHARE_CHANGES] = {128 * MIB, SIZE_MAX},
 	[SHARE_CONTROL] = {16 * MIB, 64 * MIB},
 	[SHARE_ERROR] = {2 * MIB, 2 * MIB},

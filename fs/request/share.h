@@ -67,7 +67,10 @@ static inline struct charge charge_new(struct shares *shares, uid_t uid,
 /* Adds to the charge, or returns false if that exceeds the user's share. */
 bool charge_add(struct charge *charge, size_t amount);
 
-/* Charges for an object of the last daemon. One beyond the share is free. */
+/*
+ * Charges for an object that the previous daemon saved. If the object exceeds
+ * the user's share, it is kept without being charged.
+ */
 static inline struct charge charge_inherit(struct shares *shares, uid_t uid,
 					   enum share_kind kind, size_t amount)
 {

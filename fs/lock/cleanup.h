@@ -42,8 +42,8 @@ void cleanups_init(struct cleanups *cleanups, struct requests *requests,
 void cleanups_fini(struct cleanups *cleanups);
 
 /*
- * Releases all locks of an owner. If it is `gone`, it will make no more
- * requests, and its queued ones are dropped too.
+ * Releases all locks of an owner. `gone` means that the owner will make no more
+ * requests; its queued ones are then dropped too.
  */
 void cleanup_unlock(struct cleanups *cleanups,
 		    const struct lock_identity *identity, bool gone);

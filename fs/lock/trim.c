@@ -1,4 +1,4 @@
-/* Unlocks what an owner holds in the store but was not told; see trim.h. */
+/* Unlocks what an owner holds without its program's knowledge; see trim.h. */
 #include "fs/lock/trim.h"
 
 #include <errno.h>
@@ -11,7 +11,7 @@ struct trim_request {
 	struct lock_owner *owner; /* Of a trim or a cancel. */
 	struct lock_claim *claim; /* Waits for this cancel. */
 	struct request *refused;  /* Is answered after this trim, or NULL. */
-	uint64_t doubts;          /* Of settle(): those that it covers. */
+	uint64_t doubts; /* For settle(): the newest doubt that it covers. */
 };
 
 static struct trim_request *new_request(struct trims *trims)
@@ -165,7 +165,10 @@ static bool owns(const struct lock_owner *owner, const struct store_lock *lock)
 	return lock->session == owner->session && lock->owner == owner->id;
 }
 
-/* Finds a range to trim now. Ends the doubt if none can appear any more. */
+/*
+ * Returns true, and a range to trim in *out, if there is one now. Ends the
+ * owner's doubt if no excess can appear any more.
+ */
 static bool find_excess(const struct files *files, struct lock_owner *owner,
 			const struct lockset *stored, uint64_t settled,
 			struct store_lock *out) REQUIRES(files->lock)
@@ -225,7 +228,7 @@ static void trimmed(struct request *r, int status)
 	request_free(r);
 }
 
-/* Begins a request of the owner and returns it, if it has a range to trim. */
+/* If the owner has a range to trim, begins a request and returns the owner. */
 static struct lock_owner *begin_trim(struct files *files,
 				     const struct lock_identity *who,
 				     uint64_t settled, struct store_lock *out)
@@ -316,7 +319,7 @@ static void settle(struct trims *trims, uint64_t doubts)
 	}
 }
 
-/* Lists the owners that are ready for step 2. The caller frees *out. */
+/* Lists the owners ready for step 2 of trim.h. The caller frees *out. */
 static size_t list_ready(struct files *files, uint64_t settled,
 			 struct lock_identity **out) REQUIRES(files->lock)
 {

@@ -1,12 +1,12 @@
 /*
- * Takes back the locks that failed requests have left in the cluster.
+ * Undoes ("trims") the locks that failed requests have left in the cluster.
  *
  * A request that timed out or was abandoned may still be granted. Each owner
  * therefore lists the ranges that its program was told it holds, and a failure
- * puts the owner in doubt. The tick then resolves that:
+ * puts the owner in doubt. The tick resolves the doubt:
  *
- * 1. It proposes a command without an effect. Once that is applied, so is every
- *    earlier command of this node that ever will be.
+ * 1. It proposes a command without an effect. Once that is applied, no earlier
+ *    command of this node can still be applied.
  * 2. It compares the owner's locks in the store with the list, and unlocks or
  *    downgrades the excess, one range at a time.
  *
@@ -30,10 +30,11 @@ struct trims {
 	struct cleanups *cleanups;
 	const struct shares *shares;
 
-	/* The last daemon's requests have not made their claims yet. */
+	/* Set until the previous daemon's requests have made their claims. */
 	atomic_bool is_paused;
-	atomic_bool is_settling;  /* Step 1 is in flight. */
-	_Atomic uint64_t settled; /* It has covered the doubts up to this. */
+	atomic_bool is_settling; /* Step 1 is in flight. */
+	/* Step 1 is done for doubts up to this number. */
+	_Atomic uint64_t settled;
 	_Atomic uint64_t due_ms;
 };
 
@@ -56,7 +57,10 @@ void trim_claim(struct trims *trims, struct lock_owner *owner,
 void trim_unclaim(struct trims *trims, struct lock_owner *owner,
 		  struct lock_claim *claim);
 
-/* Call it for a LOCK that was submitted and has no known result. */
+/*
+ * Records a LOCK that was submitted and has no known result, if it may still be
+ * queued for a shared range.
+ */
 void trim_note_failure(struct trims *trims, struct lock_owner *owner,
 		       const struct command *lock);
 

@@ -156,7 +156,7 @@ void waiter_watch(struct waiters *waiters, struct waiter *waiter)
 	uint64_t id = waiter->r->id;
 	bool closing;
 
-	arrive(waiter); /* It may be freed now. */
+	arrive(waiter); /* This may free the waiter. */
 	mutex_lock(&waiters->lock);
 	closing = waiters->closing;
 	mutex_unlock(&waiters->lock);
@@ -315,7 +315,7 @@ static void check_granted(struct waiters *waiters, const struct waiter_copy *w,
 	}
 	mutex_lock(&waiters->lock);
 	waiter = find(waiters, w->id);
-	/* If interrupted, it may have left the queue through its cancel. */
+	/* An interrupted waiter may have been cancelled, not granted. */
 	granted = waiter != NULL && rv != 1 && !waiter->interrupted;
 	if (granted) {
 		unlink_waiter(waiters, waiter);

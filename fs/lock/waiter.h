@@ -36,7 +36,7 @@ struct waiter {
 	uint64_t id;
 	struct waiter_key command;
 	uint64_t installs; /* store_install_count() at the last check. */
-	bool interrupted;  /* Its cancel is in flight. */
+	bool interrupted;  /* A cancel of its LOCK is in flight. */
 	int status;
 	_Atomic int parties; /* See arrive(). */
 	UT_hash_handle hh_id;
@@ -54,11 +54,11 @@ struct waiters {
 	bool closing GUARDED_BY(lock);
 	struct waiter *suspended GUARDED_BY(lock); /* By ID. */
 
-	/* The probe. Setting `probing` grants the use of these fields. */
+	/* The probe's fields. Only the thread that set `probing` uses them. */
 	struct read_barrier barrier;
 	struct work work;
 	int status;
-	uint64_t newest_id; /* Covers the requests up to this ID. */
+	uint64_t newest_id; /* The probe covers the requests up to this ID. */
 	bool probing GUARDED_BY(lock);
 	uint64_t next_probe_ms GUARDED_BY(lock);
 };
@@ -83,7 +83,7 @@ static inline bool waiter_is_inherited(const struct waiter *waiter)
 	return waiter->message.queued.seq != 0;
 }
 
-/* Stands in for the proposal of that LOCK, and for waiter_begin(). */
+/* Adopts that LOCK, in place of a proposal and of waiter_begin(). */
 void waiter_inherit(struct waiters *waiters, struct waiter *waiter);
 
 /* Begins the wait if the LOCK was queued. Call it from r->result_cb. */
@@ -115,8 +115,9 @@ void waiters_tick(struct waiters *waiters);
 void waiters_shutdown(struct waiters *waiters);
 
 /*
- * Returns true if only waits and cleanups are in flight. The waits then never
- * end in this daemon, and waiters_save() passes them on. No request may arrive.
+ * Returns true if only waits and cleanups are in flight. The waits are then
+ * suspended: this daemon no longer ends them, and waiters_save() passes them
+ * on. No new request may arrive.
  */
 bool waiters_suspend(struct waiters *waiters);
 void waiters_save(struct waiters *waiters, struct ledger *state);

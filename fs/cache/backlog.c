@@ -1,6 +1,6 @@
 /*
  * Entries are appended in the order of their numbers, revisions and times, so
- * every question is answered by the oldest entry that counts.
+ * only the oldest entry, or the oldest unexpired one, is ever examined.
  */
 #include "fs/cache/backlog.h"
 

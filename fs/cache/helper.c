@@ -130,7 +130,7 @@ static void give_up_process(struct helper *helper, int error)
 {
 	logger_event(helper->logger, LOGGER_WARNING, "helper-failed",
 		     "name=%s reason=\"%s\"", helper->name, strerror(-error));
-	(void)end_process(helper); /* If not, the next call tries again. */
+	(void)end_process(helper); /* If this fails, the next call retries. */
 }
 
 int helper_open(struct helper *helper, const char *name,
@@ -157,7 +157,7 @@ int helper_open(struct helper *helper, const char *name,
 
 void helper_close(struct helper *helper)
 {
-	(void)end_process(helper); /* If not, it exits with the daemon. */
+	(void)end_process(helper); /* If this fails, it dies with the daemon. */
 	(void)close(helper->cancel_fd);
 }
 
@@ -178,7 +178,10 @@ int helper_call(struct helper *helper, const char *request)
 		return result;
 	}
 	if (rv == -ECANCELED) {
-		/* It may need a reply to exit, which a reload would delay. */
+		/*
+		 * Do not wait for its exit: that may need a FUSE reply, which a
+		 * reload would delay.
+		 */
 		(void)kill(atomic_load(&helper->pid), SIGKILL);
 		return rv;
 	}

@@ -193,7 +193,7 @@ static void mark_changed(struct invalidator *inv, struct cache_record *record)
 	enqueue_if_changed(inv, record);
 }
 
-/* Begins an invalidation. A change from now on needs another one. */
+/* Takes the record's pending change, so a later one is invalidated anew. */
 static struct backlog_entry *take_change(struct cache_record *record)
 {
 	struct backlog_entry *change = record->changed;
@@ -243,7 +243,8 @@ void invalidate_restore(struct invalidator *inv, const struct saved *saved)
 	record->until_ms = saved->cached.until_ms;
 	record->target = saved->cached.target;
 	record->ambiguous = saved->cached.is_ambiguous != 0;
-	record->changed = backlog_add(&inv->backlog, 0); /* At any time. */
+	/* Revision 0: it may have changed at any time. */
+	record->changed = backlog_add(&inv->backlog, 0);
 	enqueue_if_changed(inv, record);
 	mutex_unlock(&inv->lock);
 }
@@ -283,7 +284,10 @@ static void begin_reply(struct invalidator *inv, struct cache_ref *ref,
 		return;
 	}
 	ref->record->replies++;
-	/* A name that the helper cannot reach must expire: locks wait. */
+	/*
+	 * Do not renew a name that the helper cannot reach. It must expire,
+	 * because locks wait for its invalidation.
+	 */
 	ref->may_cache = ref->may_cache && ref->record->failures == 0;
 	if (ref->may_cache) {
 		touch(inv, ref->record, now_ms);
@@ -368,7 +372,7 @@ void invalidate_lookup_begin(struct invalidator *inv, struct cache_ref *ref,
 	mutex_lock(&inv->lock);
 	begin_reply(inv, ref, parent, name, inv->caches_names && is_reachable);
 	if (invalidate_is_helper(inv, tid)) {
-		ref->may_cache = false; /* It has passed no read barrier. */
+		ref->may_cache = false; /* The helper passes no read barrier. */
 		ref->revalidates = ref->record == inv->current;
 	}
 	mutex_unlock(&inv->lock);
@@ -376,9 +380,9 @@ void invalidate_lookup_begin(struct invalidator *inv, struct cache_ref *ref,
 
 /*
  * Forgets the earlier replies, because the kernel drops whatever differs from
- * the helper's reply. Returns the inode that it found if a late reply may renew
- * the name, and otherwise 0. A directory brings such replies along from its old
- * name.
+ * the helper's reply. Returns the inode that the helper found if a late reply
+ * may still renew the name, and otherwise 0. For a directory, that may be a
+ * late reply for its old name.
  */
 static uint64_t supersede_replies(struct cache_record *record,
 				  const struct inode *found)
@@ -555,7 +559,8 @@ void invalidate_directory(struct invalidator *inv, uint64_t ino)
 	DL_FOREACH (inv->by_age, record) {
 		if (record->name_len > 0 &&
 		    (record->target == ino || record->ambiguous)) {
-			record->ambiguous = true; /* Skips the store's check. */
+			/* Makes is_stale() return true. */
+			record->ambiguous = true;
 			mark_changed(inv, record);
 		}
 	}
@@ -586,7 +591,7 @@ void invalidate_set_protocol(struct invalidator *inv, unsigned proto_minor,
 
 /* ---- The thread for attributes -------------------------------------- */
 
-/* Unlocks meanwhile. */
+/* Invalidates the record's attributes. Releases inv->lock meanwhile. */
 static void invalidate_attributes(struct invalidator *inv,
 				  struct cache_record *record)
 	REQUIRES(inv->lock)
@@ -599,7 +604,7 @@ static void invalidate_attributes(struct invalidator *inv,
 		record_free(inv, record);
 	}
 	mutex_unlock(&inv->lock);
-	/* -1: no pages. It fails only if nothing is cached. */
+	/* Offset -1 keeps the pages. This fails only if nothing is cached. */
 	(void)fuse_lowlevel_notify_inval_inode(inv->session, ino, -1, 0);
 	backlog_remove(&inv->backlog, change);
 	mutex_lock(&inv->lock);
@@ -623,7 +628,10 @@ static void *attributes_main(void *arg)
 
 /* ---- The thread for names ------------------------------------------- */
 
-/* Returns true if the kernel's copy may differ from the store. Unlocks. */
+/*
+ * Returns true if the kernel's copy may differ from the store. Releases
+ * inv->lock meanwhile.
+ */
 static bool is_stale(struct invalidator *inv, const struct cache_record *record)
 	REQUIRES(inv->lock)
 {
@@ -663,7 +671,7 @@ static void retry_later(struct invalidator *inv, struct cache_record *record,
 	append(&inv->retries, record);
 }
 
-/* Returns false if the helper must try again. Unlocks. */
+/* Returns false if the helper must try again. Releases inv->lock meanwhile. */
 static bool run_helper(struct invalidator *inv, struct cache_record *record)
 	REQUIRES(inv->lock)
 {
@@ -700,7 +708,7 @@ static bool run_helper(struct invalidator *inv, struct cache_record *record)
 	return inv->revalidated;
 }
 
-/* Unlocks meanwhile. */
+/* Invalidates the record's name if necessary. Releases inv->lock meanwhile. */
 static void invalidate_name(struct invalidator *inv,
 			    struct cache_record *record) REQUIRES(inv->lock)
 {

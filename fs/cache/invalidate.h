@@ -1,10 +1,11 @@
 /*
  * Keeps the kernel's cache of names and attributes (-o cache=SECONDS) coherent.
  *
- * Everything that the kernel may cache has a record. The record is created
- * before the store is read, so a change between the read and the reply is not
- * missed. The queues link these records, which bounds their length.
- * Replies without a record, and negative lookups, are not cached.
+ * Everything that the kernel may cache has a record in this module. The record
+ * is created before the store is read, so a change between the read and the
+ * reply is not missed. The queues of invalidations link these records, so they
+ * cannot grow longer than the table. Replies without a record, and negative
+ * lookups, are not cached.
  *
  * A reply can reach the kernel after its invalidation. Waiting for the reply to
  * be written would not help, because the caller consumes it later. The kernel
@@ -13,9 +14,10 @@
  *
  * A helper process invalidates names one by one (revalidate.h), under the
  * directory's lock. A LOOKUP of an uncached name holds that lock until its
- * reply is consumed, so it cannot be late. A LOOKUP of an expired name holds no
- * lock, but its late reply only renews a name that the kernel has not dropped.
- * So a record is kept if the helper found an inode that such a reply may name.
+ * reply is consumed, so that reply cannot arrive after the invalidation. A
+ * LOOKUP of an expired name holds no lock, but its late reply only renews a
+ * name that the kernel has not dropped. So a record is kept if the helper found
+ * an inode that such a reply may name.
  *
  * Names and attributes have a thread each, because the helper may wait for a
  * program, and the notification for attributes never does.
@@ -42,12 +44,12 @@
 #include "store/store.h"
 
 enum {
-	/* About 200 bytes each with a typical name. */
+	/* A record with a typical name takes about 200 bytes. */
 	INVALIDATE_RECORDS_MAX = 64 * 1024,
 	/*
 	 * The helper's work for a name grows with its depth, and locks wait for
-	 * it. So names are cached down to one depth, and are left to expire if
-	 * a rename takes them below the other.
+	 * that work. Names are therefore cached only down to the first depth.
+	 * If a rename moves them below the second, they are left to expire.
 	 */
 	INVALIDATE_CACHED_DEPTH_MAX = 32,
 	INVALIDATE_HELPER_DEPTH_MAX = 64,
@@ -92,10 +94,10 @@ struct invalidator {
 	unsigned records_n GUARDED_BY(lock);
 	struct cache_queue attributes;
 	struct cache_queue names;
-	/* Names at which the helper failed, and when they are queued again. */
+	/* The names at which the helper failed, and when to retry them. */
 	struct cache_record *retries GUARDED_BY(lock);
 	uint64_t retry_ms GUARDED_BY(lock);
-	/* The name that the helper is working on, and whether it was found. */
+	/* The helper's current name, and whether its LOOKUP has arrived. */
 	struct cache_record *current GUARDED_BY(lock);
 	bool revalidated GUARDED_BY(lock);
 	bool caches_names GUARDED_BY(lock);
@@ -117,7 +119,10 @@ struct cache_ref {
 void invalidate_init(struct invalidator *inv, unsigned cache_s);
 void invalidate_fini(struct invalidator *inv);
 
-/* Adopts a record of the ledger as changed, before invalidate_start(). */
+/*
+ * Adopts a record of the ledger and marks it as changed. Call it before
+ * invalidate_start().
+ */
 void invalidate_restore(struct invalidator *inv, const struct saved *saved);
 
 /*
@@ -130,7 +135,7 @@ int invalidate_start(struct invalidator *inv, struct fuse_session *session,
 /* Stops the threads, if they run. Later replies are not cached. */
 void invalidate_stop(struct invalidator *inv);
 
-/* Sets the kernel's minor protocol version, which decides about names. */
+/* Caches names only if the kernel's minor protocol version is new enough. */
 void invalidate_set_protocol(struct invalidator *inv, unsigned proto_minor,
 			     const struct logger *logger);
 

@@ -113,7 +113,10 @@ static bool lacks_contact(const struct page_cache *cache,
 	return cache->lost_contact && !stale_contains(file->ino);
 }
 
-/* Returns when the thread may serve the file; UINT64_MAX: after its READs. */
+/*
+ * Returns when the thread may serve the file, or UINT64_MAX if it must wait for
+ * the page READs in flight.
+ */
 static uint64_t due_ms(const struct cached_file *file)
 {
 	uint64_t quiet_ms = file->used_ms + PAGE_CACHE_QUIET_MS;
@@ -132,9 +135,9 @@ static uint64_t due_ms(const struct cached_file *file)
 }
 
 /*
- * Queues the record if the thread has work for it, and frees it if it is
- * unused. Call it after each change. Views and waiters are added only while the
- * thread runs, and it releases those of queued records before it ends.
+ * Queues the file if the thread has work for it, and frees it if it is unused.
+ * Call it after each change. Views and waiters are added only while the thread
+ * runs, and it releases those of queued files before it ends.
  */
 static void update(struct page_cache *cache, struct cached_file *file)
 	REQUIRES(cache->lock)
@@ -357,7 +360,10 @@ struct read_view *page_cache_view_at_size(struct page_cache *cache,
 	return NULL;
 }
 
-/* Marks every file as changed. `unconfirmed` invalidates even current pages. */
+/*
+ * Marks every file as changed. With `unconfirmed`, pages are invalidated even
+ * if they match the local store.
+ */
 static void mark_all_changed(struct page_cache *cache, bool unconfirmed)
 	REQUIRES(cache->lock)
 {
@@ -448,7 +454,8 @@ void page_cache_read_end(struct page_cache *cache, uint64_t ino, uint64_t end,
 	}
 	extend(&file->cached, read);
 	if (inode != NULL && inode->size < file->size) {
-		file->size = inode->size; /* A short read lowers it. */
+		/* A short read lowers the kernel's size. */
+		file->size = inode->size;
 	}
 	file->reads--;
 	file->used_ms = clock_ms();
@@ -506,7 +513,8 @@ struct read_view *page_cache_read_view(struct page_cache *cache,
 
 	mutex_lock(&cache->lock);
 	file = find(cache, io->base.ino);
-	size = is_read_only(file) ? file->size : 0; /* A WRITE changes it. */
+	/* With a writer, the kernel's size is not known: a WRITE changes it. */
+	size = is_read_only(file) ? file->size : 0;
 	mutex_unlock(&cache->lock);
 	view = read_view_new(cache->files);
 	if (size > 0) {
@@ -520,7 +528,10 @@ struct read_view *page_cache_read_view(struct page_cache *cache,
 	return share_view(cache, io, view);
 }
 
-/* A second READ of the view's first page begins another pass over the file. */
+/*
+ * Returns false if the shared view is too old, or if this READ repeats the
+ * view's first page, which begins another pass over the file.
+ */
 static bool continues_view(const struct cached_file *file,
 			   const struct io_request *io)
 {
@@ -557,8 +568,9 @@ struct read_view *page_cache_read_begin(struct page_cache *cache,
 /* ---- The thread ----------------------------------------------------- */
 
 /*
- * Invalidation leaves the kernel's cached size alone. The kernel lowers it when
- * a page READ is short, and raises it only for bytes that are stored beyond it.
+ * Raises the kernel's cached size by storing the file's last byte in the page
+ * cache. Invalidation leaves that size alone, and a page READ can only lower
+ * it.
  */
 static void store_last_byte(struct page_cache *cache, uint64_t ino,
 			    const struct read_view *view,
@@ -577,8 +589,9 @@ static void store_last_byte(struct page_cache *cache, uint64_t ino,
 }
 
 /*
- * Brings the kernel's cache up to the newest state; unlocks meanwhile. Page
- * READs that arrive get the same version as the size that is stored.
+ * Brings the kernel's cache up to the newest state, and releases cache->lock
+ * meanwhile. Page READs that arrive in that time get the version whose size is
+ * given to the kernel.
  */
 static void refresh(struct page_cache *cache, struct cached_file *file)
 	REQUIRES(cache->lock)
@@ -610,7 +623,7 @@ static void refresh(struct page_cache *cache, struct cached_file *file)
 		store_last_byte(cache, file->ino, view, &inode);
 	}
 	if (inode.size > size && inode.size % PAGE_BYTES_MIN == 1) {
-		/* That byte fills a page; other pages stay invalid. */
+		/* If the last page has only that byte, it is now cached. */
 		extend(&cached, (struct extent){inode.size, inode.written});
 	}
 	read_view_put(cache->files, view);
@@ -637,7 +650,10 @@ static void wake(struct work *waiters)
 	}
 }
 
-/* Dequeues and refreshes the file, and wakes its waiters. Unlocks meanwhile. */
+/*
+ * Dequeues and refreshes the file, and wakes its waiters. Releases cache->lock
+ * meanwhile.
+ */
 static void serve(struct page_cache *cache, struct cached_file *file)
 	REQUIRES(cache->lock)
 {

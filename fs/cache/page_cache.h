@@ -74,8 +74,8 @@ int page_cache_start(struct page_cache *cache, struct fuse_session *session);
 /* Stops the thread, if it runs. READs must still be answered meanwhile. */
 void page_cache_stop(struct page_cache *cache);
 /*
- * Stops the thread and returns true if it needs no READ to be answered, and
- * may_stop(ctx) agrees. That callback runs under the lock.
+ * Stops the thread and returns true, unless the thread may be waiting for a
+ * READ or may_stop(ctx) returns false. That callback runs under cache->lock.
  */
 bool page_cache_try_stop(struct page_cache *cache, bool (*may_stop)(void *ctx),
 			 void *ctx);
@@ -103,8 +103,8 @@ void page_cache_getattr_end(struct page_cache *cache, uint64_t ino,
 			    uint64_t size);
 
 /*
- * Precedes the reply to a GETATTR, which then reaches the program but leaves
- * the kernel's cached attributes alone. Does not block.
+ * Call it before the reply to a GETATTR. The reply then reaches the program,
+ * but leaves the kernel's cached attributes alone. Does not block.
  */
 void page_cache_keep_size(struct page_cache *cache, uint64_t ino);
 

@@ -29,7 +29,7 @@ struct revalidator {
 	char request[HELPER_REQUEST_MAX];
 };
 
-/* Returns 0 after an error. It sends no request to a FUSE daemon. */
+/* Returns the path's device, or 0. Sends no request to a FUSE daemon. */
 static dev_t device_of(int dir_fd, const char *path)
 {
 	const int flags = AT_EMPTY_PATH | AT_STATX_DONT_SYNC;
@@ -170,7 +170,7 @@ static int look_up(char *request)
 	}
 	rv = linkat(AT_FDCWD, "/", fd, slash + 1, 0) == 0 ? 0 : -errno;
 	(void)close(fd);
-	/* The kernel reports these errors after the lookup. */
+	/* These errors come after the lookup, so they count as success. */
 	return rv == -EEXIST || rv == -EXDEV || rv == -EROFS ? 0 : rv;
 }
 

@@ -26,7 +26,8 @@ struct last_barrier {
 	/* These stay valid from one component of a path to the next. */
 	bool has_call;
 	struct caller_syscall call;
-	uint64_t mounts; /* submounts_absent() at the first directory, or 0. */
+	/* The result of submounts_absent() at the first directory, or 0. */
+	uint64_t mounts;
 };
 
 void barrier_reuse_init(struct barrier_reuse *reuse)
@@ -72,7 +73,10 @@ static void put_record(struct barrier_reuse *reuse,
 	mutex_unlock(&reuse->lock);
 }
 
-/* An open for writing fails on a directory before it checks permissions. */
+/*
+ * Returns true if this open(2) checks permissions, which sends a GETATTR. An
+ * open for writing fails on a directory before that check.
+ */
 static bool open_checks(unsigned long flags, bool is_dir)
 {
 	const unsigned long writes = O_ACCMODE | O_CREAT | O_TRUNC;
@@ -80,7 +84,10 @@ static bool open_checks(unsigned long flags, bool is_dir)
 	return (flags & O_PATH) == 0 && !(is_dir && (flags & writes) != 0);
 }
 
-/* On a read-only file system, W_OK fails before permissions are checked. */
+/*
+ * The same for access(2). On a read-only file system, W_OK fails before the
+ * permissions are checked.
+ */
 static bool access_checks(unsigned long mode, bool is_dir)
 {
 	return !(is_dir && (mode & W_OK) != 0);
@@ -151,7 +158,10 @@ bool barrier_reuse_take(struct barrier_reuse *reuse, pid_t tid, uint64_t ino)
 	return reused;
 }
 
-/* A call whose path enters a submount at a directory sends no GETATTR of it. */
+/*
+ * Returns true if the thread can reach no submount. A call whose path enters a
+ * submount at a directory sends no GETATTR for that directory.
+ */
 static bool has_no_submounts(struct barrier_reuse *reuse,
 			     struct last_barrier *record)
 {

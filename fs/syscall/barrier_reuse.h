@@ -7,7 +7,8 @@
  * if its thread's previous request was covered by one and belongs to the same
  * call:
  *
- *   LOOKUP   always does, because a GETATTR of the directory precedes it.
+ *   LOOKUP   always continues a call, because a GETATTR of the directory
+ *            precedes it.
  *   GETATTR  can begin a call (fstat, or a walk from the working directory).
  *            It continues one if the previous request was a LOOKUP that found
  *            this inode, /proc shows the same call number, arguments and stack

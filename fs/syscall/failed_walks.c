@@ -2,7 +2,8 @@
  * A list of notes; see failed_walks.h.
  *
  * All threads outside the daemon's PID namespace have the ID 0. One of them
- * must not use up another's note, so theirs only expire, but sooner.
+ * must not use up another's note, so their notes end only by expiring, after
+ * the shorter SHARED_NOTE_MS.
  */
 #include "fs/syscall/failed_walks.h"
 
@@ -32,7 +33,10 @@ static void drop(struct failed_walks *walks, struct failed_walk *note)
 	*note = walks->notes[--walks->n];
 }
 
-/* With `ino` 0, finds any note of a change. Drops the expired ones. */
+/*
+ * Finds the thread's note for `ino`. With `ino` 0, finds any of its notes for a
+ * failed change (EROFS). Drops the expired notes that it passes.
+ */
 static struct failed_walk *find(struct failed_walks *walks, uint64_t tid,
 				uint64_t ino) REQUIRES(walks->lock)
 {
@@ -103,7 +107,7 @@ int failed_walks_add(struct failed_walks *walks, pid_t tid, uint64_t ino,
 void failed_walks_restore(struct failed_walks *walks,
 			  const struct saved *record)
 {
-	(void)add(walks, record, 0); /* They have all fitted before. */
+	(void)add(walks, record, 0); /* They all fitted in the last daemon. */
 }
 
 void failed_walks_confirm(struct failed_walks *walks, pid_t tid, uint64_t ino)
@@ -141,7 +145,11 @@ static struct failed_walk *note_of(struct failed_walks *walks,
 		return find(walks, in->pid, in->nodeid);
 	case FUSE_LINK:
 		return find(walks, in->pid, link->oldnodeid);
-	case FUSE_UNLINK: /* These go by name, but need not wait again. */
+	/*
+	 * These name no inode. Fail them at once, rather than wait for the
+	 * quorum a second time.
+	 */
+	case FUSE_UNLINK:
 	case FUSE_RMDIR:
 	case FUSE_RENAME:
 	case FUSE_RENAME2:

@@ -38,7 +38,8 @@ struct failed_walks {
 	} notes[FAILED_WALKS_MAX] GUARDED_BY(lock);
 	/* A LOOKUP has passed the barrier since the last note. */
 	bool has_recovered GUARDED_BY(lock);
-	_Atomic unsigned n; /* Nearly always 0, which costs no lock. */
+	/* Nearly always 0, which is tested without the lock. */
+	_Atomic unsigned n;
 };
 
 void failed_walks_init(struct failed_walks *walks);

@@ -37,7 +37,7 @@
 #include "store/base/thread.h"
 
 enum {
-	/* Inode numbers are never reused, so all start alike. */
+	/* Inode numbers are never reused, so every inode starts with this. */
 	GENERATION_FIRST = 1,
 	/* Slots in the table of last LOOKUPs, 280 bytes each. */
 	GENERATION_THREADS_MAX = 256,

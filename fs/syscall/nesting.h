@@ -5,7 +5,8 @@
  * Other namespaces are not visible. But one gets a nested mount only if a
  * program in it walks into the tree, or if it is a copy of the daemon's
  * namespace while that has a nested mount or a bind mount. So the start of each
- * walk is checked for these, and after one suspicion the answer stays yes.
+ * walk is checked for these, and once either is suspected,
+ * nesting_is_possible() stays true.
  *
  * Thread: any, while the caller's request is unanswered.
  */
@@ -17,7 +18,7 @@
 
 enum { NESTING_THREADS_MAX = 256 };
 
-/* A zeroed struct answers yes. */
+/* With a zeroed struct, nesting_is_possible() returns true. */
 struct nesting {
 	/* Constant after nesting_watch(). */
 	struct submounts *submounts;
@@ -29,8 +30,9 @@ struct nesting {
 };
 
 /*
- * Starts from a mount in which nothing is nested, and whose walks all reach the
- * daemon. A suspicion clears *published, unless that pointer is NULL.
+ * Starts to watch a mount in which nothing is nested, and whose walks all reach
+ * the daemon. Once nesting is suspected, *published is cleared, unless that
+ * pointer is NULL.
  */
 void nesting_watch(struct nesting *nesting, struct submounts *submounts,
 		   _Atomic uint64_t *published);

@@ -11,7 +11,10 @@ void retries_fini(struct retries *retries)
 	mutex_fini(&retries->lock);
 }
 
-/* Also removes the threads whose repeated call ended unnoticed. */
+/*
+ * Removes the thread and returns its inode, or 0. Also removes the threads
+ * whose repeated call ended unnoticed.
+ */
 static uint64_t forget(struct retries *retries, pid_t tid)
 	REQUIRES(retries->lock)
 {

@@ -3,7 +3,8 @@
  *
  * After ESTALE the kernel looks every name of the path up again and repeats the
  * call, but only once. The daemon can therefore use ESTALE to refresh a cached
- * name only if the thread has not just had one. Requests do not say so.
+ * name only if the thread has not just had one. A request does not show whether
+ * it is such a repeat.
  *
  * A repeated stat(2) ends unnoticed, so each note also has the inode that the
  * repeated call has reached. An OPEN of another one belongs to a new call.
@@ -33,7 +34,10 @@ struct retries {
 void retries_init(struct retries *retries);
 void retries_fini(struct retries *retries);
 
-/* Notes that the thread gets ESTALE for `ino`. Returns false if it cannot. */
+/*
+ * Notes that the thread gets ESTALE for `ino`. Returns false if the thread has
+ * no ID or the list is full.
+ */
 bool retries_begin(struct retries *retries, pid_t tid, uint64_t ino);
 
 /* If the thread is noted, records the inode that its LOOKUP has found. */

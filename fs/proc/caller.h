@@ -60,9 +60,9 @@ struct caller_syscall {
 /* What a system call does with its path. It selects the error for a timeout. */
 enum caller_intent {
 	CALLER_READS,    /* Also if the call is not visible. */
-	CALLER_PINS,     /* Keeps it unchecked, as mount and O_PATH do. */
+	CALLER_PINS,     /* Keeps the path unchecked, like mount or O_PATH. */
 	CALLER_MODIFIES, /* Such as unlink, or an open for writing. */
-	CALLER_CREATES,  /* Fails if it exists, as mkdir and O_EXCL do. */
+	CALLER_CREATES,  /* Fails if the path exists, like mkdir or O_EXCL. */
 };
 
 enum caller_intent caller_intent(pid_t tid);
@@ -85,8 +85,9 @@ bool caller_may_use_offset(pid_t tid);
 bool caller_is_copier(pid_t tid);
 
 /*
- * Returns true if a copier is seen in one of those calls, unless it may write
- * to the mount `device`: its smaller writes would then be separate changes.
+ * Returns true if a copier is seen in splice(2) or sendfile(2). Returns false
+ * if it may be writing to the mount `device`, because its smaller writes after
+ * a fallback would be separate changes.
  */
 bool caller_can_read_instead(pid_t tid, dev_t device);
 
@@ -124,7 +125,7 @@ enum caller_watch {
 	CALLER_MAY_WATCH_ALL, /* fanotify_mark(2), or an unidentified call. */
 };
 
-/* This also waits for a thread that is still running. */
+/* Returns what the thread's call may watch. Waits if it is still running. */
 enum caller_watch caller_watch(pid_t tid);
 
 /* Returns true if the thread is visibly in the daemon's mount namespace. */
@@ -137,7 +138,7 @@ bool caller_syscall_was_denied(void);
 struct caller_flush {
 	pid_t tid;
 	pid_t opener; /* The process that opened the file. */
-	/* /proc shows a deferred create's provisional or final number. */
+	/* After a deferred create, /proc may show either inode number. */
 	uint64_t inos[2]; /* Zeros match any. */
 	dev_t device;     /* Of the mount; 0 matches any. */
 };

@@ -33,8 +33,8 @@ static bool is_flushed_inode(const struct caller_flush *flush, uint64_t ino)
 
 /*
  * Checks whether the descriptor at `link` belongs to the file. `ino` is from
- * fdinfo, or NULL before Linux 5.14. It avoids accessing the file systems of
- * unrelated descriptors.
+ * fdinfo, or NULL before Linux 5.14. Comparing `ino` first avoids accessing the
+ * file systems of unrelated descriptors.
  *
  * Unlike a mount ID, the device number is the same in all mount namespaces.
  * With these arguments, FUSE answers statx(2) without a request to the daemon.
@@ -91,7 +91,10 @@ static enum caller_flush_result check_fd(const struct caller_flush *flush,
 		       : CALLER_LAST_CLOSE;
 }
 
-/* Scans the caller's own descriptors: an exited main thread has none. */
+/*
+ * Scans the descriptors in the calling thread's directory of /proc, because
+ * that of the process shows none after the main thread has exited.
+ */
 static enum caller_flush_result scan_fds(const struct caller_flush *flush,
 					 const atomic_bool *expired)
 {
@@ -149,7 +152,10 @@ static bool is_copying(const struct caller_syscall *call)
 		call->args[3] <= COPIER_BYTES_MAX);
 }
 
-/* splice(2) shows only a pipe, so the target of cp could be any descriptor. */
+/*
+ * Returns CALLER_LAST_CLOSE if the copier's target is outside the mount.
+ * splice(2) shows only a pipe, so any descriptor of cp could be the target.
+ */
 static enum caller_flush_result check_target(const struct caller_query *q,
 					     const struct caller_syscall *call,
 					     const atomic_bool *expired)

@@ -19,7 +19,7 @@ enum {
 	STAT_EXIT_CODE = 52, /* The wait(2) status. */
 };
 
-/* Tests a guess without /proc. Sends no signal. */
+/* Returns true if `tid` is a thread of process `pid`. Sends no signal. */
 static inline bool is_thread_of(pid_t pid, pid_t tid)
 {
 	return tgkill(pid, tid, 0) == 0 || errno == EPERM;
@@ -37,13 +37,13 @@ int proc_read_status(pid_t tid, char text[PROC_TEXT_MAX]);
 /* Returns the value after `key` (such as "Tgid:") in `text`, or NULL. */
 const char *proc_find_line(const char *text, const char *key);
 
-/* Returns a field of a stat file that is never negative, or -1. */
+/* Returns field `wanted` of a stat file, which must not be negative, or -1. */
 long proc_stat_field(pid_t tid, const char *name, int wanted);
 
 /* Returns the pid in the line `key` of the thread's status file, or 0. */
 pid_t proc_read_pid(pid_t tid, const char *key);
 
-/* *ours caches the daemon's namespace, which never changes. */
+/* Compares a namespace with the daemon's, whose number *ours caches. */
 bool proc_shares_namespace(pid_t tid, const char *name, _Atomic uint64_t *ours);
 
 /* ---- caller.c --------------------------------------------------------- */

@@ -20,7 +20,7 @@ static bool has_child(const struct mount_table *table, unsigned long id)
 	return false;
 }
 
-/* Counts the mounts of `device`. Returns 0 if one of them is a parent. */
+/* Counts the mounts of `device`. Returns 0 if one of them has a submount. */
 static unsigned count_childless(dev_t device)
 {
 	struct mount_table table;
@@ -67,7 +67,7 @@ uint64_t submounts_absent(struct submounts *submounts)
 		return 0;
 	}
 	mutex_lock(&submounts->lock);
-	/* The kernel reports each change once, so poll with the lock. */
+	/* Poll under the lock, because the kernel reports each change once. */
 	if (poll(&change, 1, 0) != 0 || submounts->changes == 0) {
 		submounts->changes++;
 		submounts->childless_n = count_childless(submounts->device);

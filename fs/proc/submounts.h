@@ -19,7 +19,8 @@ struct submounts {
 
 	struct mutex lock;
 	uint64_t changes GUARDED_BY(lock); /* Of the mount table. */
-	_Atomic unsigned childless_n; /* Our mounts; 0 if one is a parent. */
+	/* The number of our mounts; 0 if any of them has a submount. */
+	_Atomic unsigned childless_n;
 };
 
 void submounts_init(struct submounts *submounts);

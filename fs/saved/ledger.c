@@ -73,7 +73,10 @@ static size_t take_slot(struct ledger *l, size_t size) REQUIRES(l->lock)
 	return slot;
 }
 
-/* A later release's records are freed, since nothing would keep them true. */
+/*
+ * Checks the records, and builds the free lists. Records of unknown kinds are
+ * freed, because this version could not keep them up to date.
+ */
 static int scan(struct ledger *l) REQUIRES(l->lock)
 {
 	struct saved record = {.kind = SAVED_HEADER,
@@ -98,7 +101,7 @@ static int scan(struct ledger *l) REQUIRES(l->lock)
 		l->used += record.size;
 	}
 	if (rv == 0) {
-		/* A killed daemon may have begun one more. */
+		/* Erase the record that a killed daemon may have begun. */
 		memset(l->map + l->used, 0,
 		       MIN(l->mapped - l->used, (size_t)FIRST_BYTES));
 	}
@@ -167,7 +170,7 @@ void ledger_put(struct ledger *ledger, size_t *slot, const struct saved *record)
 	}
 	size = saved_size(record);
 	mutex_lock(&ledger->lock);
-	/* Another release may have written it. */
+	/* Another version may have written the record with another size. */
 	if (*slot != 0 && size_at(ledger, *slot) != size) {
 		free_slot(ledger, *slot, size_at(ledger, *slot));
 		*slot = 0;

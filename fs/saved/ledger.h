@@ -27,7 +27,10 @@ void ledger_close(struct ledger *ledger);
 /* Adds the record, or replaces the one in *slot. */
 void ledger_put(struct ledger *ledger, size_t *slot,
 		const struct saved *record);
-/* Adds a record for good, after the earlier ones unless some were dropped. */
+/*
+ * Adds a record that is never changed or dropped. It follows the earlier
+ * records, unless it reuses the slot of a dropped one.
+ */
 void ledger_add(struct ledger *ledger, const struct saved *record);
 void ledger_drop(struct ledger *ledger, size_t *slot);
 

@@ -50,7 +50,7 @@ enum saved_kind {
 	SAVED_CONTROL = 17,
 	SAVED_REQUEST = 18,
 	SAVED_PAST = 19, /* It also survives a crash. */
-	SAVED_WALK = 20, /* So does this. */
+	SAVED_WALK = 20, /* It also survives a crash. */
 	SAVED_RANGE = 21,
 	SAVED_KINDS,
 };
@@ -65,7 +65,7 @@ struct saved_ref {
 	uint64_t is_watched, listings;
 };
 
-/* Releases that record no watches write this without `tracks_watches`. */
+/* Versions that do not track watches omit `tracks_watches`. */
 struct saved_inotify {
 	uint64_t replayed, tracks_watches;
 };
@@ -75,7 +75,7 @@ struct saved_pages {
 	uint64_t ino, handles, writers;
 };
 
-/* A name in the directory `ino`, or without bytes the attributes of `ino`. */
+/* A cached name in directory `ino`. Without bytes: the attributes of `ino`. */
 struct saved_cached {
 	uint64_t ino, target, is_ambiguous, until_ms;
 };
@@ -130,7 +130,7 @@ struct saved_range {
 	uint64_t ino, owner, start, end, type;
 };
 
-/* The cancellation of the LOCK command `seq`, or with 0 an unlock. */
+/* The cancellation of the LOCK command `seq`, or an unlock if `seq` is 0. */
 struct saved_cleanup {
 	uint64_t ino, session, seq, owner, kind, is_gone;
 };

@@ -16,7 +16,7 @@
 #include "fs/control/control.h"
 #include "fs/file/deferred.h"
 
-/* No other handler knows these numbers. The placeholders follow. */
+/* No other handler uses these numbers. The placeholders get higher ones. */
 #define SCRATCH_INO (CONTROL_INO_MIN + ((uint64_t)1 << 60))
 
 enum {
@@ -64,8 +64,9 @@ bool answers_is_wanted(const struct answers *answers, const void *message,
 	case FUSE_INTERRUPT:
 		return false;
 	/*
-	 * The kernel sends these in any process, for any other. A WRITE may
-	 * carry a program's dirty page. So the handle decides.
+	 * The kernel may send these from any process on behalf of another, and
+	 * a WRITE may carry a program's dirty page. So the handle decides whose
+	 * request it is.
 	 */
 	case FUSE_WRITE:
 	case FUSE_FLUSH:
@@ -191,7 +192,8 @@ static bool is_to_remove(const struct call *call,
 
 /*
  * The scratch directory has only the call's target, and the placeholder for a
- * rename. It has no live directory, because the kernel would move that there.
+ * rename. It never shows an existing directory, because the kernel would move
+ * that directory into it.
  */
 static int look_up_scratch(struct answers *answers, const char *name,
 			   struct inode *out) REQUIRES(answers->lock)
@@ -209,7 +211,10 @@ static int look_up_scratch(struct answers *answers, const char *name,
 	return rv == 0 && S_ISDIR(out->mode) && out->parent != 0 ? -ENOENT : rv;
 }
 
-/* The kernel asks twice if it has dropped the name at the first reply. */
+/*
+ * Answers the LOOKUP before a create with ENOENT, if the name may be hidden.
+ * The kernel asks again if the first reply made it drop the name.
+ */
 static int look_up_to_create(struct answers *answers, struct inode *out)
 	REQUIRES(answers->lock)
 {
@@ -260,8 +265,9 @@ static int look_up(struct answers *answers, const struct fuse_in_header *in,
 }
 
 /*
- * A directory that the kernel knows is no placeholder. The kernel then moves it
- * from its old name, with its mounts and working directories.
+ * Answers a create with a placeholder. A directory that the kernel already
+ * knows is returned itself, so that the kernel moves it from its old name, with
+ * its mounts and working directories.
  */
 static int create(struct answers *answers, const struct fuse_in_header *in,
 		  const char *name, union answer *out) REQUIRES(answers->lock)
@@ -296,9 +302,9 @@ static int rename_placeholder(struct answers *answers,
 }
 
 /*
- * Success would unlink or move whichever inode the kernel has cached. With -o
- * cache it may have sent no LOOKUP; ENOENT then drops the name for the next
- * attempt.
+ * Succeeds only if the LOOKUP returned a placeholder, because the kernel
+ * unlinks or moves whichever inode it has cached. With -o cache it may have
+ * sent no LOOKUP; ENOENT then drops the name for the next attempt.
  */
 static int remove_name(struct answers *answers, const struct fuse_in_header *in,
 		       const char *name) REQUIRES(answers->lock)

@@ -62,7 +62,7 @@ static void close_if_open(int fd)
 	}
 }
 
-/* Leaves neither the mount of `dir_fd` nor that directory. */
+/* Opens `path` without leaving the directory `dir_fd` or its mount. */
 static int open_beneath(int dir_fd, const char *path)
 {
 	const struct open_how how = {
@@ -85,9 +85,10 @@ static struct statx identify(int fd)
 }
 
 /*
- * Only this helper's own daemon answers the lookup, and only in its root. So
- * success proves that all further requests go to answer.h. The device number
- * alone would not: a restarted daemon may get the same.
+ * Opens the scratch directory. Only this helper's own daemon answers that
+ * lookup, and only in its root, so success proves that all further requests go
+ * to answer.h. The device number alone would not prove it: a restarted daemon
+ * may get the same one.
  */
 static int open_scratch(int root_fd, dev_t device)
 {
@@ -108,9 +109,9 @@ static int remove_name(int dir_fd, const char *name, uint32_t type)
 }
 
 /*
- * Removes the scratch name at once, so that no program sees it in a path. The
- * daemon answers ENOENT, which only drops the name, unless this removal is the
- * CALL_DELETE_SELF.
+ * Opens the target in the scratch directory, and removes that name at once, so
+ * that no program sees it in a path. The daemon answers ENOENT, which only
+ * drops the name, unless this removal is the CALL_DELETE_SELF.
  */
 static int open_by_number(int scratch_fd, const struct call *call)
 {
@@ -161,7 +162,7 @@ static int act(int fd, int scratch_fd, const struct call *call)
 	case CALL_MODIFY:
 		return modify(self);
 	case CALL_ATTRIB:
-		/* The kernel checks no permission in this namespace. */
+		/* The kernel checks no permission for system.* attributes. */
 		return checked(removexattr(self, "system.huffleraft"));
 	default:
 		return 0; /* Closing `fd` raises IN_DELETE_SELF. */

@@ -2,8 +2,8 @@
  * The system calls with which the helper process makes the kernel raise inotify
  * events. None of them reaches the store: answer.h supplies their replies.
  *
- * The calls are those whose replies carry no attributes of a live file. The
- * kernel takes the size in a reply to SETATTR unchecked, and truncates its
+ * Only calls whose replies carry no attributes of a live file are used. The
+ * kernel would take the size in a reply to SETATTR unchecked, and truncate its
  * pages to it.
  *
  * The scratch directory lets the helper reach an inode by its number. It is in

@@ -27,7 +27,7 @@
 enum {
 	BATCH_MAX = 256,
 	BATCH_READS_MAX = 16 * 1024,
-	/* Between the starts of two batches, so that bursts are merged. */
+	/* The least time between two batches, so that bursts are merged. */
 	BATCH_INTERVAL_MS = 5,
 	BACKLOG_POLL_US = 500,
 	SERVING_POLL_MS = 20,
@@ -108,8 +108,9 @@ static void add_change(struct inotify *inotify, const struct event *event,
 }
 
 /*
- * With -o cache, waits until the changes up to `revision` are invalidated. Its
- * helper waits in turn in inotify_await_move(), so that is released first.
+ * With -o cache, waits until the changes up to `revision` are invalidated. The
+ * cache's helper may itself be waiting in inotify_await_move(), so this ends
+ * that wait first.
  */
 static void await_invalidation(struct inotify *inotify, uint64_t revision)
 {
@@ -135,7 +136,10 @@ static void replay_batch(struct inotify *inotify)
 
 /* ---- Gaps ------------------------------------------------------------- */
 
-/* An entry that the kernel does not know is reported as new. */
+/*
+ * Adds an event if the entry has changed: a modification, or a creation if the
+ * kernel does not know the inode.
+ */
 static void add_if_changed(struct inotify *inotify, uint64_t dir,
 			   const struct store_dirent *entry)
 {
@@ -157,7 +161,10 @@ static void add_if_changed(struct inotify *inotify, uint64_t dir,
 	}
 }
 
-/* Keeps no view of the store while the helper works. */
+/*
+ * Replays the changed entries of a directory. It closes the directory before
+ * each batch, so that no view of the store is kept while the helper works.
+ */
 static void rescan_entries(struct inotify *inotify, uint64_t ino)
 {
 	char last[COMMAND_NAME_MAX + 1] = "";
@@ -219,7 +226,7 @@ static void rescan(struct inotify *inotify)
 /*
  * Returns true if a local event may belong to a call that has failed with an
  * unknown outcome, so that the kernel raised nothing. Proposals keep their
- * order, so that ends once a later one has been applied.
+ * order, so the doubt ends once a later proposal has been applied.
  */
 static bool is_unreported(struct inotify *inotify, const struct event *event)
 {
@@ -250,7 +257,7 @@ static void wait_for_events(struct inotify *inotify, uint64_t not_before_ms)
 {
 	const uint64_t now_ms = clock_ms();
 
-	/* Not on `cond`, whose signal would wake this thread in vain. */
+	/* Sleep without `cond`, so that new events do not wake the thread. */
 	if (now_ms < not_before_ms) {
 		(void)poll(NULL, 0, (int)(not_before_ms - now_ms));
 	}
@@ -370,7 +377,8 @@ static void *inotify_main(void *arg)
 		replay_batch(inotify);
 		atomic_store(&inotify->replay.known.replayed,
 			     inotify->revision);
-		if (!is_stopping(inotify)) { /* Or the batch is incomplete. */
+		/* A stop may have left the batch incomplete. */
+		if (!is_stopping(inotify)) {
 			record_revision(inotify);
 		}
 		if (!has_more) {
@@ -522,7 +530,7 @@ void inotify_detect_watch(struct inotify *inotify, const struct request *r)
 {
 	enum caller_watch watch;
 
-	/* Only stat, access and open reuse a barrier for a GETATTR. */
+	/* A GETATTR that reused a barrier is from stat, access or open. */
 	if (!inotify_tracks_watches(inotify) || r->reuses_barrier) {
 		return;
 	}

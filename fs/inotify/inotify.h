@@ -64,7 +64,10 @@ struct inotify_config {
  * Errors: as helper_open() and thread_start(). Owns: inotify_free().
  */
 int inotify_start(struct inotify **out, const struct inotify_config *config);
-/* Ends both. Requests must still be served meanwhile. Thread: one at a time. */
+/*
+ * Ends the helper and the thread. Requests must still be served meanwhile.
+ * Thread: one at a time.
+ */
 void inotify_stop(struct inotify *inotify);
 void inotify_free(struct inotify *inotify);
 

@@ -40,7 +40,7 @@ static void add(struct known *known, const struct inode *inode,
 	struct inode_ref *ref = refs_find(known->files, inode->ino);
 	struct known_inode *record;
 
-	/* The kernel cannot forget the reply's reference. */
+	/* The record exists: the kernel cannot forget this reference yet. */
 	CHECK(ref != NULL);
 	record = &ref->known;
 	if (record->type == 0) {
@@ -71,7 +71,7 @@ bool known_add(struct known *known, const struct inode *inode,
 	bool repeats;
 
 	mutex_lock(&known->files->lock);
-	/* Only once, in case the helper has died. */
+	/* Fail a thread's LOOKUP only once, in case the helper has died. */
 	repeats = use.tid != known->hidden.repeated_tid &&
 		  use.parent == known->hidden.parent &&
 		  inode->ino == known->hidden.ino;
@@ -216,8 +216,9 @@ size_t known_list(struct known *known, uint64_t **out)
 }
 
 /*
- * A cached directory keeps its mounts and working directories when it moves. So
- * it may be in use if it had another name before, or if another has moved in.
+ * Returns true if the name may be in use. A cached directory keeps its mounts
+ * and working directories when it moves. So it may be in use if it had another
+ * name before, or if another directory may have moved into it.
  */
 static bool is_held(const struct known *known, const struct known_inode *record,
 		    uint64_t revision) REQUIRES(known->files->lock)
@@ -227,7 +228,10 @@ static bool is_held(const struct known *known, const struct known_inode *record,
 		(record->first < revision || known->moved >= revision));
 }
 
-/* A program opens the target of a symbolic link, not the link. */
+/*
+ * Returns true if a program has the file open, or may be about to open it. A
+ * symbolic link is never busy, because programs open its target instead.
+ */
 static bool is_busy(const struct known_inode *record, bool is_open,
 		    bool insists)
 {

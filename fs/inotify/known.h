@@ -46,10 +46,10 @@ struct known {
 
 /* The use of a name in a reply. */
 struct known_use {
-	uint64_t parent; /* Of a program's LOOKUP; 0 for other requests. */
+	uint64_t parent; /* The directory of a program's LOOKUP, or else 0. */
 	pid_t tid;
 	bool held; /* The kernel may keep the name in use after the call. */
-	bool by_helper; /* That of -o cache, which never opens the name. */
+	bool by_helper; /* The helper of -o cache, which opens nothing. */
 	bool by_number; /* The name is one in the scratch directory. */
 };
 

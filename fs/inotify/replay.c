@@ -62,7 +62,10 @@ bool replay_delay_exec(struct replay *replay, struct request *r,
 	return delays;
 }
 
-/* With 0, resumes the OPENs that have waited. */
+/*
+ * Sets the file that the helper opens for writing (0: none), and resumes the
+ * OPENs that have waited.
+ */
 static void set_writing(struct replay *replay, uint64_t ino)
 {
 	struct work *delayed;
@@ -171,7 +174,10 @@ static int attempt(struct replay *replay, const struct change *change,
 	if (rv != 0) {
 		return rv;
 	}
-	/* An OPEN marks its handle and then checks, so one sees the other. */
+	/*
+	 * An OPEN for execve(2) marks its handle and then checks `writing`.
+	 * This does the reverse, so at least one of them sees the other.
+	 */
 	set_writing(replay, action == CALL_MODIFY ? call.target : 0);
 	answers_begin(&replay->answers, &call);
 	rv = action == CALL_MODIFY && files_have_handle(replay->answers.files,
@@ -223,7 +229,7 @@ static bool raise_event(struct replay *replay, const struct change *change,
 			(void)poll(&cancel, 1, BUSY_PAUSE_MS);
 			busy_ms += BUSY_PAUSE_MS;
 		} else if (rv == -EPIPE) {
-			/* No other event can be raised meanwhile either. */
+			/* Retry without limit: all events need the helper. */
 			(void)poll(&cancel, 1, RESTART_PAUSE_MS);
 		} else if (is_transient(action, rv) &&
 			   failures < FAILURES_MAX) {
@@ -295,11 +301,17 @@ static void replay_written(struct replay *replay, const struct change *change)
 
 static void replay_created(struct replay *replay, const struct change *change)
 {
-	/* The records do not show how a local call uses the name. */
+	/*
+	 * The new name of a local change may be in use, which known.h does not
+	 * track.
+	 */
 	const bool may_hide = !change->is_local ||
 			      known_type(&replay->known, change->ino) == 0;
 
-	/* First, because a program that reacts to one can prevent the other. */
+	/*
+	 * Raise IN_MOVED_TO first: a program that reacts to either event can
+	 * prevent the other.
+	 */
 	if (may_hide && moves_file(change)) {
 		(void)raise_event(replay, change, CALL_MOVE);
 	}
@@ -330,8 +342,9 @@ static bool moves_directory(const struct change *change, enum event_op op)
 }
 
 /*
- * A renamed directory comes first. The kernel moves it when the helper looks up
- * its new name, and would otherwise drop it with the old one.
+ * A renamed directory is handled before its old name. The kernel moves it when
+ * the helper looks up its new name, and would otherwise drop it with the old
+ * name.
  */
 static void replay_deleted(struct replay *replay, const struct change *change,
 			   bool in_parent)
@@ -387,7 +400,10 @@ static void replay_change(struct replay *replay, const struct change *change)
 		} else if (on_self && S_ISREG(change->type)) {
 			replay_written(replay, change);
 		}
-		/* Last, so that the kernel no longer has it under the name. */
+		/*
+		 * This comes last, when the kernel no longer has the replaced
+		 * inode under the name.
+		 */
 		replay_unlinked(replay, change->replaced);
 		break;
 	case EVENT_DELETE:
@@ -407,8 +423,9 @@ static void replay_change(struct replay *replay, const struct change *change)
 }
 
 /*
- * changes[i] is about to overtake the earlier changes. Any directory that they
- * move away from its name would be dropped with that name, so it goes first.
+ * changes[i] is replayed before the earlier changes. If one of those moved a
+ * directory away from the same name, that directory is handled first, or the
+ * kernel would drop it with the name.
  */
 static void vacate_name(struct replay *replay, const struct change *changes,
 			size_t i)

@@ -21,7 +21,7 @@ struct search {
 	char *out;
 };
 
-/* The protocol borrows error numbers; see huffleraft-protocol(7). */
+/* Between nodes, these numbers have the meanings in huffleraft-protocol(7). */
 struct cause cause_of_member_error(int error)
 {
 	static const struct {
@@ -96,7 +96,10 @@ static bool is_out_of_inodes(const struct search *s)
 		call->verb == VERB_CLOSE);
 }
 
-/* Prefers the leader, whose full disk alone blocks writes. */
+/*
+ * Returns a voter whose disk is full, or NULL. Prefers the leader, because its
+ * full disk is enough to block writes.
+ */
 static const struct node_member *find_full(const struct search *s)
 {
 	const struct node_member *found = NULL;
@@ -184,7 +187,10 @@ static unsigned find_target(const struct search *s,
 	return found;
 }
 
-/* A new learner has its role at once, but no entry until its snapshot ends. */
+/*
+ * A new learner has its role at once, so recognise it by its match index, which
+ * is 0 until its snapshot is installed.
+ */
 static bool is_joining(const struct node_member *m)
 {
 	if (!m->learner) {
@@ -194,7 +200,7 @@ static bool is_joining(const struct node_member *m)
 	       m->last_contact_ms < NODE_JOIN_STALLED_MS;
 }
 
-/* Prefers the newest member: the leader adds one at a time. */
+/* Names the newest joining member, because the leader adds one at a time. */
 static bool explain_busy_leader(const struct search *s)
 {
 	for (unsigned i = s->n; i-- > 0;) {

@@ -13,7 +13,10 @@
 
 enum { CAUSE_MAX = 1024 };
 
-/* Together they have at most 61 bytes, for the huffctl of older releases. */
+/*
+ * Keep the two within 61 bytes together where possible: the huffctl of older
+ * releases cuts off the rest.
+ */
 struct cause {
 	const char *text;
 	const char *remedy; /* Or "". */
@@ -22,7 +25,10 @@ struct cause {
 /* Describes the `error` of a node_member. Both texts are empty for 0. */
 struct cause cause_of_member_error(int error);
 
-/* Returns false, and leaves `out` alone, unless the state explains the call. */
+/*
+ * Writes the cause to `out` if the node's state explains the failure. Otherwise
+ * returns false, and leaves `out` alone.
+ */
 bool cause_find(const struct failed_call *call,
 		const struct node_status *status,
 		const struct node_member *members, unsigned n,

@@ -45,7 +45,7 @@ void control_attach(struct control *control, struct node *node)
 
 /* ---- Inode numbers ---------------------------------------------------- */
 
-/* Adds the default port to `address`, if it is one. */
+/* Adds the default port if it is missing. Copies anything invalid as it is. */
 static void complete_address(const char *address, char out[ADDRESS_MAX])
 {
 	if (address_complete(address, ADDRESS_DEFAULT_PORT, out) != 0) {
@@ -55,7 +55,8 @@ static void complete_address(const char *address, char out[ADDRESS_MAX])
 
 /*
  * Returns n for a member's `name`: the FNV-1a hash of its address, and two bits
- * for the spelling, because the kernel allows a directory only one name.
+ * for the spelling. Each spelling needs its own inode, because the kernel
+ * allows a directory only one name.
  */
 static uint64_t member_number(const char *name)
 {
@@ -120,7 +121,7 @@ const struct control_file *control_file_of(const struct control *control,
 	return of_member == (n > 0) ? file : NULL;
 }
 
-/* Like control_file_of(), but a member's file needs its member, too. */
+/* Like control_file_of(), but returns NULL if the file's member is gone. */
 static const struct control_file *resolve(struct control *control, uint64_t ino,
 					  struct node_member *member)
 {

@@ -13,8 +13,9 @@
 #include "store/base/text.h"
 
 /*
- * The kernel does not report a lazy unmount while programs use the mount. This
- * statx(2) asks for no attribute, so it sends the daemon no request.
+ * Checks that the path still leads to our mount, because the kernel does not
+ * report a lazy unmount while programs use the mount. This statx(2) asks for no
+ * attribute, so it sends the daemon no request.
  */
 static void examine_mount(struct health *h, const struct health_mount *mount)
 {

@@ -10,14 +10,14 @@
 
 #include "cluster/node/health.h"
 
-/* Where programs expect the mount, and what it reports. */
+/* The mount's path and state, for the health checks. */
 struct health_mount {
 	const char *path;
 	_Atomic dev_t device; /* 0 until it is mounted. Set `path` first. */
 	_Atomic bool is_cache_stale; /* An invalidation is overdue. */
 };
 
-/* Adds the mount to health_examine_node(), and makes the texts printable. */
+/* Lists the problems of the node and of the mount, with printable texts. */
 void health_examine(const struct node_status *s,
 		    const struct health_mount *mount, struct health *out);
 

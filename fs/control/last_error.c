@@ -126,7 +126,7 @@ static void put_path(FILE *f, struct last_errors *last_errors,
 	     call->verb == VERB_FORGET || call->verb == VERB_HOLD ||
 	     call->verb == VERB_CONFIGURE) &&
 	    call->name != NULL) {
-		put_name(f, call->name); /* It is no file. */
+		put_name(f, call->name); /* This name is not a path. */
 		return;
 	}
 	mutex_lock(&last_errors->lock);
@@ -151,7 +151,7 @@ static char *path_of(struct last_errors *last_errors,
 	put_path(f, last_errors, call);
 	text = text_close(&stream);
 	if (text != NULL && stream.len > PATH_TEXT_MAX) {
-		/* Cuts no character. */
+		/* This shortens the text without splitting a character. */
 		text_escape_in_place(text, PATH_TEXT_MAX - 2);
 		memcpy(text + strlen(text), "...", sizeof("..."));
 	}

@@ -97,9 +97,10 @@ enum verb {
 struct failed_call {
 	enum verb verb;
 	uid_t uid;
-	uint64_t ino;     /* The file, or the directory that contains `name`. */
-	const char *name; /* Or NULL. A member, to transfer or promote. */
-	int status;       /* Negative errno. */
+	uint64_t ino; /* The file, or the directory that contains `name`. */
+	/* May be NULL. Names the member of a transfer or promotion. */
+	const char *name;
+	int status; /* Negative errno. */
 	/* The cause, if the caller knows it, or NULL. It will be escaped. */
 	const char *reason;
 };

@@ -274,7 +274,8 @@ void locks_log_own(struct node *node, const struct logger *logger)
 	struct lock_list *list = check_calloc(1, sizeof(*list));
 
 	list->only_local_holders = true;
-	(void)collect(node, true, list); /* It keeps what it has found. */
+	/* Ignore errors: log the locks found. */
+	(void)collect(node, true, list);
 	for (size_t i = 0; i < list->locks_n; i++) {
 		const struct listed_lock *listed = &list->locks[i];
 		const char *path = listed->file->path;

@@ -16,7 +16,10 @@ enum {
 	COPY_FILE_RANGE_64 = 53,
 };
 
-/* An operation without a reply, such as FORGET, would never free its slot. */
+/*
+ * The operations counted by name. Those without a reply, such as FORGET, are
+ * left out, because they would never free their slots.
+ */
 static const char *const names[OP_STATS_OPCODES] = {
 	[OP_STATS_OTHER] = "other",
 	[FUSE_LOOKUP] = "lookup",
@@ -59,7 +62,7 @@ const char *op_stats_name(uint32_t opcode)
 	return opcode < OP_STATS_OPCODES ? names[opcode] : NULL;
 }
 
-/* The keys are addresses. Hashing keeps waiting requests out of one run. */
+/* The keys are addresses. Hashing them keeps the slots from clustering. */
 static struct op_slot *slot_of(struct op_stats *stats, uint64_t key,
 			       unsigned probe)
 {

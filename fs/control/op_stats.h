@@ -29,8 +29,8 @@ struct op_stats {
 };
 
 /*
- * Starts to time a request, if its operation has a name. `key` is not 0, and
- * differs from those of all unanswered requests.
+ * Starts to time a request, if its operation has a name. `key` must not be 0,
+ * and must differ from those of all unanswered requests.
  */
 void op_stats_request(struct op_stats *stats, uint64_t key, uint32_t opcode);
 

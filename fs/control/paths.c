@@ -132,7 +132,7 @@ static int find_name(struct paths *paths, const struct store_view *view,
 		return rv != 0 ? rv : -ENOENT;
 	}
 	if (listed == NULL || !is_current(paths, view, listed)) {
-		/* Start afresh if the names are outdated or leave no space. */
+		/* Start afresh if the list is outdated or has no room left. */
 		if (listed != NULL ||
 		    (S_ISDIR(inode.mode) && paths->names_left == 0)) {
 			paths_fini(paths);
@@ -154,7 +154,7 @@ static int find_name(struct paths *paths, const struct store_view *view,
 
 int paths_find(struct paths *paths, uint64_t ino, char *out, size_t size)
 {
-	/* Read first, so that the view is not older than the index. */
+	/* Read the version first, so that the view cannot predate the index. */
 	const bool has_index =
 		store_cluster_version(paths->store) >= CLUSTER_VERSION_EVENTS;
 	struct store_view *view = store_view_open(paths->store);

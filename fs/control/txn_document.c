@@ -375,7 +375,7 @@ static int parse_attributes(struct parser *p, const json_t *object,
 	return invalid(p, "\"type\" is missing or unknown");
 }
 
-/* Parses the inode number under `key`, if there is one. 0 stands for `none`. */
+/* Parses the inode number under `key`, if there is one. A 0 becomes `none`. */
 static bool parse_inode(const json_t *object, const char *key, uint64_t none,
 			uint64_t *out)
 {
@@ -389,7 +389,7 @@ static bool parse_inode(const json_t *object, const char *key, uint64_t none,
 	return json_is_integer(value) && ino >= 0 && *out != 0;
 }
 
-/* Adds the number of the guard's keys to *keys_n. */
+/* Parses an edit's preconditions ("if_..."). Adds their number to *keys_n. */
 static int parse_guard(struct parser *p, const json_t *object,
 		       struct transaction_step *step, size_t *keys_n)
 {
@@ -415,7 +415,7 @@ static int parse_guard(struct parser *p, const json_t *object,
 	return 0;
 }
 
-/* Counting the keys that it has used finds an unknown one. */
+/* Parses an edit. It detects unknown keys by counting those that it used. */
 static int parse_edit(struct parser *p, json_t *object,
 		      struct transaction_step *step)
 {
@@ -540,7 +540,10 @@ int txn_document_encode(const struct txn_document *document, uint8_t **data,
 		return -EINVAL;
 	}
 	if (s->depth > DEPTH_MAX) {
-		/* The text may be valid JSON with more items than counted. */
+		/*
+		 * The scan stopped early, so s->items may be too low for
+		 * p.steps.
+		 */
 		err_set(err, ERR_EXIT_USAGE,
 			"the document is nested too deeply");
 		return -EINVAL;

@@ -31,7 +31,7 @@ struct txn_scan {
 	bool ended;
 };
 
-/* Starts zeroed. Restoring an earlier `scan` takes back the later bytes. */
+/* Starts zeroed. Restoring an earlier `scan` discards the later bytes. */
 struct txn_document {
 	struct txn_scan scan;
 	char *text;

@@ -93,7 +93,7 @@ void backups_tick(struct backups *backups)
 
 /*
  * Unlike other reads, this does not use request_read_status(): the empty tree
- * of an uninitialised node must not pass for a backup.
+ * of an uninitialised node must not be mistaken for a backup.
  */
 static void open_after_barrier(struct request *r, int status)
 {

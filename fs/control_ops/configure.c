@@ -10,7 +10,10 @@
 
 enum { REQUEST_MAX = 64 };
 
-/* Fills the command from its name, which is the request and is not sent. */
+/*
+ * Parses the request into the command. Its text is in c->name, a field that
+ * this command does not send.
+ */
 static bool parse(struct command *c)
 {
 	const char *space = strchr(c->name, ' ');
@@ -52,7 +55,10 @@ static void configured(struct request *r, int status)
 	reply_written(r, status);
 }
 
-/* The barrier shows an upgrade that another member has just finished. */
+/*
+ * Runs after a read barrier, so that it sees an upgrade that another member has
+ * just finished.
+ */
 static void propose(struct request *r, int status)
 {
 	const unsigned version = setting_version(r->proposal.command.count);
@@ -90,7 +96,7 @@ static void write_setting(fuse_req_t req, uint64_t ino, const char *buf,
 	request_set_name(r, ino, text);
 	r->write_size = size;
 	if (!shares_is_privileged(&fs->shares, r->uid)) {
-		/* It has inherited the descriptor. */
+		/* This user has inherited a privileged user's descriptor. */
 		request_reply(r, -EACCES);
 	} else if (!parse(&r->proposal.command)) {
 		r->reason =

@@ -64,7 +64,7 @@ explain(struct request *r, int status, const char *format, ...)
 	return status;
 }
 
-/* Members prune separately. Returns the end of a reason. */
+/* Returns advice to try another member, which may have kept more, or "". */
 static const char *elsewhere(const struct request *r)
 {
 	struct node_member members[NODE_MEMBERS_MAX];
@@ -113,10 +113,10 @@ int history_open_for(struct request *r, int status, bool needs_events,
 
 /* ---- Revisions and times ------------------------------------------------ */
 
-/* What a user has written. */
+/* A revision or a time, as a user has written it. */
 struct moment {
 	bool is_time;
-	bool takes_first; /* Of several trees that fit the time. */
+	bool takes_first; /* Take the first if several trees fit the time. */
 	uint64_t revision;
 	int64_t time_ns;
 };
@@ -131,7 +131,8 @@ static int parse_moment(struct request *r, struct moment *out)
 
 	out->is_time = digits == 0 || text[digits] != '\0';
 	if (!out->is_time) {
-		out->revision = strtoull(text, NULL, 10); /* It saturates. */
+		/* Saturates on overflow. */
+		out->revision = strtoull(text, NULL, 10);
 		return 0;
 	}
 	out->takes_first = strcmp(suffix, FIRST_SUFFIX) == 0;
@@ -150,7 +151,7 @@ static int parse_moment(struct request *r, struct moment *out)
 	return -ENOENT;
 }
 
-/* Returns -ENOTUNIQ, which it explains, if the revision lies in a gap, or 0. */
+/* Returns -ENOTUNIQ and sets r->reason if the revision is in a gap, else 0. */
 static int check_gap(struct request *r, struct history *h, uint64_t revision)
 {
 	struct history_event gap;
@@ -165,7 +166,7 @@ static int check_gap(struct request *r, struct history *h, uint64_t revision)
 		       gap.first - 1, gap.last);
 }
 
-/* Errors: those of history_find_time(); -ENOTUNIQ, which it explains. */
+/* Errors: those of history_find_time(); -ENOTUNIQ, with r->reason set. */
 static int find_time(struct request *r, struct history *h,
 		     const struct moment *moment, uint64_t *out)
 {
@@ -185,7 +186,7 @@ static int find_time(struct request *r, struct history *h,
 		       *out, last);
 }
 
-/* Errors: those of history_find_revision(); -ENOTUNIQ, which it explains. */
+/* Errors: those of history_find_revision(); -ENOTUNIQ, with r->reason set. */
 static int find_revision(struct request *r, struct history *h,
 			 uint64_t revision, uint64_t *out)
 {
@@ -195,7 +196,7 @@ static int find_revision(struct request *r, struct history *h,
 								: rv;
 }
 
-/* Turns an error of finding a tree into that of the call. */
+/* Converts an error of finding a tree to the call's error, and explains it. */
 static int explain_missing(struct request *r, const struct history *h, int rv)
 {
 	char since[TIMESTAMP_MAX];
@@ -241,14 +242,19 @@ static int resolve_point(struct request *r, const struct history_point *point,
 			 struct inode *root)
 {
 	struct fs *fs = fs_of(r);
-	/* The kernel never revives the inode of a point that was removed. */
+	/*
+	 * Hash the time in, so that a point that is made again gets a new
+	 * inode. The kernel never revives the inode of a removed directory.
+	 */
 	const uint64_t ino = past_root(&fs->past, point->revision,
 				       hash_name(r, point->time_ns));
 	int rv = fs_getattr(fs, ino, root);
 
 	/*
-	 * The GETATTR of a stat(2) by name shows when the point was made. Calls
-	 * that enter the tree use the note up, and then see the root as it was.
+	 * Leave the point's time for this thread's next GETATTR (past.h), so
+	 * that a stat(2) by name shows when the point was made. A call that
+	 * enters the tree uses that note up in its permission check, and then
+	 * sees the root as it was.
 	 */
 	past_leave_note(&fs->past, r->tid, ino, point->time_ns);
 	if (rv != -ESTALE) {
@@ -357,7 +363,7 @@ static int rev_list(struct request *r, int status, struct control_name **out)
 		rv = history_list_hours(h, &hours, &all);
 	}
 	for (uint32_t i = 0; i < all; i++) {
-		/* Neither a held tree, nor one for which is_unfinished(). */
+		/* Skip held trees, and unfinished hours (is_unfinished()). */
 		if (hours[i].until_ns != 0 &&
 		    history_next_hour(hours[i].from_ns) <=
 			    clock_realtime_ns() - MINUTE_NS) {
@@ -369,7 +375,7 @@ static int rev_list(struct request *r, int status, struct control_name **out)
 		for (uint32_t i = 0; i < n + h->points.n; i++) {
 			struct control_name *name = &(*out)[i];
 
-			/* The number exists only after a lookup. */
+			/* The real inode number exists only after a lookup. */
 			*name = (struct control_name){r->ino, S_IFDIR, ""};
 			if (i < n) {
 				timestamp_format(
@@ -395,7 +401,7 @@ static void point_added(struct request *r, int status)
 	request_post(r, reply_root, status);
 }
 
-/* Its LOOKUP has checked the cluster version. */
+/* Adds a named point. The LOOKUP before has checked the cluster version. */
 static void rev_mkdir(fuse_req_t req, uint64_t parent, const char *name)
 {
 	struct request *r = new_request(req, VERB_MKDIR, parent, name);
@@ -526,7 +532,10 @@ static void forgotten(struct request *r, int status)
 	request_post(r, reply_forgotten, status);
 }
 
-/* Sets the command's revision. What is gone here may be kept elsewhere. */
+/*
+ * Sets the command's revision. A time that is older than this node's history is
+ * no error, because other members may keep more.
+ */
 static int find_target(struct request *r, const struct moment *moment,
 		       struct history *h)
 {

@@ -25,8 +25,9 @@ extern const struct control_ops forget_ops;
 extern const struct control_ops hold_ops;
 
 /*
- * Opens the history for a step that got `status`. With `needs_events`, fails
- * with -EOPNOTSUPP unless it is on. Sets r->reason for an error.
+ * Opens the history, unless the step's `status` is an error. With
+ * `needs_events`, fails with -EOPNOTSUPP if no history is being recorded. May
+ * set r->reason.
  */
 int history_open_for(struct request *r, int status, bool needs_events,
 		     struct history **out);

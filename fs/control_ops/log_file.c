@@ -114,7 +114,7 @@ static void log_read(fuse_req_t req, uint64_t ino, size_t size, uint64_t offset,
 	struct log_reader *reader = handle_find(&fs->files, fi->fh)->state;
 	struct request *r = request_new(&fs->requests, req, VERB_READ,
 					MIN(size, REPLY_BYTES_MAX));
-	ssize_t n = -EINVAL; /* A read for the page cache has no lock owner. */
+	ssize_t n = -EINVAL;
 
 	if (r == NULL) {
 		return;

@@ -118,7 +118,10 @@ static void *txn_file_restore(struct fs *fs, const struct saved *record)
 	return file;
 }
 
-/* The document stays, since the descriptor may have a duplicate. */
+/*
+ * Fails if the document is incomplete. The document is kept, because a
+ * duplicate of the descriptor may still complete it.
+ */
 static void txn_file_flush(fuse_req_t req, uint64_t ino, void *state)
 {
 	struct txn_file *file = state;
@@ -203,7 +206,7 @@ static const char *edit_refusal_text(int code)
 	}
 }
 
-/* Returns why the state machine has refused a step. */
+/* Returns why the state machine has refused a step, or NULL. */
 static const char *refusal_text(const struct transaction_step *step, int code)
 {
 	if (transaction_is_edit(step) && edit_refusal_text(code) != NULL) {
@@ -265,7 +268,7 @@ static void reply_result(struct request *r, int status, const char *why)
 	}
 }
 
-/* The result stands even if the kernel's cache is still stale. */
+/* Replies with the result, even if the wait for the invalidations failed. */
 static void reply_applied(struct request *r, int status)
 {
 	const struct txn_request *t = txn_request_of(r);
@@ -285,7 +288,10 @@ static void reply_applied(struct request *r, int status)
 	reply_result(r, t->result, why);
 }
 
-/* The writer reads its changes next, or the values that failed a comparison. */
+/*
+ * Waits for the invalidations of -o cache before the reply, because the writer
+ * may next read its changes, or the values that failed a comparison.
+ */
 static void proposed(struct request *r, int status)
 {
 	if (status == 0 || r->rejected) {
@@ -361,7 +367,7 @@ static bool is_supported(struct request *r)
 	       transaction_version(&txn_request_of(r)->transaction);
 }
 
-/* Follows a read barrier, since this node may not have applied the upgrade. */
+/* Runs after a read barrier: this node may not have applied an upgrade yet. */
 static void recheck_version(struct request *r, int status)
 {
 	const unsigned version =

@@ -7,8 +7,8 @@
  *
  * The WRITE that completes the document applies it and reports the result.
  * After an error every further WRITE fails in the same way, because it may be
- * the rest of a refused document, or a buffered writer's repetition of one
- * whose outcome is unknown. Only an interrupted WRITE may be repeated. After a
+ * the rest of a refused document, or a buffered writer's retry of one whose
+ * outcome is unknown. Only an interrupted WRITE may be repeated. After a
  * success, a READ tells the first inode that the transaction has created.
  *
  * Thread: FUSE workers, the work queue, the loop and the apply thread.

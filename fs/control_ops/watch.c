@@ -35,13 +35,13 @@ struct watch_stream {
 	struct watch_stream *prev;
 	struct watch_stream *next;
 
-	/* For the rest. Replies are sent with it, to keep them in order. */
+	/* Guards the rest. It is held while replying, to keep the order. */
 	struct mutex lock;
 	struct watcher *watcher; /* NULL once the mount is stopping. */
 	bool was_read;
 	bool is_offline; /* According to the lines so far. */
 	char *line; /* Taken from the watcher but not fully read; or NULL. */
-	uint64_t line_revision; /* The watcher goes on after it. */
+	uint64_t line_revision; /* The watcher continues after this revision. */
 	size_t line_len;
 	size_t line_read;
 	struct parked_read *reads;    /* Oldest first. */
@@ -240,7 +240,7 @@ static void watch_read(fuse_req_t req, uint64_t ino, size_t size,
 
 	(void)ino;
 	(void)offset;
-	/* Before parking, after which another thread may free the request. */
+	/* Register before parking: another thread may then free the request. */
 	fuse_req_interrupt_func(req, interrupt_cb, s);
 	mutex_lock(&s->lock);
 	s->was_read = true;
@@ -261,7 +261,7 @@ static void watch_read(fuse_req_t req, uint64_t ino, size_t size,
 	mutex_unlock(&s->lock);
 }
 
-/* After a crash, the next daemon has to wake the poller. */
+/* Records the poller, so that the next daemon can wake it after a crash. */
 static void record_poller(struct watch_stream *s) REQUIRES(s->lock)
 {
 	const struct message message = message_copy();
@@ -285,7 +285,10 @@ static unsigned watch_poll(void *state, struct fuse_pollhandle **poll)
 	if (s->watcher == NULL) {
 		events |= POLLERR;
 	} else if (*poll != NULL) {
-		/* Edge-triggered epoll does not ask again after EAGAIN. */
+		/*
+		 * Keep the handle even if the stream is readable now, because
+		 * edge-triggered epoll does not ask again after EAGAIN.
+		 */
 		set_poll(s, *poll);
 		*poll = NULL;
 		record_poller(s);
@@ -382,7 +385,7 @@ static void stream_end(struct watch_stream *s)
 	serve(s);
 	mutex_unlock(&s->lock);
 	if (watcher != NULL) {
-		watcher_close(watcher); /* Waits for ready_cb(), which locks. */
+		watcher_close(watcher); /* Unlocked: it waits for ready_cb(). */
 	}
 }
 
@@ -461,7 +464,10 @@ static int open_revision(struct request *r)
 	struct fs *fs = fs_of(r);
 	uint64_t revision = store_revision(fs->store);
 	char text[24];
-	/* The database can have a change that is not in the backlog yet. */
+	/*
+	 * With -o cache, use the published revision. The database may already
+	 * have a change whose invalidation is not in the backlog yet.
+	 */
 	int rv = fs->options->cache_s > 0
 			 ? 0
 			 : store_read_revision(fs->store, &revision);

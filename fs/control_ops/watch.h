@@ -41,7 +41,7 @@ struct watch_streams {
 	atomic_bool is_resume_posted;
 };
 
-/* Has the work queue pass on the lines that waited for the backlog. */
+/* Makes the work queue deliver the lines that waited for invalidations. */
 void watch_streams_resume(struct watch_streams *streams,
 			  struct workqueue *queue);
 

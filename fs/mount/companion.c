@@ -31,7 +31,7 @@ enum { NONE = 0, VACANT = INT_MAX };
 enum { SLEPT_US = 8 };
 
 static _Thread_local pid_t self;
-static _Thread_local int pinned_to = -1; /* By this thread itself. */
+static _Thread_local int pinned_to = -1; /* The processor it chose, or -1. */
 static _Thread_local uint64_t receiving_since_us;
 
 /* ---- Scheduling ------------------------------------------------------- */
@@ -60,7 +60,7 @@ static bool schedule_like_main(pid_t tid)
 	return is_restored;
 }
 
-/* A new thread would inherit the companion's policy and processor. */
+/* Restores this thread's scheduling, which a new thread would inherit. */
 static void before_thread_start(void)
 {
 	if (pinned_to >= 0) {
@@ -122,7 +122,7 @@ static bool pause_while_busy(struct companion *c)
 	       c->surplus->run >= SURPLUS_RUN_MIN;
 }
 
-/* Returns true if the companion has work. A second caller is no stall. */
+/* Returns true if the companion has work left. A second caller is no stall. */
 static bool is_stalled(const struct companion *c)
 {
 	struct pollfd fd = {.fd = c->fuse_fd, .events = POLLIN};
@@ -174,7 +174,10 @@ static void guard(struct companion *c)
 	dismiss(c);
 }
 
-/* The kernel would give the companion's requests to a worker that receives. */
+/*
+ * Keeps this worker from receiving, because the kernel would give it the
+ * companion's requests. The worker may become the guard meanwhile.
+ */
 static void stand_by(struct companion *c)
 {
 	const uint64_t barriers = node_read_barrier_count(c->node);

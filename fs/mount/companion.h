@@ -7,7 +7,7 @@
  *
  * So one worker becomes the caller's companion. It moves to the caller's
  * processor and takes the policy SCHED_IDLE, which makes that processor count
- * as idle. A reply then wakes the caller in the same place. That pays only if
+ * as idle. A reply then wakes the caller in the same place. That helps only if
  * the worker answers by itself. A caller that waits for read barriers was up to
  * a third slower with a companion, so it gets none.
  *
@@ -19,7 +19,8 @@
  *   2. The guard dismisses the companion after one pause (surplus.h) with fewer
  *      than COMPANION_BUSY_MIN requests, or with a second caller. The worker is
  *      then scheduled like the main thread again.
- *   3. After a few stalls, there is at most one for each COMPANION_STALL_MS.
+ *   3. After a few stalls of the companion, a new companion is allowed only
+ *      once in each COMPANION_STALL_MS.
  *   4. There is no companion unless a worker may leave SCHED_IDLE, which needs
  *      CAP_SYS_NICE or an RLIMIT_NICE of 20.
  *   5. There is none before Linux 6.12. Older schedulers charge the time under
@@ -57,9 +58,9 @@ struct companion {
 
 	atomic_bool is_enabled;
 	atomic_bool has_guard;
-	_Atomic pid_t state;      /* See companion.c. */
-	_Atomic pid_t stuck;      /* A worker that must end, or 0. */
-	atomic_uint requests;     /* Of lone callers. It wraps around. */
+	_Atomic pid_t state;  /* See companion.c. */
+	_Atomic pid_t stuck;  /* A worker that must end, or 0. */
+	atomic_uint requests; /* Requests of lone callers. It wraps around. */
 	atomic_bool is_receiving; /* The companion waits for a request. */
 
 	/* Owned by the guard. */
@@ -78,5 +79,8 @@ bool companion_receive_begin(struct companion *c);
 /* Call it for each request, after surplus_note_caller(). */
 void companion_follow(struct companion *c, const struct fuse_in_header *in);
 
-/* Call it before a worker ends. The guard must not use a reassigned ID. */
+/*
+ * Call it before a worker ends, so that the guard cannot use the worker's
+ * thread ID after it has been reassigned.
+ */
 void companion_leave(struct companion *c);

@@ -35,7 +35,7 @@ static int catch_reply(struct fuse_session *session, struct init_request *init,
 {
 	const struct fuse_buf buf = {.mem = init, .size = init->header.len};
 	const int fd = fuse_session_fd(session);
-	/* Reserves a number for fd's copy. F_DUPFD causes false TSan races. */
+	/* Reserve a number for a copy of fd. F_DUPFD gives false TSan races. */
 	const int device = open("/", O_PATH | O_CLOEXEC);
 	int pipe_fds[2];
 	int rv = 0;
@@ -107,7 +107,7 @@ static int receive(struct fuse_session *session, struct fuse_buf *buf)
 int handshake_answer(struct fuse_session *session, void *saved, size_t size)
 {
 	struct fuse_buf buf = {0};
-	int rv = receive(session, &buf); /* Nothing precedes INIT. */
+	int rv = receive(session, &buf); /* The first request is INIT. */
 
 	if (rv == 0) {
 		if (buf.size <= size) {

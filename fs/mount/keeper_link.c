@@ -60,7 +60,7 @@ int keeper_link_receive(const struct keeper_link *link,
 	ssize_t n;
 
 	*out = (struct keeper_message){.fd = -1};
-	/* A reset is reported once, ahead of the messages that remain. */
+	/* ECONNRESET is reported once, before the remaining messages. */
 	do {
 		n = recvmsg(link->socket_fd, &packet,
 			    MSG_DONTWAIT | MSG_CMSG_CLOEXEC);

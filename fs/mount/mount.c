@@ -43,7 +43,8 @@ enum {
 	PAUSE_CANCEL_MS = PAUSE_FIRST_MS << 5,
 	PAUSE_LAST_MS = PAUSE_FIRST_MS << 7,
 	PAUSE_BETWEEN_MS = 20,
-	WAKE_SIGNAL = SIGURG, /* Ignored by default, should one be left over. */
+	/* Ignored by default, so a stray one is harmless. */
+	WAKE_SIGNAL = SIGURG,
 };
 
 _Static_assert((int)BACKUPS_RUNNING_MAX < (int)MOUNT_WORKERS,
@@ -55,7 +56,10 @@ struct mount {
 	/* Constant once mounted. */
 	struct mountpoint *mountpoint;
 	struct fuse_session *session;
-	/* The connection's directory, or -1. A later mount reuses its name. */
+	/*
+	 * The connection's directory in fusectl, or -1. It is kept open,
+	 * because a later mount may reuse its name.
+	 */
 	int fusectl_fd;
 	void (*unmounted_cb)(void *ctx);
 	void *unmounted_ctx;
@@ -155,7 +159,7 @@ static void fs_op_init(void *userdata, struct fuse_conn_info *conn)
 		~(unsigned)(FUSE_CAP_HANDLE_KILLPRIV |
 			    FUSE_CAP_WRITEBACK_CACHE | FUSE_CAP_SPLICE_READ);
 #ifdef FUSE_CAP_OVER_IO_URING
-	/* Its requests would bypass our workers. */
+	/* io_uring requests would bypass our workers. */
 	conn->want &= ~(unsigned)FUSE_CAP_OVER_IO_URING;
 #endif
 	invalidate_set_protocol(&mount->fs.invalidator, conn->proto_minor,
@@ -232,7 +236,7 @@ static void leave_companion(void *companion)
 /* Counts a reply that no handler has sent. */
 static void count_reply(struct mount *mount, uint32_t opcode, int status)
 {
-	const uintptr_t key = (uintptr_t)&opcode; /* Any address in use. */
+	const uintptr_t key = (uintptr_t)&opcode; /* Any unique key. */
 
 	op_stats_request(&mount->fs.control.op_stats, key, opcode);
 	op_stats_reply(&mount->fs.control.op_stats, key, status);
@@ -397,7 +401,10 @@ static void end_workers(struct mount *mount)
 {
 	bool ended = wait_workers(mount, clock_ms() + DETACH_WAIT_MS);
 
-	/* Programs that keep calling must not use up node_leave()'s time. */
+	/*
+	 * Keep this wait short: programs that keep calling must not use up the
+	 * time that node_leave() allows.
+	 */
 	mount_drain(mount, DETACH_WAIT_MS);
 	if (!ended) {
 		fuse_session_exit(mount->session);
@@ -517,7 +524,10 @@ static bool suspend_waiters(void *waiters)
 	return waiters_suspend(waiters);
 }
 
-/* Returns true if only waits are left in flight within `limit_ms`. */
+/*
+ * Pauses the workers. Returns true if, within `limit_ms`, only waits for locks
+ * are left in flight.
+ */
 static bool try_pause(struct mount *mount, unsigned limit_ms)
 {
 	uint64_t deadline_ms;
@@ -577,7 +587,7 @@ int mount_save(struct mount *mount, int fd)
 	return resume_save(&mount->fs, fd);
 }
 
-/* A new mount has no use for what the kernel knew of the last one. */
+/* Opens the ledger. A new mount empties it: the kernel has forgotten all. */
 static int open_ledger(struct mount *mount)
 {
 	const struct mountpoint *mp = mount->mountpoint;
@@ -593,13 +603,14 @@ static int open_ledger(struct mount *mount)
 }
 
 /*
- * The kernel finds the root inode for as long as any mount or open file uses
- * the file system, even after an abort. An unmount ends that before it ends the
- * connection. Source: fuse_kill_sb_anon() in Linux.
+ * Returns true if the file system is still in use. The kernel knows the root
+ * inode for as long as any mount or open file uses the file system, even after
+ * an abort. An unmount ends that before it ends the connection. Source:
+ * fuse_kill_sb_anon() in Linux.
  *
- * Linux 7.3 refuses that question. The connection's files in fusectl last only
- * a moment longer than the root inode. Without fusectl, a lock counts as a use,
- * although an unmount may have dropped its RELEASE.
+ * Linux 7.3 refuses the notification that tests this. The connection's files in
+ * fusectl last only a moment longer than the root inode. Without fusectl, a
+ * lock counts as a use, although an unmount may have dropped its RELEASE.
  */
 static bool is_in_use(struct mount *mount)
 {
@@ -620,7 +631,10 @@ static bool is_in_use(struct mount *mount)
 
 bool mount_was_aborted(struct mount *mount)
 {
-	/* A holder that notices an abort may close its file and still run. */
+	/*
+	 * Decide quickly if a lock is held: its holder may notice the abort,
+	 * close the file and keep running, which would look like an unmount.
+	 */
 	const int wait_ms = lock_owner_any(&mount->fs.files)
 				    ? UNMOUNT_LOCKED_WAIT_MS
 				    : UNMOUNT_WAIT_MS;
@@ -687,7 +701,7 @@ static void watch_nesting(struct mount *mount)
 	_Atomic uint64_t *published = NULL;
 
 	if (fs->options->cache_s > 0) {
-		return; /* The kernel walks without asking. */
+		return; /* The kernel walks cached paths without a request. */
 	}
 	if (keeper != NULL) {
 		published = &keeper->page->unnested_epoch;
@@ -765,7 +779,7 @@ static int start_serving(struct mount *mount)
 		rv = open_ledger(mount);
 	}
 	if (rv == 0) {
-		/* The invalidator uses it at once, for the ledger's names. */
+		/* Start it first: the invalidator uses it at once. */
 		rv = start_inotify(mount);
 	}
 	if (rv == 0) {
@@ -798,7 +812,7 @@ static int start_serving(struct mount *mount)
 int mount_start(struct mount *mount, struct node *node,
 		struct mountpoint *mountpoint, struct err *err)
 {
-	/* Nobody would answer the check of a kept mount. */
+	/* Do not check a kept mount: no daemon would answer. */
 	int rv = mountpoint->is_resumed
 			 ? 0
 			 : mountpoint_check(mount->fs.options->mountpoint, err);

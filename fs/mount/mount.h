@@ -13,7 +13,10 @@ enum {
 	MOUNT_WORKERS = 4,
 	/* The limit on asynchronous kernel requests, such as RELEASE. */
 	MOUNT_BACKGROUND_MAX = 256,
-	/* The formats that mount_restore() reads; mount_save() writes this. */
+	/*
+	 * mount_save() writes MOUNT_STATE_VERSION. mount_restore() reads the
+	 * versions from MOUNT_STATE_VERSION_OLDEST up to that one.
+	 */
 	MOUNT_STATE_VERSION = SAVED_VERSION,
 	MOUNT_STATE_VERSION_OLDEST = 1,
 };
@@ -59,7 +62,8 @@ int mount_channel(struct mount *mount);
 
 /*
  * Call it after the connection has ended. Returns true if the file system is
- * still mounted or open anywhere, which means an abort. May wait for a second.
+ * still mounted or open anywhere, which means that the connection was aborted.
+ * May wait for a second.
  */
 bool mount_was_aborted(struct mount *mount);
 

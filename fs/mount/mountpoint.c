@@ -180,8 +180,9 @@ void mountpoint_remove_covered(const struct mountpoint *mp)
 }
 
 /*
- * Closes the channel, unless libfuse has. The exit would not, for as long as
- * any thread is blocked on a disk. Its number stays in use.
+ * Closes the channel, unless libfuse has. The process's exit would not close it
+ * while any thread is blocked on a disk. /dev/null takes its place, so that the
+ * descriptor's number is not reused.
  */
 static void close_channel(const struct mountpoint *mp)
 {
@@ -522,7 +523,7 @@ static bool has_sys_admin(void)
 	       (data[0].effective & CAP_TO_MASK(CAP_SYS_ADMIN)) != 0;
 }
 
-/* libfuse looks for it in its own directory, and then in PATH. */
+/* Finds fusermount3 as libfuse does: in /usr/bin, and then in PATH. */
 static bool stat_fusermount(struct stat *st)
 {
 	const char *dir = getenv("PATH");
@@ -679,7 +680,7 @@ static int mount_anew(struct mountpoint *mp, struct fuse_session *session,
 		mp->must_stay = dead != 0;
 	}
 	if (below != NULL) {
-		/* Read last, to include files written until the mount. */
+		/* Read it last, to include files written until the mount. */
 		warn_of_hidden_files(mp, below);
 		(void)closedir(below);
 	}

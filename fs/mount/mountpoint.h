@@ -29,7 +29,7 @@ struct mountpoint {
 	int channel_fd;  /* With a keeper: see keeper_link.h. */
 	dev_t device;    /* Device of this daemon's mount; 0: not mounted. */
 	dev_t covered;   /* Device of a dead mount left below it; 0: none. */
-	/* Leave a dead mount: the start can still fail, or a start follows. */
+	/* Leave a dead mount: this start can still fail, or one follows. */
 	bool must_stay;
 };
 
@@ -76,9 +76,8 @@ void mountpoint_unmount(const struct mountpoint *mp, bool force);
 int mountpoint_open_fusectl(dev_t device);
 
 /*
- * Opens the file in fusectl that makes the mount of `device` a dead one,
- * whoever has its connection open, when a byte is written to it. Returns -1 on
- * error.
+ * Opens the `abort` file of `device` in fusectl. Writing a byte to it makes the
+ * mount a dead one, whoever has its connection open. Returns -1 on error.
  */
 int mountpoint_open_abort(dev_t device);
 

@@ -53,7 +53,7 @@ static void read_node(struct fs *fs, struct ledger *state,
 				.spare = {r.node.spare_next, r.node.spare_end},
 			};
 			m->quorum_lost_ms = r.node.quorum_lost_ms;
-			/* No request has a lower ID than 1. */
+			/* ID 1 is below that of any later request. */
 			fs->requests.unknown_id =
 				r.node.had_unknown_outcome != 0 ? 1 : 0;
 		} else if (r.kind == SAVED_EXPIRED) {
@@ -115,7 +115,10 @@ void resume_fini(struct resume *resume)
 	resume->is_pending = false;
 }
 
-/* The poller asks again. libfuse notifies only for a POLL that it has seen. */
+/*
+ * Wakes a poller, which then asks again. This bypasses libfuse, which can
+ * notify only for a POLL that it has seen.
+ */
 static void wake_poller(struct fuse_session *session, uint64_t poll_handle)
 {
 	const struct {

@@ -2,8 +2,8 @@
  * Carries the state of fs/ over to the next daemon of a kept mount. This list
  * accounts for all of it, and must name every new field or module.
  *
- * The ledger (fs/saved/ledger.h) has what the kernel was given. Its modules
- * update it as they run, so that it also survives a crash:
+ * The ledger (fs/saved/ledger.h) records what the kernel was given. These
+ * modules update it as they run, so that it also survives a crash:
  *
  *   refs.h, known.h   the kernel's references; their names count as in use
  *   page_cache.h      the open files; their pages are invalidated
@@ -74,7 +74,10 @@ void resume_fini(struct resume *resume);
 int resume_ledger(const struct resume *resume, struct fs *fs,
 		  struct fuse_session *session, int fd);
 
-/* Restores the saved state and frees it. Only the workers may be missing. */
+/*
+ * Restores the saved state and frees it. All threads except the workers must be
+ * running.
+ */
 void resume_state(struct resume *resume, struct fs *fs,
 		  struct fuse_session *session);
 

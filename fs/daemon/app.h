@@ -89,7 +89,10 @@ int app_next_signal(struct app *a);
 /* Opens the node and mounts it. After an error, app_stop() cleans up. */
 int app_start(struct app *a, struct err *err);
 
-/* With --bootstrap-expect, the cluster is created after the mount. */
+/*
+ * Gives the root directory to the daemon's user once the node serves. With
+ * --bootstrap-expect, the cluster does not exist yet at the start.
+ */
 void app_chown_root_once_serving(struct app *a);
 
 /* ---- stop.c ----------------------------------------------------------- */

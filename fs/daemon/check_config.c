@@ -87,7 +87,7 @@ static int check_writable(const char *path, unsigned missing)
 	return 0;
 }
 
-/* The units create a missing mount point, as root. */
+/* Accepts a missing mount point if the units could create it, as root. */
 static int check_mountpoint(const char *path, struct err *err)
 {
 	/* Unlike access(2), this does not wait for a running node. */

@@ -242,7 +242,10 @@ static void notify_supervisor(const char *message)
 	(void)close(fd);
 }
 
-/* Returns false if there is no keeper. The process dies with its keeper. */
+/*
+ * Returns false if there is no keeper. A failed send is ignored, because this
+ * process dies with its keeper.
+ */
 static bool notify_keeper(const struct daemon *daemon,
 			  enum keeper_message_type type, const char *text)
 {

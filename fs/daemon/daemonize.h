@@ -30,7 +30,7 @@ int daemonize_exit_status(const struct daemon *daemon, int exit_status);
  */
 void daemonize_prepare(struct daemon *daemon);
 
-/* Returns SIGTERM, and SIGINT unless the shell has ignored that. */
+/* Sets *out to SIGTERM, and SIGINT unless the shell has ignored that. */
 void daemonize_stop_signals(sigset_t *out);
 
 bool daemonize_is_ignored(int signal_number);

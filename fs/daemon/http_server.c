@@ -142,7 +142,7 @@ int http_server_open(struct http_server *server,
 		     const struct sockaddr_storage *address,
 		     http_route_cb route_cb, void *ctx)
 {
-	/* The library would not report why it has no socket. */
+	/* Bind here, because the library would not report why that fails. */
 	const int fd = listen_address_bind_early(address);
 	int rv;
 

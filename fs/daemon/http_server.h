@@ -32,7 +32,7 @@ struct http_server {
 	pthread_t thread;
 	_Atomic bool stopping;
 
-	/* The thread's. Oldest first, without those that were shut down. */
+	/* Owned by the thread. Oldest first; those shut down are removed. */
 	struct http_client {
 		int fd;
 		uint64_t accepted_ms;

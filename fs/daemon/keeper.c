@@ -1,12 +1,14 @@
 /*
- * The keeper's loop. When a daemon ends, it exits too, unless all of this
- * holds:
+ * The keeper's loop. When a daemon ends, the keeper starts another one if all
+ * of this holds, and otherwise exits:
  *
- * - The node has been up, and this was no start that gave up with an error.
- * - Nobody asked it to stop, and its exit status names no permanent error.
+ * - The node has been up, and the daemon did not exit with an error during its
+ *   start.
+ * - Nobody asked the daemon to stop, and its exit status names no permanent
+ *   error.
  * - No program held a lock. Such a program cannot be told of the loss, so its
  *   service has to be restarted along with ours.
- * - It is not in a crash loop.
+ * - The daemon is not in a crash loop.
  *
  * Calls wait for the next daemon, some of them unkillably. After the request
  * timeout the keeper ends the connection, which fails them with ENOTCONN.
@@ -140,10 +142,11 @@ static void end_overdue_wait(struct keeper *k)
 		err_set(&k->failure, ERR_EXIT_FAILURE,
 			"the start exceeded the request timeout");
 		(void)kill(k->pid, SIGKILL);
-		close_fd(&k->link.socket_fd); /* It may have just got ready. */
+		close_fd(&k->link.socket_fd); /* Ignore a late KEEPER_READY. */
 	}
 	/*
-	 * A daemon that cannot exit holds its channel. After an unmount, the
+	 * Abort the connection, because a daemon that cannot exit still holds
+	 * its channel. Do so only while the mount exists: after an unmount, the
 	 * device number may belong to another file system.
 	 */
 	if (poll(&ended, 1, 0) == 0) {
@@ -155,7 +158,10 @@ static void end_overdue_wait(struct keeper *k)
 	release_mount(k);
 }
 
-/* Keeps no copy, so that the requests in flight fail if the daemon dies. */
+/*
+ * Sends the daemon a channel. The keeper keeps no copy, so that the requests in
+ * flight fail if the daemon dies.
+ */
 static void send_channel(struct keeper *k)
 {
 	uint32_t original = (uint32_t)k->connection_fd;
@@ -175,7 +181,7 @@ static void send_channel(struct keeper *k)
 
 /* ---- Requests for a reload -------------------------------------------- */
 
-/* SIGHUP still works if another process has taken the name. */
+/* If another process has taken the socket's name, SIGHUP still reloads. */
 static void listen_for_clients(struct keeper *k)
 {
 	struct sockaddr_un address;
@@ -204,7 +210,10 @@ static void answer_client(struct keeper *k, int exit_status, const char *text)
 	close_fd(&k->client_fd);
 }
 
-/* A process that we cannot see, with the ID 0, means another keeper. */
+/*
+ * A client with process ID 0 is in a PID namespace that we cannot see. It is
+ * refused, because the ID in the socket's name means another keeper there.
+ */
 static void accept_client(struct keeper *k)
 {
 	struct ucred peer = {0};

@@ -266,7 +266,7 @@ int log_sink_open(struct log_sink *out, const char *file, bool use_syslog,
 	return rv;
 }
 
-/* The number of out_fd stays in use, because the thread may be writing. */
+/* out_fd keeps its number, because the log thread may be writing to it. */
 void log_sink_redirect(struct log_sink *sink, int fd)
 {
 	int copy;

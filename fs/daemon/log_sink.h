@@ -38,8 +38,9 @@ int log_sink_open(struct log_sink *out, const char *file, bool use_syslog,
 		  enum logger_level level, struct err *err);
 
 /*
- * Makes a copy of `fd` the destination, or syslog(3) if that is -1, and lets go
- * of the last one. Does nothing while that is being opened. Thread: main.
+ * Makes a copy of `fd` the destination, or syslog(3) if that is -1, and closes
+ * the previous destination. Does nothing while that is still being opened.
+ * Thread: main.
  */
 void log_sink_redirect(struct log_sink *sink, int fd);
 

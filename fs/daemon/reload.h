@@ -23,7 +23,7 @@ const char *reload_program(void);
 
 /*
  * Fills `link` if the environment names a keeper, and removes that variable.
- * Sets *is_check if this process is only to answer a check. Otherwise it is
+ * Sets *is_check if this process is only to answer a check. The process is
  * killed when the keeper dies, so that killing the keeper kills the node.
  * Errors: `err` is filled. Must precede options_parse().
  */
@@ -57,13 +57,13 @@ int reload_check(const struct keeper_link *link, char **argv,
 int reload_answer_check(const struct keeper_link *link, const struct options *o,
 			struct err *err);
 
-/* Leaves a note for reload_resumed() if the node has no quorum to lose. */
+/* Notes for reload_resumed() whether the node already lacks a quorum. */
 void reload_note_quorum(const struct keeper_link *link, struct node *node);
 
 /*
  * Tells the keeper that the new daemon serves. Returns the clock_ms() by which
- * the node is to regain its quorum, or 0 if it had none and no reload caused
- * that.
+ * the node is to regain its quorum, or 0 if it had no quorum before, unless an
+ * earlier reload caused that.
  */
 uint64_t reload_resumed(const struct keeper_link *link, const struct options *o,
 			const struct node_memory *inherited);
@@ -75,5 +75,5 @@ uint64_t reload_resumed(const struct keeper_link *link, const struct options *o,
 void reload_exec(const struct keeper_link *link, char **argv, int state_fd,
 		 struct err *err);
 
-/* Fills `err` with why a node whose data was deleted gets no next daemon. */
+/* Explains in `err` why no new daemon can follow once the data is deleted. */
 void reload_explain_lost_data(const struct options *o, struct err *err);

@@ -24,7 +24,7 @@ enum { FILE_MAX_BYTES = 1024 * 1024, ORIGIN_MAX = PATH_MAX + 128 };
 struct reader {
 	const char *path;
 	unsigned line;     /* 0: the error concerns the whole file. */
-	bool follows_join; /* The last setting was that list. */
+	bool follows_join; /* The last setting was `join`. */
 	config_file_cb cb;
 	void *ctx;
 	struct err *err;
@@ -127,7 +127,7 @@ static int read_line(struct reader *r, char *line)
 	}
 	*value++ = '\0';
 	key = parse_trim(line);
-	/* "==", ":=" and "=>" would leave a value that is a valid path. */
+	/* Refuse "==", ":=" and "=>", whose rest would pass as a valid path. */
 	if (strpbrk(key, " \t") != NULL || *value == '=' || *value == '>') {
 		return fail(r, "expected 'key = value'");
 	}

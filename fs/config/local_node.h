@@ -18,7 +18,7 @@
 struct local_node {
 	/* huffleraft.service, huffleraft@NAME.service or "". */
 	char unit[NAME_MAX + sizeof("huffleraft@.service")];
-	bool is_in_fstab; /* A line there names the file. It has no unit. */
+	bool is_in_fstab; /* A line of fstab names the file; no unit. */
 	struct options options;
 };
 
@@ -33,6 +33,9 @@ void local_node_list(glob_t *out);
 int local_node_read(const char *config, struct local_node *out,
 		    struct err *err);
 
-/* Whether the option is known, and not just a default that may be another's. */
+/*
+ * These return true if the data directory or the mount point is known, and not
+ * just a default that may belong to another node.
+ */
 bool local_node_names_data(const struct local_node *node);
 bool local_node_names_mount(const struct local_node *node);

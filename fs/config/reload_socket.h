@@ -16,8 +16,8 @@
 #include <sys/un.h>
 
 /*
- * A keeper gives every reason from a running daemon the status of a refusal.
- * This first byte of a reason says that the daemon has been replaced.
+ * The keeper reports every error of a running daemon as a refusal. A reason
+ * that begins with this byte says that the daemon was replaced all the same.
  */
 enum { RELOAD_MARK_REPLACED = 1 };
 

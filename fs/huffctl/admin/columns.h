@@ -14,13 +14,13 @@ enum { COLUMNS_MAX = 8 };
 
 struct page {
 	FILE *f;
-	/* Otherwise each row and sentence stays one line, for awk and grep. */
+	/* Wrap at 80 columns. If not set, each row stays one line, for awk. */
 	bool must_fit;
 };
 
 struct column {
 	const char *heading; /* NULL after the last column. */
-	int rank;            /* From 0, the first to be given room. */
+	int rank;            /* Lower ranks are given room first. */
 };
 
 /*

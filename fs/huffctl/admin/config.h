@@ -3,5 +3,5 @@
 
 #include "fs/huffctl/client/report.h"
 
-/* Names each option that another member relies on and this node lacks. */
+/* Prints each option that another member sets and this node lacks. */
 void config_name_missing_options(const struct report *report);

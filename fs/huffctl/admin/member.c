@@ -13,7 +13,7 @@
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/output.h"
 
-enum { CATCH_UP_MS = 60 * 60 * 1000 }; /* A database may be copied. */
+enum { CATCH_UP_MS = 60 * 60 * 1000 }; /* It may have to copy a database. */
 
 #define LEARNER_PREFIX "learner@"
 
@@ -82,7 +82,7 @@ int member_add(const struct arguments *args)
 	}
 	(void)snprintf(entry, sizeof(entry), "%s%s",
 		       args->learner ? LEARNER_PREFIX : "", address);
-	/* The daemon's reason calls a new member "that node". */
+	/* Name the address: the daemon's reason only says "that node". */
 	if (control_apply(args->mount, &change, &err) != 0) {
 		output_die(err.exit_status, "cannot add %s: %s", args->operand,
 			   err.text);

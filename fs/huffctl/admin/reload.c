@@ -21,7 +21,10 @@ enum { RELOAD_TIMEOUT_S = 120 };
 
 #define RESTART "restart it, for example with systemctl restart huffleraft"
 
-/* A keeper leads its process group, unless a script runs it with -f. */
+/*
+ * Returns the daemon's process group, which its keeper leads unless a script
+ * runs it with -f.
+ */
 static pid_t find_witness_keeper(const struct local_node *node)
 {
 	const char *data_dir = node->options.data_dir;

@@ -8,7 +8,7 @@
 
 #define CLEAR_SCREEN "\033[H\033[J"
 
-/* Scripts rely on whole rows and findings, so only a terminal's must fit. */
+/* Wraps only on a terminal, because scripts rely on one line for each row. */
 static struct page standard_output(void)
 {
 	return (struct page){stdout, isatty(STDOUT_FILENO) == 1};

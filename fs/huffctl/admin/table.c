@@ -98,7 +98,7 @@ static void print_members(const struct page *page, const struct report *report,
 
 void table_print_members(const struct page *page, const struct report *report)
 {
-	/* A script would take the line with a reason for another member. */
+	/* Only a terminal gets reasons: a script would take one for a row. */
 	print_members(page, report, page->must_fit);
 }
 
@@ -220,7 +220,7 @@ static json_t *text_cell(const char *text)
 	return json_string(escaped);
 }
 
-/* A path has the form in which other commands take it. */
+/* Shows the path as other commands take it, without a leading slash. */
 static json_t *file_cell(const json_t *lock)
 {
 	const char *path = text_of(lock, "path");

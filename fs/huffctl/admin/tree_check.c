@@ -19,7 +19,7 @@
 enum {
 	POLL_US = 50 * 1000,
 	STALL_MS = 30 * 1000,      /* Without progress on any member. */
-	TOTAL_MS = 60 * 60 * 1000, /* Later checks may keep replacing it. */
+	TOTAL_MS = 60 * 60 * 1000, /* Other checks may keep replacing ours. */
 	FIELD_MAX = 24,
 };
 
@@ -206,7 +206,10 @@ static void print_table(const struct answers *all,
 	json_decref(rows);
 }
 
-/* All are removed first, or a faulty leader could pass its tree on. */
+/*
+ * Advises to remove all faulty members first, or a faulty leader could pass its
+ * tree on to a replacement.
+ */
 static void print_remedy(const struct answers *all,
 			 const struct answer *reference)
 {

@@ -44,7 +44,10 @@ struct backup {
 	char name[BACKUP_NAME_MAX];
 };
 
-/* A backup ends with an empty chunk, after the checksum that seeds it. */
+/*
+ * Checks that the file ends with the empty chunk, whose checksum is seeded with
+ * the checksum before it.
+ */
 static bool is_complete(int fd)
 {
 	uint8_t end[2 * BACKUP_CHECKSUM_LEN + BACKUP_LENGTH_LEN];
@@ -200,7 +203,7 @@ int snapshot_rotate(const struct arguments *args)
 	    (r.dir = opendir(r.path)) == NULL) {
 		fail(&r, -errno);
 	}
-	/* NFS shares a lock between machines only for a file. */
+	/* Lock a file, because NFS shares no lock on a directory. */
 	lock = openat(dirfd(r.dir), LOCK_NAME,
 		      O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
 	if (lock < 0 || flock(lock, LOCK_EX | LOCK_NB) != 0) {

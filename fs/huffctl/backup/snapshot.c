@@ -78,7 +78,7 @@ static int pass_step(struct pass *pass, struct backup_reader *reader,
 	    (fwrite(buf, (size_t)n, 1, pass->copy) != 1 ||
 	     fflush(pass->copy) != 0)) {
 		rv = file_error(err, pass->copy_name, -errno);
-		clearerr(pass->copy); /* It is reported once. */
+		clearerr(pass->copy); /* Report the error only once. */
 	}
 	return rv == 0 ? 1 : rv;
 }
@@ -176,7 +176,8 @@ static int save_to_file(struct pass *pass, int dir, const char *file,
 	    (fsync(fd) != 0 || renameat(dir, temporary, dir, name) != 0)) {
 		rv = file_error(err, file, -errno);
 	}
-	(void)fclose(pass->copy); /* It is synced, or not wanted. */
+	/* The file is synced, or about to be removed. */
+	(void)fclose(pass->copy);
 	if (rv != 0) {
 		(void)unlinkat(dir, temporary, 0);
 		return rv;
@@ -271,7 +272,10 @@ struct selection {
 	const char *path;
 };
 
-/* tar_write() needs the records in another order than the backup has. */
+/*
+ * Loads the backup into the database `db` and exports that, because tar_write()
+ * needs the records in another order than the backup has.
+ */
 static int export_through(void *ctx, const char *db)
 {
 	const struct store_config config = {.dir = db,
@@ -287,7 +291,7 @@ static int export_through(void *ctx, const char *db)
 	}
 	rv = tar_write(store, selection->path, STDOUT_FILENO, &err);
 	progress_erase();
-	/* Last, so that an inconsistent backup still yields its files. */
+	/* Verify last, so that an inconsistent backup still yields files. */
 	if (rv == 0 && (rv = fsck_verify(store)) != 0) {
 		store_fault(store, &err);
 	}
@@ -374,7 +378,7 @@ int snapshot_restore(const struct arguments *args)
 	struct err err = {.text = ""};
 	struct datadir datadir;
 
-	/* First, because the directory's owner may not be able to read it. */
+	/* Open it first: the directory's owner may not be able to read it. */
 	output_check(open_input(&pass, args->operand, &err), &err);
 	output_check(new_cluster_act_as_owner(args->data_dir, &err), &err);
 	progress_begin();

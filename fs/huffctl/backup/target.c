@@ -15,7 +15,7 @@
 
 enum { FREE_SHARE = 4, MIB = 1024 * 1024 };
 
-/* Returns the device, or 0. NULL is stdout. A mount's root needs no quorum. */
+/* Returns the path's device, or 0; NULL is stdout. Does not ask the daemon. */
 static dev_t device_of(const char *path)
 {
 	struct statx st;

@@ -8,8 +8,8 @@
  *    which the history shrinks.
  * 2. A quarter of the disk, if the history holds more than its automatic limit
  *    or a removal could make it do so; see store/history/budget.c. A tree
- * within that limit needs no quarter, so its backups go on when the disk is
- * fuller.
+ *    within that limit needs no quarter, so its backups go on when the disk is
+ *    fuller.
  */
 #pragma once
 

@@ -17,8 +17,9 @@
 #include "store/format/transaction.h"
 
 /*
- * The daemon ends a change that makes no progress. This time, beyond its
- * --request-timeout, is for one that still answers but whose loop is blocked.
+ * The daemon itself ends a change that makes no progress. This extra time,
+ * beyond its --request-timeout, limits the wait for a daemon that still answers
+ * but whose loop is blocked.
  */
 enum { CHANGE_TIMEOUT_MS = 60 * 1000 };
 
@@ -69,7 +70,7 @@ static int explain_missing(const char *mount, const char *file, struct err *err)
 
 /* ---- Reading ----------------------------------------------------------- */
 
-/* Exit closes the descriptors that the child processes open. */
+/* Runs in a child process, whose exit closes the descriptor. */
 static int64_t read_text(struct mount_call *call)
 {
 	const int fd = control_open(call->mount, call->file, O_RDONLY);
@@ -345,7 +346,7 @@ static int read_first_inode(int fd, uint64_t *out)
 	const ssize_t n = read(fd, text, sizeof(text));
 
 	if (n < 0) {
-		return -ETIMEDOUT; /* It has been applied. */
+		return -ETIMEDOUT; /* The transaction has been applied. */
 	}
 	/* Exit frees the object. */
 	*out = (uint64_t)get_count(json_loadb(text, (size_t)n, 0, NULL),
@@ -399,7 +400,7 @@ static int64_t run_change(struct mount_call *call)
 	} else {
 		rv = change_entry(call->mount, change);
 	}
-	/* Otherwise -EROFS means that there is no quorum. */
+	/* On a writable mount, -EROFS means that there is no quorum. */
 	if (rv == -EROFS && statvfs(call->mount, &st) == 0 &&
 	    (st.f_flag & ST_RDONLY) != 0) {
 		err_set(&call->err, ERR_EXIT_FAILURE,
@@ -450,7 +451,10 @@ static const char *default_reason(int rv)
 	}
 }
 
-/* Such a reason belongs to a concurrent call on the same file. */
+/*
+ * Returns true if the reason contradicts `rv`. It then belongs to a concurrent
+ * call on the same file.
+ */
 static bool contradicts(const char *reason, int rv)
 {
 	const char *opposite =
@@ -525,8 +529,8 @@ static void explain(const struct mount_call *call, time_t start,
 }
 
 /*
- * Returns a number of .status.json, or a negative errno. A run of huffctl reads
- * the file only once for this, because each read takes a child process.
+ * Returns a number from .status.json, or a negative errno. The file is read
+ * only at the first call, because each read takes a child process.
  */
 static int64_t status_number(const char *mount, const char *key,
 			     struct err *err)

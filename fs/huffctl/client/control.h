@@ -61,8 +61,8 @@ int64_t control_read(const char *mount, const char *file,
 		     struct err *err);
 
 /*
- * Waits until the node is current, and returns its revision. Errors: those of
- * control_read().
+ * Waits until the node has caught up with the cluster, and returns its
+ * revision. Errors: those of control_read().
  */
 int64_t control_catch_up(const char *mount, struct err *err);
 
@@ -77,10 +77,10 @@ int control_explain_read(const char *mount, const char *file, int rv,
 			 time_t start, struct err *err);
 
 enum control_action {
-	CONTROL_MKDIR, /* Of `file`/`argument`. */
+	CONTROL_MKDIR, /* Makes `file`/`argument`. */
 	CONTROL_RMDIR,
-	CONTROL_WRITE, /* Of `argument` to `file`. */
-	CONTROL_CALL,  /* Of `call`, which changes the ordinary file `file`. */
+	CONTROL_WRITE, /* Writes `argument` to `file`. */
+	CONTROL_CALL,  /* Runs `call`, which changes the ordinary `file`. */
 };
 
 struct control_change {

@@ -45,7 +45,7 @@ static void run_peek(void *data)
 	peek->id = datadir.node_id;
 }
 
-/* status and doctor must work while the disk hangs. */
+/* Reads in a child process: status and doctor must work if the disk hangs. */
 uint64_t local_stored_id(const char *data_dir)
 {
 	struct peek peek = {.data_dir = data_dir};
@@ -64,7 +64,10 @@ uint64_t local_running_id(const char *mount)
 	return strtoull(report.id, NULL, 16);
 }
 
-/* Another node may have taken the mount point or port of a stopped one. */
+/*
+ * Checks that `found` is the configured node. Another node may have taken the
+ * mount point or port of a stopped one.
+ */
 static int check_same(const struct arguments *args,
 		      const struct local_node *node, const char *found,
 		      struct err *err)
@@ -106,7 +109,7 @@ int local_find_mount(const struct arguments *args, char out[PATH_MAX],
 		rv = mount_find(args->mount, out, err);
 		return rv == 0 ? check_same(args, node, out, err) : rv;
 	} else {
-		/* A running node outlasts a mistake in its file. */
+		/* A node keeps running after a mistake is made in its file. */
 		const bool is_bad =
 			local_read(args->config, node, err) == -EBADMSG;
 

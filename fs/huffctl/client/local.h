@@ -10,7 +10,7 @@
  */
 int local_read(const char *config, struct local_node *out, struct err *err);
 
-/* Return the ID of a node, or 0 if it cannot be read. */
+/* These return the ID of a node, or 0 if it cannot be read. */
 uint64_t local_stored_id(const char *data_dir);
 uint64_t local_running_id(const char *mount);
 

@@ -24,7 +24,7 @@
 enum {
 	CANDIDATES_MAX = 64,
 	ANSWER_MS = 10 * 1000, /* A daemon needs far less for .status. */
-	PROBE_MS = 1000,       /* How often a longer call asks for that. */
+	PROBE_MS = 1000,       /* How often a long call probes .status. */
 };
 
 /* ---- Calling ----------------------------------------------------------- */
@@ -63,7 +63,10 @@ static int64_t check_alive(struct mount_call *call)
 	return 0;
 }
 
-/* A call may take long, but a stopped daemon must be noticed soon. */
+/*
+ * Returns true if the wait may continue. A call may take long, but a stopped
+ * daemon must be noticed soon.
+ */
 static bool may_complete(const void *data)
 {
 	const struct frame *f = data;
@@ -125,7 +128,10 @@ static void add_path(struct candidates *c, const char *path)
 		       len == 0 ? "" : ", ", path);
 }
 
-/* A bind mount repeats a device, and may show only a subdirectory. */
+/*
+ * Adds a mount point, unless it repeats a device or shows only a subdirectory,
+ * as a bind mount may.
+ */
 static void add_candidate(struct candidates *c, const char *path)
 {
 	bool is_root = false;
@@ -153,7 +159,7 @@ static int refuse_part(const char *path, enum err_exit status, struct err *err)
 		path);
 }
 
-/* A bind mount that a stopped node has left behind does not count. */
+/* Returns true for a bind mount of a subdirectory whose node still runs. */
 static bool is_live_part(const struct mount_row *row)
 {
 	bool is_root = false;

@@ -18,7 +18,10 @@ struct mount_call {
 	const void *ctx;
 	void *out; /* Only the changes to these bytes reach the caller. */
 	size_t out_size;
-	/* While the daemon answers. 0: the call needs no other member. */
+	/*
+	 * The limit while the daemon still answers. 0 means a short one, for a
+	 * call that needs no other member.
+	 */
 	int64_t timeout_ms;
 	const char *activity; /* For progress_report(), or NULL. */
 
@@ -41,7 +44,7 @@ int mount_call(struct mount_call *call, struct err *err);
  */
 int mount_find(const char *given, char out[PATH_MAX], struct err *err);
 
-/* Returns whether a daemon that starts or resumes can end the error `rv`. */
+/* Returns true if the error `rv` may go away when a daemon starts. */
 bool mount_may_appear(int rv);
 
 /*

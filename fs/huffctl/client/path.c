@@ -34,7 +34,10 @@ static void pop(struct walk *w)
 	}
 }
 
-/* After any other error of readlink(2), the path may lead into a mount. */
+/*
+ * Returns true if this error of readlink(2) shows that there is no link to
+ * follow. After any other error, the path may still lead into a mount.
+ */
 static bool is_no_link(int error)
 {
 	return error == EINVAL || error == ENOENT || error == ENOTDIR ||
@@ -82,7 +85,8 @@ static int advance(struct walk *w, const char *text)
 	}
 	while (*(text += strspn(text, "/")) != '\0') {
 		const size_t len = strcspn(text, "/");
-		char *rest = buffers[links % 2]; /* `text` is in the other. */
+		/* `text` may point into the other buffer. */
+		char *rest = buffers[links % 2];
 		char target[PATH_MAX] = "";
 		int rv = 0;
 
@@ -168,7 +172,10 @@ static bool may_start_at_root(const char *text)
 	return len > 2 || strspn(text, ".") < len;
 }
 
-/* A walk into a stopped node's mount point must not select another node. */
+/*
+ * Refuses a path in a stopped node's mount point, which would otherwise select
+ * another node.
+ */
 static int reject_stopped(const struct walk *w, struct err *err)
 {
 	static struct local_node node;
@@ -231,7 +238,7 @@ static int walk_to_path(struct walk *w, struct walk *root, const char *text,
 	if (rv != 0 || is_inside(w, root) || !may_start_at_root(text)) {
 		return rv == 0 ? walk_from(w, text, err) : rv;
 	}
-	starts_in_mount = w->mount_len > 0; /* In another than --mount. */
+	starts_in_mount = w->mount_len > 0; /* Another mount than --mount. */
 	rv = walk_from(w, text, err);
 	if (rv == 0 && (starts_in_mount || w->mount_len == 0)) {
 		rv = walk_from_root(w, root, text, err);

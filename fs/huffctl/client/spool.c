@@ -28,7 +28,7 @@ static const char *directory(void)
 	return access("/var/tmp", W_OK | X_OK) == 0 ? "/var/tmp" : P_tmpdir;
 }
 
-/* The child of deadline_run() closes the standard descriptors. */
+/* Moves `fd` above 2, because the child of deadline_run() closes 0 to 2. */
 static int move_above_standard(int fd)
 {
 	int rv = fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
@@ -107,7 +107,7 @@ int spool_write(int fd, const void *buf, struct spool_range range)
 	return file_write(fd, buf, range.len, range.offset);
 }
 
-/* Returns the next bytes from `at` on that are not a hole; none at `end`. */
+/* Returns the next range of data from `at` on. It is empty at `end`. */
 static struct spool_range next_data(int fd, uint64_t at, uint64_t end)
 {
 	const off_t data = lseek(fd, (off_t)at, SEEK_DATA);
@@ -185,7 +185,7 @@ int spool_map(struct spool *spool)
 	if (fstat(spool->fd, &st) != 0) {
 		return -errno;
 	}
-	/* A mapping cannot be empty. */
+	/* Map one more byte, because a mapping cannot be empty. */
 	data = mmap(NULL, (size_t)st.st_size + 1, PROT_READ, MAP_PRIVATE,
 		    spool->fd, 0);
 	if (data == MAP_FAILED) {

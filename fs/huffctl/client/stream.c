@@ -1,9 +1,9 @@
 /*
- * The stream waits through epoll(7), which asks the daemon only after it has
- * announced an event. A request cannot be interrupted if the daemon freezes.
- * read(2) would wait in one. poll(2) would send one when a signal or the
- * freezer wakes it, so that a container with both processes could not be
- * frozen.
+ * The stream waits through epoll(7), which sends the daemon a request only
+ * after the daemon has announced an event. That matters because a request
+ * cannot be interrupted if the daemon is frozen. read(2) would wait in a
+ * request. poll(2) would send one when a signal or the freezer wakes it, so
+ * that a container with both processes could not be frozen.
  */
 #include "fs/huffctl/client/stream.h"
 
@@ -72,8 +72,8 @@ static int open_watch(struct stream *s, uint64_t from)
 }
 
 /*
- * A read-only mount does not take the request to resume. Reads the revision
- * after the open, so that all later events follow.
+ * Opens the stream on a read-only mount, where "from REVISION" cannot be
+ * written. Reads the revision after the open, so that no later event is missed.
  */
 static int open_read_only(struct stream *s, uint64_t *current)
 {
@@ -137,7 +137,7 @@ static int attach(struct stream *s, bool resumes, struct err *err)
 	if (!s->is_online) {
 		add_notice(s, s->revision, "online", "daemon");
 	}
-	/* Revisions never decrease, so this one came from another cluster. */
+	/* Revisions never decrease, so a higher one is from another cluster. */
 	if (s->revision > current) {
 		add_notice(s, current, "gap", "other-history");
 	} else if (s->revision < current && is_read_only) {
@@ -151,7 +151,7 @@ static bool is_lasting(const struct stream *s, const struct err *err)
 {
 	char mount[PATH_MAX];
 
-	/* A daemon that stops meanwhile causes these errors too. */
+	/* A stopping daemon causes these errors too, so check the mount. */
 	return (err->exit_status == ERR_EXIT_MISMATCH ||
 		err->exit_status == ERR_EXIT_DENIED) &&
 	       mount_find(s->mount, mount, &(struct err){0}) == 0;
@@ -255,7 +255,7 @@ int stream_next(struct stream *stream, struct event_line *out, struct err *err)
 {
 	int rv;
 
-	/* After open_read_only(), the first events may be too early. */
+	/* After open_read_only(), skip the events up to the start revision. */
 	do {
 		rv = parse_next(stream, out, err);
 	} while (rv > 0 && out->event.op != 0 &&

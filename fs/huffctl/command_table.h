@@ -43,7 +43,8 @@ enum locate {
 	 * to this machine's node. With both or neither, nothing is looked up.
 	 */
 	LOCATE_BY_OPTION,
-	LOCATE_BY_OPERAND, /* The first is a PATH, which selects the mount. */
+	/* The first operand is a PATH; it selects the mount. */
+	LOCATE_BY_OPERAND,
 	LOCATE_BY_SECOND_OPERAND,
 	LOCATE_IN_COMMAND,     /* The function gets --mount as given. */
 	LOCATE_NAMED_DATA_DIR, /* No default: the command changes it. */
@@ -59,7 +60,8 @@ struct subcommand {
 	bool needs_command;
 	bool has_subcommands; /* Its name is also the first word of others. */
 	const char *excess_error; /* Replaces "too many arguments", or NULL. */
-	const char *no_node_hint; /* If --data-dir and a node are missing. */
+	/* Added if there is no --data-dir and no node. */
+	const char *no_node_hint;
 	/* For the list. Only the first command of a group has a summary. */
 	const char *summary;
 	const char *help; /* A few lines, an empty one, and an example. */

@@ -139,7 +139,7 @@ int recover_run(const struct arguments *args);
 
 /* In backup/. */
 int snapshot_save(const struct arguments *args);
-/* `dir` is the open directory of the operand, or -1 for standard output. */
+/* `dir` is the open directory that contains the operand, or -1 for stdout. */
 void snapshot_save_at(const struct arguments *args, int dir);
 int snapshot_rotate(const struct arguments *args);
 int snapshot_export(const struct arguments *args);

@@ -96,7 +96,7 @@ void help_explain_group(const char *word)
 	}
 }
 
-/* These are what other programs call the commands. */
+/* Exits with a hint if `word` is another program's name for a command. */
 static void refuse_synonym(const char *word)
 {
 	static const char *const hints[][2] = {

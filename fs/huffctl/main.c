@@ -31,7 +31,8 @@ enum { WORDS_MAX = 5 };
 struct command_line {
 	struct arguments args;
 	bool is_given[COMMAND_OPTIONS_MAX]; /* By row of command_options. */
-	const char *words[WORDS_MAX + 1];   /* One more shows an excess. */
+	/* The extra element reveals that there are too many words. */
+	const char *words[WORDS_MAX + 1];
 	unsigned words_n;
 	bool wants_help;
 };
@@ -198,7 +199,7 @@ static int run_subcommand(const struct subcommand *c,
 {
 	const bool has_mount = command_accepts(c, "mount");
 	const bool has_data_dir = command_accepts(c, "data-dir");
-	/* Setting up a node takes both places, and needs neither. */
+	/* The setup commands accept both options, and look up neither. */
 	const bool is_online = has_mount && !has_data_dir;
 	struct arguments args = line->args;
 	struct err err = {.text = ""};
@@ -397,7 +398,10 @@ static bool is_negative_number(const char *word)
 	return *end == '\0';
 }
 
-/* Any other word may be a secret VALUE, so the error does not repeat it. */
+/*
+ * Refuses an argument that is no option of put. It may be a secret VALUE, so
+ * the error does not repeat it.
+ */
 static void check_put_option(const struct subcommand *put, int code,
 			     const char *word)
 {

@@ -20,7 +20,7 @@
 
 int output_error(const struct err *err)
 {
-	/* An `err` that nothing has filled must not turn into a success. */
+	/* Even an `err` that was never filled must not give the status 0. */
 	return output_fail(MAX(err->exit_status, ERR_EXIT_FAILURE), "%s",
 			   err->text);
 }
@@ -52,7 +52,7 @@ void output_die(enum err_exit status, const char *format, ...)
 	va_start(ap, format);
 	print_line("huffctl: ", format, ap);
 	va_end(ap);
-	/* exit() would destroy RocksDB's globals under an open database. */
+	/* Not exit(), which destroys RocksDB's globals while it is in use. */
 	_exit(output_flush((int)MAX(status, ERR_EXIT_FAILURE)));
 }
 

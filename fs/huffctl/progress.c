@@ -33,7 +33,8 @@ void progress_begin(void)
 
 	for (size_t i = 0; i < ARRAY_SIZE(signals); i++) {
 		CHECK(sigaction(signals[i], NULL, &before) == 0);
-		if (before.sa_handler != SIG_IGN) { /* As under nohup(1). */
+		/* Leave an ignored signal ignored, as under nohup(1). */
+		if (before.sa_handler != SIG_IGN) {
 			CHECK(sigaction(signals[i], &action, NULL) == 0);
 		}
 	}

@@ -13,7 +13,7 @@
  */
 void progress_begin(void);
 
-/* Replaces progress_begin() in a command that signals may simply end. */
+/* Use this instead of progress_begin() if a signal needs no clean-up. */
 void progress_enable(void);
 
 /*

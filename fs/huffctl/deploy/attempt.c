@@ -59,7 +59,7 @@ static int fail_as_blamed(const struct edit *edit, struct err *err)
 			 edit->reason);
 }
 
-/* Rolls back after a failed reload, and adds the result to its error. */
+/* Rolls back after a failed reload, and appends the outcome to `err`. */
 static void roll_back(struct deployment *d, struct err *err)
 {
 	struct err second;
@@ -100,7 +100,10 @@ static int reload_or_roll_back(struct deployment *d, struct err *err)
 	return rv;
 }
 
-/* An idle deployment does not wait for the others of its service. */
+/*
+ * Takes the service's lock only if a switch or reload is due. An idle
+ * deployment thus does not wait for other deployments of its service.
+ */
 static int lock_service_if_due(const struct deployment *d)
 {
 	return work_has(WORK_NEXT) || work_has(WORK_RELOAD)
@@ -122,7 +125,10 @@ int attempt_resume(struct deployment *d, struct err *err)
 
 /* ---- Staging and checking ----------------------------------------------- */
 
-/* Applies rules 11 and 18 to the staged source. Sets d->is_retry. */
+/*
+ * Applies rules 11 and 18 of deployment.h to the staged source, and sets
+ * d->is_retry.
+ */
 static int apply_edit_record(struct deployment *d, struct err *err)
 {
 	const struct edit edit = edit_load();
@@ -146,9 +152,13 @@ int attempt_stage(struct deployment *d, struct err *err)
 {
 	int rv;
 
-	/* A new switch would discard the rollback data of the last one. */
+	/*
+	 * Finish the last edit first, because a new switch would discard its
+	 * rollback data.
+	 */
 	if (work_has(WORK_EDIT)) {
-		(void)attempt_resume(d, err); /* A lasting error recurs. */
+		/* If the error lasts, a later step fails too. */
+		(void)attempt_resume(d, err);
 	}
 	rv = attempt_switch(d, switch_finish, err);
 	d->outcome = (struct outcome){0};
@@ -186,7 +196,7 @@ int attempt_check(struct deployment *d, struct err *err)
 
 /*
  * Stages the source again after the wait for the lock. Meanwhile, another
- * machine may have blamed the staged edit, and then withdrawn its record
+ * machine may have blamed the staged edit, and then withdrawn its edit record
  * because the source has changed.
  */
 static int confirm_turn(struct deployment *d, struct err *err)
@@ -205,7 +215,10 @@ static int confirm_turn(struct deployment *d, struct err *err)
 
 static int commit(struct deployment *d, struct err *err)
 {
-	/* The service may have stopped during the check or a wait. */
+	/*
+	 * Decide again whether to retry: the service may have stopped during
+	 * the check or a wait.
+	 */
 	int rv = d->is_retry ? apply_edit_record(d, err) : 0;
 
 	if (rv == 0) {
@@ -227,7 +240,10 @@ static int commit(struct deployment *d, struct err *err)
 	return rv == 0 ? attempt_switch(d, switch_commit, err) : rv;
 }
 
-/* After an attempt: a reload is still due, or an edit escaped blame. */
+/*
+ * Returns whether the next attempt will run the reload again: it is still due,
+ * or the edit failed without being blamed.
+ */
 static bool will_repeat_reload(void)
 {
 	const struct edit edit = edit_load();
@@ -245,7 +261,10 @@ int attempt_conclude(struct deployment *d, int rv, struct err *err)
 	int turn = -1;
 	int service;
 
-	/* A reset drops the edit record, even if rule 16 then stops it. */
+	/*
+	 * A reset drops the edit record, even if the reset is then held back
+	 * (deployment.h, rule 16).
+	 */
 	if (rv == 0 && d->is_reset) {
 		remove_tree(WORK_EDIT);
 	}
@@ -266,7 +285,10 @@ int attempt_conclude(struct deployment *d, int rv, struct err *err)
 	}
 	(void)close(service);
 	edit_abandon_if_finished();
-	/* Skip a node that has not answered; the next report publishes too. */
+	/*
+	 * Publish the edit record only if the node has answered in this
+	 * attempt. Otherwise the next report publishes it.
+	 */
 	if (d->takes_turns && d->outcome.seen != 0) {
 		(void)step_run(reports_publish_edit, d, d->source.mount, NULL);
 	}

@@ -1,4 +1,4 @@
-/* Builds the candidate, and runs the check on it; see rule 5. */
+/* Builds the candidate, and runs the check on it (deployment.h, rule 5). */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -79,7 +79,11 @@ static void trim_candidate(const struct list *local)
 	}
 }
 
-/* A process of an earlier check may still be changing a reused candidate. */
+/*
+ * Copies the item into the candidate, unless it is there. The copy is made
+ * outside and then renamed, because a process of an earlier check may still be
+ * changing a reused candidate.
+ */
 static void copy_if_missing(const struct list *local, struct item *it,
 			    int candidate)
 {

@@ -190,7 +190,10 @@ int deploy_add(const struct arguments *args)
 		err_append(&err, "; nothing was changed");
 		return give_up(d, &err);
 	}
-	/* The unit waits for the lock, and finishes an interrupted add. */
+	/*
+	 * The unit waits for this command's lock, and finishes the add if this
+	 * command is interrupted.
+	 */
 	started = deploy_unit_start(&unit, &err);
 	if (started < 0) {
 		err_append(

@@ -43,9 +43,10 @@
  *
  * 10. Before a switch commits, all that it will displace is linked into `kept`.
  *     If the reload fails, a second switch puts that back, under rules 6 to 9.
- * 11. The edit is to blame only if its reload has failed in time, outside a
- *     boot or shutdown, and that of the previous files has succeeded. The blame
- *     lasts until the source has other contents, a reset, or a retry's success.
+ * 11. An edit is blamed, that is, marked as the cause of a failed reload, only
+ *     if its reload has failed in time, outside a boot or shutdown, and that of
+ *     the previous files has succeeded. The blame lasts until the source has
+ *     other contents, a reset, or a retry's success.
  *
  * REPORTS (reports.c, status.c)
  *
@@ -110,8 +111,9 @@ struct deployment {
 	uint64_t timeout_ms; /* For each command. */
 	bool takes_turns;    /* --one-at-a-time */
 	bool is_reset;
-	unsigned retries_due; /* A blamed edit with fewer gets one now. */
-	bool holds_revision;  /* Staging protects `seen` from pruning. */
+	/* A blamed edit that has had fewer retries than this gets one now. */
+	unsigned retries_due;
+	bool holds_revision; /* Staging protects `seen` from pruning. */
 	int lock_fd;
 
 	bool has_changes;         /* The staged listing needs a switch. */
@@ -121,7 +123,8 @@ struct deployment {
 	bool is_retry;       /* The staged edit is blamed; see rule 18. */
 	bool is_held_back;   /* Rule 16 has stopped the attempt. */
 	bool may_blame; /* Rule 11 allows blaming the edit for `failure`. */
-	bool repeats_reload; /* It has failed, and each attempt will run it. */
+	/* The reload has failed, and each attempt will run it again. */
+	bool repeats_reload;
 	struct err failure;
 	struct outcome outcome;
 };
@@ -142,7 +145,10 @@ void place_enter(struct deployment *d);
 void place_lock(const struct deployment *d, enum place_lock which);
 void place_unlock(const struct deployment *d); /* Releases LOCK_ATTEMPT. */
 
-/* Waits for the lock of rule 17. Returns a descriptor to close, or -1. */
+/*
+ * Waits for the service's lock (rule 17). Returns a descriptor that the caller
+ * closes, or -1.
+ */
 int place_lock_service(const struct deployment *d);
 
 /* Returns a descriptor of the directory, or a negative errno. */

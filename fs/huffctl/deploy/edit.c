@@ -66,7 +66,10 @@ void edit_begin(void *deployment)
 			"write to", d->work);
 }
 
-/* An error leaves the state EDIT_TRIED, and must not prevent the rollback. */
+/*
+ * Ignores a failed write, which must not prevent the rollback. The state then
+ * stays EDIT_TRIED.
+ */
 void edit_fail(const struct deployment *d)
 {
 	struct edit edit = edit_load();

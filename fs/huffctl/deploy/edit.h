@@ -1,7 +1,8 @@
 /*
  * The record of the edit that this machine has tried last; see rules 11, 15 and
- * 18. It is written before the switch, and later only overwritten or removed,
- * which needs no free space. Like a listing, it has the machine's byte order.
+ * 18 in deployment.h. It is written before the switch, and later only
+ * overwritten or removed, which needs no free space. Like a listing, it has the
+ * machine's byte order.
  *
  * The record is removed when the reload succeeds, when the staged source
  * differs, and by a reset. Unless the edit is blamed, it is also removed when
@@ -15,7 +16,8 @@ enum edit_state {
 	EDIT_NONE,    /* There is no record. */
 	EDIT_TRIED,   /* The result of the reload is not known. */
 	EDIT_SUSPECT, /* Rolled back after a timeout, or at boot or shutdown. */
-	EDIT_BLAMED,  /* Rolled back. Final once `reload` is gone. */
+	/* Rolled back. The blame is final once the file `reload` is gone. */
+	EDIT_BLAMED,
 };
 
 /* The record fits into one sector, so that overwriting it is atomic. */
@@ -32,7 +34,10 @@ struct edit {
 /* A missing or damaged record has the state EDIT_NONE. */
 struct edit edit_load(void);
 
-/* Returns false until the previous files have first been reloaded. */
+/*
+ * Returns whether the blame is final. That takes one successful reload of the
+ * previous files.
+ */
 bool edit_is_blamed(const struct edit *edit);
 
 /* A step that records the staged edit and the service's state, or a retry. */

@@ -56,7 +56,10 @@ static struct {
 	int channel; /* When it closes, the child withdraws the report. */
 } withdrawal;
 
-/* systemd would complain of a child that outlasts the unit. */
+/*
+ * Handles SIGTERM by waiting until the child has withdrawn the report. systemd
+ * would complain of a child that outlasts the unit.
+ */
 static void await_withdrawal(int signal_number)
 {
 	if (getpid() == withdrawal.parent) {
@@ -109,7 +112,7 @@ static bool is_same_problem(const char *a, const char *b)
 	}
 }
 
-/* Reads the record, because deploy add and run --once may have changed it. */
+/* Reads the edit record anew: deploy add or run --once may have changed it. */
 static void schedule_retry(struct following *f)
 {
 	const struct edit edit = edit_load();

@@ -31,9 +31,10 @@ struct list {
 	struct item *items; /* Sorted by path, so parents come first. */
 	size_t n;
 	size_t size;
-	uint64_t origin;    /* Identifies the cluster and the source's path. */
-	int fd;             /* The open root directory, after list_scan(). */
-	bool is_restricted; /* Rule 4 has reduced the access to the root. */
+	uint64_t origin; /* Identifies the cluster and the source's path. */
+	int fd;          /* The open root directory, after list_scan(). */
+	/* Access to the root was reduced (deployment.h, rule 4). */
+	bool is_restricted;
 };
 
 #define LIST_EACH(it, tree)                                                    \
@@ -57,7 +58,10 @@ void list_save(const struct list *tree, const char *file);
 struct item *list_find(const struct list *tree, const char *path);
 struct item *list_parent(const struct list *tree, const char *path);
 
-/* Hashes the paths, stamps, modes and owners, which a scan alone provides. */
+/*
+ * Hashes the paths, stamps, modes and owners. A scan provides all of these, so
+ * no file needs to be read.
+ */
 uint64_t list_digest(const struct list *tree);
 /* Hashes the paths, and the fields that item_equals() compares. */
 uint64_t list_contents(const struct list *tree);
@@ -80,8 +84,8 @@ int item_open_parent(int root, const char *path, const char **name);
 uint64_t item_hash(const struct item *it, int root, const char *path);
 
 /*
- * Like item_hash(), but also creates a copy at `to` with the attributes. Only
- * root may be able to change that path.
+ * Like item_hash(), but also creates a copy at `to` with the attributes. The
+ * caller must ensure that only root can change the path `to`.
  */
 uint64_t item_copy(const struct item *it, int root, const char *path,
 		   const char *to);

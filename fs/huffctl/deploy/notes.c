@@ -80,7 +80,10 @@ static void note_unit(const char *unit, char notes[NOTES_MAX])
 	}
 }
 
-/* Units such as openvpn run no program, and stay active if their parts fail. */
+/*
+ * Notes the state of the service. A unit such as openvpn runs no program of its
+ * own, and stays active if its parts fail, so those are checked too.
+ */
 static void note_service(const struct deployment *d, char notes[NOTES_MAX])
 {
 	char *parts = strdupa(reload_property(d->service, "ConsistsOf"));

@@ -151,7 +151,10 @@ void place_enter(struct deployment *d)
 		d->work);
 }
 
-/* Uses fcntl(2) locks, which a step that hangs in the mount cannot inherit. */
+/*
+ * Uses an fcntl(2) lock. Children do not inherit those, so a step that hangs in
+ * the mount cannot keep this one.
+ */
 static void lock_byte(int fd, off_t byte, int wait_ms, const char *subject)
 {
 	struct flock lock = {.l_type = F_WRLCK, .l_start = byte, .l_len = 1};
@@ -180,7 +183,10 @@ void place_lock(const struct deployment *d, enum place_lock which)
 	format_work_path(d->directory, "/" WORK_LOCK, path);
 	lock_byte(d->lock_fd, which, which == LOCK_RUN ? 0 : LOCK_WAIT_MS,
 		  d->directory);
-	/* A file system that is mounted late can hide the work directory. */
+	/*
+	 * Check that the lock file is still at its path. A file system that is
+	 * mounted late can hide the work directory.
+	 */
 	if (fstat(d->lock_fd, &held) != 0 || stat(path, &named) != 0 ||
 	    named.st_dev != held.st_dev || named.st_ino != held.st_ino) {
 		step_fail(ERR_EXIT_UNAVAILABLE,
@@ -198,8 +204,9 @@ void place_unlock(const struct deployment *d)
 }
 
 /*
- * A service is known by its unit's real name, or else by its reload command.
- * Without a writable /run there is no lock, and only rule 18 helps.
+ * A service is identified by its unit's real name, or else by its reload
+ * command. Without a writable /run there is no lock. An edit that is wrongly
+ * blamed as a result is still retried (deployment.h, rule 18).
  */
 int place_lock_service(const struct deployment *d)
 {

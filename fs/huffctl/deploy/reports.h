@@ -1,6 +1,7 @@
 /*
  * The directory in the mount's root where deployments announce themselves; see
- * rules 12 to 16. Members of other releases read these JSON files too:
+ * rules 12 to 16 in deployment.h. Members of other releases read these JSON
+ * files too:
  *
  *   NODE-HASH          the registration: "directory" and "source"
  *   NODE-HASH.report   ephemeral: the fields of struct outcome
@@ -43,7 +44,7 @@ void reports_withdraw(void *deployment);   /* Removes the report. */
 void reports_unregister(void *deployment); /* Removes all three files. */
 void reports_create_lock(void *deployment);
 
-/* A step that fails if rule 16 holds d->contents back. */
+/* A step that fails if d->contents is held back (deployment.h, rule 16). */
 void reports_check_edits(void *deployment);
 
 /* Returns the lock's path below the mount, in a static buffer. */

@@ -1,7 +1,8 @@
 /*
- * Rolls a switch back; see rule 10. The listing `before` describes the affected
- * paths as they were, and `kept` has the files that the switch displaces. They
- * are hard links, so they keep local edits and need no space for their data.
+ * Rolls a switch back; see rule 10 in deployment.h. The listing `before`
+ * describes the affected paths as they were, and `kept` has the files that the
+ * switch displaces. They are hard links, so they keep local edits and need no
+ * space for their data.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -79,7 +80,10 @@ void rollback_prepare(const struct deployment *d, const struct list *staged)
 			list_append(&before, *it, it->path);
 		}
 	}
-	/* A rollback keeps a new directory, because the reload runs in it. */
+	/*
+	 * If this switch creates the directory, a rollback keeps it, because
+	 * the reload command runs in it.
+	 */
 	if (local.n == 0) {
 		list_append(&before, (struct item){.mode = S_IFDIR}, ".");
 	} else if (base.n > 0) {

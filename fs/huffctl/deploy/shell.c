@@ -30,7 +30,10 @@ static void add_scripts_to_path(void)
 	}
 }
 
-/* In a sticky parent, the directory's owner can put a link in its place. */
+/*
+ * Enters the directory without following a symbolic link. In a sticky parent,
+ * the directory's owner could put one in its place.
+ */
 static void enter_directory(const struct deployment *d)
 {
 	const int fd = place_open(d);
@@ -72,7 +75,10 @@ static _Noreturn void execute(const struct deployment *d, const char *command,
 	_exit(1);
 }
 
-/* A process that a reload has started would die of SIGPIPE without a reader. */
+/*
+ * Leaves a cat(1) to drain the pipe if a process that the reload has started
+ * still has it open. That process would otherwise die of SIGPIPE.
+ */
 static void discard_later_output(int fd)
 {
 	struct pollfd ended = {.fd = fd};

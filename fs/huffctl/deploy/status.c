@@ -1,4 +1,4 @@
-/* The command deploy status, which judges the reports by rule 13. */
+/* The command deploy status. It judges reports by rule 13 in deployment.h. */
 #include "fs/huffctl/deploy/status.h"
 
 #include <errno.h>
@@ -43,7 +43,8 @@ static void digest_source(void *survey)
 
 /*
  * Returns whether the row's report is about the current source, and caches the
- * source's digest. That is 0 if listing fails, as in a failed attempt.
+ * source's digest. The digest is 0 if the source cannot be listed, as it is in
+ * the report of such an attempt.
  */
 static bool check_up_to_date(struct survey *s, const struct reports_row *row)
 {
@@ -129,7 +130,10 @@ static void add_local(const struct deploy_unit *unit, void *reports)
 	place_find(d, unit->directory);
 	d->service = unit->service;
 	(void)snprintf(d->source.mount, PATH_MAX, "%s", r->mount);
-	/* The work directory cannot tell a failed reload from a running one. */
+	/*
+	 * Take this from the report. The work directory looks the same for a
+	 * failed reload and a running one.
+	 */
 	d->repeats_reload =
 		row != NULL && notes_have_repeated_reload(row->outcome.notes);
 	if (row != NULL && step_run(notes_collect, d, NULL, NULL) == 0) {

@@ -39,7 +39,7 @@ static void run_locally(void *data)
 	const struct step *step = data;
 
 	is_in_step = true;
-	/* The standard descriptors are closed, and a command needs them. */
+	/* Reopen the closed standard descriptors, which a command needs. */
 	while (step_must_syscall(open("/dev/null", O_RDWR), "open",
 				 "/dev/null") < STDERR_FILENO) {
 	}

@@ -1,4 +1,7 @@
-/* Renames staged files into a tree, and removes others; see rules 6 to 9. */
+/*
+ * Renames staged files into a tree, and removes others; see rules 6 to 9 in
+ * deployment.h.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -107,8 +110,9 @@ static void remove_below(const struct switching *s, const char *top)
 }
 
 /*
- * No call sets both the owner and the mode. So that no lasting user is refused
- * in between, the old owner and group outlast the old mode if that is harmless.
+ * No system call sets both the owner and the mode. A user who has access before
+ * and afterwards must not be refused in between, so the old owner and group
+ * stay until after the chmod where that is harmless.
  */
 static int change_access(int fd, struct access old, struct access to)
 {
@@ -205,7 +209,10 @@ static void put(const struct switching *s, const struct item *it)
 	(void)close(parent);
 }
 
-/* A directory that the tree already has never leaves the stage. */
+/*
+ * Returns whether the item is due, and still in the stage. A directory that the
+ * tree already has is never moved, so it stays in the stage.
+ */
 static bool is_staged(const struct switching *s, const struct item *it)
 {
 	return it->is_due && mode_at(AT_FDCWD, stage_path(s->stage, it)) != 0;

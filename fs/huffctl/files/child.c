@@ -43,7 +43,7 @@ static int await(pid_t pid, const sigset_t *awaited)
 		if (number < 0 || number == SIGCHLD) {
 			continue;
 		}
-		/* A terminal sends Ctrl-C to the whole process group. */
+		/* The terminal has sent its Ctrl-C to the child too. */
 		if (number != SIGINT || info.si_code != SI_KERNEL) {
 			(void)kill(pid, number);
 		}
@@ -69,7 +69,7 @@ int child_run(char *const *argv, const char *directory)
 	pid_t pid;
 	int rv;
 
-	/* The parent may have left it ignored, which discards the status. */
+	/* If our parent left SIGCHLD ignored, the status would be discarded. */
 	(void)signal(SIGCHLD, SIG_DFL);
 	fill_awaited(&awaited);
 	(void)sigprocmask(SIG_BLOCK, &awaited, &mask);

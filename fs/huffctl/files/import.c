@@ -27,7 +27,7 @@ struct importer {
 static int check_plan(const struct arguments *args, const struct plan *plan,
 		      struct err *err)
 {
-	/* It may be the output of a command that failed. */
+	/* An empty archive may be the output of a command that failed. */
 	if (args->deletes && plan->is_archive_empty) {
 		return FAIL_WITH(
 			-EINVAL, err, ERR_EXIT_FAILURE,

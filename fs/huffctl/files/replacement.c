@@ -31,7 +31,7 @@
 
 enum {
 	ABANDONED_S = 15 * 60,
-	ATOMIC_WRITE_MAX = 1020 * 1024, /* From a buffer of any alignment. */
+	ATOMIC_WRITE_MAX = 1020 * 1024, /* For a buffer of any alignment. */
 	ATTEMPTS_MAX = 100, /* Each leaves a few descriptors open. */
 	SETTING_MAX = 64,
 	IF_REV_NAME_MAX =
@@ -149,8 +149,8 @@ static int open_stale(const struct arguments *args)
 }
 
 /*
- * Returns a descriptor for reading the target's extended attributes. Its open
- * has made the node current, so reads in .stale can save their round trips.
+ * Returns a descriptor for reading the target's extended attributes. It prefers
+ * .stale, which needs no round trips and is current after the target's open.
  */
 static int open_settings(const struct arguments *args, const struct target *t)
 {
@@ -255,8 +255,9 @@ static int set_key_expiry(const struct replacement *r, int fd)
 }
 
 /*
- * Renews a file that has the value already, so that its watchers see no new
- * file. Returns false if it must be replaced, also because it has just expired.
+ * Renews the TTL of a file that has the value already, so that its watchers see
+ * no new file. Returns false if the file must be replaced, as when it has just
+ * expired.
  */
 static bool renew(const struct replacement *r, const struct target *t)
 {
@@ -277,7 +278,10 @@ static bool renew(const struct replacement *r, const struct target *t)
 
 /* ---- Replacing -------------------------------------------------------- */
 
-/* A mount lists names in byte order, so the search ends early. */
+/*
+ * Removes the old temporary files of other puts. A mount lists names in byte
+ * order, so the search can end after their prefix.
+ */
 static void remove_abandoned(int dir, time_t now)
 {
 	const size_t len = strlen(TEMPORARY_PREFIX);
@@ -300,7 +304,10 @@ static void remove_abandoned(int dir, time_t now)
 	}
 }
 
-/* Keeps an old file's group, or else grants nothing to the different one. */
+/*
+ * Gives the new file the old file's group. If that is not permitted, its group
+ * gets no more access than other users.
+ */
 static int set_access(int fd, const struct stat *old, mode_t mode)
 {
 	if (old->st_mode != 0 && fchown(fd, (uid_t)-1, old->st_gid) != 0) {
@@ -325,7 +332,7 @@ static int write_value(const struct replacement *r, int fd)
 	return rv;
 }
 
-/* Leaves the process group, which a kill may hit as a whole. */
+/* Lets this process survive a kill of huffctl or of its process group. */
 static void outlive_parent(void)
 {
 	(void)signal(SIGTERM, SIG_IGN);
@@ -345,7 +352,10 @@ static int create_flags(const struct stat *dir)
 	return O_WRONLY | O_CREAT | (is_private ? O_TRUNC : O_EXCL);
 }
 
-/* The mode must admit no other group, and must let the owner set the expiry. */
+/*
+ * Returns true if the file can be created with its final mode. That mode must
+ * give no access to a different group, and must let the owner set the expiry.
+ */
 static bool may_create_with(mode_t mode, const struct stat *dir,
 			    const struct stat *old)
 {
@@ -357,8 +367,8 @@ static bool may_create_with(mode_t mode, const struct stat *dir,
 }
 
 /*
- * Creates the complete temporary file. Sets the expiry first, so that it also
- * removes an abandoned file.
+ * Creates the complete temporary file. Sets the expiry first, so that an
+ * abandoned file expires too.
  */
 static int prepare(const struct replacement *r, const struct target *t)
 {
@@ -421,7 +431,7 @@ static int explain(const struct replacement *r, const struct reason *reasons,
 	return rv;
 }
 
-/* For an error before the target's change, which has thus not happened. */
+/* Maps a timeout before the change of the target to "not applied". */
 static int not_applied(int rv)
 {
 	return rv == -ETIMEDOUT ? -EROFS : rv;
@@ -454,8 +464,9 @@ static int has_been_locked(const struct target *t)
 }
 
 /*
- * A write also succeeds if the file has just expired or been removed. A removal
- * after the write, which must stay in effect, leaves a later ctime.
+ * Detects a write to a file that had just expired or been removed, which
+ * succeeds too. A removal after the write must stay in effect; it leaves a
+ * ctime later than the mtime.
  */
 static bool was_removed_before_write(const struct stat *st)
 {
@@ -496,9 +507,9 @@ static void format_if_rev(int64_t revision, char out[IF_REV_NAME_MAX])
 }
 
 /*
- * Uses a swap where the cluster and the file allow one. ftruncate(2) commits
- * the O_TRUNC of a concurrent put, whose write then replaces only part of a
- * value.
+ * Empties the file by compare-and-swap where the cluster and the file allow it.
+ * ftruncate(2) would commit the O_TRUNC of a concurrent put, whose write would
+ * then replace only part of a value.
  */
 static int make_empty(const struct replacement *r, const struct target *t)
 {
@@ -533,7 +544,7 @@ static int check_revision(const struct replacement *r, const struct target *t)
 {
 	int64_t revision;
 
-	/* A user who may only write is left to the daemon's comparison. */
+	/* If the user may not read the file, only the daemon can compare. */
 	if (t->fd < 0) {
 		return t->st.st_mode != 0 && r->args->if_rev != 0 ? 0
 								  : -ECANCELED;
@@ -623,7 +634,10 @@ static int replace(const struct replacement *r, const struct target *t,
 static int store_value(const struct replacement *r, const struct target *t,
 		       struct err *err)
 {
-	/* huffctl quotes .error only if that names the temporary file. */
+	/*
+	 * huffctl has its own texts for these errors, because it quotes .error
+	 * only if that names the temporary file.
+	 */
 	static const struct reason reasons[] = {
 		{-ENOSPC, ERR_EXIT_FAILURE,
 		 "the quota or a disk is full; see huffctl doctor"},
@@ -690,7 +704,10 @@ static int attempt_put(const struct replacement *r, struct err *err)
 	return explain(r, reasons, rv, err);
 }
 
-/* Starts again where a rename could drop the lock or expiry of a successor. */
+/*
+ * Starts again if the key was replaced meanwhile, because a rename could drop
+ * the new file's lock or expiry.
+ */
 int replacement_run(const void *ctx, struct err *err)
 {
 	static const struct reason reasons[] = {

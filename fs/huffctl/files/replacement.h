@@ -2,8 +2,8 @@
  * Does the work of put and delete with ordinary system calls, so that the
  * kernel checks the permissions. A put writes a temporary file, sets its expiry
  * and renames it over the target. With --if-rev, it changes an existing file in
- * place by compare-and-swap (fs/ops/if_rev.h), and replaces none by its rename.
- * A delete with --if-rev asks the daemon in the same way.
+ * place by compare-and-swap (fs/ops/if_rev.h), and never renames over an
+ * existing one. A delete with --if-rev asks the daemon in the same way.
  *
  * Locks belong to the file, and not to its name. So a put overwrites a file
  * that has ever been locked exclusively, if it can do that atomically.
@@ -20,8 +20,8 @@
 
 /* What a put has done that its result does not show. */
 struct side_effects {
-	bool has_set_expiry;      /* On the old file, before its value. */
-	bool has_replaced_locked; /* A file that has a fencing number. */
+	bool has_set_expiry; /* On the old file, before the value was stored. */
+	bool has_replaced_locked; /* The replaced file had a fencing number. */
 };
 
 struct replacement {

@@ -41,7 +41,10 @@ static const char *read_input(size_t *len)
 	return data;
 }
 
-/* Any other document reaches the daemon as it is, and gets its own errors. */
+/*
+ * Returns true if a claim can be added. Any other document goes to the daemon
+ * unchanged, so that the errors refer to what the user wrote.
+ */
 static bool may_claim(const char *document)
 {
 	json_t *json =

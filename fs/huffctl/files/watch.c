@@ -35,7 +35,7 @@ struct watching {
 	uint64_t burst_start_ms;
 	uint64_t due_ms;
 	bool has_started; /* COMMAND, at least once. */
-	bool is_in_doubt; /* Its last run failed, or may have seen no mount. */
+	bool is_in_doubt; /* The last run failed, or the mount was gone. */
 };
 
 static void print_line(const struct event_line *line, bool json)
@@ -137,7 +137,7 @@ static int run_command(struct watching *w, struct err *err)
 	return rv;
 }
 
-/* Events name a link's target, so the filter would drop them silently. */
+/* Warns of a link in PATH: events name its target, and so never match. */
 static void warn_of_link(const struct arguments *args)
 {
 	char path[2 * PATH_MAX];
@@ -158,7 +158,7 @@ static void warn_of_link(const struct arguments *args)
 	}
 }
 
-/* A working directory in the mount would go stale when the daemon restarts. */
+/* Leaves a working directory in the mount, which a restart would break. */
 static void leave_mount(struct watching *w)
 {
 	const size_t len = strlen(w->args->mount);

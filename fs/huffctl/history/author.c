@@ -25,7 +25,11 @@ const char *author_node(const struct report *report, const char *node)
 static const char *find_account(int64_t uid)
 {
 	static char name[LOGIN_NAME_MAX];
-	static int64_t known = -1; /* A lookup may ask a directory server. */
+	/*
+	 * The user ID of the cached name. A lookup may be slow, because it may
+	 * ask a directory server.
+	 */
+	static int64_t known = -1;
 
 	if (uid != known) {
 		const struct passwd *user = getpwuid((uid_t)uid);

@@ -6,9 +6,10 @@
 #include "fs/huffctl/client/report.h"
 
 /*
- * Both return NULL if the change has no such author, as after a TTL. The same
- * ID may be another account on another machine, so a user there is a number,
- * unless it is root. The next call overwrites a user's name.
+ * Both return NULL if the change has no such author, as when a TTL removed the
+ * file. The same user ID may be another account on another machine, so a user
+ * of another node is shown as a number, unless it is root. The next call of
+ * author_user() overwrites its result.
  */
 const char *author_node(const struct report *report, const char *node);
 const char *author_user(const struct report *report, const char *node,

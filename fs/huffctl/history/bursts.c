@@ -3,10 +3,10 @@
  *
  *   changes_next() -> ahead -> fold() -> groups -> bursts_next()
  *
- * A change waits in the first, until older ones have shown whether its file is
- * busy. A burst waits in the second, until no older change can join it. Both
- * are bounded, and so is the table of trails. At a bound, a burst may come out
- * as two.
+ * A change waits in `ahead` until older ones have shown whether its file is
+ * busy. A burst waits in `groups` until no older change can join it. Both
+ * queues are bounded, and so is the table of trails. When a bound is reached,
+ * one burst may be reported as two.
  */
 #include "fs/huffctl/history/bursts.h"
 
@@ -61,7 +61,8 @@ struct trail {
 	uint64_t same_access_to; /* No chmod or chown up to this position. */
 
 	uint64_t group; /* Of the oldest change that was folded, or 0. */
-	enum event_op newest_op; /* Both are within that group. */
+	/* This and `effect` describe the path within that group. */
+	enum event_op newest_op;
 	enum burst_effect effect;
 	bool is_retimed; /* It counts in that group's retimed_n. */
 
@@ -74,8 +75,12 @@ struct waiting {
 	struct change *change;
 	struct trail *trail;
 	struct trail *origin; /* Of a rename, or NULL. */
-	struct trail *author; /* Of the path "": has the ordinary group. */
-	uint64_t newer;       /* The preceding change of its series, or 0. */
+	/*
+	 * The author's trail for the path "". Its `group` is the author's
+	 * ordinary burst.
+	 */
+	struct trail *author;
+	uint64_t newer; /* The preceding change of its series, or 0. */
 	bool is_busy;
 };
 
@@ -83,8 +88,9 @@ struct waiting {
 struct group {
 	struct burst burst;
 	/*
-	 * The author's busy files whose last change precedes the burst. If it
-	 * grows past them, its undo would reverse that change, so they count.
+	 * The author's busy files whose last change precedes the burst. If the
+	 * burst grows past such a change, undoing the burst would reverse it,
+	 * so the files then count in the burst.
 	 */
 	uint64_t busy_n;
 	char *busy_path; /* They are all at or below it. */
@@ -94,7 +100,7 @@ struct group {
 struct bursts {
 	struct changes *changes;
 	bool has_read_all;
-	bool was_ordinary_attrib; /* The change that was folded last. */
+	bool was_ordinary_attrib; /* Of the last change that was folded. */
 	struct trail *trails;
 	struct trail *by_age; /* The least recently used is first. */
 	uint64_t ahead_head;
@@ -193,7 +199,10 @@ static int read_ahead(struct bursts *b)
 						  : NULL,
 			.author = find_trail(b, c, ""),
 		};
-		/* A busy burst's path must select nothing else. */
+		/*
+		 * Directories and renames never count as busy, because a busy
+		 * burst's path must select no other file.
+		 */
 		if (c->type != 'd' && c->from == NULL) {
 			extend_series(b, b->ahead_tail);
 		}
@@ -221,17 +230,20 @@ static bool had_other_access(struct bursts *b, uint64_t position,
 }
 
 /*
- * Tells a chmod(1) or chown(1) at the head of the queue from a touch(1).
- * Reading a tree is slow, so this first compares across the whole series, and
- * can miss two changes that cancel out. While the ends differ, it halves the
- * span, down to the head alone.
+ * Returns whether the change at the head of the queue is a chmod(1) or
+ * chown(1), and not a touch(1). Reading a tree is slow, so this first compares
+ * the two ends of the whole series, and can miss two changes that cancel out.
+ * While the ends differ, it halves the span, down to the head alone.
  */
 static bool is_chmod_or_chown(struct bursts *b, const struct waiting *w)
 {
 	const struct change *c = w->change;
 	const uint64_t head = b->ahead_head;
 	const struct waiting *older = &b->ahead[(head + 1) % AHEAD_MAX];
-	/* install(1) and SQLite set the mode of each new file. */
+	/*
+	 * For a file that is recreated again and again, a new mode is routine:
+	 * install(1) and SQLite set the mode of each new file.
+	 */
 	const bool is_recreated = w->trail->removals.times >= BUSY_TIMES / 2;
 	uint64_t span = w->trail->attribs.position + 1 - head;
 	struct stat new;
@@ -264,7 +276,10 @@ struct version {
 	char head[4096];
 };
 
-/* Moves `v` to a tree. Returns whether the file may only have grown since. */
+/*
+ * Replaces `v` with the file's version in `tree`. Returns whether that may be
+ * the previous version with data appended.
+ */
 static bool advance_version(struct bursts *b, uint64_t tree, const char *path,
 			    struct version *v)
 {
@@ -419,7 +434,8 @@ static struct burst *fold_busy(struct bursts *b, const struct waiting *w)
 	struct group *around = find_group(b, w->author->group, w->change);
 	struct group *g = find_group(b, w->trail->group, w->change);
 
-	if (w->trail->group == 0 && around != NULL) { /* Its last change. */
+	/* This is the file's last change. */
+	if (w->trail->group == 0 && around != NULL) {
 		around->busy_n++;
 		if (around->busy_path == NULL) {
 			around->busy_path = check_strdup(w->change->path);
@@ -469,7 +485,10 @@ static void count_path(struct burst *burst, const struct waiting *w)
 	burst->counts[t->effect]++;
 }
 
-/* Follows count_path(). Reads trees only while the count goes on. */
+/*
+ * Updates burst->retimed_n; call it after count_path(). It reads no more trees
+ * once that count has stopped (see struct burst).
+ */
 static void count_retimed(struct bursts *b, struct burst *burst,
 			  const struct waiting *w)
 {
@@ -505,7 +524,7 @@ static struct burst *fold_ordinary(struct bursts *b, const struct waiting *w)
 	add_path(&g->burst, w->change->path);
 	if (w->origin != NULL) {
 		add_path(&g->burst, w->change->from);
-		/* That ends a busy burst at the former path. */
+		/* The rename ends a busy burst at the former path. */
 		if (w->origin->group != w->author->group) {
 			w->origin->group = 0;
 		}

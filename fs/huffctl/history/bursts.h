@@ -73,6 +73,6 @@ int bursts_next(struct bursts *bursts, const struct burst **out);
 
 void bursts_close(struct bursts *bursts);
 
-/* Both print one line. */
+/* Both print a burst as one line. */
 void burst_print(const struct report *report, const struct burst *burst);
 void burst_print_json(const struct report *report, const struct burst *burst);

@@ -56,7 +56,10 @@ static bool is_selected(const struct changes *changes, enum event_op op,
 
 /* ---- Recognising saves -------------------------------------------------- */
 
-/* Times go backwards when a leader with a wrong clock takes over. */
+/*
+ * Takes the absolute difference, because times go backwards when a leader with
+ * a wrong clock takes over.
+ */
 static bool is_near(const struct change *a, const struct change *b)
 {
 	return imaxabs(a->time_ns - b->time_ns) < WINDOW_NS;
@@ -72,7 +75,10 @@ static uint64_t hash_of(const char *path)
 	return XXH3_64bits(path, strlen(path));
 }
 
-/* Returns the change of `path` after `start`, if it may be of the same save. */
+/*
+ * Returns the next newer change of `path` after `start`, or NULL if that cannot
+ * belong to the same save.
+ */
 static struct change *follow(const struct changes *changes,
 			     const struct change *start, const char *path)
 {
@@ -118,7 +124,10 @@ static void forget_origin(struct change *c)
 	c->from = NULL;
 }
 
-/* Hides a new file that replaces another, or is from put, rsync or sed. */
+/*
+ * Hides a new file that is then renamed over another file, or that is a
+ * temporary file of put, rsync or sed.
+ */
 static void fold_temporary(const struct changes *changes,
 			   struct change *creation)
 {
@@ -167,8 +176,9 @@ static bool is_cut_off(const struct changes *changes, const struct change *step,
 }
 
 /*
- * Returns the last change of a save's new file: before the backup's `removal`,
- * or, if the editor keeps the backup, the one that sets the mode.
+ * Returns the last change of a save's new file. That is the last one before the
+ * backup's `removal`, or, if the editor keeps the backup, the one that sets the
+ * mode.
  */
 static struct change *find_end_of_save(const struct changes *changes,
 				       struct change *last,
@@ -208,7 +218,10 @@ static void fold_backup(const struct changes *changes, struct change *rename)
 	if (removal == NULL && !is_backup_name(rename)) {
 		return;
 	}
-	/* A rename stays visible: nothing else names the new file's origin. */
+	/*
+	 * If the new file came by a rename, that rename stays the listed
+	 * change, because nothing else names the file's origin.
+	 */
 	if (first->from == NULL) {
 		last = find_end_of_save(changes, first, removal);
 	}

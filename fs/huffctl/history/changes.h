@@ -36,8 +36,9 @@ struct change {
 	bool ends_rename; /* An attrib right after a rename in a transaction. */
 	char claim[LOG_LINE_CLAIM_MAX]; /* Escaped, or "". */
 
-	bool is_hidden;    /* It is not selected, or is a step of a save. */
-	bool has_replaced; /* A rename, by the word of .ctl/events. */
+	bool is_hidden; /* It is not selected, or is a step of a save. */
+	/* .ctl/events says that this rename has replaced a file. */
+	bool has_replaced;
 	uint64_t path_hash;
 	uint64_t from_hash;
 	struct change *prev; /* The newer one; for the newest, the oldest. */
@@ -54,7 +55,7 @@ struct changes {
 	/*
 	 * The trees before and after the range of an undo. A file that exists
 	 * at `start` is not taken for temporary, and a save with a backup hides
-	 * no step in the range unless it is listed there.
+	 * no step in the range unless the save itself is listed in the range.
 	 */
 	uint64_t start;
 	uint64_t end;

@@ -31,7 +31,8 @@ int forget_run(const struct arguments *args)
 		change.argument = text;
 	}
 	rv = control_apply(args->mount, &change, &err);
-	if (rv == -EBUSY) { /* A named point, which no retry removes. */
+	/* A named point is in the way, and a retry would not help. */
+	if (rv == -EBUSY) {
 		err.exit_status = ERR_EXIT_FAILURE;
 	}
 	return rv == 0 ? 0 : output_error(&err);

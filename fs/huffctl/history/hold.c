@@ -1,8 +1,8 @@
 /*
- * A child process owns the hold, so that it renews it while a question waits,
- * and so that a daemon that hangs cannot stop huffctl. It sends a byte when the
- * tree is held. A byte from huffctl ends the hold, and a closed socket leaves
- * it to expire.
+ * A child process owns the hold. It can thus renew the hold while huffctl waits
+ * for the user's answer, and a daemon that hangs cannot stop huffctl. The child
+ * sends a byte when the tree is held. A byte from huffctl ends the hold, and a
+ * closed socket leaves it to expire.
  */
 #include "fs/huffctl/history/hold.h"
 
@@ -33,7 +33,10 @@ static enum received receive(int fd, int timeout_ms)
 	return read(fd, &byte, 1) == 1 ? GOT_BYTE : CLOSED;
 }
 
-/* A descriptor that stayed open would keep the mount busy. */
+/*
+ * Opens .ctl/hold anew for each write, because an open descriptor would keep
+ * the mount busy.
+ */
 static bool write_hold(const char *mount, uint64_t revision)
 {
 	const int fd = control_open(mount, ".ctl/hold", O_WRONLY);
@@ -86,7 +89,10 @@ bool hold_begin(const char *mount, uint64_t revision)
 		_exit(0);
 	}
 	(void)close(fds[1]);
-	/* What huffctl prints must not go there if stdout is closed. */
+	/*
+	 * Move the socket above descriptor 2. If stdout is closed, huffctl's
+	 * output could otherwise go to the socket.
+	 */
 	channel = fcntl(fds[0], F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
 	(void)close(fds[0]);
 	(void)atexit(hold_end);

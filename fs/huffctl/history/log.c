@@ -55,7 +55,8 @@ static void print_line(const struct listing *l, const struct change *c)
 	if (c->op != EVENT_MOVED_TO && c->from != NULL) {
 		output_path(" (renamed from ", c->from, ")");
 	}
-	if (c->is_save) { /* The preceding revision lacks the file. */
+	/* A save has several steps, so name the revision before the first. */
+	if (c->is_save) {
 		(void)printf(" (old version at %" PRIu64 ")", c->before);
 	}
 	if (c->claim[0] != '\0') {
@@ -144,7 +145,10 @@ static bool wants_more(const struct listing *l, int64_t listed)
 	return (listed == 0 || listed != l->args->count) && !ferror(stdout);
 }
 
-/* Both return the number of lines that -n counts, and 0 only for no line. */
+/*
+ * This and list_bursts() return the number of lines that count towards -n, and
+ * 0 only if they have printed nothing.
+ */
 static int64_t list_changes(const struct listing *l, struct changes *changes,
 			    struct err *err)
 {
@@ -211,7 +215,8 @@ static void note_if_missing(const char *mount, const char *path,
 
 /*
  * Returns the revision before the oldest change in the history, or 0 if the
- * listing has ended before it got there. Even then, `err` may get a note.
+ * listing ended earlier than that. After a success, call->err may hold a note
+ * for the user.
  */
 static int64_t list(struct mount_call *call)
 {
@@ -299,7 +304,10 @@ static void warn_of_times(const struct listing *l)
 
 static void warn_if_incomplete(const struct listing *l, int64_t oldest)
 {
-	/* A time that is not kept gives an error, which is lower too. */
+	/*
+	 * A time that is not kept resolves to a negative errno, which also
+	 * compares as lower than `oldest`.
+	 */
 	const int64_t since = l->since.is_time
 				      ? past_resolve(l->args->mount, l->since,
 						     &(struct err){0})
@@ -342,7 +350,7 @@ int log_list(const struct arguments *args, log_burst_cb *burst_cb)
 	}
 	check_revisions(&l);
 	l.report = control_load(args->mount);
-	/* The path may have been a directory. */
+	/* Only warn, because the path may have been a directory earlier. */
 	if (past_check_links(args, &err) == -ENOTDIR) {
 		output_note("huffctl: warning: %s", err.text);
 	}

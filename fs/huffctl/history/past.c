@@ -149,7 +149,7 @@ static bool parse_ago(const char *text, uint64_t *ago_ms)
 	       parse_duration(duration, false, ago_ms) == 0;
 }
 
-/* A time before 1970 becomes that year, which no history reaches either. */
+/* A time before 1970 is rounded up to 1970, which no history reaches either. */
 static bool parse_time(const char *text, struct past *out)
 {
 	const int64_t now_ns = clock_realtime_ns();

@@ -26,7 +26,10 @@ struct past {
  */
 struct past past_parse(const char *mount, const char *text);
 
-/* Writes its name in .rev. A time is in UTC: the daemon's zone may differ. */
+/*
+ * Writes the tree's name in .rev. A time is written in UTC, because the
+ * daemon's time zone may differ.
+ */
 void past_format(struct past past, char out[PAST_NAME_MAX]);
 
 /*

@@ -28,7 +28,10 @@ static void add_listed(struct pids *list, const char *path)
 	}
 	/* NOLINTNEXTLINE(cert-err34-c): the kernel writes the numbers. */
 	while (fscanf(file, "%d", &pid) == 1) {
-		/* One that was just reaped shows as 0: our group, to kill(). */
+		/*
+		 * A reaped child shows as 0, which to kill() means our own
+		 * group.
+		 */
 		if (pid > 0) {
 			check_grow((void **)&list->ids, list->n, &list->size,
 				   sizeof(pid));

@@ -28,9 +28,13 @@ struct family {
 	struct lock_state *state;
 	pid_t group;
 	pid_t guard; /* 0 in the guard, and once it is reaped. */
-	/* The holder, and children from before huffctl's own exec. */
+	/*
+	 * Not the command's: the holder, and children that huffctl inherited
+	 * through exec.
+	 */
 	struct pids unrelated;
-	bool spares_detached; /* Those outside the group may stay. */
+	/* Processes outside the group may keep running. */
+	bool spares_detached;
 };
 
 static int require(int result)
@@ -63,7 +67,7 @@ static bool signal_all(const struct family *f, int number)
 	struct pids all = {.n = 0};
 	bool found = false;
 
-	/* First, because the children of a dying process move in the tree. */
+	/* List them first: a dying process's children move in the tree. */
 	if (!f->spares_detached) {
 		all = descendants_list(&f->unrelated);
 	}
@@ -105,7 +109,7 @@ static bool terminate(const struct family *f)
 
 /* ---- The guard ---------------------------------------------------------- */
 
-/* Sends its ID to huffctl, and runs the command after the answer. */
+/* Sends this process's ID to huffctl, and runs the command once it answers. */
 static _Noreturn void run_command(const struct group *g, int gate)
 {
 	const pid_t self = getpid();
@@ -141,7 +145,11 @@ static void reap_in_guard(const struct family *f, pid_t parent)
 	f->state->has_descendants = pid == 0;
 }
 
-/* After SIGTERM, a server may need longer than the script that started it. */
+/*
+ * Returns true while the command's processes may keep running. After a SIGTERM
+ * that includes its group, because a server may need longer to stop than the
+ * script that started it.
+ */
 static bool may_run(const struct family *f)
 {
 	struct lock_state *s = f->state;
@@ -150,7 +158,7 @@ static bool may_run(const struct family *f)
 	       (s->status < 0 || (s->is_stopping && exists(f->group)));
 }
 
-/* It closes no inherited descriptor, which may be a file in the mount. */
+/* The guard closes no inherited descriptor: one may be in the mount. */
 static _Noreturn void run_guard(const struct group *g, pid_t parent, int gate)
 {
 	struct lock_state *s = g->state;
@@ -213,7 +221,8 @@ static void reap(struct group *g, struct family *f)
 
 	while ((pid = waitpid(-1, &status, WNOHANG | WUNTRACED)) > 0) {
 		if (WIFSTOPPED(status)) {
-			if (pid == f->guard) { /* Only it sees the exit. */
+			/* Continue the guard: only it sees the command exit. */
+			if (pid == f->guard) {
 				(void)kill(pid, SIGCONT);
 			}
 			continue;
@@ -228,7 +237,10 @@ static void reap(struct group *g, struct family *f)
 	}
 }
 
-/* A request such as SIGHUP for a reload would kill the command's children. */
+/*
+ * Passes a signal on. Most go only to the command itself, because one such as
+ * SIGHUP for a reload would kill its children.
+ */
 static void pass_on(const siginfo_t *info, const struct family *f)
 {
 	const int number = info->si_signo;

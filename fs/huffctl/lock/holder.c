@@ -91,7 +91,10 @@ static void require_call(const struct holder *h, int result)
 	require(h, result < 0 ? -errno : 0);
 }
 
-/* Without .stale, each attempt would take the file for replaced. */
+/*
+ * Gives up if .stale is hidden. Otherwise each attempt would take the file for
+ * replaced.
+ */
 static void require_local_tree(const struct holder *h)
 {
 	struct stat st;
@@ -163,9 +166,10 @@ static int check_name(const struct locked_file *f)
 }
 
 /*
- * Checks that the path still names the file. The read makes the local tree
- * current, which unlike the normal one is not subject to -o cache. A long gap
- * between probes is final: it may hide a replacement and its command.
+ * Checks that the path still names the file. The read makes .stale current,
+ * which unlike the normal tree is not subject to -o cache. After a long gap
+ * between probes, all later ones fail: meanwhile a replacement of the file may
+ * have come and gone, and its command may still run.
  */
 static int probe(struct holder *h)
 {
@@ -236,7 +240,7 @@ static void take_lock(const struct holder *h, uint64_t until_ms)
 	} else if (now_ms < until_ms) {
 		rv = flock_within(h->file.fd, until_ms - now_ms);
 	}
-	/* Only the cluster's answer tells a held lock from a lost quorum. */
+	/* Ask once more, to tell a held lock from a lost quorum. */
 	if (rv == -EINTR && clock_boot_ms() >= until_ms) {
 		rv = flock(h->file.fd, LOCK_EX | LOCK_NB) == 0 ? 0 : -errno;
 		h->state->is_busy = rv == -EAGAIN;
@@ -315,14 +319,15 @@ static void take_over(struct holder *h)
 		delay(h);
 		require(h, record_renew_fence(&h->file));
 	}
-	do { /* One that spans a pause would leave the command no time. */
+	/* Repeat a slow confirmation, or the command would have no time. */
+	do {
 		require(h, confirm(h));
 	} while (h->state->confirmed_ms + LOCK_TERM_MS / 2 < clock_boot_ms());
 	h->state->fence = h->file.fence;
 	announce(h, LOCK_READY);
 }
 
-/* A failure only delays the next holder. */
+/* Writes the record of a clean exit. A failure only delays the next holder. */
 static void record_exit(struct holder *h)
 {
 	const uint64_t end_ms = clock_boot_ms() + RECORD_RETRY_MS;
@@ -334,7 +339,10 @@ static void record_exit(struct holder *h)
 	}
 }
 
-/* An error that may pass is left to the deadline. */
+/*
+ * Keeps confirming the lock. After an error that may be temporary it tries
+ * again, and the deadline in rule 2 of state.h decides.
+ */
 static void hold(struct holder *h)
 {
 	while (h->state->loss == LOSS_NONE) {
@@ -372,14 +380,14 @@ pid_t holder_start(const struct arguments *args, struct lock_state *state,
 		return pid;
 	}
 	(void)sigfillset(&blocked);
-	(void)sigdelset(&blocked, SIGTSTP); /* Ctrl-Z leaves the queue. */
+	(void)sigdelset(&blocked, SIGTSTP); /* Ctrl-Z ends the wait. */
 	(void)sigprocmask(SIG_SETMASK, &blocked, NULL);
 	(void)prctl(PR_SET_NAME, "huffle-lock");
 	(void)prctl(PR_SET_PDEATHSIG, SIGKILL);
 	if (getppid() != parent) {
 		_exit(0);
 	}
-	/* If it hangs, it must not keep the caller's pipes open. */
+	/* A holder that hangs must not keep the caller's pipes open. */
 	(void)close_range(0, ~0U, 0);
 	open_file(&h, is_retry);
 	h.probed_ms = clock_boot_ms();

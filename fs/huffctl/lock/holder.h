@@ -6,7 +6,7 @@
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/lock/state.h"
 
-/* A time that never comes, and leaves room for a sum. */
+/* A time that never comes, and to which one can add without overflow. */
 #define HOLDER_FOREVER (UINT64_MAX / 2)
 
 /*

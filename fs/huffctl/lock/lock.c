@@ -142,7 +142,10 @@ static void release(const struct group *g)
 	(void)kill(g->holder, SIGKILL);
 }
 
-/* Shells and systemd tell a death by these two signals from an exit. */
+/*
+ * Returns the command's status. After SIGINT or SIGTERM, huffctl dies by the
+ * same signal, because shells and systemd treat that differently from an exit.
+ */
 static int pass_status(int status)
 {
 	const int number = WTERMSIG(status);

@@ -48,7 +48,7 @@ static bool has_changed(const char *path, uint64_t revision)
 	       strtoull(text, NULL, 10) > revision;
 }
 
-/* Moving something into place changes both it and its parent. */
+/* A move into place changes the revisions of the file and its parent. */
 bool record_may_have_moved(const struct locked_file *file, uint64_t revision)
 {
 	char path[sizeof(file->local) + PATH_MAX];
@@ -71,6 +71,7 @@ int record_read_fence(struct locked_file *file)
 	return get_number(file->fd, "user.huffleraft.fence", &file->fence);
 }
 
+/* A brief lock on the last byte draws a new fence. */
 int record_renew_fence(struct locked_file *file)
 {
 	struct flock last_byte = {.l_type = F_WRLCK, .l_start = INT64_MAX};
@@ -97,7 +98,11 @@ static bool load(const struct locked_file *file, struct record *r)
 	r->revision = strtoull(found, &rest, 10);
 	r->fence = strtoull(rest, NULL, 10);
 	format(file, r, expected);
-	/* A restore or a recovery skips 2^32 fences. */
+	/*
+	 * A restore or a recovery skips 2^32 fences, which voids the record. So
+	 * does a fence above the current one, for which the difference wraps
+	 * around.
+	 */
 	return strcmp(found, expected) == 0 &&
 	       file->fence - r->fence <= UINT32_MAX;
 }
@@ -122,7 +127,7 @@ int record_start(const struct locked_file *file)
 {
 	const bool was_clean = is_clean(file);
 
-	/* This also works on a full disk. */
+	/* Unlike setting the attribute, removing it works on a full disk. */
 	if (fremovexattr(file->fd, EVENT_LOCK_XATTR) != 0 && errno != ENODATA) {
 		return -errno;
 	}

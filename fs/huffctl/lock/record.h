@@ -49,11 +49,11 @@ int record_read_fence(struct locked_file *file);
  */
 int record_renew_fence(struct locked_file *file);
 
-/* Returns false if the path has named its present file since `revision`. */
+/* Returns true if the file or a parent may have moved since `revision`. */
 bool record_may_have_moved(const struct locked_file *file, uint64_t revision);
 
 /*
- * Voids the record. Returns 1 if it proved that all earlier commands have
+ * Removes the record. Returns 1 if it proved that all earlier commands have
  * ended, and otherwise 0. After an error, the command must not start.
  */
 int record_start(const struct locked_file *file);

@@ -22,10 +22,11 @@
  * matter how early the cluster frees the lock.
  *
  * Any call on the mount can hang beyond SIGKILL, even close() and exit, so only
- * the holder makes them. If it hangs, stops or dies, T no longer advances. The
- * other two each ensure (2) alone. Both are subreapers, so no descendant gets
- * out of their sight. They are in different process groups, and do not even
- * print while the command runs. If both die, the kernel kills only its group.
+ * the holder makes them. If it hangs, stops or dies, T no longer advances.
+ * huffctl and the guard each ensure rule 2 alone. Both are subreapers, so no
+ * descendant gets out of their sight. They are in different process groups, and
+ * do not even print while the command runs. If both die, the kernel kills only
+ * the command's group.
  */
 #pragma once
 
@@ -48,7 +49,7 @@ enum lock_phase {
 	LOCK_WAITING,
 	LOCK_DELAYED,  /* Held, but an earlier command may still run. */
 	LOCK_READY,    /* The command may run. */
-	LOCK_FINISHED, /* It has ended, as in (2). */
+	LOCK_FINISHED, /* The command has ended, as in rule 2. */
 };
 
 enum lock_loss {
@@ -67,11 +68,11 @@ struct lock_state {
 	_Atomic uint64_t kill_ms;      /* 0 until the group gets SIGTERM. */
 	uint64_t fence;                /* Valid from LOCK_READY. */
 	struct err err; /* Why the holder has exited before LOCK_READY. */
-	bool is_busy;   /* That was because another program has the lock. */
+	bool is_busy;   /* It exited because another program has the lock. */
 
 	/* From huffctl to the guard: which signals were passed on. */
 	_Atomic bool is_stopping;    /* SIGTERM. */
-	_Atomic bool is_interrupted; /* That, SIGINT or SIGQUIT. */
+	_Atomic bool is_interrupted; /* SIGTERM, SIGINT or SIGQUIT. */
 
 	/* From the guard and the command to huffctl. */
 	_Atomic int stop_signal; /* Until huffctl has followed the stop. */

@@ -28,7 +28,10 @@ bool terminal_take_back(const struct terminal *t)
 	return tcgetpgrp(t->fd) == t->group && tcsetpgrp(t->fd, getpgrp()) == 0;
 }
 
-/* Unlike SIGSTOP, this has no effect if no shell could continue the job. */
+/*
+ * Sends SIGTSTP. Unlike SIGSTOP, that has no effect if no shell could continue
+ * the job.
+ */
 static void suspend(pid_t whom)
 {
 	sigset_t set;
@@ -38,7 +41,8 @@ static void suspend(pid_t whom)
 	(void)kill(whom, SIGTSTP);
 	(void)sigprocmask(SIG_UNBLOCK, &set, NULL);
 	(void)sigprocmask(SIG_BLOCK, &set, NULL);
-	(void)poll(NULL, 0, RESUME_MS); /* Such a job must not spin. */
+	/* Pause, so that huffctl does not spin if SIGTSTP had no effect. */
+	(void)poll(NULL, 0, RESUME_MS);
 }
 
 void terminal_follow_stop(struct terminal *t, int number)

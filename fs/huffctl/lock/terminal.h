@@ -19,7 +19,10 @@ struct terminal {
  */
 void terminal_open(struct terminal *t, pid_t group);
 
-/* The command was stopped by a signal. Returns when the job continues. */
+/*
+ * Call it when a signal has stopped the command. Returns when the job
+ * continues.
+ */
 void terminal_follow_stop(struct terminal *t, int number);
 
 /* Returns whether the group had the terminal. */

@@ -52,7 +52,7 @@ static int export_clone(void *ctx, const char *clone)
 	int rv = replay_open_clone(&store, datadir, clone,
 				   STORE_CLONE_TEMPORARY, &err);
 
-	/* Opening reads a part of the history. */
+	/* Opening reads part of the history, so try again without that. */
 	if (rv == -EBADMSG && file_remove_tree(clone) == 0) {
 		rv = replay_open_salvaged(&store, datadir, clone, &err);
 	}

@@ -178,7 +178,10 @@ static int verify_database(struct parts *parts, struct err *err)
 	return rv;
 }
 
-/* The daemon starts with this file, whatever it holds, but serves nothing. */
+/*
+ * Fails if the file `quarantine` exists. The daemon would start, whatever that
+ * file holds, but would serve nothing.
+ */
 static int verify_not_quarantined(struct parts *parts, struct err *err)
 {
 	char path[DATADIR_PATH_MAX + sizeof("/quarantine")];

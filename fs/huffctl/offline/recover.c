@@ -54,7 +54,7 @@ static int reject_unjoined(const struct datadir *datadir, struct err *err)
 		datadir->path);
 }
 
-/* A new member would reject a snapshot with any corrupt block. */
+/* Verifies every block: a new member would reject a corrupt snapshot. */
 static int verify_database(const struct datadir *datadir, struct err *err)
 {
 	struct store_verify *verify = NULL;
@@ -72,7 +72,11 @@ static int verify_database(const struct datadir *datadir, struct err *err)
 	return rv;
 }
 
-/* A point in the log may have been refused for the name of a lost one. */
+/*
+ * Flushes the store. After a salvage it first drops the named points that the
+ * log has added, because one may originally have been refused for having the
+ * name of a point that is now lost.
+ */
 static int save(struct store *store, bool is_salvaged, uint64_t *index,
 		struct err *err)
 {
@@ -130,7 +134,10 @@ static int recover(struct datadir *datadir, struct err *err)
 	if (datadir->unfinished != DATADIR_ORIGIN_NONE) {
 		return new_cluster_create(datadir, DATADIR_ORIGIN_RECOVER, err);
 	}
-	/* No member knows the cluster of an earlier run that never started. */
+	/*
+	 * If an earlier recovery never started, the old members know only the
+	 * cluster before it.
+	 */
 	if (strcmp(datadir->address, DATADIR_NO_ADDRESS) == 0 &&
 	    datadir->origin == DATADIR_ORIGIN_RECOVER) {
 		datadir->cluster_id = datadir->former_cluster_id;
@@ -143,7 +150,8 @@ static int recover(struct datadir *datadir, struct err *err)
 		rv = new_cluster_create(datadir, DATADIR_ORIGIN_RECOVER, err);
 	}
 	if (rv != 0 && datadir->unfinished == DATADIR_ORIGIN_NONE) {
-		(void)file_remove_tree(clone); /* Or the next start does. */
+		/* If this fails, the next start removes it. */
+		(void)file_remove_tree(clone);
 	}
 	return rv;
 }

@@ -56,7 +56,10 @@ static int report_progress(struct tar *tar, uint64_t done)
 		"exporting", (double)tar->done / (double)tar->total, tar->err);
 }
 
-/* libarchive's own function would ignore a signal while a pipe is full. */
+/*
+ * Writes the output. libarchive's own function would ignore a signal while a
+ * pipe is full.
+ */
 static la_ssize_t write_cb(struct archive *archive, void *ctx, const void *buf,
 			   size_t len)
 {
@@ -107,7 +110,10 @@ static void set_time(struct archive_entry *entry, int64_t ns,
 	set(entry, (time_t)(ns / NS_PER_S), ns < 0 ? 0 : (long)(ns % NS_PER_S));
 }
 
-/* libarchive writes such a byte as %XX, which GNU tar does not decode. */
+/*
+ * Returns true if libarchive writes a byte of the name as %XX, which GNU tar
+ * does not decode.
+ */
 static bool needs_encoding(const char *name)
 {
 	while (*name > ' ' && *name <= '~') {
@@ -211,7 +217,7 @@ static int write_entry(struct tar *tar, struct archive_entry *entry,
 	} else if (inode->nlink > 1 && !S_ISDIR(inode->mode)) {
 		remember_name(tar, inode->ino);
 	}
-	/* The warning says that a name is not UTF-8. It is stored unchanged. */
+	/* A name that is not UTF-8 gets a warning, but is stored unchanged. */
 	if (archive_write_header(tar->archive, entry) < ARCHIVE_WARN) {
 		return archive_failed(tar);
 	}
@@ -264,7 +270,10 @@ static const char *path_pop(struct tar *tar)
 	return slash + 1;
 }
 
-/* Rules out a path that leaves the archive, and a walk that never ends. */
+/*
+ * Rejects a corrupt entry whose path would leave the archive, or that would
+ * make the walk endless.
+ */
 static bool is_child(const struct inode *inode, const struct store_dirent *name,
 		     uint64_t parent)
 {
@@ -275,7 +284,8 @@ static bool is_child(const struct inode *inode, const struct store_dirent *name,
 
 /*
  * Writes the names of the directory *ino that follow `after`, up to the first
- * subdirectory. Returns 1 if it has made that *ino, 0 at the end, or an error.
+ * subdirectory. Returns 1 after setting *ino to that subdirectory, 0 at the
+ * end, or an error.
  */
 static int write_names(struct tar *tar, uint64_t *ino, const char *after)
 {
@@ -412,7 +422,7 @@ static int write_archive(struct tar *tar, const char *path)
 
 int tar_check_stdout(struct err *err)
 {
-	/* The archive would go into the next file that huffctl opens. */
+	/* With stdout closed, the archive would go to the next file opened. */
 	if (fcntl(STDOUT_FILENO, F_GETFD) < 0) {
 		return FAIL_WITH(-EINVAL, err, ERR_EXIT_USAGE,
 				 "standard output is closed");

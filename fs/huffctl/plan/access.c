@@ -16,7 +16,7 @@ unsigned access_lost(struct access old, struct access next)
 				? (removed >> 3) | removed
 				: ((old.mode >> 3) | old.mode) & ~for_all;
 
-	/* A former owner could give itself any permission. */
+	/* A former owner could chmod the file, so it had every permission. */
 	if (old.uid != next.uid && old.uid != 0) {
 		lost |= ~for_all | W_OK;
 	}

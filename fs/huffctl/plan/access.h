@@ -1,6 +1,7 @@
 /*
  * Compares who may use a file before and after a change. Each machine has its
- * own group members, so any user is taken to be perhaps in any group.
+ * own group members, so the comparison assumes that any user may be in any
+ * group.
  */
 #pragma once
 
@@ -33,9 +34,9 @@ bool access_equals(struct access a, struct access b);
 unsigned access_lost(struct access old, struct access next);
 
 /*
- * Returns the access for a directory while its entries change, since `old` may
- * protect entries that go, and `next` those that come. Whoever has a permission
- * under both keeps it, so a new owner or group that costs anyone a permission
- * applies at once.
+ * Returns the access that a directory has while its entries change. `old` may
+ * protect the entries that are removed, and `next` those that are added.
+ * Whoever has a permission under both keeps it, so a new owner or group that
+ * costs anyone a permission applies at once.
  */
 struct access access_during_change(struct access old, struct access next);

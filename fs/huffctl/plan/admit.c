@@ -9,7 +9,7 @@
 enum {
 	SMALL_IMPORT_BYTES = 4 << 20,
 	OTHER_WRITES_BYTES = 16 << 20, /* For the node's writes meanwhile. */
-	/* For the Raft log, a flush and a compaction while contents arrive. */
+	/* Room for the Raft log, a flush and a compaction during the import. */
 	TRANSIT_BYTES_MAX = 256 << 20,
 	/* What the history keeps free beside the disk reserve. */
 	MARGIN_BYTES_MAX = 64 << 20,      /* As in history_limits_of(). */

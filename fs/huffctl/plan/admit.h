@@ -1,5 +1,5 @@
 /*
- * Judges contents before an import copies them into its spool.
+ * Checks the size of contents before an import copies them into its spool.
  *
  * The sizes are refused only if no plan could accept them. A limit may have
  * been lowered, so a size passes if the mount has that many bytes already.

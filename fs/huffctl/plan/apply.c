@@ -3,10 +3,11 @@
  * and then moved into place by one. Until then it has a TTL, so it goes away
  * even if huffctl or the daemon is killed.
  *
- * Each edit has a guard, and .txn tells the numbers of the inodes that it has
- * created for the guards of later ones. An older cluster knows no guards. There
- * the edits that could write through a foreign hard link get a comparison. So
- * do those of an undo that could destroy a later write.
+ * Each edit has a guard (plan.h, rule 3). .txn reports the numbers of the
+ * inodes that it has created, which the guards of later edits need. An older
+ * cluster knows no guards, so there an edit that could write through a foreign
+ * hard link gets a comparison. In any cluster, an undo's edit gets a comparison
+ * if it could destroy a later write.
  */
 #include "fs/huffctl/plan/apply.h"
 
@@ -32,7 +33,7 @@
 #include "store/format/command.h"
 #include "store/format/version.h"
 
-#define UPLOAD_TTL "60s" /* Each write restarts it. */
+#define UPLOAD_TTL "60s" /* Each write restarts this TTL. */
 
 enum {
 	/* What one call uploads, within the time limit of a transaction. */
@@ -131,7 +132,8 @@ static int write_piece(const void *ctx, struct err *err)
 	if (rv == 0 && close(fd) != 0) {
 		rv = -errno;
 	}
-	return rv == -ETIMEDOUT ? -EROFS : rv; /* DIR has not changed. */
+	/* An upload leaves DIR unchanged, so a timeout is "not applied". */
+	return rv == -ETIMEDOUT ? -EROFS : rv;
 }
 
 static int upload(struct applier *a)
@@ -190,10 +192,12 @@ static size_t comparison_size(const struct applier *a,
 }
 
 /*
- * Reads the edits of the next transaction. It separates joined edits only if
- * they fill it on their own. A large file begins one, because its upload may
- * need the space that earlier edits free. No hard link follows it, since its
- * TTL rules one out until the transaction ends.
+ * Reads the edits of the next transaction. Joined edits are separated only if
+ * they fill a transaction on their own.
+ *
+ * A large file begins a new transaction, because its upload may need the space
+ * that earlier edits free. No hard link follows it in that transaction: a file
+ * cannot be linked while it has the upload's TTL.
  */
 static int fill_transaction(struct applier *a)
 {
@@ -278,7 +282,10 @@ static void put_guard(const struct applier *a, FILE *f,
 	(void)fputs(guard->is_unlocked ? ",\"if_unlocked\":true" : "", f);
 }
 
-/* Prints as many comparisons as fit. They see the tree before all edits. */
+/*
+ * Prints as many comparisons as fit into the transaction. All of them are
+ * evaluated before its first edit.
+ */
 static void put_comparisons(const struct applier *a, FILE *f)
 {
 	json_t *list = json_array();
@@ -467,7 +474,7 @@ int apply_plan(const char *mount, struct plan *plan, struct applied *applied,
 	struct applier *a;
 	int rv;
 
-	/* The daemon of an older release would only report an unknown key. */
+	/* Refuse here: an older daemon would only report an unknown key. */
 	if (plan->cluster_version < CLUSTER_VERSION_EDITS) {
 		return FAIL_WITH(
 			-EOPNOTSUPP, err, ERR_EXIT_MISMATCH,

@@ -150,7 +150,10 @@ static int read_xattrs(struct reader *r, struct archive_entry *entry,
 	(void)archive_entry_xattr_reset(entry);
 	while (rv == 0 && archive_entry_xattr_next(entry, &name, &value,
 						   &len) == ARCHIVE_OK) {
-		/* bsdtar writes both forms; the decoded one is second. */
+		/*
+		 * bsdtar writes each attribute in both forms. libarchive
+		 * returns the decoded name second, so skip that one.
+		 */
 		const bool is_repeated =
 			decoded != NULL && strcmp(decoded, name) == 0;
 

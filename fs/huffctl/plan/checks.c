@@ -16,7 +16,10 @@
 
 /* ---- The cluster's limits --------------------------------------------- */
 
-/* The leader's settings include those that the cluster stores. */
+/*
+ * Returns the leader's value of a limit. The leader's settings include those
+ * that the cluster stores.
+ */
 static uint64_t limit_of(const struct report *report, enum setting which)
 {
 	const struct report_member *leader = report_leader(report);
@@ -73,7 +76,10 @@ static int64_t history_room(const struct planner *p)
 	if (p->plan.cluster_version < CLUSTER_VERSION_HISTORY) {
 		return -1;
 	}
-	/* Those fields are missing in 0.5.0, and just after a start. */
+	/*
+	 * Those status fields are missing in 0.5.0 and just after a start.
+	 * Check instead whether .rev has the current tree.
+	 */
 	rv = control_revision(p->args->mount);
 	(void)snprintf(tree, sizeof(tree), ".rev/%" PRId64, rv);
 	/* The child's exit closes the file. */
@@ -143,7 +149,10 @@ static void check_history(struct planner *p)
 	}
 }
 
-/* Compression makes the space that contents need uncertain. */
+/*
+ * Checks that the node's disk has room. The need is only an estimate, because
+ * the node compresses contents.
+ */
 static int check_disk(struct planner *p)
 {
 	const struct plan_totals *totals = &p->plan.totals;
@@ -192,7 +201,10 @@ static bool touches_path(struct planner *p, const char *path)
 	       old->is_touched;
 }
 
-/* SQLite's lock on a database also stands for its journals. */
+/*
+ * Returns whether the plan touches a journal of this database. SQLite's lock on
+ * a database also protects its journals.
+ */
 static bool touches_journal(struct planner *p, const char *database)
 {
 	static char path[PATH_MAX];
@@ -345,7 +357,10 @@ static const char *journal_advice(const struct planner *p)
 		       : "begin the range at that file's creation, which huffctl log shows";
 }
 
-/* A database restored without its journal is corrupt, or lacks commits. */
+/*
+ * Refuses to restore an SQLite database without its live journal. The result
+ * would be corrupt, or lack commits.
+ */
 static int check_database(struct planner *p, struct source_name *name)
 {
 	static char path[PATH_MAX];

@@ -35,8 +35,9 @@ static bool is_above_dir(const struct planner *p,
 }
 
 /*
- * A file that expires belongs to a running program, so a revert of its
- * directory neither removes nor restores it.
+ * Returns whether a revert or an undo finds a file that expires at `path`. Such
+ * a file belongs to a running program, so a revert of its directory neither
+ * removes nor restores it.
  */
 static bool expires(struct planner *p, const char *path)
 {
@@ -59,7 +60,10 @@ static bool is_left_out(struct planner *p, const struct source_name *name)
 	if (!S_ISREG(mode)) {
 		return S_ISCHR(mode) || S_ISBLK(mode);
 	}
-	/* Leaving out the name of a permanent file would remove that file. */
+	/*
+	 * If a permanent file has the name now, keep the name in the source.
+	 * Leaving it out would remove that file.
+	 */
 	return !is_undo(p) && strcmp(name->path, p->source.dir) != 0 &&
 	       (name->old == NULL || name->old_expires) && had_expiry(p, name);
 }
@@ -85,7 +89,7 @@ static int find_old(struct planner *p, struct source_name *name)
 		HASH_DEL(p->source.names, name);
 		return 0;
 	}
-	/* An undo has set name->old already. */
+	/* In an undo, plan_request.choose has set name->old already. */
 	if (name->parent == NULL || (was_dir(name->parent) && !is_undo(p))) {
 		rv = present_find(p, name->path, &name->old);
 	}
@@ -188,7 +192,10 @@ static bool is_substitute(const struct planner *p,
 
 bool compare_may_overwrite(struct planner *p, const struct source_name *name)
 {
-	/* The history keeps a large file if removed, but not if overwritten. */
+	/*
+	 * The history keeps a large file that is removed, but not one that is
+	 * overwritten. Such a file is therefore replaced.
+	 */
 	const bool is_too_large =
 		p->plan.cluster_version >= CLUSTER_VERSION_REMOVED_FILES &&
 		name->old->size > HISTORY_COPY_BYTES_MAX;
@@ -207,14 +214,20 @@ static int decide_change(struct planner *p, struct source_name *name,
 	const bool is_same = same_value && name->xattr_edits == NULL &&
 			     source_has_same_access(&old->attr, attr) &&
 			     old->attr.mtime_ns == attr->mtime_ns;
-	/* The change to undo affected all links, so the undo may as well. */
+	/*
+	 * The change that is being undone reached all hard links of this inode,
+	 * so the undo may change it in place too.
+	 */
 	const bool is_undone = is_undo(p) && old->ino == name->file->past_ino &&
 			       old->links == name->file->past_links &&
 			       !old->is_claimed && old->rewriter == NULL;
 	const bool is_shared = !is_dir(name) && !is_undone &&
 			       old->links > name->file->links_found;
 
-	/* A change would also reach the other links, even outside DIR. */
+	/*
+	 * Replace a shared inode. A change in place would also reach its other
+	 * hard links, even outside DIR.
+	 */
 	if ((is_shared && (!is_same || old->is_claimed)) ||
 	    (!same_value && !S_ISREG(attr->mode))) {
 		name->action = ACTION_MAKE;
@@ -255,7 +268,10 @@ static int decide_file(struct planner *p, struct source_name *name)
 {
 	const struct source_file *file = name->file;
 	const struct old_file *old = name->old;
-	/* An expiry that the past file lacked goes away only with the inode. */
+	/*
+	 * If the file expires now but did not in the past tree, it needs a new
+	 * inode. Nothing else removes the expiry.
+	 */
 	const bool may_keep_inode =
 		old != NULL && !file->needs_new_inode &&
 		!is_substitute(p, name) &&
@@ -314,7 +330,10 @@ static int decide(struct planner *p, struct source_name *name)
 	if (rv == 0 && loses_links(name)) {
 		plan_note_file(&p->plan.unlinked, name->path);
 	}
-	/* Without guards, a revision protects a change in place (rule 3). */
+	/*
+	 * An older cluster has no guards (plan.h, rule 3), so a change in place
+	 * compares the file's revision instead.
+	 */
 	if (rv == 0 && p->plan.cluster_version < CLUSTER_VERSION_GUARDS &&
 	    S_ISREG(file->attr.mode) && name->action != ACTION_NONE &&
 	    name->action != ACTION_MAKE) {
@@ -460,7 +479,7 @@ static int visit(struct planner *p, char path[PATH_MAX], const char *entry,
 	return add_extra(p, path, dir);
 }
 
-/* PATH_MAX limits the depth. */
+/* Visits the entries of `path`. PATH_MAX limits the depth of the recursion. */
 static int search(struct planner *p, char path[PATH_MAX], struct search dir)
 {
 	const size_t len = strlen(path);

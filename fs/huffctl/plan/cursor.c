@@ -79,8 +79,10 @@ const char *cursor_enter(struct cursor *cursor, const char *path)
 		current = NULL;
 		probe_note_error(dir, -rv);
 		/*
-		 * Outside .rev, the whole path could lead through a new link.
-		 * Only a user other than root needs it, to meet EACCES.
+		 * Outside .rev, a symbolic link may have appeared in the path,
+		 * and a call with the whole path would follow it. The whole
+		 * path is still returned after EACCES, which root never gets,
+		 * so that the caller's call fails in the same way.
 		 */
 		if (rv == -ENOTDIR || (cursor->tree == 0 && rv != -EACCES)) {
 			return ""; /* Any call fails with ENOENT. */
@@ -89,7 +91,7 @@ const char *cursor_enter(struct cursor *cursor, const char *path)
 			probe_note_error(".", errno);
 			return "";
 		}
-		return path; /* The call meets the parent's error itself. */
+		return path; /* The caller's call gets the same error. */
 	}
 	current = cursor;
 	if (slash != NULL) {

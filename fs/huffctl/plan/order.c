@@ -19,7 +19,7 @@
 
 /* When the removals happen. */
 enum strategy {
-	ALL_AT_ONCE, /* One transaction needs no precautions. */
+	ALL_AT_ONCE, /* One transaction, so order is no concern. */
 	REMOVE_LAST,
 	REMOVE_UNNEEDED_FIRST, /* First the extra files that are not donors. */
 	/* First those files, the directories, and the files to be replaced. */
@@ -239,7 +239,7 @@ static void reverse_moves(struct order *o)
 
 /* ---- Removing --------------------------------------------------------- */
 
-/* Checks rules 2 and 3 for an edit that removes or overwrites `old`. */
+/* Checks rules 2 and 3 in plan.h when an edit removes or overwrites `old`. */
 static void note_destruction(struct order *o, const struct plan_edit *edit,
 			     const struct old_file *old)
 {
@@ -252,7 +252,7 @@ static void note_destruction(struct order *o, const struct plan_edit *edit,
 	o->totals->destroys = true;
 }
 
-/* Rule 4: returns whether a receiver has yet to get the file's contents. */
+/* Returns whether a receiver has yet to get the contents (plan.h, rule 4). */
 static bool is_awaited(const struct old_file *old)
 {
 	return old->receiver != NULL && !old->receiver->is_written;
@@ -598,7 +598,10 @@ static void shrink(struct order *o, struct source_name *name)
 	}
 }
 
-/* Rule 7: leaves what a directory's users gain to finish_dir(). */
+/*
+ * Takes away the permissions that a directory's users lose. finish_dir() adds
+ * those that they gain (plan.h, rule 7).
+ */
 static void restrict_dir(struct order *o, struct source_name *name)
 {
 	const struct access old = ACCESS_OF(name->old->attr);
@@ -607,7 +610,10 @@ static void restrict_dir(struct order *o, struct source_name *name)
 	const bool changes_now = !access_equals(during, old);
 	struct plan_edit edit = edit_at(TRANSACTION_SETATTR, name);
 
-	/* A repeated undo would take a third mode for someone else's change. */
+	/*
+	 * An undo sets the final mode at once. If it were interrupted and
+	 * repeated, it would mistake an interim mode for someone else's change.
+	 */
 	if (access_equals(during, next) ||
 	    (changes_now && is_undo(o->planner))) {
 		emit_file(o, name);

@@ -42,7 +42,10 @@ void plan_assert(struct planner *p, bool holds, const char *condition)
 	}
 }
 
-/* The parent reads the text once a second. Its last byte stays NUL. */
+/*
+ * Updates the progress text, which the parent process reads once a second
+ * without a lock. The buffer's last byte stays NUL.
+ */
 void plan_count_step(struct planner *p)
 {
 	(void)snprintf(p->activity, ACTIVITY_MAX, "comparing: step %" PRIu64,
@@ -250,7 +253,10 @@ static const char *below(const char *parent, const char *path)
 	return path + len + 1;
 }
 
-/* An import that overwrites its own source could not be repeated. */
+/*
+ * Refuses SOURCE and DIR if one contains the other. An import that overwrites
+ * its own source could not be repeated.
+ */
 static int check_overlap(struct planner *p)
 {
 	const char *dir = p->source.dir;
@@ -260,7 +266,7 @@ static int check_overlap(struct planner *p)
 
 	if (realpath(p->request->source, source) == NULL) {
 		probe_note_error(p->request->source, errno);
-		return 0; /* Reading it reports any other error. */
+		return 0; /* The walk reports any other error. */
 	}
 	(void)snprintf(target, sizeof(target), "%s%s%s", p->args->mount,
 		       dir[0] != '\0' ? "/" : "", dir);
@@ -308,7 +314,10 @@ static int read_source(struct planner *p)
 		.mount = p->args->mount,
 		.tree = request->tree,
 		.spool.fd = p->plan.values,
-		/* The limits may have been lowered. */
+		/*
+		 * A limit may have been lowered below the present usage; see
+		 * admit.h.
+		 */
 		.files_max =
 			MAX(p->limits.inodes, (uint64_t)p->report.used_inodes),
 		.bytes_max =
@@ -414,7 +423,10 @@ static int64_t run_child(struct mount_call *call)
 
 	for (size_t i = 0; rv == 0 && i < ARRAY_SIZE(steps); i++) {
 		rv = steps[i](p);
-		/* A wrong answer may also have caused the step's own error. */
+		/*
+		 * A failed probe may have caused the step's own error, so the
+		 * probe's error takes precedence.
+		 */
 		if (probe_error() != 0) {
 			rv = present_fail_probe(p);
 		}

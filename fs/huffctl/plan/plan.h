@@ -23,8 +23,9 @@
  * 6. Nothing records the progress. After an interruption, a new plan compares
  *    again, and takes over the holding directory.
  * 7. A plan of several transactions restricts a directory before it changes the
- *    entries, and opens it to further users afterwards (access.h). An undo
- *    applies a mode that does both at once, before the entries.
+ *    entries, and opens it to further users afterwards (access.h). If the new
+ *    mode both restricts and opens, an undo sets it in one step, before it
+ *    changes the entries.
  */
 #pragma once
 

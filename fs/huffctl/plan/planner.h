@@ -171,7 +171,10 @@ void plan_remark(struct planner *p, const char *format, ...)
 
 /* ---- present.c -------------------------------------------------------- */
 
-/* Both wait until the node has all committed changes. */
+/*
+ * Both wait until the node has all committed changes. present_open() then opens
+ * the cursor on .stale/.
+ */
 int present_catch_up(struct planner *p);
 int present_open(struct planner *p);
 
@@ -182,8 +185,9 @@ int present_fail(struct planner *p, const char *path);
 int present_fail_probe(struct planner *p);
 
 /*
- * Both leave their errors to probe.h. The first returns a descriptor or -1,
- * which the second takes too. That returns whether it has read the whole range.
+ * Both leave their errors to probe.h. present_open_file() returns a descriptor
+ * or -1. present_read() accepts either, and returns whether it has read the
+ * whole range.
  */
 int present_open_file(struct planner *p, const char *path);
 bool present_read(const char *path, int fd, void *buf,
@@ -201,7 +205,8 @@ bool present_is_unreadable(struct planner *p, const char *path,
 
 /*
  * Returns the revision of `old`, which is at `path`, or 0 if it is unreadable.
- * If it has changed since present_find(), the result is one that no file has.
+ * If the file has changed since present_find(), the result is one that no file
+ * has.
  */
 uint64_t present_revision(struct planner *p, const char *path,
 			  const struct old_file *old);

@@ -101,7 +101,11 @@ int present_find(struct planner *p, const char *path, struct old_file **out)
 		HASH_ADD(hh, p->old_files, ino, sizeof(old->ino), old);
 	} else if (!S_ISDIR(st.st_mode) &&
 		   old->ctime_ns != source_time_of(st.st_ctim)) {
-		/* A moved link would count twice, so assume unseen links. */
+		/*
+		 * The inode has changed during the comparison. A link that was
+		 * moved would count twice, so assume that it has links
+		 * elsewhere.
+		 */
 		old->links = STORE_LINKS_MAX;
 	}
 	*out = old;
@@ -202,7 +206,7 @@ static bool has_bytes(struct planner *p, const char *path, uint32_t mode,
 		const ssize_t n =
 			readlink(enter(p, path), theirs, sizeof(theirs));
 
-		if (n < 0 && errno != EINVAL) { /* It is no longer a link. */
+		if (n < 0 && errno != EINVAL) { /* EINVAL: no longer a link. */
 			probe_note_error(path, errno);
 		}
 		return n == (ssize_t)value.len &&

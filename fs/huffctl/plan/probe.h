@@ -1,8 +1,8 @@
 /*
- * Many questions about a file can only be answered with yes or no, such as
- * whether it expires. If the system call behind one fails, the answer is a
- * guess. The failure is kept here, and the process must check for it before it
- * uses any answer. Only huffctl's child processes ask such questions.
+ * Many of the planner's questions about a file, such as whether it expires,
+ * return only yes or no. If the system call behind one fails, the answer is a
+ * guess. This module keeps the failure, and the process must call probe_error()
+ * before it uses any answer. Only huffctl's child processes ask such questions.
  */
 #pragma once
 

@@ -23,7 +23,8 @@ struct contents {
 	uint64_t key[2];         /* The size and the hash. */
 	struct old_file *donors; /* The donors that have no receiver yet. */
 	bool has_donor;
-	bool has_receiver; /* Rule 4 is met; more pairs only save copying. */
+	/* Rule 4 in plan.h is met, so more pairs only save copying. */
+	bool has_receiver;
 	UT_hash_handle hh;
 };
 

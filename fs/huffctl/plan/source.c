@@ -129,7 +129,7 @@ int source_add(struct source *source, const char *path,
 		return rv;
 	}
 	name = intern(source, path, step.path_len);
-	/* A further link already has its mode. */
+	/* A file that has a mode was counted at its first hard link. */
 	if (name->file == NULL && file != NULL && file->attr.mode == 0) {
 		source->files_n++;
 	}
@@ -389,7 +389,7 @@ static int read_target(struct walk *w, int dir, const char *name,
 
 static int read_name(struct walk *w, int dir, const char *name);
 
-/* Closes `fd`. PATH_MAX limits the depth. */
+/* Closes `fd`. PATH_MAX limits the depth of the recursion. */
 static int read_entries(struct walk *w, int fd)
 {
 	const size_t len = strlen(w->path);
@@ -616,8 +616,9 @@ uint64_t source_linked_inode(struct source *source, uint64_t tree,
 }
 
 /*
- * Reads all that an undo needs of a file in .rev. With a path, each call would
- * make the kernel ask for the attributes of the directory again.
+ * Reads all that an undo needs of a file in .rev, through its descriptor. With
+ * a path, each call would make the kernel ask for the attributes of the
+ * directory again.
  */
 static int read_open_file(struct walk *w, int fd, const struct stat *st,
 			  struct source_file *file)

@@ -144,7 +144,10 @@ int source_open(struct source *source, struct source_file *file,
 int source_check_kept(struct source *source, struct source_file *file,
 		      const char *path);
 
-/* A file whose past contents are missing must stay, under any present name. */
+/*
+ * Notes that a file's past contents are missing. The plan then keeps its inode
+ * under whatever name it has now.
+ */
 void source_spare(struct source *source, const struct source_file *file);
 bool source_is_spared(const struct source *source, uint64_t ino);
 

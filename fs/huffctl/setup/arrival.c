@@ -36,7 +36,10 @@ int arrival_report(const struct layout *l, struct report *out, struct err *err)
 
 /* ---- Judging the status ------------------------------------------------ */
 
-/* The daemon of an earlier, killed command may still be starting. */
+/*
+ * Waits for a report, because the daemon of an earlier, killed command may
+ * still be starting.
+ */
 static int await_report(struct arrival *a, struct err *err)
 {
 	const uint64_t deadline_ms = clock_ms() + STALL_MS;
@@ -56,13 +59,16 @@ static int await_report(struct arrival *a, struct err *err)
 	}
 }
 
-/* Any answer about a name follows a read barrier. */
+/* Looks up a name. Any answer, even ENOENT, follows a read barrier. */
 static int64_t look_up(struct mount_call *call)
 {
 	return control_open(call->mount, call->file, O_PATH);
 }
 
-/* A learner has its role before it has caught up, but cannot read before. */
+/*
+ * Returns true once a learner has caught up. Its role does not show that,
+ * because it has the role at once.
+ */
 bool arrival_can_read(const char *mount)
 {
 	struct mount_call call = {.mount = mount,
@@ -120,7 +126,7 @@ static int add_size(const char *path, const struct stat *st, int type,
 	return 0;
 }
 
-/* A snapshot that is arriving shows nowhere else. */
+/* Sums the data directory's size, the only sign of an arriving snapshot. */
 static int64_t measure(const char *data_dir)
 {
 	walked_bytes = 0;
@@ -189,6 +195,6 @@ int arrival_await(struct arrival *a, struct err *err)
 		}
 	}
 	progress_erase();
-	/* The last report may lack entries that the read has waited for. */
+	/* Read the report again: the last may predate the read barrier. */
 	return rv != 0 ? rv : await_report(a, err);
 }

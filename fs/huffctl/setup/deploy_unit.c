@@ -155,7 +155,7 @@ static bool unquote(char *value)
 	return true;
 }
 
-/* The result points into a static buffer. Other variables are the user's. */
+/* The result points into a static buffer. Unknown variables are ignored. */
 static int read_unit(const char *file, struct deploy_unit *out, struct err *err)
 {
 	static char text[16 * PATH_MAX];

@@ -58,7 +58,7 @@ bool layout_exists(const struct layout *layout);
 /* Returns whether a cluster has begun to add the node. The daemon may run. */
 bool layout_has_cluster(const struct layout *layout);
 
-/* Notes which directory has the data's path now. layout_create() does too. */
+/* Remembers the directory that is at data_dir now, like layout_create(). */
 void layout_pin(struct layout *layout);
 
 /* Returns whether that directory has been hidden or replaced, as by a mount. */

@@ -10,7 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* After <netinet/in.h>, which lacks IPV6_PREFER_SRC_PUBLIC. */
+/* Include this after <netinet/in.h>, which lacks IPV6_PREFER_SRC_PUBLIC. */
 #include <linux/in6.h>
 
 #include "cluster/net/listen_address.h"
@@ -18,7 +18,7 @@
 
 /* Distinct hosts. */
 struct candidates {
-	char list[ERR_TEXT_MAX / 2]; /* Each follows a space. */
+	char list[ERR_TEXT_MAX / 2]; /* Each host follows a space. */
 	unsigned n;
 };
 

@@ -18,7 +18,7 @@ static bool names(const char *config, const char *path)
 	static char text[TEXT_MAX];
 	const struct options *o = &node.options;
 
-	/* A mistake in the file must not cost its node the token. */
+	/* Search an invalid file as text, or its node could lose its token. */
 	if (local_node_read(config, &node, NULL) != 0 &&
 	    file_read_text(o->config, text, sizeof(text)) == 0 &&
 	    strstr(text, path) != NULL) {

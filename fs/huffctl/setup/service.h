@@ -28,8 +28,10 @@ void service_init(struct service *out, const struct layout *layout,
 void service_mount_disks(const struct service *service);
 
 /*
- * Returns whether the unit runs without the layout's data directory or, unless
- * that `is_given`, has been edited to choose one. `usual` is an instance's.
+ * Returns true if the unit's daemon runs but does not use the layout's data
+ * directory. For a stopped unit, returns true if it was edited to choose a data
+ * directory, unless the user has named one (`is_given`). `usual` is the default
+ * directory of an instance of the unit.
  */
 bool service_has_other_data(const struct service *service, const char *usual,
 			    bool is_given);
@@ -67,7 +69,7 @@ void service_stop(const struct service *service);
 #define SERVICE_COVERED                                                        \
 	"a disk was mounted over %s or a parent meanwhile; nothing was deleted. "
 
-/* Stops the node of layout_create() and exits, if a disk has covered it. */
+/* Stops the new node and exits, if a mount has covered its data directory. */
 void service_exit_if_covered(const struct service *service);
 
 /* Returns the value of a property of the unit, which must exist, or "". */

@@ -1,4 +1,4 @@
-/* The last words of init and join: which failures the new node survives. */
+/* The summary of init and join: which failures the new node survives. */
 #pragma once
 
 #include "fs/huffctl/setup/arrival.h"

@@ -42,7 +42,7 @@ void timer_enable(const struct service *service)
 	struct names names;
 
 	if (find_names(service, &names)) {
-		(void)unlink(names.success); /* That of an earlier node. */
+		(void)unlink(names.success); /* It may be an earlier node's. */
 		(void)RUN(NULL, "systemctl", "enable", "--now", names.timer);
 	}
 }

@@ -3,10 +3,13 @@
 
 #include "fs/huffctl/setup/service.h"
 
-/* A failure shows in timer_explain(). */
+/* Enables the timer. timer_explain() reports a failure. */
 void timer_enable(const struct service *service);
 
-/* The timer would fail, and later rotate the old cluster's backups away. */
+/*
+ * Disables the timer, which would otherwise fail, and later rotate the old
+ * cluster's backups away.
+ */
 void timer_disable(const struct service *service);
 
 /*

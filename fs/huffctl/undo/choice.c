@@ -65,8 +65,9 @@ static struct others others_of(const struct mark *m)
 
 /*
  * Returns whether only the selected changes have touched the path in the range.
- * The trees at the range's ends then stand for those around the changes, each
- * of which would take a quorum read to open.
+ * The trees at the two ends of the range can then replace the trees right
+ * before and after those changes, each of which would take a quorum read to
+ * open.
  */
 static bool is_undisturbed(const struct undo *u, const struct mark *m)
 {
@@ -116,7 +117,10 @@ static int load(struct undo *u, struct mark *m)
 	return source_read_one(&p->source, tree, m->path, &m->wanted);
 }
 
-/* SQLite commits to a WAL without changing the database's own file. */
+/*
+ * Returns whether the file has a live journal or WAL that is not selected.
+ * SQLite commits to a WAL without changing the database's own file.
+ */
 static bool has_other_journal(struct undo *u, const struct mark *m)
 {
 	struct planner *p = u->planner;
@@ -153,7 +157,7 @@ static struct source_name *name_of(struct planner *p, const struct mark *m,
 	return name;
 }
 
-/* The time of a directory tells only of its entries. */
+/* Directories are exempt, because their mtime only reflects their entries. */
 static bool has_other_time(const struct mark *m, const struct source_file *file)
 {
 	return file != NULL && m->now != NULL && !is_dir_now(m) &&
@@ -201,7 +205,7 @@ static int has_unlisted_attrib(struct planner *p, const struct rename *r)
 	return rv != 0 ? rv : name->xattr_edits != NULL;
 }
 
-/* Rule 1. Gives both ends a verdict, or neither. */
+/* Applies rule 1 of undo_i.h. Gives both ends a verdict, or neither. */
 static int try_to_reverse(struct undo *u, const struct rename *r)
 {
 	struct planner *p = u->planner;
@@ -247,7 +251,10 @@ static int try_to_reverse(struct undo *u, const struct rename *r)
 	return 0;
 }
 
-/* The history lists an exchange as a rename and a creation: three events. */
+/*
+ * Marks the entries of the other directory if the rename was an exchange. The
+ * history lists an exchange as a rename and a creation: three events.
+ */
 static int mark_exchanged(struct undo *u, const struct rename *r)
 {
 	struct rename back = *r;
@@ -285,7 +292,10 @@ static int handle_renames(struct undo *u)
 
 /* ---- Each path on its own --------------------------------------------- */
 
-/* Returns 1 if the present equals `file`, which may be NULL, but for times. */
+/*
+ * Returns 1 if the path's present state equals `file`, apart from the times.
+ * `file` may be NULL.
+ */
 static int equals(struct planner *p, const struct mark *m,
 		  struct source_file *file)
 {
@@ -321,7 +331,10 @@ static int is_untouched(struct undo *u, const struct mark *m)
 	if (now == NULL && m->was_removed) {
 		return 1;
 	}
-	/* The revision tells, unless a later rename brought another file. */
+	/*
+	 * The file's revision proves that the last selected change is also its
+	 * newest, unless a later rename brought another file.
+	 */
 	if (now != NULL && !others.after && now->revision > m->before_last &&
 	    now->revision <= m->last) {
 		return 1;
@@ -333,7 +346,7 @@ static int is_untouched(struct undo *u, const struct mark *m)
 	return equals(p, m, after);
 }
 
-/* Returns whether its file has gone to a path that the undo does not judge. */
+/* Returns whether the path's file was later renamed to an unselected path. */
 static bool has_moved_away(const struct mark *m)
 {
 	if (m->now != NULL || m->was_removed) {
@@ -348,7 +361,10 @@ static bool has_moved_away(const struct mark *m)
 	return false;
 }
 
-/* Returns whether others removed its file, or changed it before it went. */
+/*
+ * Returns whether the path's file is gone, and others either removed it or
+ * changed it before its removal.
+ */
 static bool is_gone_after_others(const struct planner *p, const struct mark *m)
 {
 	if (m->now != NULL) {
@@ -365,7 +381,11 @@ static void leave(struct mark *m, const char *reason)
 {
 	m->verdict = VERDICT_LEAVE;
 	m->reason = reason;
-	/* A directory that stays still lets its former name return. */
+	/*
+	 * The group is left too, unless this path is a directory that no file
+	 * was renamed to or from. A directory may stay while its former name is
+	 * restored.
+	 */
 	undo_group_of(m)->is_group_left |=
 		!is_dir_now(m) || m->had_file_renamed;
 }
@@ -401,7 +421,10 @@ static int restore(struct planner *p, struct mark *m)
 	return 0;
 }
 
-/* vim creates it long before a save, and removes it right afterwards. */
+/*
+ * Returns whether the path is vim's swap file of a saved file. vim creates the
+ * swap file long before a save, and removes it right afterwards.
+ */
 static bool is_swap_of_save(const struct undo *u, const struct mark *m)
 {
 	const char *name = basename(m->path);
@@ -426,7 +449,7 @@ static bool is_merged(const struct mark *m)
 	       !is_inode(m, m->wanted) && !others_of(m).after;
 }
 
-/* Rules 2 and 3. */
+/* Applies rules 2 and 3 of undo_i.h. */
 static int compare_states(struct undo *u, struct mark *m)
 {
 	struct planner *p = u->planner;
@@ -449,7 +472,10 @@ static int compare_states(struct undo *u, struct mark *m)
 	}
 	if (rv > 0) {
 		m->verdict = VERDICT_DONE;
-		/* Its file must not come back under a former name. */
+		/*
+		 * If others removed or changed the file, it must not come back
+		 * under a former name.
+		 */
 		if (!may_restore && is_gone_after_others(p, m)) {
 			undo_group_of(m)->is_group_left = true;
 		}
@@ -532,7 +558,7 @@ static bool will_be_dir(const struct mark *m)
 	const bool leads_to_path =
 		m->place == ABOVE_PATH || m->place == AT_PATH;
 
-	/* As in a revert, the way to PATH returns if a file needs it. */
+	/* As in a revert, PATH and its parents return if a file needs them. */
 	if (leads_to_path && m->now == NULL && !m->is_selected &&
 	    m->moved_to == NULL) {
 		return will_be_dir(m->parent);
@@ -540,7 +566,10 @@ static bool will_be_dir(const struct mark *m)
 	return m->verdict == VERDICT_RESTORE ? wants_dir(m) : is_dir_now(m);
 }
 
-/* Leaves a directory with an entry that is unselected, or new since load(). */
+/*
+ * Leaves a directory alone if it has an entry that is not selected, or that has
+ * appeared since load().
+ */
 static int check_entries(struct undo *u, struct mark *dir)
 {
 	struct planner *p = u->planner;
@@ -573,7 +602,10 @@ static int check_entries(struct undo *u, struct mark *dir)
 	return rv;
 }
 
-/* The parts of rule 4 that read the mount, and need no repeating. */
+/*
+ * Applies the parts of undo_i.h's rule 4 that read the mount. They need only
+ * one pass.
+ */
 static int check_dependents(struct undo *u, struct mark *m)
 {
 	if ((m->verdict == VERDICT_RESTORE || m->verdict == VERDICT_DONE) &&
@@ -604,7 +636,11 @@ static void protect_copies(struct undo *u, const struct mark *m)
 			      after->value.len < m->wanted->value.len;
 }
 
-/* Examples are old/log.1.gz for log, and a new archive for removed files. */
+/*
+ * Returns whether the file may hold the only copy of a file that is left
+ * (undo_i.h, rule 4d). Examples are old/log.1.gz for log, and a new archive for
+ * removed files.
+ */
 static bool may_be_only_copy(const struct undo *u, const struct mark *m)
 {
 	const bool is_new = m->had_creation && m->wanted == NULL;
@@ -631,7 +667,10 @@ static bool may_be_only_copy(const struct undo *u, const struct mark *m)
 	return false;
 }
 
-/* The rest of rule 4. Returns true if other marks need another look. */
+/*
+ * Applies the rest of rule 4 in undo_i.h. Returns true if other marks need
+ * another look.
+ */
 static bool settle(struct undo *u, struct mark *m)
 {
 	if (m->verdict == VERDICT_LEAVE && !m->is_settled) {
@@ -671,7 +710,10 @@ static enum stay stay_of(const struct mark *m)
 	return will_be_dir(m) ? STAY_EXTRA : STAY_IN_WAY;
 }
 
-/* The command that undoes this one must name a parent of all its changes. */
+/*
+ * Widens the path that the advice on undoing this command names, so that it
+ * covers the change at `m`.
+ */
 static void widen_path(struct planner *p, const struct mark *m)
 {
 	while (m->place == OUTSIDE_PATH) {
@@ -723,7 +765,10 @@ static int add_wanted(struct planner *p, const struct mark *m)
 	return rv;
 }
 
-/* The range may hold the writes of a program that ran during an rm(1). */
+/*
+ * Warns, once, that a removed file returns without its last changes. The range
+ * may hold the writes of a program that ran during an rm(1).
+ */
 static void warn_of_writes(struct undo *u, const struct mark *m)
 {
 	if (u->has_warned_of_writes || !m->was_removed ||
@@ -779,7 +824,10 @@ static int by_path(const struct mark *a, const struct mark *b)
 	return strcmp(a->path, b->path);
 }
 
-/* The marks of other changes have served, except as parents. */
+/*
+ * Drops the marks that have no selected change at or below them, and sorts the
+ * rest.
+ */
 static void keep_selected(struct undo *u)
 {
 	struct mark *m;

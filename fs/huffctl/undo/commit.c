@@ -127,7 +127,7 @@ static bool page_differs(struct commit *c, int a, int b, uint64_t number)
 	return memcmp(of_a, of_b, c->page_size) != 0;
 }
 
-/* ---- The pages that the commit can write (rule 3) ------------------------ */
+/* ---- The pages that the commit can write (commit.h, rule 3) -------------- */
 
 /* Returns true if the journal ends with synced records, as at a commit. */
 static bool mark_saved(struct commit *c)
@@ -254,7 +254,10 @@ static bool match_last_writes(struct commit *c, uint32_t last_page)
 	return false;
 }
 
-/* If the transaction has outlived its journal, that may lack some pages. */
+/*
+ * `has_outlived` says that the transaction went on after its journal was
+ * removed. The journal may then lack some pages.
+ */
 static bool prove_complete(struct commit *c, bool has_outlived)
 {
 	const uint32_t last_page = read_field(c, c->database, DATABASE_PAGES);

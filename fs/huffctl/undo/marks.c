@@ -97,7 +97,10 @@ static void select_path(struct mark *m, uint64_t before, uint64_t revision,
 	}
 }
 
-/* SQLite's journal must not return to a database that has changed since. */
+/*
+ * If `m` is an SQLite journal, selects its database too, and joins their
+ * groups. A journal must not return to a database that has changed since.
+ */
 static void select_database(struct undo *u, struct mark *m, uint64_t before,
 			    uint64_t revision)
 {
@@ -125,7 +128,7 @@ static void select_rename(struct undo *u, const struct rename *r)
 	}
 }
 
-/* Selects the change if it is the last removal of its path (rule 7). */
+/* Selects the change if it is its path's last removal (undo_i.h, rule 7). */
 static bool select_removal(const struct change *c, struct mark *m)
 {
 	if (c->op != EVENT_DELETE || m->is_selected) {
@@ -242,7 +245,11 @@ static void pair_journal(struct undo *u, struct mark *m)
 	    may_be_database(u, m->before, database->path)) {
 		state = judge_journal(u, m, database);
 	}
-	/* The versions behind the journal of an old crash may be gone. */
+	/*
+	 * For the journal of an old crash, the history may have dropped the
+	 * versions that commit_judge() needs. So COMMIT_UNREADABLE counts as a
+	 * possible commit only if the range wrote to the database.
+	 */
 	m->may_be_commit = state == COMMIT_UNPROVEN ||
 			   (state == COMMIT_UNREADABLE && written != 0);
 	/* To return alone, the database needs a tree without the journal. */
@@ -280,7 +287,7 @@ static int find_entry(struct undo *u, const struct mark *dir, const char *name,
 	return rv != 0 ? rv : source_check_memory(source);
 }
 
-/* PATH_MAX limits the depth. */
+/* PATH_MAX limits the depth of the recursion. */
 int undo_mark_entries(struct undo *u, const struct rename *rename)
 {
 	struct source *source = &u->planner->source;
@@ -334,7 +341,10 @@ static void note_other(struct undo *u, const struct change *c, const char *path)
 	}
 }
 
-/* Returns whether --user and --node select it. An expiry has no author. */
+/*
+ * Returns whether --user and --node select the change. An expiry has no author,
+ * and is never selected.
+ */
 static bool is_by_author(const struct undo *u, const struct change *c)
 {
 	const struct undo_request *r = u->request;
@@ -390,7 +400,8 @@ static bool may_lose_link(const struct change *c, const struct mark *m)
 
 /*
  * The history names only one link of a file that has changed in place. Returns
- * the inode of such a file, once for a row of changes, or else 0.
+ * the inode of such a file, once for a series of consecutive changes, or else
+ * 0.
  */
 static uint64_t find_linked(struct undo *u, const struct change *c,
 			    struct mark *m)

@@ -70,7 +70,7 @@ void restore_plan(struct plan_request *request, struct plan *out)
 	progress_begin();
 	rv = plan_make(request, out, &err);
 	progress_erase();
-	/* The daemon explains a tree that was pruned meanwhile. */
+	/* After -EIO, ask the daemon whether the tree was pruned meanwhile. */
 	if (rv == -EIO && past_resolve(mount, past, &cause) == -ENODATA) {
 		err = cause;
 	}
@@ -114,7 +114,7 @@ static void apply(const struct plan_request *request, struct plan *plan)
 	if (rv == -EINTR || (rv != 0 && applied.has_changed)) {
 		hold_leave();
 	}
-	/* Also after an error, which may leave a part applied. */
+	/* Advise also after an error, which may leave a part applied. */
 	if (applied.has_changed && plan->no_undo[0] == '\0') {
 		advice_undo(request, plan, &applied);
 	}

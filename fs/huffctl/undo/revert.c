@@ -45,7 +45,10 @@ static void show_totals(const struct plan_request *request,
 	restore_show_totals(request, plan, heading);
 }
 
-/* huffctl log rounds times down, so a listed time precedes its change. */
+/*
+ * Notes if --to names a whole second in which the tree changed. huffctl log
+ * rounds times down, so a listed time precedes its change.
+ */
 static void explain_second(const struct plan_request *request, struct past to)
 {
 	int64_t last;

@@ -67,7 +67,7 @@ static void parse_range(struct undo_request *r, const struct report *report)
 			(struct past){.value = MAX((int64_t)first - 1, 1)},
 			&err);
 	}
-	/* A point may have that tree, but not the changes after it. */
+	/* A named point may keep that tree, but not the changes after it. */
 	if (rv >= 0 && rv < report->history.horizon) {
 		rv = FAIL_WITH(-ENODATA, &err, ERR_EXIT_FAILURE,
 			       "not kept; this node lists the changes after "
@@ -123,7 +123,10 @@ static void print_undo(const struct arguments *args,
 		       const char *label, bool only_removals)
 {
 	(void)printf("    %shuffctl undo ", label);
-	/* The line says nothing of other changes outside PATH. */
+	/*
+	 * Never suggest a path above PATH: the listing says nothing of other
+	 * changes there.
+	 */
 	advice_print_path(stdout, args->mount,
 			  path_is_within(b->path, args->path) ? b->path
 							      : args->path);
@@ -134,9 +137,10 @@ static void print_undo(const struct arguments *args,
 }
 
 /*
- * A plain undo would drop what a removed busy file has got during the burst.
- * The changes of other busy files do not count, because they are routine.
- * Nor do the times of directories, which rsync --delete sets.
+ * Returns whether to suggest --removed first. A plain undo would drop what was
+ * written to a removed busy file during the burst. The changes of other busy
+ * files do not count, because they are routine. Nor do the times of
+ * directories, which rsync --delete sets.
  */
 static bool prefers_removed(const struct burst *b)
 {

@@ -38,7 +38,7 @@
 #include "fs/huffctl/history/changes.h"
 #include "fs/huffctl/plan/planner.h"
 
-/* It selects the changes of PATH in the range that have this author. */
+/* Selects the changes of PATH from `first` to `last` by `uid` on `node`. */
 struct undo_request {
 	struct plan_request plan; /* Its tree is the one before the range. */
 	uint64_t first;
@@ -81,14 +81,18 @@ struct mark {
 	uint64_t last_non_write;
 	bool was_removed;      /* By the last of them. */
 	bool had_creation;     /* Here, or at a former name. */
-	bool had_file_renamed; /* To it or from it, and no directory. */
+	bool had_file_renamed; /* A file was renamed to or from it. */
 	bool had_dir_renamed;
 	bool is_journal; /* It is in the group of its database. */
 	/* It is a journal, and its transaction may or may not be complete. */
 	bool may_be_commit;
 	bool skips_journal;  /* It is a database whose commit seems complete. */
-	bool has_long_paths; /* A change below it has no path. */
-	uint64_t linked_ino; /* A file with hard links that they changed. */
+	bool has_long_paths; /* A change below it had too long a path. */
+	/*
+	 * The inode of a file with hard links that the selected changes have
+	 * changed in place, or 0.
+	 */
+	uint64_t linked_ino;
 	bool has_several_linked;
 	bool knows_links; /* find_linked() can skip the next older change. */
 	struct others of_path;

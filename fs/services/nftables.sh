@@ -16,7 +16,8 @@ connections() {
 
 systemctl reload nftables
 
-# Cut the node's connections, and keep it from dialling, so that another member must.
+# Cut the node's connections, and block its outgoing ones, so that another member
+# has to connect to it.
 nft -f - <<END
 table inet huffleraft_probe {
 	chain input {

@@ -26,7 +26,7 @@ worker=
 for round in $(seq 150); do
 	previous=$worker
 	worker=$(first_new_worker)
-	# It must last a second. By then, the old workers accept no more requests.
+	# The new worker must last a second. By then, the old ones accept no more requests.
 	if [ -z "$worker" ] || [ "$worker" != "$previous" ]; then
 		since=$round
 	elif [ $((round - since)) -ge 5 ]; then

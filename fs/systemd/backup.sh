@@ -20,7 +20,7 @@ if [ -z "$mount" ]; then
 	exit 2
 fi
 
-# Status 75 has systemd try again later.
+# Exit status 75 makes systemd try again later.
 "$bin/huffctl" status --mount "$mount" >/dev/null || exit 75
 mkdir -p -- "$(dirname -- "$BACKUP_DIR")"
 exec "$bin/huffctl" snapshot rotate --mount "$mount" --keep "$KEEP" -- "$BACKUP_DIR"

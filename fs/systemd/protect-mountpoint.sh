@@ -31,7 +31,8 @@ remove_former() {
 }
 
 # If the daemon and its keeper were both killed, a thread of the daemon may wait
-# in the kernel for its own mount. So would every program, until this abort.
+# in the kernel for its own mount. Every program that uses the mount would then
+# hang too, so this aborts the FUSE connection.
 abort_abandoned() {
 	status=0
 	timeout -s KILL 2 stat -f -- "$dir" >/dev/null 2>&1 || status=$?

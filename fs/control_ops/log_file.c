@@ -47,7 +47,7 @@ static char type_letter(uint32_t type)
 
 /* Errors: -ENODATA at the end. */
 static int next_line(struct log_reader *reader, struct history *history,
-		     int form)
+		     enum log_file_form form)
 {
 	char path[EVENT_PATH_MAX + 1];
 	char uid[sizeof("4294967295")] = "-";
@@ -67,7 +67,7 @@ static int next_line(struct log_reader *reader, struct history *history,
 		(void)snprintf(uid, sizeof(uid), "%" PRIu32, e.uid);
 	}
 	reader->len = 0;
-	if (form != 0) {
+	if (form != LOG_FILE_PLAIN) {
 		reader->len = text_escape(reader->line, CLAIM_MAX, e.claim,
 					  strlen(e.claim), TEXT_NAME);
 		reader->line[reader->len++] = '\t';
@@ -89,7 +89,8 @@ static int next_line(struct log_reader *reader, struct history *history,
 /* Fills r->bytes, and returns their number. */
 static ssize_t read_lines(struct request *r, struct log_reader *reader)
 {
-	const int form = control_file_of(&fs_of(r)->control, r->ino)->arg;
+	const enum log_file_form form =
+		control_file_of(&fs_of(r)->control, r->ino)->arg;
 	struct history *history;
 	size_t used = 0;
 	int rv = history_open(&history, fs_of(r)->store);

@@ -12,6 +12,7 @@
 
 #include "fs/ops/control_file.h"
 
-enum { LOG_FILE_CLAIMS = 1, LOG_FILE_EVENTS }; /* For control_file.arg. */
+/* The values of control_file.arg. A row without one gets the plain form. */
+enum log_file_form { LOG_FILE_PLAIN, LOG_FILE_CLAIMS, LOG_FILE_EVENTS };
 
 extern const struct control_ops log_file_ops;

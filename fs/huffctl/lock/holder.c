@@ -312,7 +312,7 @@ static void take_over(struct holder *h)
 
 	require(h, record_read_fence(&h->file));
 	require(h, confirm(h));
-	rv = record_start(&h->file);
+	rv = record_consume(&h->file);
 	require(h, rv);
 	if (rv == 0) {
 		announce(h, LOCK_DELAYED);

@@ -123,7 +123,7 @@ static bool is_clean(const struct locked_file *file)
 	       !record_may_have_moved(file, revision);
 }
 
-int record_start(const struct locked_file *file)
+int record_consume(const struct locked_file *file)
 {
 	const bool was_clean = is_clean(file);
 
@@ -155,7 +155,7 @@ int record_write(const struct locked_file *file)
 	int rv;
 
 	format(file, &r, text);
-	/* The flag makes it fail after a successor's record_start(). */
+	/* The flag makes it fail after a successor's record_consume(). */
 	if (fsetxattr(file->fd, EVENT_LOCK_XATTR, text, strlen(text),
 		      XATTR_REPLACE) != 0) {
 		return -errno;

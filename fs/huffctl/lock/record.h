@@ -56,7 +56,7 @@ bool record_may_have_moved(const struct locked_file *file, uint64_t revision);
  * Removes the record. Returns 1 if it proved that all earlier commands have
  * ended, and otherwise 0. After an error, the command must not start.
  */
-int record_start(const struct locked_file *file);
+int record_consume(const struct locked_file *file);
 
 /* Leaves an empty record, and sets file->fence and file->revision. */
 int record_prepare(struct locked_file *file);

@@ -93,13 +93,15 @@ void backlog_shutdown(struct backlog *backlog)
 static bool has_passed(const struct backlog *backlog, uint64_t revision)
 	REQUIRES(backlog->lock)
 {
-	return backlog->recent == NULL || backlog->recent->revision >= revision;
+	return backlog->first_unexpired == NULL ||
+	       backlog->first_unexpired->revision >= revision;
 }
 
 static void report_if_ready(struct backlog *backlog) REQUIRES(backlog->lock)
 {
-	if (backlog->refused != 0 && has_passed(backlog, backlog->refused)) {
-		backlog->refused = 0;
+	if (backlog->lowest_waiting_revision != 0 &&
+	    has_passed(backlog, backlog->lowest_waiting_revision)) {
+		backlog->lowest_waiting_revision = 0;
 		backlog->ready_cb(backlog->ctx);
 	}
 }
@@ -110,8 +112,9 @@ bool backlog_poll(struct backlog *backlog, uint64_t revision)
 
 	mutex_lock(&backlog->lock);
 	passed = has_passed(backlog, revision);
-	if (!passed && (backlog->refused == 0 || revision < backlog->refused)) {
-		backlog->refused = revision;
+	if (!passed && (backlog->lowest_waiting_revision == 0 ||
+			revision < backlog->lowest_waiting_revision)) {
+		backlog->lowest_waiting_revision = revision;
 	}
 	mutex_unlock(&backlog->lock);
 	return passed;
@@ -122,7 +125,7 @@ bool backlog_is_overdue(struct backlog *backlog)
 	bool is_overdue;
 
 	mutex_lock(&backlog->lock);
-	is_overdue = backlog->entries != backlog->recent;
+	is_overdue = backlog->entries != backlog->first_unexpired;
 	mutex_unlock(&backlog->lock);
 	return is_overdue;
 }
@@ -132,9 +135,10 @@ void backlog_tick(struct backlog *backlog)
 	const uint64_t now_ms = clock_ms();
 
 	mutex_lock(&backlog->lock);
-	while (backlog->recent != NULL &&
-	       now_ms >= backlog->recent->added_ms + backlog->timeout_ms) {
-		backlog->recent = backlog->recent->next;
+	while (backlog->first_unexpired != NULL &&
+	       now_ms >= backlog->first_unexpired->added_ms +
+				 backlog->timeout_ms) {
+		backlog->first_unexpired = backlog->first_unexpired->next;
 	}
 	report_if_ready(backlog);
 	mutex_unlock(&backlog->lock);
@@ -151,8 +155,8 @@ struct backlog_entry *backlog_add(struct backlog *backlog, uint64_t revision)
 					.revision = revision,
 					.added_ms = clock_ms()};
 	DL_APPEND(backlog->entries, entry);
-	if (backlog->recent == NULL) {
-		backlog->recent = entry;
+	if (backlog->first_unexpired == NULL) {
+		backlog->first_unexpired = entry;
 	}
 	mutex_unlock(&backlog->lock);
 	return entry;
@@ -164,8 +168,8 @@ void backlog_remove(struct backlog *backlog, struct backlog_entry *entry)
 		return;
 	}
 	mutex_lock(&backlog->lock);
-	if (backlog->recent == entry) {
-		backlog->recent = entry->next;
+	if (backlog->first_unexpired == entry) {
+		backlog->first_unexpired = entry->next;
 	}
 	DL_DELETE(backlog->entries, entry);
 	while (backlog->waits != NULL &&

@@ -32,11 +32,14 @@ struct backlog {
 	struct mutex lock;
 	struct backlog_entry *entries GUARDED_BY(lock);
 	/* The oldest entry that is not known to be older than timeout_ms. */
-	struct backlog_entry *recent GUARDED_BY(lock);
+	struct backlog_entry *first_unexpired GUARDED_BY(lock);
 	uint64_t added GUARDED_BY(lock);             /* Counts the entries. */
 	struct backlog_wait *waits GUARDED_BY(lock); /* Oldest first. */
-	/* The lowest revision that was refused since ready_cb ran, or 0. */
-	uint64_t refused GUARDED_BY(lock);
+	/*
+	 * The lowest revision for which backlog_poll() has returned false since
+	 * ready_cb last ran, or 0.
+	 */
+	uint64_t lowest_waiting_revision GUARDED_BY(lock);
 	bool closing GUARDED_BY(lock);
 };
 

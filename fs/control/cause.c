@@ -80,13 +80,19 @@ static bool may_exceed(const struct node_quota *quota, uint64_t bytes)
 	return quota->bytes_max != 0 && quota->bytes + bytes > quota->bytes_max;
 }
 
+/* Of the control files, only .txn takes space in the tree. */
+static bool is_transaction(const struct failed_call *call)
+{
+	return call->ino >= CONTROL_INO_MIN;
+}
+
 static bool is_out_of_inodes(const struct search *s)
 {
 	const struct node_quota *quota = &s->status->quota;
 	const struct failed_call *call = s->call;
 
 	/* A transaction may need many inodes. */
-	if (call->ino >= CONTROL_INO_MIN) {
+	if (is_transaction(call)) {
 		return quota->inodes_max != 0 &&
 		       (quota->inodes_exhausted ||
 			!may_exceed(quota, COMMAND_DATA_MAX));

@@ -24,8 +24,9 @@ enum {
 	BATCH_ENTRIES = 256,
 	BATCH_BYTES = 1024 * 1024,
 	/*
-	 * Space for a flush of the whole write buffer. If one failed, applying
-	 * would wait for free space, and the node would not finish starting.
+	 * A replay needs room to flush the whole write buffer. If a flush
+	 * failed, applying would wait for free space, and the node would not
+	 * finish starting.
 	 */
 	FREE_BYTES_MIN = 48 * 1024 * 1024,
 };
@@ -74,7 +75,7 @@ void applied_file_write(struct applied_file *file, const struct entry *entry)
 
 	if (file->is_open) {
 		encode(file, entry->index, entry->term, record);
-		/* After an error the file is older or invalid: no harm. */
+		/* An error is harmless: it leaves an old or invalid file. */
 		(void)file_write(file->fd, record, sizeof(record), 0);
 		atomic_store(&file->is_synced, false);
 		if (entry->type == ENTRY_CHANGE) {
@@ -94,7 +95,7 @@ static int sync_work(struct job *job)
 static void sync_done_cb(struct job *job, int rv)
 {
 	(void)job;
-	(void)rv; /* An error costs only freshness, until the next entry. */
+	(void)rv; /* The next entry causes another sync. */
 }
 
 void applied_file_sync(struct applied_file *file, struct loop *loop)
@@ -130,8 +131,9 @@ uint64_t applied_file_index(const struct applied_file *file,
 }
 
 /*
- * A replay would hide from the consensus core that the database belongs to
- * another log, because it overwrites the term that the core compares.
+ * Returns whether the Raft log continues where the database ends. If not, a
+ * replay would overwrite the applied term, by which the consensus core detects
+ * that the two do not belong together.
  */
 static bool continues_store(const struct log *log, const struct store *store)
 {

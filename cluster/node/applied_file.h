@@ -12,8 +12,9 @@
  * (the Log Matching Property). Otherwise the file is ignored, as is a missing
  * or torn one. The format is in huffleraft-log(5).
  *
- * After a CHANGE it is synced at once. A new learner has no other record that
- * its addition is committed, and would otherwise join again after its removal.
+ * The file is synced at once after a CHANGE entry. A new learner has no other
+ * evidence that its addition is committed. Without it, a learner that has been
+ * removed would join again.
  */
 #pragma once
 
@@ -29,7 +30,8 @@ struct applied_file {
 	const struct logger *logger;
 	bool is_open;
 	int fd;
-	atomic_bool is_synced; /* False at first: a crash may have preceded. */
+	/* Starts false, because a crash may have left the file unsynced. */
+	atomic_bool is_synced;
 	struct job sync_job;
 };
 
@@ -47,21 +49,23 @@ uint64_t applied_file_index(const struct applied_file *file,
  * Applies the log's entries up to the one that the file names. Call it before
  * the applier is opened. It stops early if the disk is nearly full, and at an
  * entry that cannot be read or applied; the replica meets that error again and
- * reports it. It applies nothing to the database of another log.
- * Returns false if it has stopped early.
+ * reports it. It applies nothing if the database was built from another Raft
+ * log. Returns false if it has stopped early.
  */
 bool applied_file_replay(const struct applied_file *file, struct log *log,
 			 struct store *store) OFF_LOOP;
 
 /*
  * Records an entry that has been applied. Call it before the entry's results
- * are reported, so that a crash cannot take an acknowledged change from .stale.
+ * are reported, so that .stale still shows an acknowledged change after a
+ * crash.
  */
 void applied_file_write(struct applied_file *file,
 			const struct entry *entry) ON_APPLY;
 
 /*
- * Syncs the file in the background if it has changed. The interval between
- * calls bounds how far a power cut sets back a node that then starts alone.
+ * Syncs the file in the background if it has changed. A node that starts
+ * without a quorum after a power cut lacks at most the entries that it applied
+ * since the last sync.
  */
 void applied_file_sync(struct applied_file *file, struct loop *loop) ON_LOOP;

@@ -4,8 +4,9 @@
  * 1. A check is due CHECK_DELAY_MS after a request, and CHECK_PERIOD_MS after
  *    the previous one. A user's check counts like the leader's.
  * 2. None starts while a member is hashing, because it would cancel that.
- * 3. None starts during the rest that follows: CHECK_REST_FACTOR times as long
- *    as the hashing took, and at least CHECK_DELAY_MS.
+ * 3. None starts during the rest, a pause that follows each check. It lasts
+ *    CHECK_REST_FACTOR times as long as the hashing took, and at least
+ *    CHECK_DELAY_MS.
  *
  * Every member keeps the schedule, so elections neither postpone a check nor
  * shorten a rest.
@@ -21,14 +22,14 @@ enum {
 	CHECK_DELAY_MS = 60 * 1000, /* A member has this long to catch up. */
 	CHECK_PERIOD_MS = 24 * 60 * 60 * 1000,
 	CHECK_REST_FACTOR = 100,
-	/* A longer wait for progress is a hang, and earns no more rest. */
+	/* A hang in the hashing adds at most this much to hashed_ms. */
 	CHECK_STEP_MAX_MS = 10 * 1000,
 };
 
 /* The state of this node and of the connected members. */
 struct check_progress {
 	uint64_t index; /* Of the last check that this node has applied. */
-	uint64_t bytes; /* The sum of what they have hashed. */
+	uint64_t bytes; /* The total that these nodes have hashed. */
 	bool is_hashing;
 	bool is_unsettled; /* A member is unchecked, or differs. */
 };

@@ -14,7 +14,7 @@
 
 enum { SAVE_PERIOD_MS = 1000 };
 
-/* No hexadecimal digit begins it, so release 0.10.0 stops reading there. */
+/* Release 0.10.0 stops parsing at this label: "u" is not a hex digit. */
 #define FAILED_LABEL "unreadable "
 
 /* ---- The file ---------------------------------------------------------- */
@@ -104,8 +104,8 @@ bool comparison_differs(const struct comparison *c, uint64_t id)
 }
 
 /*
- * A snapshot at or after the check has replaced that database. After an earlier
- * one, the node applies the check's entry again.
+ * A failure ends when a snapshot at or after the check's entry replaces the
+ * database. After an earlier snapshot, the node applies that entry again.
  */
 bool comparison_has_failed(const struct comparison *c)
 {
@@ -176,7 +176,10 @@ void comparison_connected(struct comparison *c, uint64_t id)
 	const struct replica *r = c->check->replica;
 	struct peer *peer = peers_find(r->peers, id);
 
-	/* A restart ends its hashing. Otherwise it repeats its state now. */
+	/*
+	 * Forget the peer's unfinished hash, because a restart would have ended
+	 * it. A peer that is still hashing sends its state again now.
+	 */
 	if (!peer->check.has_ended) {
 		peer->check = (struct wire_check){0};
 	}
@@ -197,7 +200,7 @@ static ON_LOOP struct check_progress progress_of(const struct comparison *c)
 			p.bytes += peer->check.bytes;
 			p.is_hashing |= peer->check.index != 0 &&
 					!peer->check.has_ended;
-			/* More entries would not help a full member. */
+			/* Start no check for a member whose disk is full. */
 			p.is_unsettled |= !peer->disk_full &&
 					  (peer->check.index != p.index ||
 					   comparison_differs(c, peer->id));
@@ -237,12 +240,15 @@ void comparison_update(struct comparison *c, const struct consensus_view *view,
 	    check_schedule_is_due(s, now_ms) &&
 	    store_cluster_version(r->store) >= CLUSTER_VERSION_CHECK &&
 	    !atomic_exchange(&c->is_proposing, true)) {
-		s->due_ms = now_ms + CHECK_DELAY_MS; /* In case it fails. */
+		s->due_ms = now_ms + CHECK_DELAY_MS; /* Retry if it fails. */
 		c->proposal = (struct proposal){.command.type = COMMAND_CHECK,
 						.cb = proposal_done};
 		propose_add(&r->propose, &c->proposal, now_ms);
 	}
-	/* The delay after a start covers a short rest. */
+	/*
+	 * A short rest need not be saved, because a restarted node waits
+	 * CHECK_DELAY_MS before its first check anyway.
+	 */
 	c->is_unsaved |=
 		s->rest_end_ms > MAX(rest_end_ms, now_ms + CHECK_DELAY_MS);
 	if (c->is_unsaved && !c->job.running && now_ms >= c->next_save_ms) {

@@ -9,9 +9,9 @@
  * replaces the database. It does not mark the database for a repair: if all
  * members were marked, none would serve after a restart.
  *
- * <data>/compared keeps those members, that failure and a long rest
- * (check_schedule.h) across restarts. It is only a hint; huffleraft-log(5) has
- * the format.
+ * <data>/compared keeps the differing members, this node's failure and a long
+ * rest between checks (check_schedule.h) across restarts. It is only a hint;
+ * huffleraft-log(5) has the format.
  *
  * Thread: loop.
  */
@@ -25,7 +25,7 @@ struct comparison {
 	struct check_schedule schedule;
 	uint64_t term;
 	uint64_t equal_index;  /* The last check that found all equal. */
-	uint64_t failed_index; /* The last ended check, if it failed here. */
+	uint64_t failed_index; /* The last check to end, if it failed here. */
 	uint64_t differing[CONSENSUS_MEMBERS_MAX]; /* Node IDs, then zeros. */
 	struct proposal proposal;
 	atomic_bool is_proposing;

@@ -73,9 +73,9 @@ static ON_LOOP uint64_t find_transferee(const struct disk_full *d,
 }
 
 /*
- * Returns true while a transfer is in progress. It blocks all commands, even
- * those that would free space. So a failed attempt is repeated only after a
- * long pause.
+ * Returns true while a transfer is in progress. A transfer blocks all commands,
+ * even those that would free space, so a failed attempt is repeated only after
+ * a long pause.
  */
 static ON_LOOP bool transfer_leadership(struct disk_full *d,
 					const struct consensus_view *view)

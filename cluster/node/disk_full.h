@@ -26,8 +26,9 @@ struct disk_full {
 };
 
 /*
- * Whether this node's own disk is full. A failed write counts too, because its
- * partial file is removed, and the disk then seems to have room.
+ * Whether this node's own disk is full. A write that failed for lack of space
+ * counts too, because the disk seems to have room once the partial file is
+ * removed.
  */
 bool disk_full_here(const struct disk_full *d) ON_LOOP;
 

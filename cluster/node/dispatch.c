@@ -9,7 +9,8 @@
  *   all others               replica/rpc.h: Raft, forwarded writes, ReadIndex
  *
  * Without a consensus core the node drops messages, as if the network had lost
- * them. It keeps only CHECK, and during a repair its snapshot.
+ * them. The exceptions are CHECK and, during a repair, the messages that carry
+ * the snapshot.
  *
  * Thread: loop.
  */
@@ -272,7 +273,7 @@ static void client_done_cb(struct membership_request *request, int status)
 	free(c);
 }
 
-/* Only a node whose cluster lists this node's address asks that. */
+/* Only a node whose cluster lists this node's address sends this request. */
 static ON_LOOP int answer_superseded(struct node *node, uint64_t client,
 				     const char *cluster)
 {
@@ -305,9 +306,9 @@ static ON_LOOP int answer_locally(struct node *node, uint64_t client,
 	}
 	if (node->identity.cluster_id == 0 ||
 	    atomic_load(&node->is_second_cluster)) {
-		return -EROFS; /* It should ask another. */
+		return -EROFS; /* The client should ask another node. */
 	}
-	/* Only members move. */
+	/* Only a member may send MOVE, so refuse it from a client. */
 	return message->op == WIRE_MEMBER_MOVE ? -EINVAL : 1;
 }
 

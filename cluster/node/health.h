@@ -17,12 +17,12 @@ enum {
 	HEALTH_SLOW_DISK_MS = 1000,
 	/* An idle event loop still runs four times a second. */
 	HEALTH_BLOCKED_MS = 2000,
-	/* A loop that is blocked this long, but not by the disk, is stuck. */
+	/* After this long the loop is stuck, unless it waits for the disk. */
 	HEALTH_STUCK_MS = 60 * 1000,
 	HEALTH_PROBLEMS_MAX = 18,
 };
 
-/* Problems with one keyword are adjacent. */
+/* Problems that share a keyword are adjacent in the array. */
 struct health {
 	struct problem problems[HEALTH_PROBLEMS_MAX];
 	unsigned n;

@@ -3,8 +3,8 @@
  * all writes (replica.h), and keep leading, because heartbeats need no disk.
  *
  * The disk counts as hung if it completes nothing although a quorum of other
- * voters is ahead of it. Without such a quorum, as with two voters, no leader
- * could commit, and this one still serves the others' reads.
+ * voters is ahead of it. Without such a quorum, as with two voters, a new
+ * leader could not commit either, so this one stays and keeps confirming reads.
  *
  * Among equally slow disks, each is up to one write behind the others. So the
  * timeout grows with the duration of the leader's last write.
@@ -25,7 +25,7 @@
 
 enum {
 	HUNG_DISK_MIN_MS = 2000,
-	HUNG_DISK_WRITES = 3, /* The time of as many writes is added. */
+	HUNG_DISK_WRITES = 3, /* The timeout grows by this many writes. */
 	HUNG_DISK_MAX_MS = 60 * 1000,
 	HUNG_DATABASE_MS = 5000,
 };

@@ -8,7 +8,7 @@
 #include "store/base/histogram.h"
 
 struct node_metrics {
-	uint64_t read_barriers; /* Those that had to wait. */
+	uint64_t read_barriers; /* Only those that had to wait. */
 	uint64_t leader_changes;
 	uint64_t proposals_failed; /* Neither applied nor cancelled. */
 	uint64_t read_barriers_failed;

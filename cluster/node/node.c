@@ -70,7 +70,10 @@ bool node_run_after(struct node *node, void (*cb)(void *arg), void *arg)
 	return true;
 }
 
-/* A stall that has just ended must not shorten a new request's deadline. */
+/*
+ * Updates the delays, so that a stall which has just ended does not shorten a
+ * new request's deadline.
+ */
 static ON_LOOP void refresh_deadline(struct node *node, uint64_t lost_ms)
 {
 	if (lost_ms != 0 && node->replica.phase != REPLICA_CLOSING) {

@@ -49,7 +49,7 @@ struct node {
 	/* Constant after node_open(). */
 	struct node_config config; /* Its strings last only while opening. */
 	struct logger logger;
-	struct connection_identity identity; /* The loop adds cluster_id. */
+	struct connection_identity identity; /* The loop sets cluster_id. */
 	enum open_stage stage;
 
 	/* The modules, from the lowest layer up. */
@@ -102,7 +102,7 @@ struct node {
 	atomic_bool is_second_cluster; /* See other_cluster_refuses(). */
 };
 
-/* wiring.c, in the order of use. The data directory must be open. */
+/* In wiring.c, in the order of use. The data directory must be open. */
 void wiring_init(struct node *node);
 /* The loop's idle callback. */
 void wiring_end_round(void *ctx);

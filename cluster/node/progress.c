@@ -19,8 +19,9 @@ static void track(uint64_t *since_ms, bool holds, uint64_t now_ms)
 }
 
 /*
- * The node lags until it applies a target within `limit_ms`. Reaching an old
- * target is not enough, because the leader may have moved far beyond it.
+ * The node counts as lagging until it applies a target index within `limit_ms`
+ * of that index becoming due. Reaching an old target is not enough, because the
+ * leader may have moved far beyond it.
  */
 static void track_lag(struct progress *p, const struct progress_input *in,
 		      uint64_t due, uint64_t limit_ms)
@@ -37,9 +38,10 @@ static void track_lag(struct progress *p, const struct progress_input *in,
 }
 
 /*
- * A follower sees no entries from a leader that has stopped appending. Its only
- * evidence is a proposal that timed out with no progress since. That evidence
- * lapses after one timeout, so that the next proposal is sent again.
+ * Returns since when the leader has left a proposal unanswered, or 0. A
+ * follower can tell that its leader has stopped appending only from a proposal
+ * that timed out with no progress since. That evidence lapses after one
+ * timeout, so that a later proposal is sent and tests the leader again.
  */
 static uint64_t unanswered_since_ms(const struct progress *p,
 				    const struct progress_input *in)

@@ -43,7 +43,7 @@ struct progress {
 	uint64_t applied;
 	uint64_t applied_ms; /* The last progress. */
 	uint64_t leader_stored;
-	/* An index that was due at target_ms; measures the lag in time. */
+	/* Lag is the time taken to apply `target`, due since target_ms. */
 	uint64_t target;
 	uint64_t target_ms;
 	struct node_delays since; /* When each condition began. */

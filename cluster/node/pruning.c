@@ -57,7 +57,7 @@ static ON_LOOP void prune_done_cb(struct job *job, int rv)
 		compaction_reclaim_soon(p->compaction);
 	}
 	p->status = p->result;
-	/* One scan may not have been enough. */
+	/* Run again at once if history_prune() has more to do. */
 	p->due_ms = rv > 0 ? 0 : uv_now(&r->loop->uv) + PAUSE_MS;
 	replica_mark_changed(r);
 }
@@ -67,7 +67,11 @@ void pruning_update(struct pruning *pruning, bool is_current)
 	struct replica *r = pruning->replica;
 
 	if (is_current && r->propose.session_open) {
-		store_trust_settings(r->store); /* For an inherited session. */
+		/*
+		 * After a reload, session_opened() in wiring.c has not made
+		 * this call, because the session was inherited.
+		 */
+		store_trust_settings(r->store);
 	}
 	if (!pruning->job.running && !atomic_load(&r->faulted) &&
 	    uv_now(&r->loop->uv) >= pruning->due_ms) {

@@ -14,7 +14,7 @@ static bool is_reached(uint64_t used, uint64_t limit)
 	return limit != 0 && used >= limit;
 }
 
-/* Otherwise the refused request was oversized, and others still fit. */
+/* A refusal far below the limit only shows that the write was oversized. */
 static bool is_nearly_reached(uint64_t bytes, uint64_t limit)
 {
 	return is_reached(bytes + MIN(limit / 2, (uint64_t)COMMAND_DATA_MAX),

@@ -17,7 +17,7 @@ struct quota {
 	/* Written by the apply thread, read by any. */
 	_Atomic uint64_t bytes_max; /* Of the last entry; 0: no limit. */
 	_Atomic uint64_t inodes_max;
-	/* Usage that has not changed since a write was refused; or 0. */
+	/* The usage at which a write was refused; 0 once the usage changes. */
 	_Atomic uint64_t refused_bytes;
 
 	/* Written by the loop, read by any. */

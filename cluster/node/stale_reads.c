@@ -4,7 +4,7 @@
 
 #include "cluster/node/node_i.h"
 
-/* One to notice the leader's loss, one to elect, and one for a split vote. */
+/* Noticing a lost leader, electing one, and a split vote take one each. */
 enum { ELECTION_TIMEOUTS = 3 };
 
 static bool is_enabled(const struct node *node)
@@ -58,7 +58,11 @@ static void timer_cb(uv_timer_t *timer)
 	stale_reads_update(CONTAINER_OF(timer, struct node, stale_reads.timer));
 }
 
-/* A read may have been waiting before the loss of the quorum was noticed. */
+/*
+ * Returns when barriers with `may_be_stale` begin to fail. The wait counts from
+ * the loss of the quorum, or from the start of the oldest waiting read if that
+ * is earlier.
+ */
 static ON_LOOP uint64_t due_ms_of(const struct node *node, uint64_t lost_ms)
 {
 	const struct read_index *reads = &node->replica.read_index;
@@ -77,7 +81,7 @@ void stale_reads_update(struct node *node)
 {
 	struct stale_reads *s = &node->stale_reads;
 	const uint64_t now_ms = uv_now(&node->loop.uv);
-	/* The logged loss may date from before a reload. */
+	/* events.quorum_lost_ms may be earlier: it survives a reload. */
 	const uint64_t lost_ms = progress_earlier(node->status.quorum_lost_ms,
 						  node->events.quorum_lost_ms);
 	const bool has_quorum = lost_ms == 0;

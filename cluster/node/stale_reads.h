@@ -19,7 +19,7 @@ struct stale_reads {
 	uv_timer_t timer;
 	struct read_barrier probe;
 	bool is_probing;
-	bool is_overdue; /* Rule 1 applies. */
+	bool is_overdue; /* Rule 1 of this header applies. */
 
 	/* Shared. */
 	_Atomic uint64_t lost_ms; /* When the quorum was lost, or 0. */

@@ -7,7 +7,10 @@
 #include "cluster/node/node_i.h"
 #include "store/format/version.h"
 
-/* A fault that a deletion has caused is reported as that deletion. */
+/*
+ * Whether the replica has a fault. If the node's data was deleted while it ran,
+ * that is reported as a quarantine instead (missing_data.h).
+ */
 static bool has_failed(struct node *node)
 {
 	return atomic_load(&node->replica.faulted) &&
@@ -41,7 +44,7 @@ static void set_credentials(struct node_status *out,
 	       sizeof(credentials->fingerprints));
 }
 
-/* Publishes `role` unless a condition overrides it. Call it with the lock. */
+/* Publishes `role`, unless a condition overrides it. Needs status.lock. */
 static ON_LOOP void set_state(struct node *node, enum node_state role)
 {
 	const struct replica *r = &node->replica;
@@ -49,7 +52,7 @@ static ON_LOOP void set_state(struct node *node, enum node_state role)
 	struct node_status *out = &node->status.published;
 
 	set_reason(out, repairing ? node->repair.reason.text : "");
-	/* After a deletion, the fault shows until the quarantine begins. */
+	/* A node whose data was deleted shows as failed until quarantined. */
 	if (has_failed(node) ||
 	    (atomic_load(&r->faulted) && !node->quarantine.active)) {
 		out->state = NODE_FAILED;
@@ -90,7 +93,7 @@ void status_publish_adoption(struct node *node)
 	mutex_lock(&status->lock);
 	status->published.cluster_id = node->identity.cluster_id;
 	status->published.uninitialised = false;
-	/* Reads may wait a whole timeout for the catch-up. */
+	/* Restart the deadlines, so that reads wait for the catch-up. */
 	status->quorum_lost_ms = uv_now(&node->loop.uv);
 	mutex_unlock(&status->lock);
 }
@@ -125,9 +128,10 @@ static ON_LOOP bool is_reachable(struct node *node, uint64_t id)
 }
 
 /*
- * A connection outlasts its link by seconds, so a node without a leader counts
- * only the members that it still hears. A leader that steps down in its own
- * term has missed their answers to heartbeats, and so knows sooner.
+ * Sets the time since which a member must have sent something to count as
+ * reachable. TCP notices a dead link late, so a node without a leader counts
+ * only members that it has heard recently. A leader that steps down within its
+ * term has already missed their answers, and so allows a shorter silence.
  */
 static ON_LOOP void update_heard_since(struct node *node,
 				       const struct consensus_view *view)
@@ -249,7 +253,10 @@ static ON_LOOP void fill_members(struct node *node,
 						 : NULL);
 		}
 	}
-	/* A node that is being added has a leader before it is a member. */
+	/*
+	 * Ask is_reachable() about the leader instead of using status->members:
+	 * a node that is being added has a leader before it has the members.
+	 */
 	out->has_quorum = view->role != CONSENSUS_IDLE && view->leader != 0 &&
 			  is_reachable(node, view->leader) &&
 			  (view->role != CONSENSUS_LEADER ||
@@ -389,8 +396,9 @@ void status_wake(struct status *status)
 }
 
 /*
- * An open session shows that a leader has applied a command of this node. A
- * lone member must also have applied its log.
+ * Whether the node can serve. An open session shows that a leader has committed
+ * a command of this node. The only member of a cluster must also have applied
+ * its whole log, which `reads_locally` shows.
  */
 static bool is_serving(const struct status *status) REQUIRES(status->lock)
 {
@@ -398,7 +406,7 @@ static bool is_serving(const struct status *status) REQUIRES(status->lock)
 	       (status->reads_locally || status->n_members > 1);
 }
 
-/* The node will not serve soon, but its status says why. */
+/* Whether waiting is pointless, because the node will not serve soon. */
 static bool is_out_of_service(struct node *node)
 {
 	return !node_state_may_serve(node_state(node)) ||
@@ -436,7 +444,7 @@ int status_wait_stepped_down(struct node *node, uint64_t deadline_ms)
 
 /* ---- Reading (any thread) ---------------------------------------------- */
 
-/* A fault shows at once, without the loop. */
+/* has_failed() reports a fault even before the loop has published it. */
 enum node_state node_state(struct node *node)
 {
 	return has_failed(node) ? NODE_FAILED
@@ -533,7 +541,7 @@ static void complete_history(const struct node_config *config,
 	}
 	if (settings_get(&out->stored, SETTING_HISTORY_RETENTION,
 			 config->history_retention_ms) == 0) {
-		/* No reach, and so no loss. */
+		/* The history is off: report no horizon and no loss. */
 		*h = (struct history_status){.named_bytes = h->named_bytes,
 					     .named_points = h->named_points,
 					     .limit_bytes = h->limit_bytes,

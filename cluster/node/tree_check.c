@@ -4,7 +4,7 @@
 #include "store/base/check.h"
 #include "store/format/version.h"
 
-/* The work of one job, which a stop has to wait for. */
+/* One job hashes this much. A stop has to wait for the running job. */
 enum { STEP_BYTES = 4 * 1024 * 1024 };
 
 static void continue_check(struct tree_check *check) ON_LOOP;
@@ -56,7 +56,7 @@ static void step_done(struct job *job, int rv)
 		.has_ended = rv <= 0,
 		.has_failed = rv < 0,
 	};
-	/* No fault: one check could otherwise stop a majority of the nodes. */
+	/* Raise no fault, or one check could stop a majority of the nodes. */
 	if (rv < 0) {
 		store_fault(r->store, &err);
 		logger_event(r->logger, LOGGER_ERROR, "check-failed",

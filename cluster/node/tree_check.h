@@ -6,9 +6,9 @@
  *   pool                           hashes it, one short job after another
  *   loop                           tells all peers the state after each job
  *
- * A later check replaces an unfinished one on every member alike. A node thus
- * has at most one job and two read views, and concurrent requests share one
- * result. A node that receives the entry in a snapshot reports nothing for it.
+ * On every member, a later check replaces an unfinished one. A node thus has at
+ * most one job and two read views, and concurrent requests share one result. A
+ * node that receives the entry in a snapshot reports nothing for it.
  */
 #pragma once
 

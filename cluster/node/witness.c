@@ -22,8 +22,9 @@ bool witness_poll_transfer(struct witness *w, const struct consensus_view *view,
 		return false;
 	}
 	/*
-	 * Only time resets the pause. A member that takes over and loses
-	 * leadership again disturbs as much as one that does not take over.
+	 * Only a long quiet time resets the pause, and a successful transfer
+	 * does not. A member that takes over and soon loses leadership disturbs
+	 * as much as one that fails to take over.
 	 */
 	if (w->pause_ms == 0 || now_ms >= w->attempt_ms + 2 * pause_max_ms) {
 		w->pause_ms = WITNESS_PAUSE_MIN * election_timeout_ms;

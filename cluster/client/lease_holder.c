@@ -27,7 +27,7 @@ bool lease_holder_take_renewal(struct lease_holder *h, uint64_t now_ms)
 					      now_ms + LEASE_RETRY_MS);
 }
 
-/* Rule 7. The new leader may have replaced the entries up to `seen`. */
+/* Rule 7 of lease.h. A new leader may replace the entries up to `seen`. */
 void lease_holder_set_term(struct lease_holder *h, uint64_t term)
 {
 	if (term <= atomic_load(&h->term)) {
@@ -67,7 +67,7 @@ void lease_holder_ask(struct lease_holder *h, uint64_t now_ms)
 	h->awaited_until_ms = now_ms + LEASE_WAIT_MS;
 }
 
-/* Rule 1. The grant may have been delayed for any time. */
+/* Rule 1 of lease.h: count from the request, as the grant may come late. */
 void lease_holder_accept(struct lease_holder *h, uint64_t term,
 			 uint64_t asked_ms, uint64_t now_ms)
 {

@@ -28,7 +28,8 @@ struct lease_holder {
 	/* Owned by the loop. */
 	uint64_t received; /* The last index that this term's leader sent. */
 	uint64_t asked_ms; /* When the last request was sent. */
-	uint64_t awaited_until_ms; /* The leader may wait for this node. */
+	/* Until then, the leader may await this node. */
+	uint64_t awaited_until_ms;
 
 	/* Written by the loop. */
 	_Atomic uint64_t term;

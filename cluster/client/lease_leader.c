@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <sys/param.h>
 
-/* Rule 9. The wait also covers this node's own grants of an earlier term. */
+/* Rule 9 of lease.h. The wait also covers this node's own earlier grants. */
 void lease_leader_begin(struct lease_leader *l, uint64_t term,
 			bool may_have_holders, uint64_t now_ms)
 {
@@ -51,7 +51,7 @@ void lease_leader_confirm(struct lease_leader *l, struct lease_owner owner,
 	}
 }
 
-/* Rule 2. */
+/* Implements rule 2 of lease.h. */
 bool lease_leader_grant(struct lease_leader *l, struct lease_owner owner,
 			uint64_t commit, uint64_t now_ms)
 {
@@ -65,7 +65,7 @@ bool lease_leader_grant(struct lease_leader *l, struct lease_owner owner,
 	return true;
 }
 
-/* Rule 4. */
+/* Implements rule 4 of lease.h. */
 uint64_t lease_leader_release(const struct lease_leader *l, uint64_t commit,
 			      uint64_t now_ms)
 {

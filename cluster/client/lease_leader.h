@@ -19,7 +19,7 @@ enum { LEASE_RECORDS_MAX = 30 };
 
 /*
  * A lease belongs to a connection and not to a node, because the next
- * connection may come from another process (rule 8).
+ * connection may come from another process (rule 8 of lease.h).
  */
 struct lease_owner {
 	uint64_t peer;

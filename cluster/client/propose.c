@@ -163,7 +163,7 @@ static int admission_error(const struct propose *propose,
 	if (propose->disk_full && needs_space(&p->command)) {
 		return -ENOSPC;
 	}
-	/* If it were sent with no time left, its outcome would be unknown. */
+	/* Fail now: sent with no time left, its outcome would be unknown. */
 	return p->deadline_ms <= now_ms ? -EROFS : 0;
 }
 
@@ -525,7 +525,7 @@ static void resend_submitted(struct propose *propose)
 	free(buf);
 }
 
-/* Returns the first proposal of a list that rests on the leader's timers. */
+/* Returns the first proposal in a list that expires a session or files. */
 static struct proposal *find_expiry(struct proposal *p)
 {
 	while (p != NULL && p->command.type != COMMAND_SESSION_EXPIRE &&
@@ -549,8 +549,9 @@ static struct proposal *take_submitted_expiry(struct propose *propose)
 }
 
 /*
- * A leader that was paused or cut off takes live nodes for disconnected, so its
- * expiries must not reach the log through its successor.
+ * Fails the pending expiry commands when the leader changes. A leader that was
+ * paused or cut off may have taken live nodes for disconnected, so these
+ * commands must not be forwarded to its successor.
  */
 static void drop_expiries(struct propose *propose)
 {

@@ -84,7 +84,7 @@ struct proposal {
 };
 
 enum {
-	/* Uncommitted entries and bytes. Further commands are batched. */
+	/* Limits on uncommitted entries. At a limit, commands are batched. */
 	PROPOSE_ENTRIES_MAX = 16,
 	PROPOSE_UNCOMMITTED_BYTES_MAX = 2 * 1024 * 1024,
 	/* Bytes submitted and not completed. Further commands stay queued. */
@@ -171,7 +171,7 @@ struct propose {
 	_Atomic uint64_t bytes;        /* Their total size. */
 	_Atomic uint64_t flight_bytes; /* Size of the submitted ones. */
 	_Atomic uint64_t failures;     /* Not counting cancellations. */
-	_Atomic uint64_t waited_us;    /* The total of the applied ones. */
+	_Atomic uint64_t waited_us;    /* Total wait of the applied ones. */
 	struct mutex lock;
 	/* In flight, ordered by sequence number. */
 	struct proposal *submitted GUARDED_BY(lock);
@@ -257,11 +257,11 @@ void propose_flush(struct propose *propose, int64_t time_ns) ON_LOOP;
  * Returns true if propose_flush() should wait for more commands. An entry costs
  * each member a sync and several messages, however little it holds. So the
  * queue is held while at least PROPOSE_HOLD_FLIGHT_MIN of this node's commands
- * are in flight, which up to eight writers never cause. The hold ends:
+ * are in flight, which takes more than eight concurrent writers. The hold ends:
  *
  *   - when the oldest queued command has waited for PROPOSE_HOLD_MS;
  *   - when the queue has PROPOSE_HOLD_BYTES;
- *   - with a lock or session command, or a forwarded one.
+ *   - when a lock or session command, or a forwarded command, is waiting.
  */
 bool propose_should_hold(const struct propose *propose,
 			 uint64_t now_ms) ON_LOOP;

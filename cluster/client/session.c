@@ -49,8 +49,8 @@ static void propose_next(struct session *session) ON_LOOP
 
 	if (!session->closing && choose_command(session, &p->command)) {
 		/*
-		 * Bind a reservation to this session. Left in the queue, it
-		 * would block the OPEN of the next one.
+		 * Bind a reservation to this session. If it stayed queued after
+		 * the session ended, it would block the next SESSION_OPEN.
 		 */
 		p->fence = p->command.type == COMMAND_INO_RESERVE
 				   ? atomic_load(&session->propose->session)
@@ -146,9 +146,9 @@ static void proposal_done(struct proposal *p, int status,
 }
 
 /*
- * The session is not opened again. If it has ended and its tombstone is gone,
- * that would revive it without its locks, and their holders would not be
- * fenced.
+ * Continues the previous process's session without a SESSION_OPEN. If the
+ * session has ended and its tombstone is gone, opening it would revive it
+ * without its locks, and their holders would not be fenced.
  */
 static void inherit(struct session *session, const struct session_state *state)
 {

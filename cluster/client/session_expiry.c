@@ -33,7 +33,7 @@ static uint64_t last_seen_ms(const struct session_expiry *expiry,
 	const struct peer *peer =
 		peers_find(expiry->config.peers, info->node_id);
 
-	/* A former member can dial for ever, but cannot release its locks. */
+	/* Ignore a removed node's connection: it cannot release its locks. */
 	if (info->node_id == expiry->config.node_id ||
 	    (peer != NULL && peer->is_member && peer->connection != NULL)) {
 		return now_ms;
@@ -130,7 +130,7 @@ static void list_done(struct job *job, int rv)
 	}
 	refresh_nodes(expiry, now_ms);
 	if (!expiry->config.propose->session_open) {
-		return; /* Entries that are not applied may hold a timeout. */
+		return; /* An unapplied entry may still change the timeout. */
 	}
 	update_timeout(expiry);
 	for (size_t i = 0;

@@ -10,8 +10,9 @@
  * cluster/replica/service_time.h.
  *
  * A node that is cut off cannot learn that the stored timeout was lowered, and
- * its programs may count on the old one. So that one holds until the node is
- * heard again. Followers note the change too, because they may come to lead.
+ * its programs may count on the old one. The old timeout therefore applies to
+ * that node until it is heard again. Followers note the change too, because
+ * they may come to lead.
  *
  * Source: Ongaro, "Consensus: Bridging Theory and Practice" (2014), section
  * 6.3.
@@ -41,7 +42,7 @@ struct session_expiry_config {
 	const uint64_t *served_ms;   /* Timeouts have run until this time. */
 };
 
-/* A session, its node, and when that was last seen connected. */
+/* A session, its node, and when that node was last seen connected. */
 struct session_expiry_node {
 	uint64_t session;
 	uint64_t node_id;
@@ -56,9 +57,10 @@ struct session_expiry {
 	uv_timer_t timer;
 	bool leading;
 	bool closing;
-	uint64_t timeout_ms; /* In effect. */
+	uint64_t timeout_ms; /* The timeout in effect. */
 	uint64_t lowered_ms; /* When it last became shorter. */
-	uint64_t spared_ms;  /* When the longer ones have run out. */
+	/* When all earlier, longer timeouts have run out. */
+	uint64_t spared_ms;
 	/* nodes[i] is the node of the i-th session of the last listing. */
 	struct session_expiry_node nodes[STORE_SESSIONS_MAX];
 	size_t n_nodes;
@@ -82,8 +84,9 @@ void session_expiry_set_leading(struct session_expiry *expiry,
 				bool leading) ON_LOOP;
 
 /*
- * Restarts the timeout of a node that has forwarded commands. Its connection
- * may be too short for the periodic check to see, and yet grant it a lock.
+ * Restarts the timeout of a node that has forwarded commands. A connection may
+ * be too brief for the periodic check to see it, and yet last long enough for
+ * the node to obtain a lock.
  */
 void session_expiry_renew(struct session_expiry *expiry,
 			  uint64_t node_id) ON_LOOP;

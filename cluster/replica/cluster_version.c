@@ -19,7 +19,7 @@ int cluster_version_bootstrap(struct cluster_version *v, struct err *err)
 {
 	const struct replica *r = v->replica;
 
-	/* Any other node saves a term before it stores an entry. */
+	/* Only a cluster's creator has an entry without having saved a term. */
 	if (log_last(r->log) != 1 || vote_term(r->vote) != 0) {
 		return 0;
 	}
@@ -35,7 +35,7 @@ int cluster_version_raise(struct cluster_version *v, unsigned version)
 	return replica_submit_command(v->replica, &command);
 }
 
-/* cluster/net then refuses older peers, even those that are connected. */
+/* Makes cluster/net refuse older peers, even those that are connected. */
 static ON_LOOP void enforce(struct cluster_version *v, unsigned version)
 {
 	struct replica *r = v->replica;
@@ -58,7 +58,7 @@ static int save_work(struct job *job)
 	return datadir_set_cluster_version(&v->datadir, v->saving, &err);
 }
 
-/* After an error the version holds anyway, and the next update saves it. */
+/* The version is enforced even if saving failed; the next update retries. */
 static void save_done(struct job *job, int rv)
 {
 	struct cluster_version *v =
@@ -92,7 +92,7 @@ void cluster_version_update(struct cluster_version *v,
 		v->saving = applied;
 		job_start(&v->save_job, r->loop, save_work, save_done);
 	}
-	/* While the log is replayed, this repeats the command to no effect. */
+	/* While the log is replayed, this may append a harmless duplicate. */
 	if (saved > applied && view->role == CONSENSUS_LEADER &&
 	    v->raised_term != view->term &&
 	    cluster_version_raise(v, saved) == 0) {

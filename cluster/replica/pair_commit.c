@@ -25,7 +25,7 @@ void pair_commit_note_read(struct replica *r, uint64_t id)
 void pair_commit_close(struct replica *r)
 {
 	struct pair_commit *p = &r->pair;
-	/* On entering this term, read_index abandoned any held round. */
+	/* read_index dropped any held round when it entered this term. */
 	const uint64_t term = r->read_index.leader.term;
 
 	if (p->term != term) {
@@ -48,7 +48,7 @@ static ON_LOOP void send_to_partner(struct replica *r, enum wire_type type)
 	(void)peers_send(r->peers, r->pair.partner.peer, &m, NULL);
 }
 
-/* Lets what has been released fall due after one or two PAIR_LAG_MS. */
+/* Keeps `due` at the index that was released one or two PAIR_LAG_MS ago. */
 static ON_LOOP void advance_due(struct replica *r)
 {
 	struct pair_commit *p = &r->pair;
@@ -62,7 +62,7 @@ static ON_LOOP void advance_due(struct replica *r)
 	}
 }
 
-/* Rule 11. The leader is not among its own peers. */
+/* Rule 11 of pair_commit.h. peers_is_up() is false for the leader itself. */
 static ON_LOOP bool third_voter_lags(struct replica *r)
 {
 	struct consensus_view view;
@@ -89,7 +89,7 @@ static ON_LOOP bool may_announce(struct replica *r)
 					  : p->reader_until_ms;
 
 	if (p->open_index != 0 && !lease_same_owner(p->writer, p->partner)) {
-		return false; /* Rule 7. */
+		return false; /* Rule 7 of pair_commit.h. */
 	}
 	return store_cluster_version(r->store) >= CLUSTER_VERSION_PAIR_COMMIT &&
 	       uv_now(&r->loop->uv) >= quiet_ms && peer != NULL &&
@@ -115,7 +115,7 @@ static ON_LOOP void announce(struct replica *r)
 	send_to_partner(r, WIRE_PAIR_ANNOUNCE);
 }
 
-/* It is repeated, because the partner may reconnect or install a snapshot. */
+/* Withdraws repeatedly: the partner may reconnect or install a snapshot. */
 static ON_LOOP void withdraw(struct replica *r)
 {
 	struct pair_commit *p = &r->pair;
@@ -130,12 +130,12 @@ static ON_LOOP void withdraw(struct replica *r)
 void pair_commit_flush(struct replica *r)
 {
 	advance_due(r);
-	/* A writer that waits for nothing would only hold up later reads. */
+	/* With all entries released, announcing would only hold up reads. */
 	if (r->pair.writer.peer != 0 &&
 	    consensus_released(r->consensus) >= log_last(r->log)) {
 		r->pair.writer.peer = 0;
 	}
-	/* The leader's own reads need a round, and so do all that are held. */
+	/* A pending round means that a read waits, here or at a follower. */
 	if (read_index_pending_ping(&r->read_index) != 0) {
 		pair_commit_note_read(r, r->datadir->node_id);
 		withdraw(r);

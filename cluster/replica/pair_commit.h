@@ -36,7 +36,8 @@
  * cannot tell readers to wait for them.
  *
  * 6. The leader then confirms no read and grants no lease (read_index_hold()).
- *    When it has released the announced index, it answers with that.
+ *    Once it has released the announced index, it answers the reads with that
+ *    index.
  * 7. The partner's own requests are exempt, because its database has whatever
  *    it has shown. A restart can undo that, so only one connection is exempt,
  *    and no other gets an announcement meanwhile.
@@ -59,11 +60,12 @@
  *     full or lags by PAIR_LAG_MS. If the partner failed, that voter could
  *     confirm reads, but not end their wait.
  *
- * A read thus waits for at most a round trip to the partner. If that has
- * failed, it waits for the third voter's disk, and for the end of the partner's
- * lease. If a CHANGE follows the announcement, it waits for the disks of the
- * new quorum. So that further reads do not wait, the leader announces nothing
- * for PAIR_QUIET_MS after a read at another node. Safety does not depend on it.
+ * A read thus waits for at most a round trip to the partner. If the partner has
+ * failed, the read waits for the third voter's disk, and for the end of the
+ * partner's lease. If a CHANGE follows the announcement, it waits for the disks
+ * of the new quorum. So that further reads do not wait, the leader announces
+ * nothing for PAIR_QUIET_MS after a read at another node. Safety does not
+ * depend on it.
  *
  * EVERYTHING ELSE
  *
@@ -91,14 +93,14 @@ struct replica;
 /* The leader's state. Starts as all zeros, and anew in each term. */
 struct pair_commit {
 	uint64_t term;
-	struct lease_owner writer;  /* Waits for an announcement, or 0. */
-	struct lease_owner partner; /* Has got the last announcement. */
+	struct lease_owner writer;  /* The node that awaits an announcement. */
+	struct lease_owner partner; /* The last announcement's receiver. */
 	uint64_t announced;
 	/* The partner has applied at most this. 0: no announcement is open. */
 	uint64_t open_index;
 	uint64_t withdraw_ms; /* The earliest time for the next withdrawal. */
 	uint64_t reader;      /* The last node to read. */
-	/* PAIR_QUIET_MS after its last read, and after any other node's. */
+	/* When the quiet time ends for `reader`, and for all other readers. */
 	uint64_t reader_until_ms;
 	uint64_t others_until_ms;
 	uint64_t due; /* A voter without this entry lags. */

@@ -20,8 +20,9 @@
  * their own requests before the leader's disk has them. The leader, like every
  * node, applies and answers only what is on its own disk. It stops submitting
  * while REPLICA_AHEAD_BYTES wait for that disk, which bounds its memory, or
- * when the disk has completed nothing for REPLICA_AHEAD_MS. Otherwise it would
- * serve for ever with an old database, and no new TTL or session would expire.
+ * when the disk has completed nothing for REPLICA_AHEAD_MS. Without that second
+ * limit, it would lead for ever with an old database, and no new TTL or session
+ * would expire.
  *
  * A fault (an I/O error or corruption) is final. The replica reports it once,
  * fails all waiting requests, and accepts no new ones.
@@ -89,7 +90,7 @@ struct replica_callbacks {
 	/* The peer needs entries that were compacted. */
 	void (*snapshot_needed)(void *ctx, uint64_t peer);
 	void (*log_full_changed)(void *ctx, bool full);
-	/* Repeats while `saving_vote`. It must not call the consensus core. */
+	/* Called repeatedly while `saving_vote`. It must not call the core. */
 	void (*blocked)(void *ctx);
 	/* Called once; `fault` has the reason. Thread: any. */
 	void (*failed)(void *ctx, bool database_corrupt);
@@ -105,8 +106,9 @@ struct replica_config {
 	struct settings modes;
 	unsigned guards_off; /* See consensus_config. */
 	struct command_limits limits;
-	struct store_config store;    /* replica_open_store() sets `dir`. */
-	struct session_state session; /* To continue, if its id is not 0. */
+	struct store_config store; /* replica_open_store() sets `dir`. */
+	/* A session to continue, unless its id is 0. */
+	struct session_state session;
 	const struct replica_callbacks *on;
 	void *ctx;
 };
@@ -151,7 +153,7 @@ struct replica {
 	bool changed;
 	bool removed; /* The cluster has removed this node. */
 	bool log_full;
-	uint64_t log_job;            /* Of the last append. */
+	uint64_t log_job;            /* The job number of the last append. */
 	uint64_t log_write_ms;       /* The duration of the last write. */
 	uint64_t awaited_commits_ms; /* See rpc_await_commits(). */
 	/* A lone voter reads locally once it has applied this; or 0. */

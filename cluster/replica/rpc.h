@@ -33,9 +33,9 @@ void rpc_answer_read(void *ctx, const struct read_index_remote *remote,
  */
 void rpc_await_commits(struct replica *r) ON_LOOP;
 
-/* The next three need the phase RUNNING. */
+/* The next three functions may be called only in the phase RUNNING. */
 
-/* Errors, not 0: the message is malformed, or of a type for another module. */
+/* Fails if the message is malformed, or of a type for another module. */
 int rpc_receive(struct replica *r, const struct peer *peer,
 		struct wire_message *m) ON_LOOP;
 

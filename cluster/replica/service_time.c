@@ -37,7 +37,10 @@ static ON_LOOP uint64_t heard_from_quorum(struct replica *r,
 	return heard_ms[(n - 1) / 2];
 }
 
-/* A leader whose own disk hangs takes no changes, although it can commit. */
+/*
+ * A leader counts only its own stored entries: if its disk hangs, it accepts no
+ * changes, although the others can still commit.
+ */
 static uint64_t completed_index(const struct consensus_view *view)
 {
 	return view->role == CONSENSUS_LEADER ? MIN(view->commit, view->stored)
@@ -87,7 +90,7 @@ void service_time_update(struct replica *r, const struct consensus_view *view)
 	if (proof_ms > service->served_ms + SERVICE_OUTAGE_MS) {
 		postpone(r, SERVICE_TICK_MS, proof_ms + SERVICE_GRACE_MS);
 	} else {
-		/* libraft may skip a heartbeat, and a tick may lack proof. */
+		/* Allow for a skipped heartbeat and ticks without proof. */
 		postpone(r, 2 * r->config.heartbeat_ms + 3 * SERVICE_TICK_MS,
 			 proof_ms);
 	}

@@ -47,7 +47,7 @@ struct replica;
 struct service_time {
 	uv_timer_t timer;
 	uint64_t served_ms;    /* The time of the last proof, or 0. */
-	uint64_t postponed_ms; /* The end of the last time left out. */
+	uint64_t postponed_ms; /* The end of the last uncounted period. */
 	uint64_t completed;    /* The commit index at the last update. */
 };
 

@@ -20,7 +20,7 @@ static void mark(struct apply_throttle *throttle, const struct entry *entry)
 	}
 }
 
-/* Ignores a voter whose entries are compacted: it may be down for good. */
+/* A voter that needs compacted entries is ignored: it may be down for good. */
 static bool voter_lags(const struct apply_throttle *throttle,
 		       const struct throttle_input *input)
 {

@@ -5,9 +5,9 @@
  * A majority is enough to commit, and the log is compacted soon afterwards. At
  * full speed, a slightly slower voter would soon need a snapshot, and calls on
  * its mount would fail meanwhile. The leader only slows down and never stops,
- * so a much slower voter still falls behind. Small writes wait in the same
- * queue, so the delay shrinks as the queue grows. Commands that a follower has
- * not forwarded yet do not count.
+ * so a much slower voter still falls behind. The delay shrinks as the leader's
+ * queue grows, because small writes wait in that queue too. Commands that a
+ * follower has not forwarded yet do not count as queued.
  *
  * Thread: loop.
  */

@@ -100,7 +100,8 @@ struct segment *segment_ref(struct segment *segment)
 void segment_unref(struct segment *segment)
 {
 	if (atomic_fetch_sub(&segment->refs, 1) == 1) {
-		(void)close(segment->fd); /* Already synced, or compacted. */
+		/* Its records are synced or compacted. */
+		(void)close(segment->fd);
 		free(segment);
 	}
 }
@@ -127,7 +128,7 @@ void segment_list_add(struct segment_list *list, const char *dir,
 
 void segment_list_add_entry(struct segment_list *list, uint64_t index)
 {
-	/* The entry replaces those from its index on, in any segment. */
+	/* The entry replaces all entries from its index on, in any segment. */
 	for (struct segment *segment = list->oldest;
 	     segment != NULL && index <= list->last_written;
 	     segment = segment->next) {

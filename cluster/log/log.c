@@ -114,7 +114,7 @@ static int noop_unlink(const char *path)
 	return 0;
 }
 
-/* log_read() returns the error too. */
+/* A read-only log needs no callback, because log_read() returns the error. */
 static void noop_fault_cb(void *ctx, const struct err *err)
 {
 	(void)ctx;
@@ -124,7 +124,10 @@ static void noop_fault_cb(void *ctx, const struct err *err)
 int log_open_read_only(struct log **out, const struct log_config *config,
 		       struct err *err)
 {
-	/* Discards the repairs. Only a new log needs fallocate and rename. */
+	/*
+	 * These turn the repairs of recovery into no-ops. fallocate and rename
+	 * are left out, because only the creation of a log calls them.
+	 */
 	static const struct log_io noop_io = {
 		.pwrite = noop_pwrite,
 		.fdatasync = noop_fdatasync,
@@ -311,7 +314,7 @@ void log_compact(struct log *log, uint64_t index)
 		work->empties = index >= log_index_end(&log->index) - 1;
 		log_index_compact(&log->index, index);
 		enqueue(log, work);
-		/* A writer that waits for a spare can now recycle one. */
+		/* A writer that waits for a spare may now recycle a segment. */
 		cond_broadcast(&log->spare_cond);
 	}
 	mutex_unlock(&log->lock);
@@ -374,9 +377,9 @@ static int copy_slot(struct log *log, uint64_t index, struct slot *out)
 }
 
 /*
- * Fails the log because a record that was valid can no longer be read.
- * Otherwise Raft would request the entry forever, and the next start would
- * reject the log anyway.
+ * Fails the log because a record that was valid can no longer be read. If the
+ * log carried on, Raft would request the entry for ever, and the next start
+ * would reject the log anyway.
  */
 static void fail_unreadable(struct log *log, const struct slot *slot, int rv)
 {

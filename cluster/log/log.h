@@ -45,7 +45,7 @@ struct log;
 
 struct log_config {
 	const char *dir; /* Holds segments only. */
-	/* A missing log is corruption. Otherwise log_open() creates one. */
+	/* If set, a missing log is corruption; otherwise one is created. */
 	bool must_exist;
 	/* Path of the synced file, outside `dir`, or NULL to go without. */
 	const char *synced;
@@ -55,23 +55,23 @@ struct log_config {
 	void *ctx;
 	/*
 	 * Reports that all appends up to number `job` are durable, and that the
-	 * last of them ended at `index`. A later append may already have
-	 * replaced some of these entries; the caller can detect that from
+	 * last of those appends ended at `index`. A later append may already
+	 * have replaced some of these entries; the caller can detect that from
 	 * `job`. Called once per group commit, by the writer.
 	 */
 	void (*durable_cb)(void *ctx, uint64_t job, uint64_t index);
 	/*
 	 * Optional. Called after each group commit and its durable_cb, on the
-	 * same thread but with no lock held, so it may call into the log. No
-	 * I/O follows it in log_run_claimed(), so work that it leaves to the
-	 * calling thread does not wait for the disk.
+	 * same thread but with no lock held, so it may call into the log.
+	 * log_run_claimed() does no I/O after this callback, so any work that
+	 * the callback leaves to the calling thread does not wait for the disk.
 	 */
 	void (*after_durable_cb)(void *ctx);
 	/*
 	 * Reports that the disk has become full, or has space again. Queued
 	 * entries wait while they cannot be written. The log allocates a
-	 * segment ahead of need, so this normally comes while small entries
-	 * still fit. Called by the writer or the preparer.
+	 * segment ahead of need, so a full disk is normally reported while
+	 * small entries still fit. Called by the writer or the preparer.
 	 */
 	void (*full_cb)(void *ctx, bool full);
 	/*
@@ -133,10 +133,10 @@ uint64_t log_append(struct log *log, struct entry *const *entries,
 
 /*
  * Reserves the role of the writer for the calling thread, which saves waking
- * the writer thread. Returns false if that thread has work or another has the
- * role. After true, the caller must call log_run_claimed() soon and
- * unconditionally, because log_close() waits for it. That performs one group
- * commit, with its callbacks, and may block for any time.
+ * the writer thread. Returns false if the writer thread has work, or another
+ * thread has the role. After true, the caller must call log_run_claimed() soon
+ * and unconditionally, because log_close() waits for it. log_run_claimed()
+ * performs one group commit, with its callbacks, and may block for any time.
  */
 bool log_claim(struct log *log) ANY_THREAD;
 void log_run_claimed(struct log *log) OFF_LOOP;

@@ -62,7 +62,7 @@ struct log {
 	bool writing;     /* A thread has the role of the writer. */
 	bool write_ended; /* After an error, no thread may take that role. */
 	uint64_t mark_ms; /* When a MARK is due, or 0. */
-	bool awaits_mark; /* The writer thread sleeps with a timeout. */
+	bool awaits_mark; /* The writer sleeps until a MARK is due. */
 	_Atomic size_t queued_bytes;
 	_Atomic uint64_t disk_bytes;
 	struct histogram sync_durations;

@@ -7,10 +7,10 @@
  * order up to the first invalid one.
  *
  * An invalid record is corruption if a later group, or the next segment, has a
- * valid record, because that was written only after this offset had been
- * synced. Otherwise it is the end of the log or a torn write, and nothing from
- * there on was reported durable. Any valid records beyond it are erased, so
- * that they cannot reappear after new appends.
+ * valid record, because such a record was written only after this offset had
+ * been synced. Otherwise it is the end of the log or a torn write, and nothing
+ * from there on was reported durable. Any valid records beyond it are erased,
+ * so that they cannot reappear after new appends.
  *
  * A log that lost its end has no such later record. Two other checks detect
  * that: a segment has a fixed size, and the log must reach as far as the synced
@@ -92,7 +92,7 @@ static int read_synced(struct recovery *r)
 			 ? 0
 			 : synced_read(config->synced, &r->synced);
 
-	/* A power cut can tear the file, so this is not corruption. */
+	/* Only warn: a power cut can tear the file without any corruption. */
 	if (rv == -EBADMSG && config->logger != NULL) {
 		logger_event(
 			config->logger, LOGGER_WARNING, "log-end-unchecked",
@@ -133,9 +133,10 @@ static int check_synced_end(struct recovery *r, uint32_t end)
 }
 
 /*
- * Detects a lost oldest segment. Versions that do not maintain the synced file
- * remove old segments too. They write at least a MARK after each start, so
- * `oldest` counts only if the log has not grown since the file was written.
+ * Detects that the oldest segment is missing. A release that does not maintain
+ * the synced file may have removed that segment legitimately, but it has then
+ * also written at least a MARK. `oldest` is therefore trusted only if the log
+ * has not grown since the synced file was written.
  */
 static int check_synced_start(struct recovery *r)
 {
@@ -259,9 +260,9 @@ static int open_flags(const struct recovery *r)
 }
 
 /*
- * Opens r->path, checks its size and reads it into r->buf. A read-only log goes
- * on after a wrong size and fails at the end, so that an export gets its
- * entries.
+ * Opens r->path, checks its size and reads it into r->buf. If the size is
+ * wrong, a read-only log reads on and fails only at the end of recovery, so
+ * that an export still gets its entries.
  */
 static int read_file(struct recovery *r, uint32_t size)
 {
@@ -478,7 +479,8 @@ static int sync_dir(struct recovery *r)
 
 /*
  * Removes the segment just read, whose predecessor ends at `end` without a
- * CLOSE. If it has records or a successor, the predecessor is corrupt instead.
+ * CLOSE. If the segment has records or a successor, this reports the
+ * predecessor as corrupt instead.
  */
 static int remove_unused_segment(struct recovery *r, uint32_t end)
 {
@@ -529,7 +531,10 @@ static int replay_segments(struct recovery *r)
 		if (rv == 0) {
 			rv = replay_segment(r, &end);
 		}
-		/* If the last segment is empty, this CLOSE may be unsynced. */
+		/*
+		 * Sync the last CLOSE again: if the segment after it is empty,
+		 * nothing shows that the CLOSE was synced.
+		 */
 		if (rv == 0 && r->closed && i + 2 == r->n) {
 			rv = resync_last_group(r, end);
 		}

@@ -14,7 +14,10 @@ enum {
 	VERSION = 1,
 	CHECKSUM_AT = 48,
 	RECORD_BYTES = 56,
-	/* btrfs stores a smaller file inline, and copies it on each write. */
+	/*
+	 * The file is padded, because btrfs stores a smaller one inline and
+	 * copies it on each write.
+	 */
 	FILE_BYTES = 4096,
 };
 

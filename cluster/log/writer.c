@@ -98,8 +98,9 @@ static int wait_for_space(struct log *log)
 }
 
 /*
- * Returns true if a spare fits on the disk. An allocation that fails would
- * briefly consume all free space, which the database may need.
+ * Returns true if a spare fits on the disk. It is checked in advance, because a
+ * failing allocation would briefly consume all free space, which the database
+ * may need.
  */
 static bool has_space_for_spare(const struct log *log)
 {
@@ -113,9 +114,9 @@ static bool has_space_for_spare(const struct log *log)
 
 /*
  * Updates the synced file. On a full copy-on-write file system even this
- * overwrite can fail, and the writer must continue in order to free segments.
- * An outdated `oldest` would then look like a lost segment, so the file is
- * removed until the next start.
+ * overwrite can fail, but the writer must go on in order to free segments. The
+ * file is then removed until the next start, because its outdated `oldest`
+ * would make a freed segment look lost.
  */
 static int save_synced(struct log *log, bool durably) ON_LOG_WRITER
 {
@@ -192,7 +193,7 @@ static int sync_current(struct log *log) ON_LOG_WRITER
 	log->synced.segment = log->segments.current->number;
 	log->synced.epoch = log->segments.current->epoch;
 	log->synced.position = log->position;
-	if (!log->marked) { /* Losing a MARK loses no entry. */
+	if (!log->marked) { /* `end` omits MARKs: losing one loses no entry. */
 		log->synced.end = log->position;
 	}
 	return save_synced(log, false);
@@ -328,7 +329,7 @@ static int remove_oldest(struct log *log) ON_LOG_WRITER
 	struct segment *segment = log->segments.oldest;
 	int rv;
 
-	/* Record the removal first, or recovery would report a lost segment. */
+	/* Save `oldest` first, or recovery would report a lost segment. */
 	log->synced.oldest = segment->number + 1;
 	rv = save_synced(log, true);
 	if (rv != 0) {
@@ -712,7 +713,7 @@ static void *writer_main(void *arg)
 	enum writer_task task;
 
 	thread_become_log_writer();
-	/* Recovery may leave a segment with no space for a MARK. */
+	/* If recovery left no room for a MARK, act as if one were written. */
 	log->marked =
 		log->position + LOG_TRAILER_BYTES > log->segments.current->size;
 	end_writing(log, 0);

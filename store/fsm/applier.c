@@ -119,7 +119,8 @@ static void sweep(struct applier *applier) ON_APPLY
 
 /*
  * Applies the entries, or only sweeps if there are none. A due sweep may be
- * slow, so a thread that `claimed` the applier leaves it to the apply thread.
+ * slow, so a thread that has `claimed` the applier leaves the sweep to the
+ * apply thread.
  */
 static void work(struct applier *applier, struct queued *queued,
 		 bool claimed) ON_APPLY

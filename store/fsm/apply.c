@@ -115,7 +115,8 @@ static int apply_to_orphan(struct delta *delta, struct session *session,
 
 	out->orphan = true;
 	if (orphan_has_expired(delta->store, cmd->ino)) {
-		return REFUSED; /* Success would pass for a renewal. */
+		/* Success would look like a renewal of the TTL. */
+		return REFUSED;
 	}
 	out->code = 0;
 	delta->see_orphans = true;
@@ -131,21 +132,23 @@ static int apply_to_orphan(struct delta *delta, struct session *session,
 }
 
 /*
- * Builds the name index and starts the counters. A restored cluster starts them
- * at its index, because the cluster that it replaces may have reached
- * CLUSTER_VERSION_EVENTS after the backup.
+ * Builds the name index, and starts the revision and fence counters. A cluster
+ * restored from a backup starts them at its log index, so as not to repeat
+ * numbers: the cluster that it replaces may have reached CLUSTER_VERSION_EVENTS
+ * after the backup was made.
  */
 static int start_events(struct delta *delta, struct command_result *out)
 {
 	if (delta->items != NULL) {
-		/* The index would miss earlier changes of this entry. */
+		/* The name index would miss this entry's earlier changes. */
 		return refuse(out, -EINVAL);
 	}
 	if (delta->index >= RESTORE_GAP) {
 		delta->state.fence = MIN(delta->index, COUNTER_START_LIMIT);
 	}
 	delta->state.revision = delta->state.fence + STORE_FIRST_REVISION;
-	if (delta->state.inodes > 1) { /* Their revisions are their numbers. */
+	/* Each existing inode has its inode number as its revision. */
+	if (delta->state.inodes > 1) {
 		delta->state.revision =
 			MAX(delta->state.revision, delta->state.next_ino);
 	}
@@ -395,7 +398,7 @@ int store_apply(struct store *store, const struct entry *entry,
 		return store->failed;
 	}
 	if (entry->index <= store->state.index) {
-		*n = 0; /* Replayed after a restart. */
+		*n = 0; /* The entry was applied before a restart. */
 		return 0;
 	}
 	CHECK(entry->index == store->state.index + 1);

@@ -177,7 +177,7 @@ int content_resize(struct delta *delta, struct record_inode *inode,
 	uint64_t old_size = inode->attr.size;
 	int rv = 0;
 
-	/* Becoming inline deletes the first block, too. */
+	/* A file that becomes inline loses block 0 too, so save all blocks. */
 	undo_save_blocks(delta, &inode->attr, size > INLINE_MAX ? size : 0,
 			 UINT64_MAX);
 	if (size > INLINE_MAX) {

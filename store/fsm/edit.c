@@ -2,8 +2,9 @@
  * The edits of a transaction. Each finds its path, and runs the rule of the
  * ordinary command, so it has that command's errors and events.
  *
- * An edit that passed the trial must not be refused afterwards. The trial
- * differs only in that files keep their expiry, which can only add refusals.
+ * transaction.c first runs the edits on a trial delta, and an edit that passes
+ * there must not be refused in the real run. The trial differs only in that
+ * files keep their expiry, which can only add refusals.
  */
 #include <errno.h>
 #include <sys/stat.h>
@@ -11,8 +12,8 @@
 #include "store/fsm/rules.h"
 
 /*
- * Sets the parent and the name of `cmd` to the step's path, and its ino and
- * *type to those of the file there, or to 0.
+ * Sets the parent and the name of `cmd` to the step's path. Sets cmd->ino and
+ * *type to those of the file at that path, or to 0 if there is none.
  */
 static int locate(struct delta *delta, const struct transaction_step *step,
 		  struct command *cmd, uint32_t *type,
@@ -47,7 +48,7 @@ static int locate(struct delta *delta, const struct transaction_step *step,
 	return 0;
 }
 
-/* Checks one place of a guard against the result of locate(). */
+/* Checks one place of the step's precondition against what locate() found. */
 static int check_guard(struct delta *delta, const struct transaction_step *step,
 		       struct transaction_place place,
 		       const struct command *found, struct command_result *out)
@@ -66,7 +67,7 @@ static int check_guard(struct delta *delta, const struct transaction_step *step,
 	if (!step->guard.is_unlocked || found->ino == 0) {
 		return 0;
 	}
-	/* A file has this record only while a lock is held. */
+	/* The file is locked if, and only if, it has a lock record. */
 	key_inode(&key, found->ino);
 	rv = delta_get(delta, FAMILY_LOCK, &key, &locks, &len);
 	if (rv == 0) {
@@ -141,7 +142,7 @@ static int make(struct delta *delta, const struct transaction_step *step,
 	     inode.attr.gid != step->gid)) {
 		return set_attributes(delta, step, cmd->ino, out);
 	}
-	/* The event of the creation or the write covers these. */
+	/* Raise no event: that of the creation or the write covers these. */
 	inode.attr.mode = mode_of(step);
 	inode.attr.gid = step->gid;
 	inode.attr.mtime_ns = step->mtime_ns;
@@ -189,7 +190,7 @@ static int run(struct delta *delta, const struct transaction_step *step,
 	uint32_t type;
 	int rv = locate(delta, step, &cmd, &type, out);
 
-	/* Removing a file that is already gone does no harm. */
+	/* Skip the precondition if the file to remove is already gone. */
 	if (rv == 0 && (cmd.ino != 0 || step->op != TRANSACTION_REMOVE)) {
 		rv = check_guard(delta, step, step->guard.at, &cmd, out);
 	}

@@ -28,7 +28,7 @@ static int go_up(struct delta *delta, struct position *at)
 
 /*
  * Computes the length of a path with a separator after each name. Returns 1 if
- * the parent is too deep for that.
+ * the path is deeper than TREE_DEPTH_MAX allows.
  */
 static int measure(struct delta *delta, struct position at, size_t *size)
 {
@@ -109,7 +109,10 @@ static int append(struct delta *delta, struct event event, struct position at)
 	return write_path(delta, at, item->path, size);
 }
 
-/* Keeps the two events of a rename paired if only one of its paths fits. */
+/*
+ * If one path of a rename was too long, its event has become an EVENT_MODIFY of
+ * a parent. This turns the other half into a plain creation or deletion.
+ */
 static void unpair_move(struct event *from, struct event *to)
 {
 	if (from->op != EVENT_MOVED_FROM && to->op == EVENT_MOVED_TO) {

@@ -4,7 +4,8 @@
  *
  * A file with a TTL or a session has one record, keyed by its inode number, so
  * expiry follows renames. It has exactly one link, whose name the name index
- * supplies. The rules read the records from store->expiring, and write both.
+ * supplies. The rules read the records from store->expiring, and write them
+ * both there and to the database.
  *
  * An expiry unlinks the file for the user who asked for it. That user's right
  * to do so is checked when the setting is made and again when it takes effect,
@@ -61,7 +62,7 @@ static void put_record(struct delta *delta, uint64_t ino,
 	expiry.renewed = delta->index;
 	expiry_table_put(&delta->store->expiring, ino, &expiry, clock_ms());
 	key_inode(&key, ino);
-	/* The history has the settings, but not each renewal. */
+	/* The history records a changed TTL or session, but no renewal. */
 	if (expiry.ttl_ms != old.ttl_ms || expiry.session != old.session) {
 		undo_save(delta, FAMILY_EXPIRY, &key);
 	}
@@ -140,7 +141,7 @@ static int check_directory(struct delta *delta, uint64_t ino, uint32_t uid,
 	return rv;
 }
 
-/* Returns whether `added` takes `used` beyond some quarters of the limits. */
+/* Returns whether `used` plus `added` exceeds `quarters`/4 of a limit. */
 static bool exceeds(struct expiry_count used, struct expiry_count added,
 		    size_t quarters)
 {
@@ -194,7 +195,7 @@ int expiry_check(const struct delta *delta, const struct inode *inode,
 	return 0;
 }
 
-/* A stored attribute of the same name would hide the setting, so it goes. */
+/* Also deletes a stored attribute of the same name, which would hide it. */
 int expiry_put(struct delta *delta, uint64_t ino, struct record_expiry setting)
 {
 	struct record_expiry expiry = get_record(delta, ino);
@@ -248,7 +249,11 @@ static int check_setting(struct delta *delta, const struct command *cmd,
 	return rv != 0 ? rv : check_share(delta, uid, added, out);
 }
 
-/* Checks the caller and the flags, which also count a stored attribute. */
+/*
+ * Checks the caller's right, and the flags XATTR_CREATE and XATTR_REPLACE. For
+ * those flags, a stored attribute of the same name counts as an existing
+ * setting.
+ */
 static int check_request(struct delta *delta, const struct command *cmd,
 			 const struct inode *inode, struct command_result *out)
 {
@@ -346,7 +351,7 @@ static int unlink_file(struct delta *delta, uint64_t ino,
 	return rv;
 }
 
-/* Deletes the record and keeps the file. */
+/* Deletes the file's expiry record, and keeps the file. */
 static int spare_file(struct delta *delta, uint64_t ino,
 		      struct command_result *out)
 {
@@ -361,7 +366,10 @@ static int spare_file(struct delta *delta, uint64_t ino,
 	return tree_put_changed(delta, EVENT_ATTRIB, &inode, out);
 }
 
-/* Unlinks a file that has a record, if its user may. Errors: -EBADMSG, -EIO. */
+/*
+ * Unlinks a file that has an expiry record, if the user who set it may do so.
+ * Otherwise only the record is deleted. Errors: -EBADMSG, -EIO.
+ */
 static int remove_file(struct delta *delta, uint64_t ino)
 {
 	const uint32_t uid = get_record(delta, ino).uid;
@@ -426,7 +434,7 @@ int expiry_remove_abandoned(struct delta *delta)
 			inos[n++] = file->ino;
 		}
 	}
-	/* The order of the table differs between nodes. */
+	/* Sort them, because the table's order differs between nodes. */
 	qsort(inos, n, sizeof(*inos), compare_ids);
 	for (size_t i = 0; rv == 0 && i < n; i++) {
 		rv = remove_file(delta, inos[i]);
@@ -457,7 +465,7 @@ void store_expiry_postpone(struct store *store, struct expiry_gap gap)
 size_t store_expiry_due(struct store *store, uint64_t now_ms,
 			uint64_t inos[EXPIRY_BATCH_MAX], uint64_t *index)
 {
-	/* First the index, so that the table has all renewals up to it. */
+	/* Read the index first, so that the table has all renewals up to it. */
 	*index = store_applied_index(store);
 	return expiry_table_due(&store->expiring, now_ms, inos);
 }

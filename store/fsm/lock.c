@@ -41,7 +41,7 @@ struct file_locks {
 	bool needs_fence; /* An exclusive lock was granted. */
 	size_t weight;    /* The weight when it was read. */
 	size_t n_held;    /* The number of held locks when it was read. */
-	struct lock_tally users; /* Begins with their negated weights. */
+	struct lock_tally users; /* Starts at minus each user's weight. */
 };
 
 /* ---- Records -------------------------------------------------------- */
@@ -75,7 +75,10 @@ static void file_fini(struct file_locks *file)
 	free(file->users.at);
 }
 
-/* The counter advances whether or not this node still has an orphan. */
+/*
+ * Advances the fence counter, and stores it in the inode. The counter is
+ * replicated, so it advances even if this node has already deleted the orphan.
+ */
 static int raise_fence(struct delta *delta, uint64_t ino)
 {
 	struct record_inode inode;
@@ -230,7 +233,7 @@ static enum lock_result request_lock(struct file_locks *file,
 		}
 	}
 	if (!lockset_must_wait(&file->set, want, file->set.n_waiting)) {
-		/* A holder's other requests may now skip the queue. */
+		/* Grant again: this owner's queued requests may now pass. */
 		(void)lockset_put(&file->set, want);
 		file->needs_fence |= want->type == LOCK_TYPE_EXCLUSIVE;
 		grant(file);
@@ -265,7 +268,7 @@ int lock_apply(struct delta *delta, const struct command *cmd,
 	if (rv == 0 && want.type == LOCK_TYPE_UNLOCK) {
 		rv = unlock(delta, &file, cmd, &want, out);
 	} else if (rv == 0) {
-		/* Check the worst case first: a request cannot be undone. */
+		/* Check the worst case first: request_lock() is not undone. */
 		rv = lock_limit_check(delta, cmd, file.weight,
 				      file.weight + LOCKSET_WAITING_WEIGHT,
 				      out);
@@ -305,7 +308,10 @@ int lock_refresh_result(struct delta *delta, const struct command *cmd,
 		return 0;
 	}
 	rv = file_get(delta, cmd->ino, &file);
-	/* A cancelled request is never retried, so this one was granted. */
+	/*
+	 * A cancelled request is never retried, so if this one no longer waits,
+	 * it was granted.
+	 */
 	if (rv == 0 && !lockset_is_waiting(&file.set, cmd->session, cmd->seq)) {
 		out->value = LOCK_GRANTED;
 	}
@@ -454,7 +460,7 @@ static bool count_held(void *store, uint64_t ino, const struct store_lock *lock,
 
 void lock_count_held(struct store *store)
 {
-	/* A command that needs a corrupt record reports it. */
+	/* Ignore errors: the command that needs a corrupt record reports it. */
 	(void)store_lock_list(store, count_held, store);
 }
 

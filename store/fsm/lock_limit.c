@@ -67,7 +67,7 @@ static int get_count(struct delta *delta, enum family family,
 	return rv == -ENOENT ? 0 : rv;
 }
 
-/* The total stays when it is 0, but the record of a user does not. */
+/* Adds `change` to a count. A user's record is deleted when it reaches 0. */
 static int add_count(struct delta *delta, enum family family,
 		     const struct key *key, int64_t change)
 {

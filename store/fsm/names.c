@@ -2,9 +2,10 @@
  * The name index, which maps each inode but the root to its names.
  *
  * The record under the inode number alone holds the primary name, under which
- * changes of the inode are reported. That is its first name, so a new hard link
- * takes no events from the watchers of a path. Each further link has a key of
- * its own, and one of them takes over when the primary name is removed.
+ * changes of the inode are reported. The primary name is the first that the
+ * inode got, so that a new hard link does not divert events from the watchers
+ * of the old path. Each further link has a key of its own, and one of them
+ * takes over when the primary name is removed.
  *
  * names_build() writes the index outside any entry, before the batch that
  * raises the cluster version. Until that batch the records mean nothing:
@@ -26,7 +27,7 @@ struct ancestor {
 	uint64_t ino; /* 0 in an empty slot. */
 	uint64_t parent;
 	uint8_t len;
-	/* Unused for a longer name. A path holds few of those. */
+	/* A longer name is read from the database. Such names are few. */
 	char bytes[15];
 };
 
@@ -137,9 +138,9 @@ static int is_primary(struct delta *delta, const struct record_inode *inode,
 }
 
 /*
- * Makes the name that follows `old` in key order the primary one, or else the
- * first. Always taking the first would step over the deleted keys of all
- * earlier names.
+ * Replaces the primary name `old` with the next name in key order, wrapping
+ * around. Always taking the first name would be slow, because the search would
+ * step over the deleted keys of all earlier names.
  */
 static int promote(struct delta *delta, uint64_t ino,
 		   const struct record_name *old)
@@ -270,7 +271,7 @@ static int index_batch(struct store *store, struct walk *walk)
 	return rv != 0 ? rv : more;
 }
 
-/* A new cluster also builds the index, but of an empty tree. */
+/* Logs nothing for an empty tree, since each new cluster indexes one. */
 static void log_build(const struct store *store, const char *event)
 {
 	if (store->config.logger != NULL && store->state.inodes > 1) {

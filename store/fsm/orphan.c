@@ -33,12 +33,15 @@ enum {
 	SWEEP_BYTES_MAX = 8 * 1024 * 1024, /* Bytes deleted. */
 };
 
-/* For the orphans of an earlier process. Only the root can have it too. */
+/*
+ * The revision of the orphans that an earlier process has left. Of the inodes
+ * in the tree, only the root can have this revision.
+ */
 enum { REVISION_UNKNOWN = STORE_FIRST_REVISION };
 
 void orphan_count_bytes(struct store *store, uint64_t more, uint64_t less)
 {
-	/* Only this thread changes it. */
+	/* No atomic addition is needed: only this thread changes it. */
 	atomic_store_explicit(&store->orphan_bytes,
 			      atomic_load(&store->orphan_bytes) + more - less,
 			      memory_order_relaxed);
@@ -60,9 +63,11 @@ static void enqueue(struct store *store, uint64_t ino, uint64_t bytes,
 }
 
 /*
- * Returns the revision of the EVENT_DELETE, or for a replaced file that of the
- * EVENT_MOVED_FROM. No other file keeps either. The revision before a deletion
- * is another file's, which can take the path when its directory is renamed.
+ * Returns the revision that an orphan shows: that of its EVENT_DELETE or, if a
+ * rename replaced it, that of the EVENT_MOVED_FROM. No file in the tree keeps
+ * either revision. The revision before a deletion would not do, because it
+ * belongs to another file, which can take the path when its directory is
+ * renamed.
  */
 static uint64_t revision_to_show(const struct delta *delta,
 				 const struct inode *inode)
@@ -306,7 +311,7 @@ int orphan_load(struct store *store)
 			rv = keep_orphan(store, list.ids[i]);
 		} else {
 			rv = delete_orphan(store, list.ids[i]);
-			/* This orphan was never counted. */
+			/* Undo the subtraction: this one was never counted. */
 			atomic_store(&store->orphan_bytes, counted);
 		}
 	}

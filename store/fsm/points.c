@@ -1,7 +1,7 @@
 /*
  * The replicated part of the history: named points, and the revision before
- * which all is forgotten. These rules only record them. Each node's pruning
- * then keeps or deletes what they need.
+ * which all is forgotten. These rules only record both. Each node's pruning
+ * then keeps what the points need, and deletes what is forgotten.
  */
 #include <errno.h>
 #include <stdlib.h>

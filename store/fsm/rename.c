@@ -128,8 +128,8 @@ static int do_rename(struct delta *delta, struct side *from, struct side *to)
 }
 
 /*
- * Reports a move and a creation. After two moves, a watcher would take the
- * second name for gone.
+ * Exchanges two names, and reports that as a move and a creation. After two
+ * moves, a watcher would conclude that the second name is gone.
  */
 static int do_exchange(struct delta *delta, struct side *from, struct side *to)
 {

@@ -129,9 +129,9 @@ int names_get(struct delta *delta, uint64_t ino, struct record_name *out);
 int names_get_ancestor(struct delta *delta, uint64_t ino,
 		       struct record_name *out);
 /*
- * These follow a change of a directory entry, and do nothing below
- * CLUSTER_VERSION_EVENTS. The link count of `inode` includes that entry.
- * Errors: -EBADMSG, -EIO.
+ * These update the name index after a change of a directory entry, and do
+ * nothing below CLUSTER_VERSION_EVENTS. The link count of `inode` includes that
+ * entry. Errors: -EBADMSG, -EIO.
  */
 void names_add(struct delta *delta, const struct record_inode *inode,
 	       const struct record_name *name);
@@ -188,9 +188,9 @@ int expiry_set(struct delta *delta, const struct command *cmd,
 int expiry_expire(struct delta *delta, const struct command *cmd,
 		  struct command_result *out);
 /*
- * Refuses a TTL, or with `ephemeral` a binding, that expiry_put() must not set,
- * and changes nothing. `inode` is NULL for a file that is yet to be created.
- * `added` accumulates what the calls for one command have admitted.
+ * Checks that expiry_put() may give a file a TTL or, with `ephemeral`, bind it
+ * to a session. Changes nothing. `inode` is NULL for a file that is yet to be
+ * created. `added` accumulates what the calls for one command have admitted.
  * Refuses with -EISDIR or -EINVAL (not a regular file), -EMLINK (several
  * links), or -EDQUOT (too many expiring files).
  */
@@ -198,15 +198,15 @@ int expiry_check(const struct delta *delta, const struct inode *inode,
 		 bool ephemeral, struct expiry_count *added,
 		 struct command_result *out);
 /*
- * Sets a file's TTL, and binds the file to a session, as far as those fields of
- * `setting` are not 0. Reports no event. Errors: -EBADMSG, -EIO.
+ * Sets a file's TTL, and binds the file to a session, except where the field of
+ * `setting` is 0. Reports no event. Errors: -EBADMSG, -EIO.
  */
 int expiry_put(struct delta *delta, uint64_t ino, struct record_expiry setting);
 /* Restarts a file's TTL, if it has one. */
 void expiry_renew(struct delta *delta, uint64_t ino);
 /* Returns whether a file has a TTL or is ephemeral. */
 bool expiry_is_set(const struct delta *delta, uint64_t ino);
-/* Call it when a file gets a new owner, with the previous one. */
+/* Call it when a file gets a new owner. `owner` is the previous one. */
 void expiry_disown(struct delta *delta, uint64_t ino, uint32_t owner);
 /* Deletes a file's expiry record, if it has one. */
 void expiry_forget(struct delta *delta, uint64_t ino);

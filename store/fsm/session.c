@@ -21,7 +21,7 @@
 #include "store/fsm/rules.h"
 
 enum {
-	/* Life of a tombstone, in entries; no duplicate arrives later. */
+	/* A tombstone lasts this many entries; no duplicate is that late. */
 	TOMBSTONE_ENTRIES = 1 << 20,
 	TOMBSTONE_SCAN_MAX = 16,
 };
@@ -433,7 +433,7 @@ int session_open(struct delta *delta, const struct command *cmd,
 		return rv;
 	}
 	if (HASH_COUNT(delta->store->sessions) >= STORE_SESSIONS_MAX) {
-		return refuse(out, -EUSERS); /* No session was ended above. */
+		return refuse(out, -EUSERS); /* Nothing was changed above. */
 	}
 	rv = prune_tombstones(delta, cmd->session);
 	if (rv != 0) {

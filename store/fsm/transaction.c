@@ -74,7 +74,7 @@ static int resolve(struct plan *plan, size_t i, struct command_result *out)
 
 	*place = (struct place){.dir = STORE_ROOT_INO};
 	if (transaction_is_edit(step)) {
-		return 0; /* An earlier edit may change where it leads. */
+		return 0; /* An earlier edit may change where the path leads. */
 	}
 	for (;;) {
 		rv = find_name(plan->delta, step, place->dir, place->at,
@@ -86,7 +86,10 @@ static int resolve(struct plan *plan, size_t i, struct command_result *out)
 			break;
 		}
 		if (dentry.type == S_IFLNK) {
-			/* In a mount, the path may lead to a file. */
+			/*
+			 * Do not report the file as absent: in a mount, the
+			 * path may lead to a file through the link.
+			 */
 			return refuse(out, -ELOOP);
 		}
 		if (dentry.type != S_IFDIR) {
@@ -137,7 +140,7 @@ static int compare(struct plan *plan, size_t i, struct command_result *out)
 
 /* ---- Checking the changes --------------------------------------------- */
 
-/* Counts the steps before step i that do the same to another of its links. */
+/* Counts the earlier steps with the operation and the inode of step i. */
 static unsigned count_same_file(const struct plan *plan, size_t i)
 {
 	const struct transaction_step *steps = plan->transaction.steps;
@@ -205,7 +208,7 @@ static int check_put(struct plan *plan, size_t i, struct command_result *out)
 	return rv;
 }
 
-/* Only the delete of a file's last link frees anything. */
+/* Subtracts the usage that a delete frees, if it removes the last link. */
 static int count_delete(struct plan *plan, size_t i)
 {
 	const struct inode *inode = &plan->places[i].inode;
@@ -234,7 +237,7 @@ static int check_change(struct plan *plan, size_t i, struct command_result *out)
 					   : count_delete(plan, i);
 }
 
-/* Only the net effect counts, and only growth is refused. */
+/* Refuses a transaction whose net effect is growth beyond a limit. */
 static int check_usage(const struct plan *plan,
 		       const struct command_limits *limits,
 		       struct command_result *out)
@@ -388,7 +391,7 @@ static int run_plan(struct plan *plan, struct command_result *out)
 	const uint64_t first_ino = delta->state.next_ino;
 	int rv = run_stage(plan, resolve, out);
 
-	/* The usage may exceed the limits between two steps. */
+	/* Lift the limits between steps; check_usage() checks the result. */
 	delta->limits.bytes_max = UINT64_MAX;
 	delta->limits.inodes_max = UINT64_MAX;
 	if (rv == 0) {
@@ -403,13 +406,17 @@ static int run_plan(struct plan *plan, struct command_result *out)
 		rv = check_usage(plan, &limits, out);
 	}
 	if (rv == 0) {
-		delta->origin = 0; /* No kernel knows of the changes. */
+		/* No kernel, not even the sender's, has seen these changes. */
+		delta->origin = 0;
 		memcpy(delta->claim, plan->transaction.claim,
 		       sizeof(delta->claim));
 		rv = run_stage(plan, change, out);
 		out->value = delta->state.revision;
 	}
-	/* Later guards need the numbers, which are consecutive. */
+	/*
+	 * Report the first new inode number. The others follow it, and the
+	 * caller needs them for the preconditions of later transactions.
+	 */
 	if (delta->cluster_version >= CLUSTER_VERSION_GUARDS &&
 	    delta->state.next_ino != first_ino) {
 		out->inode.ino = first_ino;
@@ -435,7 +442,8 @@ int transaction_apply(struct delta *delta, const struct command *cmd,
 	rv = transaction_decode(&plan->transaction, cmd->data, cmd->data_len);
 	if (rv == 0 &&
 	    delta->cluster_version < transaction_version(&plan->transaction)) {
-		rv = -EINVAL; /* As in the releases that cannot decode it. */
+		/* Older releases fail to decode it with this error. */
+		rv = -EINVAL;
 	}
 	rv = rv == 0 ? run_plan(plan, out) : refuse(out, rv);
 	free(plan);

@@ -316,7 +316,7 @@ static int create_existing(struct delta *delta, const struct command *cmd,
 		return refuse(out, dentry->type == S_IFDIR ? -EISDIR : -EEXIST);
 	}
 	if (!inode_allows(&inode.attr, cmd->uid, cmd->gid, INODE_WRITE)) {
-		/* The caller's kernel saw no file to check access to. */
+		/* The caller's kernel saw no file, so it checked no access. */
 		return refuse(out, -EACCES);
 	}
 	rv = check_size(delta, inode.attr.size, cmd->data_len, out);

@@ -192,7 +192,10 @@ static int end_change(struct delta *delta, const struct command *cmd,
 	    begins_with(cmd->name, cmd->name_len, EVENT_LOCK_XATTR)) {
 		struct event *event = &delta->events->prev->event;
 
-		/* At a path that is too long, it is another event. */
+		/*
+		 * If the path is too long, the event is a parent's
+		 * EVENT_MODIFY, and gets no mark.
+		 */
 		event->is_lock_record = event->op == EVENT_ATTRIB;
 	}
 	return rv;

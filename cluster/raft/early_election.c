@@ -8,11 +8,14 @@
 
 enum {
 	TURNS_PER_TIMEOUT = 10,
-	/* The others get this part of a turn to find the evidence too. */
+	/*
+	 * The first turn waits this part of a turn, so that the other voters
+	 * can find the evidence too.
+	 */
 	FIRST_DELAY_DIVISOR = 5,
-	/* A candidate's time to finish its pre-vote and save its vote. */
+	/* Turns left to a rival, to finish its pre-vote and save its vote. */
 	YIELDED_TURNS = 2,
-	/* libraft waits for up to two timeouts. */
+	/* The turns outlast libraft's wait of up to two timeouts. */
 	DURATION_TIMEOUTS = 3,
 };
 

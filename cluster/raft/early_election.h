@@ -5,9 +5,10 @@
  * timeout.
  *
  * A voter with this evidence forgets the leader, so that it grants pre-votes,
- * and starts pre-votes of its own. No message makes another voter do the same.
- * A pre-vote changes no term and needs a majority, so a leader that a majority
- * still follows is not disturbed. Its next AppendEntries ends the attempt.
+ * and starts pre-votes of its own. Each voter needs evidence of its own; no
+ * message passes it on. A pre-vote changes no term and needs a majority, so a
+ * leader that a majority still follows is not disturbed. Its next AppendEntries
+ * ends the attempt.
  *
  * All voters get the evidence at about the same time, and would split the vote
  * if they all acted at once. The connected voters therefore take turns, in the

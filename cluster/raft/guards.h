@@ -29,9 +29,9 @@ enum consensus_guard {
 
 	/*
 	 * A follower records a CHANGE at the wrong index unless it is the first
-	 * entry of its AppendEntries. It then considers it uncommitted for
-	 * ever, and as leader refuses every membership change. Both sides split
-	 * messages before each CHANGE (part_length()).
+	 * entry of its AppendEntries. The follower then considers the CHANGE
+	 * uncommitted for ever, and as leader refuses every membership change.
+	 * Both sides split messages before each CHANGE (part_length()).
 	 */
 	GUARD_CHANGE_FIRST = 1 << 2,
 
@@ -130,8 +130,9 @@ enum consensus_guard {
 
 	/*
 	 * A follower takes the smaller of a higher commit index and the end of
-	 * the message, so an early-ending message lowers its own. step_append()
-	 * replaces the commit index in such a message with the follower's.
+	 * the message, so a message that ends below the follower's commit index
+	 * lowers that index. step_append() replaces the commit index in such a
+	 * message with the follower's.
 	 */
 	GUARD_COMMIT_MONOTONIC = 1 << 13,
 

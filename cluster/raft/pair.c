@@ -9,7 +9,10 @@
 
 enum { PAIR_VOTERS_MAX = 3 };
 
-/* Rules 2 and 3. The leader is always a voter (GUARD_NO_SELF_REMOVAL). */
+/*
+ * Rules 2 and 3 of pair_commit.h. The leader itself is always a voter
+ * (GUARD_NO_SELF_REMOVAL).
+ */
 static bool is_quorum_with(const struct consensus *c, uint64_t id)
 {
 	const struct raft_configuration *members = &c->raft.configuration;
@@ -24,11 +27,12 @@ static bool is_quorum_with(const struct consensus *c, uint64_t id)
 uint64_t consensus_pair_index(struct consensus *c, uint64_t id)
 {
 	const struct consensus_peer *peer = send_find_peer(c, id);
-	const uint64_t index = c->raft.last_stored; /* Rule 1. */
+	const uint64_t index = c->raft.last_stored; /* pair_commit.h, rule 1. */
 
 	/*
-	 * The message is of no use to a peer that lags. If newer entries are on
-	 * their way, the leader is busy, and it would only add to the load.
+	 * An announcement is of no use to a peer that lags. If newer entries
+	 * have been sent already, the leader is busy, and an announcement would
+	 * only add to the load.
 	 */
 	if (peer == NULL || peer->sent_last_index != index ||
 	    index <= consensus_released(c)) {
@@ -51,7 +55,7 @@ uint64_t consensus_pair_forget(struct consensus *c)
 	return c->raft.last_stored;
 }
 
-/* Rules 4 and 5. */
+/* Implements rules 4 and 5 of pair_commit.h. */
 void pair_advance(struct consensus *c)
 {
 	const uint64_t index = MIN(c->pair_index, c->raft.last_stored);

@@ -36,6 +36,6 @@ int main(void)
 	if (raft_step(&raft, &submit, &update) != 0) {
 		return 1;
 	}
-	/* Nothing is freed, and exit() would run a sanitizer's leak check. */
+	/* Use _Exit(): exit() would run a sanitizer's leak check, and fail. */
 	_Exit(update.entries.batch == &entry ? 0 : 1);
 }

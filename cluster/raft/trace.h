@@ -41,6 +41,6 @@ void trace_message(const struct consensus *c, const struct raft_message *m);
 /* Logs a change of the role, the term, the leader or the commit index. */
 void trace_state(struct consensus *c);
 
-/* Takes the calls of store_config.event_cb, on their thread. */
+/* Logs an applied change. Call it from store_config.event_cb. */
 void trace_change(const struct logger *logger, const struct store *store,
 		  const struct event *event);

@@ -14,7 +14,7 @@ int address_change_check(const struct datadir *datadir, const char *address,
 {
 	struct sockaddr_storage numeric;
 
-	/* A wildcard that is in use causes only a warning. */
+	/* A wildcard that is already saved causes only a warning. */
 	if (strcmp(datadir->address, address) != 0 &&
 	    address_parse(address, &numeric) &&
 	    address_resolved_is_wildcard((struct sockaddr *)&numeric)) {
@@ -51,7 +51,7 @@ void address_change_stop(struct address_change *c)
 	uv_close((uv_handle_t *)&c->retry_timer, NULL);
 }
 
-/* The node reacts with address_change_update(). */
+/* Causes a reconcile(), which calls address_change_update(). */
 static void retry_cb(uv_timer_t *timer)
 {
 	replica_mark_changed(

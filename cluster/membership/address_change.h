@@ -8,7 +8,7 @@
  *
  * The node compares with the saved address and not with the configuration,
  * because it may have been added under another name of the same machine. Until
- * the change is committed, peers learn the address from its greeting.
+ * the change is committed, peers learn the address from its HELLO.
  *
  * If a disconnected member has the address, the node logs that and tries again.
  * If saving fails, the next start repeats the request.
@@ -24,7 +24,10 @@ struct address_change {
 	struct replica *replica; /* Its config has the new address. */
 	struct membership *membership;
 
-	/* A member starts at its saved address, so that is no typing error. */
+	/*
+	 * Set if a member starts at its saved address. If that address does not
+	 * work now, the cause is no typing error.
+	 */
 	bool is_unchanged;
 
 	/* Owned by the loop. */

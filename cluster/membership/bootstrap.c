@@ -1,5 +1,5 @@
 /*
- * Dials every address of --join and reads the cluster id from its greeting; see
+ * Dials every address of --join and reads the cluster id from its HELLO; see
  * bootstrap.h. The opening thread waits while the loop does that.
  */
 #include "cluster/membership/bootstrap.h"

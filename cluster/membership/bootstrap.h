@@ -9,6 +9,7 @@
 
 /*
  * Returns false if a node in --join belongs to a cluster; this node then joins
- * it. Waits at most CONNECTION_HANDSHAKE_MS.
+ * it. Waits at most CONNECTION_HANDSHAKE_MS, plus the time to look up the
+ * names.
  */
 bool bootstrap_is_allowed(const struct join *join) OFF_LOOP;

@@ -13,6 +13,7 @@
  *                 |  UPGRADE   raise the cluster version to the requester's
  *                 |            newest, if all members support that
  *                 |  REMOVE    remove a member
+ *                 |  REPLACE   remove a member that has lost its data
  *                 |  TRANSFER  transfer leadership
  *                 |  MOVE      change the requester's address (members only)
  *                 | MEMBER_ANSWER
@@ -54,12 +55,14 @@ struct membership_request;
  *   -EEXIST     the node is already a member, or the learner a voter
  *   -ENOENT     there is no such member
  *   -EBUSY      another operation is running, or the quorum would be lost
- *   -EINVAL     the argument is invalid, or several members have that name
+ *   -EINVAL     the argument is invalid, or several members have that name; for
+ *               a transfer or promotion also that there is no such member
  *   -EAGAIN     the target of a leadership transfer or promotion lags, or a
  *               voter that the quorum needs after a removal; or leadership has
  *               moved on before the target of a transfer answered
  *   -EMLINK     there would be too many voters or members
  *   -EADDRNOTAVAIL  the new node is on loopback, and a member is not
+ *   -EADDRINUSE the member to be replaced is online
  *   -EROFS      no leader received the request, so it had no effect
  *   -ETIMEDOUT  the outcome is unknown
  *   -EINTR      the request was cancelled
@@ -83,7 +86,10 @@ struct membership_request {
 	bool sent;
 	bool done; /* Succeeded, but not yet in the local configuration. */
 	bool redirected; /* The presumed leader answered "not leader". */
-	/* The used part of TERMS_MAX; 0 until it asks a leader to hand over. */
+	/*
+	 * How many terms it has lasted, up to TERMS_MAX in request.c. It is 0
+	 * until the request asks a leader to hand over.
+	 */
 	unsigned terms;
 	/* When the current wait began, or 0 while a leader has the request. */
 	uint64_t waiting_since_ms;
@@ -136,11 +142,11 @@ struct membership {
 	uint64_t progress; /* Changes while a standby is catching up. */
 	uint64_t progress_ms;
 	/*
-	 * The log's end when it began, or added the member. For a removal, the
-	 * commit index when it began.
+	 * The end of the Raft log when the operation began, or when it added
+	 * the member. For a removal, the commit index when it began.
 	 */
 	uint64_t index;
-	uint64_t chosen_term; /* In it, a user has asked this node to lead. */
+	uint64_t chosen_term; /* A term that a user asked this node to lead. */
 
 	/* Requester side. */
 	struct membership_request *requests; /* Oldest first. */

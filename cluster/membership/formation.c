@@ -59,7 +59,7 @@ static void read_list(struct formation *f)
 	const char *rest = f->join->addresses;
 	uint64_t digest = XXH3_64bits(own, strlen(own));
 
-	/* Only the list of an uninitialised node has been checked. */
+	/* Limit the count: a member's list has not been checked. */
 	while (rest != NULL && *rest != '\0' &&
 	       f->n_others < ARRAY_SIZE(f->others)) {
 		struct formation_node *other = &f->others[f->n_others++];
@@ -170,7 +170,7 @@ static void answer_cb(struct inquiry *inquiry, int answer)
 	/* A node refuses a caller that has its own id with EINVAL. */
 	other->answer = answer == -EINVAL ? -ENOTUNIQ : answer;
 	if (answer == -ENOTEMPTY) {
-		/* An unreachable node must not delay this. */
+		/* Join now, without waiting for the rest of the round. */
 		join_resume_at(f->join, other->address);
 	}
 	replica_mark_changed(f->join->replica);
@@ -243,8 +243,9 @@ void formation_stop(struct formation *f)
 /* ---- From the first entry until all nodes vote ------------------------- */
 
 /*
- * Until the cluster serves, a term has at most the leader's command that raises
- * the cluster version. Opening a session takes two more.
+ * Whether the Raft log shows that the cluster has served requests. Until then a
+ * term has at most one command entry, in which the leader raises the cluster
+ * version. Opening a session takes two more.
  */
 static bool has_served(struct log *log)
 {

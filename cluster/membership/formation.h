@@ -8,9 +8,10 @@
  * one, which the others then find.
  *
  * There is never a second cluster while a listed node remembers the first: that
- * node is either unreachable or not ready. Only the creator can know a cluster
- * alone, and lose it. So the new cluster serves no request until all N nodes
- * vote, and nothing is lost with it.
+ * node is either unreachable or not ready. The exception is a creator that
+ * loses its data while it alone knows the cluster. The new cluster therefore
+ * serves no request until all N nodes vote, so that nothing is lost in that
+ * case.
  *
  * The module stores nothing. A cluster is complete for good once its log shows
  * that it has served, whatever happens to its members later.
@@ -39,7 +40,7 @@ struct formation {
 
 	struct formation_node others[CONSENSUS_VOTERS_MAX - 1];
 	unsigned n_others;
-	char digest[17]; /* Of the whole list, whatever its order. */
+	char digest[17]; /* A hash of the whole list, in any order. */
 	uv_timer_t timer;
 	bool complete;
 };
@@ -62,7 +63,7 @@ void formation_stop(struct formation *f) ON_LOOP;
  */
 int formation_answer(const struct formation *f, const char *digest) ON_LOOP;
 
-/* The node is in a new cluster that must not serve yet. */
+/* Whether the node is in a new cluster that must not serve yet. */
 bool formation_is_incomplete(struct formation *f,
 			     const struct consensus_view *view) ON_LOOP;
 

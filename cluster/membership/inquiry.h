@@ -12,7 +12,7 @@ struct inquiry {
 	/* Constant while it is open; the caller sets them. */
 	const struct replica *replica;
 	struct wire_member request;
-	/* Sees `hello` first. A negative errno ends the inquiry unasked. */
+	/* Sees `hello` first. A negative errno ends the inquiry unsent. */
 	int (*screen_cb)(struct inquiry *inquiry);
 	/*
 	 * `answer` is 0 or a negative errno. Only 0 is surely authenticated: an

@@ -21,8 +21,9 @@
 	"give all nodes the same token file, or certificates of one CA"
 #define JOIN_FIREWALL_REMEDY "open the port in the firewalls on the way"
 /*
- * A member whose disk is not mounted looks new. It must stop first, because a
- * flush or compaction would write to the disk that is mounted in its place.
+ * A member whose disk is not mounted looks new. It must be stopped before the
+ * disk is mounted, because a flush or compaction would write to the disk that
+ * is mounted in its place.
  */
 #define JOIN_DISK_REMEDY                                                       \
 	"if this node was a member, stop it, check that its disk is mounted, and start it again"
@@ -34,13 +35,16 @@ struct join {
 	const char *addresses; /* Of --join, with commas; or NULL. */
 	bool is_listed;        /* --join also named this node itself. */
 	bool as_learner;
-	/* The start could not replay all that the node had applied. */
+	/*
+	 * The start could not replay all entries, so the node may be a member
+	 * although its state does not show that yet.
+	 */
 	bool may_be_admitted;
-	/* The node has saved the id of the cluster that invited it. */
+	/* Called when the node has saved the id of the inviting cluster. */
 	void (*adopted_cb)(void *ctx);
 	void *ctx;
 
-	/* The caller may set it. Cleared once this node's address is free. */
+	/* Replace the dead member at this address. Cleared once it is gone. */
 	bool replaces;
 	bool paused;      /* No listed node has a cluster; see formation.h. */
 	bool is_deferred; /* The node must not enter a cluster yet. */
@@ -85,18 +89,19 @@ void join_stop(struct join *join) ON_LOOP;
 /* Saves the id of an inviting cluster, then calls peers_adopted(). */
 void join_adopt(struct join *join, uint64_t cluster_id) ON_LOOP;
 
-/* The node has listened for so long that its cluster would have dialled it. */
+/* Whether the node has listened long enough for its cluster to dial it. */
 bool join_has_waited_for_dial(const struct join *join) ON_LOOP;
 
-/* A member of another cluster keeps dialling this node. */
+/* Whether a member of another cluster keeps dialling this node. */
 bool join_is_dialled_by_other_cluster(const struct join *join) ON_LOOP;
 
-/* The node has no cluster and no --join, and no cluster has dialled it. */
+/* Whether the node has no cluster and no --join, and none has dialled it. */
 bool join_looks_new(const struct join *join) ON_LOOP;
 
 /*
- * The node has looked new for long enough to be trusted. A member that has lost
- * its data directory looks new too, until its cluster dials it.
+ * Whether the node has looked new for long enough to be sure that it is. A
+ * member that has lost its data directory looks new too, until its cluster
+ * dials it.
  */
 bool join_is_uninitialised(const struct join *join) ON_LOOP;
 

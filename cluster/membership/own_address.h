@@ -16,9 +16,9 @@
  * machine's own name to 127.0.1.1.
  *
  * `saved` is the address that the node advertised last, or "". If the list has
- * it, a member keeps it: the address may be late, or this machine may be a
- * clone that the list names too. Any other node keeps it unless only another
- * entry is local.
+ * it, a member keeps it: the machine may get the address later, or this machine
+ * may be a clone that the list names too. Any other node keeps it unless only
+ * another entry is local.
  *
  * Errors, with `err` filled: -EINVAL several entries match, or none has the
  * port (ERR_EXIT_USAGE); -EADDRNOTAVAIL none is local (ERR_EXIT_FAILURE,

@@ -172,7 +172,7 @@ static bool pin_member_id(struct membership *m,
 		       MEMBERSHIP_CONNECT_WAIT_MS;
 }
 
-/* See pin_member_id(). */
+/* Whether the request names the leader, by the id from pin_member_id(). */
 static bool names_leader(const struct membership *m,
 			 const struct membership_request *request)
 {
@@ -329,7 +329,10 @@ static void count_term(const struct membership *m,
 	request->terms += is_new;
 	if (is_transfer(request) && names_leader(m, request)) {
 		request->terms = MAX(request->terms, TERMS_MAX);
-		/* A full target hands over before it can answer. */
+		/*
+		 * A target whose disk is full hands over before it can answer,
+		 * so count the transfer as done.
+		 */
 		request->done |= leader_is_full(m);
 	}
 }

@@ -12,7 +12,7 @@ static enum rank rank_of(const struct wire_settings *settings)
 	return settings->avoids_leadership ? RANK_RELUCTANT : RANK_ORDINARY;
 }
 
-/* A peer sends its first STATUS after its SETTINGS, so both are known then. */
+/* The rank is known from the first STATUS on, which follows the SETTINGS. */
 static enum rank rank_of_peer(const struct peer *peer)
 {
 	if (peer == NULL || peer->connection == NULL || !peer->has_status ||

@@ -8,7 +8,7 @@
 
 struct job;
 
-/* Runs in the pool. Returns 0 or a negative errno. */
+/* Runs in the pool. Its result is usually 0 or a negative errno. */
 typedef int (*job_work_cb)(struct job *job);
 /* Runs on the loop with that result. It may restart or free the job. */
 typedef void (*job_done_cb)(struct job *job, int rv);

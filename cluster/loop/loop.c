@@ -35,7 +35,7 @@ static _Thread_local struct loop_thread *self;
 
 /* ---- Waking the loop threads -------------------------------------------- */
 
-/* After each of its events, libuv is not watched until this is called again. */
+/* Watches libuv for one event. It must be called again after each event. */
 static int watch_uv(struct loop *loop, int op)
 {
 	int fd = uv_backend_fd(&loop->uv);
@@ -57,7 +57,7 @@ static int watch_timer(struct loop *loop)
 
 static void set_timer(struct loop *loop, int timeout_ms)
 {
-	/* A value of 0 would stop the timer. */
+	/* Add a nanosecond, because 0 would stop the timer. */
 	const struct itimerspec in = {
 		.it_value = {timeout_ms / 1000,
 			     timeout_ms % 1000 * 1000000L + 1},
@@ -171,8 +171,9 @@ static bool has_tasks(struct loop *loop)
 }
 
 /*
- * Runs everything that is ready, but only one round once blocking work waits.
- * Returns false when libuv has no more work.
+ * Runs everything that is ready, but stops after the current round once
+ * loop_run_after() has left work for this thread. Returns false when libuv has
+ * no more work.
  */
 static bool run_ready(struct loop *loop) ON_LOOP
 {
@@ -206,7 +207,7 @@ void loop_run_after(struct loop *loop, void (*cb)(void *arg), void *arg)
 	atomic_store(&loop->busy_thread, self);
 }
 
-/* The work may call loop_run_inline(), and so cause more of it. */
+/* Loops, because the work may call loop_run_inline() and so cause more work. */
 static void run_blocking_work(struct loop *loop)
 {
 	void (*cb)(void *arg);
@@ -453,7 +454,8 @@ static void join_after_work(void *arg)
 
 /*
  * Moves the work of loop_run_after() to a new thread, because this thread may
- * keep the loop for a long time. It then only has to join that thread.
+ * keep the loop for a long time. After the round, this thread then only has to
+ * join the new one.
  */
 static void start_after_work(void)
 {

@@ -31,7 +31,7 @@ struct loop_thread {
 	/* Accessed only by the thread itself; see loop_run_after(). */
 	void (*after_cb)(void *arg);
 	void *after_arg;
-	/* That work, if loop_offload() has moved it to another thread. */
+	/* The work of after_cb, once loop_offload() has moved it elsewhere. */
 	void (*moved_cb)(void *arg);
 	pthread_t moved_to;
 };

@@ -65,7 +65,10 @@ static bool is_number(const char *text)
 	return text[strspn(text, "0123456789")] == '\0';
 }
 
-/* Returns false if the last group looks like the port of a shorter address. */
+/*
+ * Whether the text is an IPv6 address without brackets or a port. It is not if
+ * its last group could be the port of a shorter address.
+ */
 static bool is_bare_ipv6(const char *text)
 {
 	const char *colon = strrchr(text, ':');
@@ -93,7 +96,7 @@ int address_complete(const char *text, const char *default_port,
 	} else {
 		len = snprintf(out, ADDRESS_MAX, "%s:%s", text, default_port);
 	}
-	/* The resolver would take a port without a host for an IPv4 address. */
+	/* Reject a bare number, which the resolver would take for IPv4. */
 	return len < ADDRESS_MAX && !is_number(text) && address_is_valid(out)
 		       ? 0
 		       : -EINVAL;

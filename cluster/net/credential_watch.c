@@ -56,7 +56,7 @@ static bool notices_change(struct credential_watch *watch)
 	return !is_same(&before, &watch->seen);
 }
 
-/* Returns whether `flaw` is a flaw, and another one than `known`. */
+/* Returns whether `flaw` is set, and differs from `known`. */
 static bool is_new_flaw(const char *flaw, const char *known)
 {
 	return flaw != NULL && (known == NULL || strcmp(flaw, known) != 0);
@@ -95,7 +95,10 @@ static int poll_work(struct job *job)
 	if (!is_same(&watch->seen, &watch->tried) || watch->kept[0] != '\0') {
 		rv = load_next(watch);
 	}
-	/* This thread outlives OpenSSL's clean-up at exit. */
+	/*
+	 * Free OpenSSL's state for this pool thread now, because the thread
+	 * outlives OpenSSL's clean-up at exit.
+	 */
 	OPENSSL_thread_stop();
 	return notices_change(watch) ? NOT_DUE : rv;
 }

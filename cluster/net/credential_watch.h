@@ -51,8 +51,8 @@ struct credential_watch {
 	/* These belong to the job while it runs. */
 	struct credential_stamp seen;  /* At the last poll. */
 	struct credential_stamp tried; /* At the last attempt to load. */
-	bool is_retry; /* It must work even if no file has changed. */
-	struct tls_verdict verdict; /* The new one on `current`. */
+	bool is_retry; /* The job runs in full even if no file changed. */
+	struct tls_verdict verdict; /* A fresh verdict on `current`. */
 	struct credentials next;
 	struct err err;
 };

@@ -32,8 +32,9 @@ struct credentials_source {
 /* All zero means none. */
 struct credentials {
 	/*
-	 * Each secret as it was given, and behind those the trimmed forms that
-	 * differ. Only the first is used with release 0.1.0.
+	 * Each secret as it was given, followed by the trimmed form of each
+	 * secret that token_trim() changes. Only the first is used with release
+	 * 0.1.0.
 	 */
 	struct token tokens[CREDENTIALS_TOKENS_MAX];
 	unsigned n_tokens;
@@ -42,7 +43,7 @@ struct credentials {
 	SSL_CTX *token_context;       /* NULL without a token. */
 	SSL_CTX *certificate_context; /* NULL without a certificate. */
 	struct tls_verdict verdict;   /* On the certificate. */
-	/* Whoever replaces the contents increases this. */
+	/* Must be increased whenever the credentials are replaced. */
 	uint64_t generation;
 };
 

@@ -110,7 +110,11 @@ void handshake_make_hello(struct connection *c)
 	const struct connection_identity *self = c->config.identity;
 
 	c->own = (struct wire_hello){
-		/* Release 0.1.0 logs this refusal, but not a REFUSED frame. */
+		/*
+		 * Once release 0.1.0 is too old for the cluster, send a version
+		 * that it refuses by itself. It logs that refusal, but would
+		 * not log a REFUSED frame from this node.
+		 */
 		.version = self->cluster_version > CLUSTER_VERSION_FIRST
 				   ? WIRE_VERSION_NEGOTIATED
 				   : WIRE_VERSION,
@@ -176,9 +180,10 @@ int handshake_take_no_offer(struct connection *c)
 }
 
 /*
- * An id allows guessing its token offline, so the acceptor only repeats one: a
- * caller learns nothing that it did not know. Ids that do not fit into the list
- * follow as the OFFER's data, which releases before 0.5.0 ignore.
+ * Puts the token ids into an OFFER. An id allows guessing its token offline, so
+ * the acceptor only repeats one of the dialler's, and a caller learns nothing
+ * new. Ids that do not fit into the list follow as the OFFER's data, which
+ * releases before 0.5.0 ignore.
  */
 static void list_tokens(struct connection *c, struct wire_message *out)
 {

@@ -18,7 +18,7 @@ int handshake_check_hello(struct connection *c);
 /* Checks a remote side that does not negotiate. */
 int handshake_take_no_offer(struct connection *c);
 
-/* Makes this node's OFFER. The acceptor has taken the dialler's before. */
+/* Makes this node's OFFER. An acceptor calls handshake_take_offer() first. */
 void handshake_make_offer(struct connection *c, struct wire_message *out);
 
 /* Checks the remote OFFER. */

@@ -40,7 +40,7 @@ static int try_bind(const struct sockaddr *address)
 	return rv;
 }
 
-/* Detects ip_nonlocal_bind, with an address that is for documentation only. */
+/* Detects ip_nonlocal_bind by binding an address that no machine has. */
 static bool binds_any(sa_family_t family)
 {
 	struct sockaddr_storage unused;
@@ -78,7 +78,10 @@ bool listen_address_is_listed(const struct sockaddr *address,
 	return address_resolved_is_loopback(address);
 }
 
-/* The list of interfaces comes last: it is slow, and has unusable addresses. */
+/*
+ * Tries to bind first, and reads the list of interfaces only if that proves
+ * nothing. The list is slow to get, and includes unusable addresses.
+ */
 int listen_address_check(const struct sockaddr *address)
 {
 	struct ifaddrs *own;
@@ -145,7 +148,7 @@ void listen_address_allow_missing(int fd)
 {
 	const int on = 1;
 
-	/* After a failure, bind(2) reports the missing address. */
+	/* If this fails, bind(2) reports the missing address. */
 	(void)setsockopt(fd, IPPROTO_IP, IP_FREEBIND, &on, sizeof(on));
 }
 

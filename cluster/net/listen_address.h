@@ -26,7 +26,8 @@ void listen_address_choose(const struct addrinfo *found,
 
 /*
  * Returns 0 if this machine has the host, and -EADDRNOTAVAIL if not. Any other
- * error, such as -EMFILE, leaves that open. Takes no port.
+ * error, such as -EMFILE, means that the answer is unknown. The trial bind
+ * occupies no port.
  */
 int listen_address_check(const struct sockaddr *address);
 

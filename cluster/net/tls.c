@@ -2,8 +2,8 @@
  * TLS 1.3 with libssl and memory BIOs; see tls.h.
  *
  * OpenSSL queues errors for each thread, and several threads take turns at
- * running the loop. Each operation therefore clears the queue first, and a
- * failure is put into words at once.
+ * running the loop. Each operation therefore clears the queue first, and fail()
+ * saves the text of an error while still on the same thread.
  */
 #include "cluster/net/tls.h"
 
@@ -25,14 +25,17 @@ enum { FAILURE_MAX = 160 };
 #define SUITES "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256"
 static const uint8_t aes_128_gcm_sha256[] = {0x13, 0x01};
 
-/* The handshake before TLS has selected the key, so its name is constant. */
+/*
+ * The PSK identity. It can be constant, because the nodes have agreed on the
+ * key before TLS starts.
+ */
 static const uint8_t key_name[] = {'t', 'o', 'k', 'e', 'n'};
 
 struct tls {
 	SSL *ssl;
 	SSL_SESSION *key; /* The pre-shared key, or NULL. */
 	bool established;
-	unsigned writes;           /* With the current traffic key. */
+	unsigned writes;           /* Since the last key update. */
 	char failure[FAILURE_MAX]; /* "" until the session fails. */
 	const char *reason;        /* The static part of `failure`, or NULL. */
 };
@@ -47,7 +50,10 @@ SSL_CTX *tls_context_new(void)
 	CHECK(SSL_CTX_set_ciphersuites(context, SUITES) == 1);
 	CHECK(SSL_CTX_set_num_tickets(context, 0) == 1);
 	(void)SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
-	/* The system's openssl.cnf could give up forward secrecy. */
+	/*
+	 * The system's openssl.cnf may allow a pre-shared key without
+	 * Diffie-Hellman, which would give up forward secrecy.
+	 */
 	(void)SSL_CTX_clear_options(context, SSL_OP_ALLOW_NO_DHE_KEX);
 	SSL_CTX_set_verify(context,
 			   SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT,
@@ -57,7 +63,10 @@ SSL_CTX *tls_context_new(void)
 
 /* ---- Pre-shared keys -------------------------------------------------- */
 
-/* OpenSSL modifies and frees the session that a callback returns. */
+/*
+ * Returns a copy of the pre-shared key, because OpenSSL modifies and frees the
+ * SSL_SESSION that a callback gives it.
+ */
 static SSL_SESSION *copy_key(const SSL *ssl)
 {
 	const struct tls *tls = SSL_get_app_data(ssl);
@@ -115,7 +124,10 @@ struct tls *tls_new(SSL_CTX *context, bool is_client, const uint8_t *key)
 		set_key(tls, key);
 	}
 	if (key != NULL && !is_client) {
-		/* Without a certificate, a server can only accept the key. */
+		/*
+		 * Ask the client for no certificate. The server has none
+		 * either, so the handshake succeeds only with the key.
+		 */
 		SSL_set_verify(tls->ssl, SSL_VERIFY_NONE, NULL);
 	}
 	if (is_client) {
@@ -142,7 +154,10 @@ const char *tls_last_reason(void)
 	return reason == NULL ? "the session has ended" : reason;
 }
 
-/* Newer versions of OpenSSL add "record layer failure" after the cause. */
+/*
+ * Returns the reason of the first libssl error in the queue. The last may not
+ * be the cause: newer versions of OpenSSL add "record layer failure".
+ */
 static const char *take_first_reason(void)
 {
 	const char *last = tls_last_reason();
@@ -192,7 +207,7 @@ ssize_t tls_read(struct tls *tls, uint8_t *buf, size_t size)
 	if (tls->failure[0] != '\0') {
 		return -EBADMSG;
 	}
-	/* This saves a failing SSL_read() after every frame. */
+	/* Return early, to save a failing SSL_read() after every frame. */
 	if (tls->established && BIO_ctrl_pending(SSL_get_rbio(tls->ssl)) == 0 &&
 	    SSL_has_pending(tls->ssl) == 0) {
 		return 0;
@@ -250,7 +265,7 @@ uint8_t *tls_take_output(struct tls *tls, size_t *len)
 
 /* ---- Certificates ----------------------------------------------------- */
 
-/* Returns when the first of chain[from] to chain[to - 1] expires. */
+/* Returns the earliest expiry time of chain[from] to chain[to - 1]. */
 static int64_t first_expiry_s(const STACK_OF(X509) * chain, int from, int to)
 {
 	int64_t first_s = INT64_MAX;
@@ -269,7 +284,7 @@ static int64_t first_expiry_s(const STACK_OF(X509) * chain, int from, int to)
 	return first_s;
 }
 
-/* Checks `certificate`; `others` may lead from it to a CA of `context`. */
+/* Verifies `certificate` with the CAs of `context`, via those in `others`. */
 static struct tls_verdict verify(SSL_CTX *context, X509 *certificate,
 				 STACK_OF(X509) * others)
 {
@@ -286,7 +301,10 @@ static struct tls_verdict verify(SSL_CTX *context, X509 *certificate,
 		verdict.flaw = X509_verify_cert_error_string(
 			X509_STORE_CTX_get_error(check));
 	}
-	/* The last one stands in for the CA if the chain reaches none. */
+	/*
+	 * If the chain reaches no trusted CA, the expiry of its last
+	 * certificate is reported as the CA's.
+	 */
 	chain = X509_STORE_CTX_get0_chain(check);
 	n = sk_X509_num(chain);
 	if (n > 0) {
@@ -346,7 +364,10 @@ struct tls_verdict tls_examine(SSL_CTX *context)
 
 	CHECK(SSL_CTX_get0_chain_certs(context, &others) == 1);
 	verdict = verify(context, SSL_CTX_get0_certificate(context), others);
-	/* This adds the purposes, and the algorithms that TLS allows. */
+	/*
+	 * verify() checks neither the certificate's purposes nor its
+	 * algorithms. A trial handshake checks both.
+	 */
 	if (verdict.flaw == NULL) {
 		verdict.flaw = try_handshake(context);
 	}

@@ -28,7 +28,7 @@ struct tls;
 struct tls_verdict {
 	/* Why a node with the same CAs would reject it, or NULL. Static. */
 	const char *flaw;
-	/* In seconds since the epoch. Only what its chain needs counts. */
+	/* In seconds since the epoch; only certificates in its chain count. */
 	int64_t cert_expiry_s;
 	int64_t ca_expiry_s;
 };
@@ -37,10 +37,10 @@ struct tls_verdict {
 SSL_CTX *tls_context_new(void);
 
 /*
- * Starts a session with a pre-shared `key` and an empty `context`, or without a
- * key and with the certificate and the CAs of `context`. The client's first
- * bytes follow tls_read(). Owns: the caller, until tls_destroy(). The session
- * keeps `context` alive.
+ * Starts a session. With a pre-shared `key`, `context` must have no
+ * certificate. If `key` is NULL, the certificate and the CAs of `context` are
+ * used. A client produces its first bytes in tls_read(). Owns: the caller,
+ * until tls_destroy(). The session keeps `context` alive.
  */
 struct tls *tls_new(SSL_CTX *context, bool is_client, const uint8_t *key);
 void tls_destroy(struct tls *tls);
@@ -62,8 +62,8 @@ bool tls_is_established(const struct tls *tls);
 const char *tls_failure(const struct tls *tls);
 
 /*
- * Encrypts 1 or more bytes, or drops them unless the session is established.
- * The next tls_read() reports a failure.
+ * Encrypts 1 or more bytes, or drops them unless the session is established. If
+ * encrypting fails, the next tls_read() reports that.
  */
 void tls_write(struct tls *tls, const uint8_t *bytes, size_t len);
 
@@ -72,8 +72,8 @@ uint8_t *tls_take_output(struct tls *tls, size_t *len);
 
 /*
  * Checks the remote end of a session with certificates against the CAs of
- * `context`. Returns NULL and the time until which that holds, or else the
- * reason.
+ * `context`. If it is accepted, returns NULL and sets *until_s to the time at
+ * which that ends. Otherwise returns the reason.
  */
 const char *tls_verify_remote(const struct tls *tls, SSL_CTX *context,
 			      int64_t *until_s);

@@ -63,7 +63,7 @@ static size_t blank_len(const uint8_t *bytes, size_t len)
 /* Works in place, and returns the new length. */
 static size_t trim(uint8_t *bytes, size_t len)
 {
-	bool in_line = false; /* Behind a visible character of this line. */
+	bool in_line = false; /* This line has had a visible character. */
 	size_t visible = 0;   /* The output up to its last visible character. */
 	size_t out = 0;
 	size_t n;

@@ -21,8 +21,9 @@ struct token {
 
 /*
  * Reads the token from `path`. The token is the file's content without a final
- * LF, and must have TOKEN_MIN to TOKEN_MAX bytes. It is trimmed only if it is
- * too long otherwise, because releases before 0.5.0 know only this form.
+ * LF, and must have TOKEN_MIN to TOKEN_MAX bytes. Releases before 0.5.0 know
+ * only this untrimmed form, so token_trim() is applied only to a token that
+ * would otherwise be too long.
  *
  * Errors, with `err` filled: those of credential_file_read(); -ENODATA if the
  * file is empty or blank; -EINVAL if the token has another wrong length.
@@ -37,7 +38,7 @@ int token_read(const char *path, struct token *out, struct err *err);
  */
 bool token_trim(struct token *token);
 
-/* Tells trimmed tokens apart. It allows testing guesses, so keep it private. */
+/* Identifies a trimmed token. Keep it private: it lets others test guesses. */
 void token_fingerprint(const struct token *token, char out[TOKEN_FINGERPRINT]);
 
 /* Derives a value for one purpose, `label`, and one connection, `context`. */

@@ -145,8 +145,9 @@ void compaction_committed(struct compaction *c, size_t bytes)
 /* ---- Reclaiming space ------------------------------------------------- */
 
 /*
- * Deleted data must go before writes lack its space, and while a compaction
- * still fits. So the threshold is at most half of the space above the reserve.
+ * Returns how many bytes must be reclaimable to start a reclaim. It has to
+ * start before writes lack the space, and while a compaction still fits, so the
+ * threshold is at most half of the free space above the reserve.
  */
 static uint64_t reclaim_threshold(const struct compaction *c)
 {
@@ -264,7 +265,7 @@ void compaction_disk_full(struct compaction *c, bool full)
 
 	if (full) {
 		store_usage(c->config.store, &usage);
-		/* Orphan inodes are freed some time after their unlink. */
+		/* Count orphans too: they are freed after the unlink. */
 		schedule_when_full(c, usage.bytes + usage.orphan_bytes +
 					      usage.history_bytes);
 	} else if (c->full) {

@@ -36,7 +36,7 @@ enum {
 	 * plus a quarter of the database's size.
 	 */
 	COMPACTION_REMOVED_BYTES_MIN = 256 * 1024 * 1024,
-	/* That minimum falls to this one as the disk fills. */
+	/* The minimum above falls to this value as the disk fills. */
 	COMPACTION_RECLAIM_BYTES_MIN = 16 * 1024 * 1024,
 };
 
@@ -86,7 +86,7 @@ struct compaction {
 
 	/* Owned by the worker thread while `reclaim` runs. */
 	bool reclaim_on_full; /* This reclaim started on a full disk. */
-	bool has_deletions;   /* Made on a full disk, and not yet reclaimed. */
+	bool has_deletions; /* Deletions made on a full disk await a reclaim. */
 
 	/* RocksDB's background compaction. Constant while `set_mode` runs. */
 	enum store_auto_compaction mode;

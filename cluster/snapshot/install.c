@@ -104,7 +104,7 @@ static bool log_has_last_entry(const struct replica *r)
 	       term == r->datadir->base_term;
 }
 
-/* The log writes in order: once a later append is durable, so is the change. */
+/* The log writes in order: the alignment is durable once the next append is. */
 static ON_LOOP void await_next_append(struct install *install)
 {
 	install->aligned_at = install->replica->log_job + 1;
@@ -161,7 +161,7 @@ static int record_work(struct job *job)
 	return datadir_set_log_aligned(&install->record, &err);
 }
 
-/* If `current` is unchanged, the next durable append tries again. */
+/* If `current` could not be updated, the next durable append tries again. */
 static void record_done(struct job *job, int rv)
 {
 	struct install *install = CONTAINER_OF(job, struct install, record_job);
@@ -233,7 +233,10 @@ static ON_LOOP void finish(struct install *install)
 				 histogram_clock_us() - a->began_us);
 	}
 	if (r->phase != REPLICA_CLOSING) {
-		/* An error deletes the files, which `current` must not name. */
+		/*
+		 * Once `current` names the new files, report success: after an
+		 * error, the receiver would delete them.
+		 */
 		snapshot_receiver_installed(install->receiver,
 					    a->switched ? 0 : a->rv);
 	}
@@ -247,7 +250,7 @@ static int inspect_work(struct job *job)
 	const struct store_config config = {
 		.dir = a->dir,
 		.logger = install->replica->logger,
-		/* Opening deletes orphans, which is a change of the history. */
+		/* Opening deletes orphans, which the history must record. */
 		.history = install->replica->config.store.history,
 	};
 	struct store *store;
@@ -301,7 +304,10 @@ static int swap(struct replica *r, struct install_attempt *a)
 		rv = store_replace(r->store, a->dir, &err);
 	}
 	if (rv == 0 && a->is_repair) {
-		/* Still the corrupt database. A start removes any leftover. */
+		/*
+		 * datadir->db still names the corrupt database. If removing it
+		 * fails, the next start does so.
+		 */
 		(void)file_remove_tree(r->datadir->db);
 	}
 	return rv;
@@ -315,8 +321,9 @@ static int swap_work(struct job *job)
 	int rv;
 
 	/*
-	 * Closing applies the queued entries. That is needed for a rejected
-	 * snapshot too: the next core starts from the applied index.
+	 * Closing applies the queued entries. They must be applied even if the
+	 * snapshot is rejected, because the next core starts from the applied
+	 * index.
 	 */
 	replica_close_applier(r);
 	rv = a->rv == 0 ? swap(r, a) : a->rv;
@@ -328,7 +335,7 @@ static ON_LOOP void try_load(struct install *install)
 {
 	struct replica *r = install->replica;
 
-	/* A node that ends starts no core, and its log may never drain. */
+	/* Do not wait if the node is stopping: its log may never drain. */
 	if (install->attempt.awaits_log &&
 	    (log_queued_bytes(r->log) == 0 || is_ending(r))) {
 		install->attempt.awaits_log = false;

@@ -9,7 +9,7 @@
  *                             and make it the store
  *   loop  swap_done()         compact or reset the log
  *   loop  install_poll()      wait until the log is durable: the new core
- *                             assumes that of every entry
+ *                             takes every entry to be durable
  *   pool  load_work()         read the stored state
  *   loop  load_done()         start the replica, as after a restart
  *
@@ -66,7 +66,7 @@ struct install {
 	bool pending; /* A received snapshot waits for a flush to end. */
 	struct job job;
 	struct install_attempt attempt;
-	/* The alignment is durable when this log job is; 0: it is recorded. */
+	/* The log job that makes the alignment durable; 0 once recorded. */
 	uint64_t aligned_at;
 	struct job record_job;
 	struct datadir record; /* A copy that record_job may change. */

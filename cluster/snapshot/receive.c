@@ -386,7 +386,10 @@ static void enqueue(struct snapshot_receiver *r,
 	start_writing(r);
 }
 
-/* 0 may mean that it could not be measured, which only an attempt can show. */
+/*
+ * Returns the free space. 0 may mean that it could not be measured, so it
+ * counts as unlimited, and the transfer will show whether the snapshot fits.
+ */
 static uint64_t free_space(const struct snapshot_receiver *r)
 {
 	const uint64_t bytes = atomic_load(&r->config.space->free_bytes);
@@ -400,7 +403,10 @@ static uint64_t margin_bytes(const struct snapshot_receiver *r)
 	return LOG_BYTES + 2 * r->config.space->config.reserve_bytes;
 }
 
-/* Leaves a quarter of the rest for compactions and for the tree to grow. */
+/*
+ * Answers an OFFER with the size that would fit well: the free space less a
+ * margin, and less a quarter for compactions and for the tree to grow.
+ */
 static void on_offer(struct snapshot_receiver *r, const struct peer *peer,
 		     const struct wire_snapshot *offer) ON_LOOP
 {
@@ -413,7 +419,7 @@ static void on_offer(struct snapshot_receiver *r, const struct peer *peer,
 			    : WIRE_ACK_END);
 }
 
-/* Declines a snapshot that would not fit even in place of the ballast. */
+/* Declines a snapshot that would not fit even if the ballast were freed. */
 static bool declines_size(struct snapshot_receiver *r) ON_LOOP
 {
 	const uint64_t free_bytes = free_space(r);

@@ -45,13 +45,13 @@ struct snapshot_receiver {
 	struct snapshot_receiver_config config;
 	bool closing;
 
-	/* The last snapshot that did not fit, and how many bytes did. */
+	/* The last snapshot that did not fit, and how many of its bytes did. */
 	uint64_t unfit_index; /* 0: none. */
 	uint64_t unfit_bytes;
 
 	/* The snapshots that failed here since this node fell behind. */
 	unsigned rejections;
-	uint64_t rejected_index; /* Of the last one. */
+	uint64_t rejected_index; /* The index of the last of them. */
 	struct problem rejection;
 
 	/* The current transfer, from BEGIN until installed or removed. */
@@ -109,7 +109,7 @@ void snapshot_receiver_installed(struct snapshot_receiver *r, int rv) ON_LOOP;
 /* Whether this node needs a snapshot, and the last one did not fit its disk. */
 bool snapshot_receiver_lacks_space(const struct snapshot_receiver *r) ON_LOOP;
 
-/* Returns the free space that it then needs for the next attempt, or 0. */
+/* Returns the free space needed after a snapshot did not fit, or 0. */
 uint64_t
 snapshot_receiver_wanted_bytes(const struct snapshot_receiver *r) ON_LOOP;
 

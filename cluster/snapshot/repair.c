@@ -12,7 +12,7 @@
 /* After this time without a leader, any member is asked for a snapshot. */
 enum { REPAIR_LEADERLESS_MS = 3000 };
 
-/* The empty database. The next start removes it like any temporary file. */
+/* The empty database used during a repair. The next start removes it. */
 #define PLACEHOLDER "stand-in.tmp"
 
 /* ---- Opening ----------------------------------------------------------- */
@@ -124,7 +124,10 @@ static OFF_LOOP int open_own_store(struct repair *repair, struct err *err)
 	if (repair->needed) {
 		return -EBADMSG;
 	}
-	/* The log or another member has its contents, or the start fails. */
+	/*
+	 * Only warn: the Raft log or another member has the missing database's
+	 * contents, or else the start fails later.
+	 */
 	if (r->datadir->cluster_id != 0 && access(r->datadir->db, F_OK) != 0) {
 		logger_event(r->logger, LOGGER_WARNING, "database-missing",
 			     "dir=%s", r->datadir->db);
@@ -160,9 +163,10 @@ static int check_state(const struct replica *r, struct err *err)
 }
 
 /*
- * The core checks the vote and the log only against the new database, which is
- * too late. By then the install has raised the term of a missing or old vote,
- * and a missing log looks like one that the snapshot has emptied.
+ * Checks the vote and the Raft log before a repair. The core checks them only
+ * against the new database, which is too late: by then the installation has
+ * raised the term of a missing or old vote, and a missing log looks like one
+ * that the snapshot has emptied.
  */
 static int check_vote_and_log(const struct replica *r, struct err *err)
 {
@@ -230,7 +234,7 @@ void repair_begin(struct repair *repair)
 		     (unsigned long long)log_last(r->log));
 }
 
-/* A sender that abandons a transfer does not say so; the transfer stalls. */
+/* Whether a transfer is alive. A sender may abandon one without saying so. */
 static bool is_receiving(const struct repair *repair, uint64_t now_ms)
 {
 	const struct snapshot_receiver *r = repair->receiver;
@@ -250,7 +254,8 @@ void repair_on_status(struct repair *repair, const struct peer *peer,
 		return;
 	}
 	if (status->n_matches > 0) {
-		repair->leader_seen_ms = now_ms; /* Only a leader sends them. */
+		/* Only a leader sends matches. */
+		repair->leader_seen_ms = now_ms;
 	} else if (now_ms - repair->leader_seen_ms < REPAIR_LEADERLESS_MS) {
 		return;
 	}

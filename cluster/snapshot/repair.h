@@ -77,7 +77,7 @@ struct repair {
  */
 int repair_open_store(struct repair *repair, struct err *err) OFF_LOOP;
 
-/* Adds the way out to an error of a corrupt database, on a sole member. */
+/* Appends the remedy to the error of a corrupt database, on a sole member. */
 void repair_advise(const struct datadir *datadir, struct err *err);
 
 /* Enters the phase REPAIRING and connects to the known members. */
@@ -90,7 +90,7 @@ void repair_on_status(struct repair *repair, const struct peer *peer,
 /* Whether this node has the snapshot that a peer under repair requests. */
 bool repair_can_serve(const struct repair *repair, uint64_t index) ON_LOOP;
 
-/* Whether a leader of `term` is recent enough to say that this node is out. */
+/* Whether a leader of `term` is recent enough to report this node's removal. */
 bool repair_accepts_removal(const struct repair *repair, uint64_t term) ON_LOOP;
 
 /* Saves the committed members, so that a later repair can find them. */

@@ -15,7 +15,7 @@
 #include "cluster/snapshot/compaction.h"
 #include "cluster/snapshot/send.h"
 
-/* The log may reach this size or, unless the disk is full, the database's. */
+/* The log may grow to this size, or to the database's if the disk has room. */
 enum { RETENTION_BYTES = 1024 * 1024 * 1024 };
 
 /*

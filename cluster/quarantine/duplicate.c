@@ -101,7 +101,7 @@ void duplicate_check(struct quarantine *q,
 	struct probe probe = {.quarantine = q, .identity = *identity};
 	int rv = 0;
 
-	/* The original would refuse its own id before it authenticates. */
+	/* Use another id: the original would refuse its own unauthenticated. */
 	probe.identity.node_id = identity->node_id == 1 ? 2 : 1;
 	mutex_init(&probe.lock);
 	cond_init(&probe.ended);

@@ -18,8 +18,8 @@
  * pulled cable. A clone gains nothing from that: they were made while the
  * machine had the address. Then they close, even if they use another address.
  *
- * On the only voter of several members, reads and writes wait for that time at
- * most.
+ * If the node is the only voter of several members, its reads and writes wait
+ * for at most that time, and then fail.
  */
 #pragma once
 
@@ -35,13 +35,13 @@ struct missing_address {
 	bool is_from_join; /* The node has found its address in --join. */
 
 	/* Constant after missing_address_open(). */
-	int first_result;       /* Of listen_address_check(). */
+	int first_result;       /* The first listen_address_check(). */
 	char host[ADDRESS_MAX]; /* The advertised host in rule 2, or "". */
 	bool is_name;           /* `host` is no IP address. */
 
 	/* Owned by the job while it runs, and otherwise by the loop. */
 	struct sockaddr_storage address; /* AF_UNSPEC for an unknown name. */
-	bool is_own;                     /* The machine must have it. */
+	bool is_own;                     /* The machine must have `address`. */
 	char record[MISSING_ADDRESS_RECORD_MAX]; /* As saved, or "". */
 	int save_error; /* Of the last attempt; logged when it changes. */
 

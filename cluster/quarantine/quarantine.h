@@ -22,10 +22,10 @@ enum quarantine_cause {
 	QUARANTINE_ROLLED_BACK, /* Permanent. */
 	QUARANTINE_CLONE,       /* Permanent. */
 	QUARANTINE_SUPERSEDED,  /* Permanent. */
-	/* Until a restart, because this node may be the intact one. */
+	/* These last until a restart: this node may be the intact one. */
 	QUARANTINE_DUPLICATE,
 	QUARANTINE_DIVERGED,
-	QUARANTINE_DATA_MISSING, /* There is no place for the file. */
+	QUARANTINE_DATA_MISSING, /* There is nowhere to save the file. */
 };
 
 struct quarantine {

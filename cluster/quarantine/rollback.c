@@ -102,7 +102,10 @@ void rollback_update(struct rollback *r)
 {
 	struct wire_status status;
 
-	/* Only followers can report a rollback after this leader is gone. */
+	/*
+	 * Send risen floors soon: only the followers can report a rollback once
+	 * this leader is gone.
+	 */
 	if (rpc_add_matches(r->replica, &status) &&
 	    raise_floors(r, &status, consensus_commit(r->replica->consensus))) {
 		peers_send_status_soon(r->replica->peers);
@@ -133,7 +136,10 @@ static ON_LOOP void check_floor(struct rollback *r, const struct peer *peer)
 	quarantine_enter(r->quarantine, QUARANTINE_ROLLED_BACK, evidence);
 }
 
-/* An old copy may end with uncommitted entries that reach past the floor. */
+/*
+ * Detects an old copy whose log reaches the floor, but with uncommitted entries
+ * that the cluster has since replaced.
+ */
 static ON_LOOP void check_term(struct rollback *r, const struct peer *peer,
 			       const struct wire_append *append)
 {
@@ -141,7 +147,10 @@ static ON_LOOP void check_term(struct rollback *r, const struct peer *peer,
 	enum entry_type type;
 	uint64_t term;
 
-	/* A conflict with an entry that this node has committed: divergence. */
+	/*
+	 * A conflict with an entry that this node has committed is no rollback
+	 * of this node, but a divergence (consensus_has_diverged()).
+	 */
 	if (append->prev_index <= consensus_commit(r->replica->consensus) ||
 	    append->prev_index > r->own_floor ||
 	    append->prev_index > append->commit ||
@@ -166,10 +175,11 @@ static ON_LOOP void follow_leader(struct rollback *r, const struct peer *peer)
 }
 
 /*
- * A status message has no term, but a connection keeps the order of frames. One
- * after an APPEND is of the same or a later term, so its sender still has the
- * entries that the APPEND reported as committed. One between two APPENDs of one
- * term is of that term, so the later commit index applies to it too.
+ * A status message has no term, but a connection keeps the order of frames. A
+ * status that follows an APPEND is of the same or a later term, so its sender
+ * still has the entries that the APPEND reported as committed. A status between
+ * two APPENDs of one term is of that term, so the later commit index applies to
+ * it too.
  */
 bool rollback_on_status(struct rollback *r, const struct peer *peer,
 			const struct wire_status *status)

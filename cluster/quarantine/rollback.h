@@ -56,7 +56,7 @@ void rollback_repeat(struct rollback *r, bool disk_full) ON_LOOP;
 /* Leader: updates the floors after an acknowledgement or a lost connection. */
 void rollback_update(struct rollback *r) ON_LOOP;
 
-/* The next two may quarantine this node, which closes all connections. */
+/* The next two functions may quarantine this node and close all connections. */
 
 /* Returns true if the frame carried floors instead of match indexes. */
 bool rollback_on_status(struct rollback *r, const struct peer *peer,

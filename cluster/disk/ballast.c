@@ -44,7 +44,7 @@ static int shrink(const struct ballast *ballast, off_t bytes)
 	/* Some file systems free the blocks only at the sync. */
 	rv = ftruncate(fd, bytes) == 0 && fsync(fd) == 0 ? 0 : -errno;
 	if (disk_is_btrfs(ballast->path)) {
-		(void)syncfs(fd); /* Only a commit frees them there. */
+		(void)syncfs(fd); /* Btrfs frees them only at a commit. */
 	}
 	(void)close(fd);
 	return rv;
@@ -170,6 +170,6 @@ int ballast_release(const struct ballast *ballast)
 	/* Btrfs frees nothing of an extent while a part of it is in use. */
 	rv = shrink(ballast, 0);
 	held.bytes = (uint64_t)held_bytes(ballast);
-	(void)ballast_reserve(&held); /* Another program may be faster. */
+	(void)ballast_reserve(&held); /* Another program may take it first. */
 	return rv;
 }

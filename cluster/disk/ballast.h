@@ -1,7 +1,8 @@
 /*
  * The ballast is a file that reserves disk space. When the disk fills up, the
  * node releases that space so that it can keep running. The program that filled
- * the disk may take that space too, so a part is held back for one start.
+ * the disk may take that space too, so a part is held back to let the node
+ * start once more.
  *
  *    <data>/ballast   absent      BALLAST_NONE      not created yet
  *                     full size   BALLAST_RESERVED  holds its space
@@ -51,5 +52,5 @@ int ballast_open(struct ballast *ballast, const struct datadir *datadir,
  */
 int ballast_reserve(const struct ballast *ballast) OFF_LOOP;
 
-/* Frees all but the part for a start before it returns. Errors: -EIO... */
+/* Frees all but the part held for a start, synchronously. Errors: -EIO... */
 int ballast_release(const struct ballast *ballast) OFF_LOOP;

@@ -44,7 +44,7 @@ static int sync_removals(const struct datadir *d, struct err *err)
 
 static int erase_locked(const struct datadir *d, struct err *err)
 {
-	/* They say what the other files are, so they go last. */
+	/* These identify the other files, so they are removed last. */
 	static const char *const last[] = {CURRENT, IDENTITY, "identity.tmp",
 					   REMOVED, LOCK};
 	char path[DATADIR_PATH_MAX];
@@ -80,7 +80,10 @@ int datadir_erase(const char *path, struct err *err)
 	if (rv != 0) {
 		return rv == -ENOENT ? 0 : rv;
 	}
-	/* Another program may have files of the same names. */
+	/*
+	 * Erase nothing unless it is a data directory: another program may have
+	 * files of the same names.
+	 */
 	if (datadir_check_names(&d, NULL) != 0 ||
 	    (!has_file(d.path, LOCK) && datadir_read_identity(&d, NULL) != 0)) {
 		datadir_close(&d);
@@ -89,7 +92,10 @@ int datadir_erase(const char *path, struct err *err)
 	datadir_join(d.db, &d, "db-1");
 	rv = dir_lock_acquire(d.path, true, &d.lock_fd, err);
 	if (rv == 0) {
-		/* If neither file names the database, a later one stays. */
+		/*
+		 * Find out which database is in use. If neither `identity` nor
+		 * `current` says so, only db-1 and db-2 are removed.
+		 */
 		if (datadir_read_identity(&d, NULL) != -EINPROGRESS) {
 			(void)datadir_read_current(&d, NULL);
 		}

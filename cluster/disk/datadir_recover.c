@@ -75,7 +75,7 @@ int datadir_open_to_restore(struct datadir *out, const char *path,
 		rv = dir_lock_acquire(d.path, true, &d.lock_fd, err);
 	}
 	if (rv == 0) {
-		/* A node may have come first. */
+		/* Check again: a node may have started before the lock. */
 		rv = check_restorable(&d, err);
 	}
 	if (rv != 0) {
@@ -102,7 +102,7 @@ int datadir_reset(struct datadir *datadir, enum datadir_origin command,
 		  uint64_t index, uint64_t term, struct err *err)
 {
 	bool replaced;
-	/* The mark must not outlast the database that it names. */
+	/* Sync the database's name first, because the mark refers to it. */
 	int rv = file_sync_parent(datadir->db);
 
 	if (rv != 0) {

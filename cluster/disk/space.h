@@ -14,7 +14,7 @@
 
 enum {
 	SPACE_PERIOD_MS = 1000,
-	/* Writing this much triggers a check at once. */
+	/* Writing this many bytes triggers a check at once. */
 	SPACE_CHECK_BYTES = 4 * 1024 * 1024,
 	/*
 	 * Extra free space required to reserve the ballast. Without it, the

@@ -185,7 +185,7 @@ int vote_open(struct vote **out, const char *path, struct err *err)
 	if (rv == 0) {
 		rv = vote->fd < 0 ? -errno : load(vote, &torn);
 	}
-	/* Even a valid slot may exist only in the page cache. */
+	/* Write it again: even a valid slot may be only in the page cache. */
 	if (rv == 0) {
 		rv = write_both(vote->fd, &vote->newest);
 	}

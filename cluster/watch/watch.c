@@ -40,8 +40,8 @@ struct watcher {
 	void *ctx;
 	uint64_t wanted;    /* The lowest revision that it has not read. */
 	uint64_t forgotten; /* It gets no event up to this revision. */
-	bool is_too_old;    /* It has not reached the ring since the open. */
-	bool is_offline;    /* As last reported. */
+	bool is_too_old; /* It has been behind the ring since it was opened. */
+	bool is_offline; /* As last reported. */
 	bool is_closing;
 	bool is_listed; /* It is in `waiting`. */
 	uint64_t seen;  /* The watch's `changes` when it was listed. */
@@ -253,7 +253,7 @@ void watch_add(struct watch *watch, const struct event *event)
 {
 	mutex_lock(&watch->lock);
 	if (event != NULL) {
-		/* The upgrade of a cluster with files skips revisions. */
+		/* Revisions jump when a cluster with files is upgraded. */
 		skip_to(watch, event->revision - 1, WATCH_GAP_TOO_OLD);
 		append(watch, event);
 	} else {
@@ -381,8 +381,9 @@ static void skip_too_old(struct watcher *watcher, uint64_t revision,
 }
 
 /*
- * Reads the next event from the history, or else skips what it lacks, as far as
- * that is older than the ring. After an error, the ring reports a gap.
+ * Reads the next event from the history. If the history lacks it, reports a gap
+ * for the missing events, provided that they end before the ring begins.
+ * Otherwise, as after an error, returns false, and the ring reports the gap.
  */
 static bool take_from_history(struct watcher *watcher, uint64_t dropped,
 			      struct watch_item *out)

@@ -68,7 +68,7 @@ struct watcher *watcher_open(struct watch *watch, uint64_t from,
  */
 bool watcher_next(struct watcher *watcher, struct watch_item *out);
 
-/* Continues a watcher whose last notice was WATCH_OFFLINE. */
+/* Makes a new watcher continue one whose last notice was WATCH_OFFLINE. */
 void watcher_set_offline(struct watcher *watcher);
 
 /* Waits for a running ready_cb, unless called from it. None runs later. */
@@ -89,7 +89,7 @@ int watch_open(struct watch **out, struct store *store);
 /* All watchers must be closed. Accepts NULL. */
 void watch_close(struct watch *watch);
 
-/* Takes the calls of store_config.event_cb. Wakes at most one thread. */
+/* Adds an event from store_config.event_cb. Wakes at most one thread. */
 void watch_add(struct watch *watch, const struct event *event);
 
 /* Sets whether the node is cut off from new events. */

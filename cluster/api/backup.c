@@ -28,7 +28,7 @@ static bool is_closing(struct huffle_node *h)
 	return closing;
 }
 
-/* An error of the file goes to *file_rv, so that it cannot fail the node. */
+/* A write error goes to *file_rv, so that it cannot fail the node. */
 static int copy(struct huffle_node *h, int fd, int *file_rv)
 {
 	struct backup_writer *writer;
@@ -64,7 +64,10 @@ static void wake_caller(struct call *call, int status)
 	waiter_wake(call->ctx, status);
 }
 
-/* A pipe could block huffle_close(), and old bytes would spoil the backup. */
+/*
+ * Only an empty regular file is accepted: a pipe could block huffle_close(),
+ * and old contents would spoil the backup.
+ */
 static bool is_empty_file(int fd)
 {
 	struct stat st;

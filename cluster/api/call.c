@@ -95,8 +95,8 @@ static void barrier_cb(struct read_barrier *barrier, int status)
 }
 
 /*
- * The worker runs the call even if the barrier passes at once, because this
- * may be the apply thread.
+ * The call goes to the worker even if the barrier passes at once, because the
+ * current thread may be the apply thread.
  */
 void call_barrier(struct call *call)
 {
@@ -142,6 +142,6 @@ int call_read_error(struct call *call, int rv)
 
 int call_write_error(struct call *call, int rv)
 {
-	/* A timeout leaves no doubt about the outcome. */
+	/* Nothing is in flight, so after a timeout the write has no effect. */
 	return rv == -ETIMEDOUT ? -EROFS : call_read_error(call, rv);
 }

@@ -45,9 +45,9 @@ int call_start_worker(struct huffle_node *h);
 void call_stop_worker(struct huffle_node *h);
 
 /*
- * Keeps the node open until both call_sent() and call_end(), which may come
- * first. Owns: takes `call`, and frees it on an error. Errors: -EROFS the node
- * is closing; -ECHILD.
+ * Keeps the node open until both call_sent() and call_end() have been called,
+ * in either order. Owns: takes `call`, and frees it on an error. Errors: -EROFS
+ * the node is closing; -ECHILD.
  */
 int call_begin(struct huffle_node *h, struct call *call);
 void call_sent(struct huffle_node *h);
@@ -56,7 +56,7 @@ void call_end(struct call *call);
 /* Starts a read barrier, after which the worker calls call->run. */
 void call_barrier(struct call *call);
 
-/* call_begin() and, if that succeeds, call_barrier() and call_sent(). */
+/* Calls call_begin() and, if that succeeds, call_barrier() and call_sent(). */
 int call_begin_read(struct huffle_node *h, struct call *call);
 
 /* Returns whether this node knows the cluster to have call->min_version. */
@@ -69,5 +69,5 @@ void call_propose(struct call *call, struct proposal *p,
 /* Returns `rv`, except that corruption fails the node and becomes -EIO. */
 int call_read_error(struct call *call, int rv);
 
-/* Like call_read_error(), for a write whose change is not in flight. */
+/* Like call_read_error(), for a write that has no command in flight. */
 int call_write_error(struct call *call, int rv);

@@ -27,8 +27,9 @@ enum {
 #define HISTORY_BYTES_MAX    (UINT64_C(1) << 40)
 
 /*
- * A later field must not start in what is padding today, because compiled
- * programs leave that uninitialised. Name the last field here.
+ * struct huffle_config must not end with padding. A field added later could
+ * start there, and programs compiled before then leave those bytes
+ * uninitialised. After adding a field, name the new last field here.
  */
 _Static_assert(offsetof(struct huffle_config, key_mode) + sizeof(uint32_t) ==
 		       sizeof(struct huffle_config),
@@ -39,7 +40,10 @@ static unsigned or_default(unsigned value, unsigned default_value)
 	return value != 0 ? value : default_value;
 }
 
-/* The node takes an empty path for none, and so must check_credentials(). */
+/*
+ * The node treats an empty path as no path. check_credentials() must agree, or
+ * it would count "" as a credential and allow an unprotected port.
+ */
 static const char *path_or_null(const char *path)
 {
 	return path != NULL && path[0] != '\0' ? path : NULL;
@@ -72,7 +76,7 @@ static struct node_config build_node_config(const struct huffle_config *config)
 		.bootstrap = config->bootstrap != 0,
 		.bootstrap_expect = config->bootstrap_expect,
 		.learner = config->learner != 0,
-		/* Both are set, so that the cluster's modes do not apply. */
+		/* Set both modes, or the cluster's stored modes would apply. */
 		.modes.plus_one = {[SETTING_READ_MODE] =
 					   1 + (config->read_mode ==
 						HUFFLE_READ_LEASE),
@@ -98,10 +102,13 @@ static struct node_config build_node_config(const struct huffle_config *config)
 	};
 }
 
-/* Returns false if an address is malformed, or the result does not fit. */
+/*
+ * Copies a comma-separated list of addresses to `out`, adding missing ports.
+ * Returns false if an address is malformed, or the result does not fit.
+ */
 static bool complete_list(const char *list, char *out, size_t size)
 {
-	/* One spare byte, so that a truncated address is still too long. */
+	/* The spare byte keeps an overlong address too long after the cut. */
 	char given[ADDRESS_MAX + 1];
 	size_t used = 0;
 	size_t len;
@@ -121,7 +128,10 @@ static bool complete_list(const char *list, char *out, size_t size)
 	return true;
 }
 
-/* Points the addresses of `c` into `a`. Returns an error message, or NULL. */
+/*
+ * Adds the missing ports to the addresses of `c`, which then point into `a`.
+ * Returns an error message, or NULL.
+ */
 static const char *complete_addresses(struct node_config *c,
 				      struct config_addresses *a)
 {
@@ -155,7 +165,7 @@ static const char *check_credentials(const struct node_config *c, bool insecure)
 	    (c->token_len < NODE_TOKEN_MIN || c->token_len > NODE_TOKEN_MAX)) {
 		return "token must be 16 to 4096 bytes long";
 	}
-	/* Otherwise any host that reaches the port has full access. */
+	/* Without credentials, any host that reaches the port has access. */
 	if (!has_token && c->cert_file == NULL && !insecure &&
 	    !address_is_loopback(c->listen)) {
 		return "listen is reachable from other machines; provide a "
@@ -209,7 +219,7 @@ static const char *check_config(struct node_config *c,
 	return check_credentials(c, insecure);
 }
 
-/* Checks the fields that the node does not get as they are. */
+/* Checks the fields that are not copied unchanged into struct node_config. */
 static const char *check_ranges(const struct huffle_config *config)
 {
 	if (config->read_mode > HUFFLE_READ_LEASE) {

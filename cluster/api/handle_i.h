@@ -27,7 +27,9 @@ struct huffle_node {
 	unsigned in_flight GUARDED_BY(lock);             /* See call_begin(). */
 	bool closing GUARDED_BY(lock); /* New calls are rejected. */
 
-	/* Not `lock`, which the loop and the apply thread wait for. */
+	/*
+	 * Separate from `lock`, for which the loop and the apply thread wait.
+	 */
 	struct mutex watchers_lock;
 	struct huffle_watcher *watchers GUARDED_BY(watchers_lock);
 	/* One for the open node, each watcher and each call of status.c. */

@@ -17,7 +17,7 @@ enum phase {
 	RUNNING,
 	STOPPING, /* The exit handler waits for stop_all(). */
 	STOPPED,  /* stop_all() has finished. */
-	SKIPPED,  /* The exit handler has returned without that. */
+	SKIPPED,  /* The exit handler has returned without waiting for it. */
 };
 
 static struct {
@@ -75,7 +75,10 @@ static void drain_node(struct huffle_node *h) REQUIRES(host.lock)
 	mutex_lock(&host.lock);
 }
 
-/* Returns false if the exit handler has given up, so RocksDB may be gone. */
+/*
+ * Returns false without stopping the node if the exit handler has given up,
+ * because RocksDB's destructors may have run since.
+ */
 static bool stop_node(struct huffle_node *h) REQUIRES(host.lock)
 {
 	if (host.phase == SKIPPED) {
@@ -89,7 +92,7 @@ static bool stop_node(struct huffle_node *h) REQUIRES(host.lock)
 	return true;
 }
 
-/* The calls in flight end first, because they may need the other nodes. */
+/* Drains all nodes before it stops any: a call may need the other nodes. */
 static void *stop_all(void *unused)
 {
 	mutex_lock(&host.lock);

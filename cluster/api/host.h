@@ -2,17 +2,18 @@
  * Keeps the nodes safe in the program that hosts them: at its exit, in its
  * forked children, and in its callbacks.
  *
- * exit() runs the handlers and destructors that were registered last first.
- * RocksDB and OpenSSL register theirs in the first huffle_open(), so they are
- * gone before any earlier handler can close a node. The library registers a
- * handler just after them:
+ * exit() runs handlers and destructors in the reverse order of their
+ * registration. RocksDB and OpenSSL register theirs in the first huffle_open(),
+ * so they are gone before any earlier handler can close a node. The library
+ * registers a handler just after them:
  *
  * 1. The handler stops all open nodes. It keeps their handles, because other
  *    threads may still use them.
  * 2. A thread of its own does the stopping. The handler waits up to a minute,
- *    because a node that outlives it can crash the process. It gives up early
- *    on a callback, which may need a lock that the caller of exit() holds, but
- *    not while another node is closing its database.
+ *    because a node that outlives it can crash the process. It gives up earlier
+ *    if a callback does not return, because the callback may need a lock that
+ *    the caller of exit() holds. It never gives up early while a node is
+ *    closing its database.
  * 3. In a forked child or on a node's thread, the handler stops nothing.
  * 4. After the handler, huffle_close() does nothing.
  *
@@ -50,7 +51,7 @@ void host_mark_worker(void);
  */
 int host_check_blocking(void);
 
-/* The same, but a callback may call with a timeout of 0. */
+/* Like host_check_blocking(), but a callback may use a timeout of 0. */
 int host_check_wait(unsigned timeout_ms);
 
 /* Returns the text for an error of those two. */

@@ -18,7 +18,7 @@ struct key_position {
 	uint64_t directory; /* Inode number of that name's parent. */
 };
 
-/* Rejects the root, "", too. Errors: -EINVAL, -ENAMETOOLONG. */
+/* Checks a key. "", the root, is invalid. Errors: -EINVAL, -ENAMETOOLONG. */
 int key_path_check(const char *key);
 
 /* Returns the length of the component that starts at `name`. */

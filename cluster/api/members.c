@@ -50,7 +50,7 @@ static int change_members(struct huffle_node *h, enum node_change_op op,
 	change->call.ctx = ctx;
 	change->cb = cb;
 	change->request_id = request.request_id;
-	/* All under the lock, so that closing cannot miss the change. */
+	/* Hold the lock throughout, so that closing cannot miss the change. */
 	mutex_lock(&h->lock);
 	DL_APPEND(h->changes, change);
 	node_change_members(h->node, &request);

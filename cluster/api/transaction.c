@@ -1,6 +1,7 @@
 /*
  * The library's transactions. The state machine resolves their paths, so they
- * need a read barrier only to confirm that the cluster version is too low.
+ * need no read barrier, except to make sure before they fail that the cluster
+ * version is too low.
  *
  * Thread: any.
  */

@@ -30,7 +30,8 @@
 _Static_assert((int)EVENT_PATH_MAX == (int)HUFFLE_KEY_MAX,
 	       "the path of an event must fit a key");
 
-enum { SKIP_MS = 250 }; /* By which a call may exceed its timeout. */
+/* The longest time spent skipping the events of other keys. */
+enum { SKIP_MS = 250 };
 
 struct huffle_watcher {
 	struct huffle_node *h;
@@ -171,7 +172,7 @@ static int take_item(struct huffle_watcher *w, struct watch_item *item)
 			return -EAGAIN;
 		}
 	}
-	/* The next ready_cb() needs the lock, so this cannot undo it. */
+	/* Clearing loses no wake-up: the next ready_cb() needs the lock. */
 	if (w->fd >= 0) {
 		(void)eventfd_read(w->fd, &count);
 	}

@@ -96,7 +96,7 @@ static void change_done_cb(struct proposal *p, int status,
 		call_barrier(&w->call);
 		return;
 	}
-	/* A CREATE needs write permission if the key exists. */
+	/* CREATE checks access to an existing key, so retry as root. */
 	if (status == -EACCES && p->command.uid != 0) {
 		struct command as_root = p->command;
 
@@ -173,7 +173,10 @@ static struct write_call *new_write(enum command_type type, const char *key,
 	return w;
 }
 
-/* A refused transaction has changed nothing, but its errors are not a set's. */
+/*
+ * A refused transaction has changed nothing. Its errors differ from those of a
+ * set, so the set is then tried again with ordinary commands.
+ */
 static void put_done_cb(struct proposal *p, int status,
 			const struct command_result *result)
 {
@@ -229,7 +232,10 @@ static int start_write(struct huffle_node *h, struct write_call *w,
 	if (rv != 0) {
 		return rv;
 	}
-	/* With another owner, only a transaction replaces any value at once. */
+	/*
+	 * Only root's CREATE can replace any file. A set for another owner
+	 * therefore uses a transaction, even for a top-level key.
+	 */
 	if (strchr(w->key, '/') == NULL &&
 	    (w->type != COMMAND_CREATE || h->keys.uid == 0)) {
 		propose(w, w->type, change_done_cb);

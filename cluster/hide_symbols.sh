@@ -19,7 +19,8 @@ combine() {
 }
 
 rm -f "$output"
-# gold and older versions of lld lack one option. Clang reads bitcode only with -flto.
+# The second try is for gold and older versions of lld, which lack
+# --force-group-allocation, and for Clang, which reads bitcode only with -flto.
 if combine "$@" 2>/dev/null || combine "$@" -fuse-ld=bfd -flto; then
 	"$ar" rcsD "$output" "$object"
 else

@@ -1,6 +1,6 @@
 /*
- * Decides what is older than the retention, although any clock may be wrong by
- * any amount for less than an hour. Either of two proofs will do:
+ * Decides which revisions are older than the retention. Any clock may be wrong
+ * by any amount, for less than an hour. Either of two proofs of age is enough:
  *
  *   - The node has run for that long since it reached a revision. Marks record
  *     that by the monotonic clock, which is never set.
@@ -31,9 +31,10 @@ int64_t age_lateness_ms(const struct history *h)
 }
 
 /*
- * The offset is the time of day less the running time. Its true value only
- * grows, with each stop of the node. The clock was right at some moment of each
- * hour, so the trusted offset then moves into that hour's range of offsets.
+ * Updates the trusted offset. The offset is the time of day minus the running
+ * time, so its true value only grows, with each stop of the node. The clock was
+ * right at some moment of each hour, so after each hour the trusted offset is
+ * clamped to the range of offsets seen in it.
  */
 static void observe_offset(struct history_ages *ages, int64_t offset_ms)
 {
@@ -74,7 +75,10 @@ static bool mark_revision(struct history_ages *ages, uint64_t revision,
 	return is_new;
 }
 
-/* Returns the revision of the newest mark of that age, and drops older ones. */
+/*
+ * Returns the revision of the newest mark that is at least `age_ms` old, or 0.
+ * Drops the marks before that one.
+ */
 static uint64_t find_aged(struct history_ages *ages, int64_t age_ms)
 {
 	uint32_t n = 0;

@@ -80,7 +80,7 @@ int history_get_event_backwards(struct history *history, uint64_t revision,
 	    take_from_run(history->run, revision, out, path)) {
 		return 0;
 	}
-	/* This also reports a gap, or the error that has ended the run. */
+	/* This call also reports a gap, or an error that load_run() met. */
 	rv = history_get_event(history, revision, out, path);
 	if (rv == 0 && revision < history->run->first) {
 		load_run(history, revision);

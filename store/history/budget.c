@@ -2,8 +2,8 @@
  * Derives how large the history may be.
  *
  * Without a configured size, the limit is a share of the disk. The named points
- * and the changes of quiet paths, such as the removal of a large tree, then
- * come on top of it, as far as a quarter of the disk stays free.
+ * and the changes of quiet paths, such as the removal of a large tree, then do
+ * not count against the limit, as long as a quarter of the disk stays free.
  */
 #include <sys/param.h>
 
@@ -15,13 +15,16 @@ enum {
 	DISK_SHARE = 20,
 	FREE_SHARE = 4,
 	LIMIT_BYTES_MIN = 256 * 1024 * 1024,
-	/* Beside named points, the rest may always be this large. */
+	/* However large the named points are, the rest gets this much room. */
 	REST_BYTES_MIN = 32 * 1024,
 	REST_SHARE = 8,
-	/* Giving up the last of it would not help a full disk. */
+	/*
+	 * The history keeps this much on a full disk: deleting it would not
+	 * help.
+	 */
 	SHORT_BYTES_MIN = 8 * 1024 * 1024,
 	SHORT_SHARE = 16, /* Of free_bytes_min, if that is less. */
-	/* Each cut needs a scan, so it frees this much more than it must. */
+	/* A cut needs a scan, so each frees this share more than it must. */
 	SLACK_SHARE = 4,
 	SHORT_SLACK_SHARE = 16,
 };
@@ -58,9 +61,10 @@ static uint64_t disk_allows(const struct store *store, uint64_t space,
 }
 
 /*
- * A change that fills the history pushes out older ones. versions_drop() then
- * leaves half of the target to contents, which is at least 3/8 of the room.
- * Reporting 5/16 keeps a margin for the small contents that it spares.
+ * Computes history_status.undo_bytes. A change that fills the history pushes
+ * out older ones. versions_drop() then leaves half of the target to contents,
+ * which is at least 3/8 of the room. Reporting 5/16 keeps a margin for the
+ * small contents that it spares.
  */
 static uint64_t undo_bytes(const struct budget *b, uint64_t ceiling)
 {
@@ -91,7 +95,10 @@ static void apply_limit(const struct history *h, const struct budget *b,
 			struct sizes *s)
 {
 	const struct history_cuts *cuts = &h->kept.cuts;
-	/* The copy in fit.c soon returns its space, so it costs no history. */
+	/*
+	 * The checkpoint that fit.c shrinks soon returns its space, so count
+	 * that space as free.
+	 */
 	const uint64_t lent = atomic_load(&h->store->history.lent_bytes);
 	const uint64_t above_free_share =
 		minus_or_zero(s->space + lent, s->disk / FREE_SHARE);
@@ -137,13 +144,16 @@ struct budget budget_measure(const struct history *history)
 	if (budget_is_on(history)) {
 		apply_limit(history, &b, &s);
 	}
-	/* A ceiling above the limit sinks with each byte that files gain. */
+	/*
+	 * A ceiling above the limit falls with each byte that the files gain,
+	 * so it leaves no spare bytes.
+	 */
 	if (s.ceiling <= b.limit_bytes) {
 		b.spare_bytes = minus_or_zero(s.allowed, s.ceiling);
 	}
 	s.ceiling = MIN(s.ceiling, s.allowed);
 	b.undo_bytes = undo_bytes(&b, s.ceiling);
-	/* A ceiling that equals the limit is not due to the disk. */
+	/* A ceiling that equals the limit is not caused by the disk. */
 	b.is_disk_short = s.ceiling < s.wanted && s.ceiling != b.limit_bytes;
 	b.exempts_quiet = s.disk != 0 && s.ceiling >= s.wanted;
 	b.points_block_snapshot =

@@ -9,7 +9,7 @@
 #include "store/state/gap.h"
 #include "store/state/past.h"
 
-/* Reads the event at or after the horizon. */
+/* Reads the event of `revision`, which must not be before the horizon. */
 static int get_event(struct history *h, uint64_t revision,
 		     struct history_event *out, char *path)
 {
@@ -116,7 +116,8 @@ static int find_horizon(struct history *h)
 	}
 	rv = get_event(h, MAX(oldest, kept->horizon), &event, NULL);
 	h->horizon = event.last;
-	if (rv == -ENOMSG) { /* The end of the gap was reached by this time. */
+	/* A gap has no times, so use those of the next event. */
+	if (rv == -ENOMSG) {
 		rv = get_event(h, event.last + 1, &event, NULL);
 	}
 	h->horizon_ns = event.time_ns;
@@ -181,7 +182,10 @@ int history_open(struct history **out, struct store *store)
 {
 	const int rv = history_open_recorded(out, store);
 
-	/* Recording stops only at the next entry, which may be far off. */
+	/*
+	 * Hide a history that was just turned off. Recording stops only at the
+	 * next entry, which may be far off.
+	 */
 	if (rv == 0 && (*out)->limits.retention_ms == 0) {
 		(*out)->horizon = 0;
 		(*out)->kept.n_hours = 0;
@@ -204,7 +208,7 @@ void history_close(struct history *history)
 
 uint64_t history_bytes(const struct history *history)
 {
-	/* Both counters may wrap, so only their difference has a sign. */
+	/* Both counters may wrap, so test the sign of their difference. */
 	const uint64_t bytes =
 		history->recording.saved_bytes - history->kept.pruned_bytes;
 

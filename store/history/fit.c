@@ -16,8 +16,9 @@ enum {
 };
 
 /*
- * Returns an upper bound on the size of the tables without a history. The usage
- * ignores compression, and the tables include removed files.
+ * Returns an upper bound on the size of the tables without a history. Both
+ * estimates can be too high: the usage ignores compression, and the tables
+ * include removed files.
  */
 static uint64_t tree_bytes(const struct store_usage *usage, struct db *db)
 {
@@ -27,7 +28,7 @@ static uint64_t tree_bytes(const struct store_usage *usage, struct db *db)
 				 db_disk_bytes_of(db, FAMILY_HISTORY)));
 }
 
-/* Returns how large the copy may be once it shares no table. */
+/* Returns how large the copy may be once it shares no tables with `store`. */
 static uint64_t own_room(const struct store *store, const char *path)
 {
 	uint64_t bytes;
@@ -48,7 +49,8 @@ int history_fit_open(struct history_fit *fit, struct store *store,
 		.dir = path,
 		.cache_bytes = MEMORY_BYTES,
 		.write_buffer_bytes = MEMORY_BYTES,
-		.keeps_orphans = true, /* Deleting them could not be stopped. */
+		/* Their deletion cannot be interrupted. */
+		.keeps_orphans = true,
 		.history.retention_ms = store->config.history.retention_ms,
 		.awaits_settings = atomic_load(&store->awaits_settings),
 	};

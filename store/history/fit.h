@@ -1,6 +1,7 @@
 /*
  * Fits a snapshot to the disk of its receiver. The sender opens its checkpoint
- * as a store of its own and shrinks the history there, so it loses nothing.
+ * as a store of its own and shrinks the history there, so its own history loses
+ * nothing.
  *
  *   store_checkpoint()
  *     history_fit_open()  history_fit_run()  history_fit_close()
@@ -16,10 +17,10 @@ struct history_fit {
 };
 
 /*
- * Opens the checkpoint if it is larger than `room` and has more to give up than
- * `history_min`, which it may keep in any case. Otherwise fit->copy is NULL.
- * Errors: those of store_open(); -ENOSPC this node lacks the space to rewrite
- * the tree without giving up its own history.
+ * Opens the checkpoint if it is larger than `room` and its history is larger
+ * than `history_min`, which the copy may keep in any case. Otherwise fit->copy
+ * is NULL. Errors: those of store_open(); -ENOSPC this node lacks the space to
+ * rewrite the tree without giving up its own history.
  */
 int history_fit_open(struct history_fit *fit, struct store *store,
 		     uint64_t room, uint64_t history_min) OFF_LOOP;

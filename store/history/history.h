@@ -41,7 +41,7 @@ enum { HISTORY_HOUR_S = 3600 };
 /* What the store keeps, in one state of the database. Thread: one at a time. */
 struct history {
 	uint64_t revision; /* The current one. */
-	/* The oldest revision that is no point; 0: not recording. */
+	/* The oldest kept revision, apart from points; 0: not recording. */
 	uint64_t horizon;
 	int64_t horizon_ns; /* When the tree reached it. */
 	struct history_points points;
@@ -62,7 +62,7 @@ struct history {
 int history_open(struct history **out, struct store *store) OFF_LOOP;
 void history_close(struct history *history); /* Accepts NULL. */
 
-/* Returns its size, before compression. */
+/* Returns the size of the history, before compression. */
 uint64_t history_bytes(const struct history *history);
 
 /*
@@ -99,7 +99,10 @@ int history_get_event_backwards(struct history *history, uint64_t revision,
 				struct history_event *out,
 				char path[EVENT_PATH_MAX + 1]);
 
-/* The same without the path, but reads the event after a gap. */
+/*
+ * Like history_get_event() without the path. For a revision in a gap, it reads
+ * the first event after the gap.
+ */
 int history_event_from(struct history *history, uint64_t revision,
 		       struct history_event *out);
 

@@ -39,7 +39,10 @@ static void check_named_points(const struct history *h)
 		"future named points are recorded as lost");
 }
 
-/* An event in a gap would let readers open a tree whose records are gone. */
+/*
+ * No gap may contain an event, or readers could open a tree whose undo records
+ * are gone.
+ */
 static int check_gaps(const struct history *h)
 {
 	struct gaps gaps = {0};
@@ -68,7 +71,10 @@ static int check_gaps(const struct history *h)
 	return rv < 0 ? rv : 0;
 }
 
-/* The scan would delete the blocks of a file in the replicated tree. */
+/*
+ * No file in the tree may be recorded as removed, or the scan would delete its
+ * blocks.
+ */
 static int check_removed_files(const struct history *h)
 {
 	struct inode inode;

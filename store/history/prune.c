@@ -7,12 +7,15 @@
 #include "store/base/timestamp.h"
 #include "store/history/prune_i.h"
 
-/* Large, so that a change of the holds cannot cancel one of the points. */
+/*
+ * Large, so that changes of the holds and of the points cannot offset each
+ * other in scan_stamp().
+ */
 #define STAMP_HOLDS_FACTOR (UINT64_C(1) << 32)
 
 enum {
-	HOURS_SHARE = 4, /* The part of the hourly points that goes at once. */
-	BATCH_RECORDS = 256, /* Entries wait for one such batch. */
+	HOURS_SHARE = 4,     /* A cut drops this share of the hourly points. */
+	BATCH_RECORDS = 256, /* A log entry waits for at most one batch. */
 	PURGE_OFF_MS = HISTORY_HOUR_S * 1000,
 	PURGE_ON_MS = 12 * PURGE_OFF_MS,
 };
@@ -105,7 +108,10 @@ static bool is_hour_old(const struct history_hour *hour, struct age_limit age)
 	return hour->revision < age.revision || hour->until_ns <= age.time_ns;
 }
 
-/* Returns 1 if the oldest revision has expired a while ago, or 0. */
+/*
+ * Returns 1 if the oldest revision expired more than age_lateness_ms() ago, or
+ * 0.
+ */
 static int has_expired(struct history *h, struct age_limit age)
 {
 	uint64_t oldest = h->horizon;
@@ -122,8 +128,9 @@ static int has_expired(struct history *h, struct age_limit age)
 
 /*
  * Returns true if a periodic scan for leftovers is due, and schedules the next.
- * With the history off, changes are still saved if a named point may need them.
- * With it on, a file may be closed just as a scan passes its removal.
+ * With the history off, the leftovers are changes that were saved in case a
+ * named point needed them. With it on, they are the blocks of a removed file
+ * that was closed just as a scan passed its removal.
  */
 static bool take_purge_turn(struct history *h, const struct budget *b)
 {
@@ -141,10 +148,17 @@ static bool take_purge_turn(struct history *h, const struct budget *b)
 	}
 	history->purge_run_ms =
 		history->ages.run_ms + (is_on ? PURGE_ON_MS : PURGE_OFF_MS);
-	return !is_on || !is_first; /* A large history is slow to scan. */
+	/*
+	 * With the history on, skip the first scan: a large history is slow to
+	 * scan.
+	 */
+	return !is_on || !is_first;
 }
 
-/* Rule 1. Stops at the first young event, whatever times later events have. */
+/*
+ * Rule 1 in prune_i.h. Stops at the first event that is too young, whatever
+ * times later events have.
+ */
 static int expire(struct prune *p, struct age_limit age)
 {
 	struct history_kept *kept = &p->kept;
@@ -177,7 +191,7 @@ static bool has_recent_loss(const struct history *h, int64_t now_ns)
 		       now_ns - (int64_t)retention_ms * NS_PER_MS;
 }
 
-/* Records why history went early, for the status. */
+/* Records why history was deleted before it expired, for the status. */
 static void note_loss(struct prune *p, enum history_loss loss)
 {
 	struct history_cuts *cuts = &p->kept.cuts;
@@ -191,19 +205,20 @@ static void note_loss(struct prune *p, enum history_loss loss)
 	}
 }
 
-/* Step 2d. */
+/* Step 2d in prune_i.h. */
 static void drop_oldest_trees(struct prune *p, const struct budget *b)
 {
 	const struct history *h = p->history;
 	struct history_kept *kept = &p->kept;
 	const uint64_t revisions = h->revision - kept->horizon;
-	/* `kept` still lists the hours after the horizon too. */
+	/* Count only the hourly points that were stored before this round. */
 	const uint32_t old_hours = MIN(kept->n_hours, h->kept.n_hours);
 	uint64_t hourly = kept->hourly_bytes;
 	uint64_t recent = minus_or_zero(b->bytes, b->named + hourly);
 	double share;
 
-	if (b->exempts_quiet) { /* Compares what counts against the limit. */
+	/* Compare only what counts against the limit. */
+	if (b->exempts_quiet) {
 		hourly -= kept->cuts.removed_bytes;
 		recent = minus_or_zero(recent, kept->cuts.quiet_bytes);
 	}
@@ -211,7 +226,7 @@ static void drop_oldest_trees(struct prune *p, const struct budget *b)
 		drop_oldest_hours(kept, howmany(old_hours, HOURS_SHARE));
 		return;
 	}
-	/* Takes all revisions for equally large, and drops at least one. */
+	/* Assume that all revisions have the same size. Drop at least one. */
 	share = MIN((double)(b->bytes - b->target) / (double)(recent + 1), 1.0);
 	kept->horizon += 1 + (uint64_t)(share * (double)(revisions - 1));
 }
@@ -230,8 +245,9 @@ static void drop_points(struct prune *p)
 }
 
 /*
- * As budget_measure(). When the disk first gets short, this asks for a reclaim
- * and counts the database's garbage as free, so that garbage goes first.
+ * Like budget_measure(). When the disk first gets short, this asks for a
+ * compaction and counts the database's deleted data as free space, so that this
+ * data goes before any history.
  */
 static struct budget reclaim_and_measure(struct history *h)
 {
@@ -251,7 +267,7 @@ static struct budget reclaim_and_measure(struct history *h)
 	return b;
 }
 
-/* Rule 2. */
+/* Rule 2 in prune_i.h. */
 static int cut(struct prune *p)
 {
 	struct history *h = p->history;
@@ -266,7 +282,7 @@ static int cut(struct prune *p)
 	if (keeps_removed_files(h)) {
 		rv = versions_read(p, &versions);
 	}
-	/* What the quiet paths need may enlarge the budget. */
+	/* The quiet changes may enlarge the budget, so measure it again. */
 	h->kept.cuts.quiet_bytes = p->kept.cuts.quiet_bytes;
 	b = reclaim_and_measure(h);
 	if (rv == 0 && versions != NULL && budget_is_exceeded(&b)) {
@@ -284,7 +300,10 @@ static int cut(struct prune *p)
 	if (has_progress && !has_lost_quiet) {
 		note_loss(p, HISTORY_LOSS_BUSY);
 	} else if (b.is_disk_short || (has_lost_quiet && is_automatic)) {
-		/* An automatic limit alone never costs quiet contents. */
+		/*
+		 * With an automatic limit, only a short disk drops quiet
+		 * contents.
+		 */
 		note_loss(p, HISTORY_LOSS_DISK);
 	} else {
 		note_loss(p, HISTORY_LOSS_SIZE);
@@ -296,8 +315,8 @@ static int cut(struct prune *p)
 /* ---- Choosing ------------------------------------------------------- */
 
 /*
- * Returns a checksum of the named points and the holds, whose change calls for
- * a scan. It is only compared, and a collision only delays that scan.
+ * Returns a checksum of the named points and the holds. When it changes, a scan
+ * is due. A collision only delays that scan.
  */
 static uint64_t scan_stamp(const struct history *h)
 {
@@ -309,7 +328,10 @@ static uint64_t scan_stamp(const struct history *h)
 	return stamp;
 }
 
-/* The exception in rule 3. Only a finished scan knows the points' size. */
+/*
+ * Returns whether the trees of the named points must go so that a snapshot fits
+ * (rule 3 in prune_i.h). Their size is known only after a finished scan.
+ */
 static bool must_drop_points(const struct prune *p, const struct budget *b)
 {
 	const struct history *h = p->history;
@@ -321,7 +343,7 @@ static bool must_drop_points(const struct prune *p, const struct budget *b)
 			  : b->points_block_snapshot;
 }
 
-/* Records a loss that no cut decides. Returns true if there is one. */
+/* Records a loss that cut() did not cause. Returns true if there is one. */
 static bool record_loss(struct prune *p, const struct budget *b)
 {
 	struct history *h = p->history;
@@ -331,11 +353,13 @@ static bool record_loss(struct prune *p, const struct budget *b)
 	uint64_t skipped = atomic_load(&history->skipped_revision);
 
 	if (h->points.forgotten > MAX(h->kept.horizon, cuts->complete_from)) {
-		cuts->loss = HISTORY_LOSS_NONE; /* The user wants it gone. */
+		/* The user has deleted that part of the history anyway. */
+		cuts->loss = HISTORY_LOSS_NONE;
 	}
 	history->installs = p->installs;
 	if (has_new_snapshot && cuts->loss == HISTORY_LOSS_DISK) {
-		cuts->loss = HISTORY_LOSS_SNAPSHOT; /* The sender's disk. */
+		/* It was the sender's disk that was short. */
+		cuts->loss = HISTORY_LOSS_SNAPSHOT;
 		return true;
 	}
 	if (must_drop_points(p, b)) {
@@ -370,14 +394,17 @@ static int take_scan_turn(struct history *h, struct age_limit age,
 	if (h->kept.scan_stamp != scan_stamp(h) || take_purge_turn(h, b)) {
 		return 1;
 	}
-	/* An expired tree that is held would call for a scan in each round. */
+	/*
+	 * Ignore the age during a hold: an expired tree that is held would
+	 * cause a scan in each round.
+	 */
 	if (!budget_is_on(h) || h->holds.n > 0) {
 		return 0;
 	}
 	return has_expired(h, age);
 }
 
-/* Sets the horizon and the hours in p->kept, by rules 1 to 3. */
+/* Sets the horizon and the hours in p->kept, by rules 1 to 3 in prune_i.h. */
 static int give_up(struct prune *p, bool is_full)
 {
 	struct history *h = p->history;
@@ -391,7 +418,7 @@ static int give_up(struct prune *p, bool is_full)
 		p->needs_scan = true;
 		return 0;
 	}
-	/* Only a scan tells what the named points have come to need. */
+	/* Only a scan measures how much the named points and holds need now. */
 	if (h->points.n + h->holds.n > 0 && !has_just_scanned) {
 		p->needs_scan = true;
 	}
@@ -400,7 +427,10 @@ static int give_up(struct prune *p, bool is_full)
 	if (rv == 0 && p->needs_scan) {
 		rv = expire(p, p->age);
 	}
-	/* A scan may show that less must go, so it delays a cut by a round. */
+	/*
+	 * A scan may show that less must go, so a scan that is due delays the
+	 * cut by one round.
+	 */
 	if (rv == 0 && is_full && (!p->needs_scan || has_just_scanned)) {
 		rv = cut(p);
 	}
@@ -420,7 +450,7 @@ static int save_choice(struct prune *p)
 		p->kept.scan_stamp = SCAN_PENDING;
 	}
 	if (p->needs_scan && keeps_removed_files(p->history)) {
-		/* SCAN_PENDING replaces the request, in the same write. */
+		/* SCAN_PENDING replaces HISTORY_UNSCANNED in the same write. */
 		key_history(&request, HISTORY_UNSCANNED);
 		batch_delete_record(p->batch, FAMILY_HISTORY, &request);
 	}
@@ -476,7 +506,7 @@ static int load_holds(struct history *h, int64_t now_ns)
 /* Owns: the caller calls prune_close(), also after an error. */
 static int prune_open(struct prune *p, struct store *store, int64_t now_ns)
 {
-	/* Before the view, which must have the settings that are trusted. */
+	/* Read this first, so that the view is at least as new. */
 	const bool awaits_settings = atomic_load(&store->awaits_settings);
 	struct history_limits *limits;
 	int rv;
@@ -492,7 +522,8 @@ static int prune_open(struct prune *p, struct store *store, int64_t now_ns)
 	p->kept = p->history->kept;
 	p->kept.hours = NULL;
 	limits = &p->history->limits;
-	if (awaits_settings) { /* Entries yet to be applied may raise them. */
+	/* Entries yet to be applied may raise the limits. */
+	if (awaits_settings) {
 		limits->retention_ms =
 			setting_specs[SETTING_HISTORY_RETENTION].max;
 		limits->bytes = setting_specs[SETTING_HISTORY_BYTES].max;
@@ -511,7 +542,7 @@ static void prune_close(struct prune *p)
 	free(p->kept.hours);
 }
 
-/* The second half of a round. `stamp` is that of the choice. */
+/* The second half of a round. `stamp` is the scan_stamp() of the choice. */
 static int scan(struct prune *p, uint64_t stamp)
 {
 	struct history *h = p->history;
@@ -535,7 +566,8 @@ static int scan(struct prune *p, uint64_t stamp)
 		(void)atomic_fetch_add(&h->view->database->released_bytes,
 				       minus_or_zero(before.bytes, bytes));
 	}
-	(void)atomic_fetch_add(&h->store->sweeps, 1); /* Asks for a flush. */
+	/* Makes store_flush() flush even without a new entry. */
+	(void)atomic_fetch_add(&h->store->sweeps, 1);
 	return rv;
 }
 
@@ -547,7 +579,8 @@ static int run_round(struct prune *p)
 	int rv;
 
 	if (store->history.installs != p->installs) {
-		store->history.violation = NULL; /* Of the former database. */
+		/* It concerned the replaced database. */
+		store->history.violation = NULL;
 	}
 	if (store->history.violation != NULL) {
 		return -EUCLEAN;
@@ -572,7 +605,7 @@ static int get_status(struct history *h, int64_t now_ns,
 {
 	const struct budget b = budget_measure(h);
 	const int64_t horizon_ns = h->horizon == 0 ? 0 : h->horizon_ns;
-	/* It stays the horizon, unless contents after that were dropped. */
+	/* `whole` stays at the horizon, unless later contents were dropped. */
 	struct history_event whole = {.last = h->horizon,
 				      .time_ns = horizon_ns};
 	const int rv =

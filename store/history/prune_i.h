@@ -124,8 +124,8 @@ bool budget_is_on(const struct history *history);
 struct budget budget_measure(const struct history *history);
 
 /*
- * A cut that would free less than half of the difference between `most` and
- * `target` is left for later.
+ * Returns whether a cut is worthwhile. A cut that would free less than half of
+ * the difference between `most` and `target` is left for later.
  */
 static inline bool budget_is_exceeded(const struct budget *b)
 {

@@ -3,7 +3,7 @@
  * measures the rest; see prune_i.h. It reads no saved blocks.
  *
  * The undo records of a key are adjacent, oldest first. Each serves the trees
- * from the tag of its predecessor up to, but without, its own tag.
+ * from the tag of its predecessor up to, but not including, its own tag.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -18,7 +18,7 @@ struct drop_mark {
 	uint64_t revision;
 };
 
-/* Which trees need a record. It counts for the first that applies. */
+/* Which trees need a record. Its size counts towards the first that applies. */
 enum need { NEED_NAMED, NEED_RECENT, NEED_HOURLY, NEED_NONE };
 
 struct scan {
@@ -109,7 +109,7 @@ static bool has_event(const struct scan *s, uint64_t revision)
 
 /*
  * Returns whether the tree at `revision`, which is 0 for none, needs the
- * current undo record. After a fault, it does.
+ * current undo record. After an error, it returns true.
  */
 static bool is_needed_at(struct scan *s, uint64_t revision)
 {
@@ -139,8 +139,9 @@ static bool is_needed_at(struct scan *s, uint64_t revision)
 }
 
 /*
- * These return the newest point before s->tag, or 0. No older point needs more,
- * because a file that shrinks or goes away gets a new undo record.
+ * These return the newest point before s->tag, or 0. An older point cannot need
+ * more of the record, because a file that shrinks or goes away gets a new undo
+ * record.
  */
 static uint64_t named_point(const struct scan *s)
 {
@@ -202,7 +203,8 @@ static enum need classify(struct scan *s)
 }
 
 /*
- * A name that has come and gone needs no record of its absence. Otherwise each
+ * Finishes the undo records of one key. If the last one says that the key was
+ * absent, and the key is absent now too, that record is deleted. Otherwise each
  * temporary file would leave one for as long as an earlier point is kept.
  */
 static int end_key(struct scan *s)
@@ -285,7 +287,7 @@ static int scan_undo(struct scan *s, const struct walk *walk)
 		return walk_note_corruption(walk);
 	}
 	if (tag > s->history->revision) {
-		return 0; /* Rule 6. */
+		return 0; /* Rule 6 in prune_i.h. */
 	}
 	s->from = s->tag;
 	s->tag = tag;
@@ -302,7 +304,10 @@ static int scan_undo(struct scan *s, const struct walk *walk)
 	need = classify(s);
 	settle(s, walk, need);
 	if (need != NEED_NONE) {
-		/* An append fills an absent block without an undo record. */
+		/*
+		 * A block keeps its record of absence, because an append can
+		 * fill the block later without an undo record.
+		 */
 		s->has_absence = walk->len == 0 && family != FAMILY_DATA &&
 				 !has_event(s, tag);
 		s->absence = walk->key;
@@ -354,7 +359,10 @@ static int scan_removed(struct scan *s, const struct walk *walk)
 	return 0;
 }
 
-/* Without recording, nothing is needed. `revision` is for rule 6, or 0. */
+/*
+ * Counts the record if it is needed, and otherwise deletes it. Without
+ * recording, none is needed. `revision` is for rule 6 in prune_i.h, or 0.
+ */
 static int keep_if(struct scan *s, const struct walk *walk, uint64_t revision,
 		   bool is_needed)
 {
@@ -369,7 +377,10 @@ static int keep_if(struct scan *s, const struct walk *walk, uint64_t revision,
 	return 0;
 }
 
-/* Only an inode's last drop mark matters, while a tree before it is kept. */
+/*
+ * Only an inode's last drop mark is needed, and only while a tree before that
+ * mark is kept.
+ */
 static int scan_mark(struct scan *s, const struct walk *walk)
 {
 	const uint64_t ino = key_history_number(&walk->key, 0);
@@ -409,7 +420,7 @@ static int scan_record(struct scan *s, struct walk *walk)
 		return 0;
 	case HISTORY_EVENT:
 		if (revision == horizon && s->history->horizon != 0) {
-			return 0; /* It has the horizon's time. */
+			return 0; /* This event supplies the horizon's time. */
 		}
 		return keep_if(s, walk, revision, revision > horizon);
 	case HISTORY_GAP: /* gaps_read() has checked it. */

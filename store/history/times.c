@@ -36,7 +36,8 @@ static int get_time(struct search *s, uint64_t revision, enum bound bound,
 	struct history_event event = {0};
 	int rv = history_get_event(s->history, revision, &event, NULL);
 
-	if (rv == -ENOMSG) { /* It happened between the gap's neighbours. */
+	/* An event in a gap happened between the gap's neighbours. */
+	if (rv == -ENOMSG) {
 		revision = bound == LATEST ? event.last + 1 : event.first - 1;
 		if (revision == s->history->horizon) {
 			*out = s->history->horizon_ns;
@@ -58,7 +59,7 @@ static int get_time(struct search *s, uint64_t revision, enum bound bound,
 static int bisect(struct search *s, enum bound bound, uint64_t *from,
 		  uint64_t end, int64_t *time_ns)
 {
-	/* Most runs end before the time. */
+	/* Probe the last event first: most runs end before the time. */
 	uint64_t probe = end - 1;
 
 	*time_ns = INT64_MAX;
@@ -196,7 +197,10 @@ int history_list_hours(struct history *history, struct history_hour **hours,
 	int rv = 0;
 
 	if (from_ns >= s.future_ns) {
-		/* The first search lists nothing, and finds a usable time. */
+		/*
+		 * The horizon's time is wrong. Begin with a search that lists
+		 * nothing, but finds a usable time.
+		 */
 		from_ns = -HOUR_NS;
 	}
 	*hours = check_calloc(history->kept.n_hours + 1, sizeof(**hours));

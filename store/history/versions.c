@@ -13,7 +13,11 @@ enum {
 	KINDS_MAX = 128 * 1024,
 	PROBES = 8,
 	LEVEL_MIN = 16 * 1024, /* A kind that could free no more is quiet. */
-	ENOUGH_SHARE = 8, /* Of the excess; a scan then tells what is left. */
+	/*
+	 * Freeing this share of the excess counts as progress. A scan then
+	 * tells what is left.
+	 */
+	ENOUGH_SHARE = 8,
 };
 
 /* A change is identified by its first revision. */
@@ -40,7 +44,10 @@ struct versions {
 	uint64_t bytes;         /* Of all changes. */
 	uint64_t content_bytes; /* The part that drop marks could free. */
 	uint64_t n_contents;    /* The changes that have such bytes. */
-	/* The history less the named points. Larger contents must be theirs. */
+	/*
+	 * The size of the history without the named points. Contents that are
+	 * larger than this must belong to a named point.
+	 */
 	uint64_t unnamed_bytes;
 	uint64_t largest; /* Of the contents within unnamed_bytes. */
 	struct goal goal;
@@ -114,7 +121,8 @@ static int count_change(struct versions *v, const struct history_change *c)
 		*kind = (struct kind){.hash = c->kind,
 				      .droppable_from = c->first};
 		if (c->op == EVENT_DELETE) {
-			kind->droppable_from++; /* It has the original file. */
+			/* That removal holds the original file. */
+			kind->droppable_from++;
 		}
 		v->bytes += HISTORY_CHANGE_BYTES;
 	}
@@ -225,7 +233,7 @@ static uint64_t find_level(const struct versions *v, uint64_t bytes)
 	return level;
 }
 
-/* Steps 2b and 2c. */
+/* Steps 2b and 2c in prune_i.h. */
 static int drop_excess(struct versions *v, const struct budget *b)
 {
 	struct store_history *history = &v->p->history->store->history;
@@ -240,7 +248,10 @@ static int drop_excess(struct versions *v, const struct budget *b)
 	const uint64_t busy_bytes = bytes_above(v, goal.level);
 
 	history->has_drained_busy = goal.level == LEVEL_MIN;
-	/* Busy kinds may free far more than estimated, as the scan tells. */
+	/*
+	 * The busy kinds may free far more than estimated, so let a scan
+	 * measure that before any quiet contents go.
+	 */
 	if (busy_bytes > 0 && !had_drained_busy) {
 		return pursue(v, goal, 0);
 	}
@@ -260,7 +271,7 @@ int versions_drop(struct versions *v, const struct budget *b)
 	int rv = 0;
 
 	if (v->largest > room) {
-		rv = pursue(v, oversized, 0); /* Step 2a. */
+		rv = pursue(v, oversized, 0); /* Step 2a in prune_i.h. */
 	}
 	return rv != 0 ? rv : drop_excess(v, b);
 }

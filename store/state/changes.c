@@ -154,7 +154,7 @@ static bool was_sibling_removed(struct history_changes *changes,
 	return false;
 }
 
-/* Rule 2, for a removal or a rename. */
+/* Applies rule 2 of changes.h to a removal or a rename. */
 static void join_temporary(struct history_changes *changes,
 			   struct history_change *c)
 {
@@ -164,7 +164,11 @@ static void join_temporary(struct history_changes *changes,
 		return;
 	}
 	if (c->op == EVENT_DELETE) {
-		/* Temporary files take turns, unlike a tree that is removed. */
+		/*
+		 * Count it as temporary only if a sibling was removed before
+		 * its creation. Temporary files take turns; the files of a
+		 * removed tree do not.
+		 */
 		if (!was_sibling_removed(changes, c, created)) {
 			return;
 		}
@@ -177,7 +181,7 @@ static void join_temporary(struct history_changes *changes,
 	}
 }
 
-/* Returns whether a clock's step or a full hour lies between two times. */
+/* Returns whether the clock stepped back or passed a full hour in between. */
 static bool is_boundary(int64_t before_ns, int64_t after_ns)
 {
 	return after_ns < before_ns ||
@@ -203,7 +207,7 @@ static void append(struct history_changes *changes, struct history_change *c)
 	*nth(changes, changes->read++) = *c;
 }
 
-/* Kinds are only compared, so any other hash will do. */
+/* Derives a different kind. Kinds are only compared, so any value will do. */
 static uint64_t kind_of_series(uint64_t kind)
 {
 	return kind + 1;
@@ -227,7 +231,7 @@ int history_changes_next(struct history_changes *changes,
 		out->must_stay = true;
 	}
 	if (out->is_in_series && out->kind != out->siblings) {
-		/* Rule 3, unless rule 2 gave it a kind. */
+		/* Rule 3 of changes.h, unless rule 2 has given it a kind. */
 		out->kind = kind_of_series(out->kind);
 	}
 	changes->gap_from = changes->next_from;
@@ -279,7 +283,7 @@ void history_changes_delete(struct history_changes *changes,
 		key_history_of(&key, HISTORY_EVENT, r);
 		batch_delete_record(batch, FAMILY_HISTORY, &key);
 	}
-	/* The new gap takes in those on both sides. */
+	/* The new gap absorbs the gaps on both sides. */
 	if (change->end > change->last) {
 		key_history_of(&key, HISTORY_GAP, ~(change->last + 1));
 		batch_delete_record(batch, FAMILY_HISTORY, &key);

@@ -3,12 +3,13 @@
  * and a kind, and deletes them. Deleted changes leave a gap (gap.h).
  *
  * 1. Changes are of one kind if they repeat an operation at a path.
- * 2. Temporary files have ever new names. Their changes take the kind of the
- *    rename that ends them, or else share a kind with their siblings.
+ * 2. Each temporary file has a new name. Its changes therefore take the kind of
+ *    the rename that ends the file, or else share a kind with its siblings.
  * 3. A removal next to another removal, as in `rm -r`, differs in kind from the
  *    routine removal of that path alone.
  * 4. The first and the last change must stay, so that a gap has two neighbours.
- *    So must those around a full hour or a clock's step, for searches by time.
+ *    So must the changes around a full hour or a step of the clock, which
+ *    searches by time need.
  *
  * Rules 2 to 4 depend on later changes, so each change waits in a window.
  *
@@ -31,11 +32,12 @@ struct history_change {
 	uint64_t kind;     /* A hash. */
 	enum event_op op;  /* Of its first event. */
 	uint64_t contents; /* The bytes that history_changes_mark() frees. */
-	uint64_t rest;     /* About what deleting it frees besides. */
+	uint64_t rest;     /* Roughly what deleting it frees in addition. */
 	bool must_stay;    /* It may lose its contents, but not be deleted. */
 
 	/* Private. */
-	bool is_in_series; /* Of removals; see rule 3. */
+	/* It is one of several removals; rule 3 of this header. */
+	bool is_in_series;
 	uint64_t end;      /* The revision before the next change. */
 	uint64_t name;     /* The hash of its first path. */
 	uint64_t siblings; /* The hash of its directory and name's length. */
@@ -52,7 +54,10 @@ struct history_changes {
 	uint64_t end;
 	bool has_read_all;
 	bool allows_gaps;
-	uint64_t gap_from;  /* Of the gap, if the last returned change goes. */
+	/*
+	 * Where the gap would begin if the change returned last were deleted.
+	 */
+	uint64_t gap_from;
 	uint64_t next_from; /* The same for the change after it. */
 	uint64_t read;      /* Counts of changes. */
 	uint64_t returned;

@@ -217,7 +217,10 @@ static bool waits_for_view(struct database *database)
 	return database->wait_sequence != 0;
 }
 
-/* The two share their data: a removed file's blocks stay in FAMILY_DATA. */
+/*
+ * Counts FAMILY_DATA and the history together, because the history keeps a
+ * removed file's blocks in FAMILY_DATA.
+ */
 static uint64_t contents_bytes(struct db *db)
 {
 	return db_disk_bytes_of(db, FAMILY_DATA) +
@@ -225,7 +228,7 @@ static uint64_t contents_bytes(struct db *db)
 }
 
 /*
- * Returns a lower bound on the deleted data in those tables. Holes and
+ * Returns a lower bound on the deleted data within contents_bytes(). Holes and
  * compression hide some of it.
  */
 static uint64_t garbage_bytes(struct store *store, struct db *db)
@@ -335,8 +338,9 @@ static bool reclaim(struct store *store, struct database *database)
 }
 
 /*
- * The history counts on the space that it has released. If no compaction fits
- * for a while, it must give up more, which makes the compaction smaller.
+ * Pruning counts released_bytes as free space. If compaction is stuck for
+ * STUCK_MS, this resets that count, so that pruning deletes more history and
+ * the compaction gets smaller.
  */
 static void note_progress(struct database *database, bool is_stuck)
 {
@@ -382,7 +386,10 @@ static bool can_spare_compaction(struct store *store, struct database *database)
 void store_compact_names(struct store *store)
 {
 	struct database *database = database_ref(store);
-	/* It rewrites all names, so a large tree waits for more removals. */
+	/*
+	 * The compaction rewrites all names, so a large tree waits for more
+	 * removals.
+	 */
 	const uint64_t due =
 		DELETED_NAMES_MIN + atomic_load(&store->usage_inodes) / 16;
 
@@ -390,7 +397,7 @@ void store_compact_names(struct store *store)
 	    can_spare_compaction(store, database) &&
 	    db_compact_prepare(database->db)) {
 		atomic_store(&database->deleted_names, 0);
-		/* It logs a failure, which costs only speed. */
+		/* db_compact() logs a failure, which costs only speed. */
 		(void)db_compact(database->db, FAMILY_DENTRY, DB_COMPACT_ALL);
 	}
 	database_unref(store, database);

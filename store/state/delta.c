@@ -244,7 +244,7 @@ bool delta_mark(struct delta *delta, enum family family, const struct key *key)
 	       item_add(delta, family, key) != NULL;
 }
 
-/* An unchanged inode needs no undo record. */
+/* `is_change` is false for an unchanged inode, which needs no undo record. */
 static struct delta_item *item_for_put(struct delta *delta, enum family family,
 				       const struct key *key, bool is_change)
 {
@@ -404,7 +404,7 @@ int delta_drop_xattrs(struct delta *delta, uint64_t ino)
 		return rv;
 	}
 	if (item->kind == ITEM_PUT) {
-		/* This entry added some. */
+		/* This entry may have added attributes that the walk misses. */
 		drop_xattrs_from_table(delta, &key);
 	}
 	walk_begin(&walk, store, &store->newest, FAMILY_XATTR, &key);

@@ -33,7 +33,7 @@ struct delta_event {
 /* Private to undo.c. */
 struct delta_undo {
 	uint64_t tag;   /* For new undo records; 0: none are saved. */
-	bool is_orphan; /* They may exist already. */
+	bool is_orphan; /* The command changes an orphan. */
 	int fault;
 	struct history_recording recording; /* With the changes so far. */
 	struct history_times last;
@@ -89,7 +89,10 @@ int delta_get(struct delta *delta, enum family family, const struct key *key,
 int delta_peek(struct delta *delta, enum family family, const struct key *key,
 	       struct db_value *out);
 
-/* Returns true in the first call for a key that the delta does not use. */
+/*
+ * Marks a key that the delta does not otherwise use. Returns true if the key
+ * was not marked before.
+ */
 bool delta_mark(struct delta *delta, enum family family, const struct key *key);
 
 /* Writes a record, copying the value. */

@@ -44,13 +44,13 @@ static void sift_down(struct expiry_table *table, struct expiring_file *file)
 	place(table, file, at);
 }
 
-/* The clock is rounded down, so a TTL takes one more millisecond. */
+/* The clock is rounded down, so add 1 ms, or a TTL could end early. */
 static uint64_t duration_ms(const struct expiring_file *file)
 {
 	return file->record.ttl_ms + 1;
 }
 
-/* Sifting up each file in turn builds the heap again. */
+/* The order may change, so each file is sifted up to rebuild the heap. */
 void expiry_table_postpone(struct expiry_table *table, struct expiry_gap gap)
 {
 	mutex_lock(&table->lock);

@@ -69,7 +69,7 @@ void expiry_table_put(struct expiry_table *table, uint64_t ino,
 /* Returns whether the file had a record. */
 bool expiry_table_remove(struct expiry_table *table, uint64_t ino);
 
-/* Takes a gap out of the time for which each TTL has run. */
+/* Extends each TTL by the part of `gap` that came after the TTL started. */
 void expiry_table_postpone(struct expiry_table *table,
 			   struct expiry_gap gap) ANY_THREAD;
 

@@ -31,7 +31,10 @@ int gap_find(struct store *store, const struct store_view *view,
 
 	key_history(&key, HISTORY_GAP);
 	walk_begin(&walk, store, view, FAMILY_HISTORY, &key);
-	/* Complements sort newest first, so this finds the preceding start. */
+	/*
+	 * The keys hold complements, which sort newest first. The seek thus
+	 * finds the last gap that starts at or before the revision.
+	 */
 	key_history_of(&key, HISTORY_GAP, ~revision);
 	walk_seek(&walk, &key);
 	rv = next_gap(&walk, out);

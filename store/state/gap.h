@@ -1,7 +1,8 @@
 /*
  * Finds the gaps that history_changes_delete() has left in the history. A gap
- * has no events, and of its trees only the last. No two gaps are adjacent, so
- * the trees before and after each remaining command are kept.
+ * is a range of revisions whose events are deleted. Of its trees, only the last
+ * is kept. No two gaps are adjacent, so the trees before and after each
+ * remaining command are kept.
  *
  * Errors: -EBADMSG, -EIO. Thread: any.
  */

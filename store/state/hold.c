@@ -22,7 +22,10 @@ int hold_list(struct store *store, const struct store_view *view,
 	}
 	rv = load_end(&l, history_holds_decode(&all, l.bytes, l.len));
 	for (uint32_t i = 0; rv == 0 && i < all.n; i++) {
-		/* A clock that is set back must not prolong it much. */
+		/*
+		 * Also skip a hold from the far future, or a clock that is set
+		 * back would prolong it.
+		 */
 		if (all.at[i].time_ns > now_ns - HOLD_NS &&
 		    all.at[i].time_ns < now_ns + HOLD_NS) {
 			out->at[out->n++] = all.at[i];
@@ -40,7 +43,7 @@ static void release(struct history_holds *holds, uint64_t owner)
 	}
 }
 
-/* Without a free slot, it takes over another owner's hold of the same tree. */
+/* If no slot is free, `hold` replaces another owner's hold of its tree. */
 static int add_or_renew(struct history_holds *holds, struct history_hold hold)
 {
 	const bool is_full = holds->n == HISTORY_HOLDS_MAX;
@@ -83,7 +86,7 @@ int hold_set(struct store *store, uint64_t revision, uint64_t owner,
 		batch_put_record(batch, FAMILY_HISTORY, &key, record,
 				 history_holds_encode(&holds, record));
 		rv = database_write(store, view.database, batch);
-		/* Asks for a flush. */
+		/* Makes store_flush() flush even without a new entry. */
 		(void)atomic_fetch_add(&store->sweeps, 1);
 	}
 	view_newest_close(store, &view);

@@ -2,8 +2,8 @@
  * The trees that this node keeps for a while, because a revert reads them.
  *
  * Pruning spares a held tree, and gives up other history in its place. Readers
- * ignore the holds, so one that comes too late cannot make a tree wrong. Holds
- * outlast the process, and end ten minutes after their last renewal.
+ * ignore the holds, so a hold that comes too late cannot make them read a wrong
+ * tree. Holds survive a restart, and end ten minutes after their last renewal.
  *
  * Errors, besides those listed: -EBADMSG, -EIO. Thread: any but the loop.
  */
@@ -28,5 +28,5 @@ bool hold_has_tree(const struct history_holds *holds, uint64_t revision);
 bool hold_has_inode(const struct history_holds *holds, struct store *store,
 		    struct store_view view, uint64_t ino, uint64_t end);
 
-/* Lists the held trees before kept->horizon as hourly points without a time. */
+/* Adds the held trees before kept->horizon to kept->hours, with times of 0. */
 void hold_keep(const struct history_holds *holds, struct history_kept *kept);

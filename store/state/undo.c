@@ -101,7 +101,7 @@ static void count_saved(struct delta *delta, uint64_t bytes)
 	}
 }
 
-/* Returns the bytes to count. */
+/* Adds a record to the batch, and returns its size for count_saved(). */
 static uint64_t put_uncounted(struct delta *delta, const struct key *key,
 			      const void *value, size_t len)
 {
@@ -115,7 +115,7 @@ static void put(struct delta *delta, const struct key *key, const void *value,
 	count_saved(delta, put_uncounted(delta, key, value, len));
 }
 
-/* As put_uncounted(). */
+/* Like put_uncounted(), for a HISTORY_VERSION or a HISTORY_REMOVED. */
 static uint64_t add_contents(struct delta *delta, const struct key *key,
 			     struct history_contents contents)
 {
@@ -150,7 +150,7 @@ void undo_remove(struct delta *delta, uint64_t ino)
 	note_version(delta, ino, 0);
 }
 
-/* Files the inode's version, if it has one, under the event's path. */
+/* Writes the inode's HISTORY_VERSION, if the command has noted one. */
 static void put_version(struct delta *delta, uint64_t ino,
 			const struct event *event)
 {
@@ -185,9 +185,10 @@ void undo_free_versions(struct delta *delta)
 /* ---- Commands ------------------------------------------------------- */
 
 /*
- * A node whose own option turns the history off may yet apply a stored setting
- * that turns it on. Until it knows, it goes on recording, and also records a
- * new tree. Pruning can delete that later.
+ * A node whose own option turns the history off may later apply a stored
+ * setting that turns it on. Until it has the latest settings, it goes on
+ * recording, or starts to if the tree is new. Pruning can delete those records
+ * later.
  */
 static bool wants_history(const struct delta *delta)
 {
@@ -204,7 +205,10 @@ static bool wants_history(const struct delta *delta)
 		delta->state.revision == STORE_FIRST_REVISION);
 }
 
-/* Starts or stops recording. Only an entry has a time at which to start. */
+/*
+ * Starts or stops recording. Recording starts only within a log entry, which
+ * supplies the time.
+ */
 static void update_recording(struct delta *delta)
 {
 	const struct store *store = delta->store;
@@ -221,7 +225,7 @@ static void update_recording(struct delta *delta)
 	}
 }
 
-/* Named points are replicated, so every node keeps them. */
+/* Every node keeps the named points, even with its history off. */
 static bool is_saving(const struct delta *delta)
 {
 	return is_recording(delta) || delta->store->history.points.n > 0;
@@ -248,8 +252,9 @@ void undo_begin_orphan(struct delta *delta, const struct inode *orphan)
 }
 
 /*
- * Returns history_event.seen_ns for the current command. Between two records of
- * the kind HISTORY_STEP, neither time of the events goes backwards.
+ * Returns history_event.seen_ns for the current command. Writes a HISTORY_STEP
+ * if time_ns or history_event_latest() goes backwards, so that the events
+ * between two steps are sorted by time.
  */
 static int64_t note_time(struct delta *delta)
 {
@@ -261,14 +266,20 @@ static int64_t note_time(struct delta *delta)
 	int64_t latest_ns = time_ns;
 	struct key key;
 
-	/* A leader's clock went back, so even a node that lags knows better. */
+	/*
+	 * The leader's clock went back, so use this node's time even if the
+	 * node lags.
+	 */
 	if (last->time_ns - CLOCK_TOLERANCE_NS > time_ns) {
 		seen_ns = MAX(seen_ns, now_ns);
 	}
 	if (seen_ns - CLOCK_TOLERANCE_NS > time_ns) {
 		latest_ns = seen_ns + CLOCK_TOLERANCE_NS;
 	}
-	/* Clocks at the edge of the tolerance must not make many steps. */
+	/*
+	 * Keep the previous time if it is only a little later. Otherwise clocks
+	 * at the edge of the tolerance would cause many steps.
+	 */
 	if (last->latest_ns > latest_ns &&
 	    last->latest_ns - 3 * CLOCK_TOLERANCE_NS < latest_ns) {
 		latest_ns = last->latest_ns;
@@ -315,7 +326,8 @@ void undo_end_command(struct delta *delta)
 	}
 	undo_free_versions(delta);
 	delta->undo.tag = 0;
-	update_recording(delta); /* The version or a setting may be new. */
+	/* The command may have changed the cluster version or a setting. */
+	update_recording(delta);
 }
 
 void undo_end_entry(struct delta *delta)
@@ -358,7 +370,11 @@ static int claim_record(struct delta *delta, const struct key *undo)
 	if (!delta->undo.is_orphan) {
 		return 0;
 	}
-	l.key = *undo; /* An orphan keeps one tag through many commands. */
+	/*
+	 * An orphan keeps its tag, so an earlier entry may have written the
+	 * record.
+	 */
+	l.key = *undo;
 	if (!load_begin(&l, store, &store->newest, FAMILY_HISTORY)) {
 		return l.fault;
 	}
@@ -406,7 +422,10 @@ static void put_value(struct delta *delta, const struct key *undo,
 	}
 }
 
-/* `of` equals `key`, except for the block whose number the size mark takes. */
+/*
+ * Saves the record `key` in an undo record for `of`. The two keys differ only
+ * for a block; see key_undo_block().
+ */
 static void save(struct delta *delta, enum family family, const struct key *key,
 		 const struct key *of)
 {
@@ -430,7 +449,10 @@ static void save(struct delta *delta, enum family family, const struct key *key,
 		}
 		db_value_free(&old);
 	} else if (rv == -ENOENT && family != FAMILY_INODE) {
-		/* No earlier directory entry leads to a new inode. */
+		/*
+		 * Record the absence, except that of an inode: no earlier
+		 * directory entry leads to a new inode.
+		 */
 		put(delta, &undo, "", 0);
 		if (family == FAMILY_DATA && allows_gaps(delta)) {
 			note_version(delta, bytes_get_be64(of->bytes),
@@ -448,7 +470,10 @@ void undo_save(struct delta *delta, enum family family, const struct key *key)
 
 /* ---- Contents ------------------------------------------------------- */
 
-/* Returns whether a named point may have the file in blocks, within `most`. */
+/*
+ * Returns whether a named point may have the file with a size above INLINE_MAX
+ * and at most `most`.
+ */
 static bool points_need(struct store *store, uint64_t ino, uint64_t most)
 {
 	const struct history_points *points = &store->history.points;
@@ -460,7 +485,7 @@ static bool points_need(struct store *store, uint64_t ino, uint64_t most)
 
 		view.revision = points->at[i].revision;
 		if (view.revision > store->state.revision) {
-			return true; /* It is not in the database yet. */
+			return true; /* The point is not in the database yet. */
 		}
 		rv = store_getattr(store, &view, ino, &inode);
 		if (rv == -ENOENT) {
@@ -475,8 +500,9 @@ static bool points_need(struct store *store, uint64_t ino, uint64_t most)
 }
 
 /*
- * Returns how much of a file a past tree can show. What an orphan has gained
- * since its removal is in none. If that is unknown, it is the whole file.
+ * Returns how much of a file a past tree can show. No tree shows what was
+ * appended to an orphan after its removal. If the size at the removal is
+ * unknown, the whole file counts.
  */
 static uint64_t visible_bytes(struct delta *delta, const struct inode *inode)
 {
@@ -504,7 +530,10 @@ static uint64_t visible_bytes(struct delta *delta, const struct inode *inode)
 	return MIN(inode->size, before.size);
 }
 
-/* Returns whether the disk has room for a copy. What a write replaces fits. */
+/*
+ * Returns whether the disk has room to copy `bytes` to the history. The amount
+ * that one write can replace always counts as fitting.
+ */
 static bool has_room(struct delta *delta, uint64_t bytes)
 {
 	return !keeps_removed_files(delta) || bytes <= COMMAND_DATA_MAX ||
@@ -520,7 +549,7 @@ static uint64_t copy_limit(const struct delta *delta, bool fits)
 	return fits ? HISTORY_COPY_BYTES_MAX : HISTORY_FILE_BYTES_MAX;
 }
 
-/* Leaves the loss for pruning, which stores and reports it. */
+/* Passes the loss to pruning, which stores and reports it. */
 static void note_skipped(struct delta *delta, enum history_loss loss)
 {
 	struct store_history *history = &delta->store->history;
@@ -577,8 +606,9 @@ void undo_save_blocks(struct delta *delta, const struct inode *inode,
 }
 
 /*
- * Returns how much of a file's first `size` bytes is stored, or a little more.
- * It leaps over long runs of blocks, since the apply thread must not read all.
+ * Estimates how many of a file's first `size` bytes are not in holes. The
+ * result may be a little high: the walk skips ahead in long runs of blocks,
+ * because the apply thread must not read them all.
  */
 static uint64_t stored_bytes(struct delta *delta, uint64_t ino, uint64_t size)
 {
@@ -597,7 +627,7 @@ static uint64_t stored_bytes(struct delta *delta, uint64_t ino, uint64_t size)
 		uint64_t leap;
 
 		if (block != next) {
-			run = 0; /* A hole has ended it. */
+			run = 0; /* A hole has ended the run. */
 		}
 		leap = run / 2 + n / LEAP_READS;
 		bytes += walk.len + leap * BLOCK_SIZE;
@@ -610,7 +640,7 @@ static uint64_t stored_bytes(struct delta *delta, uint64_t ino, uint64_t size)
 	return rv < 0 ? size : MIN(bytes, size);
 }
 
-/* Adds the blocks to the version that the removal has filed. */
+/* Adds `bytes` to the HISTORY_VERSION that the file's removal has written. */
 static void enlarge_version(struct delta *delta, uint64_t ino, uint64_t bytes)
 {
 	struct history_contents contents = {0};
@@ -624,7 +654,10 @@ static void enlarge_version(struct delta *delta, uint64_t ino, uint64_t bytes)
 		contents.bytes += bytes;
 		(void)add_contents(delta, &l.key, contents);
 	} else if (l.fault == 0) {
-		/* Pruning has passed the removal while the file was open. */
+		/*
+		 * Pruning has passed the removal while the file was still open,
+		 * so ask for another scan.
+		 */
 		key_history(&l.key, HISTORY_UNSCANNED);
 		(void)put_uncounted(delta, &l.key, "", 0);
 	} else {
@@ -657,7 +690,10 @@ bool undo_adopt_blocks(struct delta *delta, const struct inode *orphan)
 	}
 	enlarge_version(delta, orphan->ino, contents.bytes);
 	key_history_of(&key, HISTORY_REMOVED, orphan->ino);
-	/* These records must not be written before the orphan is deleted. */
+	/*
+	 * Bypass count_saved(), which may write the batch early. These records
+	 * must not be written before the orphan is deleted.
+	 */
 	delta->undo.recording.saved_bytes +=
 		add_contents(delta, &key, contents) + contents.bytes;
 	return true;

@@ -46,15 +46,16 @@ void undo_committed(const struct delta *delta);
 void undo_free_versions(struct delta *delta); /* For delta_end(). */
 
 /*
- * Precedes any change of an orphan. That has no revision and differs between
- * nodes, so it counts as a part of the change that removed the file.
+ * Call it before any change of an orphan. Such a change has no revision and
+ * differs between nodes, so it counts as a part of the change that removed the
+ * file.
  */
 void undo_begin_orphan(struct delta *delta, const struct inode *orphan);
 
-/* Precedes a change of the record. */
+/* Call it before the record is changed. */
 void undo_save(struct delta *delta, enum family family, const struct key *key);
 
-/* Precedes a change of the bytes [from, end) of a file. */
+/* Call it before the bytes [from, end) of a file are changed. */
 void undo_save_blocks(struct delta *delta, const struct inode *inode,
 		      uint64_t from, uint64_t end);
 
@@ -69,9 +70,9 @@ void undo_remove(struct delta *delta, uint64_t ino);
 bool undo_adopt_blocks(struct delta *delta, const struct inode *orphan);
 
 /*
- * Returns whether deleting the orphan would copy it to the history, as below
- * CLUSTER_VERSION_REMOVED_FILES, and the disk has no space for that. Its
- * deletion would free nothing, and must wait.
+ * Returns whether the deletion of an orphan must wait for disk space. Below
+ * CLUSTER_VERSION_REMOVED_FILES, deleting a file that a named point needs
+ * copies it to the history, and so frees nothing.
  */
 bool undo_keeps_orphan(struct store *store, uint64_t ino);
 

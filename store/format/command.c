@@ -332,7 +332,10 @@ static bool is_valid(const struct command *c, unsigned fields)
 	       c->count <= COMMAND_RESERVE_MAX;
 }
 
-/* An unknown flag may change the command's meaning, so it counts too. */
+/*
+ * Returns whether the command needs a newer program. That includes an unknown
+ * flag, which may change the command's meaning.
+ */
 static bool is_newer(const struct command *c, const struct shape *shape)
 {
 	return (c->flags & ~shape->flags) != 0 || (c->set & ~known_set) != 0 ||

@@ -129,9 +129,9 @@ enum command_type {
 	 */
 	COMMAND_RAISE_VERSION = 20,
 	/*
-	 * Records for good that nodes may hold read leases; see
-	 * cluster/replica/lease.h. It has no session and no fields.
-	 * It is alone in its entry, and has no effect below cluster version 3.
+	 * Records permanently that nodes may hold read leases; see
+	 * cluster/replica/lease.h. It has no session and no fields. It is alone
+	 * in its entry, and has no effect below cluster version 3.
 	 */
 	COMMAND_USE_LEASES = 21,
 	/*
@@ -193,14 +193,15 @@ enum command_flag {
 	COMMAND_LOCK_WAIT = 1 << 8, /* Queue the request on a conflict. */
 	/* With an unlock: also cancel the owner's queued requests. */
 	COMMAND_LOCK_OWNER_GONE = 1 << 9,
-	COMMAND_EPHEMERAL = 1 << 10, /* The binding instead of the TTL. */
+	COMMAND_EPHEMERAL = 1 << 10, /* Set the binding, not the TTL. */
 	/* Discard data past the end of the file, for mmap write-back. */
 	COMMAND_NO_EXTEND = 1 << 20,
 	COMMAND_GROW = 1 << 21, /* Never reduce the size. */
 	/*
 	 * `uid` is an unprivileged caller. Unless it owns the file, the command
 	 * may change only what a write would, or it fails with -EPERM. In a
-	 * LOCK, `caller_uid` is one, and is limited to its share of the locks.
+	 * LOCK, `caller_uid` is the unprivileged caller, who is limited to its
+	 * share of the locks.
 	 */
 	COMMAND_BY_USER = 1 << 22,
 };
@@ -241,7 +242,7 @@ struct store_lock {
 	uint64_t start;
 	uint64_t end; /* Inclusive. */
 	uint32_t pid; /* Process ID on the session's node. */
-	/* Not in a command, whose caller applies. Older locks have none. */
+	/* Unused in a command, where caller_uid applies. Old locks lack it. */
 	uint32_t uid;
 	bool has_uid;
 	uint8_t kind;

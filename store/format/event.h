@@ -18,10 +18,10 @@ enum {
 	/* The name of a user for whom a caller claims to act, as under sudo. */
 	EVENT_CLAIM_MAX = 64,
 	/*
-	 * As many levels of directories as such a path can name. From
-	 * CLUSTER_VERSION_DEPTH_LIMIT on, no rule walks further up, and none
-	 * puts a directory deeper. A rename can still take subdirectories
-	 * there.
+	 * The most levels of directories that EVENT_PATH_MAX bytes can name.
+	 * From CLUSTER_VERSION_DEPTH_LIMIT on, no rule walks further up, and
+	 * none puts a directory deeper. A rename can still move subdirectories
+	 * below that depth.
 	 */
 	TREE_DEPTH_MAX = 2048,
 };

@@ -48,7 +48,7 @@ size_t event_line_format(char out[EVENT_LINE_MAX], uint64_t revision,
 	return at;
 }
 
-/* Returns the value of `len` digits, or false if they are not a number. */
+/* Parses `len` digits into *out. Returns false if they are not a number. */
 static bool parse_number(const char *text, size_t len, unsigned base,
 			 uint64_t *out)
 {

@@ -29,14 +29,17 @@ struct event_line {
 	 * a notice, and for an OP that this release does not know.
 	 */
 	struct event event;
-	bool has_replaced; /* The OP was a detailed one that says so. */
-	char op[EVENT_LINE_OP_MAX + 1]; /* Never a detailed one. */
+	bool has_replaced;              /* The OP was "moved_over". */
+	char op[EVENT_LINE_OP_MAX + 1]; /* Not "lock" or "moved_over". */
 	char path[EVENT_PATH_MAX + 1];
 };
 
 const char *event_op_name(enum event_op op);
 
-/* Returns the OP for .ctl/watch and .ctl/events. */
+/*
+ * Returns the OP for .ctl/watch and .ctl/events, which may also be "lock" or
+ * "moved_over".
+ */
 const char *event_detailed_name(const struct event *event);
 
 /*

@@ -44,7 +44,7 @@ struct record_expiry {
 	uint32_t uid;
 };
 
-/* A time on one node's clock that does not count against timeouts. */
+/* A span on one node's clock that does not count against timeouts. */
 struct expiry_gap {
 	uint64_t from_ms;
 	uint64_t to_ms;

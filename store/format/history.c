@@ -42,7 +42,10 @@ void key_history_pair(struct key *key, enum history_kind kind, uint64_t first,
 	key->len += 8;
 }
 
-/* No name contains a NUL, so the versions of one record are adjacent. */
+/*
+ * No name contains a NUL, so the NUL before the tag keeps the undo records of
+ * one key adjacent.
+ */
 void key_undo(struct key *key, enum family family, const struct key *of,
 	      uint64_t tag)
 {
@@ -143,7 +146,10 @@ int history_contents_decode(struct history_contents *out, const void *buf,
 
 enum { OP_LOCK_RECORD = EVENT_MOVED_TO + 1 };
 
-/* CLUSTER_VERSION_REMOVED_FILES appends these if either is set. */
+/*
+ * From CLUSTER_VERSION_REMOVED_FILES on, an event ends with seen_ns and the
+ * claim, if either is set.
+ */
 static void code_event_extras(struct codec *c, struct history_event *e)
 {
 	const char *claim = e->claim;

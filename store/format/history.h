@@ -53,11 +53,17 @@ enum history_kind {
 	 * adjacent, so that compaction seldom rewrites them.
 	 */
 	HISTORY_BLOCK = 'c',
-	/* Inode, revision: only named points have its earlier contents. */
+	/*
+	 * Inode, revision: before that revision, only the named points have the
+	 * file's contents.
+	 */
 	HISTORY_DROPPED = 'd',
 	/* Inode: a removed file whose blocks are still in FAMILY_DATA. */
 	HISTORY_REMOVED = 'o',
-	/* 0: holds the revision before which named points are missing. */
+	/*
+	 * The number 0. The value is the revision before which this node lacks
+	 * the trees of the named points.
+	 */
 	HISTORY_POINTS_FROM = 'p',
 	/* Revision: the times of the events may go backwards there. */
 	HISTORY_STEP = 's',
@@ -66,7 +72,7 @@ enum history_kind {
 	HISTORY_VERSION = 'v',
 
 	/* From CLUSTER_VERSION_HISTORY_GAPS on; see store/state/gap.h. */
-	HISTORY_GAP = 'g', /* The complement of its first revision. */
+	HISTORY_GAP = 'g', /* The complement of the gap's first revision. */
 };
 
 /* These build a key, or a prefix, with none, one or two numbers. */
@@ -104,9 +110,12 @@ void key_undo(struct key *key, enum family family, const struct key *of,
 int key_undo_decode(const struct key *key, enum family *family, struct key *of,
 		    uint64_t *tag);
 
-/* Builds `of` for a block. The one whose number is the mark takes another. */
+/*
+ * Builds `of` for a block. Block HISTORY_BLOCKS gets another number, because
+ * the size mark (store/state/undo.h) uses its own.
+ */
 void key_undo_block(struct key *of, uint64_t ino, uint32_t block);
-/* Returns the block's number, which for the mark is HISTORY_BLOCKS too. */
+/* Reverses key_undo_block(). The size mark also gives HISTORY_BLOCKS. */
 uint32_t key_undo_block_number(const struct key *of);
 /* Builds the key that an undo record of the form UNDO_BLOCK refers to. */
 void key_saved_block(struct key *key, const struct key *of, uint64_t tag);
@@ -118,7 +127,7 @@ struct history_contents {
 		uint64_t tag;  /* Of a removed file: its last revision. */
 	};
 	uint64_t bytes;
-	/* The rest of a removed file. 0 below CLUSTER_VERSION_HISTORY_GAPS. */
+	/* The holes of a removed file. 0 below CLUSTER_VERSION_HISTORY_GAPS. */
 	uint64_t holes;
 };
 
@@ -135,7 +144,10 @@ struct history_event {
 	int64_t time_ns;
 	uint64_t node_id; /* May be 0. */
 	uint32_t uid;     /* May be STORE_UID_UNKNOWN. */
-	/* A little after this node's time, if that was well past time_ns. */
+	/*
+	 * A little after this node's time, if that was well past time_ns.
+	 * Otherwise 0.
+	 */
 	int64_t seen_ns;
 	char claim[EVENT_CLAIM_MAX + 1]; /* Unverified; may be empty. */
 };
@@ -178,12 +190,12 @@ struct history_hour {
 
 enum { SCAN_PENDING = 0 };
 
-/* What pruning has left. */
+/* What pruning has kept. */
 struct history_kept {
 	uint64_t horizon; /* Earlier revisions remain only as points. */
-	/* Of the points and holds that the last scan saw, or SCAN_PENDING. */
+	/* The result of scan_stamp() at the last scan, or SCAN_PENDING. */
 	uint64_t scan_stamp;
-	uint64_t pruned_bytes; /* saved_bytes less this is the size. */
+	uint64_t pruned_bytes; /* The size is saved_bytes minus this. */
 	uint64_t named_bytes;  /* What the named points need. */
 	uint64_t hourly_bytes; /* What only the hourly points need. */
 	uint32_t n_hours;
@@ -191,7 +203,7 @@ struct history_kept {
 
 	/* All 0, and not encoded, below CLUSTER_VERSION_REMOVED_FILES. */
 	struct history_cuts {
-		/* What busy paths cannot free; 0 after a scan. */
+		/* What cutting busy kinds cannot free; 0 after a scan. */
 		uint64_t quiet_bytes;
 		uint64_t removed_bytes; /* Removed files in hourly_bytes. */
 		uint64_t complete_from; /* See history_status.whole. */
@@ -255,7 +267,7 @@ struct history_points {
 	struct history_point at[HISTORY_POINTS_MAX]; /* Oldest first. */
 };
 
-/* A name must not be mistaken for a revision or a time. */
+/* Rejects a name that could be mistaken for a revision or a time. */
 bool history_is_point_name(const char *name, size_t len);
 
 /* Returns the point with that name, or NULL. */

@@ -45,7 +45,7 @@ static void put_lock(struct bytes_writer *w, const struct store_lock *lock)
 	bytes_put_u8(w, lock->type);
 }
 
-/* Numbers the held locks and then the waiting requests. */
+/* Indexes the held locks first, and then the waiting requests. */
 static struct store_lock *lock_at(const struct lockset *set, size_t i)
 {
 	return i < set->n_held ? &set->held[i]

@@ -73,7 +73,7 @@ enum {
  * the revision and the fence.
  */
 #define RESTORE_GAP ((uint64_t)1 << 32)
-/* Revisions and fences start below this, so that a double holds them. */
+/* Revisions and fences start below this, so that they fit in a double. */
 #define COUNTER_START_LIMIT ((uint64_t)1 << 52)
 
 /* ---- Keys ----------------------------------------------------------- */

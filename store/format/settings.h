@@ -1,7 +1,8 @@
 /*
  * The settings that a cluster can store for all its members, from
- * CLUSTER_VERSION_CONFIGURE on. A stored limit wins over a node's own option.
- * A mode is 0 or 1. Since 1 weakens a guarantee, a node's own choice wins.
+ * CLUSTER_VERSION_CONFIGURE on. A stored limit wins over a node's own option. A
+ * mode is 0 or 1, and 1 weakens a guarantee, so a node's own option wins over a
+ * stored mode.
  *
  * A write to .ctl/config proposes COMMAND_CONFIGURE. The values are part of the
  * record `state`, so snapshots, backups and `huffctl recover` carry them, and
@@ -36,7 +37,10 @@ enum setting {
 
 #define SETTING_UNSET  UINT64_MAX
 
-/* A rule checks the ranges, so only a new cluster version may change them. */
+/*
+ * The state machine checks these ranges, so only a new cluster version may
+ * change them.
+ */
 extern const struct setting_spec {
 	const char *option;
 	const char *key; /* In control files. */

@@ -335,7 +335,10 @@ static void put_step(struct bytes_writer *w,
 	}
 	if (transaction_has(step, TRANSACTION_HAS_VALUE)) {
 		bytes_put_u32(w, (uint32_t)step->value_len);
-		/* The limit prevents an overflow, and is still too large. */
+		/*
+		 * The cap prevents an overflow. A capped step is still too
+		 * large to be accepted.
+		 */
 		bytes_put(w, step->value,
 			  MIN(step->value_len, (size_t)COMMAND_DATA_MAX));
 	}
@@ -379,7 +382,7 @@ int transaction_encode(const struct transaction_step *steps, size_t n,
 			"the paths and values of a transaction must fit in "
 			"1 MiB");
 	}
-	*data = check_malloc(size + 1); /* Not NULL without steps. */
+	*data = check_malloc(size + 1); /* Not NULL, even without steps. */
 	*len = size;
 	w = bytes_writer_init(*data, size);
 	for (size_t i = 0; i < n; i++) {

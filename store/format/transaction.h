@@ -56,7 +56,10 @@ enum transaction_op {
 
 #define TRANSACTION_NO_INODE UINT64_MAX
 
-/* With a revision appended, it names a compare-and-swap (fs/ops/if_rev.h). */
+/*
+ * With a revision appended, this attribute's name requests a compare-and-swap;
+ * see fs/ops/if_rev.h.
+ */
 #define TRANSACTION_IF_REV_XATTR "user.huffleraft.if_rev."
 
 /* The inodes that a path must lead to. 0 stands for any. */
@@ -65,7 +68,7 @@ struct transaction_place {
 	uint64_t ino; /* Or TRANSACTION_NO_INODE. */
 };
 
-/* What must hold when it is an edit's turn; see CLUSTER_VERSION_GUARDS. */
+/* What must hold just before an edit is applied; see CLUSTER_VERSION_GUARDS. */
 struct transaction_guard {
 	struct transaction_place at;
 	struct transaction_place from; /* The file of a link or a move. */

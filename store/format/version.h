@@ -36,7 +36,7 @@ enum {
 	CLUSTER_VERSION_DEPTH_LIMIT = 5, /* See TREE_DEPTH_MAX. */
 	/* Directory permissions and limits for the files that users expire. */
 	CLUSTER_VERSION_USER_EXPIRY = 5,
-	CLUSTER_VERSION_SETTINGS = 5, /* Peers tell each other theirs. */
+	CLUSTER_VERSION_SETTINGS = 5, /* Peers exchange their settings. */
 	CLUSTER_VERSION_LOCK_USERS = 5,
 	CLUSTER_VERSION_EDITS = 5, /* In transactions. */
 	CLUSTER_VERSION_CHECK = 5,

@@ -29,7 +29,7 @@ static int copy_file(const char *from, const char *to)
 	}
 	rv = n == 0 && fsync(out) == 0 ? 0 : -errno;
 	if (out >= 0) {
-		(void)close(out); /* It is synced. */
+		(void)close(out); /* fsync() has checked the writes. */
 	}
 	if (in >= 0) {
 		(void)close(in);

@@ -53,8 +53,8 @@ struct db_config {
 	size_t cache_bytes;  /* Block cache. The record cache adds 1/8. */
 	size_t buffer_bytes; /* Memtable size. */
 	/*
-	 * Keys with this first byte, unless 0, bypass the record cache. The few
-	 * that have at most one more byte do not.
+	 * Keys with this first byte, unless 0, bypass the record cache. Keys of
+	 * one or two bytes, which are few, are cached all the same.
 	 */
 	uint8_t rarely_read;
 	bool rewrite_tables; /* Convert other table formats; may take 20 s. */
@@ -168,8 +168,8 @@ int db_flush(struct db *db, struct err *err);
 int db_checkpoint(struct db *db, const char *dir, struct err *err);
 
 /*
- * Makes the manifest of the closed database in `dir` readable by RocksDB 7.8,
- * atomically, as that of a checkpoint is. Errors: -ENOSPC, -EIO.
+ * Atomically makes the manifest of the closed database in `dir` readable by
+ * RocksDB 7.8, as db_checkpoint() does for its copy. Errors: -ENOSPC, -EIO.
  */
 int db_manifest_convert(const char *dir, struct err *err);
 

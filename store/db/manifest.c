@@ -60,8 +60,8 @@ struct manifest {
 	uint8_t *bytes;
 	size_t size;
 	size_t fragment; /* The offset of the current fragment's header. */
-	size_t at;       /* Of the next byte. */
-	size_t end;      /* Of the end of the fragment. */
+	size_t at;       /* The offset of the next byte. */
+	size_t end;      /* The offset of the fragment's end. */
 	/* At the end, or at something invalid, which RocksDB will report. */
 	bool stopped;
 	bool changed;
@@ -100,7 +100,7 @@ static bool enter_fragment(struct manifest *m)
 	return m->end <= m->size && stored == checksum(m);
 }
 
-/* Returns 0 once the manifest has stopped. */
+/* Returns the next byte, or 0 once m->stopped is set. */
 static uint8_t get_byte(struct manifest *m)
 {
 	while (!m->stopped && m->at == m->end) {

@@ -52,11 +52,11 @@ enum {
 	/* Writes stop this many level-0 files after they begin to slow. */
 	STOP_FILES = 16,
 	BOTTOM_FORCE_OPTIMIZED = 3, /* The C API has no name for it. */
-	/* RocksDB has rechecked the free space by then. */
+	/* After a failure, RocksDB rechecks the free space within this time. */
 	RECOVERY_MS = 7000,
 	/*
-	 * RocksDB 9 spends 1 s on each flush that it refuses, and recovers only
-	 * while none is queued.
+	 * The pause in flush_before_close(). RocksDB 9 spends 1 s on each flush
+	 * that it refuses, and recovers only while none is queued.
 	 */
 	RECOVERY_POLL_MS = 1750,
 	RENEWAL_RECORDS = 16 * 1024,
@@ -83,7 +83,10 @@ struct db_iter {
 
 struct db_batch {
 	rocksdb_writebatch_t *batch;
-	bool has_range; /* rocksdb_writebatch_iterate() would stop there. */
+	/*
+	 * It has a range deletion, at which rocksdb_writebatch_iterate() stops.
+	 */
+	bool has_range;
 };
 
 /* ---- Errors --------------------------------------------------------- */
@@ -244,7 +247,8 @@ static void set_options(struct db *db, const struct db_config *config)
 	 */
 	rocksdb_options_set_write_buffer_size(
 		o, MIN(config->buffer_bytes, (size_t)FLUSH_RETRY_BYTES));
-	rocksdb_options_set_max_write_buffer_number(o, 2); /* db_flush() */
+	/* db_flush() relies on there being only two memtables. */
+	rocksdb_options_set_max_write_buffer_number(o, 2);
 	rocksdb_options_set_memtable_whole_key_filtering(o, 1);
 	rocksdb_options_set_max_open_files(o, OPEN_FILES_MAX);
 	rocksdb_options_set_max_background_jobs(o, BACKGROUND_JOBS);
@@ -428,8 +432,10 @@ static rocksdb_readoptions_t *new_readoptions(const struct db *db)
 }
 
 /*
+ * Creates the directory with mode 0700, or restricts an existing one, because
  * RocksDB takes the modes of its files from the umask, which a library must not
- * change. It reports a failed mkdir itself, and a file system may lack modes.
+ * change. Errors are ignored: RocksDB reports a failed mkdir itself, and a file
+ * system may lack modes.
  */
 static void make_private_directory(const char *dir)
 {
@@ -511,7 +517,8 @@ static bool flush_would_fit(struct db *db)
 
 /*
  * RocksDB's own flush at a close is unreliable after it has run out of space;
- * see db_flush(). This also waits for a recovery that can be expected.
+ * see db_flush(). If the flush would fit by now, this retries it while RocksDB
+ * recovers.
  */
 static void flush_before_close(struct db *db)
 {
@@ -754,8 +761,9 @@ void db_iter_seek(struct db_iter *iter, const void *key, size_t key_len)
 }
 
 /*
- * An iterator keeps the memtables and tables that existed when it was created.
- * In a snapshot, a new one at the same key sees the same records without them.
+ * Replaces the iterator with a new one at the same key, because an iterator
+ * pins the memtables and tables that existed when it was created. In a
+ * snapshot, the new one sees the same records.
  */
 static void renew(struct db_iter *iter)
 {
@@ -772,7 +780,7 @@ int db_iter_next(struct db_iter *iter, struct db_record *out, struct err *err)
 {
 	char *message = NULL;
 
-	/* A seek may skip many tombstones, so none is made in advance. */
+	/* Seek only now, not on opening: a seek may skip many tombstones. */
 	if (!iter->positioned) {
 		db_iter_seek(iter, iter->prefix, iter->prefix_len);
 	} else if (iter->on_record) {
@@ -820,9 +828,10 @@ void db_batch_delete(struct db_batch *batch, const void *key, size_t key_len)
 }
 
 /*
- * RocksDB 7.8 splits the output of a compaction only at single keys. Without
- * one at its start, a range would share a table with distant keys. Freeing it
- * would then need the space for a copy of all live data between them.
+ * Also deletes the first key on its own, because RocksDB 7.8 splits the output
+ * of a compaction only at single keys. Without one at its start, a range would
+ * share a table with distant keys. Freeing it would then need the space for a
+ * copy of all live data between them.
  */
 void db_batch_delete_range(struct db_batch *batch, const void *first,
 			   const void *end, size_t key_len)
@@ -876,7 +885,8 @@ int db_checkpoint(struct db *db, const char *dir, struct err *err)
 {
 	char *message = NULL;
 	rocksdb_checkpoint_t *checkpoint;
-	int rv = db_flush(db, err); /* The checkpoint's own may not wait. */
+	/* Flush first, because the checkpoint's own flush may not wait. */
+	int rv = db_flush(db, err);
 
 	if (rv != 0) {
 		return rv;
@@ -886,7 +896,7 @@ int db_checkpoint(struct db *db, const char *dir, struct err *err)
 		rocksdb_checkpoint_create(checkpoint, dir, 0, &message);
 		rocksdb_checkpoint_object_destroy(checkpoint);
 	}
-	/* The receiver may be a release that cannot convert it. */
+	/* The receiver may run a release that cannot convert the manifest. */
 	return message == NULL ? db_manifest_convert(dir, err)
 			       : convert_error(db, message, err);
 }
@@ -1040,8 +1050,8 @@ static void compact_in_steps(struct db *db, rocksdb_compactoptions_t *options,
 						  ends[i].len);
 		}
 		/*
-		 * RocksDB keeps a key in a std::string, so a zero byte follows.
-		 * With that byte, it is the next key.
+		 * RocksDB keeps a key in a std::string, so a zero byte follows
+		 * it. Including that byte gives the next possible key.
 		 */
 		from = (struct table_end){ends[i].key, ends[i].len + 1};
 	}
@@ -1059,7 +1069,10 @@ bool db_compact(struct db *db, uint8_t first, enum db_compact what)
 	rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
 
 	CHECK(first < UINT8_MAX);
-	/* Exclusive mode would wait for automatic ones and block them. */
+	/*
+	 * An exclusive compaction would wait for automatic ones, and block
+	 * them.
+	 */
 	rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0);
 	if (what == DB_COMPACT_ALL) {
 		rocksdb_compactoptions_set_bottommost_level_compaction(

@@ -48,7 +48,7 @@ static bool read_footer(const char *path, uint8_t footer[FOOTER_BYTES])
 	found = fseek(f, -FOOTER_BYTES, SEEK_END) == 0 &&
 		fread(footer, FOOTER_BYTES, 1, f) == 1 &&
 		memcmp(footer + FOOTER_MAGIC_AT, magic, sizeof(magic)) == 0;
-	(void)fclose(f); /* Only read. */
+	(void)fclose(f); /* The file was only read. */
 	return found;
 }
 

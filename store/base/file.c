@@ -68,7 +68,7 @@ int file_read_text(const char *path, char *out, size_t size)
 	if (rv == 0 && strlen(out) != (size_t)st.st_size) {
 		rv = -EBADMSG;
 	}
-	(void)close(fd); /* Only read. */
+	(void)close(fd); /* The file was only read. */
 	return rv;
 }
 
@@ -227,7 +227,7 @@ static int set_parent_mode(const char *dir)
 	if (stat(dir, &st) != 0) {
 		return -errno;
 	}
-	/* It may fail on a file system without modes. Keep set-group-ID. */
+	/* Keep set-group-ID. This may fail on a file system without modes. */
 	(void)chmod(dir, (st.st_mode & S_ISGID) | 0755);
 	return file_sync_parent(dir);
 }
@@ -239,7 +239,7 @@ int file_make_directory(const char *path, mode_t mode, struct err *err)
 	int rv;
 
 	(void)snprintf(part, sizeof(part), "%s", path);
-	/* With a trailing slash, the directory would count as a parent. */
+	/* Cut trailing slashes, or the directory would count as a parent. */
 	for (size_t n = strlen(part); n > 1 && part[n - 1] == '/'; n--) {
 		part[n - 1] = '\0';
 	}

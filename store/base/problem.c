@@ -66,7 +66,10 @@ static const struct {
 	[PROBLEM_UNMOUNTED] = {"unmounted", PROBLEM_RESTART,
 			       "restart the daemon"},
 	[PROBLEM_CACHE_STALE] = {"cache-stale", PROBLEM_UNREADY, READ_LOG},
-	/* A node that cannot connect for these reasons also has no leader. */
+	/*
+	 * These two need not fail a probe: a node that cannot connect because
+	 * of them also reports that it has no leader.
+	 */
 	[PROBLEM_CREDENTIALS_KEPT] =
 		{"credentials-kept", PROBLEM_REPORTED,
 		 "correct the file before the daemon restarts; until then it "

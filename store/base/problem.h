@@ -22,7 +22,7 @@ enum problem_kind {
 	PROBLEM_DIVERGED,
 	PROBLEM_SUPERSEDED,
 	PROBLEM_DATA_MISSING,
-	PROBLEM_OTHER_CLUSTER,      /* This node is probably the mistake. */
+	PROBLEM_OTHER_CLUSTER,      /* This node is probably the stray one. */
 	PROBLEM_OTHER_CLUSTER_SEEN, /* This node goes on serving. */
 	PROBLEM_NO_LEADER,
 	PROBLEM_NO_QUORUM,
@@ -50,14 +50,14 @@ enum problem_kind {
 	PROBLEM_KINDS,
 };
 
-/* Each includes the ones before it. */
+/* Each impact includes the ones before it. */
 enum problem_impact {
 	PROBLEM_REPORTED, /* Another node would serve no better. */
 	PROBLEM_UNREADY,  /* /readyz fails: use another node. */
 	PROBLEM_RESTART,  /* /livez fails: a restart would help. */
 };
 
-/* Whether waiting helps. Only a node that is joining tells. */
+/* Whether waiting helps. Only the problems of a joining node set it. */
 enum problem_outlook { PROBLEM_UNCERTAIN, PROBLEM_PENDING, PROBLEM_PERMANENT };
 
 enum { PROBLEM_DETAIL_MAX = 640, PROBLEM_ADVICE_MAX = 384 };
@@ -92,7 +92,7 @@ const char *problem_remedy(const struct problem *p);
 /* Returns the kind that a line of .health begins with, or PROBLEM_NONE. */
 enum problem_kind problem_kind_of(const char *line);
 
-/* A loss of history is no problem of .health, because it outlasts its cause. */
+/* .health does not report a loss of history, which outlasts its cause. */
 enum { PROBLEM_LOSSES = 6 }; /* The values of enum history_loss. */
 extern const struct problem_loss {
 	const char *keyword; /* Stable, like those of problems. */

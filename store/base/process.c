@@ -49,7 +49,7 @@ int process_run(struct process process, int output_fd)
 		process.fds[process.fds_n].ours = output_fd;
 		process.fds[process.fds_n++].its = fd;
 	}
-	/* The parent may have left it ignored, which discards the status. */
+	/* The parent may have ignored SIGCHLD, which discards the status. */
 	(void)signal(SIGCHLD, SIG_DFL);
 	rv = process_start(&process, &pid);
 	while (rv == 0 && waitpid(pid, &status, 0) < 0) {

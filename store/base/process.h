@@ -30,5 +30,8 @@ int process_start(const struct process *process, pid_t *pid);
  */
 int process_run(struct process process, int output_fd);
 
-/* Makes the kernel kill `group`, or none for 0, when this pipe is closed. */
+/*
+ * Makes the kernel kill the process group `group` when either end of the pipe
+ * is closed. A `group` of 0 cancels that.
+ */
 int process_kill_at_close(const int ends[2], pid_t group);

@@ -13,11 +13,12 @@
 enum { TEXT_ESCAPE_LEN = 5 }; /* The most that one byte grows to. */
 
 enum text_kind {
-	/* It may quote escaped names, and escaping it again changes nothing. */
+	/* A message may quote escaped names. Escaping it again is a no-op. */
 	TEXT_MESSAGE,
 	/*
-	 * Backslashes are escaped too, so that printf(1)'s %b restores it, and
-	 * so are spaces at either end, which the shell's `read` would strip.
+	 * Backslashes are escaped too, so that printf(1)'s %b restores the
+	 * name, and so are spaces at either end, which the shell's `read` would
+	 * strip.
 	 */
 	TEXT_NAME,
 };

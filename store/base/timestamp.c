@@ -38,7 +38,7 @@ static bool take(const char **at, int digits, int max, int *out)
 	return *out <= max;
 }
 
-/* Returns the start of the day in UTC. */
+/* Consumes a date, and sets *out to the start of that day in UTC. */
 static bool take_date(const char **at, time_t *out)
 {
 	struct tm tm = {0};
@@ -91,7 +91,7 @@ static bool is_utc(const char *zone)
 	       strcasecmp(zone, "GMT") == 0;
 }
 
-/* `zone` must be the rest of the text. Returns seconds east of UTC. */
+/* Parses `zone`, which must end the text, into seconds east of UTC. */
 static bool parse_zone(const char *zone, long *offset)
 {
 	const char *at = zone + (zone[0] == ' ');
@@ -122,7 +122,10 @@ static bool parse_zone(const char *zone, long *offset)
 
 const char *timestamp_missing_zone(void)
 {
-	/* Without a file, the C library takes UTC, which these mean anyway. */
+	/*
+	 * Without a zone file, the C library uses UTC, which these names mean
+	 * anyway.
+	 */
 	static const char *const harmless[] = {"", "UTC", "GMT", "localtime"};
 	const char *zone = getenv("TZ");
 	const char *dir = getenv("TZDIR");

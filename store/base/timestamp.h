@@ -4,9 +4,9 @@
  *   YYYY-MM-DD[THH:MM[:SS[.FRACTION]]][ ][Z|UTC|GMT|+HH|+HH:MM|+HHMM]
  *
  * A space may replace the T, and a minus the plus. A zone's name after an
- * offset is ignored. A time without a zone is local. If the end of daylight
- * saving time repeats it, it means the first. If TZ names a zone that this
- * machine lacks, there are no local times.
+ * offset is ignored. A time without a zone is local. A local time that occurs
+ * twice, at the end of daylight saving time, means the first occurrence. If TZ
+ * names a zone that this machine lacks, there are no local times.
  *
  * Thread: any.
  */

@@ -57,8 +57,9 @@ int workqueue_start(struct workqueue *queue);
 void workqueue_post(struct workqueue *queue, struct work *work);
 
 /*
- * The same for the next turn of a long job. Such turns run one at a time, so a
- * second thread stays free for the work that workqueue_post() adds.
+ * Like workqueue_post(), for the next turn of a long job. Such turns run one at
+ * a time, so a second thread stays free for the work that workqueue_post()
+ * adds.
  */
 void workqueue_yield(struct workqueue *queue, struct work *work);
 

@@ -11,8 +11,9 @@
 enum { CACHE_BYTES = 4 * 1024 * 1024 };
 
 /*
- * Named points outlast a recovery. The other revisions cannot, because the
- * counter skips ahead; the next pruning deletes their records.
+ * Returns whether the named points may need the record. They outlast a
+ * recovery. Other revisions cannot, because the revision counter skips ahead;
+ * the next pruning deletes their records.
  */
 static bool serves_points(enum family family, const struct key *key)
 {
@@ -95,7 +96,10 @@ static int rewrite(struct store *store, const void *members, size_t len,
 	int rv = backup_meta_get(store, &store->newest, &header);
 
 	if (rv == 0 && header.state.index == 0) {
-		/* store_open() has created it, so the data would be lost. */
+		/*
+		 * store_open() has just created an empty database. Going on
+		 * with it would lose the data.
+		 */
 		err_set(&err, ERR_EXIT_CORRUPT, "%s: empty",
 			store->newest.database->dir);
 		rv = store_note_error(store, -EBADMSG, &err);

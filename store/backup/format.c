@@ -18,7 +18,7 @@ enum {
 	BLOCK_NUMBER_LEN = 4,
 };
 
-/* Leaves the counters of a restored cluster space to grow. */
+/* Leaves room for the counters of a restored cluster to grow. */
 #define COUNTER_MAX ((uint64_t)1 << 60)
 
 bool backup_has_family(enum family family)

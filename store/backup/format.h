@@ -29,7 +29,7 @@ struct backup_header {
 	uint32_t cluster_version;
 	uint64_t cluster_id;
 	int64_t time_ns; /* When the backup began, by its node's clock. */
-	/* Its optional fields travel in the first record, "state". */
+	/* The optional fields travel in the first record, "state". */
 	struct record_state state;
 };
 

@@ -61,7 +61,10 @@ int backup_loader_put(void *ctx, const struct backup_record *record,
 int backup_loader_finish(struct backup_loader *loader,
 			 const struct backup_header *header, struct err *err)
 {
-	/* A table with both the first and the last keys would overlap all. */
+	/*
+	 * Flush before adding the `meta` records, which sort first. A table
+	 * with both the first and the last keys would overlap all others.
+	 */
 	int rv = write_batch(loader, err);
 
 	if (rv == 0) {

@@ -1,4 +1,7 @@
-/* Saves the present state from a database whose past is damaged. */
+/*
+ * Saves the current state from a database whose history or overwritten records
+ * are damaged.
+ */
 #pragma once
 
 #include "store/store.h"

@@ -17,7 +17,7 @@ struct backup_writer {
 	bool is_last; /* `chunk` ends the backup. */
 	uint64_t checksum;
 	size_t len;    /* Bytes in `chunk`. */
-	size_t copied; /* Those of them that the caller has. */
+	size_t copied; /* How many of them the caller has read. */
 	uint8_t chunk[BACKUP_CHUNK_MAX];
 };
 

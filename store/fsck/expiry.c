@@ -17,7 +17,10 @@ static void check_owners(struct fsck *f, const struct walk *r,
 		   (!S_ISREG(inode->mode) || inode->nlink != 1)) {
 		FSCK_REPORT(f, r, "not a regular file with one link");
 	}
-	/* A restored tree has such files until its first session opens. */
+	/*
+	 * A restored tree has files of unknown sessions until its first session
+	 * opens.
+	 */
 	if (expiry->session != 0 && f->sessions.n > 0 &&
 	    !id_list_has(&f->sessions, expiry->session)) {
 		FSCK_REPORT(f, r, "there is no session %016" PRIx64,

@@ -73,7 +73,7 @@ static void check_meta(struct fsck *f, const struct walk *r)
 	if (keys_equal(&r->key, &locks)) {
 		check_lock_total(f, r);
 	} else if (keys_equal(&r->key, &state)) {
-		if (!f->has_state) { /* get_state() decoded it. */
+		if (!f->has_state) { /* get_state() could not decode it. */
 			FSCK_REPORT(f, r, "corrupt");
 		}
 	} else if (keys_equal(&r->key, &members)) {

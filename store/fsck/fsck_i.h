@@ -69,7 +69,7 @@ struct fsck {
 	bool has_lock_weight; /* The next two fields are valid. */
 	uint64_t lock_total;  /* As recorded in `meta`. */
 	uint64_t lock_weight; /* Summed over all locksets. */
-	/* The locksets, less the users' records. */
+	/* The weights in the locksets, minus those in KEY_LOCK_USER records. */
 	struct lock_tally lock_users;
 	struct fsck_locked *locked; /* Sorted by inode, then session. */
 	size_t locked_n;

@@ -12,7 +12,7 @@
 struct tree_hash;
 
 struct tree_hash_result {
-	uint64_t index; /* The tree is that after this entry. */
+	uint64_t index; /* The last entry that the tree includes. */
 	uint64_t revision;
 	uint64_t bytes; /* Read so far. */
 	uint64_t hash;  /* Of the records so far. */

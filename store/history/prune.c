@@ -132,7 +132,7 @@ static int has_expired(struct history *h, struct age_limit age)
  * named point needed them. With it on, they are the blocks of a removed file
  * that was closed just as a scan passed its removal.
  */
-static bool take_purge_turn(struct history *h, const struct budget *b)
+static bool purge_is_due(struct history *h, const struct budget *b)
 {
 	struct store_history *history = &h->store->history;
 	const bool is_on = budget_is_on(h);
@@ -379,8 +379,8 @@ static bool record_loss(struct prune *p, const struct budget *b)
 }
 
 /* Returns 1 if something other than the size calls for a scan, or 0. */
-static int take_scan_turn(struct history *h, struct age_limit age,
-			  const struct budget *b)
+static int scan_is_due(struct history *h, struct age_limit age,
+		       const struct budget *b)
 {
 	struct load l;
 
@@ -391,7 +391,7 @@ static int take_scan_turn(struct history *h, struct age_limit age,
 	if (l.fault != 0) {
 		return l.fault;
 	}
-	if (h->kept.scan_stamp != scan_stamp(h) || take_purge_turn(h, b)) {
+	if (h->kept.scan_stamp != scan_stamp(h) || purge_is_due(h, b)) {
 		return 1;
 	}
 	/*
@@ -405,7 +405,7 @@ static int take_scan_turn(struct history *h, struct age_limit age,
 }
 
 /* Sets the horizon and the hours in p->kept, by rules 1 to 3 in prune_i.h. */
-static int give_up(struct prune *p, bool is_full)
+static int choose_what_goes(struct prune *p, bool is_full)
 {
 	struct history *h = p->history;
 	struct history_kept *kept = &p->kept;
@@ -470,7 +470,7 @@ static int choose(struct prune *p)
 	}
 	p->needs_scan = record_loss(p, &b);
 	if (!p->needs_scan) {
-		rv = take_scan_turn(h, p->age, &b);
+		rv = scan_is_due(h, p->age, &b);
 		p->needs_scan = rv > 0;
 	}
 	if (rv < 0 || (!p->needs_scan && !is_full)) {
@@ -478,7 +478,7 @@ static int choose(struct prune *p)
 	}
 	rv = invariants_check_stored(h);
 	if (rv == 0) {
-		rv = give_up(p, is_full);
+		rv = choose_what_goes(p, is_full);
 	}
 	return rv != 0 ? rv : save_choice(p);
 }

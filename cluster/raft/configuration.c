@@ -239,8 +239,8 @@ static bool is_removal(const struct raft_configuration *from,
 }
 
 /* Returns whether exactly one role differs, or no role but some address. */
-static bool is_alteration(const struct raft_configuration *from,
-			  const struct raft_configuration *to)
+static bool is_role_or_address_change(const struct raft_configuration *from,
+				      const struct raft_configuration *to)
 {
 	unsigned moved = 0;
 	unsigned changed = 0;
@@ -271,5 +271,5 @@ bool configuration_is_single_step(const struct raft_configuration *from,
 	if (to->n + 1 == from->n) {
 		return is_removal(from, to);
 	}
-	return to->n == from->n && is_alteration(from, to);
+	return to->n == from->n && is_role_or_address_change(from, to);
 }

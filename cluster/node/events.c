@@ -89,7 +89,7 @@ static void log_members(struct node *node, const struct consensus_view *view)
 
 static void log_stall(struct node *node, const struct consensus_view *view)
 {
-	bool stalled = node->status.published.delays.write_ms != 0;
+	bool stalled = node->status.delayed_since.write_ms != 0;
 
 	if (stalled != node->events.stalled &&
 	    node->status.published.has_quorum) {

@@ -59,8 +59,8 @@ static uint64_t if_older(uint64_t since_ms, uint64_t limit_ms, uint64_t now_ms)
 	return now_ms - since_ms >= limit_ms ? since_ms : 0;
 }
 
-struct node_delays progress_update(struct progress *p,
-				   const struct progress_input *in)
+struct progress_since progress_update(struct progress *p,
+				      const struct progress_input *in)
 {
 	const uint64_t now_ms = in->now_ms;
 	const uint64_t limit_ms =
@@ -98,7 +98,7 @@ struct node_delays progress_update(struct progress *p,
 	track(&p->since.session_ms, !in->has_session, now_ms);
 	write_ms =
 		progress_earlier(p->since.write_ms, unanswered_since_ms(p, in));
-	return (struct node_delays){
+	return (struct progress_since){
 		.read_ms = if_older(p->since.read_ms, limit_ms, now_ms),
 		.write_ms = if_older(write_ms, limit_ms, now_ms),
 		.lag_ms = if_older(p->since.lag_ms, limit_ms, now_ms),

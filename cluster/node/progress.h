@@ -36,7 +36,16 @@ struct progress_input {
 	bool has_session;
 };
 
-/* Starts as all zeros. A time of 0 means that the condition does not hold. */
+/* When each condition of struct node_delays began; 0: it does not hold. */
+struct progress_since {
+	uint64_t read_ms;
+	uint64_t write_ms;
+	uint64_t lag_ms;
+	uint64_t leader_log_ms;
+	uint64_t session_ms;
+};
+
+/* Starts as all zeros. */
 struct progress {
 	uint64_t term;
 	uint64_t term_ms;
@@ -46,12 +55,12 @@ struct progress {
 	/* Lag is the time taken to apply `target`, due since target_ms. */
 	uint64_t target;
 	uint64_t target_ms;
-	struct node_delays since; /* When each condition began. */
+	struct progress_since since;
 };
 
 /* Returns the start times of the delays that have lasted long enough. */
-struct node_delays progress_update(struct progress *progress,
-				   const struct progress_input *in);
+struct progress_since progress_update(struct progress *progress,
+				      const struct progress_input *in);
 
 /* Returns whether the node has applied all that it knows a leader to have. */
 static inline bool progress_is_current(const struct progress *progress,

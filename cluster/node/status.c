@@ -361,18 +361,18 @@ void status_publish_delays(struct node *node)
 		.installing = !running,
 		.has_session = r->propose.session_open,
 	};
-	const struct node_delays delays =
+	const struct progress_since since =
 		progress_update(&status->progress, &input);
 
 	read_index_set_leader_lost(
 		&r->read_index,
-		progress_earlier(status->quorum_lost_ms, delays.read_ms));
+		progress_earlier(status->quorum_lost_ms, since.read_ms));
 	propose_set_leader_lost(
 		&r->propose,
-		progress_earlier(status->quorum_lost_ms, delays.write_ms));
-	if (memcmp(&delays, &out->delays, sizeof(delays)) != 0) {
+		progress_earlier(status->quorum_lost_ms, since.write_ms));
+	if (memcmp(&since, &status->delayed_since, sizeof(since)) != 0) {
 		mutex_lock(&status->lock);
-		out->delays = delays;
+		status->delayed_since = since;
 		mutex_unlock(&status->lock);
 		replica_mark_changed(r);
 	}
@@ -552,10 +552,12 @@ static void complete_history(const struct node_config *config,
 void node_status(struct node *node, struct node_status *out)
 {
 	struct replica *r = &node->replica;
+	struct progress_since since;
 	struct store_usage usage;
 
 	mutex_lock(&node->status.lock);
 	*out = node->status.published;
+	since = node->status.delayed_since;
 	out->no_quorum_ms = elapsed_ms(node->status.quorum_lost_ms);
 	mutex_unlock(&node->status.lock);
 	if (node_state(node) == NODE_FAILED) {
@@ -566,11 +568,11 @@ void node_status(struct node *node, struct node_status *out)
 	out->in_snapshot =
 		out->in_snapshot || install_is_active(&node->install);
 	out->delays = (struct node_delays){
-		.read_ms = elapsed_ms(out->delays.read_ms),
-		.write_ms = elapsed_ms(out->delays.write_ms),
-		.lag_ms = elapsed_ms(out->delays.lag_ms),
-		.leader_log_ms = elapsed_ms(out->delays.leader_log_ms),
-		.session_ms = elapsed_ms(out->delays.session_ms),
+		.read_ms = elapsed_ms(since.read_ms),
+		.write_ms = elapsed_ms(since.write_ms),
+		.lag_ms = elapsed_ms(since.lag_ms),
+		.leader_log_ms = elapsed_ms(since.leader_log_ms),
+		.session_ms = elapsed_ms(since.session_ms),
 	};
 	out->id = node->identity.node_id;
 	memcpy(out->name, node->identity.name, sizeof(out->name));

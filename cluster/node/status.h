@@ -32,6 +32,8 @@ struct status {
 	struct node_member members[NODE_MEMBERS_MAX] GUARDED_BY(lock);
 	unsigned n_members GUARDED_BY(lock);
 	uint64_t quorum_lost_ms GUARDED_BY(lock); /* 0: there is a quorum. */
+	/* node_status() derives node_status.delays from these times. */
+	struct progress_since delayed_since GUARDED_BY(lock);
 	bool reads_locally GUARDED_BY(lock);
 };
 

@@ -188,8 +188,10 @@ static void ask(struct verdict *v)
 	v->rv = huffle_wait(v->node, 0);
 }
 
-static void edit_status(struct node_status *s, enum problem_kind kind)
+static void edit_status(struct status *status, enum problem_kind kind)
 {
+	struct node_status *s = &status->published;
+
 	switch (kind) {
 	case PROBLEM_STARTING:
 		break;
@@ -197,7 +199,7 @@ static void edit_status(struct node_status *s, enum problem_kind kind)
 		s->has_quorum = false;
 		break;
 	case PROBLEM_NO_SESSION:
-		s->delays.session_ms = 1;
+		status->delayed_since.session_ms = 1;
 		break;
 	case PROBLEM_UPGRADE_REQUIRED:
 		s->state = NODE_UPGRADE_REQUIRED;
@@ -208,7 +210,8 @@ static void edit_status(struct node_status *s, enum problem_kind kind)
 		break;
 	case PROBLEM_CATCHING_UP:
 		s->in_snapshot = true;
-		s->delays.read_ms = 1; /* That is no fault of a disk. */
+		/* That is no fault of a disk. */
+		status->delayed_since.read_ms = 1;
 		break;
 	case PROBLEM_SNAPSHOT_REJECTED:
 		problem_set(&s->snapshot, kind, "the detail");
@@ -232,7 +235,7 @@ static void ask_in_state(void *arg)
 	struct status *status = &v->node->node->status;
 
 	mutex_lock(&status->lock);
-	edit_status(&status->published, v->state->kind);
+	edit_status(status, v->state->kind);
 	status->session_open = v->state->kind != PROBLEM_STARTING;
 	mutex_unlock(&status->lock);
 	ask(v);

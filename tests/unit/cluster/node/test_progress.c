@@ -9,15 +9,15 @@ enum { TIMEOUT_MS = 10000, LIMIT_MS = TIMEOUT_MS / 2 };
 static struct progress progress;
 static struct progress_input in;
 
-static struct node_delays after(uint64_t ms)
+static struct progress_since after(uint64_t ms)
 {
 	in.now_ms += ms;
 	return progress_update(&progress, &in);
 }
 
-static void assert_no_delay(struct node_delays delays)
+static void assert_no_delay(struct progress_since delays)
 {
-	const struct node_delays none = {0};
+	const struct progress_since none = {0};
 
 	assert_memory_equal(&delays, &none, sizeof(none));
 }
@@ -58,7 +58,7 @@ TEST(a_busy_node_that_keeps_up_has_no_delay, FIXTURE)
 TEST(an_uncommitted_entry_stalls_writes_only, FIXTURE)
 {
 	uint64_t began_ms = in.now_ms;
-	struct node_delays delays;
+	struct progress_since delays;
 
 	in.log_last = in.leader_stored = 101;
 	(void)after(0);
@@ -73,7 +73,7 @@ TEST(an_uncommitted_entry_stalls_writes_only, FIXTURE)
 TEST(an_unapplied_commit_stalls_reads_too, FIXTURE)
 {
 	uint64_t began_ms = in.now_ms;
-	struct node_delays delays;
+	struct progress_since delays;
 
 	in.commit = in.log_last = in.leader_stored = 101;
 	(void)after(0);

@@ -36,7 +36,7 @@
 #include "store/base/check.h"
 #include "store/format/version.h"
 
-/* By then, the leader has given up a dead connection and has dialled again. */
+/* Enough for the leader to give up a dead connection and to dial again. */
 enum { REPLACE_WAIT_MS = PEERS_SILENCE_MS + 3 * PEERS_RETRY_MAX_MS };
 
 /* How a text identifies a member, from the weakest match to the strongest. */
@@ -233,7 +233,10 @@ static bool has_room_for_voter(const struct consensus_view *view)
 	return n < CONSENSUS_VOTERS_MAX;
 }
 
-/* Members on other machines could never reach a node at such an address. */
+/*
+ * Whether `address` is a loopback or wildcard address although a member is on
+ * another address, from which it could never reach the new node.
+ */
 static bool is_out_of_reach(const struct consensus_view *view,
 			    const char *address)
 {
@@ -247,7 +250,7 @@ static bool is_out_of_reach(const struct consensus_view *view,
 		return false;
 	}
 	for (unsigned i = 0; i < view->n_members; i++) {
-		/* A restored node has no address in its first moments. */
+		/* A restored node has no valid address in its first moments. */
 		if (address_is_valid(view->members[i].address) &&
 		    !address_is_loopback(view->members[i].address)) {
 			return true;
@@ -372,7 +375,7 @@ static void start_transfer(struct membership *m,
 	if (rv != 0 || !found->voter) {
 		finish(m, -EINVAL);
 	} else if (found->id == m->config.node_id) {
-		/* Each transfer ends with a request to the new leader. */
+		/* The requester ends each transfer by asking the new leader. */
 		m->chosen_term = view->term;
 		finish(m, 0);
 	} else {
@@ -559,9 +562,9 @@ void membership_on_request(struct membership *m, uint64_t peer,
 }
 
 /*
- * Proposes the invited node, or returns -EBUSY to be called again. The log may
- * hold a higher cluster version that is not applied yet, and the node has to
- * support that one.
+ * Proposes adding the invited node, or returns -EBUSY to be called again. It
+ * first waits until the Raft log is applied, because the log may raise the
+ * cluster version that the node has to support.
  */
 static int add_target(struct membership *m) ON_LOOP
 {
@@ -643,7 +646,8 @@ static void tick_remove(struct membership *m,
 	if (find_member(view, m->target) != NULL) {
 		rv = consensus_remove(consensus_of(m), m->target, now_ms(m));
 	} else if (!view->changing) {
-		finish(m, 0); /* Answer first: it may be the requester. */
+		/* Answer first: the removed node may be the requester. */
+		finish(m, 0);
 		peers_exclude(m->config.peers, m->target, view->term);
 		return;
 	}
@@ -660,9 +664,10 @@ static void tick_remove(struct membership *m,
  * removal. Members that have just joined are connected to the leader that added
  * them, but perhaps not yet to its successor.
  *
- * That quorum must also have what was committed at the request, or nothing
- * would commit until it has caught up. The wait is short, because it bounds
- * that pause.
+ * That quorum must also have all that was committed when the request arrived,
+ * or nothing would commit after the removal until it had caught up. The leader
+ * waits only briefly for this, because the time that the quorum needs here
+ * bounds that later pause.
  */
 static void tick_await_quorum(struct membership *m,
 			      const struct consensus_view *view) ON_LOOP
@@ -742,7 +747,10 @@ static unsigned supported_version(struct membership *m,
 	return version;
 }
 
-/* An uncommitted removal may yet be undone, so the check waits for it. */
+/*
+ * Raises the version once all members support it. It waits for a change of
+ * members to commit, because an uncommitted removal may yet be undone.
+ */
 static void tick_check_versions(struct membership *m,
 				const struct consensus_view *view) ON_LOOP
 {

@@ -9,7 +9,7 @@
 enum {
 	ROUND_MS = 2000,
 	RESTORED_ROUND_MS = 500,
-	/* A node that was refused asks about that within this time. */
+	/* A node that this one has refused asks why within this time. */
 	CALLER_WAIT_MS = 4000,
 };
 
@@ -104,8 +104,8 @@ static void answer_cb(struct inquiry *inquiry, int answer)
 }
 
 /*
- * The handshake shows the node's cluster. The question, which has no effect, is
- * answered with EAGAIN by a node that serves nothing.
+ * Finds out the node's cluster, which the handshake shows. The request itself
+ * has no effect, but a node that serves nothing answers it with EAGAIN.
  */
 static ON_LOOP void ask(struct other_cluster *o, struct other_node *node)
 {
@@ -131,7 +131,7 @@ static bool is_member_address(const struct peers *peers, const char *address)
 	return false;
 }
 
-/* --join may spell an address differently from the member list. */
+/* Whether the address is another spelling of a connected member's. */
 static ON_LOOP bool is_connected_alias(const struct other_cluster *o,
 				       const struct other_node *node)
 {
@@ -196,7 +196,10 @@ void other_cluster_stop(struct other_cluster *o)
 
 /* ---- Deciding ---------------------------------------------------------- */
 
-/* The listed nodes have answered or timed out, and callers had their time. */
+/*
+ * Whether the search is over: the listed nodes have answered or timed out, and
+ * nodes that dial this one have had time to authenticate.
+ */
 static ON_LOOP bool has_looked(const struct other_cluster *o)
 {
 	const uint64_t waited_ms = now_ms(o) - o->join->listening_ms;
@@ -229,7 +232,11 @@ void other_cluster_update(struct other_cluster *o,
 	}
 }
 
-/* huffctl creates a cluster on purpose, often at a former member's address. */
+/*
+ * Whether another cluster lists the address of this lone node. A cluster that
+ * huffctl has recovered or restored is exempt, because it is created on
+ * purpose, often at a former member's address.
+ */
 static ON_LOOP bool is_listed_elsewhere(const struct other_cluster *o,
 					const struct consensus_view *view)
 {

@@ -10,13 +10,14 @@
  * Every node reports what it finds. A node that is its cluster's only member
  * also refuses all requests if it is probably the mistake:
  *
- *   It was restored. It goes on refusing when the other cluster falls silent,
- *   because that may be a partition, until it restarts or those addresses
- *   answer without that cluster. Before it serves, it looks for one.
+ *   The node was restored from a backup. It goes on refusing when the other
+ *   cluster falls silent, because that may be a partition, until it restarts or
+ *   those addresses answer without that cluster. Before it serves, it looks for
+ *   one.
  *
- *   --bootstrap has created it, and the other cluster keeps dialling it. That
- *   caller is not authenticated, so the call alone stops only a node that has
- *   --join and no credentials.
+ *   --bootstrap has created the node's cluster, and the other cluster keeps
+ *   dialling it. That caller is not authenticated, so the call alone stops only
+ *   a node that has --join and no credentials.
  *
  * A recovered node never refuses: it stops its former members instead.
  *
@@ -32,7 +33,7 @@ struct other_node {
 	struct inquiry inquiry;
 	bool is_authenticated; /* In the current inquiry. */
 	uint64_t cluster_id;   /* 0 unless it is another cluster's member. */
-	uint64_t alias_of;     /* The ID of this or another member; or 0. */
+	uint64_t alias_of;     /* The member that answers there; or 0. */
 	bool is_idle;          /* It is quarantined or starting. */
 };
 
@@ -42,7 +43,7 @@ struct other_cluster {
 	struct other_node nodes[PEERS_MAX];
 	uint64_t asked_ms; /* 0 before the first round. */
 	bool is_settled;   /* See other_cluster_is_settled(). */
-	bool is_sticky;    /* Members are remembered while they are silent. */
+	bool is_sticky;    /* Keep the other cluster's nodes while silent. */
 };
 
 /* Call it at least once a second while the replica runs. */
@@ -50,7 +51,7 @@ void other_cluster_update(struct other_cluster *o,
 			  const struct consensus_view *view) ON_LOOP;
 void other_cluster_stop(struct other_cluster *o) ON_LOOP;
 
-/* An authenticated node has said that its cluster lists this node's address. */
+/* Notes an authenticated node whose cluster lists this node's address. */
 void other_cluster_note_caller(struct other_cluster *o,
 			       const struct wire_hello *caller) ON_LOOP;
 

@@ -116,7 +116,7 @@ static void examine_delays(struct health *h, const struct node_status *s)
 	const struct node_delays *d = &s->delays;
 
 	if (s->snapshot.kind != PROBLEM_NONE) {
-		return; /* It is reported in every state. */
+		return; /* health_examine_node() reports it in every state. */
 	}
 	if (s->in_snapshot) {
 		problem_set(health_add(h), PROBLEM_CATCHING_UP,
@@ -173,7 +173,7 @@ static void examine_quota(struct health *h, const struct node_quota *q)
 bool health_history_is_full(const struct node_status *s)
 {
 	const struct history_status *h = &s->history;
-	/* An automatic limit yields to a large removal if the disk has room. */
+	/* An automatic limit may be exceeded if the disk has room. */
 	const bool has_room = s->history_limit_is_automatic &&
 			      h->undo_bytes >= h->limit_bytes / 2;
 
@@ -196,7 +196,7 @@ static void examine_member(struct health *h, const struct node_status *s)
 		problem_set(
 			p, PROBLEM_CHECK_FAILED,
 			"the last check could not read this node's database");
-		/* The doctor of an older release does not know the remedy. */
+		/* Send the remedy, which an older doctor does not know. */
 		advise(h, problem_remedy(p));
 	}
 	if (s->cluster_full) {

@@ -4,7 +4,10 @@
 #include "cluster/raft/consensus_i.h"
 #include "cluster/raft/workarounds.h"
 
-/* For rules 3 and 5. A voter may die just after its pre-vote. */
+/*
+ * Limits the waits of candidate.h's rules 3 and 5, since a voter may die just
+ * after its pre-vote.
+ */
 enum { WAITS_MAX = 16 };
 
 void candidate_on_send(struct consensus *c, const struct raft_message *m)
@@ -62,7 +65,7 @@ void candidate_ask_again(struct consensus *c, uint64_t id)
 	}
 }
 
-/* Rules 2 and 3. */
+/* Implements rules 2 and 3 of candidate.h. */
 static bool stays_in_term(const struct consensus *c)
 {
 	const uint64_t term = consensus_term(c);

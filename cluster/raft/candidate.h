@@ -14,7 +14,8 @@
  *    But their disks may have failed. So once a majority has answered, it waits
  *    only one timeout for each half timeout that its own save took.
  * 4. The candidate then returns to the pre-vote. A node that is saving answers
- *    none, so two rivals do not overlap again, however long a save takes.
+ *    no pre-vote, so two rivals do not overlap again, however long a save
+ *    takes.
  * 5. For that limited time, a candidate that stays ignores pre-votes. Quick
  *    voters would otherwise start the next term before the slow ones answer.
  *
@@ -47,11 +48,11 @@ struct candidate {
 	uint64_t save_began_ms;
 	/* That duration, in whole half timeouts. It is 0 for a quick save. */
 	unsigned save_halves;
-	struct raft_request_vote request; /* The last one of libraft. */
+	struct raft_request_vote request; /* The last that libraft sent. */
 	unsigned waits;                   /* The timeouts since then. */
 	/*
-	 * In the order of the configuration. They outlast a connection, because
-	 * a very slow save breaks that.
+	 * In the order of the configuration. The answers are kept when a
+	 * connection ends, because a very slow save can break the connection.
 	 */
 	struct candidate_answers answers[CONSENSUS_MEMBERS_MAX];
 };

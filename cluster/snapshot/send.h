@@ -43,7 +43,10 @@ enum {
 	SNAPSHOT_PAUSE_MS = 10000,
 	SNAPSHOT_PAUSES_MAX = 16,
 	SNAPSHOT_FILES_MAX = 65536,
-	/* This much history is sent unless the peer has declined a snapshot. */
+	/*
+	 * History up to this size is always sent, unless the peer has declined
+	 * a snapshot.
+	 */
 	SNAPSHOT_HISTORY_MIN = 16 * 1024 * 1024,
 };
 
@@ -78,8 +81,8 @@ struct snapshot_pause {
 	uint64_t peer;
 	uint64_t epoch;
 	uint64_t until_ms;
-	uint64_t declined_at; /* The maximum on this connection. */
-	bool has_shrunk;      /* Any snapshot on this connection. */
+	uint64_t declined_at; /* The largest declined_at on this connection. */
+	bool has_shrunk;      /* A snapshot on this connection was shrunk. */
 };
 
 struct snapshot_sender {
@@ -167,6 +170,7 @@ void snapshot_sender_release_follower(struct snapshot_sender *s) ON_LOOP;
  * Returns a number that grows while the current transfer makes progress, for
  * callers that time out a stalled member. Returns 0 if there is no transfer, or
  * if it has not yet got further than an earlier one that the peer declined. The
- * first one with less history always counts, and so does the time to shrink it.
+ * first transfer with a shrunken history always counts as progress, and so does
+ * the time spent shrinking it.
  */
 uint64_t snapshot_sender_progress(const struct snapshot_sender *s) ON_LOOP;

@@ -114,7 +114,7 @@ static json_t *setup_json(const struct node_status *s)
 			 "reserve_bytes", (json_int_t)s->disk_reserve_bytes);
 }
 
-/* The limits against which huffctl doctor compares; 0: none. */
+/* The limits and usage that huffctl doctor compares. A limit of 0 is none. */
 static json_t *limits_json(const struct node_status *s)
 {
 	return json_pack("{s:I, s:I, s:I, s:I, s:I}", "election_timeout_ms",

@@ -10,7 +10,7 @@
 #   mirror-pull NAME  An rsync daemon serves that copy.
 #
 # A copy never changes, and is named SOURCE-REVISION-CENSUS-DIGEST, where SOURCE
-# identifies the cluster and the subtree. Followers are upgraded separately, so the
+# identifies the cluster and the subtree. Mirrors are upgraded separately, so the
 # sessions and the names are released interfaces.
 
 # shellcheck disable=SC2015 # In "A && B || C", C handles the failure of either.

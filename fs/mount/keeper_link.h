@@ -31,8 +31,9 @@ struct keeper_page {
 	uint32_t version;
 	int32_t keeper_pid;
 	int32_t socket_fd; /* The daemon's end. */
-	int32_t ledger_fd; /* A memfd for all daemons, which it never reads. */
-	int32_t state_fd;  /* Set by a reload: the saved state. Otherwise -1. */
+	/* A memfd for all daemons. The keeper never reads it. */
+	int32_t ledger_fd;
+	int32_t state_fd; /* Set by a reload: the saved state. Otherwise -1. */
 
 	/* The keeper reads these. */
 	_Atomic uint32_t lock_owners; /* See lock_owner_publish(). */
@@ -45,16 +46,22 @@ struct keeper_page {
 	uint64_t covered;
 	uint32_t state_version; /* What a successor must be able to read. */
 	uint32_t cluster_version;
-	uint32_t ports[2];     /* Those that it listens on, or 0. */
+	uint32_t ports[2];     /* The ports that the daemon listens on, or 0. */
 	uint64_t init[64];     /* The kernel's INIT request. */
 	char fixed[16 * 1024]; /* The settings that a reload cannot change. */
 
-	/* Robust. The daemon's main thread holds it; the keeper tests it. */
+	/*
+	 * A robust mutex. The daemon's main thread holds it; the keeper tests
+	 * it.
+	 */
 	pthread_mutex_t alive;
 
 	/* Release 0.5.0 neither sets nor reads the rest. */
 
-	/* A check sets its ID, and the daemon notes a request from that ID. */
+	/*
+	 * A check (reload.h) sets its process ID here. The running daemon notes
+	 * whether that process has used the mount.
+	 */
 	_Atomic uint32_t check_pid;
 	_Atomic uint32_t check_used_mount;
 
@@ -67,7 +74,7 @@ struct keeper_page {
 
 	/* Release 0.6.0 neither sets nor reads the rest. */
 
-	/* `epoch`, for as long as nothing can be nested; see nesting.h. */
+	/* Equals `epoch` for as long as no mount can be nested (nesting.h). */
 	_Atomic uint64_t unnested_epoch;
 
 	/* Release 0.14.0 neither sets nor reads the rest. */

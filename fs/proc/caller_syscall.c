@@ -190,7 +190,9 @@ bool caller_get_syscall(pid_t tid, struct caller_syscall *out)
 	return q.found;
 }
 
-/* A caller that is still running was usually preempted by this thread. */
+/*
+ * Yields to a caller that is still running: usually this thread preempted it.
+ */
 static bool await_syscall(pid_t tid, struct caller_syscall *out)
 {
 	if (caller_get_syscall(tid, out)) {
@@ -212,7 +214,7 @@ int caller_processor(pid_t tid)
 {
 	char name[PROC_PATH_MAX / 2];
 
-	/* The file of the process would add up all of its threads. */
+	/* The process's stat file would add up all of its threads. */
 	(void)snprintf(name, sizeof(name), "task/%d/stat", (int)tid);
 	return walks_hold_no_lock()
 		       ? (int)proc_stat_field(tid, name, STAT_PROCESSOR)
@@ -340,7 +342,7 @@ enum caller_watch caller_watch(pid_t tid)
 	if (!walks_hold_no_lock() || !await_syscall(tid, &call)) {
 		return CALLER_MAY_WATCH_ALL;
 	}
-	/* A 32-bit program has other numbers, and a low stack. */
+	/* A 32-bit program, which has a low stack, uses other call numbers. */
 	if (call.number == SYS_fanotify_mark || call.stack <= UINT32_MAX ||
 	    call.number == I386_INOTIFY_ADD_WATCH ||
 	    call.number == I386_FANOTIFY_MARK) {

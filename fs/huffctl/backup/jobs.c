@@ -49,7 +49,7 @@ unsigned backup_jobs_find(struct backup_job out[BACKUP_JOBS_MAX])
 	for (size_t i = 0; i < found.gl_pathc && n < BACKUP_JOBS_MAX; i++) {
 		const char *name = strrchr(found.gl_pathv[i], '/') + 1;
 
-		/* The file of a timer outlasts "systemctl disable". */
+		/* Skip the file of a disabled timer, which systemctl leaves. */
 		if (i < timers || fnmatch("*.timer", name, 0) != 0) {
 			read_job(&out[n++], name, i < timers);
 		}

@@ -335,7 +335,7 @@ const struct report_member *report_leader(const struct report *report)
 	return NULL;
 }
 
-/* A snapshot arrives while the old database still exists. */
+/* Counts a second database: a snapshot arrives while the old one exists. */
 int64_t report_needed_bytes(const struct report *report)
 {
 	return MAX(report->db_bytes, 0) + 2 * MAX(report->reserve_bytes, 0);

@@ -25,7 +25,10 @@ enum {
 	REPORT_UNKNOWN = -1,
 };
 
-/* What must be equal on all members: the limits, and one more. */
+/*
+ * The settings that must be equal on all members: the limits, and the election
+ * timeout.
+ */
 enum { REPORT_ELECTION_TIMEOUT = SETTING_LIMITS, REPORT_SETTINGS };
 extern const struct report_setting {
 	const char *key; /* In .members. */
@@ -45,7 +48,7 @@ struct report_member {
 	char role[REPORT_WORD_MAX];
 	char version[REPORT_WORD_MAX];
 	char error[2 * REPORT_WORD_MAX]; /* Of the last attempt to connect. */
-	char cause[REPORT_WORD_MAX];     /* Its two parts. */
+	char cause[REPORT_WORD_MAX];     /* The two parts of `error`. */
 	char remedy[REPORT_WORD_MAX];
 	char tried[REPORT_ADDRESS_MAX]; /* The error at each address. */
 	bool shares_name;

@@ -1,4 +1,7 @@
-/* Copies the source's changes to the work directory; see rules 1 to 4. */
+/*
+ * Copies the source's changes to the work directory; see rules 1 to 4 in
+ * deployment.h.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
@@ -171,8 +174,9 @@ static size_t count_removed(const struct list *base, const struct list *tree)
 }
 
 /*
- * Fails if files are still being removed or put back (rule 1). Only time with a
- * quorum counts towards the wait, because an election also pauses an rm -rf.
+ * Fails if files are still being removed or put back (deployment.h, rule 1).
+ * Only time with a quorum counts towards the wait, because an election also
+ * pauses an rm -rf.
  */
 static void confirm_removals(const struct deployment *d,
 			     const struct list *base, const struct list *staged)

@@ -124,8 +124,9 @@ static int attempt(struct getting *g)
 		return rv;
 	}
 	/*
-	 * A file that was replaced just after open(2) has the old value, and
-	 * before 0.10.0 the revision of the file that replaced it.
+	 * Check that the path still names this file. One that was replaced just
+	 * after open(2) has the old value, and before 0.10.0 the revision of
+	 * its successor.
 	 */
 	fd = open_current(g, O_PATH, &after);
 	if (fd < 0) {

@@ -16,7 +16,7 @@ enum {
 /* Returns the revision of an open file, or a negative errno. */
 int64_t get_revision_of(int fd);
 
-/* Returns true if an open of .stale has found what a sandbox mounted on it. */
+/* Returns true if a sandbox has mounted something over the opened .stale. */
 bool get_is_covered(int stale);
 
 /*

@@ -37,7 +37,7 @@
 #include "store/base/thread.h"
 
 enum {
-	/* One attempt on a large tree outlasts GET_RETRY_MS. */
+	/* One attempt on a large tree can outlast GET_RETRY_MS. */
 	ATTEMPTS_MIN = 3,
 	RESULT_MAX = 1024 * 1024 * 1024,
 };
@@ -97,7 +97,10 @@ static int add_file(struct walk *w, int fd)
 	ssize_t n;
 	int64_t revision;
 
-	/* A read of several requests is also short if a later one fails. */
+	/*
+	 * Read until 0: a read also comes back short if one of its later
+	 * requests fails.
+	 */
 	do {
 		n = read(fd, w->value + len,
 			 MIN(len + SMALL_FILE_BYTES, GET_VALUE_MAX + 1 - len));
@@ -221,8 +224,9 @@ static int open_parent(int dir, const char *name)
 }
 
 /*
- * Only a reader can get a directory's revision. For other users, its ctime must
- * be the one that an earlier attempt has left in `earlier`.
+ * Returns true if the directory has not changed. Only a user who may read it
+ * can get its revision. For others, its ctime must equal the one that an
+ * earlier attempt has left in `earlier`.
  */
 static bool is_unchanged(const struct walk *w, int dir,
 			 const struct stat *earlier, struct stat *now)
@@ -402,7 +406,7 @@ static void print_object(const struct entry *e, const char *path)
 	json_decref(json);
 }
 
-/* Prints either the keys or the other entries. Returns how many are left. */
+/* Prints either the keys or the other entries. Returns the number omitted. */
 static size_t print_entries(const struct spool *spool, bool json, bool keys)
 {
 	const char *separator = "";

@@ -437,6 +437,8 @@ static int collect(struct fs *fs, struct txn_file *file, const char *buf,
 	}
 	if (rv == 0 && document->scan.ended) {
 		file->ended = true;
+		/* No call may succeed before reply_result() has the outcome. */
+		file->result = -EIO;
 		rv = txn_document_encode(document, &out->data, &out->len,
 					 &out->err);
 	}

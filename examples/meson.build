@@ -58,7 +58,7 @@ test(
   timeout: integration_timeout,
 )
 
-foreach name : ['by_hand', 'quickstart']
+foreach name : ['by_hand', 'ci_scripts', 'quickstart']
   test(
     name,
     isolated,

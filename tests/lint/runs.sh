@@ -21,7 +21,7 @@ for script in .ci/install tests/coverage/prepare.sh tests/coverage/report.py; do
 	printf '#!/bin/sh\n[ "$BREAK" != %s ]\n' "${script##*/}" >"$work/tree/$script"
 	chmod +x "$work/tree/$script"
 done
-# The test "quickstart" runs .ci/run with real nodes.
+# The test "ci_scripts" runs .ci/run with real nodes.
 mkdir "$work/tree/examples"
 cat >"$work/tree/examples/quickstart.sh" <<'END'
 #!/bin/sh

@@ -87,7 +87,7 @@ refuses_writes() {
 		in_shell bash 'echo x >"$1/never"' "$WORK/m$1"
 }
 
-ends() {
+does_not_hang() {
 	limit "$@"
 	[ $? -lt 124 ]
 }
@@ -98,7 +98,7 @@ unmounts() {
 }
 
 # Only a busy machine may have a needless election, in which a call can fail.
-on_quorum() {
+retry_if_untimed() {
 	if "$UNTIMED"; then
 		poll "$@"
 	else
@@ -108,14 +108,14 @@ on_quorum() {
 
 # has I VALUE
 has() {
-	is "$2" on_quorum limit cat "$WORK/m$1/k"
+	is "$2" retry_if_untimed limit cat "$WORK/m$1/k"
 }
 
 all_have() {
 	has 1 "$1" && has 2 "$1" && has 3 "$1"
 }
 
-# Unlike a shell's redirection, this makes no read first, which would fail instead.
+# A redirection would already fail in its lookup, so this writes to an open descriptor.
 write_descriptor() {
 	limit python3 -c 'import os; os.write(3, b"once")'
 }
@@ -165,7 +165,7 @@ must "three nodes in three namespaces" start_cluster 3
 round=0
 while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	round=$((round + 1))
-	leader=$(on_quorum leader_number 1 2 3)
+	leader=$(retry_if_untimed leader_number 1 2 3)
 	other=$((leader % 3 + 1))
 	third=$((other % 3 + 1))
 	check "round $round: a value is written" writes_soon "$other" "a$round"
@@ -176,27 +176,27 @@ while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	check "round $round: the others accept writes" \
 		writes_soon "$other" "b$round"
 	check "round $round: the third node has the new value" has "$third" "b$round"
-	check "round $round: it serves no old value" never_old "$leader" "b$round" 2
-	check "round $round: it refuses writes" refuses_writes "$leader"
+	check "round $round: the cut-off leader serves no old value" never_old "$leader" "b$round" 2
+	check "round $round: the cut-off leader refuses writes" refuses_writes "$leader"
 	check "round $round: a write to an open file fails with EROFS" \
 		fails_with Read-only write_descriptor
 	exec 3>&-
 	check "round $round: the network is healed" heal
-	check "round $round: it is connected again" all_connected 1 2 3
+	check "round $round: all are connected again" all_connected 1 2 3
 	check "round $round: all have the value" all_have "b$round"
 
-	leader=$(on_quorum leader_number 1 2 3)
+	leader=$(retry_if_untimed leader_number 1 2 3)
 	other=$((leader % 3 + 1))
 	third=$((other % 3 + 1))
 	check "round $round: a follower, n$other, is cut off" alone "$other"
 	check "round $round: the others accept writes" \
 		writes_soon "$third" "c$round"
-	check "round $round: it serves no old value" never_old "$other" "c$round" 2
+	check "round $round: the cut-off follower serves no old value" never_old "$other" "c$round" 2
 	check "round $round: the network is healed" heal
-	check "round $round: it is connected again" all_connected 1 2 3
+	check "round $round: all are connected again" all_connected 1 2 3
 	check "round $round: all have the value" all_have "c$round"
 
-	leader=$(on_quorum leader_number 1 2 3)
+	leader=$(retry_if_untimed leader_number 1 2 3)
 	other=$((leader % 3 + 1))
 	check "round $round: packets from n$other to n$leader are dropped" \
 		cut "$other" "$leader"
@@ -206,7 +206,7 @@ while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	check "round $round: all are connected" all_connected 1 2 3
 	check "round $round: all have the value" all_have "d$round"
 
-	leader=$(on_quorum leader_number 1 2 3)
+	leader=$(retry_if_untimed leader_number 1 2 3)
 	other=$((leader % 3 + 1))
 	start_reading "$leader"
 	check "round $round: programs read at the leader" poll has_read "d$round"
@@ -214,8 +214,8 @@ while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	check "round $round: the others accept writes" \
 		writes_soon "$other" "e$round"
 	written=$(now_ms)
-	check "round $round: it resumes" kill -CONT "$(pid_of "$leader")"
-	check "round $round: it serves no old value" \
+	check "round $round: the paused leader resumes" kill -CONT "$(pid_of "$leader")"
+	check "round $round: the resumed leader serves no old value" \
 		sees_nothing_old "e$round" "$written"
 	check "round $round: all are connected" all_connected 1 2 3
 	check "round $round: all have the value" all_have "e$round"
@@ -226,8 +226,8 @@ while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 		grep 'timed out' "$WORK/error"
 done
 check "the refused file was not created" \
-	on_quorum fails_with 'No such file' limit stat "$WORK/m1/never"
-check "the rejected writes were not applied" is "" on_quorum limit cat "$WORK/m1/rejected"
+	retry_if_untimed fails_with 'No such file' limit stat "$WORK/m1/never"
+check "the rejected writes were not applied" is "" retry_if_untimed limit cat "$WORK/m1/rejected"
 
 # ---- Calls on an isolated node return ---------------------------------
 
@@ -247,7 +247,7 @@ if [ -n "$MAPPER" ]; then
 	untrack_pid "$MAPPER"
 fi
 for call in stat ls df; do
-	check "$call returns in time" within 4500 ends "$call" "$WORK/m1/k"
+	check "$call returns in time" within 4500 does_not_hang "$call" "$WORK/m1/k"
 done
 check "it can be unmounted" within 4500 unmounts 1
 check "all others stop" stop_cluster

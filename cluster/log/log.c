@@ -126,7 +126,7 @@ int log_open_read_only(struct log **out, const struct log_config *config,
 {
 	/*
 	 * These turn the repairs of recovery into no-ops. fallocate and rename
-	 * are left out, because only the creation of a log calls them.
+	 * are left out, because recovery calls them only to create a new log.
 	 */
 	static const struct log_io noop_io = {
 		.pwrite = noop_pwrite,

@@ -25,7 +25,8 @@ struct cluster_version {
 	struct connection_identity *identity;
 
 	/* Owned by the loop. */
-	uint64_t raised_term; /* The term of this node's last raise. */
+	/* The last term in which cluster_version_update() raised it. */
+	uint64_t raised_term;
 	int save_error;
 	struct job save_job;
 	/* Owned by the job while it runs. */

@@ -53,7 +53,10 @@ static void read_node(struct fs *fs, struct ledger *state,
 				.spare = {r.node.spare_next, r.node.spare_end},
 			};
 			m->quorum_lost_ms = r.node.quorum_lost_ms;
-			/* ID 1 is below that of any later request. */
+			/*
+			 * The ID is not saved. Use the lowest, so that any
+			 * proposal that is applied later ends the doubt.
+			 */
 			fs->requests.unknown_id =
 				r.node.had_unknown_outcome != 0 ? 1 : 0;
 		} else if (r.kind == SAVED_EXPIRED) {

@@ -137,7 +137,7 @@ static void open_with_handle(struct request *r, int status)
 	struct fs *fs = fs_of(r);
 
 	if (fs->options->cache_s == 0) {
-		/* The LOOKUP before this OPEN has passed the barrier. */
+		/* This call's LOOKUP or GETATTR has passed the barrier. */
 		open_after_barrier(r, status);
 	} else {
 		fs_begin_read(r, r->ino, open_after_barrier);

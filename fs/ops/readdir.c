@@ -385,7 +385,7 @@ void fs_op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	if (ino >= CONTROL_INO_MIN) {
 		request_read_barrier(r, open_listed_dir);
 	} else if (fs->options->cache_s == 0 && !past_contains(ino)) {
-		/* The LOOKUP before this OPENDIR has passed the barrier. */
+		/* This call's LOOKUP or GETATTR has passed the barrier. */
 		opendir_after_barrier(r, 0);
 	} else {
 		fs_begin_read(r, ino, opendir_after_barrier);

@@ -192,7 +192,10 @@ static void reply_names(struct request *r, int status)
 	free(list);
 }
 
-/* This runs as a long job, because it also steps over removed names. */
+/*
+ * Listing the names also steps over removed ones, so reply_names() runs as a
+ * long job. A file without names is answered at once.
+ */
 static void listxattr_after_barrier(struct request *r, int status)
 {
 	ssize_t n = request_read_status(r, status);

@@ -195,7 +195,10 @@ struct overdue {
 	bool grace_over; /* INTERRUPT_GRACE_MS has passed. */
 };
 
-/* Returns true for the membership requests, which the node never times out. */
+/*
+ * Returns true for the membership requests. Unlike all others, they have no
+ * fixed time limit: they last as long as they make progress.
+ */
 static bool has_no_timeout(const struct request *r)
 {
 	return r->verb == VERB_JOIN || r->verb == VERB_LEAVE ||

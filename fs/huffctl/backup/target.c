@@ -15,7 +15,10 @@
 
 enum { FREE_SHARE = 4, MIB = 1024 * 1024 };
 
-/* Returns the path's device, or 0; NULL is stdout. Does not ask the daemon. */
+/*
+ * Returns the path's device, or 0; NULL is stdout. For the root of a mount,
+ * this needs no quorum.
+ */
 static dev_t device_of(const char *path)
 {
 	struct statx st;

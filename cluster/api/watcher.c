@@ -30,7 +30,10 @@
 _Static_assert((int)EVENT_PATH_MAX == (int)HUFFLE_KEY_MAX,
 	       "the path of an event must fit a key");
 
-/* The longest time spent skipping the events of other keys. */
+/*
+ * The longest time spent skipping the events of other keys in one go. A call
+ * may exceed its timeout by this much.
+ */
 enum { SKIP_MS = 250 };
 
 struct huffle_watcher {

@@ -200,7 +200,10 @@ static ON_LOOP struct check_progress progress_of(const struct comparison *c)
 			p.bytes += peer->check.bytes;
 			p.is_hashing |= peer->check.index != 0 &&
 					!peer->check.has_ended;
-			/* Start no check for a member whose disk is full. */
+			/*
+			 * Start no check for a member whose disk is full,
+			 * because more entries would not help it.
+			 */
 			p.is_unsettled |= !peer->disk_full &&
 					  (peer->check.index != p.index ||
 					   comparison_differs(c, peer->id));

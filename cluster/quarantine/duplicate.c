@@ -101,7 +101,10 @@ void duplicate_check(struct quarantine *q,
 	struct probe probe = {.quarantine = q, .identity = *identity};
 	int rv = 0;
 
-	/* Use another id: the original would refuse its own unauthenticated. */
+	/*
+	 * Use another id: the original would refuse a caller with its own id
+	 * before it authenticates.
+	 */
 	probe.identity.node_id = identity->node_id == 1 ? 2 : 1;
 	mutex_init(&probe.lock);
 	cond_init(&probe.ended);

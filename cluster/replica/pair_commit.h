@@ -93,7 +93,7 @@ struct replica;
 /* The leader's state. Starts as all zeros, and anew in each term. */
 struct pair_commit {
 	uint64_t term;
-	struct lease_owner writer;  /* The node that awaits an announcement. */
+	struct lease_owner writer;  /* Who awaits an announcement, or 0. */
 	struct lease_owner partner; /* The last announcement's receiver. */
 	uint64_t announced;
 	/* The partner has applied at most this. 0: no announcement is open. */

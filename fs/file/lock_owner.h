@@ -119,8 +119,9 @@ struct lock_owner *lock_owner_find_id(struct files *files, uint64_t ino,
 
 enum lock_outcome {
 	LOCK_OUTCOME_UNCHANGED,
-	LOCK_OUTCOME_HELD,     /* Granted in the given session. */
-	LOCK_OUTCOME_UNKNOWN,  /* Possibly granted; the owner is in doubt. */
+	LOCK_OUTCOME_HELD, /* Granted in the given session. */
+	/* Possibly granted in the given session. The owner is in doubt. */
+	LOCK_OUTCOME_UNKNOWN,
 	LOCK_OUTCOME_RELEASED, /* None left, unless another request locked. */
 };
 

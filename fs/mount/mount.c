@@ -779,7 +779,10 @@ static int start_serving(struct mount *mount)
 		rv = open_ledger(mount);
 	}
 	if (rv == 0) {
-		/* Start it first: the invalidator uses it at once. */
+		/*
+		 * Start inotify first: the invalidator uses it at once, for
+		 * the names in the ledger.
+		 */
 		rv = start_inotify(mount);
 	}
 	if (rv == 0) {

@@ -211,7 +211,10 @@ static void drop_oldest_trees(struct prune *p, const struct budget *b)
 	const struct history *h = p->history;
 	struct history_kept *kept = &p->kept;
 	const uint64_t revisions = h->revision - kept->horizon;
-	/* Count only the hourly points that were stored before this round. */
+	/*
+	 * Count only the hourly points that were stored before this round:
+	 * `kept` still lists the hours after the horizon too.
+	 */
 	const uint32_t old_hours = MIN(kept->n_hours, h->kept.n_hours);
 	uint64_t hourly = kept->hourly_bytes;
 	uint64_t recent = minus_or_zero(b->bytes, b->named + hourly);

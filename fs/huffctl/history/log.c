@@ -55,7 +55,10 @@ static void print_line(const struct listing *l, const struct change *c)
 	if (c->op != EVENT_MOVED_TO && c->from != NULL) {
 		output_path(" (renamed from ", c->from, ")");
 	}
-	/* A save has several steps, so name the revision before the first. */
+	/*
+	 * Name the revision before the first step of a save, because the one
+	 * before its last step lacks the old file.
+	 */
 	if (c->is_save) {
 		(void)printf(" (old version at %" PRIu64 ")", c->before);
 	}

@@ -380,7 +380,8 @@ pid_t holder_start(const struct arguments *args, struct lock_state *state,
 		return pid;
 	}
 	(void)sigfillset(&blocked);
-	(void)sigdelset(&blocked, SIGTSTP); /* Ctrl-Z ends the wait. */
+	/* After Ctrl-Z, a waiting holder leaves the lock's queue. */
+	(void)sigdelset(&blocked, SIGTSTP);
 	(void)sigprocmask(SIG_SETMASK, &blocked, NULL);
 	(void)prctl(PR_SET_NAME, "huffle-lock");
 	(void)prctl(PR_SET_PDEATHSIG, SIGKILL);

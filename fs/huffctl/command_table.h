@@ -24,14 +24,14 @@ enum kind {
 	VALUE_STATUS,   /* int64_t, at most 255 */
 };
 
-/* With "-", options may follow words even under POSIXLY_CORRECT. */
+/* The short options. "-" lets them follow words even under POSIXLY_CORRECT. */
 #define LETTERS "-:E:hn:pqrVw:"
 
 enum { COMMAND_OPTIONS_MAX = 64 };
 
 struct command_option {
 	const char *name;
-	char letter; /* Or 0. It must also be in LETTERS. */
+	char letter; /* Or 0. A letter must also be in LETTERS. */
 	enum kind kind;
 	size_t offset;
 };
@@ -39,15 +39,15 @@ struct command_option {
 /* How main.c finds what a command works on. */
 enum locate {
 	/*
-	 * The option that the command accepts, --mount or --data-dir, defaults
-	 * to this machine's node. With both or neither, nothing is looked up.
+	 * The command accepts --mount or --data-dir, which defaults to this
+	 * machine's node. If it accepts both or neither, nothing is looked up.
 	 */
 	LOCATE_BY_OPTION,
 	/* The first operand is a PATH; it selects the mount. */
 	LOCATE_BY_OPERAND,
 	LOCATE_BY_SECOND_OPERAND,
 	LOCATE_IN_COMMAND,     /* The function gets --mount as given. */
-	LOCATE_NAMED_DATA_DIR, /* No default: the command changes it. */
+	LOCATE_NAMED_DATA_DIR, /* No default: the command alters the data. */
 };
 
 struct subcommand {
@@ -60,16 +60,19 @@ struct subcommand {
 	bool needs_command;
 	bool has_subcommands; /* Its name is also the first word of others. */
 	const char *excess_error; /* Replaces "too many arguments", or NULL. */
-	/* Added if there is no --data-dir and no node. */
+	/* Appended to "--data-dir is missing" if no node is configured. */
 	const char *no_node_hint;
-	/* For the list. Only the first command of a group has a summary. */
+	/*
+	 * Shown in the list of commands. Of several commands with the same
+	 * first word, only the first has a summary.
+	 */
 	const char *summary;
 	const char *help; /* A few lines, an empty one, and an example. */
 	/* A line "NAME: TEXT" for each option. TEXT has up to 55 columns. */
 	const char *options;
 };
 
-/* The last row of each has no name. */
+/* Each table ends with a row whose name is NULL. */
 extern const struct command_option command_options[COMMAND_OPTIONS_MAX];
 extern const struct subcommand subcommands[];
 

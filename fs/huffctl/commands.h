@@ -1,10 +1,10 @@
 /*
- * The function of each command. main.c checks the command line against the
- * command's row in its table, and then calls the function. That prints its own
- * errors, and exits or returns the exit status.
+ * Declares the function of each command. main.c checks the command line against
+ * the command's row in command_table.c, and then calls the function. The
+ * function prints its own errors, and exits or returns the exit status.
  *
- * command_table.c lists the commands. Each folder may include the headers here,
- * and the folders below it in this table:
+ * Each folder may include the headers of fs/huffctl itself, and the folders
+ * below it in this table:
  *
  *   folder   start at      job
  *   deploy   deployment.h  keeps a checked local copy of a directory
@@ -32,8 +32,9 @@ struct arguments {
 	const char *second_operand;
 	const char *data_dir; /* Set if the command accepts --data-dir. */
 	/*
-	 * If the command accepts --mount: the root of a mount that answers.
-	 * If it also accepts --config, it may be the URL of a witness.
+	 * Set if the command accepts --mount: the root of a mount whose daemon
+	 * answers. If the command also accepts --config, this may instead be
+	 * the URL of a witness.
 	 */
 	const char *mount;
 	/* The last operand as a PATH, relative to the root of `mount`. */
@@ -92,7 +93,7 @@ int join_run(const struct arguments *args);
 int leave_run(const struct arguments *args);
 int invite_run(const struct arguments *args);
 
-/* In admin/. The first word of a name is its file. */
+/* In admin/. Each function is in the file that its name begins with. */
 int config_show(const struct arguments *args);
 int config_set(const struct arguments *args);
 int config_unset(const struct arguments *args);
@@ -115,7 +116,7 @@ int transaction_put(const struct arguments *args);
 int transaction_delete(const struct arguments *args);
 int watch_run(const struct arguments *args); /* Returns only after an error. */
 
-/* In deploy/. Only status needs a running node. */
+/* In deploy/. main.c looks up a mount only for status. */
 int deploy_add(const struct arguments *args);
 int deploy_remove(const struct arguments *args);
 int deploy_run(const struct arguments *args);
@@ -146,7 +147,7 @@ int snapshot_export(const struct arguments *args);
 int snapshot_verify(const struct arguments *args);
 int snapshot_restore(const struct arguments *args);
 
-/* The restore of init. It prints nothing on stdout, and returns its error. */
+/* Restores a backup for init. Prints nothing on stdout, and returns errors. */
 int snapshot_load(const char *file, const char *data_dir, struct err *err);
 
 /* In doctor.c. */

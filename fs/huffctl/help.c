@@ -137,7 +137,7 @@ void help_suggest(const char *word, const char *second)
 			space != NULL ? both : word, c->name);
 
 		if (space != NULL && strcmp(space + 1, word) == 0) {
-			distance = 1; /* The group's name is missing. */
+			distance = 1; /* The user omitted the first word. */
 		}
 		if (distance > 0 && distance < best) {
 			best = distance;

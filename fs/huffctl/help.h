@@ -10,8 +10,8 @@ void help_list_commands(FILE *out);
 /* Prints the command's usage, description, example and options. */
 void help_explain(const struct subcommand *c);
 
-/* Does that for each command that begins with `word`. */
+/* Calls help_explain() for each command that begins with `word`. */
 void help_explain_group(const char *word);
 
-/* Exits with a suggestion if it has one. `second` may be NULL. */
+/* Exits with a suggestion if a command is similar. `second` may be NULL. */
 void help_suggest(const char *word, const char *second);

@@ -39,7 +39,7 @@ struct command_line {
 
 /* ---- Running a command ------------------------------------------------- */
 
-/* Returns the number of words that spell the name, or 0. */
+/* Returns how many words of the line spell the command's name, or 0. */
 static unsigned match(const struct subcommand *c,
 		      const struct command_line *line)
 {
@@ -140,7 +140,7 @@ static _Noreturn void refuse_key(const struct subcommand *c,
 				 const struct arguments *args,
 				 const struct err *err, bool is_bound)
 {
-	/* Scripts take the status 1 of get for a missing key. */
+	/* get must not exit with 1, which scripts read as a missing key. */
 	const enum err_exit no_mount_status =
 		c->run == get_run ? ERR_EXIT_UNAVAILABLE : err->exit_status;
 	char mount[PATH_MAX];
@@ -153,7 +153,7 @@ static _Noreturn void refuse_key(const struct subcommand *c,
 	if (err->exit_status != ERR_EXIT_USAGE) {
 		output_die(err->exit_status, "%s", err->text);
 	}
-	/* PATH is in no whole mount. Find out whether there is one at all. */
+	/* PATH is in no mount of a whole tree. See if any mount exists. */
 	rv = mount_find(args->mount, mount, &search);
 	if (rv == 0 && !is_bound && args->operand[0] == '/') {
 		output_die(ERR_EXIT_USAGE,
@@ -208,7 +208,7 @@ static int run_subcommand(const struct subcommand *c,
 
 	if (is_online && c->operand == NULL && args.mount == NULL &&
 	    line->words_n > name_words &&
-	    /* "config list" is a mistyped command. */
+	    /* Do not take "list" in "config list" for a mount. */
 	    (!c->has_subcommands ||
 	     strpbrk(line->words[name_words], "/.") != NULL)) {
 		args.mount = line->words[name_words++];
@@ -249,7 +249,7 @@ static int run(const struct command_line *line)
 		output_die(ERR_EXIT_USAGE, "no command");
 	}
 	for (const struct subcommand *c = subcommands; c->name != NULL; c++) {
-		/* --cluster selects one of two commands. */
+		/* Two commands are named check, and --cluster selects one. */
 		if ((line->args.cluster || !command_accepts(c, "cluster")) &&
 		    match(c, line) > name_words) {
 			best = c;

@@ -1,4 +1,4 @@
-/* Prints huffctl's errors, and keeps foreign text from driving a terminal. */
+/* Prints huffctl's errors, and escapes text that could control a terminal. */
 #include "fs/huffctl/output.h"
 
 #include <errno.h>
@@ -52,7 +52,7 @@ void output_die(enum err_exit status, const char *format, ...)
 	va_start(ap, format);
 	print_line("huffctl: ", format, ap);
 	va_end(ap);
-	/* Not exit(), which destroys RocksDB's globals while it is in use. */
+	/* Use _exit(): exit() destroys globals that RocksDB still uses. */
 	_exit(output_flush((int)MAX(status, ERR_EXIT_FAILURE)));
 }
 

@@ -16,7 +16,7 @@
 /* Prints the error as one line on stderr, and returns its exit status. */
 int output_error(const struct err *err);
 
-/* Does the same for a formatted message. */
+/* Like output_error(), for a formatted message. */
 int output_fail(enum err_exit status, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 
@@ -35,10 +35,10 @@ static inline void output_check(long long rv, const struct err *err)
 /* Prints a line for the user on stderr, which leaves stdout to the result. */
 void output_note(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-/* Prints one line of ASCII, so that a series is a stream for jq. */
+/* Prints JSON as one line of ASCII, so that jq can read a series of them. */
 void output_json(const json_t *json);
 
-/* Prints a part of such a line, with further `flags` for json_dumps(). */
+/* Like output_json(), but adds no newline; `flags` go to json_dumps(). */
 void output_json_part(const json_t *json, size_t flags);
 
 /* Returns the bytes as a base64 string. Owns: the caller releases it. */
@@ -51,7 +51,7 @@ void output_add_bytes(json_t *json, const char *key, const char *data,
 /* Asks whether to continue unless `yes` is set, and exits if not. */
 void output_ask(bool yes);
 
-/* Does the same, but returns -ECANCELED instead of exiting. */
+/* Like output_ask(), but returns -ECANCELED instead of exiting. */
 int output_confirm(bool yes, struct err *err);
 
 /* Flushes stdout. Returns `status`, or a failure if output was lost. */

@@ -1,4 +1,8 @@
-/* Every call into the mount runs in a child process; see mount_call(). */
+/*
+ * Implements control.h. Its calls into the mount run in a child process
+ * (mount_call()), except that control_open() and control_revision() run in
+ * their caller's.
+ */
 #include "fs/huffctl/client/control.h"
 
 #include <errno.h>
@@ -88,7 +92,7 @@ static int64_t read_text(struct mount_call *call)
 	return fd < 0 ? fd : -EFBIG;
 }
 
-/* Returns the call's own error, or else its result. */
+/* Makes the call. Returns the error of mount_call(), or else the result. */
 static int result_of(struct mount_call call)
 {
 	const int rv = mount_call(&call, NULL);
@@ -218,7 +222,7 @@ static int64_t fill_spool(struct mount_call *call)
 	return fd < 0 ? fd : spool_fill(call->ctx, fd);
 }
 
-/* .locks is too large for control_text(). */
+/* Reads through a spool, because .locks is too large for control_text(). */
 int control_locks(const char *mount, json_t **out, struct err *err)
 {
 	struct spool spool;
@@ -307,7 +311,7 @@ bool control_is_denied(const char *mount, const char *file)
 					     .run = open_to_write}) == -EACCES;
 }
 
-/* After a short write, the next one reports the error. */
+/* Continues after a short write, so that the next write reports the error. */
 static int write_all(int fd, const char *text, size_t left)
 {
 	while (left > 0) {
@@ -322,7 +326,10 @@ static int write_all(int fd, const char *text, size_t left)
 	return 0;
 }
 
-/* Adds the claim to a document that is an object with at least one key. */
+/*
+ * Writes a document for .txn, with $SUDO_USER added as the key "claim". The
+ * document must be an object with at least one key.
+ */
 static int write_claiming(int fd, const char *text)
 {
 	const char *user = getenv("SUDO_USER");
@@ -346,7 +353,11 @@ static int read_first_inode(int fd, uint64_t *out)
 	const ssize_t n = read(fd, text, sizeof(text));
 
 	if (n < 0) {
-		return -ETIMEDOUT; /* The transaction has been applied. */
+		/*
+		 * The transaction has been applied, so return the error that
+		 * stands for an unknown outcome.
+		 */
+		return -ETIMEDOUT;
 	}
 	/* Exit frees the object. */
 	*out = (uint64_t)get_count(json_loadb(text, (size_t)n, 0, NULL),
@@ -436,7 +447,7 @@ static enum err_exit exit_status_of(int rv)
 
 #define NO_ANSWER "no answer in time"
 
-/* Describes an error whose line in .error a concurrent call has replaced. */
+/* Describes an error if .error does not, as after a concurrent failed call. */
 static const char *default_reason(int rv)
 {
 	switch (rv) {
@@ -452,8 +463,8 @@ static const char *default_reason(int rv)
 }
 
 /*
- * Returns true if the reason contradicts `rv`. It then belongs to a concurrent
- * call on the same file.
+ * Returns true if the reason from .error contradicts `rv`. That reason must
+ * then come from a concurrent call on the same file.
  */
 static bool contradicts(const char *reason, int rv)
 {

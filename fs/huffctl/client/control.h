@@ -23,8 +23,9 @@ int control_report(const char *mount, struct report *out, json_t **json,
 struct report *control_load(const char *mount);
 
 /*
- * For up to a second after a member connects, a report lacks its settings and
- * whether it is a witness. This waits for them, and replaces out->json.
+ * Like control_report(), but waits until the report shows each member's
+ * settings, and which members are witnesses. Those facts are missing for up to
+ * a second after a member connects. Replaces out->json.
  */
 int control_settled_report(const char *mount, struct report *out,
 			   struct err *err);
@@ -45,16 +46,17 @@ int control_locks(const char *mount, json_t **out, struct err *err);
 /* Adds the counts of .locks, if the daemon has them. */
 void control_add_locks(const char *mount, struct report *report);
 
-/* Opens a control file, without a time limit. Returns a negative errno. */
+/* Opens a control file. Returns the fd or -errno, and has no time limit. */
 int control_open(const char *mount, const char *file, int flags);
 
-/* Reads .revision, without a time limit. Returns a negative errno. */
+/* Returns the number in .revision, or -errno. It has no time limit. */
 int64_t control_revision(const char *mount);
 
 /*
- * Calls `run`, which reads `file`, in a child process, for as long as the
- * daemon answers. Returns its result, a number or a negative errno. Explains an
- * error like control_explain_read(), unless `run` has filled `err`.
+ * Calls `run`, which reads `file`, in a child process, and waits for as long as
+ * the daemon answers. Returns the result of `run`: a number or a negative
+ * errno. Explains an error like control_explain_read(), unless `run` has filled
+ * `err`.
  */
 int64_t control_read(const char *mount, const char *file,
 		     int64_t (*run)(struct mount_call *call), const void *ctx,
@@ -87,10 +89,14 @@ struct control_change {
 	enum control_action action;
 	const char *file;
 	const char *argument;
-	const char *subject; /* How .error names it, if not by `argument`. */
-	int64_t extra_ms; /* The time that it needs beyond any other change. */
-	/* For CONTROL_WRITE of .txn, from CLUSTER_VERSION_GUARDS on. */
-	bool claims; /* Names $SUDO_USER in the document. */
+	/* The change's name in .error, or NULL if that is `argument`. */
+	const char *subject;
+	int64_t extra_ms; /* Added to the usual time limit of a change. */
+	/*
+	 * Adds $SUDO_USER to the transaction, as the "claim" of who asked for
+	 * it. Only for CONTROL_WRITE of .txn, from CLUSTER_VERSION_GUARDS on.
+	 */
+	bool claims;
 	/*
 	 * May be NULL. For .txn, a uint64_t that gets the first new inode, or
 	 * 0. For CONTROL_CALL, the bytes that `call` passes to the caller.
@@ -98,8 +104,9 @@ struct control_change {
 	void *out;
 	size_t out_size;
 	/*
-	 * Runs in a child process, and returns 0 or a negative errno. It fills
-	 * `err` if it knows the reason better than .error does.
+	 * For CONTROL_CALL. It runs in a child process, and returns 0 or a
+	 * negative errno. It fills `err` if it knows the reason better than
+	 * .error does.
 	 */
 	int (*call)(const void *ctx, struct err *err);
 	const void *ctx;

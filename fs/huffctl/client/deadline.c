@@ -55,7 +55,8 @@ static int await_child(pid_t child, int fd, bool (*extend)(const void *data),
 	while (!ends_within(&done, timeout_ms) && extend != NULL &&
 	       extend(data)) {
 	}
-	if (poll(&done, 1, 0) <= 0) { /* It may have ended during extend(). */
+	if (poll(&done, 1, 0) <= 0) {
+		/* The child may have ended during extend(). */
 		(void)kill(child, SIGKILL);
 		return -ETIMEDOUT;
 	}

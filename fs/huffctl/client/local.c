@@ -109,7 +109,7 @@ int local_find_mount(const struct arguments *args, char out[PATH_MAX],
 		rv = mount_find(args->mount, out, err);
 		return rv == 0 ? check_same(args, node, out, err) : rv;
 	} else {
-		/* A node keeps running after a mistake is made in its file. */
+		/* Tolerate a bad file: its node may still be running. */
 		const bool is_bad =
 			local_read(args->config, node, err) == -EBADMSG;
 

@@ -1,4 +1,4 @@
-/* Finds a node through its configuration, where no mount leads to it. */
+/* Finds a node through its configuration file, if no mount leads to it. */
 #pragma once
 
 #include "fs/config/local_node.h"

@@ -17,9 +17,9 @@ struct log_line {
 	char node[LOG_LINE_NODE_MAX];
 	int64_t uid;    /* Or -1. */
 	char type;      /* As in find(1). */
-	uint64_t first; /* The revisions of the whole command. */
+	uint64_t first; /* The first and last revision of the whole command. */
 	uint64_t last;
-	struct event_line watch; /* The rest, which is a line of .watch. */
+	struct event_line watch; /* The rest of the line, as in .watch. */
 };
 
 /*

@@ -23,13 +23,14 @@
 
 enum {
 	CANDIDATES_MAX = 64,
-	ANSWER_MS = 10 * 1000, /* A daemon needs far less for .status. */
-	PROBE_MS = 1000,       /* How often a long call probes .status. */
+	/* The time for a short call, such as reading .status. */
+	ANSWER_MS = 10 * 1000,
+	PROBE_MS = 1000, /* How often a long call probes .status. */
 };
 
 /* ---- Calling ----------------------------------------------------------- */
 
-/* What passes between the processes. */
+/* What huffctl passes to its child process and gets back. */
 struct frame {
 	struct mount_call call;
 	uint64_t start_ms;
@@ -54,7 +55,10 @@ static int64_t check_alive(struct mount_call *call)
 	(void)snprintf(path, sizeof(path), "%s/.status", call->mount);
 	fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
 	if (fd < 0) {
-		/* See means_dead() in fs/mount/mountpoint.c. */
+		/*
+		 * ECONNREFUSED also means a dead mount; see means_dead() in
+		 * fs/mount/mountpoint.c.
+		 */
 		const int rv = errno == ECONNREFUSED ? -ENOTCONN : -errno;
 
 		return mount_explain(call->mount, ".status", rv, &call->err);
@@ -64,8 +68,8 @@ static int64_t check_alive(struct mount_call *call)
 }
 
 /*
- * Returns true if the wait may continue. A call may take long, but a stopped
- * daemon must be noticed soon.
+ * Returns true if huffctl should keep waiting for the call. A call may take
+ * long, so this probes the daemon, to notice soon if it has stopped.
  */
 static bool may_complete(const void *data)
 {
@@ -107,7 +111,10 @@ struct candidates {
 	char paths[PATH_MAX]; /* Separated by ", ". */
 };
 
-/* FUSE answers this from its cache, even if the daemon is stopped or gone. */
+/*
+ * Reads the path's device, and whether it is the root inode. FUSE answers this
+ * from its cache, even if the daemon is stopped or gone.
+ */
 static int identify(const char *path, dev_t *device, bool *is_root)
 {
 	struct statx st;
@@ -243,7 +250,7 @@ static int check_given(const struct mount_table *table, const char *path,
 		path);
 }
 
-/* call->out has the given path, or is empty. */
+/* Checks the mount in call->out, or if that is empty finds one to put there. */
 static int64_t search(struct mount_call *call)
 {
 	char *path = call->out;

@@ -19,8 +19,8 @@ struct mount_call {
 	void *out; /* Only the changes to these bytes reach the caller. */
 	size_t out_size;
 	/*
-	 * The limit while the daemon still answers. 0 means a short one, for a
-	 * call that needs no other member.
+	 * The time limit while the daemon still answers. 0 selects a short
+	 * limit, for a call that needs no other member.
 	 */
 	int64_t timeout_ms;
 	const char *activity; /* For progress_report(), or NULL. */

@@ -155,7 +155,10 @@ static int walk_to_mount(struct walk *w, const char *given, struct err *err)
 	return rv == 0 ? walk_from(w, found, err) : rv;
 }
 
-/* `root` is the walk to --mount, or is empty if any mount will do. */
+/*
+ * Returns whether `w` has ended in the mount that `root` has walked to, or in
+ * any mount if `root` is empty.
+ */
 static bool is_inside(const struct walk *w, const struct walk *root)
 {
 	return w->mount_len > 0 &&
@@ -173,8 +176,8 @@ static bool may_start_at_root(const char *text)
 }
 
 /*
- * Refuses a path in a stopped node's mount point, which would otherwise select
- * another node.
+ * Refuses a path in a stopped node's mount point. It would otherwise be taken
+ * as relative to the mount of another node.
  */
 static int reject_stopped(const struct walk *w, struct err *err)
 {
@@ -228,7 +231,7 @@ static int walk_to_root(struct walk *w, struct walk *root, struct err *err)
 	return 0;
 }
 
-/* Prefers the file that any other program would take `text` to mean. */
+/* Walks to `text` as an ordinary path if possible, or else from the root. */
 static int walk_to_path(struct walk *w, struct walk *root, const char *text,
 			struct err *err)
 {
@@ -238,7 +241,7 @@ static int walk_to_path(struct walk *w, struct walk *root, const char *text,
 	if (rv != 0 || is_inside(w, root) || !may_start_at_root(text)) {
 		return rv == 0 ? walk_from(w, text, err) : rv;
 	}
-	starts_in_mount = w->mount_len > 0; /* Another mount than --mount. */
+	starts_in_mount = w->mount_len > 0; /* A mount other than --mount. */
 	rv = walk_from(w, text, err);
 	if (rv == 0 && (starts_in_mount || w->mount_len == 0)) {
 		rv = walk_from_root(w, root, text, err);

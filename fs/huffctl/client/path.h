@@ -8,15 +8,18 @@
 
 #include "store/base/err.h"
 
-/* Under .stale, this is added to the numbers of the inodes. */
+/* Under .stale, every inode number has this bit set. */
 #define STALE_FLAG (1ULL << 62)
-/* Under .rev, the higher bits of an inode's number select the tree. */
+/*
+ * Under .rev, an inode's number modulo this is its number in the mount. The
+ * higher bits select the tree.
+ */
 #define PAST_INODES (1ULL << 40)
 
 /* Deployments report here. No undo, revert or import of the root touches it. */
 #define DEPLOY_REPORTS_DIR ".huffctl-deploy"
 
-/* The temporary files of put have this name, with 16 hexadecimal digits. */
+/* The name of put's temporary file is this and 16 hexadecimal digits. */
 #define TEMPORARY_PREFIX ".huffctl-put-"
 
 /* What SQLite appends to the name of a database. */
@@ -28,10 +31,11 @@ struct path {
 };
 
 /*
- * Takes `text` as an ordinary path if that leads into a mount. Otherwise a path
- * that starts with a name is relative to the root of mount_find()'s result.
- * NULL stands for the root of the working directory's mount, or else for that
- * root. `mount` is the value of --mount, or NULL.
+ * Takes `text` as an ordinary path if that leads into a mount. Otherwise, a
+ * path that starts with a name is relative to the root of the mount that
+ * mount_find() returns. If `text` is NULL, the result is the root of the
+ * working directory's mount, or else of that found mount. `mount` is the value
+ * of --mount, or NULL.
  *
  * The path need not exist. Symbolic links are followed only outside the mount.
  * Errors: -ENODEV the path is in no mount; those of mount_find(), and others.
@@ -58,8 +62,9 @@ bool path_is_within(const char *path, const char *dir);
 size_t path_database_len(const char *path);
 
 /*
- * Like openat(2), for a path in a mount. Gives ETIMEDOUT where O_PATH gets
- * ENOMEM for a lost quorum; see "Nested mounts" in docs/reference/kernel.md.
+ * Like openat(2), for a path in a mount. Without a quorum, O_PATH can fail with
+ * ENOMEM, which this turns into ETIMEDOUT; see "Nested mounts" in
+ * docs/reference/kernel.md.
  */
 int path_openat(int dir, const char *path, int flags);
 

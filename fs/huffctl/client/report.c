@@ -144,7 +144,10 @@ static void parse_history(const json_t *json, struct report_history *out)
 	out->loss_s = get_number(json, "history_loss_time");
 }
 
-/* Release 0.5.0 reports its default of 256 MiB as if it were chosen. */
+/*
+ * Returns whether the member leaves the size of its history at the default.
+ * Release 0.5.0 reports its default of 256 MiB as if it were chosen.
+ */
 static bool has_default_history_bytes(const struct report_member *m)
 {
 	const int64_t bytes = m->settings[SETTING_HISTORY_BYTES];
@@ -159,7 +162,7 @@ static void parse_error(const json_t *json, struct report_member *out)
 	GET_TEXT(json, "error_cause", out->cause);
 	GET_TEXT(json, "error_remedy", out->remedy);
 	GET_TEXT(json, "error_addresses", out->tried);
-	if (out->cause[0] == '\0') { /* Up to 0.5.0. */
+	if (out->cause[0] == '\0') { /* Up to 0.5.0, there is only `error`. */
 		(void)sscanf(out->error, "%63[^;]; %63[^\n]", out->cause,
 			     out->remedy);
 	}
@@ -335,7 +338,7 @@ const struct report_member *report_leader(const struct report *report)
 	return NULL;
 }
 
-/* Counts a second database: a snapshot arrives while the old one exists. */
+/* Includes a second database: a snapshot arrives while the old one exists. */
 int64_t report_needed_bytes(const struct report *report)
 {
 	return MAX(report->db_bytes, 0) + 2 * MAX(report->reserve_bytes, 0);

@@ -48,7 +48,7 @@ struct report_member {
 	char role[REPORT_WORD_MAX];
 	char version[REPORT_WORD_MAX];
 	char error[2 * REPORT_WORD_MAX]; /* Of the last attempt to connect. */
-	char cause[REPORT_WORD_MAX];     /* The two parts of `error`. */
+	char cause[REPORT_WORD_MAX]; /* `error`, split into cause and remedy. */
 	char remedy[REPORT_WORD_MAX];
 	char tried[REPORT_ADDRESS_MAX]; /* The error at each address. */
 	bool shares_name;
@@ -72,23 +72,24 @@ struct report_problem {
 	char remedy[REPORT_LINE_MAX]; /* A sentence. */
 };
 
-/* From .locks. Zero if it is unknown. */
+/* The counts from .locks, or zeros if they are unknown. */
 struct report_locks {
 	json_int_t used;
 	json_int_t top_uid;
 	json_int_t top_used;
-	json_t *lost; /* The array of that name, or NULL. Exit frees it. */
+	json_t *lost; /* Its array "lost", or NULL. Exit frees it. */
 };
 
 struct report_history {
-	bool has_claims; /* .ctl/claims exists, and .ctl/forget takes one. */
+	/* .ctl/claims exists, and .ctl/forget accepts a $SUDO_USER. */
+	bool has_claims;
 	bool is_off;
 	bool is_automatic; /* max_bytes is a share of the disk. */
 	int64_t bytes;
 	int64_t max_bytes;
 	bool retention_is_ambiguous;
 	int64_t points;  /* Unknown for a daemon without a history. */
-	int64_t horizon; /* It lists the changes after this revision. */
+	int64_t horizon; /* The history lists changes after this revision. */
 	int64_t whole;   /* The revision back to which undo reaches. */
 	int64_t whole_s;
 	char loss[REPORT_WORD_MAX];
@@ -128,7 +129,7 @@ struct report {
 	int64_t used_inodes;
 	int64_t max_inodes;
 	bool is_stored[SETTING_COUNT];
-	bool is_own[SETTING_COUNT]; /* This node has chosen the mode. */
+	bool is_own[SETTING_COUNT]; /* This node's own option sets the mode. */
 	int64_t cert_expiry_s;
 	int64_t ca_expiry_s;
 	int64_t crash_s;
@@ -142,8 +143,9 @@ struct report {
 
 	struct report_member members[REPORT_MEMBERS_MAX]; /* Sorted by name. */
 	unsigned members_n;
-	bool awaits_settings; /* Of a member that has just connected. */
-	/* Lines, without "ok". */
+	/* A member has connected, but not yet sent its settings. */
+	bool awaits_settings;
+	/* The lines of .health, without "ok". */
 	char health[REPORT_PROBLEMS_MAX][REPORT_LINE_MAX];
 	unsigned health_n;
 	struct report_problem problems[REPORT_PROBLEMS_MAX];
@@ -176,7 +178,10 @@ const struct report_member *report_leader(const struct report *report);
 /* Returns the free space that the node may need on its disk. */
 int64_t report_needed_bytes(const struct report *report);
 
-/* A member with this lag is behind: writes in flight explain far less. */
+/*
+ * From this lag on, a member counts as behind. Writes that are still in flight
+ * cause a far smaller lag.
+ */
 enum { REPORT_LAG_BEHIND = 100 };
 
 /* Counts the leader's log entries that the member lacks, or REPORT_UNKNOWN. */

@@ -1,7 +1,7 @@
 /*
- * An unnamed file, in memory or on disk, that carries data of any size from the
- * child process of deadline_run() to huffctl. It keeps the holes of sparse
- * files.
+ * A spool is an unnamed file, in memory or on disk, that carries data of any
+ * size from the child process of deadline_run() to huffctl. It keeps the holes
+ * of sparse files.
  *
  * The functions return 0 or a negative errno, and -ENODATA if a file ends
  * early.
@@ -33,16 +33,16 @@ void spool_close(struct spool *spool);
 /* Replaces the contents with all that `fd` returns. */
 int spool_fill(const struct spool *spool, int fd);
 
-/* Sets `data` and `len` to what any process has written. */
+/* Maps the spool, including what a child has written, into `data` and `len`. */
 int spool_map(struct spool *spool);
 
 /* Creates a spool's file on disk. Returns its descriptor or an error. */
 int spool_create_file(void);
 
-/* Moves to the start of a stream on such a file. Fills `err` on failure. */
+/* Rewinds a stream on a file of spool_create_file(). Fills `err` on failure. */
 int spool_rewind(FILE *stream, struct err *err);
 
-/* Fills `err` for the error `rv` of such a file, and returns `rv`. */
+/* Fills `err` for the error `rv` of a spool on disk, and returns `rv`. */
 int spool_explain(int rv, struct err *err);
 
 /* Appends `len` zeros. */

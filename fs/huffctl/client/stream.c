@@ -2,8 +2,9 @@
  * The stream waits through epoll(7), which sends the daemon a request only
  * after the daemon has announced an event. That matters because a request
  * cannot be interrupted if the daemon is frozen. read(2) would wait in a
- * request. poll(2) would send one when a signal or the freezer wakes it, so
- * that a container with both processes could not be frozen.
+ * request. poll(2) would send one whenever a signal or the cgroup freezer wakes
+ * it, and a container with both huffctl and the daemon could then not be
+ * frozen.
  */
 #include "fs/huffctl/client/stream.h"
 
@@ -137,7 +138,7 @@ static int attach(struct stream *s, bool resumes, struct err *err)
 	if (!s->is_online) {
 		add_notice(s, s->revision, "online", "daemon");
 	}
-	/* Revisions never decrease, so a higher one is from another cluster. */
+	/* A revision above the current one must be from another cluster. */
 	if (s->revision > current) {
 		add_notice(s, current, "gap", "other-history");
 	} else if (s->revision < current && is_read_only) {
@@ -151,7 +152,10 @@ static bool is_lasting(const struct stream *s, const struct err *err)
 {
 	char mount[PATH_MAX];
 
-	/* A stopping daemon causes these errors too, so check the mount. */
+	/*
+	 * These errors last only if the mount still answers, because a daemon
+	 * that is stopping causes them too.
+	 */
 	return (err->exit_status == ERR_EXIT_MISMATCH ||
 		err->exit_status == ERR_EXIT_DENIED) &&
 	       mount_find(s->mount, mount, &(struct err){0}) == 0;
@@ -163,7 +167,7 @@ static int try_attach(struct stream *s, bool resumes, struct err *err)
 	char mount[PATH_MAX];
 	int rv;
 
-	/* Without a daemon, the path names an ordinary local directory. */
+	/* Check the mount first: without it, the path is a local directory. */
 	if (mount_find(s->mount, mount, err) != 0) {
 		return -EAGAIN;
 	}
@@ -191,7 +195,10 @@ static void receive(struct stream *s)
 	if (n > 0) {
 		s->len += (size_t)n;
 	} else if (n == 0 || (errno != EAGAIN && errno != EINTR)) {
-		/* The daemon is gone. A child may still have the descriptor. */
+		/*
+		 * The daemon is gone. Remove the descriptor from epoll
+		 * explicitly, because a child may still have it open.
+		 */
 		(void)epoll_ctl(s->epoll_fd, EPOLL_CTL_DEL, s->fd, NULL);
 		(void)close(s->fd);
 		s->fd = -1;

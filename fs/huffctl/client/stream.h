@@ -1,6 +1,7 @@
 /*
  * Reads the lines of a mount's .ctl/watch, and resumes after a restart of the
- * daemon. It adds notices of its own, which huffctl(1) lists.
+ * daemon. It inserts notices of its own, such as "offline" and "gap", which
+ * huffctl(1) lists.
  */
 #pragma once
 
@@ -30,7 +31,8 @@ struct stream {
 /*
  * Starts at the revision `from`, or after the current one if it is negative.
  * The stream stays open until the process exits.
- * Errors: -EAGAIN there is no daemon or no quorum now, and lasting ones.
+ * Errors: -EAGAIN there is no daemon or no quorum now; and others, which a
+ * retry would not cure.
  */
 int stream_open(struct stream *stream, const char *mount, int64_t from,
 		struct err *err);

@@ -19,6 +19,6 @@ const char *author_user(const struct report *report, const char *node,
 void author_print(const struct report *report, int64_t time_ns,
 		  const char *node, int64_t uid);
 
-/* Returns the same as a new object. Owns: the caller releases it. */
+/* Returns those three columns as a new object. Owns: the caller releases it. */
 json_t *author_json(const struct report *report, int64_t time_ns,
 		    const char *node, int64_t uid);

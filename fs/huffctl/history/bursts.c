@@ -4,9 +4,10 @@
  *   changes_next() -> ahead -> fold() -> groups -> bursts_next()
  *
  * A change waits in `ahead` until older ones have shown whether its file is
- * busy. A burst waits in `groups` until no older change can join it. Both
- * queues are bounded, and so is the table of trails. When a bound is reached,
- * one burst may be reported as two.
+ * busy (see bursts.h). A burst waits in `groups` until no older change can join
+ * it. A "trail" records what one author has done to one path. Both queues and
+ * the table of trails are bounded. When a bound is reached, one burst may be
+ * reported as two.
  */
 #include "fs/huffctl/history/bursts.h"
 
@@ -31,7 +32,7 @@
 #include "store/format/event_line.h"
 
 #define PAUSE_NS INT64_C(2000000000)
-/* A file is busy after BUSY_TIMES changes with pauses in this range. */
+/* A file is busy after BUSY_TIMES changes with pauses between these two. */
 #define BUSY_STEP_NS  INT64_C(100000000)
 #define BUSY_PAUSE_NS INT64_C(660000000000)
 
@@ -40,7 +41,7 @@ enum {
 	OVERWRITE_SAMPLES = 8,
 	AHEAD_MAX = 16384,
 	GROUPS_MAX = 32768,
-	TRAILS_MAX = 4 * AHEAD_MAX, /* A waiting change needs up to three. */
+	TRAILS_MAX = 4 * AHEAD_MAX, /* Each waiting change uses up to three. */
 };
 
 /*
@@ -53,6 +54,7 @@ struct trail {
 		int64_t uid;
 		uint64_t path; /* Its hash. */
 	} key;
+	/* Repeated changes of one kind, which can make the file busy. */
 	struct series {
 		unsigned times;
 		int64_t time_ns;   /* Of the last change that has counted. */
@@ -60,8 +62,9 @@ struct trail {
 	} writes, attribs, removals;
 	uint64_t same_access_to; /* No chmod or chown up to this position. */
 
-	uint64_t group; /* Of the oldest change that was folded, or 0. */
-	/* This and `effect` describe the path within that group. */
+	/* The position of the group with the oldest folded change, or 0. */
+	uint64_t group;
+	/* `newest_op` and `effect` describe the path within that group. */
 	enum event_op newest_op;
 	enum burst_effect effect;
 	bool is_retimed; /* It counts in that group's retimed_n. */
@@ -74,13 +77,14 @@ struct trail {
 struct waiting {
 	struct change *change;
 	struct trail *trail;
-	struct trail *origin; /* Of a rename, or NULL. */
+	struct trail *origin; /* The trail of a rename's old path, or NULL. */
 	/*
 	 * The author's trail for the path "". Its `group` is the author's
 	 * ordinary burst.
 	 */
 	struct trail *author;
-	uint64_t newer; /* The preceding change of its series, or 0. */
+	/* The position of the next newer change of its series, or 0. */
+	uint64_t newer;
 	bool is_busy;
 };
 
@@ -88,19 +92,20 @@ struct waiting {
 struct group {
 	struct burst burst;
 	/*
-	 * The author's busy files whose last change precedes the burst. If the
-	 * burst grows past such a change, undoing the burst would reverse it,
-	 * so the files then count in the burst.
+	 * Counts the author's busy files whose last change precedes the burst.
+	 * If the burst grows past such a change, undoing the burst would
+	 * reverse it, so those files then count in the burst.
 	 */
 	uint64_t busy_n;
 	char *busy_path; /* They are all at or below it. */
-	bool is_judged;  /* By judge_overwrite(). */
+	bool is_judged;  /* judge_overwrite() has examined the burst. */
 };
 
 struct bursts {
 	struct changes *changes;
 	bool has_read_all;
-	bool was_ordinary_attrib; /* Of the last change that was folded. */
+	/* The last change that was folded set attributes, and was not busy. */
+	bool was_ordinary_attrib;
 	struct trail *trails;
 	struct trail *by_age; /* The least recently used is first. */
 	uint64_t ahead_head;
@@ -152,7 +157,10 @@ static struct series *series_of(struct trail *trail, enum event_op op)
 	return op == EVENT_ATTRIB ? &trail->attribs : &trail->writes;
 }
 
-/* Counts the change at `position`, and marks its series once that is busy. */
+/*
+ * Adds the change at `position` to its series. Once the series is long enough,
+ * marks all its waiting changes as busy.
+ */
 static void extend_series(struct bursts *b, uint64_t position)
 {
 	struct waiting *w = &b->ahead[position % AHEAD_MAX];
@@ -217,7 +225,10 @@ static bool is_ordinary_attrib(const struct waiting *w)
 	       !w->is_busy;
 }
 
-/* Compares `new` with the path before the change at `position`. */
+/*
+ * Returns whether the path's mode or owner differed from `new` before the
+ * change at `position`.
+ */
 static bool had_other_access(struct bursts *b, uint64_t position,
 			     const char *path, const struct stat *new)
 {
@@ -252,7 +263,8 @@ static bool is_chmod_or_chown(struct bursts *b, const struct waiting *w)
 		return false;
 	}
 	if (b->was_ordinary_attrib || is_ordinary_attrib(older)) {
-		span = 1; /* It may be a step of chmod -R, so be exact. */
+		/* This may be a step of chmod -R, so check it alone. */
+		span = 1;
 	} else if (head <= w->trail->same_access_to) {
 		return false;
 	}
@@ -295,7 +307,8 @@ static bool advance_version(struct bursts *b, uint64_t tree, const char *path,
 	v->size = (size_t)st.st_size;
 	fd = open(basename(path), O_RDONLY);
 	if (fd < 0 || read(fd, v->head, sizeof(v->head)) < 0) {
-		probe_note_error(path, errno); /* It may not be kept. */
+		/* The contents may not be kept. */
+		probe_note_error(path, errno);
 	}
 	(void)close(fd);
 	return v->size >= old.size &&
@@ -323,7 +336,10 @@ static bool is_overwrite(struct bursts *b, const struct burst *burst)
 	return matches && v.size > first_size;
 }
 
-/* At its first pause, a busy burst becomes ordinary if it is an overwrite. */
+/*
+ * Makes a busy burst ordinary if it is one slow overwrite. Judges each burst
+ * once: at its first pause, or when it is complete.
+ */
 static void judge_overwrite(struct bursts *b, struct group *g)
 {
 	struct burst *burst = &g->burst;
@@ -398,7 +414,7 @@ static bool may_join(const struct burst *burst, const struct change *c)
 	const int64_t pause_ns =
 		burst->is_busy ? BUSY_PAUSE_NS + BUSY_STEP_NS : PAUSE_NS;
 
-	/* The steps of a save can reach into the burst. */
+	/* A save joins if any of its steps reaches into the burst. */
 	return c->last >= burst->first ||
 	       imaxabs(burst->first_time_ns - c->time_ns) < pause_ns;
 }
@@ -434,7 +450,10 @@ static struct burst *fold_busy(struct bursts *b, const struct waiting *w)
 	struct group *around = find_group(b, w->author->group, w->change);
 	struct group *g = find_group(b, w->trail->group, w->change);
 
-	/* This is the file's last change. */
+	/*
+	 * At a busy file's newest change, note the file in the author's
+	 * ordinary burst; see group.busy_n.
+	 */
 	if (w->trail->group == 0 && around != NULL) {
 		around->busy_n++;
 		if (around->busy_path == NULL) {
@@ -458,7 +477,10 @@ static struct burst *fold_busy(struct bursts *b, const struct waiting *w)
 	return &g->burst;
 }
 
-/* Counts the path once, by the oldest change so far and the newest one. */
+/*
+ * Counts the path in the burst exactly once, under the effect that follows from
+ * its oldest change so far and its newest one.
+ */
 static void count_path(struct burst *burst, const struct waiting *w)
 {
 	const enum event_op op = w->change->op;

@@ -1,21 +1,22 @@
 /*
- * Folds changes into bursts, newest first. A burst is what one user has changed
- * on one node without a pause of two seconds. What others change meanwhile
- * neither joins nor ends it.
+ * Groups ("folds") changes into bursts, newest first. A burst is what one
+ * author, that is, one user on one node, has changed without a pause of two
+ * seconds. What others change meanwhile neither joins nor ends it.
  *
- * A file that its author changes again and again is busy. Its changes form a
- * burst of their own, whatever else that author does meanwhile. Its removal, or
- * a new mode or owner, is seldom routine, and joins the ordinary burst. If
- * its newest changes are one slow overwrite, as from `dump >file`, they form a
- * burst that is not busy.
+ * A file that its author changes again and again is "busy". Its changes form a
+ * burst of their own, whatever else that author does meanwhile. A removal of
+ * the file, or a new mode or owner, is seldom routine, and so joins the
+ * author's ordinary burst. If the file's newest changes are one slow overwrite,
+ * as from `dump >file`, they form a burst that is not busy.
  *
- * A busy file changes at least every ten minutes. Its removal or rename is
- * routine only if the file is removed as regularly. If its last change lies
- * within an ordinary burst of its author, it counts there too.
+ * A busy file changes at least every ten minutes. Its removal or rename counts
+ * as routine only if the file is removed that regularly too. If the file's last
+ * change lies within an ordinary burst of its author, the file also counts in
+ * that burst.
  *
- * The range, the author and the path select a burst's changes, with all steps
- * of its renames and saves. They select no other file, except a busy one that
- * is changed again after the range.
+ * A burst's range, author and path can be given to undo. They select the
+ * burst's changes, with all steps of its renames and saves. They select no
+ * other file, except a busy one that is changed again after the range.
  *
  * The calls have no time limit; see control_read().
  */
@@ -47,13 +48,14 @@ struct burst {
 	uint64_t counts[BURST_EFFECTS]; /* Of paths; all 0 for a busy file. */
 	uint64_t busy_n; /* Of the modified paths, those that are busy. */
 	/*
-	 * The directories with new attributes, but the same mode and owner. The
-	 * count stops at a creation, and at any other new attributes.
+	 * Counts the directories that have new attributes, but the same mode
+	 * and owner. Counting stops once the burst has a creation, or any other
+	 * change of attributes.
 	 */
 	uint64_t retimed_n;
 	bool removes_busy; /* It removes a file that was busy until then. */
 	bool is_busy;
-	bool moves_parent; /* As in struct change. */
+	bool moves_parent; /* It renames a parent of the selected path. */
 	char *path; /* All changes are at or below it. The root is ".". */
 	/* The first entries of `path` with changes; the rest are NULL. */
 	char *names[BURST_NAMES];

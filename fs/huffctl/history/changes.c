@@ -1,7 +1,7 @@
 /*
- * A save shows only at its oldest event, which is read last. Changes therefore
- * wait in a window, where older ones can still rewrite them. Editors save the
- * file F in two ways:
+ * An editor's save can be recognised only at its oldest event, which is read
+ * last. Changes therefore wait in a window, where older events can still
+ * rewrite them. Editors save the file F in two ways:
  *
  *   create T, write T, rename T to F             sed -i, rsync
  *   rename F to B, create F, write F, delete B   vim, emacs
@@ -57,8 +57,8 @@ static bool is_selected(const struct changes *changes, enum event_op op,
 /* ---- Recognising saves -------------------------------------------------- */
 
 /*
- * Takes the absolute difference, because times go backwards when a leader with
- * a wrong clock takes over.
+ * Returns whether two changes are close in time. The difference is absolute,
+ * because times go backwards when a leader with a wrong clock takes over.
  */
 static bool is_near(const struct change *a, const struct change *b)
 {
@@ -76,8 +76,8 @@ static uint64_t hash_of(const char *path)
 }
 
 /*
- * Returns the next newer change of `path` after `start`, or NULL if that cannot
- * belong to the same save.
+ * Returns the next newer change of `path` after `start`. Returns NULL if there
+ * is none, or if its author or time shows that it belongs to another save.
  */
 static struct change *follow(const struct changes *changes,
 			     const struct change *start, const char *path)
@@ -125,8 +125,9 @@ static void forget_origin(struct change *c)
 }
 
 /*
- * Hides a new file that is then renamed over another file, or that is a
- * temporary file of put, rsync or sed.
+ * Hides the steps on a new file that is then renamed over another file. Does
+ * the same for a temporary file of put, or in an undo of rsync or sed, wherever
+ * it is renamed to.
  */
 static void fold_temporary(const struct changes *changes,
 			   struct change *creation)
@@ -165,7 +166,10 @@ static bool is_backup_name(const struct change *rename)
 	       strcmp(rename->path + len, "~") == 0;
 }
 
-/* Returns true if an undo's range has `step`, but not `listed`. */
+/*
+ * Returns true if an undo's range contains `step`, but not the change `listed`
+ * that would hide it.
+ */
 static bool is_cut_off(const struct changes *changes, const struct change *step,
 		       const struct change *listed)
 {
@@ -283,7 +287,10 @@ static void complete_rename(struct changes *changes, struct change *rename,
 	}
 }
 
-/* A transaction replaces a file, or sets its attributes, in several events. */
+/*
+ * Merges the several events with which one transaction replaces a file or sets
+ * its attributes.
+ */
 static void fold_transaction(struct change *c, struct change *newer)
 {
 	if (newer->revision != c->revision ||
@@ -361,7 +368,7 @@ static int read_event(struct changes *changes)
 		newer->ends_rename =
 			c->op == EVENT_MOVED_TO && newer->op == EVENT_ATTRIB;
 	}
-	/* An undo must see that a renamed file has changed too. */
+	/* For an undo, keep a change that follows a rename visible. */
 	if (newer != NULL &&
 	    !(changes->is_for_undo && c->op == EVENT_MOVED_TO)) {
 		fold_transaction(c, newer);

@@ -1,8 +1,9 @@
 /*
  * Turns the events in .ctl/log into the changes that a user would recognise,
- * newest first. A rename is one change. A file that a rename replaces is
- * modified, and an editor's save hides its temporary or backup file. The record
- * of huffctl lock is hidden too, and so are the reports of deployments.
+ * newest first. A rename is one change. A file that a rename replaces counts as
+ * modified. An editor's save is one change too, and the steps that concern its
+ * temporary or backup file are "hidden". The record of huffctl lock is hidden
+ * too, and so are the reports of deployments.
  *
  * The calls have no time limit; see control_read().
  */
@@ -23,7 +24,8 @@ enum { RENAME_EVENTS = 2 }; /* A plain rename takes this many revisions. */
 struct change {
 	uint64_t revision; /* The first tree that has the change. */
 	uint64_t before;   /* The last tree that has no part of it. */
-	uint64_t first; /* The revisions of all its steps, also hidden ones. */
+	/* The first and last revision of all steps, hidden ones included. */
+	uint64_t first;
 	uint64_t last;
 	int64_t time_ns;
 	char node[LOG_LINE_NODE_MAX];
@@ -31,9 +33,10 @@ struct change {
 	char type;         /* As in find(1). */
 	enum event_op op;  /* EVENT_MOVED_TO stands for a rename. */
 	char *from;        /* The former path of the file, or NULL. */
-	bool is_save;      /* It consists of several commands. */
+	bool is_save;      /* It is an editor's save with a backup file. */
 	bool moves_parent; /* It renames a parent of the selected path. */
-	bool ends_rename; /* An attrib right after a rename in a transaction. */
+	/* It sets attributes right after a rename in the same transaction. */
+	bool ends_rename;
 	char claim[LOG_LINE_CLAIM_MAX]; /* Escaped, or "". */
 
 	bool is_hidden; /* It is not selected, or is a step of a save. */
@@ -41,21 +44,22 @@ struct change {
 	bool has_replaced;
 	uint64_t path_hash;
 	uint64_t from_hash;
-	struct change *prev; /* The newer one; for the newest, the oldest. */
+	/* The next newer change; for the newest, the oldest. */
+	struct change *prev;
 	struct change *next;
 	char path[];
 };
 
 struct changes {
 	/* The caller may set these after changes_open(). */
-	struct past since; /* The changes end there. */
-	struct past until; /* Later ones are hidden. */
-	/* The path's journals and temporary files count as parts of it. */
+	struct past since; /* Reading ends at this point. */
+	struct past until; /* Later changes are hidden. */
+	/* If set, the path's journals and temporary files count as its own. */
 	bool is_for_undo;
 	/*
 	 * The trees before and after the range of an undo. A file that exists
-	 * at `start` is not taken for temporary, and a save with a backup hides
-	 * no step in the range unless the save itself is listed in the range.
+	 * at `start` does not count as temporary. If a save with a backup is
+	 * listed outside the range, its steps inside the range stay visible.
 	 */
 	uint64_t start;
 	uint64_t end;
@@ -69,7 +73,7 @@ struct changes {
 	FILE *log;
 	char buffer[32 * 1024]; /* For `log`: the daemon's largest reply. */
 	bool is_detailed;
-	struct cursor tree;    /* The last one that was read. */
+	struct cursor tree;    /* The tree in .rev that was read last. */
 	struct change *window; /* Read, but not yet returned. */
 	unsigned window_n;
 	uint64_t events_n; /* Read so far. */
@@ -93,11 +97,12 @@ int changes_open(struct changes *changes, const char *mount, const char *file,
 int changes_next(struct changes *changes, struct change **out);
 
 /*
- * Returns whether a tree has the path, and leaves errors to probe.h. It changes
- * the working directory.
+ * Returns whether a tree has the path, and notes errors in plan/probe.h. It
+ * changes the working directory.
  */
 bool changes_stat(struct changes *changes, uint64_t tree, const char *path,
 		  struct stat *out);
 
-bool change_is_in_place(const struct change *c); /* False for NULL. */
+/* Returns true for a modify or attrib without a rename. `c` may be NULL. */
+bool change_is_in_place(const struct change *c);
 void change_free(struct change *change);

@@ -1,4 +1,4 @@
-/* diff(1) reads both versions from .rev, where they cannot change. */
+/* Runs diff(1) on both versions in .rev, where they cannot change. */
 #include "fs/huffctl/history/diff.h"
 
 #include <errno.h>
@@ -23,7 +23,7 @@ struct side {
 	char label[sizeof("a/") + EVENT_LINE_MAX];
 };
 
-/* A path that leads to no regular file counts as an empty one. */
+/* Finds one version for the diff. All but regular files count as empty. */
 static int find_side(const char *mount, uint64_t revision, const char *prefix,
 		     const char *path, struct side *out)
 {
@@ -36,7 +36,8 @@ static int find_side(const char *mount, uint64_t revision, const char *prefix,
 	(void)strcpy(out->file, "/dev/null");
 	(void)strcpy(out->label, "/dev/null");
 	past_locate(mount, revision, tree);
-	fd = path_open(tree, path, O_PATH); /* A socket cannot be opened. */
+	/* O_PATH also works for a socket. */
+	fd = path_open(tree, path, O_PATH);
 	if (fd < 0) {
 		return fd == -ENOENT || fd == -ENOTDIR || fd == -ELOOP ? 0 : fd;
 	}
@@ -49,7 +50,7 @@ static int find_side(const char *mount, uint64_t revision, const char *prefix,
 	(void)snprintf(out->file, sizeof(out->file), "%s/%s", tree, path);
 	(void)snprintf(out->label, sizeof(out->label), "%s/%s", prefix, name);
 	if (st.st_size > FILE_BYTES_MAX) {
-		return -E2BIG; /* In .rev, EFBIG means "not kept". */
+		return -E2BIG; /* Not EFBIG: in .rev, that means "not kept". */
 	}
 	fd = path_open(tree, path, O_RDONLY);
 	return fd < 0 ? fd : close(fd);

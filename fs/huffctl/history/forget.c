@@ -31,7 +31,7 @@ int forget_run(const struct arguments *args)
 		change.argument = text;
 	}
 	rv = control_apply(args->mount, &change, &err);
-	/* A named point is in the way, and a retry would not help. */
+	/* -EBUSY means a named point is in the way. A retry would not help. */
 	if (rv == -EBUSY) {
 		err.exit_status = ERR_EXIT_FAILURE;
 	}

@@ -1,8 +1,9 @@
 /*
- * A child process owns the hold. It can thus renew the hold while huffctl waits
- * for the user's answer, and a daemon that hangs cannot stop huffctl. The child
- * sends a byte when the tree is held. A byte from huffctl ends the hold, and a
- * closed socket leaves it to expire.
+ * A "hold" keeps the node from pruning one tree. A child process owns it, so
+ * that it is renewed while huffctl waits for the user's answer, and so that a
+ * hanging daemon cannot block huffctl. The child sends a byte when the tree is
+ * held. A byte from huffctl ends the hold, and a closed socket leaves it to
+ * expire.
  */
 #include "fs/huffctl/history/hold.h"
 
@@ -51,7 +52,7 @@ static void run_child(const char *mount, uint64_t revision, int fd)
 {
 	enum received rv;
 
-	(void)setsid(); /* It must outlive a Ctrl-C. */
+	(void)setsid(); /* The child must outlive a Ctrl-C. */
 	for (int standard = 0; standard <= STDERR_FILENO; standard++) {
 		if (standard != fd) {
 			(void)close(standard);

@@ -13,5 +13,5 @@ bool hold_begin(const char *mount, uint64_t revision);
 /* Ends the hold early, as a process that leaves by _exit() must. */
 void hold_end(void);
 
-/* Lets the hold outlast huffctl by some minutes, for a repeated command. */
+/* Lets the hold outlast huffctl by some minutes, so a repeat finds the tree. */
 void hold_leave(void);

@@ -32,7 +32,7 @@ struct listing {
 	struct past since;
 	struct past until;
 	const struct report *report;
-	int output;   /* Standard output, which deadline_run() closes. */
+	int output;   /* A copy of stdout, which deadline_run() closes. */
 	int terminal; /* Standard error if it shows the progress, or -1. */
 };
 
@@ -149,8 +149,8 @@ static bool wants_more(const struct listing *l, int64_t listed)
 }
 
 /*
- * This and list_bursts() return the number of lines that count towards -n, and
- * 0 only if they have printed nothing.
+ * Like list_bursts(), returns the number of printed lines that count towards
+ * -n. The result is 0 only if nothing was printed.
  */
 static int64_t list_changes(const struct listing *l, struct changes *changes,
 			    struct err *err)
@@ -174,7 +174,7 @@ static int64_t list_bursts(const struct listing *l, struct changes *changes)
 	struct bursts *bursts = bursts_open(changes);
 	const struct burst *burst;
 	int64_t listed = 0;
-	int64_t routine = 0; /* Lines that undo has no command for. */
+	int64_t routine = 0; /* Bursts for which undo suggests no command. */
 	int rv = 0;
 
 	while (wants_more(l, listed) &&
@@ -217,9 +217,9 @@ static void note_if_missing(const char *mount, const char *path,
 }
 
 /*
- * Returns the revision before the oldest change in the history, or 0 if the
- * listing ended earlier than that. After a success, call->err may hold a note
- * for the user.
+ * Prints the listing. Returns the revision before the oldest change in the
+ * history, or 0 if the listing stopped before it got there. After a success,
+ * call->err may hold a note for the user.
  */
 static int64_t list(struct mount_call *call)
 {
@@ -266,7 +266,10 @@ static int64_t list(struct mount_call *call)
 
 /* ---- In huffctl -------------------------------------------------------- */
 
-/* A number above the newest revision is probably a date, such as 20261230. */
+/*
+ * Refuses --since, and warns of --until, if it is above the newest revision.
+ * Such a number is probably a date, such as 20261230.
+ */
 static void check_revisions(const struct listing *l)
 {
 	const bool has_since = l->args->when != NULL && !l->since.is_time;
@@ -362,7 +365,10 @@ int log_list(const struct arguments *args, log_burst_cb *burst_cb)
 		output_die(ERR_EXIT_FAILURE, "standard output: %s",
 			   strerror(errno));
 	}
-	/* The progress would garble the screen of a pager. */
+	/*
+	 * Show the progress only if stdout is a terminal too, because it would
+	 * garble the screen of a pager.
+	 */
 	if (isatty(STDOUT_FILENO) && isatty(STDERR_FILENO)) {
 		l.terminal = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC,
 				   STDERR_FILENO + 1);
@@ -384,7 +390,10 @@ int log_list(const struct arguments *args, log_burst_cb *burst_cb)
 	}
 	warn_of_times(&l);
 	warn_if_incomplete(&l, rv);
-	/* "huffctl undo 3..5" names no path, and must not seem to succeed. */
+	/*
+	 * Fail if undo found no path: "huffctl undo 3..5" lacks its PATH, and
+	 * must not seem to succeed.
+	 */
 	return burst_cb != NULL && err.text[0] != '\0' ? ERR_EXIT_FAILURE : 0;
 }
 

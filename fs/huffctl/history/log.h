@@ -1,4 +1,4 @@
-/* The command log, for other commands. */
+/* Lets other commands, such as undo, print what the command log prints. */
 #pragma once
 
 #include "fs/huffctl/commands.h"
@@ -9,5 +9,5 @@ typedef void log_burst_cb(const struct arguments *args,
 			  const struct report *report,
 			  const struct burst *burst);
 
-/* `burst_cb` may be NULL. With one, an unknown path is an error. */
+/* Lists the history. `burst_cb` may be NULL; if not, an unknown path fails. */
 int log_list(const struct arguments *args, log_burst_cb *burst_cb);

@@ -1,4 +1,4 @@
-/* Finds the earlier trees in .rev that users mean. */
+/* Turns a revision, a time or a named point into an earlier tree in .rev. */
 #pragma once
 
 #include <limits.h>
@@ -20,9 +20,9 @@ struct past {
 };
 
 /*
- * Parses a revision, a time or a duration before now. For "now" and a point's
- * name, it asks the node for the revision. A point hides a time of the same
- * name, such as "yesterday". Exits on failure.
+ * Parses a revision, a time or a duration before now. For "now" and a named
+ * point, it asks the node for the revision. A point takes precedence over a
+ * time of the same name, such as "yesterday". Exits on failure.
  */
 struct past past_parse(const char *mount, const char *text);
 
@@ -40,8 +40,8 @@ int64_t past_resolve(const char *mount, struct past past, struct err *err);
 
 /*
  * Turns a time into the first revision that fits it, or into 0 if it precedes
- * the history. It stays a time if it lies ahead, or the daemon is too old to
- * tell.
+ * the history. Returns the time unchanged if it lies in the future, or if the
+ * daemon is too old to tell.
  */
 struct past past_earliest(const char *mount, struct past past);
 
@@ -49,8 +49,9 @@ struct past past_earliest(const char *mount, struct past past);
 void past_check_path(const char *path);
 
 /*
- * Checks that no symbolic link makes PATH mean another file to ls(1), as in
- * "link/file" and "link/". Errors: -ENOTDIR, and those of control_read().
+ * Refuses a PATH in which ls(1) would follow a symbolic link, as in "link/file"
+ * and "link/", because huffctl follows none. Errors: -ENOTDIR, and those of
+ * control_read().
  */
 int past_check_links(const struct arguments *args, struct err *err);
 

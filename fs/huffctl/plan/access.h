@@ -35,8 +35,8 @@ unsigned access_lost(struct access old, struct access next);
 
 /*
  * Returns the access that a directory has while its entries change. `old` may
- * protect the entries that are removed, and `next` those that are added.
- * Whoever has a permission under both keeps it, so a new owner or group that
- * costs anyone a permission applies at once.
+ * protect the entries that are removed, and `next` those that are added. A user
+ * who has a permission under both must keep it throughout. So if the owner or
+ * group changes and anyone loses a permission, the result is `next` at once.
  */
 struct access access_during_change(struct access old, struct access next);

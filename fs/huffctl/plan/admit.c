@@ -67,7 +67,7 @@ int admit_file(struct source *source, const char *path, uint64_t size)
 
 /*
  * Checks that the spool can grow by `len`, and the node by `node_bytes`. Until
- * the spool is complete, the shortage is only a lower bound.
+ * the spool is complete, the error can only say how much is missing at least.
  */
 static int check_space(struct source *source, uint64_t len, uint64_t node_bytes,
 		       bool is_complete)

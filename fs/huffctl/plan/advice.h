@@ -7,8 +7,8 @@
 void advice_warn(const struct plan_request *request, const struct plan *plan);
 
 /*
- * Prints how to reverse what was applied, if that will work. Call it
- * after a plan without `no_undo` has been applied, or a part of it.
+ * Prints the command that reverses what was applied, if that will work. Call it
+ * after applying all or part of a plan whose `no_undo` is empty.
  */
 void advice_undo(const struct plan_request *request, const struct plan *plan,
 		 const struct applied *applied);

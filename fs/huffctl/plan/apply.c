@@ -3,11 +3,11 @@
  * and then moved into place by one. Until then it has a TTL, so it goes away
  * even if huffctl or the daemon is killed.
  *
- * Each edit has a guard (plan.h, rule 3). .txn reports the numbers of the
- * inodes that it has created, which the guards of later edits need. An older
- * cluster knows no guards, so there an edit that could write through a foreign
- * hard link gets a comparison. In any cluster, an undo's edit gets a comparison
- * if it could destroy a later write.
+ * Each edit has a guard (plan.h, rule 3). The guards of later edits need the
+ * numbers of new inodes, which .txn reports. An older cluster knows no guards.
+ * There, an edit compares the file's revision instead if it could write through
+ * a foreign hard link. In any cluster, an undo's edit compares the revision if
+ * it could destroy a later write.
  */
 #include "fs/huffctl/plan/apply.h"
 
@@ -36,7 +36,7 @@
 #define UPLOAD_TTL "60s" /* Each write restarts this TTL. */
 
 enum {
-	/* What one call uploads, within the time limit of a transaction. */
+	/* One call uploads this much, within a transaction's time limit. */
 	PIECE_BYTES = 8 * COMMAND_DATA_MAX,
 	SHORT_DOCUMENT_MAX = 256,
 };
@@ -132,7 +132,10 @@ static int write_piece(const void *ctx, struct err *err)
 	if (rv == 0 && close(fd) != 0) {
 		rv = -errno;
 	}
-	/* An upload leaves DIR unchanged, so a timeout is "not applied". */
+	/*
+	 * An upload leaves DIR unchanged, so report a timeout as -EROFS, which
+	 * means "not applied".
+	 */
 	return rv == -ETIMEDOUT ? -EROFS : rv;
 }
 
@@ -192,8 +195,8 @@ static size_t comparison_size(const struct applier *a,
 }
 
 /*
- * Reads the edits of the next transaction. Joined edits are separated only if
- * they fill a transaction on their own.
+ * Reads the edits of the next transaction. A group of joined edits
+ * (plan_edit.is_joined) is split only if it fills a transaction on its own.
  *
  * A large file begins a new transaction, because its upload may need the space
  * that earlier edits free. No hard link follows it in that transaction: a file
@@ -259,7 +262,7 @@ static void put_base64(FILE *f, const char *key, const void *data, size_t len)
 	free(text);
 }
 
-/* An inode that this very transaction creates needs no guard. */
+/* Prints one inode of a guard, unless this very transaction creates it. */
 static void put_inode(const struct applier *a, FILE *f, const char *key,
 		      uint64_t ino)
 {
@@ -297,7 +300,10 @@ static void put_comparisons(const struct applier *a, FILE *f)
 	for (size_t i = 0; i < a->n; i++) {
 		const struct plan_edit *edit = &a->edits[i];
 		const size_t size = comparison_size(a, edit);
-		/* A parent that this transaction creates has no entries. */
+		/*
+		 * A parent that this transaction creates has no entries yet, so
+		 * there is nothing to compare.
+		 */
 		const bool has_new_parent = edit->step.guard.at.parent >
 					    PLAN_NEW_INODE + a->inodes_n;
 		json_t *item;
@@ -321,8 +327,8 @@ static void put_comparisons(const struct applier *a, FILE *f)
 }
 
 /*
- * Prints an edit as JSON. No string needs escaping, and jansson would take a
- * sixth of an import's time to find that out.
+ * Prints an edit as JSON, without jansson. No string needs escaping, and
+ * jansson would spend a sixth of an import's time on checking that.
  */
 static int put_edit(struct applier *a, const struct plan_edit *edit, FILE *f)
 {
@@ -442,7 +448,7 @@ static int apply_next(struct applier *a)
 	if (rv == 0) {
 		rv = commit_edits(a);
 	}
-	/* While the cluster does not answer, the TTL removes the upload. */
+	/* Without an answering cluster, leave the upload to its TTL. */
 	if (rv != 0 && rv != -EROFS && rv != -ETIMEDOUT && a->large != NULL) {
 		remove_upload(a);
 	}

@@ -118,8 +118,9 @@ static int read_contents(struct reader *r, uint64_t size,
 }
 
 /*
- * Decodes %XX. libarchive does that only for the attributes in its own form,
- * not in GNU tar's. Owns: the caller frees the result.
+ * Decodes %XX in the name of an extended attribute. libarchive does that only
+ * for its own format of attributes, not for GNU tar's. Owns: the caller frees
+ * the result.
  */
 static char *decode_name(const char *name)
 {
@@ -151,8 +152,9 @@ static int read_xattrs(struct reader *r, struct archive_entry *entry,
 	while (rv == 0 && archive_entry_xattr_next(entry, &name, &value,
 						   &len) == ARCHIVE_OK) {
 		/*
-		 * bsdtar writes each attribute in both forms. libarchive
-		 * returns the decoded name second, so skip that one.
+		 * bsdtar writes each attribute in both its own and GNU tar's
+		 * format. libarchive returns the decoded name second, so skip
+		 * that one.
 		 */
 		const bool is_repeated =
 			decoded != NULL && strcmp(decoded, name) == 0;
@@ -271,7 +273,7 @@ static int read_members(struct reader *r)
 
 	while (rv == 0 && (status = archive_read_next_header(
 				   archive, &entry)) != ARCHIVE_EOF) {
-		/* This warning says that a name was left as it is. */
+		/* With EILSEQ, libarchive has left a name unconverted. */
 		const bool is_raw_name = status == ARCHIVE_WARN &&
 					 archive_errno(archive) == EILSEQ;
 
@@ -280,7 +282,10 @@ static int read_members(struct reader *r)
 		}
 		rv = read_member(r, entry);
 	}
-	/* libarchive also accepts an archive that stops between two members. */
+	/*
+	 * Require the end mark: libarchive also accepts an archive that is cut
+	 * off between two members.
+	 */
 	if (rv == 0 && (r->zeros < END_MARK_BYTES ||
 			archive_filter_bytes(archive, 0) -
 					archive_read_header_position(archive) <
@@ -292,7 +297,10 @@ static int read_members(struct reader *r)
 
 int source_read_archive(struct source *source, int fd)
 {
-	/* Read past an end mark, or later members would count as missing. */
+	/*
+	 * Read on after an end mark, or the members of a concatenated archive
+	 * would count as missing from the source.
+	 */
 	static const char options[] = "read_concatenated_archives";
 	struct reader r = {
 		.source = source, .archive = archive_read_new(), .fd = fd};

@@ -77,8 +77,8 @@ static int64_t history_room(const struct planner *p)
 		return -1;
 	}
 	/*
-	 * Those status fields are missing in 0.5.0 and just after a start.
-	 * Check instead whether .rev has the current tree.
+	 * In 0.5.0 and just after a start, the status lacks the fields used
+	 * above. Check instead whether .rev has the current tree.
 	 */
 	rv = control_revision(p->args->mount);
 	(void)snprintf(tree, sizeof(tree), ".rev/%" PRId64, rv);
@@ -90,7 +90,10 @@ static int64_t history_room(const struct planner *p)
 	return (int64_t)size_of(status_of(p, "history_max_bytes"));
 }
 
-/* Finds the touched files that a revert would leave out or could not read. */
+/*
+ * Notes the touched files that could not be restored later, because they expire
+ * or this user may not read them.
+ */
 static void check_touched(struct planner *p)
 {
 	struct plan *plan = &p->plan;
@@ -119,7 +122,7 @@ static void check_history(struct planner *p)
 	const int64_t room = history_room(p);
 	char *why = p->plan.no_undo;
 
-	/* Small plans get no warning: a full history prunes for any change. */
+	/* Warn only of a large plan: a full history prunes at any change. */
 	p->plan.costs_history =
 		room >= 0 &&
 		totals->added_bytes + totals->history_bytes >
@@ -168,8 +171,9 @@ static int check_disk(struct planner *p)
 	}
 	p->plan.may_fill_disk = needed > (uint64_t)MAX(room, 0);
 	/*
-	 * A revert or an undo may be urgent, so it gets only the warning. An
-	 * import that has begun occupies its working space already.
+	 * A revert or an undo may be urgent, so it gets only the warning. So
+	 * does an import that has begun, which occupies its working space
+	 * already.
 	 */
 	if (restores_past(p) || p->request->has_begun) {
 		return 0;
@@ -311,7 +315,10 @@ static int check_locks(struct planner *p)
 
 /* ---- Databases -------------------------------------------------------- */
 
-/* SQLite ends a journal by removing it, emptying it or zeroing its header. */
+/*
+ * Returns true unless SQLite has ended the journal, which it does by removing
+ * it, emptying it or zeroing its header.
+ */
 bool checks_is_live_journal(const char *journal)
 {
 	const int fd = open(journal, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
@@ -323,13 +330,14 @@ bool checks_is_live_journal(const char *journal)
 		probe_note_error(journal, error);
 	}
 	(void)close(fd);
-	/* Contents that are not kept, or not readable, may be in use. */
+	/* Assume that a journal is live if it is not kept or not readable. */
 	return first != 0 || error == EFBIG || error == EACCES;
 }
 
 /*
- * Returns "now" or "at that revision" for a live journal. Returns NULL for any
- * other, or if the plan restores or removes it.
+ * Returns when the journal at `path` is live, as words for an error: "now" or
+ * "at that revision". Returns NULL if it is not live, or if the plan restores
+ * or removes it.
  */
 static const char *find_journal(struct planner *p, const char *path,
 				uint64_t tree)

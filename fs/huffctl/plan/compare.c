@@ -1,4 +1,7 @@
-/* Compares the source with the mount, in the passes of compare_trees(). */
+/*
+ * Compares the source with the mount, in the passes of compare_trees(). A file
+ * in the mount is called "old"; plan.h and planner.h explain the other terms.
+ */
 #include <dirent.h>
 #include <elf.h>
 #include <errno.h>
@@ -45,7 +48,7 @@ static bool expires(struct planner *p, const char *path)
 	       source_expires(cursor_enter(&p->present, path));
 }
 
-/* Like expires(), for the file in .rev. Call it last, because it is slow. */
+/* Like expires(), for the file in .rev. It is slow, so test it last. */
 static bool had_expiry(struct planner *p, const struct source_name *name)
 {
 	return restores_past(p) &&
@@ -68,7 +71,10 @@ static bool is_left_out(struct planner *p, const struct source_name *name)
 	       (name->old == NULL || name->old_expires) && had_expiry(p, name);
 }
 
-/* A revert's PATH may be any file, but an import's DIR may not. */
+/*
+ * Returns true for the parents of DIR or PATH, and for an import's DIR. A
+ * revert's PATH may be any kind of file.
+ */
 static bool must_be_dir(const struct planner *p, const struct source_name *name)
 {
 	return is_above_dir(p, name) ||
@@ -135,7 +141,10 @@ static int find_old(struct planner *p, struct source_name *name)
 
 /* ---- Deciding --------------------------------------------------------- */
 
-/* As in rsync(1), only root can give a file another owner. */
+/*
+ * Limits the wanted owner and group to those that this user may set. As in
+ * rsync(1), only root can give a file another owner.
+ */
 static void limit_owner(struct source_attributes *attr,
 			const struct old_file *old)
 {
@@ -167,9 +176,9 @@ static bool may_be_running(struct planner *p, const struct source_name *name)
 }
 
 /*
- * Returns whether a user who may have the old file open must not read the new
- * contents. A revert to the same inode is exempt, for the sake of open
- * databases.
+ * Returns whether some user may have the old file open, but must not read the
+ * new contents. The file then needs a new inode. A revert to the same inode is
+ * exempt, so that open databases keep their file.
  */
 static bool loses_reader(const struct source_name *name)
 {
@@ -204,7 +213,7 @@ bool compare_may_overwrite(struct planner *p, const struct source_name *name)
 	       !loses_reader(name) && !may_be_running(p, name);
 }
 
-/* Chooses the action for a name whose inode has the right type. */
+/* Chooses the action for a name whose old inode has the wanted file type. */
 static int decide_change(struct planner *p, struct source_name *name,
 			 bool same_value)
 {
@@ -215,8 +224,8 @@ static int decide_change(struct planner *p, struct source_name *name,
 			     source_has_same_access(&old->attr, attr) &&
 			     old->attr.mtime_ns == attr->mtime_ns;
 	/*
-	 * The change that is being undone reached all hard links of this inode,
-	 * so the undo may change it in place too.
+	 * The change to undo reached all hard links of this inode, so the undo
+	 * may change the inode in place too.
 	 */
 	const bool is_undone = is_undo(p) && old->ino == name->file->past_ino &&
 			       old->links == name->file->past_links &&
@@ -244,7 +253,10 @@ static int decide_change(struct planner *p, struct source_name *name,
 	return rv;
 }
 
-/* With --touch, new contents get the current time; other files keep theirs. */
+/*
+ * With --touch, gives new contents the current time, and lets other files keep
+ * theirs. Otherwise notes the times that deserve a warning.
+ */
 static void set_time(struct planner *p, struct source_name *name,
 		     bool same_value)
 {
@@ -402,7 +414,7 @@ int compare_add_extra(struct planner *p, struct old_file *old, const char *path,
 	return present_note_removal(p, old, extra->path, parent, stay);
 }
 
-/* Adds an entry of `dir`, after all that is below it. */
+/* Adds an entry of `dir` to the extra names, after all that is below it. */
 static int add_extra(struct planner *p, char path[PATH_MAX], struct search dir)
 {
 	const uint64_t spared_n = p->spared_n;
@@ -418,7 +430,7 @@ static int add_extra(struct planner *p, char path[PATH_MAX], struct search dir)
 		p->spared_n++;
 		return 0;
 	}
-	/* Do this before descending: moving the cursor back up is slow. */
+	/* Note this before the search: moving the cursor back up is slow. */
 	rv = present_note_removal(p, extra->old, extra->path, dir.ino,
 				  dir.stay);
 	if (rv == 0 && S_ISDIR(extra->old->attr.mode)) {

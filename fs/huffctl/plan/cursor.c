@@ -79,10 +79,10 @@ const char *cursor_enter(struct cursor *cursor, const char *path)
 		current = NULL;
 		probe_note_error(dir, -rv);
 		/*
-		 * Outside .rev, a symbolic link may have appeared in the path,
-		 * and a call with the whole path would follow it. The whole
-		 * path is still returned after EACCES, which root never gets,
-		 * so that the caller's call fails in the same way.
+		 * Return the whole path, so that the caller's call fails in the
+		 * same way. Outside .rev, that call could follow a symbolic
+		 * link that has appeared meanwhile, so do this there only after
+		 * EACCES, which root never gets.
 		 */
 		if (rv == -ENOTDIR || (cursor->tree == 0 && rv != -EACCES)) {
 			return ""; /* Any call fails with ENOENT. */
@@ -91,7 +91,7 @@ const char *cursor_enter(struct cursor *cursor, const char *path)
 			probe_note_error(".", errno);
 			return "";
 		}
-		return path; /* The caller's call gets the same error. */
+		return path;
 	}
 	current = cursor;
 	if (slash != NULL) {

@@ -1,6 +1,7 @@
 /*
- * Accesses the files of a tree by their base names. The kernel looks up each
- * component of a path anew, so the process changes to the parent directory.
+ * Accesses the files of a tree by their base names, after changing to their
+ * parent directory. That saves requests, because the kernel looks up each
+ * component of a path anew.
  */
 #pragma once
 
@@ -21,8 +22,9 @@ int cursor_open(struct cursor *cursor, const char *root);
 int cursor_select(struct cursor *cursor, const char *mount, uint64_t tree);
 
 /*
- * Changes the working directory, and returns a name for `path` in system calls.
- * The root is "". If the parent cannot be reached, those calls fail, and
- * probe.h notes the error. Nothing exists below a symbolic link.
+ * Changes the working directory, and returns the name to use for `path` in
+ * system calls. The root is "". If the parent cannot be reached, those calls
+ * fail, and probe.h notes the error. A path below a symbolic link counts as
+ * missing.
  */
 const char *cursor_enter(struct cursor *cursor, const char *path);

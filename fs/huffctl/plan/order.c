@@ -1,7 +1,8 @@
 /*
- * Writes the edits, in the order of write_edits(). That reads nothing from the
- * mount, and tracks the usage that the edits would cause. So it can try each
- * strategy, and take the first that stays within the limits.
+ * Writes a plan's edits, in the order of write_edits(). That function reads
+ * nothing from the mount, and tracks the bytes and inodes that the edits would
+ * use. order_edits() can thus try each strategy, and take the first that stays
+ * within the limits. plan.h explains donors, receivers and holding (rule 4).
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -22,7 +23,7 @@ enum strategy {
 	ALL_AT_ONCE, /* One transaction, so order is no concern. */
 	REMOVE_LAST,
 	REMOVE_UNNEEDED_FIRST, /* First the extra files that are not donors. */
-	/* First those files, the directories, and the files to be replaced. */
+	/* Also removes the extra directories and the replaced files first. */
 	REMOVE_ALL_FIRST,
 	COPY_NOTHING, /* REMOVE_ALL_FIRST after reuse_without_copies(). */
 };
@@ -36,8 +37,8 @@ struct order {
 	struct planner *planner;
 	struct plan_totals *totals;
 	enum strategy strategy;
-	int error;        /* The first error; emit() then writes no more. */
-	bool joins;       /* The next edit belongs to the previous one. */
+	int error;  /* The first error; emit() then writes no more. */
+	bool joins; /* The next edit shares a transaction with the last one. */
 	bool uploads;     /* Some file is too large for a transaction. */
 	uint64_t holding; /* The inode of the holding directory, or 0. */
 	struct usage usage;
@@ -47,7 +48,10 @@ struct order {
 
 /* ---- One edit --------------------------------------------------------- */
 
-/* A tree above a limit may still shrink, so only growth counts. */
+/*
+ * Updates the peak usage. Only growth counts, because a tree that is above a
+ * limit must still be able to shrink.
+ */
 static void note_peak(struct order *o)
 {
 	if (o->usage.bytes > o->checked.bytes) {
@@ -59,7 +63,10 @@ static void note_peak(struct order *o)
 	o->checked = o->usage;
 }
 
-/* Begins a group of joined edits. A transaction may end between groups. */
+/*
+ * Begins a group of edits that must share a transaction. A transaction may end
+ * between two groups.
+ */
 static void begin_group(struct order *o)
 {
 	o->joins = false;
@@ -135,7 +142,7 @@ static int check_step(struct planner *p, const struct plan_edit *edit)
 	return rv;
 }
 
-/* Returns an edit of `path`, which must lead to `parent` and `ino`. */
+/* Returns an edit of `path`, with a guard that expects `parent` and `ino`. */
 static struct plan_edit edit_of(enum transaction_op op, const char *path,
 				uint64_t parent, uint64_t ino)
 {
@@ -173,7 +180,10 @@ static void set_value(struct plan_edit *edit, struct spool_range value)
 static void guard_file(struct order *o, struct plan_edit *edit,
 		       struct old_file *old)
 {
-	/* Any edit of the file changes its revision. */
+	/*
+	 * Only the first edit of a file compares its revision, because any edit
+	 * changes the revision.
+	 */
 	if (old->revision != 0 && !old->is_touched &&
 	    edit->step.guard.at.ino == old->ino) {
 		edit->compares = true;
@@ -209,7 +219,7 @@ static void emit(struct order *o, struct plan_edit *edit)
 	}
 }
 
-/* Emits a link or a move from a path, which must lead to `parent` and `ino`. */
+/* Emits a link or a move of `from`, whose guard expects `parent` and `ino`. */
 static void emit_from(struct order *o, struct plan_edit *edit, const char *from,
 		      uint64_t parent, uint64_t ino)
 {
@@ -305,7 +315,7 @@ static enum removal removal_of(const struct order *o, const struct extra *extra)
 	if (o->strategy == ALL_AT_ONCE || extra->stay == STAY_IN_WAY) {
 		return EARLY;
 	}
-	/* A directory may contain donors, until all of them are held. */
+	/* Remove a directory late if it may still contain donors. */
 	if (S_ISDIR(old->attr.mode) &&
 	    (o->strategy < REMOVE_ALL_FIRST || extra->stay == STAY_HELD)) {
 		return LATE;
@@ -352,7 +362,10 @@ static void make_holding(struct order *o)
 	emit(o, &edit);
 }
 
-/* Links a donor into the holding directory, if all its names go early. */
+/*
+ * Links a donor into the holding directory if it would otherwise lose all its
+ * names before its receiver is written.
+ */
 static void hold_donor(struct order *o, struct old_file *old)
 {
 	const bool goes_early =
@@ -376,7 +389,7 @@ static void hold_donor(struct order *o, struct old_file *old)
 	emit_from(o, &edit, old->path, old->parent, old->ino);
 }
 
-/* Removes a donor that was held and copied. */
+/* Removes a donor from the holding directory once it has been copied. */
 static void release_donor(struct order *o, struct old_file *old)
 {
 	char path[HELD_PATH_MAX];
@@ -412,7 +425,7 @@ bool order_fits(const struct source_name *name)
 	struct plan_edit edit = edit_of(TRANSACTION_REMOVE, name->path, 0, 0);
 	size_t size;
 
-	/* Leaves room for the removal that may precede it. */
+	/* Leave room for a removal of the old file before the edit. */
 	edit.step.path_len = strlen(name->path);
 	size = transaction_step_size(&edit.step);
 	edit.step.op = TRANSACTION_MAKE;
@@ -508,7 +521,7 @@ static void make_from_upload(struct order *o, struct source_name *name)
 	const struct usage before = o->usage;
 	struct plan_edit edit;
 
-	/* The upload takes its space while the file to replace still exists. */
+	/* For the peak, count the upload beside the file that it replaces. */
 	o->usage.bytes += name->file->value.len;
 	o->usage.inodes++;
 	note_peak(o);
@@ -648,8 +661,9 @@ static void update(struct order *o, struct source_name *name)
 }
 
 /*
- * A receiver may be a donor too, as in log -> log.1 -> log.2, so this works
- * backwards from the end of the chain. A cycle forms one transaction.
+ * Overwrites a donor after its receiver has been written. A receiver may be a
+ * donor too, as in log -> log.1 -> log.2, so this works backwards from the end
+ * of the chain. A cycle forms one transaction.
  */
 static void overwrite_donors(struct order *o, struct source_name *start)
 {

@@ -31,7 +31,7 @@
 #include "store/format/version.h"
 
 enum {
-	NOTE_MARK = '!', /* Marks a line of the list as a note. */
+	NOTE_MARK = '!', /* Begins a line of the list that goes to stderr. */
 	ACTIVITY_MAX = 64,
 };
 
@@ -283,7 +283,7 @@ static int check_overlap(struct planner *p)
 	return 0;
 }
 
-/* Returns how much memory the names may take. */
+/* Returns how much memory the planner may use for the source's names. */
 static uint64_t memory_limit(void)
 {
 	uint64_t bytes =
@@ -365,7 +365,7 @@ static int check_missing(struct planner *p)
 			: " here, but another member may keep more");
 }
 
-/* Looks at what happens to DIR or PATH itself. */
+/* Checks that DIR or PATH exists in a tree, and notes a new mode or owner. */
 static int check_top(struct planner *p)
 {
 	const struct source_name *top = source_find(&p->source, p->source.dir);
@@ -387,7 +387,10 @@ static int check_top(struct planner *p)
 static int prepare(struct planner *p)
 {
 	const char *dir = p->args->path;
-	/* A stable tag lets a repeated command find these temporary files. */
+	/*
+	 * Derive the temporary names from the path and the user, so that a
+	 * repeated command finds the files of an interrupted one.
+	 */
 	const uint32_t tag =
 		(uint32_t)XXH3_64bits_withSeed(dir, strlen(dir), geteuid());
 	const mode_t mask = umask(0);
@@ -402,7 +405,7 @@ static int prepare(struct planner *p)
 	p->implied = (struct source_attributes){S_IFDIR | (ACCESSPERMS & ~mask),
 						geteuid(), getegid(),
 						source_time_of(now)};
-	/* A walk keeps a descriptor for each level. */
+	/* Raise the limit: a walk keeps a descriptor open for each level. */
 	if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
 		files.rlim_cur = files.rlim_max;
 		(void)setrlimit(RLIMIT_NOFILE, &files);
@@ -412,7 +415,10 @@ static int prepare(struct planner *p)
 
 static int64_t run_child(struct mount_call *call)
 {
-	/* The limits are read again after the barrier of present_open(). */
+	/*
+	 * checks_read_limits() runs twice: in prepare(), and again after the
+	 * read barrier of present_open().
+	 */
 	static int (*const steps[])(struct planner *) = {
 		present_catch_up,   prepare,     read_source,   present_open,
 		checks_read_limits, choose,      compare_trees, check_top,
@@ -424,8 +430,8 @@ static int64_t run_child(struct mount_call *call)
 	for (size_t i = 0; rv == 0 && i < ARRAY_SIZE(steps); i++) {
 		rv = steps[i](p);
 		/*
-		 * A failed probe may have caused the step's own error, so the
-		 * probe's error takes precedence.
+		 * A failed probe (probe.h) may have caused the step's own
+		 * error, so the probe's error takes precedence.
 		 */
 		if (probe_error() != 0) {
 			rv = present_fail_probe(p);
@@ -441,7 +447,7 @@ static int64_t run_child(struct mount_call *call)
 		list_changes(p);
 		recheck_note_files(p);
 	}
-	/* ferror() does not keep the errno of a failed write. */
+	/* Assume ENOSPC, because ferror() keeps no errno of a failed write. */
 	errno = ENOSPC;
 	if ((fflush(p->plan.list) != 0 || ferror(p->plan.list) ||
 	     fflush(p->plan.files) != 0 || ferror(p->plan.files) ||

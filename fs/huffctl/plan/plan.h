@@ -7,17 +7,18 @@
  * 1. Making a plan changes nothing. A plan that would exceed a limit, touch a
  *    locked file or fail a PLAN_ASSERT() is refused before its first edit.
  * 2. A plan destroys nothing outside DIR, except huffctl's temporary files. A
- *    file with a hard link elsewhere is replaced, and not changed in place. It
- *    removes the extra names, which the source lacks, only if asked to. An undo
- *    chooses its own names, by the rules in undo/undo_i.h.
+ *    file with a hard link elsewhere is replaced, and not changed in place. The
+ *    "extra" names, which the source lacks, are removed only on request. An
+ *    undo chooses its own names, by the rules in undo/undo_i.h.
  * 3. Each edit has a guard: the inodes that it expects at its path. If another
  *    file has taken the name meanwhile, the transaction fails. A guard misses a
  *    write to the same inode, so an undo also compares revisions.
  * 4. Contents that both trees have survive any interruption. If the plan
  *    destroys them in one file (the donor) and needs them at another name (the
- *    receiver), it renames the donor, or writes the receiver first. A donor in
- *    the way gets a link in a holding directory until then. A donor that
- *    another user could still write to is not renamed.
+ *    receiver), it renames the donor, or writes the receiver first. If the
+ *    donor's name must go before that, the donor is "held": it gets a link in a
+ *    temporary holding directory. A donor that another user could still write
+ *    to is not renamed.
  * 5. A plan of several transactions removes last, if the limits allow that. As
  *    a last resort, it first removes the files that it will replace.
  * 6. Nothing records the progress. After an interruption, a new plan compares
@@ -37,7 +38,7 @@
 #include "fs/huffctl/plan/source.h"
 #include "store/format/transaction.h"
 
-/* In a guard, this flag and a number from 1 up name an inode that is new. */
+/* In a guard, this flag plus N means the Nth inode that the plan creates. */
 #define PLAN_NEW_INODE ((uint64_t)1 << 62)
 
 struct planner;
@@ -56,13 +57,14 @@ struct plan_request {
 	uint64_t tree;
 	bool holds_tree; /* The node will not prune that tree. */
 	/*
-	 * Only an undo sets this callback. It provides the names with their old
-	 * files, the extra names and the moves; nothing else is compared.
+	 * Only an undo sets this callback. It fills in the planner's names with
+	 * their old files, the extra names, and the renames to reverse. The
+	 * planner then compares nothing else.
 	 */
 	int (*choose)(struct planner *p);
 };
 
-/* Files that the user must be told of. */
+/* Counts the files that a warning is about, and names one of them. */
 struct plan_files {
 	uint64_t n;
 	char example[256]; /* The path of one of them, perhaps truncated. */
@@ -92,10 +94,13 @@ struct plan {
 	struct plan_totals totals;
 	/* The number of lines of each kind in `list`. */
 	uint64_t changes[EVENT_MOVED_TO + 1];
-	uint64_t left_n;     /* The paths that an undo lists and leaves. */
+	uint64_t left_n;     /* The paths that an undo could not restore. */
 	bool leaves_outside; /* Some of those are outside PATH. */
 	uint64_t files_n;    /* The number of records in `files`. */
-	/* Bytes to cut from the end of PATH so that it covers all edits. */
+	/*
+	 * The bytes to cut from the end of PATH so that it contains all edits.
+	 * advice_undo() prints the result.
+	 */
 	size_t undo_path_trim;
 	unsigned cluster_version;
 	char upload_prefix[sizeof(".huffctl-import-01234567")];
@@ -121,8 +126,9 @@ struct plan_edit {
 	uint64_t tree;
 	uint64_t new_inode; /* The plan's number for a created inode, or 0. */
 	/*
-	 * The step is a TRANSACTION_MOVE, and its value is too large for a
-	 * transaction. It must first be written to a new file in the root.
+	 * The step's value is too large for a transaction. It is first written
+	 * ("uploaded") to a new file in the root, and the step is a
+	 * TRANSACTION_MOVE of that file.
 	 */
 	bool is_upload;
 	/* The path must have step.revision, or be absent if that is 0. */
@@ -133,8 +139,8 @@ struct plan_edit {
 };
 
 /*
- * If it fails because files are missing or locked, it lists them on stderr.
- * Owns: the caller calls plan_close(), also after an error.
+ * Makes the plan. If files are missing or locked, lists them on stderr and
+ * fails. Owns: the caller calls plan_close(), also after an error.
  */
 int plan_make(const struct plan_request *request, struct plan *out,
 	      struct err *err);
@@ -147,8 +153,8 @@ bool plan_is_temporary(const char *path);
 bool plan_is_atomic(const struct plan *plan);
 
 /*
- * Returns whether the edit's value could be pruned, and must be copied before
- * the first edit. edit->offset is then its place among those copies.
+ * Returns whether the edit's value could be pruned from .rev, and so must be
+ * copied before the first edit. edit->offset is then its offset in the copies.
  */
 static inline bool plan_copies_first(const struct plan *plan,
 				     const struct plan_edit *edit)
@@ -160,7 +166,8 @@ static inline bool plan_copies_first(const struct plan *plan,
 int plan_read(struct plan *plan, struct plan_edit *out, struct err *err);
 
 /*
- * Prints a line for each change, though not in the order of the edits, and on
- * stderr one for each file that --partial leaves.
+ * Prints a line for each change, though not in the order of the edits. Then
+ * prints the notes on stderr, such as the files that --partial does not
+ * restore.
  */
 int plan_print(struct plan *plan, struct err *err);

@@ -1,7 +1,7 @@
 /*
- * The state of plan_make(), in a child process whose exit frees it. The
- * functions fill planner.err when they fail. Outside this folder, only
- * plan_request.choose uses it.
+ * The state of plan_make(), which lives in a child process whose exit frees it.
+ * The functions fill planner.err when they fail. Outside this folder, only the
+ * callback plan_request.choose uses this header.
  *
  *   source.c   reads the tree that is wanted
  *   compare.c  decides what happens to each name, and finds the extra ones
@@ -9,8 +9,8 @@
  *   order.c    writes the edits, in an order that the quota allows
  *   checks.c   looks at the locks, the disk and the history
  *
- * They read the mount through present.c, and call its files "old". The
- * numbered rules are in plan.h.
+ * These files read the mount through present.c, and call its files "old".
+ * plan.h has the numbered rules, and explains donors, receivers and holding.
  */
 #pragma once
 
@@ -104,8 +104,9 @@ struct planner {
 	struct contents *contents;        /* For reuse.c. */
 	struct source_attributes implied; /* For parents without a source. */
 	/*
-	 * The directory in the root that holds needed contents between two of
-	 * their names, and its inode if an interrupted command has left it.
+	 * The path of the holding directory (plan.h, rule 4), which is in the
+	 * root. `holding` is its inode if an interrupted command has left it
+	 * behind.
 	 */
 	char holding_path[sizeof(".huffctl-keep-01234567")];
 	struct old_file *holding;
@@ -158,10 +159,10 @@ void plan_note_file(struct plan_files *files, const char *path);
 void plan_note(struct planner *p, const char *word, const char *path,
 	       const char *detail);
 
-/* Notes and counts a path that an undo leaves alone. */
+/* Lists and counts a path that an undo does not restore. */
 void plan_leave(struct planner *p, const char *path, const char *detail);
 
-/* Notes the command that restores this past file, if its contents are kept. */
+/* Adds a note with the revert that restores `file`, if that is possible. */
 void plan_suggest_revert(struct planner *p, const char *path,
 			 struct source_file *file);
 
@@ -178,16 +179,16 @@ void plan_remark(struct planner *p, const char *format, ...)
 int present_catch_up(struct planner *p);
 int present_open(struct planner *p);
 
-/* Explains errno after a call on the path. */
+/* Fills p->err from errno after a failed call on `path`; returns the error. */
 int present_fail(struct planner *p, const char *path);
 
-/* Explains probe_error(). */
+/* Fills p->err from probe_error(), and returns an error. */
 int present_fail_probe(struct planner *p);
 
 /*
- * Both leave their errors to probe.h. present_open_file() returns a descriptor
- * or -1. present_read() accepts either, and returns whether it has read the
- * whole range.
+ * Both note their errors in probe.h. present_open_file() returns a descriptor
+ * or -1. present_read() also accepts that -1, and returns whether it has read
+ * the whole range.
  */
 int present_open_file(struct planner *p, const char *path);
 bool present_read(const char *path, int fd, void *buf,
@@ -205,8 +206,8 @@ bool present_is_unreadable(struct planner *p, const char *path,
 
 /*
  * Returns the revision of `old`, which is at `path`, or 0 if it is unreadable.
- * If the file has changed since present_find(), the result is one that no file
- * has.
+ * If the file has changed since present_find(), returns INT64_MAX, so that a
+ * comparison with the result fails.
  */
 uint64_t present_revision(struct planner *p, const char *path,
 			  const struct old_file *old);
@@ -218,7 +219,7 @@ uint64_t present_revision(struct planner *p, const char *path,
 int present_has_value(struct planner *p, const struct source_name *name,
 		      const struct old_file *old, const char *path);
 
-/* Sets name->xattr_edits for the file at `path`, or a new one for NULL. */
+/* Sets name->xattr_edits for the file at `path`, or for a new file if NULL. */
 int present_compare_xattrs(struct planner *p, struct source_name *name,
 			   const char *path);
 
@@ -230,11 +231,11 @@ int present_note_removal(struct planner *p, struct old_file *old,
 
 int compare_trees(struct planner *p);
 
-/* Adds an extra name before all others. */
+/* Puts a name that is to be removed at the front of p->extras. */
 int compare_add_extra(struct planner *p, struct old_file *old, const char *path,
 		      uint64_t parent, enum stay stay);
 
-/* Adds the uploads of earlier commands for this path to the extra names. */
+/* Adds to p->extras the uploads that earlier commands for this path left. */
 int compare_find_uploads(struct planner *p);
 
 /* Returns whether the name can get its contents without a new inode. */

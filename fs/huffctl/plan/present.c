@@ -103,8 +103,8 @@ int present_find(struct planner *p, const char *path, struct old_file **out)
 		   old->ctime_ns != source_time_of(st.st_ctim)) {
 		/*
 		 * The inode has changed during the comparison. A link that was
-		 * moved would count twice, so assume that it has links
-		 * elsewhere.
+		 * moved meanwhile would be counted twice and could hide one
+		 * outside DIR, so assume that there are links elsewhere.
 		 */
 		old->links = STORE_LINKS_MAX;
 	}
@@ -322,7 +322,10 @@ int present_compare_xattrs(struct planner *p, struct source_name *name,
 			add_xattr_edit(p, name, x->name, x, bytes);
 		}
 	}
-	/* Removals end up first, and make room in the list of names. */
+	/*
+	 * The removals are prepended last, so they run first, and make room in
+	 * the file's list of attribute names.
+	 */
 	for (const char *old = xattr_names; old - xattr_names < len;
 	     old += strlen(old) + 1) {
 		if (!source_copies_xattr(&p->source, old)) {

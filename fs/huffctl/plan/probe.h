@@ -7,8 +7,9 @@
 #pragma once
 
 /*
- * Notes that a call on `path` has failed with this errno, unless that describes
- * the file: it is absent, of another type, not kept or not readable.
+ * Notes that a call on `path` has failed with this errno. Ignores an errno that
+ * is itself an answer: the file is absent, of another type, not kept or not
+ * readable.
  */
 void probe_note_error(const char *path, int error);
 

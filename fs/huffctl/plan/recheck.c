@@ -25,7 +25,8 @@ static bool has_changed(struct planner *p, const char *path,
 			const struct old_file *was, const struct old_file *now)
 {
 	if (now == NULL) {
-		return was->revision != 0; /* Otherwise its guard decides. */
+		/* Without a revision to compare, the edit's guard decides. */
+		return was->revision != 0;
 	}
 	if (now->ino != was->ino || now->links > was->links ||
 	    !source_has_same_access(&now->attr, &was->attr) ||

@@ -1,5 +1,6 @@
 /*
- * Pairs donors with receivers (rule 4 in plan.h): by inode in a revert, and
+ * Finds files that the plan destroys (donors) whose contents another name needs
+ * (receivers); see rule 4 in plan.h. It pairs them by inode in a revert, and
  * otherwise by size, hash and bytes. Each name has at most one donor, and each
  * donor one receiver.
  */
@@ -15,7 +16,7 @@
 /* The largest size of an edit without its path, name and value. */
 enum { EDIT_BYTES = 64 };
 
-/* The hash of an entry that only says that some receiver has this size. */
+/* An entry with this hash only records that some receiver has its size. */
 enum { ANY_HASH = 0 };
 
 /* The files that have equal contents. */
@@ -23,7 +24,7 @@ struct contents {
 	uint64_t key[2];         /* The size and the hash. */
 	struct old_file *donors; /* The donors that have no receiver yet. */
 	bool has_donor;
-	/* Rule 4 in plan.h is met, so more pairs only save copying. */
+	/* One receiver keeps the contents safe; more only save copying. */
 	bool has_receiver;
 	UT_hash_handle hh;
 };
@@ -46,7 +47,10 @@ static struct contents *find(struct planner *p, uint64_t size, uint64_t hash,
 	return contents;
 }
 
-/* Never returns ANY_HASH. It may read only a part; pair() compares all. */
+/*
+ * Hashes the range, or what it can read of it; pair() compares all bytes
+ * anyway. Never returns ANY_HASH.
+ */
 static uint64_t hash_of(const char *path, int fd, struct spool_range range)
 {
 	static char buf[COMMAND_DATA_MAX];
@@ -81,8 +85,9 @@ static bool is_receiver(const struct source_name *name)
 }
 
 /*
- * Returns whether `file` may take over the donor's inode. Whoever has the donor
- * open for writing could then change the new file.
+ * Returns whether `file` may take over the donor's inode. That is a risk,
+ * because whoever has the donor open for writing could then change the new
+ * file.
  */
 static bool may_take(const struct source_file *file, const struct old_file *old)
 {
@@ -108,7 +113,7 @@ static int pair(struct planner *p, struct source_name *name,
 {
 	int rv;
 
-	/* A file that expires cannot be linked, and goes away by itself. */
+	/* Skip a donor that expires: it cannot be linked, and goes anyway. */
 	if (source_expires(cursor_enter(&p->present, old->path))) {
 		return 0;
 	}
@@ -121,7 +126,7 @@ static int pair(struct planner *p, struct source_name *name,
 	return move_if_possible(p, name);
 }
 
-/* In a revert, the inode tells which file has only been renamed. */
+/* In a revert, pairs a name with the file that had it and was only renamed. */
 static int match_inode(struct planner *p, struct source_name *name)
 {
 	struct old_file *old;
@@ -256,7 +261,7 @@ static int break_cycle(struct planner *p, struct source_name *start)
 		}
 		name = name->old->receiver;
 	}
-	/* Without guards, half of a transaction's steps are comparisons. */
+	/* In a cluster without guards, half of the steps are comparisons. */
 	if (name != start ||
 	    (edits <= TRANSACTION_STEPS_MAX / 2 && bytes <= COMMAND_DATA_MAX)) {
 		return 0;

@@ -29,7 +29,7 @@
 
 enum {
 	ALLOCATION_BYTES = 32, /* What malloc() and the hash tables add. */
-	/* An undo copies small files while they are open, up to a total. */
+	/* An undo spools small files while it has them open, up to a total. */
 	SMALL_FILE_BYTES = 4096,
 	SMALL_FILES_BYTES = 32 << 20,
 };
@@ -91,7 +91,7 @@ struct source_name *source_find(const struct source *source, const char *path)
 	return name;
 }
 
-/* Finds or adds the first `len` bytes of a valid path. */
+/* Finds or adds the name for the first `len` bytes of a valid path. */
 static struct source_name *intern(struct source *source, const char *path,
 				  size_t len)
 {
@@ -202,7 +202,7 @@ struct source_attributes source_attributes_of(const struct stat *st)
 	};
 }
 
-/* Takes the result of a getxattr(2) on `path`. */
+/* Returns whether a getxattr(2) on `path` succeeded, given its result. */
 static bool has_xattr(const char *path, ssize_t result)
 {
 	if (result < 0) {
@@ -240,7 +240,7 @@ void source_apply_acl(struct source_file *file, unsigned tag,
 	file->has_acl = true;
 }
 
-/* After a version, each entry has a tag, the permissions and an ID. */
+/* An ACL has a version, and then each entry's tag, permissions and ID. */
 static void apply_acl_xattr(struct source_file *file, const void *value,
 			    size_t len)
 {
@@ -290,7 +290,7 @@ struct walk {
 	char value[XATTR_SIZE_MAX];
 };
 
-/* Names the current file by its path in the source. */
+/* Fills the error, with the current file's path in the source. */
 static int fail(struct walk *w, const char *why)
 {
 	const char *below = w->path + w->root_len;
@@ -302,8 +302,8 @@ static int fail(struct walk *w, const char *why)
 }
 
 /*
- * Reads attributes by path, because a link or a socket cannot be opened. If
- * `entry` is "", `dir` is the open file itself.
+ * Reads the extended attributes of `entry` by its name, because a link or a
+ * socket cannot be opened. If `entry` is "", `dir` is the open file itself.
  */
 static int read_xattrs(struct walk *w, int dir, const char *entry,
 		       struct source_file *file)
@@ -476,7 +476,10 @@ static int read_inode(struct walk *w, int dir, const char *name,
 	return rv;
 }
 
-/* Another file may have taken the name since `listed` was read. */
+/*
+ * Reads the attributes again from `fd`, because another file may have taken the
+ * name since `listed` was read.
+ */
 static int read_opened_inode(struct walk *w, int fd, const struct stat *listed,
 			     struct source_file *file)
 {
@@ -550,7 +553,7 @@ static int read_name(struct walk *w, int dir, const char *name)
 	return read_file(w, dir, name, &st, file);
 }
 
-/* Reads the directory `path` as the name `start`. */
+/* Reads the directory `path` into the source, under the name `start`. */
 static int walk(struct source *source, const char *path, const char *start)
 {
 	struct walk *w = check_calloc(1, sizeof(*w));
@@ -670,7 +673,7 @@ int source_read_one(struct source *source, uint64_t tree, const char *path,
 	if (fd < 0 && errno == ENOENT) {
 		return 0;
 	}
-	/* The past does not change, so the attributes from open(2) serve. */
+	/* .rev never changes, so use the attributes cached by open(2). */
 	if (fd < 0 ||
 	    fstatat(fd, "", &st, AT_EMPTY_PATH | AT_STATX_DONT_SYNC) != 0) {
 		rv = lstat(name, &st) == 0 ? 0 : fail(&w, strerror(errno));

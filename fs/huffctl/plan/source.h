@@ -1,6 +1,7 @@
 /*
- * The tree that an import is to produce. It is read whole before anything is
- * compared, so a source with any error changes nothing.
+ * The "source" of a plan (plan.h): the tree that it is to produce. The source
+ * is read whole before anything is compared, so one with any error changes
+ * nothing.
  *
  * It lives in a child process, whose exit frees it. The functions fill
  * source->err when they fail.
@@ -30,7 +31,7 @@ struct source_attributes {
 	int64_t mtime_ns;
 };
 
-/* Hard links share one of these. Its mode is 0 until it has been read. */
+/* One file, shared by its hard links. Its mode is 0 until it has been read. */
 struct source_file {
 	struct source_attributes attr;
 	struct spool_range value; /* The contents, or a link's target. */
@@ -78,8 +79,8 @@ struct source_name {
 	struct xattr_edit *xattr_edits;
 	uint64_t ino; /* The inode here after the edits so far, or 0. */
 	enum source_action action;
-	bool old_expires;    /* `old` expires; an import does not check that. */
-	bool is_modified;    /* The inode is replaced only for new contents. */
+	bool old_expires;    /* `old` expires. It stays false in an import. */
+	bool is_modified;    /* ACTION_MAKE only stands in for an overwrite. */
 	bool entries_change; /* Edits in this directory change its mtime. */
 	bool is_cycle_checked; /* For reuse.c. */
 	bool is_written;       /* The edits so far include its action. */
@@ -146,12 +147,12 @@ int source_check_kept(struct source *source, struct source_file *file,
 
 /*
  * Notes that a file's past contents are missing. The plan then keeps its inode
- * under whatever name it has now.
+ * under whatever name it has now, unless that is in another file's way.
  */
 void source_spare(struct source *source, const struct source_file *file);
 bool source_is_spared(const struct source *source, uint64_t ino);
 
-/* Returns zeroed memory. source_check_memory() fails after too much of it. */
+/* Returns zeroed memory, and counts it for source_check_memory(). */
 void *source_allocate(struct source *source, size_t size);
 int source_check_memory(struct source *source);
 
@@ -174,14 +175,15 @@ static inline bool source_has_same_access(const struct source_attributes *a,
 bool source_expires(const char *path);
 
 /*
- * An import leaves trusted.* alone, which belongs to the local system. The
- * record of huffctl lock belongs to the holder, also in a revert.
+ * Returns whether a plan copies this extended attribute. An import skips
+ * trusted.*, which belongs to the local system. Every plan skips the record of
+ * huffctl lock, which belongs to the lock's holder.
  */
 bool source_copies_xattr(const struct source *source, const char *name);
 
 /*
- * Takes from the mode what an entry of the file's access ACL denies to anyone.
- * `tag` and `permissions` are as in <linux/posix_acl.h>.
+ * Removes from the file's mode the permissions that one entry of its access ACL
+ * denies. `tag` and `permissions` are as in <linux/posix_acl.h>.
  */
 void source_apply_acl(struct source_file *file, unsigned tag,
 		      unsigned permissions);

@@ -23,8 +23,9 @@ static bool is_zero(const char *buf, size_t len)
 }
 
 /*
- * Copies a part of the value to `offset` in `to`. Fills `err` only if reading
- * fails. A file in .rev reports no holes, so this skips what is zero.
+ * Copies a part of the value from .rev to `offset` in `to`. Fills `err` only if
+ * reading fails. A file in .rev reports no holes, so an upload skips the pieces
+ * that are all zeros.
  */
 static int copy_past(const struct values *v, const struct plan_edit *edit,
 		     struct spool_range part, int to, uint64_t offset,

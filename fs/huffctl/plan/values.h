@@ -1,7 +1,8 @@
 /*
- * The values of a plan's edits, while it is applied. Contents in .rev are read
- * only when it is their turn, because a copy of them all could fill the disk
- * and cost the history. Those that the node might prune are copied first.
+ * Provides the values of a plan's edits while it is applied. Contents in .rev
+ * are read only when their edit is due, because a copy of them all could fill
+ * the disk, and make the node drop history. Only contents that the node might
+ * prune are copied before the first edit.
  */
 #pragma once
 
@@ -10,7 +11,8 @@
 struct values {
 	const char *mount;
 	struct plan *plan;
-	int copies; /* A spool: what is copied first, and then `edits`. */
+	/* A spool: the values that are copied first, then those of `edits`. */
+	int copies;
 	const struct plan_edit *edits;
 	size_t n;
 };
